@@ -27,6 +27,9 @@ const (
 	lastRetry  = 30 * time.Minute
 )
 
+// lastWord is how long Close waits for the outcome of an attempt. A receiver may have the message already, and would get it twice.
+const lastWord = 2 * time.Second
+
 const fileKind = "colod-notify-1"
 
 // Options of a notifier.
@@ -96,11 +99,14 @@ func Start(o Options) *Notifier {
 	n.clear()
 	ctx, cancel := context.WithCancel(context.Background())
 	n.cancel = cancel
-	n.work.Go(func() { n.watch(ctx) })
-	n.work.Go(func() { n.save(ctx) })
+	var changing sync.WaitGroup
+	changing.Go(func() { n.watch(ctx) })
 	for _, w := range n.ways {
-		n.work.Go(func() { n.deliver(ctx, w) })
+		changing.Go(func() { n.deliver(ctx, w) })
 	}
+	saving, saved := context.WithCancel(context.Background())
+	n.work.Go(func() { changing.Wait(); saved() })
+	n.work.Go(func() { n.save(saving) })
 	return n
 }
 
@@ -244,11 +250,14 @@ func (n *Notifier) next(w *way, refused map[string]bool) (Message, bool) {
 func (n *Notifier) deliver(ctx context.Context, w *way) {
 	pause, refused := firstRetry, map[string]bool{}
 	var again <-chan time.Time // the end of the pause
-	for {
+	sending, abort := context.WithCancel(context.Background())
+	defer abort()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(lastWord, abort) })()
+	for ctx.Err() == nil {
 		wake := w.wake
 		if m, ok := n.next(w, refused); ok {
-			answer, err := attempt(ctx, w, m)
-			if ctx.Err() != nil {
+			answer, err := attempt(sending, w, m)
+			if err != nil && sending.Err() != nil {
 				return
 			}
 			n.tried(w, m.ID, answer, err)

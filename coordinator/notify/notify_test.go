@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -16,6 +17,8 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/notify/notifytest"
+	"colod/coordinator/statefile"
+	"colod/internal/must"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -109,6 +112,26 @@ func TestKept(t *testing.T) {
 	}
 	if n := strings.Count(out.String(), "cannot be delivered"); n != 1 {
 		t.Errorf("the log has %d failures:\n%s", n, out)
+	}
+}
+
+// TestCloseWithinAnAttempt: a message that its receiver has got while colod ends is not sent again after the restart.
+func TestCloseWithinAnAttempt(t *testing.T) {
+	dir := t.TempDir()
+	must.OK(t, syscall.Mkfifo(dir+"/receiver", 0o600))
+	o := Options{
+		Config: &config.Notify{After: config.Duration(time.Second), Command: []string{"sh", "-c", `echo >"$0"; sleep 0.1`, dir + "/receiver"}},
+		Node:   "a", StateDir: dir, Log: zerolog.Nop(),
+		Look: func() []Guest { return []Guest{{Name: "g", Condition: Unprotected, Primary: "a", Ours: true}} },
+	}
+	n := Start(o)
+	_, err := os.ReadFile(dir + "/receiver")
+	n.Close()
+	must.OK(t, err)
+	var k kept
+	must.OK(t, statefile.Read(n.file(), fileKind, &k))
+	if len(k.Waiting) > 0 || len(k.Told) != 1 {
+		t.Errorf("kept for the next start: %+v", k)
 	}
 }
 
