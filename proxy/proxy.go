@@ -296,6 +296,9 @@ func (p *Proxy) due() int64 {
 		if d := p.link.deadline(); d != 0 && d < at {
 			at = d
 		}
+		if p.sec != nil && p.sec.tellAt != 0 {
+			at = min(at, p.sec.tellAt)
+		}
 	}
 	return at
 }

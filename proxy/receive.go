@@ -142,6 +142,7 @@ func (s *secondary) message(p *Proxy, kind byte, body []byte) error {
 		}
 		if kind == msgInputTold {
 			s.toTell++
+			s.untold += len(rd.b)
 		}
 		if logged := s.input(p, ktime, rd.b); kind == msgInputTold {
 			s.answered(p, logged)

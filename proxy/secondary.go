@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -42,6 +43,8 @@ type secondary struct {
 	toTell uint64 // msgInputTold that came
 	told   uint64 // of them, those that the peer was answered about
 	void   bool   // since the last answer, input came that is not in the log
+	untold int    // bytes that came since the last answer
+	tellAt int64  // when the next answer must go; 0: none waits
 
 	// quiet: nobody wants to hear what the guest says in this epoch; it is kept for a promotion. Nor does the guest get input:
 	// the next checkpoint brings it. The primary tells of that one's beginning only if the epoch after it is not quiet.
@@ -161,14 +164,11 @@ func (s *secondary) act(p *Proxy) {
 				s.keys[out.FlowDefs[i].ID] = out.FlowDefs[i].Key
 			}
 		}
-		if s.toTell != s.told && !s.inputHeld {
-			p.link.logged(s.toTell, s.void)
-			s.told, s.void = s.toTell, false
-		}
 		if s.confirm {
 			p.link.mark(msgReceived, s.taken)
 			s.confirm = false
 		}
+		s.tell(p, p.link.urgent)
 	}
 	for _, f := range out.Free {
 		p.pool.put(f)
@@ -202,6 +202,26 @@ func (s *secondary) answered(p *Proxy, logged bool) {
 		s.told = before
 	}
 	s.void = !logged
+}
+
+// A request is mostly answered at once, and the answer acknowledges it. So the word that a request is logged waits up to tellLater (ns) for the
+// answer's descriptor. A record of its own would wake the primary's node, which would send the client an acknowledgement that it does not need.
+// From tellBytes on, input is an upload, whose speed depends on its acknowledgements.
+const (
+	tellLater = int64(5e6)
+	tellBytes = 2 << 10
+)
+
+// tell says how much input is logged: now, or when that cannot wait any longer.
+func (s *secondary) tell(p *Proxy, now bool) {
+	if s.toTell == s.told || s.inputHeld {
+		return
+	}
+	s.tellAt = cmp.Or(s.tellAt, p.nowMono+tellLater)
+	if now || s.void || s.untold >= tellBytes || p.nowMono >= s.tellAt {
+		p.link.logged(s.toTell, s.void)
+		s.told, s.void, s.untold, s.tellAt = s.toTell, false, 0, 0
+	}
 }
 
 // input takes a client's frame from the primary. It reports whether the log has it now, if it belongs there.
@@ -284,6 +304,7 @@ func (s *secondary) again(p *Proxy, pd *frame.Parsed, buf []byte) {
 func (s *secondary) begin(p *Proxy, n uint64) {
 	p.drainTap()
 	s.act(p)
+	s.tell(p, true)
 	s.epoch, s.inCkpt, s.stopped, s.inputHeld, s.priStopped = n, true, s.standing, true, 0
 	s.clock = p.wallOffset()
 	p.link.mark(msgCkptReady, n)

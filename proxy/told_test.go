@@ -5,10 +5,68 @@ import (
 	"slices"
 	"testing"
 
+	"colod/compare"
 	"colod/internal/frame"
 	"colod/internal/frame/frametest"
 	"colod/internal/must"
 )
+
+// answer is a msgLogged.
+type answer struct {
+	n    uint64
+	void bool
+}
+
+// toldOf takes the answers that a secondary has written.
+func toldOf(t *testing.T, p *Proxy) (got []answer) {
+	t.Helper()
+	p.link.in, p.link.inOff, p.link.plain, p.link.urgent = p.link.plain, 0, nil, false
+	for {
+		m, err := p.link.next()
+		must.OK(t, err)
+		if m == nil {
+			return got
+		}
+		if m[0] == msgLogged {
+			got = append(got, answer{binary.BigEndian.Uint64(m[1:]), m[9] != 0})
+		}
+	}
+}
+
+// TestLoggedWaitsForTheAnswer: that a small request is logged needs no record of its own, unless its answer is late or a checkpoint begins.
+func TestLoggedWaitsForTheAnswer(t *testing.T) {
+	client, guest := frametest.A("198.51.100.1:40000"), frametest.A("192.0.2.10:80")
+	for _, c := range []struct {
+		name string
+		size int
+		then func(p *Proxy)
+		told bool
+	}{
+		{"no answer yet", 1, func(p *Proxy) { p.nowMono = p.due() - 1 }, false},
+		{"no answer in time", 1, func(p *Proxy) { p.nowMono = p.due() }, true},
+		{"an upload", tellBytes, func(*Proxy) {}, true},
+		{"the answer", 1, func(p *Proxy) {
+			f := &compare.Frame{Buf: frametest.TCP{Src: guest, Dst: client, Seq: 1, Ack: 2, Flags: frame.ACK, Payload: []byte("a")}.Bytes()}
+			frame.Parse(f.Buf, &f.P)
+			p.sec.output(p, f)
+		}, true},
+		{"a checkpoint", 1, func(p *Proxy) { p.sec.begin(p, 1) }, true},
+	} {
+		p := bareProxy(roleSecondary)
+		p.nowMono, p.houseKeep = 1e12, 1e12+housekeepingEvery
+		request := frametest.TCP{Src: client, Dst: guest, Seq: 1, Ack: 1, Flags: frame.ACK, Payload: make([]byte, c.size)}.Bytes()
+		must.OK(t, p.message(append([]byte{msgInputTold, 0, 0, 0, 0, 0, 0, 0, 1}, request...)))
+		p.sec.act(p)
+		c.then(p)
+		p.sec.act(p)
+		if got := toldOf(t, p); slices.Equal(got, []answer{{1, false}}) != c.told || !c.told && got != nil {
+			t.Errorf("%s: answers %v", c.name, got)
+		}
+		if waits := p.due() == 1e12+tellLater; waits == c.told {
+			t.Errorf("%s: the next turn is due after %d ns", c.name, p.due()-1e12)
+		}
+	}
+}
 
 // TestFullLogIsTold: of input that finds no room in the log the primary hears that it is not there, and of the input before and
 // behind it that it is: a flood of segments of ever new clients costs other clients nothing, and nobody is told that bytes arrived which did not.
@@ -32,22 +90,7 @@ func TestFullLogIsTold(t *testing.T) {
 	client(sent, frame.ACK, []byte("unasked"))
 	p.sec.act(p)
 
-	type answer struct {
-		n    uint64
-		void bool
-	}
-	var got []answer
-	p.link.in, p.link.inOff = p.link.plain, 0
-	for {
-		m, err := p.link.next()
-		must.OK(t, err)
-		if m == nil {
-			break
-		}
-		if m[0] == msgLogged {
-			got = append(got, answer{binary.BigEndian.Uint64(m[1:]), m[9] != 0})
-		}
-	}
+	got := toldOf(t, p)
 	n := uint64(sent)
 	if want := []answer{{n - 1, false}, {n, true}, {n + 1, false}, {n + 2, true}}; !slices.Equal(got, want) {
 		t.Errorf("answers %v, want %v", got, want)
