@@ -337,8 +337,8 @@ func (r *remote) stats(ctx context.Context) (s proxy.Stats) {
 }
 
 // used is the processor time of the process.
-func (r *remote) used() time.Duration {
+func (r *remote) used() rig.CPU {
 	c, err := rig.ProcessCPU(r.cmd.Process.Pid)
 	r.t.Must(err)
-	return c.Total
+	return c
 }

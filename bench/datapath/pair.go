@@ -243,7 +243,7 @@ func (p *Pair) quiet() {
 // Sample is one load's outcome with what it cost.
 type Sample struct {
 	load.Outcome
-	A, B   time.Duration // CPU of the data paths' processes
+	A, B   rig.CPU       // of the data paths' processes
 	Stands time.Duration // of this process: the stand-ins for QEMU
 	Server [2]time.Duration
 	StatsA proxy.Stats // of this load; gauges are those of its end
@@ -278,7 +278,7 @@ func (p *Pair) Load(kind string, each time.Duration) (Sample, error) {
 			err = <-ended
 		}
 	}
-	s.A, s.B = p.node[0].used()-a, p.node[1].used()-b
+	s.A, s.B = p.node[0].used().Sub(a), p.node[1].used().Sub(b)
 	own, after := p.own()
 	s.Stands = own - self0
 	for i := range s.Server {
@@ -336,7 +336,7 @@ func (p *Pair) own() (self time.Duration, servers [2]time.Duration) {
 
 // All is the CPU time of all processes of the benchmark.
 func (s *Sample) All() time.Duration {
-	return s.A + s.B + s.Stands + s.Server[0] + s.Server[1] + time.Duration(s.CPU*1e9)
+	return s.A.Total + s.B.Total + s.Stands + s.Server[0] + s.Server[1] + time.Duration(s.CPU*1e9)
 }
 
 func sub(a, b proxy.Stats) proxy.Stats {

@@ -55,6 +55,17 @@ func Run(ctx context.Context, o Options) (*report.Result, error) {
 					}
 				}
 			}
+			steps := map[string][]float64{}
+			for _, k := range Loads(o.Only) {
+				if k.Single() {
+					var err error
+					if steps[k.Name], err = p.steps(k.Name, o.Each/4); err != nil {
+						void[k.Name]++
+						p.Enter(LockStep)
+					}
+					o.Log("data-path %-10s round %d/%d steps in lockstep, us: %.0f", k.Name, round+1, o.Rounds, steps[k.Name])
+				}
+			}
 			p.Enter(Kernel)
 			var trip50, trip99 float64
 			if slices.ContainsFunc(Loads(o.Only), load.Kind.Single) {
@@ -77,6 +88,9 @@ func Run(ctx context.Context, o Options) (*report.Result, error) {
 				}
 				for m := Kernel; m <= LockStep; m++ {
 					s[m].note(sh, k, m, s[Kernel])
+				}
+				for i, us := range steps[k.Name] {
+					sh.Add(LockStep.String(), way[i+1].step, "us", "less", us)
 				}
 				if k.Single() {
 					sh.Add(floor, p50, "us", "less", trip50)
@@ -131,12 +145,13 @@ func (p *Pair) try(o Options, k load.Kind, m Mode, void map[string]int) *Sample 
 }
 
 func (s *Sample) line(k load.Kind) string {
-	cpu := fmt.Sprintf("CPUs: proxies %.2f + %.2f, stand-ins %.2f, servers %.2f + %.2f, client %.2f", s.A.Seconds()/s.Seconds, s.B.Seconds()/s.Seconds,
+	cpu := fmt.Sprintf("CPUs: proxies %.2f + %.2f, stand-ins %.2f, servers %.2f + %.2f, client %.2f", s.A.Total.Seconds()/s.Seconds, s.B.Total.Seconds()/s.Seconds,
 		s.Stands.Seconds()/s.Seconds, s.Server[0].Seconds()/s.Seconds, s.Server[1].Seconds()/s.Seconds, s.CPU/s.Seconds)
 	if k.Bulk {
 		return fmt.Sprintf("%6.2f Gbit/s, %s", float64(s.Bytes)*8/s.Seconds/1e9, cpu)
 	}
-	return fmt.Sprintf("%7.0f/s p50 %4.0f us p99 %5.0f us, %s", float64(s.Ops)/s.Seconds, s.P50, s.P99, cpu)
+	return fmt.Sprintf("%7.0f/s p50 %4.0f us p99 %5.0f us, changes of context %.1f + %.1f, %s", float64(s.Ops)/s.Seconds, s.P50, s.P99,
+		float64(s.A.Switches)/float64(s.Ops), float64(s.B.Switches)/float64(s.Ops), cpu)
 }
 
 // Names of figures.
@@ -161,8 +176,8 @@ func (s *Sample) note(sh *report.Sheet, k load.Kind, m Mode, kernel *Sample) {
 		add(throughput, "Gbit/s", "more", gb*8/s.Seconds)
 		add("CPU of all parts per GB", "s", "less", s.All().Seconds()/gb)
 		if m != Kernel {
-			add("CPU of proxy A per GB", "s", "less", s.A.Seconds()/gb)
-			add("CPU of proxy B per GB", "s", "less", s.B.Seconds()/gb)
+			add("CPU of proxy A per GB", "s", "less", s.A.Total.Seconds()/gb)
+			add("CPU of proxy B per GB", "s", "less", s.B.Total.Seconds()/gb)
 		}
 	} else {
 		ops := float64(s.Ops)
@@ -172,8 +187,10 @@ func (s *Sample) note(sh *report.Sheet, k load.Kind, m Mode, kernel *Sample) {
 		if m != Kernel {
 			add(added50, "us", "less", s.P50-kernel.P50)
 			add(added99, "us", "less", s.P99-kernel.P99)
-			add("CPU of proxy A per operation", "us", "less", s.A.Seconds()*1e6/ops)
-			add("CPU of proxy B per operation", "us", "less", s.B.Seconds()*1e6/ops)
+			add("CPU of proxy A per operation", "us", "less", s.A.Total.Seconds()*1e6/ops)
+			add("CPU of proxy B per operation", "us", "less", s.B.Total.Seconds()*1e6/ops)
+			add("changes of context to proxy A per operation", "", "less", float64(s.A.Switches)/ops)
+			add("changes of context to proxy B per operation", "", "less", float64(s.B.Switches)/ops)
 		}
 		add("CPU of all parts per operation", "us", "less", s.All().Seconds()*1e6/ops)
 		if s.Again > 0 {
@@ -216,6 +233,8 @@ var how = []string{
 		"processors free. Without one the devices carry what the processors can, and all parts of the benchmark share them.",
 	"*" + floor + "*: 64 bytes over the link's devices and back, plain TCP, by two threads that do nothing else. It is the floor of *p50 added*: an answer is " +
 		"released when the other node has said the same.",
+	"*Steps* of a request in lockstep are medians of the times between the kernel's stamps at the host's devices, in a load of their own. Guest A answers during steps 1 to 4. " +
+		"*Changes of context* count how often any thread of a proxy's process was given a processor.",
 }
 
 var limits = []string{

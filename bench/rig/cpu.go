@@ -2,6 +2,7 @@ package rig
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -12,10 +13,13 @@ import (
 type CPU struct {
 	Total        time.Duration // by the scheduler's clock, ns
 	User, System time.Duration // by the kernel's ticks, 10 ms
+	Switches     uint64        // how often a thread was given a processor
 }
 
 // Sub is the time used since b.
-func (a CPU) Sub(b CPU) CPU { return CPU{a.Total - b.Total, a.User - b.User, a.System - b.System} }
+func (a CPU) Sub(b CPU) CPU {
+	return CPU{a.Total - b.Total, a.User - b.User, a.System - b.System, a.Switches - b.Switches}
+}
 
 // ProcessCPU is what all threads of a process have used; threads that have ended count in User and System only.
 func ProcessCPU(pid int) (CPU, error) {
@@ -25,8 +29,11 @@ func ProcessCPU(pid int) (CPU, error) {
 		return c, fmt.Errorf("read the CPU time of process %d: it is gone or the kernel has no schedstat", pid)
 	}
 	for _, f := range files {
-		n, _ := procstat.Ran(filepath.Dir(f)) // the thread may have ended meanwhile
-		c.Total += time.Duration(n)
+		var ran, waited time.Duration
+		var switches uint64
+		text, _ := os.ReadFile(f) // the thread may have ended meanwhile
+		_, _ = fmt.Sscan(string(text), &ran, &waited, &switches)
+		c.Total, c.Switches = c.Total+ran, c.Switches+switches
 	}
 	s, err := procstat.Process(pid)
 	if err != nil {
