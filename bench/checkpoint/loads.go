@@ -18,14 +18,8 @@ import (
 // Loads is registered in bench/cmd/bench.
 var Loads = rig.Benchmark{
 	Name: "checkpoint-loads", What: "stop time of checkpoints of a busy guest, at 1 and 10 Gbit/s", Peer: "QEMU's own TCP channel",
-	Cases: func() []string {
-		var names []string
-		for _, c := range busy() {
-			names = append(names, c.String())
-		}
-		return names
-	},
-	Run: runLoads,
+	Cases: func() []string { return caseNames(busy()) },
+	Run:   runLoads,
 }
 
 // busyCase is what the guest does, on a wire between the nodes.
@@ -35,6 +29,17 @@ type busyCase struct {
 }
 
 func (c busyCase) String() string { return c.work.Name + "-" + c.wire }
+
+func (c busyCase) title() string {
+	return c.work.What + ", " + strings.TrimSuffix(c.wire, "gbit") + " Gbit/s"
+}
+
+func caseNames(all []busyCase) (names []string) {
+	for _, c := range all {
+		names = append(names, c.String())
+	}
+	return names
+}
 
 func busy() (all []busyCase) {
 	for _, w := range guest.Works {
@@ -57,67 +62,69 @@ var overWire = []channel{
 	{name: ownTCP, tcp: true},
 	{name: plain, relay: true},
 	{name: differences, relay: true, pages: 64 << 10},
-	{name: sentAhead, relay: true, pages: 64 << 10, ahead: true},
 }
 
 func runLoads(ctx context.Context, o rig.Options) ([]*report.Result, error) {
-	rounds := o.RoundsOr(2, 1)
-	res := &report.Result{Name: "checkpoint-loads", Title: "Checkpoints of a busy guest", Rounds: rounds, How: howLoads, Limits: limits}
+	res := &report.Result{Name: "checkpoint-loads", Title: "Checkpoints of a busy guest", Rounds: o.RoundsOr(2, 1), How: howLoads, Limits: limits}
+	var ratios []float64 // of stop times at 1 Gbit/s, colod's differences to QEMU's channel
+	err := underLoads(ctx, o, res, busy(), overWire, true, func(c busyCase) {
+		theirs, _ := res.Find(c.title(), ownTCP, stopMedian)
+		ours, _ := res.Find(c.title(), differences, stopMedian)
+		if c.wire == slowest {
+			ratios = append(ratios, ours.Median/theirs.Median)
+		}
+		res.AtMost("stop time, "+c.title()+", "+differences+", of QEMU's own channel's", 1.1, ours.Median/theirs.Median, "times")
+	})
+	if len(ratios) > 1 {
+		res.AtMost("stop time at 1 Gbit/s, median of the loads, "+differences+", of QEMU's own channel's", .2, report.Median(ratios), "times")
+	}
+	return []*report.Result{res}, err
+}
+
+// underLoads adds the cases to res, each with the channels in turns, and calls done after each. With rows, checkpoints on the slowest
+// wire are also taken in a row.
+func underLoads(ctx context.Context, o rig.Options, res *report.Result, cases []busyCase, channels []channel, rows bool, done func(busyCase)) error {
 	var names []string
-	for _, c := range overWire {
+	for _, c := range channels {
 		names = append(names, c.name)
 	}
-	var ratios []float64 // of stop times at 1 Gbit/s, colod's differences to QEMU's channel
-	err := rig.Run(ctx, res.Name, o.Log, func(t *rig.TB) {
+	many := 20
+	if o.Quick {
+		many = 3
+	}
+	return rig.Run(ctx, res.Name, o.Log, func(t *rig.TB) {
 		t.Must(vmlab.Sweep(t.Context(), o.Log))
 		l, err := vmlab.Up(t, lab.Options{Bare: true, Program: vmlab.Program(t), Progress: func(s string) { o.Log("lab: %s", s) }})
 		t.Must(err)
-		for _, c := range busy() {
-			if !o.Wants(c.String()) || o.Quick && c.String() != busy()[0].String() && o.Case == "" {
+		for n, c := range cases {
+			if !o.Wants(c.String()) || o.Quick && n > 0 && o.Case == "" {
 				continue
 			}
-			title := c.work.What + ", " + strings.TrimSuffix(c.wire, "gbit") + " Gbit/s"
-			sh := report.NewSheet(title, names...)
-			t.Must(rig.Run(t.Context(), title, o.Log, func(t *rig.TB) {
+			sh := report.NewSheet(c.title(), names...)
+			t.Must(rig.Run(t.Context(), c.title(), o.Log, func(t *rig.TB) {
 				vmlab.SlowWire(t, l, c.wire)
 				h := newHost(t, l, "colod.work="+c.work.Name, guest.WorkBegins, func(cfg *qmp.VMConfig) { equip(t, cfg, c.work.Software, o.Log) })
-				many := 20
-				if o.Quick {
-					many = 3
-				}
-				for round := range rounds {
-					for i := range overWire {
-						ch := overWire[(i+round)%len(overWire)]
+				for round := range res.Rounds {
+					for i := range channels {
+						ch := channels[(i+round)%len(channels)]
 						if o.Quick && ch.name == plain {
 							continue // a quick run has 20 s
 						}
 						t.Must(rig.Run(t.Context(), ch.name, o.Log, func(t *rig.TB) {
 							p := h.protect(t, ch)
 							stops := measure(t, p, many, running, sh)
-							if c.wire == slowest {
+							if rows && c.wire == slowest {
 								row(t, p, 2*many, usualBound, sh)
 							}
-							o.Log("%s: %s: round %d/%d %-18s stop p50 %6.2f p90 %6.2f ms", res.Name, title, round+1, rounds, ch.name, report.Median(stops), report.Percentile(stops, 90))
+							o.Log("%s: %s: round %d/%d %-18s stop p50 %6.2f p90 %6.2f ms", res.Name, c.title(), round+1, res.Rounds, ch.name, report.Median(stops), report.Percentile(stops, 90))
 						}))
 					}
 				}
 			}))
 			res.Cases = append(res.Cases, sh.Case())
-			theirs, _ := res.Find(title, ownTCP, stopMedian)
-			ours, _ := res.Find(title, differences, stopMedian)
-			if c.wire == slowest {
-				ratios = append(ratios, ours.Median/theirs.Median)
-			}
-			res.AtMost("stop time, "+title+", "+differences+", of QEMU's own channel's", 1.1, ours.Median/theirs.Median, "times")
+			done(c)
 		}
 	})
-	if err != nil {
-		return nil, err
-	}
-	if len(ratios) > 1 {
-		res.AtMost("stop time at 1 Gbit/s, median of the loads, "+differences+", of QEMU's own channel's", .2, report.Median(ratios), "times")
-	}
-	return []*report.Result{res}, nil
 }
 
 // equip gives a guest the software that its work needs, and memory for that.

@@ -27,10 +27,12 @@ type channel struct {
 	pages        int  // differences to so many of them
 	ahead        bool // what changes is sent between checkpoints, too
 	tcp          bool // QEMU's own
+	several      int  // so many channels for memory (multifd); 0: all goes over one
 }
 
 const (
 	ownUnix = "QEMU, unix socket"
+	ownMany = "QEMU, 4 unix sockets"
 	ownTCP  = "QEMU, TCP"
 	plain   = "colod, spliced"
 	copied  = "colod, copied"
@@ -43,6 +45,7 @@ const (
 // channels in the order of the report; the first is the reference.
 var channels = []channel{
 	{name: ownUnix},
+	{name: ownMany, several: 4},
 	{name: ownTCP, tcp: true},
 	{name: plain, relay: true},
 	{name: copied, relay: true, copy: true},
@@ -77,7 +80,7 @@ func newHost(t *rig.TB, l *lab.Lab, args, ready string, change ...func(*qmp.VMCo
 	t.Must(rig.Certificates(h.certs, lab.NodeA, lab.NodeB))
 	kernel, initrd, cmdline := l.Boot()
 	h.cfg = qmp.VMConfig{
-		Name: "guest", Accel: qmp.TCG, CPU: l.CPU(), Memory: memory, Kernel: kernel, Initrd: initrd,
+		Name: "guest", Binary: os.Getenv("COLOD_QEMU"), Accel: qmp.TCG, CPU: l.CPU(), Memory: memory, Kernel: kernel, Initrd: initrd,
 		Append: cmdline + " " + args, Tap: vmTap, MAC: lab.GuestMAC, Reach: []string{qmp.ReachEverything}, // channels of many kinds are compared
 	}
 	if accel, _ := l.Accel(); accel == "kvm" {
@@ -105,6 +108,9 @@ func newHost(t *rig.TB, l *lab.Lab, args, ready string, change ...func(*qmp.VMCo
 	h.await(ready)
 	return h
 }
+
+// hasSeveral reports whether QEMU can send checkpoints over several channels.
+func (h *host) hasSeveral() bool { return !h.primary.Version().Less(11, 0, 0) }
 
 // await waits for what the guest says on its console.
 func (h *host) await(text string) {
@@ -164,6 +170,13 @@ func (h *host) protect(t *rig.TB, ch channel) *protection {
 	p := &protection{h: h, ch: ch, records: make(chan relay.Checkpoint, 16)}
 	p.second = h.launch(t, lab.NodeB, fmt.Sprintf("s%d", h.n), true)
 	t.Cleanup(p.end)
+	if h.hasSeveral() {
+		for _, v := range []*qmp.VM{h.primary, p.second} {
+			on := []map[string]any{{"capability": "multifd", "state": ch.several > 0}}
+			t.Must(v.Monitor().Run(ctx, "migrate-set-capabilities", map[string]any{"capabilities": on}, nil))
+			t.Must(v.Monitor().Run(ctx, "migrate-set-parameters", map[string]int{"multifd-channels": max(ch.several, 1)}, nil))
+		}
+	}
 	began := time.Now()
 	in, out := filepath.Join(h.dir, fmt.Sprintf("i%d", h.n)), filepath.Join(h.dir, fmt.Sprintf("o%d", h.n))
 	switch {

@@ -103,8 +103,8 @@ func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 				for round := range rounds {
 					for i := range channels {
 						ch := channels[(i+round)%len(channels)]
-						if d.slow && ch.name == ownUnix {
-							continue // it does not use the wire
+						if d.slow && !ch.tcp && !ch.relay || ch.several > 0 && !h.hasSeveral() {
+							continue // it does not use the wire, or is not there
 						}
 						t.Must(rig.Run(t.Context(), ch.name, o.Log, func(t *rig.TB) {
 							p := h.protect(t, ch)

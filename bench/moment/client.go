@@ -72,11 +72,26 @@ func talk(conn net.Conn, until time.Time) (all []request, err error) {
 
 // open is how many requests had no answer when a checkpoint began, and waited for its end.
 func open(all []request, c api.CheckpointRecord) (n int) {
-	runs := c.Time.Add(time.Duration((c.RequestMS + c.TransferMS + c.LoadMS) * float64(time.Millisecond)))
 	for _, q := range all {
-		if q.sent.Before(c.Time) && q.answered.After(runs) {
+		if q.sent.Before(c.Time) && q.answered.After(end(c)) {
 			n++
 		}
 	}
 	return n
+}
+
+// end is when the guest ran again.
+func end(c api.CheckpointRecord) time.Time {
+	return c.Time.Add(time.Duration((c.RequestMS + c.TransferMS + c.LoadMS) * float64(time.Millisecond)))
+}
+
+// resumed is how long the first request that was due after a checkpoint's end took; 0: there was none.
+func resumed(all []request, c api.CheckpointRecord) time.Duration {
+	var first request
+	for _, q := range all {
+		if q.due.After(end(c)) && (first.due.IsZero() || q.due.Before(first.due)) {
+			first = q
+		}
+	}
+	return first.answered.Sub(first.due)
 }

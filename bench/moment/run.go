@@ -39,7 +39,7 @@ var (
 const title = "4 clients, each with a request of 1 byte every 20 ms"
 
 func run(ctx context.Context, o rig.Options) (*report.Result, error) {
-	rounds, each := o.RoundsOr(3, 1), o.EachOr(time.Minute, 2*time.Second)
+	rounds, each := o.RoundsOr(3, 1), o.EachOr(30*time.Second, 2*time.Second)
 	res := &report.Result{Name: "background", Title: "Clients during checkpoints in the background", Rounds: rounds, How: how, Limits: limits}
 	sh := report.NewSheet(title, names...)
 	err := rig.Run(ctx, res.Name, o.Log, func(t *rig.TB) {
@@ -105,13 +105,17 @@ func add(sh *report.Sheet, name string, all []request, taken []api.CheckpointRec
 		return fmt.Sprintf("%d requests, p50 %.2f ms, p99 %.2f ms, no checkpoints", len(all), p50, p99)
 	}
 	met, waited := 0, 0
+	var pauses, after []float64
 	for _, c := range taken {
+		pauses, after = append(pauses, end(c).Sub(c.Time).Seconds()*1e3), append(after, resumed(all, c).Seconds()*1e3)
 		n := open(all, c)
 		waited += n
 		if n > 0 {
 			met++
 		}
 	}
+	sh.Add(name, "a checkpoint, median", "ms", "less", report.Median(pauses))
+	sh.Add(name, "the first request after it, median", "ms", "less", report.Median(after))
 	sh.Add(name, "checkpoints that met an open request", "%", "less", 100*float64(met)/float64(len(taken)))
 	return fmt.Sprintf("%d requests, p50 %.2f ms, p99 %.2f ms, %d of %d checkpoints met %d open requests", len(all), p50, p99, met, len(taken), waited)
 }

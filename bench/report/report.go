@@ -256,7 +256,9 @@ func (s *Sheet) Case() Case {
 			}
 			sys.Values = append(sys.Values, f)
 		}
-		c.Systems = append(c.Systems, sys)
+		if i == 0 || len(sys.Values) > 0 {
+			c.Systems = append(c.Systems, sys)
+		}
 	}
 	return c
 }

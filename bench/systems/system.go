@@ -145,7 +145,7 @@ func mean(outs []load.Outcome) load.Outcome {
 	for _, o := range outs {
 		m.Ops += o.Ops / len(outs)
 		m.Bytes += o.Bytes / int64(len(outs))
-		m.Seconds += o.Seconds / n
+		m.Seconds, m.CPU = m.Seconds+o.Seconds/n, m.CPU+o.CPU/n
 		m.P50, m.P99, m.Max = m.P50+o.P50/n, m.P99+o.P99/n, max(m.Max, o.Max)
 		m.Unserved += o.Unserved
 		for k, v := range o.Parts {

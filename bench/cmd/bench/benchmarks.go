@@ -22,9 +22,11 @@ var benchmarks = []rig.Benchmark{
 	coloCompare,
 	dataPath,
 	systems.Benchmark,
+	systems.Equal,
 	failover.Benchmark,
 	checkpoint.Benchmark,
 	checkpoint.Loads,
+	checkpoint.Pause,
 	moment.Benchmark,
 }
 
