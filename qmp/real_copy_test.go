@@ -7,7 +7,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -91,15 +90,24 @@ func busyPair(t *testing.T) (p, s *VM) {
 	a.Args, b.Args = args, args
 	p, s = launch(t, a, false), launch(t, b, true)
 	for end := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) { // the firmware comes first
-		var said string
-		err := p.mon.Run(testContext(t, 10*time.Second), "human-monitor-command", map[string]string{"command-line": "xp /1wx 0x3000000"}, &said)
-		if err != nil || time.Now().After(end) {
-			t.Fatalf("the guest does not write: %q, %v", said, err)
+		if time.Now().After(end) {
+			t.Fatal("the guest does not write")
 		}
-		if f := strings.Fields(said); len(f) == 2 && f[1] != "0x00000000" {
+		if peek(t, p, 0x3000000) != 0 {
 			return p, s
 		}
 	}
+}
+
+// peek reads 32 bits of the guest's memory.
+func peek(t *testing.T, v *VM, at uint32) (word uint32) {
+	t.Helper()
+	var said, address string
+	must.OK(t, v.mon.Run(testContext(t, 10*time.Second), "human-monitor-command", map[string]string{"command-line": fmt.Sprintf("xp /1wx %#x", at)}, &said))
+	if _, err := fmt.Sscan(said, &address, &word); err != nil {
+		t.Fatalf("%q: %v", said, err)
+	}
+	return word
 }
 
 // join makes the stream from p to s, with a wire between their relays that carries so many bytes a second.
