@@ -2,13 +2,20 @@
 # The lab's guest on hosts of deploy/test/hosts.sh, and a load on it that checks
 # each byte. Sourced by the tests, after hosts.sh.
 
+# guest_make has colod lab fill its cache, unless the guest is there.
+# shellcheck disable=SC2154 # binary is the test's
+guest_make() {
+	local cache=${XDG_CACHE_HOME:-$HOME/.cache}/colod
+	! { compgen -G "$cache/guest-*/initrd-*.img" >/dev/null && [[ -s $cache/accel.json ]]; } || return 0
+	"$binary" lab --name "make-$$" up >&2 && "$binary" lab --name "make-$$" down >&2
+}
+
 # guest_find takes kernel, initial file system and, without KVM, the shim from the cache of colod lab.
 guest_find() {
 	local cache=${XDG_CACHE_HOME:-$HOME/.cache}/colod newest
+	guest_make
 	# shellcheck disable=SC2012 # names of colod's own making
 	newest=$(ls -t "$cache"/guest-*/initrd-*.img 2>/dev/null | head -1)
-	[[ -s $newest && -s ${newest%/*}/vmlinuz && -s $cache/accel.json ]] ||
-		{ echo "no guest image in $cache; colod lab demo makes it" >&2; return 1; }
 	# Copies: another colod may drop them from the cache.
 	cp "${newest%/*}/vmlinuz" "$HOSTS_DIR/vmlinuz"
 	cp "$newest" "$HOSTS_DIR/initrd.img"

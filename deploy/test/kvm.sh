@@ -19,7 +19,7 @@
 # Prints a line of JSON for each round and one for all; fails if a byte was lost, repeated or changed, a connection broke, or protection
 # did not come back. GUEST_CPU=host, GUEST_SMP=2 and GUEST_DISK=64M change the guest, whose processor has colod's default model. HOSTS_SMP
 # and HOSTS_MEMORY are those of a host (kvm-hosts.sh). KEEP=DIR keeps the logs; COLOD_DEB=PATH is taken instead of a package of BINARY.
-# Needs root; the lab's guest is taken from the cache of colod lab.
+# Needs root; the lab's guest is taken from the cache of colod lab, and made if it is not there.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 usage="usage: kvm.sh BINARY 1|2 [vm|power|both [ROUNDS]]"
@@ -105,6 +105,7 @@ boot_watch() {
 # lab_host boots an emulated host with colod's package, and with the guest from the cache.
 lab_host() {
 	local deb
+	guest_make
 	nodes_boot a
 	mkdir "$HOSTS_DIR/shared/cache"
 	cp -r "${XDG_CACHE_HOME:-$HOME/.cache}"/colod/guest-* "$HOSTS_DIR/shared/cache/"
