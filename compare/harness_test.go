@@ -241,9 +241,7 @@ func (w *world) pumpA(n int) bool {
 
 // logged puts client's bytes into the log of the secondary's node, and the news of it on the link.
 func (w *world) logged(key frame.FlowKey, from, to frame.Num) {
-	for n := from; n != to; n++ {
-		w.oracle.flow(key).logged[uint32(n)] = true
-	}
+	w.oracle.flow(key).logged.put(from, make([]byte, to-from))
 	w.toA = append(w.toA, upward{logged: &loggedRange{key, from, to}})
 }
 
@@ -299,10 +297,50 @@ type oracle struct {
 	off   bool // looks at nothing but checksums
 }
 
+// stream is bytes by their sequence numbers, in pieces: a map with an entry for each byte would take most of the tests' time.
+type stream map[uint32]*streamPiece
+
+type streamPiece [256]struct {
+	b     byte
+	known bool
+}
+
+func (s stream) put(seq frame.Num, data []byte) {
+	for i, b := range data {
+		n := uint32(seq) + uint32(i)
+		piece := s[n>>8]
+		if piece == nil {
+			piece = new(streamPiece)
+			s[n>>8] = piece
+		}
+		piece[n&255].b, piece[n&255].known = b, true
+	}
+}
+
+func (s stream) at(n uint32) (b byte, known bool) {
+	if piece := s[n>>8]; piece != nil {
+		return piece[n&255].b, piece[n&255].known
+	}
+	return 0, false
+}
+
+func (s stream) has(n frame.Num) bool {
+	_, known := s.at(uint32(n))
+	return known
+}
+
+func (s stream) clone() stream {
+	c := stream{}
+	for n, piece := range s {
+		c[n] = new(*piece)
+	}
+	return c
+}
+
 type oracleFlow struct {
-	off     uint32          // primary's space minus secondary's
-	said    map[uint32]byte // by the secondary, in its own space
-	logged  map[uint32]bool // client's bytes in the log of the secondary's node
+	off     uint32 // primary's space minus secondary's
+	said    stream // by the secondary, in its own space
+	logged  stream // client's bytes in the log of the secondary's node
 	fins    map[uint32]bool
 	pFINs   map[uint32]bool
 	pBlocks [][2]frame.Num
@@ -315,13 +353,11 @@ type oracleFlow struct {
 	ack     frame.Num // highest of the secondary
 	edge    frame.Num
 	acked   bool
-	covered map[uint32]byte
+	covered stream
 	pAck    frame.Num
 	pAcked  bool
 	lastTS  frame.Num
 	tsSeen  bool
-	got     map[uint32]byte // released
-	gotFIN  bool
 	scale   uint8
 	blocks  [][2]frame.Num // of the secondary, all that it ever sent
 	grams   []string       // of the secondary, not yet used
@@ -335,8 +371,7 @@ func (o *oracle) init(t tb) {
 func (o *oracle) flow(key frame.FlowKey) *oracleFlow {
 	f := o.flows[key]
 	if f == nil {
-		f = &oracleFlow{said: map[uint32]byte{}, logged: map[uint32]bool{}, fins: map[uint32]bool{}, pFINs: map[uint32]bool{}, covered: map[uint32]byte{}, got: map[uint32]byte{},
-			all: map[string]bool{}}
+		f = &oracleFlow{said: stream{}, logged: stream{}, fins: map[uint32]bool{}, pFINs: map[uint32]bool{}, covered: stream{}, all: map[string]bool{}}
 		o.flows[key] = f
 	}
 	return f
@@ -364,9 +399,7 @@ func (o *oracle) primary(f *Frame) {
 	if p.Flags&frame.RST == 0 && (!fl.pSent || p.SegEnd().After(fl.pEnd) || p.Flags&frame.SYN != 0) {
 		fl.pEnd, fl.pSent = p.SegEnd(), true
 	}
-	for i, b := range f.Buf[p.Payload:p.End] {
-		fl.covered[uint32(p.Seq)+uint32(i)] = b // becomes valid at a checkpoint
-	}
+	fl.covered.put(p.Seq, f.Buf[p.Payload:p.End]) // becomes valid at a checkpoint
 }
 
 func (o *oracle) secondary(f *Frame) {
@@ -401,9 +434,7 @@ func (o *oracle) secondary(f *Frame) {
 	if p.Flags&frame.RST != 0 {
 		fl.rst = true
 	}
-	for i, b := range f.Buf[p.Payload:p.End] {
-		fl.said[uint32(p.Seq)+uint32(i)] = b
-	}
+	fl.said.put(p.Seq, f.Buf[p.Payload:p.End])
 	if p.Flags&frame.FIN != 0 {
 		fl.fins[uint32(p.SegEnd())-1] = true
 	}
@@ -412,10 +443,7 @@ func (o *oracle) secondary(f *Frame) {
 // checkpoint makes all that the primary said the secondary's too.
 func (o *oracle) checkpoint() {
 	for _, fl := range o.flows {
-		fl.said, fl.fins = map[uint32]byte{}, map[uint32]bool{}
-		for k, v := range fl.covered {
-			fl.said[k] = v
-		}
+		fl.said, fl.fins = fl.covered.clone(), map[uint32]bool{}
 		fl.cover, fl.covers = fl.pEnd, fl.pSent
 		fl.blocks = append([][2]frame.Num(nil), fl.pBlocks...)
 		for k := range fl.pFINs {
@@ -462,19 +490,15 @@ func (o *oracle) released(x *wire) {
 	}
 	for i, b := range x.payload() {
 		seq := uint32(p.Seq) + uint32(i)
-		fl.got[seq] = b
 		if x.why == WhySolo || x.why == WhyCovered {
 			continue
 		}
 		if fl.covers && frame.Num(seq).Before(fl.cover) {
 			continue // in the state that was copied, whether or not it was ever seen here
 		}
-		if s, ok := fl.said[seq-fl.off]; !ok || s != b {
+		if s, ok := fl.said.at(seq - fl.off); !ok || s != b {
 			o.t.Fatalf("invariant 1: byte at %d released, said by the secondary: %t %#x, released %#x", seq, ok, s, b)
 		}
-	}
-	if p.Flags&frame.FIN != 0 {
-		fl.gotFIN = true
 	}
 	if x.why == WhySolo || x.why == WhyCovered {
 		return
@@ -493,7 +517,7 @@ func (o *oracle) released(x *wire) {
 	}
 	if p.Flags&frame.ACK != 0 {
 		has := fl.ack
-		for fl.acked && fl.logged[uint32(has)] {
+		for fl.acked && fl.logged.has(has) {
 			has++
 		}
 		if !fl.acked || p.Ack.After(has) {

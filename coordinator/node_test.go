@@ -168,9 +168,9 @@ const patience = 30 * time.Second
 func (p *testPair) await(name, what string, cond func(api.PairStatus) bool) api.PairStatus {
 	p.T.Helper()
 	n := p.nodes[name]
-	deadline := time.Now().Add(patience)
+	began := time.Now()
 	var last string
-	for time.Now().Before(deadline) {
+	for time.Since(began) < patience {
 		st, err := n.client.Status(context.Background())
 		if err == nil && len(st.Pairs) == 1 {
 			if cond(st.Pairs[0]) {
@@ -180,7 +180,7 @@ func (p *testPair) await(name, what string, cond func(api.PairStatus) bool) api.
 		} else if err != nil {
 			last = err.Error()
 		}
-		time.Sleep(5 * time.Millisecond)
+		time.Sleep(min(5*time.Millisecond+time.Since(began)/10, 50*time.Millisecond)) // asking is most of what a test costs
 	}
 	p.T.Fatalf("node %s: %s did not come; last: %s\nlog:\n%s", name, what, last, n.log)
 	return api.PairStatus{}

@@ -271,12 +271,17 @@ func (p *pair) dial(ip string, port int) *conn {
 }
 
 // pattern is byte number i of every test stream.
+//
+//go:norace
 func pattern(i uint64) byte {
 	var b [8]byte
 	binary.LittleEndian.PutUint64(b[:], i/8*0x9e3779b97f4a7c15)
 	return b[i%8] ^ byte(i>>16)
 }
 
+// fill, pattern and checker work on each byte, on memory of their caller alone. The race detector would make them most of a test.
+//
+//go:norace
 func fill(b []byte, from uint64) {
 	for i := range b {
 		b[i] = pattern(from + uint64(i))
@@ -286,6 +291,7 @@ func fill(b []byte, from uint64) {
 // checker reads a stream of the pattern.
 type checker struct{ at uint64 }
 
+//go:norace
 func (c *checker) Write(b []byte) (int, error) {
 	for i := range b {
 		if b[i] != pattern(c.at+uint64(i)) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"math/rand/v2"
+	"reflect"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -75,8 +76,8 @@ func TestDescriptorRoundTrip(t *testing.T) {
 		if len(got.Digests) == 0 {
 			got.Digests = nil
 		}
-		if diff := cmp.Diff(want, got); diff != "" {
-			t.Fatalf("descriptor %d changed on the way: %s", i, diff)
+		if !reflect.DeepEqual(want, got) {
+			t.Fatalf("descriptor %d changed on the way: %s", i, cmp.Diff(want, got))
 		}
 		for cut := range len(b) {
 			if err := parseDescriptor(b[:cut], &got, mem[:0]); err == nil {
