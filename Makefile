@@ -148,7 +148,7 @@ test-web: setup ## The pages in Chromium, those of a real pair too: a part of te
 
 .PHONY: test-long
 test-long: setup ## The end-to-end campaigns in full, with their figures (hours)
-	COLOD_LONG=1 $(GO) test -count=1 -v -timeout 1h -run '^(TestHammer|TestRealLossesUnderLoad|TestRealPause)$$' ./qmp
+	COLOD_LONG=1 CGO_ENABLED=1 $(GO) test -race -count=1 -v -timeout 1h -run '^Test(Hammer|RealLossesUnderLoad|RealPause|TwoContenders|Flips)$$' ./qmp ./coordinator/arbiter/etcd ./netfilter
 	COLOD_LONG=1 COLOD_RESULTS=$(RESULTS) $(GO) test -count=1 -v -timeout 12h ./internal/lab/e2e
 
 .PHONY: fuzz

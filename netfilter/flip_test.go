@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"colod/internal/long"
 	"colod/internal/must"
 	"colod/netfilter"
 	"colod/proxy/afpacket"
@@ -213,7 +214,7 @@ func (c *carrier) flip(from, to netfilter.Mode) {
 // forget drops frames which the kernel has carried.
 func (c *carrier) forget(n int) { c.queue, c.times = c.queue[n:], c.times[n:] }
 
-// TestFlips changes the mode 1,000 times (after two minutes 100 are enough) while the guest sends numbered frames without a pause. Each frame arrives at
+// TestFlips changes the mode 300 times, or 1,000 in a long run (after two minutes 100 are enough) while the guest sends numbered frames without a pause. Each frame arrives at
 // the client exactly once, or, in Mute, not at all: none twice, none that was held, and none is lost at a change.
 func TestFlips(t *testing.T) {
 	s := newSite(t)
@@ -274,7 +275,7 @@ func TestFlips(t *testing.T) {
 		t.Fatalf("a new path starts in mode %v", from)
 	}
 	began := time.Now()
-	for i := 0; i < 1000 && (i < 100 || time.Since(began) < 2*time.Minute); i++ { // fewer on a machine that has no time
+	for i := 0; i < long.Or(300, 1000) && (i < 100 || time.Since(began) < 2*time.Minute); i++ { // fewer on a machine that has no time
 		to := modes[rng.IntN(len(modes))]
 		if to == from {
 			to = modes[(int(to)+rng.IntN(3))%4] // another one

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"colod/internal/long"
 	"colod/internal/must"
 	"colod/qmp/qmptest"
 )
@@ -58,12 +59,12 @@ func storm(t testing.TB, closing float64) string {
 	})
 }
 
-// TestHammer runs 10,000 commands beside an event storm, from several goroutines, over connections
+// TestHammer runs thousands of commands beside an event storm, from several goroutines, over connections
 // that close at random: each command gets its own reply or an error, every event comes in order.
 func TestHammer(t *testing.T) {
 	ctx := testContext(t, 8*time.Minute)
-	path := storm(t, 0.001)
-	const commands, workers = 10_000, 4
+	commands, workers := long.Or(2000, 10_000), 4
+	path := storm(t, 10/float64(commands))
 	replies, broken := 0, 0
 	for n := 0; n < commands; {
 		m, err := Dial(ctx, path, nil)

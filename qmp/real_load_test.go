@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"colod/internal/long"
 	"colod/internal/must"
 	"colod/qmp/relay"
 )
@@ -80,10 +81,7 @@ func works(t testing.TB, v *VM) {
 // checkpoint; the survivor, of either kind, becomes the primary of a new secondary. The guest's
 // memory must always be whole. COLOD_LONG=1 takes more rounds.
 func TestRealLossesUnderLoad(t *testing.T) {
-	rounds := 8
-	if os.Getenv("COLOD_LONG") != "" {
-		rounds = 50
-	}
+	rounds := long.Or(8, 50)
 	ctx := testContext(t, 10*time.Minute)
 	p := launch(t, loadedConfig(t, "p"), false)
 	works(t, p)

@@ -4,13 +4,13 @@ import (
 	"context"
 	"crypto/tls"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"testing"
 	"time"
 
 	"colod/internal/conntest"
+	"colod/internal/long"
 	"colod/internal/must"
 	"colod/internal/netnstest"
 	"colod/qmp/relay"
@@ -110,10 +110,7 @@ func relayPair(t testing.TB, a, b *netnstest.NS, wrap func(c net.Conn, server bo
 // channel, in the same run, TCP between two network namespaces. COLOD_LONG=1 takes 100 checkpoints
 // of each instead of a few.
 func TestRealPause(t *testing.T) {
-	many, few := 50, 10
-	if os.Getenv("COLOD_LONG") != "" {
-		many, few = 100, 100
-	}
+	many, few := long.Or(50, 100), long.Or(10, 100)
 	a, b := twoNodes(t)
 	report := func(name string, p *VM, n int) time.Duration {
 		d := pauses(t, p, n)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"colod/coordinator/arbiter"
+	"colod/internal/long"
 	"colod/internal/must"
 )
 
@@ -17,7 +18,7 @@ import (
 // answer, and compares what each was told with etcd's own history.
 func TestTwoContenders(t *testing.T) {
 	c := newCluster(t, 3)
-	const generations = 2000
+	generations := long.Or[uint64](500, 2000)
 	var mu sync.Mutex
 	winners := map[uint64][]string{} // by generation: who was told that it has won
 	maybe := map[uint64][]string{}   // who was told that nobody knows

@@ -23,8 +23,8 @@ func TestTorture(t *testing.T) {
 		bound       time.Duration
 		short, long time.Duration
 	}{
-		{"lockstep", 0, 200 * time.Second, time.Hour},
-		{"epoch", 20 * time.Millisecond, 80 * time.Second, 15 * time.Minute},
+		{"lockstep", 0, 60 * time.Second, time.Hour},
+		{"epoch", 20 * time.Millisecond, 40 * time.Second, 15 * time.Minute},
 	} {
 		t.Run(c.mode, func(t *testing.T) {
 			opt := lab.TortureOptions{Lab: sharedOptions, Seed: tortureSeed, For: c.short, Evidence: t.TempDir(), Out: &logWriter{t: t}}
