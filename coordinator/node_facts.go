@@ -89,7 +89,7 @@ func factsOf(e *registry.Node) placement.Facts {
 	return placement.Facts{
 		Name: e.Name, Domain: e.Domain, QEMU: e.QEMU, Machines: e.Machines, CPUs: e.Models, Guests: e.Guests, Accel: e.Accel,
 		CPUFlags: e.CPUFlags, CPUCount: e.CPUs, MemTotal: e.MemTotal, MemFree: e.MemFree, Maintenance: e.Maintenance,
-		Pairs: e.Running, Spare: e.Spare, Env: e.Env,
+		Pairs: e.Running, Spare: e.Spare, Env: e.Env, Starting: len(e.Accel) == 0,
 	}
 }
 

@@ -178,13 +178,13 @@ func TestNoPart(t *testing.T) {
 	}
 }
 
-// TestNoRoom: a node that a guest does not fit on refuses, with the reason.
+// TestNoRoom: a node that a guest does not fit on refuses, with the reason, although it is connected before it has asked its QEMU.
 func TestNoRoom(t *testing.T) {
 	p := newTestPair(t)
 	p.start("a")
 	p.awaitState("a", "solo", "speaker")
 	n := p.prepare("b")
-	n.plat.SetFacts(platform.HostFacts{Machines: []string{"q35"}, Accel: []string{"tcg"}})
+	n.plat.SetFacts(platform.HostFacts{Machines: []string{"q35"}, Accel: []string{"tcg"}}, 500*time.Millisecond)
 	p.launch(n)
 	p.await("a", "the reason", func(s api.PairStatus) bool {
 		return s.State == "solo" && strings.Contains(s.Reason, `QEMU there has no machine type "pc-i440fx-7.2"`)

@@ -267,7 +267,7 @@ func (d *Driver) act(a pair.Action) {
 	case pair.Forget:
 		d.forget()
 	case pair.Choose:
-		d.choose(a)
+		d.choose(a, d.loop.now()+factsWait)
 	case pair.Fence:
 		d.watchers.Go(func() { d.post(pair.FencedNode{Op: a.Op, Err: fence(d.ctx, d.cfg, a.Node, d.log, d.audit)}) })
 	case pair.Maintained:

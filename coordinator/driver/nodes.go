@@ -5,14 +5,19 @@ import (
 	"net"
 	"os"
 	"slices"
+	"time"
 
 	"colod/coordinator/pair"
 	"colod/coordinator/peer"
 	"colod/coordinator/placement"
 )
 
-// choose is called on the loop.
-func (d *Driver) choose(a pair.Choose) {
+// factsWait is how long a node that has just started may take to find out what it can run. Until then nothing speaks against it, although the
+// guest might not work there. After this time the guest is copied there anyway, which is better than no protection.
+const factsWait = 5 * time.Second
+
+// choose is called on the loop. It answers by the time latest.
+func (d *Driver) choose(a pair.Choose, latest time.Duration) {
 	h := d.vm.Load()
 	if h != nil {
 		if why := mayCopy(h.VM, d.cfg); why != "" {
@@ -27,6 +32,10 @@ func (d *Driver) choose(a pair.Choose) {
 		all[i].Unreached = slices.Contains(a.Unreached, all[i].Name)
 	}
 	node, reason, refused := placement.Choose(needs, all)
+	if d.loop.now() < latest && slices.ContainsFunc(all, func(f placement.Facts) bool { return f.Name == node && f.Starting }) {
+		time.AfterFunc(20*time.Millisecond, func() { d.loop.box.post(func() { d.choose(a, latest) }) })
+		return
+	}
 	ev := pair.Chosen{Op: a.Op, Peer: node, Reason: reason}
 	switch {
 	case node == "" && len(all) == 0:

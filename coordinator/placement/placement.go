@@ -48,6 +48,7 @@ type Facts struct {
 	Pairs        int      // pairs that have a VM there
 	Spare        bool     // takes pairs that do not list it
 	Env          []string // names of the variables that it sets for those
+	Starting     bool     // its colod has just started, and does not know yet what the host can run
 	Unreached    bool     // clients would not reach the guest there
 }
 

@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/rs/zerolog"
 
@@ -65,6 +66,7 @@ type Platform struct {
 	data      []*DataPath
 	paths     []string // what was done with the path
 	facts     platform.HostFacts
+	factsTake time.Duration
 }
 
 // FailLaunches makes each launch of a VM fail with err, until it is called with nil.
@@ -84,8 +86,10 @@ func (p *Platform) FailPaths(bridge string, err error) {
 	p.pathErr[bridge] = err
 }
 
-// SetFacts changes what the host can run, before a node asks for it.
-func (p *Platform) SetFacts(f platform.HostFacts) { p.facts = f }
+// SetFacts changes what the host can run, and how long it takes to find that out, before a node asks for it.
+func (p *Platform) SetFacts(f platform.HostFacts, takes time.Duration) {
+	p.facts, p.factsTake = f, takes
+}
 
 // PathCalls are the modes that the guest's path was given, and how it was closed, in order.
 func (p *Platform) PathCalls() []string {
@@ -220,7 +224,10 @@ func (p *Platform) ClaimVM(_ context.Context, dir string, f qmp.Foreign) (platfo
 // TakePath is OpenPath.
 func (p *Platform) TakePath(c *config.Pair) (platform.Path, error) { return p.OpenPath(c) }
 
-func (p *Platform) Facts(context.Context, string) platform.HostFacts { return p.facts }
+func (p *Platform) Facts(context.Context, string) platform.HostFacts {
+	time.Sleep(p.factsTake)
+	return p.facts
+}
 
 func (p *Platform) EndStale(context.Context, string) error { return nil }
 
