@@ -210,7 +210,7 @@ type Hold struct {
 // Epoch configures periodic checkpoints.
 type Epoch struct {
 	Interval     Duration `yaml:"interval" default:"25ms" doc:"Time between two checkpoints while the guest sends or receives something, at least 5ms. With latency_bound it is the longest time. A quiet guest gets a checkpoint about once a second."`
-	LatencyBound Duration `yaml:"latency_bound" default:"0s" doc:"Longest time that output may wait. colod then chooses the interval by how long checkpoints take. 0s means no limit."`
+	LatencyBound Duration `yaml:"latency_bound" default:"0s" doc:"Longest time that output may wait. colod then chooses the interval by how long checkpoints take. If they are too long for the bound, the guest still runs for a quarter of their time. 0s means no limit."`
 }
 
 // Checkpoint configures checkpoints.

@@ -76,6 +76,9 @@ const (
 	// bounded epochs (30 ms) under ping, HTTP and redis, of which 0.7 % held a checkpoint that alone was longer: without it 3.3 % are
 	// beyond the bound, with 1.1 2.0 %, 1.2 1.4 %, 1.3 1.1 %, at intervals of 11.6, 10.1, 8.9 and 8.0 ms.
 	headroom = 1.3
+	// leastShare: between two checkpoints the guest runs for this part of their usual length at least, whatever the bound. Otherwise a host
+	// whose checkpoints reach the bound now and then leaves it a twentieth of the time, and each answer takes many epochs.
+	leastShare = 0.25
 	// smooth is the weight of the newest checkpoint in their mean.
 	smooth = 0.125
 )
@@ -103,6 +106,7 @@ type Controller struct {
 	waited   float64       // by them in sum, s
 	total    float64       // decayed maximum of what a checkpoint adds to the interval, s
 	mean     float64       // smoothed mean of that, s
+	usual    float64       // the same, but none counts as longer than the one before it, or than twice the LatencyBound
 
 	trying    bool          // lock-step is on trial
 	starting  bool          // it begins with the next checkpoint
@@ -172,13 +176,14 @@ func (c *Controller) interval() time.Duration {
 		return c.cfg.Interval
 	}
 	d := c.cfg.LatencyBound - time.Duration(c.total*headroom*float64(time.Second))
-	return min(max(d, MinBoundInterval), c.cfg.Interval)
+	return min(max(d, MinBoundInterval, seconds(c.usual*leastShare)), c.cfg.Interval)
 }
 
 // Checkpoint tells of a completed checkpoint: how long it held output, from the request to the release, and whether
 // divergence had asked for it.
 func (c *Controller) Checkpoint(total time.Duration, diverged bool) {
 	c.remember(total)
+	c.usual += (min(total, c.quiet.cost, 2*c.cfg.LatencyBound).Seconds() - c.usual) * smooth
 	c.quiet.cost = total
 	if c.mean == 0 {
 		c.mean = total.Seconds()

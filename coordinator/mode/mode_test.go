@@ -347,3 +347,26 @@ func TestEqualOutputOfASlowSecondary(t *testing.T) {
 		}
 	}
 }
+
+// TestBoundLeavesTheGuestTime: where checkpoints use up the bound, the guest still runs for a fifth of the time. A single long one does not
+// lengthen the epochs after it.
+func TestBoundLeavesTheGuestTime(t *testing.T) {
+	const ms = time.Millisecond
+	for _, tt := range []struct {
+		name              string
+		usual, last, want time.Duration
+	}{
+		{"as long as the bound", 20 * ms, 20 * ms, 5 * ms},
+		{"much longer", 200 * ms, 200 * ms, 10 * ms},
+		{"a single long one", 2 * ms, 2 * time.Second, MinBoundInterval},
+	} {
+		c := New(Config{Kind: Epoch, LatencyBound: 20 * ms}, 0)
+		for range 100 {
+			c.Checkpoint(tt.usual, false)
+		}
+		c.Checkpoint(tt.last, false)
+		if got := c.Decision().Interval; got != tt.want {
+			t.Errorf("%s: the guest runs for %v, want %v", tt.name, got, tt.want)
+		}
+	}
+}
