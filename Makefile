@@ -21,6 +21,10 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) $(if $(findstring -trimpath,$(shell
 COMPUTING := ./coordinator/{audit,guest,metrics,mode,pace,pair,placement,registry,rfb,statefile,tally} ./proxy/{inputlog,seqadj} ./qmp/relay/differ
 RACE = $(shell comm -23 <($(GO) list ./coordinator/... ./proxy/... ./qmp/... ./internal/lab/client/... ./internal/report ./internal/record | sort) \
 	<($(GO) list $(COMPUTING) | sort))
+# Those of them that take longest. They begin first, so that none of them ends alone.
+SLOW_RACE := ./qmp ./qmp/disk ./coordinator ./coordinator/arbiter/etcd ./proxy
+# Many tests wait for a time limit, so one package more is tested at once than there are processors.
+PACKAGES_AT_ONCE := $(shell echo $$(($$(nproc) + 1)))
 # All others but the end-to-end tests, which run alone.
 UNIT = $(filter-out %/internal/lab/e2e $(RACE),$(shell $(GO) list ./...))
 
@@ -115,7 +119,7 @@ lint: ## Check format, go vet and staticcheck
 
 .PHONY: unit
 unit: ## Run the tests of packages without goroutines, and those of colod-witness
-	$(GO) test -vet=off -timeout 10m $(UNIT)
+	$(GO) test -vet=off -p $(PACKAGES_AT_ONCE) -timeout 10m $(UNIT)
 	$(WITNESS) test -timeout 10m .
 
 .PHONY: model
@@ -124,7 +128,7 @@ model: ## Check the model of the pair protocol with spin (not a part of test)
 
 .PHONY: race
 race: ## Run the tests of concurrent packages under the race detector
-	CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 15m $(RACE)
+	CGO_ENABLED=1 $(GO) test -race -vet=off -p $(PACKAGES_AT_ONCE) -timeout 15m $(SLOW_RACE) $(RACE)
 
 .PHONY: e2e
 e2e: ## Run the end-to-end tests: real QEMU pairs, real clients, real faults

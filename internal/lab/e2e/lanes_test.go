@@ -26,9 +26,25 @@ func beginLanes() {
 	}
 }
 
+// lengthy are the tests that take minutes, and have no lane yet.
+var lengthy sync.WaitGroup
+
 // beside runs the test in a lab of its own, beside others.
 func beside(t *testing.T) {
 	t.Parallel()
+	lengthy.Wait()
+	takeLane(t)
+}
+
+// besideEarly is beside for a test that takes minutes. If it began last, it would keep the run going while the other lanes are empty.
+func besideEarly(t *testing.T) {
+	lengthy.Add(1)
+	defer lengthy.Done()
+	t.Parallel()
+	takeLane(t)
+}
+
+func takeLane(t *testing.T) {
 	lanes <- struct{}{}
 	t.Cleanup(func() { <-lanes })
 	timed(t)

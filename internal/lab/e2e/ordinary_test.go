@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -32,7 +33,7 @@ type ordinaryVM struct {
 // secondary has followed for two minutes under use of the agent, with a restart after each fifth, too. Then its clock is watched in
 // each mode, it gets several processors, and it uses a licence dongle.
 func TestOrdinaryVM(t *testing.T) {
-	beside(t)
+	besideEarly(t)
 	t.Run("takeovers", takeovers)
 	if long {
 		t.Run("clock", clocks)
@@ -290,10 +291,20 @@ func (vm ordinaryVM) reboot(t *testing.T) {
 func (vm ordinaryVM) serving(t *testing.T, right func(id string) bool) {
 	t.Helper()
 	for start := time.Now(); ; time.Sleep(time.Second) {
-		id, err := vm.ssh(t.Context(), "cat /proc/sys/kernel/random/boot_id && systemctl is-active --quiet nginx && systemctl is-active --quiet postgresql@15-main")
+		// A login costs an emulated guest seconds, which its boot needs. So none is tried before the database listens.
+		id, err := "", vm.In(lab.Client, func() error {
+			conn, err := net.DialTimeout("tcp", image.GuestIPv4+":5432", 5*time.Second)
+			if err != nil {
+				return err
+			}
+			return conn.Close()
+		})
+		if err == nil {
+			id, err = vm.ssh(t.Context(), "cat /proc/sys/kernel/random/boot_id && systemctl is-active --quiet nginx && systemctl is-active --quiet postgresql@15-main")
+		}
 		if err == nil && right(id) {
 			return
-		} else if time.Since(start) > 5*time.Minute {
+		} else if time.Since(start) > 10*time.Minute { // two copies boot, beside another lab
 			t.Fatalf("the guest has not booted: %v: %s", err, id)
 		}
 	}

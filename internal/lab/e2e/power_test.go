@@ -15,7 +15,7 @@ import (
 // TestPowerFailure walks through the tables of "Both hosts lost power" in docs/troubleshooting.md: whichever host comes back, the guest goes on from
 // the last state that a client has seen, or a person decides.
 func TestPowerFailure(t *testing.T) {
-	beside(t)
+	besideEarly(t)
 	l := up(t, "power", lab.Options{Disk: "32M", NoRestart: true})
 	const primary, secondary = 0, 1
 	const force = "vm start guest --force --yes"

@@ -11,13 +11,17 @@ import (
 func TestQ35(t *testing.T) {
 	beside(t)
 	l := up(t, "q35", lab.Options{Machine: "q35"})
-	for round := range rounds(2, 10) {
+	n := rounds(2, 10)
+	for round := range n {
 		s := begin(t, l, working, ordinary()...)
 		before := status(t, l)
 		fault(t, l, lab.KillVM, before.Speaker)
 		now, _ := awaitSpeaker(t, l, before)
 		took := again(t, l)
 		t.Logf("round %d: protected again after %.1f s, clients waited %.0f ms", round+1, took.Seconds(), silence(finished(t, s)))
+		if round == n-1 {
+			break
+		}
 		if err := l.Operate(t.Context(), now.Speaker, "vm", "reboot", now.Pair); err != nil {
 			t.Fatal(err)
 		}
