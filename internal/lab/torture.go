@@ -167,7 +167,8 @@ func (t *torture) run(ctx context.Context) error {
 	defer func() { t.session.Close() }()
 	t.usage = NewUsageLog()
 	t.say(fmt.Sprintf("seed %d, %d nodes, %d paths, %d members of etcd, %s", t.opt.Seed, r.Nodes, r.Paths, r.Members, r.Accel))
-	for n := t.opt.From; time.Since(t.start) < t.opt.For && ctx.Err() == nil; n++ {
+	began := time.Now() // on a slow machine, connecting may have taken longer than a short torture
+	for n := t.opt.From; time.Since(began) < t.opt.For && ctx.Err() == nil; n++ {
 		if t.opt.Steps > 0 && n >= t.opt.From+t.opt.Steps {
 			break
 		}

@@ -17,7 +17,7 @@ const tortureSeed = 3
 // and three members of etcd, in lock-step and in epochs. In the long run it lasts an hour and a quarter and begins with
 // the seed of the run.
 func TestTorture(t *testing.T) {
-	besideEarly(t)
+	timed(t) // alone: beside another lab, tight epochs leave an emulated guest too little time for a login
 	for _, c := range []struct {
 		mode        string
 		bound       time.Duration
