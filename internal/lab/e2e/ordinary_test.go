@@ -33,7 +33,7 @@ type ordinaryVM struct {
 // secondary has followed for two minutes under use of the agent, with a restart after each fifth, too. Then its clock is watched in
 // each mode, it gets several processors, and it uses a licence dongle.
 func TestOrdinaryVM(t *testing.T) {
-	besideEarly(t)
+	timed(t) // alone: its two copies keep two processors busy, and beside another lab they need ten minutes for a reboot
 	t.Run("takeovers", takeovers)
 	if long {
 		t.Run("clock", clocks)
@@ -304,7 +304,7 @@ func (vm ordinaryVM) serving(t *testing.T, right func(id string) bool) {
 		}
 		if err == nil && right(id) {
 			return
-		} else if time.Since(start) > 10*time.Minute { // two copies boot, beside another lab
+		} else if time.Since(start) > 10*time.Minute { // two copies boot
 			t.Fatalf("the guest has not booted: %v: %s", err, id)
 		}
 	}
