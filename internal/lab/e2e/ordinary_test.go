@@ -304,7 +304,7 @@ func (vm ordinaryVM) serving(t *testing.T, right func(id string) bool) {
 		}
 		if err == nil && right(id) {
 			return
-		} else if time.Since(start) > 10*time.Minute { // two copies boot
+		} else if time.Since(start) > 5*time.Minute {
 			t.Fatalf("the guest has not booted: %v: %s", err, id)
 		}
 	}

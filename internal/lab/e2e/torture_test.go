@@ -18,18 +18,13 @@ const tortureSeed = 3
 // the seed of the run.
 func TestTorture(t *testing.T) {
 	timed(t) // alone: its guest is always busy, and its clients wait for a minute at most
-	// Where checkpoints take 15 ms, a bound of 20 leaves the guest a fifth of the time, and the login by ssh takes its whole minute.
-	bound := 100 * time.Millisecond
-	if long {
-		bound = 20 * time.Millisecond
-	}
 	for _, c := range []struct {
 		mode        string
 		bound       time.Duration
 		short, long time.Duration
 	}{
 		{"lockstep", 0, 60 * time.Second, time.Hour},
-		{"epoch", bound, 40 * time.Second, 15 * time.Minute},
+		{"epoch", 20 * time.Millisecond, 40 * time.Second, 15 * time.Minute},
 	} {
 		t.Run(c.mode, func(t *testing.T) {
 			opt := lab.TortureOptions{Lab: sharedOptions, Seed: tortureSeed, For: c.short, Evidence: t.TempDir(), Out: &logWriter{t: t}}
