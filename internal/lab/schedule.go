@@ -193,10 +193,10 @@ var transfers = []client.Load{
 
 // lasting are the connections that live through a whole torture.
 var lasting = []client.Load{
+	{Kind: client.SSH, Name: "ssh session"}, // first, so that it logs in before the others load the guest
 	{Kind: client.Echo, Name: "echo", Rate: 40 << 10},
 	{Kind: client.Echo, Name: "echo over IPv6", Host: image.GuestIPv6, Rate: 40 << 10},
 	{Kind: client.Counter, Name: "http counter", Rate: 5},
 	{Kind: client.Redis, Name: "redis", Rate: 10},
-	{Kind: client.SSH, Name: "ssh session"},
 	{Kind: client.UDPEcho, Name: "udp echo", Rate: 20},
 }

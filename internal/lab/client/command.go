@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 )
@@ -34,6 +35,14 @@ func Command() *cobra.Command {
 	}
 }
 
+// awaitOpen returns when the client has its connection, or will get none.
+func (m *meter) awaitOpen(ctx context.Context) {
+	for r := m.snapshot(false); !r.Open && !r.Done && r.Error == "" && ctx.Err() == nil; r = m.snapshot(false) {
+		time.Sleep(20 * time.Millisecond)
+	}
+}
+
+// serve runs the loads. If the first is an ssh session, the others wait for its login, which needs seconds of an emulated guest's processor.
 func serve(ctx context.Context, in io.Reader, out io.Writer) error {
 	lines := bufio.NewScanner(in)
 	lines.Buffer(nil, 1<<20)
@@ -55,7 +64,11 @@ func serve(ctx context.Context, in io.Reader, out io.Writer) error {
 			l.Name = string(l.Kind)
 		}
 		meters[i] = &meter{r: Report{Name: l.Name, Kind: l.Kind}, stop: stop}
-		running.Go(func() { run(ctx, l, meters[i]) })
+		if i > 0 && loads[0].Kind == SSH {
+			running.Go(func() { meters[0].awaitOpen(stop); run(ctx, l, meters[i]) })
+		} else {
+			running.Go(func() { run(ctx, l, meters[i]) })
+		}
 	}
 	enc := json.NewEncoder(out)
 	report := func(mark bool) error {
