@@ -3,9 +3,9 @@
 # each host is a machine with its own kernel. QEMU emulates AMD's SVM, so Debian's kernel loads kvm_amd and has /dev/kvm. That is 10 to
 # 30 times slower than a real host, but it runs all of KVM's code.
 #
-# HOSTS_SMP=1 and HOSTS_MEMORY=4G are each host's processors and memory, HOSTS_NICE=-5 its priority on this machine. A host's console is in
-# $HOSTS_DIR/HOST/console, with the journal.
-# Needs mmdebstrap, e2fsprogs, qemu-utils and openssh-client.
+# HOSTS_SMP=1 and HOSTS_MEMORY=4G are each host's processors and memory, HOSTS_NICE=-5 its priority on this machine. With HOSTS_SLOWER=5
+# its clock needs five seconds for one (kvm-shim.c). A host's console is in $HOSTS_DIR/HOST/console, with the journal.
+# Needs gcc, mmdebstrap, e2fsprogs, qemu-utils and openssh-client.
 # shellcheck disable=SC2153,SC2154 # the variables are those of hosts.sh
 
 # The packages of a host's disk: it has what colod needs, so that nothing is installed on a slow host but colod.
@@ -16,7 +16,8 @@ kvm_packages=("${HOSTS_PACKAGES[@]}" linux-image-amd64 systemd systemd-sysv dbus
 hosts_base() {
 	mkdir -p "$HOSTS_CACHE"
 	kvm_made kvm-qemu kvm_make_qemu && kvm_qemu=$kvm_dir || return 1
-	kvm_made kvm-disk kvm_make_disk && base=$kvm_dir
+	kvm_made kvm-disk kvm_make_disk && base=$kvm_dir || return 1
+	cc -O2 -Wall -shared -fPIC -DSLOWER="${HOSTS_SLOWER:-1}" -o "$HOSTS_DIR/kvm-shim.so" "$top/deploy/test/kvm-shim.c"
 }
 
 # kvm_made NAME FUNCTION lets the function make a directory in the cache, unless it is there. Its name has a key of what it is made of:
@@ -132,7 +133,7 @@ hosts_start() {
 	# shellcheck disable=SC2016 # expanded by that shell
 	nice -n "${HOSTS_NICE:--5}" setsid sh -c 'nice 2>/dev/null >/proc/self/autogroup; exec "$@"' - \
 		ip netns exec "$HOSTS_ID-sw" setpriv --pdeathsig KILL "$r/lib/x86_64-linux-gnu/ld-linux-x86-64.so.2" --library-path "$r/lib/x86_64-linux-gnu" \
-		"$r/bin/qemu-system-x86_64" -L "$r/share/qemu" -L "$r/share/seabios" -name "$HOSTS_ID-$n" \
+		--preload "$HOSTS_DIR/kvm-shim.so" "$r/bin/qemu-system-x86_64" -L "$r/share/qemu" -L "$r/share/seabios" -name "$HOSTS_ID-$n" \
 		-accel tcg,thread=multi,tb-size=1024 -cpu EPYC -smp "${HOSTS_SMP:-1}" -m "${HOSTS_MEMORY:-4G}" \
 		-nodefaults -no-reboot -display none -chardev "file,id=console,path=$d/console,append=on" -serial chardev:console \
 		-drive "file=$d/disk.qcow2,if=virtio" -kernel "$base/vmlinuz" -initrd "$base/initrd" \
@@ -175,6 +176,14 @@ kvm_ssh() {
 on() { kvm_ssh "$1" "root@$(cat "$HOSTS_DIR/$1/address")" "$(printf '%q ' env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root "${@:2}")"; }
 
 hosts_journal() { if [[ $2 == all ]]; then cat "$HOSTS_DIR/$1/console"; else tail -n "$2" "$HOSTS_DIR/$1/console"; fi; }
+
+# processor_check fails if the processors of a host disturb each other, which would end guests at random later.
+processor_check() {
+	((${HOSTS_SMP:-1} > 1)) || return 0
+	cc -O2 -Wall -static -pthread -o "$HOSTS_DIR/shared/kvm-check" "$top/deploy/test/kvm-check.c"
+	on "$1" timeout 120 sh -c 'until [ -e /dev/kvm ]; do sleep 0.2; done; /srv/shared/kvm-check' ||
+		{ echo "the emulated processors of host $1 disturb each other: see deploy/test/kvm-shim.c" >&2; return 1; }
+}
 
 # processor_watch has the host note each processor of a guest that resets itself because it cannot even deliver a fault (exit 127 of SVM).
 processor_watch() {
