@@ -14,7 +14,6 @@ import (
 
 	"colod/internal/lab"
 	"colod/internal/lab/client"
-	"colod/internal/lab/image"
 )
 
 // TestDisk: a guest whose redis has each write on a replicated disk before it answers, with a second replicated disk and
@@ -110,16 +109,6 @@ func TestDisk(t *testing.T) {
 			t.Errorf("second image of node %s: %q, want %d rounds", node, got, n)
 		}
 	}
-}
-
-// inGuest runs a command in the guest, and returns what it said.
-func inGuest(t *testing.T, l *lab.Lab, command string) string {
-	t.Helper()
-	out, err := l.Command(t.Context(), lab.Client, append(append([]string{"ssh"}, client.SSHArgs(l.SSHKey(), l.KnownHosts())...), "root@"+image.GuestIPv4, command)...).CombinedOutput()
-	if err != nil {
-		t.Fatalf("%s: %v: %s", command, err, out)
-	}
-	return string(out)
 }
 
 // watchedDisk is watched for clients of redis: it also keeps what was answered.

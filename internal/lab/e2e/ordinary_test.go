@@ -33,16 +33,30 @@ type ordinaryVM struct {
 // secondary has followed for two minutes under use of the agent, with a restart after each fifth, too. Then its clock is watched in
 // each mode, it gets several processors, and it uses a licence dongle.
 func TestOrdinaryVM(t *testing.T) {
-	timed(t) // alone: its two copies keep two processors busy, and beside another lab they need ten minutes for a reboot
-	t.Run("takeovers", takeovers)
+	// Alone: its two copies keep two processors busy, and beside another lab they need too long for a reboot.
+	backups := t.TempDir()
+	var last ordinaryBackup
+	t.Run("takeovers", func(t *testing.T) { last = takeovers(t, backups) })
 	if long {
 		t.Run("clock", clocks)
 		t.Run("processors", processors)
 		t.Run("dongle", dongles)
 	}
+	if last.path != "" { // unless the takeovers have failed, or were not asked for
+		besideEarly(t)
+		last.boots(t)
+	}
 }
 
-func takeovers(t *testing.T) {
+// ordinaryBackup is a backup of the VM.
+type ordinaryBackup struct {
+	path    string // of its image
+	dir     string // of the VM's key and certificate
+	counted int64  // by the database before it was begun
+}
+
+// takeovers returns a backup, which is in the directory to.
+func takeovers(t *testing.T, to string) ordinaryBackup {
 	vm := importedVM(t, "lockstep", "scsi", 1)
 	vm.trims(t)
 	vm.precedes(t)
@@ -57,7 +71,7 @@ func takeovers(t *testing.T) {
 		}
 	}
 	v := vm.visit(t)
-	path, counted := vm.backUp(t, v)
+	last := vm.backUp(t, v, to)
 	v.leave(t)
 
 	if out, err := vm.ssh(t.Context(), "systemctl poweroff"); err != nil {
@@ -66,7 +80,7 @@ func takeovers(t *testing.T) {
 	if err := vm.AwaitState(t.Context(), "stopped"); err != nil {
 		t.Fatal(err)
 	}
-	restored(t, vm.dir, path, counted)
+	return last
 }
 
 // visit begins visits on both cards.
@@ -75,12 +89,11 @@ func (vm ordinaryVM) visit(t *testing.T) *visitors {
 	return visit(t, vm.Lab, filepath.Join(vm.dir, "web1.pem"), image.GuestIPv4, lab.CardIPv4(1))
 }
 
-// backUp makes a backup under visitors, while the agent holds the file systems still. It returns the image, and what the database had
-// counted to before.
-func (vm ordinaryVM) backUp(t *testing.T, v *visitors) (path string, counted int64) {
+// backUp makes a backup under visitors, while the agent holds the file systems still.
+func (vm ordinaryVM) backUp(t *testing.T, v *visitors, to string) ordinaryBackup {
 	t.Helper()
 	began, counted := time.Now(), v.last.Load()
-	out, err := backUp(t.Context(), vm.Lab, status(t, vm.Lab).Speaker, filepath.Join(t.TempDir(), "backup")+"/", "--json").Output()
+	out, err := backUp(t.Context(), vm.Lab, status(t, vm.Lab).Speaker, filepath.Join(to, "backup")+"/", "--json").Output()
 	var res backup.Result
 	if err == nil {
 		err = json.Unmarshal(out, &res)
@@ -90,7 +103,7 @@ func (vm ordinaryVM) backUp(t *testing.T, v *visitors) (path string, counted int
 	}
 	t.Logf("backed up after %.1f s", time.Since(began).Seconds())
 	v.goOn(t, "after the backup")
-	return res.Files[0].Path, counted
+	return ordinaryBackup{res.Files[0].Path, vm.dir, counted}
 }
 
 // domain is the VM as virsh dumpxml writes it, with its firmware and the path of its disk. colod lab has the second card's address.
@@ -219,8 +232,7 @@ func (vm ordinaryVM) takeOver(t *testing.T, follow time.Duration) {
 	start := time.Now()
 	v := vm.visit(t)
 	if follow > 0 {
-		path, _ := vm.backUp(t, v)
-		if err := os.Remove(path); err != nil {
+		if err := os.Remove(vm.backUp(t, v, t.TempDir()).path); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Until(start.Add(follow)))
@@ -310,14 +322,14 @@ func (vm ordinaryVM) serving(t *testing.T, right func(id string) bool) {
 	}
 }
 
-// restored boots a backup, whose database must have all that was answered before it was begun.
-func restored(t *testing.T, dir, path string, counted int64) {
+// boots starts the backup, whose database must have all that was answered before it was begun.
+func (b ordinaryBackup) boots(t *testing.T) {
 	t.Helper()
-	l := up(t, "restored", lab.Options{Own: &lab.Own{Image: path, UEFI: long}, Native: !long, Memory: "512M"})
-	ordinaryVM{l, dir}.serving(t, func(string) bool { return true })
-	v := visit(t, l, filepath.Join(dir, "web1.pem"), image.GuestIPv4)
+	l := up(t, "restored", lab.Options{Own: &lab.Own{Image: b.path, UEFI: long}, Native: !long, Memory: "512M"})
+	ordinaryVM{l, b.dir}.serving(t, func(string) bool { return true })
+	v := visit(t, l, filepath.Join(b.dir, "web1.pem"), image.GuestIPv4)
 	v.leave(t)
-	if v.first < counted {
-		t.Errorf("the backup's database counted to %d, want at least %d", v.first, counted)
+	if v.first < b.counted {
+		t.Errorf("the backup's database counted to %d, want at least %d", v.first, b.counted)
 	}
 }

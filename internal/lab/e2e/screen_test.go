@@ -26,7 +26,8 @@ func screens(t *testing.T, l *lab.Lab) {
 				return guest(fmt.Sprintf(`printf '\033[%dm\033[2J' > /dev/tty1`, code))
 			},
 			"listen": func(string) (string, error) {
-				return guest("rm -f /tmp/typed; (head -n 1 < /dev/tty1 > /tmp/line; mv /tmp/line /tmp/typed) > /dev/null 2>&1 &")
+				// It is open before a key comes. A subshell opens it, or it would be the session's terminal, which hangs up at its end.
+				return guest("rm -f /tmp/typed; (exec 3< /dev/tty1; (head -n 1 <&3 > /tmp/line; mv /tmp/line /tmp/typed) > /dev/null 2>&1 &); true")
 			},
 			"typed": func(string) (string, error) {
 				return guest("for i in $(seq 100); do [ -e /tmp/typed ] && break; sleep 0.1; done; cat /tmp/typed || true")
