@@ -34,7 +34,7 @@ func backInTime(t *testing.T, l *lab.Lab) {
 	inGuest(t, l, "echo before >> /data/log && sync")
 	old := log()
 	// Only memory has what it counts.
-	inGuest(t, l, "setsid sh -c 'n=0; while sleep 0.1; do n=$((n+1)); echo $n > /count; done' > /dev/null 2>&1 < /dev/null &")
+	inGuest(t, l, "setsid sh -c 'n=0; while sleep 0.1; do n=$((n+1)); echo $n > /count.new; mv /count.new /count; done' > /dev/null 2>&1 < /dev/null &")
 	counted := func() (n int) {
 		t.Helper()
 		if _, err := fmt.Sscan(inGuest(t, l, "sleep 0.3; cat /count"), &n); err != nil {
