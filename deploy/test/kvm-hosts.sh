@@ -3,8 +3,8 @@
 # each host is a machine with its own kernel. QEMU emulates AMD's SVM, so Debian's kernel loads kvm_amd and has /dev/kvm. That is 10 to
 # 30 times slower than a real host, but it runs all of KVM's code.
 #
-# HOSTS_SMP=1 and HOSTS_MEMORY=4G are each host's processors and memory, HOSTS_NICE=-5 its priority on this machine. With HOSTS_SLOWER=5
-# its clock needs five seconds for one (kvm-shim.c). A host's console is in $HOSTS_DIR/HOST/console, with the journal.
+# HOSTS_SMP=1 and HOSTS_MEMORY=4G are each host's processors and memory, HOSTS_NICE=-5 its priority on this machine. A host's console is in
+# $HOSTS_DIR/HOST/console, with the journal.
 # Needs gcc, mmdebstrap, e2fsprogs, qemu-utils and openssh-client.
 # shellcheck disable=SC2153,SC2154 # the variables are those of hosts.sh
 
@@ -17,7 +17,7 @@ hosts_base() {
 	mkdir -p "$HOSTS_CACHE"
 	kvm_made kvm-qemu kvm_make_qemu && kvm_qemu=$kvm_dir || return 1
 	kvm_made kvm-disk kvm_make_disk && base=$kvm_dir || return 1
-	cc -O2 -Wall -shared -fPIC -DSLOWER="${HOSTS_SLOWER:-1}" -o "$HOSTS_DIR/kvm-shim.so" "$top/deploy/test/kvm-shim.c"
+	cc -O2 -Wall -shared -fPIC -o "$HOSTS_DIR/kvm-shim.so" "$top/deploy/test/kvm-shim.c"
 }
 
 # kvm_made NAME FUNCTION lets the function make a directory in the cache, unless it is there. Its name has a key of what it is made of:

@@ -28,7 +28,7 @@ binary=$(realpath "${1:?$usage}")
 hosts=${2:?$usage} fault=${3:-vm} rounds=${4:-3}
 [[ "$hosts $fault" =~ ^(1 vm|2 (vm|power|both))$ && $rounds =~ ^[1-9][0-9]*$ ]] || { echo "$usage" >&2; exit 2; }
 export HOSTS_KVM=${HOSTS_KVM-auto}
-((hosts == 2)) || export HOSTS_BRIDGE=no HOSTS_SMP=${HOSTS_SMP:-2} HOSTS_MEMORY=${HOSTS_MEMORY:-6G} HOSTS_SLOWER=5
+((hosts == 2)) || export HOSTS_BRIDGE=no HOSTS_SMP=${HOSTS_SMP:-2} HOSTS_MEMORY=${HOSTS_MEMORY:-6G}
 # shellcheck source-path=SCRIPTDIR source=hosts.sh
 source "$here/hosts.sh"
 # shellcheck source-path=SCRIPTDIR source=guest.sh
@@ -77,7 +77,7 @@ lab_up() {
 	local options=(--cpu "${GUEST_CPU:-qemu64}" --smp "${GUEST_SMP:-1}" --disk="${GUEST_DISK:-}")
 	if [[ -n ${HOSTS_KVM:-} ]]; then
 		lab_host
-		options+=(--accel kvm --heartbeat-timeout "$((15 / HOSTS_SLOWER))s")
+		options+=(--accel kvm --heartbeat-timeout 15s)
 	else
 		mkdir -p "$HOSTS_DIR/a/up"
 		ln -s "$binary" "$HOSTS_DIR/colod"
