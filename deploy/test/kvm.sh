@@ -211,6 +211,9 @@ fi
 for host in "${HOSTS_UP[@]}"; do processor_watch "$host"; done
 ip -n "$clients" -6 addr replace 2001:db8::1/64 dev lan0 nodad
 echo "protected after $SECONDS s" >&2
+for address in 192.0.2.10 '[2001:db8::10]'; do # a client's kernel looks for a neighbour for 3 s, and a new secondary is slow at first
+	hosts_wait 60 "the guest does not answer at $address" client curl -gsf -m 60 -o /dev/null "http://$address/counter"
+done
 load
 for ((round = 1 + $(wc -l <"$HOSTS_DIR/rounds"); round <= rounds; round++)); do
 	what=$fault
