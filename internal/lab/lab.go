@@ -54,6 +54,7 @@ type Options struct {
 	CDROMs    []string // images of CDs; all nodes have the same files
 	Own       *Own     // an ordinary VM of the user's instead of the lab's guest
 	Agent     bool     // the guest has the QEMU guest agent
+	LateAgent bool     // after each boot, the driver of the agent's port is loaded only when a client posts to /agent
 	Screen    bool     // the guest has a screen and a keyboard
 	Crashes   bool     // the guest is rebooted when it crashes
 	Changing  int      // MiB of memory that the guest checks and changes all the time, and as much in which the copies differ; 0
@@ -313,8 +314,8 @@ func Up(ctx context.Context, opt Options) (_ *Lab, err error) {
 	if opt.Changing > 0 {
 		l.state.Append += fmt.Sprintf(" colod.dirty=%d colod.scatter=%[1]d", opt.Changing)
 	}
-	if l.state.Agent {
-		l.state.Append += " colod.agent=6s" // from the device to its driver, as on a system with udev
+	if opt.LateAgent {
+		l.state.Append += " colod.agent=late"
 	}
 	for _, c := range l.moreCards() {
 		l.state.Append += " " + c.arg + "=" + c.IPv4 + "/24"

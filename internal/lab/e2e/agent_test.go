@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"colod/internal/lab"
+	"colod/internal/lab/image"
 )
 
 // TestAgentAfterReboot: a guest crashes while it is protected, and is rebooted. The kernel finds the device of the guest agent's port
@@ -13,16 +14,19 @@ import (
 // the reboot. The agent answers after the takeover all the same.
 func TestAgentAfterReboot(t *testing.T) {
 	beside(t)
-	l := up(t, "agent", lab.Options{Agent: true, Crashes: true})
+	l := up(t, "agent", lab.Options{Agent: true, LateAgent: true, Crashes: true})
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	told := func() (*lab.Status, bool) {
 		st, err := l.Status(ctx)
 		return st, err == nil && st.Clock != nil && st.Clock.LagMS != nil
 	}
-	// answers waits until the agent has told the guest's clock.
+	// answers has the guest load the port's driver, and waits until the agent has told the guest's clock.
 	answers := func(when string) *lab.Status {
 		t.Helper()
+		if out, err := l.Command(ctx, lab.Client, "curl", "-sSf", "-d", "", "http://"+image.GuestIPv4+"/agent").CombinedOutput(); err != nil {
+			t.Fatalf("%s the guest does not load the driver: %v: %s\n%s", when, err, out, l.Logs(40))
+		}
 		for start := time.Now(); ; time.Sleep(200 * time.Millisecond) {
 			st, ok := told()
 			if ok {

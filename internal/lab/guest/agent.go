@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -30,11 +31,17 @@ func hasPort() bool {
 	return false
 }
 
-// runAgent loads the port's driver and keeps the agent running. after, a duration, is how long the driver comes after the device
-// was found: on a system with udev it is seconds.
-func runAgent(ctx context.Context, after string) {
-	if d, err := time.ParseDuration(after); err == nil {
-		time.Sleep(d)
+// agentAsked is closed by the first POST /agent.
+var (
+	agentAsked = make(chan struct{})
+	askAgent   = sync.OnceFunc(func() { close(agentAsked) })
+)
+
+// runAgent loads the port's driver and keeps the agent running. On a system with udev the driver comes seconds after the device was
+// found. A late agent stays in that state until it is asked for.
+func runAgent(ctx context.Context, late bool) {
+	if late {
+		<-agentAsked
 	}
 	if err := loadModules("agent-order"); err != nil {
 		fmt.Println("colod-guest:", err)

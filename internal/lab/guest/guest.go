@@ -61,7 +61,7 @@ func Main() error {
 		go s.onDisk().supervise(ctx)
 	}
 	if hasPort() {
-		go runAgent(ctx, cmdline()["colod.agent"])
+		go runAgent(ctx, cmdline()["colod.agent"] == "late")
 	}
 	go powerButton()
 	go dirty(cmdline()["colod.dirty"])
