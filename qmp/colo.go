@@ -15,6 +15,9 @@ const (
 	// maxBandwidth of the first copy in bytes/s: QEMU's default of 128 MiB/s does limit it.
 	maxBandwidth = 10 << 30
 	pollInterval = 5 * time.Millisecond
+	// progressInterval is the time between two looks at a first copy while the guest runs. Each takes QEMU's main lock, and on a
+	// busy host the processor, from the guest. The end of the copy is told by an event.
+	progressInterval = 250 * time.Millisecond
 	// hangAfter is how long the main loop may be silent before LostHeartbeat takes it for stuck on a
 	// frozen peer. Replies take less than 1 ms.
 	hangAfter = 250 * time.Millisecond
@@ -138,8 +141,6 @@ func (v *VM) StartColoAt(ctx context.Context, uri string) (time.Time, error) {
 	if err := v.mon.Run(ctx, "migrate", map[string]string{"uri": uri}, nil); err != nil {
 		return fail(err)
 	}
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
 	var run runState
 	watch := v.watchCopy()
 	for {
@@ -172,13 +173,17 @@ func (v *VM) StartColoAt(ctx context.Context, uri string) (time.Time, error) {
 		if run.coloExit {
 			return fail(fmt.Errorf("%w while it started", ErrColoExit))
 		}
+		wait := pollInterval
+		if m.Status == "active" && run.last == "" {
+			wait = progressInterval
+		}
 		select {
 		case e, ok := <-ev.C:
 			if !ok {
 				return fail(ev.Err())
 			}
 			run.take(e)
-		case <-tick.C:
+		case <-time.After(wait):
 		case <-v.Died():
 			return time.Time{}, fmt.Errorf("start COLO: %w: %s", ErrVMDied, v.DeathReport())
 		case <-ctx.Done():

@@ -140,6 +140,37 @@ func TestStartColoWaitsForResume(t *testing.T) {
 	}
 }
 
+// A copy takes minutes, and each question takes QEMU's main lock from the guest.
+func TestStartColoAsksSeldomWhileTheGuestRuns(t *testing.T) {
+	var asked []time.Time
+	path := qmptest.Serve(t, qmptest.Greeting, func(c *qmptest.Conn, cmd qmptest.Command) {
+		switch cmd.Name {
+		case "query-status":
+			_ = c.Return(cmd, `{"status": "running", "running": true}`)
+		case "query-colo-status":
+			_ = c.Return(cmd, `{"mode": "none"}`)
+		case "query-migrate":
+			if asked = append(asked, time.Now()); len(asked) < 3 {
+				_ = c.Return(cmd, `{"status": "active"}`)
+				return
+			}
+			_ = c.Event(time.Now(), "STOP", "")
+			_ = c.Event(time.Now(), "RESUME", "")
+			_ = c.Return(cmd, `{"status": "colo"}`)
+		default:
+			_ = c.Return(cmd, "")
+		}
+	})
+	m, err := Dial(testContext(t, 10*time.Second), path, nil)
+	must.OK(t, err)
+	defer m.Close()
+	_, err = vmOver(t, m).StartColo(testContext(t, 10*time.Second), "/x")
+	must.OK(t, err)
+	if took := asked[2].Sub(asked[0]); took < 2*progressInterval {
+		t.Errorf("three questions in %s", took)
+	}
+}
+
 // As seen of QEMU 10.0.2: the migration ends "completed", the guest stands in "postmigrate".
 func TestStartColoBrokenIsFoundAndGuestContinued(t *testing.T) {
 	v := scripted(t, startScript+`
