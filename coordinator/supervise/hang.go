@@ -24,7 +24,7 @@ const (
 	diskAfter = 30 * time.Second
 )
 
-// vitals are what one look at a VM shows.
+// vitals are what one look at a VM shows. CPU, Stopped and Runnable are only known without an answer.
 type vitals struct {
 	Answered bool   // its monitor has answered since the last look
 	CPU      uint64 // time on a processor of all its threads, ns; any unit will do, as only changes count

@@ -43,17 +43,14 @@ func (p *Pair) WatchVM(vm platform.Monitored, waits func() (state bool, disk Awa
 // ofDisk begins what the log says of the other node's disk; the pair's state machine names that node itself.
 const ofDisk = "the other node's disk: "
 
-// look looks once at the VM.
+// look looks once at the VM. Its threads are only read while its monitor is silent, because that is most of what a look costs.
 func (w *vmWatch) look(ctx context.Context) error {
-	answered := w.ask(ctx)
-	if answered {
+	v, alive := vitals{Answered: true}, true
+	if w.ask(ctx) {
 		w.tend(ctx)
+	} else if v, alive = ReadProcess(w.vm.PID()); !alive {
+		return nil // others tell of that
 	}
-	v, ok := ReadProcess(w.vm.PID())
-	if !ok {
-		return nil // it is dead, which others tell
-	}
-	v.Answered = answered
 	v.Waits, v.Awaits = w.waits()
 	reason, by := w.judge.Look(time.Since(w.start), v)
 	switch {

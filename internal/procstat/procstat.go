@@ -1,6 +1,6 @@
 // Package procstat reads the stat files that the kernel keeps for each process and thread (proc(5)).
 //
-// The coordinator reads them for every thread of QEMU five times per second: a reading takes three system calls and
+// The coordinator reads them for every thread of a silent QEMU five times per second: a reading takes three system calls and
 // allocates only the path. prometheus/procfs takes about twelve calls, and leaves out the exit code.
 package procstat
 
