@@ -1,7 +1,6 @@
 package priority
 
 import (
-	"runtime"
 	"sync"
 	"time"
 	"unsafe"
@@ -14,6 +13,12 @@ import (
 const calmEvery = 9 * time.Millisecond
 
 var calm sync.Once
+
+// goyield is runtime.Gosched without its wake-up of another thread, which would be a third of an idle process's wake-ups. The runtime
+// keeps it for other packages (go.dev/issue/67401).
+//
+//go:linkname goyield runtime.goyield
+func goyield()
 
 // Calm keeps the runtime's monitor thread (sysmon) at its slowest: it looks every 10 ms then. Left alone it sleeps while
 // the process is idle, and whenever a system call ends that sleep, looks every 20 µs for a millisecond and more. In a
@@ -29,13 +34,13 @@ func Calm() {
 			for {
 				unix.RawSyscall(unix.SYS_NANOSLEEP, uintptr(unsafe.Pointer(&ts)), 0, 0)
 				giveWay()
-				runtime.Gosched()
+				goyield()
 			}
 		}()
 	})
 }
 
-// giveWay is a call at which the runtime stops a goroutine that it has asked to: one with a frame that needs a look at the stack. Gosched is
+// giveWay is a call at which the runtime stops a goroutine that it has asked to: one with a frame that needs a look at the stack. goyield is
 // none, and forgets the request. Without giveWay a collection took up to 50 s on a busy host with two processors, and systemd's watchdog
 // ended colod.
 //
