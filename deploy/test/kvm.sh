@@ -148,6 +148,7 @@ print(json.dumps(r), flush=True)
 sys.exit(not r["passed"])' "$@"
 }
 
+seldom() { "$@" || { [[ -z ${HOSTS_KVM:-} ]] || sleep 2; false; }; } # a question takes an emulated host a second from its guest
 now() { date +%s%3N; }
 sum() { # of all rounds
 	python3 -c '
@@ -186,7 +187,7 @@ lose_one() {
 		trouble="no takeover"
 	fi
 	[[ $2 == vm ]] || { hosts_boot $primary && processor_watch $primary; } || trouble="${trouble:+$trouble, }$primary has not booted"
-	if hosts_wait 300 "not protected again" either; then
+	if hosts_wait 300 "not protected again" seldom either; then
 		protected=$(($(now) - began))
 	else
 		trouble="${trouble:+$trouble, }not protected again"
