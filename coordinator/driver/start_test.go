@@ -60,7 +60,9 @@ func TestStartBesideTheRunningGuest(t *testing.T) {
 		c.Disks = []config.Disk{{Path: t.TempDir() + "/image", Format: "raw", Size: 1 << 20, Kind: "replicated"}}
 	}
 	b := p.start("b")
-	b.await("ready with outdated images", func(st api.PairStatus) bool { return st.State == "standby" && b.disks.Layout().Usable() != nil })
+	b.await("ready with outdated images, and told by a that the guest runs", func(st api.PairStatus) bool {
+		return st.State == "standby" && b.disks.Layout().Usable() != nil && st.Loses == ""
+	})
 	if err := b.Ask(t.Context(), pair.Ask{Op: pair.OpStart}); err == nil || !strings.Contains(err.Error(), "the guest runs on a") {
 		t.Errorf("answered with: %v", err)
 	}
