@@ -69,6 +69,9 @@ func FuzzLog(f *testing.F) {
 			if bytes != l.Bytes() || l.Owed() > len(l.entries)-l.head {
 				t.Fatalf("%d bytes, counted %d; %d owed", bytes, l.Bytes(), l.Owed())
 			}
+			if f := l.recent; f != nil && l.flows[f.key] != f {
+				t.Fatal("the flow that was found last is forgotten")
+			}
 			for i, f := range l.all {
 				if f.place != i || l.flows[f.key] != f || f.kept != kept[f] {
 					t.Fatalf("flow %d of place %d keeps %d, counted %d", i, f.place, kept[f], f.kept)

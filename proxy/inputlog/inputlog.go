@@ -38,6 +38,7 @@ type Log struct {
 	bytes   int
 	came    int // frames since compact was called last
 	flows   map[frame.FlowKey]*flow
+	recent  *flow   // the one of them that was found last, or nil
 	all     []*flow // the same flows, each at its place
 	hand    int     // where in all the next one to forget is looked for
 	lasts   []*flow // those with a frame in last, in the order in which they got it; nil where one was forgotten
@@ -90,9 +91,17 @@ func (l *Log) Bytes() int { return l.bytes }
 // Refused is the number of frames that were not logged because the log was full.
 func (l *Log) Refused() uint64 { return l.refused }
 
+// find returns the flow, or nil. Frames of one flow come in runs, and hashing its key is half of a small frame's price.
+func (l *Log) find(key *frame.FlowKey) *flow {
+	if l.recent == nil || l.recent.key.PeerPort != key.PeerPort || l.recent.key != *key { // the port tells most flows apart
+		l.recent = l.flows[*key]
+	}
+	return l.recent
+}
+
 // lookup finds or makes the flow; nil: there is no room for another.
 func (l *Log) lookup(now int64, key *frame.FlowKey) *flow {
-	f := l.flows[*key]
+	f := l.find(key)
 	if f == nil {
 		if len(l.all) < maxFlows {
 			f = &flow{}
@@ -131,6 +140,7 @@ func (l *Log) forget(f *flow) {
 	l.all[end] = nil
 	l.all = l.all[:end]
 	delete(l.flows, f.key)
+	l.recent = nil
 	if f.lastAt != 0 {
 		l.lasts[f.lastAt-1] = nil
 	}
@@ -170,7 +180,7 @@ func (l *Log) Add(now int64, key frame.FlowKey, p *frame.Parsed, buf []byte) boo
 		return true
 	}
 	if p.Flags&frame.RST != 0 {
-		if f := l.flows[key]; f != nil {
+		if f := l.find(&key); f != nil {
 			if f.resets.Client(p); f.resets.Sure() {
 				l.drop(f)
 			}
@@ -262,7 +272,7 @@ func (l *Log) trim() {
 
 // Released says that the client of a flow was told that all before ack arrived.
 func (l *Log) Released(now int64, key frame.FlowKey, ack frame.Num) {
-	f := l.flows[key]
+	f := l.find(&key)
 	if f == nil {
 		return
 	}
@@ -280,7 +290,7 @@ func (l *Log) Released(now int64, key frame.FlowKey, ack frame.Num) {
 // Guest notes what a segment of the guest here says: how much it has, that it has reset the connection, or that it has
 // opened another one on the same ports.
 func (l *Log) Guest(key frame.FlowKey, p *frame.Parsed) {
-	f := l.flows[key]
+	f := l.find(&key)
 	if f == nil || p.Kind != frame.KindTCP {
 		return
 	}

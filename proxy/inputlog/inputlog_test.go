@@ -138,6 +138,23 @@ func TestReset(t *testing.T) {
 	}
 }
 
+// TestPortsAfterReset: a connection on the ports of one that was just reset is not taken for that one, also when another flow comes between.
+func TestPortsAfterReset(t *testing.T) {
+	l := New()
+	key, p, b := segment(100, 10, 0)
+	l.Add(1, key, p, b)
+	l.Guest(key, &frame.Parsed{Kind: frame.KindTCP, Flags: frame.RST})
+	_, p, b = segment(200, 10, 0)
+	l.Add(2, key, p, b)
+	other := key
+	other.PeerPort++
+	acked(l, other, 210)
+	l.Released(2, key, 210)
+	if l.Owed() != 1 {
+		t.Errorf("%d frames owed to the guest, want 1", l.Owed())
+	}
+}
+
 // TestForeign: what a guest does not take ends nothing: the bytes that clients were told of stay in the log until the guest has them,
 // also while more of the client is on its way, and over a checkpoint and a takeover.
 func TestForeign(t *testing.T) {
