@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"reflect"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -65,7 +64,7 @@ type Driver struct {
 
 	ctx      context.Context // ends with the driver
 	cancel   context.CancelFunc
-	watchers sync.WaitGroup // of VMs, and whoever else works for the pair on a goroutine of its own
+	watchers crew // of VMs, and whoever else works for the pair on a goroutine of its own
 	workers  workers
 
 	loop     loop

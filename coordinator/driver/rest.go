@@ -65,6 +65,7 @@ func (d *Driver) close(open bool, before func() error) error {
 	d.workers.path.close()
 	close(d.loop.stop)
 	<-d.loop.ended
+	d.watchers.Wait() // those that the loop has started meanwhile
 	d.notes.Close()
 	if h == nil {
 		return errors.Join(ended, d.data.Close(), d.cards.Remove())
