@@ -27,6 +27,7 @@ func goyield()
 //
 // It takes one of the GOMAXPROCS places: a goroutine is in a system call of which the runtime does not know, so that the
 // process is never idle. The garbage collector has to stop the goroutine for a moment, and cannot do that in the system call: see giveWay.
+// It keeps that place while other goroutines wait for one, so the caller raises GOMAXPROCS by Spare first.
 func Calm() {
 	calm.Do(func() {
 		go func() {
