@@ -32,6 +32,13 @@ func (o *owed) received(b []byte) {
 	_ = o.answers.saw(b) // QEMU reports what was refused
 }
 
+// left reports whether the client has said that it gives the connection up.
+func (o *owed) left() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.asks.left
+}
+
 // oldest is the number of the oldest one; 0: there is none, or the protocol is not understood.
 func (o *owed) oldest() (first uint64) {
 	o.mu.Lock()
@@ -53,6 +60,7 @@ type asking struct {
 	began   bool   // the client's flags have passed
 	buf     []byte // of the header being collected
 	skip    uint64 // bytes of payload
+	left    bool   // the client has said goodbye
 	unknown bool
 }
 
@@ -109,6 +117,7 @@ func (r *asking) header() {
 		r.unknown = true
 	case len(h) == nbdClientLen:
 		r.skip = uint64(binary.BigEndian.Uint32(h[12:]))
+		r.left = binary.BigEndian.Uint32(h[8:]) == nbdOptAbort
 	default:
 		kind, length := binary.BigEndian.Uint16(h[6:]), uint64(binary.BigEndian.Uint32(h[24:]))
 		if len(h) == nbdLongLen {
@@ -117,7 +126,7 @@ func (r *asking) header() {
 		if kind == nbdWrite || len(h) == nbdLongLen && binary.BigEndian.Uint16(h[4:])&nbdPayload != 0 {
 			r.skip = length
 		}
-		if kind != nbdDisconnect {
+		if r.left = kind == nbdDisconnect; !r.left {
 			r.asked(kind, binary.BigEndian.Uint64(h[8:]))
 		}
 	}

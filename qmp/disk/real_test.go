@@ -309,7 +309,7 @@ func (x *protection) copyDisks() (changed bool, bytes uint64) {
 	must.OK(x.t, x.s.layout.BeginCopy(x.session, x.p.name))
 	done, err := x.p.layout.Start(ctx, q, Sync{Sock: x.sock(), Session: x.session, Since: since, Compare: x.compare(), Given: o.Given, Progress: x.progress})
 	if err != nil || done.Whole != nil || done.Compared != (since == "") {
-		x.t.Fatalf("since %q: %+v, %v", since, done, err)
+		x.t.Fatalf("since %q: %+v, %v; the stream: %v", since, done, err, x.streamP.Err())
 	}
 	return done.Changed, x.streamP.Stats().Out
 }

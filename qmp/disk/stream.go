@@ -117,26 +117,35 @@ func (s *Stream) servePrimary(u net.Conn, dial func(context.Context) (net.Conn, 
 		_ = netconn.CloseWrite(c) // QEMU closed it, or is gone: the other side may close by itself
 	})
 	err = move(u, c, &s.in, open.received)
-	select {
-	case <-quit:
-		err = nil
-	case <-s.group.Context().Done():
-	default:
-		if err == nil { // closed in order: by QEMU's own wish, or by the other side alone?
-			select {
-			case <-quit:
-			case <-s.group.Context().Done():
-			case <-time.After(orderlyWait):
-				err = errors.New("the other node closed it")
-			}
+	// After QEMU's goodbye the other node may answer, or close, before QEMU's own close is seen here.
+	if !open.left() {
+		if err := s.lost(err, quit); err != nil {
+			s.group.End(fmt.Errorf("disk connection lost: %w", err))
 		}
-	}
-	if err != nil {
-		s.group.End(fmt.Errorf("disk connection lost: %w", err))
 	}
 	s.group.Drop(u)
 	s.group.Drop(c)
 	up.Wait()
+}
+
+// lost says why a connection is lost whose answers ended with err, or nil if QEMU has closed it itself, which closes quit.
+func (s *Stream) lost(err error, quit <-chan struct{}) error {
+	select {
+	case <-quit:
+		return nil
+	default:
+	}
+	if err != nil {
+		return err
+	}
+	// Closed in order: by QEMU's own wish, or by the other side alone?
+	select {
+	case <-quit:
+	case <-s.group.Context().Done():
+	case <-time.After(orderlyWait):
+		return errors.New("the other node closed it")
+	}
+	return nil
 }
 
 // Join joins conn, from the primary's stream (which it owns from then on, also when it fails), with the unix

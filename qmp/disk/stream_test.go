@@ -95,6 +95,44 @@ func TestStreamOrderly(t *testing.T) {
 	}
 }
 
+// TestStreamGoodbye: a connection that QEMU gives up does not end the stream, whatever the other node does before QEMU's close is seen.
+func TestStreamGoodbye(t *testing.T) {
+	flags := be(uint32(3))
+	for _, c := range []struct {
+		name         string
+		last, answer []byte
+		deaf         bool // QEMU reads no more
+	}{
+		{"export refused", slices.Concat(flags, be(uint64(nbdOptMagic), uint32(nbdOptAbort), uint32(0))), nil, false},
+		{"disconnect", slices.Concat(flags, be(uint32(nbdRequest), uint16(0), uint16(nbdDisconnect), make([]byte, 20))), nil, false},
+		{"late answer", slices.Concat(flags, be(uint64(nbdOptMagic), uint32(nbdOptAbort), uint32(0))),
+			be(uint64(nbdOptReply), uint32(nbdOptAbort), uint32(nbdRepAck), uint32(0)), true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			p, _, sock, _ := streams(t, func(conn net.Conn) {
+				io.ReadFull(conn, make([]byte, len(c.last)))
+				conn.Write(c.answer)
+			})
+			qemu, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: sock})
+			must.OK(t, err)
+			defer qemu.Close()
+			if c.deaf {
+				must.OK(t, qemu.CloseRead())
+			}
+			_, err = qemu.Write(c.last)
+			must.OK(t, err)
+			for limit := time.Now().Add(time.Minute); p.Stats().Out == 0 || p.Stats().Conns > 0; time.Sleep(time.Millisecond) {
+				if time.Now().After(limit) {
+					t.Fatalf("the connection stays: %+v", p.Stats())
+				}
+			}
+			if err := p.Err(); err != nil {
+				t.Errorf("the stream ended: %v", err)
+			}
+		})
+	}
+}
+
 // TestStreamLost: a connection that the other side ends, alone, ends the whole stream, and all connections of
 // QEMU with it.
 func TestStreamLost(t *testing.T) {
