@@ -1,9 +1,63 @@
 package supervise
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"os/exec"
+	"strings"
+	"syscall"
 	"testing"
+	"time"
+
+	"colod/internal/must"
+	"colod/qmp"
 )
+
+// monitored is a real process behind a monitor that answers unless it owes an answer.
+type monitored struct {
+	pid, owes int
+	read      int // how often the process was asked for
+}
+
+func (m *monitored) PID() int                                        { m.read++; return m.pid }
+func (m *monitored) QueryStatus(context.Context) (qmp.Status, error) { return qmp.Status{}, nil }
+func (m *monitored) Unanswered() int                                 { return m.owes }
+func (m *monitored) Tend(context.Context)                            {}
+
+// TestVMWatch: the process of a VM that answers is not read, and one that is stopped is found when its monitor falls silent.
+func TestVMWatch(t *testing.T) {
+	cmd := exec.Command("cat")
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	_, err := cmd.StdinPipe()
+	must.OK(t, err)
+	must.OK(t, cmd.Start())
+	defer cmd.Wait()
+	defer cmd.Process.Kill()
+	must.OK(t, cmd.Process.Signal(syscall.SIGSTOP))
+	must.Come(t, "the process is stopped", func() bool { v, _ := ReadProcess(cmd.Process.Pid); return v.Stopped })
+
+	vm := &monitored{pid: cmd.Process.Pid}
+	w := &vmWatch{vm: vm, waits: func() (bool, Awaits) { return false, Awaits{} }, start: time.Now()}
+	watch := func() (err error) { // for as long as a stopped process may take to be found
+		for range hangStopped / HangLook {
+			w.start = w.start.Add(-HangLook)
+			err = w.look(t.Context())
+		}
+		return err
+	}
+	if err := watch(); err != nil || vm.read > 0 {
+		t.Errorf("it answers: %v, and its process was read %d times", err, vm.read)
+	}
+	vm.owes = 1
+	if err := watch(); !errors.As(err, new(certain)) || !strings.Contains(err.Error(), "its process is stopped") {
+		t.Errorf("it is silent: %v", err)
+	}
+	vm.owes = 0
+	if err := watch(); err != nil {
+		t.Errorf("it answers again: %v", err)
+	}
+}
 
 func TestDeviceWatch(t *testing.T) {
 	var w deviceWatch
