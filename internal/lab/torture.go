@@ -364,6 +364,9 @@ func (t *torture) step(ctx context.Context, s Step) (sr StepReport) {
 		}
 	}
 	t.say(fmt.Sprintf("        %s: gap %.0f ms (%s), protected %.1f s after mending, %s speaks, generation %d", sr.Did, sr.GapMS, sr.GapOf, sr.ProtectedMS/1000, sr.Speaker, sr.Generation))
+	if sr.Note != "" {
+		t.say("        " + sr.Note)
+	}
 	return sr
 }
 
@@ -499,17 +502,28 @@ func (t *torture) carryOut(ctx context.Context, s Step, before *Status, sr *Step
 	if err != nil {
 		return err
 	}
-	begun := time.Now()
-	if s.Also != "" {
-		if err := t.also(ctx, s, before, sr); err != nil {
-			return err
-		}
-	}
 	if s.Away != "" {
 		// Long enough for every time-out to have passed once.
 		held = max(held, 3*time.Second)
 	}
-	sleep(ctx, held-time.Since(begun))
+	until := time.Now().Add(held)
+	if s.Also != "" && sr.Note == "" { // a refused operation leaves no survivor
+		if s.Away != "" && s.Away != "one" {
+			// Nobody can win while the arbiter is away. So the first fault has its time, and is mended before the second.
+			if !sleep(ctx, held) {
+				return nil
+			}
+			said, err := t.lab.Fault(ctx, Heal, "")
+			if err != nil {
+				return err
+			}
+			sr.Did += "; " + said
+		}
+		if err := t.also(ctx, s, before, sr); err != nil {
+			return err
+		}
+	}
+	sleep(ctx, time.Until(until))
 	return nil
 }
 
@@ -556,12 +570,6 @@ func (t *torture) also(ctx context.Context, s Step, before *Status, sr *StepRepo
 		if err == nil && st.Generation > before.Generation && (st.State == "solo" || st.State == "syncing" || st.State == "protected") {
 			now = st
 			break
-		}
-		if s.Away != "" && time.Since(t.start) > 0 {
-			// Nobody can win while the arbiter is away.
-			if _, err := t.lab.Fault(ctx, Heal, ""); err != nil {
-				return err
-			}
 		}
 		if !sleep(limit, 20*time.Millisecond) {
 			sr.Note = "no survivor spoke in time for the second fault"

@@ -40,7 +40,21 @@ func TestTorture(t *testing.T) {
 	}
 }
 
-func torture(t *testing.T, opt lab.TortureOptions) {
+// TestSecondFaultWithoutArbiter: a node is cut off while the arbiter is away, for long enough to be given up, and the second fault follows.
+func TestSecondFaultWithoutArbiter(t *testing.T) {
+	beside(t)
+	opt := lab.TortureOptions{Lab: sharedOptions, Seed: tortureSeed, From: 599, Steps: 1, For: time.Hour, Evidence: t.TempDir(), Out: &logWriter{t: t}}
+	for _, s := range torture(t, opt).Steps {
+		if s.What != lab.Isolate || s.Away != "cut off" || s.Also == "" {
+			t.Fatalf("the seed has another step here now: %s", s.Step)
+		}
+		if s.Note != "" {
+			t.Errorf("%s: %s", s.Step, s.Note)
+		}
+	}
+}
+
+func torture(t *testing.T, opt lab.TortureOptions) *lab.TortureReport {
 	opt.Lab.Name, opt.Lab.Program = labName("torture"), program
 	r, err := lab.Torture(t.Context(), opt)
 	if err != nil {
@@ -59,4 +73,5 @@ func torture(t *testing.T, opt lab.TortureOptions) {
 	if left := lab.Leaks(opt.Lab.Name); len(left) > 0 {
 		t.Errorf("left: %s", strings.Join(left, "; "))
 	}
+	return r
 }
