@@ -23,7 +23,7 @@ const (
 	opFailover   = "failover"
 	opSwitchover = "switchover"
 	opCheckpoint = "checkpoint"
-	opPause      = "pause" // vm stop, vm cont
+	opPause      = "pause" // vm pause, vm resume
 	opMigrate    = "migrate"
 )
 
@@ -79,8 +79,7 @@ type choice struct {
 // terms are what a schedule depends on beside the seed.
 type terms struct {
 	nodes, paths, members int
-	ops                   map[string]bool // planned operations that this colod has
-	only                  []string        // kinds to choose from; nil = all
+	only                  []string // kinds to choose from; nil = all
 }
 
 // choices are all kinds of steps for a lab. Their order and weights belong to
@@ -114,15 +113,7 @@ func choices(t terms) []choice {
 	if t.nodes > 2 {
 		all = append(all, choice{KillNode, []string{roleSpare}, 1, [2]time.Duration{0, 5 * sec}}, choice{opMigrate, nil, 2, [2]time.Duration{}})
 	}
-	var allowed []choice
-	for _, c := range all {
-		planned := c.what == opFailover || c.what == opCheckpoint || c.what == opSwitchover || c.what == opPause || c.what == opMigrate
-		if planned && !t.ops[c.what] || len(t.only) > 0 && !slices.Contains(t.only, c.what) {
-			continue
-		}
-		allowed = append(allowed, c)
-	}
-	return allowed
+	return slices.DeleteFunc(all, func(c choice) bool { return len(t.only) > 0 && !slices.Contains(t.only, c.what) })
 }
 
 // oneWay is a partition of one direction.

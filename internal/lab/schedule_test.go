@@ -7,8 +7,7 @@ import (
 )
 
 func allTerms() terms {
-	return terms{nodes: 3, paths: 2, members: 3,
-		ops: map[string]bool{opFailover: true, opSwitchover: true, opCheckpoint: true, opPause: true, opMigrate: true}}
+	return terms{nodes: 3, paths: 2, members: 3}
 }
 
 // A step follows from its seed, number and terms alone.
@@ -36,11 +35,11 @@ func TestScheduleIsRepeatable(t *testing.T) {
 
 // What a lab does not have is not asked for.
 func TestScheduleKeepsToItsTerms(t *testing.T) {
-	poor := terms{nodes: 2, paths: 1, ops: map[string]bool{opFailover: true}}
+	poor := terms{nodes: 2, paths: 1}
 	for n := 1; n <= 2000; n++ {
 		s := step(1, n, poor)
 		switch {
-		case s.What == CutPath, s.What == StopArbiter, s.What == CutArbiter, s.What == opMigrate, s.What == opSwitchover, s.On == roleSpare, s.Away != "", s.Path > 0:
+		case s.What == CutPath, s.What == StopArbiter, s.What == CutArbiter, s.What == opMigrate, s.On == roleSpare, s.Away != "", s.Path > 0:
 			t.Fatalf("step %d: %+v", n, s)
 		}
 	}

@@ -147,7 +147,7 @@ func (t *torture) fail(format string, args ...any) {
 
 func (t *torture) run(ctx context.Context) error {
 	l, r := t.lab, t.report
-	t.terms = terms{nodes: len(l.Nodes()), paths: len(l.paths()), members: len(l.Members()), ops: l.operations(ctx), only: t.opt.Only}
+	t.terms = terms{nodes: len(l.Nodes()), paths: len(l.paths()), members: len(l.Members()), only: t.opt.Only}
 	r.Nodes, r.Paths, r.Members, r.Accel = t.terms.nodes, t.terms.paths, t.terms.members, l.state.Accel
 	if len(choices(t.terms)) == 0 {
 		return fmt.Errorf("torture lab: no kind of step is left of %s", strings.Join(t.opt.Only, ", "))
@@ -609,17 +609,6 @@ func (t *torture) also(ctx context.Context, s Step, before *Status, sr *StepRepo
 		sleep(ctx, 2*time.Second)
 	}
 	return nil
-}
-
-// operations tells which planned operations the program knows.
-func (l *Lab) operations(ctx context.Context) map[string]bool {
-	has := map[string]bool{}
-	for op, words := range map[string][]string{opFailover: {"failover"}, opSwitchover: {"switchover"}, opCheckpoint: {"checkpoint"},
-		opPause: {"vm", "cont"}, opMigrate: {"migrate"}} {
-		out, err := exec.CommandContext(ctx, l.state.Program, append(words, "--help")...).Output()
-		has[op] = err == nil && strings.Contains(string(out), "colod "+strings.Join(words, " "))
-	}
-	return has
 }
 
 // Operate runs one of the operator's commands on the pair, at a node's daemon.

@@ -57,8 +57,7 @@ said different bytes, nothing leaked and the guest is protected at the end.`,
 				opt.Lab.Name = fmt.Sprintf("torture-%d", os.Getpid())
 			}
 			if show > 0 {
-				t := terms{nodes: max(opt.Lab.Nodes, 2), paths: max(opt.Lab.Paths, 1), only: opt.Only,
-					ops: map[string]bool{opFailover: true, opSwitchover: true, opCheckpoint: true, opPause: true, opMigrate: true}}
+				t := terms{nodes: max(opt.Lab.Nodes, 2), paths: max(opt.Lab.Paths, 1), only: opt.Only}
 				if opt.Lab.Arbiter == "etcd" {
 					t.members = opt.Lab.Members
 				}
