@@ -71,6 +71,8 @@ type StepReport struct {
 	Generation  uint64  `json:"generation"`      // at the end
 	GapMS       float64 `json:"gap_ms"`          // from the fault until every connection heard something again, at most
 	GapOf       string  `json:"gap_of"`          // the connection
+	PauseMS     float64 `json:"pause_ms"`        // the longest wait of a connection in the whole step
+	PauseOf     string  `json:"pause_of"`        // the connection
 	ProtectedMS float64 `json:"protected_ms"`    // from mending until protected
 	Turns       uint64  `json:"turns"`           // how often another node than before was heard by clients
 	Note        string  `json:"note,omitempty"`  // what could not be done, and why that is no failure
@@ -304,10 +306,6 @@ func (t *torture) step(ctx context.Context, s Step) (sr StepReport) {
 	}
 	sr.At, sr.Before = time.Since(t.start).Seconds(), before.Speaker
 	t.say(fmt.Sprintf("step %d: %s (%s speaks, %s stands by, generation %d)", s.N, s, before.Speaker, before.Standby, before.Generation))
-	if _, err := t.session.Mark(); err != nil {
-		sr.Error = err.Error()
-		return sr
-	}
 	if err := t.carryOut(ctx, s, before, &sr); err != nil {
 		sr.Error = err.Error()
 	}
@@ -347,6 +345,9 @@ func (t *torture) step(ctx context.Context, s Step) (sr StepReport) {
 			if r.FirstMS > sr.GapMS {
 				sr.GapMS, sr.GapOf = r.FirstMS, r.Name
 			}
+			if r.PauseMS > sr.PauseMS { // an answer just before the fault ends the gap, but not this
+				sr.PauseMS, sr.PauseOf = r.PauseMS, r.Name
+			}
 		}
 		if !r.Clean() {
 			sr.Error = join(sr.Error, fmt.Sprintf("client %s: lost %d, repeated %d, corrupt %d, %s", r.Name, r.Lost, r.Repeated, r.Corrupt, orNothing(r.Error)))
@@ -363,7 +364,7 @@ func (t *torture) step(ctx context.Context, s Step) (sr StepReport) {
 			t.unprovoked(before, after, fmt.Sprintf("in step %d (%s)", s.N, s))
 		}
 	}
-	t.say(fmt.Sprintf("        %s: gap %.0f ms (%s), protected %.1f s after mending, %s speaks, generation %d", sr.Did, sr.GapMS, sr.GapOf, sr.ProtectedMS/1000, sr.Speaker, sr.Generation))
+	t.say(fmt.Sprintf("        %s: silent for %.0f ms (%s), protected %.1f s after mending, %s speaks, generation %d", sr.Did, sr.PauseMS, sr.PauseOf, sr.ProtectedMS/1000, sr.Speaker, sr.Generation))
 	if sr.Note != "" {
 		t.say("        " + sr.Note)
 	}
@@ -472,9 +473,13 @@ func (t *torture) carryOut(ctx context.Context, s Step, before *Status, sr *Step
 	victim := t.victim(s.On, before)
 	if s.On != "" && victim == "" {
 		sr.Note = "there is no " + s.On
-		return nil
+		_, err := t.session.Mark()
+		return err
 	}
 	if err := t.sendAway(ctx, s.Away, s.N); err != nil {
+		return err
+	}
+	if _, err := t.session.Mark(); err != nil {
 		return err
 	}
 	var said string

@@ -114,7 +114,7 @@ func (r *TortureReport) Print(w io.Writer) {
 	slices.Sort(kinds)
 	var gaps []float64
 	for _, s := range r.Steps {
-		gaps = append(gaps, s.GapMS)
+		gaps = append(gaps, s.PauseMS)
 	}
 	slices.Sort(gaps)
 	fmt.Fprintf(w, "\n  steps       %d in %.0f s: %s\n", len(r.Steps), r.Seconds, strings.Join(kinds, ", "))

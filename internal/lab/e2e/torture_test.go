@@ -40,16 +40,19 @@ func TestTorture(t *testing.T) {
 	}
 }
 
-// TestSecondFaultWithoutArbiter: a node is cut off while the arbiter is away, for long enough to be given up, and the second fault follows.
+// TestSecondFaultWithoutArbiter: the primary is cut off while the arbiter is away, for long enough to be given up, and the second fault follows.
 func TestSecondFaultWithoutArbiter(t *testing.T) {
 	beside(t)
 	opt := lab.TortureOptions{Lab: sharedOptions, Seed: tortureSeed, From: 599, Steps: 1, For: time.Hour, Evidence: t.TempDir(), Out: &logWriter{t: t}}
 	for _, s := range torture(t, opt).Steps {
-		if s.What != lab.Isolate || s.Away != "cut off" || s.Also == "" {
+		if s.What != lab.Isolate || s.On != "speaker" || s.Away != "cut off" || s.Also == "" {
 			t.Fatalf("the seed has another step here now: %s", s.Step)
 		}
 		if s.Note != "" {
 			t.Errorf("%s: %s", s.Step, s.Note)
+		}
+		if s.PauseMS < float64(s.For.Milliseconds())/2 {
+			t.Errorf("%s: no client waited longer than %.0f ms", s.Step, s.PauseMS)
 		}
 	}
 }
