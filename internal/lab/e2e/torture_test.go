@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -40,20 +41,33 @@ func TestTorture(t *testing.T) {
 	}
 }
 
-// TestSecondFaultWithoutArbiter: the primary is cut off while the arbiter is away, for long enough to be given up, and the second fault follows.
-func TestSecondFaultWithoutArbiter(t *testing.T) {
-	beside(t)
-	opt := lab.TortureOptions{Lab: sharedOptions, Seed: tortureSeed, From: 599, Steps: 1, For: time.Hour, Evidence: t.TempDir(), Out: &logWriter{t: t}}
-	for _, s := range torture(t, opt).Steps {
-		if s.What != lab.Isolate || s.On != "speaker" || s.Away != "cut off" || s.Also == "" {
-			t.Fatalf("the seed has another step here now: %s", s.Step)
-		}
-		if s.Note != "" {
-			t.Errorf("%s: %s", s.Step, s.Note)
-		}
-		if s.PauseMS < float64(s.For.Milliseconds())/2 {
-			t.Errorf("%s: no client waited longer than %.0f ms", s.Step, s.PauseMS)
-		}
+// TestTortureRareSteps makes three steps of the same schedule that the short run does not reach. In the second one the primary is cut off
+// while the arbiter is away, for long enough to be given up, and a second fault follows.
+func TestTortureRareSteps(t *testing.T) {
+	timed(t) // alone, as TestTorture
+	want := []string{"pause for 2.442s", "isolate of speaker for 2.261s, arbiter away (cut off), then blip after 2.099s", "failover"}
+	for _, c := range []struct {
+		mode  string
+		bound time.Duration
+	}{{"lockstep", 0}, {"epoch", 20 * time.Millisecond}} {
+		t.Run(c.mode, func(t *testing.T) {
+			opt := lab.TortureOptions{Lab: sharedOptions, Seed: tortureSeed, From: 2207539, Steps: len(want), For: time.Hour,
+				Evidence: t.TempDir(), Out: &logWriter{t: t}}
+			opt.Lab.Mode, opt.Lab.LatencyBound = c.mode, c.bound
+			var made []string
+			for _, s := range torture(t, opt).Steps {
+				made = append(made, s.Step.String())
+				if s.Note != "" {
+					t.Errorf("%s: %s", s.Step, s.Note)
+				}
+				if s.PauseMS < float64(s.For.Milliseconds())/2 {
+					t.Errorf("%s: no client waited longer than %.0f ms", s.Step, s.PauseMS)
+				}
+			}
+			if !slices.Equal(made, want) {
+				t.Errorf("steps %q, want %q", made, want)
+			}
+		})
 	}
 }
 
