@@ -27,6 +27,7 @@ type Usage struct {
 // usageSample is one look at one process.
 type usageSample struct {
 	pid                              int
+	spare                            bool // its node has no VM of the pair
 	fds, threads, goroutines, memory int
 }
 
@@ -38,12 +39,18 @@ func NewUsageLog() *UsageLog { return &UsageLog{by: map[string][]usageSample{}} 
 
 // Sample looks at the daemons of all nodes once.
 func (u *UsageLog) Sample(ctx context.Context, l *Lab) {
+	pair := l.Nodes()
+	if len(pair) > 2 {
+		if st, err := l.Status(ctx); err == nil {
+			pair = []string{st.Speaker, st.Standby}
+		}
+	}
 	for _, node := range l.Nodes() {
 		pid, err := l.Daemon(node)
 		if err != nil {
 			continue
 		}
-		s := usageSample{pid: pid}
+		s := usageSample{pid: pid, spare: !slices.Contains(pair, node)}
 		fds, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
 		s.fds = len(fds)
 		tasks, _ := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
@@ -86,13 +93,15 @@ const (
 	leakMemory  = 96 << 10 // KiB
 )
 
-// Summary compares early samples with late ones, by node.
+// Summary compares early samples with late ones, by node and for each of its processes. A daemon needs more with a VM than as a spare, so
+// these times are judged apart.
 func (u *UsageLog) Summary() map[string]Usage {
 	all := map[string]Usage{}
 	for node, samples := range u.by {
-		by := map[int][]usageSample{}
+		by, processes := map[usageSample][]usageSample{}, map[int]bool{}
 		for _, s := range samples {
-			by[s.pid] = append(by[s.pid], s)
+			like := usageSample{pid: s.pid, spare: s.spare}
+			by[like], processes[s.pid] = append(by[like], s), true
 		}
 		var longest []usageSample
 		for _, s := range by {
@@ -100,12 +109,14 @@ func (u *UsageLog) Summary() map[string]Usage {
 				longest = s
 			}
 		}
-		sum := Usage{Samples: len(samples), Processes: len(by)}
+		sum := Usage{Samples: len(samples), Processes: len(processes)}
 		grown := func(name string, get func(usageSample) int, limit int) [2]int {
-			early, late := thirds(longest, get)
-			if len(longest) >= leakSamples && late-early > limit && late > early+early/4 {
-				sum.Growth = append(sum.Growth, fmt.Sprintf("%s from %d to %d within %d samples", name, early, late, len(longest)))
+			for _, s := range by {
+				if early, late := thirds(s, get); len(s) >= leakSamples && late-early > limit && late > early+early/4 {
+					sum.Growth = append(sum.Growth, fmt.Sprintf("%s from %d to %d within %d samples", name, early, late, len(s)))
+				}
 			}
+			early, late := thirds(longest, get)
 			return [2]int{early, late}
 		}
 		sum.FDs = grown("descriptors", func(s usageSample) int { return s.fds }, leakCount)
