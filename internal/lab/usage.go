@@ -93,15 +93,13 @@ const (
 	leakMemory  = 96 << 10 // KiB
 )
 
-// Summary compares early samples with late ones, by node and for each of its processes. A daemon needs more with a VM than as a spare, so
-// these times are judged apart.
+// Summary compares early samples with late ones, by node and for each of its processes.
 func (u *UsageLog) Summary() map[string]Usage {
 	all := map[string]Usage{}
 	for node, samples := range u.by {
-		by, processes := map[usageSample][]usageSample{}, map[int]bool{}
+		by := map[int][]usageSample{}
 		for _, s := range samples {
-			like := usageSample{pid: s.pid, spare: s.spare}
-			by[like], processes[s.pid] = append(by[like], s), true
+			by[s.pid] = append(by[s.pid], s)
 		}
 		var longest []usageSample
 		for _, s := range by {
@@ -109,10 +107,11 @@ func (u *UsageLog) Summary() map[string]Usage {
 				longest = s
 			}
 		}
-		sum := Usage{Samples: len(samples), Processes: len(processes)}
+		sum := Usage{Samples: len(samples), Processes: len(by)}
 		grown := func(name string, get func(usageSample) int, limit int) [2]int {
+			level := withVM(samples, get)
 			for _, s := range by {
-				if early, late := thirds(s, get); len(s) >= leakSamples && late-early > limit && late > early+early/4 {
+				if early, late := thirds(s, level); len(s) >= leakSamples && late-early > limit && late > early+early/4 {
 					sum.Growth = append(sum.Growth, fmt.Sprintf("%s from %d to %d within %d samples", name, early, late, len(s)))
 				}
 			}
@@ -126,6 +125,23 @@ func (u *UsageLog) Summary() map[string]Usage {
 		all[node] = sum
 	}
 	return all
+}
+
+// withVM returns get, with what a VM costs added to the samples of a spare: a node that gets a VM needs more, and that is no leak. The cost
+// is the difference between the least that the node has needed with a VM and without one.
+func withVM(samples []usageSample, get func(usageSample) int) func(usageSample) int {
+	least := map[bool]int{} // by spare
+	for _, s := range samples {
+		if n := get(s); n > 0 && (least[s.spare] == 0 || n < least[s.spare]) { // 0: it could not be read
+			least[s.spare] = n
+		}
+	}
+	return func(s usageSample) int {
+		if s.spare {
+			return get(s) + max(0, least[false]-least[true])
+		}
+		return get(s)
+	}
 }
 
 // thirds are the medians of the first and the last third, the very first sample

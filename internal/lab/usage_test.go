@@ -22,6 +22,7 @@ func TestUsageGrowth(t *testing.T) {
 		{"leak of a spare", life(1, 20, true, leaking), nil, 1},
 		{"leak of a process that lived less long than another", life(1, 30, false, steady(47)), life(2, 20, false, leaking), 1},
 		{"a spare gets a VM", life(1, 15, true, steady(30)), life(1, 15, false, steady(47)), 0},
+		{"a leak of which no role sees 12 samples", life(1, 7, true, steady(30)), life(1, 11, false, leaking), 1},
 		{"a spare gets a VM, and leaks", life(1, 15, true, steady(30)), life(1, 15, false, leaking), 1},
 	} {
 		log := UsageLog{by: map[string][]usageSample{"b": append(c.first, c.then...)}}
