@@ -69,7 +69,7 @@ type StepReport struct {
 	Before      string  `json:"speaker_before"`  //
 	Speaker     string  `json:"speaker"`         // at the end
 	Generation  uint64  `json:"generation"`      // at the end
-	GapMS       float64 `json:"gap_ms"`          // from the fault until every connection heard something again, at most
+	GapMS       float64 `json:"gap_ms"`          // from just before the fault until every connection heard something, at most
 	GapOf       string  `json:"gap_of"`          // the connection
 	PauseMS     float64 `json:"pause_ms"`        // the longest wait of a connection in the whole step
 	PauseOf     string  `json:"pause_of"`        // the connection
