@@ -179,6 +179,7 @@ func labFlags(c *cobra.Command, opt *Options) {
 	f.IntVar(&opt.Cards, "cards", 1, fmt.Sprintf("network cards of the guest, at most %d: the second one is at %s, a third one at %s", maxCards, CardIPv4(1), CardIPv4(2)))
 	f.StringVar(&opt.Disk, "disk", "", "size of a replicated disk with an ext4 file system, on which redis keeps its data; empty for none")
 	f.Lookup("disk").NoOptDefVal = "64M"
+	f.StringSliceVar(&opt.FileSystems, "file-system", nil, "give each node a file system of its own, for the fault cut-power: ext4, xfs, or ext4,xfs for one of each")
 	f.StringVar(&opt.Accel, "accel", "auto", "kvm, tcg, or auto: KVM where it works")
 	f.StringVar(&opt.CPU, "cpu", "", "model of the guest's processor, such as qemu64; empty: host with KVM")
 	f.StringVar(&opt.Machine, "machine", "", "type of the guest's machine, such as q35; empty: pc")
@@ -284,6 +285,7 @@ func faultCommand(name *string) *cobra.Command {
 
   kill-vm        SIGKILL the node's QEMU
   kill-node      the whole node dies at once, with its network and every process
+  cut-power      kill-node, and what the node had not synced is lost (needs lab up --file-system)
   kill-colod     SIGKILL the node's colod; its guest keeps running
   restart-colod  stop the node's colod and start it again
   freeze-vm      SIGSTOP the node's QEMU; thaw-vm: SIGCONT

@@ -24,15 +24,18 @@ func (l *Lab) DiskImage(node string) string {
 	if path := l.state.Images[node]; path != "" {
 		return path
 	}
-	if l.state.Own != nil {
-		return filepath.Join(l.layers(node), "disk.qcow2")
+	switch {
+	case l.state.Own == nil:
+		return filepath.Join(l.storageDir(node), "disk.raw")
+	case l.hasVolumes():
+		return filepath.Join(l.storageDir(node), "disk.qcow2")
 	}
-	return filepath.Join(l.nodeDir(node), "disk.raw")
+	return filepath.Join(l.layers(node), "disk.qcow2")
 }
 
 // MoreImage is the path of a further disk, the first of which is 0, on a node.
 func (l *Lab) MoreImage(node string, i int) string {
-	return filepath.Join(l.nodeDir(node), fmt.Sprintf("more%d.raw", i))
+	return filepath.Join(l.storageDir(node), fmt.Sprintf("more%d.raw", i))
 }
 
 // diskConfig is one disk in a node's configuration file.

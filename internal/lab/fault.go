@@ -19,6 +19,7 @@ import (
 const (
 	KillVM       = "kill-vm"
 	KillNode     = "kill-node"
+	CutPower     = "cut-power"
 	KillColod    = "kill-colod"
 	RestartColod = "restart-colod"
 	FreezeVM     = "freeze-vm"
@@ -39,7 +40,7 @@ const (
 )
 
 // FaultKinds are all faults, and the ways to mend them.
-var FaultKinds = []string{KillVM, KillNode, KillColod, RestartColod, FreezeVM, ThawVM, MuteVM, UnmuteVM, FreezeColod, ThawColod,
+var FaultKinds = []string{KillVM, KillNode, CutPower, KillColod, RestartColod, FreezeVM, ThawVM, MuteVM, UnmuteVM, FreezeColod, ThawColod,
 	Partition, Isolate, CutPath, CutLAN, CutArbiter, Blip, StopArbiter, StartArbiter, Heal}
 
 // AllPaths as Fault.Path means every path between the nodes.
@@ -71,7 +72,7 @@ func (l *Lab) Break(ctx context.Context, f Fault) (string, error) {
 	if err := l.checkFault(f); err != nil {
 		return "", err
 	}
-	if f.Node == "" && slices.Contains([]string{KillVM, KillNode, KillColod, RestartColod, FreezeVM, MuteVM, FreezeColod, Isolate, CutLAN}, f.Kind) {
+	if f.Node == "" && slices.Contains([]string{KillVM, KillNode, CutPower, KillColod, RestartColod, FreezeVM, MuteVM, FreezeColod, Isolate, CutLAN}, f.Kind) {
 		st, err := l.Status(ctx)
 		if err != nil {
 			return "", fmt.Errorf("make fault %s: find the primary: %w (name a node with --node)", f.Kind, err)
@@ -98,6 +99,9 @@ func (l *Lab) checkFault(f Fault) error {
 	}
 	if l.state.Native && (f.Kind == KillColod || f.Kind == RestartColod || f.Kind == FreezeColod || f.Node == NodeB) {
 		return fmt.Errorf("make fault %s: this lab has one unprotected guest, on node a", f.Kind)
+	}
+	if f.Kind == CutPower && !l.hasVolumes() {
+		return fmt.Errorf("make fault %s: the nodes of this lab have no file systems of their own: make it with lab up --file-system ext4, or use %s", f.Kind, KillNode)
 	}
 	if f.Path < AllPaths || f.Path >= len(l.paths()) {
 		return fmt.Errorf("make fault %s: there is no path %d: this lab has %d between its nodes, counted from 0 (lab up --paths)", f.Kind, f.Path, len(l.paths()))
@@ -145,7 +149,9 @@ func (l *Lab) do(ctx context.Context, f Fault) (string, error) {
 	case RestartColod:
 		return l.restartColod(ctx, f.Node)
 	case KillNode:
-		return l.killNode(ctx, f.Node)
+		return "killed node " + f.Node + ": every process, and its wires are silent", l.endNode(ctx, f.Node, func() error { return nil })
+	case CutPower:
+		return l.cutPower(ctx, f.Node)
 	case Partition:
 		if f.Node != "" {
 			return l.isolate(ctx, f.Node)
@@ -233,10 +239,11 @@ func (l *Lab) thaw(node, what string, find func(node string) (int, error)) (stri
 	return strings.Join(said, "; "), nil
 }
 
-// killNode ends a host as the loss of its power does: nothing leaves it any
+// endNode ends a host as the loss of its power does: nothing leaves it any
 // more, not even the goodbye that the kernel says for a dead process, and what
-// was in its memory is gone. Its disk stays.
-func (l *Lab) killNode(ctx context.Context, node string) (string, error) {
+// was in its memory is gone. Its disk stays. silent is called when the host is
+// cut off and its processes are stopped.
+func (l *Lab) endNode(ctx context.Context, node string, silent func() error) error {
 	keep := []string{"lo"}
 	for bridge := range l.bridges() {
 		keep = append(keep, bridge)
@@ -249,10 +256,10 @@ func (l *Lab) killNode(ctx context.Context, node string) (string, error) {
 		_ = syscall.Kill(pid, syscall.SIGSTOP) // it may have ended
 	}
 	if err := l.cutAll(ctx, node); err != nil {
-		return "", err
+		return err
 	}
-	if err := killAll(ctx, netnsInode(l.ns(node))); err != nil {
-		return "", err
+	if err := errors.Join(silent(), killAll(ctx, netnsInode(l.ns(node)))); err != nil {
+		return err
 	}
 	var links []string
 	if err := inNetns(l.ns(node), func() error {
@@ -262,7 +269,7 @@ func (l *Lab) killNode(ctx context.Context, node string) (string, error) {
 		}
 		return err
 	}); err != nil {
-		return "", err
+		return err
 	}
 	for _, name := range links {
 		if slices.Contains(keep, name) {
@@ -270,13 +277,13 @@ func (l *Lab) killNode(ctx context.Context, node string) (string, error) {
 		}
 		// The other end of a pair may be gone with the first.
 		if err := ip(ctx, "-n", l.ns(node), "link", "del", name); err != nil && !strings.Contains(err.Error(), "Cannot find device") {
-			return "", err
+			return err
 		}
 	}
 	if err := os.RemoveAll(l.runDir(node)); err != nil {
-		return "", err
+		return err
 	}
-	return "killed node " + node + ": every process, and its wires are silent", nil
+	return nil
 }
 
 // partition lets nothing of one node reach another on any path between them;

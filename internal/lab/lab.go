@@ -25,6 +25,7 @@ import (
 
 	"colod/internal/lab/guest"
 	"colod/internal/lab/image"
+	"colod/internal/lab/volume"
 	"colod/internal/lazyre"
 	"colod/internal/procstat"
 )
@@ -91,6 +92,9 @@ type Options struct {
 	// Hold is the lower bound of the hold budget: with a long one differences are
 	// found before the slower copy's silence. 0: as usual.
 	Hold time.Duration
+	// FileSystems, "ext4" or "xfs", are given to the nodes in turn, for their images and their
+	// state_dir. The fault CutPower needs them.
+	FileSystems []string
 	// NoRestart leaves a daemon that ended; else it is started again as systemd does.
 	NoRestart bool
 	Progress  func(string) `json:"-"` // told of each step
@@ -294,6 +298,9 @@ func Up(ctx context.Context, opt Options) (_ *Lab, err error) {
 	seed := make([]byte, 32)
 	rand.Read(seed)
 	l.state.Accel, l.state.Why = verdict.Accel, verdict.Why
+	if err := l.makeVolumes(ctx); err != nil {
+		return nil, err
+	}
 	if l.state.Own != nil {
 		if err := l.makeOwn(ctx); err != nil {
 			return nil, err
@@ -402,6 +409,11 @@ func (opt *Options) complete() error {
 	}
 	if opt.Arbiter != "file" && opt.Arbiter != "etcd" {
 		return fmt.Errorf("bring lab up: arbiter %q: want file or etcd", opt.Arbiter)
+	}
+	for _, kind := range opt.FileSystems {
+		if !slices.Contains(volume.Kinds, kind) {
+			return fmt.Errorf("bring lab up: file system %q: want %s", kind, strings.Join(volume.Kinds, " or "))
+		}
 	}
 	if opt.Native {
 		opt.Arbiter = "file"
@@ -558,6 +570,9 @@ func (l *Lab) Down(ctx context.Context) error {
 		if err := deleteNetns(ns); err != nil {
 			return err
 		}
+	}
+	if err := l.removeVolumes(ctx); err != nil {
+		return err
 	}
 	if err := errors.Join(os.RemoveAll(l.dir), os.RemoveAll(filepath.Join(layersDir, l.Name))); err != nil {
 		return fmt.Errorf("remove lab directory: %w", err)

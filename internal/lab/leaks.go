@@ -5,10 +5,12 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"colod/internal/lab/volume"
 )
 
 // Leaks lists what is there of a lab of that name: namespaces, directories,
-// mounts, sockets and processes. After Down it is empty. Links and tc rules live
+// mounts, loop devices, sockets and processes. After Down it is empty. Links and tc rules live
 // inside the namespaces and end with them.
 func Leaks(name string) []string {
 	var found []string
@@ -32,6 +34,9 @@ func Leaks(name string) []string {
 		if _, err := os.Stat(d); err == nil {
 			add("directory", d)
 		}
+	}
+	for _, device := range volume.Devices(filepath.Join(layersDir, name)) {
+		add("loop device", device)
 	}
 	for _, table := range []struct{ kind, file string }{{"mount", "/proc/self/mounts"}, {"socket", "/proc/net/unix"}} {
 		data, _ := os.ReadFile(table.file)

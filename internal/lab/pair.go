@@ -147,7 +147,6 @@ func (l *Lab) writeNode(node string, authority *certs.Authority) error {
 
 // writeConfig writes the configuration file of a node.
 func (l *Lab) writeConfig(node string) error {
-	dir := l.nodeDir(node)
 	var text strings.Builder
 	type peer struct{ Name, Address, Path string }
 	var nodes []peer
@@ -163,7 +162,7 @@ func (l *Lab) writeConfig(node string) error {
 	}
 	err := nodeConfig.Execute(&text, map[string]any{
 		"Lab": l.Name, "Node": node, "Address": address(replNet, node), "Nodes": nodes, "Endpoints": l.endpoints(), "Unlisted": l.unlisted(node),
-		"StateDir": filepath.Join(dir, "state"), "RunDir": l.runDir(node), "Arbiter": filepath.Join(l.dir, "arbiter"),
+		"StateDir": l.StateDir(node), "RunDir": l.runDir(node), "Arbiter": filepath.Join(l.dir, "arbiter"),
 		"Timeout": l.state.Timeout, "Interval": heartbeatInterval(l.state.Timeout), "LogLevel": l.state.LogLevel, "Pair": pairName, "Bridge": Bridge, "MoreCards": l.moreCards(),
 		"MAC": l.mac(), "PCI": l.state.pci(), "CPU": l.CPU(), "State": l.state, "Disks": l.disks(node), "Encryption": l.state.Encryption,
 	})
@@ -249,7 +248,7 @@ func (l *Lab) startDaemon(_ context.Context, node string) error {
 	} else {
 		args = append(args, "lab", "keep", l.configFile(node))
 	}
-	_, err := startIn(l.ns(node), args, filepath.Join(l.nodeDir(node), "colod.log"))
+	_, err := startIn(l.ns(node), l.withBootID(node, args), filepath.Join(l.nodeDir(node), "colod.log"))
 	return err
 }
 

@@ -56,7 +56,7 @@ func (l *Lab) keeper(node string) int {
 // withArg finds the program of ours with these words in its command line.
 func (l *Lab) withArg(node, words string) int {
 	for _, p := range l.processes(node) {
-		if strings.Contains(p.arg+" ", words) && !strings.HasPrefix(p.exe, "ip") {
+		if strings.Contains(p.arg+" ", words) && !strings.HasPrefix(p.exe, "ip") && !strings.Contains(p.arg, bootIDPath) {
 			return p.pid
 		}
 	}
