@@ -95,6 +95,15 @@ type Options struct {
 	// FileSystems, "ext4" or "xfs", are given to the nodes in turn, for their images and their
 	// state_dir. The fault CutPower needs them.
 	FileSystems []string
+	// Defaults gives the daemons what colod ships with and the lab otherwise eases: TLS for state
+	// and disks, etcd, and the default hold budget for an emulated guest too.
+	Defaults bool
+	// Wire is the rate of the wire between the nodes a and b, as tc has it: "1gbit"; "": no limit.
+	Wire string
+	// DiskFile is the size of a file on Disk for the guest to read, such as "400M"; "": none.
+	DiskFile string
+	// Work is the name of one of guest.Works that keeps the guest busy; "": none.
+	Work string
 	// NoRestart leaves a daemon that ended; else it is started again as systemd does.
 	NoRestart bool
 	Progress  func(string) `json:"-"` // told of each step
@@ -267,6 +276,9 @@ func Up(ctx context.Context, opt Options) (_ *Lab, err error) {
 	}
 	opt.Mode, opt.SMP, opt.Memory = cmp.Or(opt.Mode, "lockstep"), cmp.Or(opt.SMP, 1), cmp.Or(opt.Memory, "256M")
 	opt.LogLevel, opt.Encryption = cmp.Or(opt.LogLevel, "info"), cmp.Or(opt.Encryption, "plain")
+	if opt.Defaults {
+		opt.Encryption, opt.Arbiter = "tls", "etcd"
+	}
 	if err := opt.complete(); err != nil {
 		return nil, err
 	}
@@ -330,6 +342,12 @@ func Up(ctx context.Context, opt Options) (_ *Lab, err error) {
 	if err := l.makeDisks(ctx); err != nil {
 		return nil, err
 	}
+	if err := l.addDiskFile(ctx); err != nil {
+		return nil, fmt.Errorf("put a file on the guest's disk: %w", err)
+	}
+	if err := l.addWork(ctx); err != nil {
+		return nil, err
+	}
 	if l.state.Accel == "tcg" && !l.state.Native {
 		if l.state.Shim, err = buildShim(ctx); err != nil {
 			return nil, err
@@ -348,6 +366,11 @@ func Up(ctx context.Context, opt Options) (_ *Lab, err error) {
 	}
 	if err := l.save(); err != nil {
 		return nil, err
+	}
+	if l.state.Wire != "" {
+		if _, err := l.SlowWire(ctx, l.state.Wire); err != nil {
+			return nil, err
+		}
 	}
 	if l.state.Bare {
 		l.state.Ready = true

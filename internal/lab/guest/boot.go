@@ -25,6 +25,7 @@ func boot() error {
 		{"devtmpfs", "/dev", "devtmpfs", ""},
 		{"devpts", "/dev/pts", "devpts", "ptmxmode=0666,gid=5,mode=0620"},
 		{"tmpfs", "/run", "tmpfs", "mode=0755"},
+		{"tmpfs", filesDir, "tmpfs", "mode=0755,size=90%"},
 	} {
 		os.MkdirAll(m.at, 0o755)
 		if err := unix.Mount(m.what, m.at, m.kind, 0, m.opts); err != nil && !errors.Is(err, unix.EBUSY) {
