@@ -22,11 +22,24 @@ COMPUTING := ./coordinator/{audit,guest,metrics,mode,pace,pair,placement,registr
 RACE = $(shell comm -23 <($(GO) list ./coordinator/... ./proxy/... ./qmp/... ./internal/lab/client/... ./internal/report ./internal/record | sort) \
 	<($(GO) list $(COMPUTING) | sort))
 # Those of them that take longest. They begin first, so that none of them ends alone.
-SLOW_RACE := ./qmp ./qmp/disk ./coordinator ./coordinator/arbiter/etcd ./proxy
+SLOW_RACE := ./coordinator ./coordinator/arbiter/etcd ./proxy
 # Many tests wait for a time limit, so one package more is tested at once than there are processors.
 PACKAGES_AT_ONCE := $(shell echo $$(($$(nproc) + 1)))
 # All others but the end-to-end tests, which run alone.
 UNIT = $(filter-out %/internal/lab/e2e $(RACE),$(shell $(GO) list ./...))
+
+# The tests have two tiers: 'make test', and the groups of 'make test-full'. A test that no list below names is in the first tier, or
+# in test-guests if it is an end-to-end test. So none can be left out.
+QEMU_TESTS    := ^TestReal
+WEB_TESTS     := ^Test(Page|HTMLInChromium)$$
+E2E_MAIN      := ^Test(Status|StaticAgrees|RandomDiverges|Transcripts|LossOf(Primary|Secondary|Node)|OtherFaults|Demo|Disk)$$
+E2E_SAMPLES   := ^TestPartitions$$/^both-ways$$|^TestPlannedOperations$$/^switchover$$
+E2E_FAULTS    := ^Test(Torture.*|SlowCopy|HungVM|Power.*|Lives|Partitions|Blips|PlannedOperations|ArbiterNotReady|.*Spare|FailoversInARow|MuteSecondary|FrozenColod|ClientsNetwork)$$
+E2E_DISKS     := ^Test(Disk.+|Large|Care|Restore.*|Backup.*)$$
+E2E_WEB       := ^TestReports$$
+E2E            = $(GO) test -vet=off -count=1 -v -timeout 60m ./internal/lab/e2e
+# The seed of all random choices in 'make test'. The second tier takes another one in each run, and prints it.
+SEED ?= 1
 
 # colod-witness is a Go module of its own, so that etcd's server is no dependency of colod.
 WITNESS := $(GO) -C cmd/colod-witness
@@ -40,7 +53,9 @@ TEST ?= TestTorture
 TOOLS := qemu-system-x86_64:qemu-system-x86 qemu-img:qemu-utils mkfs.ext4:e2fsprogs mkfs.xfs:xfsprogs ip:iproute2 bridge:iproute2 ethtool:ethtool \
 	tcpdump:tcpdump ssh:openssh-client scp:openssh-client redis-cli:redis-tools iperf3:iperf3 wget:wget curl:curl \
 	socat:socat cc:gcc dpkg-deb:dpkg etcd:etcd-server promtool:prometheus tshark:tshark \
-	git:git tmux:tmux chromium:chromium node:nodejs npm:npm mmdebstrap:mmdebstrap sfdisk:fdisk lzop:lzop
+	git:git sfdisk:fdisk lzop:lzop
+# Those that only the second tier of the tests needs.
+MORE_TOOLS := tmux:tmux chromium:chromium node:nodejs npm:npm mmdebstrap:mmdebstrap
 # The same for the demo, which is the first thing that people run.
 DEMO_TOOLS := qemu-system-x86_64:qemu-system-x86 ip:iproute2 ssh:openssh-client cc:gcc
 # Files, and their packages.
@@ -58,13 +73,15 @@ WEB := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/colod/web
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-.PHONY: setup setup-packages setup-check setup-demo
+.PHONY: setup setup-packages setup-test setup-check setup-demo
+setup-packages: TOOLS += $(MORE_TOOLS)
+setup-test: ## Install what 'make test' needs
 setup-check: TOOLS := $(CHECK_TOOLS)
 setup-check: ## Install what check-deploy needs and is missing, in the same way
 setup-demo: TOOLS := $(DEMO_TOOLS)
 setup-demo: FILES := $(DEMO_FILES)
 setup-demo: ## Install what the demo needs
-setup-packages setup-check setup-demo:
+setup-packages setup-test setup-check setup-demo:
 	@missing=; \
 	for t in $(TOOLS); do \
 		PATH="$$PATH:/usr/sbin:/sbin" command -v "$${t%%:*}" >/dev/null || missing="$$missing $${t##*:}"; \
@@ -119,7 +136,7 @@ lint: ## Check format, go vet and staticcheck
 
 .PHONY: unit
 unit: ## Run the tests of packages without goroutines, and those of colod-witness
-	$(GO) test -vet=off -p $(PACKAGES_AT_ONCE) -timeout 10m $(UNIT)
+	$(GO) test -vet=off -p $(PACKAGES_AT_ONCE) -timeout 10m -skip '$(WEB_TESTS)' $(UNIT)
 	$(WITNESS) test -timeout 10m .
 
 .PHONY: model
@@ -128,27 +145,51 @@ model: ## Check the model of the pair protocol with spin (not a part of test)
 
 .PHONY: race
 race: ## Run the tests of concurrent packages under the race detector
-	CGO_ENABLED=1 $(GO) test -race -vet=off -p $(PACKAGES_AT_ONCE) -timeout 15m $(SLOW_RACE) $(RACE)
+	CGO_ENABLED=1 $(GO) test -race -vet=off -p $(PACKAGES_AT_ONCE) -timeout 15m -skip '$(WEB_TESTS)|$(QEMU_TESTS)' $(SLOW_RACE) $(RACE)
 
 .PHONY: e2e
-e2e: ## Run the end-to-end tests: real QEMU pairs, real clients, real faults
-	$(GO) test -vet=off -count=1 -v -timeout 60m ./internal/lab/e2e
+e2e: ## Run all end-to-end tests: real QEMU pairs, real clients, real faults
+	$(E2E)
+
+.PHONY: e2e-main
+e2e-main: ## Run the end-to-end tests of the main job: equal and different output, each kind of loss, a switchover, disks
+	$(E2E) -run '$(E2E_MAIN)|$(E2E_SAMPLES)'
 
 .PHONY: test-vm
-test-vm: setup ## Protect a Debian with its own boot loader, nginx, PostgreSQL and agent: a part of test, alone (root)
+test-vm: setup ## Protect a Debian with its own boot loader, nginx, PostgreSQL and agent: a part of test-guests (root)
 	$(GO) test -count=1 -v -timeout 20m -run '^TestOrdinaryVM$$' ./internal/lab/e2e
 
 .PHONY: test-kvm-quick
-test-kvm-quick: setup build ## Lose a VM that runs with KVM, on an emulated host if this machine has none (root)
+test-kvm-quick: setup build ## Second tier: lose a VM that runs with KVM, on an emulated host if this machine has none (root)
 	deploy/test/kvm.sh $(BIN) 1 vm 1
 
 .PHONY: test
-test: setup lint unit race check-deploy test-kvm-quick e2e ## Everything that has to pass before a change goes in
+test: export COLOD_SEED := $(SEED)
+test: export RAPID_SEED := $(SEED)
+test: setup-test e2e-main lint unit race ## The first tier of the tests: the main job on real QEMU pairs, lint, and the packages (root)
+
+.PHONY: test-groups test-full
+test-groups: test-qemu test-web check-deploy test-lab ## The second tier of the tests without emulated KVM (root)
+test-full: test-groups test-kvm-quick ## The whole second tier: everything that 'make test' leaves out (root)
+
+.PHONY: test-qemu
+test-qemu: setup-test ## Second tier: packages that drive real QEMUs and disks, under the race detector
+	CGO_ENABLED=1 $(GO) test -race -vet=off -p $(PACKAGES_AT_ONCE) -timeout 20m -run '$(QEMU_TESTS)' $$(grep -rl --include='*_test.go' '^func TestReal' $(RACE:colod/%=./%) | xargs dirname | sort -u)
+
+.PHONY: test-faults test-disks test-guests test-lab
+test-faults: setup ## Second tier: torture, partitions, planned operations, power failures, spare hosts
+	$(E2E) -run '$(E2E_FAULTS)'
+test-disks: setup ## Second tier: faults of disks, resizing, comparison, snapshots and backups
+	$(E2E) -run '$(E2E_DISKS)'
+test-guests: setup ## Second tier: other guests, clients, releases, and all other end-to-end tests
+	$(E2E) -skip '$(E2E_MAIN)|$(E2E_FAULTS)|$(E2E_DISKS)|$(E2E_WEB)'
+test-lab: setup ## test-faults, test-disks and test-guests in one run, which keeps the processors busier
+	$(E2E) -skip '$(E2E_MAIN)|$(E2E_WEB)'
 
 .PHONY: test-web
-test-web: setup ## The pages in Chromium, those of a real pair too: a part of test, alone (PICTURES=DIR leaves pictures)
-	COLOD_PICTURES=$(PICTURES) $(GO) test -count=1 -timeout 10m -run '^(TestPage|TestHTMLInChromium)$$' ./coordinator ./internal/report
-	COLOD_PICTURES=$(PICTURES) $(GO) test -count=1 -v -timeout 20m -run '^TestReports$$' ./internal/lab/e2e
+test-web: setup ## Second tier: the pages in Chromium, those of a real pair too (PICTURES=DIR leaves pictures)
+	COLOD_PICTURES=$(PICTURES) CGO_ENABLED=1 $(GO) test -race -vet=off -count=1 -timeout 10m -run '$(WEB_TESTS)' ./coordinator ./internal/report
+	COLOD_PICTURES=$(PICTURES) $(E2E) -run '$(E2E_WEB)'
 
 .PHONY: test-long
 test-long: setup ## The end-to-end campaigns in full, with their figures (hours)
@@ -198,12 +239,13 @@ tarball: build ## Build the tarball with checksums and bill of materials in dist
 
 .PHONY: release
 release: VERSION := $(if $(filter file,$(origin VERSION)),$(NUMBER),$(VERSION))
-release: build ## Build a signed release in dist: make release KEY=~/.ssh/id_ed25519 (VERSION=1.2.0)
+release: build ## Pass both tiers of the tests, and build a signed release in dist: make release KEY=~/.ssh/id_ed25519 (VERSION=1.2.0)
 	@[[ -z "$$(git status --porcelain)" ]] || { echo "release: there are changes that are not committed: git status" >&2; exit 1; }
+	$(MAKE) test test-full
 	deploy/release.sh "$(VERSION)" $(BIN) dist "$(KEY)"
 
 .PHONY: check-deploy
-check-deploy: setup-check build ## Check what is in deploy: units, scripts, playbooks, package, completion, man pages
+check-deploy: setup-check build ## Second tier: check what is in deploy: units, scripts, playbooks, package, completion, man pages
 	deploy/check.sh $(BIN)
 
 .PHONY: test-ocf
