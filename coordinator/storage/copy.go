@@ -119,7 +119,7 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 		k.copiedWhole()
 	}
 	st, took := stream.Stats(), time.Since(began)
-	k.copied.Store(&api.DiskCopied{Bytes: st.Out, Took: took.Milliseconds(), Changes: done.Changed, Compared: done.Compared})
+	k.copied.Store(&api.DiskCopied{Bytes: st.Out, Took: took.Milliseconds(), Changes: done.Changed, Compared: done.Compared, Read: uint64(done.Read) + st.Out})
 	k.Log.Info().Dur("took_ms", took).Uint64("bytes", st.Out).Bool("changes_only", done.Changed).Bool("compared", done.Compared).Msg("disks copied; each write now goes to both images")
 	k.Go(func() { k.renew(s, q) })
 	return nil

@@ -2222,6 +2222,7 @@ components:
         took_ms: {type: integer, description: "milliseconds"}
         changes: {type: boolean, description: "only what had changed, or differed"}
         compared: {type: boolean, description: "the disks were compared to find that out"}
+        read_bytes: {type: integer, minimum: 0, description: "Read is how much of its disks the primary's node has read to compare and to copy them, in bytes. The other node reads the compared part too."}
     DiskCopy:
       type: object
       description: "DiskCopy is how far the copy of a disk is."

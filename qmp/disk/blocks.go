@@ -9,6 +9,7 @@ import (
 	"math"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -136,6 +137,7 @@ type digester struct {
 	jobs  chan *task
 	ended sync.WaitGroup
 	share share
+	read  atomic.Int64 // bytes of data
 }
 
 // task is a chunk whose digests are being made.
@@ -229,6 +231,7 @@ func (d *digester) chunk(j *task, conn source, buf []byte) error {
 		if hole {
 			continue
 		}
+		d.read.Add(int64(len(p)))
 		if j.all == nil {
 			j.all = make([]digest, blocks(j.size))
 		}

@@ -53,6 +53,7 @@ func (l *Layout) compare(ctx context.Context, q QMP, s *Sync) (since string, err
 	if err != nil {
 		return "", err
 	}
+	defer func() { s.read = c.mine.read.Load() }()
 	defer c.mine.end()
 	var found DamageError
 	for _, i := range l.replicated() {

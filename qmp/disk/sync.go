@@ -16,8 +16,9 @@ type Progress struct {
 
 // Copied is what a synchronisation has copied.
 type Copied struct {
-	Changed  bool // of each disk only what was written since the images were equal, or differed
-	Compared bool // it was found out what differs
+	Changed  bool  // of each disk only what was written since the images were equal, or differed
+	Compared bool  // it was found out what differs
+	Read     int64 // bytes that were read here for that
 	// Whole says why the images could not be compared, and were copied whole.
 	Whole error
 }
@@ -42,7 +43,8 @@ type Sync struct {
 	// Progress, if set, is told from time to time. It must not block.
 	Progress func(Progress)
 
-	all map[int]bool // disks of which everything is copied, for nearly all differs
+	all  map[int]bool // disks of which everything is copied, for nearly all differs
+	read int64        // bytes, by the comparison
 }
 
 func (s *Sync) tell(p Progress) {
@@ -83,7 +85,7 @@ func (l *Layout) Start(ctx context.Context, q QMP, s Sync) (Copied, error) {
 	s.all = map[int]bool{}
 	if s.Since == "" && s.Compare != nil {
 		s.Since, done.Whole = l.compare(ctx, q, &s)
-		done.Compared = done.Whole == nil
+		done.Compared, done.Read = done.Whole == nil, s.read
 		if err := ctx.Err(); err != nil {
 			return done, fmt.Errorf("compare the images: %w", err)
 		}
