@@ -1,7 +1,6 @@
 package qmp
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -104,12 +103,12 @@ func (c *VMConfig) cellSpec(line []string) (cell.Spec, bool) {
 		}
 		option = ""
 	}
-	// An image may name others that it is based on. Those of disks in use by others, and colod's own files, are no such.
-	for _, p := range slices.Concat(s.Write, s.Read) {
-		s.Read = append(s.Read, c.backing(p)...)
-	}
 	return s, true
 }
+
+// imageOptions are the options whose files QEMU opens as disk images. Other files have no header:
+// a guest writes the first bytes of its console log and of its UEFI variables.
+var imageOptions = []string{"", "-blockdev", "-drive", "-cdrom", "-hda", "-hdb", "-hdc", "-hdd", "-fda", "-fdb"}
 
 // reachOf adds what one argument of QEMU's needs.
 func (c *VMConfig) reachOf(s *cell.Spec, option, arg string) {
@@ -117,6 +116,10 @@ func (c *VMConfig) reachOf(s *cell.Spec, option, arg string) {
 	read := slices.Contains([]string{"-kernel", "-initrd", "-bios", "-L", "-dtb", "-fw_cfg", "-smbios", "-acpitable", "-cdrom"}, option)
 	for _, p := range paths {
 		c.reachPath(s, p, read || p.read)
+		if !p.raw && slices.Contains(imageOptions, option) && !slices.Contains(c.Later, filepath.Dir(p.path)) {
+			allowed, _ := c.Backing.Allowed(p.path, c.Private) // QEMU reports the file that it cannot open
+			s.Read = append(s.Read, allowed...)
+		}
 	}
 	s.IOUring = s.IOUring || strings.Contains(rest, "io_uring")
 	inet := networkWords().MatchString(rest)
@@ -185,6 +188,7 @@ func abandoned(path string) bool {
 type namedPath struct {
 	path         string
 	read, socket bool
+	raw          bool // an image without a header
 }
 
 // pathsIn finds the absolute paths in an argument of QEMU's, and returns what else is in it.
@@ -194,9 +198,9 @@ func pathsIn(arg string) (paths []namedPath, rest string) {
 		var v any
 		if json.Unmarshal([]byte(arg), &v) == nil {
 			var words []string
-			inJSON(v, false, func(word string, read bool) {
+			inJSON(v, false, false, func(word string, read, raw bool) {
 				if p, ok := pathIn(word); ok {
-					paths = append(paths, namedPath{p, read, false})
+					paths = append(paths, namedPath{path: p, read: read, raw: raw})
 				} else {
 					words = append(words, word)
 				}
@@ -210,6 +214,7 @@ func pathsIn(arg string) (paths []namedPath, rest string) {
 		return slices.ContainsFunc(parts, func(p string) bool { return slices.Contains(words, p) })
 	}
 	read := has("readonly", "readonly=on", "read-only=on", "media=cdrom")
+	raw := has("format=raw", "driver=raw")
 	var words []string
 	for _, part := range parts {
 		part = strings.ReplaceAll(part, comma, ",")
@@ -228,7 +233,7 @@ func pathsIn(arg string) (paths []namedPath, rest string) {
 			continue
 		}
 		socket := strings.HasPrefix(value, "unix:") || parts[0] == "socket" && key == "path"
-		paths = append(paths, namedPath{p, read, socket})
+		paths = append(paths, namedPath{p, read, socket, raw})
 		words = append(words, strings.TrimSuffix(strings.TrimSuffix(part, p), "//"))
 	}
 	return paths, strings.Join(words, ",")
@@ -253,19 +258,20 @@ func pathIn(value string) (string, bool) {
 	return filepath.Clean(path), true
 }
 
-func inJSON(v any, read bool, word func(string, bool)) {
+func inJSON(v any, read, raw bool, word func(word string, read, raw bool)) {
 	switch v := v.(type) {
 	case map[string]any:
 		read = read || v["read-only"] == true || v["readonly"] == true
+		raw = v["driver"] == "raw" || raw && v["driver"] != "qcow2"
 		for _, below := range v {
-			inJSON(below, read, word)
+			inJSON(below, read, raw, word)
 		}
 	case []any:
 		for _, below := range v {
-			inJSON(below, read, word)
+			inJSON(below, read, raw, word)
 		}
 	case string:
-		word(v, read)
+		word(v, read, raw)
 	}
 }
 
@@ -316,69 +322,6 @@ func isScript(path string) bool {
 	var b [2]byte
 	_, err = io.ReadFull(f, b[:])
 	return err == nil && string(b[:]) == "#!"
-}
-
-// maxBacking is how many images may be behind one.
-const maxBacking = 16
-
-// backing are the images that a qcow2 image is based on, by its header (QEMU docs/interop/qcow2.txt). QEMU writes that header, so a file
-// that belongs to others is not opened for it.
-func (c *VMConfig) backing(path string) (all []string) {
-	for range maxBacking {
-		next := backingFile(path)
-		if next == "" || c.holdsPrivate(next) {
-			return all
-		}
-		if real, err := filepath.EvalSymlinks(next); err != nil || c.holdsPrivate(real) {
-			return all
-		}
-		all = append(all, next)
-		path = next
-	}
-	return all
-}
-
-func backingFile(path string) string {
-	if st, err := os.Stat(path); err != nil || !st.Mode().IsRegular() {
-		return ""
-	}
-	f, err := os.Open(path)
-	if err != nil {
-		return ""
-	}
-	defer f.Close()
-	next := strings.TrimPrefix(backingName(f), "file:")
-	if next == "" {
-		return ""
-	}
-	if !filepath.IsAbs(next) {
-		next = filepath.Join(filepath.Dir(path), next)
-	}
-	return filepath.Clean(next)
-}
-
-// backingName is what the header of an image says; "" if it names no other.
-func backingName(f io.ReaderAt) string {
-	var h [20]byte
-	if _, err := f.ReadAt(h[:], 0); err != nil || !bytes.HasPrefix(h[:], []byte("QFI\xfb")) {
-		return ""
-	}
-	at, n := int64(be64(h[8:])), int64(be64(append([]byte{0, 0, 0, 0}, h[16:20]...)))
-	if at == 0 || n == 0 || n > 1023 {
-		return ""
-	}
-	name := make([]byte, n)
-	if _, err := f.ReadAt(name, at); err != nil {
-		return ""
-	}
-	return string(name)
-}
-
-func be64(b []byte) (n uint64) {
-	for _, x := range b[:8] {
-		n = n<<8 | uint64(x)
-	}
-	return n
 }
 
 // sandboxArgs have QEMU give up system calls by itself once it runs, foremost those that start programs. Arguments of the user's decide.

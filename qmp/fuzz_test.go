@@ -10,6 +10,9 @@ import (
 func FuzzBackingName(f *testing.F) {
 	f.Add(append([]byte("QFI\xfb\x00\x00\x00\x03\x00\x00\x00\x00\x00\x00\x00\x14\x00\x00\x00\x02"), "/a"...))
 	f.Fuzz(func(t *testing.T, image []byte) {
+		if format := backingFormat(bytes.NewReader(image)); len(format) > 4096 {
+			t.Fatalf("a format of %d bytes", len(format))
+		}
 		if name := backingName(bytes.NewReader(image)); len(name) > 1023 || !bytes.Contains(image, []byte(name)) {
 			t.Fatalf("%d bytes: %q", len(name), name)
 		}

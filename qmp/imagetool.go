@@ -22,12 +22,3 @@ func ImageTool(ctx context.Context, s cell.Spec, args ...string) (*exec.Cmd, err
 	s.Forks = isScript(bin)
 	return cell.Command(ctx, s, append(os.Environ(), "LC_ALL=C"), bin, args...)
 }
-
-// BasedOn are the images that others are based on, but for files that are private to somebody else.
-func BasedOn(images, private []string) (all []string) {
-	c := VMConfig{Private: private}
-	for _, path := range images {
-		all = append(all, c.backing(path)...)
-	}
-	return all
-}

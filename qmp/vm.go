@@ -72,6 +72,8 @@ type VMConfig struct {
 	Later []string // directories of files that QEMU opens while it runs
 	// Private are files and directories of others, which QEMU may not reach by what an image says.
 	Private []string
+	// Backing lists the backing files that QEMU may read.
+	Backing BackingList
 
 	// RunDir belongs to this VM alone: sockets, registry, QEMU's messages, guest console. Made if
 	// absent, mode 0700. Its path may have 90 bytes at most (unix socket addresses are short).

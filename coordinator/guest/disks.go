@@ -9,12 +9,14 @@ import (
 	"time"
 
 	"colod/coordinator/config"
+	"colod/qmp"
 	"colod/qmp/disk"
 )
 
 // Disks is the disks of a pair on this node; stateDir is where their overlays and ledger are.
 func Disks(p *config.Pair, stateDir string) *disk.Layout {
 	l := &disk.Layout{Dir: filepath.Join(stateDir, "disks", p.Name), Bus: disk.Bus(p.VM.DiskBus)}
+	l.Backing = qmp.BackingList(filepath.Join(stateDir, "backing"))
 	for _, d := range p.Disks {
 		st, err := os.Stat(d.Path) // what is not there yet is looked at again before a VM is launched
 		l.Disks = append(l.Disks, disk.Disk{

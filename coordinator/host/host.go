@@ -49,12 +49,12 @@ func privateFiles(cfg *config.Config) []string {
 	if e := cfg.Arbiter.Etcd; e != nil {
 		all = append(all, e.Key)
 	}
-	for _, dir := range []string{"disks", "events", "guests", "nvram", "pairs", "reports", "trial"} {
+	for _, dir := range []string{"backing", "certificates", "disks", "events", "guests", "nvram", "pairs", "reports", "trial"} {
 		all = append(all, filepath.Join(cfg.StateDir, dir))
 	}
 	for _, p := range cfg.Pairs {
 		for _, d := range p.Disks {
-			all = append(all, d.Path)
+			all = append(all, d.Path, d.Path+".snapshots")
 		}
 	}
 	return slices.DeleteFunc(all, func(path string) bool { return !filepath.IsAbs(path) })
@@ -151,7 +151,7 @@ func (h *Host) LaunchVM(ctx context.Context, p *config.Pair, dir string, incomin
 		return slices.ContainsFunc(p.Disks, func(d config.Disk) bool { return d.Path == path })
 	})
 	layout := guest.Disks(p, h.stateDir)
-	layout.Private = cfg.Private
+	layout.Private, cfg.Backing = cfg.Private, layout.Backing
 	disks, err := guest.PrepareDisks(ctx, layout, incoming)
 	if err != nil {
 		return nil, err

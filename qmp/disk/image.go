@@ -79,6 +79,9 @@ func (l *Layout) check(ctx context.Context, d *Disk, target bool) error {
 			return err
 		}
 	}
+	if _, err := l.allowedBacking(d); err != nil {
+		return err
+	}
 	// Read with its lock, as the lock of another process's is what the launch would fail at.
 	out, err := l.img(ctx, []string{d.Path}, "info", "--output=json", "-f", d.Format, d.Path)
 	if err != nil {

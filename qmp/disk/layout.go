@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+
+	"colod/qmp"
 )
 
 // Kind says how a disk reaches the other node.
@@ -63,6 +65,8 @@ type Layout struct {
 	Bus   Bus
 	// Private are files of others, which no image here may be based on.
 	Private []string
+	// Backing lists the backing files that the images may have.
+	Backing qmp.BackingList
 
 	mu      sync.Mutex             // held while the ledger is changed
 	unsaved atomic.Pointer[Ledger] // counts in place of the file, which could not be written; nil: the file counts

@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"colod/internal/wholefile"
-	"colod/qmp"
 )
 
 // A guest's disks are set back to a snapshot in three steps, of which a file in the layout's directory tells. While the guest runs, copies
@@ -107,9 +106,9 @@ func (l *Layout) PrepareRollback(ctx context.Context, to *Saved, kept Saved, pro
 			return nil, fmt.Errorf("disk %d has %d bytes in snapshot %s, the configuration says %d: correct its size on all nodes",
 				i, to.Disks[n].Size, to.Name, d.Size)
 		}
-		if base := qmp.BasedOn([]string{d.Path}, nil); len(base) > 0 { // its name may lead nowhere from where snapshots are
+		if base := d.basedOn(); len(base) > 0 { // its name may lead nowhere from where snapshots are
 			return nil, fmt.Errorf("disk %d: %s needs its backing file %s, and a snapshot must need no other file: shut the guest down, "+
-				"merge both (qemu-img rebase -b '' %s), and start it", i, d.Path, base[0], d.Path)
+				"merge both (qemu-img rebase -f qcow2 -b '' %s), and start it", i, d.Path, base[0], d.Path)
 		}
 		saved := SavedDisk{Disk: i, Format: d.Format, Size: l.size(i)}
 		r.Kept.Disks = append(r.Kept.Disks, saved)

@@ -211,7 +211,7 @@ func TestRollbackWithBackingFile(t *testing.T) {
 	must.OK(t, err)
 	d.Format = QCOW2
 	_, err = l.PrepareRollback(t.Context(), s, Saved{Format: 1, ID: "kept", Name: "kept"}, func(int, int64, int64) {})
-	if err == nil || !strings.Contains(err.Error(), "qemu-img rebase -b '' "+d.Path) {
+	if err == nil || !strings.Contains(err.Error(), "qemu-img rebase -f qcow2 -b '' "+d.Path) {
 		t.Errorf("answered with: %v", err)
 	}
 }

@@ -1,0 +1,36 @@
+package disk
+
+import (
+	"slices"
+
+	"colod/qmp"
+)
+
+// basedOn returns the backing files that the disk's image names. A raw disk has none, whatever its
+// guest has written to its first sectors.
+func (d *Disk) basedOn() []string {
+	if d.Format != QCOW2 {
+		return nil
+	}
+	return qmp.BasedOn([]string{d.Path}, nil)
+}
+
+// allowedBacking returns the backing files of a disk that may be read. The error names one that may not.
+func (l *Layout) allowedBacking(d *Disk) ([]string, error) {
+	if d.Format != QCOW2 {
+		return nil, nil
+	}
+	return l.Backing.Allowed(d.Path, l.Private)
+}
+
+// backingFiles returns what qemu-img may read besides files: the backing files of the guest's disks
+// among them. Snapshots have none, and callers name those of overlays.
+func (l *Layout) backingFiles(files []string) (all []string) {
+	for i := range l.Disks {
+		if d := &l.Disks[i]; slices.Contains(files, d.Path) || slices.Contains(files, d.place()) {
+			allowed, _ := l.allowedBacking(d) // qemu-img reports the file that it cannot open
+			all = append(all, allowed...)
+		}
+	}
+	return all
+}
