@@ -3,11 +3,8 @@ package coordinator
 import (
 	"maps"
 	"math"
-	"os"
 	"runtime"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"colod/coordinator/driver"
@@ -16,6 +13,7 @@ import (
 	"colod/coordinator/registry"
 	"colod/coordinator/server"
 	"colod/coordinator/session"
+	"colod/internal/procstat"
 	"colod/qmp/relay"
 )
 
@@ -25,28 +23,6 @@ func (n *Node) learnFacts() {
 	if n.ctx.Err() == nil {
 		n.facts.Store(&f)
 	}
-}
-
-// memory is the host's memory and what of it can be had, in bytes.
-func memory() (total, free uint64) {
-	b, err := os.ReadFile("/proc/meminfo")
-	if err != nil {
-		return 0, 0
-	}
-	for line := range strings.Lines(string(b)) {
-		w := strings.Fields(line)
-		if len(w) < 2 {
-			continue
-		}
-		kib, _ := strconv.ParseUint(w[1], 10, 64)
-		switch w[0] {
-		case "MemTotal:":
-			total = kib << 10
-		case "MemAvailable:":
-			free = kib << 10
-		}
-	}
-	return total, free
 }
 
 // entry is what this node says of itself.
@@ -65,7 +41,7 @@ func (n *Node) entry() registry.Node {
 	}
 	self := n.self()
 	e.Address, e.Paths = self.Address, self.Paths
-	e.MemTotal, e.MemFree = memory()
+	e.MemTotal, e.MemFree, _ = procstat.HostMemory() // unknown is none
 	e.MemShort = relay.MemoryIsShort()
 	e.MemFree = driver.Unreserved(e.MemFree, n.Drivers())
 	held := 0

@@ -8,11 +8,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strconv"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"colod/internal/procstat"
 )
 
 // kvmPatience is how long a guest under KVM may take to its first sign of life. With working KVM it
@@ -118,23 +118,10 @@ func bootSector(text string) []byte {
 	return b
 }
 
-// FreeMemory returns the bytes that can be had without swapping: MemAvailable of /proc/meminfo.
+// FreeMemory returns the bytes that can be had without swapping, those in the cache of ZFS included.
 func FreeMemory() (int64, error) {
-	b, err := os.ReadFile("/proc/meminfo")
-	if err != nil {
-		return 0, fmt.Errorf("read free memory: %w", err)
-	}
-	for line := range strings.Lines(string(b)) {
-		f := strings.Fields(line)
-		if len(f) >= 2 && f[0] == "MemAvailable:" {
-			n, err := strconv.ParseInt(f[1], 10, 64)
-			if err != nil {
-				return 0, fmt.Errorf("read free memory: %w", err)
-			}
-			return n << 10, nil
-		}
-	}
-	return 0, errors.New("read free memory: no MemAvailable in /proc/meminfo")
+	_, free, err := procstat.HostMemory()
+	return int64(free), err
 }
 
 // NeededMemory returns the bytes of host memory that a guest of so much RAM may need. The secondary

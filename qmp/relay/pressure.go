@@ -5,6 +5,8 @@ import (
 	"os"
 	"strconv"
 	"time"
+
+	"colod/internal/procstat"
 )
 
 const (
@@ -51,10 +53,11 @@ func (r *room) look(now time.Time) (pages int, changed bool) {
 func MemoryIsShort() bool {
 	info, _ := os.ReadFile("/proc/meminfo")
 	stalls, _ := os.ReadFile("/proc/pressure/memory")
-	return short(info, stalls)
+	return short(info, stalls, procstat.ZFSCache())
 }
 
-func short(info, stalls []byte) bool {
+// short judges the kernel's files. cache is what ZFS would give back, in bytes.
+func short(info, stalls []byte, cache uint64) bool {
 	value := func(b []byte, name string) (float64, bool) {
 		_, rest, ok := bytes.Cut(b, []byte(name))
 		f := bytes.Fields(rest)
@@ -67,5 +70,5 @@ func short(info, stalls []byte) bool {
 	total, _ := value(info, "MemTotal:")
 	free, known := value(info, "MemAvailable:")
 	stalled, _ := value(stalls, "some avg10=") // the first line
-	return known && free < total*leastFree/100 || stalled >= mostStalled
+	return known && free+float64(cache>>10) < total*leastFree/100 || stalled >= mostStalled
 }

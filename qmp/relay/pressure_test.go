@@ -16,9 +16,12 @@ func TestShortOfMemory(t *testing.T) {
 		{"programs wait", "MemTotal:       24684284 kB\nMemAvailable:   14123456 kB\n", "some avg10=10.02 avg60=0.00 avg300=0.00 total=7\n", true},
 		{"the kernel says nothing", "", "", false},
 	} {
-		if got := short([]byte(c.info), []byte(c.stalls)); got != c.want {
+		if got := short([]byte(c.info), []byte(c.stalls), 0); got != c.want {
 			t.Errorf("%s: short %v", c.name, got)
 		}
+	}
+	if short([]byte("MemTotal: 24684284 kB\nMemAvailable: 1123456 kB\n"), []byte(calm), 10<<30) {
+		t.Error("the cache of ZFS counts as used")
 	}
 }
 
