@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/internal/must"
+	"colod/internal/standin"
 	"colod/qmp/relay"
 )
 
@@ -72,16 +73,26 @@ func TestRealFrozenPeer(t *testing.T) {
 		primary bool // who freezes
 		within  bool // a checkpoint
 		noCut   bool // LostHeartbeat's own yank must do
+		proxmox bool // QEMU takes no yank
 	}{
 		{name: "primary idle", primary: true},
 		{name: "primary in checkpoint", primary: true, within: true},
 		{name: "primary in checkpoint without cut", primary: true, within: true, noCut: true},
+		{name: "primary in checkpoint on Proxmox VE", primary: true, within: true, proxmox: true},
+		{name: "secondary in checkpoint on Proxmox VE", within: true, proxmox: true},
 		{name: "secondary idle"},
 		{name: "secondary in checkpoint", within: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			ctx := testContext(t, 60*time.Second)
+			if c.proxmox {
+				t.Setenv("COLOD_QEMU", "")
+				standin.Proxmox(t)
+			}
 			x := startPair(t)
+			if c.proxmox && x.s.mon.tr.oob {
+				t.Fatal("the stand-in takes out-of-band commands")
+			}
 			if _, err := x.p.Checkpoint(ctx); err != nil {
 				t.Fatal(err)
 			}

@@ -95,6 +95,9 @@ func run(ctx context.Context, in *os.File, s cell.Spec, args ...string) ([]byte,
 	var said bytes.Buffer
 	cmd.Stderr = &said
 	out, err := cmd.Output()
+	if err == nil && len(out) == 0 && args[0] == "info" { // that of Proxmox VE ends with status 0 then
+		err = errors.New("qemu-img cannot open it")
+	}
 	if err != nil {
 		return nil, explain(said.String(), err)
 	}
