@@ -17,6 +17,9 @@ type Info struct {
 	Support Support
 	Why     string   // sentence for Support
 	Missing []string // what colod needs and this program lacks, each with its kind; empty: all there
+	// OutOfBand is whether it takes commands while its main loop hangs, see [VM.Yank]. The QEMU of
+	// Proxmox VE does not.
+	OutOfBand bool
 }
 
 // Usable reports whether pairs can be tried with it.
@@ -54,6 +57,7 @@ func Probe(ctx context.Context, binary string) (Info, error) {
 	defer q.end()
 	info.Version = q.mon.Version()
 	info.Support, info.Why = info.Version.Support()
+	info.OutOfBand = q.mon.tr.oob
 
 	var cmds []struct{ Name string }
 	if err := q.mon.Run(ctx, "query-commands", nil, &cmds); err != nil {
@@ -89,31 +93,50 @@ func Probe(ctx context.Context, binary string) (Info, error) {
 type bare struct {
 	over chan struct{} // closed when it has ended
 	proc *process
+	vm   *VM
 	mon  *Monitor
 	log  string
 }
 
+// LaunchBare starts a QEMU that has memory and the block nodes of args, but no processors and no
+// devices. It may use the sockets in the directory peer. It ends with stop, or with this process.
+func LaunchBare(ctx context.Context, binary, dir, peer string, args ...string) (vm *VM, stop func(), err error) {
+	path, err := lookBinary(binary)
+	if err != nil {
+		return nil, nil, err
+	}
+	cfg := VMConfig{Name: "probe", RunDir: dir, Reach: []string{peer}}
+	q, err := cfg.startBare(ctx, path, append([]string{"-machine", "none", "-m", "8M"}, args...))
+	if err != nil {
+		return nil, nil, err
+	}
+	return q.vm, q.end, nil
+}
+
 // startBare runs path with args and a monitor in dir, and waits for it.
 func startBare(ctx context.Context, path, dir string, args ...string) (*bare, error) {
-	cfg := VMConfig{Name: "probe"}
+	return (&VMConfig{Name: "probe", RunDir: dir}).startBare(ctx, path, args)
+}
+
+func (c *VMConfig) startBare(ctx context.Context, path string, args []string) (*bare, error) {
+	dir := c.RunDir
 	q := &bare{log: filepath.Join(dir, FileLog), over: make(chan struct{})}
 	reg := registry{QMP: filepath.Join(dir, FileQMP), Log: q.log}
 	reg.Args = append([]string{path, "-nodefaults", "-no-user-config", "-display", "none",
 		"-qmp", monitorOption(reg.QMP)}, args...)
-	cfg.RunDir = dir
-	proc, err := startQEMU(&reg, &cfg, nil, func(cmd *exec.Cmd) error { return startTied(cmd, q.over) })
+	proc, err := startQEMU(&reg, c, nil, func(cmd *exec.Cmd) error { return startTied(cmd, q.over) })
 	if err != nil {
 		close(q.over)
 		return nil, err
 	}
 	q.proc = proc
-	v, err := attach(ctx, cfg, reg, proc, nil)
+	v, err := attach(ctx, *c, reg, proc, nil)
 	if err != nil {
 		err = startError(proc, q.log, err)
 		q.end()
 		return nil, err
 	}
-	q.mon = v.mon
+	q.vm, q.mon = v, v.mon
 	return q, nil
 }
 

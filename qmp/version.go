@@ -30,6 +30,7 @@ const (
 	Supported           // tried by colod's tests
 	Unverified          // not tried; the run-time check decides
 	Unsupported         // known to be broken or too old
+	Faulty              // broken as QEMU has released it; a distribution may have added the repair
 )
 
 func (s Support) String() string {
@@ -40,6 +41,8 @@ func (s Support) String() string {
 		return "unverified"
 	case Unsupported:
 		return "unsupported"
+	case Faulty:
+		return "faulty"
 	}
 	return fmt.Sprintf("Support(%d)", uint8(s))
 }
@@ -49,8 +52,9 @@ const Works = "7.2, 10.0.13, 10.2.2 or 11.1"
 
 // Support classifies the version, with the reason in a sentence.
 //
-// Tried (2026-12): 7.2.22, 10.0.13, 10.2.2 and 11.1.4 work; in 10.0.2 every COLO migration ends as an ordinary one. Reported broken
-// upstream: 10.1. Emulated guests meet more faults of QEMU's, for which the lab has a shim.
+// 7.2.22, 10.0.13, 10.2.2 and 11.1.4 work, and 10.0.2 does not. The faulty versions are those
+// without QEMU's commits 0b5bf4ea76 (the ordinary migration) and 2cc637f1ea (the abort). Emulated
+// guests meet more faults of QEMU's, for which the lab has a shim.
 func (v Version) Support() (Support, string) {
 	switch {
 	case v.Major == 7 && v.Minor == 2, v.Major == 11 && v.Minor == 1:
@@ -63,7 +67,11 @@ func (v Version) Support() (Support, string) {
 		return Unsupported, fmt.Sprintf("QEMU %s is too old: use %s", v, Works)
 	case v.Major == 10 && v.Minor == 0 && v.Micro <= 2:
 		return Unsupported, fmt.Sprintf("QEMU %s ends every COLO migration as an ordinary one: use %s", v, Works)
+	case v.Major == 10 && (v.Minor == 0 && v.Micro < 7 || v.Minor == 1 && v.Micro < 3):
+		return Faulty, fmt.Sprintf("QEMU %s is known to end every COLO migration as an ordinary one, which 10.0.7 and 10.1.3 repair", v)
+	case v.Major == 8 && v.Minor == 2 && v.Micro < 4, v.Major == 9 && v.Minor == 0 && v.Micro == 0:
+		return Faulty, fmt.Sprintf("the secondary of QEMU %s is known to abort when COLO begins, which 8.2.4 and 9.0.1 repair", v)
 	default:
-		return Unverified, fmt.Sprintf("QEMU %s has not been tried: COLO is checked when protection starts. What works is %s", v, Works)
+		return Unverified, fmt.Sprintf("QEMU %s has not been tried with guests: colod's tests use %s", v, Works)
 	}
 }

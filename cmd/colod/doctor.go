@@ -17,10 +17,11 @@ func (c *cli) doctorCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "doctor",
 		Short: "Check whether colod can work on this host",
-		Long: `Doctor checks QEMU, kernel features, devices, permissions, clock and free memory. With
---config it also checks what the configuration needs from the host. It changes nothing, and
-names what to do. Exit status 1 means that colod does not work here. Without KVM it works, but
-protects no guest: that is a note, and the exit status is 0.`,
+		Long: `Doctor checks QEMU, kernel features, devices, permissions, clock and free memory. Two tiny
+QEMUs with a disk prove that this QEMU can make a checkpoint and a takeover. With --config it
+also checks what the configuration needs from the host. It changes nothing, and names what to
+do. Exit status 1 means that colod does not work here. Without KVM it works, but protects no
+guest: that is a note, and the exit status is 0.`,
 		Example: `  colod doctor
   colod doctor --config /etc/colod/colod.yaml --kvm --json`,
 		Args: noArgs,

@@ -9,12 +9,14 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
+	"colod/internal/manager"
 )
 
 // proxmoxVMs is where Proxmox VE has the configurations of its VMs.
@@ -40,12 +42,21 @@ func (c *cli) hookCommand() *cobra.Command {
 			if why == "" {
 				return nil
 			}
+			if args[1] == "pre-start" && lockedForBackup(string(vm)) {
+				return fmt.Errorf("the disks of VM %s are out of date, because colod runs its guest; %s", args[0], manager.BackupAdvice(args[0]))
+			}
 			return fmt.Errorf("the VM %s is not started here, because two VMs would have the same network address: %s", args[0], why)
 		},
 	}
 	cmd.Flags().StringVar(&path, "config", defaultConfig, "configuration file")
 	cmd.Flags().StringVar(&vms, "vms", proxmoxVMs, "directory of the VMs of Proxmox VE")
 	return cmd
+}
+
+// lockedForBackup is whether vzdump is the one who starts a VM of Proxmox VE: it locks the VM first.
+func lockedForBackup(vm string) bool {
+	vm, _, _ = strings.Cut(vm, "\n[") // snapshots
+	return slices.Contains(strings.Split(vm, "\n"), "lock: backup")
 }
 
 var macAddress = regexp.MustCompile(`(?i)\b([0-9a-f]{2}:){5}[0-9a-f]{2}\b`)

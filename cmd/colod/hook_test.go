@@ -25,6 +25,8 @@ func TestHook(t *testing.T) {
 	adopted := put("adopted.yaml", strings.NewReplacer("# adopt: false", "adopt: true", "# run_dir: /run/colod", "run_dir: "+dir).Replace(example))
 	put("100.conf", "name: web1\nnet0: virtio=52:54:00:12:34:56,bridge=vmbr0\n")
 	put("101.conf", "name: web2\nnet0: virtio=52:54:00:99:99:99,bridge=vmbr0\n\n[old]\nnet0: virtio=52:54:00:12:34:56,bridge=vmbr0\n")
+	put("103.conf", "lock: backup\nname: web1\nnet0: virtio=52:54:00:12:34:56,bridge=vmbr0\n")
+	put("104.conf", "lock: backup\nname: web2\nnet0: virtio=52:54:00:99:99:99,bridge=vmbr0\n")
 	domain := func(mac string) string { return "<domain><interface><mac address='" + mac + "'/></interface></domain>" }
 	own, other := domain("52:54:00:12:34:56"), domain("52:54:00:99:99:99")
 	for name, c := range map[string]struct {
@@ -39,6 +41,8 @@ func TestHook(t *testing.T) {
 		"a broken one, another VM": {broken, "web2 prepare begin -", other, ""},
 		"adopted, without colod":   {adopted, "web1 prepare begin -", own, "colod does not answer. Run 'systemctl start colod' first"},
 		"Proxmox VE":               {good, "100 pre-start", "", "colod runs its guest as guest1"},
+		"a backup job":             {good, "103 pre-start", "", "take VM 103 out of them (Datacenter > Backup)"},
+		"a backup of another VM":   {good, "104 pre-start", "", ""},
 		"only an old snapshot":     {good, "101 pre-start", "", ""},
 		"Proxmox VE, afterwards":   {good, "100 post-start", "", ""},
 		"a VM without a file":      {good, "102 pre-start", "", ""},

@@ -26,6 +26,7 @@ import (
 	"colod/internal/manager"
 	"colod/internal/termsafe"
 	"colod/internal/vmimport"
+	"colod/qmp"
 )
 
 type protectOptions struct {
@@ -43,10 +44,11 @@ func (c *cli) protectCommand() *cobra.Command {
 automatically, unless auto_protect is off.
 
 Protect VM brings a VM of this host to colod: a domain of libvirt, a VM of Proxmox VE by its
-number, a disk image, or an appliance or backup that 'colod import' reads. It checks both hosts
-while the VM runs, says what will change and how long the VM will be off, and asks. Then it shuts
-the guest down, copies its disks, and starts it as a protected pair. If something fails before
-that, the old VM is started again. Its own disks are only read.
+number, a disk image, or an appliance or backup that 'colod import' reads. While the VM runs,
+it checks both hosts and proves that their QEMUs can do COLO. It says what will change and how
+long the VM will be off, and asks. Then it shuts the guest down, copies its disks, and starts it
+as a protected pair. If something fails before that, the old VM is started again. Its own disks
+are only read.
 
 colod changes the configuration of the other node over ssh.`,
 		`  colod protect guest1 --timeout 10m
@@ -186,6 +188,7 @@ type plan struct {
 	copied   int64           // bytes
 	off      time.Duration
 	problems []string
+	notes    []string // what the administrator has to see to
 }
 
 // bringVM makes a protected pair of a VM.
@@ -296,6 +299,10 @@ func (v *move) look(ctx context.Context, from *outsider) (err error) {
 		}
 		hosts = append(hosts, there)
 	}
+	v.judgeUnproven(self, other, hosts[1:])
+	if from.vm != nil {
+		v.notes = append(v.notes, from.vm.Leftovers()...)
+	}
 	here.Findings = slices.DeleteFunc(here.Findings, func(f doctor.Finding) bool { return f.Check == "memory" })
 	here.Free += v.m.Left()
 	var rate int64
@@ -319,6 +326,22 @@ func (v *move) look(ctx context.Context, from *outsider) (err error) {
 	}
 	v.off = time.Duration(float64(v.copied)/float64(max(rate, 1))*float64(time.Second)) + 30*time.Second // to shut down and to boot
 	return nil
+}
+
+// judgeUnproven goes by the version of the other node's QEMU if that node has not tried COLO: ssh
+// does not reach it, or its colod is older. This host's proof counts for the same version there.
+func (v *move) judgeUnproven(self, other *api.ClusterNode, answers []*configChange) {
+	tried := len(answers) > 0 && slices.ContainsFunc(answers[0].Findings, func(f doctor.Finding) bool { return f.Check == doctor.CheckCOLO })
+	if tried {
+		return
+	}
+	var version qmp.Version
+	_, err := fmt.Sscanf(other.QEMU, "%d.%d.%d", &version.Major, &version.Minor, &version.Micro)
+	if support, why := version.Support(); err == nil && other.QEMU != self.QEMU && (support == qmp.Faulty || support == qmp.Unsupported) {
+		v.problem("node %s: %s", other.Name, why+"; update QEMU there, then restart colod")
+		return
+	}
+	v.notes = append(v.notes, fmt.Sprintf("COLO was not tried on node %s: run 'colod doctor' of this release there first", other.Name))
 }
 
 // checkOther asks the other host about the pair. It may describe one of this name since an earlier try that ended with the power. If no guest
@@ -424,7 +447,8 @@ func copyRate(ctx context.Context, source, dir string) int64 {
 func (v *move) show() {
 	if v.json {
 		v.line(map[string]any{"step": "plan", "pair": v.m.Name, "config": v.entry, "differs": append([]string{}, v.m.Differs...), "bytes": v.copied,
-			"off_seconds": int(v.off.Seconds()), "other": v.other.node, "problems": append([]string{}, v.problems...)})
+			"off_seconds": int(v.off.Seconds()), "other": v.other.node, "problems": append([]string{}, v.problems...),
+			"notes": append([]string{}, v.notes...)})
 		return
 	}
 	w, first := v.out, "Both hosts get the description of the pair, and colod is restarted there."
@@ -442,4 +466,10 @@ What happens:
   - colod copies the guest to node %s while it runs. Then it is protected.
 If something fails before colod runs the guest, the old VM is started again.
 `, first, v.off.Round(10*time.Second), size(uint64(v.copied)), v.o.to, v.other.node)
+	if len(v.notes) > 0 {
+		fmt.Fprintf(w, "\nWhat is left to you:\n")
+	}
+	for _, note := range v.notes {
+		fmt.Fprintf(w, "  - %s\n", termsafe.Line(note))
+	}
 }

@@ -52,7 +52,7 @@ case $1 in
 *"add --check"*) was=$(sed -n 's/^  - name: //p')
 	case $1 in *--replace*) was= ;; esac
 	[ -z "$was" ] || ! grep -qx "  - name: $was" b.yaml || { echo '{"error": {"message": "there is one already"}}'; exit 2; }
-	echo '{"node": "b", "free": 1000000000000}' ;;
+	echo '{"node": "b", "free": 1000000000000, "findings": ['"$(cat findings 2>/dev/null)"']}' ;;
 *systemctl*) [ ! -e fail-ssh-systemctl ] || { echo "Job for colod.service failed" >&2; exit 1; } ;;
 *) sh -c "$1 --config b.yaml" ;;
 esac`,
@@ -110,6 +110,9 @@ func (s *protectSite) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		var nodes []api.ClusterNode
 		for name, address := range map[string]string{"a": "198.51.100.1:7420", "b": "198.51.100.2:7420"} {
 			nodes = append(nodes, api.ClusterNode{Up: true, Node: registry.Node{Name: name, Address: address, Accel: []string{"kvm"}, QEMU: "7.2.22", MemFree: 1 << 40, Spare: true}})
+			if s.has("qemu-" + name) {
+				nodes[len(nodes)-1].QEMU = s.read("qemu-" + name)
+			}
 		}
 		pairs := []registry.Pair{{Name: "elsewhere", Record: arbiter.Record{Generation: 3, Speaker: "b"}}}
 		if s.has("recorded") {

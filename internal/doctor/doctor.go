@@ -1,5 +1,5 @@
 // Package doctor looks at a host and says what keeps colod from working on
-// it, before anything is started. It changes nothing.
+// it, before anything is started. It changes nothing: its test VMs live in a temporary directory.
 package doctor
 
 import (
@@ -79,7 +79,7 @@ func Run(ctx context.Context, opt Options) []Finding {
 		}
 	}
 	for _, b := range binaries {
-		qemu(ctx, add, b)
+		qemu(ctx, add, b, needsDisk(opt.Config, b))
 	}
 	qemuImg(add, opt.Config)
 	cells(add)
@@ -198,28 +198,6 @@ func clock(add adder) {
 		add("clock", Note, "run chrony or another time service that corrects the clock gradually; each jump of the clock costs a checkpoint", "the clock is not synchronised")
 	default:
 		add("clock", OK, "", "synchronised, estimated error %s", time.Duration(tx.Esterror)*time.Microsecond)
-	}
-}
-
-func qemu(ctx context.Context, add adder, binary string) {
-	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
-	defer cancel()
-	binary = cmp.Or(binary, "qemu-system-x86_64")
-	info, err := qmp.Probe(ctx, binary)
-	switch {
-	case err != nil:
-		add("qemu", Bad, "install it (Debian: apt install --no-remove qemu-system-x86), or set vm.qemu", "%v", err)
-	case len(info.Missing) > 0:
-		add("qemu", Bad, "use a build that has it", "%s %s lacks %s", info.Binary, info.Version, strings.Join(info.Missing, ", "))
-	case info.Support == qmp.Unsupported:
-		add("qemu", Bad, "use "+qmp.Works, "%s %s: %s", info.Binary, info.Version, info.Why)
-	case info.Support == qmp.Unverified:
-		add("qemu", Note, "", "%s %s: %s", info.Binary, info.Version, info.Why)
-	default:
-		add("qemu", OK, "", "%s %s", info.Binary, info.Version)
-	}
-	if err == nil && !info.Version.Less(10, 0, 0) && qmp.Jemalloc() == "" {
-		add("qemu", Note, "install jemalloc (Debian: apt install --no-remove libjemalloc2)", "checkpoints of QEMU %s are shorter with jemalloc, which is not installed", info.Version)
 	}
 }
 

@@ -199,6 +199,23 @@ func (v *VM) Guard(ctx context.Context, on bool) error {
 	return err
 }
 
+// Leftovers are what the administrator has to change in the VM's program once colod runs the guest.
+//
+// vzdump starts a stopped VM to read its disks, which the hook refuses. Letting it pass would be
+// worse: the job would save the old disks each night, and prune the good backups for them.
+func (v *VM) Leftovers() []string {
+	if v.Program != Proxmox {
+		return nil
+	}
+	return []string{BackupAdvice(v.id)}
+}
+
+// BackupAdvice says what to do about the backup jobs of a VM of Proxmox VE whose guest colod runs.
+func BackupAdvice(id string) string {
+	return "backup jobs of Proxmox VE cannot save the guest, and fail for the old VM: take VM " + id +
+		" out of them (Datacenter > Backup), also out of a job for all VMs, and use 'colod backup'"
+}
+
 // Start starts the VM.
 func (v *VM) Start(ctx context.Context) error {
 	_, err := run(ctx, v.command("start")...)
