@@ -144,7 +144,11 @@ func (l *Layout) img(ctx context.Context, files []string, args ...string) ([]byt
 	}
 	var out, msg strings.Builder
 	cmd.Stdout, cmd.Stderr = &out, &msg
-	if err := cmd.Run(); err != nil {
+	err = cmd.Run()
+	if err == nil && out.Len() == 0 && args[0] == "info" { // that of Proxmox VE ends with status 0 then
+		err = errors.New("no answer")
+	}
+	if err != nil {
 		said := strings.TrimSpace(strings.ReplaceAll(msg.String(), "\n", "; "))
 		return nil, fmt.Errorf("qemu-img %s: %w: %s", args[0], err, strings.TrimPrefix(said, "qemu-img: "))
 	}
