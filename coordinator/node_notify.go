@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -17,6 +18,7 @@ func (n *Node) openNotify() {
 	var board noticeBoard
 	notifier := notify.Start(notify.Options{
 		Config: &n.cfg.Notify, Node: n.cfg.Node, StateDir: n.cfg.StateDir, Log: n.log, Look: func() []notify.Guest { return n.lookAtGuests(&board) },
+		Snapshot: n.server.LastSnapshot,
 	})
 	n.notifier.Store(notifier)
 	for way, check := range notifier.Problems() {
@@ -41,10 +43,12 @@ const aliveFor = 3 * registryEvery
 // lookAtGuests is what this node sees of its guests, for messages to people.
 func (n *Node) lookAtGuests(board *noticeBoard) []notify.Guest {
 	var all []notify.Guest
-	for _, st := range n.Status().Pairs {
+	status := n.Status()
+	for _, st := range status.Pairs {
 		if trial.Is(st.Pair) || st.Problem != "" {
 			continue
 		}
+		st.Halted = cmp.Or(st.Halted, hungVM(st.Pair, status.Supervision))
 		g := guestOf(&st, n.seenByOthers(st.Pair))
 		if why, ok := n.promoted.Load(st.Pair); ok {
 			g.Promoted, _ = why.(string)
@@ -70,6 +74,17 @@ func (n *Node) lookAtGuests(board *noticeBoard) []notify.Guest {
 		all = append(all, g)
 	}
 	return all
+}
+
+// hungVM says why a pair's QEMU does not answer, or "". The only copy of a guest is left running
+// then, so its state looks as if it served clients.
+func hungVM(name string, parts []api.SupervisedPart) string {
+	for _, p := range parts {
+		if p.Part == supervise.PairPart(name, "vm") && p.State == string(supervise.Failed) {
+			return p.Reason
+		}
+	}
+	return ""
 }
 
 // seenByOthers is what the connected nodes have said of a pair.

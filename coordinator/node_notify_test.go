@@ -6,13 +6,17 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"colod/coordinator/api"
 	"colod/coordinator/notify"
+	"colod/coordinator/pair"
 	"colod/coordinator/registry"
+	"colod/internal/must"
 )
 
 // TestMessages: the loss of a node gives one message, from the other one, and its return another one.
@@ -96,5 +100,73 @@ func TestGuestOf(t *testing.T) {
 		if got := fmt.Sprint(g.Condition, " ", g.Primary, " ", g.Ours); got != c.want {
 			t.Errorf("%s: %s, want %s", name, got, c.want)
 		}
+	}
+}
+
+// TestAlertMessages: a fault that harms no guest yet is reported, and so is its end.
+func TestAlertMessages(t *testing.T) {
+	got := make(chan notify.Message, 100)
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		var m notify.Message
+		if err := json.NewDecoder(r.Body).Decode(&m); err != nil {
+			t.Error(err)
+		}
+		got <- m
+	}))
+	defer server.Close()
+	p := newTestPair(t)
+	p.bare = true
+	p.PairYAML = fmt.Sprintf("notify: {after: 1s, webhook: {url: %q}}\n", server.URL)
+	p.start("a")
+	await := func(subject string) {
+		t.Helper()
+		for limit := time.After(patience); ; {
+			select {
+			case m := <-got:
+				if !strings.Contains(m.Subject, subject) {
+					continue
+				}
+				if m.Events == nil || len(m.Events) > 0 || len(m.Alerts) == 0 {
+					t.Errorf("message %+v", m)
+				}
+				return
+			case <-limit:
+				t.Fatalf("no message %q; log:\n%s", subject, p.nodes["a"].log)
+			}
+		}
+	}
+	obstacle := filepath.Join(p.nodes["a"].node.cfg.StateDir, ".writable")
+	must.OK(t, os.MkdirAll(obstacle+"/x", 0o700))
+	await("state_dir on a does not work")
+	must.OK(t, os.RemoveAll(obstacle))
+	await("resolved: state_dir on a does not work")
+}
+
+// TestTimeLost: the time that a guest without an agent has lost is known, also after a takeover.
+func TestTimeLost(t *testing.T) {
+	p := newTestPair(t)
+	p.start("a")
+	p.start("b")
+	p.protected("a", "b")
+	a, b := p.nodes["a"].node, p.nodes["b"].node
+	must.OK(t, a.Driver("g").Ask(t.Context(), pair.Ask{Op: pair.OpPause}))
+	time.Sleep(200 * time.Millisecond) // the pause that is measured
+	must.OK(t, a.Driver("g").Ask(t.Context(), pair.Ask{Op: pair.OpCont}))
+	lost := p.await("a", "the lost time", func(st api.PairStatus) bool { return st.TimeLostMS >= 200 }).TimeLostMS
+	p.await("a", "the checkpoint after the pause", func(st api.PairStatus) bool { return st.Checkpoints.Count > 0 && st.State == "protected" })
+	b.mu.Lock()
+	b.others["a"].entry = nil
+	b.mu.Unlock()
+	a.sendFacts("b")
+	p.await("b", "the facts of a", func(st api.PairStatus) bool { return b.Peer("a") != nil && st.TimeLostMS == 0 })
+	p.VM("a").Die("killed")
+	p.await("b", "the lost time after the takeover", func(st api.PairStatus) bool { return st.TimeLostMS >= lost })
+}
+
+// TestHungOnlyCopy: a guest whose only QEMU does not answer serves nobody, whatever its state is.
+func TestHungOnlyCopy(t *testing.T) {
+	parts := []api.SupervisedPart{{Part: "pair/g/vm", State: "failed", Reason: "silent"}, {Part: "pair/h/vm", State: "suspect", Reason: "slow"}}
+	if g, h := hungVM("g", parts), hungVM("h", parts); g != "silent" || h != "" {
+		t.Errorf("g: %q, h: %q", g, h)
 	}
 }

@@ -39,6 +39,8 @@ type facts struct {
 	Tries bool            `json:"tries,omitempty"`
 	// Told is what people were told of the guests.
 	Told map[string]notify.Told `json:"told,omitempty"`
+	// TimeLost is what the clocks of the guests whose primary is there have lost, by pair.
+	TimeLost map[string]time.Duration `json:"time_lost,omitempty"`
 }
 
 // factsEvery is how often it is sent.
@@ -230,6 +232,11 @@ func (n *Node) nodeMessage(from, kind string, body []byte) {
 		return
 	}
 	n.notifier.Load().Heard(f.Told)
+	for name, lost := range f.TimeLost {
+		if d := n.Driver(name); d != nil {
+			d.InheritTimeLost(lost)
+		}
+	}
 	f.Node.Updated = time.Now() // by our clock: it says how old it is
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -242,7 +249,13 @@ func (n *Node) nodeMessage(from, kind string, body []byte) {
 }
 
 func (n *Node) sendFacts(to string) {
-	n.Send(to, peer.NodeItself, factsKind, facts{Node: n.entry(), Views: n.views(), Tries: true, Told: n.notifier.Load().Told()})
+	f := facts{Node: n.entry(), Views: n.views(), Tries: true, Told: n.notifier.Load().Told(), TimeLost: map[string]time.Duration{}}
+	for _, d := range n.Drivers() {
+		if lost, primary := d.TimeLost(); primary {
+			f.TimeLost[d.Name()] = lost
+		}
+	}
+	n.Send(to, peer.NodeItself, factsKind, f)
 }
 
 // tellFacts says to all nodes what this one is, again and again.

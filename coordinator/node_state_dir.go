@@ -9,7 +9,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"colod/coordinator/config"
 	"colod/coordinator/supervise"
+	"colod/internal/diskspace"
 )
 
 // checkStateDir says why nothing can be kept in state_dir. Guests run on without it, so nobody would notice before it is needed.
@@ -37,4 +39,17 @@ func tryWriting(path string) error {
 		err = gone
 	}
 	return err
+}
+
+// checkStorage warns while there is still room. Both hosts have the same images, so they tend to
+// fill up at the same moment, and a takeover does not help then.
+func (n *Node) checkStorage(context.Context) error {
+	var pairs []*config.Pair
+	for _, d := range n.Drivers() {
+		pairs = append(pairs, d.Config())
+	}
+	if err := diskspace.Check(n.cfg.StateDir, pairs); err != nil {
+		return supervise.Certain(err)
+	}
+	return nil
 }

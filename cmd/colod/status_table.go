@@ -25,6 +25,9 @@ func printStatus(w io.Writer, st *api.NodeStatus) {
 		if p.Part == "arbiter" && p.State == "failed" {
 			fmt.Fprintf(w, "WARNING: no node can take over now: %s\n\n", termsafe.Line(p.Reason))
 		}
+		if p.Part == "storage" && p.State == "failed" {
+			fmt.Fprintf(w, "WARNING: make space, or guests will be paused: %s\n\n", termsafe.Line(p.Reason))
+		}
 	}
 	if len(st.Pairs) == 0 {
 		fmt.Fprintln(w, "no pairs")
@@ -82,6 +85,9 @@ func printStatus(w io.Writer, st *api.NodeStatus) {
 		}
 		if line := clockLine(p.Clock); line != "" {
 			fmt.Fprintf(w, "  %s\n", termsafe.Line(line))
+		}
+		if lost := time.Duration(p.TimeLostMS) * time.Millisecond; lost >= time.Second {
+			fmt.Fprintf(w, "  the guest's clock has lost %s in pauses, unless its own time service has corrected that (colod does it with qemu-guest-agent in the guest, and vm.agent: true)\n", lost.Round(time.Second))
 		}
 		for _, line := range copyLines(&p) {
 			fmt.Fprintf(w, "  %s\n", termsafe.Line(line))

@@ -38,7 +38,7 @@ type PairStatus struct {
 	Maintenance *MaintenanceInfo `json:"maintenance,omitempty"`
 	// Paused says that the guest stands still by its operator's wish.
 	Paused bool `json:"paused,omitempty"`
-	// Halted says why the VM has stopped by itself, such as after a crash of the guest's system.
+	// Halted says why the VM has stopped by itself, such as after a crash of the guest's system, or on a full disk.
 	Halted string `json:"halted,omitempty"`
 	// Crashes are those of the guest of which this node keeps the last moment, the latest first.
 	Crashes []Crash `json:"crashes,omitempty"`
@@ -59,6 +59,8 @@ type PairStatus struct {
 
 	// Clock is that of the guest, on the node of the primary; nil for a guest without an agent of which colod knows.
 	Clock *GuestClock `json:"clock,omitempty"`
+	// TimeLostMS is how long pauses have stopped the guest's clock at least, on the node of the primary, while colod cannot set the clock.
+	TimeLostMS int64 `json:"time_lost_ms,omitempty"`
 
 	VM     *VMStatus     `json:"vm,omitempty"`
 	Size   *GuestSize    `json:"size,omitempty"`   // where it differs from this node's configuration

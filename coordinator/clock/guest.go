@@ -30,6 +30,8 @@ var start = time.Now()
 
 // Guest is the clock of the guest that clients reach. The zero value is the clock of a guest without an agent.
 type Guest struct {
+	Loss Loss // since the agent last answered
+
 	mu       sync.Mutex
 	keeper   Keeper
 	sets     uint64
@@ -158,6 +160,7 @@ func (s *setter) tend(ctx context.Context) {
 	}
 	c.mu.Lock()
 	c.problem, c.answered = "", time.Now()
+	c.Loss.Set(0)
 	now := time.Since(start)
 	step, ahead := c.keeper.Measured(now, lag, within, s.took)
 	switch {
@@ -200,6 +203,7 @@ func (s *setter) follow(ctx context.Context, began time.Time) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.problem, c.answered = "", time.Now()
+	c.Loss.Set(0)
 	c.keeper.Followed(time.Since(start), lag, within, step, time.Since(began))
 	if step > 0 {
 		c.sets++

@@ -87,6 +87,9 @@ func (d *Driver) onVM(h *vmHandle, e qmp.Event) bool {
 		d.stats.Resumed(e.Time)
 		if stood := e.Time.Sub(h.stopped); !h.stopped.IsZero() && stood > 0 {
 			d.clock.Lost(stood)
+			if d.speaking.Load() {
+				d.clock.Loss.Add(stood)
+			}
 		}
 		h.stopped = time.Time{}
 		h.paused.end()
@@ -109,6 +112,7 @@ func (d *Driver) onVM(h *vmHandle, e qmp.Event) bool {
 		if reason := e.ResetReason(); strings.HasPrefix(reason, "guest-") || strings.HasPrefix(reason, "host-") {
 			d.supervision.Guest.Boots.Add(1)
 			d.clock.Forget()
+			d.clock.Loss.Set(0) // it boots, and reads the host's clock
 			d.Crashes.Over()
 			d.post(pair.GuestReset{VM: h.id, Reason: reason})
 		}
@@ -279,6 +283,9 @@ func (d *Driver) launchVM(a pair.LaunchVM, s *protection) error {
 	}
 	d.disks.Opened()
 	h := d.take(vm, a.Op, guest.SizeOf(cfg))
+	if !a.Incoming {
+		d.clock.Loss.Set(0)
+	}
 	switch {
 	case a.Incoming:
 		d.sizes.Follow(h.size())

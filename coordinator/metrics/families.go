@@ -46,7 +46,7 @@ var families = []Family{
 			s.gauge(float64(parts), state)
 		}
 	}},
-	{"colod_supervision_failures_total", Counter, "", []string{"part"}, "How often a supervised part failed, by its kind: api (over TLS), arbiter, arbiter-part (a member of etcd, or this node's certificate for it), certificate (of this node), guest, heartbeats, listen (the address of this node), loop, network (devices and firewall of the host between guest and clients), node, notify (messages to people), output, path, proxy, state_dir (where colod saves what outlives it), or vm, which is a hung virtual machine.", func(s sink, n *Snapshot) { s.reasons(n.Supervision.Failures) }},
+	{"colod_supervision_failures_total", Counter, "", []string{"part"}, "How often a supervised part failed, by its kind: api (over TLS), arbiter, arbiter-part (a member of etcd, or this node's certificate for it), certificate (of this node), guest, heartbeats, listen (the address of this node), loop, network (devices and firewall of the host between guest and clients), node, notify (messages to people), output, path, proxy, state_dir (where colod saves what outlives it), storage (free space for the images), or vm, which is a hung virtual machine.", func(s sink, n *Snapshot) { s.reasons(n.Supervision.Failures) }},
 	{"colod_supervision_actions_total", Counter, "", []string{"part"}, "Actions of the supervision, by the kind of the part for which they were taken.", func(s sink, n *Snapshot) { s.reasons(n.Supervision.Actions) }},
 	{"colod_supervision_actions_held_total", Counter, "", nil, "Always 0: no action is held back. The metric is there for dashboards that name it.", func(s sink, n *Snapshot) { s.count(0) }},
 	{"colod_heartbeat_restarts_total", Counter, "", nil, "How often the heartbeat process ended and was restarted.", func(s sink, n *Snapshot) { s.count(n.Supervision.HeartbeatRestarts) }},
@@ -55,6 +55,7 @@ var families = []Family{
 			s.flag(a.Ready, a.Problem)
 		}
 	}},
+	{"colod_storage_low", Gauge, "", nil, "1 while a file system of the images or of state_dir is more than 90% full, and has less free than its images can grow plus 1 GiB.", func(s sink, n *Snapshot) { s.flag(n.Supervision.StorageLow) }},
 
 	{"colod_peer_up", Gauge, "", []string{"peer"}, "1 while the other node answers.", peers(func(s sink, p *api.Peer) { s.flag(p.Up) })},
 	{"colod_peer_rtt_seconds", Gauge, "seconds", []string{"peer"}, "Round trip of heartbeats to the other node.", peers(func(s sink, p *api.Peer) { s.micros(p.RTTUS) })},
@@ -70,8 +71,8 @@ var families = []Family{
 	{"colod_pair_state_since_time_seconds", Gauge, "seconds", []string{"pair"}, "When the pair's state began, in Unix time.", pairs(func(s sink, p *Pair) { s.at(p.Status.Since) })},
 	{"colod_pair_speaker", Gauge, "", []string{"pair"}, "1 if this node is the primary: its guest's output reaches clients.", pairs(func(s sink, p *Pair) { s.flag(p.Status.Role == "speaker") })},
 	{"colod_pair_protected", Gauge, "", []string{"pair"}, "1 while either side may be lost without loss of service.", pairs(func(s sink, p *Pair) { s.flag(p.Status.Protected()) })},
-	{"colod_pair_paused", Gauge, "", []string{"pair"}, "1 while an operator has paused the guest.", pairs(func(s sink, p *Pair) { s.flag(p.Status.Paused) })},
-	{"colod_pair_halted", Gauge, "", []string{"pair"}, "1 while the guest does nothing and no operator did it. Its system crashed, hangs or suspended itself, or KVM cannot run it.", pairs(func(s sink, p *Pair) { s.flag(p.Status.Halted != "") })},
+	{"colod_pair_paused", Gauge, "", []string{"pair"}, "1 while an operator has paused the guest.", pairs(func(s sink, p *Pair) { s.flag(p.Status.Paused && p.Status.Halted == "") })},
+	{"colod_pair_halted", Gauge, "", []string{"pair"}, "1 while the guest does nothing and no operator did it. Its system crashed, hangs or suspended itself, KVM cannot run it, or a disk is full or fails.", pairs(func(s sink, p *Pair) { s.flag(p.Status.Halted != "") })},
 	{"colod_guest_crashes_total", Counter, "", []string{"pair", "kind"}, "Crashes of the guest's copy on this node, by kind: panic, dump (a panic with a dump of the guest's memory), or hang. Only for guests with `vm.on_crash: reboot`.", pairs(func(s sink, p *Pair) { s.reasons(p.Crashes) })},
 	{"colod_pair_unreachable", Gauge, "", []string{"pair"}, "1 while clients cannot reach the guest on this node: its bridge does not exist or has no carrier. colod status says which.", pairs(func(s sink, p *Pair) { s.flag(p.Status.Unreachable != "") })},
 	{"colod_pair_disks_damaged", Gauge, "", []string{"pair"}, "1 while the disks of one node are known to differ from those of the other one. colod status says which.", pairs(func(s sink, p *Pair) { s.flag(p.Status.Disks != nil && p.Status.Disks.Damaged != "") })},
@@ -87,6 +88,11 @@ var families = []Family{
 	{"colod_guest_clock_lag_seconds", Gauge, "seconds", []string{"pair"}, "How far the guest's clock is behind its host's, below 0 if it is ahead. Only on the primary's node, for guests with `vm.agent: true`.", pairs(func(s sink, p *Pair) {
 		if g := p.Status.Clock; g != nil && g.LagMS != nil {
 			s.gauge(*g.LagMS / 1000)
+		}
+	})},
+	{"colod_guest_time_lost_seconds", Gauge, "seconds", []string{"pair"}, "How long pauses have stopped the guest's clock since it booted, or since its agent last answered. Only on the primary's node, while colod cannot set the clock.", pairs(func(s sink, p *Pair) {
+		if ms := p.Status.TimeLostMS; ms > 0 {
+			s.gauge(float64(ms) / 1000)
 		}
 	})},
 

@@ -22,6 +22,7 @@ type Snapshot struct {
 	EtcdExpires   map[string]time.Time // of the certificate of each member of etcd, by its address
 	EventsLost    uint64               // that could not be kept on disk
 	Supervision   Supervision
+	Parts         []api.SupervisedPart // with their reasons, for messages
 	Pairs         []Pair
 	Peers         []api.Peer // that any of the pairs has
 }
@@ -32,6 +33,7 @@ type Supervision struct {
 	Failures, Actions map[string]uint64 // by kind of part
 	HeartbeatRestarts uint64            // of the process that exchanges them
 	Arbiter           *Arbiter          // nil: not known yet
+	StorageLow        bool              // a file system of the images or of state_dir is nearly full
 }
 
 // Arbiter is whether a takeover would find the arbiter ready.

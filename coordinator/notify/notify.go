@@ -15,7 +15,10 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
+	"colod/coordinator/internal/alerts"
+	"colod/coordinator/metrics"
 	"colod/coordinator/statefile"
+	"colod/coordinator/trial"
 	"colod/internal/termsafe"
 )
 
@@ -39,6 +42,8 @@ type Options struct {
 	StateDir string
 	Log      zerolog.Logger
 	Look     func() []Guest // may take long
+	// Snapshot is the node's latest, in which alerts are looked for. It may be nil, or return nil.
+	Snapshot func() *metrics.Snapshot
 }
 
 // Notifier looks at the guests, and sends messages about them. Each way has a goroutine of its own, and so has the disk: nothing that is
@@ -52,6 +57,7 @@ type Notifier struct {
 
 	mu      sync.Mutex
 	core    *Core
+	tracker *alertTracker
 	waiting []waiting // oldest first
 }
 
@@ -74,8 +80,9 @@ func (n *Notifier) unread(m *waiting) bool { return len(m.Ways) == len(n.ways) &
 
 // kept is what survives a restart.
 type kept struct {
-	Told    map[string]Told `json:"told"`
-	Waiting []waiting       `json:"waiting,omitempty"`
+	Told    map[string]Told         `json:"told"`
+	Waiting []waiting               `json:"waiting,omitempty"`
+	Alerts  map[string]trackedAlert `json:"alerts,omitempty"`
 }
 
 // Start begins to look and to send. It returns nil if nobody is to get messages.
@@ -89,6 +96,15 @@ func Start(o Options) *Notifier {
 		o.Log.Warn().Err(err).Msg("what was sent before is not known: a message may be repeated")
 	}
 	n.core, n.waiting = NewCore(o.Config.After.D(), k.Told), k.Waiting
+	n.tracker = newAlertTracker(o.Config.After.D(), k.Alerts)
+	for _, name := range o.Config.Ignore {
+		if !slices.ContainsFunc(alerts.Conditions(), func(c alerts.Condition) bool { return c.Name == name && c.Find != nil }) {
+			o.Log.Warn().Str("alert", name).Msg("notify.ignore has no effect on this name: copy it from the line Help of a message")
+		}
+	}
+	maps.DeleteFunc(n.tracker.tracked, func(_ string, a *trackedAlert) bool {
+		return a.Open != nil && slices.Contains(o.Config.Ignore, a.Open.Name)
+	})
 	all := senders(o.Config, o.Node)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		n.ways = append(n.ways, &way{name: name, send: all[name], wake: make(chan struct{}, 1)})
@@ -101,6 +117,9 @@ func Start(o Options) *Notifier {
 	n.cancel = cancel
 	var changing sync.WaitGroup
 	changing.Go(func() { n.watch(ctx) })
+	if o.Snapshot != nil {
+		changing.Go(func() { n.watchAlerts(ctx) })
+	}
 	for _, w := range n.ways {
 		changing.Go(func() { n.deliver(ctx, w) })
 	}
@@ -172,6 +191,33 @@ func (n *Notifier) watch(ctx context.Context) {
 	}
 }
 
+// watchAlerts evaluates the table of alerts every second. It does not share the goroutine of watch,
+// which may wait for the arbiter.
+func (n *Notifier) watchAlerts(ctx context.Context) {
+	t := time.NewTicker(time.Second)
+	defer t.Stop()
+	var evaluator alerts.Evaluator
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-t.C:
+		}
+		snapshot, now := n.opt.Snapshot(), time.Now()
+		if snapshot == nil {
+			continue
+		}
+		findings := slices.DeleteFunc(evaluator.Evaluate(now, snapshot), func(f alerts.Finding) bool {
+			return trial.Is(f.Guest) || slices.Contains(n.opt.Config.Ignore, f.Name)
+		})
+		n.mu.Lock()
+		if due := n.tracker.step(now, findings); len(due) > 0 {
+			n.add(writeAlerts(n.opt.Node, now, due))
+		}
+		n.mu.Unlock()
+	}
+}
+
 // correct takes out of the queue that nobody serves a guest, if another node does. This node was cut off, also from its receivers, and the
 // other one has told people what happened. The caller holds the lock.
 func (n *Notifier) correct(guests []Guest) {
@@ -211,8 +257,8 @@ func (n *Notifier) add(m Message) {
 		signal(way.wake)
 	}
 	n.waiting = append(n.waiting, w)
-	for len(n.waiting) > maxWaiting {
-		n.drop(0)
+	for len(n.waiting) > maxWaiting { // alerts go before news of guests
+		n.drop(max(slices.IndexFunc(n.waiting, func(m waiting) bool { return len(m.Message.Alerts) > 0 }), 0))
 	}
 	signal(n.dirty)
 }
@@ -353,7 +399,7 @@ func (n *Notifier) save(ctx context.Context) {
 		case <-n.dirty:
 		}
 		n.mu.Lock()
-		k := kept{Told: n.core.Told(), Waiting: slices.Clone(n.waiting)}
+		k := kept{Told: n.core.Told(), Waiting: slices.Clone(n.waiting), Alerts: n.tracker.stored()}
 		for i := range k.Waiting {
 			k.Waiting[i].Ways = slices.Clone(k.Waiting[i].Ways)
 		}

@@ -17,7 +17,8 @@ type Message struct {
 	Node    string    `json:"node"` // that sends it
 	Subject string    `json:"subject"`
 	Text    string    `json:"text"`
-	Events  []Event   `json:"events"` // none in a test
+	Events  []Event   `json:"events"` // none in a test, and none beside alerts
+	Alerts  []Alert   `json:"alerts,omitempty"`
 	left    []string  // recipients of mail that have not got it yet; nil for all
 }
 
@@ -60,7 +61,7 @@ var wordings = map[string]wording{
 		"{guest} does not serve clients",
 		"No host that this one can reach serves the guest {guest}. It last ran on {node}.",
 		"They get no answer.",
-		"Run 'colod status' on the guest's hosts, and switch on those that are off. Do not use --force before you know that the guest runs nowhere.",
+		"Remove the cause that the reason names. Run 'colod status' on the guest's hosts, and switch on those that are off. Do not use --force before you know that the guest runs nowhere.",
 		"A guest does not serve clients",
 	},
 	string(Protected): {
@@ -126,6 +127,7 @@ func test(node string, now time.Time) Message {
 		ID: fmt.Sprintf("%s-%d", node, now.UnixNano()), Time: now.UTC().Truncate(time.Second), Node: node, Events: []Event{},
 		Subject: "colod: test message from " + node,
 		Text: "This is a test. Host " + node + " can send messages about its guests.\n\n" +
-			"colod sends one when a guest is unprotected, was taken over, does not serve clients, or is protected again.\n",
+			"colod sends one when a guest is unprotected, was taken over, does not serve clients, or is protected again.\n" +
+			"It also reports faults of the hosts, such as a witness that is off, or storage that is nearly full.\n",
 	}
 }

@@ -23,7 +23,9 @@ func (s *Server) snapshot() metrics.Snapshot {
 	snap := metrics.Snapshot{Node: s.cfg.Node, Version: s.version, Since: api.Moment(s.since), CertExpires: s.id.Expires(), EtcdExpires: s.node.ArbiterCertificates(), EventsLost: s.kept.Lost(),
 		Supervision: s.sup.Sample()}
 	seen := map[string]bool{}
-	for _, st := range s.node.Status().Pairs {
+	status := s.node.Status()
+	snap.Parts = status.Supervision
+	for _, st := range status.Pairs {
 		d := s.node.Driver(st.Pair)
 		if d == nil {
 			continue
@@ -38,6 +40,9 @@ func (s *Server) snapshot() metrics.Snapshot {
 	}
 	return snap
 }
+
+// LastSnapshot is at most a second old, and must not be changed. It is nil before the first.
+func (s *Server) LastSnapshot() *metrics.Snapshot { return s.latest.Load() }
 
 // points answers with what a pair did in the last 15 minutes, second by second.
 func (s *Server) points(w http.ResponseWriter, r *http.Request) {

@@ -7,6 +7,7 @@ import (
 	"net"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -74,6 +75,7 @@ type Server struct {
 	kept   *history.Store[api.Event]
 	ckpts  *ckptHistory
 	series *metrics.Series
+	latest atomic.Pointer[metrics.Snapshot]
 
 	local  *socket
 	remote *remote // nil: the API is served on the socket only
@@ -142,6 +144,7 @@ func (s *Server) Serve() {
 		for {
 			snap := s.snapshot()
 			s.series.Add(time.Now(), &snap)
+			s.latest.Store(&snap)
 			s.ckpts.keep(s.node.Drivers())
 			select {
 			case <-s.quit:

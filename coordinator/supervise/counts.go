@@ -8,7 +8,7 @@ import (
 )
 
 // partKinds are the kinds of supervised parts, as the metrics name them.
-var partKinds = []string{PartAPI, PartArbiter, "arbiter-part", PartCertificate, "guest", "heartbeats", PartListen, PartLoop, "network", "node", PartNotify, "output", "path", PartProxy, PartStateDir, "vm"}
+var partKinds = []string{PartAPI, PartArbiter, "arbiter-part", PartCertificate, "guest", "heartbeats", PartListen, PartLoop, "network", "node", PartNotify, "output", "path", PartProxy, PartStateDir, PartStorage, "vm"}
 
 // partKind is the kind of a part: the last word of pair/NAME/vm, node or path of
 // node/NAME/..., arbiter or arbiter-part of arbiter/..., else its name.
@@ -45,6 +45,9 @@ func (s *Supervisor) Sample() metrics.Supervision {
 	}
 	for _, p := range s.parts {
 		out.Parts[string(p.state)]++
+	}
+	if p := s.parts[PartStorage]; p != nil {
+		out.StorageLow = p.state == Failed
 	}
 	if a := s.parts[PartArbiter]; a != nil && a.state != New {
 		out.Arbiter = &metrics.Arbiter{Ready: true}

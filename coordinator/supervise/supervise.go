@@ -76,6 +76,9 @@ const PartListen = "listen"
 // PartStateDir is the directory in which this node keeps what outlives colod.
 const PartStateDir = "state_dir"
 
+// PartStorage is the free space for the guests' images.
+const PartStorage = "storage"
+
 // PartNotify/WAY are the ways of messages to people.
 const PartNotify = "notify"
 

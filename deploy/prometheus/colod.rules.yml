@@ -1,5 +1,8 @@
 # Alerts on colod. Scrape every node with the job name "colod"; docs/operations.md shows how.
-# severity critical: clients are without service, or soon may be. warning: protection or comfort suffers.
+# severity critical: clients are without service, or soon may be. warning: protection or comfort suffers. info: it may be harmless.
+# Alerts keep your own labels, such as site. Of these, only host, hostname and node may differ between the hosts of one pair.
+# For another one, such as rack: sed -i 's/hostname,/hostname, rack,/g' colod.rules.yml
+# Generated from coordinator/internal/alerts.
 groups:
   - name: colod
     rules:
@@ -11,25 +14,27 @@ groups:
           summary: "colod on {{ $labels.instance }} cannot be scraped"
           description: "Its guests may still run, but nobody watches them. Check the host, and systemctl status colod."
       - alert: ColodNobodySpeaks
-        # First: all nodes that can be scraped say that they do not speak. That is no alarm if a node that cannot be scraped may be the
-        # one that does: the secondary is protected by it, or hears it and waits.
+        # First: all nodes that can be scraped report that they are not the primary. That is no alarm if a node that cannot be scraped may be the
+        # primary: the secondary is protected by it, or reaches it and waits.
         # Second: no node that had the pair until it went down can be scraped, for up to a week.
-        expr: (max by (pair) (colod_pair_speaker) == 0
-            unless on (pair) colod_pair_state{state="stopped"} == 1
-            unless on (pair) colod_pair_protected == 1
-            unless on (pair) (
-              (colod_pair_speaker == 0 unless on (instance, pair) colod_pair_state{state=~"idle|claiming|promoting"} == 1)
-              and on (instance) (label_replace(colod_peer_up == 1, "node", "$1", "peer", "(.+)") unless on (node) colod_build_info)
-              and on () up{job="colod"} == 0
+        expr: (max without (instance, job, host, hostname, node) (colod_pair_speaker) == 0
+            unless max without (instance, job, host, hostname, node, state) (colod_pair_state{state="stopped"}) == 1
+            unless max without (instance, job, host, hostname, node) (colod_pair_protected) == 1
+            unless max without (instance, job, host, hostname, node) (
+              (colod_pair_speaker == 0 unless ignoring (state) colod_pair_state{state=~"idle|claiming|promoting"} == 1)
+              and ignoring (pair, peer, node) (
+                label_replace(colod_peer_up == 1, "node", "$1", "peer", "(.+)") unless ignoring (instance, job, host, hostname, peer, version) colod_build_info
+              )
+              and ignoring (instance, job, host, hostname, node, pair) up{job="colod"} == 0
             )
           ) or (
-            max by (pair) (
+            max without (instance, job, host, hostname, node) (
               max_over_time((colod_pair_speaker * 0 + time())[7d:5m])
-              >= on (instance) group_left () max by (instance) (max_over_time(((up{job="colod"} == 1) * 0 + time())[7d:5m]))
-              and on (instance) up{job="colod"} == 0
+              >= ignoring (job, pair) group_left () max_over_time(((up{job="colod"} == 1) * 0 + time())[7d:5m])
+              and ignoring (job, pair) up{job="colod"} == 0
             ) * 0
-            unless on (pair) colod_pair_speaker
-            unless on (pair) min by (pair) (last_over_time(colod_pair_state{state="stopped"}[7d])) == 1
+            unless max without (instance, job, host, hostname, node) (colod_pair_speaker)
+            unless min without (instance, job, host, hostname, node, state) (last_over_time(colod_pair_state{state="stopped"}[7d])) == 1
           )
         for: 30s
         labels: {severity: critical}
@@ -37,27 +42,27 @@ groups:
           summary: "{{ $labels.pair }} does not serve clients"
           description: "No node is the primary. If no node of the pair can be scraped, check the hosts. Otherwise colod events PAIR on its nodes shows why. The arbiter may be unreachable."
       - alert: ColodGuestHalted
-        expr: max by (pair) (colod_pair_halted) == 1
+        expr: max without (instance, job, host, hostname, node) (colod_pair_halted) == 1
         for: 10s
         labels: {severity: critical}
         annotations:
           summary: "the guest of {{ $labels.pair }} has stopped"
-          description: "Its operating system crashed, hangs or suspended itself, or KVM cannot run it. colod status shows which. colod vm reboot restarts the guest."
+          description: "Its operating system crashed, hangs or suspended itself, KVM cannot run it, or a disk is full or fails. colod status shows which, and what to do."
       - alert: ColodGuestCrashed
-        expr: max by (pair) (increase(colod_guest_crashes_total[1h])) > 0
+        expr: max without (instance, job, host, hostname, node, kind) (increase(colod_guest_crashes_total[1h])) > 0
         labels: {severity: warning}
         annotations:
           summary: "the guest of {{ $labels.pair }} crashed"
           description: "Its operating system crashed or hung. colod vm crashes on the pair's nodes shows the last lines of its console."
       - alert: ColodGuestUnreachable
-        expr: max by (pair) (colod_pair_unreachable and colod_pair_speaker == 1) == 1
+        expr: max without (instance, job, host, hostname, node) (colod_pair_unreachable and colod_pair_speaker == 1) == 1
         for: 10s
         labels: {severity: critical}
         annotations:
           summary: "clients cannot reach {{ $labels.pair }}"
           description: "The primary's node has no network to the clients, and no other node could take the guest over. colod status on the pair's nodes names the bridge and the network card."
       - alert: ColodTwoSpeakers
-        expr: sum by (pair) (colod_pair_speaker) > 1
+        expr: sum without (instance, job, host, hostname, node) (colod_pair_speaker) > 1
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -71,13 +76,13 @@ groups:
           summary: "{{ $labels.instance }} has no network to the clients of {{ $labels.pair }}"
           description: "The guest cannot continue there for its clients. colod status on that node names the bridge and the network card."
       - alert: ColodDisksDamaged
-        expr: max by (pair) (colod_pair_disks_damaged and colod_pair_speaker == 1) == 1
+        expr: max without (instance, job, host, hostname, node) (colod_pair_disks_damaged and colod_pair_speaker == 1) == 1
         labels: {severity: warning}
         annotations:
           summary: "a disk of {{ $labels.pair }} is damaged on one node"
           description: "The disks of the two nodes differ. The guest runs, but after a takeover it would read the damaged disk. colod status on the primary's node says what differs. Check the disks of both hosts. colod disk repair PAIR copies the disks again."
       - alert: ColodUnprotected
-        expr: max by (pair) (colod_pair_protected) == 0 and max by (pair) (colod_pair_speaker) == 1
+        expr: max without (instance, job, host, hostname, node) (colod_pair_protected) == 0 and max without (instance, job, host, hostname, node) (colod_pair_speaker) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -90,6 +95,13 @@ groups:
         annotations:
           summary: "no node can take over the guests of {{ $labels.instance }}"
           description: "{{ $labels.problem }}"
+      - alert: ColodStorageLow
+        expr: colod_storage_low == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "the storage of {{ $labels.instance }} is nearly full"
+          description: "Make space on both hosts, because their images grow alike. A guest is paused when no host has space for it. colod status names the file system."
       - alert: ColodPeerLost
         expr: colod_peer_up == 0
         for: 1m
@@ -98,7 +110,7 @@ groups:
           summary: "{{ $labels.instance }} cannot reach node {{ $labels.peer }}"
           description: "Check the other host, and the network between the two."
       - alert: ColodPathLost
-        expr: colod_path_up == 0 and on (instance, peer) colod_peer_up == 1
+        expr: colod_path_up == 0 and ignoring (path) colod_peer_up == 1
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -119,26 +131,32 @@ groups:
           summary: "{{ $labels.pair }} needs {{ $value | humanize }} checkpoints per second"
           description: "The two copies rarely agree. colod report summary PAIR shows what differs, and colod report suggest PAIR what helps."
       - alert: ColodStandsStill
-        expr: histogram_quantile(0.99, sum by (pair, le) (rate(colod_checkpoint_stop_seconds_bucket[5m]))) > 0.25
+        expr: histogram_quantile(0.99, sum without (instance, job, host, hostname, node) (rate(colod_checkpoint_stop_seconds_bucket[5m]))) > 0.25
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "checkpoints pause {{ $labels.pair }} for {{ $value | humanizeDuration }}"
           description: "The guest changes much memory between checkpoints, or the network between the hosts is slow."
       - alert: ColodSlowRelease
-        expr: histogram_quantile(0.99, sum by (pair, le) (rate(colod_release_delay_seconds_bucket[5m]))) > 0.5
+        expr: histogram_quantile(0.99, sum without (instance, job, host, hostname, node) (rate(colod_release_delay_seconds_bucket[5m]))) > 0.5
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "clients of {{ $labels.pair }} wait {{ $value | humanizeDuration }} for colod"
           description: "99 of 100 frames wait less. Check divergences, the load of both hosts, and the network between them."
       - alert: ColodFramesLost
-        expr: sum by (instance, pair) (rate(colod_lost_frames_total[5m])) > 0
+        expr: sum without (job, direction) (rate(colod_lost_frames_total[5m])) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "colod on {{ $labels.instance }} is too slow for {{ $labels.pair }}"
           description: "Frames are lost before they can be compared, and each loss costs a checkpoint. colod needs more CPU."
+      - alert: ColodGuestClockBehind
+        expr: max without (instance, job, host, hostname, node) (colod_guest_time_lost_seconds) > 10
+        labels: {severity: info}
+        annotations:
+          summary: "the clock of {{ $labels.pair }} has lost {{ $value | humanizeDuration }}"
+          description: "Each checkpoint pauses the guest's clock, and colod cannot set it. Install qemu-guest-agent in the guest, and set vm.agent: true. A time service in the guest may have corrected it, which colod cannot see."
       - alert: ColodMaintenanceForgotten
         expr: colod_pair_maintenance == 1
         for: 4h
@@ -154,7 +172,7 @@ groups:
           description: "Without it the nodes cannot connect. colod cert node makes a new one."
       - alert: ColodEtcdCertificateEnds
         # Every node sees the members' certificates.
-        expr: min by (member) (colod_etcd_certificate_expiry_time_seconds) - time() < 30 * 86400
+        expr: min without (instance, job, host, hostname, node) (colod_etcd_certificate_expiry_time_seconds) - time() < 30 * 86400
         labels: {severity: warning}
         annotations:
           summary: "the certificate of the etcd member {{ $labels.member }} expires in {{ $value | humanizeDuration }}"
@@ -166,7 +184,7 @@ groups:
           summary: "{{ $labels.instance }} cannot keep its events"
           description: "The disk of state_dir is full, slow or read-only."
       - alert: ColodPartFailed
-        expr: max by (instance) (colod_supervised_parts{state="failed"}) > 0
+        expr: max without (job, state) (colod_supervised_parts{state="failed"}) > 0
         for: 2m
         labels: {severity: warning}
         annotations:

@@ -119,7 +119,7 @@ tests:
           - exp_labels: {severity: critical, pair: g}
             exp_annotations:
               summary: "the guest of g has stopped"
-              description: "Its operating system crashed, hangs or suspended itself, or KVM cannot run it. colod status shows which. colod vm reboot restarts the guest."
+              description: "Its operating system crashed, hangs or suspended itself, KVM cannot run it, or a disk is full or fails. colod status shows which, and what to do."
   # a has lost its network to the clients. u runs there, and no other node has it either; v runs on b.
   - interval: 10s
     input_series:

@@ -2473,7 +2473,7 @@ components:
         peers: {type: [array, "null"], items: {$ref: "#/components/schemas/Peer"}, description: "all other nodes that have to do with the pair"}
         maintenance: {$ref: "#/components/schemas/MaintenanceInfo", description: "Maintenance says why what happens by itself is held; nil = it is not."}
         paused: {type: boolean, description: "Paused says that the guest stands still by its operator's wish."}
-        halted: {type: string, description: "Halted says why the VM has stopped by itself, such as after a crash of the guest's system."}
+        halted: {type: string, description: "Halted says why the VM has stopped by itself, such as after a crash of the guest's system, or on a full disk."}
         crashes: {type: array, items: {$ref: "#/components/schemas/Crash"}, description: "Crashes are those of the guest of which this node keeps the last moment, the latest first."}
         loses: {type: string, description: "Loses says what would be lost if the guest was started from this node's disks; \"\" while it runs, or may run, on some node."}
         unreachable: {type: string, description: "Unreachable says why clients cannot reach the guest on this node, such as a bridge without a carrier; \"\" if nothing is known of it."}
@@ -2484,6 +2484,7 @@ components:
         hold_us: {$ref: "#/components/schemas/Quantiles", description: "from the kernel's receipt to the release, microseconds"}
         screen: {type: boolean, description: "Screen says that the guest has a screen."}
         clock: {$ref: "#/components/schemas/GuestClock", description: "Clock is that of the guest, on the node of the primary; nil for a guest without an agent of which colod knows."}
+        time_lost_ms: {type: integer, description: "TimeLostMS is how long pauses have stopped the guest's clock at least, on the node of the primary, while colod cannot set the clock."}
         vm: {$ref: "#/components/schemas/VMStatus"}
         size: {$ref: "#/components/schemas/GuestSize", description: "where it differs from this node's configuration"}
         memory: {$ref: "#/components/schemas/MemoryStatus", description: "copied from here, or being copied"}

@@ -128,6 +128,7 @@ func receive(t *testing.T, l *lab.Lab) *receivers {
 	r.start("webhook")
 	settings := fmt.Sprintf(`
 notify:
+  ignore: [ColodRolesChanged, ColodGuestClockBehind, ColodStandsStill, ColodSlowRelease, ColodStorageLow] # true of this story, or of a slow machine
   mail: {to: [admin@example.org], server: "%[1]s:%[2]d", tls: none}
   webhook: {url: "http://%[1]s:%[3]d/colod"}
   command: [sh, -c, 'printf "%%s\n" "$COLOD_JSON" >>"$0"', %[4]q]

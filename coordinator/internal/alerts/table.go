@@ -1,0 +1,270 @@
+package alerts
+
+import (
+	"fmt"
+	"time"
+
+	"colod/coordinator/metrics"
+	"colod/coordinator/supervise"
+)
+
+// perHost are the labels in which the hosts of one pair may differ. Rules aggregate without these,
+// and never by a list: every other label is an operator's, such as site, and tells pairs apart.
+const perHost = "instance, job, host, hostname, node"
+
+var table = []Condition{
+	{
+		Name: "ColodDown", Severity: Warning, For: time.Minute,
+		Expr:        `up{job="colod"} == 0`,
+		Summary:     "colod on {{ $labels.instance }} cannot be scraped",
+		Description: "Its guests may still run, but nobody watches them. Check the host, and systemctl status colod.",
+		SentAs:      "ColodPeerLost", // by the other nodes
+	},
+	{
+		Name: "ColodNobodySpeaks", Severity: Critical, For: 30 * time.Second,
+		Comment: `First: all nodes that can be scraped report that they are not the primary. That is no alarm if a node that cannot be scraped may be the
+primary: the secondary is protected by it, or reaches it and waits.
+Second: no node that had the pair until it went down can be scraped, for up to a week.`,
+		Expr: `(max without (` + perHost + `) (colod_pair_speaker) == 0
+  unless max without (` + perHost + `, state) (colod_pair_state{state="stopped"}) == 1
+  unless max without (` + perHost + `) (colod_pair_protected) == 1
+  unless max without (` + perHost + `) (
+    (colod_pair_speaker == 0 unless ignoring (state) colod_pair_state{state=~"idle|claiming|promoting"} == 1)
+    and ignoring (pair, peer, node) (
+      label_replace(colod_peer_up == 1, "node", "$1", "peer", "(.+)") unless ignoring (instance, job, host, hostname, peer, version) colod_build_info
+    )
+    and ignoring (` + perHost + `, pair) up{job="colod"} == 0
+  )
+) or (
+  max without (` + perHost + `) (
+    max_over_time((colod_pair_speaker * 0 + time())[7d:5m])
+    >= ignoring (job, pair) group_left () max_over_time(((up{job="colod"} == 1) * 0 + time())[7d:5m])
+    and ignoring (job, pair) up{job="colod"} == 0
+  ) * 0
+  unless max without (` + perHost + `) (colod_pair_speaker)
+  unless min without (` + perHost + `, state) (last_over_time(colod_pair_state{state="stopped"}[7d])) == 1
+)`,
+		Summary:     "{{ $labels.pair }} does not serve clients",
+		Description: "No node is the primary. If no node of the pair can be scraped, check the hosts. Otherwise colod events PAIR on its nodes shows why. The arbiter may be unreachable.",
+		SentAs:      "not_served",
+	},
+	{
+		Name: "ColodGuestHalted", Severity: Critical, For: 10 * time.Second,
+		Expr:        `max without (` + perHost + `) (colod_pair_halted) == 1`,
+		Summary:     "the guest of {{ $labels.pair }} has stopped",
+		Description: "Its operating system crashed, hangs or suspended itself, KVM cannot run it, or a disk is full or fails. colod status shows which, and what to do.",
+		SentAs:      "not_served",
+	},
+	{
+		Name: "ColodGuestCrashed", Severity: Warning,
+		Expr:        `max without (` + perHost + `, kind) (increase(colod_guest_crashes_total[1h])) > 0`,
+		Summary:     "the guest of {{ $labels.pair }} crashed",
+		Description: "Its operating system crashed or hung. colod vm crashes on the pair's nodes shows the last lines of its console.",
+		SentAs:      "crashed",
+	},
+	{
+		Name: "ColodGuestUnreachable", Severity: Critical, For: 10 * time.Second,
+		Expr:        `max without (` + perHost + `) (colod_pair_unreachable and colod_pair_speaker == 1) == 1`,
+		Summary:     "clients cannot reach {{ $labels.pair }}",
+		Description: "The primary's node has no network to the clients, and no other node could take the guest over. colod status on the pair's nodes names the bridge and the network card.",
+		SentAs:      "not_served",
+	},
+	{
+		Name: "ColodTwoSpeakers", Severity: Critical, For: 2 * time.Minute,
+		Expr:        `sum without (` + perHost + `) (colod_pair_speaker) > 1`,
+		Summary:     "two nodes are the primary of {{ $labels.pair }}",
+		Description: "Clients may get contradicting answers. This only happens after colod failover --force. Stop the guest on the node that colod status --all does not name as primary.",
+		Find:        eachPair(findTwoPrimaries),
+	},
+	{
+		Name: "ColodClientsNetworkLost", Severity: Warning, For: 2 * time.Minute,
+		Expr:        `colod_pair_unreachable == 1`,
+		Summary:     "{{ $labels.instance }} has no network to the clients of {{ $labels.pair }}",
+		Description: "The guest cannot continue there for its clients. colod status on that node names the bridge and the network card.",
+		Find: eachPair(func(_ *view, p *metrics.Pair) []match {
+			return when(p.Status.Unreachable != "", match{reason: p.Status.Unreachable, quiet: isPrimary(p.Status)})
+		}),
+	},
+	{
+		Name: "ColodDisksDamaged", Severity: Warning,
+		Expr:        `max without (` + perHost + `) (colod_pair_disks_damaged and colod_pair_speaker == 1) == 1`,
+		Summary:     "a disk of {{ $labels.pair }} is damaged on one node",
+		Description: "The disks of the two nodes differ. The guest runs, but after a takeover it would read the damaged disk. colod status on the primary's node says what differs. Check the disks of both hosts. colod disk repair PAIR copies the disks again.",
+		SentAs:      "damaged",
+	},
+	{
+		Name: "ColodUnprotected", Severity: Warning, For: 5 * time.Minute,
+		Expr:        `max without (` + perHost + `) (colod_pair_protected) == 0 and max without (` + perHost + `) (colod_pair_speaker) == 1`,
+		Summary:     "{{ $labels.pair }} is unprotected",
+		Description: "The guest runs, but the next failure interrupts its service. Do not reboot the primary's node. colod status there shows what is missing.",
+		SentAs:      "unprotected",
+	},
+	{
+		Name: "ColodArbiterNotReady", Severity: Warning, For: time.Minute,
+		Expr:        `colod_arbiter_ready == 0`,
+		Summary:     "no node can take over the guests of {{ $labels.instance }}",
+		Description: "{{ $labels.problem }}",
+		Find: func(v *view) []match {
+			problem, failed := v.failed(supervise.PartArbiter)
+			return when(failed, match{labels: labels{"problem": "Repair the witness (etcd), or the network to it. Until then, the failure of a host stops its guests."}, reason: problem})
+		},
+	},
+	{
+		Name: "ColodStorageLow", Severity: Warning, For: time.Minute,
+		Expr:        `colod_storage_low == 1`,
+		Summary:     "the storage of {{ $labels.instance }} is nearly full",
+		Description: "Make space on both hosts, because their images grow alike. A guest is paused when no host has space for it. colod status names the file system.",
+		Find: func(v *view) []match {
+			reason, failed := v.failed(supervise.PartStorage)
+			return when(failed, match{reason: reason})
+		},
+	},
+	{
+		Name: "ColodPeerLost", Severity: Warning, For: time.Minute,
+		Expr:        `colod_peer_up == 0`,
+		Summary:     "{{ $labels.instance }} cannot reach node {{ $labels.peer }}",
+		Description: "Check the other host, and the network between the two.",
+		Find:        findLostPeers,
+	},
+	{
+		Name: "ColodPathLost", Severity: Warning, For: time.Minute,
+		Expr:        `colod_path_up == 0 and ignoring (path) colod_peer_up == 1`,
+		Summary:     "path {{ $labels.path }} from {{ $labels.instance }} to {{ $labels.peer }} is silent",
+		Description: "Another path still works. If that fails too, the node counts as lost.",
+		Find:        findLostPaths,
+	},
+	{
+		Name: "ColodRolesChanged", Severity: Warning,
+		Expr:        `changes(colod_pair_generation[10m]) > 4`,
+		Summary:     "{{ $labels.pair }} changes its roles again and again",
+		Description: "The roles changed {{ $value }} times in ten minutes. colod events PAIR shows why.",
+		Once:        true,
+		Find: eachPair(func(v *view, p *metrics.Pair) []match {
+			n := v.changes("generation "+p.Status.Pair, p.Status.Generation, 10*time.Minute)
+			return when(n > 4, match{value: fmt.Sprint(n), quiet: !isPrimary(p.Status) || p.Status.Maintenance != nil})
+		}),
+	},
+	{
+		Name: "ColodManyCheckpoints", Severity: Warning, For: 15 * time.Minute,
+		Comment:     `Without those of the timer: in epoch mode there are 40 a second, whether or not the copies agree.`,
+		Expr:        `rate(colod_checkpoints_total[5m]) - (sum without (reason) (rate(colod_checkpoint_reasons_total{reason="timer"}[5m])) or rate(colod_checkpoints_total[5m]) * 0) > 5`,
+		Summary:     "{{ $labels.pair }} needs {{ $value | humanize }} checkpoints per second",
+		Description: "The two copies rarely agree. colod report summary PAIR shows what differs, and colod report suggest PAIR what helps.",
+		Once:        true,
+		Find:        eachPair(findManyCheckpoints),
+	},
+	{
+		Name: "ColodStandsStill", Severity: Warning, For: 10 * time.Minute,
+		Expr:        `histogram_quantile(0.99, sum without (` + perHost + `) (rate(colod_checkpoint_stop_seconds_bucket[5m]))) > 0.25`,
+		Summary:     "checkpoints pause {{ $labels.pair }} for {{ $value | humanizeDuration }}",
+		Description: "The guest changes much memory between checkpoints, or the network between the hosts is slow.",
+		Once:        true,
+		Find: eachPair(func(v *view, p *metrics.Pair) []match {
+			return v.findSlow("pauses "+p.Status.Pair, &p.Took.Stop, 250*time.Millisecond)
+		}),
+	},
+	{
+		Name: "ColodSlowRelease", Severity: Warning, For: 10 * time.Minute,
+		Expr:        `histogram_quantile(0.99, sum without (` + perHost + `) (rate(colod_release_delay_seconds_bucket[5m]))) > 0.5`,
+		Summary:     "clients of {{ $labels.pair }} wait {{ $value | humanizeDuration }} for colod",
+		Description: "99 of 100 frames wait less. Check divergences, the load of both hosts, and the network between them.",
+		Once:        true,
+		Find: eachPair(func(v *view, p *metrics.Pair) []match {
+			return v.findSlow("frames "+p.Status.Pair, p.Traffic.Delay, 500*time.Millisecond)
+		}),
+	},
+	{
+		Name: "ColodFramesLost", Severity: Warning, For: 5 * time.Minute,
+		Expr:        `sum without (job, direction) (rate(colod_lost_frames_total[5m])) > 0`,
+		Summary:     "colod on {{ $labels.instance }} is too slow for {{ $labels.pair }}",
+		Description: "Frames are lost before they can be compared, and each loss costs a checkpoint. colod needs more CPU.",
+		Once:        true,
+		Find: eachPair(func(v *view, p *metrics.Pair) []match {
+			// A single loss lasts for the span, and must not reach For.
+			n := v.increase("lost "+p.Status.Pair, p.Traffic.InputLost+p.Traffic.OutputLost, 4*time.Minute)
+			return when(n > 0, match{reason: fmt.Sprintf("%d frames were lost in 4 minutes", n)})
+		}),
+	},
+	{
+		Name: "ColodGuestClockBehind", Severity: Info,
+		Expr:        `max without (` + perHost + `) (colod_guest_time_lost_seconds) > 10`,
+		Summary:     "the clock of {{ $labels.pair }} has lost {{ $value | humanizeDuration }}",
+		Description: "Each checkpoint pauses the guest's clock, and colod cannot set it. Install qemu-guest-agent in the guest, and set vm.agent: true. A time service in the guest may have corrected it, which colod cannot see.",
+		Once:        true,
+		Find: eachPair(func(_ *view, p *metrics.Pair) []match {
+			lost := time.Duration(p.Status.TimeLostMS) * time.Millisecond
+			return when(lost > 10*time.Second, match{value: lost.Round(time.Second).String()})
+		}),
+	},
+	{
+		Name: "ColodMaintenanceForgotten", Severity: Warning, For: 4 * time.Hour,
+		Expr:        `colod_pair_maintenance == 1`,
+		Summary:     "{{ $labels.pair }} has been in maintenance for hours",
+		Description: "No node takes over automatically. colod maintenance off ends it.",
+		Find: eachPair(func(_ *view, p *metrics.Pair) []match {
+			if st := p.Status; st.Maintenance != nil {
+				return []match{{reason: st.Maintenance.Why, quiet: st.Speaker != "" && st.Speaker != st.Node}}
+			}
+			return nil
+		}),
+	},
+	{
+		Name: "ColodCertificateEnds", Severity: Warning,
+		Expr:        `colod_certificate_expiry_time_seconds - time() < 30 * 86400`,
+		Summary:     "the certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}",
+		Description: "Without it the nodes cannot connect. colod cert node makes a new one.",
+		Find:        func(v *view) []match { return v.findExpiry(supervise.PartCertificate, v.CertExpires, nil) },
+	},
+	{
+		Name: "ColodEtcdCertificateEnds", Severity: Warning,
+		Comment:     `Every node sees the members' certificates.`,
+		Expr:        `min without (` + perHost + `) (colod_etcd_certificate_expiry_time_seconds) - time() < 30 * 86400`,
+		Summary:     "the certificate of the etcd member {{ $labels.member }} expires in {{ $value | humanizeDuration }}",
+		Description: "No node can take over when most members have none. Renew it, for example with rotate-certificates.yml.",
+		Find:        findEtcdExpiry,
+	},
+	{
+		Name: "ColodHistoryLost", Severity: Warning,
+		Expr:        `increase(colod_events_lost_total[1h]) > 0`,
+		Summary:     "{{ $labels.instance }} cannot keep its events",
+		Description: "The disk of state_dir is full, slow or read-only.",
+		Once:        true,
+		Find:        func(v *view) []match { return when(v.increase("events", v.EventsLost, time.Hour) > 0, match{}) },
+	},
+	{
+		Name: "ColodPartFailed", Severity: Warning, For: 2 * time.Minute,
+		Expr:        `max without (job, state) (colod_supervised_parts{state="failed"}) > 0`,
+		Summary:     "{{ $value }} supervised part(s) of colod on {{ $labels.instance }} do not work",
+		Description: "colod status there names them, with reasons. An unreachable node or path counts too.",
+		Title:       "{{ $labels.part }} on {{ $labels.instance }} does not work",
+		Find:        findFailedParts,
+	},
+	{
+		Name: "ColodVMHung", Severity: Warning,
+		Expr:        `increase(colod_supervision_failures_total{part="vm"}[15m]) > 0`,
+		Summary:     "a virtual machine on {{ $labels.instance }} hung",
+		Description: "Its process neither ended nor answered. The other node has taken over, or the secondary was replaced. colod events shows which. If it is the only copy of its guest, colod waits for it. Check the host's disks and memory.",
+		Once:        true,
+		Find: func(v *view) []match {
+			return when(v.increase("hangs", v.Supervision.Failures["vm"], 15*time.Minute) > 0, match{})
+		},
+	},
+	{
+		Name: "ColodHeartbeatsRestart", Severity: Warning,
+		Expr:        `increase(colod_heartbeat_restarts_total[1h]) > 2`,
+		Summary:     "the heartbeat process on {{ $labels.instance }} ends again and again",
+		Description: "Until the nodes have exchanged new keys, a lost node is noticed later. colod's log shows how the process ended.",
+		Once:        true,
+		Find: func(v *view) []match {
+			return when(v.increase("heartbeats", v.Supervision.HeartbeatRestarts, time.Hour) > 2, match{})
+		},
+	},
+	{
+		Name: "ColodToleranceHidesTooMuch", Severity: Warning,
+		Expr:        `increase(colod_tolerance_divergences_total[1h]) > 10 and increase(colod_tolerance_divergences_total[1h]) > 0.1 * increase(colod_tolerance_uses_total[1h])`,
+		Summary:     "tolerance {{ $labels.rule }} of {{ $labels.pair }} may hide too much",
+		Description: "{{ $value | humanize }} divergences in an hour followed what it had hidden. Something in the guest depends on the value. colod report summary names an example.",
+		Once:        true,
+		Find:        eachPair(findHidingTolerances),
+	},
+}

@@ -1,0 +1,170 @@
+package notify
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"colod/coordinator/internal/alerts"
+	"colod/internal/termsafe"
+)
+
+// Alert is a condition of the table of alerts that has begun, still lasts, or is over.
+type Alert struct {
+	Name     string    `json:"alert"` // as in Prometheus, such as ColodArbiterNotReady
+	Severity string    `json:"severity"`
+	Guest    string    `json:"guest,omitempty"` // absent if it concerns the host
+	Title    string    `json:"title"`
+	Reason   string    `json:"reason,omitempty"`
+	Advice   string    `json:"advice,omitempty"`
+	Since    time.Time `json:"since"`
+	Reminder bool      `json:"reminder,omitempty"`
+	Resolved bool      `json:"resolved,omitempty"`
+}
+
+// settle is how long checks may take to find a fault again after colod has started.
+const settle = time.Minute
+
+// alertTracker decides which findings are sent. Like Core it has no clock and no I/O, but each node
+// reports for itself.
+type alertTracker struct {
+	after   time.Duration
+	started time.Time
+	tracked map[string]*trackedAlert // by the finding's key
+}
+
+// trackedAlert is stored as far as it is exported.
+type trackedAlert struct {
+	Open  *Alert    `json:"open,omitempty"` // sent, and not resolved since
+	Once  bool      `json:"once,omitempty"`
+	Sent  time.Time `json:"sent"`
+	Often int       `json:"often,omitempty"` // earlier beginnings, each within a day of the message before
+
+	present spell
+	absent  time.Time
+}
+
+// hold is how long a finding must last. Those for which Prometheus waits briefly wait as long as an
+// unprotected guest, so that a reboot of the witness sends nothing.
+func (t *alertTracker) hold(c *alerts.Condition) time.Duration {
+	switch {
+	case c.Severity == alerts.Critical:
+		return min(c.For, t.after)
+	case c.For == 0 || c.For >= 5*time.Minute:
+		return c.For
+	}
+	return t.after
+}
+
+// step takes what holds now, and returns what is to be sent in one message.
+func (t *alertTracker) step(now time.Time, findings []alerts.Finding) (due []Alert) {
+	begin(&t.started, now)
+	present := map[string]bool{}
+	for i := range findings {
+		f := &findings[i]
+		a := t.tracked[f.Key]
+		if a == nil {
+			a = &trackedAlert{}
+			t.tracked[f.Key] = a
+		}
+		present[f.Key], a.absent = true, time.Time{}
+		a.present.step(now, !f.Quiet, min(calm, t.after))
+		next := Alert{Name: f.Name, Severity: f.Severity, Guest: f.Guest, Title: f.Title, Reason: f.Reason, Advice: f.Advice, Since: a.present.since}
+		switch recent := now.Sub(a.Sent) < remindAfter; {
+		case f.Quiet:
+			continue
+		case a.Open == nil && now.Sub(a.present.since) >= t.hold(f.Condition):
+			if a.Often++; !recent {
+				a.Often = 0
+			}
+		case a.Open != nil && !recent && !f.Once:
+			next.Since, next.Reminder = a.Open.Since, true
+		default:
+			continue
+		}
+		a.Open, a.Once, a.Sent = &next, f.Once, now
+		due = append(due, next)
+	}
+	for _, key := range slices.Sorted(maps.Keys(t.tracked)) {
+		if !present[key] {
+			due = append(due, t.resolve(now, key)...)
+		}
+	}
+	return due
+}
+
+// resolve steps an alert that does not hold now. One that keeps coming back must stay away longer
+// each time, which bounds the number of its messages.
+func (t *alertTracker) resolve(now time.Time, key string) []Alert {
+	a := t.tracked[key]
+	a.present.step(now, false, min(calm, t.after))
+	begin(&a.absent, now)
+	if a.Open == nil {
+		if a.present.since.IsZero() && now.Sub(a.Sent) >= remindAfter {
+			delete(t.tracked, key)
+		}
+		return nil
+	}
+	restored := a.Sent.Before(t.started)
+	if now.Sub(a.absent) < min(min(calm, t.after)<<min(a.Often, 20), maxPause) || restored && now.Sub(t.started) < settle {
+		return nil
+	}
+	over := Alert{Name: a.Open.Name, Severity: a.Open.Severity, Guest: a.Open.Guest, Title: a.Open.Title, Since: a.absent, Resolved: true}
+	a.Open, a.Sent = nil, now
+	if a.Once {
+		return nil
+	}
+	return []Alert{over}
+}
+
+// stored is what outlives colod.
+func (t *alertTracker) stored() map[string]trackedAlert {
+	all := map[string]trackedAlert{}
+	for key, a := range t.tracked {
+		if !a.Sent.IsZero() {
+			all[key] = *a
+		}
+	}
+	return all
+}
+
+func newAlertTracker(after time.Duration, stored map[string]trackedAlert) *alertTracker {
+	t := &alertTracker{after: after, tracked: map[string]*trackedAlert{}}
+	for key, a := range stored {
+		t.tracked[key] = &a
+	}
+	return t
+}
+
+// writeAlerts makes the message of some alerts. Its list of events is empty: programs that read it
+// expect a guest and a known kind in each.
+func writeAlerts(node string, now time.Time, due []Alert) Message {
+	m := Message{ID: fmt.Sprintf("%s-%d-alerts", node, now.UnixNano()), Time: now.UTC().Truncate(time.Second), Node: node, Events: []Event{}, Alerts: due}
+	var b strings.Builder
+	var titles []string
+	for i := range due {
+		a := &due[i]
+		a.Title, a.Reason = termsafe.Line(a.Title), termsafe.Foreign(a.Reason)
+		title := a.Title
+		switch {
+		case a.Resolved:
+			title = "resolved: " + title
+		case a.Reminder:
+			title = "reminder: " + title
+		}
+		titles = append(titles, title)
+		fmt.Fprintf(&b, "%s\n\nSince: %s\n", title, a.Since.Format("2006-01-02 15:04:05 MST"))
+		if a.Reason != "" {
+			fmt.Fprintf(&b, "Reason: %s\n", a.Reason)
+		}
+		if !a.Resolved {
+			fmt.Fprintf(&b, "What to do: %s\nHelp: %s, %s under \"Alerts\"\n", a.Advice, page, a.Name)
+		}
+		b.WriteString("\n")
+	}
+	m.Subject = termsafe.Cut("colod: "+strings.Join(titles, "; "), 200)
+	m.Text = b.String() + "Sent by colod on " + node + ".\n"
+	return m
+}
