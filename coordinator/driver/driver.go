@@ -295,7 +295,15 @@ func (d *Driver) act(a pair.Action) {
 		s, freed := d.Sessions.present, d.loop.freed
 		d.workers.path.do(func() {
 			// Only when the VM is freed it is known which state the guest goes on from. The next colod finds one that never was.
-			if a.How == pair.TakeOver && s != nil && freed != nil && !s.Quiet() {
+			waits := a.How == pair.TakeOver && s != nil && freed != nil && !s.Quiet()
+			if !waits && a.How == pair.TakeOver && freed != nil && d.disks.Replicates() {
+				// The output may confirm writes that are only in the overlays.
+				if !d.workers.vm.await(freed.saved) {
+					return
+				}
+				waits = !freed.isSaved
+			}
+			if waits {
 				if !d.workers.vm.await(freed.done) {
 					return
 				}

@@ -131,6 +131,7 @@ func (d *Driver) onVM(h *vmHandle, e qmp.Event) bool {
 		d.guestCrashed(h, pair.CrashDump)
 	case qmp.EventShutdown:
 		reason, ok := planned(e)
+		d.disks.Quitting()
 		d.post(pair.VMShutdown{VM: h.id, Planned: ok, Reason: reason, Stays: h.Stays()})
 		return true
 	default:
@@ -423,11 +424,14 @@ type freeing struct {
 	secondary bool          // it was the secondary's VM
 	done      chan struct{} // closed at its end, before the machine is told
 	err       error         // of it
+	saved     chan struct{} // closed when the disks survive a power cut, or at its end
+	isSaved   bool          // the former
 }
 
 // free is called on the loop.
 func (d *Driver) free(a pair.FreeVM) {
-	f := &freeing{session: d.Sessions.present, secondary: d.loop.machine.Role() == pair.Secondary, done: make(chan struct{})}
+	f := &freeing{session: d.Sessions.present, secondary: d.loop.machine.Role() == pair.Secondary}
+	f.done, f.saved = make(chan struct{}), make(chan struct{})
 	if h := d.vm.Load(); h != nil {
 		f.id = h.id
 	}
@@ -436,7 +440,10 @@ func (d *Driver) free(a pair.FreeVM) {
 	}
 	d.loop.freed = f
 	d.workers.vm.do(func() {
-		f.err = d.freeVM(f.session, f.secondary)
+		f.err = d.freeVM(f.session, f.secondary, func() { f.isSaved = true; close(f.saved) })
+		if !f.isSaved {
+			close(f.saved)
+		}
 		close(f.done)
 		lost := errors.Is(f.err, qmp.ErrNoVM) || errors.Is(f.err, qmp.ErrGuestEnded)
 		d.post(pair.VMFreed{Op: a.Op, Err: pair.Why(f.err), Lost: lost})
@@ -450,7 +457,7 @@ func (d *Driver) free(a pair.FreeVM) {
 	})
 }
 
-func (d *Driver) freeVM(s *protection, secondary bool) error {
+func (d *Driver) freeVM(s *protection, secondary bool, saved func()) error {
 	ctx, cancel := context.WithTimeout(context.Background(), freeTimeout)
 	defer cancel()
 	if d.unadopted != 0 {
@@ -469,6 +476,7 @@ func (d *Driver) freeVM(s *protection, secondary bool) error {
 	if err := d.disks.BeforeFree(ctx, d.turn(), disks); err != nil {
 		return err
 	}
+	saved()
 	ran := d.stats.LastResume()
 	began := time.Now()
 	resumed, err := h.LostHeartbeat(ctx)

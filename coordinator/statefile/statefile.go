@@ -52,7 +52,7 @@ func Write(path, kind string, v any) error {
 // Replace replaces a file as a whole by data: after a crash at any moment there is the old content or the new one.
 // Directories are made as needed, for their owner only.
 func Replace(path string, data []byte) error {
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+	if err := wholefile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
 	return wholefile.Replace(path, data)

@@ -115,6 +115,7 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	if err := errors.Join(k.layout.Committed(), k.layout.Copied()); err != nil {
 		k.Log.Warn().Err(err).Msg("cannot save that the disks are complete")
 	}
+	k.Go(k.measureAgain)
 	if since == "" {
 		k.copiedWhole()
 	}
@@ -173,6 +174,7 @@ func (k *Disks) streamEnded(vm *platform.Running, err error) {
 }
 
 // BeforeFree is to be done before the VM here is let go of its peer in session s, which may be nil; both streams have been cut.
+// The output of a former secondary has to wait for it, because the guest's flushes had no effect until then.
 func (k *Disks) BeforeFree(ctx context.Context, t platform.Turn, s *Session) error {
 	if !k.Replicates() {
 		return nil
@@ -185,10 +187,6 @@ func (k *Disks) BeforeFree(ctx context.Context, t platform.Turn, s *Session) err
 	if err != nil || !secondary {
 		return err
 	}
-	if err := k.layout.Promoting(); err != nil {
-		// The guest goes on; a start from the images after its end may lack what was written meanwhile.
-		k.Log.Error().Err(err).Msg("cannot save that the guest takes over")
-	}
 	if err := k.layout.StopExport(ctx, q); err != nil {
 		return err
 	}
@@ -197,11 +195,12 @@ func (k *Disks) BeforeFree(ctx context.Context, t platform.Turn, s *Session) err
 			k.Log.Warn().Err(err).Msg("damage of the disks will not be noticed when they are copied back")
 		}
 	}
-	if err := k.layout.Flush(ctx, q); err != nil {
+	if err = k.layout.Promote(ctx, q); errors.Is(err, disk.ErrUnsynced) {
 		// The guest goes on; its disks are safe when the overlays are committed, in some seconds.
 		k.Log.Error().Err(err).Msg("a crash of this host would now lose what the guest writes")
+		return nil
 	}
-	return nil
+	return err
 }
 
 // AfterFree is to be done when the VM here runs alone.

@@ -268,9 +268,10 @@ func (k *Disks) answer(ctx context.Context, conn net.Conn, s *Session) error {
 			return fail(err)
 		}
 		for _, path := range kept {
-			k.Say("the guest's disks are damaged, or may be; its former disk of this node is kept as " + path)
+			k.Say("the guest's disks are damaged, or may be; its former disk of this node is kept as " + path + ": delete it when you know that the guest's data are good")
 		}
 	}
+	k.measureAgain()
 	end := k.layout.EndCopy
 	if w.Keep {
 		end = k.layout.Follow

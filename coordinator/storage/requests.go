@@ -105,6 +105,11 @@ func (r *Requests) Repair(ctx context.Context) error {
 		r.learn(func(f *findings) { f.damaged("", "") })
 		r.keepOther.Store(true)
 		return r.soon(ctx, pair.OpProtect, always)
+	case r.known().Node == "" && r.layout.Unchecked():
+		if err := r.layout.NoteChecked(); err != nil {
+			return err
+		}
+		return r.soon(ctx, pair.OpProtect, always)
 	case r.known().Node == "":
 		return fmt.Errorf("no damage of the disks is known; colod disk verify %s looks for it", r.Pair.Name)
 	}
@@ -142,14 +147,14 @@ func (r *Requests) soon(ctx context.Context, op pair.Op, again func() bool) erro
 	}
 }
 
-// Keeps says whether the disks here are damaged, and those of a node to which they are copied were not; and whether the images there are to be
+// Keeps says whether the disks here are damaged or may be, and those of a node to which they are copied were not; and whether the images there are to be
 // kept until the copy is whole. An operator's repair asks for that with the first attempt alone.
 func (k *Disks) Keeps(node string) (former, doubtful bool) {
 	if !k.Replicates() {
 		return false, false
 	}
 	known := k.known()
-	former = known.worse(k.Node)
+	former = known.worse(k.Node) || k.layout.Unchecked()
 	return former, former || k.layout.Doubtful() || k.repairs(node) || k.keepOther.CompareAndSwap(true, false)
 }
 

@@ -20,6 +20,9 @@ type imageFile struct {
 	Inode    uint64 `json:"inode"`
 	Born     int64  `json:"born_ns,omitempty"` // 0 where the file system does not say
 	Modified int64  `json:"modified_ns"`
+	// Length of a file, and whether the image is not blank. Both are noted while a VM has the image, and only after a sync.
+	Length int64 `json:"length,omitempty"`
+	Used   bool  `json:"used,omitempty"`
 }
 
 // imageFiles are the images of a VM: as it opened them or, once it has ended, as it left them. If they are not like that when the next
@@ -48,7 +51,7 @@ func (k *Disks) images() []imageFile {
 		}
 		files[i] = imageFile{Device: uint64(st.Dev), Inode: st.Ino} //nolint:unconvert // not 64 bits on every architecture
 		if info.Mode().IsRegular() {
-			files[i].Modified = info.ModTime().UnixNano()
+			files[i].Modified, files[i].Length = info.ModTime().UnixNano(), info.Size()
 			files[i].Born = born(k.layout.Disks[i].Path)
 		}
 	}
@@ -64,9 +67,17 @@ func (k *Disks) BeforeLaunch(_ platform.Turn, incoming, doubtful, chosen bool) e
 	err := k.inspect()
 	switch {
 	case incoming && err == nil:
+		if err := k.finishTakeover(); err != nil { // the copy repairs the images
+			k.Log.Warn().Err(err).Msg("the former disks of this node are incomplete")
+		}
 		return k.keepFormer(doubtful)
 	case !incoming && chosen:
-		return k.choose()
+		if err := k.choose(); err != nil {
+			return err
+		}
+		return k.finishTakeover()
+	case !incoming && err == nil:
+		return k.doubtImages()
 	}
 	return err
 }
@@ -84,7 +95,7 @@ func (k *Disks) inspect() error {
 // Opened notes which files the VM has opened. Its launch may have made them.
 func (k *Disks) Opened() {
 	if k.Replicates() {
-		k.saveFiles(imageFiles{Files: k.images()})
+		k.saveFiles(imageFiles{Files: k.measure()})
 	}
 }
 
@@ -96,13 +107,7 @@ func (k *Disks) Adopted() {
 }
 
 // noted are the images as they were noted last; nil if they were not.
-func (k *Disks) noted() []imageFile {
-	var last imageFiles
-	if statefile.Read(k.imageFilesPath(), imageFilesKind, &last) != nil || len(last.Files) != len(k.layout.Disks) {
-		return nil
-	}
-	return last.Files
-}
+func (k *Disks) noted() []imageFile { return k.readNote().Files }
 
 // first is called before anything else of the guest is kept here. A colod of an earlier release has noted nothing of the images: they are taken
 // as they are. It has left a directory for the guest's reports. Without that one, this node has not had the guest, whatever lies at the
@@ -136,6 +141,9 @@ func (k *Disks) Left() {
 	var begun imageFiles
 	if err := statefile.Read(k.imageFilesPath(), imageFilesKind, &begun); err != nil || begun.Ended || !equalFiles(begun.Files, files, false) {
 		return
+	}
+	for i := range files { // what the VM has added may not be on the disk
+		files[i].Length, files[i].Used = begun.Files[i].Length, begun.Files[i].Used
 	}
 	k.saveFiles(imageFiles{Files: files, Ended: true})
 }

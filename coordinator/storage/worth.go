@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -22,9 +23,9 @@ func (k *Disks) Worth(ran bool) pair.Images {
 	if !ran {
 		return pair.Images{}
 	}
-	strange := k.strange()
+	note, now := k.readNote(), k.images()
 	var replaced pair.Images
-	for i, yes := range strange {
+	for i, yes := range k.strange() {
 		if !yes {
 			continue
 		}
@@ -39,21 +40,25 @@ func (k *Disks) Worth(ran bool) pair.Images {
 			return pair.Images{Lost: d.Path + " is empty"}
 		}
 		replaced = pair.Images{Lost: d.Path + " is not the file that the guest used here last", Restored: true}
+		if note.Files != nil && note.Files[i].is(now[i]) {
+			replaced.Lost = cmp.Or(k.findSpoil(note, i, now[i]), replaced.Lost)
+		}
 	}
 	return replaced
 }
 
-// strange are the replicated images of which nobody noted that a VM of this pair had them, or that are not there. A block device counts as
-// strange if nothing was noted at all: nothing tells it from another one.
+// strange are the replicated images of which nobody noted that a VM of this pair had them, or that are not there, or are
+// spoiled. A block device counts as strange if nothing was noted at all: nothing tells it from another one.
 func (k *Disks) strange() []bool {
-	noted, now := k.noted(), k.images()
+	note, now := k.readNote(), k.images()
+	noted := note.Files
 	strange := make([]bool, len(now))
 	for i := range now {
 		if k.layout.Disks[i].Kind != disk.Replicated {
 			continue
 		}
 		f := now[i]
-		strange[i] = f.Inode == 0 || noted == nil || f.Modified != 0 && !noted[i].is(f)
+		strange[i] = f.Inode == 0 || noted == nil || f.Modified != 0 && !noted[i].is(f) || k.findSpoil(note, i, f) != ""
 	}
 	return strange
 }

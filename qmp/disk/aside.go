@@ -38,8 +38,10 @@ func (d *Disk) Blank() (bool, error) {
 // bytes 36 to 39 are its size in entries of 8 bytes, 40 to 47 its offset).
 func blankQCOW2(f *os.File) (bool, error) {
 	var h [48]byte
-	if _, err := f.ReadAt(h[:], 0); err != nil || string(h[:4]) != "QFI\xfb" {
-		return false, err // whatever it is, it is not blank
+	if _, err := f.ReadAt(h[:], 0); err != nil && !errors.Is(err, io.EOF) {
+		return false, err
+	} else if err != nil || string(h[:4]) != qcow2Magic {
+		return false, nil // whatever it is, it is not blank
 	}
 	return empty(f, int64(binary.BigEndian.Uint64(h[40:])), 8*int64(binary.BigEndian.Uint32(h[36:])))
 }
@@ -96,11 +98,14 @@ func (l *Layout) SetAside(strange []bool, doubtful bool) error {
 	}
 	for _, i := range moves {
 		d := &l.Disks[i]
-		if err := os.Rename(d.place(), d.aside()); err != nil {
+		if err := wholefile.SyncFiles(d.place()); err != nil { // a VM that was killed has not
 			return fmt.Errorf("disk %d: keep the former image: %w", i, err)
 		}
-		if err := wholefile.SyncDir(filepath.Dir(d.aside())); err != nil {
-			return err
+		if err := wholefile.Rename(d.place(), d.aside()); err != nil {
+			return fmt.Errorf("disk %d: keep the former image: %w", i, err)
+		}
+		if whole && !strange[i] {
+			_ = d.cloneFormer() // without it, all is copied
 		}
 	}
 	return nil
@@ -165,15 +170,12 @@ func (l *Layout) KeepsFormer() bool {
 	return true
 }
 
-// KeepAside has the former images stay when the new ones are whole, and returns their paths. Those that are kept already stay in their place.
+// KeepAside has the former images stay when the new ones are whole, and returns their paths. Those that were kept earlier stay too.
 func (l *Layout) KeepAside() (kept []string, err error) {
 	for _, i := range l.replicated() {
 		d := &l.Disks[i]
-		to := d.place() + ".undamaged"
-		if _, err := os.Lstat(to); err == nil {
-			continue
-		}
-		switch err := os.Rename(d.aside(), to); {
+		to := d.keptName()
+		switch err := wholefile.Rename(d.aside(), to); {
 		case err == nil:
 			kept = append(kept, to)
 		case !errors.Is(err, fs.ErrNotExist):
@@ -212,6 +214,16 @@ func (l *Layout) Choose() error {
 	g, err := l.Ledger()
 	if err != nil && !errors.Is(err, ErrLedger) {
 		return err
+	}
+	if errors.Is(err, ErrLedger) || errors.Is(l.checkCertain(g), ErrUncertain) {
+		for _, i := range l.replicated() {
+			if err := l.ignoreOverlays(i); err != nil {
+				return err
+			}
+		}
+		if err := l.Committed(); err != nil && !errors.Is(err, ErrLedger) {
+			return err
+		}
 	}
 	if g.Copying != "" || g.Aside {
 		if !l.KeepsFormer() {

@@ -80,7 +80,7 @@ func TestUndamagedImageStays(t *testing.T) {
 	for i := range 2 {
 		must.OK(t, errors.Join(l.SetAside([]bool{true}, false), os.WriteFile(d.Path, []byte("a copy with damage"), 0o600), l.BeginCopy("s", "a")))
 		kept, err := l.KeepAside()
-		if err := errors.Join(err, l.EndCopy("s")); err != nil || len(kept) != 1-i || l.KeepsFormer() {
+		if err := errors.Join(err, l.EndCopy("s")); err != nil || len(kept) != 1 || l.KeepsFormer() {
 			t.Errorf("copy %d: kept %v, former images %v, %v", i, kept, l.KeepsFormer(), err)
 		}
 		if got, err := os.ReadFile(d.Path + ".undamaged"); err != nil || string(got) != string(want) {

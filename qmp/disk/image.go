@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"colod/internal/wholefile"
 )
 
 // info is the part of qemu-img's that counts.
@@ -167,7 +169,16 @@ func (l *Layout) make(ctx context.Context, d *Disk) error {
 	if st, err := os.Stat(filepath.Dir(d.place())); err != nil || !st.IsDir() {
 		return fmt.Errorf("%s does not exist, nor does its directory: make the directory; colod makes the image", d.Path)
 	}
-	if err := l.create(ctx, d.place(), d.Size, "-f", d.Format); err != nil {
+	// Under another name first: half an image would be refused at each later start.
+	path := d.place()
+	err := l.create(ctx, part(path), d.Size, "-f", d.Format)
+	if err == nil {
+		err = wholefile.SyncFiles(part(path))
+	}
+	if err == nil {
+		err = wholefile.Rename(part(path), path)
+	}
+	if err != nil {
 		return fmt.Errorf("make %s: %w", d.Path, err)
 	}
 	return nil
@@ -186,7 +197,7 @@ func (d *Disk) checkSpace(in info) error {
 }
 
 func (l *Layout) checkOverlays() error {
-	if err := os.MkdirAll(l.Dir, 0o700); err != nil {
+	if err := wholefile.MkdirAll(l.Dir, 0o700); err != nil {
 		return fmt.Errorf("make directory of overlays: %w", err)
 	}
 	free, err := freeSpace(l.Dir)

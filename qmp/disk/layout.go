@@ -71,6 +71,8 @@ type Layout struct {
 	mu      sync.Mutex             // held while the ledger is changed
 	unsaved atomic.Pointer[Ledger] // counts in place of the file, which could not be written; nil: the file counts
 
+	overlaid atomic.Uint32 // a bit for each disk whose overlays were in use at the last look
+
 	now [MaxDisks]atomic.Int64 // sizes of the running VM's disks; 0: as above
 }
 

@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -34,6 +35,10 @@ type Ledger struct {
 	Aside bool `json:"aside,omitempty"`
 	// Promoted: the guest has taken over here, and its overlays may hold what the images lack.
 	Promoted bool `json:"promoted,omitempty"`
+	// Synced: the overlays were on the disk before their commit began, and get a mark at its end.
+	Synced bool `json:"overlays_synced,omitempty"`
+	// Pending has a bit for each disk whose overlays are to be committed, whatever their marks say.
+	Pending uint32 `json:"pending_disks,omitempty"`
 	// Committing: the overlays of a dead VM are being written into the images.
 	Committing bool `json:"committing,omitempty"`
 	// Behind names the node that runs the guest without these images.
@@ -41,6 +46,8 @@ type Ledger struct {
 	// Chosen: an operator had the guest started from these images, although other nodes may have newer ones. Those are kept until
 	// they have been replaced by a whole copy.
 	Chosen bool `json:"chosen,omitempty"`
+	// Unchecked: the guest was started from these images after a time in which anything may have changed them.
+	Unchecked bool `json:"unchecked,omitempty"`
 }
 
 const ledgerFile = "ledger.json"
@@ -73,7 +80,7 @@ func (l *Layout) Ledger() (Ledger, error) {
 // write replaces the ledger in one step. Without sync it is safe against the end of a process, not of the host.
 func (l *Layout) write(g Ledger, sync bool) error {
 	fail := func(err error) error { return fmt.Errorf("write ledger of disks: %w", err) }
-	if err := os.MkdirAll(l.Dir, 0o700); err != nil {
+	if err := wholefile.MkdirAll(l.Dir, 0o700); err != nil {
 		return fail(err)
 	}
 	b, err := json.MarshalIndent(g, "", "  ")
@@ -95,16 +102,16 @@ func (l *Layout) write(g Ledger, sync bool) error {
 	return nil
 }
 
-// overwrite writes a file that exists in its place, which a full file system still allows for one as small as the ledger. One that a
-// crash tears meanwhile is refused when it is read.
+// overwrite writes a file that exists in its place, which a full file system still allows for one as small as the ledger. A shorter
+// content is padded, so that a power cut cannot come between the write and a change of the length.
 func overwrite(path string, b []byte) error {
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(b)
+	st, err := f.Stat()
 	if err == nil {
-		err = f.Truncate(int64(len(b)))
+		_, err = f.Write(append(b, bytes.Repeat([]byte(" "), max(int(st.Size())-len(b), 0))...))
 	}
 	if err == nil {
 		err = f.Sync()
@@ -192,6 +199,7 @@ func (l *Layout) Touched() error {
 func (l *Layout) BeginCopy(session, from string) error {
 	return l.update(true, func(g *Ledger) {
 		g.Copying, g.From, g.Base, g.Promoted, g.Committing, g.Chosen = session, from, "", false, false, false
+		g.Synced, g.Pending, g.Unchecked = false, 0, false
 	})
 }
 
@@ -226,12 +234,8 @@ func (l *Layout) Follow(session string) error {
 	})
 }
 
-// Promoting notes that the guest takes over here, before it does.
-func (l *Layout) Promoting() error {
-	return l.note(false, func(g *Ledger) {
-		g.Promoted, g.Base, g.Copying, g.Behind, g.Given, g.Aside = true, "", "", "", "", false
-	})
-}
+// Promoting notes that the guest takes over here, with overlays that may not be on the disk. [Layout.Promote] does better.
+func (l *Layout) Promoting() error { return l.notePromoted(false) }
 
 // Committed notes that what the overlays held is in the images, and removes them. Nothing is done unless the guest
 // has taken over here.
@@ -240,7 +244,7 @@ func (l *Layout) Committed() error {
 	if err != nil || !g.Promoted {
 		return err
 	}
-	if err := l.update(true, func(g *Ledger) { g.Promoted, g.Committing = false, false }); err != nil {
+	if err := l.update(true, func(g *Ledger) { g.Promoted, g.Committing, g.Synced, g.Pending = false, false, false, 0 }); err != nil {
 		return err
 	}
 	return l.RemoveOverlays()
@@ -254,7 +258,7 @@ func (l *Layout) Doubtful() bool {
 
 // Copied notes that another node has a whole copy.
 func (l *Layout) Copied() error {
-	return l.update(true, func(g *Ledger) { g.Chosen = false })
+	return l.update(true, func(g *Ledger) { g.Chosen, g.Unchecked = false, false })
 }
 
 // LeftBehind notes that the guest goes on at another node without these images.
@@ -263,7 +267,7 @@ func (l *Layout) LeftBehind(node string) error {
 }
 
 // Usable says why a guest must not be started from the images here, as far as the ledger knows: [ErrUnfinished],
-// [ErrStale]. Overlays are not looked at.
+// [ErrStale], [ErrUncertain].
 func (l *Layout) Usable() error {
 	if !l.Replicates() {
 		return nil
@@ -274,6 +278,10 @@ func (l *Layout) Usable() error {
 	g, err := l.Ledger()
 	switch {
 	case errors.Is(err, ErrLedger):
+		if busy, _ := l.Uncommitted(); busy {
+			return fmt.Errorf("%w; it tells whether another node has newer disks, and whether the overlays in %s count: "+
+				"if the guest had just taken over here, the images may mix two states", err, l.Dir)
+		}
 		return fmt.Errorf("%w; it tells whether another node has newer disks", err)
 	case err != nil:
 		return err
@@ -284,11 +292,11 @@ func (l *Layout) Usable() error {
 	case g.Behind != "":
 		return fmt.Errorf("the disks here are %w: the guest continued on node %s", ErrStale, g.Behind)
 	}
-	return nil
+	return l.checkCertain(g)
 }
 
 // Recover makes the images here ready for a guest that starts anew from them, or says why they must not be
-// used: as [Layout.Usable], and [ErrUncertain].
+// used, as [Layout.Usable] does.
 func (l *Layout) Recover(ctx context.Context) (repaired bool, err error) {
 	if err := l.Usable(); err != nil || !l.Replicates() {
 		return false, err
@@ -296,33 +304,5 @@ func (l *Layout) Recover(ctx context.Context) (repaired bool, err error) {
 	if err := l.update(true, func(g *Ledger) { g.Given = "" }); err != nil {
 		return false, err
 	}
-	g, err := l.Ledger()
-	if err != nil || !g.Promoted {
-		return false, err
-	}
-	if repaired = g.Committing; !repaired {
-		if repaired, err = l.Uncommitted(); err != nil {
-			return false, err
-		}
-		boot, err := procstat.Boot()
-		if err != nil {
-			return false, err
-		}
-		if repaired && boot != g.Boot {
-			// After a loss of power the marks may be older than the images: what they tell of may have been
-			// committed, and overwritten by the guest since.
-			return false, fmt.Errorf("start from the disks of this node: %w: the host went down right after the guest had taken over here: "+
-				"if the takeover was long before, remove %s; else write the overlays in %s into the images first (qemu-img commit -d -b IMAGE OVERLAY), then remove it",
-				ErrUncertain, l.ledgerPath(), l.Dir)
-		}
-	}
-	if repaired {
-		if err := l.update(true, func(g *Ledger) { g.Committing = true }); err != nil {
-			return false, err
-		}
-		if err := l.commitDead(ctx); err != nil {
-			return false, err
-		}
-	}
-	return repaired, l.Committed()
+	return l.FinishTakeover(ctx, nil)
 }

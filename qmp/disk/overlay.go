@@ -93,33 +93,10 @@ func (l *Layout) Uncommitted() (bool, error) {
 	return any, nil
 }
 
-// commitDead writes what the overlays of a dead VM hold into the images. It may be done again from the start.
-func (l *Layout) commitDead(ctx context.Context) error {
-	for _, i := range l.replicated() {
-		d := &l.Disks[i]
-		if _, err := l.img(ctx, []string{l.active(i), l.hidden(i), d.Path}, "commit", "-q", "-d", "-f", QCOW2, "-b", d.Path, l.active(i)); err != nil {
-			return fmt.Errorf("disk %d: commit what was written after the takeover: %w", i, err)
-		}
-	}
-	return nil
-}
-
-// dirty reports QEMU's mark in an image: bit 0 of the incompatible features of a qcow2 header of version 3
-// (QEMU docs/interop/qcow2.txt: bytes 72 to 79, big endian).
+// dirty reports QEMU's mark in an image: bit 0 of the incompatible features, bytes 72 to 79 of the header.
 func dirty(path string) (bool, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return false, err
-	}
-	defer f.Close()
-	var h [80]byte
-	if _, err := f.ReadAt(h[:], 0); err != nil {
-		return false, fmt.Errorf("read header of %s: %w", path, err)
-	}
-	if string(h[:4]) != "QFI\xfb" || h[7] != 3 {
-		return false, fmt.Errorf("read header of %s: it is no qcow2 image of version 3", path)
-	}
-	return h[79]&1 != 0, nil
+	h, err := readHeader(path)
+	return err == nil && h[79]&1 != 0, err
 }
 
 // create makes an image. qemu-img may make no files, but write into this one.

@@ -207,7 +207,7 @@ func TestLedger(t *testing.T) {
 	recovers(nil)
 	// And whether overlays in use were committed before the host went down is not known.
 	do(l.Promoting())
-	header := make([]byte, 80)
+	header := make([]byte, 96)
 	copy(header, "QFI\xfb\x00\x00\x00\x03")
 	for _, path := range []string{l.active(0), l.hidden(0), l.active(1), l.hidden(1)} {
 		do(os.WriteFile(path, header, 0o600))

@@ -397,13 +397,12 @@ func (x *protection) takeOver() {
 	x.t.Helper()
 	ctx := testContext(x.t, 60*time.Second)
 	x.cut()
-	must.OK(x.t, x.s.layout.Promoting())
 	began := time.Now()
 	must.OK(x.t, x.s.layout.StopExport(ctx, x.s.vm.Monitor()))
 	if x.given {
 		must.OK(x.t, x.s.layout.Taken(ctx, x.s.vm.Monitor(), x.session))
 	}
-	must.OK(x.t, x.s.layout.Flush(ctx, x.s.vm.Monitor()))
+	must.OK(x.t, x.s.layout.Promote(ctx, x.s.vm.Monitor()))
 	if n := x.s.unflushed(); len(n) > 0 {
 		x.t.Errorf("the guest is about to run alone, and %q are not written out", n)
 	}

@@ -212,14 +212,14 @@ func (m *ImageMoves) do() error {
 	} else if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(filepath.Dir(m.Saved), 0o700); err != nil {
+	if err := wholefile.MkdirAll(filepath.Dir(m.Saved), 0o700); err != nil {
 		return err
 	}
 	if _, err := os.Lstat(m.Saved); errors.Is(err, fs.ErrNotExist) {
-		if err := os.Rename(m.Image, m.Saved); err != nil {
+		if err := wholefile.SyncFiles(m.Image); err != nil && !errors.Is(err, fs.ErrNotExist) { // a VM that was killed has not
 			return err
 		}
-		if err := wholefile.SyncDir(filepath.Dir(m.Saved)); err != nil {
+		if err := wholefile.Rename(m.Image, m.Saved); err != nil {
 			return err
 		}
 	} else if err != nil {

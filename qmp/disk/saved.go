@@ -316,7 +316,7 @@ func (l *Layout) descriptionPath(s *Saved) string { return filepath.Join(l.saved
 func (l *Layout) Describe(s *Saved) error {
 	b, err := json.MarshalIndent(s, "", "  ")
 	if err == nil {
-		err = os.MkdirAll(l.savedDir(), 0o700)
+		err = wholefile.MkdirAll(l.savedDir(), 0o700)
 	}
 	if err == nil {
 		err = wholefile.Replace(l.descriptionPath(s), append(b, '\n'))
@@ -373,7 +373,7 @@ type spaces map[uint64]int64
 // take finds out whether the file system of a directory, which is made, has room for so much more. What the guest's images there may still
 // grow by stays free for them.
 func (s spaces) take(l *Layout, dir string, bytes int64) error {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := wholefile.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
 	var on unix.Stat_t

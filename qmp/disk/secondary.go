@@ -3,6 +3,7 @@ package disk
 import (
 	"context"
 	"fmt"
+	"time"
 )
 
 // Export offers the images of a secondary, launched with the graph of one, on the unix socket sock, which
@@ -59,8 +60,8 @@ func (l *Layout) StopExport(ctx context.Context, q QMP) error {
 	return nil
 }
 
-// Flush lets the overlays of a secondary be written out to the disk again when the guest asks for it: the second step of a takeover,
-// before the guest runs alone. Until they are committed, a crash of this host would otherwise lose what the guest was told is safe.
+// Flush lets the overlays of a secondary be written out to the disk again when the guest asks for it. It does not write out
+// what they hold already: see [Layout.Promote].
 func (l *Layout) Flush(ctx context.Context, q QMP) error {
 	var all []obj
 	for _, i := range l.replicated() {
@@ -84,18 +85,21 @@ func (l *Layout) Secondary(ctx context.Context, q QMP) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("look at disks: %w", err)
 	}
+	var overlaid uint32
 	for _, i := range l.replicated() {
 		if _, there := ns[nodeActive(i)]; there {
-			return true, nil
+			overlaid |= 1 << i
 		}
 	}
-	return false, nil
+	l.overlaid.Store(overlaid)
+	return overlaid != 0, nil
 }
 
 // AwaitCommit returns when QEMU has committed the overlays of a former secondary into its images and has
 // closed them, which it does by itself after a takeover.
 func (l *Layout) AwaitCommit(ctx context.Context, q QMP) error {
-	for wait := pollInterval / 4; ; wait = min(2*wait, 25*pollInterval) {
+	for began := time.Now(); ; {
+		wait := min(pollInterval/2+time.Since(began)/100, 25*pollInterval) // Quitting relies on the last look
 		busy, err := l.Secondary(ctx, q)
 		if err != nil || !busy {
 			return err
