@@ -264,7 +264,7 @@ func put(path string, data []byte, mode fs.FileMode) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
-	return errors.Join(wholefile.Replace(path, data), os.Chmod(path, mode))
+	return errors.Join(wholefile.Replace(path, data), os.Chmod(path, mode), wholefile.SyncFiles(path))
 }
 
 // foreground serves the hosts in this process, unless another one does.

@@ -111,7 +111,9 @@ func (c *cli) diskRepairCommand() *cobra.Command {
 		Long: `Repair copies the disks of the guest to the secondary's node again, after colod disk verify has found that they differ there. The guest keeps
 running, and is unprotected until the copy is complete.
 
-colod keeps the damaged images as PATH.former until then. If there is no room for both, it overwrites what differs.`,
+colod keeps the damaged images as PATH.former until then. If there is no room for both, it overwrites what differs.
+
+After a power failure the other node keeps its images, and the guest stays unprotected if there is no room for that. Repair then copies the disks over them.`,
 		Example: "  colod disk repair web1",
 		Args:    rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -55,7 +55,7 @@ func (e *CorruptError) Error() string {
 
 // OpenFile opens the arbiter in directory dir, which is made if it is absent.
 func OpenFile(dir string) (*File, error) {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := wholefile.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make arbiter directory: %w", err)
 	}
 	return &File{dir: dir}, nil

@@ -60,7 +60,7 @@ func prepareFirmware(p *config.Pair, stateDir string) (*qmp.Firmware, error) {
 	}
 	data, err := os.ReadFile(empty)
 	if err == nil {
-		err = os.MkdirAll(filepath.Dir(path), 0o700)
+		err = wholefile.MkdirAll(filepath.Dir(path), 0o700)
 	}
 	if err == nil {
 		err = wholefile.Replace(path, data)

@@ -192,7 +192,8 @@ func (v *VM) Guard(ctx context.Context, on bool) error {
 		return err
 	}
 	path = strings.TrimSpace(path)
-	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), wholefile.Replace(path, []byte(hookScript)), os.Chmod(path, 0o755)); err != nil {
+	if err := errors.Join(wholefile.MkdirAll(filepath.Dir(path), 0o755), wholefile.Replace(path, []byte(hookScript)),
+		os.Chmod(path, 0o755), wholefile.SyncFiles(path)); err != nil {
 		return err
 	}
 	_, err = run(ctx, "qm", "set", v.id, "--hookscript", hookVolume)

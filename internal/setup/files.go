@@ -173,7 +173,7 @@ func put(path string, data []byte, mode fs.FileMode, uid, gid int) error {
 	if err := wholefile.Replace(path, data); err != nil {
 		return err
 	}
-	return errors.Join(os.Chown(path, uid, gid), os.Chmod(path, mode))
+	return errors.Join(os.Chown(path, uid, gid), os.Chmod(path, mode), wholefile.SyncFiles(path, dir, filepath.Dir(dir)))
 }
 
 func owner(name, group string) (uid, gid int, err error) {
