@@ -40,7 +40,7 @@ func (n imageFiles) isAsLeft(i int, now imageFile) bool {
 // findSpoil says what is plainly wrong with an image that is still the same file; "" if nothing is.
 func (k *Disks) findSpoil(note imageFiles, i int, now imageFile) string {
 	d := &k.layout.Disks[i]
-	if note.Files == nil || note.isAsLeft(i, now) {
+	if note.Files == nil || note.isAsLeft(i, now) && now.Modified != 0 { // a device has no times
 		return ""
 	}
 	if note.Files[i].Used {

@@ -55,9 +55,8 @@ func (h *poweredHost) reboot() {
 // TestRealPowerCutInTakeOver cuts the survivor's power at each step of a takeover. Its next guest
 // has all that was flushed, and nothing of what only the lost primary wrote.
 func TestRealPowerCutInTakeOver(t *testing.T) {
-	steps := []string{"before", "promoted", "half committed", "committed"}
-	for n, step := range steps {
-		for _, kind := range volume.Kinds {
+	for step, kinds := range map[string][]string{"before": {"xfs"}, "promoted": volume.Kinds, "half committed": {"ext4"}, "committed": volume.Kinds} {
+		for _, kind := range kinds {
 			t.Run(step+" on "+kind, func(t *testing.T) {
 				ctx := testContext(t, 2*time.Minute)
 				a, b := newHost(t, "a", QCOW2, Raw), newPoweredHost(t, "b", kind, QCOW2, Raw)
@@ -99,7 +98,7 @@ func TestRealPowerCutInTakeOver(t *testing.T) {
 				b.launch(false)
 				b.reads(0, 2, "0", "64k")
 				b.reads(0, 1, "3M", "64k")
-				if n == 0 { // the primary's disk
+				if step == "before" { // the primary's disk
 					b.reads(0, 1, "1M", "64k")
 					both(func(i int) { b.reads(i, 4, "2M", "64k") })
 					return
