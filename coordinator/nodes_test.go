@@ -18,6 +18,7 @@ import (
 	"colod/coordinator/platform"
 	"colod/coordinator/registry"
 	"colod/internal/must"
+	"colod/internal/procstat"
 )
 
 // hangUpSelf sends this process SIGHUP; all nodes in it read their files again.
@@ -389,8 +390,8 @@ func TestCertificatesRenewed(t *testing.T) {
 
 // TestFacts: what a node knows of its host is passed on to the choice of a node.
 func TestFacts(t *testing.T) {
-	if total, free := memory(); total == 0 || free == 0 || free > total {
-		t.Error(total, free)
+	if total, free, err := procstat.HostMemory(); err != nil || total == 0 || free == 0 || free > total {
+		t.Error(total, free, err)
 	}
 	f := factsOf(&registry.Node{Name: "n", CPUs: 3, Models: []string{"m"}, Running: 2, Spare: true})
 	if f.Name != "n" || f.CPUCount != 3 || f.CPUs[0] != "m" || f.Pairs != 2 || !f.Spare {
