@@ -39,6 +39,7 @@ type Checkpoint struct {
 	Begin time.Time // first byte of the request seen (relay of either side)
 	Bytes uint64    // forward, all of this checkpoint
 	Wire  uint64    // of them between the nodes, if differences are allowed; else 0
+	Equal uint64    // of them in pages that the secondary's guest had already; only the primary's relay counts them
 	// Stop is from the request to the secondary's answer that it has stopped, Transfer from there until
 	// it has all the state, Load until it runs with it.
 	Stop, Transfer, Load time.Duration
@@ -129,6 +130,13 @@ func (t *tracker) sawForward(now time.Time) {
 	if t.phase == Transferring && t.sent.begin.IsZero() && t.forward.Load()-t.sent.base >= pageBegins {
 		t.sent.begin = now
 	}
+}
+
+// sawEqual counts bytes of the present checkpoint that the secondary's guest had already.
+func (t *tracker) sawEqual(bytes uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.now.Equal += bytes
 }
 
 // sawBack takes back channel bytes, in any pieces, and calls done for each completed checkpoint.

@@ -35,6 +35,10 @@ func (r *Relay) encode(to, from net.Conn) error {
 	if m := r.opt.Memory; m != nil && r.opt.ReadsAhead() {
 		s.ahead.memory = differ.NewMemory(m.Name(), m)
 	}
+	if r.answers != nil {
+		s.rounds = rounds{offerer: differ.NewOfferer(s.e, r.opt.Memory.Name(), *r.opt.Key), direct: directLeast}
+		defer s.rounds.offerer.Close()
+	}
 	if r.opt.Short != nil {
 		s.pages.short = r.opt.Short
 	}
@@ -61,6 +65,7 @@ type sender struct {
 	began    time.Time
 	first    firstCopy
 	ahead    foresight
+	rounds   rounds
 	choice   choice
 	seen     uint64 // transfers that the choice was told of
 	buf      []byte
@@ -76,6 +81,8 @@ func (s *sender) decide() {
 	switch m := s.opt.manners; {
 	case m != nil:
 		s.choice.now = m[t.n%uint64(len(m))]
+	case t.n != s.seen && s.rounds.isFinding():
+		s.seen, s.choice.now = t.n, coded // a trial of whole pages would send what the other side has
 	case t.n != s.seen:
 		s.seen = t.n
 		s.choice.done(t.bytes, t.took)
@@ -99,7 +106,14 @@ func (s *sender) piece() error {
 		return s.splice()
 	}
 	s.spliced.Store(false)
-	n, err := s.await(s.buf[differ.BlockHead:])
+	if s.isRoundDue() {
+		return s.sendRound()
+	}
+	room := s.buf[differ.BlockHead:]
+	if s.rounds.isFinding() && !plain && !s.rounds.offerer.InMemory() {
+		room = room[:openingSize]
+	}
+	n, err := s.await(room)
 	if n == 0 {
 		return err
 	}
@@ -174,7 +188,7 @@ func (r *Relay) decode(to, from net.Conn) error {
 		if have > 0 && (!ours || err != nil) {
 			r.forward.Add(uint64(have))
 			r.track.sawForward(time.Now())
-			if _, werr := to.Write(head[:have]); werr != nil {
+			if werr := r.deliver(to, head[:have]); werr != nil {
 				return werr
 			}
 		}
@@ -192,6 +206,11 @@ func (r *Relay) decode(to, from net.Conn) error {
 		return err
 	}
 	defer d.Close()
+	var finder *differ.Finder
+	if r.answerer != nil {
+		finder = differ.NewFinder(d, r.opt.CopyMemory, *r.opt.Key)
+		defer finder.Close()
+	}
 	r.wire.Add(differ.HeaderLen)
 	var blockHead [differ.BlockHead]byte
 	var body, raw []byte
@@ -223,6 +242,12 @@ func (r *Relay) decode(to, from net.Conn) error {
 		if _, err := io.ReadFull(from, body); err != nil {
 			return err
 		}
+		if differ.IsOffers(blockHead[:]) {
+			if err := r.answerOffers(finder, blockHead[:], body); err != nil {
+				return err
+			}
+			continue
+		}
 		if raw, err = d.Decode(raw[:0], blockHead[:], body); err != nil {
 			return err
 		}
@@ -232,10 +257,7 @@ func (r *Relay) decode(to, from net.Conn) error {
 		r.spliced.Store(false)
 		r.forward.Add(uint64(len(raw)))
 		r.track.sawForward(time.Now())
-		r.writing.Store(true)
-		_, err = to.Write(raw)
-		r.writing.Store(false)
-		if err != nil {
+		if err := r.deliver(to, raw); err != nil {
 			return err
 		}
 	}
@@ -267,7 +289,8 @@ func (m *mover) move(n int) error {
 
 // some moves at most so many bytes.
 func (m *mover) some(most int) (n int, err error) {
-	if m.pipe != nil {
+	splicing := m.pipe != nil && m.zeros.Done()
+	if splicing {
 		n, err = m.pipe.take(most)
 		if errors.Is(err, unix.EINVAL) { // these sockets cannot do it
 			m.pipe = nil
@@ -282,14 +305,13 @@ func (m *mover) some(most int) (n int, err error) {
 	if n == 0 {
 		return 0, cmp.Or(err, io.EOF)
 	}
-	m.spliced.Store(m.pipe != nil)
+	m.spliced.Store(splicing)
 	m.forward.Add(uint64(n))
 	m.track.sawForward(time.Now())
+	if !splicing {
+		return n, cmp.Or(m.deliver(m.to, m.buf[:n]), err)
+	}
 	m.writing.Store(true)
 	defer m.writing.Store(false)
-	if m.pipe != nil {
-		return n, m.pipe.give(n)
-	}
-	_, werr := m.to.Write(m.buf[:n])
-	return n, cmp.Or(werr, err)
+	return n, m.pipe.give(n)
 }

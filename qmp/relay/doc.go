@@ -9,6 +9,9 @@
 // guest's pages ([Options].Pages): then both relays remember them, and QEMU sees the same bytes all the same. The primary's relay
 // measures whether that makes checkpoints shorter, and sends the stream as it is while it does not.
 //
-// The invariant it keeps: it never delays a byte for one that has not been read yet, and once Cut has returned, every
-// descriptor of it is closed.
+// With [Options].Key, the relays also exchange digests of new pages, and the secondary's relay takes those that its guest has already from
+// that guest's memory. With [Options].CopyMemory, it leaves untouched memory out of the first copy.
+//
+// The invariants it keeps: it never delays a byte that QEMU waits for because of one that has not been read yet, except for at most
+// roundPatience in a round, and once Cut has returned, every descriptor of it is closed.
 package relay

@@ -37,6 +37,13 @@ func (r *Relay) pumpForward(to, from net.Conn) error {
 
 // plain moves the forward stream as it is.
 func (r *Relay) plain(to, from net.Conn) error {
+	for m := (mover{Relay: r, to: to, from: from, in: netconn.RecordsOf(from)}); !r.zeros.Done(); {
+		if _, err := m.some(copySize); errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+	}
 	src, ok1 := from.(syscall.Conn)
 	dst, ok2 := to.(syscall.Conn)
 	if ok1 && ok2 && !r.opt.Copy { // TLS is none
@@ -174,6 +181,20 @@ func unsent(c net.Conn) (n uint64) {
 	return n
 }
 
+// mostUnsent is how much may wait in a TCP socket for its turn on the network: 4 ms at 1 Gbit/s. Linux would let that grow to 4 MiB.
+const mostUnsent = 512 << 10
+
+// limitUnsent keeps the queue of a TCP connection short, so that QEMU does not take for sent what a paused guest would still wait for.
+func limitUnsent(c net.Conn) {
+	if t, ok := netconn.Bottom(c).(*net.TCPConn); ok {
+		if raw, err := t.SyscallConn(); err == nil {
+			_ = raw.Control(func(fd uintptr) {
+				_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, mostUnsent)
+			})
+		}
+	}
+}
+
 // spliceOnce waits in the runtime's poller, by wait, until op does not say "try again".
 func spliceOnce(wait func(func(uintptr) bool) error, op func(fd int) (int64, error)) (n int64, err error) {
 	werr := wait(func(fd uintptr) bool {
@@ -260,6 +281,10 @@ func (r *Relay) pumpBack(to io.Writer, from io.Reader) error {
 				if _, broken = to.Write(buf[:n]); broken != nil {
 					r.group.End(fmt.Errorf("back: %w", broken)) // QEMU's end is shut down by this: the reading ends
 				}
+			}
+			if r.whenCopied != nil && r.track.transfer().ready {
+				r.whenCopied()
+				r.whenCopied = nil
 			}
 		}
 		switch {

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,8 @@ import (
 	"time"
 
 	"colod/internal/netconn"
+	"colod/qmp/relay/differ"
+	"colod/qmp/relay/internal/zeros"
 )
 
 // ErrCut is the reason of a relay that ended by [Relay.Cut].
@@ -33,6 +36,12 @@ type Options struct {
 	// side's relay can read that. The relay closes it.
 	Memory     Memory
 	ReadsAhead func() bool
+	// Key, if set, is the secret of both relays for the digests of pages. The secondary's relay then takes offers. The primary's makes them
+	// if it has Memory, and ReadsOffers says that the other side takes them.
+	Key         *differ.DigestKey
+	ReadsOffers func() bool
+	// CopyMemory, on the secondary's side, is its VM's memory before anything was loaded into it. The caller closes it after the relay's end.
+	CopyMemory CopyMemory
 	// manners, in tests, is how the checkpoints are sent in turns, whatever is shorter.
 	manners []manner
 	// OnEnd, if set, is called once when the relay has ended, with the reason.
@@ -43,6 +52,7 @@ type Options struct {
 type Stats struct {
 	Forward     uint64     // bytes from the primary's QEMU to the secondary's, counted as they are taken
 	Wire        uint64     // bytes of the forward stream between the nodes, if differences are allowed; else 0
+	Untouched   uint64     // bytes of memory that the secondary's relay has left out of the first copy, because they are zeros in both VMs
 	Back        uint64     // bytes the other way
 	Checkpoints uint64     // completed
 	Phase       Phase      // of the present checkpoint
@@ -65,6 +75,13 @@ type Relay struct {
 	writing atomic.Bool
 	qemu    net.Conn // the secondary's; nil in the primary's relay
 	track   tracker
+
+	answers    chan []byte   // to the primary's rounds; nil: it makes none
+	answerer   *answerWriter // the secondary's; nil: it takes no offers
+	zeros      *zeros.Filter
+	filtered   []byte
+	untouched  atomic.Uint64
+	whenCopied func() // is called once, at the end of the first copy
 }
 
 func newRelay(opt Options) *Relay {
@@ -96,9 +113,12 @@ func NewSecondary(ctx context.Context, conn net.Conn, sock string, opt Options) 
 		netconn.CloseHard(conn)
 		return nil, fmt.Errorf("connect to QEMU's state socket: %w", err)
 	}
-	netconn.Widen(u)
 	r := newRelay(opt)
-	r.qemu = u
+	r.qemu, r.whenCopied = u, func() { netconn.Widen(u) }
+	if opt.Key != nil {
+		r.answerer = &answerWriter{to: conn}
+	}
+	r.openZeroFilter()
 	r.group.Start(func() { r.join(conn, u) })
 	return r, nil
 }
@@ -113,11 +133,16 @@ func (r *Relay) servePrimary(l net.Listener, dial func(context.Context) (net.Con
 	if !r.group.Own(u) {
 		return
 	}
-	_ = netconn.WidenPeer(u) // without it all is the same, but slower
+	// Wide buffers make checkpoints faster. In the first copy they would fill up, and the paused guest would wait for them at its end.
+	r.whenCopied = func() { _ = netconn.WidenPeer(u) } // without it all is the same, but slower
 	c, err := dial(r.group.Context())
 	if err != nil {
 		r.group.End(fmt.Errorf("connect to the other node: %w", err))
 		return
+	}
+	limitUnsent(c)
+	if o := &r.opt; o.Key != nil && o.Memory != nil && o.ReadsOffers != nil && o.ReadsOffers() {
+		r.answers = make(chan []byte, 1)
 	}
 	r.join(u, c)
 }
@@ -134,7 +159,15 @@ func (r *Relay) join(from, to net.Conn) {
 	if !r.group.Go(func() {
 		defer close(back)
 		why := io.EOF
-		if err := r.pumpBack(from, to); err != nil {
+		var backTo io.Writer = from
+		var backFrom io.Reader = to
+		if r.answerer != nil {
+			backTo = r.answerer
+		}
+		if r.answers != nil {
+			backFrom = &answerReader{from: bufio.NewReader(to), answers: r.answers}
+		}
+		if err := r.pumpBack(backTo, backFrom); err != nil {
 			why = fmt.Errorf("back: %w", err)
 		}
 		r.group.End(why) // nothing can be answered any more: this ends the other direction too
@@ -194,7 +227,7 @@ func (r *Relay) Err() error { return r.group.Err() }
 func (r *Relay) Stats() Stats {
 	s := r.track.stats()
 	s.Forward, s.Wire = r.forward.Load(), r.wire.Load()
-	s.Spliced = r.spliced.Load()
+	s.Spliced, s.Untouched = r.spliced.Load(), r.untouched.Load()
 	s.Primary = r.primary
 	s.Unread = r.writing.Load() || r.qemu != nil && unsent(r.qemu) > 0
 	return s

@@ -53,6 +53,12 @@ func newChainOpt(t testing.TB, encrypt, copies bool) *chain {
 
 func newChainWith(t testing.TB, encrypt bool, opt Options) *chain {
 	t.Helper()
+	return newChainOf(t, encrypt, opt, Options{Copy: opt.Copy})
+}
+
+// newChainOf makes a chain with options for the primary's relay and for the other one.
+func newChainOf(t testing.TB, encrypt bool, opt, other Options) *chain {
+	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	t.Cleanup(cancel)
 	a, b := conntest.Loopback(t)
@@ -66,7 +72,6 @@ func newChainWith(t testing.TB, encrypt bool, opt Options) *chain {
 	l, err := net.Listen("unix", in)
 	must.OK(t, err)
 	defer l.Close()
-	other := Options{Copy: opt.Copy}
 	opt.OnCheckpoint = func(c Checkpoint) { x.records <- c }
 	if x.rp, err = NewPrimary(x.sock, func(context.Context) (net.Conn, error) { return a, nil }, opt); err != nil {
 		t.Fatal(err)

@@ -107,7 +107,7 @@ func (e *Encoder) Ahead(dst []byte, m *Memory, pages int) (block []byte, looked 
 		for ; len(row) > 0; row = row[pageSize:] {
 			now, at := row[:pageSize], int(w.places[w.next])
 			old := e.pages.page(at, e.most)
-			changed := known && !bytes.Equal(now, old[:])
+			changed := known && !bytes.Equal(now, old[:]) && (!e.leaveReplaced || !isReplaced(old, now))
 			if w.done(changed); !changed {
 				continue
 			}

@@ -33,7 +33,7 @@ const (
 	// leastPacked is the least body that is worth compressing.
 	leastPacked = 2 << 10
 
-	cmdPlain = 0 // n bytes follow
+	cmdPlain = 0 // n bytes follow; none: a varint follows, the number of an offer whose page was found
 	cmdPage  = 1 // what follows is like page n of the store, from its first byte on
 	cmdSame  = 2 // n bytes are those of that page; none: the store is empty from now on, but for that page
 	cmdFresh = 3 // n bytes follow, which replace those of that page
@@ -44,6 +44,10 @@ const (
 
 // ErrCorrupt says that a coded stream cannot be what an Encoder made.
 var ErrCorrupt = errors.New("the coded state is damaged")
+
+func corruptf(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", ErrCorrupt, fmt.Sprintf(format, args...))
+}
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
@@ -66,7 +70,8 @@ type Encoder struct {
 	small []byte
 	held  [pageSize]byte // the page under way, when the store it was in is released
 
-	watched watched
+	watched       watched
+	leaveReplaced bool // see Offerer.LeaveToRounds
 }
 
 // NewEncoder returns an Encoder whose store has at most so many pages.
@@ -119,7 +124,10 @@ func (e *Encoder) Lose() {
 }
 
 // Encode appends the block of b, at most MaxRaw bytes, to dst.
-func (e *Encoder) Encode(dst, b []byte) []byte {
+func (e *Encoder) Encode(dst, b []byte) []byte { return e.encode(dst, b, nil) }
+
+// encode is Encode where the other side has some of the pages. They do not enter the stores.
+func (e *Encoder) encode(dst, b []byte, found []reference) []byte {
 	head := len(dst)
 	dst = append(dst, make([]byte, BlockHead)...)
 	raw := b
@@ -132,7 +140,10 @@ func (e *Encoder) Encode(dst, b []byte) []byte {
 		if plain > 0 {
 			dst = append(command(dst, cmdPlain, plain), b[:plain]...)
 		}
-		if page > 0 {
+		if page == pageSize && len(found) > 0 && found[0].offset == len(raw)-len(b)+plain {
+			dst = binary.AppendUvarint(command(dst, cmdPlain, 0), uint64(found[0].offer))
+			found = found[1:]
+		} else if page > 0 {
 			if began || plain > 0 {
 				e.lost = false
 				n, fresh := e.dir.find(key{e.p.block, e.p.addr})
@@ -243,6 +254,8 @@ type Decoder struct {
 	off   int
 	large []byte
 	held  [pageSize]byte // the page under way, when the store it was in is released
+
+	finder *Finder // nil: no reference is valid
 }
 
 // NewDecoder returns the Decoder of a stream that begins with head, which has HeaderLen bytes.
@@ -267,7 +280,7 @@ func Body(head []byte) (n int, plain bool, err error) {
 	if plain = long&asIs != 0; plain {
 		long, most = long&^asIs, MaxRaw
 	} else {
-		long &^= packed | ahead
+		long &^= packed | ahead | offers
 	}
 	if long > most {
 		return 0, false, fmt.Errorf("%w: a block of %d bytes", ErrCorrupt, long)
@@ -318,6 +331,15 @@ func (d *Decoder) Decode(dst, head, body []byte) ([]byte, error) {
 				return dst, fmt.Errorf("%w: page %d of %d", ErrCorrupt, n, d.max)
 			}
 			d.page, d.off = d.pages.page(int(n), d.max), 0
+			continue
+		}
+		if kind == cmdPlain && n == 0 {
+			offer, k := binary.Uvarint(body)
+			page := d.finder.foundPage(offer)
+			if k <= 0 || page == nil || pageSize > want-(len(dst)-from) {
+				return dst, corruptf("a reference to offer %d, which was not found", offer)
+			}
+			dst, body = append(dst, page[:]...), body[k:]
 			continue
 		}
 		if n > uint64(want-(len(dst)-from)) || kind != cmdSame && n > uint64(len(body)) {

@@ -44,6 +44,7 @@ type parser struct {
 
 	ram   uint64 // number of the section of memory
 	known bool
+	ended uint64 // how many sections
 }
 
 // A first section of memory ends its own header so: the length and text of its name, instance 0 and version 4.
@@ -110,6 +111,7 @@ func (p *parser) record(head uint64) {
 	case flagPage | flagContinue, flagZero | flagContinue:
 		p.body()
 	default: // the end of the section, or nothing that is known here
+		p.ended++
 		p.at, p.hi, p.lo = outside, 0, 0
 	}
 }

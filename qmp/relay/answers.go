@@ -1,0 +1,88 @@
+package relay
+
+import (
+	"bufio"
+	"encoding/binary"
+	"errors"
+	"io"
+	"sync"
+)
+
+// The answer to a round travels on the back channel, between QEMU's own messages. It has the form of a
+// return path message, with a type that QEMU does not have. The primary's relay takes it out again.
+const answerType = 0xc01d
+
+// backMessageLength is the length of the back channel's message that begins with these four bytes.
+func backMessageLength(head []byte) int {
+	if word := binary.BigEndian.Uint32(head); word >= firstReturnPath {
+		return 4 + int(word&0xffff)
+	}
+	return 4
+}
+
+// answerWriter is the secondary's end of the back channel. It passes on only whole messages of QEMU,
+// so that an answer never falls into one. QEMU writes each of them at once.
+type answerWriter struct {
+	mu      sync.Mutex
+	to      io.Writer
+	pending []byte
+	frame   []byte
+}
+
+func (w *answerWriter) Write(b []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.pending = append(w.pending, b...)
+	whole := 0
+	for rest := w.pending; len(rest) >= 4 && len(rest) >= backMessageLength(rest); rest = w.pending[whole:] {
+		whole += backMessageLength(rest)
+	}
+	if whole == 0 {
+		return len(b), nil
+	}
+	_, err := w.to.Write(w.pending[:whole])
+	w.pending = w.pending[:copy(w.pending, w.pending[whole:])]
+	return len(b), err
+}
+
+func (w *answerWriter) writeAnswer(answer []byte) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.frame = append(binary.BigEndian.AppendUint32(w.frame[:0], answerType<<16|uint32(len(answer))), answer...)
+	_, err := w.to.Write(w.frame)
+	return err
+}
+
+// answerReader is the primary's end of the back channel. It returns QEMU's messages, and sends
+// answers to a channel.
+type answerReader struct {
+	from    *bufio.Reader
+	answers chan<- []byte
+	left    int // bytes of a message of QEMU
+}
+
+func (r *answerReader) Read(b []byte) (int, error) {
+	for r.left == 0 {
+		head, err := r.from.Peek(4)
+		if err != nil {
+			return 0, err
+		}
+		length := backMessageLength(head)
+		if binary.BigEndian.Uint16(head) != answerType {
+			r.left = length
+			break
+		}
+		frame := make([]byte, length)
+		if _, err := io.ReadFull(r.from, frame); err != nil {
+			return 0, err
+		}
+		select {
+		case r.answers <- frame[4:]:
+		default:
+			return 0, errors.New("the other node has answered a round that was not offered")
+		}
+	}
+	n, err := r.from.Read(b[:min(len(b), r.left)])
+	r.left -= n
+	return n, err
+}

@@ -1,0 +1,43 @@
+package relay
+
+import (
+	"io"
+
+	"colod/qmp/relay/differ"
+	"colod/qmp/relay/internal/zeros"
+)
+
+const pageSize = 4096
+
+// CopyMemory is the main memory of the secondary's VM.
+type CopyMemory interface {
+	differ.Gatherer
+	Name() string // as QEMU's stream has it
+	// Touched has one bit per page, which is set unless the page is known to hold zeros.
+	Touched() ([]uint64, error)
+}
+
+// openZeroFilter prepares the secondary's relay to leave zeros out of the first copy, if it can tell
+// which pages the VM has never touched.
+func (r *Relay) openZeroFilter() {
+	if m := r.opt.CopyMemory; m != nil {
+		if touched, err := m.Touched(); err == nil {
+			r.zeros = zeros.New(m.Name(), touched)
+		}
+	}
+}
+
+// deliver writes the next bytes of the forward stream to the secondary's QEMU.
+func (r *Relay) deliver(qemu io.Writer, b []byte) error {
+	if !r.zeros.Done() {
+		r.filtered = r.zeros.Append(r.filtered[:0], b)
+		r.untouched.Store(r.zeros.Dropped())
+		if b = r.filtered; len(b) == 0 {
+			return nil
+		}
+	}
+	r.writing.Store(true)
+	defer r.writing.Store(false)
+	_, err := qemu.Write(b)
+	return err
+}

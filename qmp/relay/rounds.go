@@ -1,0 +1,132 @@
+package relay
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"colod/qmp/relay/differ"
+)
+
+const (
+	// A round costs a round trip, and the network is idle while it begins. So the first bytes of a
+	// checkpoint are sent directly: none after a round that found much, and more after each that did not.
+	directLeast = 128 << 10
+	directMost  = 2 << 20
+	// openingSize is what is read at a time before the guest's memory begins, if a round is to follow at once.
+	openingSize = 16 << 10
+	// A round has found much if that is at least one of so many pages that it offered, and foundLeast.
+	foundPart  = 4
+	foundLeast = 128
+	// roundPatience ends the offers of a round when QEMU writes nothing more. As a rule the parser sees
+	// the end of the memory first, but it may be wrong, and QEMU would then wait for ever.
+	roundPatience = 50 * time.Millisecond
+)
+
+// rounds sends digests in place of pages that the secondary's guest has already. See package differ.
+type rounds struct {
+	offerer *differ.Offerer // nil: the other relay does not take offers
+	direct  uint64          // bytes on the wire after which a checkpoint goes on in rounds
+	base    uint64          // bytes on the wire when the checkpoint began
+}
+
+// isFinding reports whether the last round has found much.
+func (r *rounds) isFinding() bool { return r.offerer != nil && r.direct == 0 }
+
+// isRoundDue reports whether the next bytes of the stream are sent in a round.
+func (s *sender) isRoundDue() bool {
+	r := &s.rounds
+	if r.offerer == nil || s.choice.now.whole() {
+		return false
+	}
+	state := s.track.stats()
+	if state.Phase != Transferring || !r.offerer.InMemory() {
+		r.base = s.wire.Load()
+		return false
+	}
+	return s.wire.Load()-r.base >= r.direct
+}
+
+// sendRound moves the stream up to the end of the guest's memory, or as much as a round holds.
+func (s *sender) sendRound() error {
+	o := s.rounds.offerer
+	o.Begin()
+	readErr, err := s.offerPages()
+	if err != nil {
+		return err
+	}
+	var offered, found int
+	if s.coded, offered = o.Ask(s.coded[:0]); offered > 0 {
+		if err := s.pass(s.coded); err != nil {
+			return err
+		}
+		select {
+		case answer := <-s.answers:
+			if found, err = o.TakeAnswer(answer); err != nil {
+				return err
+			}
+		case <-s.group.Context().Done():
+			return fmt.Errorf("wait for the pages that the other node has: %w", s.group.Context().Err())
+		}
+	}
+	s.track.sawEqual(uint64(found) * pageSize)
+	s.rounds.judge(offered, found)
+	for {
+		if s.coded = o.Next(s.coded[:0]); len(s.coded) == 0 {
+			return readErr
+		}
+		if err := s.pass(s.coded); err != nil {
+			return err
+		}
+	}
+}
+
+// offerPages reads the stream of a round, and sends its offers. What was read before readErr still has to be sent.
+func (s *sender) offerPages() (readErr, err error) {
+	defer s.from.SetReadDeadline(time.Time{})
+	o := s.rounds.offerer
+	for room := o.Room(); len(room) > 0 && readErr == nil; room = o.Room() {
+		if err := s.from.SetReadDeadline(time.Now().Add(roundPatience)); err != nil {
+			return nil, err
+		}
+		var n int
+		n, readErr = s.from.Read(room)
+		now := time.Now()
+		s.ahead.heard(now)
+		s.forward.Add(uint64(n))
+		s.track.sawForward(now)
+		if s.coded = o.Hold(s.coded[:0], n); len(s.coded) > 0 {
+			if err := s.pass(s.coded); err != nil {
+				return nil, err
+			}
+		}
+	}
+	if errors.Is(readErr, os.ErrDeadlineExceeded) {
+		readErr = nil
+	}
+	return readErr, nil
+}
+
+// judge sets how early the next round begins.
+func (r *rounds) judge(offered, found int) {
+	much := found >= max(foundLeast, offered/foundPart)
+	if much {
+		r.direct = 0
+	} else {
+		r.direct = min(max(2*r.direct, directLeast), directMost)
+	}
+	r.offerer.LeaveToRounds(much)
+}
+
+// answerOffers is the secondary's part of a round.
+func (r *Relay) answerOffers(finder *differ.Finder, head, body []byte) error {
+	if finder == nil {
+		return errors.New("the other node offers pages, which this relay does not take")
+	}
+	answer, err := finder.TakeOffers(head, body)
+	if err != nil || len(answer) == 0 {
+		return err
+	}
+	return r.answerer.writeAnswer(answer)
+}

@@ -1,0 +1,162 @@
+package relay
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"io"
+	"testing"
+	"testing/iotest"
+
+	"colod/internal/must"
+	"colod/qmp/relay/differ"
+)
+
+// twinMemory is the memory of a guest that has done the same work as the primary's.
+type twinMemory struct {
+	*memory
+	reading chan struct{} // if not nil, each read waits for it twice
+}
+
+func (m twinMemory) Name() string                      { return "pc.ram" }
+func (m twinMemory) Size() int64                       { return int64(len(m.pages)) * pageSize }
+func (m twinMemory) Close() error                      { return nil }
+func (m twinMemory) ReadAt([]byte, int64) (int, error) { return 0, io.EOF }
+func (m twinMemory) Touched() ([]uint64, error)        { return make([]uint64, len(m.pages)/64), nil }
+
+func (m twinMemory) Gather(dst []byte, offsets []int64) error {
+	if m.reading != nil {
+		<-m.reading
+		<-m.reading
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	each := len(dst) / len(offsets)
+	for i, offset := range offsets {
+		copy(dst[i*each:][:each], m.pages[offset/pageSize][offset%pageSize:])
+	}
+	return nil
+}
+
+// newRoundChain is a chain behind its first copy. secondary is what that side's relay is given.
+func newRoundChain(t *testing.T, encrypt bool, m *memory, secondary Options) *chain {
+	x := newChainOf(t, encrypt, Options{
+		Pages: 16, Key: &differ.DigestKey{1}, Memory: twinMemory{memory: m}, manners: []manner{coded},
+		ReadsAhead: func() bool { return false }, ReadsOffers: func() bool { return secondary.Key != nil },
+	}, secondary)
+	x.carry(t, m.state())
+	x.say(t, msgReady)
+	return x
+}
+
+// TestEqualPagesBetweenTheRelays: QEMU gets every byte and every message, whatever the other relay has
+// and knows. The network carries only what the secondary's guest lacks.
+func TestEqualPagesBetweenTheRelays(t *testing.T) {
+	key := &differ.DigestKey{1}
+	both(t, func(t *testing.T, encrypt bool) {
+		m := &memory{pages: make([][pageSize]byte, 1024)}
+		for name, c := range map[string]struct {
+			secondary Options
+			equal     bool
+		}{
+			"a twin":             {Options{Key: key, CopyMemory: twinMemory{memory: m}}, true},
+			"other work":         {Options{Key: key, CopyMemory: twinMemory{memory: &memory{pages: make([][pageSize]byte, 1024)}}}, false},
+			"unreadable memory":  {Options{Key: key}, false},
+			"an earlier release": {Options{}, false},
+		} {
+			m.begun = false
+			x := newRoundChain(t, encrypt, m, c.secondary)
+			for i := range 3 {
+				x.carry(t, word(1)) // the request
+				x.say(t, msgReply)
+				x.carry(t, m.state())
+				x.say(t, msgReceived)
+				x.say(t, msgLoaded)
+				r := <-x.records
+				most := r.Bytes / 7
+				if i > 0 { // the round begins at once
+					most = r.Bytes / 50
+				}
+				if c.equal != (r.Wire < most) || c.equal != (r.Equal > r.Bytes*8/10) {
+					t.Errorf("%s: %+v", name, r)
+				}
+			}
+		}
+	})
+}
+
+// TestRoundEndsWithoutTheEndOfMemory: bytes that only look like pages are not held back for ever.
+func TestRoundEndsWithoutTheEndOfMemory(t *testing.T) {
+	m := &memory{pages: make([][pageSize]byte, 512)}
+	x := newRoundChain(t, false, m, Options{Key: &differ.DigestKey{1}, CopyMemory: twinMemory{memory: m}})
+	x.say(t, msgReply)
+	state := m.state()
+	x.carry(t, state[:len(state)-5000])
+}
+
+// TestCutFreesARound: a secondary that freezes before it answers does not hold the primary.
+func TestCutFreesARound(t *testing.T) {
+	m := &memory{pages: make([][pageSize]byte, 512)}
+	twin := twinMemory{memory: m, reading: make(chan struct{})}
+	x := newRoundChain(t, false, m, Options{Key: &differ.DigestKey{1}, CopyMemory: twin})
+	defer close(twin.reading)
+	x.say(t, msgReply)
+	go io.Copy(io.Discard, x.sec)
+	send(t, x.prim, m.state())
+	twin.reading <- struct{}{}
+	x.rp.Cut()
+	if _, err := x.prim.Read(make([]byte, 1)); err == nil {
+		t.Error("QEMU's stream goes on")
+	}
+}
+
+// TestAnswersStayOutOfMessages: an answer between the halves of a message of QEMU changes neither.
+func TestAnswersStayOutOfMessages(t *testing.T) {
+	messages := append(word(msgReply), "\x00\x02\x00\x04\xc0\x1d\x00\x00"...) // a pong that looks like an answer
+	messages = append(messages, word(msgLoaded)...)
+	for cut := range len(messages) {
+		var wire bytes.Buffer
+		w := answerWriter{to: &wire}
+		w.Write(messages[:cut])
+		must.OK(t, w.writeAnswer([]byte("bits")))
+		w.Write(messages[cut:])
+		answers := make(chan []byte, 1)
+		got, err := io.ReadAll(&answerReader{from: bufio.NewReader(iotest.OneByteReader(&wire)), answers: answers})
+		if err != nil || !bytes.Equal(got, messages) || len(answers) != 1 || string(<-answers) != "bits" {
+			t.Errorf("cut at %d: %x, %v", cut, got, err)
+		}
+	}
+}
+
+// FuzzAnswers: whatever comes on the back channel, no more than that reaches QEMU.
+func FuzzAnswers(f *testing.F) {
+	f.Add([]byte("\x00\x00\x00\x02\xc0\x1d\x00\x01x"))
+	f.Fuzz(func(t *testing.T, back []byte) {
+		got, _ := io.ReadAll(&answerReader{from: bufio.NewReader(bytes.NewReader(back)), answers: make(chan []byte, 1)})
+		if len(got) > len(back) {
+			t.Errorf("%d bytes of %d", len(got), len(back))
+		}
+	})
+}
+
+// TestZerosStayOutOfTheFirstCopy: in each way in which the first copy may travel.
+func TestZerosStayOutOfTheFirstCopy(t *testing.T) {
+	head := []byte("QEVM\x00\x00\x00\x03\x01\x00\x00\x00\x02\x03ram\x00\x00\x00\x00\x00\x00\x00\x04\x00\x00\x00\x00\x00\x00\x00\x10" +
+		"\x03\x00\x00\x00\x02\x00\x00\x00\x00\x00\x00\x00\x02\x06pc.ram\x00")
+	var zeros []byte
+	for page := uint64(1); page < 64; page++ {
+		zeros = append(binary.BigEndian.AppendUint64(zeros, page*pageSize|0x22), 0)
+	}
+	tail := []byte("\x00\x00\x00\x00\x00\x00\x00\x10devices")
+	both(t, func(t *testing.T, encrypt bool) {
+		for _, primary := range []Options{{}, {Pages: 16, manners: []manner{coded}}, {Pages: 16, manners: []manner{whole}}} {
+			x := newChainOf(t, encrypt, primary, Options{CopyMemory: twinMemory{memory: &memory{pages: make([][pageSize]byte, 64)}}})
+			send(t, x.prim, bytes.Join([][]byte{head, zeros, tail}, nil))
+			expect(t, x.sec, append(head, tail...))
+			x.carry(t, zeros) // as in a checkpoint
+			if got := x.rs.Stats().Untouched; got != 63*pageSize {
+				t.Errorf("%d bytes were left out", got)
+			}
+		}
+	})
+}
