@@ -18,8 +18,8 @@ const (
 	throttleMost = 90
 
 	// downtimeFirst in ms: when QEMU thinks that the rest of the memory can be copied in that time, it stops the
-	// guest. A guest that changes memory faster gets twice as much every downtimeStep, up to downtimeMost, and up to
-	// downtimeLast if even throttleMost is not enough. Its checkpoints will take as long: one may take 10 s by default.
+	// guest. A guest that changes memory faster gets twice as much every downtimeStep, up to what SetMaxPause allows or else
+	// downtimeMost, and up to downtimeLast if even throttleMost is not enough.
 	downtimeFirst = 20
 	downtimeMost  = 2000
 	downtimeLast  = 8000
@@ -45,6 +45,10 @@ type FirstCopy struct {
 	Throttled int           // percent of the processor time that the guest does not get
 	Lost      time.Duration // processor time that it did not get up to now, of each virtual CPU
 }
+
+// SetMaxPause bounds the pause at the end of the next first copies; 0 means two seconds. QEMU slows the guest until the rest of its memory
+// can be copied in that time. Only a guest that outruns the copy at a tenth of its speed is paused for longer.
+func (v *VM) SetMaxPause(d time.Duration) { v.maxPause.Store(int64(d)) }
 
 // FirstCopy returns how far the first copy is, or was in the end; nil before any.
 func (v *VM) FirstCopy() *FirstCopy { return v.copied.Load() }
@@ -106,15 +110,31 @@ func (w *copyWatch) saw(ctx context.Context, m *MigrationStatus) error {
 		w.last.Changes = n
 	}
 	w.keep()
-	most := downtimeMost
-	if m.Throttle >= throttleMost {
-		most = downtimeLast
-	}
-	if w.downtime >= most || now.Before(w.raise) {
+	if !w.raiseDowntime(now, time.Duration(w.v.maxPause.Load())) {
 		return nil
 	}
-	w.downtime, w.raise = min(2*w.downtime, most), now.Add(downtimeStep)
 	return w.v.mon.Run(ctx, "migrate-set-parameters", map[string]int{"downtime-limit": w.downtime}, nil)
+}
+
+// raiseDowntime reports whether it has changed the downtime.
+func (w *copyWatch) raiseDowntime(now time.Time, maxPause time.Duration) bool {
+	if w.last.Changes == 0 {
+		// QEMU is in its first pass over the memory, whose length says nothing about the guest's changes.
+		w.raise = now.Add(downtimeStep)
+		return false
+	}
+	most := downtimeMost
+	switch {
+	case w.last.Throttled >= throttleMost:
+		most = downtimeLast
+	case maxPause > 0:
+		most = min(most, int(maxPause.Milliseconds())*2/3) // the rest is for the devices' state and the secondary's start
+	}
+	if w.downtime >= most || now.Before(w.raise) {
+		return false
+	}
+	w.downtime, w.raise = min(2*w.downtime, most), now.Add(downtimeStep)
+	return true
 }
 
 func (w *copyWatch) keep() {

@@ -22,3 +22,27 @@ func TestRest(t *testing.T) {
 		}
 	}
 }
+
+// TestDowntimeStaysShort: a long first copy does not end with a long pause, unless slowing the guest has not helped.
+func TestDowntimeStaysShort(t *testing.T) {
+	for _, c := range []struct {
+		name     string
+		copy     FirstCopy
+		maxPause time.Duration
+		want     int
+	}{
+		{"the first pass over a large memory", FirstCopy{}, 90 * time.Millisecond, downtimeFirst},
+		{"a busy guest", FirstCopy{Changes: 1 << 30, Throttled: 80}, 90 * time.Millisecond, 60},
+		{"the same without a bound", FirstCopy{Changes: 1 << 30, Throttled: 80}, 0, downtimeMost},
+		{"a guest that outruns the copy at its slowest", FirstCopy{Changes: 1 << 30, Throttled: throttleMost}, 90 * time.Millisecond, downtimeLast},
+	} {
+		w, now := copyWatch{downtime: downtimeFirst, last: c.copy}, time.Now()
+		for range 600 {
+			now = now.Add(time.Second)
+			w.raiseDowntime(now, c.maxPause)
+		}
+		if w.downtime != c.want {
+			t.Errorf("%s: %d ms after ten minutes, want %d", c.name, w.downtime, c.want)
+		}
+	}
+}

@@ -6,6 +6,8 @@ import (
 	"os"
 	"strconv"
 	"strings"
+
+	"golang.org/x/sys/unix"
 )
 
 // RAM is the guest's main memory, read from outside while the guest runs.
@@ -13,6 +15,12 @@ type RAM struct {
 	name string
 	mem  *os.File
 	at   int64 // in QEMU's address space
+
+	pid       int
+	size      int64
+	anonymous bool
+	local     [1]unix.Iovec // for Gather
+	pieces    []unix.RemoteIovec
 }
 
 // RAM opens the guest's memory. It needs the rights of ptrace, as TapFD does.
@@ -25,12 +33,25 @@ func (v *VM) RAM(ctx context.Context) (*RAM, error) {
 	if !ok {
 		return nil, fmt.Errorf("ask for the guest's memory: QEMU answers %q", text)
 	}
-	// The descriptor stays with this process, whatever gets its number later.
-	mem, err := os.Open(fmt.Sprintf("/proc/%d/mem", v.proc.pid))
+	size, _, err := v.Size(ctx)
+	if err != nil {
+		return nil, err
+	}
+	mappings, err := readMappings(v.proc.pid)
 	if err != nil {
 		return nil, fmt.Errorf("open the guest's memory: %w", err)
 	}
-	return &RAM{name: name, mem: mem, at: at}, nil
+	r := &RAM{name: name, at: at, pid: v.proc.pid}
+	for _, m := range mappings {
+		if m.start <= at && at < m.end {
+			r.size, r.anonymous = min(size, m.end-at), m.anonymous
+		}
+	}
+	// The descriptor stays with this process, whatever gets its number later.
+	if r.mem, err = os.Open(fmt.Sprintf("/proc/%d/mem", v.proc.pid)); err != nil {
+		return nil, fmt.Errorf("open the guest's memory: %w", err)
+	}
+	return r, nil
 }
 
 // hostAddress reads "Host virtual address for 0x0 (pc.ram) is 0x7f2c3be00000".

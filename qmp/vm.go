@@ -112,8 +112,9 @@ type VM struct {
 	oobMu sync.Mutex
 	oob   *Monitor // nil while there is none; see emergency
 
-	coloMu sync.Mutex // one COLO procedure at a time
-	copied atomic.Pointer[FirstCopy]
+	coloMu   sync.Mutex // one COLO procedure at a time
+	copied   atomic.Pointer[FirstCopy]
+	maxPause atomic.Int64 // see SetMaxPause
 
 	consoleMu sync.Mutex // one change of the serial port's backend at a time
 }

@@ -1,0 +1,138 @@
+package qmp
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// A secondary's QEMU keeps the last checkpoint in a cache as large as the guest's memory. At a takeover
+// it frees the cache while the guest is paused (colo_release_ram_cache in migration/ram.c). That takes
+// about 100 ms per GiB in small pages, and a tenth of it in huge pages. QEMU does not ask for huge pages
+// there, so it gets them only on hosts that always give them. MADV_COLLAPSE makes them whatever the
+// host's setting is. It needs Linux 6.1 and CAP_SYS_NICE.
+const (
+	hugePage = 2 << 20
+	// collapseLeast is how many small pages of a huge one must be in use. Fewer are quick to free, and
+	// a huge page would waste memory.
+	collapseLeast = 64
+	// collapseGrowth is how much QEMU must have grown before the cache is examined again.
+	collapseGrowth = 16 << 20
+	// collapseRetry is the time after which it is examined anyway, if the host had no free huge page.
+	collapseRetry = time.Minute
+	collapseEvery = time.Second
+	// collapseRest is the pause after a collapse, as a multiple of its length. QEMU's page faults wait for it.
+	collapseRest = 3
+)
+
+// checkpointCache is the cache in a secondary's process.
+type checkpointCache struct {
+	pid     int
+	process int // a pidfd
+	pagemap *os.File
+	huge    map[int64]bool // by address
+	entries [8 * hugePage / pageSize]byte
+}
+
+// CollapseCache keeps the checkpoint cache of the secondary with this memory in huge pages, until ctx ends.
+// It waits while busy reports true. It returns an error if this host does not allow that.
+func (r *RAM) CollapseCache(ctx context.Context, busy func() bool) error {
+	process, err := unix.PidfdOpen(r.pid, 0)
+	if err != nil {
+		return fmt.Errorf("open QEMU's process: %w", err)
+	}
+	defer unix.Close(process)
+	pagemap, err := os.Open(fmt.Sprintf("/proc/%d/pagemap", r.pid))
+	if err != nil {
+		return err
+	}
+	defer pagemap.Close()
+	c := checkpointCache{pid: r.pid, process: process, pagemap: pagemap, huge: map[int64]bool{}}
+	var examined int64 // QEMU's size at that time
+	var retry time.Time
+	for sleep(ctx, collapseEvery) {
+		size := c.readResidentSize()
+		if size-examined < collapseGrowth && (retry.IsZero() || time.Now().Before(retry)) {
+			continue
+		}
+		examined, retry = size, time.Time{}
+		mappings, _ := readMappings(r.pid) // none after QEMU's end
+		for _, m := range mappings {
+			// The kernel may have merged the cache with a small mapping before it.
+			if extra := m.end - m.start - r.size; !m.anonymous || extra < 0 || extra > 2*hugePage || m.start <= r.at && r.at < m.end {
+				continue
+			}
+			missed, err := c.collapseMapping(ctx, m, busy)
+			if err != nil {
+				return err
+			}
+			if missed {
+				retry = time.Now().Add(collapseRetry)
+			}
+		}
+	}
+	return nil
+}
+
+// sleep reports whether the time has passed before ctx ended.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}
+
+func (c *checkpointCache) readResidentSize() int64 {
+	var all, resident int64
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/statm", c.pid))
+	_, _ = fmt.Sscan(string(text), &all, &resident) // 0 after QEMU's end
+	return resident * pageSize
+}
+
+// collapseMapping makes huge pages of the used parts of m. missed says that the host could not do it for some.
+func (c *checkpointCache) collapseMapping(ctx context.Context, m mapping, busy func() bool) (missed bool, err error) {
+	for at := (m.start + hugePage - 1) &^ (hugePage - 1); at+hugePage <= m.end && ctx.Err() == nil; at += hugePage {
+		if c.huge[at] || c.countPresent(at) < collapseLeast {
+			continue
+		}
+		for busy() {
+			if !sleep(ctx, 10*time.Millisecond) {
+				return missed, nil
+			}
+		}
+		began := time.Now()
+		piece := unix.RemoteIovec{Base: uintptr(at), Len: hugePage}
+		_, _, errno := unix.Syscall6(unix.SYS_PROCESS_MADVISE, uintptr(c.process), uintptr(unsafe.Pointer(&piece)), 1, unix.MADV_COLLAPSE, 0, 0)
+		switch {
+		case errno == 0:
+			c.huge[at] = true
+		case ctx.Err() != nil, errno == unix.ESRCH:
+		case errno == unix.EPERM:
+			return false, errors.New("colod lacks CAP_SYS_NICE; add it to CapabilityBoundingSet and AmbientCapabilities of colod.service")
+		case errno == unix.ENOSYS, errno == unix.EINVAL && len(c.huge) == 0:
+			return false, errors.New("the kernel cannot collapse pages; that needs Linux 6.1 with transparent huge pages")
+		default:
+			missed = true
+		}
+		sleep(ctx, collapseRest*time.Since(began))
+	}
+	return missed, nil
+}
+
+func (c *checkpointCache) countPresent(at int64) (pages int) {
+	n, _ := c.pagemap.ReadAt(c.entries[:], 8*(at/pageSize))
+	for i := 0; i+8 <= n; i += 8 {
+		if binary.NativeEndian.Uint64(c.entries[i:])&pagePresent != 0 {
+			pages++
+		}
+	}
+	return pages
+}

@@ -1,0 +1,124 @@
+package qmp
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	pageSize = 4096
+	// maxPieces is how many pieces one system call takes (IOV_MAX).
+	maxPieces = 1024
+	// A page whose entry in /proc/PID/pagemap has one of these bits is in memory or in swap space
+	// (Documentation/admin-guide/mm/pagemap.rst in Linux).
+	pagePresent = 1 << 63
+	pageSwapped = 1 << 62
+)
+
+// mapping is a line of /proc/PID/maps.
+type mapping struct {
+	start, end int64
+	// anonymous is set for private memory without a file, which holds zeros until it is written.
+	anonymous bool
+}
+
+func readMappings(pid int) ([]mapping, error) {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/maps", pid))
+	if err != nil {
+		return nil, err
+	}
+	var all []mapping
+	for line := range bytes.Lines(text) {
+		fields := strings.Fields(string(line))
+		if len(fields) < 5 {
+			continue
+		}
+		from, to, _ := strings.Cut(fields[0], "-")
+		start, err1 := strconv.ParseInt(from, 16, 64)
+		end, err2 := strconv.ParseInt(to, 16, 64)
+		if err1 == nil && err2 == nil {
+			all = append(all, mapping{start: start, end: end, anonymous: fields[1] == "rw-p" && fields[4] == "0"})
+		}
+	}
+	return all, nil
+}
+
+// Size is the length in bytes of what can be read. It is less than the guest's memory if that has
+// several backends.
+func (r *RAM) Size() int64 { return r.size }
+
+// Gather fills dst with pieces of equal length, one from each offset. It is several times faster than
+// ReadAt. Only one goroutine may call it at a time.
+func (r *RAM) Gather(dst []byte, offsets []int64) error {
+	if len(offsets) == 0 {
+		return nil
+	}
+	each := len(dst) / len(offsets)
+	for len(offsets) > 0 {
+		n := 0
+		for r.pieces = r.pieces[:0]; n < len(offsets) && len(r.pieces) < maxPieces; n++ {
+			if offsets[n] < 0 || offsets[n] > r.size-int64(each) {
+				return fmt.Errorf("read the guest's memory: offset %d is outside it", offsets[n])
+			}
+			if n > 0 && offsets[n] == offsets[n-1]+int64(each) {
+				r.pieces[len(r.pieces)-1].Len += each
+			} else {
+				r.pieces = append(r.pieces, unix.RemoteIovec{Base: uintptr(r.at + offsets[n]), Len: each})
+			}
+		}
+		r.local[0].Base = unsafe.SliceData(dst)
+		r.local[0].SetLen(n * each)
+		got, err := unix.ProcessVMReadv(r.pid, r.local[:], r.pieces, 0)
+		if err != nil {
+			return fmt.Errorf("read the guest's memory: %w", err)
+		}
+		if got != n*each {
+			return fmt.Errorf("read the guest's memory: %d of %d bytes", got, n*each)
+		}
+		dst, offsets = dst[got:], offsets[n:]
+	}
+	return nil
+}
+
+// Touched has one bit per page, which is set unless the page is known to hold zeros because nobody
+// has used it.
+func (r *RAM) Touched() ([]uint64, error) {
+	if !r.anonymous {
+		return nil, errors.New("the guest's memory is shared or in a file")
+	}
+	pagemap, err := os.Open(fmt.Sprintf("/proc/%d/pagemap", r.pid))
+	if err != nil {
+		return nil, err
+	}
+	defer pagemap.Close()
+	touched := make([]uint64, r.size/pageSize/64)
+	entries := make([]byte, 8<<15)
+	for page, pages := 0, 64*len(touched); page < pages; {
+		part := entries[:min(len(entries), 8*(pages-page))]
+		if _, err := pagemap.ReadAt(part, 8*(r.at/pageSize+int64(page))); err != nil {
+			return nil, err
+		}
+		for ; len(part) > 0; part, page = part[8:], page+1 {
+			if binary.NativeEndian.Uint64(part)&(pagePresent|pageSwapped) != 0 {
+				touched[page/64] |= 1 << (page % 64)
+			}
+		}
+	}
+	return touched, nil
+}
+
+// CPUTime is the processor time that the VM's process has used; 0 after its end.
+func (r *RAM) CPUTime() time.Duration {
+	var ts unix.Timespec
+	_ = unix.ClockGettime(int32(^r.pid<<3|2), &ts) // the clock of clock_getcpuclockid(3)
+	return time.Duration(ts.Nano())
+}
