@@ -25,6 +25,12 @@ type protectionCost struct {
 	Memory      uint64             `json:"secondary_memory,omitempty"`
 	Emulated    bool               `json:"emulated,omitempty"`
 	Fit         string             `json:"fit"` // good, fair or poor
+
+	LongestPauseMS float64 `json:"longest_pause_ms"`
+	MaxPauseMS     float64 `json:"max_pause_ms,omitempty"` // checkpoint.max_pause
+	// SlowedSeconds is for how long the guest changed memory so fast that this bound slowed it, and SlowedShare by how much, 0 to 1.
+	SlowedSeconds float64 `json:"slowed_seconds,omitempty"`
+	SlowedShare   float64 `json:"slowed_share,omitempty"`
 }
 
 // Bounds of what is called good and fair: the share of time in which the guest is paused, and the delay of most answers.
@@ -63,6 +69,7 @@ func costOf(records []api.CheckpointRecord, points []api.Point, st *api.PairStat
 			c.Checkpoints[why] += 1 / c.Hours
 		}
 	}
+	c.addPauses(records, st.Checkpoints.MaxPauseMS)
 	c.All = float64(len(records)) / c.Hours
 	c.StopShare = min(stop/1000/3600/c.Hours, 1)
 	n := 0
@@ -91,6 +98,23 @@ func costOf(records []api.CheckpointRecord, points []api.Point, st *api.PairStat
 		c.Fit = "poor"
 	}
 	return c
+}
+
+// addPauses finds the longest pause, and how much the bound on pauses has slowed the guest.
+func (c *protectionCost) addPauses(records []api.CheckpointRecord, maxPauseMS float64) {
+	c.MaxPauseMS = maxPauseMS
+	pausedMS := 0.0
+	for i, r := range records {
+		c.LongestPauseMS = max(c.LongestPauseMS, r.StopMS)
+		// Only a checkpoint of the same run of colod tells when the interval began.
+		if r.Slowed && i > 0 && records[i-1].N+1 == r.N && r.Time.After(records[i-1].Time) {
+			c.SlowedSeconds += r.Time.Sub(records[i-1].Time).Seconds()
+			pausedMS += records[i-1].StopMS
+		}
+	}
+	if c.SlowedSeconds > 0 {
+		c.SlowedShare = min(pausedMS/1000/c.SlowedSeconds, 1)
+	}
 }
 
 // protectionCost asks the daemon what the pair has cost since then; nil without a checkpoint.
@@ -127,6 +151,10 @@ func (c *protectionCost) write(w io.Writer) {
 		line("checkpoints", "%.0f in this time (%s); after %.0f minutes of load this is a rate per hour", c.All*c.Hours, scaled(c.Checkpoints, c.Hours), rateAfter.Minutes())
 	} else {
 		line("checkpoints", "%.0f per hour (%s)", c.All, scaled(c.Checkpoints, 1))
+	}
+	if c.SlowedSeconds > 0 {
+		line("slowed", "by %.0f %% for %.0f s, in which the guest changed memory fast; the longest pause was %.0f ms, and checkpoint.max_pause is %.0f ms",
+			100*c.SlowedShare, c.SlowedSeconds, c.LongestPauseMS, c.MaxPauseMS)
 	}
 	line("added delay", "%.1f ms for half of the guest's packets, %.1f ms for 1 in 100", c.DelayP50US/1000, c.DelayP99US/1000)
 	line("wire", "%s/s between the hosts, %s/s at the busiest moment", size(uint64(c.Wire)), size(uint64(c.WirePeak)))

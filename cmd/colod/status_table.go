@@ -89,6 +89,9 @@ func printStatus(w io.Writer, st *api.NodeStatus) {
 		if lost := time.Duration(p.TimeLostMS) * time.Millisecond; lost >= time.Second {
 			fmt.Fprintf(w, "  the guest's clock has lost %s in pauses, unless its own time service has corrected that (colod does it with qemu-guest-agent in the guest, and vm.agent: true)\n", lost.Round(time.Second))
 		}
+		if c := p.Checkpoints; c.SlowedPercent > 0 {
+			fmt.Fprintf(w, "  the guest changes memory fast and is slowed by %d %%, so that no pause is longer than %s ms (checkpoint.max_pause)\n", c.SlowedPercent, figure(c.MaxPauseMS))
+		}
 		for _, line := range copyLines(&p) {
 			fmt.Fprintf(w, "  %s\n", termsafe.Line(line))
 		}

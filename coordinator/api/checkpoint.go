@@ -24,4 +24,8 @@ type CheckpointRecord struct {
 	Bytes  uint64 `json:"bytes"`  // state sent
 	// WireBytes is what that took between the nodes, where state.differences is set; else it is absent.
 	WireBytes uint64 `json:"wire_bytes,omitempty"`
+	// EqualBytes is the part of the state that was not sent, because the secondary's guest had the same pages already.
+	EqualBytes uint64 `json:"equal_bytes,omitempty"`
+	// Slowed says that the guest changed memory so fast that checkpoint.max_pause decided the time since the checkpoint before.
+	Slowed bool `json:"slowed,omitempty"`
 }

@@ -129,6 +129,10 @@ type Checkpoints struct {
 	// PhasesMS are buffer, request, transfer, load and release, which follow each other, and delay, their sum; since colod started.
 	PhasesMS map[string]Quantiles `json:"phases_ms,omitempty"`
 	Last     *CheckpointRecord    `json:"last,omitempty"`
+	// MaxPauseMS is checkpoint.max_pause. SlowedPercent is the share of time that checkpoints take at present, if the guest changes memory so
+	// fast that this bound decides their interval.
+	MaxPauseMS    float64 `json:"max_pause_ms,omitempty"`
+	SlowedPercent int     `json:"slowed_percent,omitempty"`
 }
 
 // Divergences counts the differences between the two guests' output.

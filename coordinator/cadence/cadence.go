@@ -2,6 +2,7 @@
 package cadence
 
 import (
+	"context"
 	"sync/atomic"
 	"time"
 
@@ -24,7 +25,9 @@ type Cadence struct {
 	waited   time.Duration
 	buffered bool // the mode that the data path was told
 
-	epochs atomic.Bool // the same or a trial of lock-step, for other goroutines
+	epochs atomic.Bool  // the same or a trial of lock-step, for other goroutines
+	slowed atomic.Int32 // percent
+	watch  memoryWatch
 }
 
 // New begins with the mode that the configuration says.
@@ -33,7 +36,7 @@ func New(p *config.Pair, data platform.GuestPath, log zerolog.Logger) *Cadence {
 	return &Cadence{
 		pair: p, data: data, log: log,
 		mode: mode.New(mode.Config{Kind: kinds[p.Mode], Interval: p.Epoch.Interval.D(), LatencyBound: p.Epoch.LatencyBound.D()}, 0),
-		pace: pace.New(pace.Config{Idle: p.Checkpoint.IdleInterval.D(), Limit: p.Checkpoint.DirtyLimit.Bytes()}),
+		pace: pace.New(pace.Config{Idle: p.Checkpoint.IdleInterval.D(), Limit: p.Checkpoint.DirtyLimit.Bytes(), MaxPause: p.Checkpoint.MaxPause.D()}),
 	}
 }
 
@@ -47,7 +50,14 @@ func (c *Cadence) Begin() (interval, talking time.Duration) { return c.set(c.mod
 // and if there is one, the shorter one for when the guest talks.
 func (c *Cadence) Checkpoint(now, took time.Duration, diverged bool, state uint64) (interval, talking time.Duration) {
 	c.mode.Checkpoint(took, diverged)
+	c.pace.SetRewritten(float64(c.watch.rewritten.Load()) / 100)
 	c.pace.Checkpoint(now, state, took, c.data.WarmUp())
+	c.slowed.Store(int32(100 * c.pace.Slowed()))
+	next := epoch{number: 1, allowed: c.pace.Allowed(), carried: state}
+	if e := c.watch.epoch.Load(); e != nil {
+		next.number += e.number
+	}
+	c.watch.epoch.Store(&next)
 	frames, waited := c.data.Waits()
 	if n := frames - c.waits; n < 1<<31 { // a data path that was opened anew counts from 0
 		c.mode.Waited(int(n), waited-c.waited)
@@ -74,12 +84,30 @@ func (c *Cadence) set(dec mode.Decision) (interval, talking time.Duration) {
 	interval = c.pace.Interval()
 	switch {
 	case dec.Buffered:
-		return dec.Quiet, dec.Interval
+		return c.pace.Bound(dec.Quiet), c.pace.Bound(dec.Interval)
 	case dec.Trial && (interval == 0 || dec.Interval < interval):
 		return dec.Interval, 0
 	}
 	return interval, 0
 }
+
+// WatchMemory follows how much memory the guest changes, until ctx ends. It calls due when a checkpoint has to begin at once to stay within
+// checkpoint.max_pause. due gets a function for the goroutine of the pair's machine, which reports whether that still holds.
+func (c *Cadence) WatchMemory(ctx context.Context, m Memory, due func(still func() bool)) {
+	if c.pair.Checkpoint.MaxPause == 0 || m.Size() < stratum {
+		return
+	}
+	err := c.watch.run(ctx, m, func(number uint32) {
+		due(func() bool { return c.watch.epoch.Load().number == number })
+	})
+	if err != nil && ctx.Err() == nil {
+		c.log.Info().Err(err).Msg("the guest's memory is not watched any more, so a sudden load may cause a pause longer than checkpoint.max_pause")
+	}
+}
+
+// SlowedPercent is the share of time in which the guest is paused, if it changes memory so fast that checkpoint.max_pause decides the interval.
+// Otherwise it is 0. It is called on any goroutine.
+func (c *Cadence) SlowedPercent() int { return int(c.slowed.Load()) }
 
 // Mode is the mode for the status: with adaptive, also which one it is at present. A short trial of lock-step is no change of it. It is called on
 // any goroutine.

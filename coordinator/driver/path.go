@@ -131,6 +131,9 @@ func (d *Driver) startSecondary(s *protection, card int, link platform.NetLink) 
 // holdOutput is called on the loop.
 func (d *Driver) holdOutput(a pair.Hold) {
 	d.stats.Begin(a.N, a.Reasons)
+	if d.cadence.SlowedPercent() > 0 {
+		d.stats.MarkSlowed()
+	}
 	d.Reports.Begun(a.N, a.Reasons)
 	d.Sessions.present.during(d.workers.path, func(done func(error)) { d.data.Hold(a.N, done) }, func(err string) { d.post(pair.Held{N: a.N, Err: err}) })
 }

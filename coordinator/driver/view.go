@@ -175,6 +175,10 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 	st.Disks, st.Reason = d.disks.Status(), d.disks.Why(st.Reason)
 	st.Backup = d.backups.Status()
 	d.stats.Fill(&st)
+	st.Checkpoints.MaxPauseMS = tally.MS(d.cfg.Checkpoint.MaxPause.D())
+	if v.role == pair.Speaker && (v.state == pair.Protected || v.state == pair.Checkpointing) {
+		st.Checkpoints.SlowedPercent = d.cadence.SlowedPercent()
+	}
 	p, still := d.views.traffic.ask()
 	st.Released = released(&p.Stats)
 	st.HoldUS = api.Quantiles{P50: tally.US(p.HoldP50), P99: tally.US(p.HoldP99)}

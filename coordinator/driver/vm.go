@@ -311,6 +311,7 @@ func (d *Driver) launchVM(a pair.LaunchVM, s *protection) error {
 		d.vm.Load().colo.Store(true)
 		err := d.disks.Offer(ctx, d.turn(), s.disks)
 		if err == nil {
+			d.openCopyMemory(ctx, vm, s)
 			err = vm.PrepareSecondary(ctx, s.Sock(d.dir))
 		}
 		if err != nil {
@@ -568,6 +569,7 @@ func (d *Driver) startColo(s *protection) error {
 	var ram relay.Memory
 	if m, err := h.run.RAM(ctx); err == nil {
 		ram = m
+		d.watchers.Go(func() { d.watchChanges(s, m) })
 	} else {
 		d.log.Debug().Err(err).Msg("no memory is sent ahead of checkpoints")
 	}
@@ -577,6 +579,9 @@ func (d *Driver) startColo(s *protection) error {
 	}
 	began := time.Now()
 	h.colo.Store(true)
+	if vm, ok := h.VM.(platform.PauseBounder); ok {
+		vm.SetMaxPause(d.cfg.Checkpoint.MaxPause.D())
+	}
 	resumed, err := d.memory.Copy(ctx, h.run, s.Sock(d.dir), d.log)
 	if err == nil {
 		// The machine takes the next RESUME for that of the arming checkpoint, so this one has to be there before.

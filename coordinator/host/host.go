@@ -221,6 +221,17 @@ func (v hostVM) LostHeartbeat(ctx context.Context) (time.Time, error) {
 	return v.VM.LostHeartbeat(ctx)
 }
 
+// StartColo copies the guest without taking the processor from it. The checkpoints that follow have precedence.
+func (v hostVM) StartColo(ctx context.Context, sock string) (time.Time, error) {
+	v.threads.copying.Store(true)
+	resumed, err := v.VM.StartColo(ctx, sock)
+	v.threads.copying.Store(false)
+	ctx, cancel := context.WithTimeout(ctx, platform.AskTimeout)
+	defer cancel()
+	v.threads.tend(ctx)
+	return resumed, err
+}
+
 // Disown lets the VM run on as any other.
 func (v hostVM) Disown() error {
 	if err := v.VM.Disown(); err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"colod/coordinator/platform"
 	"colod/internal/priority"
@@ -25,6 +26,8 @@ type guestThreads struct {
 	vm   *qmp.VM
 	mu   sync.Mutex
 	left bool
+	// copying is set during a first copy. Nobody waits for QEMU's thread of migration then, so it gets no precedence over the guest.
+	copying atomic.Bool
 }
 
 func newGuestThreads(vm *qmp.VM) *guestThreads {
@@ -36,7 +39,7 @@ func newGuestThreads(vm *qmp.VM) *guestThreads {
 func (g *guestThreads) tend(ctx context.Context) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.left {
+	if g.left || g.copying.Load() {
 		return
 	}
 	for _, tid := range g.heirs(ctx) {

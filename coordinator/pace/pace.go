@@ -1,6 +1,6 @@
 // Package pace decides how long a guest in lock-step may run before a checkpoint is taken in the background, so that changed memory
 // does not pile up: the checkpoint that a divergence asks for stops the guest for as long as it takes to send what has changed. It
-// is pure: times and measurements come in.
+// also keeps each checkpoint within a longest pause. It is pure: times and measurements come in.
 package pace
 
 import (
@@ -14,6 +14,8 @@ type Config struct {
 	Idle time.Duration
 	// Limit is how much changed memory may wait for a checkpoint, bytes; 0: any amount.
 	Limit uint64
+	// MaxPause is the longest that a checkpoint should take; 0: any time. It goes before the share of time that checkpoints may take.
+	MaxPause time.Duration
 }
 
 const (
@@ -21,6 +23,8 @@ const (
 	share = 100
 	// shortest is the least time between two of them.
 	shortest = 200 * time.Millisecond
+	// mostBase is the most state that counts as that of devices. A busy guest may never have a checkpoint that shows how little it is.
+	mostBase = 1 << 20
 	// most is what an interval that no bound asks for counts as, so that it can be compared.
 	most = 24 * time.Hour
 )
@@ -32,11 +36,16 @@ type Controller struct {
 	known bool          // last and base are
 	base  uint64        // least state of a checkpoint so far: what one carries however little has changed
 	after time.Duration // what output waited for the secondary after checkpoints, lately
-	next  time.Duration
+	next  time.Duration // by the changed memory and the share of time
+
+	bound  pauseBound
+	paused float64 // share of the time, lately
 }
 
 // New makes a controller.
-func New(cfg Config) *Controller { return &Controller{cfg: cfg, next: cfg.Idle} }
+func New(cfg Config) *Controller {
+	return &Controller{cfg: cfg, next: cfg.Idle, bound: pauseBound{longest: cfg.MaxPause, perByte: assumedPerByte}}
+}
 
 // Checkpoint tells of a checkpoint that ended at now and carried so many bytes of state; cost is what checkpoints cost at present,
 // from the request to the release, and after how long output waited for the secondary after the one before: an emulated guest
@@ -49,7 +58,12 @@ func (c *Controller) Checkpoint(now time.Duration, bytes uint64, cost, after tim
 	if first || bytes < c.base {
 		c.base = bytes
 	}
-	if first || c.cfg.Limit == 0 {
+	if first {
+		return
+	}
+	c.bound.observe(max(ran, 0), float64(bytes-min(c.base, mostBase)), cost)
+	c.paused += (float64(cost)/float64(max(ran, 0)+cost+1) - c.paused) / 4
+	if c.cfg.Limit == 0 {
 		return
 	}
 	idle := cmp.Or(c.cfg.Idle, most)
@@ -68,5 +82,32 @@ func (c *Controller) Checkpoint(now time.Duration, bytes uint64, cost, after tim
 	c.next = d
 }
 
+// SetRewritten tells which share of the memory that the guest changes it had changed shortly before, too: 0 to 1.
+func (c *Controller) SetRewritten(share float64) { c.bound.rewritten = share }
+
 // Interval is how long the guest may run from the newest checkpoint on; 0: without bound.
-func (c *Controller) Interval() time.Duration { return c.next }
+func (c *Controller) Interval() time.Duration { return c.Bound(c.next) }
+
+// Bound shortens an interval to what the longest pause allows. 0 stands for an interval without end.
+func (c *Controller) Bound(interval time.Duration) time.Duration {
+	if b := c.bound.interval; b != 0 && (interval == 0 || b < interval) {
+		return b
+	}
+	return interval
+}
+
+// Allowed is how many bytes the guest may change before a checkpoint is due at once, whatever the interval; 0: any amount.
+func (c *Controller) Allowed() uint64 {
+	if c.cfg.MaxPause == 0 {
+		return 0
+	}
+	return uint64(c.bound.allowedBytes(partRewritten))
+}
+
+// Slowed is the share of time that checkpoints took lately, if the longest pause makes that more than twice their usual share. Otherwise it is 0.
+func (c *Controller) Slowed() float64 {
+	if c.Interval() == c.next || c.paused < 2.0/share {
+		return 0
+	}
+	return c.paused
+}

@@ -68,6 +68,7 @@ func TestDueCheckpointsWaitForAMoment(t *testing.T) {
 		{"a difference meanwhile", 2000 * ms, 0, 2010 * ms, Diverged{Reason: "payload"}, 2010 * ms},
 		{"an operator's wish meanwhile", 2000 * ms, 0, 2010 * ms, Ask{ID: 1, Op: OpCheckpoint}, 2010 * ms},
 		{"an epoch", 1000 * ms, 25 * ms, 0, nil, 1000 * ms},
+		{"much changed memory", 2000 * ms, 0, 300 * ms, MemoryChanged{}, 300 * ms},
 		{"an epoch with output", 1000 * ms, 25 * ms, 10 * ms, Talks{Sent: true}, 25 * ms},
 	} {
 		m := New(Config{Pair: "g", Self: "a", Strict: true})

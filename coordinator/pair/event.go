@@ -332,6 +332,8 @@ type (
 	Talks struct{ Sent, Heard bool }
 	// Moment follows FindMoment: no client waits for an answer of the guest.
 	Moment struct{}
+	// MemoryChanged says that the guest has changed as much memory as one checkpoint should carry.
+	MemoryChanged struct{}
 	// Held is the result of Hold: both data paths hold everything.
 	Held struct {
 		N   uint64
@@ -427,6 +429,7 @@ func (LinkLost) isEvent()      {}
 func (Diverged) isEvent()      {}
 func (Talks) isEvent()         {}
 func (Moment) isEvent()        {}
+func (MemoryChanged) isEvent() {}
 func (Held) isEvent()          {}
 func (Covered) isEvent()       {}
 func (PeerUp) isEvent()        {}

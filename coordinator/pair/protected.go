@@ -92,6 +92,10 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 		m.talks(ev)
 	case Moment:
 		m.moment()
+	case MemoryChanged:
+		if m.state == Protected { // a checkpoint that is under way carries it
+			m.request(reasonTimer)
+		}
 	case expired:
 		switch {
 		case ev.t == timerIdle:

@@ -86,6 +86,13 @@ type Copier interface {
 	QueryColo(context.Context) (qmp.ColoStatus, error)
 }
 
+// PauseBounder is a Copier that can keep the pause at the end of a first copy short.
+type PauseBounder interface {
+	SetMaxPause(time.Duration)
+}
+
+var _ PauseBounder = (*qmp.VM)(nil)
+
 // Saver saves the guest's memory. The guest runs meanwhile, and is only paused at the end, when still is called.
 type Saver interface {
 	SaveState(ctx context.Context, to io.Writer, still func(context.Context) error) (paused time.Duration, err error)

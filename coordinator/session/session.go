@@ -12,9 +12,11 @@ import (
 	"net"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"colod/coordinator/platform"
+	"colod/qmp"
 	"colod/qmp/relay"
 )
 
@@ -25,6 +27,8 @@ type Session struct {
 	Ctx    context.Context // ends with the session
 	cancel context.CancelFunc
 	secret [32]byte
+
+	copyMemory atomic.Pointer[qmp.RAM] // the secondary's; nil if it cannot be read
 
 	mu    sync.Mutex
 	cut   bool
@@ -129,6 +133,15 @@ func (s *Session) SetRelay(r platform.Relay) {
 	if cut {
 		r.Cut()
 	}
+}
+
+// SetCopyMemory gives the secondary's side the memory of its VM, before the state connection is accepted.
+func (s *Session) SetCopyMemory(m *qmp.RAM) { s.copyMemory.Store(m) }
+
+// Checkpointing reports whether the guests are paused for a checkpoint.
+func (s *Session) Checkpointing() bool {
+	r := s.Relay()
+	return r != nil && r.Stats().Phase > relay.Idle
 }
 
 // Relay is nil before there is one.

@@ -18,10 +18,14 @@ import (
 	"colod/internal/netconn"
 	"colod/proxy"
 	"colod/qmp/relay"
+	"colod/qmp/relay/differ"
 )
 
 // OffersAhead is what a node says of itself whose relay takes memory that is sent ahead of a checkpoint.
 const OffersAhead = "differences-ahead-1"
+
+// OffersEqualPages is what a node says of itself whose relay takes digests in place of pages that its guest has already.
+const OffersEqualPages = "equal-pages-1"
 
 // OffersDifferences is what a node says of itself whose relay reads the state as differences, in the format of package differ.
 const OffersDifferences = "differences-2"
@@ -67,8 +71,9 @@ func (s *Session) token(class peer.Class) [32]byte {
 	return s.Derive("state")
 }
 
-func (o *Streams) options() relay.Options {
-	return relay.Options{Copy: o.Pair.State.Transport == "copy", OnEnd: func(err error) {
+func (o *Streams) options(s *Session) relay.Options {
+	key := differ.DigestKey(s.Derive("pages"))
+	return relay.Options{Key: &key, Copy: o.Pair.State.Transport == "copy", OnEnd: func(err error) {
 		if err != nil && !errors.Is(err, relay.ErrCut) {
 			o.Log.Info().Err(err).Msg("state relay ended")
 		}
@@ -83,12 +88,13 @@ func (o *Streams) pages(memory int64) int {
 // Connect makes the way of the guest's state to the session's other node: what QEMU sends to the session's socket. memory is the size of the
 // guest's, and ram that memory, or nil.
 func (o *Streams) Connect(s *Session, memory int64, ram relay.Memory) (platform.Relay, error) {
-	opt := o.options()
+	opt := o.options(s)
 	opt.OnCheckpoint = o.Relayed
 	opt.Pages = o.pages(memory)
 	opt.Reads = func() bool { return o.Network.Offers(s.With, OffersDifferences) }
 	opt.Memory = ram
 	opt.ReadsAhead = func() bool { return o.Network.Offers(s.With, OffersAhead) }
+	opt.ReadsOffers = func() bool { return o.Network.Offers(s.With, OffersEqualPages) }
 	opt.Short = func() bool { return relay.MemoryIsShort() || o.Network.MemoryIsShort(s.With) }
 	r, err := o.Platform.PrimaryRelay(s.Sock(o.Dir), func(ctx context.Context) (net.Conn, error) { return o.Dial(ctx, s, peer.ClassState) }, opt)
 	if err != nil {
@@ -199,7 +205,11 @@ func (o *Streams) AcceptState(ctx context.Context, s *Session, in *Stream) error
 	if err := in.Conn.SetDeadline(time.Time{}); err != nil {
 		return err
 	}
-	r, err := o.Platform.SecondaryRelay(ctx, in.Conn, s.Sock(o.Dir), o.options())
+	opt := o.options(s)
+	if m := s.copyMemory.Load(); m != nil {
+		opt.CopyMemory = m
+	}
+	r, err := o.Platform.SecondaryRelay(ctx, in.Conn, s.Sock(o.Dir), opt)
 	if err != nil {
 		return err
 	}

@@ -70,10 +70,11 @@ type records struct {
 
 	state   relay.Checkpoint // of the one under way, once told of
 	covered proxy.Covered    // of the one under way, once told of
+	slowed  bool             // the same
 }
 
 // begin forgets what was told of the one before.
-func (r *records) begin() { r.state, r.covered = relay.Checkpoint{}, proxy.Covered{} }
+func (r *records) begin() { r.state, r.covered, r.slowed = relay.Checkpoint{}, proxy.Covered{}, false }
 
 // add writes the record of a checkpoint.
 func (r *records) add(n uint64, reasons []string, began, stopped, resumed time.Time, took time.Duration) {
@@ -90,7 +91,8 @@ func (r *records) add(n uint64, reasons []string, began, stopped, resumed time.T
 		N: n, Time: began, Reasons: slices.Clone(reasons),
 		BufferMS: fineMS(p.buffer), RequestMS: fineMS(p.request), TransferMS: fineMS(p.transfer), LoadMS: fineMS(p.load),
 		ReleaseMS: fineMS(p.release), StopMS: fineMS(p.transfer + p.load), DelayMS: fineMS(p.sum()), LongestMS: fineMS(r.covered.Longest),
-		Frames: r.covered.Frames, Output: r.covered.Bytes, Bytes: r.state.Bytes, WireBytes: r.state.Wire,
+		Frames: r.covered.Frames, Output: r.covered.Bytes, Bytes: r.state.Bytes, WireBytes: r.state.Wire, EqualBytes: r.state.Equal,
+		Slowed: r.slowed,
 	}
 	r.n++
 }

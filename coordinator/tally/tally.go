@@ -60,6 +60,13 @@ func (s *Tally) Begin(n uint64, reasons []string) {
 	s.records.begin()
 }
 
+// MarkSlowed notes that the checkpoint under way is one of those that slow a guest which changes memory fast.
+func (s *Tally) MarkSlowed() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.records.slowed = true
+}
+
 func (s *Tally) Stopped(at time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -2148,6 +2148,8 @@ components:
         output: {type: integer, minimum: 0, description: "bytes, of the same"}
         bytes: {type: integer, minimum: 0, description: "state sent"}
         wire_bytes: {type: integer, minimum: 0, description: "WireBytes is what that took between the nodes, where state.differences is set; else it is absent."}
+        equal_bytes: {type: integer, minimum: 0, description: "EqualBytes is the part of the state that was not sent, because the secondary's guest had the same pages already."}
+        slowed: {type: boolean, description: "Slowed says that the guest changed memory so fast that checkpoint.max_pause decided the time since the checkpoint before."}
     Checkpoints:
       type: object
       description: "Checkpoints counts the checkpoints taken here as speaker, since colod started."
@@ -2160,6 +2162,8 @@ components:
         bytes: {type: integer, minimum: 0, description: "state sent, without the first copy"}
         phases_ms: {type: object, additionalProperties: {$ref: "#/components/schemas/Quantiles"}, description: "PhasesMS are buffer, request, transfer, load and release, which follow each other, and delay, their sum; since colod started."}
         last: {$ref: "#/components/schemas/CheckpointRecord"}
+        max_pause_ms: {type: number, description: "MaxPauseMS is checkpoint.max_pause. SlowedPercent is the share of time that checkpoints take at present, if the guest changes memory so fast that this bound decides their interval."}
+        slowed_percent: {type: integer}
     Cluster:
       type: object
       description: "Cluster is what one node knows of all nodes and pairs."

@@ -1,0 +1,177 @@
+package cadence
+
+import (
+	"context"
+	"hash/maphash"
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+)
+
+// The size of a checkpoint is known only afterwards, and QEMU does not report changed memory during COLO.
+// So a guest that suddenly reads a large file would collect it for a whole interval. The sampler notices
+// that in time: it reads one page of each MiB of the guest's memory in turns, and counts those that changed.
+const (
+	pageSize = 4096
+	// stratum is the memory that one sampled page stands for.
+	stratum = 1 << 20
+	// leastSamples is the fewest changed samples that cause a checkpoint. Fewer are chance.
+	leastSamples = 6
+	// A page counts as rewritten if it had changed in one of the recentEpochs before, or when it was read before.
+	// The share of such pages is an average over about recentChanges.
+	recentEpochs  = 2
+	recentChanges = 8
+	// batchPages are read with one system call.
+	batchPages = 64
+
+	// The sampler wakes every sampleEvery, and works for sampleMost at most: 5 % of a processor. A guest
+	// that does not run changes nothing, so it also works for at most one part in guestPart of the VM's
+	// processor time.
+	sampleEvery = 40 * time.Millisecond
+	sampleMost  = 2 * time.Millisecond
+	guestPart   = 8
+)
+
+// Memory is the primary's main memory.
+type Memory interface {
+	Size() int64
+	// Gather fills dst with pieces of equal length, one from each offset.
+	Gather(dst []byte, offsets []int64) error
+	// CPUTime is the processor time that the VM has used.
+	CPUTime() time.Duration
+}
+
+// epoch is the time from one checkpoint to the next, as the pair's loop describes it to the sampler.
+type epoch struct {
+	number  uint32 // counts checkpoints, from 1
+	allowed uint64 // changed memory at which the next checkpoint is due, in bytes
+	carried uint64 // by the checkpoint that began it
+}
+
+// sample is what is known of one page.
+type sample struct {
+	hash    uint32
+	read    uint32 // number of the epoch in which it was read last; 0: never
+	changed uint32 // number of the newest epoch in which it was found changed
+	counted uint32 // the same, where the change was one of that epoch
+	fresh   bool   // it was found changed when it was read last
+}
+
+// sampler estimates how much memory the guest has changed since the last checkpoint.
+type sampler struct {
+	memory  Memory
+	offsets []int64 // in random order, so that any part of a turn covers all of the memory
+	samples []sample
+	next    int
+	seed    maphash.Seed
+	buffer  [batchPages * pageSize]byte
+
+	epoch   epoch
+	changed int // samples in this epoch
+	// excess is how many more samples changed lately than the checkpoints justified. The sampled pages
+	// stay the same, so some guests hit more of them than their share.
+	excess    int
+	rewritten float64 // share of the changes
+}
+
+func newSampler(m Memory, random *rand.Rand) *sampler {
+	s := &sampler{memory: m, seed: maphash.MakeSeed(), samples: make([]sample, m.Size()/stratum)}
+	for _, n := range random.Perm(len(s.samples)) {
+		s.offsets = append(s.offsets, int64(n)*stratum+random.Int64N(stratum/pageSize)*pageSize)
+	}
+	return s
+}
+
+func (s *sampler) beginEpoch(e epoch) {
+	if e.number != s.epoch.number {
+		s.excess = max(s.excess*7/8, s.changed-int(e.carried/stratum))
+		s.epoch, s.changed = e, 0
+	}
+}
+
+// readBatch reads the next samples, and returns how many.
+func (s *sampler) readBatch() (int, error) {
+	offsets := s.offsets[s.next:min(s.next+batchPages, len(s.offsets))]
+	if err := s.memory.Gather(s.buffer[:len(offsets)*pageSize], offsets); err != nil {
+		return 0, err
+	}
+	// A page that was read last before the checkpoint may have changed before it, too. After a large
+	// checkpoint many have, so they do not count. The interval is short then anyway.
+	strict := s.epoch.carried > s.epoch.allowed/4
+	for i := range offsets {
+		p := &s.samples[s.next+i]
+		hash := uint32(maphash.Bytes(s.seed, s.buffer[i*pageSize:][:pageSize]))
+		changed := p.read != 0 && hash != p.hash
+		if changed {
+			s.noteChange(p, p.read == s.epoch.number || !strict)
+		}
+		p.hash, p.read, p.fresh = hash, s.epoch.number, changed
+	}
+	s.next = (s.next + len(offsets)) % len(s.offsets)
+	return len(offsets), nil
+}
+
+func (s *sampler) noteChange(p *sample, ofThisEpoch bool) {
+	now := s.epoch.number
+	if p.changed != now {
+		s.rewritten -= s.rewritten / recentChanges
+		if p.fresh || p.changed != 0 && now-p.changed <= recentEpochs {
+			s.rewritten += 1.0 / recentChanges
+		}
+		p.changed = now
+	}
+	if ofThisEpoch && p.counted != now {
+		p.counted = now
+		s.changed++
+	}
+}
+
+func (s *sampler) isCheckpointDue() bool {
+	return s.changed >= max(int(s.epoch.allowed/stratum), leastSamples)+s.excess
+}
+
+// memoryWatch is what the pair's loop and the sampler's goroutine share.
+type memoryWatch struct {
+	epoch     atomic.Pointer[epoch] // nil before the first checkpoint
+	rewritten atomic.Int32          // percent
+}
+
+// run samples until ctx ends, and calls due with an epoch's number when that epoch should end.
+func (w *memoryWatch) run(ctx context.Context, m Memory, due func(number uint32)) error {
+	s := newSampler(m, rand.New(rand.NewPCG(rand.Uint64(), 0)))
+	tick := time.NewTicker(sampleEvery)
+	defer tick.Stop()
+	var used, credit time.Duration // the first credit is all of the VM's time, for the first turn
+	var reported uint32
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+		e := w.epoch.Load()
+		if e == nil {
+			continue
+		}
+		s.beginEpoch(*e)
+		now := m.CPUTime()
+		credit, used = min(credit+(now-used)/guestPart, time.Second), now
+		began := time.Now()
+		for read := 0; read < len(s.samples) && time.Since(began) < min(credit, sampleMost); {
+			n, err := s.readBatch()
+			if err != nil {
+				return err
+			}
+			read += n
+		}
+		credit -= min(time.Since(began), 2*sampleMost) // more is time in which this thread did not run
+		if s.samples[len(s.samples)-1].read != 0 {
+			credit = min(credit, sampleMost)
+		}
+		w.rewritten.Store(int32(100*s.rewritten + 0.5))
+		if reported != e.number && s.isCheckpointDue() {
+			reported = e.number
+			due(e.number)
+		}
+	}
+}

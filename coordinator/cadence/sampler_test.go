@@ -1,0 +1,164 @@
+package cadence
+
+import (
+	"context"
+	"encoding/binary"
+	"math"
+	"math/rand/v2"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"colod/internal/must"
+)
+
+const mib = 1 << 20
+
+// countingMemory holds in each page how often it was written.
+type countingMemory struct {
+	mu      sync.Mutex
+	size    int64
+	written map[int64]uint64
+	cpu     time.Duration
+	reads   int
+}
+
+func newMemory(size int64) *countingMemory {
+	return &countingMemory{size: size, written: map[int64]uint64{}}
+}
+
+func (m *countingMemory) Size() int64 { return m.size }
+
+func (m *countingMemory) CPUTime() time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.cpu
+}
+
+func (m *countingMemory) Gather(dst []byte, offsets []int64) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for i, offset := range offsets {
+		binary.LittleEndian.PutUint64(dst[i*pageSize+1000:], m.written[offset])
+	}
+	m.reads += len(offsets)
+	return nil
+}
+
+// write changes so many bytes from an offset on, in pages that lie stride pages apart.
+func (m *countingMemory) write(from, bytes, stride int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for i := range bytes / pageSize {
+		m.written[(from+i*stride*pageSize)%m.size]++
+	}
+	m.cpu += 10 * time.Millisecond
+}
+
+func readAll(t *testing.T, s *sampler) {
+	for read := 0; read < len(s.samples); {
+		n, err := s.readBatch()
+		must.OK(t, err)
+		read += n
+	}
+}
+
+// TestSamplerEstimatesChanges: in one piece or scattered, in a small guest and in a large one.
+func TestSamplerEstimatesChanges(t *testing.T) {
+	for _, size := range []int64{256 * mib, 8 << 30} {
+		for _, stride := range []int64{1, 3, 97} {
+			m := newMemory(size)
+			s := newSampler(m, rand.New(rand.NewPCG(1, 1)))
+			s.beginEpoch(epoch{number: 1, allowed: 20 * mib})
+			readAll(t, s)
+			for range 3 { // the same memory counts once
+				m.write(100*mib, 5*mib, stride)
+				if readAll(t, s); s.isCheckpointDue() {
+					t.Errorf("%d MiB, stride %d: due after 5 MiB, with %d samples", size/mib, stride, s.changed)
+				}
+			}
+			m.write(100*mib, 40*mib, stride)
+			if readAll(t, s); !s.isCheckpointDue() {
+				t.Errorf("%d MiB, stride %d: not due after 40 MiB, with %d samples", size/mib, stride, s.changed)
+			}
+		}
+	}
+}
+
+// TestSamplerForgetsWhatWasCarried: changes from before a large checkpoint do not cause the next one.
+func TestSamplerForgetsWhatWasCarried(t *testing.T) {
+	m := newMemory(1 << 30)
+	s := newSampler(m, rand.New(rand.NewPCG(1, 1)))
+	s.beginEpoch(epoch{number: 1, allowed: 20 * mib})
+	readAll(t, s)
+	m.write(0, 30*mib, 1)
+	s.beginEpoch(epoch{number: 2, allowed: 20 * mib, carried: 30 * mib})
+	if readAll(t, s); s.changed != 0 {
+		t.Errorf("%d samples count", s.changed)
+	}
+}
+
+// TestSamplerLearnsItsBadLuck: a guest that rewrites just the sampled pages gets one needless checkpoint.
+func TestSamplerLearnsItsBadLuck(t *testing.T) {
+	m := newMemory(1 << 30)
+	s := newSampler(m, rand.New(rand.NewPCG(1, 1)))
+	needless := 0
+	for n := range uint32(20) {
+		s.beginEpoch(epoch{number: n + 1, allowed: 8 * mib, carried: 100 << 10})
+		for range 2 {
+			for _, offset := range s.offsets[:12] {
+				m.write(offset, pageSize, 1)
+			}
+			readAll(t, s)
+		}
+		if s.isCheckpointDue() {
+			needless++
+		}
+	}
+	if needless != 1 {
+		t.Errorf("%d needless checkpoints", needless)
+	}
+}
+
+// TestSamplerTellsRewritingFromNewMemory: the guest writes 12 MiB in each epoch, round and round in some memory.
+func TestSamplerTellsRewritingFromNewMemory(t *testing.T) {
+	for set, want := range map[int64]float64{12: 1, 24: 1, 600: 0} {
+		m := newMemory(1 << 30)
+		s := newSampler(m, rand.New(rand.NewPCG(1, 1)))
+		for n := range int64(10) {
+			s.beginEpoch(epoch{number: uint32(n + 1), allowed: 20 * mib, carried: 12 * mib})
+			readAll(t, s)
+			m.write(n*12%set*mib, 12*mib, 1)
+			readAll(t, s)
+		}
+		if math.Abs(s.rewritten-want) > 0.05 {
+			t.Errorf("%d MiB: %.2f are rewritten, want %.0f", set, s.rewritten, want)
+		}
+	}
+}
+
+// TestWatchMemory: a guest that does not run is not read, and a burst is reported once.
+func TestWatchMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		m := newMemory(256 * mib)
+		var w memoryWatch
+		w.epoch.Store(&epoch{number: 7, allowed: 10 * mib})
+		due := make(chan uint32, 100)
+		go w.run(ctx, m, func(number uint32) { due <- number })
+		time.Sleep(time.Second)
+		synctest.Wait()
+		if m.CPUTime(); m.reads != 0 {
+			t.Errorf("%d pages of a guest were read that has not run", m.reads)
+		}
+		m.write(0, mib, 1)
+		time.Sleep(time.Second)
+		m.write(0, 50*mib, 1)
+		time.Sleep(time.Second)
+		if len(due) != 1 || <-due != 7 {
+			t.Error("the burst was not reported once, for its epoch")
+		}
+	})
+}

@@ -1,0 +1,77 @@
+package pace
+
+import "time"
+
+const (
+	// Checkpoints are planned to take a part of the longest pause, because their length varies. Where a
+	// guest writes new memory, shorter intervals cost little, so the part is small. Where it rewrites the
+	// same memory, they cost much, so the part is large. At the large part a checkpoint is due at once.
+	partNew       = 0.4
+	partRewritten = 0.7
+
+	// leastAllowed is the least changed memory that is worth a checkpoint, in bytes. If less takes too
+	// long, the cause is not the memory, and more checkpoints would only keep the guest from running.
+	leastAllowed = 2 << 20
+	// A checkpoint with up to mostSmall bytes measures the fixed cost, and a larger one the cost per byte.
+	mostSmall = 2 * leastAllowed
+	// assumedPerByte, in nanoseconds, is the cost of memory of which nothing is known: that of 1 Gbit/s.
+	assumedPerByte = 8.5
+
+	// leastRunPart: between two checkpoints, the guest runs for at least this part of the longest pause.
+	leastRunPart = 20
+	// mostGrowth is the factor by which the interval grows at most in one step.
+	mostGrowth = 4
+)
+
+// pauseBound keeps checkpoints shorter than a bound, by taking them often enough. If the guest changes
+// memory faster than checkpoints carry it, it then runs and pauses in short turns.
+type pauseBound struct {
+	longest time.Duration // 0: there is no bound
+
+	fixed     time.Duration // of a checkpoint that carries next to nothing
+	perByte   float64       // nanoseconds
+	rewritten float64       // share of the changed memory that the guest had changed shortly before, too
+	interval  time.Duration // 0: any
+}
+
+// observe takes a checkpoint that carried what the guest had changed while it ran for some time.
+func (b *pauseBound) observe(ran time.Duration, changed float64, cost time.Duration) {
+	if b.longest == 0 {
+		return
+	}
+	b.learnCost(changed, cost)
+	room := b.allowedBytes(partNew+(partRewritten-partNew)*b.rewritten) / max(changed, 1)
+	if room >= 2 && (b.interval == 0 || ran < b.interval/2) {
+		// A short run changes more per second than a long one, so this one says nothing against the interval.
+		return
+	}
+	b.interval = max(time.Duration(float64(ran)*min(room, mostGrowth)), b.longest/leastRunPart, b.fixed/2)
+	if b.interval >= most {
+		b.interval = 0
+	}
+}
+
+func (b *pauseBound) learnCost(changed float64, cost time.Duration) {
+	whole := float64(cost) / max(changed, 1)
+	if changed > mostSmall {
+		// Bad news counts at once, and good news by halves.
+		seen := max(float64(cost-b.fixed)/changed, whole/4)
+		b.perByte = max(seen, (b.perByte+seen)/2)
+		return
+	}
+	seen := max(cost-time.Duration(changed*min(b.perByte, assumedPerByte)), 0)
+	if b.fixed == 0 {
+		b.fixed = seen
+	}
+	// One checkpoint may be long because the host was busy.
+	b.fixed += (min(seen, 2*b.fixed+b.longest/10) - b.fixed) / 4
+	// The next load may be one whose pages the secondary lacks.
+	b.perByte = min(max(b.perByte, (b.perByte+assumedPerByte)/2), whole)
+}
+
+// allowedBytes is the changed memory with which a checkpoint takes this part of the longest pause.
+func (b *pauseBound) allowedBytes(part float64) float64 {
+	// If the fixed cost alone is too long, rare checkpoints are the best that can be done.
+	spare := max(part*float64(b.longest)-float64(b.fixed), float64(b.fixed))
+	return max(spare/max(b.perByte, 0.01), leastAllowed)
+}

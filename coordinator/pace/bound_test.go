@@ -1,0 +1,142 @@
+package pace
+
+import (
+	"fmt"
+	"math"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+)
+
+const (
+	ms       = time.Millisecond
+	maxPause = 100 * ms
+)
+
+var defaults = Config{Idle: 10 * time.Second, Limit: 16 * mib, MaxPause: maxPause}
+
+// site is a model of two hosts and a guest.
+type site struct {
+	fixed time.Duration // of a checkpoint
+	wire  float64       // bytes per second
+	rate  float64       // at which the guest changes memory
+	set   float64       // the most that it changes; 0: any amount
+}
+
+type outcome struct {
+	count   int
+	longest time.Duration
+	paused  float64 // share of the time
+}
+
+// simulate takes checkpoints as the controller and a sampler ask for them.
+func (s site) simulate(c *Controller, length time.Duration) (o outcome) {
+	const device, samplerDelay = 200 << 10, 40 * ms
+	if !c.known {
+		c.Checkpoint(0, device, s.fixed, 0)
+	}
+	begin := c.last
+	for now := begin; now < begin+length; o.count++ {
+		ran := c.Interval()
+		if allowed := float64(c.Allowed()); s.rate > 0 && allowed > 0 && (s.set == 0 || s.set > allowed) {
+			ran = min(ran, time.Duration(allowed/s.rate*1e9)+samplerDelay)
+		}
+		changed := s.rate * ran.Seconds()
+		if s.set > 0 {
+			changed = min(changed, s.set)
+		}
+		cost := s.fixed + time.Duration(changed/s.wire*1e9)
+		now += ran + cost
+		if s.set > 0 && s.set <= 3*changed { // as the sampler sees it
+			c.SetRewritten(1)
+		}
+		c.Checkpoint(now, device+uint64(changed), cost, 0)
+		o.longest, o.paused = max(o.longest, cost), o.paused+float64(cost)
+	}
+	o.paused /= float64(c.last - begin)
+	return o
+}
+
+// TestPauseIsBounded: at any rate of new memory the pauses stay short, and the guest loses little more time
+// than the network needs for its memory anyway.
+func TestPauseIsBounded(t *testing.T) {
+	for _, wire := range []float64{112 * mib, 1120 * mib} {
+		for _, rate := range []float64{2, 5, 20, 50, 120, 500, 2000} {
+			t.Run(fmt.Sprintf("%.0f of %.0f MiB per s", rate, wire/mib), func(t *testing.T) {
+				c, s := New(defaults), site{fixed: 6 * ms, wire: wire}
+				s.simulate(c, time.Minute)
+				s.rate = rate * mib
+				if first := s.simulate(c, 20*time.Second); first.longest > maxPause+time.Duration(s.rate/wire*float64(40*ms)) {
+					t.Errorf("when the load begins: %+v", first)
+				}
+				least := s.rate / (s.rate + wire)
+				if o := s.simulate(c, time.Minute); o.longest > maxPause || o.paused > 1.25*least+0.01 {
+					t.Errorf("%+v; the network alone needs %.2f of the time", o, least)
+				}
+				if got := c.Slowed(); least > 0.03 && math.Abs(got-least) > least/4 {
+					t.Errorf("slowed by %.2f, want about %.2f", got, least)
+				}
+				s.rate = 0
+				if o := s.simulate(c, 30*time.Second); o.count > 10 || c.Interval() != defaults.Idle || c.Slowed() != 0 {
+					t.Errorf("after the load: %+v, interval %v, slowed by %.2f", o, c.Interval(), c.Slowed())
+				}
+			})
+		}
+	}
+}
+
+// TestRewritingGuestIsLeftAlone: more checkpoints do not help a guest that changes the same memory again and
+// again. It gets none while its pauses are well within the bound, and is slowed only beyond it.
+func TestRewritingGuestIsLeftAlone(t *testing.T) {
+	for _, set := range []float64{1, 4, 8, 12, 16, 20} {
+		c, s := New(defaults), site{fixed: 6 * ms, wire: 350 * mib, rate: 400 * mib, set: set * mib}
+		s.simulate(c, time.Minute)
+		if o := s.simulate(c, time.Minute); o.paused > 0.011 {
+			t.Errorf("%.0f MiB: %+v", set, o)
+		}
+	}
+	c, s := New(defaults), site{fixed: 6 * ms, wire: 350 * mib, rate: 400 * mib, set: 500 * mib}
+	s.simulate(c, time.Minute)
+	if o := s.simulate(c, time.Minute); o.longest > maxPause {
+		t.Errorf("500 MiB: %+v", o)
+	}
+}
+
+// TestSlowHostKeepsRunning: where even an empty checkpoint breaks the bound, the guest is not buried in them.
+func TestSlowHostKeepsRunning(t *testing.T) {
+	for _, set := range []float64{0.5, 3, 8} {
+		c, s := New(defaults), site{fixed: 400 * ms, wire: 20 * mib, rate: 20 * mib, set: set * mib}
+		s.simulate(c, 2*time.Minute)
+		if o := s.simulate(c, time.Minute); o.paused > 0.15 {
+			t.Errorf("%.1f MiB: %+v", set, o)
+		}
+	}
+}
+
+// TestDivergencesDoNotShortenTheInterval: checkpoints that follow each other closely show a high rate of change,
+// which a longer run does not have.
+func TestDivergencesDoNotShortenTheInterval(t *testing.T) {
+	c := New(defaults)
+	site{fixed: 6 * ms, wire: 112 * mib}.simulate(c, time.Minute)
+	for range 100 {
+		c.Checkpoint(c.last+10*ms, mib, 8*ms, 0)
+		if d := c.Bound(defaults.Idle); d != defaults.Idle {
+			t.Fatalf("interval %v", d)
+		}
+	}
+}
+
+// TestBoundWithAnyMeasurements: the guest always runs between checkpoints, and the idle interval still holds.
+func TestBoundWithAnyMeasurements(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		c := New(defaults)
+		for range rapid.IntRange(1, 30).Draw(t, "checkpoints") {
+			now := c.last + time.Duration(rapid.Int64Range(0, int64(time.Hour)).Draw(t, "ran"))
+			c.Checkpoint(now, rapid.Uint64Range(0, 1<<40).Draw(t, "bytes"), time.Duration(rapid.Int64Range(0, int64(10*time.Second)).Draw(t, "cost")), 0)
+			if d := c.Interval(); d < maxPause/leastRunPart || d > defaults.Idle || c.Allowed() < leastAllowed || c.Slowed() < 0 {
+				t.Fatalf("interval %v, %d bytes allowed, slowed by %v", d, c.Allowed(), c.Slowed())
+			}
+		}
+	})
+}
