@@ -79,7 +79,7 @@ func (c *cli) exportVM(ctx context.Context, name, file, to string) error {
 		m.Disks = append(m.Disks, vmimport.Disk{Source: d.Path, Format: d.Format, Target: fmt.Sprintf("vd%c", 'a'+rune(i))})
 	}
 	for i, path := range p.CDROMs {
-		m.CDROMs = append(m.CDROMs, vmimport.Disk{Source: path, Target: fmt.Sprint(i)})
+		m.CDROMs = append(m.CDROMs, vmimport.Disk{Source: path, Format: "raw", Target: fmt.Sprint(i)})
 	}
 	firmware, err := guest.FindFirmware(p, cfg.StateDir)
 	if err != nil {

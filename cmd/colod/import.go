@@ -1,18 +1,15 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -26,9 +23,6 @@ import (
 
 // imagesDir is where imported images go: no package and no playbook removes anything there.
 const imagesDir = "/var/lib/colod-images"
-
-// maxDomain bounds the text of a libvirt domain.
-const maxDomain = 4 << 20
 
 type importOptions struct {
 	config, name, format, to, bridge, tap string
@@ -195,7 +189,7 @@ func (o *importOptions) addDisks(m *vmimport.Machine) error {
 		if err != nil {
 			return fmt.Errorf("import: --disk %s: %w", name, err)
 		}
-		m.Disks = append(m.Disks, vmimport.Disk{Source: path, Target: name})
+		m.Disks = append(m.Disks, vmimport.Disk{Source: path, Target: name, Named: true})
 	}
 	return nil
 }
@@ -250,71 +244,12 @@ func (c *cli) commonCPU(ctx context.Context, nodes []config.PairNode) string {
 	return placement.ChooseCPU(facts)
 }
 
-// fromProxmox reads a VM of Proxmox VE. Its storages are known on its host only.
-func fromProxmox(text []byte, source string) (*vmimport.Machine, error) {
-	storages, err := os.ReadFile(vmimport.ProxmoxStorages)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("import: %w", err)
-	}
-	id := strings.TrimSuffix(filepath.Base(source), ".conf")
-	if _, err := strconv.Atoi(id); err != nil {
-		id = ""
-	}
-	m, err := vmimport.FromProxmox(text, storages, id)
-	if err != nil {
-		return nil, fmt.Errorf("import: %w", err)
-	}
-	m.Differs = append(m.Differs, "a hook keeps Proxmox VE from starting the VM beside colod: see 'No second start' in existing-vms.md")
-	return m, nil
-}
-
-// readSource finds out what a file is.
-func readSource(ctx context.Context, source string, o importOptions) (*vmimport.Machine, error) {
-	var r io.Reader = os.Stdin
-	if source != "-" {
-		f, err := os.Open(source)
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("import: %s does not exist", source)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("import: %w", err)
-		}
-		defer f.Close()
-		head := make([]byte, 64<<10) // notes may stand before the settings
-		n, _ := f.ReadAt(head, 0)    // an unreadable one is said below
-		if !vmimport.IsDomain(head[:min(n, 64)]) && !vmimport.IsProxmox(head[:n]) || vmimport.IsOVF(head[:n]) {
-			if o.format == "" {
-				if m, err := vmimport.FromFile(ctx, source); m != nil || err != nil {
-					return m, err
-				}
-			}
-			path, err := filepath.Abs(source)
-			if err != nil {
-				return nil, err
-			}
-			base := filepath.Base(path)
-			return vmimport.ForImage(strings.TrimSuffix(base, filepath.Ext(base)), path, o.format), nil
-		}
-		r = f
-	}
-	text, err := io.ReadAll(io.LimitReader(r, maxDomain+1))
-	switch {
-	case err != nil:
-		return nil, fmt.Errorf("import: read the domain: %w", err)
-	case len(text) > maxDomain:
-		return nil, fmt.Errorf("import: the domain has more than %d bytes", maxDomain)
-	case len(bytes.TrimSpace(text)) == 0:
-		return nil, errors.New("import: there is no domain on standard input: is its name right in 'virsh dumpxml NAME | colod import -'?")
-	}
-	if vmimport.IsProxmox(text) && !vmimport.IsDomain(text) {
-		return fromProxmox(text, source)
-	}
-	return vmimport.FromDomain(text)
-}
-
 // importPlace is nodes, bridge and tap of a new pair.
 func importPlace(o importOptions, m *vmimport.Machine) (vmimport.Place, error) {
 	at := vmimport.Place{}
+	if len(m.Cards) > config.MaxCards {
+		return at, fmt.Errorf("import: the guest has %d network cards, and a pair can have %d: take some out", len(m.Cards), config.MaxCards)
+	}
 	cfg, err := config.LoadToExtend(o.config)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return at, fmt.Errorf("import: %w", err)

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// maxCards is how many network cards a guest may have.
-const maxCards = 8
+// MaxCards is how many network cards a guest may have.
+const MaxCards = 8
 
 // Cards are the guest's network cards. The first one is Network too.
 func (p *Pair) Cards() []Network {
@@ -72,8 +72,8 @@ func (ck checker) cards(p *Pair, key string, devices, macs map[string]string) {
 		ck.bad(list, "network is given too", "write the card of network as the first item of networks, and remove network")
 	case n == 0:
 		ck.bad(list, "the list is empty", "write one item per network card, with the keys of network")
-	case n > maxCards:
-		ck.bad(list, fmt.Sprintf("%d network cards are listed", n), fmt.Sprintf("list at most %d", maxCards))
+	case n > MaxCards:
+		ck.bad(list, fmt.Sprintf("%d network cards are listed", n), fmt.Sprintf("list at most %d", MaxCards))
 	}
 	var places []string
 	for i, n := range p.Cards() {

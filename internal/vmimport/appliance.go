@@ -14,7 +14,6 @@ import (
 	"hash"
 	"io"
 	"io/fs"
-	"maps"
 	"net/url"
 	"os"
 	"path"
@@ -30,10 +29,16 @@ import (
 // maxMembers bounds the files of an appliance. Those with most disks in chunks have some thousands.
 const maxMembers = 100_000
 
+// maxSparse bounds the sparse files of an archive, because each is searched from the archive's beginning.
+const maxSparse = 64
+
 // member is a file of an appliance: in its archive, or beside its description.
 type member struct {
 	path         string // of the file that has it
 	offset, size int64
+	stored       int64 // bytes that it takes in that file, at most
+	// sparse says that the archive leaves out its holes. offset then counts entries, not bytes.
+	sparse bool
 }
 
 // appliance is the files that belong to the description of a VM.
@@ -42,6 +47,8 @@ type appliance struct {
 	members map[string]member
 	dir     *os.Root // nil for an archive
 	sums    manifest // of its files, as far as it has one
+	// unreadSums is the number of lines in its manifests that are no checksums.
+	unreadSums int
 }
 
 // openOVA lists what an archive holds. Its names are only compared with those of the description: nothing is ever written to a file that
@@ -57,7 +64,8 @@ func openOVA(name string) (*appliance, error) {
 		return nil, err
 	}
 	a := &appliance{path: name, members: map[string]member{}}
-	for r := tar.NewReader(f); ; {
+	r := tar.NewReader(f)
+	for entry, sparse := int64(0), 0; ; entry++ {
 		h, err := r.Next()
 		if errors.Is(err, io.EOF) {
 			return a, nil
@@ -65,23 +73,38 @@ func openOVA(name string) (*appliance, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s is damaged or has not come whole: %w", name, err)
 		}
-		if h.Typeflag != tar.TypeReg {
+		if h.Typeflag != tar.TypeReg && h.Typeflag != tar.TypeGNUSparse {
 			continue
 		}
 		at, err := f.Seek(0, io.SeekCurrent)
 		if err != nil {
 			return nil, err
 		}
-		m := member{name, at, h.Size}
+		m := member{path: name, offset: at, size: h.Size, stored: min(h.Size, st.Size()-at)}
+		if m.sparse = isSparse(h); m.sparse {
+			if m.offset, sparse = entry, sparse+1; sparse > maxSparse {
+				return nil, fmt.Errorf("%s holds more than %d sparse files: unpack it (tar -xf %[1]s), and import the description in it", name, maxSparse)
+			}
+		}
 		key := path.Clean(h.Name)
 		if _, twice := a.members[key]; twice || len(a.members) == maxMembers {
 			return nil, fmt.Errorf("%s holds %q twice, or more than %d files: export the VM again", name, key, maxMembers)
 		}
-		if at+h.Size > st.Size() {
+		if !m.sparse && m.stored < m.size { // the next entry shows it for a sparse one
 			return nil, fmt.Errorf("%s has not come whole: %q ends behind its last byte; copy it again", name, key)
 		}
 		a.members[key] = m
 	}
+}
+
+// isSparse recognises the forms of GNU tar's --sparse: an entry type of its own, or pax records.
+func isSparse(h *tar.Header) bool {
+	for key := range h.PAXRecords {
+		if strings.HasPrefix(key, "GNU.sparse.") {
+			return true
+		}
+	}
+	return h.Typeflag == tar.TypeGNUSparse
 }
 
 // openFolder is for the description of an appliance that was unpacked.
@@ -121,7 +144,7 @@ func (a *appliance) find(name string) (member, error) {
 	if !st.Mode().IsRegular() {
 		return member{}, fmt.Errorf("%q, which belongs to %s, is no file", name, a.path)
 	}
-	return member{filepath.Join(a.dir.Name(), name), 0, st.Size()}, nil
+	return member{path: filepath.Join(a.dir.Name(), name), size: st.Size(), stored: st.Size()}, nil
 }
 
 // called is what a file is called that a description names by an address, as with %20 for a blank.
@@ -168,24 +191,48 @@ func (m member) copyTo(w io.Writer) error {
 		return err
 	}
 	defer f.Close()
-	_, err = io.Copy(w, io.NewSectionReader(f, m.offset, m.size))
+	if !m.sparse {
+		_, err = io.Copy(w, io.NewSectionReader(f, m.offset, m.size))
+		return err
+	}
+	r := tar.NewReader(f)
+	for range m.offset + 1 {
+		if _, err := r.Next(); err != nil {
+			return err
+		}
+	}
+	_, err = io.Copy(w, r)
 	return err
 }
 
 // checksum is a line of a manifest: SHA256(web1-disk1.vmdk)= 9f86...
-var checksum = lazyre.New(`(?m)^\s*(MD5|SHA-?1|SHA-?256|SHA-?384|SHA-?512)\s*\((.+)\)\s*=\s*([0-9a-fA-F]+)\s*$`)
+// OpenSSL 3 writes SHA2-256.
+var checksum = lazyre.New(`(?i)^(?:(MD5)|SHA(?:2?-)?(1|256|384|512))\s*\((.+)\)\s*=\s*([0-9a-f]+)$`)
 
 // manifest has the checksums of an appliance's files, by name.
 type manifest map[string]sum
 
 type sum struct{ kind, value string }
 
-func manifestOf(text []byte) manifest {
-	all := manifest{}
-	for _, m := range checksum().FindAllSubmatch(text, -1) {
-		all[path.Clean(string(m[2]))] = sum{strings.ReplaceAll(string(m[1]), "-", ""), strings.ToLower(string(m[3]))}
+// parseManifest reads a manifest, and counts the lines that are no checksums.
+func parseManifest(data []byte) (all manifest, unread int) {
+	text, err := decodeText(data)
+	if err != nil {
+		return nil, 1
 	}
-	return all
+	all = manifest{}
+	for line := range strings.Lines(string(text)) {
+		line = strings.TrimSpace(line)
+		switch m := checksum().FindStringSubmatch(line); {
+		case m != nil && m[1] != "":
+			all[path.Clean(m[3])] = sum{"MD5", strings.ToLower(m[4])}
+		case m != nil:
+			all[path.Clean(m[3])] = sum{"SHA" + m[2], strings.ToLower(m[4])}
+		case line != "":
+			unread++
+		}
+	}
+	return all, unread
 }
 
 func (s sum) hash() hash.Hash {
@@ -243,7 +290,7 @@ func (a *appliance) readSums() error {
 		names = []string{strings.TrimSuffix(filepath.Base(a.path), filepath.Ext(a.path)) + ".mf"}
 	}
 	for name := range a.members {
-		if strings.EqualFold(path.Ext(name), ".mf") {
+		if ending(name) == "mf" && !strings.HasPrefix(path.Base(name), "._") { // that is what macOS adds
 			names = append(names, name)
 		}
 	}
@@ -260,7 +307,11 @@ func (a *appliance) readSums() error {
 		if err != nil {
 			return err
 		}
-		maps.Copy(a.sums, manifestOf(text))
+		sums, unread := parseManifest(text)
+		a.unreadSums += unread
+		for name, s := range sums {
+			a.sums[a.called(name)] = s
+		}
 	}
 	return nil
 }
@@ -289,11 +340,22 @@ func (p *diskFiles) unpack(ctx context.Context, dir string, tell func(done int64
 			return nil, fmt.Errorf("unpack %s: %w", p.name, err)
 		}
 	}
-	if _, err := io.Copy(&filler{ctx: ctx, file: to}, r); err != nil {
+	n, err := io.Copy(&filler{ctx: ctx, file: to}, io.LimitReader(r, p.limit+1))
+	if err == nil && n > p.limit {
+		err = p.tooLarge()
+	}
+	if err == nil {
+		err = to.Truncate(n) // it may end with a hole
+	}
+	if err != nil {
 		to.Close()
 		return nil, fmt.Errorf("unpack %s: %w", p.name, err)
 	}
 	return to, nil
+}
+
+func (p *diskFiles) tooLarge() error {
+	return fmt.Errorf("it has more than %s, which is too much for the capacity in the description: export the VM again", megabytes(p.limit))
 }
 
 // number reads a number that a description may have written with blanks.

@@ -33,8 +33,11 @@ func FromDomain(text []byte) (*Machine, error) {
 		if errors.As(err, &syntax) {
 			return nil, fmt.Errorf("this is no libvirt domain: line %d: %s; write one with virsh dumpxml NAME, or import the disk image", syntax.Line, syntax.Msg)
 		}
-		if bytes.Contains(text, []byte("http://schemas.dmtf.org/ovf/")) {
+		switch rootElement(text) {
+		case "Envelope":
 			return nil, errors.New("this is the description of an appliance, whose disks are beside it: name its file (colod import web1.ovf)")
+		case "VirtualBox":
+			return nil, errors.New("this is a VM of VirtualBox: export it as an appliance there (VBoxManage export NAME -o NAME.ova), or import the disk image")
 		}
 		return nil, fmt.Errorf("this is no libvirt domain: %w; write one with virsh dumpxml NAME, or import the disk image", err)
 	}
@@ -201,7 +204,9 @@ func (m *Machine) disks(d *libvirtxml.Domain) error {
 		if k.ReadOnly != nil {
 			m.differs("disk %s is read-only in the domain; colod lets the guest write its copy", from.Target)
 		}
-		all = insert(all, from)
+		if all = insert(all, from); len(all) > disk.MaxDisks {
+			return errManyDisks
+		}
 	}
 	m.bus(bootFirst(all), slices.ContainsFunc(d.Devices.Controllers, func(c libvirtxml.DomainController) bool { return c.Type == "scsi" && c.Model == "virtio-scsi" }))
 	if len(m.Disks) == 0 && m.Kernel == "" {
@@ -313,10 +318,10 @@ func (m *Machine) medium(k *libvirtxml.DomainDisk, name string) {
 	switch file := k.Source.File; {
 	case file == nil:
 		m.differs("%s %s is not carried over: its image is not a file", k.Device, name)
-	case k.Device != "cdrom" || format != "raw":
+	case k.Device != "cdrom":
 		m.differs("%s %s (%s) is not carried over", k.Device, name, file.File)
 	default:
-		m.CDROMs = append(m.CDROMs, Disk{Source: file.File, Target: name})
+		m.CDROMs = append(m.CDROMs, Disk{Source: file.File, Format: format, Target: name})
 	}
 }
 

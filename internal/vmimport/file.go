@@ -1,10 +1,8 @@
 package vmimport
 
 import (
-	"bytes"
 	"context"
 	"fmt"
-	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -19,19 +17,11 @@ func FromFile(ctx context.Context, name string) (*Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	f, err := os.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	head := make([]byte, 64<<10)
-	n, _ := f.ReadAt(head, 0) // a shorter file has less
-	f.Close()
-	head = head[:n]
-	short := strings.TrimSuffix(filepath.Base(name), filepath.Ext(name))
-	switch {
-	case n > 512 && string(head[257:262]) == "ustar" && !bytes.Equal(head[510:512], []byte{0x55, 0xaa}):
+	short := stem(name)
+	switch kind := KindOf(firstBytes(name, HeadSize)); kind {
+	case KindOVA:
 		return fromOVA(name, short)
-	case IsOVF(head), isVMX(head):
+	case KindOVF, KindVMX:
 		a, err := openFolder(name)
 		if err != nil {
 			return nil, err
@@ -45,18 +35,13 @@ func FromFile(ctx context.Context, name string) (*Machine, error) {
 		if err != nil {
 			return nil, err
 		}
-		if IsOVF(head) {
+		if kind == KindOVF {
 			return fromOVF(text, a, filepath.Base(name), short)
 		}
 		return FromVMX(text, a, short)
+	default:
+		return fromBackup(ctx, name)
 	}
-	return fromBackup(ctx, name)
-}
-
-// IsOVF tells the description of an appliance from a domain of libvirt by the first bytes of a file.
-func IsOVF(head []byte) bool {
-	plain := bytes.ReplaceAll(head, []byte{0}, nil) // of UTF-16
-	return IsDomain(head) && bytes.Contains(plain, []byte("Envelope")) && bytes.Contains(bytes.ToLower(plain), []byte("/ovf/envelope"))
 }
 
 func fromOVA(name, short string) (*Machine, error) {

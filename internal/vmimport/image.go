@@ -71,6 +71,9 @@ func inspect(ctx context.Context, path string, p *part, format string, inUse boo
 			return nil, fmt.Errorf("image %s: %w", path, err)
 		}
 	}
+	if p != nil && !p.blank && format == "" && img.isDescriptor() {
+		return nil, errExtents(p, path)
+	}
 	args := []string{"info", "--output=json"}
 	// Which files it needs is the question, so all may be read, and those of other hosts if a person says that there is a header.
 	may := cell.Spec{Read: []string{"/"}, Network: format != ""}
@@ -106,6 +109,9 @@ func inspect(ctx context.Context, path string, p *part, format string, inUse boo
 	case p != nil && info.Backing+info.Specific.Data.DataFile != "":
 		return nil, fmt.Errorf("image %s in %s needs another file, %s: export the VM without snapshots", p.name, path,
 			info.Backing+info.Specific.Data.DataFile)
+	case p != nil && slices.ContainsFunc(info.named(), func(f string) bool { return !strings.HasPrefix(f, "json:") }):
+		// The image's own range of the archive is named so, see named. QEMU makes a path of any other extent.
+		return nil, errExtents(p, path)
 	}
 	img.Format, img.Size, img.Used, img.Backing, img.chain = info.Format, info.Size, info.Used, info.Backing, chain
 	for _, s := range info.Snapshots {
@@ -114,7 +120,7 @@ func inspect(ctx context.Context, path string, p *part, format string, inUse boo
 	if p != nil {
 		return img, nil
 	}
-	img.Others, img.Doubt = others(path, format, chain)
+	img.Others, img.Doubt = namedFiles(path, format, chain)
 	img.files = append(img.files, img.Others...)
 	for _, part := range chain {
 		img.files = append(img.files, part.Path)
@@ -125,6 +131,24 @@ func inspect(ctx context.Context, path string, p *part, format string, inUse boo
 	// That is how it was named, see named.
 	img.files = slices.DeleteFunc(img.files, func(f string) bool { return strings.HasPrefix(f, "json:") })
 	return img, nil
+}
+
+// isDescriptor recognises a VMDK that is only a list of other files. qemu-img would open them.
+func (i *Image) isDescriptor() bool {
+	r, done, err := i.content()
+	if err != nil {
+		return false
+	}
+	defer done()
+	head := make([]byte, 2048)
+	n, _ := r.ReadAt(head, 0) // it may be shorter
+	text, _, _ := bytes.Cut(head[:n], []byte{0})
+	return bytes.Contains(text, []byte("createType"))
+}
+
+// errExtents refuses a disk in an archive that has its data in other files, which would be the host's.
+func errExtents(p *part, archive string) error {
+	return fmt.Errorf("image %s in %s has its data in other files: if the archive holds them, unpack it (tar -xf %[2]s), and import the description in it", p.name, archive)
 }
 
 // imageInfo is what qemu-img says of one image of a chain.
@@ -149,48 +173,6 @@ type imageInfo struct {
 			} `json:"extents"`
 		} `json:"data"`
 	} `json:"format-specific"`
-}
-
-// others are the files that the headers of a chain of images name. Whoever may write an image can write a header into it, also the guest of a raw disk. So an
-// import copies such a file only if a person has said that there is a header; else a guest could find any file of the host on its disk.
-func others(path, format string, chain []imageInfo) (all []string, doubt error) {
-	known := format != ""
-	for i := range chain {
-		info := &chain[i]
-		files := []string{info.Specific.Data.DataFile, info.Backing}
-		for _, e := range info.Specific.Data.Extents {
-			if e.Path != info.Path && !isPart(info.Path, e.Path) {
-				files = append(files, e.Path)
-			}
-		}
-		for _, file := range files {
-			if file == "" {
-				continue
-			}
-			all = append(all, file)
-			switch {
-			case known || doubt != nil:
-			case i == 0 && info.Format == "vmdk" && file == info.Backing:
-				doubt = fmt.Errorf("image %s has only what was written since a snapshot, and needs %s: delete the VM's snapshots in VMware "+
-					"first, which merges them. "+
-					"If you know that it names the right files, name its format (--format vmdk)", path, file)
-			case i == 0:
-				doubt = fmt.Errorf("image %s names another file, whose content would get to the guest's disk: %s; if that is right, name the format of the image (--format %s; "+
-					"in a domain <driver name='qemu' type='%[3]s'/>)", path, file, info.Format)
-			default:
-				doubt = fmt.Errorf("backing file %s names another file, whose content would get to the guest's disk: %s; if that is right, write the format of the backing file into %s "+
-					"(qemu-img rebase -u -F %s -b %[1]s %[3]s)", info.Path, file, chain[i-1].Path, info.Format)
-			}
-		}
-		known = info.BackingFormat != ""
-	}
-	return all, doubt
-}
-
-// isPart is whether a file is a part of VMware's disk by its name, such as web1-flat.vmdk or web1-s001.vmdk of web1.vmdk.
-func isPart(disk, part string) bool {
-	base := strings.TrimSuffix(filepath.Base(disk), filepath.Ext(disk))
-	return (part == filepath.Base(part) || filepath.Dir(part) == filepath.Dir(disk)) && strings.HasPrefix(filepath.Base(part), base+"-")
 }
 
 // isCD looks for the volume descriptor of ISO 9660. An image that boots as a disk too has a partition table.

@@ -13,11 +13,15 @@ import (
 	"syscall"
 
 	"colod/qmp"
+	"colod/qmp/disk"
 )
 
 // Fill looks at the source of each disk and CD, and chooses where its copy goes: DIR/NAME.qcow2, DIR/NAME-vdb.qcow2 and so on. Nothing is
 // written.
 func (m *Machine) Fill(ctx context.Context, dir string) error {
+	if len(m.Disks) > disk.MaxDisks {
+		return errManyDisks
+	}
 	for i := range m.Disks {
 		d := &m.Disks[i]
 		if err := d.there(); err != nil {
@@ -39,30 +43,69 @@ func (m *Machine) Fill(ctx context.Context, dir string) error {
 		m.differs("the image is of another hypervisor: the guest needs the drivers virtio_pci, virtio_blk or virtio_scsi, and virtio_net " +
 			"in its initial RAM disk (docs/existing-vms.md, Another hypervisor)")
 	}
-	if err := m.fillCDROMs(dir); err != nil {
+	if err := m.fillCDROMs(ctx, dir); err != nil {
 		return err
 	}
-	return m.fillFirmware(ctx, dir)
+	if err := m.fillFirmware(ctx, dir); err != nil || m.InUse {
+		return err
+	}
+	return m.rejectRunning(ctx)
 }
 
 // fillDisk is Fill for the source of one disk.
 func (m *Machine) fillDisk(ctx context.Context, d *Disk) error {
 	img, err := inspectDisk(ctx, d.Source, d.part, d.Format, m.InUse)
 	if err == nil {
-		err = img.Doubt
+		err = m.rejectNamedFiles(d, img)
 	}
 	if err == nil {
 		err = img.whole(ctx)
+	}
+	if err == nil {
+		err = m.compareCapacity(d, img)
 	}
 	if err != nil {
 		return err
 	}
 	d.files, d.Format, d.Size = img.files, img.Format, (img.Size+1023)&^1023 // the configuration has no smaller unit
+	if err := d.rejectOldState(); err != nil {
+		return err
+	}
 	if len(img.Others) > 0 {
 		m.differs("disk %s also gets the content of the files that its image names: %s", d.Target, strings.Join(img.Others, ", "))
 	}
 	if len(img.Snapshots) > 0 {
 		m.differs("the snapshots within the image of disk %s are not copied: %s", d.Target, strings.Join(img.Snapshots, ", "))
+	}
+	return nil
+}
+
+// rejectNamedFiles refuses an image that names files which may not belong to it. Nobody can confirm
+// those of a disk that another hypervisor's description names.
+func (m *Machine) rejectNamedFiles(d *Disk, img *Image) error {
+	doubt := new(doubtError)
+	switch {
+	case !m.foreign || d.Named:
+	case img.Backing != "":
+		return fmt.Errorf("image %s has only what was written since a snapshot, and needs %s: delete the VM's snapshots in VMware "+
+			"first, which merges them, or import this image without its description", img.Path, img.Backing)
+	case errors.As(img.Doubt, &doubt):
+		return fmt.Errorf("image %s has its data in %s, which is no .vmdk file in its directory: put the file itself beside it, not a link",
+			img.Path, doubt.file)
+	}
+	return img.Doubt
+}
+
+// compareCapacity compares an image with what the description of its appliance says. A raw image
+// that was cut off looks like a smaller disk.
+func (m *Machine) compareCapacity(d *Disk, img *Image) error {
+	switch {
+	case img.Size > d.Size-1024:
+	case img.Format == "raw" && img.Size < d.fileSize:
+		return fmt.Errorf("image %s has not come whole: it has %d bytes, and its description says %d; copy it again", d.Title(), img.Size, d.fileSize)
+	default:
+		m.differs("disk %s gets the size of its image, %s, and the description says %s: colod enlarges it if you raise its size",
+			d.Target, megabytes(img.Size), megabytes(d.Size))
 	}
 	return nil
 }
@@ -79,7 +122,7 @@ func (d *Disk) there() error {
 
 // fillCDROMs is Fill for the CDs: DIR/NAME-cdrom.iso, DIR/NAME-cdrom2.iso and so on. One whose image is gone, as that of an
 // installation may be, is left out.
-func (m *Machine) fillCDROMs(dir string) error {
+func (m *Machine) fillCDROMs(ctx context.Context, dir string) error {
 	var there []Disk
 	for _, d := range m.CDROMs {
 		size, err := qmp.CDROMSize(d.Source)
@@ -91,8 +134,11 @@ func (m *Machine) fillCDROMs(dir string) error {
 		if len(there) > 0 {
 			number = fmt.Sprint(len(there) + 1)
 		}
-		d.Format, d.Size = "raw", size
-		if err := d.image().wholeCD(); err != nil {
+		if len(there) == qmp.MaxCDROMs {
+			return fmt.Errorf("the guest has more than %d CDs, which is the most that a pair can have", qmp.MaxCDROMs)
+		}
+		d.Size = size
+		if err := m.fillCD(ctx, &d); err != nil {
 			return fmt.Errorf("CD %s: %w", d.Target, err)
 		}
 		d.Path = filepath.Join(dir, m.files()+"-cdrom"+number+".iso")
@@ -100,6 +146,32 @@ func (m *Machine) fillCDROMs(dir string) error {
 	}
 	m.CDROMs = there
 	return nil
+}
+
+// fillCD looks at the image of one CD. The guest gets a raw copy, so an image in another format is converted.
+func (m *Machine) fillCD(ctx context.Context, d *Disk) error {
+	if d.Format == "" {
+		if err := rejectPacked(d.Source, firstBytes(d.Source, 512)); err != nil {
+			return err
+		}
+	}
+	if d.Format != "raw" {
+		img, err := inspect(ctx, d.Source, nil, d.Format, true) // VMs only read it
+		if err == nil {
+			err = img.Doubt
+		}
+		if err != nil {
+			return err
+		}
+		if d.Format = img.Format; d.Format != "raw" {
+			d.files, d.Size = img.files, img.Size
+			if len(img.Others) > 0 {
+				m.differs("CD %s also gets the content of the files that its image names: %s", d.Target, strings.Join(img.Others, ", "))
+			}
+			return img.whole(ctx)
+		}
+	}
+	return d.image().wholeCD()
 }
 
 // fillFirmware is Fill for the UEFI variables, which go to DIR/NAME-vars.fd. Those of a guest that was never started are not there yet.
@@ -158,6 +230,10 @@ func (m *Machine) BeginCopies(ctx context.Context, progress Progress) error {
 			return err
 		}
 	}
+	sources := m.sourceStates()
+	if err := m.rejectRunning(ctx); err != nil {
+		return err
+	}
 	if err := m.fits(ctx); err != nil {
 		return err
 	}
@@ -183,6 +259,9 @@ func (m *Machine) BeginCopies(ctx context.Context, progress Progress) error {
 			}
 			m.copies = append(m.copies, c)
 		}
+	}
+	if err := m.rejectChanged(ctx, sources); err != nil {
+		return errors.Join(err, m.Forget())
 	}
 	return nil
 }

@@ -35,12 +35,14 @@ type Machine struct {
 	Agent   bool // the guest has a port for its QEMU guest agent
 	Disks   []Disk
 	Bus     disk.Bus // with SCSI the guest knows its disks as sda, sdb, ..., not vda
-	CDROMs  []Disk   // only read, and copied as they are
+	CDROMs  []Disk   // only read, and copied as raw images
 	Windows bool     // the guest's system
 	UEFI    bool     // the guest boots by UEFI, not BIOS
 	NVRAM   []Disk   // its UEFI variables, if there are any: one file, which is copied as it is
 	InUse   bool     // Fill also looks at images that a running VM uses
 	Differs []string // what will differ from the source, or is not carried over
+	// Stopped asks the VM's hypervisor, and fails if the VM runs; nil if there is nobody to ask.
+	Stopped func(ctx context.Context) error
 
 	foreign   bool     // of another hypervisor than KVM
 	otherBoot bool     // the source does not say by which firmware the guest boots
@@ -68,17 +70,20 @@ type Card struct {
 
 // Disk is one disk of the guest.
 type Disk struct {
-	Source string   // image that is copied
-	Format string   // of the source; "" if it is to be found out
-	Target string   // such as vda; for messages
-	Path   string   // of the copy
-	Size   int64    // bytes
-	Was    string   // name in the guest, if Target is another one
-	Only   int64    // the copy has only this number of bytes; 0 for all
-	Wake   string   // command that makes the source appear if it is not there
-	Doing  string   // what CopyDisks does with it at the moment
-	files  []string // as those of Image
-	part   *part    // as that of Image
+	Source string // image that is copied
+	Format string // of the source; "" if it is to be found out
+	Target string // such as vda; for messages
+	Path   string // of the copy
+	Size   int64  // bytes
+	Was    string // name in the guest, if Target is another one
+	Only   int64  // the copy has only this number of bytes; 0 for all
+	Wake   string // command that makes the source appear if it is not there
+	Doing  string // what CopyDisks does with it at the moment
+	Named  bool   // a person has named the source, not the description of a VM
+	// fileSize is the length of its file that the description of an appliance declares; 0 for none.
+	fileSize int64
+	files    []string // as those of Image
+	part     *part    // as that of Image
 }
 
 // Title names the disk's image for people.
@@ -93,6 +98,9 @@ func (d Disk) image() *Image {
 	return &Image{Path: d.Source, Format: d.Format, Size: d.Size, files: d.files, part: d.part}
 }
 
+// errManyDisks ends the reading of a description early: each disk costs a look at all the others.
+var errManyDisks = fmt.Errorf("it has more than %d disks, which is the most that a pair can have", disk.MaxDisks)
+
 func (m *Machine) differs(format string, args ...any) {
 	m.Differs = append(m.Differs, fmt.Sprintf(format, args...))
 }
@@ -101,7 +109,7 @@ func (m *Machine) differs(format string, args ...any) {
 func ForImage(name, path, format string) *Machine {
 	m := &Machine{
 		Type: "pc", SMP: 1, Memory: 1 << 30, otherBoot: true, onlyImage: true, Cards: []Card{{MAC: newMAC(), PCI: "03.0", other: true}},
-		Disks: []Disk{{Source: path, Format: format, Target: "vda"}},
+		Disks: []Disk{{Source: path, Format: format, Target: "vda", Named: true}},
 	}
 	m.call(name)
 	m.differs("the guest gets 1 processor and 1 GiB of memory: change vm.smp and vm.memory to what it needs")

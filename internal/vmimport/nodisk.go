@@ -3,8 +3,6 @@ package vmimport
 import (
 	"bytes"
 	"fmt"
-
-	"colod/internal/lazyre"
 )
 
 // smallestDisk is less than any disk that a system is installed on, and the least that a pair's disk may have.
@@ -12,18 +10,16 @@ const smallestDisk = 1 << 20
 
 // packed are files that hold a disk image and are none. qemu-img takes them for raw disks.
 var packed = []struct {
-	at         int
 	mark       string
 	what, cure string // cure has a place for the path
 }{
-	{257, "ustar", "an archive, as of an OVA", "unpack it (tar -xf %s), and take the disk image in it"},
-	{0, "\x1f\x8b", "compressed", "unpack it first (gunzip -k %s)"},
-	{0, "\xfd7zXZ\x00", "compressed", "unpack it first (unxz -k %s)"},
-	{0, "\x28\xb5\x2f\xfd", "compressed", "unpack it first (unzstd %s)"},
-	{0, "BZh", "compressed", "unpack it first (bunzip2 -k %s)"},
-	{0, "PK\x03\x04", "a ZIP archive", "unpack it (unzip %s), and take the disk image in it"},
-	{0, "7z\xbc\xaf\x27\x1c", "a 7-Zip archive", "unpack it (7z x %s), and take the disk image in it"},
-	{0, "VMA\x00", "a backup of Proxmox", "unpack it there (vma extract %s DIRECTORY), and take the disk image in it"},
+	{"\x1f\x8b", "compressed", "unpack it first (gunzip -k %s)"},
+	{"\xfd7zXZ\x00", "compressed", "unpack it first (unxz -k %s)"},
+	{"\x28\xb5\x2f\xfd", "compressed", "unpack it first (unzstd %s)"},
+	{"BZh", "compressed", "unpack it first (bunzip2 -k %s)"},
+	{"PK\x03\x04", "a ZIP archive", "unpack it (unzip %s), and take the disk image in it"},
+	{"7z\xbc\xaf\x27\x1c", "a 7-Zip archive", "unpack it (7z x %s), and take the disk image in it"},
+	{"VMA\x00", "a backup of Proxmox", "unpack it there (vma extract %s DIRECTORY), and take the disk image in it"},
 }
 
 // noDisk is why a file that qemu-img takes for a raw disk is none.
@@ -38,10 +34,8 @@ func (i *Image) noDisk() error {
 	if head[510] == 0x55 && head[511] == 0xaa {
 		return nil // a boot sector, whatever its program begins with
 	}
-	for _, p := range packed {
-		if p.at < n && bytes.HasPrefix(head[p.at:n], []byte(p.mark)) {
-			return fmt.Errorf("image %s is %s: "+p.cure, i.Path, p.what, i.Path)
-		}
+	if err := rejectPacked(i.Path, head[:n]); err != nil {
+		return err
 	}
 	if isVMX(head[:n]) {
 		return fmt.Errorf("%s describes a VM of VMware: take its disk image (.vmdk)", i.Path)
@@ -52,12 +46,15 @@ func (i *Image) noDisk() error {
 	return nil
 }
 
-// xmlBegins is the beginning of an XML text. Images of VirtualBox begin with "<<<".
-var xmlBegins = lazyre.New(`^\s*<[?!A-Za-z]`)
-
-// IsDomain tells a libvirt domain from a disk image by the first bytes of a file.
-func IsDomain(head []byte) bool {
-	head = bytes.ReplaceAll(head, []byte{0}, nil) // of UTF-16
-	head = bytes.TrimLeft(head, "\xff\xfe\xef\xbb\xbf")
-	return xmlBegins().Match(head)
+// rejectPacked refuses an archive or a compressed file, by its first bytes.
+func rejectPacked(path string, head []byte) error {
+	if isTar(head) {
+		return fmt.Errorf("image %s is an archive, as of an OVA: unpack it (tar -xf %[1]s), and take the disk image in it", path)
+	}
+	for _, p := range packed {
+		if bytes.HasPrefix(head, []byte(p.mark)) {
+			return fmt.Errorf("image %s is %s: "+p.cure, path, p.what, path)
+		}
+	}
+	return nil
 }

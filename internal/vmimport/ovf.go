@@ -2,329 +2,246 @@ package vmimport
 
 import (
 	"cmp"
-	"encoding/xml"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
-
-	"colod/internal/lazyre"
-	"colod/internal/usertext"
 )
 
 // maxText bounds each description of a VM.
 const maxText = 4 << 20
 
-// envelope is the description of an appliance (DSP0243). The fields name no namespaces: tools differ in their prefixes, and old ones in
-// the addresses too.
-type envelope struct {
-	XMLName    xml.Name `xml:"Envelope"`
-	References []struct {
-		ID          string `xml:"id,attr"`
-		Name        string `xml:"href,attr"`
-		Compression string `xml:"compression,attr"`
-		Chunk       string `xml:"chunkSize,attr"`
-	} `xml:"References>File"`
-	Images []struct {
-		ID       string `xml:"diskId,attr"`
-		File     string `xml:"fileRef,attr"`
-		Parent   string `xml:"parentRef,attr"`
-		Capacity string `xml:"capacity,attr"`
-		Unit     string `xml:"capacityAllocationUnits,attr"`
-	} `xml:"DiskSection>Disk"`
-	Choices []struct {
-		ID      string `xml:"id,attr"`
-		Default bool   `xml:"default,attr"`
-	} `xml:"DeploymentOptionSection>Configuration"`
-	Systems []system `xml:"VirtualSystem"`
-	Several []system `xml:"VirtualSystemCollection>VirtualSystem"`
-}
-
-type system struct {
-	ID         string `xml:"id,attr"`
-	Name       string
-	System     string     `xml:"OperatingSystemSection>Description"`
-	Properties []property `xml:"ProductSection>Property"`
-	Hardware   []struct {
-		Items    []item `xml:"Item"`
-		Storage  []item `xml:"StorageItem"`      // of OVF 2
-		Ethernet []item `xml:"EthernetPortItem"` // of OVF 2
-		Settings []struct {
-			Key   string `xml:"key,attr"`
-			Value string `xml:"value,attr"`
-		} `xml:"Config"` // of VMware
-	} `xml:"VirtualHardwareSection"`
-	VirtualBox *struct {
-		Hardware struct {
-			Firmware struct {
-				Kind string `xml:"type,attr"`
-			}
-			Clock clock `xml:"RTC"`
-			Cards []struct {
-				On  bool   `xml:"enabled,attr"`
-				MAC string `xml:"MACAddress,attr"`
-			} `xml:"Network>Adapter"`
-		}
-		Clock clock `xml:"Platform>RTC"` // since VirtualBox 7.1
-	} `xml:"Machine"`
-}
-
-// clock has local time unless VirtualBox says UTC.
-type clock struct {
-	Kind string `xml:"localOrUTC,attr"`
-}
-
-type property struct {
-	Key string `xml:"key,attr"`
-}
-
-// item is a piece of hardware.
-type item struct {
-	Choice     string `xml:"configuration,attr"`
-	Kind       string `xml:"ResourceType"`
-	Subtype    string `xml:"ResourceSubType"`
-	ID         string `xml:"InstanceID"`
-	OldID      string `xml:"InstanceId"` // before OVF 1.0
-	Parent     string
-	Place      string `xml:"AddressOnParent"`
-	Address    string
-	Name       string `xml:"ElementName"`
-	Host       string `xml:"HostResource"`
-	Connection string
-	Quantity   string `xml:"VirtualQuantity"`
-	Unit       string `xml:"AllocationUnits"`
-}
-
-// Kinds of hardware, as the standard numbers them (CIM_ResourceAllocationSettingData.ResourceType).
-const (
-	kindProcessor = "3"
-	kindMemory    = "4"
-	kindIDE       = "5"
-	kindSCSI      = "6"
-	kindEthernet  = "10"
-	kindFloppy    = "14"
-	kindCD        = "15"
-	kindDVD       = "16"
-	kindDisk      = "17"
-	kindStorage   = "20" // SATA, or NVMe
-	kindSerial    = "21"
-	kindUSB       = "23"
-	kindScreen    = "24"
-)
-
 // ovf is the VM of an appliance while its description is read.
 type ovf struct {
 	*Machine
-	envelope
-	files  *appliance
-	system *system
+	files    *appliance
+	envelope *element
+	system   *element // the VirtualSystem
+	hardware *element // its VirtualHardwareSection
+	// scopes are the envelope, the collections that hold the system, and the system. Each has sections.
+	scopes []*element
+	choice string // the deployment option that the guest gets
 	images []diskFiles
-}
-
-// diskFiles are the files of one disk.
-type diskFiles struct {
-	name   string
-	pieces []member
-	gzip   bool
-	part   *part // that has to be unpacked; nil if there is nothing to do
 }
 
 // FromOVF reads the description of an appliance, whose disks are among files. otherwise is the VM's name if the description has none.
 func FromOVF(text []byte, files *appliance, otherwise string) (*Machine, error) {
-	text, err := usertext.Decode(text)
-	if text == nil {
-		return nil, fmt.Errorf("this is no description of an appliance: %w", err)
-	}
-	o := &ovf{Machine: &Machine{SMP: 1, Type: "pc", foreign: true, otherBoot: true}, files: files}
-	if err := xml.Unmarshal(declaration().ReplaceAll(text, nil), &o.envelope); err != nil {
-		return nil, fmt.Errorf("the description of the appliance cannot be read: %w", err)
-	}
-	all := append(o.Systems, o.Several...)
-	switch {
-	case len(all) == 0:
-		return nil, errors.New("the appliance describes no VM: if it is of a version before OVF 1.0, export it again")
-	case len(all) > 1:
-		var names []string
-		for i := range all {
-			names = append(names, cmp.Or(all[i].Name, all[i].ID))
-		}
-		return nil, fmt.Errorf("the appliance holds several VMs (%s): export each one for itself", strings.Join(names, ", "))
-	}
-	o.system = &all[0]
-	o.call(cmp.Or(strings.TrimSpace(o.system.Name), o.system.ID, otherwise))
-	o.Windows = strings.Contains(o.system.System, "Windows")
-	items, err := o.items()
-	if err == nil {
-		err = o.hardware(items)
-	}
-	if err == nil {
-		err = o.disks(items)
-	}
+	envelope, err := parseEnvelope(text)
 	if err != nil {
+		return nil, err
+	}
+	o := &ovf{Machine: &Machine{SMP: 1, Type: "pc", foreign: true, otherBoot: true}, files: files, envelope: envelope}
+	if err := o.findSystem(); err != nil {
+		return nil, err
+	}
+	o.call(cmp.Or(o.system.text("Name"), o.system.attribute("id"), otherwise))
+	if err := o.readSystem(); err != nil {
 		return nil, fmt.Errorf("appliance %s: %w", o.Name, err)
 	}
-	o.settings()
 	o.prepare = o.unpack
 	return o.Machine, nil
 }
 
-// items are the hardware of the appliance's usual size: some are offered in several.
-func (o *ovf) items() ([]item, error) {
-	choice := ""
+// findSystem finds the only VM, however deep collections are nested.
+func (o *ovf) findSystem() error {
 	var names []string
-	for i, c := range o.Choices {
-		if names = append(names, c.ID); i == 0 || c.Default {
-			choice = c.ID
+	o.envelope.walk(func(e *element) {
+		if e.kind() == "VirtualSystem" {
+			o.system, names = e, append(names, cmp.Or(e.text("Name"), e.attribute("id")))
+		}
+	})
+	switch {
+	case len(names) == 0:
+		return errors.New("the appliance describes no VM (VirtualSystem): import its disk image")
+	case len(names) > 1:
+		return fmt.Errorf("the appliance holds several VMs (%s): export each one for itself", strings.Join(names, ", "))
+	}
+	o.envelope.walk(func(e *element) {
+		if e == o.envelope || e == o.system || e.kind() == "VirtualSystemCollection" {
+			o.scopes = append(o.scopes, e)
+		}
+	})
+	return nil
+}
+
+func (o *ovf) readSystem() error {
+	if len(o.sections("EncryptionSection")) > 0 {
+		return errors.New("its files are encrypted (EncryptionSection): export it again without encryption")
+	}
+	if err := o.readOperatingSystem(); err != nil {
+		return err
+	}
+	o.chooseOption()
+	if err := o.chooseHardware(); err != nil {
+		return err
+	}
+	items, err := o.items()
+	if err != nil {
+		return err
+	}
+	if err := o.readHardware(items); err != nil {
+		return err
+	}
+	if err := o.disks(items); err != nil {
+		return err
+	}
+	o.readFirmware()
+	o.nameSections()
+	return nil
+}
+
+// sections returns the elements at the end of a path in all scopes.
+func (o *ovf) sections(path ...string) (all []*element) {
+	for _, scope := range o.scopes {
+		all = append(all, scope.all(path...)...)
+	}
+	return all
+}
+
+// windowsTypes are the versions of Windows since NT in CIM_OperatingSystem.OSType.
+var windowsTypes = strings.Fields("18 58 67 69 70 71 72 73 74 75 76 77 103 105 111 112 113 114 115 116")
+
+func (o *ovf) readOperatingSystem() error {
+	section := o.system.first("OperatingSystemSection")
+	vendorType := strings.ToLower(cmp.Or(section.attribute("osType"), section.text("OSType")))
+	if strings.HasPrefix(vendorType, "arm-") || strings.HasSuffix(vendorType, "_arm64") {
+		return fmt.Errorf("its system is for ARM processors (%s), and colod runs x86_64 guests only", vendorType)
+	}
+	description := strings.ToLower(section.text("Description"))
+	o.Windows = strings.HasPrefix(vendorType, "win") || strings.Contains(description, "windows") ||
+		vendorType == "" && description == "" && slices.Contains(windowsTypes, section.attribute("id"))
+	return nil
+}
+
+// chooseOption takes the appliance's default size, or else its first one.
+func (o *ovf) chooseOption() {
+	var names []string
+	for i, c := range o.sections("DeploymentOptionSection", "Configuration") {
+		if names = append(names, c.attribute("id")); i == 0 || isTrue(c.attribute("default")) {
+			o.choice = c.attribute("id")
 		}
 	}
 	if len(names) > 1 {
 		o.differs("the appliance is offered in the sizes %s: the guest gets %s; set vm.smp and vm.memory for another one",
-			strings.Join(names, ", "), choice)
+			strings.Join(names, ", "), o.choice)
 	}
-	if len(o.system.Hardware) == 0 {
-		return nil, errors.New("its description has no hardware (VirtualHardwareSection)")
-	}
-	h := o.system.Hardware[0]
-	var all []item
-	for _, i := range slices.Concat(h.Items, h.Storage, h.Ethernet) {
-		if i.ID = cmp.Or(i.ID, i.OldID); i.Choice == "" || slices.Contains(strings.Fields(i.Choice), choice) {
-			all = slices.DeleteFunc(all, func(other item) bool { return other.ID == i.ID && i.Choice != "" }) // it stands for that one
-			all = append(all, i)
-		}
-	}
-	return all, nil
 }
 
-// hardware is all but the disks.
-func (o *ovf) hardware(items []item) error {
-	for _, i := range items {
-		switch strings.TrimSpace(i.Kind) {
-		case kindProcessor:
-			n, err := number(i.Quantity)
-			if err != nil || n == 0 || n > 255 {
-				return fmt.Errorf("processors: %q is no number from 1 to 255", i.Quantity)
-			}
-			o.SMP = int(n)
-		case kindMemory:
-			n, err := amount(i.Quantity, cmp.Or(i.Unit, "MB"))
-			if err != nil || n < 1<<20 {
-				return fmt.Errorf("memory: %q %s is no amount of memory", i.Quantity, i.Unit)
-			}
-			o.Memory = (n + 1<<20 - 1) >> 20 << 20
-		case kindEthernet:
-			o.card(i)
-		case kindCD, kindDVD:
-			if i.Host != "" {
-				o.differs("CD %s is not carried over: give its image with --cdrom", i.Name)
-			}
-		case kindScreen:
-			if o.Windows {
-				break // it gets one
-			}
-			o.differs("the screen is not carried over: use colod console, or set vm.screen to true")
-		case kindIDE, kindSCSI, kindStorage, kindFloppy, kindUSB, kindDisk, kindSerial, "1":
-		default:
-			o.differs("not carried over: %s", cmp.Or(i.Name, i.Subtype, "hardware of kind "+i.Kind))
-		}
+// applies reports whether an element belongs to the chosen deployment option.
+func (o *ovf) applies(e *element) bool {
+	options := strings.Fields(e.attribute("configuration"))
+	return len(options) == 0 || slices.Contains(options, o.choice)
+}
+
+// chooseHardware takes the hardware for KVM if the appliance describes that of several hypervisors.
+func (o *ovf) chooseHardware() error {
+	all := o.system.all("VirtualHardwareSection")
+	if len(all) == 0 {
+		return errors.New("its description has no hardware (VirtualHardwareSection)")
 	}
-	if o.Memory == 0 {
-		return errors.New("its description does not say how much memory it has")
-	}
-	if len(o.Cards) == 0 {
-		o.Cards = []Card{{MAC: newMAC(), PCI: "03.0", other: true}}
-		o.differs("the appliance has no network card, and the guest gets one")
+	at := max(0, slices.IndexFunc(all, func(h *element) bool {
+		family := strings.ToLower(h.text("System", "VirtualSystemType"))
+		return strings.Contains(family, "kvm") || strings.Contains(family, "qemu")
+	}))
+	if o.hardware = all[at]; len(all) > 1 {
+		o.differs("the appliance describes its hardware for %d hypervisors: the guest gets that of number %d", len(all), at+1)
 	}
 	return nil
 }
 
-func (o *ovf) card(i item) {
-	at := len(o.Cards)
-	address := i.Address
-	if v := o.system.VirtualBox; v != nil {
-		on := slices.Clone(v.Hardware.Cards)
-		for k := len(on) - 1; k >= 0; k-- {
-			if !on[k].On {
-				on = slices.Delete(on, k, k+1)
+// property is the default of a setting that the appliance asks for when it is deployed.
+func (o *ovf) property(key string) (value string) {
+	for _, product := range o.sections("ProductSection") {
+		for _, p := range append(product.all("Property"), product.all("Category", "Property")...) {
+			full := strings.Trim(product.attribute("class")+"."+p.attribute("key")+"."+product.attribute("instance"), ".")
+			if key != full && key != p.attribute("key") {
+				continue
+			}
+			value = cmp.Or(p.attribute("value"), value)
+			for _, v := range p.all("Value") {
+				if o.applies(v) {
+					value = v.attribute("value")
+				}
 			}
 		}
-		if at < len(on) && len(on[at].MAC) == 12 { // without colons
-			address = on[at].MAC[:4] + "." + on[at].MAC[4:8] + "." + on[at].MAC[8:]
-		}
 	}
-	o.plug(address, cmp.Or(i.Connection, "unknown"))
+	return value
 }
 
-// plug gives the guest the next network card of a VM of another hypervisor.
-func (m *Machine) plug(address, network string) {
-	at := len(m.Cards)
-	k := Card{MAC: newMAC(), other: true}
-	if a, err := net.ParseMAC(strings.TrimSpace(address)); err == nil && len(a) == 6 && a[0]&1 == 0 {
-		k.MAC = a
-	} else {
-		m.differs("network card %d has a new MAC address", at+1)
+// readFirmware reads firmware and clock, which only vendors' extensions describe. An appliance may
+// have those of several vendors, so one that says nothing does not overrule another.
+func (o *ovf) readFirmware() {
+	firmware, secure := "", false
+	vbox := o.system.first("Machine")
+	if hardware := vbox.first("Hardware"); len(hardware.Elements) > 0 {
+		// VirtualBox leaves its defaults out: BIOS and local time. Since 7.1 the clock is in Platform.
+		o.otherBoot = false
+		o.Local = cmp.Or(hardware.first("RTC").attribute("localOrUTC"), vbox.first("Platform", "RTC").attribute("localOrUTC")) != "UTC"
 	}
-	if at < 8 {
-		k.PCI = fmt.Sprintf("%02x.0", 3+at)
+	switch o.system.text("BiosType") { // of oVirt
+	case "3":
+		secure = true
+		fallthrough
+	case "2":
+		firmware = "efi"
 	}
-	if m.Windows {
-		m.differs("network card %d, in the network %q, joins a bridge of the host", at+1, network)
-	} else {
-		m.differs("network card %d, in the network %q, joins a bridge of the host and becomes virtio: in most Linux guests it is ens%d, so "+
-			"check the guest's network configuration", at+1, network, 3+at)
-	}
-	m.Cards = append(m.Cards, k)
-}
-
-var powerOfUnit = lazyre.New(`^byte\*(2|10)\^(\d{1,2})$`)
-
-// amount is a number of bytes. Units are those of the standard, such as byte * 2^20, or words.
-func amount(quantity, unit string) (int64, error) {
-	n, err := number(quantity)
-	if err != nil {
-		return 0, err
-	}
-	unit = strings.ToLower(strings.Join(strings.Fields(unit), ""))
-	factor, ok := map[string]int64{"": 1, "byte": 1, "bytes": 1, "kilobytes": 1 << 10, "kb": 1 << 10, "megabytes": 1 << 20,
-		"mb": 1 << 20, "gigabytes": 1 << 30, "gb": 1 << 30}[unit]
-	if m := powerOfUnit().FindStringSubmatch(unit); m != nil {
-		power, _ := number(m[2]) // they are digits
-		base := map[string]int64{"2": 2, "10": 10}[m[1]]
-		for factor, ok = 1, true; power > 0 && factor < 1<<50; power-- {
-			factor *= base
+	others := false
+	for _, s := range append(o.hardware.all("ExtraConfig"), o.hardware.all("Config")...) { // of VMware
+		switch key, value := s.attribute("key"), strings.TrimSpace(s.attribute("value")); key {
+		case "firmware":
+			firmware = cmp.Or(value, firmware)
+		case "bootOptions.efiSecureBootEnabled", "uefi.secureBoot.enabled":
+			secure = secure || isTrue(value)
+		default:
+			others = true
 		}
 	}
-	if !ok || n > (1<<50)/factor {
-		return 0, fmt.Errorf("%s %s is no size", quantity, unit)
+	if firmware = cmp.Or(vbox.first("Hardware", "Firmware").attribute("type"), firmware); firmware != "" {
+		o.BootBy(strings.Contains(strings.ToLower(firmware), "efi"))
 	}
-	return n * factor, nil
-}
-
-// settings are the guest's firmware and clock, and what it reads from its hypervisor.
-func (o *ovf) settings() {
-	for _, s := range o.system.Hardware[0].Settings {
-		switch {
-		case s.Key == "firmware":
-			o.UEFI, o.otherBoot = strings.EqualFold(s.Value, "efi"), false
-		case s.Key == "bootOptions.efiSecureBootEnabled" && s.Value == "true":
-			o.differs("secure boot is not carried over: the firmware does not check what it boots")
-		}
-	}
-	if v := o.system.VirtualBox; v != nil {
-		o.UEFI, o.otherBoot = strings.HasPrefix(strings.ToUpper(v.Hardware.Firmware.Kind), "EFI"), false
-		o.Local = cmp.Or(v.Hardware.Clock.Kind, v.Clock.Kind) != "UTC"
+	if secure {
+		o.differs("secure boot is not carried over: the firmware does not check what it boots")
 	}
 	if o.UEFI {
 		o.differs("%s", newVariables)
 	}
+	if others {
+		o.differs("the other settings for VMware (vmw:Config, vmw:ExtraConfig) are not carried over")
+	}
 	o.Local = o.Local || o.Windows
-	var keys []string
-	for _, p := range o.system.Properties {
-		keys = append(keys, p.Key)
+}
+
+// readSections are those that the import reads, or that say nothing about the guest.
+var readSections = strings.Fields(`DiskSection NetworkSection DeploymentOptionSection VirtualHardwareSection OperatingSystemSection
+	ProductSection AnnotationSection BootOrderSection BootDeviceSection EulaSection`)
+
+// nameSections lists what the description asks for and the guest does not get. Unknown sections are
+// among that, so those of a later standard or of a vendor are listed too.
+func (o *ovf) nameSections() {
+	var keys, left []string
+	for _, p := range append(o.sections("ProductSection", "Property"), o.sections("ProductSection", "Category", "Property")...) {
+		keys = append(keys, p.attribute("key"))
 	}
 	if len(keys) > 0 {
 		o.differs("the guest does not get the settings that the appliance asks for when it is deployed: set them in the guest (%s)",
 			strings.Join(keys, ", "))
+	}
+	if len(o.sections("EulaSection")) > 0 {
+		o.differs("the appliance has a licence agreement, which colod does not show: read it in the description (EulaSection)")
+	}
+	for _, scope := range o.scopes {
+		for i := range scope.Elements {
+			e := &scope.Elements[i]
+			if kind := e.kind(); (strings.Contains(kind, "Section") || isTrue(e.attribute("required"))) && !slices.Contains(readSections, kind) {
+				left = append(left, kind)
+			}
+		}
+	}
+	if slices.Sort(left); len(left) > 0 {
+		o.differs("not carried over: %s", strings.Join(slices.Compact(left), ", "))
+	}
+	if o.files.unreadSums > 0 {
+		o.differs("%d lines of the appliance's manifest are no checksums that colod knows: their files are not checked", o.files.unreadSums)
 	}
 }
 

@@ -349,9 +349,10 @@ func TestLargeMembers(t *testing.T) {
 func FuzzFromOVF(f *testing.F) {
 	f.Add([]byte(ofVMware))
 	f.Add([]byte(ofVirtualBox))
+	f.Add([]byte(standard))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		a := &appliance{members: map[string]member{"web1-disk1.vmdk": {size: 1 << 20}}}
-		_ = manifestOf(text)
+		_, _ = parseManifest(text)
 		if m, err := FromOVF(text, a, "web1"); err == nil && len(m.Cards) <= len(place.Taps) {
 			_, _ = m.Describe(place) // may be refused, by the configuration's own checks
 		}

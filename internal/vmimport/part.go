@@ -1,6 +1,7 @@
 package vmimport
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -158,6 +159,10 @@ func (w *filler) WriteAt(data []byte, at int64) (int, error) {
 }
 
 func (w *filler) Write(data []byte) (int, error) {
+	if bytes.Count(data, []byte{0}) == len(data) { // a hole
+		w.at += int64(len(data))
+		return len(data), w.ctx.Err()
+	}
 	n, err := w.WriteAt(data, w.at)
 	w.at += int64(n)
 	return n, err

@@ -12,6 +12,7 @@ import (
 
 	"colod/internal/lazyre"
 	"colod/internal/usertext"
+	"colod/qmp/disk"
 )
 
 // ProxmoxStorages is the file in which Proxmox VE describes its storages.
@@ -20,8 +21,8 @@ const ProxmoxStorages = "/etc/pve/storage.cfg"
 // setting is a line of a VM's configuration, or of a storage's.
 var setting = lazyre.New(`^([a-z][a-z0-9_-]*):\s*(.*)$`)
 
-// proxmoxOnly are keys that a VM of Proxmox VE has, and other files have not.
-var proxmoxOnly = lazyre.New(`(?m)^(smbios1|vmgenid|ostype|scsihw|bootdisk|(net|scsi|virtio|sata|ide)[0-9]+):\s*\S`)
+// proxmoxOnly are keys that a VM of Proxmox VE has, and other files have not. VMware writes scsi0:0.fileName.
+var proxmoxOnly = lazyre.New(`(?m)^[ \t]*((smbios1|vmgenid|ostype|scsihw|bootdisk|net[0-9]+):\s*\S|(scsi|virtio|sata|ide)[0-9]+:(\s+\S|[^0-9\s]))`)
 
 // IsProxmox tells the configuration of a VM of Proxmox VE from a disk image by its first bytes.
 func IsProxmox(head []byte) bool {
@@ -107,6 +108,9 @@ func fromProxmox(text, storages []byte, id string, backup func(drive string) *Di
 		return nil, err
 	}
 	name := p.left.take("name")
+	if p.left["vmstate"] != "" && backup == nil {
+		return nil, fmt.Errorf("VM %s of Proxmox VE is hibernated, so its disks lack what is still in its memory: resume it, and shut it down", cmp.Or(name, id))
+	}
 	p.call(cmp.Or(name, "vm"+id))
 	for _, step := range []func() error{p.system, p.processor, p.disks, p.cards} {
 		if err := step(); err != nil {
@@ -265,17 +269,12 @@ func (p *proxmox) disks() error {
 		if err != nil {
 			return err
 		}
-		if cd && d.Format != "raw" {
-			p.differs("CD %s is not carried over: its image has the format %s. A seed of cloud-init: colod import --cdrom", name, d.Format)
-			continue
-		}
-		if cd {
-			d.Format = ""
-			p.CDROMs = append(p.CDROMs, d)
-			continue
-		}
 		if f := o.take("format"); f != "" {
 			d.Format = f
+		}
+		if cd {
+			p.CDROMs = append(p.CDROMs, d)
+			continue
 		}
 		if id := o.take("serial"); id != "" {
 			p.differs("disk %s loses its serial number %s: a guest that mounts by /dev/disk/by-id needs UUIDs in /etc/fstab and its boot loader", name, id)
@@ -283,7 +282,9 @@ func (p *proxmox) disks() error {
 		if len(o) > 0 {
 			p.differs("not carried over: %s: %s", name, o)
 		}
-		all = append(all, source{Disk: d, bus: m[1], boot: uint(slices.Index(order, name) + 1)})
+		if all = append(all, source{Disk: d, bus: m[1], boot: uint(slices.Index(order, name) + 1)}); len(all) > disk.MaxDisks {
+			return errManyDisks
+		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.left)) {
 		if strings.HasPrefix(name, "unused") {

@@ -128,7 +128,7 @@ func explain(said string, err error) error {
 	case said == "":
 		return err
 	case strings.Contains(said, "another process using the image"):
-		return errors.New("a running VM uses it: shut that VM down first, and wait until it is off")
+		return errors.New(shutDownFirst)
 	case strings.Contains(said, "needs to be replayed"):
 		return errors.New("its VM was not shut down properly: start it in Hyper-V once, and shut it down")
 	case strings.Contains(said, "No such file") && !strings.Contains(said, "backing"):

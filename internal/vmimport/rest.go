@@ -144,6 +144,12 @@ func (m *Machine) rest(text string) error {
 		return err
 	}
 	m.restOf(&top, "domain", "")
+	seen := map[string]bool{}
+	m.Differs = slices.DeleteFunc(m.Differs, func(text string) bool {
+		twice := seen[text]
+		seen[text] = true
+		return twice
+	})
 	return nil
 }
 
@@ -176,9 +182,9 @@ func (m *Machine) restOf(e *element, path, of string) {
 		below, device := path+"/"+k.XMLName.Local, of
 		switch below {
 		case "domain/devices/disk":
-			device = "disk " + k.find("target", "dev") + ": "
+			device = fmt.Sprintf("disk %.64s: ", k.find("target", "dev"))
 		case "domain/devices/interface":
-			device = "network card " + k.find("mac", "address") + ": "
+			device = fmt.Sprintf("network card %.64s: ", k.find("mac", "address"))
 		}
 		_, ok := rules()[below]
 		switch {
@@ -193,12 +199,8 @@ func (m *Machine) restOf(e *element, path, of string) {
 	}
 }
 
-// left lists an element, once.
-func (m *Machine) left(of string, e *element) {
-	if text := "not carried over: " + of + e.String(); !slices.Contains(m.Differs, text) {
-		m.Differs = append(m.Differs, text)
-	}
-}
+// left lists an element.
+func (m *Machine) left(of string, e *element) { m.differs("not carried over: %s%s", of, e) }
 
 func (e *element) attribute(name string) string {
 	for _, a := range e.Attrs {
@@ -221,21 +223,25 @@ func (e *element) find(child, attribute string) string {
 // String is the element in one line: iotune (total_iops_sec 100).
 func (e *element) String() string {
 	var b strings.Builder
+	e.write(&b)
+	return b.String()
+}
+
+func (e *element) write(b *strings.Builder) {
 	b.WriteString(e.XMLName.Local)
 	for _, a := range e.Attrs {
-		fmt.Fprintf(&b, " %s='%s'", a.Name.Local, a.Value)
+		fmt.Fprintf(b, " %s='%s'", a.Name.Local, a.Value)
 	}
 	if text := strings.Join(strings.Fields(e.Text), " "); text != "" {
 		b.WriteString(" " + text)
 	}
-	var all []string
+	separator, end := " (", ""
 	for i := range e.Elements {
 		if k := &e.Elements[i]; k.XMLName.Local != "alias" && k.XMLName.Local != "address" { // where libvirt has put it
-			all = append(all, k.String())
+			b.WriteString(separator)
+			k.write(b)
+			separator, end = ", ", ")"
 		}
 	}
-	if len(all) > 0 {
-		b.WriteString(" (" + strings.Join(all, ", ") + ")")
-	}
-	return b.String()
+	b.WriteString(end)
 }

@@ -684,7 +684,7 @@ func TestMediaLeftOut(t *testing.T) {
 	}
 	for _, c := range []struct{ drive, want string }{
 		{drive("<source file='/nowhere/debian.iso'/>"), "CD sdc is not carried over: the CD image /nowhere/debian.iso does not exist on this host"},
-		{drive("<driver name='qemu' type='qcow2'/><source file='/x.qcow2'/>"), "cdrom sdc (/x.qcow2) is not carried over"},
+		{drive("<driver name='qemu' type='qcow2'/><source file='/x.qcow2'/>"), "CD sdc is not carried over: the CD image /x.qcow2 does not exist on this host"},
 		{drive(""), ""},
 	} {
 		text := domain[:strings.Index(domain, "<disk")] + c.drive + domain[strings.LastIndex(domain, "</disk>")+len("</disk>"):]

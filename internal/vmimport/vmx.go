@@ -4,15 +4,12 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"path"
 	"slices"
 	"strings"
 
-	"golang.org/x/text/encoding/charmap"
-
 	"colod/internal/lazyre"
-	"colod/internal/usertext"
+	"colod/qmp/disk"
 )
 
 // vmxLine is a setting: memsize = "2048". VMware writes quotes, and people leave them out.
@@ -22,14 +19,9 @@ var vmxLine = lazyre.New(`^\s*([A-Za-z0-9_.:+-]+)\s*=\s*(?:"([^"]*)"|([^"#]*?))\
 type vmx map[string]string
 
 func parseVMX(text []byte) (vmx, error) {
-	plain, err := usertext.Decode(text)
-	if plain == nil {
+	plain, err := decodeText(text) // .encoding says which code page, and is ASCII itself
+	if err != nil {
 		return nil, err
-	}
-	if err != nil { // .encoding says which one, and is ASCII itself
-		if plain, err = charmap.Windows1252.NewDecoder().Bytes(plain); err != nil {
-			return nil, err
-		}
 	}
 	all := vmx{}
 	for line := range strings.Lines(string(plain)) {
@@ -53,11 +45,8 @@ func unescape(value string) string {
 
 // isVMX tells the settings of one of VMware's VMs by the first bytes of a file.
 func isVMX(head []byte) bool {
-	if slices.Contains(head, 0) && !strings.HasPrefix(string(head), "\xff\xfe") {
-		return false
-	}
 	v, err := parseVMX(head)
-	return err == nil && (v["virtualhw.version"] != "" || v["config.version"] != "")
+	return err == nil && (v["virtualhw.version"] != "" || v["config.version"] != "" || v["memsize"] != "" && v["guestos"] != "")
 }
 
 func (v vmx) yes(key string) bool { return strings.EqualFold(v[key], "true") }
@@ -80,6 +69,12 @@ func FromVMX(text []byte, files *appliance, otherwise string) (*Machine, error) 
 }
 
 func (m *Machine) fromVMX(v vmx, files *appliance) error {
+	if v["checkpoint.vmstate"] != "" {
+		return errors.New("it is suspended, so its disks lack what is still in its memory: resume it in VMware, and shut it down")
+	}
+	if strings.HasPrefix(strings.ToLower(v["guestos"]), "arm-") {
+		return fmt.Errorf("its system is for ARM processors (%s), and colod runs x86_64 guests only", v["guestos"])
+	}
 	memory, err := amount(cmp.Or(v["memsize"], "32"), "MB") // as VMware has it
 	if err != nil || memory == 0 {
 		return fmt.Errorf("memsize: %q is no number of MiB", v["memsize"])
@@ -129,20 +124,19 @@ func (m *Machine) vmxDisks(v vmx, files *appliance) error {
 	var all []source
 	var names []string                               // as the VM has them
 	buses := []string{"scsi", "sata", "nvme", "ide"} // as its firmware looks for something to boot
-	keys := slices.SortedFunc(maps.Keys(v), func(a, b string) int {
-		x, y := vmxDevice().FindStringSubmatch(a), vmxDevice().FindStringSubmatch(b)
-		if x == nil || y == nil {
-			return cmp.Or(cmp.Compare(len(x), len(y)), cmp.Compare(a, b))
+	var devices [][]string
+	for key := range v {
+		if d := vmxDevice().FindStringSubmatch(key); d != nil {
+			devices = append(devices, d)
 		}
+	}
+	slices.SortFunc(devices, func(x, y []string) int {
 		return cmp.Or(cmp.Compare(slices.Index(buses, x[1]), slices.Index(buses, y[1])), cmp.Compare(len(x[2]), len(y[2])),
-			cmp.Compare(x[2], y[2]),
-			cmp.Compare(len(x[3]), len(y[3])), cmp.Compare(x[3], y[3]))
+			cmp.Compare(x[2], y[2]), cmp.Compare(len(x[3]), len(y[3])), cmp.Compare(x[3], y[3]))
 	})
-	for _, key := range keys {
-		d := vmxDevice().FindStringSubmatch(key)
-		if d == nil {
-			continue
-		}
+	boot := strings.Split(strings.ToLower(strings.ReplaceAll(v["bios.hddorder"], " ", "")), ",")
+	for _, d := range devices {
+		key := d[0]
 		name, prefix := v[key], strings.TrimSuffix(key, "filename")
 		if present, ok := v[prefix+"present"]; ok && !strings.EqualFold(present, "true") || name == "" {
 			continue
@@ -154,7 +148,10 @@ func (m *Machine) vmxDisks(v vmx, files *appliance) error {
 			}
 			continue
 		}
-		k := source{Disk: Disk{Target: target}, bus: d[1]}
+		if len(all) == disk.MaxDisks {
+			return errManyDisks
+		}
+		k := source{Disk: Disk{Target: target}, bus: d[1], boot: uint(slices.Index(boot, target) + 1)}
 		var err error
 		if k.Source, err = m.beside(files, name, target); err != nil {
 			return fmt.Errorf("disk %s: %w", target, err)
@@ -172,7 +169,7 @@ func (m *Machine) vmxDisks(v vmx, files *appliance) error {
 	if len(all) == 0 {
 		return errors.New("there is no disk to boot from")
 	}
-	m.bus(all, false)
+	m.bus(bootFirst(all), false)
 	return nil
 }
 

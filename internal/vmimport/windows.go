@@ -64,7 +64,9 @@ func (m *Machine) lookInside(ctx context.Context) {
 		return
 	}
 	var files windowsFiles
-	if d := &m.Disks[0]; d.part == nil || !d.part.packed {
+	if d := &m.Disks[0]; d.part != nil && d.part.packed && m.otherBoot {
+		m.differs("the guest boots by BIOS, because its description names no firmware and its disk is packed: add --uefi if it needs UEFI")
+	} else if d.part == nil || !d.part.packed {
 		r := d.image().reader(ctx, m.InUse)
 		head := make([]byte, bootSectors*512)
 		n, _ := r.ReadAt(head, 0) // a small disk has fewer. One that cannot be read says nothing here: its copy says why.
