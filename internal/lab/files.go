@@ -44,16 +44,25 @@ func (l *Lab) addDiskFile(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("--disk-file: %w", err)
 	}
-	if disk, err := config.ParseSize(l.state.Disk); err != nil || size > disk/4*3 {
+	count := max(1, l.state.DiskFiles)
+	if disk, err := config.ParseSize(l.state.Disk); err != nil || int64(size)*int64(count) > int64(disk)/4*3 {
 		return errors.New("--disk-file may fill three quarters of the disk: give a larger --disk=SIZE")
 	}
-	image := l.DiskImage(NodeA)
+	for i := range count {
+		if err := writeIntoImage(ctx, l.DiskImage(NodeA), DiskFile.Number+uint64(i), int64(size)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func writeIntoImage(ctx context.Context, image string, number uint64, size int64) error {
 	f, err := os.CreateTemp(filepath.Dir(image), "file")
 	if err != nil {
 		return err
 	}
 	defer os.Remove(f.Name())
-	_, err = io.Copy(f, pattern.NewReader(DiskFile.Number, int64(size), 0))
+	_, err = io.Copy(f, pattern.NewReader(number, size, 0))
 	if err := errors.Join(err, f.Close()); err != nil {
 		return err
 	}
@@ -61,5 +70,5 @@ func (l *Lab) addDiskFile(ctx context.Context) error {
 	if err != nil {
 		debugfs = "/sbin/debugfs" // not in the path of everybody
 	}
-	return run(ctx, debugfs, "-w", "-R", fmt.Sprintf("write %q %s%d", f.Name(), guest.FilePrefix, DiskFile.Number), image)
+	return run(ctx, debugfs, "-w", "-R", fmt.Sprintf("write %q %s%d", f.Name(), guest.FilePrefix, number), image)
 }

@@ -101,7 +101,9 @@ type Options struct {
 	// Wire is the rate of the wire between the nodes a and b, as tc has it: "1gbit"; "": no limit.
 	Wire string
 	// DiskFile is the size of a file on Disk for the guest to read, such as "400M"; "": none.
-	DiskFile string
+	// DiskFiles is how many such files there are, with the numbers from 1 on; 1.
+	DiskFile  string
+	DiskFiles int
 	// Work is the name of one of guest.Works that keeps the guest busy; "": none.
 	Work string
 	// NoRestart leaves a daemon that ended; else it is started again as systemd does.

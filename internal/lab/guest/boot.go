@@ -69,7 +69,8 @@ func mountDisk(name string) error {
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
-	if err := unix.Mount(dev, dataDir, "ext4", unix.MS_NOATIME, "errors=remount-ro"); err != nil && !errors.Is(err, unix.EBUSY) {
+	// Without noinit_itable the kernel would write to a new file system for minutes, unasked.
+	if err := unix.Mount(dev, dataDir, "ext4", unix.MS_NOATIME, "errors=remount-ro,noinit_itable"); err != nil && !errors.Is(err, unix.EBUSY) {
 		return fmt.Errorf("mount %s at %s: %w", dev, dataDir, err)
 	}
 	return nil
