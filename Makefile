@@ -208,13 +208,16 @@ fuzz: ## Give each parser random input for ten minutes (FOR=1m for less, AT_ONCE
 campaign: setup ## One end-to-end campaign in full: make campaign TEST=TestLossOfNode
 	COLOD_LONG=1 COLOD_RESULTS=$(RESULTS) $(GO) test -count=1 -v -timeout 4h -run '^$(TEST)$$' ./internal/lab/e2e
 
+BENCH = $(GO) run ./bench/cmd/bench -program $(or $(COLOD_PROGRAM),$(abspath $(BIN))) $(if $(ONLY),-only $(ONLY)) $(if $(CASE),-case $(CASE)) \
+	$(if $(BASE),-base $(BASE)) $(if $(LIMIT),-limit $(LIMIT))
+
 .PHONY: bench
-bench: setup build ## Measure everything beside its peers, 65 minutes (root; ONLY=NAME,NAME for some); writes bench/results and bench/REPORT.md
-	$(GO) run ./bench/cmd/bench $(if $(ONLY),-only $(ONLY))
+bench: setup build ## Measure bench/REPORT.md, 20 minutes (root; LIMIT=0 on a slower machine, BASE=REVISION); ONLY=NAME,NAME or CASE=write/1 only prints
+	$(BENCH)
 
 .PHONY: bench-quick
-bench-quick: setup build ## The same, a few minutes, into a temporary directory: shows that it works
-	$(GO) run ./bench/cmd/bench -quick $(if $(ONLY),-only $(ONLY))
+bench-quick: setup build ## The same with small amounts, into a temporary directory: shows that it works
+	$(BENCH) -quick
 
 .PHONY: bench-report
 bench-report: ## Write bench/REPORT.md anew from bench/results

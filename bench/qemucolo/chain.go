@@ -28,6 +28,9 @@ const (
 	portCompare = 9004
 )
 
+// portState is where the secondary takes the state over TCP.
+const portState = 9005
+
 // checkpointDelay is QEMU's own period of checkpoints in ms (its default).
 const checkpointDelay = 20000
 
@@ -39,6 +42,13 @@ type Options struct {
 	Memory int64 // bytes
 	// State, if not empty, is a file of a saved guest from which the primary starts, in place of booting.
 	State string
+	SMP   int // processors of the guest; 1
+	// Disk, if not empty, is a raw image. It is not replicated: each side writes to a layer of its own.
+	Disk string
+	// OverTCP sends the state over the wire between the nodes, and not over a unix socket.
+	OverTCP bool
+	// BeforeCopy, if not nil, is called when the guest serves, before it is copied.
+	BeforeCopy func()
 }
 
 // Chain is a pair of virtual machines on the lab's nodes a and b.
@@ -78,10 +88,45 @@ func Start(ctx context.Context, l *lab.Lab, o Options) (*Chain, error) {
 	if err != nil {
 		return c, fmt.Errorf("start QEMU's COLO: %w", err)
 	}
+	if o.BeforeCopy != nil {
+		o.BeforeCopy()
+	}
 	if c.Secondary, err = c.launch(ctx, lab.NodeB, o, secondaryChardevs(), true); err != nil {
 		return c, err
 	}
-	return c, c.protect(ctx)
+	for _, vm := range []*qmp.VM{c.Primary, c.Secondary} {
+		if err := priority.Batch(vm.PID(), true); err != nil {
+			return c, err
+		}
+	}
+	if err := c.protect(ctx, o); err != nil {
+		return c, err
+	}
+	return c, c.promptHelpers()
+}
+
+// promptHelpers gives the threads that take checkpoints and compare output the priority that they
+// have under colod (docs/decisions/0011-batch-main-loop.md).
+func (c *Chain) promptHelpers() error {
+	for _, vm := range []*qmp.VM{c.Primary, c.Secondary} {
+		heirs, err := priority.Heirs(vm.PID())
+		if err != nil {
+			return err
+		}
+		for _, tid := range heirs {
+			if err := priority.Prompt(tid); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// Checkpoint takes a checkpoint, and returns when it is done. The parameter that asks for one is
+// QEMU's period, so there are no periodic ones afterwards.
+func (c *Chain) Checkpoint(ctx context.Context) error {
+	_, err := c.Primary.Checkpoint(ctx)
+	return err
 }
 
 func (c *Chain) runDir(node string) string { return filepath.Join(c.lab.Dir(), node, "q") }
@@ -102,9 +147,12 @@ func (c *Chain) makeTap(ctx context.Context, node string) error {
 func (c *Chain) launch(ctx context.Context, node string, o Options, chardevs []string, incoming bool) (vm *qmp.VM, err error) {
 	kernel, initrd, cmdline := c.lab.Boot()
 	cfg := qmp.VMConfig{
-		Name: "peer", Accel: qmp.TCG, CPU: c.lab.CPU(), Memory: o.Memory, Kernel: kernel, Initrd: initrd, Append: cmdline,
+		Name: "peer", Accel: qmp.TCG, CPU: c.lab.CPU(), Memory: o.Memory, SMP: o.SMP, Kernel: kernel, Initrd: initrd, Append: cmdline,
 		Tap: tap, MAC: lab.GuestMAC, Args: chardevs, Reach: []string{qmp.ReachEverything}, // its COLO uses the network itself
 		RunDir: c.runDir(node), // below the node's directory, where the lab's faults look for its machine
+	}
+	if o.Disk != "" {
+		cfg.Args = append(cfg.Args, "-drive", "if=virtio,format=raw,snapshot=on,file="+strings.ReplaceAll(o.Disk, ",", ",,"))
 	}
 	if err := os.MkdirAll(cfg.RunDir, 0o700); err != nil {
 		return nil, fmt.Errorf("start QEMU's COLO: %w", err)
@@ -218,18 +266,21 @@ func Save(ctx context.Context, l *lab.Lab, o Options, file string) error {
 	}
 }
 
-// protect adds the primary's filters and starts COLO over a unix socket, which is the fastest channel that QEMU has. The
+// protect adds the primary's filters and starts COLO, by default over a unix socket, which is the fastest channel that QEMU has. The
 // filters come last: before COLO runs, nothing would release what the comparison holds.
-func (c *Chain) protect(ctx context.Context) error {
-	sock := filepath.Join(c.dir, "mig")
-	if err := c.Secondary.PrepareSecondary(ctx, sock); err != nil {
+func (c *Chain) protect(ctx context.Context, o Options) error {
+	uri := "unix:" + filepath.Join(c.dir, "mig")
+	if o.OverTCP {
+		uri = fmt.Sprintf("tcp:%s:%d", lab.NodeBIPv4, portState)
+	}
+	if err := c.Secondary.PrepareSecondaryAt(ctx, uri); err != nil {
 		return err
 	}
 	// QEMU announces a guest that takes over by itself; colod, which does that in its own way, has just turned it off.
 	if err := c.Secondary.Monitor().Run(ctx, "migrate-set-parameters", map[string]int{"announce-rounds": announceRounds}, nil); err != nil {
 		return err
 	}
-	if _, err := c.Primary.StartColo(ctx, sock); err != nil {
+	if _, err := c.Primary.StartColoAt(ctx, uri); err != nil {
 		return err
 	}
 	m := c.Primary.Monitor()

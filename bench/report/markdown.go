@@ -3,18 +3,35 @@ package report
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 )
 
 // intro says what all figures have in common.
-const intro = "Written by `make bench`, which makes every figure below on the machine that it runs on. Values are medians over the rounds; in brackets the lowest and the highest round, and " +
-	"where there are enough of them the 99th percentile. A ratio is the median of the rounds' ratios, both systems measured in turn in the same round. Ratios carry over to other machines, " +
-	"absolute figures do not."
+const intro = "Written by `make bench`. Values are medians, with the lowest and the highest in brackets. " +
+	"[benchmarks.md](../docs/dev/benchmarks.md) says how to repeat them, and what bounds them."
+
+// Markdown is the report of some results, without plots.
+func Markdown(results []*Result) string { return markdown(results, "", nil) }
 
 // markdown is the report of all results. plots are their pictures by result, which it refers to as dir/NAME.
 func markdown(results []*Result, dir string, plots map[*Result][]Plot) string {
 	var b strings.Builder
 	b.WriteString("# Benchmarks of colod\n\n" + intro + "\n")
+	if len(results) == 0 {
+		return b.String() + "\nThere are no results yet.\n"
+	}
+	results = slices.Clone(results)
+	slices.SortStableFunc(results, func(a, b *Result) int { return a.Table - b.Table })
+	if results[0].Quick {
+		b.WriteString("\n**A quick run, with smaller amounts than the text says: it shows that the benchmark works and no more.**\n")
+	}
+	b.WriteString("\n" + results[0].where() + "\n")
+	for _, r := range results {
+		for _, p := range r.Preface {
+			b.WriteString("\n" + p + "\n")
+		}
+	}
 	goals := false
 	for _, r := range results {
 		for _, g := range r.Goals {
@@ -22,7 +39,11 @@ func markdown(results []*Result, dir string, plots map[*Result][]Plot) string {
 				b.WriteString("\n| benchmark | figure | wanted | measured | |\n|---|---|---|---|---|\n")
 				goals = true
 			}
-			fmt.Fprintf(&b, "| [%s](#%s) | %s | %s | %s %s | %s |\n", r.Name, anchor(r.Title), g.Text, g.Bound(), number(g.Got), g.Unit, g.verdict())
+			got := number(g.Got) + " " + g.Unit
+			if g.Unknown {
+				got = "nothing"
+			}
+			fmt.Fprintf(&b, "| [%s](#%s) | %s | %s | %s | %s |\n", r.Name, anchor(r.Title), g.Text, g.Bound(), got, g.verdict())
 		}
 	}
 	for _, r := range results {
@@ -62,24 +83,31 @@ func (g Goal) Bound() string {
 
 // where says when and on what the result was measured.
 func (r *Result) where() string {
-	m := &r.Machine
+	return fmt.Sprintf("%s, %.0f s; %s; load %.1f before, %.1f after.",
+		r.Start.UTC().Format("2006-01-02 15:04 UTC"), r.Seconds, r.Machine.describe(), r.Machine.LoadFrom, r.Machine.LoadTo)
+}
+
+// describe names the machine and the programs.
+func (m *Machine) describe() string {
 	kind := "machine"
 	if m.Virtual {
 		kind = "virtual machine"
 	}
-	return fmt.Sprintf("%s, %d rounds, %.0f s; %s with %d CPUs (%s), %.1f GiB; Linux %s, %s, QEMU %s, colod %s; load %.1f before, %.1f after.",
-		r.Start.UTC().Format("2006-01-02 15:04 UTC"), r.Rounds, r.Seconds, kind, m.CPUs, m.CPU, float64(m.Memory)/(1<<30), m.Kernel, m.Go, m.QEMU,
-		m.Revision, m.LoadFrom, m.LoadTo)
+	return fmt.Sprintf("%s with %d CPUs (%s), %.1f GiB; Linux %s, %s, QEMU %s, colod %s",
+		kind, m.CPUs, m.CPU, float64(m.Memory)/(1<<30), m.Kernel, m.Go, m.QEMU, m.Revision)
 }
 
 func (r *Result) markdown(b *strings.Builder, dir string, plots []Plot) {
 	fmt.Fprintf(b, "\n## %s\n\n", r.Title)
-	if r.Quick {
-		b.WriteString("**A quick run: it shows that the benchmark works and no more.**\n\n")
+	if r.Rounds > 0 {
+		fmt.Fprintf(b, "Rounds: %d.\n\n", r.Rounds)
 	}
-	b.WriteString(r.where() + "\n\n")
 	for _, p := range r.How {
 		b.WriteString(p + "\n\n")
+	}
+	if r.Table > 0 {
+		r.writeTable(b)
+		return
 	}
 	for _, p := range plots {
 		fmt.Fprintf(b, "![%s](%s/%s)\n\n", p.Title, dir, p.Name)

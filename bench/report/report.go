@@ -38,6 +38,10 @@ type Result struct {
 	Goals  []Goal   `json:"goals"`
 	// Curves show how something grows, or a distribution; each becomes a plot.
 	Curves []Curve `json:"curves,omitempty"`
+	// Table, from 1 on, is the place of a result that is shown as one table without plots; 0: a table for each case.
+	Table int `json:"table,omitempty"`
+	// Preface are paragraphs for the top of the report.
+	Preface []string `json:"preface,omitempty"`
 }
 
 // Curve is one plot of lines over an axis of numbers.
@@ -79,6 +83,9 @@ type Case struct {
 type System struct {
 	Name   string   `json:"name"`
 	Values []Figure `json:"values"`
+	// In a Table, Rounds is how many were finished, and Failed why the next one was not.
+	Rounds int    `json:"rounds,omitempty"`
+	Failed string `json:"failed,omitempty"`
 }
 
 // Figure is one measured quantity over all rounds.
@@ -112,6 +119,7 @@ type Goal struct {
 	Unit    string  `json:"unit"`
 	Most    bool    `json:"most"` // Want is the most that may be, not the least that must
 	Reached bool    `json:"reached"`
+	Unknown bool    `json:"unknown,omitempty"` // it could not be measured
 }
 
 // Machine is what the figures depend on.
@@ -282,11 +290,11 @@ func (r *Result) Find(casename, system, figure string) (Figure, bool) {
 
 // AtLeast and AtMost add a goal.
 func (r *Result) AtLeast(text string, want, got float64, unit string) {
-	r.Goals = append(r.Goals, Goal{text, want, got, unit, false, got >= want})
+	r.Goals = append(r.Goals, Goal{Text: text, Want: want, Got: got, Unit: unit, Reached: got >= want})
 }
 
 func (r *Result) AtMost(text string, want, got float64, unit string) {
-	r.Goals = append(r.Goals, Goal{text, want, got, unit, true, got <= want})
+	r.Goals = append(r.Goals, Goal{Text: text, Want: want, Got: got, Unit: unit, Most: true, Reached: got <= want})
 }
 
 // figures match what stands on a line of its own in the files: an object without others in it, and a list of numbers.

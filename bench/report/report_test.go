@@ -179,3 +179,26 @@ func TestRevision(t *testing.T) {
 		t.Errorf("revision %q of a changed tree, want %q", got, want)
 	}
 }
+
+// TestMixedResults: a report is of one revision, one machine and one kind of run.
+func TestMixedResults(t *testing.T) {
+	for name, change := range map[string]func(*Result){
+		"revision":   func(r *Result) { r.Machine.Revision += "+changes" },
+		"processor":  func(r *Result) { r.Machine.CPU = "another" },
+		"processors": func(r *Result) { r.Machine.CPUs++ },
+		"QEMU":       func(r *Result) { r.Machine.QEMU = "10.0" },
+		"quick":      func(r *Result) { r.Quick = true },
+	} {
+		other, file := sample(), filepath.Join(t.TempDir(), "REPORT.md")
+		change(other)
+		if err := WriteAll(file, []*Result{sample(), other}); err == nil || !strings.Contains(err.Error(), "one revision and one machine") {
+			t.Errorf("another %s: %v", name, err)
+		}
+		if _, err := os.Stat(file); err == nil {
+			t.Errorf("another %s: a report is written", name)
+		}
+	}
+	later := sample()
+	later.Name, later.Machine.LoadFrom = "later", 3
+	must.OK(t, WriteAll(filepath.Join(t.TempDir(), "REPORT.md"), []*Result{sample(), later}))
+}

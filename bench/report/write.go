@@ -9,11 +9,14 @@ import (
 )
 
 // WriteAll writes the report of results: file as Markdown, and its plots into the directory plots beside it. Plots of an earlier report
-// are removed.
+// are removed. It refuses results of several revisions or machines.
 func WriteAll(file string, results []*Result) error {
 	const sub = "plots"
 	dir := filepath.Join(filepath.Dir(file), sub)
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	if err := checkAlike(results); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 		return err
 	}
 	old, err := filepath.Glob(filepath.Join(dir, "*.svg"))
@@ -31,6 +34,9 @@ func WriteAll(file string, results []*Result) error {
 			return fmt.Errorf("plots of %s: %w", r.Name, err)
 		}
 		for _, p := range plots[r] {
+			if err := os.MkdirAll(dir, 0o755); err != nil {
+				return err
+			}
 			if err := os.WriteFile(filepath.Join(dir, p.Name), p.SVG, 0o644); err != nil {
 				return err
 			}

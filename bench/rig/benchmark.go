@@ -3,6 +3,8 @@ package rig
 import (
 	"context"
 	"io"
+	"slices"
+	"strings"
 	"time"
 
 	"colod/bench/report"
@@ -29,10 +31,16 @@ type Options struct {
 	Quick      bool          // show that it works, in 20 s or less; no figure is quoted
 	Rounds     int           // 0 = the benchmark's own: see Or
 	Each       time.Duration // of one measurement; 0 = the benchmark's own
-	Case       string        // one case only; "" = all
+	Case       string        // only these cases, separated by commas; "" = all
 	Profile    string        // file for a CPU profile of colod's part; "" = none
 	Congestion string        // TCP congestion control of client and guests; "" = cubic
-	Log        func(format string, args ...any)
+	// System, Base, Limit and Save are for the report.
+	System string                       // one system only; "" = all
+	Base   string                       // revision or program of the earlier release; "" = the report's own
+	Limit  time.Duration                // after which nothing more is measured; 0 = none
+	Save   func([]*report.Result) error // is given the results so far; may be nil
+
+	Log func(format string, args ...any)
 }
 
 // RoundsOr is the number of rounds: what was asked for, else the benchmark's own for a full or a quick run.
@@ -44,7 +52,9 @@ func (o Options) EachOr(full, quick time.Duration) time.Duration {
 }
 
 // Wants reports whether a case is to be run.
-func (o Options) Wants(name string) bool { return o.Case == "" || o.Case == name }
+func (o Options) Wants(name string) bool {
+	return o.Case == "" || slices.Contains(strings.Split(o.Case, ","), name)
+}
 
 func or[T int | time.Duration](asked, full, quick T, isQuick bool) T {
 	switch {

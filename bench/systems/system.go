@@ -11,6 +11,7 @@ import (
 	"colod/bench/rig"
 	"colod/bench/vmlab"
 	"colod/internal/lab"
+	"colod/internal/priority"
 )
 
 // The systems under test. The first is the reference of all ratios.
@@ -92,6 +93,15 @@ func up(t *rig.TB, name, program string) (_ *running, err error) {
 			return nil, fmt.Errorf("start %s: %w", name, err)
 		}
 		s.labs = append(s.labs, l)
+		if o.Native { // the scheduling policy that colod gives its guests
+			pid, err := l.VM(lab.NodeA)
+			if err == nil {
+				err = priority.Batch(pid, true)
+			}
+			if err != nil {
+				return nil, fmt.Errorf("start %s: %w", name, err)
+			}
+		}
 		if name == slow30 || name == coded30 {
 			vmlab.SlowWire(t, l, "1gbit")
 		}

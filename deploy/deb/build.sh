@@ -64,7 +64,6 @@ install -m 644 "$top"/deploy/prometheus/*.yml "$top/deploy/grafana/colod.json" "
 # Pages link to these.
 install -D -m 644 -t "$doc" "$top/README.md"
 install -D -m 644 -t "$doc/bench" "$top"/bench/{README,REPORT}.md
-install -D -m 644 -t "$doc/bench/plots" "$top"/bench/plots/*.svg
 for page in $(cd "$top/docs" && find . -name '*.md' -o -name '*.json' -o -name '*.yaml'); do
 	install -D -m 644 "$top/docs/$page" "$doc/docs/$page"
 done

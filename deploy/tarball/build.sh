@@ -37,7 +37,6 @@ install -m 644 "$top/LICENSE" "$root/LICENSE"
 # Pages link to these.
 install -D -m 644 -t "$root" "$top/README.md"
 install -D -m 644 -t "$root/bench" "$top"/bench/{README,REPORT}.md
-install -D -m 644 -t "$root/bench/plots" "$top"/bench/plots/*.svg
 for page in $(cd "$top/docs" && find . -name '*.md' -o -name '*.json' -o -name '*.yaml'); do
 	install -D -m 644 "$top/docs/$page" "$root/docs/$page"
 done

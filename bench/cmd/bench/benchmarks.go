@@ -14,11 +14,13 @@ import (
 	"colod/bench/moment"
 	"colod/bench/report"
 	"colod/bench/rig"
+	"colod/bench/scale"
 	"colod/bench/systems"
 )
 
-// benchmarks in the order in which they run.
+// benchmarks are all that -only can name. The first makes the report, and the others are tools that print their results.
 var benchmarks = []rig.Benchmark{
+	scale.Benchmark,
 	coloCompare,
 	dataPath,
 	systems.Benchmark,

@@ -1,10 +1,11 @@
 // Command bench measures colod on this machine, its peers beside it in the same run, and writes the results and a
 // report. It needs root.
 //
-//	go run ./bench/cmd/bench                      everything
-//	go run ./bench/cmd/bench -quick               everything, too short for claims
-//	go run ./bench/cmd/bench -only colo-compare   one benchmark
-//	go run ./bench/cmd/bench -render              the report of the results that there are
+//	go run ./bench/cmd/bench                               the report
+//	go run ./bench/cmd/bench -quick                        the same, too short for claims
+//	go run ./bench/cmd/bench -case write/1 -system colod   one line of it, printed
+//	go run ./bench/cmd/bench -only colo-compare            another benchmark, printed
+//	go run ./bench/cmd/bench -render                       the report of the results that there are
 package main
 
 import (
@@ -22,6 +23,7 @@ import (
 
 	"colod/bench/report"
 	"colod/bench/rig"
+	"colod/bench/scale"
 )
 
 func main() {
@@ -41,15 +43,19 @@ func main() {
 func run(ctx context.Context, args []string) int {
 	var o rig.Options
 	fs := flag.NewFlagSet("bench", flag.ContinueOnError)
-	only := fs.String("only", "", "run these benchmarks, separated by commas")
-	out := fs.String("out", "bench/results", "directory for the results")
-	rep := fs.String("report", "bench/REPORT.md", "the report of all results, with plots/ beside it; empty for none")
+	only := fs.String("only", "", "run these benchmarks in place of the report, separated by commas")
+	out := fs.String("out", "bench/results", "directory for the results; a part of the report and other benchmarks are written only if it is given")
+	rep := fs.String("report", "bench/REPORT.md", "the report of all results in -out; empty for none")
 	list := fs.Bool("list", false, "list the benchmarks and their cases")
 	render := fs.Bool("render", false, "measure nothing: write the report of the results that there are")
 	fs.BoolVar(&o.Quick, "quick", false, "a short run: to see that it works; writes to a temporary directory unless -out is given")
 	fs.IntVar(&o.Rounds, "rounds", 0, "rounds (default: each benchmark's own)")
 	fs.DurationVar(&o.Each, "each", 0, "time of one measurement (default: each benchmark's own)")
-	fs.StringVar(&o.Case, "case", "", "run one case of the benchmark that -only names")
+	fs.StringVar(&o.Case, "case", "", "run only this case; several of the report are separated by commas")
+	fs.StringVar(&o.System, "system", "", "run only this system of the report: colod, base, qemu or native")
+	fs.StringVar(&o.Base, "base", "", "the earlier release in the report: a revision, or the path of a program (default 8913c78b)")
+	fs.DurationVar(&o.Limit, "limit", 21*time.Minute, "time after which the report's remaining lines are left out; 0 for none")
+	program := fs.String("program", "", "the colod to measure, as COLOD_PROGRAM (default: built from this tree)")
 	fs.StringVar(&o.Congestion, "congestion", "", "TCP congestion control in data-path (default cubic)")
 	fs.StringVar(&o.Profile, "cpuprofile", "", "write a CPU profile of colod's part to this file")
 	if err := fs.Parse(args); err != nil {
@@ -76,15 +82,25 @@ func run(ctx context.Context, args []string) int {
 		fmt.Fprintf(os.Stderr, "bench: %v\n", err)
 		return 2
 	}
-	if o.Quick {
-		set := map[string]bool{}
-		fs.Visit(func(f *flag.Flag) { set[f.Name] = true })
-		if !set["out"] {
-			*out = filepath.Join(os.TempDir(), "colod-bench-quick")
-		}
-		if !set["report"] {
-			*rep = filepath.Join(*out, "REPORT.md")
-		}
+	if *program != "" {
+		os.Setenv("COLOD_PROGRAM", *program)
+	}
+	set := map[string]bool{}
+	fs.Visit(func(f *flag.Flag) { set[f.Name] = true })
+	// Only a whole run of the report replaces the results in the tree.
+	whole := len(todo) == 1 && todo[0].Name == scale.Benchmark.Name && o.Case == "" && o.System == ""
+	switch {
+	case set["out"] || *render:
+	case o.Quick || !whole && set["report"] && *rep != "":
+		*out = filepath.Join(os.TempDir(), "colod-bench-quick")
+		os.RemoveAll(*out) // an earlier run's results may be of another revision
+	case !whole:
+		*out = ""
+	}
+	if *out == "" {
+		*rep = ""
+	} else if !set["report"] && (o.Quick || set["out"] && !*render) {
+		*rep = filepath.Join(*out, "REPORT.md")
 	}
 	began := time.Now()
 	o.Log = func(format string, args ...any) {
@@ -115,9 +131,12 @@ func run(ctx context.Context, args []string) int {
 	return 0
 }
 
-// pick is the benchmarks to run: those named, or all.
-func pick(only, onecase string) ([]rig.Benchmark, error) {
+// pick is the benchmarks to run: those named, those that have the cases, or the report.
+func pick(only, cases string) ([]rig.Benchmark, error) {
 	todo := benchmarks
+	if only == "" && cases == "" {
+		return todo[:1], nil
+	}
 	if only != "" {
 		todo = nil
 		for _, n := range strings.Split(only, ",") {
@@ -128,41 +147,53 @@ func pick(only, onecase string) ([]rig.Benchmark, error) {
 			todo = append(todo, benchmarks[i])
 		}
 	}
-	if onecase == "" {
+	if cases == "" {
 		return todo, nil
 	}
 	var with []rig.Benchmark
 	for _, b := range todo {
-		if b.Cases != nil && slices.Contains(b.Cases(), onecase) {
+		lacks := func(name string) bool { return b.Cases == nil || !slices.Contains(b.Cases(), name) }
+		several := strings.Contains(cases, ",") && b.Name != scale.Benchmark.Name // the others take one
+		if !several && !slices.ContainsFunc(strings.Split(cases, ","), lacks) {
 			with = append(with, b)
 		}
 	}
 	if len(with) == 0 {
-		return nil, fmt.Errorf("no case %q; -list shows them", onecase)
+		return nil, fmt.Errorf("no case %q; -list shows them", cases)
 	}
 	return with, nil
 }
 
-// measure runs one benchmark and writes its results to dir.
+// measure runs one benchmark and prints its results. It writes them to dir too, unless that is "".
 func measure(ctx context.Context, b rig.Benchmark, o rig.Options, dir string) error {
 	m, start := report.ThisMachine(), time.Now()
+	o.Save = func(results []*report.Result) error {
+		m.LoadTo = report.Load()
+		for _, r := range results {
+			r.Schema, r.Start, r.Seconds, r.Quick, r.Machine = report.Schema, start.UTC(), time.Since(start).Seconds(), o.Quick, m
+			if dir == "" {
+				continue
+			}
+			if err := r.Write(dir); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
 	results, err := b.Run(ctx, o)
+	if err == nil {
+		err = o.Save(results)
+	}
 	if err != nil {
 		return err
 	}
-	m.LoadTo = report.Load()
+	fmt.Print(report.Markdown(results))
+	var failures []string
 	for _, r := range results {
-		r.Schema, r.Start, r.Seconds, r.Quick, r.Machine = report.Schema, start.UTC(), time.Since(start).Seconds(), o.Quick, m
-		if err := r.Write(dir); err != nil {
-			return err
-		}
-		for _, g := range r.Goals {
-			verdict := "reached"
-			if !g.Reached {
-				verdict = "MISSED"
-			}
-			o.Log("%s: %s: wanted %g, got %.3g %s: %s", r.Name, g.Text, g.Want, g.Got, g.Unit, verdict)
-		}
+		failures = append(failures, r.Failures()...)
+	}
+	if len(failures) > 0 {
+		return fmt.Errorf("these have failed: %s", strings.Join(failures, "; "))
 	}
 	return nil
 }

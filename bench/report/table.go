@@ -1,0 +1,110 @@
+package report
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// MaxWords bounds the report, counted as wc -w does.
+const MaxWords = 4000
+
+// failureWords is how much of a failure's message the report shows. The JSON has all of it.
+const failureWords = 12
+
+// writeTable writes a result as one table, with a line for each system of each case.
+func (r *Result) writeTable(b *strings.Builder) {
+	var columns []Figure
+	for _, c := range r.Cases {
+		for _, s := range c.Systems {
+			for _, f := range s.Values {
+				if !slices.ContainsFunc(columns, func(have Figure) bool { return have.Name == f.Name }) {
+					columns = append(columns, f)
+				}
+			}
+		}
+	}
+	b.WriteString("| | system | rounds |")
+	for _, f := range columns {
+		fmt.Fprintf(b, " %s |", strings.TrimSuffix(f.Name+", "+f.Unit, ", "))
+	}
+	b.WriteString("\n|---|---|---|" + strings.Repeat("---|", len(columns)) + "\n")
+	var failures []string // each message once
+	for _, c := range r.Cases {
+		title := c.Name
+		for _, s := range c.Systems {
+			rounds := fmt.Sprint(s.Rounds)
+			switch {
+			case s.Failed != "":
+				message := shorten(s.Failed)
+				if !slices.Contains(failures, message) {
+					failures = append(failures, message)
+				}
+				rounds += fmt.Sprintf(", **failed** (%d)", 1+slices.Index(failures, message))
+			case s.Rounds == 0:
+				rounds = "not run"
+			}
+			fmt.Fprintf(b, "| %s | %s | %s |", title, s.Name, rounds)
+			for _, f := range columns {
+				fmt.Fprintf(b, " %s |", s.rangeOf(f.Name))
+			}
+			b.WriteByte('\n')
+			title = ""
+		}
+	}
+	if len(failures) > 0 {
+		b.WriteByte('\n')
+	}
+	for i, message := range failures {
+		fmt.Fprintf(b, "%d. `%s`\n", i+1, message)
+	}
+}
+
+// shorten makes the beginning of a message fit into a span of code.
+func shorten(message string) string {
+	words := strings.Fields(strings.ReplaceAll(message, "`", "'"))
+	if len(words) > failureWords {
+		words = append(words[:failureWords], "...")
+	}
+	return strings.Join(words, " ")
+}
+
+// rangeOf is the median of a figure with its lowest and highest value.
+func (s *System) rangeOf(name string) string {
+	for _, f := range s.Values {
+		if f.Name != name {
+			continue
+		}
+		if number(f.Min) == number(f.Max) {
+			return number(f.Median)
+		}
+		return fmt.Sprintf("%s [%s..%s]", number(f.Median), number(f.Min), number(f.Max))
+	}
+	return ""
+}
+
+// Failures name the lines of a result that have failed.
+func (r *Result) Failures() (all []string) {
+	for _, c := range r.Cases {
+		for _, s := range c.Systems {
+			if s.Failed != "" {
+				all = append(all, fmt.Sprintf("%s of %s: %s", c.Name, s.Name, shorten(s.Failed)))
+			}
+		}
+	}
+	return all
+}
+
+// checkAlike refuses results of several revisions or machines: their figures cannot be compared.
+func checkAlike(results []*Result) error {
+	setting := func(r *Result) string {
+		return fmt.Sprintf("%s (quick: %t)", r.Machine.describe(), r.Quick)
+	}
+	for _, r := range results {
+		if first := results[0]; setting(r) != setting(first) {
+			return fmt.Errorf("a report is of one revision and one machine, but %s is of %s, and %s of %s: remove the older results, or run make bench again",
+				first.Name, setting(first), r.Name, setting(r))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,96 @@
+package scale
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"colod/bench/rig"
+	"colod/internal/lab"
+	"colod/internal/lab/client"
+	"colod/internal/lab/guest"
+)
+
+const (
+	loadRate  = 20 * mib // per second
+	loadLimit = 45 * time.Second
+)
+
+// The titles of the three loads.
+const (
+	writes  = "writes"
+	uploads = "upload"
+	reads   = "reads"
+)
+
+func loadRows(z sizes) []row {
+	return []row{
+		{"write", loadsTable, writes, loadLimit, func(t *rig.TB, s *subject, add addFunc) {
+			s.measureWrite(t, add, z.write, loadRate)
+		}},
+		{"upload", loadsTable, uploads, loadLimit, func(t *rig.TB, s *subject, add addFunc) {
+			f := s.newFile(guest.InMemory)
+			// The secondary gets a copy of all input. That is no state, and every system sends it.
+			s.measureLoad(t, add, z.upload, z.upload, func() error { return s.lab.Files().Upload(t.Context(), f, z.upload, loadRate) })
+			t.Must(s.lab.Files().Remove(t.Context(), f))
+		}},
+		{"read", loadsTable, reads, loadLimit, func(t *rig.TB, s *subject, add addFunc) {
+			// Each round has a file of its own. The secondary may still have the bytes of an earlier one.
+			f := lab.DiskFile
+			f.Number += s.filesRead
+			s.filesRead++
+			s.measureLoad(t, add, z.read, 0, func() error { return s.lab.Files().Read(t.Context(), f, z.read, 0) })
+			t.Must(s.lab.Files().Remove(t.Context(), f))
+		}},
+	}
+}
+
+// addDiskFiles gives a lab a disk with one file for each round.
+func addDiskFiles(size int64) func(*rig.TB, *session, string) {
+	return func(_ *rig.TB, s *session, _ string) {
+		s.lab.Disk, s.lab.DiskFile, s.lab.DiskFiles = sizeText(2*size*int64(s.rounds)), sizeText(size), s.rounds
+	}
+}
+
+// rateRows write new memory more slowly and faster than the first of loadRows, on two wires.
+func rateRows(z sizes) (rows []row) {
+	for _, gbit := range []int{1, 10} {
+		for _, rate := range []int64{5, 20, 80} {
+			name, title := fmt.Sprintf("rate-%d-%dgbit", rate, gbit), fmt.Sprintf("%d MiB/s, %d Gbit/s", rate, gbit)
+			rows = append(rows, row{name, ratesTable, title, loadLimit, func(t *rig.TB, s *subject, add addFunc) {
+				s.setWire(t, fmt.Sprintf("%dgbit", gbit))
+				s.measureWrite(t, add, rate*mib*z.each.Milliseconds()/2000, rate*mib)
+			}})
+		}
+	}
+	return rows
+}
+
+// newFile names a file whose bytes the guest has never had.
+func (s *subject) newFile(place string) client.File {
+	s.files++
+	return client.File{Place: place, Number: s.files}
+}
+
+func (s *subject) measureWrite(t *rig.TB, add addFunc, size, rate int64) {
+	f := s.newFile(guest.InMemory)
+	s.measureLoad(t, add, size, 0, func() error { return s.lab.Files().Write(t.Context(), f, size, rate) })
+	t.Must(s.lab.Files().Remove(t.Context(), f))
+}
+
+// measureLoad watches a load that changes so many bytes of memory, and receives so many from clients.
+func (s *subject) measureLoad(t *rig.TB, add addFunc, changed, received int64, load func() error) {
+	w := s.openWindow(t)
+	p, wire, began := startProbe(t, s.lab), s.wireBytes(t), time.Now()
+	t.Must(load())
+	took := time.Since(began)
+	w.checkpoint() // so that all changed memory has crossed the wire, however long a system puts that off
+	add(longestWaitMS, longestWait(p.stop(t)))
+	sent := float64(s.wireBytes(t)-wire) - float64(received)
+	if pauses := w.close(); s.system != native {
+		add(checkpointCount, float64(len(pauses)))
+		add(longestPauseMS, slices.Max(pauses))
+		add(wireShare, sent/float64(changed))
+	}
+	add(achievedRate, float64(changed)/mib/took.Seconds())
+}

@@ -1,0 +1,61 @@
+package scale
+
+import (
+	"time"
+
+	"colod/bench/rig"
+)
+
+const (
+	idleTitle = "idle"
+	// requestEvery is the time from one requested checkpoint of a busy guest to the next.
+	requestEvery = 250 * time.Millisecond
+	pauseLimit   = time.Minute
+)
+
+func idleRow(z sizes) row {
+	return row{"idle", pausesTable, idleTitle, pauseLimit, func(t *rig.TB, s *subject, add addFunc) {
+		s.measureRequested(t, add, z.requests/2, 50*time.Millisecond)
+	}}
+}
+
+// workRows are those of a guest that is busy with a program.
+func workRows(name, title string, z sizes) []row {
+	return []row{
+		{name, pausesTable, title, pauseLimit, func(t *rig.TB, s *subject, add addFunc) {
+			s.measureRequested(t, add, z.requests/4, requestEvery)
+		}},
+		{name + "-alone", pausesTable, title + " left alone", pauseLimit, func(t *rig.TB, s *subject, add addFunc) {
+			w, began := s.openWindow(t), time.Now()
+			t.Must(sleep(t.Context(), z.each*6/10))
+			w.checkpoint()
+			addPauses(add, w.close(), time.Since(began))
+		}},
+	}
+}
+
+// measureRequested asks for checkpoints, as answers that differ would.
+func (s *subject) measureRequested(t *rig.TB, add addFunc, n int, every time.Duration) {
+	take := func(n int) (w window, began time.Time) {
+		w, began = s.openWindow(t), time.Now()
+		for range n {
+			t.Must(sleep(t.Context(), every))
+			w.checkpoint()
+		}
+		return w, began
+	}
+	w, _ := take(3) // differences need pages that have been sent before
+	w.close()
+	w, began := take(n)
+	addPauses(add, w.close(), time.Since(began))
+}
+
+func addPauses(add addFunc, pauses []float64, within time.Duration) {
+	sum := 0.0
+	for _, ms := range pauses {
+		sum += ms
+	}
+	add(checkpointCount, float64(len(pauses)))
+	add(pauseMS, pauses...)
+	add(pausedShare, 100*sum/milliseconds(within))
+}

@@ -1,0 +1,94 @@
+package scale
+
+import (
+	"time"
+
+	"colod/bench/rig"
+	"colod/internal/lab"
+	"colod/internal/lab/guest"
+	"colod/internal/procstat"
+)
+
+const (
+	smallMemory = 256 * mib
+	// afterwards is how long the client goes on asking a guest that is protected again.
+	afterwards = 300 * time.Millisecond
+)
+
+func lossTitle(memory, used int64, fault string) string {
+	title := sizeWords(memory)
+	if used > 0 {
+		title += ", " + sizeWords(used) + " used"
+	}
+	if fault == lab.KillNode {
+		title += ", host lost"
+	}
+	return title
+}
+
+// lossRow loses the primary of a guest that has written so much of its memory, and waits for its protection.
+func lossRow(memory, used int64, fault string) row {
+	name := "loss-large"
+	switch {
+	case fault == lab.KillNode:
+		name = "loss-host"
+	case used > 0:
+		name = "loss-used"
+	case memory == smallMemory:
+		name = "loss-small"
+	}
+	return row{name, recoveryTable, lossTitle(memory, used, fault), 2 * time.Minute, func(t *rig.TB, s *subject, add addFunc) {
+		if used > 0 {
+			f := s.newFile(guest.InMemory)
+			t.Must(s.lab.Files().Write(t.Context(), f, used, 0))
+			defer func() { t.Must(s.lab.Files().Remove(t.Context(), f)) }()
+		}
+		s.openWindow(t)
+		before, p := s.awaitProtected(t, 0), startProbe(t, s.lab)
+		t.Must(sleep(t.Context(), afterwards))
+		began := time.Now()
+		_, err := s.lab.Fault(t.Context(), fault, before.Speaker)
+		t.Must(err)
+		lost := time.Now()
+		if fault == lab.KillNode {
+			s.awaitTakeover(t, before)
+			_, err := s.lab.Fault(t.Context(), lab.Heal, "")
+			t.Must(err)
+		}
+		st := s.awaitProtected(t, before.Generation)
+		took := time.Since(began)
+		t.Must(sleep(t.Context(), afterwards))
+		all := p.stop(t)
+		add(takeoverWaitMS, longestWait(untilFirstAfter(all, lost)))
+		add(longestWaitMS, longestWait(all))
+		add(unprotectedS, took.Seconds())
+		add(checkpointCount, float64(len(s.pausesSince(t, st, began))))
+		pid, err := s.lab.VM(st.Standby)
+		t.Must(err)
+		add(residentMiB, resident(t, pid))
+	}}
+}
+
+func (s *subject) awaitTakeover(t *rig.TB, before *lab.Status) {
+	t.Must(poll(t.Context(), 20*time.Millisecond, func() bool {
+		st, err := s.lab.Status(t.Context())
+		return err == nil && st.Speaker != before.Speaker
+	}))
+}
+
+// firstCopyRow is what QEMU has of a lossRow. It cannot protect a guest again, so this is its first protection.
+func firstCopyRow(memory int64) row {
+	r := lossRow(memory, 0, lab.KillVM)
+	r.measure = func(t *rig.TB, s *subject, add addFunc) {
+		add(longestWaitMS, s.firstCopyWait)
+		add(unprotectedS, s.firstCopyTook.Seconds())
+		add(residentMiB, resident(t, s.chain.Secondary.PID()))
+	}
+	return r
+}
+
+func resident(t *rig.TB, pid int) float64 {
+	bytes, err := procstat.Memory(pid)
+	t.Must(err)
+	return float64(bytes) / mib
+}

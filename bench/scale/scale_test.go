@@ -1,0 +1,128 @@
+package scale
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"colod/bench/report"
+	"colod/bench/rig"
+	"colod/internal/must"
+)
+
+// columns are the figures that the rows of each table add.
+var columns = map[*table][]figure{
+	loadsTable:    {longestWaitMS, checkpointCount, longestPauseMS, wireShare, achievedRate},
+	ratesTable:    {longestWaitMS, checkpointCount, longestPauseMS, wireShare, achievedRate},
+	recoveryTable: {takeoverWaitMS, longestWaitMS, unprotectedS, checkpointCount, residentMiB},
+	disksTable:    {readMiB, unprotectedS, longestWaitMS, checkpointCount},
+	pausesTable:   {checkpointCount, pauseMS, pausedShare},
+	answersTable:  {answerMS, daemonMicros, checkpointsPer100, roundTrips},
+}
+
+// inventRun fills all lines of the plan with values that differ from round to round.
+func inventRun(t *testing.T) (*results, []session) {
+	sessions, err := selectSessions(rig.Options{})
+	must.OK(t, err)
+	r := newResults(sessions, programs{baseName: defaultBase, version: "colod 1.2.3"})
+	for _, s := range sessions {
+		for n := 0.0; len(r.pending(s)) > 0; n++ {
+			row := r.pending(s)[0]
+			var round []sample
+			for _, f := range columns[row.table] {
+				values := []float64{10 + n}
+				if f == pauseMS {
+					values = append(values, 50)
+				}
+				round = append(round, sample{f, values})
+			}
+			r.add(s, row, round)
+		}
+	}
+	return r, sessions
+}
+
+// TestWholeReportIsShort: a run of the whole plan fits the report, with room for the machine's
+// description and for some failures.
+func TestWholeReportIsShort(t *testing.T) {
+	r, _ := inventRun(t)
+	const room = 120
+	if n := len(strings.Fields(report.Markdown(r.tables()))); n > report.MaxWords-room {
+		t.Errorf("the report has %d words, want at most %d", n, report.MaxWords-room)
+	}
+}
+
+// TestCommittedReport: bench/REPORT.md is short, and is what its results render to.
+func TestCommittedReport(t *testing.T) {
+	text, err := os.ReadFile("../REPORT.md")
+	must.OK(t, err)
+	if n := len(strings.Fields(string(text))); n > report.MaxWords {
+		t.Errorf("REPORT.md has %d words, want at most %d", n, report.MaxWords)
+	}
+	results, err := report.Read("../results")
+	must.OK(t, err)
+	file := t.TempDir() + "/REPORT.md"
+	must.OK(t, report.WriteAll(file, results))
+	want, err := os.ReadFile(file)
+	must.OK(t, err)
+	if string(text) != string(want) {
+		t.Error("REPORT.md is not the report of bench/results: run make bench-report")
+	}
+	for _, r := range results {
+		if r.Quick {
+			t.Errorf("%s is of a quick run", r.Name)
+		}
+	}
+}
+
+// TestPlanHasEachLineOnce: a second session of a line would be taken for done.
+func TestPlanHasEachLineOnce(t *testing.T) {
+	for _, quick := range []bool{false, true} {
+		if r := newResults(plan(quick), programs{}); len(r.lines) != len(r.outcomes) {
+			t.Errorf("quick %t: %d lines, %d different ones", quick, len(r.lines), len(r.outcomes))
+		}
+	}
+}
+
+// TestFailureMissesGoal: good rounds before a failure do not reach a goal, and other lines keep theirs.
+func TestFailureMissesGoal(t *testing.T) {
+	r, sessions := inventRun(t)
+	goals := 0
+	for _, res := range r.tables() {
+		goals += len(res.Goals)
+	}
+	if goals != 12+4+4+6 {
+		t.Errorf("%d goals: a title in tables.go is not one of the plan", goals)
+	}
+	r.fail(sessions[0], sessions[0].rows[0], "the protection was interrupted")
+	loads := r.tables()[0]
+	if g := loads.Goals; g[0].Reached || !g[0].Unknown || !g[1].Reached {
+		t.Errorf("goals: %+v", g[:2])
+	}
+	if got, want := loads.Failures(), []string{"writes, 1 vCPU of colod: the protection was interrupted"}; !slices.Equal(got, want) {
+		t.Errorf("failures %q, want %q", got, want)
+	}
+	if text := report.Markdown(r.tables()); !strings.Contains(text, "3, **failed** (1)") || !strings.Contains(text, "1. `the protection was interrupted`") {
+		t.Errorf("the report does not show the failure:\n%s", text)
+	}
+}
+
+func TestReadSince(t *testing.T) {
+	// 2 and 5 end. The daemon 1 collects 2, which has read 5 more. Nobody here collects 5.
+	before := map[int]usage{1: {0, 100}, 2: {1, 1000}, 3: {1, 10}, 5: {99, 7000}}
+	after := map[int]usage{1: {0, 100 + 20 + 1005}, 3: {1, 13}, 4: {1, 40}}
+	if got := readSince(before, after); got != 20+5+3+40 {
+		t.Errorf("read %d", got)
+	}
+}
+
+// TestWaitAtTakeover: the wait that spans the loss counts, and a later one of the first copy does not.
+func TestWaitAtTakeover(t *testing.T) {
+	at := func(ms int64) time.Time { return time.UnixMilli(ms) }
+	all := []exchange{{at(0), at(1)}, {at(10), at(40)}, {at(50), at(52)}, {at(60), at(900)}}
+	if takeover, whole := longestWait(untilFirstAfter(all, at(11))), longestWait(all); takeover != 30 || whole != 840 {
+		t.Errorf("%g ms at the takeover, %g in all", takeover, whole)
+	}
+}

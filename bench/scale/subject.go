@@ -1,0 +1,264 @@
+package scale
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/vishvananda/netlink"
+
+	"colod/bench/qemucolo"
+	"colod/bench/rig"
+	"colod/bench/vmlab"
+	"colod/coordinator/api"
+	"colod/coordinator/config"
+	"colod/coordinator/pair"
+	"colod/internal/lab"
+	"colod/internal/lab/guest"
+	"colod/internal/priority"
+	"colod/qmp"
+)
+
+// subject is a guest that runs under one of the systems.
+type subject struct {
+	system system
+	lab    *lab.Lab
+	chain  *qemucolo.Chain // of the system qemu
+	// firstCopyWait is a client's longest wait during the chain's first copy, in ms.
+	firstCopyWait float64
+	firstCopyTook time.Duration
+	files         uint64 // the highest number that a file of the guest has had
+	filesRead     uint64
+	freeWire      func() // ends the limit of the wire
+}
+
+const (
+	gigabit   = "1gbit"
+	bootLimit = 5 * time.Minute
+)
+
+// boot starts a session's guest, and returns when it is protected and works. The wire is limited
+// only then: the first copy of a large disk is not what is measured.
+func (r *runner) boot(t *rig.TB, s session) *subject {
+	began := time.Now()
+	if s.prepare != nil {
+		s.prepare(t, &s, r.dir)
+	}
+	opt := s.lab
+	opt.Program, opt.Defaults = r.programs.current, s.system == current || s.system == base
+	opt.Bare, opt.Native = s.system == qemu, s.system == native
+	if s.system == base {
+		opt.Releases = map[string]string{lab.NodeA: r.programs.base, lab.NodeB: r.programs.base}
+	}
+	l, err := vmlab.Up(t, opt)
+	t.Must(err)
+	sub := &subject{system: s.system, lab: l, files: lab.DiskFile.Number + uint64(opt.DiskFiles), freeWire: func() {}}
+	sub.setWire(t, gigabit)
+	ctx, cancel := context.WithTimeout(t.Context(), bootLimit)
+	defer cancel()
+	switch s.system {
+	case qemu:
+		sub.startChain(ctx, t, opt)
+	case native:
+		pid, err := l.VM(lab.NodeA)
+		t.Must(err)
+		t.Must(priority.Batch(pid, true)) // as colod does with its guests
+	}
+	if opt.Work != "" {
+		t.Must(poll(ctx, 100*time.Millisecond, sub.works))
+	}
+	r.Log("%s: a guest with %d vCPU and %s is ready after %.0f s", s.system, opt.SMP, opt.Memory, time.Since(began).Seconds())
+	return sub
+}
+
+func (s *subject) startChain(ctx context.Context, t *rig.TB, opt lab.Options) {
+	memory, err := config.ParseSize(opt.Memory)
+	t.Must(err)
+	o := qemucolo.Options{Memory: int64(memory), SMP: opt.SMP, OverTCP: true}
+	if opt.Disk != "" {
+		o.Disk = s.lab.DiskImage(lab.NodeA)
+	}
+	var p *probe
+	var began time.Time
+	o.BeforeCopy = func() { p, began = startProbe(t, s.lab), time.Now() }
+	t.Cleanup(func() {
+		if s.chain != nil {
+			t.Must(s.chain.Close())
+		}
+	})
+	s.chain, err = qemucolo.Start(ctx, s.lab, o)
+	t.Must(err)
+	s.firstCopyTook = time.Since(began)
+	s.firstCopyWait = longestWait(p.stop(t))
+}
+
+// works reports whether the guest has begun the work of its command line.
+func (s *subject) works() bool {
+	paths, _ := filepath.Glob(filepath.Join(s.lab.Dir(), "*", "r", "vm", "*", qmp.FileConsole)) // the pattern is well formed
+	if s.chain != nil {
+		paths = []string{filepath.Join(s.chain.Primary.RunDir(), qmp.FileConsole)}
+	}
+	for _, path := range paths {
+		if text, err := os.ReadFile(path); err == nil && bytes.Contains(text, []byte(guest.WorkBegins)) {
+			return true
+		}
+	}
+	return false
+}
+
+func poll(ctx context.Context, every time.Duration, done func() bool) error {
+	for !done() {
+		if err := sleep(ctx, every); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(d):
+		return nil
+	}
+}
+
+func (s *subject) setWire(t *rig.TB, rate string) {
+	s.freeWire()
+	s.freeWire = func() {}
+	undo, err := s.lab.SlowWire(t.Context(), rate)
+	t.Must(err)
+	s.freeWire = undo
+}
+
+// wireBytes is what has crossed the wire between the nodes, in both directions. The kernel counts
+// it, so the figure does not depend on what a system says of itself.
+func (s *subject) wireBytes(t *rig.TB) (n uint64) {
+	t.Must(s.lab.In(lab.NodeA, func() error {
+		link, err := netlink.LinkByName("repl0")
+		if err == nil {
+			n = link.Attrs().Statistics.TxBytes + link.Attrs().Statistics.RxBytes
+		}
+		return err
+	}))
+	return n
+}
+
+// awaitProtected returns the status as soon as the pair is protected in a generation after the given one.
+func (s *subject) awaitProtected(t *rig.TB, after uint64) (st *lab.Status) {
+	t.Must(poll(t.Context(), 50*time.Millisecond, func() bool {
+		var err error
+		st, err = s.lab.Status(t.Context())
+		return err == nil && st.Generation > after && st.Protected()
+	}))
+	return st
+}
+
+// window is a stretch of time whose checkpoints are collected.
+type window struct {
+	// checkpoint takes one, and returns when it is done.
+	checkpoint func()
+	// close returns the pause of each checkpoint, in ms. It fails if the protection was interrupted.
+	close func() []float64
+}
+
+// openWindow takes a checkpoint, so that nothing changed earlier counts, and begins to collect.
+func (s *subject) openWindow(t *rig.TB) window {
+	switch s.system {
+	case native:
+		return window{func() {}, func() []float64 { return nil }}
+	case qemu:
+		return s.openChainWindow(t)
+	}
+	before := s.awaitProtected(t, 0)
+	daemon := api.NewClient(s.lab.Socket(before.Speaker))
+	checkpoint := func() {
+		_, err := daemon.Do(t.Context(), before.Pair, pair.OpCheckpoint, api.OpRequest{})
+		t.Must(err)
+	}
+	checkpoint()
+	opened := time.Now()
+	return window{checkpoint, func() []float64 {
+		st, err := s.lab.Status(t.Context())
+		t.Must(err)
+		if st.Generation != before.Generation || !st.Protected() {
+			t.Fatalf("the protection was interrupted: %s, %s", st.State, st.Reason)
+		}
+		return s.pausesSince(t, st, opened)
+	}}
+}
+
+// pausesSince are those of the checkpoints that the present primary has begun since a time, in ms.
+func (s *subject) pausesSince(t *rig.TB, st *lab.Status, since time.Time) (pauses []float64) {
+	older := false
+	var longest api.CheckpointRecord
+	t.Must(api.NewClient(s.lab.Socket(st.Speaker)).Checkpoints(t.Context(), st.Pair, "", func(c api.CheckpointRecord) error {
+		if c.Time.Before(since) || c.N <= 1 {
+			older = true
+		}
+		if !c.Time.Before(since) {
+			pauses = append(pauses, c.StopMS)
+			if c.StopMS > longest.StopMS {
+				longest = c
+			}
+		}
+		return nil
+	}))
+	if c := longest; c.N > 0 {
+		t.Logf("  longest checkpoint %v: buffer %.1f, request %.1f, transfer %.1f, load %.1f ms; %d KiB of state, %d on the wire",
+			c.Reasons, c.BufferMS, c.RequestMS, c.TransferMS, c.LoadMS, c.Bytes>>10, cmp.Or(c.WireBytes, c.Bytes)>>10)
+	}
+	if !older && len(pauses) > 0 {
+		t.Fatalf("more checkpoints than the %d that the daemon remembers", len(pauses))
+	}
+	return pauses
+}
+
+func (s *subject) openChainWindow(t *rig.TB) window {
+	checkpoint := func() { t.Must(s.chain.Checkpoint(t.Context())) }
+	checkpoint()
+	events := s.chain.Primary.Subscribe(1 << 12)
+	t.Cleanup(events.Close)
+	var pauses []float64
+	var reading sync.WaitGroup
+	reading.Go(func() {
+		var stopped time.Time
+		for e := range events.C {
+			switch {
+			case e.Name == qmp.EventStop:
+				stopped = e.Time
+			case e.Name == qmp.EventResume && !stopped.IsZero():
+				pauses = append(pauses, milliseconds(e.Time.Sub(stopped)))
+			}
+		}
+	})
+	return window{checkpoint, func() []float64 {
+		colo, err := s.chain.Primary.QueryColo(t.Context())
+		t.Must(err)
+		if colo.Mode != "primary" {
+			t.Fatalf("the protection was interrupted")
+		}
+		events.Close()
+		reading.Wait()
+		return pauses
+	}}
+}
+
+func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
+
+// sizeText is a size as the lab's options take it.
+func sizeText(bytes int64) string { return fmt.Sprintf("%dM", bytes/mib) }
+
+// sizeWords is a size for people.
+func sizeWords(bytes int64) string {
+	if bytes%gib == 0 {
+		return fmt.Sprintf("%d GiB", bytes/gib)
+	}
+	return fmt.Sprintf("%d MiB", bytes/mib)
+}
