@@ -14,7 +14,7 @@ import (
 type Notify struct {
 	After   Duration `yaml:"after" default:"5m" doc:"How long a guest may be unprotected before a message is sent, and how long a fault such as an unreachable witness may last. Takeovers and interruptions of the service are reported within 30s."`
 	Mail    Mail     `yaml:"mail" doc:"Mail to people."`
-	Webhook Webhook  `yaml:"webhook" doc:"A web address that gets each message as JSON, by POST."`
+	Webhook Webhook  `yaml:"webhook" doc:"A web address that gets each message by POST: Slack, Discord, Teams, ntfy, Gotify, or a program of your own."`
 	Command []string `yaml:"command" doc:"Program and arguments. It gets the text on standard input, the subject in COLOD_SUBJECT, and all of it as JSON in COLOD_JSON. It runs as the user colod, within the limits of colod's service. Keep a password in a file that the program reads, because every user of the host can see the arguments."`
 	Ignore  []string `yaml:"ignore" doc:"Alerts that send no message, such as ColodManyCheckpoints. Messages about the state of a guest are always sent."`
 	CA      string   `yaml:"ca" default:"" doc:"Certificate of an authority that signed the certificates of your own mail or web server."`
@@ -22,18 +22,23 @@ type Notify struct {
 
 // Mail is the way by mail.
 type Mail struct {
-	To           []string `yaml:"to" required:"true" example:"[admin@example.org]" doc:"Addresses of the recipients."`
-	From         string   `yaml:"from" default:"" doc:"Address of the sender; empty means the user, if that is an address, and otherwise colod at this node's name."`
-	Server       string   `yaml:"server" default:"localhost:25" doc:"Mail server and port, such as mail.example.org:587. The default is a mail server on this host."`
-	TLS          string   `yaml:"tls" default:"auto" enum:"auto,starttls,tls,none" doc:"Encryption. auto means tls on port 465, none to this host, and otherwise starttls, which is then required."`
-	User         string   `yaml:"user" default:"" doc:"User name for the mail server; empty means without a password."`
-	PasswordFile string   `yaml:"password_file" default:"" doc:"File with the password. The user colod must be able to read it."`
+	To            []string `yaml:"to" required:"true" example:"[admin@example.org]" doc:"Addresses of the recipients."`
+	From          string   `yaml:"from" default:"" doc:"Address of the sender; empty means the user, if that is an address, and otherwise colod at this host's name."`
+	Server        string   `yaml:"server" default:"localhost:25" doc:"Mail server and port, such as mail.example.org:587. The default is a mail server on this host."`
+	TLS           string   `yaml:"tls" default:"auto" enum:"auto,starttls,tls,none" doc:"Encryption. auto means tls on port 465, none to this host, and otherwise starttls, which is then required."`
+	User          string   `yaml:"user" default:"" doc:"User name for the mail server; empty means without a password."`
+	PasswordFile  string   `yaml:"password_file" default:"" doc:"File with the password, or with the client secret for oauth_url. The user colod must be able to read it."`
+	Helo          string   `yaml:"helo" default:"" doc:"Name with which this host greets the mail server. Empty means its name with the domain, or else its address."`
+	OAuthURL      string   `yaml:"oauth_url" default:"" doc:"Address that gives tokens, for a mail server that takes no passwords. Microsoft 365: https://login.microsoftonline.com/TENANT/oauth2/v2.0/token."`
+	OAuthClientID string   `yaml:"oauth_client_id" default:"" doc:"ID of the application that is registered for oauth_url."`
+	OAuthScope    string   `yaml:"oauth_scope" default:"https://outlook.office365.com/.default" doc:"Scope of the token. The default is that of Microsoft 365."`
 }
 
 // Webhook is the way to a web address.
 type Webhook struct {
 	URL        string `yaml:"url" required:"true" example:"https://hooks.example.org/colod" doc:"The address. Logs and colod status show its host only."`
 	HeaderFile string `yaml:"header_file" default:"" doc:"File with HTTP headers, one per line, such as 'Authorization: Bearer TOKEN'. The user colod must be able to read it."`
+	Service    string `yaml:"service" default:"auto" enum:"auto,json,slack,discord,teams,ntfy,gotify" doc:"Form of the request. auto knows the public services by their address, and hosts called ntfy or gotify. Others get json, which is colod's own form."`
 }
 
 // Used reports whether there is a way to anybody.
@@ -100,6 +105,16 @@ func (ck checker) notify(n *Notify) {
 		ck.bad("notify.mail", "user and password_file belong together", "give both, or neither")
 	} else if n.Mail.User != "" && n.Mail.Security() == "none" {
 		ck.bad("notify.mail.tls", "the password would be sent without encryption", "write starttls or tls")
+	}
+	if m := &n.Mail; m.Helo != "" && !ValidNodeName(m.Helo) {
+		ck.bad("notify.mail.helo", fmt.Sprintf("%q is not a host name", m.Helo), "write for example host1.example.org")
+	}
+	if m := &n.Mail; m.OAuthURL != "" || m.OAuthClientID != "" {
+		if u, err := url.Parse(m.OAuthURL); m.OAuthURL == "" || m.OAuthClientID == "" || m.User == "" {
+			ck.bad("notify.mail", "oauth_url, oauth_client_id, user and password_file belong together", "give all four")
+		} else if err != nil || u.Scheme != "https" || u.Host == "" {
+			ck.bad("notify.mail.oauth_url", "this is not an address with https", "write for example https://login.microsoftonline.com/TENANT/oauth2/v2.0/token")
+		}
 	}
 	if ck.has("notify.webhook.url") {
 		u, err := url.Parse(n.Webhook.URL)

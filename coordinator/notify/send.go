@@ -2,6 +2,7 @@ package notify
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -13,7 +14,6 @@ import (
 	"mime"
 	"mime/quotedprintable"
 	"net"
-	"net/http"
 	"net/smtp"
 	"net/textproto"
 	"net/url"
@@ -26,7 +26,6 @@ import (
 
 	"colod/coordinator/audit"
 	"colod/coordinator/config"
-	"colod/internal/termsafe"
 )
 
 // limit is how long one attempt may take.
@@ -84,15 +83,6 @@ func untrusted(err error) error {
 	return err
 }
 
-// secret reads a file with a password or headers, of which the last line end is no part.
-func secret(key, path string) (string, error) {
-	b, err := os.ReadFile(path)
-	if err != nil {
-		return "", fmt.Errorf("read notify.%s: %w", key, err)
-	}
-	return strings.TrimRight(string(b), "\r\n"), nil
-}
-
 func sendMail(ctx context.Context, c *config.Notify, node string, m Message) (string, error) {
 	to := c.Mail
 	host, port, err := net.SplitHostPort(to.Server)
@@ -118,8 +108,12 @@ func sendMail(ctx context.Context, c *config.Notify, node string, m Message) (st
 	if err != nil {
 		return "", fmt.Errorf("port %s of %s does not answer as a mail server: %w", port, host, untrusted(err))
 	}
-	if err := s.Hello(node); err != nil {
-		return "", err
+	name := to.Helo
+	if name == "" {
+		name = fullName(ctx, node)
+	}
+	if err := s.Hello(cmp.Or(name, addressLiteral(conn.LocalAddr()))); err != nil {
+		return "", fmt.Errorf("%s refuses the greeting, which notify.mail.helo sets: %w", to.Server, err)
 	}
 	if mode == "starttls" {
 		if ok, _ := s.Extension("STARTTLS"); !ok {
@@ -130,20 +124,11 @@ func sendMail(ctx context.Context, c *config.Notify, node string, m Message) (st
 		}
 	}
 	if to.User != "" {
-		password, err := secret("mail.password_file", to.PasswordFile)
-		if err != nil {
+		if err := authenticate(ctx, s, c, host); err != nil {
 			return "", err
 		}
-		_, offered := s.Extension("AUTH")
-		auth := smtp.PlainAuth("", to.User, password, host)
-		if words := strings.Fields(offered); !contains(words, "PLAIN") && contains(words, "LOGIN") {
-			auth = &login{to.User, password}
-		}
-		if err := s.Auth(auth); err != nil {
-			return "", fmt.Errorf("%s refuses the user %s: %s", to.Server, to.User, hide(err.Error(), password, encoded("\x00"+to.User+"\x00"+password), encoded(password)))
-		}
 	}
-	from := to.Sender(node)
+	from := to.Sender(cmp.Or(name, node))
 	if err := s.Mail(from); err != nil {
 		return "", fmt.Errorf("%s refuses the sender %s: %w", to.Server, from, err)
 	}
@@ -207,7 +192,8 @@ func contains(words []string, word string) bool {
 func letter(from string, to []string, m Message) []byte {
 	var b bytes.Buffer
 	for _, h := range [][2]string{
-		{"From", "colod <" + from + ">"}, {"To", strings.Join(to, ", ")}, {"Subject", mime.QEncoding.Encode("utf-8", m.Subject)},
+		{"From", "colod <" + from + ">"}, {"To", strings.Join(to, ",\r\n ")}, // folded, because a line may have 998 bytes
+		{"Subject", strings.ReplaceAll(mime.QEncoding.Encode("utf-8", m.Subject), "?= =?", "?=\r\n =?")},
 		{"Date", m.Time.Format(time.RFC1123Z)}, {"Message-ID", "<" + m.ID + "@colod>"}, {"Auto-Submitted", "auto-generated"},
 		{"MIME-Version", "1.0"}, {"Content-Type", "text/plain; charset=utf-8"}, {"Content-Transfer-Encoding", "quoted-printable"},
 	} {
@@ -218,89 +204,6 @@ func letter(from string, to []string, m Message) []byte {
 	_, _ = io.WriteString(w, m.Text)
 	_ = w.Close() // a buffer takes everything
 	return b.Bytes()
-}
-
-// login is the authentication of servers that have no PLAIN.
-type login struct{ user, password string }
-
-func (l *login) Start(s *smtp.ServerInfo) (string, []byte, error) {
-	if !s.TLS {
-		return "", nil, errors.New("unencrypted connection")
-	}
-	return "LOGIN", nil, nil
-}
-
-func (l *login) Next(_ []byte, more bool) ([]byte, error) {
-	answer := l.user
-	l.user = l.password
-	if !more {
-		return nil, nil
-	}
-	return []byte(answer), nil
-}
-
-// hide takes a secret out of what a receiver has said.
-func hide(text string, secrets ...string) string {
-	for _, s := range secrets {
-		if len(s) > 3 {
-			text = strings.ReplaceAll(text, s, "***")
-		}
-	}
-	return termsafe.Foreign(strings.TrimSpace(text))
-}
-
-func post(ctx context.Context, c *config.Notify, m Message) (string, error) {
-	body, err := json.Marshal(m)
-	if err != nil {
-		return "", err
-	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, c.Webhook.URL, bytes.NewReader(body))
-	if err != nil {
-		return "", errors.New("notify.webhook.url cannot be used") // it may hold a token
-	}
-	r.Header.Set("Content-Type", "application/json")
-	r.Header.Set("User-Agent", "colod")
-	secrets := []string{r.URL.RequestURI()}
-	if file := c.Webhook.HeaderFile; file != "" {
-		text, err := secret("webhook.header_file", file)
-		if err != nil {
-			return "", err
-		}
-		for line := range strings.Lines(text) {
-			name, value, ok := strings.Cut(strings.TrimSpace(line), ":")
-			if !ok {
-				return "", fmt.Errorf("notify.webhook.header_file: a line of %s is no header: write it as Authorization: Bearer TOKEN", file)
-			}
-			value = strings.TrimSpace(value)
-			secrets = append(secrets, value, value[strings.LastIndexByte(value, ' ')+1:])
-			r.Header.Set(textproto.TrimString(name), value)
-		}
-	}
-	t, err := trust(c.CA, "")
-	if err != nil {
-		return "", err
-	}
-	client := &http.Client{
-		Transport:     &http.Transport{TLSClientConfig: t, DisableKeepAlives: true, Proxy: http.ProxyFromEnvironment},
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, // a POST would become a GET
-	}
-	resp, err := client.Do(r)
-	if err != nil {
-		if u := new(url.Error); errors.As(err, &u) {
-			err = u.Err // without the address
-		}
-		return "", fmt.Errorf("%s: %s", r.URL.Host, hide(untrusted(err).Error(), secrets...))
-	}
-	defer resp.Body.Close()
-	said, _ := io.ReadAll(io.LimitReader(resp.Body, 300))
-	answer := fmt.Sprintf("%s answered %s", r.URL.Host, hide(resp.Status+" "+string(said), secrets...))
-	switch {
-	case resp.StatusCode/100 == 4 && resp.StatusCode != http.StatusTooManyRequests:
-		return "", &refusal{error: errors.New(answer)}
-	case resp.StatusCode/100 != 2:
-		return "", errors.New(answer)
-	}
-	return answer, nil
 }
 
 // run gives the message to a program: the text on standard input, the rest in the environment. No shell sees any of it.
@@ -316,7 +219,13 @@ func run(ctx context.Context, command []string, m Message) (string, error) {
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = time.Second // whoever keeps its output open does not keep us
 	out, err := cmd.CombinedOutput()
-	said := audit.Hide(string(out), command) // an argument may be a password
+	var secrets []string
+	for _, arg := range command[1:] {
+		if u, err := url.Parse(arg); err == nil && u.Host != "" {
+			secrets = append(secrets, urlSecrets(u)...)
+		}
+	}
+	said := redact(audit.Hide(string(out), command), secrets) // an argument may be a password
 	said = hide(said[max(0, len(said)-300):])
 	switch {
 	case ctx.Err() != nil:

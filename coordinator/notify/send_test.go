@@ -60,6 +60,7 @@ func hostile() Message {
 }
 
 func TestMail(t *testing.T) {
+	setHostname(t, "without-domain")
 	encrypt, ca := secured(t)
 	file := filepath.Join(t.TempDir(), "password")
 	put(t, file, password+"\n")

@@ -20,6 +20,7 @@ type Message struct {
 	Events  []Event   `json:"events"` // none in a test, and none beside alerts
 	Alerts  []Alert   `json:"alerts,omitempty"`
 	left    []string  // recipients of mail that have not got it yet; nil for all
+	isTest  bool      // only the operator who asked for it sees the answer
 }
 
 // page has a heading for each kind of event.
@@ -124,7 +125,7 @@ func write(node string, now time.Time, events []Event) Message {
 // test is a message with which people try the way.
 func test(node string, now time.Time) Message {
 	return Message{
-		ID: fmt.Sprintf("%s-%d", node, now.UnixNano()), Time: now.UTC().Truncate(time.Second), Node: node, Events: []Event{},
+		ID: fmt.Sprintf("%s-%d", node, now.UnixNano()), Time: now.UTC().Truncate(time.Second), Node: node, Events: []Event{}, isTest: true,
 		Subject: "colod: test message from " + node,
 		Text: "This is a test. Host " + node + " can send messages about its guests.\n\n" +
 			"colod sends one when a guest is unprotected, was taken over, does not serve clients, or is protected again.\n" +

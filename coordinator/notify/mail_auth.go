@@ -1,0 +1,107 @@
+package notify
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/smtp"
+	"net/url"
+	"strings"
+
+	"golang.org/x/oauth2"
+	"golang.org/x/oauth2/clientcredentials"
+
+	"colod/coordinator/config"
+)
+
+// authenticate logs in with the password, or with a token that the password buys.
+func authenticate(ctx context.Context, s *smtp.Client, c *config.Notify, host string) error {
+	to := &c.Mail
+	password, err := secret("mail.password_file", to.PasswordFile)
+	if err != nil {
+		return err
+	}
+	secrets := []string{password, encoded("\x00" + to.User + "\x00" + password), encoded(password)}
+	_, offered := s.Extension("AUTH")
+	words := strings.Fields(offered)
+	auth := smtp.PlainAuth("", to.User, password, host)
+	switch {
+	case to.OAuthURL != "":
+		token, err := fetchToken(ctx, c, password)
+		if err != nil {
+			return err
+		}
+		response := "user=" + to.User + "\x01auth=Bearer " + token + "\x01\x01"
+		auth, secrets = xoauth2(response), append(secrets, token, encoded(response))
+	case !contains(words, "PLAIN") && contains(words, "LOGIN"):
+		auth = &login{to.User, password}
+	}
+	if err = s.Auth(auth); err == nil {
+		return nil
+	}
+	cure := ""
+	if to.OAuthURL == "" && contains(words, "XOAUTH2") {
+		cure = "; if it no longer takes passwords, as Microsoft 365, set notify.mail.oauth_url"
+	}
+	return fmt.Errorf("%s refuses the user %s: %s%s", to.Server, to.User, hide(err.Error(), secrets...), cure)
+}
+
+// fetchToken asks for an access token with the credentials of an application (RFC 6749, 4.4).
+// Messages are rare, so none is kept.
+func fetchToken(ctx context.Context, c *config.Notify, clientSecret string) (string, error) {
+	client, err := newHTTPClient(c.CA)
+	if err != nil {
+		return "", err
+	}
+	grant := clientcredentials.Config{
+		ClientID: c.Mail.OAuthClientID, ClientSecret: clientSecret, TokenURL: c.Mail.OAuthURL,
+		Scopes: strings.Fields(c.Mail.OAuthScope), AuthStyle: oauth2.AuthStyleInParams,
+	}
+	token, err := grant.Token(context.WithValue(ctx, oauth2.HTTPClient, client))
+	if err == nil {
+		return token.AccessToken, nil
+	}
+	if refused := new(oauth2.RetrieveError); errors.As(err, &refused) { // without the rest of the body
+		err = fmt.Errorf("answer %d %s %s", refused.Response.StatusCode, refused.ErrorCode, refused.ErrorDescription)
+	} else if wrapped := new(url.Error); errors.As(err, &wrapped) {
+		err = untrusted(wrapped.Err)
+	}
+	return "", fmt.Errorf("notify.mail.oauth_url gives no token: %s", hide(err.Error(), clientSecret))
+}
+
+// xoauth2 is the login with a token, as Microsoft and Google define it.
+type xoauth2 string
+
+func (x xoauth2) Start(s *smtp.ServerInfo) (string, []byte, error) {
+	if !s.TLS {
+		return "", nil, errors.New("unencrypted connection")
+	}
+	return "XOAUTH2", []byte(x), nil
+}
+
+// Next answers a challenge, which can only describe an error, with an empty line. The refusal follows.
+func (xoauth2) Next(_ []byte, more bool) ([]byte, error) {
+	if more {
+		return []byte{}, nil
+	}
+	return nil, nil
+}
+
+// login is the authentication of servers that have no PLAIN.
+type login struct{ user, password string }
+
+func (l *login) Start(s *smtp.ServerInfo) (string, []byte, error) {
+	if !s.TLS {
+		return "", nil, errors.New("unencrypted connection")
+	}
+	return "LOGIN", nil, nil
+}
+
+func (l *login) Next(_ []byte, more bool) ([]byte, error) {
+	answer := l.user
+	l.user = l.password
+	if !more {
+		return nil, nil
+	}
+	return []byte(answer), nil
+}

@@ -1,0 +1,37 @@
+package notify
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os"
+	"strings"
+
+	"colod/coordinator/config"
+)
+
+// hostname is the kernel's; tests have another one.
+var hostname = os.Hostname
+
+// fullName is the host's name with its domain, or "" if it has none. It reads /etc/hosts as
+// hostname -f does, but asks no name server: that may be the guest which is down.
+func fullName(ctx context.Context, node string) string {
+	host, _ := hostname() // without it, the node's name may do
+	files := net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) { return nil, errors.ErrUnsupported }}
+	canonical, _ := files.LookupCNAME(ctx, host) // most hosts have none
+	for _, name := range []string{node, host, strings.TrimSuffix(canonical, ".")} {
+		if strings.Contains(name, ".") && config.ValidNodeName(name) && net.ParseIP(name) == nil && !strings.HasPrefix(name, "localhost.") {
+			return name
+		}
+	}
+	return ""
+}
+
+// addressLiteral is what a client without a full name greets with (RFC 5321, 4.1.3 and 4.1.4).
+func addressLiteral(local net.Addr) string {
+	ip := local.(*net.TCPAddr).IP
+	if ip.To4() == nil {
+		return "[IPv6:" + ip.String() + "]"
+	}
+	return "[" + ip.String() + "]"
+}

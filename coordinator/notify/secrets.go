@@ -1,0 +1,65 @@
+package notify
+
+import (
+	"fmt"
+	"net/url"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"colod/internal/termsafe"
+)
+
+// secret reads a file with a password or headers, without a byte order mark and the last line end.
+func secret(key, path string) (string, error) {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return "", fmt.Errorf("read notify.%s: %w", key, err)
+	}
+	return strings.TrimRight(strings.TrimPrefix(string(b), "\ufeff"), "\r\n"), nil
+}
+
+// urlSecrets are the parts of an address that may be a token: all but scheme and host.
+func urlSecrets(u *url.URL) []string {
+	all := []string{u.RequestURI(), u.Path}
+	parts := slices.Concat(strings.Split(u.Path, "/"), strings.Split(u.EscapedPath(), "/"))
+	for _, values := range u.Query() {
+		parts = append(parts, values...)
+	}
+	for _, part := range parts {
+		if len(part) >= 6 { // shorter ones, such as api and true, are words of the answer too
+			all = append(all, part)
+		}
+	}
+	if u.User != nil {
+		password, _ := u.User.Password()
+		all = append(all, u.User.Username(), password, encoded(u.User.Username()+":"+password))
+	}
+	return all
+}
+
+// anyURL finds addresses whose tokens colod does not know, as in a file that a command reads.
+var anyURL = regexp.MustCompile(`(https?://)(?:[^/\s@]*@)?([^/\s?"']+)(?:[/?][^\s"']*)?`)
+
+// hide makes what a receiver has answered fit to be shown, in one short line.
+func hide(text string, secrets ...string) string {
+	return termsafe.Foreign(strings.TrimSpace(redact(text, secrets)))
+}
+
+// redact takes secrets out of a text, in their usual spellings, and leaves only the host of every
+// address.
+func redact(text string, secrets []string) string {
+	var spellings []string
+	for _, s := range secrets {
+		if len(s) > 3 {
+			spellings = append(spellings, s, url.QueryEscape(s), url.PathEscape(s), strings.ReplaceAll(s, "/", `\/`))
+		}
+	}
+	slices.SortFunc(spellings, func(a, b string) int { return len(b) - len(a) }) // one may be a part of another
+	text = anyURL.ReplaceAllString(text, "$1$2")
+	for _, s := range spellings {
+		text = strings.ReplaceAll(text, s, "***")
+	}
+	return text
+}
