@@ -65,6 +65,7 @@ Run it again to continue, and later to add a host.
 
 The other machines connect to TCP port 7419 of the first host. A code is valid once. The
 authorities' keys stay on the first host, in colod-ca in root's home directory.
+With - in place of CODE, setup reads the code from standard input, where no other user sees it.
 
 With --undo it removes from this machine what setup has written. It refuses on a host with a pair.
 
@@ -89,7 +90,7 @@ With --json, setup prints an object with the lines to type, and one with the res
 			if len(args) == 0 {
 				return s.first(cmd.Context())
 			}
-			code, err := setup.ParseCode(args[0])
+			code, err := setup.ReadCode(args[0], s.answers)
 			if err != nil {
 				return usageError(err)
 			}

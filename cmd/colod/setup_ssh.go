@@ -8,36 +8,43 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"strings"
 
 	"colod/internal/setup"
 )
 
-// Commands for the shell of a machine that is set up over ssh. The witness needs no package of colod: it gets colod-witness, which installs
+// readsCode is in the help of programs that read the code from standard input.
+const readsCode = "- in place of CODE"
+
+// Commands for the shell of a machine that is set up over ssh. The code is the first line of its
+// input, because every user of both machines can read arguments. Only earlier releases get it as
+// one. The witness needs no package of colod: the rest of the input is colod-witness, which installs
 // itself, or this program, for as long as it runs.
 const (
-	onHost    = `command -v colod >/dev/null || exit 127; exec colod setup %s --yes`
-	onWitness = `umask 077; d=$(mktemp -d) && cat >"$d/colod" && chmod 700 "$d/colod" && "$d/colod" setup %s --yes; rc=$?; rm -rf "$d"; exit $rc`
-	onOwnEtcd = `umask 077; d=$(mktemp -d) && cat >"$d/colod-witness" && chmod 700 "$d/colod-witness" && "$d/colod-witness" setup %s; rc=$?; rm -rf "$d"; exit $rc`
+	withCode = `read -r code; join() { p=$1; shift; if "$p" setup --help 2>&1 </dev/null | grep -q -e '` + readsCode + `'; ` +
+		`then echo "$code" | "$p" setup - "$@"; else "$p" setup "$code" "$@"; fi; }; `
+	onHost    = withCode + `command -v colod >/dev/null || exit 127; join colod --yes`
+	onWitness = withCode + `umask 077; d=$(mktemp -d) && cat >"$d/%[1]s" && chmod 700 "$d/%[1]s" && join "$d/%[1]s" %[2]s; rc=$?; rm -rf "$d"; exit $rc`
 )
 
 // overSSH types the line on the other machine. ssh asks for passwords on the terminal.
 func (s *setting) overSSH(ctx context.Context, to string, code setup.Code) error {
-	script, line := onHost, code.String()
-	var in io.Reader
+	script := onHost
+	var in io.Reader = strings.NewReader(code.String() + "\n")
 	if code.Role == setup.Witness {
 		path := "/proc/self/exe"
-		if script = onWitness; s.witnessProgram != "" {
-			script, path, line = onOwnEtcd, s.witnessProgram, s.ownEtcd(code)
+		if script = fmt.Sprintf(onWitness, "colod", "--yes"); s.witnessProgram != "" {
+			script, path = fmt.Sprintf(onWitness, "colod-witness", strings.TrimPrefix(s.ownEtcd(code), code.String())), s.witnessProgram
 		}
 		program, err := os.Open(path)
 		if err != nil {
 			return err
 		}
 		defer program.Close()
-		in = program
+		in = io.MultiReader(in, program)
 	}
 	s.say("Setting up %s over ssh.", to)
-	cmd := exec.CommandContext(ctx, "ssh", "--", to, fmt.Sprintf(script, line))
+	cmd := exec.CommandContext(ctx, "ssh", "--", to, script)
 	cmd.Stdin = in
 	r, w := io.Pipe()
 	cmd.Stdout, cmd.Stderr = w, w
