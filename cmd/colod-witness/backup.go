@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"go.etcd.io/etcd/etcdutl/v3/snapshot"
@@ -56,8 +58,28 @@ func (s *site) backups() (all []saved, err error) {
 			all = append(all, b)
 		}
 	}
-	slices.SortFunc(all, func(a, b saved) int { return b.at.Compare(a.at) })
+	text, _ := os.ReadFile(s.order()) // earlier releases kept none
+	order := strings.Fields(string(text))
+	rank := func(b saved) int { return slices.Index(order, filepath.Base(b.path)) }
+	slices.SortFunc(all, func(a, b saved) int {
+		return cmp.Or(cmp.Compare(rank(b), rank(a)), cmp.Compare(b.revision, a.revision), b.at.Compare(a.at))
+	})
 	return all, nil
+}
+
+// order lists the backups as they were made. Their names cannot tell that: the clock of a small
+// machine goes back, and so does etcd's revision after a restore.
+func (s *site) order() string { return filepath.Join(s.dir, "backups.order") }
+
+// noteOrder comes before the backup is written, so that a power cut leaves no new one unlisted.
+func (s *site) noteOrder(name string, earlier []saved) error {
+	var text strings.Builder
+	for _, b := range slices.Backward(earlier) {
+		if old := filepath.Base(b.path); old != name {
+			text.WriteString(old + "\n")
+		}
+	}
+	return wholefile.Replace(s.order(), []byte(text.String()+name+"\n"))
 }
 
 // backup writes a snapshot after a change, and removes the oldest ones.
@@ -80,6 +102,9 @@ func (k *keeper) backup(ctx context.Context) error {
 		return errors.Join(err, fmt.Errorf("no backup is made, because the disk of %s is nearly full", k.dir))
 	}
 	path := filepath.Join(k.dir, "backups", fmt.Sprintf("%s-%d.db", k.now().UTC().Format(stamp), st.Header.Revision))
+	if err := k.noteOrder(filepath.Base(path), all); err != nil {
+		return fmt.Errorf("back up etcd: %w", err)
+	}
 	if err := k.save(ctx, path); err != nil {
 		return fmt.Errorf("back up etcd: %w", err)
 	}
@@ -154,6 +179,7 @@ func (s *site) restore(from string, now time.Time) (was string, err error) {
 	if err := os.Rename(fresh, s.data()); err != nil {
 		return was, err
 	}
+	os.Remove(s.startMark()) // its advice is followed
 	log.Printf("restored %s", from)
 	return was, errors.Join(wholefile.SyncDir(s.dir), s.own())
 }

@@ -64,7 +64,6 @@ func (s *site) config() (*embed.Config, error) {
 	c.SnapshotCount, c.SnapshotCatchUpEntries = snapshotCount, catchUp
 	c.MaxSnapFiles, c.MaxWalFiles = 2, 2
 	c.EnableGRPCGateway = false
-	c.ZapLoggerBuilder = embed.NewZapLoggerBuilder(logger())
 	return c, nil
 }
 
@@ -91,9 +90,9 @@ func (s *site) serve(ctx context.Context, ready func()) error {
 	if err != nil {
 		return err
 	}
-	e, err := embed.StartEtcd(cfg)
+	e, err := s.startEtcd(cfg)
 	if err != nil {
-		return fmt.Errorf("start etcd for the hosts of %s: %w", s.First, err)
+		return err
 	}
 	defer e.Close()
 	select {

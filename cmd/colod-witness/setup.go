@@ -1,7 +1,9 @@
 package main
 
 import (
+	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	_ "embed"
 	"errors"
@@ -55,12 +57,13 @@ func systemctl(ctx context.Context, args ...string) error {
 // joining is one run of setup.
 type joining struct {
 	*witness
-	name, address string
-	moves         bool   // the address was typed
-	files, hosts  string // with certificates that were made elsewhere
-	port          int
-	site          *site
-	serving       chan error // the end of the witness, if it runs in this process
+	name, address         string
+	moves                 bool   // the address was typed
+	files, hosts          string // with certificates that were made elsewhere
+	port                  int
+	hostsTyped, portTyped bool
+	site                  *site
+	serving               chan error // the end of the witness, if it runs in this process
 }
 
 func (w *witness) setupCommand() *cobra.Command {
@@ -70,18 +73,21 @@ func (w *witness) setupCommand() *cobra.Command {
 		Short: "Serve the hosts that have shown this code",
 		Long: `Setup makes this machine the witness of the hosts on which colod setup has shown CODE. It
 installs this program as a service. Without systemd, or with --dir, it serves the hosts itself
-until it is interrupted.
+until it is interrupted. With - in place of CODE, it reads the code from standard input.
 
-For hosts that use this witness already, setup renews its certificate.
+For hosts that use this witness already, setup renews its certificate. They must have the same
+name, and the certificate must be signed by an authority that they had. Other hosts need an
+authority of their own.
 
 With --files in place of CODE, it takes certificates that were made elsewhere, as the playbooks do:
 ca.pem, member.pem and member.key in a directory.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			j.hostsTyped, j.portTyped = cmd.Flags().Changed("hosts"), cmd.Flags().Changed("port")
 			if j.files != "" && len(args) == 0 {
 				return j.fromFiles(cmd.Context())
 			}
-			code, err := setup.ParseCode(first(args))
+			code, err := setup.ReadCode(first(args), bufio.NewReader(cmd.InOrStdin()))
 			if err != nil {
 				return err
 			}
@@ -94,7 +100,7 @@ ca.pem, member.pem and member.key in a directory.`,
 	cmd.Flags().StringVar(&j.name, "name", "", "name of this machine (default: its host name)")
 	cmd.Flags().StringVar(&j.address, "address", "", "address of this machine for the hosts")
 	cmd.Flags().StringVar(&j.files, "files", "", "directory with certificates, in place of CODE; needs --address")
-	cmd.Flags().StringVar(&j.hosts, "hosts", "hosts", "with --files: name of the hosts in colod-witness status")
+	cmd.Flags().StringVar(&j.hosts, "hosts", "hosts", "name of the hosts in colod-witness status; CODE brings that of the first host")
 	cmd.Flags().IntVar(&j.port, "port", firstPort, "with --files: TCP port for the hosts")
 	return cmd
 }
@@ -136,6 +142,9 @@ func (j *joining) run(ctx context.Context, code setup.Code) error {
 	}
 	r := setup.Request{Name: j.name, Address: j.address}
 	err = setup.Join(ctx, conn, code, r, func(what string) { j.say("Waiting for %s.", what) }, func(g *setup.Grant) error {
+		if j.hostsTyped {
+			g.First = j.hosts
+		}
 		return j.apply(ctx, r, g)
 	})
 	if err != nil {
@@ -159,6 +168,9 @@ func (j *joining) fromFiles(ctx context.Context) error {
 		return err
 	}
 	r, g := setup.Request{Name: j.name, Address: j.address, Port: j.port}, &setup.Grant{First: j.hosts, Etcd: id, Port: j.port}
+	if !j.portTyped && j.findRenewed(r, g) != nil {
+		r.Port = 0 // it keeps its own
+	}
 	if j.managed() && j.runs(ctx, r, g) {
 		j.say("Nothing has changed.")
 		return nil
@@ -169,11 +181,21 @@ func (j *joining) fromFiles(ctx context.Context) error {
 	return j.set()
 }
 
+// findRenewed returns the site that a grant renews, or nil. What stands against it, adopt reports.
+func (j *joining) findRenewed(r setup.Request, g *setup.Grant) *site {
+	all, _ := sites(j.dir)
+	c, err := readClaim(g, r.Address)
+	if err != nil {
+		return nil
+	}
+	s, _ := c.findSite(all)
+	return s
+}
+
 // runs says that the service answers, with this program and all of the grant.
 func (j *joining) runs(ctx context.Context, r setup.Request, g *setup.Grant) bool {
-	all, err := sites(j.dir)
-	s := known(all, g.Etcd.CA)
-	if err != nil || s == nil || s.Name != r.Name || s.Address != r.Address || s.Port != r.Port {
+	s := j.findRenewed(r, g)
+	if s == nil || s.Name != r.Name || s.Address != r.Address || s.Port != cmp.Or(r.Port, s.Port) {
 		return false
 	}
 	self, err := os.ReadFile("/proc/self/exe")

@@ -1,12 +1,9 @@
 package main
 
 import (
-	"cmp"
 	"crypto/sha256"
-	"crypto/tls"
 	"encoding/hex"
 	"encoding/json"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -131,37 +128,26 @@ func choose(dir, name string) (*site, error) {
 	return nil, fmt.Errorf("%s: no such hosts here; there are: %s", name, strings.Join(names, ", "))
 }
 
-// known finds the site of hosts by their authority. While that is replaced, they trust the old one and the new one.
-func known(all []*site, ca []byte) *site {
-	trusted := certificates(ca)
-	for _, s := range all {
-		old, _ := os.ReadFile(s.ca()) // without it, the site is of others
-		if slices.ContainsFunc(certificates(old), func(cert string) bool { return slices.Contains(trusted, cert) }) {
-			return s
-		}
-	}
-	return nil
-}
-
-func certificates(text []byte) (all []string) {
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		all = append(all, string(block.Bytes))
-	}
-	return all
-}
-
 // adopt takes a grant: of hosts that are known it renews the certificate. Others get a site of their own. With moves a
 // person has named the address. Else the certificate has to be for the one that the hosts use: in a cloud this machine does not know it.
-// r may ask for a port.
+// r may ask for the port of a new site.
 func adopt(dir string, r setup.Request, g *setup.Grant, moves bool) (s *site, err error) {
-	if _, err := tls.X509KeyPair(g.Etcd.Cert, g.Etcd.Key); err != nil {
-		return nil, fmt.Errorf("certificate of the first host: %w", err)
+	c, err := readClaim(g, r.Address)
+	if err != nil {
+		return nil, err
 	}
 	all, err := sites(dir)
 	if err != nil {
 		return nil, err
 	}
-	if s := known(all, g.Etcd.CA); s != nil {
+	if s, err = c.findSite(all); err != nil {
+		return nil, err
+	}
+	if s != nil {
+		if r.Port != 0 && r.Port != s.Port { // as for other hosts that have the same name and authority
+			return nil, fmt.Errorf("the hosts of %s use this witness at port %d, and port %d would cut them off: nothing was changed. "+
+				"Give new hosts an authority of their own. To move these, change the port in %s first", s.name(), s.Port, r.Port, filepath.Join(s.dir, "witness.json"))
+		}
 		if g.Port == 0 && s.Port != firstPort {
 			return nil, tooOld(g.First)
 		}
@@ -172,7 +158,7 @@ func adopt(dir string, r setup.Request, g *setup.Grant, moves bool) (s *site, er
 		if s.Token, err = s.token(); err != nil { // it stays with the data, whatever authority comes
 			return nil, err
 		}
-		s.Name, s.Address, s.Port = r.Name, r.Address, cmp.Or(r.Port, s.Port)
+		s.Name, s.Address = r.Name, r.Address
 		return s, s.write(g)
 	}
 	from, to := firstPort, firstPort+99
@@ -186,15 +172,27 @@ func adopt(dir string, r setup.Request, g *setup.Grant, moves bool) (s *site, er
 	if port != firstPort && g.Port == 0 {
 		return nil, tooOld(g.First)
 	}
-	name := strings.ToLower(g.First)
-	for n := 2; slices.ContainsFunc(all, func(s *site) bool { return s.name() == name }); n++ {
-		name = fmt.Sprintf("%s-%d", strings.ToLower(g.First), n)
-	}
-	s = &site{filepath.Join(dir, name), settings{Format: format, First: g.First, Name: r.Name, Address: r.Address, Port: port}}
+	s = &site{c.findDirectory(dir), settings{Format: format, First: g.First, Name: r.Name, Address: r.Address, Port: port}}
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
 		return nil, err
 	}
 	return s, s.write(g)
+}
+
+// findDirectory chooses the directory of a new site. One with anything in it is only given to the
+// hosts that left it there.
+func (c *claim) findDirectory(dir string) string {
+	name := strings.ToLower(c.hosts)
+	for n := 2; ; n++ {
+		s := &site{dir: filepath.Join(dir, name)}
+		if _, err := os.Lstat(s.dir); err != nil { // making it names any other cause
+			return s.dir
+		}
+		if left, err := os.ReadDir(s.dir); err == nil && len(left) == 0 || c.signedBy(s.authorities()) {
+			return s.dir
+		}
+		name = fmt.Sprintf("%s-%d", strings.ToLower(c.hosts), n)
+	}
 }
 
 func tooOld(first string) error {

@@ -159,7 +159,7 @@ func (s *site) ask(ctx context.Context, cert tls.Certificate, st *state) error {
 	defer c.Close()
 	now, err := c.Status(ctx, here)
 	if err != nil {
-		return fmt.Errorf("etcd does not answer: %w. See journalctl -u %s", err, s.unit())
+		return fmt.Errorf("etcd does not answer: %w. See journalctl -u %s. %s", err, s.unit(), s.restoreAdvice())
 	}
 	st.Size = now.DbSize
 	for _, problem := range now.Errors {
@@ -168,7 +168,7 @@ func (s *site) ask(ctx context.Context, cert tls.Certificate, st *state) error {
 	// A linearizable read needs all of etcd, but the disk.
 	keys, err := c.Get(ctx, "/", clientv3.WithPrefix(), clientv3.WithKeysOnly(), clientv3.WithLimit(maxKeys))
 	if err != nil {
-		return fmt.Errorf("etcd does not answer: %w. See journalctl -u %s", err, s.unit())
+		return fmt.Errorf("etcd does not answer: %w. See journalctl -u %s. %s", err, s.unit(), s.restoreAdvice())
 	}
 	var names []string
 	for _, kv := range keys.Kvs {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -18,6 +19,17 @@ import (
 	"colod/internal/must"
 	"colod/internal/setup"
 )
+
+// asProgram in the environment makes the test binary colod-witness, for an etcd that ends its process.
+const asProgram = "COLOD_TEST_AS_WITNESS"
+
+func TestMain(m *testing.M) {
+	if os.Getenv(asProgram) != "" {
+		main()
+		return
+	}
+	m.Run()
+}
 
 // hosts are a first host that shows codes, and the certificates of another host of its group.
 type hosts struct {
@@ -321,6 +333,14 @@ func backup(t *testing.T, dir string, h *hosts, r setup.Request) {
 		time.Sleep(10 * time.Millisecond)
 	}
 	end()
+	must.OK(t, os.WriteFile(filepath.Join(s.data(), "member/snap/db"), bytes.Repeat([]byte("damage"), 10000), 0o600))
+	program := exec.CommandContext(t.Context(), os.Args[0], "run", "a", "--dir", dir)
+	program.Env = append(os.Environ(), asProgram+"=1")
+	logged, err := program.CombinedOutput()
+	cure := "colod-witness restore a --dir " + dir
+	if status := statusOf(t, dir)["a"].Problems; err == nil || !strings.Contains(string(logged), cure) || !strings.Contains(strings.Join(status, " "), cure) {
+		t.Errorf("with a damaged database: %v, status %q, log\n%s", err, status, logged)
+	}
 	must.OK(t, os.RemoveAll(s.data()))
 	if said, err := run(t.Context(), "restore", "a", "--dir", dir); err != nil {
 		t.Fatalf("%v: %s", err, said)
