@@ -245,6 +245,7 @@ func configured(add adder, c *config.Config) {
 	}
 	listen(add, c)
 	certificate(add, c)
+	freeSpace(add, c)
 	for _, dir := range []string{c.StateDir, c.RunDir} {
 		if err := writable(dir); err != nil {
 			add("directory", Bad, "make it writable for colod", "%v", err)
