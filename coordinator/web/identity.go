@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"strings"
 )
 
 // Role is what a caller may do.
@@ -47,11 +48,17 @@ func ParseRole(s string) (Role, error) {
 func needs(r *http.Request) Role {
 	switch r.Method {
 	case http.MethodGet, http.MethodHead:
-		if !upgrades(r) {
+		if !upgrades(r) && !showsScreen(r) {
 			return Read
 		}
 	}
 	return Operate
+}
+
+// showsScreen reports whether a request is for the picture of a crashed guest's screen, which shows
+// as much as the screen itself.
+func showsScreen(r *http.Request) bool {
+	return strings.Contains(r.URL.Path, "/crashes/") && strings.HasSuffix(r.URL.Path, "/screen.png")
 }
 
 // upgrades reports whether a request wants its connection to carry another protocol: a guest's console or screen, on which

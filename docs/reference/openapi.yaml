@@ -768,7 +768,7 @@ paths:
     parameters:
       - {$ref: "#/components/parameters/name"}
       - {name: id, in: path, required: true, description: "The id of a crash in the pair's status.", schema: {type: string}}
-      - {name: file, in: path, required: true, description: "screen.png exists only for a guest with a screen.", schema: {type: string, enum: [console.log, screen.png]}}
+      - {name: file, in: path, required: true, description: "screen.png exists only for a guest with a screen, and needs the role operate.", schema: {type: string, enum: [console.log, screen.png]}}
     get:
       operationId: crashFile
       tags: [pairs]
@@ -784,6 +784,11 @@ paths:
               schema: {type: string, format: binary}
         "401":
           description: Nobody known calls (over TLS).
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "403":
+          description: The caller may not see the picture.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Error"}

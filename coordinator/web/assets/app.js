@@ -226,7 +226,7 @@ function copies(p) {
 // lastCrash leads to what the guest showed then: its screen, or else its console.
 function lastCrash(p, c) {
   const link = make("a", "", `${moment(c.time)}: ${c.what}`);
-  link.href = `/v1/pairs/${encodeURIComponent(p.pair)}/crashes/${encodeURIComponent(c.id)}/${c.screen ? "screen.png" : "console.log"}`;
+  link.href = `/v1/pairs/${encodeURIComponent(p.pair)}/crashes/${encodeURIComponent(c.id)}/${c.screen && state.role === "operate" ? "screen.png" : "console.log"}`;
   return link;
 }
 
