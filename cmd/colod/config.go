@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/config"
 	"colod/internal/doctor"
+	"colod/internal/vmimport"
 	"colod/qmp"
 )
 
@@ -35,17 +37,20 @@ func (c *cli) configCommand() *cobra.Command {
 			if err != nil {
 				return usageError(err)
 			}
-			what, cure := doctor.Authority(cfg)
+			warnings := cfg.Restrictions()
+			if what, cure := doctor.Authority(cfg); what != "" {
+				warnings = slices.Insert(warnings, 0, config.Problem{File: path, Key: "arbiter.etcd.ca", What: what, Cure: cure})
+			}
 			if c.json {
 				out := map[string]any{"file": path, "ok": true, "node": cfg.Node, "pairs": len(cfg.Pairs)}
-				if what != "" {
-					out["warnings"] = []config.Problem{{File: path, Key: "arbiter.etcd.ca", What: what, Cure: cure}}
+				if len(warnings) > 0 {
+					out["warnings"] = warnings
 				}
 				c.printJSON(out)
 				return nil
 			}
-			if what != "" {
-				fmt.Fprintf(c.err, "warning: arbiter.etcd.ca: %s; %s\n", what, cure)
+			for _, w := range warnings {
+				fmt.Fprintf(c.err, "warning: %s: %s; %s\n", w.Key, w.What, w.Cure)
 			}
 			fmt.Fprintf(c.out, "%s: correct (node %s, %d pair(s))\n", path, cfg.Node, len(cfg.Pairs))
 			return nil
@@ -84,6 +89,10 @@ func cdromFault(path string) (what, cure string) {
 	e := new(qmp.HostFileError)
 	if _, err := qmp.CDROMSize(path); errors.As(err, &e) {
 		return e.What, e.Cure
+	}
+	if format := vmimport.ContainerOf(path); format != "" {
+		return fmt.Sprintf("the CD image %s has the format %s, so the guest finds no files on it", path, format),
+			fmt.Sprintf("convert it: qemu-img convert -f %s -O raw %s NEW.iso", format, path)
 	}
 	return "", ""
 }

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"path"
@@ -34,18 +33,31 @@ func (c *Config) OwnEnv() map[string]string {
 
 // Where the arguments of a guest may name files on a node that has them from another node.
 var (
-	imageDirs   = []string{"/var/lib/colod-images", "/usr/share"}
+	imageDirs   = []string{"/var/lib/colod-images", "/var/lib/colod/images", "/usr/share", "/usr/lib"}
 	harmlessDev = []string{"/dev/null", "/dev/zero", "/dev/random", "/dev/urandom", "/dev/hwrng"}
 )
 
 // ForeignFile is the first file outside the images that vm.args name; "" if there is none. A spare node has the description of a pair
 // from etcd, and whoever can write there must not choose what QEMU reads and writes on it.
 func (p *Pair) ForeignFile() string {
-	return foreign(append([]string{p.VM.Machine, p.VM.CPU}, p.VM.Args...)) // QEMU takes a kernel's path among a machine's properties
+	// QEMU takes a kernel's path among a machine's properties. The empty word keeps these two values from counting as options.
+	return foreign(append([]string{p.VM.Machine, p.VM.CPU, ""}, p.VM.Args...))
+}
+
+// foreignReach is the first entry of vm.reach that a spare node refuses; "" if there is none.
+func (p *Pair) foreignReach() string {
+	if slices.Contains(p.VM.Reach, qmp.ReachEverything) {
+		return qmp.ReachEverything
+	}
+	return foreign(p.VM.Reach)
 }
 
 func foreign(args []string) string {
-	for _, arg := range args {
+	for i, arg := range args {
+		// The paths in a kernel's command line are the guest's. Behind another option, -append may be a value.
+		if i > 1 && args[i-1] == "-append" && !strings.HasPrefix(args[i-2], "-") {
+			continue
+		}
 		// Both are ways to write a slash that is not seen below.
 		if strings.Contains(arg, `\`) || strings.Contains(strings.ToLower(arg), "%2f") {
 			return arg
@@ -122,8 +134,8 @@ func (c *Config) MakeOwn(p *Pair, others ...*Pair) error {
 	if file := p.ForeignFile(); file != "" {
 		return fmt.Errorf("vm.args name %s, and on a spare node they may only name files in %s: move the file, or add the node to the pair's list", file, imageDirs[0])
 	}
-	if file := foreign(p.VM.Reach); file != "" || slices.Contains(p.VM.Reach, qmp.ReachEverything) {
-		return fmt.Errorf("vm.reach has %s, and on a spare node it may only name files in %s: add the node to the pair's list", cmp.Or(file, qmp.ReachEverything), imageDirs[0])
+	if file := p.foreignReach(); file != "" {
+		return fmt.Errorf("vm.reach has %s, and on a spare node it may only name files in %s: add the node to the pair's list", file, imageDirs[0])
 	}
 	for _, file := range slices.Sorted(maps.Keys(p.files())) {
 		private := slices.ContainsFunc([]string{"/etc", "/proc", "/sys", c.RunDir, c.StateDir}, func(dir string) bool { return within(file, dir) })

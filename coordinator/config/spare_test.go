@@ -36,6 +36,8 @@ func TestPairTellsNoSecrets(t *testing.T) {
 func TestForeignFile(t *testing.T) {
 	for _, args := range [][]string{
 		{"-rtc", "base=utc"},
+		{"-append", "root=/dev/vda init=/sbin/init"},
+		{"-option-rom", "/usr/lib/ipxe/qemu/efi-virtio.rom", "-cdrom", "/var/lib/colod/images/tools.iso"},
 		{"-device", "virtio-rng-pci,rng=r", "-object", "rng-random,id=r,filename=/dev/urandom"},
 		{"-drive", "file=/var/lib/colod-images/iso/tools.iso,media=cdrom"},
 		{"-smbios", "type=1,serial=ds=nocloud-net;s=http://192.0.2.1:8000/"},
@@ -52,6 +54,9 @@ func TestForeignFile(t *testing.T) {
 	} {
 		if file := (&Pair{VM: VM{Args: []string{"-drive", arg}}}).ForeignFile(); file == "" {
 			t.Errorf("%s is taken", arg)
+		}
+		if file := (&Pair{VM: VM{Args: []string{"-name", "-append", arg}}}).ForeignFile(); file == "" {
+			t.Errorf("%s is taken as a disk behind the name -append", arg)
 		}
 	}
 }

@@ -1,0 +1,46 @@
+package config
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// Restrictions lists what colod refuses with this correct configuration, although releases up to
+// 28d9486 allowed it. Without this list, people would find out when a script stops or a host dies.
+func (c *Config) Restrictions() []Problem {
+	var all []Problem
+	if c.Reports.Payload != "" && c.Reports.Payload != "full" {
+		all = append(all, Problem{
+			File: c.File, Key: "reports.payload",
+			What: fmt.Sprintf("with %s, colod record is refused, because a recording contains all that the guest sends", c.Reports.Payload),
+			Cure: "set it to full if you need recordings",
+		})
+	}
+	if c.Arbiter.Etcd == nil { // spare nodes get their pairs from etcd
+		return all
+	}
+	for i := range c.Pairs {
+		p := &c.Pairs[i]
+		add := func(key, what, cure string) {
+			all = append(all, Problem{
+				File: c.File, Key: fmt.Sprintf("pairs[%d].vm.%s", i, key), What: "a spare node refuses pair " + p.Name + what,
+				Cure: "if you have one, " + cure + ", or add the node to the pair's list",
+			})
+		}
+		for _, name := range slices.Sorted(maps.Keys(p.VM.Env)) {
+			if _, ok := c.Spare.Env[name]; !ok {
+				add("env", " unless its spare.env has "+name, "set the variable there")
+			}
+		}
+		if file := cmp.Or(p.ForeignFile(), p.foreignReach()); file != "" {
+			key := "args"
+			if p.ForeignFile() == "" {
+				key = "reach"
+			}
+			add(key, ", because it names "+file, "use only files in "+imageDirs[0])
+		}
+	}
+	return all
+}
