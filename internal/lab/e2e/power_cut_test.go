@@ -93,6 +93,10 @@ func cutAtRandom(t *testing.T, l *lab.Lab, w *writer, timeout time.Duration) {
 	kinds := []string{"primary, then in the takeover", "primary", "primary, then secondary", "secondary", "secondary, then primary", "primary", "both"}
 	counts, persons, checked := map[string]int{}, 0, 0
 	n, first := rounds(2, 200), w.confirmed.Load()
+	heal := func() {
+		_, err := l.Fault(t.Context(), lab.Heal, "")
+		must.OK(t, err)
+	}
 	for i := range n {
 		began := time.Now()
 		kind := kinds[i%len(kinds)]
@@ -127,7 +131,8 @@ func cutAtRandom(t *testing.T, l *lab.Lab, w *writer, timeout time.Duration) {
 			}, primary, secondary)
 		}
 		var found []string
-		if kind != "primary" && kind != "secondary" {
+		both := kind != "primary" && kind != "secondary"
+		if both {
 			for _, node := range l.Nodes() {
 				g, err := ledgerOf(l, node)
 				must.OK(t, err)
@@ -144,12 +149,18 @@ func cutAtRandom(t *testing.T, l *lab.Lab, w *writer, timeout time.Duration) {
 				}
 			}
 		}
-		if strings.Contains(kind, ",") || kind == "both" || kind == "primary" && st.State != "protected" {
+		if both || kind == "primary" && st.State != "protected" {
 			w.reconnect(false)
 		}
 		counts[kind]++
-		_, err := l.Fault(t.Context(), lab.Heal, "")
-		must.OK(t, err)
+		heal()
+		if both && random.IntN(8) > 0 { // the power fails again, and the guest boots much faster while nobody copies it
+			if node := awaitStart(t, l); node != "" {
+				time.Sleep(within(500 * time.Millisecond))
+				cutPower(t, l, nil, other(node))
+				counts["secondary again, after the start"]++
+			}
+		}
 		if err := w.await(t, 3*time.Minute); err != nil {
 			persons++
 			st := status(t, l)
@@ -158,11 +169,22 @@ func cutAtRandom(t *testing.T, l *lab.Lab, w *writer, timeout time.Duration) {
 			t.Logf("forced: %v: %s", err, out)
 			must.OK(t, w.await(t, 3*time.Minute))
 		}
+		heal()
 		t.Logf("round %d: %s of a pair that was %s %v: %d writes are there, %.1f s", i, kind, st.State, found, w.confirmed.Load(), time.Since(began).Seconds())
 	}
 	writes := w.confirmed.Load() - first
 	t.Logf("%d rounds %v: %d confirmed writes, none lost; %d clean file systems; %d rounds needed a person", n, counts, writes, checked, persons)
 	record(t, map[string]any{"rounds": n, "kinds": counts, "confirmed": writes, "checked_images": checked, "needed_a_person": persons})
+}
+
+// awaitStart returns the node that has started the guest; "" if none does.
+func awaitStart(t *testing.T, l *lab.Lab) string {
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+		if st, err := l.Status(t.Context()); err == nil && st.Node == st.Speaker && slices.Contains([]string{"solo", "syncing", "protected"}, st.State) {
+			return st.Speaker
+		}
+	}
+	return ""
 }
 
 func ledgerOf(l *lab.Lab, node string) (disk.Ledger, error) {
