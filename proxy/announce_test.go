@@ -67,7 +67,7 @@ func TestOnlyOwnAddressesAreAnnounced(t *testing.T) {
 		{"a tagged address, with priority", [][]byte{frametest.ARP(link(0x56, 0xa01e), 1, ip("10.30.0.2"), ip("10.30.0.1"))}, nil,
 			[]string{base, "vlan 30 525400123456", "vlan 30 525400123456 10.30.0.2"}},
 		{"a container with a MAC address of its own", [][]byte{frametest.ARP(link(0x77), 2, ip("192.0.2.11"), ip("192.0.2.1"))}, nil,
-			[]string{base, "vlan 0 525400123477 192.0.2.11"}},
+			[]string{base, "vlan 0 525400123477", "vlan 0 525400123477 192.0.2.11"}},
 		{"IPv6", [][]byte{advertise("2001:db8::10", 0x60)}, nil, []string{base, base + " 2001:db8::10"}},
 		{"IPv6 on behalf of another", [][]byte{advertise("2001:db8::11", 0x40)}, nil, []string{base}},
 		{"an address that has moved away", [][]byte{frametest.ARP(link(0x56), 1, ip("192.0.2.10"), ip("192.0.2.1")), frametest.ARP(link(0x56), 1, ip("192.0.2.50"), ip("192.0.2.50"))},

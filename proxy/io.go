@@ -290,6 +290,8 @@ func (p *Proxy) readTap() int {
 			if p.role == rolePrimary {
 				buf := p.rxBufs[i][:m.Len]
 				frame.Parse(buf, &pd)
+				p.addrs.heard(buf, &pd, p.opt.MAC)
+				p.shareAddresses()
 				p.pri.input(p, m.KTime, buf, &pd)
 			}
 			continue
@@ -302,6 +304,7 @@ func (p *Proxy) readTap() int {
 		}
 		frame.Parse(f.Buf, &f.P)
 		p.addrs.learn(f.Buf, &f.P)
+		p.shareAddresses()
 		if p.owed != nil {
 			p.owed.log.Guest(f.P.Key(true), &f.P)
 		}
@@ -409,6 +412,8 @@ func (p *Proxy) readUplinkUntil(at int64) {
 func (p *Proxy) inputByUs(buf []byte) {
 	var pd frame.Parsed
 	frame.Parse(buf, &pd)
+	p.addrs.heard(buf, &pd, p.opt.MAC)
+	p.shareAddresses()
 	p.seqadj.In(p.nowMono, buf, &pd)
 	if p.role != roleOrphan {
 		p.tapTX.add(nil, buf, nil)

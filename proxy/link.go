@@ -10,6 +10,8 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -153,6 +155,8 @@ type Link struct {
 	urgent bool   // of them, one that must not wait
 	since  int64  // when the first of those that may wait was left for later; 0: none was
 
+	takesAddresses bool // the peer has offered to take msgAddress
+
 	bytesIn, bytesOut uint64
 
 	ending sync.Mutex // the descriptor must not be closed while HangUp uses it
@@ -168,6 +172,9 @@ const (
 	helloMagic   = "colod-net"
 	wireVersion  = 2
 	helloReplyOK = 0
+	// offersAddresses is a word in the text of a positive reply, which earlier releases skip. They end
+	// the link at a kind of message that they do not know.
+	offersAddresses = "addresses-1"
 )
 
 // Handshake makes a Link of raw, a TCP connection on which nothing but the
@@ -228,9 +235,11 @@ func handshake(ctx context.Context, raw net.Conn, conf *tls.Config, server bool,
 		if err := writeHello(l.tls, hello); err != nil {
 			return nil, err
 		}
-		if err := readHelloReply(l.tls); err != nil {
+		offers, err := readHelloReply(l.tls)
+		if err != nil {
 			return nil, err
 		}
+		l.takesAddresses = slices.Contains(offers, offersAddresses)
 	}
 	if !stop() {
 		return nil, ctx.Err()
@@ -294,7 +303,7 @@ func readHello(r io.Reader) (Hello, error) {
 }
 
 func writeHelloReply(w io.Writer, refusal error) error {
-	b := []byte{helloReplyOK, 0}
+	b := append([]byte{helloReplyOK, byte(len(offersAddresses))}, offersAddresses...)
 	if refusal != nil {
 		s := refusal.Error()
 		if len(s) > 255 {
@@ -306,19 +315,20 @@ func writeHelloReply(w io.Writer, refusal error) error {
 	return err
 }
 
-func readHelloReply(r io.Reader) error {
+// readHelloReply returns what the peer offers.
+func readHelloReply(r io.Reader) ([]string, error) {
 	var b [2]byte
 	if _, err := io.ReadFull(r, b[:]); err != nil {
-		return fmt.Errorf("read reply to hello: %w", err)
+		return nil, fmt.Errorf("read reply to hello: %w", err)
 	}
 	text := make([]byte, b[1])
 	if _, err := io.ReadFull(r, text); err != nil {
-		return fmt.Errorf("read reply to hello: %w", err)
+		return nil, fmt.Errorf("read reply to hello: %w", err)
 	}
 	if b[0] != helloReplyOK {
-		return fmt.Errorf("peer refused: %s", text)
+		return nil, fmt.Errorf("peer refused: %s", text)
 	}
-	return nil
+	return strings.Fields(string(text)), nil
 }
 
 // close ends the link at once.

@@ -52,7 +52,14 @@ type primary struct {
 // now on, but still released at once, by the record's authority, until
 // the first EndCheckpoint. The link belongs to the proxy afterwards, also on error.
 func (p *Proxy) StartPrimary(ctx context.Context, link *Link, s Session) error {
-	return p.call(ctx, func(reply func(error)) { reply(p.startPrimary(link, s)) })
+	if err := p.call(ctx, func(reply func(error)) { reply(p.startPrimary(link, s)) }); err != nil {
+		return err
+	}
+	// The bridge is asked once the proxy sees every frame, so that no address falls in between.
+	if entries := p.bridgeEntries(); len(entries) > 0 {
+		p.post(func() { p.learnFromBridge(entries) })
+	}
+	return nil
 }
 
 func (p *Proxy) startPrimary(link *Link, s Session) error {
@@ -98,6 +105,7 @@ func (p *Proxy) startPrimary(link *Link, s Session) error {
 	p.pri, p.role = pri, rolePrimary
 	p.seqadj.Each(link.adjusted)
 	p.seqadj.Gone()
+	p.shareAllAddresses()
 	return nil
 }
 

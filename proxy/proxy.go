@@ -68,6 +68,9 @@ type Options struct {
 	// Context is how many bytes of each side a divergence shows around the difference; see compare.Config.
 	Context int
 
+	// Bridge, if set, lists what the guest's bridge has learned.
+	Bridge func() ([]BridgeEntry, error)
+
 	// In, if set, runs what opens sockets, for example in another network namespace.
 	In func(func() error) error
 	// CountCPU makes the Stats tell the processor time, which takes two system calls a turn.

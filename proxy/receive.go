@@ -237,6 +237,13 @@ func (s *secondary) message(p *Proxy, kind byte, body []byte) error {
 			return fmt.Errorf("more than %d rewritten connections", maxInherited)
 		}
 		s.inherited[f.Key] = f
+	case msgAddress:
+		c := rd.address()
+		if err := rd.end(); err != nil {
+			return err
+		}
+		p.addrs.follows = true
+		p.addrs.apply(c)
 	case msgAdjustedGone:
 		key := rd.key()
 		if err := rd.end(); err != nil {

@@ -245,7 +245,8 @@ func (s *secondary) input(p *Proxy, ktime int64, buf []byte) (logged bool) {
 func (s *secondary) deliver(p *Proxy, buf []byte) (logged bool) {
 	var pd frame.Parsed
 	frame.Parse(buf, &pd)
-	p.addrs.heard(buf, &pd)
+	p.addrs.heard(buf, &pd, p.opt.MAC)
+	p.shareAddresses()
 	s.desc.Input(p.nowMono, &pd)
 	key := pd.Key(false)
 	logged = s.log.Add(p.nowMono, key, &pd, buf)
@@ -456,6 +457,7 @@ func (p *Proxy) promote() error {
 		p.link.close()
 		p.link, p.linkMore, p.linkPaused = nil, false, false
 	}
+	p.addrs.follows = false
 	p.drainTap()
 	s.quiet = false
 	if s.inCkpt {

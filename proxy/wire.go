@@ -26,6 +26,7 @@ const (
 	msgAdjustedGone byte = 11 // key: that connection has ended
 	msgBuffer       byte = 13 // 0 or 1: in the epochs that begin with the next checkpoints, only checkpoints release
 	msgInputTold    byte = 12 // as msgInput: the sender wants to hear when it is logged
+	msgAddress      byte = 14 // MAC, tags, IP, flags: see addressChange. Only after offersAddresses
 	// From the secondary.
 	msgFlowDef    byte = 32 // id, key
 	msgDescriptor byte = 33 // see appendDescriptor
@@ -89,6 +90,24 @@ func (l *Link) adjustedGone(key *frame.FlowKey) {
 	at := l.begin(msgAdjustedGone)
 	l.plain = appendKey(l.plain, key)
 	l.end(at)
+}
+
+func (l *Link) address(c *addressChange) {
+	at := l.begin(msgAddress)
+	b := append(l.plain, c.mac[:]...)
+	b = append(b, c.vlan[:]...)
+	b = append(b, c.ip[:]...)
+	l.plain = append(b, flagBits(c.claimed, c.gone))
+	l.end(at)
+}
+
+func (r *reader) address() (c addressChange) {
+	copy(c.mac[:], r.take(len(c.mac)))
+	copy(c.vlan[:], r.take(len(c.vlan)))
+	copy(c.ip[:], r.take(len(c.ip)))
+	bits := r.u8()
+	c.claimed, c.gone = bits&1 != 0, bits&2 != 0
+	return c
 }
 
 // engineMessage writes a message of the comparing engine.

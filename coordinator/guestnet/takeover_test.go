@@ -70,6 +70,13 @@ func (p nsPlatform) OpenDataPath(pair *config.Pair, path platform.Path, log zero
 	px, err := proxy.Open(proxy.Options{
 		Pair: pair.Name, Tap: n.Tap, Uplink: n.Uplink, MAC: n.HardwareAddr(), Path: path,
 		HoldMin: 5 * time.Second, HoldMax: 5 * time.Second, In: p.host.Do, Log: log, Events: events,
+		Bridge: func() (entries []proxy.BridgeEntry, err error) {
+			learned, err := path.(nsPath).Learned()
+			for _, l := range learned {
+				entries = append(entries, proxy.BridgeEntry(l))
+			}
+			return entries, err
+		},
 	})
 	return nsData{px}, err
 }

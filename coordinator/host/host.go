@@ -65,6 +65,22 @@ type hostPath struct{ *netfilter.Path }
 
 func (p hostPath) SetMode(m proxy.Mode) error { return p.Path.SetMode(netfilter.Mode(m)) }
 
+// bridgeOf lists for the proxy what the path's bridge has learned.
+func bridgeOf(path platform.Path) func() ([]proxy.BridgeEntry, error) {
+	p, ok := path.(hostPath)
+	if !ok {
+		return nil
+	}
+	return func() ([]proxy.BridgeEntry, error) {
+		learned, err := p.Learned()
+		entries := make([]proxy.BridgeEntry, len(learned))
+		for i, l := range learned {
+			entries[i] = proxy.BridgeEntry(l)
+		}
+		return entries, err
+	}
+}
+
 // OpenPath makes or adopts the devices between guest and bridge.
 func (h *Host) OpenPath(p *config.Pair) (platform.Path, error) {
 	return openPath(h.pathConfig(p))
@@ -118,7 +134,7 @@ func (h *Host) OpenDataPath(p *config.Pair, path platform.Path, log zerolog.Logg
 		SaveAdjusted: conns.save,
 		Pair:         p.Name, Tap: p.Network.Tap, Uplink: p.Network.Uplink, MAC: p.Network.HardwareAddr(), Path: path,
 		HoldMin: p.Hold.Min.D(), HoldMax: p.Hold.Max.D(), Log: log, Events: events,
-		Tolerances: p.Compared(), Context: h.context,
+		Tolerances: p.Compared(), Context: h.context, Bridge: bridgeOf(path),
 	})
 	if err != nil {
 		return nil, err

@@ -1,0 +1,197 @@
+package proxy
+
+import (
+	"bytes"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"testing"
+
+	"colod/internal/frame"
+	"colod/internal/frame/frametest"
+	"colod/internal/must"
+)
+
+var testCard = net.HardwareAddr{0x52, 0x54, 0, 0x12, 0x34, 0x56}
+
+func containerLink(n int, vlan ...uint16) frametest.Link {
+	return frametest.Link{SrcMAC: [6]byte{2, 0x42, 0, 0, byte(n >> 8), byte(n)}, VLAN: vlan}
+}
+
+// containerData is a frame that claims no IP address.
+func containerData(n int, vlan ...uint16) []byte {
+	return frametest.TCP{Link: containerLink(n, vlan...), Src: frametest.A("192.0.2.20:80"), Dst: frametest.A("192.0.2.1:40000"), Flags: frame.ACK}.Bytes()
+}
+
+func containerARP(n int, ip string) []byte {
+	return frametest.ARP(containerLink(n), 2, netip.MustParseAddr(ip), netip.MustParseAddr("192.0.2.1"))
+}
+
+// addressPair is a primary and its secondary, as far as addresses go.
+type addressPair struct {
+	t    *testing.T
+	a, b *Proxy
+}
+
+func newAddressPair(t *testing.T) *addressPair {
+	x := &addressPair{t, bareProxy(rolePrimary), bareProxy(roleSecondary)}
+	x.a.opt.MAC, x.b.opt.MAC = testCard, testCard
+	return x
+}
+
+// connect begins a session.
+func (x *addressPair) connect() {
+	x.a.link.takesAddresses = true
+	x.a.shareAllAddresses()
+}
+
+func guestSends(p *Proxy, frames ...[]byte) {
+	var pd frame.Parsed
+	for _, f := range frames {
+		frame.Parse(f, &pd)
+		p.addrs.learn(f, &pd)
+		p.shareAddresses()
+	}
+}
+
+func guestGets(p *Proxy, f []byte) {
+	var pd frame.Parsed
+	frame.Parse(f, &pd)
+	p.addrs.heard(f, &pd, p.opt.MAC)
+	p.shareAddresses()
+}
+
+// deliver gives the secondary what the primary has written.
+func (x *addressPair) deliver() {
+	x.b.link.in, x.b.link.inOff, x.a.link.plain = x.a.link.plain, 0, nil
+	for {
+		m, err := x.b.link.next()
+		must.OK(x.t, err)
+		if m == nil {
+			return
+		}
+		must.OK(x.t, x.b.message(m))
+	}
+}
+
+// takeOver returns what the secondary announces beside the guest's card.
+func (x *addressPair) takeOver() (all []string) {
+	x.deliver()
+	x.b.announce()
+	var pd frame.Parsed
+	for _, f := range x.b.upTX.tx.(*sink).frames {
+		frame.Parse(f, &pd)
+		s := fmt.Sprintf("%x vlan %x", f[sourceAt+4:tagsAt], pd.VLAN&0xfff0fff)
+		if pd.Kind == frame.KindARP {
+			s += " " + netip.AddrFrom16(pd.Src).Unmap().String()
+		}
+		if !bytes.Equal(f[sourceAt:tagsAt], testCard) {
+			all = append(all, s)
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// TestSecondaryKnowsAllAddresses: it announces what only the primary has seen.
+func TestSecondaryKnowsAllAddresses(t *testing.T) {
+	for name, c := range map[string]struct {
+		story func(x *addressPair)
+		want  []string
+	}{
+		"before the session": {func(x *addressPair) {
+			guestSends(x.a, containerData(1), containerARP(2, "192.0.2.22"))
+			x.connect()
+		}, []string{"0001 vlan 0", "0002 vlan 0", "0002 vlan 0 192.0.2.22"}},
+		"while the secondary is paused, in VLANs": {func(x *addressPair) {
+			x.connect()
+			guestSends(x.a, containerData(1, 0x30), containerData(1, 0xa031), containerData(2, 7, 8))
+		}, []string{"0001 vlan 30", "0001 vlan 31", "0002 vlan 70008"}},
+		"a container that has moved to another host": {func(x *addressPair) {
+			x.connect()
+			guestGets(x.a, containerData(1))
+			guestSends(x.a, containerARP(1, "192.0.2.21"), containerData(1, 0x30))
+			guestGets(x.a, containerData(1))
+		}, []string{"0001 vlan 30"}},
+		"and back": {func(x *addressPair) {
+			x.connect()
+			guestSends(x.a, containerData(1))
+			guestGets(x.a, containerData(1))
+			guestSends(x.a, containerData(1))
+		}, []string{"0001 vlan 0"}},
+		"an IP address that has moved": {func(x *addressPair) {
+			x.connect()
+			guestSends(x.a, containerARP(1, "192.0.2.21"))
+			guestGets(x.a, containerARP(9, "192.0.2.21"))
+		}, []string{"0001 vlan 0"}},
+		"the secondary's guest has drawn another MAC address": {func(x *addressPair) {
+			x.connect()
+			guestSends(x.a, containerARP(1, "192.0.2.21"))
+			x.deliver()
+			guestSends(x.b, containerARP(2, "192.0.2.21"))
+		}, []string{"0001 vlan 0", "0001 vlan 0 192.0.2.21", "0002 vlan 0"}},
+		"known to the bridge only": {func(x *addressPair) {
+			guestSends(x.a, containerData(3))
+			x.connect()
+			x.a.learnFromBridge([]BridgeEntry{{containerLink(1).SrcMAC, 0, true}, {containerLink(2).SrcMAC, 0x130, true}, {containerLink(3).SrcMAC, 0, false}})
+		}, []string{"0001 vlan 0", "0002 vlan 130"}},
+	} {
+		x := newAddressPair(t)
+		c.story(x)
+		if got := x.takeOver(); !slices.Equal(got, c.want) {
+			t.Errorf("%s: announced %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+// TestContainersComeAndGo: thousands of short-lived addresses displace neither a busy one nor the newest.
+func TestContainersComeAndGo(t *testing.T) {
+	x := newAddressPair(t)
+	x.connect()
+	for n := 2; n <= 0x2000; n++ {
+		guestSends(x.a, containerData(1), containerData(n))
+	}
+	got := x.takeOver()
+	if len(got) > 2*recentLimit || !slices.Contains(got, "0001 vlan 0") || !slices.Contains(got, "2000 vlan 0") {
+		t.Errorf("%d addresses are announced, from %s to %s", len(got), got[0], got[len(got)-1])
+	}
+}
+
+// TestAddressesOnlyIfOffered: a secondary of an earlier release would end the link at the message.
+func TestAddressesOnlyIfOffered(t *testing.T) {
+	offers, err := readHelloReply(bytes.NewReader([]byte{helloReplyOK, 0}))
+	if err != nil || len(offers) != 0 {
+		t.Errorf("the reply of an earlier release: %q, %v", offers, err)
+	}
+	x := newAddressPair(t)
+	guestSends(x.a, containerARP(1, "192.0.2.21"))
+	x.a.shareAllAddresses()
+	if x.a.link.pending() {
+		t.Errorf("the primary sends %x", x.a.link.plain)
+	}
+}
+
+func TestLearningAllocatesNothing(t *testing.T) {
+	x := newAddressPair(t)
+	x.connect()
+	frames := [][]byte{containerData(1), containerData(2, 30), containerARP(3, "192.0.2.23"), containerData(8), containerData(9)}
+	parsed := make([]frame.Parsed, len(frames))
+	for i, f := range frames {
+		frame.Parse(f, &parsed[i])
+	}
+	allocs := testing.AllocsPerRun(100, func() {
+		x.a.link.plain = x.a.link.plain[:0]
+		for i, f := range frames {
+			if i < 3 {
+				x.a.addrs.learn(f, &parsed[i])
+			} else {
+				x.a.addrs.heard(f, &parsed[i], testCard)
+			}
+			x.a.shareAddresses()
+		}
+	})
+	if allocs != 0 || x.a.link.pending() {
+		t.Errorf("known addresses cost %v allocations and %d bytes on the link", allocs, len(x.a.link.plain))
+	}
+}

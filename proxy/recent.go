@@ -1,0 +1,54 @@
+package proxy
+
+import "maps"
+
+// recentLimit bounds what a guest that forges addresses can make us keep and announce.
+const recentLimit = 1024
+
+// recent is a map that keeps at least the recentLimit keys that were put last, and at most twice as
+// many. So containers that come and go, each with a new address, never fill it for good.
+type recent[K, V comparable] struct{ now, before map[K]V }
+
+func newRecent[K, V comparable]() recent[K, V] { return recent[K, V]{map[K]V{}, map[K]V{}} }
+
+// put reports whether anything has changed. A copy that gets these puts has the same keys.
+func (r *recent[K, V]) put(key K, value V) bool {
+	was, known := r.now[key]
+	if known && was == value {
+		return false
+	}
+	delete(r.before, key)
+	if !known && len(r.now) == recentLimit {
+		clear(r.before)
+		r.now, r.before = r.before, r.now
+	}
+	r.now[key] = value
+	return true
+}
+
+func (r *recent[K, V]) get(key K) (V, bool) {
+	value, ok := r.now[key]
+	if !ok {
+		value, ok = r.before[key]
+	}
+	return value, ok
+}
+
+func (r *recent[K, V]) remove(key K) {
+	delete(r.now, key)
+	delete(r.before, key)
+}
+
+func (r *recent[K, V]) removeFunc(match func(K, V) bool) {
+	maps.DeleteFunc(r.now, match)
+	maps.DeleteFunc(r.before, match)
+}
+
+// each visits the older keys first.
+func (r *recent[K, V]) each(visit func(K, V)) {
+	for _, m := range [...]map[K]V{r.before, r.now} {
+		for key, value := range m {
+			visit(key, value)
+		}
+	}
+}
