@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 
+	"colod/internal/lazyre"
 	"colod/internal/wholefile"
 )
 
@@ -100,12 +101,59 @@ func backingChain(path string, private []string) (chain []string, whole bool) {
 			// A name such as nbd://host/x is no file, and vm.reach decides about it.
 			return chain, strings.Contains(next, ":")
 		}
+		if st, err := os.Stat(next); err != nil || st.IsDir() { // that would open all files in it
+			return chain, false
+		}
 		chain, path = append(chain, next), next
+		if format == "vmdk" {
+			return append(chain, c.vmdkFiles(path, maxBacking)...), true
+		}
 		if format != "" && format != "qcow2" {
 			break
 		}
 	}
 	return chain, true
+}
+
+// vmdkNames are the lines of a VMDK's descriptor that name an extent or the parent.
+var vmdkNames = lazyre.New(`(?m)^\s*(?:(?:RW|RDONLY)\s+\d+\s+\w+\s+|(parentFileNameHint)\s*=\s*)"([^"\n]+)"`)
+
+// vmdkFiles returns the extents and parents of a VMDK that is a backing file, as far as depth parents.
+func (c *VMConfig) vmdkFiles(path string, depth int) (all []string) {
+	if st, err := os.Stat(path); err != nil || !st.Mode().IsRegular() || depth == 0 {
+		return nil
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	text, _ := io.ReadAll(io.LimitReader(f, 1<<20)) // QEMU reads no more
+	if bytes.HasPrefix(text, []byte("KDMV")) {
+		text = text[min(len(text), 512):] // the descriptor follows the header
+	}
+	text, _, _ = bytes.Cut(text, []byte{0}) // a guest's data may follow it
+	parent := ""
+	for _, m := range vmdkNames().FindAllSubmatch(text, -1) {
+		name := string(m[2])
+		if !filepath.IsAbs(name) {
+			name = filepath.Join(filepath.Dir(path), name)
+		}
+		real, err := filepath.EvalSymlinks(name)
+		if err != nil || name == path || c.holdsPrivate(name) || c.holdsPrivate(real) {
+			continue
+		}
+		if st, err := os.Stat(real); err != nil || st.IsDir() {
+			continue
+		}
+		if all = append(all, name); len(m[1]) > 0 {
+			parent = name
+		}
+	}
+	if parent != "" {
+		all = append(all, c.vmdkFiles(parent, depth-1)...)
+	}
+	return all
 }
 
 // backingFile returns the file that a qcow2 image names, and its format if the header has it.

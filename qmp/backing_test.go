@@ -87,3 +87,23 @@ func TestBackingList(t *testing.T) {
 		}
 	}
 }
+
+// TestLayerOnVMDK: QEMU runs on a layer over a disk of VMware in several files, as colod lab up --image makes one.
+func TestLayerOnVMDK(t *testing.T) {
+	cfg := testConfig(t, "layer")
+	dir := t.TempDir()
+	for _, args := range []string{
+		"-f vmdk -o subformat=monolithicFlat web.vmdk 1M",
+		"-f vmdk -o subformat=twoGbMaxExtentSparse -b web.vmdk -F vmdk web-000001.vmdk",
+		"-f qcow2 -b web-000001.vmdk -F vmdk layer.qcow2",
+	} {
+		cmd := exec.Command("qemu-img", append([]string{"create"}, strings.Fields(args)...)...)
+		cmd.Dir = dir
+		must.OK(t, cmd.Run())
+	}
+	cfg.Backing = BackingList(filepath.Join(dir, "backing"))
+	cfg.Args = []string{"-blockdev", `{"driver":"qcow2","node-name":"d","file":{"driver":"file","filename":"` + dir + `/layer.qcow2"}}`}
+	if how, why := launch(t, cfg, false).Confined(); how != "yes" {
+		t.Errorf("confined: %s, %s", how, why)
+	}
+}
