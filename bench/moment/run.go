@@ -33,7 +33,7 @@ const (
 
 var (
 	names    = []string{without, usual, often}
-	settings = map[string]string{without: "{idle_interval: 0s, dirty_limit: 0M}", often: "{idle_interval: 1s}"}
+	settings = map[string]string{without: "{idle_interval: 0s, dirty_limit: 0M, max_pause: 0s}", often: "{idle_interval: 1s}"}
 )
 
 const title = "4 clients, each with a request of 1 byte every 20 ms"

@@ -23,7 +23,8 @@ const changing = 16
 // lost again and again, also within a checkpoint, and it never finds anything wrong. COLOD_QEMU names another QEMU.
 func TestChangingMemory(t *testing.T) {
 	beside(t)
-	l := up(t, "memory", lab.Options{Changing: changing, Differences: "64M", QEMU: os.Getenv("COLOD_QEMU")})
+	// A bound on pauses would cut the checkpoints that this test looks at into smaller ones.
+	l := up(t, "memory", lab.Options{Changing: changing, Differences: "64M", Checkpoint: "{max_pause: 0s}", QEMU: os.Getenv("COLOD_QEMU")})
 	if _, err := l.SlowWire(t.Context(), "1gbit"); err != nil { // on a faster wire the nodes may send whole pages
 		t.Fatal(err)
 	}
