@@ -374,8 +374,8 @@ func (n *Node) PairStatus(name string) (api.PairStatus, bool) {
 
 func (n *Node) statusOf(d *driver.Driver) (api.PairStatus, bool) {
 	st, ok := d.Status()
-	if k := st.Disks; k != nil && k.Fault != nil && k.Fault.Stopped != "" && st.VM != nil && st.Halted == "" {
-		st.Halted = k.Fault.Text + "; " + k.Fault.Stopped // the pair's machine takes it for an operator's pause
+	if st.Halted == "" {
+		st.Halted = pausedByDisk(&st)
 	}
 	if lost, _ := d.TimeLost(); st.VM != nil && (st.Clock == nil || st.Clock.LagMS == nil) {
 		st.TimeLostMS = lost.Milliseconds()

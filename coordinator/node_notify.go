@@ -76,6 +76,15 @@ func (n *Node) lookAtGuests(board *noticeBoard) []notify.Guest {
 	return all
 }
 
+// pausedByDisk says why a disk has paused the guest, or "". The pair's machine takes that for an
+// operator's pause. A secondary's node may still have the fault of a VM that has ended.
+func pausedByDisk(st *api.PairStatus) string {
+	if d := st.Disks; d != nil && d.Fault != nil && d.Fault.Stopped != "" && st.VM != nil && st.Role == pair.Speaker.String() {
+		return d.Fault.Text + "; " + d.Fault.Stopped
+	}
+	return ""
+}
+
 // hungVM says why a pair's QEMU does not answer, or "". The only copy of a guest is left running
 // then, so its state looks as if it served clients.
 func hungVM(name string, parts []api.SupervisedPart) string {

@@ -170,3 +170,14 @@ func TestHungOnlyCopy(t *testing.T) {
 		t.Errorf("g: %q, h: %q", g, h)
 	}
 }
+
+func TestPausedByDisk(t *testing.T) {
+	for _, c := range []struct{ role, stopped, want string }{
+		{"speaker", "paused", "no space; paused"}, {"speaker", "", ""}, {"secondary", "paused", ""},
+	} {
+		st := api.PairStatus{Role: c.role, VM: &api.VMStatus{}, Disks: &api.DiskStatus{Fault: &api.DiskFault{Text: "no space", Stopped: c.stopped}}}
+		if got := pausedByDisk(&st); got != c.want {
+			t.Errorf("%+v: %q", c, got)
+		}
+	}
+}

@@ -37,6 +37,7 @@ type Condition struct {
 	Find   func(*view) []match
 	SentAs string // an event of package notify, or another condition
 	Title  string // replaces Summary in messages
+	Advice string // replaces Description in messages
 	Once   bool   // one message only: no reminder, and none when it is over
 }
 
@@ -86,14 +87,14 @@ func (e *Evaluator) Evaluate(now time.Time, s *metrics.Snapshot) []Finding {
 		for _, m := range c.Find(v) {
 			all = append(all, Finding{
 				Condition: c, Key: m.key(c), Guest: m.labels["pair"], Quiet: m.quiet,
-				Title: m.fill(cmp.Or(c.Title, c.Summary), s.Node), Reason: m.reason, Advice: m.fill(c.Description, s.Node),
+				Title: m.fill(cmp.Or(c.Title, c.Summary), s.Node), Reason: m.reason, Advice: m.fill(cmp.Or(c.Advice, c.Description), s.Node),
 			})
 		}
 	}
 	return all
 }
 
-// key leaves out labels such as problem, whose text changes while the fault stays the same.
+// key names the condition and its subject, and nothing that changes while the fault lasts.
 func (m *match) key(c *Condition) string {
 	key := c.Name
 	for _, name := range []string{"pair", "peer", "path", "member", "part", "rule"} {

@@ -104,9 +104,10 @@ Second: no node that had the pair until it went down can be scraped, for up to a
 		Expr:        `colod_arbiter_ready == 0`,
 		Summary:     "no node can take over the guests of {{ $labels.instance }}",
 		Description: "{{ $labels.problem }}",
+		Advice:      "Repair the witness (etcd), or the network to it. Until then, the failure of a host stops its guests.",
 		Find: func(v *view) []match {
 			problem, failed := v.failed(supervise.PartArbiter)
-			return when(failed, match{labels: labels{"problem": "Repair the witness (etcd), or the network to it. Until then, the failure of a host stops its guests."}, reason: problem})
+			return when(failed, match{reason: problem})
 		},
 	},
 	{
@@ -237,6 +238,7 @@ Second: no node that had the pair until it went down can be scraped, for up to a
 		Summary:     "{{ $value }} supervised part(s) of colod on {{ $labels.instance }} do not work",
 		Description: "colod status there names them, with reasons. An unreachable node or path counts too.",
 		Title:       "{{ $labels.part }} on {{ $labels.instance }} does not work",
+		Advice:      "Remove the cause that the reason names. colod status on {{ $labels.instance }} shows whether it works again.",
 		Find:        findFailedParts,
 	},
 	{
