@@ -19,6 +19,7 @@
 # Prints a line of JSON for each round and one for all; fails if a byte was lost, repeated or changed, a connection broke, or protection
 # did not come back. GUEST_CPU=host, GUEST_SMP=2 and GUEST_DISK=64M change the guest, whose processor has colod's default model. HOSTS_SMP
 # and HOSTS_MEMORY are those of a host (kvm-hosts.sh). KEEP=DIR keeps the logs; COLOD_DEB=PATH is taken instead of a package of BINARY.
+# GUEST_FILES=BYTES adds a load in which the guest writes, receives and reads files of that size, and checks them after each loss.
 # Needs root; the lab's guest is taken from the cache of colod lab, and made if it is not there.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
@@ -45,6 +46,9 @@ loads='[{"kind": "echo", "host": "192.0.2.10", "rate": 20000}, {"kind": "counter
 	{"kind": "echo", "name": "echo over IPv6", "host": "2001:db8::10", "rate": 20000}, {"kind": "redis", "host": "192.0.2.10", "rate": 4, "size": 4},
 	{"kind": "download", "host": "192.0.2.10", "rate": 20000, "size": 200000}]'
 loads=${loads//$'\n'/}
+if [[ -n ${GUEST_FILES:-} ]]; then
+	loads="${loads%]}, {\"kind\": \"files\", \"host\": \"192.0.2.10\", \"size\": $GUEST_FILES, \"rate\": $((GUEST_FILES / 4))${GUEST_DISK:+, \"disk\": true}}]"
+fi
 
 # finish ends the test, or begins again with new hosts if a processor has failed.
 finish() {
@@ -123,6 +127,11 @@ load() {
 	load_say mark
 }
 load_works() { load_say report && ! tail -1 "$HOSTS_DIR/load.out" | grep -E '"bytes":0,|"error"' >/dev/null; }
+# files_rounds prints how often the guest has checked its files, or more than can be if that has failed: judge reports it.
+files_rounds() {
+	load_say report && tail -1 "$HOSTS_DIR/load.out" | python3 -c 'import json, sys; r = json.load(sys.stdin)[-1]; print(10**9 if "error" in r else r["rounds"])'
+}
+files_checked() { (($(files_rounds) >= ($1 < 10 ** 9 ? $1 + 2 : $1))); } # the first check may have begun before the loss
 load_end() {
 	exec {load_fd}>&- # it ends with its input
 	ip netns pids "$clients" | xargs -r kill
@@ -193,6 +202,8 @@ lose_one() {
 		trouble="${trouble:+$trouble, }not protected again"
 		status "$secondary" >&2 || true
 	fi
+	[[ -z ${GUEST_FILES:-} ]] || hosts_wait 300 "the guest does not check its files" seldom files_checked "$(files_rounds)" ||
+		trouble="${trouble:+$trouble, }the files are not checked"
 	load_say report || trouble="${trouble:+$trouble, }the clients do not answer"
 	if tail -n 1 "$HOSTS_DIR/load.out" | grep '"error"' >/dev/null; then
 		(($(client curl -s -m 60 http://192.0.2.10/counter || echo 0) > counted)) || anew=1

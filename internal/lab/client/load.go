@@ -29,6 +29,7 @@ const (
 	Redis    Kind = "redis"    // pipelined INCR, gapless
 	SSH      Kind = "ssh"      // an interactive session that counts aloud
 	Fetch    Kind = "fetch"    // GET /fetch of a slow page that this client itself serves
+	FileLoad Kind = "files"    // the guest writes, receives, reads and checks files of Size bytes
 )
 
 // Load describes one client.
@@ -43,6 +44,7 @@ type Load struct {
 	Own   string `json:"own,omitempty"`   // fetch: address of the client host that the guest connects to
 	Key   string `json:"key,omitempty"`   // ssh: private key; https: certificate of the guest
 	Known string `json:"known,omitempty"` // ssh: known_hosts
+	Disk  bool   `json:"disk,omitempty"`  // files: the guest has a disk, which is used too
 }
 
 // Report is what a client saw. Counts grow; Pause is the longest wait since
@@ -142,6 +144,7 @@ func (m *meter) stopping() bool { return m.stop.Err() != nil }
 // kinds are the clients; each returns when it is told to end, has done its count or breaks.
 var kinds = map[Kind]func(context.Context, Load, *meter) error{
 	Echo: echo, UDPEcho: udpEcho, Download: download, Upload: upload, Counter: counter, Random: random, HTTPS: https, Redis: redis, SSH: ssh, Fetch: fetch,
+	FileLoad: fileLoad,
 }
 
 // run carries one client to its end.
