@@ -18,7 +18,7 @@ func (n *Node) openNotify() {
 	var board noticeBoard
 	notifier := notify.Start(notify.Options{
 		Config: &n.cfg.Notify, Node: n.cfg.Node, StateDir: n.cfg.StateDir, Log: n.log, Look: func() []notify.Guest { return n.lookAtGuests(&board) },
-		Snapshot: n.server.LastSnapshot,
+		Snapshot: n.server.LastSnapshot, IsTrial: trial.Is,
 	})
 	n.notifier.Store(notifier)
 	for way, check := range notifier.Problems() {

@@ -18,7 +18,6 @@ import (
 	"colod/coordinator/internal/alerts"
 	"colod/coordinator/metrics"
 	"colod/coordinator/statefile"
-	"colod/coordinator/trial"
 	"colod/internal/termsafe"
 )
 
@@ -44,6 +43,7 @@ type Options struct {
 	Look     func() []Guest // may take long
 	// Snapshot is the node's latest, in which alerts are looked for. It may be nil, or return nil.
 	Snapshot func() *metrics.Snapshot
+	IsTrial  func(pair string) bool // its faults are made on purpose; may be nil
 }
 
 // Notifier looks at the guests, and sends messages about them. Each way has a goroutine of its own, and so has the disk: nothing that is
@@ -208,7 +208,7 @@ func (n *Notifier) watchAlerts(ctx context.Context) {
 			continue
 		}
 		findings := slices.DeleteFunc(evaluator.Evaluate(now, snapshot), func(f alerts.Finding) bool {
-			return trial.Is(f.Guest) || slices.Contains(n.opt.Config.Ignore, f.Name)
+			return n.opt.IsTrial != nil && n.opt.IsTrial(f.Guest) || slices.Contains(n.opt.Config.Ignore, f.Name)
 		})
 		n.mu.Lock()
 		if due := n.tracker.step(now, findings); len(due) > 0 {

@@ -10,8 +10,15 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/metrics"
 	"colod/coordinator/pair"
-	"colod/coordinator/supervise"
 	"colod/internal/loghist"
+)
+
+// Supervised parts that have rows of their own, and the state of a failed one, as the API names them.
+const (
+	partArbiter     = "arbiter"
+	partCertificate = "certificate"
+	partStorage     = "storage"
+	stateFailed     = "failed"
 )
 
 // expiryWarning is how long before its end a certificate is reported.
@@ -46,7 +53,7 @@ func isPrimary(st *api.PairStatus) bool { return st.Role == pair.Speaker.String(
 // failed returns why a supervised part has failed, if it has.
 func (v *view) failed(part string) (reason string, failed bool) {
 	for _, p := range v.Parts {
-		if p.Part == part && p.State == string(supervise.Failed) {
+		if p.Part == part && p.State == stateFailed {
 			return p.Reason, true
 		}
 	}
@@ -126,7 +133,7 @@ func (v *view) findExpiry(part string, end time.Time, l labels) []match {
 
 func findEtcdExpiry(v *view) (all []match) {
 	for member, end := range v.EtcdExpires {
-		all = append(all, v.findExpiry(supervise.PartArbiter+"/"+member, end, labels{"member": member})...)
+		all = append(all, v.findExpiry(partArbiter+"/"+member, end, labels{"member": member})...)
 	}
 	slices.SortFunc(all, func(a, b match) int { return strings.Compare(a.labels["member"], b.labels["member"]) })
 	return all
@@ -135,20 +142,20 @@ func findEtcdExpiry(v *view) (all []match) {
 // findFailedParts covers every supervised part that has no row of its own, also future ones.
 func findFailedParts(v *view) (all []match) {
 	for _, p := range v.Parts {
-		if p.State != string(supervise.Failed) {
+		if p.State != stateFailed {
 			continue
 		}
 		m := match{labels: labels{"part": p.Part}, reason: p.Reason}
 		switch kind, rest, _ := strings.Cut(p.Part, "/"); kind {
-		case "node", supervise.PartStorage:
+		case "node", partStorage:
 			continue
-		case supervise.PartArbiter:
+		case partArbiter:
 			if rest == "" {
 				continue
 			}
-			_, m.quiet = v.failed(supervise.PartArbiter)
+			_, m.quiet = v.failed(partArbiter)
 			m.quiet = m.quiet || v.expiresSoon(p.Part, v.EtcdExpires[rest])
-		case supervise.PartCertificate:
+		case partCertificate:
 			m.quiet = v.expiresSoon(p.Part, v.CertExpires)
 		case "pair":
 			m.labels["pair"], _, _ = strings.Cut(rest, "/")

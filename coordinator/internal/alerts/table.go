@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"colod/coordinator/metrics"
-	"colod/coordinator/supervise"
 )
 
 // perHost are the labels in which the hosts of one pair may differ. Rules aggregate without these,
@@ -106,7 +105,7 @@ Second: no node that had the pair until it went down can be scraped, for up to a
 		Description: "{{ $labels.problem }}",
 		Advice:      "Repair the witness (etcd), or the network to it. Until then, the failure of a host stops its guests.",
 		Find: func(v *view) []match {
-			problem, failed := v.failed(supervise.PartArbiter)
+			problem, failed := v.failed(partArbiter)
 			return when(failed, match{reason: problem})
 		},
 	},
@@ -116,7 +115,7 @@ Second: no node that had the pair until it went down can be scraped, for up to a
 		Summary:     "the storage of {{ $labels.instance }} is nearly full",
 		Description: "Make space on both hosts, because their images grow alike. A guest is paused when no host has space for it. colod status names the file system.",
 		Find: func(v *view) []match {
-			reason, failed := v.failed(supervise.PartStorage)
+			reason, failed := v.failed(partStorage)
 			return when(failed, match{reason: reason})
 		},
 	},
@@ -214,7 +213,7 @@ Second: no node that had the pair until it went down can be scraped, for up to a
 		Expr:        `colod_certificate_expiry_time_seconds - time() < 30 * 86400`,
 		Summary:     "the certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}",
 		Description: "Without it the nodes cannot connect. colod cert node makes a new one.",
-		Find:        func(v *view) []match { return v.findExpiry(supervise.PartCertificate, v.CertExpires, nil) },
+		Find:        func(v *view) []match { return v.findExpiry(partCertificate, v.CertExpires, nil) },
 	},
 	{
 		Name: "ColodEtcdCertificateEnds", Severity: Warning,
