@@ -121,6 +121,13 @@ var examine = doctor.Run
 // addPair adds an entry to a configuration file, or with check only looks what would come of it. It may take the place of another pair,
 // which has to have the same nodes.
 func addPair(ctx context.Context, file, entry, replace string, check bool) (*configChange, error) {
+	if !check {
+		unlock, err := wholefile.Lock(file)
+		if err != nil {
+			return nil, fmt.Errorf("read configuration: %w", err)
+		}
+		defer unlock()
+	}
 	old, err := os.ReadFile(file)
 	if err != nil {
 		return nil, fmt.Errorf("read configuration: %w", err)
@@ -166,6 +173,11 @@ func addPair(ctx context.Context, file, entry, replace string, check bool) (*con
 }
 
 func removePair(file, name string) (*configChange, error) {
+	unlock, err := wholefile.Lock(file)
+	if err != nil {
+		return nil, fmt.Errorf("read configuration: %w", err)
+	}
+	defer unlock()
 	old, err := os.ReadFile(file)
 	if err != nil {
 		return nil, fmt.Errorf("read configuration: %w", err)
@@ -183,6 +195,7 @@ func removePair(file, name string) (*configChange, error) {
 }
 
 // rewrite replaces a configuration file by one with the same owner and rights, and keeps the old one.
+// The caller holds the lock of the file.
 func rewrite(file string, text []byte) (backup string, err error) {
 	if file, err = filepath.EvalSymlinks(file); err != nil {
 		return "", err
