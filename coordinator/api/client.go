@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 
 	"colod/coordinator/pair"
@@ -144,6 +145,12 @@ func (c *Client) Open(ctx context.Context, method, path string, req any) (*http.
 
 // send makes a request; an answer that refuses is an error.
 func (c *Client) send(r *http.Request) (*http.Response, error) {
+	for _, name := range strings.Split(r.URL.EscapedPath(), "/")[1:] {
+		// The server would redirect to another route.
+		if name == "." || name == ".." || name == "" && r.URL.Path != "/" {
+			return nil, fmt.Errorf("%q is not a valid name", name)
+		}
+	}
 	resp, err := c.http.Do(r)
 	if err != nil {
 		return nil, c.unreachable(r.Context(), err)
