@@ -51,6 +51,7 @@ var apiTypes = map[string]any{
 	"SeriesAnswer": api.SeriesAnswer{}, "CheckpointRecord": api.CheckpointRecord{}, "OpRequest": api.OpRequest{}, "AdoptRequest": api.AdoptRequest{}, "AdoptAnswer": api.AdoptAnswer{}, "ReleaseRequest": api.ReleaseRequest{}, "Error": api.Error{}, "Report": report.Report{}, "ReportStats": api.ReportStats{},
 	"HandoverRequest": api.HandoverRequest{}, "NotifyAnswer": api.NotifyAnswer{},
 	"BackupRequest": api.BackupRequest{}, "BackupAnswer": api.BackupAnswer{}, "BackupProgress": api.BackupProgress{},
+	"BackupMachine": api.BackupMachine{}, "BackupOutcome": api.BackupOutcome{}, "RestoreRequest": api.RestoreRequest{},
 	"Snapshot": api.Snapshot{}, "SnapshotRequest": api.SnapshotRequest{}, "RollbackRequest": api.RollbackRequest{}, "SnapshotAnswer": api.SnapshotAnswer{},
 	"DiskResized": api.DiskResized{}, "VerifyRequest": api.VerifyRequest{}, "VerifyAnswer": api.VerifyAnswer{},
 	"TrialRequest": api.TrialRequest{}, "TrialLook": api.TrialLook{}, "Trial": api.Trial{},
@@ -144,6 +145,8 @@ func (s *schemas) of(t reflect.Type, absent bool) string {
 	switch {
 	case t == reflect.TypeFor[time.Time]():
 		return "type: string, format: date-time"
+	case t == reflect.TypeFor[[]byte]():
+		return "type: string, contentEncoding: base64"
 	case t.Kind() != reflect.Pointer && (t.Implements(reflect.TypeFor[json.Marshaler]()) || t.Implements(reflect.TypeFor[interface{ MarshalText() ([]byte, error) }]())):
 		return "type: string"
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/internal/termsafe"
 )
 
 // copyLines say how far the long copies of a pair are, one line each.
@@ -25,6 +26,10 @@ func copyLines(p *api.PairStatus) []string {
 			line = fmt.Sprintf("backup: %s disk %d: %s", b.Phase, b.Disk, portion(b.Done, b.Total, b.Pace))
 		}
 		lines = append(lines, line)
+	} else if b := p.LastBackup; b != nil && b.Error != "" {
+		lines = append(lines, "the regular backup failed "+age(b.Time)+" ago: "+termsafe.Line(b.Error))
+	} else if b != nil {
+		lines = append(lines, "last regular backup: "+age(b.Time)+" ago, "+termsafe.Line(b.Path))
 	}
 	return lines
 }

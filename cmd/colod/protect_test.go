@@ -53,6 +53,7 @@ case $1 in
 	case $1 in *--replace*) was= ;; esac
 	[ -z "$was" ] || ! grep -qx "  - name: $was" b.yaml || { echo '{"error": {"message": "there is one already"}}'; exit 2; }
 	echo '{"node": "b", "free": 1000000000000, "findings": ['"$(cat findings 2>/dev/null)"']}' ;;
+*"ls -1"*) cat b-images 2>/dev/null || true ;;
 *systemctl*) [ ! -e fail-ssh-systemctl ] || { echo "Job for colod.service failed" >&2; exit 1; } ;;
 *) sh -c "$1 --config b.yaml" ;;
 esac`,

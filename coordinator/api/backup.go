@@ -27,6 +27,8 @@ type BackupSnapshot struct {
 	Frozen bool         `json:"frozen"`         // the guest's agent had frozen its file systems
 	Note   string       `json:"note,omitempty"` // why not
 	Disks  []BackupDisk `json:"disks"`
+	// Machine says that the node gives the guest's description and UEFI variables for this snapshot.
+	Machine bool `json:"machine,omitempty"`
 }
 
 // BackupDisk is one disk of a snapshot.

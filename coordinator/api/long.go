@@ -16,6 +16,11 @@ func long[A, P, R any](ctx context.Context, c *Client, path string, req any, cut
 	if err != nil {
 		return nil, err
 	}
+	return readLong(ctx, resp, cut, parts, progress)
+}
+
+// readLong reads and closes such an answer.
+func readLong[A, P, R any](ctx context.Context, resp *http.Response, cut error, parts func(A) (*P, *R, string), progress func(P)) (*R, error) {
 	defer resp.Body.Close()
 	for a, err := range jsonl.Read[A](resp.Body, MaxBody) {
 		if ctx.Err() != nil {

@@ -110,6 +110,9 @@ func MostImage(size int64) int64 { return size + size>>3 + 64<<20 }
 var errSnapshotCut = errors.New("colod does not answer any more: colod snapshots shows what there is, and colod status how the guest is")
 
 func (c *Client) longSnapshot(ctx context.Context, path string, req any, progress func(SnapshotProgress)) (*Snapshot, error) {
-	parts := func(a SnapshotAnswer) (*SnapshotProgress, *Snapshot, string) { return a.Progress, a.Result, a.Error }
-	return long(ctx, c, path, req, errSnapshotCut, parts, progress)
+	return long(ctx, c, path, req, errSnapshotCut, snapshotParts, progress)
+}
+
+func snapshotParts(a SnapshotAnswer) (*SnapshotProgress, *Snapshot, string) {
+	return a.Progress, a.Result, a.Error
 }

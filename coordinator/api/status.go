@@ -68,6 +68,8 @@ type PairStatus struct {
 	Disks  *DiskStatus   `json:"disks,omitempty"`  // of a guest with replicated ones in a session, or with a fault
 	Backup *BackupStatus `json:"backup,omitempty"` // of the disks, under way on this node
 	Path   PathInfo      `json:"path"`
+	// LastBackup is how the last regular backup ended that was made on this node.
+	LastBackup *BackupOutcome `json:"last_backup,omitempty"`
 	// Cards are the guest's network cards if it has several; path and released are of all of them.
 	Cards  []CardStatus `json:"cards,omitempty"`
 	Reason string       `json:"reason"` // why it is in this state

@@ -15,6 +15,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/coordinator/api"
+	"colod/coordinator/config"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/coordinator/tally"
@@ -29,6 +30,9 @@ type Options struct {
 	Sock       string       // of the server of snapshots in the guest's QEMU
 	Layout     *disk.Layout // nil: the guest has no disks of colod's
 	Log        zerolog.Logger
+
+	Config      *config.Pair
+	OutcomePath string // of the file that keeps how the last regular backup ended
 
 	Ctx context.Context // ends with the pair's driver
 	Go  func(func())    // runs what the driver waits for at its end
@@ -47,6 +51,9 @@ type Backups struct {
 
 	freezing sync.Mutex                   // held while a backup has the guest frozen, or the remains of one are undone
 	frozen   atomic.Pointer[agent.Client] // of a guest whose file systems it does not release after a backup; nil: there is none
+
+	noting  sync.Mutex // held while an outcome is written
+	outcome atomic.Pointer[api.BackupOutcome]
 }
 
 // backup is a snapshot of the guest's disks that somebody reads.
@@ -87,7 +94,7 @@ func (k *Backups) Backup(ctx context.Context, req api.BackupRequest, at platform
 	case state == pair.Syncing:
 		return fmt.Errorf("the guest is being copied to the other node; a backup can begin when the pair is protected, see colod status: %s", why)
 	}
-	b := &backup{BackupSnapshot: api.BackupSnapshot{ID: rand.Text(), Pair: k.Pair, Node: k.Node}, began: time.Now(), vm: vm}
+	b := &backup{BackupSnapshot: api.BackupSnapshot{ID: rand.Text(), Pair: k.Pair, Node: k.Node, Machine: true}, began: time.Now(), vm: vm}
 	b.ctx, b.cancel = context.WithCancelCause(ctx)
 	defer b.cancel(nil)
 	// One that has just ended is still being taken out of QEMU.

@@ -2,6 +2,7 @@ package driver
 
 import (
 	"context"
+	"path/filepath"
 	"time"
 
 	"colod/coordinator/arbiter"
@@ -40,7 +41,9 @@ func (d *Driver) openDisks() {
 	d.backups.Options = backup.Options{
 		Pair: d.cfg.Name, Node: d.node, Sock: qmp.Socket(d.dir, qmp.FileSnapshot), Layout: d.disks.Layout(), Log: d.log,
 		Ctx: d.ctx, Go: d.watchers.Go, VM: d.VM, Turns: turns, Where: d.where, Agent: d.Agent, Stands: d.standsStill,
+		Config: d.cfg, OutcomePath: filepath.Join(d.stateDir, "backups", d.cfg.Name),
 	}
+	d.backups.LoadOutcome()
 }
 
 // Disks are what operators ask of the guest's disks.

@@ -173,7 +173,7 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 	st.Clock = d.clock.Status()
 	st.Memory = d.memory.Status()
 	st.Disks, st.Reason = d.disks.Status(), d.disks.Why(st.Reason)
-	st.Backup = d.backups.Status()
+	st.Backup, st.LastBackup = d.backups.Status(), d.backups.Outcome()
 	d.stats.Fill(&st)
 	st.Checkpoints.MaxPauseMS = tally.MS(d.cfg.Checkpoint.MaxPause.D())
 	if v.role == pair.Speaker && (v.state == pair.Protected || v.state == pair.Checkpointing) {

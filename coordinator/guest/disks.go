@@ -17,6 +17,7 @@ import (
 func Disks(p *config.Pair, stateDir string) *disk.Layout {
 	l := &disk.Layout{Dir: filepath.Join(stateDir, "disks", p.Name), Bus: disk.Bus(p.VM.DiskBus)}
 	l.Backing = qmp.BackingList(filepath.Join(stateDir, "backing"))
+	l.VariablesPath = Variables(p, stateDir)
 	for _, d := range p.Disks {
 		st, err := os.Stat(d.Path) // what is not there yet is looked at again before a VM is launched
 		l.Disks = append(l.Disks, disk.Disk{

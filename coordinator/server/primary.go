@@ -22,7 +22,7 @@ import (
 // node that was asked has decided who may ask, and says who it is.
 
 // PassedOn are the kinds of requests that this colod answers for other nodes.
-var PassedOn = []string{"console", "screen", "backup", "disks", "verify", "snapshots", description}
+var PassedOn = []string{"console", "screen", "backup", "disks", "verify", "snapshots", "restore", description}
 
 // headerCaller names the caller to the other node.
 const headerCaller = "Colod-Caller"

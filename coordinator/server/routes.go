@@ -47,6 +47,7 @@ func (s *Server) Routes() *routes {
 	mux.HandleFunc("GET /v1/pairs/{name}/reports", s.ofPair(s.reports))
 	mux.HandleFunc("GET /v1/pairs/{name}/reports/stats", s.ofPair(s.reportStats))
 	mux.HandleFunc("POST /v1/pairs/{name}/record", s.ofPair(s.record))
+	mux.HandleFunc("POST /v1/pairs/{name}/backup/outcome", s.backupOutcome)
 	s.primaryRoutes(mux.HandleFunc)
 	mux.HandleFunc("GET /v1/events", s.events)
 	mux.HandleFunc("GET /v1/pairs/{name}/series", s.points)

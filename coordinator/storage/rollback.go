@@ -44,9 +44,19 @@ func (r *Requests) Rollback(ctx context.Context, name string, req api.RollbackRe
 			return nil, fmt.Errorf("the guest cannot go on with the memory of snapshot %s: %w; --boot starts it from the disks of the snapshot", name, err)
 		}
 	}
+	return r.replaceDisks(ctx, tell, func(kept disk.Saved) (*disk.Rollback, error) {
+		return r.layout.PrepareRollback(ctx, to, kept, func(i int, done, total int64) {
+			tell(api.SnapshotProgress{What: fmt.Sprintf("copying disk %d of the snapshot", i), Done: done, Total: total})
+		})
+	})
+}
+
+// replaceDisks gives the guest the copies that prepare makes. The caller has locked saving.
+func (r *Requests) replaceDisks(ctx context.Context, tell func(api.SnapshotProgress), prepare func(kept disk.Saved) (*disk.Rollback, error),
+) (*api.Snapshot, error) {
 	state, _, why := r.Where()
-	switch state {
-	case pair.Solo, pair.Protected, pair.Checkpointing, pair.Stopped:
+	switch {
+	case state == pair.Solo, state == pair.Protected, state == pair.Checkpointing, state == pair.Stopped, r.waitsForImages(state):
 	default:
 		return nil, fmt.Errorf("the guest is %s: %s; try again when it runs", state.Word(), why)
 	}
@@ -61,9 +71,7 @@ func (r *Requests) Rollback(ctx context.Context, name string, req api.RollbackRe
 	if err := r.layout.MayBeNamed(kept.Name); err != nil {
 		return nil, err
 	}
-	back, err := r.layout.PrepareRollback(ctx, to, kept, func(i int, done, total int64) {
-		tell(api.SnapshotProgress{What: fmt.Sprintf("copying disk %d of the snapshot", i), Done: done, Total: total})
-	})
+	back, err := prepare(kept)
 	if err != nil {
 		return nil, err
 	}
@@ -87,7 +95,7 @@ func (r *Requests) Rollback(ctx context.Context, name string, req api.RollbackRe
 	if state == pair.Protected || state == pair.Checkpointing {
 		tell(api.SnapshotProgress{What: "the guest runs; its disks are being copied to the other node"})
 		if err := r.soon(ctx, pair.OpProtect, always); err != nil {
-			return nil, fmt.Errorf("the guest runs with the disks of snapshot %s, but is not protected yet: %w", name, err)
+			return nil, fmt.Errorf("the guest runs with the disks of %s, but is not protected yet: %w", back.Origin(), err)
 		}
 		if err := r.share(ctx, tell); err != nil {
 			r.Log.Warn().Err(err).Msg("the snapshot of the replaced disks is not on the other node yet")
@@ -95,6 +103,9 @@ func (r *Requests) Rollback(ctx context.Context, name string, req api.RollbackRe
 		}
 	}
 	a := r.describe(&back.Kept)
+	if now, err := r.layout.Find(back.Kept.Name); err == nil { // it knows whether the other node has it
+		a = r.describe(now)
+	}
 	if why := r.booted.Load(); why != nil {
 		a.Booted = *why
 	}
@@ -106,13 +117,16 @@ func keepsDisks(err error) error { return fmt.Errorf("the guest keeps its disks:
 // setBack ends the guest, exchanges its images and starts it. One that was shut down is started as well: else the other node, which has
 // the replaced disks, could start it.
 func (r *Requests) setBack(ctx context.Context, back *disk.Rollback, tell func(api.SnapshotProgress)) error {
+	if state, _, _ := r.Where(); r.waitsForImages(state) {
+		return r.finishRollback(back, false, tell)
+	}
 	tell(api.SnapshotProgress{What: "shutting the guest down"})
 	// Much may have changed while the snapshot was copied. Without the arbiter, a guest that was ended cannot be started again.
 	err := r.Arbiter(ctx)
 	asked := false
 	if err == nil {
 		r.announceEnd(ctx)
-		err = r.AskIf(ctx, pair.Ask{Op: pair.OpStop, Grace: r.Pair.VM.Grace.D(), Why: "ended for a rollback to snapshot " + back.To}, func(m *pair.Machine) error {
+		err = r.AskIf(ctx, pair.Ask{Op: pair.OpStop, Grace: r.Pair.VM.Grace.D(), Why: "ended for a rollback to " + back.Origin()}, func(m *pair.Machine) error {
 			err := r.mayEnd(m)
 			asked = err == nil
 			return err
@@ -183,7 +197,7 @@ func (r *Requests) finishRollback(back *disk.Rollback, ends bool, tell func(api.
 		state, _, _ := r.Where()
 		rec := r.Record()
 		here := rec.Speaker == r.Node
-		if here && state == pair.Stopped {
+		if here && (state == pair.Stopped || r.waitsForImages(state)) {
 			if back.Stage == disk.RollbackReady {
 				err = r.exchange(r.Ctx, back)
 			}
@@ -250,11 +264,16 @@ func (r *Requests) startAgain(tell func(api.SnapshotProgress)) error {
 func (r *Requests) exchange(ctx context.Context, back *disk.Rollback) (err error) {
 	stopped := r.Turns(0, func(t platform.Turn) {
 		rec := r.Record()
-		if state, _, why := r.Where(); t.VM != nil || rec.Speaker != r.Node || state != pair.Stopped {
+		if state, _, why := r.Where(); t.VM != nil || rec.Speaker != r.Node || state != pair.Stopped && !r.waitsForImages(state) {
 			err = fmt.Errorf("the guest keeps its disks: somebody has started it meanwhile; it is %s: %s", state.Word(), why)
 			return
 		}
 		if err = r.Released(); err != nil {
+			err = keepsDisks(err)
+			return
+		}
+		// The replaced images may be lost or spoiled. Then the other node has the ones worth keeping.
+		if err = r.doubtImages(); err != nil {
 			err = keepsDisks(err)
 			return
 		}
@@ -269,7 +288,7 @@ func (r *Requests) exchange(ctx context.Context, back *disk.Rollback) (err error
 		return stopped
 	}
 	if err == nil {
-		r.Say("the guest's disks were set back to snapshot " + back.To + "; those that were replaced are snapshot " + back.Kept.Name)
+		r.Say("the guest's disks were set back to " + back.Origin() + "; those that were replaced are snapshot " + back.Kept.Name)
 	}
 	return err
 }

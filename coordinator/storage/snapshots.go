@@ -56,7 +56,9 @@ func (r *Requests) Snapshots() ([]api.Snapshot, error) {
 	if err := r.snapshotsHere(); err != nil {
 		return nil, err
 	}
-	known, err := r.layout.Saved()
+	known, err := r.layout.ListSaved(func(err error) {
+		r.Log.Warn().Err(err).Msg("a snapshot is not listed until it is copied from the other node again; its images are kept")
+	})
 	all := []api.Snapshot{}
 	for i := range known {
 		if !known[i].Deleted {

@@ -1232,6 +1232,165 @@ paths:
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Error"}
+  /v1/pairs/{name}/backup/{id}/machine:
+    parameters:
+      - {$ref: "#/components/parameters/name"}
+      - {$ref: "#/components/parameters/id"}
+    post:
+      operationId: backupMachine
+      tags: [disks]
+      summary: Get the guest's description and UEFI variables for a backup
+      responses:
+        "200":
+          description: They belong to the snapshot.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/BackupMachine"}
+        "400":
+          description: The request is wrong.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "401":
+          description: Nobody known calls (over TLS).
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "404":
+          description: There is no such pair.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "409":
+          description: It cannot be done now; the sentence says why.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "502":
+          description: The node that runs the guest cannot be asked.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+  /v1/pairs/{name}/backup/outcome:
+    parameters:
+      - {$ref: "#/components/parameters/name"}
+    post:
+      operationId: backupOutcome
+      tags: [disks]
+      summary: Report how a regular backup has ended, for the status and for messages
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/BackupOutcome"}
+      responses:
+        "200":
+          description: It is noted.
+          content:
+            application/json:
+              schema: {type: object}
+        "400":
+          description: The request is wrong.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "401":
+          description: Nobody known calls (over TLS).
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "404":
+          description: There is no such pair.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+  /v1/pairs/{name}/restore/check:
+    parameters:
+      - {$ref: "#/components/parameters/name"}
+    post:
+      operationId: checkRestore
+      tags: [disks]
+      summary: Check whether the guest can be restored from such a backup
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/RestoreRequest"}
+      responses:
+        "200":
+          description: It can. The answer has its present description.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/BackupMachine"}
+        "400":
+          description: The request is wrong.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "401":
+          description: Nobody known calls (over TLS).
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "404":
+          description: There is no such pair.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "409":
+          description: It cannot be done now; the sentence says why.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "502":
+          description: The node that runs the guest cannot be asked.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+  /v1/pairs/{name}/restore:
+    parameters:
+      - {$ref: "#/components/parameters/name"}
+    post:
+      operationId: restore
+      tags: [disks]
+      summary: Shut the guest down, and start it with the disks of a backup
+      description: >-
+        The body is a RestoreRequest in one line, and then the raw content of each disk: its size (8 bytes), its data as pieces in ascending order,
+        and an empty piece. A piece is its offset (8 bytes), its length (4 bytes, at most 1 MiB) and its data. Numbers are big endian. If the body is
+        not complete, nothing changes. Any node of the pair can be asked.
+      requestBody:
+        content:
+          application/octet-stream:
+            schema: {type: string}
+      responses:
+        "200":
+          description: One JSON object a line, as for a rollback.
+          content:
+            application/x-ndjson:
+              schema: {$ref: "#/components/schemas/SnapshotAnswer"}
+        "400":
+          description: The request is wrong.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "401":
+          description: Nobody known calls (over TLS).
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "404":
+          description: There is no such pair.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "409":
+          description: It cannot be done now; the sentence says why.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "502":
+          description: The node that runs the guest cannot be asked.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
   /v1/pairs/{name}/record:
     parameters:
       - {$ref: "#/components/parameters/name"}
@@ -2050,6 +2209,21 @@ components:
         disk: {type: integer, description: "its index"}
         size: {type: integer, description: "that the guest sees, bytes"}
         export: {type: string, description: "its name in the NBD connection"}
+    BackupMachine:
+      type: object
+      description: "BackupMachine is what a backup holds of a guest besides its disks."
+      required: [config]
+      properties:
+        config: {type: string, description: "the pair's description: JSON with the keys of colod.yaml"}
+        variables: {type: string, contentEncoding: base64, description: "the guest's UEFI variables"}
+    BackupOutcome:
+      type: object
+      description: "BackupOutcome is how a regular backup of a guest has ended."
+      required: [time, path]
+      properties:
+        time: {type: string, format: date-time, description: "of its end"}
+        path: {type: string, description: "of the backup, or the directory in which it was to be made"}
+        error: {type: string, description: "why it has failed"}
     BackupProgress:
       type: object
       description: "BackupProgress is what the reader of a snapshot says of itself, for the status."
@@ -2077,6 +2251,7 @@ components:
         frozen: {type: boolean, description: "the guest's agent had frozen its file systems"}
         note: {type: string, description: "why not"}
         disks: {type: [array, "null"], items: {$ref: "#/components/schemas/BackupDisk"}}
+        machine: {type: boolean, description: "Machine says that the node gives the guest's description and UEFI variables for this snapshot."}
     BackupStatus:
       type: object
       description: "BackupStatus is a backup under way."
@@ -2500,6 +2675,7 @@ components:
         disks: {$ref: "#/components/schemas/DiskStatus", description: "of a guest with replicated ones in a session, or with a fault"}
         backup: {$ref: "#/components/schemas/BackupStatus", description: "of the disks, under way on this node"}
         path: {$ref: "#/components/schemas/PathInfo"}
+        last_backup: {$ref: "#/components/schemas/BackupOutcome", description: "LastBackup is how the last regular backup ended that was made on this node."}
         cards: {type: array, items: {$ref: "#/components/schemas/CardStatus"}, description: "Cards are the guest's network cards if it has several; path and released are of all of them."}
         reason: {type: string, description: "why it is in this state"}
         since: {type: string, format: date-time, description: "of this state; a checkpoint does not count as a change"}
@@ -2661,6 +2837,21 @@ components:
       properties:
         reports: {$ref: "#/components/schemas/Stats"}
         tolerances: {type: [array, "null"], items: {$ref: "#/components/schemas/ToleranceUses"}, description: "since colod started"}
+    RestoreDisk:
+      type: object
+      description: "RestoreDisk is one disk of a backup."
+      required: [disk, size, bytes]
+      properties:
+        disk: {type: integer, description: "its index; -1: the guest's only replicated disk"}
+        size: {type: integer, description: "that the guest sees, bytes"}
+        bytes: {type: integer, description: "that are not zeros"}
+    RestoreRequest:
+      type: object
+      description: "RestoreRequest describes the backup that a guest is to be restored from."
+      properties:
+        time: {type: string, format: date-time, description: "of the backup"}
+        disks: {type: [array, "null"], items: {$ref: "#/components/schemas/RestoreDisk"}}
+        variables: {type: string, contentEncoding: base64, description: "the guest's UEFI variables; none: it keeps those that it has"}
     RollbackRequest:
       type: object
       description: "RollbackRequest asks for a rollback."

@@ -1,9 +1,10 @@
-// Package backup writes the disks of a running guest into image files: it reads a snapshot that colod offers, with
-// qemu-img, as the user who asks for it.
+// Package backup writes a running guest into image files, and reads them for a restore. It uses qemu-img, as the user
+// who asks for it.
 package backup
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -32,11 +33,15 @@ type Options struct {
 	Rate     int64 // bytes per second; 0: as fast as possible
 	NoCheck  bool  // do not compare the files with the guest's disks
 	NoFreeze bool
+	// Keep, if not 0, adds the backup to a series in the directory To, of which so many are kept.
+	Keep int
 	// Progress, if set, is told from time to time.
 	Progress func(path string, p api.BackupProgress)
 
 	dir, made bool // To is a directory; it was made for this backup
 	parts     map[string]fs.FileInfo
+	id        string
+	machine   *api.BackupMachine
 }
 
 // Result is a backup that is complete.
@@ -49,6 +54,11 @@ type Result struct {
 	Compared bool      `json:"compared"`       // with the guest's disks, byte for byte
 	Read     int64     `json:"read"`           // bytes, from the guest's disks
 	Files    []File    `json:"files"`
+
+	ID        string   `json:"id"`
+	Described bool     `json:"described"`          // it has the guest's description, which nodes of older releases do not give
+	Deleted   []string `json:"deleted,omitempty"`  // older backups of its series
+	Warnings  []string `json:"warnings,omitempty"` // of what has failed besides the backup
 }
 
 // File is one disk of it.
@@ -63,9 +73,17 @@ type File struct {
 // Take makes a backup. Files get their names when all of them are complete and checked; what was begun is removed if it cannot be
 // finished.
 func Take(ctx context.Context, c *api.Client, o Options) (*Result, error) {
+	if o.Keep > 0 {
+		dir, err := beginSeries(o.To, o.Pair, time.Now())
+		if err != nil {
+			return nil, err
+		}
+		o.To = dir + "/"
+	}
 	if err := o.look(); err != nil {
 		return nil, err
 	}
+	o.id = rand.Text()
 	var res *Result
 	err := c.Backup(ctx, o.Pair, api.BackupRequest{NoFreeze: o.NoFreeze}, func(ctx context.Context, s *api.BackupSnapshot) (err error) {
 		res, err = o.write(ctx, c, s)
@@ -73,6 +91,11 @@ func Take(ctx context.Context, c *api.Client, o Options) (*Result, error) {
 	})
 	if err != nil {
 		return nil, err
+	}
+	if o.Keep > 0 {
+		if res.Deleted, err = pruneSeries(o.To, o.Keep); err != nil {
+			return nil, fmt.Errorf("%s is complete, but an older backup cannot be deleted: %w", o.To, err)
+		}
 	}
 	return res, nil
 }
@@ -160,6 +183,14 @@ func imageName(s *api.BackupSnapshot, d api.BackupDisk) string {
 }
 
 func (o *Options) write(ctx context.Context, c *api.Client, s *api.BackupSnapshot) (_ *Result, err error) {
+	if o.Keep > 0 { // colod allows one backup of a guest at a time, and this is it
+		sweepSeries(filepath.Dir(o.To))
+	}
+	if s.Machine {
+		if o.machine, err = c.BackupMachine(ctx, s); err != nil {
+			return nil, err
+		}
+	}
 	paths, err := o.files(s)
 	if err != nil {
 		return nil, err
@@ -191,7 +222,7 @@ func (o *Options) write(ctx context.Context, c *api.Client, s *api.BackupSnapsho
 	if err := o.room(ctx, s, paths, source); err != nil {
 		return nil, err
 	}
-	res := &Result{Pair: s.Pair, Node: s.Node, Time: s.Time, Frozen: s.Frozen, Note: s.Note, Compared: !o.NoCheck}
+	res := &Result{Pair: s.Pair, Node: s.Node, Time: s.Time, Frozen: s.Frozen, Note: s.Note, Compared: !o.NoCheck, ID: o.id, Described: s.Machine}
 	for i, d := range s.Disks {
 		if err := o.writeDisk(ctx, c, s, d, source(d), paths[i], bases[i]); err != nil {
 			return nil, fmt.Errorf("disk %d: %w", d.Disk, err)
@@ -204,6 +235,11 @@ func (o *Options) write(ctx context.Context, c *api.Client, s *api.BackupSnapsho
 		}
 	}
 	for i, d := range s.Disks {
+		if bases[i] != nil {
+			if err := noteDependent(bases[i].Path, canonical(paths[i])); err != nil {
+				res.Warnings = append(res.Warnings, fmt.Sprintf("colod may not notice that this backup needs %s when that is replaced: %v", bases[i].Path, err))
+			}
+		}
 		if err := os.Rename(part(paths[i]), paths[i]); err != nil {
 			return nil, err
 		}
@@ -218,7 +254,19 @@ func (o *Options) write(ctx context.Context, c *api.Client, s *api.BackupSnapsho
 		}
 		res.Files = append(res.Files, f)
 	}
-	return res, wholefile.SyncDir(filepath.Dir(paths[0]))
+	dirs := []string{filepath.Dir(paths[0])}
+	if o.made { // older backups are deleted next, so the new one must not vanish with its directory
+		dirs = append(dirs, filepath.Dir(o.To))
+	}
+	if o.Keep > 0 {
+		dirs = append(dirs, filepath.Dir(filepath.Dir(o.To)))
+	}
+	for _, dir := range dirs {
+		if err := wholefile.SyncDir(dir); err != nil && (dir == dirs[0] || !errors.Is(err, fs.ErrPermission)) {
+			return nil, err
+		}
+	}
+	return res, nil
 }
 
 // room compares what all disks need with what is free, before anything is copied. Nobody knows before how much differs from a base.
@@ -298,8 +346,24 @@ func (o *Options) writeDisk(ctx context.Context, c *api.Client, s *api.BackupSna
 			return err
 		}
 	}
+	m := &manifest{Format: 1, ID: o.id, Pair: s.Pair, Time: s.Time, Frozen: s.Frozen, Series: o.Keep > 0, Disk: d.Disk, Machine: o.machine}
+	for _, d := range s.Disks {
+		m.Disks = append(m.Disks, d.Disk)
+	}
+	var bases []string
 	if base != nil {
+		bases = base.Files()
+		if l, err := readLayer(base.Path); err == nil && l.manifest != nil {
+			m.Base = l.manifest.ID
+		}
+	}
+	tell := o.teller(ctx, c, s, d, path, api.BackupChecking)
+	m.Digest, err = digestImage(ctx, f.Name(), bases, d.Size, func(done int64) { tell(float64(done) / float64(d.Size)) })
+	if err == nil && base != nil {
 		err = vmimport.NameBase(ctx, f, path, base)
+	}
+	if err == nil {
+		err = writeManifest(f, m)
 	}
 	if err == nil {
 		err = f.Sync()

@@ -10,7 +10,6 @@ import (
 
 	"colod/coordinator/api"
 	"colod/internal/vmimport"
-	"colod/qmp"
 )
 
 // bases are the earlier backups that this one is based on, one for each disk; nil for a whole backup. It fails if a file that is to be
@@ -27,8 +26,8 @@ func (o *Options) bases(ctx context.Context, s *api.BackupSnapshot, paths []stri
 				return nil, fmt.Errorf("%s is the base, or the base needs it: choose another name", paths[i])
 			}
 		}
-		if by := o.neededBy(paths[i]); by != "" {
-			return nil, fmt.Errorf("%s is the base of %s, which would be damaged: choose another name, or delete %[2]s first", paths[i], by)
+		if err := freeName(ctx, paths[i]); err != nil {
+			return nil, err
 		}
 	}
 	return all, nil
@@ -46,6 +45,12 @@ func (o *Options) base(ctx context.Context, s *api.BackupSnapshot, d api.BackupD
 	} else if len(s.Disks) > 1 {
 		return nil, fmt.Errorf("the guest has %d disks, and %s is a file: name the directory of an earlier backup", len(s.Disks), o.Base)
 	}
+	// If the chain does not open, qemu-img says why. It also knows bases in other formats.
+	if c, err := openChain(path); err == nil {
+		if err := c.mend(ctx); err != nil {
+			return nil, err
+		}
+	}
 	img, err := vmimport.Inspect(ctx, path, "qcow2")
 	if err != nil {
 		return nil, err
@@ -54,32 +59,6 @@ func (o *Options) base(ctx context.Context, s *api.BackupSnapshot, d api.BackupD
 		return nil, fmt.Errorf("%s is a backup of %s, not of %s; without --base the backup is a whole one", path, mark, markFor(s, d))
 	}
 	return img, errors.Join(img.Doubt, img.Check(ctx))
-}
-
-// neededBy finds an image that is based on the one with this name, where backups of the same guest usually are: beside it, or under the same
-// name in a directory beside its own.
-func (o *Options) neededBy(path string) string {
-	if _, err := os.Lstat(path); err != nil {
-		return ""
-	}
-	dir, name := filepath.Dir(path), ""
-	if o.dir {
-		dir, name = filepath.Dir(dir), filepath.Base(path)
-	}
-	var near []string
-	beside, _ := os.ReadDir(dir) // what this user may not read is no backup of this user's
-	for _, f := range beside {
-		near = append(near, filepath.Join(dir, f.Name(), name))
-	}
-	for _, f := range near {
-		if st, err := os.Lstat(f); err != nil || !st.Mode().IsRegular() {
-			continue
-		}
-		if on := qmp.BasedOn([]string{f}, nil); len(on) > 0 && same(on[0], path) {
-			return f
-		}
-	}
-	return ""
 }
 
 func same(a, b string) bool {

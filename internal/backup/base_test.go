@@ -3,6 +3,7 @@ package backup
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"fmt"
 	"net"
@@ -46,6 +47,7 @@ func backUp(t *testing.T, o Options, disk []byte) error {
 	source, end := offer(t, raw)
 	defer end()
 	s := &api.BackupSnapshot{Pair: "web1", Disks: []api.BackupDisk{{Size: int64(len(disk))}}}
+	o.id, s.Time = rand.Text(), time.Now()
 	bases, err := o.bases(t.Context(), s, []string{o.To})
 	if err != nil {
 		return err
@@ -53,6 +55,9 @@ func backUp(t *testing.T, o Options, disk []byte) error {
 	nobody := api.NewClient(filepath.Join(t.TempDir(), "none")) // is told of the progress
 	if err := o.writeDisk(t.Context(), nobody, s, s.Disks[0], source, o.To, bases[0]); err != nil {
 		return err
+	}
+	if bases[0] != nil {
+		must.OK(t, noteDependent(bases[0].Path, canonical(o.To)))
 	}
 	return os.Rename(part(o.To), o.To)
 }
@@ -143,12 +148,22 @@ func TestIncrements(t *testing.T) {
 		}
 	}
 	asItWas("after a move,", 0, 1, 2, 3, 4, 5, 6, 7)
-	// The commands of docs/operations.md for backups that are not needed any more.
+	for day := range week {
+		restores(t, in(day), was[day])
+	}
+	// Ways to get rid of backups that are not needed any more. The last one is that of the manual.
 	tool("commit", "-d", in(1))
 	must.OK(t, os.Rename(in(0), in(1)))
 	tool("rebase", "-b", week[2].name, "-F", "qcow2", in(4))
 	must.OK(t, os.Remove(in(3)))
 	asItWas("without the first and the fourth,", 1, 2, 4, 5, 6, 7)
+	for _, day := range []int{2, 4, 7} {
+		restores(t, in(day), was[day])
+	}
+	tool("rebase", "-b", "", in(6))
+	must.OK(t, os.Remove(in(5)))
+	restores(t, in(6), was[6])
+	restores(t, in(7), was[7])
 }
 
 // TestBases: what cannot be a base is refused, and says why; so is a name that an earlier backup needs.

@@ -24,27 +24,35 @@ func markFor(s *api.BackupSnapshot, d api.BackupDisk) string {
 
 // extensions finds the mark among the extensions of a header, and where they end.
 func extensions(head []byte) (mark string, end int, err error) {
+	data, end, err := findExtension(head, markKind)
+	return string(data), end, err
+}
+
+// findExtension returns the data of one kind of extension, nil if there is none, and where all end.
+func findExtension(head []byte, want uint32) (data []byte, end int, err error) {
 	if len(head) < 104 || string(head[:4]) != "QFI\xfb" || binary.BigEndian.Uint32(head[4:]) < 3 {
-		return "", 0, errHeader
+		return nil, 0, errHeader
 	}
 	for at := uint64(binary.BigEndian.Uint32(head[100:])); at+8 <= uint64(len(head)); {
 		kind, size := binary.BigEndian.Uint32(head[at:]), uint64(binary.BigEndian.Uint32(head[at+4:]))
 		if kind == 0 {
-			return mark, int(at), nil
+			return data, int(at), nil
 		}
 		if at += 8; at+size > uint64(len(head)) {
 			break
 		}
-		if kind == markKind {
-			mark = string(head[at : at+size])
+		if kind == want {
+			data = head[at : at+size]
 		}
 		at += (size + 7) &^ 7
 	}
-	return "", 0, errHeader
+	return nil, 0, errHeader
 }
 
 // setMark writes it into the header of an image that has none.
-func setMark(f *os.File, mark string) error {
+func setMark(f *os.File, mark string) error { return addExtension(f, markKind, []byte(mark)) }
+
+func addExtension(f *os.File, kind uint32, data []byte) error {
 	head := make([]byte, headerSize)
 	if _, err := f.ReadAt(head, 0); err != nil {
 		return err
@@ -53,9 +61,9 @@ func setMark(f *os.File, mark string) error {
 	if err != nil {
 		return err
 	}
-	ext := binary.BigEndian.AppendUint32(nil, markKind)
-	ext = binary.BigEndian.AppendUint32(ext, uint32(len(mark)))
-	ext = append(ext, mark...)
+	ext := binary.BigEndian.AppendUint32(nil, kind)
+	ext = binary.BigEndian.AppendUint32(ext, uint32(len(data)))
+	ext = append(ext, data...)
 	ext = append(ext, make([]byte, -len(ext)&7)...)
 	// The name of a backing file comes after the extensions.
 	if name := binary.BigEndian.Uint64(head[8:]); name != 0 {

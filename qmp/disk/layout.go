@@ -63,6 +63,8 @@ type Layout struct {
 	Disks []Disk
 	Dir   string // directory that belongs to this pair alone; made if it is absent
 	Bus   Bus
+	// VariablesPath is the file of the guest's UEFI variables; "" if it has none.
+	VariablesPath string
 	// Private are files of others, which no image here may be based on.
 	Private []string
 	// Backing lists the backing files that the images may have.

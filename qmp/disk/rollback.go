@@ -27,6 +27,9 @@ type Rollback struct {
 	Moves  []ImageMoves `json:"moves"`
 	// Loads: the guest is to go on with the memory of the snapshot when it is started.
 	Loads bool `json:"loads,omitempty"`
+	// Restores: the content is that of a backup, which To names.
+	Restores  bool       `json:"restores,omitempty"`
+	Variables *Variables `json:"variables,omitempty"` // nil: the guest keeps its own
 }
 
 // Stages of a rollback.
@@ -85,12 +88,23 @@ func (l *Layout) PrepareRollback(ctx context.Context, to *Saved, kept Saved, pro
 		return nil, err
 	}
 	r = &Rollback{Format: 1, To: to.Name, Kept: kept, Stage: RollbackReady, Loads: to.Memory != nil}
+	if r.Variables, err = l.keptVariables(to); err != nil {
+		return nil, err
+	}
+	return l.prepareCopies(ctx, r, to, from, progress)
+}
+
+// prepareCopies makes the copies of the disks of to, whose images are the files from.
+func (l *Layout) prepareCopies(ctx context.Context, r *Rollback, to *Saved, from []string, progress func(disk int, done, total int64)) (
+	_ *Rollback, err error,
+) {
 	at := map[int]int{}
 	for n, d := range to.Disks {
 		at[d.Disk] = n
 	}
 	if len(at) != len(l.replicated()) {
-		return nil, fmt.Errorf("snapshot %s has %d disks, the guest has %d that are replicated", to.Name, len(at), len(l.replicated()))
+		return nil, fmt.Errorf("snapshot %s has %d disks, the guest has %d that are replicated: make the list disks "+
+			"in colod.yaml as it was then, or copy the snapshot into files with colod clone", to.Name, len(at), len(l.replicated()))
 	}
 	var jobs []conversion
 	for _, i := range l.replicated() {
@@ -112,7 +126,7 @@ func (l *Layout) PrepareRollback(ctx context.Context, to *Saved, kept Saved, pro
 		}
 		saved := SavedDisk{Disk: i, Format: d.Format, Size: l.size(i)}
 		r.Kept.Disks = append(r.Kept.Disks, saved)
-		m := ImageMoves{Image: d.place(), Saved: l.savedFile(kept.Name, &saved)}
+		m := ImageMoves{Image: d.place(), Saved: l.savedFile(r.Kept.Name, &saved)}
 		m.Copy = m.Image + ".rollback"
 		r.Moves = append(r.Moves, m)
 		jobs = append(jobs, conversion{
@@ -138,6 +152,9 @@ func (l *Layout) PrepareRollback(ctx context.Context, to *Saved, kept Saved, pro
 
 // Exchange gives a guest that has ended the disks of the snapshot. Once that has begun, an error leaves it to [Layout.Resume].
 func (l *Layout) Exchange(ctx context.Context, r *Rollback) error {
+	if err := l.makeMissing(ctx); err != nil {
+		return err
+	}
 	for _, i := range l.replicated() { // a VM that runs without colod would go on writing into what is a snapshot then
 		if err := l.Disks[i].checkLocks(); err != nil {
 			return fmt.Errorf("disk %d: %w", i, err)
@@ -192,8 +209,11 @@ func (l *Layout) Resume() (bool, error) {
 func (l *Layout) move(r *Rollback) error {
 	for _, m := range r.Moves {
 		if err := m.do(); err != nil {
-			return fmt.Errorf("roll back to snapshot %s: %w; this is tried again when the guest or colod is started", r.To, err)
+			return fmt.Errorf("roll back to %s: %w; this is tried again when the guest or colod is started", r.Origin(), err)
 		}
+	}
+	if err := l.exchangeVariables(r); err != nil {
+		return err
 	}
 	for i, m := range r.Moves {
 		r.Kept.Disks[i].Bytes, _, _ = allocated(m.Saved)

@@ -75,7 +75,13 @@ var ErrNoSaved = errors.New("there is no such snapshot")
 func (l *Layout) savedDir() string { return filepath.Join(l.Dir, "snapshots") }
 
 // Saved returns the snapshots that are known here, the oldest first, also those that were deleted.
+// Those with a damaged description are left out, and so are copied from the other node again.
 func (l *Layout) Saved() ([]Saved, error) {
+	return l.ListSaved(func(error) {})
+}
+
+// ListSaved is Saved, and calls damaged for each description that cannot be used.
+func (l *Layout) ListSaved(damaged func(error)) ([]Saved, error) {
 	files, err := os.ReadDir(l.savedDir())
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -97,7 +103,8 @@ func (l *Layout) Saved() ([]Saved, error) {
 			err = l.ValidSaved(&s)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("read the snapshot described by %s: %w", path, err)
+			damaged(fmt.Errorf("read the snapshot described by %s: %w", path, err))
+			continue
 		}
 		all = append(all, s)
 	}
@@ -163,6 +170,14 @@ func (l *Layout) MayBeNamed(name string) error {
 		return fmt.Errorf("there is a snapshot %s already: choose another name, or delete it", name)
 	case !errors.Is(err, ErrNoSaved):
 		return err
+	}
+	for _, i := range l.replicated() {
+		for _, format := range []string{QCOW2, Raw} {
+			path := l.savedFile(name, &SavedDisk{Disk: i, Format: format})
+			if _, err := os.Lstat(path); err == nil {
+				return fmt.Errorf("%s exists, but its description is damaged or missing: choose another name", path)
+			}
+		}
 	}
 	return nil
 }
@@ -339,6 +354,7 @@ func (l *Layout) Delete(s Saved) error {
 		}
 		os.Remove(filepath.Dir(path)) // if nothing else is in it
 	}
+	os.Remove(l.keptVariablesPath(&s)) // most have none
 	s.Deleted, s.Disks, s.Memory, s.Nodes, s.Note = true, nil, nil, nil, ""
 	return l.Describe(&s)
 }
@@ -431,7 +447,10 @@ func (l *Layout) convertOne(ctx context.Context, j *conversion, progress func(di
 	defer f.Close()
 	if j.owner != "" {
 		var st unix.Stat_t
-		if err := unix.Stat(j.owner, &st); err != nil {
+		switch err := unix.Stat(j.owner, &st); {
+		case errors.Is(err, fs.ErrNotExist): // the image is lost
+			st.Mode, st.Uid, st.Gid = 0o600, uint32(os.Geteuid()), uint32(os.Getegid())
+		case err != nil:
 			return err
 		}
 		if err := f.Chmod(fs.FileMode(st.Mode & 0o777)); err != nil {

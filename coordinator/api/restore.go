@@ -1,0 +1,94 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+	"time"
+)
+
+// BackupMachine is what a backup holds of a guest besides its disks.
+type BackupMachine struct {
+	Config    string `json:"config"`              // the pair's description: JSON with the keys of colod.yaml
+	Variables []byte `json:"variables,omitempty"` // the guest's UEFI variables
+}
+
+// MaxVariables bounds the UEFI variables of a guest, in bytes. Those of OVMF have 528 KiB.
+const MaxVariables = 8 << 20
+
+// RestoreRequest describes the backup that a guest is to be restored from.
+type RestoreRequest struct {
+	Time      time.Time     `json:"time"` // of the backup
+	Disks     []RestoreDisk `json:"disks"`
+	Variables []byte        `json:"variables,omitempty"` // the guest's UEFI variables; none: it keeps those that it has
+}
+
+// RestoreDisk is one disk of a backup.
+type RestoreDisk struct {
+	Disk  int   `json:"disk"`  // its index; -1: the guest's only replicated disk
+	Size  int64 `json:"size"`  // that the guest sees, bytes
+	Bytes int64 `json:"bytes"` // that are not zeros
+}
+
+// BackupOutcome is how a regular backup of a guest has ended.
+type BackupOutcome struct {
+	Time  time.Time `json:"time"`            // of its end
+	Path  string    `json:"path"`            // of the backup, or the directory in which it was to be made
+	Error string    `json:"error,omitempty"` // why it has failed
+}
+
+func pairPath(pair string) string { return "/v1/pairs/" + url.PathEscape(pair) }
+
+// BackupMachine asks for the description and the UEFI variables that belong to a snapshot.
+func (c *Client) BackupMachine(ctx context.Context, s *BackupSnapshot) (*BackupMachine, error) {
+	m := new(BackupMachine)
+	return m, c.do(ctx, http.MethodPost, pairPath(s.Pair)+"/backup/"+url.PathEscape(s.ID)+"/machine", nil, m)
+}
+
+// ReportBackup tells this node how a regular backup has ended. A failure is reported to people.
+func (c *Client) ReportBackup(ctx context.Context, pair string, o BackupOutcome) error {
+	return c.do(ctx, http.MethodPost, pairPath(pair)+"/backup/outcome", o, nil)
+}
+
+// CheckRestore fails if the guest cannot be restored from such a backup now, and changes nothing.
+// The result is the guest's present description.
+func (c *Client) CheckRestore(ctx context.Context, pair string, req RestoreRequest) (*BackupMachine, error) {
+	m := new(BackupMachine)
+	req.Variables = nil
+	return m, c.do(ctx, http.MethodPost, pairPath(pair)+"/restore/check", req, m)
+}
+
+// Restore gives a guest the disks of a backup. send writes their content, one after the other, in
+// the form of package sparse. If it fails, nothing changes. The result is the snapshot of the disks
+// that were replaced.
+func (c *Client) Restore(ctx context.Context, pair string, req RestoreRequest, send func(io.Writer) error,
+	progress func(SnapshotProgress),
+) (*Snapshot, error) {
+	body, w := io.Pipe()
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://colod"+pairPath(pair)+"/restore", body)
+	if err != nil {
+		return nil, err
+	}
+	r.Header.Set("Content-Type", "application/octet-stream")
+	sent := make(chan error, 1)
+	go func() {
+		err := json.NewEncoder(w).Encode(req)
+		if err == nil {
+			err = send(w)
+		}
+		w.CloseWithError(err)
+		sent <- err
+	}()
+	resp, err := c.send(r)
+	body.Close()
+	if bad := <-sent; err != nil {
+		if bad != nil && !errors.Is(bad, io.ErrClosedPipe) && ctx.Err() == nil {
+			return nil, bad
+		}
+		return nil, err
+	}
+	return readLong(ctx, resp, errSnapshotCut, snapshotParts, progress)
+}

@@ -1,0 +1,124 @@
+package driver
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/coordinator/pair"
+	"colod/internal/must"
+	"colod/internal/sparse"
+)
+
+// backupOf is the request and the content of a restore to a disk that is full of one letter.
+func backupOf(t *testing.T, letter string) (api.RestoreRequest, []byte) {
+	t.Helper()
+	var content bytes.Buffer
+	w, err := sparse.NewWriter(&content, 1<<20)
+	must.OK(t, err)
+	must.OK(t, w.Put(0, bytes.Repeat([]byte(letter), 1<<20)))
+	must.OK(t, w.End())
+	disks := []api.RestoreDisk{{Disk: -1, Size: 1 << 20, Bytes: 1 << 20}}
+	return api.RestoreRequest{Time: time.Now(), Disks: disks, Variables: []byte("variables " + letter)}, content.Bytes()
+}
+
+func quiet(api.SnapshotProgress) {}
+
+// TestRestore: only a whole backup replaces disks and UEFI variables, and a rollback brings both back.
+func TestRestore(t *testing.T) {
+	a, has := rollable(t)
+	l := a.disks.Layout()
+	l.VariablesPath = filepath.Join(t.TempDir(), "vars")
+	must.OK(t, os.WriteFile(l.VariablesPath, []byte("variables n"), 0o600))
+	expect := func(when, letter string) {
+		t.Helper()
+		a.awaitState("solo", "speaker")
+		variables, err := os.ReadFile(l.VariablesPath)
+		if got := has(); err != nil || got != letter || string(variables) != "variables "+letter {
+			t.Fatalf("%s the guest has the disk %q and %q, want %q: %v", when, got, variables, letter, err)
+		}
+		for _, pattern := range []string{".rollback", ".snapshots/restore-*"} {
+			if left, _ := filepath.Glob(l.Disks[0].Path + pattern); len(left) > 0 {
+				t.Errorf("%s there is still %q", when, left)
+			}
+		}
+	}
+	req, content := backupOf(t, "b")
+	for _, wrong := range [][]byte{nil, content[:len(content)/2], content[:len(content)-12], append(bytes.Clone(content), 0)} {
+		if _, err := a.Disks().RestoreBackup(t.Context(), req, bytes.NewReader(wrong), quiet); err == nil {
+			t.Fatalf("%d bytes of %d are restored", len(wrong), len(content))
+		}
+		expect("after a broken request", "n")
+	}
+	for want, disks := range map[string][]api.RestoreDisk{
+		"the backup has 2 disks": {{Size: 512}, {Disk: 1, Size: 512}},
+		"correct its size":       {{Size: 2 << 20}},
+		"has disk 1 where":       {{Disk: 1, Size: 512}},
+	} {
+		if err := a.Disks().CheckRestore(api.RestoreRequest{Disks: disks}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%+v: %v, want %q", disks, err, want)
+		}
+	}
+	kept, err := a.Disks().RestoreBackup(t.Context(), req, bytes.NewReader(content), quiet)
+	must.OK(t, err)
+	expect("after the restore", "b")
+	_, err = a.Disks().Rollback(t.Context(), kept.Name, api.RollbackRequest{}, quiet)
+	must.OK(t, err)
+	expect("after the rollback", "n")
+
+	must.OK(t, a.Ask(t.Context(), pair.Ask{Op: pair.OpStop}))
+	must.OK(t, os.Remove(l.Disks[0].Path))
+	_, err = a.Disks().RestoreBackup(t.Context(), req, bytes.NewReader(content), quiet)
+	must.OK(t, err)
+	expect("after the restore of a deleted image", "b")
+}
+
+// TestDamagedSnapshotDescription: one description that cannot be read costs no other snapshot, and
+// not its own images.
+func TestDamagedSnapshotDescription(t *testing.T) {
+	a, has := rollable(t)
+	l := a.disks.Layout()
+	must.OK(t, os.WriteFile(filepath.Join(l.Dir, "snapshots", "2.json"), []byte(`{"format": 1, "na`), 0o600))
+	must.OK(t, os.WriteFile(filepath.Join(l.Disks[0].Path+".snapshots", "torn.qcow2"), nil, 0o600))
+	if all, err := a.Disks().Snapshots(); err != nil || len(all) != 1 {
+		t.Errorf("%+v, %v", all, err)
+	}
+	if err := l.MayBeNamed("torn"); err == nil {
+		t.Error("a new snapshot may replace the images of the damaged one")
+	}
+	if _, err := a.Disks().Rollback(t.Context(), "old", api.RollbackRequest{}, quiet); err != nil || has() != "o" {
+		t.Errorf("rollback: %v", err)
+	}
+}
+
+// TestRestoreOfLostImage: the host returns without the image, or with an emptied one. The guest then
+// neither starts nor can be shut down, and a restore is the way out.
+func TestRestoreOfLostImage(t *testing.T) {
+	for name, lose := range map[string]func(string) error{"deleted": os.Remove, "emptied": func(path string) error { return os.Truncate(path, 0) }} {
+		a, has := rollable(t)
+		must.OK(t, a.Ask(t.Context(), pair.Ask{Op: pair.OpStop})) // a new guest may begin with any image
+		must.OK(t, a.Ask(t.Context(), pair.Ask{Op: pair.OpStart}))
+		a.awaitState("solo", "speaker")
+		a.end(t)
+		if vm := a.pair.Hosts.VM(a.dir); vm != nil {
+			vm.Die("the host has lost power")
+		}
+		must.OK(t, lose(a.disks.Layout().Disks[0].Path))
+		a = a.restart()
+		a.await("the wait for the image", func(st api.PairStatus) bool {
+			return st.State == "idle" && strings.Contains(st.Reason, "the guest does not run")
+		})
+		req, content := backupOf(t, "b")
+		if _, err := a.Disks().RestoreBackup(t.Context(), req, bytes.NewReader(content), quiet); err != nil {
+			t.Fatalf("%s: %v\n%s", name, err, a.log.String())
+		}
+		a.awaitState("solo", "speaker")
+		if keeps, _ := a.disks.Keeps("b"); has() != "b" || !keeps {
+			t.Errorf("%s: the guest has the disk %q; the other node is to keep its own: %v", name, has(), keeps)
+		}
+	}
+}

@@ -1,0 +1,71 @@
+package server
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/coordinator/driver"
+)
+
+// backupMachine changes nothing. It is no GET because the role read must not get UEFI variables.
+func (s *Server) backupMachine(w http.ResponseWriter, r *http.Request, _ *driver.Driver) {
+	s.onPair(w, r, &struct{}{}, func(_ context.Context, d *driver.Driver) (any, error) {
+		return d.Backups().Machine(r.PathValue("id"))
+	})
+}
+
+func (s *Server) backupOutcome(w http.ResponseWriter, r *http.Request) {
+	var o api.BackupOutcome
+	s.onPair(w, r, &o, func(_ context.Context, d *driver.Driver) (any, error) {
+		if o.Time.IsZero() {
+			o.Time = time.Now()
+		}
+		d.Backups().NoteOutcome(o)
+		return struct{}{}, nil
+	})
+}
+
+func (s *Server) checkRestore(w http.ResponseWriter, r *http.Request, _ *driver.Driver) {
+	var req api.RestoreRequest
+	s.onPair(w, r, &req, func(_ context.Context, d *driver.Driver) (any, error) {
+		if err := d.Disks().CheckRestore(req); err != nil {
+			return nil, err
+		}
+		return d.Backups().Describe()
+	})
+}
+
+// restore reads a line of JSON, and behind it the content of the disks.
+func (s *Server) restore(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
+	req, content, err := readRestore(r.Body)
+	if err != nil {
+		refuse(w, http.StatusBadRequest, err.Error())
+		return
+	}
+	long(s, w, r, api.AuditEntry{Pair: d.Name(), What: "restore", Args: map[string]any{"backup": req.Time}}, snapshotAnswer,
+		func(ctx context.Context, tell func(api.SnapshotProgress)) (*api.Snapshot, error) {
+			// A read of the body does not end with ctx by itself.
+			defer context.AfterFunc(ctx, func() { _ = http.NewResponseController(w).SetReadDeadline(time.Now()) })()
+			return d.Disks().RestoreBackup(ctx, req, content, tell)
+		})
+}
+
+func readRestore(body io.Reader) (req api.RestoreRequest, content io.Reader, err error) {
+	dec := json.NewDecoder(io.LimitReader(body, 2*api.MaxVariables))
+	dec.DisallowUnknownFields()
+	if err := dec.Decode(&req); err != nil {
+		return req, nil, fmt.Errorf("body is not what is expected: %w", err)
+	}
+	content = io.MultiReader(dec.Buffered(), body)
+	var end [1]byte
+	if _, err := io.ReadFull(content, end[:]); err != nil || end[0] != '\n' {
+		return req, nil, errors.New("body is not what is expected: the disks follow the JSON object after a newline")
+	}
+	return req, content, nil
+}

@@ -1,0 +1,113 @@
+package backup
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+)
+
+// A series is a directory with one directory for each regular backup of a guest, named by its time.
+// Only what colod has made there is ever deleted.
+
+const seriesTime = "2006-01-02-150405"
+
+// member is a complete backup of a series.
+type member struct {
+	dir    string
+	time   time.Time
+	images []string
+}
+
+// memberDirs are the directories of a series that are named by a time.
+func memberDirs(series string) (all []string) {
+	entries, _ := os.ReadDir(series) // what is no directory is no series
+	for _, e := range entries {
+		if _, err := time.Parse(seriesTime, e.Name()); err == nil && e.IsDir() {
+			all = append(all, filepath.Join(series, e.Name()))
+		}
+	}
+	return all
+}
+
+// listSeries returns the complete backups of a series, the oldest first.
+func listSeries(series string) (all []member) {
+	for _, dir := range memberDirs(series) {
+		files, _ := os.ReadDir(dir)
+		for _, f := range files {
+			l, err := readLayer(filepath.Join(dir, f.Name()))
+			if err != nil || l.manifest == nil || !l.manifest.Series || !imageNamed().MatchString(f.Name()) {
+				continue
+			}
+			if images, err := findSiblings(l); err == nil {
+				all = append(all, member{dir, l.manifest.Time, images})
+			}
+			break
+		}
+	}
+	slices.SortStableFunc(all, func(a, b member) int { return a.time.Compare(b.time) })
+	return all
+}
+
+// beginSeries returns the directory for a new backup of pair in root, which must exist: it may be on
+// a file system that is not mounted.
+func beginSeries(root, pair string, now time.Time) (string, error) {
+	switch st, err := os.Stat(root); {
+	case errors.Is(err, fs.ErrNotExist):
+		return "", fmt.Errorf("the directory %s does not exist: make it, or mount its file system", root)
+	case err != nil:
+		return "", err
+	case !st.IsDir():
+		return "", fmt.Errorf("%s is no directory", root)
+	}
+	series := filepath.Join(root, pair)
+	if err := os.Mkdir(series, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+		return "", err
+	}
+	for ; ; now = now.Add(time.Second) {
+		dir := filepath.Join(series, now.Format(seriesTime))
+		if _, err := os.Lstat(dir); errors.Is(err, fs.ErrNotExist) {
+			return dir, nil
+		} else if err != nil {
+			return "", err
+		}
+	}
+}
+
+// sweepSeries removes what backups have left that were killed. No other one of the guest may run.
+func sweepSeries(series string) {
+	for _, dir := range memberDirs(series) {
+		files, _ := os.ReadDir(dir)
+		if slices.ContainsFunc(files, func(f fs.DirEntry) bool { return !strings.HasSuffix(f.Name(), part(".qcow2")) }) {
+			continue
+		}
+		for _, f := range files {
+			os.Remove(filepath.Join(dir, f.Name()))
+		}
+		os.Remove(dir)
+	}
+}
+
+// pruneSeries deletes the oldest backups until keep are left, and returns their directories. The one
+// in newest stays, whatever the clock says, and so does one that an increment needs.
+func pruneSeries(newest string, keep int) (deleted []string, err error) {
+	older := slices.DeleteFunc(listSeries(filepath.Dir(newest)), func(m member) bool { return m.dir == newest })
+	for _, m := range older[:max(len(older)-(keep-1), 0)] {
+		if slices.ContainsFunc(m.images, func(path string) bool { return len(dependents(path)) > 0 }) {
+			continue
+		}
+		for _, path := range m.images {
+			if err := os.Remove(path); err != nil {
+				return deleted, err
+			}
+			os.Remove(dependentsList(path))
+		}
+		os.Remove(m.dir) // unless somebody has put other files there
+		deleted = append(deleted, m.dir)
+	}
+	return deleted, nil
+}

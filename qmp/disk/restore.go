@@ -1,0 +1,146 @@
+package disk
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"colod/internal/wholefile"
+)
+
+// A restore is a rollback whose content comes from a backup. The content is received into raw files
+// next to the snapshots. Their names end in .part, so [Layout.Sweep] removes them after a crash.
+
+// Variables are the UEFI variables that the guest gets with the disks of a rollback.
+type Variables struct {
+	Path string `json:"path"`
+	Data []byte `json:"data"`
+}
+
+// Origin names what the guest's disks are set back to.
+func (r *Rollback) Origin() string {
+	if r.Restores {
+		return r.To
+	}
+	return "snapshot " + r.To
+}
+
+// FitRestore says why the guest cannot get these disks of a backup. The index -1 of a single disk
+// is replaced by that of the guest's only one.
+func (l *Layout) FitRestore(disks []SavedDisk) error {
+	own := l.replicated()
+	if len(disks) != len(own) {
+		return fmt.Errorf("the backup has %d disks, and the guest has %d replicated ones: name the directory of a whole backup, "+
+			"or make the list disks in colod.yaml as it was at the time of the backup", len(disks), len(own))
+	}
+	space := spaces{}
+	for n, i := range own {
+		from, d := &disks[n], &l.Disks[i]
+		if len(own) == 1 && from.Disk == -1 {
+			from.Disk = i
+		}
+		switch {
+		case from.Disk != i:
+			return fmt.Errorf("the backup has disk %d where the guest has disk %d", from.Disk, i)
+		case d.Device:
+			return fmt.Errorf("disk %d is the block device %s, whose content colod cannot keep: see \"Restore to a block device\" "+
+				"in the manual", i, d.Path)
+		case from.Size <= 0 || from.Bytes < 0 || from.Bytes > from.Size:
+			return fmt.Errorf("disk %d of the backup has %d bytes, with %d bytes of data", i, from.Size, from.Bytes)
+		case from.Size > d.Size:
+			return fmt.Errorf("disk %d has %d bytes in the backup, and the configuration says %d: correct its size on all nodes",
+				i, from.Size, d.Size)
+		}
+		// One copy as it is received, and one in the format of the image.
+		if err := space.take(l, filepath.Dir(d.place()), 2*from.Bytes); err != nil {
+			return fmt.Errorf("disk %d: %w", i, err)
+		}
+	}
+	return nil
+}
+
+// PrepareRestore is [Layout.PrepareRollback] for a backup. receive writes the raw content of each
+// of its disks into an empty file. variables may be nil.
+func (l *Layout) PrepareRestore(ctx context.Context, name string, disks []SavedDisk, variables *Variables, kept Saved,
+	receive func(d SavedDisk, f *os.File) error, progress func(disk int, done, total int64),
+) (*Rollback, error) {
+	if err := l.FitRestore(disks); err != nil {
+		return nil, err
+	}
+	received := &Saved{Name: "restore-" + kept.ID, Disks: disks}
+	for n := range disks {
+		disks[n].Format = Raw
+	}
+	defer l.Discard(received)
+	var from []string
+	for n := range disks {
+		if err := wholefile.MkdirAll(filepath.Dir(l.savedFile(received.Name, &disks[n])), 0o700); err != nil {
+			return nil, err
+		}
+		f, err := l.Receiving(received, &disks[n])
+		if err == nil {
+			from = append(from, f.Name())
+			err = errors.Join(receive(disks[n], f), f.Close())
+		}
+		if err != nil {
+			return nil, fmt.Errorf("receive disk %d: %w", disks[n].Disk, err)
+		}
+	}
+	r := &Rollback{Format: 1, To: name, Kept: kept, Stage: RollbackReady, Restores: true, Variables: variables}
+	return l.prepareCopies(ctx, r, received, from, progress)
+}
+
+// makeMissing puts empty images where the guest's are gone, so that the exchange has something to
+// set aside.
+func (l *Layout) makeMissing(ctx context.Context) error {
+	for _, i := range l.replicated() {
+		if _, err := os.Stat(l.Disks[i].Path); errors.Is(err, fs.ErrNotExist) {
+			if err := l.make(ctx, &l.Disks[i]); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// keptVariablesPath holds the UEFI variables that a restore has replaced, if s has the replaced disks.
+func (l *Layout) keptVariablesPath(s *Saved) string { return filepath.Join(l.savedDir(), s.ID+".vars") }
+
+// keptVariables are those that go with the disks of s; nil if there are none.
+func (l *Layout) keptVariables(s *Saved) (*Variables, error) {
+	data, err := os.ReadFile(l.keptVariablesPath(s))
+	if errors.Is(err, fs.ErrNotExist) || l.VariablesPath == "" {
+		return nil, nil
+	}
+	return &Variables{l.VariablesPath, data}, err
+}
+
+// exchangeVariables keeps the guest's UEFI variables and replaces them. It can be repeated.
+func (l *Layout) exchangeVariables(r *Rollback) error {
+	v, kept := r.Variables, l.keptVariablesPath(&r.Kept)
+	if v == nil {
+		return nil
+	}
+	write := func(path string, data []byte) error {
+		if err := wholefile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+			return err
+		}
+		return wholefile.Replace(path, data)
+	}
+	if _, err := os.Lstat(kept); errors.Is(err, fs.ErrNotExist) {
+		old, err := os.ReadFile(v.Path)
+		if err == nil {
+			err = write(kept, old)
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("keep the UEFI variables: %w", err)
+		}
+	}
+	if err := write(v.Path, v.Data); err != nil {
+		return fmt.Errorf("restore the UEFI variables: %w", err)
+	}
+	return nil
+}
