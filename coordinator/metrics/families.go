@@ -75,6 +75,16 @@ var families = []Family{
 	{"colod_pair_halted", Gauge, "", []string{"pair"}, "1 while the guest does nothing and no operator did it. Its system crashed, hangs or suspended itself, KVM cannot run it, or a disk is full or fails.", pairs(func(s sink, p *Pair) { s.flag(p.Status.Halted != "") })},
 	{"colod_guest_crashes_total", Counter, "", []string{"pair", "kind"}, "Crashes of the guest's copy on this node, by kind: panic, dump (a panic with a dump of the guest's memory), or hang. Only for guests with `vm.on_crash: reboot`.", pairs(func(s sink, p *Pair) { s.reasons(p.Crashes) })},
 	{"colod_pair_unreachable", Gauge, "", []string{"pair"}, "1 while clients cannot reach the guest on this node: its bridge does not exist or has no carrier. colod status says which.", pairs(func(s sink, p *Pair) { s.flag(p.Status.Unreachable != "") })},
+	{"colod_backup_failed", Gauge, "", []string{"pair"}, "1 if the last regular backup (`colod backup --keep`) on this node has failed.", pairs(func(s sink, p *Pair) {
+		if b := p.Status.LastBackup; b != nil {
+			s.flag(b.Error != "")
+		}
+	})},
+	{"colod_backup_last_time_seconds", Gauge, "seconds", []string{"pair"}, "When the last regular backup on this node ended, in Unix time.", pairs(func(s sink, p *Pair) {
+		if b := p.Status.LastBackup; b != nil {
+			s.at(b.Time)
+		}
+	})},
 	{"colod_pair_disks_damaged", Gauge, "", []string{"pair"}, "1 while the disks of one node are known to differ from those of the other one. colod status says which.", pairs(func(s sink, p *Pair) { s.flag(p.Status.Disks != nil && p.Status.Disks.Damaged != "") })},
 	{"colod_pair_disks_verified_time_seconds", Gauge, "seconds", []string{"pair"}, "When the disks of both nodes were last compared from this node while the guest was protected, in Unix time.", pairs(func(s sink, p *Pair) {
 		if d := p.Status.Disks; d != nil && d.Verified != nil {

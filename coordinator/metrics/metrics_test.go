@@ -43,6 +43,7 @@ func sample() Snapshot {
 			Status: &api.PairStatus{
 				Pair: "g", State: "protected", Role: "speaker", Standby: "b", VM: &api.VMStatus{}, Generation: 4, Since: time.Unix(1500, 0),
 				Disks: &api.DiskStatus{Damaged: "b", Verified: &api.DisksVerified{Time: time.Unix(1400, 0)}}, Clock: &api.GuestClock{LagMS: new(42.0)}, TimeLostMS: 17000,
+				LastBackup:  &api.BackupOutcome{Time: time.Unix(1400, 0), Error: "no room"},
 				Checkpoints: api.Checkpoints{Count: 2, Reasons: map[string]uint64{"payload": 1, "timer": 1}, Bytes: 4096},
 				Divergences: api.Divergences{ByReason: map[string]uint64{"payload": 1}},
 			},

@@ -81,6 +81,12 @@ groups:
         annotations:
           summary: "a disk of {{ $labels.pair }} is damaged on one node"
           description: "The disks of the two nodes differ. The guest runs, but after a takeover it would read the damaged disk. colod status on the primary's node says what differs. Check the disks of both hosts. colod disk repair PAIR copies the disks again."
+      - alert: ColodBackupFailed
+        expr: colod_backup_failed == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "the backup of {{ $labels.pair }} on {{ $labels.instance }} has failed"
+          description: "The guest is not affected, and its older backups are kept. colod status on this host shows the cause. Fix it, and run the backup again."
       - alert: ColodUnprotected
         expr: max without (instance, job, host, hostname, node) (colod_pair_protected) == 0 and max without (instance, job, host, hostname, node) (colod_pair_speaker) == 1
         for: 5m

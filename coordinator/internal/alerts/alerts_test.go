@@ -85,6 +85,8 @@ func TestFind(t *testing.T) {
 		{"", func(s *S, _ *P) { s.CertExpires = start.AddDate(0, 0, 1) }}, // of one that lives for a day
 		{"the certificate of the etcd member w:2379 expires in 0 days", func(s *S, _ *P) { s.EtcdExpires["w:2379"] = start.AddDate(0, 0, -3) }},
 		{"the clock of g has lost 17s", func(_ *S, p *P) { p.Status.TimeLostMS = 17200 }},
+		{"the backup of g on a has failed", func(_ *S, p *P) { p.Status.LastBackup = &api.BackupOutcome{Error: "no room"} }},
+		{"", func(_ *S, p *P) { p.Status.LastBackup = &api.BackupOutcome{} }},
 		{"a cannot keep its events", func(s *S, _ *P) { s.EventsLost = 1 }},
 		{"a virtual machine on a hung", func(s *S, _ *P) { s.Supervision.Failures["vm"] = 1 }},
 		{"the heartbeat process on a ends again and again", func(s *S, _ *P) { s.Supervision.HeartbeatRestarts = 3 }},

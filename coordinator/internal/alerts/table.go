@@ -92,6 +92,18 @@ Second: no node that had the pair until it went down can be scraped, for up to a
 		SentAs:      "damaged",
 	},
 	{
+		Name: "ColodBackupFailed", Severity: Warning,
+		Expr:        `colod_backup_failed == 1`,
+		Summary:     "the backup of {{ $labels.pair }} on {{ $labels.instance }} has failed",
+		Description: "The guest is not affected, and its older backups are kept. colod status on this host shows the cause. Fix it, and run the backup again.",
+		Find: eachPair(func(_ *view, p *metrics.Pair) []match {
+			if b := p.Status.LastBackup; b != nil && b.Error != "" {
+				return []match{{reason: b.Error}}
+			}
+			return nil
+		}),
+	},
+	{
 		Name: "ColodUnprotected", Severity: Warning, For: 5 * time.Minute,
 		Expr:        `max without (` + perHost + `) (colod_pair_protected) == 0 and max without (` + perHost + `) (colod_pair_speaker) == 1`,
 		Summary:     "{{ $labels.pair }} is unprotected",
