@@ -11,6 +11,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -90,6 +91,15 @@ func Boot() (string, error) {
 		return "", fmt.Errorf("read boot id: %w", err)
 	}
 	return strings.TrimSpace(string(b)), nil
+}
+
+// SinceBoot returns a time of this boot, so whatever is later has not happened in an earlier one. It
+// is when the boot ID was first read, which systemd does at its start.
+func SinceBoot() time.Time {
+	if st, err := os.Stat("/proc/sys/kernel/random/boot_id"); err == nil {
+		return st.ModTime()
+	}
+	return time.Now()
 }
 
 // Numbers of fields, as proc(5) counts them.
