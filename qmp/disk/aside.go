@@ -13,7 +13,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/nbd"
 	"colod/internal/wholefile"
 )
 
@@ -248,18 +247,5 @@ func (l *Layout) Choose() error {
 // FlushImages returns when all that the primary has written to the images of a secondary is safe there, also if the host loses power. QEMU
 // exports them on the unix socket sock.
 func (l *Layout) FlushImages(ctx context.Context, sock string) error {
-	for _, i := range l.replicated() {
-		c, err := nbd.Dial(ctx, sock, exportName(i))
-		if err != nil {
-			return err
-		}
-		stop := context.AfterFunc(ctx, func() { c.Close() })
-		err = c.Flush()
-		stop()
-		c.Close()
-		if err != nil {
-			return fmt.Errorf("disk %d: write the image out: %w", i, err)
-		}
-	}
-	return nil
+	return l.flushExports(ctx, sock, "")
 }

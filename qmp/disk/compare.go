@@ -207,10 +207,11 @@ func (c *comparison) hear(n int) ([]digest, error) {
 
 // walk says in which parts a disk is compared.
 type walk struct {
-	next func() (part nbd.Range, ok bool) // each in whole blocks, at most chunkSize long
-	all  bool                             // to the end, however much differs
-	wait func(n int) error                // before so much data is read; nil: no need to
-	lost func(nbd.Range)                  // is told of what cannot be read here, which does not count then; nil: it differs
+	next  func() (part nbd.Range, ok bool) // each in whole blocks, at most chunkSize long
+	all   bool                             // to the end, however much differs
+	wait  func(n int) error                // before so much data is read; nil: no need to
+	admit func(underWay int) bool          // whether another part may be asked for beside so many with data; nil: always
+	lost  func(nbd.Range)                  // is told of what cannot be read here, which does not count then; nil: it differs
 }
 
 // everywhere has the parts of a disk come from all over it.
@@ -234,7 +235,7 @@ func (c *comparison) disk(i int, mine *image, w walk, differ func([]nbd.Range) e
 	data, other, busy, ended := 0, 0, 0, false
 	var compared int64
 	for ; ; jobs = jobs[1:] {
-		for !ended && len(jobs) < ahead && busy <= readers {
+		for !ended && len(jobs) < ahead && busy <= readers && (w.admit == nil || w.admit(busy)) {
 			part, ok := w.next()
 			if !ok {
 				ended = true

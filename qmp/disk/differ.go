@@ -41,30 +41,41 @@ func (l *Layout) compare(ctx context.Context, q QMP, s *Sync) (since string, err
 			since, err = "", fmt.Errorf("compare the images: %w", err)
 		}
 	}()
-	for _, i := range l.replicated() {
-		if err := l.beginCompare(ctx, q, i, session); err != nil {
-			return "", err
-		}
-	}
-	if err := listen(ctx, q, s.Compare.Server); err != nil {
-		return "", err
-	}
 	c, err := newComparison(s.Compare.Conn, s.Compare.Secret)
 	if err != nil {
 		return "", err
 	}
 	defer func() { s.read = c.mine.read.Load() }()
 	defer c.mine.end()
+	err = l.compareDisks(ctx, q, s, c, session)
+	if errors.Is(err, ErrUnexplained) && !s.Changes.Strict {
+		s.Changes = nil
+		if err = l.EndVerify(ctx, q); err == nil {
+			err = l.compareDisks(ctx, q, s, c, session)
+		}
+	}
+	return session, err
+}
+
+func (l *Layout) compareDisks(ctx context.Context, q QMP, s *Sync, c *comparison, session string) error {
+	for _, i := range l.replicated() {
+		if err := l.beginCompare(ctx, q, i, session); err != nil {
+			return err
+		}
+	}
+	if err := listen(ctx, q, s.Compare.Server); err != nil {
+		return err
+	}
 	var found DamageError
 	for _, i := range l.replicated() {
 		if err := l.compareDisk(ctx, q, s, c, i, session, &found.Verified); err != nil {
-			return "", fmt.Errorf("disk %d: %w", i, err)
+			return fmt.Errorf("disk %d: %w", i, err)
 		}
 	}
 	if found.Bytes > 0 {
-		return "", &found
+		return &found
 	}
-	return session, nil
+	return nil
 }
 
 func (l *Layout) beginCompare(ctx context.Context, q QMP, i int, session string) error {
@@ -110,13 +121,21 @@ func (l *Layout) compareDisk(ctx context.Context, q QMP, s *Sync, c *comparison,
 	defer marks.Close()
 	defer context.AfterFunc(ctx, func() { marks.Close() })()
 	var differs []nbd.Range
-	most, err := c.disk(i, image, everywhere(l.size(i)), func(parts []nbd.Range) error {
+	w, size := everywhere(l.size(i)), l.size(i)
+	if s.Changes != nil {
+		w, size = s.Changes.walk(i, image)
+	}
+	w.admit = func(underWay int) bool { return s.load.admit(ctx, underWay) }
+	most, err := c.disk(i, image, w, func(parts []nbd.Range) error {
 		differs = append(differs, parts...)
 		return marks.Zero(parts...)
 	}, func(done int64) {
-		s.tell(Progress{Disk: i, Done: done, Total: l.size(i), Compared: true})
+		s.tell(Progress{Disk: i, Done: done, Total: size, Compared: true})
 	})
-	if err == nil {
+	var written []obj
+	if err == nil && s.Changes != nil {
+		written, err = l.explain(ctx, q, s, i, differs)
+	} else if err == nil {
 		err = l.unexpected(ctx, q, s, i, differs, found)
 	}
 	if err != nil {
@@ -127,7 +146,7 @@ func (l *Layout) compareDisk(ctx context.Context, q QMP, s *Sync, c *comparison,
 		return nil
 	}
 	return q.Run(ctx, "block-dirty-bitmap-merge", obj{
-		"node": nodeDisk(i), "target": bitmapName(session, 1), "bitmaps": []obj{bitmapOf(nodeMarks(i), mergedBitmap)},
+		"node": nodeDisk(i), "target": bitmapName(session, 1), "bitmaps": append(written, bitmapOf(nodeMarks(i), mergedBitmap)),
 	}, nil)
 }
 

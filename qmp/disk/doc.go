@@ -13,7 +13,8 @@
 // symptom. Stream (stream.go) carries the NBD connections between the nodes and is their fence.
 //
 // Where no bitmap knows what the other node's image lacks, the two nodes compare digests of blocks (blocks.go,
-// compare.go), and QEMU is given a bitmap of what differs (differ.go).
+// compare.go), and QEMU is given a bitmap of what differs (differ.go). The primary's activity log (activity.go)
+// limits that to the regions that may differ (changes.go).
 //
 // The invariant it keeps: a guest is never started from an image that is not the newest whole one as
 // far as this node can know. An unfinished copy, an image that another node has left behind, and

@@ -79,7 +79,9 @@ func FaultOf(e qmp.Event) (f Fault, ok bool) {
 		}
 		_ = json.Unmarshal(e.Data, &d) // what cannot be read stays unsaid
 		f.Where, f.Write, f.Text = Guest, d.Operation == "write", d.Reason
-		f.Disk = max(index(d.Node, "colod-disk"), index(d.Node, "colod-copied"), index(d.Node, "colod-front"))
+		for _, top := range []string{"colod-disk", "colod-copied", "colod-front", "colod-bounce", "colod-zeros", "colod-gate"} {
+			f.Disk = max(f.Disk, index(d.Node, top))
+		}
 		return f, d.Action == "stop"
 	case EventQuorumBad:
 		var d struct {

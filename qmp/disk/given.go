@@ -1,10 +1,8 @@
 package disk
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"colod/internal/nbd"
@@ -23,12 +21,7 @@ func (l *Layout) Given(session string) error {
 
 // Taken begins to record what is written to the images here. The guest was given to this node by that session.
 func (l *Layout) Taken(ctx context.Context, q QMP, session string) error {
-	for _, i := range l.replicated() {
-		if err := addBitmap(ctx, q, nodeBase(i), bitmapName(session+givenSuffix, 1), false); err != nil {
-			return fmt.Errorf("record changes of disk %d: %w", i, err)
-		}
-	}
-	return nil
+	return l.Record(ctx, q, Trail{Session: session, Round: 1})
 }
 
 // DamageError says that the images of both nodes differ, and not by what the guest has written.
@@ -44,24 +37,15 @@ func (l *Layout) unexpected(ctx context.Context, q QMP, s *Sync, i int, differs 
 	if err != nil || s.Given == "" || len(differs) == 0 {
 		return err
 	}
-	given := bitmapName(s.Given+givenSuffix, 1)
-	if !slices.ContainsFunc(ns[nodeBase(i)].Bitmaps, func(b bitmap) bool { return b.Name == given }) {
+	written := recorded(ns, i, s.Given)
+	if len(written) == 0 {
 		return nil
 	}
-	written, err := readBitmap(ctx, func(ctx context.Context, f func(context.Context, QMP) error) error { return f(ctx, q) }, s.Compare.Server, i,
-		obj{"type": "block-dirty-bitmap-add", "data": obj{"node": nodeDisk(i), "name": writtenBitmap, "granularity": granularity, "disabled": true}},
-		obj{"type": "block-dirty-bitmap-merge", "data": obj{"node": nodeDisk(i), "target": writtenBitmap, "bitmaps": []obj{bitmapOf(nodeBase(i), given)}}})
-	if err != nil {
-		return err
+	damaged, err := unwritten(ctx, q, s, i, sorted(differs), written)
+	if err == nil {
+		found.add(i, damaged)
 	}
-	slices.SortFunc(differs, func(a, b nbd.Range) int { return cmp.Compare(a.Off, b.Off) })
-	var all []nbd.Range
-	for _, r := range differs {
-		all = join(all, r)
-	}
-	_, damaged := divide(all, written)
-	found.add(i, damaged)
-	return nil
+	return err
 }
 
 // forgetGiven removes the bitmaps of a move: the other node's images follow again.

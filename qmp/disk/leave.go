@@ -7,7 +7,7 @@ import (
 )
 
 // Leave takes everything of the other node's out of a primary's block graph: copies and comparisons under way, the quorum's
-// second child, the NBD nodes, and what it wrote to while this VM was the secondary. The stream must have been cut before if the other
+// second child, the gate, the NBD nodes, and what it wrote to while this VM was the secondary. The stream must have been cut before if the other
 // node may be dead: a request that hangs on it hangs the monitor too. Nothing to do is no error.
 func (l *Layout) Leave(ctx context.Context, q QMP) error {
 	if !l.Replicates() {
@@ -22,8 +22,9 @@ func (l *Layout) Leave(ctx context.Context, q QMP) error {
 		if _, there := ns[nodeRemote(i)]; there {
 			errs = append(errs, l.detach(ctx, q, i))
 		}
+		errs = append(errs, l.removeGate(ctx, q, ns, i))
 	}
-	errs = append(errs, l.endCompare(ctx, q, ns))
+	errs = append(errs, l.endCompare(ctx, q, ns), unlend(ctx, q, flushPrefix))
 	list, err := jobs(ctx, q)
 	errs = append(errs, err)
 	for _, i := range l.replicated() {

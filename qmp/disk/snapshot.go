@@ -122,7 +122,7 @@ func (l *Layout) addFilter(ctx context.Context, q QMP, i int) error {
 			return err
 		}
 	}
-	return setDrive(ctx, q, i, nodeFront(i))
+	return l.route(ctx, q, i, nodeFront(i))
 }
 
 // cbwTimeout is how long a write of the guest's may wait for its old data to be kept, in seconds, before the snapshot breaks.
@@ -190,7 +190,7 @@ func (l *Layout) dropFilter(ctx context.Context, q QMP, i int, there func(string
 		if err := q.Run(ctx, "blockdev-reopen", obj{"options": []obj{front(i, nodeDisk(i))}}, nil); err != nil {
 			return err
 		}
-		if err := setDrive(ctx, q, i, nodeDisk(i)); err != nil {
+		if err := l.route(ctx, q, i, nodeDisk(i)); err != nil {
 			return err
 		}
 	}

@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,7 @@ type Copied struct {
 	Changed  bool  // of each disk only what was written since the images were equal, or differed
 	Compared bool  // it was found out what differs
 	Read     int64 // bytes that were read here for that
+	Partly   bool  // only the [Changes] were compared
 	// Whole says why the images could not be compared, and were copied whole.
 	Whole error
 }
@@ -35,6 +37,8 @@ type Sync struct {
 	Since string
 	// Compare, if set, lets only what differs be copied where Since is "".
 	Compare *Compare
+	// Changes, if set, limits the comparison to where the images may differ.
+	Changes *Changes
 	// Given is the session by which the guest came to this node, if the other images were equal to those here then, and have not been
 	// written by others since. Start returns a [*DamageError] if more differs than what was written here.
 	Given string
@@ -44,7 +48,8 @@ type Sync struct {
 	Progress func(Progress)
 
 	all  map[int]bool // disks of which everything is copied, for nearly all differs
-	read int64        // bytes, by the comparison
+	load guestLoad
+	read int64 // bytes, by the comparison
 }
 
 func (s *Sync) tell(p Progress) {
@@ -82,15 +87,19 @@ func (l *Layout) Start(ctx context.Context, q QMP, s Sync) (Copied, error) {
 		return Copied{}, err
 	}
 	var done Copied
-	s.all = map[int]bool{}
+	s.all, s.load = map[int]bool{}, guestLoad{q: q}
 	if s.Since == "" && s.Compare != nil {
 		s.Since, done.Whole = l.compare(ctx, q, &s)
 		done.Compared, done.Read = done.Whole == nil, s.read
+		done.Partly = done.Compared && s.Changes != nil
 		if err := ctx.Err(); err != nil {
 			return done, fmt.Errorf("compare the images: %w", err)
 		}
 		if damage := (*DamageError)(nil); errors.As(done.Whole, &damage) {
 			return done, damage
+		}
+		if errors.Is(done.Whole, ErrUnexplained) {
+			return done, done.Whole
 		}
 	}
 	done.Changed = s.Since != "" && len(s.all) == 0
@@ -122,7 +131,7 @@ func (l *Layout) copy(ctx context.Context, q QMP, s *Sync) error {
 	// Both ways at once do no harm: the mirror writes what the quorum has just written. Now one is enough. A
 	// mirror that failed meanwhile may have missed a write of the time before.
 	for _, i := range l.replicated() {
-		if err := endJob(ctx, q, jobCopy(i), false); err != nil {
+		if err := l.replaceMirror(ctx, q, i); err != nil {
 			return fmt.Errorf("copy disk %d: %w", i, err)
 		}
 		if err := deleteNode(ctx, q, nodeMirror(i)); err != nil {
@@ -141,16 +150,12 @@ func (l *Layout) startCopy(ctx context.Context, q QMP, s *Sync, i int) error {
 		what = "none" // new writes only; the rest is below
 	}
 	// QEMU mirrors only what no other node is on.
-	top := nodeDisk(i)
 	ns, err := nodes(ctx, q)
 	if err != nil {
 		return err
 	}
-	if _, snapshot := ns[nodeFront(i)]; snapshot {
-		top = nodeFront(i)
-	}
 	err = q.Run(ctx, "blockdev-mirror", obj{
-		"job-id": jobCopy(i), "device": top, "target": nodeMirror(i), "sync": what,
+		"job-id": jobCopy(i), "device": belowGate(ns, i), "target": nodeMirror(i), "sync": what, "buf-size": copyUnderWay,
 		"copy-mode": "write-blocking", "auto-dismiss": false, "filter-node-name": nodeCopied(i),
 	}, nil)
 	if err != nil || s.since(i) == "" {
@@ -169,7 +174,7 @@ func (l *Layout) startCopy(ctx context.Context, q QMP, s *Sync, i int) error {
 	}
 	return q.Run(ctx, "blockdev-backup", obj{
 		"job-id": jobDelta(i), "device": nodeBase(i), "target": nodeDelta(i), "sync": "bitmap", "bitmap": name, "bitmap-mode": "never",
-		"auto-dismiss": false, "filter-node-name": nodeSaved(i),
+		"auto-dismiss": false, "filter-node-name": nodeSaved(i), "x-perf": obj{"max-workers": copyUnderWay / copyChunk, "max-chunk": copyChunk},
 	}, nil)
 }
 
@@ -229,7 +234,7 @@ func (l *Layout) await(ctx context.Context, q QMP, s *Sync, i int, id, status st
 		if j.Status == "concluded" {
 			return fmt.Errorf("copy disk %d: its job ended before the images were equal", i)
 		}
-		if err := pause(ctx, pollInterval); err != nil {
+		if err := cmp.Or(pause(ctx, pollInterval), s.load.restCopies(ctx)); err != nil {
 			return fmt.Errorf("copy disk %d: %d of %d bytes copied: %w", i, j.Done, j.Total, err)
 		}
 	}

@@ -1,0 +1,60 @@
+package disk
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"colod/internal/must"
+)
+
+// BenchmarkRealWrite measures what the gate and the activity log add to a replicated write of a guest,
+// beside the time of the monitor's command that makes it. "new" writes go to a region that is not in
+// the log, "near" ones to another block of a region that is, and "again" ones to the same block.
+func BenchmarkRealWrite(b *testing.B) {
+	for _, stack := range []string{"quorum", "bounce", "log"} {
+		b.Run(stack, func(b *testing.B) {
+			p, s := newHost(b, "a", Raw), newHost(b, "b", Raw)
+			p.makeImages()
+			p.launch(false)
+			p.write(0, 1, "0", "64M")
+			x := protect(b, p, s)
+			ctx, q := testContext(b, time.Hour), p.vm.Monitor()
+			var log *Activity
+			switch stack {
+			case "quorum":
+				ns, err := nodes(ctx, q)
+				must.OK(b, err)
+				must.OK(b, p.layout.removeGate(ctx, q, ns, 0))
+			case "log":
+				log = x.logActivity()
+			}
+			round := uint64(1)
+			for _, c := range []struct {
+				name         string
+				step, length int64
+			}{{"again-4k", 0, 4 << 10}, {"near-4k", 64 << 10, 4 << 10}, {"new-4k", 2 << 20, 4 << 10}, {"sequential-1M", 1 << 20, 1 << 20}} {
+				b.Run(c.name, func(b *testing.B) {
+					for at := int64(testSize); b.Loop(); at += c.step {
+						if at >= testSize {
+							b.StopTimer()
+							if at, round = 0, round+1; log != nil {
+								must.OK(b, log.BeginRound(ctx, q, round))
+								must.OK(b, log.EndRound(ctx, Directly(q), round))
+							}
+							x.checkpoint()
+							b.StartTimer()
+						}
+						line := fmt.Sprintf(`qemu-io -d %s/virtio-backend "write -q %d %d"`, devicePath(0), at, c.length)
+						must.OK(b, q.Run(ctx, "human-monitor-command", obj{"command-line": line}, nil))
+					}
+				})
+			}
+			b.Run("checkpoint", func(b *testing.B) {
+				for b.Loop() {
+					x.checkpoint()
+				}
+			})
+		})
+	}
+}
