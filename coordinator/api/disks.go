@@ -25,6 +25,8 @@ type DiskCopied struct {
 	Took     int64  `json:"took_ms"`  // milliseconds
 	Changes  bool   `json:"changes"`  // only what had changed, or differed
 	Compared bool   `json:"compared"` // the disks were compared to find that out
+	// Partly says that only the regions were compared that may have changed. The full comparison follows in the background.
+	Partly bool `json:"partly,omitempty"`
 	// Read is how much of its disks the primary's node has read to compare and to copy them, in bytes. The other node reads the compared part too.
 	Read uint64 `json:"read_bytes,omitempty"`
 }

@@ -59,6 +59,7 @@ func (d *Driver) close(open bool, before func() error) error {
 	ended := before()
 	h := d.vm.Load()
 	if h != nil {
+		d.disks.Close(d.turn())
 		h.letGo()
 	}
 	d.watchers.Wait()

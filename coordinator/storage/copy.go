@@ -29,6 +29,7 @@ func (k *Disks) Offer(ctx context.Context, t platform.Turn, s *Session) error {
 	}
 	s.Carry(disk.NewSecondaryStream(func(err error) {
 		// What is posted here comes before whatever the speaker may do about it, its death included.
+		s.faulted.Store(true)
 		err = fmt.Errorf("disks of node %s: %w", k.Node, err)
 		k.last.Store(&vmFault{api.DiskFault{Disk: -1, Write: true, Text: sentence(err), At: time.Now()}, t.VM.ID})
 		k.Post(pair.VMHung{VM: t.VM.ID, Reason: sentence(err)})
@@ -81,22 +82,28 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	}
 	s.Carry(stream)
 	var compare *disk.Compare
+	var changes *disk.Changes
 	if since == "" && talk.offer.Digests == disk.Digests {
 		conn, err := s.connect(ctx, forSums)
 		if err != nil {
 			return err
 		}
 		defer conn.Close()
-		compare = &disk.Compare{Conn: conn, Secret: s.Key("sums"), Server: qmp.Socket(k.VMDir, qmp.FileSnapshot)}
+		compare = &disk.Compare{Conn: conn, Secret: s.Key("sums"), Server: k.server()}
+		changes = k.findChanges(ctx, q, talk)
 	}
+	k.gated.Store(true)
 	done, err := k.layout.Start(ctx, q, disk.Sync{
-		Sock: k.sock(s), Session: s.Name, Since: since, Compare: compare, Given: k.givenBy(&talk.offer), Attach: func() { s.replicas.Store(true) },
+		Sock: k.sock(s), Session: s.Name, Since: since, Compare: compare, Changes: changes, Given: k.givenBy(&talk.offer), Attach: func() { s.replicas.Store(true) },
 		Progress: k.noteProgress(),
 	})
 	k.progress.Store(nil)
 	if damage := (*disk.DamageError)(nil); errors.As(err, &damage) {
 		talk.spare()
 		k.damagedHere(s.With, damage)
+	} else if errors.Is(err, disk.ErrUnexplained) {
+		talk.spare()
+		err = errors.Join(err, k.noteUnchecked())
 	} else if done.Whole != nil {
 		k.Log.Warn().Err(done.Whole).Msg("what the other node's disks lack could not be found out; they are copied whole")
 	}
@@ -116,13 +123,22 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 		k.Log.Warn().Err(err).Msg("cannot save that the disks are complete")
 	}
 	k.Go(k.measureAgain)
-	if since == "" {
+	k.vouched.Store(false)
+	if done.Partly {
+		k.copiedChanges(s.With, changes.Moved())
+	} else if since == "" {
 		k.copiedWhole()
 	}
 	st, took := stream.Stats(), time.Since(began)
-	k.copied.Store(&api.DiskCopied{Bytes: st.Out, Took: took.Milliseconds(), Changes: done.Changed, Compared: done.Compared, Read: uint64(done.Read) + st.Out})
-	k.Log.Info().Dur("took_ms", took).Uint64("bytes", st.Out).Bool("changes_only", done.Changed).Bool("compared", done.Compared).Msg("disks copied; each write now goes to both images")
-	k.Go(func() { k.renew(s, q) })
+	k.copied.Store(&api.DiskCopied{Bytes: st.Out, Took: took.Milliseconds(), Changes: done.Changed, Compared: done.Compared, Partly: done.Partly, Read: uint64(done.Read) + st.Out})
+	k.Log.Info().Dur("took_ms", took).Uint64("bytes", st.Out).Bool("changes_only", done.Changed).Bool("compared", done.Compared).
+		Bool("partly", done.Partly).Int64("compared_bytes", done.Read).Msg("disks copied; each write now goes to both images")
+	if !talk.rounds { // an earlier release
+		k.Go(func() { k.renew(s, q) })
+	} else if err := k.logActivity(ctx, t, q, s); err != nil && ctx.Err() == nil {
+		k.Log.Warn().Err(err).Msg("cannot log the writes to the disks; after the loss of this node, they will be compared in full")
+		k.Go(func() { k.renew(s, q) })
+	}
 	return nil
 }
 
@@ -184,17 +200,16 @@ func (k *Disks) BeforeFree(ctx context.Context, t platform.Turn, s *Session) err
 		return err
 	}
 	secondary, err := k.layout.Secondary(ctx, q)
+	if err == nil && k.orphaned.Load() {
+		k.endOrphanedLog(t)
+	}
 	if err != nil || !secondary {
 		return err
 	}
 	if err := k.layout.StopExport(ctx, q); err != nil {
 		return err
 	}
-	if s != nil && s.Given.Load() {
-		if err := k.layout.Taken(ctx, q, s.Name); err != nil {
-			k.Log.Warn().Err(err).Msg("damage of the disks will not be noticed when they are copied back")
-		}
-	}
+	k.recordTakeover(ctx, q, s)
 	if err = k.layout.Promote(ctx, q); errors.Is(err, disk.ErrUnsynced) {
 		// The guest goes on; its disks are safe when the overlays are committed, in some seconds.
 		k.Log.Error().Err(err).Msg("a crash of this host would now lose what the guest writes")
@@ -216,6 +231,12 @@ func (k *Disks) AfterFree(t platform.Turn) {
 	if err := k.leave(t); err != nil {
 		k.Log.Warn().Err(err).Msg("removing the rest of the former disk replication")
 	}
+	if k.orphaned.Load() {
+		k.Loop(func(m *pair.Machine) { // behind the errors that QEMU has reported until now
+			k.orphaned.Store(false)
+			k.tryAgain(m, t.VM)
+		})
+	}
 	k.Log.Debug().Dur("took_ms", time.Since(began)).Msg("the replication to the other node's images has ended")
 	k.Go(func() {
 		if err := k.layout.AwaitCommit(k.Ctx, q); err != nil {
@@ -236,7 +257,32 @@ func (k *Disks) leave(t platform.Turn) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), guest.LeaveTimeout)
 	defer cancel()
-	return k.layout.Leave(ctx, q)
+	k.removeTrail() // the guest's writes are about to pass the log by
+	if err := k.layout.Leave(ctx, q); err != nil {
+		return err
+	}
+	k.gated.Store(false)
+	k.activity.Swap(nil).Close()
+	return nil
+}
+
+// endOrphanedLog lets a guest write again whose activity log has ended with an earlier colod.
+func (k *Disks) endOrphanedLog(t platform.Turn) {
+	if err := k.leave(t); err != nil {
+		k.Log.Warn().Err(err).Msg("the guest may be paused at its next write")
+	}
+}
+
+// Close is called when colod ends and leaves the VM running. Its guest could not write without the
+// activity log, and an earlier release could not take the gate out.
+func (k *Disks) Close(t platform.Turn) {
+	if k == nil || !k.gated.Load() {
+		return
+	}
+	if err := k.leave(t); err != nil {
+		k.Log.Warn().Err(err).Msg("the guest may be paused at its next write until colod runs again")
+	}
+	k.activity.Swap(nil).Close()
 }
 
 // Gave notes that the guest has moved to the other node as planned, and that both have equal disks.

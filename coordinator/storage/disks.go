@@ -58,6 +58,14 @@ type Disks struct {
 	verifying atomic.Pointer[verification] // the one under way; nil: there is none
 	repair    atomic.Bool                  // an operator has the damaged images copied again: they are kept meanwhile
 
+	trail     atomic.Pointer[trail]         // as in its file; nil: there is none
+	trailing  sync.Mutex                    // held while it is changed
+	bootTrail atomic.Pointer[trail]         // of the images from which a guest is being started
+	vouched   atomic.Bool                   // the guest was started here, and only the trail says that its images are good
+	gated     atomic.Bool                   // this colod may have put the gate of package disk into the VM here
+	orphaned  atomic.Bool                   // the VM here was found with the activity log of an earlier colod
+	activity  atomic.Pointer[disk.Activity] // of the VM here; nil: its writes are not logged
+
 	keepOther atomic.Bool // by a rollback: the other node is to keep its images until it has these
 	ranOn     bool        // a VM ran here when colod started
 	// restart is until when a guest that shuts down here is started again, in ns since 1970: another node was about to end it for a rollback.
@@ -80,6 +88,7 @@ func New(o Options) *Disks {
 	k.writeOut = k.flush
 	k.completeRollback()
 	k.first()
+	k.loadTrail()
 	return k
 }
 

@@ -14,8 +14,8 @@ import (
 // Anything can happen to an image while no VM has it, and the file may look the same afterwards.
 // There are two defences. An image that is plainly spoiled is not started from, so the other node
 // starts the guest. Other changes cannot be told from the writes that a power cut loses, not even
-// by a comparison. So unless the images are exactly as the last VM left them, the other node keeps
-// its own until a person deletes them.
+// by a comparison. So unless the images are exactly as the last VM left them, or their trail
+// vouches for them, the other node keeps its own until a person deletes them.
 
 // InDoubt reports whether the images here may hold something else than what the guest has written.
 // No record of the guest's writes then tells where they differ from another node's.
@@ -96,6 +96,10 @@ func (k *Disks) doubtImages() error {
 	if back, err := k.layout.Unfinished(); err == nil && back != nil && back.Stage == disk.RollbackDone {
 		return nil // colod has replaced them
 	}
+	return k.noteUnchecked()
+}
+
+func (k *Disks) noteUnchecked() error {
 	if err := k.layout.NoteUnchecked(); err != nil {
 		return err
 	}

@@ -30,6 +30,9 @@ func (k *Disks) Event(vm *platform.Running, e qmp.Event) {
 		return
 	}
 	if f, ok := disk.FaultOf(e); ok {
+		if f.Where == disk.Local {
+			k.distrustImages()
+		}
 		k.Loop(func(m *pair.Machine) { k.fault(m, vm, f) })
 	}
 }
@@ -162,6 +165,9 @@ func notReplicated(err error) string { return "the disks are no longer replicate
 // fault answers a disk error, on the machine's goroutine.
 func (k *Disks) fault(m *pair.Machine, vm *platform.Running, f disk.Fault) {
 	s := k.Session()
+	if f.Where == disk.Guest && k.orphaned.Load() {
+		return // no disk has failed, and the guest is resumed when it is freed
+	}
 	if f.Where == disk.Remote && !s.Replicates() {
 		return // known: it was cut off, and is being taken out
 	}

@@ -19,6 +19,7 @@ const (
 	forData  byte = 'D' // one NBD connection
 	forSums  byte = 'S' // digests of what the images hold; only to a node that offers them
 	forSaved byte = 'P' // one request about the guest's snapshots
+	forRound byte = 'R' // one request to flush the images; only to a node that knows rounds
 )
 
 // Serve serves a connection that the session's other node has made, on its goroutine.
@@ -39,6 +40,8 @@ func (k *Disks) Serve(ctx context.Context, conn net.Conn, s *Session) error {
 		return stream.Join(ctx, conn, k.sock(s))
 	case forTalk:
 		return k.answer(ctx, conn, s)
+	case forRound:
+		return k.answerRound(ctx, conn, s)
 	case forSaved:
 		return k.answerSaved(ctx, conn, s)
 	case forSums:
@@ -60,10 +63,19 @@ type word struct {
 	Spare bool        `json:"spare,omitempty"` // speaker: nothing was written to the images, and nothing will be
 	Done  bool        `json:"done,omitempty"`  // secondary: noted
 	Error string      `json:"error,omitempty"` // secondary: cannot
+
+	Rounds   bool        `json:"rounds,omitempty"`    // secondary, with the offer: it answers forRound
+	Trail    *disk.Trail `json:"trail,omitempty"`     // secondary, with the offer
+	WantsLog bool        `json:"wants_log,omitempty"` // speaker, with Copy
+	Activity []byte      `json:"activity,omitempty"`  // secondary, in reply: the file of its trail's activity log
+	Round    uint64      `json:"round,omitempty"`     // speaker, on forRound
 }
 
 // maxTalk bounds what one side reads of the other, in bytes.
-const maxTalk = 16 << 10
+const (
+	maxTalk     = 8 << 20
+	maxActivity = maxTalk / 2 // the log of 30 TiB
+)
 
 // talker is one side of the talk.
 type talker struct {
@@ -74,6 +86,10 @@ type talker struct {
 
 	offer disk.Offer // what the other side has offered; set by listen
 	keep  bool       // it is to keep its former images for longer than the copy takes
+
+	rounds   bool        // it knows rounds; set by listen
+	trail    *disk.Trail // of its images; set by listen
+	activity []byte      // its activity log; set by begin
 }
 
 func newTalker(conn net.Conn, s *Session) *talker {
@@ -132,7 +148,7 @@ func (t *talker) listen() error {
 	if w.Offer == nil {
 		return errors.New("the other node did not describe its images")
 	}
-	t.offer = *w.Offer
+	t.offer, t.rounds, t.trail = *w.Offer, w.Rounds, w.Trail
 	return nil
 }
 
@@ -144,13 +160,14 @@ func (t *talker) begin(knows func(base string) (bool, error)) (since string, err
 	} else if yes {
 		what, since = "changes", t.offer.Base
 	}
-	if err := t.say(word{Copy: what}); err != nil {
+	if err := t.say(word{Copy: what, WantsLog: t.trail != nil && t.trail.Primary}); err != nil {
 		return "", err
 	}
 	w, err := t.hear(noteTimeout)
 	if err == nil && !w.Done {
 		err = errors.New("the other node did not agree")
 	}
+	t.activity = w.Activity
 	return since, err
 }
 
@@ -227,7 +244,7 @@ func (k *Disks) answer(ctx context.Context, conn net.Conn, s *Session) error {
 	if err != nil {
 		return fail(err)
 	}
-	if err := t.say(word{Offer: &o}); err != nil {
+	if err := t.say(word{Offer: &o, Rounds: true, Trail: k.offerTrail()}); err != nil {
 		return err
 	}
 	w, err := t.hear(noteTimeout)
@@ -237,10 +254,17 @@ func (k *Disks) answer(ctx context.Context, conn net.Conn, s *Session) error {
 	if w.Copy == "" {
 		return fail(errors.New("unexpected message of the primary's node"))
 	}
+	k.removeTrail()
 	if err := k.layout.BeginCopy(s.Name, s.With); err != nil {
 		return fail(err)
 	}
-	if err := t.say(word{Done: true}); err != nil {
+	reply := word{Done: true}
+	if w.WantsLog {
+		if log, err := k.layout.ReadActivity(); err == nil && len(log) <= maxActivity { // without it, all is compared
+			reply.Activity = log
+		}
+	}
+	if err := t.say(reply); err != nil {
 		return err
 	}
 	flushed := k.keepFlushed(ctx, s)

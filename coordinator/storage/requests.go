@@ -55,9 +55,7 @@ func (r *Requests) Start() {
 	if !r.Replicates() {
 		return
 	}
-	if r.Pair.Verify.Every != 0 {
-		r.Go(r.keepVerified)
-	}
+	r.Go(r.keepVerified)
 	r.Go(r.resumeRollback)
 }
 
@@ -154,7 +152,7 @@ func (k *Disks) Keeps(node string) (former, doubtful bool) {
 		return false, false
 	}
 	known := k.known()
-	former = known.worse(k.Node) || k.layout.Unchecked()
+	former = known.worse(k.Node) || known.Node == node && known.Elder == node || k.layout.Unchecked()
 	return former, former || k.layout.Doubtful() || k.repairs(node) || k.keepOther.CompareAndSwap(true, false)
 }
 

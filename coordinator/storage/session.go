@@ -28,6 +28,8 @@ type Session struct {
 	digests  atomic.Bool // the other node can compare its images with others
 	saves    atomic.Bool // it keeps snapshots
 	sharing  atomic.Bool // its snapshots are being made the same as those here
+	faulted  atomic.Bool // an image here has failed a request, or the activity log has: no more rounds
+	leasing  sync.Once   // starts renewLease
 
 	mu     sync.Mutex
 	cut    bool

@@ -76,7 +76,7 @@ const (
 	settleTimeout = 2 * time.Second // QEMU answers at once, unless it hangs
 )
 
-// Look reads the sizes that the disks of the VM have.
+// Look reads the sizes that the disks of a new or adopted VM have, and how they are written.
 func (k *Disks) Look(t platform.Turn) {
 	if k == nil {
 		return
@@ -89,6 +89,18 @@ func (k *Disks) Look(t platform.Turn) {
 	defer cancel()
 	if err := k.layout.Look(ctx, q); err != nil {
 		k.Log.Warn().Err(err).Msg("the disks are taken to be as large as configured")
+	}
+	if !k.Replicates() {
+		return
+	}
+	k.followTrail(ctx, q)
+	if !k.orphaned.Load() {
+		return
+	}
+	// A guest in COLO is blocked until the record says who goes on, and keeps its trail for that.
+	if c, err := t.VM.QueryColo(ctx); err == nil && c.Mode == "none" {
+		k.endOrphanedLog(t)
+		k.orphaned.Store(false)
 	}
 }
 

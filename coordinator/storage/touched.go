@@ -64,6 +64,7 @@ func (k *Disks) BeforeLaunch(_ platform.Turn, incoming, doubtful, chosen bool) e
 	if !k.Replicates() {
 		return nil
 	}
+	k.checkTrail(incoming, chosen)
 	err := k.inspect()
 	switch {
 	case incoming && err == nil:
@@ -76,7 +77,7 @@ func (k *Disks) BeforeLaunch(_ platform.Turn, incoming, doubtful, chosen bool) e
 			return err
 		}
 		return k.finishTakeover()
-	case !incoming && err == nil:
+	case !incoming && err == nil && k.bootTrail.Load() == nil:
 		return k.doubtImages()
 	}
 	return err
@@ -137,6 +138,8 @@ func (k *Disks) Left() {
 	if !k.Replicates() {
 		return
 	}
+	k.gated.Store(false)
+	k.activity.Swap(nil).Close()
 	files := k.images()
 	var begun imageFiles
 	if err := statefile.Read(k.imageFilesPath(), imageFilesKind, &begun); err != nil || begun.Ended || !equalFiles(begun.Files, files, false) {
@@ -146,6 +149,7 @@ func (k *Disks) Left() {
 		files[i].Length, files[i].Used = begun.Files[i].Length, begun.Files[i].Used
 	}
 	k.saveFiles(imageFiles{Files: files, Ended: true})
+	k.endTrail()
 }
 
 func (k *Disks) saveFiles(f imageFiles) {

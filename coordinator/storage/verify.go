@@ -15,10 +15,8 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/pair"
-	"colod/coordinator/platform"
 	"colod/coordinator/statefile"
 	"colod/coordinator/tally"
-	"colod/qmp"
 	"colod/qmp/disk"
 )
 
@@ -32,6 +30,11 @@ type findings struct {
 	How  string `json:"how,omitempty"`
 	// Unknown is why it is not known whether the images of a node are damaged. It is kept as long.
 	Unknown string `json:"unknown,omitempty"`
+	// Owed: the last copy has compared only what may have changed, so a full comparison has to follow.
+	Owed bool `json:"owed,omitempty"`
+	// Elder is the node whose images were not compared in full since the guest began to use those
+	// here. If they differ, either may be the damaged ones.
+	Elder string `json:"elder,omitempty"`
 }
 
 // damaged notes whose images are, and how they differ; node "": nobody's.
@@ -100,10 +103,26 @@ func (k *Disks) Heard(m *pair.Machine, s pair.Status) {
 }
 
 // copiedWhole notes that the other node's images were made equal to those here, whatever they held.
-func (k *Disks) copiedWhole() { k.learn(func(f *findings) { f.damaged("", "") }) }
+func (k *Disks) copiedWhole() {
+	k.learn(func(f *findings) {
+		f.damaged("", "")
+		f.Owed, f.Elder = false, ""
+	})
+}
+
+// copiedChanges notes that the images of a node were made equal to those here where they may have
+// differed. elder says that the guest has come here, or was started here, since they were equal.
+func (k *Disks) copiedChanges(node string, elder bool) {
+	k.learn(func(f *findings) {
+		if f.Owed = true; elder {
+			f.Elder = node
+		}
+	})
+}
 
 var (
 	errVerifying    = errors.New("the disks are being compared already; colod status shows how far that is")
+	errSuperseded   = errors.New("an operator has the disks compared")
 	errNotProtected = errors.New("the pair is no longer protected, and the comparison of the disks has ended with that; start it again when the pair is protected")
 )
 
@@ -115,6 +134,14 @@ func (r *Requests) Verify(ctx context.Context, req api.VerifyRequest, tell func(
 	if !r.Replicates() {
 		return nil, errors.New("the guest has no replicated disks")
 	}
+	if v := r.verifying.Load(); v != nil && v.background {
+		v.cancel(errSuperseded)
+		<-v.done
+	}
+	return r.verify(ctx, req, &verification{tell: tell})
+}
+
+func (r *Requests) verify(ctx context.Context, req api.VerifyRequest, progress *verification) (*api.DisksVerified, error) {
 	state, role, why := r.Where()
 	vm, s := r.VM(), r.Session()
 	switch {
@@ -125,28 +152,22 @@ func (r *Requests) Verify(ctx context.Context, req api.VerifyRequest, tell func(
 	case !s.digests.Load():
 		return nil, fmt.Errorf("the colod of node %s cannot compare disks: upgrade it", s.With)
 	}
-	progress := &verification{tell: tell}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	progress.cancel, progress.done = cancel, make(chan struct{})
 	if !r.verifying.CompareAndSwap(nil, progress) {
 		return nil, errVerifying
 	}
+	defer close(progress.done)
 	defer r.verifying.Store(nil)
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
 	defer context.AfterFunc(s.Ctx, func() { cancel(errNotProtected) })()
 	defer context.AfterFunc(r.Ctx, func() { cancel(errors.New("colod is being stopped")) })()
 
 	began := time.Now()
-	do := func(ctx context.Context, step func(context.Context, disk.QMP) error) (err error) {
-		for limit := time.Now().Add(verifyWait); ; {
-			err = r.Turns.Step(ctx, vm, func(ctx context.Context, q *qmp.Monitor) error { return step(ctx, q) })
-			if !errors.Is(err, platform.ErrVMBusy) || time.Now().After(limit) || ctx.Err() != nil {
-				return err
-			}
-		}
-	}
+	do := r.stepper(vm)
 	found, err := r.layout.Verify(ctx, disk.Verify{
 		Dial:   func(ctx context.Context) (io.ReadWriteCloser, error) { return s.connect(ctx, forSums) },
-		Secret: s.Key("sums"), Server: qmp.Socket(r.VMDir, qmp.FileSnapshot), Do: do,
+		Secret: s.Key("sums"), Server: r.server(), Do: do,
 		Rate: cmp.Or(req.Rate, int64(r.Pair.Verify.Rate)), Progress: progress.note,
 	})
 	if err != nil {
@@ -176,16 +197,21 @@ func resultOf(found *disk.Verified, primary, secondary string) *api.DisksVerifie
 
 // verified takes the result of a verification.
 func (k *Disks) verified(v *api.DisksVerified) {
+	how := differs(v)
+	if k.known().Elder == v.Secondary {
+		how += "; the disks of node " + v.Primary + " may be the damaged ones instead, so a repair keeps the others as PATH.undamaged"
+	}
 	k.learn(func(f *findings) {
-		if f.Last = v; v.Equal {
+		if f.Last, f.Owed = v, false; v.Equal {
 			f.damaged("", "")
+			f.Elder = ""
 		} else {
-			f.damaged(v.Secondary, differs(v))
+			f.damaged(v.Secondary, how)
 		}
 	})
 	text := fmt.Sprintf("the disks of nodes %s and %s are equal: %s compared", v.Primary, v.Secondary, config.Size(v.Compared))
 	if !v.Equal {
-		text = damageText(v.Secondary, differs(v), k.Pair.Name)
+		text = damageText(v.Secondary, how, k.Pair.Name)
 		k.Log.Error().Msg(text)
 	}
 	k.Say(text)
@@ -236,7 +262,7 @@ const (
 // turn is held by the one regular comparison of this node that is under way.
 var turn = make(chan struct{}, 1)
 
-// keepVerified compares the disks regularly, on a goroutine of its own.
+// keepVerified compares the disks regularly, and after a copy of changes, on a goroutine of its own.
 func (r *Requests) keepVerified() {
 	t := time.NewTicker(dueEvery)
 	defer t.Stop()
@@ -248,7 +274,9 @@ func (r *Requests) keepVerified() {
 		case <-t.C:
 		}
 		state, role, _ := r.Where()
-		if role != pair.Speaker || state != pair.Protected || !due(r.known().Last, r.Pair.Verify.Every.D(), time.Now()) || time.Since(failed) < verifyLate {
+		known, every := r.known(), r.Pair.Verify.Every.D()
+		wanted := known.Owed || every != 0 && due(known.Last, every, time.Now())
+		if role != pair.Speaker || state != pair.Protected && state != pair.Checkpointing || !wanted || time.Since(failed) < verifyLate {
 			continue
 		}
 		select {
@@ -256,9 +284,9 @@ func (r *Requests) keepVerified() {
 		default:
 			continue
 		}
-		_, err := r.Verify(r.Ctx, api.VerifyRequest{}, func(api.DiskCopy) {})
+		_, err := r.verify(r.Ctx, api.VerifyRequest{}, &verification{tell: func(api.DiskCopy) {}, background: true})
 		<-turn
-		if err != nil && r.Ctx.Err() == nil {
+		if err != nil && r.Ctx.Err() == nil && !errors.Is(err, errNotProtected) && !errors.Is(err, errSuperseded) && !errors.Is(err, errVerifying) {
 			failed = time.Now()
 			r.Log.Warn().Err(err).Msg("the regular comparison of the disks has failed; it is tried again in an hour")
 		}
@@ -282,6 +310,10 @@ func (k *Disks) damagedHere(from string, damage *disk.DamageError) {
 
 // verification is how far a comparison of the disks is.
 type verification struct {
+	background bool // nobody waits for it, so an operator's verification takes its place
+	cancel     context.CancelCauseFunc
+	done       chan struct{}
+
 	tell func(api.DiskCopy)
 	rate tally.Rate
 	last time.Time

@@ -2406,6 +2406,7 @@ components:
         took_ms: {type: integer, description: "milliseconds"}
         changes: {type: boolean, description: "only what had changed, or differed"}
         compared: {type: boolean, description: "the disks were compared to find that out"}
+        partly: {type: boolean, description: "Partly says that only the regions were compared that may have changed. The full comparison follows in the background."}
         read_bytes: {type: integer, minimum: 0, description: "Read is how much of its disks the primary's node has read to compare and to copy them, in bytes. The other node reads the compared part too."}
     DiskCopy:
       type: object

@@ -1,0 +1,173 @@
+package storage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"colod/coordinator/platform"
+	"colod/internal/termsafe"
+	"colod/qmp"
+	"colod/qmp/disk"
+)
+
+// A round makes the images of both nodes durably equal up to a moment, so that the activity log and
+// the bitmaps can forget what was written before it.
+const (
+	roundPoll = 5 * time.Second
+	// A round is due when the log has more than roundSize bytes of regions, or any after roundAge.
+	// After each round, the guest's first write to a block has to pass the trap again.
+	roundSize = 64 << 20
+	roundAge  = 5 * time.Minute
+	// faultDelay is longer than QEMU holds back the event of a failed write.
+	faultDelay = 2 * time.Second
+)
+
+// logActivity starts the activity log of a session whose images are equal, and makes the first round.
+func (k *Disks) logActivity(ctx context.Context, t platform.Turn, q *qmp.Monitor, s *Session) error {
+	flush := func() error { return k.layout.FlushPrimary(ctx, disk.Directly(q), k.server()) }
+	if err := flush(); err != nil { // else QEMU does it when the trap is put in, and the guest waits
+		return err
+	}
+	log, err := k.layout.LogActivity(ctx, q, s.Name, k.sock(s)+"l", func(err error) {
+		if !s.faulted.Swap(true) {
+			k.Log.Error().Err(err).Msg("after the loss of this node, the disks will be compared in full")
+		}
+		k.removeTrail()
+	})
+	k.activity.Store(log)
+	if err != nil {
+		return err
+	}
+	files := k.images()
+	if err := errors.Join(flush(), s.sendRound(ctx, 1)); err != nil {
+		return err
+	}
+	if err := k.saveRound(s, 1, true, files); err != nil {
+		return err
+	}
+	k.Go(func() { k.runRounds(t.VM, s, log) })
+	return nil
+}
+
+// server is the socket of the NBD server of a primary's QEMU.
+func (k *Disks) server() string { return qmp.Socket(k.VMDir, qmp.FileSnapshot) }
+
+// runRounds keeps the log small until the session ends, on a goroutine of its own.
+func (k *Disks) runRounds(vm *platform.Running, s *Session, log *disk.Activity) {
+	ctx, cancel := context.WithCancel(s.Ctx)
+	defer cancel()
+	defer context.AfterFunc(k.Ctx, cancel)()
+	round, last := uint64(1), time.Now()
+	for sleep(ctx, roundPoll) == nil && !s.faulted.Load() {
+		if size := log.Size(); size == 0 || size <= roundSize && time.Since(last) < roundAge {
+			continue
+		}
+		// Replacing the traps flushes both images while the guest waits. This leaves little for it.
+		err := k.layout.FlushPrimary(ctx, k.stepper(vm), k.server())
+		if err == nil {
+			err = s.sendRound(ctx, 0)
+		}
+		if err == nil {
+			round, last = round+1, time.Now()
+			err = k.makeRound(ctx, vm, s, log, round)
+		}
+		if err != nil && ctx.Err() == nil && !errors.Is(err, platform.ErrVMBusy) {
+			k.Log.Warn().Err(err).Msg("cannot shorten the log of disk writes; more will be compared after a takeover")
+		}
+	}
+}
+
+func (k *Disks) makeRound(ctx context.Context, vm *platform.Running, s *Session, log *disk.Activity, round uint64) error {
+	do := k.stepper(vm)
+	if err := do(ctx, func(ctx context.Context, q disk.QMP) error {
+		if !s.Replicates() { // the gate may be gone
+			return errNotProtected
+		}
+		return log.BeginRound(ctx, q, round)
+	}); err != nil {
+		return err
+	}
+	files := k.images()
+	if err := k.layout.FlushPrimary(ctx, do, k.server()); err != nil {
+		return err
+	}
+	if err := s.sendRound(ctx, round); err != nil {
+		return err
+	}
+	if err := sleep(ctx, faultDelay); err != nil {
+		return err
+	}
+	if err := k.saveRound(s, round, true, files); err != nil {
+		return err
+	}
+	return log.EndRound(ctx, do, round)
+}
+
+// stepper runs steps on a VM, and waits up to verifyWait for their turn.
+func (k *Disks) stepper(vm *platform.Running) disk.Do {
+	return func(ctx context.Context, step func(context.Context, disk.QMP) error) error {
+		for limit := time.Now().Add(verifyWait); ; {
+			err := k.Turns.Step(ctx, vm, func(ctx context.Context, q *qmp.Monitor) error {
+				if err := ctx.Err(); err != nil {
+					return err
+				}
+				return step(ctx, q)
+			})
+			if !errors.Is(err, platform.ErrVMBusy) || time.Now().After(limit) || ctx.Err() != nil {
+				return err
+			}
+		}
+	}
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+	return ctx.Err()
+}
+
+// sendRound has the secondary's node flush its images and note a round. With 0 it only flushes.
+func (s *Session) sendRound(ctx context.Context, round uint64) error {
+	conn, err := s.connect(ctx, forRound)
+	if err != nil {
+		return err
+	}
+	t := newTalker(conn, s)
+	defer t.close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	if err := t.say(word{Round: round}); err != nil {
+		return err
+	}
+	w, err := t.hear(2 * noteTimeout)
+	if err == nil && !w.Done {
+		err = errors.New("the other node did not agree")
+	}
+	if err != nil {
+		return fmt.Errorf("flush the other node's disks: %w", err)
+	}
+	return nil
+}
+
+// answerRound is the secondary's side of sendRound.
+func (k *Disks) answerRound(ctx context.Context, conn net.Conn, s *Session) error {
+	t := newTalker(conn, s)
+	defer t.close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	w, err := t.hear(noteTimeout)
+	if err != nil {
+		return err
+	}
+	files := k.images()
+	if err = k.writeOut(s.Ctx, s); err == nil && w.Round > 0 {
+		err = k.saveRound(s, w.Round, false, files)
+	}
+	if err != nil {
+		return t.say(word{Error: termsafe.Foreign(sentence(err))})
+	}
+	return t.say(word{Done: true})
+}

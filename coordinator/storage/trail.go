@@ -1,0 +1,299 @@
+package storage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"colod/coordinator/platform"
+	"colod/coordinator/statefile"
+	"colod/internal/procstat"
+	"colod/internal/wholefile"
+	"colod/qmp/disk"
+)
+
+// A node has a trail on its disk for as long as its images have no writes other than those that the
+// session's primary has recorded. It is removed before any other write. docs/dev/resync.md has the
+// argument.
+
+// trail is a [disk.Trail] with what shows that nobody else has written the images.
+type trail struct {
+	disk.Trail
+	Sizes []int64     `json:"sizes"`
+	Files []imageFile `json:"files"` // as they were synced in the round
+	// Until is the latest time at which the VM may have changed an image, in ns since 1970. It is a
+	// lease while the VM runs, and exact once it has Ended.
+	Until int64  `json:"until_ns"`
+	Ended bool   `json:"ended,omitempty"`
+	Boot  string `json:"boot"`
+}
+
+const (
+	trailKind = "colod-trail-1"
+
+	// leaseTime is too short to start another system on a host that has lost power.
+	leaseTime = 3 * time.Second
+	leasePoll = 200 * time.Millisecond
+)
+
+func (k *Disks) trailPath() string { return filepath.Join(k.layout.Dir, "trail.json") }
+
+// loadTrail takes the trail that an earlier colod has left.
+func (k *Disks) loadTrail() {
+	if !k.Replicates() {
+		return
+	}
+	t := new(trail)
+	err := statefile.Read(k.trailPath(), trailKind, t)
+	if errors.Is(err, fs.ErrNotExist) {
+		return
+	}
+	if k.trail.Store(t); err != nil || len(t.Files) != len(k.layout.Disks) {
+		k.removeTrail()
+	}
+}
+
+// changeTrail saves what change makes of a copy of the trail, unless it returns false. Without a
+// trail, change gets an empty one.
+func (k *Disks) changeTrail(change func(*trail) bool) error {
+	k.trailing.Lock()
+	defer k.trailing.Unlock()
+	var t trail
+	if was := k.trail.Load(); was != nil {
+		t = *was
+	}
+	if !change(&t) {
+		return nil
+	}
+	var err error
+	if t.Boot, err = procstat.Boot(); err != nil {
+		return err
+	}
+	k.trail.Store(&t) // the file may have it in spite of an error
+	return statefile.Write(k.trailPath(), trailKind, t)
+}
+
+// removeTrail returns the trail that there was, or nil. If the file cannot be removed, its lease
+// still runs out.
+func (k *Disks) removeTrail() *trail { return k.removeTrailBy(statefile.Remove) }
+
+func (k *Disks) removeTrailBy(remove func(path string) error) *trail {
+	k.trailing.Lock()
+	defer k.trailing.Unlock()
+	t := k.trail.Swap(nil)
+	if t == nil {
+		return nil
+	}
+	if err := remove(k.trailPath()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		k.Log.Error().Err(err).Msg("cannot remove the note of when the disks were equal")
+	}
+	return t
+}
+
+// distrustImages ends the trail and the rounds, because an image here may lack a write.
+func (k *Disks) distrustImages() {
+	if s := k.Session(); s != nil {
+		s.faulted.Store(true)
+	}
+	k.Save(func() { k.removeTrail() })
+}
+
+// saveRound notes a round of a session. files are the images as they were before their flush.
+func (k *Disks) saveRound(s *Session, round uint64, primary bool, files []imageFile) error {
+	for _, d := range k.layout.Disks {
+		if d.Kind != disk.Replicated {
+			continue
+		}
+		if err := wholefile.SyncFiles(d.Path); err != nil { // QEMU's flush leaves out the file's times
+			return err
+		}
+	}
+	saved := false
+	err := k.changeTrail(func(t *trail) bool {
+		// The end of a session cuts its stream before it removes the trail.
+		if saved = s.Replicates() && !s.faulted.Load(); saved {
+			*t = trail{
+				Trail: disk.Trail{Session: s.Name, Round: round, Primary: primary},
+				Sizes: k.layout.Sizes(), Files: files, Until: time.Now().Add(leaseTime).UnixNano(),
+			}
+		}
+		return saved
+	})
+	if err == nil && !saved {
+		return errors.New("the replication of the disks has ended or failed")
+	}
+	s.leasing.Do(func() { k.Go(func() { k.renewLease(s) }) })
+	return err
+}
+
+// lastChange is the latest ctime of the replicated image files, in ns since 1970. Unlike the mtime,
+// no program can set it back.
+func (k *Disks) lastChange() (last int64) {
+	for i := range k.layout.Disks {
+		var st unix.Stat_t
+		if d := &k.layout.Disks[i]; d.Kind == disk.Replicated && unix.Stat(d.Path, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFREG {
+			last = max(last, st.Ctim.Nano())
+		}
+	}
+	return last
+}
+
+// renewLease keeps the trail's lease ahead of the guest's writes. An idle guest costs no write.
+func (k *Disks) renewLease(s *Session) {
+	tick := time.NewTicker(leasePoll)
+	defer tick.Stop()
+	for {
+		select {
+		case <-s.Ctx.Done():
+			return
+		case <-k.Ctx.Done():
+			return
+		case <-tick.C:
+		}
+		last := k.lastChange()
+		err := k.changeTrail(func(t *trail) bool {
+			due := t.Session == s.Name && !t.Ended && time.Duration(t.Until-last) < leaseTime*2/3
+			t.Until = max(last, time.Now().UnixNano()) + int64(leaseTime)
+			return due
+		})
+		if err != nil {
+			k.Log.Debug().Err(err).Msg("cannot renew the note of when the disks were written")
+		}
+	}
+}
+
+// endTrail notes how a VM has left the images.
+func (k *Disks) endTrail() {
+	last := k.lastChange()
+	err := k.changeTrail(func(t *trail) bool {
+		t.Until, t.Ended = last, true
+		return t.Session != ""
+	})
+	if err != nil {
+		k.Log.Warn().Err(err).Msg("cannot note how the images are: the next copy to this node may begin with a full comparison")
+	}
+}
+
+// checkTrail removes the trail before a VM is launched, unless the images are as its VM left them.
+// A VM that boots the guest takes the trail over, see [Disks.followTrail].
+func (k *Disks) checkTrail(incoming, chosen bool) {
+	k.bootTrail.Store(nil)
+	t := k.trail.Load()
+	if t == nil {
+		return
+	}
+	err := k.doubtTrail(t, incoming)
+	if err != nil {
+		k.Log.Info().Err(err).Msg("the disks of both nodes will be compared in full")
+	}
+	if err != nil || !incoming {
+		k.removeTrail()
+	}
+	if err == nil && !incoming && !chosen {
+		k.bootTrail.Store(t)
+	}
+}
+
+// doubtTrail says why something else than the trail's session may have written the images.
+func (k *Disks) doubtTrail(t *trail, incoming bool) error {
+	if err := k.doubtFiles(t); err != nil {
+		return err
+	}
+	boot, err := procstat.Boot()
+	if err != nil {
+		return err
+	}
+	if !incoming && !t.Ended && boot == t.Boot { // the lease alone is too little to let the other images be overwritten
+		return errors.New("colod has not seen the guest's VM end")
+	}
+	last := k.lastChange()
+	if last > t.Until || boot != t.Boot && last >= procstat.SinceBoot().UnixNano() {
+		return fmt.Errorf("an image was changed at %s, after its VM had ended", time.Unix(0, last).Format(time.DateTime))
+	}
+	for i, d := range k.layout.Disks {
+		// A device has no times. It is trusted only from the end of a VM to the next secondary.
+		if d.Kind == disk.Replicated && t.Files[i].Modified == 0 && (!incoming || !t.Ended || boot != t.Boot) {
+			return fmt.Errorf("nothing tells whether the device %s was written", d.Path)
+		}
+	}
+	return nil
+}
+
+// doubtFiles is the part of doubtTrail that also holds while a secondary's VM has the images open.
+func (k *Disks) doubtFiles(t *trail) error {
+	if g, err := k.layout.Ledger(); err != nil {
+		return err
+	} else if g.Promoted || g.Copying != "" || g.Aside {
+		return errors.New("a takeover or a copy of the disks was not finished")
+	}
+	for i, now := range k.images() {
+		if d := &k.layout.Disks[i]; d.Kind == disk.Replicated && (!t.Files[i].is(now) || now.Modified < t.Files[i].Modified) {
+			return fmt.Errorf("%s was replaced, or set back to an older state", d.Path)
+		}
+	}
+	return nil
+}
+
+// followTrail looks at a VM that was launched or adopted. If its guest writes without an activity log,
+// the trail ends here, and for a guest that has just been started, QEMU's bitmaps go on from it.
+func (k *Disks) followTrail(ctx context.Context, q disk.QMP) {
+	logged, _ := k.layout.Logged(ctx, q) // an error counts as no
+	secondary, _ := k.layout.Secondary(ctx, q)
+	if k.orphaned.Store(logged); !logged && !secondary {
+		k.removeTrail()
+	}
+	t := k.bootTrail.Swap(nil)
+	if k.vouched.Store(t != nil); t != nil && slices.Equal(t.Sizes, k.layout.Sizes()) {
+		if err := k.layout.RecordBoot(ctx, q, t.Trail); err != nil {
+			k.Log.Info().Err(err).Msg("the disks of both nodes will be compared in full")
+		}
+	}
+}
+
+// recordTakeover has QEMU's bitmaps go on from the trail, before the overlays are committed. s may be nil.
+func (k *Disks) recordTakeover(ctx context.Context, q disk.QMP, s *Session) {
+	// The ledger's note of the takeover comes next, and syncs the directory for both.
+	t := k.removeTrailBy(os.Remove)
+	g, err := k.layout.Ledger()
+	switch {
+	case g.Promoted: // by an earlier attempt, so the commit may have begun
+	case t != nil && !t.Primary && !t.Ended && (s == nil || s.Name == t.Session):
+		err = k.layout.Record(ctx, q, t.Trail)
+	case s != nil && s.Given.Load():
+		err = k.layout.Taken(ctx, q, s.Name)
+	}
+	if err != nil {
+		k.Log.Warn().Err(err).Msg("the disks will be compared in full when they are copied back, and damage will not be noticed")
+	}
+}
+
+// offerTrail returns the trail of a secondary's images; nil if they have none.
+func (k *Disks) offerTrail() *disk.Trail {
+	if t := k.trail.Load(); t != nil && k.doubtFiles(t) == nil && slices.Equal(t.Sizes, k.layout.Sizes()) {
+		return &t.Trail
+	}
+	return nil
+}
+
+// findChanges returns where the other node's images may differ; nil if that may be anywhere.
+func (k *Disks) findChanges(ctx context.Context, q disk.QMP, talk *talker) *disk.Changes {
+	if known := k.known(); talk.trail == nil || known.Node != "" || known.Unknown != "" || k.InDoubt() { // damage is in no log
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, platform.StepTimeout)
+	defer cancel()
+	changes, err := k.layout.ChangesSince(ctx, q, *talk.trail, talk.activity)
+	if err != nil {
+		k.Log.Info().Err(err).Msg("the disks of both nodes are compared in full")
+		return nil
+	}
+	changes.Strict = k.vouched.Load()
+	return changes
+}

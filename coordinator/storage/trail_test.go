@@ -1,0 +1,142 @@
+package storage
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/coordinator/config"
+	"colod/coordinator/platform"
+	"colod/coordinator/statefile"
+	"colod/internal/must"
+	"colod/qmp/disk"
+)
+
+// trailNode is a node whose VM has one image, in a session that has made its first round.
+type trailNode struct {
+	*Disks
+	session *Session
+	image   string
+}
+
+func newTrailNode(t *testing.T) *trailNode {
+	n := &trailNode{image: filepath.Join(t.TempDir(), "disk")}
+	must.OK(t, os.WriteFile(n.image, []byte(strings.Repeat("data", 1<<18)), 0o600))
+	cfg := &config.Pair{Name: "g", Disks: []config.Disk{{Path: n.image, Format: "raw", Size: 1 << 20, Kind: "replicated"}}}
+	p := newTestPair()
+	o := p.options(t, cfg, t.TempDir())
+	o.Go = func(func()) {} // the tests set the lease
+	n.Disks = New(o)
+	n.Opened()
+	s, end := newSession("s", "b")
+	t.Cleanup(end)
+	s.Carry(disk.NewSecondaryStream(nil))
+	t.Cleanup(s.Cut)
+	n.session, p.session = s, s
+	must.OK(t, n.saveRound(s, 1, true, n.images()))
+	return n
+}
+
+// restart is a new colod after a power cut, whose trail has a lease until that time.
+func (n *trailNode) restart(t *testing.T, lease time.Time) {
+	if tr := n.trail.Load(); tr != nil {
+		tr.Until = lease.UnixNano()
+		must.OK(t, statefile.Write(n.trailPath(), trailKind, tr))
+	}
+	n.Disks = New(n.Options)
+}
+
+func (n *trailNode) offers(t *testing.T) bool {
+	must.OK(t, n.BeforeLaunch(platform.Turn{}, true, false, false))
+	return n.offerTrail() != nil
+}
+
+// TestTrailEnds: a trail is offered after a crash, unless anything else may have written the image.
+func TestTrailEnds(t *testing.T) {
+	past, future := time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
+	for name, c := range map[string]struct {
+		before func(*trailNode) error
+		lease  time.Time
+		offers bool
+	}{
+		"nothing":                 {func(*trailNode) error { return nil }, future, true},
+		"written after the lease": {func(*trailNode) error { return nil }, past, false},
+		"set back":                {func(n *trailNode) error { return os.Chtimes(n.image, past, past) }, future, false},
+		"replaced": {func(n *trailNode) error {
+			return errors.Join(os.WriteFile(n.image+".new", make([]byte, 1<<20), 0o600), os.Rename(n.image+".new", n.image))
+		}, future, false},
+		"a failed write":     {func(n *trailNode) error { n.distrustImages(); return nil }, future, false},
+		"an unfinished copy": {func(n *trailNode) error { return n.layout.BeginCopy("t", "b") }, future, false},
+		"a boot":             {func(n *trailNode) error { return n.BeforeLaunch(platform.Turn{}, false, false, false) }, future, false},
+		"a damaged note": {func(n *trailNode) error {
+			n.trail.Store(nil)
+			return os.Truncate(n.trailPath(), 40)
+		}, future, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newTrailNode(t)
+			must.OK(t, c.before(n))
+			n.restart(t, c.lease)
+			if got := n.offers(t); got != c.offers {
+				t.Errorf("a trail is offered: %v", got)
+			}
+			if _, err := os.Stat(n.trailPath()); (err == nil) != c.offers {
+				t.Errorf("the trail's file: %v", err)
+			}
+		})
+	}
+}
+
+// TestTrailAfterTheVM: once the VM has ended, the lease no longer covers a write, even one that keeps the mtime.
+func TestTrailAfterTheVM(t *testing.T) {
+	n := newTrailNode(t)
+	n.Left()
+	if !n.offers(t) {
+		t.Fatal("no trail is offered")
+	}
+	st, err := os.Stat(n.image)
+	must.OK(t, err)
+	for left := n.lastChange(); n.lastChange() == left; time.Sleep(time.Millisecond) { // the kernel's clock is coarse
+		must.OK(t, errors.Join(os.WriteFile(n.image, []byte(strings.Repeat("else", 1<<18)), 0o600), os.Chtimes(n.image, st.ModTime(), st.ModTime())))
+	}
+	if n.offers(t) {
+		t.Error("a changed image has a trail")
+	}
+}
+
+func TestNoRoundAfterAFaultOrTheSession(t *testing.T) {
+	for name, end := range map[string]func(*trailNode){
+		"fault": func(n *trailNode) { n.distrustImages() },
+		"cut":   func(n *trailNode) { n.session.Cut(); n.removeTrail() },
+	} {
+		n := newTrailNode(t)
+		end(n)
+		if err := n.saveRound(n.session, 2, true, n.images()); err == nil || n.trail.Load() != nil {
+			t.Errorf("%s: a round is noted: %v", name, err)
+		}
+	}
+}
+
+// TestDamageAfterAMove: if the comparison that follows a move finds damage, the images that the guest
+// came from may be the good ones, so a repair keeps them.
+func TestDamageAfterAMove(t *testing.T) {
+	n := newTrailNode(t)
+	differ := &api.DisksVerified{Primary: "a", Secondary: "b", Differs: 64 << 10}
+	n.copiedChanges("b", true)
+	if !n.known().Owed {
+		t.Error("no comparison follows")
+	}
+	n.verified(differ)
+	if keeps, _ := n.Keeps("b"); !keeps || n.known().Owed || !strings.Contains(n.Status().Damaged, "node a may be the damaged ones") {
+		t.Errorf("keeps %v, %+v", keeps, n.known())
+	}
+	n.verified(&api.DisksVerified{Primary: "a", Secondary: "b", Equal: true})
+	n.verified(differ)
+	if keeps, _ := n.Keeps("b"); keeps {
+		t.Error("images are kept that were equal after the move")
+	}
+}
