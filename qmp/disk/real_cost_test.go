@@ -2,6 +2,7 @@ package disk
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -35,6 +36,7 @@ func BenchmarkRealWrite(b *testing.B) {
 				step, length int64
 			}{{"again-4k", 0, 4 << 10}, {"near-4k", 64 << 10, 4 << 10}, {"new-4k", 2 << 20, 4 << 10}, {"sequential-1M", 1 << 20, 1 << 20}} {
 				b.Run(c.name, func(b *testing.B) {
+					var took []time.Duration
 					for at := int64(testSize); b.Loop(); at += c.step {
 						if at >= testSize {
 							b.StopTimer()
@@ -46,15 +48,28 @@ func BenchmarkRealWrite(b *testing.B) {
 							b.StartTimer()
 						}
 						line := fmt.Sprintf(`qemu-io -d %s/virtio-backend "write -q %d %d"`, devicePath(0), at, c.length)
+						began := time.Now()
 						must.OK(b, q.Run(ctx, "human-monitor-command", obj{"command-line": line}, nil))
+						took = append(took, time.Since(began))
 					}
+					reportFastest(b, took)
 				})
 			}
 			b.Run("checkpoint", func(b *testing.B) {
+				var took []time.Duration
 				for b.Loop() {
+					began := time.Now()
 					x.checkpoint()
+					took = append(took, time.Since(began))
 				}
+				reportFastest(b, took)
 			})
 		})
 	}
+}
+
+// reportFastest reports the tenth percentile, which other work on the machine changes least.
+func reportFastest(b *testing.B, took []time.Duration) {
+	slices.Sort(took)
+	b.ReportMetric(float64(took[len(took)/10].Microseconds()), "p10-µs")
 }
