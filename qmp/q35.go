@@ -5,18 +5,57 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 )
+
+// The firmware of machine q35 gives the chipset's registers (RCRB) a place in memory, at each boot.
+// QEMU maps them there each time it loads the state of such a guest, and aborts if they are mapped
+// already (ich9_lpc_post_load). QEMU 11.1 resets the secondary before each load, which unmaps them.
+const rcrbPath = "/machine/acpi-device/lpc-rcrb-mmio[0]"
+
+// unmapTimeout bounds the port accesses of [VM.BeforeLoad], for which a takeover waits.
+const unmapTimeout = 2 * time.Second
+
+// abortsAtLoad reports whether this VM cannot load a checkpoint while its RCRB is mapped.
+func (v *VM) abortsAtLoad(ctx context.Context) (bool, error) {
+	if !v.Version().Less(11, 1, 0) {
+		return false, nil
+	}
+	kind, err := v.MachineType(ctx)
+	return strings.Contains(kind, "q35"), err
+}
+
+// BeforeLoad returns what a secondary has to do in each checkpoint, after its guest has stopped and
+// before the state arrives; nil for nothing. With it a guest of q35 stays protected when it reboots.
+func (v *VM) BeforeLoad(ctx context.Context) (func(context.Context) error, error) {
+	if aborts, err := v.abortsAtLoad(ctx); err != nil || !aborts {
+		return nil, err
+	}
+	return func(ctx context.Context) error {
+		var mappedIn string
+		err := v.mon.Run(ctx, "qom-get", map[string]string{"path": rcrbPath, "property": "container"}, &mappedIn)
+		if err == nil && mappedIn != "" {
+			// Not broken off: this guest may take over, and needs its port as it has left it.
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), unmapTimeout)
+			defer cancel()
+			err = v.unmapRCRB(ctx)
+		}
+		if err != nil {
+			return fmt.Errorf("prepare machine q35 for a checkpoint: %w", err)
+		}
+		return nil
+	}, nil
+}
 
 // MakeCopyable prepares a guest with machine q35 for [VM.StartColo]. Others can be copied as they are.
 //
-// The firmware gives the chipset's registers (RCRB) a place in memory. QEMU maps them there each time it loads the state of such a guest, and
-// aborts if they are mapped already: a secondary would end at its first checkpoint. So the guest loses this place, until it is reset. Systems
-// use it when they start, for the chipset's own watchdog and for interrupts, and both keep their settings.
+// The guest loses the place of its RCRB, until it is reset. That saves the secondary the work of
+// [VM.BeforeLoad], which one of an earlier release does not do. Systems use the RCRB when they start,
+// for the chipset's own watchdog and for interrupts, and both keep their settings.
 //
 // The guest is paused meanwhile, because it may be using the same two ports; pausing is called right before.
 func (v *VM) MakeCopyable(ctx context.Context, pausing func()) error {
-	kind, err := v.MachineType(ctx)
-	if err != nil || !strings.Contains(kind, "q35") {
+	if aborts, err := v.abortsAtLoad(ctx); err != nil || !aborts {
 		return err
 	}
 	if st, err := v.QueryStatus(ctx); err != nil || !st.Running {
@@ -26,7 +65,8 @@ func (v *VM) MakeCopyable(ctx context.Context, pausing func()) error {
 		return err
 	}
 	pausing()
-	if err = v.Stop(ctx); err == nil {
+	err := v.Stop(ctx)
+	if err == nil {
 		err = v.unmapRCRB(ctx)
 	}
 	if goes := v.goOn(context.WithoutCancel(ctx)); goes != nil { // the next colod tries it again

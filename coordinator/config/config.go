@@ -162,7 +162,7 @@ type Network struct {
 type VM struct {
 	QEMU      string            `yaml:"qemu" default:"qemu-system-x86_64" doc:"QEMU binary; a bare name is searched in PATH."`
 	Accel     string            `yaml:"accel" default:"auto" enum:"auto,kvm,tcg" doc:"Accelerator; auto takes KVM where it works."`
-	Machine   string            `yaml:"machine" default:"pc" doc:"QEMU machine type; a versioned one lets nodes with different QEMU builds form a pair. With q35, each reboot of the guest ends its protection until colod has copied it to the other node again."`
+	Machine   string            `yaml:"machine" default:"pc" doc:"QEMU machine type; a versioned one lets nodes with different QEMU builds form a pair."`
 	CPU       string            `yaml:"cpu" default:"qemu64" doc:"QEMU CPU model; must exist on both hosts, so not 'host' unless they are alike. Systems built for x86-64-v2 need Nehalem, Westmere or a newer one; colod import chooses the best of these that both hosts have. With KVM, no guest gets tsc-deadline and invtsc: its timers would be late after a takeover."`
 	SMP       int               `yaml:"smp" default:"1" min:"1" max:"255" doc:"Number of virtual CPUs."`
 	Memory    Size              `yaml:"memory" required:"true" example:"256M" doc:"The guest's memory. Each node needs twice as much, plus 256 MiB."`

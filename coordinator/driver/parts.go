@@ -50,6 +50,7 @@ func (d *Driver) openParts(o Options) pair.Start {
 	d.Sessions.storage, d.Sessions.cards = d.disks.Disks, len(d.cfg.Cards())
 	d.Sessions.streams = session.Streams{
 		Pair: d.cfg, Dir: d.dir, Platform: d.platform, Identity: o.Identity, Network: o.Network, Relayed: d.stats.Relayed, Log: d.log,
+		BeforeLoad: d.beforeLoad,
 	}
 	var start pair.Start
 	d.notes, start = notes.Open(notes.Options{

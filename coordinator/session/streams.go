@@ -52,6 +52,9 @@ type Streams struct {
 	Network  Network
 	Relayed  func(relay.Checkpoint) // is told of each checkpoint that was sent
 	Log      zerolog.Logger
+
+	// BeforeLoad, if set, returns what the secondary's VM needs in each checkpoint; see [relay.Options].
+	BeforeLoad func(context.Context) (func(context.Context) error, error)
 }
 
 // Stream is a connection that another node has made, with its greeting.
@@ -208,6 +211,12 @@ func (o *Streams) AcceptState(ctx context.Context, s *Session, in *Stream) error
 	opt := o.options(s)
 	if m := s.copyMemory.Load(); m != nil {
 		opt.CopyMemory = m
+	}
+	if o.BeforeLoad != nil {
+		var err error
+		if opt.BeforeLoad, err = o.BeforeLoad(ctx); err != nil {
+			return err
+		}
 	}
 	r, err := o.Platform.SecondaryRelay(ctx, in.Conn, s.Sock(o.Dir), opt)
 	if err != nil {

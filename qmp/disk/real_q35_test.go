@@ -1,9 +1,11 @@
 package disk
 
 import (
+	"math/rand/v2"
 	"testing"
 	"time"
 
+	"colod/internal/long"
 	"colod/internal/must"
 )
 
@@ -21,7 +23,7 @@ func TestRealQ35(t *testing.T) {
 	for range 2 {
 		paused := 0
 		must.OK(t, p.vm.MakeCopyable(testContext(t, time.Minute), func() { paused++ }))
-		if paused != 1 {
+		if paused != 1 && p.vm.Version().Less(11, 1, 0) {
 			t.Errorf("%s: the guest was paused %d times", p.name, paused)
 		}
 		x := protect(t, p, s)
@@ -34,6 +36,47 @@ func TestRealQ35(t *testing.T) {
 		x.committed()
 		s.goesOn()
 		must.OK(t, s.vm.SystemReset(testContext(t, time.Minute))) // its firmware maps the registers again
+		s.goesOn()
+		p, s = s, p
+	}
+}
+
+// TestRealQ35Reboot: the pair lives through reboots of both guests, with checkpoints at all stages of
+// the firmware. Then the primary is lost during a reset that races with a checkpoint, and the
+// secondary goes on, from before the reset or from after it.
+func TestRealQ35Reboot(t *testing.T) {
+	p, s := newHost(t, "a", Raw), newHost(t, "b", Raw)
+	p.machine, s.machine = "q35", "q35"
+	p.makeImages()
+	p.boots("testdata/bios.s")
+	p.launch(false)
+	p.goesOn()
+	for range long.Or(2, 30) {
+		ctx := testContext(t, 2*time.Minute)
+		must.OK(t, p.vm.MakeCopyable(ctx, func() {}))
+		x := protect(t, p, s)
+		must.OK(t, p.vm.SystemReset(ctx))
+		must.OK(t, s.vm.SystemReset(ctx)) // as when the guest reboots itself, in lockstep
+		for range 10 {
+			x.checkpoint()
+			time.Sleep(20 * time.Millisecond)
+		}
+		p.goesOn()
+		var pauses time.Duration
+		for range 3 { // the firmware has mapped the registers by now
+			began := time.Now()
+			x.checkpoint()
+			pauses += time.Since(began)
+		}
+		t.Logf("a checkpoint takes %v", pauses/3)
+
+		must.OK(t, p.vm.TriggerCheckpoint(ctx))
+		time.Sleep(rand.N(pauses / 3))
+		must.OK(t, p.vm.SystemReset(ctx))
+		time.Sleep(rand.N(pauses / 3))
+		p.end()
+		x.takeOver()
+		x.committed()
 		s.goesOn()
 		p, s = s, p
 	}

@@ -332,8 +332,9 @@ func (x *protection) copyGuest() {
 	in := filepath.Join(x.s.vm.RunDir(), "mem-"+x.session)
 	out := filepath.Join(x.p.vm.RunDir(), "mem-"+x.session)
 	must.OK(t, x.s.vm.PrepareSecondary(ctx, in))
-	var err error
-	if x.rs, err = relay.NewSecondary(ctx, b, in, relay.Options{}); err != nil {
+	beforeLoad, err := x.s.vm.BeforeLoad(ctx)
+	must.OK(t, err)
+	if x.rs, err = relay.NewSecondary(ctx, b, in, relay.Options{BeforeLoad: beforeLoad}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(x.rs.Cut)

@@ -278,6 +278,9 @@ func (r *Relay) pumpBack(to io.Writer, from io.Reader) error {
 		if n > 0 {
 			r.track.sawBack(time.Now(), buf[:n], r.opt.OnCheckpoint)
 			if broken == nil {
+				broken = r.prepareLoad()
+			}
+			if broken == nil {
 				if _, broken = to.Write(buf[:n]); broken != nil {
 					r.group.End(fmt.Errorf("back: %w", broken)) // QEMU's end is shut down by this: the reading ends
 				}

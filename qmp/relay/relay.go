@@ -42,6 +42,9 @@ type Options struct {
 	ReadsOffers func() bool
 	// CopyMemory, on the secondary's side, is its VM's memory before anything was loaded into it. The caller closes it after the relay's end.
 	CopyMemory CopyMemory
+	// BeforeLoad, if set, is called by the secondary's relay in each checkpoint when its guest has stopped.
+	// The primary's guest still runs, and is stopped after it has returned. An error ends the relay.
+	BeforeLoad func(context.Context) error
 	// manners, in tests, is how the checkpoints are sent in turns, whatever is shorter.
 	manners []manner
 	// OnEnd, if set, is called once when the relay has ended, with the reason.

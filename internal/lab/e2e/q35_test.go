@@ -6,7 +6,7 @@ import (
 	"colod/internal/lab"
 )
 
-// TestQ35: a guest has the machine that most VMs of libvirt have. It loses its VM under use, is rebooted while it is protected, and loses its
+// TestQ35: a guest has the machine that most VMs of libvirt have. It loses its VM under use, stays protected through a reboot, and loses its
 // VM again.
 func TestQ35(t *testing.T) {
 	beside(t)
@@ -22,6 +22,7 @@ func TestQ35(t *testing.T) {
 		if round == n-1 {
 			break
 		}
+		protected := status(t, l)
 		if err := l.Operate(t.Context(), now.Speaker, "vm", "reboot", now.Pair); err != nil {
 			t.Fatal(err)
 		}
@@ -29,5 +30,8 @@ func TestQ35(t *testing.T) {
 			t.Fatalf("after the reboot: %v\n%s", err, l.Logs(60))
 		}
 		again(t, l)
+		if after := status(t, l); after.Generation != protected.Generation {
+			t.Errorf("the reboot has ended the protection: generation %d, then %d\n%s", protected.Generation, after.Generation, l.Logs(60))
+		}
 	}
 }
