@@ -3,6 +3,7 @@ package doctor
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -26,6 +27,22 @@ type proofVM struct {
 	role   string
 	dir    string
 	layout *disk.Layout
+	drive  string // the block node that a guest's device would be on
+}
+
+// Run is the VM's monitor for package disk, which moves the guest's device between block nodes. This
+// machine has no bus for a device, so the node is only noted.
+func (v *proofVM) Run(ctx context.Context, command string, args, result any) error {
+	var qom struct{ Property, Value string }
+	if text, err := json.Marshal(args); err == nil && json.Unmarshal(text, &qom) == nil && qom.Property == "drive" {
+		if node, ok := result.(*string); ok {
+			*node = v.drive
+		} else {
+			v.drive = qom.Value
+		}
+		return nil
+	}
+	return v.Monitor().Run(ctx, command, args, result)
 }
 
 // proveCOLO takes two QEMUs through the life of a pair, with the daemon's procedures: the first
@@ -57,7 +74,7 @@ func proveCOLO(ctx context.Context, binary string, withDisk bool) error {
 }
 
 func (v *proofVM) launch(ctx context.Context, binary, sockets string, withDisk, incoming bool) (stop func(), err error) {
-	v.layout = &disk.Layout{Dir: v.dir}
+	v.layout, v.drive = &disk.Layout{Dir: v.dir}, disk.Name(0)
 	if err := os.Mkdir(v.dir, 0o700); err != nil {
 		return nil, err
 	}
@@ -98,10 +115,10 @@ func protect(ctx context.Context, primary, secondary *proofVM) error {
 	if err := primary.write(ctx, beforeCopy); err != nil {
 		return err
 	}
-	if err := secondary.layout.Export(ctx, secondary.Monitor(), nbd); err != nil {
+	if err := secondary.layout.Export(ctx, secondary, nbd); err != nil {
 		return err
 	}
-	if _, err := primary.layout.Start(ctx, primary.Monitor(), disk.Sync{Sock: nbd, Session: "proof"}); err != nil {
+	if _, err := primary.layout.Start(ctx, primary, disk.Sync{Sock: nbd, Session: "proof"}); err != nil {
 		return err
 	}
 	if err := secondary.PrepareSecondary(ctx, state); err != nil {
@@ -129,17 +146,17 @@ func takeOver(ctx context.Context, primary, secondary *proofVM) error {
 	if err := primary.Kill(ctx); err != nil {
 		return err
 	}
-	layout, monitor := secondary.layout, secondary.Monitor()
-	if err := layout.StopExport(ctx, monitor); err != nil {
+	layout := secondary.layout
+	if err := layout.StopExport(ctx, secondary); err != nil {
 		return err
 	}
-	if err := layout.Flush(ctx, monitor); err != nil {
+	if err := layout.Flush(ctx, secondary); err != nil {
 		return err
 	}
 	if _, err := secondary.LostHeartbeat(ctx); err != nil || layout.Empty() {
 		return err
 	}
-	if err := layout.AwaitCommit(ctx, monitor); err != nil {
+	if err := layout.AwaitCommit(ctx, secondary); err != nil {
 		return err
 	}
 	image, err := os.ReadFile(layout.Disks[0].Path)
@@ -161,7 +178,7 @@ func (v *proofVM) write(ctx context.Context, block int) error {
 	if v.layout.Empty() {
 		return nil
 	}
-	line := fmt.Sprintf(`qemu-io %s "write -q -P %d %d %d"`, disk.Name(0), block, block*proofBlock, proofBlock)
+	line := fmt.Sprintf(`qemu-io %s "write -q -P %d %d %d"`, v.drive, block, block*proofBlock, proofBlock)
 	var complaint string
 	if err := v.Monitor().Run(ctx, "human-monitor-command", map[string]string{"command-line": line}, &complaint); err != nil {
 		return fmt.Errorf("write to the disk of the %s: %w", v.role, err)

@@ -32,7 +32,8 @@ func TestRightsOfTheService(t *testing.T) {
 		want = append(want, c.name)
 	}
 	given := regexp.MustCompile(`(?m)^CapabilityBoundingSet=(.*)$`).FindSubmatch(unit)
-	if given == nil || !slices.Equal(strings.Fields(string(given[1])), want) {
+	const optional = "CAP_SYS_NICE" // colod works without it, with slower takeovers of large guests
+	if given == nil || !slices.Equal(strings.Fields(string(given[1])), append(slices.Clone(want), optional)) {
 		t.Fatalf("the unit gives %q, doctor wants %q", given, want)
 	}
 	if ambient := "\nAmbientCapabilities=" + string(given[1]) + "\n"; !strings.Contains(string(unit), ambient) {
@@ -40,6 +41,10 @@ func TestRightsOfTheService(t *testing.T) {
 	}
 	if words := "the capabilities " + strings.Join(want, " and "); !strings.Contains(string(page), words) {
 		t.Errorf("docs/install.md does not say %q", words)
+	}
+
+	if !strings.Contains(string(page), optional) {
+		t.Errorf("docs/install.md does not name %s", optional)
 	}
 
 	set := "-all"
