@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,7 +43,7 @@ func TestPowerCuts(t *testing.T) {
 
 // spoilImages changes the primary's image while both hosts are off. The other image is never lost.
 func spoilImages(t *testing.T, l *lab.Lab, w *writer) {
-	older := readFile(l.DiskImage(status(t, l).Speaker))
+	older := "" // taken while the hosts are off: a copy of an image in use is torn
 	overwrite := func(at int64, data string) func(string) error {
 		return func(path string) error {
 			f, err := os.OpenFile(path, os.O_WRONLY, 0)
@@ -62,13 +63,14 @@ func spoilImages(t *testing.T, l *lab.Lab, w *writer) {
 		{"changed in part", overwrite(31<<20, "damage"), false},
 		{"shortened", func(p string) error { return os.Truncate(p, 16<<20) }, true},
 		{"missing", os.Remove, true},
-		{"an older copy", overwrite(0, older), false},
+		{"an older copy", func(p string) error { return overwrite(0, older)(p) }, false},
 	}
 	for _, c := range cases[:rounds(2, len(cases))] {
 		st := awaitRoles(t, l, "", "")
 		must.OK(t, w.await(t, 3*time.Minute))
 		cutPower(t, l, nil, st.Speaker, st.Standby)
 		good := readFile(l.DiskImage(st.Standby))
+		older = cmp.Or(older, good)
 		must.OK(t, c.spoil(l.DiskImage(st.Speaker)))
 		w.reconnect(c.name == "an older copy")
 		fault(t, l, lab.Heal, "")
