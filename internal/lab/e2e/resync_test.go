@@ -60,30 +60,36 @@ func TestResync(t *testing.T) {
 		}
 		fault(t, l, lab.Heal, "")
 	}
+	type amount int
+	const (
+		changes amount = iota
+		all
+		either // both nodes claim the guest, and the loser has written its images without a record
+	)
 	cases := []struct {
 		name  string
-		whole bool
+		reads amount
 		lose  func(primary, secondary string)
 	}{
-		{"switchover", false, func(p, _ string) {
+		{"switchover", changes, func(p, _ string) {
 			if out, errs, err := colod(t, "switchover", "--socket", l.Socket(p)); err != nil {
 				t.Fatalf("switchover: %v: %s%s", err, out, errs)
 			}
 		}},
-		{"primary's power", false, func(p, _ string) { powerCut(p) }},
-		{"power of both", false, func(p, s string) {
+		{"primary's power", changes, func(p, _ string) { powerCut(p) }},
+		{"power of both", changes, func(p, s string) {
 			writeImage(t, l.MoreImage(s, 0), 0, nil) // so that the two lose different writes
 			powerCut(p, s)
 		}},
-		{"image changed while its host is off", true, func(p, _ string) {
+		{"image changed while its host is off", all, func(p, _ string) {
 			fault(t, l, lab.CutPower, p)
 			writeImage(t, l.MoreImage(p, 0), 101<<20+12345, []byte("damage"))
 			time.Sleep(3 * time.Second)
 			fault(t, l, lab.Heal, "")
 		}},
-		{"secondary's power", false, func(_, s string) { powerCut(s) }},
-		{"primary's colod", false, func(p, _ string) { fault(t, l, lab.KillColod, p) }},
-		{"primary's VM", false, func(p, _ string) { fault(t, l, lab.KillVM, p) }},
+		{"secondary's power", changes, func(_, s string) { powerCut(s) }},
+		{"primary's colod", either, func(p, _ string) { fault(t, l, lab.KillColod, p) }},
+		{"primary's VM", changes, func(p, _ string) { fault(t, l, lab.KillVM, p) }},
 	}
 	for i := range rounds(len(cases), 10*len(cases)) {
 		c, before := cases[i%len(cases)], status(t, l)
@@ -101,7 +107,7 @@ func TestResync(t *testing.T) {
 			now = awaitRoles(t, l, "", "")
 		}
 		copied := now.Disks.Copied
-		if now.Generation == before.Generation || copied == nil || c.whole != (copied.Read > data/2) {
+		if now.Generation == before.Generation || copied == nil || c.reads != either && (c.reads == all) != (copied.Read > data/2) {
 			t.Errorf("%s: the disks were copied like this: %+v\n%s", c.name, copied, l.Logs(25))
 		}
 		t.Logf("%s: the guest runs on %s: %+v", c.name, now.Speaker, copied)
