@@ -1,0 +1,122 @@
+#!/bin/bash
+# The loss of a whole site, on hosts of deploy/test/hosts.sh, with the commands of docs/operations.md. The nightly timer backs up a UEFI
+# guest. Both hosts and the witness are destroyed, new ones are set up, and colod restore has to bring the same VM back.
+#
+#   deploy/test/restore.sh BINARY
+#
+# COLOD_DEB=PATH is taken instead of a package of BINARY.
+set -euo pipefail
+here=$(cd "$(dirname "$0")" && pwd)
+binary=$(realpath "${1:?usage: restore.sh BINARY}")
+# shellcheck source-path=SCRIPTDIR source=hosts.sh
+source "$here/hosts.sh"
+# shellcheck source-path=SCRIPTDIR source=guest.sh
+source "$here/guest.sh"
+trap hosts_finish EXIT
+
+mac=52:54:00:c0:ff:ee
+run() { on "$1" sh -euc "cd; $2" </dev/null >"$HOSTS_DIR/$1.log" 2>&1 || { cat "$HOSTS_DIR/$1.log" >&2; die "$2"; }; } # HOST COMMANDS
+# typed HEADING runs the commands below a heading of the manual on host a. The question of colod restore gets its answer.
+typed() {
+	[[ -n $(hosts_typed operations.md "$1") ]] || die "operations.md has no commands below $1"
+	run a "$(hosts_typed operations.md "$1" | sed '/^colod restore/s/^/echo web1 | /')"
+	sed 's/^/   a: /' "$HOSTS_DIR/a.log"
+}
+redis() { client timeout 10 redis-cli -h 192.0.2.10 "$@"; }
+# shellcheck disable=SC2317 # called by hosts_wait
+protected() { on b colod status web1 --json | grep -q '"state": *"protected"'; }
+set_up() {
+	run a 'colod setup --ssh b --witness-ssh m'
+	for n in a b; do
+		on "$n" ln -s /srv/shared/nas /mnt/nas
+		cp "$HOSTS_DIR"/{vmlinuz,initrd.img} "$HOSTS_DIR/$n/root/usr/share/" # this guest has no boot loader
+		[[ $guest_accel == tcg ]] || continue
+		cp "$HOSTS_DIR/tcg-shim.so" "$HOSTS_DIR/$n/root/usr/lib/"
+		run "$n" 'sed -i "s|^spare: {|&env: {LD_PRELOAD: /usr/lib/tcg-shim.so}, |" /etc/colod/colod.yaml; systemctl restart colod'
+	done
+	hosts_wait 60 "the hosts are not connected" guest_linked a
+}
+# machine prints what the guest is made of.
+# shellcheck disable=SC2016 # for sed
+machine() { on "$1" sed -n '/^  - name: "\?web1/,$p' /etc/colod/colod.yaml | tr -d '"' | grep -E '^ *(mac|memory|smp|firmware|append|size):' | sort; }
+
+step "three hosts"
+hosts_up a b m
+deb=$(hosts_deb 1.0.0)
+guest_find
+mkdir "$HOSTS_DIR/shared/nas"
+hosts_ssh a b m
+run m 'apt-get -q update && apt-get -q -y --no-install-recommends install etcd-server' &
+waits=($!)
+for n in a b; do
+	run "$n" "apt-get -q update && apt-get -q -y --no-install-recommends install qemu-system-x86 qemu-utils /srv/shared/${deb##*/}" &
+	waits+=($!)
+	install -D -m 644 -t "$HOSTS_DIR/$n/root/usr/share/OVMF" /usr/share/OVMF/OVMF_{CODE,VARS}_4M.fd
+done
+for pid in "${waits[@]}"; do wait "$pid"; done
+install -m 755 "$binary" "$HOSTS_DIR/m/root/usr/bin/colod"
+for n in a b m; do cp -a "$HOSTS_DIR/$n/up" "$HOSTS_DIR/$n/new"; done # a host as it is after the installation
+
+step "a guest with data"
+set_up
+cat >"$HOSTS_DIR/shared/web1.yaml" <<END
+  - name: web1
+    nodes: [{name: a, address: "198.51.100.1:7420"}, {name: b, address: "198.51.100.2:7420"}]
+    network:
+      bridge: br0
+      tap: web
+      mac: "$mac"
+    hold: {min: 200ms, max: 1s}
+    disks:
+      - path: /var/lib/colod-images/old.img
+        format: raw
+        size: 64M
+$(GUEST_DISK=64M GUEST_MEMORY=512M guest_pair web1 192.0.2.10 2001:db8::10 web "$mac" |
+	sed -n '/^    vm:/,$ {/ smp:/d; s|/var/lib/colod-images/tcg|/usr/lib/tcg|; s|/var/lib/colod-images|/usr/share|; p}')
+      firmware: uefi
+      nvram: /var/lib/colod-images/old.fd
+END
+images=$HOSTS_DIR/a/root/var/lib/colod-images
+mkfs.ext4 -q "$images/old.img" 64M >/dev/null
+cp /usr/share/OVMF/OVMF_VARS_4M.fd "$images/old.fd"
+printf 'of this guest' | dd of="$images/old.fd" bs=1 seek=$((0x40010)) conv=notrunc status=none # the firmware does not use this block
+run a 'chown colod: /var/lib/colod-images/old.*'
+for n in a b; do run "$n" 'colod config add /srv/shared/web1.yaml'; done
+run b 'systemctl stop colod' # an emulated guest boots much faster while nobody copies it
+run a 'systemctl restart colod'
+hosts_wait 180 "the guest does not answer" redis ping >/dev/null
+run b 'systemctl start colod'
+[[ $(redis set secret 4711) == OK && $(redis save) == OK ]] || die "the guest does not take the data"
+hosts_wait 120 "the guest is not protected" protected
+machine a >"$HOSTS_DIR/machine"
+
+step "the nightly backup"
+typed "### Nightly backups"
+on a systemctl is-active -q colod-backup@mnt-nas-colod.timer || die "the timer does not run"
+run a 'systemctl start colod-backup@mnt-nas-colod'
+on a colod status | grep 'last regular backup' || die "$(on a colod status)"
+
+step "all three machines are destroyed"
+for n in a b m; do
+	hosts_kill "$n"
+	rm -rf "$HOSTS_DIR/$n"/{up,work}
+	mv "$HOSTS_DIR/$n/new" "$HOSTS_DIR/$n/up"
+	mkdir "$HOSTS_DIR/$n/work"
+	for device in web webup; do ip -n "$HOSTS_ID-$n" link del "$device" 2>/dev/null || true; done
+done
+for n in a b m; do hosts_start "$n"; done
+for n in a b m; do hosts_booted "$n"; done
+client ip neigh flush all
+set_up
+
+step "the restore"
+typed "### Restore on new hosts"
+hosts_wait 180 "the restored guest does not answer" redis ping >/dev/null
+[[ $(redis get secret) == 4711 ]] || die "the guest has lost its data"
+client ip neigh show 192.0.2.10 | grep "$mac" || die "the guest has another MAC address"
+hosts_wait 120 "the restored guest is not protected" protected
+for n in a b; do
+	machine "$n" | diff "$HOSTS_DIR/machine" - >&2 || die "on $n the guest is another machine"
+	hosts_wait 30 "on $n the guest has other UEFI variables" on "$n" grep -q 'of this guest' /var/lib/colod-images/web1-vars.fd
+done
+step "done"
