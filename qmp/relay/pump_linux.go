@@ -181,20 +181,6 @@ func unsent(c net.Conn) (n uint64) {
 	return n
 }
 
-// mostUnsent is how much may wait in a TCP socket for its turn on the network: 4 ms at 1 Gbit/s. Linux would let that grow to 4 MiB.
-const mostUnsent = 512 << 10
-
-// limitUnsent keeps the queue of a TCP connection short, so that QEMU does not take for sent what a paused guest would still wait for.
-func limitUnsent(c net.Conn) {
-	if t, ok := netconn.Bottom(c).(*net.TCPConn); ok {
-		if raw, err := t.SyscallConn(); err == nil {
-			_ = raw.Control(func(fd uintptr) {
-				_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, mostUnsent)
-			})
-		}
-	}
-}
-
 // spliceOnce waits in the runtime's poller, by wait, until op does not say "try again".
 func spliceOnce(wait func(func(uintptr) bool) error, op func(fd int) (int64, error)) (n int64, err error) {
 	werr := wait(func(fd uintptr) bool {

@@ -117,7 +117,11 @@ func NewSecondary(ctx context.Context, conn net.Conn, sock string, opt Options) 
 		return nil, fmt.Errorf("connect to QEMU's state socket: %w", err)
 	}
 	r := newRelay(opt)
-	r.qemu, r.whenCopied = u, func() { netconn.Widen(u) }
+	widenWindow := limitUnread(conn)
+	r.qemu, r.whenCopied = u, func() {
+		netconn.Widen(u)
+		widenWindow()
+	}
 	if opt.Key != nil {
 		r.answerer = &answerWriter{to: conn}
 	}
