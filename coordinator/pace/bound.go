@@ -17,6 +17,12 @@ const (
 	// assumedPerByte, in nanoseconds, is the cost of memory of which nothing is known: that of 1 Gbit/s.
 	assumedPerByte = 8.5
 
+	// New memory costs several times more as soon as the secondary's guest lags and lacks the pages. So a
+	// checkpoint must also fit into partWorst of the longest pause at the highest cost per byte of the
+	// last worstMemory checkpoints or so.
+	partWorst   = 0.8
+	worstMemory = 64
+
 	// leastRunPart: between two checkpoints, the guest runs for at least this part of the longest pause.
 	leastRunPart = 20
 	// mostGrowth is the factor by which the interval grows at most in one step.
@@ -30,6 +36,7 @@ type pauseBound struct {
 
 	fixed     time.Duration // of a checkpoint that carries next to nothing
 	perByte   float64       // nanoseconds
+	worst     float64       // the same, the highest lately
 	rewritten float64       // share of the changed memory that the guest had changed shortly before, too
 	interval  time.Duration // 0: any
 }
@@ -57,6 +64,7 @@ func (b *pauseBound) learnCost(changed float64, cost time.Duration) {
 		// Bad news counts at once, and good news by halves.
 		seen := max(float64(cost-b.fixed)/changed, whole/4)
 		b.perByte = max(seen, (b.perByte+seen)/2)
+		b.worst = max(seen, b.worst+(seen-b.worst)/worstMemory)
 		return
 	}
 	seen := max(cost-time.Duration(changed*min(b.perByte, assumedPerByte)), 0)
@@ -67,11 +75,15 @@ func (b *pauseBound) learnCost(changed float64, cost time.Duration) {
 	b.fixed += (min(seen, 2*b.fixed+b.longest/10) - b.fixed) / 4
 	// The next load may be one whose pages the secondary lacks.
 	b.perByte = min(max(b.perByte, (b.perByte+assumedPerByte)/2), whole)
+	b.worst = b.perByte + max(b.worst-b.perByte, 0)*(1-1.0/worstMemory)
 }
 
 // allowedBytes is the changed memory with which a checkpoint takes this part of the longest pause.
 func (b *pauseBound) allowedBytes(part float64) float64 {
 	// If the fixed cost alone is too long, rare checkpoints are the best that can be done.
-	spare := max(part*float64(b.longest)-float64(b.fixed), float64(b.fixed))
-	return max(spare/max(b.perByte, 0.01), leastAllowed)
+	fit := func(part, perByte float64) float64 {
+		return max(part*float64(b.longest)-float64(b.fixed), float64(b.fixed)) / max(perByte, 0.01)
+	}
+	worst := b.perByte + max(b.worst-b.perByte, 0)*(1-b.rewritten)
+	return max(min(fit(part, b.perByte), fit(partWorst, worst)), leastAllowed)
 }

@@ -86,6 +86,21 @@ func TestPauseIsBounded(t *testing.T) {
 	}
 }
 
+// TestSecondaryThatLagsNowAndThen: checkpoints that are cheap as a rule stay within the bound when all their
+// pages suddenly have to be sent.
+func TestSecondaryThatLagsNowAndThen(t *testing.T) {
+	c, s := New(defaults), site{fixed: 6 * ms, wire: 112 * mib}
+	s.simulate(c, time.Minute)
+	lagging, twin := s, s
+	lagging.rate, twin.rate, twin.wire = 50*mib, 50*mib, 700*mib
+	for range 10 {
+		twin.simulate(c, 2*time.Second)
+		if o := lagging.simulate(c, ms); o.longest > maxPause {
+			t.Fatalf("%+v", o)
+		}
+	}
+}
+
 // TestRewritingGuestIsLeftAlone: more checkpoints do not help a guest that changes the same memory again and
 // again. It gets none while its pauses are well within the bound, and is slowed only beyond it.
 func TestRewritingGuestIsLeftAlone(t *testing.T) {
