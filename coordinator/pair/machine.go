@@ -295,6 +295,7 @@ func (m *Machine) dispatch(ev Event) {
 // events that belong to something older. It reports whether the state is to
 // see the event.
 func (m *Machine) common(ev Event) bool {
+	m.dropWithdrawnOffer(ev)
 	switch ev := ev.(type) {
 	case Start:
 		m.boot, m.heir.gen = ev.Boot, ev.Heir

@@ -91,6 +91,26 @@ func (m *Machine) offered(from string, p Prepare) {
 	}
 }
 
+// dropWithdrawnOffer forgets the request that waits, if ev shows that its sender has given the session up
+// or is lost. A sender that still wants a secondary asks again.
+func (m *Machine) dropWithdrawnOffer(ev Event) {
+	withdrawn := false
+	switch ev := ev.(type) {
+	case PeerDown:
+		withdrawn = ev.Peer == m.offer.from
+	case Received:
+		switch msg := ev.Msg.(type) {
+		case Abort:
+			withdrawn = ev.From == m.offer.from && msg.Session == m.offer.msg.Session
+		case Status:
+			withdrawn = ev.From == m.offer.from && msg.Session != m.offer.msg.Session
+		}
+	}
+	if withdrawn {
+		m.offer = offer{}
+	}
+}
+
 func (m *Machine) refuse(to, session, why string) {
 	m.send(to, Refused{Session: session, Reason: clip(why)})
 }

@@ -1,0 +1,34 @@
+package pair
+
+import (
+	"testing"
+
+	"colod/coordinator/arbiter"
+)
+
+// TestWithdrawnRequestLaunchesNothing: a request for a secondary waits while the node gets ready. If the primary
+// gives the session up meanwhile, a VM for it would keep the node from the next request until its copy times out.
+func TestWithdrawnRequestLaunchesNothing(t *testing.T) {
+	for _, c := range []struct {
+		name      string
+		meanwhile Event
+		want      State
+	}{
+		{"the primary gives up", Received{From: "b", Msg: Abort{Session: "s-1"}}, Standby},
+		{"its status has no session", Received{From: "b", Msg: Status{Boot: 1, State: Solo, Role: Speaker, Generation: 3}}, Standby},
+		{"it is lost", PeerDown{Peer: "b"}, Standby},
+		{"it gives an older session up", Received{From: "b", Msg: Abort{Session: "s-0"}}, Syncing},
+		{"it still waits", Received{From: "b", Msg: Status{Boot: 1, State: Syncing, Role: Speaker, Generation: 3, Session: "s-1"}}, Syncing},
+		{"another node is lost", PeerDown{Peer: "c"}, Syncing},
+	} {
+		m := New(Config{Pair: "g", Self: "a", Peers: []string{"b", "c"}})
+		m.learn(arbiter.Record{Pair: "g", Generation: 3, Speaker: "b"})
+		m.toStandby("the guest runs on b")
+		m.Step(PeerUp{Peer: "b"})
+		m.Step(Received{From: "b", Msg: Prepare{Session: "s-1", Generation: 3}})
+		m.Step(c.meanwhile)
+		if m.Step(Muted{Op: m.muting}); m.state != c.want {
+			t.Errorf("%s: the state is %v, want %v", c.name, m.state, c.want)
+		}
+	}
+}
