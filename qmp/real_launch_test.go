@@ -332,7 +332,9 @@ func TestRealAdoptSlowStart(t *testing.T) {
 		t.Errorf("another one is launched: %v", err)
 	}
 	must.OK(t, EndStale(testContext(t, 20*time.Second), cfg.RunDir))
-	if !proc.ended() {
+	select {
+	case <-proc.exited: // another goroutine than that of EndStale notices it
+	case <-time.After(20 * time.Second):
 		t.Errorf("process %d was not ended by who wanted that", pid)
 	}
 }
