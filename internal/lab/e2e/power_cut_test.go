@@ -38,7 +38,8 @@ func TestPowerCuts(t *testing.T) {
 		}
 	})
 	w := startWriter(t, l)
-	_ = t.Run("images", func(t *testing.T) { spoilImages(t, l, w) }) && t.Run("random", func(t *testing.T) { cutAtRandom(t, l, w, timeout) })
+	_ = t.Run("images", func(t *testing.T) { spoilImages(t, l, w) }) && t.Run("random", func(t *testing.T) { cutAtRandom(t, l, w, timeout) }) &&
+		t.Run("resize", func(t *testing.T) { cutWhileResizing(t, l, w) })
 }
 
 // spoilImages changes the primary's image while both hosts are off. The other image is never lost.
@@ -177,6 +178,36 @@ func cutAtRandom(t *testing.T, l *lab.Lab, w *writer, timeout time.Duration) {
 	writes := w.confirmed.Load() - first
 	t.Logf("%d rounds %v: %d confirmed writes, none lost; %d clean file systems; %d rounds needed a person", n, counts, writes, checked, persons)
 	record(t, map[string]any{"rounds": n, "kinds": counts, "confirmed": writes, "checked_images": checked, "needed_a_person": persons})
+}
+
+// cutWhileResizing enlarges the disk by the manual's steps. Both hosts lose power after the second
+// daemon's restart: before, while or after the images grow.
+func cutWhileResizing(t *testing.T, l *lab.Lab, w *writer) {
+	random := rand.New(rand.NewPCG(seed, 50))
+	for i := range rounds(1, 12) {
+		mib := 36 + 4*i
+		st := awaitRoles(t, l, "", "")
+		for _, node := range []string{st.Standby, st.Speaker} {
+			was := awaitRoles(t, l, "", "")
+			must.OK(t, l.ResizeDisks(node, fmt.Sprintf("%dM", mib)))
+			fault(t, l, lab.RestartColod, node)
+			awaitSpeaker(t, l, was)
+		}
+		time.Sleep(time.Duration(random.Int64N(int64(1500 * time.Millisecond))))
+		cutPower(t, l, nil, l.Nodes()...)
+		var sizes []int
+		for _, node := range l.Nodes() {
+			sizes = append(sizes, len(readFile(l.DiskImage(node)))>>20)
+		}
+		w.reconnect(false)
+		fault(t, l, lab.Heal, "")
+		must.OK(t, w.await(t, 3*time.Minute))
+		awaitRoles(t, l, "", "")
+		if got, want := inGuest(t, l, "cat /sys/block/vda/size"), fmt.Sprintln(mib<<11); got != want {
+			t.Fatalf("round %d: the guest's disk has %q sectors, want %q", i, got, want)
+		}
+		t.Logf("round %d, to %d MiB: the images had %v MiB after the cut", i, mib, sizes)
+	}
 }
 
 // awaitStart returns the node that has started the guest; "" if none does.
