@@ -15,7 +15,8 @@ grep -rhoE --include='*.md' --include='*.go' --exclude='*_test.go' 'apt(-get)? i
 [[ $(wc -l <"$tmp/commands") -gt 4 ]] || fail "no commands were found"
 
 mkdir -p "$tmp/repo" "$tmp/lists/partial" "$tmp/cache/archives/partial" "$tmp/parts"
-for p in $(sed 's/.* install//' "$tmp/commands" | tr ' ' '\n' | grep -v -e '^-' -e '^$' | sort -u); do
+# pve-qemu-kvm is installed below. A stand-in here would replace it with one that has no conflicts.
+for p in $(sed 's/.* install//' "$tmp/commands" | tr ' ' '\n' | grep -v -e '^-' -e '^$' -e '^pve-qemu-kvm$' | sort -u); do
 	printf 'Package: %s\nVersion: 1\nArchitecture: all\nMaintainer: x\nFilename: %s.deb\nSize: 1\nSHA256: %064d\nDescription: x\n\n' "$p" "$p" 0
 done >"$tmp/repo/Packages"
 entry() { # NAME FIELD...

@@ -15,7 +15,7 @@ import (
 const CheckCOLO = "colo"
 
 // updateQEMU is the cure for a QEMU that cannot do COLO.
-const updateQEMU = "update QEMU on all hosts (Proxmox VE: apt install pve-qemu-kvm), or use a system with " + qmp.Works +
+const updateQEMU = "update QEMU on all hosts (Proxmox VE: apt install --no-remove pve-qemu-kvm), or use a system with " + qmp.Works +
 	`; see "Systems and QEMU versions" in install.md`
 
 // qemu asks a QEMU what it is, and then tries it. A version says little about a faulty QEMU, because
