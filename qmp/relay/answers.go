@@ -10,6 +10,7 @@ import (
 
 // The answer to a round travels on the back channel, between QEMU's own messages. It has the form of a
 // return path message, with a type that QEMU does not have. The primary's relay takes it out again.
+// An empty answer confirms a mark.
 const answerType = 0xc01d
 
 // backMessageLength is the length of the back channel's message that begins with these four bytes.
@@ -56,9 +57,10 @@ func (w *answerWriter) writeAnswer(answer []byte) error {
 // answerReader is the primary's end of the back channel. It returns QEMU's messages, and sends
 // answers to a channel.
 type answerReader struct {
-	from    *bufio.Reader
-	answers chan<- []byte
-	left    int // bytes of a message of QEMU
+	from      *bufio.Reader
+	answers   chan<- []byte
+	confirmed chan<- []byte // takes the empty ones
+	left      int           // bytes of a message of QEMU
 }
 
 func (r *answerReader) Read(b []byte) (int, error) {
@@ -76,8 +78,12 @@ func (r *answerReader) Read(b []byte) (int, error) {
 		if _, err := io.ReadFull(r.from, frame); err != nil {
 			return 0, err
 		}
+		to := r.answers
+		if length == 4 {
+			to = r.confirmed
+		}
 		select {
-		case r.answers <- frame[4:]:
+		case to <- frame[4:]:
 		default:
 			return 0, errors.New("the other node has answered a round that was not offered")
 		}

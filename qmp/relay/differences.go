@@ -66,6 +66,7 @@ type sender struct {
 	first    firstCopy
 	ahead    foresight
 	rounds   rounds
+	backlog  backlog
 	choice   choice
 	seen     uint64 // transfers that the choice was told of
 	buf      []byte
@@ -96,6 +97,9 @@ func (s *sender) decide() {
 
 // piece moves what QEMU has written.
 func (s *sender) piece() error {
+	if err := s.limitBacklog(); err != nil {
+		return err
+	}
 	s.decide()
 	most, changed := s.pages.look(time.Now())
 	if changed {

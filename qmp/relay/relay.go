@@ -80,6 +80,7 @@ type Relay struct {
 	track   tracker
 
 	answers    chan []byte   // to the primary's rounds; nil: it makes none
+	confirmed  chan []byte   // of its marks; nil likewise
 	answerer   *answerWriter // the secondary's; nil: it takes no offers
 	zeros      *zeros.Filter
 	filtered   []byte
@@ -149,7 +150,7 @@ func (r *Relay) servePrimary(l net.Listener, dial func(context.Context) (net.Con
 	}
 	limitUnsent(c)
 	if o := &r.opt; o.Key != nil && o.Memory != nil && o.ReadsOffers != nil && o.ReadsOffers() {
-		r.answers = make(chan []byte, 1)
+		r.answers, r.confirmed = make(chan []byte, 1), make(chan []byte, mostMarks)
 	}
 	r.join(u, c)
 }
@@ -172,7 +173,7 @@ func (r *Relay) join(from, to net.Conn) {
 			backTo = r.answerer
 		}
 		if r.answers != nil {
-			backFrom = &answerReader{from: bufio.NewReader(to), answers: r.answers}
+			backFrom = &answerReader{from: bufio.NewReader(to), answers: r.answers, confirmed: r.confirmed}
 		}
 		if err := r.pumpBack(backTo, backFrom); err != nil {
 			why = fmt.Errorf("back: %w", err)

@@ -124,6 +124,9 @@ func (r *Relay) answerOffers(finder *differ.Finder, head, body []byte) error {
 	if finder == nil {
 		return errors.New("the other node offers pages, which this relay does not take")
 	}
+	if differ.IsMark(head) {
+		return r.answerer.writeAnswer(nil)
+	}
 	answer, err := finder.TakeOffers(head, body)
 	if err != nil || len(answer) == 0 {
 		return err

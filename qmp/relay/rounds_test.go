@@ -7,6 +7,7 @@ import (
 	"io"
 	"testing"
 	"testing/iotest"
+	"time"
 
 	"colod/internal/must"
 	"colod/qmp/relay/differ"
@@ -107,6 +108,25 @@ func TestCutFreesARound(t *testing.T) {
 	x.rp.Cut()
 	if _, err := x.prim.Read(make([]byte, 1)); err == nil {
 		t.Error("QEMU's stream goes on")
+	}
+}
+
+// TestFirstCopyWaitsForTheSecondary: memory that compresses to nothing does not pile up behind a slow QEMU.
+func TestFirstCopyWaitsForTheSecondary(t *testing.T) {
+	key := &differ.DigestKey{1}
+	x := newChainOf(t, false, Options{
+		Pages: 16, Key: key, Memory: twinMemory{memory: &memory{}}, manners: []manner{coded},
+		ReadsAhead: func() bool { return false }, ReadsOffers: func() bool { return true },
+	}, Options{Key: key})
+	stream := bytes.Repeat([]byte{0xcc}, 32<<20)
+	go x.prim.Write(stream) // a failure shows at the other end
+	const piece, most = 1 << 20, (mostMarks + 3) * markEvery
+	for taken := 0; taken < len(stream); taken += piece {
+		time.Sleep(5 * time.Millisecond) // the secondary is slow
+		if ahead := int(x.rp.Stats().Forward) - taken; ahead > most {
+			t.Fatalf("the primary is %d bytes ahead", ahead)
+		}
+		expect(t, x.sec, stream[:piece])
 	}
 }
 

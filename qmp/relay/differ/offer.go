@@ -27,6 +27,7 @@ const (
 
 	firstOfRound = 1 // the offers before are void
 	lastOfRound  = 2 // the answer is due
+	mark         = 4 // no part of a round: see AppendMark
 
 	// MaxOffers is the most pages in a round: 32 MiB.
 	MaxOffers = 8192
@@ -44,6 +45,15 @@ const (
 
 // IsOffers reports whether a block's head is that of a block of offers, which is for the Finder.
 func IsOffers(head []byte) bool { return binary.BigEndian.Uint32(head)&(asIs|offers) == offers }
+
+// AppendMark appends an empty block that asks the other side to confirm that it has come so far.
+func AppendMark(dst []byte) []byte {
+	be := binary.BigEndian
+	return be.AppendUint32(be.AppendUint32(be.AppendUint32(dst, offers), mark), 0)
+}
+
+// IsMark reports whether the head of a block of offers is that of a mark.
+func IsMark(head []byte) bool { return binary.BigEndian.Uint32(head[4:]) == mark }
 
 // DigestKey is a secret of the two nodes, different for each session.
 type DigestKey [32]byte

@@ -1,0 +1,45 @@
+package relay
+
+import (
+	"fmt"
+
+	"colod/qmp/relay/differ"
+)
+
+// Memory that compresses well takes next to no room in socket buffers, but the secondary's QEMU still has
+// to write each page twice. The paused guest would wait for all of that at the end of the first copy. So
+// the primary's relay puts marks into the copy, and the other one confirms each when its QEMU has taken
+// the bytes before it.
+const (
+	markEvery = 1 << 20 // bytes of QEMU's stream
+	// mostMarks may be unconfirmed. That keeps 10 Gbit/s busy with a round trip of up to 3 ms.
+	mostMarks = 4
+)
+
+// backlog is what the secondary's QEMU may not have taken yet of the first copy.
+type backlog struct {
+	marked      uint64 // bytes of the stream at the newest mark
+	unconfirmed int
+}
+
+// limitBacklog sends a mark if one is due, and waits while too many are unconfirmed.
+func (s *sender) limitBacklog() error {
+	b, taken := &s.backlog, s.forward.Load()
+	if s.confirmed == nil || taken-b.marked < markEvery || s.track.transfer().ready {
+		return nil
+	}
+	b.marked = taken
+	if err := s.pass(differ.AppendMark(s.coded[:0])); err != nil {
+		return err
+	}
+	if b.unconfirmed++; b.unconfirmed < mostMarks {
+		return nil
+	}
+	select {
+	case <-s.confirmed:
+		b.unconfirmed--
+		return nil
+	case <-s.group.Context().Done():
+		return fmt.Errorf("wait for the other node to take the first copy: %w", s.group.Context().Err())
+	}
+}
