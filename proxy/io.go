@@ -48,6 +48,8 @@ type outq struct {
 	msgs []afpacket.Msg
 	// after[i] goes back to the pool when msgs[i] is sent; nil: nothing does.
 	after []*compare.Frame
+	// kept is how many messages at the front have waited before, and so have memory of their own.
+	kept int
 }
 
 func (q *outq) pending() bool { return len(q.msgs) > 0 }
@@ -102,19 +104,20 @@ func (q *outq) flush(p *Proxy) {
 	if done == len(q.msgs) {
 		clear(q.msgs)
 		clear(q.after)
-		q.msgs, q.after = q.msgs[:0], q.after[:0]
+		q.msgs, q.after, q.kept = q.msgs[:0], q.after[:0], 0
 		return
 	}
-	// The heads lie in memory that the next turn uses again.
 	k := copy(q.msgs, q.msgs[done:])
 	copy(q.after, q.after[done:])
 	q.msgs, q.after = q.msgs[:k], q.after[:k]
-	for i := range q.msgs {
+	// The heads lie in memory that the next turn uses again. Each is copied once, however long it waits.
+	for i := max(q.kept-done, 0); i < k; i++ {
 		q.msgs[i].A = append([]byte(nil), q.msgs[i].A...)
 		if q.after[i] == nil {
 			q.msgs[i].B = append([]byte(nil), q.msgs[i].B...)
 		}
 	}
+	q.kept = k
 }
 
 // pass finds out whether the device takes no frame at all now, or only not frame i: one that can never leave must not keep the

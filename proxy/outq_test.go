@@ -46,3 +46,32 @@ func TestOneFrameBlocksNoOthers(t *testing.T) {
 		t.Errorf("sent %q, %d refused, %d left", got, p.stats.Refused, len(q.msgs))
 	}
 }
+
+// TestWaitingFramesAreCopiedOnce: a device that stays down must not cost each turn a copy of all that waits for it.
+func TestWaitingFramesAreCopiedOnce(t *testing.T) {
+	d := &choosy{full: true}
+	p, q := &Proxy{}, &outq{tx: d}
+	buffer, n := make([]byte, 2), 0
+	turn := func() {
+		buffer[0], buffer[1] = byte(n>>8), byte(n)
+		n++
+		q.add(nil, buffer, nil)
+		q.flush(p)
+	}
+	for range maxUnsent + 10 {
+		turn()
+	}
+	if allocs := testing.AllocsPerRun(10, turn); allocs > 1 {
+		t.Errorf("one more frame takes %.0f allocations", allocs)
+	}
+	d.full = false
+	q.flush(p)
+	if len(d.frames) != maxUnsent {
+		t.Fatalf("%d frames left, want %d", len(d.frames), maxUnsent)
+	}
+	for i, f := range d.frames {
+		if got, want := int(f[0])<<8|int(f[1]), n-maxUnsent+i; got != want {
+			t.Fatalf("frame %d has the content of frame %d", want, got)
+		}
+	}
+}
