@@ -46,6 +46,9 @@ func (c *Cadence) Talked() { c.mode.Talked() }
 // Begin makes the first decision the present one; see Checkpoint for what it returns.
 func (c *Cadence) Begin() (interval, talking time.Duration) { return c.set(c.mode.Decision()) }
 
+// SetRequest tells how long the guest ran on in the checkpoint that Checkpoint is told of next.
+func (c *Cadence) SetRequest(d time.Duration) { c.pace.SetRequest(d) }
+
 // Checkpoint takes what a checkpoint has cost, and decides how the next epochs are kept: it returns the longest time between two checkpoints,
 // and if there is one, the shorter one for when the guest talks.
 func (c *Cadence) Checkpoint(now, took time.Duration, diverged bool, state uint64) (interval, talking time.Duration) {

@@ -155,3 +155,21 @@ func TestBoundWithAnyMeasurements(t *testing.T) {
 		}
 	})
 }
+
+// TestSlowRequestIsNotBlamedOnMemory: where the secondary takes seconds to stop, checkpoints in a row would help nobody.
+func TestSlowRequestIsNotBlamedOnMemory(t *testing.T) {
+	c, s := New(defaults), site{fixed: 6 * ms, wire: 112 * mib, rate: 2 * mib}
+	s.simulate(c, time.Minute)
+	usual := c.Interval()
+	for range 20 {
+		const request = 2 * time.Second
+		ran := c.Interval() + request
+		changed := s.rate * ran.Seconds()
+		stop := s.fixed + time.Duration(changed/s.wire*1e9)
+		c.SetRequest(request)
+		c.Checkpoint(c.last+ran+stop, uint64(changed), request+stop, 0)
+	}
+	if c.Interval() < usual/4 || c.Slowed() > 0.1 {
+		t.Errorf("interval %v, usually %v; paused for %.2f of the time", c.Interval(), usual, c.Slowed())
+	}
+}

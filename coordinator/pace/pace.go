@@ -25,6 +25,8 @@ const (
 	shortest = 200 * time.Millisecond
 	// mostBase is the most state that counts as that of devices. A busy guest may never have a checkpoint that shows how little it is.
 	mostBase = 1 << 20
+	// Up to this part of the longest pause, the time from the request to the guest's stop is a usual part of a checkpoint.
+	usualRequestPart = 5
 	// most is what an interval that no bound asks for counts as, so that it can be compared.
 	most = 24 * time.Hour
 )
@@ -38,8 +40,9 @@ type Controller struct {
 	after time.Duration // what output waited for the secondary after checkpoints, lately
 	next  time.Duration // by the changed memory and the share of time
 
-	bound  pauseBound
-	paused float64 // share of the time, lately
+	bound   pauseBound
+	request time.Duration // see SetRequest
+	paused  float64       // share of the time, lately
 }
 
 // New makes a controller.
@@ -61,8 +64,10 @@ func (c *Controller) Checkpoint(now time.Duration, bytes uint64, cost, after tim
 	if first {
 		return
 	}
-	c.bound.observe(max(ran, 0), float64(bytes-min(c.base, mostBase)), cost)
-	c.paused += (float64(cost)/float64(max(ran, 0)+cost+1) - c.paused) / 4
+	// A secondary that is slow to stop says nothing about the cost of memory, and the guest runs meanwhile.
+	late := min(max(c.request-c.cfg.MaxPause/usualRequestPart, 0), cost)
+	c.bound.observe(max(ran, 0)+late, float64(bytes-min(c.base, mostBase)), cost-late)
+	c.paused += (float64(cost-late)/float64(max(ran, 0)+cost+1) - c.paused) / 4
 	if c.cfg.Limit == 0 {
 		return
 	}
@@ -81,6 +86,9 @@ func (c *Controller) Checkpoint(now time.Duration, bytes uint64, cost, after tim
 	}
 	c.next = d
 }
+
+// SetRequest tells how much of the next call's cost passed before the guest was paused.
+func (c *Controller) SetRequest(d time.Duration) { c.request = d }
 
 // SetRewritten tells which share of the memory that the guest changes it had changed shortly before, too: 0 to 1.
 func (c *Controller) SetRewritten(share float64) { c.bound.rewritten = share }

@@ -231,6 +231,16 @@ func (s *Tally) LastState() uint64 {
 	return s.records.last[(s.records.n-1)%len(s.records.last)].Bytes
 }
 
+// LastRequest is how long the guest ran on after the newest checkpoint was asked for.
+func (s *Tally) LastRequest() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.records.n == 0 {
+		return 0
+	}
+	return time.Duration(s.records.last[(s.records.n-1)%len(s.records.last)].RequestMS * float64(time.Millisecond))
+}
+
 // quantile is the nearest-rank quantile of sorted values.
 func quantile(sorted []time.Duration, q float64) time.Duration {
 	if len(sorted) == 0 {
