@@ -27,9 +27,9 @@ func TestBufferedEpochs(t *testing.T) {
 		if n := got(); n != 1+i {
 			t.Fatalf("%d answers after %d checkpoints", n, i)
 		}
-		time.Sleep(10 * time.Millisecond)
+		time.Sleep(unansweredAfter)
 		p.checkpoint(0, 1)
-		if c := p.lastCovered(); c.N != p.epoch || c.Frames == 0 || c.Bytes == 0 || c.Longest < 10*time.Millisecond {
+		if c := p.lastCovered(); c.N != p.epoch || c.Frames == 0 || c.Bytes == 0 || c.Longest < unansweredAfter {
 			t.Errorf("checkpoint %d says that it has let out %+v", p.epoch, c)
 		}
 		must.Come(t, "the answer", func() bool { return got() == 2+i })
@@ -37,6 +37,9 @@ func TestBufferedEpochs(t *testing.T) {
 	after := p.proxy[0].Stats()
 	if after.Agreed != before.Agreed || after.Covered < before.Covered+5 || after.Described != before.Described || after.Mirrored != before.Mirrored {
 		t.Errorf("stats %+v, before %+v: want nothing compared, described or mirrored", after, before)
+	}
+	if after.Unanswered != before.Unanswered {
+		t.Errorf("%d checkpoints count against a secondary that nobody listens to", after.Unanswered-before.Unanswered)
 	}
 	p.proxy[0].SetBuffered(false)
 	p.checkpoint(0, 1)

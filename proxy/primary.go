@@ -45,6 +45,7 @@ type primary struct {
 
 	desc    compare.Descriptor // memory of the descriptor being read
 	digests [maxDigests][compare.DigestLen]byte
+	begun   int64 // beginning of the newest checkpoint
 	resumed int64 // end of the newest checkpoint
 }
 
@@ -370,7 +371,7 @@ func (p *Proxy) wallOffset() int64 {
 
 // begin tells the peer that checkpoint n comes.
 func (r *primary) begin(p *Proxy, n uint64) {
-	r.epoch, r.peerDone, r.waiting = n, false, 0
+	r.epoch, r.peerDone, r.waiting, r.begun = n, false, 0, p.nowMono
 	r.next = r.wantBuffer
 	r.engine.SetBuffer(r.next)
 	if r.next != r.nextTold {
@@ -404,6 +405,9 @@ func (p *Proxy) Cover(n uint64, resume time.Time, done func(error)) {
 	p.ask(func(reply func(error)) { reply(p.endCheckpoint(n, resume)) }, done)
 }
 
+// unansweredAfter is a wait in which a secondary that runs at all sends something.
+const unansweredAfter = 100 * time.Millisecond
+
 func (p *Proxy) endCheckpoint(n uint64, resume time.Time) error {
 	r := p.pri
 	if p.role != rolePrimary || !r.holding || r.epoch != n {
@@ -416,6 +420,7 @@ func (p *Proxy) endCheckpoint(n uint64, resume time.Time) error {
 	line := resume.UnixNano() + min(p.wallOffset()-r.clock, 0)
 	r.covered = Covered{N: n}
 	r.engine.EndCheckpoint(p.nowMono, line)
+	compared := !r.buffered
 	r.holding, r.armed, r.buffered = false, true, r.next
 	r.newEpoch(p)
 	r.resumed = p.nowMono
@@ -429,6 +434,9 @@ func (p *Proxy) endCheckpoint(n uint64, resume time.Time) error {
 	r.act(p)
 	r.late.give(p)
 	p.flush()
+	if compared && r.covered.Longest-time.Duration(p.nowMono-r.begun) >= unansweredAfter {
+		p.stats.Unanswered++
+	}
 	p.opt.Events(r.covered)
 	return nil
 }

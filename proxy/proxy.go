@@ -582,6 +582,7 @@ type Stats struct {
 	Mirrored       uint64 // input frames sent to, or received from, the other side
 	MirroredBytes  uint64
 	Described      uint64 // primary: frames of the secondary's guest of which its node has told
+	Unanswered     uint64 // primary: checkpoints before which output had waited long for the secondary's
 	Injected       uint64 // input frames given to the secondary's guest
 	Replayed       uint64 // of them, given again after a checkpoint
 	InputLost      uint64

@@ -73,6 +73,7 @@ func (d *Driver) outputs() []supervise.CardOutputs {
 		if s := d.Sessions.shared.Load(); s != nil && s.Ctx.Err() == nil {
 			if p := card.Stats(); p.Role == "primary" {
 				o.Session, o.Silences, o.Heard, o.Said = s.Name, silences, p.Described, p.Agreed+p.Covered
+				o.Unanswered = p.Unanswered
 			}
 		}
 	}

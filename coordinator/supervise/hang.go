@@ -129,6 +129,11 @@ const (
 	deafCheckpoints = 5
 	deafTime        = 3 * time.Second
 
+	// Where checkpoint.max_pause makes the interval shorter than the hold, no checkpoint is caused by
+	// silence. The secondary then had less time for each answer, so it gets more chances.
+	deafUnanswered     = 10
+	deafUnansweredTime = 10 * time.Second
+
 	// deafBoot is how long after its start a guest counts as booting. It says a few
 	// frames then, at times that follow from how fast it gets there: the copy may be
 	// behind with each of them, and every checkpoint for that puts it off again.
@@ -143,6 +148,9 @@ type Outputs struct {
 	Silences uint64 // checkpoints since the secondary's guest did not say what the primary's said
 	Heard    uint64 // frames that the secondary's guest said
 	Said     uint64 // frames of the primary's guest that were let out
+
+	// Unanswered counts checkpoints of any cause before which output had waited long for the secondary's.
+	Unanswered uint64
 }
 
 // DeafJudge decides whether the secondary's guest has gone dumb: several
@@ -151,7 +159,8 @@ type Outputs struct {
 // While the guest boots nothing is decided. It is pure.
 type DeafJudge struct {
 	last   Outputs
-	row    uint64
+	row    uint64        // of Silences
+	waits  uint64        // the same of Unanswered
 	since  time.Duration // of the first silence of the row
 	said   uint64        // then
 	booted time.Duration // until then the guest counts as booting
@@ -163,19 +172,23 @@ func (j *DeafJudge) Look(now time.Duration, o Outputs) (reason string, deaf bool
 	if o.Boots != last.Boots {
 		j.booted = now + deafBoot
 	}
-	if now < j.booted || o.Session == "" || o.Session != last.Session || o.Heard != last.Heard || o.Silences < last.Silences {
-		j.row = 0
+	restarted := o.Session != last.Session || o.Silences < last.Silences || o.Unanswered < last.Unanswered
+	if now < j.booted || o.Session == "" || restarted || o.Heard != last.Heard {
+		j.row, j.waits = 0, 0
 		return "", false
 	}
-	if n := o.Silences - last.Silences; n > 0 {
-		if j.row == 0 {
-			j.since, j.said = now, last.Said
-		}
-		j.row += n
+	if j.row+j.waits == 0 {
+		j.since, j.said = now, last.Said
+	}
+	j.row += o.Silences - last.Silences
+	j.waits += o.Unanswered - last.Unanswered
+	silent := now - j.since
+	if j.waits >= deafUnanswered && silent >= deafUnansweredTime {
+		return fmt.Sprintf("it has sent nothing for %s, in which output waited for it before %d checkpoints", round(silent), j.waits), true
 	}
 	if j.row == 0 {
 		return "", false
 	}
-	reason = fmt.Sprintf("it has sent nothing for %s, which caused %d checkpoints", round(now-j.since), j.row)
-	return reason, j.row >= deafCheckpoints && now-j.since >= deafTime && o.Said > j.said
+	reason = fmt.Sprintf("it has sent nothing for %s, which caused %d checkpoints", round(silent), j.row)
+	return reason, j.row >= deafCheckpoints && silent >= deafTime && o.Said > j.said
 }

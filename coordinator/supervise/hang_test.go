@@ -121,6 +121,10 @@ func TestDeafJudge(t *testing.T) {
 		"a burst, then quiet": {func(i uint64) Outputs { return Outputs{Session: "s", Silences: min(i, 4), Heard: 7, Said: i} }, false},
 		"nobody talks":        {func(i uint64) Outputs { return Outputs{Session: "s", Silences: i, Heard: 7, Said: 9} }, false},
 		"sessions change":     {func(i uint64) Outputs { return Outputs{Session: string(rune('a' + i/4)), Silences: i, Said: i} }, false},
+		"deaf, and the timer comes first": {func(i uint64) Outputs {
+			return Outputs{Session: "s", Silences: min(i, 3), Unanswered: i, Heard: 7, Said: i}
+		}, true},
+		"slow, and the timer comes first": {func(i uint64) Outputs { return Outputs{Session: "s", Unanswered: 4 * i, Heard: i / 16, Said: i} }, false},
 		"boots slowly": {func(i uint64) Outputs {
 			o := Outputs{Session: "s", Boots: 1, Silences: i, Heard: 7, Said: i}
 			if i >= 90 { // it is there 45 s after its reset
