@@ -37,7 +37,9 @@ E2E_SAMPLES   := ^TestPartitions$$/^both-ways$$|^TestPlannedOperations$$/^switch
 E2E_FAULTS    := ^Test(Torture.*|SlowCopy|HungVM|Power.*|Lives|Partitions|Blips|PlannedOperations|ArbiterNotReady|.*Spare|FailoversInARow|MuteSecondary|FrozenColod|ClientsNetwork)$$
 E2E_DISKS     := ^Test(Disk.+|Large|Care|Restore.*|Backup.*)$$
 E2E_WEB       := ^TestReports$$
-E2E            = $(GO) test -vet=off -count=1 -v -timeout 60m ./internal/lab/e2e
+# VERBOSE= prints only the output of the end-to-end tests that fail.
+VERBOSE       ?= -v
+E2E            = $(GO) test -vet=off -count=1 $(VERBOSE) -timeout 60m ./internal/lab/e2e
 # The seed of all random choices in 'make test'. The second tier takes another one in each run, and prints it.
 SEED ?= 1
 
