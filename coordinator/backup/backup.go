@@ -27,7 +27,8 @@ import (
 // Options are what the backups of a guest know of its pair.
 type Options struct {
 	Pair, Node string
-	Sock       string       // of the server of snapshots in the guest's QEMU
+	VMDir      string       // run directory of the guest's VM
+	Sock       string       // of the server of snapshots in the guest's QEMU; "": the one of the VM in VMDir
 	Layout     *disk.Layout // nil: the guest has no disks of colod's
 	Log        zerolog.Logger
 
@@ -80,6 +81,14 @@ var (
 )
 
 func (k *Backups) replicates() bool { return k.Layout != nil && k.Layout.Replicates() }
+
+// findSocket returns the socket of QEMU's one NBD server, which comparisons of the disks use too. Each VM has another name for it.
+func (k *Backups) findSocket() string {
+	if k.Sock != "" {
+		return k.Sock
+	}
+	return qmp.Socket(k.VMDir, qmp.FileSnapshot)
+}
 
 // Backup takes a snapshot of the guest's disks and gives it to begun. It returns when the reader says that the backup is complete, or
 // with the reason why it is not. The snapshot is taken in the given moment; nil: while the guest runs, with its file systems frozen.
@@ -169,7 +178,7 @@ func (k *Backups) take(b *backup, req api.BackupRequest, at platform.Moment) err
 		return err
 	}
 	return k.step(b, func(ctx context.Context, q disk.QMP) error {
-		all, err := l.OfferSnapshot(ctx, q, k.Sock)
+		all, err := l.OfferSnapshot(ctx, q, k.findSocket())
 		for _, s := range all {
 			b.Disks = append(b.Disks, api.BackupDisk{Disk: s.Disk, Size: s.Size, Export: s.Export})
 		}
@@ -181,7 +190,7 @@ func (k *Backups) take(b *backup, req api.BackupRequest, at platform.Moment) err
 func (k *Backups) takePaused(b *backup) error {
 	return k.step(b, func(ctx context.Context, q disk.QMP) error {
 		b.Time = time.Now()
-		return k.Layout.SnapshotPaused(ctx, q, k.Sock)
+		return k.Layout.SnapshotPaused(ctx, q, k.findSocket())
 	})
 }
 
@@ -269,7 +278,7 @@ func (k *Backups) Reader(id string) (func(io.ReadWriteCloser) error, error) {
 		return nil, err
 	}
 	return func(client io.ReadWriteCloser) error {
-		err := disk.ServeSnapshot(b.ctx, client, k.Sock)
+		err := disk.ServeSnapshot(b.ctx, client, k.findSocket())
 		if k.Layout.SnapshotFull() {
 			b.cancel(fmt.Errorf("the backup has failed: %w: the guest has overwritten more during it than %s has room for; make room there, or back up at a quieter time",
 				disk.ErrNoSnapshotRoom, k.Layout.Dir))

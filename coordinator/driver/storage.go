@@ -10,7 +10,6 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/coordinator/storage"
-	"colod/qmp"
 )
 
 // openDisks gives those who keep the guest's disks what they need of the pair.
@@ -39,7 +38,7 @@ func (d *Driver) openDisks() {
 		},
 	}
 	d.backups.Options = backup.Options{
-		Pair: d.cfg.Name, Node: d.node, Sock: qmp.Socket(d.dir, qmp.FileSnapshot), Layout: d.disks.Layout(), Log: d.log,
+		Pair: d.cfg.Name, Node: d.node, VMDir: d.dir, Layout: d.disks.Layout(), Log: d.log,
 		Ctx: d.ctx, Go: d.watchers.Go, VM: d.VM, Turns: turns, Where: d.where, Agent: d.Agent, Stands: d.standsStill,
 		Config: d.cfg, OutcomePath: filepath.Join(d.stateDir, "backups", d.cfg.Name),
 	}

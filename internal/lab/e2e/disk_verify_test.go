@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"encoding/json"
 	"os"
+	"os/exec"
 	"strings"
 	"testing"
 	"time"
 
 	"colod/coordinator/api"
 	"colod/internal/lab"
+	"colod/internal/must"
 )
 
 // TestDiskVerify: somebody changes a byte of the secondary's image behind colod's back, while the guest writes to its disks all the time. The
@@ -41,6 +43,7 @@ func TestDiskVerify(t *testing.T) {
 	if v := verify(primary); !v.Equal || v.Compared != 96<<20 || v.Primary != primary || v.Secondary != secondary {
 		t.Errorf("equal disks: %+v", v)
 	}
+	backUpWhileComparing(t, l, primary)
 
 	damage(t, l.MoreImage(secondary, 0))
 	v := verify(secondary) // which passes the request on
@@ -119,4 +122,29 @@ func damage(t *testing.T, image string) {
 	if _, err := f.WriteAt(b, damaged); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// backUpWhileComparing lets a backup begin during a comparison, and a comparison during a backup. Both use QEMU's one NBD server.
+func backUpWhileComparing(t *testing.T, l *lab.Lab, primary string) {
+	t.Helper()
+	slowVerify := exec.CommandContext(t.Context(), program, "disk", "verify", "--rate", "64k", "--socket", l.Socket(primary))
+	must.OK(t, slowVerify.Start())
+	must.Come(t, "the comparison", func() bool { return status(t, l).Disks.Verifying != nil })
+	if out, err := backUp(t.Context(), l, primary, t.TempDir()).CombinedOutput(); err != nil {
+		t.Errorf("a backup during a comparison: %v: %s", err, out)
+	}
+	must.OK(t, slowVerify.Process.Signal(os.Interrupt))
+	_ = slowVerify.Wait()
+	must.Come(t, "the end of both", func() bool { st := status(t, l); return st.Disks.Verifying == nil && st.Backup == nil })
+
+	dir := t.TempDir()
+	slowBackup := backUp(t.Context(), l, primary, dir, "--rate", "20k")
+	must.OK(t, slowBackup.Start())
+	must.Come(t, "the backup", func() bool { return len(filesIn(t, dir)) > 0 })
+	if out, errs, err := colod(t, "disk", "verify", "--socket", l.Socket(primary)); err != nil {
+		t.Errorf("a comparison during a backup: %v: %s%s", err, out, errs)
+	}
+	must.OK(t, slowBackup.Process.Signal(os.Interrupt))
+	_ = slowBackup.Wait()
+	must.Come(t, "the end of the backup", func() bool { return status(t, l).Backup == nil })
 }
