@@ -94,7 +94,7 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	}
 	k.gated.Store(true)
 	done, err := k.layout.Start(ctx, q, disk.Sync{
-		Sock: k.sock(s), Session: s.Name, Since: since, Compare: compare, Changes: changes, Given: k.givenBy(&talk.offer), Attach: func() { s.replicas.Store(true) },
+		Sock: k.sock(s), Session: s.Name, Since: since, Compare: compare, Changes: changes, Given: k.givenBy(&talk.offer), Attach: s.noteAttached,
 		Progress: k.noteProgress(),
 	})
 	k.progress.Store(nil)

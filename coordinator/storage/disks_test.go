@@ -221,6 +221,18 @@ func TestLateWordOfAFormerReplication(t *testing.T) {
 			t.Errorf("%+v: %d events", c, n)
 		}
 	}
+	// A copy of few changes is done within that second.
+	s.noteAttached()
+	for _, c := range []struct {
+		ago    time.Duration
+		posted int
+	}{{900 * time.Millisecond, 2}, {0, 3}} {
+		at := time.Now().Add(-c.ago).Round(0)
+		k.fault(p.machine, &platform.Running{ID: 7}, disk.Fault{Where: disk.Remote, Write: true, Replica: true, At: at})
+		if n := len(p.posted); n != c.posted {
+			t.Errorf("a write that failed %v ago: %d events, want %d", c.ago, n, c.posted)
+		}
+	}
 }
 
 // TestGoesOnWithoutAWrite: the image here lacks a write that the other node's has, and that node is lost before it could take over. So the guest

@@ -171,8 +171,8 @@ func (k *Disks) fault(m *pair.Machine, vm *platform.Running, f disk.Fault) {
 	if f.Where == disk.Remote && !s.Replicates() {
 		return // known: it was cut off, and is being taken out
 	}
-	if f.Replica && !s.replicas.Load() {
-		return // of an earlier session: in this one the other node's image only receives the copy as yet
+	if f.Replica && s.isBeforeAttach(f.At) {
+		return // of an earlier session: QEMU holds such an event back for up to a second
 	}
 	if err := s.lost(); f.Where == disk.Remote && err != nil {
 		// No disk failed: QEMU says so of a connection that broke, and may say it before the stream does.

@@ -8,6 +8,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"colod/internal/netconn"
 	"colod/qmp/disk"
@@ -30,6 +31,8 @@ type Session struct {
 	sharing  atomic.Bool // its snapshots are being made the same as those here
 	faulted  atomic.Bool // an image here has failed a request, or the activity log has: no more rounds
 	leasing  sync.Once   // starts renewLease
+
+	attached atomic.Pointer[time.Time] // just before replicas became true
 
 	mu     sync.Mutex
 	cut    bool
@@ -112,4 +115,21 @@ func (s *Session) connect(ctx context.Context, what byte) (net.Conn, error) {
 		return nil, fmt.Errorf("disk connection: %w", err)
 	}
 	return conn, nil
+}
+
+// noteAttached is called before the other node's images take part in every write.
+func (s *Session) noteAttached() {
+	now := time.Now()
+	s.attached.Store(&now)
+	s.replicas.Store(true)
+}
+
+// isBeforeAttach reports whether a time of the wall clock is before the other node's images took part in
+// this session. A clock that was set meanwhile can fool one of the two comparisons, but not both.
+func (s *Session) isBeforeAttach(at time.Time) bool {
+	attached := s.attached.Load()
+	if attached == nil || at.IsZero() {
+		return !s.replicas.Load()
+	}
+	return at.Before(attached.Round(0)) && time.Now().Round(0).Sub(at) > time.Since(*attached)
 }

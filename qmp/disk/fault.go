@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"colod/qmp"
 )
@@ -50,6 +51,8 @@ type Fault struct {
 	// Replica says that the other node's image failed as one of the two that every write goes to. QEMU tells of that up to a
 	// second late: it may be the end of an earlier replication.
 	Replica bool
+	// At is when it happened, by QEMU's wall clock; zero if that is not known.
+	At time.Time
 }
 
 func (f Fault) String() string {
@@ -67,7 +70,7 @@ func (f Fault) String() string {
 
 // FaultOf reads an event of QEMU's; ok is false if it tells of no fault.
 func FaultOf(e qmp.Event) (f Fault, ok bool) {
-	f.Disk = -1
+	f.Disk, f.At = -1, e.Time
 	switch e.Name {
 	case EventIOError:
 		var d struct {
