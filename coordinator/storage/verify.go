@@ -134,11 +134,19 @@ func (r *Requests) Verify(ctx context.Context, req api.VerifyRequest, tell func(
 	if !r.Replicates() {
 		return nil, errors.New("the guest has no replicated disks")
 	}
-	if v := r.verifying.Load(); v != nil && v.background {
-		v.cancel(errSuperseded)
-		<-v.done
+	for {
+		found, err := r.verify(ctx, req, &verification{tell: tell})
+		if !errors.Is(err, errVerifying) {
+			return found, err
+		}
+		if other := r.verifying.Load(); other != nil {
+			if !other.background {
+				return nil, err
+			}
+			other.cancel(errSuperseded)
+			<-other.done
+		}
 	}
-	return r.verify(ctx, req, &verification{tell: tell})
 }
 
 func (r *Requests) verify(ctx context.Context, req api.VerifyRequest, progress *verification) (*api.DisksVerified, error) {
@@ -267,6 +275,7 @@ func (r *Requests) keepVerified() {
 	t := time.NewTicker(dueEvery)
 	defer t.Stop()
 	var failed time.Time
+	var failedIn *Session // a comparison that ended with its session says nothing about the next one
 	for {
 		select {
 		case <-r.Ctx.Done():
@@ -276,7 +285,9 @@ func (r *Requests) keepVerified() {
 		state, role, _ := r.Where()
 		known, every := r.known(), r.Pair.Verify.Every.D()
 		wanted := known.Owed || every != 0 && due(known.Last, every, time.Now())
-		if role != pair.Speaker || state != pair.Protected && state != pair.Checkpointing || !wanted || time.Since(failed) < verifyLate {
+		session := r.Session()
+		resting := session == failedIn && time.Since(failed) < verifyLate
+		if role != pair.Speaker || state != pair.Protected && state != pair.Checkpointing || !wanted || resting {
 			continue
 		}
 		select {
@@ -287,8 +298,8 @@ func (r *Requests) keepVerified() {
 		_, err := r.verify(r.Ctx, api.VerifyRequest{}, &verification{tell: func(api.DiskCopy) {}, background: true})
 		<-turn
 		if err != nil && r.Ctx.Err() == nil && !errors.Is(err, errNotProtected) && !errors.Is(err, errSuperseded) && !errors.Is(err, errVerifying) {
-			failed = time.Now()
-			r.Log.Warn().Err(err).Msg("the regular comparison of the disks has failed; it is tried again in an hour")
+			failed, failedIn = time.Now(), session
+			r.Log.Warn().Err(err).Msg("the regular comparison of the disks has failed; it is tried again in an hour, or when the guest is protected anew")
 		}
 	}
 }
