@@ -313,6 +313,9 @@ func (p *Proxy) readTap() int {
 		}
 		switch p.role {
 		case rolePrimary:
+			if p.pri.holding {
+				p.pri.late.dropAcknowledged(&f.P)
+			}
 			p.pri.engine.Primary(p.nowMono, f)
 			p.pri.sent(p)
 		case roleSecondary:

@@ -1,18 +1,18 @@
 package proxy
 
 import (
+	"slices"
 	"time"
 
 	"colod/internal/frame"
 )
 
-// Deaf says that QEMU was stopping the primary's guest between these times: the second is that of its STOP, and the other side has
-// stood still since the first. What it reads from the tap meanwhile it throws away (net/net.c, net_vm_change_state_handler; seen
-// with QEMU 7.2): a segment of a client would come again after 200 ms at the earliest. With 200 checkpoints a second that were 1 to 2 %
-// of all input, measured.
+// Deaf says that the primary's guest may have missed input that came between these times: the request for a checkpoint, and QEMU's STOP.
+// QEMU discards a frame that it reads from the tap while it stops the guest (net/net.c, net_vm_change_state_handler; seen with QEMU 7.2).
+// If its main loop is busy, that frame may have come milliseconds before. The client would send it again after 200 ms at the earliest.
 //
-// The data path gives such segments to the guest again once it runs; those that it has it takes for repetitions. Datagrams it does not: the guest
-// might answer twice.
+// Once the guest runs, the data path gives it those segments again that it has not acknowledged. It takes any that it has for
+// retransmissions. Datagrams are not given again, because the guest might answer twice.
 func (p *Proxy) Deaf(from, to time.Time) {
 	if !from.IsZero() {
 		p.deafFrom.Store(from.UnixNano())
@@ -32,6 +32,8 @@ type lateInput struct {
 type lateFrame struct {
 	ktime    int64
 	from, to int // in mem
+	flow     frame.FlowKey
+	end      frame.Num // of the segment
 }
 
 func (l *lateInput) clear() { l.mem, l.frames = l.mem[:0], l.frames[:0] }
@@ -43,7 +45,18 @@ func (l *lateInput) keep(ktime int64, buf []byte, pd *frame.Parsed) {
 	}
 	at := len(l.mem)
 	l.mem = append(l.mem, buf...)
-	l.frames = append(l.frames, lateFrame{ktime, at, len(l.mem)})
+	l.frames = append(l.frames, lateFrame{ktime, at, len(l.mem), pd.Key(false), pd.SegEnd()})
+}
+
+// dropAcknowledged takes a frame of the guest's, and forgets the segments that it acknowledges.
+func (l *lateInput) dropAcknowledged(pd *frame.Parsed) {
+	if len(l.frames) == 0 || pd.Kind != frame.KindTCP || pd.Flags&frame.ACK == 0 {
+		return
+	}
+	flow := pd.Key(true)
+	l.frames = slices.DeleteFunc(l.frames, func(f lateFrame) bool {
+		return f.flow.PeerPort == flow.PeerPort && f.flow == flow && pd.Ack.AtLeast(f.end)
+	})
 }
 
 // give gives the guest, which runs again, what QEMU may have thrown away.

@@ -58,6 +58,18 @@ func TestLateInput(t *testing.T) {
 	if at := again(); len(at) != 0 {
 		t.Errorf("after the checkpoint of the stop, segments of %v were given again", at)
 	}
+	for _, ack := range []frametest.TCP{
+		{Src: guest, Dst: client, Ack: 7, Flags: frame.ACK},
+		{Src: guest, Dst: frametest.A("192.0.2.2:40000"), Ack: 100, Flags: frame.ACK},
+	} {
+		var pd frame.Parsed
+		frame.Parse(ack.Bytes(), &pd)
+		p.pri.late.dropAcknowledged(&pd)
+	}
+	p.Deaf(time.Unix(0, 1), time.Unix(0, 4))
+	if at := again(); len(at) != 2 || at[0] != 3 || at[1] != 4 {
+		t.Errorf("segments of %v were given again, want those of 3 and 4, which the guest has not acknowledged", at)
+	}
 }
 
 // TestInputWhileStopping: what QEMU throws away while it stops the primary's guest reaches both guests all the same. It is a

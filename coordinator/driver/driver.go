@@ -330,7 +330,7 @@ func (d *Driver) act(a pair.Action) {
 	case pair.MarkStopped:
 		d.stats.Stopped(a.At)
 		if d.Sessions.present != nil {
-			d.data.Deaf(d.Sessions.present.LastReply(), a.At)
+			d.data.Deaf(d.stats.Began(), a.At)
 		}
 		d.data.Stopped(a.N, a.At)
 	case pair.Cover:
