@@ -8,6 +8,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/mode"
 	"colod/coordinator/pace"
@@ -46,8 +47,10 @@ func (c *Cadence) Talked() { c.mode.Talked() }
 // Begin makes the first decision the present one; see Checkpoint for what it returns.
 func (c *Cadence) Begin() (interval, talking time.Duration) { return c.set(c.mode.Decision()) }
 
-// SetRequest tells how long the guest ran on in the checkpoint that Checkpoint is told of next.
-func (c *Cadence) SetRequest(d time.Duration) { c.pace.SetRequest(d) }
+// SetDetails takes the record of the checkpoint that Checkpoint is told of next.
+func (c *Cadence) SetDetails(r api.CheckpointRecord) {
+	c.pace.SetDetails(pace.Details{Request: time.Duration(r.RequestMS * float64(time.Millisecond)), Wire: r.WireBytes})
+}
 
 // Checkpoint takes what a checkpoint has cost, and decides how the next epochs are kept: it returns the longest time between two checkpoints,
 // and if there is one, the shorter one for when the guest talks.

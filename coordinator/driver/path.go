@@ -153,7 +153,7 @@ func (d *Driver) cover(a pair.Cover) {
 		d.loop.box.post(func() {
 			d.data.SetCheckpointCost(cost)
 			// Before the machine sets the time of the next one.
-			d.cadence.SetRequest(d.stats.LastRequest())
+			d.cadence.SetDetails(d.stats.LastRecord())
 			d.loop.machine.SetIntervals(d.cadence.Checkpoint(d.loop.now(), took, diverged, d.stats.LastState()))
 			d.step(pair.Tick{Now: d.loop.now()})
 			d.step(pair.Covered{N: a.N})

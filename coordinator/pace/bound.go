@@ -22,11 +22,16 @@ const (
 	// last worstMemory checkpoints or so.
 	partWorst   = 0.8
 	worstMemory = 64
+	// It must also fit if this share of its pages has to cross the network, whatever was seen.
+	usualMisses = 0.7
 
 	// leastRunPart: between two checkpoints, the guest runs for at least this part of the longest pause.
 	leastRunPart = 20
 	// mostGrowth is the factor by which the interval grows at most in one step.
 	mostGrowth = 4
+	// A guest fills new memory in bursts, so the interval has to fit its highest rate. This share of that
+	// rate is remembered at each checkpoint, and less at one that carries next to nothing.
+	peakKept, peakKeptIdle = 0.93, 0.25
 )
 
 // pauseBound keeps checkpoints shorter than a bound, by taking them often enough. If the guest changes
@@ -37,7 +42,9 @@ type pauseBound struct {
 	fixed     time.Duration // of a checkpoint that carries next to nothing
 	perByte   float64       // nanoseconds
 	worst     float64       // the same, the highest lately
+	wire      float64       // the same of a byte that crosses the network, the lowest lately
 	rewritten float64       // share of the changed memory that the guest had changed shortly before, too
+	peak      float64       // bytes per nanosecond at which the guest has changed memory, the highest lately
 	interval  time.Duration // 0: any
 }
 
@@ -47,12 +54,17 @@ func (b *pauseBound) observe(ran time.Duration, changed float64, cost time.Durat
 		return
 	}
 	b.learnCost(changed, cost)
+	b.learnPeak(ran, changed)
 	room := b.allowedBytes(partNew+(partRewritten-partNew)*b.rewritten) / max(changed, 1)
 	if room >= 2 && (b.interval == 0 || ran < b.interval/2) {
 		// A short run changes more per second than a long one, so this one says nothing against the interval.
 		return
 	}
-	b.interval = max(time.Duration(float64(ran)*min(room, mostGrowth)), b.longest/leastRunPart, b.fixed/2)
+	next := float64(ran) * min(room, mostGrowth)
+	if b.rewritten < 0.5 && b.peak > 0 {
+		next = min(next, b.allowedBytes(partRewritten)/b.peak)
+	}
+	b.interval = max(time.Duration(next), b.longest/leastRunPart, b.fixed/2)
 	if b.interval >= most {
 		b.interval = 0
 	}
@@ -78,12 +90,30 @@ func (b *pauseBound) learnCost(changed float64, cost time.Duration) {
 	b.worst = b.perByte + max(b.worst-b.perByte, 0)*(1-1.0/worstMemory)
 }
 
+func (b *pauseBound) learnPeak(ran time.Duration, changed float64) {
+	switch {
+	case changed > leastAllowed:
+		b.peak = max(b.peak*peakKept, changed/float64(ran+1))
+	case changed > leastAllowed/4:
+		b.peak *= peakKept
+	default:
+		b.peak *= peakKeptIdle
+	}
+}
+
+// learnWire takes the bytes that a checkpoint has sent. The network is at least as fast as it has been.
+func (b *pauseBound) learnWire(sent float64, cost time.Duration) {
+	if sent > mostSmall {
+		b.wire = min(b.wire+(assumedPerByte-b.wire)/worstMemory, max(float64(cost-b.fixed), 0)/sent)
+	}
+}
+
 // allowedBytes is the changed memory with which a checkpoint takes this part of the longest pause.
 func (b *pauseBound) allowedBytes(part float64) float64 {
 	// If the fixed cost alone is too long, rare checkpoints are the best that can be done.
 	fit := func(part, perByte float64) float64 {
 		return max(part*float64(b.longest)-float64(b.fixed), float64(b.fixed)) / max(perByte, 0.01)
 	}
-	worst := b.perByte + max(b.worst-b.perByte, 0)*(1-b.rewritten)
+	worst := b.perByte + max(max(b.worst, usualMisses*b.wire)-b.perByte, 0)*(1-b.rewritten)
 	return max(min(fit(part, b.perByte), fit(partWorst, worst)), leastAllowed)
 }

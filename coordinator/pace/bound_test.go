@@ -166,10 +166,42 @@ func TestSlowRequestIsNotBlamedOnMemory(t *testing.T) {
 		ran := c.Interval() + request
 		changed := s.rate * ran.Seconds()
 		stop := s.fixed + time.Duration(changed/s.wire*1e9)
-		c.SetRequest(request)
+		c.SetDetails(Details{Request: request})
 		c.Checkpoint(c.last+ran+stop, uint64(changed), request+stop, 0)
 	}
 	if c.Interval() < usual/4 || c.Slowed() > 0.1 {
 		t.Errorf("interval %v, usually %v; paused for %.2f of the time", c.Interval(), usual, c.Slowed())
+	}
+}
+
+// TestFirstMissesFit: the secondary has had all pages so far. The first checkpoint for which it lacks half of them is in time too.
+func TestFirstMissesFit(t *testing.T) {
+	const fixed, rate, perEqualByte = 6 * ms, 100 * mib, 1.5
+	c := New(defaults)
+	for range 200 {
+		ran := min(c.Interval(), time.Duration(float64(c.Allowed())/rate*1e9))
+		changed := rate * ran.Seconds()
+		cost := fixed + time.Duration(changed*perEqualByte)
+		c.SetDetails(Details{Wire: 1 + uint64(changed/50)})
+		c.Checkpoint(c.last+ran+cost, uint64(changed), cost, 0)
+	}
+	if cost := fixed + time.Duration(float64(c.Allowed())*(perEqualByte+assumedPerByte/2)); cost > maxPause {
+		t.Errorf("%d MiB may change, which would take %v", c.Allowed()>>20, cost)
+	}
+}
+
+// TestBurstsFit: a guest that reads a file is fast and slow by turns. A slow epoch must not make the next interval long.
+func TestBurstsFit(t *testing.T) {
+	const fixed, wire = 6 * ms, 112 * mib
+	c := New(defaults)
+	c.Checkpoint(0, 0, fixed, 0)
+	c.Checkpoint(50*ms+fixed+45*ms, 5*mib, fixed+45*ms, 0)
+	for i := range 100 {
+		ran := c.Interval()
+		changed := []float64{30 * mib, 200 * mib}[i%2] * ran.Seconds()
+		cost := fixed + time.Duration(changed/wire*1e9)
+		if c.Checkpoint(c.last+ran+cost, uint64(changed), cost, 0); i > 2 && cost > maxPause {
+			t.Fatalf("checkpoint %d takes %v, after an interval of %v", i, cost, ran)
+		}
 	}
 }

@@ -41,13 +41,13 @@ type Controller struct {
 	next  time.Duration // by the changed memory and the share of time
 
 	bound   pauseBound
-	request time.Duration // see SetRequest
-	paused  float64       // share of the time, lately
+	details Details // of the checkpoint that comes next
+	paused  float64 // share of the time, lately
 }
 
 // New makes a controller.
 func New(cfg Config) *Controller {
-	return &Controller{cfg: cfg, next: cfg.Idle, bound: pauseBound{longest: cfg.MaxPause, perByte: assumedPerByte}}
+	return &Controller{cfg: cfg, next: cfg.Idle, bound: pauseBound{longest: cfg.MaxPause, perByte: assumedPerByte, wire: assumedPerByte}}
 }
 
 // Checkpoint tells of a checkpoint that ended at now and carried so many bytes of state; cost is what checkpoints cost at present,
@@ -65,8 +65,9 @@ func (c *Controller) Checkpoint(now time.Duration, bytes uint64, cost, after tim
 		return
 	}
 	// A secondary that is slow to stop says nothing about the cost of memory, and the guest runs meanwhile.
-	late := min(max(c.request-c.cfg.MaxPause/usualRequestPart, 0), cost)
+	late := min(max(c.details.Request-c.cfg.MaxPause/usualRequestPart, 0), cost)
 	c.bound.observe(max(ran, 0)+late, float64(bytes-min(c.base, mostBase)), cost-late)
+	c.bound.learnWire(float64(cmp.Or(c.details.Wire, bytes)), cost-late)
 	c.paused += (float64(cost-late)/float64(max(ran, 0)+cost+1) - c.paused) / 4
 	if c.cfg.Limit == 0 {
 		return
@@ -87,8 +88,14 @@ func (c *Controller) Checkpoint(now time.Duration, bytes uint64, cost, after tim
 	c.next = d
 }
 
-// SetRequest tells how much of the next call's cost passed before the guest was paused.
-func (c *Controller) SetRequest(d time.Duration) { c.request = d }
+// Details are what may be known of a checkpoint besides its size and cost.
+type Details struct {
+	Request time.Duration // the part of the cost that passed before the guest was paused
+	Wire    uint64        // bytes that crossed the network; 0: all of the state
+}
+
+// SetDetails comes before [Controller.Checkpoint].
+func (c *Controller) SetDetails(d Details) { c.details = d }
 
 // SetRewritten tells which share of the memory that the guest changes it had changed shortly before, too: 0 to 1.
 func (c *Controller) SetRewritten(share float64) { c.bound.rewritten = share }

@@ -60,6 +60,13 @@ func (s *Tally) Begin(n uint64, reasons []string) {
 	s.records.begin()
 }
 
+// Began is when the newest checkpoint was asked for.
+func (s *Tally) Began() time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.began
+}
+
 // MarkSlowed notes that the checkpoint under way is one of those that slow a guest which changes memory fast.
 func (s *Tally) MarkSlowed() {
 	s.mu.Lock()
@@ -222,23 +229,16 @@ func (s *Tally) CheckpointsAfter(from int) ([]api.CheckpointRecord, int) {
 }
 
 // LastState is how many bytes of state the newest checkpoint has carried.
-func (s *Tally) LastState() uint64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.records.n == 0 {
-		return 0
-	}
-	return s.records.last[(s.records.n-1)%len(s.records.last)].Bytes
-}
+func (s *Tally) LastState() uint64 { return s.LastRecord().Bytes }
 
-// LastRequest is how long the guest ran on after the newest checkpoint was asked for.
-func (s *Tally) LastRequest() time.Duration {
+// LastRecord is that of the newest checkpoint; empty before the first.
+func (s *Tally) LastRecord() api.CheckpointRecord {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.records.n == 0 {
-		return 0
+		return api.CheckpointRecord{}
 	}
-	return time.Duration(s.records.last[(s.records.n-1)%len(s.records.last)].RequestMS * float64(time.Millisecond))
+	return s.records.last[(s.records.n-1)%len(s.records.last)]
 }
 
 // quantile is the nearest-rank quantile of sorted values.
