@@ -214,7 +214,7 @@ BENCH = $(GO) run ./bench/cmd/bench -program $(or $(COLOD_PROGRAM),$(abspath $(B
 	$(if $(BASE),-base $(BASE)) $(if $(LIMIT),-limit $(LIMIT))
 
 .PHONY: bench
-bench: setup build ## Measure bench/REPORT.md, 20 minutes (root; LIMIT=0 on a slower machine, BASE=REVISION); ONLY=NAME,NAME or CASE=write/1 only prints
+bench: setup build ## Measure bench/REPORT.md, half an hour (root; LIMIT=20m, BASE=REVISION); ONLY=NAME,NAME or CASE=write/1 only prints
 	$(BENCH)
 
 .PHONY: bench-quick

@@ -125,7 +125,7 @@ func (s *subject) measureResync(t *rig.TB, add addFunc, change func(*lab.Status)
 	}
 	began := time.Now()
 	t.Must(change(before))
-	st := s.awaitProtected(t, before.Generation)
+	s.awaitProtected(t, before.Generation)
 	took := time.Since(began)
 	var read []int64
 	for _, node := range lab.Nodes {
@@ -134,7 +134,7 @@ func (s *subject) measureResync(t *rig.TB, add addFunc, change func(*lab.Status)
 	add(readMiB, float64(slices.Max(read))/mib)
 	add(unprotectedS, took.Seconds())
 	add(longestWaitMS, longestWait(p.stop(t)))
-	add(checkpointCount, float64(len(s.pausesSince(t, st, began))))
+	add(checkpointCount, float64(len(s.pausesSince(t, began))))
 	t.Must(s.lab.Files().Remove(t.Context(), f))
 }
 

@@ -85,8 +85,14 @@ func (s *subject) measureLoad(t *rig.TB, add addFunc, changed, received int64, l
 	t.Must(load())
 	took := time.Since(began)
 	w.checkpoint() // so that all changed memory has crossed the wire, however long a system puts that off
-	add(longestWaitMS, longestWait(p.stop(t)))
+	exchanges := p.stop(t)
 	sent := float64(s.wireBytes(t)-wire) - float64(received)
+	add(longestWaitMS, longestWait(exchanges))
+	if s.system == current || s.system == base {
+		paused, sent := s.pausedDuring(t, findLongest(exchanges))
+		add(pausedInWaitMS, paused)
+		add(sentInWaitMiB, sent)
+	}
 	if pauses := w.close(); s.system != native {
 		add(checkpointCount, float64(len(pauses)))
 		add(longestPauseMS, slices.Max(pauses))

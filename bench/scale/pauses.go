@@ -3,6 +3,7 @@ package scale
 import (
 	"time"
 
+	"colod/bench/report"
 	"colod/bench/rig"
 )
 
@@ -48,6 +49,22 @@ func (s *subject) measureRequested(t *rig.TB, add addFunc, n int, every time.Dur
 	w.close()
 	w, began := take(n)
 	addPauses(add, w.close(), time.Since(began))
+	if s.system == current || s.system == base {
+		s.logSteps(t, began)
+	}
+}
+
+// logSteps logs the medians of the steps and sizes of the checkpoints since a time.
+func (s *subject) logSteps(t *rig.TB, since time.Time) {
+	var transfer, load, state, wire, equal []float64
+	for _, c := range s.records(t) {
+		if c.Time.After(since) {
+			transfer, load = append(transfer, c.TransferMS), append(load, c.LoadMS)
+			state, wire, equal = append(state, float64(c.Bytes>>10)), append(wire, float64(c.WireBytes>>10)), append(equal, float64(c.EqualBytes>>10))
+		}
+	}
+	m := report.Median
+	t.Logf("  medians: transfer %.1f, load %.1f ms; %.0f KiB of state, %.0f on the wire, %.0f found by digests", m(transfer), m(load), m(state), m(wire), m(equal))
 }
 
 func addPauses(add addFunc, pauses []float64, within time.Duration) {

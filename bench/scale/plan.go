@@ -77,6 +77,16 @@ func plan(quick bool) (all []session) {
 	add(guest(z.largeMemory, firstCopyRow(z.largeMemory)), 1, rounds{qemu: 1})
 
 	usual := len(all)
+	again := func(s session, smp, turn int) {
+		s.rows, s.turn = s.rows[:1], turn
+		add(s, smp, rounds{current: 1, base: 1})
+	}
+	for turn := 1; turn <= 2; turn++ {
+		again(guest(smallMemory, idle), 1, turn)
+		again(guest(smallMemory, idle), 2, turn)
+	}
+	again(redis, 1, 1)
+	again(postgres, 1, 1)
 	add(guest(smallMemory, tlsRows(z)...), 2, rounds{current: 2})
 	add(disk, 2, rounds{current: 1})
 	add(large, 2, rounds{base: 1})

@@ -82,9 +82,16 @@ func (p *probe) stop(t *rig.TB) []exchange {
 }
 
 // longestWait is in ms.
-func longestWait(all []exchange) (longest float64) {
+func longestWait(all []exchange) float64 {
+	e := findLongest(all)
+	return milliseconds(e.answered.Sub(e.sent))
+}
+
+func findLongest(all []exchange) (longest exchange) {
 	for _, e := range all {
-		longest = max(longest, milliseconds(e.answered.Sub(e.sent)))
+		if e.answered.Sub(e.sent) > longest.answered.Sub(longest.sent) {
+			longest = e
+		}
 	}
 	return longest
 }

@@ -62,7 +62,7 @@ func lossRow(memory, used int64, fault string) row {
 		add(takeoverWaitMS, longestWait(untilFirstAfter(all, lost)))
 		add(longestWaitMS, longestWait(all))
 		add(unprotectedS, took.Seconds())
-		add(checkpointCount, float64(len(s.pausesSince(t, st, began))))
+		add(checkpointCount, float64(len(s.pausesSince(t, began))))
 		pid, err := s.lab.VM(st.Standby)
 		t.Must(err)
 		add(residentMiB, resident(t, pid))

@@ -53,6 +53,9 @@ func newResults(sessions []session, p programs) *results {
 	for _, s := range sessions {
 		for _, row := range s.rows {
 			l := line{row.table, s.title(row), s.system}
+			if s.turn > 0 && r.outcomes[l] != nil {
+				continue
+			}
 			r.lines = append(r.lines, l)
 			r.outcomes[l] = &outcome{sheet: report.NewSheet(l.title, p.label(s.system))}
 		}
@@ -68,7 +71,10 @@ func (r *results) of(s session, row row) *outcome {
 func (r *results) pending(s session) []row {
 	rows := slices.DeleteFunc(slices.Clone(s.rows), func(row row) bool {
 		o := r.of(s, row)
-		return o.failed != "" || o.rounds >= s.rounds || o.rounds > 0 && row.table == pausesTable // whose range is that of single pauses
+		if row.table == pausesTable { // one round per boot: the range is that of single pauses
+			return o.failed != "" || o.rounds > s.turn
+		}
+		return o.failed != "" || o.rounds >= s.rounds
 	})
 	slices.SortStableFunc(rows, func(a, b row) int { return r.of(s, a).rounds - r.of(s, b).rounds })
 	return rows

@@ -54,9 +54,12 @@ type session struct {
 	rounds  int
 	lab     lab.Options
 	prepare func(t *rig.TB, s *session, dir string) // before the boot, with a directory that lasts for the run; may be nil
-	// An extra session does not fit into the usual time. It runs without a time limit, or if its case is asked for.
+	// An extra session runs only without a time limit, or if its case is asked for.
 	extra bool
-	rows  []row
+	// turn counts the sessions before this one that have the same rows of pauses. The systems take turns,
+	// because the machine's speed changes within minutes.
+	turn int
+	rows []row
 }
 
 func (s session) caseName(r row) string { return fmt.Sprintf("%s/%d", r.name, s.lab.SMP) }

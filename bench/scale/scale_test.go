@@ -14,8 +14,8 @@ import (
 
 // columns are the figures that the rows of each table add.
 var columns = map[*table][]figure{
-	loadsTable:    {longestWaitMS, checkpointCount, longestPauseMS, wireShare, achievedRate},
-	ratesTable:    {longestWaitMS, checkpointCount, longestPauseMS, wireShare, achievedRate},
+	loadsTable:    {longestWaitMS, pausedInWaitMS, sentInWaitMiB, checkpointCount, longestPauseMS, wireShare, achievedRate},
+	ratesTable:    {longestWaitMS, pausedInWaitMS, sentInWaitMiB, checkpointCount, longestPauseMS, wireShare, achievedRate},
 	recoveryTable: {takeoverWaitMS, longestWaitMS, unprotectedS, checkpointCount, residentMiB},
 	disksTable:    {readMiB, unprotectedS, longestWaitMS, checkpointCount},
 	pausesTable:   {checkpointCount, pauseMS, pausedShare},

@@ -168,6 +168,32 @@ type window struct {
 	close func() []float64
 }
 
+// records are the checkpoints that the present primary remembers, oldest first.
+func (s *subject) records(t *rig.TB) (all []api.CheckpointRecord) {
+	st, err := s.lab.Status(t.Context())
+	t.Must(err)
+	t.Must(api.NewClient(s.lab.Socket(st.Speaker)).Checkpoints(t.Context(), st.Pair, "", func(c api.CheckpointRecord) error {
+		all = append(all, c)
+		return nil
+	}))
+	return all
+}
+
+// pausedDuring logs the checkpoints that an exchange has met, and returns for how many ms of it they paused
+// the guest, and how many MiB they sent.
+func (s *subject) pausedDuring(t *rig.TB, e exchange) (paused, sent float64) {
+	length := milliseconds(e.answered.Sub(e.sent))
+	for _, c := range s.records(t) {
+		stop := milliseconds(c.Time.Sub(e.sent)) + c.RequestMS
+		if overlap := min(stop+c.StopMS, length) - max(stop, 0); overlap > 0 {
+			paused, sent = paused+overlap, sent+float64(cmp.Or(c.WireBytes, c.Bytes))/mib
+			t.Logf("  a checkpoint %v in the longest wait, %.1f ms after its start: buffer %.1f, request %.1f, transfer %.1f, load %.1f ms; %d KiB of state, %d on the wire",
+				c.Reasons, stop-c.RequestMS, c.BufferMS, c.RequestMS, c.TransferMS, c.LoadMS, c.Bytes>>10, cmp.Or(c.WireBytes, c.Bytes)>>10)
+		}
+	}
+	return paused, sent
+}
+
 // openWindow takes a checkpoint, so that nothing changed earlier counts, and begins to collect.
 func (s *subject) openWindow(t *rig.TB) window {
 	switch s.system {
@@ -190,29 +216,20 @@ func (s *subject) openWindow(t *rig.TB) window {
 		if st.Generation != before.Generation || !st.Protected() {
 			t.Fatalf("the protection was interrupted: %s, %s", st.State, st.Reason)
 		}
-		return s.pausesSince(t, st, opened)
+		return s.pausesSince(t, opened)
 	}}
 }
 
 // pausesSince are those of the checkpoints that the present primary has begun since a time, in ms.
-func (s *subject) pausesSince(t *rig.TB, st *lab.Status, since time.Time) (pauses []float64) {
+func (s *subject) pausesSince(t *rig.TB, since time.Time) (pauses []float64) {
 	older := false
-	var longest api.CheckpointRecord
-	t.Must(api.NewClient(s.lab.Socket(st.Speaker)).Checkpoints(t.Context(), st.Pair, "", func(c api.CheckpointRecord) error {
+	for _, c := range s.records(t) {
 		if c.Time.Before(since) || c.N <= 1 {
 			older = true
 		}
 		if !c.Time.Before(since) {
 			pauses = append(pauses, c.StopMS)
-			if c.StopMS > longest.StopMS {
-				longest = c
-			}
 		}
-		return nil
-	}))
-	if c := longest; c.N > 0 {
-		t.Logf("  longest checkpoint %v: buffer %.1f, request %.1f, transfer %.1f, load %.1f ms; %d KiB of state, %d on the wire",
-			c.Reasons, c.BufferMS, c.RequestMS, c.TransferMS, c.LoadMS, c.Bytes>>10, cmp.Or(c.WireBytes, c.Bytes)>>10)
 	}
 	if !older && len(pauses) > 0 {
 		t.Fatalf("more checkpoints than the %d that the daemon remembers", len(pauses))

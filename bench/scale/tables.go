@@ -18,6 +18,8 @@ var tables = []*table{loadsTable, ratesTable, recoveryTable, disksTable, pausesT
 
 var (
 	longestWaitMS     = figure{"longest wait", "ms"}
+	pausedInWaitMS    = figure{"of it paused", "ms"}
+	sentInWaitMiB     = figure{"sent in it", "MiB"}
 	takeoverWaitMS    = figure{"wait at takeover", "ms"}
 	checkpointCount   = figure{"checkpoints", ""}
 	longestPauseMS    = figure{"longest pause", "ms"}
@@ -55,7 +57,8 @@ var loadsTable = &table{
 	how: []string{
 		fmt.Sprintf("A guest of 1 GiB *writes* %s of new memory at 20 MiB/s, keeps an *upload* of %s at 20 MiB/s, or *reads* a file of %s from its disk at full speed. ",
 			sizeWords(fullSizes.write), sizeWords(fullSizes.upload), sizeWords(fullSizes.read)) +
-			"The bytes do not compress, and both copies get the same ones. A requested checkpoint ends each round. The *rate* shows how much the guest is slowed.",
+			"The bytes do not compress, and both copies get the same ones. A requested checkpoint ends each round. The *rate* shows how much the guest is slowed. " +
+			"The two columns after the longest wait show what bounds it. The wire needs 9 ms for each MiB.",
 		"The kernel counts the bytes on the wire, in both directions. The upload itself, which every system mirrors to the secondary, is subtracted. QEMU's disk is not replicated.",
 	},
 	goals: func(g goalSetter) {

@@ -54,7 +54,7 @@ func run(ctx context.Context, args []string) int {
 	fs.StringVar(&o.Case, "case", "", "run only this case; several of the report are separated by commas")
 	fs.StringVar(&o.System, "system", "", "run only this system of the report: colod, base, qemu or native")
 	fs.StringVar(&o.Base, "base", "", "the earlier release in the report: a revision, or the path of a program (default 8913c78b)")
-	fs.DurationVar(&o.Limit, "limit", 21*time.Minute, "time after which the report's remaining lines are left out; 0 for none")
+	fs.DurationVar(&o.Limit, "limit", 0, "time after which the report's remaining lines are left out; 0 for none")
 	program := fs.String("program", "", "the colod to measure, as COLOD_PROGRAM (default: built from this tree)")
 	fs.StringVar(&o.Congestion, "congestion", "", "TCP congestion control in data-path (default cubic)")
 	fs.StringVar(&o.Profile, "cpuprofile", "", "write a CPU profile of colod's part to this file")
