@@ -6,6 +6,7 @@ import (
 	"net/mail"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"time"
 )
@@ -125,6 +126,24 @@ func (ck checker) notify(n *Notify) {
 	if len(n.Command) > 0 && n.Command[0] == "" {
 		ck.bad("notify.command[0]", "the program's name is empty", "write its path")
 	}
+	for i, name := range n.Ignore {
+		if key := fmt.Sprintf("notify.ignore[%d]", i); ck.has(key) && !slices.Contains(ignorableAlerts, name) {
+			cure := "copy the name from the line Help of a message; those about the state of a guest are always sent"
+			if near := nearest(name, ignorableAlerts); near != "" {
+				cure = "did you mean " + near + "?"
+			}
+			ck.bad(key, fmt.Sprintf("%q is no alert that can be ignored", name), cure)
+		}
+	}
+}
+
+// ignorableAlerts have messages of their own. Package alerts depends on this one, so a test there
+// compares this list with its table.
+var ignorableAlerts = []string{
+	"ColodArbiterNotReady", "ColodBackupFailed", "ColodCertificateEnds", "ColodClientsNetworkLost", "ColodEtcdCertificateEnds",
+	"ColodFramesLost", "ColodGuestClockBehind", "ColodHeartbeatsRestart", "ColodHistoryLost", "ColodMaintenanceForgotten",
+	"ColodManyCheckpoints", "ColodPartFailed", "ColodPathLost", "ColodPeerLost", "ColodRolesChanged", "ColodSlowRelease",
+	"ColodStandsStill", "ColodStorageLow", "ColodToleranceHidesTooMuch", "ColodTwoSpeakers", "ColodVMHung",
 }
 
 // forgive turns mistakes below notify into warnings, and switches off what they concern: no guest has to wait for a mail address.

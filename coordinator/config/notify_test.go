@@ -28,6 +28,7 @@ func TestNotify(t *testing.T) {
 		{"notify:\n  mail: {to: [a@example.org], tls: tls, user: x, password_file: p, oauth_client_id: x, oauth_url: 'http://example.org'}", "not an address with https"},
 		{"notify:\n  command: mailx", "notify.command: a list is expected here"},
 		{"notify:\n  after: 1ms", "notify.after: 1ms is out of range; use 1s to 24h"},
+		{"notify:\n  ignore: [ColodPeerLost, ColodStorageLo]", `notify.ignore[1]: "ColodStorageLo" is no alert that can be ignored; did you mean ColodStorageLow?`},
 		{"notify:\n  mial: {}", "notify.mial: unknown key; did you mean mail?"},
 		{"notify: yes", "notify: a mapping is expected here"},
 	} {

@@ -97,11 +97,6 @@ func Start(o Options) *Notifier {
 	}
 	n.core, n.waiting = NewCore(o.Config.After.D(), k.Told), k.Waiting
 	n.tracker = newAlertTracker(o.Config.After.D(), k.Alerts)
-	for _, name := range o.Config.Ignore {
-		if !slices.ContainsFunc(alerts.Conditions(), func(c alerts.Condition) bool { return c.Name == name && c.Find != nil }) {
-			o.Log.Warn().Str("alert", name).Msg("notify.ignore has no effect on this name: copy it from the line Help of a message")
-		}
-	}
 	maps.DeleteFunc(n.tracker.tracked, func(_ string, a *trackedAlert) bool {
 		return a.Open != nil && slices.Contains(o.Config.Ignore, a.Open.Name)
 	})

@@ -8,7 +8,6 @@ package alerts
 import (
 	"cmp"
 	"regexp"
-	"slices"
 	"time"
 
 	"colod/coordinator/metrics"
@@ -60,9 +59,6 @@ type Finding struct {
 	// Quiet means that another message reports the same fault. The finding is not over, though.
 	Quiet bool
 }
-
-// Conditions returns the table.
-func Conditions() []Condition { return slices.Clone(table) }
 
 // Evaluator finds the conditions that hold on a node. It has no clock and no I/O. The zero value
 // is ready to use.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"colod/coordinator/config"
 	"colod/internal/must"
 )
 
@@ -69,6 +70,17 @@ func TestManualHasAllAlerts(t *testing.T) {
 	for _, c := range table {
 		if !strings.Contains(string(page), "*"+c.Name+"*") {
 			t.Errorf("troubleshooting.md lacks %s", c.Name)
+		}
+	}
+}
+
+// TestIgnorable: notify.ignore takes exactly the alerts that have messages of their own.
+func TestIgnorable(t *testing.T) {
+	for _, c := range table {
+		cfg, err := config.Parse("/etc/colod/colod.yaml", []byte("notify: {ignore: ["+c.Name+"]}\n"+config.Example()))
+		must.OK(t, err)
+		if accepted := len(cfg.Warnings) == 0; accepted != (c.Find != nil) {
+			t.Errorf("notify.ignore accepts %s: %t; correct ignorableAlerts in package config", c.Name, accepted)
 		}
 	}
 }
