@@ -1,7 +1,9 @@
 package notify
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"net/url"
 	"os"
 	"regexp"
@@ -14,7 +16,10 @@ import (
 // secret reads a file with a password or headers, without a byte order mark and the last line end.
 func secret(key, path string) (string, error) {
 	b, err := os.ReadFile(path)
-	if err != nil {
+	if failed := new(fs.PathError); errors.As(err, &failed) && !errors.Is(err, fs.ErrPermission) {
+		// The path is left out: somebody may have written the secret in its place.
+		return "", fmt.Errorf("read notify.%s: %w; write the path of a file there", key, failed.Err)
+	} else if err != nil {
 		return "", fmt.Errorf("read notify.%s: %w", key, err)
 	}
 	return strings.TrimRight(strings.TrimPrefix(string(b), "\ufeff"), "\r\n"), nil

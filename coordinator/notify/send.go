@@ -219,10 +219,16 @@ func run(ctx context.Context, command []string, m Message) (string, error) {
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = time.Second // whoever keeps its output open does not keep us
 	out, err := cmd.CombinedOutput()
+	if program, _, line := strings.Cut(command[0], " "); line && cmd.Process == nil && ctx.Err() == nil { // err repeats the arguments
+		return "", &refusal{error: fmt.Errorf("%s ... cannot be started: in notify.command, make the program and each argument an item of the list",
+			hide(program))}
+	}
 	var secrets []string
 	for _, arg := range command[1:] {
-		if u, err := url.Parse(arg); err == nil && u.Host != "" {
-			secrets = append(secrets, urlSecrets(u)...)
+		for _, address := range append(anyURL.FindAllString(arg, -1), arg) { // also in a script, or after --url=
+			if u, err := url.Parse(address); err == nil && u.Host != "" {
+				secrets = append(secrets, urlSecrets(u)...)
+			}
 		}
 	}
 	said := redact(audit.Hide(string(out), command), secrets) // an argument may be a password

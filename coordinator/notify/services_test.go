@@ -204,6 +204,25 @@ func TestCommandKeepsSecrets(t *testing.T) {
 	}
 }
 
+// TestMisplacedSecrets: errors reach the log and the status, wherever the configuration has the token.
+func TestMisplacedSecrets(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "send")
+	put(t, file, `echo "Cannot POST /hooks/${1##*/}"; exit 1`)
+	for _, command := range [][]string{
+		{"sh", file, "--url=https://push.example.org/hooks/SECRET1"},
+		{"sh", "-c", "sh " + file + " 'https://push.example.org/hooks/SECRET2'"},
+		{"sh " + file + " -u user:SECRET3 https://push.example.org/hooks/SECRET4"},
+	} {
+		if _, err := run(t.Context(), command, hostile()); err == nil || strings.Contains(err.Error(), "SECRET") {
+			t.Errorf("%q: %v", command, err)
+		}
+	}
+	_, err := readHeaders(filepath.Join(t.TempDir(), "Authorization: Bearer SECRET5"))
+	if err == nil || strings.Contains(err.Error(), "SECRET") || !strings.Contains(err.Error(), "header_file: no such file") {
+		t.Errorf("a header in place of its file: %v", err)
+	}
+}
+
 // FuzzEncode: no text makes a service refuse the message.
 func FuzzEncode(f *testing.F) {
 	f.Add("web1", "disk <0> & *", uint8(1))
