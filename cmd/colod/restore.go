@@ -143,6 +143,14 @@ func (r *restore) checkBackup(ctx context.Context) error {
 	return nil
 }
 
+// refuseChecked is the error of hosts that cannot take a backup which checkBackup has accepted.
+func (r *restore) refuseChecked(err error) error {
+	if r.o.check && !r.force && !errors.Is(err, context.Canceled) {
+		return fmt.Errorf("the backup has passed its check, but cannot be restored now: %w", err)
+	}
+	return unchanged(err)
+}
+
 // confirmPlan shows the backup and what will happen. Unless it is only a check, it asks.
 func (r *restore) confirmPlan(cmd *cobra.Command, plan string) error {
 	if r.json && r.o.check {
@@ -193,10 +201,8 @@ func (r *restore) restoreExisting(ctx context.Context, cmd *cobra.Command) error
 		return err
 	}
 	present, err := r.client().CheckRestore(ctx, r.Pair, r.Backup.Request())
-	if err != nil && r.o.check && !r.force {
-		return fmt.Errorf("the backup has passed its check, but cannot be restored now: %w", err)
-	} else if err != nil {
-		return unchanged(err)
+	if err != nil {
+		return r.refuseChecked(err)
 	}
 	if differs := differences(r.Backup.Machine, present); len(differs) > 0 {
 		r.note("the guest keeps its present configuration; the backup has %s", strings.Join(differs, ", "))

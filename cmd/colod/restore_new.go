@@ -43,14 +43,18 @@ func (r *restore) restoreNew(ctx context.Context, cmd *cobra.Command) error {
 		steps.err = io.Discard
 	}
 	n := &newPair{restore: r, hosts: &move{cli: steps, o: &r.o, bar: r.bar}}
-	if err := n.describe(ctx); err != nil {
-		return unchanged(err)
+	unfit := n.describe(ctx)
+	if unfit != nil && !r.o.check { // a check is to tell of the backup in any case
+		return unchanged(unfit)
 	}
 	if err := r.checkBackup(ctx); err != nil {
 		return err
 	}
-	if err := n.checkHosts(ctx); err != nil {
-		return unchanged(err)
+	if unfit == nil {
+		unfit = n.checkHosts(ctx)
+	}
+	if unfit != nil {
+		return r.refuseChecked(unfit)
 	}
 	plan := fmt.Sprintf("%s is made on this host and on node %s:\n\n%s\ncolod is restarted. Other guests keep running, and are unprotected for a moment.\n"+
 		"The guest has its old MAC address: be sure that it no longer runs anywhere else.\n", r.Pair, n.hosts.other.node, r.Config)

@@ -23,8 +23,9 @@ const lostGuest = `{"name": "web1", "nodes": [{"name": "x", "address": "203.0.11
 "vm": {"memory": "768M", "smp": 2, "qemu": "/opt/strange"},
 "disks": [{"path": "/old/a", "format": "raw", "size": "1M"}, {"path": "/old/b", "size": "1M"}]}`
 
-// offerGuest is the API of a node whose guest web1 has two disks with the content of a raw image.
-func offerGuest(t *testing.T, raw string) (socket string) {
+// offerGuest is the API of a node whose guest web1 has two disks with the content of a raw image. Its
+// clock shows now.
+func offerGuest(t *testing.T, raw string, now time.Time) (socket string) {
 	t.Helper()
 	socket, disk := filepath.Join(t.TempDir(), "api"), filepath.Join(t.TempDir(), "nbd")
 	server := exec.Command("qemu-nbd", "-r", "-t", "-e", "4", "-f", "raw", "-k", disk, "-x", "disk", raw)
@@ -42,7 +43,7 @@ func offerGuest(t *testing.T, raw string) (socket string) {
 	answer("/v1/pairs/web1/backup/1/machine", api.BackupMachine{Config: lostGuest})
 	mux.HandleFunc("/v1/pairs/web1/backup", func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
-		_ = json.NewEncoder(w).Encode(api.BackupAnswer{Snapshot: &api.BackupSnapshot{ID: "1", Pair: "web1", Time: time.Now(), Machine: true,
+		_ = json.NewEncoder(w).Encode(api.BackupAnswer{Snapshot: &api.BackupSnapshot{ID: "1", Pair: "web1", Time: now, Machine: true,
 			Disks: []api.BackupDisk{{Size: 1 << 20, Export: "disk"}, {Disk: 1, Size: 1 << 20, Export: "disk"}}}})
 		_ = http.NewResponseController(w).Flush()
 		<-r.Context().Done()
@@ -67,6 +68,31 @@ func offerGuest(t *testing.T, raw string) (socket string) {
 	return socket
 }
 
+// TestSeriesAfterWrongClock: a backup with a date in the future neither stays the newest, nor outlives
+// later ones.
+func TestSeriesAfterWrongClock(t *testing.T) {
+	raw, backups := filepath.Join(t.TempDir(), "raw"), t.TempDir()
+	must.OK(t, os.WriteFile(raw, make([]byte, 1<<20), 0o600))
+	run := func(args ...string) string {
+		var said bytes.Buffer
+		if execute(t.Context(), args, &said, &said) != exitOK {
+			t.Fatal(said.String())
+		}
+		return said.String()
+	}
+	for _, year := range []int{2099, 2025} {
+		run("backup", "web1", backups, "--keep", "2", "--socket", offerGuest(t, raw, time.Date(year, 6, 1, 12, 0, 0, 0, time.UTC)))
+	}
+	if said := run("restore", "web1", backups, "--check", "--socket", "/nowhere"); !strings.Contains(said, "as of 2025-") {
+		t.Errorf("the newest backup: %s", said)
+	}
+	first, _ := filepath.Glob(filepath.Join(backups, "web1", "*"))
+	said := run("backup", "web1", backups, "--keep", "2", "--socket", offerGuest(t, raw, time.Now()))
+	if len(first) != 2 || !strings.Contains(said, first[0]+": deleted") {
+		t.Errorf("of %q, the first is to be deleted: %s", first, said)
+	}
+}
+
 // TestRestoreOnNewHosts: the guest comes back as it was, on the devices and in free files of the new
 // hosts. A failure leaves both hosts as they were. A backup of an older release is restored too.
 func TestRestoreOnNewHosts(t *testing.T) {
@@ -76,7 +102,7 @@ func TestRestoreOnNewHosts(t *testing.T) {
 		var said bytes.Buffer
 		return execute(t.Context(), args, &said, &said), said.String()
 	}
-	if code, said := run("backup", "web1", backups, "--keep", "2", "--socket", offerGuest(t, raw)); code != exitOK {
+	if code, said := run("backup", "web1", backups, "--keep", "2", "--socket", offerGuest(t, raw, time.Now())); code != exitOK {
 		t.Fatal(said)
 	}
 	if code, said := run("restore", "web1", backups, "--check", "--socket", "/nowhere"); code != exitOK || strings.Count(said, "checksum correct") != 2 {
@@ -95,12 +121,13 @@ func TestRestoreOnNewHosts(t *testing.T) {
 		{"none", "web1", "--check", "52:54:00:c0:ff:ee"},
 		{"none", "web1", "--json", "add --yes"},
 		{"none", "elsewhere", "--yes", "whose primary is b"},
+		{"none", "elsewhere", "--check", "has passed its check, but cannot be restored now: the witness has"},
 		{"fail-ssh-systemctl", "web1", "--yes", "Job for colod.service failed"},
 	} {
 		s.write(c.fault, "")
 		code, said := restore(c.pair, filepath.Join(backups, "web1"), c.flag)
 		left, _ := filepath.Glob(in("images/*"))
-		if (code == exitOK) != (c.flag == "--check") || !strings.Contains(said, c.want) || len(left) > 0 || s.read("a.yaml") != a || s.read("b.yaml") != b {
+		if (code == exitOK) != (c.flag == "--check" && c.pair == "web1") || !strings.Contains(said, c.want) || len(left) > 0 || s.read("a.yaml") != a || s.read("b.yaml") != b {
 			t.Errorf("%+v: exit status %d, left %q, %s", c, code, left, said)
 		}
 		must.OK(t, os.Remove(in(c.fault)))

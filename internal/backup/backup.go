@@ -41,6 +41,7 @@ type Options struct {
 	dir, made bool // To is a directory; it was made for this backup
 	parts     map[string]fs.FileInfo
 	id        string
+	order     time.Time // see manifest
 	machine   *api.BackupMachine
 }
 
@@ -185,6 +186,7 @@ func imageName(s *api.BackupSnapshot, d api.BackupDisk) string {
 func (o *Options) write(ctx context.Context, c *api.Client, s *api.BackupSnapshot) (_ *Result, err error) {
 	if o.Keep > 0 { // colod allows one backup of a guest at a time, and this is it
 		sweepSeries(filepath.Dir(o.To))
+		o.order = nextOrder(filepath.Dir(o.To), s.Time)
 	}
 	if s.Machine {
 		if o.machine, err = c.BackupMachine(ctx, s); err != nil {
@@ -346,7 +348,8 @@ func (o *Options) writeDisk(ctx context.Context, c *api.Client, s *api.BackupSna
 			return err
 		}
 	}
-	m := &manifest{Format: 1, ID: o.id, Pair: s.Pair, Time: s.Time, Frozen: s.Frozen, Series: o.Keep > 0, Disk: d.Disk, Machine: o.machine}
+	m := &manifest{Format: 1, ID: o.id, Pair: s.Pair, Time: s.Time, Frozen: s.Frozen, Series: o.Keep > 0, Order: o.order,
+		Disk: d.Disk, Machine: o.machine}
 	for _, d := range s.Disks {
 		m.Disks = append(m.Disks, d.Disk)
 	}

@@ -104,7 +104,8 @@ func Open(path, pair string) (*Backup, error) {
 	return b, nil
 }
 
-// findImages lists the images of one guest in a directory.
+// findImages lists the images of one guest in a directory. If that also has a series of the guest, the
+// newer backup is taken.
 func findImages(dir, pair string) ([]string, error) {
 	files, err := os.ReadDir(dir)
 	if err != nil {
@@ -116,7 +117,15 @@ func findImages(dir, pair string) ([]string, error) {
 			byPair[found[1]] = append(byPair[found[1]], filepath.Join(dir, f.Name()))
 		}
 	}
+	newest, err := findNewest(dir)
+	if newest == nil && err == nil {
+		newest, err = findNewest(filepath.Join(dir, pair))
+	}
 	switch pairs := slices.Sorted(maps.Keys(byPair)); {
+	case err != nil:
+		return nil, err
+	case newest != nil && (byPair[pair] == nil || newest.manifest.Pair == pair && isOlder(byPair[pair][0], newest.manifest.Time)):
+		return newest.images, nil
 	case byPair[pair] != nil:
 		return byPair[pair], nil
 	case len(pairs) == 1:
@@ -124,12 +133,16 @@ func findImages(dir, pair string) ([]string, error) {
 	case len(pairs) > 1:
 		return nil, fmt.Errorf("%s has backups of %q, and none of %s: name an image", dir, pairs, pair)
 	}
-	for _, series := range []string{dir, filepath.Join(dir, pair)} {
-		if all := listSeries(series); len(all) > 0 {
-			return all[len(all)-1].images, nil
-		}
-	}
 	return nil, fmt.Errorf("%s has no backup of %s: name the image, or the directory with %[2]s-disk0.qcow2", dir, pair)
+}
+
+// isOlder reports whether an image is known to be of a backup from before that time.
+func isOlder(path string, than time.Time) bool {
+	l, err := readLayer(path)
+	if err == nil && l.manifest != nil {
+		return l.manifest.Time.Before(than)
+	}
+	return err == nil && l.broken == nil // older releases made no series
 }
 
 // findSiblings lists all images of the backup to which one belongs.

@@ -241,6 +241,43 @@ func TestSeries(t *testing.T) {
 	}
 }
 
+// TestNewest: neither a backup that was made by hand nor damage makes a series give an older one.
+func TestNewest(t *testing.T) {
+	root := t.TempDir()
+	series := filepath.Join(root, "web1")
+	day := func(n int) time.Time { return time.Date(2026, 1, n, 2, 0, 0, 0, time.UTC) }
+	dir := func(n int) string { return filepath.Join(series, day(n).Format(seriesTime)) }
+	expect := func(path string, n int) {
+		t.Helper()
+		if b, err := Open(path, "web1"); err != nil || b.Time.Day() != n {
+			t.Errorf("%s: %+v, %v; want day %d", path, b, err, n)
+		}
+	}
+	fakeBackup(t, dir(2), day(2), true)
+	fakeBackup(t, dir(3), day(3), true)
+	must.OK(t, os.WriteFile(filepath.Join(root, "db1-disk0.qcow2"), emptyHeader(), 0o600))
+	expect(root, 3)
+	fakeBackup(t, series, day(4), false)
+	expect(series, 4)
+	fakeBackup(t, series, day(1), false)
+	expect(series, 3)
+
+	for name, damage := range map[string]func(string) error{
+		"deleted": os.Remove,
+		"emptied": func(path string) error { return os.Truncate(path, 0) },
+		"cut":     func(path string) error { return os.Truncate(path, 120) },
+	} {
+		for _, image := range []string{"web1-disk0.qcow2", "web1-disk1.qcow2"} {
+			fakeBackup(t, dir(3), day(3), true)
+			must.OK(t, damage(filepath.Join(dir(3), image)))
+			if _, err := Open(root, "web1"); err == nil || !strings.Contains(err.Error(), "such as "+dir(2)) {
+				t.Errorf("%s was %s: %v", image, name, err)
+			}
+		}
+	}
+	expect(dir(2), 2)
+}
+
 // TestDigest: the checksum is a stored format, and does not depend on how the content is cut.
 func TestDigest(t *testing.T) {
 	disk := make([]byte, 3*blockSize+512)

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -18,10 +19,12 @@ const seriesTime = "2006-01-02-150405"
 
 // member is a complete backup of a series.
 type member struct {
-	dir    string
-	time   time.Time
-	images []string
+	dir      string
+	manifest *manifest
+	images   []string
 }
+
+func (m *member) order() time.Time { return cmp.Or(m.manifest.Order, m.manifest.Time) }
 
 // memberDirs are the directories of a series that are named by a time.
 func memberDirs(series string) (all []string) {
@@ -44,13 +47,65 @@ func listSeries(series string) (all []member) {
 				continue
 			}
 			if images, err := findSiblings(l); err == nil {
-				all = append(all, member{dir, l.manifest.Time, images})
+				all = append(all, member{dir, l.manifest, images})
 			}
 			break
 		}
 	}
-	slices.SortStableFunc(all, func(a, b member) int { return a.time.Compare(b.time) })
+	slices.SortStableFunc(all, func(a, b member) int { return a.order().Compare(b.order()) })
 	return all
+}
+
+// nextOrder places a backup that is made now behind all others of its series.
+func nextOrder(series string, now time.Time) time.Time {
+	if all := listSeries(series); len(all) > 0 && !now.After(all[len(all)-1].order()) {
+		return all[len(all)-1].order().Add(time.Second)
+	}
+	return now
+}
+
+// findNewest returns the newest backup of a series; nil if it has none. It fails if a later one is
+// damaged: a check must not pass, nor a restore lose a day, because that one was skipped.
+func findNewest(series string) (newest *member, err error) {
+	if all := listSeries(series); len(all) > 0 {
+		newest = &all[len(all)-1]
+	}
+	for _, dir := range slices.Backward(memberDirs(series)) {
+		if newest != nil && dir == newest.dir {
+			break
+		}
+		if err := checkHeaders(dir); err != nil && newest != nil {
+			return nil, fmt.Errorf("the newest backup cannot be used: %w; name an older one, such as %s", err, newest.dir)
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	return newest, nil
+}
+
+// checkHeaders fails if a backup that was once complete has lost an image or a header.
+func checkHeaders(dir string) error {
+	files, err := os.ReadDir(dir)
+	if err != nil {
+		return err
+	}
+	for _, f := range files {
+		if !imageNamed().MatchString(f.Name()) {
+			continue
+		}
+		l, err := readLayer(filepath.Join(dir, f.Name()))
+		switch {
+		case err != nil:
+			return err
+		case l.broken != nil:
+			return fmt.Errorf("%s is damaged: %w", l.path, l.broken)
+		case l.manifest != nil:
+			if _, err := findSiblings(l); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // beginSeries returns the directory for a new backup of pair in root, which must exist: it may be on
