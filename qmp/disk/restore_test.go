@@ -3,6 +3,7 @@ package disk
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"colod/internal/must"
@@ -45,5 +46,18 @@ func TestRestoreInterrupted(t *testing.T) {
 		if err != nil || before == nil || string(before.Data) != "new" || string(now) != "old" {
 			t.Errorf("after %d steps the variables are %q, and kept are %+v: %v", done, now, before, err)
 		}
+	}
+}
+
+// TestRestoreToDevice: the refusal needs no byte of the backup, and names a section that the manual has.
+func TestRestoreToDevice(t *testing.T) {
+	l, s := withSaved(t)
+	l.Disks[1].Device = true
+	const section = "Restore to a block device"
+	if err := l.FitRestore(s.Disks); err == nil || !strings.Contains(err.Error(), section) {
+		t.Errorf("a block device: %v", err)
+	}
+	if page, err := os.ReadFile("../../docs/operations.md"); err != nil || !strings.Contains(string(page), "# "+section+"\n") {
+		t.Errorf("operations.md lacks %q: %v", section, err)
 	}
 }
