@@ -299,7 +299,7 @@ func (r *Requests) keepVerified() {
 		<-turn
 		if err != nil && r.Ctx.Err() == nil && !errors.Is(err, errNotProtected) && !errors.Is(err, errSuperseded) && !errors.Is(err, errVerifying) {
 			failed, failedIn = time.Now(), session
-			r.Log.Warn().Err(err).Msg("the regular comparison of the disks has failed; it is tried again in an hour, or when the guest is protected anew")
+			r.Log.Warn().Err(err).Msg("the regular comparison of the disks has failed; it is tried again in an hour, or when the guest is protected again")
 		}
 	}
 }
