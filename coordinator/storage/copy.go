@@ -61,6 +61,9 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	if err := talk.listen(); err != nil {
 		return fmt.Errorf("exchange the state of the disks: %w", err)
 	}
+	if err := k.checkOrigin(s.With, talk.trail); err != nil {
+		return err
+	}
 	if _, err := k.enlarge(ctx, t.VM, q, talk.offer.Sizes); err != nil {
 		return err
 	}
@@ -123,7 +126,7 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 		k.Log.Warn().Err(err).Msg("cannot save that the disks are complete")
 	}
 	k.Go(k.measureAgain)
-	k.vouched.Store(false)
+	k.forgetOrigin()
 	if done.Partly {
 		k.copiedChanges(s.With, changes.Moved())
 	} else if since == "" {

@@ -61,7 +61,6 @@ type Disks struct {
 	trail     atomic.Pointer[trail]         // as in its file; nil: there is none
 	trailing  sync.Mutex                    // held while it is changed
 	bootTrail atomic.Pointer[trail]         // of the images from which a guest is being started
-	vouched   atomic.Bool                   // the guest was started here, and only the trail says that its images are good
 	gated     atomic.Bool                   // this colod may have put the gate of package disk into the VM here
 	orphaned  atomic.Bool                   // the VM here was found with the activity log of an earlier colod
 	activity  atomic.Pointer[disk.Activity] // of the VM here; nil: its writes are not logged

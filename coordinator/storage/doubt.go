@@ -2,6 +2,7 @@ package storage
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -103,9 +104,36 @@ func (k *Disks) noteUnchecked() error {
 	if err := k.layout.NoteUnchecked(); err != nil {
 		return err
 	}
+	k.forgetOrigin() // so that an operator's repair ends the doubt
 	k.Say("the guest's disks may have changed while it was off, so the other node keeps its own as PATH.undamaged; " +
 		"if it has no room for that and the guest's data are good, run colod disk repair " + k.Pair.Name)
 	return nil
+}
+
+// origin is the trail from which the guest was started, and the other node of its session.
+type origin struct {
+	disk.Trail
+	With string `json:"with"`
+}
+
+func (k *Disks) forgetOrigin() { k.learn(func(f *findings) { f.Origin = origin{} }) }
+
+// checkOrigin refuses a copy to a node whose trail does not fit the one that the guest was started
+// from. This host may then have been set back together with its notes, as by a snapshot of its file
+// system. In the next attempt the other node keeps its images.
+func (k *Disks) checkOrigin(node string, other *disk.Trail) error {
+	own := k.known().Origin
+	if other == nil || own == (origin{}) || own.With != node {
+		return nil
+	}
+	newest := own.Round
+	if own.Primary { // the secondary notes a round first
+		newest++
+	}
+	if other.Session == own.Session && other.Round <= newest {
+		return nil
+	}
+	return errors.Join(fmt.Errorf("node %s may have newer disks than those that the guest was started from", node), k.noteUnchecked())
 }
 
 // finishTimeout is for a commit of large overlays to a slow disk.

@@ -258,6 +258,7 @@ func (k *Disks) answer(ctx context.Context, conn net.Conn, s *Session) error {
 	if err := k.layout.BeginCopy(s.Name, s.With); err != nil {
 		return fail(err)
 	}
+	k.forgetOrigin()
 	reply := word{Done: true}
 	if w.WantsLog {
 		if log, err := k.layout.ReadActivity(); err == nil && len(log) <= maxActivity { // without it, all is compared

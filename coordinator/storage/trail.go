@@ -26,6 +26,7 @@ import (
 // trail is a [disk.Trail] with what shows that nobody else has written the images.
 type trail struct {
 	disk.Trail
+	With  string      `json:"with,omitempty"` // the session's other node
 	Sizes []int64     `json:"sizes"`
 	Files []imageFile `json:"files"` // as they were synced in the round
 	// Until is the latest time at which the VM may have changed an image, in ns since 1970. It is a
@@ -120,7 +121,7 @@ func (k *Disks) saveRound(s *Session, round uint64, primary bool, files []imageF
 		// The end of a session cuts its stream before it removes the trail.
 		if saved = s.Replicates() && !s.faulted.Load(); saved {
 			*t = trail{
-				Trail: disk.Trail{Session: s.Name, Round: round, Primary: primary},
+				Trail: disk.Trail{Session: s.Name, Round: round, Primary: primary}, With: s.With,
 				Sizes: k.layout.Sizes(), Files: files, Until: time.Now().Add(leaseTime).UnixNano(),
 			}
 		}
@@ -250,7 +251,11 @@ func (k *Disks) followTrail(ctx context.Context, q disk.QMP) {
 		k.removeTrail()
 	}
 	t := k.bootTrail.Swap(nil)
-	if k.vouched.Store(t != nil); t != nil && slices.Equal(t.Sizes, k.layout.Sizes()) {
+	if t == nil {
+		return
+	}
+	k.learn(func(f *findings) { f.Origin = origin{t.Trail, t.With} })
+	if slices.Equal(t.Sizes, k.layout.Sizes()) {
 		if err := k.layout.RecordBoot(ctx, q, t.Trail); err != nil {
 			k.Log.Info().Err(err).Msg("the disks of both nodes will be compared in full")
 		}
@@ -294,6 +299,6 @@ func (k *Disks) findChanges(ctx context.Context, q disk.QMP, talk *talker) *disk
 		k.Log.Info().Err(err).Msg("the disks of both nodes are compared in full")
 		return nil
 	}
-	changes.Strict = k.vouched.Load()
+	changes.Strict = k.known().Origin != origin{}
 	return changes
 }

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -138,5 +139,42 @@ func TestDamageAfterAMove(t *testing.T) {
 	n.verified(differ)
 	if keeps, _ := n.Keeps("b"); keeps {
 		t.Error("images are kept that were equal after the move")
+	}
+}
+
+// emptyQEMU accepts every command, and has no block nodes.
+type emptyQEMU struct{}
+
+func (emptyQEMU) Run(context.Context, string, any, any) error { return nil }
+
+// TestHostSetBack: a host that was set back as a whole has a trail that fits its images. Only the
+// other node's trail shows that they are old.
+func TestHostSetBack(t *testing.T) {
+	for name, c := range map[string]struct {
+		node  string
+		other *disk.Trail
+		keeps bool
+	}{
+		"the same round":     {"b", &disk.Trail{Session: "s", Round: 1}, false},
+		"a round under way":  {"b", &disk.Trail{Session: "s", Round: 2}, false},
+		"a later round":      {"b", &disk.Trail{Session: "s", Round: 3}, true},
+		"another session":    {"b", &disk.Trail{Session: "t", Round: 1}, true},
+		"no trail":           {"b", nil, false},
+		"a spare's old copy": {"c", &disk.Trail{Session: "r", Round: 9}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newTrailNode(t)
+			n.Left()
+			must.OK(t, n.BeforeLaunch(platform.Turn{}, false, false, false))
+			n.Opened()
+			n.followTrail(t.Context(), emptyQEMU{})
+			n.Disks = New(n.Options) // colod is restarted before the other host is back
+			n.Restore()
+			err := n.checkOrigin(c.node, c.other)
+			if keeps, _ := n.Keeps(c.node); keeps != c.keeps || (err != nil) != c.keeps {
+				t.Errorf("the other node keeps its images: %v; the copy: %v", keeps, err)
+			}
+			must.OK(t, n.checkOrigin(c.node, c.other)) // the next attempt
+		})
 	}
 }

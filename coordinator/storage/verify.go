@@ -35,6 +35,9 @@ type findings struct {
 	// Elder is the node whose images were not compared in full since the guest began to use those
 	// here. If they differ, either may be the damaged ones.
 	Elder string `json:"elder,omitempty"`
+	// Origin is set from the guest's start here until the next copy, if only a trail says that its
+	// images are good.
+	Origin origin `json:"origin,omitzero"`
 }
 
 // damaged notes whose images are, and how they differ; node "": nobody's.

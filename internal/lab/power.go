@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 
@@ -21,6 +22,22 @@ const bootIDPath = "/proc/sys/kernel/random/boot_id"
 
 func (l *Lab) volume(node string) volume.Volume {
 	return volume.Volume{File: filepath.Join(l.layers(node), "volume"), Dir: filepath.Join(l.nodeDir(node), "fs")}
+}
+
+// CopyStorage copies a node's whole file system to a file, or back from it. The node's power must be cut.
+func (l *Lab) CopyStorage(ctx context.Context, node, file string, back bool) error {
+	v := l.volume(node)
+	if err := v.Unmount(ctx); err != nil {
+		return err
+	}
+	from, to := v.File, file
+	if back {
+		from, to = to, from
+	}
+	if out, err := exec.CommandContext(ctx, "cp", "--sparse=always", from, to).CombinedOutput(); err != nil {
+		return fmt.Errorf("copy the file system of node %s: %w: %s", node, err, out)
+	}
+	return v.Remount(ctx)
 }
 
 func (l *Lab) hasVolumes() bool { return len(l.state.FileSystems) > 0 }

@@ -39,6 +39,7 @@ func TestPowerCuts(t *testing.T) {
 	})
 	w := startWriter(t, l)
 	_ = t.Run("images", func(t *testing.T) { spoilImages(t, l, w) }) && t.Run("random", func(t *testing.T) { cutAtRandom(t, l, w, timeout) }) &&
+		(!long || t.Run("host set back", func(t *testing.T) { setHostBack(t, l, w) })) &&
 		t.Run("resize", func(t *testing.T) { cutWhileResizing(t, l, w) })
 }
 
@@ -79,13 +80,37 @@ func spoilImages(t *testing.T, l *lab.Lab, w *writer) {
 			awaitRoles(t, l, st.Standby, st.Speaker)
 		} else {
 			awaitRoles(t, l, "", "")
-			kept, _ := filepath.Glob(l.DiskImage(st.Standby) + ".undamaged*")
-			if !slices.ContainsFunc(kept, func(path string) bool { return readFile(path) == good }) {
-				t.Fatalf("%s: the image of node %s is not among %v", c.name, st.Standby, kept)
-			}
+			wantKept(t, l, c.name, st.Standby, good)
 		}
 		must.OK(t, w.await(t, 3*time.Minute))
 	}
+}
+
+func wantKept(t *testing.T, l *lab.Lab, what, node, content string) {
+	t.Helper()
+	kept, _ := filepath.Glob(l.DiskImage(node) + ".undamaged*")
+	if !slices.ContainsFunc(kept, func(path string) bool { return readFile(path) == content }) {
+		t.Fatalf("%s: the image of node %s is not among %v", what, node, kept)
+	}
+}
+
+// setHostBack gives the primary's host an older state of its whole file system, in which colod's
+// notes fit the image.
+func setHostBack(t *testing.T, l *lab.Lab, w *writer) {
+	st, older := awaitRoles(t, l, "", ""), filepath.Join(t.TempDir(), "volume")
+	for _, back := range []bool{false, true} {
+		must.OK(t, w.await(t, 3*time.Minute))
+		cutPower(t, l, nil, st.Speaker, st.Standby)
+		good := readFile(l.DiskImage(st.Standby))
+		must.OK(t, l.CopyStorage(t.Context(), st.Speaker, older, back))
+		w.reconnect(back)
+		fault(t, l, lab.Heal, "")
+		awaitRoles(t, l, st.Speaker, st.Standby)
+		if back {
+			wantKept(t, l, "host set back", st.Standby, good)
+		}
+	}
+	must.OK(t, w.await(t, 3*time.Minute))
 }
 
 // cutAtRandom cuts the power of one host or of both. Some rounds begin while the pair still
