@@ -69,6 +69,7 @@ type word struct {
 	WantsLog bool        `json:"wants_log,omitempty"` // speaker, with Copy
 	Activity []byte      `json:"activity,omitempty"`  // secondary, in reply: the file of its trail's activity log
 	Round    uint64      `json:"round,omitempty"`     // speaker, on forRound
+	Unlogged bool        `json:"unlogged,omitempty"`  // speaker, on forRound: its activity log has failed
 }
 
 // maxTalk bounds what one side reads of the other, in bytes.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"sync"
 	"time"
 
 	"colod/coordinator/platform"
@@ -31,12 +32,8 @@ func (k *Disks) logActivity(ctx context.Context, t platform.Turn, q *qmp.Monitor
 	if err := flush(); err != nil { // else QEMU does it when the trap is put in, and the guest waits
 		return err
 	}
-	log, err := k.layout.LogActivity(ctx, q, s.Name, k.sock(s)+"l", func(err error) {
-		if !s.faulted.Swap(true) {
-			k.Log.Error().Err(err).Msg("after the loss of this node, the disks will be compared in full")
-		}
-		k.removeTrail()
-	})
+	var once sync.Once // it also holds back the other writes
+	log, err := k.layout.LogActivity(ctx, q, s.Name, k.sock(s)+"l", func(err error) { once.Do(func() { k.endTrails(s, err) }) })
 	k.activity.Store(log)
 	if err != nil {
 		return err
@@ -50,6 +47,17 @@ func (k *Disks) logActivity(ctx context.Context, t platform.Turn, q *qmp.Monitor
 	}
 	k.Go(func() { k.runRounds(t.VM, s, log) })
 	return nil
+}
+
+// endTrails is called before a write continues that could not be logged. The storage that has failed
+// the log may not let the trail be removed either, so the secondary's node removes its own too.
+func (k *Disks) endTrails(s *Session, cause error) {
+	s.faulted.Store(true)
+	k.Log.Error().Err(cause).Msg("after the loss of a node, the disks will be compared in full")
+	k.removeTrail()
+	if err := s.askSecondary(s.Ctx, word{Unlogged: true}); err != nil && s.Ctx.Err() == nil {
+		k.Log.Warn().Err(err).Msg("cannot report to the other node that the log of disk writes has failed")
+	}
 }
 
 // server is the socket of the NBD server of a primary's QEMU.
@@ -133,6 +141,14 @@ func sleep(ctx context.Context, d time.Duration) error {
 
 // sendRound has the secondary's node flush its images and note a round. With 0 it only flushes.
 func (s *Session) sendRound(ctx context.Context, round uint64) error {
+	if err := s.askSecondary(ctx, word{Round: round}); err != nil {
+		return fmt.Errorf("flush the other node's disks: %w", err)
+	}
+	return nil
+}
+
+// askSecondary sends one request to answerRound, and waits until it is done.
+func (s *Session) askSecondary(ctx context.Context, request word) error {
 	conn, err := s.connect(ctx, forRound)
 	if err != nil {
 		return err
@@ -140,20 +156,17 @@ func (s *Session) sendRound(ctx context.Context, round uint64) error {
 	t := newTalker(conn, s)
 	defer t.close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	if err := t.say(word{Round: round}); err != nil {
+	if err := t.say(request); err != nil {
 		return err
 	}
 	w, err := t.hear(2 * noteTimeout)
 	if err == nil && !w.Done {
 		err = errors.New("the other node did not agree")
 	}
-	if err != nil {
-		return fmt.Errorf("flush the other node's disks: %w", err)
-	}
-	return nil
+	return err
 }
 
-// answerRound is the secondary's side of sendRound.
+// answerRound is the secondary's side of askSecondary.
 func (k *Disks) answerRound(ctx context.Context, conn net.Conn, s *Session) error {
 	t := newTalker(conn, s)
 	defer t.close()
@@ -161,6 +174,11 @@ func (k *Disks) answerRound(ctx context.Context, conn net.Conn, s *Session) erro
 	w, err := t.hear(noteTimeout)
 	if err != nil {
 		return err
+	}
+	if w.Unlogged {
+		s.faulted.Store(true)
+		k.removeTrail()
+		return t.say(word{Done: true})
 	}
 	files := k.images()
 	if err = k.writeOut(s.Ctx, s); err == nil && w.Round > 0 {

@@ -3,6 +3,7 @@ package storage
 import (
 	"context"
 	"errors"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -176,5 +177,27 @@ func TestHostSetBack(t *testing.T) {
 			}
 			must.OK(t, n.checkOrigin(c.node, c.other)) // the next attempt
 		})
+	}
+}
+
+// TestFailedLogEndsBothTrails: storage that fails the log may keep the primary's trail. The secondary
+// must not rely on that log after a takeover.
+func TestFailedLogEndsBothTrails(t *testing.T) {
+	primary, secondary := newTrailNode(t), newTrailNode(t)
+	served := make(chan error, 1)
+	primary.session.Dial = func(context.Context) (net.Conn, error) {
+		a, b := net.Pipe()
+		go func() { served <- secondary.Serve(t.Context(), b, secondary.session) }()
+		return a, nil
+	}
+	primary.endTrails(primary.session, errors.New("input/output error"))
+	must.OK(t, <-served)
+	for _, n := range []*trailNode{primary, secondary} {
+		if n.saveRound(n.session, 2, false, n.images()) == nil {
+			t.Error("a later round is noted")
+		}
+		if _, err := os.Stat(n.trailPath()); err == nil {
+			t.Error("a trail is left")
+		}
 	}
 }
