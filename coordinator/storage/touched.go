@@ -64,8 +64,7 @@ func (k *Disks) BeforeLaunch(_ platform.Turn, incoming, doubtful, chosen bool) e
 	if !k.Replicates() {
 		return nil
 	}
-	k.checkTrail(incoming, chosen)
-	err := k.inspect()
+	err := k.inspect(k.checkTrail(incoming, chosen))
 	switch {
 	case incoming && err == nil:
 		if err := k.finishTakeover(); err != nil { // the copy repairs the images
@@ -84,8 +83,11 @@ func (k *Disks) BeforeLaunch(_ platform.Turn, incoming, doubtful, chosen bool) e
 }
 
 // inspect finds out, before a VM is launched, whether the images are as the last VM left them. If not, the ledger has it, because the
-// next VM may end before anything is copied.
-func (k *Disks) inspect() error {
+// next VM may end before anything is copied. doubted is the verdict of the trail, which also sees a write that has kept the mtime.
+func (k *Disks) inspect(doubted bool) error {
+	if doubted {
+		return k.layout.Touched()
+	}
 	var last imageFiles
 	if err := statefile.Read(k.imageFilesPath(), imageFilesKind, &last); err == nil && last.Ended && equalFiles(last.Files, k.images(), true) {
 		return nil

@@ -54,7 +54,7 @@ func TestTouchedImages(t *testing.T) {
 	write(path, "data")
 	inspect := func() {
 		t.Helper()
-		if err := k.inspect(); err != nil {
+		if err := k.inspect(false); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -184,11 +184,11 @@ func (k *Disks) endTrail() {
 
 // checkTrail removes the trail before a VM is launched, unless the images are as its VM left them.
 // A VM that boots the guest takes the trail over, see [Disks.followTrail].
-func (k *Disks) checkTrail(incoming, chosen bool) {
+func (k *Disks) checkTrail(incoming, chosen bool) (doubted bool) {
 	k.bootTrail.Store(nil)
 	t := k.trail.Load()
 	if t == nil {
-		return
+		return false
 	}
 	err := k.doubtTrail(t, incoming)
 	if err != nil {
@@ -200,6 +200,7 @@ func (k *Disks) checkTrail(incoming, chosen bool) {
 	if err == nil && !incoming && !chosen {
 		k.bootTrail.Store(t)
 	}
+	return err != nil
 }
 
 // doubtTrail says why something else than the trail's session may have written the images.

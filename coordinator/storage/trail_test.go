@@ -96,9 +96,15 @@ func TestTrailEnds(t *testing.T) {
 // TestTrailAfterTheVM: once the VM has ended, the lease no longer covers a write, even one that keeps the mtime.
 func TestTrailAfterTheVM(t *testing.T) {
 	n := newTrailNode(t)
+	must.OK(t, errors.Join(n.layout.BeginCopy("s", "b"), n.layout.EndCopy("s")))
+	base := func() string {
+		o, err := n.layout.Offer()
+		must.OK(t, err)
+		return o.Base
+	}
 	n.Left()
-	if !n.offers(t) {
-		t.Fatal("no trail is offered")
+	if !n.offers(t) || base() != "s" {
+		t.Fatal("no trail or no base is offered")
 	}
 	st, err := os.Stat(n.image)
 	must.OK(t, err)
@@ -107,6 +113,9 @@ func TestTrailAfterTheVM(t *testing.T) {
 	}
 	if n.offers(t) {
 		t.Error("a changed image has a trail")
+	}
+	if base() != "" {
+		t.Error("a changed image would get only the guest's new writes")
 	}
 }
 
