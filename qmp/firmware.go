@@ -68,7 +68,7 @@ func (f *Firmware) Machine() string {
 
 // Args are QEMU's arguments for the firmware. The variables are a part of the guest's memory, which each checkpoint carries, and QEMU
 // writes the file of a secondary whole after each one (pflash_post_load in hw/block/pflash_cfi01.c). The next checkpoint would wait
-// until the disk has all of it. Without flushes this costs a copy within the host's memory, and the kernel writes it when it has time.
+// until the disk has all of it. Without flushes this costs a copy within the host's memory, and the caller syncs the file when its content changes.
 func (f *Firmware) Args(incoming bool) []string {
 	if f == nil {
 		return nil

@@ -41,6 +41,9 @@ func (d *Driver) take(vm platform.VM, id uint64, want guest.Size) *vmHandle {
 	}
 	d.vm.Store(h)
 	d.disks.Look(d.turn())
+	if path := guest.Variables(d.cfg, d.stateDir); path != "" {
+		d.watchers.Go(func() { guest.SyncVariables(path, h.quit) })
+	}
 	d.watchers.Go(func() {
 		defer close(h.done)
 		defer stop()

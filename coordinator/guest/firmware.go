@@ -1,11 +1,13 @@
 package guest
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	"colod/coordinator/config"
 	"colod/internal/wholefile"
@@ -29,6 +31,30 @@ func VariablesSize(p *config.Pair, stateDir string) int64 {
 		return st.Size()
 	}
 	return 0
+}
+
+// SyncVariables writes the file of a VM's UEFI variables to the disk within a second of each change,
+// until quit is closed. QEMU does not flush it, except at a primary's checkpoints.
+func SyncVariables(path string, quit <-chan struct{}) {
+	t := time.NewTicker(time.Second)
+	defer t.Stop()
+	syncChanges(path, t.C, quit, wholefile.SyncFiles)
+}
+
+// syncChanges compares the content, because a secondary's QEMU rewrites the file at each checkpoint.
+func syncChanges(path string, tick <-chan time.Time, quit <-chan struct{}, sync func(...string) error) {
+	var synced []byte
+	for ended := false; !ended; {
+		select {
+		case <-tick:
+		case <-quit:
+			ended = true
+		}
+		// After an error it is tried again, and the kernel writes the file in its own time.
+		if now, err := os.ReadFile(path); err == nil && !bytes.Equal(now, synced) && sync(path) == nil {
+			synced = now
+		}
+	}
 }
 
 // FindFirmware finds the UEFI firmware that fits the guest's variables, and the file of empty ones; nil for a guest that boots by BIOS.

@@ -4,10 +4,13 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
+	"time"
 
 	"colod/coordinator/config"
 	"colod/internal/must"
+	"colod/internal/wholefile"
 	"colod/qmp"
 )
 
@@ -51,5 +54,32 @@ func TestPrepareFirmware(t *testing.T) {
 	p.VM.NVRAM = filepath.Join(state, "vars.fd")
 	if got := Variables(p, state); got != p.VM.NVRAM {
 		t.Errorf("the variables are in %s", got)
+	}
+}
+
+// TestSyncVariables: each change is synced, also the last one of a VM. The same content costs no sync.
+func TestSyncVariables(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "vars.fd")
+	tick, quit, done := make(chan time.Time), make(chan struct{}), make(chan struct{})
+	var synced []string
+	go func() {
+		defer close(done)
+		syncChanges(path, tick, quit, func(...string) error {
+			data, err := os.ReadFile(path)
+			synced = append(synced, string(data))
+			return err
+		})
+	}()
+	for _, content := range []string{"one", "one", "two"} {
+		must.OK(t, wholefile.ReplaceQuick(path, []byte(content)))
+		for range 3 { // the last tick is taken after a look that finds nothing new
+			tick <- time.Time{}
+		}
+	}
+	must.OK(t, wholefile.ReplaceQuick(path, []byte("last")))
+	close(quit)
+	<-done
+	if want := []string{"one", "two", "last"}; !slices.Equal(synced, want) {
+		t.Errorf("synced %q, want %q", synced, want)
 	}
 }
