@@ -252,6 +252,9 @@ func ledgerOf(l *lab.Lab, node string) (disk.Ledger, error) {
 // cutPower cuts the power of one node or two. The second cut waits for between, unless that is nil.
 func cutPower(t *testing.T, l *lab.Lab, between func(), nodes ...string) {
 	t.Helper()
+	if between == nil && len(nodes) > 1 {
+		stopDaemons(l, nodes)
+	}
 	errs := make([]error, len(nodes))
 	var all sync.WaitGroup
 	for i, node := range nodes {

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -93,6 +94,7 @@ func TestPowerFailure(t *testing.T) {
 // powerOff takes the power of all these hosts at the same time.
 func powerOff(t *testing.T, l *lab.Lab, hosts []string) {
 	t.Helper()
+	stopDaemons(l, hosts)
 	var all sync.WaitGroup
 	for _, node := range hosts {
 		all.Go(func() {
@@ -104,6 +106,20 @@ func powerOff(t *testing.T, l *lab.Lab, hosts []string) {
 	all.Wait()
 	if t.Failed() {
 		t.FailNow()
+	}
+}
+
+// stopDaemons stops colod on hosts that are about to lose power together. On a loaded machine the cuts
+// may be more than a heartbeat timeout apart, and the later host would go on alone.
+func stopDaemons(l *lab.Lab, hosts []string) {
+	var pids []int
+	for _, node := range hosts {
+		if pid, err := l.Daemon(node); err == nil { // the host may be off
+			pids = append(pids, pid)
+		}
+	}
+	for _, pid := range pids {
+		_ = syscall.Kill(pid, syscall.SIGSTOP) // it may have ended
 	}
 }
 

@@ -48,13 +48,7 @@ func TestResync(t *testing.T) {
 	verify(t)
 
 	powerCut := func(nodes ...string) {
-		errs := make(chan error)
-		for _, node := range nodes {
-			go func() { _, err := l.Fault(t.Context(), lab.CutPower, node); errs <- err }()
-		}
-		for range nodes {
-			must.OK(t, <-errs)
-		}
+		cutPower(t, l, nil, nodes...)
 		if len(nodes) == 1 {
 			time.Sleep(3 * time.Second) // until the other node has noticed
 		}
