@@ -77,6 +77,9 @@ func Run(ctx context.Context, opt Options) []Finding {
 			}
 			kernel = cmp.Or(kernel, p.VM.Kernel)
 		}
+		if len(binaries) == 0 { // a spare node, or a host that colod setup has just set up
+			binaries = []string{c.OwnQEMU()}
+		}
 	}
 	for _, b := range binaries {
 		qemu(ctx, add, b, needsDisk(opt.Config, b))

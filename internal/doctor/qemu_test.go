@@ -76,3 +76,17 @@ func TestProofInterrupted(t *testing.T) {
 		cancel()
 	}
 }
+
+// TestProofWithoutPairs: a host is tried before it has its first pair, with the QEMU that guests will get.
+func TestProofWithoutPairs(t *testing.T) {
+	standin.QEMU(t, standin.NoReplication)
+	cfg := parse(t, t.TempDir(), "", "")
+	cfg.Pairs, cfg.Spare.Bridge = nil, "nobridge0"
+	if fs := find(Run(t.Context(), Options{Config: cfg}), CheckCOLO); len(fs) != 1 || fs[0].Level != Bad {
+		t.Errorf("%+v", fs)
+	}
+	cfg.Spare.QEMU = "qemu-nowhere"
+	if fs := find(Run(t.Context(), Options{Config: cfg, KVM: true}), "qemu"); len(fs) != 1 || !strings.Contains(fs[0].What, "qemu-nowhere") {
+		t.Errorf("with the test of KVM: %+v", fs)
+	}
+}
