@@ -76,20 +76,16 @@ func (h *otherHost) restart(ctx context.Context) error {
 	return err
 }
 
-// give copies a file to the same place there, for the service's user. A file that is there already stays. One that has not come whole, as when the
-// connection ends, is removed.
-func (h *otherHost) give(ctx context.Context, source, path string) error {
-	f, err := os.Open(source)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
+// give copies a file to the same place there, for the service's user. A file that is there already stays, and must have the same
+// content. One that has not come whole, as when the connection ends, is removed.
+func (h *otherHost) give(ctx context.Context, f *os.File, path string) error {
 	st, err := f.Stat()
 	if err != nil {
 		return err
 	}
 	_, err = h.run(ctx, f, fmt.Sprintf(`set -e; umask 077; to=%s; dir=$(dirname "$to"); t=$(mktemp -p "$dir"); trap 'rm -f "$t"' EXIT; cat >"$t"
 [ "$(stat -c %%s "$t")" = %d ] || { echo "$to has not come whole" >&2; exit 1; }
+[ ! -e "$to" ] || { cmp -s "$t" "$to" && exit; echo "$to exists with other content: remove it if no guest uses it, or choose another name (--name)" >&2; exit 1; }
 chown --reference="$dir" "$t"; mv -n "$t" "$to"`, shellWord(path), st.Size()))
 	return err
 }

@@ -120,7 +120,13 @@ func (v *move) guard(ctx context.Context) {
 func (v *move) tellOther(ctx context.Context) error {
 	v.step("describe", "node %s gets the description, and colod is restarted there", v.other.node)
 	for _, d := range v.m.CDROMs {
-		if err := v.other.give(ctx, d.Source, d.Path); err != nil {
+		cd, err := d.OpenCD(ctx)
+		if err != nil {
+			return err
+		}
+		err = v.other.give(ctx, cd, d.Path)
+		cd.Close()
+		if err != nil {
 			return err
 		}
 	}

@@ -54,6 +54,7 @@ case $1 in
 	[ -z "$was" ] || ! grep -qx "  - name: $was" b.yaml || { echo '{"error": {"message": "there is one already"}}'; exit 2; }
 	echo '{"node": "b", "free": 1000000000000, "findings": ['"$(cat findings 2>/dev/null)"']}' ;;
 *"ls -1"*) cat b-images 2>/dev/null || true ;;
+*mktemp*) sh -c "$(printf %s "$1" | sed 's|/images/|/images-of-b/|')" ;;
 *systemctl*) [ ! -e fail-ssh-systemctl ] || { echo "Job for colod.service failed" >&2; exit 1; } ;;
 *) sh -c "$1 --config b.yaml" ;;
 esac`,
@@ -310,7 +311,10 @@ func TestGiveWhole(t *testing.T) {
 	for _, c := range []struct{ arrives, want string }{{"head -c 5", ""}, {"cat", "0123456789"}} {
 		ssh := "#!/bin/sh\nshift 6\n" + c.arrives + " | sh -c \"$1\"\n"
 		must.OK(t, os.WriteFile(filepath.Join(dir, "ssh"), []byte(ssh), 0o700))
-		err := (&otherHost{"b", "b"}).give(t.Context(), source, to)
+		f, err := os.Open(source)
+		must.OK(t, err)
+		err = (&otherHost{"b", "b"}).give(t.Context(), f, to)
+		f.Close()
 		if got, _ := os.ReadFile(to); string(got) != c.want || (err == nil) != (c.want != "") {
 			t.Errorf("%s: the other host has %q, %v", c.arrives, got, err)
 		}
@@ -344,6 +348,37 @@ func TestProtectAppliance(t *testing.T) {
 	for _, copied := range []string{"images/shop.qcow2", "images/shop-vdb.qcow2"} {
 		if out, err := exec.Command("qemu-img", "compare", "-f", "raw", "-F", "qcow2", "web1.img", copied).CombinedOutput(); err != nil {
 			t.Errorf("the copy %s differs: %s", copied, out)
+		}
+	}
+}
+
+// TestProtectWithCD: both hosts get the same CD. Proxmox VE keeps the seed of cloud-init in a qcow2 file.
+func TestProtectWithCD(t *testing.T) {
+	s := newProtectSite(t)
+	t.Chdir(s.dir)
+	seed := strings.Repeat("a seed. ", 1<<13)
+	s.write("seed.iso", seed)
+	must.OK(t, exec.Command("qemu-img", "convert", "-f", "raw", "-O", "qcow2", "seed.iso", "seed.qcow2").Run())
+	s.write("100.conf", s.read("100.conf")+"ide2: "+s.dir+"/seed.qcow2,media=cdrom,format=qcow2\n")
+	must.OK(t, os.Mkdir("images-of-b", 0o700))
+	const there = "images-of-b/db1-cdrom.iso"
+
+	s.write(there, strings.ToUpper(seed))
+	if code, said := s.protect(t.Context(), "100", "--yes"); code == exitOK || !strings.Contains(said, "exists with other content") || s.read("state") != "running\n" {
+		t.Fatalf("with the CD of a former pair: exit status %d, %s", code, said)
+	}
+	must.OK(t, os.Remove(there))
+	s.write("deaf", "") // this try leaves its CD on the other host
+	if code, said := s.protect(t.Context(), "100", "--yes"); code == exitOK || !s.has(there) {
+		t.Fatalf("exit status %d, %s", code, said)
+	}
+	must.OK(t, os.Remove("deaf"))
+	if code, said := s.protect(t.Context(), "100", "--yes"); code != exitOK {
+		t.Fatalf("exit status %d, %s", code, said)
+	}
+	for _, file := range []string{"images/db1-cdrom.iso", there} {
+		if got := s.read(file); got != seed {
+			t.Errorf("%s has %d bytes and begins with %.8q", file, len(got), got)
 		}
 	}
 }

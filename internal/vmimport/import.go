@@ -356,6 +356,24 @@ func (d Disk) Room(ctx context.Context, dir string) (need, free int64, err error
 	return d.image().room(ctx, dir)
 }
 
+// OpenCD opens what the guest will read from a CD. An image that is not raw is converted to a file
+// without a name, beside the place of its copy.
+func (d Disk) OpenCD(ctx context.Context) (*os.File, error) {
+	if d.Format == "raw" {
+		return os.Open(d.Source)
+	}
+	f, err := unnamed(filepath.Dir(d.Path))
+	if err != nil {
+		return nil, err
+	}
+	options, name := d.image().named()
+	if err := workOn(ctx, f, nil, d.image().reading(), nil, slices.Concat([]string{"convert", "-O", "raw"}, options, []string{name, Output})...); err != nil {
+		f.Close()
+		return nil, fmt.Errorf("convert %s: %w", d.Source, err)
+	}
+	return f, nil
+}
+
 // SameAsCopy fails if the guest sees other content on the copy than on the source.
 func (d Disk) SameAsCopy(ctx context.Context) error {
 	if d.part != nil && d.part.packed {
