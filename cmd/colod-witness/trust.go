@@ -96,6 +96,9 @@ func (c *claim) findSite(all []*site) (*site, error) {
 		case slices.ContainsFunc(added, func(ca *x509.Certificate) bool { return hasKeyOf(theirs, ca) }):
 			return nil, fmt.Errorf("ca.pem of the hosts of %s contains the authority of %s: nothing was changed. Take it out. To replace the authority of %[2]s, "+
 				"first bring both in ca.pem with a certificate of the old one", c.hosts, s.name())
+		case slices.ContainsFunc(added, func(ca *x509.Certificate) bool { return isAboveOrBelow(theirs, ca) }):
+			return nil, fmt.Errorf("the authorities of the hosts of %s and of %s are one above the other, so one group could read and change the other's records: "+
+				"nothing was changed. Give new hosts an authority of their own (colod cert ca)", c.hosts, s.name())
 		}
 	}
 	return own, nil
@@ -104,5 +107,13 @@ func (c *claim) findSite(all []*site) (*site, error) {
 func hasKeyOf(all []*x509.Certificate, ca *x509.Certificate) bool {
 	return slices.ContainsFunc(all, func(c *x509.Certificate) bool {
 		return bytes.Equal(c.RawSubjectPublicKeyInfo, ca.RawSubjectPublicKeyInfo)
+	})
+}
+
+// isAboveOrBelow reports whether ca has signed one of all, or the other way round. A client may send
+// its intermediate authority along, and etcd then lets it in for the one above.
+func isAboveOrBelow(all []*x509.Certificate, ca *x509.Certificate) bool {
+	return slices.ContainsFunc(all, func(c *x509.Certificate) bool {
+		return c.CheckSignatureFrom(ca) == nil || ca.CheckSignatureFrom(c) == nil
 	})
 }

@@ -2,6 +2,14 @@ package main
 
 import (
 	"bytes"
+	"cmp"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
 	"io/fs"
 	"maps"
 	"net"
@@ -10,6 +18,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"colod/internal/must"
 	"colod/internal/setup"
@@ -91,6 +100,50 @@ func TestSitesStayApart(t *testing.T) {
 	}
 	if s, err := adopt(dir, here, grantOf(t, "berlin", berlin), false); err != nil || s.dir != b.dir {
 		t.Errorf("the removed hosts do not get their data back: %+v, %v", s, err)
+	}
+}
+
+// authorityBelow is an intermediate authority that parent has signed, or a root without one.
+func authorityBelow(t *testing.T, name string, parent *tls.Certificate) (*setup.Authority, *tls.Certificate) {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	must.OK(t, err)
+	own := &tls.Certificate{PrivateKey: key, Leaf: &x509.Certificate{
+		Subject: pkix.Name{CommonName: name}, NotAfter: time.Now().AddDate(20, 0, 0),
+		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
+	}}
+	parent = cmp.Or(parent, own)
+	cert, err := x509.CreateCertificate(rand.Reader, own.Leaf, parent.Leaf, key.Public(), parent.PrivateKey)
+	must.OK(t, err)
+	secret, err := x509.MarshalPKCS8PrivateKey(key)
+	must.OK(t, err)
+	dir := t.TempDir()
+	must.OK(t, os.WriteFile(filepath.Join(dir, "ca.pem"), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}), 0o600))
+	must.OK(t, os.WriteFile(filepath.Join(dir, "ca.key"), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: secret}), 0o600))
+	a, err := setup.OpenAuthority(dir)
+	must.OK(t, err)
+	return a, own
+}
+
+// TestCompanyAuthorities: two groups may each have an intermediate authority of a company, but none
+// may trust the authority above the other's.
+func TestCompanyAuthorities(t *testing.T) {
+	company, root := authorityBelow(t, "company", nil)
+	berlin, _ := authorityBelow(t, "berlin", root)
+	paris, _ := authorityBelow(t, "paris", root)
+	for name, c := range map[string]struct {
+		first, second *setup.Grant
+		refused       bool
+	}{
+		"side by side": {grantOf(t, "berlin", berlin), grantOf(t, "paris", paris), false},
+		"below":        {grantOf(t, "berlin", berlin, company), grantOf(t, "paris", paris), true},
+		"above":        {grantOf(t, "berlin", berlin), grantOf(t, "paris", paris, company), true},
+	} {
+		dir := t.TempDir()
+		_, err := adopt(dir, here, c.first, false)
+		must.OK(t, err)
+		if _, err := adopt(dir, here, c.second, false); (err != nil) != c.refused || c.refused && !strings.Contains(err.Error(), "one above the other") {
+			t.Errorf("%s: %v", name, err)
+		}
 	}
 }
 
