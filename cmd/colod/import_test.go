@@ -166,7 +166,9 @@ func TestImportDescriptions(t *testing.T) {
 		"VMX":              flat + `import web1.vmx`,
 		"VMX, SATA and CD": streamed + `sed -i s/scsi0/sata0/ web1.vmx; echo 'ide1:0.deviceType = "cdrom-raw"' >>web1.vmx; import web1.vmx`,
 		"VMX of Windows":   streamed + `sed 's/scsi0/ide0/; s/$/\r/' web1.vmx | iconv -t UTF-16 >pc.vmx; import pc.vmx`,
-		"OVF":              streamed + `sha256sum --tag web1.vmdk web1.ovf >web1.mf; import web1.ovf`,
+		"VMX, edited": streamed + `sed -i '/^scsi/s/TRUE/yes/; /^eth/s/TRUE/1/' web1.vmx
+			printf 'ethernet0.address = "00:50:56:00:00:01"\nethernet0.addressType = "generated"\n' >>web1.vmx; import web1.vmx`,
+		"OVF": streamed + `sha256sum --tag web1.vmdk web1.ovf >web1.mf; import web1.ovf`,
 		"OVF 0.9": streamed + `sed -i 's|http:[^"]*|http://www.vmware.com/schema/ovf/1/envelope|; s|<VirtualSystem|<Content type="ovf:VirtualSystem_Type"|
 			s|</VirtualSystem|</Content|; s|<\([A-Za-z]*Section\)|<Section type="ovf:\1_Type"|; s|</[A-Za-z]*Section|</Section|' web1.ovf; import web1.ovf`,
 		"OVA, ustar":      streamed + `sha1sum --tag web1.vmdk >web1.mf; tar -H ustar -cf a.ova web1.{ovf,mf,vmdk}; import a.ova`,
@@ -223,10 +225,14 @@ func TestImportRefused(t *testing.T) {
 		runningQM    = `mkdir bin; printf '#!/bin/sh\necho status: running\n' >bin/qm; chmod +x bin/qm; `
 	)
 	for name, c := range map[string]struct{ script, cause string }{
-		"VMware snapshot":       {flat + vmdkSnapshot + `import web1.vmdk --format vmdk`, "web1-000001.vmdk: delete the VM's snapshots"},
-		"snapshot, by extent":   {flat + vmdkSnapshot + `import web1-flat.vmdk`, "web1-000001.vmdk: delete the VM's snapshots"},
-		"snapshot, by old VMX":  {flat + vmdkSnapshot + `import web1.vmx --check`, "web1-000001.vmdk: delete the VM's snapshots"},
-		"snapshot, by link":     {streamed + vmdkSnapshot + `mkdir l; ln -s ../web1.vmdk l/x.vmdk; import l/x.vmdk`, "web1-000001.vmdk: delete"},
+		"VMware snapshot":      {flat + vmdkSnapshot + `import web1.vmdk --format vmdk`, "web1-000001.vmdk: delete the VM's snapshots"},
+		"snapshot, by extent":  {flat + vmdkSnapshot + `import web1-flat.vmdk`, "web1-000001.vmdk: delete the VM's snapshots"},
+		"snapshot, by old VMX": {flat + vmdkSnapshot + `import web1.vmx --check`, "web1-000001.vmdk: delete the VM's snapshots"},
+		"snapshot, by link":    {streamed + vmdkSnapshot + `mkdir l; ln -s ../web1.vmdk l/x.vmdk; import l/x.vmdk`, "web1-000001.vmdk: delete"},
+		"part of a split disk": {`qemu-img create -q -f vmdk -o subformat=twoGbMaxExtentFlat web1.vmdk 3G; import web1-f002.vmdk`, "is only a part of a disk"},
+		"data of a snapshot": {flat + `qemu-img create -q -f vmdk -o subformat=twoGbMaxExtentSparse -b web1.vmdk -F vmdk web1-000001.vmdk
+			import web1-000001-s001.vmdk`, "is only a part of a disk"},
+
 		"snapshot of ESXi":      {flat + `touch web1-000002-sesparse.vmdk; import web1.vmdk`, "web1-000002-sesparse.vmdk: delete"},
 		"checkpoint of --disk":  {`disk vhdx db.vhdx; touch db_5B2E1C0A-7D34-4F6B-9A11-0C3D5E7F9A21.AVHDX; import data.raw --disk db.vhdx`, "AVHDX: delete the VM's checkpoints"},
 		"renamed checkpoint":    {`disk vpc db.vhd; echo '.\db.vhd' | iconv -t UTF-16LE >x.avhd; import db.vhd`, "x.avhd: delete the VM's checkpoints"},

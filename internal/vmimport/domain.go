@@ -44,7 +44,7 @@ func FromDomain(text []byte) (*Machine, error) {
 	if bytes.Count(text, []byte("</domain>")) > 1 {
 		return nil, errors.New("there are several domains: import one at a time")
 	}
-	m := &Machine{UUID: d.UUID, SMP: 1}
+	m := &Machine{UUID: d.UUID, SMP: 1, domain: d.Name}
 	m.call(d.Name)
 	for _, step := range []func(*libvirtxml.Domain) error{m.system, m.processor, m.disks, m.network} {
 		if err := step(d); err != nil {

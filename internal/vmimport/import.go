@@ -54,6 +54,9 @@ func (m *Machine) Fill(ctx context.Context, dir string) error {
 
 // fillDisk is Fill for the source of one disk.
 func (m *Machine) fillDisk(ctx context.Context, d *Disk) error {
+	if err := rejectVMDKPart(resolved(d.Source)); err != nil {
+		return err
+	}
 	img, err := inspectDisk(ctx, d.Source, d.part, d.Format, m.InUse)
 	if err == nil {
 		err = m.rejectNamedFiles(d, img)

@@ -63,6 +63,9 @@ func (m *Machine) rejectRunning(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := rejectSavedDomain(m.domain); err != nil {
+		return err
+	}
 	files := map[fileID]string{}
 	for _, s := range m.sourceStates() {
 		files[s.id] = s.file
@@ -75,6 +78,18 @@ func (m *Machine) rejectRunning(ctx context.Context) error {
 		return err
 	}
 	return rejectWriters(files)
+}
+
+// savedDomains is where libvirt keeps the memory of domains after virsh managedsave; tests have another place.
+var savedDomains = "/var/lib/libvirt/qemu/save"
+
+// rejectSavedDomain refuses a domain that only looks shut off. Its XML does not show that.
+func rejectSavedDomain(name string) error {
+	file := filepath.Join(savedDomains, filepath.Base(name)+".save")
+	if _, err := os.Stat(file); err == nil && name != "" {
+		return fmt.Errorf("domain %s was saved, so its disks lack what is still in its memory (%s): start it (virsh start %[1]s), and shut it down", name, file)
+	}
+	return nil
 }
 
 // rejectWriters looks for a process that has one of the files open for writing. Only root sees the

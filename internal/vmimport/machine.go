@@ -44,6 +44,7 @@ type Machine struct {
 	// Stopped asks the VM's hypervisor, and fails if the VM runs; nil if there is nobody to ask.
 	Stopped func(ctx context.Context) error
 
+	domain    string   // its name in libvirt; "" for another source
 	foreign   bool     // of another hypervisor than KVM
 	otherBoot bool     // the source does not say by which firmware the guest boots
 	onlyImage bool     // the source is a disk image, which says nothing of the guest

@@ -38,6 +38,26 @@ func (d *Disk) rejectOldState() error {
 	return nil
 }
 
+// anyExtent is the end of the name of a file with data of a VMDK whose descriptor is a file of its own.
+var anyExtent = lazyre.New(`(?i)-(flat|[fs]\d{3}|delta|sesparse)\.vmdk$`)
+
+var extentLine = lazyre.New(`(?m)^\s*(?:RW|RDONLY)\s+\d+\s`)
+
+// rejectVMDKPart refuses one of the files of a split disk, and the data file of a snapshot. qemu-img
+// takes them for whole disks, or fails without a cause.
+func rejectVMDKPart(image string) error {
+	whole := anyExtent().ReplaceAllString(image, ".vmdk")
+	if whole == image {
+		return nil
+	}
+	text, _, _ := bytes.Cut(firstBytes(whole, 1<<20), []byte{0})
+	if bytes.Contains(text, []byte(`"`+filepath.Base(image)+`"`)) &&
+		(len(extentLine().FindAll(text, 2)) > 1 || descriptorOf(whole)["parentFileNameHint"] != "") {
+		return fmt.Errorf("image %s is only a part of a disk: import %s", image, whole)
+	}
+	return nil
+}
+
 // snapshotTest returns how the image's hypervisor marks a snapshot file of it, and what to do about one.
 func (d *Disk) snapshotTest(image string) (isNewer func(file string) bool, cure string) {
 	switch {

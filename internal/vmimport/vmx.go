@@ -49,7 +49,18 @@ func isVMX(head []byte) bool {
 	return err == nil && (v["virtualhw.version"] != "" || v["config.version"] != "" || v["memsize"] != "" && v["guestos"] != "")
 }
 
-func (v vmx) yes(key string) bool { return strings.EqualFold(v[key], "true") }
+// yes reads a boolean. VMware writes TRUE, and people who edit the file write other words too.
+func (v vmx) yes(key string) bool {
+	return slices.Contains([]string{"true", "yes", "on", "1"}, strings.ToLower(v[key]))
+}
+
+// address is the MAC address of a network card. The file may still have that of another addressType.
+func (v vmx) address(card string) string {
+	if kind := strings.ToLower(v[card+"addresstype"]); kind == "generated" || kind == "vpx" {
+		return cmp.Or(v[card+"generatedaddress"], v[card+"address"])
+	}
+	return cmp.Or(v[card+"address"], v[card+"generatedaddress"])
+}
 
 // vmxDevice is a disk or CD: scsi0:1.filename.
 var vmxDevice = lazyre.New(`^(scsi|sata|ide|nvme)([0-9]+):([0-9]+)\.filename$`)
@@ -95,7 +106,7 @@ func (m *Machine) fromVMX(v vmx, files *appliance) error {
 	for i := range 10 {
 		name := fmt.Sprintf("ethernet%d.", i)
 		if v.yes(name + "present") {
-			m.plug(cmp.Or(v[name+"address"], v[name+"generatedaddress"]), cmp.Or(v[name+"networkname"], v[name+"connectiontype"], "unknown"))
+			m.plug(v.address(name), cmp.Or(v[name+"networkname"], v[name+"connectiontype"], "unknown"))
 		}
 	}
 	if len(m.Cards) == 0 {
@@ -138,7 +149,7 @@ func (m *Machine) vmxDisks(v vmx, files *appliance) error {
 	for _, d := range devices {
 		key := d[0]
 		name, prefix := v[key], strings.TrimSuffix(key, "filename")
-		if present, ok := v[prefix+"present"]; ok && !strings.EqualFold(present, "true") || name == "" {
+		if _, ok := v[prefix+"present"]; ok && !v.yes(prefix+"present") || name == "" {
 			continue
 		}
 		target := strings.TrimSuffix(prefix, ".")
