@@ -131,7 +131,7 @@ func (c *cli) importVM(ctx context.Context, source string, o importOptions) erro
 			fmt.Fprintf(c.err, "  - %s\n", termsafe.Line(d))
 		}
 	}
-	if _, err := fmt.Fprint(c.out, text); err != nil {
+	if _, err := fmt.Fprint(c.out, config.MarkEnd(text)); err != nil {
 		return fmt.Errorf("import %s: print the entry: %w; --check prints it again", m.Name, err)
 	}
 	if !o.check {

@@ -6,6 +6,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"colod/internal/usertext"
 )
 
 // errByHand is for files that are written in a way that the functions below do not understand.
@@ -17,14 +19,77 @@ func AddPair(path string, text []byte, entry string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	item, err := readEntry(entry)
+	if err != nil {
+		return nil, err
+	}
 	var lines []string
-	for line := range strings.Lines(entry) { // its items are indented by two
-		lines = append(lines, strings.Repeat(" ", l.indent)+strings.TrimPrefix(strings.TrimSuffix(line, "\n"), "  "))
+	for _, line := range item {
+		if !slices.Contains([]string{"---", endFollows, endOfEntry}, strings.TrimSpace(line)) {
+			lines = append(lines, strings.Repeat(" ", l.indent)+line)
+		}
 	}
 	l.lines[l.head] = l.title
-	return l.changed(path, slices.Insert(l.lines, l.end, lines...), func(was []Pair, is []Pair) bool {
+	text, err = l.changed(path, slices.Insert(l.lines, l.end, lines...), func(was []Pair, is []Pair) bool {
 		return len(is) == len(was)+1 && samePairs(is[:len(was)], was)
 	})
+	if err != nil { // not asked first, because an entry may use anchors of the file
+		if d := decode("the entry", []byte(strings.Join(item, "\n")), &Pair{}); d.broken {
+			return nil, d.sorted()
+		}
+	}
+	return text, err
+}
+
+// YAML that is cut off after a whole line is still YAML, so these comments show that an entry is whole.
+const (
+	endFollows = "# colod config add expects the last line of this entry: " + endOfEntry
+	endOfEntry = "# end of entry"
+)
+
+// MarkEnd adds comments to an entry, by which [AddPair] notices that its last lines were lost.
+func MarkEnd(entry string) string {
+	first, rest, _ := strings.Cut(entry, "\n")
+	return first + "\n    " + endFollows + "\n" + rest + "    " + endOfEntry + "\n"
+}
+
+// readEntry returns the lines of one item of a list, without the indentation of its dash.
+func readEntry(entry string) ([]string, error) {
+	text, err := usertext.Decode([]byte(entry))
+	if text == nil && err != nil {
+		return nil, fmt.Errorf("read the entry: %w", err)
+	}
+	lines := strings.Split(strings.TrimRight(string(text), " \t\n"), "\n")
+	indent, items, cut := -1, 0, false
+	for i, line := range lines {
+		plain := strings.TrimSpace(line)
+		cut = plain == endFollows || cut && plain != endOfEntry
+		if plain == "" || plain[0] == '#' || plain == "---" {
+			continue
+		}
+		depth := len(line) - len(strings.TrimLeft(line, " "))
+		if indent < 0 && plain[0] != '-' {
+			return nil, fmt.Errorf("line %d of the entry is %.40q: an entry begins with \"- name:\", as colod import prints it", i+1, plain)
+		}
+		if indent < 0 {
+			indent = depth
+		}
+		if depth <= indent && plain[0] == '-' {
+			items++
+		}
+	}
+	switch {
+	case items == 0:
+		return nil, errors.New("the entry is empty: if colod import has failed, run it again")
+	case items > 1:
+		return nil, fmt.Errorf("there are %d entries: add one at a time", items)
+	case cut:
+		return nil, fmt.Errorf("the entry is cut off, because its last line %q is missing: copy it again, or add that line if you have removed it", endOfEntry)
+	}
+	for i, line := range lines {
+		lines[i] = line[min(indent, len(line)-len(strings.TrimLeft(line, " "))):]
+	}
+	return lines, nil
 }
 
 // RemovePair takes the named pair out of the text of the file path. All other text stays.
