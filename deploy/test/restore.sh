@@ -24,6 +24,8 @@ typed() {
 }
 redis() { client timeout 10 redis-cli -h 192.0.2.10 "$@"; }
 # shellcheck disable=SC2317 # called by hosts_wait
+serves() { [[ $(redis ping) == PONG ]]; } # redis-cli also succeeds if the answer is that redis still loads its data
+# shellcheck disable=SC2317 # called by hosts_wait
 protected() { on b colod status web1 --json | grep -q '"state": *"protected"'; }
 set_up() {
 	run a 'colod setup --ssh b --witness-ssh m'
@@ -84,7 +86,7 @@ run a 'chown colod: /var/lib/colod-images/old.*'
 for n in a b; do run "$n" 'colod config add /srv/shared/web1.yaml'; done
 run b 'systemctl stop colod' # an emulated guest boots much faster while nobody copies it
 run a 'systemctl restart colod'
-hosts_wait 180 "the guest does not answer" redis ping >/dev/null
+hosts_wait 180 "the guest does not answer" serves
 run b 'systemctl start colod'
 [[ $(redis set secret 4711) == OK && $(redis save) == OK ]] || die "the guest does not take the data"
 hosts_wait 120 "the guest is not protected" protected
@@ -111,8 +113,9 @@ set_up
 
 step "the restore"
 typed "### Restore on new hosts"
-hosts_wait 180 "the restored guest does not answer" redis ping >/dev/null
-[[ $(redis get secret) == 4711 ]] || die "the guest has lost its data"
+hosts_wait 180 "the restored guest does not answer" serves
+secret=$(client timeout 120 redis-cli -h 192.0.2.10 get secret) || die "the restored guest does not answer a second time"
+[[ $secret == 4711 ]] || die "the guest has lost its data: it answers '$secret'"
 client ip neigh show 192.0.2.10 | grep "$mac" || die "the guest has another MAC address"
 hosts_wait 120 "the restored guest is not protected" protected
 for n in a b; do
