@@ -31,11 +31,16 @@ end_all() {
 trap end_all EXIT
 failed=0
 check() { # NAME CMD...: quiet unless it fails
-	local name=$1 log TIMEFORMAT='%1R s, processor %1U + %1S s'
+	local name=$1 log status TIMEFORMAT='%1R s, processor %1U + %1S s'
 	shift
 	[[ $name =~ $names ]] || return 0
 	log=$(mktemp -p "$tmp")
-	if { time "$@" >"$log" 2>&1; } 2>"$log.time"; then
+	# Not inside a condition: there bash ignores set -e, and only the last command of a function could fail.
+	set +e
+	{ time (set -e; "$@") >"$log" 2>&1; } 2>"$log.time"
+	status=$?
+	set -e
+	if ((status == 0)); then
 		echo "ok      $name ($(<"$log.time"))"
 	else
 		echo "FAILED  $name: $*"
