@@ -37,7 +37,7 @@ source "$here/guest.sh"
 # shellcheck source-path=SCRIPTDIR source=nodes.sh
 source "$here/nodes.sh"
 export KVM_BEGAN=${KVM_BEGAN:-$(date +%s)}
-: "${KVM_ROUNDS:=}" "${KVM_TRIES:=0}" # the rounds that earlier hosts have given, and how many gave none
+: "${KVM_ROUNDS:=}" "${KVM_TRIES:=0}" "${KVM_DROPPED:=0}" # the rounds that earlier hosts have given, how many in a row gave none, and how many failed
 printf '%s' "${KVM_ROUNDS:+$KVM_ROUNDS
 }" >"$HOSTS_DIR/rounds"
 trap finish EXIT
@@ -58,7 +58,7 @@ finish() {
 	if ((KVM_TRIES < 3)) && { ((rc == 75)) || { ((rc != 0 && rc != 143)) && [[ -z ${judged:-} ]] && processor_failed; }; }; then
 		echo "kvm.sh: an emulated processor has failed: beginning with new hosts" >&2
 		[[ $(cat "$HOSTS_DIR/rounds") == "$KVM_ROUNDS" ]] || KVM_TRIES=0
-		export KVM_TRIES=$((KVM_TRIES + 1)) KVM_ROUNDS
+		export KVM_TRIES=$((KVM_TRIES + 1)) KVM_DROPPED=$((KVM_DROPPED + 1)) KVM_ROUNDS
 		KVM_ROUNDS=$(cat "$HOSTS_DIR/rounds")
 		hosts_down
 		trap - INT TERM HUP EXIT
@@ -142,12 +142,12 @@ load_end() {
 judge() {
 	tail -n 1 "$HOSTS_DIR/load.out" | python3 -c '
 import json, sys
-now, (number, fault, primary, takeover, protected, trouble, anew) = json.load(sys.stdin), sys.argv[2:]
+now, (number, fault, primary, takeover, protected, trouble, anew, unprovoked) = json.load(sys.stdin), sys.argv[2:]
 before = json.loads(sys.argv[1])
 def more(key):
     return sum(n[key] - b[key] for n, b in zip(now, before))
 r = {"round": int(number), "fault": fault, "primary": primary, "bytes": more("bytes"), "lost": more("lost"), "repeated": more("repeated"), "changed": more("corrupt"),
-     "broken": sum("error" in n for n in now), "guests_ended": int(anew), "silence_ms": round(max(n["pause_ms"] for n in now)),
+     "broken": sum("error" in n for n in now), "guests_ended": int(anew), "unprovoked": int(unprovoked), "silence_ms": round(max(n["pause_ms"] for n in now)),
      "takeover_ms": int(takeover), "protected_ms": int(protected)}
 errors = [n["name"] + ": " + n["error"] for n in now if "error" in n] + [t for t in [trouble] if t]
 if errors:
@@ -163,19 +163,23 @@ sum() { # of all rounds
 	python3 -c '
 import json, sys
 all = [json.loads(line) for line in open(sys.argv[1])]
-r = {key: sum(a[key] for a in all) for key in ("bytes", "lost", "repeated", "changed", "broken", "guests_ended")}
+r = {key: sum(a[key] for a in all) for key in ("bytes", "lost", "repeated", "changed", "broken", "guests_ended", "unprovoked")}
 waits = sorted(a["silence_ms"] for a in all)
 failed = sum(not a["passed"] for a in all)
-print(json.dumps({"rounds": len(all), "failed": failed, **r, "silence_ms": {"median": waits[len(waits) // 2], "longest": waits[-1]}, "seconds": int(sys.argv[2])}))
+print(json.dumps({"rounds": len(all), "failed": failed, "dropped": int(sys.argv[3]), **r, "silence_ms": {"median": waits[len(waits) // 2], "longest": waits[-1]}, "seconds": int(sys.argv[2])}))
 sys.exit(failed > 0)' "$@"
 }
 
 # lose_one N FAULT is a round.
 lose_one() {
-	local primary secondary began takeover=-1 protected=-1 trouble='' anew=0 before
+	local primary secondary began takeover=-1 protected=-1 trouble='' anew=0 unprovoked=0 before
 	sleep "$((RANDOM % 3)).$((RANDOM % 10))"
 	load_say mark
-	until either; do sleep 0.5; done # also if it was lost by itself meanwhile
+	if ! either; then
+		echo "kvm.sh: the protection was lost without a fault before round $1" >&2
+		unprovoked=1
+		hosts_wait 300 "not protected again" seldom either || exit 1
+	fi
 	primary=a
 	protected_by a b || primary=b
 	secondary=$(other $primary)
@@ -209,7 +213,7 @@ lose_one() {
 		(($(client curl -s -m 60 http://192.0.2.10/counter || echo 0) > counted)) || anew=1
 	fi
 	[[ -z $trouble && $anew == 0 ]] || ! processor_failed || exit 75
-	judge "$before" "$1" "$2" "$primary" "$takeover" "$protected" "$trouble" "$anew" | tee -a "$HOSTS_DIR/rounds"
+	judge "$before" "$1" "$2" "$primary" "$takeover" "$protected" "$trouble" "$anew" "$unprovoked" | tee -a "$HOSTS_DIR/rounds"
 }
 
 client() { ip netns exec "$clients" "$@"; }
@@ -236,4 +240,4 @@ for ((round = 1 + $(wc -l <"$HOSTS_DIR/rounds"); round <= rounds; round++)); do
 	load
 done
 judged=yes
-sum "$HOSTS_DIR/rounds" "$(($(date +%s) - KVM_BEGAN))"
+sum "$HOSTS_DIR/rounds" "$(($(date +%s) - KVM_BEGAN))" "$KVM_DROPPED"
