@@ -118,6 +118,11 @@ build: ## Build bin/colod, and what it calls for captures
 	$(GO) build -trimpath -ldflags '-s -w' -o $(dir $(BIN))colod-capture ./cmd/colod-capture
 	$(GO) build -trimpath -ldflags '-s -w -X main.version=$(VERSION)' -o $(BIN) ./cmd/colod
 
+.PHONY: install
+install: PREFIX ?= /usr/local
+install: build ## Install the programs in PREFIX/bin (PREFIX=/usr/local, DESTDIR=); hosts need the package
+	install -D -m 755 -t "$(DESTDIR)$(PREFIX)/bin" $(BIN) $(dir $(BIN))colod-capture
+
 .PHONY: witness
 witness: ARCH ?= $(shell $(GO) env GOARCH)
 witness: ## Build the program for a small third machine in dist (ARCH=amd64 or arm64)
