@@ -365,7 +365,7 @@ func TestConfiguredVLAN(t *testing.T) {
 	s.config.VLANs = []netfilter.VLAN{{First: 100, Last: 100, Untagged: true}, {First: 200, Last: 210}}
 	if !s.vlanAware(t) {
 		refused(t, s, nil, "br0", "not VLAN-aware")
-		return
+		t.Skip("this kernel lacks CONFIG_BRIDGE_VLAN_FILTERING, so only the refusal was checked")
 	}
 	p := s.open(t)
 	s.vm(t)

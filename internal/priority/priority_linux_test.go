@@ -1,6 +1,8 @@
 package priority
 
 import (
+	"errors"
+	"io/fs"
 	"os"
 	"os/exec"
 	"runtime"
@@ -47,10 +49,10 @@ func TestRaise(t *testing.T) {
 	if got := runtime.GOMAXPROCS(0); got < runtime.NumCPU()+Spare {
 		t.Errorf("%d threads may run Go code", got)
 	}
-	if err != nil {
-		t.Logf("not allowed here: %v", err)
-		return
+	if errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0 {
+		t.Skipf("needs CAP_SYS_NICE: %v", err)
 	}
+	must.OK(t, err)
 	if got := niceOf(t, os.Getpid()); got != Niceness {
 		t.Errorf("niceness %d", got)
 	}

@@ -167,10 +167,11 @@ func up(t *testing.T, what string, opt lab.Options) *lab.Lab {
 }
 
 // sharedLab is one protected pair that many tests use one after the other: each
-// leaves it protected or the next one starts anew.
+// leaves it protected, or takes it down.
 type sharedLab struct {
 	progress
-	lab *lab.Lab
+	lab  *lab.Lab
+	user string // the test that had it last
 }
 
 // sharedOptions are what the shared lab is made of: what a careful operator
@@ -215,11 +216,12 @@ func protected(t *testing.T) *lab.Lab {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 	defer cancel()
+	defer func() { shared.user = t.Name() }()
 	if l := shared.lab; l != nil {
 		if err := l.AwaitState(ctx, "protected"); err == nil {
 			return l
 		} else {
-			t.Logf("the shared lab is of no use any more, making another: %v\n%s\n%s", err, shared.show(), l.Logs(40))
+			t.Errorf("%s has left the shared lab unprotected: %v\n%s\n%s", shared.user, err, shared.show(), l.Logs(40))
 			shared.down()
 		}
 	}

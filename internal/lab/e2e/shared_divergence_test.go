@@ -93,6 +93,10 @@ func TestStaticAgrees(t *testing.T) {
 	if d := after.Divergences.ByReason["payload"] - before.Divergences.ByReason["payload"]; d != 0 {
 		t.Errorf("%d payload divergences in static content", d)
 	}
+	// On a busy machine the secondary is late now and then, but not as a rule.
+	if d := after.Divergences.Count - before.Divergences.Count; d > uint64(n/4) {
+		t.Errorf("%d divergences in %d equal answers", d, 2*n)
+	}
 	t.Logf("%d requests: checkpoints %v -> %v, divergences %v -> %v", 2*n+n/100, before.Checkpoints.Reasons, after.Checkpoints.Reasons,
 		before.Divergences.ByReason, after.Divergences.ByReason)
 }
@@ -117,6 +121,7 @@ func TestFetchSurvives(t *testing.T) {
 				awaitSpeaker(t, l, before)
 			})
 			t.Logf("clients heard nothing for %.0f ms; longest pause: %.0f ms", gap, longest)
+			again(t, l)
 		})
 	}
 }

@@ -11,7 +11,7 @@ import (
 // TestFailoversInARow takes the speaker away again and again, in turn by its
 // QEMU, its colod's order and its whole host. The same connections live through
 // all of it, protection comes back by itself each time, and the daemons do not
-// grow.
+// grow. Only the full campaign has enough rounds to show growth.
 func TestFailoversInARow(t *testing.T) {
 	sharing(t)
 	n := rounds(3, 40)
@@ -58,6 +58,9 @@ func TestFailoversInARow(t *testing.T) {
 		t.Logf("client %s: %d rounds, %d bytes", r.Name, r.Rounds, r.Bytes)
 	}
 	t.Logf("%d failovers %v, load average %s: silence of clients, ms: %s; protected again, ms after the new record: %s", n, took, loadAverage(), gaps, agains)
+	if !long {
+		t.Logf("%d rounds are too few to find a leak: make campaign TEST=%s", n, t.Name())
+	}
 	for node, u := range usage.Summary() {
 		t.Logf("colod on %s: %+v", node, u)
 		for _, g := range u.Growth {

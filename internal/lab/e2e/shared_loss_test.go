@@ -133,6 +133,9 @@ func takeover(t *testing.T, l *lab.Lab, survivor string, killed time.Time) (know
 	return known, alone
 }
 
+// slowestTakeoverMS is ten times what README promises, because other labs share the processors.
+const slowestTakeoverMS = 10_000
+
 // campaign kills one side's virtual machine again and again, at random
 // instants; every other round within a checkpoint.
 func campaign(t *testing.T, kind string, n int, victim func(*lab.Status) string) {
@@ -169,6 +172,9 @@ func campaign(t *testing.T, kind string, n int, victim func(*lab.Status) string)
 				t.Logf("%s: node %s knew after %.0f ms, alone after %.0f ms", how, other(dead), k, a)
 			})
 			gaps, longests = append(gaps, gap), append(longests, longest)
+			if gap > slowestTakeoverMS {
+				t.Errorf("clients heard nothing for %.0f ms after the loss, want at most %d", gap, slowestTakeoverMS)
+			}
 			if kind == lab.KillNode {
 				fault(t, l, lab.Heal, "")
 			}
