@@ -37,7 +37,7 @@ check() { # NAME CMD...: quiet unless it fails
 	log=$(mktemp -p "$tmp")
 	# Not inside a condition: there bash ignores set -e, and only the last command of a function could fail.
 	set +e
-	{ time (set -e; "$@") >"$log" 2>&1; } 2>"$log.time"
+	{ time { (set -e; "$@") >"$log" 2>&1; }; } 2>"$log.time"
 	status=$?
 	set -e
 	if ((status == 0)); then
