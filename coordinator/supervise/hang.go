@@ -156,6 +156,7 @@ type Outputs struct {
 // DeafJudge decides whether the secondary's guest has gone dumb: several
 // checkpoints in a row were taken since it did not say what the primary's said,
 // and after none of them it said anything at all, while the primary's went on.
+// Checkpoints of other causes count too, more slowly, if output had waited before them.
 // While the guest boots nothing is decided. It is pure.
 type DeafJudge struct {
 	last   Outputs
