@@ -19,14 +19,14 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) $(if $(findstring -trimpath,$(shell
 
 # Packages whose tests run under the race detector: those with goroutines, which are all of these but the ones whose tests only compute.
 COMPUTING := ./coordinator/{audit,guest,metrics,mode,pace,pair,placement,registry,rfb,statefile,tally} ./proxy/{inputlog,seqadj} ./qmp/relay/differ
-RACE = $(shell comm -23 <($(GO) list ./coordinator/... ./proxy/... ./qmp/... ./internal/lab/client/... ./internal/report ./internal/record | sort) \
+RACE = $(shell comm -23 <($(GO) list ./coordinator/... ./proxy/... ./qmp/... ./internal/workload/client/... ./internal/divergence/report ./internal/divergence/recording | sort) \
 	<($(GO) list $(COMPUTING) | sort))
 # Those of them that take longest. They begin first, so that none of them ends alone.
 SLOW_RACE := ./coordinator ./coordinator/arbiter/etcd ./proxy
 # Many tests wait for a time limit, so one package more is tested at once than there are processors.
 PACKAGES_AT_ONCE := $(shell echo $$(($$(nproc) + 1)))
 # All others but the end-to-end tests, which run alone.
-UNIT = $(filter-out %/internal/lab/e2e $(RACE),$(shell $(GO) list ./...))
+UNIT = $(filter-out %/internal/test/e2e $(RACE),$(shell $(GO) list ./...))
 
 # The tests have two tiers: 'make test', and the groups of 'make test-full'. A test that no list below names is in the first tier, or
 # in test-guests if it is an end-to-end test. So none can be left out.
@@ -39,7 +39,7 @@ E2E_DISKS     := ^Test(Disk.+|Large|Care|Restore.*|Backup.*)$$
 E2E_WEB       := ^TestReports$$
 # VERBOSE= prints only the output of the end-to-end tests that fail.
 VERBOSE       ?= -v
-E2E            = $(GO) test -vet=off -count=1 $(VERBOSE) -timeout 60m ./internal/lab/e2e
+E2E            = $(GO) test -vet=off -count=1 $(VERBOSE) -timeout 60m ./internal/test/e2e
 # The seed of all random choices in 'make test'. The second tier takes another one in each run, and prints it.
 SEED ?= 1
 
@@ -164,7 +164,7 @@ e2e-main: ## Run the end-to-end tests of the main job: equal and different outpu
 
 .PHONY: test-vm
 test-vm: setup ## Protect a Debian with its own boot loader, nginx, PostgreSQL and agent: a part of test-guests (root)
-	$(GO) test -count=1 -v -timeout 20m -run '^TestOrdinaryVM$$' ./internal/lab/e2e
+	$(GO) test -count=1 -v -timeout 20m -run '^TestOrdinaryVM$$' ./internal/test/e2e
 
 .PHONY: test-kvm-quick
 test-kvm-quick: setup build ## Second tier: lose a VM that runs with KVM, on an emulated host if this machine has none (root)
@@ -195,13 +195,13 @@ test-lab: setup ## test-faults, test-disks and test-guests in one run, which kee
 
 .PHONY: test-web
 test-web: setup ## Second tier: the pages in Chromium, those of a real pair too (PICTURES=DIR leaves pictures)
-	COLOD_PICTURES=$(PICTURES) CGO_ENABLED=1 $(GO) test -race -vet=off -count=1 -timeout 10m -run '$(WEB_TESTS)' ./coordinator ./internal/report
+	COLOD_PICTURES=$(PICTURES) CGO_ENABLED=1 $(GO) test -race -vet=off -count=1 -timeout 10m -run '$(WEB_TESTS)' ./coordinator ./internal/divergence/report
 	COLOD_PICTURES=$(PICTURES) $(E2E) -run '$(E2E_WEB)'
 
 .PHONY: test-long
 test-long: setup ## The end-to-end campaigns in full, with their figures (hours)
 	COLOD_LONG=1 CGO_ENABLED=1 $(GO) test -race -count=1 -v -timeout 1h -run '^Test(Hammer|RealLossesUnderLoad|RealPause|TwoContenders|Flips)$$' ./qmp ./coordinator/arbiter/etcd ./netfilter
-	COLOD_LONG=1 COLOD_RESULTS=$(RESULTS) $(GO) test -count=1 -v -timeout 12h ./internal/lab/e2e
+	COLOD_LONG=1 COLOD_RESULTS=$(RESULTS) $(GO) test -count=1 -v -timeout 12h ./internal/test/e2e
 
 .PHONY: fuzz
 fuzz: FOR ?= 10m
@@ -213,7 +213,7 @@ fuzz: ## Give each parser random input for ten minutes (FOR=1m for less, AT_ONCE
 
 .PHONY: campaign
 campaign: setup ## One end-to-end campaign in full: make campaign TEST=TestLossOfNode
-	COLOD_LONG=1 COLOD_RESULTS=$(RESULTS) $(GO) test -count=1 -v -timeout 4h -run '^$(TEST)$$' ./internal/lab/e2e
+	COLOD_LONG=1 COLOD_RESULTS=$(RESULTS) $(GO) test -count=1 -v -timeout 4h -run '^$(TEST)$$' ./internal/test/e2e
 
 BENCH = $(GO) run ./bench/cmd/bench -program $(or $(COLOD_PROGRAM),$(abspath $(BIN))) $(if $(ONLY),-only $(ONLY)) $(if $(CASE),-case $(CASE)) \
 	$(if $(BASE),-base $(BASE)) $(if $(LIMIT),-limit $(LIMIT))

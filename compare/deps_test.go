@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestPure keeps the package what its comment promises: no I/O, no clock, no goroutine, no randomness. What it may

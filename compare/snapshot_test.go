@@ -10,7 +10,7 @@ import (
 
 	"colod/internal/frame"
 	"colod/internal/frame/frametest"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // busy is a world in the middle of everything: held data, a described range ahead, a SYN that waits, datagrams, an

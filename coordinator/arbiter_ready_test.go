@@ -11,7 +11,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/metrics"
 	"colod/coordinator/supervise"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestArbiterTakesNoWrites: an arbiter that can be read and not written is found while the pair is well, and named with the

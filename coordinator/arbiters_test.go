@@ -12,7 +12,7 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/pair"
 	"colod/coordinator/supervise"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestTwoArbiters: nodes that are configured with two arbiters never run the guest both, whatever record the wrong one holds, and do

@@ -23,7 +23,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/peer"
 	"colod/internal/certs"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // preambleSize is what a connection begins with, before TLS.

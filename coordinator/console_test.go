@@ -20,7 +20,7 @@ import (
 	"colod/coordinator/platform/platformtest"
 	"colod/coordinator/server"
 	"colod/coordinator/web"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // open opens the console of the pair through a node, as soon as there is a primary.

@@ -13,7 +13,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/platform/platformtest"
 	"colod/internal/lab/etcd"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // startEtcd starts a real etcd of one member for the pair, and makes it the

@@ -7,7 +7,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestVMThatKVMCannotRun: QEMU reports it with the same STOP as a pause, and the other node's copy takes over.

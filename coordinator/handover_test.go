@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // endHost ends a node as the shutdown of its host does: what colod has left is killed.

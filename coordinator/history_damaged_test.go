@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"colod/coordinator/api"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestDamagedHistory: a node whose events and records of checkpoints cannot be kept runs its guests all the same.

@@ -37,7 +37,7 @@ import (
 	"colod/coordinator/tally"
 	"colod/coordinator/trial"
 	"colod/internal/certs"
-	"colod/internal/wholefile"
+	"colod/internal/util/atomicfile"
 )
 
 // Options of a node.
@@ -181,7 +181,7 @@ func (n *Node) open() error {
 	if err := os.MkdirAll(n.cfg.RunDir, 0o755); err != nil {
 		return fmt.Errorf("make run_dir: %w", err)
 	}
-	if err := wholefile.MkdirAll(n.cfg.StateDir, 0o700); err != nil {
+	if err := atomicfile.MkdirAll(n.cfg.StateDir, 0o700); err != nil {
 		return fmt.Errorf("make state_dir: %w", err)
 	}
 	for _, w := range n.cfg.Warnings {

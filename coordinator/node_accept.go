@@ -12,7 +12,7 @@ import (
 	"colod/coordinator/peer"
 	"colod/coordinator/session"
 	"colod/internal/certs"
-	"colod/internal/netconn"
+	"colod/internal/sys/netconn"
 	"colod/proxy"
 )
 

@@ -13,7 +13,7 @@ import (
 	"colod/coordinator/registry"
 	"colod/coordinator/server"
 	"colod/coordinator/session"
-	"colod/internal/procstat"
+	"colod/internal/sys/procstat"
 	"colod/qmp/relay"
 )
 

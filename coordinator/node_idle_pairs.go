@@ -11,7 +11,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/pair"
 	"colod/coordinator/supervise"
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 )
 
 // idlePair is one that colod cannot serve here for now, such as for want of its bridge. The others run.

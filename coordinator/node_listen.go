@@ -6,7 +6,7 @@ import (
 	"net"
 
 	"colod/coordinator/supervise"
-	"colod/internal/netconn"
+	"colod/internal/sys/netconn"
 )
 
 // checkListen says that no other node can reach this one, because the host does not have the address on which colod listens.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestStartWithoutAddress: both hosts were off, and only one is back. Its end of the cable between them has no address, as the other end is

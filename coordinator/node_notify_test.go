@@ -16,7 +16,7 @@ import (
 	"colod/coordinator/notify"
 	"colod/coordinator/pair"
 	"colod/coordinator/registry"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestMessages: the loss of a node gives one message, from the other one, and its return another one.

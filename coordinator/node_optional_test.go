@@ -15,7 +15,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/platform/platformtest"
 	"colod/coordinator/web"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // failing reports whether the node's status says that a part has failed, with a reason.

@@ -17,7 +17,7 @@ import (
 	"colod/coordinator/registry"
 	"colod/coordinator/statefile"
 	"colod/coordinator/trial"
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 	"colod/qmp/disk"
 )
 

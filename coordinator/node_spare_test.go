@@ -14,7 +14,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/registry"
 	"colod/coordinator/server"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestDescribedByTheNode: what a client of etcd writes there about a guest does not decide what a spare node starts, unless the guest's node

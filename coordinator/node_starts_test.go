@@ -11,7 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/coordinator/platform/platformtest"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestStartsSlowDown: the first failures cost no time, later ones more and more up to a limit, and an orderly end or some time of service

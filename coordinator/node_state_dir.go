@@ -11,7 +11,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/supervise"
-	"colod/internal/diskspace"
+	"colod/internal/sys/diskspace"
 )
 
 // checkStateDir says why nothing can be kept in state_dir. Guests run on without it, so nobody would notice before it is needed.
@@ -48,7 +48,7 @@ func (n *Node) checkStorage(context.Context) error {
 	for _, d := range n.Drivers() {
 		pairs = append(pairs, d.Config())
 	}
-	if err := diskspace.Check(n.cfg.StateDir, pairs); err != nil {
+	if err := diskspace.Check(n.cfg.StateDir, config.ListOwnImages(pairs)); err != nil {
 		return supervise.Certain(err)
 	}
 	return nil

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/coordinator/config"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestCheckStateDir: a state_dir in which nothing can be kept is told of, with the cure.

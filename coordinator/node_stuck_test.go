@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // A pair whose loop stands still is shown as such, with what is known of it, and hides no other pair.

@@ -22,7 +22,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/platform/platformtest"
 	"colod/internal/certs"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 func TestMain(m *testing.M) {

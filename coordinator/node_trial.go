@@ -16,7 +16,7 @@ import (
 	"colod/coordinator/platform"
 	"colod/coordinator/supervise"
 	"colod/coordinator/trial"
-	"colod/internal/netconn"
+	"colod/internal/sys/netconn"
 )
 
 // newTrial gives a trial what it needs of this node.

@@ -14,7 +14,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/coordinator/trial"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // begin begins a trial on a node, whose guest's files are no more than words.

@@ -17,8 +17,8 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/coordinator/registry"
-	"colod/internal/must"
-	"colod/internal/procstat"
+	"colod/internal/sys/procstat"
+	"colod/internal/test/must"
 )
 
 // hangUpSelf sends this process SIGHUP; all nodes in it read their files again.

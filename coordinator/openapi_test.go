@@ -31,8 +31,8 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/platform/platformtest"
 	"colod/coordinator/server"
-	"colod/internal/must"
-	"colod/internal/report"
+	"colod/internal/divergence/report"
+	"colod/internal/test/must"
 )
 
 var update = flag.Bool("update", false, "write what is made from the code in docs/reference/openapi.yaml")
@@ -81,7 +81,7 @@ type schemas struct {
 func newSchemas(t *testing.T) *schemas {
 	t.Helper()
 	s := &schemas{names: map[reflect.Type]string{}, done: map[string]string{}, docs: map[string]string{}}
-	for _, dir := range []string{"api", "config", "metrics", "registry", "placement", "heartbeat", "../internal/report"} {
+	for _, dir := range []string{"api", "config", "metrics", "registry", "placement", "heartbeat", "../internal/divergence/report"} {
 		files, err := filepath.Glob(filepath.Join(dir, "*.go"))
 		must.OK(t, err)
 		for _, f := range files {

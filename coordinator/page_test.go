@@ -14,10 +14,10 @@ import (
 	"colod/compare"
 	"colod/coordinator/platform/platformtest"
 	"colod/coordinator/web"
-	"colod/internal/browser"
 	"colod/internal/frame"
-	"colod/internal/loghist"
-	"colod/internal/must"
+	"colod/internal/test/browser"
+	"colod/internal/test/must"
+	"colod/internal/util/loghist"
 	"colod/proxy"
 )
 

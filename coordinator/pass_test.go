@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"colod/coordinator/api"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestPassedOn: what only the primary's node can do is done by it, whichever node is asked, and under the name of who asked. This guest has

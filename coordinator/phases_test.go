@@ -8,7 +8,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/coordinator/tally"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestCheckpointsAreRecorded: each checkpoint of a pair is told with its phases, from memory and from disk.

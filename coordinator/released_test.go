@@ -10,9 +10,9 @@ import (
 
 	"colod/compare"
 	"colod/coordinator/pair"
-	"colod/internal/must"
-	"colod/internal/released"
-	"colod/internal/report"
+	"colod/internal/divergence/report"
+	"colod/internal/test/must"
+	"colod/internal/test/released"
 )
 
 // TestReleasedAPI: programs of a release find the routes, fields and values that they know. That the document is true is tested by

@@ -9,9 +9,9 @@ import (
 
 	"colod/compare"
 	"colod/coordinator/api"
+	"colod/internal/divergence/report"
 	"colod/internal/frame"
-	"colod/internal/must"
-	"colod/internal/report"
+	"colod/internal/test/must"
 	"colod/proxy"
 )
 

@@ -20,7 +20,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/server"
 	"colod/internal/frame"
-	"colod/internal/must"
+	"colod/internal/test/must"
 	"colod/proxy"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestClockSetBack: the host's clock was an hour ahead and has been set back. What happens from then on is shown all the same.

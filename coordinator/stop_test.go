@@ -11,7 +11,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/arbiter"
-	"colod/internal/must"
+	"colod/internal/test/must"
 	"colod/proxy"
 )
 

@@ -18,7 +18,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/platform/platformtest"
 	"colod/coordinator/web"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestOverTLS calls the API as a program does.

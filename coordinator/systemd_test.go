@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestNotifyNobodyReads: a service manager that does not read its socket, such as a frozen one, does not hold colod up.

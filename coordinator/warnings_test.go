@@ -6,7 +6,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestRunsWithWarnings: a configuration that colod config check refuses, and that has served until now, serves on;

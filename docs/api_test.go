@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/must"
-	"colod/internal/released"
+	"colod/internal/test/must"
+	"colod/internal/test/released"
 )
 
 // TestReleasedGoAPI: a Go program that was written against a release finds its exported names, with the

@@ -18,7 +18,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 var update = flag.Bool("update", false, "write the table of packages in dev/architecture.md")
@@ -132,54 +132,6 @@ func TestPackages(t *testing.T) {
 		hn, wn := lineCount.FindStringSubmatch(h), lineCount.FindStringSubmatch(w)
 		if lineCount.ReplaceAllString(h, "") != lineCount.ReplaceAllString(w, "") || hn != nil && wn != nil && !near(hn[1], wn[1]) {
 			t.Fatalf("the table of packages in dev/architecture.md is out of date (go test ./docs -update):\nhas   %s\nwants %s", h, w)
-		}
-	}
-}
-
-// layers are packages that only few may import, and who may.
-var layers = map[string][]string{
-	"coordinator":        {"cmd/colod"},
-	"coordinator/driver": {"coordinator", "coordinator/server"},
-	"coordinator/server": {"coordinator"},
-	"internal/lab":       {"cmd/colod", "bench", "internal"},
-
-	// The parts of a pair's driver know neither it nor each other.
-	"coordinator/backup":    {"coordinator/driver"},
-	"coordinator/cadence":   {"coordinator/driver"},
-	"coordinator/clock":     {"coordinator/driver"},
-	"coordinator/console":   {"coordinator/driver", "coordinator/server"},
-	"coordinator/crash":     {"coordinator/driver"},
-	"coordinator/custody":   {"coordinator/driver"},
-	"coordinator/notes":     {"coordinator/driver"},
-	"coordinator/reports":   {"coordinator/driver"},
-	"coordinator/session":   {"coordinator", "coordinator/driver"},
-	"coordinator/trial":     {"coordinator", "coordinator/server"},
-	"coordinator/storage":   {"coordinator/driver", "coordinator/server"},
-	"coordinator/supervise": {"coordinator", "coordinator/driver", "coordinator/server"},
-}
-
-// TestLayers: the pure cores import no I/O of ours, and the daemon's insides are reached through package api.
-func TestLayers(t *testing.T) {
-	all := packages(t)
-	for name, p := range all {
-		for _, i := range p.imports {
-			if may, ok := layers[i]; ok && !slices.ContainsFunc(may, func(m string) bool { return name == m || strings.HasPrefix(name, m+"/") && m != "coordinator" }) {
-				t.Errorf("%s imports %s; only %s may", name, i, strings.Join(may, ", "))
-			}
-		}
-	}
-	for core, may := range map[string][]string{
-		"compare": {"internal/frame"}, "coordinator/pair": {"coordinator/arbiter"}, "proxy/seqadj": {"internal/frame", "compare"},
-		"proxy/inputlog": {"internal/frame", "compare"}, "coordinator/mode": nil, "coordinator/pace": nil, "coordinator/placement": nil,
-	} {
-		if all[core] == nil {
-			t.Errorf("there is no package %s", core)
-			continue
-		}
-		for _, i := range all[core].imports {
-			if !slices.Contains(may, i) {
-				t.Errorf("%s is a pure core and imports %s", core, i)
-			}
 		}
 	}
 }

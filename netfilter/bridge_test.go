@@ -14,8 +14,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"colod/internal/must"
-	"colod/internal/netnstest"
+	"colod/internal/test/must"
+	"colod/internal/test/netnstest"
 	"colod/netfilter"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/osthread"
+	"colod/internal/sys/osthread"
 )
 
 // Path is the way between a guest's tap and the bridge. Its methods may be called by many goroutines, on any thread.

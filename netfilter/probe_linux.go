@@ -8,7 +8,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"colod/internal/osthread"
+	"colod/internal/sys/osthread"
 )
 
 // Feature is one thing a path needs of the kernel.

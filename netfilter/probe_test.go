@@ -3,7 +3,7 @@ package netfilter_test
 import (
 	"testing"
 
-	"colod/internal/netnstest"
+	"colod/internal/test/netnstest"
 	"colod/netfilter"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 	"colod/netfilter"
 	"colod/proxy/afpacket"
 )

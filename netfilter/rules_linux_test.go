@@ -8,8 +8,8 @@ import (
 	tc "github.com/florianl/go-tc"
 	"golang.org/x/sys/unix"
 
-	"colod/internal/must"
-	"colod/internal/netnstest"
+	"colod/internal/test/must"
+	"colod/internal/test/netnstest"
 )
 
 // bench is a namespace with a device to put rules on.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/google/nftables"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 	"colod/netfilter"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"colod/internal/frame"
 	"colod/internal/frame/frametest"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 var testCard = net.HardwareAddr{0x52, 0x54, 0, 0x12, 0x34, 0x56}

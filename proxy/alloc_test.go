@@ -6,7 +6,7 @@ import (
 	"colod/compare"
 	"colod/internal/frame"
 	"colod/internal/frame/frametest"
-	"colod/internal/must"
+	"colod/internal/test/must"
 	"colod/proxy/afpacket"
 )
 

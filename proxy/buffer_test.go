@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"colod/internal/frame"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestBufferedEpochs: output waits for the checkpoint that covers it, and the pair goes back to comparing with the next one.

@@ -7,7 +7,7 @@ import (
 	"colod/compare"
 	"colod/internal/frame"
 	"colod/internal/frame/frametest"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestLoserKeepsStill: while another node may speak, nothing leaves this one that would have switches send clients' frames here: no answer

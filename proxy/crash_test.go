@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"colod/internal/frame"
-	"colod/internal/must"
+	"colod/internal/test/must"
 	"colod/netfilter"
 	"colod/proxy/afpacket"
 )

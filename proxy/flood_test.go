@@ -15,7 +15,7 @@ import (
 
 	"colod/internal/frame"
 	"colod/internal/frame/frametest"
-	"colod/internal/must"
+	"colod/internal/test/must"
 	"colod/proxy/afpacket"
 )
 

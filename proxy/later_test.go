@@ -5,7 +5,7 @@ import (
 
 	"colod/compare"
 	"colod/internal/frame"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // What a stream's release was waits for company, for a limited time and amount; that of a datagram, which would be said

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"colod/internal/frame"
-	"colod/internal/must"
-	"colod/internal/netnstest"
+	"colod/internal/test/must"
+	"colod/internal/test/netnstest"
 	"colod/proxy/afpacket"
 )
 

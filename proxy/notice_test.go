@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"colod/compare"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // BenchmarkNotification is the price of "log, then output, then notify": the same frames with the other node being told

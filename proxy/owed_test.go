@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/internal/frame"
-	"colod/internal/must"
+	"colod/internal/test/must"
 	"colod/proxy/afpacket"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/compare"
-	"colod/internal/loghist"
-	"colod/internal/pollset"
+	"colod/internal/sys/pollset"
+	"colod/internal/util/loghist"
 	"colod/proxy/afpacket"
 	"colod/proxy/seqadj"
 )

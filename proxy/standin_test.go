@@ -19,10 +19,10 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"colod/internal/conntest"
 	"colod/internal/frame"
-	"colod/internal/must"
-	"colod/internal/netnstest"
+	"colod/internal/test/conntest"
+	"colod/internal/test/must"
+	"colod/internal/test/netnstest"
 	"colod/netfilter"
 	"colod/proxy/afpacket"
 )

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"colod/internal/osthread"
-	"colod/internal/pollset"
+	"colod/internal/sys/osthread"
+	"colod/internal/sys/pollset"
 )
 
 // ErrClosed is returned by every call on a closed Proxy.

@@ -8,7 +8,7 @@ import (
 	"colod/compare"
 	"colod/internal/frame"
 	"colod/internal/frame/frametest"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // answer is a msgLogged.

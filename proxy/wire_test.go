@@ -11,7 +11,7 @@ import (
 
 	"colod/compare"
 	"colod/internal/frame"
-	"colod/internal/must"
+	"colod/internal/test/must"
 	"colod/proxy/afpacket"
 	"colod/proxy/seqadj"
 )

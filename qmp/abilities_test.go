@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestRealAbilities: the library's types still fit what this QEMU answers.

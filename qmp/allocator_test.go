@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 func TestPreload(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/osthread"
+	"colod/internal/sys/osthread"
 )
 
 // startPlain starts a program without colod's ambient capabilities. A service

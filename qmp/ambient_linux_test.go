@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // ambientChild makes the test's own program the colod that has ambient

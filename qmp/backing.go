@@ -14,8 +14,8 @@ import (
 	"slices"
 	"strings"
 
-	"colod/internal/lazyre"
-	"colod/internal/wholefile"
+	"colod/internal/util/atomicfile"
+	"colod/internal/util/lazyre"
 )
 
 // maxBacking is how many images may be behind one.
@@ -76,7 +76,7 @@ func (l BackingList) store(file string, e backingEntry) error {
 	if err := os.MkdirAll(string(l), 0o700); err != nil {
 		return err
 	}
-	return errors.Join(wholefile.Replace(file, append(text, '\n')), wholefile.SyncDir(filepath.Dir(string(l))))
+	return errors.Join(atomicfile.Replace(file, append(text, '\n')), atomicfile.SyncDir(filepath.Dir(string(l))))
 }
 
 // BasedOn returns the backing files of qcow2 images, up to the first one that is among private.

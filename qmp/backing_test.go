@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // writeOverlay makes path a qcow2 image that names a backing file.

@@ -15,8 +15,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/cell"
-	"colod/internal/lazyre"
+	"colod/internal/sys/sandbox"
+	"colod/internal/util/lazyre"
 )
 
 // Words of [VMConfig.Reach] that are no paths.
@@ -51,11 +51,11 @@ var spawnWords = lazyre.New(`(^|,)(script|downscript|helper|smb|guestfwd)=(?:[^n
 var scriptPaths = lazyre.New(`/[A-Za-z0-9_.+@/-]+`)
 
 // cellSpec is what the QEMU with this command line may reach; false: everything.
-func (c *VMConfig) cellSpec(line []string) (cell.Spec, bool) {
+func (c *VMConfig) cellSpec(line []string) (sandbox.Spec, bool) {
 	if slices.Contains(c.Reach, ReachEverything) {
-		return cell.Spec{}, false
+		return sandbox.Spec{}, false
 	}
-	s := cell.Spec{
+	s := sandbox.Spec{
 		Programs: append(slices.Clone(programFiles), c.program(line[0])...),
 		Read:     slices.Clone(readFiles),
 		Write:    append(slices.Clone(deviceFiles), c.Later...),
@@ -111,7 +111,7 @@ func (c *VMConfig) cellSpec(line []string) (cell.Spec, bool) {
 var imageOptions = []string{"", "-blockdev", "-drive", "-cdrom", "-hda", "-hdb", "-hdc", "-hdd", "-fda", "-fdb"}
 
 // reachOf adds what one argument of QEMU's needs.
-func (c *VMConfig) reachOf(s *cell.Spec, option, arg string) {
+func (c *VMConfig) reachOf(s *sandbox.Spec, option, arg string) {
 	paths, rest := pathsIn(arg)
 	read := slices.Contains([]string{"-kernel", "-initrd", "-bios", "-L", "-dtb", "-fw_cfg", "-smbios", "-acpitable", "-cdrom"}, option)
 	for _, p := range paths {
@@ -143,7 +143,7 @@ func (c *VMConfig) reachOf(s *cell.Spec, option, arg string) {
 	}
 }
 
-func (c *VMConfig) reachPath(s *cell.Spec, p namedPath, read bool) {
+func (c *VMConfig) reachPath(s *sandbox.Spec, p namedPath, read bool) {
 	st, err := os.Stat(p.path)
 	parent := filepath.Dir(p.path)
 	if own := within(p.path, c.RunDir); own && (err != nil || p.path == c.RunDir || filepath.Base(p.path) == FileRegistry) {
@@ -327,7 +327,7 @@ func isScript(path string) bool {
 // sandboxArgs have QEMU give up system calls by itself once it runs, foremost those that start programs. Arguments of the user's decide.
 func (c *VMConfig) sandboxArgs(bin string, line []string) []string {
 	if slices.Contains(c.Reach, ReachEverything) || slices.Contains(line, "-sandbox") || slices.Contains(line, "--sandbox") ||
-		!cell.MayFilter() || !knowsSandbox(bin) {
+		!sandbox.MayFilter() || !knowsSandbox(bin) {
 		return nil
 	}
 	a := "on,obsolete=deny,elevateprivileges=deny,resourcecontrol=deny"
@@ -369,10 +369,10 @@ func (v *VM) Confined() (how, why string) {
 }
 
 // Cell is what the VM's QEMU is kept from. One that an older colod or another program started is in none.
-func (v *VM) Cell() cell.State {
-	st, _, err := cell.Of(v.proc.pid)
+func (v *VM) Cell() sandbox.State {
+	st, _, err := sandbox.Of(v.proc.pid)
 	if err != nil {
-		return cell.State{} // it has ended
+		return sandbox.State{} // it has ended
 	}
 	return st
 }

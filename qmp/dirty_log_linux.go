@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/osthread"
+	"colod/internal/sys/osthread"
 )
 
 // KVM can keep its log of changed memory in two ways. QEMU prefers the newer one, whose log begins with every page set. That costs a

@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/must"
-	"colod/internal/osthread"
+	"colod/internal/sys/osthread"
+	"colod/internal/test/must"
 )
 
 // TestEmptyDirtyLog: KVM's log of changed memory that begins with every page set is the only thing that QEMU does not find.

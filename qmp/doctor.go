@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/procstat"
+	"colod/internal/sys/procstat"
 )
 
 // kvmPatience is how long a guest under KVM may take to its first sign of life. With working KVM it

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // The boot sector is tried in software, so that a machine without KVM tests it too.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 )
 
 // Errors that a caller decides on. All are wrapped with what was being done.

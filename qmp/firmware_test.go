@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestFindFirmware: the first build whose files are there and whose variables have the guest's size.

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"colod/internal/procstat"
+	"colod/internal/sys/procstat"
 
 	"golang.org/x/sys/unix"
 )

@@ -6,12 +6,12 @@ import (
 	"os/exec"
 	"slices"
 
-	"colod/internal/cell"
+	"colod/internal/sys/sandbox"
 )
 
 // ImageTool is qemu-img in a cell, with the files of s and no others. Guests write what it reads, and who takes over a QEMU can write an
 // image that names any file.
-func ImageTool(ctx context.Context, s cell.Spec, args ...string) (*exec.Cmd, error) {
+func ImageTool(ctx context.Context, s sandbox.Spec, args ...string) (*exec.Cmd, error) {
 	bin, err := exec.LookPath("qemu-img")
 	if err != nil {
 		return nil, err
@@ -20,5 +20,5 @@ func ImageTool(ctx context.Context, s cell.Spec, args ...string) (*exec.Cmd, err
 	s.Read = slices.Concat(s.Read, readFiles)
 	s.Write = slices.Concat(s.Write, []string{"/dev/null", "/dev/urandom"})
 	s.Forks = isScript(bin)
-	return cell.Command(ctx, s, append(os.Environ(), "LC_ALL=C"), bin, args...)
+	return sandbox.Command(ctx, s, append(os.Environ(), "LC_ALL=C"), bin, args...)
 }

@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 	"colod/qmp/relay"
 )
 

@@ -15,9 +15,9 @@ import (
 	"syscall"
 	"time"
 
-	"colod/internal/cell"
-	"colod/internal/lazyre"
-	"colod/internal/procstat"
+	"colod/internal/sys/procstat"
+	"colod/internal/sys/sandbox"
+	"colod/internal/util/lazyre"
 
 	"golang.org/x/sys/unix"
 )
@@ -329,7 +329,7 @@ func (c *VMConfig) command(line []string) (*exec.Cmd, error) {
 		cmd.Env = c.environ()
 		return cmd, nil
 	}
-	return cell.Command(context.Background(), spec, c.environ(), line[0], line[1:]...)
+	return sandbox.Command(context.Background(), spec, c.environ(), line[0], line[1:]...)
 }
 
 const cmdPrefix = "+ "

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"colod/internal/lazyre"
+	"colod/internal/util/lazyre"
 )
 
 // What a guest writes to its serial port lands in a file of the host, usually in memory (/run): a

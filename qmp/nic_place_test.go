@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestNICPlace: the guest's network card is where the configuration wants it, as its interface's name follows from that.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestTunnelsAreNotOffered: the NIC offers no segmentation of tunnels where QEMU knows it, and QEMU is told nothing that it does

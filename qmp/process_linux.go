@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"colod/internal/procstat"
+	"colod/internal/sys/procstat"
 
 	"golang.org/x/sys/unix"
 )

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // A child that was let go of is still reaped, and a signal that comes while it is being reaped finds

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestSteadyCPU: no guest with KVM runs its timers by the time stamp counter, whatever the model has. A copy gets what the VM was

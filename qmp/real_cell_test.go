@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 const intruderEnv = "COLOD_TEST_INTRUDER"

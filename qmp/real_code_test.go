@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 	"colod/qmp/relay"
 )
 

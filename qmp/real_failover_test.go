@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/must"
-	"colod/internal/standin"
+	"colod/internal/test/must"
+	"colod/internal/test/standin"
 	"colod/qmp/relay"
 )
 

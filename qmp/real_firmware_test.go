@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 	"colod/qmp/relay"
 )
 

@@ -16,8 +16,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/must"
-	"colod/internal/procstat"
+	"colod/internal/sys/procstat"
+	"colod/internal/test/must"
 	"colod/qmp/qmptest"
 )
 

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/long"
-	"colod/internal/must"
+	"colod/internal/test/must"
+	"colod/internal/test/testlen"
 	"colod/qmp/relay"
 )
 
@@ -81,7 +81,7 @@ func works(t testing.TB, v *VM) {
 // checkpoint; the survivor, of either kind, becomes the primary of a new secondary. The guest's
 // memory must always be whole. COLOD_LONG=1 takes more rounds.
 func TestRealLossesUnderLoad(t *testing.T) {
-	rounds := long.Or(8, 50)
+	rounds := testlen.Or(8, 50)
 	ctx := testContext(t, 10*time.Minute)
 	p := launch(t, loadedConfig(t, "p"), false)
 	works(t, p)

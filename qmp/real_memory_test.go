@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/conntest"
-	"colod/internal/must"
+	"colod/internal/test/conntest"
+	"colod/internal/test/must"
 	"colod/qmp/relay"
 )
 

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestRealPortHasPackedQueues: see [AgentArgs] for what happens without them. A reboot in the lab shows that only by chance, when a

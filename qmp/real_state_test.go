@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // counts is the code of a PC boot sector that counts in the word at 0x6000.

@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/must"
-	"colod/internal/netnstest"
+	"colod/internal/test/must"
+	"colod/internal/test/netnstest"
 	"colod/qmp/relay"
 )
 

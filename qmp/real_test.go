@@ -16,8 +16,8 @@ import (
 
 	"go.uber.org/goleak"
 
-	"colod/internal/conntest"
-	"colod/internal/must"
+	"colod/internal/test/conntest"
+	"colod/internal/test/must"
 	"colod/qmp/qmptest"
 	"colod/qmp/relay"
 )

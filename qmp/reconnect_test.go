@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 	"colod/qmp/qmptest"
 )
 

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"colod/internal/procstat"
-	"colod/internal/wholefile"
+	"colod/internal/sys/procstat"
+	"colod/internal/util/atomicfile"
 )
 
 // registry is the file that lets a restarted colod find its VM again. It is a hint: the process must
@@ -46,7 +46,7 @@ func (r *registry) write(dir string) error {
 	if err != nil {
 		return err
 	}
-	if err := wholefile.Replace(filepath.Join(dir, FileRegistry), append(b, '\n')); err != nil {
+	if err := atomicfile.Replace(filepath.Join(dir, FileRegistry), append(b, '\n')); err != nil {
 		return fmt.Errorf("write VM registry: %w", err)
 	}
 	return nil
@@ -104,7 +104,7 @@ func (r *registry) alive() bool {
 // cleanRunDir removes what a dead VM left that would mislead; messages and console stay.
 func cleanRunDir(dir string) error {
 	var errs []error
-	left, err := filepath.Glob(filepath.Join(dir, wholefile.Leftover(FileRegistry)))
+	left, err := filepath.Glob(filepath.Join(dir, atomicfile.Leftover(FileRegistry)))
 	if err != nil {
 		return err
 	}

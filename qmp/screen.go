@@ -3,7 +3,7 @@ package qmp
 import (
 	"strings"
 
-	"colod/internal/lazyre"
+	"colod/internal/util/lazyre"
 )
 
 // displays are QEMU's devices with a screen.

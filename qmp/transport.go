@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 )
 
 // maxLine bounds one message of QEMU. The largest known one, the reply to query-qmp-schema, is about

@@ -13,7 +13,7 @@ import (
 
 	"colod/internal/frame"
 	"colod/internal/frame/frametest"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // wire frames b, which begins with a virtio-net header, for the wire: without that header when vnet is 0.

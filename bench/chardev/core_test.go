@@ -9,7 +9,7 @@ import (
 
 	"colod/internal/frame"
 	"colod/internal/frame/frametest"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // feed gives c a side's byte stream as a socket does, in reads of at most step bytes.

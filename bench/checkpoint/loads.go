@@ -10,8 +10,8 @@ import (
 	"colod/bench/rig"
 	"colod/bench/vmlab"
 	"colod/internal/lab"
-	"colod/internal/lab/guest"
-	"colod/internal/lab/image"
+	"colod/internal/workload/guest"
+	"colod/internal/workload/image"
 	"colod/qmp"
 )
 

@@ -14,7 +14,7 @@ import (
 	"colod/bench/vmlab"
 	"colod/coordinator/mode"
 	"colod/internal/lab"
-	"colod/internal/lab/guest"
+	"colod/internal/workload/guest"
 )
 
 // Benchmark is registered in bench/cmd/bench.

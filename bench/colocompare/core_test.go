@@ -10,7 +10,7 @@ import (
 
 	"colod/bench/chardev"
 	"colod/compare"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestNoFalseCheckpoints: our comparator asks for none, loses nothing and keeps the order, in every trace.

@@ -6,7 +6,7 @@ import (
 	"net"
 
 	"colod/bench/rig"
-	"colod/internal/netnstest"
+	"colod/internal/test/netnstest"
 	"colod/proxy"
 )
 

@@ -19,11 +19,11 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/bench/rig"
-	"colod/internal/conntest"
 	"colod/internal/frame"
-	"colod/internal/netnstest"
-	"colod/internal/osthread"
-	"colod/internal/priority"
+	"colod/internal/sys/osthread"
+	"colod/internal/sys/priority"
+	"colod/internal/test/conntest"
+	"colod/internal/test/netnstest"
 	"colod/netfilter"
 	"colod/proxy"
 )

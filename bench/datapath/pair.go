@@ -18,8 +18,8 @@ import (
 
 	"colod/bench/load"
 	"colod/bench/rig"
-	"colod/internal/conntest"
-	"colod/internal/netnstest"
+	"colod/internal/test/conntest"
+	"colod/internal/test/netnstest"
 	"colod/netfilter"
 	"colod/proxy"
 )

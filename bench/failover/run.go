@@ -14,7 +14,7 @@ import (
 	"colod/bench/rig"
 	"colod/bench/vmlab"
 	"colod/internal/lab"
-	"colod/internal/lab/client"
+	"colod/internal/workload/client"
 )
 
 // Benchmark is this one.

@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"time"
 
-	labclient "colod/internal/lab/client"
+	labclient "colod/internal/workload/client"
 )
 
 // GuestKinds are loads on the lab's guest: real servers in a virtual machine, on their own ports.

@@ -12,8 +12,8 @@ import (
 
 	"colod/coordinator/api"
 	"colod/internal/lab"
-	"colod/internal/lab/guest"
-	"colod/internal/lab/image"
+	"colod/internal/workload/guest"
+	"colod/internal/workload/image"
 )
 
 const (

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"colod/internal/lab"
-	"colod/internal/priority"
+	"colod/internal/sys/priority"
 	"colod/qmp"
 )
 

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // sample is a result with everything in it that a report shows.

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"colod/internal/procstat"
+	"colod/internal/sys/procstat"
 )
 
 // CPU is processor time used.

@@ -17,7 +17,7 @@ import (
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/internal/lab"
-	"colod/internal/lab/guest"
+	"colod/internal/workload/guest"
 )
 
 const (

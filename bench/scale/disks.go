@@ -17,8 +17,8 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/internal/lab"
-	"colod/internal/lab/guest"
-	"colod/internal/lab/pattern"
+	"colod/internal/workload/guest"
+	"colod/internal/workload/pattern"
 )
 
 // diskChange is how much the guest writes to its disk before each change of roles.

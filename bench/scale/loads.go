@@ -7,8 +7,8 @@ import (
 
 	"colod/bench/rig"
 	"colod/internal/lab"
-	"colod/internal/lab/client"
-	"colod/internal/lab/guest"
+	"colod/internal/workload/client"
+	"colod/internal/workload/guest"
 )
 
 const (

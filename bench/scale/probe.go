@@ -9,7 +9,7 @@ import (
 
 	"colod/bench/rig"
 	"colod/internal/lab"
-	"colod/internal/lab/guest"
+	"colod/internal/workload/guest"
 )
 
 // probeEvery is the time from an answer to the next request.

@@ -5,8 +5,8 @@ import (
 
 	"colod/bench/rig"
 	"colod/internal/lab"
-	"colod/internal/lab/guest"
-	"colod/internal/procstat"
+	"colod/internal/sys/procstat"
+	"colod/internal/workload/guest"
 )
 
 const (

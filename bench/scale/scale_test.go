@@ -9,7 +9,7 @@ import (
 
 	"colod/bench/report"
 	"colod/bench/rig"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // columns are the figures that the rows of each table add.

@@ -19,8 +19,8 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/pair"
 	"colod/internal/lab"
-	"colod/internal/lab/guest"
-	"colod/internal/priority"
+	"colod/internal/sys/priority"
+	"colod/internal/workload/guest"
 	"colod/qmp"
 )
 

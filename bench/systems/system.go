@@ -11,7 +11,7 @@ import (
 	"colod/bench/rig"
 	"colod/bench/vmlab"
 	"colod/internal/lab"
-	"colod/internal/priority"
+	"colod/internal/sys/priority"
 )
 
 // The systems under test. The first is the reference of all ratios.

@@ -6,7 +6,7 @@ import (
 	"os"
 	"runtime/debug"
 
-	"colod/internal/capture/pcap"
+	"colod/internal/divergence/capture/pcap"
 )
 
 func main() {

@@ -18,7 +18,7 @@ import (
 
 	"go.etcd.io/etcd/etcdutl/v3/snapshot"
 
-	"colod/internal/wholefile"
+	"colod/internal/util/atomicfile"
 )
 
 const (
@@ -79,7 +79,7 @@ func (s *site) noteOrder(name string, earlier []saved) error {
 			text.WriteString(old + "\n")
 		}
 	}
-	return wholefile.Replace(s.order(), []byte(text.String()+name+"\n"))
+	return atomicfile.Replace(s.order(), []byte(text.String()+name+"\n"))
 }
 
 // backup writes a snapshot after a change, and removes the oldest ones.
@@ -135,7 +135,7 @@ func (k *keeper) save(ctx context.Context, path string) error {
 	if err != nil {
 		return errors.Join(err, os.Remove(part))
 	}
-	return wholefile.SyncDir(filepath.Dir(path))
+	return atomicfile.SyncDir(filepath.Dir(path))
 }
 
 // restore replaces the data of etcd by a backup. The old ones stay beside it. from may be "", for the newest backup.
@@ -181,5 +181,5 @@ func (s *site) restore(from string, now time.Time) (was string, err error) {
 	}
 	os.Remove(s.startMark()) // its advice is followed
 	log.Printf("restored %s", from)
-	return was, errors.Join(wholefile.SyncDir(s.dir), s.own())
+	return was, errors.Join(atomicfile.SyncDir(s.dir), s.own())
 }

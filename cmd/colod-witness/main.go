@@ -18,7 +18,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 )
 
 // version is set by the build (-ldflags "-X main.version=...").

@@ -19,8 +19,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"colod/internal/setup"
-	"colod/internal/wholefile"
+	"colod/internal/admin/setup"
+	"colod/internal/util/atomicfile"
 )
 
 // unit is a template: each group of hosts has an instance.
@@ -286,7 +286,7 @@ func put(path string, data []byte, mode fs.FileMode) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
-	return errors.Join(wholefile.Replace(path, data), os.Chmod(path, mode), wholefile.SyncFiles(path))
+	return errors.Join(atomicfile.Replace(path, data), os.Chmod(path, mode), atomicfile.SyncFiles(path))
 }
 
 // foreground serves the hosts in this process, unless another one does.

@@ -17,8 +17,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/setup"
-	"colod/internal/wholefile"
+	"colod/internal/admin/setup"
+	"colod/internal/util/atomicfile"
 )
 
 // site is a directory with all that the witness has of one group of hosts: settings, certificates, the data of their etcd, and backups.
@@ -243,7 +243,7 @@ func (s *site) write(g *setup.Grant) error {
 	}{
 		{s.ca(), g.Etcd.CA}, {s.member(), slices.Concat(g.Etcd.Cert, g.Etcd.Key)}, {filepath.Join(s.dir, "witness.json"), append(text, '\n')},
 	} {
-		if err := errors.Join(wholefile.Replace(f.path, f.data), os.Chmod(f.path, 0o600)); err != nil {
+		if err := errors.Join(atomicfile.Replace(f.path, f.data), os.Chmod(f.path, 0o600)); err != nil {
 			return err
 		}
 	}

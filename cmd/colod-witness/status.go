@@ -20,7 +20,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 )
 
 // state is what status shows of a group of hosts.

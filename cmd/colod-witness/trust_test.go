@@ -20,8 +20,8 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/must"
-	"colod/internal/setup"
+	"colod/internal/admin/setup"
+	"colod/internal/test/must"
 )
 
 var here = setup.Request{Name: "m", Address: "127.0.0.1"}

@@ -16,8 +16,8 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/arbiter/etcd"
 	"colod/coordinator/registry"
-	"colod/internal/must"
-	"colod/internal/setup"
+	"colod/internal/admin/setup"
+	"colod/internal/test/must"
 )
 
 // asProgram in the environment makes the test binary colod-witness, for an etcd that ends its process.

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 )
 
 func (c *cli) adoptCommand() *cobra.Command {

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestAnswers: commands say what they did, and that there is nothing rather than nothing.

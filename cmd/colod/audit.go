@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 )
 
 func (c *cli) auditCommand() *cobra.Command {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestOneAuthorityWarned: config check accepts a file whose clients of the API can write to etcd, and says so.

@@ -11,8 +11,8 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/internal/backup"
-	"colod/internal/termsafe"
+	"colod/internal/admin/backup"
+	"colod/internal/util/termsafe"
 )
 
 func (c *cli) backupCommand() *cobra.Command {

@@ -8,8 +8,8 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
-	"colod/internal/backup"
-	"colod/internal/termsafe"
+	"colod/internal/admin/backup"
+	"colod/internal/util/termsafe"
 )
 
 // How long, and how often, a regular backup is tried again after a refusal that passes by itself.

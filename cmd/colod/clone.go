@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
-	"colod/internal/termsafe"
-	"colod/internal/wholefile"
+	"colod/internal/util/atomicfile"
+	"colod/internal/util/termsafe"
 )
 
 func (c *cli) cloneCommand() *cobra.Command {
@@ -114,5 +114,5 @@ func (c *cli) cloneDisk(ctx context.Context, pair, name string, d api.SnapshotDi
 	if err := os.Rename(f.Name(), path); err != nil {
 		return err
 	}
-	return wholefile.SyncDir(filepath.Dir(path))
+	return atomicfile.SyncDir(filepath.Dir(path))
 }

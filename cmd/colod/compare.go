@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/config"
-	"colod/internal/capture"
-	"colod/internal/report"
+	"colod/internal/divergence/capture"
+	"colod/internal/divergence/report"
 )
 
 func (c *cli) compareCommand() *cobra.Command {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestCompareOtherRequests: responses to other requests cannot be compared, and then colod must not say that all is well.

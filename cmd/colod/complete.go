@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 )
 
 // completePairs makes the shell complete the names of pairs wherever a

@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/config"
-	"colod/internal/doctor"
-	"colod/internal/vmimport"
+	"colod/internal/admin/doctor"
+	"colod/internal/admin/vmimport"
 	"colod/qmp"
 )
 

@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/config"
-	"colod/internal/doctor"
-	"colod/internal/termsafe"
-	"colod/internal/wholefile"
+	"colod/internal/admin/doctor"
+	"colod/internal/util/atomicfile"
+	"colod/internal/util/termsafe"
 )
 
 // configChange is what the commands that change a configuration file answer with --json.
@@ -122,7 +122,7 @@ var examine = doctor.Run
 // which has to have the same nodes.
 func addPair(ctx context.Context, file, entry, replace string, check bool) (*configChange, error) {
 	if !check {
-		unlock, err := wholefile.Lock(file)
+		unlock, err := atomicfile.Lock(file)
 		if err != nil {
 			return nil, fmt.Errorf("read configuration: %w", err)
 		}
@@ -173,7 +173,7 @@ func addPair(ctx context.Context, file, entry, replace string, check bool) (*con
 }
 
 func removePair(file, name string) (*configChange, error) {
-	unlock, err := wholefile.Lock(file)
+	unlock, err := atomicfile.Lock(file)
 	if err != nil {
 		return nil, fmt.Errorf("read configuration: %w", err)
 	}
@@ -204,7 +204,7 @@ func rewrite(file string, text []byte) (backup string, err error) {
 	if err != nil {
 		return "", err
 	}
-	f, err := os.CreateTemp(filepath.Dir(file), wholefile.Leftover(file))
+	f, err := os.CreateTemp(filepath.Dir(file), atomicfile.Leftover(file))
 	if err != nil {
 		return "", err
 	}
@@ -228,5 +228,5 @@ func rewrite(file string, text []byte) (backup string, err error) {
 	if err = os.Rename(f.Name(), file); err != nil {
 		return "", err
 	}
-	return backup, wholefile.SyncDir(filepath.Dir(file))
+	return backup, atomicfile.SyncDir(filepath.Dir(file))
 }

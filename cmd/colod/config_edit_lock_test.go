@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"colod/coordinator/config"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestConfigChangesAtOnce: no change of the file is lost to another one that runs at the same time.

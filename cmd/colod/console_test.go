@@ -17,7 +17,7 @@ import (
 	"colod/coordinator"
 	"colod/coordinator/api"
 	"colod/coordinator/platform/platformtest"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // consoleSite is two nodes with a protected guest, whose primary is on a.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 )
 
 // copyLines say how far the long copies of a pair are, one line each.

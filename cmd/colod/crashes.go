@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 )
 
 // crashLines is how much of the console of a crashed guest is shown.

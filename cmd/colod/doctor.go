@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/config"
-	"colod/internal/doctor"
-	"colod/internal/termsafe"
+	"colod/internal/admin/doctor"
+	"colod/internal/util/termsafe"
 )
 
 func (c *cli) doctorCommand() *cobra.Command {

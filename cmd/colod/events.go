@@ -9,8 +9,8 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
-	"colod/internal/since"
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
+	"colod/internal/util/timearg"
 )
 
 func (c *cli) eventsCommand() *cobra.Command {
@@ -27,7 +27,7 @@ first. The history survives restarts. With --json each line is an object.`,
   colod events --since 2026-01-31T12:00:00Z`,
 		Args: rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			start, err := since.Parse(from, time.Now())
+			start, err := timearg.Parse(from, time.Now())
 			if err != nil {
 				return usageError(fmt.Errorf("--since %w", err))
 			}
@@ -56,7 +56,7 @@ first. The history survives restarts. With --json each line is an object.`,
 		},
 	}
 	c.socketFlag(cmd)
-	cmd.Flags().StringVar(&from, "since", "1d", "how far back: "+since.Forms)
+	cmd.Flags().StringVar(&from, "since", "1d", "how far back: "+timearg.Forms)
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "wait for new events, until interrupted")
 	cmd.Flags().BoolVar(&routine, "checkpoints", false, "with --follow: also the beginning and end of checkpoints")
 	return cmd

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestCheckLooksAtHost: the file of this host names a device that is no bridge, and a CD image that is not there. Those of another

@@ -14,9 +14,9 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/guest"
-	"colod/internal/termsafe"
-	"colod/internal/vmimport"
-	"colod/internal/wholefile"
+	"colod/internal/admin/vmimport"
+	"colod/internal/util/atomicfile"
+	"colod/internal/util/termsafe"
 )
 
 func (c *cli) exportCommand() *cobra.Command {
@@ -135,7 +135,7 @@ func writeNew(path, text string) error {
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return errors.Join(err, os.Remove(path))
 	}
-	return wholefile.SyncDir(filepath.Dir(path))
+	return atomicfile.SyncDir(filepath.Dir(path))
 }
 
 func pathsOf(disks []vmimport.Disk) []string {

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"colod/coordinator/config"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // evilText is what a guest, a file or another node may put into the text that a command shows.

@@ -14,7 +14,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/host"
 	"colod/coordinator/pair"
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 )
 
 // handoverUnit runs colod handover when its host is shut down.

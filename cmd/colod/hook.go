@@ -16,7 +16,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/internal/manager"
+	"colod/internal/admin/hypervisor"
 )
 
 // proxmoxVMs is where Proxmox VE has the configurations of its VMs.
@@ -43,7 +43,7 @@ func (c *cli) hookCommand() *cobra.Command {
 				return nil
 			}
 			if args[1] == "pre-start" && lockedForBackup(string(vm)) {
-				return fmt.Errorf("the disks of VM %s are out of date, because colod runs its guest; %s", args[0], manager.BackupAdvice(args[0]))
+				return fmt.Errorf("the disks of VM %s are out of date, because colod runs its guest; %s", args[0], hypervisor.BackupAdvice(args[0]))
 			}
 			return fmt.Errorf("the VM %s is not started here, because two VMs would have the same network address: %s", args[0], why)
 		},

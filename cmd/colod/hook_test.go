@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"colod/coordinator/config"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestHook: a VM with a network card of a guest of colod is not started by others, whatever else is wrong; every other VM is.

@@ -16,8 +16,8 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/placement"
-	"colod/internal/termsafe"
-	"colod/internal/vmimport"
+	"colod/internal/admin/vmimport"
+	"colod/internal/util/termsafe"
 	"colod/qmp"
 )
 

@@ -13,7 +13,7 @@ import (
 	"strconv"
 	"strings"
 
-	"colod/internal/vmimport"
+	"colod/internal/admin/vmimport"
 )
 
 // maxDomain bounds the text of a libvirt domain, or of a VM of Proxmox VE.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // The tests of this file run the program, with files that other tools have made.

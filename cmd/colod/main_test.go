@@ -9,9 +9,9 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"colod/internal/capture"
-	"colod/internal/capture/pcap"
-	"colod/internal/must"
+	"colod/internal/divergence/capture"
+	"colod/internal/divergence/capture/pcap"
+	"colod/internal/test/must"
 )
 
 func TestMain(m *testing.M) {

@@ -9,7 +9,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 )
 
 func (c *cli) maintenanceCommand() *cobra.Command {

@@ -12,7 +12,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 )
 
 func (c *cli) fetchCluster(ctx context.Context) (*api.Cluster, error) {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 )
 
 func (c *cli) notifyCommand() *cobra.Command {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestNotifyCommand: the command shows what each receiver answered, and its exit status tells whether all got the message.

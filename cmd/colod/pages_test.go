@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 var (

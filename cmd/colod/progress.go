@@ -7,7 +7,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/tally"
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 )
 
 // progress shows how far something long is: in one line of a terminal, else a line each ten seconds.

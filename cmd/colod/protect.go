@@ -22,10 +22,10 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/placement"
 	"colod/coordinator/registry"
-	"colod/internal/doctor"
-	"colod/internal/manager"
-	"colod/internal/termsafe"
-	"colod/internal/vmimport"
+	"colod/internal/admin/doctor"
+	"colod/internal/admin/hypervisor"
+	"colod/internal/admin/vmimport"
+	"colod/internal/util/termsafe"
 	"colod/qmp"
 )
 
@@ -103,7 +103,7 @@ colod changes the configuration of the other node over ssh.`,
 
 // outsider is a VM that colod does not run yet.
 type outsider struct {
-	vm    *manager.VM // nil for a disk image
+	vm    *hypervisor.VM // nil for a disk image
 	image string
 }
 
@@ -129,10 +129,10 @@ func findVM(ctx context.Context, name string) (*outsider, error) {
 		found, ways = append(found, outsider{image: name}), append(ways, path+" for the disk image")
 	}
 	if id, ok := strings.CutSuffix(filepath.Base(name), ".conf"); ok {
-		name = manager.Proxmox + ":" + id
+		name = hypervisor.Proxmox + ":" + id
 	}
 	if !strings.Contains(name, "/") {
-		all, err := manager.Find(ctx, name)
+		all, err := hypervisor.Find(ctx, name)
 		if err != nil && len(found) == 0 {
 			return nil, fmt.Errorf("look for %s: %w", name, err)
 		}
@@ -153,7 +153,7 @@ func findVM(ctx context.Context, name string) (*outsider, error) {
 func (s *outsider) machine(ctx context.Context, o *protectOptions) (m *vmimport.Machine, text string, err error) {
 	if s.vm == nil {
 		m, err = readSource(ctx, s.image, o.importOptions)
-	} else if text, err = s.vm.Description(ctx); err == nil && s.vm.Program == manager.Proxmox {
+	} else if text, err = s.vm.Description(ctx); err == nil && s.vm.Program == hypervisor.Proxmox {
 		m, err = fromProxmox([]byte(strings.Replace("\n"+text, "\nonboot: 1", "", 1)), s.vm.ID()) // that is changed here
 	} else if err == nil {
 		m, err = vmimport.FromDomain([]byte(text))
@@ -179,7 +179,7 @@ func (s *outsider) machine(ctx context.Context, o *protectOptions) (m *vmimport.
 type plan struct {
 	from     *outsider
 	text     string // the VM's own description
-	state    manager.State
+	state    hypervisor.State
 	m        *vmimport.Machine
 	entry    string
 	other    *otherHost

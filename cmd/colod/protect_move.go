@@ -13,9 +13,9 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/pair"
-	"colod/internal/manager"
-	"colod/internal/termsafe"
-	"colod/internal/vmimport"
+	"colod/internal/admin/hypervisor"
+	"colod/internal/admin/vmimport"
+	"colod/internal/util/termsafe"
 )
 
 // move brings a VM from its program to colod. What it has changed is taken back if colod does not come to run the guest.
@@ -166,7 +166,7 @@ func (v *move) shutDown(ctx context.Context) error {
 		})
 		err := vm.Shutdown(ctx, v.o.shutdown)
 		interrupted = ctx.Err() != nil
-		if errors.Is(err, manager.ErrStillRuns) {
+		if errors.Is(err, hypervisor.ErrStillRuns) {
 			return fmt.Errorf("%w %s after the request to shut down: shut it down from inside, then run this command again. If it shuts down later, start it with %s", err, v.o.shutdown, vm.StartCommand())
 		}
 		if err != nil {

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/doctor"
-	"colod/internal/standin"
+	"colod/internal/admin/doctor"
+	"colod/internal/test/standin"
 )
 
 // TestProtectProvesCOLO: the VM keeps running where QEMU could not protect it, on either host.

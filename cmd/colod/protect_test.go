@@ -17,8 +17,8 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
 	"colod/coordinator/registry"
-	"colod/internal/doctor"
-	"colod/internal/must"
+	"colod/internal/admin/doctor"
+	"colod/internal/test/must"
 )
 
 // The programs of a host with a domain and a VM of Proxmox VE. Each fails if there is a file fail-PROGRAM-VERB.

@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // onTerminal runs the command in a pseudo terminal of a size; what it writes

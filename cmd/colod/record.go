@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"colod/internal/termsafe"
-	"colod/internal/wholefile"
+	"colod/internal/util/atomicfile"
+	"colod/internal/util/termsafe"
 )
 
 func (c *cli) recordCommand() *cobra.Command {
@@ -66,19 +66,19 @@ The file contains the guest's traffic. Keep it as secret as that.`,
 	return cmd
 }
 
-// recording is the file that a recording goes to. One that is there already is replaced when the recording has begun.
-type recording struct {
+// recordingFile is the file that a recording goes to. One that is there already is replaced when the recording has begun.
+type recordingFile struct {
 	file   *os.File
 	made   bool // here
 	filled bool
 }
 
-func openRecording(path string) (*recording, error) {
-	f, made, err := wholefile.Open(path, 0o600)
-	return &recording{file: f, made: made}, err
+func openRecording(path string) (*recordingFile, error) {
+	f, made, err := atomicfile.Open(path, 0o600)
+	return &recordingFile{file: f, made: made}, err
 }
 
-func (r *recording) Write(b []byte) (int, error) {
+func (r *recordingFile) Write(b []byte) (int, error) {
 	if !r.filled && !r.made {
 		if err := r.file.Truncate(0); err != nil && !errors.Is(err, syscall.EINVAL) { // EINVAL: a pipe
 			return 0, err
@@ -89,7 +89,7 @@ func (r *recording) Write(b []byte) (int, error) {
 }
 
 // close removes the file again if nothing has come.
-func (r *recording) close() error {
+func (r *recordingFile) close() error {
 	err := r.file.Close()
 	if r.made && !r.filled {
 		err = errors.Join(err, os.Remove(r.file.Name()))

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestRecordKeepsFiles: a recording that cannot begin leaves an older one alone, and one that is interrupted is kept.

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"colod/internal/released"
+	"colod/internal/test/released"
 )
 
 // TestReleasedCommands: a script of a release finds its commands, by name or alias, and their flags with the same defaults.

@@ -11,10 +11,10 @@ import (
 
 	"colod/compare"
 	"colod/coordinator/config"
-	"colod/internal/capture"
-	"colod/internal/record"
-	"colod/internal/report"
-	"colod/internal/termsafe"
+	"colod/internal/divergence/capture"
+	"colod/internal/divergence/recording"
+	"colod/internal/divergence/report"
+	"colod/internal/util/termsafe"
 )
 
 func (c *cli) replayCommand() *cobra.Command {
@@ -32,7 +32,7 @@ YAML with the key tolerances, as in the configuration.`,
   colod replay guest1.rec --tolerances try.yaml --list`,
 		Args: rangeArgs(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			var opt record.Options
+			var opt recording.Options
 			if tolerances != "" {
 				data, err := os.ReadFile(tolerances)
 				if err != nil {
@@ -62,7 +62,7 @@ YAML with the key tolerances, as in the configuration.`,
 				return fmt.Errorf("replay: %w", err)
 			}
 			defer in.Close()
-			res, err := record.Replay(&interruptible{in, cmd.Context()}, opt)
+			res, err := recording.Replay(&interruptible{in, cmd.Context()}, opt)
 			if cmd.Context().Err() != nil {
 				err = errInterrupted // also if it was the header that could not be read
 			}
@@ -98,7 +98,7 @@ func (c *cli) convertRecording(ctx context.Context, from, to string) error {
 	return nil
 }
 
-func (c *cli) showReplay(res *record.Result, opt record.Options, found []*report.Report) error {
+func (c *cli) showReplay(res *recording.Result, opt recording.Options, found []*report.Report) error {
 	if c.json {
 		out := map[string]any{
 			"pair": res.Header.Pair, "node": res.Header.Node, "started": res.Header.Started, "whole": res.Whole, "events": res.Events,
@@ -118,7 +118,7 @@ func (c *cli) showReplay(res *record.Result, opt record.Options, found []*report
 		if !res.Whole {
 			fmt.Fprintln(c.out, "the recording ended early; what is there was replayed")
 		}
-		row := func(name string, r *record.Run) {
+		row := func(name string, r *recording.Run) {
 			fmt.Fprintf(c.out, "%s %d frames released, %d divergences in %d epochs (%s), %d differences tolerated\n", name, r.Releases, r.Divergences,
 				r.Needed, counts(r.ByReason), r.Tolerated)
 		}

@@ -16,10 +16,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
-	"colod/internal/report"
-	"colod/internal/since"
-	"colod/internal/termsafe"
-	"colod/internal/wholefile"
+	"colod/internal/divergence/report"
+	"colod/internal/util/atomicfile"
+	"colod/internal/util/termsafe"
+	"colod/internal/util/timearg"
 )
 
 // reportFlags choose reports and where they come from.
@@ -32,7 +32,7 @@ type reportFlags struct {
 func (f *reportFlags) add(c *cli, cmd *cobra.Command) {
 	c.socketFlag(cmd)
 	cmd.Flags().StringVar(&f.dir, "dir", "", "read this directory of reports instead of asking the daemon")
-	cmd.Flags().StringVar(&f.since, "since", "", "how far back: "+since.Forms)
+	cmd.Flags().StringVar(&f.since, "since", "", "how far back: "+timearg.Forms)
 	cmd.Flags().StringVar(&f.until, "until", "", "only those before this time, in the same form")
 	cmd.Flags().IntVar(&f.last, "last", 0, "only the newest so many")
 }
@@ -50,7 +50,7 @@ func (f *reportFlags) filter(now time.Time) (report.Filter, error) {
 			continue
 		}
 		var err error
-		if *t.to, err = since.Parse(t.text, now); err != nil {
+		if *t.to, err = timearg.Parse(t.text, now); err != nil {
 			return out, usageError(fmt.Errorf("--%s %w", t.name, err))
 		}
 	}
@@ -250,7 +250,7 @@ func (c *cli) reportExport() *cobra.Command {
 			if err := write(&text, all, filter); err != nil {
 				return fmt.Errorf("export reports: %w", err)
 			}
-			if err := wholefile.Write(path, text.Bytes(), 0o600); err != nil {
+			if err := atomicfile.Write(path, text.Bytes(), 0o600); err != nil {
 				return fmt.Errorf("export reports: %w", err)
 			}
 			if c.json {

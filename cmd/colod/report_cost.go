@@ -9,7 +9,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/placement"
-	"colod/internal/report"
+	"colod/internal/divergence/report"
 )
 
 // protectionCost is what protection costs a guest by what it did lately.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/must"
-	"colod/internal/report"
+	"colod/internal/divergence/report"
+	"colod/internal/test/must"
 )
 
 // TestRatesOfWhatIsKept: rates per hour are of the time of which there are reports, also when older ones were removed.

@@ -12,8 +12,8 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/internal/backup"
-	"colod/internal/termsafe"
+	"colod/internal/admin/backup"
+	"colod/internal/util/termsafe"
 )
 
 // restoreResult is what colod restore answers with --json.

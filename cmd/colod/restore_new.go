@@ -20,10 +20,10 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/registry"
-	"colod/internal/backup"
-	"colod/internal/doctor"
-	"colod/internal/vmimport"
-	"colod/internal/wholefile"
+	"colod/internal/admin/backup"
+	"colod/internal/admin/doctor"
+	"colod/internal/admin/vmimport"
+	"colod/internal/util/atomicfile"
 )
 
 // newPair is a guest that is restored on hosts that do not have it. It shares the steps with colod
@@ -374,7 +374,7 @@ func (n *newPair) install(ctx context.Context) (err error) {
 		}
 		n.hosts.later(func(context.Context) error { return os.Remove(path) })
 	}
-	if err := wholefile.SyncDir(n.o.to); err != nil {
+	if err := atomicfile.SyncDir(n.o.to); err != nil {
 		return err
 	}
 	change, err := addPair(ctx, n.o.config, n.Config, "", false)

@@ -15,7 +15,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 const lostGuest = `{"name": "web1", "nodes": [{"name": "x", "address": "203.0.113.1:7420"}, {"name": "y", "address": "203.0.113.2:7420"}],

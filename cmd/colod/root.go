@@ -13,7 +13,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/internal/lab"
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 )
 
 // Exit codes, part of the interface.

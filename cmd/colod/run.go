@@ -13,7 +13,7 @@ import (
 	"colod/coordinator"
 	"colod/coordinator/config"
 	"colod/coordinator/host"
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 )
 
 func (c *cli) runCommand() *cobra.Command {

@@ -21,9 +21,9 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/internal/doctor"
-	"colod/internal/setup"
-	"colod/internal/termsafe"
+	"colod/internal/admin/doctor"
+	"colod/internal/admin/setup"
+	"colod/internal/util/termsafe"
 	"colod/netfilter"
 )
 

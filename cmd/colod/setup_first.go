@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"colod/coordinator/config"
-	"colod/internal/setup"
+	"colod/internal/admin/setup"
 )
 
 // joined is what a machine has reported after it got its grant.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"os/exec"
 
-	"colod/internal/setup"
+	"colod/internal/admin/setup"
 )
 
 // joinHost sets up this host as a further one of the cluster.

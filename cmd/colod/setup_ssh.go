@@ -10,7 +10,7 @@ import (
 	"os/exec"
 	"strings"
 
-	"colod/internal/setup"
+	"colod/internal/admin/setup"
 )
 
 // readsCode is in the help of programs that read the code from standard input.

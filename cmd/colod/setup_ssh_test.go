@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/must"
-	"colod/internal/setup"
+	"colod/internal/admin/setup"
+	"colod/internal/test/must"
 )
 
 // TestCodeOverSSH: the code is in no command line on either machine. Only a program of an earlier

@@ -14,8 +14,8 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/registry"
-	"colod/internal/must"
-	"colod/internal/setup"
+	"colod/internal/admin/setup"
+	"colod/internal/test/must"
 )
 
 // TestSetupRefuses what cannot work before it looks at the host.

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/coordinator/config"
-	"colod/internal/setup"
+	"colod/internal/admin/setup"
 )
 
 // undo takes back what setup has done on this machine, a host or a witness with Debian's etcd.

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 )
 
 func (c *cli) snapshotCommand() *cobra.Command {

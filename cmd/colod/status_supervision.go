@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"colod/coordinator/api"
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 )
 
 // printSupervision writes how the watched parts of the node are: one line if all

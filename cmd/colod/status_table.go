@@ -11,7 +11,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 )
 
 // printStatus writes the status as a table for people, and what the table has

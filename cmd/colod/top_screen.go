@@ -10,7 +10,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 )
 
 // screen draws what colod top shows; it knows no terminal.

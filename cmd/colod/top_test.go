@@ -17,8 +17,8 @@ import (
 	tea "charm.land/bubbletea/v2"
 
 	"colod/coordinator/api"
-	"colod/internal/must"
-	"colod/internal/termsafe"
+	"colod/internal/test/must"
+	"colod/internal/util/termsafe"
 )
 
 // evil is what a name or a reason may hold at worst.

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"colod/internal/must"
-	"colod/internal/transcript"
+	"colod/internal/test/must"
+	"colod/internal/test/transcript"
 )
 
 // TestTranscripts runs the transcripts of all pages that need no virtual machine; those

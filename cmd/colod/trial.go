@@ -13,10 +13,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"colod/internal/lab/image"
-	"colod/internal/termsafe"
-	"colod/internal/trial"
-	"colod/internal/wholefile"
+	"colod/internal/admin/trial"
+	"colod/internal/util/atomicfile"
+	"colod/internal/util/termsafe"
+	"colod/internal/workload/image"
 )
 
 // The guest's files, as trial image writes them.
@@ -175,7 +175,7 @@ func copyFile(from, to string) error {
 		return err
 	}
 	defer in.Close()
-	out, _, err := wholefile.Open(to, 0o644)
+	out, _, err := atomicfile.Open(to, 0o644)
 	if err == nil {
 		err = out.Truncate(0)
 	}

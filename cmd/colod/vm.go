@@ -13,7 +13,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 )
 
 // askFor asks the daemon for an operation on the named pair, or the only one,

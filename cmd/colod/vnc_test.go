@@ -14,7 +14,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/platform/platformtest"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestVNC: viewers get the guest's screen at the address that vnc prints, also after a takeover, and the socket of --unix is

@@ -9,7 +9,7 @@ import (
 	"net/url"
 	"time"
 
-	"colod/internal/jsonl"
+	"colod/internal/util/jsonl"
 )
 
 // BackupRequest asks for a snapshot of a guest's disks, to be read while the guest runs.

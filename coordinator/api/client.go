@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"colod/coordinator/pair"
-	"colod/internal/jsonl"
+	"colod/internal/util/jsonl"
 )
 
 // ErrUnreachable says that no daemon answers on the socket.

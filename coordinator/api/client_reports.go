@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"colod/internal/report"
+	"colod/internal/divergence/report"
 )
 
 // Reports calls fn with the pair's reports that f admits, oldest first.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"net/http"
 
-	"colod/internal/jsonl"
+	"colod/internal/util/jsonl"
 )
 
 // long sends a request whose answer comes in lines A. parts takes a line apart: how far it is, and at the end the result or why there is

@@ -1,7 +1,7 @@
 package api
 
 import (
-	"colod/internal/report"
+	"colod/internal/divergence/report"
 )
 
 // ReportStats is what GET /v1/pairs/{name}/reports/stats answers.

@@ -9,7 +9,7 @@ import (
 	"os"
 	"time"
 
-	"colod/internal/sparse"
+	"colod/internal/util/sparse"
 )
 
 // Snapshot is what the disks of a guest held at one moment, and perhaps its memory. It is kept until it is deleted.

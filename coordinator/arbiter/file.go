@@ -15,8 +15,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"colod/internal/lazyre"
-	"colod/internal/wholefile"
+	"colod/internal/util/atomicfile"
+	"colod/internal/util/lazyre"
 
 	"golang.org/x/sys/unix"
 )
@@ -55,7 +55,7 @@ func (e *CorruptError) Error() string {
 
 // OpenFile opens the arbiter in directory dir, which is made if it is absent.
 func OpenFile(dir string) (*File, error) {
-	if err := wholefile.MkdirAll(dir, 0o700); err != nil {
+	if err := atomicfile.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make arbiter directory: %w", err)
 	}
 	return &File{dir: dir}, nil
@@ -221,8 +221,8 @@ func writeRecord(path string, r Record) (renamed bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if err = wholefile.Replace(path, data); err != nil {
+	if err = atomicfile.Replace(path, data); err != nil {
 		err = fmt.Errorf("write record: %w", err)
 	}
-	return err == nil || errors.Is(err, wholefile.ErrUnsynced), err
+	return err == nil || errors.Is(err, atomicfile.ErrUnsynced), err
 }

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"colod/internal/wholefile"
+	"colod/internal/util/atomicfile"
 )
 
 // identityFile holds a random value that tells a record directory from every other one: from the empty mount point, too, that
@@ -91,7 +91,7 @@ func readIdentity(path string) (string, error) {
 // makeIdentity writes a new identity, unless another node is faster.
 func makeIdentity(path string) (string, error) {
 	fresh := path + ".new-" + rand.Text()
-	if err := wholefile.Replace(fresh, []byte(rand.Text()+"\n")); err != nil {
+	if err := atomicfile.Replace(fresh, []byte(rand.Text()+"\n")); err != nil {
 		return "", err
 	}
 	defer os.Remove(fresh)

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestFileNotReady: each state in which the directory can be read, or is there, but would not take a swap.

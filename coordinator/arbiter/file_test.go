@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 func open(t *testing.T) (*File, string) {

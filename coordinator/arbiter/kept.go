@@ -7,8 +7,8 @@ import (
 	"os"
 	"strings"
 
-	"colod/internal/lazyre"
-	"colod/internal/wholefile"
+	"colod/internal/util/atomicfile"
+	"colod/internal/util/lazyre"
 )
 
 // Kept is the file in which a node keeps the identity of its arbiter. Two nodes that ask two arbiters could both become
@@ -55,7 +55,7 @@ func (k Kept) Write(id string) error {
 	if k == "" {
 		return nil
 	}
-	if err := wholefile.Replace(string(k), []byte(id+"\n")); err != nil {
+	if err := atomicfile.Replace(string(k), []byte(id+"\n")); err != nil {
 		return fmt.Errorf("note which arbiter this node uses: %w", err)
 	}
 	return nil

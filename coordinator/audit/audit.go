@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/coordinator/api"
-	"colod/internal/jsonl"
+	"colod/internal/util/jsonl"
 )
 
 // Log appends to the audit log. Every entry is on disk before the answer to

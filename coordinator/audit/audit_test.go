@@ -10,7 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/coordinator/api"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestAuditTorn: a line that a crash has torn is left out and swallows no

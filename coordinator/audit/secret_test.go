@@ -8,7 +8,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 func TestHide(t *testing.T) {

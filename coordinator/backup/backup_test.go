@@ -14,7 +14,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
-	"colod/internal/must"
+	"colod/internal/test/must"
 	"colod/qmp"
 	"colod/qmp/agent"
 	"colod/qmp/disk"

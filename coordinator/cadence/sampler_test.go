@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 const mib = 1 << 20

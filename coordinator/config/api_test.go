@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 func parseWithAPI(api string) (*Config, error) {

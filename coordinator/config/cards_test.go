@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 const oneCard = `network: {bridge: br0, tap: vm0, mac: 52:54:00:12:34:56}`

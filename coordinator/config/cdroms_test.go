@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestCDROMs: each mistake has its place and cure, and only a check for this host looks at the files.

@@ -18,7 +18,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // good is a whole configuration; tests change lines of it.

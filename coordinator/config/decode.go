@@ -15,7 +15,7 @@ import (
 
 	yaml "github.com/goccy/go-yaml"
 
-	"colod/internal/usertext"
+	"colod/internal/util/usertext"
 )
 
 // maxFile bounds the configuration file.

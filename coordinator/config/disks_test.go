@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestDisks: defaults of a disk, and each mistake with its place and cure.

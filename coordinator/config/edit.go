@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"colod/internal/usertext"
+	"colod/internal/util/usertext"
 )
 
 // errByHand is for files that are written in a way that the functions below do not understand.

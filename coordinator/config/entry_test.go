@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestFormatEntry: a description that has gone through a backup is the same pair in another file.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestNotify: colod config check names each mistake below notify with its place, and a daemon runs all the same, with what is right.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 var update = flag.Bool("update", false, "write docs/reference/config.md")

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/must"
-	"colod/internal/released"
+	"colod/internal/test/must"
+	"colod/internal/test/released"
 )
 
 // TestReleasedKeys: a file of a release means the same.

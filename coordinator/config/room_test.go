@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 func TestRoom(t *testing.T) {

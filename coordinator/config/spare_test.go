@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestPairTellsNoSecrets: the description that etcd holds has no fencing command and no value of the environment, and a node reads it

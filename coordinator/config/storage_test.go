@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestWritableDisksInArguments: what the guest writes has to be in disks, or it has other data after a takeover.

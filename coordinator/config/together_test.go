@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // warned is what Check says of a file with which a daemon runs all the same.

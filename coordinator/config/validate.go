@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"colod/internal/certs"
-	"colod/internal/lazyre"
-	"colod/internal/termsafe"
+	"colod/internal/util/lazyre"
+	"colod/internal/util/termsafe"
 	"colod/qmp"
 )
 

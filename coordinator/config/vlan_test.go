@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestVLAN: a number is the VLAN of a guest that knows of none, a list is for one that tags its frames; mistakes are named.

@@ -4,7 +4,7 @@ import (
 	"net"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // pausedVM is one of which only the pause is known.

@@ -18,7 +18,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
-	"colod/internal/wholefile"
+	"colod/internal/util/atomicfile"
 )
 
 // What is kept of a guest's crashes, each in a directory whose name is its time and its kind.
@@ -81,7 +81,7 @@ func (c *Crashes) Keep(ctx context.Context, kind pair.CrashKind, screen platform
 	}
 	err := os.MkdirAll(c.Dir, 0o700)
 	if err == nil && c.Primary() {
-		err = wholefile.ReplaceQuick(c.presentFile(), []byte(kind))
+		err = atomicfile.ReplaceQuick(c.presentFile(), []byte(kind))
 		if c.Boots() != c.boots.Load() { // it has reset itself meanwhile
 			c.Over()
 		}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"colod/coordinator/pair"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // screen is one that can be shown, or not.

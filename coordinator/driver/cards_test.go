@@ -8,7 +8,7 @@ import (
 
 	"colod/compare"
 	"colod/coordinator/api"
-	"colod/internal/report"
+	"colod/internal/divergence/report"
 	"colod/proxy"
 )
 

@@ -37,7 +37,7 @@ import (
 	"colod/coordinator/supervise"
 	"colod/coordinator/tally"
 	"colod/internal/certs"
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 	"colod/proxy"
 	"colod/qmp"
 )

@@ -14,7 +14,7 @@ import (
 	"colod/coordinator/guest"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
-	"colod/internal/procstat"
+	"colod/internal/sys/procstat"
 	"colod/qmp"
 	"colod/qmp/agent"
 )

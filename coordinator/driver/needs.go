@@ -13,7 +13,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/placement"
 	"colod/coordinator/platform"
-	"colod/internal/procstat"
+	"colod/internal/sys/procstat"
 )
 
 // needs are what a pair's guest, which has this size, asks of the node of its secondary. h is the VM here; nil: none.

@@ -7,7 +7,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestTakeoverWaitsForDisks: the survivor's output may confirm writes, so it waits until they are on the disk.

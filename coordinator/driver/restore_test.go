@@ -10,8 +10,8 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
-	"colod/internal/must"
-	"colod/internal/sparse"
+	"colod/internal/test/must"
+	"colod/internal/util/sparse"
 )
 
 // backupOf is the request and the content of a restore to a disk that is full of one letter.

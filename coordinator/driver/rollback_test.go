@@ -19,7 +19,7 @@ import (
 	"colod/coordinator/platform/platformtest"
 	"colod/coordinator/statefile"
 	"colod/coordinator/storage"
-	"colod/internal/procstat"
+	"colod/internal/sys/procstat"
 	"colod/qmp"
 	"colod/qmp/disk"
 )

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"colod/coordinator/config"
-	"colod/internal/must"
+	"colod/internal/test/must"
 	"colod/qmp"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 	"colod/qmp"
 	"colod/qmp/disk"
 )

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"colod/coordinator/config"
-	"colod/internal/wholefile"
+	"colod/internal/util/atomicfile"
 	"colod/qmp"
 )
 
@@ -38,7 +38,7 @@ func VariablesSize(p *config.Pair, stateDir string) int64 {
 func SyncVariables(path string, quit <-chan struct{}) {
 	t := time.NewTicker(time.Second)
 	defer t.Stop()
-	syncChanges(path, t.C, quit, wholefile.SyncFiles)
+	syncChanges(path, t.C, quit, atomicfile.SyncFiles)
 }
 
 // syncChanges compares the content, because a secondary's QEMU rewrites the file at each checkpoint.
@@ -86,10 +86,10 @@ func prepareFirmware(p *config.Pair, stateDir string) (*qmp.Firmware, error) {
 	}
 	data, err := os.ReadFile(empty)
 	if err == nil {
-		err = wholefile.MkdirAll(filepath.Dir(path), 0o700)
+		err = atomicfile.MkdirAll(filepath.Dir(path), 0o700)
 	}
 	if err == nil {
-		err = wholefile.Replace(path, data)
+		err = atomicfile.Replace(path, data)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("make the file of the UEFI variables: %w", err)

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"colod/coordinator/config"
-	"colod/internal/must"
-	"colod/internal/wholefile"
+	"colod/internal/test/must"
+	"colod/internal/util/atomicfile"
 	"colod/qmp"
 )
 
@@ -71,12 +71,12 @@ func TestSyncVariables(t *testing.T) {
 		})
 	}()
 	for _, content := range []string{"one", "one", "two"} {
-		must.OK(t, wholefile.ReplaceQuick(path, []byte(content)))
+		must.OK(t, atomicfile.ReplaceQuick(path, []byte(content)))
 		for range 3 { // the last tick is taken after a look that finds nothing new
 			tick <- time.Time{}
 		}
 	}
-	must.OK(t, wholefile.ReplaceQuick(path, []byte("last")))
+	must.OK(t, atomicfile.ReplaceQuick(path, []byte("last")))
 	close(quit)
 	<-done
 	if want := []string{"one", "two", "last"}; !slices.Equal(synced, want) {

@@ -8,7 +8,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/statefile"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestNextSize: what a node gives the guest after a row of things that it has seen. Numbers are GiB of memory, and processors alike.

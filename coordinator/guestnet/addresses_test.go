@@ -13,8 +13,8 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/platform/platformtest"
-	"colod/internal/must"
-	"colod/internal/netnstest"
+	"colod/internal/test/must"
+	"colod/internal/test/netnstest"
 	"colod/proxy"
 )
 

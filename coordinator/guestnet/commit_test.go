@@ -12,7 +12,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/platform"
 	"colod/coordinator/platform/platformtest"
-	"colod/internal/must"
+	"colod/internal/test/must"
 	"colod/proxy"
 )
 

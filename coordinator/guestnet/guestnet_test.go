@@ -14,7 +14,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/platform"
 	"colod/coordinator/platform/platformtest"
-	"colod/internal/must"
+	"colod/internal/test/must"
 	"colod/netfilter/firewall"
 	"colod/proxy"
 )

@@ -15,8 +15,8 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/platform"
 	"colod/coordinator/platform/platformtest"
-	"colod/internal/loghist"
-	"colod/internal/must"
+	"colod/internal/test/must"
+	"colod/internal/util/loghist"
 	"colod/proxy"
 )
 

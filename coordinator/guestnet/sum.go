@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"colod/compare"
-	"colod/internal/loghist"
+	"colod/internal/util/loghist"
 	"colod/proxy"
 )
 

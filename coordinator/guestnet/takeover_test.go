@@ -16,9 +16,9 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/platform"
 	"colod/coordinator/platform/platformtest"
-	"colod/internal/conntest"
-	"colod/internal/must"
-	"colod/internal/netnstest"
+	"colod/internal/test/conntest"
+	"colod/internal/test/must"
+	"colod/internal/test/netnstest"
 	"colod/netfilter"
 	"colod/proxy"
 )

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/pollset"
+	"colod/internal/sys/pollset"
 )
 
 const (

@@ -19,7 +19,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/priority"
+	"colod/internal/sys/priority"
 )
 
 // A process that does much else is a bad place for heartbeats: when its garbage

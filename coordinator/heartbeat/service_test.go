@@ -13,7 +13,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 func TestMain(m *testing.M) {

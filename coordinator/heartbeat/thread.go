@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"time"
 
-	"colod/internal/pollset"
+	"colod/internal/sys/pollset"
 )
 
 // settings are the checked options.

@@ -18,8 +18,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"colod/internal/jsonl"
-	"colod/internal/segments"
+	"colod/internal/util/jsonl"
+	"colod/internal/util/segments"
 )
 
 // Limits of a store.

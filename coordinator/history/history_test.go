@@ -11,7 +11,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

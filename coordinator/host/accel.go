@@ -15,7 +15,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/platform"
-	"colod/internal/procstat"
+	"colod/internal/sys/procstat"
 	"colod/qmp"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"colod/internal/must"
-	"colod/internal/procstat"
+	"colod/internal/sys/procstat"
+	"colod/internal/test/must"
 	"colod/qmp"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"colod/coordinator/placement"
 	"colod/coordinator/platform"
-	"colod/internal/lazyre"
+	"colod/internal/util/lazyre"
 	"colod/qmp"
 )
 

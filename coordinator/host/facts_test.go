@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestFacts: what QEMU says is understood.

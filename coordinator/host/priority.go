@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"colod/coordinator/platform"
-	"colod/internal/priority"
+	"colod/internal/sys/priority"
 	"colod/qmp"
 )
 

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/must"
-	"colod/internal/procstat"
+	"colod/internal/sys/procstat"
+	"colod/internal/test/must"
 	"colod/qmp/agent/agenttest"
 	"colod/qmp/qmptest"
 )

@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"colod/coordinator/api"
-	"colod/internal/loghist"
+	"colod/internal/util/loghist"
 )
 
 // Source takes a snapshot; it is called for each scrape.

@@ -14,9 +14,9 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/tally"
-	"colod/internal/loghist"
-	"colod/internal/must"
-	"colod/internal/report"
+	"colod/internal/divergence/report"
+	"colod/internal/test/must"
+	"colod/internal/util/loghist"
 	"colod/proxy"
 )
 

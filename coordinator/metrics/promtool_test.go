@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // deploy is where the rules and the dashboard are.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"colod/internal/released"
+	"colod/internal/test/released"
 )
 
 // TestReleasedMetrics: dashboards and alerts of a release find their metrics.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/loghist"
+	"colod/internal/util/loghist"
 )
 
 // Kept is how many points of a pair are kept: at one a second, 15 minutes.

@@ -13,7 +13,7 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/pair"
 	"colod/coordinator/statefile"
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 )
 
 // Options are what the notes of a pair need of it.

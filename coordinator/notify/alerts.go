@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"colod/coordinator/internal/alerts"
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 )
 
 // Alert is a condition of the table of alerts that has begun, still lasts, or is over.

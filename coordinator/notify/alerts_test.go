@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"colod/coordinator/internal/alerts"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestAlertStories plays a finding that holds (+), is quiet (q) or is absent (-) for some seconds.

@@ -13,7 +13,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/notify/notifytest"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 func setHostname(t *testing.T, name string) {

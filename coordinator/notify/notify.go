@@ -18,7 +18,7 @@ import (
 	"colod/coordinator/internal/alerts"
 	"colod/coordinator/metrics"
 	"colod/coordinator/statefile"
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 )
 
 // Limits of what waits for a receiver.

@@ -18,7 +18,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/notify/notifytest"
 	"colod/coordinator/statefile"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

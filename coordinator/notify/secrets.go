@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 )
 
 // secret reads a file with a password or headers, without a byte order mark and the last line end.

@@ -20,7 +20,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/coordinator/config"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // standIns check a request by the service's documentation, and return what its users would read.

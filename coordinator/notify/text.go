@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 )
 
 // Message is what is sent. Its JSON is what a web address gets.

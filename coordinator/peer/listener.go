@@ -10,7 +10,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"colod/internal/netconn"
+	"colod/internal/sys/netconn"
 )
 
 // Bounds of what strangers can cost. The addresses of known nodes have places of their own, more than all connections of a node.

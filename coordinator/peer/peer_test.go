@@ -21,7 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/internal/certs"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

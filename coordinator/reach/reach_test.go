@@ -11,7 +11,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"colod/internal/netnstest"
+	"colod/internal/test/netnstest"
 )
 
 func TestMain(m *testing.M) { netnstest.Main(m) }

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"colod/compare"
-	"colod/internal/record"
+	"colod/internal/divergence/recording"
 )
 
 // observeTimeout bounds what the data path is asked for.
@@ -29,9 +29,9 @@ func (r *Reports) Record(ctx context.Context, mac string, length time.Duration, 
 	defer r.recording.Store(false)
 	octx, cancel := context.WithTimeout(ctx, observeTimeout)
 	defer cancel()
-	var rec *record.Writer
+	var rec *recording.Writer
 	err = l.Observe(octx, func(cfg compare.Config, state []byte, mono, real int64) compare.Observer {
-		rec = record.NewWriter(record.Header{Node: r.Node.Node, Pair: r.Pair.Name}, cfg, state, mono, real)
+		rec = recording.NewWriter(recording.Header{Node: r.Node.Node, Pair: r.Pair.Name}, cfg, state, mono, real)
 		return rec
 	})
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"colod/coordinator/guestnet"
 	"colod/coordinator/platform"
 	"colod/coordinator/tally"
-	"colod/internal/report"
+	"colod/internal/divergence/report"
 	"colod/proxy"
 )
 

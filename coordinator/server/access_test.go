@@ -25,7 +25,7 @@ import (
 	"colod/coordinator/web"
 	"colod/internal/certs"
 	lab "colod/internal/lab/etcd"
-	"colod/internal/must"
+	"colod/internal/test/must"
 	"colod/qmp"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/coordinator/audit"
-	"colod/internal/cell"
+	"colod/internal/sys/sandbox"
 )
 
 // outsiders is the API's socket without those who sit in a guest's cell. QEMU runs as colod's user, who may open the socket, and Landlock
@@ -50,7 +50,7 @@ func fromCell(c net.Conn) (pid int32, refused bool) {
 	if who.PID == 0 {
 		return 0, who.UID == nil
 	}
-	_, in, err := cell.Of(int(who.PID))
+	_, in, err := sandbox.Of(int(who.PID))
 	if err != nil {
 		return who.PID, int(*who.UID) == os.Geteuid()
 	}

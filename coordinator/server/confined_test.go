@@ -15,8 +15,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"colod/internal/cell"
-	"colod/internal/must"
+	"colod/internal/sys/sandbox"
+	"colod/internal/test/must"
 )
 
 // TestSocketRefusesGuests: a program in a guest's cell gets no answer on the API's socket, nor do those that it starts. Others of the same
@@ -34,7 +34,7 @@ func TestSocketRefusesGuests(t *testing.T) {
 
 	ask := []string{"-c", "curl -s --max-time 10 --unix-socket " + s.path + " http://localhost/; true"}
 	call := func(env ...string) string {
-		cmd, err := cell.Command(t.Context(), cell.Spec{Programs: []string{"/usr", "/bin", "/lib", "/lib64"}, Read: []string{"/etc", "/proc/sys"}, Write: []string{"/dev/null"}, Forks: true},
+		cmd, err := sandbox.Command(t.Context(), sandbox.Spec{Programs: []string{"/usr", "/bin", "/lib", "/lib64"}, Read: []string{"/etc", "/proc/sys"}, Write: []string{"/dev/null"}, Forks: true},
 			append(os.Environ(), env...), "/bin/sh", ask...)
 		must.OK(t, err)
 		out, err := cmd.CombinedOutput()

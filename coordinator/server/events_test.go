@@ -14,7 +14,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/history"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // slowReader is a client that reads when it is told to.

@@ -17,8 +17,8 @@ import (
 	"colod/coordinator/metrics"
 	"colod/coordinator/pair"
 	"colod/coordinator/web"
-	"colod/internal/termsafe"
-	"colod/internal/usertext"
+	"colod/internal/util/termsafe"
+	"colod/internal/util/usertext"
 )
 
 // Routes are all routes of the API; docs/reference/openapi.yaml describes them.

@@ -10,7 +10,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/driver"
 	"colod/coordinator/storage"
-	"colod/internal/sparse"
+	"colod/internal/util/sparse"
 )
 
 // snapshotRoutes are the routes of the snapshots of a guest's disks.

@@ -11,7 +11,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/peer"
 	"colod/coordinator/platform/platformtest"
-	"colod/internal/must"
+	"colod/internal/test/must"
 	"colod/qmp/relay"
 )
 

@@ -15,7 +15,7 @@ import (
 	"colod/coordinator/peer"
 	"colod/coordinator/platform"
 	"colod/internal/certs"
-	"colod/internal/netconn"
+	"colod/internal/sys/netconn"
 	"colod/proxy"
 	"colod/qmp/relay"
 	"colod/qmp/relay/differ"

@@ -20,7 +20,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"colod/internal/wholefile"
+	"colod/internal/util/atomicfile"
 )
 
 // MaxSize bounds a file, in bytes.
@@ -52,10 +52,10 @@ func Write(path, kind string, v any) error {
 // Replace replaces a file as a whole by data: after a crash at any moment there is the old content or the new one.
 // Directories are made as needed, for their owner only.
 func Replace(path string, data []byte) error {
-	if err := wholefile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+	if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	return wholefile.Replace(path, data)
+	return atomicfile.Replace(path, data)
 }
 
 // Read reads the file into v. The error is fs.ErrNotExist if there is none,
@@ -109,7 +109,7 @@ func Remove(path string) error {
 		}
 		return fmt.Errorf("remove state: %w", err)
 	}
-	if err := wholefile.SyncDir(filepath.Dir(path)); err != nil {
+	if err := atomicfile.SyncDir(filepath.Dir(path)); err != nil {
 		return fmt.Errorf("remove state: %w", err)
 	}
 	return nil

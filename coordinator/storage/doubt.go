@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"colod/coordinator/statefile"
-	"colod/internal/wholefile"
+	"colod/internal/util/atomicfile"
 	"colod/qmp/disk"
 )
 
@@ -67,7 +67,7 @@ func (k *Disks) measure() []imageFile {
 			continue
 		}
 		blank, err := d.Blank()
-		if err == nil && wholefile.SyncFiles(d.Path) == nil {
+		if err == nil && atomicfile.SyncFiles(d.Path) == nil {
 			files[i].Used = !blank
 		} else {
 			files[i].Length = 0

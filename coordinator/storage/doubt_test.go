@@ -10,7 +10,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/platform"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestImageChangedWhileOff: whatever happens to an image while its host is off, the guest does not

@@ -9,7 +9,7 @@ import (
 	"net"
 	"time"
 
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 	"colod/qmp/disk"
 )
 

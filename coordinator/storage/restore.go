@@ -9,7 +9,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
-	"colod/internal/sparse"
+	"colod/internal/util/sparse"
 	"colod/qmp/disk"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"colod/coordinator/platform"
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 	"colod/qmp"
 	"colod/qmp/disk"
 )

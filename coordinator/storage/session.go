@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"colod/internal/netconn"
+	"colod/internal/sys/netconn"
 	"colod/qmp/disk"
 )
 

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/sparse"
-	"colod/internal/termsafe"
+	"colod/internal/util/sparse"
+	"colod/internal/util/termsafe"
 	"colod/qmp/disk"
 )
 

@@ -14,7 +14,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
-	"colod/internal/netconn"
+	"colod/internal/sys/netconn"
 	"colod/qmp/disk"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"colod/coordinator/platform"
 	"colod/coordinator/statefile"
-	"colod/internal/procstat"
-	"colod/internal/wholefile"
+	"colod/internal/sys/procstat"
+	"colod/internal/util/atomicfile"
 	"colod/qmp/disk"
 )
 
@@ -112,7 +112,7 @@ func (k *Disks) saveRound(s *Session, round uint64, primary bool, files []imageF
 		if d.Kind != disk.Replicated {
 			continue
 		}
-		if err := wholefile.SyncFiles(d.Path); err != nil { // QEMU's flush leaves out the file's times
+		if err := atomicfile.SyncFiles(d.Path); err != nil { // QEMU's flush leaves out the file's times
 			return err
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/platform"
 	"colod/coordinator/statefile"
-	"colod/internal/must"
+	"colod/internal/test/must"
 	"colod/qmp/disk"
 )
 

@@ -4,7 +4,7 @@ import (
 	"os"
 	"strconv"
 
-	"colod/internal/procstat"
+	"colod/internal/sys/procstat"
 )
 
 // ReadProcess fills in what /proc tells of a process (proc(5)). ok is false when

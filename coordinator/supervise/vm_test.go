@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 	"colod/qmp"
 )
 

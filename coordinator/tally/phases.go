@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/loghist"
+	"colod/internal/util/loghist"
 	"colod/proxy"
 	"colod/qmp/relay"
 )

@@ -15,7 +15,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/internal/frame"
-	"colod/internal/loghist"
+	"colod/internal/util/loghist"
 	"colod/proxy"
 	"colod/qmp/relay"
 )

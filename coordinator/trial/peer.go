@@ -22,8 +22,8 @@ import (
 	"colod/coordinator/reach"
 	"colod/coordinator/tally"
 	"colod/internal/certs"
-	"colod/internal/netconn"
-	"colod/internal/termsafe"
+	"colod/internal/sys/netconn"
+	"colod/internal/util/termsafe"
 )
 
 // What one node of a trial asks of the other. Each question has a connection of its own.

@@ -31,7 +31,7 @@ import (
 	"colod/coordinator/registry"
 	"colod/coordinator/statefile"
 	"colod/internal/certs"
-	"colod/internal/procstat"
+	"colod/internal/sys/procstat"
 	"colod/qmp"
 )
 

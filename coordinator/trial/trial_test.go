@@ -11,7 +11,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestOtherNode: another node decides neither what runs here nor what becomes of another pair.

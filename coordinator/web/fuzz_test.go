@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // FuzzTokens: no file makes it panic, and each token that it accepts can be written and read again.

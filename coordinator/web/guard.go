@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"colod/internal/netconn"
+	"colod/internal/sys/netconn"
 )
 
 // refuse answers as the API does.

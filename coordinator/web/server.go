@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"colod/internal/certs"
-	"colod/internal/netconn"
+	"colod/internal/sys/netconn"
 
 	"github.com/rs/zerolog"
 	"golang.org/x/net/netutil"

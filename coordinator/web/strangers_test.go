@@ -16,7 +16,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/internal/certs"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestStrangersKeepNobodyOut: callers without a token that take all places, silently or with a request that never ends, cost those with a

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"colod/internal/usertext"
+	"colod/internal/util/usertext"
 )
 
 // A token is 32 random bytes; the file of tokens holds only their hashes. No

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestTokensSavedByAnEditor: a byte order mark and Windows' line ends lock nobody out.

@@ -21,7 +21,7 @@ import (
 	"go.uber.org/goleak"
 
 	"colod/internal/certs"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -42,7 +42,7 @@ both_confined
 load_start
 
 step "a program in QEMU's place, beside that guest"
-tried internal/cell TestReach
+tried internal/sys/sandbox TestReach
 tried qmp TestRealCell
 
 step "a switchover"

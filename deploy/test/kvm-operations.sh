@@ -24,7 +24,7 @@ export HOSTS_KVM=${HOSTS_KVM-auto} GUEST_AGENT=yes
 [[ " ${parts[*]} " == *" memory "* ]] || export GUEST_DISK=${GUEST_DISK:-64M}
 if [[ " ${parts[*]} " == *" hyperv "* ]]; then
 	# What colod import gives Windows, and timers without messages, which Linux needs. With kvm=off it does not see KVM's own clock.
-	GUEST_CPU=qemu64,kvm=off$(sed -n 's/^const hyperV = "\(.*\)"$/\1/p' "$here/../../internal/vmimport/windows.go"),hv_stimer_direct
+	GUEST_CPU=qemu64,kvm=off$(sed -n 's/^const hyperV = "\(.*\)"$/\1/p' "$here/../../internal/admin/vmimport/windows.go"),hv_stimer_direct
 	export GUEST_CPU GUEST_APPEND=loglevel=7
 fi
 # shellcheck source-path=SCRIPTDIR source=hosts.sh

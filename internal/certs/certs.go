@@ -22,9 +22,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"colod/internal/lazyre"
-	"colod/internal/usertext"
-	"colod/internal/wholefile"
+	"colod/internal/util/atomicfile"
+	"colod/internal/util/lazyre"
+	"colod/internal/util/usertext"
 )
 
 // Validity of what is made when the caller names none.
@@ -224,7 +224,7 @@ func create(path string, data []byte, mode os.FileMode) error {
 	if err := f.Close(); err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
-	if err := wholefile.SyncDir(filepath.Dir(path)); err != nil {
+	if err := atomicfile.SyncDir(filepath.Dir(path)); err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
 	return nil

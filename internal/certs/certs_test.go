@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // files makes an authority in dir and a certificate for each name.

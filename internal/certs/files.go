@@ -12,7 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"colod/internal/wholefile"
+	"colod/internal/util/atomicfile"
 )
 
 // Files are a certificate, its key and the authorities that are trusted with it. Reload reads them again, so that new ones
@@ -111,7 +111,7 @@ func (f *Files) keep(held [3][]byte) {
 		return
 	}
 	if os.MkdirAll(filepath.Dir(f.kept), 0o700) == nil {
-		_ = wholefile.Replace(f.kept, data)
+		_ = atomicfile.Replace(f.kept, data)
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestInterruptedRenewal: a program that starts between the copies of a new certificate and its key uses the last ones that fitted, and

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestShared: an authority is recognised in a copy, and beside another one.

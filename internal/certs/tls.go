@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 )
 
 // Identity is a node's certificate together with the authority it trusts. It

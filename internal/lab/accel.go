@@ -6,8 +6,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"colod/internal/lab/image"
-	"colod/internal/procstat"
+	"colod/internal/sys/procstat"
+	"colod/internal/workload/image"
 	"colod/qmp"
 )
 

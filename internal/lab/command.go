@@ -14,9 +14,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"colod/internal/lab/client"
-	"colod/internal/lab/guest"
-	"colod/internal/lab/image"
+	"colod/internal/workload/client"
+	"colod/internal/workload/guest"
+	"colod/internal/workload/image"
 )
 
 // Command returns "colod lab" with all its subcommands.

@@ -15,8 +15,8 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
-	"colod/internal/lab/client"
-	"colod/internal/lab/image"
+	"colod/internal/workload/client"
+	"colod/internal/workload/image"
 )
 
 // Client prepares a session of checking clients on the client host.

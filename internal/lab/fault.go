@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"colod/internal/procstat"
+	"colod/internal/sys/procstat"
 )
 
 // The kinds of faults.

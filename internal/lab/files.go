@@ -12,9 +12,9 @@ import (
 	"strconv"
 
 	"colod/coordinator/config"
-	"colod/internal/lab/client"
-	"colod/internal/lab/guest"
-	"colod/internal/lab/pattern"
+	"colod/internal/workload/client"
+	"colod/internal/workload/guest"
+	"colod/internal/workload/pattern"
 )
 
 // DiskFile is the file that Options.DiskFile puts on the guest's disk.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"colod/coordinator/platform/platformtest"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // A daemon that fails is started again, one that ended in order only when it is

@@ -23,11 +23,11 @@ import (
 	"syscall"
 	"time"
 
-	"colod/internal/lab/guest"
-	"colod/internal/lab/image"
 	"colod/internal/lab/volume"
-	"colod/internal/lazyre"
-	"colod/internal/procstat"
+	"colod/internal/sys/procstat"
+	"colod/internal/util/lazyre"
+	"colod/internal/workload/guest"
+	"colod/internal/workload/image"
 )
 
 // baseDir holds one directory for each lab.

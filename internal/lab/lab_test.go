@@ -15,7 +15,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/internal/certs"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 func TestNames(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"colod/internal/priority"
+	"colod/internal/sys/priority"
 )
 
 const qemuBinary = "qemu-system-x86_64"

@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/osthread"
+	"colod/internal/sys/osthread"
 )
 
 // netnsDir is where iproute2 keeps named network namespaces.

@@ -20,10 +20,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"colod/internal/lab/image"
+	"colod/internal/admin/vmimport"
 	"colod/internal/lab/router"
-	"colod/internal/termsafe"
-	"colod/internal/vmimport"
+	"colod/internal/util/termsafe"
+	"colod/internal/workload/image"
 	"colod/qmp"
 )
 

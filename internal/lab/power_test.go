@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"colod/internal/lab/volume"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestCutPower: a cut keeps what was synced, loses the rest and changes the boot ID. Down frees the

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"colod/internal/procstat"
+	"colod/internal/sys/procstat"
 )
 
 // process is one running program of a node.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"colod/internal/lab/client"
-	"colod/internal/lab/image"
+	"colod/internal/workload/client"
+	"colod/internal/workload/image"
 )
 
 // Roles that a step's victim is found by when it is carried out.

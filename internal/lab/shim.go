@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"colod/internal/lab/image"
+	"colod/internal/workload/image"
 )
 
 // shimSource is a small C library that lets an unmodified QEMU run COLO without

@@ -15,7 +15,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
-	"colod/internal/jsonl"
+	"colod/internal/util/jsonl"
 )
 
 // Status is the state of the lab's pair, as one node's daemon tells it.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"colod/internal/lab/image"
+	"colod/internal/workload/image"
 )
 
 // The hosts of a lab. Each is a network namespace colod-<lab>-<host>.

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"colod/internal/lab/client"
-	"colod/internal/lab/witness"
+	"colod/internal/lab/wiretap"
+	"colod/internal/workload/client"
 )
 
 // TortureOptions say what a torture does. See Torture.
@@ -50,7 +50,7 @@ type TortureReport struct {
 	Broken    int              `json:"connections_broken"`
 	Datagrams [2]int64         `json:"datagrams"` // answered, lost: as any network may
 	Clients   []client.Report  `json:"clients"`
-	Witness   witness.Report   `json:"witness"`
+	Witness   wiretap.Report   `json:"witness"`
 	Usage     map[string]Usage `json:"usage"` // of the daemons, by node
 	Changes   int              `json:"speaker_changes"`
 	// Unprovoked are losses of protection that no step was the cause of: false
@@ -97,7 +97,7 @@ type torture struct {
 	report  *TortureReport
 	session *client.Session
 	usage   *UsageLog
-	witness *witness.Witness
+	witness *wiretap.Witness
 	last    *Status // at the end of the step before
 }
 
@@ -373,7 +373,7 @@ func (t *torture) step(ctx context.Context, s Step) (sr StepReport) {
 
 // turns notes how often the speaker changed on the wire. More often than the
 // roles did is no error as long as all said the same, but worth a line.
-func (t *torture) turns(before witness.Report, sr *StepReport) {
+func (t *torture) turns(before wiretap.Report, sr *StepReport) {
 	now, err := t.witness.Report()
 	if err != nil {
 		return

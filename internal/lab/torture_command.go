@@ -16,17 +16,17 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"colod/internal/lab/witness"
+	"colod/internal/lab/wiretap"
 )
 
 // Witness watches what leaves the lab's nodes towards the clients.
-func (l *Lab) Witness() (w *witness.Witness, err error) {
+func (l *Lab) Witness() (w *wiretap.Witness, err error) {
 	ports := map[string]string{}
 	for _, n := range l.Nodes() {
 		ports[lanNet.port(n)] = n
 	}
 	err = inNetns(l.ns(sw), func() (err error) {
-		w, err = witness.Open(ports, GuestMAC)
+		w, err = wiretap.Open(ports, GuestMAC)
 		return err
 	})
 	return w, err

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"colod/internal/lab/guest"
-	"colod/internal/lab/image"
+	"colod/internal/workload/guest"
+	"colod/internal/workload/image"
 )
 
 // addWork makes the guest start Options.Work when it boots, and gives it the software for that.

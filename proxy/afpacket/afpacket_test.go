@@ -18,8 +18,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/internal/frame/frametest"
-	"colod/internal/must"
-	"colod/internal/netnstest"
+	"colod/internal/test/must"
+	"colod/internal/test/netnstest"
 	"colod/proxy/afpacket"
 )
 

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/must"
-	"colod/internal/netnstest"
+	"colod/internal/test/must"
+	"colod/internal/test/netnstest"
 	"colod/proxy/afpacket"
 )
 

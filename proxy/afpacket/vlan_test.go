@@ -5,7 +5,7 @@ import (
 	"encoding/hex"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 func unhex(t *testing.T, s string) []byte {

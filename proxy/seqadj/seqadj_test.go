@@ -9,7 +9,7 @@ import (
 
 	"colod/compare"
 	"colod/internal/frame"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // tcpFrame builds a frame with complete checksums, as a guest without offloads sends it.

@@ -23,7 +23,7 @@ import (
 	"sync"
 	"time"
 
-	"colod/internal/termsafe"
+	"colod/internal/util/termsafe"
 )
 
 // Port is the name by which an agent finds its port in the guest.

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 	"colod/qmp/agent"
 	"colod/qmp/agent/agenttest"
 )

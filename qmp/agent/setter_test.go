@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 	"colod/qmp/agent/agenttest"
 )
 

@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"slices"
 
-	"colod/internal/activity"
-	"colod/internal/nbd"
-	"colod/internal/netconn"
+	"colod/internal/sys/activity"
+	"colod/internal/sys/nbd"
+	"colod/internal/sys/netconn"
 )
 
 // The activity log names the regions in which the two images may differ after the loss of the

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/wholefile"
+	"colod/internal/util/atomicfile"
 )
 
 // aside is where the former image is kept while another node's is copied to the disk's path.
@@ -97,10 +97,10 @@ func (l *Layout) SetAside(strange []bool, doubtful bool) error {
 	}
 	for _, i := range moves {
 		d := &l.Disks[i]
-		if err := wholefile.SyncFiles(d.place()); err != nil { // a VM that was killed has not
+		if err := atomicfile.SyncFiles(d.place()); err != nil { // a VM that was killed has not
 			return fmt.Errorf("disk %d: keep the former image: %w", i, err)
 		}
-		if err := wholefile.Rename(d.place(), d.aside()); err != nil {
+		if err := atomicfile.Rename(d.place(), d.aside()); err != nil {
 			return fmt.Errorf("disk %d: keep the former image: %w", i, err)
 		}
 		if whole && !strange[i] {
@@ -174,7 +174,7 @@ func (l *Layout) KeepAside() (kept []string, err error) {
 	for _, i := range l.replicated() {
 		d := &l.Disks[i]
 		to := d.keptName()
-		switch err := wholefile.Rename(d.aside(), to); {
+		switch err := atomicfile.Rename(d.aside(), to); {
 		case err == nil:
 			kept = append(kept, to)
 		case !errors.Is(err, fs.ErrNotExist):
@@ -236,7 +236,7 @@ func (l *Layout) Choose() error {
 			if err := os.Rename(d.aside(), d.place()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return fmt.Errorf("start from the disks of this node: %w", err)
 			}
-			if err := wholefile.SyncDir(filepath.Dir(d.place())); err != nil {
+			if err := atomicfile.SyncDir(filepath.Dir(d.place())); err != nil {
 				return err
 			}
 		}

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 func imageLayout(t *testing.T, format string) (*Layout, *Disk) {

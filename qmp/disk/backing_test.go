@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 	"colod/qmp"
 )
 

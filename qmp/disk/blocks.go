@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/nbd"
-	"colod/internal/osthread"
+	"colod/internal/sys/nbd"
+	"colod/internal/sys/osthread"
 )
 
 // Two images are compared by digests of their blocks, which are as large as what a bit of QEMU's bitmaps stands for.

@@ -11,9 +11,9 @@ import (
 
 	"pgregory.net/rapid"
 
-	"colod/internal/conntest"
-	"colod/internal/must"
-	"colod/internal/nbd"
+	"colod/internal/sys/nbd"
+	"colod/internal/test/conntest"
+	"colod/internal/test/must"
 )
 
 // memoryImage is one in memory; a block without content is a hole, one in bad cannot be read.

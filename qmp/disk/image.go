@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/wholefile"
+	"colod/internal/util/atomicfile"
 )
 
 // info is the part of qemu-img's that counts.
@@ -173,10 +173,10 @@ func (l *Layout) make(ctx context.Context, d *Disk) error {
 	path := d.place()
 	err := l.create(ctx, part(path), d.Size, "-f", d.Format)
 	if err == nil {
-		err = wholefile.SyncFiles(part(path))
+		err = atomicfile.SyncFiles(part(path))
 	}
 	if err == nil {
-		err = wholefile.Rename(part(path), path)
+		err = atomicfile.Rename(part(path), path)
 	}
 	if err != nil {
 		return fmt.Errorf("make %s: %w", d.Path, err)
@@ -197,7 +197,7 @@ func (d *Disk) checkSpace(in info) error {
 }
 
 func (l *Layout) checkOverlays() error {
-	if err := wholefile.MkdirAll(l.Dir, 0o700); err != nil {
+	if err := atomicfile.MkdirAll(l.Dir, 0o700); err != nil {
 		return fmt.Errorf("make directory of overlays: %w", err)
 	}
 	free, err := freeSpace(l.Dir)

@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/procstat"
-	"colod/internal/wholefile"
+	"colod/internal/sys/procstat"
+	"colod/internal/util/atomicfile"
 )
 
 // Ledger is what this node knows of the worth of its images. It is one small file in the layout's directory;
@@ -80,16 +80,16 @@ func (l *Layout) Ledger() (Ledger, error) {
 // write replaces the ledger in one step. Without sync it is safe against the end of a process, not of the host.
 func (l *Layout) write(g Ledger, sync bool) error {
 	fail := func(err error) error { return fmt.Errorf("write ledger of disks: %w", err) }
-	if err := wholefile.MkdirAll(l.Dir, 0o700); err != nil {
+	if err := atomicfile.MkdirAll(l.Dir, 0o700); err != nil {
 		return fail(err)
 	}
 	b, err := json.MarshalIndent(g, "", "  ")
 	if err != nil {
 		return fail(err)
 	}
-	replace := wholefile.ReplaceQuick
+	replace := atomicfile.ReplaceQuick
 	if sync {
-		replace = wholefile.Replace
+		replace = atomicfile.Replace
 	}
 	b = append(b, '\n')
 	err = replace(l.ledgerPath(), b)

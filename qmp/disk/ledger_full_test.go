@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestSnapshotFilledByOthers: a backup that fails because something else has taken the room says that there is none.

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"colod/internal/cell"
+	"colod/internal/sys/sandbox"
 	"colod/qmp"
 )
 
@@ -115,7 +115,7 @@ func (l *Layout) create(ctx context.Context, path string, size int64, args ...st
 
 // img runs qemu-img, which reaches these files and what they are based on.
 func (l *Layout) img(ctx context.Context, files []string, args ...string) ([]byte, error) {
-	cmd, err := qmp.ImageTool(ctx, cell.Spec{Write: files, Read: l.backingFiles(files)}, args...)
+	cmd, err := qmp.ImageTool(ctx, sandbox.Spec{Write: files, Read: l.backingFiles(files)}, args...)
 	if err != nil {
 		return nil, fmt.Errorf("find qemu-img: %w: install it (Debian: apt install --no-remove qemu-utils)", err)
 	}

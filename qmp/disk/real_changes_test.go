@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // logActivity starts the primary's activity log, and completes the first round.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestRealCompare: after a takeover only what differs goes to the returning node's images, whatever was written there last, and

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // BenchmarkRealWrite measures what the gate and the activity log add to a replicated write of a guest,

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // resize changes the sizes in the configuration of a host.

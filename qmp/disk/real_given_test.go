@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/must"
-	"colod/internal/nbd"
+	"colod/internal/sys/nbd"
+	"colod/internal/test/must"
 )
 
 // TestRealGiven: after a planned move only what the guest has written since goes back to the former primary's images. Damage of the new

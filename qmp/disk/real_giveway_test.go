@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // busyGuest is a monitor whose guest has waited for its disks all the time. It counts other commands.

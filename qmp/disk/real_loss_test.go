@@ -3,7 +3,7 @@ package disk
 import (
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestRealLossOfSecondary also shows that only what has changed since is copied to the next secondary.

@@ -5,7 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestRealEmptied: a checkpoint leaves the overlays' blocks where they are, as taking them away would stop the guest for long after large

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"colod/internal/lab/volume"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // poweredHost has its images and its state on a file system that can lose power.

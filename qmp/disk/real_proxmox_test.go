@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/must"
-	"colod/internal/standin"
+	"colod/internal/test/must"
+	"colod/internal/test/standin"
 )
 
 // TestRealCheckOnProxmox: a bad image is explained although qemu-img ends with status 0.

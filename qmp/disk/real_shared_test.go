@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestRealShared: both sides read one image, neither can write it, and nobody else may.

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // snapshot takes one of a running VM, and returns where readers find it. limit, if it is not 0, is that of what is kept for a disk.

@@ -19,9 +19,9 @@ import (
 
 	"go.uber.org/goleak"
 
-	"colod/internal/conntest"
-	"colod/internal/must"
-	"colod/internal/netconn"
+	"colod/internal/sys/netconn"
+	"colod/internal/test/conntest"
+	"colod/internal/test/must"
 	"colod/qmp"
 	"colod/qmp/qmptest"
 	"colod/qmp/relay"

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/must"
-	"colod/internal/nbd"
+	"colod/internal/sys/nbd"
+	"colod/internal/test/must"
 )
 
 // verify is how the two hosts verify their images.

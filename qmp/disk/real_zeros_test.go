@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // used is how much of a disk's image is on this host's storage, in MiB.

@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"colod/internal/wholefile"
+	"colod/internal/util/atomicfile"
 )
 
 // A restore is a rollback whose content comes from a backup. The content is received into raw files
@@ -77,7 +77,7 @@ func (l *Layout) PrepareRestore(ctx context.Context, name string, disks []SavedD
 	defer l.Discard(received)
 	var from []string
 	for n := range disks {
-		if err := wholefile.MkdirAll(filepath.Dir(l.savedFile(received.Name, &disks[n])), 0o700); err != nil {
+		if err := atomicfile.MkdirAll(filepath.Dir(l.savedFile(received.Name, &disks[n])), 0o700); err != nil {
 			return nil, err
 		}
 		f, err := l.Receiving(received, &disks[n])
@@ -125,10 +125,10 @@ func (l *Layout) exchangeVariables(r *Rollback) error {
 		return nil
 	}
 	write := func(path string, data []byte) error {
-		if err := wholefile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 			return err
 		}
-		return wholefile.Replace(path, data)
+		return atomicfile.Replace(path, data)
 	}
 	if _, err := os.Lstat(kept); errors.Is(err, fs.ErrNotExist) {
 		old, err := os.ReadFile(v.Path)

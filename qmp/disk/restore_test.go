@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestRestoreInterrupted: wherever the exchange is cut, the next colod completes it, and keeps the

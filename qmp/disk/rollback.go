@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"colod/internal/wholefile"
+	"colod/internal/util/atomicfile"
 )
 
 // A guest's disks are set back to a snapshot in three steps, of which a file in the layout's directory tells. While the guest runs, copies
@@ -70,7 +70,7 @@ func (l *Layout) Unfinished() (*Rollback, error) {
 func (l *Layout) noteRollback(r *Rollback) error {
 	b, err := json.MarshalIndent(r, "", "  ")
 	if err == nil {
-		err = wholefile.Replace(l.rollbackPath(), append(b, '\n'))
+		err = atomicfile.Replace(l.rollbackPath(), append(b, '\n'))
 	}
 	if err != nil {
 		return fmt.Errorf("note the rollback: %w", err)
@@ -143,7 +143,7 @@ func (l *Layout) prepareCopies(ctx context.Context, r *Rollback, to *Saved, from
 		return nil, err
 	}
 	for _, m := range r.Moves {
-		if err := wholefile.SyncDir(filepath.Dir(m.Copy)); err != nil {
+		if err := atomicfile.SyncDir(filepath.Dir(m.Copy)); err != nil {
 			return nil, err
 		}
 	}
@@ -232,14 +232,14 @@ func (m *ImageMoves) do() error {
 	} else if err != nil {
 		return err
 	}
-	if err := wholefile.MkdirAll(filepath.Dir(m.Saved), 0o700); err != nil {
+	if err := atomicfile.MkdirAll(filepath.Dir(m.Saved), 0o700); err != nil {
 		return err
 	}
 	if _, err := os.Lstat(m.Saved); errors.Is(err, fs.ErrNotExist) {
-		if err := wholefile.SyncFiles(m.Image); err != nil && !errors.Is(err, fs.ErrNotExist) { // a VM that was killed has not
+		if err := atomicfile.SyncFiles(m.Image); err != nil && !errors.Is(err, fs.ErrNotExist) { // a VM that was killed has not
 			return err
 		}
-		if err := wholefile.Rename(m.Image, m.Saved); err != nil {
+		if err := atomicfile.Rename(m.Image, m.Saved); err != nil {
 			return err
 		}
 	} else if err != nil {
@@ -248,7 +248,7 @@ func (m *ImageMoves) do() error {
 	if err := os.Rename(m.Copy, m.Image); err != nil {
 		return err
 	}
-	return wholefile.SyncDir(filepath.Dir(m.Image))
+	return atomicfile.SyncDir(filepath.Dir(m.Image))
 }
 
 // EndRollback forgets one that is done, or was not begun. None there is no error.
@@ -265,7 +265,7 @@ func (l *Layout) EndRollback() error {
 	if err := os.Remove(l.rollbackPath()); err != nil {
 		return err
 	}
-	return wholefile.SyncDir(l.Dir)
+	return atomicfile.SyncDir(l.Dir)
 }
 
 // Sweep removes copies that an earlier colod has begun and not completed.

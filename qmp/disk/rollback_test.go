@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // withSaved is a guest of two disks with a snapshot. Each byte of an image says what it is.

@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/wholefile"
+	"colod/internal/util/atomicfile"
 )
 
 // A saved snapshot is what the replicated disks of a guest held at one moment, in whole images of their own: PATH.snapshots/NAME.qcow2 for
@@ -307,7 +307,7 @@ func (l *Layout) Keep(s *Saved) error {
 			}
 			return fail(err)
 		}
-		if err := wholefile.SyncDir(filepath.Dir(path)); err != nil {
+		if err := atomicfile.SyncDir(filepath.Dir(path)); err != nil {
 			return fail(err)
 		}
 	}
@@ -331,10 +331,10 @@ func (l *Layout) descriptionPath(s *Saved) string { return filepath.Join(l.saved
 func (l *Layout) Describe(s *Saved) error {
 	b, err := json.MarshalIndent(s, "", "  ")
 	if err == nil {
-		err = wholefile.MkdirAll(l.savedDir(), 0o700)
+		err = atomicfile.MkdirAll(l.savedDir(), 0o700)
 	}
 	if err == nil {
-		err = wholefile.Replace(l.descriptionPath(s), append(b, '\n'))
+		err = atomicfile.Replace(l.descriptionPath(s), append(b, '\n'))
 	}
 	if err != nil {
 		return fmt.Errorf("describe snapshot %s: %w", s.Name, err)
@@ -389,7 +389,7 @@ type spaces map[uint64]int64
 // take finds out whether the file system of a directory, which is made, has room for so much more. What the guest's images there may still
 // grow by stays free for them.
 func (s spaces) take(l *Layout, dir string, bytes int64) error {
-	if err := wholefile.MkdirAll(dir, 0o700); err != nil {
+	if err := atomicfile.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
 	var on unix.Stat_t

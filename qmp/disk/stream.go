@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"colod/internal/netconn"
+	"colod/internal/sys/netconn"
 )
 
 // ErrCut is the reason of a stream that ended by [Stream.Cut].

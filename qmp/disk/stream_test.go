@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/conntest"
-	"colod/internal/must"
+	"colod/internal/test/conntest"
+	"colod/internal/test/must"
 )
 
 func isErr(err, want error) bool { return errors.Is(err, want) }

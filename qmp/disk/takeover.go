@@ -8,8 +8,8 @@ import (
 	"os"
 	"strings"
 
-	"colod/internal/procstat"
-	"colod/internal/wholefile"
+	"colod/internal/sys/procstat"
+	"colod/internal/util/atomicfile"
 )
 
 // A secondary's overlays are never flushed, so after a power cut only its images count. They hold
@@ -64,7 +64,7 @@ func (l *Layout) syncOverlays(ctx context.Context, q QMP) error {
 		files = append(files, l.hidden(i), l.active(i))
 	}
 	// QEMU counts a skipped flush as done (flushed_gen in bdrv_co_flush), and would not repeat it.
-	return errors.Join(errors.Join(errs...), l.Flush(ctx, q), wholefile.SyncFiles(files...))
+	return errors.Join(errors.Join(errs...), l.Flush(ctx, q), atomicfile.SyncFiles(files...))
 }
 
 // flushNode uses the human monitor, because QMP has no command for it.
@@ -145,7 +145,7 @@ func (l *Layout) commitOverlays(ctx context.Context, i int) error {
 	if _, err := l.img(ctx, []string{l.active(i), l.hidden(i), image}, "commit", "-q", "-d", "-f", QCOW2, "-b", image, l.active(i)); err != nil {
 		return err
 	}
-	return wholefile.SyncFiles(image)
+	return atomicfile.SyncFiles(image)
 }
 
 // isPending reports whether the guest still used a disk's overlays when its VM ended. If not, the
@@ -193,7 +193,7 @@ func (l *Layout) ignoreOverlays(i int) error {
 			return fmt.Errorf("keep an overlay: %w", err)
 		}
 	}
-	return wholefile.SyncDir(l.Dir)
+	return atomicfile.SyncDir(l.Dir)
 }
 
 func exists(path string) bool {

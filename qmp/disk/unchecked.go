@@ -5,7 +5,7 @@ import (
 	"os"
 	"slices"
 
-	"colod/internal/wholefile"
+	"colod/internal/util/atomicfile"
 )
 
 // NoteUnchecked notes that the guest starts from images that may have changed while no VM had them.
@@ -59,7 +59,7 @@ func (d *Disk) cloneFormer() error {
 	if err := f.Sync(); err != nil {
 		return err
 	}
-	return wholefile.Rename(f.Name(), path)
+	return atomicfile.Rename(f.Name(), path)
 }
 
 // keptName is a name that no earlier kept image has.

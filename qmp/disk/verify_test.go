@@ -6,8 +6,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"colod/internal/must"
-	"colod/internal/nbd"
+	"colod/internal/sys/nbd"
+	"colod/internal/test/must"
 )
 
 // rowsOf are the parts that a set of blocks makes.

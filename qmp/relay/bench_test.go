@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // BenchmarkState is the way of a checkpoint's state from one QEMU to the other: two unix sockets, two relays and a TCP

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/netconn"
+	"colod/internal/sys/netconn"
 	"colod/qmp/relay/differ"
 )
 

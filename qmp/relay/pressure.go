@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"colod/internal/procstat"
+	"colod/internal/sys/procstat"
 )
 
 const (

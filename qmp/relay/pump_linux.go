@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/netconn"
+	"colod/internal/sys/netconn"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/netconn"
+	"colod/internal/sys/netconn"
 )
 
 // mostUnsent is how much may wait in a TCP socket for its turn on the network: 4 ms at 1 Gbit/s. Linux would let that grow to 4 MiB.

@@ -17,9 +17,9 @@ import (
 
 	"go.uber.org/goleak"
 
-	"colod/internal/conntest"
-	"colod/internal/must"
-	"colod/internal/netconn"
+	"colod/internal/sys/netconn"
+	"colod/internal/test/conntest"
+	"colod/internal/test/must"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -9,7 +9,7 @@ import (
 	"testing/iotest"
 	"time"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 	"colod/qmp/relay/differ"
 )
 

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/conntest"
-	"colod/internal/must"
+	"colod/internal/test/conntest"
+	"colod/internal/test/must"
 )
 
 // TestCopyIsAsked: with Options.Copy nothing is spliced, and the stream is the same.

@@ -7,7 +7,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"colod/coordinator/registry"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // TestRegistryDoesNotGrow: a day of a node with a protected pair leaves a handful of revisions, and others see all the time

@@ -13,7 +13,7 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/internal/certs"
 	lab "colod/internal/lab/etcd"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // clusters are two that a list of endpoints mixes: right has the ports 2379 and 2389, wrong 3379.

@@ -32,7 +32,7 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/registry"
 	"colod/internal/certs"
-	"colod/internal/lazyre"
+	"colod/internal/util/lazyre"
 )
 
 // Config says which cluster, and how to be let in. Endpoints must be set, and TLS unless Plain is.

@@ -3,7 +3,7 @@ package etcd
 import (
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // FuzzRecord: whatever a client of etcd has written, a record is refused, or it is one that can be written again.

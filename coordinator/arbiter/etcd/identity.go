@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc"
 
 	"colod/coordinator/arbiter"
-	"colod/internal/lazyre"
+	"colod/internal/util/lazyre"
 )
 
 // identity tells a cluster from every other one, which would be another arbiter. It needs both parts: clusters that were set up

@@ -9,8 +9,8 @@ import (
 
 	"colod/coordinator/arbiter"
 	lab "colod/internal/lab/etcd"
-	"colod/internal/must"
-	"colod/internal/netnstest"
+	"colod/internal/test/must"
+	"colod/internal/test/netnstest"
 )
 
 // TestHostVanishes: three members on hosts of their own, of which one is gone without a word: no reset, no refusal.

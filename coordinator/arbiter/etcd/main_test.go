@@ -14,8 +14,8 @@ import (
 
 	"colod/coordinator/arbiter"
 	lab "colod/internal/lab/etcd"
-	"colod/internal/must"
-	"colod/internal/netnstest"
+	"colod/internal/test/must"
+	"colod/internal/test/netnstest"
 )
 
 func TestMain(m *testing.M) { netnstest.Main(m) }

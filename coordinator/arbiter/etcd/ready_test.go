@@ -23,7 +23,7 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/internal/certs"
 	lab "colod/internal/lab/etcd"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // becomes asks until the answer is as wanted: "" for none, else text in the error.

@@ -10,7 +10,7 @@ import (
 
 	"colod/coordinator/arbiter"
 	"colod/coordinator/registry"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 func TestRegistry(t *testing.T) {

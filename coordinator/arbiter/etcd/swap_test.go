@@ -17,7 +17,7 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/pair"
 	lab "colod/internal/lab/etcd"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 func TestSwap(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/internal/certs"
 	lab "colod/internal/lab/etcd"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 func TestOpenRefuses(t *testing.T) {

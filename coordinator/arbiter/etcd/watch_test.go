@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"colod/coordinator/arbiter"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // told waits until the watch has told of a generation.

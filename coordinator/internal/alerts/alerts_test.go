@@ -8,7 +8,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/metrics"
-	"colod/internal/loghist"
+	"colod/internal/util/loghist"
 )
 
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)

@@ -10,7 +10,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/metrics"
 	"colod/coordinator/pair"
-	"colod/internal/loghist"
+	"colod/internal/util/loghist"
 )
 
 // Supervised parts that have rows of their own, and the state of a failed one, as the API names them.

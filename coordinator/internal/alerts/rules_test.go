@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"colod/coordinator/config"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 var update = flag.Bool("update", false, "write deploy/prometheus/colod.rules.yml")

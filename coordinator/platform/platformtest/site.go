@@ -16,7 +16,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/platform"
 	"colod/internal/certs"
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // Site is what nodes a, b and c of a test need to meet on the loopback device: certificates, addresses and configurations with one

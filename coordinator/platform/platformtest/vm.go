@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"colod/coordinator/platform"
-	"colod/internal/procstat"
+	"colod/internal/sys/procstat"
 	"colod/qmp"
 )
 

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"colod/internal/certs"
-	"colod/internal/lazyre"
+	"colod/internal/util/lazyre"
 )
 
 // Ports of members that name none: etcd's own.

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/must"
-	"colod/internal/netnstest"
+	"colod/internal/test/must"
+	"colod/internal/test/netnstest"
 )
 
 func TestMain(m *testing.M) { netnstest.Main(m) }

@@ -18,8 +18,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/osthread"
-	"colod/internal/procstat"
+	"colod/internal/sys/osthread"
+	"colod/internal/sys/procstat"
 )
 
 const netnsDir = "/run/netns"

@@ -17,7 +17,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"colod/internal/wholefile"
+	"colod/internal/util/atomicfile"
 )
 
 // maxTaken bounds the addresses that the router takes because the guest looks for them.
@@ -171,7 +171,7 @@ func (r *router) learn(own netip.Addr) error {
 	if err != nil {
 		return err
 	}
-	return wholefile.ReplaceQuick(r.File, text)
+	return atomicfile.ReplaceQuick(r.File, text)
 }
 
 // reach makes a route to the guest if its address is of another network than this host's, from an address that it can answer to.

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"testing"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // Agent answers commands. A nil answer with a nil error is an empty object; [Silent] is none at all.

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // guest is a memory and the stream that QEMU makes of it.

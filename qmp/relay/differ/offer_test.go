@@ -10,7 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"colod/internal/must"
+	"colod/internal/test/must"
 )
 
 // sparseMemory is a secondary's memory in which all but some pages are zeros. It counts what is read.

@@ -1,0 +1,307 @@
+// Package hypervisor asks libvirt and Proxmox VE for the VMs of this host: it finds them, shuts them down and starts them, with the programs virsh and qm.
+package hypervisor
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	"colod/internal/util/atomicfile"
+)
+
+// VM is a VM that another program than colod runs.
+type VM struct {
+	Program string // that runs it: libvirt or proxmox
+	Name    string
+	id      string // by which its program knows it for certain
+}
+
+// The programs, as people name them before a colon.
+const (
+	Libvirt = "libvirt"
+	Proxmox = "proxmox"
+)
+
+func (v *VM) String() string {
+	if v.Program == Proxmox {
+		return fmt.Sprintf("VM %s (%s) of Proxmox VE", v.id, v.Name)
+	}
+	return "domain " + v.Name + " of libvirt"
+}
+
+// Word is what a person writes to mean this VM and no other.
+func (v *VM) Word() string {
+	if v.Program == Proxmox {
+		return Proxmox + ":" + v.id
+	}
+	return Libvirt + ":" + v.Name
+}
+
+// Find returns the VMs of this host that have the name, or of Proxmox VE the number. A program that is not installed has none.
+func Find(ctx context.Context, name string) ([]VM, error) {
+	var all []VM
+	program, rest, only := strings.Cut(name, ":")
+	if only && (program == Libvirt || program == Proxmox) {
+		name = rest
+	} else {
+		program = ""
+	}
+	if program != Proxmox {
+		out, err := run(ctx, "virsh", "list", "--all", "--uuid", "--name")
+		if err != nil && !errors.Is(err, exec.ErrNotFound) {
+			return nil, err
+		}
+		for line := range strings.Lines(out) {
+			id, called, _ := strings.Cut(strings.TrimSpace(line), " ")
+			if called = strings.TrimSpace(called); called == name && called != "" {
+				all = append(all, VM{Libvirt, called, id})
+			}
+		}
+	}
+	if program != Libvirt {
+		out, err := run(ctx, "qm", "list")
+		if err != nil && !errors.Is(err, exec.ErrNotFound) {
+			return nil, err
+		}
+		for line := range strings.Lines(out) {
+			if w := strings.Fields(line); len(w) > 2 && w[0] != "VMID" && (w[0] == name || w[1] == name) {
+				all = append(all, VM{Proxmox, w[1], w[0]})
+			}
+		}
+	}
+	return all, nil
+}
+
+// Description is the VM as it starts the next time: a domain of libvirt, or the configuration of Proxmox VE.
+func (v *VM) Description(ctx context.Context) (string, error) {
+	if v.Program == Proxmox {
+		return run(ctx, "qm", "config", v.id)
+	}
+	return run(ctx, "virsh", "dumpxml", "--inactive", v.id)
+}
+
+// ID is the VM's number in Proxmox VE.
+func (v *VM) ID() string { return v.id }
+
+// State is what colod needs to know of a VM before it takes it over.
+type State struct {
+	Off       bool
+	Autostart bool // with the host
+	Guarded   bool // its program asks colod before it starts the VM
+}
+
+// State asks for it. The error names what keeps the VM from being moved.
+func (v *VM) State(ctx context.Context) (State, error) {
+	if v.Program == Proxmox {
+		return v.proxmoxState(ctx)
+	}
+	out, err := run(ctx, "virsh", "dominfo", v.id)
+	if err != nil {
+		return State{}, err
+	}
+	info := fields(out)
+	s := State{Off: info["State"] == "shut off", Autostart: info["Autostart"] == "enable", Guarded: true} // by the hook in colod's package
+	switch {
+	case info["State"] == "":
+		return s, fmt.Errorf("virsh dominfo does not say the state of %s", v)
+	case info["Persistent"] == "no":
+		return s, fmt.Errorf("%s disappears when it is shut down: make it persistent first (virsh dumpxml %s >%[2]s.xml; virsh define %[2]s.xml)", v, v.Name)
+	case info["Managed save"] == "yes":
+		return s, fmt.Errorf("%s was saved, not shut down, so its disks are not complete: start it first (virsh start %s)", v, v.Name)
+	case info["State"] == "paused" || info["State"] == "pmsuspended" || info["State"] == "crashed":
+		return s, fmt.Errorf("%s is %s and cannot shut down: let it run first (virsh resume, dompmwakeup or reset)", v, info["State"])
+	}
+	return s, nil
+}
+
+func (v *VM) proxmoxState(ctx context.Context) (State, error) {
+	status, err := run(ctx, "qm", "status", v.id)
+	if err != nil {
+		return State{}, err
+	}
+	text, err := v.Description(ctx)
+	if err != nil {
+		return State{}, err
+	}
+	is, info := fields(status)["status"], fields(text)
+	s := State{Off: is == "stopped", Autostart: info["onboot"] == "1", Guarded: info["hookscript"] == hookVolume}
+	switch {
+	case is != "stopped" && is != "running":
+		return s, fmt.Errorf("%s is %q, neither running nor stopped", v, is)
+	case info["lock"] != "":
+		return s, fmt.Errorf("%s is locked (%s): wait until that has ended", v, info["lock"])
+	case v.highlyAvailable():
+		return s, fmt.Errorf("the HA manager of Proxmox VE would start %s on another host: take it out first (ha-manager remove vm:%s)", v, v.id)
+	case info["template"] == "1":
+		return s, fmt.Errorf("%s is a template: clone it first", v)
+	}
+	return s, nil
+}
+
+// highlyAvailable is whether Proxmox VE starts the VM on another host if this one is lost.
+func (v *VM) highlyAvailable() bool {
+	text, _ := os.ReadFile("/etc/pve/ha/resources.cfg") // there is none without HA
+	for line := range strings.Lines(string(text)) {
+		if kind, id, _ := strings.Cut(line, ":"); kind == "vm" && strings.TrimSpace(id) == v.id {
+			return true
+		}
+	}
+	return false
+}
+
+// SetAutostart lets the VM start with the host, or not.
+func (v *VM) SetAutostart(ctx context.Context, on bool) error {
+	args := []string{"virsh", "autostart", v.id}
+	if v.Program == Proxmox {
+		args = []string{"qm", "set", v.id, "--onboot", map[bool]string{true: "1", false: "0"}[on]}
+	} else if !on {
+		args = []string{"virsh", "autostart", "--disable", v.id}
+	}
+	_, err := run(ctx, args...)
+	return err
+}
+
+// The script that Proxmox VE runs before it starts a VM. Only a refusal of colod stops a start: where colod is not installed, the VM starts.
+const (
+	hookVolume = "local:snippets/colod"
+	hookScript = "#!/bin/sh\n# Keeps Proxmox VE from starting a VM whose guest colod runs.\ncolod hook \"$@\"\n[ $? -ne 1 ]\n"
+)
+
+// Guard makes Proxmox VE ask colod before it starts the VM, or ends that.
+func (v *VM) Guard(ctx context.Context, on bool) error {
+	if !on {
+		_, err := run(ctx, "qm", "set", v.id, "--delete", "hookscript")
+		return err
+	}
+	text, err := v.Description(ctx)
+	if err != nil {
+		return err
+	}
+	if other := fields(text)["hookscript"]; other != "" {
+		return fmt.Errorf("it has a hook already: add this line to %s: colod hook \"$@\" || [ $? -ne 1 ] || exit 1", other)
+	}
+	path, err := run(ctx, "pvesm", "path", hookVolume)
+	if err != nil {
+		return err
+	}
+	path = strings.TrimSpace(path)
+	if err := errors.Join(atomicfile.MkdirAll(filepath.Dir(path), 0o755), atomicfile.Replace(path, []byte(hookScript)),
+		os.Chmod(path, 0o755), atomicfile.SyncFiles(path)); err != nil {
+		return err
+	}
+	_, err = run(ctx, "qm", "set", v.id, "--hookscript", hookVolume)
+	return err
+}
+
+// Leftovers are what the administrator has to change in the VM's program once colod runs the guest.
+//
+// vzdump starts a stopped VM to read its disks, which the hook refuses. Letting it pass would be
+// worse: the job would save the old disks each night, and prune the good backups for them.
+func (v *VM) Leftovers() []string {
+	if v.Program != Proxmox {
+		return nil
+	}
+	return []string{BackupAdvice(v.id)}
+}
+
+// BackupAdvice says what to do about the backup jobs of a VM of Proxmox VE whose guest colod runs.
+func BackupAdvice(id string) string {
+	return "backup jobs of Proxmox VE cannot save the guest, and fail for the old VM: take VM " + id +
+		" out of them (Datacenter > Backup), also out of a job for all VMs, and use 'colod backup'"
+}
+
+// Start starts the VM.
+func (v *VM) Start(ctx context.Context) error {
+	_, err := run(ctx, v.command("start")...)
+	return err
+}
+
+// StartCommand is what a person types to start the VM.
+func (v *VM) StartCommand() string {
+	if v.Program == Proxmox {
+		return "qm start " + v.id
+	}
+	return "virsh start " + v.Name
+}
+
+func (v *VM) command(verb string, more ...string) []string {
+	program := "virsh"
+	if v.Program == Proxmox {
+		program = "qm"
+	}
+	return append([]string{program, verb, v.id}, more...)
+}
+
+// ErrStillRuns says that a guest has not reacted to the request to shut down.
+var ErrStillRuns = errors.New("the guest still runs")
+
+// Shutdown asks the guest to shut down, and waits until it has. It never ends the VM.
+func (v *VM) Shutdown(ctx context.Context, within time.Duration) error {
+	if v.Program == Proxmox { // waits itself
+		if _, err := run(ctx, v.command("shutdown", "--timeout", fmt.Sprint(int(max(within, time.Second).Seconds())))...); err != nil {
+			if s, why := v.State(context.WithoutCancel(ctx)); why == nil && s.Off {
+				return nil
+			}
+			return fmt.Errorf("%w: %w", ErrStillRuns, err)
+		}
+	} else if _, err := run(ctx, v.command("shutdown")...); err != nil {
+		return err
+	}
+	end := time.Now().Add(within)
+	for {
+		s, err := v.State(ctx)
+		if err != nil || s.Off {
+			return err
+		}
+		if time.Now().After(end) {
+			return ErrStillRuns
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(500 * time.Millisecond):
+		}
+	}
+}
+
+// fields are the lines "KEY: VALUE" of an answer.
+func fields(out string) map[string]string {
+	all := map[string]string{}
+	for line := range strings.Lines(out) {
+		if strings.HasPrefix(line, "[") { // snapshots of a VM of Proxmox VE
+			break
+		}
+		key, value, _ := strings.Cut(line, ":")
+		all[strings.TrimSpace(key)] = strings.TrimSpace(value)
+	}
+	return all
+}
+
+// run returns what a program says. Its error has the program's own words.
+func run(ctx context.Context, args ...string) (string, error) {
+	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
+	cmd.Env = append(os.Environ(), "LC_ALL=C")
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C is for colod, which then starts the VM again
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
+	cmd.WaitDelay = 5 * time.Second
+	var said bytes.Buffer
+	cmd.Stderr = &said
+	out, err := cmd.Output()
+	if ctx.Err() != nil {
+		return "", ctx.Err()
+	}
+	if text := strings.TrimSpace(said.String()); err != nil && text != "" {
+		err = errors.New(strings.ReplaceAll(text, "\n", "; "))
+	}
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", strings.Join(args[:2], " "), err)
+	}
+	return string(out), nil
+}

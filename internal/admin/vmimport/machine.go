@@ -1,0 +1,159 @@
+// Package vmimport turns disk images and libvirt domains into descriptions of pairs, and pairs into libvirt domains.
+package vmimport
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"hash/crc32"
+	"net"
+	"strings"
+	"unicode"
+
+	"golang.org/x/text/runes"
+	"golang.org/x/text/transform"
+	"golang.org/x/text/unicode/norm"
+
+	"colod/internal/util/lazyre"
+	"colod/qmp/disk"
+)
+
+// Machine is the guest that a pair is to run, as far as its description needs it.
+type Machine struct {
+	Name    string
+	Files   string // what the names of its copies begin with; "" for Name
+	UUID    string // that the guest sees; "" for none of its own
+	Type    string // of QEMU's machine: pc, q35, or one with a version
+	CPU     string // "": the best that both hosts have is to be found out
+	SMP     int
+	Memory  int64 // bytes
+	Kernel  string
+	Initrd  string
+	Append  string
+	Local   bool // the hardware clock has local time
+	Cards   []Card
+	Agent   bool // the guest has a port for its QEMU guest agent
+	Disks   []Disk
+	Bus     disk.Bus // with SCSI the guest knows its disks as sda, sdb, ..., not vda
+	CDROMs  []Disk   // only read, and copied as raw images
+	Windows bool     // the guest's system
+	UEFI    bool     // the guest boots by UEFI, not BIOS
+	NVRAM   []Disk   // its UEFI variables, if there are any: one file, which is copied as it is
+	InUse   bool     // Fill also looks at images that a running VM uses
+	Differs []string // what will differ from the source, or is not carried over
+	// Stopped asks the VM's hypervisor, and fails if the VM runs; nil if there is nobody to ask.
+	Stopped func(ctx context.Context) error
+
+	domain    string   // its name in libvirt; "" for another source
+	foreign   bool     // of another hypervisor than KVM
+	otherBoot bool     // the source does not say by which firmware the guest boots
+	onlyImage bool     // the source is a disk image, which says nothing of the guest
+	proven    disk.Bus // on which the guest has had the disk that it boots from; "" for another one
+	copies    []*copied
+	// prepare checks and unpacks what the disks are copied from; nil if there is nothing to do.
+	prepare func(ctx context.Context, dir string, progress Progress) error
+}
+
+// Progress is told the share that is done of a disk's step. The disk's size is that of what the step reads or writes: its holes are not copied.
+type Progress = func(d Disk, share float64)
+
+// Card is one network card of the guest.
+type Card struct {
+	MAC      net.HardwareAddr
+	Model    string // as config.Network.Model has it; "" for the usual one
+	other    bool   // the source has another model than virtio
+	PCI      string // place, as config.Network.PCI has it
+	MTU      int
+	VLAN     string // as config.Network.VLAN has it; "" for none
+	Isolated bool   // from other isolated ports of the bridge
+	Bridge   string // "" if the source names none
+}
+
+// Disk is one disk of the guest.
+type Disk struct {
+	Source string // image that is copied
+	Format string // of the source; "" if it is to be found out
+	Target string // such as vda; for messages
+	Path   string // of the copy
+	Size   int64  // bytes
+	Was    string // name in the guest, if Target is another one
+	Only   int64  // the copy has only this number of bytes; 0 for all
+	Wake   string // command that makes the source appear if it is not there
+	Doing  string // what CopyDisks does with it at the moment
+	Named  bool   // a person has named the source, not the description of a VM
+	// fileSize is the length of its file that the description of an appliance declares; 0 for none.
+	fileSize int64
+	files    []string // as those of Image
+	part     *part    // as that of Image
+}
+
+// Title names the disk's image for people.
+func (d Disk) Title() string {
+	if d.part == nil || d.part.name == "" {
+		return d.Source
+	}
+	return d.part.name + " of " + d.Source
+}
+
+func (d Disk) image() *Image {
+	return &Image{Path: d.Source, Format: d.Format, Size: d.Size, files: d.files, part: d.part}
+}
+
+// errManyDisks ends the reading of a description early: each disk costs a look at all the others.
+var errManyDisks = fmt.Errorf("it has more than %d disks, which is the most that a pair can have", disk.MaxDisks)
+
+func (m *Machine) differs(format string, args ...any) {
+	m.Differs = append(m.Differs, fmt.Sprintf(format, args...))
+}
+
+// ForImage is the machine for a disk image that is all there is of a guest.
+func ForImage(name, path, format string) *Machine {
+	m := &Machine{
+		Type: "pc", SMP: 1, Memory: 1 << 30, otherBoot: true, onlyImage: true, Cards: []Card{{MAC: newMAC(), PCI: "03.0", other: true}},
+		Disks: []Disk{{Source: path, Format: format, Target: "vda", Named: true}},
+	}
+	m.call(name)
+	m.differs("the guest gets 1 processor and 1 GiB of memory: change vm.smp and vm.memory to what it needs")
+	m.differs("the network card has a new MAC address, and is ens3 in most Linux guests: check the guest's network configuration")
+	return m
+}
+
+var notInNames = lazyre.New(`[^A-Za-z0-9._-]+`)
+
+// nameOf makes a pair's name of any text: letters, digits, dot, dash and underscore, at most 48. If it has to leave out letters, a number that belongs to the text keeps the
+// names of several VMs apart.
+func nameOf(s string) string {
+	plain, _, err := transform.String(transform.Chain(norm.NFD, runes.Remove(runes.In(unicode.Mn)), norm.NFC), s) // Büro: Buro
+	if err != nil {
+		plain = s
+	}
+	name := strings.Trim(notInNames().ReplaceAllString(plain, "-"), "-.")
+	lost := strings.ContainsFunc(plain, func(r rune) bool { return r > unicode.MaxASCII && (unicode.IsLetter(r) || unicode.IsNumber(r)) })
+	if !lost && name != "" && len(name) <= 48 {
+		return name
+	}
+	if len(name) > 39 {
+		name = strings.TrimRight(name[:39], "-.")
+	}
+	if name == "" {
+		name = "guest"
+	}
+	return fmt.Sprintf("%s-%08x", name, crc32.ChecksumIEEE([]byte(s)))
+}
+
+// call gives the machine the name of its source, as far as a pair can have it.
+func (m *Machine) call(name string) {
+	if m.Name = nameOf(name); m.Name != name {
+		m.differs("the pair is called %s, because its name may have only letters from a to z, digits, dots, dashes and underscores (it was %q): --name chooses another", m.Name, name)
+	}
+}
+
+// BootBy says how the guest boots, whatever its disk looks like.
+func (m *Machine) BootBy(uefi bool) { m.UEFI, m.otherBoot = uefi, false }
+
+// newMAC is a random address with QEMU's prefix.
+func newMAC() net.HardwareAddr {
+	a := net.HardwareAddr{0x52, 0x54, 0, 0, 0, 0}
+	_, _ = rand.Read(a[3:]) // never fails (crypto/rand)
+	return a
+}

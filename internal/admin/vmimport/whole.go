@@ -1,0 +1,142 @@
+package vmimport
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"os/exec"
+
+	"colod/internal/util/lazyre"
+)
+
+// whole refuses an image that was cut off, as when the connection ended over which it was copied. qemu-img reads zeros in place of what is
+// missing, and reports nothing.
+func (i *Image) whole(ctx context.Context) error {
+	if i.part != nil && i.part.blank {
+		return nil
+	}
+	for n := range i.chain {
+		one := *i
+		if n > 0 {
+			one = Image{Path: i.chain[n].Path, Format: i.chain[n].Format, files: i.files}
+		}
+		if err := one.longEnough(&i.chain[n]); err != nil {
+			return err
+		}
+		if one.Format != "qcow2" && one.Format != "vmdk" {
+			continue // qemu-img opens no VHD and no VHDX that was cut off
+		}
+		if err := one.check(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// behindEnd is how qemu-img says that an image refers to what its file does not have.
+var behindEnd = lazyre.New(`exceeding the end of the file|points after EOF`)
+
+// check has qemu-img follow all references within the image. Other damage is not refused: wrong counts, as a VM leaves them that was
+// killed, do not matter to who only reads, and neither can an image be checked that a VM uses.
+func (i *Image) check(ctx context.Context) error {
+	options, name := i.named()
+	cmd, err := command(ctx, i.reading(), append(append([]string{"check"}, options...), name)...)
+	if err != nil {
+		return err
+	}
+	cmd.ExtraFiles = append(cmd.ExtraFiles, nil, i.unpacked())
+	_, err = cmd.Output() // it keeps the first and the last of what may be millions of complaints
+	if exit := new(exec.ExitError); errors.As(err, &exit) && behindEnd().Match(exit.Stderr) {
+		return fmt.Errorf("image %s has not come whole: it refers to data behind the end of its file; copy it again", i.Path)
+	}
+	return ctx.Err()
+}
+
+// longEnough compares the length of the image's files with what its header or its partition table says.
+func (i *Image) longEnough(info *imageInfo) error {
+	for _, e := range info.Specific.Data.Extents {
+		if e.Format != "FLAT" && e.Format != "VMFS" {
+			continue
+		}
+		if err := (&Image{Path: e.Path}).reaches(uint64(e.Size), "the VM's disk has"); err != nil {
+			return err
+		}
+	}
+	if i.Format != "raw" && i.Format != "vdi" {
+		return nil
+	}
+	r, done, err := i.content()
+	if err != nil {
+		return nil // it is on another host
+	}
+	defer done()
+	head := make([]byte, bootSectors*512)
+	n, _ := r.ReadAt(head, 0) // a small disk has fewer
+	if i.Format == "raw" {
+		end := endOfPartitions(head[:n])
+		if err := i.reaches(end, "its partitions need"); err != nil {
+			return fmt.Errorf(enlargeIt, err, end)
+		}
+		return nil
+	}
+	number := func(at int) uint64 { return uint64(binary.LittleEndian.Uint32(head[at:])) }
+	const firstBlock, blockSize, extraSize, blocks = 0x158, 0x178, 0x17c, 0x184
+	return i.reaches(number(firstBlock)+number(blocks)*(number(blockSize)+number(extraSize)), "its header says")
+}
+
+const enlargeIt = "%w. If nothing is missing, as in images that leave out their end, enlarge it: truncate -s %d"
+
+// wholeCD refuses the image of a CD or DVD that was cut off.
+func (i *Image) wholeCD() error {
+	r, done, err := i.content()
+	if err != nil {
+		return err
+	}
+	defer done()
+	end := endOfCD(r)
+	if err := i.reaches(end, "its file system needs"); err != nil {
+		return fmt.Errorf(enlargeIt, err, end)
+	}
+	return nil
+}
+
+// endOfCD is where the file systems of a CD or DVD end: ISO 9660 (ECMA-119, 8.4: its volume descriptor is sector 16) and UDF (ECMA-167, part 3: sector
+// 256 says where the descriptors are). Many have both, and one of them may only say that the other is needed.
+func endOfCD(r io.ReaderAt) (end uint64) {
+	const sector = 2048
+	b := make([]byte, sector)
+	read := func(n uint32) bool {
+		_, err := r.ReadAt(b, int64(n)*sector)
+		return err == nil
+	}
+	long := func(at int) uint32 { return binary.LittleEndian.Uint32(b[at:]) }
+	if read(16) && string(b[:6]) == "\x01CD001" {
+		end = uint64(long(80)) * uint64(binary.LittleEndian.Uint16(b[128:]))
+	}
+	const anchor, partition = 2, 5 // tags
+	if !read(256) || long(0)&0xffff != anchor {
+		return end
+	}
+	first, most := long(20), min(long(16)/sector, 64)
+	for n := range most {
+		if read(first+n) && long(0)&0xffff == partition {
+			end = max(end, (uint64(long(188))+uint64(long(192)))*sector)
+		}
+	}
+	return end
+}
+
+// reaches refuses a file with fewer bytes than it has to have.
+func (i *Image) reaches(size uint64, why string) error {
+	r, done, err := i.content()
+	if err != nil {
+		return nil // it is on another host
+	}
+	defer done()
+	if uint64(r.Size()) >= size {
+		return nil
+	}
+	return fmt.Errorf("image %s has not come whole: it has %d bytes, and %s %d; copy it again", i.Path, r.Size(), why, size)
+}

@@ -1,0 +1,64 @@
+package report
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"colod/internal/test/must"
+)
+
+// TestReadOnlyWhatIsWanted: who asks for the newest reports, as the web page does all the time, or for one, does not pay for all others.
+// Records of another version show what was decoded.
+func TestReadOnlyWhatIsWanted(t *testing.T) {
+	dir := t.TempDir()
+	fill(t, dir, Limits{MaxSize: 256 << 10}, 100)
+	names := segmentNames(t, dir)
+	if len(names) < 3 {
+		t.Fatalf("%d files", len(names))
+	}
+	foreign := appendRecord(nil, []byte(`{"version":99}`))
+	for _, name := range []string{names[0], names[len(names)-1]} {
+		path := filepath.Join(dir, name)
+		b, err := os.ReadFile(path)
+		must.OK(t, err)
+		b = append(append([]byte(segmentMagic), foreign...), b[len(segmentMagic):]...)
+		if name == names[0] {
+			b = append(b, foreign...)
+		}
+		must.OK(t, os.WriteFile(path, b, 0o600))
+	}
+	for _, x := range []struct {
+		f                     Filter
+		found, first, skipped int
+	}{
+		{Filter{}, 100, 1, 3},
+		{Filter{Last: 3}, 3, 98, 0},
+		{Filter{Last: 100}, 100, 1, 2}, // what is in front of the oldest wanted one is not decoded
+		{Filter{Last: 1000}, 100, 1, 3},
+		{Filter{Number: 2}, 1, 2, 1},
+		{Filter{Last: 2, Until: day.Add(50 * 1e9)}, 2, 49, 1},
+	} {
+		var got []*Report
+		skipped, err := Read(dir, x.f, func(r *Report) error { got = append(got, r); return nil })
+		if err != nil || len(got) != x.found || got[0].Number != uint64(x.first) || skipped != x.skipped {
+			t.Errorf("%+v: %d reports, %d skipped, %v", x.f, len(got), skipped, err)
+		}
+	}
+}
+
+// TestOpenDecodesLittle: a colod that starts opens the reports of all its pairs, and does not decode them all for that.
+func TestOpenDecodesLittle(t *testing.T) {
+	dir := t.TempDir()
+	fill(t, dir, Limits{}, 2000)
+	allocations := testing.AllocsPerRun(1, func() {
+		s, err := Open(dir, Limits{})
+		if err != nil || s.next != 2001 {
+			t.Fatal(err, s)
+		}
+		must.OK(t, s.Close())
+	})
+	if allocations > 3*2000 { // decoding one takes 25
+		t.Errorf("%v allocations for 2000 reports", allocations)
+	}
+}

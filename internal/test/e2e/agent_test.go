@@ -1,0 +1,66 @@
+package e2e
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"colod/internal/lab"
+	"colod/internal/workload/image"
+)
+
+// TestAgentAfterReboot: a guest crashes while it is protected, and is rebooted. The kernel finds the device of the guest agent's port
+// seconds before its driver is loaded, as on any ordinary system. A checkpoint in between meets a secondary that has used the port before
+// the reboot. The agent answers after the takeover all the same.
+func TestAgentAfterReboot(t *testing.T) {
+	beside(t)
+	l := up(t, "agent", lab.Options{Agent: true, LateAgent: true, Crashes: true})
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	defer cancel()
+	told := func() (*lab.Status, bool) {
+		st, err := l.Status(ctx)
+		return st, err == nil && st.Clock != nil && st.Clock.LagMS != nil
+	}
+	// answers has the guest load the port's driver, and waits until the agent has told the guest's clock.
+	answers := func(when string) *lab.Status {
+		t.Helper()
+		if out, err := l.Command(ctx, lab.Client, "curl", "-sSf", "-d", "", "http://"+image.GuestIPv4+"/agent").CombinedOutput(); err != nil {
+			t.Fatalf("%s the guest does not load the driver: %v: %s\n%s", when, err, out, l.Logs(40))
+		}
+		for start := time.Now(); ; time.Sleep(200 * time.Millisecond) {
+			st, ok := told()
+			if ok {
+				t.Logf("%s the agent on node %s answers after %.1f s; the guest's clock is %.0f ms behind", when, st.Speaker, time.Since(start).Seconds(), *st.Clock.LagMS)
+				return st
+			}
+			if ctx.Err() != nil {
+				t.Fatalf("%s the agent does not answer: %+v\n%s", when, st, l.Logs(40))
+			}
+		}
+	}
+	checkpoint := func() {
+		t.Helper()
+		if err := l.Checkpoint(ctx); err != nil {
+			t.Fatal(err)
+		}
+	}
+	st := answers("at first")
+	checkpoint()
+	id := ""
+	if long {
+		id = crash(ctx, t, l, "hang", hangs, id)
+	}
+	crash(ctx, t, l, "panic", panics, id)
+	checkpoint()
+	if _, ok := told(); ok {
+		t.Fatal("the port's driver is loaded before the takeover: this shows nothing")
+	}
+	said, err := l.Fault(ctx, lab.KillNode, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Log(said)
+	if now := answers("after the takeover"); now.Speaker == st.Speaker {
+		t.Errorf("node %s still has the primary", st.Speaker)
+	}
+}

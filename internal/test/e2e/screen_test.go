@@ -1,0 +1,50 @@
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"colod/internal/lab"
+	"colod/internal/test/browser"
+)
+
+// screens: Chromium shows the guest's screen in the pages of both nodes, and what is typed there reaches the guest, before and after a
+// takeover.
+func screens(t *testing.T, l *lab.Lab) {
+	before := status(t, l)
+	guest := func(command string) (string, error) { return strings.TrimSpace(inGuest(t, l, command)), nil }
+	var pages []string
+	for _, node := range l.Nodes() {
+		pages = append(pages, tunnel(t, l, node)+"screen.html?pair="+before.Pair)
+	}
+	err := browser.Run(t.Context(), browser.Script{
+		Name: "screen.mjs", Env: []string{"COLOD_PAGES=" + strings.Join(pages, " ")}, Log: func(s string) { t.Log(s) },
+		Answers: browser.Answers{
+			"paint": func(colour string) (string, error) {
+				code := map[string]int{"green": 42, "blue": 44}[colour]
+				return guest(fmt.Sprintf(`printf '\033[%dm\033[2J' > /dev/tty1`, code))
+			},
+			"listen": func(string) (string, error) {
+				// It is open before a key comes. A subshell opens it, or it would be the session's terminal, which hangs up at its end.
+				return guest("rm -f /tmp/typed; (exec 3< /dev/tty1; (head -n 1 <&3 > /tmp/line; mv /tmp/line /tmp/typed) > /dev/null 2>&1 &); true")
+			},
+			"typed": func(string) (string, error) {
+				return guest("for i in $(seq 100); do [ -e /tmp/typed ] && break; sleep 0.1; done; cat /tmp/typed || true")
+			},
+			"kill": func(string) (string, error) {
+				if _, err := l.Fault(t.Context(), lab.KillVM, before.Speaker); err != nil {
+					return "", err
+				}
+				awaitSpeaker(t, l, before)
+				return "", l.AwaitState(t.Context(), "protected")
+			},
+		},
+	})
+	if err != nil {
+		t.Error(err)
+	}
+	if now := status(t, l); now.Speaker == before.Speaker {
+		t.Errorf("%s is the primary again", now.Speaker)
+	}
+}
