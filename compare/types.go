@@ -261,6 +261,9 @@ type Divergence struct {
 	Waited                     int64
 	// Rule is the tolerance that hid a difference in this flow since the last checkpoint, "" when none did.
 	Rule string
+	// Overtaken says, with ReasonSilenceSecondary, that the secondary is not slow: it has gone on in
+	// other flows and left this output out. The copies serve their clients in different orders.
+	Overtaken bool
 }
 
 // Out is what an Engine wants done since the last Reset of it. Messages go to the peer in order; a release
