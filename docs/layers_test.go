@@ -47,7 +47,7 @@ func TestFolders(t *testing.T) {
 
 // layers are packages that only few may import, and who may.
 var layers = map[string][]string{
-	"coordinator":        {"cmd/colod", "internal/cli"},
+	"coordinator":        {"internal/cli"},
 	"coordinator/driver": {"coordinator", "coordinator/server"},
 	"coordinator/server": {"coordinator"},
 

@@ -1,0 +1,147 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"colod/coordinator/api"
+	"colod/internal/util/termsafe"
+)
+
+func (c *cli) adoptCommand() *cobra.Command {
+	var req api.AdoptRequest
+	var timeout time.Duration
+	cmd := &cobra.Command{
+		Use:   "adopt [PAIR]",
+		Short: "Protect a VM that another program started, such as libvirt",
+		Long: `Adopt protects a VM that already runs on this node, without restarting its guest. First colod
+compares the VM with the machine that the pair's configuration describes. If something does not
+fit, colod names it with the correction, and changes nothing.
+
+A VM that virt-install or virt-manager made does not fit. Shut it down once, and use colod import.
+
+The monitor is a QMP socket on which QEMU itself listens, and that no other program uses. libvirt
+uses its own, so give the domain a second one (docs/existing-vms.md). Without --monitor, adopt takes
+back the VM that colod vm release has released on this node.
+
+The pair's guest must not run yet: shut it down, or set vm.adopt.`,
+		Example: `  colod adopt guest1 --monitor /run/guest1.qmp --check
+  colod adopt guest1 --monitor /run/guest1.qmp
+  colod adopt guest1 --arguments`,
+		Args: rangeArgs(0, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
+			defer cancel()
+			name, err := c.onePair(ctx, args)
+			if err != nil {
+				return err
+			}
+			for _, p := range []*string{&req.Monitor, &req.OOB, &req.Log} {
+				if *p != "" {
+					if *p, err = filepath.Abs(*p); err != nil {
+						return err
+					}
+				}
+			}
+			a, err := c.client().Adopt(ctx, name, req)
+			if err != nil {
+				return unfinished(err, "adopt "+name, timeout)
+			}
+			return c.showAdoption(a, req)
+		},
+	}
+	c.socketFlag(cmd)
+	f := cmd.Flags()
+	f.StringVar(&req.Monitor, "monitor", "", "QMP socket of the VM")
+	f.StringVar(&req.OOB, "emergency-monitor", "", "a second QMP socket, for when the first one hangs")
+	f.StringVar(&req.Log, "log", "", "file with QEMU's messages")
+	f.BoolVar(&req.Check, "check", false, "only check whether it fits")
+	f.BoolVar(&req.Arguments, "arguments", false, "print QEMU's arguments for a VM that fits, and do nothing else")
+	f.DurationVar(&timeout, "timeout", 3*time.Minute, "how long to wait for the outcome")
+	return cmd
+}
+
+func (c *cli) showAdoption(a *api.AdoptAnswer, req api.AdoptRequest) error {
+	misfit := &silentError{exitFailed}
+	if c.json {
+		c.printJSON(a)
+		if !a.Fits && !req.Arguments {
+			return misfit
+		}
+		return nil
+	}
+	if req.Arguments {
+		for _, w := range a.Arguments {
+			fmt.Fprintln(c.out, shellWord(w))
+		}
+		return nil
+	}
+	fmt.Fprintf(c.out, "process %d, QEMU %s, tap %s\n", a.PID, termsafe.Line(a.QEMU), safe(strings.Join(append([]string{a.Tap}, a.MoreTaps...), ", ")))
+	for _, w := range a.Warnings {
+		fmt.Fprintf(c.out, "warning: %s\n", termsafe.Line(w))
+	}
+	if !a.Fits {
+		for _, m := range a.Misfits {
+			fmt.Fprintf(c.out, "does not fit: %s\n    found: %s\n    to do: %s\n", termsafe.Line(m.What), termsafe.Line(m.Read), termsafe.Line(m.Cure))
+		}
+		fmt.Fprintf(c.err, "colod: adopt %s: the VM does not fit in %d points; nothing was changed. A VM that can be shut down once is moved with colod import\n", a.Pair, len(a.Misfits))
+		return misfit
+	}
+	if !a.Adopted {
+		fmt.Fprintln(c.out, "it fits")
+		return nil
+	}
+	if a.Status == nil {
+		return errors.New("the daemon does not report the pair's state")
+	}
+	return c.showOutcome(a.Status)
+}
+
+// shellWord quotes a word for a shell if it needs that.
+func shellWord(w string) string {
+	if w != "" && !strings.ContainsAny(w, " \t\n\"'`$&|;<>()*?[]{}\\#~!") {
+		return w
+	}
+	return "'" + strings.ReplaceAll(w, "'", `'\''`) + "'"
+}
+
+func (c *cli) releaseCommand() *cobra.Command {
+	var req api.ReleaseRequest
+	var timeout time.Duration
+	cmd := &cobra.Command{
+		Use:     "release [PAIR]",
+		Aliases: []string{"unprotect"},
+		Short:   "Stop protecting a guest, which keeps running",
+		Long: `Release gives up the secondary, and leaves the primary's VM running without colod. Its tap becomes
+a port of the bridge, and connections continue. Run it on the primary's node. The pair is stopped
+afterwards: no node starts the guest automatically, and colod adopt takes the VM back.
+
+colod must rewrite some connections that survived a takeover. While there are any, release is
+refused. --force ends them.`,
+		Example: "  colod vm release guest1\n  colod vm release guest1 --force --json",
+		Args:    rangeArgs(0, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
+			defer cancel()
+			name, err := c.onePair(ctx, args)
+			if err != nil {
+				return err
+			}
+			st, err := c.client().Release(ctx, name, req)
+			if err != nil {
+				return unfinished(err, "release "+name, timeout)
+			}
+			return c.showOutcome(st)
+		},
+	}
+	c.socketFlag(cmd)
+	cmd.Flags().BoolVar(&req.Force, "force", false, "release it although some connections end")
+	cmd.Flags().DurationVar(&timeout, "timeout", 3*time.Minute, "how long to wait for the outcome")
+	return cmd
+}

@@ -1,0 +1,153 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/signal"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"colod/coordinator/api"
+	"colod/coordinator/config"
+	"colod/internal/admin/backup"
+	"colod/internal/util/termsafe"
+)
+
+func (c *cli) backupCommand() *cobra.Command {
+	var o backup.Options
+	var rate string
+	var all bool
+	cmd := &cobra.Command{
+		Use:   "backup PAIR FILE",
+		Short: "Copy a guest into a file while it runs",
+		Long: `Backup writes what the guest's disks hold at one moment into qcow2 images, with its description, its UEFI variables
+and checksums. colod restore brings it back. The guest keeps running and stays protected.
+If the guest has an agent, its file systems are frozen for that moment. Without one, the backup is like a disk after a power failure.
+
+FILE is written on the host where the command runs, with your rights. Any node of the pair will do. If the guest has several disks, FILE is a
+directory, and the images are PAIR-disk0.qcow2, PAIR-disk1.qcow2 and so on.
+
+With --base, the images hold only what differs from an earlier backup, and name it as their backing file. Name the file of the earlier
+backup, or its directory if the guest has several disks.
+
+Each image is compared with the disk before it gets its name. If the backup fails or is interrupted, nothing is left under that name.
+
+With --keep, FILE is a directory that exists. Each backup goes into FILE/PAIR/TIME, and the oldest ones are deleted when it is complete.
+If it fails, colod sends a message. --all does this for each guest of the node: colod-backup@.timer runs it every night.`,
+		Example: `  colod backup web1 /backup/web1.qcow2
+  colod backup web1 /backup/web1.qcow2 --replace --rate 50M
+  colod backup web1 /backup/tuesday.qcow2 --base /backup/monday.qcow2
+  colod backup web1 /backup/web1/ --json
+  colod backup --all /backup --keep 7`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if all {
+				return rangeArgs(1, 1)(cmd, args)
+			}
+			return rangeArgs(2, 2)(cmd, args)
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if rate != "" {
+				n, err := config.ParseSize(rate)
+				if err != nil || n <= 0 {
+					return usageError(fmt.Errorf("--rate %q is no number of bytes per second, such as 50M", rate))
+				}
+				o.Rate = int64(n)
+			}
+			switch series := all || cmd.Flags().Changed("keep"); {
+			case series && o.Keep < 1:
+				return usageError(errors.New("--keep needs the number of backups to keep, 1 or more"))
+			case series && (o.Base != "" || o.Replace):
+				return usageError(errors.New("backups with --keep are whole ones with new names: leave out --base and --replace"))
+			}
+			ctx, stop := untilHangup(cmd.Context())
+			defer stop()
+			if o.To = args[len(args)-1]; all {
+				return c.backupAll(ctx, o)
+			}
+			o.Pair = args[0]
+			return c.backup(ctx, o)
+		},
+	}
+	c.socketFlag(cmd)
+	f := cmd.Flags()
+	f.StringVar(&o.Base, "base", "", "write only what differs from this earlier backup, which the new one then needs")
+	f.BoolVar(&o.Replace, "replace", false, "replace a backup of that name, once the new one is complete")
+	f.IntVar(&o.Keep, "keep", 0, "add the backup to a series in the directory FILE, and keep this many")
+	f.BoolVar(&all, "all", false, "back up each guest of this node, in place of PAIR; needs --keep")
+	f.BoolVar(&o.Compress, "compress", false, "write compressed images: smaller, and slower to write")
+	f.StringVar(&rate, "rate", "", "read no faster than this, in bytes per second, such as 50M")
+	f.BoolVar(&o.NoCheck, "no-check", false, "do not compare the images with the guest's disks")
+	f.BoolVar(&o.NoFreeze, "no-freeze", false, "do not freeze the guest's file systems")
+	return cmd
+}
+
+// untilHangup is ctx for what must clear up after an interruption: the end of the terminal is one too, except under nohup.
+func untilHangup(ctx context.Context) (context.Context, context.CancelFunc) {
+	if signal.Ignored(syscall.SIGHUP) {
+		return context.WithCancel(ctx)
+	}
+	return signal.NotifyContext(ctx, syscall.SIGHUP)
+}
+
+func (c *cli) backup(ctx context.Context, o backup.Options) error {
+	if _, err := c.fetchStatus(ctx, nil); err != nil && ctx.Err() == nil {
+		return err
+	}
+	res, err := c.takeBackup(ctx, o)
+	if o.Keep > 0 {
+		c.reportBackup(ctx, o, res, err)
+	}
+	switch {
+	case err != nil:
+		return err
+	case c.json:
+		c.printJSON(res)
+	default:
+		c.showBackup(res)
+	}
+	return nil
+}
+
+func (c *cli) takeBackup(ctx context.Context, o backup.Options) (*backup.Result, error) {
+	bar := newProgress(c.err)
+	if !c.json {
+		o.Progress = func(path string, p api.BackupProgress) {
+			bar.show(p.Phase+" "+path, float64(p.Done)/float64(max(p.Total, 1)), p.Total)
+		}
+	}
+	res, err := backup.Take(ctx, c.client(), o)
+	bar.end()
+	switch {
+	case errors.Is(err, context.Canceled):
+		return nil, fmt.Errorf("backup %s: interrupted; nothing is left of it", o.Pair)
+	case err != nil:
+		return nil, reached(fmt.Errorf("backup %s: %w", o.Pair, err))
+	}
+	return res, nil
+}
+
+func (c *cli) showBackup(res *backup.Result) {
+	how := "file systems frozen by the guest's agent"
+	if !res.Frozen {
+		how = "not frozen: " + res.Note
+	}
+	for _, f := range res.Files {
+		based := ""
+		if f.Base != "" {
+			based = ", based on " + termsafe.Line(f.Base)
+		}
+		fmt.Fprintf(c.out, "%s: disk %d as of %s, %s%s\n", termsafe.Line(f.Path), f.Disk, res.Time.Local().Format("2006-01-02 15:04:05"), size(uint64(f.Bytes)), based)
+	}
+	for _, dir := range res.Deleted {
+		fmt.Fprintf(c.out, "%s: deleted\n", termsafe.Line(dir))
+	}
+	fmt.Fprintf(c.err, "%s\n", termsafe.Foreign(how))
+	if !res.Described {
+		fmt.Fprintf(c.err, "the backup has only the disks, because colod on node %s is older: upgrade or restart it\n", safe(res.Node))
+	}
+	for _, w := range res.Warnings {
+		fmt.Fprintln(c.err, termsafe.Line(w))
+	}
+}

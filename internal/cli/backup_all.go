@@ -1,0 +1,116 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/coordinator/pair"
+	"colod/internal/admin/backup"
+	"colod/internal/util/termsafe"
+)
+
+// How long, and how often, a regular backup is tried again after a refusal that passes by itself.
+const (
+	backupPatience = 4 * time.Hour
+	backupRetry    = 30 * time.Second
+)
+
+// passingRefusals are those of a guest that is being copied, backed up or moved, or whose hosts have
+// just been started.
+var passingRefusals = []string{
+	"a backup can begin when", "is under way", "start the backup again", "has no primary yet", "does not run on node", "the primary of ",
+}
+
+// guestBackup is what colod backup --all has done with one guest.
+type guestBackup struct {
+	Pair    string         `json:"pair"`
+	Result  *backup.Result `json:"result,omitempty"`
+	Skipped string         `json:"skipped,omitempty"` // why
+	Error   string         `json:"error,omitempty"`
+}
+
+// backupAll backs up each guest of this node. One that fails does not keep the others from theirs.
+func (c *cli) backupAll(ctx context.Context, o backup.Options) error {
+	st, err := c.fetchStatus(ctx, nil)
+	if err != nil {
+		return err
+	}
+	all, failed := []guestBackup{}, 0
+	for pending, end := st.Pairs, time.Now().Add(backupPatience); len(pending) > 0; {
+		var again []api.PairStatus
+		for _, p := range pending {
+			o.Pair = p.Pair
+			if now, err := c.fetchStatus(ctx, []string{p.Pair}); err == nil { // hours may have passed
+				p = now.Pairs[0]
+			}
+			done := guestBackup{Pair: p.Pair}
+			if p.State == pair.Stopped.String() && p.Speaker == "" {
+				done.Skipped = "it is shut down"
+			} else if done.Result, err = c.takeBackup(ctx, o); errorSays(err, "the guest has no disks") {
+				done.Skipped = "it has no disks"
+			} else if time.Now().Before(end) && errorSays(err, passingRefusals...) {
+				fmt.Fprintf(c.err, "%s; colod tries again\n", termsafe.Line(err.Error()))
+				again = append(again, p)
+				continue
+			} else if c.reportBackup(ctx, o, done.Result, err); err != nil {
+				done.Error = err.Error()
+				failed++
+			}
+			c.showGuestBackup(done)
+			all = append(all, done)
+		}
+		if pending = again; len(again) > 0 {
+			select {
+			case <-ctx.Done(): // the next round fails at once, and reports that
+			case <-time.After(backupRetry):
+			}
+		}
+	}
+	if c.json {
+		c.printJSON(all)
+	}
+	if failed > 0 {
+		return &silentError{exitFailed}
+	}
+	return nil
+}
+
+// errorSays looks at the text, which is all that the API gives of a refusal.
+func errorSays(err error, texts ...string) bool {
+	for _, text := range texts {
+		if err != nil && strings.Contains(err.Error(), text) {
+			return true
+		}
+	}
+	return false
+}
+
+func (c *cli) showGuestBackup(g guestBackup) {
+	switch {
+	case c.json:
+	case g.Error != "":
+		fmt.Fprintf(c.err, "colod: %s\n", termsafe.Text(g.Error))
+	case g.Skipped != "":
+		fmt.Fprintf(c.out, "%s: skipped, because %s\n", safe(g.Pair), g.Skipped)
+	default:
+		c.showBackup(g.Result)
+	}
+}
+
+// reportBackup tells this node how a regular backup has ended, also one that was interrupted.
+func (c *cli) reportBackup(ctx context.Context, o backup.Options, res *backup.Result, failure error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
+	defer cancel()
+	outcome := api.BackupOutcome{Time: time.Now(), Path: o.To}
+	if failure != nil {
+		outcome.Error = termsafe.Cut(failure.Error(), 2000)
+	} else {
+		outcome.Path = res.Files[0].Path
+	}
+	if err := c.client().ReportBackup(ctx, o.Pair, outcome); err != nil && failure != nil {
+		fmt.Fprintf(c.err, "no message is sent about this failure: %s\n", termsafe.Line(err.Error()))
+	}
+}

@@ -1,0 +1,98 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"colod/coordinator/config"
+	"colod/internal/admin/doctor"
+	"colod/internal/admin/vmimport"
+	"colod/qmp"
+)
+
+// defaultConfig is where the daemon looks for its configuration.
+const defaultConfig = "/etc/colod/colod.yaml"
+
+func (c *cli) configCommand() *cobra.Command {
+	check := &cobra.Command{
+		Use:   "check [FILE]",
+		Short: "Check a configuration file and name everything that is wrong with it",
+		Example: `  colod config check /etc/colod/colod.yaml
+  colod config check colod.yaml --json`,
+		Args: rangeArgs(0, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			path := defaultConfig
+			if len(args) == 1 {
+				path = args[0]
+			}
+			host := thisHost(cmd.Context())
+			if path == "/dev/stdin" { // the playbooks check a file like this before they copy anything
+				host.CDROM = func(string) (what, cure string) { return "", "" }
+			}
+			cfg, err := config.Check(path, host)
+			if err != nil {
+				return usageError(err)
+			}
+			warnings := cfg.Restrictions()
+			if what, cure := doctor.Authority(cfg); what != "" {
+				warnings = slices.Insert(warnings, 0, config.Problem{File: path, Key: "arbiter.etcd.ca", What: what, Cure: cure})
+			}
+			if c.json {
+				out := map[string]any{"file": path, "ok": true, "node": cfg.Node, "pairs": len(cfg.Pairs)}
+				if len(warnings) > 0 {
+					out["warnings"] = warnings
+				}
+				c.printJSON(out)
+				return nil
+			}
+			for _, w := range warnings {
+				fmt.Fprintf(c.err, "warning: %s: %s; %s\n", w.Key, w.What, w.Cure)
+			}
+			fmt.Fprintf(c.out, "%s: correct (node %s, %d pair(s))\n", path, cfg.Node, len(cfg.Pairs))
+			return nil
+		},
+	}
+	example := &cobra.Command{
+		Use:     "example",
+		Short:   "Print a complete configuration file with every key explained",
+		Example: `  colod config example > /etc/colod/colod.yaml`,
+		Args:    noArgs,
+		RunE: func(*cobra.Command, []string) error {
+			_, err := fmt.Fprint(c.out, config.Example())
+			return err
+		},
+	}
+	schema := &cobra.Command{
+		Use:     "schema",
+		Short:   "Print the JSON Schema of the configuration file, for editors",
+		Example: `  colod config schema > colod.schema.json`,
+		Args:    noArgs,
+		RunE: func(*cobra.Command, []string) error {
+			_, err := c.out.Write(config.Schema())
+			return err
+		},
+	}
+	return group(&cobra.Command{Use: "config", Short: "Check or change a configuration file, or print an example"}, check, example, schema, c.configAddCommand(), c.configRemoveCommand())
+}
+
+// thisHost says what is wrong with this host for a configuration.
+func thisHost(ctx context.Context) *config.Host {
+	return &config.Host{Bridge: doctor.CardFault, CDROM: cdromFault, Guest: guestFaults(ctx)}
+}
+
+// cdromFault is why a guest cannot have a CD image of this host.
+func cdromFault(path string) (what, cure string) {
+	e := new(qmp.HostFileError)
+	if _, err := qmp.CDROMSize(path); errors.As(err, &e) {
+		return e.What, e.Cure
+	}
+	if format := vmimport.ContainerOf(path); format != "" {
+		return fmt.Sprintf("the CD image %s has the format %s, so the guest finds no files on it", path, format),
+			fmt.Sprintf("convert it: qemu-img convert -f %s -O raw %s NEW.iso", format, path)
+	}
+	return "", ""
+}

@@ -1,0 +1,105 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"colod/coordinator/api"
+	"colod/internal/util/termsafe"
+)
+
+// crashLines is how much of the console of a crashed guest is shown.
+const crashLines = 25
+
+func (c *cli) crashesCommand() *cobra.Command {
+	var id, picture string
+	cmd := &cobra.Command{
+		Use:   "crashes [PAIR]",
+		Short: "Show the last crashes of a guest",
+		Long: `Crashes lists the last crashes of a guest with vm.on_crash: reboot, and the last lines that its
+console showed before the latest one. Each node keeps the last 5 crashes of its own copy.`,
+		Example: "  colod vm crashes guest1\n  colod vm crashes guest1 --id 20260131T120000Z-panic\n  colod vm crashes guest1 --screen crash.png",
+		Args:    rangeArgs(0, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			name, err := c.answeringPair(cmd.Context(), args)
+			if err != nil {
+				return err
+			}
+			st, err := c.fetchStatus(cmd.Context(), []string{name})
+			if err != nil {
+				return err
+			}
+			return c.showCrashes(cmd.Context(), &st.Pairs[0], id, picture)
+		},
+	}
+	c.socketFlag(cmd)
+	cmd.Flags().StringVar(&id, "id", "", "show this crash instead of the latest one")
+	cmd.Flags().StringVar(&picture, "screen", "", "save the picture of the guest's screen as this file (PNG)")
+	return cmd
+}
+
+func (c *cli) showCrashes(ctx context.Context, p *api.PairStatus, id, picture string) error {
+	if c.json && picture == "" {
+		c.printJSON(map[string]any{"crashes": append([]api.Crash{}, p.Crashes...)})
+		return nil
+	}
+	if len(p.Crashes) == 0 {
+		if picture != "" || id != "" {
+			return fmt.Errorf("node %s keeps no crash of %s", p.Node, p.Pair)
+		}
+		fmt.Fprintf(c.out, "node %s keeps no crash of %s\n", termsafe.Line(p.Node), termsafe.Line(p.Pair))
+		return nil
+	}
+	i := 0
+	if id != "" {
+		if i = slices.IndexFunc(p.Crashes, func(x api.Crash) bool { return x.ID == id }); i < 0 {
+			return fmt.Errorf("node %s keeps no crash %s of %s: colod vm crashes %s lists those that it keeps", p.Node, id, p.Pair, p.Pair)
+		}
+	}
+	if picture != "" {
+		return c.savePicture(ctx, p.Pair, p.Crashes[i].ID, picture)
+	}
+	for _, x := range p.Crashes {
+		screen := ""
+		if x.Screen {
+			screen = ", with a picture of the screen"
+		}
+		fmt.Fprintf(c.out, "%s  %s%s\n", termsafe.Line(x.ID), termsafe.Line(x.What), screen)
+	}
+	var b bytes.Buffer
+	if err := c.client().CrashFile(ctx, p.Pair, p.Crashes[i].ID, "console.log", &b); err != nil {
+		return reached(err)
+	}
+	lines := strings.Split(strings.TrimRight(strings.ReplaceAll(plainText(b.String()), "\r", ""), "\n"), "\n")
+	fmt.Fprintf(c.out, "\nEnd of the console's log, which is in %s:\n", termsafe.Line(p.Crashes[i].Dir))
+	for _, l := range lines[max(0, len(lines)-crashLines):] {
+		fmt.Fprintf(c.out, "  %s\n", l)
+	}
+	return nil
+}
+
+// savePicture writes to a file that does not exist yet.
+func (c *cli) savePicture(ctx context.Context, pair, id, path string) error {
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	if err != nil {
+		return fmt.Errorf("save the picture: %w", err)
+	}
+	err = reached(c.client().CrashFile(ctx, pair, id, "screen.png", f))
+	if err = errors.Join(err, f.Close()); err != nil {
+		_ = os.Remove(path)
+		return err
+	}
+	if c.json {
+		c.printJSON(map[string]string{"screen": path})
+		return nil
+	}
+	fmt.Fprintf(c.out, "the picture is in %s\n", termsafe.Line(path))
+	return nil
+}

@@ -1,0 +1,140 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"colod/coordinator/api"
+	"colod/coordinator/config"
+	"colod/internal/util/termsafe"
+)
+
+func (c *cli) diskVerifyCommand() *cobra.Command {
+	var rate string
+	cmd := &cobra.Command{
+		Use:   "verify [PAIR]",
+		Short: "Compare the disks of both nodes while the guest runs",
+		Long: `Verify reads the disks of a protected guest on both nodes and compares them. Nothing is written to them, and the guest keeps running.
+What the guest writes meanwhile is no difference.
+
+If the disks differ, the exit code is 1. colod then refuses to move the guest to the node with the damaged disks. colod disk repair
+copies them again.
+
+Ctrl-C ends the comparison.`,
+		Example: "  colod disk verify web1\n  colod disk verify web1 --rate 200M\n  colod disk verify web1 --json",
+		Args:    rangeArgs(0, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var req api.VerifyRequest
+			if rate != "" {
+				n, err := config.ParseSize(rate)
+				if err != nil || n <= 0 {
+					return usageError(fmt.Errorf("--rate %q is no number of bytes per second, such as 50M", rate))
+				}
+				req.Rate = int64(n)
+			}
+			return c.verifyDisks(cmd.Context(), args, req)
+		},
+	}
+	c.socketFlag(cmd)
+	cmd.Flags().StringVar(&rate, "rate", "", "how much each node reads per second, such as 50M (default: verify.rate of the pair)")
+	return cmd
+}
+
+func (c *cli) verifyDisks(ctx context.Context, args []string, req api.VerifyRequest) error {
+	ctx, stop := untilHangup(ctx)
+	defer stop()
+	name, err := c.answeringPair(ctx, args)
+	if err != nil {
+		return err
+	}
+	bar := newProgress(c.err)
+	v, err := c.client().VerifyDisks(ctx, name, req, func(p api.DiskCopy) {
+		if !c.json {
+			bar.show(fmt.Sprintf("comparing disk %d", p.Disk), float64(p.Done)/float64(max(p.Total, 1)), p.Total)
+		}
+	})
+	bar.end()
+	switch {
+	case errors.Is(err, context.Canceled):
+		return fmt.Errorf("compare the disks of %s: interrupted", name)
+	case err != nil:
+		return reached(fmt.Errorf("compare the disks of %s: %w", name, err))
+	case c.json:
+		c.printJSON(v)
+	default:
+		c.showVerified(name, v)
+	}
+	if !v.Equal {
+		return &silentError{exitFailed}
+	}
+	return nil
+}
+
+func (c *cli) showVerified(name string, v *api.DisksVerified) {
+	primary, secondary := termsafe.Line(v.Primary), termsafe.Line(v.Secondary)
+	if v.Equal {
+		fmt.Fprintf(c.out, "%s: the disks of nodes %s and %s are equal (%s compared in %s)\n",
+			name, primary, secondary, size(uint64(v.Compared)), (time.Duration(v.Took) * time.Millisecond).Round(100*time.Millisecond))
+	} else {
+		least := ""
+		if v.Partly {
+			least = "at least "
+		}
+		fmt.Fprintf(c.out, "%s: the disks of node %s are damaged: %s%d KiB differ from those of node %s\n", name, secondary, least, v.Differs>>10, primary)
+		var shown int64
+		for _, p := range v.Parts {
+			fmt.Fprintf(c.out, "  disk %d: bytes %d to %d\n", p.Disk, p.Offset, p.Offset+p.Length-1)
+			shown += p.Length
+		}
+		if shown < v.Differs {
+			fmt.Fprintf(c.out, "  and %d KiB more\n", (v.Differs-shown)>>10)
+		}
+		fmt.Fprintf(c.out, "colod disk repair %s copies them again\n", name)
+	}
+	if v.Busy > 0 {
+		fmt.Fprintf(c.out, "%d KiB could not be compared, because the guest writes them all the time\n", v.Busy>>10)
+	}
+	if v.Unread > 0 {
+		fmt.Fprintf(c.out, "%d KiB cannot be read on node %s: move the guest to node %s, and replace the disk of %s\n", v.Unread>>10, primary, secondary, primary)
+	}
+}
+
+func (c *cli) diskRepairCommand() *cobra.Command {
+	timeout := 24 * time.Hour
+	cmd := &cobra.Command{
+		Use:   "repair [PAIR]",
+		Short: "Copy the damaged disks of the secondary's node again",
+		Long: `Repair copies the disks of the guest to the secondary's node again, after colod disk verify has found that they differ there. The guest keeps
+running, and is unprotected until the copy is complete.
+
+colod keeps the damaged images as PATH.former until then. If there is no room for both, it overwrites what differs.
+
+After a power failure the other node keeps its images, and the guest stays unprotected if there is no room for that. Repair then copies the disks over them.`,
+		Example: "  colod disk repair web1",
+		Args:    rangeArgs(0, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
+			defer cancel()
+			name, err := c.answeringPair(ctx, args)
+			if err != nil {
+				return err
+			}
+			if err := c.client().RepairDisks(ctx, name); err != nil {
+				return unfinished(err, "repair the disks of "+name, timeout)
+			}
+			if c.json {
+				c.printJSON(struct{}{})
+				return nil
+			}
+			fmt.Fprintf(c.out, "%s: the disks were copied again, and the guest is protected\n", name)
+			return nil
+		},
+	}
+	c.socketFlag(cmd)
+	cmd.Flags().DurationVar(&timeout, "timeout", timeout, "how long to wait for the outcome")
+	return cmd
+}

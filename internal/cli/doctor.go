@@ -1,0 +1,61 @@
+package cli
+
+import (
+	"fmt"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+
+	"colod/coordinator/config"
+	"colod/internal/admin/doctor"
+	"colod/internal/util/termsafe"
+)
+
+func (c *cli) doctorCommand() *cobra.Command {
+	var path, qemu string
+	var kvm bool
+	cmd := &cobra.Command{
+		Use:   "doctor",
+		Short: "Check whether colod can work on this host",
+		Long: `Doctor checks QEMU, kernel features, devices, permissions, clock and free memory. Two tiny
+QEMUs with a disk prove that this QEMU can make a checkpoint and a takeover. With --config it
+also checks what the configuration needs from the host. It changes nothing, and names what to
+do. Exit status 1 means that colod does not work here. Without KVM it works, but protects no
+guest: that is a note, and the exit status is 0.`,
+		Example: `  colod doctor
+  colod doctor --config /etc/colod/colod.yaml --kvm --json`,
+		Args: noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			opt := doctor.Options{QEMU: qemu, KVM: kvm}
+			if path != "" {
+				cfg, err := config.Load(path)
+				if err != nil {
+					return usageError(err)
+				}
+				opt.Config = cfg
+			}
+			found := doctor.Run(cmd.Context(), opt)
+			healthy := doctor.Healthy(found)
+			if c.json {
+				c.printJSON(map[string]any{"healthy": healthy, "findings": found})
+			} else {
+				tw := tabwriter.NewWriter(c.out, 0, 0, 2, ' ', 0)
+				for _, f := range found {
+					fmt.Fprintf(tw, "%s\t%s\t%s\n", f.Level, f.Check, termsafe.Line(f.What))
+					if f.Cure != "" {
+						fmt.Fprintf(tw, "\t\t-> %s\n", termsafe.Line(f.Cure))
+					}
+				}
+				tw.Flush()
+			}
+			if !healthy {
+				return &silentError{exitFailed}
+			}
+			return nil
+		},
+	}
+	cmd.Flags().StringVarP(&path, "config", "c", "", "also check this configuration")
+	cmd.Flags().StringVar(&qemu, "qemu", "qemu-system-x86_64", "QEMU binary, without --config")
+	cmd.Flags().BoolVar(&kvm, "kvm", false, "test whether guests run with KVM (takes some seconds)")
+	return cmd
+}

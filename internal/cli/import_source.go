@@ -1,0 +1,143 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"colod/internal/admin/vmimport"
+)
+
+// maxDomain bounds the text of a libvirt domain, or of a VM of Proxmox VE.
+const maxDomain = 4 << 20
+
+// readSource reads the VM that a file describes. It returns at once when ctx ends, also while it
+// waits for a pipe or a terminal. Reading changes nothing, so the rest can end with the process.
+func readSource(ctx context.Context, source string, o importOptions) (*vmimport.Machine, error) {
+	type result struct {
+		m   *vmimport.Machine
+		err error
+	}
+	done := make(chan result, 1)
+	go func() {
+		m, err := readFile(ctx, source, o.format)
+		done <- result{m, err}
+	}()
+	select {
+	case r := <-done:
+		return r.m, r.err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// readFile chooses the reader for a file. format is that of an image, if a person has named one.
+func readFile(ctx context.Context, source, format string) (*vmimport.Machine, error) {
+	if source == "-" {
+		return readDescription(os.Stdin, source)
+	}
+	f, err := os.Open(source)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("import: %s does not exist", source)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("import: %w", err)
+	}
+	defer f.Close()
+	if _, err := f.Seek(0, io.SeekCurrent); err != nil { // a pipe, as in <(virsh dumpxml web1)
+		return readDescription(f, source)
+	}
+	head := make([]byte, vmimport.HeadSize)
+	n, _ := f.ReadAt(head, 0) // the reader of images says why a file cannot be read
+	switch kind := vmimport.KindOf(head[:n]); {
+	case format != "" && (kind == vmimport.KindOther || !vmimport.IsText(head[:n])):
+		// The guest of a raw disk decides what its first bytes look like.
+	case kind == vmimport.KindDomain, kind == vmimport.KindProxmox:
+		return readDescription(f, source)
+	default:
+		if m, err := vmimport.FromFile(ctx, source); m != nil || err != nil {
+			return m, err
+		}
+	}
+	path, err := filepath.Abs(source)
+	if err != nil {
+		return nil, err
+	}
+	base := filepath.Base(path)
+	return vmimport.ForImage(strings.TrimSuffix(base, filepath.Ext(base)), path, format), nil
+}
+
+// readDescription reads a domain of libvirt or a VM of Proxmox VE. Both name their disks by whole paths.
+func readDescription(r io.Reader, source string) (*vmimport.Machine, error) {
+	text, err := io.ReadAll(io.LimitReader(r, maxDomain+1))
+	kind := vmimport.KindOf(text)
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("import: read the domain: %w", err)
+	case kind == vmimport.KindVMX, kind == vmimport.KindOVA:
+		return nil, errors.New("import: a pipe can only bring a domain of libvirt or a VM of Proxmox VE: name the file itself (colod import FILE)")
+	case len(text) > maxDomain:
+		return nil, fmt.Errorf("import: the domain has more than %d bytes; if this is a disk image or a backup, name its file", maxDomain)
+	case len(bytes.TrimSpace(text)) == 0:
+		return nil, errors.New("import: there is no domain on standard input: is its name right in 'virsh dumpxml NAME | colod import -'?")
+	case kind != vmimport.KindProxmox:
+		return vmimport.FromDomain(text)
+	}
+	m, err := fromProxmox(text, source)
+	if id := proxmoxID(source); err == nil && id != "" {
+		m.Stopped = func(ctx context.Context) error { return rejectRunningProxmoxVM(ctx, id, source) }
+	}
+	return m, err
+}
+
+// proxmoxID is the number of the VM whose configuration has this name; "" for another name.
+func proxmoxID(source string) string {
+	id := strings.TrimSuffix(filepath.Base(source), ".conf")
+	if _, err := strconv.ParseUint(id, 10, 32); err != nil {
+		return ""
+	}
+	return id
+}
+
+// fromProxmox reads a VM of Proxmox VE. Its storages are known on its host only.
+func fromProxmox(text []byte, source string) (*vmimport.Machine, error) {
+	storages, err := os.ReadFile(vmimport.ProxmoxStorages)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("import: %w", err)
+	}
+	m, err := vmimport.FromProxmox(text, storages, proxmoxID(source))
+	if err != nil {
+		return nil, fmt.Errorf("import: %w", err)
+	}
+	m.Differs = append(m.Differs, "a hook keeps Proxmox VE from starting the VM beside colod: see 'No second start' in existing-vms.md")
+	return m, nil
+}
+
+// rejectRunningProxmoxVM asks Proxmox VE whether a VM is stopped. qm knows only the VMs of its own
+// host, and a VM of another host in the cluster may run on the same storage.
+func rejectRunningProxmoxVM(ctx context.Context, id, source string) error {
+	out, err := exec.CommandContext(ctx, "qm", "status", id).CombinedOutput()
+	said := strings.TrimSpace(string(out))
+	path, _ := filepath.Abs(source) // it was opened
+	ofCluster := strings.HasPrefix(path, filepath.Dir(vmimport.ProxmoxStorages)+"/")
+	switch {
+	case errors.Is(err, exec.ErrNotFound), err != nil && !ofCluster: // a copy of the file, from elsewhere
+		return nil
+	case err != nil:
+		return fmt.Errorf("qm status %s does not say whether the VM runs (%s): run the import on the host that has the VM", id, said)
+	case strings.Contains(said, "status: stopped"):
+		return nil
+	case ofCluster:
+		return fmt.Errorf("VM %s of Proxmox VE is not stopped (%s): shut that VM down first (qm shutdown %[1]s), and wait until it is off", id, said)
+	}
+	return fmt.Errorf("VM %s of Proxmox VE is not stopped (%s): shut that VM down first (qm shutdown %[1]s). If %[3]s describes another VM, rename the file",
+		id, said, source)
+}

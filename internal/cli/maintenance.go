@@ -1,0 +1,68 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"colod/coordinator/api"
+	"colod/coordinator/pair"
+	"colod/internal/util/termsafe"
+)
+
+func (c *cli) maintenanceCommand() *cobra.Command {
+	var timeout time.Duration
+	var reason string
+	cmd := &cobra.Command{
+		Use:   "maintenance on|off [PAIR]",
+		Short: "Hold automatic takeovers, restarts and protection",
+		Long: `In maintenance colod does nothing automatically: no takeover by a secondary, no restart of a
+guest, no protection. A primary that loses its secondary still continues alone. Your own commands
+work. Maintenance lasts until you switch it off, also over restarts of colod.
+
+Without PAIR it applies to all pairs of this node. It affects all nodes of a pair.`,
+		Example: "  colod maintenance on --reason \"new switch in rack 3\"\n  colod maintenance on guest1\n  colod maintenance off",
+		Args:    rangeArgs(1, 2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if args[0] != "on" && args[0] != "off" {
+				return usageError(fmt.Errorf("%q is neither on nor off", args[0]))
+			}
+			on := args[0] == "on"
+			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
+			defer cancel()
+			say := func(p *api.PairStatus) {
+				fmt.Fprintf(c.out, "%s: maintenance %s; %s: %s\n", p.Pair, args[0], safe(pair.Word(p.State)), termsafe.Line(p.Reason))
+			}
+			if len(args) == 2 {
+				st, err := c.client().Do(ctx, args[1], pair.OpMaintenance, api.OpRequest{On: on, Why: reason})
+				switch {
+				case err != nil:
+					return unfinished(err, "maintenance "+args[1], timeout)
+				case c.json:
+					c.printJSON(st)
+				default:
+					say(st)
+				}
+				return nil
+			}
+			st, err := c.client().Maintenance(ctx, on, reason)
+			if err != nil {
+				return unfinished(err, "maintenance "+args[0], timeout)
+			}
+			if c.json {
+				c.printJSON(st)
+				return nil
+			}
+			for i := range st.Pairs {
+				say(&st.Pairs[i])
+			}
+			return nil
+		},
+	}
+	c.socketFlag(cmd)
+	cmd.Flags().StringVar(&reason, "reason", "", "a sentence for the status (default: who switched it on)")
+	cmd.Flags().DurationVar(&timeout, "timeout", 30*time.Second, "how long to wait for the outcome")
+	return cmd
+}

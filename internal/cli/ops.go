@@ -1,0 +1,233 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"colod/coordinator/api"
+	"colod/coordinator/pair"
+)
+
+// defaultSocket is the API socket of a default configuration.
+const defaultSocket = "/run/colod/api.sock"
+
+// socketFlag adds --socket to a command that speaks with the daemon.
+func (c *cli) socketFlag(cmd *cobra.Command) {
+	def := cmp.Or(os.Getenv("COLOD_SOCKET"), defaultSocket)
+	cmd.Flags().StringVar(&c.socket, "socket", def, "the daemon's socket (environment: COLOD_SOCKET)")
+}
+
+// patience is how long a daemon may take for an answer that it has at once.
+var patience = 10 * time.Second
+
+func (c *cli) client() *api.Client { return api.NewClient(c.socket) }
+
+// reached gives an error of the client its exit code.
+func reached(err error) error {
+	if errors.Is(err, api.ErrUnreachable) {
+		return unreachableError(err)
+	}
+	return err
+}
+
+// answered is reached for a question that a daemon answers at once.
+func answered(err error) error {
+	if errors.Is(err, context.DeadlineExceeded) {
+		return unreachableError(errors.New("colod accepts connections, but does not answer: see systemctl status colod"))
+	}
+	return reached(err)
+}
+
+// unfinished gives an error of an operation its exit code. The daemon carries on with most for which nobody waits any longer.
+func unfinished(err error, what string, timeout time.Duration) error {
+	if errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("%s: no result within %s; it continues, see colod status", what, timeout)
+	}
+	if errors.Is(err, context.Canceled) {
+		return fmt.Errorf("%s: interrupted; colod may carry on with it, see colod status", what)
+	}
+	return reached(fmt.Errorf("%s: %w", what, err))
+}
+
+// onePair is the pair that a command is about: the named one, or the only one.
+func (c *cli) onePair(ctx context.Context, args []string) (string, error) {
+	if len(args) == 1 {
+		return args[0], nil
+	}
+	st, err := c.fetchStatus(ctx, nil)
+	if err != nil {
+		return "", err
+	}
+	if len(st.Pairs) != 1 {
+		return "", usageError(fmt.Errorf("node %s has %d pairs; name one", st.Node, len(st.Pairs)))
+	}
+	return st.Pairs[0].Pair, nil
+}
+
+// answeringPair is onePair for a question whose answer may take any time. A daemon that hangs is noticed before.
+func (c *cli) answeringPair(ctx context.Context, args []string) (string, error) {
+	if len(args) == 1 {
+		if _, err := c.fetchStatus(ctx, nil); err != nil {
+			return "", err
+		}
+	}
+	return c.onePair(ctx, args)
+}
+
+// opCommand is a command that asks the daemon for an operation on a pair. Further flags may fill the request.
+func (c *cli) opCommand(name string, op pair.Op, req *api.OpRequest, short, long, example string) *cobra.Command {
+	var timeout time.Duration
+	cmd := &cobra.Command{
+		Use: name + " [PAIR]", Short: short, Long: long, Example: example, Args: rangeArgs(0, 1),
+		RunE: func(cmd *cobra.Command, args []string) error { return c.askFor(cmd.Context(), args, op, *req, timeout) },
+	}
+	c.socketFlag(cmd)
+	cmd.Flags().DurationVar(&timeout, "timeout", 2*time.Minute, "how long to wait for the outcome")
+	return cmd
+}
+
+func orNone(s string) string {
+	if s == "" {
+		return "none"
+	}
+	return s
+}
+
+func (c *cli) checkpointCommand() *cobra.Command {
+	return c.opCommand("checkpoint", pair.OpCheckpoint, &api.OpRequest{}, "Copy the primary to the secondary now",
+		"Checkpoint waits until the secondary has the primary's state. colod takes checkpoints automatically.",
+		"  colod checkpoint guest1 --json")
+}
+
+// forceWarning is what is shown before a forced failover.
+const forceWarning = `FORCED: this node becomes the primary without the arbiter's consent.
+
+If the guest still runs on another node, both copies will answer clients. Connections break,
+answers contradict each other, and the data of one copy is lost later. First make sure that
+every other node that could run the guest is off, or cannot reach any client.
+
+If another node has taken over meanwhile, colod ends the guest here as soon as the arbiter
+is back.`
+
+// loses is what a start of the guest from this node's disks would lose, as a paragraph behind a warning; "" if no such start is possible,
+// or if colod does not answer, which the request itself reports.
+func (c *cli) loses(ctx context.Context, name string) string {
+	st, err := c.fetchStatus(ctx, nil)
+	if err != nil {
+		return ""
+	}
+	for i := range st.Pairs {
+		if p := &st.Pairs[i]; p.Pair == name && p.Loses != "" {
+			return "\n\nThe guest is started from the disks of this node. " + p.Loses + "."
+		}
+	}
+	return ""
+}
+
+func (c *cli) failoverCommand() *cobra.Command {
+	var force, yes bool
+	var timeout time.Duration
+	cmd := &cobra.Command{
+		Use:   "failover [PAIR]",
+		Short: "End the primary's VM, so that the secondary takes over",
+		Long: `Failover ends the primary's VM, and the secondary takes over as after a fault. Connections
+continue, and colod protects the guest again afterwards. It is refused unless the other node
+confirms that it can take over. For planned work use colod switchover.
+
+With --force, this node becomes the primary although the arbiter cannot be reached. If the
+guest still runs elsewhere, two copies answer clients. Without a VM here, the guest is started
+from the disks of this node. colod says what that loses, asks for confirmation, and writes it
+to the audit log.`,
+		Example: "  colod failover guest1\n  colod failover guest1 --force\n  colod failover guest1 --force --yes --json",
+		Args:    rangeArgs(0, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if !force {
+				return c.askFor(cmd.Context(), args, pair.OpFailover, api.OpRequest{}, timeout)
+			}
+			name, err := c.onePair(cmd.Context(), args)
+			if err != nil {
+				return err
+			}
+			if err := c.confirm(cmd.InOrStdin(), forceWarning+c.loses(cmd.Context(), name), name, yes); err != nil {
+				return err
+			}
+			return c.askFor(cmd.Context(), []string{name}, pair.OpForce, api.OpRequest{}, timeout)
+		},
+	}
+	c.socketFlag(cmd)
+	cmd.Flags().DurationVar(&timeout, "timeout", 2*time.Minute, "how long to wait for the outcome")
+	cmd.Flags().BoolVar(&force, "force", false, "become the primary without the arbiter")
+	cmd.Flags().BoolVar(&yes, "yes", false, "with --force: do not ask")
+	return cmd
+}
+
+func (c *cli) startCommand() *cobra.Command {
+	return c.opCommand("start", pair.OpStart, &api.OpRequest{}, "Start a guest that was shut down",
+		`Start starts the guest on this node and waits until it runs. After a power failure it does not
+wait for the other node, if the disks here hold all that the guest had saved. If they may not,
+it says so, and changes nothing.`,
+		"  colod start guest1")
+}
+
+// shutdownCommand ends a guest with a grace.
+func (c *cli) shutdownCommand() *cobra.Command {
+	var req api.OpRequest
+	cmd := c.opCommand("shutdown", pair.OpStop, &req, "Shut a guest down",
+		"Shutdown shuts the guest down. No node takes over. It is the same as colod stop PAIR.",
+		"  colod vm shutdown guest1\n  colod vm shutdown guest1 --grace 2m\n  colod vm shutdown guest1 --now")
+	grace := cmd.Flags().Duration("grace", 0, "how long the guest may take to shut itself down (default: vm.grace)")
+	now := cmd.Flags().Bool("now", false, "end the guest at once")
+	shutdown := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if *now {
+			req.Grace = "0s"
+		} else if cmd.Flags().Changed("grace") {
+			req.Grace = grace.String()
+		}
+		return shutdown(cmd, args)
+	}
+	return cmd
+}
+
+func (c *cli) stopCommand() *cobra.Command {
+	cmd := c.shutdownCommand()
+	shutdown := cmd.RunE
+	withGuests := cmd.Flags().Bool("with-guests", false, "with the daemon, shut down the guests whose primary is here")
+	cmd.Use, cmd.Short = "stop [PAIR]", "Shut a guest down, or stop the daemon"
+	cmd.Long = `Stop PAIR shuts the guest down. No node takes over. A guest that does not shut itself down
+within its grace period is ended.
+
+Without PAIR it stops the daemon of this node. Its guests keep running, but unprotected.
+--with-guests shuts down those whose primary is here. Other guests continue in either case.`
+	cmd.Example = `  colod stop guest1
+  colod stop guest1 --now
+  colod stop --with-guests`
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		f := cmd.Flags()
+		switch {
+		case len(args) == 1 && *withGuests:
+			return usageError(errors.New("--with-guests is for the daemon; leave the pair's name out"))
+		case len(args) == 1:
+			return shutdown(cmd, args)
+		case f.Changed("now") || f.Changed("grace"):
+			return usageError(errors.New("--now and --grace are for a guest; name the pair"))
+		}
+		timeout, _ := f.GetDuration("timeout") // it is there: opCommand has made it
+		ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
+		defer cancel()
+		if err := c.client().Stop(ctx, *withGuests); err != nil {
+			return unfinished(err, "stop", timeout)
+		}
+		if c.json {
+			c.printJSON(map[string]any{"stopping": true})
+		}
+		return nil
+	}
+	return cmd
+}

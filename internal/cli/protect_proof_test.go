@@ -1,0 +1,48 @@
+package cli
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+
+	"colod/internal/admin/doctor"
+	"colod/internal/test/standin"
+)
+
+// TestProtectProvesCOLO: the VM keeps running where QEMU could not protect it, on either host.
+func TestProtectProvesCOLO(t *testing.T) {
+	for name, c := range map[string]struct {
+		here        standin.Build
+		files       map[string]string
+		want        string
+		vmStays     bool
+		unprovenToo bool
+	}{
+		"this host": {here: standin.SecondaryDies, want: "cannot protect a guest", vmStays: true, unprovenToo: true},
+		"the other host": {files: map[string]string{"findings": `{"check": "colo", "level": "bad", "what": "it cannot"}`},
+			want: "node b: it cannot", vmStays: true},
+		"a faulty version in an older colod": {files: map[string]string{"qemu-b": "10.1.2"},
+			want: "node b: QEMU 10.1.2 is known to end", vmStays: true},
+		"a faulty version without ssh": {files: map[string]string{"qemu-b": "8.2.2", "fail-ssh--o": ""},
+			want: "node b: the secondary of QEMU 8.2.2 is known to abort", vmStays: true},
+		"a faulty version with the repair": {files: map[string]string{"qemu-b": "8.2.2", "findings": `{"check": "colo", "level": "ok"}`},
+			want: "take VM 100 out of them"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newProtectSite(t)
+			standin.QEMU(t, c.here)
+			examine = func(ctx context.Context, opt doctor.Options) []doctor.Finding { // the site has no bridge and no certificates
+				return slices.DeleteFunc(doctor.Run(ctx, opt), func(f doctor.Finding) bool { return f.Check != doctor.CheckCOLO })
+			}
+			for file, text := range c.files {
+				s.write(file, text)
+			}
+			code, said := s.protect(t.Context(), "100", "--yes")
+			if (code != exitOK) != c.vmStays || (s.read("state") == "running\n") != c.vmStays || !strings.Contains(said, c.want) ||
+				strings.Contains(said, "COLO was not tried on node b") != c.unprovenToo {
+				t.Errorf("exit status %d, the VM is %s%s\nwant %q", code, s.read("state"), said, c.want)
+			}
+		})
+	}
+}

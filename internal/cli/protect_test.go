@@ -1,0 +1,384 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/coordinator/arbiter"
+	"colod/coordinator/config"
+	"colod/coordinator/registry"
+	"colod/internal/admin/doctor"
+	"colod/internal/test/must"
+)
+
+// The programs of a host with a domain and a VM of Proxmox VE. Each fails if there is a file fail-PROGRAM-VERB.
+var hostPrograms = map[string]string{
+	"virsh": `case $1 in
+list) echo " 11111111-2222-3333-4444-555555555555 web1" ;;
+dumpxml) cat domain.xml ;;
+dominfo) printf 'State: %s\nPersistent: yes\nAutostart: %s\nManaged save: no\n' "$(cat state)" "$(cat autostart)" ;;
+shutdown) [ ! -e late ] || { (sleep 1; echo "shut off" >state) >/dev/null 2>&1 & touch copying; exit; }
+	[ -e deaf ] || echo "shut off" >state ;;
+start) echo running >state ;;
+autostart) [ "$2" = --disable ] && echo disable >autostart || echo enable >autostart ;;
+esac`,
+	"qm": `case $1 in
+list) printf '      VMID NAME                 STATUS     MEM(MB)    BOOTDISK(GB) PID\n       100 db1                  running    512   2.00 77\n' ;;
+config) cat 100.conf hook 2>/dev/null; [ "$(cat autostart)" = disable ] || echo "onboot: 1" ;;
+status) [ "$(cat state)" = running ] && echo "status: running" || echo "status: stopped" ;;
+shutdown) [ ! -e late ] || { touch copying; sleep 1; }; [ ! -e deaf ] || { echo "VM quit/powerdown failed - got timeout" >&2; exit 255; }; echo "shut off" >state ;;
+start) echo running >state ;;
+set) case $3$4 in
+	--onboot0) echo disable >autostart ;;
+	--onboot1) echo enable >autostart ;;
+	--deletehookscript) rm hook ;;
+	--hookscript*) [ -x snippets/colod ] && echo "hookscript: $4" >hook ;;
+	esac ;;
+esac`,
+	"pvesm":     `echo "$D/snippets/colod"`,
+	"systemctl": `cp a.yaml loaded.yaml; [ ! -e meanwhile ] || cp meanwhile a.yaml`,
+	"ssh": `shift 6
+case $1 in
+*"add --check"*) was=$(sed -n 's/^  - name: //p')
+	case $1 in *--replace*) was= ;; esac
+	[ -z "$was" ] || ! grep -qx "  - name: $was" b.yaml || { echo '{"error": {"message": "there is one already"}}'; exit 2; }
+	echo '{"node": "b", "free": 1000000000000, "findings": ['"$(cat findings 2>/dev/null)"']}' ;;
+*"ls -1"*) cat b-images 2>/dev/null || true ;;
+*mktemp*) sh -c "$(printf %s "$1" | sed 's|/images/|/images-of-b/|')" ;;
+*systemctl*) [ ! -e fail-ssh-systemctl ] || { echo "Job for colod.service failed" >&2; exit 1; } ;;
+*) sh -c "$1 --config b.yaml" ;;
+esac`,
+	"qemu-img": `[ "$1" != convert ] || [ ! -e $D/slow ] || exec sleep 60
+exec REAL "$@"`,
+}
+
+// protectSite is a host whose colod is no more than its answers: the pairs are those of the file that it has read when it was restarted last.
+type protectSite struct {
+	t   *testing.T
+	dir string
+}
+
+func newProtectSite(t *testing.T) *protectSite {
+	s := &protectSite{t, t.TempDir()}
+	must.OK(t, os.MkdirAll(filepath.Join(s.dir, "bin"), 0o755))
+	image, err := exec.LookPath("qemu-img")
+	must.OK(t, err)
+	for name, text := range hostPrograms {
+		text = "#!/bin/sh\nD=" + s.dir + "\n" + `[ ! -e "$D/fail-` + name + `-$1" ] || { echo "no luck" >&2; exit 1; }` + "\n" + strings.Replace(text, "REAL", image, 1) + "\n"
+		if name != "qemu-img" {
+			text = strings.Replace(text, "\n[", "\ncd $D\n[", 1)
+		}
+		must.OK(t, os.WriteFile(filepath.Join(s.dir, "bin", name), []byte(text), 0o755))
+	}
+	t.Setenv("PATH", filepath.Join(s.dir, "bin")+":"+os.Getenv("PATH"))
+	head, _, _ := strings.Cut(rightConfig, "pairs:")
+	disk := filepath.Join(s.dir, "web1.img")
+	for name, text := range map[string]string{
+		"a.yaml": "# mine\n" + head + "spare: {bridge: br0}\npairs: [] # none yet\n", "b.yaml": strings.NewReplacer("node: a", "node: b", "100.1:7420", "100.2:7420").Replace(head) + "spare: {bridge: br0}\npairs: []\n",
+		"state": "running\n", "autostart": "enable\n", "web1.img": strings.Repeat("a disk of a guest", 1<<17),
+		"domain.xml": `<domain type='kvm'><name>web1</name><memory unit='MiB'>512</memory><os><type arch='x86_64' machine='pc'>hvm</type></os><devices>
+<disk type='file' device='disk'><driver name='qemu' type='raw'/><source file='` + disk + `'/><target dev='vda' bus='virtio'/></disk>
+<interface type='bridge'><mac address='52:54:00:00:00:01'/><source bridge='br0'/><model type='virtio'/></interface></devices></domain>`,
+		"100.conf": "name: db1\nmemory: 512\nostype: l26\ncpu: qemu64\nvirtio0: " + disk + ",format=raw\nnet0: virtio=52:54:00:00:00:02,bridge=br0\n",
+	} {
+		must.OK(t, os.WriteFile(filepath.Join(s.dir, name), []byte(text), 0o600))
+	}
+	s.write("loaded.yaml", s.read("a.yaml"))
+	must.OK(t, os.Mkdir(filepath.Join(s.dir, "images"), 0o755))
+	l, err := net.Listen("unix", filepath.Join(s.dir, "api.sock"))
+	must.OK(t, err)
+	srv := &http.Server{Handler: s}
+	go func() { _ = srv.Serve(l) }()
+	t.Cleanup(func() { srv.Close() })
+	was := examine
+	examine = func(context.Context, doctor.Options) []doctor.Finding { return nil }
+	t.Cleanup(func() { examine = was })
+	return s
+}
+
+func (s *protectSite) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	var answer any
+	if r.URL.Path == "/v1/cluster" {
+		var nodes []api.ClusterNode
+		for name, address := range map[string]string{"a": "198.51.100.1:7420", "b": "198.51.100.2:7420"} {
+			nodes = append(nodes, api.ClusterNode{Up: true, Node: registry.Node{Name: name, Address: address, Accel: []string{"kvm"}, QEMU: "7.2.22", MemFree: 1 << 40, Spare: true}})
+			if s.has("qemu-" + name) {
+				nodes[len(nodes)-1].QEMU = s.read("qemu-" + name)
+			}
+		}
+		pairs := []registry.Pair{{Name: "elsewhere", Record: arbiter.Record{Generation: 3, Speaker: "b"}}}
+		if s.has("recorded") {
+			pairs = append(pairs, registry.Pair{Name: "web1", Record: arbiter.Record{Generation: 2, Speaker: "a"}})
+		}
+		answer = api.Cluster{Node: "a", Nodes: nodes, Pairs: pairs}
+	} else {
+		st := api.NodeStatus{Node: "a"}
+		cfg, err := config.LoadToExtend(filepath.Join(s.dir, "loaded.yaml"))
+		if err != nil {
+			s.t.Error(err)
+			return
+		}
+		for _, p := range cfg.Pairs {
+			is := api.PairStatus{Pair: p.Name, State: "protected", Speaker: "a", VM: &api.VMStatus{PID: 1}, Reason: "protected by b"}
+			if s.has("meanwhile") {
+				is.State, is.Reason = "stopped", "it hangs"
+			}
+			if s.has("broken") {
+				is = api.PairStatus{Pair: p.Name, State: "stopped", Reason: "QEMU ended"}
+			}
+			st.Pairs = append(st.Pairs, is)
+		}
+		answer = st
+	}
+	_ = json.NewEncoder(w).Encode(answer)
+}
+
+func (s *protectSite) has(name string) bool {
+	_, err := os.Stat(filepath.Join(s.dir, name))
+	return err == nil
+}
+
+func (s *protectSite) read(name string) string {
+	text, err := os.ReadFile(filepath.Join(s.dir, name))
+	must.OK(s.t, err)
+	return string(text)
+}
+
+func (s *protectSite) write(name, text string) {
+	must.OK(s.t, os.WriteFile(filepath.Join(s.dir, name), []byte(text), 0o600))
+}
+
+func (s *protectSite) protect(ctx context.Context, args ...string) (int, string) {
+	var said bytes.Buffer
+	args = append([]string{"protect", "--socket", filepath.Join(s.dir, "api.sock"), "--config", filepath.Join(s.dir, "a.yaml"), "--to", filepath.Join(s.dir, "images"),
+		"--shutdown-timeout", "3s"}, args...)
+	code := execute(ctx, "", args, &said, &said)
+	return code, said.String()
+}
+
+// TestProtectVM: whatever fails, the old VM runs as before and both configurations are as they were. The next try then succeeds.
+func TestProtectVM(t *testing.T) {
+	s := newProtectSite(t)
+	a, b := s.read("a.yaml"), s.read("b.yaml")
+	for done, vm := range []struct{ word, name, program string }{{"web1", "web1", "virsh"}, {"100", "db1", "qm"}} {
+		for fault, want := range map[string]string{
+			"":                          "without a terminal, add --yes",
+			"fail-ssh-systemctl":        "Job for colod.service failed",
+			"deaf":                      "shut it down from inside",
+			"fail-qemu-img-convert":     "no luck",
+			"fail-systemctl-restart":    "no luck",
+			"broken":                    "colod does not start the guest: QEMU ended",
+			"slow":                      "interrupted",
+			"late":                      "interrupted",
+			"fail-virsh-autostart":      "no luck",
+			"fail-" + vm.program + "-x": "without a terminal, add --yes",
+		} {
+			if fault == "fail-virsh-autostart" && vm.program == "qm" {
+				continue
+			}
+			ctx, cancel := context.WithCancel(t.Context())
+			args := []string{vm.word, "--yes"}
+			if strings.Contains(want, "--yes") {
+				args = args[:1]
+			} else {
+				s.write(fault, "")
+			}
+			if fault == "slow" || fault == "late" {
+				go func() {
+					for begun := false; !begun && ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
+						part, _ := filepath.Glob(filepath.Join(s.dir, "images", "*.part")) // qemu-img itself may write nothing else
+						begun = s.has("copying") || len(part) > 0
+					}
+					cancel()
+				}()
+			}
+			code, said := s.protect(ctx, args...)
+			cancel()
+			if code == exitOK || !strings.Contains(said, want) || len(args) > 1 && !strings.Contains(said, "the old VM runs as before") {
+				t.Errorf("%s, %s: exit status %d, %s\nwant %q", vm.word, fault, code, said, want)
+			}
+			left, _ := filepath.Glob(filepath.Join(s.dir, "images", "*"))
+			if s.read("state") != "running\n" || s.read("autostart") != "enable\n" && fault != "fail-virsh-autostart" || s.read("a.yaml") != a || s.read("b.yaml") != b || len(left) != done || s.has("hook") {
+				t.Errorf("%s, %s: not as before: %s, %s, %q\n%s\n%s", vm.word, fault, s.read("state"), s.read("autostart"), left, s.read("a.yaml"), s.read("b.yaml"))
+			}
+			_ = os.Remove(filepath.Join(s.dir, fault))
+			_ = os.Remove(filepath.Join(s.dir, "copying"))
+		}
+		code, said := s.protect(t.Context(), vm.word, "--yes")
+		if code != exitOK || !strings.Contains(said, vm.name+": protected, primary a") {
+			t.Errorf("%s: exit status %d, %s", vm.word, code, said)
+		}
+		if s.read("state") != "shut off\n" || s.read("autostart") != "disable\n" {
+			t.Errorf("%s: %s, autostart %s", vm.word, s.read("state"), s.read("autostart"))
+		}
+		if vm.program == "qm" && (!s.has("hook") || s.read("hook") != "hookscript: local:snippets/colod\n") {
+			t.Error("Proxmox VE does not ask colod before it starts the VM")
+		}
+		for _, file := range []string{"a.yaml", "b.yaml"} {
+			if !strings.Contains(s.read(file), "\n  - name: "+vm.name+"\n") || strings.HasPrefix(s.read(file), "# mine\n") != (file == "a.yaml") {
+				t.Errorf("%s:\n%s", file, s.read(file))
+			}
+		}
+		if out, err := exec.Command("qemu-img", "compare", "-f", "raw", "-F", "qcow2", filepath.Join(s.dir, "web1.img"), filepath.Join(s.dir, "images", vm.name+".qcow2")).CombinedOutput(); err != nil {
+			t.Errorf("%s: the copy differs: %s", vm.word, out)
+		}
+		s.write("state", "running\n")
+		s.write("autostart", "enable\n")
+		a, b = s.read("a.yaml"), s.read("b.yaml")
+	}
+	// Without ssh the other node learns the pair from colod here.
+	s.write("fail-ssh--o", "")
+	code, said := s.protect(t.Context(), filepath.Join(s.dir, "web1.img"), "--name", "image", "--yes")
+	if code != exitOK || !strings.Contains(said, "it gets the description from colod here") || !strings.Contains(said, "image: protected, primary a") || s.read("b.yaml") != b {
+		t.Errorf("without ssh: exit status %d, %s\n%s", code, said, s.read("b.yaml"))
+	}
+}
+
+// TestRewrittenMeanwhile: the disks of a guest that runs stay, and its old VM stays off, whatever the configuration says by then.
+func TestRewrittenMeanwhile(t *testing.T) {
+	for _, mistake := range []string{"", "node: [\n"} {
+		s := newProtectSite(t)
+		s.write("meanwhile", s.read("a.yaml")+mistake)
+		code, said := s.protect(t.Context(), "web1", "--yes")
+		if code == exitOK || !strings.Contains(said, "so the old VM stays off") || s.read("state") != "shut off\n" || !s.has("images/web1.qcow2") {
+			t.Errorf("mistake %q: exit status %d, %s, its disk is there: %v\n%s", mistake, code, s.read("state"), s.has("images/web1.qcow2"), said)
+		}
+		if mistake == "" && !strings.Contains(s.read("a.yaml"), "\n  - name: web1\n") {
+			t.Errorf("colod does not know the guest after its next start:\n%s", s.read("a.yaml"))
+		}
+	}
+}
+
+// TestAfterPowerCut: what an earlier try has left in the other node's configuration does not refuse the next one, unless a guest has run by it.
+func TestAfterPowerCut(t *testing.T) {
+	s := newProtectSite(t)
+	a := s.read("a.yaml")
+	if code, said := s.protect(t.Context(), "web1", "--yes"); code != exitOK {
+		t.Fatalf("exit status %d, %s", code, said)
+	}
+	for _, recorded := range []bool{true, false} {
+		s.write("a.yaml", a)
+		s.write("loaded.yaml", a)
+		s.write("state", "running\n")
+		if recorded {
+			s.write("recorded", "")
+		} else if err := os.Remove(filepath.Join(s.dir, "recorded")); err != nil {
+			t.Fatal(err)
+		}
+		code, said := s.protect(t.Context(), "web1", "--yes")
+		if (code == exitOK) == recorded || strings.Contains(said, "there is one already") != recorded || strings.Count(s.read("b.yaml"), "\n  - name: web1\n") != 1 {
+			t.Errorf("a guest has run %t: exit status %d, %s\n%s", recorded, code, said, s.read("b.yaml"))
+		}
+	}
+}
+
+// TestProtectNames: a name means a pair, or the only VM that has it.
+func TestProtectNames(t *testing.T) {
+	s := newProtectSite(t)
+	t.Chdir(s.dir)
+	s.write("web1", strings.Repeat("a disk of a guest", 1<<17))
+	for name, want := range map[string]string{
+		"web1":                      "write ./web1 for the disk image, or libvirt:web1 for domain web1 of libvirt",
+		"libvirt:web1":              "domain web1 of libvirt becomes pair web1",
+		"db1":                       "VM 100 (db1) of Proxmox VE becomes pair db1",
+		"100.conf":                  "VM 100 (db1) of Proxmox VE becomes pair db1",
+		"./web1.img":                "disk image ./web1.img becomes pair web1",
+		"web1.img --name elsewhere": "there is a pair elsewhere already, whose primary is b",
+		"nosuch":                    "no VM and no disk image of this name",
+	} {
+		if code, said := s.protect(t.Context(), append(strings.Fields(name), "--check")...); (code == exitOK) != strings.Contains(want, "becomes") || !strings.Contains(said, want) {
+			t.Errorf("%s: exit status %d, %s\nwant %q", name, code, said, want)
+		}
+	}
+}
+
+// TestGiveWhole: a file that a lost connection has cut short is not taken for the whole one on the other host.
+func TestGiveWhole(t *testing.T) {
+	dir := t.TempDir()
+	source, to := filepath.Join(dir, "source"), filepath.Join(dir, "the other's.iso")
+	must.OK(t, os.WriteFile(source, []byte("0123456789"), 0o600))
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	for _, c := range []struct{ arrives, want string }{{"head -c 5", ""}, {"cat", "0123456789"}} {
+		ssh := "#!/bin/sh\nshift 6\n" + c.arrives + " | sh -c \"$1\"\n"
+		must.OK(t, os.WriteFile(filepath.Join(dir, "ssh"), []byte(ssh), 0o700))
+		f, err := os.Open(source)
+		must.OK(t, err)
+		err = (&otherHost{"b", "b"}).give(t.Context(), f, to)
+		f.Close()
+		if got, _ := os.ReadFile(to); string(got) != c.want || (err == nil) != (c.want != "") {
+			t.Errorf("%s: the other host has %q, %v", c.arrives, got, err)
+		}
+		if left, _ := filepath.Glob(filepath.Join(dir, "tmp.*")); len(left) > 0 {
+			t.Errorf("%s: %v stay there", c.arrives, left)
+		}
+	}
+}
+
+// TestProtectAppliance: an appliance becomes a pair. If that fails, no copy of its disk stays.
+func TestProtectAppliance(t *testing.T) {
+	s := newProtectSite(t)
+	t.Chdir(s.dir)
+	s.write("shop.ovf", `<Envelope xmlns="http://schemas.dmtf.org/ovf/envelope/1" xmlns:ovf="http://schemas.dmtf.org/ovf/envelope/1">
+<References><File ovf:id="f" ovf:href="web1.img"/></References><DiskSection><Disk ovf:diskId="d" ovf:fileRef="f" ovf:capacity="2228224"/></DiskSection>
+<VirtualSystem ovf:id="shop"><VirtualHardwareSection><Item><ResourceType>4</ResourceType><VirtualQuantity>512</VirtualQuantity></Item>
+<Item><ResourceType>17</ResourceType><HostResource>ovf:/disk/d</HostResource></Item></VirtualHardwareSection></VirtualSystem></Envelope>`)
+	if out, err := exec.Command("tar", "-cf", "shop.ova", "shop.ovf", "web1.img").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	s.write("fail-qemu-img-convert", "")
+	code, said := s.protect(t.Context(), "./shop.ova", "--yes")
+	if left, _ := filepath.Glob("images/*"); code == exitOK || !strings.Contains(said, "everything is as it was before") || len(left) > 0 {
+		t.Errorf("without a copy: exit status %d, left %q, %s", code, left, said)
+	}
+	must.OK(t, os.Remove("fail-qemu-img-convert"))
+	code, said = s.protect(t.Context(), "./shop.ova", "--disk", "web1.img", "--yes")
+	if code != exitOK || !strings.Contains(said, "appliance ./shop.ova becomes pair shop") || !strings.Contains(said, "shop: protected, primary a") {
+		t.Errorf("exit status %d, %s", code, said)
+	}
+	for _, copied := range []string{"images/shop.qcow2", "images/shop-vdb.qcow2"} {
+		if out, err := exec.Command("qemu-img", "compare", "-f", "raw", "-F", "qcow2", "web1.img", copied).CombinedOutput(); err != nil {
+			t.Errorf("the copy %s differs: %s", copied, out)
+		}
+	}
+}
+
+// TestProtectWithCD: both hosts get the same CD. Proxmox VE keeps the seed of cloud-init in a qcow2 file.
+func TestProtectWithCD(t *testing.T) {
+	s := newProtectSite(t)
+	t.Chdir(s.dir)
+	seed := strings.Repeat("a seed. ", 1<<13)
+	s.write("seed.iso", seed)
+	must.OK(t, exec.Command("qemu-img", "convert", "-f", "raw", "-O", "qcow2", "seed.iso", "seed.qcow2").Run())
+	s.write("100.conf", s.read("100.conf")+"ide2: "+s.dir+"/seed.qcow2,media=cdrom,format=qcow2\n")
+	must.OK(t, os.Mkdir("images-of-b", 0o700))
+	const there = "images-of-b/db1-cdrom.iso"
+
+	s.write(there, strings.ToUpper(seed))
+	if code, said := s.protect(t.Context(), "100", "--yes"); code == exitOK || !strings.Contains(said, "exists with other content") || s.read("state") != "running\n" {
+		t.Fatalf("with the CD of a former pair: exit status %d, %s", code, said)
+	}
+	must.OK(t, os.Remove(there))
+	s.write("deaf", "") // this try leaves its CD on the other host
+	if code, said := s.protect(t.Context(), "100", "--yes"); code == exitOK || !s.has(there) {
+		t.Fatalf("exit status %d, %s", code, said)
+	}
+	must.OK(t, os.Remove("deaf"))
+	if code, said := s.protect(t.Context(), "100", "--yes"); code != exitOK {
+		t.Fatalf("exit status %d, %s", code, said)
+	}
+	for _, file := range []string{"images/db1-cdrom.iso", there} {
+		if got := s.read(file); got != seed {
+			t.Errorf("%s has %d bytes and begins with %.8q", file, len(got), got)
+		}
+	}
+}

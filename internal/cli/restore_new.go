@@ -1,0 +1,416 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"colod/coordinator/api"
+	"colod/coordinator/config"
+	"colod/coordinator/registry"
+	"colod/internal/admin/backup"
+	"colod/internal/admin/doctor"
+	"colod/internal/admin/vmimport"
+	"colod/internal/util/atomicfile"
+)
+
+// newPair is a guest that is restored on hosts that do not have it. It shares the steps with colod
+// protect that concern the two hosts.
+type newPair struct {
+	*restore
+	hosts *move
+	pair  *config.Pair
+}
+
+func (r *restore) restoreNew(ctx context.Context, cmd *cobra.Command) error {
+	if r.Backup.Machine == nil {
+		return r.restoreBare(ctx, cmd)
+	}
+	steps := &cli{socket: r.socket, out: io.Discard, err: r.err} // with --json the answer is one object
+	if r.json {
+		steps.err = io.Discard
+	}
+	n := &newPair{restore: r, hosts: &move{cli: steps, o: &r.o, bar: r.bar}}
+	unfit := n.describe(ctx)
+	if unfit != nil && !r.o.check { // a check is to tell of the backup in any case
+		return unchanged(unfit)
+	}
+	if err := r.checkBackup(ctx); err != nil {
+		return err
+	}
+	if unfit == nil {
+		unfit = n.checkHosts(ctx)
+	}
+	if unfit != nil {
+		return r.refuseChecked(unfit)
+	}
+	plan := fmt.Sprintf("%s is made on this host and on node %s:\n\n%s\ncolod is restarted. Other guests keep running, and are unprotected for a moment.\n"+
+		"The guest has its old MAC address: be sure that it no longer runs anywhere else.\n", r.Pair, n.hosts.other.node, r.Config)
+	if err := r.confirmPlan(cmd, plan); err != nil || r.o.check {
+		return err
+	}
+	if err := n.install(ctx); err != nil {
+		return err
+	}
+	n.hosts.since = time.Now()
+	if err := restartColod(context.WithoutCancel(ctx)); err != nil {
+		return fmt.Errorf("the guest is restored, and starts with colod: %w", err)
+	}
+	if err := n.hosts.awaitGuest(ctx); err != nil {
+		return fmt.Errorf("the guest is restored, but does not run yet; see colod status: %w", err)
+	}
+	if !n.pair.AutoProtect {
+		return r.finish("restored; colod protect " + r.Pair + " protects it")
+	}
+	if err := n.hosts.awaitProtection(ctx); err != nil {
+		return fmt.Errorf("the guest is restored and runs: %w", err)
+	}
+	return r.finish("restored and protected")
+}
+
+// restoreBare makes a guest of a backup that has only disks, as colod protect does of any image.
+func (r *restore) restoreBare(ctx context.Context, cmd *cobra.Command) error {
+	r.note("this node has no pair %s, and the backup has no description: the guest gets default settings and a new MAC address", r.Pair)
+	if err := r.checkBackup(ctx); err != nil {
+		return err
+	}
+	if r.o.check {
+		return r.confirmPlan(cmd, "")
+	}
+	if !r.json {
+		fmt.Fprintf(r.err, "Note: %s\n", strings.Join(r.Notes, "\nNote: "))
+	}
+	o := r.o
+	o.name, o.format = r.Pair, "qcow2"
+	for _, d := range r.Backup.Disks[1:] {
+		o.disks = append(o.disks, d.Path)
+	}
+	return r.bringVM(cmd, &outsider{image: r.Backup.Disks[0].Path}, o)
+}
+
+// describe makes the pair's entry for these hosts. What the guest sees stays as in the backup.
+func (n *newPair) describe(ctx context.Context) (err error) {
+	if n.pair, err = config.CheckPair("the description in the backup", []byte(n.Backup.Machine.Config)); err != nil {
+		return err
+	}
+	cfg, err := config.LoadToExtend(n.o.config)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(cfg.Pairs, func(p config.Pair) bool { return p.Name == n.Pair }) {
+		return fmt.Errorf("%s has the pair, but colod does not know it yet: systemctl restart colod starts its guest", n.o.config)
+	}
+	self, other, err := n.hosts.nodes(ctx)
+	if err != nil {
+		return err
+	}
+	for _, known := range n.hosts.pairs {
+		if err := refuseLiving(known, n.Pair, self.Name); err != nil {
+			return err
+		}
+	}
+	if err := n.findOther(ctx, other); err != nil {
+		return err
+	}
+	p := n.pair
+	p.Name, p.Nodes = n.Pair, nil
+	for _, node := range []*api.ClusterNode{self, other} {
+		p.Nodes = append(p.Nodes, config.PairNode{Name: node.Name, Address: node.Address, Paths: node.Node.Paths})
+	}
+	// A file does not choose which program runs on this host.
+	if own := cfg.OwnQEMU(); p.VM.QEMU != own {
+		n.note("the guest runs with %s, not with %s", own, p.VM.QEMU)
+	}
+	for _, name := range slices.Sorted(maps.Keys(p.VM.Env)) {
+		if _, has := cfg.OwnEnv()[name]; !has {
+			n.note("vm.env had %s, whose value is in no backup: add it on both hosts if the guest needs it", name)
+		}
+	}
+	p.VM.QEMU, p.VM.Env, p.VM.Adopt = cfg.OwnQEMU(), cfg.OwnEnv(), false
+	if err := errors.Join(n.placeCards(cfg), n.placeFiles(ctx)); err != nil {
+		return err
+	}
+	n.Config = config.FormatEntry(p)
+	n.hosts.entry, n.hosts.m = n.Config, &vmimport.Machine{Name: p.Name}
+	return nil
+}
+
+// refuseLiving refuses the name of a pair that another node has. Its disks there may be newer than
+// the backup, and the copy of the restored guest would replace them.
+func refuseLiving(p registry.Pair, name, self string) error {
+	if p.Name != name {
+		return nil
+	}
+	if r := p.Record; r.Exists() && !r.Ended && r.Speaker != self {
+		return fmt.Errorf("the witness has a pair %s whose primary is %s: run this command there, or choose another name", name, r.Speaker)
+	}
+	for _, v := range p.Views {
+		if v.Node != self && p.Record.Exists() && time.Since(v.Updated) < time.Minute {
+			return fmt.Errorf("node %s has a pair %s: start the guest and run this command there, or choose another name", v.Node, name)
+		}
+	}
+	return nil
+}
+
+// findOther looks for the other host. Without ssh, a spare node gets the description from this one.
+func (n *newPair) findOther(ctx context.Context, other *api.ClusterNode) error {
+	host, _, err := net.SplitHostPort(other.Address)
+	if err != nil {
+		return err
+	}
+	if n.hosts.other, err = findHost(ctx, other.Name, host, n.o.ssh); err == nil {
+		return nil
+	}
+	if ctx.Err() != nil || n.o.ssh != "" || !other.Spare || len(n.pair.Cards()) > 1 {
+		return err
+	}
+	n.hosts.other = &otherHost{node: other.Name}
+	n.note("node %s cannot be reached by ssh: it is not checked, and gets the description from colod here", other.Name)
+	return nil
+}
+
+// placeCards gives the network cards bridges and free taps of these hosts.
+func (n *newPair) placeCards(cfg *config.Config) error {
+	var taps []string
+	for i := range cfg.Pairs {
+		for _, card := range cfg.Pairs[i].Cards() {
+			taps = append(taps, card.Tap)
+		}
+	}
+	cards, bridges := n.pair.Cards(), strings.Split(n.o.bridge, ",")
+	if n.o.bridge != "" && len(bridges) != len(cards) {
+		return usageError(fmt.Errorf("--bridge %s: the guest has %d network cards; name one bridge for each", n.o.bridge, len(cards)))
+	}
+	for i := range cards {
+		card := &cards[i]
+		if n.o.bridge != "" {
+			card.Bridge = bridges[i]
+		} else if _, err := net.InterfaceByName(card.Bridge); err != nil && len(cards) == 1 && cfg.Spare.Bridge != "" && cfg.Spare.Bridge != card.Bridge {
+			n.note("this host has no bridge %s: the guest joins %s; --bridge names another one", card.Bridge, cfg.Spare.Bridge)
+			card.Bridge = cfg.Spare.Bridge
+		}
+		for free := 0; ; free++ {
+			if card.Tap, card.Uplink = fmt.Sprint("vm", free), ""; !slices.Contains(taps, card.Tap) {
+				break
+			}
+		}
+		taps = append(taps, card.Tap)
+	}
+	n.pair.Network = cards[0]
+	return nil
+}
+
+// placeFiles gives the disks and the UEFI variables names that no file has, and looks for the files
+// that are in no backup.
+func (n *newPair) placeFiles(ctx context.Context) (err error) {
+	if n.o.to, err = filepath.Abs(n.o.to); err != nil {
+		return err
+	}
+	name, err := n.freeName(ctx)
+	if err != nil {
+		return err
+	}
+	p, stem := n.pair, filepath.Join(n.o.to, name)
+	needed := []string{p.VM.Kernel, p.VM.Initrd}
+	for i := range p.Disks {
+		d := &p.Disks[i]
+		at := slices.IndexFunc(n.Backup.Disks, func(b *backup.Disk) bool { return b.Disk == i })
+		if at < 0 && d.Kind != "shared" {
+			return fmt.Errorf("the backup has no disk %d, although its description has", i)
+		}
+		if at < 0 {
+			needed = append(needed, d.Path)
+			continue
+		}
+		d.Path, d.Format, d.Size = stem+".qcow2", "qcow2", max(d.Size, config.Size(n.Backup.Disks[at].Size))
+		if i > 0 {
+			d.Path = fmt.Sprintf("%s-vd%c.qcow2", stem, 'a'+i)
+		}
+	}
+	if last := n.Backup.Disks[len(n.Backup.Disks)-1]; last.Disk >= len(p.Disks) || n.Backup.Disks[0].Disk < 0 {
+		return errors.New("the backup has other disks than its description")
+	}
+	if p.VM.NVRAM = ""; p.VM.UEFI() {
+		p.VM.NVRAM = stem + "-vars.fd"
+	}
+	p.CDROMs = slices.DeleteFunc(p.CDROMs, func(path string) bool {
+		_, err := os.Stat(path)
+		if err != nil {
+			n.note("the guest gets no CD %s, which is in no backup: to keep it, first copy it there on both hosts", path)
+		}
+		return err != nil
+	})
+	for _, path := range needed {
+		if _, err := os.Stat(path); path != "" && err != nil {
+			return fmt.Errorf("the guest needs %s, which is in no backup: copy it there on both hosts", path)
+		}
+	}
+	return nil
+}
+
+// freeName is a name for the guest's files that none has on either host. An image that has survived
+// on the other host may be newer than the backup, and the first copy would replace it.
+func (n *newPair) freeName(ctx context.Context) (string, error) {
+	var there []byte
+	if n.hosts.other.ssh != "" {
+		var err error
+		if there, err = n.hosts.other.run(ctx, nil, fmt.Sprintf("[ ! -d %s ] || ls -1 %[1]s", shellWord(n.o.to))); err != nil {
+			return "", err
+		}
+	}
+	for try, i := n.Pair, 2; ; try, i = fmt.Sprintf("%s-%d", n.Pair, i), i+1 {
+		taken := freeName(n.o.to, try) != try
+		for _, end := range []string{".qcow2", "-vd", "-vars.fd"} {
+			taken = taken || strings.Contains("\n"+string(there), "\n"+try+end)
+		}
+		if !taken {
+			return try, nil
+		}
+	}
+}
+
+// checkHosts asks both hosts whether they can run the guest.
+func (n *newPair) checkHosts(ctx context.Context) error {
+	here, err := addPair(ctx, n.o.config, n.Config, "", true)
+	if err != nil {
+		return err
+	}
+	hosts := []*configChange{here}
+	if n.hosts.other.ssh != "" {
+		there, err := n.hosts.checkOther(ctx, n.Config)
+		if err != nil {
+			return err
+		}
+		hosts = append(hosts, there)
+	}
+	var need int64
+	for _, d := range n.Backup.Disks {
+		need += d.Bytes
+	}
+	var problems []string
+	for _, h := range hosts {
+		for _, f := range h.Findings {
+			if f.Level == doctor.Bad {
+				problems = append(problems, fmt.Sprintf("node %s: %s", h.Node, strings.TrimSuffix(f.What+"; "+f.Cure, "; ")))
+			}
+		}
+		if h.Free < need {
+			problems = append(problems, fmt.Sprintf("node %s: %s are free for images, and the disks need %s", h.Node, size(uint64(h.Free)), size(uint64(need))))
+		}
+	}
+	if len(problems) > 0 && !n.force {
+		return fmt.Errorf("%s; --force restores the guest anyway", strings.Join(problems, "; "))
+	}
+	n.Notes = append(n.Notes, problems...)
+	return nil
+}
+
+// install writes the guest's files, and then adds it to both configurations. This host's is the last
+// step: until then no guest has used anything, and all is taken back after a failure. After a power
+// cut the command can be repeated.
+func (n *newPair) install(ctx context.Context) (err error) {
+	var parts []*os.File
+	defer func() {
+		for _, f := range parts {
+			os.Remove(f.Name())
+			f.Close()
+		}
+		if err == nil {
+			return
+		}
+		back, cancel := context.WithTimeout(context.WithoutCancel(ctx), wayBack)
+		defer cancel()
+		var left error
+		for _, undo := range slices.Backward(n.hosts.undo) {
+			left = errors.Join(left, undo(back))
+		}
+		if err = cmp.Or(ctx.Err(), err); left != nil {
+			err = errors.Join(err, left)
+		} else {
+			err = unchanged(err)
+		}
+	}()
+	write := func(path string, fill func(*os.File) error) error {
+		f, err := createPart(path)
+		if err != nil {
+			return err
+		}
+		parts = append(parts, f)
+		return errors.Join(fill(f), f.Sync())
+	}
+	for _, d := range n.Backup.Disks {
+		show := n.progress("copying")
+		err := write(n.pair.Disks[d.Disk].Path, func(f *os.File) error { return d.Unpack(ctx, f, func(done int64) { show(d, done) }) })
+		if n.bar.end(); err != nil {
+			return err
+		}
+	}
+	if variables := n.Backup.Machine.Variables; n.pair.VM.UEFI() && len(variables) > 0 {
+		if err := write(n.pair.VM.NVRAM, func(f *os.File) error { _, err := f.Write(variables); return err }); err != nil {
+			return err
+		}
+	}
+	if n.hosts.other.ssh != "" {
+		if err := n.hosts.tellOther(ctx); err != nil {
+			return err
+		}
+	}
+	for _, f := range parts {
+		path := strings.TrimSuffix(f.Name(), partSuffix)
+		if err := os.Link(f.Name(), path); err != nil { // unlike a rename, it replaces nothing
+			return err
+		}
+		n.hosts.later(func(context.Context) error { return os.Remove(path) })
+	}
+	if err := atomicfile.SyncDir(n.o.to); err != nil {
+		return err
+	}
+	change, err := addPair(ctx, n.o.config, n.Config, "", false)
+	if change != nil && change.Backup != "" { // the file has the pair, whatever has failed afterwards
+		return nil
+	}
+	return err
+}
+
+const partSuffix = ".restoring"
+
+// createPart makes the file that is to become path, for the owner of its directory. It takes over
+// one that a killed command has left.
+func createPart(path string) (*os.File, error) {
+	dir, err := os.Stat(filepath.Dir(path))
+	if err != nil {
+		return nil, err
+	}
+	part := path + partSuffix
+	if old, err := os.OpenFile(part, os.O_RDWR|syscall.O_NOFOLLOW, 0); err == nil {
+		defer old.Close()
+		if syscall.Flock(int(old.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil {
+			return nil, fmt.Errorf("another restore writes %s", part)
+		}
+		os.Remove(part)
+	}
+	f, err := os.OpenFile(part, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+	if owner, ok := dir.Sys().(*syscall.Stat_t); ok && err == nil && os.Geteuid() == 0 {
+		err = f.Chown(int(owner.Uid), int(owner.Gid)) // the service that runs the guest is not root
+	}
+	if err != nil {
+		return nil, errors.Join(err, f.Close(), os.Remove(part))
+	}
+	return f, nil
+}

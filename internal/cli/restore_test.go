@@ -1,0 +1,162 @@
+package cli
+
+import (
+	"bytes"
+	"encoding/json"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/coordinator/config"
+	"colod/internal/test/must"
+)
+
+const lostGuest = `{"name": "web1", "nodes": [{"name": "x", "address": "203.0.113.1:7420"}, {"name": "y", "address": "203.0.113.2:7420"}],
+"network": {"bridge": "gone0", "tap": "web", "mac": "52:54:00:c0:ff:ee"}, "cdroms": ["/nowhere/seed.iso"],
+"vm": {"memory": "768M", "smp": 2, "qemu": "/opt/strange"},
+"disks": [{"path": "/old/a", "format": "raw", "size": "1M"}, {"path": "/old/b", "size": "1M"}]}`
+
+// offerGuest is the API of a node whose guest web1 has two disks with the content of a raw image. Its
+// clock shows now.
+func offerGuest(t *testing.T, raw string, now time.Time) (socket string) {
+	t.Helper()
+	socket, disk := filepath.Join(t.TempDir(), "api"), filepath.Join(t.TempDir(), "nbd")
+	server := exec.Command("qemu-nbd", "-r", "-t", "-e", "4", "-f", "raw", "-k", disk, "-x", "disk", raw)
+	must.OK(t, server.Start())
+	t.Cleanup(func() { _ = server.Process.Kill(); _ = server.Wait() })
+	must.Come(t, "the server of the disk", func() bool {
+		c, err := net.Dial("unix", disk)
+		return err == nil && c.Close() == nil
+	})
+	mux := http.NewServeMux()
+	answer := func(pattern string, v any) {
+		mux.HandleFunc(pattern, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(v) })
+	}
+	answer("/", struct{}{})
+	answer("/v1/pairs/web1/backup/1/machine", api.BackupMachine{Config: lostGuest})
+	mux.HandleFunc("/v1/pairs/web1/backup", func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		_ = json.NewEncoder(w).Encode(api.BackupAnswer{Snapshot: &api.BackupSnapshot{ID: "1", Pair: "web1", Time: now, Machine: true,
+			Disks: []api.BackupDisk{{Size: 1 << 20, Export: "disk"}, {Disk: 1, Size: 1 << 20, Export: "disk"}}}})
+		_ = http.NewResponseController(w).Flush()
+		<-r.Context().Done()
+	})
+	mux.HandleFunc("/v1/pairs/web1/backup/1/read", func(w http.ResponseWriter, _ *http.Request) {
+		conn, _, err := http.NewResponseController(w).Hijack()
+		if err != nil {
+			return
+		}
+		defer conn.Close()
+		if up, err := net.Dial("unix", disk); err == nil {
+			_, _ = io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: nbd\r\n\r\n")
+			go func() { _, _ = io.Copy(up, conn); up.Close() }()
+			_, _ = io.Copy(conn, up)
+		}
+	})
+	l, err := net.Listen("unix", socket)
+	must.OK(t, err)
+	srv := &http.Server{Handler: mux}
+	go func() { _ = srv.Serve(l) }()
+	t.Cleanup(func() { srv.Close() })
+	return socket
+}
+
+// TestSeriesAfterWrongClock: a backup with a date in the future neither stays the newest, nor outlives
+// later ones.
+func TestSeriesAfterWrongClock(t *testing.T) {
+	raw, backups := filepath.Join(t.TempDir(), "raw"), t.TempDir()
+	must.OK(t, os.WriteFile(raw, make([]byte, 1<<20), 0o600))
+	run := func(args ...string) string {
+		var said bytes.Buffer
+		if execute(t.Context(), "", args, &said, &said) != exitOK {
+			t.Fatal(said.String())
+		}
+		return said.String()
+	}
+	for _, year := range []int{2099, 2025} {
+		run("backup", "web1", backups, "--keep", "2", "--socket", offerGuest(t, raw, time.Date(year, 6, 1, 12, 0, 0, 0, time.UTC)))
+	}
+	if said := run("restore", "web1", backups, "--check", "--socket", "/nowhere"); !strings.Contains(said, "as of 2025-") {
+		t.Errorf("the newest backup: %s", said)
+	}
+	first, _ := filepath.Glob(filepath.Join(backups, "web1", "*"))
+	said := run("backup", "web1", backups, "--keep", "2", "--socket", offerGuest(t, raw, time.Now()))
+	if len(first) != 2 || !strings.Contains(said, first[0]+": deleted") {
+		t.Errorf("of %q, the first is to be deleted: %s", first, said)
+	}
+}
+
+// TestRestoreOnNewHosts: the guest comes back as it was, on the devices and in free files of the new
+// hosts. A failure leaves both hosts as they were. A backup of an older release is restored too.
+func TestRestoreOnNewHosts(t *testing.T) {
+	raw, backups := filepath.Join(t.TempDir(), "raw"), t.TempDir()
+	must.OK(t, os.WriteFile(raw, bytes.Repeat([]byte("a disk. "), 1<<17), 0o600))
+	run := func(args ...string) (int, string) {
+		var said bytes.Buffer
+		return execute(t.Context(), "", args, &said, &said), said.String()
+	}
+	if code, said := run("backup", "web1", backups, "--keep", "2", "--socket", offerGuest(t, raw, time.Now())); code != exitOK {
+		t.Fatal(said)
+	}
+	if code, said := run("restore", "web1", backups, "--check", "--socket", "/nowhere"); code != exitOK || strings.Count(said, "checksum correct") != 2 {
+		t.Errorf("a check without colod: %d, %s", code, said)
+	}
+	old := filepath.Join(backups, "db1.qcow2")
+	must.OK(t, exec.Command("qemu-img", "convert", "-f", "raw", "-O", "qcow2", raw, old).Run())
+
+	s := newProtectSite(t)
+	in := func(name string) string { return filepath.Join(s.dir, name) }
+	restore := func(args ...string) (int, string) {
+		return run(append([]string{"restore", "--socket", in("api.sock"), "--config", in("a.yaml"), "--to", in("images")}, args...)...)
+	}
+	a, b := s.read("a.yaml"), s.read("b.yaml")
+	for _, c := range []struct{ fault, pair, flag, want string }{
+		{"none", "web1", "--check", "52:54:00:c0:ff:ee"},
+		{"none", "web1", "--json", "add --yes"},
+		{"none", "elsewhere", "--yes", "whose primary is b"},
+		{"none", "elsewhere", "--check", "has passed its check, but cannot be restored now: the witness has"},
+		{"fail-ssh-systemctl", "web1", "--yes", "Job for colod.service failed"},
+	} {
+		s.write(c.fault, "")
+		code, said := restore(c.pair, filepath.Join(backups, "web1"), c.flag)
+		left, _ := filepath.Glob(in("images/*"))
+		if (code == exitOK) != (c.flag == "--check" && c.pair == "web1") || !strings.Contains(said, c.want) || len(left) > 0 || s.read("a.yaml") != a || s.read("b.yaml") != b {
+			t.Errorf("%+v: exit status %d, left %q, %s", c, code, left, said)
+		}
+		must.OK(t, os.Remove(in(c.fault)))
+	}
+
+	s.write("b-images", "web1.qcow2\n")           // has survived on the other host
+	s.write("images/web1-2.qcow2.restoring", "x") // of a command that was killed
+	if code, said := restore("web1", backups, "--yes"); code != exitOK || !strings.Contains(said, "gets no CD /nowhere/seed.iso") {
+		t.Fatalf("exit status %d, %s", code, said)
+	}
+	if code, said := restore("db1", old, "--yes"); code != exitOK || !strings.Contains(said, "a new MAC address") {
+		t.Fatalf("a backup of an older release: exit status %d, %s", code, said)
+	}
+	for _, file := range []string{"a.yaml", "b.yaml"} {
+		cfg, err := config.Load(in(file))
+		must.OK(t, err)
+		p := cfg.Pairs[0]
+		if p.Network.MAC != "52:54:00:c0:ff:ee" || p.Network.Bridge != "br0" || p.VM.Memory != 768<<20 || p.VM.SMP != 2 || p.Nodes[0].Name != "a" ||
+			p.VM.QEMU != "qemu-system-x86_64" || len(cfg.Pairs) != 2 {
+			t.Errorf("%s:\n%s", file, s.read(file))
+		}
+	}
+	images, _ := filepath.Glob(in("images/*"))
+	if got := strings.ReplaceAll(strings.Join(images, " "), in("images")+"/", ""); got != "db1.qcow2 web1-2-vdb.qcow2 web1-2.qcow2" {
+		t.Errorf("the images are %s", got)
+	}
+	for _, image := range images {
+		if out, err := exec.Command("qemu-img", "compare", "-f", "raw", "-F", "qcow2", raw, image).CombinedOutput(); err != nil {
+			t.Errorf("%s: %s", image, out)
+		}
+	}
+}

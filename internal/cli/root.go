@@ -1,0 +1,208 @@
+// Package cli is the command line of colod: its commands, flags, output and exit codes.
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"colod/coordinator/config"
+	"colod/internal/lab"
+	"colod/internal/util/termsafe"
+)
+
+// Exit codes, part of the interface.
+const (
+	exitOK     = 0
+	exitFailed = 1 // what was asked for did not work
+	exitUsage  = 2 // wrong command line or configuration
+	// exitConfig is that of colod run with a wrong configuration (EX_CONFIG, sysexits.h): the service's
+	// RestartPreventExitStatus, as starting it again does not help. It must not be 2, with which Go ends a program that
+	// systemd's watchdog has aborted.
+	exitConfig      = 78
+	exitUnreachable = 3 // the daemon does not answer
+)
+
+// cli is what all commands share.
+type cli struct {
+	json    bool   // --json: one JSON object (or a stream of them) on standard output
+	socket  string // --socket: path of the daemon's control socket
+	version string // set by the linker; empty in other builds
+	out     io.Writer
+	err     io.Writer
+}
+
+// codedError carries the exit code with an error.
+type codedError struct {
+	code int
+	err  error
+}
+
+func (e *codedError) Error() string { return e.err.Error() }
+func (e *codedError) Unwrap() error { return e.err }
+
+func usageError(err error) error       { return &codedError{exitUsage, err} }
+func configError(err error) error      { return &codedError{exitConfig, err} }
+func unreachableError(err error) error { return &codedError{exitUnreachable, err} }
+
+// silentError ends a command with a code after it has said everything itself.
+type silentError struct{ code int }
+
+func (e *silentError) Error() string { return fmt.Sprintf("exit code %d", e.code) }
+
+// Main runs the command line of this process and returns its exit code. SIGINT and SIGTERM cancel
+// the command. With an empty version, colod takes the one in its build information.
+func Main(version string) int {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	return execute(ctx, version, os.Args[1:], os.Stdout, os.Stderr)
+}
+
+// execute runs one command line and returns the exit code.
+func execute(ctx context.Context, version string, args []string, out, errOut io.Writer) int {
+	answer := &output{to: out}
+	if !isTerminal(out) { // who draws on one needs the file itself
+		out = answer
+	}
+	c := &cli{version: version, out: out, err: errOut}
+	root := c.rootCommand()
+	root.SetArgs(args)
+	own := args // up to the command that "lab exec" is to run
+	if i := slices.Index(args, "--"); i >= 0 {
+		own = args[:i]
+	}
+	c.json = slices.Contains(own, "--json") // known also when the command line cannot be read
+	root.SetOut(out)
+	root.SetErr(errOut)
+	code := c.report(root.ExecuteContext(ctx))
+	if code == exitOK && answer.err != nil {
+		fmt.Fprintf(errOut, "colod: the output is not complete: %v\n", answer.err)
+		return exitFailed
+	}
+	return code
+}
+
+// report shows err and turns it into the exit code.
+func (c *cli) report(err error) int {
+	if err == nil {
+		return exitOK
+	}
+	var silent *silentError
+	if errors.As(err, &silent) {
+		return silent.code
+	}
+	code := exitFailed
+	var coded *codedError
+	if errors.As(err, &coded) {
+		code = coded.code
+	}
+	var problems config.Problems
+	isConfig := errors.As(err, &problems)
+	if isConfig && coded == nil {
+		code = exitUsage
+	}
+	if c.json {
+		body := map[string]any{"message": err.Error(), "code": code}
+		if isConfig {
+			body["problems"] = problems
+		}
+		c.printJSON(map[string]any{"error": body})
+		return code
+	}
+	if isConfig {
+		fmt.Fprintln(c.err, termsafe.Text(err.Error()))
+	} else {
+		fmt.Fprintf(c.err, "colod: %s\n", termsafe.Text(err.Error()))
+	}
+	return code
+}
+
+// printJSON writes v as one indented JSON document.
+func (c *cli) printJSON(v any) {
+	enc := json.NewEncoder(c.out)
+	enc.SetIndent("", "  ")
+	enc.SetEscapeHTML(false)
+	_ = enc.Encode(v) // a closed standard output leaves nobody to tell
+}
+
+func (c *cli) rootCommand() *cobra.Command {
+	root := &cobra.Command{
+		Use:   "colod",
+		Short: "Keep a virtual machine in service when its host dies",
+		Long: `colod runs a virtual machine on two hosts at the same time. If one host fails, the
+other continues, and no client connection breaks.
+
+Begin with docs/getting-started.md (in the package: /usr/share/doc/colod/docs).
+
+Exit status: 0 done, 1 failed, 2 wrong usage or configuration, 3 the daemon does
+not answer. colod run ends with 78 if the configuration is wrong.`,
+		SilenceUsage:  true,
+		SilenceErrors: true,
+		Args:          noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return cmd.Help()
+		},
+	}
+	root.PersistentFlags().BoolVar(&c.json, "json", false, "print JSON, errors too")
+	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		return usageError(fmt.Errorf("%w; see %s --help", err, cmd.CommandPath()))
+	})
+	for _, g := range []struct {
+		id, title string
+		commands  []*cobra.Command
+	}{
+		{"look", "See the state:", []*cobra.Command{c.statusCommand(), c.topCommand(), c.eventsCommand(), c.nodesCommand(), c.auditCommand()}},
+		{"operate", "Operate guests:", []*cobra.Command{c.protectCommand(), c.checkpointCommand(), c.failoverCommand(), c.switchoverCommand(), c.migrateCommand(),
+			c.stopCommand(), c.startCommand(), c.vmCommand(), c.consoleCommand(), c.vncCommand(), c.backupCommand(), c.restoreCommand(), c.snapshotCommand(), c.snapshotsCommand(), c.rollbackCommand(), c.cloneCommand(), c.diskCommand(), c.maintenanceCommand(), c.handoverCommand()}},
+		{"move", "Move VMs to colod and back:", []*cobra.Command{c.importCommand(), c.exportCommand(), c.adoptCommand()}},
+		{"install", "Set up a host:", []*cobra.Command{c.setupCommand(), c.doctorCommand(), c.configCommand(), c.certCommand(), c.tokenCommand(), c.notifyCommand(), c.runCommand(), c.trialCommand()}},
+		{"compare", "Find out why the copies differ:", []*cobra.Command{c.reportCommand(), c.recordCommand(), c.replayCommand(), c.compareCommand()}},
+	} {
+		root.AddGroup(&cobra.Group{ID: g.id, Title: g.title})
+		for _, cmd := range g.commands {
+			cmd.GroupID = g.id
+			root.AddCommand(cmd)
+		}
+	}
+	labs := lab.Command()
+	labs.Args, labs.RunE = noArgs, func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
+	root.AddCommand(c.versionCommand(), c.heartbeatCommand(), c.hookCommand(), labs)
+	c.completePairs(root)
+	return root
+}
+
+// noArgs, exactArgs and rangeArgs are cobra's checks with the exit code of
+// wrong usage.
+func noArgs(cmd *cobra.Command, args []string) error {
+	if len(args) > 0 {
+		meant := ""
+		cmd.SuggestionsMinimumDistance = 2
+		if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
+			meant = fmt.Sprintf("did you mean %s? Or ", strings.Join(near, " or "))
+		}
+		return usageError(fmt.Errorf("unknown argument %q; %ssee %s --help", args[0], meant, cmd.CommandPath()))
+	}
+	return nil
+}
+
+func rangeArgs(lo, hi int) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if len(args) < lo || len(args) > hi {
+			want := fmt.Sprintf("%d", lo)
+			if hi != lo {
+				want = fmt.Sprintf("%d to %d", lo, hi)
+			}
+			return usageError(fmt.Errorf("%d arguments given, %s wanted: %s", len(args), want, cmd.UseLine()))
+		}
+		return nil
+	}
+}

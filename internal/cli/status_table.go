@@ -1,0 +1,234 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/coordinator/pair"
+	"colod/internal/util/termsafe"
+)
+
+// printStatus writes the status as a table for people, and what the table has
+// no room for below it.
+func printStatus(w io.Writer, st *api.NodeStatus) {
+	fmt.Fprintf(w, "node %s, colod %s, up %s\n\n", termsafe.Line(st.Node), termsafe.Line(st.Version), age(st.Since))
+	for _, p := range st.Warnings {
+		fmt.Fprintf(w, "WARNING: %s\n\n", termsafe.Line(p.String()))
+	}
+	for _, p := range st.Supervision {
+		if p.Part == "arbiter" && p.State == "failed" {
+			fmt.Fprintf(w, "WARNING: no node can take over now: %s\n\n", termsafe.Line(p.Reason))
+		}
+		if p.Part == "storage" && p.State == "failed" {
+			fmt.Fprintf(w, "WARNING: make space, or guests will be paused: %s\n\n", termsafe.Line(p.Reason))
+		}
+	}
+	if len(st.Pairs) == 0 {
+		fmt.Fprintln(w, "no pairs")
+		return
+	}
+	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(tw, "PAIR\tSTATE\tROLE HERE\tPRIMARY\tOTHER NODE\tCHECKPOINTS\tPAUSE p50/p99\tSINCE")
+	for _, p := range st.Pairs {
+		stop := "-"
+		if q := p.Checkpoints.PauseMS; q.P99 > 0 {
+			stop = fmt.Sprintf("%s/%s ms", figure(q.P50), figure(q.P99))
+		}
+		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%d\t%s\t%s\n", termsafe.Line(p.Pair), termsafe.Line(stateWord(&p)), termsafe.Line(pair.Word(p.Role)),
+			orNone(termsafe.Line(p.Speaker)), peerWord(p.Peer), p.Checkpoints.Count, stop, age(p.Since))
+	}
+	tw.Flush()
+	for _, p := range st.Pairs {
+		fmt.Fprintf(w, "\n%s: %s%s\n", termsafe.Line(p.Pair), danger(&p), termsafe.Line(p.Reason))
+		if p.Problem != "" {
+			fmt.Fprintf(w, "  problem: %s\n", termsafe.Line(p.Problem))
+		}
+		if p.Unreachable != "" {
+			fmt.Fprintf(w, "  NO NETWORK: clients cannot reach the guest on this node: %s\n", termsafe.Line(p.Unreachable))
+		}
+		if d := p.Disks; d != nil && d.Damaged != "" {
+			fmt.Fprintf(w, "  DAMAGED DISKS: %s\n", termsafe.Line(d.Damaged))
+		} else if d != nil && d.Verified != nil && d.Verified.Equal && d.Verifying == nil {
+			fmt.Fprintf(w, "  the disks of nodes %s and %s were equal %s ago\n", termsafe.Line(d.Verified.Primary), termsafe.Line(d.Verified.Secondary), age(d.Verified.Time))
+		}
+		for _, o := range p.Peers {
+			if !o.Up && o.Error != "" {
+				fmt.Fprintf(w, "  no connection to %s: %s\n", termsafe.Line(o.Node), termsafe.Line(o.Error))
+			}
+		}
+		if p.VM != nil && p.VM.Accel == "tcg" {
+			fmt.Fprintln(w, "  the guest runs without KVM, which is slow (colod doctor --kvm names the cause)")
+		}
+		if p.VM != nil && p.VM.LateTimers {
+			fmt.Fprintf(w, "  %s\n", api.LateTimers)
+		}
+		if p.VM != nil && p.VM.ConfinedWhy != "" {
+			fmt.Fprintf(w, "  QEMU is %sconfined: %s\n", map[string]string{"no": "not ", "partly": "partly "}[p.VM.Confined], termsafe.Line(p.VM.ConfinedWhy))
+		}
+		if p.Paused {
+			fmt.Fprintf(w, "  the guest is paused, and clients get no answer (colod vm resume %s resumes it)\n", termsafe.Line(p.Pair))
+		}
+		if len(p.Crashes) > 0 {
+			fmt.Fprintf(w, "  last crash %s ago: %s (colod vm crashes %s shows it)\n", age(p.Crashes[0].Time), termsafe.Line(p.Crashes[0].What), termsafe.Line(p.Pair))
+		}
+		if p.Maintenance != nil {
+			fmt.Fprintf(w, "  %s\n", termsafe.Line(maintenanceLine(&p)))
+		}
+		for _, line := range p.Size.Differences(p.Node) {
+			fmt.Fprintf(w, "  %s\n", termsafe.Line(line))
+		}
+		if line := clockLine(p.Clock); line != "" {
+			fmt.Fprintf(w, "  %s\n", termsafe.Line(line))
+		}
+		if lost := time.Duration(p.TimeLostMS) * time.Millisecond; lost >= time.Second {
+			fmt.Fprintf(w, "  the guest's clock has lost %s in pauses, unless its own time service has corrected that (colod does it with qemu-guest-agent in the guest, and vm.agent: true)\n", lost.Round(time.Second))
+		}
+		if c := p.Checkpoints; c.SlowedPercent > 0 {
+			fmt.Fprintf(w, "  the guest changes memory fast and is slowed by %d %%, so that no pause is longer than %s ms (checkpoint.max_pause)\n", c.SlowedPercent, figure(c.MaxPauseMS))
+		}
+		for _, line := range copyLines(&p) {
+			fmt.Fprintf(w, "  %s\n", termsafe.Line(line))
+		}
+		if p.EndsWithHost {
+			fmt.Fprintln(w, "  a reboot of this host shuts the guest down, unless another node gets a copy before")
+		}
+		if p.Role == pair.Speaker.String() && p.Mode != "lockstep" { // which is the default, and the primary's node decides
+			fmt.Fprintf(w, "  mode: %s\n", termsafe.Line(p.Mode))
+		}
+		if p.Released.Frames > 0 {
+			fmt.Fprintf(w, "  output: %s in %d frames (%d equal, %d after a checkpoint, %d unprotected), delay p50 %s us, p99 %s us\n", size(p.Released.Bytes),
+				p.Released.Frames, p.Released.Agreed, p.Released.Covered, p.Released.Alone, figure(p.HoldUS.P50), figure(p.HoldUS.P99))
+		}
+		for _, c := range p.Cards {
+			fmt.Fprintf(w, "  network card %s (%s on %s): released %s in %d frames, %d divergences\n",
+				termsafe.Line(c.MAC), termsafe.Line(c.Tap), termsafe.Line(c.Bridge), size(c.Released.Bytes), c.Released.Frames, c.Divergences)
+		}
+		if len(p.Checkpoints.Reasons) > 0 {
+			fmt.Fprintf(w, "  checkpoints: %s\n", counts(p.Checkpoints.Reasons))
+		}
+		if p.Divergences.Count > 0 {
+			fmt.Fprintf(w, "  divergences: %s\n", counts(p.Divergences.ByReason))
+		}
+		if d := p.Divergences.Last; d != nil {
+			at := ""
+			if d.Exact {
+				at = fmt.Sprintf(" at byte %d", d.Position)
+			}
+			fmt.Fprintf(w, "  last divergence: %s, %s%s\n", termsafe.Line(d.Reason), termsafe.Line(d.Flow), at)
+		}
+	}
+	printSupervision(w, st.Supervision)
+}
+
+// stateWord is the pair's state, and whether the guest is paused or the pair in maintenance.
+func stateWord(p *api.PairStatus) string {
+	word := pair.Word(p.State)
+	if p.Paused || p.Halted != "" {
+		word += ", paused"
+	}
+	if p.Maintenance != nil {
+		word += ", maintenance"
+	}
+	return word
+}
+
+// danger says beside the state what the next fault would do, where nobody else can take over.
+func danger(p *api.PairStatus) string {
+	if p.State == pair.Solo.String() && p.Problem == "" {
+		return "NOT PROTECTED, the next failure interrupts the service: "
+	}
+	return ""
+}
+
+// maintenanceLine says since when a pair is in maintenance, why, and what waits for its end.
+func maintenanceLine(p *api.PairStatus) string {
+	line := "maintenance for " + age(p.Maintenance.Since)
+	if p.Maintenance.Why != "" {
+		line += ": " + p.Maintenance.Why
+	}
+	if p.State == pair.Solo.String() {
+		return line + " (the guest is not protected before colod maintenance off)"
+	}
+	if p.Role == pair.Secondary.String() && !p.Peer.Up {
+		return line + " (" + p.Peer.Node + " is lost: colod maintenance off lets this node take over)"
+	}
+	return line + " (colod maintenance off ends it)"
+}
+
+// clockLine says how right the guest's clock is; "" if nobody can tell.
+func clockLine(g *api.GuestClock) string {
+	switch {
+	case g == nil:
+		return ""
+	case g.LagMS == nil:
+		return "the guest's clock is not kept right: " + g.Problem
+	case *g.LagMS < 0:
+		return fmt.Sprintf("the guest's clock is %s ms ahead of this host's", figure(-*g.LagMS))
+	}
+	return fmt.Sprintf("the guest's clock is %s ms behind this host's", figure(*g.LagMS))
+}
+
+// peerWord is the other node and whether it answers; loud if it does not.
+func peerWord(p api.Peer) string {
+	switch {
+	case p.Node == "":
+		return "none"
+	case p.Up:
+		return termsafe.Line(p.Node) + " up"
+	}
+	return termsafe.Line(p.Node) + " DOWN"
+}
+
+// age is the time since t, as short as makes sense; "-" if t is not known.
+func age(t time.Time) string {
+	if t.IsZero() {
+		return "-"
+	}
+	switch d := max(time.Since(t), 0); {
+	case d < time.Minute:
+		return fmt.Sprintf("%ds", int(d.Seconds()))
+	case d < time.Hour:
+		return fmt.Sprintf("%dm%02ds", int(d.Minutes()), int(d.Seconds())%60)
+	case d < 48*time.Hour:
+		return fmt.Sprintf("%dh%02dm", int(d.Hours()), int(d.Minutes())%60)
+	default:
+		return fmt.Sprintf("%dd%02dh", int(d.Hours())/24, int(d.Hours())%24)
+	}
+}
+
+// figure writes a number with as many digits as mean something.
+func figure(v float64) string {
+	switch {
+	case v >= 100:
+		return fmt.Sprintf("%.0f", v)
+	case v >= 10:
+		return fmt.Sprintf("%.1f", v)
+	}
+	return fmt.Sprintf("%.2f", v)
+}
+
+func counts(m map[string]uint64) string {
+	var parts []string
+	for _, k := range slices.Sorted(maps.Keys(m)) {
+		parts = append(parts, fmt.Sprintf("%d %s", m[k], termsafe.Line(k)))
+	}
+	return strings.Join(parts, ", ")
+}
+
+func size(n uint64) string {
+	switch {
+	case n >= 10<<30:
+		return fmt.Sprintf("%d GiB", n>>30)
+	case n >= 10<<20:
+		return fmt.Sprintf("%d MiB", n>>20)
+	case n >= 10<<10:
+		return fmt.Sprintf("%d KiB", n>>10)
+	}
+	return fmt.Sprintf("%d B", n)
+}
