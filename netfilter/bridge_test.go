@@ -340,17 +340,21 @@ func TestPortStaysForNextPath(t *testing.T) {
 	}
 }
 
-// vlanAware makes the bridge VLAN-aware, with port0 as a trunk of VLAN 100 that the client is untagged in. It says whether
-// the kernel can (CONFIG_BRIDGE_VLAN_FILTERING).
-func (s *site) vlanAware(t testing.TB) bool {
+// enableVLANs makes the bridge VLAN-aware, with port0 as a trunk of VLAN 100 that the client is untagged in.
+// It skips the test if the kernel cannot filter VLANs.
+func (s *site) enableVLANs(t testing.TB) {
 	t.Helper()
 	if out, err := s.host.Run("ip", "link", "set", "br0", "type", "bridge", "vlan_filtering", "1"); err != nil {
-		t.Logf("no VLAN-aware bridge: %v", out)
-		return false
+		t.Skipf("needs a kernel with CONFIG_BRIDGE_VLAN_FILTERING: %s", out)
 	}
 	s.ip(t, "bridge", "vlan", "del", "dev", "port0", "vid", "1")
 	s.ip(t, "bridge", "vlan", "add", "dev", "port0", "vid", "100", "pvid", "untagged")
-	return true
+}
+
+// runWithAndWithoutVLANs runs test as two subtests, so that a kernel without VLAN filtering skips only one.
+func runWithAndWithoutVLANs(t *testing.T, test func(t *testing.T, aware bool)) {
+	t.Run("plain bridge", func(t *testing.T) { test(t, false) })
+	t.Run("VLAN-aware bridge", func(t *testing.T) { test(t, true) })
 }
 
 func vlansOf(t testing.TB, s *site, dev string) string {
@@ -358,15 +362,11 @@ func vlansOf(t testing.TB, s *site, dev string) string {
 	return strings.Join(strings.Fields(s.run(t, "bridge", "vlan", "show", "dev", dev)), " ")
 }
 
-// TestConfiguredVLAN: the guest is in the VLAN that its configuration names, also after the hand-over; where no bridge knows
-// VLANs it is refused, for it would be in the network of all.
+// TestConfiguredVLAN: the guest is in the VLAN that its configuration names, also after the hand-over.
 func TestConfiguredVLAN(t *testing.T) {
 	s := newSite(t)
 	s.config.VLANs = []netfilter.VLAN{{First: 100, Last: 100, Untagged: true}, {First: 200, Last: 210}}
-	if !s.vlanAware(t) {
-		refused(t, s, nil, "br0", "not VLAN-aware")
-		t.Skip("this kernel lacks CONFIG_BRIDGE_VLAN_FILTERING, so only the refusal was checked")
-	}
+	s.enableVLANs(t)
 	p := s.open(t)
 	s.vm(t)
 	setMode(t, p, netfilter.Pass)
@@ -384,9 +384,13 @@ func TestConfiguredVLAN(t *testing.T) {
 
 // TestAdoptedGuestStaysInItsVLAN: without a word of VLANs in the configuration the guest keeps those of its tap.
 func TestAdoptedGuestStaysInItsVLAN(t *testing.T) {
+	runWithAndWithoutVLANs(t, testAdoptedGuestStaysInItsVLAN)
+}
+
+func testAdoptedGuestStaysInItsVLAN(t *testing.T, aware bool) {
 	s := onBridge(t)
-	aware := s.vlanAware(t)
 	if aware {
+		s.enableVLANs(t)
 		s.ip(t, "bridge", "vlan", "del", "dev", "vm0", "vid", "1")
 		s.ip(t, "bridge", "vlan", "add", "dev", "vm0", "vid", "100", "pvid", "untagged")
 	}

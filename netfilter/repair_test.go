@@ -81,13 +81,17 @@ func TestRepair(t *testing.T) {
 	}
 }
 
-// TestRepairKeepsSettings: the port comes back with the guest's VLAN, where the kernel knows such, and isolation, and with an MTU
+// TestRepairKeepsSettings: the port comes back with the guest's VLAN and isolation, and with an MTU
 // that is no hindrance for ports that come later.
 func TestRepairKeepsSettings(t *testing.T) {
+	runWithAndWithoutVLANs(t, testRepairKeepsSettings)
+}
+
+func testRepairKeepsSettings(t *testing.T, aware bool) {
 	s := newSite(t)
 	s.host.MTU("port0", 9000)
-	aware := s.vlanAware(t)
 	if aware {
+		s.enableVLANs(t)
 		s.config.VLANs = []netfilter.VLAN{{First: 42, Last: 42, Untagged: true}}
 	}
 	s.config.Isolated = true
@@ -97,7 +101,7 @@ func TestRepairKeepsSettings(t *testing.T) {
 	s.ip(t, "ip", "link", "del", "br0")
 	s.ip(t, "ip", "link", "add", "br0", "type", "bridge", "forward_delay", "0")
 	if aware {
-		s.vlanAware(t)
+		s.enableVLANs(t)
 	}
 	s.ip(t, "ip", "link", "set", "br0", "up")
 	if _, _, err := p.Repair(); err != nil {

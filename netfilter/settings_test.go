@@ -24,7 +24,7 @@ var update = flag.Bool("update", false, "write the table of bridge settings in t
 // setting is something that an administrator has set on a host whose bridge a guest is on.
 type setting struct {
 	name string
-	set  func(t testing.TB, s *site) bool // false: this kernel cannot
+	set  func(t testing.TB, s *site) // skips the test if this kernel lacks the feature
 	// holds says whether it holds for the guest, whose port on the bridge is dev.
 	holds func(t testing.TB, s *site, dev string) bool
 	// configure says the same in colod's configuration, under key. Nil: nothing has to be said, or can be.
@@ -39,15 +39,12 @@ const stpDelay = 2 * time.Second // the least that the kernel takes
 var settings = []setting{
 	{
 		name: "VLAN-aware, the guest in one VLAN", key: "network.vlan",
-		set: func(t testing.TB, s *site) bool {
-			if !s.vlanAware(t) {
-				return false
-			}
+		set: func(t testing.TB, s *site) {
+			s.enableVLANs(t)
 			if s.host.Exists("vm0") {
 				s.ip(t, "bridge", "vlan", "del", "dev", "vm0", "vid", "1")
 				s.ip(t, "bridge", "vlan", "add", "dev", "vm0", "vid", "100", "pvid", "untagged")
 			}
-			return true
 		},
 		holds: func(t testing.TB, s *site, dev string) bool {
 			return vlansOf(t, s, dev) == "port vlan-id "+dev+" 100 PVID Egress Untagged"
@@ -58,16 +55,13 @@ var settings = []setting{
 	},
 	{
 		name: "VLAN-aware, the guest's port a trunk", key: "network.vlan",
-		set: func(t testing.TB, s *site) bool {
-			if !s.vlanAware(t) {
-				return false
-			}
+		set: func(t testing.TB, s *site) {
+			s.enableVLANs(t)
 			if s.host.Exists("vm0") {
 				s.ip(t, "bridge", "vlan", "del", "dev", "vm0", "vid", "1")
 				s.ip(t, "bridge", "vlan", "add", "dev", "vm0", "vid", "100", "pvid", "untagged")
 				s.ip(t, "bridge", "vlan", "add", "dev", "vm0", "vid", "200-201")
 			}
-			return true
 		},
 		holds: func(t testing.TB, s *site, dev string) bool {
 			return vlansOf(t, s, dev) == "port vlan-id "+dev+" 100 PVID Egress Untagged 200 201"
@@ -78,11 +72,10 @@ var settings = []setting{
 	},
 	{
 		name: "port isolation", key: "network.isolated",
-		set: func(t testing.TB, s *site) bool {
+		set: func(t testing.TB, s *site) {
 			if s.host.Exists("vm0") {
 				s.ip(t, "bridge", "link", "set", "dev", "vm0", "isolated", "on")
 			}
-			return true
 		},
 		holds: func(t testing.TB, s *site, dev string) bool {
 			return strings.Contains(portOf(t, s, dev), "isolated on")
@@ -91,13 +84,12 @@ var settings = []setting{
 	},
 	{
 		name: "STP",
-		set: func(t testing.TB, s *site) bool {
+		set: func(t testing.TB, s *site) {
 			s.ip(t, "ip", "link", "set", "br0", "type", "bridge", "forward_delay", "200", "stp_state", "1")
 			s.forwards(t, "port0")
 			if s.host.Exists("vm0") {
 				s.forwards(t, "vm0")
 			}
-			return true
 		},
 		holds: func(t testing.TB, s *site, dev string) bool {
 			s.forwards(t, dev)
@@ -106,12 +98,11 @@ var settings = []setting{
 	},
 	{
 		name: "MTU 9000",
-		set: func(t testing.TB, s *site) bool {
+		set: func(t testing.TB, s *site) {
 			s.host.MTU("port0", 9000)
 			if s.host.Exists("vm0") {
 				s.host.MTU("vm0", 9000)
 			}
-			return true
 		},
 		holds: func(t testing.TB, s *site, dev string) bool {
 			return slices.Equal(mtus(s, "br0", dev), []int{9000, 9000})
@@ -119,9 +110,8 @@ var settings = []setting{
 	},
 	{
 		name: "a fixed address of the bridge",
-		set: func(t testing.TB, s *site) bool {
+		set: func(t testing.TB, s *site) {
 			s.host.MAC("br0", "02:00:00:00:00:77")
-			return true
 		},
 		holds: func(t testing.TB, s *site, dev string) bool {
 			return s.host.Device("br0").Attrs().HardwareAddr.String() == "02:00:00:00:00:77"
@@ -129,11 +119,10 @@ var settings = []setting{
 	},
 	{
 		name: "a static entry for the guest's address", no: "learned instead",
-		set: func(t testing.TB, s *site) bool {
+		set: func(t testing.TB, s *site) {
 			if s.host.Exists("vm0") {
 				s.ip(t, "bridge", "fdb", "replace", guestMAC, "dev", "vm0", "master", "static")
 			}
-			return true
 		},
 		holds: func(t testing.TB, s *site, dev string) bool {
 			return strings.Contains(s.run(t, "bridge", "fdb", "show", "br", "br0"), fmt.Sprintf("%s dev %s master br0 static", guestMAC, dev))
@@ -141,10 +130,9 @@ var settings = []setting{
 	},
 	{
 		name: "a bond as the bridge's port",
-		set: func(t testing.TB, s *site) bool {
+		set: func(t testing.TB, s *site) {
 			if out, err := s.host.Run("ip", "link", "add", "bond0", "type", "bond", "mode", "active-backup", "miimon", "100"); err != nil {
-				t.Logf("no bonds: %s", out)
-				return false
+				t.Skipf("needs a kernel with CONFIG_BONDING: %s", out)
 			}
 			s.ip(t, "ip", "link", "set", "port0", "nomaster")
 			s.ip(t, "ip", "link", "set", "port0", "down")
@@ -152,7 +140,6 @@ var settings = []setting{
 			s.ip(t, "ip", "link", "set", "bond0", "master", "br0", "up")
 			s.host.Up("port0")
 			s.forwards(t, "bond0")
-			return true
 		},
 		holds: func(t testing.TB, s *site, dev string) bool {
 			return s.host.Device("bond0").Attrs().MasterIndex == s.host.Device("br0").Attrs().Index
@@ -160,11 +147,10 @@ var settings = []setting{
 	},
 	{
 		name: "a firewall that drops bridged packets", yes: "reported", no: "not reported", cutOff: true,
-		set: func(t testing.TB, s *site) bool {
+		set: func(t testing.TB, s *site) {
 			err := s.host.Do(func() error { return os.WriteFile("/proc/sys/net/bridge/bridge-nf-call-iptables", []byte("1"), 0) })
 			if errors.Is(err, os.ErrNotExist) {
-				t.Log("no br_netfilter")
-				return false
+				t.Skip("needs the kernel module br_netfilter")
 			}
 			s.host.Must(func() error {
 				nf, e := nftables.New()
@@ -177,7 +163,6 @@ var settings = []setting{
 					Priority: nftables.ChainPriorityFilter, Policy: &drop})
 				return nf.Flush()
 			})
-			return true
 		},
 		holds: func(t testing.TB, s *site, dev string) bool {
 			ok := false
@@ -191,7 +176,7 @@ var settings = []setting{
 	},
 	{
 		name: "networkd or NetworkManager that configures new devices", yes: "left alone", no: "configured",
-		set: func(testing.TB, *site) bool { return true },
+		set: func(testing.TB, *site) {},
 		holds: func(t testing.TB, s *site, dev string) bool {
 			for _, name := range s.host.Links() { // TestNewDevicesAreMarked has each instant
 				// The port was made with the mark, and takes the tap's address afterwards where the bridge has that one.
@@ -231,9 +216,7 @@ func (c *setting) say(held bool) string {
 // started is what becomes of the setting for a guest that colod starts or takes over, and when colod is removed.
 func (c *setting) started(t testing.TB) (takeover, removed string) {
 	s := newSite(t)
-	if !c.set(t, s) {
-		return "", ""
-	}
+	c.set(t, s)
 	before := snapshot(t, s)
 	p := s.open(t)
 	held := c.holds(t, s, "vm0upbr")
@@ -257,9 +240,7 @@ func (c *setting) started(t testing.TB) (takeover, removed string) {
 // adopted is the same for a guest that runs on the bridge already, with the longest time without an answer in both changes.
 func (c *setting) adopted(t testing.TB) (protect, adopt, release string, silence [2]time.Duration) {
 	s := onBridge(t)
-	if !c.set(t, s) {
-		return "", "", "", silence
-	}
+	c.set(t, s)
 	if !c.holds(t, s, "vm0") {
 		t.Fatal("it does not hold before")
 	}
@@ -302,7 +283,7 @@ const (
 
 var digits = regexp.MustCompile(`\d+ ms`)
 
-// TestSettingsOfHosts: what becomes of each setting is what the docs say. Settings that this kernel does not have are named, and their
+// TestSettingsOfHosts: what becomes of each setting is what the docs say. Settings that this kernel does not have are skipped, and their
 // rows taken as they are.
 func TestSettingsOfHosts(t *testing.T) {
 	page, text := "", ""
@@ -330,10 +311,6 @@ func TestSettingsOfHosts(t *testing.T) {
 				t.Parallel() // STP waits for seconds
 				takeover, removed := c.started(t)
 				protect, adopt, release, silence := c.adopted(t)
-				if takeover == "" {
-					t.Logf("this kernel cannot have it: %s", c.name)
-					return
-				}
 				rows[i] = fmt.Sprintf("| %s | %s | %s | %s | %s | %s |\n", c.name, protect, takeover, adopt, release, removed)
 				mu.Lock()
 				defer mu.Unlock()
