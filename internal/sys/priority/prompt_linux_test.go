@@ -27,6 +27,7 @@ func onThread(fn func()) {
 }
 
 func TestPrompt(t *testing.T) {
+	var denied error // only the test's own goroutine may skip
 	onThread(func() {
 		_, was := policyOf(t, 0)
 		self := unix.Gettid()
@@ -57,8 +58,7 @@ func TestPrompt(t *testing.T) {
 		}
 		heirs(false, false) // of its own choice
 		heirs(true, true)
-		if err := unix.Setpriority(unix.PRIO_PROCESS, 0, Niceness); err != nil {
-			t.Logf("not allowed here: %v", err)
+		if denied = unix.Setpriority(unix.PRIO_PROCESS, 0, Niceness); denied != nil {
 			return
 		}
 		check("a heir", Prompt(self), unix.SCHED_NORMAL, Niceness)
@@ -71,5 +71,8 @@ func TestPrompt(t *testing.T) {
 	}
 	if err := Prompt(1 << 30); err != nil {
 		t.Errorf("a thread that has ended: %v", err)
+	}
+	if denied != nil {
+		t.Skipf("the part with a raised priority needs CAP_SYS_NICE: %v", denied)
 	}
 }

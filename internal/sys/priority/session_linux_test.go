@@ -22,11 +22,8 @@ func TestSession(t *testing.T) {
 		return
 	}
 	if b, err := os.ReadFile(autogroup); err != nil || len(b) == 0 || os.Getuid() != 0 {
-		t.Logf("this kernel keeps no groups by session, or not for this user; the child has to do without: %v", err)
-		if err := raiseSession(); err != nil {
-			t.Error(err)
-		}
-		return
+		must.OK(t, raiseSession()) // it has to do without
+		t.Skipf("needs root and a kernel with CONFIG_SCHED_AUTOGROUP (read %s: %v)", autogroup, err)
 	}
 	for _, leads := range []bool{true, false} {
 		child := []string{os.Args[0], "-test.run=^TestSession$"}

@@ -5,7 +5,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"strings"
 	"testing"
 
@@ -28,11 +27,6 @@ func TestJobs(t *testing.T) {
 	for name := range jobs {
 		if name == "compile" || name == "files" {
 			continue // they write where only the guest may
-		}
-		if name == "spawn" {
-			if _, err := os.Stat("/bin/true"); err != nil {
-				continue
-			}
 		}
 		if code, said := ask("/job/" + name + "?n=3"); code != http.StatusOK || said != fmt.Sprintf("%s 3 done\n", name) {
 			t.Errorf("job %s: %d %q", name, code, said)
