@@ -6,7 +6,8 @@ import "colod/internal/frame"
 // still be released by what the secondary said before.
 func (e *Engine) BeginCheckpoint(now int64) {
 	e.completeAll(now)
-	e.holding = true
+	e.reviewSuspects(now)
+	e.holding, e.judge.begun = true, now
 }
 
 // EndCheckpoint takes the completed checkpoint into account. resume is the kernel's time at which the primary's
@@ -23,6 +24,10 @@ func (e *Engine) EndCheckpoint(now, resume int64) {
 		e.pass(now, f, WhyCovered)
 	}
 	e.settleAll(now)
+	if !e.solo { // the first one belongs to the copy of the guest
+		e.judge.measureCheckpoint(now)
+	}
+	e.lowerTimeout()
 	e.epoch++
 	e.restart()
 	e.dropNumbers()
@@ -61,6 +66,7 @@ func (e *Engine) AbortCheckpoint(now int64) {
 	}
 	e.round++
 	e.silentAt = 0
+	e.judge.clearSuspects()
 	e.early = nil
 	if !e.buffer {
 		e.drain(now)
@@ -96,6 +102,7 @@ func (e *Engine) restart() {
 	e.swait.clear()
 	e.round++
 	e.silentAt = 0
+	e.judge.clearSuspects()
 	e.closeReports()
 	clear(e.doubts)
 	clear(e.syns)
@@ -198,5 +205,5 @@ func (fl *flow) rebase(epoch uint32) {
 	if !quiet(fl.key.Kind) {
 		fl.d.said.reset()
 	}
-	fl.d.next, fl.d.mask, fl.d.farMask = 0, 0, 0
+	fl.d.next, fl.d.mask, fl.d.farMask, fl.d.replaced = 0, 0, 0, 0
 }

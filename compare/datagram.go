@@ -59,6 +59,9 @@ func (e *Engine) primaryDatagram(now int64, fl *flow, f *Frame) {
 	}
 	if e.keep(now, fl, f, waitDatagram) {
 		d.held.push(f)
+		if f.link.agreed || d.said.len() > 0 {
+			fl.noteReplaced(now)
+		}
 	}
 	if fl.tol != nil {
 		e.doubtDatagram(fl)
@@ -69,6 +72,7 @@ func (e *Engine) primaryDatagram(now int64, fl *flow, f *Frame) {
 func (e *Engine) releaseDatagram(now int64, fl *flow, f *Frame) {
 	if !quiet(fl.key.Kind) {
 		e.markDatagram(fl, f.link.index)
+		e.noteAgreed(now, f)
 	}
 	e.whole(now, f, WhyAgreed)
 }
@@ -138,6 +142,7 @@ func (e *Engine) secondaryDatagram(now int64, fl *flow, desc *Descriptor) {
 			continue
 		}
 		f.link.agreed, f.link.index = true, s.index
+		fl.noteReplaced(now)
 		e.flushDatagrams(now, fl)
 		return
 	}
@@ -149,6 +154,7 @@ func (e *Engine) secondaryDatagram(now int64, fl *flow, desc *Descriptor) {
 	}
 	e.npieces++
 	d.said.push(s)
+	fl.noteReplaced(now)
 	if fl.tol != nil {
 		e.doubtDatagram(fl)
 	}
@@ -212,8 +218,12 @@ func (e *Engine) flushDatagrams(now int64, fl *flow) {
 	for d.held.len() > 0 {
 		f := *d.held.at(0)
 		if !f.link.agreed {
+			if d.said.len() > 0 {
+				fl.noteReplaced(now)
+			}
 			return
 		}
+		d.replaced = 0
 		d.held.drop(1)
 		e.unkeep(f)
 		e.releaseDatagram(now, fl, f)

@@ -54,9 +54,6 @@ func (e *Engine) diverge(now int64, fl *flow, d Divergence) {
 	if e.silentAt == 0 {
 		e.silentAt = now
 	}
-	if d.Reason == ReasonSilenceSecondary {
-		e.silent(now)
-	}
 	e.stats.Diverged++
 	e.out.Divergences = append(e.out.Divergences, d)
 }
@@ -226,7 +223,7 @@ func (e *Engine) tooLong(now int64, f *Frame) {
 		}
 		e.diverge(now, fl, Divergence{Reason: ReasonSilenceSecondary, Seq: p.Seq, Len: 1, Detail: detail})
 	case waitRST:
-		if fl.sTime == 0 && fl.next == nil { // it may only be slow, as after a checkpoint: see silent
+		if fl.sTime == 0 && fl.next == nil { // it may only be slow, as after a checkpoint: see computeTimeout
 			e.diverge(now, fl, Divergence{Reason: ReasonSilenceSecondary, Seq: p.Seq, Detail: "the secondary does not answer the connection that the primary refuses"})
 			return
 		}

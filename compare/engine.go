@@ -1,11 +1,6 @@
 package compare
 
-import (
-	"fmt"
-	"time"
-
-	"colod/internal/frame"
-)
+import "colod/internal/frame"
 
 // Engine compares the output of the primary's guest with what the secondary's guest says, and releases it.
 //
@@ -22,7 +17,7 @@ type Engine struct {
 	dig  *digester
 	out  Out
 	hold int64 // budget, ns
-	// Patience with a secondary that is slow after a checkpoint: see holdFor.
+	// Patience with a secondary that is slow after a checkpoint: see computeTimeout.
 	resumed int64
 	slow    uint
 
@@ -62,6 +57,11 @@ type Engine struct {
 	doubts    map[uint32]*flow
 	tolerated []ToleranceStats
 	stats     Stats
+
+	judge     judge `since:"evidence"`
+	holdMax   int64 `since:"evidence"` // Config.HoldMax
+	warmWait  int64 `since:"evidence"` // longest wait for the secondary in the WarmUp of this epoch
+	timerOnly bool  `since:"evidence"` // restored from a release that knew no evidence, and decides as it did
 }
 
 // sidEntry is a flow number of the secondary.
@@ -100,6 +100,7 @@ type Stats struct {
 func NewEngine(cfg Config) *Engine {
 	cfg = cfg.withDefaults()
 	e := &Engine{cfg: cfg, dig: newDigester(cfg.Key), hold: int64(cfg.Hold), solo: true, round: 1, sidOff: 1,
+		holdMax: int64(cfg.HoldMax), judge: judge{cost: int64(firstCost)},
 		flows: make(map[frame.FlowKey]*flow), recent: newRecent[flow]()}
 	e.owed.of = func(fl *flow) *timer { return &fl.owed }
 	e.swait.of = func(fl *flow) *timer { return &fl.swait }
@@ -131,44 +132,6 @@ func (e *Engine) Stats() Stats {
 
 // Epoch is the number of checkpoints that have ended.
 func (e *Engine) Epoch() uint32 { return e.epoch }
-
-// SetBudget sets how long a frame may wait for the secondary before that is a divergence. When one silence follows
-// the other at the beginning of epochs, the budget is doubled there, up to eight times.
-func (e *Engine) SetBudget(d time.Duration) {
-	if d > 0 {
-		e.hold = int64(d)
-	}
-}
-
-// holdFor is the budget of what began to wait at since. A guest is slow after it was loaded (an emulator translates its
-// code anew, caches are cold); a checkpoint for its silence would only make it slow again. So each silence in
-// the first time of an epoch doubles the budget for the first time of the next ones, and an epoch without
-// one ends that.
-func (e *Engine) holdFor(since int64) int64 {
-	if e.slow > 0 && since-e.resumed < int64(WarmUp) {
-		return e.hold << e.slow
-	}
-	return e.hold
-}
-
-// silent notes a silence of the secondary for holdFor.
-func (e *Engine) silent(now int64) {
-	if now-e.resumed >= 2*int64(WarmUp) {
-		e.slow = 0
-		return
-	}
-	e.slow = min(e.slow+1, maxSlow)
-}
-
-// ackBudget is the budget of the acknowledgement that has waited longest.
-func (e *Engine) ackBudget() int64 {
-	if e.owed.head == nil {
-		return 0
-	}
-	return max(e.holdFor(e.owed.head.owed.since), int64(e.cfg.AckHold))
-}
-
-func (e *Engine) silenceBudget() int64 { return max(e.hold*silenceFactor, int64(silenceLeast)) }
 
 // Primary takes a frame of the primary's guest, in the kernel's order; f.P is parsed. The engine has f on loan
 // from here.
@@ -396,69 +359,4 @@ func (e *Engine) Received(now int64, n uint64) {
 	}
 	clear(e.syns[len(wait):])
 	e.syns = wait
-}
-
-// Deadline is the time at which Tick may have something to do, 0 when nothing waits.
-func (e *Engine) Deadline() int64 {
-	if e.solo || e.holding || e.buffer {
-		return 0
-	}
-	var d int64
-	if e.held.head != nil {
-		d = e.held.head.link.arrived + e.holdFor(e.held.head.link.arrived)
-	}
-	for _, t := range [2]int64{e.owed.deadline(e.ackBudget()), e.swait.deadline(e.silenceBudget())} {
-		if t != 0 && (d == 0 || t < d) {
-			d = t
-		}
-	}
-	if d != 0 && e.silentAt != 0 {
-		d = max(d, e.silentAt+int64(reportAgain))
-	}
-	return d
-}
-
-// Tick reports what has waited too long.
-func (e *Engine) Tick(now int64) {
-	e.completeAll(now)
-	if d := e.Deadline(); d == 0 || now < d {
-		return
-	}
-	if f := e.held.head; f != nil && now >= f.link.arrived+e.holdFor(f.link.arrived) {
-		e.newRound()
-		e.tooLong(now, f)
-		return
-	}
-	if fl := e.owed.due(now, e.ackBudget()); fl != nil {
-		e.newRound()
-		e.owedTooLong(now, fl)
-		return
-	}
-	if fl := e.swait.due(now, e.silenceBudget()); fl != nil {
-		e.newRound()
-		d := Divergence{Reason: ReasonSilencePrimary, Seq: fl.t.v}
-		if fl.t.pieces.len() > 0 {
-			d.Len = fl.t.pieces.at(0).n
-		}
-		e.diverge(now, fl, d)
-	}
-}
-
-// newRound lets divergences be reported anew: no checkpoint followed the last report.
-func (e *Engine) newRound() {
-	if e.silentAt != 0 {
-		e.round++
-		e.silentAt = 0
-	}
-}
-
-// owedTooLong reports an acknowledgement or window of the primary that the secondary does not give.
-func (e *Engine) owedTooLong(now int64, fl *flow) {
-	t := &fl.t
-	if t.resets.Taken() {
-		e.dropReset(fl)
-		return
-	}
-	e.diverge(now, fl, Divergence{Reason: ReasonSilenceSecondary, Seq: t.v,
-		Detail: fmt.Sprintf("the primary acknowledges %d with window %d, the secondary %d with %d", t.p.ack, t.p.win, t.s.ack, t.s.win)})
 }

@@ -141,6 +141,8 @@ type dgramState struct {
 	next, mask   uint64
 	told         bool
 	far, farMask uint64
+
+	replaced int64 `since:"evidence"` // when evidenceReplaced appeared against the first of held; 0: there is none
 }
 
 // said is a datagram of the secondary.

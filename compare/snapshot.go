@@ -50,16 +50,21 @@ func (e *Engine) Restore(b []byte) error {
 func (e *Engine) restore(s *snapReader) error {
 	switch s.uint() {
 	case layout():
+	case timerLayout:
+		s.timerOnly = true
 	case releasedLayout:
-		s.released = true
+		s.timerOnly, s.released = true, true
 	default:
 		return ErrSnapshot
 	}
 	root := reflect.ValueOf(e).Elem()
 	for i := range root.NumField() {
-		if !notSaved[root.Type().Field(i).Name] {
+		if f := root.Type().Field(i); !notSaved[f.Name] && s.hasField(f) {
 			s.value(root.Field(i))
 		}
+	}
+	if s.timerOnly {
+		e.timerOnly, e.holdMax = true, 0
 	}
 	for i := 0; i < len(s.objects); i++ {
 		s.value(s.objects[i])
@@ -68,6 +73,14 @@ func (e *Engine) restore(s *snapReader) error {
 		s.err = fmt.Errorf("%w: %d bytes are left", ErrSnapshot, len(s.b))
 	}
 	return s.err
+}
+
+// timerLayout is the layout of 28d9486 and 8913c78b. It lacks the fields with the tag since:"evidence".
+const timerLayout = 17765091519971460548
+
+// hasField reports whether the snapshot has a value for the field f.
+func (s *snapReader) hasField(f reflect.StructField) bool {
+	return !s.timerOnly || f.Tag.Get("since") != "evidence"
 }
 
 // releasedLayout is the layout of 5e641e2. Its engine knew of the resets of a connection's client only whether there was one.
@@ -211,11 +224,12 @@ const (
 )
 
 type snapReader struct {
-	b        []byte
-	room     int  // memory that may still be taken
-	released bool // it is of releasedLayout
-	err      error
-	objects  []reflect.Value // by number, from 1
+	b         []byte
+	room      int  // memory that may still be taken
+	timerOnly bool // it is of timerLayout, or older
+	released  bool // it is of releasedLayout
+	err       error
+	objects   []reflect.Value // by number, from 1
 }
 
 func (s *snapReader) uint() uint64 {
@@ -288,7 +302,9 @@ func (s *snapReader) value(v reflect.Value) {
 		s.b = s.b[n:]
 	case reflect.Struct:
 		for i := range v.NumField() {
-			s.value(v.Field(i))
+			if !s.timerOnly || s.hasField(v.Type().Field(i)) {
+				s.value(v.Field(i))
+			}
 		}
 	case reflect.Array:
 		for i := range v.Len() {

@@ -15,6 +15,8 @@ type Config struct {
 	Key [16]byte
 	// Hold is the first hold budget; default 20 ms. See Engine.SetBudget.
 	Hold time.Duration
+	// HoldMax bounds the longer timeout after a checkpoint; default eight times the budget.
+	HoldMax time.Duration
 	// AckHold is the least time that an acknowledgement of the primary waits for the secondary's before
 	// that is a divergence; default 100 ms: longer than a delayed acknowledgement of Linux (40 ms).
 	AckHold time.Duration

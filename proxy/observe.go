@@ -9,7 +9,7 @@ import (
 
 // compareConfig is the configuration of a session's engine.
 func (p *Proxy) compareConfig(s Session, hold time.Duration) compare.Config {
-	return compare.Config{Key: s.Key, Hold: hold, Tolerances: p.opt.Tolerances, Context: p.opt.Context}
+	return compare.Config{Key: s.Key, Hold: hold, HoldMax: p.opt.HoldMax, Tolerances: p.opt.Tolerances, Context: p.opt.Context}
 }
 
 // Observe gives the comparing engine an observer. start makes it, on the proxy's thread, from the engine's

@@ -1,0 +1,213 @@
+package compare
+
+import (
+	"time"
+
+	"colod/internal/frame"
+)
+
+// The output that has waited longest has no twin for one of two reasons: the secondary is slow, or
+// it will never send it. The timeout (timeout.go) is for the first case. This file recognizes the
+// second, by what the secondary sends instead.
+//
+// No evidence is proof: copies that serve clients in another order look the same until they meet
+// again. So the engine waits a moment, its patience, and learns how long that should be. Evidence
+// that vanishes in the second half of the patience shows that this half has saved a checkpoint.
+// Evidence that stays shows that it was wasted. The patience rises by half of what was saved, and
+// falls by half of what was wasted. It settles where waiting longer costs as much as it saves.
+
+// evidence is a sign that the secondary will not send the twin of a held frame.
+type evidence uint8
+
+const (
+	// evidenceReplaced: the secondary sent another datagram in its place, or the ones after it.
+	evidenceReplaced evidence = iota
+	// evidenceCrossed: in another flow, the secondary's output has no twin either.
+	evidenceCrossed
+	// evidencePassed: output that the primary sent later has found its twin.
+	evidencePassed
+	evidenceKinds
+
+	noEvidence = evidenceKinds
+)
+
+// A patience is counted in parts of the time that a checkpoint takes.
+const (
+	oneCheckpoint = 256
+	mostPatience  = 16 * oneCheckpoint
+
+	// probeEvery is how often the engine waits for the first patience, although it has learned a
+	// shorter one. Otherwise it would never see that longer waits have begun to end well.
+	probeEvery = 16
+
+	// A checkpoint counts for firstCost until one was measured, and for leastCost at least.
+	firstCost = 10 * time.Millisecond
+	leastCost = 2 * time.Millisecond
+)
+
+// patiences has the first and the least patience for each kind of evidence. Weaker evidence gets more.
+var patiences = [evidenceKinds]struct{ first, least int64 }{
+	evidenceReplaced: {oneCheckpoint / 4, oneCheckpoint / 8},
+	evidenceCrossed:  {oneCheckpoint, oneCheckpoint / 8},
+	evidencePassed:   {8 * oneCheckpoint, oneCheckpoint},
+}
+
+// learner is the patience with one kind of evidence.
+type learner struct {
+	offset  int64  // from the first patience
+	wasted  uint32 // waits that ended in a divergence
+	suspect int64  // start of the evidence that has lasted for half of the patience; 0: none
+}
+
+// judge is what the engine keeps to weigh evidence. Times are nanoseconds.
+type judge struct {
+	learners [evidenceKinds]learner
+	begun    int64 // when the checkpoint under way began
+	cost     int64 // smoothed time of a checkpoint
+	reached  int64 // arrival of the primary's newest frame that found its twin
+}
+
+// measureCheckpoint takes the time of the checkpoint that ends now. A shorter one counts more than
+// a longer one, so that a single slow checkpoint does not make many clients wait.
+func (j *judge) measureCheckpoint(now int64) {
+	if took := max(now-j.begun, int64(leastCost)); took < j.cost {
+		j.cost -= (j.cost - took) / 2
+	} else {
+		j.cost += min(took-j.cost, 2*j.cost) / 4
+	}
+}
+
+// clearSuspects forgets the waits under way: nothing can be learned from them.
+func (j *judge) clearSuspects() {
+	for k := range j.learners {
+		j.learners[k].suspect = 0
+	}
+}
+
+// computePatience returns how long evidence of kind k must last, in nanoseconds.
+func (e *Engine) computePatience(k evidence) int64 {
+	l := &e.judge.learners[k]
+	parts := patiences[k].first + l.offset
+	if l.wasted%probeEvery == 0 {
+		parts = max(parts, patiences[k].first)
+	}
+	return min(e.judge.cost, e.hold/2) * parts / oneCheckpoint
+}
+
+// adjustPatience changes the patience with evidence of kind k, within its bounds.
+func (e *Engine) adjustPatience(k evidence, by int64) {
+	l, p := &e.judge.learners[k], patiences[k]
+	l.offset = min(max(p.first+l.offset+by, p.least), mostPatience) - p.first
+}
+
+// findEvidence returns since when there is evidence of kind k against the held frame f, or 0.
+func (e *Engine) findEvidence(k evidence, f *Frame) int64 {
+	fl, arrived := f.link.fl, f.link.arrived
+	if e.timerOnly || quiet(fl.key.Kind) || e.doubting(fl) {
+		return 0
+	}
+	switch {
+	case k == evidenceReplaced && fl.d.replaced != 0:
+		return max(arrived, fl.d.replaced)
+	case k == evidenceCrossed && e.swait.head != nil && !isCatchingUp(f):
+		return max(arrived, e.swait.head.swait.place) // weighEvidence first drops a head that waits no more
+	case k == evidencePassed && e.judge.reached > arrived && !isCatchingUp(f):
+		return arrived
+	}
+	return 0
+}
+
+// isCatchingUp reports whether the secondary has sent what f waits for, and only an answer of its
+// node is missing.
+func isCatchingUp(f *Frame) bool {
+	t := &f.link.fl.t
+	return f.link.wait == waitAgain || f.link.wait == waitSYN && t.sSYN || t.pieces.len() > 0
+}
+
+// noteReplaced records that the secondary has sent something else than the first held datagram of fl.
+func (fl *flow) noteReplaced(now int64) {
+	if d := &fl.d; d.replaced == 0 && d.held.len() > 0 {
+		d.replaced = now
+	}
+}
+
+// computeDue returns when evidence of kind k that began at since has lasted for a time, or 0 if
+// that does not depend on the clock. evidencePassed lasts as far as the secondary has got, so a
+// secondary that stands still adds nothing to it.
+func (e *Engine) computeDue(k evidence, since, lasts int64) int64 {
+	if k == evidencePassed && e.judge.reached < since+lasts {
+		return 0
+	}
+	return since + lasts
+}
+
+// findEvidenceDeadline returns when weighEvidence has something to do about f, or 0.
+func (e *Engine) findEvidenceDeadline(f *Frame) (first int64) {
+	for k := range evidenceKinds {
+		since := e.findEvidence(k, f)
+		if since == 0 {
+			continue
+		}
+		lasts := e.computePatience(k)
+		if e.judge.learners[k].suspect != since {
+			lasts /= 2
+		}
+		first = pickEarlier(first, e.computeDue(k, since, lasts))
+	}
+	return first
+}
+
+// reviewSuspects raises the patience for evidence that has vanished in the second half of it.
+func (e *Engine) reviewSuspects(now int64) {
+	if e.timerOnly {
+		return
+	}
+	e.swait.due(now, e.computePatience(evidenceCrossed)/2)
+	for k := range evidenceKinds {
+		l := &e.judge.learners[k]
+		if l.suspect != 0 && (e.held.head == nil || e.findEvidence(k, e.held.head) != l.suspect) {
+			l.suspect = 0
+			e.adjustPatience(k, oneCheckpoint/2)
+		}
+	}
+}
+
+// weighEvidence reports whether the wait for the twin of f, the oldest held frame, is over, and by
+// which evidence. With timedOut it is over anyway.
+func (e *Engine) weighEvidence(now int64, f *Frame, timedOut bool) (over bool, by evidence) {
+	hasLasted := func(k evidence, since, lasts int64) bool {
+		due := e.computeDue(k, since, lasts)
+		return since != 0 && due != 0 && due <= now
+	}
+	e.reviewSuspects(now)
+	for k := range evidenceKinds {
+		l, since := &e.judge.learners[k], e.findEvidence(k, f)
+		patience := e.computePatience(k)
+		if !hasLasted(k, since, patience/2) {
+			continue
+		}
+		l.suspect = since
+		if timedOut || hasLasted(k, since, patience) {
+			l.suspect = 0
+			l.wasted++
+			e.adjustPatience(k, -(patiences[k].first+l.offset)/4)
+			return true, k
+		}
+	}
+	return timedOut, noEvidence
+}
+
+// isOvertaken reports whether the two copies have answered different clients: the primary the one
+// of the held frame f, and the secondary another one.
+func (e *Engine) isOvertaken(f *Frame) bool {
+	other := e.swait.head
+	return f.link.wait == waitData && other != nil && other.key.Kind == frame.KindTCP && other.t.pieces.len() > 0
+}
+
+// pickEarlier returns the earlier of two times, of which 0 is none.
+func pickEarlier(a, b int64) int64 {
+	if a == 0 || b != 0 && b < a {
+		return b
+	}
+	return a
+}

@@ -1,0 +1,154 @@
+package compare
+
+import (
+	"fmt"
+	"time"
+)
+
+// SetBudget sets the comparison timeout: how long a frame waits for a secondary that is slow.
+// Shortly after a checkpoint it may be longer, up to Config.HoldMax.
+func (e *Engine) SetBudget(d time.Duration) {
+	if d > 0 {
+		e.hold = int64(d)
+	}
+}
+
+// computeTimeout returns the timeout of a wait that began at since.
+//
+// A guest is slow after it was loaded: its caches are cold, and an emulator translates its code
+// again. A checkpoint for that would only make it slow again. So each timeout early in an epoch
+// doubles the timeout for the WarmUp of the next epochs.
+func (e *Engine) computeTimeout(since int64) int64 {
+	if e.slow == 0 || since-e.resumed >= int64(WarmUp) {
+		return e.hold
+	}
+	return e.limitTimeout(e.hold << e.slow)
+}
+
+func (e *Engine) limitTimeout(d int64) int64 {
+	if e.holdMax == 0 {
+		return d
+	}
+	return max(min(d, e.holdMax), e.hold)
+}
+
+// raiseTimeout notes that the secondary was too slow.
+func (e *Engine) raiseTimeout(now int64) {
+	e.warmWait = max(e.warmWait, e.hold<<maxSlow)
+	switch {
+	case now-e.resumed >= 2*int64(WarmUp):
+		e.slow = 0
+	case e.holdMax == 0 || e.hold<<e.slow < e.holdMax:
+		e.slow = min(e.slow+1, maxSlow)
+	}
+}
+
+// lowerTimeout halves the longer timeout at the end of an epoch in whose WarmUp the secondary needed
+// less than a quarter of it.
+func (e *Engine) lowerTimeout() {
+	if e.slow > 0 && !e.timerOnly && e.warmWait < e.limitTimeout(e.hold<<e.slow)/4 {
+		e.slow--
+	}
+	e.warmWait = 0
+}
+
+// noteAgreed records that the secondary has sent the twin of f.
+func (e *Engine) noteAgreed(now int64, f *Frame) {
+	arrived := f.link.arrived
+	e.judge.reached = max(e.judge.reached, arrived)
+	if e.slow > 0 && arrived-e.resumed < int64(WarmUp) {
+		e.warmWait = max(e.warmWait, now-arrived)
+	}
+}
+
+// ackBudget is the budget of the acknowledgement that has waited longest.
+func (e *Engine) ackBudget() int64 {
+	if e.owed.head == nil {
+		return 0
+	}
+	return max(e.computeTimeout(e.owed.head.owed.since), int64(e.cfg.AckHold))
+}
+
+func (e *Engine) silenceBudget() int64 { return max(e.hold*silenceFactor, int64(silenceLeast)) }
+
+// Deadline is the time at which Tick may have something to do, 0 when nothing waits.
+func (e *Engine) Deadline() int64 {
+	if e.solo || e.holding || e.buffer {
+		return 0
+	}
+	d := pickEarlier(e.owed.deadline(e.ackBudget()), e.swait.deadline(e.silenceBudget()))
+	if f := e.held.head; f != nil {
+		d = pickEarlier(d, f.link.arrived+e.computeTimeout(f.link.arrived))
+		d = pickEarlier(d, e.findEvidenceDeadline(f))
+	}
+	if d != 0 && e.silentAt != 0 {
+		d = max(d, e.silentAt+int64(reportAgain))
+	}
+	return d
+}
+
+// Tick reports what has waited too long.
+func (e *Engine) Tick(now int64) {
+	e.completeAll(now)
+	if d := e.Deadline(); d == 0 || now < d {
+		return
+	}
+	before := len(e.out.Divergences)
+	if f := e.held.head; f != nil {
+		if over, by := e.weighEvidence(now, f, now >= f.link.arrived+e.computeTimeout(f.link.arrived)); over {
+			overtaken := by == evidenceCrossed && e.isOvertaken(f)
+			e.newRound()
+			e.tooLong(now, f)
+			if d := e.findSilence(before); d != nil && by == noEvidence {
+				e.raiseTimeout(now)
+			} else if d != nil {
+				d.Overtaken = overtaken
+			}
+			return
+		}
+	}
+	if fl := e.owed.due(now, e.ackBudget()); fl != nil {
+		e.newRound()
+		e.owedTooLong(now, fl)
+		if e.findSilence(before) != nil {
+			e.raiseTimeout(now)
+		}
+		return
+	}
+	if fl := e.swait.due(now, e.silenceBudget()); fl != nil {
+		e.newRound()
+		d := Divergence{Reason: ReasonSilencePrimary, Seq: fl.t.v}
+		if fl.t.pieces.len() > 0 {
+			d.Len = fl.t.pieces.at(0).n
+		}
+		e.diverge(now, fl, d)
+	}
+}
+
+// findSilence returns the silence of the secondary among the divergences that were reported after
+// the first n, or nil.
+func (e *Engine) findSilence(n int) *Divergence {
+	if found := e.out.Divergences[n:]; len(found) > 0 && found[0].Reason == ReasonSilenceSecondary {
+		return &found[0]
+	}
+	return nil
+}
+
+// newRound lets divergences be reported anew: no checkpoint followed the last report.
+func (e *Engine) newRound() {
+	if e.silentAt != 0 {
+		e.round++
+		e.silentAt = 0
+	}
+}
+
+// owedTooLong reports an acknowledgement or window of the primary that the secondary does not give.
+func (e *Engine) owedTooLong(now int64, fl *flow) {
+	t := &fl.t
+	if t.resets.Taken() {
+		e.dropReset(fl)
+		return
+	}
+	e.diverge(now, fl, Divergence{Reason: ReasonSilenceSecondary, Seq: t.v,
+		Detail: fmt.Sprintf("the primary acknowledges %d with window %d, the secondary %d with %d", t.p.ack, t.p.win, t.s.ack, t.s.win)})
+}
