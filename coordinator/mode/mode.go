@@ -45,6 +45,8 @@ const (
 
 	// window is how long checkpoints are counted before lock-step is judged, and how long a trial of it lasts.
 	window = 2 * time.Second
+	// sparseWindow is the longest window, for a guest that sends few frames.
+	sparseWindow = 10 * time.Second
 	// more is how many times as many checkpoints lock-step must need for epochs to be better, and fewer the contrary: the
 	// distance between them keeps a pair from moving to and fro.
 	more  = 1.25
@@ -56,7 +58,7 @@ const (
 	// A trial of lock-step ends when it has needed slack checkpoints more than it may have: differing guests differ within
 	// milliseconds, so one that fails costs a few checkpoints.
 	slack = 2
-	// Waits count from so many frames of data and checkpoints that divergence caused on: a single hiccup is none. Fewer end a trial.
+	// Waits count from so many frames of data, or so many checkpoints that divergence caused: a single hiccup is none. Fewer end a trial.
 	enoughFrames      = 32
 	enoughCheckpoints = 3
 	trialFrames       = 4
@@ -211,10 +213,16 @@ func (c *Controller) Waited(frames int, sum time.Duration) {
 	c.waited += sum.Seconds()
 }
 
+// isSparse reports whether the window goes on, because output has diverged and too little of it was
+// released to judge its waits.
+func (c *Controller) isSparse(in time.Duration) bool {
+	return !c.trying && c.count > 0 && c.count < enoughCheckpoints && c.frames < enoughFrames && in < sparseWindow
+}
+
 // slow is how many times as long a frame of data waits in lock-step as it would in an epoch at worst; 0: too little is known.
 func (c *Controller) slow() float64 {
 	least, times := enoughFrames, 2
-	if c.trying {
+	if c.trying || c.count >= enoughCheckpoints {
 		least, times = trialFrames, 1
 	}
 	if c.frames < least || c.count < times {
@@ -268,7 +276,7 @@ func (c *Controller) Look(now time.Duration) Decision {
 		c.buffered, c.diverging = true, now
 		c.tried = time.Duration(c.waited / float64(c.frames) * float64(time.Second)) // what a trial will take
 		c.begin(now)
-	case in >= window:
+	case in >= window && !c.isSparse(in):
 		c.since, c.count, c.frames, c.waited = now, 0, 0, 0
 	}
 	d := c.Decision()

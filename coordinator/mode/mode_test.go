@@ -370,3 +370,29 @@ func TestBoundLeavesTheGuestTime(t *testing.T) {
 		}
 	}
 }
+
+// TestAdaptiveCountsWaitsAtLowRates: a guest that sends little is moved to epochs if its output waits
+// much longer than an epoch, and only then.
+func TestAdaptiveCountsWaitsAtLowRates(t *testing.T) {
+	for _, c := range []struct {
+		each         time.Duration // from one divergence to the next
+		frames       int           // in that time
+		wait         time.Duration // of each frame
+		wantBuffered bool
+	}{
+		{500 * time.Millisecond, 5, 100 * time.Millisecond, true},
+		{3 * time.Second, 3, 100 * time.Millisecond, true},
+		{500 * time.Millisecond, 5, 5 * time.Millisecond, false},
+		{time.Minute, 3, 100 * time.Millisecond, false},
+	} {
+		m, buffered := New(Config{Kind: Adaptive}, 0), false
+		for now := c.each; now <= 10*c.each && !buffered; now += c.each {
+			m.Checkpoint(3*time.Millisecond, true)
+			m.Waited(c.frames, time.Duration(c.frames)*c.wait)
+			buffered = m.Look(now).Buffered
+		}
+		if buffered != c.wantBuffered {
+			t.Errorf("%+v: in epochs %t", c, buffered)
+		}
+	}
+}
