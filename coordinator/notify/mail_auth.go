@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/smtp"
 	"net/url"
 	"strings"
 
+	"github.com/wneessen/go-mail/smtp"
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
 
@@ -17,6 +17,9 @@ import (
 // authenticate logs in with the password, or with a token that the password buys.
 func authenticate(ctx context.Context, s *smtp.Client, c *config.Notify, host string) error {
 	to := &c.Mail
+	if _, encrypted := s.TLSConnectionState(); !encrypted { // go-mail would send a token anyway
+		return fmt.Errorf("cannot log in at %s: unencrypted connection", to.Server)
+	}
 	password, err := secret("mail.password_file", to.PasswordFile)
 	if err != nil {
 		return err
@@ -24,7 +27,7 @@ func authenticate(ctx context.Context, s *smtp.Client, c *config.Notify, host st
 	secrets := []string{password, encoded("\x00" + to.User + "\x00" + password), encoded(password)}
 	_, offered := s.Extension("AUTH")
 	words := strings.Fields(offered)
-	auth := smtp.PlainAuth("", to.User, password, host)
+	auth := smtp.PlainAuth("", to.User, password, host, false)
 	switch {
 	case to.OAuthURL != "":
 		token, err := fetchToken(ctx, c, password)
@@ -32,9 +35,9 @@ func authenticate(ctx context.Context, s *smtp.Client, c *config.Notify, host st
 			return err
 		}
 		response := "user=" + to.User + "\x01auth=Bearer " + token + "\x01\x01"
-		auth, secrets = xoauth2(response), append(secrets, token, encoded(response))
+		auth, secrets = smtp.XOAuth2Auth(to.User, token), append(secrets, token, encoded(response))
 	case !contains(words, "PLAIN") && contains(words, "LOGIN"):
-		auth = &login{to.User, password}
+		auth = smtp.LoginAuth(to.User, password, host, false)
 	}
 	if err = s.Auth(auth); err == nil {
 		return nil
@@ -67,41 +70,4 @@ func fetchToken(ctx context.Context, c *config.Notify, clientSecret string) (str
 		err = untrusted(wrapped.Err)
 	}
 	return "", fmt.Errorf("notify.mail.oauth_url gives no token: %s", hide(err.Error(), clientSecret))
-}
-
-// xoauth2 is the login with a token, as Microsoft and Google define it.
-type xoauth2 string
-
-func (x xoauth2) Start(s *smtp.ServerInfo) (string, []byte, error) {
-	if !s.TLS {
-		return "", nil, errors.New("unencrypted connection")
-	}
-	return "XOAUTH2", []byte(x), nil
-}
-
-// Next answers a challenge, which can only describe an error, with an empty line. The refusal follows.
-func (xoauth2) Next(_ []byte, more bool) ([]byte, error) {
-	if more {
-		return []byte{}, nil
-	}
-	return nil, nil
-}
-
-// login is the authentication of servers that have no PLAIN.
-type login struct{ user, password string }
-
-func (l *login) Start(s *smtp.ServerInfo) (string, []byte, error) {
-	if !s.TLS {
-		return "", nil, errors.New("unencrypted connection")
-	}
-	return "LOGIN", nil, nil
-}
-
-func (l *login) Next(_ []byte, more bool) ([]byte, error) {
-	answer := l.user
-	l.user = l.password
-	if !more {
-		return nil, nil
-	}
-	return []byte(answer), nil
 }

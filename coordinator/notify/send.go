@@ -14,7 +14,6 @@ import (
 	"mime"
 	"mime/quotedprintable"
 	"net"
-	"net/smtp"
 	"net/textproto"
 	"net/url"
 	"os"
@@ -23,6 +22,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/wneessen/go-mail/smtp"
 
 	"colod/coordinator/audit"
 	"colod/coordinator/config"
@@ -129,13 +130,13 @@ func sendMail(ctx context.Context, c *config.Notify, node string, m Message) (st
 		}
 	}
 	from := to.Sender(cmp.Or(name, node))
-	if err := s.Mail(from); err != nil {
+	if err := s.Mail("<" + from + ">"); err != nil { // go-mail adds no brackets
 		return "", fmt.Errorf("%s refuses the sender %s: %w", to.Server, from, err)
 	}
 	var taken, later, refused []string
 	for _, r := range m.recipients(to.To) {
 		answer := new(textproto.Error)
-		switch err := s.Rcpt(r); {
+		switch err := s.Rcpt("<" + r + ">"); {
 		case err == nil:
 			taken = append(taken, r)
 			continue

@@ -73,6 +73,7 @@ func TestMail(t *testing.T) {
 		"local":                 {want: "MAIL FROM:<colod@a.example>"},
 		"STARTTLS and LOGIN":    {sink: notifytest.MailServer{Encrypt: encrypt, Auth: "LOGIN"}, set: func(m *config.Mail) { m.TLS, m.User = "starttls", "colod" }, want: "login " + password},
 		"STARTTLS and PLAIN":    {sink: notifytest.MailServer{Encrypt: encrypt, Auth: "LOGIN PLAIN"}, set: func(m *config.Mail) { m.TLS, m.User = "starttls", "colod" }, want: "AUTH PLAIN"},
+		"no TLS for a password": {sink: notifytest.MailServer{Auth: "LOGIN"}, set: func(m *config.Mail) { m.TLS, m.User = "none", "colod" }, err: "unencrypted connection"},
 		"no STARTTLS":           {set: func(m *config.Mail) { m.TLS = "starttls" }, err: "does not offer STARTTLS"},
 		"the password is wrong": {sink: notifytest.MailServer{Encrypt: encrypt, Auth: "PLAIN", Refuse: "AUTH"}, set: func(m *config.Mail) { m.TLS, m.User = "starttls", "colod" }, err: `refuses the user colod: 535 "no: AUTH PLAIN ***`},
 		"the recipient is not":  {sink: notifytest.MailServer{Refuse: "RCPT"}, err: "refuses the recipient admin@example.org: 535"},
