@@ -6,63 +6,28 @@ import (
 	"runtime"
 	"syscall"
 	"unsafe"
+
+	"golang.org/x/sys/unix"
 )
 
-// Landlock's system calls and rights (linux/landlock.h). This package has no other package's constants, so that its init is an early one.
+// Sets of Landlock's rights (landlock(7)).
 const (
-	sysCreateRuleset = 444
-	sysAddRule       = 445
-	sysRestrictSelf  = 446
+	fsVersion1 = unix.LANDLOCK_ACCESS_FS_MAKE_SYM<<1 - 1 // all rights of Landlock's first version
 
-	askVersion   = 1 // LANDLOCK_CREATE_RULESET_VERSION
-	pathBeneath  = 1 // LANDLOCK_RULE_PATH_BENEATH
-	openPath     = 0x200000
-	noNewPrivs   = 38 // PR_SET_NO_NEW_PRIVS
-	setSeccomp   = 22 // PR_SET_SECCOMP
-	seccompRules = 2  // SECCOMP_MODE_FILTER
+	fsRead    = unix.LANDLOCK_ACCESS_FS_READ_FILE | unix.LANDLOCK_ACCESS_FS_READ_DIR
+	fsProgram = fsRead | unix.LANDLOCK_ACCESS_FS_EXECUTE
+	fsWrite   = fsRead | unix.LANDLOCK_ACCESS_FS_WRITE_FILE | unix.LANDLOCK_ACCESS_FS_TRUNCATE
+	fsBind    = unix.LANDLOCK_ACCESS_FS_MAKE_SOCK
+	fsSockets = fsBind | unix.LANDLOCK_ACCESS_FS_REMOVE_FILE
+	fsFill    = fsWrite | fsSockets | unix.LANDLOCK_ACCESS_FS_REMOVE_DIR | unix.LANDLOCK_ACCESS_FS_MAKE_DIR |
+		unix.LANDLOCK_ACCESS_FS_MAKE_REG | unix.LANDLOCK_ACCESS_FS_MAKE_FIFO
+
+	fsFile = (fsProgram | fsWrite) &^ unix.LANDLOCK_ACCESS_FS_READ_DIR // the kernel refuses others on a file
 )
-
-const (
-	fsExecute = 1 << iota
-	fsWriteFile
-	fsReadFile
-	fsReadDir
-	fsRemoveDir
-	fsRemoveFile
-	fsMakeChar
-	fsMakeDir
-	fsMakeReg
-	fsMakeSock
-	fsMakeFifo
-	fsMakeBlock
-	fsMakeSym
-	fsRefer    // from version 2
-	fsTruncate // from version 3
-
-	fsFirst = fsRefer - 1 // all of version 1
-	fsFile  = fsExecute | fsWriteFile | fsReadFile | fsTruncate
-)
-
-const (
-	fsRead    = fsReadFile | fsReadDir
-	fsProgram = fsRead | fsExecute
-	fsWrite   = fsRead | fsWriteFile | fsTruncate
-	fsSockets = fsMakeSock | fsRemoveFile
-	fsFill    = fsWrite | fsRemoveFile | fsRemoveDir | fsMakeDir | fsMakeReg | fsMakeSock | fsMakeFifo
-)
-
-type ruleset struct {
-	fs, net, scoped uint64
-}
-
-type beneath struct {
-	allowed uint64
-	dir     int32
-}
 
 // LandlockVersion is that of the kernel's Landlock; 0: it has none, or this process may not use it.
 func LandlockVersion() int {
-	n, _, errno := syscall.RawSyscall(sysCreateRuleset, 0, 0, askVersion)
+	n, _, errno := syscall.RawSyscall(unix.SYS_LANDLOCK_CREATE_RULESET, 0, 0, unix.LANDLOCK_CREATE_RULESET_VERSION)
 	if errno != 0 {
 		return 0
 	}
@@ -71,16 +36,15 @@ func LandlockVersion() int {
 
 // MayFilter reports whether this process may use seccomp(2), as QEMU's own -sandbox does.
 func MayFilter() bool {
-	const call, available = 317, 2 // SECCOMP_GET_ACTION_AVAIL
 	verdict := uint32(verdictAllow)
-	_, _, errno := syscall.RawSyscall(call, available, 0, uintptr(unsafe.Pointer(&verdict)))
+	_, _, errno := syscall.RawSyscall(unix.SYS_SECCOMP, unix.SECCOMP_GET_ACTION_AVAIL, 0, uintptr(unsafe.Pointer(&verdict)))
 	return runtime.GOARCH == "amd64" && errno == 0
 }
 
 // lock takes from this process what s does not name. The calling thread is the one that becomes the program.
 func lock(s *Spec) error {
-	if _, _, errno := syscall.RawSyscall6(syscall.SYS_PRCTL, noNewPrivs, 1, 0, 0, 0, 0); errno != 0 {
-		return fmt.Errorf("no new privileges: %w", errno)
+	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
+		return fmt.Errorf("no new privileges: %w", err)
 	}
 	var st State
 	var err error
@@ -96,7 +60,7 @@ func lock(s *Spec) error {
 		return nil
 	}
 	prog := syscall.SockFprog{Len: uint16(len(rules)), Filter: &rules[0]}
-	_, _, errno := syscall.RawSyscall6(syscall.SYS_PRCTL, setSeccomp, seccompRules, uintptr(unsafe.Pointer(&prog)), 0, 0, 0)
+	_, _, errno := syscall.RawSyscall6(syscall.SYS_PRCTL, unix.PR_SET_SECCOMP, unix.SECCOMP_MODE_FILTER, uintptr(unsafe.Pointer(&prog)), 0, 0, 0)
 	runtime.KeepAlive(rules)
 	if errno != 0 {
 		return fmt.Errorf("filter of system calls: %w", errno)
@@ -109,27 +73,24 @@ func lockFiles(s *Spec) (bool, error) {
 	if version == 0 {
 		return false, nil
 	}
-	set, size := ruleset{fs: fsFirst}, uintptr(8)
+	// An older kernel accepts the whole structure if the fields that it does not know are zero.
+	set := unix.LandlockRulesetAttr{Handled_access_fs: fsVersion1}
 	if version >= 2 {
-		set.fs |= fsRefer
+		set.Handled_access_fs |= unix.LANDLOCK_ACCESS_FS_REFER
 	}
 	if version >= 3 {
-		set.fs |= fsTruncate
+		set.Handled_access_fs |= unix.LANDLOCK_ACCESS_FS_TRUNCATE
 	}
-	if version >= 4 {
-		size = 16
-		if !s.Network {
-			set.net = 3 // bind and connect of TCP
-		}
+	if version >= 4 && !s.Network {
+		set.Handled_access_net = unix.LANDLOCK_ACCESS_NET_BIND_TCP | unix.LANDLOCK_ACCESS_NET_CONNECT_TCP
 	}
 	if version >= 6 {
-		size = 24
-		set.scoped = 2 // signals
+		set.Scoped = unix.LANDLOCK_SCOPE_SIGNAL
 		if !s.Network {
-			set.scoped |= 1 // abstract unix sockets
+			set.Scoped |= unix.LANDLOCK_SCOPE_ABSTRACT_UNIX_SOCKET
 		}
 	}
-	fd, _, errno := syscall.RawSyscall(sysCreateRuleset, uintptr(unsafe.Pointer(&set)), size, 0)
+	fd, _, errno := syscall.RawSyscall(unix.SYS_LANDLOCK_CREATE_RULESET, uintptr(unsafe.Pointer(&set)), unsafe.Sizeof(set), 0)
 	if errno != 0 {
 		return false, errno
 	}
@@ -137,21 +98,21 @@ func lockFiles(s *Spec) (bool, error) {
 	for _, r := range []struct {
 		paths  []string
 		rights uint64
-	}{{s.Programs, fsProgram}, {s.Read, fsRead}, {s.Write, fsWrite}, {s.Fill, fsFill}, {s.Sockets, fsSockets}, {s.Bind, fsMakeSock}} {
+	}{{s.Programs, fsProgram}, {s.Read, fsRead}, {s.Write, fsWrite}, {s.Fill, fsFill}, {s.Sockets, fsSockets}, {s.Bind, fsBind}} {
 		for _, p := range r.paths {
-			if err := allow(int(fd), p, r.rights&set.fs); err != nil {
+			if err := allow(int(fd), p, r.rights&set.Handled_access_fs); err != nil {
 				return false, fmt.Errorf("%s: %w", p, err)
 			}
 		}
 	}
-	if _, _, errno := syscall.RawSyscall(sysRestrictSelf, fd, 0, 0); errno != 0 {
+	if _, _, errno := syscall.RawSyscall(unix.SYS_LANDLOCK_RESTRICT_SELF, fd, 0, 0); errno != 0 {
 		return false, errno
 	}
 	return true, nil
 }
 
 func allow(set int, path string, rights uint64) error {
-	fd, err := syscall.Open(path, openPath|syscall.O_CLOEXEC, 0)
+	fd, err := syscall.Open(path, unix.O_PATH|syscall.O_CLOEXEC, 0)
 	if errors.Is(err, syscall.ENOENT) || errors.Is(err, syscall.ENOTDIR) || errors.Is(err, syscall.EACCES) {
 		return nil // nor can the program open it
 	}
@@ -169,8 +130,8 @@ func allow(set int, path string, rights uint64) error {
 	if rights == 0 {
 		return nil
 	}
-	r := beneath{rights, int32(fd)}
-	if _, _, errno := syscall.RawSyscall6(sysAddRule, uintptr(set), pathBeneath, uintptr(unsafe.Pointer(&r)), 0, 0, 0); errno != 0 {
+	r := unix.LandlockPathBeneathAttr{Allowed_access: rights, Parent_fd: int32(fd)}
+	if _, _, errno := syscall.RawSyscall6(unix.SYS_LANDLOCK_ADD_RULE, uintptr(set), unix.LANDLOCK_RULE_PATH_BENEATH, uintptr(unsafe.Pointer(&r)), 0, 0, 0); errno != 0 {
 		return errno
 	}
 	return nil
