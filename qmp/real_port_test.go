@@ -7,8 +7,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestRealPortHasPackedQueues: see [AgentArgs] for what happens without them. A reboot in the lab shows that only by chance, when a
-// checkpoint takes the secondary past its kernel's reset of the device.
+// TestRealPortHasPackedQueues: see [AgentArgs] for what happens without them.
+// TestAgentAfterReboot in internal/test/e2e provokes that fault.
 func TestRealPortHasPackedQueues(t *testing.T) {
 	cfg := testConfig(t, "port")
 	cfg.Agent = true

@@ -9,12 +9,16 @@ import (
 	"colod/internal/workload/image"
 )
 
-// TestAgentAfterReboot: a guest crashes while it is protected, and is rebooted. The kernel finds the device of the guest agent's port
-// seconds before its driver is loaded, as on any ordinary system. A checkpoint in between meets a secondary that has used the port before
-// the reboot. The agent answers after the takeover all the same.
+// TestAgentAfterReboot: the guest agent answers after a reboot and a takeover. It fails if the
+// agent's port has no packed queues (see qmp.AgentArgs).
+//
+// The fault needs a secondary that knows the queues from before the reboot, and that takes over
+// between the kernel's reset of the device and the loading of its driver. In lockstep the secondary
+// runs that reset itself and forgets the queues. In epoch mode an emulated secondary is paused, so
+// a checkpoint takes it past the reset. The guest loads the driver only when the test asks for it.
 func TestAgentAfterReboot(t *testing.T) {
 	beside(t)
-	l := up(t, "agent", lab.Options{Agent: true, LateAgent: true, Crashes: true})
+	l := up(t, "agent", lab.Options{Mode: "epoch", Accel: "tcg", Agent: true, LateAgent: true})
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	told := func() (*lab.Status, bool) {
@@ -46,11 +50,12 @@ func TestAgentAfterReboot(t *testing.T) {
 	}
 	st := answers("at first")
 	checkpoint()
-	id := ""
-	if long {
-		id = crash(ctx, t, l, "hang", hangs, id)
+	if err := l.Operate(ctx, st.Speaker, "vm", "reboot", st.Pair); err != nil {
+		t.Fatal(err)
 	}
-	crash(ctx, t, l, "panic", panics, id)
+	if err := l.AwaitGuest(ctx); err != nil {
+		t.Fatal(err)
+	}
 	checkpoint()
 	if _, ok := told(); ok {
 		t.Fatal("the port's driver is loaded before the takeover: this shows nothing")

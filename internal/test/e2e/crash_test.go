@@ -8,6 +8,19 @@ import (
 	"colod/internal/lab"
 )
 
+// TestRebootAfterCrash: colod reboots a protected guest whose kernel panics. A long run also hangs it.
+func TestRebootAfterCrash(t *testing.T) {
+	beside(t)
+	l := up(t, "crash", lab.Options{Crashes: true})
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	defer cancel()
+	id := ""
+	if long {
+		id = crash(ctx, t, l, "hang", hangs, id)
+	}
+	crash(ctx, t, l, "panic", panics, id)
+}
+
 // crash has a protected guest crash by a command in it, and waits until it serves clients and is protected again, without a person.
 // ID is that of the crash before.
 func crash(ctx context.Context, t *testing.T, l *lab.Lab, kind, command, id string) string {
