@@ -25,9 +25,10 @@ var update = flag.Bool("update", false, "write the table of packages in dev/arch
 
 // goPackage is one package of the project.
 type goPackage struct {
-	does    string // first sentence of its comment
-	lines   int    // of code and comments, without tests
-	imports []string
+	does    string   // first sentence of its comment
+	lines   int      // of code and comments, without tests
+	imports []string // of the project
+	foreign []string // all other imports
 }
 
 // packages reads all packages of the project, by path.
@@ -63,8 +64,10 @@ func packages(t *testing.T) map[string]*goPackage {
 			p.does = new(doc.Package).Synopsis(f.Doc.Text())
 		}
 		for _, i := range f.Imports {
-			if own, ok := strings.CutPrefix(strings.Trim(i.Path.Value, `"`), "colod/"); ok && !slices.Contains(p.imports, own) {
-				p.imports = append(p.imports, own)
+			if name, own := strings.CutPrefix(strings.Trim(i.Path.Value, `"`), "colod/"); !own {
+				p.foreign = append(p.foreign, name)
+			} else if !slices.Contains(p.imports, name) {
+				p.imports = append(p.imports, name)
 			}
 		}
 		return nil

@@ -45,11 +45,25 @@ func TestFolders(t *testing.T) {
 	}
 }
 
+// TestAdminHasNoCommandLine: flags and commands stay in internal/cli.
+func TestAdminHasNoCommandLine(t *testing.T) {
+	for name, p := range packages(t) {
+		for _, i := range p.foreign {
+			if isBelow(name, "internal/admin") && (isBelow(i, "github.com/spf13/cobra") || isBelow(i, "github.com/spf13/pflag")) {
+				t.Errorf("%s imports %s", name, i)
+			}
+		}
+	}
+}
+
 // layers are packages that only few may import, and who may.
 var layers = map[string][]string{
 	"coordinator":        {"internal/cli"},
 	"coordinator/driver": {"coordinator", "coordinator/server"},
 	"coordinator/server": {"coordinator"},
+
+	// colod-witness links internal/admin/setup, but not its wizard.
+	"internal/admin/setup/wizard": {"internal/cli"},
 
 	// The parts of a pair's driver know neither it nor each other.
 	"coordinator/backup":    {"coordinator/driver"},

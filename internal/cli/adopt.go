@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
+	"colod/internal/admin/remote"
 	"colod/internal/util/termsafe"
 )
 
@@ -78,7 +79,7 @@ func (c *cli) showAdoption(a *api.AdoptAnswer, req api.AdoptRequest) error {
 	}
 	if req.Arguments {
 		for _, w := range a.Arguments {
-			fmt.Fprintln(c.out, shellWord(w))
+			fmt.Fprintln(c.out, remote.QuoteWord(w))
 		}
 		return nil
 	}
@@ -101,14 +102,6 @@ func (c *cli) showAdoption(a *api.AdoptAnswer, req api.AdoptRequest) error {
 		return errors.New("the daemon does not report the pair's state")
 	}
 	return c.showOutcome(a.Status)
-}
-
-// shellWord quotes a word for a shell if it needs that.
-func shellWord(w string) string {
-	if w != "" && !strings.ContainsAny(w, " \t\n\"'`$&|;<>()*?[]{}\\#~!") {
-		return w
-	}
-	return "'" + strings.ReplaceAll(w, "'", `'\''`) + "'"
 }
 
 func (c *cli) releaseCommand() *cobra.Command {

@@ -3,14 +3,13 @@ package cli
 import (
 	"bytes"
 	"context"
-	"io"
 	"net"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"colod/coordinator/api"
+	"colod/internal/admin/daemon"
 	"colod/internal/test/must"
 )
 
@@ -59,8 +58,8 @@ func TestSilentDaemon(t *testing.T) {
 		}
 	}
 	// Questions have no --timeout.
-	defer func(was time.Duration) { patience = was }(patience)
-	patience = 20 * time.Millisecond
+	defer func(was time.Duration) { daemon.AnswerTimeout = was }(daemon.AnswerTimeout)
+	daemon.AnswerTimeout = 20 * time.Millisecond
 	for _, line := range []string{
 		"status", "nodes", "nodes forget b", "audit", "events", "events g --follow", "report list", "report list g", "report show 1", "report export g", "report summary g", "report suggest g", "report stats g",
 		"console", "console g", "console g --log", "vnc", "vnc g", "backup g " + filepath.Join(t.TempDir(), "g.qcow2"), "record g -o " + filepath.Join(t.TempDir(), "g.rec"), "trial", "trial --remove",
@@ -73,15 +72,7 @@ func TestSilentDaemon(t *testing.T) {
 		}
 		cancel()
 	}
-	// A console that was lost is left by its key all the same.
-	s := consoleSession{cli: &cli{socket: sock, out: io.Discard, err: io.Discard}, name: "g", tty: true, left: make(chan struct{})}
-	patience = time.Hour
-	time.AfterFunc(20*time.Millisecond, func() { close(s.left) })
-	asked, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-	defer cancel()
-	if conn, err := s.again(asked, api.ConsolePlace{}); conn != nil || err != nil || asked.Err() != nil {
-		t.Errorf("a console is asked for again: %v, %v", err, asked.Err())
-	}
+	daemon.AnswerTimeout = time.Hour
 	interrupted, interrupt := context.WithCancel(t.Context())
 	interrupt()
 	var said bytes.Buffer

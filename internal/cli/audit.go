@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"colod/internal/admin/daemon"
 	"colod/internal/util/termsafe"
 )
 
@@ -25,7 +26,7 @@ log is audit.log in state_dir, with one JSON object per line.`,
 		Example: "  colod audit\n  colod audit guest1 --limit 20 --json",
 		Args:    rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx, cancel := context.WithTimeout(cmd.Context(), patience)
+			ctx, cancel := context.WithTimeout(cmd.Context(), daemon.AnswerTimeout)
 			defer cancel()
 			name := ""
 			if len(args) == 1 {
@@ -33,7 +34,7 @@ log is audit.log in state_dir, with one JSON object per line.`,
 			}
 			all, err := c.client().Audit(ctx, limit, name)
 			if err != nil {
-				return answered(err)
+				return daemon.ExplainTimeout(err)
 			}
 			if c.json {
 				c.printJSON(all)

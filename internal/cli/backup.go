@@ -12,6 +12,8 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/internal/admin/backup"
+	"colod/internal/admin/daemon"
+	"colod/internal/util/bytesize"
 	"colod/internal/util/termsafe"
 )
 
@@ -123,7 +125,7 @@ func (c *cli) takeBackup(ctx context.Context, o backup.Options) (*backup.Result,
 	case errors.Is(err, context.Canceled):
 		return nil, fmt.Errorf("backup %s: interrupted; nothing is left of it", o.Pair)
 	case err != nil:
-		return nil, reached(fmt.Errorf("backup %s: %w", o.Pair, err))
+		return nil, daemon.MarkUnreachable(fmt.Errorf("backup %s: %w", o.Pair, err))
 	}
 	return res, nil
 }
@@ -138,7 +140,7 @@ func (c *cli) showBackup(res *backup.Result) {
 		if f.Base != "" {
 			based = ", based on " + termsafe.Line(f.Base)
 		}
-		fmt.Fprintf(c.out, "%s: disk %d as of %s, %s%s\n", termsafe.Line(f.Path), f.Disk, res.Time.Local().Format("2006-01-02 15:04:05"), size(uint64(f.Bytes)), based)
+		fmt.Fprintf(c.out, "%s: disk %d as of %s, %s%s\n", termsafe.Line(f.Path), f.Disk, res.Time.Local().Format("2006-01-02 15:04:05"), bytesize.Format(uint64(f.Bytes)), based)
 	}
 	for _, dir := range res.Deleted {
 		fmt.Fprintf(c.out, "%s: deleted\n", termsafe.Line(dir))

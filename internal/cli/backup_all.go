@@ -9,6 +9,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/internal/admin/backup"
+	"colod/internal/admin/daemon"
 	"colod/internal/util/termsafe"
 )
 
@@ -102,7 +103,7 @@ func (c *cli) showGuestBackup(g guestBackup) {
 
 // reportBackup tells this node how a regular backup has ended, also one that was interrupted.
 func (c *cli) reportBackup(ctx context.Context, o backup.Options, res *backup.Result, failure error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), daemon.AnswerTimeout)
 	defer cancel()
 	outcome := api.BackupOutcome{Time: time.Now(), Path: o.To}
 	if failure != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
+	"colod/internal/admin/daemon"
 	"colod/internal/util/atomicfile"
 	"colod/internal/util/termsafe"
 )
@@ -76,7 +77,7 @@ func (c *cli) clone(ctx context.Context, pair, name, to string) error {
 			for _, done := range all {
 				os.Remove(done.Path)
 			}
-			return reached(fmt.Errorf("copy disk %d of snapshot %s: %w", d.Disk, name, err))
+			return daemon.MarkUnreachable(fmt.Errorf("copy disk %d of snapshot %s: %w", d.Disk, name, err))
 		}
 		all = append(all, cloned{d.Disk, path, d.Format, d.Size})
 	}

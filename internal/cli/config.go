@@ -1,17 +1,14 @@
 package cli
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/config"
+	"colod/internal/admin/configfile"
 	"colod/internal/admin/doctor"
-	"colod/internal/admin/vmimport"
-	"colod/qmp"
 )
 
 // defaultConfig is where the daemon looks for its configuration.
@@ -29,7 +26,7 @@ func (c *cli) configCommand() *cobra.Command {
 			if len(args) == 1 {
 				path = args[0]
 			}
-			host := thisHost(cmd.Context())
+			host := configfile.NewHostChecks(cmd.Context())
 			if path == "/dev/stdin" { // the playbooks check a file like this before they copy anything
 				host.CDROM = func(string) (what, cure string) { return "", "" }
 			}
@@ -77,22 +74,4 @@ func (c *cli) configCommand() *cobra.Command {
 		},
 	}
 	return group(&cobra.Command{Use: "config", Short: "Check or change a configuration file, or print an example"}, check, example, schema, c.configAddCommand(), c.configRemoveCommand())
-}
-
-// thisHost says what is wrong with this host for a configuration.
-func thisHost(ctx context.Context) *config.Host {
-	return &config.Host{Bridge: doctor.CardFault, CDROM: cdromFault, Guest: guestFaults(ctx)}
-}
-
-// cdromFault is why a guest cannot have a CD image of this host.
-func cdromFault(path string) (what, cure string) {
-	e := new(qmp.HostFileError)
-	if _, err := qmp.CDROMSize(path); errors.As(err, &e) {
-		return e.What, e.Cure
-	}
-	if format := vmimport.ContainerOf(path); format != "" {
-		return fmt.Sprintf("the CD image %s has the format %s, so the guest finds no files on it", path, format),
-			fmt.Sprintf("convert it: qemu-img convert -f %s -O raw %s NEW.iso", format, path)
-	}
-	return "", ""
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
+	"colod/internal/admin/daemon"
+	"colod/internal/cli/console"
 	"colod/internal/util/termsafe"
 )
 
@@ -75,9 +77,9 @@ func (c *cli) showCrashes(ctx context.Context, p *api.PairStatus, id, picture st
 	}
 	var b bytes.Buffer
 	if err := c.client().CrashFile(ctx, p.Pair, p.Crashes[i].ID, "console.log", &b); err != nil {
-		return reached(err)
+		return daemon.MarkUnreachable(err)
 	}
-	lines := strings.Split(strings.TrimRight(strings.ReplaceAll(plainText(b.String()), "\r", ""), "\n"), "\n")
+	lines := strings.Split(strings.TrimRight(strings.ReplaceAll(console.StripControls(b.String()), "\r", ""), "\n"), "\n")
 	fmt.Fprintf(c.out, "\nEnd of the console's log, which is in %s:\n", termsafe.Line(p.Crashes[i].Dir))
 	for _, l := range lines[max(0, len(lines)-crashLines):] {
 		fmt.Fprintf(c.out, "  %s\n", l)
@@ -91,7 +93,7 @@ func (c *cli) savePicture(ctx context.Context, pair, id, path string) error {
 	if err != nil {
 		return fmt.Errorf("save the picture: %w", err)
 	}
-	err = reached(c.client().CrashFile(ctx, pair, id, "screen.png", f))
+	err = daemon.MarkUnreachable(c.client().CrashFile(ctx, pair, id, "screen.png", f))
 	if err = errors.Join(err, f.Close()); err != nil {
 		_ = os.Remove(path)
 		return err

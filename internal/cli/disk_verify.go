@@ -10,6 +10,8 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
+	"colod/internal/admin/daemon"
+	"colod/internal/util/bytesize"
 	"colod/internal/util/termsafe"
 )
 
@@ -62,7 +64,7 @@ func (c *cli) verifyDisks(ctx context.Context, args []string, req api.VerifyRequ
 	case errors.Is(err, context.Canceled):
 		return fmt.Errorf("compare the disks of %s: interrupted", name)
 	case err != nil:
-		return reached(fmt.Errorf("compare the disks of %s: %w", name, err))
+		return daemon.MarkUnreachable(fmt.Errorf("compare the disks of %s: %w", name, err))
 	case c.json:
 		c.printJSON(v)
 	default:
@@ -78,7 +80,7 @@ func (c *cli) showVerified(name string, v *api.DisksVerified) {
 	primary, secondary := termsafe.Line(v.Primary), termsafe.Line(v.Secondary)
 	if v.Equal {
 		fmt.Fprintf(c.out, "%s: the disks of nodes %s and %s are equal (%s compared in %s)\n",
-			name, primary, secondary, size(uint64(v.Compared)), (time.Duration(v.Took) * time.Millisecond).Round(100*time.Millisecond))
+			name, primary, secondary, bytesize.Format(uint64(v.Compared)), (time.Duration(v.Took) * time.Millisecond).Round(100*time.Millisecond))
 	} else {
 		least := ""
 		if v.Partly {

@@ -9,6 +9,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
+	"colod/internal/admin/daemon"
 	"colod/internal/util/termsafe"
 	"colod/internal/util/timearg"
 )
@@ -52,7 +53,7 @@ first. The history survives restarts. With --json each line is an object.`,
 			if err == nil && shown == 0 && !c.json && isTerminal(c.err) { // cron would send it by mail
 				fmt.Fprintln(c.err, "no events in this time (--since all shows older ones, colod status the names of the pairs)")
 			}
-			return reached(err)
+			return daemon.MarkUnreachable(err)
 		},
 	}
 	c.socketFlag(cmd)

@@ -16,7 +16,9 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
+	"colod/internal/admin/daemon"
 	"colod/internal/admin/hypervisor"
+	"colod/internal/admin/vmimport"
 )
 
 // proxmoxVMs is where Proxmox VE has the configurations of its VMs.
@@ -34,7 +36,7 @@ func (c *cli) hookCommand() *cobra.Command {
 			var vm []byte
 			switch args[1] {
 			case "prepare": // libvirt gives the domain
-				vm, _ = io.ReadAll(io.LimitReader(cmd.InOrStdin(), maxDomain))
+				vm, _ = io.ReadAll(io.LimitReader(cmd.InOrStdin(), vmimport.MaxDescription))
 			case "pre-start": // of Proxmox VE
 				vm, _ = os.ReadFile(filepath.Join(vms, filepath.Base(args[0])+".conf"))
 			}
@@ -99,7 +101,7 @@ func (c *cli) ownGuest(ctx context.Context, path, vm string) string {
 
 // running says why a VM that colod is to adopt may not be started now.
 func running(ctx context.Context, socket, name string) string {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, daemon.AnswerTimeout)
 	defer cancel()
 	st, err := api.NewClient(socket).Status(ctx)
 	if err != nil {

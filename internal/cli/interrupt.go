@@ -2,12 +2,10 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"io"
-)
 
-// errInterrupted is what commands without a daemon end with after Ctrl-C.
-var errInterrupted = errors.New("interrupted")
+	"colod/internal/admin/exitcode"
+)
 
 // interruptible is a file whose reader Ctrl-C ends: the signal itself only ends the context.
 type interruptible struct {
@@ -17,7 +15,7 @@ type interruptible struct {
 
 func (f *interruptible) Read(p []byte) (int, error) {
 	if f.ctx.Err() != nil {
-		return 0, errInterrupted
+		return 0, exitcode.ErrInterrupted
 	}
 	return f.ReadSeeker.Read(p)
 }

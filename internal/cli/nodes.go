@@ -12,18 +12,11 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
+	"colod/internal/admin/daemon"
+	"colod/internal/cli/display"
+	"colod/internal/util/bytesize"
 	"colod/internal/util/termsafe"
 )
-
-func (c *cli) fetchCluster(ctx context.Context) (*api.Cluster, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	cl, err := c.client().Cluster(ctx)
-	if err != nil {
-		return nil, answered(err)
-	}
-	return cl, nil
-}
 
 func (c *cli) nodesCommand() *cobra.Command {
 	cmd := &cobra.Command{
@@ -34,7 +27,7 @@ there, and otherwise those connected to this one. AGE is the age of the descript
 		Example: "  colod nodes\n  colod nodes --json\n  colod nodes forget old-host",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cl, err := c.fetchCluster(cmd.Context())
+			cl, err := c.daemon().FetchCluster(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -53,11 +46,11 @@ there, and otherwise those connected to this one. AGE is the age of the descript
 		Example: "  colod nodes forget old-host",
 		Args:    rangeArgs(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx, cancel := context.WithTimeout(cmd.Context(), patience)
+			ctx, cancel := context.WithTimeout(cmd.Context(), daemon.AnswerTimeout)
 			defer cancel()
 			cl, err := c.client().ForgetNode(ctx, args[0])
 			if err != nil {
-				return answered(err)
+				return daemon.ExplainTimeout(err)
 			}
 			if c.json {
 				c.printJSON(cl)
@@ -90,7 +83,7 @@ func printNodes(w io.Writer, cl *api.Cluster) {
 			pairs = strings.TrimPrefix(pairs+",(spare)", ",")
 		}
 		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%s/%s\t%d\t%s\t%s\n", safe(n.Name), link, safe(n.Address), safe(n.Domain), safe(n.QEMU),
-			safe(strings.Join(n.Accel, ",")), n.CPUs, size(n.MemFree), size(n.MemTotal), n.Running, safe(pairs), age(n.Updated))
+			safe(strings.Join(n.Accel, ",")), n.CPUs, bytesize.Format(n.MemFree), bytesize.Format(n.MemTotal), n.Running, safe(pairs), display.FormatAge(n.Updated))
 	}
 	tw.Flush()
 	for _, n := range cl.Nodes {
@@ -127,7 +120,7 @@ func printCluster(w io.Writer, cl *api.Cluster) {
 			}
 			s := v.Node + " " + pair.Word(v.State)
 			if time.Since(v.Updated) > staleView {
-				s += " (" + age(v.Updated) + " ago)"
+				s += " (" + display.FormatAge(v.Updated) + " ago)"
 			}
 			nodes = append(nodes, s)
 		}
@@ -157,7 +150,7 @@ func printCluster(w io.Writer, cl *api.Cluster) {
 }
 
 // safe is what another node says, fit for a terminal; "none" if it says nothing.
-func safe(s string) string { return termsafe.Line(orNone(s)) }
+func safe(s string) string { return termsafe.Line(display.OrNone(s)) }
 
 // staleView is the age from which on what a node says is shown with it: three
 // times that between two writings.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"colod/internal/admin/daemon"
 	"colod/internal/util/termsafe"
 )
 
@@ -24,7 +25,7 @@ way fails.`,
 			defer cancel()
 			a, err := c.client().TestNotify(ctx)
 			if err != nil {
-				return answered(err)
+				return daemon.ExplainTimeout(err)
 			}
 			code := exitOK
 			for _, t := range a.Tried {

@@ -12,6 +12,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
+	"colod/internal/admin/daemon"
 )
 
 // defaultSocket is the API socket of a default configuration.
@@ -23,25 +24,16 @@ func (c *cli) socketFlag(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&c.socket, "socket", def, "the daemon's socket (environment: COLOD_SOCKET)")
 }
 
-// patience is how long a daemon may take for an answer that it has at once.
-var patience = 10 * time.Second
-
 func (c *cli) client() *api.Client { return api.NewClient(c.socket) }
 
-// reached gives an error of the client its exit code.
-func reached(err error) error {
-	if errors.Is(err, api.ErrUnreachable) {
-		return unreachableError(err)
-	}
-	return err
-}
+func (c *cli) daemon() daemon.Socket { return daemon.Socket(c.socket) }
 
-// answered is reached for a question that a daemon answers at once.
-func answered(err error) error {
-	if errors.Is(err, context.DeadlineExceeded) {
-		return unreachableError(errors.New("colod accepts connections, but does not answer: see systemctl status colod"))
+// fetchStatus returns the node's status, with only the pair that args name if they name one.
+func (c *cli) fetchStatus(ctx context.Context, args []string) (*api.NodeStatus, error) {
+	if len(args) == 1 {
+		return c.daemon().FetchPairStatus(ctx, args[0])
 	}
-	return reached(err)
+	return c.daemon().FetchStatus(ctx)
 }
 
 // unfinished gives an error of an operation its exit code. The daemon carries on with most for which nobody waits any longer.
@@ -52,7 +44,7 @@ func unfinished(err error, what string, timeout time.Duration) error {
 	if errors.Is(err, context.Canceled) {
 		return fmt.Errorf("%s: interrupted; colod may carry on with it, see colod status", what)
 	}
-	return reached(fmt.Errorf("%s: %w", what, err))
+	return daemon.MarkUnreachable(fmt.Errorf("%s: %w", what, err))
 }
 
 // onePair is the pair that a command is about: the named one, or the only one.
@@ -90,13 +82,6 @@ func (c *cli) opCommand(name string, op pair.Op, req *api.OpRequest, short, long
 	c.socketFlag(cmd)
 	cmd.Flags().DurationVar(&timeout, "timeout", 2*time.Minute, "how long to wait for the outcome")
 	return cmd
-}
-
-func orNone(s string) string {
-	if s == "" {
-		return "none"
-	}
-	return s
 }
 
 func (c *cli) checkpointCommand() *cobra.Command {

@@ -7,6 +7,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/tally"
+	"colod/internal/cli/display"
 	"colod/internal/util/termsafe"
 )
 
@@ -44,7 +45,7 @@ func (p *progress) show(what string, share float64, size int64) {
 	}
 	p.shown = now
 	rate, left := p.rate.Left(size)
-	line := fmt.Sprintf("%s: %s", what, portion(done, size, api.Pace{Rate: rate, Left: int64(left / time.Second)}))
+	line := fmt.Sprintf("%s: %s", what, display.FormatProgress(done, size, api.Pace{Rate: rate, Left: int64(left / time.Second)}))
 	if p.terminal {
 		fmt.Fprintf(p.out, "\r%s\x1b[K", line)
 	} else {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"colod/internal/admin/configfile"
 	"colod/internal/admin/doctor"
 	"colod/internal/test/standin"
 )
@@ -32,7 +33,7 @@ func TestProtectProvesCOLO(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := newProtectSite(t)
 			standin.QEMU(t, c.here)
-			examine = func(ctx context.Context, opt doctor.Options) []doctor.Finding { // the site has no bridge and no certificates
+			configfile.RunDoctor = func(ctx context.Context, opt doctor.Options) []doctor.Finding { // the site has no bridge and no certificates
 				return slices.DeleteFunc(doctor.Run(ctx, opt), func(f doctor.Finding) bool { return f.Check != doctor.CheckCOLO })
 			}
 			for file, text := range c.files {

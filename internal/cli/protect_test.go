@@ -17,6 +17,7 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
 	"colod/coordinator/registry"
+	"colod/internal/admin/configfile"
 	"colod/internal/admin/doctor"
 	"colod/internal/test/must"
 )
@@ -100,9 +101,9 @@ func newProtectSite(t *testing.T) *protectSite {
 	srv := &http.Server{Handler: s}
 	go func() { _ = srv.Serve(l) }()
 	t.Cleanup(func() { srv.Close() })
-	was := examine
-	examine = func(context.Context, doctor.Options) []doctor.Finding { return nil }
-	t.Cleanup(func() { examine = was })
+	was := configfile.RunDoctor
+	configfile.RunDoctor = func(context.Context, doctor.Options) []doctor.Finding { return nil }
+	t.Cleanup(func() { configfile.RunDoctor = was })
 	return s
 }
 
@@ -298,28 +299,6 @@ func TestProtectNames(t *testing.T) {
 	} {
 		if code, said := s.protect(t.Context(), append(strings.Fields(name), "--check")...); (code == exitOK) != strings.Contains(want, "becomes") || !strings.Contains(said, want) {
 			t.Errorf("%s: exit status %d, %s\nwant %q", name, code, said, want)
-		}
-	}
-}
-
-// TestGiveWhole: a file that a lost connection has cut short is not taken for the whole one on the other host.
-func TestGiveWhole(t *testing.T) {
-	dir := t.TempDir()
-	source, to := filepath.Join(dir, "source"), filepath.Join(dir, "the other's.iso")
-	must.OK(t, os.WriteFile(source, []byte("0123456789"), 0o600))
-	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
-	for _, c := range []struct{ arrives, want string }{{"head -c 5", ""}, {"cat", "0123456789"}} {
-		ssh := "#!/bin/sh\nshift 6\n" + c.arrives + " | sh -c \"$1\"\n"
-		must.OK(t, os.WriteFile(filepath.Join(dir, "ssh"), []byte(ssh), 0o700))
-		f, err := os.Open(source)
-		must.OK(t, err)
-		err = (&otherHost{"b", "b"}).give(t.Context(), f, to)
-		f.Close()
-		if got, _ := os.ReadFile(to); string(got) != c.want || (err == nil) != (c.want != "") {
-			t.Errorf("%s: the other host has %q, %v", c.arrives, got, err)
-		}
-		if left, _ := filepath.Glob(filepath.Join(dir, "tmp.*")); len(left) > 0 {
-			t.Errorf("%s: %v stay there", c.arrives, left)
 		}
 	}
 }

@@ -10,7 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"colod/internal/admin/daemon"
 	"colod/internal/util/atomicfile"
+	"colod/internal/util/bytesize"
 	"colod/internal/util/termsafe"
 )
 
@@ -49,13 +51,13 @@ The file contains the guest's traffic. Keep it as secret as that.`,
 				err = nil
 			}
 			if err := errors.Join(err, out.close()); err != nil {
-				return reached(fmt.Errorf("record: %w", err))
+				return daemon.MarkUnreachable(fmt.Errorf("record: %w", err))
 			}
 			if c.json {
 				c.printJSON(map[string]any{"pair": name, "file": path, "bytes": n})
 				return nil
 			}
-			_, err = fmt.Fprintf(c.out, "%s: %s written to %s\n", name, size(uint64(n)), termsafe.Line(path))
+			_, err = fmt.Fprintf(c.out, "%s: %s written to %s\n", name, bytesize.Format(uint64(n)), termsafe.Line(path))
 			return err
 		},
 	}

@@ -11,6 +11,8 @@ import (
 
 	"colod/compare"
 	"colod/coordinator/config"
+	"colod/internal/admin/exitcode"
+	"colod/internal/cli/display"
 	"colod/internal/divergence/capture"
 	"colod/internal/divergence/recording"
 	"colod/internal/divergence/report"
@@ -64,7 +66,7 @@ YAML with the key tolerances, as in the configuration.`,
 			defer in.Close()
 			res, err := recording.Replay(&interruptible{in, cmd.Context()}, opt)
 			if cmd.Context().Err() != nil {
-				err = errInterrupted // also if it was the header that could not be read
+				err = exitcode.ErrInterrupted // also if it was the header that could not be read
 			}
 			if err != nil {
 				return fmt.Errorf("replay %s: %w", args[0], err)
@@ -120,7 +122,7 @@ func (c *cli) showReplay(res *recording.Result, opt recording.Options, found []*
 		}
 		row := func(name string, r *recording.Run) {
 			fmt.Fprintf(c.out, "%s %d frames released, %d divergences in %d epochs (%s), %d differences tolerated\n", name, r.Releases, r.Divergences,
-				r.Needed, counts(r.ByReason), r.Tolerated)
+				r.Needed, display.FormatCounts(r.ByReason), r.Tolerated)
 		}
 		row("recorded:", &res.Recorded)
 		row("replayed:", &res.Replayed)

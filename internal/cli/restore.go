@@ -13,6 +13,10 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/internal/admin/backup"
+	"colod/internal/admin/daemon"
+	"colod/internal/admin/exitcode"
+	"colod/internal/admin/vmimport"
+	"colod/internal/util/bytesize"
 	"colod/internal/util/termsafe"
 )
 
@@ -60,10 +64,11 @@ its MAC addresses. colod changes the configuration of the other node over ssh.
 			ctx, stop := untilHangup(cmd.Context())
 			defer stop()
 			r.Pair, r.Notes, r.bar = args[0], []string{}, newProgress(c.err)
+			r.o.Daemon = c.daemon()
 			err := r.run(ctx, cmd, args[1])
 			r.bar.end()
 			if err != nil {
-				return reached(fmt.Errorf("restore %s: %w", r.Pair, err))
+				return daemon.MarkUnreachable(fmt.Errorf("restore %s: %w", r.Pair, err))
 			}
 			return nil
 		},
@@ -76,21 +81,21 @@ its MAC addresses. colod changes the configuration of the other node over ssh.
 	}
 	c.socketFlag(cmd)
 	f := cmd.Flags()
-	f.BoolVar(&r.o.check, "check", false, "only check the backup, and say what would happen")
+	f.BoolVar(&r.o.Check, "check", false, "only check the backup, and say what would happen")
 	f.BoolVar(&r.o.yes, "yes", false, "do not ask")
 	f.BoolVar(&r.force, "force", false, "restore a backup that is damaged, or that is of another guest")
-	f.StringVar(&r.o.with, "with", "", "for a new pair: node that gets the copy, if there are several")
-	f.StringVar(&r.o.ssh, "ssh", "", "for a new pair: the other node's host, as ssh knows it (default: the node's name, then its address)")
-	f.StringVar(&r.o.bridge, "bridge", "", "for a new pair: its bridge; one for each network card: br0,br1 (default: as in the backup)")
-	f.StringVar(&r.o.to, "to", imagesDir, "for a new pair: directory for its disks, on both hosts")
-	f.StringVar(&r.o.config, "config", defaultConfig, "for a new pair: configuration file that gets it")
+	f.StringVar(&r.o.With, "with", "", "for a new pair: node that gets the copy, if there are several")
+	f.StringVar(&r.o.SSH, "ssh", "", "for a new pair: the other node's host, as ssh knows it (default: the node's name, then its address)")
+	f.StringVar(&r.o.Bridge, "bridge", "", "for a new pair: its bridge; one for each network card: br0,br1 (default: as in the backup)")
+	f.StringVar(&r.o.To, "to", vmimport.ImagesDir, "for a new pair: directory for its disks, on both hosts")
+	f.StringVar(&r.o.Config, "config", defaultConfig, "for a new pair: configuration file that gets it")
 	return cmd
 }
 
 // unchanged is the error of a restore that has ended before it changed anything.
 func unchanged(err error) error {
 	if errors.Is(err, context.Canceled) {
-		err = errInterrupted
+		err = exitcode.ErrInterrupted
 	}
 	return fmt.Errorf("nothing was changed: %w", err)
 }
@@ -100,7 +105,7 @@ func (r *restore) run(ctx context.Context, cmd *cobra.Command, path string) (err
 		return unchanged(err)
 	}
 	st, err := r.fetchStatus(ctx, nil)
-	if r.o.check && errors.Is(err, api.ErrUnreachable) {
+	if r.o.Check && errors.Is(err, api.ErrUnreachable) {
 		r.note("colod does not run here, so only the backup was checked")
 		if err := r.checkBackup(ctx); err != nil {
 			return err
@@ -145,7 +150,7 @@ func (r *restore) checkBackup(ctx context.Context) error {
 
 // refuseChecked is the error of hosts that cannot take a backup which checkBackup has accepted.
 func (r *restore) refuseChecked(err error) error {
-	if r.o.check && !r.force && !errors.Is(err, context.Canceled) {
+	if r.o.Check && !r.force && !errors.Is(err, context.Canceled) {
 		return fmt.Errorf("the backup has passed its check, but cannot be restored now: %w", err)
 	}
 	return unchanged(err)
@@ -153,7 +158,7 @@ func (r *restore) refuseChecked(err error) error {
 
 // confirmPlan shows the backup and what will happen. Unless it is only a check, it asks.
 func (r *restore) confirmPlan(cmd *cobra.Command, plan string) error {
-	if r.json && r.o.check {
+	if r.json && r.o.Check {
 		r.printJSON(r.restoreResult)
 	}
 	if !r.json {
@@ -164,7 +169,7 @@ func (r *restore) confirmPlan(cmd *cobra.Command, plan string) error {
 				verdict = "checksum correct"
 			}
 			fmt.Fprintf(r.out, "  disk %d: %s, %s with %s of data, %s\n",
-				max(d.Disk, 0), termsafe.Line(d.Path), size(uint64(d.Size)), size(uint64(d.Bytes)), verdict)
+				max(d.Disk, 0), termsafe.Line(d.Path), bytesize.Format(uint64(d.Size)), bytesize.Format(uint64(d.Bytes)), verdict)
 			for _, base := range d.Bases {
 				fmt.Fprintf(r.out, "    based on %s\n", termsafe.Line(base))
 			}
@@ -174,7 +179,7 @@ func (r *restore) confirmPlan(cmd *cobra.Command, plan string) error {
 		}
 		fmt.Fprint(r.out, termsafe.Text(plan))
 	}
-	if r.o.check {
+	if r.o.Check {
 		return nil
 	}
 	return r.confirm(cmd.InOrStdin(), "", r.Pair, r.o.yes)
@@ -194,7 +199,7 @@ func (r *restore) restoreExisting(ctx context.Context, cmd *cobra.Command) error
 	}
 	// The first question spares the reading of a backup that does not fit. The second knows its size.
 	// A check is to tell of the backup in any case.
-	if _, err := r.client().CheckRestore(ctx, r.Pair, r.Backup.Request()); err != nil && !r.o.check {
+	if _, err := r.client().CheckRestore(ctx, r.Pair, r.Backup.Request()); err != nil && !r.o.Check {
 		return unchanged(err)
 	}
 	if err := r.checkBackup(ctx); err != nil {
@@ -208,7 +213,7 @@ func (r *restore) restoreExisting(ctx context.Context, cmd *cobra.Command) error
 		r.note("the guest keeps its present configuration; the backup has %s", strings.Join(differs, ", "))
 	}
 	plan := r.Pair + " will be shut down, and starts with these disks. Its present disks are kept as a snapshot.\n"
-	if err := r.confirmPlan(cmd, plan); err != nil || r.o.check {
+	if err := r.confirmPlan(cmd, plan); err != nil || r.o.Check {
 		return err
 	}
 	tell, end := r.snapshotProgress()

@@ -21,16 +21,20 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/registry"
 	"colod/internal/admin/backup"
+	"colod/internal/admin/configfile"
+	"colod/internal/admin/daemon"
 	"colod/internal/admin/doctor"
-	"colod/internal/admin/vmimport"
+	"colod/internal/admin/protect"
+	"colod/internal/admin/remote"
 	"colod/internal/util/atomicfile"
+	"colod/internal/util/bytesize"
 )
 
 // newPair is a guest that is restored on hosts that do not have it. It shares the steps with colod
 // protect that concern the two hosts.
 type newPair struct {
 	*restore
-	hosts *move
+	hosts *protect.Installer
 	pair  *config.Pair
 }
 
@@ -38,13 +42,14 @@ func (r *restore) restoreNew(ctx context.Context, cmd *cobra.Command) error {
 	if r.Backup.Machine == nil {
 		return r.restoreBare(ctx, cmd)
 	}
-	steps := &cli{socket: r.socket, out: io.Discard, err: r.err} // with --json the answer is one object
+	steps := &cli{out: io.Discard, err: r.err} // with --json the answer is one object
 	if r.json {
 		steps.err = io.Discard
 	}
-	n := &newPair{restore: r, hosts: &move{cli: steps, o: &r.o, bar: r.bar}}
+	reporter := &protectReporter{cli: steps, bar: r.bar}
+	n := &newPair{restore: r, hosts: &protect.Installer{Options: &r.o.Options, Reporter: reporter}}
 	unfit := n.describe(ctx)
-	if unfit != nil && !r.o.check { // a check is to tell of the backup in any case
+	if unfit != nil && !r.o.Check { // a check is to tell of the backup in any case
 		return unchanged(unfit)
 	}
 	if err := r.checkBackup(ctx); err != nil {
@@ -57,24 +62,24 @@ func (r *restore) restoreNew(ctx context.Context, cmd *cobra.Command) error {
 		return r.refuseChecked(unfit)
 	}
 	plan := fmt.Sprintf("%s is made on this host and on node %s:\n\n%s\ncolod is restarted. Other guests keep running, and are unprotected for a moment.\n"+
-		"The guest has its old MAC address: be sure that it no longer runs anywhere else.\n", r.Pair, n.hosts.other.node, r.Config)
-	if err := r.confirmPlan(cmd, plan); err != nil || r.o.check {
+		"The guest has its old MAC address: be sure that it no longer runs anywhere else.\n", r.Pair, n.hosts.Other.Node, r.Config)
+	if err := r.confirmPlan(cmd, plan); err != nil || r.o.Check {
 		return err
 	}
 	if err := n.install(ctx); err != nil {
 		return err
 	}
-	n.hosts.since = time.Now()
-	if err := restartColod(context.WithoutCancel(ctx)); err != nil {
+	offSince := time.Now()
+	if err := daemon.Restart(context.WithoutCancel(ctx)); err != nil {
 		return fmt.Errorf("the guest is restored, and starts with colod: %w", err)
 	}
-	if err := n.hosts.awaitGuest(ctx); err != nil {
+	if err := n.hosts.AwaitGuest(ctx, offSince); err != nil {
 		return fmt.Errorf("the guest is restored, but does not run yet; see colod status: %w", err)
 	}
 	if !n.pair.AutoProtect {
 		return r.finish("restored; colod protect " + r.Pair + " protects it")
 	}
-	if err := n.hosts.awaitProtection(ctx); err != nil {
+	if err := reporter.awaitProtection(ctx, n.hosts, 0); err != nil {
 		return fmt.Errorf("the guest is restored and runs: %w", err)
 	}
 	return r.finish("restored and protected")
@@ -86,18 +91,18 @@ func (r *restore) restoreBare(ctx context.Context, cmd *cobra.Command) error {
 	if err := r.checkBackup(ctx); err != nil {
 		return err
 	}
-	if r.o.check {
+	if r.o.Check {
 		return r.confirmPlan(cmd, "")
 	}
 	if !r.json {
 		fmt.Fprintf(r.err, "Note: %s\n", strings.Join(r.Notes, "\nNote: "))
 	}
 	o := r.o
-	o.name, o.format = r.Pair, "qcow2"
+	o.Name, o.Format = r.Pair, "qcow2"
 	for _, d := range r.Backup.Disks[1:] {
-		o.disks = append(o.disks, d.Path)
+		o.Disks = append(o.Disks, d.Path)
 	}
-	return r.bringVM(cmd, &outsider{image: r.Backup.Disks[0].Path}, o)
+	return r.protectVM(cmd, protect.NewImageSource(r.Backup.Disks[0].Path), o)
 }
 
 // describe makes the pair's entry for these hosts. What the guest sees stays as in the backup.
@@ -105,18 +110,18 @@ func (n *newPair) describe(ctx context.Context) (err error) {
 	if n.pair, err = config.CheckPair("the description in the backup", []byte(n.Backup.Machine.Config)); err != nil {
 		return err
 	}
-	cfg, err := config.LoadToExtend(n.o.config)
+	cfg, err := config.LoadToExtend(n.o.Config)
 	if err != nil {
 		return err
 	}
 	if slices.ContainsFunc(cfg.Pairs, func(p config.Pair) bool { return p.Name == n.Pair }) {
-		return fmt.Errorf("%s has the pair, but colod does not know it yet: systemctl restart colod starts its guest", n.o.config)
+		return fmt.Errorf("%s has the pair, but colod does not know it yet: systemctl restart colod starts its guest", n.o.Config)
 	}
-	self, other, err := n.hosts.nodes(ctx)
+	self, other, err := n.hosts.FindNodes(ctx)
 	if err != nil {
 		return err
 	}
-	for _, known := range n.hosts.pairs {
+	for _, known := range n.hosts.Pairs {
 		if err := refuseLiving(known, n.Pair, self.Name); err != nil {
 			return err
 		}
@@ -143,7 +148,7 @@ func (n *newPair) describe(ctx context.Context) (err error) {
 		return err
 	}
 	n.Config = config.FormatEntry(p)
-	n.hosts.entry, n.hosts.m = n.Config, &vmimport.Machine{Name: p.Name}
+	n.hosts.Entry, n.hosts.Name = n.Config, p.Name
 	return nil
 }
 
@@ -170,13 +175,13 @@ func (n *newPair) findOther(ctx context.Context, other *api.ClusterNode) error {
 	if err != nil {
 		return err
 	}
-	if n.hosts.other, err = findHost(ctx, other.Name, host, n.o.ssh); err == nil {
+	if n.hosts.Other, err = remote.FindHost(ctx, other.Name, host, n.o.SSH); err == nil {
 		return nil
 	}
-	if ctx.Err() != nil || n.o.ssh != "" || !other.Spare || len(n.pair.Cards()) > 1 {
+	if ctx.Err() != nil || n.o.SSH != "" || !other.Spare || len(n.pair.Cards()) > 1 {
 		return err
 	}
-	n.hosts.other = &otherHost{node: other.Name}
+	n.hosts.Other = &remote.Host{Node: other.Name}
 	n.note("node %s cannot be reached by ssh: it is not checked, and gets the description from colod here", other.Name)
 	return nil
 }
@@ -189,13 +194,13 @@ func (n *newPair) placeCards(cfg *config.Config) error {
 			taps = append(taps, card.Tap)
 		}
 	}
-	cards, bridges := n.pair.Cards(), strings.Split(n.o.bridge, ",")
-	if n.o.bridge != "" && len(bridges) != len(cards) {
-		return usageError(fmt.Errorf("--bridge %s: the guest has %d network cards; name one bridge for each", n.o.bridge, len(cards)))
+	cards, bridges := n.pair.Cards(), strings.Split(n.o.Bridge, ",")
+	if n.o.Bridge != "" && len(bridges) != len(cards) {
+		return usageError(fmt.Errorf("--bridge %s: the guest has %d network cards; name one bridge for each", n.o.Bridge, len(cards)))
 	}
 	for i := range cards {
 		card := &cards[i]
-		if n.o.bridge != "" {
+		if n.o.Bridge != "" {
 			card.Bridge = bridges[i]
 		} else if _, err := net.InterfaceByName(card.Bridge); err != nil && len(cards) == 1 && cfg.Spare.Bridge != "" && cfg.Spare.Bridge != card.Bridge {
 			n.note("this host has no bridge %s: the guest joins %s; --bridge names another one", card.Bridge, cfg.Spare.Bridge)
@@ -215,14 +220,14 @@ func (n *newPair) placeCards(cfg *config.Config) error {
 // placeFiles gives the disks and the UEFI variables names that no file has, and looks for the files
 // that are in no backup.
 func (n *newPair) placeFiles(ctx context.Context) (err error) {
-	if n.o.to, err = filepath.Abs(n.o.to); err != nil {
+	if n.o.To, err = filepath.Abs(n.o.To); err != nil {
 		return err
 	}
 	name, err := n.freeName(ctx)
 	if err != nil {
 		return err
 	}
-	p, stem := n.pair, filepath.Join(n.o.to, name)
+	p, stem := n.pair, filepath.Join(n.o.To, name)
 	needed := []string{p.VM.Kernel, p.VM.Initrd}
 	for i := range p.Disks {
 		d := &p.Disks[i]
@@ -264,14 +269,14 @@ func (n *newPair) placeFiles(ctx context.Context) (err error) {
 // on the other host may be newer than the backup, and the first copy would replace it.
 func (n *newPair) freeName(ctx context.Context) (string, error) {
 	var there []byte
-	if n.hosts.other.ssh != "" {
+	if n.hosts.Other.SSH != "" {
 		var err error
-		if there, err = n.hosts.other.run(ctx, nil, fmt.Sprintf("[ ! -d %s ] || ls -1 %[1]s", shellWord(n.o.to))); err != nil {
+		if there, err = n.hosts.Other.Run(ctx, nil, fmt.Sprintf("[ ! -d %s ] || ls -1 %[1]s", remote.QuoteWord(n.o.To))); err != nil {
 			return "", err
 		}
 	}
 	for try, i := n.Pair, 2; ; try, i = fmt.Sprintf("%s-%d", n.Pair, i), i+1 {
-		taken := freeName(n.o.to, try) != try
+		taken := protect.FindFreeName(n.o.To, try) != try
 		for _, end := range []string{".qcow2", "-vd", "-vars.fd"} {
 			taken = taken || strings.Contains("\n"+string(there), "\n"+try+end)
 		}
@@ -283,13 +288,13 @@ func (n *newPair) freeName(ctx context.Context) (string, error) {
 
 // checkHosts asks both hosts whether they can run the guest.
 func (n *newPair) checkHosts(ctx context.Context) error {
-	here, err := addPair(ctx, n.o.config, n.Config, "", true)
+	here, err := configfile.AddPair(ctx, n.o.Config, n.Config, "", true)
 	if err != nil {
 		return err
 	}
-	hosts := []*configChange{here}
-	if n.hosts.other.ssh != "" {
-		there, err := n.hosts.checkOther(ctx, n.Config)
+	hosts := []*configfile.Change{here}
+	if n.hosts.Other.SSH != "" {
+		there, err := n.hosts.CheckOther(ctx, n.Config)
 		if err != nil {
 			return err
 		}
@@ -307,7 +312,7 @@ func (n *newPair) checkHosts(ctx context.Context) error {
 			}
 		}
 		if h.Free < need {
-			problems = append(problems, fmt.Sprintf("node %s: %s are free for images, and the disks need %s", h.Node, size(uint64(h.Free)), size(uint64(need))))
+			problems = append(problems, fmt.Sprintf("node %s: %s are free for images, and the disks need %s", h.Node, bytesize.Format(uint64(h.Free)), bytesize.Format(uint64(need))))
 		}
 	}
 	if len(problems) > 0 && !n.force {
@@ -330,12 +335,7 @@ func (n *newPair) install(ctx context.Context) (err error) {
 		if err == nil {
 			return
 		}
-		back, cancel := context.WithTimeout(context.WithoutCancel(ctx), wayBack)
-		defer cancel()
-		var left error
-		for _, undo := range slices.Backward(n.hosts.undo) {
-			left = errors.Join(left, undo(back))
-		}
+		left := n.hosts.Undo(ctx)
 		if err = cmp.Or(ctx.Err(), err); left != nil {
 			err = errors.Join(err, left)
 		} else {
@@ -362,8 +362,8 @@ func (n *newPair) install(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if n.hosts.other.ssh != "" {
-		if err := n.hosts.tellOther(ctx); err != nil {
+	if n.hosts.Other.SSH != "" {
+		if err := n.hosts.ConfigureOther(ctx, nil); err != nil {
 			return err
 		}
 	}
@@ -372,12 +372,12 @@ func (n *newPair) install(ctx context.Context) (err error) {
 		if err := os.Link(f.Name(), path); err != nil { // unlike a rename, it replaces nothing
 			return err
 		}
-		n.hosts.later(func(context.Context) error { return os.Remove(path) })
+		n.hosts.OnFailure(func(context.Context) error { return os.Remove(path) })
 	}
-	if err := atomicfile.SyncDir(n.o.to); err != nil {
+	if err := atomicfile.SyncDir(n.o.To); err != nil {
 		return err
 	}
-	change, err := addPair(ctx, n.o.config, n.Config, "", false)
+	change, err := configfile.AddPair(ctx, n.o.Config, n.Config, "", false)
 	if change != nil && change.Backup != "" { // the file has the pair, whatever has failed afterwards
 		return nil
 	}

@@ -3,6 +3,8 @@ package cli
 import (
 	"strings"
 	"testing"
+
+	"colod/internal/admin/configfile"
 )
 
 // TestRestrictionsWarned: config check accepts a file of an earlier release, and names what no longer works with it.
@@ -35,10 +37,11 @@ pairs:
 func TestConfiguredCDFormat(t *testing.T) {
 	d := newImportDir(t)
 	d.sh(seed)
-	if what, cure := cdromFault(d.path + "/seed.qcow2"); !strings.Contains(what, "format qcow2") || !strings.Contains(cure, "qemu-img convert") {
+	check := configfile.NewHostChecks(t.Context()).CDROM
+	if what, cure := check(d.path + "/seed.qcow2"); !strings.Contains(what, "format qcow2") || !strings.Contains(cure, "qemu-img convert") {
 		t.Errorf("%q, %q", what, cure)
 	}
-	if what, _ := cdromFault(d.path + "/seed.iso"); what != "" {
+	if what, _ := check(d.path + "/seed.iso"); what != "" {
 		t.Error(what)
 	}
 }

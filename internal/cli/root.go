@@ -16,20 +16,18 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/config"
+	"colod/internal/admin/exitcode"
 	"colod/internal/lab"
 	"colod/internal/util/termsafe"
 )
 
-// Exit codes, part of the interface.
+// Short names of the exit codes.
 const (
-	exitOK     = 0
-	exitFailed = 1 // what was asked for did not work
-	exitUsage  = 2 // wrong command line or configuration
-	// exitConfig is that of colod run with a wrong configuration (EX_CONFIG, sysexits.h): the service's
-	// RestartPreventExitStatus, as starting it again does not help. It must not be 2, with which Go ends a program that
-	// systemd's watchdog has aborted.
-	exitConfig      = 78
-	exitUnreachable = 3 // the daemon does not answer
+	exitOK          = exitcode.OK
+	exitFailed      = exitcode.Failed
+	exitUsage       = exitcode.Usage
+	exitConfig      = exitcode.Config
+	exitUnreachable = exitcode.Unreachable
 )
 
 // cli is what all commands share.
@@ -41,18 +39,8 @@ type cli struct {
 	err     io.Writer
 }
 
-// codedError carries the exit code with an error.
-type codedError struct {
-	code int
-	err  error
-}
-
-func (e *codedError) Error() string { return e.err.Error() }
-func (e *codedError) Unwrap() error { return e.err }
-
-func usageError(err error) error       { return &codedError{exitUsage, err} }
-func configError(err error) error      { return &codedError{exitConfig, err} }
-func unreachableError(err error) error { return &codedError{exitUnreachable, err} }
+func usageError(err error) error  { return exitcode.UsageError(err) }
+func configError(err error) error { return &exitcode.Error{Code: exitConfig, Err: err} }
 
 // silentError ends a command with a code after it has said everything itself.
 type silentError struct{ code int }
@@ -101,9 +89,9 @@ func (c *cli) report(err error) int {
 		return silent.code
 	}
 	code := exitFailed
-	var coded *codedError
+	var coded *exitcode.Error
 	if errors.As(err, &coded) {
-		code = coded.code
+		code = coded.Code
 	}
 	var problems config.Problems
 	isConfig := errors.As(err, &problems)

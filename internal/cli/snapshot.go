@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
+	"colod/internal/admin/daemon"
+	"colod/internal/util/bytesize"
 	"colod/internal/util/termsafe"
 )
 
@@ -79,12 +81,12 @@ func (c *cli) takeSnapshot(ctx context.Context, pair string, req api.SnapshotReq
 	case errors.Is(err, context.Canceled):
 		return fmt.Errorf("snapshot of %s: interrupted; nothing is left of it", pair)
 	case err != nil:
-		return reached(fmt.Errorf("snapshot of %s: %w", pair, err))
+		return daemon.MarkUnreachable(fmt.Errorf("snapshot of %s: %w", pair, err))
 	case c.json:
 		c.printJSON(s)
 		return nil
 	}
-	fmt.Fprintf(c.out, "%s: snapshot %s, %s, on %s\n", pair, safe(s.Name), size(uint64(s.Bytes)), safe(strings.Join(s.Nodes, " and ")))
+	fmt.Fprintf(c.out, "%s: snapshot %s, %s, on %s\n", pair, safe(s.Name), bytesize.Format(uint64(s.Bytes)), safe(strings.Join(s.Nodes, " and ")))
 	if s.Missing != "" {
 		fmt.Fprintf(c.err, "not on the other node yet, colod tries again while the guest is protected: %s\n", termsafe.Foreign(s.Missing))
 	}
@@ -99,7 +101,7 @@ func (c *cli) deleteSnapshot(ctx context.Context, args []string) error {
 		return usageError(errors.New("name the snapshot that is to be deleted; colod snapshots lists them"))
 	}
 	if err := c.client().DeleteSnapshot(ctx, args[0], args[1]); err != nil {
-		return reached(fmt.Errorf("delete snapshot %s of %s: %w", args[1], args[0], err))
+		return daemon.MarkUnreachable(fmt.Errorf("delete snapshot %s of %s: %w", args[1], args[0], err))
 	}
 	if c.json {
 		c.printJSON(struct{}{})
@@ -117,7 +119,7 @@ func (c *cli) snapshotsCommand() *cobra.Command {
 		Example: "  colod snapshots web1\n  colod snapshots web1 --json",
 		Args:    rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx, cancel := context.WithTimeout(cmd.Context(), patience)
+			ctx, cancel := context.WithTimeout(cmd.Context(), daemon.AnswerTimeout)
 			defer cancel()
 			name, err := c.onePair(ctx, args)
 			if err != nil {
@@ -125,7 +127,7 @@ func (c *cli) snapshotsCommand() *cobra.Command {
 			}
 			all, err := c.client().Snapshots(ctx, name)
 			if err != nil {
-				return answered(fmt.Errorf("list the snapshots of %s: %w", name, err))
+				return daemon.ExplainTimeout(fmt.Errorf("list the snapshots of %s: %w", name, err))
 			}
 			if c.json {
 				c.printJSON(all)
@@ -151,7 +153,7 @@ func (c *cli) listSnapshots(pair string, all []api.Snapshot) error {
 		if s.Memory {
 			memory = "yes"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", at, safe(s.Name), size(uint64(s.Bytes)), memory, safe(nodes))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", at, safe(s.Name), bytesize.Format(uint64(s.Bytes)), memory, safe(nodes))
 	}
 	return w.Flush()
 }
@@ -196,11 +198,11 @@ A guest that was shut down is started as well.`,
 }
 
 func (c *cli) findSnapshot(ctx context.Context, pair, name string) (*api.Snapshot, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, daemon.AnswerTimeout)
 	defer cancel()
 	all, err := c.client().Snapshots(ctx, pair)
 	if err != nil {
-		return nil, answered(fmt.Errorf("look for snapshot %s of %s: %w", name, pair, err))
+		return nil, daemon.ExplainTimeout(fmt.Errorf("look for snapshot %s of %s: %w", name, pair, err))
 	}
 	for i := range all {
 		if all[i].Name == name {
@@ -218,7 +220,7 @@ func (c *cli) rollback(ctx context.Context, pair, name string, req api.RollbackR
 	case errors.Is(err, context.Canceled):
 		return fmt.Errorf("rollback of %s: interrupted; if the guest was being shut down already, colod carries on: see colod status", pair)
 	case err != nil:
-		return reached(fmt.Errorf("rollback of %s: %w", pair, err))
+		return daemon.MarkUnreachable(fmt.Errorf("rollback of %s: %w", pair, err))
 	case c.json:
 		c.printJSON(kept)
 		return nil
@@ -236,7 +238,7 @@ func (c *cli) snapshotNames(cmd *cobra.Command, args []string, begun string) ([]
 	if len(args) == 0 {
 		return c.pairNames(cmd.Context(), begun), cobra.ShellCompDirectiveNoFileComp
 	}
-	ctx, cancel := context.WithTimeout(cmd.Context(), patience/5)
+	ctx, cancel := context.WithTimeout(cmd.Context(), daemon.AnswerTimeout/5)
 	defer cancel()
 	all, err := c.client().Snapshots(ctx, args[0])
 	if err != nil || len(args) > 1 {

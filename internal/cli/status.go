@@ -5,8 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -30,7 +28,7 @@ func (c *cli) statusCommand() *cobra.Command {
 				if watch || len(args) > 0 {
 					return usageError(errors.New("--all shows all pairs once: leave --watch and the pair's name out"))
 				}
-				cl, err := c.fetchCluster(cmd.Context())
+				cl, err := c.daemon().FetchCluster(cmd.Context())
 				if err != nil {
 					return err
 				}
@@ -56,22 +54,6 @@ func (c *cli) statusCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&all, "all", false, "show all pairs of the cluster, as their nodes see them")
 	cmd.Flags().DurationVar(&every, "interval", time.Second, "time between two looks with --watch")
 	return cmd
-}
-
-func (c *cli) fetchStatus(ctx context.Context, args []string) (*api.NodeStatus, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	st, err := c.client().Status(ctx)
-	if err != nil {
-		return nil, answered(err)
-	}
-	if len(args) == 1 {
-		st.Pairs = slices.DeleteFunc(st.Pairs, func(p api.PairStatus) bool { return p.Pair != args[0] })
-		if len(st.Pairs) == 0 {
-			return nil, fmt.Errorf("node %s has no pair %q", st.Node, args[0])
-		}
-	}
-	return st, nil
 }
 
 func (c *cli) showStatus(st *api.NodeStatus) error {

@@ -5,11 +5,12 @@ import (
 	"testing"
 
 	"colod/coordinator/api"
+	"colod/internal/cli/clitest"
 )
 
 // TestCardsInStatus: each of several network cards has its line, and a guest with one has none.
 func TestCardsInStatus(t *testing.T) {
-	st := sampleStatus("g")
+	st := clitest.NewStatus("g")
 	var one, two strings.Builder
 	printStatus(&one, st)
 	st.Pairs[0].Cards = []api.CardStatus{

@@ -6,27 +6,24 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/internal/cli/clitest"
+	"colod/internal/util/termsafe"
 )
 
-// TestMaintenanceIsShown: status and top show it next to the state, and its reason.
+// TestMaintenanceIsShown: status shows it next to the state, and its reason.
 func TestMaintenanceIsShown(t *testing.T) {
-	st := sampleStatus("g", "h")
-	st.Pairs[0].Maintenance = &api.MaintenanceInfo{Why: "new disks" + evil, Since: time.Now().Add(-5 * time.Minute)}
+	st := clitest.NewStatus("g", "h")
+	st.Pairs[0].Maintenance = &api.MaintenanceInfo{Why: "new disks" + clitest.HostileText, Since: time.Now().Add(-5 * time.Minute)}
 	var table strings.Builder
 	printStatus(&table, st)
-	m := sampleModel(st, 100, 40)
-	top := m.render(time.Now())
-	checkFits(t, top, 100, 40)
-	for name, text := range map[string]string{"status": table.String(), "top": top} {
-		if strings.Count(text, "protected, maintenance") != 1 || !strings.Contains(text, "maintenance for 5m00s: new disks") || strings.Contains(text, evil) {
-			t.Errorf("%s: %s", name, text)
-		}
+	if text := table.String(); strings.Count(text, "protected, maintenance") != 1 || !strings.Contains(text, "maintenance for 5m00s: new disks") || strings.Contains(text, clitest.HostileText) {
+		t.Error(text)
 	}
 }
 
 // TestWhatAnOperatorHolds: the status of a guest that is paused, or not protected because of maintenance, names the command that ends it.
 func TestWhatAnOperatorHolds(t *testing.T) {
-	st := sampleStatus("g")
+	st := clitest.NewStatus("g")
 	st.Pairs[0].State, st.Pairs[0].Paused, st.Pairs[0].Maintenance = "solo", true, &api.MaintenanceInfo{Since: time.Now()}
 	var b strings.Builder
 	printStatus(&b, st)
@@ -39,7 +36,7 @@ func TestWhatAnOperatorHolds(t *testing.T) {
 
 // TestTakeoverHeldByMaintenance: the status of the secondary says how the guest comes back.
 func TestTakeoverHeldByMaintenance(t *testing.T) {
-	st := sampleStatus("g")
+	st := clitest.NewStatus("g")
 	p := &st.Pairs[0]
 	p.Role, p.Peer, p.Maintenance = "secondary", api.Peer{Node: "b"}, &api.MaintenanceInfo{Since: time.Now()}
 	var b strings.Builder
@@ -51,7 +48,7 @@ func TestTakeoverHeldByMaintenance(t *testing.T) {
 
 // TestModeIsShown: docs/sizing.md says that the status shows the present mode.
 func TestModeIsShown(t *testing.T) {
-	st := sampleStatus("g", "h")
+	st := clitest.NewStatus("g", "h")
 	st.Pairs[0].Mode = "adaptive (epoch)"
 	st.Pairs[1].Mode, st.Pairs[1].Role = "epoch", "secondary"
 	var b strings.Builder
@@ -59,17 +56,11 @@ func TestModeIsShown(t *testing.T) {
 	if strings.Count(b.String(), "mode: ") != 1 || !strings.Contains(b.String(), "  mode: adaptive (epoch)\n") {
 		t.Error(b.String())
 	}
-	m := sampleModel(st, 100, 40)
-	top := m.render(time.Now())
-	checkFits(t, top, 100, 40)
-	if !strings.Contains(top, "adaptive ") || !strings.Contains(top, ", adaptive (epoch)") {
-		t.Errorf("top:\n%s", top)
-	}
 }
 
 // TestCopyIsShown: how far the first copy is stands in the table, not only in JSON.
 func TestCopyIsShown(t *testing.T) {
-	st := sampleStatus("g")
+	st := clitest.NewStatus("g")
 	st.Pairs[0].Disks = &api.DiskStatus{Copying: &api.DiskCopy{Disk: 1, Done: 5 << 30, Total: 20 << 30}}
 	var b strings.Builder
 	printStatus(&b, st)
@@ -86,7 +77,7 @@ func TestCopyIsShown(t *testing.T) {
 
 // TestMemoryCopyIsShown: how far the copy of the memory is, and what it costs the guest.
 func TestMemoryCopyIsShown(t *testing.T) {
-	st := sampleStatus("g")
+	st := clitest.NewStatus("g")
 	c := &api.MemoryCopy{Done: 4 << 30, Total: 16 << 30, Pace: api.Pace{Rate: 100 << 20, Left: 31}}
 	st.Pairs[0].Memory = &api.MemoryStatus{Copying: c}
 	for _, want := range []string{
@@ -100,15 +91,11 @@ func TestMemoryCopyIsShown(t *testing.T) {
 		}
 		c.Left, c.Changes, c.Slowed = 0, 200<<20, 30
 	}
-	m := sampleModel(st, 160, 40)
-	if top := m.render(time.Now()); !strings.Contains(top, "runs 30 % slower") {
-		t.Error(top)
-	}
 }
 
 // TestSizeIsShown: what the guest has and the configuration does not say.
 func TestSizeIsShown(t *testing.T) {
-	st := sampleStatus("g")
+	st := clitest.NewStatus("g")
 	st.Pairs[0].Node = "b"
 	st.Pairs[0].Size = &api.GuestSize{Memory: 8 << 30, SMP: 1, ConfigMemory: 4 << 30, ConfigSMP: 2, NextMemory: 8 << 30, NextSMP: 2}
 	var b strings.Builder
@@ -125,12 +112,12 @@ func TestSizeIsShown(t *testing.T) {
 
 // TestCausesAreShown: why the other node cannot be reached, and that a guest is emulated, stand below the pair's state.
 func TestCausesAreShown(t *testing.T) {
-	st := sampleStatus("g")
-	st.Pairs[0].Peers = []api.Peer{{Node: "b", Error: "its certificate is of another authority" + evil}, {Node: "c", Up: true, Error: "old"}}
+	st := clitest.NewStatus("g")
+	st.Pairs[0].Peers = []api.Peer{{Node: "b", Error: "its certificate is of another authority" + clitest.HostileText}, {Node: "c", Up: true, Error: "old"}}
 	st.Pairs[0].VM = &api.VMStatus{PID: 1, QEMU: "7.2.22", Accel: "tcg"}
 	var b strings.Builder
 	printStatus(&b, st)
-	if s := b.String(); !strings.Contains(s, "  no connection to b: its certificate is of another authority") || strings.Contains(s, evil) ||
+	if s := b.String(); !strings.Contains(s, "  no connection to b: its certificate is of another authority") || strings.Contains(s, clitest.HostileText) ||
 		strings.Contains(s, "to c") || !strings.Contains(s, "without KVM") {
 		t.Error(s)
 	}
@@ -138,5 +125,19 @@ func TestCausesAreShown(t *testing.T) {
 	b.Reset()
 	if printStatus(&b, st); strings.Contains(b.String(), "KVM") {
 		t.Error(b.String())
+	}
+}
+
+func TestHostileStringsOnTheTerminal(t *testing.T) {
+	st := clitest.NewHostileStatus()
+	var table strings.Builder
+	printStatus(&table, st)
+	event := eventLine(api.Event{Pair: clitest.HostileText, From: clitest.HostileText, State: clitest.HostileText, Role: clitest.HostileText, Reason: clitest.HostileText})
+	for name, text := range map[string]string{"status": table.String(), "events": event} {
+		for line := range strings.Lines(text) {
+			if line = strings.TrimSuffix(line, "\n"); termsafe.Line(line) != line {
+				t.Errorf("%s writes %q", name, line)
+			}
+		}
 	}
 }

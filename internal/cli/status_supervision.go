@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"colod/coordinator/api"
+	"colod/internal/cli/display"
 	"colod/internal/util/termsafe"
 )
 
@@ -30,6 +31,6 @@ func printSupervision(w io.Writer, parts []api.SupervisedPart) {
 		if p.State != "suspect" && p.State != "failed" {
 			continue
 		}
-		fmt.Fprintf(w, "  %s %s for %s: %s\n", termsafe.Line(p.Part), p.State, age(p.Since), termsafe.Line(p.Reason))
+		fmt.Fprintf(w, "  %s %s for %s: %s\n", termsafe.Line(p.Part), p.State, display.FormatAge(p.Since), termsafe.Line(p.Reason))
 	}
 }

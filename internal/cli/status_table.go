@@ -3,21 +3,20 @@ package cli
 import (
 	"fmt"
 	"io"
-	"maps"
-	"slices"
-	"strings"
 	"text/tabwriter"
 	"time"
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
+	"colod/internal/cli/display"
+	"colod/internal/util/bytesize"
 	"colod/internal/util/termsafe"
 )
 
 // printStatus writes the status as a table for people, and what the table has
 // no room for below it.
 func printStatus(w io.Writer, st *api.NodeStatus) {
-	fmt.Fprintf(w, "node %s, colod %s, up %s\n\n", termsafe.Line(st.Node), termsafe.Line(st.Version), age(st.Since))
+	fmt.Fprintf(w, "node %s, colod %s, up %s\n\n", termsafe.Line(st.Node), termsafe.Line(st.Version), display.FormatAge(st.Since))
 	for _, p := range st.Warnings {
 		fmt.Fprintf(w, "WARNING: %s\n\n", termsafe.Line(p.String()))
 	}
@@ -40,12 +39,12 @@ func printStatus(w io.Writer, st *api.NodeStatus) {
 		if q := p.Checkpoints.PauseMS; q.P99 > 0 {
 			stop = fmt.Sprintf("%s/%s ms", figure(q.P50), figure(q.P99))
 		}
-		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%d\t%s\t%s\n", termsafe.Line(p.Pair), termsafe.Line(stateWord(&p)), termsafe.Line(pair.Word(p.Role)),
-			orNone(termsafe.Line(p.Speaker)), peerWord(p.Peer), p.Checkpoints.Count, stop, age(p.Since))
+		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%d\t%s\t%s\n", termsafe.Line(p.Pair), termsafe.Line(display.FormatState(&p)), termsafe.Line(pair.Word(p.Role)),
+			display.OrNone(termsafe.Line(p.Speaker)), display.FormatPeer(p.Peer), p.Checkpoints.Count, stop, display.FormatAge(p.Since))
 	}
 	tw.Flush()
 	for _, p := range st.Pairs {
-		fmt.Fprintf(w, "\n%s: %s%s\n", termsafe.Line(p.Pair), danger(&p), termsafe.Line(p.Reason))
+		fmt.Fprintf(w, "\n%s: %s%s\n", termsafe.Line(p.Pair), display.FormatDanger(&p), termsafe.Line(p.Reason))
 		if p.Problem != "" {
 			fmt.Fprintf(w, "  problem: %s\n", termsafe.Line(p.Problem))
 		}
@@ -55,7 +54,7 @@ func printStatus(w io.Writer, st *api.NodeStatus) {
 		if d := p.Disks; d != nil && d.Damaged != "" {
 			fmt.Fprintf(w, "  DAMAGED DISKS: %s\n", termsafe.Line(d.Damaged))
 		} else if d != nil && d.Verified != nil && d.Verified.Equal && d.Verifying == nil {
-			fmt.Fprintf(w, "  the disks of nodes %s and %s were equal %s ago\n", termsafe.Line(d.Verified.Primary), termsafe.Line(d.Verified.Secondary), age(d.Verified.Time))
+			fmt.Fprintf(w, "  the disks of nodes %s and %s were equal %s ago\n", termsafe.Line(d.Verified.Primary), termsafe.Line(d.Verified.Secondary), display.FormatAge(d.Verified.Time))
 		}
 		for _, o := range p.Peers {
 			if !o.Up && o.Error != "" {
@@ -75,10 +74,10 @@ func printStatus(w io.Writer, st *api.NodeStatus) {
 			fmt.Fprintf(w, "  the guest is paused, and clients get no answer (colod vm resume %s resumes it)\n", termsafe.Line(p.Pair))
 		}
 		if len(p.Crashes) > 0 {
-			fmt.Fprintf(w, "  last crash %s ago: %s (colod vm crashes %s shows it)\n", age(p.Crashes[0].Time), termsafe.Line(p.Crashes[0].What), termsafe.Line(p.Pair))
+			fmt.Fprintf(w, "  last crash %s ago: %s (colod vm crashes %s shows it)\n", display.FormatAge(p.Crashes[0].Time), termsafe.Line(p.Crashes[0].What), termsafe.Line(p.Pair))
 		}
 		if p.Maintenance != nil {
-			fmt.Fprintf(w, "  %s\n", termsafe.Line(maintenanceLine(&p)))
+			fmt.Fprintf(w, "  %s\n", termsafe.Line(display.FormatMaintenance(&p)))
 		}
 		for _, line := range p.Size.Differences(p.Node) {
 			fmt.Fprintf(w, "  %s\n", termsafe.Line(line))
@@ -92,7 +91,7 @@ func printStatus(w io.Writer, st *api.NodeStatus) {
 		if c := p.Checkpoints; c.SlowedPercent > 0 {
 			fmt.Fprintf(w, "  the guest changes memory fast and is slowed by %d %%, so that no pause is longer than %s ms (checkpoint.max_pause)\n", c.SlowedPercent, figure(c.MaxPauseMS))
 		}
-		for _, line := range copyLines(&p) {
+		for _, line := range display.FormatCopies(&p) {
 			fmt.Fprintf(w, "  %s\n", termsafe.Line(line))
 		}
 		if p.EndsWithHost {
@@ -102,18 +101,18 @@ func printStatus(w io.Writer, st *api.NodeStatus) {
 			fmt.Fprintf(w, "  mode: %s\n", termsafe.Line(p.Mode))
 		}
 		if p.Released.Frames > 0 {
-			fmt.Fprintf(w, "  output: %s in %d frames (%d equal, %d after a checkpoint, %d unprotected), delay p50 %s us, p99 %s us\n", size(p.Released.Bytes),
+			fmt.Fprintf(w, "  output: %s in %d frames (%d equal, %d after a checkpoint, %d unprotected), delay p50 %s us, p99 %s us\n", bytesize.Format(p.Released.Bytes),
 				p.Released.Frames, p.Released.Agreed, p.Released.Covered, p.Released.Alone, figure(p.HoldUS.P50), figure(p.HoldUS.P99))
 		}
 		for _, c := range p.Cards {
 			fmt.Fprintf(w, "  network card %s (%s on %s): released %s in %d frames, %d divergences\n",
-				termsafe.Line(c.MAC), termsafe.Line(c.Tap), termsafe.Line(c.Bridge), size(c.Released.Bytes), c.Released.Frames, c.Divergences)
+				termsafe.Line(c.MAC), termsafe.Line(c.Tap), termsafe.Line(c.Bridge), bytesize.Format(c.Released.Bytes), c.Released.Frames, c.Divergences)
 		}
 		if len(p.Checkpoints.Reasons) > 0 {
-			fmt.Fprintf(w, "  checkpoints: %s\n", counts(p.Checkpoints.Reasons))
+			fmt.Fprintf(w, "  checkpoints: %s\n", display.FormatCounts(p.Checkpoints.Reasons))
 		}
 		if p.Divergences.Count > 0 {
-			fmt.Fprintf(w, "  divergences: %s\n", counts(p.Divergences.ByReason))
+			fmt.Fprintf(w, "  divergences: %s\n", display.FormatCounts(p.Divergences.ByReason))
 		}
 		if d := p.Divergences.Last; d != nil {
 			at := ""
@@ -124,41 +123,6 @@ func printStatus(w io.Writer, st *api.NodeStatus) {
 		}
 	}
 	printSupervision(w, st.Supervision)
-}
-
-// stateWord is the pair's state, and whether the guest is paused or the pair in maintenance.
-func stateWord(p *api.PairStatus) string {
-	word := pair.Word(p.State)
-	if p.Paused || p.Halted != "" {
-		word += ", paused"
-	}
-	if p.Maintenance != nil {
-		word += ", maintenance"
-	}
-	return word
-}
-
-// danger says beside the state what the next fault would do, where nobody else can take over.
-func danger(p *api.PairStatus) string {
-	if p.State == pair.Solo.String() && p.Problem == "" {
-		return "NOT PROTECTED, the next failure interrupts the service: "
-	}
-	return ""
-}
-
-// maintenanceLine says since when a pair is in maintenance, why, and what waits for its end.
-func maintenanceLine(p *api.PairStatus) string {
-	line := "maintenance for " + age(p.Maintenance.Since)
-	if p.Maintenance.Why != "" {
-		line += ": " + p.Maintenance.Why
-	}
-	if p.State == pair.Solo.String() {
-		return line + " (the guest is not protected before colod maintenance off)"
-	}
-	if p.Role == pair.Secondary.String() && !p.Peer.Up {
-		return line + " (" + p.Peer.Node + " is lost: colod maintenance off lets this node take over)"
-	}
-	return line + " (colod maintenance off ends it)"
 }
 
 // clockLine says how right the guest's clock is; "" if nobody can tell.
@@ -174,34 +138,6 @@ func clockLine(g *api.GuestClock) string {
 	return fmt.Sprintf("the guest's clock is %s ms behind this host's", figure(*g.LagMS))
 }
 
-// peerWord is the other node and whether it answers; loud if it does not.
-func peerWord(p api.Peer) string {
-	switch {
-	case p.Node == "":
-		return "none"
-	case p.Up:
-		return termsafe.Line(p.Node) + " up"
-	}
-	return termsafe.Line(p.Node) + " DOWN"
-}
-
-// age is the time since t, as short as makes sense; "-" if t is not known.
-func age(t time.Time) string {
-	if t.IsZero() {
-		return "-"
-	}
-	switch d := max(time.Since(t), 0); {
-	case d < time.Minute:
-		return fmt.Sprintf("%ds", int(d.Seconds()))
-	case d < time.Hour:
-		return fmt.Sprintf("%dm%02ds", int(d.Minutes()), int(d.Seconds())%60)
-	case d < 48*time.Hour:
-		return fmt.Sprintf("%dh%02dm", int(d.Hours()), int(d.Minutes())%60)
-	default:
-		return fmt.Sprintf("%dd%02dh", int(d.Hours())/24, int(d.Hours())%24)
-	}
-}
-
 // figure writes a number with as many digits as mean something.
 func figure(v float64) string {
 	switch {
@@ -211,24 +147,4 @@ func figure(v float64) string {
 		return fmt.Sprintf("%.1f", v)
 	}
 	return fmt.Sprintf("%.2f", v)
-}
-
-func counts(m map[string]uint64) string {
-	var parts []string
-	for _, k := range slices.Sorted(maps.Keys(m)) {
-		parts = append(parts, fmt.Sprintf("%d %s", m[k], termsafe.Line(k)))
-	}
-	return strings.Join(parts, ", ")
-}
-
-func size(n uint64) string {
-	switch {
-	case n >= 10<<30:
-		return fmt.Sprintf("%d GiB", n>>30)
-	case n >= 10<<20:
-		return fmt.Sprintf("%d MiB", n>>20)
-	case n >= 10<<10:
-		return fmt.Sprintf("%d KiB", n>>10)
-	}
-	return fmt.Sprintf("%d B", n)
 }

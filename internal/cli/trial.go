@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"colod/internal/admin/daemon"
 	"colod/internal/admin/trial"
 	"colod/internal/util/atomicfile"
 	"colod/internal/util/termsafe"
@@ -60,7 +60,7 @@ Exit code 1 means that something bad stands in the way.`,
 				return err
 			}
 			if remove {
-				return reached(opt.Client.EndTrial(ctx))
+				return daemon.MarkUnreachable(opt.Client.EndTrial(ctx))
 			}
 			out := c.out
 			if c.json {
@@ -69,7 +69,7 @@ Exit code 1 means that something bad stands in the way.`,
 			began := time.Now()
 			opt.Say = func(s string) { fmt.Fprintf(out, "%6.1f s  %s\n", time.Since(began).Seconds(), termsafe.Line(s)) }
 			if restart {
-				opt.Restart = restartColod
+				opt.Restart = daemon.Restart
 			}
 			opt.Program = "/proc/self/exe"
 			opt.Kernel, opt.Initrd = filepath.Join(guest, trialKernel), filepath.Join(guest, trialInitrd)
@@ -114,15 +114,6 @@ Exit code 1 means that something bad stands in the way.`,
 	f.BoolVar(&remove, "remove", false, "only remove what an earlier trial has left")
 	cmd.AddCommand(c.trialImageCommand())
 	return cmd
-}
-
-// restartColod restarts the service.
-func restartColod(ctx context.Context) error {
-	said, err := exec.CommandContext(ctx, "systemctl", "restart", "colod").CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("systemctl restart colod: %w: %s", err, strings.TrimSpace(string(said)))
-	}
-	return nil
 }
 
 // trialImage makes the guest in a temporary directory, which remove removes.

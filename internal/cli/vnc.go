@@ -1,21 +1,16 @@
 package cli
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os/exec"
-	"strconv"
-	"sync"
-	"syscall"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
-	"colod/internal/util/termsafe"
+	"colod/internal/admin/daemon"
+	"colod/internal/cli/console"
 )
 
 func (c *cli) vncCommand() *cobra.Command {
@@ -53,16 +48,16 @@ The guest needs vm.screen: true.`,
 			// A guest without a screen is reported here, where a person reads it, and not to a viewer.
 			first, err := c.client().Screen(ctx, name)
 			if err != nil && !errors.Is(err, api.ErrNotNow) {
-				return reached(fmt.Errorf("screen of %s: %w", name, err))
+				return daemon.MarkUnreachable(fmt.Errorf("screen of %s: %w", name, err))
 			}
 			if err == nil {
 				first.Close()
 			}
 			var ln net.Listener
 			if path != "" {
-				ln, err = listenForUser(path)
+				ln, err = console.ListenUnix(path)
 			} else {
-				ln, err = listenForViewers(port)
+				ln, err = console.ListenLoopback(port)
 			}
 			if err != nil {
 				return err
@@ -70,7 +65,7 @@ The guest needs vm.screen: true.`,
 			defer ln.Close()
 			var viewer *exec.Cmd
 			if view {
-				if viewer, err = findViewer(ln.Addr().(*net.TCPAddr)); err != nil {
+				if viewer, err = console.FindViewer(ln.Addr().(*net.TCPAddr)); err != nil {
 					return err
 				}
 			}
@@ -79,8 +74,7 @@ The guest needs vm.screen: true.`,
 			} else {
 				fmt.Fprintf(c.out, "connect a VNC viewer to %s to see the screen of %s; press Ctrl-C to stop\n", ln.Addr(), name)
 			}
-			s := screenServer{cli: c, name: name}
-			return s.serve(ctx, ln, viewer)
+			return c.newConsole(name).ServeScreen(ctx, ln, viewer)
 		},
 	}
 	c.socketFlag(cmd)
@@ -88,145 +82,4 @@ The guest needs vm.screen: true.`,
 	cmd.Flags().StringVar(&path, "unix", "", "path of a unix socket to open instead of a port")
 	cmd.Flags().BoolVar(&view, "viewer", false, "start a viewer: vncviewer, remote-viewer or gvncviewer")
 	return cmd
-}
-
-// firstDisplay is the port of VNC's display 1; displays follow each other.
-const firstDisplay, displays = 5901, 99
-
-func listenForViewers(port uint16) (net.Listener, error) {
-	first, last := int(port), int(port)
-	if port == 0 {
-		first, last = firstDisplay, firstDisplay+displays-1
-	}
-	var err error
-	for p := first; p <= last; p++ {
-		var ln net.Listener
-		if ln, err = net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(p))); err == nil {
-			return ln, nil
-		}
-	}
-	return nil, fmt.Errorf("listen for viewers: %w; choose a free port with --port", err)
-}
-
-// listenForUser opens a unix socket that no other user can connect to.
-func listenForUser(path string) (net.Listener, error) {
-	was := syscall.Umask(0o177)
-	defer syscall.Umask(was)
-	ln, err := net.Listen("unix", path)
-	if err != nil {
-		return nil, fmt.Errorf("listen for viewers: %w", err)
-	}
-	return ln, nil
-}
-
-// findViewer is the command of an installed viewer.
-func findViewer(at *net.TCPAddr) (*exec.Cmd, error) {
-	for _, v := range [][2]string{
-		{"vncviewer", fmt.Sprintf("%s::%d", at.IP, at.Port)},
-		{"remote-viewer", "vnc://" + at.String()},
-		{"gvncviewer", fmt.Sprintf("%s:%d", at.IP, at.Port-firstDisplay+1)},
-	} {
-		if path, err := exec.LookPath(v[0]); err == nil {
-			return exec.Command(path, v[1]), nil
-		}
-	}
-	return nil, errors.New("no VNC viewer is installed (Debian: apt install tigervnc-viewer); without --viewer, any viewer can connect")
-}
-
-// screenServer carries viewers' connections to a guest's screen.
-type screenServer struct {
-	*cli
-	name string
-}
-
-// serve takes viewers until ctx ends, or until the viewer that it starts was closed by its user.
-func (s *screenServer) serve(ctx context.Context, ln net.Listener, viewer *exec.Cmd) error {
-	ctx, cancel := context.WithCancel(ctx)
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	defer cancel()
-	defer context.AfterFunc(ctx, func() { ln.Close() })()
-	lost := make(chan struct{}, 1) // holds a value when the primary hung up
-	if viewer != nil {
-		wg.Go(func() {
-			defer cancel()
-			s.view(ctx, viewer, lost)
-		})
-	}
-	for {
-		conn, err := ln.Accept()
-		if ctx.Err() != nil {
-			return nil
-		}
-		if err != nil {
-			return fmt.Errorf("listen for viewers: %w", err)
-		}
-		wg.Go(func() {
-			if s.carry(ctx, conn) {
-				select {
-				case lost <- struct{}{}:
-				default:
-				}
-			}
-		})
-	}
-}
-
-// view runs the viewer, again if it ended because the primary hung up.
-func (s *screenServer) view(ctx context.Context, viewer *exec.Cmd, lost <-chan struct{}) {
-	for {
-		cmd := exec.CommandContext(ctx, viewer.Path, viewer.Args[1:]...)
-		cmd.Stderr = s.err
-		err := cmd.Run()
-		select {
-		case <-lost:
-		default:
-			if err != nil && ctx.Err() == nil {
-				fmt.Fprintf(s.err, "colod: %s: %v\n", viewer.Path, err)
-			}
-			return
-		}
-		if ctx.Err() != nil {
-			return
-		}
-	}
-}
-
-// screenPatience is how long a viewer waits for a primary, as during a takeover.
-const screenPatience = 30 * time.Second
-
-// carry connects a viewer with the screen. It reports whether the primary hung up first.
-func (s *screenServer) carry(ctx context.Context, viewer net.Conn) (lost bool) {
-	defer viewer.Close()
-	wait, cancel := context.WithTimeout(ctx, screenPatience)
-	defer cancel()
-	var screen io.ReadWriteCloser
-	for {
-		var err error
-		if screen, err = s.client().Screen(wait, s.name); err == nil {
-			break
-		}
-		if !errors.Is(err, api.ErrNotNow) && !errors.Is(err, api.ErrUnreachable) || wait.Err() != nil {
-			fmt.Fprintf(s.err, "colod: screen of %s: %s\n", s.name, termsafe.Text(err.Error()))
-			return false
-		}
-		select {
-		case <-wait.Done():
-		case <-time.After(consoleAgain):
-		}
-	}
-	stop := context.AfterFunc(ctx, func() { viewer.Close(); screen.Close() })
-	defer stop()
-	first := make(chan bool, 2)
-	go func() {
-		_, err := io.Copy(viewer, screen)
-		first <- err == nil // the screen's end, not the viewer's
-		viewer.Close()
-		screen.Close()
-	}()
-	_, _ = io.Copy(screen, viewer)
-	first <- false
-	viewer.Close()
-	screen.Close()
-	return <-first
 }

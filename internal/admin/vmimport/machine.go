@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"net"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -106,6 +107,17 @@ func (m *Machine) differs(format string, args ...any) {
 	m.Differs = append(m.Differs, fmt.Sprintf(format, args...))
 }
 
+const defaultSizeWarning = "the guest gets 1 processor and 1 GiB of memory: change vm.smp and vm.memory to what it needs"
+
+// SetMemory gives the guest the memory that the user has chosen. That withdraws the warning about
+// the default size of a disk image's guest.
+func (m *Machine) SetMemory(bytes int64) {
+	m.Memory = bytes
+	if i := slices.Index(m.Differs, defaultSizeWarning); i >= 0 {
+		m.Differs = slices.Delete(m.Differs, i, i+1)
+	}
+}
+
 // ForImage is the machine for a disk image that is all there is of a guest.
 func ForImage(name, path, format string) *Machine {
 	m := &Machine{
@@ -113,7 +125,7 @@ func ForImage(name, path, format string) *Machine {
 		Disks: []Disk{{Source: path, Format: format, Target: "vda", Named: true}},
 	}
 	m.call(name)
-	m.differs("the guest gets 1 processor and 1 GiB of memory: change vm.smp and vm.memory to what it needs")
+	m.Differs = append(m.Differs, defaultSizeWarning)
 	m.differs("the network card has a new MAC address, and is ens3 in most Linux guests: check the guest's network configuration")
 	return m
 }

@@ -1,4 +1,4 @@
-package cli
+package top
 
 import (
 	"cmp"
@@ -10,27 +10,28 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
+	"colod/internal/cli/display"
 	"colod/internal/util/termsafe"
 )
 
-// screen draws what colod top shows; it knows no terminal.
+// screen renders the view as text. It does no I/O.
 type screen struct {
 	width, height  int // columns and lines; height 0: as many as it takes
 	color, unicode bool
 
 	status   *api.NodeStatus
-	err      error     // of the last look; what was seen before stays
-	seen     time.Time // last good look
+	err      error     // of the last poll; the data of earlier polls stay
+	seen     time.Time // last successful poll
 	points   map[string][]api.Point
 	causes   map[string]map[string]uint64
 	selected string // name of a pair
 }
 
-// topKept is how many points of a pair the screen keeps: more than the widest graph shows.
-const topKept = 900
+// maxPoints is how many points of a pair the screen keeps: more than the widest graph shows.
+const maxPoints = 900
 
-// take brings in what a look at the daemon brought.
-func (m *topModel) take(l topLook) {
+// applyUpdate stores the result of a poll.
+func (m *model) applyUpdate(l update) {
 	m.err = l.err
 	if l.err != nil {
 		return
@@ -41,27 +42,28 @@ func (m *topModel) take(l topLook) {
 		all := m.points[p.Pair]
 		for _, pt := range l.series[p.Pair] {
 			if n := len(all); n > 0 && pt.ID <= all[n-1].ID {
-				all = nil // another colod counts anew
+				all = nil // the daemon was restarted
 			}
 			all = append(all, pt)
 		}
-		points[p.Pair] = all[max(0, len(all)-topKept):]
+		points[p.Pair] = all[max(0, len(all)-maxPoints):]
 	}
 	m.points, m.causes = points, l.causes
-	if m.want != "" && m.has(m.want) {
+	if m.want != "" && m.hasPair(m.want) {
 		m.selected, m.want = m.want, ""
 	}
-	if !m.has(m.selected) && len(l.status.Pairs) > 0 {
+	if !m.hasPair(m.selected) && len(l.status.Pairs) > 0 {
 		m.selected = l.status.Pairs[0].Pair
 	}
 }
 
-func (s *screen) has(pair string) bool {
+func (s *screen) hasPair(pair string) bool {
 	return s.status != nil && slices.ContainsFunc(s.status.Pairs, func(p api.PairStatus) bool { return p.Pair == pair })
 }
 
-// move selects another pair.
-func (s *screen) move(by int) {
+// moveSelection selects the pair that is some rows below the selected one, or above it if by is
+// negative.
+func (s *screen) moveSelection(by int) {
 	if s.status == nil || len(s.status.Pairs) == 0 {
 		return
 	}
@@ -88,8 +90,8 @@ func (s *screen) paint(sgr, text string) string {
 	return "\x1b[" + sgr + "m" + text + "\x1b[0m"
 }
 
-// cell is text of a fixed width; below zero it is set to the right.
-func cell(text string, width int) string {
+// fitText cuts or pads text to a width. A negative width aligns it to the right.
+func fitText(text string, width int) string {
 	w := max(width, -width)
 	text = termsafe.Cut(termsafe.Line(text), w)
 	pad := strings.Repeat(" ", w-termsafe.Width(text))
@@ -107,18 +109,18 @@ func (s *screen) render(now time.Time) string {
 	add := func(line string) { lines = append(lines, line) }
 	head := "colod top"
 	if st := s.status; st != nil {
-		head += fmt.Sprintf("  node %s  %s  up %s", st.Node, st.Version, age(st.Since))
+		head += fmt.Sprintf("  node %s  %s  up %s", st.Node, st.Version, display.FormatAge(st.Since))
 	}
 	clock := now.Format("15:04:05")
-	add(s.paint(bold, cell(head, width-len(clock)-1)+" "+clock))
+	add(s.paint(bold, fitText(head, width-len(clock)-1)+" "+clock))
 	if s.err != nil {
-		add(s.paint(red+";"+bold, cell(fmt.Sprintf("not answering since %s: %v", s.seen.Format("15:04:05"), s.err), width)))
+		add(s.paint(red+";"+bold, fitText(fmt.Sprintf("not answering since %s: %v", s.seen.Format("15:04:05"), s.err), width)))
 	} else {
 		add("")
 	}
 	if s.status == nil || len(s.status.Pairs) == 0 {
-		add(cell("no pairs", width))
-		return s.finish(lines, width)
+		add(fitText("no pairs", width))
+		return s.fitHeight(lines, width)
 	}
 	// At least the detail's lines stay free; of many pairs those around the selected one are shown.
 	rows := len(s.status.Pairs)
@@ -129,23 +131,23 @@ func (s *screen) render(now time.Time) string {
 	first := min(max(0, at-rows/2), len(s.status.Pairs)-rows)
 	stateWidth := 13
 	for i := range s.status.Pairs {
-		stateWidth = max(stateWidth, len(stateWord(&s.status.Pairs[i])))
+		stateWidth = max(stateWidth, len(display.FormatState(&s.status.Pairs[i])))
 	}
 	nameWidth := max(8, min(24, width-56-stateWidth))
-	add(s.paint(faint, cell(cell("PAIR", nameWidth)+" "+cell("STATE", stateWidth)+" ROLE      MODE     FRAMES/s    DELAY    PAUSE LINK B/s", width)))
+	add(s.paint(faint, fitText(fitText("PAIR", nameWidth)+" "+fitText("STATE", stateWidth)+" ROLE      MODE     FRAMES/s    DELAY    PAUSE LINK B/s", width)))
 	for i := first; i < first+rows; i++ {
-		add(s.row(&s.status.Pairs[i], nameWidth, stateWidth, width, i == at))
+		add(s.renderRow(&s.status.Pairs[i], nameWidth, stateWidth, width, i == at))
 	}
 	if rows < len(s.status.Pairs) {
-		add(s.paint(faint, cell(fmt.Sprintf("pairs %d to %d of %d", first+1, first+rows, len(s.status.Pairs)), width)))
+		add(s.paint(faint, fitText(fmt.Sprintf("pairs %d to %d of %d", first+1, first+rows, len(s.status.Pairs)), width)))
 	}
 	add("")
-	lines = append(lines, s.detail(&s.status.Pairs[at], width)...)
-	return s.finish(lines, width)
+	lines = append(lines, s.renderDetail(&s.status.Pairs[at], width)...)
+	return s.fitHeight(lines, width)
 }
 
-// finish cuts to the height and adds the last line.
-func (s *screen) finish(lines []string, width int) string {
+// fitHeight cuts or pads the lines to the height, and adds the line of keys.
+func (s *screen) fitHeight(lines []string, width int) string {
 	if s.height == 0 {
 		for i, l := range lines {
 			lines[i] = strings.TrimRight(l, " ")
@@ -160,32 +162,32 @@ func (s *screen) finish(lines []string, width int) string {
 	for len(lines) < body {
 		lines = append(lines, "")
 	}
-	return strings.Join(append(lines, s.paint(faint, cell("up/down select a pair   q quit", width))), "\n")
+	return strings.Join(append(lines, s.paint(faint, fitText("up/down select a pair   q quit", width))), "\n")
 }
 
-func (s *screen) row(p *api.PairStatus, nameWidth, stateWidth, width int, selected bool) string {
+func (s *screen) renderRow(p *api.PairStatus, nameWidth, stateWidth, width int, selected bool) string {
 	var frames, link float64
 	delay, stop := "-", "-"
 	if last, ok := s.last(p.Pair); ok {
 		frames, link = last.Frames, last.LinkIn+last.LinkOut
 		if last.DelayP99 > 0 {
-			delay = micros(last.DelayP99)
+			delay = formatMicros(last.DelayP99)
 		}
 	}
 	if pts := s.points[p.Pair]; len(pts) > 0 {
 		for _, pt := range pts[max(0, len(pts)-60):] { // of the last minute
 			if pt.StopP50 > 0 {
-				stop = micros(pt.StopP50 * 1000)
+				stop = formatMicros(pt.StopP50 * 1000)
 			}
 		}
 	}
-	state := s.paint(stateColor(p.State), cell(stateWord(p), stateWidth))
+	state := s.paint(chooseStateColor(p.State), fitText(display.FormatState(p), stateWidth))
 	if selected && s.color {
-		state = cell(stateWord(p), stateWidth)
+		state = fitText(display.FormatState(p), stateWidth)
 	}
-	mark := cell(p.Pair, nameWidth)
-	mode, _, _ := strings.Cut(p.Mode, " (") // detail has the rest
-	rest := fmt.Sprintf(" %s %s %s %s %s %s", cell(pair.Word(p.Role), 9), cell(mode, 8), cell(amount(frames), -8), cell(delay, -8), cell(stop, -8), cell(amount(link), -8))
+	mark := fitText(p.Pair, nameWidth)
+	mode, _, _ := strings.Cut(p.Mode, " (") // renderDetail shows the rest
+	rest := fmt.Sprintf(" %s %s %s %s %s %s", fitText(pair.Word(p.Role), 9), fitText(mode, 8), fitText(formatAmount(frames), -8), fitText(delay, -8), fitText(stop, -8), fitText(formatAmount(link), -8))
 	if over := nameWidth + 1 + stateWidth + len(rest) - width; over > 0 {
 		rest = rest[:max(0, len(rest)-over)]
 	}
@@ -204,7 +206,7 @@ func (s *screen) last(pair string) (api.Point, bool) {
 	return pts[len(pts)-1], true
 }
 
-func stateColor(state string) string {
+func chooseStateColor(state string) string {
 	switch state {
 	case "protected", "checkpointing":
 		return green
@@ -216,21 +218,21 @@ func stateColor(state string) string {
 	return red
 }
 
-// detail is the part about the selected pair.
-func (s *screen) detail(p *api.PairStatus, width int) []string {
-	title := fmt.Sprintf("%s: primary %s, secondary %s, generation %d, other node %s", p.Pair, orNone(p.Speaker), orNone(p.Standby), p.Generation, peerWord(p.Peer))
+// renderDetail draws the state, the graphs and the divergences of the selected pair.
+func (s *screen) renderDetail(p *api.PairStatus, width int) []string {
+	title := fmt.Sprintf("%s: primary %s, secondary %s, generation %d, other node %s", p.Pair, display.OrNone(p.Speaker), display.OrNone(p.Standby), p.Generation, display.FormatPeer(p.Peer))
 	if strings.Contains(p.Mode, " (") { // adaptive, and which one it is at present
 		title += ", " + p.Mode
 	}
 	lines := []string{
-		s.paint(bold, cell(title, width)),
-		cell(fmt.Sprintf("%s for %s: %s%s", pair.Word(p.State), age(p.Since), danger(p), p.Reason), width),
+		s.paint(bold, fitText(title, width)),
+		fitText(fmt.Sprintf("%s for %s: %s%s", pair.Word(p.State), display.FormatAge(p.Since), display.FormatDanger(p), p.Reason), width),
 	}
 	if p.Maintenance != nil {
-		lines = append(lines, s.paint(yellow, cell(maintenanceLine(p), width)))
+		lines = append(lines, s.paint(yellow, fitText(display.FormatMaintenance(p), width)))
 	}
-	for _, line := range copyLines(p) {
-		lines = append(lines, s.paint(cyan, cell(line, width)))
+	for _, line := range display.FormatCopies(p) {
+		lines = append(lines, s.paint(cyan, fitText(line, width)))
 	}
 	lines = append(lines, "")
 	pts := s.points[p.Pair]
@@ -244,36 +246,36 @@ func (s *screen) detail(p *api.PairStatus, width int) []string {
 		for _, v := range vals {
 			now, top = v, max(top, v)
 		}
-		lines = append(lines, cell(name, 13)+s.paint(cyan, s.spark(vals, room))+cell(show(now), -9)+s.paint(faint, cell(" max "+show(top), max(0, min(11, width-22-room)))))
+		lines = append(lines, fitText(name, 13)+s.paint(cyan, s.renderSparkline(vals, room))+fitText(show(now), -9)+s.paint(faint, fitText(" max "+show(top), max(0, min(11, width-22-room)))))
 	}
 	us := func(v float64) string {
 		if v == 0 {
 			return "-"
 		}
-		return micros(v)
+		return formatMicros(v)
 	}
-	graph("released/s", func(p api.Point) float64 { return p.Frames }, amount)
+	graph("released/s", func(p api.Point) float64 { return p.Frames }, formatAmount)
 	graph("compare p99", func(p api.Point) float64 { return p.HoldP99 }, us)
 	graph("delay p99", func(p api.Point) float64 { return p.DelayP99 }, us)
 	graph("pause", func(p api.Point) float64 { return p.StopMax * 1000 }, us)
-	graph("checkpoints", func(p api.Point) float64 { return float64(p.Checkpoints) }, amount)
-	graph("link out B/s", func(p api.Point) float64 { return p.LinkOut }, amount)
-	graph("link in B/s", func(p api.Point) float64 { return p.LinkIn }, amount)
+	graph("checkpoints", func(p api.Point) float64 { return float64(p.Checkpoints) }, formatAmount)
+	graph("link out B/s", func(p api.Point) float64 { return p.LinkOut }, formatAmount)
+	graph("link in B/s", func(p api.Point) float64 { return p.LinkIn }, formatAmount)
 	lines = append(lines, "")
 	by := s.causes[p.Pair]
 	if len(by) == 0 {
 		by = p.Divergences.ByReason // no reports are written
 	}
-	lines = append(lines, s.bars("divergences", by, width)...)
-	lines = append(lines, cell("checkpoints: "+orNone(counts(p.Checkpoints.Reasons)), width))
+	lines = append(lines, s.renderBars("divergences", by, width)...)
+	lines = append(lines, fitText("checkpoints: "+display.OrNone(display.FormatCounts(p.Checkpoints.Reasons)), width))
 	return lines
 }
 
-// bars shows the greatest counts, a line each.
-func (s *screen) bars(title string, by map[string]uint64, width int) []string {
+// renderBars draws the three greatest counts as bars, and sums up the rest.
+func (s *screen) renderBars(title string, by map[string]uint64, width int) []string {
 	keys := slices.SortedFunc(maps.Keys(by), func(a, b string) int { return cmp.Or(cmp.Compare(by[b], by[a]), cmp.Compare(a, b)) })
 	if len(keys) == 0 {
-		return []string{cell(title+": none", width)}
+		return []string{fitText(title+": none", width)}
 	}
 	const shown = 3
 	var lines []string
@@ -288,14 +290,14 @@ func (s *screen) bars(title string, by map[string]uint64, width int) []string {
 			name = title
 		}
 		n := int(float64(room) * float64(by[k]) / float64(by[keys[0]]))
-		lines = append(lines, cell(name, 13)+cell(k, 20)+cell(fmt.Sprint(by[k]), -9)+"  "+s.paint(yellow, strings.Repeat(full, max(n, 1))))
+		lines = append(lines, fitText(name, 13)+fitText(k, 20)+fitText(fmt.Sprint(by[k]), -9)+"  "+s.paint(yellow, strings.Repeat(full, max(n, 1))))
 	}
 	if more := keys[min(len(keys), shown):]; len(more) > 0 {
 		var n uint64
 		for _, k := range more {
 			n += by[k]
 		}
-		lines = append(lines, cell("", 13)+cell(fmt.Sprintf("%d more", len(more)), 20)+cell(fmt.Sprint(n), -9))
+		lines = append(lines, fitText("", 13)+fitText(fmt.Sprintf("%d more", len(more)), 20)+fitText(fmt.Sprint(n), -9))
 	}
 	return lines
 }
@@ -305,9 +307,8 @@ var (
 	sparkASCII   = []rune(" .:-=+*%#")
 )
 
-// spark draws values in the room, the newest at the right, as high as the
-// greatest of them.
-func (s *screen) spark(vals []float64, room int) string {
+// renderSparkline draws values in room columns, the newest at the right, scaled to the greatest.
+func (s *screen) renderSparkline(vals []float64, room int) string {
 	ramp := sparkASCII
 	if s.unicode {
 		ramp = sparkUnicode
@@ -328,8 +329,8 @@ func (s *screen) spark(vals []float64, room int) string {
 	return b.String()
 }
 
-// amount writes a number in at most 7 columns, with decimal prefixes.
-func amount(v float64) string {
+// formatAmount writes a number in at most 7 columns, with decimal prefixes.
+func formatAmount(v float64) string {
 	for _, p := range []struct {
 		unit string
 		size float64
@@ -344,8 +345,8 @@ func amount(v float64) string {
 	return fmt.Sprintf("%.0f", v)
 }
 
-// micros writes microseconds in the unit that suits.
-func micros(v float64) string {
+// formatMicros writes microseconds as us, ms or s.
+func formatMicros(v float64) string {
 	switch {
 	case v >= 10e6:
 		return fmt.Sprintf("%.0f s", v/1e6)

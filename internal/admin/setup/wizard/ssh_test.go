@@ -1,4 +1,4 @@
-package cli
+package wizard
 
 import (
 	"io"
@@ -28,8 +28,8 @@ func TestCodeOverSSH(t *testing.T) {
 			program := script("colod", `[ "$2" != --help ] || exec echo '`+help+`'; echo "$*" >>"$SEEN/arguments"; cat >"$SEEN/input"`)
 			code, err := setup.ParseCode(role + "@198.51.100.1/" + secret)
 			must.OK(t, err)
-			s := &setting{to: io.Discard, witnessProgram: program, witnessAt: "198.51.100.3"}
-			must.OK(t, s.overSSH(t.Context(), "b", code))
+			w := &Wizard{Options: Options{WitnessProgram: program}, Out: io.Discard, witnessAddress: "198.51.100.3"}
+			must.OK(t, w.joinOverSSH(t.Context(), "b", code))
 			arguments, _ := os.ReadFile(dir + "/arguments")
 			input, _ := os.ReadFile(dir + "/input")
 			last := map[string]string{"host": " --yes\n", "witness": " --address 198.51.100.3\n"}[role]
@@ -37,8 +37,5 @@ func TestCodeOverSSH(t *testing.T) {
 				t.Errorf("%s, %s: arguments %q, input %q", role, help, arguments, input)
 			}
 		}
-	}
-	if !strings.Contains((&cli{}).setupCommand().Long, readsCode) {
-		t.Errorf("the help lacks %q, by which other hosts know that this program reads the code", readsCode)
 	}
 }

@@ -1,4 +1,4 @@
-package cli
+package configfile
 
 import (
 	"testing"
@@ -8,7 +8,7 @@ import (
 
 // TestGuestFaults: a machine type or CPU model that this host's QEMU does not have is found by config check, not when the guest is to start.
 func TestGuestFaults(t *testing.T) {
-	fault := guestFaults(t.Context())
+	fault := newGuestCheck(t.Context())
 	for _, c := range []struct{ qemu, machine, cpu, key string }{
 		{"qemu-system-x86_64", "pc", "qemu64", ""},
 		{"qemu-system-x86_64", "q35,hpet=off", "Westmere,+aes", ""},

@@ -1,4 +1,4 @@
-package cli
+package vmimport
 
 import (
 	"bytes"
@@ -12,23 +12,22 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-
-	"colod/internal/admin/vmimport"
 )
 
-// maxDomain bounds the text of a libvirt domain, or of a VM of Proxmox VE.
-const maxDomain = 4 << 20
+// MaxDescription is the most bytes that are read of a libvirt domain, or of a VM of Proxmox VE.
+const MaxDescription = 4 << 20
 
-// readSource reads the VM that a file describes. It returns at once when ctx ends, also while it
-// waits for a pipe or a terminal. Reading changes nothing, so the rest can end with the process.
-func readSource(ctx context.Context, source string, o importOptions) (*vmimport.Machine, error) {
+// ReadSource reads the VM that a file describes; "-" is standard input. format is the format of a
+// disk image, if the user has named one. It returns at once when ctx ends, also while it waits for
+// a pipe or a terminal. Reading changes nothing, so the read may end with the process.
+func ReadSource(ctx context.Context, source, format string) (*Machine, error) {
 	type result struct {
-		m   *vmimport.Machine
+		m   *Machine
 		err error
 	}
 	done := make(chan result, 1)
 	go func() {
-		m, err := readFile(ctx, source, o.format)
+		m, err := readSourceFile(ctx, source, format)
 		done <- result{m, err}
 	}()
 	select {
@@ -39,8 +38,8 @@ func readSource(ctx context.Context, source string, o importOptions) (*vmimport.
 	}
 }
 
-// readFile chooses the reader for a file. format is that of an image, if a person has named one.
-func readFile(ctx context.Context, source, format string) (*vmimport.Machine, error) {
+// readSourceFile chooses the reader by the file's first bytes.
+func readSourceFile(ctx context.Context, source, format string) (*Machine, error) {
 	if source == "-" {
 		return readDescription(os.Stdin, source)
 	}
@@ -55,15 +54,15 @@ func readFile(ctx context.Context, source, format string) (*vmimport.Machine, er
 	if _, err := f.Seek(0, io.SeekCurrent); err != nil { // a pipe, as in <(virsh dumpxml web1)
 		return readDescription(f, source)
 	}
-	head := make([]byte, vmimport.HeadSize)
+	head := make([]byte, HeadSize)
 	n, _ := f.ReadAt(head, 0) // the reader of images says why a file cannot be read
-	switch kind := vmimport.KindOf(head[:n]); {
-	case format != "" && (kind == vmimport.KindOther || !vmimport.IsText(head[:n])):
+	switch kind := KindOf(head[:n]); {
+	case format != "" && (kind == KindOther || !IsText(head[:n])):
 		// The guest of a raw disk decides what its first bytes look like.
-	case kind == vmimport.KindDomain, kind == vmimport.KindProxmox:
+	case kind == KindDomain, kind == KindProxmox:
 		return readDescription(f, source)
 	default:
-		if m, err := vmimport.FromFile(ctx, source); m != nil || err != nil {
+		if m, err := FromFile(ctx, source); m != nil || err != nil {
 			return m, err
 		}
 	}
@@ -72,34 +71,34 @@ func readFile(ctx context.Context, source, format string) (*vmimport.Machine, er
 		return nil, err
 	}
 	base := filepath.Base(path)
-	return vmimport.ForImage(strings.TrimSuffix(base, filepath.Ext(base)), path, format), nil
+	return ForImage(strings.TrimSuffix(base, filepath.Ext(base)), path, format), nil
 }
 
 // readDescription reads a domain of libvirt or a VM of Proxmox VE. Both name their disks by whole paths.
-func readDescription(r io.Reader, source string) (*vmimport.Machine, error) {
-	text, err := io.ReadAll(io.LimitReader(r, maxDomain+1))
-	kind := vmimport.KindOf(text)
+func readDescription(r io.Reader, source string) (*Machine, error) {
+	text, err := io.ReadAll(io.LimitReader(r, MaxDescription+1))
+	kind := KindOf(text)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("import: read the domain: %w", err)
-	case kind == vmimport.KindVMX, kind == vmimport.KindOVA:
+	case kind == KindVMX, kind == KindOVA:
 		return nil, errors.New("import: a pipe can only bring a domain of libvirt or a VM of Proxmox VE: name the file itself (colod import FILE)")
-	case len(text) > maxDomain:
-		return nil, fmt.Errorf("import: the domain has more than %d bytes; if this is a disk image or a backup, name its file", maxDomain)
+	case len(text) > MaxDescription:
+		return nil, fmt.Errorf("import: the domain has more than %d bytes; if this is a disk image or a backup, name its file", MaxDescription)
 	case len(bytes.TrimSpace(text)) == 0:
 		return nil, errors.New("import: there is no domain on standard input: is its name right in 'virsh dumpxml NAME | colod import -'?")
-	case kind != vmimport.KindProxmox:
-		return vmimport.FromDomain(text)
+	case kind != KindProxmox:
+		return FromDomain(text)
 	}
-	m, err := fromProxmox(text, source)
-	if id := proxmoxID(source); err == nil && id != "" {
+	m, err := ReadProxmoxVM(text, source)
+	if id := parseProxmoxID(source); err == nil && id != "" {
 		m.Stopped = func(ctx context.Context) error { return rejectRunningProxmoxVM(ctx, id, source) }
 	}
 	return m, err
 }
 
-// proxmoxID is the number of the VM whose configuration has this name; "" for another name.
-func proxmoxID(source string) string {
+// parseProxmoxID returns the VM's number if source is named like 100.conf, and else "".
+func parseProxmoxID(source string) string {
 	id := strings.TrimSuffix(filepath.Base(source), ".conf")
 	if _, err := strconv.ParseUint(id, 10, 32); err != nil {
 		return ""
@@ -107,13 +106,14 @@ func proxmoxID(source string) string {
 	return id
 }
 
-// fromProxmox reads a VM of Proxmox VE. Its storages are known on its host only.
-func fromProxmox(text []byte, source string) (*vmimport.Machine, error) {
-	storages, err := os.ReadFile(vmimport.ProxmoxStorages)
+// ReadProxmoxVM reads a VM of Proxmox VE with the storages of this host. source is the name of its
+// file, or its number.
+func ReadProxmoxVM(text []byte, source string) (*Machine, error) {
+	storages, err := os.ReadFile(ProxmoxStorages)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("import: %w", err)
 	}
-	m, err := vmimport.FromProxmox(text, storages, proxmoxID(source))
+	m, err := FromProxmox(text, storages, parseProxmoxID(source))
 	if err != nil {
 		return nil, fmt.Errorf("import: %w", err)
 	}
@@ -125,19 +125,19 @@ func fromProxmox(text []byte, source string) (*vmimport.Machine, error) {
 // host, and a VM of another host in the cluster may run on the same storage.
 func rejectRunningProxmoxVM(ctx context.Context, id, source string) error {
 	out, err := exec.CommandContext(ctx, "qm", "status", id).CombinedOutput()
-	said := strings.TrimSpace(string(out))
+	answer := strings.TrimSpace(string(out))
 	path, _ := filepath.Abs(source) // it was opened
-	ofCluster := strings.HasPrefix(path, filepath.Dir(vmimport.ProxmoxStorages)+"/")
+	ofCluster := strings.HasPrefix(path, filepath.Dir(ProxmoxStorages)+"/")
 	switch {
 	case errors.Is(err, exec.ErrNotFound), err != nil && !ofCluster: // a copy of the file, from elsewhere
 		return nil
 	case err != nil:
-		return fmt.Errorf("qm status %s does not say whether the VM runs (%s): run the import on the host that has the VM", id, said)
-	case strings.Contains(said, "status: stopped"):
+		return fmt.Errorf("qm status %s does not say whether the VM runs (%s): run the import on the host that has the VM", id, answer)
+	case strings.Contains(answer, "status: stopped"):
 		return nil
 	case ofCluster:
-		return fmt.Errorf("VM %s of Proxmox VE is not stopped (%s): shut that VM down first (qm shutdown %[1]s), and wait until it is off", id, said)
+		return fmt.Errorf("VM %s of Proxmox VE is not stopped (%s): shut that VM down first (qm shutdown %[1]s), and wait until it is off", id, answer)
 	}
 	return fmt.Errorf("VM %s of Proxmox VE is not stopped (%s): shut that VM down first (qm shutdown %[1]s). If %[3]s describes another VM, rename the file",
-		id, said, source)
+		id, answer, source)
 }

@@ -1,10 +1,9 @@
-package cli
+package configfile
 
 import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"testing"
 
@@ -14,7 +13,12 @@ import (
 
 // TestConfigChangesAtOnce: no change of the file is lost to another one that runs at the same time.
 func TestConfigChangesAtOnce(t *testing.T) {
-	head, _, _ := strings.Cut(rightConfig, "pairs:")
+	const head = `node: a
+listen: 198.51.100.1:7420
+tls: {ca: ca.pem, cert: a.pem, key: a.key}
+heartbeat: {interval: 50ms, timeout: 250ms}
+arbiter: {etcd: {endpoints: ["https://198.51.100.11:2379"]}}
+`
 	file := filepath.Join(t.TempDir(), "colod.yaml")
 	entry := func(n int) string {
 		return fmt.Sprintf(`  - name: guest%d
@@ -32,12 +36,12 @@ func TestConfigChangesAtOnce(t *testing.T) {
 	var wg sync.WaitGroup
 	for n := range changes {
 		wg.Go(func() {
-			if _, err := addPair(t.Context(), file, entry(10+n), "", false); err != nil {
+			if _, err := AddPair(t.Context(), file, entry(10+n), "", false); err != nil {
 				t.Error(err)
 			}
 		})
 		wg.Go(func() {
-			if _, err := removePair(file, fmt.Sprint("guest", n+1)); err != nil {
+			if _, err := RemovePair(file, fmt.Sprint("guest", n+1)); err != nil {
 				t.Error(err)
 			}
 		})

@@ -1,0 +1,146 @@
+// Package configfile adds pairs to colod.yaml and removes them, and checks them against this host.
+package configfile
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+
+	"colod/coordinator/config"
+	"colod/internal/admin/doctor"
+	"colod/internal/util/atomicfile"
+)
+
+// Change is the result of a change of the file. colod config add and remove print it with --json,
+// and other hosts read it over ssh.
+type Change struct {
+	File     string           `json:"file"`
+	Node     string           `json:"node"`
+	Pair     string           `json:"pair"`
+	Changed  bool             `json:"changed"`
+	Backup   string           `json:"backup,omitempty"`
+	Findings []doctor.Finding `json:"findings,omitempty"` // of this host, with --check
+	Free     int64            `json:"free,omitempty"`     // bytes for images, with --check
+}
+
+// RunDoctor checks this host. Tests replace it.
+var RunDoctor = doctor.Run
+
+// AddPair appends entry to the pairs of a configuration file. With check it changes nothing, and
+// reports whether this host can run the guest. If the file has a pair named replace, that pair is
+// removed first; it must have the same nodes.
+func AddPair(ctx context.Context, file, entry, replace string, check bool) (*Change, error) {
+	if !check {
+		unlock, err := atomicfile.Lock(file)
+		if err != nil {
+			return nil, fmt.Errorf("read configuration: %w", err)
+		}
+		defer unlock()
+	}
+	old, err := os.ReadFile(file)
+	if err != nil {
+		return nil, fmt.Errorf("read configuration: %w", err)
+	}
+	was, err := config.LoadToExtend(file)
+	if err != nil {
+		return nil, err
+	}
+	gone := slices.IndexFunc(was.Pairs, func(p config.Pair) bool { return p.Name == replace })
+	if gone >= 0 {
+		if old, err = config.RemovePair(file, old, replace); err != nil {
+			return nil, err
+		}
+	}
+	text, err := config.AddPair(file, old, entry)
+	if err != nil {
+		return nil, err
+	}
+	cfg, err := config.CheckText(file, text, NewHostChecks(ctx))
+	if err != nil {
+		return nil, err
+	}
+	p := cfg.Pairs[len(cfg.Pairs)-1]
+	if gone >= 0 && !slices.EqualFunc(was.Pairs[gone].Nodes, p.Nodes, func(a, b config.PairNode) bool { return a.Name == b.Name }) {
+		return nil, fmt.Errorf("%s describes a pair %s of other nodes", file, replace)
+	}
+	change := &Change{File: file, Node: was.Node, Pair: p.Name}
+	if !check {
+		change.Changed = true
+		change.Backup, err = replaceFile(file, text)
+		return change, err
+	}
+	cfg.Pairs = []config.Pair{p} // the others run already, and have their memory
+	change.Findings = RunDoctor(ctx, doctor.Options{Config: cfg})
+	if len(p.Disks) > 0 {
+		var st syscall.Statfs_t
+		if err := syscall.Statfs(filepath.Dir(p.Disks[0].Path), &st); err != nil {
+			return nil, fmt.Errorf("%s: %w", filepath.Dir(p.Disks[0].Path), err)
+		}
+		change.Free = int64(st.Bavail) * st.Bsize
+	}
+	return change, nil
+}
+
+// RemovePair removes the named pair from a configuration file.
+func RemovePair(file, name string) (*Change, error) {
+	unlock, err := atomicfile.Lock(file)
+	if err != nil {
+		return nil, fmt.Errorf("read configuration: %w", err)
+	}
+	defer unlock()
+	old, err := os.ReadFile(file)
+	if err != nil {
+		return nil, fmt.Errorf("read configuration: %w", err)
+	}
+	text, err := config.RemovePair(file, old, name)
+	if err != nil {
+		return nil, err
+	}
+	change := &Change{File: file, Pair: name, Changed: true}
+	change.Backup, err = replaceFile(file, text)
+	if cfg, err := config.LoadToExtend(file); err == nil {
+		change.Node = cfg.Node
+	}
+	return change, err
+}
+
+// replaceFile replaces a file by one with the same owner and mode, and keeps the old one as a
+// backup. The caller holds the lock of the file.
+func replaceFile(file string, text []byte) (backup string, err error) {
+	if file, err = filepath.EvalSymlinks(file); err != nil {
+		return "", err
+	}
+	st, err := os.Stat(file)
+	if err != nil {
+		return "", err
+	}
+	f, err := os.CreateTemp(filepath.Dir(file), atomicfile.Leftover(file))
+	if err != nil {
+		return "", err
+	}
+	defer func() {
+		if err != nil {
+			os.Remove(f.Name())
+		}
+	}()
+	owner, _ := st.Sys().(*syscall.Stat_t)
+	_, err = f.Write(text)
+	if err = errors.Join(err, f.Chown(int(owner.Uid), int(owner.Gid)), f.Chmod(st.Mode().Perm()), f.Sync(), f.Close()); err != nil {
+		return "", err
+	}
+	backup = file + "~"
+	if err = os.Remove(backup); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return "", err
+	}
+	if err = os.Link(file, backup); err != nil {
+		return "", err
+	}
+	if err = os.Rename(f.Name(), file); err != nil {
+		return "", err
+	}
+	return backup, atomicfile.SyncDir(filepath.Dir(file))
+}

@@ -1,0 +1,228 @@
+package protect
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"colod/coordinator/api"
+	"colod/coordinator/config"
+	"colod/coordinator/placement"
+	"colod/internal/admin/configfile"
+	"colod/internal/admin/doctor"
+	"colod/internal/admin/exitcode"
+	"colod/internal/admin/remote"
+	"colod/internal/util/bytesize"
+	"colod/qmp"
+)
+
+// Check fills the plan with all that can be found out while the VM runs. It changes nothing.
+// Obstacles on the hosts are not errors: they go to Problems.
+func (j *Job) Check(ctx context.Context) (err error) {
+	from := j.Source
+	j.reportStep("check", "checking %s and both hosts", from)
+	j.state.Off = true
+	if j.Options.To, err = filepath.Abs(j.Options.To); err != nil {
+		return err
+	}
+	if from.vm != nil {
+		if j.state, err = from.vm.State(ctx); err != nil {
+			return err
+		}
+	}
+	if j.Machine, j.description, err = from.readMachine(ctx, j.Options); err != nil {
+		return exitcode.UsageError(err)
+	}
+	self, other, err := j.FindNodes(ctx)
+	if err != nil {
+		return err
+	}
+	j.Options.DefaultNodes = []config.PairNode{{Name: self.Name, Address: self.Address, Paths: self.Node.Paths}, {Name: other.Name, Address: other.Address, Paths: other.Node.Paths}}
+	name := cmp.Or(j.Options.Name, j.Machine.Name)
+	cfg, err := config.LoadToExtend(j.Options.Config)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(cfg.Pairs, func(p config.Pair) bool { return p.Name == name }) {
+		return fmt.Errorf("%s describes a pair %s, which colod does not know yet: 'systemctl restart colod' starts its guest, and 'colod config remove %[2]s' takes it out", j.Options.Config, name)
+	}
+	for _, p := range j.Pairs {
+		if r := p.Record; p.Name == name && r.Exists() && !r.Ended && r.Speaker != self.Name {
+			return exitcode.UsageError(fmt.Errorf("there is a pair %s already, whose primary is %s: choose another name (--name)", name, r.Speaker))
+		}
+	}
+	j.Machine.Files = FindFreeName(j.Options.To, name)
+	options := j.Options.Options
+	options.Check = !j.state.Off
+	if j.Entry, err = options.MakeEntry(ctx, j.Machine); err != nil {
+		return err
+	}
+	j.Name, j.Machine.InUse = j.Machine.Name, false
+	j.checkResources(self, other, cfg)
+	if err := j.findOtherHost(ctx, self, other); err != nil {
+		return err
+	}
+	return j.checkHosts(ctx, self, other)
+}
+
+// checkResources checks for KVM on both nodes, and for free memory on this one.
+func (j *Job) checkResources(self, other *api.ClusterNode, cfg *config.Config) {
+	for _, n := range []*api.ClusterNode{self, other} {
+		if len(n.Accel) > 0 && !slices.Contains(n.Accel, "kvm") && cfg.Spare.Env["LD_PRELOAD"] == "" { // the lab preloads what repairs QEMU
+			j.addProblem(n.Name, "KVM does not work there, and without it colod cannot protect a guest (colod doctor --kvm)")
+		}
+	}
+	free := self.MemFree
+	if !j.state.Off {
+		free += uint64(j.Machine.Memory)
+	}
+	if need := uint64(j.Machine.Memory) + placement.Overhead; free < need {
+		j.addProblem(self.Name, fmt.Sprintf("%s of memory are free, and the guest needs %s", bytesize.Format(free), bytesize.Format(need)))
+	}
+}
+
+// findOtherHost connects to the other node over ssh, and checks that the guest can be placed there.
+// A spare node can do without ssh, because it gets the pair's description from this node.
+func (j *Job) findOtherHost(ctx context.Context, self, other *api.ClusterNode) error {
+	host, _, err := net.SplitHostPort(other.Address)
+	if err != nil {
+		return err
+	}
+	needs, facts := placement.Needs{QEMU: self.QEMU}, placement.Facts{Name: other.Name, QEMU: other.QEMU, Maintenance: other.Maintenance, MemFree: math.MaxUint64}
+	if j.Other, err = remote.FindHost(ctx, other.Name, host, j.Options.SSH); err != nil {
+		if ctx.Err() != nil || j.Options.SSH != "" || !other.Spare || len(j.Machine.Cards) > 1 || len(j.Machine.CDROMs) > 0 {
+			return err
+		}
+		j.Other = &remote.Host{Node: other.Name}
+		needs.Memory, needs.Machine, needs.CPU = uint64(j.Machine.Memory), j.Machine.Type, j.Machine.CPU
+		facts.MemFree, facts.MemTotal, facts.Machines, facts.CPUs = other.MemFree, other.MemTotal, other.Machines, other.Models
+	}
+	j.addProblem(other.Name, strings.Join(placement.Check(needs, facts), "; "))
+	return nil
+}
+
+// checkHosts runs the doctor on both hosts, compares their free space with the disks, and estimates
+// the downtime.
+func (j *Job) checkHosts(ctx context.Context, self, other *api.ClusterNode) error {
+	bare, _, _ := strings.Cut(j.Entry, "    cdroms:\n") // the CD images are not copied yet
+	here, err := configfile.AddPair(ctx, j.Options.Config, bare, "", true)
+	if err != nil {
+		return err
+	}
+	hosts := []*configfile.Change{here}
+	if j.Other.SSH != "" {
+		there, err := j.CheckOther(ctx, bare)
+		if err != nil {
+			return err
+		}
+		hosts = append(hosts, there)
+	}
+	j.checkQEMUVersion(self, other, hosts[1:])
+	if j.Source.vm != nil {
+		j.Notes = append(j.Notes, j.Source.vm.Leftovers()...)
+	}
+	here.Findings = slices.DeleteFunc(here.Findings, func(f doctor.Finding) bool { return f.Check == "memory" })
+	here.Free += j.Machine.Left()
+	var rate int64
+	for _, d := range j.Machine.Disks {
+		need, _, err := d.Room(ctx, j.Options.To)
+		if err != nil {
+			return err
+		}
+		j.CopyBytes += need
+		rate = cmp.Or(rate, measureCopyRate(ctx, d.Source, j.Options.To))
+	}
+	for _, h := range hosts {
+		for _, f := range h.Findings {
+			if f.Level == doctor.Bad {
+				j.addProblem(h.Node, strings.TrimSuffix(f.What+"; "+f.Cure, "; "))
+			}
+		}
+		if h.Free < j.CopyBytes {
+			j.addProblem(h.Node, fmt.Sprintf("%s are free for images, and the disks need %s", bytesize.Format(uint64(h.Free)), bytesize.Format(uint64(j.CopyBytes))))
+		}
+	}
+	j.Downtime = time.Duration(float64(j.CopyBytes)/float64(max(rate, 1))*float64(time.Second)) + 30*time.Second // to shut down and to boot
+	return nil
+}
+
+// checkQEMUVersion judges the other node's QEMU by its version if that node has not tried COLO,
+// because ssh does not reach it or its colod is older. This host's proof counts for the same
+// version there.
+func (j *Job) checkQEMUVersion(self, other *api.ClusterNode, answers []*configfile.Change) {
+	tried := len(answers) > 0 && slices.ContainsFunc(answers[0].Findings, func(f doctor.Finding) bool { return f.Check == doctor.CheckCOLO })
+	if tried {
+		return
+	}
+	var version qmp.Version
+	_, err := fmt.Sscanf(other.QEMU, "%d.%d.%d", &version.Major, &version.Minor, &version.Micro)
+	if support, why := version.Support(); err == nil && other.QEMU != self.QEMU && (support == qmp.Faulty || support == qmp.Unsupported) {
+		j.addProblem(other.Name, why+"; update QEMU there, then restart colod")
+		return
+	}
+	j.Notes = append(j.Notes, fmt.Sprintf("COLO was not tried on node %s: run 'colod doctor' of this release there first", other.Name))
+}
+
+// FindFreeName returns name, with a number if dir has images of that name. A guest's images are
+// never replaced.
+func FindFreeName(dir, name string) string {
+	for i := 1; ; i++ {
+		try := name
+		if i > 1 {
+			try += fmt.Sprintf("-%d", i)
+		}
+		taken := false
+		for _, end := range []string{".qcow2", "-vd?.qcow2", "-cdrom*.iso", "-vars.fd"} {
+			there, _ := filepath.Glob(filepath.Join(dir, try+end)) // the names of pairs are no patterns
+			taken = taken || len(there) > 0
+		}
+		if !taken {
+			return try
+		}
+	}
+}
+
+// measureCopyRate returns how many bytes per second can be copied from source to dir, or 0 if that
+// cannot be measured.
+func measureCopyRate(ctx context.Context, source, dir string) int64 {
+	in, err := os.Open(source)
+	if err != nil {
+		return 0
+	}
+	defer in.Close()
+	_ = unix.Fadvise(int(in.Fd()), 0, 0, unix.FADV_DONTNEED) // what is in memory says nothing of the rest
+	out, err := os.CreateTemp(dir, ".rate-*")
+	if err != nil {
+		return 0
+	}
+	defer os.Remove(out.Name())
+	defer out.Close()
+	began, n, buf := time.Now(), int64(0), make([]byte, 4<<20)
+	for time.Since(began) < 2*time.Second && n < 256<<20 && ctx.Err() == nil {
+		k, err := in.Read(buf)
+		if _, bad := out.Write(buf[:k]); err != nil || bad != nil {
+			break
+		}
+		n += int64(k)
+	}
+	if out.Sync() != nil {
+		return 0
+	}
+	return int64(float64(n) / time.Since(began).Seconds())
+}
+
+// addProblem records an obstacle on a node, unless what is empty.
+func (p *Plan) addProblem(node, what string) {
+	if what != "" {
+		p.Problems = append(p.Problems, fmt.Sprintf("node %s: %s", node, what))
+	}
+}

@@ -1,0 +1,183 @@
+package protect
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/coordinator/pair"
+	"colod/coordinator/registry"
+	"colod/internal/admin/configfile"
+	"colod/internal/admin/exitcode"
+	"colod/internal/admin/remote"
+	"colod/internal/admin/vmimport"
+)
+
+// Time limits of the steps that an interruption does not end.
+const (
+	undoTimeout  = 15 * time.Minute
+	startTimeout = 2 * time.Minute
+)
+
+// Installer puts a new pair on this host and on one other. It has the steps that colod protect and
+// colod restore share, and the log of changes to undo if one of them fails.
+type Installer struct {
+	Options  *Options
+	Reporter Reporter
+
+	Name  string          // of the pair
+	Entry string          // for the list pairs of colod.yaml
+	Other *remote.Host    // gets the secondary
+	Pairs []registry.Pair // of the whole cluster; set by FindNodes
+
+	replaceFlag string // for colod config add on the other host
+	undo        []func(context.Context) error
+}
+
+// OnFailure adds a step to the undo log.
+func (in *Installer) OnFailure(undo func(context.Context) error) { in.undo = append(in.undo, undo) }
+
+// Undo runs the whole undo log backwards, even if ctx has ended.
+func (in *Installer) Undo(ctx context.Context) (err error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
+	defer cancel()
+	for _, undo := range slices.Backward(in.undo) {
+		err = errors.Join(err, undo(ctx))
+	}
+	return err
+}
+
+func (in *Installer) reportStep(name, format string, a ...any) {
+	in.Reporter.ShowStep(name, fmt.Sprintf(format, a...))
+}
+
+// FindNodes returns this node and the node that gets the secondary.
+func (in *Installer) FindNodes(ctx context.Context) (self, other *api.ClusterNode, err error) {
+	cl, err := in.Options.Daemon.FetchCluster(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	in.Pairs = cl.Pairs
+	var names []string
+	for i := range cl.Nodes {
+		n := &cl.Nodes[i]
+		switch {
+		case n.Name == cl.Node:
+			self = n
+		case in.Options.With == n.Name || in.Options.With == "" && n.Up:
+			other = n
+			names = append(names, n.Name)
+		}
+	}
+	switch {
+	case self == nil:
+		return nil, nil, fmt.Errorf("node %s does not know itself yet: wait some seconds", cl.Node)
+	case len(names) > 1:
+		return nil, nil, exitcode.UsageError(fmt.Errorf("which node gets the copy? Name it: --with %s", strings.Join(names, ", or --with ")))
+	case other == nil && in.Options.With != "":
+		return nil, nil, exitcode.UsageError(fmt.Errorf("there is no node %s: see colod nodes", in.Options.With))
+	case other == nil || !other.Up:
+		return nil, nil, fmt.Errorf("node %s is not connected with the other node: see colod nodes", cl.Node)
+	}
+	return self, other, nil
+}
+
+// CheckOther asks the other host whether it can run the pair. An earlier attempt that a power cut
+// ended may have left a pair of this name there. That pair will be replaced if its guest never ran.
+func (in *Installer) CheckOther(ctx context.Context, entry string) (*configfile.Change, error) {
+	there, err := in.Other.ChangeConfig(ctx, entry, "add --check")
+	if err == nil || slices.ContainsFunc(in.Pairs, func(p registry.Pair) bool { return p.Name == in.Name && p.Record.Exists() }) {
+		return there, err
+	}
+	replace := " --replace " + remote.QuoteWord(in.Name)
+	if there, bad := in.Other.ChangeConfig(ctx, entry, "add --check"+replace); bad == nil {
+		in.replaceFlag = replace
+		return there, nil
+	}
+	return nil, err
+}
+
+// ConfigureOther copies the CD images to the other host, adds the pair to its configuration, and
+// restarts colod there. That node then waits for the guest.
+func (in *Installer) ConfigureOther(ctx context.Context, cdroms []vmimport.Disk) error {
+	in.reportStep("describe", "node %s gets the description, and colod is restarted there", in.Other.Node)
+	for _, d := range cdroms {
+		cd, err := d.OpenCD(ctx)
+		if err != nil {
+			return err
+		}
+		err = in.Other.CopyFile(ctx, cd, d.Path)
+		cd.Close()
+		if err != nil {
+			return err
+		}
+	}
+	in.OnFailure(func(ctx context.Context) error {
+		if _, err := in.Other.ChangeConfig(ctx, "", "remove "+remote.QuoteWord(in.Name)); err != nil {
+			return fmt.Errorf("take the pair out of the configuration: %w", err)
+		}
+		return in.Other.RestartDaemon(ctx)
+	})
+	if _, err := in.Other.ChangeConfig(ctx, in.Entry, "add"+in.replaceFlag); err != nil {
+		in.undo = nil // it was not added
+		return err
+	}
+	return in.Other.RestartDaemon(ctx)
+}
+
+// FetchPair returns the status of the new pair. It fails if the daemon does not know the pair.
+func (in *Installer) FetchPair(ctx context.Context) (*api.PairStatus, error) {
+	st, err := in.Options.Daemon.FetchPairStatus(ctx, in.Name)
+	if err != nil {
+		return nil, err
+	}
+	return &st.Pairs[0], nil
+}
+
+// AwaitGuest waits until colod runs the guest, and then clears the undo log.
+func (in *Installer) AwaitGuest(ctx context.Context, offSince time.Time) error {
+	var last error
+	asked := 0
+	for end := time.Now().Add(startTimeout); time.Now().Before(end); {
+		p, err := in.FetchPair(ctx)
+		switch {
+		case err != nil:
+			last = err
+		case p.VM != nil && slices.Contains([]string{"solo", "syncing", "protected", "checkpointing"}, p.State):
+			in.undo = nil
+			in.reportStep("runs", "colod runs the guest, which was off for %s", time.Since(offSince).Round(time.Second))
+			return nil
+		default:
+			last = fmt.Errorf("colod does not start the guest: %s", p.Reason)
+			if p.State != "stopped" && p.Loses == "" {
+				break
+			}
+			// An earlier pair of this name may have been shut down. colod refuses the start until it
+			// has read that record.
+			if asked++; asked > 3 {
+				return last
+			}
+			if _, err := in.Options.Daemon.NewClient().Do(ctx, in.Name, pair.OpStart, api.OpRequest{On: true}); err != nil {
+				last = err
+			}
+		}
+		if err := WaitForPoll(ctx); err != nil {
+			return err
+		}
+	}
+	return last
+}
+
+// WaitForPoll waits for the interval between two requests for the status, or until ctx ends.
+func WaitForPoll(ctx context.Context) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(500 * time.Millisecond):
+		return nil
+	}
+}

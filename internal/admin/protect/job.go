@@ -1,0 +1,266 @@
+// Package protect turns a VM of libvirt or Proxmox VE, or a disk image, into a protected pair. It
+// checks both hosts while the VM runs, and undoes its changes after a failure.
+package protect
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"colod/coordinator/config"
+	"colod/internal/admin/configfile"
+	"colod/internal/admin/daemon"
+	"colod/internal/admin/exitcode"
+	"colod/internal/admin/hypervisor"
+	"colod/internal/admin/remote"
+	"colod/internal/admin/vmimport"
+	"colod/internal/util/bytesize"
+)
+
+// Options are the user's choices for a job. Most are flags of colod protect.
+type Options struct {
+	vmimport.Options
+	With            string        // node for the secondary; empty for the only one that is up
+	SSH             string        // its name for ssh; empty for the node's name or address
+	Memory          string        // such as 4G; empty for that of the VM
+	SMP             int           // 0 for that of the VM
+	ShutdownTimeout time.Duration // how long the VM may take to shut down
+}
+
+// Reporter shows the progress of a job.
+type Reporter interface {
+	// ShowStep announces a step. Programs read its name, people its text.
+	ShowStep(name, text string)
+	// ShowCopy reports the share of a disk that is copied.
+	ShowCopy(d vmimport.Disk, share float64)
+	// EndCopy removes what ShowCopy has drawn. It may be called without a copy.
+	EndCopy()
+}
+
+// Plan is what a job will do, as [Job.Check] finds it.
+type Plan struct {
+	Source    *Source
+	Machine   *vmimport.Machine
+	CopyBytes int64
+	Downtime  time.Duration // an estimate
+	Problems  []string      // obstacles: the job must not run while there is one
+	Notes     []string      // what is left to the administrator
+}
+
+// Job moves one VM to colod. Call Check, and then Run if the plan has no problems.
+type Job struct {
+	Installer
+	Plan
+
+	description string                 // the hypervisor's description of the VM, at the check
+	state       hypervisor.State       // of the VM, at the check
+	copies      map[string]os.FileInfo // the copied disks before any guest used them
+}
+
+// NewJob returns a job that has not looked at anything yet.
+func NewJob(source *Source, o Options, r Reporter) *Job {
+	return &Job{Installer: Installer{Options: &o, Reporter: r}, Plan: Plan{Source: source}}
+}
+
+// errGuestRuns stops the undo: the guest has run from the copies, so its old disks are out of date.
+var errGuestRuns = errors.New("colod has started the guest, whose old disks are out of date since then, so the old VM stays off: see colod status")
+
+// Run moves the VM, and returns when colod runs the guest. After a failure it undoes its changes
+// and starts the old VM again, unless the guest has run from the copies.
+func (j *Job) Run(ctx context.Context) error {
+	err := j.moveVM(ctx)
+	if err == nil {
+		return nil
+	}
+	j.Reporter.EndCopy()
+	if ctx.Err() != nil {
+		err = exitcode.ErrInterrupted
+	}
+	back, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
+	defer cancel()
+	j.reportStep("back", "this failed, and colod takes its changes back: %v", err)
+	for _, f := range slices.Backward(j.undo) {
+		bad := f(back)
+		if errors.Is(bad, errGuestRuns) {
+			return fmt.Errorf("%w; %w", err, bad)
+		}
+		err = errors.Join(err, bad)
+	}
+	if j.Source.vm == nil || j.state.Off {
+		return fmt.Errorf("%w; everything is as it was before", err)
+	}
+	if s, bad := j.Source.vm.State(back); bad != nil || s.Off {
+		return fmt.Errorf("%w; the old VM is off: start it with %s", errors.Join(err, bad), j.Source.vm.StartCommand())
+	}
+	return fmt.Errorf("%w; the old VM runs as before", err)
+}
+
+// moveVM carries out the steps, and adds each change to the undo log.
+func (j *Job) moveVM(ctx context.Context) error {
+	if j.Other.SSH != "" { // else it gets the description as a spare node
+		if err := j.ConfigureOther(ctx, j.Machine.CDROMs); err != nil {
+			return err
+		}
+	}
+	if err := j.shutDownVM(ctx); err != nil {
+		return err
+	}
+	offSince := time.Now()
+	if err := j.copyDisks(ctx); err != nil {
+		return err
+	}
+	// Until here the old VM starts with its host. From here on only colod may start the guest.
+	if j.state.Autostart {
+		j.OnFailure(func(ctx context.Context) error { return j.Source.vm.SetAutostart(ctx, true) })
+		if err := j.Source.vm.SetAutostart(ctx, false); err != nil {
+			return err
+		}
+	}
+	j.installHook(ctx)
+	if err := j.keepCopies(); err != nil {
+		return err
+	}
+	j.reportStep("start", "colod starts the guest")
+	j.OnFailure(j.undoAddPair)
+	if _, err := configfile.AddPair(ctx, j.Options.Config, j.Entry, "", false); err != nil {
+		return err
+	}
+	if err := daemon.Restart(ctx); err != nil {
+		return err
+	}
+	return j.AwaitGuest(ctx, offSince)
+}
+
+// installHook makes the hypervisor ask colod before it starts the old VM. A failure is only
+// reported, because the guest is protected without the hook too.
+func (j *Job) installHook(ctx context.Context) {
+	if j.Source.vm == nil || j.state.Guarded {
+		return
+	}
+	if err := j.Source.vm.Guard(ctx, true); err != nil {
+		j.reportStep("guard", "do not start the old VM while colod runs the guest: nothing refuses that, because no hook could be set: %v", err)
+		return
+	}
+	j.OnFailure(func(ctx context.Context) error { return j.Source.vm.Guard(ctx, false) })
+}
+
+// shutDownVM asks the guest to shut down, and waits for that. It never forces the VM off.
+func (j *Job) shutDownVM(ctx context.Context) error {
+	vm := j.Source.vm
+	if vm == nil {
+		return nil
+	}
+	if !j.state.Off {
+		j.reportStep("shutdown", "%s shuts down", vm)
+		interrupted := false
+		j.OnFailure(func(ctx context.Context) error {
+			if interrupted {
+				j.reportStep("back", "the guest was already asked to shut down: when it is off, it is started again")
+				if err := vm.Shutdown(ctx, j.Options.ShutdownTimeout); err != nil {
+					return err
+				}
+			}
+			if s, err := vm.State(ctx); err != nil || !s.Off {
+				return err
+			}
+			return vm.Start(ctx)
+		})
+		err := vm.Shutdown(ctx, j.Options.ShutdownTimeout)
+		interrupted = ctx.Err() != nil
+		if errors.Is(err, hypervisor.ErrStillRuns) {
+			return fmt.Errorf("%w %s after the request to shut down: shut it down from inside, then run this command again. If it shuts down later, start it with %s", err, j.Options.ShutdownTimeout, vm.StartCommand())
+		}
+		if err != nil {
+			return err
+		}
+	}
+	text, err := vm.Description(ctx)
+	if err == nil && text != j.description {
+		err = fmt.Errorf("somebody has changed %s meanwhile: run this command again", vm)
+	}
+	return err
+}
+
+// copyDisks copies the disks and the UEFI variables to temporary files.
+func (j *Job) copyDisks(ctx context.Context) error {
+	for _, d := range slices.Concat(j.Machine.Disks, j.Machine.NVRAM) {
+		if _, err := os.Stat(d.Source); err != nil && d.Wake != "" {
+			words := strings.Fields(d.Wake)
+			if _, err := remote.RunProgram(ctx, nil, words[0], words[1:]...); err != nil {
+				return err
+			}
+		}
+	}
+	j.reportStep("copy", "copying %s", bytesize.Format(uint64(j.CopyBytes)))
+	err := j.Machine.BeginCopies(ctx, j.Reporter.ShowCopy)
+	j.Reporter.EndCopy()
+	if err == nil {
+		j.OnFailure(func(context.Context) error { return j.Machine.Forget() }) // no guest has ever used them
+	}
+	return err
+}
+
+// keepCopies gives the copies their final names. If the host fails before that, the old VM
+// continues with its own disks, and the copies are out of date.
+func (j *Job) keepCopies() error {
+	err := j.Machine.KeepCopies()
+	j.copies = map[string]os.FileInfo{}
+	for _, d := range j.Machine.Disks {
+		if err == nil {
+			j.copies[d.Path], err = os.Stat(d.Path)
+		}
+	}
+	return err
+}
+
+// undoAddPair removes the pair from this node again, unless its guest has run. The configuration
+// does not prove that it has not, because somebody may have rewritten the file meanwhile.
+func (j *Job) undoAddPair(ctx context.Context) error {
+	cfg, err := config.LoadToExtend(j.Options.Config)
+	described := err == nil && slices.ContainsFunc(cfg.Pairs, func(p config.Pair) bool { return p.Name == j.Machine.Name })
+	if j.hasGuestRun(ctx) {
+		if !described {
+			_, err = configfile.AddPair(ctx, j.Options.Config, j.Entry, "", false)
+		}
+		return errors.Join(errGuestRuns, err)
+	}
+	if p, _ := j.FetchPair(ctx); p == nil && !described {
+		return err // it was not added
+	}
+	if described {
+		_, err = configfile.RemovePair(j.Options.Config, j.Machine.Name)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %w", errGuestRuns, err) // colod may still start it
+	}
+	err = daemon.Restart(ctx)
+	if p, _ := j.FetchPair(ctx); p == nil && !j.hasGuestRun(ctx) {
+		return err
+	}
+	_, bad := configfile.AddPair(ctx, j.Options.Config, j.Entry, "", false) // the guest has started meanwhile
+	return errors.Join(errGuestRuns, bad, daemon.Restart(ctx))
+}
+
+// hasGuestRun reports whether the guest may have used the copies.
+func (j *Job) hasGuestRun(ctx context.Context) bool {
+	if p, _ := j.FetchPair(ctx); p != nil && p.VM != nil {
+		return true
+	}
+	for _, d := range j.Machine.Disks {
+		if _, err := vmimport.Inspect(ctx, d.Path, "qcow2"); err != nil { // such as one that a VM uses
+			return true
+		}
+		st, err := os.Stat(d.Path)
+		if was := j.copies[d.Path]; err == nil && was.Size() == st.Size() && was.ModTime().Equal(st.ModTime()) {
+			continue
+		}
+		if err := d.SameAsCopy(ctx); err != nil {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,169 @@
+package wizard
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"colod/coordinator/config"
+	"colod/internal/admin/daemon"
+	"colod/internal/admin/exitcode"
+	"colod/internal/admin/setup"
+)
+
+// SetUpFirstHost sets up the host that issues the certificates, and waits for the other machines.
+// On a configured host it continues an earlier run, or adds a host.
+func (w *Wizard) SetUpFirstHost(ctx context.Context) error {
+	if os.Geteuid() != 0 {
+		return errNotRoot
+	}
+	if err := errors.Join(w.checkEtcdOptions(), w.checkWitnessOptions()); err != nil {
+		return exitcode.UsageError(err)
+	}
+	there, err := fileExists(setup.Config)
+	if err != nil {
+		return err
+	}
+	if there {
+		return w.resumeFirstHost(ctx)
+	}
+	if w.RenewWitness {
+		return fmt.Errorf("--witness is for a first host that is set up, and %s does not exist: run colod setup without it", setup.Config)
+	}
+	if err := w.checkHost(ctx); err != nil {
+		return err
+	}
+	n, err := w.askHost(ctx, "")
+	if err != nil {
+		return err
+	}
+	cluster := setup.NewCluster(n.Name)
+	dir, err := w.findCADir()
+	if err != nil {
+		return err
+	}
+	if cluster.Nodes, err = setup.MakeAuthority(filepath.Join(dir, "nodes"), "colod authority"); err != nil {
+		return err
+	}
+	roles := []setup.Role{setup.Host}
+	if len(w.Etcd) > 0 {
+		id, err := setup.ReadIdentity(w.EtcdCA, w.EtcdCert, w.EtcdKey)
+		if err != nil {
+			return err
+		}
+		cluster.Client = &id
+	} else {
+		if cluster.Members, err = setup.MakeAuthority(filepath.Join(dir, "etcd"), "etcd of colod"); err != nil {
+			return err
+		}
+		roles = []setup.Role{setup.Witness, setup.Host}
+	}
+	if err := setup.Conflict("/", setup.HostFiles(n, cluster.Authorities())); err != nil {
+		return err
+	}
+	w.printf("The authorities are in %s. Keep this directory: new hosts and new certificates need it.", dir)
+	return w.awaitMachines(ctx, cluster, n, roles)
+}
+
+// checkEtcdOptions checks the options for an existing etcd.
+func (w *Wizard) checkEtcdOptions() error {
+	given := 0
+	for _, f := range []string{w.EtcdCA, w.EtcdCert, w.EtcdKey} {
+		if f != "" {
+			given++
+		}
+	}
+	if len(w.Etcd) == 0 && given == 0 {
+		return nil
+	}
+	if len(w.Etcd) == 0 || given != 3 {
+		return errors.New("an existing etcd needs --etcd, --etcd-ca, --etcd-cert and --etcd-key together")
+	}
+	if w.WitnessSSH != "" {
+		return errors.New("--witness-ssh sets up a new etcd, and --etcd names an existing one: choose one of them")
+	}
+	for _, e := range w.Etcd {
+		if !strings.HasPrefix(e, "https://") || strings.ContainsAny(e, "' \n") {
+			return fmt.Errorf("%q is no endpoint of etcd with TLS, such as https://198.51.100.3:2379", e)
+		}
+	}
+	return nil
+}
+
+func (w *Wizard) checkWitnessOptions() error {
+	if w.WitnessProgram == "" {
+		return nil
+	}
+	if w.WitnessSSH == "" {
+		return errors.New("--witness-program needs --witness-ssh")
+	}
+	_, err := os.Stat(w.WitnessProgram)
+	return err
+}
+
+// resumeFirstHost continues on a configured host. It waits for the second host, adds one, or renews
+// the certificate of the witness.
+func (w *Wizard) resumeFirstHost(ctx context.Context) error {
+	cfg, err := config.LoadToExtend(setup.Config)
+	if err != nil {
+		return err
+	}
+	here := fmt.Sprintf("this host is configured already (%s, node %s), and colod setup replaces no configuration", setup.Config, cfg.Node)
+	if cl, err := w.Daemon.FetchCluster(ctx); err == nil && !w.AddHost && !w.RenewWitness {
+		if up := listPeersUp(cl); len(up) > 0 {
+			w.printf("%s. To add a host, use colod setup --add.", strings.ToUpper(here[:1])+here[1:])
+			return w.reportConnected(cfg.Node, up)
+		}
+	}
+	dir, err := w.findCADir()
+	if err != nil {
+		return err
+	}
+	address, _, err := net.SplitHostPort(cfg.Listen)
+	if err != nil || net.ParseIP(address) == nil || cfg.Arbiter.Etcd == nil {
+		return fmt.Errorf("%s. It can add hosts only if listen is an IP address and arbiter is etcd", here)
+	}
+	cluster := setup.NewCluster(cfg.Node)
+	if cluster.Nodes, err = setup.OpenAuthority(filepath.Join(dir, "nodes")); err != nil {
+		return fmt.Errorf("%s. To add a host, it needs the authority of the nodes: %w; name its place with --ca-dir", here, err)
+	}
+	e := cfg.Arbiter.Etcd
+	id, err := setup.ReadIdentity(e.CA, e.Cert, e.Key)
+	if err != nil {
+		return err
+	}
+	if cluster.Members, err = setup.OpenAuthority(filepath.Join(dir, "etcd")); err != nil {
+		cluster.Members, cluster.Client = nil, &id // an etcd that setup has not made
+	}
+	n := setup.Node{Name: cfg.Node, Address: address}
+	if w.RenewWitness {
+		return w.renewWitness(ctx, cluster, n, e.Endpoints)
+	}
+	w.printf("This host is configured as node %s. Another host can join it.", cfg.Node)
+	if err := daemon.Systemctl(ctx, "enable", "--now", "colod"); err != nil {
+		return err
+	}
+	if err := cluster.Ready(e.Endpoints, func(*setup.Grant) error { return nil }); err != nil {
+		return err
+	}
+	return w.awaitMachines(ctx, cluster, n, []setup.Role{setup.Host})
+}
+
+// renewWitness gives the witness a new certificate.
+func (w *Wizard) renewWitness(ctx context.Context, cluster *setup.Cluster, n setup.Node, endpoints []string) error {
+	if cluster.Members == nil {
+		dir, _ := w.findCADir()
+		return fmt.Errorf("the witness's certificate is not of an authority in %s; name its place with --ca-dir, or renew it where it was made", dir)
+	}
+	if len(endpoints) == 1 {
+		if u, err := url.Parse(endpoints[0]); err == nil && net.ParseIP(u.Hostname()) != nil {
+			w.witnessAddress = u.Hostname()
+		}
+	}
+	return w.awaitMachines(ctx, cluster, n, []setup.Role{setup.Witness}, endpoints...)
+}

@@ -1,0 +1,230 @@
+package wizard
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"colod/internal/admin/exitcode"
+	"colod/internal/admin/setup"
+)
+
+// joinResult is what a machine has reported after it got its grant.
+type joinResult struct {
+	role setup.Role
+	setup.Request
+	err error
+}
+
+// awaitMachines serves codes to the machines of these roles, and waits until they have joined. It
+// configures the first host as soon as etcd answers, unless that host uses endpoints already.
+func (w *Wizard) awaitMachines(ctx context.Context, cluster *setup.Cluster, n setup.Node, roles []setup.Role, endpoints ...string) error {
+	outer := ctx
+	ctx, cancel := context.WithTimeoutCause(ctx, w.Valid, errors.New("the codes have expired; run colod setup again to continue"))
+	defer cancel()
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	ln, err := net.Listen("tcp", w.listenAddress(n.Address))
+	if err != nil {
+		return fmt.Errorf("wait for the other machines: %w; if another colod setup runs here, end it, or choose another --port", err)
+	}
+	server, err := setup.NewServer()
+	if err != nil {
+		return err
+	}
+	cluster.Connected = func() []string {
+		cl, err := w.Daemon.FetchCluster(ctx)
+		if err != nil { // colod does not run here yet
+			return nil
+		}
+		return listPeersUp(cl)
+	}
+	results := make(chan joinResult)
+	server.Give = func(ctx context.Context, role setup.Role, r setup.Request, wait func(string)) (*setup.Grant, error) {
+		w.printf("%s (%s) has joined.", r.Name, r.Address)
+		return cluster.Give(ctx, role, r, wait)
+	}
+	server.Done = func(role setup.Role, r setup.Request, err error) {
+		select {
+		case results <- joinResult{role, r, err}:
+		case <-ctx.Done():
+		}
+	}
+	var refused atomic.Int32
+	server.Refused = func(from net.Addr) {
+		if refused.Add(1) <= 10 { // many wrong codes must not fill the screen
+			w.printf("Refused a wrong code from %s.", from)
+		}
+	}
+	served := make(chan error, 1)
+	go func() { served <- server.Serve(ctx, ln) }()
+	defer func() { stop(nil); <-served }()
+
+	if len(w.Etcd) > 0 {
+		if err := w.configureWithEtcd(ctx, cluster, n, w.Etcd); err != nil {
+			return explainEnd(outer, ctx, err)
+		}
+	}
+	typed, err := w.sendCodes(ctx, stop, server, n, roles)
+	if err != nil {
+		return err
+	}
+	other := ""
+	for _, role := range roles {
+		r, err := w.awaitMachine(ctx, server, n, results, role)
+		if err != nil {
+			return explainEnd(outer, ctx, err)
+		}
+		if role == setup.Witness && len(endpoints) > 0 {
+			return w.reportRenewal(r, endpoints)
+		}
+		if role == setup.Witness {
+			if err := w.configureWithEtcd(ctx, cluster, n, []string{r.Endpoint()}); err != nil {
+				return explainEnd(outer, ctx, err)
+			}
+		}
+		other = r.Name // at the end that of the host
+	}
+	select {
+	case <-typed:
+	case <-ctx.Done():
+		return explainEnd(outer, ctx, ctx.Err())
+	}
+	return w.finish(ctx, n.Name, other)
+}
+
+// reportRenewal reports a witness with a new certificate, if it has the address that the hosts use.
+func (w *Wizard) reportRenewal(r setup.Request, endpoints []string) error {
+	if !slices.Contains(endpoints, r.Endpoint()) {
+		return fmt.Errorf("%s answers at %s, and the hosts use %s: correct arbiter.etcd.endpoints in %s on all hosts", r.Name, r.Endpoint(), strings.Join(endpoints, ", "), setup.Config)
+	}
+	if w.PrintJSON != nil {
+		w.PrintJSON(map[string]any{"witness": r.Name, "endpoint": r.Endpoint()})
+	}
+	return nil
+}
+
+// explainEnd replaces err by the reason why ctx has ended, if it has. outer ends by Ctrl-C.
+func explainEnd(outer, ctx context.Context, err error) error {
+	switch {
+	case outer.Err() != nil:
+		return fmt.Errorf("%w; run colod setup again to continue", exitcode.ErrInterrupted)
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	}
+	return err
+}
+
+// sendCodes shows the line to type on each other machine, or runs it there over ssh. done is closed
+// when all runs of ssh have ended.
+func (w *Wizard) sendCodes(ctx context.Context, stop context.CancelCauseFunc, server *setup.Server, n setup.Node, roles []setup.Role) (done <-chan struct{}, err error) {
+	remote := map[setup.Role]string{setup.Host: w.HostSSH, setup.Witness: w.WitnessSSH}
+	var typed []map[string]string
+	var over []func() error
+	for _, role := range roles {
+		code, err := server.NewCode(role, w.listenAddress(n.Address), w.Valid)
+		if err != nil {
+			return nil, err
+		}
+		if to := remote[role]; to != "" {
+			over = append(over, func() error { return w.joinOverSSH(ctx, to, code) })
+			continue
+		}
+		w.showCode(code)
+		line := map[string]string{"role": string(role), "command": "colod setup " + code.String()}
+		if role == setup.Witness {
+			line["witness_command"] = "colod-witness setup " + w.formatWitnessArgs(code)
+		}
+		typed = append(typed, line)
+	}
+	if w.PrintJSON != nil && len(typed) > 0 {
+		w.PrintJSON(map[string]any{"type": typed})
+	}
+	end := make(chan struct{})
+	go func() { // one after the other, as each may ask for a password
+		defer close(end)
+		for _, run := range over {
+			if err := run(); err != nil {
+				stop(err)
+				return
+			}
+		}
+	}()
+	return end, nil
+}
+
+// formatWitnessArgs returns the arguments of colod-witness setup. In a cloud the witness does not
+// know the address by which the hosts reach it.
+func (w *Wizard) formatWitnessArgs(code setup.Code) string {
+	if w.witnessAddress == "" {
+		return code.String()
+	}
+	return code.String() + " --address " + w.witnessAddress
+}
+
+// showCode prints the line to type on the other machine.
+func (w *Wizard) showCode(code setup.Code) {
+	if code.Role == setup.Host {
+		w.printf("\nOn the second host, with colod installed, type as root:\n\n    colod setup %s\n", code)
+		return
+	}
+	w.printf("\nOn the witness, with a copy of the program colod-witness for its processor, type as root:\n\n    ./colod-witness setup %s\n\n"+
+		"Or, with Debian's etcd-server installed and a copy of /usr/bin/colod:\n\n    colod setup %s\n", w.formatWitnessArgs(code), code)
+}
+
+// awaitMachine waits until the machine of a role has joined. It replaces a code whose use failed.
+func (w *Wizard) awaitMachine(ctx context.Context, server *setup.Server, n setup.Node, results <-chan joinResult, role setup.Role) (setup.Request, error) {
+	what := map[setup.Role]string{setup.Host: "the second host", setup.Witness: "the witness"}
+	w.printf("Waiting for %s.", what[role])
+	began := time.Now()
+	for {
+		select {
+		case <-ctx.Done():
+			return setup.Request{}, ctx.Err()
+		case j := <-results:
+			switch {
+			case j.err != nil:
+				w.printf("%s (%s): %v", j.Name, j.Address, j.err)
+				code, err := server.NewCode(j.role, w.listenAddress(n.Address), w.Valid)
+				if err != nil {
+					return setup.Request{}, err
+				}
+				w.showCode(code)
+			case j.role == role:
+				w.printf("%s (%s) is set up, after %s.", j.Name, j.Address, time.Since(began).Round(time.Second))
+				return j.Request, nil
+			}
+		}
+	}
+}
+
+// configureWithEtcd waits until etcd answers, configures this host, and releases the grants of the
+// other hosts.
+func (w *Wizard) configureWithEtcd(ctx context.Context, cluster *setup.Cluster, n setup.Node, endpoints []string) error {
+	id, err := cluster.Towards(n.Name)
+	if err != nil {
+		return err
+	}
+	last := ""
+	for {
+		err := setup.Reach(ctx, endpoints, id)
+		if err == nil {
+			break
+		}
+		if ctx.Err() == nil && err.Error() != last {
+			last = err.Error()
+			w.printf("This host cannot reach etcd yet: %v. Is its TCP port open there?", err)
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(time.Second):
+		}
+	}
+	return cluster.Ready(endpoints, func(g *setup.Grant) error { return w.configureHost(ctx, n, g) })
+}

@@ -1,0 +1,98 @@
+package vmimport
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"slices"
+	"strings"
+
+	"colod/coordinator/config"
+)
+
+// choosePlace chooses the nodes, bridge and taps of a new pair.
+func (o *Options) choosePlace(m *Machine) (Place, error) {
+	at := Place{}
+	if len(m.Cards) > config.MaxCards {
+		return at, fmt.Errorf("import: the guest has %d network cards, and a pair can have %d: take some out", len(m.Cards), config.MaxCards)
+	}
+	cfg, err := config.LoadToExtend(o.Config)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return at, fmt.Errorf("import: %w", err)
+	}
+	var taps []string
+	if cfg != nil {
+		for _, p := range cfg.Pairs {
+			if p.Name == m.Name {
+				return at, fmt.Errorf("import: %s has a pair %s already; choose another name (--name)", o.Config, m.Name)
+			}
+			for _, card := range p.Cards() {
+				taps = append(taps, card.Tap)
+			}
+			at.Bridge = cmp.Or(at.Bridge, p.Network.Bridge)
+			if at.Nodes == nil {
+				at.Nodes = p.Nodes
+			}
+		}
+		at.Bridge, at.QEMU, at.Env = cmp.Or(at.Bridge, cfg.Spare.Bridge), cfg.Spare.QEMU, cfg.Spare.Env
+	}
+	if o.DefaultNodes != nil {
+		at.Nodes = o.DefaultNodes
+	}
+	if len(o.Nodes) > 0 {
+		at.Nodes = nil
+	}
+	for _, n := range o.Nodes {
+		name, address, ok := strings.Cut(n, "=")
+		if !ok || name == "" || address == "" {
+			return at, fmt.Errorf("import: --node %s: write a node and its address, such as a=198.51.100.1", n)
+		}
+		if _, _, err := net.SplitHostPort(address); err != nil {
+			address = net.JoinHostPort(strings.Trim(address, "[]"), "7420")
+		}
+		at.Nodes = append(at.Nodes, config.PairNode{Name: name, Address: address})
+	}
+	if len(at.Nodes) < 2 {
+		return at, fmt.Errorf("import: which two nodes run the guest? %s has no pair to take them from: name them, such as --node a=198.51.100.1 --node b=198.51.100.2", o.Config)
+	}
+	if err := o.assignBridges(m, &at); err != nil {
+		return at, err
+	}
+	if o.Tap != "" {
+		at.Taps = strings.Split(o.Tap, ",")
+	}
+	if len(at.Taps) > len(m.Cards) {
+		return at, fmt.Errorf("import: --tap %s: the guest has %d network cards", o.Tap, len(m.Cards))
+	}
+	for i := 0; len(at.Taps) < len(m.Cards); i++ {
+		if tap := fmt.Sprintf("vm%d", i); !slices.Contains(taps, tap) && !slices.Contains(at.Taps, tap) {
+			at.Taps = append(at.Taps, tap)
+		}
+	}
+	return at, nil
+}
+
+// assignBridges puts the guest's network cards on the bridges of --bridge. A single name for
+// several cards applies to the cards for which the source names no bridge.
+func (o *Options) assignBridges(m *Machine, at *Place) error {
+	names := strings.Split(o.Bridge, ",")
+	switch {
+	case o.Bridge == "":
+	case len(names) == len(m.Cards):
+		for i, name := range names {
+			m.Cards[i].Bridge = name
+		}
+	case len(names) == 1:
+		at.Bridge = o.Bridge
+	default:
+		return fmt.Errorf("import: --bridge %s: the guest has %d network cards; name one bridge for each, or one for all of which the domain names none", o.Bridge, len(m.Cards))
+	}
+	for i := range m.Cards {
+		if m.Cards[i].Bridge == "" && at.Bridge == "" {
+			return errors.New("import: which bridge does the guest join? Name it, such as --bridge br0")
+		}
+	}
+	return nil
+}

@@ -1,0 +1,80 @@
+package display
+
+import (
+	"fmt"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/internal/util/bytesize"
+	"colod/internal/util/termsafe"
+)
+
+// FormatCopies returns one line for each long copy of a pair: disks, memory and backup.
+func FormatCopies(p *api.PairStatus) []string {
+	var lines []string
+	if p.Disks != nil && p.Disks.Copying != nil {
+		lines = append(lines, formatDiskCopy(p.Disks.Copying))
+	}
+	if p.Disks != nil && p.Disks.Verifying != nil {
+		lines = append(lines, formatDiskCopy(p.Disks.Verifying))
+	}
+	if p.Memory != nil && p.Memory.Copying != nil {
+		lines = append(lines, formatMemoryCopy(p.Memory.Copying))
+	}
+	if b := p.Backup; b != nil {
+		line := "backup: begun " + FormatAge(b.Since) + " ago"
+		if b.Total > 0 {
+			line = fmt.Sprintf("backup: %s disk %d: %s", b.Phase, b.Disk, FormatProgress(b.Done, b.Total, b.Pace))
+		}
+		lines = append(lines, line)
+	} else if b := p.LastBackup; b != nil && b.Error != "" {
+		lines = append(lines, "the regular backup failed "+FormatAge(b.Time)+" ago: "+termsafe.Line(b.Error))
+	} else if b != nil {
+		lines = append(lines, "last regular backup: "+FormatAge(b.Time)+" ago, "+termsafe.Line(b.Path))
+	}
+	return lines
+}
+
+// formatDiskCopy returns the progress of a disk's copy to the other node, or of its comparison.
+func formatDiskCopy(c *api.DiskCopy) string {
+	what := "copying disk"
+	if c.Comparing {
+		return fmt.Sprintf("comparing disk %d with the other node's: %s", c.Disk, FormatProgress(c.Done, c.Total, c.Pace))
+	}
+	if c.Changes {
+		what = "copying the changes of disk"
+	}
+	return fmt.Sprintf("%s %d to the other node: %s", what, c.Disk, FormatProgress(c.Done, c.Total, c.Pace))
+}
+
+// formatMemoryCopy returns the progress of the first copy of the memory, and its cost to the guest.
+func formatMemoryCopy(c *api.MemoryCopy) string {
+	pace := c.Pace
+	if c.Left == 0 {
+		pace.Rate = 0
+	}
+	s := "copying the memory to the other node: " + FormatProgress(c.Done, c.Total, pace)
+	if c.Left == 0 && c.Rate > 0 {
+		s += ", " + bytesize.Format(uint64(c.Rate)) + "/s"
+	}
+	if c.Changes > 0 {
+		s += "; the guest changes " + bytesize.Format(uint64(c.Changes)) + "/s"
+	}
+	if c.Slowed > 0 {
+		s += fmt.Sprintf(" and runs %d %% slower until the copy ends", c.Slowed)
+	}
+	return s
+}
+
+// FormatProgress returns the share that is done, and the rate and the time left if they are known.
+func FormatProgress(done, total int64, pace api.Pace) string {
+	part := 0.0
+	if total > 0 {
+		part = 100 * float64(done) / float64(total)
+	}
+	s := fmt.Sprintf("%.0f %% of %s", part, bytesize.Format(uint64(max(total, 0))))
+	if pace.Rate > 0 {
+		s += fmt.Sprintf(", %s/s, %s left", bytesize.Format(uint64(pace.Rate)), (time.Duration(pace.Left) * time.Second).String())
+	}
+	return s
+}

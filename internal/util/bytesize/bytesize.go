@@ -1,0 +1,17 @@
+// Package bytesize writes numbers of bytes for people.
+package bytesize
+
+import "fmt"
+
+// Format returns n in the largest binary unit of which it has at least ten, such as "12 MiB".
+func Format(n uint64) string {
+	switch {
+	case n >= 10<<30:
+		return fmt.Sprintf("%d GiB", n>>30)
+	case n >= 10<<20:
+		return fmt.Sprintf("%d MiB", n>>20)
+	case n >= 10<<10:
+		return fmt.Sprintf("%d KiB", n>>10)
+	}
+	return fmt.Sprintf("%d B", n)
+}
