@@ -91,7 +91,11 @@ func TestLayers(t *testing.T) {
 		}
 	}
 	for core, may := range map[string][]string{
-		"compare": {"internal/frame"}, "coordinator/pair": {"coordinator/arbiter"}, "proxy/seqadj": {"internal/frame", "compare"},
+		"coordinator/pair":                    {"coordinator/arbiter", "coordinator/pair/internal/coldstart", "coordinator/pair/internal/ownership"},
+		"coordinator/pair/internal/coldstart": {"coordinator/pair/internal/ownership"},
+		"coordinator/pair/internal/ownership": {"coordinator/arbiter"},
+
+		"compare": {"internal/frame"}, "proxy/seqadj": {"internal/frame", "compare"},
 		"proxy/inputlog": {"internal/frame", "compare"}, "coordinator/mode": nil, "coordinator/pace": nil, "coordinator/placement": nil,
 	} {
 		if all[core] == nil {

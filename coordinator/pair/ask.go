@@ -1,11 +1,5 @@
 package pair
 
-import (
-	"slices"
-	"strings"
-	"time"
-)
-
 // admit takes an operator's wish. A wish that only the speaker can fulfil is
 // passed on to it. It reports whether the state is to see the event: never.
 func (m *Machine) admit(a Ask) bool {
@@ -14,7 +8,7 @@ func (m *Machine) admit(a Ask) bool {
 		refusal = o.ask(m, a)
 	}
 	if refusal != "" {
-		m.reply(a, refusal)
+		m.requests.reply(a, refusal)
 	}
 	return false
 }
@@ -22,18 +16,18 @@ func (m *Machine) admit(a Ask) bool {
 func (m *Machine) askProtect(a Ask) string {
 	switch {
 	case m.state == Protected || m.state == Checkpointing:
-		m.reply(a, "")
+		m.requests.reply(a, "")
 	case m.state == Syncing:
-		m.await(a)
+		m.requests.add(a)
 	case m.state == Solo:
 		if why := m.cannotProtect(); why != "" {
 			return why
 		}
-		m.noAuto, m.failures = "", 0
-		m.await(a)
-		m.choose(true)
-	case m.state == Standby && m.forward(a):
-		m.awaitOf(a)
+		m.choice.permanentErr, m.choice.failures = "", 0
+		m.requests.add(a)
+		m.choice.begin(true)
+	case m.state == Standby && m.requests.forward(a):
+		m.requests.addForwarded(a)
 	default:
 		return m.busy()
 	}
@@ -44,15 +38,15 @@ func (m *Machine) askCheckpoint(a Ask) string {
 	switch {
 	case m.state != Protected && m.state != Checkpointing:
 		return m.busy()
-	case m.role == Speaker && m.vmPaused:
+	case m.role == Speaker && m.vm.paused:
 		return m.whyPaused() + ", and a checkpoint would resume it"
 	case m.role == Speaker:
 		m.request(reasonManual)
-		m.await(a)
-	case m.forward(a):
-		m.reply(a, "")
+		m.requests.add(a)
+	case m.requests.forward(a):
+		m.requests.reply(a, "")
 	default:
-		return m.partner() + " does not answer"
+		return m.Partner() + " does not answer"
 	}
 	return ""
 }
@@ -61,22 +55,22 @@ func (m *Machine) askFailover(a Ask) string {
 	switch {
 	case m.state != Protected && m.state != Checkpointing:
 		return "there is no secondary that could take over; the pair is " + m.state.Word() + ": " + m.reason
-	case m.held != "":
-		m.await(a)
-		m.toClaiming(claim{how: TakeOver}, "takeover asked for by an operator: "+m.held)
-	case !m.up(m.partner()):
-		return m.partner() + " does not answer"
+	case m.secondary.heldTakeover != "":
+		m.requests.add(a)
+		m.toClaiming(claim{how: TakeOver}, "takeover asked for by an operator: "+m.secondary.heldTakeover)
+	case !m.peers.isUp(m.Partner()):
+		return m.Partner() + " does not answer"
 	case m.role == Speaker:
-		if why := m.unreached(m.with); why != "" {
-			return strings.Replace(why, "--force", "colod switchover --force", 1)
+		if why := m.unreached(m.with, "colod switchover --force"); why != "" {
+			return why
 		}
 		if why := m.damaged(m.with); why != "" {
 			return why + "; colod switchover --force moves the guest anyway"
 		}
-		return m.planFailover(a)
+		return m.planner.beginFailover(a)
 	default:
-		m.forward(a)
-		m.awaitOf(a)
+		m.requests.forward(a)
+		m.requests.addForwarded(a)
 	}
 	return ""
 }
@@ -84,14 +78,14 @@ func (m *Machine) askFailover(a Ask) string {
 func (m *Machine) askStop(a Ask) string {
 	switch {
 	case m.state == Stopped:
-		m.await(a)
-		m.stopSettle()
+		m.requests.add(a)
+		m.stopped.answerIfSettled()
 	case m.role == Speaker && (m.state == Solo || m.state == Syncing || m.state == Protected || m.state == Checkpointing || m.state == Promoting):
-		m.await(a)
-		m.deleting = m.deleting || a.Op == OpDelete
-		if a.Grace > 0 && m.vm != 0 && !m.vmPaused && m.state != Syncing && m.state != Promoting {
-			m.set(timerGrace, a.Grace)
-			m.emit(PowerDown{})
+		m.requests.add(a)
+		m.stopped.deleting = m.stopped.deleting || a.Op == OpDelete
+		if a.Grace > 0 && m.vm.id != 0 && !m.vm.paused && m.state != Syncing && m.state != Promoting {
+			m.clock.set(timerGrace, a.Grace)
+			m.out.emit(PowerDown{})
 			return ""
 		}
 		why := a.Why
@@ -99,53 +93,59 @@ func (m *Machine) askStop(a Ask) string {
 			why = "ended by an operator"
 		}
 		m.endGuest(why)
-	case (m.role == Secondary || m.state == Standby) && m.forward(a):
-		m.awaitOf(a)
+	case (m.role == Secondary || m.state == Standby) && m.requests.forward(a):
+		m.requests.addForwarded(a)
 	default:
 		return m.busy()
 	}
 	return ""
 }
 
+// askStart handles a request to start the guest, or to adopt it.
+//
+// An adoption takes a VM that runs the guest here without colod. It goes the way of a start, and
+// LaunchVM takes that VM instead of launching a second one. The driver notes the VM before it asks,
+// so the next colod knows of an interrupted adoption (VMFound.Outside). It continues the adoption
+// if the record names this node by then, and leaves the guest alone otherwise.
 func (m *Machine) askStart(a Ask) string {
 	if m.handover.on {
 		return hostEnds
 	}
-	if why := m.stranger(); why != "" && (m.state == Idle || m.state == Stopped) {
+	if why := m.peers.explainRival(); why != "" && (m.state == Idle || m.state == Stopped) {
 		return why
 	}
 	switch m.state {
 	case Idle:
-		if m.known && m.vm == 0 && m.ending == 0 && m.otherCopy() != "" && (m.wait == waitHeld || m.wait == waitTakeover) {
-			return m.startHere(a)
+		if m.owner.Known && m.vm.id == 0 && m.vm.ending == 0 && m.owner.OtherCopy() != "" && (m.idle.wait == waitHeld || m.idle.wait == waitTakeover) {
+			return m.startFromLocalDisks(a)
 		}
-		if m.wait != waitHeld {
+		if m.idle.wait != waitHeld {
 			return m.busy()
 		}
-		if why := m.mayUse(a); why != "" {
+		if why := m.checkLocalImages(a); why != "" {
 			return why
 		}
-		m.await(a)
-		m.starting, m.wait = true, waitFacts
-		m.decide()
+		m.requests.add(a)
+		m.startRequested, m.idle.wait = true, waitFacts
+		m.idle.chooseState()
 	case Stopped:
-		m.await(a)
-		if m.rec.Exists() && m.rec.Speaker != m.cfg.Self {
+		m.requests.add(a)
+		if m.owner.Record.Exists() && m.owner.Record.Speaker != m.cfg.Self {
 			// The guest ran elsewhere last. What the disks here are worth is told with the record.
-			m.stop.asked = &a
-			m.readAnew()
+			m.stopped.asked = &a
+			m.rereadRecord()
 			return ""
 		}
-		m.startStopped(a)
+		m.stopped.startOrRefuse(a)
 	case Solo, Syncing, Protected, Checkpointing:
-		m.reply(a, "")
+		m.requests.reply(a, "")
 	case Standby:
-		return m.startHere(a)
+		return m.startFromLocalDisks(a)
 	case Promoting:
-		m.await(a)
-		if m.promote.launching && m.launching == 0 && m.ending == 0 && m.timers[timerRetry] != 0 {
-			m.clear(timerRetry)
-			m.promoteLaunch() // it waits to be tried again
+		m.requests.add(a)
+		if m.promoting.launching && m.vm.launching == 0 && m.vm.ending == 0 && m.clock.isSet(timerRetry) {
+			m.clock.clear(timerRetry)
+			m.promoting.launchVM() // it waits to be tried again
 		}
 	default:
 		return m.busy()
@@ -159,15 +159,15 @@ func (m *Machine) askAlone(a Ask) string {
 	case m.role != Speaker:
 		return m.busy()
 	case m.state == Solo:
-		m.reply(a, "")
+		m.requests.reply(a, "")
 	case m.state == Protected || m.state == Checkpointing:
-		m.await(a)
+		m.requests.add(a)
 		if a.Why == "" {
 			a.Why = "an operator releases the guest"
 		}
 		m.peerUnusable(a.Why)
 	case m.state == Claiming || m.state == Promoting:
-		m.await(a)
+		m.requests.add(a)
 	default:
 		return m.busy()
 	}
@@ -176,95 +176,4 @@ func (m *Machine) askAlone(a Ask) string {
 
 func (m *Machine) busy() string {
 	return "not possible now; the pair is " + m.state.Word() + ": " + m.reason
-}
-
-// forward passes a wish on to the speaker.
-func (m *Machine) forward(a Ask) bool {
-	to := m.rec.Speaker
-	if to == m.cfg.Self || !m.up(to) || a.from != "" {
-		return false
-	}
-	m.send(to, Request{Op: a.Op, GraceMS: int64(a.Grace / time.Millisecond), Target: a.Target, Role: a.Role, On: a.On, Force: a.Force})
-	return true
-}
-
-// await keeps a wish until it is fulfilled or cannot be.
-func (m *Machine) await(a Ask) {
-	m.asks = append(m.asks, a)
-}
-
-// awaitOf keeps a wish that was passed on.
-func (m *Machine) awaitOf(a Ask) {
-	a.to = m.rec.Speaker
-	m.await(a)
-}
-
-func (m *Machine) reply(a Ask, err string) {
-	switch {
-	case a.ID != 0:
-		m.emit(Answer{ID: a.ID, Err: err})
-	case a.from != "":
-		m.send(a.from, Reply{Op: a.Op, Err: clip(err)})
-	}
-}
-
-// answer answers all wishes of a kind.
-func (m *Machine) answer(op Op, err string) {
-	kept := m.asks[:0]
-	for _, a := range m.asks {
-		if a.Op == op {
-			m.reply(a, err)
-		} else {
-			kept = append(kept, a)
-		}
-	}
-	m.asks = kept
-}
-
-func (m *Machine) refuseAll(why string) {
-	for _, a := range m.asks {
-		m.reply(a, why)
-	}
-	m.asks = nil
-}
-
-// answerMove answers the wishes that a change of state fulfils or defeats.
-// Those of a plan are answered by it, and those that were passed on by the
-// speaker, unless it is the speaker that is gone.
-func (m *Machine) answerMove(s State) {
-	if len(m.asks) == 0 {
-		return
-	}
-	why := s.String() + ": " + m.reason
-	for _, o := range operations {
-		switch {
-		case slices.Contains(o.done, s):
-			m.answer(o.op, "")
-		case slices.Contains(o.lost, s), s == Stopped && !o.settles:
-			m.answer(o.op, why)
-		}
-	}
-	switch {
-	case s == Solo && m.promote.how == TakeOver:
-		m.answer(OpFailover, "")
-		m.answer(OpSwitchover, "")
-	case s == Solo:
-		m.answer(OpFailover, why)
-	case s == Standby && m.rec.Speaker != m.cfg.Self:
-		m.answer(OpFailover, "")
-	}
-}
-
-// lostSpeaker answers the wishes that were passed on to a node that is lost.
-// A secondary that takes over fulfils some of them itself.
-func (m *Machine) lostSpeaker(node string) {
-	kept := m.asks[:0]
-	for _, a := range m.asks {
-		if a.to == node && (m.role != Secondary || a.Op != OpFailover && a.Op != OpSwitchover) {
-			m.reply(a, node+" is lost; the result of the request is not known")
-		} else {
-			kept = append(kept, a)
-		}
-	}
-	m.asks = kept
 }

@@ -20,49 +20,45 @@ const (
 // SetIntervals changes Config.IdleInterval, and says how far apart checkpoints are at most when the guest talks; 0: no less far.
 // Both count from the end of the next checkpoint on, or from the next event.
 func (m *Machine) SetIntervals(idle, talking time.Duration) {
-	m.cfg.IdleInterval, m.cadence.talking = idle, talking
+	m.cfg.IdleInterval, m.ckpt.cadence.talking = idle, talking
 }
 
-// setIdle sets the time of the next checkpoint behind one that has just ended.
-func (m *Machine) setIdle() {
-	m.cadence.covered, m.cadence.late = m.now, false
-	if m.cfg.IdleInterval > 0 {
-		m.set(timerIdle, m.cfg.IdleInterval)
+// scheduleNext sets the time of the next checkpoint after one that has just ended.
+func (c *checkpointer) scheduleNext() {
+	c.cadence.covered, c.cadence.late = c.clock.now, false
+	if c.cfg.IdleInterval > 0 {
+		c.clock.set(timerIdle, c.cfg.IdleInterval)
 	}
-	m.talks(m.cadence.talk)
+	c.noteTraffic(c.cadence.talk)
 }
 
-// talks brings the next checkpoint forward: output waits for it, or the other copy lacks what the guest was told.
-func (m *Machine) talks(ev Talks) {
-	c := &m.cadence
-	c.talk.Sent, c.talk.Heard = c.talk.Sent || ev.Sent, c.talk.Heard || ev.Heard
-	at := m.timers[timerIdle]
-	if c.talking == 0 || at == 0 || !c.talk.Sent && !c.talk.Heard {
+// noteTraffic brings the next checkpoint forward, because output waits for it or the secondary
+// lacks the guest's input.
+func (c *checkpointer) noteTraffic(ev Talks) {
+	cad := &c.cadence
+	cad.talk.Sent, cad.talk.Heard = cad.talk.Sent || ev.Sent, cad.talk.Heard || ev.Heard
+	at := c.clock.deadlines[timerIdle]
+	if cad.talking == 0 || at == 0 || !cad.talk.Sent && !cad.talk.Heard {
 		return
 	}
-	next := m.now + c.talking
-	if c.talk.Sent {
-		next = max(c.covered+c.talking, m.now)
+	next := c.clock.now + cad.talking
+	if cad.talk.Sent {
+		next = max(cad.covered+cad.talking, c.clock.now)
 	}
 	if next < at {
-		m.set(timerIdle, next-m.now)
+		c.clock.set(timerIdle, next-c.clock.now)
 	}
 }
 
-// due: the time between two checkpoints is over. In epochs the guest's output waits for the next one.
-func (m *Machine) due() {
-	if m.cadence.late || m.cadence.talking != 0 {
-		m.request(reasonTimer)
-		return
+// postponeOnce lets a checkpoint that is due wait for a moment at which no client waits for the
+// guest. It returns false if the checkpoint has waited already, and in epochs, where output waits
+// for it.
+func (c *checkpointer) postponeOnce() bool {
+	if c.cadence.late || c.cadence.talking != 0 {
+		return false
 	}
-	m.cadence.late = true
-	m.emit(FindMoment{})
-	m.set(timerIdle, min(m.cfg.IdleInterval/latePart, longestLate))
-}
-
-// moment: no client waits for the guest.
-func (m *Machine) moment() {
-	if m.cadence.late {
-		m.request(reasonTimer)
-	}
+	c.cadence.late = true
+	c.out.emit(FindMoment{})
+	c.clock.set(timerIdle, min(c.cfg.IdleInterval/latePart, longestLate))
+	return true
 }

@@ -23,29 +23,29 @@ func TestTalksBringCheckpointsForward(t *testing.T) {
 	} {
 		m := New(Config{Pair: "g", Self: "a"})
 		m.SetIntervals(1000*ms, 25*ms)
-		m.now = time.Hour
-		m.setIdle()
-		m.now += c.at
-		m.talks(c.ev)
-		if got := m.timers[timerIdle] - time.Hour; got != c.want {
+		m.clock.now = time.Hour
+		m.ckpt.scheduleNext()
+		m.clock.now += c.at
+		m.ckpt.noteTraffic(c.ev)
+		if got := m.clock.deadlines[timerIdle] - time.Hour; got != c.want {
 			t.Errorf("%s: the next checkpoint comes after %v, want %v", c.name, got, c.want)
 		}
 		// Lock-step has no such interval.
 		m.SetIntervals(1000*ms, 0)
-		m.setIdle()
-		at := m.timers[timerIdle]
-		m.talks(c.ev)
-		if m.timers[timerIdle] != at {
+		m.ckpt.scheduleNext()
+		at := m.clock.deadlines[timerIdle]
+		m.ckpt.noteTraffic(c.ev)
+		if m.clock.deadlines[timerIdle] != at {
 			t.Errorf("%s: moved in lock-step", c.name)
 		}
 	}
 	// What was heard while a checkpoint was under way counts after it.
 	m := New(Config{Pair: "g", Self: "a"})
-	m.now = time.Hour
+	m.clock.now = time.Hour
 	m.SetIntervals(1000*ms, 25*ms)
-	m.talks(Talks{Sent: true})
-	m.setIdle()
-	if got := m.timers[timerIdle] - time.Hour; got != 25*ms {
+	m.ckpt.noteTraffic(Talks{Sent: true})
+	m.ckpt.scheduleNext()
+	if got := m.clock.deadlines[timerIdle] - time.Hour; got != 25*ms {
 		t.Errorf("output during a checkpoint: the next one comes after %v", got)
 	}
 }
@@ -72,9 +72,9 @@ func TestDueCheckpointsWaitForAMoment(t *testing.T) {
 		{"an epoch with output", 1000 * ms, 25 * ms, 10 * ms, Talks{Sent: true}, 25 * ms},
 	} {
 		m := New(Config{Pair: "g", Self: "a", Strict: true})
-		m.state, m.role, m.vm, m.now = Protected, Speaker, 1, time.Hour
+		m.state, m.role, m.vm.id, m.clock.now = Protected, Speaker, 1, time.Hour
 		m.SetIntervals(c.idle, c.talking)
-		m.setIdle()
+		m.ckpt.scheduleNext()
 		begun := time.Duration(0)
 		step := func(at time.Duration, ev Event) {
 			for _, a := range m.Step(ev) {

@@ -12,9 +12,9 @@ func TestArmingTakesItsTime(t *testing.T) {
 	const gib = 1 << 30
 	for memory, want := range map[int64]time.Duration{0: 10 * time.Second, gib: 12 * time.Second, 64 * gib: 138 * time.Second} {
 		m := New(Config{Pair: "g", Self: "a", Peers: []string{"b"}})
-		m.state, m.role, m.with, m.session, m.sync.step = Syncing, Speaker, "b", "s-1", syncCopying
+		m.state, m.role, m.with, m.session, m.syncing.step = Syncing, Speaker, "b", "s-1", syncCopying
 		m.Step(Copied{Session: "s-1", Memory: memory})
-		if got := m.timers[timerPhase] - m.now; got != want {
+		if got := m.clock.deadlines[timerPhase] - m.clock.now; got != want {
 			t.Errorf("%d GiB: the first checkpoint may take %v, want %v", memory/gib, got, want)
 		}
 		if acts := m.Step(expired{timerPhase}); m.state == Syncing || !strings.Contains(m.reason, want.String()) {
@@ -22,7 +22,7 @@ func TestArmingTakesItsTime(t *testing.T) {
 		}
 		m.state = Protected
 		m.request(reasonManual)
-		if got := m.timers[timerPhase] - m.now; got != 10*time.Second {
+		if got := m.clock.deadlines[timerPhase] - m.clock.now; got != 10*time.Second {
 			t.Errorf("a later checkpoint may take %v", got)
 		}
 	}

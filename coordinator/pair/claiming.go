@@ -1,8 +1,17 @@
 package pair
 
-import "colod/coordinator/arbiter"
+import (
+	"colod/coordinator/arbiter"
+	"colod/coordinator/pair/internal/ownership"
+)
 
-// claim belongs to Claiming.
+// claimingState handles Claiming.
+type claimingState struct {
+	m *Machine
+	claim
+}
+
+// claim is one attempt to win the record.
 type claim struct {
 	how    How    // how to speak once the record is won
 	reason string // goes into the record
@@ -27,7 +36,7 @@ type claim struct {
 // ended anyway. Until it is won the other node may speak, and what this one
 // still let out would lead clients' frames here.
 func (m *Machine) toClaiming(c claim, reason string) {
-	if r := m.rec; r.Exists() && (r.Ended || r.Speaker != m.cfg.Self && r.Standby != m.cfg.Self && r.Generation != c.against) {
+	if r := m.owner.Record; r.Exists() && (r.Ended || r.Speaker != m.cfg.Self && r.Standby != m.cfg.Self && r.Generation != c.against) {
 		m.recordLost() // there is nothing to be claimed
 		return
 	}
@@ -35,38 +44,40 @@ func (m *Machine) toClaiming(c claim, reason string) {
 	if role == NoRole {
 		role = Speaker
 	}
-	c.reason, c.node, c.session = reason, m.partner(), m.session
-	m.claim = c
+	c.reason, c.node, c.session = reason, m.Partner(), m.session
+	m.claiming.claim = c
 	if role == Speaker && m.session != "" {
-		m.emit(HoldAll{})
+		m.out.emit(HoldAll{})
 	}
 	m.cut()
 	m.become(Claiming, role, reason)
-	if m.vm != 0 && !c.still {
-		m.freeVM()
+	if m.vm.id != 0 && !c.still {
+		m.vm.free()
 	}
-	if c.planned && m.vm != 0 {
-		m.claim.waits = true
+	if c.planned && m.vm.id != 0 {
+		m.claiming.waits = true
 		return
 	}
-	m.claimSwap()
+	m.claiming.writeClaim()
 }
 
-// claimNow ends the wait for the VM here.
-func (m *Machine) claimNow() {
-	if m.claim.waits {
-		m.claim.waits = false
-		m.claimSwap()
+// stopWaiting claims the record without waiting any longer for the local VM to leave COLO.
+func (st *claimingState) stopWaiting() {
+	if st.waits {
+		st.waits = false
+		st.writeClaim()
 	}
 }
 
-// vmLostClaiming: the VM here is gone, or has to be ended. A node that hands over goes on with the guest if it hears of that in time.
-func (m *Machine) vmLostClaiming(why string) {
+// handleVMLoss handles a local VM that is gone or must be ended. A node that hands over continues
+// with the guest if it learns of this in time.
+func (st *claimingState) handleVMLoss(why string) {
+	m := st.m
 	switch {
-	case m.claim.waits:
-		m.send(m.claim.node, PeerVMDied{Session: m.claim.session, Generation: m.rec.Generation, Reason: clip(why)})
+	case st.waits:
+		m.peers.send(st.node, PeerVMDied{Session: st.session, Generation: m.owner.Record.Generation, Reason: clip(why)})
 		m.toFenced("the VM here is lost: " + why)
-	case m.vm != 0:
+	case m.vm.id != 0:
 		m.endVM()
 	}
 }
@@ -79,193 +90,200 @@ func (c *claim) stage() promoteStage {
 	return promoteSpeak
 }
 
-func (m *Machine) claimSwap() {
-	if m.behind() && !m.forced && m.claim.against == 0 {
-		m.read() // nothing follows from an old record
-		m.set(timerRetry, m.cfg.RecordPoll)
+// writeClaim writes this node alone into the record.
+func (st *claimingState) writeClaim() {
+	m := st.m
+	if m.peers.knowsNewerRecord() && !m.forced && st.against == 0 {
+		m.readRecord() // nothing follows from an old record
+		m.clock.set(timerRetry, m.cfg.RecordPoll)
 		return
 	}
-	reason := m.claim.reason
-	if m.contAfter {
-		reason = toGoOn + reason
+	reason := st.reason
+	if m.vm.resumeWhenFreed {
+		reason = ownership.FormatResume(reason)
 	}
-	m.swap(arbiter.Record{Speaker: m.cfg.Self}, reason)
+	m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, reason)
 }
 
-// toGoOn is how the record's reason begins when the VM of the speaker may
-// stand still by colod's doing: should that colod end before it has let it go
-// on, the next one does.
-const toGoOn = "the guest is to go on: "
-
-func (m *Machine) stepClaiming(ev Event) {
+// handleEvent retries the claim until it is won or lost.
+func (st *claimingState) handleEvent(ev Event) {
+	m := st.m
 	switch ev := ev.(type) {
 	case Swapped:
 		switch ev.Outcome {
 		case SwapWon, SwapLost:
-			m.claimAgain()
+			st.evaluateRecord()
 		default:
-			m.claim.tries++
-			m.set(timerRetry, m.cfg.RecordPoll)
+			st.tries++
+			m.clock.set(timerRetry, m.cfg.RecordPoll)
 		}
 	case RecordRead:
 		// Only a read that follows a swap of unknown outcome decides here.
-		if m.swapping != 0 {
+		if m.owner.SwapOp != 0 {
 			return
 		}
 		if ev.Err != "" {
-			m.claim.tries++
-			m.set(timerRetry, m.cfg.RecordPoll)
+			st.tries++
+			m.clock.set(timerRetry, m.cfg.RecordPoll)
 			return
 		}
-		m.claimAgain()
+		st.evaluateRecord()
 	case FencedNode:
-		m.fencedNode(ev)
+		st.handleFenceResult(ev)
 	case expired:
 		switch ev.t {
 		case timerRetry:
 			switch {
-			case m.claim.won && !m.givingBack():
-				m.claimed()
-			case m.claim.waived && !m.claim.won && m.vm != 0 && m.ending == 0:
-				m.goOnWaived()
+			case st.won && !m.owner.MayChange():
+				st.finish()
+			case st.waived && !st.won && m.vm.isActive():
+				st.continueOnWaiver()
 			default:
-				m.readAnew()
+				m.rereadRecord()
 			}
 		case timerGrace:
 			m.graceOver()
 		}
 	case PeerDown:
-		if ev.Peer == m.claim.node {
-			m.claimNow()
+		if ev.Peer == st.node {
+			st.stopWaiting()
 		}
 	case restarted:
-		if ev.peer == m.claim.node {
-			m.claimNow()
+		if ev.peer == st.node {
+			st.stopWaiting()
 		}
 	case VMFreed:
 		if ev.Err != "" {
-			m.warn("the guest here is lost: " + ev.Err)
-			m.vmLostClaiming(ev.Err)
+			m.out.warn("the guest here is lost: " + ev.Err)
+			st.handleVMLoss(ev.Err)
 			return
 		}
-		m.claimNow()
+		st.stopWaiting()
 	case VMDied:
-		m.freeing = 0
-		m.vmLostClaiming(ev.Reason)
+		m.vm.freeing = 0
+		st.handleVMLoss(ev.Reason)
 	case VMShutdown:
 		m.speakerShutdown(ev)
 	case Received:
 		switch msg := ev.Msg.(type) {
 		case PeerEnded:
-			if msg.Generation == m.rec.Generation && m.role == Secondary && !m.claim.won {
+			if msg.Generation == m.owner.Record.Generation && m.role == Secondary && !st.won {
 				m.toStopped("ended on "+ev.From+": "+msg.Reason, stopEnd)
 			}
 		case Status:
-			if ev.From == m.claim.node && m.role == Speaker && msg.Waived != "" && msg.Waived == m.claim.session {
-				m.claim.waived, m.claim.gaveUp = true, true
+			if ev.From == st.node && m.role == Speaker && msg.Waived != "" && msg.Waived == st.session {
+				st.waived, st.gaveUp = true, true
 				switch {
-				case m.letGo && !m.claim.won && m.vm != 0 && m.ending == 0:
-					m.goOnWaived()
+				case m.letGo && !st.won && m.vm.isActive():
+					st.continueOnWaiver()
 					return
-				case m.timers[timerRetry] == 0:
-					m.set(timerRetry, m.cfg.RecordPoll) // the record is better, if it comes soon
+				case !m.clock.isSet(timerRetry):
+					m.clock.set(timerRetry, m.cfg.RecordPoll) // the record is better, if it comes soon
 				}
 			}
-			if m.claim.won && ev.From == m.claim.node && msg.Generation >= m.rec.Generation {
-				m.claim.gaveUp = true // it knows that it has lost the record
-				if !m.givingBack() {
-					m.claimed()
+			if st.won && ev.From == st.node && msg.Generation >= m.owner.Record.Generation {
+				st.gaveUp = true // it knows that it has lost the record
+				if !m.owner.MayChange() {
+					st.finish()
 				}
 			}
 		}
 	}
 }
 
-// claimAgain looks at the record as it is now: won after all, worth another
-// swap, or lost.
-func (m *Machine) claimAgain() {
+// evaluateRecord decides whether the claim is won, lost, or needs another swap.
+func (st *claimingState) evaluateRecord() {
+	m := st.m
 	switch {
-	case m.releasedHere() && m.vm == 0 && m.ending == 0 && !m.outside:
-		m.claimSwap() // the VM died while its release was being recorded
-	case m.rec.Ended:
-		m.toStopped(m.rec.Reason, stopEnd)
-	case m.rec.Speaker == m.cfg.Self && m.rec.Standby == "" && !m.doubt.on && !m.older.is:
-		m.claimed()
-	case m.claim.waits && m.rec.Standby == m.cfg.Self:
-	case !m.rec.Exists(), m.rec.Speaker == m.cfg.Self, m.rec.Standby == m.cfg.Self, m.overrules():
-		m.claimSwap()
-	case m.claim.still && m.keeps():
+	case m.owner.IsReleasedHere() && m.vm.id == 0 && m.vm.ending == 0 && !m.vm.unmanaged:
+		st.writeClaim() // the VM died while its release was being recorded
+	case m.owner.Record.Ended:
+		m.toStopped(m.owner.Record.Reason, stopEnd)
+	case m.owner.OwnsAlone():
+		st.finish()
+	case st.waits && m.owner.Record.Standby == m.cfg.Self:
+	case m.owner.IsClaimable(), st.overrulesRecord():
+		st.writeClaim()
+	case st.still && m.keeps():
 		m.keep()
 	default:
-		m.toFenced("another node has taken over: " + m.rec.String())
+		m.toFenced("another node has taken over: " + m.owner.Record.String())
 	}
 }
 
-// claimed: the record names this node alone. What may still be heard
-// elsewhere is fenced first, where that is configured.
-func (m *Machine) claimed() {
-	m.claim.won = true
-	if m.mustFence() {
-		if m.claim.fencing == 0 {
-			m.claim.fencing = m.newOp()
-			m.emit(Fence{Op: m.claim.fencing, Node: m.claim.node})
+// finish continues once the record names this node alone. If fencing is configured, a node that may
+// still send output is fenced first.
+func (st *claimingState) finish() {
+	m := st.m
+	st.won = true
+	if st.mustFence() {
+		if st.fencing == 0 {
+			st.fencing = m.out.newOp()
+			m.out.emit(Fence{Op: st.fencing, Node: st.node})
 		}
 		return
 	}
 	switch {
-	case m.vm != 0 && m.ending == 0:
-		m.toPromoting(m.claim.stage(), m.claim.how, m.claim.reason)
-	case m.canGiveBack():
-		m.giveBack("the VM on " + m.cfg.Self + " died")
+	case m.vm.isActive():
+		m.toPromoting(st.stage(), st.how, st.reason)
+	case st.canGiveBack():
+		st.giveBack("the VM on " + m.cfg.Self + " died")
 	case m.startHeld() != "":
-		m.toHeld(m.claim.reason + "; the VM here is gone")
+		m.toHeld(st.reason + "; the VM here is gone")
 	default:
-		reason := m.claim.reason
-		if m.claim.how != Alone {
+		reason := st.reason
+		if st.how != Alone {
 			reason += "; the VM here is gone as well: the guest is started again"
 		}
 		m.toPromoting(promoteLaunch, Alone, reason)
 	}
 }
 
-// canGiveBack reports whether the other node still has the guest that it
-// handed over.
-func (m *Machine) canGiveBack() bool {
-	s := m.says(m.claim.node)
-	return m.claim.planned && s != nil && (s.State == Switching || s.State == Idle) && s.HasVM && m.vm == 0
+// canGiveBack reports whether the other node still has the guest that it handed over.
+func (st *claimingState) canGiveBack() bool {
+	s := st.m.peers.lastStatus(st.node)
+	return st.planned && s != nil && (s.State == Switching || s.State == Idle) && s.HasVM && st.m.vm.id == 0
 }
 
-// givingBack reports whether the record was won, and may by now name the other node again: that has to be found out first.
-func (m *Machine) givingBack() bool { return m.swapping != 0 || m.doubt.on }
-
-// giveBack writes the node into the record that handed over: the guest was
-// not heard here.
-func (m *Machine) giveBack(why string) {
-	m.swap(arbiter.Record{Speaker: m.claim.node}, toGoOn+why)
+// giveBack writes the node that handed over back into the record. No output has left this node.
+func (st *claimingState) giveBack(why string) {
+	st.m.swapRecord(arbiter.Record{Speaker: st.node}, ownership.FormatResume(why))
 }
 
-// mustFence reports whether the other node may still be heard: it does not
-// answer, and is not known to have given up.
-func (m *Machine) mustFence() bool {
-	c := &m.claim
-	return m.cfg.Fencing && !c.gaveUp && c.node != "" && (c.how != Alone || c.missing) && !m.up(c.node)
+// mustFence reports whether the other node may still send output: it does not answer, and is not
+// known to have given up.
+func (st *claimingState) mustFence() bool {
+	return st.m.cfg.Fencing && !st.gaveUp && st.node != "" && (st.how != Alone || st.missing) && !st.m.peers.isUp(st.node)
 }
 
-// fencedNode is the outcome of Fence.
-func (m *Machine) fencedNode(ev FencedNode) {
+// handleFenceResult continues after fencing, or retries if fencing failed and is required.
+func (st *claimingState) handleFenceResult(ev FencedNode) {
+	m := st.m
 	switch {
 	case ev.Err == "":
 	case m.cfg.FencingRequired:
-		wait := doubled(m.cfg.RetryMin, m.cfg.RetryMax, m.claim.failed)
-		m.claim.failed++
-		m.reason = m.claim.reason + "; " + m.claim.node + " cannot be fenced: " + ev.Err
-		m.warn(m.reason + "; the guest's output is blocked, and colod tries again in " + wait.String())
-		m.set(timerRetry, wait)
+		wait := doubled(m.cfg.RetryMin, m.cfg.RetryMax, st.failed)
+		st.failed++
+		m.reason = st.reason + "; " + st.node + " cannot be fenced: " + ev.Err
+		m.out.warn(m.reason + "; the guest's output is blocked, and colod tries again in " + wait.String())
+		m.clock.set(timerRetry, wait)
 		m.sendStatus()
 		return
 	default:
-		m.warn(m.claim.node + " cannot be fenced, and the guest continues here anyway (fencing.required is false): " + ev.Err)
+		m.out.warn(st.node + " cannot be fenced, and the guest continues here anyway (fencing.required is false): " + ev.Err)
 	}
-	m.claim.gaveUp = true
-	m.claimed()
+	st.gaveUp = true
+	st.finish()
+}
+
+// overrulesRecord reports whether an operator has decided against the present record.
+func (st *claimingState) overrulesRecord() bool {
+	return st.against != 0 && st.against == st.m.owner.Record.Generation
+}
+
+// continueOnWaiver lets the guest continue before the record is won, because the secondary has
+// promised not to take over.
+func (st *claimingState) continueOnWaiver() {
+	st.m.out.warn("the arbiter does not answer, and " + st.node + " has ended its copy of the guest and cannot take over: the guest continues unprotected, and the ownership record will be written later")
+	st.m.ahead(st.stage(), st.how, st.reason)
 }

@@ -62,11 +62,11 @@ func (m *Machine) crashed(ev GuestCrashed) {
 	if !m.cfg.RebootCrashed || c.kind != "" && !dumpFailed {
 		return
 	}
-	c.kind, c.at = ev.Kind, m.now
-	m.emit(KeepCrash{Kind: ev.Kind})
+	c.kind, c.at = ev.Kind, m.clock.now
+	m.out.emit(KeepCrash{Kind: ev.Kind})
 	if m.role == Speaker {
 		c.judging = true
-		m.emit(Note{Text: ev.Kind.String()})
+		m.out.emit(Note{Text: ev.Kind.String()})
 		m.judgeSoon()
 	}
 	m.sendStatus()
@@ -78,7 +78,7 @@ func (m *Machine) judgeSoon() {
 	if m.state == Protected || m.state == Checkpointing {
 		wait = crashWait
 	}
-	m.set(timerCrash, wait)
+	m.clock.set(timerCrash, wait)
 }
 
 // judgeCrash decides what is done about a crash.
@@ -86,30 +86,30 @@ func (m *Machine) judgeCrash() {
 	c := &m.crash
 	protected := m.state == Protected
 	switch {
-	case m.role != Speaker || m.vm == 0 || m.ending != 0 || m.timers[timerGrace] != 0:
+	case m.role != Speaker || !m.vm.isActive() || m.clock.isSet(timerGrace):
 		return
 	case c.kind == "":
 		if m.copyCrashed() && (protected || m.state == Checkpointing) {
 			m.request(reasonCrash)
 		}
 		return
-	case m.state == Syncing && m.sync.step < syncRecording:
-		m.syncFailed(c.kind.String()) // a reset would have to wait for the end of the copy
+	case m.state == Syncing && m.syncing.step < syncRecording:
+		m.syncing.abort(c.kind.String()) // a reset would have to wait for the end of the copy
 		return
-	case !protected && m.state != Solo, m.resetting != 0:
-		m.set(timerCrash, haltWait) // a checkpoint, or a change of roles, is over soon
+	case !protected && m.state != Solo, m.vm.resetting != 0:
+		m.clock.set(timerCrash, haltWait) // a checkpoint, or a change of roles, is over soon
 		return
 	case m.maint.on:
-		m.set(timerCrash, haltAgain)
-	case protected && !c.copied && !m.copyCrashed() && m.now < c.at+crashWait:
-		m.set(timerCrash, c.at+crashWait-m.now)
+		m.clock.set(timerCrash, haltAgain)
+	case protected && !c.copied && !m.copyCrashed() && m.clock.now < c.at+crashWait:
+		m.clock.set(timerCrash, c.at+crashWait-m.clock.now)
 		return
-	case protected && !c.copied && !m.copyCrashed() && m.up(m.with) && m.unusable == "":
+	case protected && !c.copied && !m.copyCrashed() && m.peers.isUp(m.with) && m.unusable == "":
 		why := c.kind.String() + " on " + m.cfg.Self + ", and not on " + m.with
 		m.leaveTo(why, why)
 		return
-	case c.kind == CrashDump && m.now < c.at+dumpWait:
-		m.set(timerCrash, c.at+dumpWait-m.now)
+	case c.kind == CrashDump && m.clock.now < c.at+dumpWait:
+		m.clock.set(timerCrash, c.at+dumpWait-m.clock.now)
 	case m.rebootCrashed():
 		return
 	}
@@ -120,34 +120,34 @@ func (m *Machine) judgeCrash() {
 // rebootCrashed resets the guest, unless it has crashed too often. Until then no checkpoint begins.
 func (m *Machine) rebootCrashed() bool {
 	c := &m.crash
-	c.reboots = slices.DeleteFunc(c.reboots, func(at time.Duration) bool { return m.now-at > crashMemory })
+	c.reboots = slices.DeleteFunc(c.reboots, func(at time.Duration) bool { return m.clock.now-at > crashMemory })
 	if len(c.reboots) >= maxReboots {
 		c.stays = true
-		m.emit(Note{Text: m.Halted()})
+		m.out.emit(Note{Text: m.Halted()})
 		m.sendStatus()
 		return false
 	}
-	c.reboots = append(c.reboots, m.now)
-	m.emit(Note{Text: "colod reboots the guest: " + c.kind.String()})
-	m.resetting = m.newOp()
-	m.emit(ResetVM{Op: m.resetting})
+	c.reboots = append(c.reboots, m.clock.now)
+	m.out.emit(Note{Text: "colod reboots the guest: " + c.kind.String()})
+	m.vm.resetting = m.out.newOp()
+	m.out.emit(ResetVM{Op: m.vm.resetting})
 	return true
 }
 
 // notRebooted: the reset has failed.
 func (m *Machine) notRebooted(why string) {
 	if c := &m.crash; c.kind != "" && len(c.reboots) > 0 {
-		m.warn("the crashed guest cannot be reset: " + why)
+		m.out.warn("the crashed guest cannot be reset: " + why)
 		c.reboots = c.reboots[:len(c.reboots)-1]
-		m.set(timerCrash, haltAgain)
+		m.clock.set(timerCrash, haltAgain)
 	}
 }
 
 // notCrashed: the guest here has been started or reset, or has become a copy of a guest that crashed as kind says, "" if it has not.
 func (m *Machine) notCrashed(kind CrashKind) {
 	was := m.crash.kind
-	m.crash = crash{kind: kind, at: m.now, reboots: m.crash.reboots}
-	m.clear(timerCrash)
+	m.crash = crash{kind: kind, at: m.clock.now, reboots: m.crash.reboots}
+	m.clock.clear(timerCrash)
 	if was != kind {
 		m.sendStatus()
 	}
@@ -170,26 +170,19 @@ func (m *Machine) crashThere() CrashKind {
 }
 
 // copyCrashed reports whether the other node says that the secondary's guest has crashed.
-func (m *Machine) copyCrashed() bool { return m.crashToldBy(m.with) != "" }
-
-func (m *Machine) crashToldBy(node string) CrashKind {
-	if s := m.says(node); s != nil {
-		return CrashKind(s.CopyCrashed)
-	}
-	return ""
-}
+func (m *Machine) copyCrashed() bool { return m.peers.reportedCrash(m.with) != "" }
 
 // heardOfCrash: the other node says how the secondary's guest has crashed, and the primary's how often the guest was rebooted.
 func (m *Machine) heardOfCrash(from string, kind CrashKind, reboots int) {
 	if m.role == Secondary && from == m.with {
-		m.crash.reboots = slices.Repeat([]time.Duration{m.now}, reboots)
+		m.crash.reboots = slices.Repeat([]time.Duration{m.clock.now}, reboots)
 	}
 	switch {
 	case kind == "" || from != m.with || m.crash.kind != "":
-	case m.role == Speaker && m.timers[timerCrash] == 0:
+	case m.role == Speaker && !m.clock.isSet(timerCrash):
 		m.judgeSoon()
 	case m.role == Secondary:
-		m.crash.kind, m.crash.at = kind, m.now
+		m.crash.kind, m.crash.at = kind, m.clock.now
 	}
 }
 

@@ -11,46 +11,46 @@ import "colod/coordinator/arbiter"
 func (m *Machine) askForce(a Ask) string {
 	switch {
 	case m.forced && (m.state == Promoting || m.state == Solo):
-		m.await(a)
+		m.requests.add(a)
 		m.answerForce()
 		return ""
-	case m.state == Claiming && m.claim.won:
-		m.await(a)
-		m.warn("forced by an operator: " + m.claim.node + " is not fenced")
-		m.claim.gaveUp = true
-		m.claimed()
+	case m.state == Claiming && m.claiming.won:
+		m.requests.add(a)
+		m.out.warn("forced by an operator: " + m.claiming.node + " is not fenced")
+		m.claiming.gaveUp = true
+		m.claiming.finish()
 		return ""
-	case m.state == Claiming && !m.stale && m.swapping != 0 && m.claim.tries < 2:
+	case m.state == Claiming && !m.owner.MustReread && m.owner.SwapOp != 0 && m.claiming.tries < 2:
 		return "the ownership record is being written; --force is only for an arbiter that does not answer"
 	case m.state == Claiming:
-		how, reason := m.claim.how, "forced by an operator: "+m.claim.reason
-		m.await(a)
-		if m.vm == 0 || m.ending != 0 {
+		how, reason := m.claiming.how, "forced by an operator: "+m.claiming.reason
+		m.requests.add(a)
+		if !m.vm.isActive() {
 			m.force(promoteLaunch, Alone, reason+"; the VM here is gone: the guest is started again")
 			return ""
 		}
-		m.force(m.claim.stage(), how, reason)
+		m.force(m.claiming.stage(), how, reason)
 		return ""
 	case m.state == Idle && m.keeps():
 		return m.continueKept(a)
-	case m.state == Idle && m.vm != 0 && m.ending == 0 && m.finding == 0:
+	case m.state == Idle && m.vm.isActive() && m.vm.finding == 0:
 		for _, name := range m.peers.order {
-			if s := m.says(name); m.up(name) && (!m.older.is && !m.ranByAnother() || s == nil || s.Role == Speaker && s.State != Claiming) {
+			if s := m.peers.lastStatus(name); m.peers.isUp(name) && (!m.owner.IsStale() && !m.ranUnderFormerArbiter() || s == nil || s.Role == Speaker && s.State != Claiming) {
 				return name + " answers: stop it there first, or let it take over"
 			}
 		}
-		m.await(a)
-		if m.ranByAnother() {
-			m.claim.against = m.rec.Generation
+		m.requests.add(a)
+		if m.ranUnderFormerArbiter() {
+			m.claiming.against = m.owner.Record.Generation
 		}
 		m.force(promoteFree, Alone, "forced by an operator: the VM found here becomes the primary")
 		return ""
-	case (m.state == Idle || m.state == Standby) && m.vm == 0 && m.ending == 0 && m.finding == 0:
-		return m.startHere(a)
-	case m.role == Speaker && (m.state == Solo || m.state == Protected || m.state == Checkpointing) && m.swapping == 0:
-		m.await(a)
-		m.older.renewing = true
-		m.readAnew()
+	case (m.state == Idle || m.state == Standby) && m.vm.id == 0 && m.vm.ending == 0 && m.vm.finding == 0:
+		return m.startFromLocalDisks(a)
+	case m.role == Speaker && (m.state == Solo || m.state == Protected || m.state == Checkpointing) && m.owner.SwapOp == 0:
+		m.requests.add(a)
+		m.owner.RewriteRequested = true
+		m.rereadRecord()
 		return ""
 	case m.state == Solo || m.state == Protected || m.state == Checkpointing || m.state == Syncing:
 		return "there is nothing to be forced; the pair is " + m.state.Word() + ": " + m.reason
@@ -59,18 +59,15 @@ func (m *Machine) askForce(a Ask) string {
 }
 
 func (m *Machine) force(stage promoteStage, how How, reason string) {
-	m.warn("this node is the primary without the arbiter's consent (" + m.rec.String() + "): if another node is primary too, clients get answers from both")
+	m.out.warn("this node is the primary without the arbiter's consent (" + m.owner.Record.String() + "): if another node is primary too, clients get answers from both")
 	m.ahead(stage, how, reason)
 }
 
 // ahead speaks before the record is won, and goes on trying to win it.
 func (m *Machine) ahead(stage promoteStage, how How, reason string) {
 	m.forced = true
-	if m.swapping != 0 {
-		m.doubt.write(m.prev.Generation, m.next) // the answer is not waited for, and the write may come late
-		m.swapping = 0
-	}
-	m.set(timerForce, m.cfg.RecordPoll)
+	m.owner.AbandonSwap()
+	m.clock.set(timerForce, m.cfg.RecordPoll)
 	m.toPromoting(stage, how, reason)
 }
 
@@ -78,7 +75,7 @@ func (m *Machine) ahead(stage promoteStage, how How, reason string) {
 func (m *Machine) forcedRecord(ev Event) {
 	switch ev := ev.(type) {
 	case RecordRead:
-		if ev.Err != "" || m.swapping != 0 {
+		if ev.Err != "" || m.owner.SwapOp != 0 {
 			return
 		}
 	case Swapped:
@@ -87,33 +84,33 @@ func (m *Machine) forcedRecord(ev Event) {
 		}
 	}
 	switch {
-	case m.rec.Ended:
-		m.toStopped(m.rec.Reason, stopEnd)
-	case m.rec.Speaker == m.cfg.Self && m.rec.Standby == "" && !m.doubt.on && !m.older.is:
+	case m.owner.Record.Ended:
+		m.toStopped(m.owner.Record.Reason, stopEnd)
+	case m.owner.OwnsAlone():
 		m.forced = false
-		m.clear(timerForce)
-		m.warn("the ownership record now names this node alone")
-		if m.state == Solo && m.timers[timerRetry] == 0 {
+		m.clock.clear(timerForce)
+		m.out.warn("the ownership record now names this node alone")
+		if m.state == Solo && !m.clock.isSet(timerRetry) {
 			m.protectAgain()
 		}
-	case !m.rec.Exists(), m.rec.Speaker == m.cfg.Self, m.rec.Standby == m.cfg.Self, m.overrules():
-		m.swap(arbiter.Record{Speaker: m.cfg.Self}, m.reason)
+	case m.owner.IsClaimable(), m.claiming.overrulesRecord():
+		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, m.reason)
 	default:
-		m.toFenced("another node has taken over: " + m.rec.String())
+		m.toFenced("another node has taken over: " + m.owner.Record.String())
 	}
 }
 
 // forceAgain tries again to write what was forced.
 func (m *Machine) forceAgain() {
 	if m.forced {
-		m.readAnew()
-		m.set(timerForce, m.cfg.RecordPoll)
+		m.rereadRecord()
+		m.clock.set(timerForce, m.cfg.RecordPoll)
 	}
 }
 
 func (m *Machine) answerForce() {
 	if m.state == Solo {
-		m.answer(OpForce, "")
+		m.requests.answer(OpForce, "")
 	}
 }
 

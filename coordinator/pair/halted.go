@@ -28,67 +28,61 @@ type halting struct {
 // stoppedAlone: no checkpoint explains a STOP. An operator's pause sets
 // keepPaused or has a number.
 func (m *Machine) stoppedAlone() {
-	m.halt = halting{}
-	if m.pausing == 0 && m.plan.pausing == 0 && !m.keepPaused {
-		m.set(timerHalt, haltWait)
+	m.vm.halt = halting{}
+	if m.vm.pausing == 0 && m.planner.pausing == 0 && !m.vm.keepPaused {
+		m.clock.set(timerHalt, haltWait)
 	}
-}
-
-// runsAgain: RESUME, or a new VM. What was asked of an earlier stop is void.
-func (m *Machine) runsAgain() {
-	m.halt = halting{}
-	m.clear(timerHalt)
 }
 
 // askRunState asks QEMU why the VM is stopped, if it still is.
 func (m *Machine) askRunState() {
-	if m.vm == 0 || m.ending != 0 || m.role != Speaker || m.ckpt.phase == ckptStopped {
+	if !m.vm.isActive() || m.role != Speaker || m.ckpt.phase == ckptStopped {
 		return
 	}
-	m.halt.asking = m.newOp()
-	m.emit(CheckVM{Op: m.halt.asking, Now: true})
+	m.vm.halt.asking = m.out.newOp()
+	m.out.emit(CheckVM{Op: m.vm.halt.asking, Now: true})
 }
 
 // ranState is the answer.
 func (m *Machine) ranState(ev VMChecked) {
 	switch {
-	case m.ending != 0 || m.role != Speaker:
+	case m.vm.ending != 0 || m.role != Speaker:
 	case ev.Err != "":
-		m.set(timerHalt, haltAgain) // whether it hangs, others find out
+		m.clock.set(timerHalt, haltAgain) // whether it hangs, others find out
 	case ev.State == stateInternalError:
-		m.vmPaused = true // a checkpoint must not start it
-		m.halt.why = "KVM cannot run the guest any more: QEMU is in the state " + ev.State
-		m.set(timerHalt, haltAgain) // something may stand against what is done now
-		m.vmLost(m.halt.why)
+		m.vm.paused = true // a checkpoint must not start it
+		m.vm.halt.why = "KVM cannot run the guest any more: QEMU is in the state " + ev.State
+		m.clock.set(timerHalt, haltAgain) // something may stand against what is done now
+		m.vmLost(m.vm.halt.why)
 	case ev.State == statePanicked:
 		m.halted("the guest's operating system has crashed and the VM is stopped (" + ev.State + "); colod vm reboot restarts the guest")
 	case ev.State == stateWatchdog:
 		m.halted("the guest's watchdog device has stopped the VM; colod vm reboot restarts the guest")
 	case ev.State == statePaused:
-		m.halt.paused = true
+		m.vm.halt.paused = true
 	}
 }
 
 // halted: the guest needs an operator. The other copy would do the same, so
 // there is nothing to take over.
 func (m *Machine) halted(why string) {
-	m.vmPaused = true
-	m.halt.why = why
-	m.emit(Note{Text: why})
+	m.vm.paused = true
+	m.vm.halt.why = why
+	m.out.emit(Note{Text: why})
 	m.sendStatus()
 }
 
 // Halted is why the guest here does nothing although nobody has paused it, or "".
 func (m *Machine) Halted() string {
 	switch {
-	case m.vm == 0:
+	case m.vm.id == 0:
 		return ""
 	case m.crash.kind != "" && m.role == Speaker:
 		return m.crash.why()
-	case !m.vmPaused:
+	case !m.vm.paused:
 		return ""
 	}
-	return m.halt.why
+	return m.vm.halt.why
 }
 
 // whyPaused says why the guest is stopped, for a request that is refused.

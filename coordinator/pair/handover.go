@@ -6,6 +6,8 @@ import "time"
 // guest over. If none can, the guest shuts itself down, and the record goes on
 // naming this node: the next colod here starts the guest again.
 type handover struct {
+	m *Machine
+
 	on     bool
 	began  time.Duration
 	until  time.Duration // how long a copy of the guest is waited for
@@ -31,91 +33,91 @@ func (m *Machine) askHandover(a Ask) string {
 		return "a node hands over when its own host ends, not when another node asks for it"
 	}
 	h := &m.handover
-	h.on, h.began, h.grace = true, m.now, min(a.Grace, a.Within*3/4)
-	h.until = m.now + a.Within*9/10 - h.grace
-	m.await(a)
+	h.on, h.began, h.grace = true, m.clock.now, min(a.Grace, a.Within*3/4)
+	h.until = m.clock.now + a.Within*9/10 - h.grace
+	m.requests.add(a)
 	m.stopSaving()
 	m.sendStatus()
 	return ""
 }
 
-// handoverNext is done after every event: it brings the guest nearer to
-// another node, or to its end.
-func (m *Machine) handoverNext() {
-	h := &m.handover
+// advance runs after every event. It takes the next step, and answers the request when the handover
+// is done or out of time.
+func (h *handover) advance() {
+	m := h.m
 	if !h.on {
 		return
 	}
-	wait := h.began + HostEndWait - m.now
+	wait := h.began + HostEndWait - m.clock.now
 	switch {
-	case m.handedOver():
-		m.answer(OpHandover, "")
-	case m.now >= h.until+h.grace:
-		m.answer(OpHandover, m.busy())
+	case h.takeNextStep():
+		m.requests.answer(OpHandover, "")
+	case m.clock.now >= h.until+h.grace:
+		m.requests.answer(OpHandover, m.busy())
 	default:
 		wait = m.cfg.RecordPoll
 	}
-	m.set(timerHandover, wait)
+	m.clock.set(timerHandover, wait)
 }
 
-// handoverExpired: time has passed, and handoverNext will look what that
-// changes. An end of the host that did not come is forgotten.
-func (m *Machine) handoverExpired() {
-	if m.now-m.handover.began >= HostEndWait {
-		m.warn("this host was to be shut down, and still runs: the node takes part again")
-		m.handover = handover{}
+// expire forgets an announced shutdown of the host that did not come.
+func (h *handover) expire() {
+	m := h.m
+	if m.clock.now-h.began >= HostEndWait {
+		m.out.warn("this host was to be shut down, and still runs: the node takes part again")
+		*h = handover{m: m}
 		m.sendStatus()
-		m.startReleased()
+		m.idle.retryStart()
 	}
 }
 
-// handedOver does what can be done now. It reports whether nothing is left to
-// be done.
-func (m *Machine) handedOver() bool {
-	h := &m.handover
-	late := m.now >= h.until
-	long := h.stuck != 0 && m.now-h.stuck >= m.cfg.TakeoverWait
-	here := m.vm != 0 || m.ending != 0 || m.launching != 0 || m.finding != 0
+// takeNextStep does what is possible in the present state. It reports whether nothing is left to
+// do.
+func (h *handover) takeNextStep() bool {
+	m := h.m
+	late := m.clock.now >= h.until
+	long := h.stuck != 0 && m.clock.now-h.stuck >= m.cfg.TakeoverWait
+	here := m.vm.id != 0 || m.vm.ending != 0 || m.vm.launching != 0 || m.vm.finding != 0
 	switch m.state {
 	case Syncing, Solo:
 		h.stuck = 0
 	default:
 		if h.stuck == 0 {
-			h.stuck = max(m.now, 1)
+			h.stuck = max(m.clock.now, 1)
 		}
 	}
 	switch m.state {
 	case Protected, Checkpointing:
 		if m.role == Speaker {
-			m.giveAway(long || m.now >= h.until+h.grace/2)
+			h.moveGuest(long || m.clock.now >= h.until+h.grace/2)
 		}
 	case Syncing:
-		if m.role == Speaker && late && m.sync.step != syncRecording {
-			m.syncFailed(hostEnds + ", and there is no time to copy the guest")
+		if m.role == Speaker && late && m.syncing.step != syncRecording {
+			m.syncing.abort(hostEnds + ", and there is no time to copy the guest")
 		}
 	case Solo:
-		if m.timers[timerGrace] == 0 && (late || !m.copyAwaited()) {
-			m.shutDown()
+		if !m.clock.isSet(timerGrace) && (late || !h.awaitProtection()) {
+			h.shutDownGuest()
 		}
 	case Promoting:
 		if !here {
 			m.toHeld("the guest does not run")
 		}
 	case Idle, Claiming: // they need the arbiter
-		if m.vm != 0 && m.ending == 0 && m.timers[timerGrace] == 0 && (long || late) {
-			m.shutDown()
+		if m.vm.isActive() && !m.clock.isSet(timerGrace) && (long || late) {
+			h.shutDownGuest()
 		}
 	}
 	return !here || m.role == Secondary && m.state != Claiming // a secondary ends with colod
 }
 
-// giveAway exchanges the roles with the secondary. If that does not work for
-// long, the VM here is ended all the same: the secondary takes over as soon as
-// it reaches the arbiter.
-func (m *Machine) giveAway(long bool) {
-	s := m.says(m.with)
+// moveGuest exchanges roles with the secondary. If that has failed for long, the local VM is ended
+// anyway, and the secondary takes over as soon as it reaches the arbiter.
+func (h *handover) moveGuest(long bool) {
+	m := h.m
+	s := m.peers.lastStatus(m.with)
 	switch {
-	case m.plan.step != planNone, m.unusable != "", m.timers[timerGrace] != 0, m.saving && !long:
+	case m.planner.step != planNone, m.unusable != "", m.clock.isSet(timerGrace), m.saving && !long:
 		// That has an end of its own.
 	case s != nil && s.HostEnds:
 		m.toClaiming(claim{how: Released}, "the host of "+m.with+" is being shut down as well")
@@ -123,60 +125,58 @@ func (m *Machine) giveAway(long bool) {
 		m.toClaiming(claim{how: Released}, "the guest is not given to "+m.with+": "+m.damaged(m.with))
 	case long:
 		m.failover()
-	case m.now >= m.handover.next:
-		m.handover.next = m.now + m.cfg.SwitchWait
-		if m.planSwitch(Ask{Op: OpSwitchover, Force: true}, m.with) != "" {
-			m.planFailover(Ask{Op: OpFailover}) // also possible while the guest is paused
+	case m.clock.now >= h.next:
+		h.next = m.clock.now + m.cfg.SwitchWait
+		if m.planner.beginSwitchover(Ask{Op: OpSwitchover, Force: true}, m.with) != "" {
+			m.planner.beginFailover(Ask{Op: OpFailover}) // also possible while the guest is paused
 		}
 	}
 }
 
-// copyAwaited reports whether the guest may still come to be protected. It is
-// tried a few times.
-func (m *Machine) copyAwaited() bool {
-	h := &m.handover
+// awaitProtection tries a few times to protect the guest. It reports whether that may still
+// succeed.
+func (h *handover) awaitProtection() bool {
+	m := h.m
 	switch {
-	case m.choice.op != 0, m.plan.step != planNone:
+	case m.choice.op != 0, m.planner.step != planNone:
 		return true
 	case !m.autoProtects(), h.copies == 3:
 		return false
-	case m.now < h.next, m.saving:
+	case m.clock.now < h.next, m.saving:
 		return true
 	}
 	if m.protectAgain(); m.choice.op != 0 {
 		h.copies++
-		h.next = m.now + m.cfg.RetryMin
+		h.next = m.clock.now + m.cfg.RetryMin
 		return true
 	}
-	for _, p := range m.peers.by { // one that has just started is ready soon
-		if p.up && (p.status == nil || !p.status.HostEnds) {
-			return m.now-h.began < m.cfg.SwitchWait
-		}
-	}
-	return false
+	// A node that has just started will be ready soon.
+	return m.peers.anyStaysUp() && m.clock.now-h.began < m.cfg.SwitchWait
 }
 
-// shutDown has the guest shut itself down.
-func (m *Machine) shutDown() {
+// shutDownGuest asks the guest to shut down.
+func (h *handover) shutDownGuest() {
+	m := h.m
 	const reason = hostEnds + ", and no other node can take over: the guest is shut down"
 	if m.state == Solo {
 		m.become(Solo, Speaker, reason)
 	} else {
-		m.warn(reason)
+		m.out.warn(reason)
 	}
-	m.handover.down = true
-	m.set(timerGrace, max(m.handover.grace, 1))
-	if m.vmPaused {
-		m.cont()
+	h.down = true
+	m.clock.set(timerGrace, max(h.grace, 1))
+	if m.vm.paused {
+		m.vm.resume()
 	}
-	m.emit(PowerDown{})
+	m.out.emit(PowerDown{})
 }
 
-// wentDown: the guest has shut itself down, or has had its time for it.
-func (m *Machine) wentDown() {
-	m.handover.down = false
-	m.clear(timerGrace)
-	if m.vm != 0 && m.ending == 0 {
+// finishShutdown ends the VM once the guest has shut down, or its time for that is over.
+func (h *handover) finishShutdown() {
+	m := h.m
+	h.down = false
+	m.clock.clear(timerGrace)
+	if m.vm.isActive() {
 		m.endVM()
 	}
 	m.toHeld("the guest was shut down")

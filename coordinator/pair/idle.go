@@ -1,9 +1,8 @@
 package pair
 
 import (
-	"strings"
-
 	"colod/coordinator/arbiter"
+	"colod/coordinator/pair/internal/ownership"
 )
 
 // waiting says what Idle waits for.
@@ -18,236 +17,241 @@ const (
 	waitServed                  // the node that has won the record is to be heard: the VM here was handed over to it
 )
 
-// stepIdle decides at start, and after the speaker's VM died.
-func (m *Machine) stepIdle(ev Event) {
+// idleState handles Idle.
+type idleState struct {
+	m            *Machine
+	wait         waiting
+	givenSession string // the session whose secondary an operator's failover asked to take over
+}
+
+// handleEvent collects what is needed to leave Idle: when colod starts, and after the primary's VM
+// died.
+func (st *idleState) handleEvent(ev Event) {
+	m := st.m
 	switch ev := ev.(type) {
 	case Start:
-		m.wait = waitFacts
-		m.read()
-		m.finding = m.newOp()
-		m.emit(FindVM{Op: m.finding})
+		st.wait = waitFacts
+		m.readRecord()
+		m.vm.finding = m.out.newOp()
+		m.out.emit(FindVM{Op: m.vm.finding})
 		return
 	case RecordRead, VMFound:
 		if r, ok := ev.(RecordRead); ok && r.Err != "" {
-			m.set(timerRetry, m.cfg.RecordPoll)
+			m.clock.set(timerRetry, m.cfg.RecordPoll)
 			return
 		}
 	case Swapped:
-		if m.wait == waitCreate {
-			m.wait = waitFacts
+		if st.wait == waitCreate {
+			st.wait = waitFacts
 		}
 		if ev.Outcome == SwapUnknown || ev.Outcome == SwapFailed {
-			m.set(timerRetry, m.cfg.RecordPoll)
+			m.clock.set(timerRetry, m.cfg.RecordPoll)
 			return
 		}
 	case VMGone:
 		if ev.Err != "" {
-			m.warn("the VM here does not end: " + ev.Err)
+			m.out.warn("the VM here does not end: " + ev.Err)
 			m.endVM()
 			return
 		}
 	case expired:
 		switch ev.t {
 		case timerRetry, timerPoll:
-			m.read()
+			m.readRecord()
 			return
 		case timerPhase:
-			m.idleTimeout()
+			st.handleTimeout()
 			return
 		}
 	case Received:
-		if ev.From == m.rec.Standby {
+		if ev.From == m.owner.Record.Standby {
 			switch msg := ev.Msg.(type) {
 			case COLOBroken:
-				m.remind(msg.Session)
+				st.remindSecondary(msg.Session)
 			case Status:
-				m.remindStatus()
+				st.remindIfSecondary()
 			}
 		}
 	case PeerUp:
-		m.remindStatus()
+		st.remindIfSecondary()
 	case VMDied, PeerDown:
 	default:
 		return
 	}
-	m.decide()
+	st.chooseState()
 }
 
-// remind tells the standby once more that the guest is no longer here: it
-// may not have heard it, and then it is no longer fed and does not know why.
-func (m *Machine) remind(session string) {
-	switch to := m.rec.Standby; {
-	case m.wait != waitTakeover || m.vm != 0 && m.ending == 0 || session == "":
-	case session == m.given: // by an operator's wish, which maintenance does not hold
-		m.send(to, HandOver{Session: session, Generation: m.rec.Generation, Reason: clip(m.reason)})
+// remindSecondary tells the secondary again that the guest is no longer here. It may have missed
+// the first message.
+func (st *idleState) remindSecondary(session string) {
+	m := st.m
+	switch to := m.owner.Record.Standby; {
+	case st.wait != waitTakeover || m.vm.isActive() || session == "":
+	case session == st.givenSession: // by an operator's wish, which maintenance does not hold
+		m.peers.send(to, HandOver{Session: session, Generation: m.owner.Record.Generation, Reason: clip(m.reason)})
 	default:
-		m.send(to, PeerVMDied{Session: session, Generation: m.rec.Generation, Reason: clip(m.reason)})
+		m.peers.send(to, PeerVMDied{Session: session, Generation: m.owner.Record.Generation, Reason: clip(m.reason)})
 	}
 }
 
-// remindStatus does so if the standby has said that it is the secondary still.
-func (m *Machine) remindStatus() {
-	if s := m.says(m.rec.Standby); s != nil && s.HasVM && s.Role == Secondary {
-		m.remind(s.Session)
+// remindIfSecondary calls remindSecondary if the record's secondary reports that it still is one.
+func (st *idleState) remindIfSecondary() {
+	if s := st.m.peers.lastStatus(st.m.owner.Record.Standby); s != nil && s.HasVM && s.Role == Secondary {
+		st.remindSecondary(s.Session)
 	}
 }
 
-// decide chooses the state that follows from the record and the VM here.
-func (m *Machine) decide() {
-	if !m.known || m.stale || m.finding != 0 || m.swapping != 0 || m.ending != 0 || m.quit {
+// chooseState moves to the state that follows from the record and the local VM.
+func (st *idleState) chooseState() {
+	m := st.m
+	if !m.owner.Known || m.owner.MustReread || m.vm.finding != 0 || m.owner.SwapOp != 0 || m.vm.ending != 0 || m.quit {
 		return
 	}
-	if m.behind() {
-		return // the record is being read again: see catchUp
+	if m.peers.knowsNewerRecord() {
+		return // the record is being read again: see catchUpRecord
 	}
-	have := m.vm != 0
-	if m.left && have && m.rec.Exists() && m.rec.Speaker == m.cfg.Self && !m.rec.Ended {
+	have := m.vm.id != 0
+	if m.vm.migratedAway && have && m.owner.Record.Exists() && m.owner.Record.Speaker == m.cfg.Self && !m.owner.Record.Ended {
 		m.guestLeft()
 		return
 	}
 	switch {
-	case !m.rec.Exists() && (m.cfg.First || have && !m.copied) && m.stranger() != "":
-		if m.wait != waitHeld {
+	case !m.owner.Record.Exists() && (m.cfg.First || have && !m.vm.foundAsSecondary) && m.peers.explainRival() != "":
+		if st.wait != waitHeld {
 			m.toHeld("the guest is not started")
 		}
-		m.pollSoon()
-	case !m.rec.Exists() && !have && m.holder() != "":
+		st.schedulePoll()
+	case !m.owner.Record.Exists() && !have && m.peers.findVMHolder() != "":
 		// The record is gone, as when etcd was replaced: it is for the node that has the guest to write a new one.
-		m.reason = "the pair has no ownership record; waiting for " + m.holder() + ", which has a VM of the guest"
-		m.pollSoon()
-	case !m.rec.Exists() && (m.cfg.First || have && !m.copied):
-		m.wait = waitCreate
-		m.swap(arbiter.Record{Speaker: m.cfg.Self}, "new pair")
-	case !m.rec.Exists() && have:
+		m.reason = "the pair has no ownership record; waiting for " + m.peers.findVMHolder() + ", which has a VM of the guest"
+		st.schedulePoll()
+	case !m.owner.Record.Exists() && (m.cfg.First || have && !m.vm.foundAsSecondary):
+		st.wait = waitCreate
+		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, "new pair")
+	case !m.owner.Record.Exists() && have:
 		m.toFenced("a secondary was found here, but the pair has no ownership record")
-	case !m.rec.Exists():
-		m.toStandby("waiting for " + m.firstNode() + " to start the guest")
-	case m.rec.Ended:
-		m.toStopped(m.rec.Reason, stopKeep)
-	case m.rec.Speaker == m.cfg.Self:
-		m.decideSpeaker(have)
+	case !m.owner.Record.Exists():
+		m.toStandby("waiting for " + m.cfg.firstNode() + " to start the guest")
+	case m.owner.Record.Ended:
+		m.toStopped(m.owner.Record.Reason, stopKeep)
+	case m.owner.Record.Speaker == m.cfg.Self:
+		st.chooseAsPrimary(have)
 	case !have:
-		m.toStandby("the guest runs on " + m.rec.Speaker)
+		m.toStandby("the guest runs on " + m.owner.Record.Speaker)
 	case m.keeps():
-		m.awaitServed()
-	case m.ranByAnother():
-		m.awaitOther()
-	case m.rec.Standby == m.cfg.Self:
-		m.decideFoundSecondary()
+		st.awaitHandover()
+	case m.ranUnderFormerArbiter():
+		st.awaitNewPrimary()
+	case m.owner.Record.Standby == m.cfg.Self:
+		st.chooseAsSecondary()
 	default:
-		m.toFenced("the guest belongs to " + m.rec.Speaker + ", and this node is not its secondary")
+		m.toFenced("the guest belongs to " + m.owner.Record.Speaker + ", and this node is not its secondary")
 	}
 }
 
-// pollSoon reads the record again after a while.
-func (m *Machine) pollSoon() {
-	if m.timers[timerPoll] == 0 {
-		m.set(timerPoll, m.cfg.RecordPoll)
+// schedulePoll has the record read again after a while.
+func (st *idleState) schedulePoll() {
+	m := st.m
+	if !m.clock.isSet(timerPoll) {
+		m.clock.set(timerPoll, m.cfg.RecordPoll)
 	}
 }
 
-// holder is a connected node that has a VM of the guest, or "".
-func (m *Machine) holder() string {
-	for _, name := range m.peers.order {
-		if s := m.says(name); s != nil && s.HasVM {
-			return name
-		}
-	}
-	return ""
-}
-
-// decideSpeaker: the record names this node as speaker.
-func (m *Machine) decideSpeaker(have bool) {
+// chooseAsPrimary is chooseState for a node that the record names as primary.
+func (st *idleState) chooseAsPrimary(have bool) {
+	m := st.m
 	switch {
-	case m.rec.Standby == "" && have:
-		if m.vmPaused && strings.HasPrefix(m.rec.Reason, toGoOn) {
-			m.keepPaused, m.contAfter = false, true
+	case m.owner.Record.Standby == "" && have:
+		if m.vm.paused && ownership.ParseReason(m.owner.Record.Reason).Resume {
+			m.vm.keepPaused, m.vm.resumeWhenFreed = false, true
 		}
 		m.toPromoting(promoteFree, Alone, "the guest runs here already and is adopted")
-	case m.rec.Standby == "" && m.outside:
+	case m.owner.Record.Standby == "" && m.vm.unmanaged:
 		m.toPromoting(promoteLaunch, Alone, "the guest runs here without colod and is adopted")
-	case m.rec.Standby == "" && m.startHeld() != "":
-		if m.wait != waitHeld {
+	case m.owner.Record.Standby == "" && m.startHeld() != "":
+		if st.wait != waitHeld {
 			m.toHeld("the guest does not run")
 		}
-		m.pollSoon()
-	case m.otherCopy() == "":
+		st.schedulePoll()
+	case m.owner.OtherCopy() == "":
 		m.toPromoting(promoteLaunch, Alone, "the guest is started")
 	case have:
 		// colod died here in the middle of protection: the session is gone. If
 		// the VM stands still, that may have been for a switchover.
-		m.keepPaused, m.contAfter = false, m.vmPaused
+		m.vm.keepPaused, m.vm.resumeWhenFreed = false, m.vm.paused
 		m.toClaiming(claim{how: Alone}, "the guest runs here already; its protection ended with the former colod")
-	case m.images.Lost != "" && !m.insists:
-		if m.wait != waitHeld {
+	case m.disks.BlockStart():
+		if st.wait != waitHeld {
 			m.toHeld("the guest does not run")
 		}
-		m.pollSoon()
-	case m.hasNothing(m.otherCopy()) && m.startHeld() == "":
+		st.schedulePoll()
+	case m.peers.hasNoVM(m.owner.OtherCopy()) && m.startHeld() == "":
 		m.toClaiming(claim{how: Alone}, "no node has the guest's state any more: it is started again")
 	default:
 		// The other node may hold the only copy: let it take over.
-		if m.wait != waitTakeover {
-			m.wait = waitTakeover
-			m.reason = m.whyWaits()
-			m.set(timerPhase, m.cfg.TakeoverWait)
+		if st.wait != waitTakeover {
+			st.wait = waitTakeover
+			m.reason, _ = st.explainWait()
+			m.clock.set(timerPhase, m.cfg.TakeoverWait)
 			m.sendStatus()
 		}
-		if m.rec.Standby == "" {
-			m.askToDecide(m.whyWaits())
+		if m.owner.Record.Standby == "" {
+			m.reportWait(st.explainWait())
 		}
-		m.pollSoon()
+		st.schedulePoll()
 	}
 }
 
-// decideFoundSecondary: colod died here while this node was the standby. The
-// speaker, if it lives, will begin anew; if it does not answer, this VM is
-// the guest.
-func (m *Machine) decideFoundSecondary() {
-	if p := m.says(m.rec.Speaker); p != nil {
+// chooseAsSecondary is chooseState for a secondary VM that the previous colod left behind. A live
+// primary will start a new session. If the primary does not answer, this VM becomes the guest.
+func (st *idleState) chooseAsSecondary() {
+	m := st.m
+	if p := m.peers.lastStatus(m.owner.Record.Speaker); p != nil {
 		if p.HasVM {
-			m.toFenced("the guest runs on " + m.rec.Speaker + "; the secondary found here no longer receives its state")
+			m.toFenced("the guest runs on " + m.owner.Record.Speaker + "; the secondary found here no longer receives its state")
 			return
 		}
 		if m.maint.on {
 			return
 		}
-		m.keepPaused, m.contAfter = false, m.vmPaused
-		m.toClaiming(claim{how: Alone}, m.rec.Speaker+" has no VM: the secondary found here takes over")
+		m.vm.keepPaused, m.vm.resumeWhenFreed = false, m.vm.paused
+		m.toClaiming(claim{how: Alone}, m.owner.Record.Speaker+" has no VM: the secondary found here takes over")
 		return
 	}
-	if m.wait != waitSpeaker {
-		m.wait = waitSpeaker
+	if st.wait != waitSpeaker {
+		st.wait = waitSpeaker
 		m.role = Secondary
-		m.reason = "a secondary was found here; waiting for " + m.rec.Speaker
-		m.set(timerPhase, m.cfg.AdoptWait)
+		m.reason = "a secondary was found here; waiting for " + m.owner.Record.Speaker
+		m.clock.set(timerPhase, m.cfg.AdoptWait)
 	}
-	m.pollSoon()
+	st.schedulePoll()
 }
 
-func (m *Machine) idleTimeout() {
-	if m.maint.on && (m.wait == waitTakeover || m.wait == waitSpeaker) {
+// handleTimeout claims the guest if the other node has not acted in time.
+func (st *idleState) handleTimeout() {
+	m := st.m
+	if m.maint.on && (st.wait == waitTakeover || st.wait == waitSpeaker) {
 		m.reason += "; maintenance holds it back"
-		m.wait = waitHeld
+		st.wait = waitHeld
 		m.sendStatus()
 		return
 	}
-	switch m.wait {
+	switch st.wait {
 	case waitTakeover:
-		if s := m.says(m.otherCopy()); s != nil && s.HasVM {
+		if s := m.peers.lastStatus(m.owner.OtherCopy()); s != nil && s.HasVM {
 			// It has the only copy. Whatever is slow there, or on its way to the arbiter, is no reason to start the guest anew.
-			m.remindStatus()
-			m.set(timerPhase, m.cfg.TakeoverWait)
+			st.remindIfSecondary()
+			m.clock.set(timerPhase, m.cfg.TakeoverWait)
 			return
 		}
-		m.toClaiming(claim{how: Alone, missing: true}, m.otherCopy()+" did not take over in "+m.cfg.TakeoverWait.String()+": the guest is started again here")
+		m.toClaiming(claim{how: Alone, missing: true}, m.owner.OtherCopy()+" did not take over in "+m.cfg.TakeoverWait.String()+": the guest is started again here")
 	case waitSpeaker:
-		if m.up(m.rec.Speaker) {
-			m.set(timerPhase, m.cfg.AdoptWait)
+		if m.peers.isUp(m.owner.Record.Speaker) {
+			m.clock.set(timerPhase, m.cfg.AdoptWait)
 			return
 		}
-		m.keepPaused, m.contAfter = false, m.vmPaused
-		m.toClaiming(claim{how: Alone, missing: true}, m.rec.Speaker+" does not answer: the secondary found here takes over")
+		m.vm.keepPaused, m.vm.resumeWhenFreed = false, m.vm.paused
+		m.toClaiming(claim{how: Alone, missing: true}, m.owner.Record.Speaker+" does not answer: the secondary found here takes over")
 	}
 }
 
@@ -255,9 +259,9 @@ func (m *Machine) idleTimeout() {
 // can take over.
 func (m *Machine) toWaiting(reason string) {
 	m.become(Idle, NoRole, reason)
-	m.wait = waitTakeover
-	m.set(timerPhase, m.cfg.TakeoverWait)
-	m.set(timerPoll, m.cfg.RecordPoll)
+	m.idle.wait = waitTakeover
+	m.clock.set(timerPhase, m.cfg.TakeoverWait)
+	m.clock.set(timerPoll, m.cfg.RecordPoll)
 }
 
 // orphaned: see toWaiting; whoever calls it has said PeerVMDied.
@@ -267,8 +271,25 @@ func (m *Machine) orphaned(reason string) {
 	m.toWaiting(reason)
 }
 
-// hasNothing reports that the node says it has no VM, nor is about to.
-func (m *Machine) hasNothing(name string) bool {
-	p := m.says(name)
-	return p != nil && !p.HasVM && (p.State == Standby || p.State == Idle || p.State == Stopped)
+// retryStart decides again, because what held the start back may be over.
+func (st *idleState) retryStart() {
+	if st.m.state == Idle {
+		if st.wait == waitHeld {
+			st.wait = waitFacts
+		}
+		st.chooseState()
+	}
+}
+
+// awaitNewPrimary leaves the local VM alone until the primary that a new arbiter names is known to
+// run the guest, or an operator decides.
+func (st *idleState) awaitNewPrimary() {
+	m := st.m
+	if s := m.peers.lastStatus(m.owner.Record.Speaker); s != nil && s.HasVM && m.peers.isServing(*s) {
+		m.toFenced("the guest runs on " + m.owner.Record.Speaker)
+		return
+	}
+	m.reportWait("the guest ran here by the record of another arbiter, and the record of this one names "+m.owner.Record.Speaker+
+		", as after the restore of an older backup. If the guest is here, type: colod failover "+m.cfg.Pair+" --force", true)
+	st.schedulePoll()
 }

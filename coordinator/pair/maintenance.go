@@ -18,9 +18,9 @@ func (m *Machine) Held() string {
 	switch {
 	case !m.maint.on:
 		return ""
-	case m.held != "":
-		return "takeover: " + m.held
-	case m.state == Idle && m.wait == waitHeld:
+	case m.secondary.heldTakeover != "":
+		return "takeover: " + m.secondary.heldTakeover
+	case m.state == Idle && m.idle.wait == waitHeld:
 		return "start of the guest: " + m.reason
 	case m.net.lost > 0 && m.role == Speaker && m.state != Solo:
 		return "handover to " + m.with + ": " + m.net.why
@@ -35,7 +35,7 @@ func (m *Machine) askMaintenance(a Ask) string {
 		a.Rev = m.maint.rev + 1
 	}
 	m.maintain(maintenance{on: a.On, why: clip(a.Why), rev: a.Rev})
-	m.reply(a, "")
+	m.requests.reply(a, "")
 	return ""
 }
 
@@ -47,36 +47,19 @@ func (m *Machine) maintain(n maintenance) {
 		return
 	}
 	m.maint = n
-	m.emit(Maintained{On: n.on, Why: n.why, Rev: n.rev})
+	m.out.emit(Maintained{On: n.on, Why: n.why, Rev: n.rev})
 	m.sendStatus()
 	if n.on {
 		return
 	}
 	switch {
-	case m.held != "" && m.role == Secondary:
-		m.toClaiming(claim{how: TakeOver}, m.held)
+	case m.secondary.heldTakeover != "" && m.role == Secondary:
+		m.toClaiming(claim{how: TakeOver}, m.secondary.heldTakeover)
 	case m.state == Idle:
-		m.startReleased()
-	case m.state == Solo && m.timers[timerRetry] == 0:
+		m.idle.retryStart()
+	case m.state == Solo && !m.clock.isSet(timerRetry):
 		m.protectAgain()
 	}
-}
-
-// takeOver is what a secondary does when the speaker is gone, unless
-// maintenance holds it back.
-func (m *Machine) takeOver(c claim, reason string) {
-	if !m.maint.on {
-		m.toClaiming(c, reason)
-		return
-	}
-	if m.held != "" {
-		return
-	}
-	m.held = reason
-	m.reason = "secondary of " + m.with + "; maintenance holds a takeover back: " + reason
-	m.warn(m.reason)
-	m.set(timerPoll, m.cfg.RecordPoll)
-	m.sendStatus()
 }
 
 // startHeld is why a guest is not started here, or "".
@@ -84,24 +67,14 @@ func (m *Machine) startHeld() string {
 	switch {
 	case m.handover.on:
 		return hostEnds
-	case m.outside: // it runs
-		return m.stranger()
-	case m.maint.on && !m.starting:
+	case m.vm.unmanaged: // it runs
+		return m.peers.explainRival()
+	case m.maint.on && !m.startRequested:
 		return "maintenance holds its start back"
-	case m.images.Lost != "" && !m.insists:
-		return m.images.Lost
+	case m.disks.BlockStart():
+		return m.disks.Images.Lost
 	}
-	return m.stranger()
-}
-
-// startReleased: what held a start back may be over.
-func (m *Machine) startReleased() {
-	if m.state == Idle {
-		if m.wait == waitHeld {
-			m.wait = waitFacts
-		}
-		m.decide()
-	}
+	return m.peers.explainRival()
 }
 
 // toHeld: the guest would be started here, and startHeld says why it is not.
@@ -109,13 +82,13 @@ func (m *Machine) toHeld(reason string) {
 	m.cut()
 	if m.state != Idle {
 		m.become(Idle, NoRole, reason)
-		if !m.muted {
+		if !m.path.muted {
 			m.mute()
 		}
 	}
-	m.wait = waitHeld
+	m.idle.wait = waitHeld
 	m.reason = reason + "; " + m.startHeld()
-	m.warn(m.reason)
-	m.set(timerPoll, m.cfg.RecordPoll)
+	m.out.warn(m.reason)
+	m.clock.set(timerPoll, m.cfg.RecordPoll)
 	m.sendStatus()
 }

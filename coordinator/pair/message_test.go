@@ -103,7 +103,7 @@ func FuzzMachine(f *testing.F) {
 		m := New(Config{Pair: "g", Self: "a", Peers: []string{"b", "c"}, First: true, AutoProtect: true, Strict: true, Fencing: len(script)&1 != 0, FencingRequired: len(script)&2 != 0, Outside: len(script)&4 != 0})
 		m.Step(Start{Boot: 1})
 		for i := 0; i+1 < len(script); i += 2 {
-			m.Step(Tick{Now: m.now + 1<<(script[i+1]%36)})
+			m.Step(Tick{Now: m.clock.now + 1<<(script[i+1]%36)})
 			if ev := anyEvent(m, script[i], script[i+1]); ev != nil {
 				m.Step(ev)
 			}
@@ -117,7 +117,7 @@ func anyEvent(m *Machine, k, arg byte) Event {
 	if arg&1 != 0 {
 		err = "failed"
 	}
-	rec := arbiter.Record{Pair: "g", Generation: m.rec.Generation + uint64(arg>>6), Speaker: "a"}
+	rec := arbiter.Record{Pair: "g", Generation: m.owner.Record.Generation + uint64(arg>>6), Speaker: "a"}
 	if arg&2 != 0 {
 		rec.Speaker = "b"
 	}
@@ -131,41 +131,41 @@ func anyEvent(m *Machine, k, arg byte) Event {
 	}
 	switch k % 46 {
 	case 0:
-		return RecordRead{Op: m.reading, Record: rec, Err: err}
+		return RecordRead{Op: m.owner.ReadOp, Record: rec, Err: err}
 	case 1:
-		return Swapped{Op: m.swapping, Outcome: SwapWon, Record: m.next}
+		return Swapped{Op: m.owner.SwapOp, Outcome: SwapWon, Record: m.owner.Proposed}
 	case 2:
-		return Swapped{Op: m.swapping, Outcome: SwapLost, Record: rec}
+		return Swapped{Op: m.owner.SwapOp, Outcome: SwapLost, Record: rec}
 	case 3:
-		return Swapped{Op: m.swapping, Outcome: SwapUnknown}
+		return Swapped{Op: m.owner.SwapOp, Outcome: SwapUnknown}
 	case 4:
-		return VMFound{Op: m.finding, Found: arg&1 != 0}
+		return VMFound{Op: m.vm.finding, Found: arg&1 != 0}
 	case 5:
-		return VMLaunched{Op: m.launching, Err: err}
+		return VMLaunched{Op: m.vm.launching, Err: err}
 	case 6:
-		return VMDied{VM: m.vm, Reason: "killed"}
+		return VMDied{VM: m.vm.id, Reason: "killed"}
 	case 7:
-		return VMShutdown{VM: m.vm, Planned: arg&1 != 0}
+		return VMShutdown{VM: m.vm.id, Planned: arg&1 != 0}
 	case 8:
-		return VMStopped{VM: m.vm}
+		return VMStopped{VM: m.vm.id}
 	case 9:
-		return VMResumed{VM: m.vm}
+		return VMResumed{VM: m.vm.id}
 	case 10:
-		return COLOExit{VM: m.vm}
+		return COLOExit{VM: m.vm.id}
 	case 11:
-		return VMChecked{Op: m.checking, Err: err}
+		return VMChecked{Op: m.vm.checking, Err: err}
 	case 12:
-		return VMFreed{Op: m.freeing, Err: err}
+		return VMFreed{Op: m.vm.freeing, Err: err}
 	case 13:
-		return VMGone{Op: m.ending, Err: err}
+		return VMGone{Op: m.vm.ending, Err: err}
 	case 14:
 		return Copied{Session: m.session, Err: err}
 	case 15:
-		return Triggered{N: m.n, Err: err}
+		return Triggered{N: m.ckpt.n, Err: err}
 	case 16:
-		return Muted{Op: m.muting, Err: err}
+		return Muted{Op: m.path.muting, Err: err}
 	case 17:
-		return Speaking{Op: m.speaking, Err: err}
+		return Speaking{Op: m.path.opening, Err: err}
 	case 18:
 		return Linked{Session: m.session, Err: err}
 	case 19:
@@ -173,9 +173,9 @@ func anyEvent(m *Machine, k, arg byte) Event {
 	case 20:
 		return Diverged{Reason: "payload"}
 	case 21:
-		return Held{N: m.n, Err: err}
+		return Held{N: m.ckpt.n, Err: err}
 	case 22:
-		return Covered{N: m.n, Err: err}
+		return Covered{N: m.ckpt.n, Err: err}
 	case 23:
 		return PeerUp{Peer: peer}
 	case 24:
@@ -191,9 +191,9 @@ func anyEvent(m *Machine, k, arg byte) Event {
 	case 29:
 		return Received{From: peer, Msg: Abort{Session: m.session}}
 	case 30:
-		return Received{From: peer, Msg: PeerVMDied{Session: m.session, Generation: m.rec.Generation}}
+		return Received{From: peer, Msg: PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation}}
 	case 31:
-		return Received{From: peer, Msg: PeerEnded{Generation: m.rec.Generation}}
+		return Received{From: peer, Msg: PeerEnded{Generation: m.owner.Record.Generation}}
 	case 32:
 		return Ask{ID: uint64(arg), Op: Ops[int(arg)%len(Ops)], Target: peer, Role: Role(arg % 3), On: arg&64 != 0}
 	case 33:
@@ -204,26 +204,26 @@ func anyEvent(m *Machine, k, arg byte) Event {
 	case 34:
 		return Chosen{Op: m.choice.op, Peer: peer, Err: err}
 	case 35:
-		return Received{From: peer, Msg: HandOver{Session: m.session, Generation: m.rec.Generation}}
+		return Received{From: peer, Msg: HandOver{Session: m.session, Generation: m.owner.Record.Generation}}
 	case 36:
-		return VMHung{VM: m.vm, Reason: "no CPU time", Disk: arg&1 != 0}
+		return VMHung{VM: m.vm.id, Reason: "no CPU time", Disk: arg&1 != 0}
 	case 37:
 		return SecondaryDeaf{Reason: "silent"}
 	case 38:
-		return GuestReset{VM: m.vm, Reason: "guest-reset"}
+		return GuestReset{VM: m.vm.id, Reason: "guest-reset"}
 	case 39:
-		return VMMigration{VM: m.vm, Status: []string{"setup", "completed", "failed"}[arg%3]}
+		return VMMigration{VM: m.vm.id, Status: []string{"setup", "completed", "failed"}[arg%3]}
 	case 40:
 		if arg&2 != 0 {
-			return VMPaused{Op: m.pausing, Err: err}
+			return VMPaused{Op: m.vm.pausing, Err: err}
 		}
-		return VMPaused{Op: m.plan.pausing, Err: err}
+		return VMPaused{Op: m.planner.pausing, Err: err}
 	case 41:
-		return VMContinued{Op: m.conting, Err: err}
+		return VMContinued{Op: m.vm.resuming, Err: err}
 	case 42:
-		return FencedNode{Op: m.claim.fencing, Err: err}
+		return FencedNode{Op: m.claiming.fencing, Err: err}
 	case 43:
-		return VMReset{Op: m.resetting, Err: err}
+		return VMReset{Op: m.vm.resetting, Err: err}
 	case 44:
 		return Received{From: peer, Msg: Status{Boot: uint64(arg & 1), State: Standby, Ready: true, MaintenanceRev: uint64(arg >> 4), Maintenance: arg&8 != 0}}
 	case 45:

@@ -26,15 +26,15 @@ func (m *Machine) networkSaid(ev Network) {
 		m.networkSettled()
 	case n.now == n.lost:
 		n.why = n.nowWhy
-		m.clear(timerNetwork)
-	case n.now == was && m.timers[timerNetwork] != 0: // it goes on to count
+		m.clock.clear(timerNetwork)
+	case n.now == was && m.clock.isSet(timerNetwork): // it goes on to count
 	case n.now > n.lost:
-		m.set(timerNetwork, m.cfg.NetworkLoss)
+		m.clock.set(timerNetwork, m.cfg.NetworkLoss)
 	default:
-		m.set(timerNetwork, m.cfg.NetworkBack)
+		m.clock.set(timerNetwork, m.cfg.NetworkBack)
 	}
-	if n.now < n.lost && m.plan.why != "" && (m.plan.step == planCheck || m.plan.step == planCover) {
-		m.planFailed("the guest stays where it is: clients can reach it again")
+	if n.now < n.lost && m.planner.why != "" && (m.planner.step == planCheck || m.planner.step == planCover) {
+		m.planner.abort("the guest stays where it is: clients can reach it again")
 	}
 }
 
@@ -43,12 +43,12 @@ func (m *Machine) networkSettled() {
 	n := &m.net
 	was := n.lost
 	n.lost, n.why, n.refused = n.now, n.nowWhy, 0
-	m.clear(timerNetTry)
+	m.clock.clear(timerNetTry)
 	switch {
 	case n.lost > 0:
-		m.emit(Note{Text: "clients cannot reach the guest on this node: " + n.why})
+		m.out.emit(Note{Text: "clients cannot reach the guest on this node: " + n.why})
 	case was > 0:
-		m.emit(Note{Text: "clients can reach the guest on this node again"})
+		m.out.emit(Note{Text: "clients can reach the guest on this node again"})
 	}
 	m.sendStatus()
 }
@@ -58,37 +58,28 @@ func (m *Machine) Unreachable() string { return m.net.why }
 
 // networkNext is done after every event: a guest that clients do not reach here goes to its secondary's node if they reach it there.
 func (m *Machine) networkNext() {
-	s := m.says(m.with)
+	s := m.peers.lastStatus(m.with)
 	switch {
 	case m.net.lost == 0 || m.net.now < m.net.lost, m.role != Speaker, m.state != Protected && m.state != Checkpointing:
 	case s == nil || !s.NetworkKnown || s.NetworkLost >= m.net.lost || s.HostEnds: // an older release says nothing of it
-	case m.handover.on, m.maint.on, m.timers[timerNetTry] != 0, m.cannotPlan() != "":
+	case m.handover.on, m.maint.on, m.clock.isSet(timerNetTry), m.planner.explainObstacle() != "":
 	default:
 		m.net.refused++
-		m.set(timerNetTry, doubled(m.cfg.SwitchWait, m.cfg.RetryMax, m.net.refused))
-		m.planSwitch(Ask{Op: OpSwitchover, Force: true}, m.with)
-		m.plan.why = "clients cannot reach the guest on " + m.cfg.Self + ": " + m.net.why
-		m.plan.read = true // the arbiter may be on that network, too: the other node has to reach it
+		m.clock.set(timerNetTry, doubled(m.cfg.SwitchWait, m.cfg.RetryMax, m.net.refused))
+		m.planner.beginSwitchover(Ask{Op: OpSwitchover, Force: true}, m.with)
+		m.planner.why = "clients cannot reach the guest on " + m.cfg.Self + ": " + m.net.why
+		m.planner.read = true // the arbiter may be on that network, too: the other node has to reach it
 	}
 }
 
 // unreached says why the guest should not go to a node: clients do not reach it there, and do here. "" if nothing is known against it.
-func (m *Machine) unreached(node string) string {
-	s := m.says(node)
+// override is what an operator types to move the guest anyway.
+func (m *Machine) unreached(node, override string) string {
+	s := m.peers.lastStatus(node)
 	if s == nil || !s.NetworkKnown || s.NetworkLost <= m.net.now {
 		return ""
 	}
-	return "clients could not reach the guest on " + node + ": " + s.NetworkWhy + "; repair its network, or use --force"
-}
-
-// unreachedNodes are those on which clients would not reach the guest.
-func (m *Machine) unreachedNodes() (names []string) {
-	for _, name := range m.peers.order {
-		if s := m.says(name); s != nil && s.NetworkLost > 0 {
-			names = append(names, name)
-		}
-	}
-	return names
+	return "clients could not reach the guest on " + node + ": " + s.NetworkWhy + "; repair its network, or use " + override
 }
 
 // Defaults of Config.

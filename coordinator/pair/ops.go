@@ -38,7 +38,7 @@ type operation struct {
 	done, lost []State                    // a move to one of them fulfils a wish that waits, or defeats it
 	settles    bool                       // it is answered when Stopped is settled; all others Stopped defeats
 	// step sees the events first while the plan is the wish's, and reports whether that was all. nil: the states know of it.
-	step func(*Machine, Event) bool
+	step func(*planner, Event) bool
 }
 
 var operations []operation
@@ -104,10 +104,10 @@ func init() {
 		{op: OpAlone, ask: (*Machine).askAlone, done: []State{Solo}, lost: []State{Standby, Fenced, Idle},
 			text:  "the secondary is given up, and the guest runs unprotected: the first step of `colod disk repair` and of `colod snapshot --memory`",
 			fault: "as for a lost secondary: the record decides"},
-		{op: OpRelease, ask: (*Machine).askRelease, step: (*Machine).releaseStep, settles: true,
+		{op: OpRelease, ask: (*Machine).askRelease, step: (*planner).handleReleaseEvent, settles: true,
 			text:  "the record is written without the secondary. The guest's network is made ready to work without colod, and the record says that this node has released the guest. Then the VM gets its tap back, and keeps running without colod",
 			fault: "until the record says so: the guest continues here, and is protected again. After that: colod, also after a restart, repeats the rest until it succeeds. The VM is never ended"},
-		{op: OpAdopt, ask: (*Machine).askAdopt, done: []State{Protected, Solo}, lost: []State{Standby},
+		{op: OpAdopt, ask: (*Machine).askStart, done: []State{Protected, Solo}, lost: []State{Standby},
 			text:  "a VM that runs the guest on this node without colod is adopted. The record names this node first",
 			fault: "colod continues with it after a restart. No VM is launched beside it. If the VM cannot be adopted, it keeps running, and the record says that the guest is released"},
 	}

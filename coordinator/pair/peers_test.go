@@ -14,10 +14,10 @@ func standby(t *testing.T) *Machine {
 	m.Step(Start{Boot: 1})
 	m.Step(PeerUp{Peer: "a"})
 	m.Step(PeerUp{Peer: "c"})
-	m.Step(VMFound{Op: m.finding})
-	m.Step(RecordRead{Op: m.reading, Record: arbiter.Record{Pair: "g", Generation: 3, Speaker: "a"}})
-	m.Step(Muted{Op: m.muting})
-	if m.State() != Standby || !m.ready() {
+	m.Step(VMFound{Op: m.vm.finding})
+	m.Step(RecordRead{Op: m.owner.ReadOp, Record: arbiter.Record{Pair: "g", Generation: 3, Speaker: "a"}})
+	m.Step(Muted{Op: m.path.muting})
+	if m.State() != Standby || !m.isReady() {
 		t.Fatalf("%s, %s", m.State(), m.Reason())
 	}
 	return m
@@ -48,7 +48,7 @@ func TestPrepareOfAnotherThanTheSpeaker(t *testing.T) {
 	if len(sent[Refused](acts)) != 0 || m.State() != Standby {
 		t.Fatalf("a newer generation is to be looked at: %v", acts)
 	}
-	acts = m.Step(RecordRead{Op: m.reading, Record: arbiter.Record{Pair: "g", Generation: 4, Speaker: "a", Standby: "d"}})
+	acts = m.Step(RecordRead{Op: m.owner.ReadOp, Record: arbiter.Record{Pair: "g", Generation: 4, Speaker: "a", Standby: "d"}})
 	if _, ok := sent[Refused](acts)["c"]; !ok || m.State() != Standby {
 		t.Fatalf("the record does not name it: %v", acts)
 	}
@@ -57,7 +57,7 @@ func TestPrepareOfAnotherThanTheSpeaker(t *testing.T) {
 		t.Fatalf("the speaker is refused: %v", acts)
 	}
 	// Another one's messages do not count in the session, nor does its loss.
-	m.Step(VMLaunched{Op: m.launching})
+	m.Step(VMLaunched{Op: m.vm.launching})
 	if acts := m.Step(Received{From: "a", Msg: Prepare{Session: "a-1", Generation: 4}}); len(sent[Prepared](acts)) != 1 {
 		t.Fatalf("the same request again: %v", acts)
 	}
@@ -77,7 +77,7 @@ func TestPrepareOfAnotherThanTheSpeaker(t *testing.T) {
 func TestPrepareWithoutArbiter(t *testing.T) {
 	m := standby(t)
 	m.Step(Received{From: "a", Msg: Prepare{Session: "a-1", Generation: 4}})
-	acts := m.Step(RecordRead{Op: m.reading, Err: "no answer"})
+	acts := m.Step(RecordRead{Op: m.owner.ReadOp, Err: "no answer"})
 	if _, ok := sent[Refused](acts)["a"]; !ok || m.State() != Standby {
 		t.Fatalf("%v", acts)
 	}
@@ -109,12 +109,12 @@ func TestNodeOfOneCard(t *testing.T) {
 	no := Refused{Reason: "the guest is configured differently on a"}
 	status := Status{Boot: 1, State: Standby, Generation: 3, Ready: true}
 	m.Step(Received{From: "a", Msg: status})
-	if got := m.refusal(no); got != "its colod protects guests with one network card, and this guest has 2: install the colod of b there" {
+	if got := m.syncing.explainRefusal(no); got != "its colod protects guests with one network card, and this guest has 2: install the colod of b there" {
 		t.Errorf("an earlier release: %q", got)
 	}
 	status.ManyCards = true
 	m.Step(Received{From: "a", Msg: status})
-	if got := m.refusal(no); got != no.Reason {
+	if got := m.syncing.explainRefusal(no); got != no.Reason {
 		t.Errorf("this release: %q", got)
 	}
 }

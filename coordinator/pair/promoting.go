@@ -9,7 +9,13 @@ const (
 	promoteSpeak                          // the VM is free, or being freed
 )
 
-// promotion belongs to Promoting.
+// promotingState handles Promoting.
+type promotingState struct {
+	m *Machine
+	promotion
+}
+
+// promotion is the progress of one stay in Promoting.
 type promotion struct {
 	how       How
 	why       string // it speaks alone; the state's reason may be a failed launch meanwhile
@@ -26,82 +32,85 @@ type promotion struct {
 // here: if it names a standby after all, or may come to by a write that is
 // late, it has to be won first.
 func (m *Machine) toPromoting(stage promoteStage, how How, reason string) {
-	if !m.forced && (m.rec.Speaker != m.cfg.Self || m.rec.Standby != "" || m.rec.Ended || m.doubt.on || m.older.is || m.swapping != 0 && m.next.Ended) {
+	if !m.forced && !m.owner.MayRunAlone() {
 		m.toClaiming(claim{how: how}, reason)
 		return
 	}
-	if m.linked && how == Alone {
+	if m.path.linked && how == Alone {
 		how = Released
 	}
-	m.promote, m.starting = promotion{how: how, why: reason}, false
+	m.promoting.promotion, m.startRequested = promotion{how: how, why: reason}, false
 	m.become(Promoting, Speaker, reason)
 	switch stage {
 	case promoteLaunch:
-		m.promoteLaunch()
+		m.promoting.launchVM()
 	case promoteFree:
-		m.freeVM()
-		m.promoteSpeak()
+		m.vm.free()
+		m.promoting.openDataPath()
 	case promoteSpeak:
-		m.promoteSpeak()
+		m.promoting.openDataPath()
 	}
 }
 
-func (m *Machine) promoteLaunch() {
-	m.promote.launching = true
-	if m.ending == 0 {
-		m.launch(false)
+// launchVM launches the guest's VM, or has it launched once the previous one is gone.
+func (st *promotingState) launchVM() {
+	st.launching = true
+	if st.m.vm.ending == 0 {
+		st.m.launch(false)
 	}
 }
 
-// promoteSpeak opens the data path, unless a VM has to be launched first.
-func (m *Machine) promoteSpeak() {
-	if !m.promote.launching && !m.promote.spoken && m.speaking == 0 {
-		m.speak(m.promote.how)
+// openDataPath lets the guest's output out, unless a VM has to be launched first.
+func (st *promotingState) openDataPath() {
+	if !st.launching && !st.spoken && st.m.path.opening == 0 {
+		st.m.path.open(st.how)
 	}
 }
 
-// promoteDone goes on when the guest runs and is heard.
-func (m *Machine) promoteDone() {
-	if m.promote.spoken && !m.promote.launching && !m.beingFreed() {
-		m.toSolo(m.promote.why)
+// finishIfReady moves to Solo once the guest runs and its output reaches clients.
+func (st *promotingState) finishIfReady() {
+	if st.spoken && !st.launching && !st.m.vm.isBeingFreed() {
+		st.m.toSolo(st.why)
 	}
 }
 
-func (m *Machine) stepPromoting(ev Event) {
+// handleEvent retries each step of the promotion until it succeeds.
+func (st *promotingState) handleEvent(ev Event) {
+	m := st.m
 	switch ev := ev.(type) {
 	case VMLaunched:
 		switch {
 		case ev.Err != "" && ev.Outside:
-			m.notAdopted(ev.Err)
+			st.abandonAdoption(ev.Err)
 			return
 		case ev.Err != "":
-			m.launchFailed(ev.Err)
+			st.retryLaunch(ev.Err)
 			return
 		}
-		m.promote.launching = false
-		m.promoteSpeak()
-		m.promoteDone()
+		st.launching = false
+		st.openDataPath()
+		st.finishIfReady()
 	case VMFreed:
 		if ev.Err != "" {
-			m.warn("the guest here is lost: " + ev.Err)
+			m.out.warn("the guest here is lost: " + ev.Err)
 			m.endVM()
-			m.promoteLaunch()
+			st.launchVM()
 			return
 		}
-		m.promoteSpeak()
-		m.promoteDone()
+		st.openDataPath()
+		st.finishIfReady()
 	case VMGone:
 		if ev.Err != "" {
-			m.warn("the VM here does not end: " + ev.Err)
+			m.out.warn("the VM here does not end: " + ev.Err)
 			m.endVM()
 			return
 		}
-		if m.promote.launching && m.launching == 0 && m.timers[timerRetry] == 0 {
+		if st.launching && m.vm.launching == 0 && !m.clock.isSet(timerRetry) {
 			m.launch(false)
 		}
 	case VMDied:
-		m.freeing = 0
-		if m.ending != 0 && m.promote.launching {
+		m.vm.freeing = 0
+		if m.vm.ending != 0 && st.launching {
 			return // it was being ended anyway
 		}
 		if m.startHeld() != "" {
@@ -113,61 +122,70 @@ func (m *Machine) stepPromoting(ev Event) {
 			m.toStopped("the VM died again and again: "+ev.Reason, stopKeep)
 			return
 		}
-		m.warn("the VM died and is launched again: " + ev.Reason)
-		m.promoteLaunch()
+		m.out.warn("the VM died and is launched again: " + ev.Reason)
+		st.launchVM()
 	case VMShutdown:
 		m.speakerShutdown(ev)
 	case Speaking:
 		if ev.Err != "" {
-			m.linked = m.promote.how != Alone
-			if m.beingFreed() {
+			m.path.linked = st.how != Alone
+			if m.vm.isBeingFreed() {
 				return // the VM's answer is awaited
 			}
-			m.warn("the data path cannot be opened: " + ev.Err)
-			m.set(timerRetry, m.cfg.RetryMin)
+			m.out.warn("the data path cannot be opened: " + ev.Err)
+			m.clock.set(timerRetry, m.cfg.RetryMin)
 			return
 		}
-		m.promote.spoken = true
-		m.promoteDone()
+		st.spoken = true
+		st.finishIfReady()
 	case RecordRead:
 		m.soloRecord(ev)
 	case expired:
 		switch ev.t {
 		case timerRetry:
-			if m.promote.launching && m.launching == 0 {
-				m.promoteLaunch()
+			if st.launching && m.vm.launching == 0 {
+				st.launchVM()
 			}
-			m.promoteSpeak()
+			st.openDataPath()
 		case timerGrace:
 			m.graceOver()
 		}
 	}
 }
 
-// launchFailed: the guest is tried again, ever more rarely: what is missing
-// may come, such as a file system that is mounted late.
-func (m *Machine) launchFailed(why string) {
-	m.promote.failed++
-	wait := doubled(m.cfg.RetryMin, m.cfg.RetryMax, m.promote.failed-1)
+// retryLaunch schedules another launch with backoff. What is missing may still appear, such as a
+// file system that is mounted late.
+func (st *promotingState) retryLaunch(why string) {
+	m := st.m
+	st.failed++
+	wait := doubled(m.cfg.RetryMin, m.cfg.RetryMax, st.failed-1)
 	m.reason = "the guest cannot be started: " + why
-	m.warn(m.reason + "; tried again in " + wait.String())
-	m.answerStart(m.reason)
-	m.set(timerRetry, wait)
+	m.out.warn(m.reason + "; tried again in " + wait.String())
+	m.requests.answerStart(m.reason)
+	m.clock.set(timerRetry, wait)
 	m.sendStatus()
 }
 
 // soloRecord: a node that speaks alone saw the record.
 func (m *Machine) soloRecord(ev RecordRead) {
 	if ev.Err != "" {
-		if by := m.newerSpeaker(); by != "" && m.older.is {
+		if by := m.peers.findNewerPrimary(); by != "" && m.owner.IsStale() {
 			m.toFenced("the guest runs on " + by + " by a newer record than that of the arbiter")
 		}
 		return
 	}
 	switch {
-	case m.rec.Ended:
-		m.toStopped(m.rec.Reason, stopEnd)
-	case m.rec.Speaker != m.cfg.Self:
-		m.toFenced("another node is the primary: " + m.rec.String())
+	case m.owner.Record.Ended:
+		m.toStopped(m.owner.Record.Reason, stopEnd)
+	case m.owner.Record.Speaker != m.cfg.Self:
+		m.toFenced("another node is the primary: " + m.owner.Record.String())
 	}
+}
+
+// abandonAdoption records that the guest keeps running without colod, so that no node starts a
+// second one.
+func (st *promotingState) abandonAdoption(why string) {
+	m := st.m
+	m.requests.answerStart("the guest cannot be started: " + why)
+	m.toStopped(ReleasedOn(m.cfg.Self)+": colod could not adopt its VM: "+why, stopRecord)
 }

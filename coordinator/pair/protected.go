@@ -4,13 +4,13 @@ import "colod/coordinator/arbiter"
 
 // toProtectedSpeaker: the record names the standby.
 func (m *Machine) toProtectedSpeaker() {
-	m.failures, m.noAuto, m.restarts, m.restore = 0, "", 0, false
-	m.forgive(m.with)
+	m.choice.failures, m.choice.permanentErr, m.restarts, m.choice.restore = 0, "", 0, false
+	m.choice.forgive(m.with)
 	m.choice.none = false
 	m.become(Protected, Speaker, "protected by "+m.with)
-	m.send(m.with, Armed{Session: m.session, Record: m.rec})
-	m.planProtected() // its question is for a secondary that knows that it is one
-	m.setIdle()
+	m.peers.send(m.with, Armed{Session: m.session, Record: m.owner.Record})
+	m.planner.continueProtected() // its question is for a secondary that knows that it is one
+	m.ckpt.scheduleNext()
 	m.quitSwap()
 	m.pauseNow()
 	m.checkpointNow()
@@ -20,7 +20,7 @@ func (m *Machine) toProtectedSpeaker() {
 func (m *Machine) stepProtectedSpeaker(ev Event) {
 	switch ev := ev.(type) {
 	case PeerUp:
-		m.send(m.with, Armed{Session: m.session, Record: m.rec})
+		m.peers.send(m.with, Armed{Session: m.session, Record: m.owner.Record})
 	case PeerDown:
 		m.toClaiming(claim{how: Released}, m.with+" is lost: "+ev.Reason)
 	case restarted:
@@ -33,12 +33,12 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 		switch msg := ev.Msg.(type) {
 		case Prepared:
 			if msg.Session == m.session {
-				m.plan.agreed = true
-				m.planAgreed()
+				m.planner.agreed = true
+				m.planner.continueIfChecked()
 			}
 		case Refused:
-			if msg.Session == m.session && m.plan.step == planCheck {
-				m.planFailed(m.with + " refused to take over: " + msg.Reason)
+			if msg.Session == m.session && m.planner.step == planCheck {
+				m.planner.abort(m.with + " refused to take over: " + msg.Reason)
 			}
 		case PeerVMDied:
 			if msg.Session == m.session {
@@ -48,7 +48,7 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 			switch {
 			case msg.Session != m.session:
 			case msg.Hung: // whatever the VM here does: it may be waiting for that one, or for its disk
-				m.triedLast(m.with)
+				m.choice.demote(m.with)
 				m.toClaiming(claim{how: Released}, m.with+" cannot take over: "+msg.Reason)
 			default:
 				m.peerUnusable(m.with + " no longer receives the guest's state: " + msg.Reason)
@@ -61,11 +61,11 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 	case VMShutdown:
 		m.speakerShutdown(ev)
 	case Chosen:
-		m.planChosen(ev)
+		m.planner.handleChoice(ev)
 	case Swapped:
 		switch {
-		case m.plan.step == planLetGo:
-			m.planSwapped(ev)
+		case m.planner.step == planLetGo:
+			m.planner.handleSwap(ev)
 		case m.quit:
 			m.quitSwapped(ev)
 		default:
@@ -73,25 +73,27 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 		}
 	case RecordRead:
 		switch {
-		case (m.quit && m.swapping != 0 || m.plan.step == planLetGo) && m.rec.Speaker == m.cfg.Self:
+		case (m.quit && m.owner.SwapOp != 0 || m.planner.step == planLetGo) && m.owner.Record.Speaker == m.cfg.Self:
 			// What it says may be of before or after the swap under way.
-		case m.plan.step == planReach:
-			m.planReached(ev)
+		case m.planner.step == planReach:
+			m.planner.handleRead(ev)
 		case ev.Err == "":
 			m.protectedRecord()
-			m.plan.read = true
-			m.planAgreed()
-		case m.plan.step == planCheck && m.plan.why == "":
-			m.planFailed("the arbiter cannot be read, and without it no node can take over: " + ev.Err)
+			m.planner.read = true
+			m.planner.continueIfChecked()
+		case m.planner.step == planCheck && m.planner.why == "":
+			m.planner.abort("the arbiter cannot be read, and without it no node can take over: " + ev.Err)
 		}
 	case Quit:
 		m.quitSpeaker()
 	case Diverged:
 		m.request(ev.Reason)
 	case Talks:
-		m.talks(ev)
+		m.ckpt.noteTraffic(ev)
 	case Moment:
-		m.moment()
+		if m.ckpt.cadence.late { // it was postponed until now
+			m.request(reasonTimer)
+		}
 	case MemoryChanged:
 		if m.state == Protected { // a checkpoint that is under way carries it
 			m.request(reasonTimer)
@@ -99,13 +101,15 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 	case expired:
 		switch {
 		case ev.t == timerIdle:
-			m.due()
+			if !m.ckpt.postponeOnce() {
+				m.request(reasonTimer)
+			}
 		case ev.t == timerGrace:
 			m.graceOver()
 		case ev.t == timerRetry:
 			m.quitSwap()
 		case ev.t == timerSwitch:
-			m.planTimeout()
+			m.planner.handleTimeout()
 		case m.state == Checkpointing && m.unusable == "":
 			m.checkpointEvent(ev)
 		}
@@ -121,10 +125,10 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 // quitSpeaker: colod is to end, so the guest goes on alone. Until the record
 // says so it stays protected, for as long as this colod is left alive.
 func (m *Machine) quitSpeaker() {
-	if m.plan.step == planPause {
-		m.planGoOn("colod is being stopped")
+	if m.planner.step == planPause {
+		m.planner.abortAndResume("colod is being stopped")
 	}
-	m.planFailed("colod is being stopped")
+	m.planner.abort("colod is being stopped")
 	m.quitSwap()
 }
 
@@ -136,8 +140,8 @@ func (m *Machine) quitSwap() {
 	case !m.quit || m.exited:
 	case m.handover.on:
 		m.failover()
-	case m.swapping == 0:
-		m.swap(arbiter.Record{Speaker: m.cfg.Self}, reasonQuit)
+	case m.owner.SwapOp == 0:
+		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, reasonQuit)
 	}
 }
 
@@ -152,13 +156,13 @@ func (m *Machine) quitSwapped(ev Swapped) {
 	case SwapUnknown:
 		m.toClaiming(claim{how: Released}, reasonQuit)
 	default:
-		m.set(timerRetry, m.cfg.RecordPoll)
+		m.clock.set(timerRetry, m.cfg.RecordPoll)
 	}
 }
 
 // protectedRecord: the record has to be what a protected speaker knows.
 func (m *Machine) protectedRecord() {
-	if m.rec.Speaker != m.cfg.Self || m.rec.Standby != m.with || m.rec.Ended {
+	if m.owner.Record.Speaker != m.cfg.Self || m.owner.Record.Standby != m.with || m.owner.Record.Ended {
 		m.recordLost()
 	}
 }
@@ -171,8 +175,8 @@ func (m *Machine) peerUnusable(reason string) {
 		return
 	}
 	m.unusable = reason
-	m.emit(CutSession{Session: m.session})
-	m.checkVM()
+	m.out.emit(CutSession{Session: m.session})
+	m.vm.check()
 }
 
 func (m *Machine) vmChecked(ev VMChecked) {
@@ -180,16 +184,16 @@ func (m *Machine) vmChecked(ev VMChecked) {
 		return
 	}
 	switch {
-	case ev.State == stateInternalError && m.up(m.with):
+	case ev.State == stateInternalError && m.peers.isUp(m.with):
 		m.endVM()
 		m.handOver("QEMU here is in the state "+ev.State, "its QEMU is in the state "+ev.State)
 		return
-	case ev.Err != "" && m.up(m.with):
+	case ev.Err != "" && m.peers.isUp(m.with):
 		m.leaveTo("the VM here does not answer: "+ev.Err, "its VM does not answer: "+ev.Err)
 		return
 	}
 	if !m.saving { // else it is to have the guest again
-		m.triedLast(m.with)
+		m.choice.demote(m.with)
 	}
 	m.toClaiming(claim{how: Released}, m.unusable)
 }
@@ -197,7 +201,7 @@ func (m *Machine) vmChecked(ev VMChecked) {
 // handOver tells the other node why to take over; the VM here is gone or
 // being ended.
 func (m *Machine) handOver(reason, tell string) {
-	m.send(m.with, PeerVMDied{Session: m.session, Generation: m.rec.Generation, Reason: clip(tell)})
+	m.peers.send(m.with, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(tell)})
 	m.orphaned(reason)
 }
 
@@ -208,10 +212,10 @@ func (m *Machine) speakerShutdown(ev VMShutdown) {
 		return
 	}
 	if m.handover.down {
-		m.wentDown()
+		m.handover.finishShutdown()
 		return
 	}
-	m.send(m.partner(), PeerEnded{Generation: m.rec.Generation, Reason: clip(ev.Reason)})
+	m.peers.send(m.Partner(), PeerEnded{Generation: m.owner.Record.Generation, Reason: clip(ev.Reason)})
 	m.toStopped("the guest was ended: "+ev.Reason, stopRecord)
 }
 
@@ -219,113 +223,5 @@ func (m *Machine) speakerShutdown(ev VMShutdown) {
 // standby, and the record was taken in.
 func (m *Machine) toProtectedSecondary() {
 	m.become(Protected, Secondary, "secondary of "+m.with)
-	m.inherit(m.rec.Generation)
-}
-
-// stepProtectedSecondary serves Protected and Checkpointing.
-func (m *Machine) stepProtectedSecondary(ev Event) {
-	switch ev := ev.(type) {
-	case VMStopped:
-		m.emit(SecondaryStopped{At: ev.At})
-		if m.state == Protected {
-			m.becomeSecondary(Checkpointing, "the VM here takes the primary's state")
-		}
-	case VMResumed:
-		m.emit(SecondaryResumed{At: ev.At})
-		if m.state == Checkpointing {
-			m.becomeSecondary(Protected, "secondary of "+m.with)
-		}
-		m.notCrashed(m.crashToldBy(m.with))
-	case PeerDown:
-		m.takeOver(claim{how: TakeOver}, m.with+" is lost: "+ev.Reason)
-	case restarted:
-		m.takeOver(claim{how: TakeOver}, "colod on "+m.with+" was started again")
-	case COLOExit:
-		m.suspicion("QEMU ended COLO: " + ev.Reason)
-	case LinkLost:
-		m.suspicion("the link between the data paths is lost: " + ev.Reason)
-	case Received:
-		switch msg := ev.Msg.(type) {
-		case PeerVMDied:
-			if msg.Session == m.session {
-				m.takeOver(claim{how: TakeOver, gaveUp: true}, m.with+": "+msg.Reason)
-			}
-		case HandOver:
-			switch {
-			case msg.Session != m.session:
-				m.refuse(m.with, msg.Session, "another session is under way")
-			case msg.Check && m.handover.on:
-				m.refuse(m.with, msg.Session, "the host of "+m.cfg.Self+" is being shut down")
-			case msg.Check:
-				m.toCheck = true
-				m.readAnew()
-			default:
-				m.disinherit() // the speaker's guest may continue, and what it writes then is not here
-				m.toClaiming(claim{how: TakeOver, gaveUp: true, planned: true}, m.with+handsOver+msg.Reason)
-			}
-		case Status:
-			m.keepPaused = msg.Paused
-		case PeerEnded:
-			if msg.Generation == m.rec.Generation {
-				m.toStopped("ended on "+m.with+": "+msg.Reason, stopEnd)
-			}
-		case Abort:
-			if msg.Session == m.session {
-				m.toFenced(m.with + " gave up: " + msg.Reason)
-			}
-		}
-	case RecordRead:
-		switch {
-		case ev.Err != "":
-			if m.toCheck {
-				m.toCheck = false
-				m.refuse(m.with, m.session, m.cfg.Self+" cannot read the ownership record: "+ev.Err)
-			}
-		case m.rec.Ended:
-			m.toStopped(m.rec.Reason, stopEnd)
-		case m.rec.Speaker != m.with || m.rec.Standby != m.cfg.Self:
-			m.toFenced("the ownership record no longer names this node: " + m.rec.String())
-		case m.toCheck:
-			m.toCheck = false
-			m.send(m.with, Prepared{Session: m.session})
-		case m.heir.gen != 0 && m.heir.gen != m.rec.Generation: // it was written again
-			m.inherit(m.rec.Generation)
-		}
-	case VMDied:
-		m.send(m.with, PeerVMDied{Session: m.session, Generation: m.rec.Generation, Reason: clip(ev.Reason)})
-		m.toStandby("the VM here died: " + ev.Reason)
-	case VMShutdown:
-		m.warn("the secondary's guest shut down: " + ev.Reason)
-	case Quit:
-		m.send(m.with, PeerVMDied{Session: m.session, Generation: m.rec.Generation, Reason: "colod is being stopped"})
-		m.toFenced("colod is being stopped")
-	case expired:
-		if ev.t == timerSuspect && m.suspect != "" {
-			m.send(m.with, COLOBroken{Session: m.session, Reason: clip(m.suspect)})
-			m.set(timerSuspect, m.cfg.SuspectWait)
-		}
-		if ev.t == timerPoll && m.held != "" {
-			m.read()
-			m.set(timerPoll, m.cfg.RecordPoll)
-		}
-	}
-}
-
-// becomeSecondary is a checkpoint's beginning or end. What maintenance holds
-// back is still the reason to be told.
-func (m *Machine) becomeSecondary(s State, reason string) {
-	if m.held != "" {
-		reason = m.reason
-	}
-	m.become(s, Secondary, reason)
-}
-
-// suspicion: this side is no longer fed. If the speaker's VM is dead or
-// ended its node says so at once; so wait for its word, then ask for it.
-func (m *Machine) suspicion(reason string) {
-	if m.suspect == "" {
-		m.disinherit()
-		m.suspect = reason
-		m.set(timerSuspect, m.cfg.SuspectWait)
-	}
+	m.saveDisksCurrent(m.owner.Record.Generation)
 }

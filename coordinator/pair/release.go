@@ -1,9 +1,8 @@
 package pair
 
 import (
-	"strings"
-
 	"colod/coordinator/arbiter"
+	"colod/coordinator/pair/internal/ownership"
 )
 
 // A release lets the guest's VM go, which runs on without colod. It gives the secondary up as a migration to a third node does, and
@@ -17,7 +16,7 @@ import (
 
 func (m *Machine) askRelease(a Ask) string {
 	if m.role != Speaker {
-		node := m.rec.Speaker
+		node := m.owner.Record.Speaker
 		if node == "" {
 			node = "the primary's node"
 		}
@@ -26,111 +25,105 @@ func (m *Machine) askRelease(a Ask) string {
 	switch {
 	case m.state != Solo && m.state != Protected && m.state != Checkpointing:
 		return m.busy()
-	case m.plan.op == OpRelease:
+	case m.planner.op == OpRelease:
 		return "another adoption or release is under way"
-	case m.plan.step != planNone:
+	case m.planner.step != planNone:
 		return "a planned change of roles is under way"
 	case m.quit:
 		return "colod is being stopped"
 	case m.handover.on:
 		return hostEnds
-	case m.timers[timerGrace] != 0 || m.ending != 0:
+	case m.clock.isSet(timerGrace) || m.vm.ending != 0:
 		return "the guest is being ended"
 	case m.unusable != "":
 		return "the secondary is being given up: " + m.unusable
-	case m.leaving:
+	case m.vm.migrating:
 		return "another program is migrating the guest"
 	case m.saving:
 		return savingMemory
 	case m.forced:
 		return "the ownership record does not name this node yet"
 	}
-	m.await(a)
-	m.plan = plan{op: OpRelease, force: a.Force}
+	m.requests.add(a)
+	m.planner.plan = plan{op: OpRelease, force: a.Force}
 	if m.state == Solo {
-		m.unbind()
+		m.planner.unbindNetwork()
 		return ""
 	}
-	m.planReach()
+	m.planner.checkArbiter()
 	return ""
 }
 
-// unbind begins with what comes after the end of protection.
-func (m *Machine) unbind() {
-	m.plan.step, m.plan.unbinding = planUnbind, m.newOp()
-	m.emit(Unbind{Op: m.plan.unbinding, Force: m.plan.force})
+// unbindNetwork prepares the guest's network to work without colod.
+func (p *planner) unbindNetwork() {
+	p.step, p.unbinding = planUnbind, p.m.out.newOp()
+	p.m.out.emit(Unbind{Op: p.unbinding, Force: p.force})
 }
 
-func (m *Machine) unbound(ev Unbound) {
+// handleUnbind continues after unbindNetwork.
+func (p *planner) handleUnbind(ev Unbound) {
 	switch {
 	case ev.Err != "":
-		m.notReleased(ev.Err)
-	case m.handover.on:
-		m.notReleased(hostEnds)
+		p.abortRelease(ev.Err)
+	case p.m.handover.on:
+		p.abortRelease(hostEnds)
 	default:
-		m.plan.step = planRecord
-		m.recordRelease()
+		p.step = planRecord
+		p.recordRelease()
 	}
 }
 
-func (m *Machine) recordRelease() {
-	if m.swapping == 0 {
-		m.swap(arbiter.Record{Speaker: m.cfg.Self, Ended: true}, ReleasedOn(m.cfg.Self)+" by an operator: the guest keeps running without colod")
+// recordRelease writes the release into the record.
+func (p *planner) recordRelease() {
+	m := p.m
+	if m.owner.SwapOp == 0 {
+		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self, Ended: true}, ReleasedOn(m.cfg.Self)+" by an operator: the guest keeps running without colod")
 	}
 }
 
-// releaseStep is for the events of planRecord. While the outcome of a write is not known the guest goes on here: under either record
-// it runs here alone. Another write finds out.
-func (m *Machine) releaseStep(ev Event) bool {
-	if m.plan.step != planRecord {
+// handleReleaseEvent handles the events of the step planRecord, and reports whether ev was one.
+// While the outcome of a write is unknown, the guest continues here, which is safe under either
+// record. Another write settles it.
+func (p *planner) handleReleaseEvent(ev Event) bool {
+	m := p.m
+	if p.step != planRecord {
 		return false
 	}
 	switch ev := ev.(type) {
 	case Swapped:
 		switch {
-		case m.releasedHere():
-			m.toStopped(m.rec.Reason, stopKeep)
-		case ev.Outcome == SwapUnknown, ev.Outcome == SwapFailed && m.doubt.on:
-			m.set(timerSwitch, m.cfg.RecordPoll)
+		case m.owner.IsReleasedHere():
+			m.toStopped(m.owner.Record.Reason, stopKeep)
+		case ev.Outcome == SwapUnknown, ev.Outcome == SwapFailed && m.owner.HasUnconfirmedWrite():
+			m.clock.set(timerSwitch, m.cfg.RecordPoll)
 		case ev.Outcome == SwapFailed:
-			m.notReleased("the ownership record cannot be written: " + ev.Err)
-		case m.rec.Speaker == m.cfg.Self && m.rec.Standby == "" && !m.rec.Ended:
-			m.recordRelease()
+			p.abortRelease("the ownership record cannot be written: " + ev.Err)
+		case m.owner.Record.Speaker == m.cfg.Self && m.owner.Record.Standby == "" && !m.owner.Record.Ended:
+			p.recordRelease()
 		default:
 			m.soloRecord(RecordRead{})
-			m.notReleased("the ownership record was changed meanwhile: " + m.rec.String())
+			p.abortRelease("the ownership record was changed meanwhile: " + m.owner.Record.String())
 		}
 		return true
 	case expired:
 		if ev.t == timerSwitch {
-			m.recordRelease()
+			p.recordRelease()
 			return true
 		}
 	}
 	return false
 }
 
-// notReleased: the guest goes on here, and is protected again if it was.
-func (m *Machine) notReleased(why string) {
+// abortRelease gives the release up. The guest continues here, and is protected again if it was
+// before.
+func (p *planner) abortRelease(why string) {
+	m := p.m
 	if m.state == Solo {
-		m.set(timerRetry, m.cfg.RetryMin)
+		m.clock.set(timerRetry, m.cfg.RetryMin)
 	}
-	m.planFailed(why)
+	p.abort(why)
 }
-
-// released is how the record's reason begins when the guest's VM was let go.
-const released = "released on "
 
 // ReleasedOn is how the record's reason begins when the guest's VM was let go
 // on a node: it may run on there without colod.
-func ReleasedOn(node string) string { return released + node }
-
-// releasedBy is the node whose VM was let go by the record, or "". Whether it still runs, only that node can tell.
-func (m *Machine) releasedBy() string {
-	if m.rec.Ended && strings.HasPrefix(m.rec.Reason, released) {
-		return m.rec.Speaker
-	}
-	return ""
-}
-
-func (m *Machine) releasedHere() bool { return m.releasedBy() == m.cfg.Self }
+func ReleasedOn(node string) string { return ownership.FormatReleased(node) }

@@ -23,14 +23,14 @@ func TestStartOfReleased(t *testing.T) {
 		{"ended", "a", "ended by an operator", false, false},
 	} {
 		m := New(Config{Pair: "g", Self: "b", Peers: []string{"a"}})
-		m.state, m.stop.settled = Stopped, true
-		m.rec = arbiter.Record{Pair: "g", Generation: 4, Speaker: c.speaker, Ended: true, Reason: c.reason}
-		why := m.start(Ask{ID: 1, Op: OpStart, Force: c.force})
+		m.state, m.stopped.settled = Stopped, true
+		m.owner.Record = arbiter.Record{Pair: "g", Generation: 4, Speaker: c.speaker, Ended: true, Reason: c.reason}
+		why := m.stopped.startGuest(Ask{ID: 1, Op: OpStart, Force: c.force})
 		if c.refused != strings.Contains(why, "--force") || !c.refused && why != "" {
 			t.Errorf("released %s: %q", c.name, why)
 		}
-		if c.refused != (m.swapping == 0) {
-			t.Errorf("released %s: the record is changed: %v", c.name, m.swapping != 0)
+		if c.refused != (m.owner.SwapOp == 0) {
+			t.Errorf("released %s: the record is changed: %v", c.name, m.owner.SwapOp != 0)
 		}
 	}
 }

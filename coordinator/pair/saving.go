@@ -10,8 +10,8 @@ func (m *Machine) savesMemory(on bool) {
 	m.saving = on
 	switch {
 	case on && m.role == Speaker && (m.state == Protected || m.state == Checkpointing):
-		m.restore = true
-	case !on && m.state == Solo && m.timers[timerRetry] == 0:
+		m.choice.restore = true
+	case !on && m.state == Solo && !m.clock.isSet(timerRetry):
 		m.protectAgain()
 	}
 	m.stopSaving()
@@ -20,6 +20,6 @@ func (m *Machine) savesMemory(on bool) {
 // stopSaving has the saving given up if the guest has to be copied to another node.
 func (m *Machine) stopSaving() {
 	if m.saving && m.handover.on {
-		m.emit(StopSaving{})
+		m.out.emit(StopSaving{})
 	}
 }

@@ -110,7 +110,7 @@ func (s *story) setNodes(count int) {
 // end ends colod on the node.
 func (n *storyNode) end() {
 	if n.m != nil {
-		n.last = Newest{Record: n.m.Record(), Arbiter: n.m.arbiter}
+		n.last = Newest{Record: n.m.Record(), Arbiter: n.m.owner.Arbiter}
 	}
 	n.m, n.todo = nil, nil
 }

@@ -16,25 +16,16 @@ const freeAgain = 5 * time.Second
 // monitor that is busy look the same. So it is asked again, for as long as it
 // takes. Only its death ends that, or an operator.
 func (m *Machine) notFreed(why string) {
-	if m.vm == 0 || m.ending != 0 {
+	if !m.vm.isActive() {
 		return
 	}
-	first := m.slow.why == ""
-	m.slow.why = "the VM here does not answer, and is asked again until it does: " + why +
+	first := m.vm.slow.why == ""
+	m.vm.slow.why = "the VM here does not answer, and is asked again until it does: " + why +
 		"; it may be the only copy of the guest, so colod does not end it (colod stop does, and colod start then starts the guest from its disks)"
-	m.set(timerFree, doubled(m.cfg.RetryMin/4, freeAgain, m.slow.tries))
-	m.slow.tries++
+	m.clock.set(timerFree, doubled(m.cfg.RetryMin/4, freeAgain, m.vm.slow.tries))
+	m.vm.slow.tries++
 	if first {
-		m.warn(m.slow.why)
+		m.out.warn(m.vm.slow.why)
 		m.sendStatus()
 	}
-}
-
-// beingFreed reports whether the VM here has still to leave COLO.
-func (m *Machine) beingFreed() bool { return m.freeing != 0 || m.timers[timerFree] != 0 }
-
-// answersAgain forgets that the VM here was slow, or that there was one.
-func (m *Machine) answersAgain() {
-	m.slow = slowness{}
-	m.clear(timerFree)
 }

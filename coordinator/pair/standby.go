@@ -1,60 +1,72 @@
 package pair
 
+import "colod/coordinator/pair/internal/coldstart"
+
+// standbyState handles Standby, and requests for a secondary in any state.
+type standbyState struct {
+	m      *Machine
+	offer  offer
+	runsOn string // the primary that the state's reason names
+}
+
 // toStandby: no VM here, mute, ready for the speaker.
 func (m *Machine) toStandby(reason string) {
 	m.waive()
 	m.cut()
 	m.become(Standby, NoRole, reason)
-	m.runsOn = m.rec.Speaker
-	if !m.muted {
+	m.standby.runsOn = m.owner.Record.Speaker
+	if !m.path.muted {
 		m.mute()
 	}
-	m.set(timerPoll, m.cfg.RecordPoll)
+	m.clock.set(timerPoll, m.cfg.RecordPoll)
 }
 
-func (m *Machine) stepStandby(ev Event) {
+// handleEvent keeps the output blocked and polls the record.
+func (st *standbyState) handleEvent(ev Event) {
+	m := st.m
 	switch ev := ev.(type) {
 	case Muted:
 		if ev.Err != "" {
-			m.warn("the guest's output cannot be blocked: " + ev.Err)
-			m.set(timerRetry, m.cfg.RetryMin)
+			m.out.warn("the guest's output cannot be blocked: " + ev.Err)
+			m.clock.set(timerRetry, m.cfg.RetryMin)
 			return
 		}
 		m.sendStatus() // ready now
-		m.prepare()
+		st.answerOffer()
 	case expired:
 		switch ev.t {
 		case timerPoll:
-			m.read()
-			m.set(timerPoll, m.cfg.RecordPoll)
+			m.readRecord()
+			m.clock.set(timerPoll, m.cfg.RecordPoll)
 		case timerRetry:
 			m.mute()
 		}
 	case RecordRead:
-		if ev.Err != "" && m.offer.from != "" {
-			m.refuse(m.offer.from, m.offer.msg.Session, m.cfg.Self+" cannot read the ownership record: "+ev.Err)
-			m.offer = offer{}
+		if ev.Err != "" && st.offer.from != "" {
+			m.peers.refuse(st.offer.from, st.offer.msg.Session, m.cfg.Self+" cannot read the ownership record: "+ev.Err)
+			st.offer = offer{}
 		}
-		m.standbyRecord()
-		m.prepare()
+		st.followRecord()
+		st.answerOffer()
 		if m.state == Standby && ev.Err == "" {
-			m.missSpeaker()
+			st.watchPrimary()
 		}
 	}
 }
 
-// standbyRecord looks whether the record asks for something else than waiting.
-func (m *Machine) standbyRecord() {
+// followRecord leaves Standby if the record requires it.
+func (st *standbyState) followRecord() {
+	m := st.m
 	switch {
-	case !m.known || m.quit:
-	case !m.rec.Exists() && m.cfg.First, m.rec.Exists() && !m.rec.Ended && m.rec.Speaker == m.cfg.Self:
+	case !m.owner.Known || m.quit:
+	case !m.owner.Record.Exists() && m.cfg.First, m.owner.Record.Exists() && !m.owner.Record.Ended && m.owner.Record.Speaker == m.cfg.Self:
 		m.become(Idle, NoRole, "the ownership record names this node as the primary")
-		m.wait = waitFacts
-		m.decide()
-	case m.rec.Ended:
-		m.toStopped(m.rec.Reason, stopKeep)
-	case m.rec.Speaker != m.runsOn: // the reason is of the time before
-		m.reason, m.runsOn = "the guest runs on "+m.rec.Speaker, m.rec.Speaker
+		m.idle.wait = waitFacts
+		m.idle.chooseState()
+	case m.owner.Record.Ended:
+		m.toStopped(m.owner.Record.Reason, stopKeep)
+	case m.owner.Record.Speaker != st.runsOn: // the reason is of the time before
+		m.reason, st.runsOn = "the guest runs on "+m.owner.Record.Speaker, m.owner.Record.Speaker
 	}
 }
 
@@ -65,65 +77,62 @@ type offer struct {
 	msg  Prepare
 }
 
-// offered takes a request for a secondary. What comes while this node is
-// still getting ready, or knows less of the record than the sender, waits. The
-// same request (session and sender) comes again over a fresh connection.
-func (m *Machine) offered(from string, p Prepare) {
+// receiveOffer handles a request for a secondary. The request waits while this node gets ready, or
+// knows an older record than the sender. The sender repeats it on each new connection.
+func (st *standbyState) receiveOffer(from string, p Prepare) {
+	m := st.m
 	switch {
 	case m.state == Idle || m.state == Standby:
-		if m.offer.from != "" && (m.offer.from != from || m.offer.msg.Session != p.Session) {
-			m.refuse(m.offer.from, m.offer.msg.Session, "another request for a secondary came")
+		if st.offer.from != "" && (st.offer.from != from || st.offer.msg.Session != p.Session) {
+			m.peers.refuse(st.offer.from, st.offer.msg.Session, "another request for a secondary came")
 		}
-		m.offer = offer{from, p}
-		m.prepare()
+		st.offer = offer{from, p}
+		st.answerOffer()
 	case m.session == p.Session && from == m.with:
-		if m.state == Syncing && m.sync.step == syncWaiting {
-			m.send(from, Prepared{Session: m.session})
+		if m.state == Syncing && m.syncing.step == syncWaiting {
+			m.peers.send(from, Prepared{Session: m.session})
 		}
 	case m.role == Secondary && from == m.with && m.state == Syncing:
-		m.refuse(from, p.Session, "an earlier secondary is being ended; try again")
-		m.secondaryAlone(m.with + " starts again")
+		m.peers.refuse(from, p.Session, "an earlier secondary is being ended; try again")
+		m.syncing.handlePrimaryLoss(m.with + " starts again")
 	case m.role == Secondary && from == m.with && (m.state == Protected || m.state == Checkpointing):
-		m.refuse(from, p.Session, "an earlier secondary is being ended; try again")
+		m.peers.refuse(from, p.Session, "an earlier secondary is being ended; try again")
 		m.toFenced(m.with + " starts again")
 	default:
-		m.refuse(from, p.Session, m.cfg.Self+" is "+m.state.Word()+": "+m.reason)
+		m.peers.refuse(from, p.Session, m.cfg.Self+" is "+m.state.Word()+": "+m.reason)
 	}
 }
 
-// dropWithdrawnOffer forgets the request that waits, if ev shows that its sender has given the session up
-// or is lost. A sender that still wants a secondary asks again.
-func (m *Machine) dropWithdrawnOffer(ev Event) {
+// dropWithdrawnOffer forgets the waiting request if ev shows that its sender gave the session up or
+// is lost. A sender that still wants a secondary asks again.
+func (st *standbyState) dropWithdrawnOffer(ev Event) {
 	withdrawn := false
 	switch ev := ev.(type) {
 	case PeerDown:
-		withdrawn = ev.Peer == m.offer.from
+		withdrawn = ev.Peer == st.offer.from
 	case Received:
 		switch msg := ev.Msg.(type) {
 		case Abort:
-			withdrawn = ev.From == m.offer.from && msg.Session == m.offer.msg.Session
+			withdrawn = ev.From == st.offer.from && msg.Session == st.offer.msg.Session
 		case Status:
-			withdrawn = ev.From == m.offer.from && msg.Session != m.offer.msg.Session
+			withdrawn = ev.From == st.offer.from && msg.Session != st.offer.msg.Session
 		}
 	}
 	if withdrawn {
-		m.offer = offer{}
+		st.offer = offer{}
 	}
 }
 
-func (m *Machine) refuse(to, session, why string) {
-	m.send(to, Refused{Session: session, Reason: clip(why)})
-}
-
-// prepare answers the request that waits, if that can be done now.
-func (m *Machine) prepare() {
-	from, p := m.offer.from, m.offer.msg
+// answerOffer accepts or refuses the waiting request, if that can be decided now.
+func (st *standbyState) answerOffer() {
+	m := st.m
+	from, p := st.offer.from, st.offer.msg
 	if from == "" {
 		return
 	}
 	refuse := func(why string) {
-		m.offer = offer{}
-		m.refuse(from, p.Session, why)
+		st.offer = offer{}
+		m.peers.refuse(from, p.Session, why)
 	}
 	switch {
 	case m.quit:
@@ -132,25 +141,52 @@ func (m *Machine) prepare() {
 		refuse("the host of " + m.cfg.Self + " is being shut down")
 	case m.state != Idle && m.state != Standby:
 		refuse(m.cfg.Self + " is " + m.state.Word() + ": " + m.reason)
-	case m.usesOther(from):
-		refuse(m.strange(from))
+	case m.peers.isStranger(from):
+		refuse(m.peers.explainStranger(from))
 	case p.Guest != m.cfg.Guest:
 		refuse("the guest is configured differently on " + m.cfg.Self + ": compare vm, disks, cdroms, and mac, mtu and pci of each network card in both nodes' files")
-	case m.state == Idle || !m.muted:
+	case m.state == Idle || !m.path.muted:
 		// Wait: for the record, a VM to be ended, or the devices to be muted.
-	case p.Generation > m.rec.Generation:
-		m.read()
-	case p.Generation < m.rec.Generation:
+	case p.Generation > m.owner.Record.Generation:
+		m.readRecord()
+	case p.Generation < m.owner.Record.Generation:
 		refuse("the request is older than the ownership record")
-	case from != m.rec.Speaker:
-		refuse("the ownership record does not name " + from + " as the primary: " + m.rec.String())
-		m.readAnew()
+	case from != m.owner.Record.Speaker:
+		refuse("the ownership record does not name " + from + " as the primary: " + m.owner.Record.String())
+		m.rereadRecord()
 	default:
-		m.offer = offer{}
+		st.offer = offer{}
 		m.session, m.with = p.Session, from
-		m.sync = syncStage{step: syncLaunching}
+		m.syncing.syncStage = syncStage{step: syncLaunching}
 		m.become(Syncing, Secondary, from+" asks for a secondary")
 		m.launch(true)
-		m.awaitCopy()
+		m.syncing.extendDeadline()
+	}
+}
+
+// watchPrimary starts the guest here if the primary will not, and the local disks allow it.
+func (st *standbyState) watchPrimary() {
+	m := st.m
+	if m.quit || !m.owner.Record.Exists() || m.vm.id != 0 || m.startHeld() != "" && m.disks.Images.Lost == "" {
+		return
+	}
+	speaker, s := m.owner.Record.Speaker, m.peers.lastStatus(m.owner.Record.Speaker)
+	diskless := s != nil && s.Images != "" && !s.HasVM
+	switch m.disks.WatchPrimary(m.clock.now, m.peers.isUp(speaker), diskless) {
+	case coldstart.PrimaryReturned:
+		m.setReason("the guest runs on " + speaker)
+	case coldstart.StartScheduled:
+		m.setReason(speaker + " ran the guest last and does not answer; the disks here are as new, and the guest is started here in " +
+			m.cfg.TakeoverWait.String() + ", or at once with colod start " + m.cfg.Pair)
+	case coldstart.StartNow:
+		m.toClaiming(claim{how: Alone}, speaker+" no longer has the guest's disks, so the guest is started from those of "+m.cfg.Self)
+	case coldstart.StartOverdue:
+		m.toClaiming(claim{how: Alone, missing: true}, speaker+" did not come back in "+m.cfg.TakeoverWait.String()+": the guest is started here")
+	case coldstart.NeedsOperator:
+		if diskless {
+			m.setReason(speaker + " ran the guest last and no longer has its disks. " + m.forceStartHint())
+		} else {
+			m.setReason(speaker + " ran the guest last and does not answer. " + m.forceStartHint())
+		}
 	}
 }

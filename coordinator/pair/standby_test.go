@@ -22,12 +22,12 @@ func TestWithdrawnRequestLaunchesNothing(t *testing.T) {
 		{"another node is lost", PeerDown{Peer: "c"}, Syncing},
 	} {
 		m := New(Config{Pair: "g", Self: "a", Peers: []string{"b", "c"}})
-		m.learn(arbiter.Record{Pair: "g", Generation: 3, Speaker: "b"})
+		m.owner.Learn(arbiter.Record{Pair: "g", Generation: 3, Speaker: "b"})
 		m.toStandby("the guest runs on b")
 		m.Step(PeerUp{Peer: "b"})
 		m.Step(Received{From: "b", Msg: Prepare{Session: "s-1", Generation: 3}})
 		m.Step(c.meanwhile)
-		if m.Step(Muted{Op: m.muting}); m.state != c.want {
+		if m.Step(Muted{Op: m.path.muting}); m.state != c.want {
 			t.Errorf("%s: the state is %v, want %v", c.name, m.state, c.want)
 		}
 	}

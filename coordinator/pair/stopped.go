@@ -1,9 +1,8 @@
 package pair
 
 import (
-	"strings"
-
 	"colod/coordinator/arbiter"
+	"colod/coordinator/pair/internal/ownership"
 )
 
 // stopMode is what has to be done on the way to Stopped.
@@ -15,7 +14,16 @@ const (
 	stopRecord                 // the VM here is ended and the record says that the guest is
 )
 
-// stopping belongs to Stopped.
+// stoppedState handles Stopped.
+type stoppedState struct {
+	m *Machine
+	stopping
+
+	deleting bool // the end that is under way is a deletion
+	forgot   bool // Forget was emitted for it
+}
+
+// stopping is the progress of one stay in Stopped.
 type stopping struct {
 	record   bool   // the record has still to be written
 	await    bool   // the other node is to write into the record that the guest was ended
@@ -26,233 +34,238 @@ type stopping struct {
 	gen      uint64 // of the record when the guest was ended, or that said so last
 }
 
-// lettingGo reports whether the VM here is to run on without colod.
-func (m *Machine) lettingGo() bool { return m.state == Stopped && m.stop.letGo && m.vm != 0 }
+// isReleasingVM reports whether the local VM is to keep running without colod.
+func (st *stoppedState) isReleasingVM() bool {
+	return st.m.state == Stopped && st.letGo && st.m.vm.id != 0
+}
 
 // toStopped: the guest is not to run here, or not by colod.
 func (m *Machine) toStopped(reason string, mode stopMode) {
-	m.clear(timerGrace)
+	m.clock.clear(timerGrace)
 	m.cut()
-	if m.deleting {
-		reason, mode = deleted+" by an operator: "+reason, stopRecord
+	if m.stopped.deleting {
+		reason, mode = ownership.FormatDeleted(reason), stopRecord
 	}
-	m.stop = stopping{record: mode == stopRecord, await: mode == stopEnd && !m.rec.Ended, letGo: mode != stopRecord && m.releasedHere(), gen: m.rec.Generation}
+	m.stopped.stopping = stopping{record: mode == stopRecord, await: mode == stopEnd && !m.owner.Record.Ended, letGo: mode != stopRecord && m.owner.IsReleasedHere(), gen: m.owner.Record.Generation}
 	m.become(Stopped, NoRole, reason)
-	if !m.muted || m.lettingGo() {
+	if !m.path.muted || m.stopped.isReleasingVM() {
 		m.mute()
 	}
-	if (m.vm != 0 || m.launching != 0) && m.ending == 0 && !m.lettingGo() {
+	if (m.vm.id != 0 || m.vm.launching != 0) && m.vm.ending == 0 && !m.stopped.isReleasingVM() {
 		m.endVM() // one that is being launched too: this comes after it
 	}
-	m.recordEnd()
-	m.set(timerPoll, m.cfg.RecordPoll)
-	m.stopSettle()
+	m.stopped.recordEnd()
+	m.clock.set(timerPoll, m.cfg.RecordPoll)
+	m.stopped.answerIfSettled()
 }
 
-// recordEnd writes that the guest was ended, once it cannot be heard here
-// any more: from then on the guest may be started on the other node. A VM that
-// is just being adopted has its network without colod until it is ended.
-func (m *Machine) recordEnd() {
-	if r := m.rec; r.Exists() && !r.Ended && r.Speaker != m.cfg.Self && r.Standby != m.cfg.Self {
-		return // the guest went to another node meanwhile, and is not ended there: stopLook
+// recordEnd writes the guest's end into the record, which allows the other node to start it. It
+// waits until no output can leave this node. A VM that is being adopted has its own network until
+// it is ended.
+func (st *stoppedState) recordEnd() {
+	m := st.m
+	if r := m.owner.Record; r.Exists() && !r.Ended && r.Speaker != m.cfg.Self && r.Standby != m.cfg.Self {
+		return // the guest went to another node meanwhile, and is not ended there: see reconcileRecord
 	}
-	gone := m.vm == 0 && m.ending == 0 && m.launching == 0
-	if m.stop.record && m.swapping == 0 && !m.stale && (m.muted && m.launching == 0 || gone) {
-		m.swap(arbiter.Record{Speaker: m.cfg.Self, Ended: true}, m.reason)
+	if st.record && m.owner.SwapOp == 0 && !m.owner.MustReread && (m.path.muted && m.vm.launching == 0 || m.vm.isGone()) {
+		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self, Ended: true}, m.reason)
 	}
 }
 
-func (m *Machine) stepStopped(ev Event) {
+// handleEvent completes the guest's end, and polls the record.
+func (st *stoppedState) handleEvent(ev Event) {
+	m := st.m
 	switch ev := ev.(type) {
 	case VMGone:
-		if ev.Err != "" && m.lettingGo() {
-			m.warn("the VM here cannot be released: " + ev.Err)
-			m.set(timerRetry, m.cfg.RetryMin)
+		if ev.Err != "" && st.isReleasingVM() {
+			m.out.warn("the VM here cannot be released: " + ev.Err)
+			m.clock.set(timerRetry, m.cfg.RetryMin)
 			return
 		}
 		if ev.Err != "" {
-			m.warn("the VM here does not end: " + ev.Err)
+			m.out.warn("the VM here does not end: " + ev.Err)
 			m.endVM()
 			return
 		}
 		m.sendStatus()
-		m.recordEnd()
-		if m.stop.await {
-			m.readAnew()
+		st.recordEnd()
+		if st.await {
+			m.rereadRecord()
 		}
 	case Muted:
 		if ev.Err != "" {
 			what := "the guest's output cannot be blocked: "
-			if m.lettingGo() {
+			if st.isReleasingVM() {
 				what = "the guest's network cannot be given back to it: "
 			}
-			m.warn(what + ev.Err)
-			m.set(timerRetry, m.cfg.RetryMin)
+			m.out.warn(what + ev.Err)
+			m.clock.set(timerRetry, m.cfg.RetryMin)
 			return
 		}
-		if m.lettingGo() && m.ending == 0 { // only now: the next colod finds the VM, and with it the network that it may have to give away
+		if st.isReleasingVM() && m.vm.ending == 0 { // only now: the next colod finds the VM, and with it the network that it may have to give away
 			m.endVM()
 		}
-		m.recordEnd()
+		st.recordEnd()
 	case Swapped:
-		m.stopSwapped(ev)
+		st.handleSwap(ev)
 	case RecordRead:
-		m.stopRead(ev)
-		if a := m.stop.asked; a != nil && m.state == Stopped {
-			m.stop.asked = nil
-			m.stopSettle()
-			m.startStopped(*a)
+		st.handleRead(ev)
+		if a := st.asked; a != nil && m.state == Stopped {
+			st.asked = nil
+			st.answerIfSettled()
+			st.startOrRefuse(*a)
 		}
 	case expired:
 		switch ev.t {
 		case timerPoll:
-			m.read()
-			m.set(timerPoll, m.cfg.RecordPoll)
+			m.readRecord()
+			m.clock.set(timerPoll, m.cfg.RecordPoll)
 		case timerRetry:
 			m.mute()
 		}
 	}
 	if m.state == Stopped {
-		m.stopSettle()
+		st.answerIfSettled()
 	}
 }
 
-// stopSwapped looks at the record after a swap: the end's, a start's, or one
-// that was under way when the guest was ended.
-func (m *Machine) stopSwapped(ev Swapped) {
+// handleSwap handles the outcome of a swap: for the end, for a start, or one that was in flight
+// when the guest was ended.
+func (st *stoppedState) handleSwap(ev Swapped) {
+	m := st.m
 	switch {
 	case ev.Outcome != SwapWon && ev.Outcome != SwapLost:
 		// The next poll reads the record.
-	case !m.stop.starting:
-		m.stopLook()
-	case m.rec.Ended:
+	case !st.starting:
+		st.reconcileRecord()
+	case m.owner.Record.Ended:
 		// The end was recorded meanwhile, by the other node: it is what is to be undone.
-		m.swap(arbiter.Record{Speaker: m.cfg.Self}, "started by an operator")
-	case m.rec.Speaker == m.cfg.Self:
-		m.stop.starting = false
+		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, "started by an operator")
+	case m.owner.Record.Speaker == m.cfg.Self:
+		st.starting = false
 		m.toPromoting(promoteLaunch, Alone, "started by an operator")
 	default:
-		m.stop.starting = false
-		m.answerStart("the other node has changed the ownership record: " + m.rec.String())
-		m.stopLook()
+		st.starting = false
+		m.requests.answerStart("the other node has changed the ownership record: " + m.owner.Record.String())
+		st.reconcileRecord()
 	}
 }
 
-// stopRead looks at the record after a poll.
-func (m *Machine) stopRead(ev RecordRead) {
-	if ev.Err != "" || m.swapping != 0 {
+// handleRead handles the result of a poll.
+func (st *stoppedState) handleRead(ev RecordRead) {
+	m := st.m
+	if ev.Err != "" || m.owner.SwapOp != 0 {
 		return
 	}
-	if m.stop.starting {
-		m.stop.starting = false
-		if m.rec.Speaker == m.cfg.Self && !m.rec.Ended {
+	if st.starting {
+		st.starting = false
+		if m.owner.Record.Speaker == m.cfg.Self && !m.owner.Record.Ended {
 			m.toPromoting(promoteLaunch, Alone, "started by an operator")
 			return
 		}
-		m.answerStart("the ownership record could not be written")
+		m.requests.answerStart("the ownership record could not be written")
 	}
-	m.stopLook()
+	st.reconcileRecord()
 }
 
-// stopLook compares the record with what Stopped wants of it.
-func (m *Machine) stopLook() {
+// reconcileRecord records the end if that is still to do, or leaves Stopped if the guest has run on
+// another node.
+func (st *stoppedState) reconcileRecord() {
+	m := st.m
 	switch {
-	case m.rec.Ended && m.deleting && !m.deleted():
-		m.recordEnd()
-	case m.rec.Ended && m.rec.Generation > m.stop.gen+1 && m.rec.Speaker != m.cfg.Self && m.vm == 0 && m.ending == 0:
-		m.toStandby("the guest ran on " + m.rec.Speaker + " since it was ended here") // the disks here are older: a move has that noted
-	case m.rec.Ended:
-		m.stop.record, m.deleting, m.stop.gen = false, false, m.rec.Generation
-	case m.rec.Speaker != m.cfg.Self && m.rec.Exists():
-		m.stop.record = false
-		if m.vm == 0 && m.ending == 0 {
-			m.toStandby("the guest runs on " + m.rec.Speaker)
+	case m.owner.Record.Ended && st.deleting && !m.owner.IsDeleted():
+		st.recordEnd()
+	case m.owner.Record.Ended && m.owner.Record.Generation > st.gen+1 && m.owner.Record.Speaker != m.cfg.Self && m.vm.id == 0 && m.vm.ending == 0:
+		m.toStandby("the guest ran on " + m.owner.Record.Speaker + " since it was ended here") // the disks here are older: a move has that noted
+	case m.owner.Record.Ended:
+		st.record, st.deleting, st.gen = false, false, m.owner.Record.Generation
+	case m.owner.Record.Speaker != m.cfg.Self && m.owner.Record.Exists():
+		st.record = false
+		if m.vm.id == 0 && m.vm.ending == 0 {
+			m.toStandby("the guest runs on " + m.owner.Record.Speaker)
 		}
 	default:
-		if m.stop.await && m.rec.Speaker == m.cfg.Self {
-			m.stop.await, m.stop.record = false, true // the other node cannot: it is for us
+		if st.await && m.owner.Record.Speaker == m.cfg.Self {
+			st.await, st.record = false, true // the other node cannot: it is for us
 		}
-		m.recordEnd()
+		st.recordEnd()
 	}
 }
 
-func (m *Machine) stopSettle() {
-	if m.rec.Ended {
-		m.stop.await = false
+// answerIfSettled answers the requests to end the guest once nothing is in flight.
+func (st *stoppedState) answerIfSettled() {
+	m := st.m
+	if m.owner.Record.Ended {
+		st.await = false
 	}
-	m.stop.settled = !m.stop.await && m.ending == 0 && m.launching == 0 && m.swapping == 0 && !m.stop.record && !m.stop.starting && m.vm == 0
-	if !m.stop.settled {
+	st.settled = !st.await && m.vm.ending == 0 && m.vm.launching == 0 && m.owner.SwapOp == 0 && !st.record && !st.starting && m.vm.id == 0
+	if !st.settled {
 		return
 	}
-	m.answer(OpStop, "")
-	m.answer(OpRelease, "")
-	if m.deleted() {
-		if !m.forgot {
-			m.forgot = true
-			m.emit(Forget{})
+	m.requests.answer(OpStop, "")
+	m.requests.answer(OpRelease, "")
+	if m.owner.IsDeleted() {
+		if !st.forgot {
+			st.forgot = true
+			m.out.emit(Forget{})
 		}
-		m.answer(OpDelete, "")
+		m.requests.answer(OpDelete, "")
 	}
 }
 
-// startStopped carries out an operator's start, or answers why not.
-func (m *Machine) startStopped(a Ask) {
-	if why := m.start(a); why != "" {
-		m.answerStart(why)
+// startOrRefuse carries out an operator's start, or answers why it cannot.
+func (st *stoppedState) startOrRefuse(a Ask) {
+	if why := st.startGuest(a); why != "" {
+		st.m.requests.answerStart(why)
 	}
 }
 
-// start carries out an operator's start.
-func (m *Machine) start(a Ask) string {
+// startGuest carries out an operator's start. It returns why it cannot, or "".
+func (st *stoppedState) startGuest(a Ask) string {
+	m := st.m
 	switch {
-	case m.deleted() && !a.On:
+	case m.owner.IsDeleted() && !a.On:
 		return "the guest was deleted; start it with --create to make it again"
-	case m.releasedBy() != "" && !m.releasedHere() && !a.Force:
-		return m.rec.Speaker + " has released the guest, whose VM may run there without colod: a start here would make a second one; " +
+	case m.owner.ReleasedBy() != "" && !m.owner.IsReleasedHere() && !a.Force:
+		return m.owner.Record.Speaker + " has released the guest, whose VM may run there without colod: a start here would make a second one; " +
 			"take it back there (colod adopt), or, if that VM has ended, start the guest there, or here with --force"
-	case !m.stop.settled:
+	case !st.settled:
 		return "the guest is still being ended; try again"
-	case m.mayUse(a) != "":
-		return m.mayUse(a)
-	case m.rec.Speaker == m.cfg.Self && !m.rec.Ended:
+	case m.checkLocalImages(a) != "":
+		return m.checkLocalImages(a)
+	case m.owner.Record.Speaker == m.cfg.Self && !m.owner.Record.Ended:
 		m.restarts = 0
 		m.toPromoting(promoteLaunch, Alone, "started by an operator")
-	case !m.rec.Ended:
-		return "the ownership record does not say that the guest was shut down: " + m.rec.String()
+	case !m.owner.Record.Ended:
+		return "the ownership record does not say that the guest was shut down: " + m.owner.Record.String()
 	default:
 		m.restarts = 0
-		m.stop.starting, m.stop.settled = true, false
-		m.forgot, m.deleting = false, false
-		m.swap(arbiter.Record{Speaker: m.cfg.Self}, "started by an operator")
+		st.starting, st.settled = true, false
+		st.forgot, st.deleting = false, false
+		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, "started by an operator")
 	}
 	return ""
 }
 
-// deleted is how the record's reason begins when the guest was deleted.
-const deleted = "deleted"
-
-// deleted reports whether the record says that the guest was ended for good.
-func (m *Machine) deleted() bool { return m.rec.Ended && strings.HasPrefix(m.rec.Reason, deleted) }
-
 // Deleted reports whether the record says that the guest was ended for good.
-func (m *Machine) Deleted() bool { return m.deleted() }
+func (m *Machine) Deleted() bool { return m.owner.IsDeleted() }
 
 // askDelete ends the guest for good.
 func (m *Machine) askDelete(a Ask) string {
 	if m.state != Stopped {
 		return m.askStop(a)
 	}
-	if by := m.releasedBy(); by != "" && by != m.cfg.Self {
+	if by := m.owner.ReleasedBy(); by != "" && by != m.cfg.Self {
 		return by + " has released the guest, whose VM may run there without colod; delete the guest there"
 	}
-	m.await(a)
-	if !m.deleted() {
-		m.deleting = true
-		m.reason = deleted + " by an operator: " + m.reason
-		m.stop.record, m.stop.await = true, false
-		m.recordEnd()
+	m.requests.add(a)
+	if !m.owner.IsDeleted() {
+		m.stopped.deleting = true
+		m.reason = ownership.FormatDeleted(m.reason)
+		m.stopped.record, m.stopped.await = true, false
+		m.stopped.recordEnd()
 	}
-	m.stopSettle()
+	m.stopped.answerIfSettled()
 	return ""
 }
 
@@ -264,9 +277,9 @@ func (m *Machine) graceOver() {
 // endGuest ends the guest on both nodes on purpose.
 func (m *Machine) endGuest(reason string) {
 	if m.handover.down {
-		m.wentDown()
+		m.handover.finishShutdown()
 		return
 	}
-	m.send(m.partner(), PeerEnded{Generation: m.rec.Generation, Reason: clip(reason)})
+	m.peers.send(m.Partner(), PeerEnded{Generation: m.owner.Record.Generation, Reason: clip(reason)})
 	m.toStopped(reason, stopRecord)
 }

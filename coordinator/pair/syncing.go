@@ -22,7 +22,13 @@ const (
 	syncWaiting   // for the state, and for the record
 )
 
-// syncStage belongs to Syncing.
+// syncingState handles Syncing.
+type syncingState struct {
+	m *Machine
+	syncStage
+}
+
+// syncStage is the progress of one synchronisation.
 type syncStage struct {
 	step   syncStep
 	why    string // (speaker) why this node was chosen
@@ -34,129 +40,134 @@ type syncStage struct {
 func (m *Machine) toSyncing(node, reason string) {
 	m.sessions++
 	m.session, m.with = fmt.Sprintf("%x-%d", m.boot, m.sessions), node
-	m.sync = syncStage{step: syncPreparing}
-	m.ckpt, m.pending = checkpoint{}, reasons{}
+	m.syncing.syncStage = syncStage{step: syncPreparing}
+	m.ckpt.reset()
 	m.become(Syncing, Speaker, reason)
-	m.askToPrepare()
-	m.set(timerPhase, m.cfg.StepTimeout)
+	m.syncing.requestSecondary()
+	m.clock.set(timerPhase, m.cfg.StepTimeout)
 }
 
-// askToPrepare asks the other node for a secondary, or again over a fresh connection: the request or its answer may have
-// been lost with the last one.
-func (m *Machine) askToPrepare() {
-	m.send(m.with, Prepare{Session: m.session, Generation: m.rec.Generation, Guest: m.cfg.Guest})
+// requestSecondary asks the other node for a secondary. It is repeated on a new connection, because
+// the request or its answer may have been lost.
+func (st *syncingState) requestSecondary() {
+	m := st.m
+	m.peers.send(m.with, Prepare{Session: m.session, Generation: m.owner.Record.Generation, Guest: m.cfg.Guest})
 }
 
-func (m *Machine) syncNext(s syncStep, limit time.Duration) {
-	m.sync.step = s
-	m.set(timerPhase, limit)
+// advance moves to the next step, which must be done within limit.
+func (st *syncingState) advance(s syncStep, limit time.Duration) {
+	st.step = s
+	st.m.clock.set(timerPhase, limit)
 }
 
-// refusal is why the other node runs no secondary. One of an earlier release does not know that the guest has several network
-// cards: to it, the guest is merely another one.
-func (m *Machine) refusal(r Refused) string {
-	if s := m.says(m.with); m.cfg.Cards > 1 && s != nil && !s.ManyCards {
+// explainRefusal returns why the other node runs no secondary. An earlier release does not know of
+// several network cards, and only reports a different guest.
+func (st *syncingState) explainRefusal(r Refused) string {
+	m := st.m
+	if s := m.peers.lastStatus(m.with); m.cfg.Cards > 1 && s != nil && !s.ManyCards {
 		return fmt.Sprintf("its colod protects guests with one network card, and this guest has %d: install the colod of %s there", m.cfg.Cards, m.cfg.Self)
 	}
 	return r.Reason
 }
 
-func (m *Machine) stepSyncingSpeaker(ev Event) {
+// handleAsPrimary drives the synchronisation on the primary.
+func (st *syncingState) handleAsPrimary(ev Event) {
+	m := st.m
 	switch ev := ev.(type) {
 	case Received:
 		switch msg := ev.Msg.(type) {
 		case Prepared:
-			if msg.Session == m.session && m.sync.step == syncPreparing {
-				m.linked = true
-				m.syncNext(syncLinking, m.cfg.StepTimeout)
-				m.emit(Link{Session: m.session})
+			if msg.Session == m.session && st.step == syncPreparing {
+				m.path.linked = true
+				st.advance(syncLinking, m.cfg.StepTimeout)
+				m.out.emit(Link{Session: m.session})
 			}
 		case Refused:
 			if msg.Session == m.session {
-				m.syncFailed(m.with + " refused to run a secondary: " + m.refusal(msg))
+				st.abort(m.with + " refused to run a secondary: " + st.explainRefusal(msg))
 			}
 		case PeerVMDied:
 			if msg.Session == m.session {
-				m.syncFailed("the VM on " + m.with + " ended: " + msg.Reason)
+				st.abort("the VM on " + m.with + " ended: " + msg.Reason)
 			}
 		case COLOBroken:
 			if msg.Session == m.session {
-				m.syncFailed(m.with + " no longer receives the guest's state: " + msg.Reason)
+				st.abort(m.with + " no longer receives the guest's state: " + msg.Reason)
 			}
 		}
 	case Linked:
-		if m.sync.step != syncLinking {
+		if st.step != syncLinking {
 			return
 		}
 		if ev.Err != "" {
-			m.syncFailed("the data paths cannot be connected: " + ev.Err)
+			st.abort("the data paths cannot be connected: " + ev.Err)
 			return
 		}
-		m.syncNext(syncCopying, m.cfg.SyncTimeout)
-		m.emit(Copy{Session: m.session})
+		st.advance(syncCopying, m.cfg.SyncTimeout)
+		m.out.emit(Copy{Session: m.session})
 	case CopyMoved:
-		if m.sync.step == syncCopying && ev.Session == m.session {
-			m.set(timerPhase, m.cfg.SyncTimeout)
-			m.send(m.with, m.status()) // it waits as long
+		if st.step == syncCopying && ev.Session == m.session {
+			m.clock.set(timerPhase, m.cfg.SyncTimeout)
+			m.peers.send(m.with, m.buildStatus()) // it waits as long
 		}
 	case Copied:
-		if m.sync.step != syncCopying {
+		if st.step != syncCopying {
 			return
 		}
 		if ev.Err != "" {
 			if ev.Permanent {
-				m.noAuto = ev.Err
+				m.choice.permanentErr = ev.Err
 			}
-			m.syncFailed("the guest cannot be copied: " + ev.Err)
+			st.abort("the guest cannot be copied: " + ev.Err)
 			return
 		}
-		m.sync.step = syncArming
-		m.clear(timerPhase)
-		m.beginArming(ev.Memory)
+		st.step = syncArming
+		m.clock.clear(timerPhase)
+		m.ckpt.beginArming(ev.Memory)
 	case Swapped:
-		m.recorded(ev)
+		st.handleSwap(ev)
 	case RecordRead:
-		m.recordReread(ev)
+		st.handleRead(ev)
 	case PeerUp:
-		if m.sync.step == syncPreparing {
-			m.askToPrepare()
+		if st.step == syncPreparing {
+			st.requestSecondary()
 		}
 	case PeerDown:
-		m.syncFailed(m.with + " is lost: " + ev.Reason)
+		st.abort(m.with + " is lost: " + ev.Reason)
 	case restarted:
-		m.syncFailed("colod on " + m.with + " was started again")
+		st.abort("colod on " + m.with + " was started again")
 	case LinkLost:
-		m.syncFailed("the link between the data paths is lost: " + ev.Reason)
+		st.abort("the link between the data paths is lost: " + ev.Reason)
 	case COLOExit:
-		if m.sync.step >= syncCopying {
-			m.syncFailed("QEMU ended COLO: " + ev.Reason)
+		if st.step >= syncCopying {
+			st.abort("QEMU ended COLO: " + ev.Reason)
 		}
 	case VMDied:
-		if m.sync.step == syncRecording {
+		if st.step == syncRecording {
 			// The record may name the standby already, which holds a copy.
 			m.handOver("the VM here died: "+ev.Reason, "its VM died: "+ev.Reason)
 			return
 		}
-		m.send(m.with, Abort{Session: m.session, Reason: clip("the guest's VM died: " + ev.Reason)})
+		m.peers.send(m.with, Abort{Session: m.session, Reason: clip("the guest's VM died: " + ev.Reason)})
 		m.cut()
 		m.guestLost(ev.Reason)
 	case VMShutdown:
 		m.speakerShutdown(ev)
 	case Quit:
-		m.syncFailed("colod is being stopped")
+		st.abort("colod is being stopped")
 	case Diverged:
-		m.pending.add(ev.Reason)
+		m.ckpt.pending.add(ev.Reason)
 	case expired:
 		switch {
-		case m.sync.step == syncRecording && ev.t == timerRetry:
-			m.read()
-		case m.sync.step == syncArming:
+		case st.step == syncRecording && ev.t == timerRetry:
+			m.readRecord()
+		case st.step == syncArming:
 			m.checkpointEvent(ev)
 		case ev.t == timerPhase:
-			m.syncFailed(fmt.Sprintf("no progress within the time allowed (%s)", m.sync.name()))
+			st.abort(fmt.Sprintf("no progress within the time allowed (%s)", st.name()))
 		}
 	default:
-		if m.sync.step == syncArming {
+		if st.step == syncArming {
 			m.checkpointEvent(ev)
 		} else {
 			m.trackPause(ev)
@@ -184,20 +195,22 @@ func (s syncStage) name() string {
 	return "synchronising"
 }
 
-// armed follows the arming checkpoint: from here on nothing is released
-// without the secondary's agreement, so the record may name it.
-func (m *Machine) armed() {
-	m.syncNext(syncRecording, m.cfg.StepTimeout)
+// recordSecondary writes the secondary into the record. That is safe after the first checkpoint,
+// because no output is released without the secondary's agreement from then on.
+func (st *syncingState) recordSecondary() {
+	m := st.m
+	st.advance(syncRecording, m.cfg.StepTimeout)
 	reason := "protected by " + m.with
-	if m.sync.why != "" {
-		reason += ": " + m.sync.why
+	if st.why != "" {
+		reason += ": " + st.why
 	}
-	m.swap(arbiter.Record{Speaker: m.cfg.Self, Standby: m.with}, reason)
+	m.swapRecord(arbiter.Record{Speaker: m.cfg.Self, Standby: m.with}, reason)
 }
 
-// recorded is the outcome of the swap that names the standby.
-func (m *Machine) recorded(ev Swapped) {
-	if m.sync.step != syncRecording {
+// handleSwap handles the outcome of recordSecondary.
+func (st *syncingState) handleSwap(ev Swapped) {
+	m := st.m
+	if st.step != syncRecording {
 		return
 	}
 	switch ev.Outcome {
@@ -206,48 +219,50 @@ func (m *Machine) recorded(ev Swapped) {
 	case SwapLost:
 		m.recordLost()
 	default:
-		m.sync.reread = true
-		m.set(timerRetry, m.cfg.RecordPoll)
+		st.reread = true
+		m.clock.set(timerRetry, m.cfg.RecordPoll)
 	}
 }
 
-// recordReread resolves a swap of unknown outcome.
-func (m *Machine) recordReread(ev RecordRead) {
+// handleRead resolves a swap with an unknown outcome.
+func (st *syncingState) handleRead(ev RecordRead) {
+	m := st.m
 	switch {
-	case m.rec.Speaker != m.cfg.Self || m.rec.Ended:
+	case m.owner.Record.Speaker != m.cfg.Self || m.owner.Record.Ended:
 		m.recordLost()
-	case m.sync.step != syncRecording || !m.sync.reread:
+	case st.step != syncRecording || !st.reread:
 	case ev.Err != "":
-		m.set(timerRetry, m.cfg.RecordPoll)
-	case m.rec == m.next:
+		m.clock.set(timerRetry, m.cfg.RecordPoll)
+	case m.owner.Record == m.owner.Proposed:
 		m.toProtectedSpeaker()
 	default:
-		m.sync.reread = false
-		m.armed()
+		st.reread = false
+		st.recordSecondary()
 	}
 }
 
 // recordLost: somebody else changed the record under a speaker.
 func (m *Machine) recordLost() {
-	if m.rec.Ended {
-		m.toStopped(m.rec.Reason, stopEnd)
+	if m.owner.Record.Ended {
+		m.toStopped(m.owner.Record.Reason, stopEnd)
 		return
 	}
-	if m.rec.Speaker == m.cfg.Self {
+	if m.owner.Record.Speaker == m.cfg.Self {
 		// Our own former colod: take the record as it is now.
-		m.toClaiming(claim{how: Released}, "the ownership record was changed: "+m.rec.String())
+		m.toClaiming(claim{how: Released}, "the ownership record was changed: "+m.owner.Record.String())
 		return
 	}
-	m.toFenced("another node is the primary: " + m.rec.String())
+	m.toFenced("another node is the primary: " + m.owner.Record.String())
 }
 
-// syncFailed gives a synchronisation up; the guest goes on alone.
-func (m *Machine) syncFailed(reason string) {
-	m.failures++
+// abort gives the synchronisation up. The guest continues unprotected.
+func (st *syncingState) abort(reason string) {
+	m := st.m
+	m.choice.failures++
 	m.choice.none = true
-	m.triedLast(m.with)
-	m.send(m.with, Abort{Session: m.session, Reason: clip(reason)})
-	step := m.sync.step
+	m.choice.demote(m.with)
+	m.peers.send(m.with, Abort{Session: m.session, Reason: clip(reason)})
+	step := st.step
 	switch {
 	case step == syncRecording:
 		// The record may name the standby already: only the record can tell.
@@ -261,33 +276,35 @@ func (m *Machine) syncFailed(reason string) {
 	}
 }
 
-func (m *Machine) stepSyncingSecondary(ev Event) {
+// handleAsSecondary follows the synchronisation on the secondary.
+func (st *syncingState) handleAsSecondary(ev Event) {
+	m := st.m
 	switch ev := ev.(type) {
 	case VMLaunched:
 		if ev.Err != "" {
-			m.send(m.with, Refused{Session: m.session, Reason: clip(ev.Err)})
+			m.peers.send(m.with, Refused{Session: m.session, Reason: clip(ev.Err)})
 			m.toStandby("the secondary could not be launched: " + ev.Err)
 			return
 		}
-		m.sync.step = syncWaiting
-		m.send(m.with, Prepared{Session: m.session})
+		st.step = syncWaiting
+		m.peers.send(m.with, Prepared{Session: m.session})
 		m.sendStatus()
 	case Linked:
 		if ev.Err != "" {
-			m.warn("the data paths cannot be connected: " + ev.Err)
+			m.out.warn("the data paths cannot be connected: " + ev.Err)
 			return
 		}
-		m.linked = true
+		m.path.linked = true
 	case VMStopped:
-		m.emit(SecondaryStopped{At: ev.At})
+		m.out.emit(SecondaryStopped{At: ev.At})
 	case VMResumed:
-		m.emit(SecondaryResumed{At: ev.At})
-		m.notCrashed(m.crashToldBy(m.with))
+		m.out.emit(SecondaryResumed{At: ev.At})
+		m.notCrashed(m.peers.reportedCrash(m.with))
 	case Received:
 		switch msg := ev.Msg.(type) {
 		case Armed:
 			if msg.Session == m.session && msg.Record.Pair == m.cfg.Pair && msg.Record.Standby == m.cfg.Self {
-				m.learn(msg.Record)
+				m.owner.Learn(msg.Record)
 				m.toProtectedSecondary()
 			}
 		case Abort:
@@ -296,69 +313,76 @@ func (m *Machine) stepSyncingSecondary(ev Event) {
 			}
 		case PeerVMDied:
 			if msg.Session == m.session {
-				m.secondaryAlone(m.with + ": " + msg.Reason)
+				st.handlePrimaryLoss(m.with + ": " + msg.Reason)
 			}
 		case PeerEnded:
 			m.toStopped("ended on "+m.with+": "+msg.Reason, stopEnd)
 		case Status:
-			if ev.From == m.with && msg.Session == m.session && msg.State == Syncing && m.timers[timerPhase] != 0 {
-				m.awaitCopy()
+			if ev.From == m.with && msg.Session == m.session && msg.State == Syncing && m.clock.isSet(timerPhase) {
+				st.extendDeadline()
 			}
 		}
 	case RecordRead:
-		if m.sync.armed && ev.Err != "" {
-			m.set(timerRetry, m.cfg.RecordPoll)
+		if st.armed && ev.Err != "" {
+			m.clock.set(timerRetry, m.cfg.RecordPoll)
 			return
 		}
-		if m.sync.armed {
-			m.secondaryRecord()
+		if st.armed {
+			st.takeOverOrEnd()
 		}
 	case PeerDown:
-		m.secondaryAlone(m.with + " is lost: " + ev.Reason)
+		st.handlePrimaryLoss(m.with + " is lost: " + ev.Reason)
 	case restarted:
-		m.secondaryAlone("colod on " + m.with + " was started again")
+		st.handlePrimaryLoss("colod on " + m.with + " was started again")
 	case VMDied:
-		m.send(m.with, PeerVMDied{Session: m.session, Generation: m.rec.Generation, Reason: clip(ev.Reason)})
+		m.peers.send(m.with, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(ev.Reason)})
 		m.toStandby("the VM here died: " + ev.Reason)
 	case VMShutdown:
-		m.warn("the secondary's guest shut down: " + ev.Reason)
+		m.out.warn("the secondary's guest shut down: " + ev.Reason)
 	case Quit:
-		m.send(m.with, PeerVMDied{Session: m.session, Generation: m.rec.Generation, Reason: "colod is being stopped"})
+		m.peers.send(m.with, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: "colod is being stopped"})
 		m.toFenced("colod is being stopped")
 	case expired:
 		switch ev.t {
 		case timerPhase:
-			m.secondaryAlone("no protection within the time allowed")
+			st.handlePrimaryLoss("no protection within the time allowed")
 		case timerRetry:
-			m.read()
+			m.readRecord()
 		}
 	}
 }
 
-// awaitCopy allows the secondary some more time than the speaker has, which ends a copy that comes no further.
-func (m *Machine) awaitCopy() { m.set(timerPhase, m.cfg.SyncTimeout+2*m.cfg.StepTimeout) }
+// extendDeadline gives the secondary more time than the primary has, so that the primary is the one
+// that ends a stalled copy.
+func (st *syncingState) extendDeadline() {
+	m := st.m
+	m.clock.set(timerPhase, m.cfg.SyncTimeout+2*m.cfg.StepTimeout)
+}
 
-// secondaryAlone: the session has no speaker any more. Only the record can
-// tell whether this VM already counts.
-func (m *Machine) secondaryAlone(reason string) {
+// handlePrimaryLoss reads the record, because only the record can tell whether this VM may already
+// take over.
+func (st *syncingState) handlePrimaryLoss(reason string) {
+	m := st.m
 	m.reason = reason
-	if m.sync.step == syncLaunching {
+	if st.step == syncLaunching {
 		m.toFenced(reason)
 		return
 	}
-	m.sync.armed = true
-	m.readAnew()
+	st.armed = true
+	m.rereadRecord()
 }
 
-func (m *Machine) secondaryRecord() {
+// takeOverOrEnd takes over if the record names this node as secondary, and ends the VM otherwise.
+func (st *syncingState) takeOverOrEnd() {
+	m := st.m
 	switch {
-	case m.rec.Ended:
-		m.toStopped(m.rec.Reason, stopEnd)
-	case m.rec.Exists() && m.rec.Standby == m.cfg.Self:
+	case m.owner.Record.Ended:
+		m.toStopped(m.owner.Record.Reason, stopEnd)
+	case m.owner.Record.Exists() && m.owner.Record.Standby == m.cfg.Self:
 		if m.maint.on {
 			reason := m.reason
 			m.toProtectedSecondary()
-			m.takeOver(claim{how: TakeOver}, reason)
+			m.secondary.takeOver(claim{how: TakeOver}, reason)
 			return
 		}
 		m.toClaiming(claim{how: TakeOver}, m.reason)

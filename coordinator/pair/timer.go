@@ -1,6 +1,9 @@
 package pair
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // timer names what a Tick may bring about. Each is set within a state and
 // forgotten when the state is left, but for those in lasting.
@@ -33,24 +36,40 @@ var lasting = [...]timer{
 	timerGrace, timerSwitch, timerForce, timerBehind, timerQuit, timerHalt, timerOff, timerFree, timerNetwork, timerCrash, timerNetTry,
 }
 
-// timers are the times at which each runs out; 0 = not set.
-type timers [numTimers]time.Duration
+// clock holds the time of the last Tick, and the timers.
+type clock struct {
+	now       time.Duration
+	deadlines [numTimers]time.Duration // when each timer expires; 0 = not set
+}
 
-// set starts timer t to run out d from now.
-func (m *Machine) set(t timer, d time.Duration) {
-	at := m.now + d
+// isSet reports whether timer t is running.
+func (c *clock) isSet(t timer) bool { return c.deadlines[t] != 0 }
+
+// clearStateTimers stops all timers but the lasting ones and those in keep.
+func (c *clock) clearStateTimers(keep ...timer) {
+	for t := range numTimers {
+		if !slices.Contains(lasting[:], t) && !slices.Contains(keep, t) {
+			c.clear(t)
+		}
+	}
+}
+
+// set starts timer t, which expires after d.
+func (c *clock) set(t timer, d time.Duration) {
+	at := c.now + d
 	if at <= 0 {
 		at = 1
 	}
-	m.timers[t] = at
+	c.deadlines[t] = at
 }
 
-func (m *Machine) clear(t timer) { m.timers[t] = 0 }
+// clear stops timer t.
+func (c *clock) clear(t timer) { c.deadlines[t] = 0 }
 
-// first is the earliest time, or 0.
-func (ts *timers) first() time.Duration {
+// nextDeadline returns when the next timer expires, or 0.
+func (c *clock) nextDeadline() time.Duration {
 	var min time.Duration
-	for _, at := range ts {
+	for _, at := range c.deadlines {
 		if at != 0 && (min == 0 || at < min) {
 			min = at
 		}
@@ -58,17 +77,17 @@ func (ts *timers) first() time.Duration {
 	return min
 }
 
-// pop takes out the earliest timer that has run out.
-func (ts *timers) pop(now time.Duration) (timer, bool) {
+// popExpired stops and returns the earliest timer that has expired.
+func (c *clock) popExpired() (timer, bool) {
 	best := numTimers
-	for t, at := range ts {
-		if at != 0 && at <= now && (best == numTimers || at < ts[best]) {
+	for t, at := range c.deadlines {
+		if at != 0 && at <= c.now && (best == numTimers || at < c.deadlines[best]) {
 			best = timer(t)
 		}
 	}
 	if best == numTimers {
 		return 0, false
 	}
-	ts[best] = 0
+	c.deadlines[best] = 0
 	return best, true
 }

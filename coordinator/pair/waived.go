@@ -12,13 +12,13 @@ package pair
 func (m *Machine) waive() {
 	if m.session != "" && m.role == Secondary && m.state != Claiming {
 		m.waived = m.session
-		m.inherit(0)
+		m.saveDisksCurrent(0)
 	}
 }
 
 // waiver is the session that is over here for good: not before its VM has ended.
 func (m *Machine) waiver() string {
-	if m.state != Standby || m.vm != 0 || m.ending != 0 || m.launching != 0 || m.heir.noting != 0 {
+	if m.state != Standby || m.vm.id != 0 || m.vm.ending != 0 || m.vm.launching != 0 || m.disks.SaveOp != 0 {
 		return ""
 	}
 	return m.waived
@@ -27,15 +27,15 @@ func (m *Machine) waiver() string {
 // letSecondaryGo has the secondary end, as this colod is to end and cannot write the record: once that has been waived the guest
 // can go on alone, also without colod. It reports whether that was begun now.
 func (m *Machine) letSecondaryGo() bool {
-	speaker := m.role == Speaker && (m.state == Protected || m.state == Checkpointing || m.state == Claiming && m.claim.session != "")
-	if m.letGo || !speaker || m.handover.on || m.vm == 0 || m.ending != 0 {
+	speaker := m.role == Speaker && (m.state == Protected || m.state == Checkpointing || m.state == Claiming && m.claiming.session != "")
+	if m.letGo || !speaker || m.handover.on || !m.vm.isActive() {
 		return false
 	}
-	to := m.partner()
+	to := m.Partner()
 	if m.state == Claiming {
-		to = m.claim.node
+		to = m.claiming.node
 	}
-	if s := m.says(to); s == nil || !s.Waives {
+	if s := m.peers.lastStatus(to); s == nil || !s.Waives {
 		return false
 	}
 	m.letGo = true
@@ -45,14 +45,8 @@ func (m *Machine) letSecondaryGo() bool {
 	if m.state != Claiming { // there was nothing to be claimed
 		return false
 	}
-	m.warn("the arbiter does not answer: " + m.claim.node + " is asked to end its copy, so that the guest here keeps running without colod")
-	m.send(m.claim.node, Abort{Session: m.claim.session, Reason: reasonQuit})
-	m.set(timerQuit, 2*m.cfg.QuitWait)
+	m.out.warn("the arbiter does not answer: " + m.claiming.node + " is asked to end its copy, so that the guest here keeps running without colod")
+	m.peers.send(m.claiming.node, Abort{Session: m.claiming.session, Reason: reasonQuit})
+	m.clock.set(timerQuit, 2*m.cfg.QuitWait)
 	return true
-}
-
-// goOnWaived lets the guest go on alone before the record says so.
-func (m *Machine) goOnWaived() {
-	m.warn("the arbiter does not answer, and " + m.claim.node + " has ended its copy of the guest and cannot take over: the guest continues unprotected, and the ownership record will be written later")
-	m.ahead(m.claim.stage(), m.claim.how, m.claim.reason)
 }

@@ -114,7 +114,7 @@ func (w *walker) other() {
 		}
 	case 9:
 		if r.IntN(3) == 0 {
-			w.happens(GuestCrashed{VM: m.vm, Kind: []CrashKind{CrashPanic, CrashDump, CrashHang}[r.IntN(3)]})
+			w.happens(GuestCrashed{VM: m.vm.id, Kind: []CrashKind{CrashPanic, CrashDump, CrashHang}[r.IntN(3)]})
 		}
 		w.happens(Images{Lost: []string{"", "", "the image is empty"}[r.IntN(3)], Restored: r.IntN(2) == 0})
 	default:
@@ -156,7 +156,7 @@ func TestRandomWalk(t *testing.T) {
 				}
 				rec := w.recs[""]
 				for _, a := range w.n.todo {
-					if s, ok := a.(Speak); ok && s.Op == m.speaking && !m.forced && (rec.Speaker != "a" || rec.Standby != "") && m.State() == Promoting {
+					if s, ok := a.(Speak); ok && s.Op == m.path.opening && !m.forced && (rec.Speaker != "a" || rec.Standby != "") && m.State() == Promoting {
 						fail("speaks while the record says " + rec.String())
 					}
 				}

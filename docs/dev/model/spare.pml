@@ -34,7 +34,7 @@ mtype = {
 	copying,  /* Syncing as speaker, up to the arming checkpoint; the guest is still heard alone */
 	armed,    /* Syncing as speaker, the record is being written */
 	guarded,  /* Protected as speaker */
-	letting,  /* the same, and the record is being written without the secondary: planLetGo, quitSwap */
+	letting,  /* the same, and the record is being written without the secondary: planner.dropSecondary, quitSwap */
 	second,   /* Syncing as secondary */
 	follows,  /* Protected as secondary */
 	claiming  /* Claiming */
@@ -160,7 +160,7 @@ inline step(i, j, k) {
 		assert(fit[i]);
 		fit[k] = false; saved[k] = false
 
-	/* A synchronisation with a node that has nothing: toSyncing, prepare. */
+	/* A synchronisation with a node that has nothing: toSyncing, standbyState.answerOffer. */
 #ifdef BAD_AHEAD
 	:: (st[i] == alone || st[i] == ahead) && vm[i] && st[j] == idle && !vm[j] ->
 #else
@@ -179,10 +179,10 @@ inline step(i, j, k) {
 #ifndef BAD_EARLY
 		look(i); write(i, j)
 #endif
-	/* syncFailed before the record is written */
+	/* syncingState.abort before the record is written */
 	:: st[i] == copying && with[i] == j -> forget(i); st[i] = alone
 
-	/* The record is written: recorded, recordReread. */
+	/* The record is written: syncingState.handleSwap and handleRead. */
 	:: st[i] == armed && with[i] == j ->
 		look(i);
 		if
@@ -210,7 +210,7 @@ inline step(i, j, k) {
 	:: st[i] == letting && with[i] == j -> look(i); speak(i)
 #endif
 	:: st[i] == letting && with[i] == j ->
-		look(i);	/* planSwapped, quitSwapped */
+		look(i);	/* planner.handleSwap, quitSwapped */
 		if
 		:: sp == i && sb == NOBODY && SURE(i) -> speak(i)
 		:: sp == i && sb == NOBODY && !SURE(i) -> write(i, NOBODY)
@@ -223,7 +223,7 @@ inline step(i, j, k) {
 	/* Somebody believes to have lost the other one, or gives it up. */
 	:: HELD(i) && with[i] == j -> claim(i)
 	:: st[i] == follows && with[i] == j -> claim(i)
-	:: st[i] == second && with[i] == j ->	/* secondaryAlone, secondaryRecord */
+	:: st[i] == second && with[i] == j ->	/* syncingState.handlePrimaryLoss and takeOverOrEnd */
 		look(i);
 #ifdef BAD_ANYCOPY
 		claim(i)
@@ -243,7 +243,7 @@ inline step(i, j, k) {
 
 	/* The secondary leaves: its colod is stopped, or its VM died. */
 	:: TAKER(i) && with[i] == j -> leave(i)
-	/* The speaker hears of it: goOnWaived. Then it writes the record: forcedRecord. */
+	/* The speaker hears of it: claimingState.continueOnWaiver. Then it writes the record: forcedRecord. */
 	:: st[i] == claiming && vm[i] && ex[i] == j && waived[j] == i -> speak(i); st[i] = ahead
 	:: st[i] == ahead ->
 		look(i);
@@ -253,7 +253,7 @@ inline step(i, j, k) {
 		:: sp != i -> assert(false)	/* nobody else can have changed it */
 		fi
 
-	/* claimAgain */
+	/* claimingState.evaluateRecord */
 	:: st[i] == claiming ->
 		look(i);
 		if
@@ -270,7 +270,7 @@ inline step(i, j, k) {
 
 	/* The record names a node that has nothing: it waits for the other one, or starts the guest anew. */
 	:: st[i] == idle && sp == i && DISK(i) -> look(i); claim(i)
-	/* The hosts lost power, and the secondary's is back first, or the other one has a new disk: standbyInherits. */
+	/* The hosts lost power, and the secondary's is back first, or the other one has a new disk: standbyState.watchPrimary. */
 	:: st[i] == idle && sb == i && heir[i] && DISK(i) -> look(i); claim(i)
 
 	/* A colod starts: by the record, and by what runs there. All that a former one wrote may be late. */

@@ -1,0 +1,73 @@
+package pair
+
+import "time"
+
+// checkpointer schedules and starts the primary's checkpoints.
+type checkpointer struct {
+	cfg   *Config
+	out   *outbox
+	clock *clock
+
+	checkpoint
+	n       uint64  // number of the last checkpoint
+	pending reasons // for the next one
+	cadence cadence
+}
+
+// reset forgets the checkpoint under way and the reasons for the next one.
+func (c *checkpointer) reset() { c.checkpoint, c.pending = checkpoint{}, reasons{} }
+
+// ckptPhase is how far a checkpoint is.
+type ckptPhase uint8
+
+const (
+	ckptHolding   ckptPhase = iota + 1 // both data paths begin to hold
+	ckptTriggered                      // QEMU was asked
+	ckptStopped                        // the primary's VM stands still
+	ckptCovering                       // it runs again; what was held is being released
+)
+
+// checkpoint is the one under way, if phase is not 0.
+type checkpoint struct {
+	phase   ckptPhase
+	limit   time.Duration
+	reasons reasons
+}
+
+func (p ckptPhase) String() string {
+	switch p {
+	case ckptHolding:
+		return "waiting for the other node to hold"
+	case ckptTriggered:
+		return "waiting for the VM to stop"
+	case ckptStopped:
+		return "waiting for the VM to run again"
+	case ckptCovering:
+		return "waiting for the other node's VM to run again"
+	}
+	return "none"
+}
+
+// armingRate is how many bytes of guest memory per second the slowest supported host copies.
+const armingRate = 512 << 20
+
+// begin starts a checkpoint, which fails if it is not done within limit.
+func (c *checkpointer) begin(limit time.Duration, rs reasons) {
+	c.n++
+	c.checkpoint = checkpoint{phase: ckptHolding, limit: limit, reasons: rs}
+	c.cadence.talk = Talks{}
+	c.out.emit(Hold{N: c.n, Reasons: rs.list})
+	c.clock.set(timerPhase, limit)
+}
+
+// beginArming starts the first checkpoint after a copy. If the other node runs an earlier release
+// of colod, its QEMU copies the guest's whole memory within the host for it.
+func (c *checkpointer) beginArming(memory int64) {
+	c.begin(c.cfg.CheckpointTimeout+time.Duration(memory/armingRate)*time.Second, reasonsOf("arming"))
+}
+
+// trigger asks QEMU for the checkpoint.
+func (c *checkpointer) trigger() {
+	c.out.emit(Trigger{N: c.n})
+	c.clock.set(timerRetrigger, c.cfg.Retrigger)
+}

@@ -1,0 +1,70 @@
+package pair
+
+import (
+	"slices"
+	"time"
+)
+
+// chooser tracks the search for a secondary, and the failures that delay the next attempt.
+type chooser struct {
+	cfg   *Config
+	out   *outbox
+	clock *clock
+	peers *peerSet
+
+	op      uint64 // the awaited Choose; 0 = none
+	asked   bool   // an operator asked for it
+	restore bool   // protect even without AutoProtect, because colod itself gave protection up
+
+	none         bool          // the last attempt failed, so a node that becomes ready prompts another
+	failed       []string      // nodes with which protection failed lately, the latest last
+	failures     int           // attempts that failed in a row
+	permanentErr string        // why protection is not retried automatically
+	silent       int           // secondaries that were given up lately because they sent nothing
+	silentAt     time.Duration // when the last of them was
+}
+
+// countSilentSecondary lengthens the backoff, because a secondary's guest has stopped sending.
+func (c *chooser) countSilentSecondary() {
+	if c.clock.now-c.silentAt > restartMemory {
+		c.silent = 0
+	}
+	c.silent, c.silentAt = c.silent+1, c.clock.now
+}
+
+// begin asks the driver to choose a secondary. asked is true if an operator wants one.
+func (c *chooser) begin(asked bool) {
+	if c.op != 0 {
+		c.asked = c.asked || asked
+		return
+	}
+	c.op, c.asked = c.out.newOp(), asked
+	c.out.emit(Choose{Op: c.op, Ready: c.peers.listReady(), Last: append([]string(nil), c.failed...), Unreached: c.peers.listUnreachable()})
+}
+
+// demote remembers that protection failed with the node, so that it is tried after all others.
+func (c *chooser) demote(node string) {
+	c.forgive(node)
+	c.failed = append(c.failed, node)
+}
+
+// forgive forgets that protection failed with the node.
+func (c *chooser) forgive(node string) {
+	c.failed = slices.DeleteFunc(c.failed, func(n string) bool { return n == node })
+}
+
+// backoff returns the wait before the next attempt to protect the guest, which doubles with each
+// failure. how is the way in which this node became the only primary.
+func (c *chooser) backoff(how How) time.Duration {
+	n := c.failures
+	if c.clock.now-c.silentAt <= restartMemory {
+		n = max(n, c.silent)
+	}
+	if n > 0 {
+		return doubled(c.cfg.RetryMin, c.cfg.RetryMax, n-1)
+	}
+	if how == TakeOver || how == Released {
+		return c.cfg.SettleWait
+	}
+	return 0
+}

@@ -1,0 +1,96 @@
+// Package coldstart decides whether a node may start a guest from its own disks when no VM is left.
+//
+// Both hosts of a protected guest can lose power. While the ownership record names two nodes,
+// neither has continued alone, so the disks of both hold every write that clients saw confirmed.
+// The primary starts the guest again. If it does not return, or returns without its disks, the
+// secondary does.
+//
+// A secondary can promise not to take over. The record then still names it although the primary
+// continued alone. So the secondary saves a note that its disks are current for one generation of
+// the record, and withdraws the note before it makes that promise. docs/dev/arbitration.md has the
+// argument, and docs/dev/model checks it.
+package coldstart
+
+import (
+	"time"
+
+	"colod/coordinator/pair/internal/ownership"
+)
+
+// Images is the state of the guest's disk images on this node.
+type Images struct {
+	Lost     string // why the guest did not last run on these images; "" = it did, as far as is known
+	Restored bool   // a person has put them there
+	Useless  bool   // nothing can be started from them
+}
+
+// Disks holds what this node knows about its copy of the guest's disks.
+type Disks struct {
+	Images     Images
+	Forced     bool   // an operator chose these images although they may be outdated
+	Generation uint64 // of the record for which the saved note calls them current; 0 = none
+	SaveOp     uint64 // the awaited operation that saves the note; 0 = none
+
+	pair, self   string
+	wait         time.Duration // how long a missing primary is waited for
+	missingSince time.Duration // 0 = the primary is not missing
+	owner        *ownership.Tracker
+}
+
+// New returns the disks of the node self, which waits so long for a missing primary.
+func New(pair, self string, wait time.Duration, owner *ownership.Tracker) Disks {
+	return Disks{pair: pair, self: self, wait: wait, owner: owner}
+}
+
+// BeginSave registers the operation that saves the note for a generation; 0 withdraws the note.
+func (d *Disks) BeginSave(op, generation uint64) {
+	d.Generation, d.SaveOp, d.missingSince = generation, op, 0
+}
+
+// AreCurrent reports whether this node is the secondary, and its disks hold the guest's last state.
+func (d *Disks) AreCurrent() bool {
+	r := &d.owner.Record
+	return d.Generation != 0 && d.owner.Known && d.Generation == r.Generation && r.Standby == d.self && d.Images.Lost == ""
+}
+
+// BlockStart reports whether the state of the images prevents a start.
+func (d *Disks) BlockStart() bool { return d.Images.Lost != "" && !d.Forced }
+
+// AcceptImages reports whether an operator's start may use the images, and sets Forced if they may
+// be outdated. Restored images need no force, unless a secondary may have newer ones.
+func (d *Disks) AcceptImages(force bool) bool {
+	switch {
+	case d.Images.Lost == "":
+		return true
+	case d.Images.Useless:
+		return false
+	case force, d.Images.Restored && d.owner.Record.Standby == "":
+		d.Forced = true
+		return true
+	}
+	return false
+}
+
+// DescribeLoss returns what is lost if the guest is started from these disks, or "".
+func (d *Disks) DescribeLoss() string {
+	r := &d.owner.Record
+	switch {
+	case !r.Exists():
+		return ""
+	case d.Images.Lost != "":
+		return "The disks here are not those with which the guest ran last: " + d.Images.Lost
+	case r.Ended:
+		return ""
+	case d.AreCurrent(), r.Speaker == d.self:
+		return "The disks here hold all that the guest had saved, and only what it had in memory is lost"
+	}
+	return "What the guest has saved on " + r.Speaker + " since it last used the disks here would be lost"
+}
+
+// FormatForceHint tells an operator how to start the guest from these disks, and at what loss.
+func (d *Disks) FormatForceHint(loss string) string {
+	if d.Images.Useless {
+		return "The guest cannot be started here: " + d.Images.Lost
+	}
+	return "To start the guest here anyway: colod vm start " + d.pair + " --force. " + loss
+}

@@ -1,0 +1,48 @@
+package ownership
+
+import "strings"
+
+// STORED FORMAT: never reword these texts. They are part of the reason in the arbiter's record, and
+// every release of colod decides by them. Only this file reads and writes them.
+const (
+	resumePrefix   = "the guest is to go on: "
+	releasedPrefix = "released on "
+	deletedPrefix  = "deleted"
+	handoverInfix  = " hands over: " // follows the name of a node
+)
+
+// Reason is the decoded reason of a record.
+type Reason struct {
+	// Resume is true if colod may have paused the primary's VM. If that colod ends before it has
+	// resumed the VM, the next one resumes it.
+	Resume       bool
+	Released     bool   // the guest's VM may keep running without colod
+	Deleted      bool   // the guest was ended for good
+	HandedOverBy string // the former primary of a planned change of roles, or ""
+	Text         string // the reason for people, without the mark for Resume
+}
+
+// ParseReason decodes the reason of a record.
+func ParseReason(stored string) Reason {
+	r := Reason{
+		Released: strings.HasPrefix(stored, releasedPrefix),
+		Deleted:  strings.HasPrefix(stored, deletedPrefix),
+	}
+	r.Text, r.Resume = strings.CutPrefix(stored, resumePrefix)
+	if node, _, ok := strings.Cut(stored, handoverInfix); ok && !strings.Contains(node, " ") {
+		r.HandedOverBy = node
+	}
+	return r
+}
+
+// FormatResume returns a reason that decodes with Resume set.
+func FormatResume(text string) string { return resumePrefix + text }
+
+// FormatReleased returns the beginning of a reason that decodes with Released set.
+func FormatReleased(node string) string { return releasedPrefix + node }
+
+// FormatDeleted returns a reason that decodes with Deleted set.
+func FormatDeleted(text string) string { return deletedPrefix + " by an operator: " + text }
+
+// FormatHandover returns a reason that decodes with HandedOverBy set to node.
+func FormatHandover(node, text string) string { return node + handoverInfix + text }

@@ -1,0 +1,158 @@
+// Package ownership tracks what one node knows about the ownership record of a pair.
+//
+// It does no I/O and does not know the state machine. The machine reports each read and swap of the
+// record, and asks a Tracker what the record allows.
+package ownership
+
+import (
+	"time"
+
+	"colod/coordinator/arbiter"
+)
+
+// Tracker holds the newest known record, and the reads and swaps that are in flight.
+type Tracker struct {
+	Record  arbiter.Record // the newest one known, possibly saved by the previous run of colod
+	Known   bool           // Record was learned in this run of colod
+	Arbiter string         // identity of the arbiter that this node uses; "" = not known yet
+
+	ReadOp, SwapOp uint64         // operations whose results are awaited; 0 = none
+	ReadAt         time.Duration  // when the last read began
+	Proposed       arbiter.Record // what the last swap was to write
+
+	MustReread       bool // the last swap failed or has an unknown outcome
+	ArbiterDown      bool // the arbiter did not answer the last request
+	RewriteRequested bool // an operator wants Record written over a stale one
+
+	pair, self  string
+	replacedGen uint64 // generation that the last swap was to replace
+	unconfirmed unconfirmedWrite
+	stale       staleRecord
+}
+
+// New returns the tracker of the node self for a pair.
+func New(pair, self string) Tracker { return Tracker{pair: pair, self: self} }
+
+// Restore loads the record that the previous run of colod saved, and the identity of its arbiter.
+// namedSecondary is true if that run was about to write a secondary into the record.
+func (t *Tracker) Restore(r arbiter.Record, arbiterID string, namedSecondary bool) {
+	t.Record, t.stale.savedArbiter, t.unconfirmed.namesSecondary = r, arbiterID, namedSecondary
+}
+
+// Learn stores a record. Generations only grow, so a lower one is a late answer and is ignored.
+func (t *Tracker) Learn(r arbiter.Record) {
+	if t.Known && r.Generation < t.Record.Generation {
+		return
+	}
+	t.Record, t.Known = r, true
+}
+
+// BeginRead registers a read. newest is the highest generation that any connected node knows.
+func (t *Tracker) BeginRead(op, newest uint64, now time.Duration) {
+	t.ReadOp, t.stale.newestAtRead, t.ReadAt = op, newest, now
+}
+
+// FinishRead stores the result of a successful read.
+func (t *Tracker) FinishRead(r arbiter.Record) { t.acceptAnswer(r, false) }
+
+// BeginSwap registers a swap to next. It returns the record to compare against, and next with its
+// pair and generation. The result of an earlier swap is no longer awaited.
+func (t *Tracker) BeginSwap(op uint64, next arbiter.Record) (prev, proposed arbiter.Record) {
+	return t.registerSwap(op, t.Record, t.Record.Generation, next)
+}
+
+// BeginRewrite is BeginSwap for an arbiter that holds a stale record. The new generation is above
+// newest, the highest one that any connected node knows.
+func (t *Tracker) BeginRewrite(op, newest uint64, next arbiter.Record) (prev, proposed arbiter.Record) {
+	return t.registerSwap(op, t.stale.record, newest, next)
+}
+
+func (t *Tracker) registerSwap(op uint64, prev arbiter.Record, gen uint64, next arbiter.Record) (_, _ arbiter.Record) {
+	t.AbandonSwap()
+	next.Pair, next.Generation = t.pair, gen+1
+	t.replacedGen, t.Proposed = prev.Generation, next
+	t.SwapOp, t.stale.newestAtSwap = op, gen
+	return prev, next
+}
+
+// AbandonSwap stops waiting for the swap in flight, if there is one. It may still be applied.
+func (t *Tracker) AbandonSwap() {
+	if t.SwapOp != 0 {
+		t.unconfirmed.add(t.replacedGen, t.Proposed)
+		t.SwapOp = 0
+	}
+}
+
+// FinishSwap stores the record that the arbiter holds after a swap that was won or lost.
+func (t *Tracker) FinishSwap(r arbiter.Record, won bool) { t.acceptAnswer(r, won) }
+
+// FailSwap registers a swap that was neither won nor lost. mayApply is false if it is certain that
+// nothing was written.
+func (t *Tracker) FailSwap(mayApply bool) {
+	if mayApply {
+		t.unconfirmed.add(t.replacedGen, t.Proposed)
+	}
+	t.MustReread, t.ArbiterDown = true, true
+}
+
+func (t *Tracker) acceptAnswer(r arbiter.Record, won bool) {
+	t.MustReread, t.ArbiterDown = false, false
+	t.unconfirmed.observe(r.Generation, won)
+	t.Learn(r)
+}
+
+// HasUnconfirmedWrite reports whether a write of this node may still reach the arbiter.
+func (t *Tracker) HasUnconfirmedWrite() bool { return t.unconfirmed.possible }
+
+// MayChange reports whether a write of this node is in flight or unconfirmed.
+func (t *Tracker) MayChange() bool { return t.SwapOp != 0 || t.unconfirmed.possible }
+
+// OwnsAlone reports whether the arbiter's record names this node and no secondary, and no
+// unconfirmed write can change that.
+func (t *Tracker) OwnsAlone() bool {
+	r := &t.Record
+	return r.Speaker == t.self && r.Standby == "" && !r.Ended && !t.unconfirmed.possible && !t.stale.found
+}
+
+// MayRunAlone reports whether this node may release the guest's output without a secondary: it
+// owns the guest alone, and is not recording the guest's end.
+func (t *Tracker) MayRunAlone() bool { return t.OwnsAlone() && (t.SwapOp == 0 || !t.Proposed.Ended) }
+
+// IsClaimable reports whether there is no record, or it names this node in either role.
+func (t *Tracker) IsClaimable() bool {
+	return !t.Record.Exists() || t.Record.Speaker == t.self || t.Record.Standby == t.self
+}
+
+// HandedOverBy returns the node that handed the guest over to the record's primary, and may not
+// know yet that it runs there. It returns "" if there is none.
+func (t *Tracker) HandedOverBy() string {
+	node := ParseReason(t.Record.Reason).HandedOverBy
+	if t.Record.Standby != "" || t.Record.Ended || node == t.Record.Speaker {
+		return ""
+	}
+	return node
+}
+
+// OtherCopy returns the node that may hold the guest besides the record's primary: the secondary,
+// or the node that handed the guest over. It returns "" if there is none.
+func (t *Tracker) OtherCopy() string {
+	if t.Record.Standby != "" {
+		return t.Record.Standby
+	}
+	return t.HandedOverBy()
+}
+
+// ReleasedBy returns the node that released the guest's VM, or "". Only that node can tell whether
+// the VM still runs.
+func (t *Tracker) ReleasedBy() string {
+	if t.Record.Ended && ParseReason(t.Record.Reason).Released {
+		return t.Record.Speaker
+	}
+	return ""
+}
+
+// IsReleasedHere reports whether this node released the guest's VM.
+func (t *Tracker) IsReleasedHere() bool { return t.ReleasedBy() == t.self }
+
+// IsDeleted reports whether the guest was deleted.
+func (t *Tracker) IsDeleted() bool { return t.Record.Ended && ParseReason(t.Record.Reason).Deleted }

@@ -1,0 +1,138 @@
+package pair
+
+import "colod/coordinator/pair/internal/coldstart"
+
+// observe applies the rules that hold in every state. It updates what the machine knows, and drops
+// events that belong to an earlier operation, VM or session. It reports whether the handler of the
+// present state is to see the event.
+func (m *Machine) observe(ev Event) bool {
+	m.standby.dropWithdrawnOffer(ev)
+	if id, ok := findVMID(ev); ok {
+		return id != 0 && id == m.vm.id && m.observeVMEvent(ev)
+	}
+	switch ev := ev.(type) {
+	case Start:
+		m.boot, m.disks.Generation = ev.Boot, ev.Heir
+		m.owner.Restore(ev.Last.Record, ev.Last.Arbiter, ev.Last.Named)
+	case Quit:
+		m.quit, m.owner.ArbiterDown = true, false
+		m.clock.set(timerQuit, m.cfg.QuitWait)
+	case Ask:
+		return m.admit(ev)
+	case expired:
+		return m.observeTimer(ev.t)
+	case RecordRead:
+		return m.observeRead(ev)
+	case Swapped:
+		return m.observeSwap(ev)
+	case VMFound, VMLaunched, VMChecked, VMFreed, VMGone:
+		return m.observeVMResult(ev)
+	case VMPaused, VMContinued, VMReset:
+		m.observeControlResult(ev)
+		return false
+	case Images, Damaged, Noted:
+		m.observeDisks(ev)
+		return false
+	case PeerUp, PeerDown, restarted:
+		return m.observeConnection(ev)
+	case Received:
+		return m.observeMessage(ev)
+	case SecondaryDeaf:
+		m.secondaryDeaf(ev.Reason)
+		return false
+	case Network:
+		m.networkSaid(ev)
+		return false
+	case Saving:
+		m.savesMemory(ev.On)
+		return false
+	case Unbound:
+		if takeResult(&m.planner.unbinding, ev.Op) {
+			m.planner.handleUnbind(ev)
+		}
+		return false
+	case Muted:
+		if !takeResult(&m.path.muting, ev.Op) {
+			return false
+		}
+		m.path.muted = ev.Err == ""
+	case Speaking:
+		return takeResult(&m.path.opening, ev.Op)
+	case FencedNode:
+		return takeResult(&m.claiming.fencing, ev.Op)
+	case Chosen:
+		return takeResult(&m.choice.op, ev.Op)
+	case Copied:
+		return ev.Session == m.session
+	case Linked:
+		return ev.Session == m.session
+	case LinkLost:
+		return ev.Session == m.session
+	}
+	return true
+}
+
+// observeTimer handles the timers that mean the same in every state. It returns true for the others.
+func (m *Machine) observeTimer(t timer) bool {
+	switch t {
+	case timerBehind:
+		m.catchUpRecord()
+	case timerForce:
+		m.forceAgain()
+	case timerHalt:
+		m.askRunState()
+	case timerCrash:
+		m.judgeCrash()
+	case timerHandover:
+		m.handover.expire()
+	case timerFree:
+		m.vm.free()
+	case timerOff:
+		m.switchedOff()
+	case timerNetwork:
+		m.networkSettled()
+	case timerQuit, timerNetTry: // settle checks them after every event
+	default:
+		return true
+	}
+	return false
+}
+
+// observeDisks stores news about the guest's disks.
+func (m *Machine) observeDisks(ev Event) {
+	switch ev := ev.(type) {
+	case Images:
+		if images := coldstart.Images(ev); images != m.disks.Images && m.vm.id == 0 && m.vm.launching == 0 {
+			m.disks.Images = images
+			m.sendStatus()
+		}
+	case Damaged:
+		if ev != m.damage {
+			m.damage = ev
+			m.sendStatus()
+		}
+	case Noted:
+		if takeResult(&m.disks.SaveOp, ev.Op) {
+			m.handleNoteSaved(ev)
+		}
+	}
+}
+
+// observeConnection tracks which nodes are connected. During a session, the state sees only the
+// events of the session's other node.
+func (m *Machine) observeConnection(ev Event) bool {
+	var node string
+	switch ev := ev.(type) {
+	case PeerUp:
+		node = ev.Peer
+		m.peers.ensure(node).up = true
+		m.peers.send(node, m.buildStatus())
+	case PeerDown:
+		node = ev.Peer
+		m.peers.markDown(node)
+		m.requests.failForwarded(node, m.role)
+	case restarted:
+		node = ev.peer
+	}
+	return m.session == "" || node == m.with
+}

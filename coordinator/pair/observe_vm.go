@@ -1,0 +1,164 @@
+package pair
+
+import "colod/coordinator/pair/internal/coldstart"
+
+// findVMID returns the VM that an event comes from, if it is one of a VM's own events.
+func findVMID(ev Event) (id uint64, ok bool) {
+	switch ev := ev.(type) {
+	case VMDied:
+		return ev.VM, true
+	case VMShutdown:
+		return ev.VM, true
+	case VMHung:
+		return ev.VM, true
+	case VMMigration:
+		return ev.VM, true
+	case VMStopped:
+		return ev.VM, true
+	case VMResumed:
+		return ev.VM, true
+	case VMSuspended:
+		return ev.VM, true
+	case VMWoken:
+		return ev.VM, true
+	case GuestReset:
+		return ev.VM, true
+	case GuestCrashed:
+		return ev.VM, true
+	case COLOExit:
+		return ev.VM, true
+	}
+	return 0, false
+}
+
+// observeVMEvent handles an event of the present VM, and reports whether the state is to see it.
+func (m *Machine) observeVMEvent(ev Event) bool {
+	switch ev := ev.(type) {
+	case VMStopped, COLOExit:
+		return true
+	case VMResumed:
+		m.vm.clearHalt()
+		return true
+	case VMShutdown:
+		return !m.maybeReboot(ev)
+	case VMDied:
+		m.vm.id = 0
+		m.vm.clearSlowness()
+		if m.vm.poweredOff.VM == ev.VM {
+			m.switchedOff() // the state sees the death as well
+		}
+		if !m.clock.isSet(timerGrace) || m.role != Speaker {
+			return true
+		}
+		// The guest was asked to shut down, so this is its planned end, whatever QEMU reported.
+		m.endGuest("ended by an operator; the VM ended: " + ev.Reason)
+	case VMHung:
+		m.vmHung(ev)
+	case VMMigration:
+		m.migrating(ev)
+	case VMSuspended:
+		if m.role == Speaker {
+			m.halted("the guest has suspended itself to RAM; no checkpoint is taken until it wakes up, as QEMU would lose it")
+		}
+	case VMWoken:
+		m.vm.clearHalt()
+		m.resumed()
+	case GuestReset:
+		m.vm.poweredOff = VMShutdown{}
+		m.clock.clear(timerOff)
+		m.notCrashed("")
+		m.wasReset()
+	case GuestCrashed:
+		m.crashed(ev)
+	}
+	return false
+}
+
+// observeVMResult handles the result of finding, launching, checking, freeing or ending the VM. It
+// reports whether the state is to see it.
+func (m *Machine) observeVMResult(ev Event) bool {
+	switch ev := ev.(type) {
+	case VMFound:
+		if !takeResult(&m.vm.finding, ev.Op) {
+			return false
+		}
+		m.vm.unmanaged = ev.Outside
+		if ev.Found {
+			m.vm.clearHalt()
+			m.notCrashed("")
+			m.vm.id, m.vm.paused, m.vm.keepPaused = ev.Op, ev.Paused, ev.Paused
+			m.vm.migratedAway, m.vm.foundAsSecondary, m.vm.coldStartAt = ev.Left, ev.Copy, 0
+		}
+		m.sendStatus() // until now this node reported that it may have a VM
+	case VMLaunched:
+		if !takeResult(&m.vm.launching, ev.Op) {
+			return false
+		}
+		m.vm.id, m.vm.paused, m.vm.migrating = 0, false, false
+		m.vm.clearHalt()
+		m.notCrashed("")
+		if ev.Err == "" {
+			m.vm.id, m.vm.unmanaged = ev.Op, false
+			m.disks.Images, m.disks.Forced = coldstart.Images{}, false
+			if ev.Outside {
+				m.vm.coldStartAt = 0
+			}
+		}
+	case VMChecked:
+		if takeResult(&m.vm.halt.asking, ev.Op) {
+			m.ranState(ev)
+			return false
+		}
+		return takeResult(&m.vm.checking, ev.Op)
+	case VMFreed:
+		if !takeResult(&m.vm.freeing, ev.Op) {
+			return false
+		}
+		if ev.Err != "" && (!ev.Lost || m.vm.poweredOff.VM == m.vm.id && m.vm.id != 0) {
+			m.notFreed(ev.Err)
+			return false
+		}
+		m.vm.slow = slowness{}
+		if ev.Err == "" {
+			m.vm.paused = false // the end of COLO resumes the guest, whoever paused it
+			if m.vm.resumeWhenFreed {
+				m.vm.resume() // in case it did not
+			}
+		}
+	case VMGone:
+		if !takeResult(&m.vm.ending, ev.Op) {
+			return false
+		}
+		if ev.Err == "" {
+			m.vm.id = 0
+		}
+	}
+	return true
+}
+
+// observeControlResult handles the result of pausing, resuming or resetting the guest.
+func (m *Machine) observeControlResult(ev Event) {
+	switch ev := ev.(type) {
+	case VMPaused:
+		if takeResult(&m.planner.pausing, ev.Op) {
+			m.planner.handlePause(ev)
+		} else if takeResult(&m.vm.pausing, ev.Op) {
+			m.paused(ev)
+		}
+	case VMContinued:
+		if takeResult(&m.vm.resuming, ev.Op) {
+			m.continued(ev)
+		}
+	case VMReset:
+		if !takeResult(&m.vm.resetting, ev.Op) {
+			return
+		}
+		m.requests.answer(OpReboot, ev.Err)
+		switch {
+		case ev.Err != "":
+			m.notRebooted(ev.Err)
+		case m.vm.paused && m.vm.halt.why != "" && !m.vm.keepPaused:
+			m.vm.resume() // QEMU does not resume a stopped VM when it resets it
+		}
+	}
+}

@@ -1,0 +1,242 @@
+package pair
+
+import (
+	"strings"
+	"time"
+
+	"colod/coordinator/pair/internal/ownership"
+)
+
+// peerSet tracks the other nodes: those of the pair's list, and others that the record or a choice
+// has named. It is in this package because it reads Status, whose declaration is released here.
+type peerSet struct {
+	cfg   *Config
+	out   *outbox
+	clock *clock
+	owner *ownership.Tracker
+
+	order []string // the pair's list first, then the others as they were learned
+	by    map[string]*peerNode
+}
+
+// peerNode is what is known about one other node.
+type peerNode struct {
+	up     bool
+	status *Status       // the last one on the present connection; nil before the first
+	at     time.Duration // when the status arrived
+	boot   uint64        // identifies the run of its colod; kept between connections
+	rival  bool          // it was a rival when it was lost or restarted; see isRival
+}
+
+// ensure returns the node of that name, and adds it if it is new.
+func (ps *peerSet) ensure(name string) *peerNode {
+	n := ps.by[name]
+	if n == nil {
+		n = &peerNode{}
+		if ps.by == nil {
+			ps.by = map[string]*peerNode{}
+		}
+		ps.by[name] = n
+		ps.order = append(ps.order, name)
+	}
+	return n
+}
+
+// statusChange is what a node's status shows in comparison with its previous one.
+type statusChange struct {
+	restarted        bool // its colod is a new process
+	restartedWhileUp bool // ... and the node was not seen as lost in between
+	becameReady      bool // it would run a secondary now, and did not report that before
+}
+
+// storeStatus stores a node's status, and warns once if the node uses another arbiter.
+func (ps *peerSet) storeStatus(name string, s *Status) statusChange {
+	p := ps.ensure(name)
+	change := statusChange{
+		restarted:        p.boot != 0 && p.boot != s.Boot,
+		restartedWhileUp: p.status != nil && p.status.Boot != s.Boot,
+	}
+	change.becameReady = s.Ready && (p.status == nil || change.restarted || !p.status.Ready)
+
+	wasStranger, wasRival := ps.isStranger(name), p.rival || ps.isRival(name)
+	p.boot, p.status, p.at = s.Boot, s, ps.clock.now
+	// A colod that is starting does not know its arbiter, record or VM yet, so it stays a rival.
+	starting := s.Arbiter == "" || s.State == Idle && s.Generation == 0 && !s.HasVM
+	p.rival = wasRival && starting && s.Waives && s.Arbiter != ps.owner.Arbiter
+	if !wasStranger && ps.isStranger(name) {
+		ps.out.warn(ps.explainStranger(name))
+	}
+	return change
+}
+
+// anyStaysUp reports whether a node is connected whose host is not known to be shutting down.
+func (ps *peerSet) anyStaysUp() bool {
+	for _, p := range ps.by {
+		if p.up && (p.status == nil || !p.status.HostEnds) {
+			return true
+		}
+	}
+	return false
+}
+
+// markDown forgets the status of a node that is lost, but not that it was a rival.
+func (ps *peerSet) markDown(name string) {
+	p := ps.ensure(name)
+	p.rival = p.rival || ps.isRival(name)
+	p.up, p.status = false, nil
+}
+
+// anyReportsHigherGeneration is like knowsNewerRecord, but also counts nodes of another arbiter.
+func (ps *peerSet) anyReportsHigherGeneration() bool {
+	for _, p := range ps.by {
+		if p.status != nil && p.status.Generation > ps.owner.Record.Generation {
+			return true
+		}
+	}
+	return false
+}
+
+// isUp reports whether the node is connected.
+func (ps *peerSet) isUp(name string) bool {
+	n := ps.by[name]
+	return n != nil && n.up
+}
+
+// lastStatus returns the node's last status on the present connection, or nil.
+func (ps *peerSet) lastStatus(name string) *Status {
+	if n := ps.by[name]; n != nil {
+		return n.status
+	}
+	return nil
+}
+
+// send sends a message if the node is connected.
+func (ps *peerSet) send(to string, msg Message) {
+	if ps.isUp(to) {
+		ps.out.emit(Send{To: to, Msg: msg})
+	}
+}
+
+// refuse refuses the node's request for a session.
+func (ps *peerSet) refuse(to, session, why string) {
+	ps.send(to, Refused{Session: session, Reason: clip(why)})
+}
+
+// listNodes returns the names of all known nodes, this one first.
+func (ps *peerSet) listNodes() string {
+	return strings.Join(append([]string{ps.cfg.Self}, ps.order...), ", ")
+}
+
+// newestGeneration returns the highest generation of the record that this node or a connected one
+// knows.
+func (ps *peerSet) newestGeneration() uint64 {
+	gen := ps.owner.Record.Generation
+	for _, name := range ps.order {
+		if s := ps.lastStatus(name); s != nil && s.Arbiter == ps.owner.Arbiter {
+			gen = max(gen, s.Generation)
+		}
+	}
+	return gen
+}
+
+// knowsNewerRecord reports whether a connected node knows a newer record than this one.
+func (ps *peerSet) knowsNewerRecord() bool { return ps.newestGeneration() > ps.owner.Record.Generation }
+
+// isServing reports whether a status is that of a primary whose output reaches clients.
+func (ps *peerSet) isServing(s Status) bool {
+	return s.Role == Speaker && s.State != Promoting && s.State != Claiming && s.Generation >= ps.owner.Record.Generation
+}
+
+// findNewerPrimary returns a connected node that runs the guest by a newer record, or "".
+func (ps *peerSet) findNewerPrimary() string {
+	for _, name := range ps.order {
+		if s := ps.lastStatus(name); s != nil && s.HasVM && s.Generation > ps.owner.Record.Generation && s.Arbiter == ps.owner.Arbiter && ps.isServing(*s) {
+			return name
+		}
+	}
+	return ""
+}
+
+// findVMHolder returns a connected node that has a VM of the guest, or "".
+func (ps *peerSet) findVMHolder() string {
+	for _, name := range ps.order {
+		if s := ps.lastStatus(name); s != nil && s.HasVM {
+			return name
+		}
+	}
+	return ""
+}
+
+// hasNoVM reports whether the node has no VM and is not about to start one.
+func (ps *peerSet) hasNoVM(name string) bool {
+	p := ps.lastStatus(name)
+	return p != nil && !p.HasVM && (p.State == Standby || p.State == Idle || p.State == Stopped)
+}
+
+// explainRunningGuest names a connected node that has the guest or is starting it. It returns "" if
+// there is none.
+func (ps *peerSet) explainRunningGuest() string {
+	for _, name := range ps.order {
+		if s := ps.lastStatus(name); s != nil && (s.HasVM || s.State == Promoting || s.State == Claiming) {
+			return "the guest runs on " + name + ", or is being started there: " + s.Reason
+		}
+	}
+	return ""
+}
+
+// listReady returns the nodes that would run a secondary, in the order of the pair's list.
+func (ps *peerSet) listReady() []string {
+	var names []string
+	for _, name := range ps.order {
+		if p := ps.by[name]; p.up && p.status != nil && p.status.Ready && !ps.isStranger(name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// explainNoneReady returns for each node why it cannot run a secondary.
+func (ps *peerSet) explainNoneReady() string {
+	var why []string
+	for _, name := range ps.order {
+		why = append(why, ps.explainNotReady(name))
+	}
+	if len(why) == 0 {
+		return "the pair has no other node"
+	}
+	return strings.Join(why, "; ")
+}
+
+// explainNotReady returns why the node cannot run a secondary.
+func (ps *peerSet) explainNotReady(name string) string {
+	switch p := ps.ensure(name); {
+	case !p.up:
+		return name + " does not answer"
+	case p.status == nil:
+		return name + " has not reported its state yet"
+	case ps.isStranger(name):
+		return ps.explainStranger(name)
+	case p.status.State == Standby:
+		return name + " is not ready: it is getting ready"
+	default:
+		return name + " is not ready: " + p.status.State.Word() + ": " + p.status.Reason
+	}
+}
+
+// listUnreachable returns the nodes on which clients would not reach the guest.
+func (ps *peerSet) listUnreachable() (names []string) {
+	for _, name := range ps.order {
+		if s := ps.lastStatus(name); s != nil && s.NetworkLost > 0 {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// reportedCrash returns how the secondary's guest has crashed according to the node, or "".
+func (ps *peerSet) reportedCrash(node string) CrashKind {
+	if s := ps.lastStatus(node); s != nil {
+		return CrashKind(s.CopyCrashed)
+	}
+	return ""
+}

@@ -1,0 +1,178 @@
+package pair
+
+import (
+	"fmt"
+
+	"colod/coordinator/arbiter"
+)
+
+// swapRecord asks the arbiter to replace the record with next.
+func (m *Machine) swapRecord(next arbiter.Record, reason string) {
+	next.Reason = clip(reason)
+	a := Swap{Op: m.out.newOp()}
+	if m.owner.IsStale() && m.mayRewriteRecord() {
+		a.Prev, a.Next = m.owner.BeginRewrite(a.Op, m.peers.newestGeneration(), next)
+	} else {
+		a.Prev, a.Next = m.owner.BeginSwap(a.Op, next)
+	}
+	m.out.emit(a)
+}
+
+// rejectStaleRecord turns an answer with a stale record into an error. If this node may overwrite
+// the stale record, a read returns the newest known one instead.
+func (m *Machine) rejectStaleRecord(ev Event) Event {
+	switch ev := ev.(type) {
+	case RecordRead:
+		m.owner.DetectNewArbiter(ev.Arbiter)
+		if ev.Op != m.owner.ReadOp || ev.Err != "" || !m.owner.DetectStaleRead(ev.Record) {
+			return ev
+		}
+		if m.mayRewriteRecord() {
+			ev.Record = m.owner.Record
+		} else {
+			ev.Err = m.reportStaleRecord()
+		}
+		return ev
+	case Swapped:
+		answered := ev.Outcome == SwapWon || ev.Outcome == SwapLost
+		if ev.Op == m.owner.SwapOp && answered && m.owner.DetectStaleSwap(ev.Record) {
+			ev.Outcome, ev.Err = SwapFailed, m.reportStaleRecord()
+		}
+		return ev
+	}
+	return ev
+}
+
+// observeRead stores the result of a read, and reports whether the state is to see it.
+func (m *Machine) observeRead(ev RecordRead) bool {
+	m.setArbiter(ev.Arbiter)
+	if !takeResult(&m.owner.ReadOp, ev.Op) {
+		return false
+	}
+	if ev.Err != "" {
+		why := "the ownership record cannot be read: " + ev.Err
+		if !m.owner.ArbiterDown { // warn once, because reads are repeated
+			m.out.warn(why)
+		}
+		m.owner.ArbiterDown = true
+		m.answerRewrite(why)
+		return true
+	}
+	m.owner.FinishRead(ev.Record)
+	if m.forced {
+		m.forcedRecord(ev)
+		return false
+	}
+	m.rewriteStaleRecord()
+	return true
+}
+
+// observeSwap stores the result of a swap, and reports whether the state is to see it.
+func (m *Machine) observeSwap(ev Swapped) bool {
+	m.setArbiter(ev.Arbiter)
+	if !takeResult(&m.owner.SwapOp, ev.Op) {
+		return false
+	}
+	switch ev.Outcome {
+	case SwapWon, SwapLost:
+		m.owner.FinishSwap(ev.Record, ev.Outcome == SwapWon)
+	default:
+		if !m.owner.ArbiterDown {
+			m.out.warn(fmt.Sprintf("the ownership record cannot be written (%s): %s", ev.Outcome, ev.Err))
+		}
+		m.owner.FailSwap(ev.Outcome != SwapFailed)
+	}
+	m.answerRewrite(ev.Err)
+	if m.forced {
+		m.forcedRecord(ev)
+		return false
+	}
+	return true
+}
+
+// readRecord reads the record, unless a read is in flight.
+func (m *Machine) readRecord() {
+	if m.owner.ReadOp == 0 {
+		m.owner.BeginRead(m.out.newOp(), m.peers.newestGeneration(), m.clock.now)
+		m.out.emit(ReadRecord{Op: m.owner.ReadOp})
+	}
+}
+
+// rereadRecord reads the record, and ignores the result of any earlier read.
+func (m *Machine) rereadRecord() {
+	m.owner.ReadOp = 0
+	m.readRecord()
+}
+
+// catchUpRecord reads the record for as long as another node knows a newer one.
+func (m *Machine) catchUpRecord() {
+	if m.peers.anyReportsHigherGeneration() {
+		m.readRecord()
+		m.clock.set(timerBehind, m.cfg.RecordPoll)
+	}
+}
+
+// mayRewriteRecord reports whether this node may overwrite a stale record, by the newest record or
+// by an operator's decision.
+func (m *Machine) mayRewriteRecord() bool {
+	mine := m.owner.MayRewrite(m.peers.newestGeneration())
+	return mine || m.forced || m.owner.RewriteRequested || m.state == Claiming && m.claiming.against != 0 || m.state == Stopped && m.stopped.starting
+}
+
+// reportStaleRecord returns what is wrong with the arbiter's record and what an operator can do. A
+// node that waits for the record also shows this as its reason.
+func (m *Machine) reportStaleRecord() string {
+	where := "On the node that has the guest"
+	if !m.peers.knowsNewerRecord() {
+		where = "If " + m.owner.Record.Speaker + " has the guest, type there"
+	}
+	why := fmt.Sprintf("the ownership record went back from generation %d to %s, as after the restore of an older backup of the arbiter. %s: colod failover %s --force",
+		m.peers.newestGeneration(), m.owner.StaleRecord(), where, m.cfg.Pair)
+	if m.state == Idle || m.state == Standby || m.state == Claiming {
+		m.reportWait(why, true)
+		m.standby.runsOn = "" // the reason is told anew once the record is good again
+	}
+	if m.state == Idle {
+		m.idle.wait = waitFacts
+	}
+	return why
+}
+
+// ranUnderFormerArbiter reports whether the VM found here was the primary by the record of a
+// replaced arbiter. The new arbiter may have been made from an old backup.
+func (m *Machine) ranUnderFormerArbiter() bool {
+	return m.vm.id != 0 && m.owner.WasPrimaryAtFormerArbiter()
+}
+
+// rewriteStaleRecord writes the newest record again if this node is the primary and the arbiter
+// holds a stale one.
+func (m *Machine) rewriteStaleRecord() {
+	serves := m.role == Speaker && (m.state == Solo || m.state == Protected || m.state == Checkpointing)
+	switch {
+	case !serves || m.owner.SwapOp != 0:
+	case m.owner.IsStale():
+		m.swapRecord(arbiter.Record{Speaker: m.owner.Record.Speaker, Standby: m.owner.Record.Standby}, "written again: the arbiter had an older record")
+	case m.owner.RewriteRequested:
+		m.answerRewrite("there is nothing to be forced; the pair is " + m.state.Word() + ": " + m.reason)
+	}
+}
+
+// answerRewrite answers an operator's request to write the record again.
+func (m *Machine) answerRewrite(err string) {
+	if m.owner.RewriteRequested {
+		m.owner.RewriteRequested = false
+		m.requests.answer(OpForce, err)
+	}
+}
+
+// setArbiter stores the identity of this node's arbiter, and warns of nodes that use another one.
+func (m *Machine) setArbiter(id string) {
+	if id == "" || id == m.owner.Arbiter {
+		return
+	}
+	m.owner.Arbiter = id
+	m.sendStatus()
+	for _, name := range m.Strangers() {
+		m.out.warn(m.peers.explainStranger(name))
+	}
+}

@@ -1,0 +1,148 @@
+package pair
+
+import (
+	"slices"
+	"time"
+
+	"colod/coordinator/pair/internal/ownership"
+)
+
+// requestQueue holds operators' requests until they are answered.
+type requestQueue struct {
+	cfg   *Config
+	out   *outbox
+	owner *ownership.Tracker
+	peers *peerSet
+
+	pending []Ask
+}
+
+// add keeps a request until it is fulfilled or fails.
+func (q *requestQueue) add(a Ask) {
+	q.pending = append(q.pending, a)
+}
+
+// forward sends a request to the primary. It reports whether that was possible.
+func (q *requestQueue) forward(a Ask) bool {
+	to := q.owner.Record.Speaker
+	if to == q.cfg.Self || !q.peers.isUp(to) || a.from != "" {
+		return false
+	}
+	q.peers.send(to, Request{Op: a.Op, GraceMS: int64(a.Grace / time.Millisecond), Target: a.Target, Role: a.Role, On: a.On, Force: a.Force})
+	return true
+}
+
+// addForwarded keeps a forwarded request until the primary replies.
+func (q *requestQueue) addForwarded(a Ask) {
+	a.to = q.owner.Record.Speaker
+	q.add(a)
+}
+
+// reply answers one request, to the operator here or to the node that forwarded it.
+func (q *requestQueue) reply(a Ask, err string) {
+	switch {
+	case a.ID != 0:
+		q.out.emit(Answer{ID: a.ID, Err: err})
+	case a.from != "":
+		q.peers.send(a.from, Reply{Op: a.Op, Err: clip(err)})
+	}
+}
+
+// answer answers all pending requests for an operation.
+func (q *requestQueue) answer(op Op, err string) {
+	kept := q.pending[:0]
+	for _, a := range q.pending {
+		if a.Op == op {
+			q.reply(a, err)
+		} else {
+			kept = append(kept, a)
+		}
+	}
+	q.pending = kept
+}
+
+// answerStart answers all pending requests to start or adopt the guest.
+func (q *requestQueue) answerStart(err string) {
+	q.answer(OpStart, err)
+	q.answer(OpAdopt, err)
+}
+
+// refuseAll answers all pending requests with an error.
+func (q *requestQueue) refuseAll(why string) {
+	for _, a := range q.pending {
+		q.reply(a, why)
+	}
+	q.pending = nil
+}
+
+// relayReply answers the requests that were forwarded to a node with that node's reply.
+func (q *requestQueue) relayReply(from string, r Reply) {
+	kept := q.pending[:0]
+	for _, a := range q.pending {
+		if a.to == from && a.Op == r.Op {
+			q.reply(a, r.Err)
+		} else {
+			kept = append(kept, a)
+		}
+	}
+	q.pending = kept
+}
+
+// answerTransition answers the requests that the move to state s fulfils or defeats. A plan answers
+// its own requests, and the primary answers forwarded ones unless it is lost.
+func (q *requestQueue) answerTransition(s State, reason string, how How) {
+	if len(q.pending) == 0 {
+		return
+	}
+	why := s.String() + ": " + reason
+	for _, o := range operations {
+		switch {
+		case slices.Contains(o.done, s):
+			q.answer(o.op, "")
+		case slices.Contains(o.lost, s), s == Stopped && !o.settles:
+			q.answer(o.op, why)
+		}
+	}
+	switch {
+	case s == Solo && how == TakeOver:
+		q.answer(OpFailover, "")
+		q.answer(OpSwitchover, "")
+	case s == Solo:
+		q.answer(OpFailover, why)
+	case s == Standby && q.owner.Record.Speaker != q.cfg.Self:
+		q.answer(OpFailover, "")
+	}
+}
+
+// failForwarded answers the requests that were forwarded to a node that is lost. A secondary keeps
+// those for a failover or switchover, because its takeover fulfils them.
+func (q *requestQueue) failForwarded(node string, role Role) {
+	kept := q.pending[:0]
+	for _, a := range q.pending {
+		if a.to == node && (role != Secondary || a.Op != OpFailover && a.Op != OpSwitchover) {
+			q.reply(a, node+" is lost; the result of the request is not known")
+		} else {
+			kept = append(kept, a)
+		}
+	}
+	q.pending = kept
+}
+
+// refuseStops refuses the requests to end the guest here, if it has moved to another node. It
+// reports whether there were any.
+func (q *requestQueue) refuseStops() (refused bool) {
+	if !q.owner.Known || q.owner.Record.Ended || q.owner.Record.Speaker == q.cfg.Self {
+		return false
+	}
+	kept := q.pending[:0]
+	for _, a := range q.pending {
+		if a.to == "" && (a.Op == OpStop || a.Op == OpDelete) {
+			q.reply(a, "not ended: the guest went to "+q.owner.Record.Speaker+" meanwhile, and continues there; repeat the command")
+			refused = true
+		} else {
+			kept = append(kept, a)
+		}
+	}
+	q.pending = kept
+	return refused
+}

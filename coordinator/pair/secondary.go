@@ -1,0 +1,138 @@
+package pair
+
+import "colod/coordinator/pair/internal/ownership"
+
+// secondaryState handles Protected and Checkpointing on the secondary.
+type secondaryState struct {
+	m            *Machine
+	mustConfirm  bool   // the primary waits to learn whether this node reaches the arbiter
+	heldTakeover string // the reason of a takeover that maintenance holds back
+	suspicion    string // why the guest's state seems to arrive no longer
+}
+
+// handleEvent follows the primary's checkpoints, and takes over when the primary is lost.
+func (st *secondaryState) handleEvent(ev Event) {
+	m := st.m
+	switch ev := ev.(type) {
+	case VMStopped:
+		m.out.emit(SecondaryStopped{At: ev.At})
+		if m.state == Protected {
+			st.followCheckpoint(Checkpointing, "the VM here takes the primary's state")
+		}
+	case VMResumed:
+		m.out.emit(SecondaryResumed{At: ev.At})
+		if m.state == Checkpointing {
+			st.followCheckpoint(Protected, "secondary of "+m.with)
+		}
+		m.notCrashed(m.peers.reportedCrash(m.with))
+	case PeerDown:
+		st.takeOver(claim{how: TakeOver}, m.with+" is lost: "+ev.Reason)
+	case restarted:
+		st.takeOver(claim{how: TakeOver}, "colod on "+m.with+" was started again")
+	case COLOExit:
+		st.suspectBreak("QEMU ended COLO: " + ev.Reason)
+	case LinkLost:
+		st.suspectBreak("the link between the data paths is lost: " + ev.Reason)
+	case Received:
+		switch msg := ev.Msg.(type) {
+		case PeerVMDied:
+			if msg.Session == m.session {
+				st.takeOver(claim{how: TakeOver, gaveUp: true}, m.with+": "+msg.Reason)
+			}
+		case HandOver:
+			switch {
+			case msg.Session != m.session:
+				m.peers.refuse(m.with, msg.Session, "another session is under way")
+			case msg.Check && m.handover.on:
+				m.peers.refuse(m.with, msg.Session, "the host of "+m.cfg.Self+" is being shut down")
+			case msg.Check:
+				st.mustConfirm = true
+				m.rereadRecord()
+			default:
+				m.withdrawDisksCurrent() // the speaker's guest may continue, and what it writes then is not here
+				m.toClaiming(claim{how: TakeOver, gaveUp: true, planned: true}, ownership.FormatHandover(m.with, msg.Reason))
+			}
+		case Status:
+			m.vm.keepPaused = msg.Paused
+		case PeerEnded:
+			if msg.Generation == m.owner.Record.Generation {
+				m.toStopped("ended on "+m.with+": "+msg.Reason, stopEnd)
+			}
+		case Abort:
+			if msg.Session == m.session {
+				m.toFenced(m.with + " gave up: " + msg.Reason)
+			}
+		}
+	case RecordRead:
+		switch {
+		case ev.Err != "":
+			if st.mustConfirm {
+				st.mustConfirm = false
+				m.peers.refuse(m.with, m.session, m.cfg.Self+" cannot read the ownership record: "+ev.Err)
+			}
+		case m.owner.Record.Ended:
+			m.toStopped(m.owner.Record.Reason, stopEnd)
+		case m.owner.Record.Speaker != m.with || m.owner.Record.Standby != m.cfg.Self:
+			m.toFenced("the ownership record no longer names this node: " + m.owner.Record.String())
+		case st.mustConfirm:
+			st.mustConfirm = false
+			m.peers.send(m.with, Prepared{Session: m.session})
+		case m.disks.Generation != 0 && m.disks.Generation != m.owner.Record.Generation: // it was written again
+			m.saveDisksCurrent(m.owner.Record.Generation)
+		}
+	case VMDied:
+		m.peers.send(m.with, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(ev.Reason)})
+		m.toStandby("the VM here died: " + ev.Reason)
+	case VMShutdown:
+		m.out.warn("the secondary's guest shut down: " + ev.Reason)
+	case Quit:
+		m.peers.send(m.with, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: "colod is being stopped"})
+		m.toFenced("colod is being stopped")
+	case expired:
+		if ev.t == timerSuspect && st.suspicion != "" {
+			m.peers.send(m.with, COLOBroken{Session: m.session, Reason: clip(st.suspicion)})
+			m.clock.set(timerSuspect, m.cfg.SuspectWait)
+		}
+		if ev.t == timerPoll && st.heldTakeover != "" {
+			m.readRecord()
+			m.clock.set(timerPoll, m.cfg.RecordPoll)
+		}
+	}
+}
+
+// followCheckpoint moves between Protected and Checkpointing. A takeover that maintenance holds
+// back remains the reason.
+func (st *secondaryState) followCheckpoint(s State, reason string) {
+	if st.heldTakeover != "" {
+		reason = st.m.reason
+	}
+	st.m.become(s, Secondary, reason)
+}
+
+// suspectBreak notes that the guest's state no longer arrives. A primary whose VM ended reports
+// that at once, so the secondary waits briefly before it asks.
+func (st *secondaryState) suspectBreak(reason string) {
+	m := st.m
+	if st.suspicion == "" {
+		m.withdrawDisksCurrent()
+		st.suspicion = reason
+		m.clock.set(timerSuspect, m.cfg.SuspectWait)
+	}
+}
+
+// takeOver claims the guest from a lost primary, unless maintenance holds that back.
+func (st *secondaryState) takeOver(c claim, reason string) {
+	m := st.m
+	if !m.maint.on {
+		m.toClaiming(c, reason)
+		return
+	}
+	if st.heldTakeover != "" {
+		return
+	}
+	st.heldTakeover = reason
+	m.reason = "secondary of " + m.with + "; maintenance holds a takeover back: " + reason
+	m.out.warn(m.reason)
+	m.clock.set(timerPoll, m.cfg.RecordPoll)
+	m.sendStatus()
+}

@@ -1,0 +1,52 @@
+package pair
+
+// clip shortens a reason to the length that a message may carry.
+func clip(s string) string {
+	if len(s) > maxReason {
+		return s[:maxReason]
+	}
+	return s
+}
+
+// buildStatus returns the status that is sent to the other nodes.
+func (m *Machine) buildStatus() Status {
+	return Status{
+		Boot: m.boot, State: m.state, Role: m.role, Generation: m.owner.Record.Generation,
+		Session: m.session, Reason: clip(m.Reason()), Arbiter: m.owner.Arbiter,
+		HasVM: m.vm.id != 0 || m.vm.finding != 0, Ready: m.isReady(), Paused: m.vm.keepPaused,
+		AgeMS: min(m.vm.age(m.role), longAge).Milliseconds(), HostEnds: m.handover.on,
+		Waived: m.waiver(), Waives: true, ManyCards: true,
+		NetworkKnown: m.net.known, NetworkLost: m.net.lost, NetworkWhy: m.net.why,
+		MaintenanceRev: m.maint.rev, Maintenance: m.maint.on, MaintenanceWhy: m.maint.why,
+		Images: clip(m.disks.Images.Lost), Damage: m.damageThere(),
+		CopyCrashed: string(m.crashThere()), Reboots: len(m.crash.reboots),
+	}
+}
+
+// sendStatus sends the status to all connected nodes.
+func (m *Machine) sendStatus() {
+	for _, name := range m.peers.order {
+		m.peers.send(name, m.buildStatus())
+	}
+}
+
+// isReady reports whether this node would accept a request for a secondary.
+func (m *Machine) isReady() bool {
+	return m.state == Standby && m.vm.id == 0 && m.path.muted && !m.quit && !m.handover.on
+}
+
+// setReason changes the reason of the present state, and sends it to the other nodes.
+func (m *Machine) setReason(reason string) {
+	if m.reason != reason {
+		m.reason = reason
+		m.sendStatus()
+	}
+}
+
+// reportWait sets the reason. A new reason that needs an operator's decision is also an event.
+func (m *Machine) reportWait(why string, needsOperator bool) {
+	if m.reason != why && needsOperator {
+		m.out.emit(Note{Text: why})
+	}
+	m.setReason(why)
+}

@@ -1,0 +1,94 @@
+package pair
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// parseDecls returns the declarations of this package, without those of its tests.
+func parseDecls(t *testing.T) (decls []ast.Decl) {
+	t.Helper()
+	files, err := filepath.Glob("*.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range files {
+		if strings.HasSuffix(file, "_test.go") {
+			continue
+		}
+		f, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.SkipObjectResolution)
+		if err != nil {
+			t.Fatal(err)
+		}
+		decls = append(decls, f.Decls...)
+	}
+	return decls
+}
+
+func nameReceiver(fn *ast.FuncDecl) string {
+	if fn.Recv == nil {
+		return ""
+	}
+	return strings.TrimPrefix(types.ExprString(fn.Recv.List[0].Type), "*")
+}
+
+func mentionsMachine(n ast.Node) bool {
+	for n := range ast.Preorder(n) {
+		if id, ok := n.(*ast.Ident); ok && id.Name == "Machine" {
+			return true
+		}
+	}
+	return false
+}
+
+// TestMachineStaysSmall: new data and behavior go into a part or a handler. Do not raise the limits.
+func TestMachineStaysSmall(t *testing.T) {
+	const methodLimit, fieldLimit = 200, 50
+	methods := 0
+	for _, d := range parseDecls(t) {
+		if fn, ok := d.(*ast.FuncDecl); ok && nameReceiver(fn) == "Machine" {
+			methods++
+		}
+	}
+	machine := reflect.TypeFor[Machine]()
+	t.Logf("%d methods, %d fields", methods, machine.NumField())
+	if methods == 0 || methods >= methodLimit || machine.NumField() >= fieldLimit {
+		t.Errorf("Machine must have fewer than %d methods and %d fields", methodLimit, fieldLimit)
+	}
+	for i := range machine.NumField() {
+		if f := machine.Field(i); f.Anonymous {
+			t.Errorf("Machine embeds %s, whose methods and fields are not counted", f.Name)
+		}
+	}
+}
+
+// TestOnlyHandlersKnowMachine: no function takes a Machine, and only the handlers point to one.
+func TestOnlyHandlersKnowMachine(t *testing.T) {
+	for _, d := range parseDecls(t) {
+		if fn, ok := d.(*ast.FuncDecl); ok && mentionsMachine(fn.Type.Params) {
+			t.Errorf("%s takes a Machine", fn.Name.Name)
+		}
+	}
+	handlers := []string{
+		"idle", "standby", "syncing", "secondary", "claiming", "promoting", "stopped", "switching", "planner", "handover",
+	}
+	machine := reflect.TypeFor[Machine]()
+	for i := range machine.NumField() {
+		f := machine.Field(i)
+		if f.Type.Kind() != reflect.Struct || slices.Contains(handlers, f.Name) {
+			continue
+		}
+		for _, inner := range reflect.VisibleFields(f.Type) {
+			if inner.Type == reflect.PointerTo(machine) {
+				t.Errorf("the part %s points to Machine", f.Name)
+			}
+		}
+	}
+}
