@@ -356,10 +356,12 @@ async function refreshReports() {
     bars("causes", stats.reports?.by_cause);
     fill(document.querySelector("#reports tbody"), ...reports.map((r) => make("tr", "",
       make("td", "", moment(r.time)),
-      make("td", "", make("b", "", r.cause?.title || r.reason), make("div", "quiet", r.cause?.advice || "")),
+      make("td", "", make("b", "", (r.cause?.title || r.reason) + (r.cause?.sure === false ? " (likely)" : "")),
+        make("div", "quiet", r.cause?.advice || "")),
       make("td", "", r.flow?.text || "-"),
       make("td", "tight", r.position?.exact ? `byte ${r.position.stream}` : "-"),
-      make("td", "tight", r.checkpoint ? `${r.checkpoint.stop_ms.toFixed(1)} ms` : "-"))));
+      make("td", "tight", make("div", "", r.checkpoint ? `${r.checkpoint.stop_ms.toFixed(1)} ms` : "-"),
+        make("div", "quiet", `waited ${((r.timing?.held_us || 0) / 1000 + (r.checkpoint?.delay_ms || 0)).toFixed(1)} ms`)))));
     set("report-note", reports.length ? "colod report show NUMBER has the bytes of both sides." : "No divergence has been recorded.");
   } catch (e) {
     if (e instanceof Refused) set("report-note", clean(e.message));

@@ -39,6 +39,15 @@ const (
 	KindLost          = "lost"
 	KindManual        = "manual"
 	KindTimer         = "timer"
+	KindOrder         = "order"
+	KindFileTime      = "file-time"
+	KindSMBInterim    = "smb-interim"
+	KindSMBLogin      = "smb-login"
+	KindTLSDate       = "tls-date"
+	KindTLSLength     = "tls-length"
+	KindTLSTicket     = "tls-ticket"
+	KindEncrypted     = "encrypted"
+	KindStatistics    = "statistics"
 )
 
 // advice says what an operator can do about each kind.
@@ -58,9 +67,9 @@ var advice = map[string]struct{ title, advice string }{
 	KindLogin: {"login to a database",
 		"Each copy draws its own random challenge, so each new connection costs a checkpoint. Keep connections open, for example with a connection pool."},
 	KindTLSHello: {"TLS handshake",
-		"Each guest draws its own random numbers and keys, so each full handshake costs checkpoints. End TLS in front of the pair, or keep connections open."},
+		"The copies drew different random numbers. After a checkpoint they mostly draw the same ones, but handshakes that overlap take them in another order. Keep connections open, or end TLS in front of the pair."},
 	KindTLSRecord: {"TLS records",
-		"Either the guests use different keys, since the handshake was made while they differed, or something within the encrypted content differs, such as the time in a session ticket or what the service answers. End TLS in front of the pair to see it."},
+		"The encrypted content differs, or the keys do. End TLS in front of the pair: the reports then show what differs."},
 	KindSSHKex: {"ssh key exchange",
 		"Each guest draws its own cookies and keys, so each ssh login costs a few checkpoints. Use long-lived or shared connections (ControlMaster)."},
 	KindSSHPacket: {"encrypted ssh packet",
@@ -76,11 +85,11 @@ var advice = map[string]struct{ title, advice string }{
 	KindTCPOptions: {"options of a SYN",
 		"The guests' network settings differ: MTU, window scale or timestamps. They should be copies; look at what changed one of them."},
 	KindEphemeralPort: {"ephemeral port",
-		"The guest opens a connection and each copy chose another local port. Bind the client to a port, keep the connection open, or use a proxy outside of the guest."},
+		"The guest opens a connection, and each copy chose another local port. Keep the connection open, or use a proxy outside of the guest. Binding the client to a range of ports makes it worse."},
 	KindJSONField: {"field of a JSON document",
 		"Identifiers, times or the order of threads. If no client acts on the value, a tolerance with a pattern for this field removes it."},
 	KindCounter: {"counter",
-		"The guests have counted differently: threads ran in another order, or something counts time or packets. A tolerance with a pattern hides it if nothing follows from the value."},
+		"The copies have counted differently. Numbers that are close come from serving the same requests in another order. Count in a shared service, or leave the number out of the response."},
 	KindClock: {"time of day in the data",
 		"The guests wrote different times. A tolerance with a pattern of equal length removes it."},
 	KindPlainData: {"data",
@@ -92,7 +101,7 @@ var advice = map[string]struct{ title, advice string }{
 	KindClose: {"end of a connection",
 		"One guest closed, reset or refused a connection, and the other did not. They reached a timeout or a limit at different moments."},
 	KindLag: {"the secondary lags",
-		"The secondary did not send the same in time. Check the load of its host and the network between the hosts. A larger hold.min waits longer before a checkpoint is taken."},
+		"The secondary did not send the same in time. Check the load of its host and the network between the hosts. Raise hold.min only if one of them is slow. If the reports continue, lower it again, because clients wait that long for each."},
 	KindAhead: {"the primary is silent",
 		"The secondary sent something that the primary did not send within a second. Check the load of the primary's host. Timers in the guest can cause it too."},
 	KindHeader: {"header of a packet",
@@ -103,6 +112,24 @@ var advice = map[string]struct{ title, advice string }{
 		"Too many frames, flows or bytes waited. Give colod more CPU, or use a faster secondary."},
 	KindLost: {"frames were lost",
 		"The kernel dropped frames before they could be compared, or the network between the hosts was full. Give colod more CPU, or use a faster network."},
+	KindOrder: {"the copies served clients in another order",
+		"Requests met at a lock, a row or a queue, and each copy took another one first. Neither copy is slow, and only a checkpoint makes them equal again. Fewer clients that use the same data at once make it rarer. If it is frequent, try mode: adaptive."},
+	KindFileTime: {"time of a file",
+		"Each copy stamps a file with its own clock, and SMB and NFS send these times with their responses. So writing a file costs checkpoints. Fewer and larger files cost less. Do not hide these times: clients check their caches with them."},
+	KindSMBInterim: {"interim response of SMB",
+		"A request took a little longer on one copy, which sent STATUS_PENDING first. In Samba, aio read size = 0 and aio write size = 0 stop this for reads and writes. The times of written files still differ."},
+	KindSMBLogin: {"login to an SMB server",
+		"The server sends its time and random numbers, so each login costs checkpoints. Keep shares mounted."},
+	KindTLSDate: {"time inside TLS",
+		"The keys are the same, and a few digits differ, as in the Date header of HTTP. No tolerance can look into TLS. End TLS in front of the pair, and then add the rule that colod report suggest prints. Both steps are needed."},
+	KindTLSLength: {"TLS record of another length",
+		"The copies encrypted different amounts of data: another response, other messages first, or a signature of another length. End TLS in front of the pair: the reports then show what differs."},
+	KindTLSTicket: {"TLS session ticket",
+		"Handshakes overlapped, so the copies put different random numbers into the ticket. Switching tickets off does not help with TLS 1.3. Keep connections open, or end TLS in front of the pair."},
+	KindEncrypted: {"encrypted or compressed data",
+		"colod cannot see what differs inside. In a tunnel such as WireGuard, even the identifiers and sequence numbers of the inner packets count. End the tunnel or the encryption in front of the pair, or try mode: adaptive."},
+	KindStatistics: {"statistics of a server",
+		"Each copy measures its own time, memory and load, as in Redis's INFO. Each such response costs a checkpoint. Let monitoring ask less often, or only for the sections that it needs."},
 	KindManual: {"asked for", "An operator asked for a checkpoint."},
 	KindTimer:  {"timer", "A periodic checkpoint: checkpoint.idle_interval."},
 }

@@ -14,6 +14,8 @@ type Evidence struct {
 	Reason string // of compare.Reason
 	Detail string
 	Flow   Flow
+	// Overtaken is that of Report.
+	Overtaken bool
 	// Exact, Absolute and Stream are those of Position.
 	Exact, Absolute bool
 	Stream          uint64
@@ -58,15 +60,17 @@ func (e *Evidence) hasBytes() bool {
 	return e.Exact && e.At >= 0 && e.At < len(e.Primary) && e.At < len(e.Secondary)
 }
 
-// silence tells a copy that is slow from one that chose another port for a connection that it opens.
+// silence names the cause of output that only one copy has sent. A timeout proves nothing: the other
+// copy may be slow, or may never send it.
 func (e *Evidence) silence(otherwise string) Cause {
-	if e.Flow.Outgoing && e.Flow.GuestPort >= ephemeral {
-		opening := strings.Contains(e.Detail, "does not open the connection")
-		if opening || e.Flow.Kind == "udp" {
-			return cause(KindEphemeralPort, "", opening)
-		}
+	opening := strings.Contains(e.Detail, "does not open the connection")
+	switch {
+	case e.Flow.Outgoing && (opening || e.Flow.Kind == "udp" && e.Flow.GuestPort >= ephemeral):
+		return cause(KindEphemeralPort, "", false)
+	case e.Overtaken:
+		return cause(KindOrder, "", true)
 	}
-	return cause(otherwise, "", true)
+	return cause(otherwise, "", false)
 }
 
 func (e *Evidence) withoutBytes() Cause {
@@ -75,20 +79,27 @@ func (e *Evidence) withoutBytes() Cause {
 		return cause(KindHeader, "", true)
 	case e.Flow.Service == "ssh":
 		return cause(KindSSHKex, "", false)
-	case e.Flow.Service == "https" || e.Flow.Service == "quic":
-		return cause(KindTLSHello, "", false)
+	case e.Flow.usesTLS():
+		return cause(KindTLSRecord, "", false)
+	case e.Flow.Service == "quic" || e.Flow.Service == "wireguard":
+		return cause(KindEncrypted, "", false)
 	}
 	return cause(KindUnknownData, "", false)
 }
 
+// finder names the cause of a difference in the bytes, if it knows their kind. The cause is sure only
+// if the structure of a protocol shows it. What bytes merely look like is a guess.
+type finder func(*Evidence) (Cause, bool)
+
 // data looks at the bytes, the surest sign first.
 func (e *Evidence) data() Cause {
-	finders := []func(*Evidence) (Cause, bool){inDNS, inTunnel, inTLS, inSSH, inHTTP, inJSON, inClock, inNumber, inToken}
+	finders := []finder{inDNS, inWireGuard, inNFS, inTunnel, inTLS, inSSH, inHTTP, inSwap, inJSON, inClock, inCiphertext, inNumber, inToken}
 	switch e.Flow.Kind {
 	case "tcp":
-		finders = []func(*Evidence) (Cause, bool){inDNS, inDatabase, inTLS, inSSH, inHTTP2, inHTTP, inChunk, inJSON, inClock, inToken, inNumber}
+		finders = []finder{inDNS, inSMB, inMQTT, inTLS, inNFS, inSSH, inLogin, inRedisInfo, inHTTP, inSwap, inDatabase, inHTTP2, inChunk, inJSON,
+			inClock, inCiphertext, inToken, inNumber}
 	case "ip", "fragment", "other", "icmp":
-		finders = []func(*Evidence) (Cause, bool){inTunnel}
+		finders = []finder{inTunnel, inCiphertext}
 	}
 	for _, find := range finders {
 		if c, ok := find(e); ok {
@@ -98,7 +109,7 @@ func (e *Evidence) data() Cause {
 	if e.Reason == compare.ReasonLength.String() {
 		return cause(KindLength, "", true)
 	}
-	return cause(KindPlainData, "", true)
+	return cause(KindPlainData, "", false)
 }
 
 // inDNS: a DNS message's id are its first two bytes (RFC 1035 section 4.1.1). In TCP its length is in front of it (4.2.2).
@@ -106,7 +117,7 @@ func inDNS(e *Evidence) (Cause, bool) {
 	f := &e.Flow
 	if f.Kind == "tcp" && f.Service == "dns" {
 		if e.Absolute && (e.Stream == 2 || e.Stream == 3) {
-			return cause(KindDNSID, "", true), true
+			return classifyDNSID(e, int(e.Stream)-2), true
 		}
 		return cause(KindDNSData, "", true), true
 	}
@@ -114,9 +125,19 @@ func inDNS(e *Evidence) (Cause, bool) {
 		return Cause{}, false
 	}
 	if e.Stream < 2 {
-		return cause(KindDNSID, "", true), true
+		return classifyDNSID(e, int(e.Stream)), true
 	}
 	return cause(KindDNSData, "", true), true
+}
+
+// classifyDNSID names a difference at this offset of the id. A query's id is drawn. A response repeats
+// that of its query, so the copies have answered different queries.
+func classifyDNSID(e *Evidence, offset int) Cause {
+	flags := e.At - offset + 2
+	if flags < len(e.Primary) && e.Primary[flags]&0x80 != 0 {
+		return cause(KindOrder, "", false)
+	}
+	return cause(KindDNSID, "", flags < len(e.Primary))
 }
 
 // inTunnel: an IPv4 packet with TCP inside of what is not parsed: IP in IP, GRE, a fragment, an ICMP error.
@@ -127,7 +148,7 @@ func inTunnel(e *Evidence) (Cause, bool) {
 			continue
 		}
 		l4 := s + int(b[s]&15)*4
-		if total := int(binary.BigEndian.Uint16(b[s+2:])); total < l4-s+20 || e.At >= s+total || !ipv4Sum(b[s:l4]) || l4+20 > len(b) {
+		if total := int(binary.BigEndian.Uint16(b[s+2:])); total < l4-s+20 || e.At >= s+total || l4+20 > len(b) || !ipv4Sum(b[s:l4]) {
 			continue
 		}
 		at := e.At
@@ -153,95 +174,6 @@ func ipv4Sum(h []byte) bool {
 		s = s>>16 + s&0xffff
 	}
 	return s == 0xffff
-}
-
-// inTLS: a record's header is its type, version 3.x and length (RFC 8446 section 5.1).
-func inTLS(e *Evidence) (Cause, bool) {
-	b := e.Primary
-	for s := 0; s <= e.At; s++ {
-		rec, ok := tlsRecord(b, s, e.At)
-		if !ok {
-			continue
-		}
-		sure := s == 0 || rec != s || e.Flow.Service == "https"
-		if b[rec] != 22 {
-			if b[rec] != 23 && e.Flow.Service == "" {
-				continue
-			}
-			return cause(KindTLSRecord, sameKeys(e), sure), true
-		}
-		return cause(KindTLSHello, handshakeField(b, rec+5, e.At), true), true
-	}
-	return Cause{}, false
-}
-
-// sameKeys tells a byte that differs within equally encrypted content from content under different keys: a stream
-// cipher keeps the one where it is.
-func sameKeys(e *Evidence) string {
-	same := 0
-	for i := e.At; i < min(e.At+32, len(e.Primary), len(e.Secondary)); i++ {
-		if e.Primary[i] == e.Secondary[i] {
-			same++
-		}
-	}
-	if same > 8 {
-		return "content under the same keys"
-	}
-	return "keys"
-}
-
-// tlsRecord follows the records from s on to the one that contains at.
-func tlsRecord(b []byte, s, at int) (rec int, ok bool) {
-	for s+5 <= len(b) && b[s] >= 20 && b[s] <= 23 && b[s+1] == 3 && b[s+2] <= 4 {
-		n := int(binary.BigEndian.Uint16(b[s+3:]))
-		if n == 0 || n > 1<<14+256 {
-			return 0, false
-		}
-		if at < s+5 {
-			return 0, false // the header itself differs
-		}
-		if at < s+5+n {
-			return s, true
-		}
-		s += 5 + n
-	}
-	return 0, false
-}
-
-// handshakeField names the part of the handshake message that at lies in; messages begin at s (RFC 8446 section 4).
-func handshakeField(b []byte, s, at int) string {
-	for s+4 <= len(b) {
-		n := int(b[s+1])<<16 | int(b[s+2])<<8 | int(b[s+3])
-		if at >= s+4+n {
-			s += 4 + n
-			continue
-		}
-		name, off := "", at-s
-		switch b[s] {
-		case 1:
-			name = "ClientHello"
-		case 2:
-			name = "ServerHello"
-		case 11:
-			return "Certificate"
-		case 12:
-			return "ServerKeyExchange"
-		default:
-			return ""
-		}
-		sid := 0
-		if s+38 < len(b) {
-			sid = int(b[s+38])
-		}
-		switch {
-		case off >= 6 && off < 38:
-			return name + " random"
-		case off >= 38 && off < 39+sid:
-			return name + " session id"
-		}
-		return name + " key share"
-	}
-	return ""
 }
 
 // inSSH: packets after the version line are length, padding length, message number (RFC 4253 section 6), not encrypted
@@ -286,7 +218,7 @@ func inHTTP(e *Evidence) (Cause, bool) {
 	b := e.Primary
 	line := bytes.LastIndexByte(b[:e.At], '\n') + 1
 	if bytes.HasPrefix(b[line:e.At], []byte("HTTP/1.")) {
-		return cause(KindHTTPStatus, "", true), true
+		return cause(KindHTTPStatus, "", line == 0), true
 	}
 	colon := bytes.IndexByte(b[line:e.At], ':')
 	if colon <= 0 {
@@ -297,7 +229,7 @@ func inHTTP(e *Evidence) (Cause, bool) {
 		return Cause{}, false
 	}
 	sure, plausible := headAbove(b, line)
-	if !plausible {
+	if !plausible || !sure && !e.Flow.mayUseHTTP() {
 		return Cause{}, false
 	}
 	switch strings.ToLower(name) {
@@ -336,7 +268,7 @@ func inChunk(e *Evidence) (Cause, bool) {
 // inHeaderName: the copies have different headers in this place, or the same ones in another order.
 func inHeaderName(e *Evidence, line int) (Cause, bool) {
 	sure, plausible := headAbove(e.Primary, line)
-	if !plausible {
+	if !plausible || !sure && !e.Flow.mayUseHTTP() {
 		return Cause{}, false
 	}
 	var names [2]string
@@ -361,7 +293,10 @@ func headAbove(b []byte, line int) (sure, plausible bool) {
 		if strings.HasPrefix(text, "HTTP/1.") || strings.HasSuffix(text, " HTTP/1.1") || strings.HasSuffix(text, " HTTP/1.0") {
 			return true, true
 		}
-		name, _, ok := strings.Cut(text, ":")
+		if strings.Contains(text, "SIP/2.0") {
+			return false, false
+		}
+		name, _, ok := strings.Cut(text, ": ") // servers write the space; Redis's INFO has none
 		if !ok || !token(name) {
 			return false, start == 0 && fields > 0 // the first line in sight may be cut
 		}
@@ -409,8 +344,7 @@ func inJSON(e *Evidence) (Cause, bool) {
 		return Cause{}, false
 	}
 	before := strings.TrimRight(head[:q], " \t\r\n")
-	sure := strings.HasSuffix(before, "{") || strings.HasSuffix(before, ",")
-	return cause(KindJSONField, head[q+1:], sure), sure || before == ""
+	return cause(KindJSONField, head[q+1:], false), before == "" || strings.HasSuffix(before, "{") || strings.HasSuffix(before, ",")
 }
 
 func digit(c byte) bool { return c >= '0' && c <= '9' }
@@ -422,12 +356,12 @@ func inNumber(e *Evidence) (Cause, bool) {
 		return Cause{}, false
 	}
 	if s != "" && len(p) != len(s) {
-		return cause(KindLength, "", true), true // no tolerance hides it
+		return cause(KindLength, "", false), true // no tolerance hides it
 	}
 	if len(p) > 19 {
 		return cause(KindSession, "", false), true
 	}
-	return cause(KindCounter, neighbours(p, s), true), s != ""
+	return cause(KindCounter, neighbours(p, s), false), s != ""
 }
 
 // NeighbouringNumbers is the field of a counter of which each copy gave a number that is close to the other's: both count the same
@@ -446,7 +380,8 @@ func neighbours(p, s string) string {
 	return NeighbouringNumbers
 }
 
-// number is the run of digits around at; its neighbours are no letters.
+// number is the whole number around at. It stands in text or behind its length, so that a binary value
+// with a byte that happens to be a digit is none. Nor is a part of a word or of a decimal fraction.
 func number(b []byte, at int) string {
 	if !digit(b[at]) {
 		return ""
@@ -459,6 +394,13 @@ func number(b []byte, at int) string {
 		to++
 	}
 	if from > 0 && letter(b[from-1]) || to < len(b) && letter(b[to]) {
+		return ""
+	}
+	if from > 1 && b[from-1] == '.' && digit(b[from-2]) || to+1 < len(b) && b[to] == '.' && digit(b[to+1]) {
+		return ""
+	}
+	behindLength := from > 0 && int(b[from-1]) == to-from
+	if !behindLength && (from > 0 && !isText(b[from-1]) || to < len(b) && !isText(b[to])) {
 		return ""
 	}
 	return string(b[from:to])
@@ -505,5 +447,5 @@ func inToken(e *Evidence) (Cause, bool) {
 		}
 		field = string(e.Primary[k : from-1])
 	}
-	return cause(KindSession, field, field != ""), true
+	return cause(KindSession, field, false), true
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -119,7 +120,7 @@ func TestClassify(t *testing.T) {
 		{"binary", tcpFlow(7), "\x00\x01\x02\x03", "\x00\x01\xff\x03", KindPlainData, ""},
 		{"dns answer", Flow{Kind: "udp", GuestPort: 53, PeerPort: 4000, Service: "dns"}, "\x12\x34\x81\x80\x00\x01A", "\x12\x34\x81\x80\x00\x01B", KindDNSData, ""},
 		{"tls content", tcpFlow(443), "\x17\x03\x03\x00\x40" + strings.Repeat("k", 64), "\x17\x03\x03\x00\x40" + strings.Repeat("k", 20) + "x" + strings.Repeat("k", 43), KindTLSRecord, "content under the same keys"},
-		{"tls keys", tcpFlow(443), "\x17\x03\x03\x00\x40" + strings.Repeat("k", 64), "\x17\x03\x03\x00\x40" + strings.Repeat("x", 64), KindTLSRecord, "keys"},
+		{"tls keys", tcpFlow(443), "\x17\x03\x03\x00\x40" + strings.Repeat("k", 64), "\x17\x03\x03\x00\x40" + strings.Repeat("x", 64), KindTLSRecord, ""},
 		{"inner sequence number", Flow{Kind: "ip", Protocol: 4}, string(inner(1, 2)), string(inner(7, 2)), KindTCPISN, ""},
 		{"inner timestamp", Flow{Kind: "ip", Protocol: 47}, "\x00\x00\x08\x00" + string(inner(1, 2)), "\x00\x00\x08\x00" + string(inner(1, 9)), KindTCPTimestamp, ""},
 		{"cookie that expires", tcpFlow(80), http + "Set-Cookie: lang=de; Expires=Sun, 20 Dec 2026 10:00:01 GMT\r\n\r\n",
@@ -132,7 +133,7 @@ func TestClassify(t *testing.T) {
 		{"http/2 headers of a later response", tcpFlow(8080), "\x00\x00\x04\x01\x04\x00\x00\x00\x03\x88\x61\x01a\x00\x00\x02\x00\x01\x00\x00\x00\x03ok",
 			"\x00\x00\x04\x01\x04\x00\x00\x00\x03\x88\x61\x01b\x00\x00\x02\x00\x01\x00\x00\x00\x03ok", KindHTTP2Header, ""},
 		{"http/2 content", tcpFlow(8080), settings + "\x00\x00\x04\x00\x01\x00\x00\x00\x01 17 ", settings + "\x00\x00\x04\x00\x01\x00\x00\x00\x01 18 ", KindCounter, NeighbouringNumbers},
-		{"redis order", tcpFlow(6379), "*2\r\n$5\r\napple\r\n$4\r\npear\r\n", "*2\r\n$4\r\npear\r\n$5\r\napple\r\n", KindLength, ""},
+		{"redis order", tcpFlow(6379), "*2\r\n$5\r\napple\r\n$4\r\npear\r\n", "*2\r\n$4\r\npear\r\n$5\r\napple\r\n", KindOrder, ""},
 		{"redis number", tcpFlow(6379), ":41\r\n", ":42\r\n", KindCounter, NeighbouringNumbers},
 		{"postgres login", tcpFlow(5432), "R\x00\x00\x00\x08\x00\x00\x00\x00K\x00\x00\x00\x0c\x00\x00\x00\x07abcd", "R\x00\x00\x00\x08\x00\x00\x00\x00K\x00\x00\x00\x0c\x00\x00\x00\x07wxyz", KindLogin, "PostgreSQL"},
 		{"postgres challenge", tcpFlow(5432), "R\x00\x00\x00\x0c\x00\x00\x00\x05abcd", "R\x00\x00\x00\x0c\x00\x00\x00\x05wxyz", KindLogin, "PostgreSQL"},
@@ -154,11 +155,14 @@ func TestClassify(t *testing.T) {
 		kind string
 		sure bool
 	}{
-		{Evidence{Reason: "silence-secondary", Flow: tcpFlow(80), Detail: "held 20ms as 1 of 1 frames"}, KindLag, true},
-		{Evidence{Reason: "silence-secondary", Flow: outgoing("tcp", 5432), Detail: "the secondary does not open the connection"}, KindEphemeralPort, true},
+		{Evidence{Reason: "silence-secondary", Flow: tcpFlow(80), Detail: "held 20ms as 1 of 1 frames"}, KindLag, false},
+		{Evidence{Reason: "silence-secondary", Flow: outgoing("tcp", 5432), Detail: "the secondary does not open the connection"}, KindEphemeralPort, false},
 		{Evidence{Reason: "silence-secondary", Flow: outgoing("udp", 53)}, KindEphemeralPort, false},
-		{Evidence{Reason: "silence-secondary", Flow: outgoing("tcp", 5432), Detail: "held 20ms"}, KindLag, true},
-		{Evidence{Reason: "silence-primary", Flow: tcpFlow(80)}, KindAhead, true},
+		{Evidence{Reason: "silence-secondary", Flow: outgoing("tcp", 5432), Detail: "held 20ms"}, KindLag, false},
+		{Evidence{Reason: "silence-primary", Flow: tcpFlow(80)}, KindAhead, false},
+		{Evidence{Reason: "silence-secondary", Flow: tcpFlow(5432), Overtaken: true}, KindOrder, true},
+		{Evidence{Reason: "silence-secondary", Flow: Flow{Kind: "tcp", GuestPort: 20000, PeerPort: 80, Outgoing: true}, Overtaken: true,
+			Detail: "the secondary does not open the connection"}, KindEphemeralPort, false},
 		{Evidence{Reason: "options"}, KindTCPOptions, true},
 		{Evidence{Reason: "flags"}, KindClose, true},
 		{Evidence{Reason: "length"}, KindLength, true},
@@ -168,7 +172,7 @@ func TestClassify(t *testing.T) {
 		{Evidence{Reason: "manual"}, KindManual, true},
 		{Evidence{Reason: "timer"}, KindTimer, true},
 		{Evidence{Reason: "payload", Flow: tcpFlow(22)}, KindSSHKex, false},
-		{Evidence{Reason: "payload", Flow: tcpFlow(443)}, KindTLSHello, false},
+		{Evidence{Reason: "payload", Flow: tcpFlow(443)}, KindTLSRecord, false},
 		{Evidence{Reason: "payload", Flow: tcpFlow(80)}, KindUnknownData, false},
 		{Evidence{Reason: "payload", Flow: tcpFlow(0), Detail: "TTL, TOS, fragment, ICMP type or options: primary 1, secondary 2"}, KindHeader, true},
 	} {
@@ -198,10 +202,14 @@ func FuzzClassify(f *testing.F) {
 	f.Add("payload", "tcp", uint16(80), []byte("HTTP/1.1 200 OK\r\nDate: a\r\n"), []byte("HTTP/1.1 200 OK\r\nDate: b\r\n"), 20)
 	f.Add("payload", "tcp", uint16(443), binary.BigEndian.AppendUint32(nil, 0x16030300), []byte("\x16\x03\x03\x00\x20"), 3)
 	f.Add("payload", "ip", uint16(0), bytes.Repeat([]byte{0x45}, 60), bytes.Repeat([]byte{0x45}, 61), 30)
+	for _, c := range serviceCases(f) {
+		e := seen(c.flow, []byte(c.primary), []byte(c.secondary), 256)
+		f.Add(e.Reason, c.flow.Kind, c.flow.GuestPort, e.Primary, e.Secondary, e.At)
+	}
 	f.Fuzz(func(t *testing.T, reason, kind string, port uint16, a, b []byte, at int) {
 		fl := tcpFlow(port)
-		fl.Kind = kind
-		c := Classify(&Evidence{Reason: reason, Flow: fl, Exact: true, Primary: a, Secondary: b, At: at})
+		fl.Kind, fl.Service, fl.Outgoing = kind, service(kind, port), len(a)%5 == 0
+		c := Classify(&Evidence{Reason: reason, Flow: fl, Exact: true, Absolute: len(b)%2 == 0, Stream: uint64(at), Primary: slices.Clip(a), Secondary: slices.Clip(b), At: at})
 		if c.Title == "" || len(c.Field) > 4*maxField+3 || strings.ContainsFunc(c.Field, func(r rune) bool { return r < ' ' || r > '~' }) {
 			t.Fatalf("%+v", c)
 		}

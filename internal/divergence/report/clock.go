@@ -34,7 +34,7 @@ func inClock(e *Evidence) (Cause, bool) {
 			continue
 		}
 		if s, ok := timeAt(form, e.Secondary, e.At); ok && s == p {
-			return cause(KindClock, "", true), true
+			return cause(KindClock, "", false), true
 		}
 	}
 	if sinceEpoch(e.Primary, e.At) && sinceEpoch(e.Secondary, e.At) {

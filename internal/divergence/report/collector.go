@@ -403,7 +403,8 @@ func (c *Collector) write(id uint32) {
 
 // evidence is what Classify needs of a report whose payload is whole.
 func (r *Report) evidence() *Evidence {
-	e := &Evidence{Reason: r.Reason, Detail: r.Detail, Flow: r.Flow, Exact: r.Position.Exact, Absolute: r.Position.Absolute, Stream: r.Position.Stream}
+	e := &Evidence{Reason: r.Reason, Detail: r.Detail, Overtaken: r.Overtaken, Flow: r.Flow,
+		Exact: r.Position.Exact, Absolute: r.Position.Absolute, Stream: r.Position.Stream}
 	if r.Bytes != nil {
 		e.Primary, e.Secondary, e.At = r.Bytes.Primary, r.Bytes.Secondary, r.Bytes.At
 	}

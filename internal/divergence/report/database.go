@@ -1,17 +1,33 @@
 package report
 
 import (
+	"bytes"
 	"encoding/binary"
+	"regexp"
 	"strings"
+	"sync"
 )
 
-// inDatabase: the protocols of databases have lengths between their values, and begin with a random challenge.
+// inLogin finds the random challenge with which a connection to a database begins.
+func inLogin(e *Evidence) (Cause, bool) {
+	switch e.Flow.Service {
+	case "postgresql":
+		at, _, ok := postgresMessage(e)
+		// Authentication, key for cancelling, password.
+		return cause(KindLogin, "PostgreSQL", true), ok && at < e.At && strings.IndexByte("RKp", e.Primary[at]) >= 0
+	case "mysql":
+		return inMySQLGreeting(e)
+	}
+	return Cause{}, false
+}
+
+// inDatabase: the protocols of databases have lengths between their values.
 func inDatabase(e *Evidence) (Cause, bool) {
 	switch e.Flow.Service {
 	case "postgresql":
 		return inPostgres(e)
 	case "mysql":
-		return inMySQL(e)
+		return e.classifyValue(), !e.Flow.Outgoing
 	case "redis":
 		return inRedis(e)
 	}
@@ -26,10 +42,10 @@ func inPostgres(e *Evidence) (Cause, bool) {
 		return Cause{}, false
 	}
 	switch {
-	case b[at] == 'R' || b[at] == 'K' || b[at] == 'p': // authentication, key for cancelling, password
-		return cause(KindLogin, "PostgreSQL", true), true
+	case e.At == at: // another message, such as an error for a conflict
+		return cause(KindOrder, "", false), true
 	case e.At < at+5:
-		return cause(KindLength, "", true), true
+		return cause(KindLength, "", false), true
 	case b[at] != 'D':
 		return e.within(at+5, end).plain()
 	}
@@ -39,10 +55,10 @@ func inPostgres(e *Evidence) (Cause, bool) {
 			n = 0
 		}
 		if e.At < col+4 {
-			return cause(KindLength, "", true), true
+			return cause(KindLength, "", false), true
 		}
 		if e.At < col+4+n {
-			return e.within(col+4, col+4+n).plain()
+			return e.within(col+4, col+4+n).classifyValue(), true
 		}
 		col += 4 + n
 	}
@@ -84,16 +100,35 @@ func (e *Evidence) within(from, to int) *Evidence {
 
 // plain names the cause of a difference in a value.
 func (e *Evidence) plain() (Cause, bool) {
-	for _, find := range []func(*Evidence) (Cause, bool){inJSON, inClock, inToken, inNumber} {
+	for _, find := range []finder{inJSON, inClock, inToken, inNumber} {
 		if c, ok := find(e); ok {
 			return c, true
 		}
 	}
-	return cause(KindPlainData, "", true), true
+	return cause(KindPlainData, "", false), true
 }
 
-// inMySQL: the server's greeting has a packet header of four bytes, the number 10 and a random challenge (MySQL, "Protocol::HandshakeV10").
-func inMySQL(e *Evidence) (Cause, bool) {
+var uuidForm = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`) })
+
+// classifyValue guesses why a database has answered with another value. Unless it is one that a
+// database makes itself, clients have written it, and the copies ran reads and writes in another order.
+func (e *Evidence) classifyValue() Cause {
+	for _, find := range []finder{inClock, inCiphertext} {
+		if c, ok := find(e); ok {
+			return c
+		}
+	}
+	if _, ok := timeAt(uuidForm(), e.Primary, e.At); ok {
+		return cause(KindSession, "", false)
+	}
+	if c, ok := inNumber(e); ok && c.Field == NeighbouringNumbers {
+		return c
+	}
+	return cause(KindOrder, "", false)
+}
+
+// inMySQLGreeting: the server's greeting has a packet header of four bytes, the number 10 and a random challenge (MySQL, "Protocol::HandshakeV10").
+func inMySQLGreeting(e *Evidence) (Cause, bool) {
 	s := e.At - int(min(e.Stream, 1<<16))
 	if e.Flow.Outgoing || s < 0 || !e.begins(s) || s+5 > len(e.Primary) || e.Primary[s+4] != 10 {
 		return Cause{}, false
@@ -102,11 +137,27 @@ func inMySQL(e *Evidence) (Cause, bool) {
 	return cause(KindLogin, "MySQL", true), e.At < s+4+length
 }
 
+// inRedisInfo finds the answer to INFO: one text of lines name:value, in sections that begin with "# ".
+func inRedisInfo(e *Evidence) (Cause, bool) {
+	b := e.Primary
+	line := bytes.LastIndexByte(b[:e.At], '\n') + 1
+	if _, next, _ := bytes.Cut(b[line:], []byte("\r\n")); b[line] == '$' { // the length of the whole text
+		return cause(KindStatistics, "", false), bytes.HasPrefix(next, []byte("# "))
+	}
+	name, value, ok := bytes.Cut(b[line:e.At], []byte(":"))
+	if !ok || !simpleName(string(name)) || bytes.HasPrefix(value, []byte(" ")) || !bytes.HasSuffix(b[:line], []byte("\r\n")) {
+		return Cause{}, false
+	}
+	above := b[bytes.LastIndexByte(b[:line-1], '\n')+1 : line]
+	inSection := bytes.HasPrefix(above, []byte("# ")) || bytes.IndexByte(above, ':') > 0
+	return cause(KindStatistics, "", false), inSection && (e.Flow.Service == "redis" || bytes.IndexByte(name, '_') > 0 && !bytes.Contains(above, []byte(": ")))
+}
+
 // inRedis: the length of a text and the number of texts are lines of their own (RESP).
 func inRedis(e *Evidence) (Cause, bool) {
 	line := strings.LastIndexByte(string(e.Primary[:e.At]), '\n') + 1
 	if c := e.Primary[line]; e.At == line || c != '$' && c != '*' || !digit(e.Primary[e.At]) {
 		return Cause{}, false
 	}
-	return cause(KindLength, "", true), true
+	return cause(KindLength, "", false), true
 }

@@ -38,11 +38,11 @@ func WriteHTML(w io.Writer, all []*Report, s *Summary) error {
 		return err
 	}
 	p.f("<h1>Divergences of pair %s</h1>\n", s.Pair)
-	p.f("<p class=\"lead\">%s to %s UTC (%s hours): <b>%s</b> divergences, <b>%s</b> of pauses, %s of state sent.",
-		s.From.UTC().Format(stamp), s.To.UTC().Format(stamp), fmt.Sprintf("%.2f", s.Hours), fmt.Sprint(s.Total.Count),
-		length(s.Total.StopMS), size(s.Total.Bytes))
+	p.f("<p class=\"lead\">%s to %s UTC (%s): <b>%s</b> divergences, <b>%s</b> of pauses, <b>%s</b> of waiting, %s of state sent.",
+		s.From.UTC().Format(stamp), s.To.UTC().Format(stamp), s.span(), fmt.Sprint(s.Total.Count),
+		length(s.Total.StopMS), length(s.Total.WaitMS), size(s.Total.Bytes))
 	if len(s.LeftOut) > 0 {
-		p.f(" Without a report: %s.", countWords(s.LeftOut))
+		p.f(" Without a report, and so not in these figures: %s.", countWords(s.LeftOut))
 	}
 	p.b.WriteString("</p>\n")
 	rank := ranks(s)
@@ -123,17 +123,28 @@ func (p *page) timeline(all []*Report, s *Summary, rank map[causeKey]int) {
 }
 
 func (p *page) causes(s *Summary) {
-	p.b.WriteString("<h2>Causes</h2>\n<table class=\"causes\"><thead><tr><th>Cause<th>Count<th>Per hour<th>Pause<th>Per hour<th>State per hour<th>Where<th>What to do</tr></thead><tbody>\n")
+	p.b.WriteString("<h2>Causes</h2>\n<table class=\"causes\"><thead><tr><th>Cause<th>Count<th>Per hour<th>Waiting<th>Per hour<th>Pause<th>Per hour<th>State per hour<th>Where<th>What to do</tr></thead><tbody>\n")
 	for i := range s.Causes {
 		c := &s.Causes[i]
 		if i == 50 {
-			p.f("<tr><td colspan=8>%s further causes</tr>", fmt.Sprint(len(s.Causes)-i))
+			p.f("<tr><td colspan=10>%s further causes</tr>", fmt.Sprint(len(s.Causes)-i))
 			break
 		}
-		p.f("<tr><td><i class=\"%s\"></i>%s<td class=n>%s<td class=n data-of=\"per hour\">%s<td class=n data-of=\"paused\">%s<td class=n data-of=\"per hour\">%s<td class=n data-of=\"state per hour\">%s"+
-			"<td>%s<td class=\"adv\">%s</tr>\n", hue(i),
-			c.Cause.words(), fmt.Sprint(c.Cost.Count), fmt.Sprintf("%.1f", c.Cost.PerHour.Count), length(c.Cost.StopMS),
-			length(c.Cost.PerHour.StopMS), size(c.Cost.PerHour.Bytes), strings.Join(clean(c.Flows, 60), ", "), c.Cause.Advice)
+		cell := func(label, value string) { p.f("<td class=n data-of=\"%s\">%s", label, value) }
+		rate := func(label, value string) {
+			if !s.Total.hasRate() {
+				value = "-"
+			}
+			cell(label, value)
+		}
+		p.f("<tr><td><i class=\"%s\"></i>%s<td class=n>%s", hue(i), c.Cause.words(maxText), fmt.Sprint(c.Cost.Count))
+		rate("per hour", fmt.Sprintf("%.1f", c.Cost.PerHour.Count))
+		cell("waited", length(c.Cost.WaitMS))
+		rate("per hour", length(c.Cost.PerHour.WaitMS))
+		cell("paused", length(c.Cost.StopMS))
+		rate("per hour", length(c.Cost.PerHour.StopMS))
+		rate("state per hour", size(c.Cost.PerHour.Bytes))
+		p.f("<td>%s<td class=\"adv\">%s</tr>\n", strings.Join(clean(c.Flows, 60), ", "), c.Cause.Advice)
 	}
 	p.b.WriteString("</tbody></table>\n")
 }
@@ -198,7 +209,7 @@ func (p *page) detail(r *Report, open bool) {
 		mark = " open"
 	}
 	fmt.Fprintf(&p.b, `<details id="r%d"%s>`, r.Number, mark)
-	p.f("<summary><b>%s</b> %s <span>%s</span> %s</summary>\n<dl>", fmt.Sprint(r.Number), r.Cause.words(), r.Time.UTC().Format(stamp), r.Flow.where())
+	p.f("<summary><b>%s</b> %s <span>%s</span> %s</summary>\n<dl>", fmt.Sprint(r.Number), r.Cause.words(maxText), r.Time.UTC().Format(stamp), r.Flow.where())
 	row := func(name, value string) {
 		if value != "" {
 			p.f("<dt>%s<dd>%s", name, value)
@@ -293,7 +304,7 @@ func (p *page) table(all []*Report, shown map[uint64]bool) {
 			number = fmt.Sprintf(`<a href="#r%d">%d</a>`, r.Number, r.Number)
 		}
 		fmt.Fprintf(&p.b, "<tr><td class=n>%s", number)
-		p.f("<td>%s<td>%s<td>%s<td>%s<td class=n>%s<td class=n>%s<td class=n>%s</tr>\n", r.Time.UTC().Format(stamp), Clean(r.Reason, 40), r.Cause.words(), Clean(r.Flow.where(), 60),
+		p.f("<td>%s<td>%s<td>%s<td>%s<td class=n>%s<td class=n>%s<td class=n>%s</tr>\n", r.Time.UTC().Format(stamp), Clean(r.Reason, 40), r.Cause.words(maxText), Clean(r.Flow.where(), 60),
 			r.Position.words(), us(r.Timing.HeldUS), r.Checkpoint.words())
 	}
 	p.b.WriteString("</tbody></table>\n")

@@ -14,7 +14,7 @@ func inHTTP2(e *Evidence) (Cause, bool) {
 			if e.At < f+9+n {
 				_, _, more := http2Frame(e.Primary, f+9+n)
 				if headers := kind == 1 || kind == 5 || kind == 9; headers && (!first || s == 0 && more) {
-					return cause(KindHTTP2Header, "", true), true
+					return cause(KindHTTP2Header, "", false), true
 				}
 				break
 			}

@@ -109,7 +109,7 @@ func capture(r *Report, side int) (at time.Time, frame []byte, comment string) {
 	frame = packet(r, payload, first)
 	name := [2]string{"primary", "secondary"}[side]
 	var c strings.Builder
-	fmt.Fprintf(&c, "colod report %d, %s: %s; reason %s", r.Number, name, r.Cause.words(), r.Reason)
+	fmt.Fprintf(&c, "colod report %d, %s: %s; reason %s", r.Number, name, r.Cause.words(maxText), r.Reason)
 	if r.Position.Exact {
 		fmt.Fprintf(&c, "; first difference at stream byte %d, frame byte %d of the primary", r.Position.Stream, r.Position.Frame)
 	}

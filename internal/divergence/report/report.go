@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"net/netip"
+	"strings"
 	"time"
 
 	"colod/compare"
@@ -25,6 +26,7 @@ type Report struct {
 	Epoch      uint32    `json:"epoch"` // checkpoints completed in this protection before it
 	Reason     string    `json:"reason"`
 	Detail     string    `json:"detail,omitempty"`
+	Overtaken  bool      `json:"overtaken,omitempty"` // the secondary had gone on without this output
 	Cause      Cause     `json:"cause"`
 	Card       string    `json:"card,omitempty"` // MAC address of the network card; absent if the guest has one only
 	Flow       Flow      `json:"flow"`
@@ -47,7 +49,7 @@ type Cause struct {
 	// Field names what differs within the protocol, such as a header's or a JSON member's name. It comes from the payload.
 	Field  string `json:"field,omitempty"`
 	Advice string `json:"advice"`
-	// Sure says that the bytes prove it; else it is the likeliest explanation.
+	// Sure says that the comparison or the structure of a protocol proves it; else it is the likeliest explanation.
 	Sure bool `json:"sure"`
 }
 
@@ -134,7 +136,8 @@ const (
 
 // fromDivergence makes the report of v without cause, checkpoint and bytes that the payload mode forbids.
 func fromDivergence(v *compare.Divergence) *Report {
-	r := &Report{Version: Version, Epoch: v.Epoch, Reason: v.Reason.String(), Detail: Clean(v.Detail, maxText), Rule: v.Rule}
+	r := &Report{Version: Version, Epoch: v.Epoch, Reason: v.Reason.String(), Detail: Clean(spellMicro(v.Detail), maxText), Rule: v.Rule,
+		Overtaken: v.Overtaken}
 	r.Flow = flowOf(&v.Key)
 	r.Position = Position{Exact: v.Exact, Absolute: v.Absolute, Stream: v.Position, Frame: v.FrameOffset, Seq: uint32(v.Seq), Length: v.Len,
 		Offset: v.Offset}
@@ -170,7 +173,10 @@ func flowOf(k *frame.FlowKey) Flow {
 		return f
 	}
 	g, p := service(f.Kind, k.GuestPort), service(f.Kind, k.PeerPort)
-	f.Outgoing = k.GuestPort >= ephemeral && k.PeerPort < ephemeral || g == "" && p != ""
+	f.Outgoing = k.GuestPort >= ephemeral && k.PeerPort < ephemeral
+	if (g == "") != (p == "") { // a name counts for more: WireGuard's port is among those of clients
+		f.Outgoing = p != ""
+	}
 	f.Service = g
 	if f.Outgoing {
 		f.Service = p
@@ -218,6 +224,9 @@ func Clean(s string, n int) string {
 	}
 	return string(out)
 }
+
+// spellMicro writes the unit of Go's short durations in ASCII, which is all that Clean lets through.
+func spellMicro(s string) string { return strings.ReplaceAll(s, "µs", "us") }
 
 // Of is the report of a divergence that no collector has seen, such as one of a replay: without checkpoint and number.
 func Of(v *compare.Divergence, at time.Time) *Report {

@@ -22,6 +22,8 @@ type Suggestion struct {
 	// Saves is what the divergences cost that it would have hidden.
 	Saves   Cost     `json:"saves"`
 	Reports []uint64 `json:"reports"` // their numbers, at most ten
+	// Sure is false if the cause of one of them is a guess.
+	Sure bool `json:"sure"`
 	// Warning says what is risked, "" when nothing is known to be.
 	Warning string `json:"warning,omitempty"`
 }
@@ -45,23 +47,24 @@ func Suggest(all iter.Seq[*Report]) []Suggestion {
 		}
 		g := groups[rule]
 		if g == nil {
-			g = &Suggestion{Rule: rule, Name: name, Warning: warning, Reports: []uint64{}}
+			g = &Suggestion{Rule: rule, Name: name, Warning: warning, Sure: true, Reports: []uint64{}}
 			groups[rule] = g
 			order = append(order, g)
 		}
 		g.Saves.add(r)
+		g.Sure = g.Sure && r.Cause.Sure
 		if len(g.Reports) < 10 {
 			g.Reports = append(g.Reports, r.Number)
 		}
 	}
-	hours := max((last.Sub(first) + back.By).Hours(), leastHours)
+	hours := (last.Sub(first) + back.By).Hours()
 	out := []Suggestion{}
 	for _, g := range order {
-		g.Saves.rate(hours)
+		g.Saves.rate(max(hours, g.Saves.lostMS()/3600e3))
 		out = append(out, *g)
 	}
 	slices.SortStableFunc(out, func(a, b Suggestion) int {
-		return cmp.Or(cmp.Compare(b.Saves.StopMS, a.Saves.StopMS), b.Saves.Count-a.Saves.Count)
+		return cmp.Or(cmp.Compare(b.Saves.lostMS(), a.Saves.lostMS()), b.Saves.Count-a.Saves.Count)
 	})
 	return out
 }

@@ -5,6 +5,8 @@ import (
 	"iter"
 	"slices"
 	"time"
+
+	"colod/compare"
 )
 
 // Summary says what divergences cost a guest.
@@ -18,24 +20,30 @@ type Summary struct {
 	// LeftOut counts the divergences without a report, by the reason for that.
 	LeftOut map[string]uint64 `json:"left_out"`
 	Total   Cost              `json:"total"`
-	Causes  []CauseCost       `json:"causes"` // the dearest first
+	Causes  []CauseCost       `json:"causes"` // by pauses plus waiting, the dearest first
 	Rules   []RuleDoubt       `json:"rules"`  // tolerances after whose use the guests diverged
 }
 
-// Cost is a sum over divergences; the cost of a checkpoint is shared by those that it healed.
+// Cost is a sum over divergences; the cost of a checkpoint is shared by those that it healed. WaitMS
+// is the time in which output waited before a checkpoint was requested. Time in which several
+// divergences waited counts once in each Cost, so the causes can add up to more than the total.
 type Cost struct {
 	Count       int     `json:"count"`
 	Checkpoints float64 `json:"checkpoints"`
 	StopMS      float64 `json:"stop_ms"`
+	WaitMS      float64 `json:"wait_ms"`
 	CostMS      float64 `json:"cost_ms"`
 	Bytes       float64 `json:"bytes"`
 	PerHour     Rate    `json:"per_hour"`
+
+	waitFrom, waitTo time.Time // the latest stretch of waiting that WaitMS has
 }
 
 // Rate is a cost in an hour.
 type Rate struct {
 	Count  float64 `json:"count"`
 	StopMS float64 `json:"stop_ms"`
+	WaitMS float64 `json:"wait_ms"`
 	Bytes  float64 `json:"bytes"`
 }
 
@@ -54,8 +62,9 @@ type RuleDoubt struct {
 	Sample   uint64 `json:"sample"`
 }
 
-// leastHours is the shortest time that costs are divided by: a burst of a second says nothing about an hour.
-const leastHours = 1.0 / 60
+// RateAfter is how long a guest must have been watched before people read a rate per hour: a burst of a
+// second says nothing about an hour.
+const RateAfter = 10 * time.Minute
 
 // Summarize adds up reports, which are in order of time, and keeps none of them. from and to bound the time that they cover; zero
 // values mean the first and the last report.
@@ -91,6 +100,7 @@ func Summarize(all iter.Seq[*Report], from, to time.Time) *Summary {
 			g = &group{CauseCost{Cause: r.Cause}, map[string]int{}}
 			groups[key] = g
 		}
+		g.Cause.Sure = g.Cause.Sure && r.Cause.Sure
 		g.Cost.add(r)
 		s.Total.add(r)
 		g.Sample = r.Number
@@ -105,7 +115,8 @@ func Summarize(all iter.Seq[*Report], from, to time.Time) *Summary {
 			d.Sample = r.Number
 		}
 	}
-	s.Hours = max((end.Sub(s.From) + back.By).Hours(), leastHours)
+	// The first report's waiting and the last one's pause lie outside of their times.
+	s.Hours = max((end.Sub(s.From) + back.By).Hours(), s.Total.lostMS()/3600e3)
 	s.Total.rate(s.Hours)
 	for _, g := range groups {
 		g.Cost.rate(s.Hours)
@@ -118,7 +129,7 @@ func Summarize(all iter.Seq[*Report], from, to time.Time) *Summary {
 		s.Causes = append(s.Causes, g.CauseCost)
 	}
 	slices.SortFunc(s.Causes, func(a, b CauseCost) int {
-		return cmp.Or(cmp.Compare(b.Cost.StopMS, a.Cost.StopMS), b.Cost.Count-a.Cost.Count, cmp.Compare(a.Cause.Kind, b.Cause.Kind),
+		return cmp.Or(cmp.Compare(b.Cost.lostMS(), a.Cost.lostMS()), b.Cost.Count-a.Cost.Count, cmp.Compare(a.Cause.Kind, b.Cause.Kind),
 			cmp.Compare(a.Cause.Field, b.Cause.Field))
 	})
 	for _, d := range rules {
@@ -132,7 +143,7 @@ func Summarize(all iter.Seq[*Report], from, to time.Time) *Summary {
 func (s *Summary) orderShare() float64 {
 	n := 0
 	for _, c := range s.Causes {
-		if c.Cause.Field == NeighbouringNumbers {
+		if c.Cause.Kind == KindOrder || c.Cause.Field == NeighbouringNumbers {
 			n += c.Cost.Count
 		}
 	}
@@ -146,6 +157,7 @@ func (c *Cause) key() causeKey { return causeKey{c.Kind, c.Field} }
 
 func (c *Cost) add(r *Report) {
 	c.Count++
+	c.addWait(r)
 	if p := r.Checkpoint; p != nil && p.SharedBy > 0 {
 		part := 1 / float64(p.SharedBy)
 		c.Checkpoints += part
@@ -155,8 +167,41 @@ func (c *Cost) add(r *Report) {
 	}
 }
 
+// addWait adds the part of r's waiting that is not counted yet. The reports of one checkpoint follow
+// each other, and all of them waited until its request.
+func (c *Cost) addWait(r *Report) {
+	if r.Reason == compare.ReasonSilencePrimary.String() && r.Timing.HeldUS == 0 {
+		return // the primary had no output
+	}
+	from, to := r.Time.Add(-time.Duration(r.Timing.HeldUS)*time.Microsecond), r.Time
+	if r.Checkpoint != nil {
+		to = to.Add(time.Duration(r.Checkpoint.DelayMS * float64(time.Millisecond)))
+	}
+	if from.After(c.waitTo) || to.Before(c.waitFrom) {
+		c.waitFrom, c.waitTo = from, from
+	}
+	if from.Before(c.waitFrom) {
+		c.WaitMS += millis(c.waitFrom.Sub(from))
+		c.waitFrom = from
+	}
+	if to.After(c.waitTo) {
+		c.WaitMS += millis(to.Sub(c.waitTo))
+		c.waitTo = to
+	}
+}
+
+// lostMS is the time in which clients got no response: a pause and waiting are the same to them.
+func (c *Cost) lostMS() float64 { return c.StopMS + c.WaitMS }
+
 func (c *Cost) rate(hours float64) {
-	c.PerHour = Rate{Count: float64(c.Count) / hours, StopMS: c.StopMS / hours, Bytes: c.Bytes / hours}
+	if hours > 0 {
+		c.PerHour = Rate{Count: float64(c.Count) / hours, StopMS: c.StopMS / hours, WaitMS: c.WaitMS / hours, Bytes: c.Bytes / hours}
+	}
+}
+
+// hasRate reports whether the time behind PerHour is long enough to show it to people.
+func (c *Cost) hasRate() bool {
+	return c.PerHour.Count > 0 && float64(c.Count)/c.PerHour.Count >= RateAfter.Hours()
 }
 
 // where is the guest's service in a word or two.

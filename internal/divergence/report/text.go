@@ -17,7 +17,7 @@ func WriteList(w io.Writer, all []*Report) error {
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(tw, "NUMBER\tTIME (UTC)\tREASON\tCAUSE\tWHERE\tBYTE\tHELD\tSTOP")
 	for _, r := range all {
-		fmt.Fprintf(tw, "%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", r.Number, r.Time.UTC().Format(stamp), Clean(r.Reason, 40), Clean(r.Cause.words(), 80),
+		fmt.Fprintf(tw, "%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", r.Number, r.Time.UTC().Format(stamp), Clean(r.Reason, 40), r.Cause.words(80),
 			Clean(r.Flow.where(), 60), r.Position.words(), us(r.Timing.HeldUS), r.Checkpoint.words())
 	}
 	return tw.Flush()
@@ -28,22 +28,35 @@ func WriteDifferences(w io.Writer, all []*Report, packets [][2]int) error {
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(tw, "NUMBER\tREASON\tCAUSE\tWHERE\tBYTE\tPACKETS")
 	for i, r := range all {
-		fmt.Fprintf(tw, "%d\t%s\t%s\t%s\t%s\t%d, %d\n", r.Number, Clean(r.Reason, 40), Clean(r.Cause.words(), 80), Clean(r.Flow.where(), 60),
+		fmt.Fprintf(tw, "%d\t%s\t%s\t%s\t%s\t%d, %d\n", r.Number, Clean(r.Reason, 40), r.Cause.words(80), Clean(r.Flow.where(), 60),
 			r.Position.words(), packets[i][0], packets[i][1])
 	}
 	return tw.Flush()
 }
 
-// words is the cause in a line.
-func (c *Cause) words() string {
+// words is the cause in a line, cut to n bytes. The mark of a guess is never cut off.
+func (c *Cause) words(n int) string {
 	s := c.Title
 	if c.Field != "" && !strings.Contains(s, c.Field) {
 		s += " " + c.Field
 	}
-	if !c.Sure {
-		s += " (likely)"
+	return Clean(s, n) + likely(c.Sure)
+}
+
+// likely marks a guess.
+func likely(sure bool) string {
+	if sure {
+		return ""
 	}
-	return s
+	return " (likely)"
+}
+
+// span is the time that a summary covers, in the unit in which it reads best.
+func (s *Summary) span() string {
+	if s.Hours < 1 {
+		return length(s.Hours * 3600e3)
+	}
+	return fmt.Sprintf("%.2f hours", s.Hours)
 }
 
 func (p *Position) words() string {
@@ -64,7 +77,7 @@ func (c *Checkpoint) words() string {
 }
 
 func us(n int64) string {
-	return (time.Duration(n) * time.Microsecond).Round(10 * time.Microsecond).String()
+	return spellMicro((time.Duration(n) * time.Microsecond).Round(10 * time.Microsecond).String())
 }
 
 // WriteText writes one report in full.
@@ -73,7 +86,7 @@ func WriteText(w io.Writer, r *Report) error {
 	line := func(name, format string, args ...any) {
 		fmt.Fprintf(&b, "  %-12s %s\n", name, Clean(fmt.Sprintf(format, args...), 2*maxText))
 	}
-	fmt.Fprintf(&b, "report %d: %s\n", r.Number, Clean(r.Cause.words(), 200))
+	fmt.Fprintf(&b, "report %d: %s\n", r.Number, r.Cause.words(200))
 	line("found", "%s on node %s, pair %s, generation %d, epoch %d", r.Time.UTC().Format(stamp), r.Node, r.Pair, r.Generation, r.Epoch)
 	if r.Flow.Text != "" {
 		line("connection", "%s%s", r.Flow.Text, in(r.Flow.Service))
@@ -201,17 +214,27 @@ func WriteSummary(w io.Writer, s *Summary) error {
 		_, err := fmt.Fprintln(w, "no divergence has a report in this time")
 		return err
 	}
-	fmt.Fprintf(w, "pair %s, %s to %s (%.2f hours): %d divergences, %s of pauses\n", Clean(s.Pair, 64), s.From.UTC().Format(stamp),
-		s.To.UTC().Format(stamp), s.Hours, s.Total.Count, length(s.Total.StopMS))
+	fmt.Fprintf(w, "pair %s, %s to %s (%s): %d divergences, %s of pauses, %s of waiting\n", Clean(s.Pair, 64), s.From.UTC().Format(stamp),
+		s.To.UTC().Format(stamp), s.span(), s.Total.Count, length(s.Total.StopMS), length(s.Total.WaitMS))
 	if len(s.LeftOut) > 0 {
-		fmt.Fprintf(w, "without a report: %s\n", countWords(s.LeftOut))
+		fmt.Fprintf(w, "without a report, and so not in these figures: %s\n", countWords(s.LeftOut))
 	}
 	fmt.Fprintln(w)
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(tw, "CAUSE\tCOUNT\tPER HOUR\tSTOP/h\tSTATE/h\tWHERE\tEXAMPLE")
+	perHour := s.Total.hasRate()
+	if perHour {
+		fmt.Fprintln(tw, "CAUSE\tCOUNT\tPER HOUR\tWAIT/h\tSTOP/h\tSTATE/h\tWHERE\tEXAMPLE")
+	} else {
+		fmt.Fprintln(tw, "CAUSE\tCOUNT\tWAIT\tSTOP\tSTATE\tWHERE\tEXAMPLE")
+	}
 	for _, c := range s.Causes[:min(len(s.Causes), maxListed)] {
-		fmt.Fprintf(tw, "%s\t%d\t%.1f\t%s\t%s\t%s\t%d\n", Clean(c.Cause.words(), 60), c.Cost.Count, c.Cost.PerHour.Count, length(c.Cost.PerHour.StopMS),
-			size(c.Cost.PerHour.Bytes), Clean(strings.Join(c.Flows, ", "), 80), c.Sample)
+		fmt.Fprintf(tw, "%s\t%d\t", c.Cause.words(60), c.Cost.Count)
+		shown := Rate{WaitMS: c.Cost.WaitMS, StopMS: c.Cost.StopMS, Bytes: c.Cost.Bytes}
+		if perHour {
+			shown = c.Cost.PerHour
+			fmt.Fprintf(tw, "%.1f\t", shown.Count)
+		}
+		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%d\n", length(shown.WaitMS), length(shown.StopMS), size(shown.Bytes), Clean(strings.Join(c.Flows, ", "), 80), c.Sample)
 	}
 	if err := tw.Flush(); err != nil {
 		return err
@@ -220,11 +243,11 @@ func WriteSummary(w io.Writer, s *Summary) error {
 		fmt.Fprintf(w, "%d further causes cost less: --json shows them\n", n)
 	}
 	for _, c := range dearestKinds(s, 5) {
-		fmt.Fprintf(w, "\n%s: %s\n", c.Title, c.Advice)
+		fmt.Fprintf(w, "\n%s%s: %s\n", Clean(c.Title, 80), likely(c.Sure), Clean(c.Advice, maxText))
 	}
 	if share := s.orderShare(); share > 0 {
-		fmt.Fprintf(w, "\n%.0f %% of the divergences are %s: the copies served the same requests in another order. Several processors (vm.smp) bring a few more of them.\n",
-			100*share, NeighbouringNumbers)
+		fmt.Fprintf(w, "\n%.0f %% of the divergences likely come from serving clients in another order. Several processors (vm.smp) bring a few more of them.\n",
+			100*share)
 	}
 	for _, r := range s.Rules {
 		fmt.Fprintf(w, "\ntolerance %s: %d divergences followed what it hid, such as report %d; it may hide too much\n", Clean(r.Rule, 64), r.Followed, r.Sample)
@@ -240,8 +263,12 @@ func WriteSuggestions(w io.Writer, all []Suggestion) error {
 	}
 	fmt.Fprintln(w, "tolerances:")
 	for _, s := range all[:min(len(all), maxListed)] {
-		fmt.Fprintf(w, "  # would have saved %d divergences and %s of pauses (%s per hour); reports %s\n", s.Saves.Count, length(s.Saves.StopMS),
-			length(s.Saves.PerHour.StopMS), strings.Trim(fmt.Sprint(s.Reports), "[]"))
+		perHour := ""
+		if s.Saves.hasRate() {
+			perHour = fmt.Sprintf(" (together %s per hour)", length(s.Saves.PerHour.StopMS+s.Saves.PerHour.WaitMS))
+		}
+		fmt.Fprintf(w, "  # would have saved %d divergences%s, %s of pauses and %s of waiting%s; reports %s\n", s.Saves.Count, likely(s.Sure),
+			length(s.Saves.StopMS), length(s.Saves.WaitMS), perHour, strings.Trim(fmt.Sprint(s.Reports), "[]"))
 		if s.Warning != "" {
 			fmt.Fprintf(w, "  # beware: %s\n", s.Warning)
 		}

@@ -1,0 +1,33 @@
+package report
+
+// inWireGuard recognizes a message by its type, 1 to 4, and three zero bytes (WireGuard's white paper,
+// section 5.4). What differs within the encryption cannot be seen.
+func inWireGuard(e *Evidence) (Cause, bool) {
+	b := e.Primary
+	header := e.Stream == uint64(e.At) && len(b) >= 32 && b[0] >= 1 && b[0] <= 4 && b[1]|b[2]|b[3] == 0
+	port := e.Flow.Service == "wireguard"
+	return cause(KindEncrypted, "", header && port), port || header && looksRandom(b[16:min(len(b), 64)])
+}
+
+// inCiphertext keeps random bytes from being read as numbers or words.
+func inCiphertext(e *Evidence) (Cause, bool) {
+	from := max(0, min(e.At, len(e.Primary)-48))
+	random := looksRandom(e.Primary[from:min(len(e.Primary), from+48)])
+	if random && e.Flow.usesTLS() { // the record's header is out of sight
+		return classifyTLSContent(e, len(e.Primary), false), true
+	}
+	return cause(KindEncrypted, "", false), random || e.Flow.Service == "quic"
+}
+
+// looksRandom reports whether b has few equal bytes, and too many that no text has.
+func looksRandom(b []byte) bool {
+	binary := 0
+	for _, c := range b {
+		if !isText(c) {
+			binary++
+		}
+	}
+	return len(b) >= 16 && 3*distinctBytes(b) >= 2*len(b) && 3*binary >= len(b)
+}
+
+func isText(c byte) bool { return c >= ' ' && c < 0x7f || c == '\t' || c == '\r' || c == '\n' }
