@@ -2295,7 +2295,7 @@ components:
         title: {type: string, description: "a short phrase"}
         field: {type: string, description: "Field names what differs within the protocol, such as a header's or a JSON member's name. It comes from the payload."}
         advice: {type: string}
-        sure: {type: boolean, description: "Sure says that the bytes prove it; else it is the likeliest explanation."}
+        sure: {type: boolean, description: "Sure says that the comparison or the structure of a protocol proves it; else it is the likeliest explanation."}
     Checkpoint:
       type: object
       description: "Checkpoint is what healed a divergence, and what it cost."
@@ -2822,6 +2822,7 @@ components:
         epoch: {type: integer, minimum: 0, description: "checkpoints completed in this protection before it"}
         reason: {type: string}
         detail: {type: string}
+        overtaken: {type: boolean, description: "the secondary had gone on without this output"}
         cause: {$ref: "#/components/schemas/Cause"}
         card: {type: string, description: "MAC address of the network card; absent if the guest has one only"}
         flow: {$ref: "#/components/schemas/Flow"}

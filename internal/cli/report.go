@@ -135,6 +135,15 @@ func (f *reportFlags) covered(ctx context.Context, c *cli, args []string, filter
 	return from, err
 }
 
+// end is the time up to which reports were looked for, for rates per hour. The zero time means the last
+// report: a directory may be an old copy, and without --since no time was asked for.
+func (f *reportFlags) end(filter report.Filter, now time.Time) time.Time {
+	if filter.Until.After(now) || filter.Until.IsZero() && f.dir == "" && f.since != "" && f.last == 0 {
+		return now
+	}
+	return filter.Until
+}
+
 // errLeft says that somebody has left the loop.
 var errLeft = errors.New("no more reports are wanted")
 
@@ -239,6 +248,7 @@ func (c *cli) reportExport() *cobra.Command {
 			all, filter, err := f.all(cmd.Context(), c, args)
 			if err == nil {
 				filter.Since, err = f.covered(cmd.Context(), c, args, filter)
+				filter.Until = f.end(filter, time.Now())
 			}
 			if err != nil {
 				return err
@@ -311,7 +321,7 @@ func (c *cli) reportSummary() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			s := summary{Summary: report.Summarize(f.each(cmd.Context(), c, args, filter, &err), from, filter.Until)}
+			s := summary{Summary: report.Summarize(f.each(cmd.Context(), c, args, filter, &err), from, f.end(filter, time.Now()))}
 			if err != nil {
 				return err
 			}

@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -18,29 +20,31 @@ type protectionCost struct {
 	Checkpoints map[string]float64 `json:"checkpoints_per_hour"`
 	All         float64            `json:"all_checkpoints_per_hour"`
 	StopShare   float64            `json:"stop_share"` // of the time in which the guest was paused, 0 to 1
+	WaitShare   float64            `json:"wait_share"` // of the time in which output waited for a checkpoint to be requested, 0 to 1
 	DelayP50US  float64            `json:"delay_p50_us"`
 	DelayP99US  float64            `json:"delay_p99_us"`
-	Wire        float64            `json:"wire"`      // between the hosts, bytes per second
-	WirePeak    float64            `json:"wire_peak"` // in the busiest interval
-	Memory      uint64             `json:"secondary_memory,omitempty"`
-	Emulated    bool               `json:"emulated,omitempty"`
-	Fit         string             `json:"fit"` // good, fair or poor
+	// RecentSeconds is the latest part of Hours that Wire is of, and with --since the delays too.
+	RecentSeconds float64 `json:"recent_seconds"`
+	Wire          float64 `json:"wire"`      // between the hosts, bytes per second
+	WirePeak      float64 `json:"wire_peak"` // in the busiest interval
+	Memory        uint64  `json:"secondary_memory,omitempty"`
+	Emulated      bool    `json:"emulated,omitempty"`
+	Fit           string  `json:"fit"` // good, fair or poor
 
 	LongestPauseMS float64 `json:"longest_pause_ms"`
 	MaxPauseMS     float64 `json:"max_pause_ms,omitempty"` // checkpoint.max_pause
 	// SlowedSeconds is for how long the guest changed memory so fast that this bound slowed it, and SlowedShare by how much, 0 to 1.
 	SlowedSeconds float64 `json:"slowed_seconds,omitempty"`
 	SlowedShare   float64 `json:"slowed_share,omitempty"`
+
+	delayEstimated bool // from the intervals; else it is the status's, of all packets since colod started
 }
 
-// Bounds of what is called good and fair: the share of time in which the guest is paused, and the delay of most answers.
+// Bounds of what is called good and fair: the share of time in which the guest is paused or its output waits, and the delay of most answers.
 const (
 	goodShare, fairShare   = 0.01, 0.10
 	goodDelayUS, fairDelay = 5_000, 50_000
 )
-
-// rateAfter is how long a guest must have been watched before people read a rate per hour: one checkpoint in a minute is not 60 per hour.
-const rateAfter = 10 * time.Minute
 
 // costOf adds up checkpoints and intervals of a primary from a time on, which may be zero, until now.
 func costOf(records []api.CheckpointRecord, points []api.Point, st *api.PairStatus, from, now time.Time) *protectionCost {
@@ -61,10 +65,11 @@ func costOf(records []api.CheckpointRecord, points []api.Point, st *api.PairStat
 		}
 		watched = max(watched, now.Sub(begin))
 	}
-	c.Hours = max(watched, time.Minute).Hours()
-	stop := 0.0
+	c.Hours = max(watched, time.Millisecond).Hours()
+	stop, wait := 0.0, 0.0
 	for _, r := range records {
 		stop += r.StopMS
+		wait += r.BufferMS
 		for _, why := range r.Reasons {
 			c.Checkpoints[why] += 1 / c.Hours
 		}
@@ -72,17 +77,8 @@ func costOf(records []api.CheckpointRecord, points []api.Point, st *api.PairStat
 	c.addPauses(records, st.Checkpoints.MaxPauseMS)
 	c.All = float64(len(records)) / c.Hours
 	c.StopShare = min(stop/1000/3600/c.Hours, 1)
-	n := 0
-	for _, p := range points {
-		if p.Role != "speaker" || p.State != "protected" && p.State != "checkpointing" {
-			continue
-		}
-		n++
-		wire := p.LinkIn + p.LinkOut + p.StateRate
-		c.Wire += wire
-		c.WirePeak = max(c.WirePeak, wire)
-	}
-	c.Wire /= float64(max(n, 1))
+	c.WaitShare = min(wait/1000/3600/c.Hours, 1-c.StopShare)
+	c.addIntervals(points, from, now)
 	if vm := st.VM; vm != nil {
 		c.Emulated = vm.Accel == "tcg"
 		if vm.Memory > 0 {
@@ -90,14 +86,55 @@ func costOf(records []api.CheckpointRecord, points []api.Point, st *api.PairStat
 		}
 	}
 	switch {
-	case c.StopShare <= goodShare && c.DelayP50US <= goodDelayUS:
+	case c.StopShare+c.WaitShare <= goodShare && c.DelayP50US <= goodDelayUS:
 		c.Fit = "good"
-	case c.StopShare <= fairShare && c.DelayP50US <= fairDelay:
+	case c.StopShare+c.WaitShare <= fairShare && c.DelayP50US <= fairDelay:
 		c.Fit = "fair"
 	default:
 		c.Fit = "poor"
 	}
 	return c
+}
+
+// addIntervals takes the traffic between the hosts from the intervals that end after from. If from is
+// set, it takes the delays from them too, because the status has only those since colod started.
+func (c *protectionCost) addIntervals(points []api.Point, from, now time.Time) {
+	points = slices.DeleteFunc(slices.Clone(points), func(p api.Point) bool {
+		return p.Time.Before(from) || p.Role != "speaker" || p.State != "protected" && p.State != "checkpointing"
+	})
+	for _, p := range points {
+		wire := p.LinkIn + p.LinkOut + p.StateRate
+		c.Wire += wire / float64(len(points))
+		c.WirePeak = max(c.WirePeak, wire)
+	}
+	if len(points) > 0 {
+		c.RecentSeconds = min(max(now.Sub(points[0].Time).Seconds(), 0), c.Hours*3600)
+	}
+	if c.delayEstimated = !from.IsZero(); c.delayEstimated {
+		c.DelayP50US, c.DelayP99US = estimateDelay(points, 0.5), estimateDelay(points, 0.99)
+	}
+}
+
+// estimateDelay estimates a quantile of the delay of all packets, in microseconds. An interval has only
+// two quantiles: its 99th percentile stands for the slowest 2 % of its packets, its median for the rest.
+func estimateDelay(points []api.Point, quantile float64) float64 {
+	type part struct{ us, packets float64 }
+	var parts []part
+	packets := 0.0
+	for _, p := range points {
+		if p.Frames > 0 {
+			parts = append(parts, part{p.DelayP50, 0.98 * p.Frames}, part{p.DelayP99, 0.02 * p.Frames})
+			packets += p.Frames
+		}
+	}
+	slices.SortFunc(parts, func(a, b part) int { return cmp.Compare(a.us, b.us) })
+	left := quantile * packets
+	for _, p := range parts {
+		if left -= p.packets; left <= 0 {
+			return p.us
+		}
+	}
+	return 0
 }
 
 // addPauses finds the longest pause, and how much the bound on pauses has slowed the guest.
@@ -138,6 +175,16 @@ func (c *cli) protectionCost(ctx context.Context, name, since string, from time.
 	if err != nil {
 		return nil, reached(err)
 	}
+	// Old records are deleted, and the time before the oldest one must not count as free of checkpoints.
+	err = c.client().Checkpoints(ctx, name, "", func(oldest api.CheckpointRecord) error {
+		if oldest.N > 1 && oldest.Time.After(from) {
+			from = oldest.Time
+		}
+		return errLeft
+	})
+	if err != nil && !errors.Is(err, errLeft) {
+		return nil, reached(err)
+	}
 	return costOf(records, series.Points, &node.Pairs[i], from, time.Now()), nil
 }
 
@@ -146,9 +193,18 @@ func (c *protectionCost) write(w io.Writer) {
 	line := func(name, format string, args ...any) {
 		fmt.Fprintf(w, "  %-12s %s\n", name, fmt.Sprintf(format, args...))
 	}
-	line("fit", "%s: the guest is paused for %.2g %% of the time, and half of its packets wait for at most %.1f ms", c.Fit, 100*c.StopShare, c.DelayP50US/1000)
-	if c.Hours < rateAfter.Hours() {
-		line("checkpoints", "%.0f in this time (%s); after %.0f minutes of load this is a rate per hour", c.All*c.Hours, scaled(c.Checkpoints, c.Hours), rateAfter.Minutes())
+	recent := ""
+	if c.RecentSeconds > 0 && c.RecentSeconds < 0.9*c.Hours*3600 {
+		recent = fmt.Sprintf(" (in the last %s only)", time.Duration(c.RecentSeconds)*time.Second)
+	}
+	bound, delayTime := "at most", " (since colod started)"
+	if c.delayEstimated {
+		bound, delayTime = "about", recent
+	}
+	line("fit", "%s: the guest is paused for %s %% of the time, its output waits for a checkpoint for %s %%, and half of its packets wait for %s %.1f ms",
+		c.Fit, percentOf(c.StopShare), percentOf(c.WaitShare), bound, c.DelayP50US/1000)
+	if c.Hours < report.RateAfter.Hours() {
+		line("checkpoints", "%.0f in this time (%s); after %.0f minutes of load this is a rate per hour", c.All*c.Hours, scaled(c.Checkpoints, c.Hours), report.RateAfter.Minutes())
 	} else {
 		line("checkpoints", "%.0f per hour (%s)", c.All, scaled(c.Checkpoints, 1))
 	}
@@ -156,14 +212,22 @@ func (c *protectionCost) write(w io.Writer) {
 		line("slowed", "by %.0f %% for %.0f s, in which the guest changed memory fast; the longest pause was %.0f ms, and checkpoint.max_pause is %.0f ms",
 			100*c.SlowedShare, c.SlowedSeconds, c.LongestPauseMS, c.MaxPauseMS)
 	}
-	line("added delay", "%.1f ms for half of the guest's packets, %.1f ms for 1 in 100", c.DelayP50US/1000, c.DelayP99US/1000)
-	line("wire", "%s/s between the hosts, %s/s at the busiest moment", size(uint64(c.Wire)), size(uint64(c.WirePeak)))
+	line("added delay", "%.1f ms for half of the guest's packets, %.1f ms for 1 in 100%s", c.DelayP50US/1000, c.DelayP99US/1000, delayTime)
+	line("wire", "%s/s between the hosts, %s/s at the busiest moment%s", size(uint64(c.Wire)), size(uint64(c.WirePeak)), recent)
 	if c.Memory > 0 {
 		line("memory", "%d MiB on each of the two hosts", c.Memory>>20)
 	}
 	if c.Emulated {
 		line("note", "this guest runs without KVM: with KVM pauses and delays are many times shorter")
 	}
+}
+
+// percentOf writes a share in percent with two digits, and without an exponent.
+func percentOf(share float64) string {
+	if share >= 0.1 || share < 1e-6 {
+		return fmt.Sprintf("%.0f", 100*share)
+	}
+	return fmt.Sprintf("%.2g", 100*share)
 }
 
 // scaled are the counts in some hours, from those per hour.

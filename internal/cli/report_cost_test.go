@@ -70,3 +70,47 @@ func TestProtectionCost(t *testing.T) {
 		t.Errorf("slow answers: %s, without the reason:\n%s", c.Fit, &out)
 	}
 }
+
+// TestCostOfWaiting: four stalls of 2 s in 26 s are poor, however short the pauses are. What happened
+// before the time that was asked for does not count.
+func TestCostOfWaiting(t *testing.T) {
+	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+	from := now.Add(-26 * time.Second)
+	st := &api.PairStatus{State: "protected", Since: now.Add(-time.Hour), HoldUS: api.Quantiles{P50: 10, P99: 20}}
+	var records []api.CheckpointRecord
+	for i := range 4 {
+		records = append(records, api.CheckpointRecord{Time: from.Add(time.Duration(i+1) * 5 * time.Second), Reasons: []string{"silence-secondary"}, BufferMS: 2000, StopMS: 39})
+	}
+	var points []api.Point
+	for ago := 900; ago > 0; ago-- {
+		p := api.Point{Time: now.Add(-time.Duration(ago) * time.Second), Role: "speaker", State: "protected", Frames: 10, DelayP50: 3000, DelayP99: 40_000, LinkOut: 1 << 20}
+		if p.Time.Before(from) {
+			p.Frames, p.DelayP50, p.DelayP99, p.LinkOut = 1000, 10, 20, 1<<30
+		}
+		points = append(points, p)
+	}
+	var out strings.Builder
+	costOf(records, points, st, from, now).write(&out)
+	for _, want := range []string{"last 26s", "poor: the guest is paused for 0.6 % of the time, its output waits for a checkpoint for 31 %",
+		"3.0 ms for half of the guest's packets, 40.0 ms for 1 in 100\n", "1024 KiB/s at the busiest moment\n"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("no %q in:\n%s", want, &out)
+		}
+	}
+	out.Reset()
+	costOf(records, points, st, now.Add(-time.Hour), now).write(&out)
+	if !strings.Contains(out.String(), "for 1 in 100 (in the last 15m0s only)") {
+		t.Errorf("an hour, of which colod keeps the delays of 15 minutes:\n%s", &out)
+	}
+}
+
+// TestEndOfReports: the quiet time after the last report belongs to the time that was asked for.
+func TestEndOfReports(t *testing.T) {
+	now := time.Now()
+	for f, want := range map[reportFlags]time.Time{{since: "1h"}: now, {since: "1h", dir: "old"}: {}, {}: {}, {since: "2h", until: "1h"}: now.Add(-time.Hour)} {
+		filter, err := f.filter(now)
+		if got := f.end(filter, now); err != nil || !got.Equal(want) {
+			t.Errorf("%+v: %v, %v", f, got, err)
+		}
+	}
+}
