@@ -122,7 +122,9 @@ func (r *reportLab) causes(t *testing.T) {
 	}, func(x *report.Report) bool { return is(report.KindCounter)(x) && x.Position.Absolute })
 	position(counter)
 
-	// The secondary gets next to no processor for longer than the hold budget; it does not stand still, as a hung one would.
+	// The secondary gets next to no processor; it does not stand still, as a hung one would. A small
+	// answer would still be in time, so the client asks for work.
+	job := r.findLongJob(500 * time.Millisecond)
 	lag := r.until("lagging secondary", func() {
 		st := r.protected()
 		vm, err := r.VM(other(st.Speaker))
@@ -131,8 +133,8 @@ func (r *reportLab) causes(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		get := r.Command(ctx, lab.Client, "curl", "-s", "-o", "/dev/null", "http://"+image.GuestIPv4+"/static/20k")
-		slow(t, vm, time.Duration(st.Path.BudgetMS*float64(time.Millisecond))+2*time.Second, get)
+		get := r.Command(ctx, lab.Client, "curl", "-s", "-o", "/dev/null", "http://"+image.GuestIPv4+job)
+		starveProcess(t, vm, get, func() bool { return status(t, r.Lab).Divergences.Count > st.Divergences.Count })
 	}, func(x *report.Report) bool {
 		// An acknowledgement that comes late is a lag, too, but no frame waits for it.
 		return x.Cause.Kind == report.KindLag && x.Flow.Service == "http" && !x.Flow.Outgoing && x.Timing.HeldUS > 0
@@ -184,18 +186,41 @@ func (r *reportLab) ephemeralPort(ok func(*report.Report) bool) {
 	}
 }
 
-// slow lets a process run for a hundredth of a time in which a client asks.
-func slow(t *testing.T, pid int, d time.Duration, client *exec.Cmd) {
+// findLongJob returns the path of a job that keeps the guest's processor busy for at least d.
+func (r *reportLab) findLongJob(d time.Duration) string {
+	for n := 1000; ; n *= 2 {
+		path := fmt.Sprint("/job/float?n=", n)
+		measure := func() time.Duration {
+			began := time.Now()
+			if out := r.curl(path, 60); !bytes.Contains(out, []byte(" done")) {
+				r.t.Fatalf("%s: %q", path, out)
+			}
+			return time.Since(began)
+		}
+		if measure() >= d && measure() >= d { // once may be a checkpoint
+			return path
+		}
+	}
+}
+
+// starveProcess lets a process run for a hundredth of the time, until client has ended or enough
+// reports true. Then it waits for client.
+func starveProcess(t *testing.T, pid int, client *exec.Cmd, enough func() bool) {
 	t.Helper()
 	if err := client.Start(); err != nil {
 		t.Fatal(err)
 	}
-	for end := time.Now().Add(d); time.Now().Before(end); {
-		// It may have ended meanwhile; the next round looks for it anew.
+	ctx, ended := context.WithCancel(t.Context())
+	go func() {
+		_ = client.Wait() // how it fares is not the matter here
+		ended()
+	}()
+	for done := false; !done && ctx.Err() == nil; time.Sleep(5 * time.Millisecond) {
+		// It may have ended meanwhile; the next round looks for it again.
 		_ = syscall.Kill(pid, syscall.SIGSTOP)
 		time.Sleep(500 * time.Millisecond)
+		done = enough()
 		_ = syscall.Kill(pid, syscall.SIGCONT)
-		time.Sleep(5 * time.Millisecond)
 	}
-	_ = client.Wait() // how it fares is not the matter here
+	<-ctx.Done()
 }
