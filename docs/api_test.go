@@ -1,11 +1,9 @@
 package docs
 
 import (
-	"go/ast"
-	"go/parser"
-	"go/token"
-	"go/types"
-	"path/filepath"
+	"maps"
+	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -14,106 +12,84 @@ import (
 	"colod/internal/test/released"
 )
 
-// TestReleasedGoAPI: a Go program that was written against a release finds its exported names, with the
-// same types.
+const (
+	// withdrawnFile has the lines of testdata/released.txt that this version cannot offer.
+	withdrawnFile = "testdata/withdrawn.txt"
+	// withdrawnHeading begins the part of reference/releases.md that explains them.
+	withdrawnHeading = "\n### Names that are gone or changed\n"
+)
+
+// TestReleasedGoAPI: a Go program that was written against a release finds its exported names, with
+// the same types. Each exception is still needed, and its package is named in releases.md.
 func TestReleasedGoAPI(t *testing.T) {
-	var lines []string
-	for name := range packages(t) {
-		if slices.Contains(strings.Split(name, "/"), "internal") {
-			continue
-		}
-		files, err := filepath.Glob(filepath.Join("..", name, "*.go"))
-		must.OK(t, err)
-		for _, file := range files {
-			if strings.HasSuffix(file, "_test.go") {
-				continue
-			}
-			f, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.SkipObjectResolution)
-			must.OK(t, err)
-			if f.Name.Name == "main" {
-				break
-			}
-			for _, line := range listExported(f) {
-				lines = append(lines, name+"."+line)
-			}
+	var paths []string
+	all := packages(t)
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if isImportable(name) && !all[name].command {
+			paths = append(paths, "colod/"+name)
 		}
 	}
-	released.Keep(t, lines)
+	api := loadAPI(t, "..", paths)
+	offers := matchAPI(api)
+
+	present, promised := api.lines, readLines(t, "testdata/released.txt")
+	for _, line := range promised {
+		if offers(line) {
+			present = append(present, line)
+		}
+	}
+
+	page, err := os.ReadFile("reference/releases.md")
+	must.OK(t, err)
+	_, explained, _ := strings.Cut(string(page), withdrawnHeading)
+	explained, _, _ = strings.Cut(explained, "\n#")
+	for _, line := range readLines(t, withdrawnFile) {
+		pkg, _, _ := strings.Cut(line, ".")
+		switch {
+		case !slices.Contains(promised, line):
+			t.Errorf("%s has a line that no release had: %s", withdrawnFile, line)
+		case offers(line):
+			t.Errorf("%s has an exception that is no longer needed: %s", withdrawnFile, line)
+		case !strings.Contains(explained, "`"+pkg+"`") && !strings.Contains(explained, "`colod/"+pkg+"`"):
+			t.Errorf("reference/releases.md does not name the package of this exception: %s", line)
+		}
+		present = append(present, line)
+	}
+	released.Keep(t, present)
 }
 
-func listExported(f *ast.File) (lines []string) {
-	for _, decl := range f.Decls {
-		switch d := decl.(type) {
-		case *ast.FuncDecl:
-			receiver := ""
-			if d.Recv != nil {
-				receiver = strings.TrimPrefix(types.ExprString(d.Recv.List[0].Type), "*") + "."
-			}
-			if d.Name.IsExported() && (receiver == "" || token.IsExported(receiver)) {
-				lines = append(lines, receiver+d.Name.Name+" "+formatType(d.Type))
-			}
-		case *ast.GenDecl:
-			for _, spec := range d.Specs {
-				lines = append(lines, listSpec(spec)...)
-			}
+// matchAPI returns a function that reports whether api fulfils a line of a release.
+func matchAPI(api goAPI) func(line string) bool {
+	offered := map[string][]string{}
+	for _, line := range api.lines {
+		name, description, _ := strings.Cut(api.resolveAliases(line), " ")
+		offered[name] = append(offered[name], description)
+		// A struct's own field also serves as a promoted one, and a value's method as a pointer's.
+		if strings.HasPrefix(description, "field ") {
+			offered[name] = append(offered[name], "promoted "+description)
+		} else if strings.HasPrefix(description, "method ") {
+			offered[name] = append(offered[name], "pointer "+description)
 		}
 	}
-	return lines
+	return func(line string) bool {
+		name, description, _ := strings.Cut(api.resolveAliases(line), " ")
+		if slices.Contains(offered[name], description) {
+			return true
+		}
+		// A type that programs could not name may have become an exported one.
+		pattern := unnamableWord.ReplaceAllLiteralString(regexp.QuoteMeta(description), "(_|"+qualifiedName.String()+")")
+		return slices.ContainsFunc(offered[name], regexp.MustCompile("^"+pattern+"$").MatchString)
+	}
 }
 
-func listSpec(spec ast.Spec) (lines []string) {
-	switch s := spec.(type) {
-	case *ast.ValueSpec:
-		for _, name := range s.Names {
-			if name.IsExported() {
-				lines = append(lines, name.Name)
-			}
-		}
-	case *ast.TypeSpec:
-		if !s.Name.IsExported() {
-			return nil
-		}
-		lines = append(lines, s.Name.Name)
-		switch t := s.Type.(type) {
-		case *ast.StructType:
-			for _, field := range listMembers(t.Fields) {
-				lines = append(lines, s.Name.Name+"."+field)
-			}
-		case *ast.InterfaceType: // one line, because another method breaks those who implement it
-			lines = append(lines, s.Name.Name+" {"+strings.Join(slices.Sorted(slices.Values(listMembers(t.Methods))), "; ")+"}")
-		}
-	}
-	return lines
-}
+var unnamableWord = regexp.MustCompile(`\b` + unnamable + `\b`)
 
-func listMembers(members *ast.FieldList) (lines []string) {
-	for _, m := range members.List {
-		if text := formatType(m.Type); m.Names == nil && token.IsExported(text[strings.LastIndexAny(text, "*.")+1:]) {
-			lines = append(lines, text)
-		}
-		for _, name := range m.Names {
-			if name.IsExported() {
-				lines = append(lines, name.Name+" "+formatType(m.Type))
-			}
-		}
-	}
-	return lines
-}
-
-// formatType leaves out the names of a function's parameters, which may change.
-func formatType(e ast.Expr) string {
-	fn, ok := e.(*ast.FuncType)
-	if !ok {
-		return types.ExprString(e)
-	}
-	list := func(fields *ast.FieldList) string {
-		var all []string
-		if fields != nil {
-			for _, f := range fields.List {
-				all = append(all, slices.Repeat([]string{formatType(f.Type)}, max(len(f.Names), 1))...)
-			}
-		}
-		return "(" + strings.Join(all, ", ") + ")"
-	}
-	return "func" + list(fn.Params) + list(fn.Results)
+// readLines returns the lines of a file, without empty ones and comments.
+func readLines(t *testing.T, file string) []string {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	must.OK(t, err)
+	return slices.DeleteFunc(strings.Split(string(text), "\n"), func(line string) bool {
+		return line == "" || strings.HasPrefix(line, "#")
+	})
 }

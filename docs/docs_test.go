@@ -29,6 +29,7 @@ type goPackage struct {
 	lines   int      // of code and comments, without tests
 	imports []string // of the project
 	foreign []string // all other imports
+	command bool     // package main
 }
 
 // packages reads all packages of the project, by path.
@@ -60,6 +61,7 @@ func packages(t *testing.T) map[string]*goPackage {
 			all[name] = p
 		}
 		p.lines += strings.Count(string(text), "\n")
+		p.command = f.Name.Name == "main"
 		if f.Doc != nil {
 			p.does = new(doc.Package).Synopsis(f.Doc.Text())
 		}
