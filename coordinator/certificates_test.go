@@ -241,7 +241,7 @@ func TestExpiresWhileProtected(t *testing.T) {
 	p.protected("a", "b")
 	must.Come(t, "the certificate has expired", func() bool { return time.Now().After(end) })
 	p.protected("a", "b")
-	if err := b.node.checkCertificate(t.Context()); err == nil || !strings.Contains(err.Error(), "expired on") {
+	if err := b.node.checkCertificate(t.Context()); !errors.As(err, new(certs.ExpiryError)) || !strings.Contains(err.Error(), "expired on") {
 		t.Errorf("the status of b says %v", err)
 	}
 	p.VM("b").Die("signal: killed")

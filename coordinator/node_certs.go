@@ -102,7 +102,8 @@ func (n *Node) checkCertificate(context.Context) error {
 		return supervise.Certain(fmt.Errorf("colod uses the last good certificates, because the new files cannot be used: %w", *err))
 	}
 	if end := certs.EndsSoon(leaf); end != "" {
-		return supervise.Certain(fmt.Errorf("this node's certificate %s, and no other node connects after that: make a new one with colod cert node", end))
+		err := fmt.Errorf("this node's certificate %s, and no other node connects after that: make a new one with colod cert node", end)
+		return supervise.Certain(certs.ExpiryError{Err: err})
 	}
 	return nil
 }

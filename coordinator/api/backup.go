@@ -42,6 +42,7 @@ type BackupDisk struct {
 type BackupAnswer struct {
 	Snapshot *BackupSnapshot `json:"snapshot,omitempty"`
 	Error    string          `json:"error,omitempty"`
+	Code     string          `json:"code,omitempty"` // of the error: temporary, or none
 }
 
 // BackupProgress is what the reader of a snapshot says of itself, for the status.
@@ -69,7 +70,7 @@ type BackupStatus struct {
 	Pace
 }
 
-var errBackupCut = errors.New("colod has ended the backup: the node that ran the guest has failed, or the guest has moved; start the backup again")
+var errBackupCut = WithCode(CodeTemporary, errors.New("colod has ended the backup: the node that ran the guest has failed, or the guest has moved; start the backup again"))
 
 // reasonWait is how long the reason of an end may be behind the end.
 const reasonWait = 2 * time.Second
@@ -96,7 +97,7 @@ func (c *Client) Backup(ctx context.Context, pair string, req BackupRequest, fn 
 				cancel(fmt.Errorf("%w: %w", errBackupCut, err))
 				return
 			case a.Error != "":
-				cancel(errors.New(a.Error))
+				cancel(WithCode(a.Code, errors.New(a.Error)))
 				return
 			case a.Snapshot != nil:
 				select {

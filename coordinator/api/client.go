@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,6 +18,7 @@ import (
 
 	"colod/coordinator/pair"
 	"colod/internal/util/jsonl"
+	"colod/internal/util/wiretext"
 )
 
 // ErrUnreachable says that no daemon answers on the socket.
@@ -185,10 +187,13 @@ func refusal(resp *http.Response) error {
 	if json.Unmarshal(b, &e) != nil || e.Error == "" {
 		e.Error = fmt.Sprintf("colod answered %s", resp.Status)
 	}
-	if r := resp.Request; r != nil && resp.StatusCode == http.StatusNotFound && e.Error == fmt.Sprintf("there is no %s %s", r.Method, r.URL.Path) {
+	if r := resp.Request; r != nil && resp.StatusCode == http.StatusNotFound && e.Error == wiretext.FormatUnknownRoute(r.Method, r.URL.Path) {
 		e.Error = "the running colod is older than this command and does not know it; restart the service (systemctl restart colod; guests keep running)"
 	}
-	return errors.New(e.Error)
+	if resp.StatusCode == http.StatusServiceUnavailable {
+		e.Code = cmp.Or(e.Code, CodeTemporary)
+	}
+	return WithCode(e.Code, errors.New(e.Error))
 }
 
 func (c *Client) do(ctx context.Context, method, path string, req, answer any) error {
@@ -211,4 +216,5 @@ const MaxBody = 64 << 10
 
 type Error struct {
 	Error string `json:"error"`
+	Code  string `json:"code,omitempty"` // temporary or no_disks, in some refusals of a backup
 }

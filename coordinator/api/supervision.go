@@ -1,8 +1,6 @@
 package api
 
-import (
-	"time"
-)
+import "time"
 
 // SupervisedPart is how a part of the node is.
 type SupervisedPart struct {
@@ -12,4 +10,7 @@ type SupervisedPart struct {
 	Reason  string    `json:"reason,omitempty"`
 	Actions uint64    `json:"actions"`               // taken, since the part is watched
 	Last    string    `json:"last_action,omitempty"` // and its outcome
+
+	// Expiring is set inside the daemon if the last check found a certificate that expires soon.
+	Expiring bool `json:"-"`
 }

@@ -76,8 +76,8 @@ var (
 	// errComplete ends a backup whose reader has all that it wants.
 	errComplete = errors.New("the backup is complete")
 	errOver     = errors.New("there is no such backup, or it has ended")
-	errVMEnded  = errors.New("the guest's VM on this node has ended, and the backup with it; start the backup again")
-	errEnlarged = errors.New("the guest's disks are enlarged; start the backup again")
+	errVMEnded  = api.WithCode(api.CodeTemporary, errors.New("the guest's VM on this node has ended, and the backup with it; start the backup again"))
+	errEnlarged = api.WithCode(api.CodeTemporary, errors.New("the guest's disks are enlarged; start the backup again"))
 )
 
 func (k *Backups) replicates() bool { return k.Layout != nil && k.Layout.Replicates() }
@@ -97,11 +97,11 @@ func (k *Backups) Backup(ctx context.Context, req api.BackupRequest, at platform
 	vm := k.VM()
 	switch {
 	case !k.replicates():
-		return errors.New("the guest has no disks of colod's: only those that the pair's configuration lists under disks can be backed up")
+		return api.WithCode(api.CodeNoDisks, errors.New("the guest has no disks of colod's: only those that the pair's configuration lists under disks can be backed up"))
 	case role != pair.Speaker || vm == nil:
-		return fmt.Errorf("the guest does not run on node %s; it is %s: %s", k.Node, state, why)
+		return api.WithCode(api.CodeTemporary, fmt.Errorf("the guest does not run on node %s; it is %s: %s", k.Node, state, why))
 	case state == pair.Syncing:
-		return fmt.Errorf("the guest is being copied to the other node; a backup can begin when the pair is protected, see colod status: %s", why)
+		return api.WithCode(api.CodeTemporary, fmt.Errorf("the guest is being copied to the other node; a backup can begin when the pair is protected, see colod status: %s", why))
 	}
 	b := &backup{BackupSnapshot: api.BackupSnapshot{ID: rand.Text(), Pair: k.Pair, Node: k.Node, Machine: true}, began: time.Now(), vm: vm}
 	b.ctx, b.cancel = context.WithCancelCause(ctx)
@@ -109,7 +109,7 @@ func (k *Backups) Backup(ctx context.Context, req api.BackupRequest, at platform
 	// One that has just ended is still being taken out of QEMU.
 	for limit := time.Now().Add(turnWait); !k.now.CompareAndSwap(nil, b); {
 		if time.Now().After(limit) {
-			return errors.New("another backup of this guest is under way, see colod status")
+			return api.WithCode(api.CodeTemporary, errors.New("another backup of this guest is under way, see colod status"))
 		}
 		select {
 		case <-ctx.Done():

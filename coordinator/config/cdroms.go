@@ -10,7 +10,7 @@ import (
 )
 
 // cdroms checks the CDs of a pair. images are those of disks, with whose they are.
-func (ck checker) cdroms(p *Pair, key string, images map[string]string) {
+func (ck checker) cdroms(p *Pair, key string, images map[string]imageOwner) {
 	if n := len(p.CDROMs); n > qmp.MaxCDROMs {
 		ck.bad(key, fmt.Sprintf("%d CD images are listed", n), fmt.Sprintf("list at most %d", qmp.MaxCDROMs))
 	}
@@ -22,8 +22,8 @@ func (ck checker) cdroms(p *Pair, key string, images map[string]string) {
 			ck.bad(k, fmt.Sprintf("%q is not an absolute path", path), "write the path from / on")
 		case slices.Contains(p.CDROMs[:i], path):
 			ck.bad(k, fmt.Sprintf("%s is listed twice", path), "list each CD image once")
-		case owner != "":
-			ck.bad(k, fmt.Sprintf("%s is also the image of %s", path, strings.TrimPrefix(owner, "shared ")), "list it either in disks or in cdroms")
+		case owner.name != "":
+			ck.bad(k, fmt.Sprintf("%s is also the image of %s", path, owner.name), "list it either in disks or in cdroms")
 		}
 	}
 }

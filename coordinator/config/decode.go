@@ -9,11 +9,10 @@ import (
 	"strconv"
 	"strings"
 
+	yaml "github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
-
-	yaml "github.com/goccy/go-yaml"
 
 	"colod/internal/util/usertext"
 )
@@ -199,6 +198,16 @@ func (d *decoder) value(n ast.Node, v reflect.Value, key string, sf reflect.Stru
 	}
 }
 
+// addWrongKind reports a node that is not what the key takes. Below notify it leaves out the value,
+// which may hold a token.
+func (d *decoder) addWrongKind(n ast.Node, key, want, cure string) {
+	what := want + " is expected here"
+	if _, isValue := scalarText(n); !isValue || !isBelowNotify(key) {
+		what += ", not " + describe(n)
+	}
+	d.add(at(n), key, what, cure)
+}
+
 // entries are the key-value nodes of a mapping, or nil and a problem.
 func (d *decoder) entries(n ast.Node, key, want string) ([]*ast.MappingValueNode, bool) {
 	switch m := n.(type) {
@@ -207,7 +216,7 @@ func (d *decoder) entries(n ast.Node, key, want string) ([]*ast.MappingValueNode
 	case *ast.MappingValueNode:
 		return []*ast.MappingValueNode{m}, true
 	}
-	d.add(at(n), key, "a mapping is expected here, not "+describe(n), want)
+	d.addWrongKind(n, key, "a mapping", want)
 	return nil, false
 }
 
@@ -287,7 +296,7 @@ func (d *decoder) key(e *ast.MappingValueNode, parent string) (string, place, bo
 func (d *decoder) sequence(n ast.Node, v reflect.Value, key string) {
 	s, ok := n.(*ast.SequenceNode)
 	if !ok {
-		d.add(at(n), key, "a list is expected here, not "+describe(n), "begin each item with a dash")
+		d.addWrongKind(n, key, "a list", "begin each item with a dash")
 		return
 	}
 	for i, item := range s.Values {
@@ -330,7 +339,7 @@ func (d *decoder) stringMap(n ast.Node, v reflect.Value, key string) {
 func (d *decoder) scalar(n ast.Node, v reflect.Value, key string, sf reflect.StructField) {
 	text, ok := scalarText(n)
 	if !ok {
-		d.add(at(n), key, "a single value is expected here, not "+describe(n), "write it on the same line as the key")
+		d.addWrongKind(n, key, "a single value", "write it on the same line as the key")
 		return
 	}
 	if err := setText(v, text); err != nil {

@@ -8,8 +8,14 @@ import (
 	"colod/qmp/disk"
 )
 
+// imageOwner is the part of a pair that uses an image file.
+type imageOwner struct {
+	name   string // for messages
+	shared bool   // other shared disks may use the file too
+}
+
 // disks checks the disks of a pair. images remembers whose an image is.
-func (ck checker) disks(p *Pair, key string, images map[string]string) {
+func (ck checker) disks(p *Pair, key string, images map[string]imageOwner) {
 	if n := len(p.Disks); n > disk.MaxDisks {
 		ck.bad(key, fmt.Sprintf("%d disks are listed", n), fmt.Sprintf("list at most %d", disk.MaxDisks))
 	}
@@ -29,13 +35,11 @@ func (ck checker) disks(p *Pair, key string, images map[string]string) {
 			ck.bad(k+".path", fmt.Sprintf("%q is not an absolute path", d.Path), "write the path from / on")
 		default:
 			path := filepath.Clean(d.Path)
-			if first, dup := images[path]; dup && !(d.Kind == string(disk.Shared) && strings.HasPrefix(first, "shared ")) {
-				ck.bad(k+".path", fmt.Sprintf("%s is also the image of %s", path, strings.TrimPrefix(first, "shared ")), "give each disk its own image")
+			shared := d.Kind == string(disk.Shared)
+			if first, dup := images[path]; dup && !(shared && first.shared) {
+				ck.bad(k+".path", fmt.Sprintf("%s is also the image of %s", path, first.name), "give each disk its own image")
 			}
-			images[path] = fmt.Sprintf("disk %d of pair %s", i, p.Name)
-			if d.Kind == string(disk.Shared) {
-				images[path] = "shared " + images[path]
-			}
+			images[path] = imageOwner{name: fmt.Sprintf("disk %d of pair %s", i, p.Name), shared: shared}
 		}
 		if ck.has(k+".size") && (d.Size < 1<<20 || d.Size > 1<<46 || d.Size%512 != 0) {
 			ck.bad(k+".size", fmt.Sprintf("%s is out of range", d.Size), "use 1M to 64T")

@@ -10,7 +10,7 @@ import (
 func (vm *VM) UEFI() bool { return vm.Firmware == "uefi" }
 
 // firmware checks where the UEFI variables of a pair are. images are those of disks, with whose they are.
-func (ck checker) firmware(p *Pair, key string, images map[string]string) {
+func (ck checker) firmware(p *Pair, key string, images map[string]imageOwner) {
 	k, path := key+".nvram", p.VM.NVRAM
 	if path == "" {
 		return
@@ -20,9 +20,9 @@ func (ck checker) firmware(p *Pair, key string, images map[string]string) {
 		ck.bad(k, fmt.Sprintf("%q is not an absolute path", path), "write the path from / on")
 	case !p.VM.UEFI():
 		ck.bad(k, "only guests that boot by UEFI have such variables", "add firmware: uefi, or remove the key")
-	case owner != "":
-		ck.bad(k, fmt.Sprintf("%s is also the image of %s", path, strings.TrimPrefix(owner, "shared ")), "give the variables a file of their own")
+	case owner.name != "":
+		ck.bad(k, fmt.Sprintf("%s is also the image of %s", path, owner.name), "give the variables a file of their own")
 	default:
-		images[filepath.Clean(path)] = "the UEFI variables of pair " + p.Name
+		images[filepath.Clean(path)] = imageOwner{name: "the UEFI variables of pair " + p.Name}
 	}
 }

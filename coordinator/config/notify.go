@@ -146,16 +146,17 @@ var ignorableAlerts = []string{
 	"ColodStandsStill", "ColodStorageLow", "ColodToleranceHidesTooMuch", "ColodTwoSpeakers", "ColodVMHung",
 }
 
+func isBelowNotify(key string) bool { return key == "notify" || strings.HasPrefix(key, "notify.") }
+
 // forgive turns mistakes below notify into warnings, and switches off what they concern: no guest has to wait for a mail address.
 func (d *decoder) forgive(n *Notify) {
 	var left Problems
 	for _, p := range d.problems {
-		key, below := strings.CutPrefix(p.Key, "notify")
-		if !below || key != "" && key[0] != '.' {
+		if !isBelowNotify(p.Key) {
 			left = append(left, p)
 			continue
 		}
-		switch way, _, _ := strings.Cut(strings.TrimPrefix(key, "."), "."); {
+		switch way, _, _ := strings.Cut(strings.TrimPrefix(p.Key, "notify."), "."); {
 		case way == "mail":
 			n.Mail = Mail{}
 		case way == "webhook":
@@ -164,9 +165,6 @@ func (d *decoder) forgive(n *Notify) {
 			n.Command = nil
 		case way == "after":
 			n.After = Duration(5 * time.Minute)
-		}
-		if way, _, is := strings.Cut(p.What, ", not the value"); is && strings.HasSuffix(way, "is expected here") {
-			p.What = way // the value may hold a token
 		}
 		d.warnings = append(d.warnings, p)
 	}

@@ -244,7 +244,7 @@ func (ck checker) pairs(c *Config) {
 	names := map[string]int{}
 	devices := map[string]string{}
 	macs := map[string]string{}
-	images := map[string]string{}
+	images := map[string]imageOwner{}
 	for i := range c.Pairs {
 		p := &c.Pairs[i]
 		key := fmt.Sprintf("pairs[%d]", i)

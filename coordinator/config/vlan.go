@@ -109,7 +109,7 @@ func (d *decoder) vlans(n ast.Node, v reflect.Value, key string) {
 		}
 		text, ok := scalarText(item)
 		if !ok {
-			d.add(at(item), path, "a VLAN is expected here, not "+describe(item), vlanForms)
+			d.addWrongKind(item, path, "a VLAN", vlanForms)
 			continue
 		}
 		r, err := ParseVLAN(text)

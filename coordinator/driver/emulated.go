@@ -6,11 +6,12 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/platform"
+	"colod/internal/util/wiretext"
 )
 
 // noCopy is why a guest without KVM is not protected: QEMU misses some of the memory that such a guest has changed, so its copy is
 // damaged after some checkpoints, and its checkpoints can hang (seen with 7.2 and 10.0).
-const noCopy = "the guest runs without KVM, and QEMU makes damaged copies of such a guest: " +
+const noCopy = "the guest runs " + wiretext.NoKVM + ", and QEMU makes damaged copies of such a guest: " +
 	"enable virtualisation in the firmware of both hosts, or nested virtualisation if they are VMs (colod doctor --kvm tries it), then stop and start the guest"
 
 // mayCopy says why QEMU must not copy this VM, "" if it may. The lab preloads a library that repairs QEMU.

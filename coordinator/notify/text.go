@@ -81,6 +81,13 @@ var wordings = map[string]wording{
 	},
 }
 
+// reminderTitles replace the titles of harmful conditions that still last.
+var reminderTitles = map[string]string{
+	string(Unprotected): "{guest} is still unprotected",
+	string(Damaged):     "{guest} still has damaged disks",
+	string(NotServed):   "{guest} still does not serve clients",
+}
+
 // write makes the message of some events.
 func write(node string, now time.Time, events []Event) Message {
 	m := Message{ID: fmt.Sprintf("%s-%d", node, now.UnixNano()), Time: now.UTC().Truncate(time.Second), Node: node, Events: events}
@@ -92,11 +99,9 @@ func write(node string, now time.Time, events []Event) Message {
 		w := wordings[e.Event]
 		fill := strings.NewReplacer("{guest}", termsafe.Line(e.Guest), "{node}", termsafe.Line(cmp.Or(e.Node, "an unknown host")), "{from}", termsafe.Line(cmp.Or(e.From, "another host"))).Replace
 		title := fill(w.title)
-		if e.Reminder {
-			title = strings.Replace(title, " is ", " is still ", 1)
-			title = strings.Replace(title, " does not ", " still does not ", 1)
+		if again, ok := reminderTitles[e.Event]; ok && e.Reminder {
+			title = fill(again)
 		}
-		title = strings.Replace(title, " has ", map[bool]string{true: " still has ", false: " has "}[e.Reminder], 1)
 		titles = append(titles, title)
 		fmt.Fprintf(&b, "%s\n\n%s", title, fill(w.happened))
 		if e.Event == TakenOver {

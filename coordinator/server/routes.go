@@ -19,6 +19,7 @@ import (
 	"colod/coordinator/web"
 	"colod/internal/util/termsafe"
 	"colod/internal/util/usertext"
+	"colod/internal/util/wiretext"
 )
 
 // Routes are all routes of the API; docs/reference/openapi.yaml describes them.
@@ -56,7 +57,7 @@ func (s *Server) Routes() *routes {
 	mux.HandleFunc("GET /metrics", metrics.Handler(metrics.NewRegistry(s.snapshot, stateNames())).ServeHTTP)
 	web.Routes(mux.HandleFunc)
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		refuse(w, http.StatusNotFound, fmt.Sprintf("there is no %s %s", r.Method, r.URL.Path))
+		refuse(w, http.StatusNotFound, wiretext.FormatUnknownRoute(r.Method, r.URL.Path))
 	})
 	return mux
 }

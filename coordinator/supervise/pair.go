@@ -3,7 +3,6 @@ package supervise
 import (
 	"context"
 	"errors"
-	"strings"
 	"sync"
 	"time"
 )
@@ -54,7 +53,13 @@ func (p *Pair) Begin() {
 		check("network", 30*time.Second, 10*time.Second, 2, func(context.Context) error { return p.Network() }),
 		p.by.Add(Part{
 			Name: PairPart(p.Pair, "output"), Every: 500 * time.Millisecond, Limit: 5 * time.Second, Check: p.listen,
-			Tell:  func(reason string) { p.Deaf(strings.TrimPrefix(reason, ofSecondary)) },
+			onFailure: func(err error) {
+				if silent := new(silenceError); errors.As(err, &silent) {
+					p.Deaf(silent.reason)
+					return
+				}
+				p.Deaf(err.Error())
+			},
 			Again: 5 * time.Second,
 		}),
 	}
@@ -111,9 +116,11 @@ func (q *question) ask(ctx context.Context, fn func()) bool {
 	}
 }
 
-// ofSecondary begins what the log says of the secondary's guest; the pair's state
-// machine names that guest itself.
-const ofSecondary = "the secondary's guest: "
+// silenceError is a secondary whose guest has stopped sending. The log gets the whole text. The
+// pair's state machine gets only the reason, because it names that guest itself.
+type silenceError struct{ reason string }
+
+func (e *silenceError) Error() string { return "the secondary's guest: " + e.reason }
 
 // listen looks at what the two guests of a pair say on each network card.
 func (p *Pair) listen(context.Context) error {
@@ -130,9 +137,9 @@ func (p *Pair) listen(context.Context) error {
 		reason, deaf := p.judges[i].Look(time.Since(p.start), c.Outputs)
 		switch {
 		case deaf:
-			return Certain(errors.New(ofSecondary + on + reason))
+			return Certain(&silenceError{on + reason})
 		case reason != "":
-			doubt = errors.New(ofSecondary + on + reason)
+			doubt = &silenceError{on + reason}
 		}
 	}
 	return doubt

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"colod/internal/certs"
 )
 
 // State is how a part is.
@@ -32,6 +34,8 @@ type Part struct {
 	// since what stood against a remedy, such as an absent peer, may end. May be nil.
 	Tell  func(reason string)
 	Again time.Duration
+
+	onFailure func(error) // in place of Tell, for a part that needs the type of the error
 }
 
 // Certain makes an error of a check one that leaves no doubt: the part has failed with the first.
@@ -44,14 +48,15 @@ func (c certain) Unwrap() error { return c.error }
 // part is a Part with what is known of it.
 type part struct {
 	Part
-	state   State
-	since   time.Time
-	reason  string
-	bad     int       // results in a row
-	failed  time.Time // the last time that it did
-	due     time.Time // for Tell
-	told    bool      // of this failure
-	actions uint64
+	state    State
+	since    time.Time
+	reason   string
+	expiring bool      // the last error was a certs.ExpiryError
+	bad      int       // results in a row
+	failed   time.Time // the last time that it did
+	due      time.Time // for Tell
+	told     bool      // of this failure
+	actions  uint64
 }
 
 // memory is how long a failure is remembered: who is told of another one within it is told after a pause.
@@ -66,6 +71,9 @@ func (s *Supervisor) Add(p Part) (end func()) {
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(s.ctx)
+	if p.Tell != nil {
+		p.onFailure = func(err error) { p.Tell(err.Error()) }
+	}
 	w := &part{Part: p, state: New, since: time.Now()}
 	s.parts[p.Name] = w
 	s.work.Go(func() { s.watch(ctx, w) })
@@ -119,12 +127,13 @@ func (s *Supervisor) result(p *part, err error) {
 	due := s.parts[p.Name] == p && s.judge(p, time.Now(), err)
 	s.mu.Unlock()
 	if due {
-		p.Tell(err.Error())
+		p.onFailure(err)
 	}
 }
 
 // judge reports whether somebody has to be told. It needs s.mu.
 func (s *Supervisor) judge(p *part, now time.Time, err error) bool {
+	p.expiring = errors.As(err, new(certs.ExpiryError))
 	if err == nil {
 		p.bad = 0
 		s.become(p, now, OK, "")
@@ -144,7 +153,7 @@ func (s *Supervisor) judge(p *part, now time.Time, err error) bool {
 	default:
 		s.become(p, now, Suspect, err.Error())
 	}
-	if p.state != Failed || p.Tell == nil || now.Before(p.due) {
+	if p.state != Failed || p.onFailure == nil || now.Before(p.due) {
 		return false
 	}
 	p.due = now.Add(p.Again)

@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/coordinator/api"
+	"colod/internal/certs"
 )
 
 // watched has one part watched in simulated time, whose check returns what err holds; log is what was written.
@@ -155,5 +156,22 @@ func TestContext(t *testing.T) {
 	watched(t, Part{Name: "p", Every: time.Second, Limit: time.Second, FailAfter: 3, Check: check}, func(t *testing.T, s *Supervisor, _ *atomic.Pointer[error], _ *strings.Builder) {
 		time.Sleep(10 * time.Second)
 		is(t, s, Failed, "nobody answers")
+	})
+}
+
+// TestExpiring: the status knows an expiring certificate by the type of the error, not by its words.
+func TestExpiring(t *testing.T) {
+	watched(t, Part{Name: PartCertificate, Every: time.Second, Limit: time.Second}, func(t *testing.T, s *Supervisor, err *atomic.Pointer[error], _ *strings.Builder) {
+		for want, cause := range map[bool]error{
+			true:  certs.ExpiryError{Err: errors.New("it ends soon")},
+			false: errors.New("open /etc/expires-2030/a.pem: permission denied"),
+		} {
+			failure := Certain(cause)
+			err.Store(&failure)
+			time.Sleep(time.Minute)
+			if got := s.Status()[0]; got.Expiring != want {
+				t.Errorf("%v: %+v", cause, got)
+			}
+		}
 	})
 }

@@ -51,7 +51,7 @@ func (s *Supervisor) Status() []api.SupervisedPart {
 	defer s.mu.Unlock()
 	out := make([]api.SupervisedPart, 0, len(s.parts))
 	for _, p := range s.parts {
-		st := api.SupervisedPart{Part: p.Name, State: string(p.state), Since: p.since, Reason: p.reason, Actions: p.actions}
+		st := api.SupervisedPart{Part: p.Name, State: string(p.state), Since: p.since, Reason: p.reason, Expiring: p.expiring, Actions: p.actions}
 		if p.actions > 0 {
 			st.Last = tellPair + ": done"
 		}

@@ -30,18 +30,21 @@ func (p *Pair) WatchVM(vm platform.Monitored, waits func() (state bool, disk Awa
 	return p.by.Add(Part{
 		Name: PairPart(p.Pair, "vm"), Every: HangLook, Limit: 2 * time.Second, Check: w.look,
 		Again: 2 * time.Second,
-		Tell: func(reason string) {
-			if why, disk := strings.CutPrefix(reason, ofDisk); disk {
-				hung(why, true)
+		onFailure: func(err error) {
+			if disk := new(peerDiskError); errors.As(err, &disk) {
+				hung(disk.reason, true)
 				return
 			}
-			hung("the VM does not answer: "+reason, false)
+			hung("the VM does not answer: "+err.Error(), false)
 		},
 	})
 }
 
-// ofDisk begins what the log says of the other node's disk; the pair's state machine names that node itself.
-const ofDisk = "the other node's disk: "
+// peerDiskError is a VM that hangs because of the other node's disk. The log gets the whole text.
+// The pair's state machine gets only the reason, because it names that node itself.
+type peerDiskError struct{ reason string }
+
+func (e *peerDiskError) Error() string { return "the other node's disk: " + e.reason }
 
 // look looks once at the VM. Its threads are only read while its monitor is silent, because that is most of what a look costs.
 func (w *vmWatch) look(ctx context.Context) error {
@@ -55,7 +58,7 @@ func (w *vmWatch) look(ctx context.Context) error {
 	reason, by := w.judge.Look(time.Since(w.start), v)
 	switch {
 	case by == OtherDisk:
-		return Certain(errors.New(ofDisk + reason))
+		return Certain(&peerDiskError{reason})
 	case by == ThisVM:
 		return Certain(errors.New(reason))
 	case reason != "":

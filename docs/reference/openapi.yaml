@@ -2201,6 +2201,7 @@ components:
       properties:
         snapshot: {$ref: "#/components/schemas/BackupSnapshot"}
         error: {type: string}
+        code: {type: string, description: "of the error: temporary, or none"}
     BackupDisk:
       type: object
       description: "BackupDisk is one disk of a snapshot."
@@ -2502,6 +2503,7 @@ components:
       required: [error]
       properties:
         error: {type: string}
+        code: {type: string, description: "temporary or no_disks, in some refusals of a backup"}
     Event:
       type: object
       description: "Event is one change of a pair's state on this node."

@@ -9,6 +9,12 @@ import (
 // soon is how long before its end a certificate is reported; one with a short life is in the last tenth of it.
 const soon = 30 * 24 * time.Hour
 
+// ExpiryError marks the error of a check that failed only because of [EndsSoon].
+type ExpiryError struct{ Err error }
+
+func (e ExpiryError) Error() string { return e.Err.Error() }
+func (e ExpiryError) Unwrap() error { return e.Err }
+
 // EndsSoon says when a certificate expires, if that is soon or past.
 func EndsSoon(c *x509.Certificate) string {
 	left := time.Until(c.NotAfter)

@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"colod/coordinator/api"
@@ -11,6 +10,7 @@ import (
 	"colod/internal/admin/backup"
 	"colod/internal/admin/daemon"
 	"colod/internal/util/termsafe"
+	"colod/internal/util/wiretext"
 )
 
 // How long, and how often, a regular backup is tried again after a refusal that passes by itself.
@@ -18,12 +18,6 @@ const (
 	backupPatience = 4 * time.Hour
 	backupRetry    = 30 * time.Second
 )
-
-// passingRefusals are those of a guest that is being copied, backed up or moved, or whose hosts have
-// just been started.
-var passingRefusals = []string{
-	"a backup can begin when", "is under way", "start the backup again", "has no primary yet", "does not run on node", "the primary of ",
-}
 
 // guestBackup is what colod backup --all has done with one guest.
 type guestBackup struct {
@@ -50,9 +44,9 @@ func (c *cli) backupAll(ctx context.Context, o backup.Options) error {
 			done := guestBackup{Pair: p.Pair}
 			if p.State == pair.Stopped.String() && p.Speaker == "" {
 				done.Skipped = "it is shut down"
-			} else if done.Result, err = c.takeBackup(ctx, o); errorSays(err, "the guest has no disks") {
+			} else if done.Result, err = c.takeBackup(ctx, o); classifyRefusal(err) == api.CodeNoDisks {
 				done.Skipped = "it has no disks"
-			} else if time.Now().Before(end) && errorSays(err, passingRefusals...) {
+			} else if time.Now().Before(end) && classifyRefusal(err) == api.CodeTemporary {
 				fmt.Fprintf(c.err, "%s; colod tries again\n", termsafe.Line(err.Error()))
 				again = append(again, p)
 				continue
@@ -79,14 +73,17 @@ func (c *cli) backupAll(ctx context.Context, o backup.Options) error {
 	return nil
 }
 
-// errorSays looks at the text, which is all that the API gives of a refusal.
-func errorSays(err error, texts ...string) bool {
-	for _, text := range texts {
-		if err != nil && strings.Contains(err.Error(), text) {
-			return true
-		}
+// classifyRefusal returns the code of a backup's error. An older daemon sends only the text.
+func classifyRefusal(err error) string {
+	switch code := api.CodeOf(err); {
+	case err == nil || code != "":
+		return code
+	case wiretext.IsNoDisks(err.Error()):
+		return api.CodeNoDisks
+	case wiretext.IsTemporary(err.Error()):
+		return api.CodeTemporary
 	}
-	return false
+	return ""
 }
 
 func (c *cli) showGuestBackup(g guestBackup) {

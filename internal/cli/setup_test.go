@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/admin/setup/wizard"
+	"colod/internal/util/wiretext"
 )
 
 // TestSetupRefuses what cannot work before it looks at the host.
@@ -31,7 +31,7 @@ func TestSetupRefuses(t *testing.T) {
 
 // TestSetupHelp: the help keeps the text that other hosts look for over ssh.
 func TestSetupHelp(t *testing.T) {
-	if !strings.Contains((&cli{}).setupCommand().Long, wizard.StdinCodeHelp) {
-		t.Errorf("the help lacks %q, by which other hosts know that this program reads the code", wizard.StdinCodeHelp)
+	if !strings.Contains((&cli{}).setupCommand().Long, wiretext.CodeOnStdin) {
+		t.Errorf("the help lacks %q, by which other hosts know that this program reads the code", wiretext.CodeOnStdin)
 	}
 }

@@ -395,10 +395,13 @@ func (l *Lab) Rejoin(ctx context.Context, node string) error {
 	return nil
 }
 
+// healedWires is the whole result of a heal that had to thaw or start nothing.
+const healedWires = "repaired the wires"
+
 // heal mends the wires, thaws what is frozen and starts what is not running,
 // the arbiter's members too. The daemons rebuild the protection by themselves.
 func (l *Lab) heal(ctx context.Context, node string) (string, error) {
-	said := []string{"repaired the wires"}
+	said := []string{healedWires}
 	for _, m := range l.Members() {
 		if err := l.setWire(ctx, arbiterNet, m, true); err != nil {
 			return "", err

@@ -23,6 +23,7 @@ import (
 	"colod/internal/admin/vmimport"
 	"colod/internal/lab/router"
 	"colod/internal/util/termsafe"
+	"colod/internal/util/wiretext"
 	"colod/internal/workload/image"
 	"colod/qmp"
 )
@@ -228,7 +229,7 @@ func (l *Lab) awaitOwn(ctx context.Context) error {
 // whyNotStarted is why the colod of node a cannot start the guest; "" if it can, or does not answer.
 func (l *Lab) whyNotStarted(ctx context.Context) string {
 	st, err := l.nodeStatus(ctx, NodeA)
-	if err != nil || !strings.HasPrefix(st.Reason, "the guest cannot be started") {
+	if err != nil || !strings.HasPrefix(st.Reason, wiretext.CannotStart) {
 		return ""
 	}
 	return st.Reason

@@ -312,7 +312,7 @@ func (t *torture) step(ctx context.Context, s Step) (sr StepReport) {
 	// Mended also when something failed: what follows must not suffer.
 	if said, err := t.lab.Fault(context.WithoutCancel(ctx), Heal, ""); err != nil {
 		sr.Error = join(sr.Error, "mend: "+err.Error())
-	} else if said != "repaired the wires" {
+	} else if said != healedWires {
 		sr.Did += "; " + said
 	}
 	mended := time.Now()

@@ -116,7 +116,7 @@ func (a *Arbiter) meet(ctx context.Context, e *endpoint) error {
 		a.ends[e.host()] = leaf.NotAfter
 		a.mu.Unlock()
 		if end := certs.EndsSoon(leaf); end != "" {
-			return &EndpointError{Endpoint: e.url, Cause: errors.New("its certificate " + end), Cure: "renew it; etcd reads its files again at each connection"}
+			return &EndpointError{Endpoint: e.url, Cause: certs.ExpiryError{Err: errors.New("its certificate " + end)}, Cure: "renew it; etcd reads its files again at each connection"}
 		}
 	}
 	return nil

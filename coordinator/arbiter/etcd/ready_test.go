@@ -1,6 +1,7 @@
 package etcd
 
 import (
+	lab "colod/internal/lab/etcd"
 	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -9,6 +10,7 @@ import (
 	"crypto/x509/pkix"
 	"encoding/pem"
 	"errors"
+	"fmt"
 	"math/big"
 	"net"
 	"os"
@@ -22,7 +24,6 @@ import (
 
 	"colod/coordinator/arbiter"
 	"colod/internal/certs"
-	lab "colod/internal/lab/etcd"
 	"colod/internal/test/must"
 )
 
@@ -227,6 +228,12 @@ func TestParts(t *testing.T) {
 	end := time.Now().Add(20 * 24 * time.Hour).Truncate(time.Second)
 	give(yearOld(ca, end))
 	becomes(t, "the member's certificate ends in 20 days", parts[member], "its certificate expires on "+end.UTC().Format(time.DateOnly))
+	becomes(t, "alerts know that by the error's type", func(ctx context.Context) error {
+		if err := parts[member](ctx); !errors.As(err, new(certs.ExpiryError)) {
+			return fmt.Errorf("another error: %v", err)
+		}
+		return nil
+	}, "")
 	if told := a.CertificateEnds()[member]; !told.Equal(end) {
 		t.Errorf("it is said to end at %s, not %s", told, end)
 	}

@@ -36,7 +36,7 @@ func failParts(names ...string) fault {
 	return func(s *metrics.Snapshot, _ *metrics.Pair) {
 		s.Parts = nil
 		for _, name := range names {
-			s.Parts = append(s.Parts, api.SupervisedPart{Part: name, State: "failed", Reason: "it expires"})
+			s.Parts = append(s.Parts, api.SupervisedPart{Part: name, State: "failed", Reason: "it ends", Expiring: true})
 		}
 	}
 }

@@ -118,8 +118,8 @@ func (v *view) findSlow(key string, h *loghist.Hist, limit time.Duration) []matc
 // expiresSoon asks the supervised part too. It knows how long the certificate lives, and waits for
 // the last tenth of one that is renewed every few days.
 func (v *view) expiresSoon(part string, end time.Time) bool {
-	reason, _ := v.failed(part)
-	return !end.IsZero() && end.Sub(v.now) < expiryWarning && (end.Before(v.now) || strings.Contains(reason, "expires"))
+	expiring := slices.ContainsFunc(v.Parts, func(p api.SupervisedPart) bool { return p.Part == part && p.State == stateFailed && p.Expiring })
+	return !end.IsZero() && end.Sub(v.now) < expiryWarning && (end.Before(v.now) || expiring)
 }
 
 func (v *view) findExpiry(part string, end time.Time, l labels) []match {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"colod/internal/admin/configfile"
+	"colod/internal/util/wiretext"
 )
 
 // Host is the host of another node. Its configuration file belongs to its administrator, so it is
@@ -52,10 +53,6 @@ func (h *Host) Run(ctx context.Context, in io.Reader, command string) ([]byte, e
 	return out, nil
 }
 
-// unknownCommand is a format: releases without "colod config add" answer with an error that has
-// this text, and no code tells it from other mistakes of usage.
-const unknownCommand = "unknown argument"
-
 // ChangeConfig runs "colod config COMMAND" on the host, with entry as its input.
 func (h *Host) ChangeConfig(ctx context.Context, entry, command string) (*configfile.Change, error) {
 	out, err := h.Run(ctx, strings.NewReader(entry), "colod config "+command+" --json")
@@ -66,7 +63,7 @@ func (h *Host) ChangeConfig(ctx context.Context, entry, command string) (*config
 		} `json:"error"`
 	}
 	switch bad := json.Unmarshal(out, &answer); {
-	case bad == nil && answer.Error != nil && strings.Contains(answer.Error.Message, unknownCommand):
+	case bad == nil && answer.Error != nil && strings.Contains(answer.Error.Message, wiretext.UnknownCommand):
 		return nil, fmt.Errorf("colod on node %s is too old for this: install the release of this host there", h.Node)
 	case bad == nil && answer.Error != nil:
 		return nil, fmt.Errorf("node %s: %s", h.Node, answer.Error.Message)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/internal/util/wiretext"
 	"colod/internal/workload/client"
 	"colod/internal/workload/guest"
 )
@@ -269,7 +270,7 @@ func (r *run) protected(ctx context.Context, active string) (*api.Trial, error) 
 				why = n.Pair.Reason
 			}
 		}
-		if strings.Contains(why, "without KVM") { // it will not be protected by waiting
+		if strings.Contains(why, wiretext.NoKVM) { // it will not be protected by waiting
 			r.found([]Obstacle{{Name: "kvm", Bad: true, What: "The guest is not protected: " + why,
 				Cure: "Enable virtualisation in the firmware of both hosts, or nested virtualisation if they are virtual machines. colod doctor --kvm says more."}})
 			return nil, errFound

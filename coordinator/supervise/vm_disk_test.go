@@ -1,0 +1,45 @@
+package supervise
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"colod/coordinator/platform"
+	"colod/qmp"
+)
+
+// answeringVM has a monitor that always answers.
+type answeringVM struct{ platform.Monitored }
+
+func (answeringVM) Unanswered() int                                        { return 0 }
+func (answeringVM) Tend(context.Context)                                   {}
+func (answeringVM) QueryStatus(context.Context) (st qmp.Status, err error) { return st, nil }
+
+// TestPeerDiskHangs: the pair gets the bare reason and learns that the disk is to blame. The status
+// names the disk.
+func TestPeerDiskHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := Start(zerolog.Nop())
+		defer s.Close()
+		waits := func() (bool, Awaits) { return false, Awaits{Request: 7} }
+		got := make(chan string, 1)
+		defer s.OfPair(PairOptions{Pair: "g"}).WatchVM(answeringVM{}, waits, func(reason string, disk bool) {
+			if !disk {
+				t.Errorf("the VM is blamed: %s", reason)
+			}
+			got <- reason
+		})()
+		select {
+		case reason := <-got:
+			if shown := s.Status()[0].Reason; shown != "the other node's disk: "+reason {
+				t.Errorf("the pair gets %q, and the status shows %q", reason, shown)
+			}
+		case <-time.After(time.Hour):
+			t.Error("the hang is not reported")
+		}
+	})
+}

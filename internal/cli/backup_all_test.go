@@ -1,0 +1,51 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"testing"
+
+	"colod/coordinator/api"
+	"colod/internal/admin/backup"
+	"colod/internal/test/must"
+)
+
+// TestClassifyRefusal: backup --all goes by the code or the HTTP status, and by the text only for
+// an older daemon. It does not wait for hours for a node that needs an upgrade.
+func TestClassifyRefusal(t *testing.T) {
+	for _, c := range []struct {
+		status     int
+		body, want string
+	}{
+		{409, `{"error": "other words", "code": "temporary"}`, api.CodeTemporary},
+		{409, `{"error": "other words", "code": "no_disks"}`, api.CodeNoDisks},
+		{200, `{"error": "other words", "code": "temporary"}`, api.CodeTemporary},
+		{200, ``, api.CodeTemporary}, // the daemon has died
+		{503, `{"error": "other words"}`, api.CodeTemporary},
+		{409, `{"error": "other words"}`, ""},
+		{409, `{"error": "another backup of this guest is under way, see colod status"}`, api.CodeTemporary},
+		{409, `{"error": "the guest has no disks of colod's"}`, api.CodeNoDisks},
+		{501, `{"error": "the primary of g runs on node b, whose colod 1 has no backup: upgrade colod there"}`, ""},
+	} {
+		socket := filepath.Join(t.TempDir(), "s")
+		ln, err := net.Listen("unix", socket)
+		must.OK(t, err)
+		srv := &httptest.Server{Listener: ln, Config: &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(c.status)
+			if c.body != "" {
+				fmt.Fprintln(w, c.body)
+			}
+		})}}
+		srv.Start()
+		run := &cli{socket: socket, out: io.Discard, err: io.Discard}
+		_, err = run.takeBackup(t.Context(), backup.Options{Pair: "g", To: filepath.Join(t.TempDir(), "g.qcow2")})
+		srv.Close()
+		if got := classifyRefusal(err); err == nil || got != c.want {
+			t.Errorf("%d %s: code %q of %v, want %q", c.status, c.body, got, err, c.want)
+		}
+	}
+}

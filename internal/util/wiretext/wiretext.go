@@ -1,0 +1,39 @@
+// Package wiretext has the English texts that are formats, because one colod recognises them in the
+// answers of another. The other one may be an older release, so none of them may change. New code
+// decides by a type, a sentinel error or a code.
+package wiretext
+
+import (
+	"slices"
+	"strings"
+)
+
+// Parts of a pair's reason in the status.
+const (
+	// NoKVM is in the reason of a guest that will not be protected, however long one waits.
+	NoKVM = "without KVM"
+	// CannotStart begins the reason of a guest whose QEMU did not start.
+	CannotStart = "the guest cannot be started"
+)
+
+// Parts of what another host's colod prints over ssh.
+const (
+	// UnknownCommand is in the error of a release that lacks the command.
+	UnknownCommand = "unknown argument"
+	// CodeOnStdin is in the help of colod setup if that reads the code from standard input.
+	CodeOnStdin = "- in place of CODE"
+)
+
+// FormatUnknownRoute returns the API's error for a route that the release lacks.
+func FormatUnknownRoute(method, path string) string { return "there is no " + method + " " + path }
+
+// IsNoDisks reports whether a release without error codes has refused a backup because the guest
+// has no disks.
+func IsNoDisks(message string) bool { return strings.Contains(message, "the guest has no disks") }
+
+// IsTemporary reports whether a release without error codes has refused or ended a backup for a
+// reason that passes: the guest is being copied, backed up, enlarged or moved.
+func IsTemporary(message string) bool {
+	parts := []string{"a backup can begin when", "is under way", "start the backup again", "does not run on node"}
+	return slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(message, part) })
+}
