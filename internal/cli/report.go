@@ -16,8 +16,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
+	"colod/internal/admin/daemon"
+	"colod/internal/admin/exitcode"
+	"colod/internal/cli/display"
 	"colod/internal/divergence/report"
 	"colod/internal/util/atomicfile"
+	"colod/internal/util/bytesize"
 	"colod/internal/util/termsafe"
 	"colod/internal/util/timearg"
 )
@@ -72,7 +76,7 @@ func (f *reportFlags) read(ctx context.Context, c *cli, args []string, filter re
 		}
 		skipped, err := report.Read(f.dir, filter, func(r *report.Report) error {
 			if ctx.Err() != nil {
-				return errInterrupted
+				return exitcode.ErrInterrupted
 			}
 			return fn(r)
 		})
@@ -85,7 +89,7 @@ func (f *reportFlags) read(ctx context.Context, c *cli, args []string, filter re
 	if err != nil {
 		return err
 	}
-	return reached(c.client().Reports(ctx, name, filter, fn))
+	return daemon.MarkUnreachable(c.client().Reports(ctx, name, filter, fn))
 }
 
 func (f *reportFlags) all(ctx context.Context, c *cli, args []string) ([]*report.Report, report.Filter, error) {
@@ -392,7 +396,7 @@ func (c *cli) reportStats() *cobra.Command {
 			}
 			st, err := c.client().ReportStats(cmd.Context(), name)
 			if err != nil {
-				return reached(err)
+				return daemon.MarkUnreachable(err)
 			}
 			if c.json {
 				c.printJSON(st)
@@ -407,12 +411,12 @@ func (c *cli) reportStats() *cobra.Command {
 
 func printReportStats(w io.Writer, st *api.ReportStats) error {
 	r := &st.Reports
-	fmt.Fprintf(w, "divergences %d, reports %d, on disk %s\n", r.Found, r.Written, size(r.Bytes))
+	fmt.Fprintf(w, "divergences %d, reports %d, on disk %s\n", r.Found, r.Written, bytesize.Format(r.Bytes))
 	if len(r.LeftOut) > 0 {
-		fmt.Fprintf(w, "without a report: %s\n", counts(r.LeftOut))
+		fmt.Fprintf(w, "without a report: %s\n", display.FormatCounts(r.LeftOut))
 	}
 	if len(r.ByCause) > 0 {
-		fmt.Fprintf(w, "causes: %s\n", counts(r.ByCause))
+		fmt.Fprintf(w, "causes: %s\n", display.FormatCounts(r.ByCause))
 	}
 	if r.Full {
 		fmt.Fprintln(w, "the last report could not be written: is the disk full?")

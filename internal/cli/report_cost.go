@@ -11,7 +11,10 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/placement"
+	"colod/internal/admin/daemon"
+	"colod/internal/cli/display"
 	"colod/internal/divergence/report"
+	"colod/internal/util/bytesize"
 )
 
 // protectionCost is what protection costs a guest by what it did lately.
@@ -169,11 +172,11 @@ func (c *cli) protectionCost(ctx context.Context, name, since string, from time.
 		records = append(records, r)
 		return nil
 	}); err != nil {
-		return nil, reached(err)
+		return nil, daemon.MarkUnreachable(err)
 	}
 	series, err := c.client().Series(ctx, name, 0)
 	if err != nil {
-		return nil, reached(err)
+		return nil, daemon.MarkUnreachable(err)
 	}
 	// Old records are deleted, and the time before the oldest one must not count as free of checkpoints.
 	err = c.client().Checkpoints(ctx, name, "", func(oldest api.CheckpointRecord) error {
@@ -183,7 +186,7 @@ func (c *cli) protectionCost(ctx context.Context, name, since string, from time.
 		return errLeft
 	})
 	if err != nil && !errors.Is(err, errLeft) {
-		return nil, reached(err)
+		return nil, daemon.MarkUnreachable(err)
 	}
 	return costOf(records, series.Points, &node.Pairs[i], from, time.Now()), nil
 }
@@ -213,7 +216,7 @@ func (c *protectionCost) write(w io.Writer) {
 			100*c.SlowedShare, c.SlowedSeconds, c.LongestPauseMS, c.MaxPauseMS)
 	}
 	line("added delay", "%.1f ms for half of the guest's packets, %.1f ms for 1 in 100%s", c.DelayP50US/1000, c.DelayP99US/1000, delayTime)
-	line("wire", "%s/s between the hosts, %s/s at the busiest moment%s", size(uint64(c.Wire)), size(uint64(c.WirePeak)), recent)
+	line("wire", "%s/s between the hosts, %s/s at the busiest moment%s", bytesize.Format(uint64(c.Wire)), bytesize.Format(uint64(c.WirePeak)), recent)
 	if c.Memory > 0 {
 		line("memory", "%d MiB on each of the two hosts", c.Memory>>20)
 	}
@@ -236,7 +239,7 @@ func scaled(perHour map[string]float64, hours float64) string {
 	for k, v := range perHour {
 		rounded[k] = uint64(v*hours + 0.5)
 	}
-	return counts(rounded)
+	return display.FormatCounts(rounded)
 }
 
 // summary is the answer of report summary.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"colod/compare"
+	"colod/internal/util/wiretext"
 )
 
 // Evidence is what a cause is found by.
@@ -63,7 +64,7 @@ func (e *Evidence) hasBytes() bool {
 // silence names the cause of output that only one copy has sent. A timeout proves nothing: the other
 // copy may be slow, or may never send it.
 func (e *Evidence) silence(otherwise string) Cause {
-	opening := strings.Contains(e.Detail, "does not open the connection")
+	opening := strings.Contains(e.Detail, wiretext.NotOpened)
 	switch {
 	case e.Flow.Outgoing && (opening || e.Flow.Kind == "udp" && e.Flow.GuestPort >= ephemeral):
 		return cause(KindEphemeralPort, "", false)
@@ -75,7 +76,7 @@ func (e *Evidence) silence(otherwise string) Cause {
 
 func (e *Evidence) withoutBytes() Cause {
 	switch {
-	case strings.HasPrefix(e.Detail, "TTL, TOS"):
+	case strings.HasPrefix(e.Detail, wiretext.HeaderDiffers):
 		return cause(KindHeader, "", true)
 	case e.Flow.Service == "ssh":
 		return cause(KindSSHKex, "", false)

@@ -1,5 +1,5 @@
-// Package wiretext has the English texts that are formats, because one colod recognises them in the
-// answers of another. The other one may be an older release, so none of them may change. New code
+// Package wiretext has the English texts that are formats, because colod recognises them in answers
+// and stored files. Those may come from an older release, so none of the texts may change. New code
 // decides by a type, a sentinel error or a code.
 package wiretext
 
@@ -22,6 +22,14 @@ const (
 	UnknownCommand = "unknown argument"
 	// CodeOnStdin is in the help of colod setup if that reads the code from standard input.
 	CodeOnStdin = "- in place of CODE"
+)
+
+// Parts of the detail of a divergence, which reports store on disk. Package compare writes them.
+const (
+	// NotOpened is in the detail if only the primary has opened a connection.
+	NotOpened = "does not open the connection"
+	// HeaderDiffers begins the detail if two datagrams differ in their IP header.
+	HeaderDiffers = "TTL, TOS"
 )
 
 // FormatUnknownRoute returns the API's error for a route that the release lacks.
