@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"colod/internal/frame"
+	"colod/internal/util/wiretext"
 )
 
 // quiet says whether frames of the kind are housekeeping: the guests send them at times of their own choosing
@@ -252,7 +253,7 @@ func (e *Engine) datagramTooLong(now int64, fl *flow, f *Frame) {
 	}
 	if s.meta != meta {
 		e.diverge(now, fl, Divergence{Reason: reason, Len: uint32(to - from), Final: true,
-			Detail: fmt.Sprintf("TTL, TOS, fragment, ICMP type or options: primary %016x, secondary %016x", meta, s.meta)})
+			Detail: fmt.Sprintf(wiretext.HeaderDiffers+", fragment, ICMP type or options: primary %016x, secondary %016x", meta, s.meta)})
 		return
 	}
 	if fl.reported == e.round || len(e.reports) >= maxReports {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"colod/internal/frame"
+	"colod/internal/util/wiretext"
 )
 
 // excerptLen bounds the bytes of each side in a Divergence, maxReports the open questions for raw bytes.
@@ -214,7 +215,7 @@ func (e *Engine) tooLong(now int64, f *Frame) {
 	case waitDatagram:
 		e.datagramTooLong(now, fl, f)
 	case waitSYN:
-		detail := "the secondary does not open the connection"
+		detail := "the secondary " + wiretext.NotOpened
 		if fl.t.sSYN {
 			detail = "the peer does not confirm the announcement"
 		} else if fl.t.nRST > 0 {

@@ -91,11 +91,11 @@ func TestLayers(t *testing.T) {
 		}
 	}
 	for core, may := range map[string][]string{
-		"coordinator/pair":                    {"coordinator/arbiter", "coordinator/pair/internal/coldstart", "coordinator/pair/internal/ownership"},
+		"coordinator/pair":                    {"coordinator/arbiter", "internal/util/wiretext", "coordinator/pair/internal/coldstart", "coordinator/pair/internal/ownership"},
 		"coordinator/pair/internal/coldstart": {"coordinator/pair/internal/ownership"},
 		"coordinator/pair/internal/ownership": {"coordinator/arbiter"},
 
-		"compare": {"internal/frame"}, "proxy/seqadj": {"internal/frame", "compare"},
+		"compare": {"internal/frame", "internal/util/wiretext"}, "proxy/seqadj": {"internal/frame", "compare"},
 		"proxy/inputlog": {"internal/frame", "compare"}, "coordinator/mode": nil, "coordinator/pace": nil, "coordinator/placement": nil,
 	} {
 		if all[core] == nil {

@@ -1,5 +1,7 @@
 package pair
 
+import "colod/internal/util/wiretext"
+
 // promoteStage is what Promoting begins with.
 type promoteStage uint8
 
@@ -159,7 +161,7 @@ func (st *promotingState) retryLaunch(why string) {
 	m := st.m
 	st.failed++
 	wait := doubled(m.cfg.RetryMin, m.cfg.RetryMax, st.failed-1)
-	m.reason = "the guest cannot be started: " + why
+	m.reason = wiretext.CannotStart + ": " + why
 	m.out.warn(m.reason + "; tried again in " + wait.String())
 	m.requests.answerStart(m.reason)
 	m.clock.set(timerRetry, wait)
@@ -186,6 +188,6 @@ func (m *Machine) soloRecord(ev RecordRead) {
 // second one.
 func (st *promotingState) abandonAdoption(why string) {
 	m := st.m
-	m.requests.answerStart("the guest cannot be started: " + why)
+	m.requests.answerStart(wiretext.CannotStart + ": " + why)
 	m.toStopped(ReleasedOn(m.cfg.Self)+": colod could not adopt its VM: "+why, stopRecord)
 }
