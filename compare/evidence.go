@@ -158,6 +158,7 @@ func (e *Engine) findEvidenceDeadline(f *Frame) (first int64) {
 }
 
 // reviewSuspects raises the patience for evidence that has vanished in the second half of it.
+// Evidence that only gave way to the next has saved nothing.
 func (e *Engine) reviewSuspects(now int64) {
 	if e.timerOnly {
 		return
@@ -165,9 +166,18 @@ func (e *Engine) reviewSuspects(now int64) {
 	e.swait.due(now, e.computePatience(evidenceCrossed)/2)
 	for k := range evidenceKinds {
 		l := &e.judge.learners[k]
-		if l.suspect != 0 && (e.held.head == nil || e.findEvidence(k, e.held.head) != l.suspect) {
-			l.suspect = 0
+		if l.suspect == 0 {
+			continue
+		}
+		var since int64
+		if e.held.head != nil {
+			since = e.findEvidence(k, e.held.head)
+		}
+		if since == 0 || since > l.suspect+e.computePatience(k) {
 			e.adjustPatience(k, oneCheckpoint/2)
+		}
+		if since != l.suspect {
+			l.suspect = 0
 		}
 	}
 }
