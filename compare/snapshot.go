@@ -76,7 +76,7 @@ func (e *Engine) restore(s *snapReader) error {
 }
 
 // timerLayout is the layout of 28d9486 and 8913c78b. It lacks the fields with the tag since:"evidence".
-const timerLayout = 17765091519971460548
+const timerLayout = 15361297576275474242
 
 // hasField reports whether the snapshot has a value for the field f.
 func (s *snapReader) hasField(f reflect.StructField) bool {

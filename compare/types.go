@@ -265,7 +265,7 @@ type Divergence struct {
 	Rule string
 	// Overtaken says, with ReasonSilenceSecondary, that the secondary is not slow: it has gone on in
 	// other flows and left this output out. The copies serve their clients in different orders.
-	Overtaken bool
+	Overtaken bool `since:"evidence"`
 }
 
 // Out is what an Engine wants done since the last Reset of it. Messages go to the peer in order; a release

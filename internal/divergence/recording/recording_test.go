@@ -279,19 +279,23 @@ func TestReplayOfSilence(t *testing.T) {
 	}
 }
 
-// TestReplayOfRelease: a recording of 5e641e2 is replayed, with the answers of then.
+// TestReplayOfRelease: the recordings of releases are replayed, with the answers of then. In that of
+// 8913c78b, WireGuard's datagrams differ and wait for the whole timeout.
 func TestReplayOfRelease(t *testing.T) {
-	f, err := os.Open("testdata/5e641e2.rec.gz")
-	must.OK(t, err)
-	defer f.Close()
-	z, err := gzip.NewReader(f)
-	must.OK(t, err)
-	rec, err := io.ReadAll(z)
-	must.OK(t, err)
-	res, err := Replay(bytes.NewReader(rec), Options{})
-	must.OK(t, err)
-	if !res.Same || !res.Whole || res.Replayed.Releases != 213 || res.Replayed.Divergences != 14 {
-		t.Errorf("same %t, whole %t, first %q: %+v", res.Same, res.Whole, res.First, res.Replayed)
+	for release, want := range map[string]Run{"5e641e2": {Releases: 213, Divergences: 14}, "8913c78b": {Releases: 41, Divergences: 5}} {
+		t.Run(release, func(t *testing.T) {
+			packed, err := os.ReadFile("testdata/" + release + ".rec.gz")
+			must.OK(t, err)
+			z, err := gzip.NewReader(bytes.NewReader(packed))
+			must.OK(t, err)
+			rec, err := io.ReadAll(z)
+			must.OK(t, err)
+			res, err := Replay(bytes.NewReader(rec), Options{})
+			must.OK(t, err)
+			if !res.Same || !res.Whole || res.Replayed.Releases != want.Releases || res.Replayed.Divergences != want.Divergences {
+				t.Errorf("same %t, whole %t, first %q: %+v", res.Same, res.Whole, res.First, res.Replayed)
+			}
+		})
 	}
 }
 
