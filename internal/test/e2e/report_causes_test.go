@@ -197,7 +197,7 @@ func (r *reportLab) findLongJob(d time.Duration) string {
 			}
 			return time.Since(began)
 		}
-		if measure() >= d && measure() >= d { // once may be a checkpoint
+		if min(measure(), measure()) >= d { // one of them may meet a checkpoint
 			return path
 		}
 	}
