@@ -55,7 +55,7 @@ TEST ?= TestTorture
 TOOLS := qemu-system-x86_64:qemu-system-x86 qemu-img:qemu-utils mkfs.ext4:e2fsprogs mkfs.xfs:xfsprogs ip:iproute2 bridge:iproute2 ethtool:ethtool \
 	tcpdump:tcpdump ssh:openssh-client scp:openssh-client redis-cli:redis-tools iperf3:iperf3 wget:wget curl:curl \
 	socat:socat cc:gcc dpkg-deb:dpkg etcd:etcd-server promtool:prometheus tshark:tshark \
-	git:git sfdisk:fdisk lzop:lzop zstd:zstd genisoimage:genisoimage
+	git:git pkill:procps sfdisk:fdisk lzop:lzop zstd:zstd genisoimage:genisoimage
 # Those that only the second tier of the tests needs.
 MORE_TOOLS := tmux:tmux chromium:chromium node:nodejs npm:npm mmdebstrap:mmdebstrap
 # The same for the demo, which is the first thing that people run.
