@@ -64,15 +64,19 @@ type judge struct {
 	learners [evidenceKinds]learner
 	begun    int64 // when the checkpoint under way began
 	cost     int64 // smoothed time of a checkpoint
+	measured bool  // cost is not firstCost any more
 	reached  int64 // arrival of the primary's newest frame that found its twin
 }
 
 // measureCheckpoint takes the time of the checkpoint that ends now. A shorter one counts more than
 // a longer one, so that a single slow checkpoint does not make many clients wait.
 func (j *judge) measureCheckpoint(now int64) {
-	if took := max(now-j.begun, int64(leastCost)); took < j.cost {
+	switch took := max(now-j.begun, int64(leastCost)); {
+	case !j.measured:
+		j.cost, j.measured = took, true
+	case took < j.cost:
 		j.cost -= (j.cost - took) / 2
-	} else {
+	default:
 		j.cost += min(took-j.cost, 2*j.cost) / 4
 	}
 }

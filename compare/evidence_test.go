@@ -112,6 +112,19 @@ func TestOtherOrder(t *testing.T) {
 	}
 }
 
+// TestPatienceFollowsTheCheckpoint: on a host with slow checkpoints, the first one sets the patience.
+func TestPatienceFollowsTheCheckpoint(t *testing.T) {
+	v := newServer(t, Config{Hold: 5 * time.Second}, 2)
+	v.e.BeginCheckpoint(v.now)
+	v.now += int64(500 * time.Millisecond)
+	v.d.Reset(v.now)
+	v.oracle.checkpoint()
+	v.e.EndCheckpoint(v.now, v.now)
+	if waited, _ := v.cross(time.Minute); waited.Round(time.Millisecond) != 500*time.Millisecond {
+		t.Errorf("found after %v", waited)
+	}
+}
+
 // TestPassedOutput: the secondary leaves one answer out, and keeps up with all later ones.
 func TestPassedOutput(t *testing.T) {
 	v := newServer(t, Config{Hold: 2 * time.Second}, 2)
