@@ -251,7 +251,7 @@ func TestImportRefused(t *testing.T) {
 		"descriptor in an OVA":  {descriptor + `/usr/bin/bash >web1.vmdk; tar -cf a.ova web1.{ovf,vmdk}; import a.ova`, "has its data in other files"},
 		"descriptor, gzip": {descriptor + `/usr/bin/bash | gzip >web1.vmdk; sed -i 's/href=/compression="gzip" &/' web1.ovf; import web1.ovf`,
 			"has its data in other files"},
-		"descriptor in a sparse header": {`qemu-img create -q -f vmdk web1.vmdk 0; ` + descriptor + `/usr/bin/bash | dd of=web1.vmdk bs=512 seek=1 conv=notrunc,sync
+		"descriptor in a sparse header": {`qemu-img create -q -f vmdk web1.vmdk 0; ` + descriptor + `/usr/bin/bash | dd of=web1.vmdk bs=512 seek=1 iflag=fullblock conv=notrunc,sync
 			tar -cf a.ova web1.{ovf,vmdk}; import a.ova`, "has its data in other files"},
 		"base elsewhere, behind a base beside it": {`mkdir vm; qemu-img create -q -f qcow2 -b ../data.raw -F raw vm/base.qcow2
 			qemu-img create -q -f qcow2 -b base.qcow2 -F qcow2 vm/web1.qcow2; import vm/web1.qcow2`, "data.raw; if that is right"},
