@@ -11,7 +11,10 @@ import (
 // second, by what the secondary sends instead.
 //
 // No evidence is proof: copies that serve clients in another order look the same until they meet
-// again. So the engine waits a moment, its patience, and learns how long that should be. Evidence
+// again. So a kind of evidence is trusted only after it has once lasted until the timeout, and
+// equal output costs no checkpoint that the timeout would not have cost.
+//
+// Then the engine waits only a moment, its patience, and learns how long that should be. Evidence
 // that vanishes in the second half of the patience shows that this half has saved a checkpoint.
 // Evidence that stays shows that it was wasted. The patience rises by half of what was saved, and
 // falls by half of what was wasted. It settles where waiting longer costs as much as it saves.
@@ -40,6 +43,9 @@ const (
 	// shorter one. Otherwise it would never see that longer waits have begun to end well.
 	probeEvery = 16
 
+	// trustTime is for how long evidence is trusted after it has last led to a divergence.
+	trustTime = 30 * time.Second
+
 	// A checkpoint counts for firstCost until one was measured, and for leastCost at least.
 	firstCost = 10 * time.Millisecond
 	leastCost = 2 * time.Millisecond
@@ -54,9 +60,10 @@ var patiences = [evidenceKinds]struct{ first, least int64 }{
 
 // learner is the patience with one kind of evidence.
 type learner struct {
-	offset  int64  // from the first patience
-	wasted  uint32 // waits that ended in a divergence
-	suspect int64  // start of the evidence that has lasted for half of the patience; 0: none
+	trustedUntil int64  // frames that arrive from then on wait for the timeout
+	offset       int64  // from the first patience
+	wasted       uint32 // waits that ended in a divergence
+	suspect      int64  // start of the evidence that has lasted for half of the patience; 0: none
 }
 
 // judge is what the engine keeps to weigh evidence. Times are nanoseconds.
@@ -149,7 +156,7 @@ func (e *Engine) computeDue(k evidence, since, lasts int64) int64 {
 func (e *Engine) findEvidenceDeadline(f *Frame) (first int64) {
 	for k := range evidenceKinds {
 		since := e.findEvidence(k, f)
-		if since == 0 {
+		if since == 0 || f.link.arrived >= e.judge.learners[k].trustedUntil {
 			continue
 		}
 		lasts := e.computePatience(k)
@@ -200,9 +207,16 @@ func (e *Engine) weighEvidence(now int64, f *Frame, timedOut bool) (over bool, b
 		if !hasLasted(k, since, patience/2) {
 			continue
 		}
+		if f.link.arrived >= l.trustedUntil {
+			if timedOut {
+				l.trustedUntil = now + int64(trustTime)
+				return true, k
+			}
+			continue
+		}
 		l.suspect = since
 		if timedOut || hasLasted(k, since, patience) {
-			l.suspect = 0
+			l.suspect, l.trustedUntil = 0, now+int64(trustTime)
 			l.wasted++
 			e.adjustPatience(k, -(patiences[k].first+l.offset)/4)
 			return true, k

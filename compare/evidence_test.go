@@ -73,6 +73,13 @@ func (v *server) heal() {
 	v.diverged = nil
 }
 
+// trustEvidence brings the engine into the state after a timeout with each kind of evidence.
+func (v *server) trustEvidence() {
+	for k := range evidenceKinds {
+		v.e.judge.learners[k].trustedUntil = v.now + int64(trustTime)
+	}
+}
+
 // cross lets the copies answer different clients, and each the other one after d, if no divergence
 // is found before. It returns how long the answer waited, and whether a checkpoint was needed.
 func (v *server) cross(d time.Duration) (time.Duration, bool) {
@@ -88,10 +95,14 @@ func (v *server) cross(d time.Duration) (time.Duration, bool) {
 	return d, false
 }
 
-// TestOtherOrder: the copies give a lock to different clients. That is found after the time of one
-// checkpoint, however many other clients were served before, and does not lengthen the timeout.
+// TestOtherOrder: the copies give a lock to different clients. From the second time on, that is
+// found after the time of one checkpoint, however many other clients were served before. It does
+// not lengthen the timeout.
 func TestOtherOrder(t *testing.T) {
 	v := newServer(t, Config{Hold: 2 * time.Second}, 50)
+	if waited, _ := v.cross(time.Minute); waited.Round(time.Millisecond) != 2*time.Second {
+		t.Errorf("first found after %v", waited)
+	}
 	for i := 2; i < 50; i++ {
 		v.answerSecondary(i)
 		v.answerPrimary(i)
@@ -120,6 +131,7 @@ func TestPatienceFollowsTheCheckpoint(t *testing.T) {
 	v.d.Reset(v.now)
 	v.oracle.checkpoint()
 	v.e.EndCheckpoint(v.now, v.now)
+	v.trustEvidence()
 	if waited, _ := v.cross(time.Minute); waited.Round(time.Millisecond) != 500*time.Millisecond {
 		t.Errorf("found after %v", waited)
 	}
@@ -128,6 +140,7 @@ func TestPatienceFollowsTheCheckpoint(t *testing.T) {
 // TestPassedOutput: the secondary leaves one answer out, and keeps up with all later ones.
 func TestPassedOutput(t *testing.T) {
 	v := newServer(t, Config{Hold: 2 * time.Second}, 2)
+	v.trustEvidence()
 	began := v.now
 	v.answerPrimary(0)
 	for len(v.diverged) == 0 {
@@ -165,12 +178,30 @@ func TestPatienceFollowsTheLoad(t *testing.T) {
 	}
 }
 
+// TestEqualOutputInAnotherOrder: copies that meet again within the timeout cost no checkpoint, unless
+// a wait has lately ended in one.
+func TestEqualOutputInAnotherOrder(t *testing.T) {
+	rapid.Check(t, func(rt *rapid.T) {
+		v := newServer(rt, Config{Hold: 2 * time.Second}, 2)
+		if rapid.Bool().Draw(rt, "a lock long ago") {
+			v.cross(time.Minute)
+			v.pass(trustTime)
+		}
+		for _, ms := range rapid.SliceOfN(rapid.IntRange(0, 1999), 1, 20).Draw(rt, "ms") {
+			if waited, needed := v.cross(time.Duration(ms) * time.Millisecond); needed {
+				rt.Fatalf("a checkpoint after %v", waited)
+			}
+		}
+	})
+}
+
 // TestLateSecondaryIsNoEvidence: a secondary that sends the same in the same order causes no
 // divergence, however far it is ahead or behind within the timeout.
 func TestLateSecondaryIsNoEvidence(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		const streams = 3
 		v := newServer(rt, Config{Hold: 2 * time.Second}, streams)
+		v.trustEvidence()
 		order := rapid.SliceOfN(rapid.IntRange(0, streams+1), 1, 20).Draw(rt, "flows")
 		datagram := func(i int) []byte {
 			to := frametest.A("198.51.100.7:1000")

@@ -126,7 +126,7 @@ type Pair struct {
 	CDROMs      []string    `yaml:"cdroms" doc:"Paths of CD images on this node, such as an installation medium or a seed for cloud-init. The guest only reads them. They are not replicated: copy them to all nodes. Number, order and sizes must be the same there."`
 	Mode        string      `yaml:"mode" default:"lockstep" enum:"lockstep,epoch,adaptive" doc:"In lockstep, output is released when both copies have sent the same, and a difference causes a checkpoint. In epoch, output waits for the next periodic checkpoint. adaptive uses the mode that costs less now."`
 	Epoch       Epoch       `yaml:"epoch" doc:"Periodic checkpoints, in the modes epoch and adaptive."`
-	Hold        Hold        `yaml:"hold" doc:"Comparison timeout: how long output may wait for the other copy before a checkpoint is taken. Between the two limits it follows the measured cost of a checkpoint. It is for a secondary that is slow: one that sends something else causes a checkpoint sooner."`
+	Hold        Hold        `yaml:"hold" doc:"Comparison timeout: how long output may wait for the other copy before a checkpoint is taken. Between the two limits it follows the measured cost of a checkpoint. It is for a secondary that is slow: one that keeps sending something else causes checkpoints sooner."`
 	Checkpoint  Checkpoint  `yaml:"checkpoint" doc:"Checkpoints."`
 	Verify      Verify      `yaml:"verify" encode:"set" doc:"Regular comparison of the disks of both nodes."`
 	State       State       `yaml:"state" doc:"How the guest's memory and devices are copied between the nodes."`
