@@ -141,6 +141,9 @@ func (s *Screen) Write(b []byte) (int, error) {
 	return s.Conn.Write(b)
 }
 
+// exitTime is how long QEMU may take to end after it has removed its sockets.
+const exitTime = time.Second
+
 // OpenScreen connects with the guest's screen. [ErrElsewhere] if its primary is not here.
 func (g *Guest) OpenScreen(ctx context.Context) (*Screen, error) {
 	vm, err := g.primary()
@@ -153,6 +156,11 @@ func (g *Guest) OpenScreen(ctx context.Context) (*Screen, error) {
 	var dial net.Dialer
 	conn, err := dial.DialContext(ctx, "unix", qmp.Socket(g.Dir, qmp.FileScreen))
 	if errors.Is(err, fs.ErrNotExist) {
+		wait, cancel := context.WithTimeout(ctx, exitTime)
+		defer cancel()
+		if (attached{vm}).Wait(wait); wait.Err() == nil {
+			return nil, fmt.Errorf("pair %s: %w", g.Pair, ErrElsewhere)
+		}
 		return nil, fmt.Errorf("%w: its VM was started without one. Shut %s down and start it again", ErrNoScreen, g.Pair)
 	}
 	if err != nil {

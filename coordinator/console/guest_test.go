@@ -1,6 +1,7 @@
 package console
 
 import (
+	"errors"
 	"net"
 	"testing"
 
@@ -35,4 +36,27 @@ func TestKeysWaitForTheGuest(t *testing.T) {
 		t.Error(err)
 	}
 	must.OK(t, <-written)
+}
+
+// mortalVM is one of which only the end is known.
+type mortalVM struct {
+	VM
+	died chan struct{}
+}
+
+func (v mortalVM) Died() <-chan struct{} { return v.died }
+func (v mortalVM) Gone() <-chan struct{} { return nil }
+
+// TestScreenOfEndedVM: a viewer that comes before the node has noticed the end of its VM is sent to
+// the next primary. It is not told to restart the guest.
+func TestScreenOfEndedVM(t *testing.T) {
+	vm := mortalVM{died: make(chan struct{})}
+	g := New(Options{Pair: "g", Dir: t.TempDir(), Screen: true, VM: func() VM { return vm }, Primary: func() bool { return true }})
+	if _, err := g.OpenScreen(t.Context()); !errors.Is(err, ErrNoScreen) {
+		t.Errorf("a VM that runs without a screen: %v", err)
+	}
+	close(vm.died)
+	if _, err := g.OpenScreen(t.Context()); !errors.Is(err, ErrElsewhere) {
+		t.Errorf("a VM that has ended: %v", err)
+	}
 }
