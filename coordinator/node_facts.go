@@ -34,7 +34,7 @@ func (n *Node) entry() registry.Node {
 	e := registry.Node{
 		Name: n.cfg.Node, Boot: n.boot, Updated: time.Now(), Colod: n.opt.Version, Domain: n.cfg.Domain,
 		QEMU: f.QEMU, Accel: f.Accel, CPU: f.CPU, CPUs: runtime.NumCPU(), CPUFlags: f.Flags, Machines: f.Machines, Models: f.Models, Guests: f.Guests,
-		Spare: n.cfg.Spare.Bridge != "", Answers: append(slices.Clone(server.PassedOn), session.OffersDifferences, session.OffersAhead, session.OffersEqualPages),
+		Spare: n.cfg.Spare.Bridge != "", Answers: append(slices.Clone(server.PassedOn), session.OffersDifferences, session.OffersAhead, session.OffersEqualPages, session.OffersEarly),
 	}
 	if e.Spare {
 		e.Env = slices.Sorted(maps.Keys(n.cfg.OwnEnv()))

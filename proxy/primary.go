@@ -27,6 +27,7 @@ type primary struct {
 	ready      func(error)
 	arm        func() // begins the arming checkpoint, which waits until nothing is owed to the guest
 	armReply   func(error)
+	early      earlyCheckpoint
 	armed      bool // a checkpoint has completed: output is compared
 	inputLost  uint64
 	lostBefore bool
@@ -335,7 +336,7 @@ func (r *primary) suspend(p *Proxy, n uint64, reply func(error)) {
 	r.holding, r.ready = true, reply
 	r.late.clear()
 	r.clock = p.wallOffset()
-	silent := r.buffered && r.next && r.wantBuffer && r.peerDone && n == r.epoch+1
+	silent := r.buffered && r.next && r.wantBuffer && r.peerDone && n == r.epoch+1 && n != r.early.n
 	p.silent.Store(silent)
 	if silent {
 		// Nobody compares before this checkpoint nor after it: the other side has nothing to prepare.
@@ -379,6 +380,10 @@ func (r *primary) begin(p *Proxy, n uint64) {
 		r.nextTold = r.next
 	}
 	p.link.mark(msgCkptBegin, n)
+	if ready := r.ready; ready != nil && n == r.early.n {
+		r.ready, r.early.unready = nil, true
+		ready(nil)
+	}
 }
 
 // Stopped tells the peer when, by the primary's clock, its guest was stopped for checkpoint n.
@@ -397,12 +402,12 @@ func (p *Proxy) Stopped(n uint64, at time.Time) {
 // completed checkpoint n: what it had sent before is released, what it sends
 // from then on is compared.
 func (p *Proxy) EndCheckpoint(ctx context.Context, n uint64, resume time.Time) error {
-	return p.call(ctx, func(reply func(error)) { reply(p.endCheckpoint(n, resume)) })
+	return p.call(ctx, func(reply func(error)) { p.endWhenReady(n, resume, reply) })
 }
 
 // Cover is EndCheckpoint for a caller that does not wait; see Hold.
 func (p *Proxy) Cover(n uint64, resume time.Time, done func(error)) {
-	p.ask(func(reply func(error)) { reply(p.endCheckpoint(n, resume)) }, done)
+	p.ask(func(reply func(error)) { p.endWhenReady(n, resume, reply) }, done)
 }
 
 // unansweredAfter is a wait in which a secondary that runs at all sends something.
@@ -487,6 +492,7 @@ func (p *Proxy) SetBuffered(on bool) {
 
 // linkLost: whoever waits for the peer does so in vain.
 func (r *primary) linkLost() {
+	r.early.settle(ErrLink)
 	if r.armReply != nil {
 		r.armReply(ErrLink)
 		r.arm, r.armReply = nil, nil

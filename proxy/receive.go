@@ -104,6 +104,8 @@ func (r *primary) message(p *Proxy, kind byte, body []byte) error {
 		if r.ready != nil && n == r.epoch {
 			r.ready(nil)
 			r.ready = nil
+		} else if n == r.epoch {
+			r.early.settle(nil)
 		}
 	case msgCkptDone:
 		n := rd.u64()

@@ -25,6 +25,7 @@ type secondary struct {
 	tapFD int
 
 	epoch    uint64
+	waiter   beginWaiter
 	inCkpt   bool // between CkptBegin and our guest's RESUME
 	stopped  bool // our guest's STOP was seen, or it stood still before
 	standing bool // our guest stands still
@@ -309,6 +310,8 @@ func (s *secondary) begin(p *Proxy, n uint64) {
 	s.epoch, s.inCkpt, s.stopped, s.inputHeld, s.priStopped = n, true, s.standing, true, 0
 	s.clock = p.wallOffset()
 	p.link.mark(msgCkptReady, n)
+	s.waiter.begun = n
+	s.waiter.wakeIfBegun()
 }
 
 // abort takes begin back.

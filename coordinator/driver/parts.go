@@ -50,7 +50,7 @@ func (d *Driver) openParts(o Options) pair.Start {
 	d.Sessions.storage, d.Sessions.cards = d.disks.Disks, len(d.cfg.Cards())
 	d.Sessions.streams = session.Streams{
 		Pair: d.cfg, Dir: d.dir, Platform: d.platform, Identity: o.Identity, Network: o.Network, Relayed: d.stats.Relayed, Log: d.log,
-		BeforeLoad: d.beforeLoad,
+		BeforeLoad: d.beforeLoad, BeforeRequest: d.awaitBegin,
 	}
 	var start pair.Start
 	d.notes, start = notes.Open(notes.Options{

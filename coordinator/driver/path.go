@@ -135,7 +135,11 @@ func (d *Driver) holdOutput(a pair.Hold) {
 		d.stats.MarkSlowed()
 	}
 	d.Reports.Begun(a.N, a.Reasons)
-	d.Sessions.present.during(d.workers.path, func(done func(error)) { d.data.Hold(a.N, done) }, func(err string) { d.post(pair.Held{N: a.N, Err: err}) })
+	s := d.Sessions.present
+	s.during(d.workers.path, func(done func(error)) {
+		d.beginEarly(s, a)
+		d.data.Hold(a.N, done)
+	}, func(err string) { d.post(pair.Held{N: a.N, Err: err}) })
 }
 
 // cover is called on the loop.

@@ -265,6 +265,26 @@ func (w *Network) Hold(n uint64, done func(error)) {
 	}
 }
 
+// BeginEarly is that of [platform.EarlyPath]. Any other data path waits for its peer as usual.
+func (w *Network) BeginEarly(n uint64) {
+	w.tell(func(d platform.DataPath) {
+		if e, ok := d.(platform.EarlyPath); ok {
+			e.BeginEarly(n)
+		}
+	})
+}
+
+// AwaitBegin is that of [platform.EarlyPath]. Any other data path has nothing to wait for.
+func (w *Network) AwaitBegin(n uint64, begun func()) {
+	w.tell(func(d platform.DataPath) {
+		if e, ok := d.(platform.EarlyPath); ok {
+			e.AwaitBegin(n, begun)
+		} else {
+			begun()
+		}
+	})
+}
+
 func (w *Network) Cover(n uint64, at time.Time, done func(error)) {
 	if !w.tell(func(d platform.DataPath) { d.Cover(n, at, done) }) {
 		done(errNoPath)

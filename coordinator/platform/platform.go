@@ -111,6 +111,22 @@ type Relay interface {
 
 var _ Relay = (*relay.Relay)(nil)
 
+// EarlyRelay is a Relay that can save a checkpoint the round trip of QEMU's request.
+type EarlyRelay interface {
+	ReplyEarly(n uint64) bool
+}
+
+// EarlyPath is a DataPath that can save a checkpoint the round trip of its marks.
+type EarlyPath interface {
+	BeginEarly(n uint64)
+	AwaitBegin(n uint64, begun func())
+}
+
+var (
+	_ EarlyRelay = (*relay.Relay)(nil)
+	_ EarlyPath  = (*proxy.Proxy)(nil)
+)
+
 // ErrNotRecorded is the answer of a data path that is no listener.
 var ErrNotRecorded = errors.New("this data path cannot be recorded")
 

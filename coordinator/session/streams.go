@@ -27,6 +27,9 @@ const OffersAhead = "differences-ahead-1"
 // OffersEqualPages is what a node says of itself whose relay takes digests in place of pages that its guest has already.
 const OffersEqualPages = "equal-pages-1"
 
+// OffersEarly is what a node says of itself whose relay takes checkpoints that begin early.
+const OffersEarly = "early-checkpoints-1"
+
 // OffersDifferences is what a node says of itself whose relay reads the state as differences, in the format of package differ.
 const OffersDifferences = "differences-2"
 
@@ -55,6 +58,8 @@ type Streams struct {
 
 	// BeforeLoad, if set, returns what the secondary's VM needs in each checkpoint; see [relay.Options].
 	BeforeLoad func(context.Context) (func(context.Context) error, error)
+	// BeforeRequest is that of [relay.Options].
+	BeforeRequest func(ctx context.Context, n uint64) error
 }
 
 // Stream is a connection that another node has made, with its greeting.
@@ -98,6 +103,7 @@ func (o *Streams) Connect(s *Session, memory int64, ram relay.Memory) (platform.
 	opt.Memory = ram
 	opt.ReadsAhead = func() bool { return o.Network.Offers(s.With, OffersAhead) }
 	opt.ReadsOffers = func() bool { return o.Network.Offers(s.With, OffersEqualPages) }
+	opt.ReadsEarly = func() bool { return o.Network.Offers(s.With, OffersEarly) }
 	opt.Short = func() bool { return relay.MemoryIsShort() || o.Network.MemoryIsShort(s.With) }
 	r, err := o.Platform.PrimaryRelay(s.Sock(o.Dir), func(ctx context.Context) (net.Conn, error) { return o.Dial(ctx, s, peer.ClassState) }, opt)
 	if err != nil {
@@ -209,6 +215,7 @@ func (o *Streams) AcceptState(ctx context.Context, s *Session, in *Stream) error
 		return err
 	}
 	opt := o.options(s)
+	opt.BeforeRequest = o.BeforeRequest
 	if m := s.copyMemory.Load(); m != nil {
 		opt.CopyMemory = m
 	}

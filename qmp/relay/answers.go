@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"slices"
 	"sync"
 )
 
@@ -28,6 +29,15 @@ type answerWriter struct {
 	to      io.Writer
 	pending []byte
 	frame   []byte
+	replied chan struct{} // is closed in place of passing on QEMU's next reply; nil: it is passed on
+}
+
+// dropReply keeps QEMU's next reply from the primary, whose relay has given one. The result is closed when it has come.
+func (w *answerWriter) dropReply() <-chan struct{} {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.replied = make(chan struct{})
+	return w.replied
 }
 
 func (w *answerWriter) Write(b []byte) (int, error) {
@@ -36,6 +46,12 @@ func (w *answerWriter) Write(b []byte) (int, error) {
 	w.pending = append(w.pending, b...)
 	whole := 0
 	for rest := w.pending; len(rest) >= 4 && len(rest) >= backMessageLength(rest); rest = w.pending[whole:] {
+		if w.replied != nil && binary.BigEndian.Uint32(rest) == msgReply {
+			w.pending = slices.Delete(w.pending, whole, whole+messageLength)
+			close(w.replied)
+			w.replied = nil
+			continue
+		}
 		whole += backMessageLength(rest)
 	}
 	if whole == 0 {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -39,6 +40,7 @@ func (r *Relay) encode(to, from net.Conn) error {
 		s.rounds = rounds{offerer: differ.NewOfferer(s.e, r.opt.Memory.Name(), *r.opt.Key), direct: directLeast}
 		defer s.rounds.offerer.Close()
 	}
+	r.repliesEarly.Store(r.opt.ReadsEarly != nil && r.opt.ReadsEarly())
 	if r.opt.Short != nil {
 		s.pages.short = r.opt.Short
 	}
@@ -121,6 +123,10 @@ func (s *sender) piece() error {
 	if n == 0 {
 		return err
 	}
+	early, earlyErr := s.announceEarly(n)
+	if earlyErr != nil {
+		return earlyErr
+	}
 	b, now := s.buf[:differ.BlockHead+n], time.Now()
 	s.ahead.heard(now)
 	s.forward.Add(uint64(n))
@@ -138,6 +144,9 @@ func (s *sender) piece() error {
 	}
 	if err := s.pass(b); err != nil {
 		return err
+	}
+	if early {
+		return cmp.Or(err, s.reply())
 	}
 	if t := s.track.transfer(); s.choice.now == guarded && !t.begin.IsZero() {
 		gone := s.forward.Load() - t.base
@@ -166,6 +175,10 @@ func (s *sender) splice() error {
 	case n == 0:
 		return io.EOF
 	}
+	early, err := s.announceEarly(n)
+	if err != nil {
+		return err
+	}
 	s.spliced.Store(true)
 	s.e.Lose()
 	s.forward.Add(uint64(n))
@@ -177,7 +190,10 @@ func (s *sender) splice() error {
 	if err := s.pipe.announce(s.buf[:differ.BlockHead]); err != nil {
 		return err
 	}
-	return s.pipe.give(n)
+	if err := s.pipe.give(n); err != nil || !early {
+		return err
+	}
+	return s.reply()
 }
 
 // decode moves the forward stream to QEMU: as it comes, or made whole again when the primary's relay sends differences. That shows
@@ -210,61 +226,69 @@ func (r *Relay) decode(to, from net.Conn) error {
 		return err
 	}
 	defer d.Close()
-	var finder *differ.Finder
-	if r.answerer != nil {
-		finder = differ.NewFinder(d, r.opt.CopyMemory, *r.opt.Key)
-		defer finder.Close()
-	}
-	r.wire.Add(differ.HeaderLen)
-	var blockHead [differ.BlockHead]byte
-	var body, raw []byte
 	p := r.pipeOf(to, from)
 	defer p.close()
-	whole := mover{Relay: r, to: to, from: from, in: netconn.RecordsOf(from), pipe: p}
+	in := receiver{mover: mover{Relay: r, to: to, from: from, in: netconn.RecordsOf(from), pipe: p}, decoder: d}
+	if r.answerer != nil {
+		in.finder = differ.NewFinder(d, r.opt.CopyMemory, *r.opt.Key)
+		defer in.finder.Close()
+	}
+	r.wire.Add(differ.HeaderLen)
 	for {
-		if _, err := io.ReadFull(from, blockHead[:]); err != nil {
-			if errors.Is(err, io.EOF) {
-				return nil
-			}
-			return err
-		}
-		n, plain, err := differ.Body(blockHead[:])
-		if err != nil {
-			return err
-		}
-		r.wire.Add(uint64(differ.BlockHead + n))
-		if plain {
-			if err := whole.move(n); err != nil {
-				return err
-			}
-			continue
-		}
-		if cap(body) < n {
-			body = make([]byte, n)
-		}
-		body = body[:n]
-		if _, err := io.ReadFull(from, body); err != nil {
-			return err
-		}
-		if differ.IsOffers(blockHead[:]) {
-			if err := r.answerOffers(finder, blockHead[:], body); err != nil {
-				return err
-			}
-			continue
-		}
-		if raw, err = d.Decode(raw[:0], blockHead[:], body); err != nil {
-			return err
-		}
-		if differ.IsAhead(blockHead[:]) {
-			continue
-		}
-		r.spliced.Store(false)
-		r.forward.Add(uint64(len(raw)))
-		r.track.sawForward(time.Now())
-		if err := r.deliver(to, raw); err != nil {
+		if err := in.moveBlock(); errors.Is(err, errLastBlock) {
+			return nil
+		} else if err != nil {
 			return err
 		}
 	}
+}
+
+// receiver is the secondary's end of a coded stream.
+type receiver struct {
+	mover
+	decoder   *differ.Decoder
+	finder    *differ.Finder // nil: it takes no offers
+	head      [differ.BlockHead]byte
+	body, raw []byte
+	inRequest bool // of an early checkpoint
+}
+
+// errLastBlock says that the stream has ended between two blocks.
+var errLastBlock = errors.New("the stream has ended")
+
+// moveBlock takes the next block.
+func (r *receiver) moveBlock() error {
+	head := r.head[:]
+	if _, err := io.ReadFull(r.from, head); errors.Is(err, io.EOF) {
+		return errLastBlock
+	} else if err != nil {
+		return err
+	}
+	n, plain, err := differ.Body(head)
+	if err != nil {
+		return err
+	}
+	r.wire.Add(uint64(differ.BlockHead + n))
+	if plain {
+		return r.move(n)
+	}
+	r.body = slices.Grow(r.body[:0], n)[:n]
+	if _, err := io.ReadFull(r.from, r.body); err != nil {
+		return err
+	}
+	switch {
+	case differ.IsEarly(head):
+		return r.passEarlyRequest()
+	case differ.IsOffers(head):
+		return r.answerOffers(r.finder, head, r.body)
+	}
+	if r.raw, err = r.decoder.Decode(r.raw[:0], head, r.body); err != nil || differ.IsAhead(head) {
+		return err
+	}
+	r.spliced.Store(false)
+	r.forward.Add(uint64(len(r.raw)))
+	r.track.sawForward(time.Now())
+	return r.deliver(r.to, r.raw)
 }
 
 // mover passes on what comes as it is in a coded stream.

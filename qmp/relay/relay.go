@@ -45,6 +45,10 @@ type Options struct {
 	// BeforeLoad, if set, is called by the secondary's relay in each checkpoint when its guest has stopped.
 	// The primary's guest still runs, and is stopped after it has returned. An error ends the relay.
 	BeforeLoad func(context.Context) error
+	// ReadsEarly, on the primary's side, says whether the other relay has BeforeRequest; see [Relay.ReplyEarly].
+	ReadsEarly func() bool
+	// BeforeRequest, on the secondary's side, returns when the request of the early checkpoint n may reach QEMU. It needs Key.
+	BeforeRequest func(ctx context.Context, n uint64) error
 	// manners, in tests, is how the checkpoints are sent in turns, whatever is shorter.
 	manners []manner
 	// OnEnd, if set, is called once when the relay has ended, with the reason.
@@ -78,6 +82,9 @@ type Relay struct {
 	writing atomic.Bool
 	qemu    net.Conn // the secondary's; nil in the primary's relay
 	track   tracker
+
+	repliesEarly atomic.Bool   // both relays can
+	early        atomic.Uint64 // the checkpoint whose request comes next, if it is an early one
 
 	answers    chan []byte   // to the primary's rounds; nil: it makes none
 	confirmed  chan []byte   // of its marks; nil likewise

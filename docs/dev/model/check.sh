@@ -1,6 +1,6 @@
 #!/bin/bash
 # Checks the models of the pair protocol with spin: the models themselves hold, and each deliberate mistake is found.
-# Needs spin and gcc (Debian packages spin, gcc, libc6-dev). Takes one to three minutes and less than 2 GiB on two cores.
+# Needs spin and gcc (Debian packages spin, gcc, libc6-dev). Takes up to a quarter of an hour and less than 2 GiB on two cores.
 #
 #   check.sh            everything
 #   check.sh -k DIR     the same, keeping what spin makes (verifiers, trails) in DIR
@@ -59,7 +59,7 @@ one progress holds "-DF=1 -DPROGRESS" "$live" "$cycles" || bad=1
 one lost holds "-DF=2 -DLOST" "$safe" "-E $big" || bad=1
 one lost-goes-on holds "-DF=1 -DLOST -DPROGRESS" "$live" "$cycles" || bad=1
 one kept holds "-DF=1 -DKEEP" "$safe" "$small" || bad=1
-for m in PROMOTE ARM RELEASE ADOPT STALE TELL SWITCH; do
+for m in PROMOTE ARM RELEASE ADOPT STALE TELL SWITCH REQUEST READY; do
 	one "bad-${m,,}" found "-DF=1 -DBAD_$m" "$safe" "$small" || bad=1
 done
 one bad-claim found "-DF=2 -DBAD_CLAIM" "$safe" "$big" || bad=1

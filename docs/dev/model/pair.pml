@@ -20,6 +20,8 @@
  *   BAD_STALE     a secondary claims the record although what it knows of it does not name it
  *   BAD_SWITCH    the VM of a planned exchange of roles goes on before the record was won back
  *   BAD_TELL      a checkpoint that the secondary took is not told to its data path before it speaks
+ *   BAD_REQUEST   the request of an early checkpoint stops the secondary before its data path has begun that checkpoint
+ *   BAD_READY     an early checkpoint ends before the speaker's data path has all descriptions of the replaced guest
  */
 
 #ifndef F
@@ -97,11 +99,12 @@ byte sessions;
 /* Data paths, VMs and the stream between them. */
 byte dp[2], vm[2];
 bit  hold[2];                /* speaker: between the beginning and the end of a checkpoint */
+bit  begin, ready;           /* these marks are on their way to the secondary, and back */
 bit  inck[2];                /* secondary: the same */
 byte cover[2];               /* what a checkpoint covers is to be released; 1 the VM that took it is there, 2 no more */
 bit  net, relay;             /* the links of the present session */
 byte tok;                    /* a description has reached the speaker; 1 of the VM that is there, 2 of one that is gone */
-byte qk;                     /* QEMU's checkpoint: 0 none, 2 triggered, guests stopped, 3 received as a whole, 4 loaded */
+byte qk;                     /* QEMU's checkpoint: 0 none, 1 early: the primary is stopped, 2 guests stopped, 3 received as a whole, 4 loaded */
 byte evP;                    /* the primary's RESUME after a checkpoint has not been seen by its colod; as cover */
 bit  sload;                  /* the secondary has loaded a checkpoint, and its data path does not know */
 byte pri;                    /* node of the primary in COLO */
@@ -117,7 +120,17 @@ chan ch[2] = [6] of { byte, byte, byte }; /* kind, session, generation of the re
 #define OK        (!cut[0] && !cut[1])
 /* The guest of x runs: a checkpoint stops the secondary until it has loaded it, and the primary until then. */
 #define RUNS(x)   (!paused[x] && STIRS(x))
-#define STIRS(x)  (vm[x] == FREE || (vm[x] == COLOP && qk < 2) || (vm[x] == COLOS && qk != 2 && qk != 3))
+#define STIRS(x)  (vm[x] == FREE || (vm[x] == COLOP && qk == 0) || (vm[x] == COLOS && qk != 2 && qk != 3))
+#ifdef BAD_READY
+#define READY     true
+#else
+#define READY     (!ready)
+#endif
+#ifdef BAD_REQUEST
+#define BEGUN     true
+#else
+#define BEGUN     (!begin)
+#endif
 #define FAULT     (faults < F)
 #ifdef KEEP
 bit kept;                    /* at the fault the record named a standby that had a whole copy */
@@ -167,7 +180,12 @@ inline endVM(x) {
 	vm[x] = NOVM; fit[x] = 0; freeing[x] = 0; paused[x] = 0
 }
 
-inline load(x) { fit[x] = cfit; cfit = 0; qk = 4; sload = 1 }
+/* A description that the speaker still has is of a guest that is gone now. */
+inline load(x) {
+	assert(inck[x] || dp[x] != SECO);
+	if :: dp[other(x)] == PRIM && tok == 1 -> tok = 2 :: else fi;
+	fit[x] = cfit; cfit = 0; qk = 4; sload = 1
+}
 
 inline look(x) { kGen[x] = recGen; kSpk[x] = recSpk; kStb[x] = recStb; known[x] = 1 }
 
@@ -295,13 +313,13 @@ proctype node(byte i)
 		/* Syncing, speaker. */
 		:: st[i] == SPREP && w[i] == 1 && OK && st[j] == SWAIT && ses[j] == ses[i] && vm[j] == INCOM && vm[i] == FREE ->
 			/* data paths connected, guest copied */
-			net = 1; relay = 1; tok = 0; qk = 0; evP = 0; sload = 0; pri = i;
+			net = 1; relay = 1; tok = 0; qk = 0; evP = 0; sload = 0; pri = i; begin = 0; ready = 0;
 			dp[i] = PRIM0; hold[i] = 0; cover[i] = 0; dp[j] = SECO; inck[j] = 0;
 			vm[i] = COLOP; vm[j] = COLOS; fit[j] = fit[i];
 #ifdef BAD_ARM
 			st[i] = SREC; want(i)
 #else
-			st[i] = SARM; ck[i] = 1; hold[i] = 1; w[i] = 0
+			st[i] = SARM; ck[i] = 1; hold[i] = 1; begin = 1; w[i] = 0
 #endif
 		:: (st[i] == SPREP || st[i] == SARM) && vm[i] == NOVM -> say = ABORT; go = TOPROMO
 		:: vm[i] != NOVM && ((st[i] == SPREP && empty(ch[0]) && empty(ch[1]) && !(st[j] == SWAIT && ses[j] == ses[i] && w[i] == 1 && OK)) ||
@@ -320,7 +338,7 @@ proctype node(byte i)
 
 		/* Protected, speaker. */
 		:: st[i] == PROTP && vm[i] != NOVM && (BROKEN(i) || (ck[i] != 0 && !OK)) -> go = TOCLAIM
-		:: st[i] == PROTP && ck[i] == 0 && vm[i] == COLOP && dp[i] == PRIM && !hold[i] && cover[i] == 0 -> ck[i] = 1; hold[i] = 1
+		:: st[i] == PROTP && ck[i] == 0 && vm[i] == COLOP && dp[i] == PRIM && !hold[i] && cover[i] == 0 -> ck[i] = 1; hold[i] = 1; begin = 1
 
 		/* Switching: the other node's swap decides; this VM is kept until that node speaks. */
 		:: st[i] == SWITCH && kGen[i] != recGen && sw[i] == 0 -> look(i)
@@ -332,7 +350,8 @@ proctype node(byte i)
 #endif
 
 		/* The checkpoint: both hold; QEMU is asked; the primary's RESUME; what is covered goes out (process path). */
-		:: ck[i] == 1 && inck[j] && net && OK -> ck[i] = 2; if :: relay -> qk = 2 :: else fi
+		:: ck[i] == 1 && !begin && !ready && net && OK -> ck[i] = 2; if :: relay -> qk = 2 :: else fi
+		:: ck[i] == 1 && st[i] == PROTP && (begin || ready) && net -> ck[i] = 2; if :: relay -> qk = 1 :: else fi /* early */
 		:: ck[i] == 2 && evP != 0 -> ck[i] = 3; cover[i] = evP; evP = 0
 		:: ck[i] == 3 && cover[i] == 0 -> ck[i] = 0;
 			if
@@ -439,7 +458,7 @@ proctype lane(byte i)
 #ifndef BAD_TELL
 			sload = 0; inck[i] = 0
 #endif
-		:: vm[i] == COLOP -> if :: qk == 2 || qk == 4 -> qk = 0 :: else fi
+		:: vm[i] == COLOP -> if :: qk != 3 -> qk = 0 :: else fi
 		:: else
 		fi;
 		vm[i] = FREE; freeing[i] = 0; paused[i] = 0 }
@@ -462,7 +481,7 @@ progress_alone:	skip
 progress_agreed:	skip
 #endif
 	/* what a checkpoint covers */
-	:: atomic { cover[i] != 0 && (dp[i] == PRIM || dp[i] == PRIM0) && hold[i] -> releaseBoth(i, cover[i]); cover[i] = 0; hold[i] = 0; dp[i] = PRIM };
+	:: atomic { cover[i] != 0 && (dp[i] == PRIM || dp[i] == PRIM0) && hold[i] && READY -> releaseBoth(i, cover[i]); cover[i] = 0; hold[i] = 0; dp[i] = PRIM };
 #ifdef PROGRESS
 progress_covered:	skip
 #endif
@@ -470,7 +489,8 @@ progress_covered:	skip
 	:: atomic { dp[i] == PRIM && st[i] == CLAIM && vm[i] != NOVM -> fit[j] = 0; cfit = 0; assert(fit[i]) }
 #endif
 	/* secondary: holds for a checkpoint; describes */
-	:: atomic { dp[i] == SECO && net && OK && hold[j] && ck[j] == 1 && !inck[i] -> inck[i] = 1; tok = 0 }
+	:: atomic { dp[i] == SECO && net && OK && begin && !inck[i] -> inck[i] = 1; begin = 0; ready = 1 }
+	:: atomic { (dp[i] == PRIM || dp[i] == PRIM0) && net && OK && ready -> ready = 0; tok = 0 }
 	:: atomic { dp[i] == SECO && net && !cut[j] && !inck[i] && tok == 0 && RUNS(i) -> tok = 1 }
 	/* what the machine asks for */
 	:: atomic { muting[i] -> muting[i] = 0; if :: dp[i] >= PRIM0 -> net = 0 :: else fi; if :: dp[i] == PRIM -> tok = 0 :: else fi; dp[i] = MUTE; hold[i] = 0; inck[i] = 0; cover[i] = 0 }
@@ -489,6 +509,7 @@ progress_covered:	skip
 proctype qemu()
 {
 	do
+	:: atomic { qk == 1 && relay && OK && BEGUN && vm[other(pri)] == COLOS -> qk = 2 }
 	:: atomic { qk == 2 && relay && OK && vm[pri] == COLOP && vm[other(pri)] == COLOS -> qk = 3; cfit = fit[pri] }
 	:: atomic { qk == 3 && vm[other(pri)] == COLOS -> load(other(pri)) }
 	:: atomic { qk == 4 && relay && OK && vm[pri] == COLOP -> qk = 0; evP = 1 }

@@ -501,6 +501,13 @@ func (n *node) hold(a pair.Hold) {
 		}
 		s.onCut = append(s.onCut, func() { reply(errSim) })
 		n.colod(3*sec, func() { reply(errSim) })
+		if s.early = 0; slices.ContainsFunc(a.Reasons, proxy.IsDifference) {
+			s.early = a.N
+			n.px.BeginEarly(a.N)
+			if w := n.w; n.pipe != nil && w.chance(4) { // a segment of the link is lost, so the state overtakes a mark
+				n.pipe.p.end[w.rnd(2)].out.put(w.between(ms, 80*ms), func() {})
+			}
+		}
 		n.px.Do(reply, func(ctx context.Context, p *proxy.Proxy) error { return p.BeginCheckpoint(ctx, a.N) })
 	}, func(err string) pair.Event { return pair.Held{N: a.N, Err: err} })
 }
@@ -570,6 +577,8 @@ func (n *node) trigger(a pair.Trigger) {
 		case v.frozen || w.chance(40): // swallowed
 		case v.peer == nil || v.broken:
 			v.coloError()
+		case n.sess != nil && n.sess.early == a.N:
+			v.checkpointEarly(a.N)
 		default:
 			v.checkpoint()
 		}

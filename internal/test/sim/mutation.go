@@ -26,11 +26,13 @@ const (
 	LoadUntold
 	// InputDropped: the secondary's guest is not given some of its input. That alone must be harmless.
 	InputDropped
+	// RequestUnguarded: the request of an early checkpoint reaches the secondary's QEMU before its data path knows of it.
+	RequestUnguarded
 	numMutations
 )
 
 var mutationNames = [numMutations]string{"none", "ack before log", "promotion without the record", "watermark ignored", "output unchecked",
-	"swap without compare", "deaf mute", "cover early", "cover late", "load untold", "input dropped"}
+	"swap without compare", "deaf mute", "cover early", "cover late", "load untold", "input dropped", "request unguarded"}
 
 func (m Mutation) String() string {
 	if m < numMutations {

@@ -17,6 +17,7 @@ func TestMutations(t *testing.T) {
 		DeafMute:          {"authority", "history", "output commit"},
 		CoverEarly:        {"output commit", "history"},
 		CoverLate:         {"output commit", "history"},
+		RequestUnguarded:  {"output commit", "history", "progress", "protocol"},
 		LoadUntold:        {"output commit", "history", "progress"},
 	}
 	r := NewRunner()

@@ -84,6 +84,7 @@ type session struct {
 	with  *node
 	cut   bool
 	told  uint64 // checkpoints of whose end the data path was told
+	early uint64 // the checkpoint that the primary's relay replies to itself; 0: none
 	onCut []func()
 }
 

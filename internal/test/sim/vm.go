@@ -194,38 +194,80 @@ func join(p, s *vm) {
 // checkpoint is QEMU's COLO checkpoint, once it was asked for. The secondary stops first; when it has received all
 // it takes the state and runs on; only then the primary does.
 func (v *vm) checkpoint() {
-	w := v.n.w
-	s := v.peer
-	if v.ckpt != nil {
-		return // one is under way: QEMU swallows the request
+	w, s := v.n.w, v.peer
+	c, after := v.beginCheckpoint()
+	if c == nil {
+		return
 	}
-	c := &ckpt{}
+	after(w.between(100*us, ms), func() {
+		s.halt()
+		v.stopsAt, v.came = v.n.wall(), 0
+		after(w.between(50*us, ms), func() {
+			v.stopPrimary(c)
+			after(w.between(2*ms, 40*ms), func() { s.receive(v, c) })
+		})
+	})
+}
+
+// checkpointEarly is checkpoint n, to whose request the primary's relay replies. The primary stops
+// first. The secondary's relay keeps the request until its data path has begun the checkpoint.
+func (v *vm) checkpointEarly(n uint64) {
+	w, s := v.n.w, v.peer
+	c, after := v.beginCheckpoint()
+	if c == nil {
+		return
+	}
+	w.stats.Early++
+	passRequest := func() {
+		after(w.between(20*us, ms), func() {
+			s.halt()
+			after(w.between(100*us, 40*ms), func() { s.receive(v, c) })
+		})
+	}
+	v.stopsAt, v.came = v.n.wall(), 0
+	v.n.kernel(w.between(50*us, ms), func() {
+		if v.ckpt != c || !v.alive || v.broken || v.frozen {
+			return
+		}
+		v.stopPrimary(c)
+		after(w.between(20*us, ms), func() {
+			switch {
+			case w.opt.Mutation == RequestUnguarded:
+				passRequest()
+			case s.n.px != nil:
+				s.n.px.AwaitBegin(n, passRequest)
+			}
+		})
+	})
+}
+
+// beginCheckpoint returns nil if one is under way: QEMU swallows the request then. after takes the
+// next step after so many ns, once the stream moves.
+func (v *vm) beginCheckpoint() (c *ckpt, after func(d int64, next func())) {
+	if v.ckpt != nil {
+		return nil, nil
+	}
+	s, c := v.peer, &ckpt{}
 	v.ckpt, s.ckpt = c, c
 	valid := func() bool { return v.ckpt == c && v.alive && !v.broken && v.peer == s }
 	reach := func() bool {
 		return s.alive && !s.broken && s.peer == v && s.ckpt == c && v.n.hears(s.n) && s.n.hears(v.n)
 	}
-	w.after(w.between(100*us, ms), func() {
-		v.step(s, valid, reach, func() {
-			s.halt()
-			v.stopsAt, v.came = v.n.wall(), 0
-			w.after(w.between(50*us, ms), func() {
-				v.step(s, valid, reach, func() {
-					v.halt()
-					if w.opt.Deaf {
-						v.throwAway()
-					}
-					c.state, c.stopped = v.g, true
-					w.after(w.between(2*ms, 40*ms), func() {
-						v.step(s, valid, reach, func() {
-							c.received = true
-							s.n.kernel(w.between(100*us, 20*ms), func() { s.load(v, c) })
-						})
-					})
-				})
-			})
-		})
-	})
+	return c, func(d int64, next func()) { v.n.w.after(d, func() { v.step(s, valid, reach, next) }) }
+}
+
+func (v *vm) stopPrimary(c *ckpt) {
+	v.halt()
+	if v.n.w.opt.Deaf {
+		v.throwAway()
+	}
+	c.state, c.stopped = v.g, true
+}
+
+// receive gives the secondary the whole checkpoint of its primary p.
+func (v *vm) receive(p *vm, c *ckpt) {
+	c.received = true
+	v.n.kernel(v.n.w.between(100*us, 20*ms), func() { v.load(p, c) })
 }
 
 // throwAway is what QEMU does with frames that it reads from the tap while it stops the guest.

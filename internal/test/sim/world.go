@@ -52,6 +52,8 @@ type Result struct {
 // Stats count over one story, or many.
 type Stats struct {
 	Steps, Events, Frames, Answers, Flows, Divergences, Checkpoints, Takeovers, Torn, PAWS, Faults uint64
+	// Early are the checkpoints that began early.
+	Early uint64
 	// Lost is how often the guest was started from nothing, but for the first time.
 	Lost uint64
 	// Released is how often a VM was let go, and Adopted how often one was taken back.

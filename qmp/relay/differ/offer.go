@@ -28,6 +28,7 @@ const (
 	firstOfRound = 1 // the offers before are void
 	lastOfRound  = 2 // the answer is due
 	mark         = 4 // no part of a round: see AppendMark
+	early        = 8 // neither: see AppendEarly
 
 	// MaxOffers is the most pages in a round: 32 MiB.
 	MaxOffers = 8192

@@ -1,0 +1,85 @@
+package proxy
+
+import (
+	"errors"
+	"io"
+	"sync"
+	"testing"
+	"time"
+)
+
+// beginWithoutPeer begins an early checkpoint while the secondary's thread is held, and lets the
+// primary's guest resume. It returns the outcome of Cover, which must still be open.
+func (p *pair) beginWithoutPeer() (covered <-chan error, freePeer func()) {
+	p.t.Helper()
+	p.awaitEcho()
+	free := make(chan struct{})
+	freePeer = sync.OnceFunc(func() { close(free) })
+	p.t.Cleanup(freePeer)
+	held := make(chan struct{})
+	p.proxy[1].post(func() { close(held); <-free })
+	<-held
+
+	p.epoch++
+	p.proxy[0].BeginEarly(p.epoch)
+	p.must(p.proxy[0].BeginCheckpoint(p.ctx(), p.epoch))
+	p.proxy[0].Stopped(p.epoch, time.Now())
+	outcome := make(chan error, 1)
+	p.proxy[0].Cover(p.epoch, time.Now(), func(err error) { outcome <- err })
+	p.proxy[0].Stats() // is answered after Cover has been looked at
+	if len(outcome) > 0 {
+		p.t.Fatalf("the checkpoint has ended before the peer was ready: %v", <-outcome)
+	}
+	return outcome, freePeer
+}
+
+// awaitEcho returns when an echo has been agreed on, which shows that both sides are in the new epoch.
+func (p *pair) awaitEcho() {
+	p.t.Helper()
+	c := p.dial(guestIP, 7)
+	_, err := c.Write([]byte("x"))
+	p.must(err)
+	_, err = io.ReadFull(c, make([]byte, 1))
+	p.must(err)
+}
+
+// TestEarlyCheckpoint: it begins without the peer, but ends only when the peer has begun it too.
+func TestEarlyCheckpoint(t *testing.T) {
+	p := newPair(t)
+	p.serve(7, echo)
+	p.protect(0, 1)
+	covered, freePeer := p.beginWithoutPeer()
+	begun, next := make(chan struct{}), make(chan struct{})
+	p.proxy[1].AwaitBegin(p.epoch, func() { close(begun) })
+	freePeer()
+	<-begun
+	p.must(<-covered)
+
+	p.proxy[1].AwaitBegin(p.epoch+1, func() { close(next) })
+	p.proxy[1].SecondaryStopped(time.Now())
+	p.proxy[1].SecondaryResumed(time.Now())
+	p.awaitEcho()
+	select {
+	case <-next:
+		t.Fatal("the next checkpoint counts as begun")
+	default:
+	}
+	p.checkpoint(0, 1)
+	<-next
+}
+
+// TestEarlyCheckpointLosesItsPeer: nothing is released as covered, and the caller is told.
+func TestEarlyCheckpointLosesItsPeer(t *testing.T) {
+	p := newPair(t)
+	p.serve(7, echo)
+	p.protect(0, 1)
+	covered, _ := p.beginWithoutPeer()
+	primary := p.proxy[0]
+	primary.post(func() { primary.loseLink(io.EOF) })
+	if err := <-covered; !errors.Is(err, ErrLink) {
+		t.Errorf("the checkpoint that waited: %v", err)
+	}
+	if err := primary.EndCheckpoint(p.ctx(), p.epoch, time.Now()); !errors.Is(err, ErrLink) {
+		t.Errorf("a later attempt: %v", err)
+	}
+}
