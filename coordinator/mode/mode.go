@@ -119,6 +119,7 @@ type Controller struct {
 	ran    time.Duration // interval that was asked for then
 
 	quiet quiet
+	load  loadWatch // in epochs, since the last trial
 }
 
 // ring holds the times of the last several checkpoints that divergence caused.
@@ -207,6 +208,7 @@ func (c *Controller) remember(total time.Duration) {
 // Waited tells of the frames of data that were released since it was last called, and how long they waited in sum.
 func (c *Controller) Waited(frames int, sum time.Duration) {
 	if c.buffered || c.starting {
+		c.load.frames += frames
 		return
 	}
 	c.frames += frames
@@ -253,7 +255,7 @@ func (c *Controller) Look(now time.Duration) Decision {
 	reason := ""
 	switch {
 	case c.buffered:
-		if in >= min(max((now-c.diverging)/part, costly*c.tried, firstTrial), lastTrial) {
+		if c.load.look(now); c.isTrialDue(now) {
 			c.buffered, c.trying, c.starting = false, true, true
 		}
 	case c.starting:
@@ -284,8 +286,18 @@ func (c *Controller) Look(now time.Duration) Decision {
 	return d
 }
 
+// isTrialDue reports whether a pair in epochs should try lock-step now.
+func (c *Controller) isTrialDue(now time.Duration) bool {
+	wait := max((now-c.diverging)/part, costly*c.tried)
+	if c.load.hasChanged() {
+		wait = changeCostly * c.tried
+	}
+	return now-c.since >= min(max(wait, firstTrial), lastTrial)
+}
+
 // begin counts anew.
 func (c *Controller) begin(now time.Duration) {
+	c.load = loadWatch{since: now}
 	c.since, c.count, c.last, c.frames, c.waited = now, 0, ring{}, 0, 0
 }
 
