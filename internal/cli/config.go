@@ -34,7 +34,7 @@ func (c *cli) configCommand() *cobra.Command {
 			if err != nil {
 				return usageError(err)
 			}
-			warnings := cfg.Restrictions()
+			warnings := append(cfg.Restrictions(), cfg.RandomNumberCosts()...)
 			if what, cure := doctor.Authority(cfg); what != "" {
 				warnings = slices.Insert(warnings, 0, config.Problem{File: path, Key: "arbiter.etcd.ca", What: what, Cure: cure})
 			}

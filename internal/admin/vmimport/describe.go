@@ -11,6 +11,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/placement"
 	"colod/internal/util/lazyre"
+	"colod/qmp"
 	"colod/qmp/disk"
 )
 
@@ -113,6 +114,9 @@ func (m *Machine) Describe(at Place) (string, error) {
 	}
 	if m.Local {
 		args = append(args, "-rtc", "base=localtime")
+	}
+	if m.getsEntropyDevice() {
+		args = append(args, "-device", qmp.EntropyDevice)
 	}
 	if len(args) > 0 {
 		line("  args: %s", list(args))

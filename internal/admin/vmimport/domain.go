@@ -444,7 +444,7 @@ func (m *Machine) others(d *libvirtxml.Domain) {
 		{"shared directories (filesystem) are not carried over: let the guest mount a network file system", len(v.Filesystems) > 0},
 		{"the TPM is not carried over", len(v.TPMs) > 0},
 		{"sound is not carried over", len(v.Sounds) > 0},
-		{"the random number device is not carried over; Linux since 5.6 needs none", len(v.RNGs) > 0},
+		{"the settings of the random number device are not carried over: a guest with virtio drivers gets colod's own", len(v.RNGs) > 0},
 		{"the watchdog device is not carried over", len(v.Watchdogs) > 0},
 		{"shared memory (shmem) is not carried over", len(v.Shmems) > 0},
 		{"only the first serial port is carried over", len(v.Serials) > 1},

@@ -121,6 +121,10 @@ func ToDomain(p *config.Pair, disks, cdroms []string, firmware *qmp.Firmware) (s
 		d.Devices.Panics = []libvirtxml.DomainPanic{{Model: "isa"}}
 		d.Devices.Watchdogs = []libvirtxml.DomainWatchdog{{Model: "i6300esb", Action: "reset"}}
 	}
+	if qmp.HasEntropyDevice(p.VM.Args) {
+		backend := &libvirtxml.DomainRNGBackend{Random: &libvirtxml.DomainRNGBackendRandom{Device: "/dev/urandom"}}
+		d.Devices.RNGs = []libvirtxml.DomainRNG{{Model: "virtio", Backend: backend}}
+	}
 	text, err := d.Marshal()
 	return text + "\n", err
 }
@@ -164,7 +168,7 @@ func NotInDomain(p *config.Pair) (all []string) {
 	}
 	var args []string
 	for i := 0; i < len(p.VM.Args); i++ {
-		if a := p.VM.Args[i]; a == "-uuid" || a == "-rtc" {
+		if a := p.VM.Args[i]; a == "-uuid" || a == "-rtc" || qmp.HasEntropyDevice(p.VM.Args[i:min(i+2, len(p.VM.Args))]) {
 			i++
 		} else {
 			args = append(args, a)

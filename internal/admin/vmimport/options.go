@@ -64,6 +64,7 @@ func (o *Options) MakeEntry(ctx context.Context, m *Machine) (string, error) {
 			"'systemctl edit colod', and give it to the user colod (chown -R colod: %[1]s)", dir))
 	}
 	m.FitHost(ctx)
+	m.hideRDRAND()
 	if m.CPU == "" {
 		m.CPU = o.chooseCPU(ctx, at.Nodes)
 	}

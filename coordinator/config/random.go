@@ -1,0 +1,28 @@
+package config
+
+import (
+	"fmt"
+
+	"colod/qmp"
+)
+
+// RandomNumberCosts lists the guests whose processor makes the two copies draw different random numbers.
+func (c *Config) RandomNumberCosts() []Problem {
+	var all []Problem
+	for i := range c.Pairs {
+		p := &c.Pairs[i]
+		if p.Mode == "epoch" || !qmp.HasRDRAND(p.VM.CPU) { // epochs compare nothing
+			continue
+		}
+		cure := fmt.Sprintf("shut the guest down, and write %q on all nodes", p.VM.CPU+qmp.NoRDRAND)
+		if !qmp.HasEntropyDevice(p.VM.Args) {
+			cure += fmt.Sprintf(", with \"-device\", %q in vm.args as its source of entropy", qmp.EntropyDevice)
+		}
+		all = append(all, Problem{
+			File: c.File, Key: fmt.Sprintf("pairs[%d].vm.cpu", i), Cure: cure,
+			What: fmt.Sprintf("%q has RDRAND, which gives each copy of %s other random numbers: with software that uses it for each number, such as BoringSSL, each TLS handshake costs about two checkpoints",
+				p.VM.CPU, p.Name),
+		})
+	}
+	return all
+}
