@@ -12,16 +12,16 @@ import (
 	"time"
 
 	"colod/internal/sys/priority"
+	"colod/qmp"
 )
 
 const qemuBinary = "qemu-system-x86_64"
 
 // cpuModel is the processor that the guests see. None has an instruction for
-// random numbers: with one, the two guests would differ more than real load
-// makes them.
+// random numbers, like those that colod import chooses.
 func cpuModel(accel string) string {
 	if accel == "kvm" {
-		return "host,-rdrand,-rdseed"
+		return "host" + qmp.NoRDRAND
 	}
 	return "qemu64"
 }
@@ -75,6 +75,9 @@ func (l *Lab) startNative(ctx context.Context) error {
 		args = append(args, "-drive", "if=virtio,format=qcow2,file="+l.DiskImage(NodeA))
 	} else {
 		args = append(args, "-kernel", l.state.Kernel, "-initrd", l.state.Initrd, "-append", l.state.Append)
+	}
+	if o := l.state.Own; o != nil && !o.Old {
+		args = append(args, "-device", qmp.EntropyDevice)
 	}
 	if l.state.Disk != "" {
 		args = append(args, "-drive", "if=virtio,format=raw,file="+l.DiskImage(NodeA))

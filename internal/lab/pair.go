@@ -76,6 +76,9 @@ pairs:
 {{- if and .State.Own .State.Own.Old}}
       disk_bus: ide
 {{- end}}
+{{- if and .State.Own (not .State.Own.Old)}}
+      args: [-device, virtio-rng-pci] # as colod import writes it
+{{- end}}
 {{- if .State.Agent}}
       agent: true
 {{- end}}
@@ -109,7 +112,7 @@ pairs:
 {{- end}}
 {{- if .State.Hold}}
     hold: {min: {{.State.Hold}}, max: 10s}
-{{- else if and (eq .State.Accel "tcg") (not .State.Defaults)}}
+{{- else if and (eq .State.Accel "tcg") (not .State.Defaults) (not .State.Unaided)}}
     hold: {min: 200ms, max: 1s} # an emulated guest is slow after a checkpoint: its code is translated again
 {{- end}}
     state: {encryption: {{.Encryption}}{{with .State.Differences}}, differences: {{.}}{{end}}}
@@ -179,6 +182,12 @@ func (l *Lab) writeConfig(node string) error {
 // heartbeatInterval is colod's default, or longer with a long timeout: on a host that needs one, heartbeats are work.
 func heartbeatInterval(timeout time.Duration) time.Duration {
 	return max(50*time.Millisecond, timeout/20)
+}
+
+// SetMode writes another mode into the nodes' configuration files; daemons read it when they start.
+func (l *Lab) SetMode(mode string) error {
+	l.state.Mode = mode
+	return l.SetTolerances(l.state.Tolerances...)
 }
 
 // SetTolerances writes rules, each as the configuration has it on one line after
