@@ -26,7 +26,7 @@ var columns = map[*table][]figure{
 func inventRun(t *testing.T) (*results, []session) {
 	sessions, err := selectSessions(rig.Options{})
 	must.OK(t, err)
-	r := newResults(sessions, programs{baseName: defaultBase, version: "colod 1.2.3"})
+	r := newResults(sessions, programs{baseName: "8913c78b", version: "colod 1.2.3"})
 	for _, s := range sessions {
 		for n := 0.0; len(r.pending(s)) > 0; n++ {
 			row := r.pending(s)[0]

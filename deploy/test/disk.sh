@@ -5,6 +5,7 @@
 #
 #    disk.sh      prints the directory with disk.qcow2, id_ed25519, known_hosts, web1.pem
 #    disk.sh usb  the same, with USB/IP and the kernel that has USB: the one for clouds has none
+#    disk.sh services  the same, with the servers of services.sh. Its files are also in root/, for their clients
 #
 # Needs root, mmdebstrap, e2fsprogs, fdisk, openssh-client, qemu-utils.
 set -euo pipefail
@@ -16,10 +17,16 @@ R=$work/root
 
 packages=(systemd-sysv systemd-timesyncd udev dbus kmod iproute2 procps openssh-server nginx-light postgresql-15 qemu-guest-agent
 	grub-pc-bin grub-efi-amd64-bin openssl dosfstools mtools)
-case ${1-} in
+kind=${1-} root_mib=1278
+case $kind in
 "") packages+=(linux-image-cloud-amd64) ;;
 usb) packages+=(linux-image-amd64 usbip) ;;
-*) echo "usage: disk.sh [usb]" >&2 && exit 2 ;;
+services)
+	# shellcheck source=deploy/test/services.sh
+	. "$(dirname "$0")/services.sh"
+	packages+=(linux-image-cloud-amd64 "${service_packages[@]}") root_mib=2046
+	;;
+*) echo "usage: disk.sh [usb|services]" >&2 && exit 2 ;;
 esac
 # PostgreSQL runs without its compiler for large queries, a quarter of the disk.
 excluded=('/usr/share/doc/*' '/usr/share/man/*' '/usr/share/locale/*' '/usr/lib/*/libLLVM*' '/usr/lib/*/libz3*' '/usr/lib/llvm*'
@@ -103,12 +110,12 @@ boot_loader() {
 # write_disk: the first partition begins at 1 MiB. GRUB's first sector loads what is in front of it.
 write_disk() {
 	local raw=$work/disk.raw
-	truncate -s 1288M "$raw"
-	printf 'start=1MiB, size=1278MiB, type=83, bootable\nstart=1279MiB, size=8MiB, type=ef\n' | sfdisk -q --label dos "$raw"
-	mke2fs -q -F -t ext4 -L root -U "$uuid" -d "$R" -E offset=1048576 "$raw" 1278M
+	truncate -s $((root_mib + 10))M "$raw"
+	printf 'start=1MiB, size=%dMiB, type=83, bootable\nstart=%dMiB, size=8MiB, type=ef\n' $root_mib $((root_mib + 1)) | sfdisk -q --label dos "$raw"
+	mke2fs -q -F -t ext4 -L root -U "$uuid" -d "$R" -E offset=1048576 "$raw" ${root_mib}M
 	dd if="$R/usr/lib/grub/i386-pc/boot.img" of="$raw" bs=440 count=1 conv=notrunc status=none
 	dd if="$R/boot/grub/core.img" of="$raw" bs=512 seek=1 conv=notrunc status=none
-	dd if="$work/esp" of="$raw" bs=1M seek=1279 conv=notrunc status=none
+	dd if="$work/esp" of="$raw" bs=1M seek=$((root_mib + 1)) conv=notrunc status=none
 	qemu-img convert -O qcow2 "$raw" "$work/disk.qcow2"
 }
 
@@ -118,9 +125,11 @@ make_disk() {
 	ssh-keygen -q -t ed25519 -N '' -C '' -f "$work/id_ed25519"
 	install_system
 	settings
+	[[ $kind != services ]] || set_up_services "$R" $address
 	boot_loader
 	write_disk
-	rm -rf "$R" "$work"/{disk.raw,esp,id_ed25519.pub}
+	[[ $kind == services ]] || rm -rf "$R"
+	rm -f "$work"/{disk.raw,esp,id_ed25519.pub}
 }
 
 mkdir -p "$HOSTS_CACHE"

@@ -10,6 +10,7 @@ import (
 	"colod/bench/datapath"
 	"colod/bench/drop"
 	"colod/bench/failover"
+	"colod/bench/internal/services"
 	"colod/bench/load"
 	"colod/bench/moment"
 	"colod/bench/report"
@@ -30,6 +31,7 @@ var benchmarks = []rig.Benchmark{
 	checkpoint.Loads,
 	checkpoint.Pause,
 	moment.Benchmark,
+	services.Benchmark,
 }
 
 var coloCompare = rig.Benchmark{

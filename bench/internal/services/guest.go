@@ -1,0 +1,108 @@
+package services
+
+import (
+	"context"
+	"path/filepath"
+	"time"
+
+	"colod/bench/rig"
+	"colod/bench/vmlab"
+	"colod/coordinator/api"
+	"colod/internal/lab"
+	"colod/internal/workload/client"
+)
+
+// guest is the Debian with all servers, in a lab.
+type guest struct {
+	*lab.Lab
+	disk       string
+	generation uint64 // in which it became protected last
+}
+
+// bootGuest returns when all servers run, and the guest is protected unless the system is native.
+func bootGuest(t *rig.TB, opt lab.Options, disk, system string) *guest {
+	began := time.Now()
+	opt.Own, opt.Memory = &lab.Own{Image: filepath.Join(disk, "disk.qcow2")}, "768M"
+	opt.Native, opt.Defaults = system == native, system != native
+	if system == epoch || system == adaptive {
+		opt.Mode = system
+	}
+	l, err := vmlab.Up(t, opt)
+	t.Must(err)
+	g := &guest{Lab: l, disk: disk}
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	defer cancel()
+	ssh := append([]string{"ssh"}, client.SSHArgs(filepath.Join(disk, "id_ed25519"), filepath.Join(disk, "known_hosts"))...)
+	// A login before the end of the boot waits for it. The units' processes then still have to open their ports.
+	const booted = `systemctl is-system-running --wait || systemctl --failed; until ss -Hlnt sport 502 | grep -q .; do sleep 0.5; done`
+	out, err := l.Command(ctx, lab.Client, append(ssh, "root@"+l.GuestIPv4(), booted)...).CombinedOutput()
+	if err != nil {
+		t.Fatalf("wait for the guest's servers: %v: %s", err, out)
+	}
+	if system != native {
+		g.awaitProtected(t, 0)
+	}
+	t.Logf("%s: the guest is ready after %.0f s: %s", system, time.Since(began).Seconds(), out)
+	return g
+}
+
+func (g *guest) runClients(t *rig.TB, load string, length time.Duration) (outcome, error) {
+	return runClients(t.Context(), g.Lab, filepath.Join(g.disk, "root"), load, length)
+}
+
+// awaitProtected returns when the pair is protected in a generation after the given one.
+func (g *guest) awaitProtected(t *rig.TB, after uint64) *lab.Status {
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	for {
+		st, err := g.Status(ctx)
+		if err == nil && st.Generation > after && st.Protected() {
+			g.generation = st.Generation
+			return st
+		}
+		select {
+		case <-ctx.Done():
+			t.Fatalf("the guest is not protected: %v%s", ctx.Err(), g.Logs(15))
+		case <-time.After(100 * time.Millisecond):
+		}
+	}
+}
+
+// changeMode restarts the primary's daemon with another mode. The guest keeps running.
+func (g *guest) changeMode(t *rig.TB, mode string) {
+	st := g.awaitProtected(t, 0)
+	t.Must(g.SetMode(mode))
+	_, err := g.Fault(t.Context(), "restart-colod", st.Speaker)
+	t.Must(err)
+	g.awaitProtected(t, st.Generation)
+}
+
+// cost is what some checkpoints have cost.
+type cost struct {
+	checkpoints    int
+	waited, paused time.Duration
+}
+
+// costSince adds up the checkpoints since a time. It fails if the protection was interrupted.
+func (g *guest) costSince(t *rig.TB, since time.Time) (c cost) {
+	st, err := g.Status(t.Context())
+	t.Must(err)
+	if st.Generation != g.generation || !st.Protected() {
+		t.Fatalf("the protection was interrupted: %s, %s%s", st.State, st.Reason, g.Logs(15))
+	}
+	older := false
+	t.Must(api.NewClient(g.Socket(st.Speaker)).Checkpoints(t.Context(), st.Pair, "", func(r api.CheckpointRecord) error {
+		if r.Time.Before(since) {
+			older = true
+			return nil
+		}
+		c.checkpoints++
+		c.waited += time.Duration(r.BufferMS * float64(time.Millisecond))
+		c.paused += time.Duration(r.StopMS * float64(time.Millisecond))
+		return nil
+	}))
+	if !older {
+		t.Fatalf("more checkpoints than the %d that the daemon remembers: measure for a shorter time", c.checkpoints)
+	}
+	return c
+}

@@ -1,0 +1,98 @@
+package services
+
+import (
+	"bytes"
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"colod/internal/lab"
+)
+
+//go:embed clients.sh
+var clients string
+
+// load is a service with what its clients do. name is also that of a function in clients.sh.
+type load struct {
+	name, title string
+	// paced clients send at a fixed rate, so a better mode shows in their waits and not in their rate.
+	paced bool
+	// datagrams may be lost, as on any network.
+	datagrams bool
+}
+
+var loads = []load{
+	{name: "https-new", title: "HTTPS, 4 clients, a connection per request"},
+	{name: "https-kept", title: "HTTPS, 4 connections that are kept"},
+	{name: "postgresql", title: "PostgreSQL, 8 writers that share 4 rows"},
+	{name: "postgresql-apart", title: "PostgreSQL, 8 writers of different rows"},
+	{name: "mariadb", title: "MariaDB, 4 readers and writers"},
+	{name: "mqtt", title: "MQTT, QoS 2, 40 messages per second", paced: true},
+	{name: "smb", title: "SMB, writing files of 64 KiB"},
+	{name: "nfs", title: "NFS 3, writing and reading files of 64 KiB"},
+	{name: "sip", title: "SIP, 10 calls per second", paced: true, datagrams: true},
+	{name: "modbus", title: "Modbus/TCP, writing and reading a register"},
+	{name: "wireguard", title: "WireGuard, 10 pings per second", paced: true, datagrams: true},
+}
+
+// outcome is what the clients of a load have seen.
+type outcome struct {
+	waits []float64     // of the operations that went right, in ms
+	bad   []string      // why the others did not
+	setup time.Duration // before the first operation
+}
+
+var errNoOperation = errors.New("no operation went right")
+
+// parseOutcome reads the lines of clients.sh.
+func parseOutcome(text string) (o outcome, err error) {
+	for line := range strings.Lines(text) {
+		switch verdict, rest, _ := strings.Cut(strings.TrimSpace(line), " "); verdict {
+		case "ok", "setup":
+			ms, err := strconv.ParseFloat(rest, 64)
+			if err != nil {
+				return o, fmt.Errorf("a client's time: %w", err)
+			}
+			if verdict == "ok" {
+				o.waits = append(o.waits, ms)
+			} else {
+				o.setup = time.Duration(ms * float64(time.Millisecond))
+			}
+		case "bad":
+			o.bad = append(o.bad, rest)
+		default:
+			return o, fmt.Errorf("a client says %q", line)
+		}
+	}
+	if len(o.waits) == 0 {
+		return o, fmt.Errorf("%w: %q", errNoOperation, o.bad[:min(len(o.bad), 3)])
+	}
+	return o, nil
+}
+
+// runClients runs a load for whole seconds on the lab's client host. root has the clients' files.
+func runClients(ctx context.Context, l *lab.Lab, root, name string, length time.Duration) (outcome, error) {
+	ctx, cancel := context.WithTimeout(ctx, length+2*time.Minute)
+	defer cancel()
+	cmd := l.Command(ctx, lab.Client, "chroot", root, "env", "TMPDIR=/tmp", "HOME=/root", "PATH=/usr/sbin:/usr/bin", "bash", "-c", clients, "clients.sh",
+		name, strconv.Itoa(int(length.Seconds())), l.GuestIPv4())
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
+	cmd.WaitDelay = 5 * time.Second
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	var o outcome
+	if err == nil {
+		o, err = parseOutcome(string(out))
+	}
+	if err != nil {
+		return o, fmt.Errorf("clients of %s: %w: %.500s", name, err, stderr.String())
+	}
+	return o, nil
+}

@@ -1,0 +1,48 @@
+package services
+
+import (
+	"math"
+	"slices"
+	"strings"
+	"testing"
+
+	"colod/bench/report"
+)
+
+func TestEachLoadHasClients(t *testing.T) {
+	for _, l := range loads {
+		if !strings.Contains(clients, "\n"+strings.ReplaceAll(l.name, "-", "_")+"() {") {
+			t.Errorf("clients.sh has no function for %s", l.name)
+		}
+	}
+}
+
+func TestParseOutcome(t *testing.T) {
+	o, err := parseOutcome("setup 40\nok 1.5\nbad rows are missing\nok 2500e-3\n")
+	if err != nil || o.setup.Milliseconds() != 40 || !slices.Equal(o.waits, []float64{1.5, 2.5}) || !slices.Equal(o.bad, []string{"rows are missing"}) {
+		t.Errorf("%+v, %v", o, err)
+	}
+	for _, text := range []string{"", "bad login\n", "ok soon\n", "ok 1\ncommand not found\n"} {
+		if _, err := parseOutcome(text); err == nil {
+			t.Errorf("%q is taken for a result", text)
+		}
+	}
+}
+
+// TestAdaptiveIsRated: against the mode with the higher rate, or for a paced load against that with the shorter wait.
+func TestAdaptiveIsRated(t *testing.T) {
+	sheet := report.NewSheet("load", systems...)
+	for mode, value := range map[string]float64{lockstep: 10, epoch: 40, adaptive: 20} {
+		sheet.Add(mode, rate, "", "", value)
+		sheet.Add(mode, meanWait, "", "", value+10)
+	}
+	res := &report.Result{Cases: []report.Case{sheet.Case()}}
+	for paced, want := range map[bool]float64{false: 20. / 40, true: 20. / 30} {
+		if got, ok := rateAdaptive(res, load{title: "load", paced: paced}); !ok || math.Abs(got-want) > 1e-9 {
+			t.Errorf("paced %t: %v, want %v", paced, got, want)
+		}
+	}
+	if _, ok := rateAdaptive(res, load{title: "another"}); ok {
+		t.Error("a load that was not measured is rated")
+	}
+}

@@ -1,0 +1,60 @@
+package services
+
+import (
+	"errors"
+	"sync"
+	"time"
+
+	"colod/bench/rig"
+)
+
+const (
+	callsTitle   = "A takeover: SIP beside a busy PostgreSQL"
+	streamsTitle = "A takeover: all services over TCP at once"
+
+	untilProtected = "from the loss until protected"
+	// The VM is lost so long after the clients have begun. They go on for takeoverLength in all.
+	lossAfter      = 4 * time.Second
+	takeoverLength = 20 * time.Second
+)
+
+// measureTakeovers kills the primary's VM under clients, twice.
+func (r *runner) measureTakeovers(t *rig.TB, g *guest, system string) {
+	r.measureTakeover(t, g, system, callsTitle, "sip", "postgresql")
+	if system == base {
+		return
+	}
+	if bad := r.measureTakeover(t, g, system, streamsTitle, "https-kept", "postgresql", "mariadb", "mqtt", "smb", "nfs", "modbus"); len(bad) > 0 {
+		t.Errorf("%d operations over TCP failed in a takeover, the first: %s", len(bad), bad[0])
+	}
+}
+
+// measureTakeover returns why operations have failed.
+func (r *runner) measureTakeover(t *rig.TB, g *guest, system, title string, names ...string) (bad []string) {
+	st := g.awaitProtected(t, 0)
+	outcomes, errs := make([]outcome, len(names)), make([]error, len(names))
+	var running sync.WaitGroup
+	defer running.Wait()
+	for i, name := range names {
+		running.Go(func() { outcomes[i], errs[i] = g.runClients(t, name, takeoverLength) })
+	}
+	time.Sleep(lossAfter)
+	lost := time.Now()
+	_, err := g.Fault(t.Context(), "kill-vm", st.Speaker)
+	t.Must(err)
+	g.awaitProtected(t, st.Generation)
+	took := time.Since(lost)
+	running.Wait()
+	t.Must(errors.Join(errs...))
+	for i, o := range outcomes {
+		for _, why := range o.bad {
+			bad = append(bad, names[i]+": "+why)
+		}
+		t.Logf("takeover, %s: %s: %d operations, %d failed", system, names[i], len(o.waits), len(o.bad))
+	}
+	add := r.adder(title, system)
+	add(failed, "", "less", float64(len(bad)))
+	add(untilProtected, "s", "less", took.Seconds())
+	t.Logf("takeover, %s: protected after %.1f s", system, took.Seconds())
+	return bad
+}
