@@ -21,7 +21,8 @@ const messageLength = 4
 // ReplyEarly makes the next checkpoint an early one, if both relays can do that. The other side's
 // BeforeRequest gets n, which must not be 0.
 func (r *Relay) ReplyEarly(n uint64) bool {
-	if !r.repliesEarly.Load() {
+	// A round that has missed the end of the memory would take the request for more of it, unannounced.
+	if !r.repliesEarly.Load() || r.inRound.Load() || !r.track.idle() {
 		return false
 	}
 	r.early.Store(n)

@@ -135,3 +135,12 @@ func TestDamagedEarlyCheckpoint(t *testing.T) {
 		}
 	}
 }
+
+// TestNoEarlyReplyInARound: a round that still waits for pages would pass the request on unannounced.
+func TestNoEarlyReplyInARound(t *testing.T) {
+	x, _, _ := newEarlyChain(t, false, coded)
+	x.rp.inRound.Store(true)
+	if x.rp.ReplyEarly(1) {
+		t.Error("the relay replies early")
+	}
+}

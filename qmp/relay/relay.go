@@ -83,6 +83,7 @@ type Relay struct {
 	qemu    net.Conn // the secondary's; nil in the primary's relay
 	track   tracker
 
+	inRound      atomic.Bool   // the primary's relay reads QEMU's stream for a round, or is about to
 	repliesEarly atomic.Bool   // both relays can
 	early        atomic.Uint64 // the checkpoint whose request comes next, if it is an early one
 

@@ -40,12 +40,15 @@ func (s *sender) isRoundDue() bool {
 	if r.offerer == nil || s.choice.now.whole() {
 		return false
 	}
-	state := s.track.stats()
-	if state.Phase != Transferring || !r.offerer.InMemory() {
+	s.inRound.Store(r.offerer.InMemory()) // before the phase is read, which may change at any moment
+	if s.track.stats().Phase != Transferring || !r.offerer.InMemory() {
 		r.base = s.wire.Load()
+		s.inRound.Store(false)
 		return false
 	}
-	return s.wire.Load()-r.base >= r.direct
+	due := s.wire.Load()-r.base >= r.direct
+	s.inRound.Store(due)
+	return due
 }
 
 // sendRound moves the stream up to the end of the guest's memory, or as much as a round holds.
@@ -53,6 +56,7 @@ func (s *sender) sendRound() error {
 	o := s.rounds.offerer
 	o.Begin()
 	readErr, err := s.offerPages()
+	s.inRound.Store(false)
 	if err != nil {
 		return err
 	}
