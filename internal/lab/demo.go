@@ -159,10 +159,10 @@ func (d *demo) say(style, s string) {
 
 // What the demo's clients do, in words.
 var demoClients = []client.Load{
+	{Kind: client.SSH, Name: "ssh session"}, // the others wait for the first one's login, which their load would starve on a slow host
 	{Kind: client.Echo, Name: "echo", Rate: 200 << 10},
 	{Kind: client.Echo, Name: "echo over IPv6", Host: image.GuestIPv6, Rate: 100 << 10},
 	{Kind: client.Download, Name: "download", Size: 4 << 20, Rate: 1 << 20},
-	{Kind: client.SSH, Name: "ssh session"},
 	{Kind: client.Redis, Name: "redis", Rate: 10},
 }
 
