@@ -74,7 +74,7 @@ type demo struct {
 }
 
 func demoCommand(name *string) *cobra.Command {
-	opt := Options{}
+	opt := Options{Unaided: true, Encryption: "tls"}
 	asJSON, keep := false, false
 	c := &cobra.Command{
 		Use: "demo", Short: "See a guest survive the loss of its VM", Args: cobra.NoArgs,

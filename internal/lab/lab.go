@@ -98,6 +98,9 @@ type Options struct {
 	// Defaults gives the daemons what colod ships with and the lab otherwise eases: TLS for state
 	// and disks, etcd, and the default hold budget for an emulated guest too.
 	Defaults bool
+	// Unaided leaves out what helps tests to count checkpoints: the long hold budget of an emulated
+	// guest, and the settings that keep the lab's guest from sending anything unasked.
+	Unaided bool
 	// Wire is the rate of the wire between the nodes a and b, as tc has it: "1gbit"; "": no limit.
 	Wire string
 	// DiskFile is the size of a file on Disk for the guest to read, such as "400M"; "": none.
@@ -324,6 +327,9 @@ func Up(ctx context.Context, opt Options) (_ *Lab, err error) {
 		l.state.SSHKey, l.state.Known, l.state.CACert = img.SSHKey, img.Known, img.CACert
 		if l.state.Disk != "" {
 			l.state.Append += " colod.disk=vda"
+		}
+		if opt.Unaided {
+			l.state.Append += " colod.network=usual"
 		}
 		if len(l.state.CDROMs) > 0 {
 			l.state.Append += " colod.cdrom=yes"

@@ -112,7 +112,7 @@ pairs:
 {{- end}}
 {{- if .State.Hold}}
     hold: {min: {{.State.Hold}}, max: 10s}
-{{- else if and (eq .State.Accel "tcg") (not .State.Defaults)}}
+{{- else if and (eq .State.Accel "tcg") (not .State.Defaults) (not .State.Unaided)}}
     hold: {min: 200ms, max: 1s} # an emulated guest is slow after a checkpoint: its code is translated again
 {{- end}}
     state: {encryption: {{.Encryption}}{{with .State.Differences}}, differences: {{.}}{{end}}}

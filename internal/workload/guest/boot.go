@@ -127,14 +127,17 @@ func loadModules(list string) error {
 	return nil
 }
 
-// sysctls keep the machine from speaking without being spoken to: no router
-// solicitation, no duplicate address detection, and neighbours that are not
-// probed again every half minute at a moment that each guest draws by itself.
 var sysctls = []struct{ key, value string }{
-	{"net/ipv4/neigh/default/base_reachable_time_ms", "86400000"},
-	{"net/ipv6/neigh/default/base_reachable_time_ms", "86400000"},
 	{"vm/overcommit_memory", "1"},
 	{"kernel/printk", "4 4 1 7"},
+}
+
+// quietSysctls, which colod.network=usual leaves out, keep the machine from sending unasked: no router
+// solicitation, no duplicate address detection, and neighbours that are not
+// probed again every half minute at a moment that each guest draws by itself.
+var quietSysctls = []struct{ key, value string }{
+	{"net/ipv4/neigh/default/base_reachable_time_ms", "86400000"},
+	{"net/ipv6/neigh/default/base_reachable_time_ms", "86400000"},
 }
 
 // cardSysctls are the same of each network card.
@@ -152,6 +155,11 @@ func network(args map[string]string) error {
 	for _, s := range sysctls {
 		setSysctl(s.key, s.value)
 	}
+	for _, s := range quietSysctls {
+		if isQuiet(args) {
+			setSysctl(s.key, s.value)
+		}
+	}
 	if lo, err := netlink.LinkByName("lo"); err == nil {
 		netlink.LinkSetUp(lo)
 	}
@@ -161,6 +169,8 @@ func network(args map[string]string) error {
 	}
 	return err
 }
+
+func isQuiet(args map[string]string) bool { return args["colod.network"] != "usual" }
 
 func setSysctl(key, value string) {
 	if err := os.WriteFile("/proc/sys/"+key, []byte(value), 0o644); err != nil {
@@ -184,7 +194,9 @@ func card(args map[string]string, name string, keys ...string) error {
 		return nil
 	}
 	for _, s := range cardSysctls {
-		setSysctl(fmt.Sprintf(s.key, name), s.value)
+		if isQuiet(args) {
+			setSysctl(fmt.Sprintf(s.key, name), s.value)
+		}
 	}
 	if err := netlink.LinkSetUp(link); err != nil {
 		return fmt.Errorf("bring %s up: %w", name, err)
