@@ -67,6 +67,8 @@ type Driver struct {
 	watchers crew // of VMs, and whoever else works for the pair on a goroutine of its own
 	workers  workers
 
+	checkpoint checkpointGate // keeps turns at the VM out of checkpoints
+
 	loop     loop
 	requests requests
 	cadence  *cadence.Cadence

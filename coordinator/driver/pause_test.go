@@ -7,6 +7,7 @@ import (
 
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
+	"colod/coordinator/session"
 )
 
 // TestPause: who waits for a guest that runs is not held up by a pause on purpose.
@@ -58,7 +59,7 @@ func TestKeysWaitFromTheRequest(t *testing.T) {
 	d := &Driver{loop: newLoop()}
 	d.workers.vm = newWorker()
 	defer d.workers.vm.close()
-	d.Sessions.present = &protection{}
+	d.Sessions.present = &protection{Session: &session.Session{Ctx: t.Context()}}
 	d.vm.Store(h)
 	d.trigger(pair.Trigger{N: 1})
 	if h.paused.over == nil {

@@ -3,24 +3,19 @@ package driver
 import (
 	"context"
 	"path/filepath"
-	"time"
 
 	"colod/coordinator/arbiter"
 	"colod/coordinator/backup"
 	"colod/coordinator/pair"
-	"colod/coordinator/platform"
 	"colod/coordinator/storage"
 )
 
 // openDisks gives those who keep the guest's disks what they need of the pair.
 func (d *Driver) openDisks() {
-	turns := func(within time.Duration, job func(platform.Turn)) error {
-		return d.workers.vm.turn(within, func() { job(d.turn()) })
-	}
 	d.disks.Disks = storage.New(storage.Options{
 		Pair: d.cfg, Node: d.node, StateDir: d.stateDir, VMDir: d.dir, Log: d.log,
 		Ctx: d.ctx, Go: d.watchers.Go, Save: func(job func()) { d.workers.disk.do(job) },
-		VM: d.VM, Turns: turns, Session: d.Sessions.disks,
+		VM: d.VM, Turns: d.giveTurn, Session: d.Sessions.disks,
 		Post: d.post, Say: func(text string) { d.loop.box.post(func() { d.say(text) }) },
 		Loop:      func(fn func(*pair.Machine)) { d.loop.box.post(func() { fn(d.loop.machine) }) },
 		Enlarging: d.backups.Enlarged,
@@ -39,7 +34,7 @@ func (d *Driver) openDisks() {
 	}
 	d.backups.Options = backup.Options{
 		Pair: d.cfg.Name, Node: d.node, VMDir: d.dir, Layout: d.disks.Layout(), Log: d.log,
-		Ctx: d.ctx, Go: d.watchers.Go, VM: d.VM, Turns: turns, Where: d.where, Agent: d.Agent, Stands: d.standsStill,
+		Ctx: d.ctx, Go: d.watchers.Go, VM: d.VM, Turns: d.giveTurn, Where: d.where, Agent: d.Agent, Stands: d.standsStill,
 		Config: d.cfg, OutcomePath: filepath.Join(d.stateDir, "backups", d.cfg.Name),
 	}
 	d.backups.LoadOutcome()

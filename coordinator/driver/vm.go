@@ -97,6 +97,7 @@ func (d *Driver) onVM(h *vmHandle, e qmp.Event) bool {
 		h.stopped = time.Time{}
 		h.paused.end()
 		if !h.aside.resumed() {
+			d.checkpoint.open()
 			d.post(pair.VMResumed{VM: h.id, At: e.Time})
 		}
 		h.ran.Store(e.Time.UnixNano())
@@ -517,13 +518,14 @@ func (d *Driver) trigger(a pair.Trigger) {
 			if h != nil {
 				h.paused.end()
 			}
+			d.checkpoint.open()
 			d.post(pair.Triggered{N: a.N, Err: pair.Why(err)})
 		}
 	}
 	if h != nil {
 		h.paused.begin(time.Now()) // QEMU drops keys from its decision to pause on, and tells of it later
 	}
-	if h != nil && s != nil && d.workers.vm.idle() && h.FireCheckpoint(done) {
+	if h != nil && s != nil && d.workers.vm.doIfIdle(func() { d.checkpoint.close(s.Ctx) }) && h.FireCheckpoint(done) {
 		return
 	}
 	d.workers.vm.do(func() {
@@ -534,6 +536,7 @@ func (d *Driver) trigger(a pair.Trigger) {
 		}
 		ctx, cancel := context.WithTimeout(s.Ctx, min(triggerTimeout, d.cfg.Checkpoint.Timeout.D()))
 		defer cancel()
+		d.checkpoint.close(s.Ctx)
 		done(h.TriggerCheckpoint(ctx))
 	})
 }

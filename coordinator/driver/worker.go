@@ -40,10 +40,17 @@ func (w *worker) do(job func()) {
 }
 
 // idle reports that nothing is under way or queued. Only who gives the worker its jobs can build on that.
-func (w *worker) idle() bool {
+func (w *worker) idle() bool { return w.doIfIdle(func() {}) }
+
+// doIfIdle calls first before any job can begin, and reports whether the worker was idle for that.
+func (w *worker) doIfIdle(first func()) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return !w.closed && !w.busy && len(w.jobs) == 0
+	if w.closed || w.busy || len(w.jobs) > 0 {
+		return false
+	}
+	first()
+	return true
 }
 
 // close drops the jobs that have not begun, and waits for the one that has.
@@ -73,30 +80,41 @@ func (w *worker) await(closed <-chan struct{}) bool {
 	}
 }
 
-// turn does a job and waits for it. It returns platform.ErrVMBusy if the job has not begun within that time and never will; 0 is without a limit.
-func (w *worker) turn(within time.Duration, job func()) error {
-	var taken atomic.Bool // by the worker, or back
-	done := make(chan struct{})
+// ticket is a queued job that can be taken back.
+type ticket struct {
+	worker *worker
+	taken  atomic.Bool // by the worker, or back
+	done   chan struct{}
+}
+
+// queue is do for a caller that waits for the job.
+func (w *worker) queue(job func()) *ticket {
+	t := &ticket{worker: w, done: make(chan struct{})}
 	w.do(func() {
-		if taken.CompareAndSwap(false, true) {
-			defer close(done)
+		if t.taken.CompareAndSwap(false, true) {
+			defer close(t.done)
 			job()
 		}
 	})
+	return t
+}
+
+// await waits for the job. It returns platform.ErrVMBusy if the job has not begun within that time and never will; 0 is without a limit.
+func (t *ticket) await(within time.Duration) error {
 	if within > 0 {
-		t := time.NewTimer(within)
-		defer t.Stop()
+		limit := time.NewTimer(within)
+		defer limit.Stop()
 		select {
-		case <-done:
+		case <-t.done:
 			return nil
-		case <-t.C:
-		case <-w.done:
+		case <-limit.C:
+		case <-t.worker.done:
 		}
-		if taken.CompareAndSwap(false, true) {
+		if t.taken.CompareAndSwap(false, true) {
 			return platform.ErrVMBusy
 		}
 	}
-	if !w.await(done) {
+	if !t.worker.await(t.done) {
 		return errors.New("colod is being stopped")
 	}
 	return nil

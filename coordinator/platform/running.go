@@ -35,7 +35,7 @@ type Turn struct {
 	VM *Running // that the driver has; nil: none
 }
 
-// Turns gives a job its turn, and returns when it is done, or with ErrVMBusy if it has not begun within that time and never will; 0 is without
+// Turns gives a job its turn between checkpoints, and returns when it is done, or with ErrVMBusy if it has not begun within that time and never will; 0 is without
 // a limit.
 type Turns func(within time.Duration, job func(Turn)) error
 

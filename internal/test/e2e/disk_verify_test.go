@@ -6,6 +6,8 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -124,9 +126,22 @@ func damage(t *testing.T, image string) {
 	}
 }
 
-// backUpWhileComparing lets a backup begin during a comparison, and a comparison during a backup. Both use QEMU's one NBD server.
+// backUpWhileComparing lets a backup begin during a comparison, and a comparison during a backup. Both use QEMU's one NBD server. One
+// checkpoint follows the other meanwhile: a backup that changed the block graph in one of them would block both VMs.
 func backUpWhileComparing(t *testing.T, l *lab.Lab, primary string) {
 	t.Helper()
+	var checkpoints sync.WaitGroup
+	var over atomic.Bool
+	defer checkpoints.Wait()
+	defer over.Store(true)
+	checkpoints.Go(func() {
+		for !over.Load() {
+			if err := l.Checkpoint(t.Context()); err != nil {
+				t.Errorf("a checkpoint during a backup: %v", err)
+				return
+			}
+		}
+	})
 	slowVerify := exec.CommandContext(t.Context(), program, "disk", "verify", "--rate", "64k", "--socket", l.Socket(primary))
 	must.OK(t, slowVerify.Start())
 	must.Come(t, "the comparison", func() bool { return status(t, l).Disks.Verifying != nil })

@@ -1,0 +1,117 @@
+package driver
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"colod/coordinator/config"
+	"colod/coordinator/pair"
+	"colod/coordinator/platform"
+	"colod/coordinator/session"
+	"colod/internal/test/must"
+)
+
+// triggeredVM counts the triggers of checkpoints, which never end.
+type triggeredVM struct {
+	platform.VM
+	primed   bool
+	refusal  error
+	triggers atomic.Int32
+}
+
+func (v *triggeredVM) FireCheckpoint(done func(error)) bool {
+	if v.primed {
+		done(v.TriggerCheckpoint(context.Background()))
+	}
+	return v.primed
+}
+
+func (v *triggeredVM) TriggerCheckpoint(context.Context) error {
+	v.triggers.Add(1)
+	return v.refusal
+}
+
+// TestTurnAwaitsCheckpoint: a turn waits for the checkpoint under way, however long that takes, and
+// the trigger can be repeated meanwhile.
+func TestTurnAwaitsCheckpoint(t *testing.T) {
+	for name, end := range map[string]func(d *Driver, vm *triggeredVM, endSession func()){
+		"the guest resumes": func(d *Driver, _ *triggeredVM, _ func()) {
+			d.checkpoint.open()
+			d.trigger(pair.Trigger{N: 2}) // must not overtake the turn
+		},
+		"the session ends": func(_ *Driver, _ *triggeredVM, endSession func()) { endSession() },
+		"QEMU refuses the trigger": func(d *Driver, vm *triggeredVM, _ func()) {
+			vm.refusal = errors.New("no")
+			d.trigger(pair.Trigger{N: 1})
+		},
+	} {
+		for how, primed := range map[string]bool{"primed": true, "unprimed": false} {
+			t.Run(name+"/"+how, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					ctx, endSession := context.WithCancel(t.Context())
+					defer endSession()
+					vm := &triggeredVM{primed: primed}
+					d := &Driver{loop: newLoop(), cfg: &config.Pair{}}
+					d.workers.vm = newWorker()
+					defer d.workers.vm.close()
+					d.Sessions.present = &protection{Session: &session.Session{Ctx: ctx}}
+					d.vm.Store(&vmHandle{VM: vm})
+
+					d.trigger(pair.Trigger{N: 1})
+					var turns atomic.Int32
+					result := make(chan error, 1)
+					go func() { result <- d.giveTurn(time.Second, func(platform.Turn) { turns.Add(1) }) }()
+					time.Sleep(time.Minute)
+					d.trigger(pair.Trigger{N: 1})
+					synctest.Wait()
+					if turns.Load() != 0 || len(result) != 0 || vm.triggers.Load() != 2 {
+						t.Fatalf("in the checkpoint: %d turns, %d results, %d triggers", turns.Load(), len(result), vm.triggers.Load())
+					}
+					end(d, vm, endSession)
+					synctest.Wait()
+					if turns.Load() != 1 {
+						t.Fatalf("after the checkpoint: %d turns", turns.Load())
+					}
+					must.OK(t, <-result)
+				})
+			})
+		}
+	}
+}
+
+// TestNoTurnInCheckpoint: on a protected pair, turns and checkpoints alternate.
+func TestNoTurnInCheckpoint(t *testing.T) {
+	a, _ := newTestPair(t).protected()
+	var checkpoints sync.WaitGroup
+	var over atomic.Bool
+	checkpoints.Go(func() {
+		defer over.Store(true)
+		for range 50 {
+			if err := a.Ask(t.Context(), pair.Ask{Op: pair.OpCheckpoint}); err != nil {
+				t.Error(err)
+				return
+			}
+		}
+	})
+	overlaps := 0
+	for !over.Load() {
+		must.OK(t, a.giveTurn(0, func(turn platform.Turn) {
+			events, stop := turn.VM.Events()
+			defer stop()
+			select {
+			case <-events:
+				overlaps++
+			case <-time.After(2 * time.Millisecond): // the turn's work
+			}
+		}))
+	}
+	checkpoints.Wait()
+	if overlaps > 0 {
+		t.Errorf("%d turns overlapped a checkpoint", overlaps)
+	}
+}
