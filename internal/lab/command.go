@@ -187,8 +187,8 @@ func labFlags(c *cobra.Command, opt *Options) {
 	f.StringVar(&opt.QEMU, "qemu", "", "program that runs the guest, to try a version; empty: qemu-system-x86_64 as it is installed")
 	f.StringVar(&opt.LogLevel, "log", "info", "what the daemons log: debug, info, warn or error")
 	f.StringVar(&opt.Differences, "differences", "", "memory for remembering sent pages, so that checkpoints send only what has changed in them: a size, 0M for none, or empty for colod's default")
-	f.StringVar(&opt.Encryption, "encryption", "tls", "of the state stream between the nodes: tls or plain")
-	f.BoolVar(&opt.Defaults, "defaults", false, "run colod as on real hosts, with etcd as the witness, whatever --arbiter and --encryption say")
+	f.StringVar(&opt.Encryption, "encryption", "plain", "of the state stream between the nodes: tls or plain")
+	f.BoolVar(&opt.Defaults, "defaults", false, "run colod as on real hosts, with TLS and etcd, whatever --arbiter and --encryption say")
 	opt.Unaided = true
 	f.BoolFunc("eased", "for counting checkpoints: output of an emulated guest waits longer, and the lab's guest sends nothing unasked", func(value string) error {
 		eased, err := strconv.ParseBool(value)
