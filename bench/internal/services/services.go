@@ -140,10 +140,12 @@ const (
 const warmUp = 2 * time.Second
 
 func (r *runner) measureLoad(t *rig.TB, g *guest, system string, l load) {
-	if _, err := g.runClients(t, l.name, warmUp); !errors.Is(err, errNoOperation) { // a cold server may need that long for the logins
+	warm, err := g.runClients(t, l.name, warmUp)
+	if !errors.Is(err, errNoOperation) { // a cold server may need that long for the logins
 		t.Must(err)
 	}
-	length := max(r.EachOr(10*time.Second, 4*time.Second).Truncate(time.Second), time.Second)
+	// pgbench counts its logins as a part of its time, and in epochs they can take all of it.
+	length := max((r.EachOr(10*time.Second, 4*time.Second) + warm.setup).Truncate(time.Second), time.Second)
 	began := time.Now()
 	o, err := g.runClients(t, l.name, length)
 	t.Must(err)
