@@ -97,8 +97,8 @@ func (e *Evidence) data() Cause {
 	finders := []finder{inDNS, inWireGuard, inNFS, inTunnel, inTLS, inSSH, inHTTP, inSwap, inJSON, inClock, inCiphertext, inNumber, inToken}
 	switch e.Flow.Kind {
 	case "tcp":
-		finders = []finder{inDNS, inSMB, inMQTT, inTLS, inNFS, inSSH, inLogin, inRedisInfo, inHTTP, inSwap, inDatabase, inHTTP2, inChunk, inJSON,
-			inClock, inCiphertext, inToken, inNumber}
+		finders = []finder{inDNS, inSMB, inMQTT, inTLS, inBroker, inNFS, inSSH, inLogin, inRedisInfo, inHTTP, inSwap, inDatabase, inHTTP2,
+			inChunk, inJSON, inClock, inCiphertext, inToken, inNumber}
 	case "ip", "fragment", "other", "icmp":
 		finders = []finder{inTunnel, inCiphertext}
 	}

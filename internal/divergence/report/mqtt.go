@@ -53,17 +53,23 @@ func inMQTT(e *Evidence) (Cause, bool) {
 	return Cause{}, false
 }
 
+// inBroker is for a broker's packets whose header is cut or out of sight. Times and tokens in them are
+// those of its clients, so what the bytes look like says nothing about the cause.
+func inBroker(e *Evidence) (Cause, bool) {
+	return cause(KindOrder, "", false), e.Flow.Service == "mqtt" && !e.Flow.Outgoing
+}
+
 func (p mqttPacket) equal(o mqttPacket) bool {
 	return p.whole && o.whole && p.kind == o.kind && bytes.Equal(p.topic, o.topic) && bytes.Equal(p.content, o.content)
 }
 
 // readMQTT follows the packets from start on, and returns the one that contains at and those behind
-// it. It returns none if anything on the way is not a packet.
+// it. It returns none if anything up to that one is not a packet.
 func readMQTT(b []byte, start, at int) (packets []mqttPacket) {
 	for start < len(b) && len(packets) < maxMQTTPackets {
 		p, ok := parseMQTT(b, start)
 		if !ok {
-			if len(b)-start < leastSwap { // cut off within a header
+			if len(packets) > 0 { // the evidence ends with a segment, which may be anywhere in a header
 				break
 			}
 			return nil
@@ -105,7 +111,9 @@ func parseMQTT(b []byte, start int) (p mqttPacket, ok bool) {
 		ok = flags == 2 && length >= 2 && length <= 4
 	case 4, 5, 7: // PUBACK, PUBREC, PUBCOMP
 		ok = flags == 0 && length >= 2 && length <= 4
-	case mqttConnAck, 9, 11: // SUBACK, UNSUBACK
+	case mqttConnAck: // its first byte has one flag only, which tells it from two spaces
+		ok = flags == 0 && length >= 2 && p.whole && b[p.body] <= 1
+	case 9, 11: // SUBACK, UNSUBACK
 		ok = flags == 0 && length >= 2 && p.whole
 	case 12, 13: // PINGREQ, PINGRESP
 		ok = flags == 0 && length == 0

@@ -124,10 +124,19 @@ func serviceCases(t testing.TB) []serviceCase {
 		return "SIP/2.0 200 OK\r\nCSeq: 1 INVITE\r\nTo: <sip:a@192.0.2.10>;tag=" + tag + "\r\n\r\n"
 	}
 	a, b := mqttMessage("plant/a", 1, "30"), "\x62\x02\x00\x07" // PUBREL
+	stamped := func(now string) string { return mqttMessage("plant/a", 1, now) }
+	long := big("\x30\xc2\x02", uint16(3), "a/b", strings.Repeat(" ", 300)) // PUBLISH of 322 bytes, without its last 17
 	return []serviceCase{
 		{"MQTT, swapped", tcpFlow(1883), a + mqttMessage("plant/a", 2, "31"), mqttMessage("plant/a", 1, "31") + mqttMessage("plant/a", 2, "30"), KindOrder, true},
 		{"MQTT, PUBLISH and PUBREL", tcpFlow(1883), b + a + b, b + b + a, KindOrder, true},
 		{"MQTT, the twin is out of sight", tcpFlow(1883), a, mqttMessage("plant/a", 1, "31"), KindOrder, false},
+		{"MQTT, a segment ends in the topic", tcpFlow(1883), a[:8], b + b, KindOrder, false},
+		{"MQTT, a segment ends behind the type", tcpFlow(1883), a + b, a + a[:4], KindOrder, false},
+		{"MQTT, times in messages before a cut one", tcpFlow(1883), stamped("1798348196.494426") + a[:8],
+			stamped("1798348196.426597") + b + b, KindOrder, false},
+		{"MQTT, the header is out of sight", tcpFlow(1883), long + "1798348196.494426", long + "1798348196.426597", KindOrder, false},
+		{"MQTT, the broker's figures before a cut message", tcpFlow(1883), mqttMessage("$SYS/broker/uptime", 1, "30") + a[:8],
+			mqttMessage("$SYS/broker/uptime", 1, "31") + a[:8], KindStatistics, false},
 		{"MQTT, the guest's own values", outgoing("tcp", 1883), a, mqttMessage("plant/a", 1, "31"), KindCounter, false},
 		{"MQTT, the broker's figures", tcpFlow(1883), mqttMessage("$SYS/broker/uptime", 1, "30"), mqttMessage("$SYS/broker/uptime", 1, "31"), KindStatistics, false},
 		{"lines, swapped", tcpFlow(7), "ok\nvalue 30\nvalue 31\nend\n", "ok\nvalue 31\nvalue 30\nend\n", KindOrder, false},
