@@ -232,6 +232,14 @@ func (e *Engine) isOvertaken(f *Frame) bool {
 	return f.link.wait == waitData && other != nil && other.key.Kind == frame.KindTCP && other.t.pieces.len() > 0
 }
 
+// isPassed reports whether the secondary was busy with other output while f waited: it is ahead in
+// another flow, or it has kept up with the primary for more than half of the wait. Only reports use
+// this, so the evidence need not have lasted.
+func (e *Engine) isPassed(now int64, f *Frame) bool {
+	keptUp := e.findEvidence(evidencePassed, f) != 0 && e.judge.reached-f.link.arrived > now-e.judge.reached
+	return keptUp || e.findEvidence(evidenceCrossed, f) != 0 && e.isOvertaken(f)
+}
+
 // pickEarlier returns the earlier of two times, of which 0 is none.
 func pickEarlier(a, b int64) int64 {
 	if a == 0 || b != 0 && b < a {

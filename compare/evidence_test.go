@@ -154,6 +154,37 @@ func TestPassedOutput(t *testing.T) {
 	}
 }
 
+// TestPassedIsReported: a silence says whether the secondary was working on other output meanwhile,
+// also if the timeout ends the wait.
+func TestPassedIsReported(t *testing.T) {
+	const hold = 100 * time.Millisecond
+	answerBoth := func(v *server) {
+		v.answerPrimary(1)
+		v.answerSecondary(1)
+	}
+	for _, c := range []struct {
+		name   string
+		after  time.Duration
+		then   func(*server)
+		passed bool
+	}{
+		{"stands still", 0, func(*server) {}, false},
+		{"stands still after one more answer", hold / 10, answerBoth, false},
+		{"keeps up with another client", hold * 9 / 10, answerBoth, true},
+		{"is ahead with another client", hold * 99 / 100, func(v *server) { v.answerSecondary(1) }, true},
+	} {
+		v := newServer(t, Config{Hold: hold}, 2)
+		v.answerPrimary(0)
+		v.pass(c.after)
+		c.then(v)
+		v.pass(time.Minute)
+		v.only(ReasonSilenceSecondary)
+		if d := v.diverged[0]; d.Passed != c.passed || d.Overtaken {
+			t.Errorf("a secondary that %s: %+v", c.name, d)
+		}
+	}
+}
+
 // TestPatienceFollowsTheLoad: waits that never end well become short, and waits that do become long
 // enough again.
 func TestPatienceFollowsTheLoad(t *testing.T) {

@@ -96,13 +96,14 @@ func (e *Engine) Tick(now int64) {
 	before := len(e.out.Divergences)
 	if f := e.held.head; f != nil {
 		if over, by := e.weighEvidence(now, f, now >= f.link.arrived+e.computeTimeout(f.link.arrived)); over {
-			overtaken := by == evidenceCrossed && e.isOvertaken(f)
+			overtaken, passed := by == evidenceCrossed && e.isOvertaken(f), by != noEvidence || e.isPassed(now, f)
 			e.newRound()
 			e.tooLong(now, f)
-			if d := e.findSilence(before); d != nil && by == noEvidence {
-				e.raiseTimeout(now)
-			} else if d != nil {
-				d.Overtaken = overtaken
+			if d := e.findSilence(before); d != nil {
+				d.Overtaken, d.Passed = overtaken, passed
+				if by == noEvidence {
+					e.raiseTimeout(now)
+				}
 			}
 			return
 		}

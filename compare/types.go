@@ -266,6 +266,8 @@ type Divergence struct {
 	// Overtaken says, with ReasonSilenceSecondary, that the secondary is not slow: it has gone on in
 	// other flows and left this output out. The copies serve their clients in different orders.
 	Overtaken bool `since:"evidence"`
+	// Passed is a weaker sign of the same: the secondary sent other output while this one waited.
+	Passed bool `since:"evidence"`
 }
 
 // Out is what an Engine wants done since the last Reset of it. Messages go to the peer in order; a release

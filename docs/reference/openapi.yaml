@@ -2825,6 +2825,7 @@ components:
         reason: {type: string}
         detail: {type: string}
         overtaken: {type: boolean, description: "the secondary had gone on without this output"}
+        passed: {type: boolean, description: "the secondary sent other output while this one waited"}
         cause: {$ref: "#/components/schemas/Cause"}
         card: {type: string, description: "MAC address of the network card; absent if the guest has one only"}
         flow: {$ref: "#/components/schemas/Flow"}

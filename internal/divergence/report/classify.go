@@ -15,8 +15,8 @@ type Evidence struct {
 	Reason string // of compare.Reason
 	Detail string
 	Flow   Flow
-	// Overtaken is that of Report.
-	Overtaken bool
+	// Overtaken and Passed are those of Report.
+	Overtaken, Passed bool
 	// Exact, Absolute and Stream are those of Position.
 	Exact, Absolute bool
 	Stream          uint64
@@ -68,8 +68,8 @@ func (e *Evidence) silence(otherwise string) Cause {
 	switch {
 	case e.Flow.Outgoing && (opening || e.Flow.Kind == "udp" && e.Flow.GuestPort >= ephemeral):
 		return cause(KindEphemeralPort, "", false)
-	case e.Overtaken:
-		return cause(KindOrder, "", true)
+	case e.Overtaken || e.Passed:
+		return cause(KindOrder, "", e.Overtaken)
 	}
 	return cause(otherwise, "", false)
 }

@@ -161,6 +161,7 @@ func TestClassify(t *testing.T) {
 		{Evidence{Reason: "silence-secondary", Flow: outgoing("tcp", 5432), Detail: "held 20ms"}, KindLag, false},
 		{Evidence{Reason: "silence-primary", Flow: tcpFlow(80)}, KindAhead, false},
 		{Evidence{Reason: "silence-secondary", Flow: tcpFlow(5432), Overtaken: true}, KindOrder, true},
+		{Evidence{Reason: "silence-secondary", Flow: tcpFlow(5432), Passed: true}, KindOrder, false},
 		{Evidence{Reason: "silence-secondary", Flow: Flow{Kind: "tcp", GuestPort: 20000, PeerPort: 80, Outgoing: true}, Overtaken: true,
 			Detail: "the secondary does not open the connection"}, KindEphemeralPort, false},
 		{Evidence{Reason: "options"}, KindTCPOptions, true},

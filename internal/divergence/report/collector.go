@@ -403,7 +403,7 @@ func (c *Collector) write(id uint32) {
 
 // evidence is what Classify needs of a report whose payload is whole.
 func (r *Report) evidence() *Evidence {
-	e := &Evidence{Reason: r.Reason, Detail: r.Detail, Overtaken: r.Overtaken, Flow: r.Flow,
+	e := &Evidence{Reason: r.Reason, Detail: r.Detail, Overtaken: r.Overtaken, Passed: r.Passed, Flow: r.Flow,
 		Exact: r.Position.Exact, Absolute: r.Position.Absolute, Stream: r.Position.Stream}
 	if r.Bytes != nil {
 		e.Primary, e.Secondary, e.At = r.Bytes.Primary, r.Bytes.Secondary, r.Bytes.At

@@ -27,6 +27,7 @@ type Report struct {
 	Reason     string    `json:"reason"`
 	Detail     string    `json:"detail,omitempty"`
 	Overtaken  bool      `json:"overtaken,omitempty"` // the secondary had gone on without this output
+	Passed     bool      `json:"passed,omitempty"`    // the secondary sent other output while this one waited
 	Cause      Cause     `json:"cause"`
 	Card       string    `json:"card,omitempty"` // MAC address of the network card; absent if the guest has one only
 	Flow       Flow      `json:"flow"`
@@ -137,7 +138,7 @@ const (
 // fromDivergence makes the report of v without cause, checkpoint and bytes that the payload mode forbids.
 func fromDivergence(v *compare.Divergence) *Report {
 	r := &Report{Version: Version, Epoch: v.Epoch, Reason: v.Reason.String(), Detail: Clean(spellMicro(v.Detail), maxText), Rule: v.Rule,
-		Overtaken: v.Overtaken}
+		Overtaken: v.Overtaken, Passed: v.Passed}
 	r.Flow = flowOf(&v.Key)
 	r.Position = Position{Exact: v.Exact, Absolute: v.Absolute, Stream: v.Position, Frame: v.FrameOffset, Seq: uint32(v.Seq), Length: v.Len,
 		Offset: v.Offset}

@@ -32,6 +32,7 @@ var docs = map[string]string{
 	"reason":               "What the comparison saw: payload, length, flags, options, silence-secondary, silence-primary, protocol, queue, lost, manual, unparsable or timer.",
 	"detail":               "A sentence of the comparison.",
 	"overtaken":            "True when the secondary had gone on in other connections without sending this output: it was not slow.",
+	"passed":               "True when the secondary sent other output while this one waited. It is a weaker sign than overtaken.",
 	"cause":                "What differs, in words.",
 	"cause.kind":           "Word for programs.",
 	"cause.title":          "A short phrase.",

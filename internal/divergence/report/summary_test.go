@@ -104,6 +104,15 @@ func TestOvertakenReport(t *testing.T) {
 	}
 }
 
+// TestPassedReport: weaker evidence for another order is stored too, and makes a guess.
+func TestPassedReport(t *testing.T) {
+	v := diverged(1, 0, true)
+	v.Reason, v.Exact, v.Passed = compare.ReasonSilenceSecondary, false, true
+	if r := Of(v, day); !r.Passed || r.Cause.Kind != KindOrder || r.Cause.Sure {
+		t.Errorf("%+v", r)
+	}
+}
+
 // TestGuessIsNeverCutOff: a long field does not push the mark of a guess out of a table.
 func TestGuessIsNeverCutOff(t *testing.T) {
 	c := cause(KindJSONField, strings.Repeat("x", maxField), false)
