@@ -1,12 +1,23 @@
 package report
 
+// Types of WireGuard's messages. The two of a handshake come first.
+const (
+	wireGuardResponse = 2
+	wireGuardData     = 4
+)
+
 // inWireGuard recognizes a message by its type, 1 to 4, and three zero bytes (WireGuard's white paper,
-// section 5.4). What differs within the encryption cannot be seen.
+// section 5.4). A handshake goes on with the sender's random session index, and then a random key. Data
+// are encrypted from byte 16 on, and what differs there cannot be seen.
 func inWireGuard(e *Evidence) (Cause, bool) {
 	b := e.Primary
 	header := e.Stream == uint64(e.At) && len(b) >= 32 && b[0] >= 1 && b[0] <= 4 && b[1]|b[2]|b[3] == 0
 	port := e.Flow.Service == "wireguard"
-	return cause(KindEncrypted, "", header && port), port || header && looksRandom(b[16:min(len(b), 64)])
+	found := port || header && looksRandom(b[16:min(len(b), 64)])
+	if header && b[0] <= wireGuardResponse && e.At >= 4 {
+		return cause(KindSession, "WireGuard handshake", port && e.At < 8), found
+	}
+	return cause(KindEncrypted, "", header && port && b[0] == wireGuardData && e.At >= 16), found
 }
 
 // inCiphertext keeps random bytes from being read as numbers or words.

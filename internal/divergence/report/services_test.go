@@ -170,6 +170,9 @@ func serviceCases(t testing.TB) []serviceCase {
 		{"TLS 1.3, signature", tcpFlow(443), signature(1), signature(2), KindTLSHello, false},
 
 		{"WireGuard", udpFlow(51820), tunnel("1"), tunnel("2"), KindEncrypted, true},
+		{"WireGuard, handshake", udpFlow(51820), little(2, 0x1badcafe, noise(1, 84)), little(2, 0x0ddba11, noise(1, 84)), KindSession, true},
+		{"WireGuard, handshake with another key", udpFlow(51820), little(2, 7, 8, noise(1, 80)), little(2, 7, 8, noise(2, 80)), KindSession, false},
+		{"WireGuard, another counter", udpFlow(51820), tunnel("1"), little(4, 0x1badcafe, uint64(18), noise(3, 112)), KindEncrypted, false},
 		{"WireGuard on another port", udpFlow(4500), tunnel("1"), tunnel("2"), KindEncrypted, false},
 		{"Redis, INFO", tcpFlow(6379), info("41"), info("42"), KindStatistics, false},
 		{"Redis, INFO on another port", tcpFlow(7000), info("41"), info("42"), KindStatistics, false},
