@@ -32,6 +32,7 @@ var benchmarks = []rig.Benchmark{
 	checkpoint.Pause,
 	moment.Benchmark,
 	services.Benchmark,
+	services.Captures,
 }
 
 var coloCompare = rig.Benchmark{
