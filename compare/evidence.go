@@ -11,8 +11,8 @@ import (
 // second, by what the secondary sends instead.
 //
 // No evidence is proof: copies that serve clients in another order look the same until they meet
-// again. So a kind of evidence is trusted only after it has once lasted until the timeout, and
-// equal output costs no checkpoint that the timeout would not have cost.
+// again. So a kind of evidence is trusted only for a while after it has lasted until the timeout.
+// At other times, equal output costs no checkpoint that the timeout would not have cost.
 //
 // Then the engine waits only a moment, its patience, and learns how long that should be. Evidence
 // that vanishes in the second half of the patience shows that this half has saved a checkpoint.
@@ -43,7 +43,8 @@ const (
 	// shorter one. Otherwise it would never see that longer waits have begun to end well.
 	probeEvery = 16
 
-	// trustTime is for how long evidence is trusted after it has last led to a divergence.
+	// trustTime is for how long evidence is trusted after it has last lasted until the timeout.
+	// A wait that was cut short does not count, because it might have ended well.
 	trustTime = 30 * time.Second
 
 	// A checkpoint counts for firstCost until one was measured, and for leastCost at least.
@@ -216,7 +217,10 @@ func (e *Engine) weighEvidence(now int64, f *Frame, timedOut bool) (over bool, b
 		}
 		l.suspect = since
 		if timedOut || hasLasted(k, since, patience) {
-			l.suspect, l.trustedUntil = 0, now+int64(trustTime)
+			if timedOut {
+				l.trustedUntil = now + int64(trustTime)
+			}
+			l.suspect = 0
 			l.wasted++
 			e.adjustPatience(k, -(patiences[k].first+l.offset)/4)
 			return true, k

@@ -226,6 +226,20 @@ func TestEqualOutputInAnotherOrder(t *testing.T) {
 	})
 }
 
+// TestTrustEnds: checkpoints for evidence cannot show that they were needed. So one wait at a lock
+// must not cost checkpoints for ever, if the copies only take turns slowly from then on.
+func TestTrustEnds(t *testing.T) {
+	const meetAfter = 20 * checkpointTime
+	v := newServer(t, Config{Hold: 2 * time.Second}, 2)
+	v.cross(time.Minute)
+	for end := v.now + int64(trustTime); v.now < end; v.pass(time.Second) {
+		v.cross(meetAfter)
+	}
+	if waited, needed := v.cross(meetAfter); needed {
+		t.Errorf("a checkpoint after %v", waited)
+	}
+}
+
 // TestLateSecondaryIsNoEvidence: a secondary that sends the same in the same order causes no
 // divergence, however far it is ahead or behind within the timeout.
 func TestLateSecondaryIsNoEvidence(t *testing.T) {
