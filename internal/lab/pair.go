@@ -190,6 +190,12 @@ func (l *Lab) SetMode(mode string) error {
 	return l.SetTolerances(l.state.Tolerances...)
 }
 
+// SetHold writes another Options.Hold into the nodes' configuration files; daemons read it when they start.
+func (l *Lab) SetHold(least time.Duration) error {
+	l.state.Hold = least
+	return l.SetTolerances(l.state.Tolerances...)
+}
+
 // SetTolerances writes rules, each as the configuration has it on one line after
 // "- ", into the nodes' configuration files; daemons read them when they start.
 func (l *Lab) SetTolerances(rules ...string) error {
