@@ -32,11 +32,12 @@ UNIT = $(filter-out %/internal/test/e2e $(RACE),$(shell $(GO) list ./...))
 # in test-guests if it is an end-to-end test. So none can be left out.
 QEMU_TESTS    := ^TestReal
 WEB_TESTS     := ^Test(Page|HTMLInChromium)$$
-E2E_MAIN      := ^Test(Status|StaticAgrees|RandomDiverges|Transcripts|LossOf(Primary|Secondary|Node)|OtherFaults|Demo|Disk)$$
+E2E_MAIN      := ^Test(Status|StaticAgrees|RandomDiverges|Transcripts|LossOf(Primary|Secondary|Node)|OtherFaults|Demo|Disk|EachAdviceIsFollowed)$$
 E2E_SAMPLES   := ^TestPartitions$$/^both-ways$$|^TestPlannedOperations$$/^switchover$$
 E2E_FAULTS    := ^Test(Torture.*|SlowCopy|HungVM|Power.*|Lives|Partitions|Blips|PlannedOperations|ArbiterNotReady|.*Spare|FailoversInARow|MuteSecondary|FrozenColod|ClientsNetwork)$$
 E2E_DISKS     := ^Test(Disk.+|Large|Care|Restore.*|Backup.*)$$
 E2E_WEB       := ^TestReports$$
+E2E_ADVICE    := ^TestAdvice$$
 # VERBOSE= prints only the output of the end-to-end tests that fail.
 VERBOSE       ?= -v
 E2E            = $(GO) test -vet=off -count=1 $(VERBOSE) -timeout 60m ./internal/test/e2e
@@ -176,8 +177,8 @@ test: export RAPID_SEED := $(SEED)
 test: setup-test e2e-main lint unit race ## The first tier of the tests: the main job on real QEMU pairs, lint, and the packages (root)
 
 .PHONY: test-groups test-full
-test-groups: test-qemu test-web check-deploy test-lab ## The second tier of the tests without emulated KVM (root)
-test-full: test-groups test-kvm-quick ## The whole second tier: everything that 'make test' leaves out (root)
+test-groups: test-qemu test-web check-deploy test-lab ## The second tier of the tests without test-advice and emulated KVM (root)
+test-full: test-groups test-advice test-kvm-quick ## The whole second tier: everything that 'make test' leaves out (root)
 
 .PHONY: test-qemu
 test-qemu: setup-test ## Second tier: packages that drive real QEMUs and disks, under the race detector
@@ -189,9 +190,13 @@ test-faults: setup ## Second tier: torture, partitions, planned operations, powe
 test-disks: setup ## Second tier: faults of disks, resizing, comparison, snapshots and backups
 	$(E2E) -run '$(E2E_DISKS)'
 test-guests: setup ## Second tier: other guests, clients, releases, and all other end-to-end tests
-	$(E2E) -skip '$(E2E_MAIN)|$(E2E_FAULTS)|$(E2E_DISKS)|$(E2E_WEB)'
+	$(E2E) -skip '$(E2E_MAIN)|$(E2E_FAULTS)|$(E2E_DISKS)|$(E2E_WEB)|$(E2E_ADVICE)'
 test-lab: setup ## test-faults, test-disks and test-guests in one run, which keeps the processors busier
-	$(E2E) -skip '$(E2E_MAIN)|$(E2E_WEB)'
+	$(E2E) -skip '$(E2E_MAIN)|$(E2E_WEB)|$(E2E_ADVICE)'
+
+.PHONY: test-advice
+test-advice: setup ## Second tier: provoke each kind of divergence, follow the report's advice, and count again
+	$(E2E) -run '$(E2E_ADVICE)'
 
 .PHONY: test-web
 test-web: setup ## Second tier: the pages in Chromium, those of a real pair too (PICTURES=DIR leaves pictures)
