@@ -24,7 +24,7 @@ const (
 	collapseLeast = 64
 	// collapseGrowth is how much QEMU must have grown before the cache is examined again.
 	collapseGrowth = 16 << 20
-	// collapseRetry is the time after which it is examined anyway, if the host had no free huge page.
+	// collapseRetry is the longest time until it is examined anyway, if a page was busy or the host had no huge one.
 	collapseRetry = time.Minute
 	collapseEvery = time.Second
 	// collapseRest is the pause after a collapse, as a multiple of its length. QEMU's page faults wait for it.
@@ -56,6 +56,7 @@ func (r *RAM) CollapseCache(ctx context.Context, busy func() bool) error {
 	c := checkpointCache{pid: r.pid, process: process, pagemap: pagemap, huge: map[int64]bool{}}
 	var examined int64 // QEMU's size at that time
 	var retry time.Time
+	backOff := collapseEvery
 	for sleep(ctx, collapseEvery) {
 		size := c.readResidentSize()
 		if size-examined < collapseGrowth && (retry.IsZero() || time.Now().Before(retry)) {
@@ -63,21 +64,30 @@ func (r *RAM) CollapseCache(ctx context.Context, busy func() bool) error {
 		}
 		examined, retry = size, time.Time{}
 		mappings, _ := readMappings(r.pid) // none after QEMU's end
-		for _, m := range mappings {
-			// The kernel may have merged the cache with a small mapping before it.
-			if extra := m.end - m.start - r.size; !m.anonymous || extra < 0 || extra > 2*hugePage || m.start <= r.at && r.at < m.end {
-				continue
-			}
+		for _, m := range r.findCaches(mappings) {
 			missed, err := c.collapseMapping(ctx, m, busy)
 			if err != nil {
 				return err
 			}
 			if missed {
-				retry = time.Now().Add(collapseRetry)
+				backOff = min(2*backOff, collapseRetry)
+				retry = time.Now().Add(backOff)
 			}
 		}
 	}
 	return nil
+}
+
+// findCaches returns the parts of QEMU's memory that may be the cache. The kernel merges the cache with a
+// mapping of any size before it, such as the checkpoint's buffer. A guard page follows it, so it is the end.
+func (r *RAM) findCaches(mappings []mapping) (caches []mapping) {
+	for _, m := range mappings {
+		if isGuest := m.start <= r.at && r.at < m.end; m.anonymous && !isGuest && m.end-m.start >= r.size {
+			m.start = m.end - r.size
+			caches = append(caches, m)
+		}
+	}
+	return caches
 }
 
 // sleep reports whether the time has passed before ctx ended.

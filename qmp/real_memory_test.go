@@ -29,7 +29,7 @@ func readMemoryUse(t *testing.T, v *VM, name string) int {
 // TestRealUntouchedMemory: a guest of 2 GiB that uses 60 MiB makes no more than that resident on the secondary,
 // whose memory is equal all the same. The part of the checkpoint cache that is in use ends up in huge pages.
 func TestRealUntouchedMemory(t *testing.T) {
-	ctx := testContext(t, 2*time.Minute)
+	ctx := testContext(t, 5*time.Minute)
 	const used = 60 << 20
 	a, b := testConfig(t, "p"), testConfig(t, "s")
 	a.Args = []string{"-drive", "if=floppy,format=raw,readonly=on,file=" + busyGuest(t, used, 1)}
@@ -72,13 +72,17 @@ func TestRealUntouchedMemory(t *testing.T) {
 		}
 	}
 
+	// The copy and the comparison take minutes on a busy machine, so this step has its own time.
+	ctx, began := testContext(t, 2*time.Minute), time.Now()
 	collapsing, stop := context.WithCancel(ctx)
 	ended := make(chan error, 1)
 	go func() { ended <- secondary.CollapseCache(collapsing, func() bool { return false }) }()
 	for readHugeCache(t, s, secondary) < 56 {
 		select {
 		case err := <-ended:
-			t.Fatalf("%d MiB of the cache are in huge pages: %v", readHugeCache(t, s, secondary), err)
+			mappings, _ := readMappings(s.PID())
+			t.Fatalf("%d MiB of the cache are in huge pages after %s: %v; it was looked for in %v", readHugeCache(t, s, secondary),
+				time.Since(began).Round(time.Second), err, secondary.findCaches(mappings))
 		case <-time.After(100 * time.Millisecond):
 		}
 	}
