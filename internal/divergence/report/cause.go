@@ -113,7 +113,7 @@ var advice = map[string]struct{ title, advice string }{
 	KindLost: {"frames were lost",
 		"The kernel dropped frames before they could be compared, or the network between the hosts was full. Check the load of both hosts and of that network."},
 	KindOrder: {"the copies served clients in another order",
-		"Requests met at a lock, a row or a queue, and each copy took another one first. Neither copy is slow, and only a checkpoint makes them equal again. Fewer clients that use the same data at once make it rarer."},
+		"Requests met at a lock, a queue or the scheduler, and each copy took another one first. Neither copy is slow, and only a checkpoint makes them equal again. Fewer clients at once make it rarer."},
 	KindFileTime: {"time of a file",
 		"Each copy stamps a file with its own clock, and SMB and NFS send these times with their responses. So writing a file costs checkpoints. Fewer and larger files cost less. Do not hide these times: clients check their caches with them."},
 	KindSMBInterim: {"interim response of SMB",
