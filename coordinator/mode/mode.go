@@ -6,7 +6,8 @@
 // either mode, so the mode that needs fewer of them leaves the guest more time; and where lock-step needs fewer, it is the
 // quicker one too as long as most output is equal, since that waits for no checkpoint at all. But where output differs, it waits
 // until the other guest has said something else: if that guest is slow after each checkpoint (an emulated one translates all its code
-// anew, 130 ms by our measurement with QEMU 7.2), few checkpoints a second mean long waits, longer than an epoch.
+// anew, 130 ms by our measurement with QEMU 7.2), few checkpoints a second mean long waits, longer than an epoch. Those count only if
+// they take more of the time than the pauses of epochs would: a guest works on while its output waits, but not while it is paused.
 package mode
 
 import (
@@ -221,8 +222,9 @@ func (c *Controller) isSparse(in time.Duration) bool {
 	return !c.trying && c.count > 0 && c.count < enoughCheckpoints && c.frames < enoughFrames && in < sparseWindow
 }
 
-// slow is how many times as long a frame of data waits in lock-step as it would in an epoch at worst; 0: too little is known.
-func (c *Controller) slow() float64 {
+// slow is how many times as long a frame of data waits in lock-step as it would in an epoch at worst.
+// It is 0 if too little is known after the time in, or if the pauses of epochs would cost more.
+func (c *Controller) slow(in time.Duration) float64 {
 	least, times := enoughFrames, 2
 	if c.trying || c.count >= enoughCheckpoints {
 		least, times = trialFrames, 1
@@ -230,7 +232,23 @@ func (c *Controller) slow() float64 {
 	if c.frames < least || c.count < times {
 		return 0
 	}
-	return c.waited / float64(c.frames) / (c.interval().Seconds() + c.mean)
+	wait := c.waited / float64(c.frames)
+	if float64(c.count)*wait < c.estimatePauses(in) {
+		return 0
+	}
+	return wait / (c.interval().Seconds() + c.mean)
+}
+
+// estimatePauses returns for how many seconds epochs would have paused the guest in the time in. A guest
+// that sends little needs an epoch only for each frame. A short time counts as a longer one, so that
+// a few divergences in a row decide nothing.
+func (c *Controller) estimatePauses(in time.Duration) float64 {
+	least := window
+	if c.trying {
+		least = window / 4
+	}
+	epochs := max(in, least).Seconds() / (c.interval().Seconds() + c.mean)
+	return min(epochs, float64(c.frames)) * c.mean
 }
 
 // Look decides anew. It belongs behind each checkpoint. The decision has a reason if the mode changes.
@@ -261,7 +279,7 @@ func (c *Controller) Look(now time.Duration) Decision {
 	case c.starting:
 		c.starting = false
 		c.begin(now)
-	case c.trying && (n >= more*epochs+slack || in >= window && n > fewer*epochs+slack || c.slow() > 1):
+	case c.trying && (n >= more*epochs+slack || in >= window && n > fewer*epochs+slack || c.slow(in) > 1):
 		c.buffered, c.trying, c.tried = true, false, in
 		c.begin(now)
 	case c.trying && in >= window:
@@ -272,7 +290,7 @@ func (c *Controller) Look(now time.Duration) Decision {
 		reason = fmt.Sprintf("output diverged %.0f times a second; epochs of %s need %.0f checkpoints", c.last.rate(now), c.interval(), 1/each)
 		c.buffered, c.diverging, c.tried = true, now, 0
 		c.begin(now)
-	case !c.trying && (c.count >= enoughCheckpoints && c.slow() >= clearly || in >= window && c.slow() >= more):
+	case !c.trying && (c.count >= enoughCheckpoints && c.slow(in) >= clearly || in >= window && c.slow(in) >= more):
 		reason = fmt.Sprintf("output diverged %.0f times a second and waited %s on average; in epochs of %s it waits %s at most", n/in.Seconds(),
 			seconds(c.waited/float64(c.frames)), c.interval(), seconds(c.interval().Seconds()+c.mean))
 		c.buffered, c.diverging = true, now

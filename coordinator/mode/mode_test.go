@@ -396,3 +396,36 @@ func TestAdaptiveCountsWaitsAtLowRates(t *testing.T) {
 		}
 	}
 }
+
+// TestAdaptiveWeighsWaitsAgainstPauses: a busy guest stays in lockstep while its few long waits take
+// less of its time than the pauses of epochs would.
+func TestAdaptiveWeighsWaitsAgainstPauses(t *testing.T) {
+	const ms = time.Millisecond
+	for _, c := range []struct {
+		name             string
+		each, wait, took time.Duration // from one divergence to the next, of each frame, of a checkpoint
+		burst            int           // divergences after which there are none for 3 s; 0: they go on
+		wantBuffered     bool
+	}{
+		{"a file server", 250 * ms, 85 * ms, 25 * ms, 0, false},
+		{"TLS handshakes", time.Second, 74 * ms, 28 * ms, 0, false},
+		{"writers that meet now and then", 120 * ms, 110 * ms, 25 * ms, 4, false},
+		{"a file server with quick checkpoints", 250 * ms, 85 * ms, 3 * ms, 0, true},
+		{"output that nearly always waits", 120 * ms, 110 * ms, 25 * ms, 0, true},
+	} {
+		m, buffered := New(Config{Kind: Adaptive}, 0), false
+		for now, n := c.each, 1; now < time.Minute && !buffered; now, n = now+c.each, n+1 {
+			m.Checkpoint(c.took, true)
+			m.Waited(40, 40*c.wait)
+			buffered = m.Look(now).Buffered
+			if c.burst > 0 && n%c.burst == 0 {
+				now += 3 * time.Second
+				m.Checkpoint(c.took, false)
+				buffered = buffered || m.Look(now).Buffered
+			}
+		}
+		if buffered != c.wantBuffered {
+			t.Errorf("%s: in epochs %t", c.name, buffered)
+		}
+	}
+}
