@@ -100,10 +100,10 @@ nfs() {
 
 sip() {
 	sipp -sn uac -nostdin -i "${guest%.*}.1" -p 5061 -r 10 -m $((10 * seconds)) -d 500 -timeout $((seconds + 45)) \
-		-trace_rtt -rtt_freq 1 -trace_stat -stf calls "$guest" >/dev/null 2>&1
+		-trace_rtt -rtt_freq 1 -trace_err -error_file errors -trace_stat -stf calls "$guest" >/dev/null 2>&1
 	awk -F ';' 'NR > 1 { print "ok " $2 }' ./*_rtt.csv
-	awk -F ';' -v calls=$((10 * seconds)) 'NR == 1 { for (i = 1; i <= NF; i++) if ($i == "SuccessfulCall(C)") column = i }
-		END { for (i = $column; i < calls; i++) print "bad call" }' calls
+	awk -F ';' -v calls=$((10 * seconds)) -v why="$(grep -s -m 1 -o 'Aborting call.*' errors | tr -d '\r')" 'NR == 1 { for (i = 1; i <= NF; i++) if ($i == "SuccessfulCall(C)") column = i }
+		END { for (i = $column; i < calls; i++) print "bad call: " why }' calls
 }
 
 modbus() {

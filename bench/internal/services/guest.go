@@ -3,11 +3,13 @@ package services
 import (
 	"context"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"colod/bench/rig"
 	"colod/bench/vmlab"
 	"colod/coordinator/api"
+	"colod/coordinator/pair"
 	"colod/internal/lab"
 	"colod/internal/workload/client"
 )
@@ -16,6 +18,7 @@ import (
 type guest struct {
 	*lab.Lab
 	disk       string
+	system     string // whose mode it has
 	generation uint64 // in which it became protected last
 }
 
@@ -24,12 +27,9 @@ func bootGuest(t *rig.TB, opt lab.Options, disk, system string) *guest {
 	began := time.Now()
 	opt.Own, opt.Memory = &lab.Own{Image: filepath.Join(disk, "disk.qcow2")}, "768M"
 	opt.Native, opt.Defaults = system == native, system != native
-	if system == epoch || system == adaptive {
-		opt.Mode = system
-	}
 	l, err := vmlab.Up(t, opt)
 	t.Must(err)
-	g := &guest{Lab: l, disk: disk}
+	g := &guest{Lab: l, disk: disk, system: system}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	ssh := append([]string{"ssh"}, client.SSHArgs(filepath.Join(disk, "id_ed25519"), filepath.Join(disk, "known_hosts"))...)
@@ -68,8 +68,12 @@ func (g *guest) awaitProtected(t *rig.TB, after uint64) *lab.Status {
 	}
 }
 
-// changeMode restarts the primary's daemon with another mode. The guest keeps running.
+// changeMode restarts the primary's daemon if it has another mode. The guest keeps running.
 func (g *guest) changeMode(t *rig.TB, mode string) {
+	if g.system == mode {
+		return
+	}
+	g.system = mode
 	st := g.awaitProtected(t, 0)
 	t.Must(g.SetMode(mode))
 	_, err := g.Fault(t.Context(), "restart-colod", st.Speaker)
@@ -79,8 +83,8 @@ func (g *guest) changeMode(t *rig.TB, mode string) {
 
 // cost is what some checkpoints have cost.
 type cost struct {
-	checkpoints    int
-	waited, paused time.Duration
+	checkpoints, differences int
+	waited, paused           time.Duration
 }
 
 // costSince adds up the checkpoints since a time. It fails if the protection was interrupted.
@@ -97,6 +101,9 @@ func (g *guest) costSince(t *rig.TB, since time.Time) (c cost) {
 			return nil
 		}
 		c.checkpoints++
+		if slices.ContainsFunc(r.Reasons, func(reason string) bool { return !pair.Planned(reason) }) {
+			c.differences++
+		}
 		c.waited += time.Duration(r.BufferMS * float64(time.Millisecond))
 		c.paused += time.Duration(r.StopMS * float64(time.Millisecond))
 		return nil

@@ -17,7 +17,7 @@ func (r *runner) summarize(baseName string) *report.Result {
 		},
 		Limits: []string{
 			"Both hosts, etcd and the clients share one machine, so a protected guest has fewer processors than on real hosts. " +
-				"The systems are measured one after the other, and the machine's speed may change meanwhile.",
+				"The modes take turns for each load. The other systems are measured before them, and the machine's speed may change meanwhile.",
 		},
 	}
 	titles := []string{}
@@ -41,7 +41,7 @@ func (r *runner) summarize(baseName string) *report.Result {
 		}
 	}
 	if f, ok := res.Find(callsTitle, lockstep, failed); ok {
-		res.AtMost(callsTitle+": failed", 0, f.Median, "")
+		res.AtMost(callsTitle+": failed, at worst", 0, f.Max, "")
 	}
 	return res
 }

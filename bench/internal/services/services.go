@@ -73,7 +73,7 @@ func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 			old.Releases = map[string]string{lab.NodeA: program, lab.NodeB: program}
 			r.measureSystems(t, old, base)
 		}
-		r.measureSystems(t, opt, lockstep, epoch, adaptive)
+		r.measureSystems(t, opt, epoch, adaptive, lockstep)
 	})
 	if err != nil {
 		return nil, err
@@ -101,23 +101,29 @@ func makeDisk(t *rig.TB) string {
 	return strings.TrimSpace(string(dir))
 }
 
-// measureSystems boots one guest for some systems that differ only in their mode.
+// measureSystems boots one guest for some systems that differ only in their mode. They take turns
+// for each load, because the speed of a shared machine changes within minutes.
 func (r *runner) measureSystems(t *rig.TB, opt lab.Options, group ...string) {
 	group = slices.DeleteFunc(group, func(system string) bool { return !r.wants(system) })
 	if len(group) == 0 {
 		return
 	}
-	g := bootGuest(t, opt, r.disk, group[0])
-	for i, system := range group {
-		if i > 0 {
-			g.changeMode(t, system)
-		}
-		for range r.RoundsOr(1, 1) {
-			for _, l := range r.loads {
+	boot := group[0]
+	if boot == epoch || boot == adaptive {
+		boot = lockstep // the secondary's daemon keeps this mode, for the takeovers
+	}
+	g := bootGuest(t, opt, r.disk, boot)
+	for range r.RoundsOr(1, 1) {
+		for _, l := range r.loads {
+			for _, system := range group {
+				g.changeMode(t, system)
 				r.measureLoad(t, g, system, l)
 			}
 		}
+	}
+	for _, system := range group {
 		if (system == base || system == lockstep) && r.Wants(takeoverCase) {
+			g.changeMode(t, system)
 			r.measureTakeovers(t, g, system)
 		}
 	}
@@ -132,6 +138,7 @@ const (
 	longWait    = "p99 wait"
 	failed      = "failed"
 	checkpoints = "checkpoints per 100 operations"
+	differences = "of them for a difference"
 	waiting     = "output waits for a checkpoint to be requested"
 	paused      = "guest is paused"
 )
@@ -164,13 +171,14 @@ func (r *runner) measureLoad(t *rig.TB, g *guest, system string, l load) {
 	if system != native {
 		c = g.costSince(t, began)
 		add(checkpoints, "", "less", 100*float64(c.checkpoints)/n)
+		add(differences, "", "less", 100*float64(c.differences)/n)
 		add(paused, "%", "less", 100*c.paused.Seconds()/took.Seconds())
 	}
 	if system == base || system == lockstep { // in epochs all output waits by design
 		add(waiting, "%", "less", 100*c.waited.Seconds()/took.Seconds())
 	}
-	t.Logf("%s, %s: %.0f operations, median %.1f ms, %d failed; %d checkpoints, waited %s, paused %s", l.name, system, n,
-		report.Median(o.waits), len(o.bad), c.checkpoints, c.waited.Round(time.Millisecond), c.paused.Round(time.Millisecond))
+	t.Logf("%s, %s: %.0f operations, median %.1f ms, %d failed; %d checkpoints (%d for a difference), waited %s, paused %s", l.name, system, n,
+		report.Median(o.waits), len(o.bad), c.checkpoints, c.differences, c.waited.Round(time.Millisecond), c.paused.Round(time.Millisecond))
 }
 
 // adder returns the function that records a system's figures of a case.

@@ -2,6 +2,7 @@ package services
 
 import (
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -16,11 +17,15 @@ const (
 	// The VM is lost so long after the clients have begun. They go on for takeoverLength in all.
 	lossAfter      = 4 * time.Second
 	takeoverLength = 20 * time.Second
+	// Calls fail only now and then, so their takeover is repeated.
+	callsTakeovers = 3
 )
 
-// measureTakeovers kills the primary's VM under clients, twice.
+// measureTakeovers kills the primary's VM under clients.
 func (r *runner) measureTakeovers(t *rig.TB, g *guest, system string) {
-	r.measureTakeover(t, g, system, callsTitle, "sip", "postgresql")
+	for range r.RoundsOr(callsTakeovers, 1) {
+		r.measureTakeover(t, g, system, callsTitle, "sip", "postgresql")
+	}
 	if system == base {
 		return
 	}
@@ -50,7 +55,7 @@ func (r *runner) measureTakeover(t *rig.TB, g *guest, system, title string, name
 		for _, why := range o.bad {
 			bad = append(bad, names[i]+": "+why)
 		}
-		t.Logf("takeover, %s: %s: %d operations, %d failed", system, names[i], len(o.waits), len(o.bad))
+		t.Logf("takeover, %s: %s: %d operations, longest wait %.0f ms, %d failed %q", system, names[i], len(o.waits), slices.Max(o.waits), len(o.bad), o.bad[:min(len(o.bad), 3)])
 	}
 	add := r.adder(title, system)
 	add(failed, "", "less", float64(len(bad)))
