@@ -152,7 +152,7 @@ func (r *runner) measureLoad(t *rig.TB, g *guest, system string, l load) {
 		t.Must(err)
 	}
 	// pgbench counts its logins as a part of its time, and in epochs they can take all of it.
-	length := max((r.EachOr(10*time.Second, 4*time.Second) + warm.setup).Truncate(time.Second), time.Second)
+	length := max((r.EachOr(15*time.Second, 4*time.Second) + warm.setup).Truncate(time.Second), time.Second)
 	began := time.Now()
 	o, err := g.runClients(t, l.name, length)
 	t.Must(err)

@@ -1,0 +1,75 @@
+package services
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"colod/bench/report"
+	"colod/internal/test/must"
+)
+
+var update = flag.Bool("update", false, "write the table of services in docs/sizing.md from the results")
+
+const (
+	resultsDir = "../../results/services"
+	manualPage = "../../../docs/sizing.md"
+	tableBegin = "<!-- services: go test ./bench/internal/services -update -->\n"
+	tableEnd   = "<!-- end of services -->\n"
+)
+
+// remedies has the last column of the manual's table, by load.
+var remedies = map[string]string{
+	"https-new":        "Handshakes that overlap draw their random numbers in another order. Keep connections open, or end TLS in front of the pair",
+	"https-kept":       "The `Date` header differs inside TLS. End TLS in front of the pair, and [tolerate](divergences.md#tolerances) the date",
+	"postgresql":       "The copies give a row lock to different clients. Fewer clients at once make that rarer",
+	"postgresql-apart": "The copies schedule the clients differently. Fewer clients at once make that rarer",
+	"mariadb":          "Readers see writes in another order. Fewer clients at once make that rarer",
+	"mqtt":             "The broker sends messages in another order. Fewer publishers at once make that rarer",
+	"smb":              "Responses hold the file's times. Write fewer, larger files",
+	"nfs":              "Responses hold the file's times. Write fewer, larger files",
+	"sip":              "Nothing is needed",
+	"modbus":           "Nothing is needed",
+	"wireguard":        "The packets inside the tunnel differ. End the tunnel in front of the pair",
+}
+
+// formatTable returns the manual's table of services.
+func formatTable(t *testing.T, res *report.Result) string {
+	var b strings.Builder
+	b.WriteString("| service and clients | checkpoints per 100 operations | output waits | guest is paused | why, and what helps |\n|---|---|---|---|---|\n")
+	for _, l := range loads {
+		find := func(figure string) float64 {
+			f, ok := res.Find(l.title, lockstep, figure)
+			if !ok || remedies[l.name] == "" {
+				t.Fatalf("%s has no remedy, or no figure %q", l.name, figure)
+			}
+			return f.Median
+		}
+		fmt.Fprintf(&b, "| %s | %.0f | %.0f %% | %.0f %% | %s |\n", l.title, find(checkpoints), find(waiting), find(paused), remedies[l.name])
+	}
+	return b.String()
+}
+
+// TestManualHasTheResults: the table of services in the manual is that of a whole run of the benchmark.
+func TestManualHasTheResults(t *testing.T) {
+	results, err := report.Read(resultsDir)
+	must.OK(t, err)
+	if len(results) != 1 || results[0].Quick {
+		t.Fatalf("%s must hold the result of one whole run", resultsDir)
+	}
+	text, err := os.ReadFile(manualPage)
+	must.OK(t, err)
+	before, rest, begins := strings.Cut(string(text), tableBegin)
+	have, after, ends := strings.Cut(rest, tableEnd)
+	if !begins || !ends {
+		t.Fatalf("%s has no place for the table", manualPage)
+	}
+	switch want := formatTable(t, results[0]); {
+	case *update:
+		must.OK(t, os.WriteFile(manualPage, []byte(before+tableBegin+want+tableEnd+after), 0o644))
+	case have != want:
+		t.Errorf("%s has\n%s\nbut the results give\n%s", manualPage, have, want)
+	}
+}
