@@ -285,7 +285,10 @@ func (x *protection) compare() *Compare {
 	go func() {
 		defer close(done)
 		defer b.Close()
-		if err := layout.AnswerDigests(ctx, b, sock, secret); err != nil && !errors.Is(err, syscall.ECONNRESET) { // broken off
+		// The asking side may hang up on unread answers. The kernel reports the reset once, to whichever of read and write comes first; a
+		// write after that gets EPIPE.
+		err := layout.AnswerDigests(ctx, b, sock, secret)
+		if err != nil && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
 			x.t.Error(err)
 		}
 	}()
