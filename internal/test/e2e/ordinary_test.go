@@ -238,7 +238,7 @@ func (vm ordinaryVM) takeOver(t *testing.T, follow time.Duration) {
 		time.Sleep(time.Until(start.Add(follow)))
 	}
 	before := status(t, vm.Lab)
-	if before.State != "protected" || before.Since.After(start) {
+	if !replicating(before) || before.Since.After(start) {
 		t.Errorf("the secondary has not followed all the time: %s since %s: %s", before.State, before.Since, before.Reason)
 	}
 	fault(t, vm.Lab, lab.KillVM, before.Speaker)
@@ -316,7 +316,7 @@ func (vm ordinaryVM) serving(t *testing.T, right func(id string) bool) {
 		}
 		if err == nil && right(id) {
 			return
-		} else if time.Since(start) > 5*time.Minute {
+		} else if time.Since(start) > 10*time.Minute { // an emulated pair needs two minutes on a fast host
 			t.Fatalf("the guest has not booted: %v: %s", err, id)
 		}
 	}

@@ -148,7 +148,7 @@ func strangers(t *testing.T, l *lab.Lab, before *lab.Status) {
 			t.Logf("class %d, %s: %d bytes of answer, %v", class, who, len(answer), err)
 		}
 	}
-	if now := status(t, l); now.State != "protected" || now.Generation != before.Generation {
+	if now := status(t, l); !replicating(now) || now.Generation != before.Generation {
 		t.Errorf("strangers changed the pair: %+v", now)
 	}
 }

@@ -198,7 +198,7 @@ func TestArbiterNotReady(t *testing.T) {
 					awaitArbiter(ctx, t, l, n, "failed", c.says)
 				}
 				told = time.Since(began)
-				if now := status(t, l); now.State != "protected" && now.State != "checkpointing" {
+				if now := status(t, l); !replicating(now) {
 					t.Errorf("a healthy pair is %s: %s", now.State, now.Reason)
 				}
 				fault(t, l, lab.KillVM, before.Speaker)

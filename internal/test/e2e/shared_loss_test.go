@@ -90,6 +90,11 @@ func status(t *testing.T, l *lab.Lab) *lab.Status {
 	return st
 }
 
+// replicating reports whether the pair is protected. A single status may be read during a checkpoint.
+func replicating(st *lab.Status) bool {
+	return st.State == "protected" || st.State == "checkpointing"
+}
+
 func fault(t *testing.T, l *lab.Lab, kind, node string) {
 	t.Helper()
 	said, err := l.Fault(t.Context(), kind, node)
@@ -278,7 +283,7 @@ func TestStatus(t *testing.T) {
 	sharing(t)
 	l := protected(t)
 	st := status(t, l)
-	if st.State != "protected" || (st.Speaker != lab.NodeA && st.Speaker != lab.NodeB) || st.Generation == 0 || st.Mode != "lockstep" || st.Reason == "" {
+	if !replicating(st) || (st.Speaker != lab.NodeA && st.Speaker != lab.NodeB) || st.Generation == 0 || st.Mode != "lockstep" || st.Reason == "" {
 		t.Errorf("status: %+v", st)
 	}
 	out, errs, err := colod(t, "lab", "status", "--json", "--name", l.Name)

@@ -140,7 +140,7 @@ func partitioned(t *testing.T, c partitionCase) (gap float64) {
 			breakLab(t, l, *c.arbiter(before))
 			// A healthy pair goes on without it.
 			time.Sleep(2 * time.Second)
-			if now := status(t, l); now.State != "protected" && now.State != "checkpointing" {
+			if now := status(t, l); !replicating(now) {
 				t.Errorf("the arbiter's absence changed a healthy pair: %s: %s", now.State, now.Reason)
 			}
 		}
