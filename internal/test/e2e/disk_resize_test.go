@@ -125,6 +125,7 @@ func TestDiskResizeAlone(t *testing.T) {
 		t.Fatal(err)
 	}
 	fault(t, l, lab.RestartColod, here)
+	awaitSpeaker(t, l, before) // a restart is noticed a moment later
 	if err := l.AwaitState(t.Context(), "protected"); err != nil {
 		t.Fatal(err)
 	}

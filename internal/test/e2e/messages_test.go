@@ -142,7 +142,9 @@ notify:
 		if err := os.WriteFile(config, []byte(readFile(config)+settings), 0o644); err != nil {
 			t.Fatal(err)
 		}
+		before := status(t, l)
 		fault(t, l, lab.RestartColod, node)
+		awaitSpeaker(t, l, before) // a restart is noticed a moment later
 		again(t, l)
 	}
 	return r
