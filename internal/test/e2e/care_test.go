@@ -18,6 +18,7 @@ import (
 
 	"colod/internal/admin/backup"
 	"colod/internal/lab"
+	"colod/internal/test/must"
 )
 
 // TestCare: what an administrator does with a running pair, in one lab: backups that are read back, one that is interrupted, and
@@ -117,6 +118,8 @@ func TestCare(t *testing.T) {
 	if got := sumOf(t, increment(before.Speaker, "backup after the takeover").Files[1].Path); got != sum {
 		t.Errorf("the second disk is restored with the checksum %s, and the guest has read %s", got, sum)
 	}
+	// colod removes a backup's files after the command has ended.
+	must.Come(t, "the end of the backup", func() bool { return status(t, l).Backup == nil })
 	for _, node := range []string{lab.NodeA, lab.NodeB} {
 		kept, err := filepath.Glob(filepath.Join(filepath.Dir(l.MoreImage(node, 0)), "state", "disks", "*", "*kept*"))
 		if err != nil || len(kept) > 0 {
