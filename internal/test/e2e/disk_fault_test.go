@@ -20,6 +20,7 @@ import (
 	"colod/coordinator/peer"
 	"colod/internal/lab"
 	"colod/internal/sys/procstat"
+	"colod/internal/test/must"
 	"colod/internal/workload/client"
 	"colod/internal/workload/image"
 )
@@ -427,7 +428,12 @@ func (f *faultLab) uselessImages(t *testing.T, speaker, secondary string) {
 	t.Helper()
 	bad := f.bad[secondary]
 	// Another virtual machine that has it as its disk.
-	user := exec.Command("qemu-system-x86_64", "-S", "-display", "none", "-nodefaults", "-accel", "tcg", "-m", "16", "-drive", "if=virtio,format=raw,file="+bad.path)
+	user := exec.Command("qemu-system-x86_64", "-S", "-display", "none", "-nodefaults", "-accel", "tcg", "-m", "16", "-qmp", "stdio",
+		"-drive", "if=virtio,format=raw,file="+bad.path)
+	commands, err := user.StdinPipe()
+	must.OK(t, err)
+	answers, err := user.StdoutPipe()
+	must.OK(t, err)
 	if err := user.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -435,15 +441,15 @@ func (f *faultLab) uselessImages(t *testing.T, speaker, secondary string) {
 		_ = user.Process.Kill()
 		_ = user.Wait()
 	}
-	for start := time.Now(); ; time.Sleep(50 * time.Millisecond) {
-		if out, err := exec.Command("qemu-io", "-f", "raw", "-c", "quit", bad.path).CombinedOutput(); err != nil && strings.Contains(string(out), "lock") {
-			break
-		}
-		if time.Since(start) > time.Minute {
-			t.Fatal("the other virtual machine does not lock its disk")
-		}
-	}
 	defer release()
+	// qemu-io locks the image too, and a QEMU that starts just then exits. QEMU answers when it has its devices.
+	_, err = fmt.Fprintln(commands, `{"execute": "qmp_capabilities"}`)
+	must.OK(t, err)
+	awaitText(t, answers, `"return"`)
+	must.Come(t, "the other virtual machine's lock on its disk", func() bool {
+		out, err := exec.Command("qemu-io", "-f", "raw", "-c", "quit", bad.path).CombinedOutput()
+		return err != nil && strings.Contains(string(out), "lock")
+	})
 	refused := func(words ...string) {
 		t.Helper()
 		since := time.Now()
