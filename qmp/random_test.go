@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -28,7 +30,14 @@ func askQEMU(t *testing.T, commands ...string) (results []json.RawMessage) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "qemu-system-x86_64", "-machine", "none", "-nodefaults", "-display", "none", "-qmp", "stdio")
 	cmd.Stdin = strings.NewReader(`{"execute": "qmp_capabilities"}` + strings.Join(commands, "") + `{"execute": "quit"}`)
-	out, err := cmd.Output()
+	// QEMU writes without blocking (chardev/char-fd.c). When it quits, it drops the replies that a
+	// full pipe has not taken. A file takes them all.
+	replies, err := os.Create(filepath.Join(t.TempDir(), "replies"))
+	must.OK(t, err)
+	defer replies.Close()
+	cmd.Stdout = replies
+	must.OK(t, cmd.Run())
+	out, err := os.ReadFile(replies.Name())
 	must.OK(t, err)
 	for line := range bytes.Lines(out) {
 		var reply struct{ Return json.RawMessage }

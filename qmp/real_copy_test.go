@@ -61,6 +61,11 @@ func busyGuest(t *testing.T, top, ticks uint32) string {
 // slow is a wire that a guest outruns, in bytes a second.
 const slow = 24 << 20
 
+// slowCopyLimit ends a copy over the slow wire that hangs. The wire sleeps 2.6 ms for each part, and
+// loses the time by which it wakes late. At a quarter of its rate, a pass over the busy guest's memory
+// takes 10 s. QEMU needs two passes for each of the throttle's nine steps.
+const slowCopyLimit = 5 * time.Minute
+
 // slowWire carries so many bytes a second.
 type slowWire struct {
 	net.Conn
@@ -148,7 +153,7 @@ func sleeps(t *testing.T, v *VM) float64 {
 func TestRealCopyOfBusyGuest(t *testing.T) {
 	p, s := busyPair(t)
 	out, _ := join(t, p, s, slow)
-	ctx := testContext(t, 2*time.Minute)
+	ctx := testContext(t, slowCopyLimit)
 	began, most := time.Now(), 0
 	done := make(chan error, 1)
 	go func() {
@@ -189,7 +194,7 @@ func TestRealCopyOfBusyGuest(t *testing.T) {
 func TestRealThrottleEndsWithColod(t *testing.T) {
 	p, s := busyPair(t)
 	out, cut := join(t, p, s, slow)
-	ctx := testContext(t, time.Minute)
+	ctx := testContext(t, slowCopyLimit)
 	done := make(chan error, 1)
 	go func() {
 		_, err := p.StartColo(ctx, out)

@@ -85,7 +85,7 @@ func TestRealVariables(t *testing.T) {
 	x.cut()
 	survive(t, s)
 	counts(b)
-	killNow(t, s)
+	must.OK(t, s.Kill(ctx)) // QEMU holds its lock on the variables until the process is gone
 	start("again", b, false)
 	counts(b)
 }

@@ -316,8 +316,10 @@ func TestRealAdoptSlowStart(t *testing.T) {
 	reg, proc, err := start(&cfg, false)
 	must.OK(t, err)
 	defer func() { _ = proc.kill(); <-proc.exited; proc.release() }()
-	must.OK(t, proc.signal(unix.SIGSTOP))
 	pid := reg.PID
+	// A process stops only after an exec that is under way. During the exec it has no command line to
+	// be found by.
+	must.OK(t, procstat.Freeze(pid))
 	reg.PID, reg.Start, reg.Launched = 0, 0, time.Now().Add(-time.Hour)
 	if err := errors.Join(reg.write(cfg.RunDir), os.Remove(reg.QMP)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		t.Fatal(err)

@@ -94,9 +94,8 @@ func TestRealState(t *testing.T) {
 	if n := loaded.counted(t); n < at || n > at+1<<20 {
 		t.Errorf("it has counted to %d, and was saved at %d", n, at)
 	}
-	if is, was := loaded.counted(t), at; is == was {
-		t.Errorf("it does not count on from %d", was)
-	}
+	// QEMU reports a running guest before the thread of its virtual CPU has had a processor.
+	must.Come(t, "a count above the saved one", func() bool { return loaded.counted(t) > at })
 
 	cfg.RunDir += "2"
 	broken := launch(t, cfg, false)
