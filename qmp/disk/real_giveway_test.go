@@ -21,11 +21,11 @@ func (g *busyGuest) Run(ctx context.Context, command string, args, result any) e
 	if g.ran[command]++; command == "query-blockstats" {
 		return json.Unmarshal(fmt.Appendf(nil, `[{"stats": {"wr_total_time_ns": %d}}]`, time.Since(g.began)), result)
 	}
-	if err := g.QMP.Run(ctx, command, args, result); err != nil || command != "blockdev-mirror" && command != "blockdev-backup" {
-		return err
+	if command == "blockdev-mirror" || command == "blockdev-backup" {
+		// The job is limited from its start, so that the copy lasts long enough on any machine.
+		args.(obj)["speed"] = 32 << 20
 	}
-	// So that the copy lasts long enough on any machine.
-	return g.QMP.Run(ctx, "block-job-set-speed", obj{"device": args.(obj)["job-id"], "speed": 32 << 20}, nil)
+	return g.QMP.Run(ctx, command, args, result)
 }
 
 // TestRealCopyGivesWay: both kinds of copy rest beside a busy guest, and are still complete.

@@ -58,7 +58,9 @@ func TestRealVerify(t *testing.T) {
 	a.write(1, 32, "50M", "64k")
 	x := protect(t, a, b)
 	x.checkpoint()
-	ctx := testContext(t, 180*time.Second)
+	// Four verifications run beside the writer. Each may look at a disk's busy blocks 20 times, with
+	// 19 s of pauses, and every command of a look waits for a write.
+	ctx := testContext(t, 8*time.Minute)
 
 	stop, written := make(chan struct{}), make(chan int)
 	go func() {
