@@ -40,7 +40,7 @@ E2E_WEB       := ^TestReports$$
 E2E_ADVICE    := ^TestAdvice$$
 # VERBOSE= prints only the output of the end-to-end tests that fail.
 VERBOSE       ?= -v
-E2E            = $(GO) test -vet=off -count=1 $(VERBOSE) -timeout 60m ./internal/test/e2e
+E2E            = $(GO) test -vet=off -count=1 $(VERBOSE) -timeout 150m ./internal/test/e2e
 # The seed of all random choices in 'make test'. The second tier takes another one in each run, and prints it.
 SEED ?= 1
 

@@ -3,12 +3,12 @@ package qmp
 import (
 	"encoding/json"
 	"errors"
-	"os"
+	"fmt"
+	"syscall"
 	"time"
-)
 
-// A command that nobody waits for: at most this long is spent on writing it. QEMU takes what fits the socket's buffer.
-const sendTimeout = 2 * time.Millisecond
+	"golang.org/x/sys/unix"
+)
 
 // Prime gives QEMU all of a command but its last byte. [Monitor.Fire] gives it that byte.
 //
@@ -35,6 +35,26 @@ type primed struct {
 	fired bool
 }
 
+// writeAtOnce writes what fits the socket's buffer; needs t.mu. It uses no deadline, because on a busy machine a short one
+// passes before the write has begun.
+func (t *transport) writeAtOnce(b []byte) (n int, err error) {
+	socket, ok := t.conn.(syscall.Conn)
+	if !ok {
+		return 0, fmt.Errorf("the monitor's connection is no socket, but %T", t.conn)
+	}
+	raw, err := socket.SyscallConn()
+	if err == nil {
+		send := func(fd uintptr) { n, err = unix.SendmsgN(int(fd), b, nil, nil, unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL) }
+		if closed := raw.Control(send); closed != nil {
+			return 0, closed
+		}
+	}
+	if errors.Is(err, unix.EAGAIN) {
+		return 0, nil
+	}
+	return n, err
+}
+
 // begin writes a command, without its last bytes if hold says so, and takes it back if QEMU takes nothing; needs t.mu.
 func (t *transport) begin(name string, args any, hold int) *call {
 	t.next++
@@ -42,9 +62,8 @@ func (t *transport) begin(name string, args any, hold int) *call {
 	if err != nil {
 		return nil
 	}
-	t.conn.SetWriteDeadline(time.Now().Add(sendTimeout))
-	n, err := t.conn.Write(b[:len(b)-hold])
-	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+	n, err := t.writeAtOnce(b[:len(b)-hold])
+	if err != nil {
 		t.broken(err)
 		return nil
 	}
@@ -94,16 +113,15 @@ func (t *transport) fire(done func(error)) bool {
 	return true
 }
 
-// end writes the end of a command that was fired, and reports whether there is nothing left to do; needs t.mu. A deadline that passes
-// before the write has begun, on a machine that is busy, leaves it undone.
+// end writes the end of a command that was fired, and reports whether there is nothing left to do; needs t.mu. A full socket
+// leaves it undone.
 func (t *transport) end(p *primed) bool {
 	if t.err != nil || t.primed != p || len(t.unsent) == 0 {
 		return true // another command has completed it
 	}
-	t.conn.SetWriteDeadline(time.Now().Add(sendTimeout))
-	n, err := t.conn.Write(t.unsent)
+	n, err := t.writeAtOnce(t.unsent)
 	t.unsent = t.unsent[n:]
-	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+	if err != nil {
 		t.broken(err) // the call is told
 		return true
 	}

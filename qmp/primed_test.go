@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -81,18 +82,20 @@ func TestPrimed(t *testing.T) {
 	}
 }
 
-// lateConn is the connection of a busy machine: deadlines pass before a write has begun.
+// lateConn is the connection of a busy machine: each deadline passes before the write has begun.
 type lateConn struct {
-	net.Conn
-	late int // so many writes
+	*net.UnixConn
+	full int // so many writes without a deadline find no room in the socket
 }
 
-func (c *lateConn) Write(b []byte) (int, error) {
-	if c.late > 0 {
-		c.late--
-		return 0, os.ErrDeadlineExceeded
+func (c *lateConn) Write([]byte) (int, error) { return 0, os.ErrDeadlineExceeded }
+
+func (c *lateConn) SyscallConn() (syscall.RawConn, error) {
+	if c.full > 0 {
+		c.full--
+		return nil, syscall.EAGAIN
 	}
-	return c.Conn.Write(b)
+	return c.UnixConn.SyscallConn()
 }
 
 // A command that was fired comes to its end by itself: nobody else speaks on that monitor.
@@ -101,10 +104,14 @@ func TestFireOnABusyMachine(t *testing.T) {
 	m, err := Dial(testContext(t, 30*time.Second), path, nil)
 	must.OK(t, err)
 	defer m.Close()
-	for late := range 4 {
+	m.tr.mu.Lock()
+	conn := &lateConn{UnixConn: m.tr.conn.(*net.UnixConn)}
+	m.tr.conn = conn
+	m.tr.mu.Unlock()
+	for full := range 4 {
 		m.Prime("trigger", nil)
 		m.tr.mu.Lock()
-		m.tr.conn = &lateConn{Conn: m.tr.conn, late: late}
+		conn.full = full
 		m.tr.mu.Unlock()
 		done := make(chan error, 1)
 		if !m.Fire(func(err error) { done <- err }) {
@@ -114,8 +121,13 @@ func TestFireOnABusyMachine(t *testing.T) {
 		case err := <-done:
 			must.OK(t, err)
 		case <-time.After(20 * time.Second):
-			t.Fatalf("with %d late writes QEMU never got the end of the command", late)
+			t.Fatalf("after %d writes to a full socket QEMU never got the end of the command", full)
 		}
+	}
+	m.tr.mu.Lock()
+	defer m.tr.mu.Unlock()
+	if m.tr.begin("stop", nil, 0) == nil {
+		t.Error("an idle QEMU takes no command")
 	}
 }
 

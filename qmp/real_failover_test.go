@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"colod/internal/sys/procstat"
 	"colod/internal/test/must"
 	"colod/internal/test/standin"
 	"colod/qmp/relay"
@@ -64,7 +65,7 @@ func TestRealLossOfSecondary(t *testing.T) {
 // freeze stops the process and waits until the kernel says so.
 func freeze(t testing.TB, v *VM) {
 	t.Helper()
-	must.OK(t, v.proc.signal(unix.SIGSTOP))
+	must.OK(t, procstat.Freeze(v.PID()))
 }
 
 func TestRealFrozenPeer(t *testing.T) {
