@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 
@@ -23,14 +24,37 @@ type fakeDaemon struct {
 	events []api.Event
 }
 
-func newFakeDaemon(t *testing.T) *fakeDaemon {
+// serveSocket answers on a new socket until the test ends, and returns its path.
+func serveSocket(t *testing.T, h http.Handler) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "colod") // short: a unix socket lives in it
 	must.OK(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	d := &fakeDaemon{socket: filepath.Join(dir, "api.sock")}
-	ln, err := net.Listen("unix", d.socket)
+	socket := filepath.Join(dir, "api.sock")
+	ln, err := net.Listen("unix", socket)
 	must.OK(t, err)
+	srv := &httptest.Server{Listener: ln, Config: &http.Server{Handler: h}}
+	srv.Start()
+	t.Cleanup(srv.Close)
+	return socket
+}
+
+// serveAnswer returns the socket of a daemon that gives the same answer to every request.
+func serveAnswer(t *testing.T, answer any) string {
+	t.Helper()
+	return serveSocket(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(answer) }))
+}
+
+// runLine runs a command line against the daemon at socket.
+func runLine(t *testing.T, socket, line string) (code int, stdout, stderr string) {
+	var out, errOut strings.Builder
+	code = execute(t.Context(), "", append(strings.Fields(line), "--socket", socket), &out, &errOut)
+	return code, out.String(), errOut.String()
+}
+
+func newFakeDaemon(t *testing.T) *fakeDaemon {
+	t.Helper()
+	d := &fakeDaemon{}
 	mux := http.NewServeMux()
 	write := func(w http.ResponseWriter, v any) { _ = json.NewEncoder(w).Encode(v) }
 	mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, _ *http.Request) {
@@ -49,8 +73,6 @@ func newFakeDaemon(t *testing.T) *fakeDaemon {
 			write(w, e)
 		}
 	})
-	srv := &httptest.Server{Listener: ln, Config: &http.Server{Handler: mux}}
-	srv.Start()
-	t.Cleanup(srv.Close)
+	d.socket = serveSocket(t, mux)
 	return d
 }

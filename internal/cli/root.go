@@ -173,13 +173,24 @@ not answer. colod run ends with 78 if the configuration is wrong.`,
 func noArgs(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 {
 		meant := ""
-		cmd.SuggestionsMinimumDistance = 2
-		if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
+		if near := suggestCommands(cmd, args[0]); len(near) > 0 {
 			meant = fmt.Sprintf("did you mean %s? Or ", strings.Join(near, " or "))
 		}
 		return usageError(fmt.Errorf("unknown argument %q; %ssee %s --help", args[0], meant, cmd.CommandPath()))
 	}
 	return nil
+}
+
+// suggestCommands returns the command below cmd that word is a synonym of, or else those with a
+// similar spelling.
+func suggestCommands(cmd *cobra.Command, word string) []string {
+	for _, below := range cmd.Commands() {
+		if slices.Contains(below.SuggestFor, word) {
+			return []string{below.Name()}
+		}
+	}
+	cmd.SuggestionsMinimumDistance = 2
+	return cmd.SuggestionsFor(word)
 }
 
 func rangeArgs(lo, hi int) cobra.PositionalArgs {

@@ -16,8 +16,9 @@ func (c *cli) statusCommand() *cobra.Command {
 	var watch, all bool
 	var every time.Duration
 	cmd := &cobra.Command{
-		Use:   "status [PAIR]",
-		Short: "Show where this node's pairs stand, and why",
+		Use:        "status [PAIR]",
+		Short:      "Show where this node's pairs stand, and why",
+		SuggestFor: []string{"list", "ls"},
 		Example: `  colod status
   colod status guest1 --json
   colod status --watch
