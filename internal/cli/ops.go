@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,6 +14,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/internal/admin/daemon"
+	"colod/internal/util/termsafe"
 )
 
 // defaultSocket is the API socket of a default configuration.
@@ -139,7 +141,7 @@ to the audit log.`,
 			if err != nil {
 				return err
 			}
-			if err := c.confirm(cmd.InOrStdin(), forceWarning+c.loses(cmd.Context(), name), name, yes); err != nil {
+			if err := c.confirm(cmd.Context(), cmd.InOrStdin(), forceWarning+c.loses(cmd.Context(), name), name, yes); err != nil {
 				return err
 			}
 			return c.askFor(cmd.Context(), []string{name}, pair.OpForce, api.OpRequest{}, timeout)
@@ -184,12 +186,14 @@ func (c *cli) stopCommand() *cobra.Command {
 	cmd := c.shutdownCommand()
 	shutdown := cmd.RunE
 	withGuests := cmd.Flags().Bool("with-guests", false, "with the daemon, shut down the guests whose primary is here")
+	yes := cmd.Flags().Bool("yes", false, "without PAIR: do not ask")
 	cmd.Use, cmd.Short = "stop [PAIR]", "Shut a guest down, or stop the daemon"
 	cmd.Long = `Stop PAIR shuts the guest down. No node takes over. A guest that does not shut itself down
 within its grace period is ended.
 
 Without PAIR it stops the daemon of this node. Its guests keep running, but unprotected.
---with-guests shuts down those whose primary is here. Other guests continue in either case.`
+--with-guests shuts down those whose primary is here. Other guests continue in either case.
+On a terminal it asks first, unless you add --yes or --json.`
 	cmd.Example = `  colod stop guest1
   colod stop guest1 --now
   colod stop --with-guests`
@@ -203,6 +207,11 @@ Without PAIR it stops the daemon of this node. Its guests keep running, but unpr
 		case f.Changed("now") || f.Changed("grace"):
 			return usageError(errors.New("--now and --grace are for a guest; name the pair"))
 		}
+		if !*yes && c.isInteractive(cmd.InOrStdin()) {
+			if err := c.confirmDaemonStop(cmd, *withGuests); err != nil {
+				return err
+			}
+		}
 		timeout, _ := f.GetDuration("timeout") // it is there: opCommand has made it
 		ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 		defer cancel()
@@ -215,4 +224,35 @@ Without PAIR it stops the daemon of this node. Its guests keep running, but unpr
 		return nil
 	}
 	return cmd
+}
+
+// confirmDaemonStop says what the end of the daemon costs, and asks. Whoever typed the command may
+// only have forgotten the name of a guest.
+func (c *cli) confirmDaemonStop(cmd *cobra.Command, withGuests bool) error {
+	st, err := c.fetchStatus(cmd.Context(), nil)
+	if errors.Is(err, api.ErrUnreachable) {
+		return err
+	}
+	lines := []string{"This stops the colod daemon on this host. To shut down one guest, use colod stop PAIR."}
+	if err != nil { // a daemon that hangs may still stop
+		st = &api.NodeStatus{}
+		lines = append(lines, "Its guests lose their protection. With --with-guests, those that run here are shut down.")
+	}
+	var ended, unprotected []string
+	for _, p := range st.Pairs {
+		switch {
+		case p.Role == pair.Speaker.String() && withGuests:
+			ended = append(ended, termsafe.Line(p.Pair))
+		case p.Role == pair.Speaker.String(), p.Role == pair.Secondary.String():
+			unprotected = append(unprotected, termsafe.Line(p.Pair))
+		}
+	}
+	if len(ended) > 0 {
+		lines = append(lines, "These guests are shut down: "+strings.Join(ended, ", ")+".")
+	}
+	if len(unprotected) > 0 {
+		lines = append(lines, "These guests keep running, but unprotected: "+strings.Join(unprotected, ", ")+".")
+	}
+	lines = append(lines, "This host protects no guest until you run systemctl start colod.")
+	return c.confirm(cmd.Context(), cmd.InOrStdin(), strings.Join(lines, "\n"), "stop", false)
 }

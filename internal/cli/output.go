@@ -29,3 +29,10 @@ func isTerminal(w io.Writer) bool {
 }
 
 func (c *cli) terminal() bool { return isTerminal(c.out) }
+
+// isInteractive reports whether a person can see a question and answer it. All three streams must
+// be terminals: scripts and Ansible's modules often inherit one as their input.
+func (c *cli) isInteractive(in io.Reader) bool {
+	keys, ok := in.(*os.File)
+	return ok && isTerminal(keys) && isTerminal(c.out) && isTerminal(c.err) && !c.json
+}

@@ -108,7 +108,7 @@ func (c *cli) protectVM(cmd *cobra.Command, from *protect.Source, o protectOptio
 	if keys, ok := cmd.InOrStdin().(io.Writer); !o.yes && (!ok || !isTerminal(keys)) {
 		return usageError(errors.New("nothing was changed: without a terminal, add --yes"))
 	}
-	if err := c.confirm(cmd.InOrStdin(), "", job.Name, o.yes); err != nil {
+	if err := c.confirm(ctx, cmd.InOrStdin(), "", job.Name, o.yes); err != nil {
 		return err
 	}
 	if err := job.Run(ctx); err != nil {

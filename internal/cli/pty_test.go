@@ -33,6 +33,11 @@ type onTerminal struct {
 
 func startOnTerminal(t *testing.T, cols, rows uint16, env []string, args ...string) *onTerminal {
 	t.Helper()
+	return startProgramOnTerminal(t, cols, rows, env, "colod", args...) // this test binary, by TestMain
+}
+
+func startProgramOnTerminal(t *testing.T, cols, rows uint16, env []string, program string, args ...string) *onTerminal {
+	t.Helper()
 	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC, 0)
 	must.OK(t, err)
 	t.Cleanup(func() { master.Close() })
@@ -45,7 +50,7 @@ func startOnTerminal(t *testing.T, cols, rows uint16, env []string, args ...stri
 	must.OK(t, err)
 	defer slave.Close()
 	o := &onTerminal{t: t, master: master, ended: make(chan error, 1), read: make(chan struct{})}
-	o.cmd = exec.Command("colod", args...) // this test binary, by TestMain
+	o.cmd = exec.Command(program, args...)
 	o.cmd.Env = append(os.Environ(), append([]string{"TERM=xterm-256color", "LC_ALL=C.UTF-8"}, env...)...)
 	o.cmd.Stdin, o.cmd.Stdout, o.cmd.Stderr = slave, slave, slave
 	o.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}

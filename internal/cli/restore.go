@@ -182,7 +182,7 @@ func (r *restore) confirmPlan(cmd *cobra.Command, plan string) error {
 	if r.o.Check {
 		return nil
 	}
-	return r.confirm(cmd.InOrStdin(), "", r.Pair, r.o.yes)
+	return r.confirm(cmd.Context(), cmd.InOrStdin(), "", r.Pair, r.o.yes)
 }
 
 func (r *restore) backupOf() string {

@@ -184,7 +184,7 @@ A guest that was shut down is started as well.`,
 			}
 			warning := fmt.Sprintf("%s will be shut down, and gets its disks as they were on %s. What was written since is kept as a snapshot.",
 				pair, s.Time.Local().Format("2006-01-02 at 15:04:05"))
-			if err := c.confirm(cmd.InOrStdin(), warning, pair, yes); err != nil {
+			if err := c.confirm(cmd.Context(), cmd.InOrStdin(), warning, pair, yes); err != nil {
 				return err
 			}
 			return c.rollback(ctx, pair, name, req)

@@ -50,7 +50,7 @@ func (c *cli) showOutcome(st *api.PairStatus) error {
 }
 
 // confirm asks for the word on the terminal, unless yes is given.
-func (c *cli) confirm(in io.Reader, warning, word string, yes bool) error {
+func (c *cli) confirm(ctx context.Context, in io.Reader, warning, word string, yes bool) error {
 	if yes {
 		return nil
 	}
@@ -58,14 +58,25 @@ func (c *cli) confirm(in io.Reader, warning, word string, yes bool) error {
 		return usageError(errors.New("with --json, nothing is asked: add --yes if you are sure"))
 	}
 	fmt.Fprintf(c.err, "%s\nType %s to continue: ", warning, word)
-	line, err := bufio.NewReader(in).ReadString('\n')
-	if err != nil && !errors.Is(err, io.EOF) {
-		return fmt.Errorf("read the answer: %w", err)
+	refused := errors.New("nothing was done")
+	answered := make(chan error, 1)
+	go func() {
+		switch line, err := bufio.NewReader(in).ReadString('\n'); {
+		case err != nil && !errors.Is(err, io.EOF):
+			answered <- fmt.Errorf("read the answer: %w", err)
+		case strings.TrimSpace(line) != word:
+			answered <- refused
+		default:
+			answered <- nil
+		}
+	}()
+	select {
+	case err := <-answered:
+		return err
+	case <-ctx.Done(): // Ctrl-C does not end the read
+		fmt.Fprintln(c.err)
+		return refused
 	}
-	if strings.TrimSpace(line) != word {
-		return errors.New("nothing was done")
-	}
-	return nil
 }
 
 func (c *cli) vmCommand() *cobra.Command {
@@ -112,7 +123,7 @@ what that loses, and asks for confirmation.`,
 				return err
 			}
 			if loses := c.loses(cmd.Context(), name); loses != "" {
-				if err := c.confirm(cmd.InOrStdin(), strings.TrimSpace(loses), name, yes); err != nil {
+				if err := c.confirm(cmd.Context(), cmd.InOrStdin(), strings.TrimSpace(loses), name, yes); err != nil {
 					return err
 				}
 			}
@@ -138,7 +149,7 @@ afterwards. colod vm start --create starts the guest again.`,
 		Example: "  colod vm delete guest1\n  colod vm delete guest1 --yes --json",
 		Args:    rangeArgs(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := c.confirm(cmd.InOrStdin(), "The guest "+args[0]+" will be shut down for good. Its disks are kept.", args[0], yes); err != nil {
+			if err := c.confirm(cmd.Context(), cmd.InOrStdin(), "The guest "+args[0]+" will be shut down for good. Its disks are kept.", args[0], yes); err != nil {
 				return err
 			}
 			var req api.OpRequest
