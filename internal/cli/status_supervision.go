@@ -27,10 +27,7 @@ func printSupervision(w io.Writer, parts []api.SupervisedPart) {
 		}
 	}
 	fmt.Fprintf(w, "\nsupervision: %s\n", strings.Join(words, ", "))
-	for _, p := range parts {
-		if p.State != "suspect" && p.State != "failed" {
-			continue
-		}
-		fmt.Fprintf(w, "  %s %s for %s: %s\n", termsafe.Line(p.Part), p.State, display.FormatAge(p.Since), termsafe.Line(p.Reason))
+	for _, line := range display.FormatFailedParts(parts) {
+		fmt.Fprintf(w, "  %s\n", termsafe.Line(line))
 	}
 }

@@ -30,6 +30,7 @@ func printStatus(w io.Writer, st *api.NodeStatus) {
 	}
 	if len(st.Pairs) == 0 {
 		fmt.Fprintln(w, "no pairs")
+		printSupervision(w, st.Supervision)
 		return
 	}
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
@@ -44,7 +45,7 @@ func printStatus(w io.Writer, st *api.NodeStatus) {
 	}
 	tw.Flush()
 	for _, p := range st.Pairs {
-		fmt.Fprintf(w, "\n%s: %s%s\n", termsafe.Line(p.Pair), display.FormatDanger(&p), termsafe.Line(p.Reason))
+		fmt.Fprintf(w, "\n%s: %s\n", termsafe.Line(p.Pair), termsafe.Line(display.FormatReason(st, &p, time.Now())))
 		if p.Problem != "" {
 			fmt.Fprintf(w, "  problem: %s\n", termsafe.Line(p.Problem))
 		}

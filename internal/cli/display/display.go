@@ -33,12 +33,14 @@ func FormatState(p *api.PairStatus) string {
 	return word
 }
 
-// FormatDanger returns a warning to put before the reason of an unprotected pair, and else "".
-func FormatDanger(p *api.PairStatus) string {
-	if p.State == pair.Solo.String() && p.Problem == "" {
-		return "NOT PROTECTED, the next failure interrupts the service: "
+// FormatFailedParts returns a line for each supervised part that is suspect or has failed.
+func FormatFailedParts(parts []api.SupervisedPart) (lines []string) {
+	for _, p := range parts {
+		if p.State == "suspect" || p.State == "failed" {
+			lines = append(lines, fmt.Sprintf("%s %s for %s: %s", p.Part, p.State, FormatAge(p.Since), p.Reason))
+		}
 	}
-	return ""
+	return lines
 }
 
 // FormatMaintenance returns how long a pair has been in maintenance, why, and what waits for its

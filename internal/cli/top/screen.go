@@ -120,6 +120,11 @@ func (s *screen) render(now time.Time) string {
 	}
 	if s.status == nil || len(s.status.Pairs) == 0 {
 		add(fitText("no pairs", width))
+		if s.status != nil {
+			for _, line := range display.FormatFailedParts(s.status.Supervision) {
+				add(s.paint(red, fitText(line, width)))
+			}
+		}
 		return s.fitHeight(lines, width)
 	}
 	// At least the detail's lines stay free; of many pairs those around the selected one are shown.
@@ -226,7 +231,7 @@ func (s *screen) renderDetail(p *api.PairStatus, width int) []string {
 	}
 	lines := []string{
 		s.paint(bold, fitText(title, width)),
-		fitText(fmt.Sprintf("%s for %s: %s%s", pair.Word(p.State), display.FormatAge(p.Since), display.FormatDanger(p), p.Reason), width),
+		fitText(fmt.Sprintf("%s for %s: %s", pair.Word(p.State), display.FormatAge(p.Since), display.FormatReason(s.status, p, s.seen)), width),
 	}
 	if p.Maintenance != nil {
 		lines = append(lines, s.paint(yellow, fitText(display.FormatMaintenance(p), width)))
