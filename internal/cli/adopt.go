@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
+	"colod/coordinator/pair"
 	"colod/internal/admin/remote"
 	"colod/internal/util/termsafe"
 )
@@ -101,7 +102,7 @@ func (c *cli) showAdoption(a *api.AdoptAnswer, req api.AdoptRequest) error {
 	if a.Status == nil {
 		return errors.New("the daemon does not report the pair's state")
 	}
-	return c.showOutcome(a.Status)
+	return c.showOutcome(pair.OpAdopt, a.Status)
 }
 
 func (c *cli) releaseCommand() *cobra.Command {
@@ -130,7 +131,7 @@ refused. --force ends them.`,
 			if err != nil {
 				return unfinished(err, "release "+name, timeout)
 			}
-			return c.showOutcome(st)
+			return c.showOutcome(pair.OpRelease, st)
 		},
 	}
 	c.socketFlag(cmd)

@@ -98,7 +98,7 @@ func (r *protectReporter) awaitProtection(ctx context.Context, in *protect.Insta
 		p, err := in.FetchPair(ctx)
 		if err == nil && p.Protected() {
 			fmt.Fprint(r.err, clear)
-			return r.showOutcome(p)
+			return r.showOutcome(pair.OpProtect, p)
 		}
 		if err == nil {
 			switch text := strings.Join(append([]string{pair.Word(p.State) + ": " + p.Reason}, display.FormatCopies(p)...), "; "); {

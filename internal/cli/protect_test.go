@@ -130,7 +130,7 @@ func (s *protectSite) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		for _, p := range cfg.Pairs {
-			is := api.PairStatus{Pair: p.Name, State: "protected", Speaker: "a", VM: &api.VMStatus{PID: 1}, Reason: "protected by b"}
+			is := api.PairStatus{Pair: p.Name, State: "protected", Speaker: "a", Standby: "b", VM: &api.VMStatus{PID: 1}, Reason: "protected by b"}
 			if s.has("meanwhile") {
 				is.State, is.Reason = "stopped", "it hangs"
 			}
@@ -216,7 +216,7 @@ func TestProtectVM(t *testing.T) {
 			_ = os.Remove(filepath.Join(s.dir, "copying"))
 		}
 		code, said := s.protect(t.Context(), vm.word, "--yes")
-		if code != exitOK || !strings.Contains(said, vm.name+": protected, primary a") {
+		if code != exitOK || !strings.Contains(said, vm.name+" runs on a, protected by b") {
 			t.Errorf("%s: exit status %d, %s", vm.word, code, said)
 		}
 		if s.read("state") != "shut off\n" || s.read("autostart") != "disable\n" {
@@ -240,7 +240,7 @@ func TestProtectVM(t *testing.T) {
 	// Without ssh the other node learns the pair from colod here.
 	s.write("fail-ssh--o", "")
 	code, said := s.protect(t.Context(), filepath.Join(s.dir, "web1.img"), "--name", "image", "--yes")
-	if code != exitOK || !strings.Contains(said, "it gets the description from colod here") || !strings.Contains(said, "image: protected, primary a") || s.read("b.yaml") != b {
+	if code != exitOK || !strings.Contains(said, "it gets the description from colod here") || !strings.Contains(said, "image runs on a, protected by b") || s.read("b.yaml") != b {
 		t.Errorf("without ssh: exit status %d, %s\n%s", code, said, s.read("b.yaml"))
 	}
 }
@@ -321,7 +321,7 @@ func TestProtectAppliance(t *testing.T) {
 	}
 	must.OK(t, os.Remove("fail-qemu-img-convert"))
 	code, said = s.protect(t.Context(), "./shop.ova", "--disk", "web1.img", "--yes")
-	if code != exitOK || !strings.Contains(said, "appliance ./shop.ova becomes pair shop") || !strings.Contains(said, "shop: protected, primary a") {
+	if code != exitOK || !strings.Contains(said, "appliance ./shop.ova becomes pair shop") || !strings.Contains(said, "shop runs on a, protected by b") {
 		t.Errorf("exit status %d, %s", code, said)
 	}
 	for _, copied := range []string{"images/shop.qcow2", "images/shop-vdb.qcow2"} {

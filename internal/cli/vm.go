@@ -13,23 +13,31 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
-	"colod/internal/util/termsafe"
 )
 
 // askFor asks the daemon for an operation on the named pair, or the only one,
 // and shows where the pair stands afterwards.
 func (c *cli) askFor(ctx context.Context, args []string, op pair.Op, req api.OpRequest, timeout time.Duration) error {
+	st, err := c.runOperation(ctx, args, op, req, timeout)
+	if err != nil {
+		return err
+	}
+	return c.showOutcome(op, st)
+}
+
+// runOperation is askFor without the output.
+func (c *cli) runOperation(ctx context.Context, args []string, op pair.Op, req api.OpRequest, timeout time.Duration) (*api.PairStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	name, err := c.onePair(ctx, args)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	st, err := c.client().Do(ctx, name, op, req)
 	if err != nil {
-		return unfinished(err, typed(op)+" "+name, timeout)
+		return nil, unfinished(err, typed(op)+" "+name, timeout)
 	}
-	return c.showOutcome(st)
+	return st, nil
 }
 
 // typed is the command of an operation, as people type it.
@@ -38,15 +46,6 @@ func typed(op pair.Op) string {
 		return "resume"
 	}
 	return string(op)
-}
-
-func (c *cli) showOutcome(st *api.PairStatus) error {
-	if c.json {
-		c.printJSON(st)
-		return nil
-	}
-	_, err := fmt.Fprintf(c.out, "%s: %s, primary %s, generation %d: %s\n", st.Pair, safe(pair.Word(st.State)), safe(st.Speaker), st.Generation, termsafe.Line(st.Reason))
-	return err
 }
 
 // confirm asks for the word on the terminal, unless yes is given.
@@ -139,13 +138,14 @@ what that loses, and asks for confirmation.`,
 
 func (c *cli) vmDeleteCommand() *cobra.Command {
 	var timeout, grace time.Duration
+	var file string
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "delete PAIR",
 		Short: "Shut a guest down for good",
 		Long: `Delete shuts the guest down for good, and removes colod's files about it on both nodes, such
-as sockets and logs. The guest's disks are kept. Remove the pair from the configuration
-afterwards. colod vm start --create starts the guest again.`,
+as sockets and logs. The guest's disks are kept, and the command names their images. Remove the
+pair from the configuration afterwards. colod vm start --create starts the guest again.`,
 		Example: "  colod vm delete guest1\n  colod vm delete guest1 --yes --json",
 		Args:    rangeArgs(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -156,12 +156,17 @@ afterwards. colod vm start --create starts the guest again.`,
 			if cmd.Flags().Changed("grace") {
 				req.Grace = grace.String()
 			}
-			return c.askFor(cmd.Context(), args, pair.OpDelete, req, timeout)
+			st, err := c.runOperation(cmd.Context(), args, pair.OpDelete, req, timeout)
+			if err != nil {
+				return err
+			}
+			return c.showDeleted(st, file)
 		},
 	}
 	c.socketFlag(cmd)
 	cmd.Flags().DurationVar(&timeout, "timeout", 2*time.Minute, "how long to wait for the outcome")
 	cmd.Flags().DurationVar(&grace, "grace", 0, "how long the guest may take to shut itself down (default: vm.grace)")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	cmd.Flags().StringVar(&file, "config", defaultConfig, "configuration file, which names the guest's images")
 	return cmd
 }

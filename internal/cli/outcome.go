@@ -1,0 +1,102 @@
+package cli
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"colod/coordinator/api"
+	"colod/coordinator/config"
+	"colod/coordinator/pair"
+	"colod/internal/util/termsafe"
+)
+
+// showOutcome reports an operation that has succeeded.
+func (c *cli) showOutcome(op pair.Op, st *api.PairStatus) error {
+	if c.json {
+		c.printJSON(st)
+		return nil
+	}
+	_, err := fmt.Fprintln(c.out, termsafe.Line(formatOutcome(op, st)))
+	return err
+}
+
+// formatOutcome says where the guest runs after an operation. It avoids the state, which is that of
+// the node that was asked: a successful switchover leaves that node "fenced".
+func formatOutcome(op pair.Op, st *api.PairStatus) string {
+	switch {
+	case st.Problem != "": // all other values may be old
+		return st.Pair + ": " + st.Problem
+	case op == pair.OpRelease: // the pair is stopped, but its guest is not
+		return st.Pair + ": " + st.Reason
+	case st.Speaker == "" || st.State == pair.Stopped.String() || st.State == pair.Idle.String():
+		return fmt.Sprintf("%s is %s: %s", st.Pair, pair.Word(st.State), st.Reason)
+	case op == pair.OpStop: // the primary has answered before this node has seen the end
+		return st.Pair + " is stopped"
+	}
+	verb, protection := "runs", "not protected"
+	switch op {
+	case pair.OpSwitchover, pair.OpFailover, pair.OpForce, pair.OpMigrate, pair.OpStart, pair.OpAdopt:
+		verb, protection = "now runs", "not protected yet"
+	case pair.OpPause: // st.Paused is about this node's VM, and a switchover leaves the old one paused
+		verb = "is paused"
+	}
+	if st.Standby != "" && (st.Protected() || st.State == pair.Standby.String()) {
+		protection = "protected by " + st.Standby
+	}
+	return fmt.Sprintf("%s %s on %s, %s", st.Pair, verb, st.Speaker, protection)
+}
+
+// showDeleted reports a deleted guest, and the images that stay. file is this node's configuration.
+func (c *cli) showDeleted(st *api.PairStatus, file string) error {
+	if c.json {
+		c.printJSON(st)
+		return nil
+	}
+	hosts := []string{st.Node}
+	for _, p := range st.Peers {
+		hosts = append(hosts, p.Node)
+	}
+	slices.Sort(hosts)
+	where := "host " + hosts[0]
+	if last := len(hosts) - 1; last > 0 {
+		where = "hosts " + strings.Join(hosts[:last], ", ") + " and " + hosts[last]
+	}
+	var lines []string
+	switch disks, known := findDisks(file, st); {
+	case !known:
+		lines = []string{fmt.Sprintf("%s is deleted. If it has disk images, they stay on %s: see disks in its entry in colod.yaml.", st.Pair, where)}
+	case len(disks) == 0:
+		lines = []string{st.Pair + " is deleted. It has no disk images."}
+	default: // each node has its own paths
+		lines = []string{fmt.Sprintf("%s is deleted. Its disk images stay on %s. On %s they are:", st.Pair, where, st.Node)}
+		for _, d := range disks {
+			line := "  " + d.Path
+			if d.Kind == "shared" {
+				line += " (shared: other guests may use it)"
+			}
+			lines = append(lines, line)
+		}
+	}
+	for _, line := range lines {
+		if _, err := fmt.Fprintln(c.out, termsafe.Line(line)); err != nil {
+			return err
+		}
+	}
+	fmt.Fprintf(c.err, "next: colod config remove %s, on each host that has its entry\n", termsafe.Line(st.Pair))
+	return nil
+}
+
+// findDisks returns the disks of a pair, if file is the configuration of its node and has the pair.
+func findDisks(file string, st *api.PairStatus) (disks []config.Disk, known bool) {
+	cfg, err := config.LoadToExtend(file)
+	if err != nil || cfg.Node != st.Node {
+		return nil, false
+	}
+	for _, p := range cfg.Pairs {
+		if p.Name == st.Pair {
+			return p.Disks, true
+		}
+	}
+	return nil, false
+}
