@@ -1,14 +1,19 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"os"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"colod/coordinator/pair"
 	"colod/internal/admin/configfile"
 	"colod/internal/admin/doctor"
+	"colod/internal/admin/remote"
 	"colod/internal/util/termsafe"
 )
 
@@ -69,10 +74,12 @@ func (c *cli) configRemoveCommand() *cobra.Command {
 		Short: "Remove a pair from the configuration file",
 		Long: `Remove takes a pair out of the list pairs. The guest's images stay. All other text of the
 configuration stays as it is, and the old file is kept beside the new one, with ~ behind its name.
-Restart colod afterwards.`,
+Restart colod afterwards.
+
+It does not shut the guest down, and warns if the guest still runs.`,
 		Example: "  colod config remove web1",
 		Args:    rangeArgs(1, 1),
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
 			change, err := configfile.RemovePair(file, args[0])
 			if err != nil {
 				return usageError(err)
@@ -81,11 +88,30 @@ Restart colod afterwards.`,
 				c.printJSON(change)
 				return nil
 			}
+			c.warnIfRunning(cmd.Context(), change)
 			return c.changedConfig(change, "no longer has pair "+change.Pair)
 		},
 	}
+	c.socketFlag(cmd)
 	cmd.Flags().StringVar(&file, "config", defaultConfig, "configuration file")
 	return cmd
+}
+
+// warnIfRunning warns if the guest of a removed pair runs. The file can be edited without a daemon,
+// so one that does not answer is no error.
+func (c *cli) warnIfRunning(ctx context.Context, change *configfile.Change) {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	st, err := c.daemon().FetchPairStatus(ctx, change.Pair)
+	if err != nil || st.Node != change.Node {
+		return
+	}
+	if p := &st.Pairs[0]; p.Speaker != "" && p.State != pair.Stopped.String() {
+		fmt.Fprintf(c.err, "warning: %s still runs on %s. Removing its entry does not shut it down.\n"+
+			"  To end it for good, run colod vm delete %[1]s before you restart colod.\n"+
+			"  To undo the removal, run mv %[3]s %[4]s\n",
+			termsafe.Line(p.Pair), termsafe.Line(p.Speaker), remote.QuoteWord(change.Backup), remote.QuoteWord(strings.TrimSuffix(change.Backup, "~")))
+	}
 }
 
 func (c *cli) changedConfig(change *configfile.Change, what string) error {
