@@ -29,8 +29,9 @@ The file is one of these. - reads the last two from standard input.
   a VM of Proxmox VE     /etc/pve/qemu-server/100.conf
   a domain of libvirt    as virsh dumpxml writes it
 
-Nodes and bridge come from the configuration file, or from --node and --bridge. Standard error shows
-what changes for the guest.`,
+Nodes and bridge come from the configuration file, or from --node and --bridge. If the file has no
+pair yet, the nodes are this host and the one that is connected with it. Standard error shows what
+changes for the guest.`,
 		Example: `  colod import web1.qcow2 --node a=198.51.100.1 --node b=198.51.100.2 --bridge br0
   virsh dumpxml web1 | colod import - --check
   virsh dumpxml web1 | colod import - > web1.yaml

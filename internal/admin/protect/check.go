@@ -21,6 +21,7 @@ import (
 	"colod/internal/admin/doctor"
 	"colod/internal/admin/exitcode"
 	"colod/internal/admin/remote"
+	"colod/internal/admin/vmimport"
 	"colod/internal/util/bytesize"
 	"colod/qmp"
 )
@@ -46,7 +47,7 @@ func (j *Job) Check(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	j.Options.DefaultNodes = []config.PairNode{{Name: self.Name, Address: self.Address, Paths: self.Node.Paths}, {Name: other.Name, Address: other.Address, Paths: other.Node.Paths}}
+	j.Options.DefaultNodes = []config.PairNode{vmimport.NewPairNode(self), vmimport.NewPairNode(other)}
 	name := cmp.Or(j.Options.Name, j.Machine.Name)
 	cfg, err := config.LoadToExtend(j.Options.Config)
 	if err != nil {

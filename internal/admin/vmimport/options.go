@@ -22,7 +22,7 @@ const ImagesDir = "/var/lib/colod-images"
 
 // Options are the user's choices for an import. Most are flags of colod import.
 type Options struct {
-	Daemon        daemon.Socket     // asked for the CPU models of the nodes
+	Daemon        daemon.Socket     // asked for the nodes and their CPU models
 	Config        string            // path of colod.yaml
 	Name          string            // of the pair; empty for that of the VM
 	Format        string            // of a disk image; empty to detect it
@@ -32,7 +32,7 @@ type Options struct {
 	NVRAM         string            // file of UEFI variables
 	Disks, CDROMs []string          // further images
 	Nodes         []string          // NAME=ADDRESS
-	DefaultNodes  []config.PairNode // used without Nodes; nil for those of the first pair in Config
+	DefaultNodes  []config.PairNode // used without Nodes; nil for those of the first pair in Config, or else the connected ones
 	Check         bool              // nothing will be copied, so the VM may run
 }
 
@@ -41,7 +41,7 @@ func (o *Options) MakeEntry(ctx context.Context, m *Machine) (string, error) {
 	if o.Name != "" {
 		m.Name = o.Name
 	}
-	at, err := o.choosePlace(m)
+	at, err := o.choosePlace(ctx, m)
 	if err != nil {
 		return "", exitcode.UsageError(err)
 	}

@@ -2,6 +2,7 @@ package vmimport
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -9,11 +10,12 @@ import (
 	"slices"
 	"strings"
 
+	"colod/coordinator/api"
 	"colod/coordinator/config"
 )
 
 // choosePlace chooses the nodes, bridge and taps of a new pair.
-func (o *Options) choosePlace(m *Machine) (Place, error) {
+func (o *Options) choosePlace(ctx context.Context, m *Machine) (Place, error) {
 	at := Place{}
 	if len(m.Cards) > config.MaxCards {
 		return at, fmt.Errorf("import: the guest has %d network cards, and a pair can have %d: take some out", len(m.Cards), config.MaxCards)
@@ -43,6 +45,8 @@ func (o *Options) choosePlace(m *Machine) (Place, error) {
 	}
 	if len(o.Nodes) > 0 {
 		at.Nodes = nil
+	} else if at.Nodes == nil && cfg != nil {
+		at.Nodes = o.findConnectedNodes(ctx, cfg.Node)
 	}
 	for _, n := range o.Nodes {
 		name, address, ok := strings.Cut(n, "=")
@@ -55,7 +59,7 @@ func (o *Options) choosePlace(m *Machine) (Place, error) {
 		at.Nodes = append(at.Nodes, config.PairNode{Name: name, Address: address})
 	}
 	if len(at.Nodes) < 2 {
-		return at, fmt.Errorf("import: which two nodes run the guest? %s has no pair to take them from: name them, such as --node a=198.51.100.1 --node b=198.51.100.2", o.Config)
+		return at, fmt.Errorf("import: which two nodes run the guest? %s has no pair to take them from, and colod is not connected with exactly one other node: name them, such as --node a=198.51.100.1 --node b=198.51.100.2", o.Config)
 	}
 	if err := o.assignBridges(m, &at); err != nil {
 		return at, err
@@ -72,6 +76,32 @@ func (o *Options) choosePlace(m *Machine) (Place, error) {
 		}
 	}
 	return at, nil
+}
+
+// findConnectedNodes returns the node self and the one that is connected with it. It returns nil if
+// the daemon is not that of self, or if there is no such node, or more than one.
+func (o *Options) findConnectedNodes(ctx context.Context, self string) []config.PairNode {
+	cl, err := o.Daemon.FetchCluster(ctx)
+	if err != nil || cl.Node != self {
+		return nil
+	}
+	var here, others []config.PairNode
+	for i := range cl.Nodes {
+		if n := &cl.Nodes[i]; n.Name == self {
+			here = append(here, NewPairNode(n))
+		} else if n.Up {
+			others = append(others, NewPairNode(n))
+		}
+	}
+	if len(here) != 1 || len(others) != 1 {
+		return nil
+	}
+	return append(here, others...)
+}
+
+// NewPairNode returns a node of the cluster as an item of a pair's list nodes.
+func NewPairNode(n *api.ClusterNode) config.PairNode {
+	return config.PairNode{Name: n.Name, Address: n.Address, Paths: n.Node.Paths}
 }
 
 // assignBridges puts the guest's network cards on the bridges of --bridge. A single name for

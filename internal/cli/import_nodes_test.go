@@ -1,0 +1,34 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+
+	"colod/coordinator/api"
+	"colod/coordinator/registry"
+)
+
+// TestImportFindsTheHosts: before the first guest, the nodes are this one and the one connected to it.
+func TestImportFindsTheHosts(t *testing.T) {
+	d := newImportDir(t)
+	head, _, _ := strings.Cut(rightConfig, "pairs:")
+	d.write("colod.yaml", head+"spare: {bridge: br0}\npairs: []\n")
+	node := func(name, address string, up bool) api.ClusterNode {
+		return api.ClusterNode{Up: up, Node: registry.Node{Name: name, Address: address}}
+	}
+	a, b, c := node("a", "198.51.100.1:7420", true), node("b", "198.51.100.2:7420", true), node("c", "198.51.100.3:7420", true)
+	off := node("c", c.Address, false)
+	command := func(self string, nodes ...api.ClusterNode) string {
+		return "colod import data.raw --check --to to --config colod.yaml --socket " + serveAnswer(t, api.Cluster{Node: self, Nodes: nodes})
+	}
+	entry := d.sh(command("a", b, off, a))
+	if first, second := strings.Index(entry, a.Address), strings.Index(entry, b.Address); first < 0 || second < first || strings.Contains(entry, c.Address) {
+		t.Errorf("want nodes a and b in this order:\n%s", entry)
+	}
+	if entry := d.sh(command("a", a, b) + " --node a=198.51.100.1 --node c=198.51.100.3"); !strings.Contains(entry, c.Address) || strings.Contains(entry, b.Address) {
+		t.Errorf("--node does not win:\n%s", entry)
+	}
+	for _, unclear := range []string{command("a", a, off), command("a", a, b, c), command("b", a, b)} {
+		d.refuses(unclear, "which two nodes run the guest?")
+	}
+}
