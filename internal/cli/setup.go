@@ -25,7 +25,10 @@ there. Setup waits until all of them are connected.
 
 Each question has a default, and a flag. Nothing is asked with --yes or without a terminal.
 Setup installs no packages, changes no network, and replaces no configuration. Ctrl-C ends it.
-Run it again to continue, and later to add a host.
+Run it again to continue, and later to add a host. It fails if the witness cannot be used.
+
+To replace a lost witness, run colod setup --witness on the first host. It also renews the
+certificate of an existing one. docs/witness.md has the steps.
 
 The other machines connect to TCP port 7419 of the first host. A code is valid once. The
 authorities' keys stay on the first host, in colod-ca in root's home directory.
@@ -38,6 +41,7 @@ With --json, setup prints an object with the lines to type, and one with the res
   colod setup --ssh b --witness-ssh m --yes
   colod setup --ssh b --witness-ssh m --witness-program colod-witness-1.0.0-linux-arm64
   colod setup --witness
+  colod setup --witness --witness-ssh m --witness-program colod-witness-1.0.0-linux-arm64
   colod setup --etcd https://198.51.100.3:2379 --etcd-ca ca.pem --etcd-cert a.pem --etcd-key a.key`,
 		Args: rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -72,7 +76,7 @@ With --json, setup prints an object with the lines to type, and one with the res
 	f.StringVar(&w.HostSSH, "ssh", "", "set up the second host over ssh, as root: its name for ssh")
 	f.StringVar(&w.WitnessSSH, "witness-ssh", "", "set up the witness over ssh, as root: its name for ssh")
 	f.StringVar(&w.WitnessProgram, "witness-program", "", "with --witness-ssh: file of colod-witness for that machine's processor; else it needs Debian's etcd-server")
-	f.BoolVar(&w.RenewWitness, "witness", false, "show a line that renews the certificate of the witness")
+	f.BoolVar(&w.RenewWitness, "witness", false, "set up only the witness: replace a lost one, or renew its certificate")
 	f.StringSliceVar(&w.Etcd, "etcd", nil, "use this running etcd in place of a witness: https://ADDRESS:PORT, several with commas")
 	f.StringVar(&w.EtcdCA, "etcd-ca", "", "with --etcd: certificate of its authority")
 	f.StringVar(&w.EtcdCert, "etcd-cert", "", "with --etcd: certificate for the hosts")

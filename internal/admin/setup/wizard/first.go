@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/internal/admin/daemon"
 	"colod/internal/admin/exitcode"
@@ -113,11 +114,12 @@ func (w *Wizard) resumeFirstHost(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	w.configured = cfg
 	here := fmt.Sprintf("this host is configured already (%s, node %s), and colod setup replaces no configuration", setup.Config, cfg.Node)
 	if cl, err := w.Daemon.FetchCluster(ctx); err == nil && !w.AddHost && !w.RenewWitness {
 		if up := listPeersUp(cl); len(up) > 0 {
 			w.printf("%s. To add a host, use colod setup --add.", strings.ToUpper(here[:1])+here[1:])
-			return w.reportConnected(cfg.Node, up)
+			return w.reportConfigured(ctx, cl, up)
 		}
 	}
 	dir, err := w.findCADir()
@@ -154,7 +156,16 @@ func (w *Wizard) resumeFirstHost(ctx context.Context) error {
 	return w.awaitMachines(ctx, cluster, n, []setup.Role{setup.Host})
 }
 
-// renewWitness gives the witness a new certificate.
+// reportConfigured reports on a host that is connected with the nodes up. It fails if the witness
+// cannot be used.
+func (w *Wizard) reportConfigured(ctx context.Context, cl *api.Cluster, up []string) error {
+	if err := w.checkWitness(ctx, cl); err != nil {
+		return addWitnessAdvice(fmt.Errorf("%s is connected with %s, but %w", cl.Node, strings.Join(up, ", "), err))
+	}
+	return w.reportConnected(cl.Node, up)
+}
+
+// renewWitness gives the witness a new certificate, or sets up an empty machine in its place.
 func (w *Wizard) renewWitness(ctx context.Context, cluster *setup.Cluster, n setup.Node, endpoints []string) error {
 	if cluster.Members == nil {
 		dir, _ := w.findCADir()

@@ -121,24 +121,25 @@ func (w *Wizard) configureHost(ctx context.Context, n setup.Node, g *setup.Grant
 // awaitConnection waits until the daemon reaches etcd and the other host. It returns the nodes that
 // are up.
 func (w *Wizard) awaitConnection(ctx context.Context, other string) ([]string, error) {
-	last := "colod does not answer yet"
+	last := errors.New("colod does not answer yet")
 	for {
 		cl, err := w.Daemon.FetchCluster(ctx)
+		if err == nil {
+			err = w.checkWitness(ctx, cl)
+		}
 		switch {
 		case ctx.Err() != nil: // keep the last reason
 		case err != nil:
-			last = err.Error()
-		case cl.Problem != "":
-			last = cl.Problem
+			last = err
 		default:
 			if up := listPeersUp(cl); slices.Contains(up, other) {
 				return up, nil
 			}
-			last = other + " does not answer; colod needs port 7420, TCP and UDP, between the hosts"
+			last = errors.New(other + " does not answer; colod needs port 7420, TCP and UDP, between the hosts")
 		}
 		select {
 		case <-ctx.Done():
-			return nil, errors.New(last)
+			return nil, last
 		case <-time.After(500 * time.Millisecond):
 		}
 	}
@@ -164,7 +165,7 @@ func (w *Wizard) finish(ctx context.Context, name, other string) error {
 		return exitcode.ErrInterrupted
 	}
 	if err != nil {
-		return fmt.Errorf("colod runs here, but is not connected: %w. See colod nodes, and journalctl -u colod on both hosts", err)
+		return addWitnessAdvice(fmt.Errorf("colod runs here, but is not connected: %w. See colod nodes, and journalctl -u colod on both hosts", err))
 	}
 	return w.reportConnected(name, up)
 }

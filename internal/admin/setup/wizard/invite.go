@@ -81,7 +81,7 @@ func (w *Wizard) awaitMachines(ctx context.Context, cluster *setup.Cluster, n se
 			return explainEnd(outer, ctx, err)
 		}
 		if role == setup.Witness && len(endpoints) > 0 {
-			return w.reportRenewal(r, endpoints)
+			return w.reportRenewal(ctx, r, endpoints)
 		}
 		if role == setup.Witness {
 			if err := w.configureWithEtcd(ctx, cluster, n, []string{r.Endpoint()}); err != nil {
@@ -99,10 +99,11 @@ func (w *Wizard) awaitMachines(ctx context.Context, cluster *setup.Cluster, n se
 }
 
 // reportRenewal reports a witness with a new certificate, if it has the address that the hosts use.
-func (w *Wizard) reportRenewal(r setup.Request, endpoints []string) error {
+func (w *Wizard) reportRenewal(ctx context.Context, r setup.Request, endpoints []string) error {
 	if !slices.Contains(endpoints, r.Endpoint()) {
 		return fmt.Errorf("%s answers at %s, and the hosts use %s: correct arbiter.etcd.endpoints in %s on all hosts", r.Name, r.Endpoint(), strings.Join(endpoints, ", "), setup.Config)
 	}
+	w.warnIfWitnessRefused(ctx)
 	if w.PrintJSON != nil {
 		w.PrintJSON(map[string]any{"witness": r.Name, "endpoint": r.Endpoint()})
 	}

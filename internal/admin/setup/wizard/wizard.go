@@ -17,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	"colod/coordinator/config"
 	"colod/internal/admin/daemon"
 	"colod/internal/admin/exitcode"
 	"colod/internal/util/termsafe"
@@ -35,7 +36,7 @@ type Options struct {
 
 	HostSSH, WitnessSSH string // machines to set up over ssh
 	WitnessProgram      string // file of colod-witness to copy to WitnessSSH
-	RenewWitness        bool   // only give the witness a new certificate
+	RenewWitness        bool   // only give the witness a new certificate, or replace it
 
 	Etcd                      []string // endpoints of an existing etcd, in place of a witness
 	EtcdCA, EtcdCert, EtcdKey string   // files for that etcd
@@ -49,9 +50,10 @@ type Wizard struct {
 	Interactive bool          // if false, each question takes its default
 	PrintJSON   func(any)     // prints a result for programs; nil without --json
 
-	printing       sync.Mutex // guards Out
-	witnessAddress string     // by which the hosts reach an existing witness
-	joining        bool       // this is not the first host
+	printing       sync.Mutex     // guards Out
+	witnessAddress string         // by which the hosts reach an existing witness
+	joining        bool           // this is not the first host
+	configured     *config.Config // of this host, if it had one before this run
 }
 
 var errNotRoot = errors.New("run colod setup as root")
