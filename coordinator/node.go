@@ -61,10 +61,14 @@ type Options struct {
 // Node is one colod.
 type Node struct {
 	opt   Options
-	cfg   *config.Config
+	cfg   *config.Config // as colod was started with; see applied
 	log   zerolog.Logger
 	start time.Time
 	boot  uint64
+
+	applied  atomic.Pointer[config.Config] // cfg, with what reloads have changed
+	changing sync.Mutex                    // held while pairs get or lose their drivers
+	resting  bool                          // colod is stopping; guarded by changing
 
 	id       *certs.Identity
 	badFiles atomic.Pointer[error] // why the files of id cannot be used; nil if they can
@@ -94,6 +98,7 @@ type Node struct {
 
 	trial    *trial.Node
 	notifier atomic.Pointer[notify.Notifier] // nil: nobody gets messages
+	unwatch  []func()                        // end the supervision of the notifier's ways
 	promoted sync.Map                        // pair's name to the reason why this node became its primary last
 
 	changed  chan struct{} // a pair's state did
@@ -114,11 +119,8 @@ func NewNode(opt Options) (*Node, error) {
 		drivers: map[string]*driver.Driver{}, making: map[string]bool{}, changed: make(chan struct{}, 1), strange: make(chan struct{}, 1), met: make(chan struct{}, 1), quit: make(chan bool, 1),
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
-	var b [8]byte
-	if _, err := rand.Read(b[:]); err != nil {
-		return nil, fmt.Errorf("make boot number: %w", err)
-	}
-	n.boot = binary.BigEndian.Uint64(b[:])>>16 | 1 // 48 bits: it is part of the sessions' names
+	n.boot = makeBoot()
+	n.applied.Store(n.cfg)
 	if n.opt.Notify == nil {
 		n.opt.Notify = func(string) {}
 	}
@@ -126,6 +128,13 @@ func NewNode(opt Options) (*Node, error) {
 		n.opt.Platform = host.NewHost(n.cfg)
 	}
 	return n, nil
+}
+
+// makeBoot returns a new number for a run of colod, or of one driver. It has 48 bits, because it is part of the sessions' names.
+func makeBoot() uint64 {
+	var b [8]byte
+	_, _ = rand.Read(b[:]) // never fails
+	return binary.BigEndian.Uint64(b[:])>>16 | 1
 }
 
 // Stop asks Run to end.
@@ -235,7 +244,7 @@ func (n *Node) open() error {
 
 // open1 makes the driver of a pair.
 func (n *Node) open1(p *config.Pair) error {
-	d, err := n.newDriver(p)
+	d, err := n.newDriver(p, n.boot)
 	if err != nil {
 		return err
 	}
@@ -251,9 +260,9 @@ func (n *Node) add(d *driver.Driver) {
 	n.order = append(n.order, d.Name())
 }
 
-func (n *Node) newDriver(p *config.Pair) (*driver.Driver, error) {
+func (n *Node) newDriver(p *config.Pair, boot uint64) (*driver.Driver, error) {
 	return driver.New(driver.Options{
-		Pair: p, Node: n.cfg, Platform: n.opt.Platform, Arbiter: n.arb, Identity: n.id, Network: n, Boot: n.boot,
+		Pair: p, Node: n.cfg, Platform: n.opt.Platform, Arbiter: n.arb, Identity: n.id, Network: n, Boot: boot,
 		Log: n.log, Publish: n.publish, Audit: n.audit, Supervision: n.sup, Outside: n.Registry() != nil && !trial.Is(p.Name),
 	})
 }
@@ -272,18 +281,31 @@ func (n *Node) publish(e api.Event, routine bool) {
 	if routine {
 		return
 	}
-	select {
-	case n.changed <- struct{}{}:
-	default:
-	}
+	n.wakeRegistry()
 	if e.State == pair.Promoting.String() {
 		n.promoted.Store(e.Pair, e.Reason)
 	}
 	n.opt.Notify(fmt.Sprintf("STATUS=pair %s is %s: %s", e.Pair, e.State, e.Reason))
 }
 
+// wakeRegistry has the registry written soon.
+func (n *Node) wakeRegistry() {
+	select {
+	case n.changed <- struct{}{}:
+	default:
+	}
+}
+
+// endChanges waits for a reload that is under way, and refuses later ones.
+func (n *Node) endChanges() {
+	n.changing.Lock()
+	defer n.changing.Unlock()
+	n.resting = true
+}
+
 // rest brings all pairs to rest. withGuests ends the guests that speak here, too.
 func (n *Node) rest(withGuests bool) {
+	n.endChanges()
 	var wg sync.WaitGroup
 	for _, d := range n.Drivers() {
 		wg.Go(func() { d.Rest(withGuests) })
@@ -293,6 +315,7 @@ func (n *Node) rest(withGuests bool) {
 
 // close ends everything that open started.
 func (n *Node) close() error {
+	n.endChanges()
 	n.cancel()
 	n.mu.Lock()
 	n.closed = true
@@ -334,7 +357,7 @@ func (n *Node) close() error {
 
 // Status is the node's status.
 func (n *Node) Status() api.NodeStatus {
-	st := api.NodeStatus{Node: n.cfg.Node, Version: n.opt.Version, Since: api.Moment(n.start), Pairs: []api.PairStatus{}, Warnings: n.cfg.Warnings}
+	st := api.NodeStatus{Node: n.cfg.Node, Version: n.opt.Version, Since: api.Moment(n.start), Pairs: []api.PairStatus{}, Warnings: n.applied.Load().Warnings}
 	if n.sup != nil {
 		st.Supervision = n.sup.Status()
 	}

@@ -19,7 +19,7 @@ import (
 
 // learnFacts keeps what the host can run.
 func (n *Node) learnFacts() {
-	f := n.opt.Platform.Facts(n.ctx, n.cfg.OwnQEMU())
+	f := n.opt.Platform.Facts(n.ctx, n.applied.Load().OwnQEMU())
 	if n.ctx.Err() == nil {
 		n.facts.Store(&f)
 	}
@@ -37,7 +37,7 @@ func (n *Node) entry() registry.Node {
 		Spare: n.cfg.Spare.Bridge != "", Answers: append(slices.Clone(server.PassedOn), session.OffersDifferences, session.OffersAhead, session.OffersEqualPages, session.OffersEarly),
 	}
 	if e.Spare {
-		e.Env = slices.Sorted(maps.Keys(n.cfg.OwnEnv()))
+		e.Env = slices.Sorted(maps.Keys(n.applied.Load().OwnEnv()))
 	}
 	self := n.self()
 	e.Address, e.Paths = self.Address, self.Paths

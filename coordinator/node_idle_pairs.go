@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -19,8 +18,7 @@ type idlePair struct {
 	cfg   *config.Pair
 	since time.Time
 	why   string
-	end   func()            // of its supervision
-	said  map[string][]byte // the newest status of each other node: it comes once, with the connection or a change
+	end   func() // of its supervision; nil before its first failure
 }
 
 // retryPairs is how often such a pair is tried again.
@@ -30,21 +28,65 @@ const retryPairs = 5 * time.Second
 func (n *Node) openPairs() {
 	for i := range n.cfg.Pairs {
 		p := &n.cfg.Pairs[i]
-		err := n.open1(p)
-		if err == nil {
-			continue
+		if err := n.open1(p); err != nil {
+			n.mu.Lock()
+			idle := n.park(p)
+			n.mu.Unlock()
+			n.reportIdle(idle, err)
 		}
-		why := termsafe.Foreign(err.Error())
-		n.log.Error().Err(err).Str("pair", p.Name).Msg("colod cannot serve this pair, and tries again; other pairs run")
-		end := n.sup.Check(supervise.PairPart(p.Name, "setup"), time.Second, time.Second, 1, func(context.Context) error {
-			if why := n.idleWhy(p.Name); why != "" {
+	}
+}
+
+// park adds a pair without a driver. The caller holds n.mu.
+func (n *Node) park(p *config.Pair) *idlePair {
+	idle := &idlePair{cfg: p, since: time.Now(), why: "its configuration is being reloaded"}
+	n.idle = append(n.idle, idle)
+	return idle
+}
+
+// unpark forgets an idle pair.
+func (n *Node) unpark(p *idlePair) {
+	n.mu.Lock()
+	n.idle = slices.DeleteFunc(n.idle, func(o *idlePair) bool { return o == p })
+	n.mu.Unlock()
+	if p.end != nil {
+		p.end()
+	}
+}
+
+// findIdle returns the idle pair of that name, or nil. The caller holds n.mu.
+func (n *Node) findIdle(name string) *idlePair {
+	for _, p := range n.idle {
+		if p.cfg.Name == name {
+			return p
+		}
+	}
+	return nil
+}
+
+func (n *Node) setIdleConfig(p *idlePair, cfg *config.Pair) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	p.cfg = cfg
+}
+
+// reportIdle logs why a pair gets no driver if the cause is new, and shows it as a failed part.
+func (n *Node) reportIdle(p *idlePair, err error) {
+	name, why := p.cfg.Name, termsafe.Foreign(err.Error())
+	n.mu.Lock()
+	isNew := p.why != why
+	p.why = why
+	n.mu.Unlock()
+	if isNew {
+		n.log.Error().Err(err).Str("pair", name).Msg("colod cannot serve this pair, and tries again; other pairs run")
+	}
+	if p.end == nil {
+		p.end = n.sup.Check(supervise.PairPart(name, "setup"), time.Second, time.Second, 1, func(context.Context) error {
+			if why := n.idleWhy(name); why != "" {
 				return errors.New(why)
 			}
 			return nil
 		})
-		n.mu.Lock()
-		n.idle = append(n.idle, &idlePair{cfg: p, since: time.Now(), why: why, end: end, said: map[string][]byte{}})
-		n.mu.Unlock()
 	}
 }
 
@@ -52,51 +94,56 @@ func (n *Node) openPairs() {
 func (n *Node) idleWhy(name string) string {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
-	for _, p := range n.idle {
-		if p.cfg.Name == name {
-			return p.why
-		}
+	if p := n.findIdle(name); p != nil {
+		return p.why
 	}
 	return ""
 }
 
-// retryIdlePairs goes on until every configured pair has a driver: somebody may repair what it lacks.
+// retryIdlePairs tries to give every configured pair a driver: somebody may repair what it lacks.
 func (n *Node) retryIdlePairs() {
 	for n.pause(retryPairs) {
+		n.changing.Lock()
 		n.mu.RLock()
 		left := slices.Clone(n.idle)
 		n.mu.RUnlock()
-		if len(left) == 0 {
-			return
-		}
 		for _, p := range left {
-			d, err := n.newDriver(p.cfg)
-			if err != nil {
-				n.mu.Lock()
-				was := p.why
-				p.why = termsafe.Foreign(err.Error())
-				n.mu.Unlock()
-				if was != p.why {
-					n.log.Error().Err(err).Str("pair", p.cfg.Name).Msg("colod still cannot serve this pair")
-				}
-				continue
+			if n.resting {
+				break
 			}
-			n.mu.Lock()
-			n.idle = slices.DeleteFunc(n.idle, func(o *idlePair) bool { return o == p })
-			for from, body := range p.said { // before any newer one
-				if o := n.others[from]; o != nil && o.up {
-					d.Message(from, pair.Status{}.Kind(), body)
-				}
+			if err := n.serve(p, makeBoot()); err != nil {
+				n.reportIdle(p, err)
+			} else {
+				n.log.Info().Str("pair", p.cfg.Name).Msg("colod serves this pair now")
 			}
-			n.add(d)
-			n.mu.Unlock()
-			p.end()
-			n.log.Info().Str("pair", p.cfg.Name).Msg("colod serves this pair now")
-			for _, node := range p.cfg.Nodes {
-				d.Peers.Tell(node.Name)
-			}
+		}
+		n.changing.Unlock()
+	}
+}
+
+// serve gives an idle pair its driver, which first learns what the other nodes have said of the pair.
+func (n *Node) serve(p *idlePair, boot uint64) error {
+	d, err := n.newDriver(p.cfg, boot)
+	if err != nil {
+		return err
+	}
+	for _, node := range p.cfg.Nodes {
+		n.know(node)
+	}
+	n.mu.Lock()
+	n.idle = slices.DeleteFunc(n.idle, func(o *idlePair) bool { return o == p })
+	for from, o := range n.others { // before any newer status
+		if body := o.said[p.cfg.Name]; body != nil && o.up {
+			d.Message(from, pair.Status{}.Kind(), body)
 		}
 	}
+	n.add(d)
+	n.mu.Unlock()
+	n.unpark(p)
+	for _, node := range p.cfg.Nodes {
+		d.Peers.Tell(node.Name)
+	}
+	return nil
 }
 
 // idleStatuses are the statuses of the pairs without a driver.
@@ -120,25 +167,22 @@ func (n *Node) idleStatuses() (all []api.PairStatus) {
 	return all
 }
 
-// refuseIdle takes a message about a pair that colod does not serve here: a request for a secondary is refused, and a status kept for
-// later. It reports whether the pair is one.
+// refuseIdle takes a message about a pair that colod does not serve here: a request for a secondary is refused.
+// It reports whether the pair is one.
 func (n *Node) refuseIdle(from, name, kind string, body []byte) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	i := slices.IndexFunc(n.idle, func(p *idlePair) bool { return p.cfg.Name == name })
-	if i < 0 {
+	p := n.findIdle(name)
+	if p == nil {
 		return false
 	}
-	switch kind {
-	case pair.Status{}.Kind():
-		n.idle[i].said[from] = bytes.Clone(body) // it is the link's
-	case pair.Prepare{}.Kind():
+	if kind == (pair.Prepare{}).Kind() {
 		msg, err := pair.DecodeMessage(kind, body)
 		if err != nil {
 			n.log.Warn().Err(err).Str("peer", from).Msg("message of the other node refused")
-			break
+			return true
 		}
-		r := pair.Refused{Session: msg.(pair.Prepare).Session, Reason: termsafe.Foreign(n.cfg.Node + " cannot serve the pair: " + n.idle[i].why)}
+		r := pair.Refused{Session: msg.(pair.Prepare).Session, Reason: termsafe.Foreign(n.cfg.Node + " cannot serve the pair: " + p.why)}
 		if o := n.others[from]; o != nil {
 			o.link.Send(name, r.Kind(), r)
 		}

@@ -17,13 +17,22 @@ import (
 func (n *Node) openNotify() {
 	var board noticeBoard
 	notifier := notify.Start(notify.Options{
-		Config: &n.cfg.Notify, Node: n.cfg.Node, StateDir: n.cfg.StateDir, Log: n.log, Look: func() []notify.Guest { return n.lookAtGuests(&board) },
+		Config: &n.applied.Load().Notify, Node: n.cfg.Node, StateDir: n.cfg.StateDir, Log: n.log, Look: func() []notify.Guest { return n.lookAtGuests(&board) },
 		Snapshot: n.server.LastSnapshot, IsTrial: trial.Is,
 	})
 	n.notifier.Store(notifier)
 	for way, check := range notifier.Problems() {
-		n.sup.Check(supervise.PartNotify+"/"+way, time.Second, 5*time.Second, 1, check)
+		n.unwatch = append(n.unwatch, n.sup.Check(supervise.PartNotify+"/"+way, time.Second, 5*time.Second, 1, check))
 	}
+}
+
+// closeNotify ends the sending. Messages that wait are kept for the next openNotify.
+func (n *Node) closeNotify() {
+	for _, end := range n.unwatch {
+		end()
+	}
+	n.unwatch = nil
+	n.notifier.Swap(nil).Close()
 }
 
 // TestNotify sends a test message.

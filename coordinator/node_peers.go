@@ -13,6 +13,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
 	"colod/coordinator/notify"
+	"colod/coordinator/pair"
 	"colod/coordinator/peer"
 	"colod/coordinator/placement"
 	"colod/coordinator/registry"
@@ -27,7 +28,13 @@ type other struct {
 	entry *registry.Node // what it said of itself last
 	tries bool           // it takes part in trials
 	views []registry.View
+	// said is its newest status of each pair on the present connection. A status comes only with the connection or
+	// a change, so a driver that is made later needs it from here.
+	said map[string][]byte
 }
+
+// maxSaid bounds the pairs of which another node's status is kept.
+const maxSaid = 4096
 
 // factsKind is the kind of the message in which a node says what it is.
 const factsKind = "facts"
@@ -48,9 +55,11 @@ const factsEvery = 10 * time.Second
 
 // self is this node's own entry in the pairs' lists.
 func (n *Node) self() config.PairNode {
-	for i := range n.cfg.Pairs {
-		if own := n.cfg.Pairs[i].NodeOf(n.cfg.Node); own.Name != "" {
-			return own
+	for _, pairs := range [][]config.Pair{n.applied.Load().Pairs, n.cfg.Pairs} { // the paths outlast the last pair
+		for i := range pairs {
+			if own := pairs[i].NodeOf(n.cfg.Node); own.Name != "" {
+				return own
+			}
 		}
 	}
 	return config.PairNode{Name: n.cfg.Node, Address: n.cfg.Listen}
@@ -107,7 +116,7 @@ func (n *Node) know(p config.PairNode) bool {
 	if o := n.others[p.Name]; o != nil || n.closed {
 		return false
 	}
-	o := &other{node: p}
+	o := &other{node: p, said: map[string][]byte{}}
 	o.link = n.newLink(p)
 	n.others[p.Name] = o
 	if n.started {
@@ -155,7 +164,9 @@ func (n *Node) setUp(name string, up bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if o := n.others[name]; o != nil {
-		o.up = up
+		if o.up = up; !up {
+			clear(o.said)
+		}
 	}
 }
 
@@ -195,6 +206,9 @@ func (n *Node) message(from, name, kind string, body []byte) {
 		n.nodeMessage(from, kind, body)
 		return
 	}
+	if kind == (pair.Status{}).Kind() {
+		n.keepStatus(from, name, body)
+	}
 	d := n.Driver(name)
 	if d == nil {
 		if n.refuseIdle(from, name, kind, body) {
@@ -208,6 +222,15 @@ func (n *Node) message(from, name, kind string, body []byte) {
 	}
 	d.Peers.Meet(from)
 	d.Message(from, kind, body)
+}
+
+// keepStatus copies another node's status of a pair. body belongs to the link.
+func (n *Node) keepStatus(from, name string, body []byte) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if o := n.others[from]; o != nil && (o.said[name] != nil || len(o.said) < maxSaid) {
+		o.said[name] = append(o.said[name][:0], body...)
+	}
 }
 
 // IfUp calls fn, with which a pair that has just learned of a node is told that it is up, if it is. That it is lost cannot be said

@@ -109,7 +109,7 @@ func (n *Node) joinPair(from, name string) (*driver.Driver, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := errors.Join(n.cfg.MakeOwn(p, n.pairsHere()...), n.vacant(p)); err != nil {
+	if err := errors.Join(n.applied.Load().MakeOwn(p, n.pairsHere()...), n.vacant(p)); err != nil {
 		return nil, err
 	}
 	// On disk before anything is made of it: after a crash the devices and the
@@ -267,6 +267,8 @@ func (n *Node) retireTaken() {
 
 // retire ends a driver for good. Until that is done, no new one is made for the pair.
 func (n *Node) retire(d *driver.Driver) {
+	n.changing.Lock()
+	defer n.changing.Unlock()
 	n.mu.Lock()
 	if n.closed || n.drivers[d.Name()] != d {
 		n.mu.Unlock()

@@ -29,9 +29,12 @@ type Host struct {
 	runDir   string
 	context  int // bytes around a difference in reports
 	stateDir string
-	private  []string // what no guest's image may refer to
-	accel    *accelChoice
-	known    struct {
+	private  struct { // what no guest's image may refer to
+		sync.Mutex
+		paths []string
+	}
+	accel *accelChoice
+	known struct {
 		sync.Mutex
 		basis basis
 		facts platform.HostFacts
@@ -40,7 +43,26 @@ type Host struct {
 
 // NewHost prepares the platform of the node with this configuration.
 func NewHost(cfg *config.Config) *Host {
-	return &Host{private: privateFiles(cfg), runDir: cfg.RunDir, context: cfg.Reports.ContextBytes, stateDir: cfg.StateDir, accel: newAccelChoice(cfg.RunDir)}
+	h := &Host{runDir: cfg.RunDir, context: cfg.Reports.ContextBytes, stateDir: cfg.StateDir, accel: newAccelChoice(cfg.RunDir)}
+	h.AddPrivateFiles(cfg)
+	return h
+}
+
+// AddPrivateFiles keeps the files of a configuration, such as its guests' disks, from other guests that are launched later.
+func (h *Host) AddPrivateFiles(cfg *config.Config) {
+	h.private.Lock()
+	defer h.private.Unlock()
+	for _, path := range privateFiles(cfg) {
+		if !slices.Contains(h.private.paths, path) {
+			h.private.paths = append(h.private.paths, path)
+		}
+	}
+}
+
+func (h *Host) listPrivateFiles() []string {
+	h.private.Lock()
+	defer h.private.Unlock()
+	return slices.Clone(h.private.paths)
 }
 
 // privateFiles are colod's own files and the disks of all guests. Who breaks out of a guest can make its image refer to any file.
@@ -163,7 +185,7 @@ func (h *Host) LaunchVM(ctx context.Context, p *config.Pair, dir string, incomin
 	}
 	cfg.Loads = p.VM.State != ""
 	cfg.SameCPU = incoming || cfg.Loads
-	cfg.Private = slices.DeleteFunc(slices.Clone(h.private), func(path string) bool {
+	cfg.Private = slices.DeleteFunc(h.listPrivateFiles(), func(path string) bool {
 		return slices.ContainsFunc(p.Disks, func(d config.Disk) bool { return d.Path == path })
 	})
 	layout := guest.Disks(p, h.stateDir)

@@ -214,6 +214,20 @@ func (s *Server) testNotify(w http.ResponseWriter, r *http.Request) {
 	reply(w, http.StatusOK, a)
 }
 
+func (s *Server) reload(w http.ResponseWriter, r *http.Request) {
+	var a api.ReloadAnswer
+	err := s.audited(api.AuditEntry{What: "reload", Who: caller(r)}, func(e *api.AuditEntry) (err error) {
+		a, err = s.node.Reload()
+		e.Args = map[string]any{"changes": a.Changes}
+		return err
+	})
+	if err != nil {
+		refuse(w, http.StatusConflict, err.Error())
+		return
+	}
+	reply(w, http.StatusOK, a)
+}
+
 // maxAudit bounds the entries of one answer.
 const maxAudit = 10000
 

@@ -44,6 +44,7 @@ type servedNode interface {
 	// DialAPI makes a connection to another node on which it answers requests that are passed on.
 	DialAPI(ctx context.Context, node string) (net.Conn, error)
 	TestNotify(context.Context) ([]api.NotifyTry, error)
+	Reload() (api.ReloadAnswer, error)
 	Trial() *trial.Node
 }
 

@@ -518,6 +518,33 @@ paths:
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Error"}
+  /v1/reload:
+    post:
+      operationId: reload
+      tags: [operate]
+      summary: Read this node's configuration file, and apply the changes under pairs and notify
+      description: Pairs whose entry is unchanged are not touched. A guest whose entry has changed keeps running, and is protected anew.
+      responses:
+        "200":
+          description: Each difference, and whether it was applied.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/ReloadAnswer"}
+        "401":
+          description: Nobody known calls (over TLS).
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "403":
+          description: The caller may not do this.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "409":
+          description: The file cannot be read or has a mistake, or colod is stopping. Nothing has changed.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
   /v1/handover:
     post:
       operationId: handOver

@@ -124,6 +124,7 @@ arbiter: %s
 pairs:%s`, node, s.Addr[node], dir, dir, arb, pairs)
 	cfg, err := config.Parse(filepath.Join(dir, "colod.yaml"), []byte(text))
 	must.OK(s.T, err)
+	must.OK(s.T, os.WriteFile(cfg.File, []byte(text), 0o600))
 	return cfg
 }
 

@@ -1,0 +1,34 @@
+package api
+
+import (
+	"context"
+	"net/http"
+)
+
+// ReloadAnswer is the result of reading the configuration file again.
+type ReloadAnswer struct {
+	File    string         `json:"file"`    // that was read
+	Changes []ConfigChange `json:"changes"` // empty if the daemon already runs with all of the file
+}
+
+// ConfigChange is one difference between the configuration file and the running daemon.
+type ConfigChange struct {
+	Pair    string   `json:"pair,omitempty"` // absent for keys of the node
+	Kind    string   `json:"kind"`           // added, changed, removed
+	Keys    []string `json:"keys,omitempty"` // that have changed
+	Applied bool     `json:"applied"`
+	Reason  string   `json:"reason,omitempty"` // why it is not applied, and what to do
+}
+
+// Kinds of a ConfigChange.
+const (
+	ConfigAdded   = "added"
+	ConfigChanged = "changed"
+	ConfigRemoved = "removed"
+)
+
+// Reload makes the daemon apply its configuration file.
+func (c *Client) Reload(ctx context.Context) (*ReloadAnswer, error) {
+	a := new(ReloadAnswer)
+	return a, c.do(ctx, http.MethodPost, "/v1/reload", nil, a)
+}

@@ -1,0 +1,251 @@
+package coordinator
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"reflect"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/coordinator/pair"
+	"colod/internal/test/must"
+)
+
+// describeSecondPair returns the entry of a pair h, with more keys.
+func (p *testPair) describeSecondPair(bridge, more string) string {
+	return fmt.Sprintf(`
+  - name: h
+    nodes: [{name: a, address: %q}, {name: b, address: %q}]
+    network: {bridge: %s, tap: vm1, mac: "52:54:00:12:34:57"}
+    vm: {memory: 64M, grace: 1s}
+    tolerances: [{name: date, port: 80, header: Date}, {name: id, port: 80, pattern: "id=([0-9]{8})"}]
+%s`, p.Addr["a"], p.Addr["b"], bridge, more)
+}
+
+// reload writes a node's file, with more behind the entry of g, and has it applied.
+func (p *testPair) reload(node, more string) []api.ConfigChange {
+	p.T.Helper()
+	p.PairYAML = more
+	p.Config(node)
+	answer, err := p.nodes[node].client.Reload(p.T.Context())
+	must.OK(p.T, err)
+	return answer.Changes
+}
+
+// expectReload fails unless the reload has exactly one change, whose reason contains that of want.
+func (p *testPair) expectReload(node, more string, want api.ConfigChange) {
+	p.T.Helper()
+	got := p.reload(node, more)
+	if len(got) == 1 && strings.Contains(got[0].Reason, want.Reason) {
+		want.Reason = got[0].Reason
+	}
+	if !reflect.DeepEqual(got, []api.ConfigChange{want}) {
+		p.T.Fatalf("reload on %s: %+v, want %+v\n%s", node, got, want, p.nodes[node].log)
+	}
+}
+
+// awaitPair is await for a node with several pairs.
+func (p *testPair) awaitPair(node, name, what string, cond func(api.PairStatus) bool) api.PairStatus {
+	p.T.Helper()
+	var st api.PairStatus
+	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+		var known bool
+		if st, known = p.nodes[node].node.PairStatus(name); known && cond(st) {
+			return st
+		}
+	}
+	p.T.Fatalf("node %s: %s of %s did not come: %+v\n%s\n%s", node, what, name, st, p.nodes["a"].log, p.nodes["b"].log)
+	return st
+}
+
+// awaitProtection waits until both nodes protect a pair in a generation after the given one.
+func (p *testPair) awaitProtection(name string, after uint64) api.PairStatus {
+	p.T.Helper()
+	isProtected := func(s api.PairStatus) bool { return s.State == "protected" && s.Generation > after }
+	p.awaitPair("b", name, "protection", isProtected)
+	return p.awaitPair("a", name, "protection", isProtected)
+}
+
+// TestReloadTouchesOnlyWhatItNames follows a second guest from its first entry to its removal. The first
+// guest keeps its generation and both of its VMs.
+func TestReloadTouchesOnlyWhatItNames(t *testing.T) {
+	for _, order := range [][]string{{"a", "b"}, {"b", "a"}} {
+		t.Run(order[0]+" first", func(t *testing.T) {
+			p := newProtectedPair(t)
+			g, primary, secondary := p.awaitProtection("g", 0), p.VM("a"), p.VM("b")
+			h := p.describeSecondPair("br0", "")
+			for _, node := range order {
+				p.expectReload(node, h, api.ConfigChange{Pair: "h", Kind: api.ConfigAdded, Applied: true})
+			}
+			st := p.awaitProtection("h", 0)
+			if changes := p.reload("a", "\n# a comment moves the lines\n"+h); len(changes) > 0 {
+				t.Errorf("the same keys: %+v", changes)
+			}
+
+			h = p.describeSecondPair("br0", "    mode: epoch\n")
+			for _, node := range order {
+				p.expectReload(node, h, api.ConfigChange{Pair: "h", Kind: api.ConfigChanged, Keys: []string{"mode"}, Applied: true})
+				st = p.awaitProtection("h", st.Generation)
+			}
+			if st.Mode != "epoch" || st.Speaker != "a" {
+				t.Errorf("after the change: %+v", st)
+			}
+
+			p.expectReload("a", "", api.ConfigChange{Pair: "h", Kind: api.ConfigRemoved, Reason: "colod vm delete h"})
+			_, err := p.nodes["a"].client.Do(t.Context(), "h", pair.OpDelete, api.OpRequest{})
+			must.OK(t, err)
+			for _, node := range order {
+				p.expectReload(node, "", api.ConfigChange{Pair: "h", Kind: api.ConfigRemoved, Applied: true})
+				if left := p.nodes[node].node.Status().Pairs; len(left) != 1 {
+					t.Errorf("node %s has %+v", node, left)
+				}
+			}
+			if now := p.awaitProtection("g", 0); now.Generation != g.Generation || p.VM("a") != primary || p.VM("b") != secondary {
+				t.Errorf("g was touched: generation %d, then %d", g.Generation, now.Generation)
+			}
+		})
+	}
+}
+
+// TestReloadKeepsTheGuest: a changed entry costs the guest neither its VM nor a later takeover, also if
+// both nodes reload at once.
+func TestReloadKeepsTheGuest(t *testing.T) {
+	p := newProtectedPair(t)
+	st, guest := p.awaitProtection("g", 0), p.VM("a")
+	for i := range 5 {
+		p.PairYAML = fmt.Sprintf("    hold: {min: %dms}\n", 10+i)
+		done := make(chan error, len(p.nodes))
+		for name, n := range p.nodes {
+			p.Config(name)
+			go func() {
+				_, err := n.client.Reload(t.Context())
+				done <- err
+			}()
+		}
+		for range p.nodes {
+			must.OK(t, <-done)
+		}
+		if st = p.awaitProtection("g", st.Generation); st.Speaker != "a" || p.VM("a") != guest || !guest.Lives() {
+			t.Fatalf("the guest was moved or started anew: %+v\n%s", st, p.nodes["a"].log)
+		}
+	}
+	copied := p.VM("b")
+	guest.Die("lost")
+	p.protected("b", "a")
+	if p.VM("b") != copied {
+		t.Error("the guest was started anew")
+	}
+}
+
+// TestReloadRefuses: what cannot be applied is named, and costs the guest nothing.
+func TestReloadRefuses(t *testing.T) {
+	p := newProtectedPair(t)
+	a, before := p.nodes["a"], p.awaitProtection("g", 0)
+
+	p.expectReload("a", "log: {level: debug}\n", api.ConfigChange{Kind: api.ConfigChanged, Keys: []string{"log"}, Reason: "systemctl restart colod"})
+	p.expectReload("a", "fencing: {command: [/bin/true]}\n", api.ConfigChange{Kind: api.ConfigChanged, Keys: []string{"fencing"}, Reason: "systemctl restart colod"})
+	p.expectReload("a", "    disks: [{path: \"{dir}/new.qcow2\", size: 1M}]\n",
+		api.ConfigChange{Pair: "g", Kind: api.ConfigChanged, Keys: []string{"disks"}, Reason: "colod stop g"})
+	a.plat.FailPaths("br1", syscall.ENODEV)
+	p.expectReload("a", p.describeSecondPair("br1", ""), api.ConfigChange{Pair: "h", Kind: api.ConfigAdded, Reason: syscall.ENODEV.Error()})
+
+	text, err := os.ReadFile(a.cfg.File)
+	must.OK(t, err)
+	must.OK(t, os.WriteFile(a.cfg.File, append(text, "    mode: none\n"...), 0o600))
+	if _, err := a.client.Reload(t.Context()); err == nil || !strings.Contains(err.Error(), "pairs[1].mode") {
+		t.Errorf("a file with a mistake: %v", err)
+	}
+	first, _, _ := strings.Cut(string(text), "\n  - name: h")
+	must.OK(t, os.WriteFile(a.cfg.File, []byte(strings.Replace(first, "name: g", "name: k", 1)), 0o600))
+	answer, err := a.client.Reload(t.Context())
+	must.OK(t, err)
+	if c := answer.Changes; len(c) != 2 || c[0].Applied || c[1].Applied || !strings.Contains(c[1].Reason, "g still uses the tap vm0") {
+		t.Errorf("a running guest gets another name: %+v", c)
+	}
+	if changes := p.reload("a", ""); len(changes) > 0 {
+		t.Errorf("the first file again: %+v", changes)
+	}
+	if now := a.node.Status().Pairs; len(now) != 1 || now[0].Generation != before.Generation || !now[0].Protected() {
+		t.Errorf("afterwards: %+v", now)
+	}
+
+	must.OK(t, a.node.HandOver(t.Context(), time.Minute))
+	if _, err := a.client.Reload(t.Context()); err == nil || !strings.Contains(err.Error(), "stopping") {
+		t.Errorf("on a host that is being shut down: %v", err)
+	}
+}
+
+// TestReloadGoesBack: a pair whose new entry cannot be served keeps its old one.
+func TestReloadGoesBack(t *testing.T) {
+	p := newProtectedPair(t)
+	a := p.nodes["a"]
+	_, err := a.client.Do(t.Context(), "g", pair.OpStop, api.OpRequest{})
+	must.OK(t, err)
+	a.plat.FailPaths("br1", syscall.ENODEV)
+	p.NetworkYAML = `network: {bridge: br1, tap: vm0, mac: "52:54:00:12:34:56"}`
+	change := api.ConfigChange{Pair: "g", Kind: api.ConfigChanged, Keys: []string{"network"}, Reason: syscall.ENODEV.Error()}
+	p.expectReload("a", "", change)
+	if got := a.node.Driver("g").Config().Network.Bridge; got != "br0" {
+		t.Errorf("the bridge is %s", got)
+	}
+	a.plat.FailPaths("br1", nil)
+	change.Reason, change.Applied = "", true
+	p.expectReload("a", "", change)
+	p.awaitPair("a", "g", "the memory of the stop", func(s api.PairStatus) bool { return s.State == "stopped" })
+	_, err = a.client.Do(t.Context(), "g", pair.OpStart, api.OpRequest{})
+	must.OK(t, err)
+	p.protected("a", "b")
+}
+
+// TestReloadNotify: receivers of messages come and go without a restart.
+func TestReloadNotify(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { _, _ = io.Copy(io.Discard, r.Body) }))
+	defer server.Close()
+	p := newProtectedPair(t)
+	a, before := p.nodes["a"], p.awaitProtection("g", 0)
+	change := api.ConfigChange{Kind: api.ConfigChanged, Keys: []string{"notify"}, Applied: true}
+	p.expectReload("a", fmt.Sprintf("notify: {webhook: {url: %q}}\n", server.URL), change)
+	if answer, err := a.client.TestNotify(t.Context()); err != nil || len(answer.Tried) != 1 || !answer.Tried[0].OK {
+		t.Errorf("with a receiver: %+v, %v", answer, err)
+	}
+	p.expectReload("a", "", change)
+	if _, err := a.client.TestNotify(t.Context()); err == nil {
+		t.Error("a message was sent without a receiver")
+	}
+	st := a.node.Status()
+	for _, part := range st.Supervision {
+		if strings.HasPrefix(part.Part, "notify") {
+			t.Errorf("%s is still supervised", part.Part)
+		}
+	}
+	if st.Pairs[0].Generation != before.Generation {
+		t.Errorf("generation %d, then %d", before.Generation, st.Pairs[0].Generation)
+	}
+}
+
+// TestReloadOnASpare: a node that has the secondary by another node's description gets its own entry.
+func TestReloadOnASpare(t *testing.T) {
+	p := newTestPair(t)
+	p.startEtcd()
+	p.start("c")
+	p.start("a")
+	p.protected("a", "c")
+	before, guest := p.awaitState("a", "protected", "speaker"), p.VM("a")
+	p.Nodes = []string{"a", "b", "c"}
+	if changes := p.reload("c", ""); len(changes) == 0 || changes[0].Kind != api.ConfigAdded || !changes[0].Applied {
+		t.Fatalf("%+v", changes)
+	}
+	p.await("a", "protection by the new entry", func(s api.PairStatus) bool { return s.State == "protected" && s.Generation > before.Generation })
+	if tap := p.nodes["c"].node.Driver("g").Config().Network.Tap; tap != "vm0" || p.VM("a") != guest {
+		t.Errorf("the tap is %s, or the guest was started anew", tap)
+	}
+	if _, err := os.Stat(p.nodes["c"].node.takenFile("g")); !os.IsNotExist(err) {
+		t.Errorf("the other node's description: %v", err)
+	}
+}

@@ -1,0 +1,66 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"colod/coordinator/api"
+	"colod/internal/util/termsafe"
+)
+
+func (c *cli) reloadCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "reload",
+		Short: "Apply the edited configuration file without a restart",
+		Long: `Reload makes the daemon of this host read its configuration file, and apply the changes under
+pairs and notify. systemctl reload colod does the same.
+
+Guests whose entry is unchanged notice nothing. A guest whose entry has changed keeps running, and
+is unprotected until its secondary has a new copy. A file with a mistake changes nothing.
+
+The exit status is 1 if a change is not applied. Its line says why, and what to do.`,
+		Example: "  colod reload",
+		Args:    noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			answer, err := c.client().Reload(cmd.Context())
+			if err != nil {
+				return fmt.Errorf("reload: %w", err)
+			}
+			if c.json {
+				c.printJSON(answer)
+			} else if len(answer.Changes) == 0 {
+				fmt.Fprintf(c.out, "%s: nothing has changed\n", termsafe.Line(answer.File))
+			}
+			for _, change := range answer.Changes {
+				if !c.json {
+					fmt.Fprintln(c.out, termsafe.Line(formatChange(change)))
+				}
+				if !change.Applied {
+					err = &silentError{exitFailed}
+				}
+			}
+			return err
+		},
+	}
+	c.socketFlag(cmd)
+	return cmd
+}
+
+func formatChange(c api.ConfigChange) string {
+	line := c.Kind
+	if !c.Applied {
+		line = "NOT " + line
+	}
+	if len(c.Keys) > 0 {
+		line += " " + strings.Join(c.Keys, ", ")
+	}
+	if c.Pair != "" {
+		line = c.Pair + ": " + line
+	}
+	if c.Reason != "" {
+		line += ": " + c.Reason
+	}
+	return line
+}

@@ -1,0 +1,106 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/internal/lab"
+	"colod/internal/test/must"
+)
+
+// reloadWith changes a node's file, and types colod reload there.
+func reloadWith(t *testing.T, l *lab.Lab, node string, edit func(string) string) error {
+	t.Helper()
+	file := filepath.Join(l.Dir(), node, "colod.yaml")
+	text, err := os.ReadFile(file)
+	must.OK(t, err)
+	must.OK(t, os.WriteFile(file, []byte(edit(string(text))), 0o644))
+	return l.Operate(t.Context(), node, "reload")
+}
+
+// awaitPairProtected waits until node says that it has the primary of a pair, which is protected in a
+// generation after the given one.
+func awaitPairProtected(t *testing.T, l *lab.Lab, node, name string, after uint64) api.PairStatus {
+	t.Helper()
+	for deadline := time.Now().Add(4 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
+		st, err := api.NewClient(l.Socket(node)).Status(t.Context())
+		must.OK(t, err)
+		for _, p := range st.Pairs {
+			if p.Pair == name && p.Speaker == node && p.Generation > after && p.Protected() && p.VM != nil {
+				return p
+			}
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("%s is not protected after generation %d: %+v\n%s", name, after, st.Pairs, l.Logs(60))
+		}
+	}
+}
+
+// TestReload adds, changes and removes a second guest while clients use the first one, which keeps its
+// generation. Then the first guest's own entry changes, before and after a takeover, and its clients go on.
+func TestReload(t *testing.T) {
+	beside(t)
+	l := up(t, "reload", lab.Options{Disk: "32M", Timeout: 2 * time.Second})
+	s := begin(t, l, working, ordinary()...)
+	name := status(t, l).Pair
+	first := awaitPairProtected(t, l, lab.NodeA, name, 0)
+
+	// The second guest has no system: its firmware looks for one.
+	var entry string
+	must.OK(t, reloadWith(t, l, lab.NodeB, func(text string) string {
+		accel, _ := l.Accel()
+		entry = fmt.Sprintf("  - name: second\n%s    network: {bridge: %s, tap: second0, mac: \"52:54:00:99:99:99\"}\n"+
+			"    vm: {accel: %s, cpu: %q, memory: 64M, grace: 1s, env: {LD_PRELOAD: %q}}\n    mode: lockstep\n",
+			regexp.MustCompile(`    nodes:\n(      - .*\n)+`).FindString(text), lab.Bridge, accel, l.CPU(), l.Shim())
+		return text + entry
+	}))
+	must.OK(t, reloadWith(t, l, lab.NodeA, func(text string) string { return text + entry }))
+	second := awaitPairProtected(t, l, lab.NodeA, "second", 0)
+
+	changed := strings.Replace(entry, "lockstep", "adaptive", 1)
+	for _, node := range []string{lab.NodeB, lab.NodeA} {
+		must.OK(t, reloadWith(t, l, node, strings.NewReplacer(entry, changed).Replace))
+		now := awaitPairProtected(t, l, lab.NodeA, "second", second.Generation)
+		if now.VM.PID != second.VM.PID {
+			t.Errorf("after the reload on %s, the second guest has another QEMU", node)
+		}
+		second = now
+	}
+	if !strings.HasPrefix(second.Mode, "adaptive") {
+		t.Errorf("the second guest's mode is %s", second.Mode)
+	}
+	remove := strings.NewReplacer(changed, "").Replace
+	if err := reloadWith(t, l, lab.NodeA, remove); err == nil || !strings.Contains(err.Error(), "second: NOT removed: its guest runs here") {
+		t.Errorf("removal of a running guest: %v", err)
+	}
+	must.OK(t, l.Operate(t.Context(), lab.NodeA, "vm", "delete", "second", "--yes"))
+	for _, node := range l.Nodes() {
+		must.OK(t, reloadWith(t, l, node, remove))
+		if out, err := l.Command(t.Context(), node, "ip", "-brief", "link").CombinedOutput(); err != nil || strings.Contains(string(out), "second0") {
+			t.Errorf("devices of %s: %s, %v", node, out, err)
+		}
+	}
+	if now := awaitPairProtected(t, l, lab.NodeA, name, 0); now.Generation != first.Generation {
+		t.Errorf("the first guest was touched: generation %d, then %d\n%s", first.Generation, now.Generation, l.Logs(60))
+	}
+
+	changeOwnEntry := func(primary, idle string) {
+		before := awaitPairProtected(t, l, primary, name, first.Generation-1)
+		must.OK(t, reloadWith(t, l, primary, func(text string) string { return text + "    checkpoint: {idle_interval: " + idle + "}\n" }))
+		if first = awaitPairProtected(t, l, primary, name, before.Generation); first.VM.PID != before.VM.PID {
+			t.Errorf("after the reload on %s, the first guest has another QEMU", primary)
+		}
+	}
+	changeOwnEntry(lab.NodeA, "9s")
+	fault(t, l, lab.KillVM, lab.NodeA)
+	changeOwnEntry(lab.NodeB, "8s") // with connections that have lived through a takeover
+	fault(t, l, lab.KillVM, lab.NodeB)
+	awaitPairProtected(t, l, lab.NodeA, name, first.Generation)
+	t.Logf("clients waited %.0f ms", silence(finished(t, s)))
+}
