@@ -167,7 +167,7 @@ func (n *Node) removePair(name string) error {
 		ctx, cancel := context.WithTimeout(n.ctx, n.cfg.Arbiter.Limit())
 		defer cancel()
 		if err := r.Forget(ctx, name, n.cfg.Node); err != nil {
-			n.log.Warn().Err(err).Str("pair", name).Msg("colod status --all goes on showing the removed pair")
+			n.log.Warn().Err(err).Str("pair", name).Msg("colod status --all still shows the removed pair")
 		}
 	}
 	return nil

@@ -74,7 +74,7 @@ func (r *Requests) Resize(ctx context.Context) ([]api.DiskResized, error) {
 	case state == pair.Syncing:
 		return nil, fmt.Errorf("the guest is being copied to the other node, which enlarges its disks if both nodes have the new size; see colod status: %s", why)
 	case state != pair.Solo:
-		return nil, errors.New("the guest is protected, so its disks grow as soon as both nodes have the new size: write it into colod.yaml on the other node too, and run systemctl restart colod there")
+		return nil, errors.New("the guest is protected, so its disks grow as soon as both nodes have the new size: write it into colod.yaml on the other node too, and run colod reload there")
 	}
 	all := []api.DiskResized{}
 	err := r.Turns.Step(ctx, vm, func(ctx context.Context, q *qmp.Monitor) error {

@@ -15,8 +15,8 @@ func configPage(day string, sections []config.Section) string {
 	line := func(format string, a ...any) { fmt.Fprintf(&b, format+"\n", a...) }
 	line(`.TH %s 5 %s colod "File Formats"`, strings.ToUpper(configFile), day)
 	line(".SH NAME\n%s %s", configFile, escape("- configuration of colod"))
-	line(".SH DESCRIPTION\ncolod reads this YAML file when it starts. After a change, check the file and restart colod:")
-	line(".PP\n.nf\n    colod config check\n    systemctl restart colod\n.fi")
+	line(".SH DESCRIPTION\ncolod reads this YAML file when it starts. After a change, check the file and reload it. Keys outside pairs and notify need systemctl restart colod.")
+	line(".PP\n.nf\n    colod config check\n    colod reload\n.fi")
 	line(".PP\nWhat the guest sees must be the same on all nodes of a pair: machine type, CPU model, MAC address, kernel, arguments, disks.")
 	line(".PP\nDurations are written like 250ms, 10s or 2h, and sizes like 256M or 4G.")
 	line(".SH KEYS")

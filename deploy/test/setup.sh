@@ -143,7 +143,18 @@ hosts_wait 60 "the hosts are not connected" guest_linked a
 step "a VM with a disk of its own"
 guest_emulated a b
 cp "$("$here/disk.sh")/disk.qcow2" "$HOSTS_DIR/a/root/root/web1.qcow2"
+daemons() { for n in a b; do on "$n" systemctl show --value -p MainPID colod; done; }
+running=$(daemons)
 typed "## 4\. " '/web1.qcow2/!d; s/ --memory.*/ --memory 512M --yes/'
 sed 's/^/   a: /' "$HOSTS_DIR/a.out"
 on b colod status web1 --json | grep -q '"state": *"protected"' || die "on b: $(on b colod status web1)"
+[[ $(daemons) == "$running" ]] || die "colod protect has restarted a daemon"
+
+step "a reload"
+on a sed -i 's/^\( *\)- name: web1$/&\n\1  mode: adaptive/' /etc/colod/colod.yaml
+on a systemctl reload colod
+# shellcheck disable=SC2317 # called by hosts_wait
+adaptive() { on a colod status web1 --json | tr -d ' \n' | grep '"mode":"adaptive' | grep -q '"state":"protected"'; }
+hosts_wait 300 "the guest is not protected in its new mode" adaptive
+[[ $(daemons) == "$running" ]] || die "a reload has restarted a daemon"
 step "done"

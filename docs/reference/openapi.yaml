@@ -2414,6 +2414,16 @@ components:
         linked: {type: boolean, description: "Linked says that this node may connect with the answering one, Up that it does."}
         up: {type: boolean}
         link_paths: {type: array, items: {$ref: "#/components/schemas/PeerPath"}}
+    ConfigChange:
+      type: object
+      description: "ConfigChange is one difference between the configuration file and the running daemon."
+      required: [kind, applied]
+      properties:
+        pair: {type: string, description: "absent for keys of the node"}
+        kind: {type: string, description: "added, changed, removed"}
+        keys: {type: array, items: {type: string}, description: "that have changed"}
+        applied: {type: boolean}
+        reason: {type: string, description: "why it is not applied, and what to do"}
     Crash:
       type: object
       description: "Crash is a crash of a guest, of which a node keeps the end of the console's log and, for a guest with a screen, a picture of that."
@@ -2837,6 +2847,13 @@ components:
         agreed: {type: integer, minimum: 0, description: "frames, since both guests said them"}
         covered: {type: integer, minimum: 0, description: "frames, by a checkpoint"}
         alone: {type: integer, minimum: 0, description: "frames, by the record's authority"}
+    ReloadAnswer:
+      type: object
+      description: "ReloadAnswer is the result of reading the configuration file again."
+      required: [file, changes]
+      properties:
+        file: {type: string, description: "that was read"}
+        changes: {type: [array, "null"], items: {$ref: "#/components/schemas/ConfigChange"}, description: "empty if the daemon already runs with all of the file"}
     Report:
       type: object
       description: "Report is one divergence. Its JSON form is documented in docs/reference/report-schema.json."

@@ -25,7 +25,7 @@ func (c *cli) configAddCommand() *cobra.Command {
 		Short: "Add a pair to the configuration file",
 		Long: `Add puts an entry, as colod import prints it, at the end of the list pairs. It reads the entry from
 a file or from standard input. All other text of the configuration stays as it is. The old file is
-kept beside the new one, with ~ behind its name. Restart colod afterwards.
+kept beside the new one, with ~ behind its name. Run colod reload afterwards.
 
 With --check it changes nothing, and says whether this host can run the guest.`,
 		Example: `  colod config add web1.yaml
@@ -74,7 +74,7 @@ func (c *cli) configRemoveCommand() *cobra.Command {
 		Short: "Remove a pair from the configuration file",
 		Long: `Remove takes a pair out of the list pairs. The guest's images stay. All other text of the
 configuration stays as it is, and the old file is kept beside the new one, with ~ behind its name.
-Restart colod afterwards.
+Run colod reload afterwards.
 
 It does not shut the guest down, and warns if the guest still runs.`,
 		Example: "  colod config remove web1",
@@ -108,7 +108,7 @@ func (c *cli) warnIfRunning(ctx context.Context, change *configfile.Change) {
 	}
 	if p := &st.Pairs[0]; p.Speaker != "" && p.State != pair.Stopped.String() {
 		fmt.Fprintf(c.err, "warning: %s still runs on %s. Removing its entry does not shut it down.\n"+
-			"  To end it for good, run colod vm delete %[1]s before you restart colod.\n"+
+			"  To end it for good, run colod vm delete %[1]s before you reload or restart colod.\n"+
 			"  To undo the removal, run mv %[3]s %[4]s\n",
 			termsafe.Line(p.Pair), termsafe.Line(p.Speaker), remote.QuoteWord(change.Backup), remote.QuoteWord(strings.TrimSuffix(change.Backup, "~")))
 	}
@@ -120,6 +120,6 @@ func (c *cli) changedConfig(change *configfile.Change, what string) error {
 		return err
 	}
 	_, err := fmt.Fprintf(c.out, "%s %s; the file of before is %s\n", change.File, termsafe.Line(what), change.Backup)
-	fmt.Fprintln(c.err, "next: systemctl restart colod")
+	fmt.Fprintln(c.err, "next: colod reload")
 	return err
 }

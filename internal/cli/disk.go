@@ -21,7 +21,7 @@ func (c *cli) diskResizeCommand() *cobra.Command {
 		Use:   "resize [PAIR]",
 		Short: "Give the disks of an unprotected guest their configured sizes",
 		Long: `Resize enlarges the disks of a running guest while it is not protected, for example because the other host is switched off.
-First write the new size into /etc/colod/colod.yaml on the node that runs the guest, and run systemctl restart colod there. The guest is paused
+First write the new size into /etc/colod/colod.yaml on the node that runs the guest, and run colod reload there. The guest is paused
 for about a tenth of a second.
 
 The guest is protected again only when the other node's configuration has the new size too.

@@ -116,7 +116,7 @@ func (c *cli) importVM(ctx context.Context, source string, o vmimport.Options) e
 		return fmt.Errorf("import %s: print the entry: %w; --check prints it again", m.Name, err)
 	}
 	if !o.Check {
-		fmt.Fprintf(c.err, "next: put this entry into the list 'pairs' of colod.yaml on all nodes, run 'colod config check', and restart colod\n")
+		fmt.Fprintf(c.err, "next: put this entry into the list 'pairs' of colod.yaml on all nodes, and run 'colod config check' and 'colod reload'\n")
 	}
 	return nil
 }

@@ -59,9 +59,12 @@ func (r *protectReporter) showPlan(job *protect.Job) {
 			"notes": append([]string{}, job.Notes...)})
 		return
 	}
-	w, first := r.out, "Both hosts get the description of the pair, and colod is restarted there."
+	w, first := r.out, "Both hosts get the description of the pair."
 	if job.Other.SSH == "" {
-		first = "This host gets the description of the pair, and colod is restarted here. Node " + job.Other.Node + " cannot be reached by ssh: it gets the description from colod here, and its disk space is not checked."
+		first = "This host gets the description of the pair. Node " + job.Other.Node + " cannot be reached by ssh: it gets the description from colod here, and its disk space is not checked."
+	}
+	if job.NeedsRestart() {
+		first += " colod is restarted for the directory of the images: other guests keep running, and are unprotected until they are copied again."
 	}
 	fmt.Fprintf(w, "%s becomes pair %s.\n\nWhat changes for the guest:\n", termsafe.Line(job.Source.String()), job.Name)
 	for _, d := range job.Machine.Differs {
@@ -69,7 +72,7 @@ func (r *protectReporter) showPlan(job *protect.Job) {
 	}
 	fmt.Fprintf(w, `
 What happens:
-  - %s Other guests keep running, and are unprotected for a moment.
+  - %s
   - The VM is off for about %s: it is shut down, %s are copied to %s, and colod starts it. The old disks stay.
   - colod copies the guest to node %s while it runs. Then it is protected.
 If something fails before colod runs the guest, the old VM is started again.

@@ -115,7 +115,7 @@ func (n *newPair) describe(ctx context.Context) (err error) {
 		return err
 	}
 	if slices.ContainsFunc(cfg.Pairs, func(p config.Pair) bool { return p.Name == n.Pair }) {
-		return fmt.Errorf("%s has the pair, but colod does not know it yet: systemctl restart colod starts its guest", n.o.Config)
+		return fmt.Errorf("%s has the pair, but colod does not know it yet: colod reload starts its guest", n.o.Config)
 	}
 	self, other, err := n.hosts.FindNodes(ctx)
 	if err != nil {

@@ -10,6 +10,14 @@ import (
 // Restart restarts the service colod.
 func Restart(ctx context.Context) error { return Systemctl(ctx, "restart", "colod") }
 
+// Reload applies the configuration file. It restarts the service if a reload cannot do that.
+func Reload(ctx context.Context) error {
+	if Systemctl(ctx, "reload", "colod") == nil {
+		return nil
+	}
+	return Restart(ctx)
+}
+
 // Systemctl runs systemctl. Its error includes the program's output.
 func Systemctl(ctx context.Context, args ...string) error {
 	out, err := exec.CommandContext(ctx, "systemctl", args...).CombinedOutput()

@@ -54,7 +54,7 @@ func (j *Job) Check(ctx context.Context) (err error) {
 		return err
 	}
 	if slices.ContainsFunc(cfg.Pairs, func(p config.Pair) bool { return p.Name == name }) {
-		return fmt.Errorf("%s describes a pair %s, which colod does not know yet: 'systemctl restart colod' starts its guest, and 'colod config remove %[2]s' takes it out", j.Options.Config, name)
+		return fmt.Errorf("%s describes a pair %s, which colod does not know yet: 'colod reload' starts its guest, and 'colod config remove %[2]s' takes it out", j.Options.Config, name)
 	}
 	for _, p := range j.Pairs {
 		if r := p.Record; p.Name == name && r.Exists() && !r.Ended && r.Speaker != self.Name {

@@ -12,6 +12,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/registry"
 	"colod/internal/admin/configfile"
+	"colod/internal/admin/daemon"
 	"colod/internal/admin/exitcode"
 	"colod/internal/admin/remote"
 	"colod/internal/admin/vmimport"
@@ -102,9 +103,9 @@ func (in *Installer) CheckOther(ctx context.Context, entry string) (*configfile.
 }
 
 // ConfigureOther copies the CD images to the other host, adds the pair to its configuration, and
-// restarts colod there. That node then waits for the guest.
+// applies it there. That node then waits for the guest.
 func (in *Installer) ConfigureOther(ctx context.Context, cdroms []vmimport.Disk) error {
-	in.reportStep("describe", "node %s gets the description, and colod is restarted there", in.Other.Node)
+	in.reportStep("describe", "node %s gets the description", in.Other.Node)
 	for _, d := range cdroms {
 		cd, err := d.OpenCD(ctx)
 		if err != nil {
@@ -120,13 +121,32 @@ func (in *Installer) ConfigureOther(ctx context.Context, cdroms []vmimport.Disk)
 		if _, err := in.Other.ChangeConfig(ctx, "", "remove "+remote.QuoteWord(in.Name)); err != nil {
 			return fmt.Errorf("take the pair out of the configuration: %w", err)
 		}
-		return in.Other.RestartDaemon(ctx)
+		return in.applyOnOther(ctx)
 	})
 	if _, err := in.Other.ChangeConfig(ctx, in.Entry, "add"+in.replaceFlag); err != nil {
 		in.undo = nil // it was not added
 		return err
 	}
-	return in.Other.RestartDaemon(ctx)
+	return in.applyOnOther(ctx)
+}
+
+// NeedsRestart reports whether the daemons are restarted for the new pair, which interrupts the protection
+// of other guests. Only a restart gives the service a directory that was added to its unit.
+func (in *Installer) NeedsRestart() bool { return !vmimport.IsServiceDir(in.Options.To) }
+
+// ApplyConfig makes the daemon of this host use its configuration file.
+func (in *Installer) ApplyConfig(ctx context.Context) error {
+	if in.NeedsRestart() {
+		return daemon.Restart(ctx)
+	}
+	return daemon.Reload(ctx)
+}
+
+func (in *Installer) applyOnOther(ctx context.Context) error {
+	if in.NeedsRestart() {
+		return in.Other.RestartDaemon(ctx)
+	}
+	return in.Other.ReloadDaemon(ctx)
 }
 
 // FetchPair returns the status of the new pair. It fails if the daemon does not know the pair.

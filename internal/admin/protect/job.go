@@ -13,7 +13,6 @@ import (
 
 	"colod/coordinator/config"
 	"colod/internal/admin/configfile"
-	"colod/internal/admin/daemon"
 	"colod/internal/admin/exitcode"
 	"colod/internal/admin/hypervisor"
 	"colod/internal/admin/remote"
@@ -129,7 +128,7 @@ func (j *Job) moveVM(ctx context.Context) error {
 	if _, err := configfile.AddPair(ctx, j.Options.Config, j.Entry, "", false); err != nil {
 		return err
 	}
-	if err := daemon.Restart(ctx); err != nil {
+	if err := j.ApplyConfig(ctx); err != nil {
 		return err
 	}
 	return j.AwaitGuest(ctx, offSince)
@@ -237,12 +236,12 @@ func (j *Job) undoAddPair(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", errGuestRuns, err) // colod may still start it
 	}
-	err = daemon.Restart(ctx)
+	err = j.ApplyConfig(ctx)
 	if p, _ := j.FetchPair(ctx); p == nil && !j.hasGuestRun(ctx) {
 		return err
 	}
 	_, bad := configfile.AddPair(ctx, j.Options.Config, j.Entry, "", false) // the guest has started meanwhile
-	return errors.Join(errGuestRuns, bad, daemon.Restart(ctx))
+	return errors.Join(errGuestRuns, bad, j.ApplyConfig(ctx))
 }
 
 // hasGuestRun reports whether the guest may have used the copies.

@@ -83,6 +83,13 @@ func (h *Host) RestartDaemon(ctx context.Context) error {
 	return err
 }
 
+// ReloadDaemon applies the configuration file on the host. It restarts colod if a reload cannot do
+// that, as with an earlier release.
+func (h *Host) ReloadDaemon(ctx context.Context) error {
+	_, err := h.Run(ctx, nil, "systemctl reload colod || systemctl restart colod")
+	return err
+}
+
 // CopyFile copies f to path on the host, for the owner of the directory. An existing file stays,
 // and must have the same content. An incomplete copy is removed.
 func (h *Host) CopyFile(ctx context.Context, f *os.File, path string) error {

@@ -20,6 +20,11 @@ import (
 // there.
 const ImagesDir = "/var/lib/colod-images"
 
+// IsServiceDir reports whether colod's service may write in dir without a change of its unit.
+func IsServiceDir(dir string) bool {
+	return slices.ContainsFunc([]string{ImagesDir, "/var/lib/colod"}, func(own string) bool { return dir == own || strings.HasPrefix(dir, own+"/") })
+}
+
 // Options are the user's choices for an import. Most are flags of colod import.
 type Options struct {
 	Daemon        daemon.Socket     // asked for the nodes and their CPU models
@@ -59,7 +64,7 @@ func (o *Options) MakeEntry(ctx context.Context, m *Machine) (string, error) {
 	if err := m.Fill(ctx, dir); err != nil {
 		return "", fmt.Errorf("import %s: %w", m.Name, err)
 	}
-	if !slices.ContainsFunc([]string{ImagesDir, "/var/lib/colod"}, func(own string) bool { return dir == own || strings.HasPrefix(dir, own+"/") }) {
+	if !IsServiceDir(dir) {
 		m.Differs = append(m.Differs, fmt.Sprintf("colod's service may not write in %s: on all nodes, make this directory, add ReadWritePaths=%[1]s with "+
 			"'systemctl edit colod', and give it to the user colod (chown -R colod: %[1]s)", dir))
 	}
