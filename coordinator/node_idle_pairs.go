@@ -132,9 +132,11 @@ func (n *Node) serve(p *idlePair, boot uint64) error {
 	}
 	n.mu.Lock()
 	n.idle = slices.DeleteFunc(n.idle, func(o *idlePair) bool { return o == p })
+	var heard []string
 	for from, o := range n.others { // before any newer status
 		if body := o.said[p.cfg.Name]; body != nil && o.up {
 			d.Message(from, pair.Status{}.Kind(), body)
+			heard = append(heard, from)
 		}
 	}
 	n.add(d)
@@ -142,6 +144,9 @@ func (n *Node) serve(p *idlePair, boot uint64) error {
 	n.unpark(p)
 	for _, node := range p.cfg.Nodes {
 		d.Peers.Tell(node.Name)
+	}
+	for _, from := range heard {
+		d.Peers.Meet(from) // a spare is in no list
 	}
 	return nil
 }

@@ -7,12 +7,15 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"time"
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
 	"colod/coordinator/pair"
+	"colod/coordinator/platform"
 	"colod/coordinator/statefile"
+	"colod/qmp"
 )
 
 // A reload applies the keys pairs and notify. A pair whose entry has changed gets a new driver, which
@@ -83,7 +86,7 @@ func (n *Node) reloadPairs(file *config.Config) (changes []api.ConfigChange) {
 	running := n.applied.Load().Pairs
 	for i := range running {
 		if p := &running[i]; findPair(file.Pairs, p.Name) == nil {
-			note(api.ConfigChange{Pair: p.Name, Kind: api.ConfigRemoved}, n.removePair(p.Name))
+			note(api.ConfigChange{Pair: p.Name, Kind: api.ConfigRemoved}, n.removePair(p))
 		}
 	}
 	for i := range file.Pairs {
@@ -113,13 +116,14 @@ func (n *Node) addPair(p *config.Pair) error {
 		idle = n.park(p)
 	}
 	n.mu.Unlock()
-	switch {
-	case making:
+	if making {
 		return errors.New("this node is just joining or leaving the pair as a spare: reload again")
-	case hasPrimary(d):
-		return fmt.Errorf("its guest runs here by another node's description: run colod switchover %s, and reload again", p.Name)
-	case d != nil:
-		idle = n.closePair(p)
+	}
+	if d != nil {
+		var err error
+		if idle, err = n.closePair(p, refusePrimary("its guest runs here by another node's description: run colod switchover "+p.Name)); err != nil {
+			return err
+		}
 		if err := statefile.Remove(n.takenFile(p.Name)); err != nil {
 			n.log.Warn().Err(err).Str("pair", p.Name).Msg("the other node's description of the pair stays on disk until the next start")
 		}
@@ -132,21 +136,32 @@ func (n *Node) addPair(p *config.Pair) error {
 	return nil
 }
 
-// hasPrimary reports whether the guest runs here as the primary. d may be nil.
-func hasPrimary(d *driver.Driver) bool { return d != nil && d.Role() == pair.Speaker && d.VM() != nil }
+// refusePrimary returns the rule for closePair that keeps the driver of a primary.
+func refusePrimary(why string) func(pair.Role) error {
+	return func(role pair.Role) error {
+		if role == pair.Speaker {
+			return errors.New(why + ", and reload again")
+		}
+		return nil
+	}
+}
 
 // changePair goes back to the old entry if the new one cannot be served.
 func (n *Node) changePair(old, p *config.Pair) error {
 	if err := n.checkFit(p); err != nil {
 		return err
 	}
-	if d := n.Driver(p.Name); d != nil && d.VM() != nil && !hasSameDevices(old, p) {
-		return fmt.Errorf("a running guest keeps its network cards and disks: run colod stop %s, and reload again", p.Name)
+	idle, err := n.closePair(old, func(role pair.Role) error {
+		if role != pair.NoRole && !hasSameDevices(old, p) {
+			return fmt.Errorf("a running guest keeps its network cards and disks: run colod stop %s, and reload again", p.Name)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
 	}
-	idle := n.closePair(old)
 	n.setIdleConfig(idle, p)
-	err := n.serve(idle, makeBoot())
-	if err == nil {
+	if err = n.serve(idle, makeBoot()); err == nil {
 		n.setApplied(p.Name, p)
 		return nil
 	}
@@ -157,47 +172,78 @@ func (n *Node) changePair(old, p *config.Pair) error {
 	return err
 }
 
-func (n *Node) removePair(name string) error {
-	if hasPrimary(n.Driver(name)) {
-		return fmt.Errorf("its guest runs here: end it with colod vm delete %s, or move it to another host, and reload again", name)
+func (n *Node) removePair(p *config.Pair) error {
+	idle, err := n.closePair(p, refusePrimary("its guest runs here: end it with colod vm delete "+p.Name+", or move it to another host"))
+	if err != nil {
+		return err
 	}
-	n.unpark(n.closePair(findPair(n.applied.Load().Pairs, name)))
-	n.setApplied(name, nil)
+	n.unpark(idle)
+	n.setApplied(p.Name, nil)
 	if r := n.Registry(); r != nil {
 		ctx, cancel := context.WithTimeout(n.ctx, n.cfg.Arbiter.Limit())
 		defer cancel()
-		if err := r.Forget(ctx, name, n.cfg.Node); err != nil {
-			n.log.Warn().Err(err).Str("pair", name).Msg("colod status --all still shows the removed pair")
+		if err := r.Forget(ctx, p.Name, n.cfg.Node); err != nil {
+			n.log.Warn().Err(err).Str("pair", p.Name).Msg("colod status --all still shows the removed pair")
 		}
 	}
 	return nil
 }
 
+// settleWait is how long a reload waits for a pair that is changing its role. Tests have less.
+var settleWait = 10 * time.Second
+
 // closePair ends a pair's driver as the end of colod does, and leaves the pair idle. A guest whose
-// primary is here keeps running.
-func (n *Node) closePair(p *config.Pair) *idlePair {
+// primary is here keeps running. allow gets this node's role, and may refuse.
+func (n *Node) closePair(p *config.Pair, allow func(pair.Role) error) (*idlePair, error) {
 	d := n.Driver(p.Name)
 	if d == nil {
+		if _, alive := qmp.RegisteredTaps(platform.VMDir(n.cfg.RunDir, p.Name)); alive {
+			if allow(pair.Speaker) != nil {
+				return nil, errors.New("a VM of the pair runs here without a driver, so this needs systemctl restart colod")
+			}
+		}
 		n.mu.RLock()
 		defer n.mu.RUnlock()
-		return n.findIdle(p.Name)
+		return n.findIdle(p.Name), nil
 	}
-	d.Rest(false) // it needs the other node's messages for that
+	if err := n.restPair(d, allow); err != nil {
+		return nil, err
+	}
 	n.mu.Lock()
-	n.takeOut(p.Name)
+	n.takeOut(p.Name) // only now: the pair needs the other node's messages to come to rest
 	idle := n.park(p)
 	n.mu.Unlock()
 	if err := d.Close(false); err != nil {
 		n.log.Warn().Err(err).Str("pair", p.Name).Msg("the pair was not closed in order")
 	}
-	return idle
+	return idle, nil
+}
+
+// restPair brings a pair to rest, unless that could cost its guest the service or its last copy.
+func (n *Node) restPair(d *driver.Driver, allow func(pair.Role) error) error {
+	ctx, cancel := context.WithTimeout(n.ctx, n.cfg.Arbiter.Limit())
+	_, unread := n.arb.Get(ctx, d.Name())
+	cancel()
+	for end := time.Now().Add(settleWait); !n.departs(); time.Sleep(50 * time.Millisecond) {
+		err := d.RestIf(n.ctx, func(role pair.Role) error {
+			if role != pair.NoRole && unread != nil { // a new driver lets no guest speak without the record
+				return fmt.Errorf("a running guest's entry changes only while the witness answers: %w", unread)
+			}
+			return allow(role)
+		})
+		if !errors.Is(err, driver.ErrUnsettled) || time.Now().After(end) {
+			return err
+		}
+	}
+	return errStopping
 }
 
 // checkFit refuses an entry that conflicts with what the daemon runs. The file itself was checked,
 // but changes that were not applied are not in it.
 func (n *Node) checkFit(p *config.Pair) error {
-	if !slices.Equal(p.NodeOf(n.cfg.Node).Paths, n.self().Paths) {
-		return errors.New("this node listens on other paths, so this needs systemctl restart colod")
+	own, now := p.NodeOf(n.cfg.Node), n.self()
+	if !slices.Equal(own.Paths, now.Paths) || own.Address != now.Address && len(n.applied.Load().Pairs) > 0 {
+		return errors.New("the addresses of this node have changed, which needs systemctl restart colod")
 	}
 	for _, node := range p.Nodes {
 		if o := n.otherNode(node.Name); o != nil && !slices.Equal(o.node.Addresses(), node.Addresses()) {

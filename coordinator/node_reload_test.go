@@ -1,18 +1,22 @@
 package coordinator
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"colod/coordinator/api"
+	"colod/coordinator/arbiter"
 	"colod/coordinator/pair"
 	"colod/internal/test/must"
 )
@@ -247,5 +251,74 @@ func TestReloadOnASpare(t *testing.T) {
 	}
 	if _, err := os.Stat(p.nodes["c"].node.takenFile("g")); !os.IsNotExist(err) {
 		t.Errorf("the other node's description: %v", err)
+	}
+}
+
+// TestReloadKeepsTheLastCopy: maintenance holds the takeover, so the secondary is all that is left of the guest.
+func TestReloadKeepsTheLastCopy(t *testing.T) {
+	p := newTestPair(t)
+	p.bare = true
+	p.start("a")
+	b := p.start("b")
+	p.protected("a", "b")
+	_, err := b.client.Maintenance(t.Context(), true, "a new switch")
+	must.OK(t, err)
+	last := p.VM("b")
+	p.crash("a")
+	p.await("b", "the loss of a", func(s api.PairStatus) bool { return !s.Peer.Up })
+	p.expectReload("b", "    mode: epoch\n", api.ConfigChange{Pair: "g", Kind: api.ConfigChanged, Keys: []string{"mode"}, Reason: "last copy"})
+	_, err = b.client.Maintenance(t.Context(), false, "")
+	must.OK(t, err)
+	if p.awaitState("b", "solo", "speaker"); p.VM("b") != last || !last.Lives() {
+		t.Error("the last copy was ended")
+	}
+}
+
+// TestReloadNeedsTheArbiter: without the record, a new driver would keep a running guest from its clients.
+func TestReloadNeedsTheArbiter(t *testing.T) {
+	p := newTestPair(t)
+	file, err := arbiter.OpenFile(filepath.Join(p.Dir, "arbiter"))
+	must.OK(t, err)
+	away := &awayArbiter{Arbiter: file}
+	p.arbiter = away
+	p.start("a")
+	p.awaitState("a", "solo", "speaker")
+	away.away.Store(true)
+	p.expectReload("a", "    mode: epoch\n", api.ConfigChange{Pair: "g", Kind: api.ConfigChanged, Keys: []string{"mode"}, Reason: "while the witness answers"})
+	away.away.Store(false)
+}
+
+// TestReloadKnowsTheSpare: the new driver learns of a node that is in no list, although that says nothing new.
+func TestReloadKnowsTheSpare(t *testing.T) {
+	p := newTestPair(t)
+	p.bare = true
+	p.startEtcd()
+	p.start("c")
+	p.start("a")
+	p.protected("a", "c")
+	p.crash("a")
+	p.start("b")
+	p.protected("c", "b")
+	p.start("a")
+	seesSpare := func(s api.PairStatus) bool {
+		return s.State == "standby" && slices.ContainsFunc(s.Peers, func(peer api.Peer) bool { return peer.Node == "c" && peer.Up })
+	}
+	p.await("a", "the spare", seesSpare)
+	p.expectReload("a", "    mode: epoch\n", api.ConfigChange{Pair: "g", Kind: api.ConfigChanged, Keys: []string{"mode"}, Applied: true})
+	p.await("a", "the spare after the reload", seesSpare)
+}
+
+// TestRemovedPairIsRefused: the primary's node still holds the other for ready, and gets an answer.
+func TestRemovedPairIsRefused(t *testing.T) {
+	p := newTestPair(t)
+	p.PairYAML = p.describeSecondPair("br0", "    auto_protect: false\n")
+	a := p.start("a")
+	p.start("b")
+	p.awaitPair("a", "h", "service", func(s api.PairStatus) bool { return s.State == "solo" && s.Peer.State == "standby" })
+	p.expectReload("b", "", api.ConfigChange{Pair: "h", Kind: api.ConfigRemoved, Applied: true})
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	if _, err := a.client.Do(ctx, "h", pair.OpProtect, api.OpRequest{}); err == nil || ctx.Err() != nil {
+		t.Errorf("protection by a node without the pair: %v", err)
 	}
 }

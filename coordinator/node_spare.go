@@ -45,6 +45,10 @@ func (n *Node) unknownPair(from, name, kind string, body []byte) {
 	}
 	spare := n.cfg.Spare.Bridge != "" && n.Registry() != nil
 	if !spare || kind != (pair.Prepare{}).Kind() {
+		if msg, err := pair.DecodeMessage(kind, body); err == nil && kind == (pair.Prepare{}).Kind() { // it was ready before a reload removed the pair
+			r := pair.Refused{Session: msg.(pair.Prepare).Session, Reason: "the configuration of " + n.cfg.Node + " has no such pair"}
+			n.Send(from, name, r.Kind(), r)
+		}
 		if !spare && kind != (pair.Status{}).Kind() {
 			n.log.Warn().Str("peer", from).Str("pair", name).Str("kind", kind).Msg("message about a pair that the two nodes do not share; compare the configurations")
 		}

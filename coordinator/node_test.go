@@ -26,7 +26,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	lookEvery = time.Second
+	lookEvery, settleWait = time.Second, 3*time.Second
 	goleak.VerifyTestMain(m)
 }
 

@@ -3,11 +3,13 @@ package driver
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"time"
 
 	"colod/coordinator/pair"
 	"colod/proxy"
+	"colod/qmp"
 )
 
 // restTimeout is how long a pair may take to come to rest. What does not is left mute, and is taken up at the next start.
@@ -34,6 +36,58 @@ func (d *Driver) Rest(withGuest bool) {
 		cancel()
 	}
 	d.post(pair.Quit{})
+	d.awaitRest()
+}
+
+// ErrUnsettled says that a pair is between two roles, or that its secondary may be the guest's last copy.
+var ErrUnsettled = errors.New("the pair is busy")
+
+// RestIf is Rest for a pair that is settled, if allow agrees with its role. NoRole means that no VM runs here.
+// The decision and the request to quit are one step of the loop, so no takeover begins between them.
+func (d *Driver) RestIf(ctx context.Context, allow func(pair.Role) error) error {
+	_, alive := qmp.RegisteredTaps(d.dir) // also a VM that has not answered yet
+	refusal := make(chan error, 1)
+	if err := d.loop.callIn(ctx, func() {
+		d.step(pair.Tick{Now: d.loop.now()})
+		err := d.checkSettled(alive)
+		if err == nil {
+			err = allow(d.loop.machine.Role())
+		}
+		if err == nil {
+			d.step(pair.Quit{})
+		}
+		refusal <- err
+	}); err != nil {
+		return err
+	}
+	if err := <-refusal; err != nil {
+		return err
+	}
+	d.awaitRest()
+	return nil
+}
+
+// checkSettled runs on the loop. alive says that a QEMU of the pair runs here.
+func (d *Driver) checkSettled(alive bool) error {
+	m := d.loop.machine
+	settled := false
+	switch state := m.State(); state {
+	case pair.Idle, pair.Standby, pair.Stopped:
+		settled = m.Role() == pair.NoRole && !alive && d.VM() == nil
+	case pair.Solo, pair.Syncing, pair.Protected, pair.Checkpointing:
+		primary := m.PeerStatus(m.Partner())
+		settled = m.Role() == pair.Speaker || primary != nil && primary.Role == pair.Speaker && primary.HasVM
+		if !settled {
+			return fmt.Errorf("%w: the VM here may be the guest's last copy; see colod status", ErrUnsettled)
+		}
+	}
+	if !settled {
+		return fmt.Errorf("%w (%s: %s)", ErrUnsettled, m.State().Word(), m.Reason())
+	}
+	return nil
+}
+
+func (d *Driver) awaitRest() {
 	select {
 	case <-d.loop.exited:
 	case <-time.After(restTimeout):

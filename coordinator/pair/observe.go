@@ -133,6 +133,7 @@ func (m *Machine) observeConnection(ev Event) bool {
 		m.requests.failForwarded(node, m.role)
 	case restarted:
 		node = ev.peer
+		m.requests.failForwarded(node, m.role)
 	}
 	return m.session == "" || node == m.with
 }

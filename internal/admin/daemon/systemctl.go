@@ -10,13 +10,8 @@ import (
 // Restart restarts the service colod.
 func Restart(ctx context.Context) error { return Systemctl(ctx, "restart", "colod") }
 
-// Reload applies the configuration file. It restarts the service if a reload cannot do that.
-func Reload(ctx context.Context) error {
-	if Systemctl(ctx, "reload", "colod") == nil {
-		return nil
-	}
-	return Restart(ctx)
-}
+// Reload makes the service apply its configuration file.
+func Reload(ctx context.Context) error { return Systemctl(ctx, "reload", "colod") }
 
 // Systemctl runs systemctl. Its error includes the program's output.
 func Systemctl(ctx context.Context, args ...string) error {

@@ -136,17 +136,22 @@ func (in *Installer) NeedsRestart() bool { return !vmimport.IsServiceDir(in.Opti
 
 // ApplyConfig makes the daemon of this host use its configuration file.
 func (in *Installer) ApplyConfig(ctx context.Context) error {
-	if in.NeedsRestart() {
-		return daemon.Restart(ctx)
-	}
-	return daemon.Reload(ctx)
+	return in.apply(ctx, "this host", daemon.Reload, daemon.Restart)
 }
 
 func (in *Installer) applyOnOther(ctx context.Context) error {
-	if in.NeedsRestart() {
-		return in.Other.RestartDaemon(ctx)
+	return in.apply(ctx, "node "+in.Other.Node, in.Other.ReloadDaemon, in.Other.RestartDaemon)
+}
+
+// apply restarts a daemon that cannot reload: one of an earlier release, or one whose file has other changes that need a restart.
+func (in *Installer) apply(ctx context.Context, where string, reload, restart func(context.Context) error) error {
+	if !in.NeedsRestart() {
+		if err := reload(ctx); err == nil || ctx.Err() != nil {
+			return err
+		}
+		in.reportStep("describe", "colod on %s cannot reload its file, and is restarted: other guests are unprotected until they are copied again", where)
 	}
-	return in.Other.ReloadDaemon(ctx)
+	return restart(ctx)
 }
 
 // FetchPair returns the status of the new pair. It fails if the daemon does not know the pair.

@@ -83,10 +83,9 @@ func (h *Host) RestartDaemon(ctx context.Context) error {
 	return err
 }
 
-// ReloadDaemon applies the configuration file on the host. It restarts colod if a reload cannot do
-// that, as with an earlier release.
+// ReloadDaemon makes colod on the host apply its configuration file.
 func (h *Host) ReloadDaemon(ctx context.Context) error {
-	_, err := h.Run(ctx, nil, "systemctl reload colod || systemctl restart colod")
+	_, err := h.Run(ctx, nil, "systemctl reload colod")
 	return err
 }
 
