@@ -150,3 +150,45 @@ func TestWorthOfImages(t *testing.T) {
 		t.Errorf("the unknown image is kept as %q, %v", b, err)
 	}
 }
+
+// TestWorthOfAnAddedDisk: only a disk that the guest never had may be empty.
+func TestWorthOfAnAddedDisk(t *testing.T) {
+	dir := t.TempDir()
+	colod := func(names ...string) *Disks {
+		p := &config.Pair{Name: "g"}
+		for _, name := range names {
+			p.Disks = append(p.Disks, config.Disk{Path: filepath.Join(dir, name), Format: "raw", Size: 1 << 20, Kind: "replicated"})
+		}
+		return New(newTestPair().options(t, p, filepath.Join(dir, "state")))
+	}
+	write := func(name, text string) {
+		t.Helper()
+		path := filepath.Join(dir, name)
+		if err := errors.Join(os.WriteFile(path+".new", []byte(text), 0o600), os.Rename(path+".new", path)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	expect := func(lost string, names ...string) {
+		t.Helper()
+		if lost != "" {
+			lost = filepath.Join(dir, lost)
+		}
+		if got := colod(names...).Worth(true).Lost; got != lost {
+			t.Errorf("disks %q: %q, want %q", names, got, lost)
+		}
+	}
+	write("system", "a system")
+	colod("system").Opened()
+	expect("data does not exist", "system", "data")
+	write("data", "\x00")
+	expect("", "system", "data")
+	expect("data is empty", "data", "system")
+	write("system", "\x00")
+	expect("system is empty", "system", "data")
+
+	write("system", "a system")
+	write("data", "written by the guest")
+	colod("system", "data").Opened()
+	write("data", "\x00")
+	expect("data is empty", "system", "data")
+}

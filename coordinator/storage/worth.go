@@ -23,10 +23,12 @@ func (k *Disks) Worth(ran bool) pair.Images {
 	if !ran {
 		return pair.Images{}
 	}
-	note, now := k.readNote(), k.images()
+	note, now := k.readNoteOfFirstDisks(), k.images()
 	var replaced pair.Images
-	for i, yes := range k.strange() {
-		if !yes {
+	for i := range now {
+		// A disk behind those that the guest has had is new, and may begin with any image.
+		added := note.Files != nil && i >= len(note.Files)
+		if added && now[i].Inode != 0 || !k.isStrange(note, i, now[i]) {
 			continue
 		}
 		d := &k.layout.Disks[i]
@@ -40,7 +42,7 @@ func (k *Disks) Worth(ran bool) pair.Images {
 			return pair.Images{Lost: d.Path + " is empty"}
 		}
 		replaced = pair.Images{Lost: d.Path + " is not the file that the guest used here last", Restored: true}
-		if note.Files != nil && note.Files[i].is(now[i]) {
+		if i < len(note.Files) && note.Files[i].is(now[i]) {
 			replaced.Lost = cmp.Or(k.findSpoil(note, i, now[i]), replaced.Lost)
 		}
 	}
@@ -51,16 +53,18 @@ func (k *Disks) Worth(ran bool) pair.Images {
 // spoiled. A block device counts as strange if nothing was noted at all: nothing tells it from another one.
 func (k *Disks) strange() []bool {
 	note, now := k.readNote(), k.images()
-	noted := note.Files
 	strange := make([]bool, len(now))
 	for i := range now {
-		if k.layout.Disks[i].Kind != disk.Replicated {
-			continue
-		}
-		f := now[i]
-		strange[i] = f.Inode == 0 || noted == nil || f.Modified != 0 && !noted[i].is(f) || k.findSpoil(note, i, f) != ""
+		strange[i] = k.isStrange(note, i, now[i])
 	}
 	return strange
+}
+
+func (k *Disks) isStrange(note imageFiles, i int, f imageFile) bool {
+	if k.layout.Disks[i].Kind != disk.Replicated {
+		return false
+	}
+	return f.Inode == 0 || i >= len(note.Files) || f.Modified != 0 && !note.Files[i].is(f) || k.findSpoil(note, i, f) != ""
 }
 
 // is reports whether it is the same file, perhaps written since. The number of its device may be another one after each start of the host.

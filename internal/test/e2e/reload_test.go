@@ -3,6 +3,7 @@ package e2e
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -103,4 +104,30 @@ func TestReload(t *testing.T) {
 	fault(t, l, lab.KillVM, lab.NodeB)
 	awaitPairProtected(t, l, lab.NodeA, name, first.Generation)
 	t.Logf("clients waited %.0f ms", silence(finished(t, s)))
+}
+
+// TestReloadAddsADisk follows "Change something else" in docs/operations.md.
+func TestReloadAddsADisk(t *testing.T) {
+	beside(t)
+	l := up(t, "adddisk", lab.Options{Disk: "32M", Timeout: 2 * time.Second})
+	before := awaitPairProtected(t, l, lab.NodeA, status(t, l).Pair, 0)
+	must.OK(t, l.Operate(t.Context(), lab.NodeA, "stop", before.Pair))
+	image := func(node string) string { return filepath.Join(l.StateDir(node), "added.qcow2") }
+	if out, err := exec.CommandContext(t.Context(), "qemu-img", "create", "-f", "qcow2", image(lab.NodeA), "16M").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	for _, node := range l.Nodes() {
+		must.OK(t, reloadWith(t, l, node, strings.NewReplacer("    mode:", fmt.Sprintf("      - {path: %q, size: 16M}\n    mode:", image(node))).Replace))
+	}
+	for _, node := range []string{lab.NodeB, lab.NodeA} {
+		must.Come(t, "the new drivers' knowledge of the stop", func() bool {
+			st, err := api.NewClient(l.Socket(node)).Status(t.Context())
+			return err == nil && st.Pairs[0].State == "stopped" && st.Pairs[0].Peer.State == "stopped"
+		})
+	}
+	must.OK(t, l.Operate(t.Context(), lab.NodeA, "start", before.Pair))
+	awaitPairProtected(t, l, lab.NodeA, before.Pair, before.Generation)
+	if _, err := os.Stat(image(lab.NodeB)); err != nil {
+		t.Errorf("the other node's image: %v", err)
+	}
 }
