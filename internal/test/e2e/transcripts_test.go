@@ -19,6 +19,9 @@ func otherNode(s string) string { return map[string]string{"a": "b", "b": "a"}[s
 
 var nodeName = regexp.MustCompile(`\b[ab]\b`)
 
+// checkpointReason is the reason that status and top show during a checkpoint.
+var checkpointReason = regexp.MustCompile(`: checkpoint: .*`)
+
 // TestTranscripts runs the transcripts of all pages that need a protected guest. The
 // pages name it guest1 and its primary's node a; names are put in accordingly.
 func TestTranscripts(t *testing.T) {
@@ -52,6 +55,7 @@ func TestTranscripts(t *testing.T) {
 		if speaker != "a" {
 			out = nodeName.ReplaceAllStringFunc(out, otherNode)
 		}
+		out = checkpointReason.ReplaceAllString(out, ": protected by b")
 		var exit *exec.ExitError
 		if errors.As(err, &exit) {
 			return out, exit.ExitCode(), nil
