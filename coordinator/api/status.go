@@ -54,6 +54,9 @@ type PairStatus struct {
 	Released    Released    `json:"released"`
 	HoldUS      Quantiles   `json:"hold_us"` // from the kernel's receipt to the release, microseconds
 
+	// Pending are settings that wait for the next start of the guest, each as KEY=VALUE.
+	Pending []string `json:"pending,omitempty"`
+
 	// Screen says that the guest has a screen.
 	Screen bool `json:"screen,omitempty"`
 

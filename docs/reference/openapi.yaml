@@ -2706,6 +2706,7 @@ components:
         divergences: {$ref: "#/components/schemas/Divergences"}
         released: {$ref: "#/components/schemas/Released"}
         hold_us: {$ref: "#/components/schemas/Quantiles", description: "from the kernel's receipt to the release, microseconds"}
+        pending: {type: array, items: {type: string}, description: "Pending are settings that wait for the next start of the guest, each as KEY=VALUE."}
         screen: {type: boolean, description: "Screen says that the guest has a screen."}
         clock: {$ref: "#/components/schemas/GuestClock", description: "Clock is that of the guest, on the node of the primary; nil for a guest without an agent of which colod knows."}
         time_lost_ms: {type: integer, description: "TimeLostMS is how long pauses have stopped the guest's clock at least, on the node of the primary, while colod cannot set the clock."}
