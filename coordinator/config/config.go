@@ -37,6 +37,7 @@ type Config struct {
 	Fencing   Fencing   `yaml:"fencing" doc:"A command that switches a lost node off, for example with IPMI. colod runs it during a takeover, before the guest's output reaches clients. colod does not need it. It is for sites that demand that a lost host is off."`
 	Reports   Reports   `yaml:"reports" doc:"Reports of divergences between the two guests."`
 	Notify    Notify    `yaml:"notify" doc:"Messages to people when a guest is unprotected, was taken over, does not serve clients, or is protected again. One node sends each of them, so write the same on all nodes."`
+	Backup    Backup    `yaml:"backup" doc:"Nightly backup of all guests, run by colod-nightly.timer. Each guest is backed up by its primary node, so write the same on all nodes."`
 	Pairs     []Pair    `yaml:"pairs" required:"true" doc:"The protected guests that this node may run. May be [] on a spare node."`
 
 	// File is the path the configuration was read from.
