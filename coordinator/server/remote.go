@@ -3,6 +3,8 @@ package server
 import (
 	"context"
 	"fmt"
+	"net/http"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -16,47 +18,90 @@ const remoteEvery = 2 * time.Second
 // remote is the API over TLS. Guests do without it, so nothing that is wrong with its files or its address keeps colod from running: it is
 // tried again until it works.
 type remote struct {
-	opt web.Options
+	sup   *supervise.Supervisor
+	moved chan struct{} // wakes serve
 
-	mu     sync.Mutex
-	web    *web.Server // nil: err says why
-	err    error
-	closed bool
+	mu       sync.Mutex
+	opt      web.Options // without Listen, the API is served on the socket only
+	web      *web.Server // nil: err says why
+	err      error
+	left     []*web.Server // at earlier addresses, to be closed
+	endCheck func()        // nil while nothing is supervised
+	closed   bool
 }
 
-func openRemote(opt web.Options) *remote {
-	r := &remote{opt: opt}
-	r.try()
-	if r.err != nil {
-		opt.Log.Error().Err(r.err).Msg("colod runs without the API over TLS, and tries again")
-	}
+// openRemote takes the configured address, if there is one.
+func (s *Server) openRemote(handler http.Handler) *remote {
+	a := s.cfg.API
+	r := &remote{sup: s.sup, moved: make(chan struct{}, 1), opt: web.Options{
+		Cert: a.Cert, Key: a.Key, ClientCA: a.ClientCA, Kept: s.cfg.KeptCertificate("api"), Handler: handler, Log: s.log,
+		Tokens: a.Tokens, SiteTokens: filepath.Join(s.cfg.StateDir, "site-files", "api.tokens"),
+	}}
+	r.move(a.Listen)
+	r.listen()
 	return r
 }
 
-// try reports whether the address is taken.
-func (r *remote) try() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.web == nil && !r.closed {
-		r.web, r.err = web.Listen(r.opt)
+// SetListen starts, moves or, with "", ends the API over TLS. It returns at once, so that a request to the old address can ask for it;
+// answers under way there get a second. The supervised part "api" tells whether the new address could be taken.
+func (s *Server) SetListen(listen string) {
+	if s.remote != nil {
+		s.remote.move(listen)
 	}
-	return r.web != nil
 }
 
-// serve answers as soon as that is possible; it returns when the answers have begun, or when ctx ends.
-func (r *remote) serve(ctx context.Context) {
-	for !r.try() {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(remoteEvery):
-		}
-	}
+func (r *remote) move(listen string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.closed {
-		r.web.Serve()
-		r.opt.Log.Info().Stringer("listen", r.web.Addr()).Msg("the API is served over TLS")
+	if r.closed || listen == r.opt.Listen {
+		return
+	}
+	if r.web != nil {
+		r.left = append(r.left, r.web)
+	}
+	r.opt.Listen, r.web, r.err = listen, nil, nil
+	switch {
+	case listen == "":
+		r.endCheck()
+		r.endCheck = nil
+	case r.endCheck == nil:
+		r.endCheck = r.sup.Check(supervise.PartAPI, time.Second, 5*time.Second, 2, r.check)
+	}
+	select {
+	case r.moved <- struct{}{}:
+	default:
+	}
+}
+
+// listen takes the address, and returns nil if there is none or it cannot be taken.
+func (r *remote) listen() *web.Server {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	// An earlier address comes off first: it may have the same port.
+	if r.web == nil && r.opt.Listen != "" && len(r.left) == 0 && !r.closed {
+		first := r.err == nil
+		if r.web, r.err = web.Listen(r.opt); r.err != nil && first {
+			r.opt.Log.Error().Err(r.err).Msg("colod runs without the API over TLS, and tries again")
+		}
+	}
+	return r.web
+}
+
+// serve answers at the address that is wanted, as soon as that is possible, until ctx ends.
+func (r *remote) serve(ctx context.Context) {
+	var served *web.Server
+	for ctx.Err() == nil {
+		r.closeLeft()
+		if w := r.listen(); w != nil && w != served {
+			served = w
+			w.Serve()
+			r.opt.Log.Info().Stringer("listen", w.Addr()).Msg("the API is served over TLS")
+		}
+		select {
+		case <-ctx.Done():
+		case <-r.moved:
+		case <-time.After(remoteEvery):
+		}
 	}
 }
 
@@ -74,12 +119,25 @@ func (r *remote) check(context.Context) error {
 	return nil
 }
 
-func (r *remote) close() error {
+// closeLeft holds no lock while it waits for answers: one of them may call SetListen.
+func (r *remote) closeLeft() {
 	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.closed = true
-	if r.web == nil {
-		return nil
+	left := r.left
+	r.left = nil
+	r.mu.Unlock()
+	for _, w := range left {
+		if err := w.Close(); err != nil {
+			r.opt.Log.Warn().Err(err).Msg("the API over TLS did not end in order")
+		}
 	}
-	return r.web.Close()
+}
+
+// close ends the API for good. serve must have returned.
+func (r *remote) close() {
+	r.mu.Lock()
+	if r.closed = true; r.web != nil {
+		r.left, r.web = append(r.left, r.web), nil
+	}
+	r.mu.Unlock()
+	r.closeLeft()
 }

@@ -79,7 +79,7 @@ type Server struct {
 	latest atomic.Pointer[metrics.Snapshot]
 
 	local  *socket
-	remote *remote // nil: the API is served on the socket only
+	remote *remote // nil before Open
 	nodes  *nodes
 
 	ctx     context.Context // ends before the servers do, for endless answers
@@ -124,13 +124,7 @@ func Open(o Options) (*Server, error) {
 	s.ckpts = openCkptHistory(s.cfg.StateDir, s.log)
 	handler := s.Routes()
 	s.local.http.Handler = web.Local(handler)
-	if a := s.cfg.API; a.Listen != "" {
-		s.remote = openRemote(web.Options{
-			Listen: a.Listen, Cert: a.Cert, Key: a.Key, ClientCA: a.ClientCA, Tokens: a.Tokens, Handler: handler, Log: s.log,
-			Kept: s.cfg.KeptCertificate("api"),
-		})
-		s.sup.Check(supervise.PartAPI, time.Second, 5*time.Second, 2, s.remote.check)
-	}
+	s.remote = s.openRemote(handler)
 	return s, nil
 }
 
@@ -176,16 +170,14 @@ func (s *Server) Stop() error {
 	s.stopped.Do(func() {
 		s.cancel()
 		close(s.quit)
-		if s.remote != nil {
-			if err := s.remote.close(); err != nil {
-				s.log.Warn().Err(err).Msg("the API over TLS did not end in order")
-			}
-		}
 		if s.local != nil {
 			err = s.local.close()
 		}
 		err = errors.Join(err, s.nodes.close())
 		s.wg.Wait()
+		if s.remote != nil {
+			s.remote.close()
+		}
 		s.ckpts.keep(s.node.Drivers())
 	})
 	return err

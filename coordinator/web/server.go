@@ -25,9 +25,11 @@ type Options struct {
 	Cert, Key string // files shown to callers
 	ClientCA  string // file with the authority of clients' certificates; all three are read again when they change
 	Tokens    string // file of tokens; may be empty. One with a mistake lets nobody in until it is repaired.
-	Kept      string // where the last certificate that could be used is kept; may be empty
-	Handler   http.Handler
-	Log       zerolog.Logger
+	// SiteTokens is a second such file, which the daemon writes. It may be missing.
+	SiteTokens string
+	Kept       string // where the last certificate that could be used is kept; may be empty
+	Handler    http.Handler
+	Log        zerolog.Logger
 }
 
 // Bounds of what callers without a role can cost. A caller with a role is no longer counted.
@@ -50,9 +52,9 @@ type Server struct {
 
 // Listen reads the files and takes the address; Serve begins to answer.
 func Listen(opt Options) (*Server, error) {
-	tokens, err := OpenTokens(opt.Tokens)
-	if err != nil {
-		opt.Log.Error().Err(err).Msg("no token is accepted until the file of tokens is repaired")
+	tokens := &Tokens{own: tokenFile{path: opt.Tokens}, site: tokenFile{path: opt.SiteTokens, optional: true}}
+	if err := tokens.Err(); err != nil {
+		opt.Log.Error().Err(err).Msg("no token of this file is accepted until it is repaired")
 	}
 	files, err := certs.OpenKept(opt.ClientCA, opt.Cert, opt.Key, opt.Kept)
 	if err != nil {
@@ -85,7 +87,7 @@ func (s *Server) Err() error {
 		return fmt.Errorf("the last good certificate is used for the API, because the new files cannot be used: %w", err)
 	}
 	if err := s.tokens.Err(); err != nil {
-		return fmt.Errorf("no token is accepted: %w", err)
+		return fmt.Errorf("no token is accepted from this file: %w", err)
 	}
 	return nil
 }

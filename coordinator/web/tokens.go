@@ -6,11 +6,12 @@ import (
 	"crypto/subtle"
 	"encoding/base64"
 	"encoding/hex"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"strings"
 	"sync"
-	"time"
 
 	"colod/internal/util/usertext"
 )
@@ -98,42 +99,45 @@ func parseTokens(path string, data []byte) ([]token, error) {
 	return all, nil
 }
 
-// Tokens is a file of tokens, read anew when it changes. Safe for use by many goroutines.
+// Tokens are those of this host's file and of the site's, read anew when they change. Safe for use by many goroutines.
 type Tokens struct {
-	path string
+	mu        sync.Mutex
+	own, site tokenFile
+}
 
-	mu    sync.Mutex
-	mtime time.Time
-	size  int64
-	all   []token
-	err   error
+type tokenFile struct {
+	path     string
+	optional bool // it may be missing
+
+	read os.FileInfo // what all and err come from; nil if there was no file
+	all  []token
+	err  error
 }
 
 // OpenTokens reads the file once, to tell its mistakes early. Without a path
 // there are no tokens.
 func OpenTokens(path string) (*Tokens, error) {
-	t := &Tokens{path: path}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.refresh()
-	return t, t.err
+	t := &Tokens{own: tokenFile{path: path}}
+	return t, t.Err()
 }
 
-// refresh reads a changed file. One with a mistake lets nobody in.
-func (t *Tokens) refresh() {
+// refresh reads a changed file. One with a mistake has no tokens.
+func (t *tokenFile) refresh() {
 	if t.path == "" {
 		return
 	}
 	st, err := os.Stat(t.path)
 	if err != nil {
-		t.all, t.mtime, t.err = nil, time.Time{}, fmt.Errorf("read tokens: %w", err)
+		t.read, t.all, t.err = nil, nil, nil
+		if !t.optional || !errors.Is(err, fs.ErrNotExist) {
+			t.err = fmt.Errorf("read tokens: %w", err)
+		}
 		return
 	}
-	if st.ModTime().Equal(t.mtime) && st.Size() == t.size {
+	if was := t.read; was != nil && os.SameFile(st, was) && st.ModTime().Equal(was.ModTime()) && st.Size() == was.Size() && st.Mode() == was.Mode() {
 		return
 	}
-	t.mtime, t.size = st.ModTime(), st.Size()
-	t.all, t.err = nil, nil
+	t.read, t.all, t.err = st, nil, nil
 	if !st.Mode().IsRegular() || st.Size() > maxTokensSize {
 		t.err = fmt.Errorf("read tokens: %s is no file of at most %d bytes", t.path, maxTokensSize)
 		return
@@ -161,20 +165,23 @@ func (t *Tokens) check(text string) (hash [sha256.Size]byte, id Identity, ok boo
 func (t *Tokens) lookup(hash [sha256.Size]byte) (Identity, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.refresh()
 	var id Identity
-	for i := range t.all {
-		if subtle.ConstantTimeCompare(t.all[i].hash[:], hash[:]) == 1 {
-			id = t.all[i].id
+	for _, f := range []*tokenFile{&t.site, &t.own} {
+		f.refresh()
+		for i := range f.all {
+			if subtle.ConstantTimeCompare(f.all[i].hash[:], hash[:]) == 1 {
+				id = f.all[i].id
+			}
 		}
 	}
 	return id, id.Role != NoRole
 }
 
-// Err is why no token counts at present; nil if the file is good.
+// Err is why the tokens of a file do not count at present; nil if both files are good.
 func (t *Tokens) Err() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.refresh()
-	return t.err
+	t.own.refresh()
+	t.site.refresh()
+	return errors.Join(t.own.err, t.site.err)
 }
