@@ -22,7 +22,6 @@ import (
 	"colod/coordinator/registry"
 	"colod/internal/admin/backup"
 	"colod/internal/admin/configfile"
-	"colod/internal/admin/daemon"
 	"colod/internal/admin/doctor"
 	"colod/internal/admin/protect"
 	"colod/internal/admin/remote"
@@ -61,8 +60,11 @@ func (r *restore) restoreNew(ctx context.Context, cmd *cobra.Command) error {
 	if unfit != nil {
 		return r.refuseChecked(unfit)
 	}
-	plan := fmt.Sprintf("%s is made on this host and on node %s:\n\n%s\ncolod is restarted. Other guests keep running, and are unprotected for a moment.\n"+
-		"The guest has its old MAC address: be sure that it no longer runs anywhere else.\n", r.Pair, n.hosts.Other.Node, r.Config)
+	plan := fmt.Sprintf("%s is made on this host and on node %s:\n\n%s\n", r.Pair, n.hosts.Other.Node, r.Config)
+	if n.hosts.NeedsRestart() {
+		plan += "colod is restarted for the directory of the images: other guests keep running, and are unprotected until they are copied again.\n"
+	}
+	plan += "The guest has its old MAC address: be sure that it no longer runs anywhere else.\n"
 	if err := r.confirmPlan(cmd, plan); err != nil || r.o.Check {
 		return err
 	}
@@ -70,7 +72,7 @@ func (r *restore) restoreNew(ctx context.Context, cmd *cobra.Command) error {
 		return err
 	}
 	offSince := time.Now()
-	if err := daemon.Restart(context.WithoutCancel(ctx)); err != nil {
+	if err := n.hosts.ApplyConfig(context.WithoutCancel(ctx)); err != nil {
 		return fmt.Errorf("the guest is restored, and starts with colod: %w", err)
 	}
 	if err := n.hosts.AwaitGuest(ctx, offSince); err != nil {
