@@ -38,6 +38,7 @@ type BackupOutcome struct {
 	Time  time.Time `json:"time"`            // of its end
 	Path  string    `json:"path"`            // of the backup, or the directory in which it was to be made
 	Error string    `json:"error,omitempty"` // why it has failed
+	Node  string    `json:"node,omitempty"`  // on which it was made; colod fills this in
 }
 
 func pairPath(pair string) string { return "/v1/pairs/" + url.PathEscape(pair) }

@@ -71,7 +71,7 @@ type PairStatus struct {
 	Disks  *DiskStatus   `json:"disks,omitempty"`  // of a guest with replicated ones in a session, or with a fault
 	Backup *BackupStatus `json:"backup,omitempty"` // of the disks, under way on this node
 	Path   PathInfo      `json:"path"`
-	// LastBackup is how the last regular backup ended that was made on this node.
+	// LastBackup is the last regular backup that has failed on this node, or succeeded on any.
 	LastBackup *BackupOutcome `json:"last_backup,omitempty"`
 	// Cards are the guest's network cards if it has several; path and released are of all of them.
 	Cards  []CardStatus `json:"cards,omitempty"`

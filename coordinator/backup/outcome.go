@@ -33,5 +33,5 @@ func (k *Backups) LoadOutcome() {
 	}
 }
 
-// Outcome is that of the last regular backup made on this node; nil if there was none.
+// Outcome is that of the last regular backup of which this node knows; nil if there was none.
 func (k *Backups) Outcome() *api.BackupOutcome { return k.outcome.Load() }

@@ -80,7 +80,7 @@ var families = []Family{
 			s.flag(b.Error != "")
 		}
 	})},
-	{"colod_backup_last_time_seconds", Gauge, "seconds", []string{"pair"}, "When the last regular backup on this node ended, in Unix time.", pairs(func(s sink, p *Pair) {
+	{"colod_backup_last_time_seconds", Gauge, "seconds", []string{"pair"}, "When the last regular backup failed on this node or succeeded on any, in Unix time.", pairs(func(s sink, p *Pair) {
 		if b := p.Status.LastBackup; b != nil {
 			s.at(b.Time)
 		}

@@ -170,6 +170,7 @@ type nodeConn struct {
 func (s *Server) newNodes() *nodes {
 	mux := new(routes)
 	s.primaryRoutes(mux.HandleFunc)
+	mux.HandleFunc("POST /v1/pairs/{name}/backup/outcome", s.ofPair(s.noteOtherBackup))
 	mux.HandleFunc("GET /v1/pairs/{name}/description", s.ofPair(s.describe))
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusNotFound, fmt.Sprintf("%s %s is not passed on between nodes", r.Method, r.URL.Path))

@@ -20,17 +20,6 @@ func (s *Server) backupMachine(w http.ResponseWriter, r *http.Request, _ *driver
 	})
 }
 
-func (s *Server) backupOutcome(w http.ResponseWriter, r *http.Request) {
-	var o api.BackupOutcome
-	s.onPair(w, r, &o, func(_ context.Context, d *driver.Driver) (any, error) {
-		if o.Time.IsZero() {
-			o.Time = time.Now()
-		}
-		d.Backups().NoteOutcome(o)
-		return struct{}{}, nil
-	})
-}
-
 func (s *Server) checkRestore(w http.ResponseWriter, r *http.Request, _ *driver.Driver) {
 	var req api.RestoreRequest
 	s.onPair(w, r, &req, func(_ context.Context, d *driver.Driver) (any, error) {

@@ -2252,6 +2252,7 @@ components:
         time: {type: string, format: date-time, description: "of its end"}
         path: {type: string, description: "of the backup, or the directory in which it was to be made"}
         error: {type: string, description: "why it has failed"}
+        node: {type: string, description: "on which it was made; colod fills this in"}
     BackupProgress:
       type: object
       description: "BackupProgress is what the reader of a snapshot says of itself, for the status."
@@ -2716,7 +2717,7 @@ components:
         disks: {$ref: "#/components/schemas/DiskStatus", description: "of a guest with replicated ones in a session, or with a fault"}
         backup: {$ref: "#/components/schemas/BackupStatus", description: "of the disks, under way on this node"}
         path: {$ref: "#/components/schemas/PathInfo"}
-        last_backup: {$ref: "#/components/schemas/BackupOutcome", description: "LastBackup is how the last regular backup ended that was made on this node."}
+        last_backup: {$ref: "#/components/schemas/BackupOutcome", description: "LastBackup is the last regular backup that has failed on this node, or succeeded on any."}
         cards: {type: array, items: {$ref: "#/components/schemas/CardStatus"}, description: "Cards are the guest's network cards if it has several; path and released are of all of them."}
         reason: {type: string, description: "why it is in this state"}
         since: {type: string, format: date-time, description: "of this state; a checkpoint does not count as a change"}

@@ -30,7 +30,11 @@ func FormatCopies(p *api.PairStatus) []string {
 	} else if b := p.LastBackup; b != nil && b.Error != "" {
 		lines = append(lines, "the regular backup failed "+FormatAge(b.Time)+" ago: "+termsafe.Line(b.Error))
 	} else if b != nil {
-		lines = append(lines, "last regular backup: "+FormatAge(b.Time)+" ago, "+termsafe.Line(b.Path))
+		place := b.Path
+		if b.Node != "" && b.Node != p.Node {
+			place += " on node " + b.Node
+		}
+		lines = append(lines, "last regular backup: "+FormatAge(b.Time)+" ago, "+termsafe.Line(place))
 	}
 	return lines
 }

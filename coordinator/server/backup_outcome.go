@@ -1,0 +1,88 @@
+package server
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/coordinator/driver"
+)
+
+// shareTimeout is shorter than the time for which a command waits for an answer.
+const shareTimeout = 2 * time.Second
+
+// backupOutcome notes how a regular backup has ended. The pair's other nodes learn of a success, so
+// that none repeats the nightly backup after the guest has moved there. A failure stays on this
+// node, which sends the message.
+func (s *Server) backupOutcome(w http.ResponseWriter, r *http.Request) {
+	var o api.BackupOutcome
+	s.onPair(w, r, &o, func(ctx context.Context, d *driver.Driver) (any, error) {
+		if o.Node = s.cfg.Node; o.Time.IsZero() {
+			o.Time = time.Now()
+		}
+		d.Backups().NoteOutcome(o)
+		st, _ := s.node.PairStatus(d.Name())
+		var wg sync.WaitGroup
+		for _, peer := range st.Peers {
+			if o.Error == "" && s.node.Connected(peer.Node) {
+				wg.Go(func() {
+					if err := s.shareOutcome(ctx, peer.Node, d.Name(), o); err != nil {
+						s.log.Info().Err(err).Str("pair", d.Name()).Str("peer", peer.Node).Msg("the other node does not know of the backup")
+					}
+				})
+			}
+		}
+		wg.Wait()
+		return struct{}{}, nil
+	})
+}
+
+func (s *Server) shareOutcome(ctx context.Context, node, pair string, o api.BackupOutcome) error {
+	ctx, cancel := context.WithTimeout(ctx, shareTimeout)
+	defer cancel()
+	data, err := json.Marshal(o)
+	if err != nil {
+		return err
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://colod/v1/pairs/"+url.PathEscape(pair)+"/backup/outcome", bytes.NewReader(data))
+	if err != nil {
+		return err
+	}
+	resp, err := s.toNode(node).RoundTrip(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return fmt.Errorf("it answers %s", resp.Status)
+	}
+	return nil
+}
+
+// noteOtherBackup takes another node's success. That does not clear this node's failure to write to
+// another directory.
+func (s *Server) noteOtherBackup(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
+	from, _ := r.Context().Value(fromNode{}).(string)
+	if !d.HasPart(from) {
+		refuse(w, http.StatusForbidden, fmt.Sprintf("node %s has no part in pair %s", from, d.Name()))
+		return
+	}
+	var o api.BackupOutcome
+	if err := body(r, &o); err != nil {
+		refuse(w, http.StatusBadRequest, err.Error())
+		return
+	}
+	own := d.Backups().Outcome()
+	if o.Node = from; own == nil || own.Error == "" || own.Path == "" || strings.HasPrefix(o.Path, filepath.Join(own.Path, d.Name())+"/") {
+		d.Backups().NoteOutcome(o)
+	}
+	reply(w, http.StatusOK, struct{}{})
+}
