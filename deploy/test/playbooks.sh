@@ -191,7 +191,11 @@ two() {
 	refused colod_pair add-pair.yml -e colod_pair=guest2
 	guest_pair guest2 192.0.2.11 2001:db8::11 vm1 52:54:00:12:34:57 >"$HOSTS_DIR/guest2"
 	sed -i "/^colod_pairs:/r $HOSTS_DIR/guest2" "$HOSTS_DIR/inv/group_vars/all.yml"
+	generation=$(generation b)
 	play add-pair.yml -e colod_pair=guest2
+	[[ $(generation b) == "$generation" ]] || die "guest1 has lost its protection for another pair"
+	play site.yml
+	unchanged "site.yml after a reload"
 	hosts_wait 60 "the second guest does not answer" client timeout 10 curl -sf -o /dev/null http://192.0.2.11/counter
 	load_check "another pair"
 	on a colod vm delete guest2 --yes >/dev/null || on b colod vm delete guest2 --yes >/dev/null

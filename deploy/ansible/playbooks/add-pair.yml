@@ -1,5 +1,5 @@
 ---
-# Brings a pair that was added to colod_pairs into service; guests of other pairs go on.
+# Brings a pair that was added to colod_pairs into service; other guests stay protected.
 #   ansible-playbook playbooks/add-pair.yml -e colod_pair=guest2
 - name: Check the new pair
   hosts: colod_nodes
@@ -30,7 +30,7 @@
         colod_cards: "{{ colod_read | selectattr('networks', 'defined') | map(attribute='networks') | flatten
           + colod_read | selectattr('network', 'defined') | map(attribute='network') | list }}"
 
-- name: Install and restart
+- name: Install and apply
   ansible.builtin.import_playbook: site.yml
 
 - name: Check that it is protected

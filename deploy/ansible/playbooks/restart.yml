@@ -1,6 +1,6 @@
 ---
-# Restarts the daemons that are older than their program or configuration: one node at
-# a time, those that do not speak first, and waits for protection in between.
+# Reloads the daemons that are older than their configuration. Restarts them if that is not enough, or if their program is new.
+# One node at a time, those without a primary first, with a wait for protection in between.
 - name: See which nodes are primary
   hosts: colod_nodes
   gather_facts: false

@@ -1,5 +1,5 @@
 ---
-- name: See whether a restart is due
+- name: See what is newer than the daemon
   ansible.builtin.import_tasks: stale.yml
 
 - name: See which pairs it has
@@ -9,14 +9,17 @@
   changed_when: false
   failed_when: false # it may not run
 
+- name: Reload colod, if that is enough
+  ansible.builtin.import_tasks: reload.yml
+
 - name: Restart colod; its guests go on
   ansible.builtin.systemd:
     name: colod.service
     state: restarted
     daemon_reload: true
-  when: colod_stale.stdout_lines | length > 0
+  when: colod_restart_due | bool
 
-# A pair that is new in its configuration is protected when the other node has been restarted, too.
+# A pair that is new in its configuration is protected when the other node has it, too.
 - name: Wait for protection of the pairs that it had before
   ansible.builtin.import_tasks: await.yml
   vars:

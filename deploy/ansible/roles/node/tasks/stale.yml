@@ -1,5 +1,5 @@
 ---
-# The control socket is as old as the daemon: what is newer has not been read by it. Certificates are, at once. A daemon that is
+# The control socket is as old as the daemon: what is newer was not read at its start. Certificates are, at once. A daemon that is
 # older than QEMU does not know its version, and its secondaries still run the former one.
 - name: See whether the daemon is older than its program, its configuration or QEMU
   ansible.builtin.command:

@@ -1,0 +1,56 @@
+#!/bin/bash
+# Shows when the playbooks reload colod, when they restart it, and that a conflict ends the play. colod and find are stand-ins, and
+# nothing is restarted.
+#
+#   deploy/test/reloading.sh
+set -euo pipefail
+top=$(cd "$(dirname "$0")/../.." && pwd)
+tmp=$(mktemp -d)
+trap 'rm -rf "$tmp"' EXIT
+cat >"$tmp/play.yml" <<'END'
+- name: Decide
+  hosts: all
+  gather_facts: false
+  any_errors_fatal: false
+  environment: {CASE: "{{ playbook_dir }}/{{ inventory_hostname }}"}
+  tasks:
+    - ansible.builtin.include_role: {name: node, tasks_from: stale.yml}
+    - ansible.builtin.include_role: {name: node, tasks_from: reload.yml}
+    - ansible.builtin.debug:
+        msg: "{{ inventory_hostname }} restart={{ colod_restart_due | bool }} changed={{ colod_reload is changed }} asked={{ colod_reload is not skipped }}"
+END
+cat >"$tmp/find" <<'END'
+#!/bin/sh
+cat "$CASE.newer"
+END
+cat >"$tmp/colod" <<'END'
+#!/bin/sh
+tail -n +2 "$CASE.answer"
+exit "$(head -n 1 "$CASE.answer")"
+END
+chmod +x "$tmp/find" "$tmp/colod"
+declare -A want
+given() { # NAME NEWER STATUS ANSWER WANT: each case is a host
+	echo "$1 ansible_connection=local ansible_python_interpreter=/usr/bin/python3" >>"$tmp/hosts"
+	printf %b "$2" >"$tmp/$1.newer"
+	printf '%s\n' "$3" "$4" >"$tmp/$1.answer"
+	want[$1]=$5
+}
+file=/etc/colod/colod.yaml applied='{"pair": "g", "kind": "added", "applied": true}'
+given nothing '' 0 '' 'restart=False changed=False asked=False'
+given pair $file 0 "{\"changes\": [$applied]}" 'restart=False changed=True asked=True'
+given again $file 0 '{"changes": []}' 'restart=False changed=False asked=True'
+given key $file 1 "{\"changes\": [$applied, {\"kind\": \"changed\", \"keys\": [\"log\"], \"applied\": false}]}" 'restart=True changed=True asked=True'
+given older $file 2 '' 'restart=True changed=False asked=True'
+given program "/usr/bin/colod\n$file" 0 '' 'restart=True changed=False asked=False'
+given conflict $file 1 '{"changes": [{"pair": "g", "kind": "conflict", "keys": ["vm.memory"], "applied": false, "reason": "2G here, 4G there"},
+	{"kind": "conflict", "applied": false, "reason": "another"}]}' '.*conflict: g: vm.memory: 2G here, 4G there; .*another'
+(cd "$top/deploy/ansible" && PATH=$tmp:$PATH ANSIBLE_NOCOLOR=1 ANSIBLE_HOME=$tmp/ansible HOME=$tmp ANSIBLE_ROLES_PATH=$PWD/roles \
+	ansible-playbook -i "$tmp/hosts" "$tmp/play.yml") >"$tmp/log" 2>&1 || true
+failed=0
+for name in "${!want[@]}"; do
+	tr -s ' \n' ' ' <"$tmp/log" | grep -E "$name:? ${want[$name]}" >/dev/null || { echo "reloading.sh: $name: want ${want[$name]}" >&2; failed=1; }
+done
+grep -Eq '^conflict .*failed=1' "$tmp/log" || { echo "reloading.sh: the play continues after a conflict" >&2; failed=1; }
+((failed == 0)) || sed 's/^/    /' "$tmp/log" >&2
+exit $failed
