@@ -195,7 +195,7 @@ cp -r /lib/systemd/system "$root/lib/systemd/stock" 2>/dev/null
 cp -rn "$root/lib/systemd/stock/." "$root/lib/systemd/system/"
 install -D "$binary" "$root/usr/local/bin/colod-witness" # any program: the unit is looked at
 install -m 644 -t "$root/lib/systemd/system" cmd/colod-witness/colod-witness@.service
-check "unit: systemd-analyze verify" silent systemd-analyze verify --man=no --recursive-errors=no --root="$root" colod.service colod-handover.service colod-backup@mnt.timer colod-backup@mnt.service colod-witness@a.service
+check "unit: systemd-analyze verify" silent systemd-analyze verify --man=no --recursive-errors=no --root="$root" colod.service colod-handover.service colod-backup@mnt.timer colod-backup@mnt.service colod-nightly.timer colod-nightly.service colod-witness@a.service
 check "unit: exposure at most 4.0" systemd-analyze security --offline=true --threshold=40 deploy/systemd/colod.service cmd/colod-witness/colod-witness@.service
 mkdir -p "$root/etc"
 check "users: systemd-sysusers" systemd-sysusers --dry-run --root="$root" "$PWD/deploy/systemd/colod.sysusers"
@@ -215,6 +215,7 @@ check "playbooks: their output is made by Ansible itself" grep -qx "stdout_callb
 check_beside "playbooks: variables are read right, or refused at once" ../test/variables.sh "$binary"
 check "playbooks: passwords and keys are used, and not shown" ../test/secrets.sh "$binary"
 check "playbooks: they wait for a guest that is being copied" ../test/waiting.sh
+check "playbooks: they reload colod where that is enough" ../test/reloading.sh
 check "playbooks: reports are collected although a host is away" ../test/away.sh
 cd ../..
 

@@ -93,10 +93,22 @@ hosts_wait 120 "the guest is not protected" protected
 machine a >"$HOSTS_DIR/machine"
 
 step "the nightly backup"
+# night runs what the timers of both hosts run.
+night() { for n in b a; do run "$n" 'systemctl start colod-nightly'; done; }
+for n in a b; do on "$n" systemctl is-active -q colod-nightly.timer || die "on $n the timer does not run"; done
+night
+! on a colod status | grep 'regular backup' || die "a backup without backup.to"
 typed "### Nightly backups"
-on a systemctl is-active -q colod-backup@mnt-nas-colod.timer || die "the timer does not run"
-run a 'systemctl start colod-backup@mnt-nas-colod'
-on a colod status | grep 'last regular backup' || die "$(on a colod status)"
+night
+on b colod status | grep 'last regular backup: .* on node a' || die "$(on b colod status)"
+
+step "no second backup after a move, also if the hosts do not share the directory"
+run a 'colod switchover web1'
+hosts_wait 120 "the guest is not protected after the switchover" protected
+run b 'rm /mnt/nas; mkdir -p /mnt/nas/colod'
+night
+made=("$HOSTS_DIR"/shared/nas/colod/web1/*)
+[[ ${#made[@]} == 1 && -z $(on b ls /mnt/nas/colod) ]] || die "the guest has more than one backup"
 
 step "all three machines are destroyed"
 for n in a b m; do
@@ -112,7 +124,10 @@ client ip neigh flush all
 set_up
 
 step "the restore"
+daemons() { for n in a b; do on "$n" systemctl show -p InvocationID colod; done; }
+before=$(daemons)
 typed "### Restore on new hosts"
+[[ $(daemons) == "$before" ]] || die "the restore has restarted a daemon"
 hosts_wait 180 "the restored guest does not answer" serves
 secret=$(client timeout 120 redis-cli -h 192.0.2.10 get secret) || die "the restored guest does not answer a second time"
 [[ $secret == 4711 ]] || die "the guest has lost its data: it answers '$secret'"

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os/signal"
+	"reflect"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -19,8 +20,8 @@ import (
 
 func (c *cli) backupCommand() *cobra.Command {
 	var o backup.Options
-	var rate string
-	var all bool
+	var rate, file string
+	var all, nightly bool
 	cmd := &cobra.Command{
 		Use:   "backup PAIR FILE",
 		Short: "Copy a guest into a file while it runs",
@@ -37,19 +38,33 @@ backup, or its directory if the guest has several disks.
 Each image is compared with the disk before it gets its name. If the backup fails or is interrupted, nothing is left under that name.
 
 With --keep, FILE is a directory that exists. Each backup goes into FILE/PAIR/TIME, and the oldest ones are deleted when it is complete.
-If it fails, colod sends a message. --all does this for each guest of the node: colod-backup@.timer runs it every night.`,
+If it fails, colod sends a message. --all does this for each guest of the node.
+
+--nightly takes the directory and the number to keep from the section backup of the configuration, and does nothing if backup.to is empty.
+It backs up the guests that run on this host and have no backup of today yet. colod-nightly.timer runs it on every host.`,
 		Example: `  colod backup web1 /backup/web1.qcow2
   colod backup web1 /backup/web1.qcow2 --replace --rate 50M
   colod backup web1 /backup/tuesday.qcow2 --base /backup/monday.qcow2
   colod backup web1 /backup/web1/ --json
   colod backup --all /backup --keep 7`,
 		Args: func(cmd *cobra.Command, args []string) error {
+			if nightly {
+				return noArgs(cmd, args)
+			}
 			if all {
 				return rangeArgs(1, 1)(cmd, args)
 			}
 			return rangeArgs(2, 2)(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx, stop := untilHangup(cmd.Context())
+			defer stop()
+			if nightly {
+				if all || rate != "" || !reflect.ValueOf(o).IsZero() {
+					return usageError(errors.New("--nightly takes its settings from the section backup of the configuration: leave out the other flags"))
+				}
+				return c.backupNightly(ctx, file)
+			}
 			if rate != "" {
 				n, err := config.ParseSize(rate)
 				if err != nil || n <= 0 {
@@ -63,8 +78,6 @@ If it fails, colod sends a message. --all does this for each guest of the node: 
 			case series && (o.Base != "" || o.Replace):
 				return usageError(errors.New("backups with --keep are whole ones with new names: leave out --base and --replace"))
 			}
-			ctx, stop := untilHangup(cmd.Context())
-			defer stop()
 			if o.To = args[len(args)-1]; all {
 				return c.backupAll(ctx, o)
 			}
@@ -78,6 +91,8 @@ If it fails, colod sends a message. --all does this for each guest of the node: 
 	f.BoolVar(&o.Replace, "replace", false, "replace a backup of that name, once the new one is complete")
 	f.IntVar(&o.Keep, "keep", 0, "add the backup to a series in the directory FILE, and keep this many")
 	f.BoolVar(&all, "all", false, "back up each guest of this node, in place of PAIR; needs --keep")
+	f.BoolVar(&nightly, "nightly", false, "make this host's nightly backups, in place of PAIR and FILE")
+	f.StringVar(&file, "config", defaultConfig, "with --nightly: configuration file")
 	f.BoolVar(&o.Compress, "compress", false, "write compressed images: smaller, and slower to write")
 	f.StringVar(&rate, "rate", "", "read no faster than this, in bytes per second, such as 50M")
 	f.BoolVar(&o.NoCheck, "no-check", false, "do not compare the images with the guest's disks")
@@ -114,8 +129,12 @@ func (c *cli) backup(ctx context.Context, o backup.Options) error {
 
 func (c *cli) takeBackup(ctx context.Context, o backup.Options) (*backup.Result, error) {
 	bar := newProgress(c.err)
-	if !c.json {
-		o.Progress = func(path string, p api.BackupProgress) {
+	watch := o.Progress
+	o.Progress = func(path string, p api.BackupProgress) {
+		if watch != nil {
+			watch(path, p)
+		}
+		if !c.json {
 			bar.show(p.Phase+" "+path, float64(p.Done)/float64(max(p.Total, 1)), p.Total)
 		}
 	}

@@ -27,30 +27,38 @@ type guestBackup struct {
 	Error   string         `json:"error,omitempty"`
 }
 
-// backupAll backs up each guest of this node. One that fails does not keep the others from theirs.
+// backupAll backs up each guest of this node, wherever it runs.
 func (c *cli) backupAll(ctx context.Context, o backup.Options) error {
 	st, err := c.fetchStatus(ctx, nil)
 	if err != nil {
 		return err
 	}
+	return c.backupEach(ctx, st.Pairs, o, func(api.PairStatus) string { return "" })
+}
+
+// backupEach backs up the guests for which skip gives no reason. One that fails does not keep the
+// others from theirs.
+func (c *cli) backupEach(ctx context.Context, pending []api.PairStatus, o backup.Options, skip func(api.PairStatus) string) error {
 	all, failed := []guestBackup{}, 0
-	for pending, end := st.Pairs, time.Now().Add(backupPatience); len(pending) > 0; {
+	for end := time.Now().Add(backupPatience); len(pending) > 0; {
 		var again []api.PairStatus
 		for _, p := range pending {
 			o.Pair = p.Pair
 			if now, err := c.fetchStatus(ctx, []string{p.Pair}); err == nil { // hours may have passed
 				p = now.Pairs[0]
 			}
-			done := guestBackup{Pair: p.Pair}
-			if p.State == pair.Stopped.String() && p.Speaker == "" {
-				done.Skipped = "it is shut down"
-			} else if done.Result, err = c.takeBackup(ctx, o); classifyRefusal(err) == api.CodeNoDisks {
-				done.Skipped = "it has no disks"
-			} else if time.Now().Before(end) && classifyRefusal(err) == api.CodeTemporary {
+			done, err := watchBackup(ctx, o, func(ctx context.Context, o backup.Options) (guestBackup, error) {
+				return c.backupGuest(ctx, p, o, skip)
+			})
+			if time.Now().Before(end) && classifyRefusal(err) == api.CodeTemporary {
 				fmt.Fprintf(c.err, "%s; colod tries again\n", termsafe.Line(err.Error()))
 				again = append(again, p)
 				continue
-			} else if c.reportBackup(ctx, o, done.Result, err); err != nil {
+			}
+			if done.Skipped == "" {
+				c.reportBackup(ctx, o, done.Result, err)
+			}
+			if err != nil {
 				done.Error = err.Error()
 				failed++
 			}
@@ -73,6 +81,19 @@ func (c *cli) backupAll(ctx context.Context, o backup.Options) error {
 	return nil
 }
 
+func (c *cli) backupGuest(ctx context.Context, p api.PairStatus, o backup.Options, skip func(api.PairStatus) string) (done guestBackup, err error) {
+	if p.State == pair.Stopped.String() && p.Speaker == "" {
+		return guestBackup{Pair: p.Pair, Skipped: "it is shut down"}, nil
+	}
+	if done = (guestBackup{Pair: p.Pair, Skipped: skip(p)}); done.Skipped != "" {
+		return done, nil
+	}
+	if done.Result, err = c.takeBackup(ctx, o); classifyRefusal(err) == api.CodeNoDisks {
+		return guestBackup{Pair: p.Pair, Skipped: "it has no disks"}, nil
+	}
+	return done, err
+}
+
 // classifyRefusal returns the code of a backup's error. An older daemon sends only the text.
 func classifyRefusal(err error) string {
 	switch code := api.CodeOf(err); {
@@ -92,7 +113,7 @@ func (c *cli) showGuestBackup(g guestBackup) {
 	case g.Error != "":
 		fmt.Fprintf(c.err, "colod: %s\n", termsafe.Text(g.Error))
 	case g.Skipped != "":
-		fmt.Fprintf(c.out, "%s: skipped, because %s\n", safe(g.Pair), g.Skipped)
+		fmt.Fprintf(c.out, "%s: skipped, because %s\n", safe(g.Pair), termsafe.Line(g.Skipped))
 	default:
 		c.showBackup(g.Result)
 	}

@@ -56,6 +56,16 @@ func listSeries(series string) (all []member) {
 	return all
 }
 
+// HasDay reports whether a series has a complete backup of that day.
+func HasDay(series string, day time.Time) bool {
+	return slices.ContainsFunc(listSeries(series), func(m member) bool { return IsSameDay(m.manifest.Time, day) })
+}
+
+// IsSameDay reports whether two times have the same date in this host's time zone.
+func IsSameDay(a, b time.Time) bool {
+	return a.Local().Format(time.DateOnly) == b.Local().Format(time.DateOnly)
+}
+
 // nextOrder places a backup that is made now behind all others of its series.
 func nextOrder(series string, now time.Time) time.Time {
 	if all := listSeries(series); len(all) > 0 && !now.After(all[len(all)-1].order()) {

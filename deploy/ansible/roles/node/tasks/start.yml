@@ -7,6 +7,18 @@
     daemon_reload: true
   when: not ansible_check_mode
 
+- name: See whether the package has the timer of the nightly backup
+  ansible.builtin.stat:
+    path: /lib/systemd/system/colod-nightly.timer
+  register: colod_nightly
+
+- name: Start that timer, which does nothing while backup.to is empty
+  ansible.builtin.systemd:
+    name: colod-nightly.timer
+    state: started
+    enabled: true
+  when: colod_nightly.stat.exists and not ansible_check_mode
+
 - name: Wait until colod answers
   ansible.builtin.command:
     argv: [colod, status, --json]

@@ -1,0 +1,81 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/coordinator/config"
+	"colod/internal/admin/backup"
+)
+
+// Every host runs the nightly backup several times a night. A run takes the guests whose primary is
+// on its host and that have no backup of this day yet. So a later run makes up for a host that has
+// died and for a guest that has moved, and the hosts need no lock.
+
+// backupNightly backs up this host's guests as the section backup of the configuration says.
+func (c *cli) backupNightly(ctx context.Context, file string) error {
+	cfg, err := config.Load(file)
+	if err != nil {
+		c.reportUnreadSettings(ctx, err)
+		return err
+	}
+	if cfg.Backup.To == "" {
+		if c.json {
+			c.printJSON([]guestBackup{})
+		}
+		return nil
+	}
+	st, err := c.fetchStatus(ctx, nil)
+	if err != nil {
+		return err
+	}
+	n := &night{node: st.Node, to: cfg.Backup.To, day: time.Now()}
+	for _, p := range st.Pairs {
+		if p.Speaker == st.Node {
+			n.own = append(n.own, p.Pair)
+		}
+	}
+	return c.backupEach(ctx, st.Pairs, backup.Options{To: n.to, Keep: cfg.Backup.Keep, Compress: cfg.Backup.Compress}, n.explainSkip)
+}
+
+// reportUnreadSettings keeps a mistake in the file from ending the backups without a message. Only
+// a guest's earlier backup shows that it is meant to get one.
+func (c *cli) reportUnreadSettings(ctx context.Context, cause error) {
+	st, err := c.fetchStatus(ctx, nil)
+	if err != nil {
+		return // nobody could send the message
+	}
+	for _, p := range st.Pairs {
+		if p.Speaker == st.Node && p.LastBackup != nil {
+			c.reportBackup(ctx, backup.Options{Pair: p.Pair}, nil, fmt.Errorf("the settings of the nightly backup cannot be read: %w", cause))
+		}
+	}
+}
+
+// night is one run of the nightly backup.
+type night struct {
+	node, to string
+	day      time.Time
+	// own are the guests that ran here when the run began. They stay in it if they move away,
+	// because the other host may have had its last run of the night.
+	own []string
+}
+
+// explainSkip says why a guest gets no backup in this run, or returns "" if one is due.
+func (n *night) explainSkip(p api.PairStatus) string {
+	series := filepath.Join(n.to, p.Pair)
+	switch b := p.LastBackup; {
+	case p.Speaker != "" && p.Speaker != n.node && !slices.Contains(n.own, p.Pair):
+		return "node " + p.Speaker + " runs it"
+	case b != nil && b.Error == "" && b.Node != n.node && strings.HasPrefix(b.Path, series+"/") && backup.IsSameDay(b.Time, n.day):
+		return "node " + b.Node + " has backed it up today"
+	case backup.HasDay(series, n.day):
+		return "it has a backup of today"
+	}
+	return ""
+}

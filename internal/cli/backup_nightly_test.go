@@ -1,0 +1,121 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"net"
+	"net/http"
+	"net/http/httputil"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/internal/admin/backup"
+	"colod/internal/test/must"
+)
+
+// offerNight is the API of node a, whose guest web1 has the status first at the start of a command,
+// and later from then on. It returns the outcomes that are reported to it.
+func offerNight(t *testing.T, guest string, first, later api.PairStatus) (socket string, reported chan api.BackupOutcome) {
+	t.Helper()
+	socket, reported = filepath.Join(t.TempDir(), "api"), make(chan api.BackupOutcome, 2)
+	first.Pair, later.Pair = "web1", "web1"
+	mux, asked := http.NewServeMux(), make(chan api.PairStatus, 1)
+	asked <- first
+	mux.HandleFunc("/v1/status", func(w http.ResponseWriter, _ *http.Request) {
+		_ = json.NewEncoder(w).Encode(api.NodeStatus{Node: "a", Pairs: []api.PairStatus{<-asked}})
+		asked <- later
+	})
+	mux.HandleFunc("/v1/pairs/web1/backup/outcome", func(w http.ResponseWriter, r *http.Request) {
+		var o api.BackupOutcome
+		_ = json.NewDecoder(r.Body).Decode(&o)
+		reported <- o
+		_, _ = w.Write([]byte("{}"))
+	})
+	mux.Handle("/", &httputil.ReverseProxy{
+		Rewrite:   func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", "colod" },
+		Transport: &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) { return net.Dial("unix", guest) }},
+	})
+	l, err := net.Listen("unix", socket)
+	must.OK(t, err)
+	srv := &http.Server{Handler: mux}
+	go func() { _ = srv.Serve(l) }()
+	t.Cleanup(func() { srv.Close() })
+	return socket, reported
+}
+
+// TestNightly: a guest gets one backup a day from the host that runs it, and failures are reported.
+func TestNightly(t *testing.T) {
+	raw, file, now := filepath.Join(t.TempDir(), "raw"), filepath.Join(t.TempDir(), "colod.yaml"), time.Now()
+	must.OK(t, os.WriteFile(raw, make([]byte, 1<<20), 0o600))
+	guest, yesterday := offerGuest(t, raw, now), now.AddDate(0, 0, -1)
+	dirs := t.TempDir()
+	for _, dir := range []string{"1", "2", "3", "4", "5"} {
+		must.OK(t, os.Mkdir(filepath.Join(dirs, dir), 0o700))
+	}
+	here, there := api.PairStatus{Speaker: "a"}, api.PairStatus{Speaker: "b"}
+	afterB := func(dir string, at time.Time) api.PairStatus {
+		return api.PairStatus{Speaker: "a", LastBackup: &api.BackupOutcome{Node: "b", Time: at, Path: filepath.Join(dirs, dir, "web1/x/y")}}
+	}
+	var said bytes.Buffer
+	if execute(t.Context(), "", []string{"backup", "web1", dirs + "/5", "--keep", "1", "--socket", offerGuest(t, raw, yesterday)}, &said, &said) != exitOK {
+		t.Fatal(said.String())
+	}
+	for _, c := range []struct {
+		name, section string
+		first, later  api.PairStatus
+		says, reports string // reports: success, a part of the error, or nothing
+	}{
+		{"no directory is set", "{}", here, here, "", ""},
+		{"on the other host", "{to: DIRS/1}", there, there, "node b runs it", ""},
+		{"here", "{to: DIRS/1}", here, here, "web1-disk1.qcow2", "success"},
+		{"the next run", "{to: DIRS/1}", here, here, "it has a backup of today", ""},
+		{"it moves away before its turn", "{to: DIRS/2}", here, there, "web1-disk1.qcow2", "success"},
+		{"it has come with a backup", "{to: DIRS/3}", here, afterB("3", now), "node b has backed it up today", ""},
+		{"with one of yesterday", "{to: DIRS/3}", here, afterB("3", yesterday), "web1-disk1.qcow2", "success"},
+		{"with one in another directory", "{to: DIRS/4}", here, afterB("3", now), "web1-disk1.qcow2", "success"},
+		{"the next night", "{to: DIRS/5, keep: 1}", here, here, ": deleted", "success"},
+		{"no mount", "{to: DIRS/gone}", here, here, "does not exist", "does not exist"},
+		{"a mistake in the file", "{to: nas}", afterB("3", yesterday), here, "not an absolute path", "cannot be read"},
+	} {
+		must.OK(t, os.WriteFile(file, []byte("backup: "+strings.Replace(c.section, "DIRS", dirs, 1)+"\n"+rightConfig), 0o600))
+		socket, reported := offerNight(t, guest, c.first, c.later)
+		said.Reset()
+		code := execute(t.Context(), "", []string{"backup", "--nightly", "--config", file, "--socket", socket}, &said, &said)
+		got := ""
+		if len(reported) > 0 {
+			if got = (<-reported).Error; got == "" {
+				got = "success"
+			}
+		}
+		has := func(text, part string) bool { return strings.Contains(text, part) && (text == "") == (part == "") }
+		if !has(said.String(), c.says) || !has(got, c.reports) || (code == exitOK) != (c.reports == "" || c.reports == "success") {
+			t.Errorf("%s: exit status %d, reported %q, said %q", c.name, code, got, said.String())
+		}
+	}
+}
+
+// TestWatchBackup: a slow backup has all the time that it needs. One that hangs fails, although it
+// ignores its context.
+func TestWatchBackup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began, mounted := time.Now(), make(chan struct{})
+		defer close(mounted)
+		_, err := watchBackup(t.Context(), backup.Options{Pair: "g"}, func(_ context.Context, o backup.Options) (guestBackup, error) {
+			for range 10 {
+				time.Sleep(backupStall / 2)
+				o.Progress("", api.BackupProgress{})
+			}
+			<-mounted
+			return guestBackup{}, nil
+		})
+		if took := time.Since(began); err == nil || classifyRefusal(err) != "" || took != 6*backupStall+backupCleanup {
+			t.Errorf("after %s: %v", took, err)
+		}
+	})
+}
