@@ -246,7 +246,7 @@ func TestExpiresWhileProtected(t *testing.T) {
 	}
 	p.VM("b").Die("signal: killed")
 	p.await("a", "the cure", func(s api.PairStatus) bool {
-		return s.State == "solo" && strings.Contains(s.Reason, "renew the other node's certificate with colod cert node")
+		return s.State == "solo" && strings.Contains(s.Reason, "renew the other node's certificate with colod cert renew")
 	})
 	p.writeTrust("b", p.CA, p.CA)
 	hangUpSelf(t)
@@ -261,7 +261,7 @@ func TestStartWithUntimelyCertificate(t *testing.T) {
 		from, to time.Duration
 		want     string
 	}{
-		{"expired", -time.Minute, -time.Second, "colod cert node"},
+		{"expired", -time.Minute, -time.Second, "colod cert renew"},
 		{"not valid yet", 30 * time.Minute, 50 * time.Minute, "set the clock"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

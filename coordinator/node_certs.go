@@ -5,10 +5,13 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"path/filepath"
+	"sync"
 	"syscall"
 	"time"
 
 	"colod/coordinator/arbiter"
+	"colod/coordinator/arbiter/etcd"
 	"colod/coordinator/supervise"
 	"colod/internal/certs"
 )
@@ -28,6 +31,9 @@ const (
 // changed. Connections that exist go on; new ones are made and accepted with
 // what the files hold.
 func (n *Node) watchCertificates() {
+	var requests sync.WaitGroup
+	defer requests.Wait()
+	requests.Go(n.relayRenewalRequests)
 	hup := make(chan os.Signal, 1)
 	signal.Notify(hup, syscall.SIGHUP)
 	defer signal.Stop(hup)
@@ -45,15 +51,15 @@ func (n *Node) watchCertificates() {
 			told = time.Now()
 			ev := n.log.Warn().Time("expires", n.id.Expires())
 			if left < 0 {
-				ev.Msg("this node's certificate has expired: no other node will connect; make a new one with colod cert node")
+				ev.Msg("this node's certificate has expired: no other node will connect; run colod cert renew")
 			} else {
-				ev.Msg("this node's certificate expires soon; make a new one with colod cert node")
+				ev.Msg("this node's certificate expires soon; run colod cert renew")
 			}
 		}
 		for member, end := range n.ArbiterCertificates() {
 			if time.Until(end) < soonExpired && time.Since(etcdTold[member]) > tellExpiry {
 				etcdTold[member] = time.Now()
-				n.log.Warn().Str("member", member).Time("expires", end).Msg("the certificate of this etcd member expires soon, and no takeover is possible without etcd: renew it")
+				n.log.Warn().Str("member", member).Time("expires", end).Msg("the certificate of this etcd member expires soon, and no takeover is possible without etcd: run colod cert renew")
 			}
 		}
 		asked := false
@@ -83,6 +89,29 @@ func (n *Node) watchCertificates() {
 	}
 }
 
+// renewalTrigger is the file of run_dir that colod-cert-renew.path waits for.
+const renewalTrigger = "renew-certificates"
+
+// relayRenewalRequests has systemd start the renewal when colod cert renew on another host asks for
+// it. The daemon can read neither the authorities' keys nor write its certificates.
+func (n *Node) relayRenewalRequests() {
+	a, ok := n.arb.(*etcd.Arbiter)
+	if !ok {
+		return
+	}
+	var relayed int64
+	for n.pause(certificatesEvery) {
+		request, err := a.ReadRenewalRequest(n.ctx, n.cfg.Node)
+		if err != nil || request == 0 || request == relayed { // the supervision reports an etcd that is away
+			continue
+		}
+		relayed = request
+		if err := os.WriteFile(filepath.Join(n.cfg.RunDir, renewalTrigger), nil, 0o600); err != nil {
+			n.log.Warn().Err(err).Msg("another host asks for new certificates, and the renewal cannot be started: run colod cert renew here")
+		}
+	}
+}
+
 // ArbiterCertificates are the ends of the certificates that the arbiter's members show, by their addresses.
 func (n *Node) ArbiterCertificates() map[string]time.Time {
 	if a, ok := n.arb.(arbiter.Certified); ok {
@@ -102,7 +131,7 @@ func (n *Node) checkCertificate(context.Context) error {
 		return supervise.Certain(fmt.Errorf("colod uses the last good certificates, because the new files cannot be used: %w", *err))
 	}
 	if end := certs.EndsSoon(leaf); end != "" {
-		err := fmt.Errorf("this node's certificate %s, and no other node connects after that: make a new one with colod cert node", end)
+		err := fmt.Errorf("this node's certificate %s, and no other node connects after that: run colod cert renew", end)
 		return supervise.Certain(certs.ExpiryError{Err: err})
 	}
 	return nil

@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"bytes"
 	"crypto/x509"
 	"encoding/pem"
 	"path/filepath"
@@ -34,4 +35,10 @@ func authorities(path string) []*x509.Certificate {
 			all = append(all, c)
 		}
 	}
+}
+
+// Trusts reports whether the file at path holds the authority whose certificate is in text.
+func Trusts(path string, text []byte) bool {
+	block, _ := pem.Decode(text)
+	return block != nil && slices.ContainsFunc(authorities(path), func(c *x509.Certificate) bool { return bytes.Equal(c.Raw, block.Bytes) })
 }

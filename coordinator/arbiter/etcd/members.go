@@ -116,7 +116,7 @@ func (a *Arbiter) meet(ctx context.Context, e *endpoint) error {
 		a.ends[e.host()] = leaf.NotAfter
 		a.mu.Unlock()
 		if end := certs.EndsSoon(leaf); end != "" {
-			return &EndpointError{Endpoint: e.url, Cause: certs.ExpiryError{Err: errors.New("its certificate " + end)}, Cure: "renew it; etcd reads its files again at each connection"}
+			return &EndpointError{Endpoint: e.url, Cause: certs.ExpiryError{Err: errors.New("its certificate " + end)}, Cure: "renew it with colod cert renew; etcd reads its files again at each connection"}
 		}
 	}
 	return nil
@@ -152,7 +152,7 @@ func (a *Arbiter) checkCertificate(context.Context) error {
 		return err
 	}
 	if end := certs.EndsSoon(a.files.Now().Cert.Leaf); end != "" {
-		return fmt.Errorf("the certificate %s, with which this node connects to etcd, %s: make a new one with colod cert node", a.cfg.TLS.Cert, end)
+		return fmt.Errorf("the certificate %s, with which this node connects to etcd, %s: run colod cert renew", a.cfg.TLS.Cert, end)
 	}
 	return nil
 }

@@ -7,14 +7,31 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 )
 
 // ErrUnsynced says that a file was replaced, but that a crash of the host may bring the old content back.
 var ErrUnsynced = errors.New("the file was replaced, its directory not synced")
 
 // Replace replaces the file at path, which only its owner can read. Its directory must exist.
-func Replace(path string, data []byte) error {
-	if err := replace(path, data, true); err != nil {
+func Replace(path string, data []byte) error { return replaceSynced(path, data, nil) }
+
+// Rewrite is Replace for a file that exists. It has its owner and mode at every moment, and a
+// symbolic link to it stays one.
+func Rewrite(path string, data []byte) error {
+	path, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		return err
+	}
+	old, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
+	return replaceSynced(path, data, old)
+}
+
+func replaceSynced(path string, data []byte, like fs.FileInfo) error {
+	if err := replace(path, data, true, like); err != nil {
 		return err
 	}
 	if err := SyncDir(filepath.Dir(path)); err != nil {
@@ -24,14 +41,19 @@ func Replace(path string, data []byte) error {
 }
 
 // ReplaceQuick is Replace without waiting for the disk: it is safe against the end of the process, not of the host.
-func ReplaceQuick(path string, data []byte) error { return replace(path, data, false) }
+func ReplaceQuick(path string, data []byte) error { return replace(path, data, false, nil) }
 
-func replace(path string, data []byte, sync bool) error {
+// replace gives the new file the owner and mode of like, unless that is nil.
+func replace(path string, data []byte, sync bool, like fs.FileInfo) error {
 	f, err := os.CreateTemp(filepath.Dir(path), Leftover(path))
 	if err != nil {
 		return named(path, err)
 	}
 	_, err = f.Write(data)
+	if err == nil && like != nil {
+		owner := like.Sys().(*syscall.Stat_t)
+		err = errors.Join(f.Chown(int(owner.Uid), int(owner.Gid)), f.Chmod(like.Mode().Perm()))
+	}
 	if err == nil && sync {
 		err = f.Sync()
 	}

@@ -1,0 +1,20 @@
+package etcd
+
+import (
+	"context"
+
+	"colod/internal/certs"
+)
+
+// ReadRenewalRequest returns a number that identifies the open request for the node to renew its
+// certificates, or 0 if there is none.
+func (a *Arbiter) ReadRenewalRequest(ctx context.Context, node string) (int64, error) {
+	request, _, err := ask(ctx, a, func(ctx context.Context, e *endpoint) (int64, error) {
+		res, err := e.kv.Get(ctx, certs.RenewalKey(a.cfg.Prefix, node))
+		if err != nil || len(res.Kvs) == 0 || string(res.Kvs[0].Value) != certs.RenewalAsked {
+			return 0, err
+		}
+		return res.Kvs[0].ModRevision, nil
+	})
+	return request, err
+}
