@@ -73,8 +73,8 @@ func (k *keeper) certificate(context.Context) error {
 // ending is an error if the certificate ends soon.
 func (s *site) ending(c tls.Certificate) error {
 	if end := certs.EndsSoon(c.Leaf); end != "" {
-		return fmt.Errorf("the certificate of this witness %s, and the hosts do not connect after that: type colod setup --witness on host %s, "+
-			"and here the line that it shows", end, s.First)
+		return fmt.Errorf("the certificate of this witness %s, and the hosts do not connect after that: run colod cert renew on a host of %s. "+
+			"If that fails, run colod setup --witness there, and type here the line that it shows", end, s.First)
 	}
 	return nil
 }

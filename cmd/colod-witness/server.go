@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"os"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/coreos/go-systemd/v22/daemon"
@@ -17,6 +18,9 @@ import (
 	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
+
+	"colod/internal/admin/setup"
+	"colod/internal/certs"
 )
 
 // What etcd does for many members and thousands of requests a second is set to what a few hosts need, so that it takes little memory and
@@ -107,6 +111,13 @@ func (s *site) serve(ctx context.Context, ready func()) error {
 	ready()
 	k.client = v3client.New(e.Server)
 	defer k.client.Close()
+	following, stop := context.WithCancel(ctx)
+	var follower sync.WaitGroup
+	defer follower.Wait()
+	defer stop()
+	follower.Go(func() {
+		setup.FollowOffers(following, k.client, certs.Paths{CA: s.ca(), Cert: s.member(), Key: s.member()}, log.Printf)
+	})
 	tick := time.NewTicker(time.Minute)
 	defer tick.Stop()
 	for {

@@ -31,7 +31,7 @@ type site struct {
 // settings are in the file witness.json.
 type settings struct {
 	Format  int    `json:"format"`
-	First   string `json:"first"` // the host with the authority
+	First   string `json:"first"` // the host that was set up first
 	Name    string `json:"name"`  // of this machine in its certificate
 	Address string `json:"address"`
 	Port    int    `json:"port"`

@@ -19,12 +19,15 @@ import (
 
 // Cluster is what the first host knows of all hosts, and signs for them.
 type Cluster struct {
-	First   string     // name of the first host
+	First   string     // name of the host that invites the others
+	Group   string     // name of all hosts on the witness: that of the host that was set up first
 	Nodes   *Authority // of the nodes
 	Members *Authority // of etcd and its clients; nil for an etcd of others
 	Client  *Identity  // towards an etcd of others
 	// Connected are the names of hosts that run; nil if there is none yet.
 	Connected func() []string
+	// Lost are the IP addresses of known hosts that do not answer, by name; nil if there is none yet.
+	Lost func() map[string]string
 
 	mu        sync.Mutex
 	names     map[string]Role
@@ -34,7 +37,7 @@ type Cluster struct {
 
 // NewCluster makes one whose first host has this name.
 func NewCluster(first string) *Cluster {
-	return &Cluster{First: first, names: map[string]Role{}, ready: make(chan struct{})}
+	return &Cluster{First: first, Group: first, names: map[string]Role{}, ready: make(chan struct{})}
 }
 
 // Ready says where etcd answers. own sets up the first host. Then hosts that wait for that get their grants.
@@ -63,12 +66,18 @@ func (c *Cluster) Authorities() *Grant {
 
 // Give makes the grant of a host that has proved its code.
 func (c *Cluster) Give(ctx context.Context, role Role, r Request, wait func(what string)) (*Grant, error) {
+	if role == Share {
+		if c.Connected == nil || !slices.Contains(c.Connected(), r.Name) {
+			return nil, fmt.Errorf("host %q is not connected with %s: see colod nodes", r.Name, c.First)
+		}
+		return &Grant{First: c.First, Keys: c.Keys()}, nil
+	}
 	if err := c.take(role, r); err != nil {
 		return nil, err
 	}
 	if role == Witness {
 		id, err := c.Members.Issue(r.Name, net.ParseIP(r.Address))
-		return &Grant{First: c.First, Etcd: id, Port: etcdPort}, err
+		return &Grant{First: c.Group, Etcd: id, Port: etcdPort}, err
 	}
 	select {
 	case <-c.ready:
@@ -80,7 +89,11 @@ func (c *Cluster) Give(ctx context.Context, role Role, r Request, wait func(what
 			return nil, context.Cause(ctx)
 		}
 	}
-	return c.host(r.Name)
+	g, err := c.host(r.Name)
+	if err == nil && r.Keeps {
+		g.Keys = c.Keys()
+	}
+	return g, err
 }
 
 // host is the grant of a host that runs guests.
@@ -113,12 +126,36 @@ func (c *Cluster) take(role Role, r Request) error {
 		return fmt.Errorf("%q is not an address by which other hosts can reach this one; choose one with --address", r.Address)
 	}
 	connected := c.Connected != nil && slices.Contains(c.Connected(), r.Name)
+	if role == Host && c.Lost != nil {
+		if err := checkReplacement(r, c.Lost()); err != nil {
+			return err
+		}
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if had, ok := c.names[r.Name]; connected || r.Name == c.First || ok && had != role {
 		return fmt.Errorf("the name %s belongs to another host; choose one with --name", r.Name)
 	}
 	c.names[r.Name] = role
+	return nil
+}
+
+// checkReplacement refuses a host with only the name or only the address of a lost one. The running
+// daemons and the guests' descriptions keep the two together, so they would not connect with it.
+func checkReplacement(r Request, lost map[string]string) error {
+	if address, ok := lost[r.Name]; ok {
+		if address == r.Address {
+			return nil
+		}
+		return fmt.Errorf("the other hosts know %[1]s at %[2]s, and this machine has %[3]s. To replace %[1]s, give this machine the address %[2]s "+
+			"(add --address %[2]s if it has several). To keep %[3]s, join under a new name: change the host name, or add --name", r.Name, address, r.Address)
+	}
+	for name, address := range lost {
+		if address == r.Address {
+			return fmt.Errorf("%[1]s is the address of the lost host %[2]s, and this machine is named %[3]s. To replace %[2]s, "+
+				"run hostnamectl set-hostname %[2]s here, or add --name %[2]s", address, name, r.Name)
+		}
+	}
 	return nil
 }
 

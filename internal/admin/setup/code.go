@@ -21,6 +21,7 @@ type Role string
 const (
 	Host    Role = "host"    // runs guests
 	Witness Role = "witness" // runs etcd
+	Share   Role = "share"   // is a host already, and only gets the authorities
 )
 
 // Port is where the first host waits for the others, unless it is told another one.
@@ -61,7 +62,7 @@ func ParseCode(text string) (Code, error) {
 	role, rest, ok := strings.Cut(strings.ToLower(strings.TrimSpace(text)), "@")
 	address, key, ok2 := strings.Cut(rest, "/")
 	c := Code{Role: Role(role), Address: address}
-	if !ok || !ok2 || c.Role != Host && c.Role != Witness {
+	if !ok || !ok2 || c.Role != Host && c.Role != Witness && c.Role != Share {
 		return Code{}, wrong
 	}
 	if net.ParseIP(address) != nil {

@@ -15,6 +15,8 @@ import (
 type Request struct {
 	Name    string `json:"name"`
 	Address string `json:"address"` // by which the others reach it
+	// Keeps says that the host stores the authorities. Earlier releases do not, and get none.
+	Keeps bool `json:"keeps,omitempty"`
 	// Port is where etcd answers on a witness, after it has carried out its grant; 0 is etcd's own.
 	Port int `json:"-"`
 }
@@ -28,6 +30,8 @@ type Grant struct {
 	// Port is where a witness runs etcd. It may choose another one, and the first host learns that. With 0, as of earlier releases, it
 	// may not.
 	Port int `json:"port,omitempty"`
+	// Keys are the authorities. A witness never gets them.
+	Keys *Keys `json:"keys,omitempty"`
 }
 
 // Identity is a certificate with its key and authority, in PEM form.
@@ -50,10 +54,10 @@ func ReadIdentity(ca, cert, key string) (id Identity, err error) {
 	return id, nil
 }
 
-// Authority signs certificates. Its key never leaves its directory.
+// Authority signs certificates.
 type Authority struct {
-	pem []byte
-	a   *certs.Authority
+	pem, key []byte
+	a        *certs.Authority
 }
 
 // OpenAuthority reads the authority in dir.
@@ -64,7 +68,11 @@ func OpenAuthority(dir string) (*Authority, error) {
 		return nil, err
 	}
 	pem, err := os.ReadFile(cert)
-	return &Authority{pem, a}, err
+	if err != nil {
+		return nil, err
+	}
+	keyPEM, err := os.ReadFile(key)
+	return &Authority{pem, keyPEM, a}, err
 }
 
 // MakeAuthority is OpenAuthority, and makes the authority if there is none.

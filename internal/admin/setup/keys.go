@@ -1,0 +1,98 @@
+package setup
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"colod/internal/certs"
+	"colod/internal/util/atomicfile"
+)
+
+// Names of the authorities that setup makes.
+const (
+	NodesAuthority = "colod authority"
+	EtcdAuthority  = "etcd of colod"
+)
+
+// groupFile is in the directory of the authorities once two hosts hold them. It has [Keys.Group].
+const groupFile = "group"
+
+// Keys are the authorities with their keys. With them a host can replace another one or the
+// witness, and renew certificates.
+type Keys struct {
+	Group string   `json:"group"` // name of the hosts on the witness
+	Nodes Identity `json:"nodes"`
+	Etcd  Identity `json:"etcd"` // empty with an etcd of others
+}
+
+// FindCADir returns the directory in which a host keeps the authorities.
+func FindCADir() (string, error) {
+	home, err := os.UserHomeDir()
+	return filepath.Join(home, "colod-ca"), err
+}
+
+// ReadGroup returns the name of the hosts on the witness, or "" if setup has not given the
+// authorities in dir to a second host.
+func ReadGroup(dir string) string {
+	text, _ := os.ReadFile(filepath.Join(dir, groupFile))
+	return strings.TrimSpace(string(text))
+}
+
+// OpenTrusted is OpenAuthority for an authority that is in the file trusted.
+func OpenTrusted(dir, trusted string) (*Authority, error) {
+	a, err := OpenAuthority(dir)
+	if err == nil && !certs.Shared(filepath.Join(dir, "ca.pem"), trusted) {
+		return nil, fmt.Errorf("the authority in %s is not the one in %s", dir, trusted)
+	}
+	return a, err
+}
+
+// Keys returns the authorities for another host.
+func (c *Cluster) Keys() *Keys {
+	k := &Keys{Group: c.Group, Nodes: Identity{Cert: c.Nodes.pem, Key: c.Nodes.key}}
+	if c.Members != nil {
+		k.Etcd = Identity{Cert: c.Members.pem, Key: c.Members.key}
+	}
+	return k
+}
+
+// Save writes the authorities to dir, for their owner only. It replaces no other authority.
+func (k *Keys) Save(dir string) error {
+	if err := CheckName(k.Group); err != nil {
+		return err
+	}
+	var missing []File
+	for name, id := range map[string]Identity{"nodes": k.Nodes, "etcd": k.Etcd} {
+		if id.Cert == nil {
+			continue
+		}
+		// The certificate comes last, as in MakeAuthority.
+		for _, f := range []File{{Path: filepath.Join(dir, name, "ca.key"), Data: id.Key}, {Path: filepath.Join(dir, name, "ca.pem"), Data: id.Cert}} {
+			switch old, err := os.ReadFile(f.Path); {
+			case errors.Is(err, fs.ErrNotExist):
+				missing = append(missing, f)
+			case err != nil:
+				return err
+			case !bytes.Equal(old, f.Data):
+				return fmt.Errorf("%s belongs to another setup; move %s away if it is no longer used", f.Path, dir)
+			}
+		}
+	}
+	if ReadGroup(dir) == "" {
+		missing = append(missing, File{Path: filepath.Join(dir, groupFile), Data: []byte(k.Group + "\n")})
+	}
+	for _, f := range missing {
+		if err := atomicfile.MkdirAll(filepath.Dir(f.Path), 0o700); err != nil {
+			return err
+		}
+		if err := atomicfile.Replace(f.Path, f.Data); err != nil {
+			return err
+		}
+	}
+	return nil
+}

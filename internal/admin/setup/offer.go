@@ -1,0 +1,71 @@
+package setup
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"colod/internal/certs"
+)
+
+// OfferKey is the key in etcd at which a host leaves the renewed certificate, in DER form, for the
+// witness that has c. It is outside the hosts' prefix, which the witness does not know.
+func OfferKey(c *x509.Certificate) string {
+	return fmt.Sprintf("/colod-witness/certificates/%x", sha256.Sum256(c.RawSubjectPublicKeyInfo))
+}
+
+// FollowOffers installs the renewed certificates that hosts leave for this witness, until ctx ends.
+// etcd reads the file again at each connection.
+func FollowOffers(ctx context.Context, kv clientv3.KV, files certs.Paths, logf func(string, ...any)) {
+	tick := time.NewTicker(5 * time.Second)
+	defer tick.Stop()
+	logged := ""
+	for {
+		switch next, err := takeOffer(ctx, kv, files); {
+		case ctx.Err() != nil:
+		case err != nil:
+			if err.Error() != logged {
+				logged = err.Error()
+				logf("renew the certificate: %s", logged)
+			}
+		case next != nil:
+			logged = ""
+			logf("the certificate was renewed, and is valid until %s", next.NotAfter.Format(time.DateOnly))
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+	}
+}
+
+// takeOffer returns the certificate that it has installed, or nil if no later one is on offer.
+func takeOffer(ctx context.Context, kv clientv3.KV, files certs.Paths) (*x509.Certificate, error) {
+	own, err := files.ReadLeaf()
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	res, err := kv.Get(ctx, OfferKey(own))
+	if err != nil || len(res.Kvs) == 0 {
+		return nil, err
+	}
+	next, err := x509.ParseCertificate(res.Kvs[0].Value)
+	if err == nil {
+		err = files.Extend(next)
+	}
+	if errors.Is(err, certs.ErrNotLater) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("the one that a host has left in etcd was not installed: %w", err)
+	}
+	return next, nil
+}
