@@ -283,6 +283,7 @@ test-deploy: build ## Playbooks, guide, reboots and trials on booted hosts (root
 	deploy/test/reboot.sh $(BIN)
 	deploy/test/trial.sh $(BIN)
 	deploy/test/setup.sh $(BIN)
+	deploy/test/certificates.sh $(BIN)
 	deploy/test/restore.sh $(BIN)
 	deploy/test/proxmox.sh $(BIN)
 

@@ -175,14 +175,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "the certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          description: "Without it the nodes cannot connect. colod cert node makes a new one."
+          description: "Without it the nodes cannot connect. Run colod cert renew, or with playbooks rotate-certificates.yml."
       - alert: ColodEtcdCertificateEnds
         # Every node sees the members' certificates.
         expr: min without (instance, job, host, hostname, node) (colod_etcd_certificate_expiry_time_seconds) - time() < 30 * 86400
         labels: {severity: warning}
         annotations:
           summary: "the certificate of the etcd member {{ $labels.member }} expires in {{ $value | humanizeDuration }}"
-          description: "No node can take over when most members have none. Renew it, for example with rotate-certificates.yml."
+          description: "No node can take over when most members have none. Run colod cert renew, or with playbooks rotate-certificates.yml."
       - alert: ColodHistoryLost
         expr: increase(colod_events_lost_total[1h]) > 0
         labels: {severity: warning}

@@ -98,7 +98,7 @@ same "a second run"
 
 step "undone"
 for n in a b m; do on "$n" colod setup --undo | sed "s/^/   $n: /"; done
-on a rm -r /root/colod-ca
+for n in a b; do on "$n" rm -r /root/colod-ca; done
 files >"$HOSTS_DIR/files"
 diff "$HOSTS_DIR/fresh" "$HOSTS_DIR/files" >&2 || die "colod setup --undo does not leave the hosts as they were"
 for n in a b; do [[ -z $(on "$n" ls /var/lib/colod) ]] || die "$n has $(on "$n" ls /var/lib/colod)"; done

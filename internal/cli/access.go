@@ -21,8 +21,8 @@ func (c *cli) certClientCommand() *cobra.Command {
 		Short: "Make a certificate for a client of the API: NAME.pem and NAME.key",
 		Long: `Client makes a certificate for a person or program that uses the API at api.listen.
 The role read allows to see everything, and operate also to change things.`,
-		Example: `  colod cert client prometheus --role read --ca-dir /root/colod-ca
-  colod cert client alice --role operate --ca-dir /root/colod-ca --days 90`,
+		Example: `  colod cert client prometheus --role read --ca-dir /root/colod-ca/nodes
+  colod cert client alice --role operate --ca-dir /root/colod-ca/nodes --days 90`,
 		Args: rangeArgs(1, 1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			r, err := web.ParseRole(role)
@@ -36,7 +36,7 @@ The role read allows to see everything, and operate also to change things.`,
 			caDir = cmp.Or(caDir, dir)
 			a, err := certs.LoadAuthority(filepath.Join(caDir, "ca.pem"), filepath.Join(caDir, "ca.key"))
 			if err != nil {
-				return fmt.Errorf("%w; colod cert ca makes one", err)
+				return explainMissingAuthority(err)
 			}
 			n, err := a.IssueClient(name, web.RoleURI(r), validity(days))
 			if err != nil {

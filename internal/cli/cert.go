@@ -19,7 +19,7 @@ func (c *cli) certCommand() *cobra.Command {
 	ca := &cobra.Command{
 		Use:   "ca",
 		Short: "Make the authority: ca.pem for every node, and ca.key, which you keep safe",
-		Example: `  colod cert ca --dir /root/colod-ca
+		Example: `  colod cert ca --dir /root/colod-ca/nodes
   colod cert ca --dir . --name "colod rack 7" --days 3650`,
 		Args: noArgs,
 		RunE: func(*cobra.Command, []string) error {
@@ -44,13 +44,15 @@ func (c *cli) certCommand() *cobra.Command {
 	node := &cobra.Command{
 		Use:   "node NAME",
 		Short: "Make a node's certificate and key: NAME.pem and NAME.key",
-		Long: `Node makes the certificate that NAME shows to other nodes.
+		Long: `Node makes the certificate that NAME shows to other nodes, for hosts that are set up by hand.
+colod uses it once you copy the files to tls.cert and tls.key of its configuration, readable by
+the user colod. To renew the certificates of a site, use colod cert renew.
 
 With --address it makes the certificate of an etcd member with these addresses. Use a separate
 authority for etcd, because a certificate of etcd's authority can change which node is the
 primary.`,
-		Example: `  colod cert node a --ca-dir /root/colod-ca --dir /etc/colod
-  colod cert node member1 --address 198.51.100.11 --ca-dir /root/etcd-ca --dir /etc/etcd`,
+		Example: `  colod cert node c --ca-dir /root/colod-ca/nodes
+  colod cert node member1 --address 198.51.100.11 --ca-dir /root/colod-ca/etcd`,
 		Args: rangeArgs(1, 1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if !config.ValidNodeName(args[0]) {
@@ -59,7 +61,7 @@ primary.`,
 			caDir = cmp.Or(caDir, nodeDir)
 			a, err := certs.LoadAuthority(filepath.Join(caDir, "ca.pem"), filepath.Join(caDir, "ca.key"))
 			if err != nil {
-				return fmt.Errorf("%w; colod cert ca makes one", err)
+				return explainMissingAuthority(err)
 			}
 			var n *certs.Node
 			if len(addresses) > 0 {
@@ -81,7 +83,13 @@ primary.`,
 	node.Flags().StringVar(&caDir, "ca-dir", "", "directory of ca.pem and ca.key (default: --dir)")
 	node.Flags().IPSliceVar(&addresses, "address", nil, "address of a member of etcd; may be given several times")
 	node.Flags().IntVar(&nodeDays, "days", 730, "validity in days, at most the authority's")
-	return group(&cobra.Command{Use: "cert", Short: "Make the certificates of nodes, etcd members and clients"}, ca, node, c.certClientCommand())
+	return group(&cobra.Command{Use: "cert", Short: "Renew certificates, and make those of nodes, etcd members and clients"},
+		c.certRenewCommand(), ca, node, c.certClientCommand(), c.certFollowCommand())
+}
+
+// explainMissingAuthority names the existing authority first: the other hosts would not trust a new one.
+func explainMissingAuthority(err error) error {
+	return fmt.Errorf("%w; name its directory with --ca-dir (colod setup uses /root/colod-ca/nodes). For a new site, colod cert ca makes one", err)
 }
 
 func validity(days int) time.Duration { return time.Duration(days) * 24 * time.Hour }

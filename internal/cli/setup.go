@@ -27,11 +27,15 @@ Each question has a default, and a flag. Nothing is asked with --yes or without 
 Setup installs no packages, changes no network, and replaces no configuration. Ctrl-C ends it.
 Run it again to continue, and later to add a host. It fails if the witness cannot be used.
 
-To replace a lost witness, run colod setup --witness on the first host. It also renews the
+To replace a lost host, give the new machine its name and address, install colod there, and run
+colod setup --ssh NAME on the host that is left.
+
+To replace a lost witness, run colod setup --witness on either host. It also renews the
 certificate of an existing one. docs/witness.md has the steps.
 
-The other machines connect to TCP port 7419 of the first host. A code is valid once. The
-authorities' keys stay on the first host, in colod-ca in root's home directory.
+The other machines connect to TCP port 7419 of the first host. A code is valid once. Each host
+keeps the authorities' keys in colod-ca in root's home directory. The witness never gets them.
+If only one host has them, run colod setup --share there.
 With - in place of CODE, setup reads the code from standard input, where no other user sees it.
 
 With --undo it removes from this machine what setup has written. It refuses on a host with a pair.
@@ -40,6 +44,8 @@ With --json, setup prints an object with the lines to type, and one with the res
 		Example: `  colod setup
   colod setup --ssh b --witness-ssh m --yes
   colod setup --ssh b --witness-ssh m --witness-program colod-witness-1.0.0-linux-arm64
+  colod setup --ssh b
+  colod setup --share --ssh b
   colod setup --witness
   colod setup --witness --witness-ssh m --witness-program colod-witness-1.0.0-linux-arm64
   colod setup --etcd https://198.51.100.3:2379 --etcd-ca ca.pem --etcd-cert a.pem --etcd-key a.key`,
@@ -82,6 +88,7 @@ With --json, setup prints an object with the lines to type, and one with the res
 	f.StringVar(&w.EtcdCert, "etcd-cert", "", "with --etcd: certificate for the hosts")
 	f.StringVar(&w.EtcdKey, "etcd-key", "", "with --etcd: key of that certificate")
 	f.BoolVar(&w.AddHost, "add", false, "add a host to those that are connected")
+	f.BoolVar(&w.Share, "share", false, "copy the authorities to a connected host that lacks them")
 	f.BoolVar(&undo, "undo", false, "take this machine back to where only packages are installed")
 	f.DurationVar(&w.Valid, "valid", time.Hour, "how long the codes are valid, and setup waits")
 	f.IntVar(&w.Port, "port", setup.Port, "TCP port for the other machines while setup runs")

@@ -224,7 +224,7 @@ Second: no node that had the pair until it went down can be scraped, for up to a
 		Name: "ColodCertificateEnds", Severity: Warning,
 		Expr:        `colod_certificate_expiry_time_seconds - time() < 30 * 86400`,
 		Summary:     "the certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}",
-		Description: "Without it the nodes cannot connect. colod cert node makes a new one.",
+		Description: "Without it the nodes cannot connect. Run colod cert renew, or with playbooks rotate-certificates.yml.",
 		Find:        func(v *view) []match { return v.findExpiry(partCertificate, v.CertExpires, nil) },
 	},
 	{
@@ -232,7 +232,7 @@ Second: no node that had the pair until it went down can be scraped, for up to a
 		Comment:     `Every node sees the members' certificates.`,
 		Expr:        `min without (` + perHost + `) (colod_etcd_certificate_expiry_time_seconds) - time() < 30 * 86400`,
 		Summary:     "the certificate of the etcd member {{ $labels.member }} expires in {{ $value | humanizeDuration }}",
-		Description: "No node can take over when most members have none. Renew it, for example with rotate-certificates.yml.",
+		Description: "No node can take over when most members have none. Run colod cert renew, or with playbooks rotate-certificates.yml.",
 		Find:        findEtcdExpiry,
 	},
 	{

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"colod/coordinator/config"
+	"colod/internal/admin/renewal"
 	"colod/internal/certs"
 )
 
@@ -17,4 +18,11 @@ func Authority(c *config.Config) (what, cure string) {
 	return fmt.Sprintf("one authority (%s) signs the certificates of the API's clients and those of etcd: each client, also with the role read, can write to etcd "+
 			"and so decide which node is the primary", e.CA),
 		"make an authority of its own for etcd (colod cert ca --dir etcd-ca), or one for the clients (api.client_ca)"
+}
+
+// sharedAuthorities notes a site that depends on one host for new hosts and new certificates.
+func sharedAuthorities(add adder, c *config.Config) {
+	if what, fix := renewal.CheckSharing(c); what != "" {
+		add("authorities", Note, fix, "%s", what)
+	}
 }

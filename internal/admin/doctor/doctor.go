@@ -248,6 +248,7 @@ func configured(add adder, c *config.Config) {
 	}
 	listen(add, c)
 	certificate(add, c)
+	sharedAuthorities(add, c)
 	freeSpace(add, c)
 	for _, dir := range []string{c.StateDir, c.RunDir} {
 		if err := writable(dir); err != nil {
@@ -444,9 +445,9 @@ func certificate(add adder, c *config.Config) {
 	case why != "":
 		add(what, Bad, "set the clock", "it %s", why)
 	case left < 0:
-		add(what, Bad, "make a new one with colod cert node", "it expired on %s", end)
+		add(what, Bad, "run colod cert renew", "it expired on %s", end)
 	case left < 30*24*time.Hour:
-		add(what, Note, "make a new one with colod cert node", "it expires on %s", end)
+		add(what, Note, "run colod cert renew", "it expires on %s", end)
 	default:
 		add(what, OK, "", "valid until %s", end)
 	}

@@ -1,6 +1,7 @@
 package wizard
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,7 +24,7 @@ func (w *Wizard) SetUpFirstHost(ctx context.Context) error {
 	if os.Geteuid() != 0 {
 		return errNotRoot
 	}
-	if err := errors.Join(w.checkEtcdOptions(), w.checkWitnessOptions()); err != nil {
+	if err := errors.Join(w.checkEtcdOptions(), w.checkWitnessOptions(), w.checkShareOptions()); err != nil {
 		return exitcode.UsageError(err)
 	}
 	there, err := fileExists(setup.Config)
@@ -33,8 +34,8 @@ func (w *Wizard) SetUpFirstHost(ctx context.Context) error {
 	if there {
 		return w.resumeFirstHost(ctx)
 	}
-	if w.RenewWitness {
-		return fmt.Errorf("--witness is for a first host that is set up, and %s does not exist: run colod setup without it", setup.Config)
+	if w.RenewWitness || w.Share {
+		return fmt.Errorf("--witness and --share are for a host that is set up, and %s does not exist: run colod setup without them", setup.Config)
 	}
 	if err := w.checkHost(ctx); err != nil {
 		return err
@@ -48,7 +49,7 @@ func (w *Wizard) SetUpFirstHost(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if cluster.Nodes, err = setup.MakeAuthority(filepath.Join(dir, "nodes"), "colod authority"); err != nil {
+	if cluster.Nodes, err = setup.MakeAuthority(filepath.Join(dir, "nodes"), setup.NodesAuthority); err != nil {
 		return err
 	}
 	roles := []setup.Role{setup.Host}
@@ -59,7 +60,7 @@ func (w *Wizard) SetUpFirstHost(ctx context.Context) error {
 		}
 		cluster.Client = &id
 	} else {
-		if cluster.Members, err = setup.MakeAuthority(filepath.Join(dir, "etcd"), "etcd of colod"); err != nil {
+		if cluster.Members, err = setup.MakeAuthority(filepath.Join(dir, "etcd"), setup.EtcdAuthority); err != nil {
 			return err
 		}
 		roles = []setup.Role{setup.Witness, setup.Host}
@@ -67,7 +68,7 @@ func (w *Wizard) SetUpFirstHost(ctx context.Context) error {
 	if err := setup.Conflict("/", setup.HostFiles(n, cluster.Authorities())); err != nil {
 		return err
 	}
-	w.printf("The authorities are in %s. Keep this directory: new hosts and new certificates need it.", dir)
+	w.printf("The authorities are in %s. The second host gets a copy, so that either host can replace the other.", dir)
 	return w.awaitMachines(ctx, cluster, n, roles)
 }
 
@@ -107,8 +108,8 @@ func (w *Wizard) checkWitnessOptions() error {
 	return err
 }
 
-// resumeFirstHost continues on a configured host. It waits for the second host, adds one, or renews
-// the certificate of the witness.
+// resumeFirstHost continues on a configured host. It waits for the second host, adds or replaces
+// one, shares the authorities, or sets up the witness again.
 func (w *Wizard) resumeFirstHost(ctx context.Context) error {
 	cfg, err := config.LoadToExtend(setup.Config)
 	if err != nil {
@@ -116,9 +117,10 @@ func (w *Wizard) resumeFirstHost(ctx context.Context) error {
 	}
 	w.configured = cfg
 	here := fmt.Sprintf("this host is configured already (%s, node %s), and colod setup replaces no configuration", setup.Config, cfg.Node)
-	if cl, err := w.Daemon.FetchCluster(ctx); err == nil && !w.AddHost && !w.RenewWitness {
+	if cl, err := w.Daemon.FetchCluster(ctx); err == nil && !w.AddHost && !w.RenewWitness && !w.Share {
 		if up := listPeersUp(cl); len(up) > 0 {
 			w.printf("%s. To add a host, use colod setup --add.", strings.ToUpper(here[:1])+here[1:])
+			w.adviseSharing(cfg)
 			return w.reportConfigured(ctx, cl, up)
 		}
 	}
@@ -131,22 +133,28 @@ func (w *Wizard) resumeFirstHost(ctx context.Context) error {
 		return fmt.Errorf("%s. It can add hosts only if listen is an IP address and arbiter is etcd", here)
 	}
 	cluster := setup.NewCluster(cfg.Node)
-	if cluster.Nodes, err = setup.OpenAuthority(filepath.Join(dir, "nodes")); err != nil {
-		return fmt.Errorf("%s. To add a host, it needs the authority of the nodes: %w; name its place with --ca-dir", here, err)
+	cluster.Group = cmp.Or(setup.ReadGroup(dir), cfg.Node)
+	if cluster.Nodes, err = setup.OpenTrusted(filepath.Join(dir, "nodes"), cfg.TLS.CA); err != nil {
+		return fmt.Errorf("this host (%s) does not hold the authorities: %w. If another host has them, run colod setup --share there. "+
+			"If you have a copy of its directory colod-ca, name it with --ca-dir. Otherwise see \"Replace a host\" in docs/operations.md", cfg.Node, err)
 	}
 	e := cfg.Arbiter.Etcd
 	id, err := setup.ReadIdentity(e.CA, e.Cert, e.Key)
 	if err != nil {
 		return err
 	}
-	if cluster.Members, err = setup.OpenAuthority(filepath.Join(dir, "etcd")); err != nil {
+	if cluster.Members, err = setup.OpenTrusted(filepath.Join(dir, "etcd"), e.CA); err != nil {
 		cluster.Members, cluster.Client = nil, &id // an etcd that setup has not made
 	}
 	n := setup.Node{Name: cfg.Node, Address: address}
 	if w.RenewWitness {
 		return w.renewWitness(ctx, cluster, n, e.Endpoints)
 	}
-	w.printf("This host is configured as node %s. Another host can join it.", cfg.Node)
+	if w.Share {
+		return w.awaitMachines(ctx, cluster, n, []setup.Role{setup.Share})
+	}
+	w.replacing = len(w.findLostHosts(ctx)) > 0
+	w.printf("This host is configured as node %s. Another host can join it, or replace a lost one.", cfg.Node)
 	if err := daemon.Systemctl(ctx, "enable", "--now", "colod"); err != nil {
 		return err
 	}

@@ -44,6 +44,7 @@ func (w *Wizard) awaitMachines(ctx context.Context, cluster *setup.Cluster, n se
 		}
 		return listPeersUp(cl)
 	}
+	cluster.Lost = func() map[string]string { return w.findLostHosts(ctx) }
 	results := make(chan joinResult)
 	server.Give = func(ctx context.Context, role setup.Role, r setup.Request, wait func(string)) (*setup.Grant, error) {
 		w.printf("%s (%s) has joined.", r.Name, r.Address)
@@ -88,6 +89,9 @@ func (w *Wizard) awaitMachines(ctx context.Context, cluster *setup.Cluster, n se
 				return explainEnd(outer, ctx, err)
 			}
 		}
+		if role != setup.Witness {
+			w.recordSharing(cluster, r)
+		}
 		other = r.Name // at the end that of the host
 	}
 	select {
@@ -95,6 +99,10 @@ func (w *Wizard) awaitMachines(ctx context.Context, cluster *setup.Cluster, n se
 	case <-ctx.Done():
 		return explainEnd(outer, ctx, ctx.Err())
 	}
+	if w.Share {
+		return w.reportShared(n.Name, other)
+	}
+	w.noteLostHosts(ctx, other)
 	return w.finish(ctx, n.Name, other)
 }
 
@@ -124,7 +132,7 @@ func explainEnd(outer, ctx context.Context, err error) error {
 // sendCodes shows the line to type on each other machine, or runs it there over ssh. done is closed
 // when all runs of ssh have ended.
 func (w *Wizard) sendCodes(ctx context.Context, stop context.CancelCauseFunc, server *setup.Server, n setup.Node, roles []setup.Role) (done <-chan struct{}, err error) {
-	remote := map[setup.Role]string{setup.Host: w.HostSSH, setup.Witness: w.WitnessSSH}
+	remote := map[setup.Role]string{setup.Host: w.HostSSH, setup.Share: w.HostSSH, setup.Witness: w.WitnessSSH}
 	var typed []map[string]string
 	var over []func() error
 	for _, role := range roles {
@@ -170,7 +178,7 @@ func (w *Wizard) formatWitnessArgs(code setup.Code) string {
 
 // showCode prints the line to type on the other machine.
 func (w *Wizard) showCode(code setup.Code) {
-	if code.Role == setup.Host {
+	if code.Role != setup.Witness {
 		w.printf("\nOn the second host, with colod installed, type as root:\n\n    colod setup %s\n", code)
 		return
 	}
@@ -180,7 +188,7 @@ func (w *Wizard) showCode(code setup.Code) {
 
 // awaitMachine waits until the machine of a role has joined. It replaces a code whose use failed.
 func (w *Wizard) awaitMachine(ctx context.Context, server *setup.Server, n setup.Node, results <-chan joinResult, role setup.Role) (setup.Request, error) {
-	what := map[setup.Role]string{setup.Host: "the second host", setup.Witness: "the witness"}
+	what := map[setup.Role]string{setup.Host: "the second host", setup.Share: "the second host", setup.Witness: "the witness"}
 	w.printf("Waiting for %s.", what[role])
 	began := time.Now()
 	for {

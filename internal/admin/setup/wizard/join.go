@@ -18,8 +18,11 @@ func (w *Wizard) Join(ctx context.Context, code setup.Code) error {
 		return errNotRoot
 	}
 	w.joining = true
-	if code.Role == setup.Witness {
+	switch code.Role {
+	case setup.Witness:
 		return w.joinWitness(ctx, code)
+	case setup.Share:
+		return w.receiveAuthorities(ctx, code)
 	}
 	return w.joinHost(ctx, code)
 }
@@ -43,6 +46,12 @@ func (w *Wizard) joinHost(ctx context.Context, code setup.Code) error {
 	first := ""
 	err = w.fetchGrant(ctx, code, n, func(g *setup.Grant) error {
 		first = g.First
+		if err := setup.Conflict("/", setup.HostFiles(n, g)); err != nil {
+			return err
+		}
+		if err := w.saveKeys(g.Keys); err != nil {
+			return err
+		}
 		return w.configureHost(ctx, n, g)
 	})
 	if err != nil {
@@ -71,6 +80,9 @@ func (w *Wizard) joinWitness(ctx context.Context, code setup.Code) error {
 				return err
 			}
 		}
+		if err := installFollower(ctx, r); err != nil {
+			return err
+		}
 		return setup.Reach(ctx, []string{r.Endpoint()}, g.Etcd)
 	})
 	if err != nil {
@@ -94,7 +106,7 @@ func (w *Wizard) fetchGrant(ctx context.Context, code setup.Code, n setup.Node, 
 		return err
 	}
 	last := ""
-	err = setup.Join(ctx, conn, code, setup.Request{Name: n.Name, Address: n.Address}, func(what string) {
+	err = setup.Join(ctx, conn, code, setup.Request{Name: n.Name, Address: n.Address, Keeps: code.Role != setup.Witness}, func(what string) {
 		if what != last {
 			last = what
 			w.printf("Waiting for %s.", what)

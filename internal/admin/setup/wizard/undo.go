@@ -94,6 +94,9 @@ func (w *Wizard) undoWitness(ctx context.Context) error {
 	if !done {
 		return fmt.Errorf("there is nothing of colod setup here: neither %s nor its settings of etcd; a witness with colod-witness ends with 'colod-witness remove'", setup.Config)
 	}
+	if err := removeFollower(ctx); err != nil {
+		return err
+	}
 	if err := daemon.Systemctl(ctx, "restart", "etcd"); err != nil {
 		return err
 	}

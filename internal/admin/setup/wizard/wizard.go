@@ -11,7 +11,6 @@ import (
 	"io/fs"
 	"net"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
@@ -20,6 +19,7 @@ import (
 	"colod/coordinator/config"
 	"colod/internal/admin/daemon"
 	"colod/internal/admin/exitcode"
+	"colod/internal/admin/setup"
 	"colod/internal/util/termsafe"
 )
 
@@ -33,6 +33,7 @@ type Options struct {
 	Port                  int           // on which the first host waits for the other machines
 	Valid                 time.Duration // how long a code is valid
 	AddHost               bool          // add a host although others are connected
+	Share                 bool          // only copy the authorities to a connected host
 
 	HostSSH, WitnessSSH string // machines to set up over ssh
 	WitnessProgram      string // file of colod-witness to copy to WitnessSSH
@@ -53,6 +54,7 @@ type Wizard struct {
 	printing       sync.Mutex     // guards Out
 	witnessAddress string         // by which the hosts reach an existing witness
 	joining        bool           // this is not the first host
+	replacing      bool           // the host that joins takes the place of a lost one
 	configured     *config.Config // of this host, if it had one before this run
 }
 
@@ -109,8 +111,7 @@ func (w *Wizard) findCADir() (string, error) {
 	if w.CADir != "" {
 		return w.CADir, nil
 	}
-	home, err := os.UserHomeDir()
-	return filepath.Join(home, "colod-ca"), err
+	return setup.FindCADir()
 }
 
 func (w *Wizard) listenAddress(address string) string {

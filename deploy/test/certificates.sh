@@ -1,0 +1,237 @@
+#!/bin/bash
+# Renews certificates, and replaces each host from the other one, on three hosts of deploy/test/hosts.sh that "colod setup" has set up: first
+# with Debian's etcd, then with colod-witness and a small guest.
+#
+#   deploy/test/certificates.sh BINARY [EARLIER]
+#
+# EARLIER is the program of an earlier release, with which a host then joins. COLOD_DEB=PATH is taken instead of a package of BINARY, and
+# COLOD_WITNESS=PATH instead of a new build of colod-witness.
+# shellcheck disable=SC2317 # functions that hosts_wait calls
+set -euo pipefail
+here=$(cd "$(dirname "$0")" && pwd)
+binary=$(realpath "${1:?usage: certificates.sh BINARY [EARLIER]}")
+earlier=${2:+$(realpath "$2")}
+# shellcheck source-path=SCRIPTDIR source=hosts.sh
+source "$here/hosts.sh"
+# shellcheck source-path=SCRIPTDIR source=guest.sh
+source "$here/guest.sh"
+trap hosts_finish EXIT
+out=$HOSTS_DIR/out
+
+# passes HOST COMMAND... and fails HOST COMMAND... run the command and show its output, in which says looks for a text.
+run() {
+	local rc=0
+	on "$@" </dev/null >"$out" 2>&1 || rc=$?
+	echo "   $1# ${*:2}"
+	sed 's/^/      /' "$out"
+	return $rc
+}
+passes() { run "$@" || die "$* has failed"; }
+fails() { ! run "$@" || die "$* has not failed"; }
+says() { grep -q -e "$1" "$out" || die "the output lacks: $1"; }
+
+# shown PORT ADDRESS NAME prints the end of the certificate that a running program shows, in seconds. NAME is that of host a's own one.
+shown() {
+	date +%s -d "$(on a sh -c "openssl s_client -connect $2:$1 -cert /etc/colod/$3.pem -key /etc/colod/$3.key </dev/null 2>/dev/null | openssl x509 -noout -enddate" | cut -d= -f2)"
+}
+witness_end() { shown 2379 198.51.100.3 etcd; }
+end() { date +%s -d "$(on "$1" openssl x509 -noout -enddate -in "/etc/colod/$2.pem" | cut -d= -f2)"; } # HOST node|etcd
+ends() { end a node; end a etcd; end b node; end b etcd; witness_end; }
+lasts() { (($("$@") > $(date +%s) + 700 * 86400)); }
+pids() { for n in "$@"; do on "$n" systemctl show --value -p MainPID colod; done; }
+witness_pid() { on m pgrep -x 'etcd|colod-witness'; }
+# renew_all HOST renews from there, and checks that all five certificates have a later end, and that nothing was restarted.
+renew_all() {
+	local before running
+	before=$(ends) running=$(pids a b; witness_pid)
+	passes "$1" colod cert renew
+	paste <(echo "$before") <(ends) | awk '$2 <= $1 { bad = 1 } END { exit bad || NR != 5 }' || die "not all certificates are new"
+	[[ $(pids a b; witness_pid) == "$running" ]] || die "the renewal has restarted something"
+	for n in a b; do [[ $(on "$n" stat -c %U:%G:%a /etc/colod/{node,etcd}.pem | sort -u) == root:colod:640 ]] || die "$n: owner or mode has changed"; done
+}
+# shorten HOST FILE AUTHORITY DAYS lets a certificate expire after so many days. The file keeps its key, if it has one.
+shorten() {
+	on "$1" cat "$2" >"$HOSTS_DIR/old.pem"
+	{
+		on a openssl x509 -CA "/root/colod-ca/$3/ca.pem" -CAkey "/root/colod-ca/$3/ca.key" -days "$4" <"$HOSTS_DIR/old.pem"
+		sed -n '/BEGIN PRIVATE KEY/,$p' "$HOSTS_DIR/old.pem"
+	} >"$HOSTS_DIR/new.pem"
+	on "$1" sh -c "cat >$2" <"$HOSTS_DIR/new.pem"
+}
+# holds HOST: it has both authorities, and only root can read them.
+holds() {
+	[[ $(on "$1" stat -c %U:%a /root/colod-ca/{nodes,etcd}/ca.key | sort -u) == root:600 ]] || die "$1 does not hold the authorities"
+	! on "$1" setpriv --reuid colod --regid colod --clear-groups ls /root/colod-ca/nodes 2>/dev/null || die "the user colod can list the authorities on $1"
+}
+linked() { on "$1" colod nodes | grep -E '^[a-z]+ +up ' >/dev/null; }
+lost() { ! linked "$1"; }
+# wipe HOST SURVIVOR cuts the power of a host, and boots it with nothing but its packages.
+wipe() {
+	hosts_kill "$1"
+	rm -rf "$HOSTS_DIR/$1"/up/{etc/colod/*,root/colod-ca,var/lib/colod/*,var/lib/colod-images/*}
+	hosts_boot "$1"
+	hosts_wait 60 "$2 does not miss $1" lost "$2"
+}
+# replace HOST SURVIVOR
+replace() {
+	local running
+	running=$(pids "$2")
+	passes "$2" colod setup --ssh "$1"
+	[[ $(pids "$2") == "$running" ]] || die "the daemon of $2 was restarted"
+	holds "$1"
+}
+status() { on "$1" colod status web1 --json | tr -d ' \n'; }
+protected() { status "$1" | grep -q '"state":"protected"'; }
+generation() { status "$1" | grep -o '"generation":[0-9]*' | head -n 1; }
+
+step "three hosts"
+hosts_up a b m
+deb=$(hosts_deb 1.0.0)
+hosts_ssh a b m
+cp -p "$HOSTS_DIR"/a/root/root/.ssh/{config,id_ed25519} "$HOSTS_DIR/b/root/root/.ssh/"
+grep '^198' "$HOSTS_DIR/a/root/etc/hosts" >>"$HOSTS_DIR/b/root/etc/hosts"
+add() { on "$1" sh -c "apt-get -q update && apt-get -q -y --no-install-recommends install ${*:2}" >"$HOSTS_DIR/$1.log" 2>&1 || { cat "$HOSTS_DIR/$1.log" >&2; return 1; }; }
+installs=()
+for n in a b; do
+	add "$n" qemu-system-x86 qemu-utils libjemalloc2 "/srv/shared/${deb##*/}" &
+	installs+=($!)
+done
+add m etcd-server
+for p in "${installs[@]}"; do wait "$p"; done
+
+step "both hosts hold the authorities, and the witness does not"
+passes a colod setup --ssh b --witness-ssh m
+holds a
+holds b
+for ca in nodes etcd; do
+	! grep -rqsF "$(on a sed -n 2p "/root/colod-ca/$ca/ca.key")" "$HOSTS_DIR"/m/up/{etc,root,var} || die "the witness has the key of the authority $ca"
+done
+
+step "renewed from b, with Debian's etcd"
+renew_all b
+
+step "a site with the authorities on one host"
+on b rm -r /root/colod-ca
+on a rm /root/colod-ca/group
+for n in a b; do
+	passes "$n" colod setup
+	says "colod setup --share"
+done
+run b colod doctor --config /etc/colod/colod.yaml || true
+says "colod setup --share --ssh b"
+fails b colod cert renew
+says "colod setup --share"
+passes a colod setup --share --ssh b
+holds b
+for n in a b; do ! on "$n" colod setup </dev/null | grep -e --share || die "$n still advises to share"; done
+
+step "the witness from b, with Debian's etcd"
+passes b colod setup --witness --witness-ssh m
+
+step "a host with only the address, or only the name, of the lost one"
+wipe b a
+on b hostname c
+fails a colod setup --ssh b
+says "hostnamectl set-hostname b"
+on b hostname b
+on b sh -c 'ip addr add 198.51.100.9/24 dev repl0 && ip route add 198.51.100.1 dev repl0 src 198.51.100.9'
+fails a colod setup --ssh b
+says "give this machine the address 198.51.100.2"
+[[ ! -e $HOSTS_DIR/b/root/root/colod-ca ]] || die "a refused host has the authorities"
+
+step "a host with another name and address"
+on b hostname c
+passes a colod setup --ssh b
+says "colod nodes forget b"
+holds b
+wipe b a
+on b sh -c 'ip route del 198.51.100.1; ip addr del 198.51.100.9/24 dev repl0'
+
+if [[ -n $earlier ]]; then
+	step "a host of an earlier release"
+	install -m 755 "$earlier" "$HOSTS_DIR/b/root/usr/bin/colod"
+	passes a colod setup --ssh b
+	says "runs an earlier colod"
+	passes a colod nodes forget c
+	fails a colod cert renew --wait 12s
+	says "upgrade colod there"
+	install -m 755 "$binary" "$HOSTS_DIR/b/root/usr/bin/colod"
+fi
+
+step "with colod-witness"
+on m colod-etcd-cert setup --undo
+[[ -z $(on m find /etc/systemd /usr/local -name 'colod-etcd-cert*') ]] || die "colod setup --undo leaves its service on the witness"
+on m systemctl disable --now etcd
+for n in a b; do on "$n" sh -c 'systemctl stop colod; rm -rf /etc/colod/* /var/lib/colod/* /root/colod-ca'; done
+program=$HOSTS_DIR/shared/colod-witness
+if [[ -n ${COLOD_WITNESS:-} ]]; then cp "$COLOD_WITNESS" "$program"; else "$here/../witness.sh" 1.0.0 "$(go env GOARCH)" "$program"; fi
+witness=(--witness-ssh m --witness-program /srv/shared/colod-witness)
+passes a colod setup --ssh b "${witness[@]}"
+
+step "the timer renews what is due, and nothing else"
+shorten a /etc/colod/node.pem nodes 100
+shorten m /var/lib/colod-witness/a/member.pem etcd 100
+! lasts witness_end || die "the witness does not show its short certificate"
+before=$(end a etcd)
+on a systemctl is-active -q colod-cert-renew.timer || die "the timer does not run"
+passes a systemctl start colod-cert-renew
+lasts end a node || die "node.pem was not renewed"
+lasts witness_end || die "the witness's certificate was not renewed"
+[[ $(end a etcd) == "$before" ]] || die "etcd.pem was renewed, and was not due"
+
+step "a host that is off catches up"
+before=$(end b node)
+hosts_kill b
+fails a colod cert renew --wait 5s --json
+tr -d ' \n' <"$out" | grep -q '"machine":"b","state":"pending"' || die "b is not named"
+hosts_boot b
+later() { (($(end b node) > before)); }
+hosts_wait 60 "b does not catch up" later
+
+step "a host that was off until its certificates expired"
+shorten b /etc/colod/node.pem nodes 0
+shorten b /etc/colod/etcd.pem etcd 0
+hosts_kill b
+hosts_wait 60 "a does not miss b" lost a
+hosts_boot b
+hosts_wait 90 "b does not come back" linked a
+lasts end b etcd || die "etcd.pem was not renewed"
+
+step "a guest does not notice a renewal"
+guest_emulated a b
+{ printf '\xf4\xeb\xfd'; head -c 507 /dev/zero; printf '\x55\xaa'; head -c 1048064 /dev/zero; } >"$HOSTS_DIR/a/root/root/web1.img" # a boot sector that halts
+passes a colod protect /root/web1.img --name web1 --memory 64M --yes
+hosts_wait 120 "web1 is not protected" protected a
+before=$(generation a)
+renew_all a
+loaded() { on "$1" journalctl -u colod --since "@$(($(end "$1" node) - 730 * 86400))" | grep -q "new certificates are in use"; }
+for n in a b; do hosts_wait 30 "the daemon of $n does not use its new certificate" loaded "$n"; done
+protected a || die "web1 has lost its protection"
+[[ $(generation a) == "$before" ]] || die "the generation has changed"
+
+step "b replaces a, and then a replaces b"
+for hosts in "a b" "b a"; do
+	read -r gone left <<<"$hosts"
+	wipe "$gone" "$left"
+	replace "$gone" "$left"
+	guest_emulated "$gone"
+	hosts_wait 180 "web1 is not protected again" protected "$left"
+done
+
+step "the witness from b, and a renewal among the new machines"
+passes b colod setup --witness "${witness[@]}"
+[[ $(on m ls /var/lib/colod-witness) == a ]] || die "the witness has a second group of hosts"
+renew_all b
+step "one host is left, and nobody has the authorities"
+on b rm -r /root/colod-ca
+wipe a b
+fails b colod setup --ssh a
+says "Replace a host"
+hosts_typed operations.md "### Replace the authorities" >"$HOSTS_DIR/shared/authorities"
+passes b bash -eu /srv/shared/authorities
+on m sh -c 'systemctl disable --now colod-witness@a; rm -rf /var/lib/colod-witness /var/lib/private/colod-witness'
+passes b colod setup --witness "${witness[@]}"
+replace a b
+guest_emulated a
+hosts_wait 180 "web1 is not protected again" protected b
+step "done"

@@ -1,0 +1,114 @@
+package wizard
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+
+	"colod/coordinator/config"
+	"colod/internal/admin/renewal"
+	"colod/internal/admin/setup"
+	"colod/internal/certs"
+)
+
+func (w *Wizard) checkShareOptions() error {
+	if w.Share && (w.AddHost || w.RenewWitness || w.WitnessSSH != "" || len(w.Etcd) > 0) {
+		return errors.New("--share only copies the authorities: use it without --add and the options for the witness and etcd")
+	}
+	return nil
+}
+
+// saveKeys stores the authorities where the renewal looks for them, whatever --ca-dir is. An
+// earlier release sends none.
+func (w *Wizard) saveKeys(keys *setup.Keys) error {
+	if keys == nil {
+		return nil
+	}
+	dir, err := setup.FindCADir()
+	if err != nil {
+		return err
+	}
+	if err := keys.Save(dir); err != nil {
+		return fmt.Errorf("store the authorities: %w", err)
+	}
+	if w.joining || w.CADir != "" {
+		w.printf("This host holds the authorities in %s, for root only.", dir)
+	}
+	return nil
+}
+
+// recordSharing notes that the host of r has the authorities, or says that it has not. That host is
+// complete by now, so nothing here fails the setup.
+func (w *Wizard) recordSharing(cluster *setup.Cluster, r setup.Request) {
+	if !r.Keeps {
+		w.printf("WARNING: %[1]s runs an earlier colod, and has not got the authorities. Upgrade it, then run here: colod setup --share --ssh %[1]s", r.Name)
+	} else if err := w.saveKeys(cluster.Keys()); err != nil {
+		w.printf("WARNING: this host will not renew its certificates automatically: %v", err)
+	}
+}
+
+// receiveAuthorities fetches the authorities for a host that is set up already.
+func (w *Wizard) receiveAuthorities(ctx context.Context, code setup.Code) error {
+	cfg, err := config.LoadToExtend(setup.Config)
+	if err != nil {
+		return fmt.Errorf("this line is for a host that is set up already: %w", err)
+	}
+	first := ""
+	err = w.fetchGrant(ctx, code, setup.Node{Name: cfg.Node, Address: setup.Towards(code)}, func(g *setup.Grant) error {
+		if first = g.First; g.Keys == nil || !certs.Trusts(cfg.TLS.CA, g.Keys.Nodes.Cert) {
+			return fmt.Errorf("%s belongs to another site: its authority is not the one in %s", first, cfg.TLS.CA)
+		}
+		return w.saveKeys(g.Keys)
+	})
+	if err != nil {
+		return err
+	}
+	return w.reportShared(cfg.Node, first)
+}
+
+func (w *Wizard) reportShared(name, other string) error {
+	if w.PrintJSON != nil {
+		w.PrintJSON(map[string]any{"node": name, "shared": other})
+	} else if !w.joining {
+		w.printf("%s and %s hold the authorities. Either one can now replace the other, and both renew their certificates.", name, other)
+	}
+	return nil
+}
+
+// adviseSharing warns of a site whose authorities are on one host only.
+func (w *Wizard) adviseSharing(cfg *config.Config) {
+	if what, fix := renewal.CheckSharing(cfg); what != "" {
+		w.printf("WARNING: %s. To fix this, %s", what, fix)
+	}
+}
+
+// findLostHosts returns the IP addresses of the known hosts that do not answer, by name.
+func (w *Wizard) findLostHosts(ctx context.Context) map[string]string {
+	cl, err := w.Daemon.FetchCluster(ctx)
+	if err != nil { // colod does not run here yet
+		return nil
+	}
+	lost := map[string]string{}
+	for _, n := range cl.Nodes {
+		host, _, _ := net.SplitHostPort(n.Address)
+		if ip := net.ParseIP(host); !n.Up && ip.IsGlobalUnicast() {
+			lost[n.Name] = ip.String()
+		}
+	}
+	return lost
+}
+
+// noteLostHosts says which hosts the one that has joined does not replace.
+func (w *Wizard) noteLostHosts(ctx context.Context, joined string) {
+	if !w.replacing {
+		return
+	}
+	lost := w.findLostHosts(ctx)
+	delete(lost, joined)
+	for _, name := range slices.Sorted(maps.Keys(lost)) {
+		w.printf("%[1]s still does not answer. %[2]s is a further host, and runs copies of its VMs as a spare. If %[1]s is gone for good: colod nodes forget %[1]s", name, joined)
+	}
+}
