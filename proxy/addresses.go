@@ -3,6 +3,7 @@ package proxy
 import (
 	"bytes"
 	"net"
+	"net/netip"
 	"slices"
 
 	"colod/internal/frame"
@@ -118,6 +119,20 @@ func (a *addresses) heard(buf []byte, p *frame.Parsed, card net.HardwareAddr) {
 			a.record(addressChange{station: station{ours, at.vlan}, ip: ip, claimed: true, gone: true})
 		}
 	}
+}
+
+// maxListed bounds the addresses in the statistics.
+const maxListed = 16
+
+// listIPs returns the lowest IP addresses of the guest, in order.
+func (a *addresses) listIPs() (ips []netip.Addr) {
+	a.own.each(func(at address, _ [6]byte) {
+		ip := netip.AddrFrom16(at.ip).Unmap()
+		if i, known := slices.BinarySearchFunc(ips, ip, netip.Addr.Compare); !known && i < maxListed {
+			ips = slices.Insert(ips[:min(len(ips), maxListed-1)], i, ip)
+		}
+	})
+	return ips
 }
 
 // record applies a change, and keeps it for the secondary if it is one.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"sync/atomic"
 	"time"
 
@@ -543,6 +544,7 @@ func (p *Proxy) Stats() Stats {
 		s.HoldP50, s.HoldP99 = p.hold.Quantile(0.5), p.hold.Quantile(0.99)
 		s.Rewritten = p.seqadj.Len()
 		s.Held = p.pool.lent()
+		s.Addresses = p.addrs.listIPs()
 		if p.link != nil {
 			s.addLink(p.link)
 		}
@@ -604,6 +606,8 @@ type Stats struct {
 	CPU            time.Duration // of the turns, without falling asleep and waking; only with Options.CountCPU
 	// Tolerated are the uses of Options.Tolerances, in their order, in this protection; nil before the first.
 	Tolerated []compare.ToleranceStats
+	// Addresses are the lowest IP addresses that the guest has claimed, for people.
+	Addresses []netip.Addr
 }
 
 func (s *Stats) addLink(l *Link) {
