@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/coder/websocket"
+
 	"colod/coordinator/api"
 	"colod/coordinator/console"
 	"colod/coordinator/driver"
@@ -24,7 +26,7 @@ func (s *Server) console(w http.ResponseWriter, r *http.Request, d *driver.Drive
 		s.consoleLog(w, r, d)
 		return
 	}
-	if !strings.EqualFold(r.Header.Get("Upgrade"), api.ConsoleProtocol) {
+	if !strings.EqualFold(r.Header.Get("Upgrade"), api.ConsoleProtocol) && !wantsWebSocket(r) {
 		w.Header().Set("Upgrade", api.ConsoleProtocol)
 		refuse(w, http.StatusUpgradeRequired, fmt.Sprintf("a console needs the protocol %s, not %q", api.ConsoleProtocol, r.Header.Get("Upgrade")))
 		return
@@ -68,7 +70,7 @@ func (s *Server) console(w http.ResponseWriter, r *http.Request, d *driver.Drive
 	place.At = tail.At()
 	w.Header().Set(api.HeaderConsolePlace, place.String())
 	w.Header().Set(api.HeaderConsoleRecent, strconv.FormatInt(before, 10))
-	conn, err := switchProtocol(w, api.ConsoleProtocol)
+	conn, err := upgradeConnection(w, r, api.ConsoleProtocol)
 	if err != nil {
 		tail.Close()
 		input.Close()
@@ -155,6 +157,24 @@ func (s *Server) attended(r *http.Request, d *driver.Driver, what string) (end f
 type upgraded struct {
 	io.Reader // has what came right behind the request
 	io.WriteCloser
+}
+
+func wantsWebSocket(r *http.Request) bool {
+	return strings.EqualFold(r.Header.Get("Upgrade"), "websocket")
+}
+
+// upgradeConnection takes the connection for a protocol: in a WebSocket for the page, bare for
+// programs. After an error the request has been answered.
+func upgradeConnection(w http.ResponseWriter, r *http.Request, protocol string) (io.ReadWriteCloser, error) {
+	if !wantsWebSocket(r) {
+		return switchProtocol(w, protocol)
+	}
+	// Whether the page is ours was decided before, for every request.
+	c, err := websocket.Accept(w, r, &websocket.AcceptOptions{InsecureSkipVerify: true, Subprotocols: []string{"binary"}})
+	if err != nil {
+		return nil, err
+	}
+	return websocket.NetConn(context.Background(), c, websocket.MessageBinary), nil
 }
 
 // switchProtocol answers that the connection carries another protocol from now on, and takes it.

@@ -7,8 +7,6 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/coder/websocket"
-
 	"colod/coordinator/api"
 	"colod/coordinator/console"
 	"colod/coordinator/driver"
@@ -33,31 +31,17 @@ func (s *Server) screen(w http.ResponseWriter, r *http.Request, d *driver.Driver
 		refuse(w, code, err.Error())
 		return
 	}
-	show := func(viewer io.ReadWriteCloser) {
-		ctx, cancel := context.WithCancel(s.ctx)
-		defer cancel()
-		go func() { screen.Wait(ctx); cancel() }()
-		defer s.attended(r, d, "screen")()
-		join(ctx, viewer, screen, d.Console.Typed)
-	}
-	if protocol == "websocket" {
-		// Whether the page is ours was decided before, for every request.
-		c, err := websocket.Accept(w, r, &websocket.AcceptOptions{InsecureSkipVerify: true, Subprotocols: []string{"binary"}})
-		if err != nil { // it has answered
-			screen.Close()
-			s.log.Debug().Err(err).Msg("a screen was not opened")
-			return
-		}
-		show(websocket.NetConn(context.Background(), c, websocket.MessageBinary))
-		return
-	}
-	conn, err := switchProtocol(w, api.ScreenProtocol)
+	viewer, err := upgradeConnection(w, r, api.ScreenProtocol)
 	if err != nil {
 		screen.Close()
 		s.log.Debug().Err(err).Msg("a screen was not opened")
 		return
 	}
-	show(conn)
+	ctx, cancel := context.WithCancel(s.ctx)
+	defer cancel()
+	go func() { screen.Wait(ctx); cancel() }()
+	defer s.attended(r, d, "screen")()
+	join(ctx, viewer, screen, d.Console.Typed)
 }
 
 // join connects a viewer with a screen until one of them ends, or ctx. typed is called when the guest was used.
