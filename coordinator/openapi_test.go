@@ -54,6 +54,7 @@ var apiTypes = map[string]any{
 	"BackupMachine": api.BackupMachine{}, "BackupOutcome": api.BackupOutcome{}, "RestoreRequest": api.RestoreRequest{},
 	"Snapshot": api.Snapshot{}, "SnapshotRequest": api.SnapshotRequest{}, "RollbackRequest": api.RollbackRequest{}, "SnapshotAnswer": api.SnapshotAnswer{},
 	"DiskResized": api.DiskResized{}, "VerifyRequest": api.VerifyRequest{}, "VerifyAnswer": api.VerifyAnswer{},
+	"Overview": api.Overview{}, "GuestDetails": api.GuestDetails{},
 	"TrialRequest": api.TrialRequest{}, "TrialLook": api.TrialLook{}, "Trial": api.Trial{},
 	"StopRequest": struct {
 		WithGuests bool `json:"with_guests"`
@@ -506,6 +507,11 @@ func TestOpenAPIAnswers(t *testing.T) {
 	get("/v1/pairs/g/series", "/v1/pairs/{name}/series", 200)
 	get("/v1/pairs/g/series?after=x", "/v1/pairs/{name}/series", 400)
 	get("/v1/pairs/nobody/series", "/v1/pairs/{name}/series", 404)
+	get("/v1/overview", "/v1/overview", 200)
+	get("/v1/overview/g/series?node=b", "/v1/overview/{name}/series", 200)
+	get("/v1/overview/g/details?node=b", "/v1/overview/{name}/details", 200)
+	get("/v1/overview/nobody/details?node=b", "/v1/overview/{name}/details", 404)
+	get("/v1/overview/g/details?node=nobody", "/v1/overview/{name}/details", 503)
 	get("/v1/cluster", "/v1/cluster", 200)
 	get("/v1/events?follow=false&since=all", "/v1/events", 200)
 	get("/v1/events?follow=perhaps", "/v1/events", 400)

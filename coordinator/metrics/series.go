@@ -23,6 +23,7 @@ type series struct {
 	at     time.Time
 	next   uint64
 	points []api.Point // a ring once it is full
+	spent  []spent
 }
 
 // NewSeries makes an empty history.
@@ -78,6 +79,7 @@ func (s *series) add(now time.Time, p *Pair) {
 	} else {
 		s.points[int((s.next-1)%Kept)] = pt
 	}
+	s.addSpent(now.Sub(s.at), p)
 	s.last, s.at = *p, now
 	s.next++
 }

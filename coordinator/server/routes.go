@@ -51,6 +51,7 @@ func (s *Server) Routes() *routes {
 	mux.HandleFunc("POST /v1/pairs/{name}/record", s.ofPair(s.record))
 	mux.HandleFunc("POST /v1/pairs/{name}/backup/outcome", s.backupOutcome)
 	s.primaryRoutes(mux.HandleFunc)
+	s.overviewRoutes(mux.HandleFunc)
 	mux.HandleFunc("GET /v1/events", s.events)
 	mux.HandleFunc("GET /v1/pairs/{name}/series", s.points)
 	mux.HandleFunc("GET /v1/pairs/{name}/checkpoints", s.ofPair(s.checkpoints))

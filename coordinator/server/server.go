@@ -77,6 +77,7 @@ type Server struct {
 	ckpts  *ckptHistory
 	series *metrics.Series
 	latest atomic.Pointer[metrics.Snapshot]
+	cache  overviewCache
 
 	local  *socket
 	remote *remote // nil before Open

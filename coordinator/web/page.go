@@ -3,20 +3,29 @@ package web
 import (
 	"embed"
 	"net/http"
+	"path/filepath"
+	"strings"
 )
 
 //go:embed assets
 var assets embed.FS
 
+// file is a part of the page.
+type file struct{ name, kind string }
+
 // files are the page's parts by path.
-var files = map[string]struct{ name, kind string }{
-	"/":          {"index.html", "text/html; charset=utf-8"},
-	"/app.js":    {"app.js", "text/javascript; charset=utf-8"},
-	"/chart.js":  {"chart.js", "text/javascript; charset=utf-8"},
-	"/style.css": {"style.css", "text/css; charset=utf-8"},
-	"/icon.svg":  {"icon.svg", "image/svg+xml"},
-	screenPath:   {"screen.html", "text/html; charset=utf-8"},
-	"/screen.js": {"screen.js", "text/javascript; charset=utf-8"},
+var files = listFiles()
+
+func listFiles() map[string]file {
+	kinds := map[string]string{
+		".html": "text/html; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".css": "text/css; charset=utf-8", ".svg": "image/svg+xml",
+	}
+	entries, _ := assets.ReadDir("assets") // it is embedded
+	all := map[string]file{}
+	for _, e := range entries {
+		all["/"+strings.TrimSuffix(e.Name(), "index.html")] = file{e.Name(), kinds[filepath.Ext(e.Name())]}
+	}
+	return all
 }
 
 const screenPath = "/screen.html"

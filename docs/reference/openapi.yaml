@@ -108,6 +108,7 @@ paths:
         With `Upgrade: colod-console` (HTTP/1.1), the connection carries the console afterwards, bytes as they are in both
         directions: what the guest prints, and what is typed. This needs the role operate. A node that does not run the
         primary passes the request on. The connection ends with the primary; asked again, the new primary answers.
+        With `Upgrade: websocket`, binary messages carry the same bytes.
       parameters:
         - {name: follow, in: query, description: "true: of the log, send also what the guest prints from now on, until the primary ends. The header Colod-Console-Recent says how long the log is now", schema: {type: boolean}}
         - {name: recent, in: query, description: "begin with at most so many bytes of what was printed before", schema: {type: integer, minimum: 0, maximum: 65536}}
@@ -261,6 +262,94 @@ paths:
               schema: {$ref: "#/components/schemas/Cluster"}
         "401":
           description: Nobody known calls (over TLS).
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+  /v1/overview:
+    get:
+      operationId: overview
+      tags: [look]
+      summary: The whole site, each guest with the figures of its primary
+      description: All connected nodes are asked. What is known of the others comes from the registry, with a note.
+      responses:
+        "200":
+          description: The site.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Overview"}
+        "401":
+          description: Nobody known calls (over TLS).
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+  /v1/overview/{name}/series:
+    parameters:
+      - {$ref: "#/components/parameters/name"}
+    get:
+      operationId: overviewSeries
+      tags: [look]
+      summary: The series of a pair on any node
+      parameters:
+        - {name: node, in: query, description: "the node that is asked, usually the primary of the overview; without it, this one", schema: {type: string}}
+        - {name: after, in: query, description: "only points with a greater id", schema: {type: integer, minimum: 0}}
+      responses:
+        "200":
+          description: The points, oldest first.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/SeriesAnswer"}
+        "400":
+          description: The request is wrong.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "401":
+          description: Nobody known calls (over TLS).
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "404":
+          description: That node has no such pair.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "503":
+          description: That node cannot be reached, or has an older colod.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+  /v1/overview/{name}/details:
+    parameters:
+      - {$ref: "#/components/parameters/name"}
+    get:
+      operationId: overviewDetails
+      tags: [look]
+      summary: The latest reports and the snapshots of a pair on any node
+      parameters:
+        - {name: node, in: query, description: "the node that is asked, usually the primary of the overview; without it, this one", schema: {type: string}}
+      responses:
+        "200":
+          description: The details.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/GuestDetails"}
+        "401":
+          description: Nobody known calls (over TLS).
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "404":
+          description: That node has no such pair.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "503":
+          description: That node cannot be reached, or has an older colod.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "409":
+          description: That node cannot serve the pair.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Error"}
@@ -1544,6 +1633,62 @@ paths:
           content:
             text/javascript:
               schema: {type: string}
+  /common.js:
+    get:
+      operationId: commonScript
+      tags: [page]
+      summary: What its scripts share
+      responses:
+        "200": {description: The file., content: {text/javascript: {schema: {type: string}}}}
+  /words.js:
+    get:
+      operationId: wordsScript
+      tags: [page]
+      summary: Its words for states
+      responses:
+        "200": {description: The file., content: {text/javascript: {schema: {type: string}}}}
+  /site.js:
+    get:
+      operationId: siteScript
+      tags: [page]
+      summary: Its view of the site
+      responses:
+        "200": {description: The file., content: {text/javascript: {schema: {type: string}}}}
+  /vm.js:
+    get:
+      operationId: vmScript
+      tags: [page]
+      summary: Its view of a guest
+      responses:
+        "200": {description: The file., content: {text/javascript: {schema: {type: string}}}}
+  /actions.js:
+    get:
+      operationId: actionsScript
+      tags: [page]
+      summary: Its operations
+      responses:
+        "200": {description: The file., content: {text/javascript: {schema: {type: string}}}}
+  /console.html:
+    get:
+      operationId: consolePage
+      tags: [page]
+      summary: The page with a serial console
+      responses:
+        "200": {description: The file., content: {text/html: {schema: {type: string}}}}
+  /console.js:
+    get:
+      operationId: consoleScript
+      tags: [page]
+      summary: The script of the console
+      responses:
+        "200": {description: The file., content: {text/javascript: {schema: {type: string}}}}
+  /terminal.js:
+    get:
+      operationId: terminalScript
+      tags: [page]
+      summary: The terminal of the console
+      responses:
+        "200": {description: The file., content: {text/javascript: {schema: {type: string}}}}
   /chart.js:
     get:
       operationId: charts
@@ -2425,6 +2570,16 @@ components:
         keys: {type: array, items: {type: string}, description: "that have changed"}
         applied: {type: boolean}
         reason: {type: string, description: "why it is not applied, and what to do"}
+    Cost:
+      type: object
+      description: "Cost is what protection has cost a guest lately, on average."
+      required: [seconds, paused, waiting, checkpoints, wire]
+      properties:
+        seconds: {type: integer, description: "that were measured, at most 60"}
+        paused: {type: number, description: "share of the time in which checkpoints paused the guest, from 0 to 1"}
+        waiting: {type: number, description: "share of the time from the request of a checkpoint to the release of the output; includes the pause"}
+        checkpoints: {type: number, description: "per second"}
+        wire: {type: number, description: "bytes per second between the hosts: memory, disk writes, input and comparison"}
     Crash:
       type: object
       description: "Crash is a crash of a guest, of which a node keeps the end of the console's log and, for a guest with a screen, a picture of that."
@@ -2556,6 +2711,14 @@ components:
         generation: {type: integer, minimum: 0}
         reason: {type: string}
         routine: {type: boolean, description: "begin or end of a checkpoint; not kept"}
+    FileSystem:
+      type: object
+      description: "FileSystem is the space on one file system of a host."
+      required: [path, size, free]
+      properties:
+        path: {type: string, description: "of a directory on it"}
+        size: {type: integer, minimum: 0, description: "bytes"}
+        free: {type: integer, minimum: 0, description: "bytes"}
     Flow:
       type: object
       description: "Flow names a connection, from the guest's side."
@@ -2581,6 +2744,26 @@ components:
         set: {type: integer, minimum: 0, description: "how often colod has set it forward"}
         problem: {type: string, description: "why it cannot be read or set"}
         answered: {type: string, format: date-time, description: "Answered is when the guest's agent last told the time."}
+    GuestDetails:
+      type: object
+      description: "GuestDetails is what one node keeps on disk about a guest."
+      required: [node, reports, causes, snapshots]
+      properties:
+        node: {type: string}
+        reports: {type: [array, "null"], items: {$ref: "#/components/schemas/Report"}, description: "the last 50, oldest first, without the guest's bytes"}
+        causes: {type: [object, "null"], additionalProperties: {type: integer, minimum: 0}, description: "of divergences, since colod started"}
+        snapshots: {type: [array, "null"], items: {$ref: "#/components/schemas/Snapshot"}}
+        no_snapshots: {type: string, description: "NoSnapshots says why snapshots cannot be listed."}
+    GuestMachine:
+      type: object
+      description: "GuestMachine is the virtual hardware of a guest."
+      required: [nodes, memory, smp, disks, cards]
+      properties:
+        nodes: {type: [array, "null"], items: {type: string}, description: "that its description lists"}
+        memory: {type: integer, minimum: 0, description: "bytes"}
+        smp: {type: integer, description: "processors"}
+        disks: {type: [array, "null"], items: {$ref: "#/components/schemas/MachineDisk"}}
+        cards: {type: [array, "null"], items: {$ref: "#/components/schemas/MachineCard"}}
     GuestSize:
       type: object
       description: "GuestSize is how much memory and how many processors the guest has, or had last, and what this node's configuration says. The node that starts a guest decides."
@@ -2597,6 +2780,22 @@ components:
       description: "HandoverRequest asks a node to prepare for the end of its host."
       properties:
         within: {type: string, description: "how long it may take, such as 5m"}
+    MachineCard:
+      type: object
+      description: "MachineCard is a network card of a guest."
+      required: [mac, bridge]
+      properties:
+        mac: {type: string}
+        bridge: {type: string}
+        ips: {type: array, items: {type: string}, description: "seen in the guest's traffic, or reported by its agent"}
+    MachineDisk:
+      type: object
+      description: "MachineDisk is a disk of a guest."
+      required: [path, size, kind]
+      properties:
+        path: {type: string}
+        size: {type: integer, description: "that the guest sees, bytes"}
+        kind: {type: string, description: "replicated or shared"}
     MaintenanceInfo:
       type: object
       description: "MaintenanceInfo is a pair's maintenance mode."
@@ -2672,6 +2871,45 @@ components:
         on: {type: boolean, description: "maintenance: on or off; start: a deleted guest too"}
         force: {type: boolean, description: "start: also from older disks, or a guest that was released on another node, where it may still run; switchover, migrate: also to a node that clients cannot reach, or whose disks are damaged"}
         why: {type: string, description: "maintenance: a sentence for the status"}
+    Overview:
+      type: object
+      description: "Overview is the whole site as one node finds it: all hosts, the witness, and each guest with the figures of its primary."
+      required: [node, witness, hosts, guests]
+      properties:
+        node: {type: string, description: "that answers"}
+        witness: {type: [array, "null"], items: {type: string}, description: "addresses of etcd; none with the arbiter file"}
+        hosts: {type: [array, "null"], items: {$ref: "#/components/schemas/OverviewHost"}}
+        guests: {type: [array, "null"], items: {$ref: "#/components/schemas/OverviewGuest"}}
+    OverviewGuest:
+      type: object
+      description: "OverviewGuest is one guest of the site."
+      required: [status, primary, here]
+      properties:
+        status: {$ref: "#/components/schemas/PairStatus", description: "Status is that of the primary's node, unless there is a note. Its last_backup is the newest of all hosts."}
+        primary: {type: string, description: "node that runs the guest, or ran it last"}
+        note: {type: string, description: "Note says why the figures are not the primary's."}
+        stale: {type: boolean, description: "Stale says that no host of the guest can be reached: the state is the last known."}
+        here: {type: boolean, description: "Here says that the answering node has a part in the guest, and so accepts operations on it."}
+        machine: {$ref: "#/components/schemas/GuestMachine"}
+        cost: {$ref: "#/components/schemas/Cost"}
+        crash: {$ref: "#/components/schemas/Crash", description: "Crash is the newest that any host keeps, and CrashNode is that host."}
+        crash_node: {type: string}
+    OverviewHost:
+      type: object
+      description: "OverviewHost is one host of the site."
+      required: [name, up]
+      properties:
+        name: {type: string}
+        up: {type: boolean, description: "it is the answering node, or connected with it"}
+        problem: {type: string, description: "Problem says why the host could not be asked. Its other values are then the last known, or absent."}
+        version: {type: string}
+        since: {type: string, format: date-time, description: "start of colod there"}
+        cpus: {type: integer}
+        mem_total: {type: integer, minimum: 0, description: "bytes"}
+        mem_free: {type: integer, minimum: 0, description: "bytes available for guests"}
+        storage: {type: array, items: {$ref: "#/components/schemas/FileSystem"}, description: "of the images and of state_dir"}
+        supervision: {type: array, items: {$ref: "#/components/schemas/SupervisedPart"}}
+        warnings: {type: array, items: {$ref: "#/components/schemas/Problem"}}
     Pair:
       type: object
       description: "Pair is a pair's record together with what its nodes see."

@@ -2,7 +2,8 @@
 // pointer is over it.
 
 const NS = "http://www.w3.org/2000/svg";
-const WIDTH = 300; // points, one a second
+const WIDTH = 300;
+const LEAST = 60; // points, one a second, for which there is room; more are moved closer together
 const HEIGHT = 100;
 
 function svg(name, attributes) {
@@ -57,19 +58,23 @@ export class Chart {
     this.svg.addEventListener("pointermove", (e) => {
       const box = this.svg.getBoundingClientRect();
       const x = ((e.clientX - box.left) / box.width) * WIDTH;
-      this.at = this.points.length - 1 - Math.round(WIDTH - 1 - x);
+      this.at = this.points.length - 1 - Math.floor((WIDTH - x) / this.step());
       this.label();
     });
     this.svg.addEventListener("pointerleave", () => { this.at = null; this.label(); });
   }
 
+  step() { return WIDTH / Math.max(LEAST, this.points.length); }
+
+  x(i) { return (WIDTH - (this.points.length - i - 0.5) * this.step()).toFixed(2); }
+
   // draw shows the last points of a pair.
   draw(points) {
-    this.points = points.slice(-WIDTH);
+    this.points = points;
     const n = this.points.length;
     const values = this.lines.map((l) => this.points.map((p) => l.value(p)));
     const top = nice(Math.max(0, ...values.flat().filter((v) => v !== null)));
-    const x = (i) => WIDTH - n + i + 0.5;
+    const x = (i) => this.x(i);
     const y = (v) => (HEIGHT - 1 - (v / top) * (HEIGHT - 4)).toFixed(2);
     values.forEach((line, k) => {
       let d = "";
@@ -78,7 +83,7 @@ export class Chart {
         if (v === null) { pen = "M"; return; } // nothing was measured: a gap
         d += `${pen}${x(i)} ${y(v)}`;
         // A single value between two gaps is a short dash.
-        if (pen === "M" && (i + 1 === n || line[i + 1] === null)) d += "h1";
+        if (pen === "M" && (i + 1 === n || line[i + 1] === null)) d += "m-1.5 0h3";
         pen = "L";
       });
       this.paths[k].setAttribute("d", d);
@@ -86,14 +91,14 @@ export class Chart {
     const whole = n > 1 && values[0].every((v) => v !== null);
     this.area.setAttribute("d", whole ? `M${x(0)} ${HEIGHT}L${values[0].map((v, i) => `${x(i)} ${y(v)}`).join("L")}L${x(n - 1)} ${HEIGHT}Z` : "");
     this.max.textContent = `top ${this.show(top)}`;
-    this.span.textContent = n > 0 ? `${n} s` : "no data yet";
+    this.span.textContent = n >= 120 ? `${Math.round(n / 60)} min` : n > 0 ? `${n} s` : "no data yet";
     this.label();
   }
 
   label() {
     const inside = this.at !== null && this.at >= 0 && this.at < this.points.length;
     const p = inside ? this.points[this.at] : this.points[this.points.length - 1];
-    const xc = inside ? WIDTH - this.points.length + this.at + 0.5 : -1;
+    const xc = inside ? this.x(this.at) : -1;
     this.cursor.setAttribute("x1", xc);
     this.cursor.setAttribute("x2", xc);
     if (!p) { this.now.textContent = "-"; return; }

@@ -3,16 +3,18 @@
 
 import { ask, check, inBrowser, LATER, note } from "./browser.mjs";
 
-const { COLOD_SPEAKER: speaker, COLOD_OTHER: other, COLOD_OTHER_NODE: otherNode } = process.env;
+const { COLOD_SPEAKER: speaker, COLOD_OTHER: other, COLOD_OTHER_NODE: otherNode, COLOD_PAIR: pair } = process.env;
 const text = (id) => `document.getElementById("${id}").textContent`;
 
 await inBrowser(async (open) => {
-  const here = await open(speaker);
-  const there = await open(other);
+  const here = await open(`${speaker}#vm=${pair}`);
+  const there = await open(`${other}#vm=${pair}`);
   for (const tab of [here, there]) {
     await tab.until(`${text("live")} === "live"`);
     await tab.until(`["protected", "checkpointing"].includes(${text("pair-state")})`);
   }
+
+  await here.page.click("#instruments summary");
 
   // Live: frames leave while one looks, and the lines of the charts grow.
   const released = `Number(/Released([\\d.]+)/.exec(${text("facts")})?.[1] ?? 0)`;

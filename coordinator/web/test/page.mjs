@@ -6,7 +6,7 @@ import { ask, check, inBrowser } from "./browser.mjs";
 const { COLOD_URL: url, COLOD_READ: readToken, COLOD_OPERATE: operateToken } = process.env;
 
 await inBrowser(async (open) => {
-  const tab = await open(url);
+  const tab = await open(`${url}#vm=g`);
   const { page } = tab;
   const text = (id) => `document.getElementById("${id}").textContent`;
   const signIn = async (token) => {
@@ -22,7 +22,7 @@ await inBrowser(async (open) => {
   await signIn(readToken);
   await tab.until(`${text("who")} === "viewer, may read"`);
   await tab.until(`${text("pair-state")} === "protected"`);
-  await tab.until(`document.getElementById("actions").hidden`);
+  check(await page.locator("main button:visible, #actions a:visible").count() === 0, "the role read sees buttons");
   await tab.until(`document.querySelectorAll("#events tbody tr").length > 0`);
 
   // A screen says who may see it.
@@ -40,7 +40,7 @@ await inBrowser(async (open) => {
   await tab.until(`document.querySelector(".chart .line0").getAttribute("d").length > 20`);
 
   // Ages are right when the browser's clock is not.
-  const clock = `(${text("node")} + ${text("pair-since")})`;
+  const clock = text("pair-since");
   await page.evaluate("const now = Date.now; Date.now = () => now() + 3 * 3600e3;");
   const shown = await page.evaluate(clock);
   await tab.until(`${clock} !== ${JSON.stringify(shown)}`);
@@ -56,7 +56,7 @@ await inBrowser(async (open) => {
 
   // Divergences and their reports.
   await ask("diverge", "12");
-  await tab.until(`document.querySelectorAll("#divergences .bar").length > 1`);
+  await tab.until(`${text("checkpoints")}.includes("the copies differed")`);
   await tab.until(`document.querySelectorAll("#reports tbody tr").length > 0`);
   await ask("protected");
 
@@ -65,6 +65,7 @@ await inBrowser(async (open) => {
   await signIn(operateToken);
   await tab.until(`!document.getElementById("actions").hidden`);
   await tab.until(`document.querySelectorAll("#reports tbody tr").length > 0 && document.querySelectorAll("#causes .bar").length > 0`);
+  await page.click("#instruments summary");
   await page.click("#actions button:text-is('Checkpoint')");
   await tab.until(`document.getElementById("confirm").open`);
   await tab.picture("confirm");
@@ -105,9 +106,28 @@ await inBrowser(async (open) => {
   await tab.picture("failover");
   check(await page.locator("main img, main script, table img").count() === 0, "a reason became markup");
   check(!(await page.textContent("body")).includes("\u202e"), "a reason turns the text around");
+  await page.click("#actions button:text-is('Switch over')");
+  await page.click("#confirm-yes");
+  await tab.until(`${text("action-outcome")} === "Switch over: done. g now runs on host a." && ${text("roles")}.startsWith("aprimary")`);
   tab.clean(url, 10);
+
+  // The console's terminal follows a line editor and a full-screen program, and drops the rest.
+  for (const [printed, want] of [
+    ["abd\b\x1b[@c\r\n\x1b]0;title\x07\x1b[?25l\x1b(B\u202eok", "abcd\nok"],
+    ["old\x1b[2J\x1b[2;3Hx\x1b[Hy", "y \n  x"],
+    ["1\r\n2\r\n3\x1b[2;3r\x1b[3;1H\n4", "1\n3\n4"],
+    ["x".repeat(81), "x".repeat(80) + "\nx"],
+    ["\x1b[99999999999;99999999999H\x1b[99999999999@\x1b[99999999999L\x1b[H\x1b]" + "a".repeat(255) + "ok", "ok"],
+  ]) {
+    const got = await page.evaluate(async (printed) => {
+      const t = new (await import("/terminal.js")).Terminal();
+      t.write(printed);
+      return t.text().join("").trimEnd();
+    }, printed);
+    check(got === want, `the terminal shows ${JSON.stringify(got)}, want ${JSON.stringify(want)}`);
+  }
 
   // The node goes away, and the page says so.
   await ask("stop");
-  await tab.until(`${text("live")} === "not answering"`);
+  await tab.until(`${text("live")} === "not answering" && ${text("away")}.includes("The page of host b")`);
 });

@@ -15,22 +15,22 @@ import (
 // reserve is for what grows beside the images: overlays, metadata and copies on write.
 const reserve = 1 << 30
 
-type fileSystem struct {
-	path       string // of the first file or directory found on it
-	size, free uint64
+// FileSystem holds images of guests, or state_dir.
+type FileSystem struct {
+	Path       string // of the first file or directory found on it
+	Size, Free uint64
 	growth     uint64 // that its images can still take
 }
 
 // low needs both conditions. Thin images are often larger than their file system on purpose, and
 // images that are fully allocated may fill most of it.
-func (f *fileSystem) low() bool { return f.free < f.size/10 && f.free < f.growth+reserve }
+func (f *FileSystem) low() bool { return f.Free < f.Size/10 && f.Free < f.growth+reserve }
 
-// Check returns an error that names each file system of the images and of stateDir that is nearly
-// full. Block devices are left out, and so is what cannot be examined: other checks report that.
-// images has the full size of each image, by path.
-func Check(stateDir string, images map[string]int64) error {
-	var all []*fileSystem
-	byDevice := map[uint64]*fileSystem{}
+// List returns the file systems of the images and of stateDir. Block devices are left out, and so is
+// what cannot be examined: other checks report that. images has the full size of each image, by path.
+func List(stateDir string, images map[string]int64) []*FileSystem {
+	var all []*FileSystem
+	byDevice := map[uint64]*FileSystem{}
 	add := func(path string, size int64) {
 		var st unix.Stat_t
 		var fs unix.Statfs_t
@@ -48,7 +48,7 @@ func Check(stateDir string, images map[string]int64) error {
 		}
 		f := byDevice[st.Dev]
 		if f == nil {
-			f = &fileSystem{path: dir, size: fs.Blocks * uint64(fs.Frsize), free: fs.Bavail * uint64(fs.Frsize)}
+			f = &FileSystem{Path: dir, Size: fs.Blocks * uint64(fs.Frsize), Free: fs.Bavail * uint64(fs.Frsize)}
 			byDevice[st.Dev], all = f, append(all, f)
 		}
 		f.growth += uint64(max(size-st.Blocks*512, 0))
@@ -57,12 +57,17 @@ func Check(stateDir string, images map[string]int64) error {
 		add(path, images[path])
 	}
 	add(stateDir, 0)
+	return all
+}
+
+// Check returns an error that names each file system of [List] that is nearly full.
+func Check(stateDir string, images map[string]int64) error {
 	var problems []string
-	for _, f := range all {
+	for _, f := range List(stateDir, images) {
 		if !f.low() {
 			continue
 		}
-		text := fmt.Sprintf("the file system of %s is %d%% full, with %d MiB free", f.path, 100-f.free*100/f.size, f.free>>20)
+		text := fmt.Sprintf("the file system of %s is %d%% full, with %d MiB free", f.Path, 100-f.Free*100/f.Size, f.Free>>20)
 		if f.growth >= 1<<20 {
 			text += fmt.Sprintf(", and the guests' images there can grow by %d MiB", f.growth>>20)
 		}

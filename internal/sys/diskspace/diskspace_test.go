@@ -14,14 +14,14 @@ import (
 func TestLow(t *testing.T) {
 	const g = 1 << 30
 	for name, c := range map[string]struct {
-		fs  fileSystem
+		fs  FileSystem
 		low bool
 	}{
-		"thin images, half full":   {fileSystem{size: 100 * g, free: 50 * g, growth: 500 * g}, false},
-		"thin images, nearly full": {fileSystem{size: 100 * g, free: 9 * g, growth: 20 * g}, true},
-		"allocated images":         {fileSystem{size: 100 * g, free: 5 * g}, false},
-		"no room for overlays":     {fileSystem{size: 100 * g, free: g / 2}, true},
-		"reports no size":          {fileSystem{}, false},
+		"thin images, half full":   {FileSystem{Size: 100 * g, Free: 50 * g, growth: 500 * g}, false},
+		"thin images, nearly full": {FileSystem{Size: 100 * g, Free: 9 * g, growth: 20 * g}, true},
+		"allocated images":         {FileSystem{Size: 100 * g, Free: 5 * g}, false},
+		"no room for overlays":     {FileSystem{Size: 100 * g, Free: g / 2}, true},
+		"reports no size":          {FileSystem{}, false},
 	} {
 		if c.fs.low() != c.low {
 			t.Errorf("%s: low is %v", name, !c.low)

@@ -1,0 +1,228 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/coordinator/pair"
+	"colod/coordinator/registry"
+)
+
+// The overview shows the whole site on any node. Each node is asked for its share, which holds none
+// of a guest's data. So a node also gives it to nodes that have no part in its guests.
+
+// overview is what a node answers that gives others its share.
+const overview = "overview"
+
+const (
+	overviewAge   = 5 * time.Second // of what comes from the witness and from file systems
+	overviewWait  = time.Second     // for the first of these
+	overviewLimit = 5 * time.Second // for another node's answer; a pair that hangs takes 4 s
+	maxOverview   = 16 << 20        // bytes of such an answer
+)
+
+// overviewCache holds the slow parts of the overview.
+type overviewCache struct {
+	cluster cached[api.Cluster]
+	storage cached[[]api.FileSystem]
+	agents  sync.Map // pair's name to *cached[map[string][]netip.Addr]
+}
+
+func (s *Server) overviewRoutes(register func(pattern string, h func(http.ResponseWriter, *http.Request))) {
+	register("GET /v1/overview", s.serveOverview)
+	register("GET /v1/overview/{name}/series", s.atNode(s.points))
+	register("GET /v1/overview/{name}/details", s.atNode(s.ofPair(s.serveDetails)))
+}
+
+func isFromNode(r *http.Request) bool { return r.Context().Value(fromNode{}) != nil }
+
+// atNode has the node answer that the parameter node names.
+func (s *Server) atNode(here http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		node := cmp.Or(r.URL.Query().Get("node"), s.cfg.Node)
+		if node == s.cfg.Node || isFromNode(r) {
+			here(w, r)
+			return
+		}
+		var answer json.RawMessage
+		code, err := s.askNode(r.Context(), node, r.URL.RequestURI(), &answer)
+		if err != nil {
+			refuse(w, http.StatusServiceUnavailable, err.Error())
+			return
+		}
+		reply(w, code, answer)
+	}
+}
+
+// askNode reads another node's answer to a route of the overview. Its errors are sentences for the page.
+func (s *Server) askNode(ctx context.Context, node, path string, answer any) (code int, err error) {
+	peer := s.node.Peer(node)
+	if peer == nil {
+		return 0, fmt.Errorf("host %s cannot be reached from host %s", node, s.cfg.Node)
+	}
+	if !slices.Contains(peer.Answers, overview) {
+		return 0, fmt.Errorf("host %s has an older colod (%s), which does not share its figures: upgrade colod there", node, peer.Colod)
+	}
+	ctx, cancel := context.WithTimeout(ctx, overviewLimit)
+	defer cancel()
+	go func() { // the page must not stall in the very seconds of a takeover
+		defer cancel()
+		for s.node.Connected(node) && ctx.Err() == nil && s.ctx.Err() == nil {
+			time.Sleep(lookEvery)
+		}
+	}()
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://colod"+path, nil)
+	if err != nil {
+		return 0, err
+	}
+	resp, err := s.toNode(node).RoundTrip(r)
+	if err == nil {
+		defer resp.Body.Close()
+		err = json.NewDecoder(io.LimitReader(resp.Body, maxOverview)).Decode(answer)
+	}
+	switch {
+	case err == nil:
+		return resp.StatusCode, nil
+	case ctx.Err() != nil:
+		return 0, fmt.Errorf("host %s does not answer", node)
+	}
+	return 0, fmt.Errorf("host %s does not answer: %w", node, err)
+}
+
+func (s *Server) serveOverview(w http.ResponseWriter, r *http.Request) {
+	own := s.makeShare()
+	if isFromNode(r) {
+		reply(w, http.StatusOK, own)
+		return
+	}
+	cluster := s.cache.cluster.get(overviewAge, overviewWait, func() api.Cluster { return s.node.Cluster(s.ctx) })
+	others := listOtherNodes(&own, &cluster)
+	shares := make([]api.Overview, len(others))
+	var wg sync.WaitGroup
+	for i, name := range others {
+		wg.Go(func() { shares[i] = s.fetchShare(r.Context(), name) })
+	}
+	wg.Wait()
+	reply(w, http.StatusOK, mergeShares(append([]api.Overview{own}, shares...), &cluster))
+}
+
+// listOtherNodes names the nodes that the witness knows, and those that this node has links to.
+func listOtherNodes(own *api.Overview, cluster *api.Cluster) []string {
+	names := map[string]bool{}
+	for _, n := range cluster.Nodes {
+		names[n.Name] = true
+	}
+	for _, p := range own.Hosts[0].Supervision {
+		if name, ok := strings.CutPrefix(p.Part, "node/"); ok && !strings.Contains(name, "/") {
+			names[name] = true
+		}
+	}
+	for i := range own.Guests {
+		for _, p := range own.Guests[i].Status.Peers {
+			names[p.Node] = true
+		}
+	}
+	delete(names, own.Node)
+	return slices.Sorted(maps.Keys(names))
+}
+
+// fetchShare returns a share with exactly one host, which has a problem if the node did not answer.
+func (s *Server) fetchShare(ctx context.Context, node string) (share api.Overview) {
+	code, err := s.askNode(ctx, node, "/v1/overview", &share)
+	if err == nil && (code != http.StatusOK || len(share.Hosts) != 1 || share.Hosts[0].Name != node) {
+		err = errors.New("the answer of host " + node + " cannot be read")
+	}
+	if err != nil {
+		return api.Overview{Hosts: []api.OverviewHost{{Name: node, Up: s.node.Connected(node), Problem: err.Error()}}}
+	}
+	return share
+}
+
+// mergeShares makes the overview of the nodes' shares, of which the first is this node's. The
+// cluster fills in for the nodes that did not answer.
+func mergeShares(shares []api.Overview, cluster *api.Cluster) api.Overview {
+	o := api.Overview{Node: shares[0].Node, Witness: shares[0].Witness, Guests: []api.OverviewGuest{}}
+	hosts, guests := map[string]api.OverviewHost{}, map[string][]api.OverviewGuest{}
+	for _, share := range shares {
+		h := share.Hosts[0]
+		if i := slices.IndexFunc(cluster.Nodes, func(n api.ClusterNode) bool { return n.Name == h.Name }); i >= 0 {
+			n := &cluster.Nodes[i]
+			h.Version, h.CPUs, h.MemTotal, h.MemFree = cmp.Or(h.Version, n.Colod), n.CPUs, n.MemTotal, n.MemFree
+		}
+		hosts[h.Name], o.Hosts = h, append(o.Hosts, h)
+		for _, g := range share.Guests {
+			guests[g.Status.Pair] = append(guests[g.Status.Pair], g)
+		}
+	}
+	slices.SortFunc(o.Hosts, func(a, b api.OverviewHost) int { return strings.Compare(a.Name, b.Name) })
+	for _, p := range cluster.Pairs {
+		for _, v := range p.Views {
+			if h := hosts[v.Node]; h.Problem != "" {
+				guests[p.Name] = append(guests[p.Name], guestOfView(&p, &v, &h))
+			}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(guests)) {
+		o.Guests = append(o.Guests, mergeGuest(guests[name], o.Node, hosts))
+	}
+	return o
+}
+
+// guestOfView is the little that is known of a guest on a host that gave no share.
+func guestOfView(p *registry.Pair, v *registry.View, h *api.OverviewHost) api.OverviewGuest {
+	g := api.OverviewGuest{Primary: p.Record.Speaker, Note: h.Problem, Stale: !h.Up, Status: api.PairStatus{
+		Pair: p.Name, Node: v.Node, State: v.State, Role: v.Role, Generation: v.Generation, Reason: v.Reason, Since: v.Since,
+		Standby: p.Record.Standby, Peers: []api.Peer{},
+	}}
+	if v.Role == pair.Speaker.String() && v.Generation >= p.Record.Generation { // without the witness there is no record
+		g.Primary = v.Node
+	}
+	if !p.Record.Ended {
+		g.Status.Speaker = g.Primary
+	}
+	return g
+}
+
+// mergeGuest chooses among what the nodes know of one guest. Those with a note come from views.
+func mergeGuest(all []api.OverviewGuest, self string, hosts map[string]api.OverviewHost) api.OverviewGuest {
+	newest := slices.MaxFunc(all, func(a, b api.OverviewGuest) int { return cmp.Compare(a.Status.Generation, b.Status.Generation) })
+	rank := func(g api.OverviewGuest) (n int) {
+		for _, good := range []bool{!g.Stale, g.Note == "", g.Status.Node == newest.Primary, g.Status.Generation == newest.Status.Generation} {
+			if n *= 2; good {
+				n++
+			}
+		}
+		return n
+	}
+	g := slices.MaxFunc(all, func(a, b api.OverviewGuest) int { return rank(a) - rank(b) })
+	g.Primary = newest.Primary
+	if g.Primary != "" && g.Primary != g.Status.Node {
+		g.Cost, g.Note = nil, cmp.Or(hosts[g.Primary].Problem, fmt.Sprintf("host %s does not report this VM", g.Primary))
+	}
+	for _, o := range all {
+		st := &o.Status
+		g.Here = g.Here || st.Node == self
+		// A node that is merely ready does not know how the guest is. The older colod of its primary does.
+		if st.Node == g.Primary && !o.Stale && g.Status.State == pair.Standby.String() && st.Generation >= g.Status.Generation {
+			g.Status.State, g.Status.Reason, g.Status.Since = st.State, st.Reason, st.Since
+		}
+		if b := st.LastBackup; b != nil && (g.Status.LastBackup == nil || b.Time.After(g.Status.LastBackup.Time)) {
+			g.Status.LastBackup = b
+		}
+		if len(st.Crashes) > 0 && (g.Crash == nil || st.Crashes[0].Time.After(g.Crash.Time)) {
+			g.Crash, g.CrashNode = &st.Crashes[0], st.Node
+		}
+	}
+	return g
+}

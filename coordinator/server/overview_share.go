@@ -1,0 +1,132 @@
+package server
+
+import (
+	"context"
+	"net/http"
+	"net/netip"
+	"slices"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/coordinator/config"
+	"colod/coordinator/driver"
+	"colod/internal/divergence/report"
+	"colod/internal/sys/diskspace"
+)
+
+// makeShare is the overview of this node alone.
+func (s *Server) makeShare() api.Overview {
+	st := s.node.Status()
+	o := api.Overview{Node: st.Node, Witness: []string{}, Hosts: []api.OverviewHost{{
+		Name: st.Node, Up: true, Version: st.Version, Since: st.Since, Supervision: st.Supervision, Warnings: st.Warnings,
+		Storage: s.cache.storage.get(overviewAge, overviewWait, s.listStorage),
+	}}}
+	if e := s.cfg.Arbiter.Etcd; e != nil {
+		o.Witness = e.Endpoints
+	}
+	for _, p := range st.Pairs {
+		p.Divergences.Last = nil // has bytes of the guest
+		g := api.OverviewGuest{Status: p, Primary: p.Speaker, Cost: s.series.Cost(p.Pair)}
+		if d := s.node.Driver(p.Pair); d != nil {
+			g.Machine = s.describeMachine(d, &p)
+			if g.Primary == "" {
+				g.Primary = d.LastRecord().Speaker
+			}
+		}
+		o.Guests = append(o.Guests, g)
+	}
+	return o
+}
+
+func (s *Server) listStorage() (all []api.FileSystem) {
+	var pairs []*config.Pair
+	for _, d := range s.node.Drivers() {
+		pairs = append(pairs, d.Config())
+	}
+	for _, f := range diskspace.List(s.cfg.StateDir, config.ListOwnImages(pairs)) {
+		all = append(all, api.FileSystem{Path: f.Path, Size: f.Size, Free: f.Free})
+	}
+	return all
+}
+
+func (s *Server) describeMachine(d *driver.Driver, st *api.PairStatus) *api.GuestMachine {
+	cfg := d.Config()
+	m := &api.GuestMachine{Memory: uint64(cfg.VM.Memory), SMP: cfg.VM.SMP}
+	if vm := st.VM; vm != nil && vm.Memory > 0 {
+		m.Memory, m.SMP = vm.Memory, vm.SMP
+	}
+	for _, n := range cfg.Nodes {
+		m.Nodes = append(m.Nodes, n.Name)
+	}
+	for _, disk := range cfg.Disks {
+		m.Disks = append(m.Disks, api.MachineDisk{Path: disk.Path, Size: int64(disk.Size), Kind: disk.Kind})
+	}
+	// The proxy learns an address only from ARP or a neighbour advertisement, and only during protection.
+	reported := s.listAgentIPs(d)
+	for i, n := range cfg.Cards() {
+		card := api.MachineCard{MAC: n.HardwareAddr().String(), Bridge: n.Bridge}
+		ips := slices.Concat(s.listLearnedIPs(d.Name(), i), reported[card.MAC])
+		slices.SortFunc(ips, netip.Addr.Compare)
+		for _, ip := range slices.Compact(ips) {
+			card.IPs = append(card.IPs, ip.String())
+		}
+		m.Cards = append(m.Cards, card)
+	}
+	return m
+}
+
+func (s *Server) listLearnedIPs(name string, card int) []netip.Addr {
+	snap := s.LastSnapshot()
+	for i := 0; snap != nil && i < len(snap.Pairs); i++ {
+		switch p := &snap.Pairs[i]; {
+		case p.Status.Pair != name:
+		case card < len(p.Cards):
+			return p.Cards[card].Addresses
+		default:
+			return p.Traffic.Addresses
+		}
+	}
+	return nil
+}
+
+// agentAge is how long the addresses count that a guest's agent has reported.
+const agentAge = time.Minute
+
+// listAgentIPs returns the guest's IP addresses by MAC address; none without an agent.
+func (s *Server) listAgentIPs(d *driver.Driver) map[string][]netip.Addr {
+	agent := d.Agent()
+	if agent == nil {
+		return nil
+	}
+	c, _ := s.cache.agents.LoadOrStore(d.Name(), new(cached[map[string][]netip.Addr]))
+	return c.(*cached[map[string][]netip.Addr]).get(agentAge, 0, func() map[string][]netip.Addr {
+		ctx, cancel := context.WithTimeout(s.ctx, overviewLimit)
+		defer cancel()
+		ips, err := agent.ListAddresses(ctx)
+		if err != nil {
+			s.log.Debug().Err(err).Str("pair", d.Name()).Msg("the guest's agent reports no addresses")
+		}
+		return ips
+	})
+}
+
+// detailReports is how many reports the details have.
+const detailReports = 50
+
+func (s *Server) serveDetails(w http.ResponseWriter, _ *http.Request, d *driver.Driver) {
+	a := api.GuestDetails{Node: s.cfg.Node, Causes: d.Reports.Stats().Reports.ByCause}
+	err := d.Reports.Read(report.Filter{Last: detailReports}, func(r *report.Report) error {
+		a.Reports = append(a.Reports, *r)
+		a.Reports[len(a.Reports)-1].Bytes = nil
+		return nil
+	})
+	if err != nil {
+		s.log.Warn().Err(err).Msg("read reports")
+	}
+	if slices.ContainsFunc(d.Config().Disks, func(d config.Disk) bool { return d.Kind == "replicated" }) {
+		if a.Snapshots, err = d.Disks().Snapshots(); err != nil {
+			a.NoSnapshots = err.Error()
+		}
+	}
+	reply(w, http.StatusOK, a)
+}

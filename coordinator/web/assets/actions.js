@@ -1,0 +1,102 @@
+// Operations on a VM, for those who may operate. Each asks first.
+
+import { $, bytes, clean, make, post, readLines, set } from "/common.js";
+
+const SUCCESS_SHOWN = 30_000; // milliseconds; a failure stays
+
+const isProtected = (p) => ["protected", "checkpointing"].includes(p.state);
+const runs = (p) => isProtected(p) || ["solo", "syncing"].includes(p.state);
+
+// An operation is offered when its condition holds. ask and done get the status from before it, and this host's name.
+const operations = [
+  { name: "Start", op: "start", when: (p) => p.state === "stopped", ask: (p, here) => `Start the VM on host ${here}.`, done: (p, here) => `${p.pair} runs on host ${here}` },
+  { name: "Protect", op: "protect", when: (p) => p.state === "solo", ask: () => "Copy the VM to the other host. It keeps serving clients.", done: (p) => `${p.pair} is protected` },
+  {
+    name: "Take snapshot", op: "snapshots", when: (p, vm) => runs(p) && vm.machine?.disks?.some((d) => d.kind === "replicated"),
+    field: "Name (optional)", body: (name) => ({ name }), ask: () => "Save the present state of the disks on both hosts. The VM keeps running.",
+    done: (p, here, { result }) => `Its name is ${result.name}` + (result.missing ? `. The other host does not have it yet: ${result.missing}` : ""),
+  },
+  {
+    name: "Switch over", op: "switchover", when: isProtected, done: (p) => `${p.pair} now runs on host ${p.standby}`,
+    ask: (p) => `Move the VM to host ${p.standby}. Connections stay open. The VM is unprotected until it has been copied back.`,
+  },
+  {
+    name: "Begin maintenance", op: "maintenance", when: (p) => !p.maintenance, field: "Reason (optional)", body: (why) => ({ on: true, why }),
+    ask: () => "The VM is not taken over, restarted or protected automatically until you end maintenance.",
+  },
+  { name: "End maintenance", op: "maintenance", when: (p) => p.maintenance, body: () => ({ on: false }), ask: () => "Automatic actions resume. A takeover or start that was held happens now." },
+  { name: "Checkpoint", op: "checkpoint", when: isProtected, ask: () => "Copy the primary to the secondary now. The VM is paused for some milliseconds." },
+  { name: "Reboot", op: "reboot", danger: true, when: runs, ask: () => "Reset the VM, as the reset button of a computer does. Its system does not shut down first, so unsaved data is lost." },
+  { name: "Fail over", op: "failover", danger: true, when: isProtected, ask: (p) => `End the VM on host ${p.speaker}, so that host ${p.standby} takes over as after a fault. For planned work, use Switch over.` },
+  { name: "Shut down", op: "stop", danger: true, when: runs, ask: () => "Shut the VM down. No host takes over, and clients are no longer served." },
+];
+
+const viewers = [{ name: "Console", page: "console", when: (p, vm) => runs(p) && !vm.note }, { name: "Screen", page: "screen", when: (p) => runs(p) && p.screen }];
+
+let shown = null; // what drawActions was called with last
+
+for (const v of viewers) {
+  v.link = make("a", "button", v.name);
+  v.link.target = "_blank";
+  $("actions").append(v.link);
+}
+for (const o of operations) {
+  o.button = make("button", o.danger ? "plain bad" : "plain", o.name);
+  o.button.addEventListener("click", () => operate(o));
+  $("actions").append(o.button);
+}
+const elsewhere = make("span", "quiet");
+$("actions").append(elsewhere);
+$("confirm-no").addEventListener("click", () => $("confirm").close("no"));
+
+// drawActions offers what fits the VM's state. changed is called after an operation.
+export function drawActions(site, vm, role, changed) {
+  const p = vm.status;
+  shown = { p, here: site.node, changed };
+  $("actions").hidden = role !== "operate";
+  for (const o of operations) o.button.hidden = !vm.here || !o.when(p, vm);
+  for (const v of viewers) {
+    v.link.hidden = !vm.here || !v.when(p, vm);
+    v.link.href = `/${v.page}.html?pair=${encodeURIComponent(p.pair)}`;
+  }
+  // Hosts refuse operations from a host that has no part in the VM.
+  elsewhere.hidden = vm.here;
+  elsewhere.textContent = clean(`Host ${site.node} has no part in this VM. To operate it, open the page of host ${(vm.machine?.nodes || [vm.primary]).join(" or ")}.`);
+}
+
+async function askFirst(o, p, here) {
+  set("confirm-title", `${o.name}: ${p.pair}`);
+  set("confirm-text", o.ask(p, here));
+  set("confirm-yes", o.name, o.danger ? "danger" : "");
+  set("confirm-label", o.field || "");
+  $("confirm-field").hidden = !o.field;
+  $("confirm-input").value = "";
+  const dialog = $("confirm");
+  dialog.returnValue = "no";
+  dialog.showModal();
+  await new Promise((done) => dialog.addEventListener("close", done, { once: true }));
+  return dialog.returnValue === "yes";
+}
+
+async function operate(o) {
+  const { p, here, changed } = shown;
+  if (!await askFirst(o, p, here)) return;
+  // The answer may come when another VM is shown.
+  const show = (text, mood) => set("action-outcome", `${o.name}${shown.p.pair === p.pair ? "" : ` (${p.pair})`}: ${text}`, mood);
+  show("in progress ...", "quiet");
+  try {
+    let last = null;
+    for await (last of readLines(await post(`/v1/pairs/${encodeURIComponent(p.pair)}/${o.op}`, o.body?.($("confirm-input").value.trim()) ?? {}))) {
+      if (last.error) throw new Error(last.error);
+      const far = last.progress;
+      if (far) show(far.what + (far.total ? `, ${bytes(far.done)} of ${bytes(far.total)}` : ""), "quiet");
+    }
+    if (!last || last.progress) throw new Error("the answer broke off, so the outcome is not known");
+    show(o.done ? `done. ${o.done(p, here, last)}.` : "done.", "good");
+    const { textContent } = $("action-outcome");
+    setTimeout(() => $("action-outcome").textContent === textContent && set("action-outcome", ""), SUCCESS_SHOWN);
+  } catch (e) {
+    show(e.message, "problem");
+  }
+  changed();
+}

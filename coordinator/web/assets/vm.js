@@ -1,0 +1,198 @@
+// One VM: first the VM itself, then the instruments of its protection.
+
+import { drawActions } from "/actions.js";
+import { Chart } from "/chart.js";
+import { $, age, amount, bytes, count, duration, fill, fillFacts, fillTable, getJSON, link, make, micros, moment, percent, sentence, set } from "/common.js";
+import { describeBackup, judge } from "/words.js";
+
+const KEEP = 900; // points, one a second
+const DETAILS_EVERY = 5000; // milliseconds
+
+// figures are those of the VM that is shown. series has each host's points, so that the charts continue across a takeover.
+let figures = { name: null };
+
+const measured = (v) => (v > 0 ? v : null);
+const charts = [
+  new Chart("Frames sent to clients", [{ name: "frames/s", value: (p) => p.frames }], (v) => amount(v) + "/s"),
+  new Chart("Delay that clients see", [{ name: "p50", value: (p) => (p.delay_p99_us ? p.delay_p50_us : null) }, { name: "p99", value: (p) => measured(p.delay_p99_us) }], micros),
+  new Chart("Wait for the copy", [{ name: "p50", value: (p) => (p.hold_p99_us ? p.hold_p50_us : null) }, { name: "p99", value: (p) => measured(p.hold_p99_us) }], micros),
+  new Chart("Pauses for checkpoints", [{ name: "p50", value: (p) => measured(p.stop_p50_ms * 1000) }, { name: "longest", value: (p) => measured(p.stop_max_ms * 1000) }], micros),
+  new Chart("Checkpoints and divergences", [{ name: "checkpoints", value: (p) => p.checkpoints }, { name: "divergences", value: (p) => p.divergences }], (v) => amount(v) + "/s"),
+  new Chart("Between the hosts", [{ name: "checkpoints", value: (p) => p.state_bytes }, { name: "frames", value: (p) => p.link_out + p.link_in }], (v) => bytes(v) + "/s"),
+];
+$("charts").append(...charts.map((c) => c.root));
+
+const quiet = (text) => make("span", "quiet", text);
+
+// listNotes is what needs attention, as [colour, sentence].
+function listNotes(vm) {
+  const p = vm.status;
+  const far = (c) => `${Math.round(100 * c.done / Math.max(c.total, 1))} % of ${bytes(c.total)}` + (c.rate && c.left_s ? `, ${bytes(c.rate)}/s, ${duration(c.left_s)} left` : "");
+  const disk = p.disks?.copying, memory = p.memory?.copying;
+  return [
+    vm.note && ["warn", `The primary's figures are missing, because ${vm.note}`],
+    p.halted && ["bad", `The VM is paused: ${p.halted}`],
+    p.paused && ["warn", "The VM is paused, and clients get no answer"],
+    p.unreachable && ["bad", `Clients cannot reach the VM on host ${p.node}: ${p.unreachable}`],
+    p.disks?.damaged && ["bad", `Damaged disks: ${p.disks.damaged}`],
+    p.last_backup?.error && ["bad", `The last backup failed: ${p.last_backup.error}`],
+    p.maintenance && ["warn", `In maintenance for ${age(p.maintenance.since)}${p.maintenance.why ? ": " + p.maintenance.why : ""}`],
+    disk && ["", `${disk.comparing ? "Comparing" : "Copying"} disk ${disk.disk}: ${far(disk)}`],
+    p.disks?.verifying && ["", `Comparing disk ${p.disks.verifying.disk}: ${far(p.disks.verifying)}`],
+    memory && ["", `Copying the memory: ${far(memory)}` + (memory.slowed_percent ? `. The VM runs ${memory.slowed_percent} % slower until the copy ends` : "")],
+    p.backup && ["", p.backup.total ? `Backup, ${p.backup.phase} disk ${p.backup.disk}: ${far(p.backup)}` : "A backup has begun"],
+  ].filter(Boolean);
+}
+
+function drawRoles(site, vm) {
+  const p = vm.status;
+  $("roles").hidden = !p.speaker || !!vm.stale;
+  const box = (name, what) => make("div", "node" + (name === site.node ? " here" : ""), make("b", "", name || "none"), quiet(what + (name === site.node ? ", this host" : "")));
+  const other = p.standby || (p.node === p.speaker ? p.peer.node : p.node);
+  const up = p.peer.node ? p.peer.up : site.hosts.some((h) => h.name === other && h.up);
+  const wire = make("div", "wire" + (!up ? " down" : p.standby ? "" : " none"), make("span", "", !up ? "no link" : p.peer.rtt_us > 0 ? micros(p.peer.rtt_us) : "connected"));
+  fill($("roles"), box(p.speaker, "primary"), wire, box(other, p.standby ? "secondary" : up ? "no copy" : "unreachable"));
+}
+
+// describeCrash leads to what the VM showed then: its screen, or else its console. Only the host that keeps them serves them.
+function describeCrash(site, vm, role) {
+  const c = vm.crash, text = `${moment(c.time)}: ${c.what}`;
+  if (vm.crash_node !== site.node) return `${text} (on host ${vm.crash_node})`;
+  return link(`/v1/pairs/${encodeURIComponent(vm.status.pair)}/crashes/${encodeURIComponent(c.id)}/${c.screen && role === "operate" ? "screen.png" : "console.log"}`, text);
+}
+
+function listPending(p) {
+  const s = p.size, pending = p.pending || [];
+  if (!s || pending.length) return pending;
+  return [s.next_memory !== s.memory && `vm.memory=${bytes(s.next_memory)}`, s.next_smp !== s.smp && `vm.smp=${s.next_smp}`].filter(Boolean);
+}
+
+function drawMachine(site, vm, role) {
+  const p = vm.status, m = vm.machine;
+  fillFacts("machine", !m ? [] : [
+    ["Memory", bytes(m.memory)],
+    ["Processors", m.smp, ...(p.vm?.accel === "tcg" ? [make("span", "warn", "emulated, without KVM")] : [])],
+    ["Disks", ...(m.disks ? m.disks.map((d) => make("span", "", bytes(d.size) + " ", quiet(d.path.split("/").pop() + (d.kind === "shared" ? ", shared" : "")))) : ["none"])],
+    ["Addresses", ...m.cards.flatMap((c) => [...(c.ips || []), quiet(`${c.mac} on ${c.bridge}`)])],
+    ["Last backup", describeBackup(p), ...(p.last_backup ? [quiet(p.last_backup.path)] : [])],
+    ["Pending until the next start", ...listPending(p)],
+    ["Last crash", ...(vm.crash ? [describeCrash(site, vm, role)] : [])],
+  ]);
+}
+
+function drawCost(vm) {
+  const c = vm.cost, p = vm.status;
+  $("cost-panel").hidden = !c;
+  if (!c) return;
+  set("cost-note", `average of the last ${c.seconds} s`);
+  fillFacts("cost", [
+    ["Paused", percent(c.paused), quiet("of the time, by checkpoints")],
+    ["Output waits", percent(c.waiting), quiet("of the time, for checkpoints")],
+    ["Checkpoints", c.checkpoints >= 1 ? `${amount(c.checkpoints)} per s` : `${amount(c.checkpoints * 60)} per min`,
+      ...(p.checkpoints.count ? [quiet(`a typical pause is ${micros(p.checkpoints.pause_ms.p50 * 1000)}`)] : [])],
+    ["Between the hosts", bytes(c.wire) + "/s", quiet("memory, disks and frames")],
+    ["Second copy", bytes(vm.machine.memory), quiet(`of memory on host ${p.standby}`)],
+  ]);
+}
+
+function drawBars(id, counts) {
+  const rows = Object.entries(counts || {}).sort((a, b) => b[1] - a[1] || (a[0] < b[0] ? -1 : 1)).slice(0, 12);
+  if (rows.length === 0) { fill($(id), make("p", "quiet", "None since colod started.")); return; }
+  fill($(id), ...rows.map(([name, n]) => {
+    const bar = document.createElement("progress");
+    bar.max = rows[0][1];
+    bar.value = n;
+    return make("div", "bar", make("span", "", name), bar, make("span", "", amount(n)));
+  }));
+}
+
+function drawProxy(p) {
+  // The divergences are beside this, by cause. Here they are one row.
+  const reasons = {};
+  for (const [reason, n] of Object.entries(p.checkpoints.reasons || {})) {
+    const name = p.divergences.by_reason?.[reason] ? "the copies differed" : reason === "arming" ? "protection began" : reason;
+    reasons[name] = (reasons[name] || 0) + n;
+  }
+  drawBars("checkpoints", reasons);
+  fillFacts("facts", [
+    ["Mode", p.mode], ["Released", `${amount(p.released.frames)} frames, ${bytes(p.released.bytes)}`],
+    ["Equal / after a checkpoint / unprotected", `${amount(p.released.agreed)} / ${amount(p.released.covered)} / ${amount(p.released.alone)}`],
+    ["Checkpoints", amount(p.checkpoints.count)], ["Pause p50 / p99", `${micros(p.checkpoints.pause_ms.p50 * 1000)} / ${micros(p.checkpoints.pause_ms.p99 * 1000)}`],
+    ["Divergences", amount(p.divergences.count)], ["Delay p50 / p99", `${micros(p.hold_us.p50)} / ${micros(p.hold_us.p99)}`],
+    ["Comparison timeout", micros(p.path.budget_ms * 1000)], ["Waiting now", count(p.path.held, "frame")], ["Generation", p.generation],
+    ["QEMU", p.vm ? `${p.vm.qemu}, process ${p.vm.pid}` : "does not run"],
+    ...(p.cards || []).map((c) => [`Card ${c.mac}`, `${c.tap} on ${c.bridge}, ${bytes(c.released.bytes)}, ${amount(c.divergences)} divergences`]),
+  ]);
+}
+
+function drawCharts() {
+  const points = [...figures.series.values()].flat().filter((p) => p.role === "speaker").sort((a, b) => a.ms - b.ms).slice(-KEEP);
+  for (const c of charts) c.draw(points);
+}
+
+function drawDetails() {
+  const d = figures.details;
+  drawBars("causes", d?.causes);
+  fillTable("reports", (d?.reports || []).toReversed().map((r) => [
+    make("span", "tight", r.number), make("span", "tight", moment(r.time)),
+    [make("b", "", (r.cause?.title || r.reason) + (r.cause?.sure === false ? " (likely)" : "")), make("div", "quiet", r.cause?.advice || "")],
+    r.flow?.text || "-",
+    make("span", "tight", r.position?.exact ? `byte ${r.position.stream}` : "-"),
+    [make("div", "tight", r.checkpoint ? `${r.checkpoint.stop_ms.toFixed(1)} ms` : "-"),
+      make("div", "tight quiet", `waited ${((r.timing?.held_us || 0) / 1000 + (r.checkpoint?.delay_ms || 0)).toFixed(1)} ms`)],
+  ]));
+  set("report-note", figures.problem || (!d ? "" : d.reports ? `On host ${d.node}, "colod report show NUMBER ${figures.name}" prints the bytes of both copies.` : `Host ${d.node} has recorded no divergence.`));
+  fillTable("snapshots", (d?.snapshots || []).toReversed().map((s) => [
+    s.name, make("span", "tight", moment(s.time)), s.memory ? "disks and memory" : s.frozen ? "disks, frozen" : "disks, as after a power cut", bytes(s.bytes), (s.nodes || []).join(", "),
+  ]));
+  set("snapshot-note", figures.problem || sentence(d?.no_snapshots || (d?.snapshots?.length === 0 ? "none" : "")));
+}
+
+export function drawVM(site, vm, role) {
+  const p = vm.status, verdict = judge(site, vm);
+  if (figures.name !== p.pair) {
+    figures = { name: p.pair, series: new Map(), details: null, due: 0, problem: "", busy: false };
+    set("action-outcome", "");
+    drawCharts();
+    drawDetails();
+  }
+  set("pair-name", p.pair);
+  set("pair-state", verdict.label, "pill " + verdict.mood);
+  set("pair-since", ["unknown", "at risk"].includes(verdict.state) ? "" : "for " + age(p.since));
+  set("pair-reason", verdict.why);
+  fill($("notes"), ...listNotes(vm).map(([mood, text]) => make("p", mood, sentence(text))));
+  drawRoles(site, vm);
+  drawMachine(site, vm, role);
+  drawActions(site, vm, role, () => { figures.due = 0; });
+  drawCost(vm);
+  // Another host's zeros and old reports would mislead.
+  $("instruments").hidden = !!vm.note;
+  $("snapshot-panel").hidden = !vm.machine?.disks?.some((d) => d.kind === "replicated") || !!vm.note;
+  set("source", `from host ${p.node}`);
+  drawProxy(p);
+}
+
+// refreshFigures asks the primary's host for new points, and less often for reports and snapshots.
+export async function refreshFigures(vm) {
+  const f = figures;
+  if (!vm?.machine || vm.note || f.busy) return;
+  const { node } = vm.status;
+  const get = (what, more = {}) => getJSON(`/v1/overview/${encodeURIComponent(f.name)}/${what}?${new URLSearchParams({ node, ...more })}`);
+  f.busy = true;
+  try {
+    const known = f.series.get(node) || [], after = known.at(-1)?.id || 0;
+    const points = (await get("series", { after })).points.map((p) => ({ ...p, ms: Date.parse(p.time) }));
+    f.series.set(node, points[0]?.id <= after ? points : known.concat(points).slice(-KEEP)); // a restarted colod counts from 1
+    if (f.details?.node !== node || Date.now() >= f.due) {
+      f.due = Date.now() + DETAILS_EVERY;
+      f.details = await get("details");
+    }
+    f.problem = "";
+  } catch (e) {
+    f.problem = sentence(e.message);
+  } finally {
+    f.busy = false;
+  }
+  drawCharts();
+  drawDetails();
+}

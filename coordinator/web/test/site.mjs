@@ -1,0 +1,109 @@
+// The page on the secondary's host of a real pair (COLOD_URL), and on a host that has no part in it (COLOD_SPARE_URL).
+
+import { ask, check, inBrowser, LATER, note } from "./browser.mjs";
+
+const { COLOD_URL: url, COLOD_SPARE_URL: spareURL, COLOD_PAIR: pair, COLOD_PRIMARY: primary, COLOD_SECONDARY: secondary, COLOD_IP: ip } = process.env;
+const text = (id) => `document.getElementById("${id}").textContent`;
+const has = (id, ...all) => all.map((s) => `${text(id)}.includes(${JSON.stringify(s)})`).join(" && ");
+
+await inBrowser(async (open) => {
+  const tab = await open(url), { page } = tab;
+  await page.evaluate("window.neverReloaded = true");
+  const pictures = async (name) => {
+    await tab.picture(name);
+    await page.setViewportSize({ width: 360, height: 800 });
+    await tab.picture(name + "-phone");
+    const wide = await page.evaluate("document.documentElement.scrollWidth");
+    check(wide <= 360, `${name} is ${wide} pixels wide on a phone`);
+    await page.setViewportSize({ width: 1280, height: 900 });
+  };
+  const operate = async (name, input) => {
+    await page.click(`#actions button:text-is('${name}')`);
+    if (input) await page.fill("#confirm-input", input);
+    await page.click("#confirm-yes");
+    await tab.until(`${text("action-outcome")}.startsWith("${name}") && document.getElementById("action-outcome").className !== "quiet"`, LATER);
+    const outcome = await page.textContent("#action-outcome");
+    check(outcome.startsWith(`${name}: done`), outcome);
+  };
+
+  // The site.
+  await tab.until(has("vms", pair, "protected", `${primary}, copy on ${secondary}`, "256 MiB"));
+  await tab.until(`${has("hosts", "Host c", "Witnessready")} && ${text("hosts")}.match(/Memory for VMs[\\d.]+ .iB free.*?Disk space/g).length === 3`);
+  await pictures("site");
+
+  // The VM. Only the primary releases frames, takes checkpoints and has reports.
+  const seesPrimary = async (t, host) => {
+    await t.until(`${has("source", `from host ${host}`)} && ${has("machine", "256 MiB", "64 MiB", "52:54:00")}`);
+    await t.until(`/Released[1-9]/.test(${text("facts")}) && /Paused[\\d<].* %/.test(${text("cost")}) && !document.getElementById("cost-panel").hidden`);
+    await t.until(`/^[1-9]\\d*$/.test(document.querySelector("#reports td").textContent) && ${has("report-note", `On host ${host}`)}`);
+    await t.until(`/^[1-9]/.test(document.querySelector(".chart output").textContent)`);
+  };
+  await page.click(`#vms a:text-is('${pair}')`);
+  await seesPrimary(tab, primary);
+  await tab.until(has("pair-reason", `If host ${primary} fails, host ${secondary} takes over`));
+  await tab.until(has("machine", ip));
+
+  const spare = await open(`${spareURL}#vm=${pair}`);
+  await seesPrimary(spare, primary);
+  check(await spare.page.locator("#actions :is(a, button):visible").count() === 0, "a host without a part offers operations");
+  await spare.until(has("actions", "open the page of host a or b"));
+  const { reports } = await spare.page.evaluate(async (path) => (await fetch(path)).json(), `/v1/overview/${pair}/details?node=${primary}`);
+  check(reports.length > 0 && !reports.some((r) => r.bytes), "a host without a part gets the guest's bytes");
+  spare.clean(spareURL, 5);
+  await spare.page.close();
+
+  // Operations ask first.
+  await page.click("#actions button:text-is('Shut down')");
+  await page.click("#confirm-no");
+  await operate("Take snapshot", "before-update");
+  await tab.until(has("snapshots", "before-update"));
+  await operate("Begin maintenance", "<b>new switch</b>");
+  await tab.until(`${has("pair-state", "maintenance")} && ${has("notes", "<b>new switch</b>")}`);
+  await operate("End maintenance");
+  await tab.until(`${text("pair-state")} === "protected"`);
+  await pictures("vm");
+  await page.click("#instruments summary");
+  await pictures("instruments");
+  await page.click("#instruments summary");
+
+  // The console reaches the guest, and what the guest prints stays text.
+  const terminal = await open(new URL(await page.getAttribute("#actions a:text-is('Console')", "href"), url).href);
+  const converse = async (word) => {
+    await terminal.until(`${text("live")} === "live"`);
+    await ask("in the guest", `printf '\\r\\nwrong\\033[5D\\033[K\\033[1;31m<b>${word}</b>\\033[0m\\r\\n' > /dev/ttyS0`);
+    await terminal.until(`${text("terminal")}.split("\\n").includes("<b>${word}</b>")`);
+    await terminal.page.click("#terminal");
+    await terminal.page.keyboard.type(`echo ${word}-typed`);
+    await terminal.page.keyboard.press("Enter");
+    await terminal.until(has("terminal", `${word}-typed`)); // the guest echoes it
+  };
+  await converse("before");
+  await terminal.picture("console");
+  terminal.clean(url, 3);
+  tab.clean(url, 10);
+
+  // The primary's host dies. The spare one goes first, or it would protect the VM again at once.
+  await ask("kill host", "c");
+  await tab.until(has("troubles", "Host c cannot be reached"));
+  await ask("kill host", primary);
+  await tab.until(`${text("pair-state")} === "unprotected" && ${has("pair-reason", `a failure of host ${secondary}`, `Host ${primary} does not answer`)}`, LATER);
+  await tab.until(`${has("source", `from host ${secondary}`)} && ${has("roles", `${secondary}primary, this host`, `${primary}unreachable`)} && ${has("machine", ip)}`);
+  await tab.until(has("snapshots", "before-update"));
+  await pictures("takeover");
+  await converse("after");
+  await ask("end the load");
+
+  await operate("Shut down");
+  await tab.until(`${text("pair-state")} === "stopped"`);
+  await tab.picture("stopped");
+  await operate("Start");
+  await operate("Reboot");
+  await page.click("#back");
+  await tab.until(`${has("hosts", `Host ${primary}unreachable`)} && ${has("vms", "unprotected", `${secondary}, no copy`)}`);
+  await pictures("site-afterwards");
+  check(await page.evaluate("window.neverReloaded"), "the page was reloaded");
+  // A request may have been on its way to the host that died.
+  await note(`complaints during the takeover: ${tab.problems.length}`);
+  tab.problems = tab.problems.filter((p) => !/status of 503.*\/v1\/overview\//.test(p));
+  tab.clean(url, 10);
+});
