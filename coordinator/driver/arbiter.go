@@ -3,13 +3,27 @@ package driver
 import (
 	"context"
 	"errors"
+	"path/filepath"
 	"time"
 
 	"colod/coordinator/arbiter"
+	"colod/coordinator/notes"
 	"colod/coordinator/pair"
 )
 
-// The functions here are called on the loop; their work is done on the
+// ListSavedRecords returns the newest record that was saved of each pair, with a driver or without.
+func ListSavedRecords(stateDir string) ([]pair.Newest, error) {
+	return notes.ListNewest(filepath.Join(stateDir, "pairs"))
+}
+
+// AnnounceArbiter tells the pair that the node has moved to another arbiter. A protected pair
+// would not notice, because it does not read its record.
+func (d *Driver) AnnounceArbiter() {
+	// On the worker, so that it comes after every result that still names the former arbiter.
+	d.workers.arbiter.do(func() { d.post(pair.ArbiterMoved{Arbiter: arbiter.IDOf(d.arbiter)}) })
+}
+
+// The functions below are called on the loop; their work is done on the
 // arbiter's worker.
 
 func (d *Driver) readRecord(a pair.ReadRecord) {

@@ -214,7 +214,7 @@ func (d *Driver) step(ev pair.Event) {
 	for _, a := range d.loop.machine.Step(ev) {
 		d.act(a)
 	}
-	d.notes.Newest(d.loop.machine.Record())
+	d.notes.Keep(d.loop.machine.Record(), d.loop.machine.Arbiter())
 }
 
 // act carries out one action. Nothing here waits for QEMU, the network or the other node: CutSession closes descriptors, and

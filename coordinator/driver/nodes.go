@@ -57,10 +57,8 @@ func (d *Driver) forget() {
 			d.log.Error().Int("pid", h.PID()).Msg("a VM runs, its files are not removed")
 			return
 		}
-		for _, dir := range []string{d.dir, d.state} {
-			if err := os.RemoveAll(dir); err != nil {
-				d.log.Warn().Err(err).Msg("cannot remove what is left of the guest")
-			}
+		if err := os.RemoveAll(d.dir); err != nil {
+			d.log.Warn().Err(err).Msg("cannot remove what is left of the guest")
 		}
 		d.notes.Forget()
 		d.sizes.Forget()

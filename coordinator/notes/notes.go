@@ -2,9 +2,13 @@
 package notes
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -41,10 +45,12 @@ const (
 	maintenanceKind = "colod-maintenance-1"
 )
 
+const newestFile = "newest-record"
+
 // Open reads what a former colod has kept, and makes the machine's first event of it.
 func Open(o Options, boot uint64) (*Notes, pair.Start) {
 	n := &Notes{Options: o}
-	if err := statefile.Read(n.file("newest-record"), newestKind, &n.newest); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := statefile.Read(n.file(newestFile), newestKind, &n.newest); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		n.Log.Warn().Err(err).Msg("it is not known which ownership record this node went by last")
 		n.newest = pair.Newest{}
 	}
@@ -55,11 +61,38 @@ func (n *Notes) file(name string) string { return filepath.Join(n.Dir, name) }
 
 // Newest keeps the newest ownership record that the node knows, so that an arbiter which was restored from an older backup is noticed.
 func (n *Notes) Newest(r arbiter.Record) {
-	if r != n.newest.Record && r.Exists() {
-		now := pair.Newest{Record: r}
+	if r != n.newest.Record {
+		n.Keep(r, n.Arbiter())
+	}
+}
+
+// Keep is Newest for a record of the arbiter with that identity. With "", no arbiter has answered
+// yet, and the note keeps naming the one that it came from.
+func (n *Notes) Keep(r arbiter.Record, arbiterID string) {
+	now := pair.Newest{Record: r, Arbiter: cmp.Or(arbiterID, n.newest.Arbiter), Named: n.newest.Named && r == n.newest.Record}
+	if now != n.newest && r.Exists() {
 		n.newest = now
 		n.Save(func() { n.writeNewest(now) })
 	}
+}
+
+// ListNewest returns the newest records of the pairs whose directories are in dir. It skips a
+// damaged note, as Open does.
+func ListNewest(dir string) (all []pair.Newest, err error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("list the saved ownership records: %w", err)
+	}
+	for _, e := range entries {
+		var note pair.Newest
+		switch err := statefile.Read(filepath.Join(dir, e.Name(), newestFile), newestKind, &note); {
+		case err == nil:
+			all = append(all, note)
+		case e.IsDir() && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, statefile.ErrUnusable):
+			return nil, err
+		}
+	}
+	return all, nil
 }
 
 // Named notes that a swap of the record known is about to name a standby, which may then take over. The channel is closed when that is safe.
@@ -87,8 +120,7 @@ func (n *Notes) Close() {
 }
 
 func (n *Notes) writeNewest(now pair.Newest) {
-	now.Arbiter = n.Arbiter()
-	if err := statefile.Write(n.file("newest-record"), newestKind, now); err != nil {
+	if err := statefile.Write(n.file(newestFile), newestKind, now); err != nil {
 		n.Log.Warn().Err(err).Msg("after a restart, colod would not notice that the arbiter was restored from an older backup")
 	}
 }
@@ -144,8 +176,20 @@ func (n *Notes) set(now *Maintenance) {
 // Maintenance is the present mode; nil: the pair is not in maintenance. It is called on any goroutine.
 func (n *Notes) Maintenance() *Maintenance { return n.shown.Load() }
 
-// Forget is for a guest that was deleted: its mode is shown no longer. It is called on any goroutine.
-func (n *Notes) Forget() { n.shown.Store(nil) }
+// Forget removes what is kept of a guest that was deleted. The record stays, because a new arbiter
+// has to learn of the deletion. It is called on any goroutine.
+func (n *Notes) Forget() {
+	n.shown.Store(nil)
+	entries, err := os.ReadDir(n.Dir)
+	for _, e := range entries {
+		if !strings.Contains(e.Name(), newestFile) { // also its next version, which may be being written
+			err = errors.Join(err, os.RemoveAll(n.file(e.Name())))
+		}
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		n.Log.Warn().Err(err).Msg("cannot remove what is left of the guest")
+	}
+}
 
 // Maintain carries out pair.Maintained.
 func (n *Notes) Maintain(a pair.Maintained) {

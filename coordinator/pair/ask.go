@@ -119,6 +119,9 @@ func (m *Machine) askStart(a Ask) string {
 		if m.owner.Known && m.vm.id == 0 && m.vm.ending == 0 && m.owner.OtherCopy() != "" && (m.idle.wait == waitHeld || m.idle.wait == waitTakeover) {
 			return m.startFromLocalDisks(a)
 		}
+		if m.idle.wait == waitFormer && a.Force && !m.owner.Record.Exists() {
+			return m.startFromLocalDisks(a)
+		}
 		if m.idle.wait != waitHeld {
 			return m.busy()
 		}

@@ -36,6 +36,8 @@ type (
 		Heir uint64 // Generation of the last Inherit that was carried out; 0 = none
 		Last Newest // as far as a former run of colod has kept it
 	}
+	// ArbiterMoved says that the node uses another arbiter from now on, which inherits the record.
+	ArbiterMoved struct{ Arbiter string }
 	// Tick carries the time since an arbitrary start, from a monotonic
 	// clock. It comes at the time Deadline names, and before other events.
 	Tick struct{ Now time.Duration }
@@ -406,6 +408,7 @@ func (GuestReset) isEvent()    {}
 func (GuestCrashed) isEvent()  {}
 func (VMHung) isEvent()        {}
 func (VMMigration) isEvent()   {}
+func (ArbiterMoved) isEvent()  {}
 func (Saving) isEvent()        {}
 func (CopyMoved) isEvent()     {}
 func (VMPaused) isEvent()      {}

@@ -14,6 +14,7 @@ const (
 	waitTakeover                // the other node is to take over from the VM that died here
 	waitSpeaker                 // the speaker's word about the secondary that was found here
 	waitHeld                    // maintenance holds the start of the guest
+	waitFormer                  // the other nodes' word about the record of a replaced arbiter
 	waitServed                  // the node that has won the record is to be heard: the VM here was handed over to it
 )
 
@@ -125,6 +126,8 @@ func (st *idleState) chooseState() {
 		// The record is gone, as when etcd was replaced: it is for the node that has the guest to write a new one.
 		m.reason = "the pair has no ownership record; waiting for " + m.peers.findVMHolder() + ", which has a VM of the guest"
 		st.schedulePoll()
+	case !m.owner.Record.Exists() && !have && m.peers.knowsFormerRecord():
+		st.restoreFormerRecord()
 	case !m.owner.Record.Exists() && (m.cfg.First || have && !m.vm.foundAsSecondary):
 		st.wait = waitCreate
 		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, "new pair")

@@ -122,6 +122,9 @@ func (m *Machine) Reason() string {
 // Record is the arbiter's record as last seen.
 func (m *Machine) Record() arbiter.Record { return m.owner.Record }
 
+// Arbiter is the identity of the one that Record is of; "" until it is known.
+func (m *Machine) Arbiter() string { return m.owner.Arbiter }
+
 // Session is the present session, or "".
 func (m *Machine) Session() string { return m.session }
 

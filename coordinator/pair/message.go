@@ -43,6 +43,8 @@ type (
 		Waives bool `json:"waives,omitempty"`
 		// Arbiter is the identity of the one that the sender asks; "" while that is not known.
 		Arbiter string `json:"arbiter,omitempty"`
+		// Former is the generation of the sender's record of a replaced arbiter, while the present one has none.
+		Former uint64 `json:"former,omitempty"`
 		// AgeMS is for how many milliseconds the guest has run on the sender's node; 0: it does not, or as a secondary.
 		AgeMS     int64 `json:"age_ms,omitempty"`
 		ManyCards bool  `json:"many_cards,omitempty"` // the sender's colod protects guests with several network cards

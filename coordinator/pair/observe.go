@@ -21,6 +21,9 @@ func (m *Machine) observe(ev Event) bool {
 		return m.admit(ev)
 	case expired:
 		return m.observeTimer(ev.t)
+	case ArbiterMoved:
+		m.setArbiter(ev.Arbiter)
+		return false
 	case RecordRead:
 		return m.observeRead(ev)
 	case Swapped:

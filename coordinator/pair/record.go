@@ -170,6 +170,7 @@ func (m *Machine) setArbiter(id string) {
 	if id == "" || id == m.owner.Arbiter {
 		return
 	}
+	m.owner.DetectNewArbiter(id)
 	m.owner.Arbiter = id
 	m.sendStatus()
 	for _, name := range m.Strangers() {

@@ -30,6 +30,7 @@ import (
 //	away NODE, back NODE  the arbiter cannot, can be reached from the node
 //	arbiter NODE NAME     the node asks the arbiter of that name, which has records of its own
 //	seed NAME A B         the arbiter of that name has a record of generation 2, of speaker A and standby B
+//	inherit FROM TO       the second arbiter gets the record of the first
 //	backup, restore       the arbiters are saved; they are set back to that. Without a backup they are emptied
 //	cut, heal             the nodes cannot, can talk
 //	lose NODE [OTHER]     heartbeats of the other node, or of all others, are missed at NODE
@@ -414,6 +415,8 @@ func (s *story) line(text string) {
 		s.node(f[1]).away = false
 	case "arbiter":
 		s.node(f[1]).arbiter = f[2]
+	case "inherit":
+		s.recs[f[2]] = s.recs[f[1]]
 	case "backup":
 		s.saved = maps.Clone(s.recs)
 	case "restore":
@@ -497,7 +500,7 @@ func (s *story) parseEvent(n *storyNode, name string, args []string) Event {
 	for _, proto := range []Event{
 		VMDied{VM: n.vm}, VMShutdown{VM: n.vm}, VMStopped{VM: n.vm}, VMResumed{VM: n.vm}, COLOExit{VM: n.vm},
 		Diverged{}, MemoryChanged{}, LinkLost{Session: n.m.Session()}, Quit{}, Ask{ID: 1},
-		VMSuspended{VM: n.vm}, VMWoken{VM: n.vm}, GuestReset{VM: n.vm}, GuestCrashed{VM: n.vm}, VMHung{VM: n.vm}, VMMigration{VM: n.vm}, Saving{}, CopyMoved{Session: n.m.Session()}, SecondaryDeaf{}, PeerUp{}, PeerDown{}, Network{}, Damaged{},
+		VMSuspended{VM: n.vm}, VMWoken{VM: n.vm}, GuestReset{VM: n.vm}, GuestCrashed{VM: n.vm}, VMHung{VM: n.vm}, VMMigration{VM: n.vm}, Saving{}, CopyMoved{Session: n.m.Session()}, SecondaryDeaf{}, PeerUp{}, PeerDown{}, Network{}, Damaged{}, ArbiterMoved{},
 	} {
 		t := reflect.TypeOf(proto)
 		if t.Name() != name {

@@ -17,13 +17,30 @@ type staleRecord struct {
 }
 
 // DetectNewArbiter sets the saved record aside if it came from another arbiter than id, because the
-// generations of two arbiters cannot be compared.
+// generations of two arbiters cannot be compared. A record of this run stays: while colod runs, it
+// only moves to an arbiter that inherits the records.
 func (t *Tracker) DetectNewArbiter(id string) {
 	s := &t.stale
-	if id != "" && s.savedArbiter != "" && id != s.savedArbiter {
+	if !t.Known && id != "" && s.savedArbiter != "" && id != s.savedArbiter {
 		s.former, t.Record = t.Record, arbiter.Record{}
 		s.newestAtRead, s.savedArbiter = 0, ""
 	}
+}
+
+// FormerRecord returns the saved record of a replaced arbiter, as long as no other record is known.
+func (t *Tracker) FormerRecord() arbiter.Record {
+	if t.Record.Exists() {
+		return arbiter.Record{}
+	}
+	return t.stale.former
+}
+
+// BeginRestore is BeginSwap for an arbiter without a record. It proposes FormerRecord with its
+// generation, to which the notes about the disks refer.
+func (t *Tracker) BeginRestore(op uint64) (prev, proposed arbiter.Record) {
+	prev, proposed = t.registerSwap(op, arbiter.Record{}, t.stale.former.Generation-1, t.stale.former)
+	t.stale.newestAtSwap = 0 // another node may have begun again with generation 1
+	return prev, proposed
 }
 
 // WasPrimaryAtFormerArbiter reports whether the record of a replaced arbiter named this node as the
