@@ -72,6 +72,6 @@ func (n *Node) strangers() error {
 	slices.Sort(names)
 	return &arbiter.NotReadyError{
 		Problem: strings.Join(slices.Compact(names), " and ") + " and this node use different arbiters, so they do not protect a guest together",
-		Cure:    "correct arbiter in the configuration that is wrong; the log of colod there names the file to remove", Refused: true,
+		Cure:    "after a new witness, run colod witness accept; otherwise correct arbiter in the configuration that is wrong; the log of colod there names the file to remove", Refused: true,
 	}
 }

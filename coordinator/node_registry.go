@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
 	"colod/coordinator/pair"
@@ -60,7 +61,12 @@ func (n *Node) keepRegistry() {
 	defer t.Stop()
 	failed := false
 	written := map[string]string{} // descriptions of pairs
+	writtenTo := ""                // identity of the arbiter that has them
 	for {
+		if id := arbiter.IDOf(n.arb); id != writtenTo {
+			clear(written)
+			writtenTo = id
+		}
 		err := n.writeRegistry(r, written)
 		if err == nil {
 			err = n.learnNodes(r)

@@ -50,6 +50,7 @@ var apiTypes = map[string]any{
 	"NodeStatus": api.NodeStatus{}, "PairStatus": api.PairStatus{}, "Cluster": api.Cluster{}, "Event": api.Event{}, "AuditEntry": api.AuditEntry{},
 	"SeriesAnswer": api.SeriesAnswer{}, "CheckpointRecord": api.CheckpointRecord{}, "OpRequest": api.OpRequest{}, "AdoptRequest": api.AdoptRequest{}, "AdoptAnswer": api.AdoptAnswer{}, "ReleaseRequest": api.ReleaseRequest{}, "Error": api.Error{}, "Report": report.Report{}, "ReportStats": api.ReportStats{},
 	"HandoverRequest": api.HandoverRequest{}, "NotifyAnswer": api.NotifyAnswer{}, "ReloadAnswer": api.ReloadAnswer{},
+	"WitnessRequest": api.WitnessRequest{}, "WitnessAnswer": api.WitnessAnswer{},
 	"BackupRequest": api.BackupRequest{}, "BackupAnswer": api.BackupAnswer{}, "BackupProgress": api.BackupProgress{},
 	"BackupMachine": api.BackupMachine{}, "BackupOutcome": api.BackupOutcome{}, "RestoreRequest": api.RestoreRequest{},
 	"Snapshot": api.Snapshot{}, "SnapshotRequest": api.SnapshotRequest{}, "RollbackRequest": api.RollbackRequest{}, "SnapshotAnswer": api.SnapshotAnswer{},
@@ -551,6 +552,8 @@ func TestOpenAPIAnswers(t *testing.T) {
 	get("/v1/pairs/nobody/reports/stats", "/v1/pairs/{name}/reports/stats", 404)
 	post("/v1/pairs/g/record", `{"for":"never"}`, "/v1/pairs/{name}/record", 400)
 	post("/v1/reload", "{}", "/v1/reload", 200)
+	post("/v1/witness/accept", `{"with":1}`, "/v1/witness/accept", 400)
+	post("/v1/witness/accept", "{}", "/v1/witness/accept", 409)
 	post("/v1/handover", "{}", "/v1/handover", 400)
 	post("/v1/handover", `{"within":"1m"}`, "/v1/handover", 200)
 	post("/v1/stop", `{"with":1}`, "/v1/stop", 400)

@@ -22,7 +22,7 @@ import (
 // node that was asked has decided who may ask, and says who it is.
 
 // PassedOn are the kinds of requests that this colod answers for other nodes.
-var PassedOn = []string{"console", "screen", "backup", "disks", "verify", "snapshots", "restore", overview, description}
+var PassedOn = []string{"console", "screen", "backup", "disks", "verify", "snapshots", "restore", overview, movesWitness, description}
 
 // headerCaller names the caller to the other node.
 const headerCaller = "Colod-Caller"
@@ -172,6 +172,7 @@ func (s *Server) newNodes() *nodes {
 	s.primaryRoutes(mux.HandleFunc)
 	mux.HandleFunc("POST /v1/pairs/{name}/backup/outcome", s.ofPair(s.noteOtherBackup))
 	s.overviewRoutes(mux.HandleFunc)
+	mux.HandleFunc("POST /v1/witness", s.answerWitness)
 	mux.HandleFunc("GET /v1/pairs/{name}/description", s.ofPair(s.describe))
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusNotFound, fmt.Sprintf("%s %s is not passed on between nodes", r.Method, r.URL.Path))

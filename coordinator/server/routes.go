@@ -38,6 +38,7 @@ func (s *Server) Routes() *routes {
 	mux.HandleFunc("DELETE /v1/nodes/{name}", s.forgetNode)
 	mux.HandleFunc("POST /v1/notify/test", s.testNotify)
 	mux.HandleFunc("POST /v1/reload", s.reload)
+	mux.HandleFunc("POST /v1/witness/accept", s.acceptWitness)
 	mux.HandleFunc("POST /v1/handover", s.handOver)
 	mux.HandleFunc("POST /v1/stop", s.stopNode)
 	mux.HandleFunc("POST /v1/trial", s.beginTrial)

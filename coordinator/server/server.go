@@ -27,6 +27,7 @@ import (
 
 // servedNode is the node that a server shows, and asks for what people want.
 type servedNode interface {
+	witnessNode
 	Status() api.NodeStatus
 	Cluster(context.Context) api.Cluster
 	Stop(withGuests bool)

@@ -607,6 +607,47 @@ paths:
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Error"}
+  /v1/witness/accept:
+    post:
+      operationId: acceptWitness
+      tags: [operate]
+      summary: Make all nodes use the new, empty etcd at their endpoints, with the ownership records that they know
+      description: No generation changes. It can be repeated, and brings in a node that was off.
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/WitnessRequest"}
+      responses:
+        "200":
+          description: The nodes that answer use this etcd.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/WitnessAnswer"}
+        "400":
+          description: The body is wrong.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "401":
+          description: Nobody known calls (over TLS).
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "403":
+          description: The caller may not do this.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "409":
+          description: Refused, for example because a node does not answer or etcd is not empty. The text says what to do.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "503":
+          description: etcd does not answer.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
   /v1/reload:
     post:
       operationId: reload
@@ -3352,3 +3393,17 @@ components:
         reason: {type: string}
         since: {type: string, format: date-time, description: "of State"}
         updated: {type: string, format: date-time}
+    WitnessAnswer:
+      type: object
+      description: "WitnessAnswer is the result of a WitnessRequest."
+      required: [identity, moved, pairs, missing]
+      properties:
+        identity: {type: string, description: "of the etcd that the nodes use now"}
+        moved: {type: [array, "null"], items: {type: string}, description: "nodes that used another one before"}
+        pairs: {type: [array, "null"], items: {type: string}, description: "those of which it has an ownership record"}
+        missing: {type: [array, "null"], items: {type: string}, description: "nodes that could not be asked"}
+    WitnessRequest:
+      type: object
+      description: "WitnessRequest asks that all nodes use the etcd which answers at their endpoints now."
+      properties:
+        force: {type: boolean, description: "Force continues without nodes that do not answer, and against records that contradict."}

@@ -167,7 +167,8 @@ func (a *Arbiter) explain(endpoint string, err error) EndpointError {
 	var other *OtherClusterError
 	switch {
 	case errors.As(err, &other):
-		e.Cure = "name only members of one cluster in arbiter.etcd.endpoints, the same one on all nodes; " + a.cfg.Kept.Cure()
+		e.Cure = "if this is a new witness, run colod witness accept; otherwise name only members of one cluster in arbiter.etcd.endpoints, the same one on all nodes; " +
+			strings.Replace(a.cfg.Kept.Cure(), "replaced, emptied or restored on purpose", "restored from a backup", 1)
 	case errors.As(err, new(*FewError)):
 		e.Cure = "name only members of one cluster in arbiter.etcd.endpoints; more than half of them must be reachable when colod uses it for the first time"
 	case silent(err):

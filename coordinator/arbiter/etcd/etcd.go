@@ -92,6 +92,7 @@ type Arbiter struct {
 	preferred atomic.Uint32 // index of the endpoint that answered last
 	number    number        // of the cluster
 	keeps     atomic.Bool   // its identity is in the file
+	keeping   sync.Mutex    // one writes that file at a time
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
@@ -137,15 +138,24 @@ func Open(ctx context.Context, cfg Config) (*Arbiter, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open etcd: %w", err)
 	}
+	a, err := connect(ctx, cfg, files)
+	if err != nil {
+		return nil, fmt.Errorf("open etcd: %w", err)
+	}
+	return a, nil
+}
+
+// connect is Open for a configuration that is complete.
+func connect(ctx context.Context, cfg Config, files *certs.Files) (*Arbiter, error) {
 	a := &Arbiter{cfg: cfg, files: files, seen: map[string]state{}, alive: map[string]time.Time{}, ends: map[string]time.Time{}, owns: map[string]*own{}}
 	if err := a.remember(); err != nil {
-		return nil, fmt.Errorf("open etcd: %w", err)
+		return nil, err
 	}
 	a.ctx, a.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	for i, url := range cfg.Endpoints {
 		e, err := newEndpoint(a.ctx, i, url, cfg, files, &a.number, zap.NewNop())
 		if err != nil {
-			return nil, errors.Join(fmt.Errorf("open etcd: %w", err), a.Close())
+			return nil, errors.Join(err, a.Close())
 		}
 		a.endpoints = append(a.endpoints, e)
 	}

@@ -86,6 +86,8 @@ func (a *Arbiter) remember() error {
 
 // keep writes the identity where the next colod finds it.
 func (a *Arbiter) keep() error {
+	a.keeping.Lock()
+	defer a.keeping.Unlock()
 	if id := a.settled(); id.known() && !a.keeps.Load() {
 		if err := a.cfg.Kept.Write(id.String()); err != nil {
 			return err

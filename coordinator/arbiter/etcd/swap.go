@@ -97,7 +97,8 @@ func (a *Arbiter) put(ctx context.Context, base state, value []byte, pair string
 		return stateOf(only(res.Responses[1].GetResponseRange()), key, pair)
 	})
 	if err == nil {
-		a.note(pair, now)
+		err = a.note(identity, pair, now)
+		left = left || err != nil // another node may have read it there, and then the new cluster inherits it
 	}
 	return now, left, err
 }
@@ -146,9 +147,12 @@ func (a *Arbiter) get(ctx context.Context, pair string) (state, error) {
 		return stateOf(only(res.Responses[1].GetResponseRange()), key, pair)
 	})
 	if err == nil {
-		a.note(pair, s)
+		err = a.note(identity, pair, s)
 	}
-	return s, err
+	if err != nil {
+		return state{}, err
+	}
+	return s, nil
 }
 
 // only is the key-value of an answer to a question for one key; nil if there is none.
@@ -179,12 +183,17 @@ func (a *Arbiter) newest(pair string) (state, bool) {
 }
 
 // note keeps the newest state. An older one is a late answer, or that of an etcd which was restored from a backup: the pair decides which.
-func (a *Arbiter) note(pair string, s state) {
+// It refuses the late answer of a cluster that was given up, because the new one has not inherited it.
+func (a *Arbiter) note(from identity, pair string, s state) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	if from != a.identity {
+		return &OtherClusterError{Want: a.identity.token, Have: from.token}
+	}
 	if known, ok := a.seen[pair]; !ok || s.record.Generation >= known.record.Generation {
 		a.seen[pair] = s
 	}
+	return nil
 }
 
 // named gives an error of ask its operation.

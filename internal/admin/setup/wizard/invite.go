@@ -111,7 +111,9 @@ func (w *Wizard) reportRenewal(ctx context.Context, r setup.Request, endpoints [
 	if !slices.Contains(endpoints, r.Endpoint()) {
 		return fmt.Errorf("%s answers at %s, and the hosts use %s: correct arbiter.etcd.endpoints in %s on all hosts", r.Name, r.Endpoint(), strings.Join(endpoints, ", "), setup.Config)
 	}
-	w.warnIfWitnessRefused(ctx)
+	if err := w.acceptWitness(ctx); err != nil {
+		return err
+	}
 	if w.PrintJSON != nil {
 		w.PrintJSON(map[string]any{"witness": r.Name, "endpoint": r.Endpoint()})
 	}

@@ -1,6 +1,7 @@
 package wizard
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,20 +13,15 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/arbiter/etcd"
 	"colod/coordinator/config"
+	"colod/internal/admin/daemon"
+	"colod/internal/util/termsafe"
 )
-
-// acceptWitness is what the hosts need before they use a witness that has lost its data.
-const acceptWitness = `The hosts refuse a new, empty witness until you accept it. Make sure that each guest runs on one host only. Then:
-  1. On all hosts: systemctl stop colod
-  2. On all hosts: rm /var/lib/colod/arbiter.id
-  3. On all hosts, first where the guests run: systemctl start colod
-The new witness does not know which guests were shut down on purpose, so these start again.`
 
 // repairWitness is the advice for a witness that colod cannot use.
 const repairWitness = `If the witness is switched off or unreachable, start it or repair its network.
-To replace a witness that colod setup made, run this on the first host: colod setup --witness
-Add --witness-ssh HOST and --witness-program FILE to do it over ssh. Skip this if the new witness is set up already.
-` + acceptWitness
+To replace a witness that colod setup made, run: colod setup --witness
+Add --witness-ssh HOST and --witness-program FILE to do it over ssh.
+If the new witness is set up already, run: colod witness accept`
 
 // renewalWait is how long colod gets to connect again to a witness that was restarted. Tests change it.
 var renewalWait = 20 * time.Second
@@ -87,25 +83,39 @@ func addWitnessAdvice(err error) error {
 	return err
 }
 
-// warnIfWitnessRefused names the remaining steps if colod does not use the witness that was just set
-// up. Without a daemon here there is nothing to report.
-func (w *Wizard) warnIfWitnessRefused(ctx context.Context) {
+// acceptWitness makes the hosts use the witness that was just set up, and waits until colod here
+// can. One that only has a new certificate needs nothing. Without a daemon here there is nothing to do.
+func (w *Wizard) acceptWitness(ctx context.Context) error {
+	accepted := false
 	for end := time.Now().Add(renewalWait); ; {
+		var refusal error
+		if !accepted {
+			var answer *api.WitnessAnswer
+			answer, refusal = w.Daemon.NewClient().AcceptWitness(ctx, api.WitnessRequest{})
+			if accepted = refusal == nil; accepted && len(answer.Moved) > 0 {
+				end = time.Now().Add(renewalWait)
+				for _, line := range daemon.DescribeWitness(answer) {
+					w.printf("%s", termsafe.Line(line))
+				}
+			}
+		}
 		cl, err := w.Daemon.FetchCluster(ctx)
 		if err != nil {
-			return
+			return ctx.Err()
 		}
-		var unusable *witnessError
-		if !errors.As(w.checkWitness(ctx, cl), &unusable) {
-			return
-		}
-		if !time.Now().Before(end) {
-			w.printf("WARNING: colod does not use this witness yet, so no host can take over: %s\n%s", unusable.reason, acceptWitness)
-			return
+		starting := api.CodeOf(refusal) == api.CodeTemporary
+		switch err = w.checkWitness(ctx, cl); {
+		case err == nil && !starting:
+			if refusal != nil {
+				w.printf("WARNING: this host uses the witness, but others may not: %s", termsafe.Line(refusal.Error()))
+			}
+			return nil
+		case refusal != nil && !starting, !time.Now().Before(end):
+			return fmt.Errorf("the witness is set up, but colod does not use it, so no host can take over: %w", cmp.Or(refusal, err))
 		}
 		select {
 		case <-ctx.Done():
-			return
+			return ctx.Err()
 		case <-time.After(500 * time.Millisecond):
 		}
 	}

@@ -24,16 +24,18 @@ import (
 
 // serveDaemon returns the socket of a daemon that answers with cl, and whose arbiter is as part says.
 func serveDaemon(t *testing.T, cl *api.Cluster, part api.SupervisedPart) daemon.Socket {
+	part.Part = "arbiter"
+	answers := map[string]any{"/v1/cluster": cl, "/v1/status": api.NodeStatus{Supervision: []api.SupervisedPart{part}}}
+	return serveAPI(t, func(w http.ResponseWriter, r *http.Request) { _ = json.NewEncoder(w).Encode(answers[r.URL.Path]) })
+}
+
+func serveAPI(t *testing.T, answer http.HandlerFunc) daemon.Socket {
 	dir, err := os.MkdirTemp("", "colod") // short: a unix socket lives in it
 	must.OK(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	ln, err := net.Listen("unix", filepath.Join(dir, "api.sock"))
 	must.OK(t, err)
-	part.Part = "arbiter"
-	answers := map[string]any{"/v1/cluster": cl, "/v1/status": api.NodeStatus{Supervision: []api.SupervisedPart{part}}}
-	srv := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_ = json.NewEncoder(w).Encode(answers[r.URL.Path])
-	})}
+	srv := &http.Server{Handler: answer}
 	go func() { _ = srv.Serve(ln) }()
 	t.Cleanup(func() { srv.Close() })
 	return daemon.Socket(ln.Addr().String())
@@ -78,9 +80,40 @@ func TestUnusableWitness(t *testing.T) {
 
 			shown.Reset()
 			r := setup.Request{Name: "m", Address: "198.51.100.3"}
-			must.OK(t, w.reportRenewal(t.Context(), r, []string{r.Endpoint()}))
-			if strings.Contains(shown.String(), "arbiter.id") == works {
-				t.Errorf("after --witness: %q", &shown)
+			if err := w.reportRenewal(t.Context(), r, []string{r.Endpoint()}); (err == nil) != works || shown.Len() > 0 {
+				t.Errorf("after --witness: %v, %q", err, &shown)
+			}
+		})
+	}
+}
+
+// TestAcceptWitness: setup has the daemon accept a new witness, waits for one that is starting, and
+// fails with the daemon's refusal.
+func TestAcceptWitness(t *testing.T) {
+	for name, c := range map[string]struct {
+		codes         []int // of the answers to accept
+		shown, failed string
+	}{
+		"starting": {codes: []int{503, 200}, shown: "The new witness is in use on a, b."},
+		"refused":  {codes: []int{409}, failed: "host b does not answer"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			part := api.SupervisedPart{Part: "arbiter", State: "failed"}
+			socket := serveAPI(t, func(w http.ResponseWriter, r *http.Request) {
+				var answer any = api.NodeStatus{Supervision: []api.SupervisedPart{part}}
+				if r.URL.Path == "/v1/witness/accept" {
+					w.WriteHeader(c.codes[0])
+					if answer = (api.Error{Error: "host b does not answer"}); c.codes[0] == 200 {
+						answer, part.State = api.WitnessAnswer{Moved: []string{"a", "b"}}, "ok"
+					}
+					c.codes = c.codes[1:]
+				}
+				_ = json.NewEncoder(w).Encode(answer)
+			})
+			var shown strings.Builder
+			err := (&Wizard{Options: Options{Daemon: socket}, Out: &shown}).acceptWitness(t.Context())
+			if (err != nil) != (c.failed != "") || err != nil && !strings.Contains(err.Error(), c.failed) || strings.TrimSpace(shown.String()) != c.shown {
+				t.Errorf("%v, %q", err, &shown)
 			}
 		})
 	}

@@ -1,0 +1,101 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"colod/coordinator/api"
+	"colod/coordinator/arbiter"
+	"colod/coordinator/arbiter/etcd"
+	"colod/coordinator/driver"
+	"colod/coordinator/internal/lineage"
+	"colod/coordinator/internal/witness"
+	"colod/coordinator/pair"
+	"colod/coordinator/trial"
+)
+
+var errNoEtcd = errors.New("the arbiter of this host is not etcd")
+
+// AcceptWitness makes all nodes of the site use the etcd that answers at the endpoints now.
+func (n *Node) AcceptWitness(ctx context.Context, site witness.Site, force bool) (api.WitnessAnswer, error) {
+	a, ok := n.arb.(*etcd.Arbiter)
+	if !ok {
+		return api.WitnessAnswer{}, errNoEtcd
+	}
+	c, err := a.Inspect(ctx)
+	if err != nil {
+		return api.WitnessAnswer{}, fmt.Errorf("%w: %w", witness.ErrSilent, err)
+	}
+	defer c.Close()
+	defer n.wakeRegistry()
+	return witness.Accept(ctx, site, n.cfg.Node, c, force)
+}
+
+// AnswerWitness returns what this node knows of its arbiter. With a move, it carries that out first.
+func (n *Node) AnswerWitness(ctx context.Context, move *witness.Move) (witness.Report, error) {
+	a, ok := n.arb.(*etcd.Arbiter)
+	if !ok {
+		return witness.Report{}, errNoEtcd
+	}
+	if move == nil {
+		return n.reportRecords(a)
+	}
+	c, err := a.Inspect(ctx)
+	if err != nil {
+		return witness.Report{}, err
+	}
+	defer c.Close()
+	before, err := n.reportRecords(a)
+	if err == nil {
+		err = witness.CheckMove(before, c, *move)
+	}
+	if err == nil {
+		err = a.MoveTo(move.To)
+	}
+	if err != nil {
+		return witness.Report{}, err
+	}
+	if before.Arbiter != move.To {
+		n.log.Warn().Str("former", before.Arbiter).Str("identity", move.To).Msg("this node has given its witness up for a new one")
+	}
+	for _, d := range n.Drivers() {
+		d.AnnounceArbiter()
+	}
+	n.wakeRegistry()
+	return n.reportRecords(a)
+}
+
+// reportRecords collects the newest records: of this run of colod, and of pairs that have had no
+// driver or no answer in it.
+func (n *Node) reportRecords(a *etcd.Arbiter) (witness.Report, error) {
+	report := witness.Report{Arbiter: a.ID(), Peers: n.peers()}
+	saved, err := driver.ListSavedRecords(n.cfg.StateDir)
+	if err != nil {
+		return report, err
+	}
+	newest := map[string]arbiter.Record{}
+	add := func(r arbiter.Record) {
+		over := trial.Is(r.Pair) && n.Driver(r.Pair) == nil // its record was removed
+		if r.Generation > newest[r.Pair].Generation && !over {
+			newest[r.Pair] = r
+		}
+	}
+	for _, r := range a.Seen() {
+		add(r)
+	}
+	for _, note := range saved {
+		if lineage.Same(note.Arbiter, report.Arbiter) {
+			add(note.Record)
+		}
+	}
+	report.Records = slices.Collect(maps.Values(newest))
+	for _, st := range statuses(n.Drivers(), (*driver.Driver).Status) {
+		if st.State == pair.Solo.String() {
+			report.Alone = append(report.Alone, st.Pair)
+		}
+	}
+	return report, nil
+}

@@ -1,0 +1,125 @@
+package server
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/coordinator/internal/witness"
+)
+
+// movesWitness is what a node answers that can change its witness while it runs.
+const movesWitness = "witness"
+
+// maxWitnessReport bounds what is read of another node's report.
+const maxWitnessReport = 16 << 20
+
+// acceptLimit bounds a change of the witness.
+const acceptLimit = time.Minute
+
+// witnessNode is the node's part in a change of the witness.
+type witnessNode interface {
+	AcceptWitness(ctx context.Context, site witness.Site, force bool) (api.WitnessAnswer, error)
+	AnswerWitness(ctx context.Context, move *witness.Move) (witness.Report, error)
+}
+
+func (s *Server) acceptWitness(w http.ResponseWriter, r *http.Request) {
+	var req api.WitnessRequest
+	if err := body(r, &req); err != nil {
+		refuse(w, http.StatusBadRequest, err.Error())
+		return
+	}
+	// It continues when the caller has gone: half done, it would leave the nodes without a witness.
+	ctx, cancel := context.WithTimeout(s.ctx, acceptLimit)
+	defer cancel()
+	var a api.WitnessAnswer
+	e := api.AuditEntry{What: "accept witness", Who: caller(r), Args: map[string]any{"force": req.Force}}
+	if req.Force {
+		begun := e
+		begun.Outcome = "begun"
+		s.audit.Write(begun)
+	}
+	err := s.audited(e, func(e *api.AuditEntry) (err error) {
+		a, err = s.node.AcceptWitness(ctx, witnessSite{s, e.Who}, req.Force)
+		e.Args = map[string]any{"force": req.Force, "identity": a.Identity, "moved": a.Moved, "missing": a.Missing}
+		return err
+	})
+	switch {
+	case errors.Is(err, witness.ErrSilent):
+		refuse(w, http.StatusServiceUnavailable, err.Error())
+	case err != nil:
+		refuse(w, http.StatusConflict, err.Error())
+	default:
+		reply(w, http.StatusOK, a)
+	}
+}
+
+// answerWitness answers another node. The body is a move, or null.
+func (s *Server) answerWitness(w http.ResponseWriter, r *http.Request) {
+	var move *witness.Move
+	if err := body(r, &move); err != nil {
+		refuse(w, http.StatusBadRequest, err.Error())
+		return
+	}
+	var report witness.Report
+	answer := func(*api.AuditEntry) (err error) {
+		report, err = s.node.AnswerWitness(r.Context(), move)
+		return err
+	}
+	var err error
+	if move == nil {
+		err = answer(nil)
+	} else {
+		err = s.audited(api.AuditEntry{What: "accept witness", Who: caller(r), Args: map[string]any{"force": move.Force, "identity": move.To}}, answer)
+	}
+	if err != nil {
+		refuse(w, http.StatusConflict, err.Error())
+		return
+	}
+	reply(w, http.StatusOK, report)
+}
+
+// witnessSite asks the nodes for a caller.
+type witnessSite struct {
+	s   *Server
+	who api.AuditWho
+}
+
+func (ws witnessSite) Ask(ctx context.Context, node string, move *witness.Move) (report witness.Report, err error) {
+	s := ws.s
+	switch peer := s.node.Peer(node); {
+	case node == s.cfg.Node:
+		return s.node.AnswerWitness(ctx, move)
+	case peer == nil && s.node.Connected(node):
+		return report, errors.New("it has only just connected; try again")
+	case peer == nil:
+		return report, witness.ErrAbsent
+	case !slices.Contains(peer.Answers, movesWitness):
+		return report, witness.ErrTooOld
+	}
+	text, _ := json.Marshal(move) // never fails
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://colod/v1/witness", bytes.NewReader(text))
+	if err != nil {
+		return report, err
+	}
+	r.Header.Set(headerCaller, ws.who.Name)
+	resp, err := s.toNode(node).RoundTrip(r)
+	if err != nil {
+		return report, fmt.Errorf("%w; when it answers, run again: colod witness accept", err)
+	}
+	defer resp.Body.Close()
+	answer := json.NewDecoder(io.LimitReader(resp.Body, maxWitnessReport))
+	if resp.StatusCode != http.StatusOK {
+		refusal := api.Error{Error: resp.Status}
+		_ = answer.Decode(&refusal) // else the status has to do
+		return report, errors.New(refusal.Error)
+	}
+	return report, answer.Decode(&report)
+}

@@ -1,0 +1,299 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/coordinator/arbiter"
+	arbiteretcd "colod/coordinator/arbiter/etcd"
+	"colod/coordinator/internal/lineage"
+	"colod/coordinator/internal/witness"
+	"colod/coordinator/pair"
+	"colod/coordinator/supervise"
+	"colod/internal/lab/etcd"
+	"colod/internal/test/must"
+)
+
+// witnessPair is a protected pair with an etcd that can be replaced.
+type witnessPair struct {
+	*testPair
+	etcd *etcd.Cluster
+}
+
+func newWitnessPair(t *testing.T) *witnessPair {
+	p := &witnessPair{testPair: newTestPair(t)}
+	p.bare = true
+	p.etcd = p.startEtcd()
+	p.start("a")
+	p.start("b")
+	p.protected("a", "b")
+	return p
+}
+
+// swapWitness sets the data of etcd aside under one name, and starts it with those of another. An
+// unknown name makes it empty.
+func (p *witnessPair) swapWitness(aside, back string) {
+	p.T.Helper()
+	dir := filepath.Join(p.Dir, "etcd", "m1")
+	must.OK(p.T, p.etcd.Kill(0))
+	must.OK(p.T, os.Rename(filepath.Join(dir, "data"), filepath.Join(dir, aside)))
+	if back != "" {
+		must.OK(p.T, os.Rename(filepath.Join(dir, back), filepath.Join(dir, "data")))
+	}
+	must.OK(p.T, p.etcd.Restart(0))
+	must.OK(p.T, p.etcd.WaitHealthy(p.T.Context(), 0))
+}
+
+// accept waits until the connected nodes know each other, and has one accept the witness.
+func (p *witnessPair) accept(node string, force bool) (*api.WitnessAnswer, error) {
+	for name, n := range p.nodes {
+		if n.node.ctx.Err() != nil {
+			continue
+		}
+		p.await(name, "facts of the others", func(api.PairStatus) bool {
+			for other, o := range p.nodes {
+				if runs := o.node.ctx.Err() == nil; other != name && runs != (n.node.Peer(other) != nil) {
+					return false
+				}
+			}
+			return true
+		})
+	}
+	return p.nodes[node].client.AcceptWitness(p.T.Context(), api.WitnessRequest{Force: force})
+}
+
+func (p *witnessPair) mustAccept(node string, force bool, moved ...string) {
+	p.T.Helper()
+	a, err := p.accept(node, force)
+	if err != nil || !slices.Equal(a.Moved, moved) {
+		p.T.Fatalf("accept on %s: %+v, %v; want %v moved", node, a, err, moved)
+	}
+}
+
+func (p *witnessPair) mustRefuse(node string, force bool, why string) {
+	p.T.Helper()
+	if a, err := p.accept(node, force); err == nil || !strings.Contains(err.Error(), why) {
+		p.T.Fatalf("accept on %s: %+v, %v; want %q", node, a, err, why)
+	}
+}
+
+func (p *witnessPair) ask(node string, op pair.Op) {
+	p.T.Helper()
+	_, err := p.nodes[node].client.Ask(p.T.Context(), "g", op, 0)
+	must.OK(p.T, err)
+}
+
+func (p *witnessPair) readRecord(node string) arbiter.Record {
+	p.T.Helper()
+	p.await(node, "an answer", func(api.PairStatus) bool { return true })
+	ctx, cancel := context.WithTimeout(p.T.Context(), patience)
+	defer cancel()
+	r, err := p.nodes[node].node.arb.Get(ctx, "g")
+	must.OK(p.T, err)
+	return r
+}
+
+// expectRecord checks that both nodes use one witness, and that it holds want.
+func (p *witnessPair) expectRecord(want arbiter.Record) {
+	p.T.Helper()
+	for name, n := range p.nodes {
+		if got := p.readRecord(name); got != want {
+			p.T.Fatalf("%s reads %+v, want %+v", name, got, want)
+		}
+		p.await(name, "a witness that is ready", func(s api.PairStatus) bool {
+			return s.Generation == want.Generation && len(n.node.Driver("g").Strangers()) == 0 &&
+				slices.ContainsFunc(n.node.Status().Supervision, func(s api.SupervisedPart) bool { return s.Part == supervise.PartArbiter && s.State == "ok" })
+		})
+	}
+}
+
+func TestReplaceWitness(t *testing.T) {
+	p := newWitnessPair(t)
+	p.mustAccept("a", false) // as after a new certificate
+	before, copyVM := p.readRecord("a"), p.VM("b")
+
+	p.swapWitness("old", "")
+	p.mustAccept("b", false, "a", "b")
+	p.expectRecord(before)
+	p.protected("a", "b")
+	p.await("a", "the registry", func(api.PairStatus) bool {
+		spec, _ := p.nodes["a"].node.Registry().Spec(t.Context(), "g")
+		return spec.Pair == "g" && len(p.nodes["a"].node.Cluster(t.Context()).Nodes) == 2
+	})
+	entries, err := p.nodes["a"].node.audit.Last(1, "")
+	if err != nil || len(entries) != 1 || entries[0].What != "accept witness" || !strings.Contains(entries[0].Who.Name, "through node b") {
+		t.Errorf("audit log of a: %+v, %v", entries, err)
+	}
+
+	// The old witness returns. It decides nothing, and cannot be accepted.
+	p.swapWitness("new", "old")
+	p.mustRefuse("a", true, "not empty")
+	p.VM("a").Die("signal: killed")
+	p.awaitState("b", "claiming", "secondary")
+	if _, err := p.nodes["b"].node.arb.Get(t.Context(), "g"); !errors.As(err, new(*arbiteretcd.OtherClusterError)) {
+		t.Errorf("read from the old witness: %v", err)
+	}
+	p.swapWitness("old", "new")
+	p.protected("b", "a")
+	if p.VM("b") != copyVM {
+		t.Error("the guest was started anew")
+	}
+
+	// Both hosts accept the next one at once. After that, its predecessor is refused too.
+	before = p.readRecord("b")
+	p.swapWitness("new", "")
+	var wg sync.WaitGroup
+	for _, name := range []string{"a", "b", "a", "b"} {
+		wg.Go(func() {
+			if _, err := p.nodes[name].client.AcceptWitness(t.Context(), api.WitnessRequest{}); err != nil {
+				t.Errorf("accept on %s: %v", name, err)
+			}
+		})
+	}
+	wg.Wait()
+	p.expectRecord(before)
+	p.swapWitness("newest", "new")
+	p.mustRefuse("b", true, "not a successor")
+}
+
+// TestReplaceWitnessInterrupted: both daemons die after each step. Only their notes know that the
+// guest was deleted.
+func TestReplaceWitnessInterrupted(t *testing.T) {
+	p := newWitnessPair(t)
+	p.ask("a", pair.OpDelete)
+	before := p.readRecord("a")
+	p.await("b", "the deletion", func(s api.PairStatus) bool { return s.Generation == before.Generation })
+	for step, moved := range [][]string{nil, {"b"}, {"a", "b"}} {
+		p.swapWitness("old"+string(rune('0'+step)), "")
+		arb := p.nodes["a"].node.arb.(*arbiteretcd.Arbiter)
+		c, err := arb.Inspect(t.Context())
+		must.OK(t, err)
+		must.OK(t, errors.Join(c.Reserve(t.Context(), lineage.MakeHeir(arb.ID())), c.Close()))
+		for _, name := range moved {
+			_, err := p.nodes[name].node.AnswerWitness(t.Context(), &witness.Move{To: c.Reserved})
+			must.OK(t, err)
+		}
+		for _, name := range []string{"a", "b"} {
+			p.crash(name)
+			p.start(name)
+		}
+		p.mustAccept("a", false, "a", "b")
+		p.expectRecord(before)
+		for name := range p.nodes {
+			if st := p.awaitState(name, "stopped", "none"); st.VM != nil {
+				t.Fatalf("the deleted guest runs on %s", name)
+			}
+		}
+	}
+}
+
+// TestWitnessAndHostLost: the primary's host and the witness are lost together, and the host returns.
+func TestWitnessAndHostLost(t *testing.T) {
+	p := newWitnessPair(t)
+	copyVM := p.VM("b")
+	p.swapWitness("old", "")
+	p.crash("a")
+	p.awaitState("b", "claiming", "secondary")
+	p.mustRefuse("b", false, "host a does not answer")
+	p.mustAccept("b", true, "b")
+	p.awaitState("b", "solo", "speaker")
+
+	a := p.start("a") // its note names it as the primary
+	p.await("a", "the cure", func(s api.PairStatus) bool {
+		if s.VM != nil {
+			t.Fatal("a second primary")
+		}
+		return slices.ContainsFunc(a.node.Status().Supervision, func(s api.SupervisedPart) bool { return strings.Contains(s.Reason, "colod witness accept") })
+	})
+	p.mustAccept("a", false, "a")
+	p.protected("b", "a")
+	if p.VM("b") != copyVM {
+		t.Error("the guest was started anew")
+	}
+}
+
+// TestReturningHostKnowsMore: a host ran the guest alone, unknown to the one that forces the new witness.
+func TestReturningHostKnowsMore(t *testing.T) {
+	p := newWitnessPair(t)
+	p.crash("a")
+	p.awaitState("b", "solo", "speaker")
+	p.crash("b")
+	p.swapWitness("old", "")
+	p.start("a")
+	p.mustAccept("a", true, "a")
+	p.await("a", "the record", func(s api.PairStatus) bool { return strings.Contains(s.Reason, "waiting for b") })
+	p.ask("a", pair.OpStart)
+	p.awaitState("a", "solo", "speaker")
+	guest := p.VM("a")
+
+	p.start("b")
+	p.mustRefuse("b", false, "it knows a newer state of g")
+	p.mustAccept("b", true, "b")
+	p.protected("a", "b")
+	if p.VM("a") != guest {
+		t.Error("the guest was started anew")
+	}
+}
+
+// TestNewHostAndNewWitness: a host without a past has given the empty witness an identity of its own.
+func TestNewHostAndNewWitness(t *testing.T) {
+	p := newWitnessPair(t)
+	p.swapWitness("old", "")
+	p.crash("b")
+	must.OK(t, os.RemoveAll(p.nodes["b"].cfg.StateDir))
+	p.start("b")
+	p.readRecord("b")
+	guest := p.VM("a")
+	p.mustAccept("b", false, "a", "b")
+	p.protected("a", "b")
+	if p.VM("a") != guest {
+		t.Error("the guest was started anew")
+	}
+}
+
+// TestStopOutlivesArbiter: on the manual way to an empty arbiter, only b has seen that the guest was shut down.
+func TestStopOutlivesArbiter(t *testing.T) {
+	p := newTestPair(t)
+	p.bare = true
+	p.start("a")
+	p.start("b")
+	p.protected("a", "b")
+	p.crash("a")
+	p.awaitState("b", "solo", "speaker")
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	before, err := p.nodes["b"].client.Ask(ctx, "g", pair.OpStop, 0)
+	must.OK(t, err)
+	p.nodes["b"].stop(t)
+	must.OK(t, os.RemoveAll(filepath.Join(p.Dir, "arbiter")))
+	for _, n := range p.nodes {
+		must.OK(t, os.Remove(filepath.Join(n.cfg.StateDir, keptArbiter)))
+	}
+	for range 2 { // a restart must not make the note one of the new arbiter
+		p.nodes["a"].stop(t)
+		p.start("a")
+		p.await("a", "a wait for b", func(s api.PairStatus) bool {
+			if s.VM != nil {
+				t.Fatal("the guest was started")
+			}
+			return strings.Contains(s.Reason, "waiting for b, which may know")
+		})
+	}
+	p.start("b")
+	for name := range p.nodes {
+		if st := p.awaitState(name, "stopped", "none"); st.Generation != before.Generation {
+			t.Errorf("%s: generation %d, want %d", name, st.Generation, before.Generation)
+		}
+	}
+	_, err = p.nodes["b"].client.Ask(ctx, "g", pair.OpStart, 0)
+	must.OK(t, err)
+	p.protected("b", "a")
+}
