@@ -1,0 +1,60 @@
+package etcd
+
+import (
+	"context"
+	"fmt"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"colod/coordinator/arbiter"
+)
+
+var _ arbiter.SiteKeeper = (*Arbiter)(nil)
+
+func (a *Arbiter) siteKey() string { return a.cfg.Prefix + "/site" }
+
+// ReadSite implements arbiter.SiteKeeper.
+func (a *Arbiter) ReadSite(ctx context.Context) ([]byte, error) {
+	now, _, err := a.askSite(ctx, nil)
+	return now, named("read the description of the site", false, err)
+}
+
+// SwapSite implements arbiter.SiteKeeper.
+func (a *Arbiter) SwapSite(ctx context.Context, prev, next []byte) ([]byte, error) {
+	unchanged := clientv3.Compare(clientv3.Value(a.siteKey()), "=", string(prev))
+	if len(prev) == 0 {
+		unchanged = clientv3.Compare(clientv3.CreateRevision(a.siteKey()), "=", 0)
+	}
+	now, left, err := a.askSite(ctx, []clientv3.Cmp{unchanged}, clientv3.OpPut(a.siteKey(), string(next)))
+	return now, named("write the description of the site", left, err)
+}
+
+// askSite carries out writes if the conditions hold in this node's cluster, and then reads the description.
+func (a *Arbiter) askSite(ctx context.Context, conditions []clientv3.Cmp, writes ...clientv3.Op) (now []byte, left bool, err error) {
+	ctx, cancel := a.bounded(ctx)
+	defer cancel()
+	identity, err := a.pin(ctx)
+	if err != nil {
+		return nil, false, err
+	}
+	conditions = append(conditions, clientv3.Compare(clientv3.Value(a.identityKey()), "=", identity.token))
+	reads := []clientv3.Op{clientv3.OpGet(a.identityKey()), clientv3.OpGet(a.siteKey())}
+	writes = append(writes, reads...)
+	return ask(ctx, a, func(ctx context.Context, e *endpoint) ([]byte, error) {
+		res, err := e.kv.Txn(ctx).If(conditions...).Then(writes...).Else(reads...).Commit()
+		if err != nil {
+			return nil, err
+		}
+		if len(res.Responses) < len(reads) {
+			return nil, fmt.Errorf("transaction answered with %d parts", len(res.Responses))
+		}
+		got := res.Responses[len(res.Responses)-len(reads):]
+		if err := sameIdentity(identity, only(got[0].GetResponseRange())); err != nil {
+			return nil, err
+		}
+		if kv := only(got[1].GetResponseRange()); kv != nil {
+			return kv.Value, nil
+		}
+		return nil, nil
+	})
+}

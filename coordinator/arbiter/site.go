@@ -1,0 +1,53 @@
+package arbiter
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"colod/internal/util/atomicfile"
+)
+
+// SiteKeeper is an arbiter that also orders the changes of the site's description. It cannot read that.
+type SiteKeeper interface {
+	// ReadSite returns the description, or nothing if there is none.
+	ReadSite(ctx context.Context) ([]byte, error)
+	// SwapSite replaces prev by next, and returns the description that is current afterwards. That is
+	// not next if another node was faster, before this swap or after it. After an error, [Unknown]
+	// tells whether the swap may have happened.
+	SwapSite(ctx context.Context, prev, next []byte) ([]byte, error)
+}
+
+func (f *File) sitePath() string { return filepath.Join(f.dir, "site.description") }
+
+// ReadSite implements SiteKeeper.
+func (f *File) ReadSite(context.Context) ([]byte, error) {
+	if err := f.identify(); err != nil {
+		return nil, err
+	}
+	data, err := os.ReadFile(f.sitePath())
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return data, err
+}
+
+// SwapSite implements SiteKeeper.
+func (f *File) SwapSite(ctx context.Context, prev, next []byte) ([]byte, error) {
+	unlock, err := lock(ctx, f.sitePath()+".lock")
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	if now, err := f.ReadSite(ctx); err != nil || !bytes.Equal(now, prev) {
+		return now, err
+	}
+	if err = atomicfile.Replace(f.sitePath(), next); errors.Is(err, atomicfile.ErrUnsynced) {
+		err = fmt.Errorf("%w: %w", ErrUnknown, err)
+	}
+	return next, err
+}
