@@ -34,7 +34,7 @@ func (k *Disks) readNote() imageFiles {
 
 // readNoteOfFirstDisks is readNote, also if disks were added since.
 func (k *Disks) readNoteOfFirstDisks() (note imageFiles) {
-	if statefile.Read(k.imageFilesPath(), imageFilesKind, &note) != nil || len(note.Files) == 0 || len(note.Files) > len(k.layout.Disks) {
+	if statefile.Read(k.imageFilesPath(), imageFilesKind, &note) != nil || note.Files == nil || len(note.Files) > len(k.layout.Disks) {
 		return imageFiles{}
 	}
 	return note
