@@ -3,9 +3,8 @@ package coordinator
 import (
 	"crypto/tls"
 	"net/http"
-	"os"
-	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"colod/coordinator/api"
@@ -22,9 +21,7 @@ func TestSetListen(t *testing.T) {
 	p.await("a", "an answer", func(api.PairStatus) bool { return true })
 	token, line, err := web.NewToken("ops", web.Read)
 	must.OK(t, err)
-	dir := filepath.Join(a.cfg.StateDir, "site-files")
-	must.OK(t, os.MkdirAll(dir, 0o700))
-	must.OK(t, os.WriteFile(filepath.Join(dir, "api.tokens"), []byte(line), 0o600))
+	p.mustSet("a", "", "api.tokens.ops", strings.TrimPrefix(line, "ops "))
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	answers := func(address string) bool {
 		req, err := http.NewRequestWithContext(t.Context(), "GET", "https://"+address+"/v1/status", nil)
@@ -35,7 +32,7 @@ func TestSetListen(t *testing.T) {
 	}
 	first, second := platformtest.FreeAddr(t), platformtest.FreeAddr(t)
 	for _, listen := range []string{first, first, second, "", first} {
-		a.node.server.SetListen(listen)
+		p.mustSet("a", "", "api.listen", listen)
 		p.await("a", "the API at "+listen, func(api.PairStatus) bool {
 			return answers(first) == (listen == first) && answers(second) == (listen == second)
 		})
@@ -43,6 +40,10 @@ func TestSetListen(t *testing.T) {
 		if supervised != (listen != "") {
 			t.Errorf("with listen %q, the API is supervised: %t", listen, supervised)
 		}
+	}
+	_, err = a.client.ChangeSite(t.Context(), api.SiteChange{Unset: []string{"api.tokens.ops"}})
+	if must.OK(t, err); answers(first) {
+		t.Error("a revoked token is let in")
 	}
 	a.stop(t)
 	a.node.server.SetListen(second)

@@ -61,7 +61,7 @@ type Options struct {
 // Node is one colod.
 type Node struct {
 	opt   Options
-	cfg   *config.Config // as colod was started with; see applied
+	cfg   *config.Config // as colod was started with, with the site's settings; see applied
 	log   zerolog.Logger
 	start time.Time
 	boot  uint64
@@ -69,6 +69,9 @@ type Node struct {
 	applied  atomic.Pointer[config.Config] // cfg, with what reloads have changed
 	changing sync.Mutex                    // held while pairs get or lose their drivers
 	resting  bool                          // colod is stopping; guarded by changing
+	patience time.Duration                 // of the change under way with a pair that is busy; guarded by changing
+
+	site siteCopy
 
 	id       *certs.Identity
 	badFiles atomic.Pointer[error] // why the files of id cannot be used; nil if they can
@@ -120,6 +123,7 @@ func NewNode(opt Options) (*Node, error) {
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.boot = makeBoot()
+	n.cfg = n.openSite(opt.Config)
 	n.applied.Store(n.cfg)
 	if n.opt.Notify == nil {
 		n.opt.Notify = func(string) {}
@@ -235,7 +239,7 @@ func (n *Node) open() error {
 	n.listener.Serve()
 	n.server.Serve()
 	for _, job := range []func(){
-		n.tellFacts, n.retryIdlePairs, n.keepRegistry, n.watchCertificates, n.retireTaken, func() { n.trial.Keep(n.ctx) },
+		n.tellFacts, n.keepSite, n.retryIdlePairs, n.keepRegistry, n.watchCertificates, n.retireTaken, func() { n.trial.Keep(n.ctx) },
 	} {
 		n.work.Go(job)
 	}
@@ -357,7 +361,7 @@ func (n *Node) close() error {
 
 // Status is the node's status.
 func (n *Node) Status() api.NodeStatus {
-	st := api.NodeStatus{Node: n.cfg.Node, Version: n.opt.Version, Since: api.Moment(n.start), Pairs: []api.PairStatus{}, Warnings: n.applied.Load().Warnings}
+	st := api.NodeStatus{Node: n.cfg.Node, Version: n.opt.Version, Since: api.Moment(n.start), Pairs: []api.PairStatus{}, Warnings: slices.Concat(n.applied.Load().Warnings, n.listSiteWarnings())}
 	if n.sup != nil {
 		st.Supervision = n.sup.Status()
 	}
@@ -403,6 +407,7 @@ func (n *Node) statusOf(d *driver.Driver) (api.PairStatus, bool) {
 	if lost, _ := d.TimeLost(); st.VM != nil && (st.Clock == nil || st.Clock.LagMS == nil) {
 		st.TimeLostMS = lost.Milliseconds()
 	}
+	st.Pending = n.site.outcome.Load().pending[st.Pair]
 	st.EndsWithHost = st.Role == pair.Speaker.String() && !st.Protected()
 	for i := range st.Peers {
 		p := &st.Peers[i]

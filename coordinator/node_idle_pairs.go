@@ -64,6 +64,15 @@ func (n *Node) findIdle(name string) *idlePair {
 	return nil
 }
 
+func (n *Node) listIdleConfigs() (all []*config.Pair) {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	for _, p := range n.idle {
+		all = append(all, p.cfg)
+	}
+	return all
+}
+
 func (n *Node) setIdleConfig(p *idlePair, cfg *config.Pair) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

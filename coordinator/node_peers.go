@@ -28,6 +28,7 @@ type other struct {
 	entry *registry.Node // what it said of itself last
 	tries bool           // it takes part in trials
 	views []registry.View
+	site  string // digest of its description of the site
 	// said is its newest status of each pair on the present connection. A status comes only with the connection or
 	// a change, so a driver that is made later needs it from here.
 	said map[string][]byte
@@ -48,6 +49,8 @@ type facts struct {
 	Told map[string]notify.Told `json:"told,omitempty"`
 	// TimeLost is what the clocks of the guests whose primary is there have lost, by pair.
 	TimeLost map[string]time.Duration `json:"time_lost,omitempty"`
+	// Site is the digest of the node's description of the site.
+	Site string `json:"site,omitempty"`
 }
 
 // factsEvery is how often it is sent.
@@ -142,7 +145,7 @@ func (n *Node) peerUp(name string) {
 	n.log.Info().Str("peer", name).Msg("connected with the other node")
 	n.setUp(name, true)
 	// The views come a moment later: they wait for the pairs' loops, and the word that this node is lost must not wait for those.
-	n.Send(name, peer.NodeItself, factsKind, facts{Node: n.entry(), Tries: true})
+	n.Send(name, peer.NodeItself, factsKind, facts{Node: n.entry(), Tries: true, Site: n.site.Digest()})
 	select {
 	case n.met <- struct{}{}:
 	default:
@@ -264,7 +267,9 @@ func (n *Node) nodeMessage(from, kind string, body []byte) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if o := n.others[from]; o != nil {
-		o.entry, o.tries = &f.Node, f.Tries
+		if o.entry, o.tries, o.site = &f.Node, f.Tries, f.Site; f.Site != "" && f.Site != n.site.Digest() {
+			n.wakeSite()
+		}
 		if f.Views != nil {
 			o.views = f.Views
 		}
@@ -272,7 +277,7 @@ func (n *Node) nodeMessage(from, kind string, body []byte) {
 }
 
 func (n *Node) sendFacts(to string) {
-	f := facts{Node: n.entry(), Views: n.views(), Tries: true, Told: n.notifier.Load().Told(), TimeLost: map[string]time.Duration{}}
+	f := facts{Node: n.entry(), Views: n.views(), Tries: true, Told: n.notifier.Load().Told(), TimeLost: map[string]time.Duration{}, Site: n.site.Digest()}
 	for _, d := range n.Drivers() {
 		if lost, primary := d.TimeLost(); primary {
 			f.TimeLost[d.Name()] = lost

@@ -1,92 +1,180 @@
 package coordinator
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
+	"sync"
 	"time"
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
+	"colod/coordinator/internal/site"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
+	"colod/coordinator/server"
 	"colod/coordinator/statefile"
 	"colod/qmp"
 )
 
-// A reload applies the keys pairs and notify. A pair whose entry has changed gets a new driver, which
-// takes its VM up as after a restart of colod. The new driver has a boot number of its own, and that
-// tells the other nodes that the old one's session is gone. No other pair is touched.
+// A node runs its file with the site's settings laid over it. A pair whose entry has changed gets a new
+// driver, which takes its VM up as after a restart of colod. The new driver has a boot number of its
+// own, and that tells the other nodes that the old one's session is gone. No other pair is touched.
 
 // errStopping refuses a reload that comes too late.
 var errStopping = errors.New("colod or its host is stopping; colod reads the file at its next start")
 
-// Reload reads the configuration file and applies what has changed. After an error nothing has changed.
-func (n *Node) Reload() (api.ReloadAnswer, error) {
-	n.changing.Lock()
-	defer n.changing.Unlock()
+// needsRestart is the reason for keys that only a start of colod reads.
+const needsRestart = "this needs systemctl restart colod"
+
+// Reload reads the configuration file and applies what has changed. Edits of keys that the hosts have in
+// common reach the other hosts too. After an error nothing has changed.
+func (n *Node) Reload(by string) (api.ReloadAnswer, error) {
 	answer := api.ReloadAnswer{File: n.cfg.File, Changes: []api.ConfigChange{}}
-	if n.resting || n.departs() { // a new driver would take guests again
-		return answer, errStopping
-	}
-	file, err := config.Load(n.cfg.File)
+	file, err := n.loadFile()
 	if err != nil {
 		return answer, err
 	}
-	if file.Node != n.cfg.Node {
-		return answer, fmt.Errorf("%s is for node %s, and this colod runs as node %s", file.File, file.Node, n.cfg.Node)
+	n.askHosts(n.ctx, n.peers(), site.Exchange{})
+	edit := site.Edit{By: by, File: file, Share: !slices.ContainsFunc(n.peers(), func(name string) bool {
+		return n.Peer(name) != nil && !n.Offers(name, server.AnswersSite)
+	})}
+	var others sync.WaitGroup
+	defer others.Wait() // without the lock, which an answer of this node to theirs needs
+	n.changing.Lock()
+	defer n.changing.Unlock()
+	if n.resting || n.departs() { // a new driver would take guests again
+		return answer, errStopping
 	}
-	if host, ok := n.opt.Platform.(interface{ AddPrivateFiles(*config.Config) }); ok {
-		host.AddPrivateFiles(file)
+	h, own := n.site.Look()
+	before := h.Resolve(own.Description)
+	h, draft, err := n.site.Draft(edit, own.Description, 0)
+	if err != nil {
+		return answer, err
 	}
-	answer.Changes = append(answer.Changes, n.reloadPairs(file)...)
-	answer.Changes = append(answer.Changes, n.reloadNode(file)...)
-	for _, c := range answer.Changes {
-		log := n.log.Info()
-		if !c.Applied {
-			log = n.log.Warn().Str("reason", c.Reason)
+	for name, err := range h.Resolve(draft.Description).Problems {
+		if before.Problems[name] == nil {
+			return answer, fmt.Errorf("%s: %w; see colod site", cmp.Or(name, file.File), err)
 		}
-		log.Str("pair", c.Pair).Str("kind", c.Kind).Strs("keys", c.Keys).Bool("applied", c.Applied).Msg("the configuration has changed")
 	}
-	n.wakeRegistry()
+	if err := n.commitSite(n.ctx, edit); err != nil && draft.TouchesSettings() && !errors.Is(err, errNoSite) {
+		return answer, fmt.Errorf("%w; systemctl restart colod applies the file to this host alone", err)
+	}
+	n.site.UseFile(file)
+	others.Go(func() { n.askHosts(n.ctx, n.peers(), site.Exchange{Apply: draft.TouchesSettings()}) })
+	clear(n.site.failed)
+	answer.Changes = append(answer.Changes, n.applySiteLocked(settleWait)...)
+	pending := n.site.outcome.Load().pending
+	for _, name := range slices.Sorted(maps.Keys(pending)) {
+		if keys := slices.DeleteFunc(slices.Clone(pending[name]), func(s string) bool { return slices.Contains(before.Pending[name], s) }); len(keys) > 0 {
+			answer.Changes = append(answer.Changes, api.ConfigChange{Pair: name, Kind: api.ConfigPending, Keys: keys, Applied: true})
+		}
+	}
 	return answer, nil
 }
 
-// reloadNode applies the keys outside pairs, as far as a running daemon can.
-func (n *Node) reloadNode(file *config.Config) (changes []api.ConfigChange) {
-	next := *n.applied.Load()
-	keys := slices.DeleteFunc(listChangedKeys(&next, file), func(key string) bool { return key == "pairs" })
-	notifyAt := slices.Index(keys, "notify")
-	next.Notify, next.Warnings = file.Notify, file.Warnings
-	n.applied.Store(&next)
-	if notifyAt >= 0 {
-		n.closeNotify()
-		n.openNotify()
-		keys = slices.Delete(keys, notifyAt, notifyAt+1)
-		changes = append(changes, api.ConfigChange{Kind: api.ConfigChanged, Keys: []string{"notify"}, Applied: true})
+func (n *Node) loadFile() (*config.Config, error) {
+	file, err := config.Load(n.cfg.File)
+	if err == nil && file.Node != n.cfg.Node {
+		err = fmt.Errorf("%s is for node %s, and this colod runs as node %s", file.File, file.Node, n.cfg.Node)
 	}
-	if len(keys) > 0 {
-		changes = append(changes, api.ConfigChange{Kind: api.ConfigChanged, Keys: keys, Reason: "this needs systemctl restart colod"})
+	return file, err
+}
+
+// applySite makes the node run what its file and the description say. It waits up to patience for each
+// pair that is changing its role.
+func (n *Node) applySite(patience time.Duration) {
+	n.changing.Lock()
+	defer n.changing.Unlock()
+	if !n.resting && !n.departs() {
+		n.applySiteLocked(patience)
+	}
+}
+
+func (n *Node) applySiteLocked(patience time.Duration) (changes []api.ConfigChange) {
+	digest := n.site.Digest()
+	h, own := n.site.Look()
+	v := h.Resolve(own.Description)
+	if host, ok := n.opt.Platform.(interface{ AddPrivateFiles(*config.Config) }); ok {
+		host.AddPrivateFiles(v.Config)
+	}
+	n.patience = patience
+	changes = slices.Concat(n.reloadPairs(v.Config), n.reloadTaken(h, own.Description, v), n.cleanRemoved(h, own.Description, v), n.reloadNode(v))
+	served := n.applied.Load().Pairs
+	if err := n.site.NoteInherited(slices.DeleteFunc(v.Inherited, func(name string) bool { return findPair(served, name) == nil })); err != nil {
+		v.Problems[""] = err
+	}
+	for _, c := range v.Conflicts {
+		changes = append(changes, api.ConfigChange{Pair: c.Pair, Kind: api.ConfigConflict, Keys: []string{c.Key}, Reason: c.Text})
+	}
+	for _, name := range slices.Sorted(maps.Keys(v.Problems)) {
+		changes = append(changes, api.ConfigChange{Pair: name, Kind: api.ConfigConflict, Reason: v.Problems[name].Error()})
+	}
+	last, now := n.site.outcome.Load(), &siteOutcome{digest: digest, pending: v.Pending}
+	for _, c := range changes {
+		log := n.log.Info()
+		if !c.Applied {
+			now.open = append(now.open, c)
+			log = n.log.Warn().Str("reason", c.Reason)
+		}
+		if !slices.ContainsFunc(last.open, func(o api.ConfigChange) bool { return reflect.DeepEqual(o, c) }) {
+			log.Str("pair", c.Pair).Str("kind", c.Kind).Strs("keys", c.Keys).Bool("applied", c.Applied).Msg("the configuration has changed")
+		}
+	}
+	n.site.outcome.Store(now)
+	if len(changes) > len(now.open) {
+		n.wakeRegistry()
 	}
 	return changes
 }
 
+// reloadNode applies the keys outside pairs, as far as a running daemon can.
+func (n *Node) reloadNode(v *site.View) (changes []api.ConfigChange) {
+	file, next := v.Config, *n.applied.Load()
+	live := slices.DeleteFunc(listChangedKeys(&next, file), func(key string) bool { return key != "notify" && key != "backup" })
+	if next.API.Listen != file.API.Listen {
+		live = append(live, "api.listen")
+	}
+	next.Notify, next.Backup, next.API.Listen, next.Warnings = file.Notify, file.Backup, file.API.Listen, file.Warnings
+	n.applied.Store(&next)
+	written, err := v.WriteFiles()
+	if err != nil {
+		v.Problems[""] = err
+	}
+	if slices.Contains(live, "notify") || slices.ContainsFunc(written, site.TakesContent) {
+		n.closeNotify()
+		n.openNotify()
+	}
+	n.server.SetListen(next.API.Listen)
+	if len(live) > 0 {
+		changes = append(changes, api.ConfigChange{Kind: api.ConfigChanged, Keys: live, Applied: true})
+	}
+	if keys := slices.DeleteFunc(listChangedKeys(&next, file), func(key string) bool { return key == "pairs" }); len(keys) > 0 {
+		changes = append(changes, api.ConfigChange{Kind: api.ConfigChanged, Keys: keys, Reason: needsRestart})
+	}
+	return changes
+}
+
+// noteOutcome completes a change with what came of it.
+func noteOutcome(c api.ConfigChange, err error) api.ConfigChange {
+	if c.Applied = err == nil; err != nil {
+		c.Reason = err.Error()
+	}
+	return c
+}
+
 // reloadPairs removes pairs first, because a new one may use their taps.
 func (n *Node) reloadPairs(file *config.Config) (changes []api.ConfigChange) {
-	note := func(c api.ConfigChange, err error) {
-		if c.Applied = err == nil; err != nil {
-			c.Reason = err.Error()
-		}
-		changes = append(changes, c)
-	}
 	running := n.applied.Load().Pairs
 	for i := range running {
 		if p := &running[i]; findPair(file.Pairs, p.Name) == nil {
-			note(api.ConfigChange{Pair: p.Name, Kind: api.ConfigRemoved}, n.removePair(p))
+			changes = append(changes, noteOutcome(api.ConfigChange{Pair: p.Name, Kind: api.ConfigRemoved}, n.removePair(p)))
 		}
 	}
 	for i := range file.Pairs {
@@ -95,18 +183,56 @@ func (n *Node) reloadPairs(file *config.Config) (changes []api.ConfigChange) {
 			p.Fencing = n.cfg.Fencing // the node's key changes only with a restart
 		}
 		if old := findPair(running, p.Name); old == nil {
-			note(api.ConfigChange{Pair: p.Name, Kind: api.ConfigAdded}, n.addPair(p))
+			changes = append(changes, noteOutcome(api.ConfigChange{Pair: p.Name, Kind: api.ConfigAdded}, n.addPair(p)))
 		} else if keys := listChangedKeys(old, p); len(keys) > 0 {
-			note(api.ConfigChange{Pair: p.Name, Kind: api.ConfigChanged, Keys: keys}, n.changePair(old, p))
+			err := n.changePair(old, p)
+			if err == nil {
+				n.setApplied(p.Name, p)
+			}
+			changes = append(changes, noteOutcome(api.ConfigChange{Pair: p.Name, Kind: api.ConfigChanged, Keys: keys}, err))
 		}
 	}
 	n.sortPairs(file.Pairs)
 	return changes
 }
 
+// reloadTaken gives the pairs that this node runs as a spare their settings.
+func (n *Node) reloadTaken(h *site.Host, d site.Description, v *site.View) (changes []api.ConfigChange) {
+	for _, name := range n.PairNames() {
+		old, from := n.findTaken(name)
+		if old == nil {
+			continue
+		}
+		p := h.ResolveTaken(d, from, old, v)
+		if keys := listChangedKeys(old, p); len(keys) > 0 {
+			err := n.changePair(old, p)
+			if err == nil {
+				err = n.keepTaken(p, from)
+			}
+			changes = append(changes, noteOutcome(api.ConfigChange{Pair: name, Kind: api.ConfigChanged, Keys: keys}, err))
+		}
+	}
+	return changes
+}
+
+// failedEntry is an entry for which no driver could be made. Each attempt costs the guest its
+// protection, so only a reload or another entry makes the next one.
+type failedEntry struct {
+	entry *config.Pair
+	err   error
+}
+
+func (n *Node) findFailure(p *config.Pair) error {
+	if f, ok := n.site.failed[p.Name]; ok && reflect.DeepEqual(f.entry, p) {
+		return f.err
+	}
+	delete(n.site.failed, p.Name)
+	return nil
+}
+
 // addPair also replaces the driver of a pair in which this node takes part as a spare.
 func (n *Node) addPair(p *config.Pair) error {
-	if err := n.checkFit(p); err != nil {
+	if err := cmp.Or(n.findFailure(p), n.checkFit(p)); err != nil {
 		return err
 	}
 	var idle *idlePair
@@ -117,7 +243,7 @@ func (n *Node) addPair(p *config.Pair) error {
 	}
 	n.mu.Unlock()
 	if making {
-		return errors.New("this node is just joining or leaving the pair as a spare: reload again")
+		return errors.New("this node is just joining or leaving the pair as a spare")
 	}
 	if d != nil {
 		var err error
@@ -130,6 +256,7 @@ func (n *Node) addPair(p *config.Pair) error {
 	}
 	if err := n.serve(idle, makeBoot()); err != nil {
 		n.unpark(idle)
+		n.site.failed[p.Name] = failedEntry{p, err}
 		return err
 	}
 	n.setApplied(p.Name, p)
@@ -140,7 +267,7 @@ func (n *Node) addPair(p *config.Pair) error {
 func refusePrimary(why string) func(pair.Role) error {
 	return func(role pair.Role) error {
 		if role == pair.Speaker {
-			return errors.New(why + ", and reload again")
+			return errors.New(why)
 		}
 		return nil
 	}
@@ -148,12 +275,19 @@ func refusePrimary(why string) func(pair.Role) error {
 
 // changePair goes back to the old entry if the new one cannot be served.
 func (n *Node) changePair(old, p *config.Pair) error {
-	if err := n.checkFit(p); err != nil {
+	if err := cmp.Or(n.findFailure(p), n.checkFit(p)); err != nil {
 		return err
+	}
+	// A new driver would resume a paused guest, and end a backup.
+	switch st, _ := n.PairStatus(p.Name); {
+	case st.Paused && st.VM != nil:
+		return fmt.Errorf("the guest is paused; it gets the change after colod vm resume %s", p.Name)
+	case st.Backup != nil:
+		return errors.New("the guest gets the change when its backup has ended")
 	}
 	idle, err := n.closePair(old, func(role pair.Role) error {
 		if role != pair.NoRole && !hasSameDevices(old, p) {
-			return fmt.Errorf("a running guest keeps its network cards and disks: run colod stop %s, and reload again", p.Name)
+			return fmt.Errorf("a running guest keeps its network cards and disks: it gets the change after colod stop %s", p.Name)
 		}
 		return nil
 	})
@@ -162,9 +296,9 @@ func (n *Node) changePair(old, p *config.Pair) error {
 	}
 	n.setIdleConfig(idle, p)
 	if err = n.serve(idle, makeBoot()); err == nil {
-		n.setApplied(p.Name, p)
 		return nil
 	}
+	n.site.failed[p.Name] = failedEntry{p, err}
 	n.setIdleConfig(idle, old)
 	if again := n.serve(idle, makeBoot()); again != nil {
 		n.reportIdle(idle, again)
@@ -221,10 +355,8 @@ func (n *Node) closePair(p *config.Pair, allow func(pair.Role) error) (*idlePair
 
 // restPair brings a pair to rest, unless that could cost its guest the service or its last copy.
 func (n *Node) restPair(d *driver.Driver, allow func(pair.Role) error) error {
-	ctx, cancel := context.WithTimeout(n.ctx, n.cfg.Arbiter.Limit())
-	_, unread := n.arb.Get(ctx, d.Name())
-	cancel()
-	for end := time.Now().Add(settleWait); !n.departs(); time.Sleep(50 * time.Millisecond) {
+	_, unread := n.readRecord(n.ctx, d.Name())
+	for end := time.Now().Add(n.patience); !n.departs(); time.Sleep(50 * time.Millisecond) {
 		err := d.RestIf(n.ctx, func(role pair.Role) error {
 			if role != pair.NoRole && unread != nil { // a new driver lets no guest speak without the record
 				return fmt.Errorf("a running guest's entry changes only while the witness answers: %w", unread)
@@ -242,7 +374,7 @@ func (n *Node) restPair(d *driver.Driver, allow func(pair.Role) error) error {
 // but changes that were not applied are not in it.
 func (n *Node) checkFit(p *config.Pair) error {
 	own, now := p.NodeOf(n.cfg.Node), n.self()
-	if !slices.Equal(own.Paths, now.Paths) || own.Address != now.Address && len(n.applied.Load().Pairs) > 0 {
+	if own.Name != "" && (!slices.Equal(own.Paths, now.Paths) || own.Address != now.Address && len(n.applied.Load().Pairs) > 0) {
 		return errors.New("the addresses of this node have changed, which needs systemctl restart colod")
 	}
 	for _, node := range p.Nodes {
@@ -250,6 +382,11 @@ func (n *Node) checkFit(p *config.Pair) error {
 			return fmt.Errorf("the addresses of node %s have changed, which needs systemctl restart colod", node.Name)
 		}
 	}
+	return n.checkOthers(p)
+}
+
+// checkOthers refuses an entry with a device that another pair has.
+func (n *Node) checkOthers(p *config.Pair) error {
 	for _, other := range n.pairsHere() {
 		if other.Name == p.Name {
 			continue
@@ -258,9 +395,12 @@ func (n *Node) checkFit(p *config.Pair) error {
 			if slices.ContainsFunc(other.Cards(), func(c config.Network) bool { return c.Tap == card.Tap }) {
 				return fmt.Errorf("pair %s still uses the tap %s", other.Name, card.Tap)
 			}
+			if slices.ContainsFunc(other.Cards(), func(c config.Network) bool { return bytes.Equal(c.HardwareAddr(), card.HardwareAddr()) }) {
+				return fmt.Errorf("pair %s has the MAC address %s", other.Name, card.MAC)
+			}
 		}
 		for _, disk := range p.Disks {
-			if slices.ContainsFunc(other.Disks, func(d config.Disk) bool { return d.Path == disk.Path }) {
+			if slices.ContainsFunc(other.Disks, func(d config.Disk) bool { return d.Path == disk.Path && (d.Kind != "shared" || disk.Kind != "shared") }) {
 				return fmt.Errorf("pair %s still uses %s", other.Name, disk.Path)
 			}
 		}

@@ -93,9 +93,10 @@ func TestReloadTouchesOnlyWhatItNames(t *testing.T) {
 			}
 
 			h = p.describeSecondPair("br0", "    mode: epoch\n")
-			for _, node := range order {
-				p.expectReload(node, h, api.ConfigChange{Pair: "h", Kind: api.ConfigChanged, Keys: []string{"mode"}, Applied: true})
-				st = p.awaitProtection("h", st.Generation)
+			p.expectReload(order[0], h, api.ConfigChange{Pair: "h", Kind: api.ConfigChanged, Keys: []string{"mode"}, Applied: true})
+			st = p.awaitProtection("h", st.Generation)
+			if changes := p.reload(order[1], h); len(changes) > 0 || p.nodes[order[1]].node.Driver("h").Config().Mode != "epoch" {
+				t.Errorf("the same edit on the other node: %+v", changes)
 			}
 			if st.Mode != "epoch" || st.Speaker != "a" {
 				t.Errorf("after the change: %+v", st)
@@ -105,9 +106,9 @@ func TestReloadTouchesOnlyWhatItNames(t *testing.T) {
 			_, err := p.nodes["a"].client.Do(t.Context(), "h", pair.OpDelete, api.OpRequest{})
 			must.OK(t, err)
 			for _, node := range order {
-				p.expectReload(node, "", api.ConfigChange{Pair: "h", Kind: api.ConfigRemoved, Applied: true})
+				changes := p.reload(node, "") // a may have caught up with its file already
 				if left := p.nodes[node].node.Status().Pairs; len(left) != 1 {
-					t.Errorf("node %s has %+v", node, left)
+					t.Errorf("node %s has %+v after %+v", node, left, changes)
 				}
 			}
 			if now := p.awaitProtection("g", 0); now.Generation != g.Generation || p.VM("a") != primary || p.VM("b") != secondary {

@@ -273,6 +273,31 @@ func (n *Node) retireTaken() {
 func (n *Node) retire(d *driver.Driver) {
 	n.changing.Lock()
 	defer n.changing.Unlock()
+	n.retireLocked(d)
+}
+
+// findTaken returns the entry of a pair that this node runs as a spare, and the node that has described
+// it; nil for all other pairs.
+func (n *Node) findTaken(name string) (p *config.Pair, from string) {
+	var g takenPair
+	if d := n.Driver(name); d != nil && d.Config().NodeOf(n.cfg.Node).Name == "" && statefile.Read(n.takenFile(name), takenKind, &g) == nil {
+		return d.Config(), g.Spec.Node
+	}
+	return nil, ""
+}
+
+// keepTaken writes the entry with which a spare node runs a pair now.
+func (n *Node) keepTaken(p *config.Pair, from string) error {
+	text, err := config.EncodePair(p)
+	if err != nil {
+		return err
+	}
+	spec := registry.Spec{Pair: p.Name, Node: from, Config: text, Updated: time.Now()}
+	return statefile.Write(n.takenFile(p.Name), takenKind, takenPair{Spec: spec, Tap: p.Network.Tap})
+}
+
+// retireLocked is retire for a caller that holds n.changing.
+func (n *Node) retireLocked(d *driver.Driver) {
 	n.mu.Lock()
 	if n.closed || n.drivers[d.Name()] != d {
 		n.mu.Unlock()

@@ -51,6 +51,7 @@ var apiTypes = map[string]any{
 	"SeriesAnswer": api.SeriesAnswer{}, "CheckpointRecord": api.CheckpointRecord{}, "OpRequest": api.OpRequest{}, "AdoptRequest": api.AdoptRequest{}, "AdoptAnswer": api.AdoptAnswer{}, "ReleaseRequest": api.ReleaseRequest{}, "Error": api.Error{}, "Report": report.Report{}, "ReportStats": api.ReportStats{},
 	"HandoverRequest": api.HandoverRequest{}, "NotifyAnswer": api.NotifyAnswer{}, "ReloadAnswer": api.ReloadAnswer{},
 	"WitnessRequest": api.WitnessRequest{}, "WitnessAnswer": api.WitnessAnswer{},
+	"Site": api.Site{}, "SiteChange": api.SiteChange{}, "SiteAnswer": api.SiteAnswer{},
 	"BackupRequest": api.BackupRequest{}, "BackupAnswer": api.BackupAnswer{}, "BackupProgress": api.BackupProgress{},
 	"BackupMachine": api.BackupMachine{}, "BackupOutcome": api.BackupOutcome{}, "RestoreRequest": api.RestoreRequest{},
 	"Snapshot": api.Snapshot{}, "SnapshotRequest": api.SnapshotRequest{}, "RollbackRequest": api.RollbackRequest{}, "SnapshotAnswer": api.SnapshotAnswer{},
@@ -554,6 +555,11 @@ func TestOpenAPIAnswers(t *testing.T) {
 	post("/v1/reload", "{}", "/v1/reload", 200)
 	post("/v1/witness/accept", `{"with":1}`, "/v1/witness/accept", 400)
 	post("/v1/witness/accept", "{}", "/v1/witness/accept", 409)
+	post("/v1/site", `{"pair":"g","set":{"memory":"128M"}}`, "/v1/site", 200)
+	post("/v1/site", `{"pair":"g","set":{"memory":"much"}}`, "/v1/site", 400)
+	get("/v1/site", "/v1/site", 200)
+	get("/v1/pairs/g/reports/primary", "/v1/pairs/{name}/reports/primary", 200)
+	post("/v1/pairs/g/restart", "{}", "/v1/pairs/{name}/restart", 200)
 	post("/v1/handover", "{}", "/v1/handover", 400)
 	post("/v1/handover", `{"within":"1m"}`, "/v1/handover", 200)
 	post("/v1/stop", `{"with":1}`, "/v1/stop", 400)

@@ -216,5 +216,5 @@ const MaxBody = 64 << 10
 
 type Error struct {
 	Error string `json:"error"`
-	Code  string `json:"code,omitempty"` // temporary or no_disks, in some refusals of a backup
+	Code  string `json:"code,omitempty"` // temporary or no_disks, in some refusals of a backup; wrong_change
 }

@@ -13,6 +13,15 @@ import (
 
 // Reports calls fn with the pair's reports that f admits, oldest first.
 func (c *Client) Reports(ctx context.Context, pair string, f report.Filter, fn func(*report.Report) error) error {
+	return c.readReports(ctx, pair, "/reports?", f, fn)
+}
+
+// PrimaryReports is Reports with those of the node that runs the guest.
+func (c *Client) PrimaryReports(ctx context.Context, pair string, f report.Filter, fn func(*report.Report) error) error {
+	return c.readReports(ctx, pair, "/reports/primary?", f, fn)
+}
+
+func (c *Client) readReports(ctx context.Context, pair, route string, f report.Filter, fn func(*report.Report) error) error {
 	q := url.Values{}
 	if !f.Since.IsZero() {
 		q.Set("since", f.Since.Format(time.RFC3339Nano))
@@ -26,7 +35,7 @@ func (c *Client) Reports(ctx context.Context, pair string, f report.Filter, fn f
 	if f.Last > 0 {
 		q.Set("last", strconv.Itoa(f.Last))
 	}
-	return stream(ctx, c, "/v1/pairs/"+url.PathEscape(pair)+"/reports?"+q.Encode(), report.MaxRecord+1, "reports", func(r report.Report) error { return fn(&r) })
+	return stream(ctx, c, "/v1/pairs/"+url.PathEscape(pair)+route+q.Encode(), report.MaxRecord+1, "reports", func(r report.Report) error { return fn(&r) })
 }
 
 // ReportStats asks for the counters of a pair's reports and tolerances.

@@ -14,7 +14,7 @@ type ReloadAnswer struct {
 // ConfigChange is one difference between the configuration file and the running daemon.
 type ConfigChange struct {
 	Pair    string   `json:"pair,omitempty"` // absent for keys of the node
-	Kind    string   `json:"kind"`           // added, changed, removed
+	Kind    string   `json:"kind"`           // added, changed, removed, pending, conflict
 	Keys    []string `json:"keys,omitempty"` // that have changed
 	Applied bool     `json:"applied"`
 	Reason  string   `json:"reason,omitempty"` // why it is not applied, and what to do
@@ -25,6 +25,10 @@ const (
 	ConfigAdded   = "added"
 	ConfigChanged = "changed"
 	ConfigRemoved = "removed"
+	// ConfigPending counts as applied: the guest gets it at its next start.
+	ConfigPending = "pending"
+	// ConfigConflict is an edit of a key for which the site has another setting. The setting is used.
+	ConfigConflict = "conflict"
 )
 
 // Reload makes the daemon apply its configuration file.

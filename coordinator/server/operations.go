@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -123,6 +124,12 @@ func (s *Server) ask(w http.ResponseWriter, r *http.Request, op pair.Op) {
 		if err != nil {
 			return nil, badRequest{err}
 		}
+		if name := d.Name(); op == pair.OpStart {
+			if err := s.node.PrepareStart(ctx, name, who.Name); err != nil {
+				return nil, err
+			}
+			d = cmp.Or(s.node.Driver(name), d)
+		}
 		if err := s.carry(ctx, d, a, &req, who); err != nil {
 			return nil, err
 		}
@@ -217,7 +224,7 @@ func (s *Server) testNotify(w http.ResponseWriter, r *http.Request) {
 func (s *Server) reload(w http.ResponseWriter, r *http.Request) {
 	var a api.ReloadAnswer
 	err := s.audited(api.AuditEntry{What: "reload", Who: caller(r)}, func(e *api.AuditEntry) (err error) {
-		a, err = s.node.Reload()
+		a, err = s.node.Reload(e.Who.Name)
 		e.Args = map[string]any{"changes": a.Changes}
 		return err
 	})

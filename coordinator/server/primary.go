@@ -22,7 +22,7 @@ import (
 // node that was asked has decided who may ask, and says who it is.
 
 // PassedOn are the kinds of requests that this colod answers for other nodes.
-var PassedOn = []string{"console", "screen", "backup", "disks", "verify", "snapshots", "restore", overview, movesWitness, description}
+var PassedOn = []string{"console", "screen", "backup", "disks", "verify", "snapshots", "restore", overview, movesWitness, AnswersSite, description}
 
 // headerCaller names the caller to the other node.
 const headerCaller = "Colod-Caller"
@@ -36,6 +36,8 @@ func (s *Server) primaryRoutes(register func(pattern string, h func(http.Respons
 	register("GET /v1/pairs/{name}/screen", s.atPrimary("screen", s.screen))
 	s.backupRoutes(register)
 	s.snapshotRoutes(register)
+	register("GET /v1/pairs/{name}/reports/primary", s.atPrimary(AnswersSite, s.reports))
+	register("POST /v1/pairs/{name}/restart", s.atPrimary(AnswersSite, s.restart))
 	register("POST /v1/pairs/{name}/disks/resize", s.atPrimary("disks", s.resizeDisks))
 	register("POST /v1/pairs/{name}/disks/verify", s.atPrimary("verify", s.verifyDisks))
 	register("POST /v1/pairs/{name}/disks/repair", s.atPrimary("verify", s.repairDisks))
@@ -173,6 +175,7 @@ func (s *Server) newNodes() *nodes {
 	mux.HandleFunc("POST /v1/pairs/{name}/backup/outcome", s.ofPair(s.noteOtherBackup))
 	s.overviewRoutes(mux.HandleFunc)
 	mux.HandleFunc("POST /v1/witness", s.answerWitness)
+	mux.HandleFunc("POST /v1/site/exchange", s.exchangeSite)
 	mux.HandleFunc("GET /v1/pairs/{name}/description", s.ofPair(s.describe))
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusNotFound, fmt.Sprintf("%s %s is not passed on between nodes", r.Method, r.URL.Path))

@@ -39,6 +39,8 @@ func (s *Server) Routes() *routes {
 	mux.HandleFunc("POST /v1/notify/test", s.testNotify)
 	mux.HandleFunc("POST /v1/reload", s.reload)
 	mux.HandleFunc("POST /v1/witness/accept", s.acceptWitness)
+	mux.HandleFunc("GET /v1/site", s.site)
+	mux.HandleFunc("POST /v1/site", s.changeSite)
 	mux.HandleFunc("POST /v1/handover", s.handOver)
 	mux.HandleFunc("POST /v1/stop", s.stopNode)
 	mux.HandleFunc("POST /v1/trial", s.beginTrial)

@@ -28,6 +28,7 @@ import (
 // servedNode is the node that a server shows, and asks for what people want.
 type servedNode interface {
 	witnessNode
+	siteNode
 	Status() api.NodeStatus
 	Cluster(context.Context) api.Cluster
 	Stop(withGuests bool)
@@ -45,7 +46,7 @@ type servedNode interface {
 	// DialAPI makes a connection to another node on which it answers requests that are passed on.
 	DialAPI(ctx context.Context, node string) (net.Conn, error)
 	TestNotify(context.Context) ([]api.NotifyTry, error)
-	Reload() (api.ReloadAnswer, error)
+	Reload(by string) (api.ReloadAnswer, error)
 	Trial() *trial.Node
 }
 

@@ -652,8 +652,8 @@ paths:
     post:
       operationId: reload
       tags: [operate]
-      summary: Read this node's configuration file, and apply the changes under pairs and notify
-      description: Pairs whose entry is unchanged are not touched. A guest whose entry has changed keeps running, and is protected anew.
+      summary: Read this node's configuration file, and apply the changes under pairs, notify and backup
+      description: Pairs whose entry is unchanged are not touched. A guest whose entry has changed keeps running, and is protected again. Edits of keys that the nodes have in common reach the other nodes too.
       responses:
         "200":
           description: Each difference, and whether it was applied.
@@ -672,6 +672,107 @@ paths:
               schema: {$ref: "#/components/schemas/Error"}
         "409":
           description: The file cannot be read or has a mistake, or colod is stopping. Nothing has changed.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+  /v1/site:
+    get:
+      operationId: site
+      tags: [operate]
+      summary: The settings that all nodes share, and what each node has made of them
+      responses:
+        "200":
+          description: The newest description that this node can get.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Site"}
+        "401":
+          description: Nobody known calls (over TLS).
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+    post:
+      operationId: changeSite
+      tags: [operate]
+      summary: Change a guest, the messages or the backups on all nodes
+      description: >-
+        The connected nodes check the change first. It is confirmed when the arbiter and this node's disk have it. A node that is off catches up.
+        vm.args, vm.kernel, vm.initrd, vm.append, state.encryption, backup.to and the keys below api can be changed only at the unix socket.
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/SiteChange"}
+      responses:
+        "200":
+          description: The change is confirmed.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/SiteAnswer"}
+        "400":
+          description: The change is wrong (code wrong_change). Nothing has changed.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "401":
+          description: Nobody known calls (over TLS).
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "403":
+          description: The caller may not do this.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "409":
+          description: It cannot be done now; the sentence says why, and whether the change may still take effect.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+  /v1/pairs/{name}/restart:
+    parameters:
+      - {$ref: "#/components/parameters/name"}
+    post:
+      operationId: restart
+      tags: [operate]
+      summary: Shut the guest down and start it on the same node, with its pending settings
+      description: Any node of the pair can be asked. Of the request, only grace counts. It continues if the caller leaves.
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/OpRequest"}
+      responses:
+        "200":
+          description: The guest runs again.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/PairStatus"}
+        "400":
+          description: The request is wrong.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "401":
+          description: Nobody known calls (over TLS).
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "403":
+          description: The caller may not do this.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "404":
+          description: There is no such pair.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "409":
+          description: The stop or the start has failed; the sentence says which, and why.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "503":
+          description: The primary's node cannot be reached.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Error"}
@@ -895,6 +996,40 @@ paths:
               schema: {$ref: "#/components/schemas/Error"}
         "404":
           description: There is no such pair.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+  /v1/pairs/{name}/reports/primary:
+    parameters:
+      - {$ref: "#/components/parameters/name"}
+    get:
+      operationId: primaryReports
+      tags: [reports]
+      summary: Reports of divergences that the primary's node has
+      description: Any node of the pair can be asked. It takes the parameters of the route without /primary.
+      responses:
+        "200":
+          description: Reports, oldest first, an object a line.
+          content:
+            application/x-ndjson:
+              schema: {$ref: "#/components/schemas/Report"}
+        "400":
+          description: The request is wrong.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "401":
+          description: Nobody known calls (over TLS).
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "404":
+          description: There is no such pair.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "503":
+          description: The primary's node cannot be reached.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Error"}
@@ -2607,7 +2742,7 @@ components:
       required: [kind, applied]
       properties:
         pair: {type: string, description: "absent for keys of the node"}
-        kind: {type: string, description: "added, changed, removed"}
+        kind: {type: string, description: "added, changed, removed, pending, conflict"}
         keys: {type: array, items: {type: string}, description: "that have changed"}
         applied: {type: boolean}
         reason: {type: string, description: "why it is not applied, and what to do"}
@@ -2632,6 +2767,14 @@ components:
         what: {type: string, description: "kind as a sentence"}
         dir: {type: string, description: "on the node, with console.log and screen.png"}
         screen: {type: boolean}
+    Difference:
+      type: object
+      description: "Difference is a key in which the files of hosts differ."
+      required: [key, values]
+      properties:
+        pair: {type: string}
+        key: {type: string}
+        values: {type: [object, "null"], additionalProperties: {type: string}, description: "by node"}
     DiskCopied:
       type: object
       description: "DiskCopied is what it took to make the other node's disks equal."
@@ -2737,7 +2880,7 @@ components:
       required: [error]
       properties:
         error: {type: string}
-        code: {type: string, description: "temporary or no_disks, in some refusals of a backup"}
+        code: {type: string, description: "temporary or no_disks, in some refusals of a backup; wrong_change"}
     Event:
       type: object
       description: "Event is one change of a pair's state on this node."
@@ -3201,11 +3344,65 @@ components:
       properties:
         name: {type: string}
         role: {type: string}
+    Setting:
+      type: object
+      description: "Setting is a key that has one value on all hosts, whatever their files say."
+      required: [key, value]
+      properties:
+        pair: {type: string, description: "absent for keys of the whole site"}
+        key: {type: string}
+        value: {type: string, description: "without secrets"}
+        pending: {type: boolean, description: "it waits for the guest's next start"}
+        time: {type: string, format: date-time, description: "of the change"}
+        node: {type: string, description: "on which it was made"}
+        by: {type: string}
     SignIn:
       type: object
       required: [token]
       properties:
         token: {type: string}
+    Site:
+      type: object
+      description: "Site is the description that all hosts share, as one host has it."
+      required: [node, revision, pairs, settings, differences, hosts]
+      properties:
+        node: {type: string}
+        revision: {type: integer, minimum: 0, description: "grows with every change"}
+        pairs: {type: [array, "null"], items: {type: string}}
+        settings: {type: [array, "null"], items: {$ref: "#/components/schemas/Setting"}, description: "what the hosts' files do not say"}
+        differences: {type: [array, "null"], items: {$ref: "#/components/schemas/Difference"}, description: "Differences are keys without a setting in which the hosts' files differ. Each host uses its own value."}
+        hosts: {type: [array, "null"], items: {$ref: "#/components/schemas/SiteHost"}}
+        problem: {type: string, description: "Problem says why this may not be the newest description."}
+    SiteAnswer:
+      type: object
+      description: "SiteAnswer confirms a change: the witness and this host's disk have it."
+      required: [revision, changed, hosts]
+      properties:
+        revision: {type: integer, minimum: 0}
+        changed: {type: [array, "null"], items: {$ref: "#/components/schemas/Setting"}, description: "the keys of the request, with their values now"}
+        hosts: {type: [array, "null"], items: {$ref: "#/components/schemas/SiteHost"}}
+    SiteChange:
+      type: object
+      description: "SiteChange changes one guest, or the keys of the whole site. All of it is done, or nothing."
+      properties:
+        pair: {type: string, description: "absent for notify, backup and api.listen"}
+        set: {type: object, additionalProperties: {type: string}, description: "Set has values by key, such as \"vm.memory\": \"4G\". Lists are written as in YAML. For a key of the site that names a file, the value is the file's content."}
+        append: {type: object, additionalProperties: {type: string}, description: "items for the end of lists"}
+        unset: {type: array, items: {type: string}, description: "keys that get the value of the file again"}
+        add_disk: {type: string, description: "size of a new, empty disk"}
+        remove: {type: boolean, description: "takes a deleted guest from all hosts"}
+        images: {type: boolean, description: "with remove: its images are deleted too"}
+        keep: {type: boolean, description: "Keep says that the entry in this host's file is a new guest, although it equals that of a removed one."}
+    SiteHost:
+      type: object
+      description: "SiteHost is what one host has made of the description."
+      required: [node, revision]
+      properties:
+        node: {type: string}
+        revision: {type: integer, minimum: 0, description: "that it has; 0 if it was not reached"}
+        unreached: {type: string, description: "Unreached says why the host was not reached. It catches up when it is back."}
+        open: {type: array, items: {$ref: "#/components/schemas/ConfigChange"}, description: "Open are conflicts, and changes that the host has not applied. It keeps trying the latter."}
+        deleted: {type: array, items: {type: string}, description: "Deleted are the files that the host has deleted for this change."}
     Snapshot:
       type: object
       description: "Snapshot is what the disks of a guest held at one moment, and perhaps its memory. It is kept until it is deleted."

@@ -1,0 +1,94 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"time"
+)
+
+// CodeWrongChange is the code of an error in a SiteChange itself.
+const CodeWrongChange = "wrong_change"
+
+// Site is the description that all hosts share, as one host has it.
+type Site struct {
+	Node     string    `json:"node"`
+	Revision uint64    `json:"revision"` // grows with every change
+	Pairs    []string  `json:"pairs"`
+	Settings []Setting `json:"settings"` // what the hosts' files do not say
+	// Differences are keys without a setting in which the hosts' files differ. Each host uses its own value.
+	Differences []Difference `json:"differences"`
+	Hosts       []SiteHost   `json:"hosts"`
+	// Problem says why this may not be the newest description.
+	Problem string `json:"problem,omitempty"`
+}
+
+// Setting is a key that has one value on all hosts, whatever their files say.
+type Setting struct {
+	Pair    string    `json:"pair,omitempty"` // absent for keys of the whole site
+	Key     string    `json:"key"`
+	Value   string    `json:"value"`             // without secrets
+	Pending bool      `json:"pending,omitempty"` // it waits for the guest's next start
+	Time    time.Time `json:"time,omitzero"`     // of the change
+	Node    string    `json:"node,omitempty"`    // on which it was made
+	By      string    `json:"by,omitempty"`
+}
+
+// Difference is a key in which the files of hosts differ.
+type Difference struct {
+	Pair   string            `json:"pair,omitempty"`
+	Key    string            `json:"key"`
+	Values map[string]string `json:"values"` // by node
+}
+
+// SiteHost is what one host has made of the description.
+type SiteHost struct {
+	Node     string `json:"node"`
+	Revision uint64 `json:"revision"` // that it has; 0 if it was not reached
+	// Unreached says why the host was not reached. It catches up when it is back.
+	Unreached string `json:"unreached,omitempty"`
+	// Open are conflicts, and changes that the host has not applied. It keeps trying the latter.
+	Open []ConfigChange `json:"open,omitempty"`
+	// Deleted are the files that the host has deleted for this change.
+	Deleted []string `json:"deleted,omitempty"`
+}
+
+// SiteChange changes one guest, or the keys of the whole site. All of it is done, or nothing.
+type SiteChange struct {
+	Pair string `json:"pair,omitempty"` // absent for notify, backup and api.listen
+	// Set has values by key, such as "vm.memory": "4G". Lists are written as in YAML. For a key of the
+	// site that names a file, the value is the file's content.
+	Set     map[string]string `json:"set,omitempty"`
+	Append  map[string]string `json:"append,omitempty"`   // items for the end of lists
+	Unset   []string          `json:"unset,omitempty"`    // keys that get the value of the file again
+	AddDisk string            `json:"add_disk,omitempty"` // size of a new, empty disk
+	Remove  bool              `json:"remove,omitempty"`   // takes a deleted guest from all hosts
+	Images  bool              `json:"images,omitempty"`   // with remove: its images are deleted too
+	// Keep says that the entry in this host's file is a new guest, although it equals that of a removed one.
+	Keep bool `json:"keep,omitempty"`
+}
+
+// SiteAnswer confirms a change: the witness and this host's disk have it.
+type SiteAnswer struct {
+	Revision uint64     `json:"revision"`
+	Changed  []Setting  `json:"changed"` // the keys of the request, with their values now
+	Hosts    []SiteHost `json:"hosts"`
+}
+
+// Site returns the description of the site.
+func (c *Client) Site(ctx context.Context) (*Site, error) {
+	s := new(Site)
+	return s, c.do(ctx, http.MethodGet, "/v1/site", nil, s)
+}
+
+// ChangeSite changes the description on all hosts.
+func (c *Client) ChangeSite(ctx context.Context, change SiteChange) (*SiteAnswer, error) {
+	a := new(SiteAnswer)
+	return a, c.do(ctx, http.MethodPost, "/v1/site", change, a)
+}
+
+// Restart shuts a guest down and starts it again on the same host, with its pending settings.
+func (c *Client) Restart(ctx context.Context, pair string) (*PairStatus, error) {
+	st := new(PairStatus)
+	return st, c.do(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(pair)+"/restart", struct{}{}, st)
+}

@@ -1,0 +1,157 @@
+// Package site is the description that all hosts of a site share: the settings that were changed by
+// command, and what each host's configuration file says. A host runs its file with the settings laid
+// over it.
+//
+// Only keeper.go and state.go have I/O. docs/dev/site.md gives the reasons.
+package site
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Entry is one value of the description. An entry that was dropped stays as Gone, so that a host
+// that was off does not bring it back.
+type Entry struct {
+	Value    string    `json:"value,omitempty"`
+	Gone     bool      `json:"gone,omitempty"`
+	Revision uint64    `json:"revision"` // of the change that wrote it
+	Time     time.Time `json:"time"`
+	Node     string    `json:"node"` // that made the change
+	By       string    `json:"by,omitempty"`
+}
+
+// compareEntries orders two writes. Revisions are equal only after the arbiter has lost its data.
+func compareEntries(a, b Entry) int {
+	return cmp.Or(cmp.Compare(a.Revision, b.Revision), a.Time.Compare(b.Time), cmp.Compare(a.Node, b.Node))
+}
+
+// Description holds the entries by their path, KIND/OWNER/NAME. It is not changed once it is shared.
+type Description map[string]Entry
+
+// The kinds of entries. The keys of the whole site belong to the pair "".
+const (
+	active  = "set"     // set/PAIR/KEY: a setting
+	pending = "next"    // next/PAIR/KEY: a setting from the guest's next start on
+	filed   = "file"    // file/NODE/PAIR: what that host's file says
+	removed = "removed" // removed/NODE/PAIR: that host no longer serves the pair; a Removal
+)
+
+func joinPath(kind, owner, name string) string { return kind + "/" + owner + "/" + name }
+
+func (d Description) get(kind, owner, name string) (Entry, bool) {
+	e, ok := d[joinPath(kind, owner, name)]
+	return e, ok && !e.Gone
+}
+
+// list returns the values of one owner by name.
+func (d Description) list(kind, owner string) map[string]string {
+	values := map[string]string{}
+	for path, e := range d {
+		if name, ok := strings.CutPrefix(path, joinPath(kind, owner, "")); ok && !e.Gone {
+			values[name] = e.Value
+		}
+	}
+	return values
+}
+
+// listOwners returns the owners of entries of these kinds, in order. With a name, only that counts.
+func (d Description) listOwners(name *string, kinds ...string) []string {
+	owners := map[string]bool{}
+	for path, e := range d {
+		kind, rest, _ := strings.Cut(path, "/")
+		owner, is, _ := strings.Cut(rest, "/")
+		if !e.Gone && slices.Contains(kinds, kind) && (name == nil || *name == is) {
+			owners[owner] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(owners))
+}
+
+// ListHosts returns the hosts that describe a pair, or the site's keys for "", and have not removed it.
+func (d Description) ListHosts(pair string) []string {
+	return slices.DeleteFunc(d.listOwners(&pair, filed), func(node string) bool {
+		_, is := d.get(removed, node, pair)
+		return is
+	})
+}
+
+// Merge returns the newer entry of each path. Any order of merges has the same result.
+func Merge(a, b Description) Description {
+	all := Description{}
+	maps.Copy(all, a)
+	for path, e := range b {
+		if old, ok := all[path]; !ok || compareEntries(e, old) > 0 {
+			all[path] = e
+		}
+	}
+	return all
+}
+
+// Equal reports whether two descriptions have the same writes.
+func Equal(a, b Description) bool {
+	return maps.EqualFunc(a, b, func(x, y Entry) bool { return compareEntries(x, y) == 0 })
+}
+
+// Revision is that of the newest change.
+func (d Description) Revision() (newest uint64) {
+	for _, e := range d {
+		newest = max(newest, e.Revision)
+	}
+	return newest
+}
+
+// Change is a description with writes that are not confirmed yet.
+type Change struct {
+	Description
+	base  Description
+	stamp Entry
+}
+
+// BeginChange starts a change of base. Its writes get the revision, time and author of stamp.
+func BeginChange(base Description, stamp Entry) *Change {
+	return &Change{Description: Merge(base, nil), base: base, stamp: stamp}
+}
+
+func (c *Change) put(kind, owner, name, value string) {
+	c.write(joinPath(kind, owner, name), value, false)
+}
+
+func (c *Change) drop(kind, owner, name string) { c.write(joinPath(kind, owner, name), "", true) }
+
+// write leaves an entry as it was if the change ends up with the same value.
+func (c *Change) write(path, value string, gone bool) {
+	switch old, had := c.base[path]; {
+	case had && old.Gone == gone && old.Value == value:
+		c.Description[path] = old
+	case !had && gone:
+		delete(c.Description, path)
+	default:
+		e := c.stamp
+		e.Value, e.Gone = value, gone
+		c.Description[path] = e
+	}
+}
+
+// isIn reports whether d has a write of this change.
+func (c *Change) isIn(d Description) bool {
+	for _, e := range d {
+		if compareEntries(e, c.stamp) == 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// TouchesSettings reports whether the change does more than record a file.
+func (c *Change) TouchesSettings() bool {
+	for path, e := range c.Description {
+		if !strings.HasPrefix(path, filed+"/") && !e.Gone && compareEntries(e, c.stamp) == 0 {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,19 @@
+package site
+
+import "colod/coordinator/api"
+
+// Exchange is what a host sends to another over their own link.
+type Exchange struct {
+	Shared
+	Pair string `json:"pair,omitempty"`
+	// Try asks whether the host could run Pair by this description, which it does not keep.
+	Try Description `json:"try,omitempty"`
+	// Apply asks for an answer only when the host has applied what it can.
+	Apply bool `json:"apply,omitempty"`
+}
+
+// Exchanged is the answer.
+type Exchanged struct {
+	Shared
+	Host api.SiteHost `json:"host"`
+}

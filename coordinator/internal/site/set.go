@@ -1,0 +1,409 @@
+package site
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"colod/coordinator/api"
+	"colod/coordinator/config"
+	"colod/internal/util/lazyre"
+	"colod/internal/util/termsafe"
+)
+
+// Refusal is an error of the request itself, not of the moment.
+type Refusal struct{ error }
+
+func refusef(format string, a ...any) error { return Refusal{fmt.Errorf(format, a...)} }
+
+var errAdopted = refusef("another program starts this guest (vm.adopt): change its machine there, and in colod.yaml on each host")
+
+var tokenLine = lazyre.New(`^[A-Za-z0-9._@-]{1,64} (read|operate) [0-9a-f]{64}$`)
+
+// Apply makes the settings of a request, and returns their keys. atSocket says that the request has
+// come over the unix socket. Errors are of the type Refusal.
+func (h *Host) Apply(c *Change, q *api.SiteChange, atSocket bool) (keys []string, err error) {
+	before, err := h.listOnHosts(c.Description, q.Pair)
+	if err != nil {
+		return nil, Refusal{err}
+	}
+	known := slices.Collect(maps.Keys(before[0]))
+	find := func(word string) (string, error) {
+		key := word
+		if q.Pair != "" || !strings.HasPrefix(word, tokenPrefix) {
+			if key, err = config.FindKey(word, known); err != nil {
+				if _, other := config.FindKey(word, sortKeys(new(config.Pair).ListValues())); q.Pair == "" && other == nil {
+					err = fmt.Errorf("%s is a key of a guest: write its name first, as in colod set web1 %[1]s=...", word)
+				}
+				return "", Refusal{err}
+			}
+		}
+		switch r := ruleOf(q.Pair, key); {
+		case r&local != 0:
+			return "", refusef("%s is each host's own: change it in colod.yaml there, and run colod reload", key)
+		case r&socketOnly != 0 && !atSocket:
+			return "", refusef("%s can be changed only on a host itself, with colod set", key)
+		case r&atStart != 0 && before[0]["vm.adopt"] == "true":
+			return "", errAdopted
+		case slices.Contains(keys, key):
+			return "", refusef("%s is given twice", key)
+		}
+		keys = append(keys, key)
+		return key, nil
+	}
+	for _, word := range q.Unset {
+		if item := word + ".path"; isDiskPath(item) && q.Pair != "" {
+			if err := c.unsetDisk(q.Pair, word); err != nil {
+				return nil, err
+			}
+			continue
+		}
+		key, err := find(word)
+		if err != nil {
+			return nil, err
+		}
+		if err := h.unset(c, q.Pair, key); err != nil {
+			return nil, err
+		}
+	}
+	for _, words := range []map[string]string{q.Set, q.Append} {
+		for _, word := range sortKeys(words) {
+			key, err := find(word)
+			if err != nil {
+				return nil, err
+			}
+			value, err := h.normalize(c.Description, q.Pair, key, words[word])
+			if _, appends := q.Append[word]; appends && err == nil {
+				value, err = h.appendItems(c.Description, q.Pair, key, before[0][key], value)
+			}
+			if err != nil {
+				return nil, Refusal{err}
+			}
+			c.set(q.Pair, key, value)
+		}
+	}
+	if q.AddDisk != "" {
+		if before[0]["vm.adopt"] == "true" {
+			return nil, errAdopted
+		}
+		added, err := c.addDisk(q.Pair, q.AddDisk, before)
+		if err != nil {
+			return nil, Refusal{err}
+		}
+		keys = append(keys, added...)
+	}
+	if err := h.checkResult(c, q.Pair); err != nil {
+		return nil, Refusal{err}
+	}
+	if !atSocket && q.Pair == "" {
+		err = checkSecrets(before[0], keys)
+	}
+	return keys, err
+}
+
+// listOnHosts returns the values that each host of a pair will use from the guest's next start on.
+// For "", it returns this host's values of the site's keys.
+func (h *Host) listOnHosts(d Description, pair string) (all []values, err error) {
+	if pair == "" {
+		return []values{h.Resolve(d).Config.ListValues()}, nil
+	}
+	for _, node := range d.ListHosts(pair) {
+		if p := d.readPair(node, pair); p != nil {
+			p, _ = layOver(p, d.listTargets(pair), defaultImages) // what does not fit may be what is being corrected
+			all = append(all, p.ListValues())
+		}
+	}
+	if len(all) == 0 {
+		return nil, fmt.Errorf("the site has no guest %q; it has %s", pair, termsafe.List(d.ListPairs()))
+	}
+	return all, nil
+}
+
+// ListPairs returns the names of the site's pairs.
+func (d Description) ListPairs() (names []string) {
+	for _, node := range d.listOwners(nil, filed) {
+		for name := range d.list(filed, node) {
+			if _, gone := d.get(removed, node, name); name != "" && !gone {
+				names = append(names, name)
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// normalize returns a value as colod writes it, so that equal values are equal texts.
+func (h *Host) normalize(d Description, pair, key, text string) (string, error) {
+	switch {
+	case pair == "" && TakesContent(key):
+		return text, nil
+	case pair == "" && strings.HasPrefix(key, tokenPrefix):
+		if !tokenLine().MatchString(strings.TrimPrefix(key, tokenPrefix) + " " + text) {
+			return "", errors.New("this is no token: make one with colod token NAME --add")
+		}
+		return text, nil
+	case pair == "":
+		c := *h.File
+		err := c.SetValue(key, text)
+		if key == "api.listen" && text != "" && !slices.ContainsFunc([]string{":", "0.0.0.0:", "[::]:", "127.0.0.1:", "localhost:"}, func(all string) bool { return strings.HasPrefix(text, all) }) {
+			err = fmt.Errorf("api.listen: all hosts get this value, so leave the address out: write for example :7443, not %q", text)
+		}
+		return c.ListValues()[key], err
+	}
+	for _, node := range d.ListHosts(pair) {
+		if p := d.readPair(node, pair); p != nil {
+			p, _ = layOver(p, d.listTargets(pair), defaultImages)
+			err := p.SetValue(key, text)
+			return p.ListValues()[key], err
+		}
+	}
+	return text, nil
+}
+
+// appendItems returns a list with more items at its end.
+func (h *Host) appendItems(d Description, pair, key, list, more string) (string, error) {
+	var items, added []json.RawMessage
+	if json.Unmarshal([]byte(cmp.Or(list, "[]")), &items) != nil || json.Unmarshal([]byte(more), &added) != nil || strings.HasSuffix(key, ".vlan") {
+		return "", fmt.Errorf("nothing can be added to %s: write = in place of +=", key)
+	}
+	for _, item := range added { // arguments may repeat, and the same command again adds nothing else
+		if key == "vm.args" || !slices.ContainsFunc(items, func(old json.RawMessage) bool { return bytes.Equal(old, item) }) {
+			items = append(items, item)
+		}
+	}
+	text, err := json.Marshal(items)
+	if err != nil {
+		return "", err
+	}
+	return h.normalize(d, pair, key, string(text))
+}
+
+// set writes a setting, as pending if the running guest cannot have it.
+func (c *Change) set(pair, key, value string) {
+	identity, _ := findIdentity(key)
+	if _, diskWaits := c.get(pending, pair, identity); diskWaits || ruleOf(pair, key)&atStart != 0 {
+		c.put(pending, pair, key, value)
+		return
+	}
+	c.put(active, pair, key, value)
+}
+
+// unset goes back to the value of this host's file. Other hosts' files may differ from it, and a
+// running guest keeps its machine, so for a pair that is a setting until Tidy finds it needless.
+func (h *Host) unset(c *Change, pair, key string) error {
+	if _, is := c.listTargets(pair)[key]; !is {
+		return refusef("%s has no setting: see colod site", key)
+	}
+	if pair == "" || ruleOf(pair, key)&(perHost|atStart) == perHost {
+		c.drop(active, pair, key)
+		return nil
+	}
+	p := findPair(h.File, pair)
+	if p == nil {
+		p = c.readPair(c.ListHosts(pair)[0], pair)
+	}
+	value, has := "", false
+	if p != nil {
+		value, has = p.ListValues()[key]
+	}
+	if !has {
+		return refusef("this host's file has no value for %s", key)
+	}
+	c.set(pair, key, value)
+	return nil
+}
+
+// unsetDisk takes back the last disk that was added, while it is pending.
+func (c *Change) unsetDisk(pair, item string) error {
+	if _, waits := c.get(pending, pair, item+".path"); !waits {
+		return refusef("%s is no pending disk. To take a disk from the guest, run colod config save on all hosts, and remove it from their files", item)
+	}
+	for key := range c.list(pending, pair) {
+		if strings.HasPrefix(key, item+".") {
+			c.drop(pending, pair, key)
+		}
+	}
+	return nil
+}
+
+// addDisk adds a pending disk behind the others. The random part of its image's name keeps it from
+// being a file that exists on any host.
+func (c *Change) addDisk(pair, size string, hosts []values) ([]string, error) {
+	bytes, err := config.ParseSize(size)
+	if err != nil || pair == "" {
+		return nil, errors.Join(err, checkNamed(pair))
+	}
+	number := countDisks(hosts[0])
+	if slices.ContainsFunc(hosts, func(v values) bool { return countDisks(v) != number }) {
+		return nil, fmt.Errorf("the hosts' files give %s different numbers of disks: correct that first", pair)
+	}
+	item := fmt.Sprintf("disks[%d]", number)
+	c.put(pending, pair, item+".path", fmt.Sprintf("%s-disk%d-%s.qcow2", pair, number, strings.ToLower(rand.Text()[:6])))
+	c.put(pending, pair, item+".size", bytes.String())
+	return []string{item + ".path", item + ".size"}, nil
+}
+
+func checkNamed(pair string) error {
+	if pair == "" {
+		return errors.New("name the guest")
+	}
+	return nil
+}
+
+func countDisks(v values) (n int) {
+	for key := range v {
+		if isDiskPath(key) {
+			n++
+		}
+	}
+	return n
+}
+
+// checkResult refuses a change with which some host's entry would be wrong, now or at the next start.
+func (h *Host) checkResult(c *Change, pair string) error {
+	if pair == "" {
+		if err := h.Resolve(c.Description).Problems[""]; err != nil {
+			return errors.Unwrap(err)
+		}
+		return nil
+	}
+	for _, node := range c.ListHosts(pair) {
+		p := c.readPair(node, pair)
+		if p == nil {
+			continue
+		}
+		was, _ := layOver(p, c.base.list(active, pair), defaultImages)
+		for _, settings := range []values{c.list(active, pair), c.listTargets(pair)} {
+			now, err := layOver(p, settings, defaultImages)
+			if err == nil {
+				err = findNewProblems(p.FindProblems(), now.FindProblems())
+			}
+			if err != nil {
+				return err
+			}
+			for i, d := range was.Disks {
+				switch {
+				case i >= len(now.Disks) || now.Disks[i].Size == d.Size:
+				case now.Disks[i].Size < d.Size:
+					return fmt.Errorf("disk %d has %s, and a disk cannot be made smaller", i, d.Size)
+				case d.Kind == "shared":
+					return fmt.Errorf("disk %d is shared, and colod does not enlarge it: shut the guest down, and change its size in colod.yaml", i)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// checkSecrets keeps a remote client from having a password sent to a server of its choice.
+func checkSecrets(before values, keys []string) error {
+	for secret, receivers := range map[string][]string{
+		"notify.mail.password_file":  {"notify.mail.server", "notify.mail.oauth_url", "notify.ca"},
+		"notify.webhook.header_file": {"notify.webhook.url"},
+	} {
+		for _, key := range receivers {
+			if before[secret] != "" && slices.Contains(keys, key) && !slices.Contains(keys, secret) {
+				return refusef("%s decides who gets %s: give both together", key, secret)
+			}
+		}
+	}
+	return nil
+}
+
+// StartPending makes the pending settings of a pair its settings, and reports whether it had any. Its
+// guest must not run.
+func (c *Change) StartPending(pair string) bool {
+	waiting := c.list(pending, pair)
+	for key, value := range waiting {
+		c.put(active, pair, key, value)
+		c.drop(pending, pair, key)
+	}
+	return len(waiting) > 0
+}
+
+// ListAddedDisks returns the numbers of the disks of p that colod disk add has made, and the first of
+// them that is pending, or -1.
+func ListAddedDisks(d Description, p *config.Pair) (numbers []int, firstPending int) {
+	targets, firstPending := d.listTargets(p.Name), -1
+	for i, disk := range p.Disks {
+		key := fmt.Sprintf("disks[%d].path", i)
+		if targets[key] == "" || !agrees(key, disk.Path, targets[key]) {
+			continue
+		}
+		numbers = append(numbers, i)
+		if _, waits := d.get(pending, p.Name, key); waits && firstPending < 0 {
+			firstPending = i
+		}
+	}
+	return numbers, firstPending
+}
+
+// DescribeKeys returns what these keys of a pair are, or will be from the guest's next start on.
+func (h *Host) DescribeKeys(d Description, pair string, keys []string) []api.Setting {
+	all := []api.Setting{}
+	hosts, err := h.listOnHosts(d, pair)
+	if err != nil {
+		return all
+	}
+	targets := d.listTargets(pair)
+	for _, key := range keys {
+		value, set := targets[key]
+		if !set && !TakesContent(key) {
+			value = hosts[0][key]
+		}
+		_, waits := d.get(pending, pair, key)
+		all = append(all, api.Setting{Pair: pair, Key: key, Value: FormatValue(pair, key, value), Pending: waits})
+	}
+	return all
+}
+
+// ListSettings returns the settings of all pairs, for people.
+func (d Description) ListSettings() []api.Setting {
+	all := []api.Setting{}
+	for _, pair := range d.listOwners(nil, active, pending) {
+		for _, kind := range []string{active, pending} {
+			for _, key := range sortKeys(d.list(kind, pair)) {
+				e, _ := d.get(kind, pair, key)
+				all = append(all, api.Setting{
+					Pair: pair, Key: key, Value: FormatValue(pair, key, e.Value), Pending: kind == pending, Time: e.Time, Node: e.Node, By: e.By,
+				})
+			}
+		}
+	}
+	return all
+}
+
+// ListDifferences returns the keys that all hosts should have in common, and in which their files differ.
+func (d Description) ListDifferences() []api.Difference {
+	all := []api.Difference{}
+	for _, pair := range append([]string{""}, d.ListPairs()...) {
+		byKey := map[string]values{}
+		for _, node := range d.ListHosts(pair) {
+			file := d.readFile(node, pair)
+			for key, value := range file {
+				if _, set := d.get(active, pair, key); set || ruleOf(pair, key)&(local|perHost) != 0 || pair == "" && !hasSection(file, sectionOf(key)) {
+					continue
+				}
+				if byKey[key] == nil {
+					byKey[key] = values{}
+				}
+				byKey[key][node] = value
+			}
+		}
+		for _, key := range slices.Sorted(maps.Keys(byKey)) {
+			if v := byKey[key]; len(slices.Compact(slices.Sorted(maps.Values(v)))) > 1 {
+				for node := range v {
+					v[node] = FormatValue(pair, key, v[node])
+				}
+				all = append(all, api.Difference{Pair: pair, Key: key, Values: v})
+			}
+		}
+	}
+	return all
+}

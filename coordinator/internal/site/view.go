@@ -1,0 +1,221 @@
+package site
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"colod/coordinator/config"
+)
+
+// View is what one host is to run.
+type View struct {
+	Config    *config.Config
+	Next      map[string]*config.Pair // the pairs with pending settings, as their guests will be started
+	Pending   map[string][]string     // these settings as KEY=VALUE, by pair
+	Files     map[string]string       // content by path, which the host has to write for Config
+	Inherited []string                // pairs that the file does not have
+	Removed   map[string]*config.Pair // pairs that are no longer served, with their last entry
+	Conflicts []Conflict
+	Problems  map[string]error // settings that do not fit this host, by pair
+}
+
+// FilesDir is the directory of View.Files.
+func FilesDir(c *config.Config) string { return filepath.Join(c.StateDir, "site-files") }
+
+// imagesDir is where this host adds the first image file of a guest.
+func (h *Host) imagesDir() string {
+	if h.File.StateDir != "/var/lib/colod" { // several nodes may share a machine
+		return filepath.Join(h.File.StateDir, "images")
+	}
+	return defaultImages
+}
+
+// Resolve lays the description over the host's file.
+func (h *Host) Resolve(d Description) *View {
+	v := &View{
+		Next: map[string]*config.Pair{}, Pending: map[string][]string{}, Files: map[string]string{}, Removed: map[string]*config.Pair{}, Problems: map[string]error{},
+	}
+	v.Config = h.resolveNode(d, v)
+	v.Config.Pairs = nil
+	var entries []*config.Pair
+	for i := range h.File.Pairs {
+		p := &h.File.Pairs[i]
+		if h.isRemoved(d, p) {
+			v.Removed[p.Name] = p
+			continue
+		}
+		conflicts := h.findEdits(d, p.Name, listShared(p)).conflicts
+		v.Conflicts = append(v.Conflicts, conflicts...)
+		entries = append(entries, h.undoConflicts(d, p, conflicts))
+	}
+	for _, name := range sortKeys(d.list(filed, h.File.Node)) {
+		if p := h.inherit(d, name, entries, v); p != nil {
+			entries, v.Inherited = append(entries, p), append(v.Inherited, name)
+		}
+	}
+	for _, p := range entries {
+		v.Config.Pairs = append(v.Config.Pairs, *h.ResolvePair(d, p, entries, v))
+	}
+	return v
+}
+
+// inherit returns the entry that a former host of this name had, if this host is to use it.
+func (h *Host) inherit(d Description, name string, others []*config.Pair, v *View) *config.Pair {
+	if name == "" || findPair(h.File, name) != nil {
+		return nil
+	}
+	p := d.readPair(h.File.Node, name)
+	if p == nil {
+		return nil
+	}
+	_, gone := d.get(removed, h.File.Node, name)
+	// Only a spare takes guests that its file does not have. With other bridges or addresses it stays one.
+	fits := h.File.Spare.Bridge != "" && p.NodeOf(h.File.Node).Address == h.File.Listen && len(d.ListHosts(name)) > 1 &&
+		!slices.ContainsFunc(p.Bridges(), func(bridge string) bool { return !h.HasBridge(bridge) })
+	if !gone && (h.Sources[name] == FromFile || h.Sources[name] == "" && !fits) {
+		return nil
+	}
+	if err := h.File.MakeOwn(p, others...); err != nil {
+		if !gone {
+			v.Problems[name] = fmt.Errorf("this host cannot use the entry of the host that it replaces: %w", err)
+		}
+		return nil
+	}
+	if gone {
+		v.Removed[name] = p
+		return nil
+	}
+	return p
+}
+
+// ResolvePair returns an entry with its settings, and notes in v what is pending and what does not
+// fit. others are the host's pairs.
+func (h *Host) ResolvePair(d Description, p *config.Pair, others []*config.Pair, v *View) *config.Pair {
+	settings := d.list(active, p.Name)
+	now, err := h.applyChecked(p, settings, others)
+	if err != nil {
+		// The guest has its disks, whatever else is wrong.
+		maps.DeleteFunc(settings, func(key, _ string) bool { return !strings.HasPrefix(key, "disks[") })
+		if now, _ = layOver(p, settings, h.imagesDir()); len(now.FindProblems()) > len(p.FindProblems()) {
+			now = p
+		}
+		v.Problems[p.Name] = fmt.Errorf("the site's settings do not fit this host's file: %w", err)
+	}
+	waiting := d.list(pending, p.Name)
+	for _, key := range sortKeys(waiting) {
+		v.Pending[p.Name] = append(v.Pending[p.Name], key+"="+waiting[key])
+	}
+	if len(waiting) > 0 && err == nil {
+		if v.Next[p.Name], err = h.applyChecked(p, d.listTargets(p.Name), others); err != nil {
+			delete(v.Next, p.Name)
+			v.Problems[p.Name] = fmt.Errorf("the pending settings do not fit this host's file: %w", err)
+		}
+	}
+	return now
+}
+
+func (h *Host) applyChecked(p *config.Pair, settings values, others []*config.Pair) (*config.Pair, error) {
+	out, err := layOver(p, settings, h.imagesDir())
+	if err != nil || out == p {
+		return out, err
+	}
+	if err := findNewProblems(p.FindProblems(), out.FindProblems()); err != nil {
+		return out, err
+	}
+	return out, h.checkFiles(p, out, others)
+}
+
+// checkFiles holds what settings have added to an entry to the rules of a spare node: other hosts
+// do not choose what QEMU reads and writes here.
+func (h *Host) checkFiles(own, now *config.Pair, others []*config.Pair) error {
+	added := config.Pair{Name: now.Name}
+	was, is := own.ListValues(), now.ListValues()
+	for _, key := range []string{"vm.machine", "vm.cpu", "vm.args", "vm.kernel", "vm.initrd", "vm.agent"} {
+		if was[key] != is[key] {
+			if err := added.SetValue(key, is[key]); err != nil {
+				return err
+			}
+		}
+	}
+	added.CDROMs = slices.DeleteFunc(slices.Clone(now.CDROMs), func(path string) bool { return slices.Contains(own.CDROMs, path) })
+	if err := h.File.MakeOwn(&added, others...); err != nil {
+		what, _, _ := strings.Cut(strings.NewReplacer("on a spare node they", "as a setting they").Replace(err.Error()), ", or add the node")
+		return errors.New(what)
+	}
+	return nil
+}
+
+// resolveNode returns the file with the site's keys. A file without notify or backup follows that of
+// another host, so that a new host sends messages too.
+func (h *Host) resolveNode(d Description, v *View) *config.Config {
+	own := h.listNodeValues(d.readFile(h.File.Node, ""))
+	v.Conflicts = h.findEdits(d, "", own).conflicts
+	settings := values{}
+	for _, section := range []string{"notify", "backup"} {
+		if hasSection(own, section) || section == "notify" && h.File.Notify.Used() {
+			continue
+		}
+		for key, value := range d.findSection(h.File.Node, section) {
+			if sectionOf(key) == section && ruleOf("", key)&perHost == 0 || key == "notify.mail.from" && section == "notify" {
+				settings[key] = value
+			}
+		}
+	}
+	maps.DeleteFunc(settings, func(key, value string) bool { return own[key] == value })
+	maps.Copy(settings, d.list(active, ""))
+	var tokens strings.Builder
+	for _, key := range sortKeys(settings) {
+		if name, is := strings.CutPrefix(key, tokenPrefix); is && tokenLine().MatchString(name+" "+settings[key]) {
+			fmt.Fprintln(&tokens, name, settings[key])
+		}
+	}
+	if tokens.Len() > 0 {
+		v.Files[filepath.Join(FilesDir(h.File), "api.tokens")] = tokens.String()
+	}
+	paths := h.File.ListValues()
+	out, err := layOverNode(h.File, settings, func(key, content string) string {
+		if h.Contents[key] == content {
+			return paths[key]
+		}
+		path := filepath.Join(FilesDir(h.File), key)
+		v.Files[path] = content
+		return path
+	})
+	if err != nil {
+		v.Problems[""] = fmt.Errorf("the site's settings do not fit this host's file: %w", err)
+		file := *h.File
+		return &file
+	}
+	return out
+}
+
+// findSection returns the newest file of another host that uses a section; nil if there is none.
+func (d Description) findSection(self, section string) (newest values) {
+	var at Entry
+	for _, node := range d.ListHosts("") {
+		e, _ := d.get(filed, node, "")
+		if file := d.readFile(node, ""); node != self && hasSection(file, section) && compareEntries(e, at) > 0 {
+			newest, at = file, e
+		}
+	}
+	return newest
+}
+
+// ResolveTaken returns the entry with which a spare node is to run a pair that it has from the node from.
+func (h *Host) ResolveTaken(d Description, from string, running *config.Pair, v *View) *config.Pair {
+	p := d.readPair(from, running.Name)
+	if p == nil || len(p.Networks) > 0 {
+		return running
+	}
+	p.Network.Bridge, p.Network.Tap, p.Network.Uplink = running.Network.Bridge, running.Network.Tap, running.Network.Uplink
+	if h.File.MakeOwn(p) != nil {
+		return running
+	}
+	out := *h.ResolvePair(d, p, nil, v)
+	out.Network.Bridge = running.Network.Bridge
+	return &out
+}

@@ -1,0 +1,265 @@
+package coordinator
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"colod/coordinator/api"
+	"colod/coordinator/pair"
+	"colod/coordinator/siteconfig"
+	"colod/internal/test/must"
+)
+
+// set changes keys of a pair through a node's API. words are keys and values in turn.
+func (p *testPair) set(node, name string, words ...string) (*api.SiteAnswer, error) {
+	q := api.SiteChange{Pair: name, Set: map[string]string{}}
+	for both := range slices.Chunk(words, 2) {
+		q.Set[both[0]] = both[1]
+	}
+	return p.nodes[node].client.ChangeSite(p.T.Context(), q)
+}
+
+// mustSet is set for a change that every connected node applies.
+func (p *testPair) mustSet(node, name string, words ...string) {
+	p.T.Helper()
+	answer, err := p.set(node, name, words...)
+	must.OK(p.T, err)
+	for _, h := range answer.Hosts {
+		if len(h.Open) > 0 {
+			p.T.Fatalf("set %v on %s: %+v", words, node, h)
+		}
+	}
+}
+
+// awaitValue waits until a node runs a pair with this value.
+func (p *testPair) awaitValue(node, name, key, want string) {
+	p.T.Helper()
+	p.awaitPair(node, name, key+"="+want, func(api.PairStatus) bool {
+		d := p.nodes[node].node.Driver(name)
+		return d != nil && d.Config().ListValues()[key] == want
+	})
+}
+
+// TestSetTouchesOnlyWhatItNames changes a second guest from both nodes, and removes it. The first
+// guest keeps its generation, and the second its VM until it is restarted.
+func TestSetTouchesOnlyWhatItNames(t *testing.T) {
+	p := newTestPair(t)
+	p.PairYAML = p.describeSecondPair("br0", "")
+	p.start("a")
+	b := p.start("b")
+	g, h := p.awaitProtection("g", 0), p.awaitProtection("h", 0)
+
+	p.mustSet("b", "h", "mode", "epoch")
+	live := p.awaitProtection("h", h.Generation)
+	if live.Mode != "epoch" || live.VM.PID != h.VM.PID {
+		t.Errorf("after a change of the mode: %+v", live)
+	}
+	p.mustSet("a", "h", "memory", "128M")
+	for _, node := range []string{"a", "b"} {
+		st, _ := p.nodes[node].node.PairStatus("h")
+		if st.Generation != live.Generation || !slices.Equal(st.Pending, []string{"vm.memory=128M"}) {
+			t.Errorf("a pending setting on %s: %+v", node, st)
+		}
+	}
+	_, err := b.client.Restart(t.Context(), "h")
+	must.OK(t, err)
+	if st := p.awaitProtection("h", live.Generation); len(st.Pending) > 0 || st.Speaker != "a" {
+		t.Errorf("after the restart: %+v", st)
+	}
+	p.awaitValue("b", "h", "vm.memory", "128M")
+
+	remove := api.SiteChange{Pair: "h", Remove: true}
+	if _, err := b.client.ChangeSite(t.Context(), remove); err == nil || !strings.Contains(err.Error(), "not deleted") {
+		t.Errorf("removal of a running guest: %v", err)
+	}
+	_, err = b.client.Do(t.Context(), "h", pair.OpDelete, api.OpRequest{})
+	must.OK(t, err)
+	_, err = b.client.ChangeSite(t.Context(), remove)
+	must.OK(t, err)
+	for name, n := range p.nodes {
+		if st := n.node.Status(); len(st.Pairs) != 1 || st.Pairs[0].Generation != g.Generation || len(st.Warnings) > 0 {
+			t.Errorf("node %s has %+v, and g had generation %d", name, st, g.Generation)
+		}
+	}
+}
+
+// TestChangesAtOnce: both nodes change one guest at the same time, with a real etcd.
+func TestChangesAtOnce(t *testing.T) {
+	p := newTestPair(t)
+	p.startEtcd()
+	p.start("a")
+	p.start("b")
+	before, guest := p.awaitProtection("g", 0), p.VM("a")
+	var wg sync.WaitGroup
+	for node, rule := range map[string]string{"a": "{name: a, port: 1, header: Date}", "b": "{name: b, port: 2, header: Date}"} {
+		wg.Go(func() {
+			if _, err := p.nodes[node].client.ChangeSite(t.Context(), api.SiteChange{Pair: "g", Append: map[string]string{"tolerances": rule}}); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	wg.Wait()
+	for name, n := range p.nodes {
+		p.awaitPair(name, "g", "both tolerances", func(api.PairStatus) bool {
+			d := n.node.Driver("g")
+			return d != nil && len(d.Config().Tolerances) == 2
+		})
+	}
+	if p.awaitProtection("g", before.Generation); p.VM("a") != guest {
+		t.Error("the guest was started anew")
+	}
+}
+
+// TestHostCatchesUp: a change outlives the node that has made it, before the other one has heard of it.
+func TestHostCatchesUp(t *testing.T) {
+	p := newProtectedPair(t)
+	must.Come(t, "one description", func() bool { return p.nodes["a"].node.site.Digest() == p.nodes["b"].node.site.Digest() })
+	p.nodes["b"].stop(t)
+	p.awaitState("a", "solo", "speaker")
+	answer, err := p.set("a", "g", "mode", "epoch")
+	if must.OK(t, err); answer.Hosts[1].Unreached == "" {
+		t.Errorf("the node that is off: %+v", answer.Hosts)
+	}
+	p.nodes["a"].stop(t)
+	p.start("b")
+	p.awaitValue("b", "g", "mode", "epoch")
+}
+
+// TestChangeNeedsTheWitness: without it nothing is confirmed, and a restart keeps what was.
+func TestChangeNeedsTheWitness(t *testing.T) {
+	p := newTestPair(t)
+	etcd := p.startEtcd()
+	p.start("a")
+	p.start("b")
+	p.protected("a", "b")
+	p.mustSet("a", "g", "mode", "epoch")
+	etcd.Close()
+	if _, err := p.set("a", "g", "mode", "adaptive"); err == nil || !strings.Contains(err.Error(), "nothing was changed") {
+		t.Errorf("without the witness: %v", err)
+	}
+	p.nodes["b"].stop(t)
+	p.start("b")
+	p.awaitValue("b", "g", "mode", "epoch")
+}
+
+// TestSlipIsRefusedByEitherHost: what a host could not run changes nothing.
+func TestSlipIsRefusedByEitherHost(t *testing.T) {
+	p := newProtectedPair(t)
+	for want, words := range map[string][]string{
+		"copy the file to each host": {"cdroms", filepath.Join(p.Dir, "none.iso")},
+		"not for guests":             {"cdroms", filepath.Join(p.nodes["b"].cfg.StateDir, "site")},
+		"more than the host has":     {"memory", "60T"},
+		"there is no bridge":         {"bridge", "none0"},
+	} {
+		if _, err := p.set("a", "g", words...); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v: %v, want %q", words, err, want)
+		}
+	}
+	if s := p.nodes["b"].node.Site(t.Context()); len(s.Settings) > 0 {
+		t.Errorf("settings: %+v", s.Settings)
+	}
+}
+
+// TestConflictIsNamed: an edit against a setting is not used, and colod config save refuses to decide.
+func TestConflictIsNamed(t *testing.T) {
+	p := newProtectedPair(t)
+	p.mustSet("b", "g", "mode", "adaptive")
+	p.expectReload("a", "    mode: epoch\n", api.ConfigChange{Pair: "g", Kind: api.ConfigConflict, Keys: []string{"mode"}, Reason: "set it to adaptive on b"})
+	a := p.nodes["a"]
+	if st := a.node.Status(); len(st.Warnings) != 1 || a.node.Driver("g").Config().Mode != "adaptive" {
+		t.Errorf("with the conflict: %+v", st)
+	}
+	if _, _, err := siteconfig.FormatFile(a.cfg.File); err == nil {
+		t.Error("the settings are saved over the edit")
+	}
+	_, err := a.client.ChangeSite(t.Context(), api.SiteChange{Pair: "g", Unset: []string{"mode"}})
+	must.OK(t, err)
+	p.awaitValue("b", "g", "mode", "epoch")
+	if w := a.node.Status().Warnings; len(w) > 0 {
+		t.Errorf("afterwards: %+v", w)
+	}
+}
+
+// TestSavedSettingsAreTheFiles: with the saved files, the site needs no settings, and no guest notices.
+func TestSavedSettingsAreTheFiles(t *testing.T) {
+	p := newProtectedPair(t)
+	before := p.awaitProtection("g", 0)
+	p.mustSet("a", "g", "mode", "epoch", "tolerances", `{name: id, port: 80, pattern: "id=([0-9]{8})"}`)
+	p.mustSet("b", "", "webhook.url", "http://127.0.0.1:1/token", "ignore", "ColodPeerLost")
+	st := p.awaitProtection("g", before.Generation)
+	for name, n := range p.nodes {
+		text, saved, err := siteconfig.FormatFile(n.cfg.File)
+		if must.OK(t, err); !slices.Equal(saved, []string{"g", "notify"}) {
+			t.Errorf("saved on %s: %v", name, saved)
+		}
+		must.OK(t, os.WriteFile(n.cfg.File, text, 0o600))
+		if answer, err := n.client.Reload(t.Context()); err != nil || len(answer.Changes) > 0 {
+			t.Errorf("reload on %s: %+v, %v\n%s", name, answer, err, text)
+		}
+	}
+	if s := p.nodes["a"].node.Site(t.Context()); len(s.Settings)+len(s.Differences) > 0 || p.awaitProtection("g", 0).Generation != st.Generation {
+		t.Errorf("afterwards: %+v", s)
+	}
+}
+
+// TestSpareGetsSettings: a node that runs the guest without an entry follows the site too.
+func TestSpareGetsSettings(t *testing.T) {
+	p := newTestPair(t)
+	p.bare = true
+	p.startEtcd()
+	p.start("c")
+	p.start("a")
+	p.protected("a", "c")
+	p.mustSet("a", "g", "mode", "epoch")
+	p.awaitValue("c", "g", "mode", "epoch")
+	p.protected("a", "c")
+	p.crash("a")
+	p.awaitState("c", "solo", "speaker")
+	p.mustSet("c", "g", "mode", "lockstep")
+	p.awaitValue("c", "g", "mode", "lockstep")
+}
+
+// TestImagesGoWithTheGuest: each node deletes its own, also one that was off, and only once.
+func TestImagesGoWithTheGuest(t *testing.T) {
+	p := newProtectedPair(t)
+	a := p.nodes["a"]
+	_, err := a.client.Do(t.Context(), "g", pair.OpDelete, api.OpRequest{})
+	must.OK(t, err)
+	image := func(node, name string) string { return filepath.Join(p.Dir, node, name) }
+	for _, node := range []string{"a", "b"} {
+		p.reload(node, `    disks: [{path: "{dir}/own.qcow2", size: 1M}, {path: "{dir}/shared.qcow2", size: 1M, kind: shared}]`+"\n")
+		must.OK(t, errors.Join(os.WriteFile(image(node, "own.qcow2"), nil, 0o600), os.WriteFile(image(node, "shared.qcow2"), nil, 0o600), os.Mkdir(image(node, "own.qcow2.snapshots"), 0o700)))
+	}
+	p.nodes["b"].stop(t)
+	answer, err := a.client.ChangeSite(t.Context(), api.SiteChange{Pair: "g", Remove: true, Images: true})
+	if must.OK(t, err); !slices.Equal(answer.Hosts[0].Deleted, []string{image("a", "own.qcow2.snapshots"), image("a", "own.qcow2")}) {
+		t.Errorf("deleted: %+v", answer.Hosts)
+	}
+	b := p.start("b")
+	must.Come(t, "the deletion on b", func() bool {
+		_, err := os.Stat(image("b", "own.qcow2"))
+		return errors.Is(err, fs.ErrNotExist)
+	})
+	must.OK(t, os.WriteFile(image("a", "own.qcow2"), nil, 0o600))
+	a.stop(t)
+	a = p.start("a")
+	must.Come(t, "the API", func() bool { _, err := a.client.Reload(t.Context()); return err == nil })
+	for _, path := range []string{image("a", "own.qcow2"), image("a", "shared.qcow2"), image("b", "shared.qcow2")} {
+		if _, err := os.Stat(path); err != nil {
+			t.Error(err)
+		}
+	}
+	if left := slices.Concat(a.node.PairNames(), b.node.PairNames()); len(left) > 0 {
+		t.Errorf("pairs: %v", left)
+	}
+	_, err = a.client.ChangeSite(t.Context(), api.SiteChange{Pair: "g", Keep: true})
+	must.OK(t, err)
+	p.reload("a", p.PairYAML)
+	p.awaitState("a", "stopped", "none")
+}

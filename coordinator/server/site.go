@@ -1,0 +1,134 @@
+package server
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"slices"
+
+	"colod/coordinator/api"
+	"colod/coordinator/driver"
+	"colod/coordinator/internal/site"
+	"colod/coordinator/pair"
+)
+
+// AnswersSite is what a node answers that shares the description of the site.
+const AnswersSite = "site"
+
+// siteNode is the node's part in the description of the site.
+type siteNode interface {
+	Site(context.Context) api.Site
+	ChangeSite(ctx context.Context, q *api.SiteChange, by string, atSocket bool) (*api.SiteAnswer, error)
+	ExchangeSite(site.Exchange) (site.Exchanged, error)
+	// PrepareStart gives a guest that does not run its pending settings, which may replace its driver.
+	PrepareStart(ctx context.Context, pair, by string) error
+}
+
+func (s *Server) site(w http.ResponseWriter, r *http.Request) {
+	reply(w, http.StatusOK, s.node.Site(r.Context()))
+}
+
+func (s *Server) changeSite(w http.ResponseWriter, r *http.Request) {
+	var q api.SiteChange
+	if err := body(r, &q); err != nil {
+		refuse(w, http.StatusBadRequest, err.Error())
+		return
+	}
+	who := caller(r)
+	_, atSocket := r.Context().Value(callerKey{}).(api.AuditWho)
+	var answer *api.SiteAnswer
+	err := s.audited(api.AuditEntry{Pair: q.Pair, What: "set", Who: who}, func(e *api.AuditEntry) (err error) {
+		// The request's values may be secrets.
+		e.Args = map[string]any{"keys": slices.Concat(slices.Sorted(maps.Keys(q.Set)), slices.Sorted(maps.Keys(q.Append)), q.Unset)}
+		if q.Remove {
+			e.What, e.Args = "remove", map[string]any{"images": q.Images}
+		}
+		if answer, err = s.node.ChangeSite(r.Context(), &q, who.Name, atSocket); err == nil && !q.Remove {
+			e.Args = map[string]any{"changed": answer.Changed}
+		}
+		return err
+	})
+	switch {
+	case errors.As(err, new(site.Refusal)):
+		reply(w, http.StatusBadRequest, api.Error{Error: err.Error(), Code: api.CodeWrongChange})
+	case err != nil:
+		refuse(w, http.StatusConflict, err.Error())
+	default:
+		reply(w, http.StatusOK, answer)
+	}
+}
+
+// restart runs on the primary's node, which has the newest disks also if the guest is unprotected. It
+// does not end with the request: a client that leaves must not leave the guest shut down.
+func (s *Server) restart(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
+	var req api.OpRequest
+	if err := body(r, &req); err != nil {
+		refuse(w, http.StatusBadRequest, err.Error())
+		return
+	}
+	who, name := caller(r), d.Name()
+	for _, op := range []pair.Op{pair.OpStop, pair.OpStart} {
+		err := s.node.PrepareStart(s.ctx, name, who.Name)
+		if d = s.node.Driver(name); err == nil && d == nil {
+			s.noPair(w, r)
+			return
+		}
+		var a pair.Ask
+		if err == nil {
+			a, err = wish(&api.OpRequest{Grace: req.Grace}, op, d.Config(), who)
+		}
+		if err == nil && (op != pair.OpStop || !d.LastRecord().Ended) {
+			err = s.carry(s.ctx, d, a, &req, who)
+		}
+		if err != nil {
+			refuse(w, http.StatusConflict, fmt.Sprintf("%s %s: %v", op, name, err))
+			return
+		}
+	}
+	st, _ := s.node.PairStatus(name)
+	reply(w, http.StatusOK, st)
+}
+
+// exchangeSite answers another node.
+func (s *Server) exchangeSite(w http.ResponseWriter, r *http.Request) {
+	var q site.Exchange
+	if err := json.NewDecoder(io.LimitReader(r.Body, 2*site.MaxSize)).Decode(&q); err != nil {
+		refuse(w, http.StatusBadRequest, err.Error())
+		return
+	}
+	answer, err := s.node.ExchangeSite(q)
+	if err != nil {
+		refuse(w, http.StatusInternalServerError, err.Error())
+		return
+	}
+	reply(w, http.StatusOK, answer)
+}
+
+// ExchangeSite gives another node the description of the site, and returns what that node has.
+func (s *Server) ExchangeSite(ctx context.Context, node string, q site.Exchange) (answer site.Exchanged, err error) {
+	text, err := json.Marshal(q)
+	if err != nil {
+		return answer, err
+	}
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://colod/v1/site/exchange", bytes.NewReader(text))
+	if err != nil {
+		return answer, err
+	}
+	resp, err := s.toNode(node).RoundTrip(r)
+	if err != nil {
+		return answer, err
+	}
+	defer resp.Body.Close()
+	dec := json.NewDecoder(io.LimitReader(resp.Body, site.MaxSize))
+	if resp.StatusCode != http.StatusOK {
+		refusal := api.Error{Error: resp.Status}
+		_ = dec.Decode(&refusal) // the status is enough
+		return answer, errors.New(refusal.Error)
+	}
+	return answer, dec.Decode(&answer)
+}

@@ -1,0 +1,104 @@
+// Package siteconfig lays the site's settings over a host's configuration file, for programs beside the daemon.
+package siteconfig
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"reflect"
+	"slices"
+
+	"colod/coordinator/config"
+	"colod/coordinator/internal/site"
+)
+
+// Load returns what the daemon of this host runs with the file, also one that waits for its first pair.
+// Only root and the daemon's user may read the settings. Other users get the file alone.
+func Load(path string) (*config.Config, error) {
+	file, err := config.LoadToExtend(path)
+	if err != nil {
+		return nil, err
+	}
+	return LayOver(file)
+}
+
+// LayOver is Load for a file that was read already.
+func LayOver(file *config.Config) (*config.Config, error) {
+	v, err := site.Load(file)
+	if err != nil && !errors.Is(err, fs.ErrPermission) {
+		return nil, fmt.Errorf("read the site's settings: %w; colod writes them again when it reaches another host", err)
+	}
+	return v.Config, nil
+}
+
+// ListRemoved returns the file's pairs that are left over from guests which were removed from the site.
+func ListRemoved(file *config.Config) (names []string) {
+	v, _ := site.Load(file) // without a description nothing was removed
+	for _, p := range file.Pairs {
+		if v.Removed[p.Name] != nil {
+			names = append(names, p.Name)
+		}
+	}
+	return names
+}
+
+// ReadContent reads the file that a value names, if the site holds its content in place of its name.
+// key may be the short form.
+func ReadContent(key, value string) (string, error) {
+	full, err := config.FindKey(key, slices.Collect(maps.Keys(new(config.Config).ListValues())))
+	if err != nil || value == "" || !site.TakesContent(full) {
+		return value, nil
+	}
+	return site.ReadContent(value)
+}
+
+// FormatFile returns the text of a configuration file with the settings of the guests and of notify
+// written into it, and what has changed. Pending settings are left out, because no guest has them yet.
+func FormatFile(path string) (text []byte, changed []string, err error) {
+	if text, err = os.ReadFile(path); err != nil {
+		return nil, nil, fmt.Errorf("read configuration: %w", err)
+	}
+	file, err := config.LoadToExtend(path)
+	if err != nil {
+		return nil, nil, err
+	}
+	v, err := site.Load(file)
+	for _, c := range v.Conflicts {
+		err = errors.Join(err, fmt.Errorf("conflict: %s", c.Text))
+	}
+	if err = errors.Join(append(slices.Collect(maps.Values(v.Problems)), err)...); err != nil {
+		return nil, nil, err
+	}
+	for _, p := range v.Config.Pairs {
+		at := slices.IndexFunc(file.Pairs, func(o config.Pair) bool { return o.Name == p.Name })
+		if at >= 0 && reflect.DeepEqual(p, file.Pairs[at]) {
+			continue
+		}
+		if entry := config.FormatEntry(file.OmitDerived(p)); at < 0 {
+			text, err = config.AddPair(path, text, entry)
+		} else {
+			text, err = config.ReplacePair(path, text, p.Name, entry)
+		}
+		if changed = append(changed, p.Name); err != nil {
+			return nil, nil, err
+		}
+	}
+	for _, name := range ListRemoved(file) {
+		if len(v.Config.Pairs) == 0 && file.Spare.Bridge == "" {
+			break // such a file needs a pair
+		}
+		if text, err = config.RemovePair(path, text, name); err != nil {
+			return nil, nil, err
+		}
+		changed = append(changed, name)
+	}
+	if !reflect.DeepEqual(v.Config.Notify, file.Notify) {
+		text, changed = config.ReplaceNotify(text, &v.Config.Notify), append(changed, "notify")
+	}
+	if len(changed) > 0 {
+		_, err = config.Parse(path, text)
+	}
+	return text, changed, err
+}
