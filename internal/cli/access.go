@@ -2,12 +2,15 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"colod/coordinator/api"
 	"colod/coordinator/web"
 	"colod/internal/certs"
 )
@@ -58,16 +61,24 @@ The role read allows to see everything, and operate also to change things.`,
 
 func (c *cli) tokenCommand() *cobra.Command {
 	var role string
+	var add, revoke bool
 	cmd := &cobra.Command{
 		Use:   "token NAME",
 		Short: "Make a token for a client of the API",
-		Long: `Token prints a new token, and a line for the file that api.tokens names. Append the line
-to make the token valid, and remove it to revoke the token. colod needs no restart. The
-file only contains a hash, so the token is shown only once.`,
-		Example: `  colod token grafana
-  colod token alice --role operate --json`,
+		Long: `Token prints a new token. With --add it is valid on all hosts at once, in place of an earlier one of
+this name, until --revoke. colod keeps only a hash, so the token is shown only once.
+
+Without --add, the command also prints a line for the file that api.tokens names. Append the line to
+make the token valid on one host, and remove it to revoke the token.`,
+		Example: `  colod token alice --role operate --add
+  colod token alice --revoke
+  colod token grafana --json`,
 		Args: rangeArgs(1, 1),
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
+			key := "api.tokens." + args[0]
+			if revoke {
+				return c.revokeToken(cmd.Context(), args[0], key)
+			}
 			r, err := web.ParseRole(role)
 			if err != nil {
 				return usageError(err)
@@ -76,14 +87,42 @@ file only contains a hash, so the token is shown only once.`,
 			if err != nil {
 				return usageError(err)
 			}
+			text := fmt.Sprintf("token (shown only now): %s\n", token)
+			if add {
+				answer, err := c.sendChange(cmd.Context(), api.SiteChange{Set: map[string]string{key: strings.TrimPrefix(line, args[0]+" ")}})
+				if err != nil {
+					return err
+				}
+				c.showChange(&api.SiteAnswer{Hosts: answer.Hosts})
+			} else {
+				text += fmt.Sprintf("line for api.tokens:    %s\n", line)
+			}
 			if c.json {
 				c.printJSON(map[string]string{"token": token, "line": line})
 				return nil
 			}
-			_, err = fmt.Fprintf(c.out, "token (shown only now): %s\nline for api.tokens:    %s\n", token, line)
+			_, err = fmt.Fprint(c.out, text)
 			return err
 		},
 	}
+	c.socketFlag(cmd)
+	cmd.Flags().BoolVar(&add, "add", false, "make the token valid on all hosts")
+	cmd.Flags().BoolVar(&revoke, "revoke", false, "end a token that --add has made")
+	cmd.MarkFlagsMutuallyExclusive("add", "revoke")
 	cmd.Flags().StringVar(&role, "role", "read", "read or operate")
 	return cmd
+}
+
+func (c *cli) revokeToken(ctx context.Context, name, key string) error {
+	answer, err := c.sendChange(ctx, api.SiteChange{Unset: []string{key}})
+	if err != nil {
+		return err
+	}
+	if c.json {
+		c.printJSON(answer)
+		return nil
+	}
+	fmt.Fprintf(c.out, "token %s is revoked\n", safe(name))
+	c.showChange(&api.SiteAnswer{Hosts: answer.Hosts})
+	return nil
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/config"
+	"colod/coordinator/siteconfig"
 	"colod/internal/admin/backup"
 )
 
@@ -19,7 +19,7 @@ import (
 
 // backupNightly backs up this host's guests as the section backup of the configuration says.
 func (c *cli) backupNightly(ctx context.Context, file string) error {
-	cfg, err := config.Load(file)
+	cfg, err := siteconfig.Load(file)
 	if err != nil {
 		c.reportUnreadSettings(ctx, err)
 		return err

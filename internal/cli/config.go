@@ -73,5 +73,5 @@ func (c *cli) configCommand() *cobra.Command {
 			return err
 		},
 	}
-	return group(&cobra.Command{Use: "config", Short: "Check or change a configuration file, or print an example"}, check, example, schema, c.configAddCommand(), c.configRemoveCommand())
+	return group(&cobra.Command{Use: "config", Short: "Check or change a configuration file, or print an example"}, check, example, schema, c.configAddCommand(), c.configRemoveCommand(), c.configSaveCommand())
 }

@@ -2,43 +2,116 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"colod/coordinator/api"
 	"colod/coordinator/config"
+	"colod/coordinator/pair"
+	"colod/internal/admin/protect"
+	"colod/internal/util/termsafe"
 )
 
 func (c *cli) diskCommand() *cobra.Command {
-	return group(&cobra.Command{Use: "disk", Short: "Compare, repair or enlarge the disks of a guest"},
-		c.diskResizeCommand(), c.diskVerifyCommand(), c.diskRepairCommand())
+	return group(&cobra.Command{Use: "disk", Short: "Add, enlarge, compare or repair the disks of a guest"},
+		c.diskAddCommand(), c.diskResizeCommand(), c.diskVerifyCommand(), c.diskRepairCommand())
 }
 
-func (c *cli) diskResizeCommand() *cobra.Command {
-	timeout := 2 * time.Minute
+func (c *cli) diskAddCommand() *cobra.Command {
+	var restart bool
 	cmd := &cobra.Command{
-		Use:   "resize [PAIR]",
-		Short: "Give the disks of an unprotected guest their configured sizes",
-		Long: `Resize enlarges the disks of a running guest while it is not protected, for example because the other host is switched off.
-First write the new size into /etc/colod/colod.yaml on the node that runs the guest, and run colod reload there. The guest is paused
-for about a tenth of a second.
-
-The guest is protected again only when the other node's configuration has the new size too.
-
-The disks of a protected guest need no command: they grow as soon as both nodes have the new size.`,
-		Example: "  colod disk resize web1",
-		Args:    rangeArgs(0, 1),
-		RunE:    func(cmd *cobra.Command, args []string) error { return c.resizeDisks(cmd.Context(), args, timeout) },
+		Use:   "add PAIR SIZE",
+		Short: "Give a guest another disk",
+		Long: `Add gives a guest an empty disk behind its others, on all hosts. The guest gets it at its next start.
+--restart shuts it down and starts it now. The image is a qcow2 file beside the guest's first one, and
+takes space only as it is written.`,
+		Example: "  colod disk add web1 100G --restart",
+		Args:    rangeArgs(2, 2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return c.changeSite(cmd.Context(), api.SiteChange{Pair: args[0], AddDisk: args[1]}, restart)
+		},
 	}
 	c.socketFlag(cmd)
-	cmd.Flags().DurationVar(&timeout, "timeout", timeout, "how long to wait for the outcome")
+	cmd.Flags().BoolVar(&restart, "restart", false, "shut a running guest down and start it again")
 	return cmd
 }
 
+func (c *cli) diskResizeCommand() *cobra.Command {
+	timeout, disk := 2*time.Minute, 0
+	cmd := &cobra.Command{
+		Use:   "resize [PAIR [SIZE]]",
+		Short: "Enlarge a disk while the guest runs",
+		Long: `Resize gives a disk a larger size on all hosts, also while one of them is off. The guest is paused for
+about a tenth of a second, and is unprotected until its secondary has a new copy. Enlarge the file
+system in the guest afterwards. A disk cannot be made smaller.
+
+Without a size, the disks of an unprotected guest get the sizes of this host's configuration at once.`,
+		Example: "  colod disk resize web1 40G\n  colod disk resize web1 200G --disk 1",
+		Args:    rangeArgs(0, 2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
+			defer cancel()
+			if len(args) < 2 {
+				return c.resizeDisks(ctx, args, timeout)
+			}
+			key := "size"
+			if cmd.Flags().Changed("disk") {
+				key = fmt.Sprintf("disks[%d].size", disk)
+			}
+			return c.enlargeDisk(ctx, args[0], key, args[1], timeout)
+		},
+	}
+	c.socketFlag(cmd)
+	cmd.Flags().DurationVar(&timeout, "timeout", timeout, "how long to wait for the outcome")
+	cmd.Flags().IntVar(&disk, "disk", 0, "number of the disk, from 0, if the guest has several")
+	return cmd
+}
+
+// enlargeDisk changes a disk's size in the site, and waits until a running guest has it.
+func (c *cli) enlargeDisk(ctx context.Context, name, key, size string, timeout time.Duration) error {
+	answer, err := c.sendChange(ctx, api.SiteChange{Pair: name, Set: map[string]string{key: size}})
+	switch {
+	case err != nil && strings.Contains(err.Error(), "several keys"):
+		return usageError(fmt.Errorf("%s has several disks: choose one with --disk, from 0", name))
+	case err != nil && strings.Contains(err.Error(), "there is no key"):
+		return usageError(fmt.Errorf("%s has no such disk; colod disk add gives it one", name))
+	case err != nil:
+		return err
+	}
+	c.showChange(answer)
+	waits := answer.Changed[0].Pending || slices.ContainsFunc(answer.Hosts, func(h api.SiteHost) bool { return len(h.Open) > 0 })
+	enlarged := false
+	for last := errors.New("colod does not answer"); !waits && !enlarged; {
+		st, err := c.fetchStatus(ctx, []string{name})
+		if err == nil && st.Pairs[0].Speaker == "" && st.Pairs[0].State != pair.Idle.String() {
+			break
+		}
+		// This succeeds while no other host gets a copy, and once the copy has enlarged the disks.
+		if _, err = c.client().ResizeDisks(ctx, name); ctx.Err() == nil {
+			enlarged, last = err == nil, err
+		}
+		if !enlarged && protect.WaitForPoll(ctx) != nil {
+			return fmt.Errorf("the size is set, but the guest does not have it after %s: %w", timeout, last)
+		}
+	}
+	switch {
+	case c.json:
+		c.printJSON(struct {
+			*api.SiteAnswer
+			Enlarged bool `json:"enlarged"`
+		}{answer, enlarged})
+	case enlarged:
+		fmt.Fprintf(c.out, "%s has the larger disk; enlarge the file system in the guest\n", termsafe.Line(name))
+	}
+	return nil
+}
+
 func (c *cli) resizeDisks(ctx context.Context, args []string, timeout time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
 	name, err := c.onePair(ctx, args)
 	if err != nil {
 		return err

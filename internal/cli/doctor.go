@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/config"
+	"colod/coordinator/siteconfig"
 	"colod/internal/admin/doctor"
 	"colod/internal/util/termsafe"
 )
@@ -29,6 +30,9 @@ guest: that is a note, and the exit status is 0.`,
 			opt := doctor.Options{QEMU: qemu, KVM: kvm}
 			if path != "" {
 				cfg, err := config.Load(path)
+				if err == nil {
+					cfg, err = siteconfig.LayOver(cfg)
+				}
 				if err != nil {
 					return usageError(err)
 				}

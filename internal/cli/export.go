@@ -14,6 +14,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/guest"
+	"colod/coordinator/siteconfig"
 	"colod/internal/admin/vmimport"
 	"colod/internal/util/atomicfile"
 	"colod/internal/util/termsafe"
@@ -48,7 +49,7 @@ pair and its images stay as they are.`,
 }
 
 func (c *cli) exportVM(ctx context.Context, name, file, to string) error {
-	cfg, err := config.Load(file)
+	cfg, err := siteconfig.Load(file)
 	if err != nil {
 		return usageError(err)
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
-	"colod/coordinator/config"
+	"colod/coordinator/siteconfig"
 	"colod/internal/admin/daemon"
 	"colod/internal/admin/hypervisor"
 	"colod/internal/admin/vmimport"
@@ -71,7 +71,7 @@ func (c *cli) ownGuest(ctx context.Context, path, vm string) string {
 	for _, mac := range macAddress.FindAllString(vm, -1) {
 		macs[strings.ToLower(mac)] = true
 	}
-	cfg, err := config.LoadToExtend(path)
+	cfg, err := siteconfig.Load(path)
 	if errors.Is(err, fs.ErrNotExist) || len(macs) == 0 {
 		return ""
 	}

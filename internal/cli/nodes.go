@@ -112,6 +112,9 @@ func printCluster(w io.Writer, cl *api.Cluster) {
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(tw, "PAIR\tPRIMARY\tSECONDARY\tGEN\tPROTECTED\tNODES")
 	for _, p := range cl.Pairs {
+		if pair.IsDeleted(p.Record) && len(p.Views) == 0 {
+			continue // the record outlives a removed guest, so that no old file starts it
+		}
 		protected := "no"
 		var nodes []string
 		for _, v := range p.Views {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/pair"
+	"colod/coordinator/siteconfig"
 	"colod/internal/util/termsafe"
 )
 
@@ -83,13 +85,40 @@ func (c *cli) showDeleted(st *api.PairStatus, file string) error {
 			return err
 		}
 	}
-	fmt.Fprintf(c.err, "next: colod config remove %s, on each host that has its entry\n", termsafe.Line(st.Pair))
+	fmt.Fprintf(c.err, "next: colod vm delete %s --remove, to take it from all hosts, or --disks, to delete its images too\n", termsafe.Line(st.Pair))
+	return nil
+}
+
+// removeGuest takes a deleted guest from the site, and reports what each host has deleted.
+func (c *cli) removeGuest(ctx context.Context, st *api.PairStatus, images bool) error {
+	answer, err := c.sendChange(ctx, api.SiteChange{Pair: st.Pair, Remove: true, Images: images})
+	if err != nil {
+		return fmt.Errorf("%s is deleted, but not removed: %w; run this command again", st.Pair, err)
+	}
+	if c.json {
+		c.printJSON(struct {
+			*api.PairStatus
+			Hosts []api.SiteHost `json:"hosts"`
+		}{st, answer.Hosts})
+		return nil
+	}
+	stay := " Its disk images stay."
+	if images {
+		stay = ""
+	}
+	fmt.Fprintf(c.out, "%s is deleted and removed from the site.%s\n", termsafe.Line(st.Pair), stay)
+	for _, h := range answer.Hosts {
+		for _, file := range h.Deleted {
+			fmt.Fprintln(c.out, termsafe.Line("host "+h.Node+" has deleted "+file))
+		}
+	}
+	c.showChange(answer)
 	return nil
 }
 
 // findDisks returns the disks of a pair, if file is the configuration of its node and has the pair.
 func findDisks(file string, st *api.PairStatus) (disks []config.Disk, known bool) {
-	cfg, err := config.LoadToExtend(file)
+	cfg, err := siteconfig.Load(file)
 	if err != nil || cfg.Node != st.Node {
 		return nil, false
 	}

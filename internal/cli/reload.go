@@ -15,7 +15,9 @@ func (c *cli) reloadCommand() *cobra.Command {
 		Use:   "reload",
 		Short: "Apply the edited configuration file without a restart",
 		Long: `Reload makes the daemon of this host read its configuration file, and apply the changes under
-pairs and notify. systemctl reload colod does the same.
+pairs, notify and backup. systemctl reload colod does the same. An edit of a key that the hosts have
+in common reaches the other hosts too, as with colod set. An edit of a key that colod set has given
+another value is a conflict, and is not used.
 
 Guests whose entry is unchanged notice nothing. A guest whose entry has changed keeps running, and
 is unprotected until its secondary has a new copy. A file with a mistake changes nothing.
@@ -50,7 +52,12 @@ The exit status is 1 if a change is not applied. Its line says why, and what to 
 
 func formatChange(c api.ConfigChange) string {
 	line := c.Kind
-	if !c.Applied {
+	switch {
+	case c.Kind == api.ConfigConflict:
+		c.Keys = nil // the reason names them
+	case c.Kind == api.ConfigPending:
+		c.Reason = "the guest gets this at its next start"
+	case !c.Applied:
 		line = "NOT " + line
 	}
 	if len(c.Keys) > 0 {

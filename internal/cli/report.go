@@ -355,18 +355,26 @@ func (c *cli) reportSummary() *cobra.Command {
 
 func (c *cli) reportSuggest() *cobra.Command {
 	var f reportFlags
+	var apply bool
 	cmd := &cobra.Command{
 		Use:   "suggest [PAIR]",
 		Short: "Propose tolerances, with what each would have saved",
 		Long: `Suggest reads the divergences and prints tolerances for the configuration, with what each would
 have saved and what it risks. A tolerance hides a difference from colod, not from the guest: what
-the two copies think differently stays different until the next checkpoint.`,
-		Example: `  colod report suggest --since 24h`,
-		Args:    rangeArgs(0, 1),
+the two copies think differently stays different until the next checkpoint.
+
+--apply gives the guest those tolerances that are sure and risk nothing, on all hosts. For each of the
+others it prints the command that adds it.`,
+		Example: `  colod report suggest --since 24h
+  colod report suggest web1 --apply`,
+		Args: rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			filter, err := f.filter(time.Now())
 			if err != nil {
 				return err
+			}
+			if apply {
+				return c.applySuggestions(cmd.Context(), &f, args, filter)
 			}
 			s := report.Suggest(f.each(cmd.Context(), c, args, filter, &err))
 			if err != nil {
@@ -379,6 +387,7 @@ the two copies think differently stays different until the next checkpoint.`,
 			return report.WriteSuggestions(c.out, s)
 		},
 	}
+	cmd.Flags().BoolVar(&apply, "apply", false, "add the tolerances that are sure and risk nothing")
 	f.add(c, cmd)
 	return cmd
 }

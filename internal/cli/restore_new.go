@@ -20,6 +20,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/registry"
+	"colod/coordinator/siteconfig"
 	"colod/internal/admin/backup"
 	"colod/internal/admin/configfile"
 	"colod/internal/admin/doctor"
@@ -112,7 +113,7 @@ func (n *newPair) describe(ctx context.Context) (err error) {
 	if n.pair, err = config.CheckPair("the description in the backup", []byte(n.Backup.Machine.Config)); err != nil {
 		return err
 	}
-	cfg, err := config.LoadToExtend(n.o.Config)
+	cfg, err := siteconfig.Load(n.o.Config)
 	if err != nil {
 		return err
 	}

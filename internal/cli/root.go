@@ -148,9 +148,9 @@ not answer. colod run ends with 78 if the configuration is wrong.`,
 		id, title string
 		commands  []*cobra.Command
 	}{
-		{"look", "See the state:", []*cobra.Command{c.statusCommand(), c.topCommand(), c.eventsCommand(), c.nodesCommand(), c.auditCommand()}},
+		{"look", "See the state:", []*cobra.Command{c.statusCommand(), c.topCommand(), c.eventsCommand(), c.nodesCommand(), c.siteCommand(), c.auditCommand()}},
 		{"operate", "Operate guests:", []*cobra.Command{c.protectCommand(), c.checkpointCommand(), c.failoverCommand(), c.switchoverCommand(), c.migrateCommand(),
-			c.stopCommand(), c.startCommand(), c.vmCommand(), c.consoleCommand(), c.vncCommand(), c.backupCommand(), c.restoreCommand(), c.snapshotCommand(), c.snapshotsCommand(), c.rollbackCommand(), c.cloneCommand(), c.diskCommand(), c.maintenanceCommand(), c.handoverCommand()}},
+			c.stopCommand(), c.startCommand(), c.setCommand(), c.vmCommand(), c.consoleCommand(), c.vncCommand(), c.backupCommand(), c.restoreCommand(), c.snapshotCommand(), c.snapshotsCommand(), c.rollbackCommand(), c.cloneCommand(), c.diskCommand(), c.maintenanceCommand(), c.handoverCommand()}},
 		{"move", "Move VMs to colod and back:", []*cobra.Command{c.importCommand(), c.exportCommand(), c.adoptCommand()}},
 		{"install", "Set up a host:", []*cobra.Command{c.setupCommand(), c.doctorCommand(), c.configCommand(), c.reloadCommand(), c.witnessCommand(), c.certCommand(), c.tokenCommand(), c.notifyCommand(), c.runCommand(), c.trialCommand()}},
 		{"compare", "Find out why the copies differ:", []*cobra.Command{c.reportCommand(), c.recordCommand(), c.replayCommand(), c.compareCommand()}},

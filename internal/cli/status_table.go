@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"io"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -76,6 +77,9 @@ func printStatus(w io.Writer, st *api.NodeStatus) {
 		}
 		if len(p.Crashes) > 0 {
 			fmt.Fprintf(w, "  last crash %s ago: %s (colod vm crashes %s shows it)\n", display.FormatAge(p.Crashes[0].Time), termsafe.Line(p.Crashes[0].What), termsafe.Line(p.Pair))
+		}
+		if len(p.Pending) > 0 {
+			fmt.Fprintf(w, "  pending until the guest's next start: %s\n", termsafe.Line(strings.Join(p.Pending, " ")))
 		}
 		if p.Maintenance != nil {
 			fmt.Fprintf(w, "  %s\n", termsafe.Line(display.FormatMaintenance(&p)))

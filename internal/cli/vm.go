@@ -139,17 +139,25 @@ what that loses, and asks for confirmation.`,
 func (c *cli) vmDeleteCommand() *cobra.Command {
 	var timeout, grace time.Duration
 	var file string
-	var yes bool
+	var yes, remove, disks bool
 	cmd := &cobra.Command{
 		Use:   "delete PAIR",
 		Short: "Shut a guest down for good",
 		Long: `Delete shuts the guest down for good, and removes colod's files about it on both nodes, such
-as sockets and logs. The guest's disks are kept, and the command names their images. Remove the
-pair from the configuration afterwards. colod vm start --create starts the guest again.`,
-		Example: "  colod vm delete guest1\n  colod vm delete guest1 --yes --json",
+as sockets and logs. The guest's disks are kept, and the command names their images.
+colod vm start --create starts the guest again.
+
+--remove also takes the guest from all hosts, although their files may still have its entry.
+--disks does that too, and deletes its images and snapshots. Backups, CD images, shared disks and
+block devices stay. A host that is off catches up.`,
+		Example: "  colod vm delete guest1\n  colod vm delete guest1 --disks\n  colod vm delete guest1 --yes --json",
 		Args:    rangeArgs(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := c.confirm(cmd.Context(), cmd.InOrStdin(), "The guest "+args[0]+" will be shut down for good. Its disks are kept.", args[0], yes); err != nil {
+			fate := "Its disks are kept."
+			if disks {
+				fate = "ITS DISKS AND SNAPSHOTS ARE DELETED on all hosts."
+			}
+			if err := c.confirm(cmd.Context(), cmd.InOrStdin(), "The guest "+args[0]+" will be shut down for good. "+fate, args[0], yes); err != nil {
 				return err
 			}
 			var req api.OpRequest
@@ -160,6 +168,9 @@ pair from the configuration afterwards. colod vm start --create starts the guest
 			if err != nil {
 				return err
 			}
+			if remove || disks {
+				return c.removeGuest(cmd.Context(), st, disks)
+			}
 			return c.showDeleted(st, file)
 		},
 	}
@@ -167,6 +178,8 @@ pair from the configuration afterwards. colod vm start --create starts the guest
 	cmd.Flags().DurationVar(&timeout, "timeout", 2*time.Minute, "how long to wait for the outcome")
 	cmd.Flags().DurationVar(&grace, "grace", 0, "how long the guest may take to shut itself down (default: vm.grace)")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	cmd.Flags().BoolVar(&remove, "remove", false, "also take the guest from all hosts")
+	cmd.Flags().BoolVar(&disks, "disks", false, "as --remove, and delete the guest's images")
 	cmd.Flags().StringVar(&file, "config", defaultConfig, "configuration file, which names the guest's images")
 	return cmd
 }

@@ -10,7 +10,9 @@ import (
 	"slices"
 	"syscall"
 
+	"colod/coordinator/api"
 	"colod/coordinator/config"
+	"colod/coordinator/siteconfig"
 	"colod/internal/admin/doctor"
 	"colod/internal/util/atomicfile"
 )
@@ -49,6 +51,13 @@ func AddPair(ctx context.Context, file, entry, replace string, check bool) (*Cha
 	if err != nil {
 		return nil, err
 	}
+	left := siteconfig.ListRemoved(was)
+	for _, name := range left { // the new guest may have their names, taps and paths
+		if old, err = config.RemovePair(file, old, name); err != nil {
+			return nil, err
+		}
+	}
+	was.Pairs = slices.DeleteFunc(was.Pairs, func(p config.Pair) bool { return slices.Contains(left, p.Name) })
 	gone := slices.IndexFunc(was.Pairs, func(p config.Pair) bool { return p.Name == replace })
 	if gone >= 0 {
 		if old, err = config.RemovePair(file, old, replace); err != nil {
@@ -70,7 +79,9 @@ func AddPair(ctx context.Context, file, entry, replace string, check bool) (*Cha
 	change := &Change{File: file, Node: was.Node, Pair: p.Name}
 	if !check {
 		change.Changed = true
-		change.Backup, err = replaceFile(file, text)
+		if change.Backup, err = replaceFile(file, text); err == nil && slices.Contains(left, p.Name) {
+			err = liftRemoval(ctx, was, p.Name)
+		}
 		return change, err
 	}
 	cfg.Pairs = []config.Pair{p} // the others run already, and have their memory
@@ -83,6 +94,30 @@ func AddPair(ctx context.Context, file, entry, replace string, check bool) (*Cha
 		change.Free = int64(st.Bavail) * st.Bsize
 	}
 	return change, nil
+}
+
+// liftRemoval tells the daemon that the file's entry of a removed pair is a new guest. An entry that is
+// unchanged, as after a restore, would not show that.
+func liftRemoval(ctx context.Context, file *config.Config, name string) error {
+	_, err := api.NewClient(file.API.Socket).ChangeSite(ctx, api.SiteChange{Pair: name, Keep: true})
+	if err != nil {
+		return fmt.Errorf("%s has the entry, but colod takes it for the guest %s that was removed: %w; run this command again", file.File, name, err)
+	}
+	return nil
+}
+
+// SaveSettings writes the site's settings into a configuration file, and returns whose they were.
+func SaveSettings(file string) (change *Change, saved []string, err error) {
+	unlock, err := atomicfile.Lock(file)
+	if err != nil {
+		return nil, nil, fmt.Errorf("read configuration: %w", err)
+	}
+	defer unlock()
+	text, saved, err := siteconfig.FormatFile(file)
+	if change = (&Change{File: file, Changed: len(saved) > 0}); err == nil && change.Changed {
+		change.Backup, err = replaceFile(file, text)
+	}
+	return change, saved, err
 }
 
 // RemovePair removes the named pair from a configuration file.

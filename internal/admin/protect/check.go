@@ -17,6 +17,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/placement"
+	"colod/coordinator/siteconfig"
 	"colod/internal/admin/configfile"
 	"colod/internal/admin/doctor"
 	"colod/internal/admin/exitcode"
@@ -49,7 +50,7 @@ func (j *Job) Check(ctx context.Context) (err error) {
 	}
 	j.Options.DefaultNodes = []config.PairNode{vmimport.NewPairNode(self), vmimport.NewPairNode(other)}
 	name := cmp.Or(j.Options.Name, j.Machine.Name)
-	cfg, err := config.LoadToExtend(j.Options.Config)
+	cfg, err := siteconfig.Load(j.Options.Config)
 	if err != nil {
 		return err
 	}

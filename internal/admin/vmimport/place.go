@@ -12,6 +12,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
+	"colod/coordinator/siteconfig"
 )
 
 // choosePlace chooses the nodes, bridge and taps of a new pair.
@@ -20,7 +21,7 @@ func (o *Options) choosePlace(ctx context.Context, m *Machine) (Place, error) {
 	if len(m.Cards) > config.MaxCards {
 		return at, fmt.Errorf("import: the guest has %d network cards, and a pair can have %d: take some out", len(m.Cards), config.MaxCards)
 	}
-	cfg, err := config.LoadToExtend(o.Config)
+	cfg, err := siteconfig.Load(o.Config)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return at, fmt.Errorf("import: %w", err)
 	}

@@ -12,6 +12,9 @@ import (
 // FormatReason returns why pair p of node st is in its state, with a warning if the guest is
 // unprotected. fetched is when the daemon returned st.
 func FormatReason(st *api.NodeStatus, p *api.PairStatus, fetched time.Time) string {
+	if deleted, _, ok := strings.Cut(p.Reason, ": ended by an operator"); ok && p.State == pair.Stopped.String() {
+		return deleted
+	}
 	if p.State != pair.Solo.String() || p.Problem != "" {
 		return p.Reason
 	}

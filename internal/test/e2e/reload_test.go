@@ -3,7 +3,6 @@ package e2e
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -65,16 +64,11 @@ func TestReload(t *testing.T) {
 	second := awaitPairProtected(t, l, lab.NodeA, "second", 0)
 
 	changed := strings.Replace(entry, "lockstep", "adaptive", 1)
-	for _, node := range []string{lab.NodeB, lab.NodeA} {
+	for _, node := range []string{lab.NodeB, lab.NodeA} { // the first edit changes both nodes
 		must.OK(t, reloadWith(t, l, node, strings.NewReplacer(entry, changed).Replace))
-		now := awaitPairProtected(t, l, lab.NodeA, "second", second.Generation)
-		if now.VM.PID != second.VM.PID {
-			t.Errorf("after the reload on %s, the second guest has another QEMU", node)
+		if now := awaitPairProtected(t, l, lab.NodeA, "second", second.Generation); now.VM.PID != second.VM.PID || !strings.HasPrefix(now.Mode, "adaptive") {
+			t.Errorf("after the reload on %s, the second guest has another QEMU, or the mode %s", node, now.Mode)
 		}
-		second = now
-	}
-	if !strings.HasPrefix(second.Mode, "adaptive") {
-		t.Errorf("the second guest's mode is %s", second.Mode)
 	}
 	remove := strings.NewReplacer(changed, "").Replace
 	if err := reloadWith(t, l, lab.NodeA, remove); err == nil || !strings.Contains(err.Error(), "second: NOT removed: its guest runs here") {
@@ -93,7 +87,7 @@ func TestReload(t *testing.T) {
 
 	changeOwnEntry := func(primary, idle string) {
 		before := awaitPairProtected(t, l, primary, name, first.Generation-1)
-		must.OK(t, reloadWith(t, l, primary, func(text string) string { return text + "    checkpoint: {idle_interval: " + idle + "}\n" }))
+		must.OK(t, l.Operate(t.Context(), primary, "set", name, "idle_interval="+idle))
 		if first = awaitPairProtected(t, l, primary, name, before.Generation); first.VM.PID != before.VM.PID {
 			t.Errorf("after the reload on %s, the first guest has another QEMU", primary)
 		}
@@ -104,30 +98,4 @@ func TestReload(t *testing.T) {
 	fault(t, l, lab.KillVM, lab.NodeB)
 	awaitPairProtected(t, l, lab.NodeA, name, first.Generation)
 	t.Logf("clients waited %.0f ms", silence(finished(t, s)))
-}
-
-// TestReloadAddsADisk follows "Change something else" in docs/operations.md.
-func TestReloadAddsADisk(t *testing.T) {
-	beside(t)
-	l := up(t, "adddisk", lab.Options{Disk: "32M", Timeout: 2 * time.Second})
-	before := awaitPairProtected(t, l, lab.NodeA, status(t, l).Pair, 0)
-	must.OK(t, l.Operate(t.Context(), lab.NodeA, "stop", before.Pair))
-	image := func(node string) string { return filepath.Join(l.StateDir(node), "added.qcow2") }
-	if out, err := exec.CommandContext(t.Context(), "qemu-img", "create", "-f", "qcow2", image(lab.NodeA), "16M").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	for _, node := range l.Nodes() {
-		must.OK(t, reloadWith(t, l, node, strings.NewReplacer("    mode:", fmt.Sprintf("      - {path: %q, size: 16M}\n    mode:", image(node))).Replace))
-	}
-	for _, node := range []string{lab.NodeB, lab.NodeA} {
-		must.Come(t, "the new drivers' knowledge of the stop", func() bool {
-			st, err := api.NewClient(l.Socket(node)).Status(t.Context())
-			return err == nil && st.Pairs[0].State == "stopped" && st.Pairs[0].Peer.State == "stopped"
-		})
-	}
-	must.OK(t, l.Operate(t.Context(), lab.NodeA, "start", before.Pair))
-	awaitPairProtected(t, l, lab.NodeA, before.Pair, before.Generation)
-	if _, err := os.Stat(image(lab.NodeB)); err != nil {
-		t.Errorf("the other node's image: %v", err)
-	}
 }

@@ -1,0 +1,176 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"colod/coordinator/api"
+	"colod/coordinator/pair"
+	"colod/coordinator/siteconfig"
+	"colod/internal/util/termsafe"
+)
+
+func (c *cli) setCommand() *cobra.Command {
+	var unset []string
+	var restart bool
+	cmd := &cobra.Command{
+		Use:   "set [PAIR] KEY=VALUE...",
+		Short: "Change a guest, the messages or the backups on all hosts",
+		Long: `Set changes keys of the configuration on all hosts, without a restart of colod. A host that is off
+catches up. The witness must answer. With a guest's name, the keys are those of its entry. Without a
+name, they are those below notify and backup, and api.listen. The end of a key is enough if it is
+unique, such as memory for vm.memory.
+
+The guest keeps running, and is unprotected until its secondary has a new copy. A key of its machine,
+such as memory or a CD, is pending until its next start. --restart shuts it down and starts it now.
+Other guests notice nothing.
+
+A list is written as in YAML, or as its only item. KEY+=VALUE adds to a list, and KEY= empties it.
+For password_file, header_file and notify.ca, all hosts get the content of the file that you name.`,
+		Example: `  colod set web1 mode=adaptive
+  colod set web1 memory=8G smp=4 --restart
+  colod set web1 cdroms=/var/lib/colod-images/tools.iso
+  colod set web1 'tolerances+={name: date, port: 80, header: Date}'
+  colod set web1 --unset mode
+  colod set mail.to=admin@example.org mail.server=mail.example.org:587
+  colod set backup.to=/mnt/backup backup.keep=14`,
+		Args: rangeArgs(0, 100),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			change, err := parseSettings(args)
+			if err != nil {
+				return usageError(err)
+			}
+			change.Unset = unset
+			switch {
+			case restart && change.Pair == "":
+				return usageError(errors.New("--restart needs the name of a guest"))
+			case len(change.Set)+len(change.Append)+len(unset) == 0 && !restart:
+				return usageError(errors.New("name what to change, such as colod set web1 memory=4G; colod site shows the settings"))
+			}
+			return c.changeSite(cmd.Context(), change, restart)
+		},
+	}
+	c.socketFlag(cmd)
+	cmd.Flags().StringSliceVar(&unset, "unset", nil, "key that gets the value of this host's file again")
+	cmd.Flags().BoolVar(&restart, "restart", false, "shut a running guest down and start it again, if settings are pending")
+	return cmd
+}
+
+// parseSettings reads the arguments of colod set.
+func parseSettings(args []string) (api.SiteChange, error) {
+	change := api.SiteChange{Set: map[string]string{}, Append: map[string]string{}}
+	if len(args) > 0 && !strings.Contains(args[0], "=") {
+		change.Pair, args = args[0], args[1:]
+	}
+	for _, arg := range args {
+		key, value, ok := strings.Cut(arg, "=")
+		if !ok || key == "" {
+			return change, fmt.Errorf("%q is not KEY=VALUE; write it without spaces around =", arg)
+		}
+		to := change.Set
+		if key, ok = strings.CutSuffix(key, "+"); ok {
+			to = change.Append
+		}
+		if _, twice := to[key]; twice {
+			return change, fmt.Errorf("%s is given twice", key)
+		}
+		var err error
+		if change.Pair == "" {
+			value, err = siteconfig.ReadContent(key, value)
+		}
+		if to[key] = value; err != nil {
+			return change, fmt.Errorf("%s: %w", key, err)
+		}
+	}
+	return change, nil
+}
+
+// siteChanged is what a command that changes the site prints with --json.
+type siteChanged struct {
+	*api.SiteAnswer
+	Restarted *api.PairStatus `json:"restarted,omitempty"`
+}
+
+// changeSite makes a change and shows it. With restart, a running guest gets its pending settings at once.
+func (c *cli) changeSite(ctx context.Context, change api.SiteChange, restart bool) error {
+	answer, err := c.sendChange(ctx, change)
+	if err != nil {
+		return err
+	}
+	done := siteChanged{SiteAnswer: answer}
+	waits, runs := slices.ContainsFunc(answer.Changed, func(s api.Setting) bool { return s.Pending }), false
+	if change.Pair != "" {
+		if st, err := c.fetchStatus(ctx, []string{change.Pair}); err == nil {
+			waits, runs = len(st.Pairs[0].Pending) > 0, st.Pairs[0].State != pair.Stopped.String()
+		} else if restart {
+			return fmt.Errorf("the change is made, but the guest is not restarted: %w", err)
+		}
+	}
+	c.showChange(answer)
+	switch name := termsafe.Line(change.Pair); {
+	case waits && runs && restart:
+		fmt.Fprintf(c.err, "%s is shut down and started again\n", name)
+		if done.Restarted, err = c.client().Restart(ctx, change.Pair); err != nil {
+			return fmt.Errorf("the change is made, but the restart has failed: %w; see colod status %s", err, change.Pair)
+		}
+		if !c.json {
+			return c.showOutcome(pair.OpStart, done.Restarted)
+		}
+	case c.json || !waits:
+	case runs:
+		fmt.Fprintf(c.err, "next: colod set %s --restart, when the guest may be shut down\n", name)
+	default:
+		fmt.Fprintf(c.err, "next: colod start %s\n", name)
+	}
+	if c.json {
+		c.printJSON(done)
+	}
+	return nil
+}
+
+// sendChange returns the answer to a change, and an error of usage if the change itself is wrong.
+func (c *cli) sendChange(ctx context.Context, change api.SiteChange) (*api.SiteAnswer, error) {
+	answer, err := c.client().ChangeSite(ctx, change)
+	if err != nil && ctx.Err() != nil {
+		return nil, errors.New("interrupted: colod site shows whether the change was made")
+	}
+	return answer, explainSiteError(err)
+}
+
+// showChange prints the new values, and the hosts that do not have them yet.
+func (c *cli) showChange(answer *api.SiteAnswer) {
+	if c.json {
+		return
+	}
+	for _, s := range answer.Changed {
+		line := s.Key + "=" + s.Value
+		if s.Pair != "" {
+			line = s.Pair + ": " + line
+		}
+		if s.Pending {
+			line += " (pending until the guest's next start)"
+		}
+		fmt.Fprintln(c.out, termsafe.Line(line))
+	}
+	for _, line := range formatHosts(answer.Hosts) {
+		fmt.Fprintln(c.err, termsafe.Line(line))
+	}
+}
+
+// formatHosts names what hosts have not applied.
+func formatHosts(hosts []api.SiteHost) (lines []string) {
+	for _, h := range hosts {
+		if h.Unreached != "" {
+			lines = append(lines, fmt.Sprintf("host %s catches up later, because %s", h.Node, h.Unreached))
+		}
+		for _, open := range h.Open {
+			lines = append(lines, fmt.Sprintf("host %s: %s", h.Node, formatChange(open)))
+		}
+	}
+	return lines
+}

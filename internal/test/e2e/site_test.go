@@ -1,0 +1,65 @@
+package e2e
+
+import (
+	"encoding/json"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"colod/internal/lab"
+	"colod/internal/test/must"
+)
+
+// TestChangeAGuest follows "Change a guest" in docs/operations.md, from the secondary's node: a guest
+// without disks gets one, more memory and a larger disk, survives a takeover, and is deleted with its images.
+func TestChangeAGuest(t *testing.T) {
+	beside(t)
+	l := up(t, "change", lab.Options{Timeout: 2 * time.Second})
+	name := status(t, l).Pair
+	first := awaitPairProtected(t, l, lab.NodeA, name, 0)
+	listSizes := func() (sizes []int64) {
+		var images []string
+		for _, node := range l.Nodes() {
+			found, err := filepath.Glob(filepath.Join(l.StateDir(node), "images", "*"))
+			must.OK(t, err)
+			images = append(images, found...)
+		}
+		for _, image := range images {
+			var info struct {
+				Size int64 `json:"virtual-size"`
+			}
+			out, err := exec.CommandContext(t.Context(), "qemu-img", "info", "-U", "--output=json", image).Output()
+			must.OK(t, err)
+			must.OK(t, json.Unmarshal(out, &info))
+			sizes = append(sizes, info.Size>>20)
+		}
+		return sizes
+	}
+
+	must.OK(t, l.Operate(t.Context(), lab.NodeB, "set", name, "memory=288M"))
+	if st := awaitPairProtected(t, l, lab.NodeA, name, 0); st.Generation != first.Generation || !slices.Equal(st.Pending, []string{"vm.memory=288M"}) {
+		t.Errorf("with a pending setting: generation %d after %d, pending %v", st.Generation, first.Generation, st.Pending)
+	}
+	must.OK(t, l.Operate(t.Context(), lab.NodeB, "disk", "add", name, "16M", "--restart"))
+	second := awaitPairProtected(t, l, lab.NodeA, name, first.Generation)
+	if sizes := listSizes(); len(second.Pending) > 0 || !slices.Equal(sizes, []int64{16, 16}) {
+		t.Fatalf("after the restart: pending %v, images of %v MiB", second.Pending, sizes)
+	}
+
+	s := begin(t, l, working, ordinary()...)
+	must.OK(t, l.Operate(t.Context(), lab.NodeB, "disk", "resize", name, "48M"))
+	third := awaitPairProtected(t, l, lab.NodeA, name, second.Generation)
+	if sizes := listSizes(); third.VM.PID != second.VM.PID || !slices.Equal(sizes, []int64{48, 48}) {
+		t.Errorf("after the enlargement: another QEMU, or images of %v MiB", sizes)
+	}
+	fault(t, l, lab.KillVM, lab.NodeA)
+	awaitPairProtected(t, l, lab.NodeB, name, third.Generation)
+	finished(t, s)
+
+	must.OK(t, l.Operate(t.Context(), lab.NodeA, "vm", "delete", name, "--disks", "--yes"))
+	if sizes := listSizes(); len(sizes) > 0 {
+		t.Errorf("images are left: %v MiB", sizes)
+	}
+}
