@@ -107,7 +107,8 @@ for ca in nodes etcd; do
 	! grep -rqsF "$(on a sed -n 2p "/root/colod-ca/$ca/ca.key")" "$HOSTS_DIR"/m/up/{etc,root,var} || die "the witness has the key of the authority $ca"
 done
 
-step "renewed from b, with Debian's etcd"
+step "renewed from b, with Debian's etcd, after an upgrade"
+add a --reinstall "/srv/shared/${deb##*/}"
 renew_all b
 
 step "a site with the authorities on one host"
