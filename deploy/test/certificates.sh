@@ -160,7 +160,7 @@ if [[ -n $earlier ]]; then
 fi
 
 step "with colod-witness"
-on m colod-etcd-cert setup --undo
+on m /usr/local/bin/colod-etcd-cert setup --undo
 [[ -z $(on m find /etc/systemd /usr/local -name 'colod-etcd-cert*') ]] || die "colod setup --undo leaves its service on the witness"
 on m systemctl disable --now etcd
 for n in a b; do on "$n" sh -c 'systemctl stop colod; rm -rf /etc/colod/* /var/lib/colod/* /root/colod-ca'; done

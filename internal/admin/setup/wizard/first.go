@@ -153,7 +153,7 @@ func (w *Wizard) resumeFirstHost(ctx context.Context) error {
 	if w.Share {
 		return w.awaitMachines(ctx, cluster, n, []setup.Role{setup.Share})
 	}
-	w.replacing = len(w.findLostHosts(ctx)) > 0
+	w.lost = w.findLostHosts(ctx)
 	w.printf("This host is configured as node %s. Another host can join it, or replace a lost one.", cfg.Node)
 	if err := daemon.Systemctl(ctx, "enable", "--now", "colod"); err != nil {
 		return err

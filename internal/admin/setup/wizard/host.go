@@ -178,7 +178,7 @@ func (w *Wizard) reportConnected(name string, up []string) error {
 		return nil
 	}
 	w.printf("%s is connected with %s and with etcd.", name, strings.Join(up, ", "))
-	if !w.joining && !w.replacing {
+	if !w.joining && len(w.lost) == 0 {
 		w.printf("\nNext:\n\n    %-18s tries the hosts with a temporary guest\n    %-18s protects a VM", next[0], next[1])
 	}
 	return nil

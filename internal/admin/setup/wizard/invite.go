@@ -102,7 +102,7 @@ func (w *Wizard) awaitMachines(ctx context.Context, cluster *setup.Cluster, n se
 	if w.Share {
 		return w.reportShared(n.Name, other)
 	}
-	w.noteLostHosts(ctx, other)
+	w.noteLostHosts(other)
 	return w.finish(ctx, n.Name, other)
 }
 

@@ -101,14 +101,12 @@ func (w *Wizard) findLostHosts(ctx context.Context) map[string]string {
 	return lost
 }
 
-// noteLostHosts says which hosts the one that has joined does not replace.
-func (w *Wizard) noteLostHosts(ctx context.Context, joined string) {
-	if !w.replacing {
+// noteLostHosts names the lost hosts, if the one that has joined replaces none of them.
+func (w *Wizard) noteLostHosts(joined string) {
+	if w.lost[joined] != "" {
 		return
 	}
-	lost := w.findLostHosts(ctx)
-	delete(lost, joined)
-	for _, name := range slices.Sorted(maps.Keys(lost)) {
+	for _, name := range slices.Sorted(maps.Keys(w.lost)) {
 		w.printf("%[1]s still does not answer. %[2]s is a further host, and runs copies of its VMs as a spare. If %[1]s is gone for good: colod nodes forget %[1]s", name, joined)
 	}
 }

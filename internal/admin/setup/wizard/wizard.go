@@ -51,11 +51,11 @@ type Wizard struct {
 	Interactive bool          // if false, each question takes its default
 	PrintJSON   func(any)     // prints a result for programs; nil without --json
 
-	printing       sync.Mutex     // guards Out
-	witnessAddress string         // by which the hosts reach an existing witness
-	joining        bool           // this is not the first host
-	replacing      bool           // the host that joins takes the place of a lost one
-	configured     *config.Config // of this host, if it had one before this run
+	printing       sync.Mutex        // guards Out
+	witnessAddress string            // by which the hosts reach an existing witness
+	joining        bool              // this is not the first host
+	lost           map[string]string // addresses of the hosts that did not answer before this run
+	configured     *config.Config    // of this host, if it had one before this run
 }
 
 var errNotRoot = errors.New("run colod setup as root")
