@@ -285,6 +285,7 @@ test-deploy: build ## Playbooks, guide, reboots and trials on booted hosts (root
 	deploy/test/setup.sh $(BIN)
 	deploy/test/certificates.sh $(BIN)
 	deploy/test/restore.sh $(BIN)
+	deploy/test/second-day.sh $(BIN)
 	deploy/test/proxmox.sh $(BIN)
 
 .PHONY: test-kvm

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Changes the package of a protected pair on hosts of deploy/test/hosts.sh, with a checked load on its guest. The collection, as
 # ansible-galaxy installs it from a git URL, makes the pair. An earlier release's own playbooks set the hosts back to that release,
-# and the collection upgrades them again. Last, the guest moves from Debian 12's QEMU to Debian 13's.
+# and the collection upgrades them again. A setting of the site outlives both playbooks and the way back. Last, the guest moves from Debian 12's QEMU to Debian 13's.
 #
 #   deploy/test/packages.sh BINARY [REVISION]      (without: the newest release of docs/reference/releases.md)
 #
@@ -76,7 +76,7 @@ if [[ -z $deb1 ]]; then
 	(cd "$HOSTS_DIR/earlier" && CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.version=$release" -o "$HOSTS_DIR/colod-earlier" ./cmd/colod)
 	deb1=$(hosts_deb "$release" "$HOSTS_DIR/colod-earlier" "$HOSTS_DIR/earlier")
 fi
-deb2=$(hosts_deb "$(git -C "$top" describe --tags --always)")
+deb2=$(hosts_deb 1.0.0) # newer than the release, as dpkg sees it
 version1=$(dpkg-deb -f "$deb1" Version)
 version2=$(dpkg-deb -f "$deb2" Version)
 git init -q --bare "$HOSTS_DIR/colod.git"
@@ -131,6 +131,31 @@ await_roles a "the upgrade from $release"
 [[ $(on a pgrep -f guest=guest1) == "$vm" ]] || die "the primary's VM was replaced"
 present site
 unchanged "the second run"
+
+step "the playbooks of $release, with this version and a setting"
+earlier site -e "colod_deb=$deb2"
+await_roles a "the playbooks of $release"
+on b colod set guest1 mode=adaptive
+has_mode() { status a | grep '"mode": "adaptive' >/dev/null; }
+hosts_wait 60 "the guest does not get its setting" has_mode
+await_roles a "a setting"
+for play in earlier present; do
+	$play site -e "colod_deb=$deb2"
+	unchanged "a run of the $play playbooks"
+	has_mode || die "the $play playbooks have undone the setting"
+done
+
+step "back to $release with the setting, and up again, by apt"
+for deb in "$deb1" "$deb2"; do
+	cp -n "$deb" "$HOSTS_DIR/shared/" 2>/dev/null || true
+	for n in b a; do
+		on "$n" sh -c "apt-get -q -y --allow-downgrades install /srv/shared/${deb##*/} && systemctl restart colod" >"$HOSTS_DIR/apt.log" 2>&1 || die "$(cat "$HOSTS_DIR/apt.log")"
+		await_roles a "${deb##*/} on $n"
+	done
+	has_mode || die "with ${deb##*/} the guest has lost its setting"
+done
+[[ $(on a pgrep -f guest=guest1) == "$vm" ]] || die "the primary's VM was replaced"
+on a colod set guest1 mode=lockstep # as the inventory says, which the next run writes into the files
 
 step "Debian 13's QEMU"
 for n in a b; do
