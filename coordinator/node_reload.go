@@ -45,6 +45,10 @@ func (n *Node) Reload(by string) (api.ReloadAnswer, error) {
 	edit := site.Edit{By: by, File: file, Share: !slices.ContainsFunc(n.peers(), func(name string) bool {
 		return n.Peer(name) != nil && !n.Offers(name, server.AnswersSite)
 	})}
+	shared, err := n.tryReload(edit)
+	if err != nil {
+		return answer, err
+	}
 	var others sync.WaitGroup
 	defer others.Wait() // without the lock, which an answer of this node to theirs needs
 	n.changing.Lock()
@@ -54,20 +58,11 @@ func (n *Node) Reload(by string) (api.ReloadAnswer, error) {
 	}
 	h, own := n.site.Look()
 	before := h.Resolve(own.Description)
-	h, draft, err := n.site.Draft(edit, own.Description, 0)
-	if err != nil {
-		return answer, err
-	}
-	for name, err := range h.Resolve(draft.Description).Problems {
-		if before.Problems[name] == nil {
-			return answer, fmt.Errorf("%s: %w; see colod site", cmp.Or(name, file.File), err)
-		}
-	}
-	if err := n.commitSite(n.ctx, edit); err != nil && draft.TouchesSettings() && !errors.Is(err, errNoSite) {
+	if err := n.commitSite(n.ctx, edit); err != nil && shared && !errors.Is(err, errNoSite) {
 		return answer, fmt.Errorf("%w; systemctl restart colod applies the file to this host alone", err)
 	}
 	n.site.UseFile(file)
-	others.Go(func() { n.askHosts(n.ctx, n.peers(), site.Exchange{Apply: draft.TouchesSettings()}) })
+	others.Go(func() { n.askHosts(n.ctx, n.peers(), site.Exchange{Apply: shared}) })
 	clear(n.site.failed)
 	answer.Changes = append(answer.Changes, n.applySiteLocked(settleWait)...)
 	pending := n.site.outcome.Load().pending
@@ -77,6 +72,33 @@ func (n *Node) Reload(by string) (api.ReloadAnswer, error) {
 		}
 	}
 	return answer, nil
+}
+
+// tryReload refuses a file that does not fit the site's settings, or with an edit that colod set would
+// refuse. It reports whether the file changes other hosts too.
+func (n *Node) tryReload(edit site.Edit) (shared bool, err error) {
+	h, own := n.site.Look()
+	known := h.Resolve(own.Description).Problems
+	h, draft, err := n.site.Draft(edit, own.Description, 0)
+	if err != nil {
+		return false, err
+	}
+	for name, err := range h.Resolve(draft.Description).Problems {
+		if known[name] == nil {
+			return false, fmt.Errorf("%s: %w; see colod site", cmp.Or(name, n.cfg.File), err)
+		}
+	}
+	touched := draft.ListTouched()
+	for _, name := range touched {
+		err := h.CheckResult(draft, name)
+		if err == nil {
+			err = findRefusal(n.askHosts(n.ctx, n.peers(), site.Exchange{Pair: name, Try: draft.Description}))
+		}
+		if err != nil {
+			return false, fmt.Errorf("%s: %w", cmp.Or(name, n.cfg.File), err)
+		}
+	}
+	return len(touched) > 0, nil
 }
 
 func (n *Node) loadFile() (*config.Config, error) {
@@ -278,12 +300,8 @@ func (n *Node) changePair(old, p *config.Pair) error {
 	if err := cmp.Or(n.findFailure(p), n.checkFit(p)); err != nil {
 		return err
 	}
-	// A new driver would resume a paused guest, and end a backup.
-	switch st, _ := n.PairStatus(p.Name); {
-	case st.Paused && st.VM != nil:
-		return fmt.Errorf("the guest is paused; it gets the change after colod vm resume %s", p.Name)
-	case st.Backup != nil:
-		return errors.New("the guest gets the change when its backup has ended")
+	if err := n.checkUndisturbed(p.Name); err != nil {
+		return err
 	}
 	idle, err := n.closePair(old, func(role pair.Role) error {
 		if role != pair.NoRole && !hasSameDevices(old, p) {
@@ -304,6 +322,17 @@ func (n *Node) changePair(old, p *config.Pair) error {
 		n.reportIdle(idle, again)
 	}
 	return err
+}
+
+// checkUndisturbed refuses a new driver for a guest that it would resume, or whose backup it would end.
+func (n *Node) checkUndisturbed(name string) error {
+	switch st, _ := n.PairStatus(name); {
+	case st.Paused && st.VM != nil && st.Role == pair.Speaker.String():
+		return fmt.Errorf("the guest is paused: run colod vm resume %s first", name)
+	case st.Backup != nil:
+		return errors.New("the guest is being backed up: wait until that has ended")
+	}
+	return nil
 }
 
 func (n *Node) removePair(p *config.Pair) error {

@@ -239,10 +239,8 @@ func (n *Node) ChangeSite(ctx context.Context, q *api.SiteChange, by string, atS
 	if err != nil {
 		return nil, err
 	}
-	for _, host := range n.askAllHosts(ctx, site.Exchange{Pair: q.Pair, Try: draft.Description}) {
-		if len(host.Open) > 0 {
-			return nil, fmt.Errorf("nothing was changed, because host %s cannot use it: %s", host.Node, host.Open[0].Reason)
-		}
+	if err := findRefusal(n.askAllHosts(ctx, site.Exchange{Pair: q.Pair, Try: draft.Description})); err != nil {
+		return nil, err
 	}
 	if err := n.commitSite(ctx, edit); err != nil {
 		return nil, err
@@ -255,6 +253,16 @@ func (n *Node) ChangeSite(ctx context.Context, q *api.SiteChange, by string, atS
 		h.Open = slices.DeleteFunc(slices.Clone(h.Open), func(c api.ConfigChange) bool { return c.Pair != q.Pair || c.Reason == needsRestart })
 	}
 	return answer, nil
+}
+
+// findRefusal returns the first objection to a draft.
+func findRefusal(hosts []api.SiteHost) error {
+	for _, host := range hosts {
+		if len(host.Open) > 0 {
+			return fmt.Errorf("nothing was changed: host %s: %s", host.Node, host.Open[0].Reason)
+		}
+	}
+	return nil
 }
 
 // keepEntry lifts the removal of a pair on this node. The file is read first, so that the entry of the

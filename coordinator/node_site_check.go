@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -18,10 +19,15 @@ import (
 // is not confirmed yet. A slip is refused while the guest still runs.
 func (n *Node) trySite(draft site.Description, name string) error {
 	h, own := n.site.Look()
-	was, _ := n.resolveNext(h, own.Description, name)
-	next, err := n.resolveNext(h, draft, name)
+	running, was, _ := n.resolvePair(h, own.Description, name)
+	now, next, err := n.resolvePair(h, draft, name)
 	if err != nil || was == nil || next == nil {
 		return err
+	}
+	if len(listChangedKeys(running, now)) > 0 {
+		if err := n.checkUndisturbed(name); err != nil {
+			return err
+		}
 	}
 	files := func(p *config.Pair) []string { return append([]string{p.VM.Kernel, p.VM.Initrd}, p.CDROMs...) }
 	for _, path := range files(next) {
@@ -50,17 +56,14 @@ func (n *Node) trySite(draft site.Description, name string) error {
 	return n.checkOthers(next)
 }
 
-// resolveNext returns the entry with which this host would start a guest; nil if it has no part in it.
-func (n *Node) resolveNext(h *site.Host, d site.Description, name string) (*config.Pair, error) {
+// resolvePair returns the entries with which this host would run a guest, and start it; nil if it has no part in it.
+func (n *Node) resolvePair(h *site.Host, d site.Description, name string) (now, next *config.Pair, err error) {
 	v := h.Resolve(d)
 	p := findPair(v.Config.Pairs, name)
 	if taken, from := n.findTaken(name); p == nil && taken != nil {
 		p = h.ResolveTaken(d, from, taken, v)
 	}
-	if next := v.Next[name]; next != nil {
-		p = next
-	}
-	return p, v.Problems[name]
+	return p, cmp.Or(v.Next[name], p), v.Problems[name]
 }
 
 // checkImageDir accepts a directory that colod can write, or make.

@@ -27,28 +27,35 @@ func (n *Node) PrepareStart(ctx context.Context, name, by string) error {
 	if n.Driver(name) == nil {
 		return nil
 	}
+	n.askHosts(ctx, n.listDifferingPeers(), site.Exchange{})
 	n.awaitDriver(ctx, name)
-	started := false
-	err := n.commitSite(ctx, site.Edit{By: by, Do: func(h *site.Host, c *site.Change) (err error) {
-		started = false
-		next, unfit := n.resolveNext(h, c.Description, name)
-		if next == nil || unfit != nil || !n.isGuestOff(ctx, name) {
-			return nil // the status names what does not fit
+	depends := false // the guest is off, and has settings
+	err := n.commitSite(ctx, site.Edit{By: by, Do: func(h *site.Host, c *site.Change) error {
+		some, waiting := c.HasSettings(name)
+		if depends = some && n.isGuestOff(ctx, name); !depends {
+			return nil
+		}
+		now, next, unfit := n.resolvePair(h, c.Description, name)
+		if now != nil && site.LacksAddedDisk(c.Description, now) {
+			return fmt.Errorf("the guest is not started without one of its disks: %w", unfit)
+		}
+		if next == nil || unfit != nil || waiting && n.checkVersions(ctx, name) != nil {
+			return nil // the status shows that they are still pending
 		}
 		if err := n.makeAddedImages(ctx, c.Description, next); err != nil {
 			return err
 		}
-		started = c.StartPending(name)
+		c.StartPending(name)
 		return nil
 	}})
-	if errors.Is(err, errNoSite) || errors.As(err, new(*site.ArbiterError)) && !started {
+	if errors.Is(err, errNoSite) || errors.As(err, new(*site.ArbiterError)) && !depends {
 		return nil // the start itself reports the arbiter
 	}
-	if o := n.site.outcome.Load(); err != nil || !started && o.digest == n.site.Digest() && len(o.open) == 0 {
+	if o := n.site.outcome.Load(); err != nil || o.digest == n.site.Digest() && len(o.open) == 0 {
 		return err
 	}
 	for _, c := range n.askAllHosts(ctx, site.Exchange{Apply: true})[0].Open {
-		if started && c.Pair == name && c.Kind == api.ConfigChanged {
+		if depends && c.Pair == name && c.Kind == api.ConfigChanged {
 			return fmt.Errorf("the guest is not started, because its settings cannot be applied: %s", c.Reason)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 
 	"colod/coordinator/api"
@@ -175,7 +176,7 @@ func TestConflictIsNamed(t *testing.T) {
 	if st := a.node.Status(); len(st.Warnings) != 1 || a.node.Driver("g").Config().Mode != "adaptive" {
 		t.Errorf("with the conflict: %+v", st)
 	}
-	if _, _, err := siteconfig.FormatFile(a.cfg.File); err == nil {
+	if _, saved, err := siteconfig.FormatFile(a.cfg.File); err == nil || len(saved) > 0 {
 		t.Error("the settings are saved over the edit")
 	}
 	_, err := a.client.ChangeSite(t.Context(), api.SiteChange{Pair: "g", Unset: []string{"mode"}})
@@ -191,7 +192,7 @@ func TestSavedSettingsAreTheFiles(t *testing.T) {
 	p := newProtectedPair(t)
 	before := p.awaitProtection("g", 0)
 	p.mustSet("a", "g", "mode", "epoch", "tolerances", `{name: id, port: 80, pattern: "id=([0-9]{8})"}`)
-	p.mustSet("b", "", "webhook.url", "http://127.0.0.1:1/token", "ignore", "ColodPeerLost")
+	p.mustSet("b", "", "webhook.url", "http://127.0.0.1:1/token", "header_file", "Authorization: sesame", "ignore", "ColodPeerLost")
 	st := p.awaitProtection("g", before.Generation)
 	for name, n := range p.nodes {
 		text, saved, err := siteconfig.FormatFile(n.cfg.File)
@@ -206,6 +207,50 @@ func TestSavedSettingsAreTheFiles(t *testing.T) {
 	if s := p.nodes["a"].node.Site(t.Context()); len(s.Settings)+len(s.Differences) > 0 || p.awaitProtection("g", 0).Generation != st.Generation {
 		t.Errorf("afterwards: %+v", s)
 	}
+	for name, n := range p.nodes {
+		n.node.applySite(0)
+		if got, err := os.ReadFile(n.node.applied.Load().Notify.Webhook.HeaderFile); string(got) != "Authorization: sesame" {
+			t.Errorf("the saved secret on %s: %q, %v", name, got, err)
+		}
+	}
+}
+
+// TestReloadIsCheckedLikeSet: a slip in one file must not reach the other node.
+func TestReloadIsCheckedLikeSet(t *testing.T) {
+	p := newProtectedPair(t)
+	file := p.nodes["a"].cfg.File
+	text, err := os.ReadFile(file)
+	must.OK(t, err)
+	must.OK(t, os.WriteFile(file, []byte(strings.Replace(string(text), "64M", "60T", 1)), 0o600))
+	if _, err := p.nodes["a"].client.Reload(t.Context()); err == nil || !strings.Contains(err.Error(), "host b: vm.memory") {
+		t.Errorf("too much memory: %v", err)
+	}
+}
+
+// TestNoStartWithOtherSettings: the second start is refused like the first, although nothing is pending any more.
+func TestNoStartWithOtherSettings(t *testing.T) {
+	p := newProtectedPair(t)
+	a := p.nodes["a"]
+	p.mustSet("a", "g", "bridge", "lo")
+	_, err := a.client.Do(t.Context(), "g", pair.OpStop, api.OpRequest{})
+	must.OK(t, err)
+	a.plat.FailPaths("lo", syscall.ENODEV)
+	for range 2 {
+		if _, err := a.client.Do(t.Context(), "g", pair.OpStart, api.OpRequest{}); err == nil || !strings.Contains(err.Error(), "settings cannot be applied") {
+			t.Errorf("start: %v", err)
+		}
+	}
+}
+
+// TestPausedGuestIsNotDisturbed: a new driver would resume it. A pending setting needs none.
+func TestPausedGuestIsNotDisturbed(t *testing.T) {
+	p := newProtectedPair(t)
+	_, err := p.nodes["a"].client.Do(t.Context(), "g", pair.OpPause, api.OpRequest{})
+	must.OK(t, err)
+	if _, err := p.set("b", "g", "mode", "epoch"); err == nil || !strings.Contains(err.Error(), "colod vm resume g") {
+		t.Errorf("a change of a paused guest: %v", err)
+	}
+	p.mustSet("b", "g", "memory", "128M")
 }
 
 // TestSpareGetsSettings: a node that runs the guest without an entry follows the site too.

@@ -2,6 +2,7 @@
 package siteconfig
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -56,6 +57,7 @@ func ReadContent(key, value string) (string, error) {
 
 // FormatFile returns the text of a configuration file with the settings of the guests and of notify
 // written into it, and what has changed. Pending settings are left out, because no guest has them yet.
+// What has a conflict stays as it is. The error names it, and comes with the text that has the rest.
 func FormatFile(path string) (text []byte, changed []string, err error) {
 	if text, err = os.ReadFile(path); err != nil {
 		return nil, nil, fmt.Errorf("read configuration: %w", err)
@@ -65,15 +67,15 @@ func FormatFile(path string) (text []byte, changed []string, err error) {
 		return nil, nil, err
 	}
 	v, err := site.Load(file)
-	for _, c := range v.Conflicts {
-		err = errors.Join(err, fmt.Errorf("conflict: %s", c.Text))
-	}
-	if err = errors.Join(append(slices.Collect(maps.Values(v.Problems)), err)...); err != nil {
+	if err != nil {
 		return nil, nil, err
+	}
+	for _, c := range v.Conflicts {
+		v.Problems[c.Pair] = errors.New(c.Text)
 	}
 	for _, p := range v.Config.Pairs {
 		at := slices.IndexFunc(file.Pairs, func(o config.Pair) bool { return o.Name == p.Name })
-		if at >= 0 && reflect.DeepEqual(p, file.Pairs[at]) {
+		if v.Problems[p.Name] != nil || at >= 0 && reflect.DeepEqual(p, file.Pairs[at]) {
 			continue
 		}
 		if entry := config.FormatEntry(file.OmitDerived(p)); at < 0 {
@@ -94,11 +96,14 @@ func FormatFile(path string) (text []byte, changed []string, err error) {
 		}
 		changed = append(changed, name)
 	}
-	if !reflect.DeepEqual(v.Config.Notify, file.Notify) {
+	if v.Problems[""] == nil && !reflect.DeepEqual(v.Config.Notify, file.Notify) {
 		text, changed = config.ReplaceNotify(text, &v.Config.Notify), append(changed, "notify")
 	}
-	if len(changed) > 0 {
-		_, err = config.Parse(path, text)
+	if _, err := config.Parse(path, text); err != nil && len(changed) > 0 {
+		return nil, nil, err
+	}
+	for _, name := range slices.Sorted(maps.Keys(v.Problems)) {
+		err = errors.Join(err, fmt.Errorf("the settings of %s are not saved: %w", cmp.Or(name, "the site"), v.Problems[name]))
 	}
 	return text, changed, err
 }

@@ -29,7 +29,7 @@ func (c *cli) diskAddCommand() *cobra.Command {
 		Short: "Give a guest another disk",
 		Long: `Add gives a guest an empty disk behind its others, on all hosts. The guest gets it at its next start.
 --restart shuts it down and starts it now. The image is a qcow2 file beside the guest's first one, and
-takes space only as it is written.`,
+takes space only as it is written. The guest can then no longer be set back to earlier snapshots.`,
 		Example: "  colod disk add web1 100G --restart",
 		Args:    rangeArgs(2, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 
@@ -90,7 +91,8 @@ func (c *cli) showDeleted(st *api.PairStatus, file string) error {
 }
 
 // removeGuest takes a deleted guest from the site, and reports what each host has deleted.
-func (c *cli) removeGuest(ctx context.Context, st *api.PairStatus, images bool) error {
+func (c *cli) removeGuest(ctx context.Context, st *api.PairStatus, file string, images bool) error {
+	disks, _ := findDisks(file, st) // while the site still has the added ones
 	answer, err := c.sendChange(ctx, api.SiteChange{Pair: st.Pair, Remove: true, Images: images})
 	if err != nil {
 		return fmt.Errorf("%s is deleted, but not removed: %w; run this command again", st.Pair, err)
@@ -107,6 +109,11 @@ func (c *cli) removeGuest(ctx context.Context, st *api.PairStatus, images bool) 
 		stay = ""
 	}
 	fmt.Fprintf(c.out, "%s is deleted and removed from the site.%s\n", termsafe.Line(st.Pair), stay)
+	for _, d := range disks {
+		if _, err := os.Stat(d.Path); err == nil {
+			fmt.Fprintln(c.out, termsafe.Line("host "+st.Node+" keeps "+d.Path))
+		}
+	}
 	for _, h := range answer.Hosts {
 		for _, file := range h.Deleted {
 			fmt.Fprintln(c.out, termsafe.Line("host "+h.Node+" has deleted "+file))

@@ -169,7 +169,7 @@ block devices stay. A host that is off catches up.`,
 				return err
 			}
 			if remove || disks {
-				return c.removeGuest(cmd.Context(), st, disks)
+				return c.removeGuest(cmd.Context(), st, file, disks)
 			}
 			return c.showDeleted(st, file)
 		},

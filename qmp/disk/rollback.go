@@ -104,7 +104,7 @@ func (l *Layout) prepareCopies(ctx context.Context, r *Rollback, to *Saved, from
 	}
 	if len(at) != len(l.replicated()) {
 		return nil, fmt.Errorf("snapshot %s has %d disks, the guest has %d that are replicated: make the list disks "+
-			"in colod.yaml as it was then, or copy the snapshot into files with colod clone", to.Name, len(at), len(l.replicated()))
+			"in colod.yaml as it was then (after colod config save), or copy the snapshot into files with colod clone", to.Name, len(at), len(l.replicated()))
 	}
 	var jobs []conversion
 	for _, i := range l.replicated() {

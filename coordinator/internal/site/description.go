@@ -146,12 +146,9 @@ func (c *Change) isIn(d Description) bool {
 	return false
 }
 
-// TouchesSettings reports whether the change does more than record a file.
-func (c *Change) TouchesSettings() bool {
-	for path, e := range c.Description {
-		if !strings.HasPrefix(path, filed+"/") && !e.Gone && compareEntries(e, c.stamp) == 0 {
-			return true
-		}
-	}
-	return false
+// ListTouched returns the pairs for which the change makes a setting, and "" for the site's keys.
+func (c *Change) ListTouched() []string {
+	written := maps.Clone(c.Description)
+	maps.DeleteFunc(written, func(_ string, e Entry) bool { return compareEntries(e, c.stamp) != 0 })
+	return written.listOwners(nil, active, pending)
 }

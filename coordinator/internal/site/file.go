@@ -84,12 +84,15 @@ func (h *Host) findEdits(d Description, pair string, now values) edits {
 			e.plain = append(e.plain, key)
 		}
 	}
-	for _, key := range sortKeys(targets) { // settings of a list's item would reach another item
-		identity, listed := findIdentity(key)
-		if _, added := targets[identity]; listed && e.was[identity] != now[identity] && (!added || now[identity] == "") && e.was != nil &&
+	moved := slices.ContainsFunc(sortKeys(e.was), func(key string) bool { return isDiskPath(key) && e.was[key] != now[key] })
+	for _, key := range sortKeys(targets) {
+		// A setting would reach another device, or an added disk would lose its place or its directory.
+		identity, _ := findIdentity(key)
+		_, added := targets[identity]
+		if (added && now[identity] == "" && moved || !added && e.was != nil && e.was[identity] != now[identity]) &&
 			!slices.ContainsFunc(e.conflicts, func(c Conflict) bool { return c.Key == identity }) {
 			e.conflicts = append(e.conflicts, Conflict{pair, identity, fmt.Sprintf(
-				"%s was changed in the file, but the site has the setting %s: undo the edit, run colod config save on all hosts, and edit again", identity, key)})
+				"the file has other disks or network cards than before, and the site has the setting %s: undo the edit, run colod config save on all hosts, and edit again", key)})
 		}
 	}
 	return e
@@ -167,7 +170,8 @@ func (h *Host) Record(c *Change, share bool) error {
 func (c *Change) passOn(node, pair string, e edits, share bool) {
 	keys := e.followers
 	for _, key := range e.plain {
-		if share && ruleOf(pair, key)&(local|perHost) == 0 && c.isCommon(node, pair, key, e) {
+		sharedDisk := e.now[strings.TrimSuffix(key, "size")+"kind"] == "shared"
+		if share && !sharedDisk && ruleOf(pair, key)&(local|perHost) == 0 && c.isCommon(node, pair, key, e) {
 			keys = append(keys, key)
 		}
 	}
@@ -204,14 +208,14 @@ func (c *Change) isCommon(node, pair, key string, e edits) (common bool) {
 	return common
 }
 
-// isRemoved reports whether the file's entry is that of a guest which was removed. A changed entry
-// is a new guest of the same name.
+// isRemoved reports whether the file's entry is that of a guest which was removed. An entry with
+// another MAC address is a new guest of the same name.
 func (h *Host) isRemoved(d Description, p *config.Pair) bool {
 	if _, is := d.get(removed, h.File.Node, p.Name); !is {
 		return false
 	}
-	last := d.readFile(h.File.Node, p.Name)
-	return last == nil || maps.Equal(last, listShared(p))
+	last := d.readPair(h.File.Node, p.Name)
+	return last == nil || last.Network.MAC == p.Network.MAC
 }
 
 // Tidy drops the settings that say nothing: those that all files have, or whose guest no host describes.

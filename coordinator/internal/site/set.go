@@ -68,6 +68,9 @@ func (h *Host) Apply(c *Change, q *api.SiteChange, atSocket bool) (keys []string
 		if err != nil {
 			return nil, err
 		}
+		if q.Pair == "" && TakesContent(key) && !atSocket { // the file's password would go to the site's server
+			return nil, refusef("%s can be unset only on a host itself, with colod set", key)
+		}
 		if err := h.unset(c, q.Pair, key); err != nil {
 			return nil, err
 		}
@@ -98,7 +101,7 @@ func (h *Host) Apply(c *Change, q *api.SiteChange, atSocket bool) (keys []string
 		}
 		keys = append(keys, added...)
 	}
-	if err := h.checkResult(c, q.Pair); err != nil {
+	if err := h.CheckResult(c, q.Pair); err != nil {
 		return nil, Refusal{err}
 	}
 	if !atSocket && q.Pair == "" {
@@ -265,8 +268,8 @@ func countDisks(v values) (n int) {
 	return n
 }
 
-// checkResult refuses a change with which some host's entry would be wrong, now or at the next start.
-func (h *Host) checkResult(c *Change, pair string) error {
+// CheckResult refuses a change with which some host's entry would be wrong, now or at the next start.
+func (h *Host) CheckResult(c *Change, pair string) error {
 	if pair == "" {
 		if err := h.Resolve(c.Description).Problems[""]; err != nil {
 			return errors.Unwrap(err)
@@ -316,15 +319,17 @@ func checkSecrets(before values, keys []string) error {
 	return nil
 }
 
-// StartPending makes the pending settings of a pair its settings, and reports whether it had any. Its
-// guest must not run.
-func (c *Change) StartPending(pair string) bool {
-	waiting := c.list(pending, pair)
-	for key, value := range waiting {
+// HasSettings reports whether a pair has settings, and whether some are pending.
+func (d Description) HasSettings(pair string) (some, waiting bool) {
+	return len(d.listTargets(pair)) > 0, len(d.list(pending, pair)) > 0
+}
+
+// StartPending makes the pending settings of a pair its settings. Its guest must not run.
+func (c *Change) StartPending(pair string) {
+	for key, value := range c.list(pending, pair) {
 		c.put(active, pair, key, value)
 		c.drop(pending, pair, key)
 	}
-	return len(waiting) > 0
 }
 
 // ListAddedDisks returns the numbers of the disks of p that colod disk add has made, and the first of
@@ -342,6 +347,17 @@ func ListAddedDisks(d Description, p *config.Pair) (numbers []int, firstPending 
 		}
 	}
 	return numbers, firstPending
+}
+
+// LacksAddedDisk reports whether an entry is without a disk that its guest has got by colod disk add.
+func LacksAddedDisk(d Description, p *config.Pair) bool {
+	has := p.ListValues()
+	for key, name := range d.list(active, p.Name) {
+		if isDiskPath(key) && !agrees(key, has[key], name) {
+			return true
+		}
+	}
+	return false
 }
 
 // DescribeKeys returns what these keys of a pair are, or will be from the guest's next start on.

@@ -244,6 +244,9 @@ func TestStories(t *testing.T) {
 		{"all files have it", "a add 5G; a start; a set disks[1].size=6G; a save; b save", "disks[1].size", "6G", "", 0},
 		{"two disks for one place", "a add 5G; a start; b restart " + twoDisks, "disks[1].size", "5G", "5G conflict:disks[1].path conflict:disks[1].size", 2},
 		{"a size must not reach another disk", "a set size=9G; b restart g.qcow2|other.qcow2", "disks[0].size", "9G", "9G conflict:disks[0].path", 1},
+		{"an added disk keeps its place", "a reload " + twoDisks + "; b reload " + twoDisks + "; a add 5G; a start; b restart , {path: /srv/NODE/own.qcow2, size: 1G}|",
+			"disks[2].size", "5G", "5G conflict:disks[2].path", 2},
+		{"a removal outlasts a conflict", "b set mode=adaptive; a " + epoch + "; a remove", "name", "-", "", 0},
 		{"a disk behind a setting", "a set size=9G; b reload " + twoDisks, "disks[0].size disks[1].size", "9G -", "9G 1G", 1},
 		{"lists", "a append tolerances={name: d, port: 80, header: Date}; b append tolerances=[{name: d, header: Date, port: 80}, {name: e, port: 81, header: Date}]",
 			"tolerances", `[{"header":"Date","name":"d","port":80},{"header":"Date","name":"e","port":81}]`, "", 1},
@@ -315,6 +318,7 @@ func TestRemoteClients(t *testing.T) {
 	must.OK(t, s.a.set(api.SiteChange{Set: map[string]string{"mail.to": "x@example.org", "mail.server": "m.example.org:587", "mail.user": "x", "password_file": "secret"}}))
 	for want, q := range map[string]api.SiteChange{
 		"only on a host itself": {Pair: "g", Set: map[string]string{"args": "-S"}},
+		"unset only on a host":  {Unset: []string{"password_file"}, Set: map[string]string{"mail.server": "other.example.org:587"}},
 		"give both together":    {Set: map[string]string{"mail.server": "other.example.org:587"}},
 	} {
 		h, own := s.a.Look()

@@ -79,7 +79,9 @@ func (h *Host) inherit(d Description, name string, others []*config.Pair, v *Vie
 	if !gone && (h.Sources[name] == FromFile || h.Sources[name] == "" && !fits) {
 		return nil
 	}
-	if err := h.File.MakeOwn(p, others...); err != nil {
+	spare := *h.File
+	spare.Pairs = nil // the program must not change with the file's first pair
+	if err := spare.MakeOwn(p, others...); err != nil {
 		if !gone {
 			v.Problems[name] = fmt.Errorf("this host cannot use the entry of the host that it replaces: %w", err)
 		}
@@ -177,6 +179,11 @@ func (h *Host) resolveNode(d Description, v *View) *config.Config {
 		v.Files[filepath.Join(FilesDir(h.File), "api.tokens")] = tokens.String()
 	}
 	paths := h.File.ListValues()
+	for key, path := range paths { // colod config save has written the path of colod's own copy
+		if TakesContent(key) && filepath.Dir(path) == FilesDir(h.File) && own[key] != "" {
+			v.Files[path] = own[key]
+		}
+	}
 	out, err := layOverNode(h.File, settings, func(key, content string) string {
 		if h.Contents[key] == content {
 			return paths[key]
@@ -215,6 +222,7 @@ func (h *Host) ResolveTaken(d Description, from string, running *config.Pair, v 
 	if h.File.MakeOwn(p) != nil {
 		return running
 	}
+	p.VM.QEMU, p.VM.Env, p.Fencing = running.VM.QEMU, running.VM.Env, running.Fencing
 	out := *h.ResolvePair(d, p, nil, v)
 	out.Network.Bridge = running.Network.Bridge
 	return &out

@@ -113,11 +113,11 @@ func SaveSettings(file string) (change *Change, saved []string, err error) {
 		return nil, nil, fmt.Errorf("read configuration: %w", err)
 	}
 	defer unlock()
-	text, saved, err := siteconfig.FormatFile(file)
-	if change = (&Change{File: file, Changed: len(saved) > 0}); err == nil && change.Changed {
+	text, saved, unsaved := siteconfig.FormatFile(file)
+	if change = (&Change{File: file, Changed: len(saved) > 0}); change.Changed {
 		change.Backup, err = replaceFile(file, text)
 	}
-	return change, saved, err
+	return change, saved, errors.Join(err, unsaved)
 }
 
 // RemovePair removes the named pair from a configuration file.

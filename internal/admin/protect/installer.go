@@ -136,18 +136,22 @@ func (in *Installer) NeedsRestart() bool { return !vmimport.IsServiceDir(in.Opti
 
 // ApplyConfig makes the daemon of this host use its configuration file.
 func (in *Installer) ApplyConfig(ctx context.Context) error {
-	return in.apply(ctx, "this host", daemon.Reload, daemon.Restart)
+	return in.apply(ctx, "this host", daemon.Reload, daemon.Restart, in.Options.Daemon.NewClient().Reload)
 }
 
 func (in *Installer) applyOnOther(ctx context.Context) error {
-	return in.apply(ctx, "node "+in.Other.Node, in.Other.ReloadDaemon, in.Other.RestartDaemon)
+	return in.apply(ctx, "node "+in.Other.Node, in.Other.ReloadDaemon, in.Other.RestartDaemon, in.Other.ListChanges)
 }
 
-// apply restarts a daemon that cannot reload: one of an earlier release, or one whose file has other changes that need a restart.
-func (in *Installer) apply(ctx context.Context, where string, reload, restart func(context.Context) error) error {
+// apply restarts a daemon that cannot reload the pair, such as one of an earlier release. A reload also fails for
+// a conflict of another guest, which is no reason to take the protection from all.
+func (in *Installer) apply(ctx context.Context, where string, reload, restart func(context.Context) error, list func(context.Context) (*api.ReloadAnswer, error)) error {
 	if !in.NeedsRestart() {
 		if err := reload(ctx); err == nil || ctx.Err() != nil {
 			return err
+		}
+		if left, err := list(ctx); err == nil && !slices.ContainsFunc(left.Changes, func(c api.ConfigChange) bool { return c.Pair == in.Name && !c.Applied }) {
+			return nil
 		}
 		in.reportStep("describe", "colod on %s cannot reload its file, and is restarted: other guests are unprotected until they are copied again", where)
 	}

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"colod/coordinator/api"
 	"colod/internal/admin/configfile"
 	"colod/internal/util/wiretext"
 )
@@ -87,6 +88,16 @@ func (h *Host) RestartDaemon(ctx context.Context) error {
 func (h *Host) ReloadDaemon(ctx context.Context) error {
 	_, err := h.Run(ctx, nil, "systemctl reload colod")
 	return err
+}
+
+// ListChanges reloads colod on the host, and returns what it has applied and what not.
+func (h *Host) ListChanges(ctx context.Context) (*api.ReloadAnswer, error) {
+	out, err := h.Run(ctx, nil, "colod reload --json") // it fails if a change is not applied
+	var answer api.ReloadAnswer
+	if json.Unmarshal(out, &answer) != nil || answer.File == "" {
+		return nil, errors.Join(err, fmt.Errorf("host %s does not list its changes", h.SSH))
+	}
+	return &answer, nil
 }
 
 // CopyFile copies f to path on the host, for the owner of the directory. An existing file stays,
