@@ -14,12 +14,20 @@ func (st *idleState) restoreFormerRecord() {
 	former := m.owner.FormerRecord()
 	st.wait = waitFormer
 	st.schedulePoll()
-	for _, name := range append([]string{former.Speaker, former.Standby}, m.peers.order...) {
+	names := m.peers.order
+	if !former.Ended { // a guest that ended long ago may name a host that is gone
+		names = append([]string{former.Speaker, former.Standby}, names...)
+	}
+	for _, name := range names {
 		switch s := m.peers.lastStatus(name); {
 		case name == "" || name == m.cfg.Self:
 		case s == nil || s.Waives && s.Arbiter != m.owner.Arbiter: // the first releases name no arbiter
 			m.reportWait(fmt.Sprintf("the new arbiter has no ownership record; waiting for %[1]s, which may know a newer one. "+
 				"If %[1]s is lost, start the guest from the disks here: colod vm start %[2]s --force", name, m.cfg.Pair), true)
+			return
+		case s.Former != 0 && former.Exists() && s.FormerArbiter != m.owner.FormerArbiter():
+			m.reportWait(fmt.Sprintf("the new arbiter has no ownership record, and %s and %s have used different arbiters before. "+
+				"Start the guest on the node that ran it last: colod vm start %s --force", m.cfg.Self, name, m.cfg.Pair), true)
 			return
 		case s.Former > former.Generation:
 			m.setReason("the new arbiter has no ownership record; " + name + " writes it again")
@@ -40,4 +48,25 @@ func (ps *peerSet) knowsFormerRecord() bool {
 		}
 	}
 	return ps.owner.FormerRecord().Exists()
+}
+
+// findUnplacedRecord returns a connected node that has saved a record and does not know its arbiter
+// yet, or "". That record may be of a replaced arbiter.
+func (ps *peerSet) findUnplacedRecord() string {
+	for _, name := range ps.order {
+		if s := ps.lastStatus(name); s != nil && s.Generation != 0 && s.Waives && s.Arbiter == "" && ps.owner.Arbiter != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+// anyOwesStatus reports whether a connected node has not sent its status yet.
+func (ps *peerSet) anyOwesStatus() bool {
+	for _, p := range ps.by {
+		if p.up && p.status == nil {
+			return true
+		}
+	}
+	return false
 }

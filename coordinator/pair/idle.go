@@ -15,6 +15,7 @@ const (
 	waitSpeaker                 // the speaker's word about the secondary that was found here
 	waitHeld                    // maintenance holds the start of the guest
 	waitFormer                  // the other nodes' word about the record of a replaced arbiter
+	waitStatus                  // the first status of connected nodes, before the pair is taken for a new one
 	waitServed                  // the node that has won the record is to be heard: the VM here was handed over to it
 )
 
@@ -23,6 +24,7 @@ type idleState struct {
 	m            *Machine
 	wait         waiting
 	givenSession string // the session whose secondary an operator's failover asked to take over
+	statusMissed bool   // waitStatus has timed out
 }
 
 // handleEvent collects what is needed to leave Idle: when colod starts, and after the primary's VM
@@ -128,6 +130,14 @@ func (st *idleState) chooseState() {
 		st.schedulePoll()
 	case !m.owner.Record.Exists() && !have && m.peers.knowsFormerRecord():
 		st.restoreFormerRecord()
+	case !m.owner.Record.Exists() && !have && m.cfg.First && m.peers.findUnplacedRecord() != "":
+		m.setReason("the pair has no ownership record; waiting for " + m.peers.findUnplacedRecord() + ", which has had one")
+		st.schedulePoll()
+	case !m.owner.Record.Exists() && !have && m.cfg.First && !st.statusMissed && m.peers.anyOwesStatus():
+		if st.wait != waitStatus { // not for ever: a node that does not have the pair sends none
+			st.wait = waitStatus
+			m.clock.set(timerPhase, m.cfg.RecordPoll)
+		}
 	case !m.owner.Record.Exists() && (m.cfg.First || have && !m.vm.foundAsSecondary):
 		st.wait = waitCreate
 		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, "new pair")
@@ -135,6 +145,9 @@ func (st *idleState) chooseState() {
 		m.toFenced("a secondary was found here, but the pair has no ownership record")
 	case !m.owner.Record.Exists():
 		m.toStandby("waiting for " + m.cfg.firstNode() + " to start the guest")
+	case have && m.owner.RestartedAfterEnd():
+		st.wait = waitCreate
+		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, "written again: the arbiter had an older record")
 	case m.owner.Record.Ended:
 		m.toStopped(m.owner.Record.Reason, stopKeep)
 	case m.owner.Record.Speaker == m.cfg.Self:
@@ -240,6 +253,9 @@ func (st *idleState) handleTimeout() {
 		return
 	}
 	switch st.wait {
+	case waitStatus:
+		st.wait, st.statusMissed = waitFacts, true
+		st.chooseState()
 	case waitTakeover:
 		if s := m.peers.lastStatus(m.owner.OtherCopy()); s != nil && s.HasVM {
 			// It has the only copy. Whatever is slow there, or on its way to the arbiter, is no reason to start the guest anew.

@@ -45,6 +45,8 @@ type (
 		Arbiter string `json:"arbiter,omitempty"`
 		// Former is the generation of the sender's record of a replaced arbiter, while the present one has none.
 		Former uint64 `json:"former,omitempty"`
+		// FormerArbiter is the identity of that arbiter. Only generations of the same one can be compared.
+		FormerArbiter string `json:"former_arbiter,omitempty"`
 		// AgeMS is for how many milliseconds the guest has run on the sender's node; 0: it does not, or as a secondary.
 		AgeMS     int64 `json:"age_ms,omitempty"`
 		ManyCards bool  `json:"many_cards,omitempty"` // the sender's colod protects guests with several network cards
@@ -240,8 +242,8 @@ func (m Status) check() error {
 	if m.AgeMS < 0 || m.AgeMS > longAge.Milliseconds()*1000 {
 		return fmt.Errorf("age of the guest of %d ms is out of range", m.AgeMS)
 	}
-	if len(m.Arbiter) > maxToken {
-		return fmt.Errorf("identity of the arbiter of %d bytes, at most %d allowed", len(m.Arbiter), maxToken)
+	if n := max(len(m.Arbiter), len(m.FormerArbiter)); n > maxToken {
+		return fmt.Errorf("identity of the arbiter of %d bytes, at most %d allowed", n, maxToken)
 	}
 	if len(m.CopyCrashed) > maxToken || m.Reboots < 0 || m.Reboots > 100*maxReboots {
 		return fmt.Errorf("kind of crash of %d bytes or %d reboots are out of range", len(m.CopyCrashed), m.Reboots)

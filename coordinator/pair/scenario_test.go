@@ -29,7 +29,7 @@ import (
 //	outside NODE          it is in no node's list; its colod makes a machine when it is asked for a secondary
 //	away NODE, back NODE  the arbiter cannot, can be reached from the node
 //	arbiter NODE NAME     the node asks the arbiter of that name, which has records of its own
-//	seed NAME A B         the arbiter of that name has a record of generation 2, of speaker A and standby B
+//	seed NAME A [B]       the arbiter of that name has a record of generation 2, of speaker A and standby B
 //	inherit FROM TO       the second arbiter gets the record of the first
 //	backup, restore       the arbiters are saved; they are set back to that. Without a backup they are emptied
 //	cut, heal             the nodes cannot, can talk
@@ -423,7 +423,7 @@ func (s *story) line(text string) {
 		s.recs = map[string]arbiter.Record{}
 		maps.Copy(s.recs, s.saved)
 	case "seed": // arbiter, speaker, standby
-		s.recs[f[1]] = arbiter.Record{Pair: "g", Generation: 2, Speaker: f[2], Standby: f[3]}
+		s.recs[f[1]] = arbiter.Record{Pair: "g", Generation: 2, Speaker: f[2], Standby: strings.Join(f[3:], "")}
 	case "nodes":
 		count, err := strconv.Atoi(f[1])
 		if err != nil {

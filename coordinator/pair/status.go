@@ -12,7 +12,8 @@ func clip(s string) string {
 func (m *Machine) buildStatus() Status {
 	return Status{
 		Boot: m.boot, State: m.state, Role: m.role, Generation: m.owner.Record.Generation,
-		Session: m.session, Reason: clip(m.Reason()), Arbiter: m.owner.Arbiter, Former: m.owner.FormerRecord().Generation,
+		Session: m.session, Reason: clip(m.Reason()), Arbiter: m.owner.Arbiter,
+		Former: m.owner.FormerRecord().Generation, FormerArbiter: m.owner.FormerArbiter(),
 		HasVM: m.vm.id != 0 || m.vm.finding != 0, Ready: m.isReady(), Paused: m.vm.keepPaused,
 		AgeMS: min(m.vm.age(m.role), longAge).Milliseconds(), HostEnds: m.handover.on,
 		Waived: m.waiver(), Waives: true, ManyCards: true,

@@ -41,7 +41,8 @@ func (ps *peerSet) explainRival() string {
 	return ""
 }
 
-// isRival reports whether the node uses another arbiter, and runs the guest or may start it.
+// isRival reports whether the node uses another arbiter, and runs the guest, may start it, or has
+// the only record of it.
 func (ps *peerSet) isRival(name string) bool {
 	if !ps.isStranger(name) {
 		return false
@@ -49,7 +50,7 @@ func (ps *peerSet) isRival(name string) bool {
 	s := ps.lastStatus(name)
 	switch s.State {
 	case Standby, Stopped, Fenced:
-		return s.HasVM
+		return s.HasVM || s.Generation != 0 && !ps.owner.Record.Exists() // the pair is not new
 	}
 	return s.HasVM || s.Generation != 0 || !ps.owner.Record.Exists() // without a record it holds back for this node, which has one
 }

@@ -12,8 +12,9 @@ type staleRecord struct {
 
 	newestAtRead, newestAtSwap uint64 // highest known generation when the last read or swap began
 
-	savedArbiter string         // identity of the arbiter of the saved record; "" = unknown, or replaced
-	former       arbiter.Record // the saved record, once its arbiter is known to be replaced
+	savedArbiter  string         // identity of the arbiter of the saved record; "" = unknown, or replaced
+	former        arbiter.Record // the saved record, once its arbiter is known to be replaced
+	formerArbiter string         // identity of that arbiter
 }
 
 // DetectNewArbiter sets the saved record aside if it came from another arbiter than id, because the
@@ -22,7 +23,7 @@ type staleRecord struct {
 func (t *Tracker) DetectNewArbiter(id string) {
 	s := &t.stale
 	if !t.Known && id != "" && s.savedArbiter != "" && id != s.savedArbiter {
-		s.former, t.Record = t.Record, arbiter.Record{}
+		s.former, s.formerArbiter, t.Record = t.Record, s.savedArbiter, arbiter.Record{}
 		s.newestAtRead, s.savedArbiter = 0, ""
 	}
 }
@@ -33,6 +34,21 @@ func (t *Tracker) FormerRecord() arbiter.Record {
 		return arbiter.Record{}
 	}
 	return t.stale.former
+}
+
+// FormerArbiter returns the identity of the arbiter of FormerRecord, or "".
+func (t *Tracker) FormerArbiter() string {
+	if !t.FormerRecord().Exists() {
+		return ""
+	}
+	return t.stale.formerArbiter
+}
+
+// RestartedAfterEnd reports whether the record says that this node ended the guest, although it ran
+// the guest by a later record of a replaced arbiter. Other nodes write such a record back without it.
+func (t *Tracker) RestartedAfterEnd() bool {
+	r := &t.Record
+	return r.Ended && r.Speaker == t.self && t.WasPrimaryAtFormerArbiter() && t.stale.former.Generation > r.Generation
 }
 
 // BeginRestore is BeginSwap for an arbiter without a record. It proposes FormerRecord with its
