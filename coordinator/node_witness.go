@@ -85,6 +85,7 @@ func (n *Node) reportRecords(a *etcd.Arbiter) (witness.Report, error) {
 	}
 	for _, r := range a.Seen() {
 		add(r)
+		report.Learned = append(report.Learned, r.Pair)
 	}
 	for _, note := range saved {
 		if lineage.Same(note.Arbiter, report.Arbiter) {

@@ -243,6 +243,36 @@ func TestReturningHostKnowsMore(t *testing.T) {
 	}
 }
 
+// TestReturningHostStillRuns: as above, but b was only cut off, and its colod has kept running. It
+// would take the record of the new witness for an outdated one, and overwrite it.
+func TestReturningHostStillRuns(t *testing.T) {
+	p := newWitnessPair(t)
+	before := p.readRecord("a")
+	p.crash("a")
+	p.awaitState("b", "solo", "speaker")
+	p.swapWitness("old", "")
+
+	// What a writes when it is forced to accept the witness, and to start the guest.
+	arb := p.nodes["b"].node.arb.(*arbiteretcd.Arbiter)
+	c, err := arb.Inspect(t.Context())
+	must.OK(t, err)
+	must.OK(t, c.Reserve(t.Context(), lineage.MakeHeir(arb.ID())))
+	must.OK(t, errors.Join(c.Fill(t.Context(), []arbiter.Record{before}), c.Close()))
+	a := p.start("a")
+	p.await("a", "an answer", func(api.PairStatus) bool { return true })
+	_, err = a.node.AnswerWitness(t.Context(), &witness.Move{To: c.ID})
+	must.OK(t, err)
+	started := arbiter.Record{Pair: "g", Generation: before.Generation + 1, Speaker: "a"}
+	_, err = a.node.arb.Swap(t.Context(), p.readRecord("a"), started)
+	must.OK(t, err)
+
+	p.mustRefuse("b", true, "systemctl restart colod")
+	p.crash("b")
+	p.start("b")
+	p.mustAccept("b", true, "b")
+	p.protected("a", "b")
+}
+
 // TestNewHostAndNewWitness: a host without a past has given the empty witness an identity of its own.
 func TestNewHostAndNewWitness(t *testing.T) {
 	p := newWitnessPair(t)

@@ -22,6 +22,7 @@ type Report struct {
 	Records []arbiter.Record `json:"records"` // the newest one of each pair
 	Alone   []string         `json:"alone"`   // pairs whose guest runs there unprotected
 	Peers   []string         `json:"peers"`   // the other nodes that it knows
+	Learned []string         `json:"-"`       // pairs whose record it has read in this run of colod; for CheckMove
 }
 
 // Move asks a node to use the etcd with an identity.
@@ -212,14 +213,22 @@ func CheckMove(r Report, c *etcd.Candidate, move Move) error {
 		return nil
 	case !lineage.Same(r.Arbiter, move.To) || lineage.Rank(move.To) <= lineage.Rank(r.Arbiter):
 		return errors.New("this etcd is not a successor of the one that it has used. A witness that was replaced must stay off; otherwise " + manualWay)
-	case !c.IsHeir() || move.Force:
+	case !c.IsHeir():
 		return nil
 	}
 	for _, record := range r.Records {
-		if record.Generation > c.Inherited[record.Pair] && slices.Contains(c.Pairs, record.Pair) {
-			return fmt.Errorf("it knows a newer state of %s (%s) than the hosts that accepted the witness without it. "+
-				"Its disks may hold data that the VM lacks now: copy them if you need them. To join, and have them overwritten: colod witness accept --force",
-				record.Pair, record)
+		if record.Generation <= c.Inherited[record.Pair] || !slices.Contains(c.Pairs, record.Pair) {
+			continue
+		}
+		newer := fmt.Sprintf("it knows a newer state of %s (%s) than the hosts that accepted the witness without it. "+
+			"Its disks may hold data that the VM lacks now: copy them if you need them. To join, and have them overwritten", record.Pair, record)
+		// A pair gives up only a record from before its start. It would write any other one over
+		// that of the new witness, also after its VM was shut down, and so end the other hosts' VM.
+		if slices.Contains(r.Learned, record.Pair) {
+			return errors.New(newer + ", run on that host: systemctl restart colod, then colod witness accept --force")
+		}
+		if !move.Force {
+			return errors.New(newer + ": colod witness accept --force")
 		}
 	}
 	return nil
