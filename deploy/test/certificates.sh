@@ -51,9 +51,12 @@ renew_all() {
 }
 # shorten HOST FILE AUTHORITY DAYS lets a certificate expire after so many days. The file keeps its key, if it has one.
 shorten() {
+	local key=${2%.pem}.key
+	on "$1" test -e "$key" || key=$2
 	on "$1" cat "$2" >"$HOSTS_DIR/old.pem"
 	{
-		on a openssl x509 -CA "/root/colod-ca/$3/ca.pem" -CAkey "/root/colod-ca/$3/ca.key" -days "$4" <"$HOSTS_DIR/old.pem"
+		on "$1" openssl x509 -x509toreq -copy_extensions copy -in "$2" -key "$key" |
+			on a openssl x509 -req -copy_extensions copy -CA "/root/colod-ca/$3/ca.pem" -CAkey "/root/colod-ca/$3/ca.key" -days "$4"
 		sed -n '/BEGIN PRIVATE KEY/,$p' "$HOSTS_DIR/old.pem"
 	} >"$HOSTS_DIR/new.pem"
 	on "$1" sh -c "cat >$2" <"$HOSTS_DIR/new.pem"
