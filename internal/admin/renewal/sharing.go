@@ -38,7 +38,7 @@ func CheckSharing(cfg *config.Config) (what, fix string) {
 		return "this host does not hold the authorities, so it can neither renew its certificates nor replace a lost host",
 			"run on the host that has " + dir + ": colod setup --share --ssh " + cfg.Node
 	}
-	if _, err := setup.OpenTrusted(filepath.Join(dir, "nodes"), cfg.TLS.CA); err == nil && setup.ReadGroup(dir) == "" {
+	if _, err := setup.OpenTrusted(filepath.Join(dir, "nodes"), cfg.TLS.CA); err == nil && !setup.IsShared(dir) {
 		return "only this host holds the authorities, so the other one can neither renew its certificates nor replace this one",
 			"run here: colod setup --share --ssh HOST"
 	}

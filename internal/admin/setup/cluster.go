@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -20,7 +21,7 @@ import (
 // Cluster is what the first host knows of all hosts, and signs for them.
 type Cluster struct {
 	First   string     // name of the host that invites the others
-	Group   string     // name of all hosts on the witness: that of the host that was set up first
+	Group   string     // name of all hosts on the witness: that of the host that was set up first; "" = not known
 	Nodes   *Authority // of the nodes
 	Members *Authority // of etcd and its clients; nil for an etcd of others
 	Client  *Identity  // towards an etcd of others
@@ -77,7 +78,7 @@ func (c *Cluster) Give(ctx context.Context, role Role, r Request, wait func(what
 	}
 	if role == Witness {
 		id, err := c.Members.Issue(r.Name, net.ParseIP(r.Address))
-		return &Grant{First: c.Group, Etcd: id, Port: etcdPort}, err
+		return &Grant{First: cmp.Or(c.Group, c.First), Etcd: id, Port: etcdPort}, err
 	}
 	select {
 	case <-c.ready:

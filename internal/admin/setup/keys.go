@@ -22,10 +22,13 @@ const (
 // groupFile is in the directory of the authorities once two hosts hold them. It has [Keys.Group].
 const groupFile = "group"
 
+// ErrOtherSetup is the cause if a directory holds other authorities.
+var ErrOtherSetup = errors.New("belongs to another setup")
+
 // Keys are the authorities with their keys. With them a host can replace another one or the
 // witness, and renew certificates.
 type Keys struct {
-	Group string   `json:"group"` // name of the hosts on the witness
+	Group string   `json:"group"` // name of the hosts on the witness; "" = not known
 	Nodes Identity `json:"nodes"`
 	Etcd  Identity `json:"etcd"` // empty with an etcd of others
 }
@@ -36,11 +39,16 @@ func FindCADir() (string, error) {
 	return filepath.Join(home, "colod-ca"), err
 }
 
-// ReadGroup returns the name of the hosts on the witness, or "" if setup has not given the
-// authorities in dir to a second host.
+// ReadGroup returns the name of the hosts on the witness, or "" if dir does not have it.
 func ReadGroup(dir string) string {
 	text, _ := os.ReadFile(filepath.Join(dir, groupFile))
 	return strings.TrimSpace(string(text))
+}
+
+// IsShared reports whether setup has given the authorities in dir to a second host.
+func IsShared(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, groupFile))
+	return err == nil
 }
 
 // OpenTrusted is OpenAuthority for an authority that is in the file trusted.
@@ -63,7 +71,7 @@ func (c *Cluster) Keys() *Keys {
 
 // Save writes the authorities to dir, for their owner only. It replaces no other authority.
 func (k *Keys) Save(dir string) error {
-	if err := CheckName(k.Group); err != nil {
+	if err := CheckName(k.Group); err != nil && k.Group != "" {
 		return err
 	}
 	var missing []File
@@ -79,7 +87,7 @@ func (k *Keys) Save(dir string) error {
 			case err != nil:
 				return err
 			case !bytes.Equal(old, f.Data):
-				return fmt.Errorf("%s belongs to another setup; move %s away if it is no longer used", f.Path, dir)
+				return fmt.Errorf("%s %w; move %s away if it is no longer used", f.Path, ErrOtherSetup, dir)
 			}
 		}
 	}

@@ -10,10 +10,19 @@ import (
 // CleanStateDir removes the files that a node without pairs keeps in its state directory. It
 // returns the paths of all other files there.
 func CleanStateDir(dir string) (left []string, err error) {
-	for _, name := range []string{"arbiter.id", "audit.log", "notify", "certificates", "events", "checkpoints", "trial"} {
+	for _, name := range []string{"arbiter.id", "audit.log", "notify", "certificates", "events", "checkpoints", "trial", "site", "site-files"} {
 		if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
 			return nil, err
 		}
+	}
+	// The next site would take the record of a former guest for that of its own guest of this name.
+	pairs, _ := os.ReadDir(filepath.Join(dir, "pairs")) // what cannot be read is reported as left
+	for _, p := range pairs {
+		path := filepath.Join(dir, "pairs", p.Name())
+		if err := os.Remove(filepath.Join(path, "newest-record")); err != nil && p.IsDir() && !errors.Is(err, os.ErrNotExist) {
+			return nil, err
+		}
+		_ = syscall.Rmdir(path) // notes about images stay with the images
 	}
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, os.ErrNotExist) {

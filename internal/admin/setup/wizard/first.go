@@ -1,7 +1,6 @@
 package wizard
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -133,7 +132,7 @@ func (w *Wizard) resumeFirstHost(ctx context.Context) error {
 		return fmt.Errorf("%s. It can add hosts only if listen is an IP address and arbiter is etcd", here)
 	}
 	cluster := setup.NewCluster(cfg.Node)
-	cluster.Group = cmp.Or(setup.ReadGroup(dir), cfg.Node)
+	cluster.Group = w.findGroup(cfg.Node)
 	if cluster.Nodes, err = setup.OpenTrusted(filepath.Join(dir, "nodes"), cfg.TLS.CA); err != nil {
 		return fmt.Errorf("this host (%s) does not hold the authorities: %w. If another host has them, run colod setup --share there. "+
 			"If you have a copy of its directory colod-ca, name it with --ca-dir. Otherwise see \"Replace a host\" in docs/operations.md", cfg.Node, err)

@@ -49,7 +49,7 @@ func (w *Wizard) joinHost(ctx context.Context, code setup.Code) error {
 		if err := setup.Conflict("/", setup.HostFiles(n, g)); err != nil {
 			return err
 		}
-		if err := w.saveKeys(g.Keys); err != nil {
+		if err := w.saveKeysOnNewHost(g.Keys); err != nil {
 			return err
 		}
 		return w.configureHost(ctx, n, g)

@@ -1,12 +1,15 @@
 package wizard
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"net"
+	"os"
 	"slices"
+	"time"
 
 	"colod/coordinator/config"
 	"colod/internal/admin/renewal"
@@ -38,6 +41,34 @@ func (w *Wizard) saveKeys(keys *setup.Keys) error {
 		w.printf("This host holds the authorities in %s, for root only.", dir)
 	}
 	return nil
+}
+
+// saveKeysOnNewHost is saveKeys for a host without a configuration, which uses no authorities. It
+// may have some from a colod setup that was typed here by mistake.
+func (w *Wizard) saveKeysOnNewHost(keys *setup.Keys) error {
+	if err := w.saveKeys(keys); !errors.Is(err, setup.ErrOtherSetup) {
+		return err
+	}
+	dir, err := setup.FindCADir()
+	if err != nil {
+		return err
+	}
+	aside := dir + time.Now().Format(".20060102-150405")
+	if err := os.Rename(dir, aside); err != nil {
+		return fmt.Errorf("set the authorities of another setup aside: %w", err)
+	}
+	w.printf("%s held the authorities of another setup, and is now %s. Delete it if no host uses them.", dir, aside)
+	return w.saveKeys(keys)
+}
+
+// findGroup returns the name of the hosts on the witness, or "" if it is not known. Earlier
+// releases did not store it, but kept the authorities only on the host that gave the name.
+func (w *Wizard) findGroup(self string) string {
+	own, _ := setup.FindCADir()
+	if w.CADir == "" && !setup.IsShared(own) {
+		return self
+	}
+	return cmp.Or(setup.ReadGroup(cmp.Or(w.CADir, own)), setup.ReadGroup(own))
 }
 
 // recordSharing notes that the host of r has the authorities, or says that it has not. That host is
