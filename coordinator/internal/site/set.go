@@ -39,7 +39,7 @@ func (h *Host) Apply(c *Change, q *api.SiteChange, atSocket bool) (keys []string
 		if q.Pair != "" || !strings.HasPrefix(word, tokenPrefix) {
 			if key, err = config.FindKey(word, known); err != nil {
 				if _, other := config.FindKey(word, sortKeys(new(config.Pair).ListValues())); q.Pair == "" && other == nil {
-					err = fmt.Errorf("%s is a key of a guest: write its name first, as in colod set web1 %[1]s=...", word)
+					err = fmt.Errorf("%s is a key of a guest: write its name first, as in colod set web1 %[1]s=VALUE", word)
 				}
 				return "", Refusal{err}
 			}
