@@ -258,6 +258,10 @@ for delay in 0.02 0.05 0.08 0.12 0.2 0.4; do
 	if wait $!; then confirmed+=("$port"); fi
 	hosts_wait 60 "colod does not return" on b colod site >/dev/null
 done
+change b 19 || die "$(cat "$HOSTS_DIR/changes.log")" # and both daemons right after the answer
+confirmed+=(19)
+for n in b a; do on "$n" systemctl kill -s KILL --kill-whom=main colod; done
+for n in a b; do hosts_wait 60 "colod does not return" on "$n" colod site >/dev/null; done
 one_description "kills of the daemon"
 echo "   confirmed: ${confirmed[*]}; kept: $(settings a | grep -o '"t[0-9]*"' | tr -d '"t' | xargs)"
 

@@ -2,6 +2,7 @@ package site
 
 import (
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"crypto/aes"
 	"crypto/cipher"
@@ -20,6 +21,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/statefile"
+	"colod/internal/util/atomicfile"
 	"colod/internal/util/usertext"
 )
 
@@ -113,8 +115,15 @@ func Load(file *config.Config) (*View, error) {
 	return newHost(file, s.Sources).Resolve(s.Description), err
 }
 
-// WriteFiles makes FilesDir hold v.Files and nothing else, and returns the names of those that were written.
+// WriteFiles makes FilesDir hold v.Files and nothing else, and returns the names of those that were
+// written. It also makes the directory that this host has chosen for added disks: a secondary makes
+// its image, but no directory, which might be a missing mount.
 func (v *View) WriteFiles() (written []string, err error) {
+	for _, p := range v.Config.Pairs {
+		if slices.ContainsFunc(cmp.Or(v.Next[p.Name], &p).Disks, func(d config.Disk) bool { return filepath.Dir(d.Path) == v.imagesDir }) {
+			err = atomicfile.MkdirAll(v.imagesDir, 0o750)
+		}
+	}
 	dir := FilesDir(v.Config)
 	there, _ := os.ReadDir(dir) // it is made with the first file
 	for _, f := range there {

@@ -21,6 +21,8 @@ type View struct {
 	Removed   map[string]*config.Pair // pairs that are no longer served, with their last entry
 	Conflicts []Conflict
 	Problems  map[string]error // settings that do not fit this host, by pair
+
+	imagesDir string
 }
 
 // FilesDir is the directory of View.Files.
@@ -38,6 +40,7 @@ func (h *Host) imagesDir() string {
 func (h *Host) Resolve(d Description) *View {
 	v := &View{
 		Next: map[string]*config.Pair{}, Pending: map[string][]string{}, Files: map[string]string{}, Removed: map[string]*config.Pair{}, Problems: map[string]error{},
+		imagesDir: h.imagesDir(),
 	}
 	v.Config = h.resolveNode(d, v)
 	v.Config.Pairs = nil

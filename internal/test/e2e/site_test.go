@@ -48,6 +48,7 @@ func TestChangeAGuest(t *testing.T) {
 		t.Fatalf("after the restart: pending %v, images of %v MiB", second.Pending, sizes)
 	}
 
+	must.OK(t, l.AwaitGuest(t.Context()))
 	s := begin(t, l, working, ordinary()...)
 	must.OK(t, l.Operate(t.Context(), lab.NodeB, "disk", "resize", name, "48M"))
 	third := awaitPairProtected(t, l, lab.NodeA, name, second.Generation)
