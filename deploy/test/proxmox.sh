@@ -173,6 +173,6 @@ on a qm shutdown 101
 
 step "the way back"
 on a colod stop web1 --now
-for n in a b; do on "$n" sh -ec 'colod config remove web1; systemctl restart colod'; done
+on a colod vm delete web1 --remove --yes
 on a qm start 100
 step "done"
