@@ -193,4 +193,4 @@ tests:
           - exp_labels: {severity: warning, member: m1}
             exp_annotations:
               summary: "the certificate of the etcd member m1 expires in 19d 23h 59m 0s"
-              description: "No node can take over when most members have none. Renew it, for example with rotate-certificates.yml."
+              description: "No node can take over when most members have none. Run colod cert renew, or with playbooks rotate-certificates.yml."
