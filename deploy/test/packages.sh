@@ -90,27 +90,28 @@ ansible-galaxy collection install -p "$HOSTS_DIR/empty" "git+file://$HOSTS_DIR/c
 guest_find
 
 step "hosts"
-hosts_up a b
-next_qemu
-for n in a b; do on "$n" apt-get -q update >"$HOSTS_DIR/apt.log"; done
 mkdir -p "$HOSTS_DIR/inv/group_vars"
-cp "$HOSTS_DIR/earlier/deploy/ansible/inventories/two-nodes/hosts.yml" "$HOSTS_DIR/inv/"
+sed /colod_witness_program/d "$HOSTS_DIR/earlier/deploy/ansible/inventories/two-nodes/hosts.yml" >"$HOSTS_DIR/inv/hosts.yml" # Debian's etcd
+machines=(a b m) arbiter=''
+if ! grep -q colod_arbiter_members "$HOSTS_DIR/inv/hosts.yml"; then # the first releases have no witness in their example
+	machines=(a b)
+	arbiter=$'colod_arbiter: {file: {path: /srv/shared/arbiter}}\ncolod_arbiter_shared: true\ncolod_unit_overrides: "[Service]\\nReadWritePaths=/srv/shared/arbiter"'
+fi
+hosts_up "${machines[@]}"
+next_qemu
+for n in "${machines[@]}"; do on "$n" apt-get -q update >"$HOSTS_DIR/apt.log"; done
 {
 	cat <<-END
 		$(hosts_vars)
 		colod_ca_dir: $HOSTS_DIR/ca
 		colod_controller_program: $binary
 		colod_settings: {heartbeat: {interval: 50ms, timeout: 3s}}
-		colod_arbiter: {file: {path: /srv/shared/arbiter}}
-		colod_arbiter_shared: true
-		colod_unit_overrides: |
-		  [Service]
-		  ReadWritePaths=/srv/shared/arbiter
+		$arbiter
 		colod_images: $(guest_images)
 		colod_pairs:
 	END
 	guest_pair guest1 192.0.2.10 2001:db8::10 vm0 52:54:00:12:34:56
-} | sed 's|/var/lib/colod-images|/var/lib/colod/images|g' >"$HOSTS_DIR/inv/group_vars/colod_nodes.yml" # where that release had them
+} | sed 's|/var/lib/colod-images|/var/lib/colod/images|g' >"$HOSTS_DIR/inv/group_vars/all.yml" # where the first releases had them
 
 step "a protected pair, by the collection"
 present site
