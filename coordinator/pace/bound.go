@@ -1,6 +1,9 @@
 package pace
 
-import "time"
+import (
+	"math"
+	"time"
+)
 
 const (
 	// Checkpoints are planned to take a part of the longest pause, because their length varies. Where a
@@ -30,8 +33,11 @@ const (
 	// mostGrowth is the factor by which the interval grows at most in one step.
 	mostGrowth = 4
 	// A guest fills new memory in bursts, so the interval has to fit its highest rate. This share of that
-	// rate is remembered at each checkpoint, and less at one that carries next to nothing.
+	// rate is remembered at each checkpoint, and for each longest pause that the guest has run. Less is
+	// remembered at a checkpoint that carries next to nothing.
 	peakKept, peakKeptIdle = 0.93, 0.25
+	// slowRate, in bytes per nanosecond, is slow enough for the sampler to ask for a checkpoint in time.
+	slowRate = 0.012
 )
 
 // pauseBound keeps checkpoints shorter than a bound, by taking them often enough. If the guest changes
@@ -55,19 +61,29 @@ func (b *pauseBound) observe(ran time.Duration, changed float64, cost time.Durat
 	}
 	b.learnCost(changed, cost)
 	b.learnPeak(ran, changed)
-	room := b.allowedBytes(partNew+(partRewritten-partNew)*b.rewritten) / max(changed, 1)
+	room := b.computeRoom(ran, changed)
 	if room >= 2 && (b.interval == 0 || ran < b.interval/2) {
 		// A short run changes more per second than a long one, so this one says nothing against the interval.
 		return
 	}
 	next := float64(ran) * min(room, mostGrowth)
-	if b.rewritten < 0.5 && b.peak > 0 {
+	if b.rewritten < 0.5 && b.peak > slowRate {
 		next = min(next, b.allowedBytes(partRewritten)/b.peak)
 	}
 	b.interval = max(time.Duration(next), b.longest/leastRunPart, b.fixed/2)
 	if b.interval >= most {
 		b.interval = 0
 	}
+}
+
+// computeRoom returns by which factor the next checkpoint may carry more than this one.
+//
+// A slow guest may use the large part. Otherwise a service that touches a few MiB after each checkpoint
+// would look like one that fills new memory, and would keep a short interval for ever.
+func (b *pauseBound) computeRoom(ran time.Duration, changed float64) float64 {
+	planned := b.allowedBytes(partNew + (partRewritten-partNew)*b.rewritten)
+	slow := min(b.allowedBytes(partRewritten), slowRate*float64(ran))
+	return max(planned, slow) / max(changed, 1)
 }
 
 func (b *pauseBound) learnCost(changed float64, cost time.Duration) {
@@ -91,13 +107,14 @@ func (b *pauseBound) learnCost(changed float64, cost time.Duration) {
 }
 
 func (b *pauseBound) learnPeak(ran time.Duration, changed float64) {
+	kept := math.Pow(peakKept, max(float64(ran)/float64(b.longest), 1))
 	switch {
 	case changed > leastAllowed:
-		b.peak = max(b.peak*peakKept, changed/float64(ran+1))
+		b.peak = max(b.peak*kept, changed/float64(ran+1))
 	case changed > leastAllowed/4:
-		b.peak *= peakKept
+		b.peak *= kept
 	default:
-		b.peak *= peakKeptIdle
+		b.peak *= min(kept, peakKeptIdle)
 	}
 }
 

@@ -205,3 +205,22 @@ func TestBurstsFit(t *testing.T) {
 		}
 	}
 }
+
+// TestSmallServiceIsLeftAlone: a service touches its few MiB right after each checkpoint, and then no more.
+// The sampler has too few pages of it to see that they are rewritten.
+func TestSmallServiceIsLeftAlone(t *testing.T) {
+	const fixed, wire, set, rate = 20 * ms, 112 * mib, 3 * mib, 30 * mib
+	c := New(defaults)
+	c.Checkpoint(0, 0, fixed, 0)
+	c.Checkpoint(time.Second, 0, fixed, 0)
+	count := 0
+	for ran := 300 * ms; c.last < time.Minute; ran = c.Interval() {
+		changed := min(rate*ran.Seconds(), set)
+		cost := fixed + time.Duration(changed/wire*1e9)
+		c.Checkpoint(c.last+ran+cost, uint64(changed), cost, 0)
+		count++
+	}
+	if count > 15 {
+		t.Errorf("%d checkpoints in a minute, and then an interval of %v", count, c.Interval())
+	}
+}
