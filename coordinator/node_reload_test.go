@@ -305,7 +305,8 @@ func TestReloadKnowsTheSpare(t *testing.T) {
 		return s.State == "standby" && slices.ContainsFunc(s.Peers, func(peer api.Peer) bool { return peer.Node == "c" && peer.Up })
 	}
 	p.await("a", "the spare", seesSpare)
-	p.expectReload("a", "    mode: epoch\n", api.ConfigChange{Pair: "g", Kind: api.ConfigChanged, Keys: []string{"mode"}, Applied: true})
+	// A key of this host alone: one of the site would make the other two copy the guest again, perhaps to this one.
+	p.expectReload("a", "    state: {differences: 32M}\n", api.ConfigChange{Pair: "g", Kind: api.ConfigChanged, Keys: []string{"state"}, Applied: true})
 	p.await("a", "the spare after the reload", seesSpare)
 }
 
