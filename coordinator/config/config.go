@@ -227,7 +227,7 @@ type Checkpoint struct {
 // Verify configures the comparison of the disks of both nodes.
 type Verify struct {
 	Every Duration `yaml:"every" default:"0s" encode:"set" doc:"Time between two comparisons of the disks of both nodes, such as 168h for once a week. They run while the guest is protected. 0s means that there is no regular comparison."`
-	Rate  Size     `yaml:"rate" default:"32M" encode:"set" doc:"How much of its disks each node reads per second for a comparison."`
+	Rate  Size     `yaml:"rate" default:"32M" encode:"set" doc:"How much of its disks each node reads per second for a comparison. One in the background reads an eighth of that while the guest waits for processors."`
 }
 
 // State configures the state stream.

@@ -176,10 +176,14 @@ func (r *Requests) verify(ctx context.Context, req api.VerifyRequest, progress *
 
 	began := time.Now()
 	do := r.stepper(vm)
+	var giveWay func() bool
+	if progress.background {
+		giveWay = r.watchContention(ctx, vm)
+	}
 	found, err := r.layout.Verify(ctx, disk.Verify{
 		Dial:   func(ctx context.Context) (io.ReadWriteCloser, error) { return s.connect(ctx, forSums) },
 		Secret: s.Key("sums"), Server: r.server(), Do: do,
-		Rate: cmp.Or(req.Rate, int64(r.Pair.Verify.Rate)), Progress: progress.note,
+		Rate: cmp.Or(req.Rate, int64(r.Pair.Verify.Rate)), GiveWay: giveWay, Progress: progress.note,
 	})
 	if err != nil {
 		if s.Ctx.Err() == nil {

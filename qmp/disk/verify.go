@@ -27,6 +27,8 @@ type Verify struct {
 	Do func(context.Context, func(context.Context, QMP) error) error
 	// Rate is how many bytes are read in a second on each node; 0: as many as there are.
 	Rate int64
+	// GiveWay, if set, is asked before each read. While it returns true, Rate is divided by giveWayFactor.
+	GiveWay func() bool
 	// Progress, if set, is told from time to time. It must not block.
 	Progress func(Progress)
 }
@@ -61,6 +63,8 @@ const (
 	mostParts   = 64            // in [Verified.Differs]
 	mostSuspect = 1 << 16       // places in which a disk may differ before the rest of it is left out
 	lookAgain   = 20            // times
+
+	giveWayFactor = 8
 )
 
 // writtenBitmap is that of a disk which records what the guest writes during a moment of a verification.
@@ -161,7 +165,7 @@ func (l *Layout) compareParts(ctx context.Context, v *Verify, i int, lent string
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close(); mine.close() })()
 
-	w := walk{all: true, wait: pacer(ctx, v.Rate)}
+	w := walk{all: true, wait: pacer(ctx, v.Rate, v.GiveWay)}
 	first := parts == nil
 	if first {
 		parts = []nbd.Range{{Len: mine.size}}
@@ -240,11 +244,14 @@ func (m *image) inOrder(parts []nbd.Range) func() (nbd.Range, bool) {
 }
 
 // pacer returns what waits before so many bytes are read. What was left unused is not saved up.
-func pacer(ctx context.Context, rate int64) func(int) error {
+func pacer(ctx context.Context, rate int64, giveWay func() bool) func(int) error {
 	var next time.Time
 	return func(n int) error {
 		if rate <= 0 {
 			return ctx.Err()
+		}
+		if giveWay != nil && giveWay() {
+			n *= giveWayFactor
 		}
 		now := time.Now()
 		if next.Before(now) {

@@ -54,15 +54,23 @@ func Dir(dir string) (Stat, error) {
 
 // Ran is the processor time in ns that a thread has used. dir is its directory, as for Dir. Not every kernel has the
 // schedstat file that it comes from.
-func Ran(dir string) (uint64, error) {
+func Ran(dir string) (uint64, error) { return readSchedstat(dir, 0) }
+
+// Waited is the time in ns that a thread has waited for a processor. It comes from the same file as Ran.
+func Waited(dir string) (uint64, error) { return readSchedstat(dir, 1) }
+
+func readSchedstat(dir string, field int) (uint64, error) {
 	path := dir + "/schedstat"
 	var buf [128]byte
 	b, err := read(path, buf[:])
 	if err != nil {
 		return 0, err
 	}
-	on, _, _ := bytes.Cut(b, []byte(" ")) // then the time it waited for a processor, and its time slices
-	n, err := strconv.ParseUint(string(on), 10, 64)
+	var text []byte
+	for range field + 1 {
+		text, b, _ = bytes.Cut(b, []byte(" "))
+	}
+	n, err := strconv.ParseUint(string(text), 10, 64)
 	if err != nil {
 		return 0, fmt.Errorf("read %s: %w", path, err)
 	}
