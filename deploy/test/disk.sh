@@ -11,13 +11,13 @@
 set -euo pipefail
 : "${HOSTS_CACHE:=${XDG_CACHE_HOME:-$HOME/.cache}/colod/deploy}"
 PATH=$PATH:/usr/sbin:/sbin
-disk=$HOSTS_CACHE/disk-4${1:+-$1}
+disk=$HOSTS_CACHE/disk-5${1:+-$1}
 work=$disk.part
 R=$work/root
 
 packages=(systemd-sysv systemd-timesyncd udev dbus kmod iproute2 procps openssh-server nginx-light postgresql-15 qemu-guest-agent
 	grub-pc-bin grub-efi-amd64-bin openssl dosfstools mtools)
-kind=${1-} root_mib=1278
+kind=${1-} root_mib=1278 clock=
 case $kind in
 "") packages+=(linux-image-cloud-amd64) ;;
 usb) packages+=(linux-image-amd64 usbip) ;;
@@ -25,6 +25,9 @@ services)
 	# shellcheck source=deploy/test/services.sh
 	. "$(dirname "$0")/services.sh"
 	packages+=(linux-image-cloud-amd64 "${service_packages[@]}") root_mib=2046
+	# Without KVM a pause can shift the TSC against the HPET by half a millisecond. Linux then reads all times from the HPET
+	# until it reboots, and the servers run at a quarter of their speed. With KVM it uses kvm-clock.
+	clock=tsc=reliable
 	;;
 *) echo "usage: disk.sh [usb|services]" >&2 && exit 2 ;;
 esac
@@ -61,7 +64,7 @@ settings() {
 	cat >"$R/boot/grub/grub.cfg" <<-E
 		serial --speed=115200
 		terminal_output console serial
-		linux /vmlinuz root=UUID=$uuid ro quiet mitigations=off no_timer_check console=tty0 console=ttyS0,115200
+		linux /vmlinuz root=UUID=$uuid ro quiet mitigations=off no_timer_check $clock console=tty0 console=ttyS0,115200
 		initrd /initrd.img
 		boot
 	E
