@@ -26,7 +26,7 @@ services)
 	. "$(dirname "$0")/services.sh"
 	packages+=(linux-image-cloud-amd64 "${service_packages[@]}") root_mib=2046
 	# Without KVM a pause can shift the TSC against the HPET by half a millisecond. Linux then reads all times from the HPET
-	# until it reboots, and the servers run at a quarter of their speed. With KVM it uses kvm-clock.
+	# until it reboots, which is slow to emulate. With KVM it uses kvm-clock.
 	clock=tsc=reliable
 	;;
 *) echo "usage: disk.sh [usb|services]" >&2 && exit 2 ;;
