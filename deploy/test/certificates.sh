@@ -236,7 +236,7 @@ passes b bash -eu /srv/shared/authorities
 on m sh -c 'systemctl disable --now colod-witness@a; rm -rf /var/lib/colod-witness /var/lib/private/colod-witness'
 fails b colod setup --witness "${witness[@]}"
 says "colod witness accept --force"
-passes b colod witness accept --force
+passes b colod witness accept --force --yes
 replace a b
 guest_emulated a
 hosts_wait 180 "web1 is not protected again" protected b
