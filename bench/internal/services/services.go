@@ -147,10 +147,12 @@ const (
 const warmUp = 2 * time.Second
 
 func (r *runner) measureLoad(t *rig.TB, g *guest, system string, l load) {
+	warmed := time.Now()
 	warm, err := g.runClients(t, l.name, warmUp)
-	if !errors.Is(err, errNoOperation) { // a cold server may need that long for the logins
-		t.Must(err)
+	if errors.Is(err, errNoOperation) { // the logins took the whole run, and pgbench then does not print their time
+		warm.setup, err = time.Since(warmed), nil
 	}
+	t.Must(err)
 	// pgbench counts its logins as a part of its time, and in epochs they can take all of it.
 	length := max((r.EachOr(15*time.Second, 4*time.Second) + warm.setup).Truncate(time.Second), time.Second)
 	began := time.Now()
