@@ -36,7 +36,8 @@ guest_emulated() {
 		on "$n" sh -c 'cat >/usr/lib/tcg-shim.so' <"$HOSTS_DIR/tcg-shim.so"
 		on "$n" sh -c 'sed -i "s|^spare: {|&env: {LD_PRELOAD: /usr/lib/tcg-shim.so}, |" /etc/colod/colod.yaml && systemctl restart colod'
 	done
-	hosts_wait 60 "the hosts are not connected" guest_linked "$1"
+	# The first host may still show the connection that the restart of the second one has ended.
+	for n in "${@: -1}" "$1"; do hosts_wait 60 "the hosts are not connected" guest_linked "$n"; done
 }
 guest_linked() { on "$1" colod nodes --json | tr -d ' \n' | grep -q '"linked":true,"up":true'; }
 
