@@ -288,6 +288,13 @@ test-deploy: build ## Playbooks, guide, reboots and trials on booted hosts (root
 	deploy/test/second-day.sh $(BIN)
 	deploy/test/proxmox.sh $(BIN)
 
+.PHONY: test-manual
+test-manual: setup setup-check build ## Type the manual's recipes and the examples of --help that test-deploy does not (root; needs debootstrap)
+	deploy/test/manual-tasks.sh $(BIN)
+	deploy/test/manual-moves.sh $(BIN)
+	deploy/test/manual-hosts.sh $(BIN)
+	deploy/test/manual-source.sh $(BIN)
+
 .PHONY: test-kvm
 test-kvm: setup build ## Lose VMs and hosts that run with KVM, and try colod trial there (root; KEEP=DIR keeps the logs)
 	$(if $(KEEP),KEEP=$(KEEP)/one) deploy/test/kvm.sh $(BIN) 1 vm 3

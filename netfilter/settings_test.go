@@ -287,7 +287,7 @@ var digits = regexp.MustCompile(`\d+ ms`)
 // rows taken as they are.
 func TestSettingsOfHosts(t *testing.T) {
 	page, text := "", ""
-	pages, err := filepath.Glob("../docs/*.md")
+	pages, err := filepath.Glob("../docs/reference/*.md")
 	must.OK(t, err)
 	for _, f := range pages {
 		b, err := os.ReadFile(f)

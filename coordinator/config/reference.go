@@ -16,7 +16,7 @@ colod reads ` + "`/etc/colod/colod.yaml`" + ` when it starts. ` + "`colod config
 Tests keep this page equal to the code (` + "`go test ./coordinator/config -update`" + `).
 
 What the guest sees must be the same on all nodes of a pair: machine type, CPU model, MAC address, kernel, arguments, disks. Memory and processors may differ, because the
-node that starts the guest [decides on them](../operations.md#change-memory-and-processors).
+node that starts the guest [decides on them](settings.md#apply-an-edited-file).
 
 ` + "`colod config check`" + ` reports every mistake with its place and the correction:
 

@@ -96,7 +96,7 @@ func (ck checker) tolerances(all []Tolerance, key string) {
 		}
 		names[t.Name] = true
 		if _, why := t.compile(); why != "" {
-			ck.bad(k, "the rule is not safe: "+why, `see "Tolerances" in docs/divergences.md`)
+			ck.bad(k, "the rule is not safe: "+why, `see "Rules for tolerances" in docs/reference/reports.md`)
 		}
 	}
 }

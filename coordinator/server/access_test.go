@@ -29,16 +29,16 @@ import (
 	"colod/qmp"
 )
 
-// TestWhoMayReach walks through the table in docs/install.md. QEMU's row and that of the user colod are tried by a program in QEMU's place,
+// TestWhoMayReach walks through the table in docs/reference/installation.md. QEMU's row and that of the user colod are tried by a program in QEMU's place,
 // with and without a cell, those of the API's roles and of the guest by requests, and that of etcd's client with a real etcd. A guest has its
 // disks and the network. coordinator.TestNoPart has the row of another node.
 func TestWhoMayReach(t *testing.T) {
-	page, err := os.ReadFile("../../docs/install.md")
+	page, err := os.ReadFile("../../docs/reference/installation.md")
 	must.OK(t, err)
 	_, text, _ := strings.Cut(string(page), "<!-- access:")
 	text, _, ok := strings.Cut(text, "<!-- end of access -->")
 	if !ok {
-		t.Fatal("docs/install.md has no table of who may reach what")
+		t.Fatal("docs/reference/installation.md has no table of who may reach what")
 	}
 	var head []string
 	want := map[string]map[string]bool{}

@@ -1,4 +1,4 @@
-<!-- A domain that colod can adopt; docs/existing-vms.md says what each part is for. Its pair's configuration:
+<!-- A domain that colod can adopt; docs/reference/adoption.md says what each part is for. Its pair's configuration:
 
      vm: {adopt: true, machine: pc-i440fx-7.2, cpu: qemu64, smp: 1, memory: 256M,
           kernel: /var/lib/guests/vmlinuz, initrd: /var/lib/guests/initrd, append: console=ttyS0}

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Runs the commands of docs/install.md, "By hand", as they stand there, on three fresh hosts of
+# Runs the commands of docs/reference/installation.md, "By hand", as they stand there, on three fresh hosts of
 # deploy/test/hosts.sh: until the VM is protected, over the loss of its host, and back to libvirt.
 #
 #   deploy/test/byhand.sh BINARY
@@ -12,11 +12,12 @@ binary=$(realpath "${1:?usage: byhand.sh BINARY}")
 source "$here/hosts.sh"
 # shellcheck source-path=SCRIPTDIR source=guest.sh
 source "$here/guest.sh"
+# shellcheck source-path=SCRIPTDIR source=typing.sh
+source "$here/typing.sh"
 trap hosts_finish EXIT
 
 hosts_up a b m
 guest_find
-shared=$HOSTS_DIR/shared
 deb=$(hosts_deb 1.0.0)
 
 # What the page takes for granted: names, ssh as root, and an image. It holds no system, so the guest stays in its firmware.
@@ -24,14 +25,12 @@ on m apt-get -q update >"$HOSTS_DIR/said"
 cp "$deb" "$HOSTS_DIR/a/root/root/"
 hosts_ssh a b m
 
-commands() { # PAGE HEADING [SCRIPT]: runs the commands below it on host a, as this script for sed changes them
-	hosts_typed "$1" "$2" | sed -e "s/colod_VERSION_amd64.deb/${deb##*/}/" -e "${3:-}" >"$shared/commands"
-	[[ -s $shared/commands ]] || die "$1 has no commands below $2"
-	echo "$2"
-	on a bash -euc "cd; . /srv/shared/commands" >"$HOSTS_DIR/said" 2>&1 || { cat "$HOSTS_DIR/said" >&2; die "$2 failed"; }
-}
-commands getting-started.md "## 1. Install the packages"
-for h in Certificates etcd Configuration; do commands install.md "### $h by hand"; done
+typed a install "s/colod_VERSION_amd64.deb/${deb##*/}/"
+typed a hand-certificates
+typed a hand-copy
+typed a hand-etcd
+typed a hand-configuration
+passes a 'colod setup --share --ssh b'
 on a qemu-img create -q -f qcow2 /root/web1.qcow2 64M
 emulated=''
 if [[ $guest_accel == tcg ]]; then # the only thing that hosts with KVM do without
@@ -40,11 +39,20 @@ if [[ $guest_accel == tcg ]]; then # the only thing that hosts with KVM do witho
 	done
 	emulated='/^colod import/a sed -i "s|^    vm:|\&\\n      accel: tcg\\n      env: {LD_PRELOAD: /var/lib/colod-images/tcg-shim.so}|" web1.yaml'
 fi
-commands install.md "### First VM by hand" "$emulated"
+typed a hand-vm "$emulated"
 
 # shellcheck disable=SC2317 # called by hosts_wait
 state() { on "$1" colod status web1 --json | grep -Eq "\"state\": \"($2)\""; }
 hosts_wait 300 "the guest is not protected" state a 'protected|checkpointing'
+echo "a full etcd"
+hosts_install m etcd-client
+etcd='export ETCDCTL_ENDPOINTS=https://198.51.100.3:2379 ETCDCTL_CACERT=/etc/etcd/ca.pem ETCDCTL_CERT=/etc/etcd/m.pem ETCDCTL_KEY=/etc/etcd/m.key'
+passes m 'echo ETCD_QUOTA_BACKEND_BYTES=2000000 >>/etc/default/etcd; systemctl restart etcd'
+fails m "$etcd; for i in {1..100}; do head -c 100000 /dev/zero | tr '\\0' x | etcdctl put other >/dev/null; done"
+says "database space exceeded"
+typed m etcd-compact "1i $etcd"
+passes m "$etcd; etcdctl put other small"
+hosts_wait 60 "the witness is not ready again" holds a status "all(p['state'] == 'ok' for p in j['supervision'] if p['name'] == 'arbiter')"
 echo "the loss of host a"
 hosts_kill a
 hosts_wait 30 "host b has not taken over" state b solo

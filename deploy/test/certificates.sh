@@ -15,20 +15,9 @@ earlier=${2:+$(realpath "$2")}
 source "$here/hosts.sh"
 # shellcheck source-path=SCRIPTDIR source=guest.sh
 source "$here/guest.sh"
+# shellcheck source-path=SCRIPTDIR source=typing.sh
+source "$here/typing.sh"
 trap hosts_finish EXIT
-out=$HOSTS_DIR/out
-
-# passes HOST COMMAND... and fails HOST COMMAND... run the command and show its output, in which says looks for a text.
-run() {
-	local rc=0
-	on "$@" </dev/null >"$out" 2>&1 || rc=$?
-	echo "   $1# ${*:2}"
-	sed 's/^/      /' "$out"
-	return $rc
-}
-passes() { run "$@" || die "$* has failed"; }
-fails() { ! run "$@" || die "$* has not failed"; }
-says() { grep -q -e "$1" "$out" || die "the output lacks: $1"; }
 
 # shown PORT ADDRESS NAME prints the end of the certificate that a running program shows, in seconds. NAME is that of host a's own one.
 shown() {
@@ -44,7 +33,7 @@ witness_pid() { on m pgrep -x 'etcd|colod-witness'; }
 renew_all() {
 	local before running
 	before=$(ends) running=$(pids a b; witness_pid)
-	passes "$1" colod cert renew
+	passes "$1" 'colod cert renew'
 	paste <(echo "$before") <(ends) | awk '$2 <= $1 { bad = 1 } END { exit bad || NR != 5 }' || die "not all certificates are new"
 	[[ $(pids a b; witness_pid) == "$running" ]] || die "the renewal has restarted something"
 	for n in a b; do [[ $(on "$n" stat -c %U:%G:%a /etc/colod/{node,etcd}.pem | sort -u) == root:colod:640 ]] || die "$n: owner or mode has changed"; done
@@ -61,8 +50,8 @@ shorten() {
 	} >"$HOSTS_DIR/new.pem"
 	on "$1" sh -c "cat >$2" <"$HOSTS_DIR/new.pem"
 }
-# holds HOST: it has both authorities, and only root can read them.
-holds() {
+# has_authorities HOST: it has both authorities, and only root can read them.
+has_authorities() {
 	[[ $(on "$1" stat -c %U:%a /root/colod-ca/{nodes,etcd}/ca.key | sort -u) == root:600 ]] || die "$1 does not hold the authorities"
 	! on "$1" setpriv --reuid colod --regid colod --clear-groups ls /root/colod-ca/nodes 2>/dev/null || die "the user colod can list the authorities on $1"
 }
@@ -79,12 +68,11 @@ wipe() {
 replace() {
 	local running
 	running=$(pids "$2")
-	passes "$2" colod setup --ssh "$1"
+	passes "$2" "colod setup --ssh $1"
 	[[ $(pids "$2") == "$running" ]] || die "the daemon of $2 was restarted"
-	holds "$1"
+	has_authorities "$1"
 }
 status() { on "$1" colod status web1 --json | tr -d ' \n'; }
-protected() { status "$1" | grep -q '"state":"protected"'; }
 generation() { status "$1" | grep -o '"generation":[0-9]*' | head -n 1; }
 
 step "three hosts"
@@ -103,9 +91,9 @@ add m etcd-server
 for p in "${installs[@]}"; do wait "$p"; done
 
 step "both hosts hold the authorities, and the witness does not"
-passes a colod setup --ssh b --witness-ssh m
-holds a
-holds b
+passes a 'colod setup --ssh b --witness-ssh m'
+has_authorities a
+has_authorities b
 for ca in nodes etcd; do
 	! grep -rqsF "$(on a sed -n 2p "/root/colod-ca/$ca/ca.key")" "$HOSTS_DIR"/m/up/{etc,root,var} || die "the witness has the key of the authority $ca"
 done
@@ -118,46 +106,46 @@ step "a site with the authorities on one host"
 on b rm -r /root/colod-ca
 on a rm /root/colod-ca/group
 for n in a b; do
-	passes "$n" colod setup
+	passes "$n" 'colod setup'
 	says "colod setup --share"
 done
-run b colod doctor --config /etc/colod/colod.yaml || true
+run b 'colod doctor --config /etc/colod/colod.yaml' || true
 says "colod setup --share --ssh b"
-fails b colod cert renew
+fails b 'colod cert renew'
 says "colod setup --share"
-passes a colod setup --share --ssh b
-holds b
+typed a share
+has_authorities b
 for n in a b; do ! on "$n" colod setup </dev/null | grep -e --share || die "$n still advises to share"; done
 
 step "the witness from b, with Debian's etcd"
-passes b colod setup --witness --witness-ssh m
+passes b 'colod setup --witness --witness-ssh m'
 
 step "a host with only the address, or only the name, of the lost one"
 wipe b a
 on b hostname c
-fails a colod setup --ssh b
+fails a 'colod setup --ssh b'
 says "hostnamectl set-hostname b"
 on b hostname b
 on b sh -c 'ip addr add 198.51.100.9/24 dev repl0 && ip route add 198.51.100.1 dev repl0 src 198.51.100.9'
-fails a colod setup --ssh b
+fails a 'colod setup --ssh b'
 says "give this machine the address 198.51.100.2"
 [[ ! -e $HOSTS_DIR/b/root/root/colod-ca ]] || die "a refused host has the authorities"
 
 step "a host with another name and address"
 on b hostname c
-passes a colod setup --ssh b
+passes a 'colod setup --ssh b'
 says "colod nodes forget b"
-holds b
+has_authorities b
 wipe b a
 on b sh -c 'ip route del 198.51.100.1; ip addr del 198.51.100.9/24 dev repl0'
 
 if [[ -n $earlier ]]; then
 	step "a host of an earlier release"
 	install -m 755 "$earlier" "$HOSTS_DIR/b/root/usr/bin/colod"
-	passes a colod setup --ssh b
+	passes a 'colod setup --ssh b'
 	says "runs an earlier colod"
-	passes a colod nodes forget c
-	fails a colod cert renew --wait 12s
+	passes a 'colod nodes forget c'
+	fails a 'colod cert renew --wait 12s'
 	says "upgrade colod there"
 	install -m 755 "$binary" "$HOSTS_DIR/b/root/usr/bin/colod"
 fi
@@ -169,8 +157,8 @@ on m systemctl disable --now etcd
 for n in a b; do on "$n" sh -c 'systemctl stop colod; rm -rf /etc/colod/* /var/lib/colod/* /root/colod-ca'; done
 program=$HOSTS_DIR/shared/colod-witness
 if [[ -n ${COLOD_WITNESS:-} ]]; then cp "$COLOD_WITNESS" "$program"; else "$here/../witness.sh" 1.0.0 "$(go env GOARCH)" "$program"; fi
-witness=(--witness-ssh m --witness-program /srv/shared/colod-witness)
-passes a colod setup --ssh b "${witness[@]}"
+witness='--witness-ssh m --witness-program /srv/shared/colod-witness'
+passes a "colod setup --ssh b $witness"
 
 step "the timer renews what is due, and nothing else"
 shorten a /etc/colod/node.pem nodes 100
@@ -178,7 +166,7 @@ shorten m /var/lib/colod-witness/a/member.pem etcd 100
 ! lasts witness_end || die "the witness does not show its short certificate"
 before=$(end a etcd)
 on a systemctl is-active -q colod-cert-renew.timer || die "the timer does not run"
-passes a systemctl start colod-cert-renew
+passes a 'systemctl start colod-cert-renew'
 lasts end a node || die "node.pem was not renewed"
 lasts witness_end || die "the witness's certificate was not renewed"
 [[ $(end a etcd) == "$before" ]] || die "etcd.pem was renewed, and was not due"
@@ -186,7 +174,7 @@ lasts witness_end || die "the witness's certificate was not renewed"
 step "a host that is off catches up"
 before=$(end b node)
 hosts_kill b
-fails a colod cert renew --wait 5s --json
+fails a 'colod cert renew --wait 5s --json'
 tr -d ' \n' <"$out" | grep -q '"machine":"b","state":"pending"' || die "b is not named"
 hosts_boot b
 later() { (($(end b node) > before)); }
@@ -203,14 +191,14 @@ lasts end b etcd || die "etcd.pem was not renewed"
 
 step "a guest does not notice a renewal"
 guest_emulated a b
-{ printf '\xf4\xeb\xfd'; head -c 507 /dev/zero; printf '\x55\xaa'; head -c 1048064 /dev/zero; } >"$HOSTS_DIR/a/root/root/web1.img" # a boot sector that halts
-passes a colod protect /root/web1.img --name web1 --memory 64M --yes
-hosts_wait 120 "web1 is not protected" protected a
+boot_sector "$HOSTS_DIR/a/root/root/web1.img"
+passes a 'colod protect /root/web1.img --name web1 --memory 64M --yes'
+hosts_wait 120 "web1 is not protected" protected a web1
 before=$(generation a)
 renew_all a
 loaded() { on "$1" journalctl -u colod --since "@$(($(end "$1" node) - 730 * 86400))" | grep -q "new certificates are in use"; }
 for n in a b; do hosts_wait 30 "the daemon of $n does not use its new certificate" loaded "$n"; done
-protected a || die "web1 has lost its protection"
+protected a web1 || die "web1 has lost its protection"
 [[ $(generation a) == "$before" ]] || die "the generation has changed"
 
 step "b replaces a, and then a replaces b"
@@ -219,25 +207,24 @@ for hosts in "a b" "b a"; do
 	wipe "$gone" "$left"
 	replace "$gone" "$left"
 	guest_emulated "$gone"
-	hosts_wait 180 "web1 is not protected again" protected "$left"
+	hosts_wait 180 "web1 is not protected again" protected "$left" web1
 done
 
 step "the witness from b, and a renewal among the new machines"
-passes b colod setup --witness "${witness[@]}"
+passes b "colod setup --witness $witness"
 [[ $(on m ls /var/lib/colod-witness) == a ]] || die "the witness has a second group of hosts"
 renew_all b
 step "one host is left, and nobody has the authorities"
 on b rm -r /root/colod-ca
 wipe a b
-fails b colod setup --ssh a
-says "Replace a host"
-hosts_typed operations.md "### Replace the authorities" >"$HOSTS_DIR/shared/authorities"
-passes b bash -eu /srv/shared/authorities
+fails b 'colod setup --ssh a'
+says "Replacing a host"
+typed b new-authorities
 on m sh -c 'systemctl disable --now colod-witness@a; rm -rf /var/lib/colod-witness /var/lib/private/colod-witness'
-fails b colod setup --witness "${witness[@]}"
+fails b "colod setup --witness $witness"
 says "colod witness accept --force"
-passes b colod witness accept --force --yes
+ANSWER=accept typed b witness-force
 replace a b
 guest_emulated a
-hosts_wait 180 "web1 is not protected again" protected b
+hosts_wait 180 "web1 is not protected again" protected b web1
 step "done"

@@ -345,8 +345,22 @@ hosts_ssh() {
 	done
 }
 
-# hosts_typed PAGE HEADING prints the commands that a page of docs has below a heading.
-hosts_typed() { sed -n "/^$2/,/^##/ s/^    //p" "$top/docs/$1"; }
+# hosts_keep HOST... notes how the hosts are now. hosts_wipe HOST cuts the power of one, and boots it as it was then.
+hosts_keep() {
+	local n
+	for n in "$@"; do cp -a "$HOSTS_DIR/$n/up" "$HOSTS_DIR/$n/new"; done
+}
+hosts_wipe() {
+	local device
+	hosts_kill "$1"
+	rm -rf "$HOSTS_DIR/$1"/{up,work}
+	cp -a "$HOSTS_DIR/$1/new" "$HOSTS_DIR/$1/up"
+	mkdir "$HOSTS_DIR/$1/work"
+	for device in $(ip -n "$HOSTS_ID-$1" -brief link | awk '$1 !~ /^(lo|br0|lan0|repl0)(@|$)/ { sub(/@.*/, "", $1); print $1 }'); do
+		ip -n "$HOSTS_ID-$1" link del "$device" 2>/dev/null || true
+	done
+	hosts_boot "$1"
+}
 
 # hosts_vars prints the variables with which Ansible reaches the hosts.
 hosts_vars() {

@@ -13,6 +13,8 @@ binary=$(realpath "${1:?usage: proxmox.sh BINARY}")
 source "$here/hosts.sh"
 # shellcheck source-path=SCRIPTDIR source=guest.sh
 source "$here/guest.sh"
+# shellcheck source-path=SCRIPTDIR source=typing.sh
+source "$here/typing.sh"
 trap hosts_finish EXIT
 export HOSTS_BRIDGE=no
 
@@ -159,8 +161,8 @@ on a qemu-img convert -O qcow2 /usr/share/pve-edk2-firmware/OVMF_VARS_4M.fd /var
 on a qm start 100
 on a colod protect 101 --check >"$HOSTS_DIR/a.out" 2>&1 || { cat "$HOSTS_DIR/a.out" >&2; die "a VM with UEFI"; }
 began=$SECONDS
-on a colod protect /etc/pve/qemu-server/100.conf --yes >"$HOSTS_DIR/a.out" 2>&1 || { cat "$HOSTS_DIR/a.out" >&2; die "colod protect"; }
-sed 's/^/   a: /' "$HOSTS_DIR/a.out"
+passes a 'colod import /etc/pve/qemu-server/100.conf --check'
+ANSWER=web1 passes a 'colod protect 100'
 echo "   protected after $((SECONDS - began)) s"
 
 step "no second start"
@@ -175,4 +177,16 @@ step "the way back"
 on a colod stop web1 --now
 on a colod vm delete web1 --remove --yes
 on a qm start 100
+
+step "the manual's recipes"
+on a qm set 100 --delete hookscript
+passes a 'rm /var/lib/colod-images/web1*; ssh b "rm /var/lib/colod-images/web1*"'
+ANSWER=web1 typed a protect-proxmox
+await web1
+passes a 'colod stop web1 --now; colod vm delete web1 --disks --yes; qm set 100 --delete hookscript; qm start 100'
+typed a import-proxmox
+typed a add-entry
+await web1
+fails a 'qm start 100'
+says "colod runs its guest as web1"
 step "done"

@@ -1,5 +1,5 @@
 #!/bin/bash
-# The loss of a whole site, on hosts of deploy/test/hosts.sh, with the commands of docs/operations.md. The nightly timer backs up a UEFI
+# The loss of a whole site, on hosts of deploy/test/hosts.sh, with the commands of the manual. The nightly timer backs up a UEFI
 # guest. Both hosts and the witness are destroyed, new ones are set up, and colod restore has to bring the same VM back.
 #
 #   deploy/test/restore.sh BINARY
@@ -12,29 +12,22 @@ binary=$(realpath "${1:?usage: restore.sh BINARY}")
 source "$here/hosts.sh"
 # shellcheck source-path=SCRIPTDIR source=guest.sh
 source "$here/guest.sh"
+# shellcheck source-path=SCRIPTDIR source=typing.sh
+source "$here/typing.sh"
 trap hosts_finish EXIT
 
 mac=52:54:00:c0:ff:ee
-run() { on "$1" sh -euc "cd; $2" </dev/null >"$HOSTS_DIR/$1.log" 2>&1 || { cat "$HOSTS_DIR/$1.log" >&2; die "$2"; }; } # HOST COMMANDS
-# typed HEADING runs the commands below a heading of the manual on host a. The question of colod restore gets its answer.
-typed() {
-	[[ -n $(hosts_typed operations.md "$1") ]] || die "operations.md has no commands below $1"
-	run a "$(hosts_typed operations.md "$1" | sed '/^colod restore/s/^/echo web1 | /')"
-	sed 's/^/   a: /' "$HOSTS_DIR/a.log"
-}
 redis() { client timeout 10 redis-cli -h 192.0.2.10 "$@"; }
 # shellcheck disable=SC2317 # called by hosts_wait
 serves() { [[ $(redis ping) == PONG ]]; } # redis-cli also succeeds if the answer is that redis still loads its data
-# shellcheck disable=SC2317 # called by hosts_wait
-protected() { on b colod status web1 --json | grep -q '"state": *"protected"'; }
 set_up() {
-	run a 'colod setup --ssh b --witness-ssh m'
+	passes a 'colod setup --ssh b --witness-ssh m'
 	for n in a b; do
 		on "$n" ln -s /srv/shared/nas /mnt/nas
 		cp "$HOSTS_DIR"/{vmlinuz,initrd.img} "$HOSTS_DIR/$n/root/usr/share/" # this guest has no boot loader
 		[[ $guest_accel == tcg ]] || continue
 		cp "$HOSTS_DIR/tcg-shim.so" "$HOSTS_DIR/$n/root/usr/lib/"
-		run "$n" 'sed -i "s|^spare: {|&env: {LD_PRELOAD: /usr/lib/tcg-shim.so}, |" /etc/colod/colod.yaml; systemctl restart colod'
+		passes "$n" 'sed -i "s|^spare: {|&env: {LD_PRELOAD: /usr/lib/tcg-shim.so}, |" /etc/colod/colod.yaml; systemctl restart colod'
 	done
 	hosts_wait 60 "the hosts are not connected" guest_linked a
 }
@@ -48,10 +41,10 @@ deb=$(hosts_deb 1.0.0)
 guest_find
 mkdir "$HOSTS_DIR/shared/nas"
 hosts_ssh a b m
-run m 'apt-get -q update && apt-get -q -y --no-install-recommends install etcd-server' &
+out=$HOSTS_DIR/m.log passes m 'apt-get -qq update && apt-get -qq -y --no-install-recommends install etcd-server >/dev/null' &
 waits=($!)
 for n in a b; do
-	run "$n" "apt-get -q update && apt-get -q -y --no-install-recommends install qemu-system-x86 qemu-utils /srv/shared/${deb##*/}" &
+	out=$HOSTS_DIR/$n.log passes "$n" "apt-get -qq update && apt-get -qq -y --no-install-recommends install qemu-system-x86 qemu-utils /srv/shared/${deb##*/} >/dev/null" &
 	waits+=($!)
 	install -D -m 644 -t "$HOSTS_DIR/$n/root/usr/share/OVMF" /usr/share/OVMF/OVMF_{CODE,VARS}_4M.fd
 done
@@ -82,30 +75,30 @@ images=$HOSTS_DIR/a/root/var/lib/colod-images
 mkfs.ext4 -q "$images/old.img" 64M >/dev/null
 cp /usr/share/OVMF/OVMF_VARS_4M.fd "$images/old.fd"
 printf 'of this guest' | dd of="$images/old.fd" bs=1 seek=$((0x40010)) conv=notrunc status=none # the firmware does not use this block
-run a 'chown colod: /var/lib/colod-images/old.*'
-for n in a b; do run "$n" 'colod config add /srv/shared/web1.yaml'; done
-run b 'systemctl stop colod' # an emulated guest boots much faster while nobody copies it
-run a 'systemctl restart colod'
+passes a 'chown colod: /var/lib/colod-images/old.*'
+for n in a b; do passes "$n" 'colod config add /srv/shared/web1.yaml'; done
+passes b 'systemctl stop colod' # an emulated guest boots much faster while nobody copies it
+passes a 'systemctl restart colod'
 hosts_wait 180 "the guest does not answer" serves
-run b 'systemctl start colod'
+passes b 'systemctl start colod'
 [[ $(redis set secret 4711) == OK && $(redis save) == OK ]] || die "the guest does not take the data"
-hosts_wait 120 "the guest is not protected" protected
+hosts_wait 120 "the guest is not protected" protected b web1
 machine a >"$HOSTS_DIR/machine"
 
 step "the nightly backup"
 # night runs what the timers of both hosts run.
-night() { for n in b a; do run "$n" 'systemctl start colod-nightly'; done; }
+night() { for n in b a; do passes "$n" 'systemctl start colod-nightly'; done; }
 for n in a b; do on "$n" systemctl is-active -q colod-nightly.timer || die "on $n the timer does not run"; done
 night
 ! on a colod status | grep 'regular backup' || die "a backup without backup.to"
-typed "### Nightly backups"
+typed a nightly
 night
 on b colod status | grep 'last regular backup: .* on node a' || die "$(on b colod status)"
 
 step "no second backup after a move, also if the hosts do not share the directory"
-run a 'colod switchover web1'
-hosts_wait 120 "the guest is not protected after the switchover" protected
-run b 'rm /mnt/nas; mkdir -p /mnt/nas/colod'
+passes a 'colod switchover web1'
+hosts_wait 120 "the guest is not protected after the switchover" protected b web1
+passes b 'rm /mnt/nas; mkdir -p /mnt/nas/colod'
 night
 made=("$HOSTS_DIR"/shared/nas/colod/web1/*)
 [[ ${#made[@]} == 1 && -z $(on b ls /mnt/nas/colod) ]] || die "the guest has more than one backup"
@@ -126,13 +119,13 @@ set_up
 step "the restore"
 daemons() { for n in a b; do on "$n" systemctl show -p InvocationID colod; done; }
 before=$(daemons)
-typed "### Restore on new hosts"
+ANSWER=web1 typed a restore-site
 [[ $(daemons) == "$before" ]] || die "the restore has restarted a daemon"
 hosts_wait 180 "the restored guest does not answer" serves
 secret=$(client timeout 120 redis-cli -h 192.0.2.10 get secret) || die "the restored guest does not answer a second time"
 [[ $secret == 4711 ]] || die "the guest has lost its data: it answers '$secret'"
 client ip neigh show 192.0.2.10 | grep "$mac" || die "the guest has another MAC address"
-hosts_wait 120 "the restored guest is not protected" protected
+hosts_wait 120 "the restored guest is not protected" protected b web1
 for n in a b; do
 	machine "$n" | diff "$HOSTS_DIR/machine" - >&2 || die "on $n the guest is another machine"
 	hosts_wait 30 "on $n the guest has other UEFI variables" on "$n" grep -q 'of this guest' /var/lib/colod-images/web1-vars.fd

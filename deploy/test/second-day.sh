@@ -14,29 +14,12 @@ binary=$(realpath "${1:?usage: second-day.sh BINARY}")
 source "$here/hosts.sh"
 # shellcheck source-path=SCRIPTDIR source=guest.sh
 source "$here/guest.sh"
+# shellcheck source-path=SCRIPTDIR source=typing.sh
+source "$here/typing.sh"
 trap hosts_finish EXIT
-out=$HOSTS_DIR/out.log shared=$HOSTS_DIR/shared images=/var/lib/colod-images
+shared=$HOSTS_DIR/shared images=/var/lib/colod-images
 busy=(one two three)
 
-run() { # HOST COMMAND: shows it with its output
-	local rc=0
-	on "$1" sh -c "cd; $2" </dev/null >"$out" 2>&1 || rc=$?
-	echo "   $1# $2"
-	sed 's/^/      /' "$out"
-	return $rc
-}
-passes() { run "$@" || die "$2 has failed"; }
-fails() { ! run "$@" || die "$2 has not failed"; }
-says() { grep -q -e "$1" "$out" || die "the output lacks: $1"; }
-# ask HOST ARGUMENTS EXPRESSION prints a Python expression of j, which is what colod prints with --json.
-# shellcheck disable=SC2086 # several words
-ask() { on "$1" colod $2 --json | python3 -c "import json, sys; j = json.load(sys.stdin); print($3)"; }
-holds() { [[ $(ask "$@") == True ]]; }
-protected() { holds "$1" "status $2" "j['pairs'][0]['state'] in ('protected', 'checkpointing')"; } # HOST GUEST
-await() { # GUEST...
-	local g n
-	for g in "$@"; do for n in a b; do hosts_wait 240 "$g is not protected on $n" protected "$n" "$g"; done; done
-}
 qemu() { on "$1" pgrep -fa "qemu-system.*/vm/$2/"; } # HOST GUEST: its command line
 generations() { ask a status "[(p['pair'], p['generation']) for p in j['pairs'] if p['pair'] != 'web1']"; }
 daemons() { for n in a b; do on "$n" systemctl show --value -p InvocationID colod; done; }
@@ -51,18 +34,6 @@ prepare() {
 	cp "$HOSTS_DIR"/{vmlinuz,initrd.img} "$HOSTS_DIR/$1/root/usr/share/"
 	on "$1" ln -sfn /srv/shared/nas /mnt/nas
 	guest_emulated "$1"
-}
-# wipe HOST cuts the power of a machine, and boots it as it was after the installation of its packages.
-wipe() {
-	local device
-	hosts_kill "$1"
-	rm -rf "$HOSTS_DIR/$1"/{up,work}
-	cp -a "$HOSTS_DIR/$1/new" "$HOSTS_DIR/$1/up"
-	mkdir "$HOSTS_DIR/$1/work"
-	for device in $(ip -n "$HOSTS_ID-$1" -brief link | awk '$1 !~ /^(lo|br0|lan0|repl0)(@|$)/ { sub(/@.*/, "", $1); print $1 }'); do
-		ip -n "$HOSTS_ID-$1" link del "$device" 2>/dev/null || true
-	done
-	hosts_boot "$1"
 }
 mails() { grep -c '^Subject:' "$HOSTS_DIR/mail.log" || true; }
 # mail_server takes mail over TLS from a client that knows the password.
@@ -112,7 +83,7 @@ for n in a b m; do
 	installs+=($!)
 done
 for pid in "${installs[@]}"; do wait "$pid" || die "$(cat "$HOSTS_DIR"/[abm].log)"; done
-for n in a b m; do cp -a "$HOSTS_DIR/$n/up" "$HOSTS_DIR/$n/new"; done
+hosts_keep a b m
 mkdir -p "$shared/nas/colod"
 mail_server
 passes a 'colod setup --ssh b --witness-ssh m'
@@ -141,7 +112,7 @@ load_start
 watch
 
 step "another VM"
-{ printf '\xf4\xeb\xfd'; head -c 507 /dev/zero; printf '\x55\xaa'; head -c 1048064 /dev/zero; } >"$HOSTS_DIR/a/root/root/web1.img" # a boot sector that halts
+boot_sector "$HOSTS_DIR/a/root/root/web1.img"
 passes a 'colod protect /root/web1.img --name web1 --memory 64M --yes'
 passes b 'colod set web1 grace=1s' # it does not shut itself down
 await web1
@@ -165,8 +136,8 @@ for n in a b; do on "$n" sh -c "qemu-img info -U $images/web1-disk1-*.qcow2" | g
 unnoticed "a disk"
 
 step "mail"
-on b sh -c 'echo sesame >/root/password'
-passes b 'colod set mail.to=admin@example.org mail.server=198.51.100.254:465 mail.user=colod mail.password_file=/root/password notify.ca=/srv/shared/mail.pem'
+on b sh -c 'echo sesame >/root/mail-password'
+typed b mail 's|mail.example.org:587|198.51.100.254:465 notify.ca=/srv/shared/mail.pem|'
 passes a 'colod notify test'
 (($(mails) > 0)) || die "no mail has arrived: $(cat "$HOSTS_DIR/mail.log")"
 ! grep -rqa sesame "$HOSTS_DIR/m/up/var/lib" "$HOSTS_DIR"/[ab]/up/var/{log,lib/colod/audit.log} || die "the witness or a log has the password"
@@ -208,7 +179,7 @@ unnoticed "a restore"
 
 step "replace the witness"
 passes b 'colod stop web1'
-wipe m
+hosts_wipe m
 fails a 'colod set three mode=epoch'
 says "nothing was changed"
 passes b 'colod setup --witness --witness-ssh m'
@@ -273,7 +244,7 @@ change a 20 || die "$(cat "$HOSTS_DIR/changes.log")"
 confirmed+=(20)
 hosts_boot b
 one_description "a host was off"
-wipe a
+hosts_wipe a
 hosts_wait 60 "b does not take over" alone b
 before=$(on b systemctl show -p InvocationID colod)
 passes b 'colod setup --ssh a'

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Writes the table of bridge settings in docs/install.md. Debian's own kernel, in a VM, tries the settings that this machine's kernel
+# Writes the table of bridge settings in docs/reference/network.md. Debian's own kernel, in a VM, tries the settings that this machine's kernel
 # may lack, such as VLAN-aware bridges and bonds. This machine tries the others, and measures.
 #
 #   deploy/test/settings.sh
@@ -7,7 +7,7 @@
 # Needs root, Go, QEMU and what disk.sh needs.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-page=docs/install.md
+page=docs/reference/network.md
 if [[ -z ${2:-} ]]; then
 	disk=$(deploy/test/disk.sh)
 	tmp=$(mktemp -d --tmpdir=/var/tmp)

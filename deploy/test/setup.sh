@@ -1,7 +1,7 @@
 #!/bin/bash
 # Runs "colod setup" on three fresh hosts of deploy/test/hosts.sh, with the packages that docs/getting-started.md installs: with lines typed
 # on each of them, interrupted, repeated and undone, and over ssh. It has to leave the same files, owners and modes as the commands of
-# docs/install.md, "By hand". At last the witness is colod-witness, which renews its certificate, is restored from a backup, and outlives a
+# docs/reference/installation.md, "By hand". At last the witness is colod-witness, which renews its certificate, is restored from a backup, and outlives a
 # restart of its machine. Then "colod protect" has to protect a VM.
 #
 #   deploy/test/setup.sh BINARY
@@ -14,6 +14,8 @@ binary=$(realpath "${1:?usage: setup.sh BINARY}")
 source "$here/hosts.sh"
 # shellcheck source-path=SCRIPTDIR source=guest.sh
 source "$here/guest.sh"
+# shellcheck source-path=SCRIPTDIR source=typing.sh
+source "$here/typing.sh"
 trap hosts_finish EXIT
 
 # files lists what a setup has written. Keys and certificates differ each time.
@@ -32,18 +34,6 @@ fresh() {
 line() { grep -ao "colod setup $1@[^[:space:]]*" "$HOSTS_DIR/a.out"; } # ROLE: what host a shows to type there
 # type_ HOST COMMAND types the command and an Enter for each question on a terminal there.
 type_() { printf '\n\n\n' | on "$1" env TERM=dumb script -qefc "$2" /dev/null; }
-# typed HEADING [SCRIPT] runs the commands below a heading of getting-started.md on host a, as this script for sed changes them, and shows
-# how long each takes.
-typed() {
-	local line began
-	hosts_typed getting-started.md "$1" | sed -e "s/colod_VERSION_amd64.deb/${deb##*/}/" -e "${2:-}" >"$HOSTS_DIR/typed"
-	[[ -s $HOSTS_DIR/typed ]] || die "getting-started.md has no commands below $1"
-	while read -r line <&3; do
-		began=$SECONDS
-		on a sh -c "cd; $line" </dev/null >"$HOSTS_DIR/a.out" 2>&1 || { cat "$HOSTS_DIR/a.out" >&2; die "$line"; }
-		printf '   %3d s  %s\n' $((SECONDS - began)) "$line"
-	done 3<"$HOSTS_DIR/typed"
-}
 same() { files >"$HOSTS_DIR/files"; diff "$HOSTS_DIR/byhand" "$HOSTS_DIR/files" >&2 || die "$1 leaves other files than the commands by hand"; }
 
 step "three hosts"
@@ -51,13 +41,15 @@ hosts_up a b m
 deb=$(hosts_deb 1.0.0)
 cp "$deb" "$HOSTS_DIR/a/root/root/"
 hosts_ssh a b m
-typed "## 1\. "
+typed a install "s/colod_VERSION_amd64.deb/${deb##*/}/"
 on m sh -c "apt-get -q update && apt-get -q -y --no-install-recommends install etcd-server" >"$HOSTS_DIR/m.log" 2>&1 || { cat "$HOSTS_DIR/m.log" >&2; die "etcd"; }
 install -m 755 "$binary" "$HOSTS_DIR/m/root/usr/bin/colod"
 
 step "by hand"
-for h in Certificates etcd Configuration; do hosts_typed install.md "### $h by hand"; done >"$HOSTS_DIR/shared/byhand"
-on a bash -euc 'cd; . /srv/shared/byhand' >"$HOSTS_DIR/byhand.log" 2>&1 || { cat "$HOSTS_DIR/byhand.log" >&2; die "the commands of install.md"; }
+typed a hand-certificates
+typed a hand-copy
+typed a hand-etcd
+typed a hand-configuration
 hosts_wait 60 "by hand the hosts are not connected" guest_linked a
 files >"$HOSTS_DIR/byhand"
 fresh
@@ -114,8 +106,7 @@ step "with colod-witness"
 fresh
 on m apt-get -q -y purge etcd-server >"$HOSTS_DIR/m.log" 2>&1
 "$here/../witness.sh" 1.0.0 "$(go env GOARCH)" "$HOSTS_DIR/a/root/root/colod-witness"
-typed "## 2\. " 's/colod-witness-VERSION-linux-arm64/colod-witness/'
-sed 's/^/   a: /' "$HOSTS_DIR/a.out"
+typed a setup 's/colod-witness-VERSION-linux-arm64/colod-witness/'
 # shellcheck disable=SC2317 # called by hosts_wait
 witness() { on m /usr/local/bin/colod-witness "$@"; }
 # shellcheck disable=SC2317 # called by hosts_wait
@@ -145,8 +136,7 @@ guest_emulated a b
 cp "$("$here/disk.sh")/disk.qcow2" "$HOSTS_DIR/a/root/root/web1.qcow2"
 daemons() { for n in a b; do on "$n" systemctl show --value -p MainPID colod; done; }
 running=$(daemons)
-typed "## 4\. " '/web1.qcow2/!d; s/ --memory.*/ --memory 512M --yes/'
-sed 's/^/   a: /' "$HOSTS_DIR/a.out"
+typed a protect-image 's/ --memory.*/ --memory 512M --yes/'
 on b colod status web1 --json | grep -q '"state": *"protected"' || die "on b: $(on b colod status web1)"
 [[ $(daemons) == "$running" ]] || die "colod protect has restarted a daemon"
 

@@ -1,9 +1,8 @@
 #!/bin/bash
-# Installs the tarball with the commands of docs/install.md, in a copy of this system that ends with the script (root).
+# Installs the tarball with the commands of docs/reference/installation.md, in a copy of this system that ends with the script (root).
 #
 #   deploy/test/tarball.sh TARBALL
 set -euo pipefail
-page=$(realpath "$(dirname "$0")/../../docs/install.md")
 tarball=$(realpath "${1:?usage: tarball.sh TARBALL}")
 if [[ -z "${COLOD_APART:-}" ]]; then # mounts of a namespace of its own are gone when it ends
 	COLOD_APART=yes exec unshare --mount "$0" "$tarball"
@@ -17,8 +16,7 @@ mount -t proc proc /mnt/root/proc
 mount --bind /dev /mnt/root/dev
 mkdir /mnt/root/mnt/colod
 tar -C /mnt/root/mnt/colod --strip-components=1 -xf "$tarball"
-awk '/^### /{ on = $0 == "### From the tarball" } on && /^    /' "$page" >/mnt/root/mnt/commands
-(($(wc -l </mnt/root/mnt/commands) > 5)) || fail "$page shows no commands"
+"$(dirname "$0")"/recipe.sh tarball >/mnt/root/mnt/commands
 inside() { chroot /mnt/root "$@"; }
 # The manager does not run there.
 sed -i 's/^ *systemctl daemon-reload$//' /mnt/root/mnt/commands

@@ -27,7 +27,7 @@ func colodRun(args ...string) (code int, out, errOut string) {
 // madeReports is a directory with three reports.
 func madeReports(t *testing.T) string {
 	t.Helper()
-	dir := filepath.Join(t.TempDir(), "guest1")
+	dir := filepath.Join(t.TempDir(), "web1")
 	s, err := report.Open(dir, report.Limits{})
 	must.OK(t, err)
 	key := frame.FlowKey{Kind: frame.KindTCP, Proto: frame.ProtoTCP, Ether: frame.EtherIPv4, GuestPort: 80, PeerPort: 40000,
@@ -37,7 +37,7 @@ func madeReports(t *testing.T) string {
 			PrimaryAround:   []byte("HTTP/1.1 200 OK\r\nDate: Sat, 21 Nov 2026 15:09:25 GMT\r\n\r\n"),
 			SecondaryAround: []byte("HTTP/1.1 200 OK\r\nDate: Sat, 21 Nov 2026 15:09:26 GMT\r\n\r\n")}
 		r := report.Of(v, time.Date(2026, 11, 21, 15, 9, 26+i, 0, time.UTC))
-		r.Node, r.Pair, r.Checkpoint = "a", "guest1", &report.Checkpoint{Number: uint64(i), StopMS: 7, Reasons: []string{"payload"}, SharedBy: 1}
+		r.Node, r.Pair, r.Checkpoint = "a", "web1", &report.Checkpoint{Number: uint64(i), StopMS: 7, Reasons: []string{"payload"}, SharedBy: 1}
 		must.OK(t, s.Append(r))
 	}
 	must.OK(t, s.Close())

@@ -46,7 +46,7 @@ func TestTakeoverHeldByMaintenance(t *testing.T) {
 	}
 }
 
-// TestModeIsShown: docs/sizing.md says that the status shows the present mode.
+// TestModeIsShown: docs/reference/tuning.md says that the status shows the present mode.
 func TestModeIsShown(t *testing.T) {
 	st := clitest.NewStatus("g", "h")
 	st.Pairs[0].Mode = "adaptive (epoch)"

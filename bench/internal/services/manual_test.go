@@ -22,8 +22,8 @@ const (
 
 // remedies has the last column of the manual's table, by load.
 var remedies = map[string]string{
-	"https-new":        "Handshakes that overlap draw their random numbers in another order. Keep connections open, or end TLS in front of the pair",
-	"https-kept":       "The `Date` header differs inside TLS. End TLS in front of the pair, and [tolerate](divergences.md#tolerances) the date",
+	"https-new":        "Handshakes that overlap draw their random numbers in another order. Keep connections open, or terminate TLS in front of the VM",
+	"https-kept":       "The `Date` header differs inside TLS. Terminate TLS in front of the VM, and [tolerate](divergences.md#tolerances) the date",
 	"postgresql":       "The copies give a row lock to different clients. Fewer clients at once make that rarer",
 	"postgresql-apart": "The copies schedule the clients differently. Fewer clients at once make that rarer",
 	"mariadb":          "Readers see writes in another order. Fewer clients at once make that rarer",
@@ -32,13 +32,13 @@ var remedies = map[string]string{
 	"nfs":              "Responses hold the file's times. Write fewer, larger files",
 	"sip":              "Nothing is needed",
 	"modbus":           "Nothing is needed",
-	"wireguard":        "The packets inside the tunnel differ. End the tunnel in front of the pair",
+	"wireguard":        "The packets inside the tunnel differ. Terminate the tunnel in front of the VM",
 }
 
 // formatTable returns the manual's table of services.
 func formatTable(t *testing.T, res *report.Result) string {
 	var b strings.Builder
-	b.WriteString("| service and clients | checkpoints per 100 operations | output waits | guest is paused | why, and what helps |\n|---|---|---|---|---|\n")
+	b.WriteString("| service and clients | checkpoints per 100 operations | output waits | VM is paused | why, and what helps |\n|---|---|---|---|---|\n")
 	for _, l := range loads {
 		find := func(figure string) float64 {
 			f, ok := res.Find(l.title, lockstep, figure)

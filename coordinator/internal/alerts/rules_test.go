@@ -16,7 +16,7 @@ var update = flag.Bool("update", false, "write deploy/prometheus/colod.rules.yml
 
 const rulesFile = "../../../deploy/prometheus/colod.rules.yml"
 
-const rulesHead = `# Alerts on colod. Scrape every node with the job name "colod"; docs/operations.md shows how.
+const rulesHead = `# Alerts on colod. Scrape every node with the job name "colod"; docs/reference/monitoring.md shows how.
 # severity critical: clients are without service, or soon may be. warning: protection or comfort suffers. info: it may be harmless.
 # Alerts keep your own labels, such as site. Of these, only host, hostname and node may differ between the hosts of one pair.
 # For another one, such as rack: sed -i 's/hostname,/hostname, rack,/g' colod.rules.yml

@@ -46,7 +46,7 @@ var (
 // ErrSilent is the cause if the new witness cannot be reached. It may still be starting.
 var ErrSilent = errors.New("the witness cannot be reached")
 
-const manualWay = `see "Another etcd cluster" in troubleshooting.md`
+const manualWay = `see "Another etcd cluster" in docs/reference/failures.md`
 
 // survey is what the nodes have said, by their names.
 type survey struct {

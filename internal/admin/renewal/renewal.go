@@ -162,7 +162,7 @@ func (h *Host) renew(r Result, old *x509.Certificate, now bool, install func(*x5
 	if r.NotAfter.Before(a.Cert.NotAfter) {
 		return r
 	}
-	r.Reason = fmt.Sprintf(`no certificate outlasts its authority, which is valid until %s: see "Replace the authorities" in docs/operations.md`, a.Cert.NotAfter.Format(time.DateOnly))
+	r.Reason = fmt.Sprintf(`no certificate outlasts its authority, which is valid until %s: see "Replace the authorities" in docs/reference/certificates.md`, a.Cert.NotAfter.Format(time.DateOnly))
 	if time.Until(a.Cert.NotAfter) < Margin {
 		r.State = Failed
 	}

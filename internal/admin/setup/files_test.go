@@ -10,23 +10,23 @@ import (
 	"testing"
 )
 
-// written is the text that docs/install.md writes into a file by hand.
+// written is the text that docs/reference/installation.md writes into a file by hand.
 func written(t *testing.T, file string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../../docs/install.md")
+	page, err := os.ReadFile("../../../docs/reference/installation.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, rest, ok := strings.Cut(string(page), "cat >"+file)
 	_, rest, ok2 := strings.Cut(rest, "<<'END'\n")
-	text, _, ok3 := strings.Cut(rest, "    END\n")
+	text, _, ok3 := strings.Cut(rest, "END\n")
 	if !ok || !ok2 || !ok3 {
-		t.Fatalf("docs/install.md does not write %s", file)
+		t.Fatalf("docs/reference/installation.md does not write %s", file)
 	}
-	return strings.ReplaceAll("\n"+text, "\n    ", "\n")[1:]
+	return text
 }
 
-// TestAsByHand: colod setup writes what docs/install.md writes by hand. deploy/test/setup.sh compares owners and modes.
+// TestAsByHand: colod setup writes what docs/reference/installation.md writes by hand. deploy/test/setup.sh compares owners and modes.
 func TestAsByHand(t *testing.T) {
 	g := &Grant{Endpoints: []string{Request{Address: "198.51.100.3"}.Endpoint()}}
 	for _, c := range []struct {

@@ -356,7 +356,7 @@ func (m *Machine) card(i *libvirtxml.DomainInterface, what string) error {
 	}
 	switch s := i.Source; {
 	case s != nil && s.Bridge != nil && i.VirtualPort != nil:
-		m.differs("%s leaves bridge %s, which is of Open vSwitch: colod needs a bridge of the kernel (docs/install.md, Open vSwitch)", what, s.Bridge.Bridge)
+		m.differs("%s leaves bridge %s, which is of Open vSwitch: colod needs a bridge of the kernel (docs/reference/network.md, Open vSwitch)", what, s.Bridge.Bridge)
 	case s != nil && s.Bridge != nil:
 		k.Bridge = s.Bridge.Bridge
 	case s != nil && s.Network != nil:

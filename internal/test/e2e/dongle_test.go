@@ -13,8 +13,11 @@ import (
 	"time"
 
 	"colod/internal/lab"
+	"colod/internal/test/transcript"
 	"colod/internal/workload/image"
 )
+
+const pageOfDongles = "../../../docs/reference/import.md"
 
 // dongle is a licence dongle: what is behind a serial port on USB has a secret, and answers each line with what only it can say.
 type dongle struct {
@@ -101,8 +104,12 @@ func plugIn(t *testing.T, vm ordinaryVM) *dongle {
 	}
 	t.Cleanup(func() { cmd.Process.Kill(); cmd.Wait() })
 	there := []string{"-o", "HostName=" + lab.ClientIPv4, "-o", "Port=2222", "-o", "HostKeyAlias=" + image.GuestIPv4}
+	export, err := transcript.ReadRecipe(pageOfDongles, "usb-export")
+	if err != nil {
+		t.Fatal(err)
+	}
 	for start := time.Now(); ; time.Sleep(time.Second) {
-		out, err := vm.ssh(t.Context(), "modprobe usbip-host && usbipd -D && usbip list -l && usbip bind -b 1-1", there...)
+		out, err := vm.ssh(t.Context(), "set -e\n"+export, there...)
 		if err == nil {
 			t.Logf("the machine with the dongle: %s", out)
 			return d
@@ -133,7 +140,11 @@ func dongles(t *testing.T) {
 	vm := ordinaryVM{up(t, "dongle", lab.Options{Memory: "512M", Own: &lab.Own{Image: filepath.Join(dir, "disk.qcow2")}}), dir}
 	vm.serving(t, func(string) bool { return true })
 	d := plugIn(t, vm)
-	vm.run(t, "modprobe vhci-hcd && usbip attach -r "+lab.ClientIPv4+" -b 1-1 && udevadm wait -t 60 /dev/ttyUSB0")
+	attach, err := transcript.ReadRecipe(pageOfDongles, "usb-attach")
+	if err != nil {
+		t.Fatal(err)
+	}
+	vm.run(t, "set -e\n"+attach+"udevadm wait -t 60 /dev/ttyUSB0")
 	vm.run(t, "echo '"+licensed+"' >/run/licensed")
 
 	vm.asks(t, "number", 1)

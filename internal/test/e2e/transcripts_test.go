@@ -23,7 +23,7 @@ var nodeName = regexp.MustCompile(`\b[ab]\b`)
 var checkpointReason = regexp.MustCompile(`: checkpoint: .*`)
 
 // TestTranscripts runs the transcripts of all pages that need a protected guest. The
-// pages name it guest1 and its primary's node a; names are put in accordingly.
+// pages name it web1 and its primary's node a; names are put in accordingly.
 func TestTranscripts(t *testing.T) {
 	sharing(t)
 	pages, err := transcript.Pages("../../../docs")
@@ -45,13 +45,13 @@ func TestTranscripts(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Dir(program) + ":" + os.Getenv("PATH")
 	run := func(command string) (string, int, error) {
-		cmd := l.Command(ctx, speaker, "sh", "-c", strings.ReplaceAll(command, "guest1", st.Pair))
+		cmd := l.Command(ctx, speaker, "sh", "-c", strings.ReplaceAll(command, "web1", st.Pair))
 		cmd.Dir = dir
 		cmd.Env = append(os.Environ(), "PATH="+path, "COLOD_SOCKET="+l.Socket(speaker))
 		b, err := cmd.CombinedOutput()
 		// A checkpoint may be under way at any time; that is protected, too.
 		out := strings.ReplaceAll(string(b), "checkpointing", "protected")
-		out = pairName.ReplaceAllString(out, "guest1")
+		out = pairName.ReplaceAllString(out, "web1")
 		if speaker != "a" {
 			out = nodeName.ReplaceAllStringFunc(out, otherNode)
 		}
