@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"colod/coordinator/config"
+	"colod/coordinator/siteconfig"
 	"colod/internal/admin/daemon"
 	"colod/internal/admin/setup"
 )
@@ -29,7 +29,7 @@ func (w *Wizard) Undo(ctx context.Context) error {
 }
 
 func (w *Wizard) undoHost(ctx context.Context) error {
-	cfg, err := config.LoadToExtend(setup.Config)
+	cfg, err := siteconfig.Load(setup.Config) // the file still has the entries of deleted guests
 	if err != nil {
 		return err
 	}
