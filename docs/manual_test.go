@@ -46,7 +46,7 @@ func TestManualIsShort(t *testing.T) {
 
 var (
 	// typesRecipe matches the ways in which a script or a Go test takes a recipe, outside of comments.
-	typesRecipe = regexp.MustCompile(`(?m)^[^#\n]*?(?:\btyped \S+ |\brecipe(?:\.sh)? |ReadRecipe\([^,]+, ")([a-z][a-z-]*)`)
+	typesRecipe = regexp.MustCompile(`(?m)^[^#\n]*?(?:\btyped (?:[a-z]|here|"\S+") |\brecipe(?:\.sh)? |ReadRecipe\([^,]+, ")([a-z][a-z-]*)`)
 	// commandLine matches a line that begins like a command.
 	commandLine = regexp.MustCompile(`(?m)^\s*(\$|sudo|colod|colod-witness|make|ssh|scp|apt|apt-get|systemctl|virsh|qm|qemu-img|ansible-\w+|curl|ip) `)
 )
@@ -141,7 +141,7 @@ func TestNoCommitsInPages(t *testing.T) {
 	hash := regexp.MustCompile(`(^|[^\w-])([0-9a-f]{7,8})\b`)
 	for path, text := range readFiles(t, "../README.md", "*.md", "*/*.md") {
 		for _, m := range hash.FindAllStringSubmatch(text, -1) {
-			if path != "reference/releases.md" && strings.ContainsAny(m[2], "abcdef") && strings.ContainsAny(m[2], "0123456789") {
+			if path != "reference/releases.md" && m[2] != "ed25519" && strings.ContainsAny(m[2], "abcdef") && strings.ContainsAny(m[2], "0123456789") {
 				t.Errorf("%s names the commit %s", path, m[2])
 			}
 		}

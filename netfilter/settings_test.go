@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -281,8 +280,6 @@ const (
 	settingsEnd   = "<!-- end of bridge settings -->\n"
 )
 
-var digits = regexp.MustCompile(`\d+ ms`)
-
 // TestSettingsOfHosts: what becomes of each setting is what the docs say. Settings that this kernel does not have are skipped, and their
 // rows taken as they are.
 func TestSettingsOfHosts(t *testing.T) {
@@ -338,12 +335,11 @@ func TestSettingsOfHosts(t *testing.T) {
 		slices.Sort(d)
 		return fmt.Sprintf("%d ms", d[len(d)/2].Milliseconds())
 	}
-	now += fmt.Sprintf("| longest time without an answer | - | - | %s | %s | - |\n", median(silences[0]), median(silences[1]))
-	t.Log("\n" + now)
+	t.Logf("\n%slongest time without an answer, median: %s in an adoption, %s in a release", now, median(silences[0]), median(silences[1]))
 	switch {
 	case *update:
 		must.OK(t, os.WriteFile(page, []byte(head+settingsBegin+now+settingsEnd+tail), 0o644))
-	case digits.ReplaceAllString(now, "") != digits.ReplaceAllString(was, ""):
+	case now != was:
 		t.Errorf("%s says\n%s\nwhat happens is\n%s", page, was, now)
 	}
 }

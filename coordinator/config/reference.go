@@ -11,9 +11,10 @@ func Reference() string {
 	var b strings.Builder
 	b.WriteString(`# Configuration
 
-colod reads ` + "`/etc/colod/colod.yaml`" + ` when it starts. ` + "`colod config example`" + ` prints a file with all keys, and ` + "`colod config schema`" + ` a JSON Schema for editors.
+colod reads ` + "`/etc/colod/colod.yaml`" + ` when it starts, and on ` + "`colod reload`" + `. [Settings](settings.md) made with ` + "`colod set`" + ` override it.
+` + "`colod config example`" + ` prints a file with all keys, and ` + "`colod config schema`" + ` a JSON Schema for editors.
 ` + "`man colod.yaml`" + ` shows the keys on a host.
-Tests keep this page equal to the code (` + "`go test ./coordinator/config -update`" + `).
+<!-- generated: go test ./coordinator/config -update -->
 
 What the guest sees must be the same on all nodes of a pair: machine type, CPU model, MAC address, kernel, arguments, disks. Memory and processors may differ, because the
 node that starts the guest [decides on them](settings.md#apply-an-edited-file).

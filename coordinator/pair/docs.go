@@ -31,7 +31,9 @@ func StatesDocument() string {
 	var b strings.Builder
 	b.WriteString(`# States of a pair
 
-Each node has its own state for each of its pairs. ` + "`colod status`" + ` shows it with the reason. JSON and metrics use the names in the last column.
+On this page, *guest* is the protected VM, and *VM* is the QEMU process of one copy.
+
+Each host (*node*) has its own state for each guest (*pair*). ` + "`colod status`" + ` shows it with the reason. JSON and metrics use the names in the last column.
 
 | state | meaning | in JSON |
 |---|---|---|
@@ -65,7 +67,7 @@ What happens on each request, and what follows if something fails in the middle.
 		fmt.Fprintf(&b, "| %s | %s | %s |\n", o.op, o.text, o.fault)
 	}
 	b.WriteString(`
-Tests keep this page equal to the code (` + "`go generate ./coordinator/pair`" + `). The stories in ` + "`coordinator/pair/testdata/scenarios`" + ` show each case step by step.
+<!-- generated: go generate ./coordinator/pair; each case is in coordinator/pair/testdata/scenarios -->
 `)
 	return b.String()
 }
