@@ -97,3 +97,20 @@ func TestExpect(t *testing.T) {
 		}
 	}
 }
+
+// TestExpectIgnoresGeometry: the expected machine has stand-ins for its disks, so what QEMU guesses
+// from a disk's size and partition table must not be compared.
+func TestExpectIgnoresGeometry(t *testing.T) {
+	m, err := Expect(testContext(t, 2*time.Minute), VMConfig{
+		Name: "x", Accel: TCG, Memory: 64 << 20, RunDir: t.TempDir(), StartTimeout: time.Minute,
+		Args: []string{"-drive", "file=/x,if=virtio", "-drive", "file=/y,if=ide"},
+	})
+	must.OK(t, err)
+	for _, d := range m.Devices {
+		for _, name := range []string{"cyls", "heads", "secs", "bios-chs-trans"} {
+			if value, ok := d.Props[name]; ok {
+				t.Errorf("%s at %s has %s=%s", d.Type, d.At, name, value)
+			}
+		}
+	}
+}
