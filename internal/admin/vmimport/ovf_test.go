@@ -11,6 +11,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -357,4 +358,15 @@ func FuzzFromOVF(f *testing.F) {
 			_, _ = m.Describe(place) // may be refused, by the configuration's own checks
 		}
 	})
+}
+
+// TestInputOnlyIfUnpacked: without an unpacked file, descriptor 4 is whatever the starting process
+// has open, and Landlock may refuse a rule for it.
+func TestInputOnlyIfUnpacked(t *testing.T) {
+	for _, file := range []*os.File{nil, os.Stdin} {
+		i := Image{Path: "web1.ova", part: &part{file: file}}
+		if read := i.reading().Read; slices.Contains(read, Input) != (file != nil) {
+			t.Errorf("unpacked: %v, and qemu-img may read %v", file != nil, read)
+		}
+	}
 }

@@ -76,8 +76,11 @@ func (i *Image) node() map[string]any {
 
 // reading is what qemu-img may read for the image.
 func (i *Image) reading() sandbox.Spec {
-	if i.part != nil {
+	if i.unpacked() != nil {
 		return sandbox.Spec{Read: []string{i.Path, Input}}
+	}
+	if i.part != nil {
+		return sandbox.Spec{Read: []string{i.Path}}
 	}
 	return reading(append(i.files, i.Path))
 }
