@@ -16,16 +16,18 @@ source "$here/guest.sh"
 # shellcheck source-path=SCRIPTDIR source=typing.sh
 source "$here/typing.sh"
 trap hosts_finish EXIT
-reaches() { client ping -c 1 -W 1 "$1" >/dev/null; }
+reaches() { on m ping -c 1 -W 1 "$1" >/dev/null; }
 
 step "a bridge by NetworkManager"
 hosts_up a b m c
+hosts_install m iputils-ping
+on m ip address add 192.0.2.3/24 dev br0
 hosts_install c network-manager iptables openvswitch-switch
 # NetworkManager leaves a veth alone unless it is told otherwise. Here it stands for the only card.
 printf '%s\n' '[device]' 'match-device=interface-name:enp1s0' 'managed=1' >"$HOSTS_DIR/c/root/etc/NetworkManager/conf.d/card.conf"
 passes c 'ip link del br0; ip link set lan0 down; ip link set lan0 name enp1s0; systemctl restart NetworkManager
-nmcli connection add type ethernet con-name "Wired connection 1" ifname enp1s0 ipv4.method manual ipv4.addresses 192.0.2.11/24
-nmcli connection up "Wired connection 1"'
+nmcli connection add type ethernet con-name wired ifname enp1s0 ipv4.method manual ipv4.addresses 192.0.2.11/24
+nmcli connection up wired'
 typed c bridge
 passes c 'ip -brief address show br0; bridge link show dev enp1s0'
 says '^br0 .*192.0.2.11/24'

@@ -25,6 +25,7 @@ entry_has() { # TEXT: the import has described this. Its copies are removed.
 	grep -Eq -e "$1" "$home/web1.yaml" || die "the entry lacks $1: $(cat "$home/web1.yaml")"
 	on a sh -c "rm $images/web1*"
 }
+cmdline() { guest_pair web1 192.0.2.10 2001:db8::10 - - | sed -n 's/^ *append: //p'; }
 # define NETWORK... defines the lab's guest as the domain web1, with a card in each of these networks.
 define() {
 	local cards='' source type=kvm
@@ -34,7 +35,7 @@ define() {
 		<domain type='$type'>
 		  <name>web1</name><memory unit='MiB'>256</memory><features><acpi/></features>
 		  <os><type arch='x86_64' machine='pc'>hvm</type><kernel>/usr/share/vmlinuz</kernel><initrd>/usr/share/initrd.img</initrd>
-		    <cmdline>$(guest_pair web1 192.0.2.10 2001:db8::10 - - | sed -n 's/^ *append: //p')</cmdline></os>
+		    <cmdline>$(cmdline)</cmdline></os>
 		  <devices>
 		    <disk type='file'><driver name='qemu' type='qcow2'/><source file='/root/web1.qcow2'/><target dev='vda' bus='virtio'/></disk>$cards
 		  </devices>
@@ -76,6 +77,7 @@ fails a 'virsh start web1'
 says "colod runs its guest as web1"
 passes a 'virsh undefine web1'
 ANSWER=web1 typed a export
+[[ $guest_accel == kvm ]] || on a sed -i "s/<domain type=.kvm./<domain type='qemu'/" /srv/vm/web1.xml
 typed a export-libvirt
 boot
 passes a "virsh destroy web1; virsh undefine web1; rm -r $images/web1*; ssh b 'rm -r $images/web1*'"
@@ -132,8 +134,20 @@ on b grep -qF "$(<"$HOSTS_DIR/key.pub")" $images/web1-cdrom.iso || die "the CD o
 forget
 
 step "adopt and release"
-guest_pair web1 192.0.2.10 2001:db8::10 web 52:54:00:12:34:56 |
+guest_pair web1 192.0.2.10 2001:db8::10 vm0 52:54:00:12:34:56 |
 	sed "s|\[a, b\]|[{name: a, address: '198.51.100.1:7420'}, {name: b, address: '198.51.100.2:7420'}]|; s|$images/tcg|/usr/lib/tcg|; s|$images|/usr/share|; s|^    vm:|&\n      adopt: true|" >"$home/web1.yaml"
 typed a add-entry
-passes a 'colod adopt web1 --arguments'
+sed -n '/^```ini$/,/^```$/{/^```/!p}' "$top/docs/reference/adoption.md" | install -D -m 644 /dev/stdin "$HOSTS_DIR/a/root/etc/systemd/system/colod.service.d/adopt.conf"
+passes a 'systemctl daemon-reload; systemctl restart colod; mkdir /run/guests'
+emulated=''
+[[ $guest_accel == kvm ]] || emulated='s|type="kvm"|type="qemu"|; s|</qemu:commandline>|<qemu:env name="LD_PRELOAD" value="/usr/lib/tcg-shim.so"/>&|'
+sed "s|guest1|web1|g; s|/var/lib/guests/vmlinuz|/usr/share/vmlinuz|; s|/var/lib/guests/initrd|/usr/share/initrd.img|; s|<cmdline>.*<|<cmdline>$(cmdline)<|; $emulated" \
+	"$top/deploy/libvirt/domain.xml" >"$home/web1.xml"
+passes a 'virsh define web1.xml'
+boot
+typed a adopt
+await web1
+typed a release
+holds a "status web1" "j['pairs'][0]['state'] == 'stopped'" || die "colod still has the VM"
+hosts_wait 30 "the released VM does not answer" guest_answers
 step "done"

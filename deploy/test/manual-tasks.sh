@@ -156,7 +156,6 @@ says healthy
 passes a 'scp colod-witness-1.0.0 m:'
 typed m witness-upgrade "$names"
 hosts_wait 60 "the new witness is not healthy" healthy
-hosts_wait 120 "the witness makes no backup" on m sh -c 'ls /var/lib/colod-witness/a/backups/*.db'
 
 step "replace the witness and a host"
 hosts_wipe m

@@ -122,7 +122,7 @@ func (c *cli) exportVM(ctx context.Context, name, file, to string) error {
 		return nil
 	}
 	fmt.Fprintf(c.out, "%s\n", domain)
-	fmt.Fprintf(c.err, "next: virsh define %s; then take the pair out of colod.yaml on all nodes, so that only one of them runs the guest\n", domain)
+	fmt.Fprintf(c.err, "next: virsh define %s; also run colod vm delete %s --remove, so that colod does not start the guest again\n", domain, name)
 	return nil
 }
 

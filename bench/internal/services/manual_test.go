@@ -38,16 +38,18 @@ var remedies = map[string]string{
 // formatTable returns the manual's table of services.
 func formatTable(t *testing.T, res *report.Result) string {
 	var b strings.Builder
-	b.WriteString("| service and clients | checkpoints per 100 operations | output waits | VM is paused | why, and what helps |\n|---|---|---|---|---|\n")
+	b.WriteString("| service and clients | throughput | response time | checkpoints per 100 operations | output waits | VM is paused | why, and what helps |\n|---|---|---|---|---|---|---|\n")
 	for _, l := range loads {
-		find := func(figure string) float64 {
-			f, ok := res.Find(l.title, lockstep, figure)
+		find := func(system, figure string) float64 {
+			f, ok := res.Find(l.title, system, figure)
 			if !ok || remedies[l.name] == "" {
 				t.Fatalf("%s has no remedy, or no figure %q", l.name, figure)
 			}
 			return f.Median
 		}
-		fmt.Fprintf(&b, "| %s | %.0f | %.0f %% | %.0f %% | %s |\n", l.title, find(checkpoints), find(waiting), find(paused), remedies[l.name])
+		fmt.Fprintf(&b, "| %s | %.0f %% | %.1f times | %.0f | %.0f %% | %.0f %% | %s |\n", l.title,
+			100*find(lockstep, rate)/find(native, rate), find(lockstep, medianWait)/find(native, medianWait),
+			find(lockstep, checkpoints), find(lockstep, waiting), find(lockstep, paused), remedies[l.name])
 	}
 	return b.String()
 }
