@@ -187,6 +187,15 @@ stopping() { # stop succeeds only if the guest is known not to run
 	agent stop || { echo "the machine has ended, and stop fails:"; cat "$tmp/said"; return 1; }
 }
 
+# shellcheck disable=SC2317 # called by check
+by_name() { # without the parameter binary, the agent runs the colod of PATH
+	mkdir -p "$tmp/path"
+	printf '#!/bin/sh\ntouch "%s/path/ran"\nexit 3\n' "$tmp" >"$tmp/path/colod"
+	chmod 755 "$tmp/path/colod"
+	agent monitor env -u OCF_RESKEY_binary PATH="$tmp/path:$PATH" || true # colod does not answer
+	[[ -e $tmp/path/ran ]] || { echo "colod was not run:"; cat "$tmp/said"; return 1; }
+}
+
 # As installed, in a root of its own: verify wants to find what the unit starts.
 root=$tmp/root
 install -D "$binary" "$root/usr/bin/colod"
@@ -204,6 +213,7 @@ check_beside "scripts: shellcheck" shellcheck -x "${scripts[@]}" deploy/deb/{pos
 
 check "pacemaker: metadata of the agent" sh -c "OCF_ROOT=/usr/lib/ocf sh deploy/ocf/colod meta-data | (cd /usr/share/resource-agents && xmllint --noout --valid -)"
 check "pacemaker: stop succeeds only if the guest has ended" stopping
+check "pacemaker: the agent finds colod by its name" by_name
 check "libvirt: domain is well formed" xmllint --noout deploy/libvirt/domain.xml
 
 cd deploy/ansible
