@@ -292,7 +292,8 @@ test-deploy: build ## Playbooks, guide, reboots and trials on booted hosts (root
 test-manual: setup setup-check build ## Type the manual's recipes and the examples of --help that test-deploy does not (root; needs debootstrap)
 	deploy/test/manual-tasks.sh $(BIN)
 	deploy/test/manual-moves.sh $(BIN)
-	deploy/test/manual-hosts.sh $(BIN)
+	deploy/test/manual-network.sh
+	deploy/test/manual-playbooks.sh $(BIN)
 	deploy/test/manual-source.sh $(BIN)
 
 .PHONY: test-kvm

@@ -67,6 +67,25 @@ for n in a b; do cp "$HOSTS_DIR"/{vmlinuz,initrd.img} "$HOSTS_DIR/$n/root/usr/sh
 boot_sector "$HOSTS_DIR/sector"
 convert qcow2 web1.qcow2
 
+step "adopt and release"
+guest_pair web1 192.0.2.10 2001:db8::10 vm0 52:54:00:12:34:56 |
+	sed "s|\[a, b\]|[{name: a, address: '198.51.100.1:7420'}, {name: b, address: '198.51.100.2:7420'}]|; s|$images/tcg|/usr/lib/tcg|; s|$images|/usr/share|; s|^    vm:|&\n      adopt: true|" >"$home/web1.yaml"
+typed a add-entry
+sed -n '/^```ini$/,/^```$/{/^```/!p}' "$top/docs/reference/adoption.md" | install -D -m 644 /dev/stdin "$HOSTS_DIR/a/root/etc/systemd/system/colod.service.d/adopt.conf"
+passes a 'systemctl daemon-reload; systemctl restart colod; mkdir /run/guests'
+emulated=''
+[[ $guest_accel == kvm ]] || emulated='s|type="kvm"|type="qemu"|; s|</qemu:commandline>|<qemu:env name="LD_PRELOAD" value="/usr/lib/tcg-shim.so"/>&|'
+sed "s|guest1|web1|g; s|/var/lib/guests/vmlinuz|/usr/share/vmlinuz|; s|/var/lib/guests/initrd|/usr/share/initrd.img|; s|<cmdline>.*<|<cmdline>$(cmdline)<|; $emulated" \
+	"$top/deploy/libvirt/domain.xml" >"$home/web1.xml"
+passes a 'virsh define web1.xml'
+boot
+typed a adopt
+await web1
+typed a release
+holds a "status web1" "j['pairs'][0]['state'] == 'stopped'" || die "colod still has the VM"
+hosts_wait 30 "the released VM does not answer" guest_answers
+passes a 'colod vm delete web1 --remove --yes; virsh destroy web1; virsh undefine web1'
+
 step "a domain of libvirt, and the way back"
 define bridge=br0
 boot
@@ -89,6 +108,7 @@ typed a import-check
 hosts_wait 60 "the domain does not shut down" shut_off
 typed a import-libvirt
 typed a add-entry
+passes a 'colod vm start web1 --create' # a VM of this name was deleted
 await web1
 forget
 passes a 'virsh undefine web1; ip link add br1 type bridge; ip link set br1 up'
@@ -129,25 +149,8 @@ step "a cloud image"
 convert qcow2 debian-12-genericcloud-amd64.qcow2
 cp "$HOSTS_DIR/key.pub" "$home/.ssh/id_ed25519.pub"
 typed a cloud-image
+passes a 'colod vm start web1 --create' # a VM of this name was deleted
 await web1
 on b grep -qF "$(<"$HOSTS_DIR/key.pub")" $images/web1-cdrom.iso || die "the CD on b lacks the key"
 forget
-
-step "adopt and release"
-guest_pair web1 192.0.2.10 2001:db8::10 vm0 52:54:00:12:34:56 |
-	sed "s|\[a, b\]|[{name: a, address: '198.51.100.1:7420'}, {name: b, address: '198.51.100.2:7420'}]|; s|$images/tcg|/usr/lib/tcg|; s|$images|/usr/share|; s|^    vm:|&\n      adopt: true|" >"$home/web1.yaml"
-typed a add-entry
-sed -n '/^```ini$/,/^```$/{/^```/!p}' "$top/docs/reference/adoption.md" | install -D -m 644 /dev/stdin "$HOSTS_DIR/a/root/etc/systemd/system/colod.service.d/adopt.conf"
-passes a 'systemctl daemon-reload; systemctl restart colod; mkdir /run/guests'
-emulated=''
-[[ $guest_accel == kvm ]] || emulated='s|type="kvm"|type="qemu"|; s|</qemu:commandline>|<qemu:env name="LD_PRELOAD" value="/usr/lib/tcg-shim.so"/>&|'
-sed "s|guest1|web1|g; s|/var/lib/guests/vmlinuz|/usr/share/vmlinuz|; s|/var/lib/guests/initrd|/usr/share/initrd.img|; s|<cmdline>.*<|<cmdline>$(cmdline)<|; $emulated" \
-	"$top/deploy/libvirt/domain.xml" >"$home/web1.xml"
-passes a 'virsh define web1.xml'
-boot
-typed a adopt
-await web1
-typed a release
-holds a "status web1" "j['pairs'][0]['state'] == 'stopped'" || die "colod still has the VM"
-hosts_wait 30 "the released VM does not answer" guest_answers
 step "done"

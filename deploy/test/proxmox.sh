@@ -186,6 +186,7 @@ await web1
 passes a 'colod stop web1 --now; colod vm delete web1 --disks --yes; qm set 100 --delete hookscript; qm start 100'
 typed a import-proxmox
 typed a add-entry
+passes a 'colod vm start web1 --create' # a VM of this name was deleted
 await web1
 fails a 'qm start 100'
 says "colod runs its guest as web1"
