@@ -169,7 +169,7 @@ func (in *Installer) FetchPair(ctx context.Context) (*api.PairStatus, error) {
 
 // AwaitGuest waits until colod runs the guest, and then clears the undo log.
 func (in *Installer) AwaitGuest(ctx context.Context, offSince time.Time) error {
-	var last error
+	var last, refusal error
 	asked := 0
 	for end := time.Now().Add(startTimeout); time.Now().Before(end); {
 		p, err := in.FetchPair(ctx)
@@ -188,10 +188,13 @@ func (in *Installer) AwaitGuest(ctx context.Context, offSince time.Time) error {
 			// An earlier pair of this name may have been shut down. colod refuses the start until it
 			// has read that record.
 			if asked++; asked > 3 {
+				if refusal != nil {
+					return fmt.Errorf("%w; an earlier VM had this name, so choose another one with --name (%w)", last, refusal)
+				}
 				return last
 			}
-			if _, err := in.Options.Daemon.NewClient().Do(ctx, in.Name, pair.OpStart, api.OpRequest{On: true}); err != nil {
-				last = err
+			if _, refusal = in.Options.Daemon.NewClient().Do(ctx, in.Name, pair.OpStart, api.OpRequest{On: true}); refusal != nil {
+				last = refusal
 			}
 		}
 		if err := WaitForPoll(ctx); err != nil {
