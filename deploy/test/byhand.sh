@@ -30,6 +30,7 @@ typed a hand-certificates
 typed a hand-copy
 typed a hand-etcd
 typed a hand-configuration
+for n in a b; do hosts_wait 60 "the hosts are not connected" guest_linked "$n"; done
 passes a 'colod setup --share --ssh b'
 on a qemu-img create -q -f qcow2 /root/web1.qcow2 64M
 emulated=''

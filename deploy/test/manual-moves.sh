@@ -70,7 +70,6 @@ convert qcow2 web1.qcow2
 step "adopt and release"
 guest_pair web1 192.0.2.10 2001:db8::10 vm0 52:54:00:12:34:56 |
 	sed "s|\[a, b\]|[{name: a, address: '198.51.100.1:7420'}, {name: b, address: '198.51.100.2:7420'}]|; s|$images/tcg|/usr/lib/tcg|; s|$images|/usr/share|; s|^    vm:|&\n      adopt: true|" >"$home/web1.yaml"
-typed a add-entry
 sed -n '/^```ini$/,/^```$/{/^```/!p}' "$top/docs/reference/adoption.md" | install -D -m 644 /dev/stdin "$HOSTS_DIR/a/root/etc/systemd/system/colod.service.d/adopt.conf"
 passes a 'systemctl daemon-reload; systemctl restart colod; mkdir /run/guests'
 emulated=''
@@ -79,6 +78,7 @@ sed "s|guest1|web1|g; s|/var/lib/guests/vmlinuz|/usr/share/vmlinuz|; s|/var/lib/
 	"$top/deploy/libvirt/domain.xml" >"$home/web1.xml"
 passes a 'virsh define web1.xml'
 boot
+typed a add-entry
 typed a adopt
 await web1
 typed a release
@@ -86,22 +86,7 @@ holds a "status web1" "j['pairs'][0]['state'] == 'stopped'" || die "colod still 
 hosts_wait 30 "the released VM does not answer" guest_answers
 passes a 'colod vm delete web1 --remove --yes; virsh destroy web1; virsh undefine web1'
 
-step "a domain of libvirt, and the way back"
-define bridge=br0
-boot
-ANSWER=web1 typed a protect-libvirt
-await web1
-hosts_wait 120 "the protected VM does not answer" guest_answers
-fails a 'virsh start web1'
-says "colod runs its guest as web1"
-passes a 'virsh undefine web1'
-ANSWER=web1 typed a export
-[[ $guest_accel == kvm ]] || on a sed -i "s/<domain type=.kvm./<domain type='qemu'/" /srv/vm/web1.xml
-typed a export-libvirt
-boot
-passes a "virsh destroy web1; virsh undefine web1; rm -r $images/web1*; ssh b 'rm -r $images/web1*'"
-
-step "the same by hand"
+step "a domain by hand"
 define bridge=br0
 boot
 typed a import-check
@@ -153,4 +138,18 @@ passes a 'colod vm start web1 --create' # a VM of this name was deleted
 await web1
 on b grep -qF "$(<"$HOSTS_DIR/key.pub")" $images/web1-cdrom.iso || die "the CD on b lacks the key"
 forget
+
+step "a domain of libvirt, and the way back"
+define bridge=br0
+boot
+ANSWER=web1 typed a protect-libvirt
+await web1
+hosts_wait 120 "the protected VM does not answer" guest_answers
+fails a 'virsh start web1'
+says "colod runs its guest as web1"
+passes a 'virsh undefine web1'
+ANSWER=web1 typed a export
+[[ $guest_accel == kvm ]] || on a sed -i "s/<domain type=.kvm./<domain type='qemu'/" /srv/vm/web1.xml
+typed a export-libvirt
+boot
 step "done"

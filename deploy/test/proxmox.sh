@@ -160,6 +160,17 @@ vm a 101 other BC:24:11:00:00:02 'bios: ovmf' 'efidisk0: local:101/vm-101-disk-1
 on a qemu-img convert -O qcow2 /usr/share/pve-edk2-firmware/OVMF_VARS_4M.fd /var/lib/vz/images/101/vm-101-disk-1.qcow2
 on a qm start 100
 on a colod protect 101 --check >"$HOSTS_DIR/a.out" 2>&1 || { cat "$HOSTS_DIR/a.out" >&2; die "a VM with UEFI"; }
+# forget gives the VM back to Proxmox VE, as it was.
+forget() { passes a 'colod stop web1 --now; colod vm delete web1 --disks --yes; qm set 100 --delete hookscript; qm set 100 --onboot 1; qm start 100'; }
+typed a import-proxmox
+typed a add-entry
+await web1
+fails a 'qm start 100'
+says "colod runs its guest as web1"
+forget
+ANSWER=web1 typed a protect-proxmox
+await web1
+forget
 began=$SECONDS
 passes a 'colod import /etc/pve/qemu-server/100.conf --check'
 ANSWER=web1 passes a 'colod protect 100'
@@ -177,17 +188,4 @@ step "the way back"
 on a colod stop web1 --now
 on a colod vm delete web1 --remove --yes
 on a qm start 100
-
-step "the manual's recipes"
-on a qm set 100 --delete hookscript
-passes a 'rm /var/lib/colod-images/web1*; ssh b "rm /var/lib/colod-images/web1*"'
-ANSWER=web1 typed a protect-proxmox
-await web1
-passes a 'colod stop web1 --now; colod vm delete web1 --disks --yes; qm set 100 --delete hookscript; qm start 100'
-typed a import-proxmox
-typed a add-entry
-passes a 'colod vm start web1 --create' # a VM of this name was deleted
-await web1
-fails a 'qm start 100'
-says "colod runs its guest as web1"
 step "done"
