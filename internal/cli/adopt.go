@@ -33,9 +33,9 @@ uses its own, so give the domain a second one (docs/reference/adoption.md). With
 back the VM that colod vm release has released on this node.
 
 The pair's guest must not run yet: shut it down, or set vm.adopt.`,
-		Example: `  colod adopt guest1 --monitor /run/guest1.qmp --check
-  colod adopt guest1 --monitor /run/guest1.qmp
-  colod adopt guest1 --arguments`,
+		Example: `  colod adopt web1 --monitor /run/web1.qmp --check
+  colod adopt web1 --monitor /run/web1.qmp
+  colod adopt web1 --arguments`,
 		Args: rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
@@ -118,7 +118,7 @@ afterwards: no node starts the guest automatically, and colod adopt takes the VM
 
 colod must rewrite some connections that survived a takeover. While there are any, release is
 refused. --force ends them.`,
-		Example: "  colod vm release guest1\n  colod vm release guest1 --force --json",
+		Example: "  colod vm release web1\n  colod vm release web1 --force --json",
 		Args:    rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)

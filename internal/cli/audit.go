@@ -23,7 +23,7 @@ func (c *cli) auditCommand() *cobra.Command {
 		Short: "Show who requested which operation, and the result",
 		Long: `Audit shows the last entries of this node's audit log: requested operations, and fencing. The
 log is audit.log in state_dir, with one JSON object per line.`,
-		Example: "  colod audit\n  colod audit guest1 --limit 20 --json",
+		Example: "  colod audit\n  colod audit web1 --limit 20 --json",
 		Args:    rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), daemon.AnswerTimeout)

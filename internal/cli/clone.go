@@ -28,7 +28,7 @@ FILE is a directory, and the images are PAIR-disk0, PAIR-disk1 and so on.
 
 The format of an image is qcow2. Disks that a rollback has replaced have the format of the guest's disk. Ctrl-C ends the
 command, and leaves nothing.`,
-		Example: "  colod clone web1 before-update /tmp/web1.qcow2\n  colod lab up --image /tmp/web1.qcow2",
+		Example: "  colod clone web1 before-update web1.qcow2\n  colod lab up --image web1.qcow2 --memory 2G",
 		Args:    rangeArgs(3, 3),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, stop := untilHangup(cmd.Context())

@@ -27,7 +27,7 @@ func (c *cli) crashesCommand() *cobra.Command {
 		Short: "Show the last crashes of a guest",
 		Long: `Crashes lists the last crashes of a guest with vm.on_crash: reboot, and the last lines that its
 console showed before the latest one. Each node keeps the last 5 crashes of its own copy.`,
-		Example: "  colod vm crashes guest1\n  colod vm crashes guest1 --id 20260131T120000Z-panic\n  colod vm crashes guest1 --screen crash.png",
+		Example: "  colod vm crashes web1\n  colod vm crashes web1 --id \"$id\"     # an ID from the list\n  colod vm crashes web1 --screen crash.png",
 		Args:    rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name, err := c.answeringPair(cmd.Context(), args)

@@ -30,7 +30,7 @@ func (c *cli) diskAddCommand() *cobra.Command {
 		Long: `Add gives a guest an empty disk behind its others, on all hosts. The guest gets it at its next start.
 --restart shuts it down and starts it now. The image is a qcow2 file beside the guest's first one, and
 takes space only as it is written. The guest can then no longer be set back to earlier snapshots.`,
-		Example: "  colod disk add web1 100G --restart",
+		Example: "  colod disk add web1 1G --restart",
 		Args:    rangeArgs(2, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return c.changeSite(cmd.Context(), api.SiteChange{Pair: args[0], AddDisk: args[1]}, restart)
@@ -51,7 +51,7 @@ about a tenth of a second, and is unprotected until its secondary has a new copy
 system in the guest afterwards. A disk cannot be made smaller.
 
 Without a size, the disks of an unprotected guest get the sizes of this host's configuration at once.`,
-		Example: "  colod disk resize web1 40G\n  colod disk resize web1 200G --disk 1",
+		Example: "  colod disk resize web1 4G\n  colod disk resize web1 2G --disk 1",
 		Args:    rangeArgs(0, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)

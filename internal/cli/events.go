@@ -23,7 +23,7 @@ func (c *cli) eventsCommand() *cobra.Command {
 		Long: `Events shows each change of a pair's state on this node with its reason, oldest
 first. The history survives restarts. With --json each line is an object.`,
 		Example: `  colod events
-  colod events guest1 --since 7d
+  colod events web1 --since 7d
   colod events --follow --json
   colod events --since 2026-01-31T12:00:00Z`,
 		Args: rangeArgs(0, 1),

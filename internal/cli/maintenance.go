@@ -23,7 +23,7 @@ guest, no protection. A primary that loses its secondary still continues alone. 
 work. Maintenance lasts until you switch it off, also over restarts of colod.
 
 Without PAIR it applies to all pairs of this node. It affects all nodes of a pair.`,
-		Example: "  colod maintenance on --reason \"new switch in rack 3\"\n  colod maintenance on guest1\n  colod maintenance off",
+		Example: "  colod maintenance on --reason \"new switch in rack 3\"\n  colod maintenance on web1\n  colod maintenance off",
 		Args:    rangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if args[0] != "on" && args[0] != "off" {

@@ -23,7 +23,7 @@ func (c *cli) migrateCommand() *cobra.Command {
 If NODE runs the secondary, the guest moves there (as with colod switchover). Otherwise NODE
 gets the secondary, in place of the present one. With --role primary the guest moves there
 afterwards. If something fails, the guest keeps running, protected as before or unprotected.`,
-		Example: "  colod migrate guest1 --to c\n  colod migrate guest1 --to c --role primary --timeout 10m",
+		Example: "  colod migrate web1 --to c\n  colod migrate web1 --to c --role primary --timeout 10m",
 		Args:    rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if to == "" {
@@ -58,7 +58,7 @@ moves anyway. colod moves it back as soon as it is protected again, unless you s
 maintenance on.
 
 It is also refused if colod disk verify has found damaged disks there. --force moves the guest to them.`,
-		"  colod switchover guest1\n  colod switchover guest1 --json")
+		"  colod switchover web1\n  colod switchover web1 --json")
 	cmd.Flags().BoolVar(&req.Force, "force", false, "move it also to a node that clients cannot reach, or whose disks are damaged")
 	return cmd
 }

@@ -24,7 +24,7 @@ func (c *cli) nodesCommand() *cobra.Command {
 		Short: "Show the nodes, what they can run, and the paths to them",
 		Long: `Nodes shows how each node describes itself. With etcd these are all nodes that ever registered
 there, and otherwise those connected to this one. AGE is the age of the description.`,
-		Example: "  colod nodes\n  colod nodes --json\n  colod nodes forget old-host",
+		Example: "  colod nodes\n  colod nodes --json\n  colod nodes forget c",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cl, err := c.daemon().FetchCluster(cmd.Context())
@@ -43,7 +43,7 @@ there, and otherwise those connected to this one. AGE is the age of the descript
 	forget := &cobra.Command{
 		Use:     "forget NODE",
 		Short:   "Remove a node from the list that is gone for good",
-		Example: "  colod nodes forget old-host",
+		Example: "  colod nodes forget c",
 		Args:    rangeArgs(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), daemon.AnswerTimeout)

@@ -89,7 +89,7 @@ func (c *cli) opCommand(name string, op pair.Op, req *api.OpRequest, short, long
 func (c *cli) checkpointCommand() *cobra.Command {
 	return c.opCommand("checkpoint", pair.OpCheckpoint, &api.OpRequest{}, "Copy the primary to the secondary now",
 		"Checkpoint waits until the secondary has the primary's state. colod takes checkpoints automatically.",
-		"  colod checkpoint guest1 --json")
+		"  colod checkpoint web1 --json")
 }
 
 // forceWarning is what is shown before a forced failover.
@@ -131,7 +131,7 @@ With --force, this node becomes the primary although the arbiter cannot be reach
 guest still runs elsewhere, two copies answer clients. Without a VM here, the guest is started
 from the disks of this node. colod says what that loses, asks for confirmation, and writes it
 to the audit log.`,
-		Example: "  colod failover guest1\n  colod failover guest1 --force\n  colod failover guest1 --force --yes --json",
+		Example: "  colod failover web1\n  colod failover web1 --force\n  colod failover web1 --force --yes --json",
 		Args:    rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !force {
@@ -159,7 +159,7 @@ func (c *cli) startCommand() *cobra.Command {
 		`Start starts the guest on this node and waits until it runs. After a power failure it does not
 wait for the other node, if the disks here hold all that the guest had saved. If they may not,
 it says so, and changes nothing.`,
-		"  colod start guest1")
+		"  colod start web1")
 }
 
 // shutdownCommand ends a guest with a grace.
@@ -167,7 +167,7 @@ func (c *cli) shutdownCommand() *cobra.Command {
 	var req api.OpRequest
 	cmd := c.opCommand("shutdown", pair.OpStop, &req, "Shut a guest down",
 		"Shutdown shuts the guest down. No node takes over. It is the same as colod stop PAIR.",
-		"  colod vm shutdown guest1\n  colod vm shutdown guest1 --grace 2m\n  colod vm shutdown guest1 --now")
+		"  colod vm shutdown web1\n  colod vm shutdown web1 --grace 2m\n  colod vm shutdown web1 --now")
 	grace := cmd.Flags().Duration("grace", 0, "how long the guest may take to shut itself down (default: vm.grace)")
 	now := cmd.Flags().Bool("now", false, "end the guest at once")
 	shutdown := cmd.RunE
@@ -194,8 +194,8 @@ within its grace period is ended.
 Without PAIR it stops the daemon of this node. Its guests keep running, but unprotected.
 --with-guests shuts down those whose primary is here. Other guests continue in either case.
 On a terminal it asks first, unless you add --yes or --json.`
-	cmd.Example = `  colod stop guest1
-  colod stop guest1 --now
+	cmd.Example = `  colod stop web1
+  colod stop web1 --now
   colod stop --with-guests`
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		f := cmd.Flags()

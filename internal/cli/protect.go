@@ -38,11 +38,11 @@ as a protected pair. If something fails before that, the old VM is started again
 are only read.
 
 colod changes the configuration of the other node over ssh.`,
-		`  colod protect guest1 --timeout 10m
+		`  colod protect web1 --timeout 10m
   colod protect web1 --check
   colod protect web1
-  colod protect 100 --yes
-  colod protect ./web1.qcow2 --memory 4G --smp 2`)
+  colod protect 100
+  colod protect ./web1.qcow2 --memory 512M --smp 2`)
 	operate := cmd.RunE
 	cmd.Use = "protect [PAIR|VM]"
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -27,7 +27,7 @@ descriptions of the secondary's frames, clients' frames, and bytes where the two
 the primary's node. colod replay runs the recording again, also with other tolerances.
 
 The file contains the guest's traffic. Keep it as secret as that.`,
-		Example: `  colod record guest1 -o guest1.rec --for 60s`,
+		Example: `  colod record web1 -o web1.rec --for 10s`,
 		Args:    rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if path == "" {

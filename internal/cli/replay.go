@@ -30,8 +30,8 @@ decision is the recorded one, and otherwise ends with exit status 1.
 
 With --tolerances it uses the rules of that file, and shows what they would have changed. The file is
 YAML with the key tolerances, as in the configuration.`,
-		Example: `  colod replay guest1.rec
-  colod replay guest1.rec --tolerances try.yaml --list`,
+		Example: `  colod replay web1.rec
+  colod replay web1.rec --tolerances try.yaml --list`,
 		Args: rangeArgs(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var opt recording.Options

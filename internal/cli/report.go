@@ -159,7 +159,7 @@ func (c *cli) reportCommand() *cobra.Command {
 bytes, why, which checkpoint that caused and what it cost. The primary's node stores the
 reports in state_dir/reports. The configuration's key reports limits their number and size.`,
 		Example: `  colod report list --last 20
-  colod report show 17
+  colod report show 1
   colod report summary --since 24h
   colod report suggest
   colod report export --format html -o divergences.html`,
@@ -171,7 +171,7 @@ func (c *cli) reportList() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list [PAIR]",
 		Short: "List divergences, one a line",
-		Example: `  colod report list guest1 --last 20
+		Example: `  colod report list web1 --last 20
   colod report list --since 2h --json`,
 		Args: rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -199,7 +199,7 @@ func (c *cli) reportShow() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "show NUMBER [PAIR]",
 		Short:   "Show one divergence in full, with both sides' bytes",
-		Example: `  colod report show 17`,
+		Example: `  colod report show 1`,
 		Args:    rangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			n, err := strconv.ParseUint(args[0], 10, 64)
@@ -396,7 +396,7 @@ func (c *cli) reportStats() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "stats [PAIR]",
 		Short:   "Count reports written and left out, and uses of tolerances",
-		Example: `  colod report stats guest1 --json`,
+		Example: `  colod report stats web1 --json`,
 		Args:    rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name, err := c.answeringPair(cmd.Context(), args)

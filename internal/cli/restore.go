@@ -58,7 +58,7 @@ its MAC addresses. colod changes the configuration of the other node over ssh.
 --check changes nothing. It also works on a machine without colod's service.`,
 		Example: `  colod restore web1 /backup/web1.qcow2 --check
   colod restore web1 /backup/web1.qcow2
-  colod restore web1 /backup/web1/2026-12-24-020000 --yes`,
+  colod restore web1 /backup/web1 --yes     # the newest backup of a series`,
 		Args: rangeArgs(2, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, stop := untilHangup(cmd.Context())

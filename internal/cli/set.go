@@ -33,7 +33,7 @@ Other guests notice nothing.
 A list is written as in YAML, or as its only item. KEY+=VALUE adds to a list, and KEY= empties it.
 For password_file, header_file and notify.ca, all hosts get the content of the file that you name.`,
 		Example: `  colod set web1 mode=adaptive
-  colod set web1 memory=8G smp=4 --restart
+  colod set web1 memory=512M smp=2 --restart
   colod set web1 cdroms=/var/lib/colod-images/tools.iso
   colod set web1 'tolerances+={name: date, port: 80, header: Date}'
   colod set web1 --unset mode

@@ -43,11 +43,11 @@ With --undo it removes from this machine what setup has written. It refuses on a
 With --json, setup prints an object with the lines to type, and one with the result.`,
 		Example: `  colod setup
   colod setup --ssh b --witness-ssh m --yes
-  colod setup --ssh b --witness-ssh m --witness-program colod-witness-1.0.0-linux-arm64
+  colod setup --ssh b --witness-ssh m --witness-program colod-witness-1.0.0-linux-amd64
   colod setup --ssh b
   colod setup --share --ssh b
   colod setup --witness
-  colod setup --witness --witness-ssh m --witness-program colod-witness-1.0.0-linux-arm64
+  colod setup --witness --witness-ssh m --witness-program colod-witness-1.0.0-linux-amd64
   colod setup --etcd https://198.51.100.3:2379 --etcd-ca ca.pem --etcd-cert a.pem --etcd-key a.key`,
 		Args: rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {

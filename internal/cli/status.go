@@ -20,7 +20,7 @@ func (c *cli) statusCommand() *cobra.Command {
 		Short:      "Show where this node's pairs stand, and why",
 		SuggestFor: []string{"list", "ls"},
 		Example: `  colod status
-  colod status guest1 --json
+  colod status web1 --json
   colod status --watch
   colod status --all`,
 		Args: rangeArgs(0, 1),

@@ -18,7 +18,7 @@ func (c *cli) topCommand() *cobra.Command {
 checkpoints, causes of divergences, and the traffic between the nodes. Up and down
 select a pair, q quits.`,
 		Example: `  colod top
-  colod top guest1 --interval 500ms
+  colod top web1 --interval 500ms
   colod top --once`,
 		Args: rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -47,7 +47,7 @@ them, run "colod trial image DIR", copy DIR if it was made elsewhere, and use --
 
 Exit code 1 means that something bad stands in the way.`,
 		Example: `  colod trial
-  colod trial --with=b --load=1m --restart-colod
+  colod trial --guest guest --with=b --load=10s --restart-colod
   colod trial --guest /root/guest --json --report /tmp/trial`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

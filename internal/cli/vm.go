@@ -80,7 +80,7 @@ func (c *cli) confirm(ctx context.Context, in io.Reader, warning, word string, y
 
 func (c *cli) vmCommand() *cobra.Command {
 	plain := func(name string, op pair.Op, short, long string, before ...string) *cobra.Command {
-		cmd := c.opCommand(name, op, &api.OpRequest{}, short, long, "  colod vm "+name+" guest1")
+		cmd := c.opCommand(name, op, &api.OpRequest{}, short, long, "  colod vm "+name+" web1")
 		cmd.Aliases = before // next to "colod stop", which shuts a guest down, "vm stop" misled
 		return cmd
 	}
@@ -113,7 +113,7 @@ use that if its VM has ended.
 
 --force also starts a guest from older disks, if those of the other node are lost. colod says
 what that loses, and asks for confirmation.`,
-		"  colod vm start guest1\n  colod vm start guest1 --create\n  colod vm start guest1 --force")
+		"  colod vm start web1\n  colod vm start web1 --create\n  colod vm start web1 --force")
 	start := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if req.Force {
@@ -150,7 +150,7 @@ colod vm start --create starts the guest again.
 --remove also takes the guest from all hosts, although their files may still have its entry.
 --disks does that too, and deletes its images and snapshots. Backups, CD images, shared disks and
 block devices stay. A host that is off catches up.`,
-		Example: "  colod vm delete guest1\n  colod vm delete guest1 --disks\n  colod vm delete guest1 --yes --json",
+		Example: "  colod vm delete web1\n  colod vm delete web1 --disks\n  colod vm delete web1 --yes --json",
 		Args:    rangeArgs(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			fate := "Its disks are kept."

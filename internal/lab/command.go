@@ -261,7 +261,7 @@ func execCommand(name *string) *cobra.Command {
 	return &cobra.Command{
 		Use:     "exec client|a|b -- COMMAND...",
 		Short:   "Run a program on one of the lab's hosts",
-		Example: "  colod lab exec client -- ping -c 3 192.0.2.10\n  colod lab exec b -- ip addr",
+		Example: "  colod lab exec client -- curl -s http://192.0.2.10/counter\n  colod lab exec b -- ip addr",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) < 2 {
 				return errors.New("name a host and a command, such as: colod lab exec client -- ping -c 3 192.0.2.10")

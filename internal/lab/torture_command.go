@@ -44,8 +44,8 @@ faults of the same kind come in the same order; when they hit is as exact as a m
 
 Exit code 0 only if nothing was lost, repeated or changed, no connection broke, no two nodes
 said different bytes, nothing leaked and the guest is protected at the end.`,
-		Example: `  colod lab torture --for 5m
-  colod lab torture --seed 7 --for 1h --nodes 3 --paths 2 --arbiter etcd --members 3 --json
+		Example: `  colod lab torture --for 30s
+  colod lab torture --seed 7 --for 30s --nodes 3 --paths 2 --arbiter etcd --members 3 --json
   colod lab torture --seed 7 --from 12 --steps 1`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGINT, syscall.SIGTERM)
