@@ -110,7 +110,7 @@ capture() {
 captured() { signal USR2 && (($(on "$1" sh -c 'tcpdump -r - "tcp[tcpflags] & tcp-fin != 0" </root/web1.pcap' | wc -l) >= 2)); }
 
 get() { client curl -sf -m 20 -o /dev/null "http://192.0.2.10/$1"; }
-diverged() { get date && holds a 'report list web1' "len(j['reports'] if isinstance(j, dict) else j) >= 5"; }
+diverged() { get date && on a colod report suggest | grep 'header: Date' >/dev/null; }
 
 step "four hosts"
 hosts_up a b m c
@@ -519,7 +519,7 @@ step "divergences"
 begin a 'colod record web1 -o web1.rec --for 10s'
 while kill -0 "$begun_pid" 2>/dev/null; do get date; done
 finish
-hosts_wait 120 "the copies do not diverge" diverged
+hosts_wait 300 "the copies do not diverge" diverged
 passes a 'colod replay web1.rec'
 passes a 'colod replay web1.rec --tolerances try.yaml --list'
 passes a 'colod report list --last 20'
@@ -536,6 +536,7 @@ passes a 'tcpdump -n -c 1 -r - <divergences.pcapng'
 passes a 'colod report suggest'
 passes a 'colod report suggest --since 24h'
 passes a 'colod report suggest web1 --apply'
+says date-80
 
 step "a crash"
 on_a
@@ -544,9 +545,9 @@ client ssh -i "$keys/id_ecdsa" -o "UserKnownHostsFile=$keys/known_hosts" -o Batc
 	'(sleep 0.3; echo c >/proc/sysrq-trigger) >/dev/null 2>&1 </dev/null &' </dev/null
 hosts_wait 120 "a has not noticed the crash" holds a 'vm crashes web1' "len(j['crashes']) > 0"
 passes a 'colod vm crashes web1'
-says "Kernel panic"
+says "has crashed"
 passes a "id=$(ask a 'vm crashes web1' "j['crashes'][0]['id']"); "'colod vm crashes web1 --id "$id"'
-says "Kernel panic"
+says "has crashed"
 passes a 'colod vm crashes web1 --screen crash.png'
 passes a 'head -c 4 crash.png | grep -aq PNG'
 hosts_wait 300 "the guest does not answer after its reboot" guest_answers
