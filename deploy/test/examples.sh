@@ -575,13 +575,15 @@ stranded() {
 	on_a
 	witness stop
 	kill_qemu a
+	becomes b state claiming
 }
 stranded
-ANSWER=web1 passes b 'colod failover web1 --force'
+# It is refused until b's first attempt to reach the witness has failed.
+ANSWER=web1 hosts_wait 60 "the forced takeover is refused" run b 'colod failover web1 --force'
 becomes b speaker b
 witness start
 stranded
-passes b 'colod failover web1 --force --yes --json'
+hosts_wait 60 "the forced takeover is refused" run b 'colod failover web1 --force --yes --json'
 becomes b speaker b
 witness start
 
