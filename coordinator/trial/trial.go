@@ -2,6 +2,7 @@
 package trial
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
@@ -218,6 +219,8 @@ func (n *Node) pair(g *guest) (*config.Pair, error) {
 	if len(n.Config.Pairs) > 0 {
 		own := &n.Config.Pairs[0].VM
 		vm.QEMU, vm.Env, vm.Allocator = own.QEMU, own.Env, own.Allocator
+	} else { // as after colod setup: the host runs other nodes' guests like this
+		vm.QEMU, vm.Env = cmp.Or(n.Config.Spare.QEMU, vm.QEMU), n.Config.Spare.Env
 	}
 	p.VM, p.Disks, p.Tolerances, p.AutoProtect = vm, nil, nil, true
 	p.Fencing = config.Fencing{} // the death of its VM is no reason to turn a host off

@@ -31,6 +31,12 @@ func TestOtherNode(t *testing.T) {
 	if got.VM.QEMU != "qemu-system-x86_64" || got.VM.Args != nil || got.VM.Env != nil || got.Fencing.Used() {
 		t.Errorf("node b would run %+v, %+v", got.VM, got.Fencing)
 	}
+	n.Config.Spare = config.Spare{QEMU: "/opt/qemu", Env: map[string]string{"A": "b"}}
+	got, err = n.pair(g)
+	must.OK(t, err)
+	if got.VM.QEMU != "/opt/qemu" || len(got.VM.Env) != 1 || got.VM.Env["A"] != "b" {
+		t.Errorf("node b has a QEMU for other nodes' guests, and would run %+v", got.VM)
+	}
 	g.Pair = "g"
 	ask := func(do string) error {
 		line, err := json.Marshal(question{Do: do, Guest: g})
