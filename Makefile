@@ -294,6 +294,8 @@ test-manual: setup setup-check build ## Type the manual's recipes and the exampl
 	deploy/test/manual-moves.sh $(BIN)
 	deploy/test/manual-network.sh
 	deploy/test/manual-playbooks.sh $(BIN)
+	deploy/test/examples.sh $(BIN)
+	deploy/test/examples-lab.sh $(BIN)
 	deploy/test/manual-source.sh $(BIN)
 
 .PHONY: test-kvm

@@ -105,7 +105,7 @@ step "disk images"
 convert vhdx web1.vhdx
 convert vhdx web1-data.vhdx
 typed a import-disks
-entry_has 'web1-disk1'
+entry_has 'web1-vdb'
 on a cp /usr/share/OVMF/OVMF_VARS_4M.fd /root/web1_VARS.fd
 typed a import-uefi
 entry_has 'firmware: "?uefi'

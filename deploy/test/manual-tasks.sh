@@ -49,16 +49,14 @@ hosts_install a curl
 hosts_keep b m
 typed a setup "$names"
 guest_emulated a b
+offer_guest_packages
+typed a trial
 boot_sector "$HOSTS_DIR/web1.img"
 qemu-img convert -f raw -O qcow2 "$HOSTS_DIR/web1.img" "$HOSTS_DIR/a/root/root/web1.qcow2"
 ANSWER=web1 typed a protect-image
 runs_on a
 qemu_has '-m (size=)?4(096|G)'
 passes a 'colod set web1 memory=64M smp=1 grace=1s --restart' # a boot sector ignores the power button
-runs_on a
-# Without KVM, the trial needs what repairs QEMU, which it takes from a VM that exists.
-offer_guest_packages
-typed a trial
 runs_on a
 on a sh -c "$(recipe power-cut)" || true # the command ends with its host
 hosts_ended a
