@@ -292,14 +292,6 @@ await web1
 impatient
 passes a 'colod protect web1 --timeout 10m'
 
-step "trial" # its guest gets the environment of web1, which it needs without KVM
-passes here 'colod trial image guest'
-mv guest "$HOSTS_DIR/b/root/root/"
-passes b 'scp -r guest root@a:'
-passes a 'colod trial --guest guest --with=b --load=10s --restart-colod'
-passes a 'colod trial --guest /root/guest --json --report /tmp/trial'
-exists a /tmp/trial.txt
-
 step "look at it"
 passes a 'colod status'
 says web1
@@ -538,6 +530,14 @@ passes a 'colod report suggest --since 24h'
 passes a 'colod report suggest web1 --apply'
 says date-80
 
+step "trial" # its guest gets vm.env of web1, which it needs without KVM
+passes here 'colod trial image guest'
+mv guest "$HOSTS_DIR/b/root/root/"
+passes b 'scp -r guest root@a:'
+passes a 'colod trial --guest guest --with=b --load=10s --restart-colod'
+passes a 'colod trial --guest /root/guest --json --report /tmp/trial'
+exists a /tmp/trial.txt
+
 step "a crash"
 on_a
 keys=$(dirname "$(find "${XDG_CACHE_HOME:-$HOME/.cache}"/colod/guest-*/id_ecdsa | sort -V | tail -n 1)")
@@ -580,11 +580,11 @@ stranded() {
 stranded
 # It is refused until b's first attempt to reach the witness has failed.
 ANSWER=web1 hosts_wait 60 "the forced takeover is refused" run b 'colod failover web1 --force'
-becomes b speaker b
+becomes b state solo
 witness start
 stranded
 hosts_wait 60 "the forced takeover is refused" run b 'colod failover web1 --force --yes --json'
-becomes b speaker b
+becomes b state solo
 witness start
 
 step "the witness and a host are lost"
