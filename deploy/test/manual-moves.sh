@@ -28,16 +28,16 @@ entry_has() { # TEXT: the import has described this. Its copies are removed.
 cmdline() { guest_pair web1 192.0.2.10 2001:db8::10 - - | sed -n 's/^ *append: //p'; }
 # define NETWORK... defines the lab's guest as the domain web1, with a card in each of these networks.
 define() {
-	local cards='' source type=kvm
+	local interfaces='' source type=kvm
 	[[ $guest_accel == kvm ]] || type=qemu
-	for source in "$@"; do cards+="<interface type='${source%=*}'><source ${source%=*}='${source#*=}'/><model type='virtio'/></interface>"; done
+	for source in "$@"; do interfaces+="<interface type='${source%=*}'><source ${source%=*}='${source#*=}'/><model type='virtio'/></interface>"; done
 	cat >"$home/web1.xml" <<-END
 		<domain type='$type'>
 		  <name>web1</name><memory unit='MiB'>256</memory><features><acpi/></features>
 		  <os><type arch='x86_64' machine='pc'>hvm</type><kernel>/usr/share/vmlinuz</kernel><initrd>/usr/share/initrd.img</initrd>
 		    <cmdline>$(cmdline)</cmdline></os>
 		  <devices>
-		    <disk type='file'><driver name='qemu' type='qcow2'/><source file='/root/web1.qcow2'/><target dev='vda' bus='virtio'/></disk>$cards
+		    <disk type='file'><driver name='qemu' type='qcow2'/><source file='/root/web1.qcow2'/><target dev='vda' bus='virtio'/></disk>$interfaces
 		  </devices>
 		</domain>
 	END
@@ -70,6 +70,7 @@ convert qcow2 web1.qcow2
 step "adopt and release"
 guest_pair web1 192.0.2.10 2001:db8::10 vm0 52:54:00:12:34:56 |
 	sed "s|\[a, b\]|[{name: a, address: '198.51.100.1:7420'}, {name: b, address: '198.51.100.2:7420'}]|; s|$images/tcg|/usr/lib/tcg|; s|$images|/usr/share|; s|^    vm:|&\n      adopt: true|" >"$home/web1.yaml"
+# shellcheck disable=SC2016 # the fence of Markdown
 sed -n '/^```ini$/,/^```$/{/^```/!p}' "$top/docs/reference/adoption.md" | install -D -m 644 /dev/stdin "$HOSTS_DIR/a/root/etc/systemd/system/colod.service.d/adopt.conf"
 passes a 'systemctl daemon-reload; systemctl restart colod; mkdir /run/guests'
 emulated=''

@@ -151,7 +151,7 @@ says 'virtual size: 20 GiB'
 step "certificates, and the witness"
 typed b renew
 says 'witness *renewed'
-typed m witness-status '1i PATH=$PATH:/usr/local/bin'
+typed m witness-status '1i PATH=/usr/local/bin:/usr/bin'
 says healthy
 passes a 'scp colod-witness-1.0.0 m:'
 typed m witness-upgrade "$names"
@@ -164,7 +164,7 @@ typed a replace-witness "$names"
 hosts_wait 60 "the new witness is not healthy" healthy
 passes a 'colod witness accept'
 hosts_wait 120 "the witness makes no backup" on m sh -c 'ls /var/lib/colod-witness/a/backups/*.db'
-typed m witness-restore '1i PATH=$PATH:/usr/local/bin'
+typed m witness-restore '1i PATH=/usr/local/bin:/usr/bin'
 hosts_wait 60 "the restored witness is not healthy" healthy
 hosts_wipe b
 on a ssh -O exit b 2>/dev/null || true
