@@ -53,7 +53,7 @@ fails m "$etcd; for i in {1..100}; do head -c 100000 /dev/zero | tr '\\0' x | et
 says "database space exceeded"
 typed m etcd-compact "1i $etcd"
 passes m "$etcd; etcdctl put other small"
-hosts_wait 60 "the witness is not ready again" holds a status "all(p['state'] == 'ok' for p in j['supervision'] if p['name'] == 'arbiter')"
+hosts_wait 60 "the witness is not ready again" holds a status "[p['state'] for p in j['supervision'] if p['part'] == 'arbiter'] == ['ok']"
 echo "the loss of host a"
 hosts_kill a
 hosts_wait 30 "host b has not taken over" state b solo
