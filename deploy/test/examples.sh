@@ -485,7 +485,7 @@ guest_pair web1 192.0.2.10 2001:db8::10 web1 52:54:00:12:34:56 |
 	sed "s|\[a, b\]|[{name: a, address: '198.51.100.1:7420'}, {name: b, address: '198.51.100.2:7420'}]|; s|$images/tcg|/usr/lib/tcg|" |
 	sed "s|$images/|/usr/share/|" >"$home/web1.yaml"
 printf '      %s\n' 'screen: true' 'on_crash: reboot' >>"$home/web1.yaml"
-passes a 'colod config add web1.yaml; colod reload'
+passes a 'colod config add web1.yaml; colod reload; colod vm start web1 --create' # a VM of this name was deleted
 hosts_wait 300 "the guest does not answer" guest_answers # an emulated guest boots much faster while nobody copies it
 passes a 'ssh b "colod config add && colod reload" <web1.yaml'
 on_a
