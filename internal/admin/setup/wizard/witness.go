@@ -61,6 +61,9 @@ func checkWitnessIdentity(ctx context.Context, cfg *config.Config) error {
 		return nil
 	}
 	e := cfg.Arbiter.Etcd
+	// The arbiter retries until the deadline of ctx, which may be that of setup's codes.
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(e.Timeout.D(), etcd.DefaultTimeout))
+	defer cancel()
 	a, err := etcd.Open(ctx, etcd.Config{
 		Endpoints: e.Endpoints, Prefix: strings.TrimSuffix(e.Prefix, "/"), Timeout: e.Timeout.D(), Kept: kept,
 		TLS: etcd.TLS{CA: e.CA, Cert: e.Cert, Key: e.Key, ServerName: e.ServerName},

@@ -159,7 +159,12 @@ func TestWitnessJustReplaced(t *testing.T) {
 
 	cfg.Arbiter.Etcd.Timeout = config.Duration(3 * time.Second) // the client retries until then
 	must.OK(t, kept.Write("0"+a.ID()))
-	if err := w.checkWitness(t.Context(), cl); err == nil || !strings.Contains(err.Error(), "not the etcd cluster") {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // as long as setup's codes are valid
+	defer cancel()
+	if err := w.checkWitness(ctx, cl); err == nil || !strings.Contains(err.Error(), "not the etcd cluster") {
 		t.Errorf("another cluster: %v", err)
+	}
+	if ctx.Err() != nil {
+		t.Error("the check has retried until the codes expired")
 	}
 }
