@@ -24,7 +24,7 @@ if [[ ${2:-lab} == lab ]]; then
 	ln -s "$("$here/disk.sh")/disk.qcow2" web1.qcow2
 	PATH=${binary%/*}:$PATH
 	typed here lab-up
-	serves() { colod lab exec client -- curl -skf -m 10 -o /dev/null https://192.0.2.10/; }
+	serves() { colod lab exec client -- curl -sk -m 10 -o /dev/null https://192.0.2.10/; }
 	hosts_wait 300 "the VM does not serve HTTPS" serves
 	typed here lab-report
 	says checkpoints
