@@ -15,7 +15,7 @@ source "$here/guest.sh"
 source "$here/typing.sh"
 lab=/run/colod-lab/lab
 [[ ! -e $lab ]] || die "the recipes use the lab of the default name, which is up: colod lab down"
-trap '"$binary" lab down >/dev/null; rm -rf "$HOSTS_DIR"' EXIT
+trap 'rm -rf "$HOSTS_DIR"; [[ ! -e $lab ]] || "$binary" lab down' EXIT
 git clone -q "$top" "$HOSTS_DIR/colod"
 
 if [[ ${2:-lab} == lab ]]; then
