@@ -6,10 +6,7 @@
 out=$HOSTS_DIR/out.log # the output of the last command
 
 # recipe NAME prints the manual's block that begins with ```sh NAME.
-recipe() {
-	awk -v fence="\`\`\`sh $1" '/^```$/ { on = 0 } on { print; found = 1 } $0 == fence { on = 1 } END { exit !found }' "$top"/{README,docs/*,docs/reference/*}.md ||
-		die "the manual has no recipe $1"
-}
+recipe() { "$top"/deploy/test/recipe.sh "$1"; }
 
 # run HOST COMMANDS runs them in root's home, and shows them with their output. It stops at the first one that fails.
 # With ANSWER=TEXT they run on a terminal, on which TEXT and Enter are typed.
