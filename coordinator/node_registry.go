@@ -60,14 +60,9 @@ func (n *Node) keepRegistry() {
 	t := time.NewTicker(registryEvery)
 	defer t.Stop()
 	failed := false
-	written := map[string]string{} // descriptions of pairs
-	writtenTo := ""                // identity of the arbiter that has them
+	var written writtenSpecs
 	for {
-		if id := arbiter.IDOf(n.arb); id != writtenTo {
-			clear(written)
-			writtenTo = id
-		}
-		err := n.writeRegistry(r, written)
+		err := n.writeRegistry(r, &written)
 		if err == nil {
 			err = n.learnNodes(r)
 		}
@@ -113,9 +108,19 @@ func (n *Node) pause(d time.Duration) bool {
 	}
 }
 
-func (n *Node) writeRegistry(r registry.Registry, written map[string]string) error {
+// writtenSpecs are the descriptions that an arbiter has from this node.
+type writtenSpecs struct {
+	arbiterID string
+	byPair    map[string]string
+}
+
+func (n *Node) writeRegistry(r registry.Registry, written *writtenSpecs) error {
 	if err := r.RegisterNode(n.ctx, n.entry()); err != nil {
 		return err
+	}
+	// Only after a first answer: until then the arbiter has no identity, and would later count as a new one.
+	if id := arbiter.IDOf(n.arb); written.byPair == nil || id != written.arbiterID {
+		*written = writtenSpecs{arbiterID: id, byPair: map[string]string{}}
 	}
 	if err := r.Publish(n.ctx, n.views()...); err != nil {
 		return err
@@ -129,13 +134,13 @@ func (n *Node) writeRegistry(r registry.Registry, written map[string]string) err
 		if err != nil {
 			return err
 		}
-		if written[d.Name()] == string(text) {
+		if written.byPair[d.Name()] == string(text) {
 			continue
 		}
 		if err := r.PutSpec(n.ctx, registry.Spec{Pair: d.Name(), Node: n.cfg.Node, Config: text, Updated: time.Now()}); err != nil {
 			return err
 		}
-		written[d.Name()] = string(text)
+		written.byPair[d.Name()] = string(text)
 	}
 	return nil
 }
