@@ -23,6 +23,7 @@ import (
 func (n *Node) newTrial() *trial.Node {
 	return trial.New(trial.Options{
 		Config: n.cfg, Version: n.opt.Version, Log: n.log, Identity: n.id, Arbiter: n.arb,
+		Pairs: func() []config.Pair { return n.applied.Load().Pairs },
 		// Those without a pair find each other in the registry, some time after their start.
 		Self: n.self, Partner: n.trialPartner, Wait: 2*registryEvery + 5*time.Second,
 		Dial: func(ctx context.Context, to string) (net.Conn, error) { return n.Dial(ctx, to, peer.ClassTrial, false) },

@@ -73,6 +73,7 @@ type Options struct {
 	Identity *certs.Identity
 	Arbiter  arbiter.Arbiter
 
+	Pairs   func() []config.Pair                       // the node's own, which a reload changes; nil: those of Config
 	Self    func() config.PairNode                     // the entry of this node in a pair's list
 	Partner func(name string) (config.PairNode, error) // the other node: the named one, or the only one that is connected
 	Wait    time.Duration                              // how long it may take until Partner knows one
@@ -192,8 +193,7 @@ func (n *Node) describe(ctx context.Context, req api.TrialRequest) (*guest, erro
 		"colod.ip4=" + g.IPv4 + prefix, "colod.ip6=" + g.IPv6 + "/64", "colod.seed=" + hex.EncodeToString(seed[:]),
 	}, " ")}
 	pair := map[string]any{"name": g.Pair, "nodes": list, "vm": vm, "network": map[string]any{"bridge": "br0", "tap": tapName, "mac": g.MAC}}
-	if len(n.Config.Pairs) > 0 {
-		own := &n.Config.Pairs[0]
+	if own := n.findModel(); own != nil {
 		vm["machine"], vm["cpu"], vm["accel"] = own.VM.Machine, qmp.WithoutHyperV(own.VM.CPU), own.VM.Accel
 		pair["hold"] = map[string]any{"min": own.Hold.Min, "max": own.Hold.Max}
 		pair["state"] = map[string]any{"encryption": own.State.Encryption, "transport": own.State.Transport}
@@ -216,9 +216,8 @@ func (n *Node) pair(g *guest) (*config.Pair, error) {
 		QEMU: "qemu-system-x86_64", Allocator: "auto", Kernel: n.file("kernel"), Initrd: n.file("initrd"),
 		Accel: p.VM.Accel, Machine: p.VM.Machine, CPU: p.VM.CPU, SMP: 1, Memory: p.VM.Memory, Append: p.VM.Append,
 	}
-	if len(n.Config.Pairs) > 0 {
-		own := &n.Config.Pairs[0].VM
-		vm.QEMU, vm.Env, vm.Allocator = own.QEMU, own.Env, own.Allocator
+	if own := n.findModel(); own != nil {
+		vm.QEMU, vm.Env, vm.Allocator = own.VM.QEMU, own.VM.Env, own.VM.Allocator
 	} else { // as after colod setup: the host runs other nodes' guests like this
 		vm.QEMU, vm.Env = cmp.Or(n.Config.Spare.QEMU, vm.QEMU), n.Config.Spare.Env
 	}
@@ -227,12 +226,24 @@ func (n *Node) pair(g *guest) (*config.Pair, error) {
 	return p, nil
 }
 
+// findModel returns the node's first pair, whose settings the guest of a trial gets; nil if it has none.
+func (n *Node) findModel() *config.Pair {
+	pairs := n.Config.Pairs
+	if n.Pairs != nil {
+		pairs = n.Pairs()
+	}
+	if len(pairs) == 0 {
+		return nil
+	}
+	return &pairs[0]
+}
+
 func (n *Node) bridge(g *guest) string {
-	switch {
+	switch own := n.findModel(); {
 	case g.Bridge != "":
 		return g.Bridge
-	case len(n.Config.Pairs) > 0:
-		return n.Config.Pairs[0].Network.Bridge
+	case own != nil:
+		return own.Network.Bridge
 	case n.Config.Spare.Bridge != "":
 		return n.Config.Spare.Bridge
 	}

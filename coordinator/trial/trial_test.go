@@ -37,6 +37,14 @@ func TestOtherNode(t *testing.T) {
 	if got.VM.QEMU != "/opt/qemu" || len(got.VM.Env) != 1 || got.VM.Env["A"] != "b" {
 		t.Errorf("node b has a QEMU for other nodes' guests, and would run %+v", got.VM)
 	}
+	n.Pairs = func() []config.Pair {
+		return []config.Pair{{VM: config.VM{QEMU: "/usr/local/qemu"}, Network: config.Network{Bridge: "br7"}}}
+	}
+	got, err = n.pair(g)
+	must.OK(t, err)
+	if got.VM.QEMU != "/usr/local/qemu" || got.Network.Bridge != "br7" {
+		t.Errorf("a reload has given node b a pair, and it would run %+v at %s", got.VM, got.Network.Bridge)
+	}
 	g.Pair = "g"
 	ask := func(do string) error {
 		line, err := json.Marshal(question{Do: do, Guest: g})
