@@ -177,6 +177,9 @@ func (r *restore) confirmPlan(cmd *cobra.Command, plan string) error {
 		for _, note := range r.Notes {
 			fmt.Fprintf(r.out, "Note: %s\n", termsafe.Line(note))
 		}
+		if r.o.Check {
+			plan = "Nothing is changed now. Without --check:\n" + plan
+		}
 		fmt.Fprint(r.out, termsafe.Text(plan))
 	}
 	if r.o.Check {
