@@ -160,6 +160,14 @@ func (c *cli) showChange(answer *api.SiteAnswer) {
 	for _, line := range formatHosts(answer.Hosts) {
 		fmt.Fprintln(c.err, termsafe.Line(line))
 	}
+	if slices.ContainsFunc(answer.Hosts, hasFailed) {
+		fmt.Fprintln(c.err, "The change is saved for all hosts. colod site shows whether they have caught up.")
+	}
+}
+
+// hasFailed reports whether a host could not apply a change that needs no restart of the guest.
+func hasFailed(h api.SiteHost) bool {
+	return slices.ContainsFunc(h.Open, func(c api.ConfigChange) bool { return c.Kind != api.ConfigPending && c.Kind != api.ConfigConflict })
 }
 
 // formatHosts names what hosts have not applied.
