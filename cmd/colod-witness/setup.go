@@ -64,6 +64,7 @@ type joining struct {
 	hostsTyped, portTyped bool
 	site                  *site
 	serving               chan error // the end of the witness, if it runs in this process
+	stopServing           context.CancelFunc
 }
 
 func (w *witness) setupCommand() *cobra.Command {
@@ -130,6 +131,7 @@ func (j *joining) ready() error {
 }
 
 func (j *joining) run(ctx context.Context, code setup.Code) error {
+	defer j.endForeground()
 	if err := j.ready(); err != nil {
 		return err
 	}
@@ -155,6 +157,7 @@ func (j *joining) run(ctx context.Context, code setup.Code) error {
 
 // fromFiles serves hosts with certificates that were made elsewhere. A witness that runs with them already is left alone.
 func (j *joining) fromFiles(ctx context.Context) error {
+	defer j.endForeground()
 	if err := errors.Join(setup.CheckName(j.hosts), j.ready()); err != nil {
 		return err
 	}
@@ -247,9 +250,9 @@ func (j *joining) apply(ctx context.Context, r setup.Request, g *setup.Grant) (e
 		}
 		select {
 		case end := <-j.serving:
-			return end
+			return cmp.Or(end, ctx.Err())
 		case <-limit.Done():
-			return err
+			return cmp.Or(ctx.Err(), err)
 		case <-time.After(200 * time.Millisecond):
 		}
 	}
@@ -300,8 +303,21 @@ func (j *joining) foreground(ctx context.Context) error {
 	}
 	lock.Close()
 	j.serving = make(chan error, 1)
-	go func() { j.serving <- j.site.serve(ctx, func() {}) }()
+	ctx, j.stopServing = context.WithCancel(ctx)
+	go func() {
+		defer close(j.serving)
+		j.serving <- j.site.serve(ctx, func() {})
+	}()
 	return nil
+}
+
+// endForeground waits until a witness in this process has closed its database and given up its lock.
+func (j *joining) endForeground() {
+	if j.serving != nil {
+		j.stopServing()
+		for range j.serving {
+		}
+	}
 }
 
 func (w *witness) removeCommand() *cobra.Command {
