@@ -100,3 +100,58 @@ func TestDueCheckpointsWaitForAMoment(t *testing.T) {
 		}
 	}
 }
+
+// TestBackgroundCheckpointsDoNotQueue: a checkpoint that is under way does the work of one that would
+// become due meanwhile. The next interval counts from its end.
+func TestBackgroundCheckpointsDoNotQueue(t *testing.T) {
+	const ms = time.Millisecond
+	for _, c := range []struct {
+		name    string
+		talking time.Duration
+		at      time.Duration // when the checkpoint begins; one is due after 300 ms
+		cause   Event
+		during  Event
+	}{
+		{"the wait for a moment ends", 0, 310 * ms, Moment{}, nil},
+		{"a moment comes", 0, 310 * ms, Diverged{Reason: "payload"}, Moment{}},
+		{"the interval ends", 0, 290 * ms, Diverged{Reason: "payload"}, nil},
+		{"the interval ends after much changed memory", 0, 290 * ms, MemoryChanged{}, nil},
+		{"much changed memory", 0, 100 * ms, Diverged{Reason: "payload"}, MemoryChanged{}},
+		{"output in epochs", 25 * ms, 100 * ms, MemoryChanged{}, Talks{Sent: true}},
+	} {
+		m := New(Config{Pair: "g", Self: "a", Strict: true})
+		m.state, m.role, m.vm.id, m.clock.now = Protected, Speaker, 1, time.Hour
+		m.SetIntervals(300*ms, c.talking)
+		m.ckpt.scheduleNext()
+		begun := 0
+		step := func(ev Event) {
+			for _, a := range m.Step(ev) {
+				if _, ok := a.(Hold); ok {
+					begun++
+				}
+			}
+		}
+		advance := func(to time.Duration) {
+			for m.clock.now < time.Hour+to {
+				step(Tick{Now: m.clock.now + ms})
+			}
+		}
+		advance(c.at)
+		step(c.cause)
+		step(Held{N: m.ckpt.n})
+		step(VMStopped{VM: 1})
+		if c.during != nil {
+			step(c.during)
+		}
+		advance(c.at + 60*ms)
+		step(VMResumed{VM: 1})
+		step(Covered{N: m.ckpt.n})
+		advance(c.at + 80*ms)
+		if begun != 1 {
+			t.Errorf("%s during a checkpoint: %d checkpoints, want 1", c.name, begun)
+		}
+		if advance(c.at + 400*ms); begun != 2 {
+			t.Errorf("%s during a checkpoint: %d checkpoints after another interval, want 2", c.name, begun)
+		}
+	}
+}

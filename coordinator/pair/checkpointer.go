@@ -55,7 +55,7 @@ const armingRate = 512 << 20
 func (c *checkpointer) begin(limit time.Duration, rs reasons) {
 	c.n++
 	c.checkpoint = checkpoint{phase: ckptHolding, limit: limit, reasons: rs}
-	c.cadence.talk = Talks{}
+	c.cadence.talk, c.cadence.late = Talks{}, false // this one does the work of a checkpoint that was due
 	c.out.emit(Hold{N: c.n, Reasons: rs.list})
 	c.clock.set(timerPhase, limit)
 }
