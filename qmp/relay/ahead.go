@@ -30,6 +30,12 @@ const (
 	aheadUnsent = 32 << 10
 	// aheadLeast is the least time between two looks.
 	aheadLeast = time.Millisecond
+	// A round pays if it sends aheadPays bytes for each page that it reads. At 1 Gbit/s, fewer take less time in a
+	// checkpoint than the reading takes. Databases change so little in each page. After a round that did not pay,
+	// the relay rests for restCost times as long as it has worked, and for longestRest at most.
+	aheadPays   = 256
+	restCost    = 128
+	longestRest = time.Second
 )
 
 // foresight sends memory ahead that the guest has changed since the last checkpoint, while the stream stands still.
@@ -37,11 +43,37 @@ type foresight struct {
 	memory *differ.Memory // nil: nothing is sent ahead
 	next   time.Time      // look
 	since  time.Time      // of the last checkpoint
-	sent   int            // bytes in this round
+	rested time.Time      // end of the rest after a round that did not pay
+	round  aheadWork      // so far
+}
+
+// aheadWork is what some looks have done.
+type aheadWork struct {
+	pages, sent int
+	took        time.Duration
 }
 
 // heard puts the next look off: a checkpoint is under way.
-func (f *foresight) heard(now time.Time) { f.since, f.next = now, now.Add(aheadRound) }
+func (f *foresight) heard(now time.Time) {
+	f.since, f.next = now, now.Add(max(aheadRound, f.rested.Sub(now)))
+}
+
+// planLook sets the time of the look after one that has just ended. A look at no pages ends a round.
+func (f *foresight) planLook(now time.Time, look aheadWork) {
+	r := aheadWork{f.round.pages + look.pages, f.round.sent + look.sent, f.round.took + look.took}
+	wait := max(aheadCost*look.took, aheadLeast)
+	if f.round = r; look.pages == 0 {
+		f.round = aheadWork{}
+		if r.sent < r.pages*aheadPays {
+			f.rested = now.Add(min(restCost*r.took, longestRest))
+			wait = max(wait, f.rested.Sub(now))
+		}
+		if r.sent < aheadMuch {
+			wait = max(wait, aheadRound, now.Sub(f.since)/aheadGrowth)
+		}
+	}
+	f.next = now.Add(wait)
+}
 
 // await waits for what QEMU writes, and sends pages ahead meanwhile.
 func (s *sender) await(b []byte) (int, error) {
@@ -82,13 +114,6 @@ func (s *sender) sendAhead() error {
 		}
 	}
 	now := time.Now()
-	wait := max(aheadCost*now.Sub(began), aheadLeast)
-	if s.ahead.sent += len(s.coded); looked == 0 {
-		if s.ahead.sent < aheadMuch {
-			wait = max(wait, aheadRound, now.Sub(s.ahead.since)/aheadGrowth)
-		}
-		s.ahead.sent = 0
-	}
-	s.ahead.next = now.Add(wait)
+	s.ahead.planLook(now, aheadWork{pages: looked, sent: len(s.coded), took: now.Sub(began)})
 	return nil
 }
