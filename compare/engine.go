@@ -156,13 +156,16 @@ func (e *Engine) Primary(now int64, f *Frame) {
 }
 
 // Input takes the headers of a client's frame on its way to the guest.
-func (e *Engine) Input(_ int64, p *frame.Parsed) {
+func (e *Engine) Input(now int64, p *frame.Parsed) {
 	if p.Kind != frame.KindTCP {
 		return
 	}
 	if fl := e.lookup(p.Key(false), false); fl != nil {
 		e.complete(e.lateAt, fl)
 		e.clientTCP(fl, p)
+		if p.End > p.Payload {
+			fl.asked = now
+		}
 	}
 }
 

@@ -52,6 +52,14 @@ const (
 	leastCost = 2 * time.Millisecond
 )
 
+// Clients that queue for a lock have asked long before one of them is answered. Copies that merely
+// take turns in another order answer both soon after their requests. So evidenceCrossed also ends a
+// wait when both requests are queuedFactor patiences old, after one of queuedPart parts of the patience.
+const (
+	queuedFactor = 3
+	queuedPart   = 8
+)
+
 // patiences has the first and the least patience for each kind of evidence. Weaker evidence gets more.
 var patiences = [evidenceKinds]struct{ first, least int64 }{
 	evidenceReplaced: {oneCheckpoint / 4, oneCheckpoint / 8},
@@ -143,14 +151,28 @@ func (fl *flow) noteReplaced(now int64) {
 	}
 }
 
-// computeDue returns when evidence of kind k that began at since has lasted for a time, or 0 if
-// that does not depend on the clock. evidencePassed lasts as far as the secondary has got, so a
-// secondary that stands still adds nothing to it.
-func (e *Engine) computeDue(k evidence, since, lasts int64) int64 {
-	if k == evidencePassed && e.judge.reached < since+lasts {
+// computeDue returns when evidence of kind k against f that began at since has lasted for a time,
+// or 0 if that does not depend on the clock. evidencePassed lasts as far as the secondary has got,
+// so a secondary that stands still adds nothing to it.
+func (e *Engine) computeDue(k evidence, f *Frame, since, lasts int64) int64 {
+	switch {
+	case since == 0, k == evidencePassed && e.judge.reached < since+lasts:
 		return 0
+	case k == evidenceCrossed:
+		if asked := e.findBothAsked(f.link.fl, e.swait.head); asked != 0 {
+			return min(max(asked+queuedFactor*lasts, since+lasts/queuedPart), since+lasts)
+		}
 	}
 	return since + lasts
+}
+
+// findBothAsked returns since when the copies have worked on the requests of two clients, or 0 if
+// one of them has asked for nothing.
+func (e *Engine) findBothAsked(a, b *flow) int64 {
+	if a.asked == 0 || b.asked == 0 {
+		return 0
+	}
+	return max(a.asked, b.asked, e.resumed)
 }
 
 // findEvidenceDeadline returns when weighEvidence has something to do about f, or 0.
@@ -164,7 +186,7 @@ func (e *Engine) findEvidenceDeadline(f *Frame) (first int64) {
 		if e.judge.learners[k].suspect != since {
 			lasts /= 2
 		}
-		first = pickEarlier(first, e.computeDue(k, since, lasts))
+		first = pickEarlier(first, e.computeDue(k, f, since, lasts))
 	}
 	return first
 }
@@ -198,8 +220,8 @@ func (e *Engine) reviewSuspects(now int64) {
 // which evidence. With timedOut it is over anyway.
 func (e *Engine) weighEvidence(now int64, f *Frame, timedOut bool) (over bool, by evidence) {
 	hasLasted := func(k evidence, since, lasts int64) bool {
-		due := e.computeDue(k, since, lasts)
-		return since != 0 && due != 0 && due <= now
+		due := e.computeDue(k, f, since, lasts)
+		return due != 0 && due <= now
 	}
 	e.reviewSuspects(now)
 	for k := range evidenceKinds {

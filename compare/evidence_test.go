@@ -336,3 +336,33 @@ func TestSnapshotKeepsPatience(t *testing.T) {
 		t.Errorf("deadline %d, want %d", e.Deadline(), v.e.Deadline())
 	}
 }
+
+// TestQueuedClients: crossed answers wait less if both clients have waited long for them.
+func TestQueuedClients(t *testing.T) {
+	ask := func(v *server, clients ...int) {
+		for _, i := range clients {
+			v.input(v.p[i].fromClient(v.p[i].iss, 0, []byte{'?'}, 0, 0))
+		}
+	}
+	const long = 10 * checkpointTime
+	for _, c := range []struct {
+		name   string
+		before func(*server)
+		want   time.Duration
+	}{
+		{"both have waited long", func(v *server) { ask(v, 0, 1); v.pass(long) }, checkpointTime / queuedPart},
+		{"both have waited a while", func(v *server) { ask(v, 0, 1); v.pass(checkpointTime * 5 / 2) }, checkpointTime / 2},
+		{"both have just asked", func(v *server) { ask(v, 0, 1) }, checkpointTime},
+		{"one has just asked", func(v *server) { ask(v, 0); v.pass(long); ask(v, 1) }, checkpointTime},
+		{"one has not asked", func(v *server) { ask(v, 0); v.pass(long) }, checkpointTime},
+		{"one has its answer", func(v *server) { ask(v, 0, 1); v.answerPrimary(1); v.answerSecondary(1); v.pass(long) }, checkpointTime},
+		{"both have waited before a checkpoint", func(v *server) { ask(v, 0, 1); v.pass(long); v.heal() }, checkpointTime},
+	} {
+		v := newServer(t, Config{Hold: 2 * time.Second}, 2)
+		v.trustEvidence()
+		c.before(v)
+		if waited, _ := v.cross(time.Minute); (waited - c.want).Abs() > checkpointTime/100 {
+			t.Errorf("%s: found after %v, want %v", c.name, waited, c.want)
+		}
+	}
+}
