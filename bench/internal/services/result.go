@@ -9,7 +9,7 @@ import (
 // summarize makes the result, with the figures that are wanted.
 func (r *runner) summarize(baseName string) *report.Result {
 	res := &report.Result{
-		Name: "services", Title: "Debian's services", Rounds: r.RoundsOr(1, 1),
+		Name: "services", Title: "Debian's services", Rounds: r.RoundsOr(rounds, 1),
 		How: []string{
 			"One Debian 12 with 1 processor and 768 MiB runs all servers with Debian's settings. The daemons have the shipped defaults, with TLS and etcd. " +
 				"The system base is " + baseName + " in lockstep. Each load runs for 2 s before it is measured.",
@@ -17,7 +17,7 @@ func (r *runner) summarize(baseName string) *report.Result {
 		},
 		Limits: []string{
 			"Both hosts, etcd and the clients share one machine, so a protected guest has fewer processors than on real hosts. " +
-				"The modes take turns for each load. The other systems are measured before them, and the machine's speed may change meanwhile.",
+				"The modes take turns for each load, in another order in each round. The other systems are measured before them, and the machine's speed may change meanwhile.",
 		},
 	}
 	titles := []string{}

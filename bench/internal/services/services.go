@@ -101,8 +101,12 @@ func makeDisk(t *rig.TB) string {
 	return strings.TrimSpace(string(dir))
 }
 
+// rounds lets each of the three modes come first once.
+const rounds = 3
+
 // measureSystems boots one guest for some systems that differ only in their mode. They take turns
-// for each load, because the speed of a shared machine changes within minutes.
+// for each load, because the speed of a shared machine changes within minutes. The order rotates,
+// because the first one finds the guest's caches cold.
 func (r *runner) measureSystems(t *rig.TB, opt lab.Options, group ...string) {
 	group = slices.DeleteFunc(group, func(system string) bool { return !r.wants(system) })
 	if len(group) == 0 {
@@ -113,9 +117,10 @@ func (r *runner) measureSystems(t *rig.TB, opt lab.Options, group ...string) {
 		boot = lockstep // the secondary's daemon keeps this mode, for the takeovers
 	}
 	g := bootGuest(t, opt, r.disk, boot)
-	for range r.RoundsOr(1, 1) {
+	for round := range r.RoundsOr(rounds, 1) {
 		for _, l := range r.loads {
-			for _, system := range group {
+			for turn := range group {
+				system := group[(round+turn)%len(group)]
 				g.changeMode(t, system)
 				r.measureLoad(t, g, system, l)
 			}
