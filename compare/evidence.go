@@ -53,8 +53,9 @@ const (
 )
 
 // Clients that queue for a lock have asked long before one of them is answered. Copies that merely
-// take turns in another order answer both soon after their requests. So evidenceCrossed also ends a
-// wait when both requests are queuedFactor patiences old, after one of queuedPart parts of the patience.
+// take turns in another order mostly answer both soon after their requests. So evidenceCrossed also
+// ends a wait when both requests are queuedFactor patiences old, and it has lasted for 1/queuedPart
+// of the patience.
 const (
 	queuedFactor = 3
 	queuedPart   = 8

@@ -356,6 +356,19 @@ func TestQueuedClients(t *testing.T) {
 		{"one has just asked", func(v *server) { ask(v, 0); v.pass(long); ask(v, 1) }, checkpointTime},
 		{"one has not asked", func(v *server) { ask(v, 0); v.pass(long) }, checkpointTime},
 		{"one has its answer", func(v *server) { ask(v, 0, 1); v.answerPrimary(1); v.answerSecondary(1); v.pass(long) }, checkpointTime},
+		{"a checkpoint has released one's answer", func(v *server) {
+			ask(v, 0, 1)
+			v.answerPrimary(1)
+			v.heal()
+			v.pass(long)
+		}, checkpointTime},
+		{"one was answered during a checkpoint", func(v *server) {
+			ask(v, 0, 1)
+			v.e.BeginCheckpoint(v.now)
+			v.answerPrimary(1)
+			v.heal()
+			v.pass(long)
+		}, checkpointTime},
 		{"both have waited before a checkpoint", func(v *server) { ask(v, 0, 1); v.pass(long); v.heal() }, checkpointTime},
 	} {
 		v := newServer(t, Config{Hold: 2 * time.Second}, 2)

@@ -59,7 +59,7 @@ func (e *Engine) letOut(now int64, fl *flow, f *Frame, why Why) {
 			}
 			t.v = t.pmax
 			if end.After(t.rel) {
-				t.rel = end
+				t.rel, fl.asked = end, 0
 			}
 		}
 		if p.Flags&frame.ACK != 0 {
@@ -157,7 +157,7 @@ func (e *Engine) exact(now int64, fl *flow, f *Frame, end frame.Num) bool {
 		e.popPiece(t)
 	}
 	t.v = end
-	e.noteAgreed(now, fl, f)
+	e.noteAgreed(now, f)
 	e.segment(now, fl, f, p.Seq, end, true, true, WhyAgreed)
 	e.swait.rest(fl)
 	if t.rst != nil {

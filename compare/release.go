@@ -73,7 +73,7 @@ func (e *Engine) segment(now int64, fl *flow, f *Frame, from, to frame.Num, last
 		}
 	}
 	if !t.known || to.After(t.rel) {
-		t.rel = to
+		t.rel, fl.asked = to, 0
 		if !fl.soft && !e.solo {
 			fl.soft = true
 			e.soft = append(e.soft, fl)
