@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os/signal"
 	"reflect"
+	"slices"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -13,7 +14,6 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/internal/admin/backup"
-	"colod/internal/admin/daemon"
 	"colod/internal/util/bytesize"
 	"colod/internal/util/termsafe"
 )
@@ -63,7 +63,7 @@ It backs up the guests that run on this host and have no backup of today yet. co
 				if all || rate != "" || !reflect.ValueOf(o).IsZero() {
 					return usageError(errors.New("--nightly takes its settings from the section backup of the configuration: leave out the other flags"))
 				}
-				return c.backupNightly(ctx, file)
+				return c.finishBackups(c.backupRunner().TakeNightly(ctx, file))
 			}
 			if rate != "" {
 				n, err := config.ParseSize(rate)
@@ -79,7 +79,7 @@ It backs up the guests that run on this host and have no backup of today yet. co
 				return usageError(errors.New("backups with --keep are whole ones with new names: leave out --base and --replace"))
 			}
 			if o.To = args[len(args)-1]; all {
-				return c.backupAll(ctx, o)
+				return c.finishBackups(c.backupRunner().TakeAll(ctx, o))
 			}
 			o.Pair = args[0]
 			return c.backup(ctx, o)
@@ -108,14 +108,12 @@ func untilHangup(ctx context.Context) (context.Context, context.CancelFunc) {
 	return signal.NotifyContext(ctx, syscall.SIGHUP)
 }
 
+func (c *cli) backupRunner() *backup.Runner {
+	return &backup.Runner{Daemon: c.daemon(), Reporter: &backupReporter{c, newProgress(c.err)}}
+}
+
 func (c *cli) backup(ctx context.Context, o backup.Options) error {
-	if _, err := c.fetchStatus(ctx, nil); err != nil && ctx.Err() == nil {
-		return err
-	}
-	res, err := c.takeBackup(ctx, o)
-	if o.Keep > 0 {
-		c.reportBackup(ctx, o, res, err)
-	}
+	res, err := c.backupRunner().TakeOne(ctx, o)
 	switch {
 	case err != nil:
 		return err
@@ -127,26 +125,46 @@ func (c *cli) backup(ctx context.Context, o backup.Options) error {
 	return nil
 }
 
-func (c *cli) takeBackup(ctx context.Context, o backup.Options) (*backup.Result, error) {
-	bar := newProgress(c.err)
-	watch := o.Progress
-	o.Progress = func(path string, p api.BackupProgress) {
-		if watch != nil {
-			watch(path, p)
-		}
-		if !c.json {
-			bar.show(p.Phase+" "+path, float64(p.Done)/float64(max(p.Total, 1)), p.Total)
-		}
+// finishBackups ends a command for several VMs, whose reporter has shown each outcome as text.
+func (c *cli) finishBackups(all []backup.Outcome, err error) error {
+	if err != nil {
+		return err
 	}
-	res, err := backup.Take(ctx, c.client(), o)
-	bar.end()
+	if c.json {
+		c.printJSON(all)
+	}
+	if slices.ContainsFunc(all, func(o backup.Outcome) bool { return o.Error != "" }) {
+		return &silentError{exitFailed}
+	}
+	return nil
+}
+
+// backupReporter shows backups on the terminal.
+type backupReporter struct {
+	*cli
+	bar *progress
+}
+
+func (c *backupReporter) ShowProgress(path string, p api.BackupProgress) {
+	if !c.json {
+		c.bar.show(p.Phase+" "+path, float64(p.Done)/float64(max(p.Total, 1)), p.Total)
+	}
+}
+
+func (c *backupReporter) EndProgress() { c.bar.end() }
+
+func (c *backupReporter) Warn(text string) { fmt.Fprintln(c.err, termsafe.Line(text)) }
+
+func (c *backupReporter) ShowOutcome(g backup.Outcome) {
 	switch {
-	case errors.Is(err, context.Canceled):
-		return nil, fmt.Errorf("backup %s: interrupted; nothing is left of it", o.Pair)
-	case err != nil:
-		return nil, daemon.MarkUnreachable(fmt.Errorf("backup %s: %w", o.Pair, err))
+	case c.json:
+	case g.Error != "":
+		fmt.Fprintf(c.err, "colod: %s\n", termsafe.Text(g.Error))
+	case g.Skipped != "":
+		fmt.Fprintf(c.out, "%s: skipped, because %s\n", safe(g.Pair), termsafe.Line(g.Skipped))
+	default:
+		c.showBackup(g.Result)
 	}
-	return res, nil
 }
 
 func (c *cli) showBackup(res *backup.Result) {

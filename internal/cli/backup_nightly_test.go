@@ -11,11 +11,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/admin/backup"
 	"colod/internal/test/must"
 )
 
@@ -98,24 +96,4 @@ func TestNightly(t *testing.T) {
 			t.Errorf("%s: exit status %d, reported %q, said %q", c.name, code, got, said.String())
 		}
 	}
-}
-
-// TestWatchBackup: a slow backup has all the time that it needs. One that hangs fails, although it
-// ignores its context.
-func TestWatchBackup(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		began, mounted := time.Now(), make(chan struct{})
-		defer close(mounted)
-		_, err := watchBackup(t.Context(), backup.Options{Pair: "g"}, func(_ context.Context, o backup.Options) (guestBackup, error) {
-			for range 10 {
-				time.Sleep(backupStall / 2)
-				o.Progress("", api.BackupProgress{})
-			}
-			<-mounted
-			return guestBackup{}, nil
-		})
-		if took := time.Since(began); err == nil || classifyRefusal(err) != "" || took != 6*backupStall+backupCleanup {
-			t.Errorf("after %s: %v", took, err)
-		}
-	})
 }

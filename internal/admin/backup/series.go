@@ -56,13 +56,13 @@ func listSeries(series string) (all []member) {
 	return all
 }
 
-// HasDay reports whether a series has a complete backup of that day.
-func HasDay(series string, day time.Time) bool {
-	return slices.ContainsFunc(listSeries(series), func(m member) bool { return IsSameDay(m.manifest.Time, day) })
+// hasDay reports whether a series has a complete backup of that day.
+func hasDay(series string, day time.Time) bool {
+	return slices.ContainsFunc(listSeries(series), func(m member) bool { return isSameDay(m.manifest.Time, day) })
 }
 
-// IsSameDay reports whether two times have the same date in this host's time zone.
-func IsSameDay(a, b time.Time) bool {
+// isSameDay reports whether two times have the same date in this host's time zone.
+func isSameDay(a, b time.Time) bool {
 	return a.Local().Format(time.DateOnly) == b.Local().Format(time.DateOnly)
 }
 

@@ -1,4 +1,4 @@
-package cli
+package backup
 
 import (
 	"context"
@@ -10,29 +10,25 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/siteconfig"
-	"colod/internal/admin/backup"
 )
 
 // Every host runs the nightly backup several times a night. A run takes the guests whose primary is
 // on its host and that have no backup of this day yet. So a later run makes up for a host that has
 // died and for a guest that has moved, and the hosts need no lock.
 
-// backupNightly backs up this host's guests as the section backup of the configuration says.
-func (c *cli) backupNightly(ctx context.Context, file string) error {
+// TakeNightly backs up this host's guests as the section backup of the configuration says.
+func (r *Runner) TakeNightly(ctx context.Context, file string) ([]Outcome, error) {
 	cfg, err := siteconfig.Load(file)
 	if err != nil {
-		c.reportUnreadSettings(ctx, err)
-		return err
+		r.reportUnreadSettings(ctx, err)
+		return nil, err
 	}
 	if cfg.Backup.To == "" {
-		if c.json {
-			c.printJSON([]guestBackup{})
-		}
-		return nil
+		return []Outcome{}, nil
 	}
-	st, err := c.fetchStatus(ctx, nil)
+	st, err := r.Daemon.FetchStatus(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	n := &night{node: st.Node, to: cfg.Backup.To, day: time.Now()}
 	for _, p := range st.Pairs {
@@ -40,19 +36,19 @@ func (c *cli) backupNightly(ctx context.Context, file string) error {
 			n.own = append(n.own, p.Pair)
 		}
 	}
-	return c.backupEach(ctx, st.Pairs, backup.Options{To: n.to, Keep: cfg.Backup.Keep, Compress: cfg.Backup.Compress}, n.explainSkip)
+	return r.takeEach(ctx, st.Pairs, Options{To: n.to, Keep: cfg.Backup.Keep, Compress: cfg.Backup.Compress}, n.explainSkip), nil
 }
 
 // reportUnreadSettings keeps a mistake in the file from ending the backups without a message. Only
 // a guest's earlier backup shows that it is meant to get one.
-func (c *cli) reportUnreadSettings(ctx context.Context, cause error) {
-	st, err := c.fetchStatus(ctx, nil)
+func (r *Runner) reportUnreadSettings(ctx context.Context, cause error) {
+	st, err := r.Daemon.FetchStatus(ctx)
 	if err != nil {
 		return // nobody could send the message
 	}
 	for _, p := range st.Pairs {
 		if p.Speaker == st.Node && p.LastBackup != nil {
-			c.reportBackup(ctx, backup.Options{Pair: p.Pair}, nil, fmt.Errorf("the settings of the nightly backup cannot be read: %w", cause))
+			r.report(ctx, Options{Pair: p.Pair}, nil, fmt.Errorf("the settings of the nightly backup cannot be read: %w", cause))
 		}
 	}
 }
@@ -72,9 +68,9 @@ func (n *night) explainSkip(p api.PairStatus) string {
 	switch b := p.LastBackup; {
 	case p.Speaker != "" && p.Speaker != n.node && !slices.Contains(n.own, p.Pair):
 		return "node " + p.Speaker + " runs it"
-	case b != nil && b.Error == "" && b.Node != n.node && strings.HasPrefix(b.Path, series+"/") && backup.IsSameDay(b.Time, n.day):
+	case b != nil && b.Error == "" && b.Node != n.node && strings.HasPrefix(b.Path, series+"/") && isSameDay(b.Time, n.day):
 		return "node " + b.Node + " has backed it up today"
-	case backup.HasDay(series, n.day):
+	case hasDay(series, n.day):
 		return "it has a backup of today"
 	}
 	return ""

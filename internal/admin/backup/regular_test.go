@@ -1,16 +1,17 @@
-package cli
+package backup
 
 import (
+	"context"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/admin/backup"
 	"colod/internal/test/must"
 )
 
@@ -41,11 +42,30 @@ func TestClassifyRefusal(t *testing.T) {
 			}
 		})}}
 		srv.Start()
-		run := &cli{socket: socket, out: io.Discard, err: io.Discard}
-		_, err = run.takeBackup(t.Context(), backup.Options{Pair: "g", To: filepath.Join(t.TempDir(), "g.qcow2")})
+		_, err = Take(t.Context(), api.NewClient(socket), Options{Pair: "g", To: filepath.Join(t.TempDir(), "g.qcow2")})
 		srv.Close()
 		if got := classifyRefusal(err); err == nil || got != c.want {
 			t.Errorf("%d %s: code %q of %v, want %q", c.status, c.body, got, err, c.want)
 		}
 	}
+}
+
+// TestWatchBackup: a slow backup has all the time that it needs. One that hangs fails, although it
+// ignores its context.
+func TestWatchBackup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began, mounted := time.Now(), make(chan struct{})
+		defer close(mounted)
+		_, err := watchBackup(t.Context(), Options{Pair: "g"}, func(_ context.Context, o Options) (Outcome, error) {
+			for range 10 {
+				time.Sleep(backupStall / 2)
+				o.Progress("", api.BackupProgress{})
+			}
+			<-mounted
+			return Outcome{}, nil
+		})
+		if took := time.Since(began); err == nil || classifyRefusal(err) != "" || took != 6*backupStall+backupCleanup {
+			t.Errorf("after %s: %v", took, err)
+		}
+	})
 }

@@ -1,4 +1,4 @@
-package cli
+package backup
 
 import (
 	"context"
@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/admin/backup"
 )
 
 // How long a regular backup may make no progress, and how long it then has to remove its files.
@@ -18,7 +17,7 @@ const (
 
 // watchBackup runs take, and fails if that stops making progress. It does not wait for take then,
 // because no context ends a system call on a network file system whose server is gone.
-func watchBackup(ctx context.Context, o backup.Options, take func(context.Context, backup.Options) (guestBackup, error)) (guestBackup, error) {
+func watchBackup(ctx context.Context, o Options, take func(context.Context, Options) (Outcome, error)) (Outcome, error) {
 	if o.Rate > 0 { // a hundredth may take any time
 		return take(ctx, o)
 	}
@@ -27,7 +26,7 @@ func watchBackup(ctx context.Context, o backup.Options, take func(context.Contex
 	stalled := time.NewTimer(backupStall)
 	defer stalled.Stop()
 	o.Progress = func(string, api.BackupProgress) { stalled.Reset(backupStall) }
-	var done guestBackup
+	var done Outcome
 	ended := make(chan error, 1)
 	go func() {
 		var err error
@@ -44,5 +43,5 @@ func watchBackup(ctx context.Context, o backup.Options, take func(context.Contex
 	case <-ended:
 	case <-time.After(backupCleanup):
 	}
-	return guestBackup{Pair: o.Pair}, fmt.Errorf("backup %s: no progress for an hour: check the storage of %s, and the guest's disks", o.Pair, o.To)
+	return Outcome{Pair: o.Pair}, fmt.Errorf("backup %s: no progress for an hour: check the storage of %s, and the guest's disks", o.Pair, o.To)
 }

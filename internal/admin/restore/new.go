@@ -1,11 +1,10 @@
-package cli
+package restore
 
 import (
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"net"
 	"os"
@@ -15,8 +14,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/spf13/cobra"
-
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/registry"
@@ -24,6 +21,7 @@ import (
 	"colod/internal/admin/backup"
 	"colod/internal/admin/configfile"
 	"colod/internal/admin/doctor"
+	"colod/internal/admin/exitcode"
 	"colod/internal/admin/protect"
 	"colod/internal/admin/remote"
 	"colod/internal/util/atomicfile"
@@ -33,21 +31,16 @@ import (
 // newPair is a guest that is restored on hosts that do not have it. It shares the steps with colod
 // protect that concern the two hosts.
 type newPair struct {
-	*restore
+	*Job
 	hosts *protect.Installer
 	pair  *config.Pair
 }
 
-func (r *restore) restoreNew(ctx context.Context, cmd *cobra.Command) error {
+func (r *Job) restoreNew(ctx context.Context) error {
 	if r.Backup.Machine == nil {
-		return r.restoreBare(ctx, cmd)
+		return r.restoreBare(ctx)
 	}
-	steps := &cli{out: io.Discard, err: r.err} // with --json the answer is one object
-	if r.json {
-		steps.err = io.Discard
-	}
-	reporter := &protectReporter{cli: steps, bar: r.bar}
-	n := &newPair{restore: r, hosts: &protect.Installer{Options: &r.o.Options, Reporter: reporter}}
+	n := &newPair{Job: r, hosts: &protect.Installer{Options: &r.o.Options, Reporter: r.user}}
 	unfit := n.describe(ctx)
 	if unfit != nil && !r.o.Check { // a check is to tell of the backup in any case
 		return unchanged(unfit)
@@ -66,7 +59,7 @@ func (r *restore) restoreNew(ctx context.Context, cmd *cobra.Command) error {
 		plan += "colod is restarted for the directory of the images: other guests keep running, and are unprotected until they are copied again.\n"
 	}
 	plan += "The guest has its old MAC address: be sure that it no longer runs anywhere else.\n"
-	if err := r.confirmPlan(cmd, plan); err != nil || r.o.Check {
+	if err := r.user.ConfirmPlan(ctx, plan); err != nil || r.o.Check {
 		return err
 	}
 	if err := n.install(ctx); err != nil {
@@ -82,30 +75,27 @@ func (r *restore) restoreNew(ctx context.Context, cmd *cobra.Command) error {
 	if !n.pair.AutoProtect {
 		return r.finish("restored; colod protect " + r.Pair + " protects it")
 	}
-	if err := reporter.awaitProtection(ctx, n.hosts, 0); err != nil {
+	if err := r.user.AwaitProtection(ctx, n.hosts); err != nil {
 		return fmt.Errorf("the guest is restored and runs: %w", err)
 	}
 	return r.finish("restored and protected")
 }
 
 // restoreBare makes a guest of a backup that has only disks, as colod protect does of any image.
-func (r *restore) restoreBare(ctx context.Context, cmd *cobra.Command) error {
+func (r *Job) restoreBare(ctx context.Context) error {
 	r.note("this node has no pair %s, and the backup has no description: the guest gets default settings and a new MAC address", r.Pair)
 	if err := r.checkBackup(ctx); err != nil {
 		return err
 	}
 	if r.o.Check {
-		return r.confirmPlan(cmd, "")
+		return r.user.ConfirmPlan(ctx, "")
 	}
-	if !r.json {
-		fmt.Fprintf(r.err, "Note: %s\n", strings.Join(r.Notes, "\nNote: "))
-	}
-	o := r.o
+	o := r.o.Options
 	o.Name, o.Format = r.Pair, "qcow2"
 	for _, d := range r.Backup.Disks[1:] {
 		o.Disks = append(o.Disks, d.Path)
 	}
-	return r.protectVM(cmd, protect.NewImageSource(r.Backup.Disks[0].Path), o)
+	return r.user.ProtectImage(protect.NewImageSource(r.Backup.Disks[0].Path), o)
 }
 
 // describe makes the pair's entry for these hosts. What the guest sees stays as in the backup.
@@ -199,7 +189,7 @@ func (n *newPair) placeCards(cfg *config.Config) error {
 	}
 	cards, bridges := n.pair.Cards(), strings.Split(n.o.Bridge, ",")
 	if n.o.Bridge != "" && len(bridges) != len(cards) {
-		return usageError(fmt.Errorf("--bridge %s: the guest has %d network cards; name one bridge for each", n.o.Bridge, len(cards)))
+		return exitcode.UsageError(fmt.Errorf("--bridge %s: the guest has %d network cards; name one bridge for each", n.o.Bridge, len(cards)))
 	}
 	for i := range cards {
 		card := &cards[i]
@@ -318,7 +308,7 @@ func (n *newPair) checkHosts(ctx context.Context) error {
 			problems = append(problems, fmt.Sprintf("node %s: %s are free for images, and the disks need %s", h.Node, bytesize.Format(uint64(h.Free)), bytesize.Format(uint64(need))))
 		}
 	}
-	if len(problems) > 0 && !n.force {
+	if len(problems) > 0 && !n.o.Force {
 		return fmt.Errorf("%s; --force restores the guest anyway", strings.Join(problems, "; "))
 	}
 	n.Notes = append(n.Notes, problems...)
@@ -356,7 +346,7 @@ func (n *newPair) install(ctx context.Context) (err error) {
 	for _, d := range n.Backup.Disks {
 		show := n.progress("copying")
 		err := write(n.pair.Disks[d.Disk].Path, func(f *os.File) error { return d.Unpack(ctx, f, func(done int64) { show(d, done) }) })
-		if n.bar.end(); err != nil {
+		if n.user.EndCopy(); err != nil {
 			return err
 		}
 	}

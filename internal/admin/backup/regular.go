@@ -1,0 +1,165 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/coordinator/pair"
+	"colod/internal/admin/daemon"
+	"colod/internal/util/termsafe"
+	"colod/internal/util/wiretext"
+)
+
+// How long, and how often, a regular backup is tried again after a refusal that passes by itself.
+const (
+	backupPatience = 4 * time.Hour
+	backupRetry    = 30 * time.Second
+)
+
+// Outcome is what colod backup --all has done with one guest.
+type Outcome struct {
+	Pair    string  `json:"pair"`
+	Result  *Result `json:"result,omitempty"`
+	Skipped string  `json:"skipped,omitempty"` // why
+	Error   string  `json:"error,omitempty"`
+}
+
+// Reporter shows what a [Runner] does.
+type Reporter interface {
+	// ShowProgress reports how far the image at path is.
+	ShowProgress(path string, p api.BackupProgress)
+	// EndProgress removes what ShowProgress has drawn.
+	EndProgress()
+	// ShowOutcome reports one VM of several.
+	ShowOutcome(Outcome)
+	// Warn reports a problem that ends nothing.
+	Warn(text string)
+}
+
+// Runner makes the backups of this host's VMs, and reports the regular ones to its daemon.
+type Runner struct {
+	Daemon   daemon.Socket
+	Reporter Reporter
+}
+
+// TakeOne backs up the VM that o names.
+func (r *Runner) TakeOne(ctx context.Context, o Options) (*Result, error) {
+	if _, err := r.Daemon.FetchStatus(ctx); err != nil && ctx.Err() == nil {
+		return nil, err
+	}
+	res, err := r.take(ctx, o)
+	if o.Keep > 0 {
+		r.report(ctx, o, res, err)
+	}
+	return res, err
+}
+
+func (r *Runner) take(ctx context.Context, o Options) (*Result, error) {
+	watch := o.Progress
+	o.Progress = func(path string, p api.BackupProgress) {
+		if watch != nil {
+			watch(path, p)
+		}
+		r.Reporter.ShowProgress(path, p)
+	}
+	res, err := Take(ctx, r.Daemon.NewClient(), o)
+	r.Reporter.EndProgress()
+	switch {
+	case errors.Is(err, context.Canceled):
+		return nil, fmt.Errorf("backup %s: interrupted; nothing is left of it", o.Pair)
+	case err != nil:
+		return nil, daemon.MarkUnreachable(fmt.Errorf("backup %s: %w", o.Pair, err))
+	}
+	return res, nil
+}
+
+// TakeAll backs up each guest of this node, wherever it runs.
+func (r *Runner) TakeAll(ctx context.Context, o Options) ([]Outcome, error) {
+	st, err := r.Daemon.FetchStatus(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return r.takeEach(ctx, st.Pairs, o, func(api.PairStatus) string { return "" }), nil
+}
+
+// takeEach backs up the guests for which skip gives no reason. One that fails does not keep the
+// others from theirs.
+func (r *Runner) takeEach(ctx context.Context, pending []api.PairStatus, o Options, skip func(api.PairStatus) string) []Outcome {
+	all := []Outcome{}
+	for end := time.Now().Add(backupPatience); len(pending) > 0; {
+		var again []api.PairStatus
+		for _, p := range pending {
+			o.Pair = p.Pair
+			if now, err := r.Daemon.FetchPairStatus(ctx, p.Pair); err == nil { // hours may have passed
+				p = now.Pairs[0]
+			}
+			done, err := watchBackup(ctx, o, func(ctx context.Context, o Options) (Outcome, error) {
+				return r.takeIfDue(ctx, p, o, skip)
+			})
+			if time.Now().Before(end) && classifyRefusal(err) == api.CodeTemporary {
+				r.Reporter.Warn(err.Error() + "; colod tries again")
+				again = append(again, p)
+				continue
+			}
+			if done.Skipped == "" {
+				r.report(ctx, o, done.Result, err)
+			}
+			if err != nil {
+				done.Error = err.Error()
+			}
+			r.Reporter.ShowOutcome(done)
+			all = append(all, done)
+		}
+		if pending = again; len(again) > 0 {
+			select {
+			case <-ctx.Done(): // the next round fails at once, and reports that
+			case <-time.After(backupRetry):
+			}
+		}
+	}
+	return all
+}
+
+func (r *Runner) takeIfDue(ctx context.Context, p api.PairStatus, o Options, skip func(api.PairStatus) string) (done Outcome, err error) {
+	if p.State == pair.Stopped.String() && p.Speaker == "" {
+		return Outcome{Pair: p.Pair, Skipped: "it is shut down"}, nil
+	}
+	if done = (Outcome{Pair: p.Pair, Skipped: skip(p)}); done.Skipped != "" {
+		return done, nil
+	}
+	if done.Result, err = r.take(ctx, o); classifyRefusal(err) == api.CodeNoDisks {
+		return Outcome{Pair: p.Pair, Skipped: "it has no disks"}, nil
+	}
+	return done, err
+}
+
+// classifyRefusal returns the code of a backup's error. An older daemon sends only the text.
+func classifyRefusal(err error) string {
+	switch code := api.CodeOf(err); {
+	case err == nil || code != "":
+		return code
+	case wiretext.IsNoDisks(err.Error()):
+		return api.CodeNoDisks
+	case wiretext.IsTemporary(err.Error()):
+		return api.CodeTemporary
+	}
+	return ""
+}
+
+// report tells this node how a regular backup has ended, also one that was interrupted.
+func (r *Runner) report(ctx context.Context, o Options, res *Result, failure error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), daemon.AnswerTimeout)
+	defer cancel()
+	outcome := api.BackupOutcome{Time: time.Now(), Path: o.To}
+	if failure != nil {
+		outcome.Error = termsafe.Cut(failure.Error(), 2000)
+	} else {
+		outcome.Path = res.Files[0].Path
+	}
+	if err := r.Daemon.NewClient().ReportBackup(ctx, o.Pair, outcome); err != nil && failure != nil {
+		r.Reporter.Warn("no message is sent about this failure: " + err.Error())
+	}
+}
