@@ -1,13 +1,11 @@
-// Package coordinator is one node: it knows the other nodes, runs a driver for each pair, learns spare nodes and pairs from the
-// registry, and starts and stops all of it.
+// Package coordinator is one node: it knows the other nodes, learns spare nodes from the registry, and starts and stops
+// the roster of its pairs, the API and the heartbeats.
 //
 // It decides nothing by itself: roles follow from the pairs' state machines (package pair), and they from the arbiter's record.
 package coordinator
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
@@ -28,6 +26,7 @@ import (
 	"colod/coordinator/driver"
 	"colod/coordinator/heartbeat"
 	"colod/coordinator/host"
+	"colod/coordinator/internal/roster"
 	"colod/coordinator/notify"
 	"colod/coordinator/pair"
 	"colod/coordinator/peer"
@@ -61,17 +60,12 @@ type Options struct {
 // Node is one colod.
 type Node struct {
 	opt   Options
-	cfg   *config.Config // as colod was started with, with the site's settings; see applied
+	cfg   *config.Config // as colod was started with, with the site's settings; see roster.Applied
 	log   zerolog.Logger
 	start time.Time
 	boot  uint64
 
-	applied  atomic.Pointer[config.Config] // cfg, with what reloads have changed
-	changing sync.Mutex                    // held while pairs get or lose their drivers
-	resting  bool                          // colod is stopping; guarded by changing
-	patience time.Duration                 // of the change under way with a pair that is busy; guarded by changing
-
-	site siteCopy
+	roster *roster.Roster // which pairs run here, and with which settings
 
 	id       *certs.Identity
 	badFiles atomic.Pointer[error] // why the files of id cannot be used; nil if they can
@@ -89,15 +83,11 @@ type Node struct {
 	audit *audit.Log
 
 	mu      sync.RWMutex
-	others  map[string]*other         // the other nodes, by name
-	beating map[string]bool           // those whose heartbeats come
-	drivers map[string]*driver.Driver // by pair name
-	order   []string                  // of the pairs: the configuration's first
-	idle    []*idlePair               // configured pairs without a driver
-	making  map[string]bool           // pairs whose driver is being made
-	told    map[string]time.Time      // refusals, when they were told
-	started bool                      // links are started as they are made
-	closed  bool                      // nothing new is taken
+	others  map[string]*other    // the other nodes, by name
+	beating map[string]bool      // those whose heartbeats come
+	told    map[string]time.Time // refusals, when they were told
+	started bool                 // links are started as they are made
+	closed  bool                 // nothing new is taken
 
 	trial    *trial.Node
 	notifier atomic.Pointer[notify.Notifier] // nil: nobody gets messages
@@ -119,12 +109,12 @@ func NewNode(opt Options) (*Node, error) {
 	n := &Node{
 		opt: opt, cfg: opt.Config, log: opt.Log, start: time.Now(),
 		others: map[string]*other{}, beating: map[string]bool{},
-		drivers: map[string]*driver.Driver{}, making: map[string]bool{}, changed: make(chan struct{}, 1), strange: make(chan struct{}, 1), met: make(chan struct{}, 1), quit: make(chan bool, 1),
+		changed: make(chan struct{}, 1), strange: make(chan struct{}, 1), met: make(chan struct{}, 1), quit: make(chan bool, 1),
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
-	n.boot = makeBoot()
-	n.cfg = n.openSite(opt.Config)
-	n.applied.Store(n.cfg)
+	n.boot = roster.MakeBoot()
+	n.roster = roster.Open(n.ctx, opt.Config, rosterDaemon{n}, n.log)
+	n.cfg = n.roster.Applied()
 	if n.opt.Notify == nil {
 		n.opt.Notify = func(string) {}
 	}
@@ -132,13 +122,6 @@ func NewNode(opt Options) (*Node, error) {
 		n.opt.Platform = host.NewHost(n.cfg)
 	}
 	return n, nil
-}
-
-// makeBoot returns a new number for a run of colod, or of one driver. It has 48 bits, because it is part of the sessions' names.
-func makeBoot() uint64 {
-	var b [8]byte
-	_, _ = rand.Read(b[:]) // never fails
-	return binary.BigEndian.Uint64(b[:])>>16 | 1
 }
 
 // Stop asks Run to end.
@@ -230,38 +213,18 @@ func (n *Node) open() error {
 			n.know(p)
 		}
 	}
-	n.openPairs()
-	n.resumeTaken()
+	n.roster.OpenPairs(n.opt.Platform, n.arb, n.sup)
 	n.trial.Resume()
 	n.superviseNode()
 	n.openNotify()
 	n.startLinks()
 	n.listener.Serve()
 	n.server.Serve()
-	for _, job := range []func(){
-		n.tellFacts, n.keepSite, n.retryIdlePairs, n.keepRegistry, n.watchCertificates, n.retireTaken, func() { n.trial.Keep(n.ctx) },
-	} {
+	n.roster.Start()
+	for _, job := range []func(){n.tellFacts, n.keepRegistry, n.watchCertificates, func() { n.trial.Keep(n.ctx) }} {
 		n.work.Go(job)
 	}
 	return nil
-}
-
-// open1 makes the driver of a pair.
-func (n *Node) open1(p *config.Pair) error {
-	d, err := n.newDriver(p, n.boot)
-	if err != nil {
-		return err
-	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.add(d)
-	return nil
-}
-
-// add takes a driver in. The caller holds the lock.
-func (n *Node) add(d *driver.Driver) {
-	n.drivers[d.Name()] = d
-	n.order = append(n.order, d.Name())
 }
 
 func (n *Node) newDriver(p *config.Pair, boot uint64) (*driver.Driver, error) {
@@ -300,16 +263,9 @@ func (n *Node) wakeRegistry() {
 	}
 }
 
-// endChanges waits for a reload that is under way, and refuses later ones.
-func (n *Node) endChanges() {
-	n.changing.Lock()
-	defer n.changing.Unlock()
-	n.resting = true
-}
-
 // rest brings all pairs to rest. withGuests ends the guests that speak here, too.
 func (n *Node) rest(withGuests bool) {
-	n.endChanges()
+	n.roster.EndChanges()
 	var wg sync.WaitGroup
 	for _, d := range n.Drivers() {
 		wg.Go(func() { d.Rest(withGuests) })
@@ -319,11 +275,12 @@ func (n *Node) rest(withGuests bool) {
 
 // close ends everything that open started.
 func (n *Node) close() error {
-	n.endChanges()
+	n.roster.EndChanges()
 	n.cancel()
 	n.mu.Lock()
 	n.closed = true
 	n.mu.Unlock()
+	n.roster.Close()
 	n.work.Wait()
 	n.notifier.Load().Close()
 	if n.sup != nil {
@@ -361,11 +318,11 @@ func (n *Node) close() error {
 
 // Status is the node's status.
 func (n *Node) Status() api.NodeStatus {
-	st := api.NodeStatus{Node: n.cfg.Node, Version: n.opt.Version, Since: api.Moment(n.start), Pairs: []api.PairStatus{}, Warnings: slices.Concat(n.applied.Load().Warnings, n.listSiteWarnings())}
+	st := api.NodeStatus{Node: n.cfg.Node, Version: n.opt.Version, Since: api.Moment(n.start), Pairs: []api.PairStatus{}, Warnings: slices.Concat(n.roster.Applied().Warnings, n.roster.ListWarnings())}
 	if n.sup != nil {
 		st.Supervision = n.sup.Status()
 	}
-	st.Pairs = append(append(st.Pairs, statuses(n.Drivers(), n.statusOf)...), n.idleStatuses()...)
+	st.Pairs = append(append(st.Pairs, statuses(n.Drivers(), n.statusOf)...), n.roster.ListIdleStatuses()...)
 	return st
 }
 
@@ -391,7 +348,7 @@ func (n *Node) PairStatus(name string) (api.PairStatus, bool) {
 	if d != nil {
 		return n.statusOf(d)
 	}
-	for _, st := range n.idleStatuses() {
+	for _, st := range n.roster.ListIdleStatuses() {
 		if st.Pair == name {
 			return st, true
 		}
@@ -407,7 +364,7 @@ func (n *Node) statusOf(d *driver.Driver) (api.PairStatus, bool) {
 	if lost, _ := d.TimeLost(); st.VM != nil && (st.Clock == nil || st.Clock.LagMS == nil) {
 		st.TimeLostMS = lost.Milliseconds()
 	}
-	st.Pending = n.site.outcome.Load().pending[st.Pair]
+	st.Pending = n.roster.ListPending(st.Pair)
 	st.EndsWithHost = st.Role == pair.Speaker.String() && !st.Protected()
 	for i := range st.Peers {
 		p := &st.Peers[i]

@@ -19,7 +19,7 @@ import (
 
 // learnFacts keeps what the host can run.
 func (n *Node) learnFacts() {
-	f := n.opt.Platform.Facts(n.ctx, n.applied.Load().OwnQEMU())
+	f := n.opt.Platform.Facts(n.ctx, n.roster.Applied().OwnQEMU())
 	if n.ctx.Err() == nil {
 		n.facts.Store(&f)
 	}
@@ -37,9 +37,9 @@ func (n *Node) entry() registry.Node {
 		Spare: n.cfg.Spare.Bridge != "", Answers: append(slices.Clone(server.PassedOn), session.OffersDifferences, session.OffersAhead, session.OffersEqualPages, session.OffersEarly),
 	}
 	if e.Spare {
-		e.Env = slices.Sorted(maps.Keys(n.applied.Load().OwnEnv()))
+		e.Env = slices.Sorted(maps.Keys(n.roster.Applied().OwnEnv()))
 	}
-	self := n.self()
+	self := n.roster.Self()
 	e.Address, e.Paths = self.Address, self.Paths
 	e.MemTotal, e.MemFree, _ = procstat.HostMemory() // unknown is none
 	e.MemShort = relay.MemoryIsShort()

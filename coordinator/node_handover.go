@@ -23,9 +23,7 @@ func (n *Node) HandOver(ctx context.Context, within time.Duration) error {
 	n.hostEnds.Store(&now)
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	n.changing.Lock() // a reload ends with the pair that it has begun
-	ds := n.Drivers()
-	n.changing.Unlock()
+	ds := n.roster.AwaitDrivers() // a reload ends with the pair that it has begun
 	errs := make([]error, len(ds))
 	var wg sync.WaitGroup
 	for i, d := range ds {

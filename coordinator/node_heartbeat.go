@@ -42,7 +42,7 @@ func (n *Node) listenAddrs() []string {
 	addrs := []string{n.cfg.Listen}
 	host, port, err := net.SplitHostPort(n.cfg.Listen)
 	wild := err == nil && (host == "" || net.ParseIP(host).IsUnspecified())
-	for _, p := range n.self().Paths {
+	for _, p := range n.roster.Self().Paths {
 		if _, pp, err := net.SplitHostPort(p); err == nil && !(wild && pp == port) && !slices.Contains(addrs, p) {
 			addrs = append(addrs, p)
 		}
@@ -154,7 +154,7 @@ func (n *Node) pathOf(p config.PairNode, local, remote net.Addr, path int) bool 
 		have, ok := a.(*net.TCPAddr)
 		return err == nil && ok && want.Port == have.Port && want.IP.Equal(have.IP)
 	}
-	return end(p.Addresses(), remote) || end(n.self().Addresses(), local)
+	return end(p.Addresses(), remote) || end(n.roster.Self().Addresses(), local)
 }
 
 // healthy are a node's addresses, those in front over whose path heartbeats

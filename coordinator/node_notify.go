@@ -17,7 +17,7 @@ import (
 func (n *Node) openNotify() {
 	var board noticeBoard
 	notifier := notify.Start(notify.Options{
-		Config: &n.applied.Load().Notify, Node: n.cfg.Node, StateDir: n.cfg.StateDir, Log: n.log, Look: func() []notify.Guest { return n.lookAtGuests(&board) },
+		Config: &n.roster.Applied().Notify, Node: n.cfg.Node, StateDir: n.cfg.StateDir, Log: n.log, Look: func() []notify.Guest { return n.lookAtGuests(&board) },
 		Snapshot: n.server.LastSnapshot, IsTrial: trial.Is,
 	})
 	n.notifier.Store(notifier)

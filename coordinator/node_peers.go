@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"colod/coordinator/config"
-	"colod/coordinator/driver"
 	"colod/coordinator/notify"
 	"colod/coordinator/pair"
 	"colod/coordinator/peer"
@@ -55,44 +54,6 @@ type facts struct {
 
 // factsEvery is how often it is sent.
 const factsEvery = 10 * time.Second
-
-// self is this node's own entry in the pairs' lists.
-func (n *Node) self() config.PairNode {
-	for _, pairs := range [][]config.Pair{n.applied.Load().Pairs, n.cfg.Pairs} { // the paths outlast the last pair
-		for i := range pairs {
-			if own := pairs[i].NodeOf(n.cfg.Node); own.Name != "" {
-				return own
-			}
-		}
-	}
-	return config.PairNode{Name: n.cfg.Node, Address: n.cfg.Listen}
-}
-
-// Drivers are the drivers, in the order of the configuration; those of pairs that
-// do not list this node come last.
-func (n *Node) Drivers() []*driver.Driver {
-	n.mu.RLock()
-	defer n.mu.RUnlock()
-	ds := make([]*driver.Driver, 0, len(n.order))
-	for _, name := range n.order {
-		ds = append(ds, n.drivers[name])
-	}
-	return ds
-}
-
-// Driver is the pair's driver, or nil.
-func (n *Node) Driver(name string) *driver.Driver {
-	n.mu.RLock()
-	defer n.mu.RUnlock()
-	return n.drivers[name]
-}
-
-// PairNames are the names of the pairs here.
-func (n *Node) PairNames() []string {
-	n.mu.RLock()
-	defer n.mu.RUnlock()
-	return slices.Clone(n.order)
-}
 
 // otherNode is what is known of a node, or nil.
 func (n *Node) otherNode(name string) *other {
@@ -145,7 +106,7 @@ func (n *Node) peerUp(name string) {
 	n.log.Info().Str("peer", name).Msg("connected with the other node")
 	n.setUp(name, true)
 	// The views come a moment later: they wait for the pairs' loops, and the word that this node is lost must not wait for those.
-	n.Send(name, peer.NodeItself, factsKind, facts{Node: n.entry(), Tries: true, Site: n.site.Digest()})
+	n.Send(name, peer.NodeItself, factsKind, facts{Node: n.entry(), Tries: true, Site: n.roster.Digest()})
 	select {
 	case n.met <- struct{}{}:
 	default:
@@ -214,13 +175,13 @@ func (n *Node) message(from, name, kind string, body []byte) {
 	}
 	d := n.Driver(name)
 	if d == nil {
-		if n.refuseIdle(from, name, kind, body) {
+		if n.roster.RefuseIdle(from, name, kind, body) {
 			return
 		}
 		d = n.Driver(name) // made just now
 	}
 	if d == nil {
-		n.unknownPair(from, name, kind, body)
+		n.roster.HandleUnknown(from, name, kind, body)
 		return
 	}
 	d.Peers.Meet(from)
@@ -267,8 +228,8 @@ func (n *Node) nodeMessage(from, kind string, body []byte) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if o := n.others[from]; o != nil {
-		if o.entry, o.tries, o.site = &f.Node, f.Tries, f.Site; f.Site != "" && f.Site != n.site.Digest() {
-			n.wakeSite()
+		if o.entry, o.tries, o.site = &f.Node, f.Tries, f.Site; f.Site != "" && f.Site != n.roster.Digest() {
+			n.roster.Wake()
 		}
 		if f.Views != nil {
 			o.views = f.Views
@@ -277,7 +238,7 @@ func (n *Node) nodeMessage(from, kind string, body []byte) {
 }
 
 func (n *Node) sendFacts(to string) {
-	f := facts{Node: n.entry(), Views: n.views(), Tries: true, Told: n.notifier.Load().Told(), TimeLost: map[string]time.Duration{}, Site: n.site.Digest()}
+	f := facts{Node: n.entry(), Views: n.views(), Tries: true, Told: n.notifier.Load().Told(), TimeLost: map[string]time.Duration{}, Site: n.roster.Digest()}
 	for _, d := range n.Drivers() {
 		if lost, primary := d.TimeLost(); primary {
 			f.TimeLost[d.Name()] = lost

@@ -35,11 +35,11 @@ func TestRoutesWhilePairsComeAndGo(t *testing.T) {
 		})
 	}
 	for range 3 {
-		if err := a.node.open1(&q); err != nil {
+		if err := a.node.roster.Add(&q); err != nil {
 			t.Error(err)
 			break
 		}
-		a.node.retire(a.node.Driver("h"))
+		a.node.roster.Retire(a.node.Driver("h"))
 	}
 	ended.Store(true)
 	wg.Wait()

@@ -250,7 +250,7 @@ func TestReloadOnASpare(t *testing.T) {
 	if tap := p.nodes["c"].node.Driver("g").Config().Network.Tap; tap != "vm0" || p.VM("a") != guest {
 		t.Errorf("the tap is %s, or the guest was started anew", tap)
 	}
-	if _, err := os.Stat(p.nodes["c"].node.takenFile("g")); !os.IsNotExist(err) {
+	if _, err := os.Stat(filepath.Join(p.nodes["c"].cfg.StateDir, "guests", "g")); !os.IsNotExist(err) {
 		t.Errorf("the other node's description: %v", err)
 	}
 }

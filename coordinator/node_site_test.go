@@ -120,7 +120,7 @@ func TestChangesAtOnce(t *testing.T) {
 // TestHostCatchesUp: a change outlives the node that has made it, before the other one has heard of it.
 func TestHostCatchesUp(t *testing.T) {
 	p := newProtectedPair(t)
-	must.Come(t, "one description", func() bool { return p.nodes["a"].node.site.Digest() == p.nodes["b"].node.site.Digest() })
+	must.Come(t, "one description", func() bool { return p.nodes["a"].node.roster.Digest() == p.nodes["b"].node.roster.Digest() })
 	p.nodes["b"].stop(t)
 	p.awaitState("a", "solo", "speaker")
 	answer, err := p.set("a", "g", "mode", "epoch")
@@ -208,8 +208,8 @@ func TestSavedSettingsAreTheFiles(t *testing.T) {
 		t.Errorf("afterwards: %+v", s)
 	}
 	for name, n := range p.nodes {
-		n.node.applySite(0)
-		if got, err := os.ReadFile(n.node.applied.Load().Notify.Webhook.HeaderFile); string(got) != "Authorization: sesame" {
+		n.node.roster.Apply(0)
+		if got, err := os.ReadFile(n.node.roster.Applied().Notify.Webhook.HeaderFile); string(got) != "Authorization: sesame" {
 			t.Errorf("the saved secret on %s: %q, %v", name, got, err)
 		}
 	}

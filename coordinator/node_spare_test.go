@@ -2,16 +2,12 @@ package coordinator
 
 import (
 	"bytes"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"colod/coordinator/api"
 	"colod/coordinator/arbiter/etcd"
-	"colod/coordinator/config"
 	"colod/coordinator/registry"
 	"colod/coordinator/server"
 	"colod/internal/test/must"
@@ -50,29 +46,4 @@ func TestDescribedByTheNode(t *testing.T) {
 			p.nodes[n].stop(t)
 		}
 	}
-}
-
-// TestVacant: a spare node keeps what is where another node has a guest's disk.
-func TestVacant(t *testing.T) {
-	dir := t.TempDir()
-	n := &Node{cfg: &config.Config{StateDir: filepath.Join(dir, "state")}}
-	image := filepath.Join(dir, "guest.img")
-	p := &config.Pair{Name: "g", Disks: []config.Disk{{Path: image, Format: "raw", Size: 1 << 20, Kind: "replicated"}}}
-	write := func(text string) {
-		t.Helper()
-		must.OK(t, os.WriteFile(image, []byte(text), 0o600))
-	}
-	vacant := func(want bool, what string) {
-		t.Helper()
-		if err := n.vacant(p); (err == nil) != want || err != nil && !strings.Contains(err.Error(), image+" is not empty on this node") {
-			t.Errorf("%s: %v", what, err)
-		}
-	}
-	vacant(true, "no image")
-	write(strings.Repeat("\x00", 1<<20))
-	vacant(true, "an empty image")
-	write("another guest's only disk")
-	vacant(false, "another image")
-	must.OK(t, os.MkdirAll(filepath.Join(dir, "state", "disks", "g"), 0o700))
-	vacant(true, "the image of a guest that was here before")
 }

@@ -23,7 +23,7 @@ func TestStuckPairHidesNoOther(t *testing.T) {
 	q.Name, q.Network.Tap = "h", "vm1"
 	stuck, goOn := a.stick("h")
 	defer goOn()
-	must.OK(t, a.node.open1(&q))
+	must.OK(t, a.node.roster.Add(&q))
 	<-stuck
 	get := func(path string) string {
 		t.Helper()

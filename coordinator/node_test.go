@@ -19,6 +19,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
+	"colod/coordinator/internal/roster"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform/platformtest"
 	"colod/internal/certs"
@@ -26,7 +27,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	lookEvery, settleWait = time.Second, 3*time.Second
+	lookEvery, roster.SettleWait = time.Second, 3*time.Second
 	goleak.VerifyTestMain(m)
 }
 

@@ -10,7 +10,6 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/coordinator/driver"
 	"colod/coordinator/pair"
 	"colod/coordinator/peer"
 	"colod/coordinator/platform"
@@ -23,9 +22,9 @@ import (
 func (n *Node) newTrial() *trial.Node {
 	return trial.New(trial.Options{
 		Config: n.cfg, Version: n.opt.Version, Log: n.log, Identity: n.id, Arbiter: n.arb,
-		Pairs: func() []config.Pair { return n.applied.Load().Pairs },
+		Pairs: func() []config.Pair { return n.roster.Applied().Pairs },
 		// Those without a pair find each other in the registry, some time after their start.
-		Self: n.self, Partner: n.trialPartner, Wait: 2*registryEvery + 5*time.Second,
+		Self: n.roster.Self, Partner: n.trialPartner, Wait: 2*registryEvery + 5*time.Second,
 		Dial: func(ctx context.Context, to string) (net.Conn, error) { return n.Dial(ctx, to, peer.ClassTrial, false) },
 		Accept: func(ctx context.Context, raw net.Conn) (*tls.Conn, string, error) {
 			conn, name, err := n.secure(ctx, netconn.Gather(raw))
@@ -34,7 +33,7 @@ func (n *Node) newTrial() *trial.Node {
 			}
 			return conn, name, err
 		},
-		Open: n.open1, Discard: n.discard, Here: n.trialHere,
+		Open: n.roster.Add, Discard: n.roster.Discard, Here: n.trialHere,
 		Meet: func(pair, node string) {
 			if d := n.Driver(pair); d != nil {
 				d.Peers.Tell(node)
@@ -95,28 +94,4 @@ func (n *Node) trialHere(pair, with string) *api.TrialNode {
 		t.Pair, _ = n.statusOf(d)
 	}
 	return t
-}
-
-// discard ends a pair's driver and its guest here, and removes all that is kept of both.
-func (n *Node) discard(pair string) error {
-	n.mu.Lock()
-	d := n.takeOut(pair)
-	n.mu.Unlock()
-	if d == nil {
-		return nil
-	}
-	return d.Discard()
-}
-
-// takeOut takes a pair's driver from this node; nil if there is none. It is called with n.mu held.
-func (n *Node) takeOut(pair string) *driver.Driver {
-	d := n.drivers[pair]
-	delete(n.drivers, pair)
-	for i, name := range n.order {
-		if name == pair {
-			n.order = append(n.order[:i:i], n.order[i+1:]...)
-			break
-		}
-	}
-	return d
 }

@@ -59,7 +59,7 @@ func TestAdminHasNoCommandLine(t *testing.T) {
 // layers are packages that only few may import, and who may.
 var layers = map[string][]string{
 	"coordinator":        {"internal/cli"},
-	"coordinator/driver": {"coordinator", "coordinator/server"},
+	"coordinator/driver": {"coordinator", "coordinator/internal/roster", "coordinator/server"},
 	"coordinator/server": {"coordinator"},
 
 	// colod-witness links internal/admin/setup, but not its wizard.
@@ -75,9 +75,9 @@ var layers = map[string][]string{
 	"coordinator/notes":     {"coordinator/driver"},
 	"coordinator/reports":   {"coordinator/driver"},
 	"coordinator/session":   {"coordinator", "coordinator/driver"},
-	"coordinator/trial":     {"coordinator", "coordinator/server"},
+	"coordinator/trial":     {"coordinator", "coordinator/internal/roster", "coordinator/server"},
 	"coordinator/storage":   {"coordinator/driver", "coordinator/server"},
-	"coordinator/supervise": {"coordinator", "coordinator/driver", "coordinator/server"},
+	"coordinator/supervise": {"coordinator", "coordinator/driver", "coordinator/internal/roster", "coordinator/server"},
 }
 
 // TestLayers: the pure cores import no I/O of ours, and the daemon's insides are reached through package api.

@@ -18,7 +18,7 @@ import (
 )
 
 // AnswersSite is what a node answers that shares the description of the site.
-const AnswersSite = "site"
+const AnswersSite = site.Offer
 
 // siteNode is the node's part in the description of the site.
 type siteNode interface {

@@ -2,6 +2,9 @@ package site
 
 import "colod/coordinator/api"
 
+// Offer is what a host announces that shares the description of the site.
+const Offer = "site"
+
 // Exchange is what a host sends to another over their own link.
 type Exchange struct {
 	Shared

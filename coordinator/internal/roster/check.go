@@ -1,4 +1,4 @@
-package coordinator
+package roster
 
 import (
 	"cmp"
@@ -17,15 +17,15 @@ import (
 
 // trySite says why this host could not run a pair, or the site's keys for "", by a description that
 // is not confirmed yet. A slip is refused while the guest still runs.
-func (n *Node) trySite(draft site.Description, name string) error {
-	h, own := n.site.Look()
-	running, was, _ := n.resolvePair(h, own.Description, name)
-	now, next, err := n.resolvePair(h, draft, name)
+func (r *Roster) trySite(draft site.Description, name string) error {
+	h, own := r.site.Look()
+	running, was, _ := r.resolvePair(h, own.Description, name)
+	now, next, err := r.resolvePair(h, draft, name)
 	if err != nil || was == nil || next == nil {
 		return err
 	}
 	if len(listChangedKeys(running, now)) > 0 {
-		if err := n.checkUndisturbed(name); err != nil {
+		if err := r.checkUndisturbed(name); err != nil {
 			return err
 		}
 	}
@@ -53,14 +53,14 @@ func (n *Node) trySite(draft site.Description, name string) error {
 			return err
 		}
 	}
-	return n.checkOthers(next)
+	return r.checkOthers(next)
 }
 
 // resolvePair returns the entries with which this host would run a guest, and start it; nil if it has no part in it.
-func (n *Node) resolvePair(h *site.Host, d site.Description, name string) (now, next *config.Pair, err error) {
+func (r *Roster) resolvePair(h *site.Host, d site.Description, name string) (now, next *config.Pair, err error) {
 	v := h.Resolve(d)
 	p := findPair(v.Config.Pairs, name)
-	if taken, from := n.findTaken(name); p == nil && taken != nil {
+	if taken, from := r.findTaken(name); p == nil && taken != nil {
 		p = h.ResolveTaken(d, from, taken, v)
 	}
 	return p, cmp.Or(v.Next[name], p), v.Problems[name]

@@ -1,4 +1,4 @@
-package coordinator
+package roster
 
 import (
 	"bytes"
@@ -18,7 +18,6 @@ import (
 	"colod/coordinator/internal/site"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
-	"colod/coordinator/server"
 	"colod/coordinator/statefile"
 	"colod/qmp"
 )
@@ -35,37 +34,37 @@ const needsRestart = "this needs systemctl restart colod"
 
 // Reload reads the configuration file and applies what has changed. Edits of keys that the hosts have in
 // common reach the other hosts too. After an error nothing has changed.
-func (n *Node) Reload(by string) (api.ReloadAnswer, error) {
-	answer := api.ReloadAnswer{File: n.cfg.File, Changes: []api.ConfigChange{}}
-	file, err := n.loadFile()
+func (r *Roster) Reload(by string) (api.ReloadAnswer, error) {
+	answer := api.ReloadAnswer{File: r.cfg.File, Changes: []api.ConfigChange{}}
+	file, err := r.loadFile()
 	if err != nil {
 		return answer, err
 	}
-	n.askHosts(n.ctx, n.peers(), site.Exchange{})
-	edit := site.Edit{By: by, File: file, Share: !slices.ContainsFunc(n.peers(), func(name string) bool {
-		return n.Peer(name) != nil && !n.Offers(name, server.AnswersSite)
+	r.askHosts(r.ctx, r.daemon.ListPeers(), site.Exchange{})
+	edit := site.Edit{By: by, File: file, Share: !slices.ContainsFunc(r.daemon.ListPeers(), func(name string) bool {
+		return r.daemon.Peer(name) != nil && !r.daemon.Offers(name, site.Offer)
 	})}
-	shared, err := n.tryReload(edit)
+	shared, err := r.tryReload(edit)
 	if err != nil {
 		return answer, err
 	}
 	var others sync.WaitGroup
 	defer others.Wait() // without the lock, which an answer of this node to theirs needs
-	n.changing.Lock()
-	defer n.changing.Unlock()
-	if n.resting || n.departs() { // a new driver would take guests again
+	r.changing.Lock()
+	defer r.changing.Unlock()
+	if r.resting || r.daemon.Departs() { // a new driver would take guests again
 		return answer, errStopping
 	}
-	h, own := n.site.Look()
+	h, own := r.site.Look()
 	before := h.Resolve(own.Description)
-	if err := n.commitSite(n.ctx, edit); err != nil && shared && !errors.Is(err, errNoSite) {
+	if err := r.commitSite(r.ctx, edit); err != nil && shared && !errors.Is(err, errNoSite) {
 		return answer, fmt.Errorf("%w; systemctl restart colod applies the file to this host alone", err)
 	}
-	n.site.UseFile(file)
-	others.Go(func() { n.askHosts(n.ctx, n.peers(), site.Exchange{Apply: shared}) })
-	clear(n.site.failed)
-	answer.Changes = append(answer.Changes, n.applySiteLocked(settleWait)...)
-	pending := n.site.outcome.Load().pending
+	r.site.UseFile(file)
+	others.Go(func() { r.askHosts(r.ctx, r.daemon.ListPeers(), site.Exchange{Apply: shared}) })
+	clear(r.site.failed)
+	answer.Changes = append(answer.Changes, r.applyLocked(SettleWait)...)
+	pending := r.site.outcome.Load().pending
 	for _, name := range slices.Sorted(maps.Keys(pending)) {
 		if keys := slices.DeleteFunc(slices.Clone(pending[name]), func(s string) bool { return slices.Contains(before.Pending[name], s) }); len(keys) > 0 {
 			answer.Changes = append(answer.Changes, api.ConfigChange{Pair: name, Kind: api.ConfigPending, Keys: keys, Applied: true})
@@ -76,60 +75,60 @@ func (n *Node) Reload(by string) (api.ReloadAnswer, error) {
 
 // tryReload refuses a file that does not fit the site's settings, or with an edit that colod set would
 // refuse. It reports whether the file changes other hosts too.
-func (n *Node) tryReload(edit site.Edit) (shared bool, err error) {
-	h, own := n.site.Look()
+func (r *Roster) tryReload(edit site.Edit) (shared bool, err error) {
+	h, own := r.site.Look()
 	known := h.Resolve(own.Description).Problems
-	h, draft, err := n.site.Draft(edit, own.Description, 0)
+	h, draft, err := r.site.Draft(edit, own.Description, 0)
 	if err != nil {
 		return false, err
 	}
 	for name, err := range h.Resolve(draft.Description).Problems {
 		if known[name] == nil {
-			return false, fmt.Errorf("%s: %w; see colod site", cmp.Or(name, n.cfg.File), err)
+			return false, fmt.Errorf("%s: %w; see colod site", cmp.Or(name, r.cfg.File), err)
 		}
 	}
 	touched := draft.ListTouched()
 	for _, name := range touched {
 		err := h.CheckResult(draft, name)
 		if err == nil {
-			err = findRefusal(n.askHosts(n.ctx, n.peers(), site.Exchange{Pair: name, Try: draft.Description}))
+			err = findRefusal(r.askHosts(r.ctx, r.daemon.ListPeers(), site.Exchange{Pair: name, Try: draft.Description}))
 		}
 		if err != nil {
-			return false, fmt.Errorf("%s: %w", cmp.Or(name, n.cfg.File), err)
+			return false, fmt.Errorf("%s: %w", cmp.Or(name, r.cfg.File), err)
 		}
 	}
 	return len(touched) > 0, nil
 }
 
-func (n *Node) loadFile() (*config.Config, error) {
-	file, err := config.Load(n.cfg.File)
-	if err == nil && file.Node != n.cfg.Node {
-		err = fmt.Errorf("%s is for node %s, and this colod runs as node %s", file.File, file.Node, n.cfg.Node)
+func (r *Roster) loadFile() (*config.Config, error) {
+	file, err := config.Load(r.cfg.File)
+	if err == nil && file.Node != r.cfg.Node {
+		err = fmt.Errorf("%s is for node %s, and this colod runs as node %s", file.File, file.Node, r.cfg.Node)
 	}
 	return file, err
 }
 
-// applySite makes the node run what its file and the description say. It waits up to patience for each
+// Apply makes the node run what its file and the description say. It waits up to patience for each
 // pair that is changing its role.
-func (n *Node) applySite(patience time.Duration) {
-	n.changing.Lock()
-	defer n.changing.Unlock()
-	if !n.resting && !n.departs() {
-		n.applySiteLocked(patience)
+func (r *Roster) Apply(patience time.Duration) {
+	r.changing.Lock()
+	defer r.changing.Unlock()
+	if !r.resting && !r.daemon.Departs() {
+		r.applyLocked(patience)
 	}
 }
 
-func (n *Node) applySiteLocked(patience time.Duration) (changes []api.ConfigChange) {
-	digest := n.site.Digest()
-	h, own := n.site.Look()
+func (r *Roster) applyLocked(patience time.Duration) (changes []api.ConfigChange) {
+	digest := r.site.Digest()
+	h, own := r.site.Look()
 	v := h.Resolve(own.Description)
-	if host, ok := n.opt.Platform.(interface{ AddPrivateFiles(*config.Config) }); ok {
+	if host, ok := r.platform.(interface{ AddPrivateFiles(*config.Config) }); ok {
 		host.AddPrivateFiles(v.Config)
 	}
-	n.patience = patience
-	changes = slices.Concat(n.reloadPairs(v.Config), n.reloadTaken(h, own.Description, v), n.cleanRemoved(h, own.Description, v), n.reloadNode(v))
-	served := n.applied.Load().Pairs
-	if err := n.site.NoteInherited(slices.DeleteFunc(v.Inherited, func(name string) bool { return findPair(served, name) == nil })); err != nil {
+	r.patience = patience
+	changes = slices.Concat(r.reloadPairs(v.Config), r.reloadTaken(h, own.Description, v), r.cleanRemoved(h, own.Description, v), r.reloadNode(v))
+	served := r.applied.Load().Pairs
+	if err := r.site.NoteInherited(slices.DeleteFunc(v.Inherited, func(name string) bool { return findPair(served, name) == nil })); err != nil {
 		v.Problems[""] = err
 	}
 	for _, c := range v.Conflicts {
@@ -138,42 +137,41 @@ func (n *Node) applySiteLocked(patience time.Duration) (changes []api.ConfigChan
 	for _, name := range slices.Sorted(maps.Keys(v.Problems)) {
 		changes = append(changes, api.ConfigChange{Pair: name, Kind: api.ConfigConflict, Reason: v.Problems[name].Error()})
 	}
-	last, now := n.site.outcome.Load(), &siteOutcome{digest: digest, pending: v.Pending}
+	last, now := r.site.outcome.Load(), &siteOutcome{digest: digest, pending: v.Pending}
 	for _, c := range changes {
-		log := n.log.Info()
+		log := r.log.Info()
 		if !c.Applied {
 			now.open = append(now.open, c)
-			log = n.log.Warn().Str("reason", c.Reason)
+			log = r.log.Warn().Str("reason", c.Reason)
 		}
 		if !slices.ContainsFunc(last.open, func(o api.ConfigChange) bool { return reflect.DeepEqual(o, c) }) {
 			log.Str("pair", c.Pair).Str("kind", c.Kind).Strs("keys", c.Keys).Bool("applied", c.Applied).Msg("the configuration has changed")
 		}
 	}
-	n.site.outcome.Store(now)
+	r.site.outcome.Store(now)
 	if len(changes) > len(now.open) {
-		n.wakeRegistry()
+		r.daemon.WakeRegistry()
 	}
 	return changes
 }
 
 // reloadNode applies the keys outside pairs, as far as a running daemon can.
-func (n *Node) reloadNode(v *site.View) (changes []api.ConfigChange) {
-	file, next := v.Config, *n.applied.Load()
+func (r *Roster) reloadNode(v *site.View) (changes []api.ConfigChange) {
+	file, next := v.Config, *r.applied.Load()
 	live := slices.DeleteFunc(listChangedKeys(&next, file), func(key string) bool { return key != "notify" && key != "backup" })
 	if next.API.Listen != file.API.Listen {
 		live = append(live, "api.listen")
 	}
 	next.Notify, next.Backup, next.API.Listen, next.Warnings = file.Notify, file.Backup, file.API.Listen, file.Warnings
-	n.applied.Store(&next)
+	r.applied.Store(&next)
 	written, err := v.WriteFiles()
 	if err != nil {
 		v.Problems[""] = err
 	}
 	if slices.Contains(live, "notify") || slices.ContainsFunc(written, site.TakesContent) {
-		n.closeNotify()
-		n.openNotify()
+		r.daemon.RestartNotify()
 	}
-	n.server.SetListen(next.API.Listen)
+	r.daemon.SetListen(next.API.Listen)
 	if len(live) > 0 {
 		changes = append(changes, api.ConfigChange{Kind: api.ConfigChanged, Keys: live, Applied: true})
 	}
@@ -192,44 +190,44 @@ func noteOutcome(c api.ConfigChange, err error) api.ConfigChange {
 }
 
 // reloadPairs removes pairs first, because a new one may use their taps.
-func (n *Node) reloadPairs(file *config.Config) (changes []api.ConfigChange) {
-	running := n.applied.Load().Pairs
+func (r *Roster) reloadPairs(file *config.Config) (changes []api.ConfigChange) {
+	running := r.applied.Load().Pairs
 	for i := range running {
 		if p := &running[i]; findPair(file.Pairs, p.Name) == nil {
-			changes = append(changes, noteOutcome(api.ConfigChange{Pair: p.Name, Kind: api.ConfigRemoved}, n.removePair(p)))
+			changes = append(changes, noteOutcome(api.ConfigChange{Pair: p.Name, Kind: api.ConfigRemoved}, r.removePair(p)))
 		}
 	}
 	for i := range file.Pairs {
 		p := &file.Pairs[i]
 		if reflect.DeepEqual(p.Fencing, file.Fencing) {
-			p.Fencing = n.cfg.Fencing // the node's key changes only with a restart
+			p.Fencing = r.cfg.Fencing // the node's key changes only with a restart
 		}
 		if old := findPair(running, p.Name); old == nil {
-			changes = append(changes, noteOutcome(api.ConfigChange{Pair: p.Name, Kind: api.ConfigAdded}, n.addPair(p)))
+			changes = append(changes, noteOutcome(api.ConfigChange{Pair: p.Name, Kind: api.ConfigAdded}, r.addPair(p)))
 		} else if keys := listChangedKeys(old, p); len(keys) > 0 {
-			err := n.changePair(old, p)
+			err := r.changePair(old, p)
 			if err == nil {
-				n.setApplied(p.Name, p)
+				r.setApplied(p.Name, p)
 			}
 			changes = append(changes, noteOutcome(api.ConfigChange{Pair: p.Name, Kind: api.ConfigChanged, Keys: keys}, err))
 		}
 	}
-	n.sortPairs(file.Pairs)
+	r.sortPairs(file.Pairs)
 	return changes
 }
 
 // reloadTaken gives the pairs that this node runs as a spare their settings.
-func (n *Node) reloadTaken(h *site.Host, d site.Description, v *site.View) (changes []api.ConfigChange) {
-	for _, name := range n.PairNames() {
-		old, from := n.findTaken(name)
+func (r *Roster) reloadTaken(h *site.Host, d site.Description, v *site.View) (changes []api.ConfigChange) {
+	for _, name := range r.PairNames() {
+		old, from := r.findTaken(name)
 		if old == nil {
 			continue
 		}
 		p := h.ResolveTaken(d, from, old, v)
 		if keys := listChangedKeys(old, p); len(keys) > 0 {
-			err := n.changePair(old, p)
+			err := r.changePair(old, p)
 			if err == nil {
-				err = n.keepTaken(p, from)
+				err = r.keepTaken(p, from)
 			}
 			changes = append(changes, noteOutcome(api.ConfigChange{Pair: name, Kind: api.ConfigChanged, Keys: keys}, err))
 		}
@@ -244,44 +242,44 @@ type failedEntry struct {
 	err   error
 }
 
-func (n *Node) findFailure(p *config.Pair) error {
-	if f, ok := n.site.failed[p.Name]; ok && reflect.DeepEqual(f.entry, p) {
+func (r *Roster) findFailure(p *config.Pair) error {
+	if f, ok := r.site.failed[p.Name]; ok && reflect.DeepEqual(f.entry, p) {
 		return f.err
 	}
-	delete(n.site.failed, p.Name)
+	delete(r.site.failed, p.Name)
 	return nil
 }
 
 // addPair also replaces the driver of a pair in which this node takes part as a spare.
-func (n *Node) addPair(p *config.Pair) error {
-	if err := cmp.Or(n.findFailure(p), n.checkFit(p)); err != nil {
+func (r *Roster) addPair(p *config.Pair) error {
+	if err := cmp.Or(r.findFailure(p), r.checkFit(p)); err != nil {
 		return err
 	}
 	var idle *idlePair
-	n.mu.Lock()
-	d, making := n.drivers[p.Name], n.making[p.Name]
+	r.mu.Lock()
+	d, making := r.drivers[p.Name], r.making[p.Name]
 	if d == nil && !making {
-		idle = n.park(p)
+		idle = r.park(p)
 	}
-	n.mu.Unlock()
+	r.mu.Unlock()
 	if making {
 		return errors.New("this node is just joining or leaving the pair as a spare")
 	}
 	if d != nil {
 		var err error
-		if idle, err = n.closePair(p, refusePrimary("its guest runs here by another node's description: run colod switchover "+p.Name)); err != nil {
+		if idle, err = r.closePair(p, refusePrimary("its guest runs here by another node's description: run colod switchover "+p.Name)); err != nil {
 			return err
 		}
-		if err := statefile.Remove(n.takenFile(p.Name)); err != nil {
-			n.log.Warn().Err(err).Str("pair", p.Name).Msg("the other node's description of the pair stays on disk until the next start")
+		if err := statefile.Remove(r.takenFile(p.Name)); err != nil {
+			r.log.Warn().Err(err).Str("pair", p.Name).Msg("the other node's description of the pair stays on disk until the next start")
 		}
 	}
-	if err := n.serve(idle, makeBoot()); err != nil {
-		n.unpark(idle)
-		n.site.failed[p.Name] = failedEntry{p, err}
+	if err := r.serve(idle, MakeBoot()); err != nil {
+		r.unpark(idle)
+		r.site.failed[p.Name] = failedEntry{p, err}
 		return err
 	}
-	n.setApplied(p.Name, p)
+	r.setApplied(p.Name, p)
 	return nil
 }
 
@@ -296,14 +294,14 @@ func refusePrimary(why string) func(pair.Role) error {
 }
 
 // changePair goes back to the old entry if the new one cannot be served.
-func (n *Node) changePair(old, p *config.Pair) error {
-	if err := cmp.Or(n.findFailure(p), n.checkFit(p)); err != nil {
+func (r *Roster) changePair(old, p *config.Pair) error {
+	if err := cmp.Or(r.findFailure(p), r.checkFit(p)); err != nil {
 		return err
 	}
-	if err := n.checkUndisturbed(p.Name); err != nil {
+	if err := r.checkUndisturbed(p.Name); err != nil {
 		return err
 	}
-	idle, err := n.closePair(old, func(role pair.Role) error {
+	idle, err := r.closePair(old, func(role pair.Role) error {
 		if role != pair.NoRole && !hasSameDevices(old, p) {
 			return fmt.Errorf("a running guest keeps its network cards and disks: it gets the change after colod stop %s", p.Name)
 		}
@@ -312,21 +310,21 @@ func (n *Node) changePair(old, p *config.Pair) error {
 	if err != nil {
 		return err
 	}
-	n.setIdleConfig(idle, p)
-	if err = n.serve(idle, makeBoot()); err == nil {
+	r.setIdleConfig(idle, p)
+	if err = r.serve(idle, MakeBoot()); err == nil {
 		return nil
 	}
-	n.site.failed[p.Name] = failedEntry{p, err}
-	n.setIdleConfig(idle, old)
-	if again := n.serve(idle, makeBoot()); again != nil {
-		n.reportIdle(idle, again)
+	r.site.failed[p.Name] = failedEntry{p, err}
+	r.setIdleConfig(idle, old)
+	if again := r.serve(idle, MakeBoot()); again != nil {
+		r.reportIdle(idle, again)
 	}
 	return err
 }
 
 // checkUndisturbed refuses a new driver for a guest that it would resume, or whose backup it would end.
-func (n *Node) checkUndisturbed(name string) error {
-	switch st, _ := n.PairStatus(name); {
+func (r *Roster) checkUndisturbed(name string) error {
+	switch st, _ := r.daemon.PairStatus(name); {
 	case st.Paused && st.VM != nil && st.Role == pair.Speaker.String():
 		return fmt.Errorf("the guest is paused: run colod vm resume %s first", name)
 	case st.Backup != nil:
@@ -335,58 +333,58 @@ func (n *Node) checkUndisturbed(name string) error {
 	return nil
 }
 
-func (n *Node) removePair(p *config.Pair) error {
-	idle, err := n.closePair(p, refusePrimary("its guest runs here: end it with colod vm delete "+p.Name+", or move it to another host"))
+func (r *Roster) removePair(p *config.Pair) error {
+	idle, err := r.closePair(p, refusePrimary("its guest runs here: end it with colod vm delete "+p.Name+", or move it to another host"))
 	if err != nil {
 		return err
 	}
-	n.unpark(idle)
-	n.setApplied(p.Name, nil)
-	if r := n.Registry(); r != nil {
-		ctx, cancel := context.WithTimeout(n.ctx, n.cfg.Arbiter.Limit())
+	r.unpark(idle)
+	r.setApplied(p.Name, nil)
+	if board := r.daemon.Registry(); board != nil {
+		ctx, cancel := context.WithTimeout(r.ctx, r.cfg.Arbiter.Limit())
 		defer cancel()
-		if err := r.Forget(ctx, p.Name, n.cfg.Node); err != nil {
-			n.log.Warn().Err(err).Str("pair", p.Name).Msg("colod status --all still shows the removed pair")
+		if err := board.Forget(ctx, p.Name, r.cfg.Node); err != nil {
+			r.log.Warn().Err(err).Str("pair", p.Name).Msg("colod status --all still shows the removed pair")
 		}
 	}
 	return nil
 }
 
-// settleWait is how long a reload waits for a pair that is changing its role. Tests have less.
-var settleWait = 10 * time.Second
+// SettleWait is how long a reload waits for a pair that is changing its role. Tests have less.
+var SettleWait = 10 * time.Second
 
 // closePair ends a pair's driver as the end of colod does, and leaves the pair idle. A guest whose
 // primary is here keeps running. allow gets this node's role, and may refuse.
-func (n *Node) closePair(p *config.Pair, allow func(pair.Role) error) (*idlePair, error) {
-	d := n.Driver(p.Name)
+func (r *Roster) closePair(p *config.Pair, allow func(pair.Role) error) (*idlePair, error) {
+	d := r.Driver(p.Name)
 	if d == nil {
-		if _, alive := qmp.RegisteredTaps(platform.VMDir(n.cfg.RunDir, p.Name)); alive {
+		if _, alive := qmp.RegisteredTaps(platform.VMDir(r.cfg.RunDir, p.Name)); alive {
 			if allow(pair.Speaker) != nil {
 				return nil, errors.New("a VM of the pair runs here without a driver, so this needs systemctl restart colod")
 			}
 		}
-		n.mu.RLock()
-		defer n.mu.RUnlock()
-		return n.findIdle(p.Name), nil
+		r.mu.RLock()
+		defer r.mu.RUnlock()
+		return r.findIdle(p.Name), nil
 	}
-	if err := n.restPair(d, allow); err != nil {
+	if err := r.restPair(d, allow); err != nil {
 		return nil, err
 	}
-	n.mu.Lock()
-	n.takeOut(p.Name) // only now: the pair needs the other node's messages to come to rest
-	idle := n.park(p)
-	n.mu.Unlock()
+	r.mu.Lock()
+	r.takeOut(p.Name) // only now: the pair needs the other node's messages to come to rest
+	idle := r.park(p)
+	r.mu.Unlock()
 	if err := d.Close(false); err != nil {
-		n.log.Warn().Err(err).Str("pair", p.Name).Msg("the pair was not closed in order")
+		r.log.Warn().Err(err).Str("pair", p.Name).Msg("the pair was not closed in order")
 	}
 	return idle, nil
 }
 
 // restPair brings a pair to rest, unless that could cost its guest the service or its last copy.
-func (n *Node) restPair(d *driver.Driver, allow func(pair.Role) error) error {
-	_, unread := n.readRecord(n.ctx, d.Name())
-	for end := time.Now().Add(n.patience); !n.departs(); time.Sleep(50 * time.Millisecond) {
-		err := d.RestIf(n.ctx, func(role pair.Role) error {
+func (r *Roster) restPair(d *driver.Driver, allow func(pair.Role) error) error {
+	_, unread := r.readRecord(r.ctx, d.Name())
+	for end := time.Now().Add(r.patience); !r.daemon.Departs(); time.Sleep(50 * time.Millisecond) {
+		err := d.RestIf(r.ctx, func(role pair.Role) error {
 			if role != pair.NoRole && unread != nil { // a new driver lets no guest speak without the record
 				return fmt.Errorf("a running guest's entry changes only while the witness answers: %w", unread)
 			}
@@ -401,22 +399,22 @@ func (n *Node) restPair(d *driver.Driver, allow func(pair.Role) error) error {
 
 // checkFit refuses an entry that conflicts with what the daemon runs. The file itself was checked,
 // but changes that were not applied are not in it.
-func (n *Node) checkFit(p *config.Pair) error {
-	own, now := p.NodeOf(n.cfg.Node), n.self()
-	if own.Name != "" && (!slices.Equal(own.Paths, now.Paths) || own.Address != now.Address && len(n.applied.Load().Pairs) > 0) {
+func (r *Roster) checkFit(p *config.Pair) error {
+	own, now := p.NodeOf(r.cfg.Node), r.Self()
+	if own.Name != "" && (!slices.Equal(own.Paths, now.Paths) || own.Address != now.Address && len(r.applied.Load().Pairs) > 0) {
 		return errors.New("the addresses of this node have changed, which needs systemctl restart colod")
 	}
 	for _, node := range p.Nodes {
-		if o := n.otherNode(node.Name); o != nil && !slices.Equal(o.node.Addresses(), node.Addresses()) {
+		if known, ok := r.daemon.FindPeer(node.Name); ok && !slices.Equal(known.Addresses(), node.Addresses()) {
 			return fmt.Errorf("the addresses of node %s have changed, which needs systemctl restart colod", node.Name)
 		}
 	}
-	return n.checkOthers(p)
+	return r.checkOthers(p)
 }
 
 // checkOthers refuses an entry with a device that another pair has.
-func (n *Node) checkOthers(p *config.Pair) error {
-	for _, other := range n.pairsHere() {
+func (r *Roster) checkOthers(p *config.Pair) error {
+	for _, other := range r.listServed() {
 		if other.Name == p.Name {
 			continue
 		}
@@ -446,8 +444,8 @@ func hasSameDevices(a, b *config.Pair) bool {
 }
 
 // setApplied records the entry with which a pair runs, or nil for none.
-func (n *Node) setApplied(name string, p *config.Pair) {
-	next := *n.applied.Load()
+func (r *Roster) setApplied(name string, p *config.Pair) {
+	next := *r.applied.Load()
 	next.Pairs = slices.Clone(next.Pairs)
 	switch at := indexPair(next.Pairs, name); {
 	case p == nil:
@@ -457,14 +455,14 @@ func (n *Node) setApplied(name string, p *config.Pair) {
 	default:
 		next.Pairs[at] = *p
 	}
-	n.applied.Store(&next)
+	r.applied.Store(&next)
 }
 
 // sortPairs brings the drivers into the order of the file. Those that it does not list come last.
-func (n *Node) sortPairs(pairs []config.Pair) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	slices.SortStableFunc(n.order, func(a, b string) int { return cmp.Compare(uint(indexPair(pairs, a)), uint(indexPair(pairs, b))) })
+func (r *Roster) sortPairs(pairs []config.Pair) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	slices.SortStableFunc(r.order, func(a, b string) int { return cmp.Compare(uint(indexPair(pairs, a)), uint(indexPair(pairs, b))) })
 }
 
 func indexPair(pairs []config.Pair, name string) int {

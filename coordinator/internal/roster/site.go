@@ -1,4 +1,4 @@
-package coordinator
+package roster
 
 import (
 	"cmp"
@@ -16,7 +16,6 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/internal/site"
 	"colod/coordinator/pair"
-	"colod/coordinator/server"
 )
 
 // siteCopy is this node's part in the description of the site.
@@ -25,7 +24,7 @@ type siteCopy struct {
 	wake    chan struct{}
 	outcome atomic.Pointer[siteOutcome]
 
-	// Guarded by Node.changing.
+	// Guarded by Roster.changing.
 	failed  map[string]failedEntry // by pair
 	deleted map[string][]string    // files of removed pairs
 }
@@ -41,75 +40,63 @@ type siteOutcome struct {
 var siteEvery = 10 * time.Second
 
 // openSite reads the kept description, and returns the configuration with which the node starts.
-func (n *Node) openSite(file *config.Config) *config.Config {
+func (r *Roster) openSite(file *config.Config) *config.Config {
 	keeper, err := site.Open(file)
 	if err != nil {
-		n.log.Error().Err(err).Msg("colod starts with its file alone, and gets the site's settings from another host")
+		r.log.Error().Err(err).Msg("colod starts with its file alone, and gets the site's settings from another host")
 	}
-	n.site = siteCopy{Keeper: keeper, wake: make(chan struct{}, 1), failed: map[string]failedEntry{}, deleted: map[string][]string{}}
+	r.site = siteCopy{Keeper: keeper, wake: make(chan struct{}, 1), failed: map[string]failedEntry{}, deleted: map[string][]string{}}
 	h, own := keeper.Look()
 	v := h.Resolve(own.Description)
-	// As a spare, the node may run such a guest with other devices. applySite takes care of that.
+	// As a spare, the node may run such a guest with other devices. Apply takes care of that.
 	v.Config.Pairs = slices.DeleteFunc(v.Config.Pairs, func(p config.Pair) bool {
 		return slices.Contains(v.Inherited, p.Name) && h.Sources[p.Name] != site.FromSite
 	})
-	n.site.outcome.Store(&siteOutcome{pending: v.Pending})
+	r.site.outcome.Store(&siteOutcome{pending: v.Pending})
 	return v.Config
 }
 
-func (n *Node) wakeSite() {
+func (r *Roster) Wake() {
 	select {
-	case n.site.wake <- struct{}{}:
+	case r.site.wake <- struct{}{}:
 	default:
 	}
 }
 
 // keepSite catches up with the other nodes and the arbiter, until the node ends.
-func (n *Node) keepSite() {
+func (r *Roster) keepSite() {
 	t := time.NewTicker(siteEvery)
 	defer t.Stop()
 	for last := ""; ; {
-		n.askHosts(n.ctx, n.listDifferingPeers(), site.Exchange{})
-		err := n.commitSite(n.ctx, site.Edit{})
-		if n.ctx.Err() != nil {
+		r.askHosts(r.ctx, r.daemon.ListDifferingPeers(r.site.Digest()), site.Exchange{})
+		err := r.commitSite(r.ctx, site.Edit{})
+		if r.ctx.Err() != nil {
 			return
 		}
 		if err != nil && err.Error() != last && !errors.As(err, new(*site.ArbiterError)) && !errors.Is(err, errNoSite) { // the arbiter is supervised
 			last = err.Error()
-			n.log.Error().Err(err).Msg("the description of the site is not up to date")
+			r.log.Error().Err(err).Msg("the description of the site is not up to date")
 		}
-		if o := n.site.outcome.Load(); o.digest != n.site.Digest() || len(o.open) > 0 {
-			n.applySite(0)
+		if o := r.site.outcome.Load(); o.digest != r.site.Digest() || len(o.open) > 0 {
+			r.Apply(0)
 		}
 		select {
-		case <-n.ctx.Done():
+		case <-r.ctx.Done():
 			return
 		case <-t.C:
-		case <-n.site.wake:
+		case <-r.site.wake:
 		}
 	}
 }
 
 var errNoSite = errors.New("this arbiter cannot hold the description of a site")
 
-func (n *Node) commitSite(ctx context.Context, e site.Edit) error {
-	keeper, ok := n.arb.(arbiter.SiteKeeper)
+func (r *Roster) commitSite(ctx context.Context, e site.Edit) error {
+	keeper, ok := r.arb.(arbiter.SiteKeeper)
 	if !ok {
 		return errNoSite
 	}
-	return n.site.Commit(ctx, keeper, n.cfg.Arbiter.Limit(), e)
-}
-
-// listDifferingPeers returns the connected nodes whose description was another one when they last said so.
-func (n *Node) listDifferingPeers() (names []string) {
-	n.mu.RLock()
-	defer n.mu.RUnlock()
-	for name, o := range n.others {
-		if o.up && o.site != "" && o.site != n.site.Digest() {
-			names = append(names, name)
-		}
-	}
-	return names
+	return r.site.Commit(ctx, keeper, r.cfg.Arbiter.Limit(), e)
 }
 
 // exchangeWait bounds an exchange in which the other node applies a change: a pair may take 25 s to
@@ -117,28 +104,28 @@ func (n *Node) listDifferingPeers() (names []string) {
 const exchangeWait = 40 * time.Second
 
 // askHosts exchanges the description with these nodes, all at once.
-func (n *Node) askHosts(ctx context.Context, names []string, q site.Exchange) []api.SiteHost {
-	limit := n.cfg.Arbiter.Limit()
+func (r *Roster) askHosts(ctx context.Context, names []string, q site.Exchange) []api.SiteHost {
+	limit := r.cfg.Arbiter.Limit()
 	if q.Apply {
 		limit = exchangeWait
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	_, q.Shared = n.site.Look()
+	_, q.Shared = r.site.Look()
 	hosts := make([]api.SiteHost, len(names))
 	var wg sync.WaitGroup
 	for i, name := range names {
 		wg.Go(func() {
 			var answer site.Exchanged
 			var err error
-			switch peer := n.Peer(name); {
-			case !n.Connected(name):
+			switch peer := r.daemon.Peer(name); {
+			case !r.daemon.Connected(name):
 				err = errors.New("it is not connected")
-			case peer != nil && !slices.Contains(peer.Answers, server.AnswersSite):
+			case peer != nil && !slices.Contains(peer.Answers, site.Offer):
 				err = fmt.Errorf("its colod %s knows no description of the site", peer.Colod)
 			default:
-				if answer, err = n.server.ExchangeSite(ctx, name, q); err == nil {
-					err = n.site.Learn(answer.Shared)
+				if answer, err = r.daemon.Exchange(ctx, name, q); err == nil {
+					err = r.site.Learn(answer.Shared)
 				}
 			}
 			if hosts[i] = answer.Host; err != nil {
@@ -152,102 +139,102 @@ func (n *Node) askHosts(ctx context.Context, names []string, q site.Exchange) []
 }
 
 // ExchangeSite answers askHosts of another node.
-func (n *Node) ExchangeSite(q site.Exchange) (site.Exchanged, error) {
-	before := n.site.Digest()
-	if err := n.site.Learn(q.Shared); err != nil {
+func (r *Roster) ExchangeSite(q site.Exchange) (site.Exchanged, error) {
+	before := r.site.Digest()
+	if err := r.site.Learn(q.Shared); err != nil {
 		return site.Exchanged{}, err
 	}
-	host := n.answerAsHost(q)
-	_, own := n.site.Look()
-	if n.site.Digest() != before {
-		n.wakeSite()
+	host := r.answerAsHost(q)
+	_, own := r.site.Look()
+	if r.site.Digest() != before {
+		r.Wake()
 	}
 	return site.Exchanged{Shared: own, Host: host}, nil
 }
 
 // answerAsHost does what an exchange asks for, and says where this node stands.
-func (n *Node) answerAsHost(q site.Exchange) api.SiteHost {
-	host := api.SiteHost{Node: n.cfg.Node}
+func (r *Roster) answerAsHost(q site.Exchange) api.SiteHost {
+	host := api.SiteHost{Node: r.cfg.Node}
 	if q.Try != nil {
-		if err := n.trySite(q.Try, q.Pair); err != nil {
+		if err := r.trySite(q.Try, q.Pair); err != nil {
 			host.Open = []api.ConfigChange{{Pair: q.Pair, Kind: api.ConfigChanged, Reason: err.Error()}}
 		}
 		return host
 	}
 	if q.Apply {
-		n.applySite(settleWait)
-		n.changing.Lock()
-		host.Deleted = n.site.deleted[q.Pair]
-		delete(n.site.deleted, q.Pair)
-		n.changing.Unlock()
+		r.Apply(SettleWait)
+		r.changing.Lock()
+		host.Deleted = r.site.deleted[q.Pair]
+		delete(r.site.deleted, q.Pair)
+		r.changing.Unlock()
 	}
-	_, own := n.site.Look()
-	host.Revision, host.Open = own.Description.Revision(), n.site.outcome.Load().open
+	_, own := r.site.Look()
+	host.Revision, host.Open = own.Description.Revision(), r.site.outcome.Load().open
 	return host
 }
 
 // askAllHosts is askHosts with this node, which comes first.
-func (n *Node) askAllHosts(ctx context.Context, q site.Exchange) []api.SiteHost {
+func (r *Roster) askAllHosts(ctx context.Context, q site.Exchange) []api.SiteHost {
 	others := make(chan []api.SiteHost, 1)
-	go func() { others <- n.askHosts(ctx, n.peers(), q) }()
-	own := n.answerAsHost(q)
+	go func() { others <- r.askHosts(ctx, r.daemon.ListPeers(), q) }()
+	own := r.answerAsHost(q)
 	return append([]api.SiteHost{own}, <-others...)
 }
 
 // Site returns the newest description that this node can get.
-func (n *Node) Site(ctx context.Context) api.Site {
-	s := api.Site{Node: n.cfg.Node}
-	n.askHosts(ctx, n.peers(), site.Exchange{})
+func (r *Roster) Site(ctx context.Context) api.Site {
+	s := api.Site{Node: r.cfg.Node}
+	r.askHosts(ctx, r.daemon.ListPeers(), site.Exchange{})
 	var failed *site.ArbiterError
-	if err := n.commitSite(ctx, site.Edit{}); errors.As(err, &failed) {
+	if err := r.commitSite(ctx, site.Edit{}); errors.As(err, &failed) {
 		s.Problem = "the witness does not answer: " + failed.Err.Error()
 	} else if err != nil {
 		s.Problem = err.Error()
 	}
-	n.wakeSite()
-	s.Hosts = n.askAllHosts(ctx, site.Exchange{})
-	_, own := n.site.Look()
+	r.Wake()
+	s.Hosts = r.askAllHosts(ctx, site.Exchange{})
+	_, own := r.site.Look()
 	d := own.Description
 	s.Revision, s.Pairs, s.Settings, s.Differences = d.Revision(), append([]string{}, d.ListPairs()...), d.ListSettings(), d.ListDifferences()
 	return s
 }
 
 // ChangeSite has the connected hosts check a change, orders it through the arbiter, and has it applied.
-func (n *Node) ChangeSite(ctx context.Context, q *api.SiteChange, by string, atSocket bool) (*api.SiteAnswer, error) {
+func (r *Roster) ChangeSite(ctx context.Context, q *api.SiteChange, by string, atSocket bool) (*api.SiteAnswer, error) {
 	if q.Keep {
-		return n.keepEntry(ctx, q.Pair, by)
+		return r.keepEntry(ctx, q.Pair, by)
 	}
-	n.askHosts(ctx, n.peers(), site.Exchange{})
-	if err := n.commitSite(ctx, site.Edit{}); err != nil {
+	r.askHosts(ctx, r.daemon.ListPeers(), site.Exchange{})
+	if err := r.commitSite(ctx, site.Edit{}); err != nil {
 		return nil, err
 	}
-	if err := n.checkVersions(ctx, q.Pair); err != nil {
+	if err := r.checkVersions(ctx, q.Pair); err != nil {
 		return nil, err
 	}
 	answer := &api.SiteAnswer{Changed: []api.Setting{}}
 	edit := site.Edit{By: by, Do: func(h *site.Host, c *site.Change) error {
 		if q.Remove {
-			return n.draftRemoval(ctx, c, q)
+			return r.draftRemoval(ctx, c, q)
 		}
 		keys, err := h.Apply(c, q, atSocket)
 		c.Tidy()
 		answer.Changed = h.DescribeKeys(c.Description, q.Pair, keys)
 		return err
 	}}
-	_, own := n.site.Look()
-	_, draft, err := n.site.Draft(edit, own.Description, 0)
+	_, own := r.site.Look()
+	_, draft, err := r.site.Draft(edit, own.Description, 0)
 	if err != nil {
 		return nil, err
 	}
-	if err := findRefusal(n.askAllHosts(ctx, site.Exchange{Pair: q.Pair, Try: draft.Description})); err != nil {
+	if err := findRefusal(r.askAllHosts(ctx, site.Exchange{Pair: q.Pair, Try: draft.Description})); err != nil {
 		return nil, err
 	}
-	if err := n.commitSite(ctx, edit); err != nil {
+	if err := r.commitSite(ctx, edit); err != nil {
 		return nil, err
 	}
-	_, own = n.site.Look()
+	_, own = r.site.Look()
 	answer.Revision = own.Description.Revision()
-	answer.Hosts = n.askAllHosts(n.ctx, site.Exchange{Pair: q.Pair, Apply: true})
+	answer.Hosts = r.askAllHosts(r.ctx, site.Exchange{Pair: q.Pair, Apply: true})
 	for i := range answer.Hosts {
 		h := &answer.Hosts[i]
 		h.Open = slices.DeleteFunc(slices.Clone(h.Open), func(c api.ConfigChange) bool { return c.Pair != q.Pair || c.Reason == needsRestart })
@@ -267,28 +254,28 @@ func findRefusal(hosts []api.SiteHost) error {
 
 // keepEntry lifts the removal of a pair on this node. The file is read first, so that the entry of the
 // removed guest is not served meanwhile.
-func (n *Node) keepEntry(ctx context.Context, name, by string) (*api.SiteAnswer, error) {
-	file, err := n.loadFile()
+func (r *Roster) keepEntry(ctx context.Context, name, by string) (*api.SiteAnswer, error) {
+	file, err := r.loadFile()
 	if err != nil {
 		return nil, err
 	}
-	err = n.commitSite(ctx, site.Edit{By: by, File: file, Do: func(_ *site.Host, c *site.Change) error {
-		c.LiftRemoval(n.cfg.Node, name)
+	err = r.commitSite(ctx, site.Edit{By: by, File: file, Do: func(_ *site.Host, c *site.Change) error {
+		c.LiftRemoval(r.cfg.Node, name)
 		return nil
 	}})
-	_, own := n.site.Look()
+	_, own := r.site.Look()
 	return &api.SiteAnswer{Revision: own.Description.Revision(), Changed: []api.Setting{}, Hosts: []api.SiteHost{}}, err
 }
 
 // checkVersions refuses a change that a node of an earlier release would ignore.
-func (n *Node) checkVersions(ctx context.Context, name string) error {
+func (r *Roster) checkVersions(ctx context.Context, name string) error {
 	var concerned []string
-	if d := n.Driver(name); d != nil {
-		concerned = d.Config().Peers(n.cfg.Node)
+	if d := r.Driver(name); d != nil {
+		concerned = d.Config().Peers(r.cfg.Node)
 	}
-	for _, node := range n.Cluster(ctx).Nodes {
+	for _, node := range r.daemon.Cluster(ctx).Nodes {
 		isPart := slices.Contains(concerned, node.Name) || node.Up && (name == "" || slices.Contains(node.Pairs, name))
-		if isPart && node.Colod != "" && !slices.Contains(node.Answers, server.AnswersSite) {
+		if isPart && node.Colod != "" && !slices.Contains(node.Answers, site.Offer) {
 			return fmt.Errorf("host %s has colod %s, which reads only its own file: upgrade it, or edit colod.yaml on each host", node.Name, node.Colod)
 		}
 	}
@@ -296,11 +283,11 @@ func (n *Node) checkVersions(ctx context.Context, name string) error {
 }
 
 // draftRemoval takes a deleted guest from the site.
-func (n *Node) draftRemoval(ctx context.Context, c *site.Change, q *api.SiteChange) error {
+func (r *Roster) draftRemoval(ctx context.Context, c *site.Change, q *api.SiteChange) error {
 	if len(q.Set)+len(q.Append)+len(q.Unset) > 0 || q.AddDisk != "" || q.Pair == "" {
 		return errors.New("remove needs a pair, and goes with no other change")
 	}
-	record, err := n.readRecord(ctx, q.Pair)
+	record, err := r.readRecord(ctx, q.Pair)
 	if err == nil && !pair.IsDeleted(record) && slices.Contains(c.ListPairs(), q.Pair) {
 		err = fmt.Errorf("guest %s is not deleted: run colod vm delete %[1]s --remove", q.Pair)
 	}
@@ -308,28 +295,28 @@ func (n *Node) draftRemoval(ctx context.Context, c *site.Change, q *api.SiteChan
 		return err
 	}
 	var spares []string
-	for _, node := range append(n.peers(), n.cfg.Node) {
-		if d := n.Driver(q.Pair); d != nil && d.Config().NodeOf(node).Name == "" && (node == n.cfg.Node || d.HasPart(node)) {
+	for _, node := range append(r.daemon.ListPeers(), r.cfg.Node) {
+		if d := r.Driver(q.Pair); d != nil && d.Config().NodeOf(node).Name == "" && (node == r.cfg.Node || d.HasPart(node)) {
 			spares = append(spares, node)
 		}
 	}
 	return c.Remove(q.Pair, q.Images, spares)
 }
 
-func (n *Node) readRecord(ctx context.Context, name string) (arbiter.Record, error) {
-	ctx, cancel := context.WithTimeout(ctx, n.cfg.Arbiter.Limit())
+func (r *Roster) readRecord(ctx context.Context, name string) (arbiter.Record, error) {
+	ctx, cancel := context.WithTimeout(ctx, r.cfg.Arbiter.Limit())
 	defer cancel()
-	return n.arb.Get(ctx, name)
+	return r.arb.Get(ctx, name)
 }
 
-// listSiteWarnings returns what is not applied, for the node's status.
-func (n *Node) listSiteWarnings() (all config.Problems) {
-	for _, c := range n.site.outcome.Load().open {
+// ListWarnings returns what is not applied, for the node's status.
+func (r *Roster) ListWarnings() (all config.Problems) {
+	for _, c := range r.site.outcome.Load().open {
 		what := "NOT " + c.Kind
 		if c.Kind == api.ConfigConflict {
 			what = c.Kind
 		}
-		all = append(all, config.Problem{File: n.cfg.File, Key: cmp.Or(c.Pair, strings.Join(c.Keys, ", ")), What: what + ": " + c.Reason})
+		all = append(all, config.Problem{File: r.cfg.File, Key: cmp.Or(c.Pair, strings.Join(c.Keys, ", ")), What: what + ": " + c.Reason})
 	}
 	return all
 }

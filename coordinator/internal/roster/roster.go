@@ -1,0 +1,243 @@
+// Package roster decides which pairs run on this host, and with which settings: it owns their
+// drivers, the configuration that is applied, and this host's copy of the site's description.
+//
+// A pair comes from the host's file, from the entry of a host that this one replaces, or from a
+// primary that needs a spare. docs/dev/site.md gives the reasons.
+package roster
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/binary"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"colod/coordinator/api"
+	"colod/coordinator/arbiter"
+	"colod/coordinator/config"
+	"colod/coordinator/driver"
+	"colod/coordinator/internal/site"
+	"colod/coordinator/platform"
+	"colod/coordinator/registry"
+	"colod/coordinator/supervise"
+)
+
+// Daemon is what a roster needs of the rest of colod. The roster never calls it with Roster.mu held.
+type Daemon interface {
+	Peers
+	// Boot is the number of this run of colod.
+	Boot() uint64
+	NewDriver(p *config.Pair, boot uint64) (*driver.Driver, error)
+	PairStatus(name string) (api.PairStatus, bool)
+	// Departs reports whether this host is being shut down.
+	Departs() bool
+	// Registry is nil with an arbiter that has none.
+	Registry() registry.Registry
+	WakeRegistry()
+	// RestartNotify makes the daemon send its messages by the applied configuration.
+	RestartNotify()
+	SetListen(address string)
+}
+
+// Peers are the other hosts.
+type Peers interface {
+	ListPeers() []string
+	FindPeer(name string) (config.PairNode, bool)
+	// Know makes the link to a host, if there is none.
+	Know(config.PairNode)
+	Connected(name string) bool
+	// Peer is a connected host's description of itself, or nil.
+	Peer(name string) *registry.Node
+	Offers(name, what string) bool
+	Cluster(context.Context) api.Cluster
+	Send(to, pair, kind string, body any)
+	// WithStatuses calls use with each connected host's newest status of a pair. No newer one is
+	// delivered until use returns.
+	WithStatuses(pair string, use func(byHost map[string][]byte))
+	// ListDifferingPeers returns the connected hosts whose description of the site has another digest.
+	ListDifferingPeers(digest string) []string
+	Exchange(ctx context.Context, host string, q site.Exchange) (site.Exchanged, error)
+	// FetchSpec returns the entry with which another host runs a pair.
+	FetchSpec(ctx context.Context, host, pair string) (registry.Spec, error)
+}
+
+// Roster holds the pairs of one host. It is safe for use by many goroutines.
+type Roster struct {
+	daemon Daemon
+	log    zerolog.Logger
+	ctx    context.Context // ends with the daemon
+	work   sync.WaitGroup
+
+	// Set by OpenPairs.
+	platform platform.Platform
+	arb      arbiter.Arbiter
+	sup      *supervise.Supervisor
+
+	cfg     *config.Config                // as colod was started with, with the site's settings
+	applied atomic.Pointer[config.Config] // cfg, with what was changed since
+	site    siteCopy
+
+	changing sync.Mutex    // held while pairs get or lose their drivers; taken before mu
+	resting  bool          // colod is stopping; guarded by changing
+	patience time.Duration // of the change under way with a pair that is busy; guarded by changing
+
+	mu      sync.RWMutex
+	drivers map[string]*driver.Driver // by pair name
+	order   []string                  // of the pairs: the configuration's first
+	idle    []*idlePair               // configured pairs without a driver
+	making  map[string]bool           // pairs that this host is joining or leaving as a spare
+	closed  bool                      // no pair is joined any more
+}
+
+// Open lays the kept description of the site over the host's file. No pair runs before OpenPairs.
+func Open(ctx context.Context, file *config.Config, daemon Daemon, log zerolog.Logger) *Roster {
+	r := &Roster{daemon: daemon, log: log, ctx: ctx, drivers: map[string]*driver.Driver{}, making: map[string]bool{}}
+	r.cfg = r.openSite(file)
+	r.applied.Store(r.cfg)
+	return r
+}
+
+// OpenPairs makes the drivers of the configured pairs, and of those in which this host took part as
+// a spare. It runs before the links to the other hosts are started.
+func (r *Roster) OpenPairs(host platform.Platform, arb arbiter.Arbiter, sup *supervise.Supervisor) {
+	r.platform, r.arb, r.sup = host, arb, sup
+	r.openConfigured()
+	r.resumeTaken()
+}
+
+// Start begins to follow the site's description, until the context of Open ends.
+func (r *Roster) Start() {
+	for _, job := range []func(){r.keepSite, r.retryIdlePairs, r.retireTaken} {
+		r.work.Go(job)
+	}
+}
+
+// EndChanges waits for a change that is under way, and refuses later ones.
+func (r *Roster) EndChanges() {
+	r.changing.Lock()
+	defer r.changing.Unlock()
+	r.resting = true
+}
+
+// Close waits for the roster's goroutines, after the context of Open has ended. The caller then
+// closes the drivers.
+func (r *Roster) Close() {
+	r.mu.Lock()
+	r.closed = true
+	r.mu.Unlock()
+	r.work.Wait()
+}
+
+// Applied returns the configuration with which the host runs now. Callers do not change it.
+func (r *Roster) Applied() *config.Config { return r.applied.Load() }
+
+// Digest is equal on two hosts that have the same description of the site.
+func (r *Roster) Digest() string { return r.site.Digest() }
+
+// ListPending returns the settings that wait for a VM's next start, as KEY=VALUE.
+func (r *Roster) ListPending(name string) []string { return r.site.outcome.Load().pending[name] }
+
+// Self is this host's own entry in the pairs' lists.
+func (r *Roster) Self() config.PairNode {
+	for _, pairs := range [][]config.Pair{r.applied.Load().Pairs, r.cfg.Pairs} { // the paths outlast the last pair
+		for i := range pairs {
+			if own := pairs[i].NodeOf(r.cfg.Node); own.Name != "" {
+				return own
+			}
+		}
+	}
+	return config.PairNode{Name: r.cfg.Node, Address: r.cfg.Listen}
+}
+
+// Drivers returns the drivers in the order of the configuration. Those of pairs that do not list
+// this host come last.
+func (r *Roster) Drivers() []*driver.Driver {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	ds := make([]*driver.Driver, 0, len(r.order))
+	for _, name := range r.order {
+		ds = append(ds, r.drivers[name])
+	}
+	return ds
+}
+
+// AwaitDrivers is Drivers after the change that is under way.
+func (r *Roster) AwaitDrivers() []*driver.Driver {
+	r.changing.Lock()
+	defer r.changing.Unlock()
+	return r.Drivers()
+}
+
+// Driver returns the pair's driver, or nil.
+func (r *Roster) Driver(name string) *driver.Driver {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.drivers[name]
+}
+
+// PairNames returns the names of the pairs that have a driver.
+func (r *Roster) PairNames() []string {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return slices.Clone(r.order)
+}
+
+// Add makes the driver of a pair, with the boot number of the daemon. It leaves the configuration
+// as it is.
+func (r *Roster) Add(p *config.Pair) error {
+	d, err := r.daemon.NewDriver(p, r.daemon.Boot())
+	if err != nil {
+		return err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.insert(d)
+	return nil
+}
+
+// Discard ends a pair's driver and its VM here, and removes all that is kept of both.
+func (r *Roster) Discard(name string) error {
+	r.mu.Lock()
+	d := r.takeOut(name)
+	r.mu.Unlock()
+	if d == nil {
+		return nil
+	}
+	return d.Discard()
+}
+
+// insert takes a driver in. The caller holds r.mu.
+func (r *Roster) insert(d *driver.Driver) {
+	r.drivers[d.Name()] = d
+	r.order = append(r.order, d.Name())
+}
+
+// takeOut removes a pair's driver and returns it, or nil. The caller holds r.mu.
+func (r *Roster) takeOut(name string) *driver.Driver {
+	d := r.drivers[name]
+	delete(r.drivers, name)
+	r.order = slices.DeleteFunc(r.order, func(other string) bool { return other == name })
+	return d
+}
+
+// pause waits, and reports false if the daemon ends meanwhile.
+func (r *Roster) pause(d time.Duration) bool {
+	select {
+	case <-r.ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}
+
+// MakeBoot returns a new number for a run of colod, or of one driver. It has 48 bits, because it is
+// part of the sessions' names.
+func MakeBoot() uint64 {
+	var b [8]byte
+	_, _ = rand.Read(b[:]) // never fails
+	return binary.BigEndian.Uint64(b[:])>>16 | 1
+}

@@ -1,0 +1,322 @@
+package roster
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"colod/coordinator/config"
+	"colod/coordinator/driver"
+	"colod/coordinator/guest"
+	"colod/coordinator/pair"
+	"colod/coordinator/registry"
+	"colod/coordinator/statefile"
+	"colod/coordinator/trial"
+	"colod/internal/util/termsafe"
+	"colod/qmp/disk"
+)
+
+// takenPair is the file in which a node keeps the description of a pair that does
+// not list it, while it takes part in it.
+type takenPair struct {
+	Spec registry.Spec `json:"spec"`
+	Tap  string        `json:"tap"`
+}
+
+const takenKind = "colod-guest-1"
+
+func (r *Roster) takenDir() string { return filepath.Join(r.cfg.StateDir, "guests") }
+
+func (r *Roster) takenFile(name string) string { return filepath.Join(r.takenDir(), name) }
+
+// maxTaken is how many such pairs a node takes: their taps' names end in two digits.
+const maxTaken = 100
+
+// HandleUnknown takes a message about a pair that this node has no driver for.
+// On a spare node, the request for a secondary makes one.
+func (r *Roster) HandleUnknown(from, name, kind string, body []byte) {
+	if trial.Is(name) {
+		return // it was removed here, and is about to be there
+	}
+	spare := r.cfg.Spare.Bridge != "" && r.daemon.Registry() != nil
+	if !spare || kind != (pair.Prepare{}).Kind() {
+		if msg, err := pair.DecodeMessage(kind, body); err == nil && kind == (pair.Prepare{}).Kind() { // it was ready before a reload removed the pair
+			refusal := pair.Refused{Session: msg.(pair.Prepare).Session, Reason: "the configuration of " + r.cfg.Node + " has no such pair"}
+			r.daemon.Send(from, name, refusal.Kind(), refusal)
+		}
+		if !spare && kind != (pair.Status{}).Kind() {
+			r.log.Warn().Str("peer", from).Str("pair", name).Str("kind", kind).Msg("message about a pair that the two nodes do not share; compare the configurations")
+		}
+		return
+	}
+	msg, err := pair.DecodeMessage(kind, body)
+	if err != nil {
+		r.log.Warn().Err(err).Str("peer", from).Msg("message of the other node refused")
+		return
+	}
+	if r.daemon.Departs() {
+		refusal := pair.Refused{Session: msg.(pair.Prepare).Session, Reason: "the host of " + r.cfg.Node + " is being shut down"}
+		r.daemon.Send(from, name, refusal.Kind(), refusal)
+		return
+	}
+	body = bytes.Clone(body) // it is the link's
+	r.mu.Lock()
+	busy := r.making[name] || r.closed
+	if !busy {
+		r.making[name] = true
+		r.work.Add(1)
+	}
+	r.mu.Unlock()
+	if busy {
+		return
+	}
+	go func() {
+		defer r.work.Done()
+		d, err := r.joinPair(from, name)
+		r.mu.Lock()
+		delete(r.making, name)
+		r.mu.Unlock()
+		if err != nil {
+			r.log.Warn().Err(err).Str("pair", name).Str("peer", from).Msg("this spare node cannot take the pair")
+			refusal := pair.Refused{Session: msg.(pair.Prepare).Session, Reason: termsafe.Foreign(r.cfg.Node + ": " + err.Error())}
+			r.daemon.Send(from, name, refusal.Kind(), refusal)
+			return
+		}
+		d.Peers.Meet(from)
+		d.Message(from, kind, body)
+	}()
+}
+
+// joinPair makes the driver of a pair that does not list this node, from its
+// description by the node that asks.
+func (r *Roster) joinPair(from, name string) (*driver.Driver, error) {
+	ctx, cancel := context.WithTimeout(r.ctx, r.cfg.Arbiter.Limit())
+	defer cancel()
+	spec, err := r.daemon.FetchSpec(ctx, from, name)
+	if err != nil {
+		return nil, err
+	}
+	if spec.Pair == "" {
+		return nil, fmt.Errorf("the registry has no description of pair %s", name)
+	}
+	tap, err := r.freeTap()
+	if err != nil {
+		return nil, err
+	}
+	g := &takenPair{Spec: spec, Tap: tap}
+	p, err := r.decodeTaken(g)
+	if err != nil {
+		return nil, err
+	}
+	if err := errors.Join(r.applied.Load().MakeOwn(p, r.listServed()...), checkVacant(p, r.cfg.StateDir)); err != nil {
+		return nil, err
+	}
+	// On disk before anything is made of it: after a crash the devices and the
+	// VM are found again.
+	if err := statefile.Write(r.takenFile(name), takenKind, g); err != nil {
+		return nil, err
+	}
+	if err := r.openTaken(p); err != nil {
+		return nil, errors.Join(err, statefile.Remove(r.takenFile(name)))
+	}
+	r.log.Info().Str("pair", name).Str("described_by", spec.Node).Str("tap", tap).Msg("this spare node takes part in the pair")
+	return r.Driver(name), nil
+}
+
+func (r *Roster) listServed() (all []*config.Pair) {
+	for _, d := range r.Drivers() {
+		all = append(all, d.Config())
+	}
+	return all
+}
+
+// checkVacant refuses a pair whose disks would be copied over images that are here already. Nobody who knows this node has chosen their paths.
+func checkVacant(p *config.Pair, stateDir string) error {
+	l := guest.Disks(p, stateDir)
+	if _, err := os.Stat(l.Dir); !errors.Is(err, fs.ErrNotExist) {
+		return nil // this node has had the guest before
+	}
+	for i := range l.Disks {
+		d := &l.Disks[i]
+		if d.Kind != disk.Replicated {
+			continue
+		}
+		if blank, err := d.Blank(); blank || errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		return fmt.Errorf("%s is not empty on this node, and may be something else than the guest's disk: move or clear it, or list the pair in this node's configuration", d.Path)
+	}
+	return nil
+}
+
+func (r *Roster) decodeTaken(g *takenPair) (*config.Pair, error) {
+	p, err := config.DecodePair("description of pair "+g.Spec.Pair+" by node "+g.Spec.Node, g.Spec.Config, r.cfg.Spare.Bridge, g.Tap)
+	if err != nil {
+		return nil, err
+	}
+	if p.Name != g.Spec.Pair {
+		return nil, fmt.Errorf("the description of pair %s is of pair %s", g.Spec.Pair, p.Name)
+	}
+	p.Fencing = r.cfg.Fencing
+	return p, nil
+}
+
+func (r *Roster) openTaken(p *config.Pair) error {
+	for _, node := range p.Nodes {
+		r.daemon.Know(node)
+	}
+	if err := r.Add(p); err != nil {
+		return err
+	}
+	d := r.Driver(p.Name)
+	for _, node := range p.Nodes {
+		d.Peers.Tell(node.Name)
+	}
+	return nil
+}
+
+// freeTap is a name for the tap of one more guest.
+func (r *Roster) freeTap() (string, error) {
+	used := map[string]bool{}
+	for _, d := range r.Drivers() {
+		for _, card := range d.Config().Cards() {
+			used[card.Tap] = true
+		}
+	}
+	for i := range maxTaken {
+		if tap := fmt.Sprintf("%s%02d", r.cfg.Spare.Tap, i); !used[tap] {
+			return tap, nil
+		}
+	}
+	return "", fmt.Errorf("this node has taken %d pairs already", maxTaken)
+}
+
+// resumeTaken makes the drivers of the pairs that this node took part in when
+// it was ended. It runs before the links are started.
+func (r *Roster) resumeTaken() {
+	entries, err := os.ReadDir(r.takenDir())
+	if err != nil {
+		if !errors.Is(err, fs.ErrNotExist) {
+			r.log.Error().Err(err).Msg("guests of other nodes cannot be taken up again")
+		}
+		return
+	}
+	for _, e := range entries {
+		if !e.Type().IsRegular() || e.Name()[0] == '.' {
+			continue
+		}
+		g := &takenPair{}
+		err := statefile.Read(r.takenFile(e.Name()), takenKind, g)
+		if err == nil && r.Driver(g.Spec.Pair) != nil {
+			err = statefile.Remove(r.takenFile(e.Name())) // the configuration has it meanwhile
+			if err == nil {
+				continue
+			}
+		}
+		if err == nil {
+			var p *config.Pair
+			if p, err = r.decodeTaken(g); err == nil {
+				if why := r.cfg.MakeOwn(p); why != nil { // an earlier release took it, and the guest may run here
+					r.log.Warn().Err(why).Str("pair", e.Name()).Msg("this spare node would not take the pair again")
+				}
+				err = r.openTaken(p)
+			}
+		}
+		if err != nil {
+			r.log.Error().Err(err).Str("pair", e.Name()).Msg("the pair is not resumed; the output of its VM here stays blocked")
+		}
+	}
+}
+
+// restWait is how long a node that a pair does not list goes on waiting as one
+// of its standbys after it was let go.
+const restWait = time.Minute
+
+// retireTaken ends the drivers of pairs that do not list this node once they
+// have nothing to do with it any more.
+func (r *Roster) retireTaken() {
+	t := time.NewTicker(restWait / 4)
+	defer t.Stop()
+	idle := map[string]time.Time{}
+	for {
+		select {
+		case <-r.ctx.Done():
+			return
+		case <-t.C:
+		}
+		for _, d := range r.Drivers() {
+			name := d.Name()
+			if d.Config().NodeOf(r.cfg.Node).Name != "" {
+				continue
+			}
+			if !d.Needless() {
+				delete(idle, name)
+				continue
+			}
+			if idle[name].IsZero() {
+				idle[name] = time.Now()
+			}
+			if time.Since(idle[name]) >= restWait {
+				delete(idle, name)
+				r.work.Go(func() { r.Retire(d) }) // it may take long, and others wait
+			}
+		}
+	}
+}
+
+// Retire ends a driver for good. Until that is done, no new one is made for the pair.
+func (r *Roster) Retire(d *driver.Driver) {
+	r.changing.Lock()
+	defer r.changing.Unlock()
+	r.retireLocked(d)
+}
+
+// findTaken returns the entry of a pair that this node runs as a spare, and the node that has described
+// it; nil for all other pairs.
+func (r *Roster) findTaken(name string) (p *config.Pair, from string) {
+	var g takenPair
+	if d := r.Driver(name); d != nil && d.Config().NodeOf(r.cfg.Node).Name == "" && statefile.Read(r.takenFile(name), takenKind, &g) == nil {
+		return d.Config(), g.Spec.Node
+	}
+	return nil, ""
+}
+
+// keepTaken writes the entry with which a spare node runs a pair now.
+func (r *Roster) keepTaken(p *config.Pair, from string) error {
+	text, err := config.EncodePair(p)
+	if err != nil {
+		return err
+	}
+	spec := registry.Spec{Pair: p.Name, Node: from, Config: text, Updated: time.Now()}
+	return statefile.Write(r.takenFile(p.Name), takenKind, takenPair{Spec: spec, Tap: p.Network.Tap})
+}
+
+// retireLocked is Retire for a caller that holds r.changing.
+func (r *Roster) retireLocked(d *driver.Driver) {
+	r.mu.Lock()
+	if r.closed || r.drivers[d.Name()] != d {
+		r.mu.Unlock()
+		return
+	}
+	r.making[d.Name()] = true
+	defer func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		delete(r.making, d.Name())
+	}()
+	r.takeOut(d.Name())
+	r.mu.Unlock()
+	d.Rest(false)
+	err := errors.Join(d.Close(false), statefile.Remove(r.takenFile(d.Name())))
+	if board := r.daemon.Registry(); board != nil {
+		ctx, cancel := context.WithTimeout(r.ctx, r.cfg.Arbiter.Limit())
+		defer cancel()
+		err = errors.Join(err, board.Forget(ctx, d.Name(), r.cfg.Node))
+	}
+	r.log.Info().AnErr("error", err).Str("pair", d.Name()).Msg("the pair no longer uses this spare node")
+}

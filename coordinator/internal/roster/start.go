@@ -1,0 +1,95 @@
+package roster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/coordinator/config"
+	"colod/coordinator/guest"
+	"colod/coordinator/internal/site"
+	"colod/coordinator/pair"
+	"colod/internal/util/atomicfile"
+)
+
+// PrepareStart gives a guest that does not run its pending settings. Only the node that is asked to
+// start it does that, so no guest is started with settings that the description has replaced.
+func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
+	if r.Driver(name) == nil {
+		return nil
+	}
+	r.askHosts(ctx, r.daemon.ListDifferingPeers(r.site.Digest()), site.Exchange{})
+	r.awaitDriver(ctx, name)
+	depends := false // the guest is off, and has settings
+	err := r.commitSite(ctx, site.Edit{By: by, Do: func(h *site.Host, c *site.Change) error {
+		some, waiting := c.HasSettings(name)
+		if depends = some && r.isGuestOff(ctx, name); !depends {
+			return nil
+		}
+		now, next, unfit := r.resolvePair(h, c.Description, name)
+		if now != nil && site.LacksAddedDisk(c.Description, now) {
+			return fmt.Errorf("the guest is not started without one of its disks: %w", unfit)
+		}
+		if next == nil || unfit != nil || waiting && r.checkVersions(ctx, name) != nil {
+			return nil // the status shows that they are still pending
+		}
+		if err := r.makeAddedImages(ctx, c.Description, next); err != nil {
+			return err
+		}
+		c.StartPending(name)
+		return nil
+	}})
+	if errors.Is(err, errNoSite) || errors.As(err, new(*site.ArbiterError)) && !depends {
+		return nil // the start itself reports the arbiter
+	}
+	if o := r.site.outcome.Load(); err != nil || o.digest == r.site.Digest() && len(o.open) == 0 {
+		return err
+	}
+	for _, c := range r.askAllHosts(ctx, site.Exchange{Apply: true})[0].Open {
+		if depends && c.Pair == name && c.Kind == api.ConfigChanged {
+			return fmt.Errorf("the guest is not started, because its settings cannot be applied: %s", c.Reason)
+		}
+	}
+	r.awaitDriver(ctx, name)
+	return nil
+}
+
+// isGuestOff reports whether the record lets no other node run the guest, and this one does not.
+func (r *Roster) isGuestOff(ctx context.Context, name string) bool {
+	record, err := r.readRecord(ctx, name)
+	d := r.Driver(name)
+	return err == nil && d != nil && d.VM() == nil && (!record.Exists() || record.Ended || record.Speaker == r.cfg.Node && record.Standby == "")
+}
+
+// awaitDriver gives new drivers of a pair the time to read the record and to hear of each other.
+func (r *Roster) awaitDriver(ctx context.Context, name string) {
+	idle := pair.Idle.String()
+	for end := time.Now().Add(time.Second); time.Now().Before(end) && ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
+		if st, ok := r.daemon.PairStatus(name); !ok || st.State != idle && (!st.Peer.Up || st.Peer.State != idle) {
+			return
+		}
+	}
+}
+
+// makeAddedImages makes the missing images of the disks that colod disk add has given a guest. One
+// that the guest has used before is then refused as empty.
+func (r *Roster) makeAddedImages(ctx context.Context, d site.Description, p *config.Pair) error {
+	l := guest.Disks(p, r.cfg.StateDir)
+	added, firstPending := site.ListAddedDisks(d, p)
+	for _, i := range added {
+		err := atomicfile.MkdirAll(filepath.Dir(p.Disks[i].Path), 0o750)
+		if err == nil {
+			err = l.MakeImage(ctx, i)
+		}
+		if err != nil {
+			return fmt.Errorf("make the image of disk %d: %w", i, err)
+		}
+	}
+	if driver := r.Driver(p.Name); driver != nil && firstPending >= 0 {
+		return driver.Disks().NoteDiskCount(l, firstPending)
+	}
+	return nil
+}

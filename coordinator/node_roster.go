@@ -1,0 +1,98 @@
+package coordinator
+
+import (
+	"context"
+
+	"colod/coordinator/api"
+	"colod/coordinator/config"
+	"colod/coordinator/driver"
+	"colod/coordinator/internal/site"
+	"colod/coordinator/registry"
+)
+
+// Drivers are the drivers, in the order of the configuration; those of pairs that do not list this
+// node come last.
+func (n *Node) Drivers() []*driver.Driver { return n.roster.Drivers() }
+
+// Driver is the pair's driver, or nil.
+func (n *Node) Driver(name string) *driver.Driver { return n.roster.Driver(name) }
+
+// PairNames are the names of the pairs here.
+func (n *Node) PairNames() []string { return n.roster.PairNames() }
+
+// Reload reads the configuration file and applies what has changed. Edits of keys that the hosts have in
+// common reach the other hosts too. After an error nothing has changed.
+func (n *Node) Reload(by string) (api.ReloadAnswer, error) { return n.roster.Reload(by) }
+
+// Site returns the newest description that this node can get.
+func (n *Node) Site(ctx context.Context) api.Site { return n.roster.Site(ctx) }
+
+// ChangeSite has the connected hosts check a change, orders it through the arbiter, and has it applied.
+func (n *Node) ChangeSite(ctx context.Context, q *api.SiteChange, by string, atSocket bool) (*api.SiteAnswer, error) {
+	return n.roster.ChangeSite(ctx, q, by, atSocket)
+}
+
+// ExchangeSite answers another node that sends its description of the site.
+func (n *Node) ExchangeSite(q site.Exchange) (site.Exchanged, error) { return n.roster.ExchangeSite(q) }
+
+// PrepareStart gives a guest that does not run its pending settings, which may replace its driver.
+func (n *Node) PrepareStart(ctx context.Context, name, by string) error {
+	return n.roster.PrepareStart(ctx, name, by)
+}
+
+// rosterDaemon is the node as a roster.Daemon. It keeps these methods out of the exported ones of Node.
+type rosterDaemon struct{ *Node }
+
+func (n rosterDaemon) Boot() uint64             { return n.boot }
+func (n rosterDaemon) Departs() bool            { return n.departs() }
+func (n rosterDaemon) WakeRegistry()            { n.wakeRegistry() }
+func (n rosterDaemon) SetListen(address string) { n.server.SetListen(address) }
+func (n rosterDaemon) ListPeers() []string      { return n.peers() }
+func (n rosterDaemon) Know(p config.PairNode)   { n.know(p) }
+
+func (n rosterDaemon) NewDriver(p *config.Pair, boot uint64) (*driver.Driver, error) {
+	return n.newDriver(p, boot)
+}
+
+func (n rosterDaemon) RestartNotify() {
+	n.closeNotify()
+	n.openNotify()
+}
+
+func (n rosterDaemon) FindPeer(name string) (config.PairNode, bool) {
+	if o := n.otherNode(name); o != nil {
+		return o.node, true
+	}
+	return config.PairNode{}, false
+}
+
+func (n rosterDaemon) WithStatuses(pair string, use func(map[string][]byte)) {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	statuses := map[string][]byte{}
+	for from, o := range n.others {
+		if body := o.said[pair]; body != nil && o.up {
+			statuses[from] = body
+		}
+	}
+	use(statuses)
+}
+
+func (n rosterDaemon) ListDifferingPeers(digest string) (names []string) {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	for name, o := range n.others {
+		if o.up && o.site != "" && o.site != digest {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+func (n rosterDaemon) Exchange(ctx context.Context, host string, q site.Exchange) (site.Exchanged, error) {
+	return n.server.ExchangeSite(ctx, host, q)
+}
+
+func (n rosterDaemon) FetchSpec(ctx context.Context, host, pair string) (registry.Spec, error) {
+	return n.server.Described(ctx, host, pair)
+}
