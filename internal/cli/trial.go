@@ -126,7 +126,7 @@ func trialImage(ctx context.Context, say func(string)) (img *image.Image, remove
 	img, err = image.Builder{Dir: dir, Progress: say}.Build(ctx)
 	if err != nil {
 		remove()
-		return nil, nil, fmt.Errorf("%w; without access to Debian's packages, run colod trial image DIR elsewhere and use --guest", err)
+		return nil, nil, fmt.Errorf("%w; or run colod trial image DIR on a machine with Debian 12 or 13 and access to its packages, and use --guest DIR", err)
 	}
 	return img, remove, nil
 }
@@ -135,7 +135,7 @@ func (c *cli) trialImageCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:     "image DIR",
 		Short:   "Write the guest of a trial into a directory",
-		Long:    "Image makes the guest's kernel and initial file system from Debian packages, for hosts that cannot download them.",
+		Long:    "Image makes the guest's kernel and initial file system from this system's packages, for hosts that cannot download them.",
 		Example: "  colod trial image guest\n  scp -r guest root@a:",
 		Args:    rangeArgs(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"syscall"
 )
 
@@ -19,6 +20,22 @@ func CacheDir() (string, error) {
 		return "", fmt.Errorf("create cache directory: %w (set XDG_CACHE_HOME to a place you can write to)", err)
 	}
 	return dir, nil
+}
+
+// osRelease describes this machine's system (os-release(5)).
+var osRelease = "/etc/os-release"
+
+// distribution names the system whose packages a guest is made of, such as "debian-trixie". It is
+// part of the names in the cache, which outlives an upgrade and may be in a shared home directory.
+func distribution() string {
+	text, _ := os.ReadFile(osRelease) // os-release(5) has a default for a missing ID
+	value := func(key, otherwise string) string {
+		if m := regexp.MustCompile(`(?m)^` + key + `=["']?([\w.-]+)`).FindSubmatch(text); m != nil {
+			return string(m[1])
+		}
+		return otherwise
+	}
+	return value("ID", "linux") + "-" + value("VERSION_CODENAME", value("VERSION_ID", "rolling"))
 }
 
 // lock takes an exclusive lock in dir, so that two labs that start at the same

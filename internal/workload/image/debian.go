@@ -9,17 +9,19 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
 )
 
-// kernelMeta is the Debian package that always depends on the newest kernel
-// made for virtual machines. Its drivers are few, so it starts fast.
-const kernelMeta = "linux-image-cloud-amd64"
+// errNotOffered is the error for a package that apt's lists lack.
+var errNotOffered = errors.New("apt offers no package")
 
-// userland are the packages whose programs run in the guest.
-var userland = []string{"busybox-static", "openssh-server", "redis-server", "redis-tools", "iperf3", "tcc", "qemu-guest-agent"}
+func notOffered(what string, packages []string) error {
+	return fmt.Errorf("%w with %s (%s): add the distribution's main archive to apt's sources, on Ubuntu also universe, and run apt-get update",
+		errNotOffered, what, strings.Join(packages, ", "))
+}
 
 // run starts a program and returns its output; its error carries what the
 // program said.
@@ -49,15 +51,29 @@ func lastLine(s string) string {
 type control struct {
 	Package string
 	Depends []string // first alternative of each dependency
+	Offered bool     // a source has its file; a package that is only installed has a record too
 }
 
-// show reads package records from apt's lists, of the candidate version each.
+// show reads from apt's lists the records of those packages that it can download, of the candidate
+// version each.
 func show(ctx context.Context, names []string) ([]control, error) {
+	if _, err := exec.LookPath("apt-cache"); err != nil {
+		return nil, errors.New("apt-cache not found: the guest is made of .deb packages, so this needs Debian 12 or 13, or another system with apt")
+	}
 	out, err := run(ctx, "", "apt-cache", append([]string{"show", "--no-all-versions"}, names...)...)
-	if err != nil {
+	if err != nil && !strings.HasSuffix(err.Error(), "E: No packages found") {
 		return nil, err
 	}
-	return parseControl(string(out)), nil
+	// apt takes a name that it does not know for a pattern.
+	return slices.DeleteFunc(parseControl(string(out)), func(c control) bool { return !c.Offered || !slices.Contains(names, c.Package) }), nil
+}
+
+// offeredPackages returns those of names that apt can download, in their order.
+func offeredPackages(ctx context.Context, names []string) ([]string, error) {
+	records, err := show(ctx, names)
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		return !slices.ContainsFunc(records, func(c control) bool { return c.Package == name })
+	}), err
 }
 
 func parseControl(text string) []control {
@@ -72,6 +88,8 @@ func parseControl(text string) []control {
 			switch key {
 			case "Package":
 				c.Package = strings.TrimSpace(value)
+			case "Filename":
+				c.Offered = true
 			case "Depends", "Pre-Depends":
 				for _, dep := range strings.Split(value, ",") {
 					dep, _, _ = strings.Cut(dep, "|")
@@ -96,8 +114,10 @@ func isLibrary(name string) bool {
 	return strings.HasPrefix(name, "lib") || name == "zlib1g"
 }
 
-// closure returns the packages of names and of all that they need and follow wants.
+// closure returns the packages of names and of all that they need and follow wants. A virtual
+// package has no file and is left out: whoever reads the files reports what is missing in them.
 func closure(ctx context.Context, names []string, follow func(name string) bool) ([]string, error) {
+	var all []string
 	seen := map[string]bool{}
 	for next := names; len(next) > 0; {
 		records, err := show(ctx, next)
@@ -109,6 +129,7 @@ func closure(ctx context.Context, names []string, follow func(name string) bool)
 		}
 		next = nil
 		for _, r := range records {
+			all = append(all, r.Package)
 			for _, d := range r.Depends {
 				if follow(d) && !seen[d] && !slices.Contains(next, d) {
 					next = append(next, d)
@@ -116,66 +137,29 @@ func closure(ctx context.Context, names []string, follow func(name string) bool)
 			}
 		}
 	}
-	all := make([]string, 0, len(seen))
-	for n := range seen {
-		all = append(all, n)
+	for _, name := range names {
+		if !slices.Contains(all, name) {
+			return nil, notOffered(name, []string{name})
+		}
 	}
 	slices.Sort(all)
-	return all, nil
+	return slices.Compact(all), nil
 }
 
-// kernelPackage returns the package that holds the kernel itself.
-func kernelPackage(ctx context.Context) (string, error) {
-	records, err := show(ctx, []string{kernelMeta})
+// readPackages downloads packages into dir, without installing them, and returns those of their
+// files that keep wants, by the paths of [mergeUsr].
+func readPackages(ctx context.Context, dir string, names []string, keep func(name string) bool) (map[string]file, error) {
+	debs, err := fetch(ctx, dir, names)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	for _, r := range records {
-		for _, d := range r.Depends {
-			if strings.HasPrefix(d, "linux-image-") {
-				return d, nil
-			}
+	tree := map[string]file{}
+	for _, deb := range debs {
+		if err := unpack(ctx, deb, tree, keep); err != nil {
+			return nil, err
 		}
 	}
-	return "", fmt.Errorf("resolve %s: its record names no kernel package", kernelMeta)
-}
-
-// download fetches the packages into dir, without installing anything, and
-// returns the files. An empty package list of apt is fetched first.
-func download(ctx context.Context, dir string, progress func(string)) (kernel string, debs []string, err error) {
-	if _, err := exec.LookPath("apt-get"); err != nil {
-		return "", nil, errors.New("download guest packages: apt-get not found: the lab's guest is made of Debian packages; run it on Debian 12 or a system with apt")
-	}
-	kpkg, err := kernelPackage(ctx)
-	if err != nil {
-		progress("apt knows no packages yet: fetching its lists")
-		if _, uerr := run(ctx, "", "apt-get", "update", "-q"); uerr != nil {
-			return "", nil, fmt.Errorf("download guest packages: %w (and %w)", err, uerr)
-		}
-		if kpkg, err = kernelPackage(ctx); err != nil {
-			return "", nil, fmt.Errorf("download guest packages: %w", err)
-		}
-	}
-	names, err := closure(ctx, userland, isLibrary)
-	if err != nil {
-		return "", nil, fmt.Errorf("download guest packages: %w", err)
-	}
-	progress(fmt.Sprintf("downloading %s and %d packages", kpkg, len(names)))
-	files, err := fetch(ctx, dir, append(names, kpkg))
-	if err != nil {
-		return "", nil, err
-	}
-	for _, f := range files {
-		if strings.HasPrefix(filepath.Base(f), kpkg+"_") {
-			kernel = f
-		} else {
-			debs = append(debs, f)
-		}
-	}
-	if kernel == "" {
-		return "", nil, fmt.Errorf("download guest packages: no file for %s among %d", kpkg, len(files))
-	}
-	return kernel, debs, nil
+	return tree, nil
 }
 
 // fetch downloads packages into dir, which it empties first, and returns the files.
@@ -225,7 +209,7 @@ func unpack(ctx context.Context, deb string, into map[string]file, keep func(nam
 			cmd.Wait()
 			return fmt.Errorf("unpack %s: %w", filepath.Base(deb), err)
 		}
-		name := "/" + clean(h.Name)
+		name := mergeUsr("/" + clean(h.Name))
 		if !keep(name) {
 			continue
 		}
@@ -239,9 +223,15 @@ func unpack(ctx context.Context, deb string, into map[string]file, keep func(nam
 			}
 			into[name] = file{data: data, mode: h.Mode & 0o777}
 		case tar.TypeSymlink:
-			into[name] = file{link: h.Linkname}
+			target := h.Linkname
+			if !path.IsAbs(target) {
+				target = path.Join(path.Dir("/"+clean(h.Name)), target)
+			}
+			if mergeUsr(target) != name { // not the link from /usr/bin/x to /bin/x
+				into[name] = file{link: target}
+			}
 		case tar.TypeLink:
-			into[name] = into["/"+clean(h.Linkname)]
+			into[name] = into[mergeUsr("/"+clean(h.Linkname))]
 		}
 	}
 	io.Copy(io.Discard, pipe)
@@ -249,4 +239,31 @@ func unpack(ctx context.Context, deb string, into map[string]file, keep func(nam
 		return fmt.Errorf("unpack %s: dpkg-deb: %w", filepath.Base(deb), err)
 	}
 	return nil
+}
+
+// decompress returns the content of a file that has the extension ext, such as ".xz". Not every
+// system has the programs xz and zstd, but dpkg-deb decompresses whatever its distribution uses.
+// So the data is given to it as the files of a package (deb(5)), which it does not look into.
+func decompress(ctx context.Context, data []byte, ext string) ([]byte, error) {
+	if ext == "" {
+		return data, nil
+	}
+	deb := bytes.NewBufferString("!<arch>\n")
+	for _, member := range []struct {
+		name string
+		data []byte
+	}{{"debian-binary", []byte("2.0\n")}, {"control.tar", nil}, {"data.tar" + ext, data}} {
+		fmt.Fprintf(deb, "%-16s%-12d%-6d%-6d%-8o%-10d`\n%s", member.name, 0, 0, 0, 0o644, len(member.data), member.data)
+		if len(member.data)%2 != 0 {
+			deb.WriteByte('\n')
+		}
+	}
+	cmd := exec.CommandContext(ctx, "dpkg-deb", "--fsys-tarfile", "-")
+	var stderr bytes.Buffer
+	cmd.Stdin, cmd.Stderr = deb, &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("%w: %s", err, strings.Join(strings.Fields(stderr.String()), " "))
+	}
+	return out, nil
 }

@@ -9,12 +9,24 @@ import (
 	"strings"
 )
 
-// libraryDirs is where the Debian packages keep shared libraries, by preference.
-var libraryDirs = []string{"/lib/x86_64-linux-gnu", "/usr/lib/x86_64-linux-gnu", "/lib64"}
+// libraryDirs is where the packages keep shared libraries, by preference.
+var libraryDirs = []string{"/usr/lib/x86_64-linux-gnu", "/usr/lib64", "/usr/lib"}
+
+// mergeUsr returns the path of a file on a system whose /bin, /sbin and /lib are links into /usr.
+// Packages use either path, so a tree of their files knows only this one.
+func mergeUsr(name string) string {
+	for _, dir := range []string{"/bin/", "/sbin/", "/lib/", "/lib64/"} {
+		if strings.HasPrefix(name, dir) {
+			return "/usr" + name
+		}
+	}
+	return name
+}
 
 // resolve follows symbolic links inside the tree of files.
 func resolve(tree map[string]file, name string) (string, bool) {
 	for range 8 {
+		name = mergeUsr(name)
 		f, ok := tree[name]
 		if !ok {
 			return "", false

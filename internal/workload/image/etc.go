@@ -1,6 +1,7 @@
 package image
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -36,7 +37,7 @@ Subsystem sftp internal-sftp
 
 // configuration adds the guest's own files: accounts, keys, server settings.
 // The halves of the keys that clients need go to dir.
-func (b Builder) configuration(c *cpioWriter, dir string) error {
+func (b Builder) configuration(c *cpioWriter, dir string, sshd []byte) error {
 	host, err := newKey()
 	if err != nil {
 		return err
@@ -60,7 +61,13 @@ func (b Builder) configuration(c *cpioWriter, dir string) error {
 	c.File("/etc/nsswitch.conf", 0o644, []byte("passwd: files\ngroup: files\nhosts: files\n"))
 	c.File("/etc/hostname", 0o644, []byte("guest\n"))
 	c.File("/etc/profile", 0o644, []byte("export PATH=/bin:/sbin:/usr/bin:/usr/sbin PS1='guest# '\n"))
-	c.File("/etc/ssh/sshd_config", 0o600, []byte(sshdConfig))
+	settings := sshdConfig
+	// Since 9.8 OpenSSH locks out a client that often leaves before it has logged in, as those of
+	// tests do. Older versions refuse the setting.
+	if bytes.Contains(sshd, []byte("persourcepenalties\x00")) {
+		settings += "PerSourcePenalties no\n"
+	}
+	c.File("/etc/ssh/sshd_config", 0o600, []byte(settings))
 	c.File("/etc/ssh/host_ecdsa", 0o600, host.Private)
 	c.File("/root/.ssh/authorized_keys", 0o600, []byte(client.Authorized+" colod-lab\n"))
 	c.File("/etc/colod/tls.key", 0o600, web.Private)

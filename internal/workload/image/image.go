@@ -1,10 +1,11 @@
 // Package image makes the lab's guest: a real Linux kernel with real servers,
-// put together from Debian packages that are downloaded into a cache and read
-// there. Nothing is installed on the machine, and no tool but apt-get,
-// apt-cache and dpkg-deb is used.
+// put together from the packages of this machine's distribution (Debian, or one
+// that has apt too), which are downloaded into a cache and read there.
+// Nothing is installed on the machine, and no tool but apt-get, apt-cache and
+// dpkg-deb is used.
 //
 // The image is a kernel and an initial file system of two parts. The base holds
-// what comes from Debian (drivers, busybox, sshd, redis, iperf3, a C compiler
+// what comes from packages (drivers, busybox, sshd, redis, iperf3, a C compiler
 // and their libraries) together with keys made once; it is kept in the cache. The program
 // that brings the guest up is the running colod binary itself ("colod lab
 // guest"), appended as a second archive at every build, so that guest and host
@@ -21,7 +22,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -37,56 +37,7 @@ const (
 
 // format changes whenever the base's content is put together differently, so
 // that an image cached by another version of colod is not taken for ours.
-const format = "6"
-
-// modules are the guest's drivers in loading order: virtio_ring has to come
-// before virtio, or the guest is left without network and disk.
-var modules = []string{
-	"drivers/virtio/virtio_ring.ko",
-	"drivers/virtio/virtio.ko",
-	"drivers/virtio/virtio_pci_legacy_dev.ko",
-	"drivers/virtio/virtio_pci_modern_dev.ko",
-	"drivers/virtio/virtio_pci.ko",
-	"net/core/failover.ko",
-	"drivers/net/net_failover.ko",
-	"drivers/net/virtio_net.ko",
-	"drivers/block/virtio_blk.ko",
-	"drivers/acpi/button.ko",
-	"drivers/input/evdev.ko",
-	"drivers/misc/pvpanic/pvpanic.ko",
-	"drivers/misc/pvpanic/pvpanic-mmio.ko",
-}
-
-// diskModules are the drivers of a file system on a disk, loaded only by a guest that has one.
-var diskModules = []string{
-	"crypto/crc32c_generic.ko",
-	"lib/libcrc32c.ko",
-	"lib/crc16.ko",
-	"fs/mbcache.ko",
-	"fs/jbd2/jbd2.ko",
-	"fs/ext4/ext4.ko",
-}
-
-// agentModules are the driver of the guest agent's port, loaded only by a guest that has one.
-var agentModules = []string{"drivers/char/virtio_console.ko"}
-
-// cdromModules are the drivers of a CD, loaded only by a guest that has one.
-var cdromModules = []string{
-	"drivers/scsi/scsi_common.ko",
-	"drivers/scsi/scsi_mod.ko",
-	"drivers/scsi/virtio_scsi.ko",
-	"drivers/cdrom/cdrom.ko",
-	"drivers/scsi/sr_mod.ko",
-}
-
-// programs are the dynamically linked servers and the compiler, by their path in the packages.
-var programs = []string{"/usr/sbin/sshd", "/usr/bin/redis-server", "/usr/bin/redis-cli", "/usr/bin/iperf3", "/usr/bin/tcc", "/usr/sbin/qemu-ga"}
-
-// applets are the busybox commands that exist as links in the guest.
-var applets = strings.Fields(`sh ash cat ls seq sleep echo date ps top ip ping ping6 wc dd sha256sum md5sum mkdir rm cp mv
-	touch grep head tail tee true false yes stty uname uptime dmesg free kill killall poweroff reboot halt mount umount vi
-	less env id hostname nc wget sync stat tr cut awk sed sort test [ expr printf find netstat du df ln chmod usleep tty
-	init od cmp readlink basename dirname xargs which pgrep pkill time timeout`)
+const format = "7"
 
 // Image is a guest that QEMU can start.
 type Image struct {
@@ -142,7 +93,7 @@ func (b Builder) Build(ctx context.Context) (*Image, error) {
 	}
 	defer unlock()
 
-	dir := filepath.Join(b.Dir, "guest-"+format)
+	dir := filepath.Join(b.Dir, "guest-"+format+"-"+distribution())
 	version, err := os.ReadFile(filepath.Join(dir, "complete"))
 	if errors.Is(err, os.ErrNotExist) {
 		if err = b.base(ctx, dir); err == nil {
@@ -239,35 +190,34 @@ func (b Builder) base(ctx context.Context, dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	kernelDeb, debs, err := download(ctx, filepath.Join(dir, "packages"), b.Progress)
+	// The archives are read; only what came out of them is kept.
+	packages := filepath.Join(dir, "packages")
+	defer os.RemoveAll(packages)
+	names, err := programPackages(ctx)
+	if errors.Is(err, errNotOffered) {
+		b.Progress("apt does not know the guest's packages yet: fetching its lists")
+		// One broken source fails the update, although the others may have all packages.
+		_, updateErr := run(ctx, "", "apt-get", "update", "-q")
+		if names, err = programPackages(ctx); err != nil {
+			err = errors.Join(err, updateErr)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	kernel, err := findKernel(ctx, packages, b.Progress)
+	if err != nil {
+		return err
+	}
+	b.Progress(fmt.Sprintf("downloading %d packages with the guest's programs", len(names)))
+	tree, err := readPackages(ctx, packages, names, func(name string) bool { return !strings.HasPrefix(name, "/usr/share/") })
 	if err != nil {
 		return err
 	}
 	b.Progress("building the guest image")
-	kernel := map[string]file{}
-	err = unpack(ctx, kernelDeb, kernel, func(name string) bool {
-		return strings.HasPrefix(name, "/boot/vmlinuz-") || strings.HasSuffix(name, ".ko")
-	})
+	files, err := collectPrograms(tree)
 	if err != nil {
 		return err
-	}
-	tree := map[string]file{}
-	for _, deb := range debs {
-		err := unpack(ctx, deb, tree, func(name string) bool {
-			return strings.Contains(name, "bin/") || strings.HasPrefix(name, "/lib") || strings.HasPrefix(name, "/usr/lib/x86_64-linux-gnu/")
-		})
-		if err != nil {
-			return err
-		}
-	}
-	version, vmlinuz := "", []byte(nil)
-	for name, f := range kernel {
-		if v, ok := strings.CutPrefix(name, "/boot/vmlinuz-"); ok {
-			version, vmlinuz = v, f.data
-		}
-	}
-	if vmlinuz == nil {
-		return fmt.Errorf("unpack %s: it holds no kernel", filepath.Base(kernelDeb))
 	}
 
 	var out bytes.Buffer
@@ -281,61 +231,28 @@ func (b Builder) base(ctx context.Context, dir string) error {
 	c.Char("/dev/console", 0o600, 5, 1)
 	c.Char("/dev/null", 0o666, 1, 3)
 
-	for _, list := range []struct {
-		name    string
-		modules []string
-	}{{"order", modules}, {"disk-order", diskModules}, {"agent-order", agentModules}, {"cdrom-order", cdromModules}} {
-		var order []string
-		for _, m := range list.modules {
-			f, ok := kernel["/lib/modules/"+version+"/kernel/"+m]
-			if !ok {
-				continue // built into this kernel
-			}
-			c.File("/lib/modules/"+path.Base(m), 0o644, f.data)
-			order = append(order, path.Base(m))
-		}
-		c.File("/lib/modules/"+list.name, 0o644, []byte(strings.Join(order, "\n")+"\n"))
+	for _, name := range sortedKeys(kernel.files) {
+		c.File("/lib/modules/"+name, 0o644, kernel.files[name])
 	}
-
-	busybox, ok := resolve(tree, "/bin/busybox")
-	if !ok {
-		return errors.New("busybox-static holds no /bin/busybox")
+	for _, name := range sortedKeys(files) {
+		c.File(name, 0o755, files[name])
 	}
-	c.File("/bin/busybox", 0o755, tree[busybox].data)
 	for _, a := range applets {
 		c.Symlink("/bin/"+a, "busybox")
 	}
 	c.Symlink("/init", "bin/busybox")
 	c.Symlink("/sbin/hwclock", "../bin/busybox") // for the guest agent
-	for _, p := range programs {
-		real, ok := resolve(tree, p)
-		if !ok {
-			return fmt.Errorf("%s is in none of the packages", p)
-		}
-		c.File(p, 0o755, tree[real].data)
-	}
-	libs, err := libraries(tree, programs)
-	if err != nil {
-		return err
-	}
-	for _, name := range sortedKeys(libs) {
-		c.File(name, 0o755, libs[name])
-	}
-	if err := b.configuration(c, dir); err != nil {
+	if err := b.configuration(c, dir, files[sshdPath]); err != nil {
 		return err
 	}
 	if err := c.Close(); err != nil {
 		return err
 	}
-	if err := writeFile(filepath.Join(dir, "vmlinuz"), vmlinuz, 0o644); err != nil {
+	if err := writeFile(filepath.Join(dir, "vmlinuz"), kernel.vmlinuz, 0o644); err != nil {
 		return err
 	}
 	if err := writeFile(filepath.Join(dir, "base.cpio"), out.Bytes(), 0o644); err != nil {
 		return err
 	}
-	// The archives are read; only what came out of them is kept.
-	if err := os.RemoveAll(filepath.Join(dir, "packages")); err != nil {
-		return err
-	}
-	return writeFile(filepath.Join(dir, "complete"), []byte(version+"\n"), 0o644)
+	return writeFile(filepath.Join(dir, "complete"), []byte(kernel.release+"\n"), 0o644)
 }

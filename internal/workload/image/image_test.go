@@ -112,7 +112,7 @@ func TestLibrariesNameWhatIsMissing(t *testing.T) {
 	data, err := os.ReadFile(self)
 	must.OK(t, err)
 	tree := map[string]file{
-		"/bin/prog": {link: "../real"}, "/real": {data: data},
+		"/usr/bin/prog": {link: "../../real"}, "/real": {data: data},
 		"/loop": {link: "loop"}, "/bad": {data: []byte("no ELF")},
 	}
 	if _, err := libraries(tree, []string{"/bin/gone"}); err == nil || !strings.Contains(err.Error(), "/bin/gone is in none") {

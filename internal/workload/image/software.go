@@ -38,9 +38,9 @@ var additions = map[string]software{
 	},
 	"gcc": {
 		packages: []string{"gcc", "cpp", "binutils", "libc6-dev", "linux-libc-dev", "libstb-dev"},
-		without:  []string{"libasan", "liblsan", "libtsan", "libubsan", "libitm", "libgomp", "libquadmath", "libstb0"},
+		without:  []string{"libasan", "libhwasan", "liblsan", "libtsan", "libubsan", "libitm", "libgomp", "libquadmath", "libstb0"},
 		programs: []string{"/usr/bin/gcc", "/usr/bin/as", "/usr/lib*/gcc/*/*/cc1"},
-		files: `^/usr/include/([^/]+|stb/[^/]+|asm-generic/.+|linux/(errno|limits)\.h)$|^/usr/include/[^/]+-linux-gnu/(asm|bits|gnu|sys)/.+\.h$|` +
+		files: `^/usr/include/([^/]+|stb/[^/]+|asm-generic/.+|linux/(errno|limits)\.h)$|^/usr/include/x86_64-linux-gnu/(asm|bits|gnu|sys)/.+\.h$|` +
 			`^/usr/lib/gcc/[^/]+/[0-9]+/include/(std[^/]+|limits|syslimits|float)\.h$`,
 	},
 }
@@ -89,7 +89,7 @@ func (b Builder) software(ctx context.Context, name string) (archive string, err
 		return "", err
 	}
 	defer unlock()
-	archive = filepath.Join(b.Dir, "software-"+softwareFormat, name+".cpio")
+	archive = filepath.Join(b.Dir, "software-"+softwareFormat+"-"+distribution(), name+".cpio")
 	if _, err := os.Stat(archive); err == nil {
 		return archive, nil
 	}
@@ -100,15 +100,9 @@ func (b Builder) software(ctx context.Context, name string) (archive string, err
 	packages := filepath.Join(filepath.Dir(archive), "packages")
 	defer os.RemoveAll(packages)
 	b.Progress(fmt.Sprintf("downloading %d packages for %s", len(names), name))
-	debs, err := fetch(ctx, packages, names)
+	tree, err := readPackages(ctx, packages, names, func(name string) bool { return !strings.HasPrefix(name, "/usr/share/doc/") })
 	if err != nil {
 		return "", err
-	}
-	tree := map[string]file{}
-	for _, deb := range debs {
-		if err := unpack(ctx, deb, tree, func(name string) bool { return !strings.HasPrefix(name, "/usr/share/doc/") }); err != nil {
-			return "", err
-		}
 	}
 	data, err := s.pack(tree)
 	if err != nil {

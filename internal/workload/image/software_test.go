@@ -47,7 +47,7 @@ func TestExtend(t *testing.T) {
 			continue
 		}
 		b := Builder{Dir: t.TempDir()}
-		cached, initrd, out := filepath.Join(b.Dir, "software-"+softwareFormat, w.Software+".cpio"), filepath.Join(b.Dir, "initrd"), filepath.Join(b.Dir, "out")
+		cached, initrd, out := filepath.Join(b.Dir, "software-"+softwareFormat+"-"+distribution(), w.Software+".cpio"), filepath.Join(b.Dir, "initrd"), filepath.Join(b.Dir, "out")
 		must.OK(t, os.Mkdir(filepath.Dir(cached), 0o755))
 		for name, text := range map[string]string{cached: "more", initrd: "guest "} {
 			must.OK(t, os.WriteFile(name, []byte(text), 0o644))
