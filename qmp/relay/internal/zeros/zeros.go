@@ -9,7 +9,10 @@
 // from the first thing that it does not know, it passes everything on. The package does no I/O.
 package zeros
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"fmt"
+)
 
 const pageSize = 4096
 
@@ -20,6 +23,7 @@ const (
 	sectionStart  = 0x01
 	sectionPart   = 0x02
 	sectionEnd    = 0x03
+	sectionFull   = 0x04
 	configuration = 0x07
 	command       = 0x08
 	sectionFooter = 0x7e
@@ -31,6 +35,9 @@ const (
 	commandSwitchoverStart = 11
 
 	ramSection = "\x03ram\x00\x00\x00\x00\x00\x00\x00\x04" // its name, instance 0 and version 4
+	// Proxmox VE's QEMU adds this section to the first migration of each process (its patch "Migrate dirty
+	// bitmap state via savevm"). It has one part: a length of 64 bits, and so many bytes.
+	proxmoxSection = "\x09pbs-state\x00\x00\x00\x00\x00\x00\x00\x01"
 
 	flagZero     = 0x02
 	flagSizes    = 0x04
@@ -38,8 +45,10 @@ const (
 	flagEnd      = 0x10
 	flagContinue = 0x20 // the page is in the same block as the one before
 
-	// longestItem is that of a record of zeros with the name of its block.
-	longestItem = 8 + 1 + 255 + 1
+	// sectionHead is the length of a section's kind and number.
+	sectionHead = 5
+	// longestItem is that of the start of a section: its head, name, instance and version.
+	longestItem = sectionHead + 1 + 255 + 8
 )
 
 type state uint8
@@ -49,6 +58,7 @@ const (
 	betweenSections
 	inBlockList
 	inRecords
+	atLength // of Proxmox VE's section
 	done
 )
 
@@ -63,9 +73,11 @@ type Filter struct {
 	skip     uint64 // bytes that are passed on unread
 	ram      uint32 // number of the section of memory
 	hasRAM   bool
+	open     uint32 // number of the newest section, which its footer repeats
 	unlisted uint64 // bytes of memory that the list of blocks has not named yet
 	inMain   bool   // the newest record was one of main memory
 	lastPart bool   // this section ends the first copy
+	unknown  string // the part of the stream at which the filter gave up
 }
 
 // New returns a filter for the block of memory with this name. touched has a bit set for each page that
@@ -74,6 +86,13 @@ func New(block string, touched []uint64) *Filter { return &Filter{block: block, 
 
 // Done reports whether the rest of the stream stays as it is. A nil Filter is done.
 func (f *Filter) Done() bool { return f == nil || f.state == done }
+
+// Unknown names the part of the stream at which the filter gave up; "" if it has not.
+func (f *Filter) Unknown() string { return f.unknown }
+
+func (f *Filter) giveUp(format string, a ...any) {
+	f.state, f.unknown = done, fmt.Sprintf(format, a...)
+}
 
 // Dropped is the number of bytes of memory that were left out.
 func (f *Filter) Dropped() uint64 { return f.dropped * pageSize }
@@ -115,7 +134,7 @@ func (f *Filter) readItem(b []byte) (n int, drop bool) {
 	switch f.state {
 	case atFileHeader:
 		if n = min(len(b), len(fileHeader)); string(b[:n]) != fileHeader[:n] {
-			f.state = done
+			f.giveUp("an unknown header")
 		} else if n < len(fileHeader) {
 			return 0, false
 		} else {
@@ -127,22 +146,24 @@ func (f *Filter) readItem(b []byte) (n int, drop bool) {
 		n = f.readBlock(b)
 	case inRecords:
 		return f.readRecord(b)
+	case atLength:
+		if len(b) >= 8 {
+			n, f.skip, f.state = 8, binary.BigEndian.Uint64(b), betweenSections
+		}
 	}
 	return n, false
 }
 
 func (f *Filter) readSection(b []byte) int {
 	switch b[0] {
-	case sectionStart, sectionPart, sectionEnd, sectionFooter, configuration, command:
+	case sectionStart, sectionPart, sectionEnd, sectionFull, sectionFooter, configuration, command:
 	default:
-		f.state = done
+		f.giveUp("a section of kind %d", b[0])
 	}
-	const n = 5 // the kind and 32 bits
-	if len(b) < n || f.state == done {
+	if len(b) < sectionHead || f.state == done {
 		return 0
 	}
 	number := binary.BigEndian.Uint32(b[1:])
-	isRAM := f.hasRAM && number == f.ram
 	switch kind := b[0]; {
 	case kind == configuration: // the name of the machine's type follows
 		f.skip = uint64(number)
@@ -151,24 +172,38 @@ func (f *Filter) readSection(b []byte) int {
 		case commandOpenReturnPath, commandPing, commandEnableCOLO, commandSwitchoverStart:
 			f.skip = uint64(number & 0xffff)
 		default:
-			f.state = done
+			f.giveUp("the command %d", number>>16)
 		}
-	case kind == sectionStart && !f.hasRAM:
-		have := min(len(b)-n, len(ramSection))
-		if string(b[n:n+have]) != ramSection[:have] {
-			f.state = done
-		} else if have < len(ramSection) {
-			return 0
-		} else {
-			f.ram, f.hasRAM, f.state = number, true, inRecords
-		}
-		return n + have
-	case kind == sectionFooter && isRAM:
-	case (kind == sectionPart || kind == sectionEnd) && isRAM:
-		f.state, f.lastPart = inRecords, kind == sectionEnd
+	case kind == sectionStart || kind == sectionFull:
+		return f.readSectionName(b, number)
+	case kind == sectionFooter && number == f.open:
+	case kind != sectionFooter && f.hasRAM && number == f.ram:
+		f.state, f.open, f.lastPart = inRecords, number, kind == sectionEnd
 	default:
-		f.state = done
+		f.giveUp("a part of the unknown section %d", number)
 	}
+	return sectionHead
+}
+
+// readSectionName reads the header with which a section begins. Sections do not say how long they
+// are, so the filter cannot pass one that it does not know.
+func (f *Filter) readSectionName(b []byte, number uint32) int {
+	if len(b) == sectionHead {
+		return 0
+	}
+	n := sectionHead + 1 + int(b[sectionHead]) + 8
+	if len(b) < n {
+		return 0
+	}
+	switch name := string(b[sectionHead:n]); {
+	case b[0] == sectionStart && name == ramSection && !f.hasRAM:
+		f.ram, f.hasRAM, f.state = number, true, inRecords
+	case b[0] == sectionStart && name == proxmoxSection:
+		f.state = atLength
+	default:
+		f.giveUp("the section %q in version %d", b[sectionHead+1:n-8], binary.BigEndian.Uint32(b[n-4:]))
+	}
+	f.open = number
 	return n
 }
 
@@ -180,7 +215,7 @@ func (f *Filter) readBlock(b []byte) int {
 	}
 	size := binary.BigEndian.Uint64(b[n-8:])
 	if b[0] == 0 || size == 0 || size > f.unlisted {
-		f.state = done
+		f.giveUp("an unknown list of memory blocks")
 	} else if f.unlisted -= size; f.unlisted == 0 {
 		f.state = inRecords
 	}
@@ -195,14 +230,17 @@ func (f *Filter) readRecord(b []byte) (n int, drop bool) {
 	flags, page := head%pageSize, head/pageSize
 	kind := flags &^ flagContinue
 	switch {
-	case flags == flagEnd && !f.lastPart:
+	case flags == flagEnd && f.lastPart:
+		f.state = done
+		return 0, false
+	case flags == flagEnd:
 		f.state = betweenSections
 		return n, false
 	case flags == flagSizes && page > 0:
 		f.state, f.unlisted = inBlockList, page*pageSize
 		return n, false
 	case kind != flagZero && kind != flagPage:
-		f.state = done
+		f.giveUp("a page with the flags %#x", flags)
 		return 0, false
 	}
 	inMain, named := f.inMain, flags&flagContinue == 0

@@ -3,6 +3,7 @@ package zeros
 import (
 	"bytes"
 	"encoding/binary"
+	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -26,6 +27,23 @@ func opening() []byte {
 	b = binary.BigEndian.AppendUint64(append(b, "\x06pc.ram"...), pages*pageSize)
 	b = binary.BigEndian.AppendUint64(append(b, "\x06pc.rom"...), pages*pageSize)
 	return append(binary.BigEndian.AppendUint64(b, flagEnd), "\x7e\x00\x00\x00\x02"...)
+}
+
+// appendProxmox appends Proxmox VE's section with this content.
+func appendProxmox(b, content []byte) []byte {
+	b = binary.BigEndian.AppendUint64(append(b, "\x01\x00\x00\x00\x04"+proxmoxSection...), uint64(len(content)))
+	return append(append(b, content...), "\x7e\x00\x00\x00\x04"...)
+}
+
+// appendExtra appends one of the things that QEMU may send between two sections of memory.
+func appendExtra(t *rapid.T, b []byte) []byte {
+	lookalike := appendSection(nil, sectionPart, record{block: "pc.ram", named: true}, record{page: 1})
+	return append(b, rapid.SampledFrom([][]byte{
+		nil, appendProxmox(nil, nil), appendProxmox(nil, lookalike), appendProxmox(nil, make([]byte, 10000)),
+		[]byte("\x08\x00\x01\x00\x00"),                 // open the return path
+		[]byte("\x08\x00\x02\x00\x04\x00\x00\x00\x01"), // ping
+		[]byte("\x08\x00\x0b\x00\x00"),                 // the switchover starts
+	}).Draw(t, "extra")...)
 }
 
 func appendSection(b []byte, kind byte, records ...record) []byte {
@@ -79,32 +97,37 @@ func TestOnlyNeedlessZerosAreDropped(t *testing.T) {
 					kept = append(kept, r)
 				}
 			}
-			stream, want = appendSection(stream, kind, all...), appendSection(want, kind, kept...)
+			extra := appendExtra(t, nil)
+			stream, want = appendSection(append(stream, extra...), kind, all...), appendSection(append(want, extra...), kind, kept...)
 		}
 		got := filterInPieces(f, stream, rapid.SliceOfN(rapid.IntRange(1, 5000), 1, 5).Draw(t, "pieces")...)
-		if !bytes.Equal(got, want) || f.Dropped() != dropped || !f.Done() {
-			t.Fatalf("%d bytes of %d remain, want %d; %d dropped, want %d; done: %v", len(got), len(stream), len(want), f.Dropped(), dropped, f.Done())
+		if !bytes.Equal(got, want) || f.Dropped() != dropped || !f.Done() || f.Unknown() != "" {
+			t.Fatalf("%d bytes of %d remain, want %d; %d dropped, want %d; done: %v %s", len(got), len(stream), len(want), f.Dropped(), dropped, f.Done(), f.Unknown())
 		}
 	})
 }
 
 // TestUnknownStreamsPassUnchanged: other versions and settings of QEMU lose the gain, and nothing else.
+// The filter names what it does not know.
 func TestUnknownStreamsPassUnchanged(t *testing.T) {
 	zeros := appendSection(nil, sectionPart, record{block: "pc.ram", named: true}, record{page: 1}, record{page: 2})
 	replace := func(old, now string) []byte { return bytes.Replace(opening(), []byte(old), []byte(now), 1) }
 	for name, begin := range map[string][]byte{
-		"another version of the file":    replace("QEVM\x00\x00\x00\x03", "QEVM\x00\x00\x00\x04"),
-		"another version of the section": replace("\x00\x00\x00\x04\x00", "\x00\x00\x00\x05\x00"),
-		"a subsection":                   replace("7.2", "7.2\x05\x12configuration/uuid"),
-		"a packaged command":             replace("\x08\x00\x08", "\x08\x00\x07"),
-		"page sizes in the list":         replace("\x06pc.rom", "\x00\x00\x00\x00\x00\x20\x00\x00\x06pc.rom"),
-		"another section":                append(opening(), "\x01\x00\x00\x00\x03\x05block"...),
-		"compressed pages":               append(opening(), "\x02\x00\x00\x00\x02\x00\x00\x00\x00\x00\x00\x00\x40"...),
+		"header":                    replace("QEVM\x00\x00\x00\x03", "QEVM\x00\x00\x00\x04"),
+		`"ram" in version 5`:        replace("\x00\x00\x00\x04\x00", "\x00\x00\x00\x05\x00"),
+		"a section of kind 5":       replace("7.2", "7.2\x05\x12configuration/uuid"),
+		"the command 7":             replace("\x08\x00\x08", "\x08\x00\x07"),
+		"list of memory blocks":     replace("\x06pc.rom", "\x00\x00\x00\x00\x00\x20\x00\x00\x06pc.rom"),
+		`"dirty-bitmap" in version`: append(opening(), "\x01\x00\x00\x00\x03\x0cdirty-bitmap\x00\x00\x00\x00\x00\x00\x00\x01"...),
+		`"virtio-mem" in version`:   append(opening(), "\x04\x00\x00\x00\x03\x0avirtio-mem\x00\x00\x00\x00\x00\x00\x00\x01"...),
+		`"pbs-state" in version 2`:  append(opening(), "\x01\x00\x00\x00\x04\x09pbs-state\x00\x00\x00\x00\x00\x00\x00\x02"...),
+		"the unknown section 4":     append(appendProxmox(opening(), nil), "\x02\x00\x00\x00\x04"...),
+		"the flags 0x40":            append(opening(), "\x02\x00\x00\x00\x02\x00\x00\x00\x00\x00\x00\x00\x40"...),
 	} {
 		for _, piece := range []int{1, 7, 1000} {
 			f, stream := New("pc.ram", make([]uint64, 1)), append(begin, zeros...)
-			if got := filterInPieces(f, stream, piece); !bytes.Equal(got, stream) || !f.Done() {
-				t.Errorf("%s, in pieces of %d: %d of %d bytes remain; done: %v", name, piece, len(got), len(stream), f.Done())
+			if got := filterInPieces(f, stream, piece); !bytes.Equal(got, stream) || !f.Done() || !strings.Contains(f.Unknown(), name) {
+				t.Errorf("%s, in pieces of %d: %d of %d bytes remain; done: %v at %s", name, piece, len(got), len(stream), f.Done(), f.Unknown())
 			}
 		}
 	}
@@ -113,6 +136,7 @@ func TestUnknownStreamsPassUnchanged(t *testing.T) {
 // FuzzFilter: the result does not depend on the pieces, and only whole records of zeros are missing.
 func FuzzFilter(f *testing.F) {
 	f.Add(appendSection(opening(), sectionPart, record{block: "pc.ram", named: true}, record{page: 1}), uint8(3))
+	f.Add(appendSection(appendProxmox(opening(), []byte("state")), sectionEnd, record{block: "pc.ram", named: true}, record{page: 1}), uint8(0))
 	f.Fuzz(func(t *testing.T, stream []byte, piece uint8) {
 		a, b := New("pc.ram", make([]uint64, 1)), New("pc.ram", make([]uint64, 1))
 		whole, cut := a.Append(nil, stream), filterInPieces(b, stream, int(piece)+1)
