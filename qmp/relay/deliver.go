@@ -1,8 +1,10 @@
 package relay
 
 import (
+	"context"
 	"io"
 
+	"colod/internal/util/fallback"
 	"colod/qmp/relay/differ"
 	"colod/qmp/relay/internal/zeros"
 )
@@ -18,13 +20,19 @@ type CopyMemory interface {
 }
 
 // openZeroFilter prepares the secondary's relay to leave zeros out of the first copy, if it can tell
-// which pages the VM has never touched.
-func (r *Relay) openZeroFilter() {
-	if m := r.opt.CopyMemory; m != nil {
-		if touched, err := m.Touched(); err == nil {
-			r.zeros = zeros.New(m.Name(), touched)
-		}
+// which pages the VM has never touched. If it cannot, or the filter gives up, that is reported to ctx.
+func (r *Relay) openZeroFilter(ctx context.Context) {
+	m := r.opt.CopyMemory
+	if m == nil {
+		return
 	}
+	touched, err := m.Touched()
+	if err != nil {
+		fallback.UntouchedCopied.Report(ctx, err.Error())
+		return
+	}
+	r.zeros = zeros.New(m.Name(), touched)
+	r.onUnknown = func(part string) { fallback.UnknownStream.Report(ctx, "it contains "+part) }
 }
 
 // deliver writes the next bytes of the forward stream to the secondary's QEMU.
@@ -32,6 +40,9 @@ func (r *Relay) deliver(qemu io.Writer, b []byte) error {
 	if !r.zeros.Done() {
 		r.filtered = r.zeros.Append(r.filtered[:0], b)
 		r.untouched.Store(r.zeros.Dropped())
+		if part := r.zeros.Unknown(); part != "" {
+			r.onUnknown(part)
+		}
 		if b = r.filtered; len(b) == 0 {
 			return nil
 		}

@@ -33,7 +33,8 @@ type Options struct {
 	Reads func() bool
 	Short func() bool
 	// Memory, if set, is read between checkpoints, and what has changed since the last one is sent ahead if ReadsAhead says that the other
-	// side's relay can read that. The relay closes it.
+	// side's relay can read that. The relay closes it. If it has a method ObserveRound(offered, found int),
+	// that gets the pages of each round of digests, on the relay's goroutine.
 	Memory     Memory
 	ReadsAhead func() bool
 	// Key, if set, is the secret of both relays for the digests of pages. The secondary's relay then takes offers. The primary's makes them
@@ -91,6 +92,7 @@ type Relay struct {
 	confirmed  chan []byte   // of its marks; nil likewise
 	answerer   *answerWriter // the secondary's; nil: it takes no offers
 	zeros      *zeros.Filter
+	onUnknown  func(part string) // is called when zeros gives up
 	filtered   []byte
 	untouched  atomic.Uint64
 	whenCopied func() // is called once, at the end of the first copy
@@ -118,7 +120,7 @@ func NewPrimary(sock string, dial func(context.Context) (net.Conn, error), opt O
 
 // NewSecondary joins conn, the connection from the primary's relay (which it owns from then on, also
 // when it fails), with the unix socket on which the secondary's QEMU listens (command
-// migrate-incoming).
+// migrate-incoming). The relay's fallbacks are reported to ctx.
 func NewSecondary(ctx context.Context, conn net.Conn, sock string, opt Options) (*Relay, error) {
 	u, err := (&net.Dialer{}).DialContext(ctx, "unix", sock)
 	if err != nil {
@@ -134,7 +136,7 @@ func NewSecondary(ctx context.Context, conn net.Conn, sock string, opt Options) 
 	if opt.Key != nil {
 		r.answerer = &answerWriter{to: conn}
 	}
-	r.openZeroFilter()
+	r.openZeroFilter(ctx)
 	r.group.Start(func() { r.join(conn, u) })
 	return r, nil
 }

@@ -1,0 +1,98 @@
+package fallback
+
+// Kind is one row of the table of fallbacks. Programs read Name, so it never changes.
+type Kind struct {
+	Name   string
+	Effect string // what is off, and what that costs
+	Fix    string
+}
+
+// kinds is the table, in the order in which people read it.
+var kinds []*Kind
+
+func define(name, effect, fix string) *Kind {
+	k := &Kind{Name: name, Effect: effect, Fix: fix}
+	kinds = append(kinds, k)
+	return k
+}
+
+// Fallbacks of a host.
+var (
+	NoHeartbeats = define("no-heartbeats",
+		"there are no heartbeats over UDP, so the loss of a host is noticed later",
+		"free the UDP port of listen, then restart colod")
+	HeartbeatPriority = define("heartbeat-priority",
+		"heartbeats can be late on a busy host, which can cause a needless takeover",
+		"give the service LimitRTPRIO=10 as colod.service does, and real-time processor time if its cgroup limits that, then restart colod")
+	OrdinaryPriority = define("ordinary-priority",
+		"colod has no priority over the VMs, so clients wait longer on a busy host",
+		"give the service LimitNICE=-15 as colod.service does, then restart colod")
+	SmallBuffers = define("small-buffers",
+		"colod cannot size its socket buffers, so large checkpoints and the end of a first copy take longer",
+		"run colod outside a user namespace, with CAP_NET_ADMIN")
+)
+
+// Fallbacks of a VM's QEMU.
+var (
+	NoKVM = define("no-kvm",
+		"the VM runs without KVM, which is slow",
+		"run colod doctor --kvm, which names the obstacle, then stop and start the VM")
+	LateTimers = define("late-timers",
+		"after a takeover, timers of the VM may be late by as much as the hosts' clocks have drifted apart",
+		"shut the VM down and start it again; a reboot inside the VM is not enough")
+	NotConfined = define("not-confined",
+		"QEMU is not fully confined, so an intruder in the VM who breaks out of it can reach more of the host",
+		"remove the cause, then run colod switchover, which starts a new QEMU here")
+	NoJemalloc = define("no-jemalloc",
+		"checkpoints take longer, because QEMU runs without jemalloc",
+		"install it (Debian: apt install --no-remove libjemalloc2); each QEMU uses it from its next start, such as after colod switchover")
+	FullDirtyLog = define("full-dirty-log",
+		"the first checkpoint of a new secondary takes as long as a copy of the VM's whole memory",
+		"allow the service the system call seccomp, as colod.service does")
+	NoAgentPort = define("no-agent-port",
+		"colod can neither set the VM's clock nor freeze its file systems for a backup",
+		"stop and start the VM")
+	GuestClock = define("guest-clock",
+		"the guest's clock is not kept right",
+		"install and start qemu-guest-agent in the VM, or set vm.agent to false")
+	SlowNetworkWatch = define("slow-network-watch",
+		"changes of the host's network are noticed up to 10 s late",
+		"allow the service netlink sockets, as colod.service does, then restart colod")
+)
+
+// Fallbacks of a VM's protection.
+var (
+	OlderHost = define("older-host",
+		"checkpoints carry more and take longer",
+		"upgrade colod on the other host")
+	PrimaryMemory = define("primary-memory",
+		"the primary's memory cannot be read, so a sudden load can cause a pause longer than checkpoint.max_pause, and no pages are sent ahead",
+		"run colod switchover, so that a QEMU that colod has started becomes the primary; if this returns, give the service CAP_SYS_PTRACE")
+	SecondaryMemory = define("secondary-memory",
+		"the secondary's memory cannot be read, so checkpoints also carry the pages that it has already",
+		"set kernel.yama.ptrace_scope to 0 or 1, or give the service CAP_SYS_PTRACE, then restart colod on that host")
+	TapQueue = define("tap-queue",
+		"colod cannot empty the secondary's network queue at a checkpoint, so old packets can cause more checkpoints",
+		"set kernel.yama.ptrace_scope to 0 or 1, and allow the service pidfd_getfd as colod.service does, then restart colod on that host")
+	DigestsMiss = define("digests-miss",
+		"checkpoints carry nearly all new pages, because the secondary does not have them",
+		"give the secondary as much processor time and disk speed as the primary; if the VM makes random data, only a faster network helps")
+	UntouchedCopied = define("untouched-copied",
+		"the first copy includes untouched memory, so it takes longer, and the secondary uses more memory",
+		"remove a memory backend that is shared or in a file from vm.args")
+	UnknownStream = define("unknown-stream",
+		"colod does not know all of QEMU's migration stream, so the first copy includes untouched memory, and checkpoints may carry whole pages",
+		"remove what adds this part from vm.args, or start the VM with colod if it was adopted; otherwise upgrade colod, or report the cause")
+	SmallPages = define("small-pages",
+		"a takeover takes 0.1 s longer per GiB that the VM uses",
+		"remove the cause, or write always into /sys/kernel/mm/transparent_hugepage/enabled; both count from the next secondary on")
+	MemoryShort = define("memory-short",
+		"the cache of sent pages is reduced, so checkpoints carry more",
+		"free memory on that host; the cache then grows again")
+	NoWriteLog = define("no-write-log",
+		"disk writes are not logged, so after the loss of a host the disks are compared in full",
+		"repair or free the storage of state_dir; the log begins again with the next secondary")
+	FullResync = define("full-resync",
+		"the disks are compared or copied in full, so protection returns later",
+		"nothing, if it happens once; otherwise remove the cause")
+)
