@@ -224,3 +224,43 @@ func TestSmallServiceIsLeftAlone(t *testing.T) {
 		t.Errorf("%d checkpoints in a minute, and then an interval of %v", count, c.Interval())
 	}
 }
+
+// simulateLag takes checkpoints of a guest whose secondary loses some time after each. The pages of
+// that time cross a wire of 1 Gbit/s, and the others are found. It returns their share.
+func simulateLag(c *Controller, rate float64, lag time.Duration, checkpoints int) (found float64) {
+	const device, fixed, wire, memory = 200 << 10, 6 * ms, 112 * mib, 700 * mib
+	if !c.known {
+		c.Checkpoint(0, device, fixed, 0)
+	}
+	var all float64
+	for range checkpoints {
+		ran := min(c.Interval(), time.Duration(float64(c.Allowed())/rate*1e9)+40*ms)
+		changed, missed := rate*ran.Seconds(), rate*min(lag, ran).Seconds()
+		cost := fixed + time.Duration((missed/wire+(changed-missed)/memory)*1e9)
+		c.SetDetails(Details{Wire: device + uint64(missed)})
+		c.Checkpoint(c.last+ran+cost, device+uint64(changed), cost, 0)
+		all, found = all+changed, found+changed-missed
+	}
+	return found / all
+}
+
+// TestMissedPagesDoNotLast: checkpoints that lack pages are more frequent, which leaves a secondary
+// less time to make them. The controller finds its way out of that as soon as the secondary lags by
+// less than 2.5 MiB, and what came before matters only up to a lag of 4 MiB.
+func TestMissedPagesDoNotLast(t *testing.T) {
+	for _, rate := range []float64{12, 20, 50, 120} {
+		for behind := 0.0; behind <= 8; behind += 0.25 { // MiB
+			var found [2]float64
+			for i, before := range []time.Duration{0, time.Hour} {
+				c, lag := New(defaults), time.Duration(behind/rate*1e9)
+				simulateLag(c, rate*mib, before, 200)
+				simulateLag(c, rate*mib, lag, 20)
+				found[i] = simulateLag(c, rate*mib, lag, 100)
+			}
+			t.Logf("%.0f MiB/s, %.2f MiB behind: %.2f found after a time without misses, %.2f after one without hits", rate, behind, found[0], found[1])
+			if behind <= 2.5 && found[1] < 0.6 || (behind <= 2.5 || behind >= 4) && found[1] < found[0]-0.1 {
+				t.Errorf("%.0f MiB/s, %.2f MiB behind: %.2f", rate, behind, found)
+			}
+		}
+	}
+}

@@ -14,6 +14,9 @@ const (
 	// checkpoint are sent directly: none after a round that found much, and more after each that did not.
 	directLeast = 128 << 10
 	directMost  = 2 << 20
+	// Checkpoints that lack pages are kept as small as directMost, so they would never have a round
+	// again. After probeEvery bytes on the wire, one therefore begins its round at directLeast.
+	probeEvery = 8 << 20
 	// openingSize is what is read at a time before the guest's memory begins, if a round is to follow at once.
 	openingSize = 16 << 10
 	// A round has found much if that is at least one of so many pages that it offered, and foundLeast.
@@ -29,6 +32,20 @@ type rounds struct {
 	offerer *differ.Offerer // nil: the other relay does not take offers
 	direct  uint64          // bytes on the wire after which a checkpoint goes on in rounds
 	base    uint64          // bytes on the wire when the checkpoint began
+	probed  uint64          // the same at the last round that began early in its checkpoint
+}
+
+// roundObserver is a [Memory] that wants to know how many pages each round has found.
+type roundObserver interface {
+	ObserveRound(offered, found int)
+}
+
+// countDirect returns how many bytes of the present checkpoint are sent before its first round.
+func (r *rounds) countDirect() uint64 {
+	if r.base >= r.probed+probeEvery {
+		return min(r.direct, directLeast)
+	}
+	return r.direct
 }
 
 // isFinding reports whether the last round has found much.
@@ -46,7 +63,11 @@ func (s *sender) isRoundDue() bool {
 		s.inRound.Store(false)
 		return false
 	}
-	due := s.wire.Load()-r.base >= r.direct
+	direct := r.countDirect()
+	due := s.wire.Load()-r.base >= direct
+	if due && direct <= directLeast {
+		r.probed = r.base
+	}
 	s.inRound.Store(due)
 	return due
 }
@@ -76,6 +97,9 @@ func (s *sender) sendRound() error {
 	}
 	s.track.sawEqual(uint64(found) * pageSize)
 	s.rounds.judge(offered, found)
+	if observer, ok := s.opt.Memory.(roundObserver); ok {
+		observer.ObserveRound(offered, found)
+	}
 	for {
 		if s.coded = o.Next(s.coded[:0]); len(s.coded) == 0 {
 			return readErr

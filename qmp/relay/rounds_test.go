@@ -4,12 +4,17 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"io"
+	"sync/atomic"
 	"testing"
 	"testing/iotest"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"colod/internal/test/must"
+	"colod/internal/util/fallback"
 	"colod/qmp/relay/differ"
 )
 
@@ -179,4 +184,86 @@ func TestZerosStayOutOfTheFirstCopy(t *testing.T) {
 			}
 		}
 	})
+}
+
+// observedMemory counts the pages that rounds have found.
+type observedMemory struct {
+	twinMemory
+	found atomic.Int64
+}
+
+func (m *observedMemory) ObserveRound(_, found int) { m.found.Add(int64(found)) }
+
+// TestDigestsReturnInSmallCheckpoints: the bound on pauses keeps checkpoints small while the secondary
+// lacks their pages. When it has them again, such checkpoints must find that out.
+func TestDigestsReturnInSmallCheckpoints(t *testing.T) {
+	const pages = directMost * 3 / 4 / pageSize
+	key := &differ.DigestKey{1}
+	m, copied := &memory{pages: make([][pageSize]byte, pages)}, &memory{pages: make([][pageSize]byte, pages)}
+	observed := &observedMemory{twinMemory: twinMemory{memory: m}}
+	x := newChainOf(t, false, Options{
+		Pages: 16, Key: key, Memory: observed, manners: []manner{coded},
+		ReadsAhead: func() bool { return false }, ReadsOffers: func() bool { return true },
+	}, Options{Key: key, CopyMemory: twinMemory{memory: copied}})
+	x.carry(t, m.state())
+	x.say(t, msgReady)
+	var equal uint64
+	checkpoint := func(lags bool) Checkpoint {
+		state := m.state()
+		if !lags {
+			copied.mu.Lock()
+			copy(copied.pages, m.pages)
+			copied.mu.Unlock()
+		}
+		x.carry(t, word(1)) // the request
+		x.say(t, msgReply)
+		x.carry(t, state)
+		x.say(t, msgReceived)
+		x.say(t, msgLoaded)
+		r := <-x.records
+		equal += r.Equal
+		return r
+	}
+	for range 10 {
+		checkpoint(true)
+	}
+	for range probeEvery/(pages*pageSize) + 2 {
+		checkpoint(false)
+	}
+	if r := checkpoint(false); r.Equal < r.Bytes*8/10 {
+		t.Errorf("the secondary has all pages again, and they are still sent: %+v", r)
+	}
+	if found := uint64(observed.found.Load()) * pageSize; found != equal {
+		t.Errorf("%d bytes were observed, and %d were equal", found, equal)
+	}
+}
+
+// unknownMemory cannot tell which pages are untouched.
+type unknownMemory struct{ twinMemory }
+
+func (unknownMemory) Touched() ([]uint64, error) { return nil, errors.New("it is in a file") }
+
+// TestZerosThatStayAreReported: with the cause, and only if they do.
+func TestZerosThatStayAreReported(t *testing.T) {
+	const header, ram = "QEVM\x00\x00\x00\x03", "\x01\x00\x00\x00\x02\x03ram\x00\x00\x00\x00\x00\x00\x00\x04"
+	twin := twinMemory{memory: &memory{pages: make([][pageSize]byte, 64)}}
+	for _, c := range []struct {
+		memory       CopyMemory
+		stream, want string
+	}{
+		{twin, header + ram, ""},
+		{twin, header + "\x01\x00\x00\x00\x03\x05novel\x00\x00\x00\x00\x00\x00\x00\x01", `unknown-stream: it contains the section "novel" in version 1`},
+		{unknownMemory{twin}, header + ram, "untouched-copied: it is in a file"},
+	} {
+		set, r := fallback.NewSet(zerolog.Nop()), newRelay(Options{CopyMemory: c.memory})
+		r.openZeroFilter(set.Attach(t.Context()))
+		must.OK(t, r.deliver(io.Discard, []byte(c.stream)))
+		got := ""
+		for _, f := range set.List() {
+			got += f.Name + ": " + f.Cause
+		}
+		if got != c.want {
+			t.Errorf("got %q, want %q", got, c.want)
+		}
+	}
 }
