@@ -324,11 +324,8 @@ func startQEMU(reg *registry, cfg *VMConfig, taps []*os.File, start func(*exec.C
 // command is QEMU's, in a cell of its own unless the configuration says otherwise.
 func (c *VMConfig) command(line []string) (*exec.Cmd, error) {
 	spec, confined := c.cellSpec(line)
-	if !confined {
-		cmd := exec.Command(line[0], line[1:]...)
-		cmd.Env = c.environ()
-		return cmd, nil
-	}
+	spec.Unlimited = !confined
+	spec.Inspectable = true // by the next colod, which is not its parent
 	return sandbox.Command(context.Background(), spec, c.environ(), line[0], line[1:]...)
 }
 

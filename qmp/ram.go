@@ -3,7 +3,6 @@ package qmp
 import (
 	"context"
 	"fmt"
-	"os"
 	"strconv"
 	"strings"
 
@@ -13,17 +12,18 @@ import (
 // RAM is the guest's main memory, read from outside while the guest runs.
 type RAM struct {
 	name string
-	mem  *os.File
 	at   int64 // in QEMU's address space
 
 	pid       int
+	died      <-chan struct{} // the process, whose number another one may get
 	size      int64
 	anonymous bool
-	local     [1]unix.Iovec // for Gather
-	pieces    []unix.RemoteIovec
+	unmapped  error              // why QEMU's mappings are not known
+	pieces    []unix.RemoteIovec // for Gather
 }
 
-// RAM opens the guest's memory. It needs the rights of ptrace, as TapFD does.
+// RAM finds the guest's memory. Reading it needs the rights of ptrace, as TapFD does. Without them
+// only the reads fail, because the memory's name alone is enough to offer digests of its pages.
 func (v *VM) RAM(ctx context.Context) (*RAM, error) {
 	var text string
 	if err := v.mon.Run(ctx, "human-monitor-command", map[string]string{"command-line": "gpa2hva 0"}, &text); err != nil {
@@ -37,19 +37,13 @@ func (v *VM) RAM(ctx context.Context) (*RAM, error) {
 	if err != nil {
 		return nil, err
 	}
-	mappings, err := readMappings(v.proc.pid)
-	if err != nil {
-		return nil, fmt.Errorf("open the guest's memory: %w", err)
-	}
-	r := &RAM{name: name, at: at, pid: v.proc.pid}
+	r := &RAM{name: name, at: at, size: size, pid: v.proc.pid, died: v.proc.died}
+	var mappings []mapping
+	mappings, r.unmapped = readMappings(r.pid)
 	for _, m := range mappings {
 		if m.start <= at && at < m.end {
 			r.size, r.anonymous = min(size, m.end-at), m.anonymous
 		}
-	}
-	// The descriptor stays with this process, whatever gets its number later.
-	if r.mem, err = os.Open(fmt.Sprintf("/proc/%d/mem", v.proc.pid)); err != nil {
-		return nil, fmt.Errorf("open the guest's memory: %w", err)
 	}
 	return r, nil
 }
@@ -65,8 +59,5 @@ func hostAddress(text string) (block string, at int64, ok bool) {
 // Name is what QEMU's migration stream calls it.
 func (r *RAM) Name() string { return r.name }
 
-// ReadAt reads what the guest has from off on. The guest may write it meanwhile.
-func (r *RAM) ReadAt(b []byte, off int64) (int, error) { return r.mem.ReadAt(b, r.at+off) }
-
-// Close gives the descriptor back.
-func (r *RAM) Close() error { return r.mem.Close() }
+// Close does nothing: reading needs no descriptor.
+func (r *RAM) Close() error { return nil }

@@ -12,6 +12,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"colod/internal/sys/sandbox"
 )
 
 const (
@@ -56,8 +58,39 @@ func readMappings(pid int) ([]mapping, error) {
 // several backends.
 func (r *RAM) Size() int64 { return r.size }
 
-// Gather fills dst with pieces of equal length, one from each offset. It is several times faster than
-// ReadAt. Only one goroutine may call it at a time.
+// ReadAt reads what the guest has from off on. The guest may write it meanwhile.
+func (r *RAM) ReadAt(b []byte, off int64) (int, error) {
+	if err := r.read(b, []unix.RemoteIovec{{Base: uintptr(r.at + off), Len: len(b)}}); err != nil {
+		return 0, err
+	}
+	return len(b), nil
+}
+
+// read fills dst with pieces of QEMU's address space.
+func (r *RAM) read(dst []byte, pieces []unix.RemoteIovec) error {
+	local := [1]unix.Iovec{{Base: unsafe.SliceData(dst)}}
+	local[0].SetLen(len(dst))
+	got, err := unix.ProcessVMReadv(r.pid, local[:], pieces, 0)
+	select {
+	case <-r.died:
+		return ErrVMDied
+	default:
+	}
+	switch {
+	case errors.Is(err, unix.ESRCH):
+		return ErrVMDied
+	case errors.Is(err, unix.EPERM):
+		return fmt.Errorf("%s: %w", sandbox.ExplainRefusedAccess(), err)
+	case err != nil:
+		return fmt.Errorf("read the guest's memory: %w", err)
+	case got != len(dst):
+		return fmt.Errorf("read the guest's memory: %d of %d bytes", got, len(dst))
+	}
+	return nil
+}
+
+// Gather fills dst with pieces of equal length, one from each offset. Only one goroutine may call it
+// at a time.
 func (r *RAM) Gather(dst []byte, offsets []int64) error {
 	if len(offsets) == 0 {
 		return nil
@@ -75,16 +108,10 @@ func (r *RAM) Gather(dst []byte, offsets []int64) error {
 				r.pieces = append(r.pieces, unix.RemoteIovec{Base: uintptr(r.at + offsets[n]), Len: each})
 			}
 		}
-		r.local[0].Base = unsafe.SliceData(dst)
-		r.local[0].SetLen(n * each)
-		got, err := unix.ProcessVMReadv(r.pid, r.local[:], r.pieces, 0)
-		if err != nil {
-			return fmt.Errorf("read the guest's memory: %w", err)
+		if err := r.read(dst[:n*each], r.pieces); err != nil {
+			return err
 		}
-		if got != n*each {
-			return fmt.Errorf("read the guest's memory: %d of %d bytes", got, n*each)
-		}
-		dst, offsets = dst[got:], offsets[n:]
+		dst, offsets = dst[n*each:], offsets[n:]
 	}
 	return nil
 }
@@ -92,6 +119,9 @@ func (r *RAM) Gather(dst []byte, offsets []int64) error {
 // Touched has one bit per page, which is set unless the page is known to hold zeros because nobody
 // has used it.
 func (r *RAM) Touched() ([]uint64, error) {
+	if r.unmapped != nil {
+		return nil, r.unmapped
+	}
 	if !r.anonymous {
 		return nil, errors.New("the guest's memory is shared or in a file")
 	}

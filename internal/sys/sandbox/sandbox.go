@@ -32,6 +32,10 @@ type Spec struct {
 	IOUring  bool     `json:",omitempty"` // system calls that the filter does not see
 	// Forks says that the program starts others, as a script does: the filter then cannot name the one process that may be signalled.
 	Forks bool `json:",omitempty"`
+	// Unlimited starts the program in no cell, whatever the fields above say.
+	Unlimited bool `json:",omitempty"`
+	// Inspectable lets processes of the same user outside cells read its memory, also under Yama.
+	Inspectable bool `json:",omitempty"`
 
 	Env []string `json:",omitempty"` // set by Command
 }
@@ -85,8 +89,13 @@ func become(text, path string, args []string) error {
 	if err := json.Unmarshal([]byte(text), &s); err != nil {
 		return err
 	}
-	if err := lock(&s); err != nil {
-		return fmt.Errorf("set limits: %w", err)
+	if s.Inspectable {
+		allowAccess()
+	}
+	if !s.Unlimited {
+		if err := lock(&s); err != nil {
+			return fmt.Errorf("set limits: %w", err)
+		}
 	}
 	return syscall.Exec(path, args, append(os.Environ(), s.Env...))
 }
