@@ -246,7 +246,7 @@ func simulateLag(c *Controller, rate float64, lag time.Duration, checkpoints int
 
 // TestMissedPagesDoNotLast: checkpoints that lack pages are more frequent, which leaves a secondary
 // less time to make them. The controller finds its way out of that as soon as the secondary lags by
-// less than 2.5 MiB, and what came before matters only up to a lag of 4 MiB.
+// at most 3 MiB, and what came before matters only up to a lag of 4 MiB.
 func TestMissedPagesDoNotLast(t *testing.T) {
 	for _, rate := range []float64{12, 20, 50, 120} {
 		for behind := 0.0; behind <= 8; behind += 0.25 { // MiB
@@ -258,7 +258,7 @@ func TestMissedPagesDoNotLast(t *testing.T) {
 				found[i] = simulateLag(c, rate*mib, lag, 100)
 			}
 			t.Logf("%.0f MiB/s, %.2f MiB behind: %.2f found after a time without misses, %.2f after one without hits", rate, behind, found[0], found[1])
-			if behind <= 2.5 && found[1] < 0.6 || (behind <= 2.5 || behind >= 4) && found[1] < found[0]-0.1 {
+			if behind <= 3 && found[1] < 0.6 || (behind <= 3 || behind >= 4) && found[1] < found[0]-0.1 {
 				t.Errorf("%.0f MiB/s, %.2f MiB behind: %.2f", rate, behind, found)
 			}
 		}
