@@ -159,6 +159,9 @@ func (n *Node) Run(ctx context.Context) error {
 		n.reachable.Store(true) // somebody means it: this is not systemd's restart
 	}
 	n.opt.Notify("STOPPING=1")
+	if withGuests { // their grace periods limit the wait, and may be longer than TimeoutStopSec=
+		n.opt.Notify(fmt.Sprint("EXTEND_TIMEOUT_USEC=", (time.Hour + time.Minute).Microseconds()))
+	}
 	n.log.Info().Bool("with_guests", withGuests).Msg("colod is being stopped")
 	began := time.Now()
 	n.rest(withGuests)

@@ -78,8 +78,10 @@ func (v *VM) Cont(ctx context.Context) error { return v.mon.Run(ctx, "cont", nil
 // Quit ends QEMU at once, with a SHUTDOWN event of reason host-qmp-quit: a planned end.
 func (v *VM) Quit(ctx context.Context) error { return v.mon.Run(ctx, "quit", nil, nil) }
 
-// SystemPowerdown presses the guest's power button; the guest decides.
+// SystemPowerdown presses the guest's power button; the guest decides. A guest that is suspended
+// to RAM would not notice that, so it is woken first.
 func (v *VM) SystemPowerdown(ctx context.Context) error {
+	_ = v.mon.Run(ctx, "system_wakeup", nil, nil) // refused if the guest is not suspended
 	return v.mon.Run(ctx, "system_powerdown", nil, nil)
 }
 

@@ -23,6 +23,8 @@ type Snapshot struct {
 	Nodes  []string  `json:"nodes"`          // that have it
 	// Missing is why the other node does not have it yet, in the answer to the request for it.
 	Missing string `json:"missing,omitempty"`
+	// Killed is, in the answer to a rollback or a restore, why colod had to kill the VM instead of shutting it down.
+	Killed string `json:"killed,omitempty"`
 	// Booted is, in the answer to a rollback, why the guest has not gone on with the memory of the snapshot.
 	Booted string         `json:"booted,omitempty"`
 	Disks  []SnapshotDisk `json:"disks"`

@@ -40,6 +40,10 @@ type PairStatus struct {
 	Paused bool `json:"paused,omitempty"`
 	// Halted says why the VM has stopped by itself, such as after a crash of the guest's system, or on a full disk.
 	Halted string `json:"halted,omitempty"`
+	// GraceMS is how long the VM may take to shut itself down.
+	GraceMS int64 `json:"grace_ms,omitempty"`
+	// Killed says why colod had to kill the VM instead of shutting it down. It is set while the VM is stopped, and in the answer to a restart.
+	Killed string `json:"killed,omitempty"`
 	// Crashes are those of the guest of which this node keeps the last moment, the latest first.
 	Crashes []Crash `json:"crashes,omitempty"`
 	// Loses says what would be lost if the guest was started from this node's disks; "" while it runs, or may run, on some node.

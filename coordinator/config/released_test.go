@@ -14,7 +14,9 @@ import (
 func TestReleasedKeys(t *testing.T) {
 	var doc map[string]any
 	must.OK(t, json.Unmarshal(Schema(), &doc))
-	released.Keep(t, released.Lines(doc))
+	// docs/reference/releases.md lists this change: the shorter default killed databases and Windows.
+	const formerGrace = "/properties/pairs/items/properties/vm/properties/grace/default: 20s"
+	released.Keep(t, append(released.Lines(doc), formerGrace))
 }
 
 // TestReleasedNodesReadPairs: a spare node of a release refuses a pair with a key that it does not know. Of a file that the release could

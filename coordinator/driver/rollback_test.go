@@ -81,7 +81,7 @@ func TestRollback(t *testing.T) {
 		t.Errorf("the guest has the disks %q", got)
 	}
 	a.awaitState("solo", "speaker")
-	if got := strings.Join(said, ", "); got != "shutting the guest down, starting the guest" {
+	if got := strings.Join(said, ", "); got != "shutting the guest down, which may take up to 1s, starting the guest" {
 		t.Errorf("it says: %s", got)
 	}
 	if err := a.Ask(t.Context(), pair.Ask{Op: pair.OpStop}); err != nil {
@@ -236,7 +236,7 @@ func TestRollbackTooLate(t *testing.T) {
 	refused := func(a *testSide, has func() string, meanwhile func()) {
 		t.Helper()
 		_, err := a.Disks().Rollback(t.Context(), "old", api.RollbackRequest{}, func(p api.SnapshotProgress) {
-			if p.What == "shutting the guest down" {
+			if strings.HasPrefix(p.What, "shutting the guest down") {
 				meanwhile()
 			}
 		})

@@ -13,6 +13,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/coordinator/tally"
+	"colod/internal/util/wiretext"
 	"colod/proxy"
 )
 
@@ -27,6 +28,7 @@ type view struct {
 	peers  []api.Peer // all of them
 	paused bool
 	halted string
+	killed string
 	hasVM  bool
 	loses  string
 
@@ -76,7 +78,7 @@ func (d *Driver) look() view {
 	v := view{
 		state: m.State(), role: m.Role(), reason: m.Reason(), since: d.loop.since, record: m.Record(),
 		paused: m.Paused() && m.Halted() == "", halted: m.Halted(), hasVM: m.HasVM(),
-		strangers: m.Strangers(), loses: m.Loses(),
+		strangers: m.Strangers(), loses: m.Loses(), killed: findKill(m),
 	}
 	partner := m.Partner()
 	for i, name := range m.Peers() {
@@ -96,6 +98,20 @@ func (d *Driver) look() view {
 		v.reason = cmp.Or(v.unheard(), v.reason)
 	}
 	return v
+}
+
+// findKill returns why colod had to kill the stopped VM, or "". The primary's status arrives before
+// its answer to a forwarded request, and the record may be read only after that.
+func findKill(m *pair.Machine) string {
+	record := m.Record()
+	primary := m.PeerStatus(record.Speaker)
+	switch {
+	case record.Ended:
+		return wiretext.FindKill(record.Reason)
+	case primary != nil && primary.State == pair.Stopped:
+		return wiretext.FindKill(primary.Reason)
+	}
+	return ""
 }
 
 // VM is that which the driver has here; nil: none. It does not wait for the pair's loop.
@@ -153,6 +169,7 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 		Pair: d.cfg.Name, Node: d.node, Mode: d.cadence.Mode(), Peer: v.peer, Peers: append([]api.Peer{}, slices.Clone(v.peers)...),
 		State: v.state.String(), Role: v.role.String(), Reason: v.reason, Since: api.Moment(v.since), Paused: v.paused, Halted: v.halted, Screen: d.cfg.VM.Screen,
 		Generation: v.record.Generation, Speaker: v.record.Speaker, Standby: v.record.Standby, Unreachable: d.clients.Problem(),
+		GraceMS: d.cfg.VM.Grace.D().Milliseconds(), Killed: v.killed,
 	}
 	if v.record.Ended {
 		st.Speaker = ""

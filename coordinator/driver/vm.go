@@ -416,7 +416,7 @@ func (d *Driver) powerDown() {
 	if a := d.Agent(); a != nil {
 		d.watchers.Go(func() {
 			if err := a.ShutDownWindows(d.ctx); err != nil { // the button may have been enough
-				d.log.Info().Err(err).Msg("the guest's agent does not shut it down")
+				d.log.Debug().Err(err).Msg("the guest's agent does not shut it down")
 			}
 		})
 	}

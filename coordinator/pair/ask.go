@@ -75,32 +75,6 @@ func (m *Machine) askFailover(a Ask) string {
 	return ""
 }
 
-func (m *Machine) askStop(a Ask) string {
-	switch {
-	case m.state == Stopped:
-		m.requests.add(a)
-		m.stopped.answerIfSettled()
-	case m.role == Speaker && (m.state == Solo || m.state == Syncing || m.state == Protected || m.state == Checkpointing || m.state == Promoting):
-		m.requests.add(a)
-		m.stopped.deleting = m.stopped.deleting || a.Op == OpDelete
-		if a.Grace > 0 && m.vm.id != 0 && !m.vm.paused && m.state != Syncing && m.state != Promoting {
-			m.clock.set(timerGrace, a.Grace)
-			m.out.emit(PowerDown{})
-			return ""
-		}
-		why := a.Why
-		if why == "" {
-			why = "ended by an operator"
-		}
-		m.endGuest(why)
-	case (m.role == Secondary || m.state == Standby) && m.requests.forward(a):
-		m.requests.addForwarded(a)
-	default:
-		return m.busy()
-	}
-	return ""
-}
-
 // askStart handles a request to start the guest, or to adopt it.
 //
 // An adoption takes a VM that runs the guest here without colod. It goes the way of a start, and
@@ -110,6 +84,9 @@ func (m *Machine) askStop(a Ask) string {
 func (m *Machine) askStart(a Ask) string {
 	if m.handover.on {
 		return hostEnds
+	}
+	if m.clock.isSet(timerGrace) {
+		return beingShutDown + "; start it when it has stopped"
 	}
 	if why := m.peers.explainRival(); why != "" && (m.state == Idle || m.state == Stopped) {
 		return why

@@ -164,11 +164,8 @@ func (h *handover) shutDownGuest() {
 		m.out.warn(reason)
 	}
 	h.down = true
-	m.clock.set(timerGrace, max(h.grace, 1))
-	if m.vm.paused {
-		m.vm.resume()
-	}
-	m.out.emit(PowerDown{})
+	m.shutdown.begin(h.grace)
+	m.shutdown.advance()
 }
 
 // finishShutdown ends the VM once the guest has shut down, or its time for that is over.

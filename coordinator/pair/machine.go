@@ -61,6 +61,7 @@ type Machine struct {
 	switching switchingState
 	planner   planner
 	handover  handover
+	shutdown  shutdown
 
 	// A session is one synchronisation and the protection that follows from it.
 	session  string
@@ -98,7 +99,7 @@ func New(cfg Config) *Machine {
 	}
 
 	m.idle.m, m.standby.m, m.syncing.m, m.secondary.m, m.claiming.m = m, m, m, m, m
-	m.promoting.m, m.stopped.m, m.switching.m, m.planner.m, m.handover.m = m, m, m, m, m
+	m.promoting.m, m.stopped.m, m.switching.m, m.planner.m, m.handover.m, m.shutdown.m = m, m, m, m, m, m
 	return m
 }
 
@@ -110,6 +111,9 @@ func (m *Machine) Role() Role { return m.role }
 
 // Reason is the sentence that goes with the present state.
 func (m *Machine) Reason() string {
+	if m.clock.isSet(timerGrace) && !m.handover.down {
+		return m.reason + "; " + beingShutDown + ", and has " + m.shutdown.grace.String() + " for that"
+	}
 	if why := m.Halted(); why != "" {
 		return m.reason + "; " + why
 	}
@@ -203,6 +207,7 @@ func (m *Machine) dispatch(ev Event) {
 // only waits for an arbiter which does not answer.
 func (m *Machine) settle() {
 	m.giveWay()
+	m.shutdown.advance()
 	m.handover.advance()
 	m.networkNext()
 	if !m.quit || m.exited {

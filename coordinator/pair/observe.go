@@ -94,7 +94,7 @@ func (m *Machine) observeTimer(t timer) bool {
 		m.switchedOff()
 	case timerNetwork:
 		m.networkSettled()
-	case timerQuit, timerNetTry: // settle checks them after every event
+	case timerQuit, timerNetTry, timerPress, timerHeld: // settle checks them after every event
 	default:
 		return true
 	}

@@ -58,7 +58,7 @@ func (m *Machine) observeVMEvent(ev Event) bool {
 		m.migrating(ev)
 	case VMSuspended:
 		if m.role == Speaker {
-			m.halted("the guest has suspended itself to RAM; no checkpoint is taken until it wakes up, as QEMU would lose it")
+			m.halted(suspendedToRAM)
 		}
 	case VMWoken:
 		m.vm.clearHalt()
@@ -162,3 +162,5 @@ func (m *Machine) observeControlResult(ev Event) {
 		}
 	}
 }
+
+const suspendedToRAM = "the guest has suspended itself to RAM; no checkpoint is taken until it wakes up, as QEMU would lose it"

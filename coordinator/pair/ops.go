@@ -80,7 +80,7 @@ func init() {
 			fault: "as without the request: the other node has the guest from before or after the reset"},
 		{op: OpStop, ask: (*Machine).askStop, settles: true,
 			api:   "Shut the guest down. No node takes over. The guest is ended after grace if it has not shut itself down.",
-			text:  "the guest gets time to shut itself down, and is then ended. The record says so",
+			text:  "a copy or a switchover is given up, a takeover is waited for, and a paused guest is resumed. The guest's power button is pressed, and the guest is ended after its grace period. The record says so",
 			fault: "the end is recorded once the guest's output is blocked. The record decides"},
 		{op: OpDelete, ask: (*Machine).askDelete, settles: true,
 			api:   "Shut the guest down for good, and remove colod's files about it.",

@@ -8,6 +8,8 @@ func (m *Machine) askPause(a Ask) string {
 	switch {
 	case m.role == Speaker && (m.state == Solo || m.state == Protected || m.state == Checkpointing || m.state == Syncing):
 		switch {
+		case m.clock.isSet(timerGrace):
+			return beingShutDown
 		case m.vm.paused:
 			m.vm.keepPaused = true
 			m.requests.reply(a, "")

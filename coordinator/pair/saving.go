@@ -17,9 +17,9 @@ func (m *Machine) savesMemory(on bool) {
 	m.stopSaving()
 }
 
-// stopSaving has the saving given up if the guest has to be copied to another node.
+// stopSaving has the saving given up if the guest has to be copied to another node, or to shut down.
 func (m *Machine) stopSaving() {
-	if m.saving && m.handover.on {
+	if m.saving && (m.handover.on || m.clock.isSet(timerGrace)) {
 		m.out.emit(StopSaving{})
 	}
 }

@@ -269,11 +269,6 @@ func (m *Machine) askDelete(a Ask) string {
 	return ""
 }
 
-// graceOver: the guest has had its time to shut itself down.
-func (m *Machine) graceOver() {
-	m.endGuest("ended by an operator; it did not shut down in time")
-}
-
 // endGuest ends the guest on both nodes on purpose.
 func (m *Machine) endGuest(reason string) {
 	if m.handover.down {

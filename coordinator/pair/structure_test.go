@@ -77,7 +77,7 @@ func TestOnlyHandlersKnowMachine(t *testing.T) {
 		}
 	}
 	handlers := []string{
-		"idle", "standby", "syncing", "secondary", "claiming", "promoting", "stopped", "switching", "planner", "handover",
+		"idle", "standby", "syncing", "secondary", "claiming", "promoting", "stopped", "switching", "planner", "handover", "shutdown",
 	}
 	machine := reflect.TypeFor[Machine]()
 	for i := range machine.NumField() {

@@ -255,12 +255,18 @@ func (m *Machine) recordLost() {
 	m.toFenced("another node is the primary: " + m.owner.Record.String())
 }
 
-// abort gives the synchronisation up. The guest continues unprotected.
+// abort gives up a synchronisation that has failed, which delays the next one.
 func (st *syncingState) abort(reason string) {
 	m := st.m
 	m.choice.failures++
 	m.choice.none = true
 	m.choice.demote(m.with)
+	st.giveUp(reason)
+}
+
+// giveUp ends the synchronisation. The guest continues unprotected.
+func (st *syncingState) giveUp(reason string) {
+	m := st.m
 	m.peers.send(m.with, Abort{Session: m.session, Reason: clip(reason)})
 	step := st.step
 	switch {

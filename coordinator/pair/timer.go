@@ -28,12 +28,15 @@ const (
 	timerNetwork                // the present state of the clients' network counts
 	timerCrash                  // decide about a crashed guest
 	timerNetTry                 // try again to give the guest to the node that clients reach
+	timerPress                  // press the power button again
+	timerHeld                   // refuse a shutdown that has waited for a change of roles
 	numTimers
 )
 
 // lasting are the timers that survive changes of state.
 var lasting = [...]timer{
 	timerGrace, timerSwitch, timerForce, timerBehind, timerQuit, timerHalt, timerOff, timerFree, timerNetwork, timerCrash, timerNetTry,
+	timerPress,
 }
 
 // clock holds the time of the last Tick, and the timers.

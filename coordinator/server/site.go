@@ -71,7 +71,7 @@ func (s *Server) restart(w http.ResponseWriter, r *http.Request, d *driver.Drive
 		refuse(w, http.StatusBadRequest, err.Error())
 		return
 	}
-	who, name := caller(r), d.Name()
+	who, name, killed := caller(r), d.Name(), ""
 	for _, op := range []pair.Op{pair.OpStop, pair.OpStart} {
 		err := s.node.PrepareStart(s.ctx, name, who.Name)
 		if d = s.node.Driver(name); err == nil && d == nil {
@@ -84,6 +84,9 @@ func (s *Server) restart(w http.ResponseWriter, r *http.Request, d *driver.Drive
 		}
 		if err == nil && (op != pair.OpStop || !d.LastRecord().Ended) {
 			err = s.carry(s.ctx, d, a, &req, who)
+			if st, _ := d.Status(); op == pair.OpStop {
+				killed = st.Killed
+			}
 		}
 		if err != nil {
 			refuse(w, http.StatusConflict, fmt.Sprintf("%s %s: %v", op, name, err))
@@ -91,6 +94,7 @@ func (s *Server) restart(w http.ResponseWriter, r *http.Request, d *driver.Drive
 		}
 	}
 	st, _ := s.node.PairStatus(name)
+	st.Killed = killed
 	reply(w, http.StatusOK, st)
 }
 

@@ -5,11 +5,13 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
+	"colod/internal/util/wiretext"
 	"colod/qmp"
 	"colod/qmp/disk"
 )
@@ -56,7 +58,7 @@ func (r *Requests) replaceDisks(ctx context.Context, tell func(api.SnapshotProgr
 ) (*api.Snapshot, error) {
 	state, _, why := r.Where()
 	switch {
-	case state == pair.Solo, state == pair.Protected, state == pair.Checkpointing, state == pair.Stopped, r.waitsForImages(state):
+	case canShutDown(state), r.waitsForImages(state):
 	default:
 		return nil, fmt.Errorf("the guest is %s: %s; try again when it runs", state.Word(), why)
 	}
@@ -75,24 +77,17 @@ func (r *Requests) replaceDisks(ctx context.Context, tell func(api.SnapshotProgr
 	if err != nil {
 		return nil, err
 	}
-	// While a guest is copied to the other node it cannot shut down, only be ended.
-	for state, _, _ = r.Where(); state == pair.Syncing && ctx.Err() == nil && r.Ctx.Err() == nil; state, _, _ = r.Where() {
-		tell(api.SnapshotProgress{What: "waiting until the guest is protected"})
-		select {
-		case <-ctx.Done():
-		case <-r.Ctx.Done():
-		case <-time.After(time.Second):
-		}
-	}
+	state, _, _ = r.Where()
 	if ctx.Err() != nil {
 		return nil, errors.Join(ctx.Err(), r.layout.EndRollback())
 	}
 	r.booted.Store(nil)
 	// The guest is not left without its disks because nobody waits any longer.
-	if err := r.setBack(context.WithoutCancel(ctx), back, tell); err != nil {
+	killed, err := r.setBack(context.WithoutCancel(ctx), back, tell)
+	if err != nil {
 		return nil, err
 	}
-	if state == pair.Protected || state == pair.Checkpointing {
+	if state == pair.Protected || state == pair.Checkpointing || state == pair.Syncing {
 		tell(api.SnapshotProgress{What: "the guest runs; its disks are being copied to the other node"})
 		if err := r.soon(ctx, pair.OpProtect, always); err != nil {
 			return nil, fmt.Errorf("the guest runs with the disks of %s, but is not protected yet: %w", back.Origin(), err)
@@ -109,36 +104,44 @@ func (r *Requests) replaceDisks(ctx context.Context, tell func(api.SnapshotProgr
 	if why := r.booted.Load(); why != nil {
 		a.Booted = *why
 	}
+	a.Killed = killed
 	return &a, nil
+}
+
+// canShutDown reports whether a primary in this state can end its guest for a rollback.
+func canShutDown(state pair.State) bool {
+	return slices.Contains([]pair.State{pair.Stopped, pair.Promoting, pair.Solo, pair.Syncing, pair.Protected, pair.Checkpointing}, state)
 }
 
 func keepsDisks(err error) error { return fmt.Errorf("the guest keeps its disks: %w", err) }
 
 // setBack ends the guest, exchanges its images and starts it. One that was shut down is started as well: else the other node, which has
-// the replaced disks, could start it.
-func (r *Requests) setBack(ctx context.Context, back *disk.Rollback, tell func(api.SnapshotProgress)) error {
+// the replaced disks, could start it. killed says why the guest did not shut itself down, if so.
+func (r *Requests) setBack(ctx context.Context, back *disk.Rollback, tell func(api.SnapshotProgress)) (killed string, err error) {
 	if state, _, _ := r.Where(); r.waitsForImages(state) {
-		return r.finishRollback(back, false, tell)
+		return "", r.finishRollback(back, false, tell)
 	}
-	tell(api.SnapshotProgress{What: "shutting the guest down"})
+	tell(api.SnapshotProgress{What: "shutting the guest down, which may take up to " + r.Pair.VM.Grace.String()})
 	// Much may have changed while the snapshot was copied. Without the arbiter, a guest that was ended cannot be started again.
-	err := r.Arbiter(ctx)
-	asked := false
+	err = r.Arbiter(ctx)
+	asked, ran := false, false
 	if err == nil {
 		r.announceEnd(ctx)
 		err = r.AskIf(ctx, pair.Ask{Op: pair.OpStop, Grace: r.Pair.VM.Grace.D(), Why: "ended for a rollback to " + back.Origin()}, func(m *pair.Machine) error {
 			err := r.mayEnd(m)
-			asked = err == nil
+			asked, ran = err == nil, m.HasVM()
 			return err
 		})
 	}
 	if !asked {
-		return errors.Join(keepsDisks(err), r.layout.EndRollback())
+		return "", errors.Join(keepsDisks(err), r.layout.EndRollback())
 	}
 	if err != nil { // it may end all the same
 		err = fmt.Errorf("shut the guest down: %w", err)
+	} else if ran {
+		killed = wiretext.FindKill(r.Record().Reason)
 	}
-	return errors.Join(err, r.finishRollback(back, true, tell))
+	return killed, errors.Join(err, r.finishRollback(back, true, tell))
 }
 
 // announceEnd tells the other node of a protected guest that a start follows. If this host fails before, the guest may go on with shutting down
@@ -177,7 +180,7 @@ func (r *Requests) mayEnd(m *pair.Machine) error {
 		return fmt.Errorf("it moved to node %s meanwhile: try again there", at)
 	case m.Deleted():
 		return errors.New("it was deleted meanwhile")
-	case state == pair.Stopped, state == pair.Solo, state == pair.Protected, state == pair.Checkpointing:
+	case canShutDown(state):
 		return nil
 	default:
 		return fmt.Errorf("it is %s: %s; try again when it runs", state.Word(), m.Reason())

@@ -3121,6 +3121,8 @@ components:
         maintenance: {$ref: "#/components/schemas/MaintenanceInfo", description: "Maintenance says why what happens by itself is held; nil = it is not."}
         paused: {type: boolean, description: "Paused says that the guest stands still by its operator's wish."}
         halted: {type: string, description: "Halted says why the VM has stopped by itself, such as after a crash of the guest's system, or on a full disk."}
+        grace_ms: {type: integer, description: "GraceMS is how long the VM may take to shut itself down."}
+        killed: {type: string, description: "Killed says why colod had to kill the VM instead of shutting it down. It is set while the VM is stopped, and in the answer to a restart."}
         crashes: {type: array, items: {$ref: "#/components/schemas/Crash"}, description: "Crashes are those of the guest of which this node keeps the last moment, the latest first."}
         loses: {type: string, description: "Loses says what would be lost if the guest was started from this node's disks; \"\" while it runs, or may run, on some node."}
         unreachable: {type: string, description: "Unreachable says why clients cannot reach the guest on this node, such as a bridge without a carrier; \"\" if nothing is known of it."}
@@ -3416,6 +3418,7 @@ components:
         bytes: {type: integer, description: "that it takes on a node"}
         nodes: {type: [array, "null"], items: {type: string}, description: "that have it"}
         missing: {type: string, description: "Missing is why the other node does not have it yet, in the answer to the request for it."}
+        killed: {type: string, description: "Killed is, in the answer to a rollback or a restore, why colod had to kill the VM instead of shutting it down."}
         booted: {type: string, description: "Booted is, in the answer to a rollback, why the guest has not gone on with the memory of the snapshot."}
         disks: {type: [array, "null"], items: {$ref: "#/components/schemas/SnapshotDisk"}}
     SnapshotAnswer:

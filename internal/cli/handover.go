@@ -77,7 +77,7 @@ func (c *cli) handoverAtShutdown(ctx context.Context, path string) error {
 		within = time.Minute
 		fmt.Fprintf(c.err, "colod: the time that %s has is not known, and %s is assumed: %s\n", handoverUnit, within, termsafe.Line(fmt.Sprint(err)))
 	}
-	runDir, grace := filepath.Dir(defaultSocket), 20*time.Second
+	runDir, grace := filepath.Dir(defaultSocket), 3*time.Minute
 	if cfg, err := config.Load(path); err != nil {
 		fmt.Fprintf(c.err, "colod: %s\n", termsafe.Text(err.Error()))
 	} else {

@@ -170,14 +170,18 @@ func (c *cli) shutdownCommand() *cobra.Command {
 		"  colod vm shutdown web1\n  colod vm shutdown web1 --grace 2m\n  colod vm shutdown web1 --now")
 	grace := cmd.Flags().Duration("grace", 0, "how long the guest may take to shut itself down (default: vm.grace)")
 	now := cmd.Flags().Bool("now", false, "end the guest at once")
-	shutdown := cmd.RunE
+	cmd.Flags().Lookup("timeout").Usage = shutdownTimeoutUsage
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *now {
 			req.Grace = "0s"
 		} else if cmd.Flags().Changed("grace") {
 			req.Grace = grace.String()
 		}
-		return shutdown(cmd, args)
+		st, err := c.shutDown(cmd, args, pair.OpStop, req)
+		if err != nil {
+			return err
+		}
+		return c.showOutcome(pair.OpStop, st)
 	}
 	return cmd
 }
@@ -189,7 +193,7 @@ func (c *cli) stopCommand() *cobra.Command {
 	yes := cmd.Flags().Bool("yes", false, "without PAIR: do not ask")
 	cmd.Use, cmd.Short = "stop [PAIR]", "Shut a guest down, or stop the daemon"
 	cmd.Long = `Stop PAIR shuts the guest down. No node takes over. A guest that does not shut itself down
-within its grace period is ended.
+within its grace period is killed, and the command says so.
 
 Without PAIR it stops the daemon of this node. Its guests keep running, but unprotected.
 --with-guests shuts down those whose primary is here. Other guests continue in either case.

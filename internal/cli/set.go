@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -104,9 +105,11 @@ func (c *cli) changeSite(ctx context.Context, change api.SiteChange, restart boo
 	}
 	done := siteChanged{SiteAnswer: answer}
 	waits, runs := slices.ContainsFunc(answer.Changed, func(s api.Setting) bool { return s.Pending }), false
+	var grace time.Duration
 	if change.Pair != "" {
 		if st, err := c.fetchStatus(ctx, []string{change.Pair}); err == nil {
 			waits, runs = len(st.Pairs[0].Pending) > 0, st.Pairs[0].State != pair.Stopped.String()
+			grace = time.Duration(st.Pairs[0].GraceMS) * time.Millisecond
 		} else if restart {
 			return fmt.Errorf("the change is made, but the guest is not restarted: %w", err)
 		}
@@ -114,10 +117,13 @@ func (c *cli) changeSite(ctx context.Context, change api.SiteChange, restart boo
 	c.showChange(answer)
 	switch name := termsafe.Line(change.Pair); {
 	case waits && runs && restart:
-		fmt.Fprintf(c.err, "%s is shut down and started again\n", name)
-		if done.Restarted, err = c.client().Restart(ctx, change.Pair); err != nil {
+		fmt.Fprintf(c.err, "restarting %s\n", name)
+		end := c.showShutdownWait(name, grace)
+		done.Restarted, err = c.client().Restart(ctx, change.Pair)
+		if end(); err != nil {
 			return fmt.Errorf("the change is made, but the restart has failed: %w; see colod status %s", err, change.Pair)
 		}
+		c.reportKill(name, done.Restarted.Killed)
 		if !c.json {
 			return c.showOutcome(pair.OpStart, done.Restarted)
 		}

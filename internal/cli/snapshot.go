@@ -225,6 +225,7 @@ func (c *cli) rollback(ctx context.Context, pair, name string, req api.RollbackR
 		c.printJSON(kept)
 		return nil
 	}
+	c.reportKill(pair, kept.Killed)
 	if kept.Booted != "" {
 		fmt.Fprintf(c.err, "the guest has booted, because it cannot continue with the memory of the snapshot: %s\n", termsafe.Foreign(kept.Booted))
 	}

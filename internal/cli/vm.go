@@ -137,7 +137,7 @@ what that loses, and asks for confirmation.`,
 }
 
 func (c *cli) vmDeleteCommand() *cobra.Command {
-	var timeout, grace time.Duration
+	var grace time.Duration
 	var file string
 	var yes, remove, disks bool
 	cmd := &cobra.Command{
@@ -164,7 +164,7 @@ block devices stay. A host that is off catches up.`,
 			if cmd.Flags().Changed("grace") {
 				req.Grace = grace.String()
 			}
-			st, err := c.runOperation(cmd.Context(), args, pair.OpDelete, req, timeout)
+			st, err := c.shutDown(cmd, args, pair.OpDelete, req)
 			if err != nil {
 				return err
 			}
@@ -175,7 +175,7 @@ block devices stay. A host that is off catches up.`,
 		},
 	}
 	c.socketFlag(cmd)
-	cmd.Flags().DurationVar(&timeout, "timeout", 2*time.Minute, "how long to wait for the outcome")
+	cmd.Flags().Duration("timeout", 2*time.Minute, shutdownTimeoutUsage)
 	cmd.Flags().DurationVar(&grace, "grace", 0, "how long the guest may take to shut itself down (default: vm.grace)")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
 	cmd.Flags().BoolVar(&remove, "remove", false, "also take the guest from all hosts")

@@ -92,6 +92,7 @@ async function operate(o) {
       if (far) show(far.what + (far.total ? `, ${bytes(far.done)} of ${bytes(far.total)}` : ""), "quiet");
     }
     if (!last || last.progress) throw new Error("the answer broke off, so the outcome is not known");
+    if (last.killed && o.op === "stop") throw new Error(`the VM was killed, because ${last.killed}`);
     show(o.done ? `done. ${o.done(p, here, last)}.` : "done.", "good");
     const { textContent } = $("action-outcome");
     setTimeout(() => $("action-outcome").textContent === textContent && set("action-outcome", ""), SUCCESS_SHOWN);

@@ -25,9 +25,9 @@
       failed_when: false
       check_mode: false
 
-    - name: End the guests on their primary
+    - name: Shut the guests down on their primary
       ansible.builtin.command:
-        argv: [colod, stop, "{{ item.pair }}", --now]
+        argv: [colod, stop, "{{ item.pair }}"]
       loop: "{{ (colod_before.stdout | from_json).pairs | selectattr('role', 'equalto', 'speaker') if colod_before.rc == 0 else [] }}"
       loop_control:
         label: "{{ item.pair }}"

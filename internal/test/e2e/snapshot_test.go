@@ -84,7 +84,7 @@ func backInTime(t *testing.T, l *lab.Lab) {
 		cut := errors.New("the power is cut")
 		ctx, cancel := context.WithCancelCause(t.Context())
 		_, err := api.NewClient(l.Socket(st.Speaker)).Rollback(ctx, st.Pair, replaced.Name, api.RollbackRequest{}, func(p api.SnapshotProgress) {
-			if p.What == at {
+			if strings.HasPrefix(p.What, at) {
 				powerOff(t, l, []string{lab.NodeA, lab.NodeB})
 				cancel(cut)
 			}

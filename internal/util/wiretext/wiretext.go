@@ -16,6 +16,22 @@ const (
 	CannotStart = "the guest cannot be started"
 )
 
+// Parts of the reason of a stopped VM that colod had to kill. The ownership record stores them.
+const (
+	KilledLate    = "it did not shut down in time"
+	KilledCrashed = "it had crashed and could not shut down"
+)
+
+// FindKill returns why colod had to kill the VM that is stopped for this reason, or "".
+func FindKill(reason string) string {
+	for _, why := range []string{KilledLate, KilledCrashed} {
+		if strings.Contains(reason, "; "+why) {
+			return why
+		}
+	}
+	return ""
+}
+
 // Parts of what another host's colod prints over ssh.
 const (
 	// UnknownCommand is in the error of a release that lacks the command.
