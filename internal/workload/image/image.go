@@ -54,12 +54,14 @@ type Image struct {
 // first serial port, no address randomisation and no clock watchdog (both make
 // two guests less alike or wake them for nothing), no tests of the kernel's
 // ciphers (a sixth of an emulated boot), its addresses, and a seed for its
-// random numbers: an emulated machine has no other source at boot.
+// random numbers: an emulated machine has no other source at boot. Its root is a
+// ramfs, because a tmpfs may fill only half of the memory that kernel and archive
+// leave. Of 256 MiB that is 75 MB, about the size of Debian 13's files.
 func (i *Image) Append(seed []byte) string {
 	return strings.Join([]string{
 		"console=ttyS0", "quiet", "loglevel=4", "nokaslr", "panic=-1", "tsc=reliable", "no_timer_check",
 		"mitigations=off", "audit=0", "selinux=0", "apparmor=0", "nowatchdog", "ipv6.autoconf=0", "net.ifnames=0",
-		"cryptomgr.notests", "initcall_blacklist=crypto_kdf108_init",
+		"rootfstype=ramfs", "cryptomgr.notests", "initcall_blacklist=crypto_kdf108_init",
 		fmt.Sprintf("colod.ip4=%s/%d", GuestIPv4, GuestPrefix4),
 		fmt.Sprintf("colod.ip6=%s/%d", GuestIPv6, GuestPrefix6),
 		"colod.seed=" + hex.EncodeToString(seed),
@@ -182,7 +184,23 @@ func staticProgram(name string) ([]byte, error) {
 			return nil, fmt.Errorf("guest program %s is dynamically linked: build colod with CGO_ENABLED=0 (make build)", name)
 		}
 	}
-	return data, nil
+	return strip(data, f), nil
+}
+
+// strip cuts off what a 64-bit program does not load. Symbols and debugging information are a
+// third of a plain "go build", and would take the guest's memory twice while it starts.
+func strip(data []byte, f *elf.File) []byte {
+	const header = 64
+	end := uint64(header)
+	for _, p := range f.Progs {
+		end = max(end, p.Off+p.Filesz)
+	}
+	data = data[:min(end, uint64(len(data)))]
+	if len(data) >= header { // forget the table of sections: e_shoff, e_shnum and e_shstrndx
+		clear(data[40:48])
+		clear(data[60:64])
+	}
+	return data
 }
 
 // base makes everything that does not depend on colod's own binary.

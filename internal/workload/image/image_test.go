@@ -2,6 +2,7 @@ package image
 
 import (
 	"bytes"
+	"debug/elf"
 	"fmt"
 	"os"
 	"os/exec"
@@ -126,6 +127,25 @@ func TestLibrariesNameWhatIsMissing(t *testing.T) {
 	}
 	if real, ok := resolve(tree, "/bin/prog"); !ok || real != "/real" {
 		t.Errorf("resolve: %q, %v", real, ok)
+	}
+}
+
+func TestStrippedProgramRuns(t *testing.T) {
+	self, err := os.Executable()
+	must.OK(t, err)
+	data, err := os.ReadFile(self)
+	must.OK(t, err)
+	data = append(data, "debugging information"...)
+	f, err := elf.NewFile(bytes.NewReader(data))
+	must.OK(t, err)
+	data = strip(data, f)
+	if bytes.HasSuffix(data, []byte("information")) {
+		t.Error("what the program does not load is still there")
+	}
+	name := filepath.Join(t.TempDir(), "stripped")
+	must.OK(t, os.WriteFile(name, data, 0o755))
+	if out, err := exec.Command(name, "-test.list", t.Name()).CombinedOutput(); err != nil || !bytes.Contains(out, []byte(t.Name())) {
+		t.Errorf("%v: %s", err, out)
 	}
 }
 
