@@ -16,7 +16,7 @@ if [[ ${1-} != --inside ]]; then
 	libvirt_needs virsh:libvirt-clients
 	lab=lv$$
 	trap '"$binary" lab down --name "$lab" >/dev/null || true' EXIT
-	"$binary" lab up --name "$lab"
+	"$binary" lab up --name "$lab" --heartbeat-timeout 3s
 	unshare --mount --propagation private nsenter --net="/run/netns/colod-$lab-a" "$here/deploy/libvirt/test.sh" --inside "$binary" "$lab"
 	exit
 fi

@@ -23,7 +23,7 @@ clear() {
 	rm -rf "$tmp"
 }
 trap clear EXIT
-"$binary" lab up --name "$lab"
+"$binary" lab up --name "$lab" --heartbeat-timeout 3s
 
 # The agent is asked to speak on node b, as Pacemaker would there.
 chmod 755 "$tmp"

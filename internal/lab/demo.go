@@ -91,6 +91,11 @@ serves them, and check that no client lost a byte. Exit code 0 only if none did.
 			if asJSON {
 				d.out, d.color = cmd.ErrOrStderr(), isTerminal(cmd.ErrOrStderr())
 			}
+			if !keep {
+				// A killed QEMU is noticed without heartbeats. With colod's default, a busy machine
+				// would lose a whole host in the middle of the story.
+				opt.Timeout = 2 * time.Second
+			}
 			opt.Progress = func(s string) { d.say(dim, s) }
 			err := d.run(ctx, opt)
 			if d.lab != nil {

@@ -23,7 +23,8 @@ import (
 // repair the guest is in service again.
 func TestLives(t *testing.T) {
 	beside(t)
-	l := up(t, "lives", lab.Options{Disk: "32M", Arbiter: "etcd", Members: 1})
+	// The troubles are short, and have to be noticed. A host that is taken for lost is one more of them.
+	l := up(t, "lives", lab.Options{Disk: "32M", Arbiter: "etcd", Members: 1, Timeout: shippedTimeout})
 	w, err := l.Witness()
 	if err != nil {
 		t.Fatal(err)

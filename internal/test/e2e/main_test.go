@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,19 @@ var program string
 
 // long tells whether campaigns run in full.
 var long = os.Getenv("COLOD_LONG") != ""
+
+// shippedTimeout is colod's default for heartbeat.timeout.
+const shippedTimeout = 250 * time.Millisecond
+
+// heartbeatTimeout is that of every lab that names none. With colod's default, a host of the lab
+// that gets no processor for a moment counts as lost, and the roles change in the middle of a
+// test. Only campaigns keep the default, because they measure takeovers and run alone.
+var heartbeatTimeout = func() time.Duration {
+	if long {
+		return shippedTimeout
+	}
+	return 2 * time.Second
+}()
 
 // rounds chooses the length of a campaign. COLOD_ROUNDS shortens a full one.
 func rounds(few, full int) int {
@@ -146,7 +160,7 @@ func labName(what string) string {
 // up makes a lab that ends with the test.
 func up(t *testing.T, what string, opt lab.Options) *lab.Lab {
 	t.Helper()
-	opt.Name, opt.Program = labName(what), program
+	opt.Name, opt.Program, opt.Timeout = labName(what), program, cmp.Or(opt.Timeout, heartbeatTimeout)
 	var said progress
 	opt.Progress = said.note
 	start := time.Now()
@@ -227,6 +241,7 @@ func protected(t *testing.T) *lab.Lab {
 	}
 	start := time.Now()
 	opt := sharedOptions
+	opt.Timeout = heartbeatTimeout
 	opt.Name, opt.Program, opt.Progress = labName(fmt.Sprint("pair", len(used.all()))), program, shared.note
 	l, err := lab.Up(t.Context(), opt)
 	if err != nil {

@@ -30,7 +30,7 @@ import (
 // TestPowerCuts cuts the power of hosts with ext4 and XFS, so that they lose what they had not synced.
 func TestPowerCuts(t *testing.T) {
 	besideEarly(t)
-	const timeout = 500 * time.Millisecond
+	timeout := max(500*time.Millisecond, heartbeatTimeout)
 	l := up(t, "cuts", lab.Options{Disk: "32M", FileSystems: []string{"ext4", "xfs"}, Timeout: timeout})
 	t.Cleanup(func() {
 		if t.Failed() {

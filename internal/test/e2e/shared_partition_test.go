@@ -231,7 +231,7 @@ func TestBlips(t *testing.T) {
 	sharing(t)
 	lengths := []time.Duration{time.Second, 2 * time.Second, 5 * time.Second}
 	if !long {
-		lengths = lengths[:1]
+		lengths = []time.Duration{heartbeatTimeout + time.Second} // long enough to be noticed
 	}
 	for _, d := range lengths {
 		for path := lab.AllPaths; path < max(sharedOptions.Paths, 1); path++ {

@@ -139,7 +139,7 @@ func planned(t *testing.T, op operation, kind string, delay time.Duration, c *ce
 		} else {
 			t.Logf("%s %v after it was asked for", said, delay)
 		}
-		time.Sleep(3 * time.Second)
+		time.Sleep(heartbeatTimeout + 3*time.Second)
 	}
 	if _, err := l.Fault(t.Context(), lab.Heal, ""); err != nil {
 		t.Error(err)

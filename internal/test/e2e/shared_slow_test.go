@@ -28,7 +28,7 @@ func TestSlowCopy(t *testing.T) {
 
 	fault(t, l, lab.FreezeVM, last)
 	fault(t, l, lab.KillNode, lost)
-	time.Sleep(slow)
+	time.Sleep(heartbeatTimeout + slow)
 	fault(t, l, lab.ThawVM, last)
 	goesOn("when its last copy was slow to take over")
 
