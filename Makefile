@@ -56,7 +56,7 @@ TEST ?= TestTorture
 TOOLS := qemu-system-x86_64:qemu-system-x86 qemu-img:qemu-utils mkfs.ext4:e2fsprogs mkfs.xfs:xfsprogs ip:iproute2 bridge:iproute2 ethtool:ethtool \
 	tcpdump:tcpdump ssh:openssh-client scp:openssh-client redis-cli:redis-tools iperf3:iperf3 wget:wget curl:curl \
 	socat:socat cc:gcc dpkg-deb:dpkg etcd:etcd-server promtool:prometheus tshark:tshark \
-	git:git pkill:procps sfdisk:fdisk lzop:lzop zstd:zstd genisoimage:genisoimage
+	git:git pkill:procps sfdisk:fdisk lzop:lzop zstd:zstd xz:xz-utils genisoimage:genisoimage
 # Those that only the second tier of the tests needs.
 MORE_TOOLS := tmux:tmux chromium:chromium node:nodejs npm:npm mmdebstrap:mmdebstrap
 # The same for the demo, which is the first thing that people run.
@@ -65,6 +65,9 @@ DEMO_TOOLS := qemu-system-x86_64:qemu-system-x86 ip:iproute2 ssh:openssh-client 
 FILES := /usr/include/stdio.h:libc6-dev /usr/lib*/*/libjemalloc.so.2:libjemalloc2 /etc/ssl/certs/ca-certificates.crt:ca-certificates \
 	/usr/share/OVMF/OVMF_CODE_4M.fd:ovmf /usr/share/novnc/core/rfb.js:novnc
 DEMO_FILES := $(wordlist 1,3,$(FILES))
+# The same for a new Debian in a directory, and for booted hosts.
+ROOT_TOOLS := mmdebstrap:mmdebstrap mkfs.ext4:e2fsprogs git:git
+HOSTS_TOOLS := debootstrap:debootstrap dpkg-scanpackages:dpkg-dev ansible-playbook:ansible openssl:openssl
 # The same for what checks deploy.
 CHECK_TOOLS := systemd-analyze:systemd shellcheck:shellcheck yamllint:yamllint ansible-lint:ansible-lint ansible-playbook:ansible \
 	lintian:lintian dpkg-deb:dpkg xz:xz-utils man:man-db zsh:zsh fish:fish xmllint:libxml2-utils ocf-tester:resource-agents ssh-keygen:openssh-client
@@ -76,7 +79,7 @@ WEB := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/colod/web
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-.PHONY: setup setup-packages setup-test setup-check setup-demo
+.PHONY: setup setup-packages setup-test setup-check setup-demo setup-root setup-hosts
 setup-packages: TOOLS += $(MORE_TOOLS)
 setup-test: ## Install what 'make test' needs
 setup-check: TOOLS := $(CHECK_TOOLS)
@@ -84,7 +87,10 @@ setup-check: ## Install what check-deploy needs and is missing, in the same way
 setup-demo: TOOLS := $(DEMO_TOOLS)
 setup-demo: FILES := $(DEMO_FILES)
 setup-demo: ## Install what the demo needs
-setup-packages setup-test setup-check setup-demo:
+setup-root: TOOLS := $(ROOT_TOOLS)
+setup-root: FILES :=
+setup-hosts: TOOLS += $(HOSTS_TOOLS)
+setup-packages setup-test setup-check setup-demo setup-root setup-hosts:
 	@missing=; \
 	for t in $(TOOLS); do \
 		PATH="$$PATH:/usr/sbin:/sbin" command -v "$${t%%:*}" >/dev/null || missing="$$missing $${t##*:}"; \
@@ -177,8 +183,18 @@ test: export RAPID_SEED := $(SEED)
 test: setup-test e2e-main lint unit race ## The first tier of the tests: the main job on real QEMU pairs, lint, and the packages (root)
 
 .PHONY: test-groups test-full
-test-groups: test-qemu test-web check-deploy test-lab ## The second tier of the tests without test-advice and emulated KVM (root)
-test-full: test-groups test-advice test-kvm-quick ## The whole second tier: everything that 'make test' leaves out (root)
+test-groups: test-qemu test-web check-deploy test-lab ## The groups of the second tier that use this machine's system, without test-advice and emulated KVM (root)
+test-full: test-groups test-debian13 test-newest test-advice test-kvm-quick ## The whole second tier (root); test-deploy and test-manual are not in it
+
+.PHONY: test-debian13 test-newest qemu-11 test-playbooks
+test-debian13: setup-root ## Second tier: the demo and e2e-main in a new Debian 13, with its QEMU and a guest made there
+	COLOD_SEED=$(SEED) deploy/test/root.sh make demo setup-test e2e-main
+test-newest: setup-root ## Second tier: the same with QEMU 11 from the backports, and the playbooks with Debian 13's Ansible
+	deploy/test/root.sh --backports make setup-test qemu-11 demo e2e-main check-deploy test-playbooks
+qemu-11:
+	@qemu-system-x86_64 --version | grep -E '^QEMU emulator version (1[1-9]|[2-9][0-9])\.' || { echo "this QEMU is older than 11" >&2; exit 1; }
+test-playbooks: setup-hosts build ## The playbooks on booted hosts, from nothing to their uninstall: a part of test-deploy (root)
+	deploy/test/playbooks.sh $(BIN)
 
 .PHONY: test-qemu
 test-qemu: setup-test ## Second tier: packages that drive real QEMUs and disks, under the race detector
@@ -275,10 +291,9 @@ test-libvirt: setup build ## Adopt, import and export domains of a real libvirtd
 	deploy/libvirt/domains.sh $(BIN)
 
 .PHONY: test-deploy
-test-deploy: build ## Playbooks, guide, reboots and trials on booted hosts (root; needs ansible, debootstrap, openssh-client)
+test-deploy: test-playbooks ## Playbooks, guide, reboots and trials on booted hosts (root)
 	deploy/test/removal.sh $(BIN)
 	deploy/test/byhand.sh $(BIN)
-	deploy/test/playbooks.sh $(BIN)
 	deploy/test/packages.sh $(BIN)
 	deploy/test/reboot.sh $(BIN)
 	deploy/test/trial.sh $(BIN)

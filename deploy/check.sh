@@ -198,6 +198,8 @@ by_name() { # without the parameter binary, the agent runs the colod of PATH
 
 # As installed, in a root of its own: verify wants to find what the unit starts.
 root=$tmp/root
+mkdir -p "$root/usr/lib"
+ln -s usr/lib "$root/lib" # Debian 13's systemd looks only in /usr
 install -D "$binary" "$root/usr/bin/colod"
 install -D -m 644 -t "$root/lib/systemd/system" deploy/systemd/*.service deploy/systemd/*.timer deploy/systemd/*.path
 cp -r /lib/systemd/system "$root/lib/systemd/stock" 2>/dev/null

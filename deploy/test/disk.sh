@@ -115,7 +115,8 @@ write_disk() {
 	local raw=$work/disk.raw
 	truncate -s $((root_mib + 10))M "$raw"
 	printf 'start=1MiB, size=%dMiB, type=83, bootable\nstart=%dMiB, size=8MiB, type=ef\n' $root_mib $((root_mib + 1)) | sfdisk -q --label dos "$raw"
-	mke2fs -q -F -t ext4 -L root -U "$uuid" -d "$R" -E offset=1048576 "$raw" ${root_mib}M
+	# With the features of the VM's own Debian: its boot loader may not know those of a newer one.
+	MKE2FS_CONFIG=$R/etc/mke2fs.conf mke2fs -q -F -t ext4 -L root -U "$uuid" -d "$R" -E offset=1048576 "$raw" ${root_mib}M
 	dd if="$R/usr/lib/grub/i386-pc/boot.img" of="$raw" bs=440 count=1 conv=notrunc status=none
 	dd if="$R/boot/grub/core.img" of="$raw" bs=512 seek=1 conv=notrunc status=none
 	dd if="$work/esp" of="$raw" bs=1M seek=$((root_mib + 1)) conv=notrunc status=none

@@ -540,7 +540,7 @@ exists a /tmp/trial.txt
 
 step "a crash"
 on_a
-keys=$(dirname "$(find "${XDG_CACHE_HOME:-$HOME/.cache}"/colod/guest-*/id_ecdsa | sort -V | tail -n 1)")
+keys=$(compgen -G "$(guest_cache)" | sort -V | tail -n 1)
 client ssh -i "$keys/id_ecdsa" -o "UserKnownHostsFile=$keys/known_hosts" -o BatchMode=yes root@192.0.2.10 \
 	'(sleep 0.3; echo c >/proc/sysrq-trigger) >/dev/null 2>&1 </dev/null &' </dev/null
 hosts_wait 120 "a has not noticed the crash" holds a 'vm crashes web1' "len(j['crashes']) > 0"

@@ -2,20 +2,26 @@
 # The lab's guest on hosts of deploy/test/hosts.sh, and a load on it that checks
 # each byte. Sourced by the tests, after hosts.sh.
 
+# guest_cache prints a pattern for the directory of this system's guest in the cache of colod lab.
+guest_cache() (
+	# shellcheck source=/dev/null
+	. /etc/os-release
+	echo "${XDG_CACHE_HOME:-$HOME/.cache}/colod/guest-*-$ID-${VERSION_CODENAME:-${VERSION_ID:-rolling}}"
+)
+
 # guest_make has colod lab fill its cache, unless the guest is there.
 # shellcheck disable=SC2154 # binary is the test's
 guest_make() {
 	local cache=${XDG_CACHE_HOME:-$HOME/.cache}/colod
-	! { compgen -G "$cache/guest-*/initrd-*.img" >/dev/null && [[ -s $cache/accel.json ]]; } || return 0
-	"$binary" lab --name "make-$$" up >&2 && "$binary" lab --name "make-$$" down >&2
+	! { compgen -G "$(guest_cache)/initrd-*.img" >/dev/null && [[ -s $cache/accel.json ]]; } || return 0
+	"$binary" lab --name "make-$$" up --heartbeat-timeout 3s >&2 && "$binary" lab --name "make-$$" down >&2
 }
 
 # guest_find takes kernel, initial file system and, without KVM, the shim from the cache of colod lab.
 guest_find() {
 	local cache=${XDG_CACHE_HOME:-$HOME/.cache}/colod newest
 	guest_make
-	# shellcheck disable=SC2012 # names of colod's own making
-	newest=$(ls -t "$cache"/guest-*/initrd-*.img 2>/dev/null | head -1)
+	newest=$(compgen -G "$(guest_cache)/initrd-*.img" | xargs -d '\n' ls -t | sed -n 1p)
 	# Copies: another colod may drop them from the cache.
 	cp "${newest%/*}/vmlinuz" "$HOSTS_DIR/vmlinuz"
 	cp "$newest" "$HOSTS_DIR/initrd.img"
@@ -74,7 +80,7 @@ END
 	[[ -z ${GUEST_AGENT:-} ]] || echo "      agent: true"
 	[[ $guest_accel != tcg ]] || echo "      env: {LD_PRELOAD: /var/lib/colod-images/tcg-shim.so}"
 	echo "      append: console=ttyS0 quiet loglevel=4 nokaslr panic=-1 tsc=reliable no_timer_check mitigations=off audit=0 nowatchdog" \
-		"ipv6.autoconf=0 net.ifnames=0${GUEST_DISK:+ colod.disk=vda} colod.ip4=$2/24 colod.ip6=$3/64 colod.seed=00112233445566778899aabbccddeeff00112233445566778899aabbccddeeff${GUEST_APPEND:+ $GUEST_APPEND}"
+		"rootfstype=ramfs ipv6.autoconf=0 net.ifnames=0${GUEST_DISK:+ colod.disk=vda} colod.ip4=$2/24 colod.ip6=$3/64 colod.seed=00112233445566778899aabbccddeeff00112233445566778899aabbccddeeff${GUEST_APPEND:+ $GUEST_APPEND}"
 }
 
 # guest_answers says whether the guest's services are there: they do not all start in one moment. It leaves /counter to the load, which counts.

@@ -16,8 +16,8 @@
 #                    run one of this machine in the respective network.
 #
 # A test has the program in $binary, and "trap hosts_finish EXIT". KEEP=DIR keeps the logs of a run, COLOD_DEB=PATH is
-# taken instead of a package of the program. HOSTS_SUITE=trixie gives the hosts Debian 13 instead of 12. HOSTS_KVM=yes makes
-# them machines with a kernel and a KVM of their own (kvm-hosts.sh), and HOSTS_KVM=auto does so if this machine's own KVM does not work.
+# taken instead of a package of the program. The hosts have this machine's Debian, or the one of HOSTS_SUITE, such as trixie. HOSTS_KVM=yes
+# makes them machines with a kernel and a KVM of their own (kvm-hosts.sh), and HOSTS_KVM=auto does so if this machine's own KVM does not work.
 
 : "${HOSTS_CACHE:=${XDG_CACHE_HOME:-$HOME/.cache}/colod/deploy}"
 : "${HOSTS_ID:=colod-deploy-$$}"
@@ -25,7 +25,9 @@
 HOSTS_UP=()
 top=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 
-: "${HOSTS_SUITE:=bookworm}"
+# shellcheck source=/dev/null
+own_suite=$(. /etc/os-release && [[ $ID == debian ]] && echo "${VERSION_CODENAME-}") || own_suite=
+: "${HOSTS_SUITE:=${own_suite:-trixie}}"
 HOSTS_PACKAGES=(qemu-system-x86 qemu-utils libjemalloc2 etcd-server nftables)
 
 # hosts_base makes the file system that all hosts start from, once.
@@ -51,7 +53,8 @@ hosts_make_base() {
 	echo "making a Debian ($HOSTS_SUITE) for the hosts in $base (once)"
 	nice -n 19 debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,udev,python3-minimal,python3-apt,iproute2,procps,kmod,openssh-server,ca-certificates \
 		"$HOSTS_SUITE" "$base/root" >"$base/log" 2>&1 || { tail -5 "$base/log" >&2; return 1; }
-	hosts_download >>"$base/log" 2>&1 || { apt-get -q update >>"$base/log" 2>&1 && hosts_download >>"$base/log" 2>&1; } || { tail -5 "$base/log" >&2; return 1; }
+	local download=(hosts_download "$base/apt" "$base/root/var/lib/dpkg/status" "${HOSTS_PACKAGES[@]}")
+	{ "${download[@]}" || { apt-get -q update && "${download[@]}"; }; } >>"$base/log" 2>&1 || { tail -5 "$base/log" >&2; return 1; }
 	rm -f "$base/root/etc/machine-id" "$base"/root/var/cache/apt/archives/*.deb
 	rm -f "$base"/root/etc/ssh/ssh_host_*
 	echo "deb [trusted=yes] file:/srv/shared/apt ./" >"$base/root/etc/apt/sources.list"
@@ -60,19 +63,29 @@ hosts_make_base() {
 	touch "$base/root/etc/machine-id" "$base/complete"
 }
 
-# hosts_download fetches the packages, with this machine's sources if it has the same Debian, and makes an index of them.
+# hosts_download DIR STATUS PACKAGE... fetches packages with what a system of that status file of dpkg lacks for them, and makes an
+# index. It uses this machine's sources if it has the hosts' Debian.
 hosts_download() {
-	if [[ $HOSTS_SUITE != bookworm ]]; then
+	if [[ $HOSTS_SUITE != "$own_suite" ]]; then
 		hosts_sources "$HOSTS_SUITE" "$base/sources" >"$base/apt.conf"
 		local -x APT_CONFIG=$base/apt.conf
 		apt-get -q update || return 1
 	fi
-	rm -rf "$base/apt"
-	mkdir -p "$base/apt/partial"
-	apt-get -q -y --no-install-recommends -o Dir::State::status="$base/root/var/lib/dpkg/status" -o Dir::Cache::archives="$base/apt" -o Debug::NoLocking=1 \
-		--download-only install "${HOSTS_PACKAGES[@]}" || return 1
-	rm -rf "$base/apt/partial" "$base/apt/lock" "$base/sources"
-	(cd "$base/apt" && dpkg-scanpackages -m . >Packages)
+	rm -rf "$1"
+	mkdir -p "$1/partial"
+	apt-get -q -y --no-install-recommends -o Dir::State::status="$2" -o Dir::Cache::archives="$1" -o Debug::NoLocking=1 \
+		--download-only install "${@:3}" || return 1
+	rm -rf "$1/partial" "$1/lock" "$base/sources"
+	(cd "$1" && dpkg-scanpackages -m . >index && mv index Packages)
+}
+
+# hosts_offer_guest HOST lets a host, which has no way out, download what the trial's VM is made of.
+hosts_offer_guest() {
+	local dir=$base/trial-guest
+	[[ -e $dir/Packages ]] || hosts_download "$dir" /dev/null linux-image-cloud-amd64 busybox-static openssh-server redis-server redis-tools \
+		iperf3 tcc qemu-guest-agent >"$HOSTS_DIR/apt.log" 2>&1 || { tail -5 "$HOSTS_DIR/apt.log" >&2; return 1; }
+	cp -r "$dir" "$HOSTS_DIR/shared/"
+	on "$1" sh -c 'echo "deb [trusted=yes] copy:/srv/shared/trial-guest ./" >/etc/apt/sources.list.d/trial-guest.list && apt-get -q update' >"$HOSTS_DIR/apt.log"
 }
 
 # hosts_sources SUITE DIR prints a configuration of apt that installs from this Debian, with its state in DIR.
@@ -81,7 +94,7 @@ hosts_sources() {
 	rm -rf "$2"
 	mkdir -p "$2"/{lists/partial,cache/archives/partial,parts}
 	# shellcheck disable=SC2016 # apt's own variable
-	uri=$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Codename: bookworm' | head -n 1)
+	uri=$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Label: Debian' | sed -n 1p)
 	echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $uri $1 main" >"$2/sources.list"
 	: >"$2/status"
 	cat <<-END

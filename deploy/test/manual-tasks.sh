@@ -23,20 +23,6 @@ qemu_has() { on a pgrep -fa 'qemu-system.*/vm/web1/' | grep -Eq -e "$1" || die "
 healthy() { on m /usr/local/bin/colod-witness status; }
 snapshots() { on a colod snapshots web1; }
 
-# offer_guest_packages lets host a, which has no way out, download what the trial's VM is made of.
-offer_guest_packages() {
-	local dir=$base/trial-guest
-	if [[ ! -e $dir/Packages ]]; then
-		mkdir -p "$dir/partial"
-		apt-get -q -y --no-install-recommends -o Dir::State::status=/dev/null -o Dir::Cache::archives="$dir" -o Debug::NoLocking=1 --download-only \
-			install linux-image-cloud-amd64 busybox-static openssh-server redis-server redis-tools iperf3 tcc qemu-guest-agent >"$HOSTS_DIR/a.log"
-		(cd "$dir" && dpkg-scanpackages -m . >index 2>/dev/null && mv index Packages)
-	fi
-	cp -r "$dir" "$HOSTS_DIR/a/root/srv/"
-	echo "deb [trusted=yes] copy:/srv/trial-guest ./" >"$HOSTS_DIR/a/root/etc/apt/sources.list.d/trial-guest.list"
-	on a apt-get -q update >"$HOSTS_DIR/a.log"
-}
-
 step "get started"
 hosts_up a b m
 deb=$(hosts_deb 1.0.0)
@@ -49,7 +35,7 @@ hosts_install a curl
 hosts_keep b m
 typed a setup "$names"
 guest_emulated a b
-offer_guest_packages
+hosts_offer_guest a
 typed a trial
 boot_sector "$HOSTS_DIR/web1.img"
 qemu-img convert -f raw -O qcow2 "$HOSTS_DIR/web1.img" "$HOSTS_DIR/a/root/root/web1.qcow2"

@@ -10,6 +10,7 @@
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 binary=$(realpath "${1:?usage: packages.sh BINARY [REVISION]}")
+export HOSTS_SUITE=bookworm
 # shellcheck source-path=SCRIPTDIR source=hosts.sh
 source "$here/hosts.sh"
 # shellcheck source-path=SCRIPTDIR source=guest.sh

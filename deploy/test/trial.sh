@@ -10,7 +10,8 @@
 #   udp       a firewall on host b drops UDP
 #   full      the directory of the ownership records is full
 #
-# Needs root; the lab's guest is taken from the cache of colod lab. KEEP=DIR keeps the reports and logs; COLOD_DEB=PATH is taken
+# Host a makes the trial's guest from its own Debian's packages, unless it is emulated (HOSTS_KVM).
+# Needs root; the other guest is taken from the cache of colod lab. KEEP=DIR keeps the reports and logs; COLOD_DEB=PATH is taken
 # instead of a package of BINARY.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
@@ -36,11 +37,11 @@ contents() {
 	done
 }
 
-# try CASE OBSTACLE: a trial names this obstacle, with its cure, and no other; none if it is "".
+# try CASE OBSTACLE [OPTIONS]: a trial names this obstacle, with its cure, and no other; none if it is "".
 try() {
 	local rc=0
 	contents >"$HOSTS_DIR/before"
-	on a sh -c "cd && colod trial --guest /srv/shared/guest --load 10s --report trial-$1" >"$HOSTS_DIR/trial-$1.log" 2>&1 || rc=$?
+	on a sh -c "cd && colod trial ${3---guest /srv/shared/guest} --load 10s --report trial-$1" >"$HOSTS_DIR/trial-$1.log" 2>&1 || rc=$?
 	sed 's/^/   /' "$HOSTS_DIR/trial-$1.log"
 	on a cat "/root/trial-$1.json" | python3 -c '
 import json, sys
@@ -59,12 +60,16 @@ vms() { for n in a b; do on "$n" pgrep -f guest=guest1; done; }
 step "two hosts"
 guest_find
 nodes_up a b
-mkdir "$HOSTS_DIR/shared/guest"
-cp "$HOSTS_DIR/vmlinuz" "$HOSTS_DIR/initrd.img" "$HOSTS_DIR/shared/guest/"
+if [[ -n ${HOSTS_KVM:-} ]]; then
+	install -D -t "$HOSTS_DIR/shared/guest" "$HOSTS_DIR/vmlinuz" "$HOSTS_DIR/initrd.img"
+else
+	hosts_offer_guest a
+	[[ ${cases[*]} == clean ]] || on a colod trial image /srv/shared/guest
+fi
 vms=$(vms)
 
 clean() {
-	try clean ''
+	try clean '' "${HOSTS_KVM:+--guest /srv/shared/guest}"
 	ready
 	[[ $(vms) == "$vms" ]] || die "the other guest was touched"
 }

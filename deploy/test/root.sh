@@ -1,0 +1,121 @@
+#!/bin/bash
+# Runs a command in a new, minimal Debian, on a copy of this checkout with its uncommitted changes.
+#
+#   deploy/test/root.sh [--suite bookworm] [--backports] COMMAND...
+#
+#   --suite      the release of Debian (default: trixie, which is Debian 13)
+#   --backports  apt takes QEMU from the backports of that release
+#
+# The root has make, git and this machine's Go with its caches. The command installs all else, as "make demo" does.
+# It has mounts, processes and a /run of its own, so its labs and their network namespaces are private. It shares
+# this machine's network, from which it downloads packages. Its file system is in a file without a name, so the
+# kernel removes everything when the command ends or this script is killed.
+#
+# Needs root, mmdebstrap, e2fsprogs and loop devices.
+set -euo pipefail
+PATH=$PATH:/usr/sbin:/sbin
+die() { echo "root.sh: $*" >&2 && exit 2; }
+
+if [[ $$ != 1 ]]; then
+	[[ $(id -u) == 0 ]] || die "run this as root"
+	for t in mmdebstrap:mmdebstrap mkfs.ext4:e2fsprogs git:git go:Go; do
+		command -v "${t%%:*}" >/dev/null || die "${t%%:*} is missing: install ${t##*:}"
+	done
+	exec unshare --mount --uts --ipc --pid --fork --kill-child --mount-proc bash "$0" "$@"
+fi
+
+suite=trixie backports=
+while [[ ${1-} == -* ]]; do
+	case $1 in
+	--suite) suite=${2:?--suite needs a name, such as bookworm} && shift ;;
+	--backports) backports=yes ;;
+	*) die "unknown option $1" ;;
+	esac
+	shift
+done
+(($# > 0)) || die "usage: root.sh [--suite NAME] [--backports] COMMAND..."
+top=$(cd "$(dirname "$0")/../.." && pwd)
+
+# make_file_system DIR mounts an empty one. Unlike tmpfs and overlayfs, ext4 behaves as a host's disk does.
+make_file_system() {
+	local file
+	file=$(mktemp --tmpdir=/var/tmp colod-root.XXXXXX)
+	exec {disk}<>"$file"
+	rm "$file"
+	truncate -s 64G "/dev/fd/$disk"
+	mkfs.ext4 -q -O ^has_journal -E nodiscard "/dev/fd/$disk"
+	mount --no-canonicalize -t ext4 -o loop,barrier=0,discard,noinit_itable "/proc/1/fd/$disk" "$1"
+	exec {disk}>&-
+}
+
+# install_debian uses the mirror, the proxy and the certificate authorities of this machine.
+install_debian() {
+	local mirror options=() line
+	# shellcheck disable=SC2016 # apt's own variable
+	mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Label: Debian' | sed -n '1{/^http/p}')
+	while read -r line; do
+		options+=(--aptopt="$line")
+	done < <(apt-config dump | grep -E '^Acquire::(Check-|https?::Proxy)')
+	# shellcheck disable=SC2016 # expanded by that shell
+	mmdebstrap --mode=root --variant=minbase --include=make,git,ca-certificates "${options[@]}" --dpkgopt=force-unsafe-io \
+		--dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
+		--essential-hook='mkdir -p "$1/usr/local/share" && if [ -d /usr/local/share/ca-certificates ]; then cp -rL /usr/local/share/ca-certificates "$1/usr/local/share"; fi' \
+		"$suite" "$root" ${mirror:+"$mirror"}
+	cp -L /etc/hosts /etc/resolv.conf "$root/etc/"
+	# No package may start its server on this machine's network.
+	printf '#!/bin/sh\nexit 101\n' | install -m 755 /dev/stdin "$root/usr/sbin/policy-rc.d"
+	if [[ $backports ]]; then
+		sed -n "1s/ $suite / $suite-backports /p" "$root/etc/apt/sources.list" >"$root/etc/apt/sources.list.d/backports.list"
+		printf 'Package: src:qemu src:seabios\nPin: release n=%s-backports\nPin-Priority: 990\n' "$suite" >"$root/etc/apt/preferences.d/qemu"
+	fi
+}
+
+copy_checkout() {
+	git clone -q --no-checkout "$top" "$root/root/colod"
+	git -C "$root/root/colod" reset -q
+	git -C "$top" ls-files -z --cached --others --exclude-standard |
+		tar -C "$top" --null --ignore-failed-read --warning=no-failed-read -cT - | tar -C "$root/root/colod" --no-same-owner -x
+}
+
+# share DIR PLACE [OPTION] shows a directory of this machine in the root.
+share() {
+	mkdir -p "$1" "$root$2"
+	mount --rbind ${3:+-o "$3"} "$1" "$root$2"
+}
+
+# A directory that every machine has, and that holds nothing which the root needs. Only this namespace sees the mount.
+root=/dev/shm/root
+make_file_system "${root%/*}"
+echo "root.sh: making a new Debian ($suite${backports:+, with QEMU from its backports})" >&2
+TMPDIR=${root%/*} install_debian >"${root%/*}/log" 2>&1 &
+wait $! || { tail -20 "${root%/*}/log" >&2 && die "cannot make a Debian ($suite)"; }
+copy_checkout
+
+mount --bind "$root" "$root"
+mount --bind /dev "$root/dev"
+share /dev/pts /dev/pts
+share /sys /sys
+share "$(go env GOROOT)" /usr/local/go ro
+share "$(go env GOCACHE)" /root/.cache/go-build
+share "$(go env GOMODCACHE)" /root/go/pkg/mod
+mount -t proc proc "$root/proc"
+mount -t tmpfs -o mode=755 tmpfs "$root/run"
+mount -t tmpfs tmpfs "$root/dev/shm"
+# Go's cache holds results of tests on this machine's system, which say nothing about the root: -count=1.
+environment=(HOME=/root PATH=/usr/local/go/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin LANG=C.UTF-8
+	"GOFLAGS=$(go env GOFLAGS) -count=1" "GOPROXY=$(go env GOPROXY)" "GOSUMDB=$(go env GOSUMDB)")
+for name in TERM VERBOSE COLOD_SEED {http,https,no}_proxy {HTTP,HTTPS,NO}_PROXY; do
+	[[ ! -v $name ]] || environment+=("$name=${!name}")
+done
+
+# Not chroot: the kernel refuses new user namespaces to a process in one.
+cd "$root"
+mkdir .old
+pivot_root . .old
+hash -r
+umount -l /.old
+rmdir /.old
+cd /root/colod
+# This shell stays the first process, and reaps the orphans.
+env -i "${environment[@]}" "$@"
+exit
