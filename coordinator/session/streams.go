@@ -17,6 +17,7 @@ import (
 	"colod/internal/certs"
 	"colod/internal/sys/netconn"
 	"colod/proxy"
+	"colod/qmp"
 	"colod/qmp/relay"
 	"colod/qmp/relay/differ"
 )
@@ -60,6 +61,8 @@ type Streams struct {
 	BeforeLoad func(context.Context) (func(context.Context) error, error)
 	// BeforeRequest is that of [relay.Options].
 	BeforeRequest func(ctx context.Context, n uint64) error
+	// QEMU, if set, returns the version of the secondary's VM.
+	QEMU func() qmp.Version
 }
 
 // Stream is a connection that another node has made, with its greeting.
@@ -216,6 +219,9 @@ func (o *Streams) AcceptState(ctx context.Context, s *Session, in *Stream) error
 	}
 	opt := o.options(s)
 	opt.BeforeRequest = o.BeforeRequest
+	if o.QEMU != nil {
+		opt.QEMUMajor = o.QEMU().Major
+	}
 	if m := s.copyMemory.Load(); m != nil {
 		opt.CopyMemory = m
 	}

@@ -35,8 +35,12 @@ func (r *Relay) openZeroFilter(ctx context.Context) {
 	r.onUnknown = func(part string) { fallback.UnknownStream.Report(ctx, "it contains "+part) }
 }
 
+// filtering reports whether the next bytes of the forward stream must pass deliver, and cannot be spliced.
+func (r *Relay) filtering() bool { return !r.dialect.Done() || !r.zeros.Done() }
+
 // deliver writes the next bytes of the forward stream to the secondary's QEMU.
 func (r *Relay) deliver(qemu io.Writer, b []byte) error {
+	b = r.dialect.Forward(b)
 	if !r.zeros.Done() {
 		r.filtered = r.zeros.Append(r.filtered[:0], b)
 		r.untouched.Store(r.zeros.Dropped())

@@ -317,7 +317,7 @@ func (m *mover) move(n int) error {
 
 // some moves at most so many bytes.
 func (m *mover) some(most int) (n int, err error) {
-	splicing := m.pipe != nil && m.zeros.Done()
+	splicing := m.pipe != nil && !m.filtering()
 	if splicing {
 		n, err = m.pipe.take(most)
 		if errors.Is(err, unix.EINVAL) { // these sockets cannot do it

@@ -10,7 +10,7 @@
 // measures whether that makes checkpoints shorter, and sends the stream as it is while it does not.
 //
 // With [Options].Key, the relays also exchange digests of new pages, and the secondary's relay takes those that its guest has already from
-// that guest's memory. With [Options].CopyMemory, it leaves untouched memory out of the first copy.
+// that guest's memory. With [Options].CopyMemory, it leaves untouched memory out of the first copy. With [Options].QEMUMajor, it translates the beginning of an older QEMU's stream for QEMU 11.
 //
 // The invariants it keeps: it never delays a byte that QEMU waits for because of one that has not been read yet, except for at most
 // roundPatience in a round, and once Cut has returned, every descriptor of it is closed.

@@ -37,7 +37,7 @@ func (r *Relay) pumpForward(to, from net.Conn) error {
 
 // plain moves the forward stream as it is.
 func (r *Relay) plain(to, from net.Conn) error {
-	for m := (mover{Relay: r, to: to, from: from, in: netconn.RecordsOf(from)}); !r.zeros.Done(); {
+	for m := (mover{Relay: r, to: to, from: from, in: netconn.RecordsOf(from)}); r.filtering(); {
 		if _, err := m.some(copySize); errors.Is(err, io.EOF) {
 			return nil
 		} else if err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"colod/internal/sys/netconn"
 	"colod/qmp/relay/differ"
+	"colod/qmp/relay/internal/dialect"
 	"colod/qmp/relay/internal/zeros"
 )
 
@@ -50,6 +51,8 @@ type Options struct {
 	ReadsEarly func() bool
 	// BeforeRequest, on the secondary's side, returns when the request of the early checkpoint n may reach QEMU. It needs Key.
 	BeforeRequest func(ctx context.Context, n uint64) error
+	// QEMUMajor, on the secondary's side, is the major version of its QEMU. From 11 on, the relay translates for an older primary.
+	QEMUMajor int
 	// manners, in tests, is how the checkpoints are sent in turns, whatever is shorter.
 	manners []manner
 	// OnEnd, if set, is called once when the relay has ended, with the reason.
@@ -88,9 +91,10 @@ type Relay struct {
 	repliesEarly atomic.Bool   // both relays can
 	early        atomic.Uint64 // the checkpoint whose request comes next, if it is an early one
 
-	answers    chan []byte   // to the primary's rounds; nil: it makes none
-	confirmed  chan []byte   // of its marks; nil likewise
-	answerer   *answerWriter // the secondary's; nil: it takes no offers
+	answers    chan []byte         // to the primary's rounds; nil: it makes none
+	confirmed  chan []byte         // of its marks; nil likewise
+	answerer   *answerWriter       // the secondary's; nil: it takes no offers
+	dialect    *dialect.Translator // the secondary's; nil: its QEMU needs none
 	zeros      *zeros.Filter
 	onUnknown  func(part string) // is called when zeros gives up
 	filtered   []byte
@@ -136,6 +140,9 @@ func NewSecondary(ctx context.Context, conn net.Conn, sock string, opt Options) 
 	if opt.Key != nil {
 		r.answerer = &answerWriter{to: conn}
 	}
+	if opt.QEMUMajor >= dialect.Since {
+		r.dialect = new(dialect.Translator)
+	}
 	r.openZeroFilter(ctx)
 	r.group.Start(func() { r.join(conn, u) })
 	return r, nil
@@ -178,7 +185,7 @@ func (r *Relay) join(from, to net.Conn) {
 		defer close(back)
 		why := io.EOF
 		var backTo io.Writer = from
-		var backFrom io.Reader = to
+		backFrom := r.dialect.Back(to)
 		if r.answerer != nil {
 			backTo = r.answerer
 		}
