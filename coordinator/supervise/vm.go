@@ -3,10 +3,9 @@ package supervise
 import (
 	"context"
 	"errors"
-	"slices"
-	"strings"
 	"time"
 
+	"colod/coordinator/internal/devices"
 	"colod/coordinator/platform"
 )
 
@@ -92,54 +91,10 @@ func (w *vmWatch) tend(ctx context.Context) {
 	w.vm.Tend(ctx)
 }
 
-// devicesEvery is how often a secondary's devices are looked at.
-const devicesEvery = 2 * time.Second
-
-// WatchDevices looks for devices that QEMU gives up in a secondary, until ctx ends: after a takeover the guest could not use them, and could
-// hang by them. That happens when a checkpoint of a guest that boots meets a device that the secondary has used already. A device that was
-// broken from the start is the primary's, and the secondary a true copy. copied reports whether the VM is a secondary.
+// WatchDevices calls broken for devices that QEMU gives up in a secondary, until ctx ends. A device that was broken from the start is the
+// primary's, and the secondary a true copy. copied reports whether the VM is a secondary.
+//
+// Deprecated: colod first tries to repair such a device.
 func WatchDevices(ctx context.Context, vm platform.Devices, copied func() bool, broken func(reason string)) {
-	tick := time.NewTicker(devicesEvery)
-	defer tick.Stop()
-	var watch deviceWatch
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
-		if !copied() {
-			continue
-		}
-		ask, cancel := context.WithTimeout(ctx, platform.AskTimeout)
-		all, err := vm.BrokenDevices(ask)
-		cancel()
-		if err != nil {
-			continue // a VM that does not answer is watched by others
-		}
-		if all = watch.look(all); len(all) > 0 {
-			broken("QEMU no longer serves a device of the secondary: " + strings.Join(all, ", "))
-		}
-	}
-}
-
-// deviceWatch remembers the broken devices of one VM.
-type deviceWatch struct {
-	looked bool
-	known  []string
-}
-
-// look takes the devices that are broken now, and returns those that were not at the first look, each once.
-func (w *deviceWatch) look(broken []string) (fresh []string) {
-	for _, name := range broken {
-		if !slices.Contains(w.known, name) {
-			w.known = append(w.known, name)
-			fresh = append(fresh, name)
-		}
-	}
-	if !w.looked {
-		w.looked = true
-		return nil
-	}
-	return fresh
+	(&devices.Watch{VM: vm, Copied: copied, Broken: broken}).Run(ctx)
 }

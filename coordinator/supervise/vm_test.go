@@ -3,7 +3,6 @@ package supervise
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os/exec"
 	"strings"
 	"syscall"
@@ -56,19 +55,5 @@ func TestVMWatch(t *testing.T) {
 	vm.owes = 0
 	if err := watch(); err != nil {
 		t.Errorf("it answers again: %v", err)
-	}
-}
-
-func TestDeviceWatch(t *testing.T) {
-	var w deviceWatch
-	for i, c := range []struct{ broken, fresh []string }{
-		{[]string{"rng"}, nil}, // the primary's is broken too
-		{[]string{"rng"}, nil},
-		{[]string{"rng", "port"}, []string{"port"}},
-		{[]string{"port", "rng"}, nil},
-	} {
-		if got := w.look(c.broken); fmt.Sprint(got) != fmt.Sprint(c.fresh) {
-			t.Errorf("look %d: %q, want %q", i, got, c.fresh)
-		}
 	}
 }
