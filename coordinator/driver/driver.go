@@ -26,6 +26,8 @@ import (
 	"colod/coordinator/custody"
 	"colod/coordinator/guest"
 	"colod/coordinator/guestnet"
+	"colod/coordinator/internal/notice"
+	"colod/coordinator/internal/versions"
 	"colod/coordinator/notes"
 	"colod/coordinator/pair"
 	"colod/coordinator/peer"
@@ -94,6 +96,7 @@ type Driver struct {
 	stats       tally.Tally
 	views       views
 	supervision *supervise.Pair
+	versions    versions.Judge // loop only
 
 	// Parts that the node uses as well. They are set before New returns.
 	Peers    Peers
@@ -211,6 +214,7 @@ func (d *Driver) step(ev pair.Event) {
 			d.disks.Heard(d.loop.machine, msg)
 		}
 	}
+	d.judgeVersions(ev)
 	for _, a := range d.loop.machine.Step(ev) {
 		d.act(a)
 	}
@@ -377,6 +381,9 @@ func (d *Driver) moved(a pair.Moved) {
 	}
 	d.disks.Moved(d.loop.machine, a.To)
 	d.reserved.moved(a)
+	if a.From == pair.Syncing && a.To == pair.Protected {
+		d.versions.Forget(d.loop.machine.Partner())
+	}
 	d.publish(api.Event{
 		Time: now, Pair: d.cfg.Name, From: a.From.String(), State: a.To.String(), Role: a.Role.String(),
 		Generation: d.loop.machine.Record().Generation, Reason: a.Reason,
@@ -456,6 +463,12 @@ func (d *Driver) offer(from string, p pair.Prepare, disks []int64) bool {
 
 // Message takes a message of another node.
 func (d *Driver) Message(from, kind string, body []byte) {
+	if kind == notice.Kind {
+		if err := d.takeNotice(from, body); err != nil {
+			d.log.Warn().Err(err).Str("peer", from).Msg("message of the other node refused")
+		}
+		return
+	}
 	msg, err := pair.DecodeMessage(kind, body)
 	if err != nil {
 		d.log.Warn().Err(err).Str("peer", from).Msg("message of the other node refused")

@@ -12,6 +12,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/guest"
+	"colod/coordinator/internal/devices"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/internal/sys/procstat"
@@ -39,6 +40,7 @@ type vmHandle struct {
 	processor qmp.Processor
 	paused    pause             // now
 	aside     aside             // of colod's own
+	resetter  devices.Resetter  // of a secondary
 	run       *platform.Running // it, for those who do not know the driver
 
 	confined, confinedWhy string // see api.VMStatus
@@ -65,6 +67,14 @@ func (h *vmHandle) running() *platform.Running {
 		return nil
 	}
 	return h.run
+}
+
+// version is that of the VM's QEMU; zero if there is no VM.
+func (h *vmHandle) version() qmp.Version {
+	if h == nil {
+		return qmp.Version{}
+	}
+	return h.Version()
 }
 
 // Gone is closed when the VM is no longer this node's.

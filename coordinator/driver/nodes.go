@@ -2,6 +2,7 @@ package driver
 
 import (
 	"context"
+	"maps"
 	"net"
 	"os"
 	"slices"
@@ -31,14 +32,16 @@ func (d *Driver) choose(a pair.Choose, latest time.Duration) {
 	for i := range all {
 		all[i].Unreached = slices.Contains(a.Unreached, all[i].Name)
 	}
+	all, otherVersions := d.dropOtherVersions(needs.QEMU, all)
 	node, reason, refused := placement.Choose(needs, all)
+	maps.Copy(refused, otherVersions)
 	if d.loop.now() < latest && slices.ContainsFunc(all, func(f placement.Facts) bool { return f.Name == node && f.Starting }) {
 		time.AfterFunc(20*time.Millisecond, func() { d.loop.box.post(func() { d.choose(a, latest) }) })
 		return
 	}
 	ev := pair.Chosen{Op: a.Op, Peer: node, Reason: reason}
 	switch {
-	case node == "" && len(all) == 0:
+	case node == "" && len(refused) == 0:
 		ev.Err = "no node is ready for it"
 	case node == "":
 		ev.Err = placement.Refusals(refused)

@@ -20,6 +20,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/peer"
 	"colod/coordinator/placement"
+	"colod/coordinator/platform"
 	"colod/coordinator/platform/platformtest"
 	"colod/coordinator/session"
 	"colod/internal/certs"
@@ -36,7 +37,8 @@ const patience = 30 * time.Second
 type testPair struct {
 	*platformtest.Site
 	arbiter arbiter.Arbiter
-	change  func(*config.Pair) // of the configuration of sides that are started; nil: none
+	change  func(*config.Pair)                        // of the configuration of sides that are started; nil: none
+	wrap    func(platform.Platform) platform.Platform // likewise of their platform
 
 	mu    sync.Mutex
 	sides map[string]*testSide
@@ -82,8 +84,12 @@ func (p *testPair) start(name string) *testSide {
 	}
 	p.boots++
 	s := &testSide{pair: p, name: name, id: id, plat: platformtest.NewPlatform(cfg, p.Hosts)}
+	var plat platform.Platform = s.plat
+	if p.wrap != nil {
+		plat = p.wrap(plat)
+	}
 	s.Driver, err = New(Options{
-		Pair: &cfg.Pairs[0], Node: cfg, Platform: s.plat, Arbiter: p.arbiter, Identity: id, Network: s, Boot: p.boots,
+		Pair: &cfg.Pairs[0], Node: cfg, Platform: plat, Arbiter: p.arbiter, Identity: id, Network: s, Boot: p.boots,
 		Log: zerolog.New(&s.log), Publish: func(api.Event, bool) {},
 	})
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/session"
 	"colod/coordinator/supervise"
+	"colod/qmp"
 )
 
 // openParts gives those who work for the pair and do not know its driver what they need of it. The result is the machine's first event.
@@ -50,7 +51,7 @@ func (d *Driver) openParts(o Options) pair.Start {
 	d.Sessions.storage, d.Sessions.cards = d.disks.Disks, len(d.cfg.Cards())
 	d.Sessions.streams = session.Streams{
 		Pair: d.cfg, Dir: d.dir, Platform: d.platform, Identity: o.Identity, Network: o.Network, Relayed: d.stats.Relayed, Log: d.log,
-		BeforeLoad: d.beforeLoad, BeforeRequest: d.awaitBegin,
+		BeforeLoad: d.beforeLoad, BeforeRequest: d.awaitBegin, QEMU: func() qmp.Version { return d.vm.Load().version() },
 	}
 	var start pair.Start
 	d.notes, start = notes.Open(notes.Options{

@@ -20,6 +20,9 @@ type protection struct {
 
 	model // (secondary) the primary's VM
 
+	secondaryQEMU atomic.Pointer[string] // (primary) the version that the other host has launched; nil if it has not said
+	copying       atomic.Bool            // (primary) QEMU has been asked to copy the memory
+
 	linked int // network cards of the secondary that have their link; for the data path's worker only
 }
 

@@ -11,6 +11,8 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/console"
 	"colod/coordinator/guest"
+	"colod/coordinator/internal/notice"
+	"colod/coordinator/internal/upgrade"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/coordinator/storage"
@@ -58,11 +60,9 @@ func (d *Driver) take(vm platform.VM, id uint64, want guest.Size) *vmHandle {
 // superviseVM has the VM watched until the returned function is called.
 func (d *Driver) superviseVM(h *vmHandle) (end func()) {
 	ctx, cancel := context.WithCancel(d.ctx)
-	d.watchers.Go(func() {
-		supervise.WatchDevices(ctx, h, func() bool { return !d.speaking.Load() && h.ran.Load() != 0 }, func(reason string) {
-			d.post(pair.VMHung{VM: h.id, Reason: reason})
-		})
-	})
+	d.watchers.Go(func() { d.watchDevices(ctx, h) })
+	installed := upgrade.Watch{VM: h, Machine: h.machine, Binary: d.cfg.VM.QEMU, Facts: d.platform.Facts}
+	d.watchers.Go(func() { installed.Run(ctx) })
 	unwatch := d.supervision.WatchVM(h, func() (state bool, disk supervise.Awaits) {
 		if s := d.Sessions.shared.Load(); s != nil {
 			state, disk = s.Waits(), supervise.Awaits{Request: s.disks.Unanswered(), Pause: h.paused.now(), Copying: s.Copying()}
@@ -112,8 +112,14 @@ func (d *Driver) onVM(h *vmHandle, e qmp.Event) bool {
 		_, reason := e.ColoExit()
 		d.post(pair.COLOExit{VM: h.id, Reason: reason})
 	case qmp.EventReset:
+		if h.resetter.ClaimResetEvent() {
+			return false
+		}
 		// Also by QEMU itself, when it loads a checkpoint.
 		if reason := e.ResetReason(); strings.HasPrefix(reason, "guest-") || strings.HasPrefix(reason, "host-") {
+			if d.speaking.Load() {
+				d.sendNotice(d.Sessions.shared.Load(), notice.Notice{Rebooted: true})
+			}
 			d.supervision.Guest.Boots.Add(1)
 			d.clock.Forget()
 			d.clock.Loss.Set(0) // it boots, and reads the host's clock
@@ -313,6 +319,7 @@ func (d *Driver) launchVM(a pair.LaunchVM, s *protection) error {
 		}
 	} else {
 		d.vm.Load().colo.Store(true)
+		d.sendNotice(s, notice.Notice{QEMU: vm.Version().String()})
 		err := d.disks.Offer(ctx, d.turn(), s.disks)
 		if err == nil {
 			d.openCopyMemory(ctx, vm, s)
@@ -585,6 +592,7 @@ func (d *Driver) startColo(s *protection) error {
 	}
 	began := time.Now()
 	h.colo.Store(true)
+	s.copying.Store(true)
 	if vm, ok := h.VM.(platform.PauseBounder); ok {
 		vm.SetMaxPause(d.cfg.Checkpoint.MaxPause.D())
 	}

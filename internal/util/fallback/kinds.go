@@ -65,6 +65,9 @@ var (
 	OlderHost = define("older-host",
 		"checkpoints carry more and take longer",
 		"upgrade colod on the other host")
+	NeedsShutdown = define("needs-shutdown",
+		"the VM needs a shutdown, because the installed QEMU cannot run a new secondary for it",
+		"install the same QEMU on both hosts, then stop and start the VM; until then, do not restart colod or reboot a host")
 	PrimaryMemory = define("primary-memory",
 		"the primary's memory cannot be read, so a sudden load can cause a pause longer than checkpoint.max_pause, and no pages are sent ahead",
 		"run colod switchover, so that a QEMU that colod has started becomes the primary; if this returns, give the service CAP_SYS_PTRACE")

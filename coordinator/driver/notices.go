@@ -1,0 +1,83 @@
+package driver
+
+import (
+	"slices"
+
+	"colod/coordinator/internal/notice"
+	"colod/coordinator/internal/versions"
+	"colod/coordinator/pair"
+	"colod/coordinator/placement"
+)
+
+// sendNotice tells the other host of the session, if there is one and it reads notices. It is called
+// on any goroutine.
+func (d *Driver) sendNotice(s *protection, n notice.Notice) {
+	if s != nil && s.Ctx.Err() == nil && d.network.Offers(s.With, notice.Offer) {
+		n.Session = s.Name
+		d.network.Send(s.With, d.cfg.Name, notice.Kind, n)
+	}
+}
+
+// takeNotice is called on the connection's goroutine, so that a reboot is known before its checkpoint.
+func (d *Driver) takeNotice(from string, body []byte) error {
+	n, err := notice.Decode(body)
+	s, h := d.Sessions.shared.Load(), d.vm.Load()
+	if err != nil || s == nil || h == nil || s.With != from || s.Name != n.Session {
+		return err
+	}
+	if n.QEMU != "" {
+		s.secondaryQEMU.Store(&n.QEMU)
+	}
+	if n.Rebooted {
+		h.resetter.NoteReboot()
+	}
+	return nil
+}
+
+// judgeVersions counts the copies that one of the two QEMUs ends. It sees each event before the
+// machine does, which leaves Syncing at the first sign of a failure.
+func (d *Driver) judgeVersions(ev pair.Event) {
+	s := d.Sessions.present
+	var session, cause string
+	switch ev := ev.(type) {
+	case pair.PeerUp:
+		d.versions.Forget(ev.Peer)
+	case pair.Copied:
+		session, cause = ev.Session, ev.Err
+	case pair.COLOExit:
+		if s != nil {
+			session, cause = s.Name, "QEMU ended COLO: "+ev.Reason
+		}
+	case pair.Received:
+		switch msg := ev.Msg.(type) {
+		case pair.PeerVMDied:
+			session, cause = msg.Session, msg.Reason
+			d.versions.ExplainFailure(ev.From, session, cause)
+		case pair.COLOBroken:
+			session, cause = msg.Session, msg.Reason
+		}
+	}
+	if cause == "" || s == nil || s.Name != session || !s.copying.Load() || d.loop.machine.State() != pair.Syncing {
+		return
+	}
+	c := versions.Copy{Session: session, Host: s.With, Primary: d.vm.Load().version().String()}
+	if v := s.secondaryQEMU.Load(); v != nil {
+		c.Secondary = *v
+	} else if known := d.network.Candidates([]string{s.With}, true); len(known) > 0 {
+		c.Secondary = known[0].QEMU // an earlier release only says what it found at its start
+	}
+	d.versions.CountFailure(c, cause)
+}
+
+// dropOtherVersions returns the hosts whose QEMU may form a pair with the primary's, and the reasons
+// against the others.
+func (d *Driver) dropOtherVersions(primary string, all []placement.Facts) ([]placement.Facts, map[string]string) {
+	refused := map[string]string{}
+	return slices.DeleteFunc(all, func(f placement.Facts) bool {
+		why := d.versions.Refusal(f.Name, primary, f.QEMU, d.network.Offers(f.Name, notice.Offer))
+		if why != "" {
+			refused[f.Name] = why
+		}
+		return why != ""
+	}), refused
+}

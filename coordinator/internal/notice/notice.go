@@ -1,0 +1,39 @@
+// Package notice is the message in which the drivers of a pair tell each other about their QEMUs.
+// The pair's machine does not see it. Losing one costs no safety.
+package notice
+
+import (
+	"encoding/json"
+	"fmt"
+
+	"colod/internal/util/lazyre"
+)
+
+const (
+	// Kind is the message's name on the wire.
+	Kind = "qemu-notice"
+	// Offer is what a host says of itself that reads notices, and translates an older primary's
+	// stream for QEMU 11.
+	Offer = "qemu-notices-1"
+)
+
+// Notice belongs to one session.
+type Notice struct {
+	Session  string `json:"session"`
+	QEMU     string `json:"qemu,omitempty"`     // from the secondary: the version that it was launched with
+	Rebooted bool   `json:"rebooted,omitempty"` // from the primary: its guest was reset just now
+}
+
+var version = lazyre.New(`^([0-9]{1,4}\.[0-9]{1,4}\.[0-9]{1,4})?$`)
+
+// Decode reads a notice of the other host.
+func Decode(body []byte) (Notice, error) {
+	var n Notice
+	if err := json.Unmarshal(body, &n); err != nil {
+		return Notice{}, fmt.Errorf("read a notice: %w", err)
+	}
+	if !version().MatchString(n.QEMU) {
+		return Notice{}, fmt.Errorf("read a notice: %.20q is no version of QEMU", n.QEMU)
+	}
+	return n, nil
+}
