@@ -41,26 +41,10 @@ versions() { # VERSION WHAT
 }
 # next_qemu unpacks Debian 13's QEMU for all hosts, with the libraries that it needs.
 next_qemu() {
-	local cache=$HOSTS_CACHE/qemu-13 apt=$HOSTS_CACHE/apt-13 d
-	if [[ ! -e $cache/complete ]]; then
-		rm -rf "$cache"
-		mkdir -p "$cache" "$apt"
-		hosts_sources trixie "$apt/state" >"$apt/apt.conf"
-		for d in update '-y --no-install-recommends --download-only install qemu-system-x86'; do
-			# shellcheck disable=SC2086 # several words
-			APT_CONFIG=$apt/apt.conf apt-get -q $d >"$apt/log" 2>&1 || { tail -5 "$apt/log" >&2; return 1; }
-		done
-		for d in "$apt"/state/cache/archives/*.deb; do dpkg-deb -x "$d" "$cache"; done
-		rm -rf "$apt" "$cache"/usr/share/{doc,man,locale}
-		touch "$cache/complete"
-	fi
-	cp -r "$cache" "$HOSTS_DIR/shared/qemu-13"
-	cat >"$HOSTS_DIR/shared/qemu-13/qemu" <<-'END'
-		#!/bin/sh
-		r=/srv/shared/qemu-13/usr
-		exec $r/lib64/ld-linux-x86-64.so.2 --library-path $r/lib/x86_64-linux-gnu $r/bin/qemu-system-x86_64 -L $r/share/qemu -L $r/share/seabios -L $r/lib/ipxe/qemu "$@"
-	END
-	chmod 755 "$HOSTS_DIR/shared/qemu-13/qemu"
+	local program
+	program=$("$here/qemu.sh" trixie)
+	cp -r "$(dirname "$program")" "$HOSTS_DIR/shared/qemu-13"
+	printf '#!/bin/sh\nexec /srv/shared/qemu-13/qemu-system-x86_64 "$@"\n' | install -m 755 /dev/stdin "$HOSTS_DIR/shared/qemu-13/qemu"
 }
 qemus() { # the versions of the running guest's VMs
 	local n
