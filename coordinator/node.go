@@ -37,6 +37,7 @@ import (
 	"colod/coordinator/trial"
 	"colod/internal/certs"
 	"colod/internal/util/atomicfile"
+	"colod/internal/util/vmid"
 )
 
 // Options of a node.
@@ -233,7 +234,8 @@ func (n *Node) open() error {
 func (n *Node) newDriver(p *config.Pair, boot uint64) (*driver.Driver, error) {
 	return driver.New(driver.Options{
 		Pair: p, Node: n.cfg, Platform: n.opt.Platform, Arbiter: n.arb, Identity: n.id, Network: n, Boot: boot,
-		Log: n.log, Publish: n.publish, Audit: n.audit, Supervision: n.sup, Outside: n.Registry() != nil && !trial.Is(p.Name),
+		VMIdentity: func() *vmid.VMIdentity { return n.roster.VMIdentity(p.Name) },
+		Log:        n.log, Publish: n.publish, Audit: n.audit, Supervision: n.sup, Outside: n.Registry() != nil && !trial.Is(p.Name),
 	})
 }
 
@@ -361,6 +363,7 @@ func (n *Node) PairStatus(name string) (api.PairStatus, bool) {
 
 func (n *Node) statusOf(d *driver.Driver) (api.PairStatus, bool) {
 	st, ok := d.Status()
+	st.Identity = n.roster.VMIdentity(st.Pair)
 	if st.Halted == "" {
 		st.Halted = pausedByDisk(&st)
 	}

@@ -66,6 +66,8 @@ type SiteChange struct {
 	Images  bool              `json:"images,omitempty"`   // with remove: its images are deleted too
 	// Keep says that the entry in this host's file is a new guest, although it equals that of a removed one.
 	Keep bool `json:"keep,omitempty"`
+	// RestoredID gives the VM the ID of the one whose backup it was restored from. It goes with no other change.
+	RestoredID string `json:"restored_id,omitempty"`
 }
 
 // SiteAnswer confirms a change: the witness and this host's disk have it.

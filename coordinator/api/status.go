@@ -8,6 +8,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/pair"
+	"colod/internal/util/vmid"
 )
 
 // NodeStatus is what a node says of itself and its pairs.
@@ -34,6 +35,8 @@ type PairStatus struct {
 	Mode       string `json:"mode"`
 	Peer       Peer   `json:"peer"`  // the other node of the session or the record, else the first of the list
 	Peers      []Peer `json:"peers"` // all other nodes that have to do with the pair
+	// Identity tells the VM from others with its name. It is absent until the host has reached the witness once.
+	Identity *vmid.VMIdentity `json:"identity,omitempty"`
 	// Maintenance says why what happens by itself is held; nil = it is not.
 	Maintenance *MaintenanceInfo `json:"maintenance,omitempty"`
 	// Paused says that the guest stands still by its operator's wish.

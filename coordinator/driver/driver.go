@@ -40,6 +40,7 @@ import (
 	"colod/coordinator/tally"
 	"colod/internal/certs"
 	"colod/internal/util/termsafe"
+	"colod/internal/util/vmid"
 	"colod/proxy"
 	"colod/qmp"
 )
@@ -75,6 +76,8 @@ type Driver struct {
 	requests requests
 	cadence  *cadence.Cadence
 	outside  bool // see Options.Outside
+
+	vmIdentity func() *vmid.VMIdentity // see Options.VMIdentity
 
 	vm        atomic.Pointer[vmHandle]
 	unadopted uint64 // the machine's number of a VM that runs and has not answered since colod started; 0: there is none. For the VM's worker only
@@ -135,6 +138,8 @@ type Options struct {
 	Supervision *supervise.Supervisor
 	// Outside says that nodes that are not in the pair's list can be found.
 	Outside bool
+	// VMIdentity returns that of the VM, or nil while it is not known. It never waits, and may be nil.
+	VMIdentity func() *vmid.VMIdentity
 }
 
 // New opens the guest's devices and starts the driver; the machine
@@ -147,7 +152,7 @@ func New(o Options) (*Driver, error) {
 		stateDir: self.StateDir,
 		platform: plat, arbiter: o.Arbiter, arbiterLimit: self.Arbiter.Limit(), network: o.Network, audit: o.Audit,
 		log: o.Log.With().Str("pair", cfg.Name).Logger(), publish: o.Publish,
-		loop: newLoop(), requests: newRequests(), outside: o.Outside,
+		loop: newLoop(), requests: newRequests(), outside: o.Outside, vmIdentity: o.VMIdentity,
 	}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
 	d.stats.Init()

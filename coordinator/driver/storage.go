@@ -8,6 +8,7 @@ import (
 	"colod/coordinator/backup"
 	"colod/coordinator/pair"
 	"colod/coordinator/storage"
+	"colod/internal/util/vmid"
 )
 
 // openDisks gives those who keep the guest's disks what they need of the pair.
@@ -38,6 +39,14 @@ func (d *Driver) openDisks() {
 		Config: d.cfg, OutcomePath: filepath.Join(d.stateDir, "backups", d.cfg.Name),
 	}
 	d.backups.LoadOutcome()
+}
+
+// identifyVM returns the VM's identity; nil while it is not known.
+func (d *Driver) identifyVM() *vmid.VMIdentity {
+	if d.vmIdentity == nil {
+		return nil
+	}
+	return d.vmIdentity()
 }
 
 // Disks are what operators ask of the guest's disks.

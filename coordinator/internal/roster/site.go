@@ -201,6 +201,9 @@ func (r *Roster) Site(ctx context.Context) api.Site {
 
 // ChangeSite has the connected hosts check a change, orders it through the arbiter, and has it applied.
 func (r *Roster) ChangeSite(ctx context.Context, q *api.SiteChange, by string, atSocket bool) (*api.SiteAnswer, error) {
+	if q.RestoredID != "" {
+		return r.inheritIdentity(ctx, q, by)
+	}
 	if q.Keep {
 		return r.keepEntry(ctx, q.Pair, by)
 	}

@@ -25,6 +25,7 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 	r.awaitDriver(ctx, name)
 	depends := false // the guest is off, and has settings
 	err := r.commitSite(ctx, site.Edit{By: by, Do: func(h *site.Host, c *site.Change) error {
+		r.renewDeleted(ctx, c, name)
 		some, waiting := c.HasSettings(name)
 		if depends = some && r.isGuestOff(ctx, name); !depends {
 			return nil

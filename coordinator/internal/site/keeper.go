@@ -16,6 +16,7 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
 	"colod/coordinator/statefile"
+	"colod/internal/util/vmid"
 )
 
 // Keeper holds a host's copy of the description, and changes it through the arbiter. It is safe for
@@ -28,6 +29,8 @@ type Keeper struct {
 	file   *config.Config
 	state  state // its maps are replaced, never changed
 	digest atomic.Pointer[string]
+
+	identities atomic.Pointer[map[string]*vmid.VMIdentity] // of state, by pair
 }
 
 // settled is a moment at which the arbiter, the description and the file agreed. While they are the
@@ -54,6 +57,8 @@ func (k *Keeper) take(s state) {
 	sum := sha256.Sum256(text)
 	digest := hex.EncodeToString(sum[:12])
 	k.state = s
+	identities := s.Description.listIdentities()
+	k.identities.Store(&identities)
 	k.digest.Store(&digest)
 }
 
@@ -176,6 +181,7 @@ func (k *Keeper) Draft(e Edit, base Description, revision uint64) (*Host, *Chang
 		}
 	}
 	c.Tidy()
+	c.settleIdentities()
 	return h, c, nil
 }
 
