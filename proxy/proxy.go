@@ -79,7 +79,7 @@ type Options struct {
 
 	Log zerolog.Logger
 	// SaveAdjusted, if set, is given the connections that are rewritten from now on, for RestoreAdjusted in a later process; nil
-	// when none is left. It is called on the proxy's thread after a takeover and must not block.
+	// when none is left. It is called on the proxy's thread, at a takeover and every few seconds afterwards, and must not block.
 	SaveAdjusted func([]byte)
 
 	// Events is called on the proxy's thread and must not block.
@@ -212,6 +212,7 @@ type Proxy struct {
 	announceFrom int64
 	announced    int
 	kernelAt     int64 // alone: when the kernel may carry the traffic
+	saveAt       int64 // when to save the rewritten connections again
 	orphanEnd    int64 // orphan: when to give up
 	nowMono      int64
 	nowReal      int64
@@ -375,20 +376,40 @@ func (p *Proxy) housekeeping() {
 	if p.role == roleOrphan && p.nowMono > p.orphanEnd {
 		p.silence()
 	}
-	if p.role == roleSolo && p.mode != Pass && p.nowMono > p.kernelAt && p.owed == nil && p.seqadj.Expire(p.nowMono) {
+	empty := p.expireAdjusted()
+	if p.role == roleSolo && p.mode != Pass && p.nowMono > p.kernelAt && p.owed == nil && empty {
 		was := p.mode
 		if err := p.toKernel(); err != nil {
 			p.log.Error().Err(err).Msg("give the traffic back to the kernel")
 		} else if was == StealBoth {
 			p.adjustedGone()
 		}
-	} else if p.role == rolePrimary && p.mode == StealBoth && p.seqadj.Len() == 0 {
+	} else if p.role == rolePrimary && p.mode == StealBoth && empty {
 		if err := p.inputToKernel(); err != nil {
 			p.log.Error().Err(err).Msg("give the input back to the kernel")
 		} else {
 			p.adjustedGone()
 		}
 	}
+}
+
+// saveEvery is how often (ns) the table of rewritten connections is saved. The next process would
+// take connections that have ended since for open ones.
+const saveEvery = int64(10e9)
+
+// expireAdjusted forgets rewritten connections that have ended, and reports whether none is left.
+func (p *Proxy) expireAdjusted() (empty bool) {
+	if p.seqadj.Len() == 0 || p.role != roleSolo && p.role != rolePrimary {
+		return p.seqadj.Len() == 0
+	}
+	empty = p.seqadj.Expire(p.nowMono)
+	if p.pri != nil {
+		p.pri.act(p) // tells the secondary
+	}
+	if !empty && p.nowMono >= p.saveAt {
+		p.saveAdjusted()
+	}
+	return empty
 }
 
 func (p *Proxy) adjustedGone() {
@@ -398,6 +419,7 @@ func (p *Proxy) adjustedGone() {
 
 // saveAdjusted hands out the table of rewritten connections.
 func (p *Proxy) saveAdjusted() {
+	p.saveAt = p.nowMono + saveEvery
 	if p.opt.SaveAdjusted == nil {
 		return
 	}

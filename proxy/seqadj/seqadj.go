@@ -9,9 +9,16 @@ import (
 
 // Limits of the table.
 const (
-	// idleTime is how long (ns) a rewritten connection may be silent before it is
-	// forgotten: 24 h, beyond the keepalive interval (2 h) of the usual stacks.
-	idleTime = int64(24 * 3600e9)
+	// idleTime is how long (ns) an open connection may be silent before it is forgotten, which breaks
+	// it. There has to be a limit, because a connection can end without a segment, as at a reboot.
+	idleTime = int64(30 * 24 * 3600e9)
+	// halfClosedTime is the same for a connection that the guest has closed and the client has not.
+	// Guests give such a connection up without a segment.
+	halfClosedTime = int64(24 * 3600e9)
+	// finishTime is how long (ns) after both sides have closed a connection a secondary is to forget it.
+	finishTime = int64(3e9)
+	// maxFlows bounds the table, which grows only at takeovers. It is half of what a secondary accepts.
+	maxFlows = 1 << 19
 	// linger is how long (ns) a closed connection has to be silent before it is
 	// forgotten: its last segments may be repeated for 2 MSL, RFC 9293 section 3.4.2.
 	linger = int64(240e9)
@@ -52,6 +59,7 @@ type flow struct {
 	guestReset      bool // the guest's newest segment is a reset
 	ended           bool // before it was entered here
 	closedAt        int64
+	reported        bool // by Gone, although it is still here
 }
 
 // New makes an empty table.
@@ -60,15 +68,17 @@ func New() *Table { return &Table{flows: make(map[frame.FlowKey]*flow)} }
 // Len is the number of connections that are rewritten.
 func (t *Table) Len() int { return len(t.flows) }
 
-// Each calls f for every connection, in no order.
+// Each calls f for every connection, in no order. Gone later reports the closed ones among them.
 func (t *Table) Each(f func(key frame.FlowKey, seqOff, tsOff uint32)) {
 	for key, e := range t.flows {
+		e.reported = false
 		f(key, e.seqOff, e.tsOff)
 	}
 }
 
-// Gone are the connections that were forgotten since the last call. The slice
-// is valid until the table is used again.
+// Gone are the connections that were forgotten since the last call, and those that both sides have
+// closed: a secondary that kept them would take them for open ones after its takeover. The slice is
+// valid until the table is used again.
 func (t *Table) Gone() []frame.FlowKey {
 	g := t.gone
 	t.gone = t.gone[:0]
@@ -240,9 +250,24 @@ func (t *Table) Expire(now int64) (empty bool) {
 		if looked++; looked > sweep {
 			break
 		}
-		if e.plain(now) || now-e.touched > idleTime || e.closedAt != 0 && now-e.touched > linger {
+		switch silent := now - e.touched; {
+		case e.plain(now), silent > e.maxSilence(), len(t.flows) > maxFlows:
 			t.forget(k)
+		case !e.reported && silent > finishTime && (e.ended || e.ackIn && e.ackOut):
+			e.reported = true
+			t.gone = append(t.gone, k)
 		}
 	}
 	return len(t.flows) == 0
+}
+
+// maxSilence is how long (ns) the connection may be silent before it is forgotten.
+func (e *flow) maxSilence() int64 {
+	switch {
+	case e.closedAt != 0:
+		return linger
+	case e.finOut:
+		return halfClosedTime
+	}
+	return idleTime
 }
