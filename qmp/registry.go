@@ -102,18 +102,21 @@ func (r *registry) alive() bool {
 }
 
 // cleanRunDir removes what a dead VM left that would mislead; messages and console stay.
+// Every socket in the directory belongs to one VM and ends with it, so none needs to be named here.
 func cleanRunDir(dir string) error {
 	var errs []error
 	left, err := filepath.Glob(filepath.Join(dir, atomicfile.Leftover(FileRegistry)))
 	if err != nil {
 		return err
 	}
-	for _, n := range []string{FileQMP, FileOOB, FileAgent, FileScreen, FileSnapshot} {
-		keyed, err := filepath.Glob(filepath.Join(dir, socketName(n, "*")))
-		if err != nil {
-			return err
+	entries, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("clean run directory: %w", err)
+	}
+	for _, e := range entries {
+		if e.Type() == fs.ModeSocket {
+			left = append(left, filepath.Join(dir, e.Name()))
 		}
-		left = append(left, keyed...)
 	}
 	for _, n := range []string{FileRegistry, FileQMP, FileOOB, FileAgent, FileConsoleIn, fileConsoleOut, FileScreen} {
 		left = append(left, filepath.Join(dir, n))
