@@ -12,9 +12,11 @@ const (
 	downLimit = 10 * time.Second // of what has Windows shut itself down
 )
 
-// Ping asks for a sign of life.
+// Ping asks for a sign of life. The synchronisation before every command is one. guest-ping is not
+// used, because the agent writes each into the guest's journal.
 func (c *Client) Ping(ctx context.Context) error {
-	return c.run(ctx, command{name: "guest-ping", late: true})
+	_, err := c.each(ctx)
+	return err
 }
 
 // Info is what the agent says of itself.

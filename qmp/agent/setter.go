@@ -9,7 +9,8 @@ import (
 )
 
 // setter is a program in the guest that is told the host's time, and sets the clock forward to it at once. Any other program would have to
-// be started first. The agent speaks to it through two pipes, which are files in /proc.
+// be started first. The agent speaks to it through two files in /proc. Questions go into a pipe. Answers are appended to a file in
+// memory, because the agent logs an error in the guest's journal whenever it reads from an empty pipe.
 type setter struct {
 	pid     int
 	in, out int64     // the agent's handles, 0: it is not ready
@@ -31,16 +32,18 @@ const (
 		`sub ahead{syscall(159,` + timex + `)<0&&exit 1}` + // adjtimex
 		`setpriority(0,$_,-19)for$$,getppid;` +
 		`if(open(F,">/proc/$$/autogroup")){print F -19;close F}`
-	attend = `ahead(0,0);pipe(A,B)&&pipe(C,D)||exit 1;` +
+	attend = `ahead(0,0);$m="colod-clock";pipe(A,B)&&open(D,">&=",syscall(319,$m,0))||exit 1;` + // memfd_create
 		`syscall(33,fileno(A),100);syscall(33,fileno(D),101);` + // dup2
 		`while(alarm(60),sysread(A,$_,12)==12){alarm 0;($n,$s,$u)=unpack"L3",$_;` +
 		`$c=pack("qq",0,0);syscall(96,$c,0);@c=unpack("qq",$c);` + // gettimeofday
 		`$d=($s-$c[0])*1e6+$u-$c[1];ahead(int($d/1e6),$d%1e6)if$d>0;` +
-		`syswrite(D,pack("L3",$n,@c))}`
+		`syswrite(D,pack("L3",$n,@c));` +
+		`++$k%1024||syscall(285,101,3,0,12*($k-1024))}` // fallocate frees the memory of old answers
 )
 
 const (
 	setterIdle  = 30 * time.Second // half of the time after which it ends
+	setterSlow  = time.Second      // without an answer: it may have ended
 	setterAgain = 10 * time.Minute // between two tries where there is none
 )
 
@@ -122,12 +125,11 @@ func (c *Client) tell(ctx context.Context, to time.Time) (was time.Time, err err
 		record = binary.LittleEndian.AppendUint32(record, n)
 	}
 	var got struct {
-		EOF bool
 		Buf []byte `json:"buf-b64"`
 	}
 	write := ready("guest-file-write", map[string]any{"handle": s.in, "buf-b64": record}, nil)
 	push := ready("guest-file-flush", map[string]any{"handle": s.in}, nil)
-	// An answer has twelve bytes. If the agent were to read more than there are, it would lose them.
+	// An answer has twelve bytes.
 	read := ready("guest-file-read", map[string]any{"handle": s.out, "count": 12}, &got)
 	refused, err := c.each(ctx, write, push, read)
 	if err != nil {
@@ -140,23 +142,27 @@ func (c *Client) tell(ctx context.Context, to time.Time) (was time.Time, err err
 		}
 		return was, no
 	}
-	for wait := 2 * time.Millisecond; ; {
+	for wait, checked := 2*time.Millisecond, false; ; {
 		switch {
-		case refused[len(refused)-1] != nil: // there is no answer yet
+		case len(got.Buf) == 12 && binary.LittleEndian.Uint32(got.Buf) == s.told:
+			return time.Unix(int64(binary.LittleEndian.Uint32(got.Buf[4:])), 1000*int64(binary.LittleEndian.Uint32(got.Buf[8:]))), nil
+		case len(got.Buf) > 0: // the late answer to an earlier question
+		case !checked && time.Since(s.used) > setterSlow:
+			checked = true
+			if e, err := c.exited(ctx, s.pid); err == nil && e.Exited {
+				c.dismiss(ctx)
+				return was, ErrUnattended
+			}
+		default:
 			select {
 			case <-time.After(wait):
 			case <-ctx.Done():
 				return was, silence{ctx.Err()}
 			}
-			wait *= 2
-		case got.EOF:
-			c.dismiss(ctx)
-			return was, ErrUnattended
-		case len(got.Buf) == 12 && binary.LittleEndian.Uint32(got.Buf) == s.told:
-			return time.Unix(int64(binary.LittleEndian.Uint32(got.Buf[4:])), 1000*int64(binary.LittleEndian.Uint32(got.Buf[8:]))), nil
+			wait = min(2*wait, setterSlow/8)
 		}
-		got.EOF, got.Buf = false, nil
-		if refused, err = c.each(ctx, read); err != nil {
+		got.Buf = nil
+		if _, err = c.each(ctx, read); err != nil {
 			return was, err
 		}
 	}

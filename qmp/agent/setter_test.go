@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"colod/internal/sys/procstat"
 	"colod/internal/test/must"
 	"colod/qmp/agent/agenttest"
 )
@@ -33,6 +34,8 @@ type perlGuest struct {
 	perl  *exec.Cmd
 	files map[int64]*agentFile
 	next  int64
+
+	failedReads int // the agent logs each in the guest's journal
 }
 
 // agentFile is a file as the agent has it open, with the buffers of stdio.
@@ -92,6 +95,9 @@ func (g *perlGuest) answer(name string, args json.RawMessage) (any, error) {
 			return nil, err
 		}
 		return map[string]int{"pid": g.perl.Process.Pid}, nil
+	case "guest-exec-status":
+		stat, err := procstat.Process(g.perl.Process.Pid)
+		return map[string]bool{"exited": err != nil || stat.Ended()}, nil
 	case "guest-file-open":
 		fd, err := unix.Open(a.Path, map[string]int{"r": unix.O_RDONLY, "r+": unix.O_RDWR}[a.Mode]|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 		if err != nil {
@@ -117,12 +123,16 @@ func (g *perlGuest) answer(name string, args json.RawMessage) (any, error) {
 		f.out = nil
 		return nil, err
 	case "guest-file-read":
-		return f.read(int(a.Count))
+		got, err := f.read(int(a.Count))
+		if err != nil {
+			g.failedReads++
+		}
+		return got, err
 	}
 	return nil, errors.New(name)
 }
 
-// read is fread(3) of a pipe that does not block: what came before an error is lost.
+// read is fread(3) of a file that does not block: what came before an error is lost.
 func (f *agentFile) read(count int) (any, error) {
 	buf := make([]byte, 4096)
 	for len(f.in) < count {
@@ -215,6 +225,9 @@ func TestFollow(t *testing.T) {
 	if made := g.steps(t); len(made) != 3 {
 		t.Errorf("corrections %v: the last one was told to be made earlier", made)
 	}
+	if g.failedReads > 0 {
+		t.Errorf("%d errors in the guest's journal", g.failedReads)
+	}
 }
 
 // TestLostSetter: a program that has ended, or that an agent started since does not know, is replaced.
@@ -248,5 +261,22 @@ func TestIdleSetter(t *testing.T) {
 	}
 	if _, _, _, err := c.Follow(t.Context(), 0); !errors.Is(err, ErrUnattended) {
 		t.Errorf("after its end: %v", err)
+	}
+}
+
+// TestSetterDoesNotGrow: old answers take none of the guest's memory.
+func TestSetterDoesNotGrow(t *testing.T) {
+	g, c := newPerlGuest(t)
+	attended(t, c)
+	const questions = 5000 // their answers have 60,000 bytes
+	fd := fmt.Sprintf("/proc/%d/fd/", g.perl.Process.Pid)
+	must.OK(t, os.WriteFile(fd+"100", make([]byte, 12*questions), 0))
+	var st unix.Stat_t
+	for st.Size < 12*questions {
+		time.Sleep(time.Millisecond)
+		must.OK(t, unix.Stat(fd+"101", &st))
+	}
+	if used := st.Blocks * 512; used > 32<<10 {
+		t.Errorf("%d bytes are in use", used)
 	}
 }
