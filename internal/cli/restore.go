@@ -153,6 +153,9 @@ func (r *restoreUser) ProtectImage(image *protect.Source, o protect.Options) err
 }
 
 func (r *restoreUser) ShowOutcome(text string) error {
+	if replaced := r.job.Replaced; replaced != nil {
+		r.reportKill(r.job.Pair, replaced.Killed)
+	}
 	if r.json {
 		r.printJSON(r.job.Result)
 		return nil
