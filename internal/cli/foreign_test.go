@@ -46,7 +46,7 @@ func TestErrorsArePlainText(t *testing.T) {
 // TestLogIsPlainText: the same for a log that people read on a terminal.
 func TestLogIsPlainText(t *testing.T) {
 	var out bytes.Buffer
-	log, err := newLogger(config.Log{Level: "info", Format: "console"}, &out)
+	log, _, err := newLogger(config.Log{Level: "info", Format: "console"}, &out)
 	must.OK(t, err)
 	log.Warn().Str("reason", evilText).Err(fmt.Errorf("%s", evilText)).Msg(evilText)
 	if n := strings.Count(out.String(), "all is well"); n != 3 || strings.ContainsAny(out.String(), "\x1b\x07") {

@@ -13,6 +13,7 @@ import (
 	"colod/coordinator"
 	"colod/coordinator/config"
 	"colod/coordinator/host"
+	"colod/internal/util/logrepeat"
 	"colod/internal/util/termsafe"
 )
 
@@ -37,10 +38,11 @@ restart it then (systemd: RestartPreventExitStatus=78).`,
 			if err != nil {
 				return configError(err)
 			}
-			log, err := newLogger(cfg.Log, c.err)
+			log, flush, err := newLogger(cfg.Log, c.err)
 			if err != nil {
 				return configError(err)
 			}
+			defer flush()
 			if err := host.RaisePriority(); err != nil {
 				log.Info().Err(err).Msg("colod runs with ordinary priority; for shorter delays on a busy host give it CAP_SYS_NICE, or LimitNICE=-15 in its service")
 			}
@@ -64,10 +66,10 @@ restart it then (systemd: RestartPreventExitStatus=78).`,
 }
 
 // newLogger makes the daemon's logger.
-func newLogger(l config.Log, w io.Writer) (zerolog.Logger, error) {
+func newLogger(l config.Log, w io.Writer) (log zerolog.Logger, flush func(), err error) {
 	level, err := zerolog.ParseLevel(l.Level)
 	if err != nil {
-		return zerolog.Nop(), fmt.Errorf("log level: %w", err)
+		return zerolog.Nop(), nil, fmt.Errorf("log level: %w", err)
 	}
 	format := l.Format
 	if format == "auto" {
@@ -87,5 +89,9 @@ func newLogger(l config.Log, w io.Writer) (zerolog.Logger, error) {
 				return nil
 			}}
 	}
-	return zerolog.New(w).Level(level).With().Timestamp().Logger(), nil
+	summary := logrepeat.NewWriter(w)
+	if level > zerolog.DebugLevel {
+		w = summary
+	}
+	return zerolog.New(w).Level(level).With().Timestamp().Logger(), summary.Flush, nil
 }
