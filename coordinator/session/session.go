@@ -298,18 +298,18 @@ func (s *Session) taken() uint64 {
 	return st.Checkpoints
 }
 
-// Waits reports whether the VM here may be waiting for what the other node's owes it
-// on the state stream. Only a secondary can hang by that: QEMU's incoming side
-// holds its main lock while it reads a checkpoint (migration/colo.c), so that its
-// monitor is silent when the primary's stops in the middle. A primary's monitor
-// answers meanwhile.
+// Waits reports whether the VM here may be waiting for the other node on the state stream, with its
+// monitor silent. A secondary before QEMU 11.1 holds its main lock while it reads a checkpoint
+// (migration/colo.c). A primary holds it while it sends the end of the first copy, and since 11.1
+// while it sends a checkpoint.
 func (s *Session) Waits() bool {
 	r := s.Relay()
 	if r == nil || s.Ctx.Err() != nil {
 		return false
 	}
 	st := r.Stats()
-	return !st.Primary && (st.Phase == relay.Copying || st.Phase == relay.Transferring) && !st.Unread
+	// Bytes that are not taken keep a primary waiting. A secondary waits if it has taken all.
+	return (st.Phase == relay.Copying || st.Phase == relay.Transferring) && st.Unread == st.Primary
 }
 
 // Copying reports whether the guest's memory is still being copied.

@@ -35,11 +35,9 @@ func (s *sender) limitBacklog() error {
 	if b.unconfirmed++; b.unconfirmed < mostMarks {
 		return nil
 	}
-	select {
-	case <-s.confirmed:
-		b.unconfirmed--
-		return nil
-	case <-s.group.Context().Done():
-		return fmt.Errorf("wait for the other node to take the first copy: %w", s.group.Context().Err())
+	if _, err := s.awaitAnswer(s.confirmed); err != nil {
+		return fmt.Errorf("wait for the other node to take the first copy: %w", err)
 	}
+	b.unconfirmed--
+	return nil
 }

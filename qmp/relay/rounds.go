@@ -86,13 +86,12 @@ func (s *sender) sendRound() error {
 		if err := s.pass(s.coded); err != nil {
 			return err
 		}
-		select {
-		case answer := <-s.answers:
-			if found, err = o.TakeAnswer(answer); err != nil {
-				return err
-			}
-		case <-s.group.Context().Done():
-			return fmt.Errorf("wait for the pages that the other node has: %w", s.group.Context().Err())
+		answer, err := s.awaitAnswer(s.answers)
+		if err != nil {
+			return fmt.Errorf("wait for the pages that the other node has: %w", err)
+		}
+		if found, err = o.TakeAnswer(answer); err != nil {
+			return err
 		}
 	}
 	s.track.sawEqual(uint64(found) * pageSize)
@@ -107,6 +106,18 @@ func (s *sender) sendRound() error {
 		if err := s.pass(s.coded); err != nil {
 			return err
 		}
+	}
+}
+
+// awaitAnswer waits for the other relay. QEMU's stream stands still meanwhile, as in a write that blocks.
+func (s *sender) awaitAnswer(answers <-chan []byte) ([]byte, error) {
+	s.writing.Store(true)
+	defer s.writing.Store(false)
+	select {
+	case answer := <-answers:
+		return answer, nil
+	case <-s.group.Context().Done():
+		return nil, s.group.Context().Err()
 	}
 }
 
