@@ -49,6 +49,9 @@ const (
 	muchDearer = 1.4
 	// mostNews is how many times the known cost one transfer counts at most, but two in a row: one may be long because the host was busy.
 	mostNews = 1.5
+	// slowWhole, in nanoseconds per byte, is 2 Gbit/s. Where whole pages cost more, the wire decides. Differences
+	// that find nothing then take as long as whole pages, so chance picks the manner, and digests would gain much.
+	slowWhole = 4
 )
 
 // cost is time per byte, the newest transfers counting most.
@@ -141,6 +144,25 @@ func (c *choice) next(bytes uint64, took time.Duration) manner {
 		return refreshing
 	}
 	return guarded
+}
+
+// keepCoded is done for a transfer whose digests have found much. No trial follows, because whole pages
+// would be those that the other side has. Its cost counts, so that one that finds nothing does not decide.
+func (c *choice) keepCoded(bytes uint64, took time.Duration) {
+	if c.home == whole {
+		c.costs[0] = cost{} // of transfers that found nothing
+	}
+	if bytes >= leastJudged {
+		c.costs[0].add(bytes, took, .9)
+	}
+	c.now, c.home = coded, coded
+}
+
+// leaveSlowWhole begins a trial of differences at once, if whole pages are in use on a slow wire.
+func (c *choice) leaveSlowWhole() {
+	if c.now == whole && c.home == whole && c.costs[1].each() > slowWhole {
+		c.now = refreshing
+	}
 }
 
 // back is the manner between trials.

@@ -84,16 +84,27 @@ func (s *sender) decide() {
 	switch m := s.opt.manners; {
 	case m != nil:
 		s.choice.now = m[t.n%uint64(len(m))]
-	case t.n != s.seen && s.rounds.isFinding():
-		s.seen, s.choice.now = t.n, coded // a trial of whole pages would send what the other side has
 	case t.n != s.seen:
 		s.seen = t.n
-		s.choice.done(t.bytes, t.took)
+		s.chooseNext(t.bytes, t.took)
 	case t.ready:
 	case s.first.next(s.forward.Load(), time.Since(s.began)):
 		s.choice.now = whole
 	default:
 		s.choice.now = coded
+	}
+}
+
+// chooseNext takes a finished transfer, and sets the manner of the next one.
+func (s *sender) chooseNext(bytes uint64, took time.Duration) {
+	if s.rounds.isFinding() {
+		s.choice.keepCoded(bytes, took)
+		return
+	}
+	wasWhole := s.choice.now.whole() // else their cost would never be measured again
+	s.choice.done(bytes, took)
+	if wasWhole && s.rounds.isProbeDue(s.wire.Load()) { // whole pages have no rounds
+		s.choice.leaveSlowWhole()
 	}
 }
 

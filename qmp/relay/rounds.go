@@ -40,9 +40,12 @@ type roundObserver interface {
 	ObserveRound(offered, found int)
 }
 
+// isProbeDue reports whether a checkpoint that begins after so many bytes on the wire has to try digests.
+func (r *rounds) isProbeDue(wire uint64) bool { return r.offerer != nil && wire >= r.probed+probeEvery }
+
 // countDirect returns how many bytes of the present checkpoint are sent before its first round.
 func (r *rounds) countDirect() uint64 {
-	if r.base >= r.probed+probeEvery {
+	if r.isProbeDue(r.base) {
 		return min(r.direct, directLeast)
 	}
 	return r.direct

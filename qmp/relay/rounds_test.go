@@ -238,6 +238,53 @@ func TestDigestsReturnInSmallCheckpoints(t *testing.T) {
 	}
 }
 
+// TestWholePagesDoNotShutDigestsOut is a model of checkpoints of 3 MiB. While the secondary lags, whole
+// pages win by a little. On a slow wire digests return soon after the lag, and one more miss does not
+// end them. On a fast one, whole pages stay.
+func TestWholePagesDoNotShutDigestsOut(t *testing.T) {
+	const size = 3 << 20
+	// run returns how many of n checkpoints were sent whole, and how many found their pages.
+	run := func(s *sender, wire float64, n int, lags bool) (wholes, finding int) {
+		for range n {
+			perByte, sent := wire, uint64(size)
+			if s.choice.now.whole() {
+				wholes++
+			} else {
+				perByte = max(1.1*wire, 2)
+				if s.rounds.base = s.wire.Load(); s.rounds.countDirect() <= directLeast {
+					s.rounds.probed, s.rounds.direct = s.rounds.base, directMost
+					if !lags {
+						perByte, sent, s.rounds.direct = 2, size/50, 0
+						finding++
+					}
+				}
+			}
+			s.wire.Add(sent)
+			s.chooseNext(size, time.Duration(perByte*size))
+		}
+		return wholes, finding
+	}
+	newSender := func() *sender {
+		return &sender{Relay: &Relay{}, rounds: rounds{offerer: &differ.Offerer{}, direct: directLeast}}
+	}
+	for lag := 40; lag < 80; lag++ {
+		s := newSender()
+		if run(s, 8.5, lag, true); s.choice.home != whole {
+			t.Fatalf("whole pages have not won in %d checkpoints", lag)
+		}
+		if _, finding := run(s, 8.5, 20, false); finding < 15 {
+			t.Fatalf("after %d checkpoints with a lag, only %d of 20 find their pages", lag, finding)
+		}
+		run(s, 8.5, 1, true)
+		if _, finding := run(s, 8.5, 20, false); finding < 15 || s.choice.home != coded {
+			t.Fatalf("after one more miss, only %d of 20 find their pages", finding)
+		}
+	}
+	if wholes, _ := run(newSender(), 0.85, 1000, true); wholes < 950 {
+		t.Errorf("at 10 Gbit/s, only %d of 1000 checkpoints are sent whole", wholes)
+	}
+}
+
 // unknownMemory cannot tell which pages are untouched.
 type unknownMemory struct{ twinMemory }
 
