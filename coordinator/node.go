@@ -195,7 +195,7 @@ func (n *Node) open() error {
 	n.audit = audit.Open(filepath.Join(n.cfg.StateDir, "audit.log"), n.cfg.Node, n.log)
 	n.sup = supervise.Start(n.log)
 	n.server, err = server.Open(server.Options{
-		Node: n, Config: n.cfg, Version: n.opt.Version, Since: n.start, Identity: n.id, Audit: n.audit, Supervision: n.sup, Log: n.log,
+		Node: guardedNode{n}, Config: n.cfg, Version: n.opt.Version, Since: n.start, Identity: n.id, Audit: n.audit, Supervision: n.sup, Log: n.log,
 	})
 	if err != nil {
 		return err
@@ -370,7 +370,7 @@ func (n *Node) statusOf(d *driver.Driver) (api.PairStatus, bool) {
 	if lost, _ := d.TimeLost(); st.VM != nil && (st.Clock == nil || st.Clock.LagMS == nil) {
 		st.TimeLostMS = lost.Milliseconds()
 	}
-	st.Pending = n.roster.ListPending(st.Pair)
+	st.Pending, st.Undone = n.roster.ListPending(st.Pair), n.roster.DescribeUndone(st.Pair)
 	st.EndsWithHost = st.Role == pair.Speaker.String() && !st.Protected()
 	for i := range st.Peers {
 		p := &st.Peers[i]

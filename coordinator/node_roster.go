@@ -40,6 +40,17 @@ func (n *Node) PrepareStart(ctx context.Context, name, by string) error {
 	return n.roster.PrepareStart(ctx, name, by)
 }
 
+// guardedNode is the node as its server sees it.
+type guardedNode struct{ *Node }
+
+func (n guardedNode) CheckRestart(ctx context.Context, name string) error {
+	return n.roster.CheckRestart(ctx, name)
+}
+
+func (n guardedNode) RecoverStart(ctx context.Context, d *driver.Driver) *driver.Driver {
+	return n.roster.RecoverStart(ctx, d)
+}
+
 // rosterDaemon is the node as a roster.Daemon. It keeps these methods out of the exported ones of Node.
 type rosterDaemon struct{ *Node }
 

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 
 	"colod/coordinator/api"
@@ -153,10 +152,10 @@ func TestChangeNeedsTheWitness(t *testing.T) {
 func TestSlipIsRefusedByEitherHost(t *testing.T) {
 	p := newProtectedPair(t)
 	for want, words := range map[string][]string{
-		"copy the file to each host": {"cdroms", filepath.Join(p.Dir, "none.iso")},
-		"not for guests":             {"cdroms", filepath.Join(p.nodes["b"].cfg.StateDir, "site")},
-		"more than the host has":     {"memory", "60T"},
-		"there is no bridge":         {"bridge", "none0"},
+		"does not exist on this host": {"cdroms", filepath.Join(p.Dir, "none.iso")},
+		"not for guests":              {"cdroms", filepath.Join(p.nodes["b"].cfg.StateDir, "site")},
+		"more than the host has":      {"memory", "60T"},
+		"there is no bridge":          {"bridge", "none0"},
 	} {
 		if _, err := p.set("a", "g", words...); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v: %v, want %q", words, err, want)
@@ -224,21 +223,6 @@ func TestReloadIsCheckedLikeSet(t *testing.T) {
 	must.OK(t, os.WriteFile(file, []byte(strings.Replace(string(text), "64M", "60T", 1)), 0o600))
 	if _, err := p.nodes["a"].client.Reload(t.Context()); err == nil || !strings.Contains(err.Error(), "host b: vm.memory") {
 		t.Errorf("too much memory: %v", err)
-	}
-}
-
-// TestNoStartWithOtherSettings: the second start is refused like the first, although nothing is pending any more.
-func TestNoStartWithOtherSettings(t *testing.T) {
-	p := newProtectedPair(t)
-	a := p.nodes["a"]
-	p.mustSet("a", "g", "bridge", "lo")
-	_, err := a.client.Do(t.Context(), "g", pair.OpStop, api.OpRequest{})
-	must.OK(t, err)
-	a.plat.FailPaths("lo", syscall.ENODEV)
-	for range 2 {
-		if _, err := a.client.Do(t.Context(), "g", pair.OpStart, api.OpRequest{}); err == nil || !strings.Contains(err.Error(), "settings cannot be applied") {
-			t.Errorf("start: %v", err)
-		}
 	}
 }
 

@@ -23,11 +23,19 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/platform/platformtest"
 	"colod/internal/certs"
+	"colod/internal/fit"
 	"colod/internal/test/must"
+	"colod/netfilter"
 )
 
 func TestMain(m *testing.M) {
 	lookEvery, roster.SettleWait = time.Second, 3*time.Second
+	fit.CheckBridge = func(name string) error { // the platform of the tests needs none
+		if strings.HasPrefix(name, "br") {
+			return nil
+		}
+		return netfilter.CheckBridge(name)
+	}
 	goleak.VerifyTestMain(m)
 }
 

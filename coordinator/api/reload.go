@@ -9,6 +9,8 @@ import (
 type ReloadAnswer struct {
 	File    string         `json:"file"`    // that was read
 	Changes []ConfigChange `json:"changes"` // empty if the daemon already runs with all of the file
+	// Warnings are what the hosts have found in their trials of the changes, and is no reason to refuse them.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // ConfigChange is one difference between the configuration file and the running daemon.

@@ -49,6 +49,8 @@ type SiteHost struct {
 	Unreached string `json:"unreached,omitempty"`
 	// Open are conflicts, and changes that the host has not applied. It keeps trying the latter.
 	Open []ConfigChange `json:"open,omitempty"`
+	// Warnings are what the host has found in its trial of this change, and is no reason to refuse it.
+	Warnings []string `json:"warnings,omitempty"`
 	// Deleted are the files that the host has deleted for this change.
 	Deleted []string `json:"deleted,omitempty"`
 }
@@ -64,6 +66,10 @@ type SiteChange struct {
 	AddDisk string            `json:"add_disk,omitempty"` // size of a new, empty disk
 	Remove  bool              `json:"remove,omitempty"`   // takes a deleted guest from all hosts
 	Images  bool              `json:"images,omitempty"`   // with remove: its images are deleted too
+	// RemoveDisk is the number of the last disk, which the VM loses at its next start. Its images stay.
+	RemoveDisk *int `json:"remove_disk,omitempty"`
+	// Thin allows a disk to be enlarged beyond the free space of a host.
+	Thin bool `json:"thin,omitempty"`
 	// Keep says that the entry in this host's file is a new guest, although it equals that of a removed one.
 	Keep bool `json:"keep,omitempty"`
 	// RestoredID gives the VM the ID of the one whose backup it was restored from. It goes with no other change.

@@ -63,6 +63,8 @@ type PairStatus struct {
 
 	// Pending are settings that wait for the next start of the guest, each as KEY=VALUE.
 	Pending []string `json:"pending,omitempty"`
+	// Undone names the settings that were taken back because the VM did not start with them, and why.
+	Undone string `json:"undone,omitempty"`
 
 	// Screen says that the guest has a screen.
 	Screen bool `json:"screen,omitempty"`

@@ -196,6 +196,11 @@ func formatProblems(d *decoder, rename func(key string) string) (lines []string)
 	return lines
 }
 
+// usualNames are the keys that other hypervisors' words mean. By spelling, cpus would lead to cpu.
+var usualNames = map[string]string{
+	"cpus": "smp", "vcpu": "smp", "vcpus": "smp", "cores": "smp", "sockets": "smp", "processors": "smp", "ram": "memory", "mem": "memory",
+}
+
 // FindKey returns the key that word stands for: the key itself, or its unique end, such as memory
 // for vm.memory.
 func FindKey(word string, keys []string) (string, error) {
@@ -217,6 +222,8 @@ func FindKey(word string, keys []string) (string, error) {
 		return ends[0], nil
 	case len(ends)+len(below) > 0:
 		return "", fmt.Errorf("%q stands for several keys: write one of %s", word, strings.Join(append(ends, below...), ", "))
+	case slices.Contains(names, usualNames[word]):
+		return "", fmt.Errorf("there is no key %q; did you mean %s?", word, usualNames[word])
 	case nearest(word, names) != "":
 		return "", fmt.Errorf("there is no key %q; did you mean %s?", word, nearest(word, names))
 	}

@@ -39,6 +39,7 @@ import (
 	"colod/coordinator/supervise"
 	"colod/coordinator/tally"
 	"colod/internal/certs"
+	"colod/internal/fit"
 	"colod/internal/util/termsafe"
 	"colod/internal/util/vmid"
 	"colod/proxy"
@@ -451,6 +452,9 @@ func (d *Driver) offer(from string, p pair.Prepare, disks []int64) bool {
 		why := guest.OtherCDROM(d.cfg, p.CDROMs, d.node, from)
 		if no := placement.Check(needs, own); len(no) > 0 {
 			why = d.node + " has no room for the secondary: " + strings.Join(no, "; ")
+		}
+		if err := fit.CheckCopy(cmp.Or(guest.Resized(d.cfg, disks), d.cfg), p.Data); err != nil && why == "" {
+			why = d.node + " has no room for the secondary: " + err.Error()
 		}
 		if why != "" {
 			d.log.Warn().Str("peer", from).Msg(why)

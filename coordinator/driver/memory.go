@@ -12,6 +12,7 @@ import (
 	"colod/coordinator/guest"
 	"colod/coordinator/pair"
 	"colod/coordinator/placement"
+	"colod/internal/fit"
 )
 
 // A VM that is to go on with a guest's memory must be like the one that the memory is of, as a secondary must be. So it is described in the same way.
@@ -28,7 +29,7 @@ func (d *Driver) describe(p *pair.Prepare, h *vmHandle) {
 		p.NoTunnels = !h.Tunnels()
 		p.Machine, p.CPU, p.Accel = h.machine, h.processor.CPU, h.processor.Accel
 	}
-	p.CDROMs = guest.CDROMSizes(d.cfg)
+	p.CDROMs, p.Data = guest.CDROMSizes(d.cfg), fit.MeasureData(d.cfg, d.stateDir)
 	p.Variables = guest.VariablesSize(d.cfg, d.stateDir)
 	d.sizes.Propose(p, h.sizeOr(d.sizes))
 }

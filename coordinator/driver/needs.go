@@ -84,3 +84,10 @@ func Unreserved(free uint64, pairs []*Driver) uint64 {
 	}
 	return free
 }
+
+// noteWorking keeps the entry with which QEMU has started, for the undo of a later change.
+func (d *Driver) noteWorking(note func(stateDir string, p *config.Pair) error) {
+	if err := note(d.stateDir, d.cfg); err != nil {
+		d.log.Warn().Err(err).Msg("the VM cannot go back to its present settings if it does not start with new ones")
+	}
+}

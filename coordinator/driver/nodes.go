@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"colod/coordinator/internal/working"
 	"colod/coordinator/pair"
 	"colod/coordinator/peer"
 	"colod/coordinator/placement"
@@ -65,6 +66,9 @@ func (d *Driver) forget() {
 		}
 		d.notes.Forget()
 		d.sizes.Forget()
+		if err := working.Forget(d.stateDir, d.cfg.Name); err != nil {
+			d.log.Warn().Err(err).Msg("cannot remove the last working settings of the VM")
+		}
 		d.network.ForgetPair(d.cfg.Name)
 	})
 }

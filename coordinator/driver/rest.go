@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"time"
 
 	"colod/coordinator/pair"
+	"colod/internal/util/wiretext"
 	"colod/proxy"
 	"colod/qmp"
 )
@@ -51,7 +53,11 @@ func (d *Driver) RestIf(ctx context.Context, allow func(pair.Role) error) error 
 		d.step(pair.Tick{Now: d.loop.now()})
 		err := d.checkSettled(alive)
 		if err == nil {
-			err = allow(d.loop.machine.Role())
+			role := d.loop.machine.Role()
+			if d.loop.machine.State() == pair.Promoting { // its VM does not start
+				role = pair.NoRole
+			}
+			err = allow(role)
 		}
 		if err == nil {
 			d.step(pair.Quit{})
@@ -74,6 +80,10 @@ func (d *Driver) checkSettled(alive bool) error {
 	switch state := m.State(); state {
 	case pair.Idle, pair.Standby, pair.Stopped:
 		settled = m.Role() == pair.NoRole && !alive && d.VM() == nil
+	case pair.Promoting:
+		// Between two failed launches, because a new entry may be the cure. No launch is under way
+		// while the VM's worker is idle.
+		settled = strings.HasPrefix(m.Reason(), wiretext.CannotStart) && d.workers.vm.doIfIdle(func() {}) && !alive && d.VM() == nil
 	case pair.Solo, pair.Syncing, pair.Protected, pair.Checkpointing:
 		primary := m.PeerStatus(m.Partner())
 		settled = m.Role() == pair.Speaker || primary != nil && primary.Role == pair.Speaker && primary.HasVM

@@ -13,6 +13,7 @@ import (
 	"colod/coordinator/guest"
 	"colod/coordinator/internal/notice"
 	"colod/coordinator/internal/upgrade"
+	"colod/coordinator/internal/working"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/coordinator/storage"
@@ -201,6 +202,7 @@ func (d *Driver) adopted(ctx context.Context, vm platform.VM, id uint64, tell fu
 	}
 	d.Console.Begins()
 	d.disks.Adopted()
+	d.noteWorking(working.NoteFirst)
 	h := d.take(vm, id, d.sizes.Had())
 	d.sizes.Found(h.size())
 	if !settled {
@@ -293,6 +295,9 @@ func (d *Driver) launchVM(a pair.LaunchVM, s *protection) error {
 		return err
 	}
 	d.disks.Opened()
+	if !loads {
+		d.noteWorking(working.Note)
+	}
 	h := d.take(vm, a.Op, guest.SizeOf(cfg))
 	if !a.Incoming {
 		d.clock.Loss.Set(0)

@@ -220,6 +220,10 @@ func (m *Machine) settle() {
 			return // the speaker may wait for the word that follows: see waiver
 		}
 	case Solo, Idle:
+	case Promoting:
+		if !m.promoting.awaitsRetry() {
+			return
+		}
 	case Stopped:
 		switch {
 		case m.stopped.settled:

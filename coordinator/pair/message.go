@@ -95,6 +95,7 @@ type (
 		CDROMs     []int64 `json:"cdroms,omitempty"`
 		Variables  int64   `json:"variables,omitempty"`
 		Disks      []int64 `json:"disks,omitempty"`
+		Data       []int64 `json:"data,omitempty"` // about how many bytes a copy of each disk takes
 		GuestNow   string  `json:"guest_now,omitempty"`
 		Doubtful   bool    `json:"doubtful,omitempty"`
 		KeepFormer bool    `json:"keep_former,omitempty"`

@@ -168,6 +168,11 @@ func (st *promotingState) retryLaunch(why string) {
 	m.sendStatus()
 }
 
+// awaitsRetry reports whether the VM has failed to launch, and nothing is under way until the next attempt.
+func (st *promotingState) awaitsRetry() bool {
+	return st.failed > 0 && st.launching && st.m.vm.isGone() && st.m.owner.SwapOp == 0
+}
+
 // soloRecord: a node that speaks alone saw the record.
 func (m *Machine) soloRecord(ev RecordRead) {
 	if ev.Err != "" {

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -124,13 +123,11 @@ func (s *Server) ask(w http.ResponseWriter, r *http.Request, op pair.Op) {
 		if err != nil {
 			return nil, badRequest{err}
 		}
-		if name := d.Name(); op == pair.OpStart {
-			if err := s.node.PrepareStart(ctx, name, who.Name); err != nil {
-				return nil, err
-			}
-			d = cmp.Or(s.node.Driver(name), d)
+		carry := s.carry
+		if op == pair.OpStart {
+			carry = s.startVM
 		}
-		if err := s.carry(ctx, d, a, &req, who); err != nil {
+		if err := carry(ctx, d, a, &req, who); err != nil {
 			return nil, err
 		}
 		st, _ := s.node.PairStatus(d.Name())

@@ -72,21 +72,24 @@ func (s *Server) restart(w http.ResponseWriter, r *http.Request, d *driver.Drive
 		return
 	}
 	who, name, killed := caller(r), d.Name(), ""
+	if err := s.checkRestart(s.ctx, name); err != nil {
+		refuse(w, http.StatusConflict, fmt.Sprintf("restart %s: %v", name, err))
+		return
+	}
 	for _, op := range []pair.Op{pair.OpStop, pair.OpStart} {
-		err := s.node.PrepareStart(s.ctx, name, who.Name)
-		if d = s.node.Driver(name); err == nil && d == nil {
+		if d = s.node.Driver(name); d == nil {
 			s.noPair(w, r)
 			return
 		}
-		var a pair.Ask
-		if err == nil {
-			a, err = wish(&api.OpRequest{Grace: req.Grace}, op, d.Config(), who)
-		}
-		if err == nil && (op != pair.OpStop || !d.LastRecord().Ended) {
+		a, err := wish(&api.OpRequest{Grace: req.Grace}, op, d.Config(), who)
+		switch {
+		case err != nil:
+		case op == pair.OpStart:
+			err = s.startVM(s.ctx, d, a, &req, who)
+		case !d.LastRecord().Ended:
 			err = s.carry(s.ctx, d, a, &req, who)
-			if st, _ := d.Status(); op == pair.OpStop {
-				killed = st.Killed
-			}
+			st, _ := d.Status()
+			killed = st.Killed
 		}
 		if err != nil {
 			refuse(w, http.StatusConflict, fmt.Sprintf("%s %s: %v", op, name, err))

@@ -17,7 +17,7 @@ import (
 func TestBackupOutlivesRefusal(t *testing.T) {
 	const mib = 1 << 20
 	image := filepath.Join(t.TempDir(), "image")
-	if err := os.WriteFile(image, nil, 0o600); err != nil {
+	if err := os.Symlink(os.DevNull, image); err != nil { // like a block device that nobody has enlarged
 		t.Fatal(err)
 	}
 	q, err := qmp.Dial(t.Context(), qmptest.Serve(t, qmptest.Greeting, func(c *qmptest.Conn, cmd qmptest.Command) {
@@ -38,7 +38,7 @@ func TestBackupOutlivesRefusal(t *testing.T) {
 	ended := false
 	k.Enlarging = func() { ended = true }
 	_, err = k.enlarge(t.Context(), new(platform.Running), q, nil)
-	if err == nil || !strings.Contains(err.Error(), "make room") {
+	if err == nil || !strings.Contains(err.Error(), "enlarge the device") {
 		t.Errorf("a disk that has no room to grow: %v", err)
 	}
 	if ended {

@@ -456,6 +456,8 @@ passes a 'colod backup web1 /backup/web1/ --json'
 exists a /backup/web1/web1-disk1.qcow2
 passes a 'colod disk resize web1 2G --disk 1'
 await web1
+passes a 'colod disk remove web1 --disk 1 --restart'
+await web1
 
 step "settings"
 passes a 'colod set web1 mode=adaptive'

@@ -3118,6 +3118,7 @@ components:
         mode: {type: string}
         peer: {$ref: "#/components/schemas/Peer", description: "the other node of the session or the record, else the first of the list"}
         peers: {type: [array, "null"], items: {$ref: "#/components/schemas/Peer"}, description: "all other nodes that have to do with the pair"}
+        identity: {$ref: "#/components/schemas/VMIdentity", description: "Identity tells the VM from others with its name. It is absent until the host has reached the witness once."}
         maintenance: {$ref: "#/components/schemas/MaintenanceInfo", description: "Maintenance says why what happens by itself is held; nil = it is not."}
         paused: {type: boolean, description: "Paused says that the guest stands still by its operator's wish."}
         halted: {type: string, description: "Halted says why the VM has stopped by itself, such as after a crash of the guest's system, or on a full disk."}
@@ -3132,6 +3133,7 @@ components:
         released: {$ref: "#/components/schemas/Released"}
         hold_us: {$ref: "#/components/schemas/Quantiles", description: "from the kernel's receipt to the release, microseconds"}
         pending: {type: array, items: {type: string}, description: "Pending are settings that wait for the next start of the guest, each as KEY=VALUE."}
+        undone: {type: string, description: "Undone names the settings that were taken back because the VM did not start with them, and why."}
         screen: {type: boolean, description: "Screen says that the guest has a screen."}
         clock: {$ref: "#/components/schemas/GuestClock", description: "Clock is that of the guest, on the node of the primary; nil for a guest without an agent of which colod knows."}
         time_lost_ms: {type: integer, description: "TimeLostMS is how long pauses have stopped the guest's clock at least, on the node of the primary, while colod cannot set the clock."}
@@ -3280,6 +3282,7 @@ components:
       properties:
         file: {type: string, description: "that was read"}
         changes: {type: [array, "null"], items: {$ref: "#/components/schemas/ConfigChange"}, description: "empty if the daemon already runs with all of the file"}
+        warnings: {type: array, items: {type: string}, description: "Warnings are what the hosts have found in their trials of the changes, and is no reason to refuse them."}
     Report:
       type: object
       description: "Report is one divergence. Its JSON form is documented in docs/reference/report-schema.json."
@@ -3394,7 +3397,10 @@ components:
         add_disk: {type: string, description: "size of a new, empty disk"}
         remove: {type: boolean, description: "takes a deleted guest from all hosts"}
         images: {type: boolean, description: "with remove: its images are deleted too"}
+        remove_disk: {type: integer, description: "RemoveDisk is the number of the last disk, which the VM loses at its next start. Its images stay."}
+        thin: {type: boolean, description: "Thin allows a disk to be enlarged beyond the free space of a host."}
         keep: {type: boolean, description: "Keep says that the entry in this host's file is a new guest, although it equals that of a removed one."}
+        restored_id: {type: string, description: "RestoredID gives the VM the ID of the one whose backup it was restored from. It goes with no other change."}
     SiteHost:
       type: object
       description: "SiteHost is what one host has made of the description."
@@ -3404,6 +3410,7 @@ components:
         revision: {type: integer, minimum: 0, description: "that it has; 0 if it was not reached"}
         unreached: {type: string, description: "Unreached says why the host was not reached. It catches up when it is back."}
         open: {type: array, items: {$ref: "#/components/schemas/ConfigChange"}, description: "Open are conflicts, and changes that the host has not applied. It keeps trying the latter."}
+        warnings: {type: array, items: {type: string}, description: "Warnings are what the host has found in its trial of this change, and is no reason to refuse it."}
         deleted: {type: array, items: {type: string}, description: "Deleted are the files that the host has deleted for this change."}
     Snapshot:
       type: object
@@ -3554,6 +3561,15 @@ components:
         direct_ms: {type: number, description: "DirectMS is for ARP that is sent to the guest's MAC address alone. A switch may deliver broadcasts, but not this."}
         host: {type: boolean, description: "the other host itself answers on the network of the bridge"}
         error: {type: string}
+    VMIdentity:
+      type: object
+      description: "VMIdentity tells a VM from all others, also from those with its name."
+      required: [id, marks]
+      properties:
+        id: {type: string, description: "ID is random. It is the same on all hosts, and a VM that is restored under its name keeps it."}
+        marks: {type: [array, "null"], items: {type: string}, description: "Marks are the random names that this site has given the VM. Usually ID is the only one. Hosts that have not met yet each make one, and a restored VM has none of the site that it came from."}
+        since: {type: string, format: date-time, description: "Since is when the VM replaced a deleted one with its name. What is older is not this VM's."}
+        restored: {type: string, format: date-time, description: "Restored is when this site got the VM from a backup."}
     VMStatus:
       type: object
       description: "VMStatus is the VM that runs here."

@@ -26,15 +26,11 @@ func (c *cli) configCommand() *cobra.Command {
 			if len(args) == 1 {
 				path = args[0]
 			}
-			host := configfile.NewHostChecks(cmd.Context())
-			if path == "/dev/stdin" { // the playbooks check a file like this before they copy anything
-				host.CDROM = func(string) (what, cure string) { return "", "" }
-			}
-			cfg, err := config.Check(path, host)
+			cfg, found, err := configfile.Check(cmd.Context(), path)
 			if err != nil {
 				return usageError(err)
 			}
-			warnings := append(cfg.Restrictions(), cfg.RandomNumberCosts()...)
+			warnings := slices.Concat(found, cfg.Restrictions(), cfg.RandomNumberCosts())
 			if what, cure := doctor.Authority(cfg); what != "" {
 				warnings = slices.Insert(warnings, 0, config.Problem{File: path, Key: "arbiter.etcd.ca", What: what, Cure: cure})
 			}

@@ -18,8 +18,8 @@ import (
 )
 
 func (c *cli) diskCommand() *cobra.Command {
-	return group(&cobra.Command{Use: "disk", Short: "Add, enlarge, compare or repair the disks of a guest"},
-		c.diskAddCommand(), c.diskResizeCommand(), c.diskVerifyCommand(), c.diskRepairCommand())
+	return group(&cobra.Command{Use: "disk", Short: "Add, enlarge, remove, compare or repair the disks of a guest"},
+		c.diskAddCommand(), c.diskResizeCommand(), c.diskRemoveCommand(), c.diskVerifyCommand(), c.diskRepairCommand())
 }
 
 func (c *cli) diskAddCommand() *cobra.Command {
@@ -29,7 +29,8 @@ func (c *cli) diskAddCommand() *cobra.Command {
 		Short: "Give a guest another disk",
 		Long: `Add gives a guest an empty disk behind its others, on all hosts. The guest gets it at its next start.
 --restart shuts it down and starts it now. The image is a qcow2 file beside the guest's first one, and
-takes space only as it is written. The guest can then no longer be set back to earlier snapshots.`,
+takes space only as it is written, so it may be larger than the free space. The guest can then no
+longer be set back to earlier snapshots.`,
 		Example: "  colod disk add web1 1G --restart",
 		Args:    rangeArgs(2, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -41,14 +42,40 @@ takes space only as it is written. The guest can then no longer be set back to e
 	return cmd
 }
 
+func (c *cli) diskRemoveCommand() *cobra.Command {
+	var restart bool
+	var disk int
+	cmd := &cobra.Command{
+		Use:   "remove PAIR --disk NUMBER",
+		Short: "Take the last disk from a VM, and keep its image",
+		Long: `Remove takes the last disk from a VM on all hosts, at the VM's next start. --restart shuts it down and
+starts it now. Take the disk out of the VM's /etc/fstab first. The images stay, and the command names them.`,
+		Example: "  colod disk remove web1 --disk 1 --restart",
+		Args:    rangeArgs(1, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if !cmd.Flags().Changed("disk") {
+				return usageError(errors.New("name the disk with --disk, counted from 0"))
+			}
+			return c.changeSite(cmd.Context(), api.SiteChange{Pair: args[0], RemoveDisk: &disk}, restart)
+		},
+	}
+	c.socketFlag(cmd)
+	cmd.Flags().IntVar(&disk, "disk", 0, "number of the disk, from 0")
+	cmd.Flags().BoolVar(&restart, "restart", false, "shut a running VM down and start it again")
+	return cmd
+}
+
 func (c *cli) diskResizeCommand() *cobra.Command {
-	timeout, disk := 2*time.Minute, 0
+	timeout, disk, thin := 2*time.Minute, 0, false
 	cmd := &cobra.Command{
 		Use:   "resize [PAIR [SIZE]]",
 		Short: "Enlarge a disk while the guest runs",
 		Long: `Resize gives a disk a larger size on all hosts, also while one of them is off. The guest is paused for
 about a tenth of a second, and is unprotected until its secondary has a new copy. Enlarge the file
-system in the guest afterwards. A disk cannot be made smaller.
+system in the guest afterwards.
+
+A disk cannot be made smaller, so a size beyond the free space of a host needs --thin. A size that no
+image has yet can be taken back by a smaller one.
 
 Without a size, the disks of an unprotected guest get the sizes of this host's configuration at once.`,
 		Example: "  colod disk resize web1 4G\n  colod disk resize web1 2G --disk 1",
@@ -63,18 +90,20 @@ Without a size, the disks of an unprotected guest get the sizes of this host's c
 			if cmd.Flags().Changed("disk") {
 				key = fmt.Sprintf("disks[%d].size", disk)
 			}
-			return c.enlargeDisk(ctx, args[0], key, args[1], timeout)
+			return c.enlargeDisk(ctx, api.SiteChange{Pair: args[0], Set: map[string]string{key: args[1]}, Thin: thin}, timeout)
 		},
 	}
 	c.socketFlag(cmd)
 	cmd.Flags().DurationVar(&timeout, "timeout", timeout, "how long to wait for the outcome")
 	cmd.Flags().IntVar(&disk, "disk", 0, "number of the disk, from 0, if the guest has several")
+	cmd.Flags().BoolVar(&thin, "thin", false, "allow a size beyond the free space")
 	return cmd
 }
 
 // enlargeDisk changes a disk's size in the site, and waits until a running guest has it.
-func (c *cli) enlargeDisk(ctx context.Context, name, key, size string, timeout time.Duration) error {
-	answer, err := c.sendChange(ctx, api.SiteChange{Pair: name, Set: map[string]string{key: size}})
+func (c *cli) enlargeDisk(ctx context.Context, change api.SiteChange, timeout time.Duration) error {
+	name := change.Pair
+	answer, err := c.sendChange(ctx, change)
 	switch {
 	case err != nil && strings.Contains(err.Error(), "several keys"):
 		return usageError(fmt.Errorf("%s has several disks: choose one with --disk, from 0", name))

@@ -20,6 +20,9 @@ func (c *cli) showOutcome(op pair.Op, st *api.PairStatus) error {
 		c.printJSON(st)
 		return nil
 	}
+	if op == pair.OpStart && st.Undone != "" {
+		fmt.Fprintln(c.err, "warning:", termsafe.Line(st.Undone))
+	}
 	_, err := fmt.Fprintln(c.out, termsafe.Line(formatOutcome(op, st)))
 	return err
 }

@@ -20,7 +20,8 @@ in common reaches the other hosts too, as with colod set. An edit of a key that 
 another value is a conflict, and is not used.
 
 Guests whose entry is unchanged notice nothing. A guest whose entry has changed keeps running, and
-is unprotected until its secondary has a new copy. A file with a mistake changes nothing.
+is unprotected until its secondary has a new copy. A file with a mistake changes nothing, nor
+does an edit of a VM that a host cannot carry.
 
 The exit status is 1 if a change is not applied. Its line says why, and what to do.`,
 		Example: "  colod reload",
@@ -34,6 +35,11 @@ The exit status is 1 if a change is not applied. Its line says why, and what to 
 				c.printJSON(answer)
 			} else if len(answer.Changes) == 0 {
 				fmt.Fprintf(c.out, "%s: nothing has changed\n", termsafe.Line(answer.File))
+			}
+			for _, text := range answer.Warnings {
+				if !c.json {
+					fmt.Fprintln(c.err, "warning:", termsafe.Line(text))
+				}
 			}
 			for _, change := range answer.Changes {
 				if !c.json {

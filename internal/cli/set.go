@@ -31,6 +31,9 @@ The guest keeps running, and is unprotected until its secondary has a new copy. 
 such as memory or a CD, is pending until its next start. --restart shuts it down and starts it now.
 Other guests notice nothing.
 
+Each connected host first tries the change with its QEMU, memory and storage. A VM that does not
+start with it anyway gets its last working settings again, and --restart ends with status 1.
+
 A list is written as in YAML, or as its only item. KEY+=VALUE adds to a list, and KEY= empties it.
 For password_file, header_file and notify.ca, all hosts get the content of the file that you name.`,
 		Example: `  colod set web1 mode=adaptive
@@ -124,9 +127,15 @@ func (c *cli) changeSite(ctx context.Context, change api.SiteChange, restart boo
 			return fmt.Errorf("the change is made, but the restart has failed: %w; see colod status %s", err, change.Pair)
 		}
 		c.reportKill(name, done.Restarted.Killed)
-		if !c.json {
-			return c.showOutcome(pair.OpStart, done.Restarted)
+		if c.json {
+			c.printJSON(done)
+		} else if err = c.showOutcome(pair.OpStart, done.Restarted); err != nil {
+			return err
 		}
+		if done.Restarted.Undone != "" {
+			return &silentError{exitFailed}
+		}
+		return nil
 	case c.json || !waits:
 	case runs:
 		fmt.Fprintf(c.err, "next: colod set %s --restart, when the guest may be shut down\n", name)
@@ -181,6 +190,9 @@ func formatHosts(hosts []api.SiteHost) (lines []string) {
 	for _, h := range hosts {
 		if h.Unreached != "" {
 			lines = append(lines, fmt.Sprintf("host %s catches up later, because %s", h.Node, h.Unreached))
+		}
+		for _, text := range h.Warnings {
+			lines = append(lines, fmt.Sprintf("warning: host %s: %s", h.Node, text))
 		}
 		for _, open := range h.Open {
 			lines = append(lines, fmt.Sprintf("host %s: %s", h.Node, formatChange(open)))

@@ -78,6 +78,9 @@ func printStatus(w io.Writer, st *api.NodeStatus) {
 		if len(p.Crashes) > 0 {
 			fmt.Fprintf(w, "  last crash %s ago: %s (colod vm crashes %s shows it)\n", display.FormatAge(p.Crashes[0].Time), termsafe.Line(p.Crashes[0].What), termsafe.Line(p.Pair))
 		}
+		if p.Undone != "" {
+			fmt.Fprintf(w, "  UNDONE: %s\n", termsafe.Line(p.Undone))
+		}
 		if len(p.Pending) > 0 {
 			fmt.Fprintf(w, "  pending until the guest's next start: %s\n", termsafe.Line(strings.Join(p.Pending, " ")))
 		}

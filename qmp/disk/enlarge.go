@@ -116,11 +116,7 @@ func (l *Layout) mayGrow(g Grown) error {
 		return err
 	}
 	if st.Mode().IsRegular() {
-		used, _, err := allocated(d.Path)
-		if err != nil {
-			return err
-		}
-		return d.checkSpace(info{Actual: used})
+		return d.checkLength()
 	}
 	if d.Format != Raw {
 		return nil

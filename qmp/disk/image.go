@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"colod/internal/sys/diskspace"
 	"colod/internal/util/atomicfile"
 )
 
@@ -29,8 +30,7 @@ type info struct {
 const minOverlaySpace = 256 << 20
 
 // Check looks at every image as QEMU will use it, and finds out which are block devices. incoming is the check
-// of a secondary's node, whose replicated images are made if they are absent and enlarged if they are too small, and need room for a
-// whole copy.
+// of a secondary's node, whose replicated images are made if they are absent and enlarged if they are too small.
 // Every error wraps [ErrImage] and names the cure; all are returned at once.
 func (l *Layout) Check(ctx context.Context, incoming bool) error {
 	var errs []error
@@ -94,10 +94,14 @@ func (l *Layout) check(ctx context.Context, d *Disk, target bool) error {
 		return fmt.Errorf("read qemu-img's words about %s: %w", d.Path, err)
 	}
 	if d.Kind == Replicated && (!d.Device || d.Format != Raw) && in.Virtual < d.Size {
-		if _, err := l.img(ctx, []string{d.Path}, "resize", "-q", "-f", d.Format, d.Path, strconv.FormatInt(d.Size, 10)); err != nil {
+		switch err := l.resize(ctx, d); {
+		case err == nil:
+			in.Virtual = d.Size
+		case target:
 			return fmt.Errorf("enlarge %s to the size in the configuration: %w", d.Path, err)
+		default:
+			d.Size = in.Virtual // the VM starts all the same, and Enlarge reports why the disk does not grow
 		}
-		in.Virtual = d.Size
 	}
 	switch {
 	case in.Virtual != d.Size:
@@ -112,6 +116,17 @@ func (l *Layout) check(ctx context.Context, d *Disk, target bool) error {
 		return d.checkSpace(in)
 	}
 	return nil
+}
+
+// resize enlarges the image of a disk that no VM has.
+func (l *Layout) resize(ctx context.Context, d *Disk) error {
+	if !d.Device {
+		if err := d.checkLength(); err != nil {
+			return err
+		}
+	}
+	_, err := l.img(ctx, []string{d.Path}, "resize", "-q", "-f", d.Format, d.Path, strconv.FormatInt(d.Size, 10))
+	return err
 }
 
 // otherSize is the error of an image that has another size than the configuration says.
@@ -184,13 +199,26 @@ func (l *Layout) make(ctx context.Context, d *Disk) error {
 	return nil
 }
 
-// checkSpace refuses an image that cannot take a whole copy.
+// checkLength refuses a size that the image could never be filled to. qemu-img would give it to a
+// qcow2 image, for good.
+func (d *Disk) checkLength() error {
+	if !diskspace.AllowsLength(d.Path, d.Size) {
+		return fmt.Errorf("the file system of %s cannot hold a file of %d bytes: choose a smaller size", d.Path, d.Size)
+	}
+	return nil
+}
+
+// minImageSpace is what the file system of a secondary's image must have free. A thin disk may be
+// larger than its file system, and only the primary knows how much data it has.
+const minImageSpace = 64 << 20
+
+// checkSpace refuses an image whose first new writes would fail.
 func (d *Disk) checkSpace(in info) error {
 	free, err := freeSpace(filepath.Dir(d.place()))
 	if err != nil {
 		return err
 	}
-	if need := d.Size - in.Actual; free < need {
+	if need := min(d.Size-in.Actual, minImageSpace); free < need {
 		return fmt.Errorf("%s may need %d bytes more, its file system has %d free: make room, or use a bigger one", d.Path, need, free)
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"colod/internal/sys/diskspace"
 	"colod/internal/test/must"
 )
 
@@ -196,7 +197,10 @@ func TestRealEnlargeRefused(t *testing.T) {
 	for _, c := range []struct {
 		size int64
 		want string
-	}{{testSize / 2, "set its size to 67108864"}, {1 << 50, "make room"}} {
+	}{{testSize / 2, "set its size to 67108864"}, {1 << 50, "cannot hold a file"}} {
+		if c.size > testSize && diskspace.AllowsLength(a.layout.Disks[0].Path, c.size) {
+			continue // only some file systems, such as ext4, have a limit
+		}
 		a.resize(c.size)
 		grown, err := a.layout.Enlarge(testContext(t, 60*time.Second), a.vm.Monitor(), a.layout.Configured(), func() { t.Error("the guest is paused") })
 		if err == nil || !strings.Contains(err.Error(), c.want) || len(grown) > 0 {
@@ -206,6 +210,17 @@ func TestRealEnlargeRefused(t *testing.T) {
 	a.resize(2 * testSize)
 	a.snapshot(0) // a backup makes no difference
 	a.enlarge(0)
+}
+
+// TestRealStartWithoutEnlargement: a size that an image cannot have changes no image, and prevents no start.
+func TestRealStartWithoutEnlargement(t *testing.T) {
+	a := newHost(t, "a", QCOW2)
+	a.makeImages()
+	a.resize(1 << 62) // beyond the format
+	a.launch(false)
+	if err := a.layout.Look(testContext(t, 60*time.Second), a.vm.Monitor()); err != nil || a.layout.Sizes()[0] != testSize {
+		t.Errorf("the VM has disks of %v bytes: %v", a.layout.Sizes(), err)
+	}
 }
 
 // TestRealEnlargeStopped: the image of a guest that does not run grows at its start, also one with what a takeover left.

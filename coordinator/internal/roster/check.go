@@ -2,95 +2,153 @@ package roster
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
 
-	"golang.org/x/sys/unix"
-
 	"colod/coordinator/config"
 	"colod/coordinator/internal/site"
+	"colod/coordinator/pair"
+	"colod/coordinator/placement"
+	"colod/internal/fit"
 	"colod/internal/sys/procstat"
 )
 
 // trySite says why this host could not run a pair, or the site's keys for "", by a description that
-// is not confirmed yet. A slip is refused while the guest still runs.
-func (r *Roster) trySite(draft site.Description, name string) error {
+// is not confirmed yet. A slip is refused while the VM still runs.
+func (r *Roster) trySite(ctx context.Context, q site.Exchange) (warnings []string, err error) {
 	h, own := r.site.Look()
-	running, was, _ := r.resolvePair(h, own.Description, name)
-	now, next, err := r.resolvePair(h, draft, name)
+	if q.Pair == "" {
+		after := h.Resolve(q.Try)
+		if err := after.Problems[""]; err != nil {
+			return nil, err
+		}
+		return splitProblems(fit.CheckSite(h.Resolve(own.Description).Config, after.Config))
+	}
+	running, was, _ := r.resolvePair(h, own.Description, q.Pair)
+	now, next, err := r.resolvePair(h, q.Try, q.Pair)
 	if err != nil || was == nil || next == nil {
-		return err
+		return nil, err
 	}
 	if len(listChangedKeys(running, now)) > 0 {
-		if err := r.checkUndisturbed(name); err != nil {
-			return err
+		if err := r.checkUndisturbed(q.Pair); err != nil {
+			return nil, err
 		}
 	}
-	files := func(p *config.Pair) []string { return append([]string{p.VM.Kernel, p.VM.Initrd}, p.CDROMs...) }
-	for _, path := range files(next) {
-		if err := unix.Access(path, unix.R_OK); err != nil && path != "" && !slices.Contains(files(was), path) {
-			return fmt.Errorf("%s: %w: copy the file to each host, and let the user colod read it", path, err)
+	if err := r.checkOthers(next); err != nil {
+		return nil, err
+	}
+	warnings, err = splitProblems(r.checkEntry(ctx, was, next, q.Thin))
+	for _, d := range was.Disks[min(len(next.Disks), len(was.Disks)):] {
+		if _, err := os.Stat(d.Path); err == nil {
+			warnings = append(warnings, "the image stays, and takes space until you delete it: "+d.Path)
 		}
 	}
-	for _, bridge := range next.Bridges() {
-		if !slices.Contains(was.Bridges(), bridge) && !h.HasBridge(bridge) {
-			return fmt.Errorf("there is no bridge %s", bridge)
-		}
-	}
-	if total, _, err := procstat.HostMemory(); err == nil && next.VM.Memory > was.VM.Memory && next.VM.Memory.Bytes() > total {
-		return fmt.Errorf("vm.memory: %s is more than the host has", next.VM.Memory)
-	}
-	for i, d := range next.Disks {
-		if i >= len(was.Disks) {
-			err = checkImageDir(filepath.Dir(d.Path))
-		} else if d.Size != was.Disks[i].Size {
-			err = checkDeviceSize(d)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return r.checkOthers(next)
+	return warnings, err
 }
 
-// resolvePair returns the entries with which this host would run a guest, and start it; nil if it has no part in it.
+// tryFile is trySite for this host's own file. A new entry is not refused, because it harms no VM,
+// and what it lacks may come later.
+func (r *Roster) tryFile(ctx context.Context, before, after *site.View) (warnings []string, err error) {
+	if warnings, err = splitProblems(fit.CheckSite(before.Config, after.Config)); err != nil {
+		return nil, err
+	}
+	for i := range after.Config.Pairs {
+		p := &after.Config.Pairs[i]
+		was := cmp.Or(before.Next[p.Name], findPair(before.Config.Pairs, p.Name))
+		for _, problem := range r.checkEntry(ctx, was, cmp.Or(after.Next[p.Name], p), false) {
+			if !problem.Warning && was != nil {
+				return nil, fmt.Errorf("%s: nothing was changed: host %s: %w", p.Name, r.cfg.Node, problem)
+			}
+			warnings = append(warnings, p.Name+": "+problem.Error())
+		}
+	}
+	return warnings, nil
+}
+
+// CheckRestart refuses to shut a VM down that would not start again, or not with its pending settings.
+func (r *Roster) CheckRestart(ctx context.Context, name string) error {
+	d := r.Driver(name)
+	if d == nil || d.VM() == nil || d.Role() != pair.Speaker {
+		return nil
+	}
+	r.askHosts(ctx, r.daemon.ListDifferingPeers(r.site.Digest()), site.Exchange{})
+	if err := r.commitSite(ctx, site.Edit{}); err != nil && !errors.Is(err, errNoSite) {
+		return err
+	}
+	h, own := r.site.Look()
+	_, next, err := r.resolvePair(h, own.Description, name)
+	if _, waiting := own.Description.HasSettings(name); !waiting {
+		err = nil
+	} else if err == nil {
+		err = r.checkVersions(ctx, name, site.Offer)
+	}
+	if err == nil && next != nil {
+		err = fit.FindFault(r.checkMachine(ctx, next))
+	}
+	for _, disk := range d.Config().Disks {
+		if _, gone := os.Stat(disk.Path); err == nil && next != nil && slices.ContainsFunc(next.Disks, func(o config.Disk) bool { return o.Path == disk.Path }) {
+			err = gone
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("the VM keeps running, because it would not start as it should: host %s: %w", r.cfg.Node, err)
+	}
+	return nil
+}
+
+func (r *Roster) checkEntry(ctx context.Context, was, next *config.Pair, thin bool) []fit.Problem {
+	r.trying.Lock()
+	defer r.trying.Unlock()
+	host := r.describeHost(next.Name)
+	host.Thin = thin
+	return host.Check(ctx, was, next)
+}
+
+func (r *Roster) checkMachine(ctx context.Context, p *config.Pair) []fit.Problem {
+	r.trying.Lock()
+	defer r.trying.Unlock()
+	return r.describeHost(p.Name).CheckMachine(ctx, p)
+}
+
+// describeHost returns what this host has to give a VM.
+func (r *Roster) describeHost(name string) fit.Host {
+	own, host := r.daemon.Own(), fit.NewHost(r.cfg.StateDir)
+	host.TrialDir, host.Available = r.trialDir(), max(own.MemFree, 1)
+	host.KVM = host.KVM && (own.Starting || slices.Contains(own.Accel, "kvm"))
+	if d := r.Driver(name); d != nil {
+		var has uint64
+		if vm := d.VM(); vm != nil {
+			has, _ = procstat.Memory(vm.PID()) // none if it has ended
+		}
+		if d.Role() == pair.Secondary { // what it has not taken yet is reserved for it
+			has = max(has, placement.SecondaryMemory(d.Config().VM.Memory.Bytes()))
+		}
+		host.Available += has
+	}
+	return host
+}
+
+func (r *Roster) trialDir() string { return filepath.Join(r.cfg.RunDir, "try") }
+
+func splitProblems(problems []fit.Problem) (warnings []string, fault error) {
+	for _, p := range problems {
+		if p.Warning {
+			warnings = append(warnings, p.Error())
+		}
+	}
+	return warnings, fit.FindFault(problems)
+}
+
+// resolvePair returns the entries with which this host would run a VM, and start it; nil if it has no part in it.
 func (r *Roster) resolvePair(h *site.Host, d site.Description, name string) (now, next *config.Pair, err error) {
-	v := h.Resolve(d)
+	v, _ := r.resolve(h, d)
 	p := findPair(v.Config.Pairs, name)
 	if taken, from := r.findTaken(name); p == nil && taken != nil {
 		p = h.ResolveTaken(d, from, taken, v)
 	}
 	return p, cmp.Or(v.Next[name], p), v.Problems[name]
-}
-
-// checkImageDir accepts a directory that colod can write, or make.
-func checkImageDir(dir string) error {
-	err := unix.Access(dir, unix.W_OK)
-	if os.IsNotExist(err) {
-		err = unix.Access(filepath.Dir(dir), unix.W_OK)
-	}
-	if err != nil {
-		return fmt.Errorf("the new image belongs in %s: %w: let colod's service write there", dir, err)
-	}
-	return nil
-}
-
-// checkDeviceSize refuses a size that a disk's block device does not have. colod enlarges only files.
-func checkDeviceSize(d config.Disk) error {
-	if st, err := os.Stat(d.Path); err != nil || st.Mode().IsRegular() || d.Format != "raw" {
-		return nil
-	}
-	f, err := os.Open(d.Path)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	size, err := f.Seek(0, io.SeekEnd)
-	if err == nil && uint64(size) != d.Size.Bytes() {
-		err = fmt.Errorf("%s has %s: first give it exactly %s on each host (LVM: lvextend)", d.Path, config.Size(size), d.Size)
-	}
-	return err
 }

@@ -44,8 +44,8 @@ func (r *Roster) Reload(by string) (api.ReloadAnswer, error) {
 	edit := site.Edit{By: by, File: file, Share: !slices.ContainsFunc(r.daemon.ListPeers(), func(name string) bool {
 		return r.daemon.Peer(name) != nil && !r.daemon.Offers(name, site.Offer)
 	})}
-	shared, err := r.tryReload(edit)
-	if err != nil {
+	shared, warnings, err := r.tryReload(edit)
+	if answer.Warnings = warnings; err != nil {
 		return answer, err
 	}
 	var others sync.WaitGroup
@@ -62,7 +62,7 @@ func (r *Roster) Reload(by string) (api.ReloadAnswer, error) {
 	}
 	r.site.UseFile(file)
 	others.Go(func() { r.askHosts(r.ctx, r.daemon.ListPeers(), site.Exchange{Apply: shared}) })
-	clear(r.site.failed)
+	r.forgetFailures(file)
 	answer.Changes = append(answer.Changes, r.applyLocked(SettleWait)...)
 	pending := r.site.outcome.Load().pending
 	for _, name := range slices.Sorted(maps.Keys(pending)) {
@@ -75,29 +75,37 @@ func (r *Roster) Reload(by string) (api.ReloadAnswer, error) {
 
 // tryReload refuses a file that does not fit the site's settings, or with an edit that colod set would
 // refuse. It reports whether the file changes other hosts too.
-func (r *Roster) tryReload(edit site.Edit) (shared bool, err error) {
+func (r *Roster) tryReload(edit site.Edit) (shared bool, warnings []string, err error) {
 	h, own := r.site.Look()
-	known := h.Resolve(own.Description).Problems
+	before, _ := r.resolve(h, own.Description)
 	h, draft, err := r.site.Draft(edit, own.Description, 0)
 	if err != nil {
-		return false, err
+		return false, nil, err
 	}
-	for name, err := range h.Resolve(draft.Description).Problems {
-		if known[name] == nil {
-			return false, fmt.Errorf("%s: %w; see colod site", cmp.Or(name, r.cfg.File), err)
+	after := h.Resolve(draft.Description)
+	for name, err := range after.Problems {
+		if before.Problems[name] == nil {
+			return false, nil, fmt.Errorf("%s: %w; see colod site", cmp.Or(name, r.cfg.File), err)
 		}
 	}
 	touched := draft.ListTouched()
 	for _, name := range touched {
-		err := h.CheckResult(draft, name)
-		if err == nil {
-			err = findRefusal(r.askHosts(r.ctx, r.daemon.ListPeers(), site.Exchange{Pair: name, Try: draft.Description}))
+		var hosts []api.SiteHost
+		if err = h.CheckResult(draft, name); err == nil {
+			hosts = r.askHosts(r.ctx, r.daemon.ListPeers(), site.Exchange{Pair: name, Try: draft.Description})
+			err = findRefusal(hosts)
 		}
 		if err != nil {
-			return false, fmt.Errorf("%s: %w", cmp.Or(name, r.cfg.File), err)
+			return false, nil, fmt.Errorf("%s: %w", cmp.Or(name, r.cfg.File), err)
+		}
+		for _, host := range hosts {
+			for _, text := range listWarnings(host) {
+				warnings = append(warnings, fmt.Sprintf("%s: host %s: %s", cmp.Or(name, r.cfg.File), host.Node, text))
+			}
 		}
 	}
-	return len(touched) > 0, nil
+	here, err := r.tryFile(r.ctx, before, after)
+	return len(touched) > 0, append(here, warnings...), err
 }
 
 func (r *Roster) loadFile() (*config.Config, error) {
@@ -121,12 +129,15 @@ func (r *Roster) Apply(patience time.Duration) {
 func (r *Roster) applyLocked(patience time.Duration) (changes []api.ConfigChange) {
 	digest := r.site.Digest()
 	h, own := r.site.Look()
-	v := h.Resolve(own.Description)
+	v, held := r.resolve(h, own.Description)
+	for i := range v.Config.Pairs {
+		held = append(held, keepSizes(&v.Config.Pairs[i])...)
+	}
 	if host, ok := r.platform.(interface{ AddPrivateFiles(*config.Config) }); ok {
 		host.AddPrivateFiles(v.Config)
 	}
 	r.patience = patience
-	changes = slices.Concat(r.reloadPairs(v.Config), r.reloadTaken(h, own.Description, v), r.cleanRemoved(h, own.Description, v), r.reloadNode(v))
+	changes = slices.Concat(r.reloadPairs(v.Config), r.reloadTaken(h, own.Description, v), r.cleanRemoved(h, own.Description, v), r.reloadNode(v), held)
 	served := r.applied.Load().Pairs
 	if err := r.site.NoteInherited(slices.DeleteFunc(v.Inherited, func(name string) bool { return findPair(served, name) == nil })); err != nil {
 		v.Problems[""] = err
@@ -137,7 +148,7 @@ func (r *Roster) applyLocked(patience time.Duration) (changes []api.ConfigChange
 	for _, name := range slices.Sorted(maps.Keys(v.Problems)) {
 		changes = append(changes, api.ConfigChange{Pair: name, Kind: api.ConfigConflict, Reason: v.Problems[name].Error()})
 	}
-	last, now := r.site.outcome.Load(), &siteOutcome{digest: digest, pending: v.Pending}
+	last, now := r.site.outcome.Load(), &siteOutcome{digest: digest, pending: v.Pending, undone: own.Description.ListUndone()}
 	for _, c := range changes {
 		log := r.log.Info()
 		if !c.Applied {
@@ -223,7 +234,9 @@ func (r *Roster) reloadTaken(h *site.Host, d site.Description, v *site.View) (ch
 		if old == nil {
 			continue
 		}
-		p := h.ResolveTaken(d, from, old, v)
+		entry := *h.ResolveTaken(d, from, old, v)
+		p := &entry
+		changes = append(changes, keepSizes(p)...)
 		if keys := listChangedKeys(old, p); len(keys) > 0 {
 			err := r.changePair(old, p)
 			if err == nil {

@@ -21,9 +21,11 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
 	"colod/coordinator/internal/site"
+	"colod/coordinator/placement"
 	"colod/coordinator/platform"
 	"colod/coordinator/registry"
 	"colod/coordinator/supervise"
+	"colod/internal/fit"
 )
 
 // Daemon is what a roster needs of the rest of colod. The roster never calls it with Roster.mu held.
@@ -33,6 +35,8 @@ type Daemon interface {
 	Boot() uint64
 	NewDriver(p *config.Pair, boot uint64) (*driver.Driver, error)
 	PairStatus(name string) (api.PairStatus, bool)
+	// Own is what this host has left for VMs.
+	Own() placement.Facts
 	// Departs reports whether this host is being shut down.
 	Departs() bool
 	// Registry is nil with an arbiter that has none.
@@ -85,6 +89,9 @@ type Roster struct {
 	resting  bool          // colod is stopping; guarded by changing
 	patience time.Duration // of the change under way with a pair that is busy; guarded by changing
 
+	starting sync.Map   // a mutex by pair, see lockStart; taken before changing
+	trying   sync.Mutex // held while QEMU is tried
+
 	mu      sync.RWMutex
 	drivers map[string]*driver.Driver // by pair name
 	order   []string                  // of the pairs: the configuration's first
@@ -105,13 +112,16 @@ func Open(ctx context.Context, file *config.Config, daemon Daemon, log zerolog.L
 // a spare. It runs before the links to the other hosts are started.
 func (r *Roster) OpenPairs(host platform.Platform, arb arbiter.Arbiter, sup *supervise.Supervisor) {
 	r.platform, r.arb, r.sup = host, arb, sup
+	if err := fit.EndTrial(r.ctx, r.trialDir()); err != nil {
+		r.log.Warn().Err(err).Msg("a QEMU with which an earlier colod has tried a machine does not end")
+	}
 	r.openConfigured()
 	r.resumeTaken()
 }
 
 // Start begins to follow the site's description, until the context of Open ends.
 func (r *Roster) Start() {
-	for _, job := range []func(){r.keepSite, r.retryIdlePairs, r.retireTaken} {
+	for _, job := range []func(){r.keepSite, r.retryIdlePairs, r.retireTaken, r.watchStarts} {
 		r.work.Go(job)
 	}
 }
@@ -140,6 +150,9 @@ func (r *Roster) Digest() string { return r.site.Digest() }
 
 // ListPending returns the settings that wait for a VM's next start, as KEY=VALUE.
 func (r *Roster) ListPending(name string) []string { return r.site.outcome.Load().pending[name] }
+
+// DescribeUndone says which settings of a VM were taken back because it did not start, or "".
+func (r *Roster) DescribeUndone(name string) string { return r.site.outcome.Load().undone[name] }
 
 // Self is this host's own entry in the pairs' lists.
 func (r *Roster) Self() config.PairNode {

@@ -33,6 +33,7 @@ type siteCopy struct {
 type siteOutcome struct {
 	digest  string
 	pending map[string][]string
+	undone  map[string]string
 	open    []api.ConfigChange // not applied
 }
 
@@ -47,12 +48,15 @@ func (r *Roster) openSite(file *config.Config) *config.Config {
 	}
 	r.site = siteCopy{Keeper: keeper, wake: make(chan struct{}, 1), failed: map[string]failedEntry{}, deleted: map[string][]string{}}
 	h, own := keeper.Look()
-	v := h.Resolve(own.Description)
+	v, _ := r.resolve(h, own.Description)
+	for i := range v.Config.Pairs {
+		keepSizes(&v.Config.Pairs[i])
+	}
 	// As a spare, the node may run such a guest with other devices. Apply takes care of that.
 	v.Config.Pairs = slices.DeleteFunc(v.Config.Pairs, func(p config.Pair) bool {
 		return slices.Contains(v.Inherited, p.Name) && h.Sources[p.Name] != site.FromSite
 	})
-	r.site.outcome.Store(&siteOutcome{pending: v.Pending})
+	r.site.outcome.Store(&siteOutcome{pending: v.Pending, undone: own.Description.ListUndone()})
 	return v.Config
 }
 
@@ -99,14 +103,14 @@ func (r *Roster) commitSite(ctx context.Context, e site.Edit) error {
 	return r.site.Commit(ctx, keeper, r.cfg.Arbiter.Limit(), e)
 }
 
-// exchangeWait bounds an exchange in which the other node applies a change: a pair may take 25 s to
-// settle and rest.
+// exchangeWait bounds an exchange in which the other node tries or applies a change: a pair may take
+// 25 s to settle and rest.
 const exchangeWait = 40 * time.Second
 
 // askHosts exchanges the description with these nodes, all at once.
 func (r *Roster) askHosts(ctx context.Context, names []string, q site.Exchange) []api.SiteHost {
 	limit := r.cfg.Arbiter.Limit()
-	if q.Apply {
+	if q.Apply || q.Try != nil {
 		limit = exchangeWait
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
@@ -156,7 +160,8 @@ func (r *Roster) ExchangeSite(q site.Exchange) (site.Exchanged, error) {
 func (r *Roster) answerAsHost(q site.Exchange) api.SiteHost {
 	host := api.SiteHost{Node: r.cfg.Node}
 	if q.Try != nil {
-		if err := r.trySite(q.Try, q.Pair); err != nil {
+		var err error
+		if host.Warnings, err = r.trySite(r.ctx, q); err != nil {
 			host.Open = []api.ConfigChange{{Pair: q.Pair, Kind: api.ConfigChanged, Reason: err.Error()}}
 		}
 		return host
@@ -211,7 +216,11 @@ func (r *Roster) ChangeSite(ctx context.Context, q *api.SiteChange, by string, a
 	if err := r.commitSite(ctx, site.Edit{}); err != nil {
 		return nil, err
 	}
-	if err := r.checkVersions(ctx, q.Pair); err != nil {
+	offer := site.Offer
+	if q.RemoveDisk != nil {
+		offer = site.OfferDiskRemoval
+	}
+	if err := r.checkVersions(ctx, q.Pair, offer); err != nil {
 		return nil, err
 	}
 	answer := &api.SiteAnswer{Changed: []api.Setting{}}
@@ -229,7 +238,8 @@ func (r *Roster) ChangeSite(ctx context.Context, q *api.SiteChange, by string, a
 	if err != nil {
 		return nil, err
 	}
-	if err := findRefusal(r.askAllHosts(ctx, site.Exchange{Pair: q.Pair, Try: draft.Description})); err != nil {
+	tried := r.askAllHosts(ctx, site.Exchange{Pair: q.Pair, Try: draft.Description, Thin: q.Thin})
+	if err := findRefusal(tried); err != nil {
 		return nil, err
 	}
 	if err := r.commitSite(ctx, edit); err != nil {
@@ -240,9 +250,22 @@ func (r *Roster) ChangeSite(ctx context.Context, q *api.SiteChange, by string, a
 	answer.Hosts = r.askAllHosts(r.ctx, site.Exchange{Pair: q.Pair, Apply: true})
 	for i := range answer.Hosts {
 		h := &answer.Hosts[i]
+		if at := slices.IndexFunc(tried, func(t api.SiteHost) bool { return t.Node == h.Node }); at >= 0 {
+			if h.Warnings = listWarnings(tried[at]); q.Remove || q.Pair == "" {
+				h.Warnings = tried[at].Warnings
+			}
+		}
 		h.Open = slices.DeleteFunc(slices.Clone(h.Open), func(c api.ConfigChange) bool { return c.Pair != q.Pair || c.Reason == needsRestart })
 	}
 	return answer, nil
+}
+
+// listWarnings returns what a host has warned of in its trial of a draft, or that it made none.
+func listWarnings(host api.SiteHost) []string {
+	if host.Unreached != "" {
+		return []string{"it has not tried the change. If it cannot carry the VM with it, the VM stays unprotected, and colod status says why"}
+	}
+	return host.Warnings
 }
 
 // findRefusal returns the first objection to a draft.
@@ -271,7 +294,7 @@ func (r *Roster) keepEntry(ctx context.Context, name, by string) (*api.SiteAnswe
 }
 
 // checkVersions refuses a change that a node of an earlier release would ignore.
-func (r *Roster) checkVersions(ctx context.Context, name string) error {
+func (r *Roster) checkVersions(ctx context.Context, name, offer string) error {
 	var concerned []string
 	if d := r.Driver(name); d != nil {
 		concerned = d.Config().Peers(r.cfg.Node)
@@ -281,13 +304,16 @@ func (r *Roster) checkVersions(ctx context.Context, name string) error {
 		if isPart && node.Colod != "" && !slices.Contains(node.Answers, site.Offer) {
 			return fmt.Errorf("host %s has colod %s, which reads only its own file: upgrade it, or edit colod.yaml on each host", node.Name, node.Colod)
 		}
+		if isPart && node.Colod != "" && !slices.Contains(node.Answers, offer) {
+			return fmt.Errorf("host %s has colod %s, which does not know this change: upgrade it first", node.Name, node.Colod)
+		}
 	}
 	return nil
 }
 
 // draftRemoval takes a deleted guest from the site.
 func (r *Roster) draftRemoval(ctx context.Context, c *site.Change, q *api.SiteChange) error {
-	if len(q.Set)+len(q.Append)+len(q.Unset) > 0 || q.AddDisk != "" || q.Pair == "" {
+	if len(q.Set)+len(q.Append)+len(q.Unset) > 0 || q.AddDisk != "" || q.RemoveDisk != nil || q.Pair == "" {
 		return errors.New("remove needs a pair, and goes with no other change")
 	}
 	record, err := r.readRecord(ctx, q.Pair)

@@ -11,6 +11,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/guest"
 	"colod/coordinator/internal/site"
+	"colod/coordinator/internal/working"
 	"colod/coordinator/pair"
 	"colod/internal/util/atomicfile"
 )
@@ -21,27 +22,38 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 	if r.Driver(name) == nil {
 		return nil
 	}
+	defer r.lockStart(name)()
 	r.askHosts(ctx, r.daemon.ListDifferingPeers(r.site.Digest()), site.Exchange{})
 	r.awaitDriver(ctx, name)
 	depends := false // the guest is off, and has settings
 	err := r.commitSite(ctx, site.Edit{By: by, Do: func(h *site.Host, c *site.Change) error {
 		r.renewDeleted(ctx, c, name)
 		some, waiting := c.HasSettings(name)
-		if depends = some && r.isGuestOff(ctx, name); !depends {
+		noted := c.ListUndone()[name] != ""
+		if !some && !noted || !r.isGuestOff(ctx, name) {
 			return nil
 		}
+		depends = some
+		c.NoteUndone(name, "")
 		now, next, unfit := r.resolvePair(h, c.Description, name)
 		if now != nil && site.LacksAddedDisk(c.Description, now) {
 			return fmt.Errorf("the guest is not started without one of its disks: %w", unfit)
 		}
-		if next == nil || unfit != nil || waiting && r.checkVersions(ctx, name) != nil {
+		if next == nil || unfit != nil || waiting && r.checkVersions(ctx, name, site.Offer) != nil {
 			return nil // the status shows that they are still pending
 		}
-		if err := r.makeAddedImages(ctx, c.Description, next); err != nil {
-			return err
+		if waiting {
+			if err := working.NoteFirst(r.cfg.StateDir, now); err != nil {
+				r.log.Warn().Err(err).Str("pair", name).Msg("the VM's present settings cannot be kept for an undo")
+			}
+		}
+		err := r.makeAddedImages(ctx, c.Description, next)
+		if err != nil && waiting && ctx.Err() == nil {
+			c.NoteUndone(name, describeUndo(c.UndoPending(name), err.Error()))
+			err = r.makeAddedImages(ctx, c.Description, now)
 		}
 		c.StartPending(name)
-		return nil
+		return err
 	}})
 	if errors.Is(err, errNoSite) || errors.As(err, new(*site.ArbiterError)) && !depends {
 		return nil // the start itself reports the arbiter
@@ -50,12 +62,23 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 		return err
 	}
 	for _, c := range r.askAllHosts(ctx, site.Exchange{Apply: true})[0].Open {
-		if depends && c.Pair == name && c.Kind == api.ConfigChanged {
+		if depends && c.Pair == name && c.Kind == api.ConfigChanged && !r.undoUnserved(ctx, name, c.Reason) {
 			return fmt.Errorf("the guest is not started, because its settings cannot be applied: %s", c.Reason)
 		}
 	}
 	r.awaitDriver(ctx, name)
 	return nil
+}
+
+// undoUnserved undoes the settings of a VM that is off, if no driver can be made with them. It
+// reports whether it has.
+func (r *Roster) undoUnserved(ctx context.Context, name, cause string) bool {
+	h, own := r.site.Look()
+	p, _, _ := r.resolvePair(h, own.Description, name)
+	r.changing.Lock()
+	_, failed := r.site.failed[name]
+	r.changing.Unlock()
+	return p != nil && (failed || r.checkOthers(p) != nil) && r.undo(ctx, p, cause) == nil
 }
 
 // isGuestOff reports whether the record lets no other node run the guest, and this one does not.
@@ -68,8 +91,13 @@ func (r *Roster) isGuestOff(ctx context.Context, name string) bool {
 // awaitDriver gives new drivers of a pair the time to read the record and to hear of each other.
 func (r *Roster) awaitDriver(ctx context.Context, name string) {
 	idle := pair.Idle.String()
-	for end := time.Now().Add(time.Second); time.Now().Before(end) && ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
-		if st, ok := r.daemon.PairStatus(name); !ok || st.State != idle && (!st.Peer.Up || st.Peer.State != idle) {
+	for began := time.Now(); ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
+		st, ok := r.daemon.PairStatus(name)
+		limit := time.Second
+		if st.State == idle && st.Generation == 0 { // a start would be refused
+			limit += r.cfg.Arbiter.Limit()
+		}
+		if !ok || st.State != idle && (!st.Peer.Up || st.Peer.State != idle) || time.Since(began) > limit {
 			return
 		}
 	}

@@ -24,7 +24,16 @@ type Entry struct {
 	By       string    `json:"by,omitempty"`
 }
 
-// compareEntries orders two writes. Revisions are equal only after the arbiter has lost its data.
+// makeRevision returns the revision of a change that follows the given one. It is also at least the
+// time, in ticks of 100 µs since 2026. Changes that know each other are thus ordered by what they
+// know, whatever the clocks say. Changes of two histories, as after the arbiter was restored, are
+// ordered by their time, and not by how many changes each history has had.
+func makeRevision(after uint64, now time.Time) uint64 {
+	ticks := now.Sub(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)) / (100 * time.Microsecond) // far below maxRevision: a Duration ends at 292 years
+	return max(after+1, uint64(max(ticks, 0)))
+}
+
+// compareEntries orders two writes.
 func compareEntries(a, b Entry) int {
 	return cmp.Or(cmp.Compare(a.Revision, b.Revision), a.Time.Compare(b.Time), cmp.Compare(a.Node, b.Node))
 }
@@ -38,6 +47,7 @@ const (
 	pending = "next"    // next/PAIR/KEY: a setting from the guest's next start on
 	filed   = "file"    // file/NODE/PAIR: what that host's file says
 	removed = "removed" // removed/NODE/PAIR: that host no longer serves the pair; a Removal
+	undone  = "undone"  // undone/PAIR/: which settings were taken back after a failed start, and why
 )
 
 func joinPath(kind, owner, name string) string { return kind + "/" + owner + "/" + name }

@@ -5,12 +5,17 @@ import "colod/coordinator/api"
 // Offer is what a host announces that shares the description of the site.
 const Offer = "site"
 
+// OfferDiskRemoval is announced by a host that knows the setting of a removed disk.
+const OfferDiskRemoval = "disk-removal"
+
 // Exchange is what a host sends to another over their own link.
 type Exchange struct {
 	Shared
 	Pair string `json:"pair,omitempty"`
 	// Try asks whether the host could run Pair by this description, which it does not keep.
 	Try Description `json:"try,omitempty"`
+	// Thin says that Try may enlarge a disk beyond the free space.
+	Thin bool `json:"thin,omitempty"`
 	// Apply asks for an answer only when the host has applied what it can.
 	Apply bool `json:"apply,omitempty"`
 }

@@ -76,7 +76,7 @@ func (h *Host) findEdits(d Description, pair string, now values) edits {
 				e.followers = append(e.followers, key) // the running guest keeps what the file said
 			}
 		case runs && agrees(key, now[key], current): // colod config save, while another value is pending
-		case set && had && was == target && r&(local|perHost) == 0 && e.was[identity] == now[identity]:
+		case set && had && (was == target || d.isUndo(pair, key)) && r&(local|perHost) == 0 && e.was[identity] == now[identity]:
 			e.followers = append(e.followers, key)
 		case set:
 			e.conflicts = append(e.conflicts, h.explainConflict(d, pair, key, now[key]))
@@ -88,7 +88,10 @@ func (h *Host) findEdits(d Description, pair string, now values) edits {
 	for _, key := range sortKeys(targets) {
 		// A setting would reach another device, or an added disk would lose its place or its directory.
 		identity, _ := findIdentity(key)
-		_, added := targets[identity]
+		name, added := targets[identity]
+		if name == removedDisk {
+			continue // a file may drop the disk, and another one at its place is a conflict above
+		}
 		if (added && now[identity] == "" && moved || !added && e.was != nil && e.was[identity] != now[identity]) &&
 			!slices.ContainsFunc(e.conflicts, func(c Conflict) bool { return c.Key == identity }) {
 			e.conflicts = append(e.conflicts, Conflict{pair, identity, fmt.Sprintf(
@@ -220,6 +223,11 @@ func (h *Host) isRemoved(d Description, p *config.Pair) bool {
 
 // Tidy drops the settings that say nothing: those that all files have, or whose guest no host describes.
 func (c *Change) Tidy() {
+	for pair := range c.ListUndone() {
+		if len(c.ListHosts(pair)) == 0 {
+			c.NoteUndone(pair, "")
+		}
+	}
 	for _, pair := range c.listOwners(nil, active, pending) {
 		hosts := c.ListHosts(pair)
 		files := make([]values, len(hosts))
@@ -235,6 +243,7 @@ func (c *Change) Tidy() {
 				return !ok || !agrees(key, has, value)
 			})
 		}
+		c.tidyRemovedDisks(pair)
 		running := c.list(active, pair)
 		for key, value := range c.list(pending, pair) {
 			if now, set := running[key]; set && now == value || !set && inAllFiles(key, value) {

@@ -152,7 +152,8 @@ type Edit struct {
 // Draft returns what an edit makes of a description.
 func (k *Keeper) Draft(e Edit, base Description, revision uint64) (*Host, *Change, error) {
 	h, _ := k.Look()
-	c := BeginChange(base, Entry{Revision: max(revision, base.Revision()) + 1, Time: time.Now().UTC(), Node: h.File.Node, By: e.By})
+	now := time.Now().UTC()
+	c := BeginChange(base, Entry{Revision: makeRevision(max(revision, base.Revision()), now), Time: now, Node: h.File.Node, By: e.By})
 	for _, file := range []*config.Config{h.File, e.File} {
 		if file == nil {
 			continue

@@ -3,7 +3,6 @@ package site
 import (
 	"bytes"
 	"cmp"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -58,7 +57,7 @@ func (h *Host) Apply(c *Change, q *api.SiteChange, atSocket bool) (keys []string
 		return key, nil
 	}
 	for _, word := range q.Unset {
-		if item := word + ".path"; isDiskPath(item) && q.Pair != "" {
+		if diskItem().MatchString(word) && q.Pair != "" {
 			if err := c.unsetDisk(q.Pair, word); err != nil {
 				return nil, err
 			}
@@ -101,9 +100,21 @@ func (h *Host) Apply(c *Change, q *api.SiteChange, atSocket bool) (keys []string
 		}
 		keys = append(keys, added...)
 	}
+	if q.RemoveDisk != nil {
+		if before[0]["vm.adopt"] == "true" {
+			return nil, errAdopted
+		}
+		if len(keys)+len(q.Unset) > 0 {
+			return nil, refusef("remove_disk goes with no other change")
+		}
+		if keys, err = c.removeDisk(q.Pair, *q.RemoveDisk, before); err != nil {
+			return nil, Refusal{err}
+		}
+	}
 	if err := h.CheckResult(c, q.Pair); err != nil {
 		return nil, Refusal{err}
 	}
+	c.NoteUndone(q.Pair, "")
 	if !atSocket && q.Pair == "" {
 		err = checkSecrets(before[0], keys)
 	}
@@ -215,41 +226,14 @@ func (h *Host) unset(c *Change, pair, key string) error {
 	if p != nil {
 		value, has = p.ListValues()[key]
 	}
+	if !has && strings.HasSuffix(key, "].size") {
+		return refusef("colod disk add has made this disk, so no file has its size: give it one with colod disk resize %s SIZE --disk %s", pair, strings.Trim(key, "disk[].ze"))
+	}
 	if !has {
 		return refusef("this host's file has no value for %s", key)
 	}
 	c.set(pair, key, value)
 	return nil
-}
-
-// unsetDisk takes back the last disk that was added, while it is pending.
-func (c *Change) unsetDisk(pair, item string) error {
-	if _, waits := c.get(pending, pair, item+".path"); !waits {
-		return refusef("%s is no pending disk. To take a disk from the guest, run colod config save on all hosts, and remove it from their files", item)
-	}
-	for key := range c.list(pending, pair) {
-		if strings.HasPrefix(key, item+".") {
-			c.drop(pending, pair, key)
-		}
-	}
-	return nil
-}
-
-// addDisk adds a pending disk behind the others. The random part of its image's name keeps it from
-// being a file that exists on any host.
-func (c *Change) addDisk(pair, size string, hosts []values) ([]string, error) {
-	bytes, err := config.ParseSize(size)
-	if err != nil || pair == "" {
-		return nil, errors.Join(err, checkNamed(pair))
-	}
-	number := countDisks(hosts[0])
-	if slices.ContainsFunc(hosts, func(v values) bool { return countDisks(v) != number }) {
-		return nil, fmt.Errorf("the hosts' files give %s different numbers of disks: correct that first", pair)
-	}
-	item := fmt.Sprintf("disks[%d]", number)
-	c.put(pending, pair, item+".path", fmt.Sprintf("%s-disk%d-%s.qcow2", pair, number, strings.ToLower(rand.Text()[:6])))
-	c.put(pending, pair, item+".size", bytes.String())
-	return []string{item + ".path", item + ".size"}, nil
 }
 
 func checkNamed(pair string) error {
@@ -259,16 +243,8 @@ func checkNamed(pair string) error {
 	return nil
 }
 
-func countDisks(v values) (n int) {
-	for key := range v {
-		if isDiskPath(key) {
-			n++
-		}
-	}
-	return n
-}
-
 // CheckResult refuses a change with which some host's entry would be wrong, now or at the next start.
+// What depends on a host, such as the size that an image has, is checked there.
 func (h *Host) CheckResult(c *Change, pair string) error {
 	if pair == "" {
 		if err := h.Resolve(c.Description).Problems[""]; err != nil {
@@ -291,11 +267,7 @@ func (h *Host) CheckResult(c *Change, pair string) error {
 				return err
 			}
 			for i, d := range was.Disks {
-				switch {
-				case i >= len(now.Disks) || now.Disks[i].Size == d.Size:
-				case now.Disks[i].Size < d.Size:
-					return fmt.Errorf("disk %d has %s, and a disk cannot be made smaller", i, d.Size)
-				case d.Kind == "shared":
+				if i < len(now.Disks) && now.Disks[i].Size != d.Size && d.Kind == "shared" {
 					return fmt.Errorf("disk %d is shared, and colod does not enlarge it: shut the guest down, and change its size in colod.yaml", i)
 				}
 			}
@@ -330,34 +302,7 @@ func (c *Change) StartPending(pair string) {
 		c.put(active, pair, key, value)
 		c.drop(pending, pair, key)
 	}
-}
-
-// ListAddedDisks returns the numbers of the disks of p that colod disk add has made, and the first of
-// them that is pending, or -1.
-func ListAddedDisks(d Description, p *config.Pair) (numbers []int, firstPending int) {
-	targets, firstPending := d.listTargets(p.Name), -1
-	for i, disk := range p.Disks {
-		key := fmt.Sprintf("disks[%d].path", i)
-		if targets[key] == "" || !agrees(key, disk.Path, targets[key]) {
-			continue
-		}
-		numbers = append(numbers, i)
-		if _, waits := d.get(pending, p.Name, key); waits && firstPending < 0 {
-			firstPending = i
-		}
-	}
-	return numbers, firstPending
-}
-
-// LacksAddedDisk reports whether an entry is without a disk that its guest has got by colod disk add.
-func LacksAddedDisk(d Description, p *config.Pair) bool {
-	has := p.ListValues()
-	for key, name := range d.list(active, p.Name) {
-		if isDiskPath(key) && !agrees(key, has[key], name) {
-			return true
-		}
-	}
-	return false
+	c.tidyRemovedDisks(pair)
 }
 
 // DescribeKeys returns what these keys of a pair are, or will be from the guest's next start on.

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -153,6 +154,9 @@ func (s *testSite) do(step string) error {
 		q.Unset = []string{key}
 	case "add":
 		q.AddDisk = rest
+	case "take":
+		number, _ := strconv.Atoi(rest)
+		q.RemoveDisk = &number
 	case "start":
 		return h.commit(Edit{Do: func(_ *Host, c *Change) error { c.StartPending("g"); return nil }})
 	case "remove":
@@ -240,6 +244,18 @@ func TestStories(t *testing.T) {
 		{"a disk is beside each host's first", "a add 5G; a start", "disks[1].size disks[1].path", "5G /srv/a", "5G /srv/b", 2},
 		{"a pending disk is taken back", "a add 5G; a unset disks[1]", "disks[1].size", "-", "", 0},
 		{"a pending disk may shrink", "a add 5G; a set disks[1].size=1G; a start", "disks[1].size", "1G", "", 2},
+		{"a size is unset", "a set size=9G; a unset disks[0].size", "disks[0].size", "8G", "", 0},
+		{"a pending disk is removed", "a add 5G; b take 1", "disks[1].size", "-", "", 0},
+		{"a removal waits", "a add 5G; a start; b take 1", "disks[1].size", "5G pending:disks[1].path", "", 3},
+		{"a removal is taken back", "a add 5G; a start; b take 1; a unset disks[1]", "disks[1].size", "5G", "", 2},
+		{"an added disk is removed", "a add 5G; a start; b take 1; a start", "disks[1].size", "-", "", 0},
+		{"two are removed", "a add 5G; a add 6G; a start; b take 2; b take 1; a start", "disks[0].size disks[1].size", "8G -", "", 0},
+		{"a disk is replaced", "a add 5G; a start; b take 1; b add 1G; a start", "disks[1].size", "1G", "", 2},
+		{"its replacement is removed", "a add 5G; a start; b take 1; b add 1G; a take 1; a start", "disks[1].size", "-", "", 0},
+		{"a disk of the files is removed", "a reload " + twoDisks + "; b reload " + twoDisks + "; a take 1; a start", "disks[1].size", "-", "", 1},
+		{"one file has dropped it", "a add 5G; a start; a save; b save; a take 1; a start; a save", "disks[1].size", "-", "", 1},
+		{"its place is free again", "a add 5G; a start; a save; b save; a take 1; a start; a save; b save; a add 1G; a start", "disks[1].size", "1G", "", 2},
+		{"another disk at its place", "a reload " + twoDisks + "; b reload " + twoDisks + "; a take 1; a start; b restart own.qcow2|new.qcow2", "disks[1].size", "-", "- conflict:disks[1].path", 1},
 		{"one file has the disk", "a add 5G; a start; a save", "disks[1].size", "5G", "", 2},
 		{"all files have it", "a add 5G; a start; a set disks[1].size=6G; a save; b save", "disks[1].size", "6G", "", 0},
 		{"two disks for one place", "a add 5G; a start; b restart " + twoDisks, "disks[1].size", "5G", "5G conflict:disks[1].path conflict:disks[1].size", 2},
@@ -287,7 +303,9 @@ func TestRefusals(t *testing.T) {
 		"a set mode=fast":                     "write one of lockstep",
 		"a set hold=1s":                       "hold.max, hold.min",
 		"a set hold.min=1s":                   "hold.max: 200ms is less than hold.min",
-		"a set size=1G":                       "cannot be made smaller",
+		"a take 0":                            "boots from disk 0",
+		"a take 1":                            "has no disk 1",
+		"a unset disks[0].size":               "has no setting",
 		"a set disks[3].size=1G":              "there is no key",
 		"a set vm.qemu=/tmp/x":                "each host's own",
 		"a set disks[0].path=/etc/passwd":     "each host's own",
@@ -463,4 +481,46 @@ func FuzzSet(f *testing.F) {
 			t.Errorf("%s=%q is accepted: %v", key, value, p.FindProblems())
 		}
 	})
+}
+
+// TestOnlyTheLastDiskIsRemoved, and its place stays taken while a file lists it.
+func TestOnlyTheLastDiskIsRemoved(t *testing.T) {
+	s := newSite(t)
+	for _, c := range [][2]string{
+		{"a add 5G"}, {"a start"}, {"a save"}, {"a take 0", "only the last disk"}, {"a unset disks[1]", "colod disk remove g --disk 1"}, {"a take 1"},
+		{"a add 1G", "colod set g --restart, and then colod config save"}, {"a start"}, {"a add 1G", "first run colod config save"}, {"a save"}, {"b save"}, {"a add 1G"},
+	} {
+		if err := s.do(c[0]); (err == nil) != (c[1] == "") || !strings.Contains(fmt.Sprint(err), c[1]) {
+			t.Fatalf("%s: %v, want %q", c[0], err, c[1])
+		}
+	}
+}
+
+// TestLaterChangeWins: after the witness was restored, the history with more changes is not the newer one.
+func TestLaterChangeWins(t *testing.T) {
+	s := newSite(t)
+	backup := s.w.data
+	for keep := range 20 { // b is off
+		must.OK(t, s.a.set(api.SiteChange{Set: map[string]string{"backup.to": "/mnt/old", "backup.keep": strconv.Itoa(keep + 1)}}))
+	}
+	s.w.data = backup // a is off, and b is back
+	must.OK(t, s.b.set(api.SiteChange{Set: map[string]string{"backup.keep": "30"}}))
+	s.settle()
+	for _, h := range []*testHost{s.a, s.b} {
+		if got := h.describe("backup.to backup.keep"); got != "/mnt/old 30" {
+			t.Errorf("%s has %s", h.name, got)
+		}
+	}
+}
+
+// TestClocksDoNotOrderOneHistory: a host whose clock is wrong, or was, still replaces what it knows.
+func TestClocksDoNotOrderOneHistory(t *testing.T) {
+	var last uint64
+	for _, year := range []int{2027, 1970, 9999, 2027} {
+		next := makeRevision(last, time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC))
+		if next <= last || next > maxRevision {
+			t.Errorf("in %d revision %d follows %d", year, next, last)
+		}
+		last = next
+	}
 }

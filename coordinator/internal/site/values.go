@@ -99,8 +99,11 @@ func layOver(p *config.Pair, settings values, images string) (*config.Pair, erro
 	if len(settings) == 0 {
 		return p, nil
 	}
-	out, own := *p, p.ListValues()
-	var errs []error
+	p, settings, err := cutRemovedDisks(p, settings)
+	out, own, errs := *p, p.ListValues(), []error{}
+	if err != nil {
+		errs = append(errs, err)
+	}
 	for _, key := range sortKeys(settings) {
 		value := settings[key]
 		identity, _ := findIdentity(key)

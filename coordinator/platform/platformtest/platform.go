@@ -69,7 +69,8 @@ type Platform struct {
 	factsTake time.Duration
 }
 
-// FailLaunches makes each launch of a VM fail with err, until it is called with nil.
+// FailLaunches makes each launch of a VM fail with err, until it is called with nil. An error with
+// a method Spares(*config.Pair) bool lets the VMs start for which that is true.
 func (p *Platform) FailLaunches(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -101,7 +102,7 @@ func (p *Platform) PathCalls() []string {
 // NewPlatform makes the platform of the node with this configuration.
 func NewPlatform(cfg *config.Config, hosts *Hosts) *Platform {
 	return &Platform{Host: host.NewHost(cfg), hosts: hosts, facts: platform.HostFacts{
-		QEMU: "7.2.0", Machines: []string{"pc", "pc-i440fx-7.2"}, Models: []string{"qemu64"}, Accel: []string{"tcg"},
+		QEMU: "7.2.0", Machines: []string{"pc", "pc-i440fx-7.2"}, Models: []string{"qemu64", "Penryn", "Nehalem", "Westmere"}, Accel: []string{"tcg"},
 	}}
 }
 
@@ -159,7 +160,7 @@ func (p *Platform) LaunchVM(_ context.Context, cfg *config.Pair, dir string, _ b
 	p.mu.Lock()
 	err := p.launchErr
 	p.mu.Unlock()
-	if err != nil {
+	if some, is := err.(interface{ Spares(*config.Pair) bool }); err != nil && (!is || !some.Spares(cfg)) {
 		return nil, err
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {

@@ -34,6 +34,7 @@ function listNotes(vm) {
     p.halted && ["bad", `The VM is paused: ${p.halted}`],
     p.paused && ["warn", "The VM is paused, and clients get no answer"],
     p.unreachable && ["bad", `Clients cannot reach the VM on host ${p.node}: ${p.unreachable}`],
+    p.undone && ["warn", `Undone: ${p.undone}`],
     p.disks?.damaged && ["bad", `Damaged disks: ${p.disks.damaged}`],
     p.last_backup?.error && ["bad", `The last backup failed: ${p.last_backup.error}`],
     p.maintenance && ["warn", `In maintenance for ${age(p.maintenance.since)}${p.maintenance.why ? ": " + p.maintenance.why : ""}`],

@@ -14,6 +14,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/siteconfig"
 	"colod/internal/admin/doctor"
+	"colod/internal/fit"
 	"colod/internal/util/atomicfile"
 )
 
@@ -68,13 +69,17 @@ func AddPair(ctx context.Context, file, entry, replace string, check bool) (*Cha
 	if err != nil {
 		return nil, err
 	}
-	cfg, err := config.CheckText(file, text, NewHostChecks(ctx))
+	cfg, err := config.CheckText(file, text, newHostChecks())
 	if err != nil {
 		return nil, err
 	}
 	p := cfg.Pairs[len(cfg.Pairs)-1]
 	if gone >= 0 && !slices.EqualFunc(was.Pairs[gone].Nodes, p.Nodes, func(a, b config.PairNode) bool { return a.Name == b.Name }) {
 		return nil, fmt.Errorf("%s describes a pair %s of other nodes", file, replace)
+	}
+	problems := fit.NewHost(cfg.StateDir).Check(ctx, nil, &p)
+	if at := slices.IndexFunc(problems, func(p fit.Problem) bool { return p.ByQEMU }); at >= 0 {
+		return nil, config.Problems{{File: file, Key: fmt.Sprintf("pairs[%d].%s", len(cfg.Pairs)-1, problems[at].Key), What: problems[at].What, Cure: problems[at].Cure}}
 	}
 	change := &Change{File: file, Node: was.Node, Pair: p.Name}
 	if !check {
@@ -85,7 +90,7 @@ func AddPair(ctx context.Context, file, entry, replace string, check bool) (*Cha
 		return change, err
 	}
 	cfg.Pairs = []config.Pair{p} // the others run already, and have their memory
-	change.Findings = RunDoctor(ctx, doctor.Options{Config: cfg})
+	change.Findings = append(RunDoctor(ctx, doctor.Options{Config: cfg}), listFindings(problems)...)
 	if len(p.Disks) > 0 {
 		var st syscall.Statfs_t
 		if err := syscall.Statfs(filepath.Dir(p.Disks[0].Path), &st); err != nil {

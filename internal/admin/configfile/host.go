@@ -1,57 +1,101 @@
 package configfile
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
+	"os"
+	"reflect"
 	"slices"
 	"strings"
 
 	"colod/coordinator/config"
+	"colod/coordinator/siteconfig"
 	"colod/internal/admin/doctor"
-	"colod/internal/admin/vmimport"
-	"colod/qmp"
+	"colod/internal/fit"
 )
 
-// NewHostChecks returns the checks of a configuration that depend on this host.
-func NewHostChecks(ctx context.Context) *config.Host {
-	return &config.Host{Bridge: doctor.CardFault, CDROM: checkCDROM, Guest: newGuestCheck(ctx)}
+// newHostChecks returns the checks of this host that package config reports with their lines.
+func newHostChecks() *config.Host {
+	return &config.Host{Bridge: fit.CheckCard, CDROM: fit.CheckCD, Guest: func(*config.VM) (key, what, cure string) { return "", "", "" }}
 }
 
-// checkCDROM returns why a guest cannot use the CD image at path, and how to fix that.
-func checkCDROM(path string) (what, cure string) {
-	e := new(qmp.HostFileError)
-	if _, err := qmp.CDROMSize(path); errors.As(err, &e) {
-		return e.What, e.Cure
+// Check checks a configuration file. If it is for this host, that includes whether the host can
+// carry its VMs.
+func Check(ctx context.Context, path string) (cfg *config.Config, warnings config.Problems, err error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		_, explained := config.Load(path)
+		return nil, nil, cmp.Or(explained, err)
 	}
-	if format := vmimport.ContainerOf(path); format != "" {
-		return fmt.Sprintf("the CD image %s has the format %s, so the guest finds no files on it", path, format),
-			fmt.Sprintf("convert it: qemu-img convert -f %s -O raw %s NEW.iso", format, path)
+	// The playbooks check a file like this before they copy, make or mount anything.
+	early := path == "/dev/stdin"
+	host := newHostChecks()
+	if early {
+		host.CDROM = func(string) (what, cure string) { return "", "" }
 	}
-	return "", ""
+	var faults config.Problems
+	note := func(prefix string, p fit.Problem) {
+		problem := config.Problem{File: path, Key: prefix + p.Key, What: p.What, Cure: p.Cure}
+		if p.Warning || early && !p.ByQEMU {
+			warnings = append(warnings, problem)
+		} else {
+			faults = append(faults, problem)
+		}
+	}
+	if file, err := config.Parse(path, text); err == nil { // else its own mistakes come first
+		running, err := siteconfig.LayOver(file)
+		if err != nil {
+			running = file
+		}
+		next := 0
+		// Package config asks for each VM of this host in turn, and knows the lines of the keys below vm.
+		host.Guest = func(vm *config.VM) (key, what, cure string) {
+			for i := next; i < len(file.Pairs); i++ {
+				p := file.Pairs[i]
+				if p.NodeOf(file.Node).Name == "" || !reflect.DeepEqual(&p.VM, vm) {
+					continue
+				}
+				if next == 0 {
+					for _, problem := range fit.CheckSite(nil, running) {
+						note("", problem)
+					}
+				}
+				next = i + 1
+				at := slices.IndexFunc(running.Pairs, func(o config.Pair) bool { return o.Name == p.Name })
+				if at < 0 {
+					break // it was removed from the site
+				}
+				p.Disks = running.Pairs[at].Disks // their sizes may be settings
+				for _, problem := range fit.NewHost(file.StateDir).Check(ctx, nil, &p) {
+					if problem.ByQEMU {
+						key, what, cure = strings.TrimPrefix(problem.Key, "vm."), problem.What, problem.Cure
+					} else if !strings.HasPrefix(problem.Key, "cdroms") { // host.CDROM has it
+						note(fmt.Sprintf("pairs[%d].", i), problem)
+					}
+				}
+				break
+			}
+			return key, what, cure
+		}
+	}
+	cfg, err = config.CheckText(path, text, host)
+	if listed, is := err.(config.Problems); len(faults) > 0 && (is || err == nil) { //nolint:errorlint // CheckText wraps none
+		return nil, nil, append(listed, faults...)
+	}
+	return cfg, warnings, err
 }
 
-// newGuestCheck returns a check for machine types and CPU models that this host's QEMU lacks. It
-// finds nothing if QEMU is not installed.
-func newGuestCheck(ctx context.Context) func(vm *config.VM) (key, what, cure string) {
-	known := map[string][]*qmp.Abilities{}
-	return func(vm *config.VM) (key, what, cure string) {
-		all, ok := known[vm.QEMU]
-		if !ok {
-			all = qmp.HostAbilities(ctx, vm.QEMU)
-			known[vm.QEMU] = all
+// listFindings returns the problems of a new VM that the doctor does not find itself.
+func listFindings(problems []fit.Problem) (all []doctor.Finding) {
+	for _, p := range problems {
+		f := doctor.Finding{Check: "fit", Level: doctor.Bad, What: p.Key + ": " + p.What, Cure: p.Cure}
+		if p.Warning {
+			f.Level = doctor.Note
 		}
-		if len(all) == 0 {
-			return "", "", ""
+		if p.Key == "vm.accel" || p.Key == "vm.memory" || strings.HasPrefix(p.Key, "disks") {
+			all = append(all, f)
 		}
-		machine, _, _ := strings.Cut(vm.Machine, ",")
-		if !slices.ContainsFunc(all, func(a *qmp.Abilities) bool { return a.HasMachine(machine) }) {
-			return "machine", fmt.Sprintf("this host's QEMU has no machine type %q", machine), "choose one that all nodes have: " + vm.QEMU + " -machine help"
-		}
-		model, _, _ := strings.Cut(vm.CPU, ",")
-		if model != "host" && !slices.ContainsFunc(all, func(a *qmp.Abilities) bool { _, ok := a.Lacking(model); return ok }) {
-			return "cpu", fmt.Sprintf("this host's QEMU has no CPU model %q", model), "choose one that all nodes have: " + vm.QEMU + " -cpu help"
-		}
-		return "", "", ""
 	}
+	return all
 }

@@ -20,6 +20,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/guest"
 	"colod/internal/certs"
+	"colod/internal/fit"
 	"colod/internal/sys/netconn"
 	"colod/internal/sys/sandbox"
 	"colod/netfilter"
@@ -272,7 +273,7 @@ func configured(add adder, c *config.Config) {
 			}
 		}
 		for _, n := range p.Cards() {
-			if key, what, cure := CardFault(n); key == "vlan" {
+			if key, what, cure := fit.CheckCard(n); key == "vlan" {
 				add("bridge", Bad, cure, "pair %s: network.vlan: %s", p.Name, what)
 			}
 		}
@@ -335,24 +336,6 @@ func cdroms(add adder, p *config.Pair) {
 		}
 		add("cdrom", OK, "", "pair %s: %s has %d bytes, as it must have on every node", p.Name, path, size)
 	}
-}
-
-// CardFault is why a guest's card cannot be on its bridge of this host, or in its VLANs there, with the key of n that says so; "" if it can.
-// A bridge that does not exist may be made later.
-func CardFault(n config.Network) (key, what, cure string) {
-	key, err := "bridge", netfilter.CheckBridge(n.Bridge)
-	if err == nil {
-		var want []netfilter.VLAN
-		for _, v := range n.VLAN {
-			want = append(want, netfilter.VLAN(v))
-		}
-		key, err = "vlan", netfilter.CheckVLANs(n.Bridge, want)
-	}
-	e := new(netfilter.Error)
-	if !errors.As(err, &e) || errors.Is(err, netfilter.ErrMissing) {
-		return "", "", ""
-	}
-	return key, fmt.Sprintf("%s: %v", n.Bridge, e.Err), e.Cure
 }
 
 // bridge looks at what keeps a guest's frames from its clients on a bridge of the host.

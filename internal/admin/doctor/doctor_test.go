@@ -15,6 +15,7 @@ import (
 	"colod/coordinator/guest"
 	"colod/coordinator/statefile"
 	"colod/internal/certs"
+	"colod/internal/fit"
 	"colod/internal/test/must"
 	"colod/internal/test/netnstest"
 )
@@ -161,7 +162,7 @@ func TestCardFault(t *testing.T) {
 		{config.Network{Bridge: "later", VLAN: tagged.VLAN}, "", ""},
 	} {
 		host.Must(func() error {
-			key, what, cure := CardFault(c.card)
+			key, what, cure := fit.CheckCard(c.card)
 			if key != c.key || !strings.HasPrefix(what, c.what) || (cure != "") != (what != "") {
 				t.Errorf("%+v: %q, %q, %q", c, key, what, cure)
 			}

@@ -84,9 +84,3 @@ func rootElement(head []byte) string {
 		}
 	}
 }
-
-// ContainerOf is the format of an image that is not raw, for those that tools write seeds of
-// cloud-init in; "" for any other file.
-func ContainerOf(path string) string {
-	return map[string]string{"QFI\xfb": "qcow2", "KDMV": "vmdk"}[string(firstBytes(path, 4))]
-}

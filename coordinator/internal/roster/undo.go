@@ -1,0 +1,206 @@
+package roster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/coordinator/config"
+	"colod/coordinator/driver"
+	"colod/coordinator/guest"
+	"colod/coordinator/internal/site"
+	"colod/coordinator/internal/working"
+	"colod/coordinator/pair"
+	"colod/internal/fit"
+	"colod/internal/util/wiretext"
+	"colod/qmp/disk"
+)
+
+// A VM that does not start with new settings goes back to the machine with which it last started on
+// this host. Keys that the hosts have in common go back in the site's description, so that the
+// secondary gets the same machine. Keys of this host's own file are held back here.
+
+const (
+	watchEvery = 500 * time.Millisecond
+	// undoAgain is the time after an undo that was not possible: the witness or a file may return.
+	undoAgain = 10 * time.Second
+)
+
+// watchStarts undoes the settings of VMs whose start nobody waits for, as after a power cut.
+func (r *Roster) watchStarts() {
+	tried := map[string]time.Time{}
+	for r.pause(watchEvery) {
+		maps.DeleteFunc(tried, func(_ string, at time.Time) bool { return time.Since(at) > undoAgain })
+		for _, d := range r.Drivers() {
+			if tried[d.Name()].IsZero() && findStartFailure(d) != "" {
+				tried[d.Name()] = time.Now()
+				r.RecoverStart(r.ctx, d)
+			}
+		}
+	}
+}
+
+// findStartFailure returns why a driver's QEMU does not start, or "".
+func findStartFailure(d *driver.Driver) string {
+	if d.Role() != pair.Speaker || d.VM() != nil {
+		return ""
+	}
+	st, _ := d.Status()
+	if why, is := strings.CutPrefix(st.Reason, wiretext.CannotStart+": "); is && st.State == pair.Promoting.String() {
+		return why
+	}
+	return ""
+}
+
+// lockStart keeps the start of a VM and the undo of its settings apart.
+func (r *Roster) lockStart(name string) (unlock func()) {
+	mu, _ := r.starting.LoadOrStore(name, new(sync.Mutex))
+	mu.(*sync.Mutex).Lock()
+	return mu.(*sync.Mutex).Unlock
+}
+
+// RecoverStart gives a VM whose start by d has failed its last working settings. It returns the
+// driver that has taken the place of d, or nil.
+func (r *Roster) RecoverStart(ctx context.Context, d *driver.Driver) *driver.Driver {
+	name := d.Name()
+	defer r.lockStart(name)()
+	// Other settings would not repair an image.
+	if why := findStartFailure(d); why != "" && r.Driver(name) == d && !strings.Contains(why, disk.ErrImage.Error()) {
+		if err := r.undo(ctx, d.Config(), why); err != nil && !errors.Is(err, errNothingToUndo) {
+			r.log.Warn().Err(err).Str("pair", name).Msg("the VM cannot go back to its last working settings")
+		}
+	}
+	if next := r.Driver(name); next != d {
+		r.awaitDriver(ctx, name)
+		return next
+	}
+	return nil
+}
+
+var errNothingToUndo = errors.New("the VM has no other settings that have worked")
+
+// undo replaces the settings of an entry with which a VM does not start. No host runs the VM, and
+// the caller holds the lock of its start.
+func (r *Roster) undo(ctx context.Context, failed *config.Pair, cause string) error {
+	name, m := failed.Name, working.Read(r.cfg.StateDir, failed.Name)
+	if m.Values == nil || failed.VM.Adopt {
+		return errNothingToUndo
+	}
+	_, own := r.site.Look()
+	changed, tried, last := m.ListChanged(failed), failed.ListValues(), *failed
+	var words []string
+	for _, key := range slices.Sorted(maps.Keys(changed)) {
+		if err := last.SetValue(key, changed[key]); err != nil {
+			return err
+		}
+		words = append(words, formatSetting(key, tried[key]))
+	}
+	// An added disk goes only while it is empty: the VM may have used it on another host.
+	added, _ := site.ListAddedDisks(own.Description, failed)
+	for i := len(failed.Disks) - 1; i >= m.Disks && slices.Contains(added, i); i-- {
+		if blank, _ := guest.Disks(failed, r.cfg.StateDir).Disks[i].Blank(); !blank {
+			break
+		}
+		last.Disks, words = last.Disks[:i], append(words, fmt.Sprintf("the new disk %d", i))
+	}
+	if len(words) == 0 {
+		return errNothingToUndo
+	}
+	if err := fit.FindFault(r.checkMachine(ctx, &last)); err != nil {
+		return err // the new settings may be the cure
+	}
+	text := describeUndo(words, cause)
+	var ownKeys []string
+	err := r.commitSite(ctx, site.Edit{By: site.UndoAuthor, Do: func(h *site.Host, c *site.Change) error {
+		if now, _, _ := r.resolvePair(h, c.Description, name); now == nil || !maps.Equal(m.ListChanged(now), changed) || len(now.Disks) != len(failed.Disks) {
+			return errNothingToUndo // a correction is on its way
+		}
+		ownKeys = h.Undo(c, name, changed)
+		for i := len(last.Disks); i < len(failed.Disks); i++ {
+			c.UndoDisk(name, i)
+		}
+		c.NoteUndone(name, text)
+		return nil
+	}})
+	if err == nil && len(ownKeys) > 0 {
+		m.Failed, m.Why = cloneMap(m.Failed), cause
+		for _, key := range ownKeys {
+			m.Failed[key] = tried[key]
+		}
+		err = working.Write(r.cfg.StateDir, name, m)
+	}
+	if err != nil {
+		return err
+	}
+	r.log.Error().Str("pair", name).Msg(text)
+	r.askAllHosts(r.ctx, site.Exchange{Apply: true})
+	return nil
+}
+
+func cloneMap(m map[string]string) map[string]string {
+	out := map[string]string{}
+	maps.Copy(out, m)
+	return out
+}
+
+// formatSetting leaves out values that may hold a password.
+func formatSetting(key, value string) string {
+	if key == "vm.env" || key == "vm.args" || key == "vm.append" {
+		return "the new " + key
+	}
+	return key + "=" + value
+}
+
+func describeUndo(settings []string, cause string) string {
+	return fmt.Sprintf("the VM did not start with %s, so it has its last working settings again: %s", strings.Join(settings, ", "), cause)
+}
+
+// resolve is Host.Resolve without the values of this host's file with which a VM did not start.
+// It returns these as conflicts.
+func (r *Roster) resolve(h *site.Host, d site.Description) (v *site.View, held []api.ConfigChange) {
+	v = h.Resolve(d)
+	for i := range v.Config.Pairs {
+		p := &v.Config.Pairs[i]
+		m := working.Read(h.File.StateDir, p.Name)
+		for _, key := range slices.Sorted(maps.Keys(m.Failed)) {
+			if p.ListValues()[key] != m.Failed[key] || d.HasSetting(p.Name, key) || p.SetValue(key, m.Values[key]) != nil {
+				continue
+			}
+			if next := v.Next[p.Name]; next != nil {
+				_ = next.SetValue(key, m.Values[key]) // p has taken it
+			}
+			held = append(held, api.ConfigChange{Pair: p.Name, Kind: api.ConfigConflict, Keys: []string{key}, Reason: fmt.Sprintf(
+				"the VM did not start with %s of this file, and keeps the last working value: correct the file, and run colod reload (%s)", formatSetting(key, m.Failed[key]), m.Why)})
+		}
+	}
+	return v, held
+}
+
+// forgetFailures has the values of a file that was read anew tried again.
+func (r *Roster) forgetFailures(file *config.Config) {
+	clear(r.site.failed)
+	for _, p := range file.Pairs {
+		if m := working.Read(r.cfg.StateDir, p.Name); len(m.Failed) > 0 {
+			m.Failed, m.Why = nil, ""
+			if err := working.Write(r.cfg.StateDir, p.Name, m); err != nil {
+				r.log.Warn().Err(err).Str("pair", p.Name).Msg("the VM keeps its last working settings")
+			}
+		}
+	}
+}
+
+// keepSizes gives disks that cannot grow their present sizes, and returns these as conflicts.
+func keepSizes(p *config.Pair) (held []api.ConfigChange) {
+	kept, problems := fit.KeepSizes(p)
+	*p = *kept
+	for _, problem := range problems {
+		held = append(held, api.ConfigChange{Pair: p.Name, Kind: api.ConfigConflict, Keys: []string{problem.Key}, Reason: problem.Error()})
+	}
+	return held
+}
