@@ -25,21 +25,21 @@ func (c *Config) Restrictions() []Problem {
 		p := &c.Pairs[i]
 		add := func(key, what, cure string) {
 			all = append(all, Problem{
-				File: c.File, Key: fmt.Sprintf("pairs[%d].vm.%s", i, key), What: "a spare node refuses pair " + p.Name + what,
+				File: c.File, Key: fmt.Sprintf("pairs[%d].%s", i, key), What: "a spare node refuses pair " + p.Name + what,
 				Cure: "if you have one, " + cure + ", or add the node to the pair's list",
 			})
 		}
 		for _, name := range slices.Sorted(maps.Keys(p.VM.Env)) {
 			if _, ok := c.Spare.Env[name]; !ok {
-				add("env", " unless its spare.env has "+name, "set the variable there")
+				add("vm.env", " unless its spare.env has "+name, "set the variable there")
 			}
 		}
-		if file := cmp.Or(p.ForeignFile(), p.foreignReach()); file != "" {
-			key := "args"
-			if p.ForeignFile() == "" {
-				key = "reach"
+		for _, r := range c.listRefusals(p, nil) {
+			cure := fmt.Sprintf("add %q to its accept.values", r.Value)
+			if r.Final {
+				cure = "move the file to /var/lib/colod-images"
 			}
-			add(key, ", because it names "+file, "use only files in "+imageDirs[0])
+			add(r.Key, ", because it names "+cmp.Or(r.File, r.Value), cure)
 		}
 	}
 	return all

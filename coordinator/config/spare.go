@@ -1,15 +1,14 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
-	"path"
 	"path/filepath"
+	"reflect"
 	"slices"
-	"strings"
 
-	"colod/qmp"
-	"colod/qmp/disk"
+	"colod/internal/guard"
 )
 
 // OwnQEMU is the program with which this node runs guests that it has no description of.
@@ -31,99 +30,44 @@ func (c *Config) OwnEnv() map[string]string {
 	return c.Spare.Env
 }
 
-// Where the arguments of a guest may name files on a node that has them from another node.
-var (
-	imageDirs   = []string{"/var/lib/colod-images", "/var/lib/colod/images", "/usr/share", "/usr/lib"}
-	harmlessDev = []string{"/dev/null", "/dev/zero", "/dev/random", "/dev/urandom", "/dev/hwrng"}
-)
+// accept lets a host take more from elsewhere than package guard lists.
+type accept struct {
+	Files  []string `yaml:"files" doc:"Directories whose files VMs may get as CDs, kernels, firmware and disks, besides /var/lib/colod-images."`
+	Values []string `yaml:"values" doc:"Values that this host would refuse, written as the refusal quotes them. An item of vm.args is the option, a space and its value, such as '-device usb-host,hostbus=1'."`
+}
 
-// ForeignFile is the first file outside the images that vm.args name; "" if there is none. A spare node has the description of a pair
-// from etcd, and whoever can write there must not choose what QEMU reads and writes on it.
+func (ck checker) accept(a accept) {
+	for i, dir := range a.Files {
+		if !filepath.IsAbs(dir) {
+			ck.bad(fmt.Sprintf("accept.files[%d]", i), fmt.Sprintf("%q is not an absolute path", dir), "write the path from / on")
+		}
+	}
+}
+
+// ForeignFile is the first file or value of QEMU's arguments that a spare node refuses unless its key
+// accept has it; "" if there is none.
 func (p *Pair) ForeignFile() string {
-	// QEMU takes a kernel's path among a machine's properties. The empty word keeps these two values from counting as options.
-	return foreign(append([]string{p.VM.Machine, p.VM.CPU, ""}, p.VM.Args...))
-}
-
-// foreignReach is the first entry of vm.reach that a spare node refuses; "" if there is none.
-func (p *Pair) foreignReach() string {
-	if slices.Contains(p.VM.Reach, qmp.ReachEverything) {
-		return qmp.ReachEverything
-	}
-	return foreign(p.VM.Reach)
-}
-
-func foreign(args []string) string {
-	for i, arg := range args {
-		// The paths in a kernel's command line are the guest's. Behind another option, -append may be a value.
-		if i > 1 && args[i-1] == "-append" && !strings.HasPrefix(args[i-2], "-") {
-			continue
-		}
-		// Both are ways to write a slash that is not seen below.
-		if strings.Contains(arg, `\`) || strings.Contains(strings.ToLower(arg), "%2f") {
-			return arg
-		}
-		for _, word := range wordsOf(arg) {
-			up := slices.Contains(strings.Split(word, "/"), "..")
-			if !up && !strings.HasPrefix(word, "/") {
-				continue
-			}
-			file := path.Clean(word)
-			if !up && (slices.Contains(harmlessDev, file) || slices.ContainsFunc(imageDirs, func(dir string) bool { return within(file, dir) })) {
-				continue
-			}
-			return word
-		}
+	args := &Pair{VM: VM{Machine: p.VM.Machine, CPU: p.VM.CPU, Args: p.VM.Args}}
+	for _, r := range new(Config).listRefusals(args, nil) {
+		return cmp.Or(r.File, r.Value)
 	}
 	return ""
 }
 
-// wordsOf are the parts of an argument that may be files.
-func wordsOf(arg string) []string {
-	for _, web := range []string{"http://", "https://"} { // such as the address of cloud-init's data
-		arg = strings.ReplaceAll(arg, web, "")
-	}
-	return strings.FieldsFunc(arg, func(r rune) bool { return strings.ContainsRune(",=:;?&\"'{}[] \t\n", r) })
+// listRefusals returns what this node does not take of a description, apart from the keys that
+// MakeOwn replaces.
+func (c *Config) listRefusals(p *Pair, others []*Pair) guard.Refusals {
+	given, unset := *p, &Pair{}
+	given.VM.QEMU, given.VM.Env, given.Fencing = "", nil, Fencing{}
+	setDefaults(reflect.ValueOf(unset).Elem())
+	own := guard.Values(unset.ListValues())
+	own["fencing.timeout"] = given.Fencing.Timeout.String()
+	return guard.Check(c, guard.Description, &given, own, others)
 }
 
-func within(file, dir string) bool {
-	return dir != "" && strings.HasPrefix(file+"/", path.Clean(dir)+"/")
-}
-
-// files are what a pair names on its node, and whether the guest writes it.
-func (p *Pair) files() map[string]bool {
-	all := map[string]bool{}
-	read := append([]string{p.VM.Kernel, p.VM.Initrd, p.VM.Agent}, p.CDROMs...)
-	for _, arg := range slices.Concat(p.VM.Args, p.VM.Reach) {
-		read = append(read, wordsOf(arg)...)
-	}
-	for _, file := range read {
-		all[path.Clean(file)] = false
-	}
-	for _, d := range p.Disks {
-		all[path.Clean(d.Path)] = d.Kind != string(disk.Shared)
-	}
-	all[path.Clean(p.VM.NVRAM)] = true
-	maps.DeleteFunc(all, func(file string, _ bool) bool { return !path.IsAbs(file) })
-	return all
-}
-
-// shares is the first file that a pair has in common with another one, of which either guest writes it; "" if there is none. A directory
-// has all files in it.
-func (p *Pair) shares(other *Pair) string {
-	theirs := other.files()
-	own := p.files()
-	for _, file := range slices.Sorted(maps.Keys(own)) {
-		for at, written := range theirs {
-			if file == at && (own[file] || written) || written && within(at, file) {
-				return at
-			}
-		}
-	}
-	return ""
-}
-
-// MakeOwn makes a description by another node one of this node: with its own program, environment and fencing. The error says why a guest
-// that needs something else cannot run here, or one that needs a file of the others, which are the pairs of this node.
+// MakeOwn makes a description by another node, or from a backup, one of this node: with its own
+// program, environment and fencing. The error says why a guest that needs something else cannot run
+// here, or one that needs a file of the others, which are the pairs of this node.
 func (c *Config) MakeOwn(p *Pair, others ...*Pair) error {
 	own := c.OwnEnv()
 	for _, name := range slices.Sorted(maps.Keys(p.VM.Env)) {
@@ -131,26 +75,11 @@ func (c *Config) MakeOwn(p *Pair, others ...*Pair) error {
 			return fmt.Errorf("vm.env has %s, and a spare node uses no environment of other nodes: set it in spare.env there, or add the node to the pair's list", name)
 		}
 	}
-	if file := p.ForeignFile(); file != "" {
-		return fmt.Errorf("vm.args name %s, and on a spare node they may only name files in %s: move the file, or add the node to the pair's list", file, imageDirs[0])
-	}
-	if file := p.foreignReach(); file != "" {
-		return fmt.Errorf("vm.reach has %s, and on a spare node it may only name files in %s: add the node to the pair's list", file, imageDirs[0])
-	}
-	for _, file := range slices.Sorted(maps.Keys(p.files())) {
-		private := slices.ContainsFunc([]string{"/etc", "/proc", "/sys", c.RunDir, c.StateDir}, func(dir string) bool { return within(file, dir) })
-		if private && !within(file, filepath.Join(c.StateDir, "images")) {
-			return fmt.Errorf("the pair has the file %s, which is not for guests on this node: move it to %s", file, imageDirs[0])
-		}
-	}
+	// Also with an error: a guest that an earlier release has taken goes on.
+	p.VM.QEMU, p.VM.Env, p.Fencing = c.OwnQEMU(), own, c.Fencing
+	others = slices.Clone(others)
 	for i := range c.Pairs {
 		others = append(others, &c.Pairs[i])
 	}
-	for _, other := range others {
-		if file := p.shares(other); file != "" && other.Name != p.Name {
-			return fmt.Errorf("the pair has the file %s, which belongs to pair %s on this node: give it another path", file, other.Name)
-		}
-	}
-	p.VM.QEMU, p.VM.Env, p.Fencing = c.OwnQEMU(), own, c.Fencing
-	return nil
+	return c.listRefusals(p, others).Err()
 }

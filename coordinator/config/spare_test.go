@@ -36,7 +36,6 @@ func TestPairTellsNoSecrets(t *testing.T) {
 func TestForeignFile(t *testing.T) {
 	for _, args := range [][]string{
 		{"-rtc", "base=utc"},
-		{"-append", "root=/dev/vda init=/sbin/init"},
 		{"-option-rom", "/usr/lib/ipxe/qemu/efi-virtio.rom", "-cdrom", "/var/lib/colod/images/tools.iso"},
 		{"-device", "virtio-rng-pci,rng=r", "-object", "rng-random,id=r,filename=/dev/urandom"},
 		{"-drive", "file=/var/lib/colod-images/iso/tools.iso,media=cdrom"},
@@ -72,24 +71,24 @@ func TestMakeOwn(t *testing.T) {
 	}
 	p := ordinary()
 	p.VM.Env = map[string]string{"OWN": ""}
-	p.CDROMs, p.VM.Reach = []string{"/srv/tools.iso"}, []string{"network"}
+	p.CDROMs, p.VM.Reach, c.Accept.Values = []string{"/srv/tools.iso"}, []string{"network"}, []string{"network"}
 	if err := c.MakeOwn(p); err != nil || p.VM.QEMU != "/opt/qemu" || p.VM.Env["OWN"] != "1" {
 		t.Errorf("%v: %+v", err, p.VM)
 	}
 	for want, change := range map[string]func(*Pair){
-		"vm.env has LD_PRELOAD":    func(p *Pair) { p.VM.Env = map[string]string{"LD_PRELOAD": "/tmp/x.so"} },
-		"vm.args name /etc/shadow": func(p *Pair) { p.VM.Args = []string{"-kernel", "/etc/shadow"} },
-		"/etc/colod/a.key":         func(p *Pair) { p.CDROMs = []string{"/etc/colod/a.key"} },
-		"/var/lib/colod/disks/x":   func(p *Pair) { p.Disks[0].Path = "/var/lib/colod/images/../disks/x" },
-		"vm.args name /srv/x":      func(p *Pair) { p.VM.Machine = "pc,kernel=/srv/x" },
-		"vm.reach has everything":  func(p *Pair) { p.VM.Reach = []string{"everything"} },
-		"vm.reach has /home":       func(p *Pair) { p.VM.Reach = []string{"/home"} },
-		"/var/lib/colod-images/db.qcow2, which belongs to pair db": func(p *Pair) { p.Disks[0].Path = "/var/lib/colod-images/db.qcow2" },
-		"db.qcow2, which belongs":                                  func(p *Pair) { p.CDROMs = []string{"/var/lib/colod-images/../colod-images/db.qcow2"} },
-		"db.qcow2, which belongs to pair":                          func(p *Pair) { p.VM.Args = []string{"-virtfs", "local,path=/var/lib/colod-images"} },
-		"/srv/shared.img, which belongs":                           func(p *Pair) { p.Disks[0].Path = "/srv/shared.img" },
-		"/srv/tools.iso, which belongs":                            func(p *Pair) { p.Disks[0].Path = "/srv/tools.iso" },
-		"/run/colod/vm/web2/console.log":                           func(p *Pair) { p.VM.Initrd = "/run/colod/vm/web2/console.log" },
+		"vm.env has LD_PRELOAD":                            func(p *Pair) { p.VM.Env = map[string]string{"LD_PRELOAD": "/tmp/x.so"} },
+		`vm.args: "-kernel /etc/shadow"`:                   func(p *Pair) { p.VM.Args = []string{"-kernel", "/etc/shadow"} },
+		"/etc/colod/a.key":                                 func(p *Pair) { p.CDROMs = []string{"/etc/colod/a.key"} },
+		`/disks/x" is not for guests`:                      func(p *Pair) { p.Disks[0].Path = "/var/lib/colod/images/../disks/x" },
+		`vm.machine: "pc,kernel=/srv/x"`:                   func(p *Pair) { p.VM.Machine = "pc,kernel=/srv/x" },
+		`vm.reach: "everything"`:                           func(p *Pair) { p.VM.Reach = []string{"everything"} },
+		`vm.reach: "/home"`:                                func(p *Pair) { p.VM.Reach = []string{"/home"} },
+		`/var/lib/colod-images/db.qcow2" belongs to VM db`: func(p *Pair) { p.Disks[0].Path = "/var/lib/colod-images/db.qcow2" },
+		`db.qcow2" belongs`:                                func(p *Pair) { p.CDROMs = []string{"/var/lib/colod-images/../colod-images/db.qcow2"} },
+		"-virtfs local":                                    func(p *Pair) { p.VM.Args = []string{"-virtfs", "local,path=/var/lib/colod-images"} },
+		`/srv/shared.img" belongs`:                         func(p *Pair) { p.Disks[0].Path = "/srv/shared.img" },
+		`/srv/tools.iso" belongs`:                          func(p *Pair) { p.Disks[0].Path = "/srv/tools.iso" },
+		"/run/colod/vm/web2/console.log":                   func(p *Pair) { p.VM.Initrd = "/run/colod/vm/web2/console.log" },
 	} {
 		p := ordinary()
 		if change(p); c.MakeOwn(p) == nil || !strings.Contains(c.MakeOwn(p).Error(), want) {

@@ -102,6 +102,7 @@ func validate(c *Config, d *decoder) {
 		ck.bad("domain", fmt.Sprintf("%q is not the name of a failure domain", c.Domain), "use a word such as rack1, at most 64 characters")
 	}
 	ck.spare(c)
+	ck.accept(c.Accept)
 	ck.fencing(&c.Fencing, "fencing")
 	ck.pairs(c)
 	ck.together(c)

@@ -21,7 +21,7 @@ func needs(cfg *config.Pair, domain string, h *vmHandle, size guest.Size) placem
 	vm := &cfg.VM
 	n := placement.Needs{
 		Pair: cfg.Name, Memory: uint64(size.Memory), SMP: size.SMP, Machine: vm.Machine, CPU: vm.CPU,
-		Domain: domain, Env: slices.Sorted(maps.Keys(vm.Env)), File: cfg.ForeignFile(),
+		Domain: domain, Env: slices.Sorted(maps.Keys(vm.Env)),
 	}
 	if vm.Accel != "auto" {
 		n.Accel = vm.Accel

@@ -32,6 +32,7 @@ import (
 	"colod/coordinator/registry"
 	"colod/coordinator/statefile"
 	"colod/internal/certs"
+	"colod/internal/guard"
 	"colod/internal/sys/procstat"
 	"colod/qmp"
 )
@@ -211,6 +212,10 @@ func (n *Node) pair(g *guest) (*config.Pair, error) {
 	with := p.Peers(n.Config.Node)
 	if !Is(p.Name) || p.Name != g.Pair || len(p.Nodes) != 2 || len(with) != 1 || with[0] != g.With {
 		return nil, fmt.Errorf("pair %q of nodes %s is not the guest of a trial of %s and %s", p.Name, strings.Join(with, ", "), n.Config.Node, g.With)
+	}
+	given := guard.Values{"vm.machine": p.VM.Machine, "vm.cpu": p.VM.CPU} // all other text is replaced below
+	if err := guard.Check[guard.Entry](n.Config, guard.Description, given, guard.Values{}, nil).Err(); err != nil {
+		return nil, err
 	}
 	vm := config.VM{
 		QEMU: "qemu-system-x86_64", Allocator: "auto", Kernel: n.file("kernel"), Initrd: n.file("initrd"),

@@ -34,6 +34,9 @@ arbiter: {file: {path: {{q .Arbiter}}, shared: true}}
 {{- end}}
 {{- if .Unlisted}}
 spare: {bridge: {{.Bridge}}, tap: spare{{with .State.QEMU}}, qemu: {{q .}}{{end}}{{with .State.Shim}}, env: {LD_PRELOAD: {{q .}}}{{end}}} # this node is in no pair's list; the registry tells it what it needs
+{{- with .State.CDROMs}}
+accept: {values: [{{range $i, $cd := .}}{{if $i}}, {{end}}{{q $cd}}{{end}}]}
+{{- end}}
 pairs: []
 {{- else}}
 pairs:

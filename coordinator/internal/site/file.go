@@ -26,6 +26,7 @@ type Host struct {
 	File     *config.Config
 	Contents map[string]string // of the files that File names, by key; absent if unreadable
 	Sources  map[string]Source // by pair
+	Accepted []string          // see listTakenBefore
 	// HasBridge reports whether this host has a bridge.
 	HasBridge func(name string) bool
 }

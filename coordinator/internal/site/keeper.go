@@ -70,7 +70,7 @@ func (k *Keeper) Look() (*Host, Shared) {
 	k.mu.Lock()
 	file, s := k.file, k.state
 	k.mu.Unlock()
-	return newHost(file, s.Sources), s.Shared
+	return newHost(file, s.Sources, s.Accepted), s.Shared
 }
 
 // update writes the state to the disk if edit changes it, and only then uses it.
@@ -158,7 +158,7 @@ func (k *Keeper) Draft(e Edit, base Description, revision uint64) (*Host, *Chang
 		if file == nil {
 			continue
 		}
-		h = newHost(file, h.Sources)
+		h = newHost(file, h.Sources, h.Accepted)
 		if err := h.Record(c, e.Share && file == e.File); err != nil {
 			return nil, nil, err
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"colod/internal/guard"
 	"colod/internal/util/lazyre"
 )
 
@@ -28,20 +29,18 @@ const (
 // tokenPrefix begins the key of a token of the API. Its value is the token's role and hash.
 const tokenPrefix = "api.tokens."
 
-// rules has the first match for each key. Keys of a pair that match none apply at once.
+// rules has the first match for each key. Keys of a pair that match none apply at once. Package guard
+// decides which keys are local or socketOnly.
 var rules = []struct {
 	keys []string // a key, or the beginning of keys if it ends in a dot
 	rule rule
 }{
-	{[]string{"name", "nodes", "fencing.", "vm.qemu", "vm.env", "vm.reach", "vm.nvram", "vm.adopt", "network.tap", "network.uplink",
-		"disks.path", "disks.format", "disks.kind", "notify.command"}, local},
-	{[]string{"vm.args", "vm.kernel", "vm.initrd", "vm.append"}, perHost | atStart | socketOnly},
+	{[]string{"vm.args", "vm.kernel", "vm.initrd", "vm.append"}, perHost | atStart},
 	{[]string{"cdroms", "vm.accel", "vm.allocator", "vm.agent", "network.bridge", "network.mtu", "disks.zeros"}, perHost | atStart},
 	{[]string{"vm.grace", "disks.size"}, 0},
 	{[]string{"vm.", "network."}, atStart},
 	{[]string{"state.transport", "state.differences", "notify.mail.helo", "notify.mail.from"}, perHost},
-	{[]string{"state.encryption", "backup.to"}, socketOnly},
-	{[]string{"api.listen", tokenPrefix}, perHost | socketOnly},
+	{[]string{"api.listen", tokenPrefix}, perHost},
 	{[]string{"notify.mail.password_file", "notify.webhook.header_file", "notify.ca"}, content},
 }
 
@@ -53,16 +52,20 @@ var indexed = lazyre.New(`^(disks|network)s?\[(\d{1,2})\]\.`)
 // ruleOf returns the rule of a key of a pair, or of the site for "".
 func ruleOf(pair, key string) rule {
 	matches := func(k string) bool { return k == key || strings.HasSuffix(k, ".") && strings.HasPrefix(key, k) }
-	if pair == "" && !slices.ContainsFunc(sections, matches) {
+	if pair == "" && !slices.ContainsFunc(sections, matches) || !guard.Allows(guard.Setting, key) {
 		return local
+	}
+	var who rule
+	if !guard.Allows(guard.Operator, key) {
+		who = socketOnly
 	}
 	key = indexed().ReplaceAllString(key, "$1.")
 	for _, r := range rules {
 		if slices.ContainsFunc(r.keys, matches) {
-			return r.rule
+			return r.rule | who
 		}
 	}
-	return 0
+	return who
 }
 
 // TakesContent reports whether the value of a key of the site is the content of a file.

@@ -41,6 +41,9 @@ type state struct {
 	Shared
 	Sources map[string]Source `json:"sources"`
 	Cleaned map[string]uint64 `json:"cleaned"` // revision of the removal for which the images were deleted, by pair
+	// Guarded is false in the state of an earlier release. Accepted is what that release had taken.
+	Guarded  bool     `json:"guarded"`
+	Accepted []string `json:"accepted,omitempty"`
 }
 
 const stateKind = "colod-site-1"
@@ -59,6 +62,9 @@ func readState(c *config.Config) (s state, err error) {
 	}
 	if err != nil {
 		s = state{}
+	}
+	if !s.Guarded {
+		s.Guarded, s.Accepted = true, listTakenBefore(c, s.Description)
 	}
 	return s, err
 }
@@ -94,8 +100,8 @@ func ReadContent(path string) (string, error) {
 }
 
 // newHost looks at the files and bridges of this host.
-func newHost(file *config.Config, sources map[string]Source) *Host {
-	h := &Host{File: file, Sources: sources, Contents: map[string]string{}, HasBridge: func(name string) bool {
+func newHost(file *config.Config, sources map[string]Source, accepted []string) *Host {
+	h := &Host{File: file, Sources: sources, Accepted: accepted, Contents: map[string]string{}, HasBridge: func(name string) bool {
 		_, err := net.InterfaceByName(name)
 		return err == nil
 	}}
@@ -112,7 +118,7 @@ func newHost(file *config.Config, sources map[string]Source) *Host {
 // Load returns what this host runs with a file, by the description on its disk.
 func Load(file *config.Config) (*View, error) {
 	s, err := readState(file)
-	return newHost(file, s.Sources).Resolve(s.Description), err
+	return newHost(file, s.Sources, s.Accepted).Resolve(s.Description), err
 }
 
 // WriteFiles makes FilesDir hold v.Files and nothing else, and returns the names of those that were

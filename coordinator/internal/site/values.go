@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"colod/coordinator/config"
+	"colod/internal/guard"
 )
 
 // values are those of one pair on one host, or of the site's keys there, by key.
@@ -150,19 +151,21 @@ func findNewProblems(was, now []string) error {
 func layOverNode(c *config.Config, settings values, place func(key, content string) string) (*config.Config, error) {
 	out := *c
 	var errs []error
+	refused := guard.Check[guard.Entry](c, guard.Setting, guard.Values(settings), guard.Values{}, nil)
 	for _, key := range sortKeys(settings) {
 		value := settings[key]
+		at := slices.IndexFunc(refused, func(r *guard.Refusal) bool { return r.Key == key })
 		switch r := ruleOf("", key); {
 		case strings.HasPrefix(key, tokenPrefix):
 			continue
 		case r&local != 0:
 			errs = append(errs, fmt.Errorf("%s: only the host's own file can say this", key))
 			continue
+		case at >= 0:
+			errs = append(errs, refused[at])
+			continue
 		case r&content != 0 && value != "":
 			value = place(key, value)
-		case key == "backup.to" && isSystemDir(value):
-			errs = append(errs, fmt.Errorf("backup.to: %s belongs to the system; use a directory such as /mnt/backup", value))
-			continue
 		}
 		errs = append(errs, out.SetValue(key, value))
 	}
@@ -174,14 +177,4 @@ func layOverNode(c *config.Config, settings values, place func(key, content stri
 		out.Notify.Webhook = config.Webhook{}
 	}
 	return &out, errors.Join(append(errs, findNewProblems(c.FindProblems(sections...), out.FindProblems(sections...)))...)
-}
-
-// isSystemDir reports whether root, who makes the backups, must not be sent to this directory by the site.
-func isSystemDir(dir string) bool {
-	if dir == "" {
-		return false
-	}
-	dir = filepath.Clean(dir) + "/"
-	return dir == "//" || slices.ContainsFunc(strings.Fields("bin boot dev etc lib lib64 proc root sbin sys usr run/systemd var/spool var/lib/dpkg"),
-		func(top string) bool { return strings.HasPrefix(dir, "/"+top+"/") })
 }

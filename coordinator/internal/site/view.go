@@ -1,7 +1,6 @@
 package site
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -9,6 +8,7 @@ import (
 	"strings"
 
 	"colod/coordinator/config"
+	"colod/internal/guard"
 )
 
 // View is what one host is to run.
@@ -82,7 +82,7 @@ func (h *Host) inherit(d Description, name string, others []*config.Pair, v *Vie
 	if !gone && (h.Sources[name] == FromFile || h.Sources[name] == "" && !fits) {
 		return nil
 	}
-	spare := *h.File
+	spare := h.addAccepted()
 	spare.Pairs = nil // the program must not change with the file's first pair
 	if err := spare.MakeOwn(p, others...); err != nil {
 		if !gone {
@@ -131,27 +131,54 @@ func (h *Host) applyChecked(p *config.Pair, settings values, others []*config.Pa
 	if err := findNewProblems(p.FindProblems(), out.FindProblems()); err != nil {
 		return out, err
 	}
-	return out, h.checkFiles(p, out, others)
+	return out, h.checkSettings(p, out, others)
 }
 
-// checkFiles holds what settings have added to an entry to the rules of a spare node: other hosts
-// do not choose what QEMU reads and writes here.
-func (h *Host) checkFiles(own, now *config.Pair, others []*config.Pair) error {
-	added := config.Pair{Name: now.Name}
-	was, is := own.ListValues(), now.ListValues()
-	for _, key := range []string{"vm.machine", "vm.cpu", "vm.args", "vm.kernel", "vm.initrd", "vm.agent"} {
-		if was[key] != is[key] {
-			if err := added.SetValue(key, is[key]); err != nil {
-				return err
+// checkSettings has the guard look at what settings have changed in an entry.
+func (h *Host) checkSettings(own, now *config.Pair, others []*config.Pair) error {
+	chosen := guard.Values(own.ListValues())
+	for key, value := range now.ListValues() {
+		if strings.HasPrefix(key, "disks[") && ruleOf(now.Name, key)&local != 0 { // layOver has chosen them for an added disk
+			chosen[key] = value
+		}
+	}
+	for i := range h.File.Pairs {
+		others = append(slices.Clip(others), &h.File.Pairs[i])
+	}
+	return guard.Check(h.addAccepted(), guard.Setting, now, chosen, others).Err()
+}
+
+// addAccepted returns a copy of the file that also accepts what the host had before its upgrade.
+func (h *Host) addAccepted() *config.Config {
+	file := *h.File
+	file.Accept.Values = slices.Concat(file.Accept.Values, h.Accepted)
+	return &file
+}
+
+// listTakenBefore returns what an earlier release has taken from this description, and the guard
+// would refuse. A VM must not lose its settings or its entry by an upgrade.
+func listTakenBefore(file *config.Config, d Description) (taken []string) {
+	var refused guard.Refusals
+	for _, name := range d.ListPairs() {
+		for _, kind := range []string{active, pending} {
+			refused = append(refused, guard.Check[guard.Entry](file, guard.Setting, guard.Values(d.list(kind, name)), guard.Values{}, nil)...)
+		}
+		if findPair(file, name) != nil {
+			continue
+		}
+		for _, node := range d.ListHosts(name) { // the host has inherited the entry, or is a spare for it
+			if p := d.readPair(node, name); p != nil {
+				refused = append(refused, guard.Check[guard.Entry](file, guard.Description, p, guard.Values{}, nil)...)
 			}
 		}
 	}
-	added.CDROMs = slices.DeleteFunc(slices.Clone(now.CDROMs), func(path string) bool { return slices.Contains(own.CDROMs, path) })
-	if err := h.File.MakeOwn(&added, others...); err != nil {
-		what, _, _ := strings.Cut(strings.NewReplacer("on a spare node they", "as a setting they").Replace(err.Error()), ", or add the node")
-		return errors.New(what)
+	for _, r := range refused {
+		if r.WasTaken() {
+			taken = append(taken, r.Value)
+		}
 	}
-	return nil
+	slices.Sort(taken)
+	return slices.Compact(taken)
 }
 
 // resolveNode returns the file with the site's keys. A file without notify or backup follows that of
@@ -222,7 +249,7 @@ func (h *Host) ResolveTaken(d Description, from string, running *config.Pair, v 
 		return running
 	}
 	p.Network.Bridge, p.Network.Tap, p.Network.Uplink = running.Network.Bridge, running.Network.Tap, running.Network.Uplink
-	if h.File.MakeOwn(p) != nil {
+	if h.addAccepted().MakeOwn(p) != nil {
 		return running
 	}
 	p.VM.QEMU, p.VM.Env, p.Fencing = running.VM.QEMU, running.VM.Env, running.Fencing
