@@ -152,8 +152,8 @@ func TestChangeNeedsTheWitness(t *testing.T) {
 func TestSlipIsRefusedByEitherHost(t *testing.T) {
 	p := newProtectedPair(t)
 	for want, words := range map[string][]string{
-		"does not exist on this host": {"cdroms", filepath.Join(p.Dir, "none.iso")},
-		"not for guests":              {"cdroms", filepath.Join(p.nodes["b"].cfg.StateDir, "site")},
+		"does not exist on this host": {"cdroms", filepath.Join(p.Dir, "iso", "none.iso")},
+		"not for guests":              {"cdroms", filepath.Join(p.nodes["a"].cfg.StateDir, "site")},
 		"more than the host has":      {"memory", "60T"},
 		"there is no bridge":          {"bridge", "none0"},
 	} {

@@ -208,7 +208,7 @@ func CheckSource(file Entry, path string) error {
 	h, real := newHost(file.ListValues()), realpath.Resolve(path)
 	st, err := os.Stat(real)
 	switch {
-	case h.isPrivate(real):
+	case h.isPrivate(real) && !(realpath.IsWithin(real, "/etc") && sourceName().MatchString(real)): // some keep UEFI variables there
 		return &Refusal{Key: "image", Value: path, Why: "is a file of this host, and not for guests", Final: true}
 	case err != nil, isWithinAny(real, h.images), sourceName().MatchString(real), st.Mode().Type() == fs.ModeDevice:
 		return nil // who reads a missing file reports that

@@ -108,17 +108,7 @@ func (m *Machine) Describe(at Place) (string, error) {
 		line("  grace: %s", windowsGrace)
 	}
 	line("  on_crash: reboot")
-	var args []string
-	if m.UUID != "" {
-		args = append(args, "-uuid", m.UUID)
-	}
-	if m.Local {
-		args = append(args, "-rtc", "base=localtime")
-	}
-	if m.getsEntropyDevice() {
-		args = append(args, "-device", qmp.EntropyDevice)
-	}
-	if len(args) > 0 {
+	if args := m.listArgs(); len(args) > 0 {
 		line("  args: %s", list(args))
 	}
 	if len(m.Disks) > 0 {
@@ -144,6 +134,20 @@ func (m *Machine) Describe(at Place) (string, error) {
 		item.WriteString(map[bool]string{true: "  - ", false: "    "}[i == 0] + l + "\n")
 	}
 	return item.String(), nil
+}
+
+// listArgs returns what the guest needs of QEMU besides the keys of its entry.
+func (m *Machine) listArgs() (args []string) {
+	if m.UUID != "" {
+		args = append(args, "-uuid", m.UUID)
+	}
+	if m.Local {
+		args = append(args, "-rtc", "base=localtime")
+	}
+	if m.getsEntropyDevice() {
+		args = append(args, "-device", qmp.EntropyDevice)
+	}
+	return args
 }
 
 // plainWord needs no quotes in any version of YAML.

@@ -54,6 +54,9 @@ func (o *Options) MakeEntry(ctx context.Context, m *Machine) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	if err := o.guardDescription(m); err != nil {
+		return "", fmt.Errorf("import %s: %w", m.Name, err)
+	}
 	if err := errors.Join(o.addDisks(m), o.addCDROMs(m)); err != nil {
 		return "", exitcode.UsageError(err)
 	}

@@ -40,7 +40,7 @@ func ntfsWith(files ...string) []byte {
 			at += copy(r[at:], a)
 		}
 		binary.LittleEndian.PutUint32(r[at:], 0xffffffff)
-		guard(r)
+		markSectors(r)
 	}
 	type folder struct{ names map[string]int }
 	folders, next := map[int]*folder{rootFolder: {map[string]int{}}}, 24
@@ -100,7 +100,7 @@ func ntfsWith(files ...string) []byte {
 		var runs []byte
 		was := 0
 		for i, k := range blocks {
-			guard(k)
+			markSectors(k)
 			copy(b[cluster*testCluster:], k)
 			runs = append(runs, 0x21, 1, byte(cluster-was), byte((cluster-was)>>8))
 			was = cluster
@@ -114,8 +114,8 @@ func ntfsWith(files ...string) []byte {
 	return b
 }
 
-// guard does what NTFS does with the last bytes of each sector: see mended.
-func guard(b []byte) {
+// markSectors does what NTFS does with the last bytes of each sector: see mended.
+func markSectors(b []byte) {
 	at, n := 0x28, len(b)/512+1
 	if string(b[:4]) == "FILE" {
 		at = 0x30
