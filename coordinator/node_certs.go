@@ -125,7 +125,7 @@ func (n *Node) ArbiterCertificates() map[string]time.Time {
 func (n *Node) checkCertificate(context.Context) error {
 	leaf := n.id.Now().Cert.Leaf
 	if why := certs.NotYet(leaf); why != "" {
-		return supervise.Certain(fmt.Errorf("this node's certificate %s: set the clock, because no other node connects until then", why))
+		return supervise.Certain(fmt.Errorf("this node's certificate %s, so no other node connects: set the clock, or run colod cert renew if the clock is right", why))
 	}
 	if err := n.badFiles.Load(); err != nil {
 		return supervise.Certain(fmt.Errorf("colod uses the last good certificates, because the new files cannot be used: %w", *err))

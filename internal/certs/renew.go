@@ -8,6 +8,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"math/big"
 	"reflect"
 	"slices"
 	"time"
@@ -21,8 +22,8 @@ func (a *Authority) Signed(c *x509.Certificate) bool {
 }
 
 // Renew issues old again with a later end, at most the authority's. The key stays, so one file
-// changes and nothing secret has to travel. The start stays too: a renewal by a wrong clock must
-// not make a certificate that is not valid yet once the clock is right.
+// changes and nothing secret has to travel. The start never gets later, nor the end earlier: a
+// renewal by a wrong clock must not make a certificate that is invalid once the clock is right.
 func (a *Authority) Renew(old *x509.Certificate) (*x509.Certificate, error) {
 	if !a.Signed(old) {
 		return nil, fmt.Errorf("the certificate of %q is of another authority", old.Subject.CommonName)
@@ -33,6 +34,12 @@ func (a *Authority) Renew(old *x509.Certificate) (*x509.Certificate, error) {
 	}
 	tmpl := copyNames(old)
 	tmpl.SerialNumber, tmpl.NotBefore, tmpl.NotAfter = serial, old.NotBefore, time.Now().Add(DefaultNodeValidity)
+	if NotYet(old) != "" { // a fast clock has issued it
+		tmpl.NotBefore = time.Now().Add(-backdate)
+		if !tmpl.NotAfter.Truncate(time.Second).After(old.NotAfter) {
+			tmpl.NotAfter = old.NotAfter.Add(time.Second) // a witness of an earlier release takes only a later end
+		}
+	}
 	if tmpl.NotAfter.After(a.Cert.NotAfter) {
 		tmpl.NotAfter = a.Cert.NotAfter
 	}
@@ -41,6 +48,41 @@ func (a *Authority) Renew(old *x509.Certificate) (*x509.Certificate, error) {
 		return nil, fmt.Errorf("sign certificate of %s: %w", old.Subject.CommonName, err)
 	}
 	return x509.ParseCertificate(der)
+}
+
+// IsLonger reports whether next ends later than old, or ends with it and begins earlier.
+func IsLonger(next, old *x509.Certificate) bool {
+	return next.NotAfter.After(old.NotAfter) || next.NotAfter.Equal(old.NotAfter) && next.NotBefore.Before(old.NotBefore)
+}
+
+// earliestStart is that of an authority which Backdate has issued again.
+var earliestStart = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
+
+// Backdate replaces the authority's certificate in each file where it is not valid yet, and reports
+// whether there was one. Name and key stay, so all that it has signed stays valid. Each host makes
+// the same bytes, because colod setup compares the copies.
+func (a *Authority) Backdate(files ...string) (changed bool, err error) {
+	for _, path := range files {
+		for _, old := range authorities(path) {
+			if NotYet(old) == "" || !a.Key.PublicKey.Equal(old.PublicKey) {
+				continue
+			}
+			if old.CheckSignatureFrom(old) != nil {
+				return changed, fmt.Errorf("the authority in %s %s, and another authority has issued it: renew it there", path, NotYet(old))
+			}
+			tmpl := *old
+			tmpl.SerialNumber, tmpl.NotBefore = new(big.Int).Add(old.SerialNumber, big.NewInt(1)), earliestStart
+			der, err := x509.CreateCertificate(nil, &tmpl, &tmpl, old.PublicKey, a.Key) // without randomness ECDSA follows RFC 6979
+			if err == nil {
+				err = replaceInFile(path, old.Raw, der)
+			}
+			if err != nil {
+				return changed, fmt.Errorf("renew the authority in %s: %w", path, err)
+			}
+			changed = true
+		}
+	}
+	return changed, nil
 }
 
 // copyNames returns a template with whom c is for, and what for.
@@ -66,7 +108,7 @@ func (p Paths) ReadLeaf() (*x509.Certificate, error) {
 // ErrNotLater says that a certificate would not outlast the one in use.
 var ErrNotLater = errors.New("it does not expire later than the present one")
 
-// Extend replaces the certificate by next, if that differs only by a later end. So next may come
+// Extend replaces the certificate by next, if that differs only by a longer validity. So next may come
 // from anybody. The file changes in one step, and keeps its owner, its mode and its other content.
 func (p Paths) Extend(next *x509.Certificate) error {
 	text, err := readPEM(p.Cert)
@@ -92,17 +134,26 @@ func (p Paths) Extend(next *x509.Certificate) error {
 		return fmt.Errorf("it is not signed by the authority in %s that has signed the present one", p.CA)
 	case !reflect.DeepEqual(copyNames(next), copyNames(old)):
 		return errors.New("it has other names or uses")
-	case !next.NotAfter.After(old.NotAfter):
+	case !IsLonger(next, old):
 		return ErrNotLater
 	case next.NotBefore.After(old.NotBefore):
 		return errors.New("it becomes valid later than the present one")
 	}
+	return replaceInFile(p.Cert, old.Raw, next.Raw)
+}
+
+// replaceInFile replaces one certificate of a PEM file in one step.
+func replaceInFile(path string, old, next []byte) error {
+	text, err := readPEM(path)
+	if err != nil {
+		return err
+	}
 	var renewed []byte
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		if bytes.Equal(block.Bytes, old.Raw) {
-			block.Bytes = next.Raw
+		if bytes.Equal(block.Bytes, old) {
+			block.Bytes = next
 		}
 		renewed = append(renewed, pem.EncodeToMemory(block)...)
 	}
-	return atomicfile.Rewrite(p.Cert, renewed)
+	return atomicfile.Rewrite(path, renewed)
 }

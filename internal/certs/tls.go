@@ -138,10 +138,10 @@ func Explain(err error) error {
 			" `ping -M do -s 8972 ADDRESS` tests an MTU of 9000, and -s 1472 one of 1500", err)
 	}
 	for _, c := range []struct{ seen, cure string }{
-		{"remote error: tls: expired certificate", "the other node refuses this node's certificate as expired: run colod cert renew here, or set the clocks"},
+		{"remote error: tls: expired certificate", "the other node refuses this node's certificate as expired or not valid yet: run colod cert renew here, and there if that does not help, or set the clocks"},
 		{"remote error: tls: unknown certificate authority", "the other node does not trust the authority of this node's certificate: both need the same tls.ca"},
 		{"remote error: tls: bad certificate", "the other node refuses this node's certificate; its log has the cause: the certificate must be signed by the other's tls.ca, valid now, and name a node that the other one expects"},
-		{"certificate has expired or is not yet valid", "renew the other node's certificate with colod cert renew there, or set the clocks"},
+		{"certificate has expired or is not yet valid", "renew the other node's certificate with colod cert renew there, and run that here too if the authority is not valid yet, or set the clocks"},
 		{"certificate signed by unknown authority", "the other node's certificate is of another authority: both need the same tls.ca"},
 		{"certificate is valid for", "another node than the expected one answers: check the addresses, and each node's tls.cert"},
 	} {

@@ -26,7 +26,8 @@ func (c *cli) certRenewCommand() *cobra.Command {
 		Short: "Renew the certificates of all hosts and of the witness now",
 		Long: `Renew makes the certificates of all hosts and of the witness valid for two years from now. Run
 it as root on any host. It needs no ssh, restarts nothing, and no VM notices it. The keys stay.
-A host that is off renews its certificates when it is back.
+A host that is off renews its certificates when it is back. A certificate or an authority that
+is not valid yet, because a fast clock has made it, becomes valid now.
 
 You rarely need it: colod-cert-renew.timer renews each certificate 180 days before it expires.
 

@@ -188,7 +188,7 @@ func (a *Arbiter) explain(endpoint string, err error) EndpointError {
 	case has("certificate is valid for"), has("doesn't contain any IP SANs"), has("not valid for any names"):
 		e.Cure = "its certificate holds neither the endpoint's host nor server_name: set server_name to a name in it, or make a new one"
 	case has("certificate has expired or is not yet valid"):
-		e.Cure = "renew etcd's certificate, or set this host's clock"
+		e.Cure = "renew etcd's certificate, or set this host's clock; colod cert renew repairs one that is not valid yet"
 	case has("remote error: tls"), has("tls: bad certificate"):
 		e.Cure = "it refuses the certificate " + a.cfg.TLS.Cert + ": it must be valid and signed by etcd's --trusted-ca-file"
 	case has("first record does not look like a TLS handshake"), has("authentication handshake failed: EOF"):

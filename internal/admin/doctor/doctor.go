@@ -426,7 +426,7 @@ func certificate(add adder, c *config.Config) {
 	left := time.Until(id.Expires())
 	switch why := certs.NotYet(id.Now().Cert.Leaf); {
 	case why != "":
-		add(what, Bad, "set the clock", "it %s", why)
+		add(what, Bad, "set the clock, or run colod cert renew if the clock is right", "it %s", why)
 	case left < 0:
 		add(what, Bad, "run colod cert renew", "it expired on %s", end)
 	case left < 30*24*time.Hour:

@@ -43,13 +43,31 @@ func (h *Host) connect(ctx context.Context) (*site, error) {
 	}
 	conf.ServerName = e.ServerName
 	s := &site{Host: h, tls: conf, prefix: cmp.Or(strings.TrimSuffix(e.Prefix, "/"), etcd.DefaultPrefix)}
+	reached := false
 	for _, endpoint := range e.Endpoints {
-		if _, err = s.fetchCertificate(ctx, endpoint); err == nil {
-			s.Client, err = newClient(ctx, e.Endpoints, conf)
-			return s, err
+		_, failure := s.fetchCertificate(ctx, endpoint)
+		if start, early := findLaterStart(failure); early {
+			// The member must be reached to get a new certificate. Its present one is verified as of its
+			// start, so one that has expired is still refused.
+			conf.Time = func() time.Time { return start }
+			_, failure = s.fetchCertificate(ctx, endpoint)
 		}
+		reached, err = reached || failure == nil, failure
 	}
-	return nil, err
+	if !reached {
+		return nil, err
+	}
+	s.Client, err = newClient(ctx, e.Endpoints, conf)
+	return s, err
+}
+
+// findLaterStart returns the start of a certificate that a handshake has refused as not valid yet.
+func findLaterStart(err error) (start time.Time, early bool) {
+	var invalid x509.CertificateInvalidError
+	if !errors.As(err, &invalid) || invalid.Reason != x509.Expired || certs.NotYet(invalid.Cert) == "" {
+		return time.Time{}, false
+	}
+	return invalid.Cert.NotBefore, true
 }
 
 // loadTLS returns a configuration that shows the certificate which the files hold at each handshake.
@@ -143,8 +161,11 @@ func (s *site) renewWitnesses(ctx context.Context, now bool) (results []Result) 
 			}
 			if !await(ctx, time.Now().Add(s.Wait), func() bool {
 				shown, err := s.fetchCertificate(ctx, endpoint)
-				return err == nil && shown.NotAfter.After(old.NotAfter)
+				return err == nil && certs.IsLonger(shown, old)
 			}) {
+				if certs.NotYet(old) != "" { // Debian's etcd then refuses the program that installs certificates there
+					return errors.New("the witness has not installed its new certificate: run colod setup --witness")
+				}
 				return errors.New("the witness has not installed its new certificate. Upgrade colod-witness there. For Debian's etcd, run once: colod setup --witness --witness-ssh " + r.Machine)
 			}
 			return nil

@@ -37,7 +37,7 @@ const (
 // Result is the outcome for one certificate, or for a machine that has not answered.
 type Result struct {
 	Machine     string    `json:"machine"`
-	Certificate string    `json:"certificate,omitempty"` // node, etcd or witness
+	Certificate string    `json:"certificate,omitempty"` // node, etcd, witness or authority
 	State       State     `json:"state"`
 	NotAfter    time.Time `json:"not_after,omitzero"`
 	Reason      string    `json:"reason,omitempty"`
@@ -68,7 +68,9 @@ func (h *Host) RenewAll(ctx context.Context) ([]Result, error) {
 	if _, err := h.findAuthority(h.listOwn()[0].Paths); err != nil {
 		return nil, fmt.Errorf("nothing was renewed: %w", err)
 	}
-	results := h.renewOwn(true) // first, because etcd refuses an expired certificate
+	authorities := h.backdateAuthorities()
+	own := h.renewOwn(true) // first, because etcd refuses an expired certificate
+	results := slices.Concat(authorities, own)
 	if h.Config.Arbiter.Etcd == nil {
 		return append(results, Result{Machine: otherHosts, State: Pending, Reason: "without etcd they cannot be asked: run colod cert renew on each"}), nil
 	}
@@ -78,7 +80,7 @@ func (h *Host) RenewAll(ctx context.Context) ([]Result, error) {
 			Result{Machine: otherHosts, State: Pending, Reason: "they are asked through the witness: run colod cert renew on each, or here when the witness is back"}), nil
 	}
 	defer s.Close()
-	asked, err := s.askOthers(ctx, results)
+	asked, err := s.askOthers(ctx, own)
 	if err != nil {
 		results = append(results, Result{Machine: otherHosts}.fail(err))
 	}
@@ -125,6 +127,35 @@ func (h *Host) listOwn() []identity {
 	return own
 }
 
+// backdateAuthorities repairs the authorities that a fast clock has made, in this host's files. The
+// timer does not, because it also runs while a host's clock is still wrong after its start.
+func (h *Host) backdateAuthorities() (results []Result) {
+	for _, id := range h.listOwn() {
+		a, err := h.findAuthority(id.Paths)
+		if err != nil {
+			continue // renewOwn reports it
+		}
+		r := Result{Machine: h.Config.Node, Certificate: "authority", State: Renewed, NotAfter: a.Cert.NotAfter}
+		switch changed, err := a.Backdate(append(h.listAuthorityFiles(), id.CA)...); {
+		case err != nil:
+			results = append(results, r.fail(err))
+		case changed:
+			r.Reason = "an authority was not valid yet. The other machines have their own copies: run colod cert renew on each host, " +
+				"and colod setup --witness if the witness still refuses them"
+			results = append(results, r)
+		}
+	}
+	return results
+}
+
+// listAuthorityFiles returns where the host may hold authorities. Each has its key beside it.
+func (h *Host) listAuthorityFiles() (paths []string) {
+	for _, name := range []string{"nodes", "etcd", "."} { // "." is for a single authority, as in the lab
+		paths = append(paths, filepath.Join(h.CADir, name, "ca.pem"))
+	}
+	return paths
+}
+
 func (h *Host) renewOwn(now bool) (results []Result) {
 	for _, id := range h.listOwn() {
 		r := Result{Machine: h.Config.Node, Certificate: id.name}
@@ -153,7 +184,7 @@ func (h *Host) renew(r Result, old *x509.Certificate, now bool, install func(*x5
 	if err != nil {
 		return r.fail(err)
 	}
-	if next.NotAfter.After(old.NotAfter) {
+	if certs.IsLonger(next, old) {
 		if err := install(next); err != nil && !errors.Is(err, certs.ErrNotLater) { // the timer may have been faster
 			return r.fail(err)
 		}
@@ -180,9 +211,8 @@ func (h *Host) findAuthority(files certs.Paths) (*certs.Authority, error) {
 
 // findSigner returns the authority that has signed c, if this host holds it.
 func (h *Host) findSigner(c *x509.Certificate) (*certs.Authority, error) {
-	for _, name := range []string{"nodes", "etcd", "."} { // "." is for a single authority, as in the lab
-		dir := filepath.Join(h.CADir, name)
-		if a, err := certs.LoadAuthority(filepath.Join(dir, "ca.pem"), filepath.Join(dir, "ca.key")); err == nil && a.Signed(c) {
+	for _, path := range h.listAuthorityFiles() {
+		if a, err := certs.LoadAuthority(path, filepath.Join(filepath.Dir(path), "ca.key")); err == nil && a.Signed(c) {
 			return a, nil
 		}
 	}
