@@ -10,7 +10,7 @@ import (
 // from those before it.
 var folders = []string{
 	"internal/util", "internal/sys", "internal/frame", "internal/certs", "internal/guard", "internal/workload",
-	"compare", "netfilter", "proxy", "qmp", "internal/divergence", "coordinator",
+	"compare", "netfilter", "proxy", "qmp", "internal/needed", "internal/divergence", "coordinator",
 	"internal/admin", "internal/lab", "internal/cli", "cmd", "deploy", "bench",
 }
 

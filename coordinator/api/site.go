@@ -53,6 +53,8 @@ type SiteHost struct {
 	Warnings []string `json:"warnings,omitempty"`
 	// Deleted are the files that the host has deleted for this change.
 	Deleted []string `json:"deleted,omitempty"`
+	// Kept are the files of a removed VM that stay on the host, each with the reason.
+	Kept map[string]string `json:"kept,omitempty"`
 }
 
 // SiteChange changes one guest, or the keys of the whole site. All of it is done, or nothing.

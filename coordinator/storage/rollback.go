@@ -65,6 +65,9 @@ func (r *Requests) replaceDisks(ctx context.Context, tell func(api.SnapshotProgr
 	if err := r.Arbiter(ctx); err != nil {
 		return nil, keepsDisks(err)
 	}
+	if err := r.refuseReplacing(); err != nil {
+		return nil, err
+	}
 	if old, err := r.layout.Unfinished(); err != nil || old != nil {
 		return nil, errors.Join(err, errors.New("an earlier rollback is not finished: see colod status"))
 	}

@@ -100,7 +100,7 @@ func (r *Requests) shareOne(ctx context.Context, s *Session, mine, theirs *disk.
 		_, err := r.askSaved(ctx, s, savedRequest{Op: "delete", Saved: mine}, nil)
 		return err
 	case theirs != nil && theirs.Deleted:
-		return r.layout.Delete(*mine)
+		return r.deleteUnneeded(mine.ID)
 	case missing != nil && theirs != nil:
 		return r.fetch(ctx, s, theirs, tell)
 	case missing != nil:
@@ -227,6 +227,9 @@ func (k *Disks) answerSaved(ctx context.Context, conn net.Conn, s *Session) erro
 				err = k.layout.MayReceive(req.Saved)
 			}
 		}
+		if err == nil {
+			err = k.refuseNeeded(*req.Saved)
+		}
 		if err := answer(nil, err); err != nil {
 			return err
 		}
@@ -238,7 +241,7 @@ func (k *Disks) answerSaved(ctx context.Context, conn net.Conn, s *Session) erro
 		}
 		return k.sendImages(conn, req.Saved, func(int64) {})
 	case "delete":
-		return answer(nil, k.layout.DeleteID(req.Saved))
+		return answer(nil, k.deleteUnneeded(req.Saved.ID))
 	}
 	return answer(nil, fmt.Errorf("%q is not known", req.Op))
 }
@@ -272,7 +275,7 @@ func (k *Disks) sendImages(w io.Writer, s *disk.Saved, sent func(int64)) error {
 }
 
 func (k *Disks) receiveImages(r io.Reader, s disk.Saved, from string) (err error) {
-	if err := k.layout.MayReceive(&s); err != nil {
+	if err := errors.Join(k.layout.MayReceive(&s), k.refuseNeeded(s)); err != nil {
 		return err
 	}
 	defer func() {

@@ -242,6 +242,9 @@ func (r *Requests) Delete(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
+	if err := r.refuseNeeded(*s); err != nil {
+		return err
+	}
 	if err := r.layout.Delete(*s); err != nil {
 		return err
 	}

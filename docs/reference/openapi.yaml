@@ -3412,6 +3412,7 @@ components:
         open: {type: array, items: {$ref: "#/components/schemas/ConfigChange"}, description: "Open are conflicts, and changes that the host has not applied. It keeps trying the latter."}
         warnings: {type: array, items: {type: string}, description: "Warnings are what the host has found in its trial of this change, and is no reason to refuse it."}
         deleted: {type: array, items: {type: string}, description: "Deleted are the files that the host has deleted for this change."}
+        kept: {type: object, additionalProperties: {type: string}, description: "Kept are the files of a removed VM that stay on the host, each with the reason."}
     Snapshot:
       type: object
       description: "Snapshot is what the disks of a guest held at one moment, and perhaps its memory. It is kept until it is deleted."

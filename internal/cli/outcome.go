@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -113,13 +114,16 @@ func (c *cli) removeGuest(ctx context.Context, st *api.PairStatus, file string, 
 	}
 	fmt.Fprintf(c.out, "%s is deleted and removed from the site.%s\n", termsafe.Line(st.Pair), stay)
 	for _, d := range disks {
-		if _, err := os.Stat(d.Path); err == nil {
+		if _, err := os.Stat(d.Path); err == nil && !slices.ContainsFunc(answer.Hosts, func(h api.SiteHost) bool { return h.Kept[d.Path] != "" }) {
 			fmt.Fprintln(c.out, termsafe.Line("host "+st.Node+" keeps "+d.Path))
 		}
 	}
 	for _, h := range answer.Hosts {
 		for _, file := range h.Deleted {
 			fmt.Fprintln(c.out, termsafe.Line("host "+h.Node+" has deleted "+file))
+		}
+		for _, file := range slices.Sorted(maps.Keys(h.Kept)) {
+			fmt.Fprintln(c.out, termsafe.Line("host "+h.Node+" keeps "+file+", because "+h.Kept[file]))
 		}
 	}
 	c.showChange(answer)

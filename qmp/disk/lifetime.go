@@ -5,7 +5,10 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
+
+	"colod/internal/util/realpath"
 )
 
 // MakeImage makes the empty image of disk i, unless there is one.
@@ -17,18 +20,19 @@ func (l *Layout) MakeImage(ctx context.Context, i int) error {
 }
 
 // DeleteImages deletes the replicated images with their snapshots and former images, and returns
-// what it has deleted. Block devices and the files of keep stay. It deletes nothing while a QEMU has
-// one of the images.
+// what it has deleted. Block devices and the files of keep stay, also among the snapshots. It deletes
+// nothing while a QEMU has one of the images.
 func (l *Layout) DeleteImages(keep []string) (deleted []string, err error) {
+	kept := findKept(keep)
 	var paths []string
 	for _, i := range l.replicated() {
 		d := &l.Disks[i]
 		st, err := os.Stat(d.Path)
-		isKept := func(path string) bool {
-			other, bad := os.Stat(path)
-			return path == d.Path || err == nil && bad == nil && os.SameFile(st, other)
+		if err == nil && !st.Mode().IsRegular() {
+			continue
 		}
-		if slices.ContainsFunc(keep, isKept) || err == nil && !st.Mode().IsRegular() {
+		paths = append(paths, d.aside(), d.place()+".snapshots")
+		if kept.has(d.Path) || kept.has(d.place()) {
 			continue
 		}
 		if err == nil {
@@ -36,16 +40,58 @@ func (l *Layout) DeleteImages(keep []string) (deleted []string, err error) {
 				return nil, err
 			}
 		}
-		paths = append(paths, d.aside(), d.place()+".snapshots", d.place(), d.Path)
+		paths = append(paths, d.place(), d.Path)
 	}
 	for _, path := range paths {
-		if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
-			continue
-		}
-		if err := os.RemoveAll(path); err != nil {
+		gone, err := kept.removeOthers(path)
+		if deleted = append(deleted, gone...); err != nil {
 			return deleted, err
 		}
-		deleted = append(deleted, path)
 	}
-	return deleted, os.RemoveAll(l.Dir)
+	_, err = kept.removeOthers(l.Dir)
+	return deleted, err
+}
+
+// keptFiles are files that stay, and the links that lead to them.
+type keptFiles []fs.FileInfo
+
+func findKept(paths []string) (all keptFiles) {
+	for _, path := range paths {
+		real, links := realpath.Trace(path)
+		for _, file := range append(links, real) {
+			if st, err := os.Lstat(file); err == nil {
+				all = append(all, st)
+			}
+		}
+	}
+	return all
+}
+
+func (k keptFiles) has(path string) bool {
+	st, err := os.Lstat(path)
+	return err == nil && slices.ContainsFunc(k, func(kept fs.FileInfo) bool { return os.SameFile(st, kept) })
+}
+
+// removeOthers removes a file or a directory, apart from what is kept. A directory that is gone
+// stands in the result for its files.
+func (k keptFiles) removeOthers(path string) (removed []string, err error) {
+	st, err := os.Lstat(path)
+	if errors.Is(err, fs.ErrNotExist) || k.has(path) {
+		return nil, nil
+	}
+	if err == nil && st.IsDir() {
+		files, err := os.ReadDir(path)
+		for i := 0; i < len(files) && err == nil; i++ {
+			var gone []string
+			gone, err = k.removeOthers(filepath.Join(path, files[i].Name()))
+			removed = append(removed, gone...)
+		}
+		if left, _ := os.ReadDir(path); err != nil || len(left) > 0 {
+			return removed, err
+		}
+	}
+	if err := os.Remove(path); err != nil {
+		return removed, err
+	}
+	return []string{path}, nil
 }

@@ -1,9 +1,9 @@
 package roster
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"os"
 	"slices"
@@ -14,11 +14,18 @@ import (
 	"colod/coordinator/internal/site"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
+	"colod/internal/needed"
+	"colod/internal/util/realpath"
 	"colod/qmp"
+	"colod/qmp/disk"
 )
 
 // cleanRemoved deletes the images of the guests that were removed with them. The caller holds r.changing.
 func (r *Roster) cleanRemoved(h *site.Host, d site.Description, v *site.View) (open []api.ConfigChange) {
+	vms := r.listNeeds(h, d, v)
+	if err := needed.Save(r.cfg.StateDir, vms); err != nil {
+		r.log.Warn().Err(err).Msg("the list of the files that VMs need is not up to date")
+	}
 	removals := d.ListRemovals(r.cfg.Node)
 	for _, name := range slices.Sorted(maps.Keys(removals)) {
 		removal, p := removals[name], v.Removed[name]
@@ -34,7 +41,7 @@ func (r *Roster) cleanRemoved(h *site.Host, d site.Description, v *site.View) (o
 		var err error
 		if due, done := r.site.BeginCleaning(name, removal); due {
 			if p != nil {
-				r.site.deleted[name], err = r.deleteImages(h.AddDisks(p, removal))
+				r.site.deleted[name], err = r.deleteImages(h.AddDisks(p, removal), vms)
 			}
 			if err == nil {
 				err = done()
@@ -53,36 +60,122 @@ func (r *Roster) cleanRemoved(h *site.Host, d site.Description, v *site.View) (o
 	return open
 }
 
+// listNeeds returns the files of all VMs that this host knows of: those that run, that are stopped,
+// that wait for a reload or for their next start, and removed ones whose images are still there.
+func (r *Roster) listNeeds(h *site.Host, d site.Description, v *site.View) (vms []needed.VM) {
+	pairs := slices.Concat(r.listServed(), r.listIdleConfigs(), h.ListEntries(d), slices.Collect(maps.Values(v.Next)))
+	files := []*config.Config{v.Config}
+	if edited, err := config.Load(r.cfg.File); err == nil {
+		files = append(files, edited)
+	}
+	for _, file := range files {
+		for i := range file.Pairs {
+			if p := &file.Pairs[i]; v.Removed[p.Name] == nil {
+				pairs = append(pairs, p)
+			}
+		}
+	}
+	for name, p := range v.Removed {
+		// Only as long as its images are there, and it may be started again.
+		p = h.AddDisks(p, d.ListRemovals(r.cfg.Node)[name])
+		if slices.ContainsFunc(p.Disks, func(d config.Disk) bool { return d.Kind != string(disk.Shared) && exists(d.Path) }) {
+			pairs = append(pairs, p)
+		}
+	}
+	for _, p := range pairs {
+		vm := needed.Describe(p)
+		if !slices.ContainsFunc(vms, func(o needed.VM) bool { return o.Name == vm.Name && slices.Equal(o.Files, vm.Files) }) {
+			vms = append(vms, vm)
+		}
+	}
+	slices.SortStableFunc(vms, func(a, b needed.VM) int { return cmp.Compare(a.Name, b.Name) })
+	return vms
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
+// cleaning is what a host has done with the files of a removed VM.
+type cleaning struct {
+	deleted []string
+	kept    map[string]string // why, by path
+}
+
 // deleteImages deletes what this host has of a guest's disks, if the record says that the guest is
 // deleted. If the name belongs to a living guest again, they stay for good.
-func (r *Roster) deleteImages(p *config.Pair) ([]string, error) {
+func (r *Roster) deleteImages(p *config.Pair, vms []needed.VM) (c cleaning, err error) {
 	record, err := r.readRecord(r.ctx, p.Name)
 	if err != nil {
-		return nil, fmt.Errorf("images are deleted only while the witness answers: %w", err)
+		return c, fmt.Errorf("images are deleted only while the witness answers: %w", err)
 	}
 	if !pair.IsDeleted(record) {
 		r.log.Warn().Str("pair", p.Name).Msg("the images of the removed guest stay, because its ownership record does not say that it is deleted")
-		return nil, nil
+		return c, nil
 	}
 	dir := platform.VMDir(r.cfg.RunDir, p.Name)
 	if _, alive := qmp.RegisteredTaps(dir); alive || r.Driver(p.Name) != nil {
-		return nil, errors.New("the guest is still served here")
+		return c, errors.New("the guest is still served here")
 	}
-	var keep []string
-	for _, other := range append(r.listServed(), r.listIdleConfigs()...) {
-		keep = append(keep, other.CDROMs...)
-		for _, d := range other.Disks {
-			keep = append(keep, d.Path)
+	others := needed.Find(r.cfg.StateDir, slices.DeleteFunc(slices.Clone(vms), func(vm needed.VM) bool { return vm.Name == p.Name }), "")
+	l := guest.Disks(p, r.cfg.StateDir)
+	c.kept = map[string]string{}
+	own := listOwnFiles(l)
+	for _, path := range own {
+		if why := others.Explain(path); why != "" {
+			c.kept[path] = why
+		} else if needed.IsLocked(path) { // the VM's own QEMU has ended, and waiting would delete it when that program ends
+			c.kept[path] = "another program has it open (see fuser -v)"
 		}
 	}
-	deleted, err := guest.Disks(p, r.cfg.StateDir).DeleteImages(keep)
-	if variables := guest.Variables(p, r.cfg.StateDir); err == nil && variables != "" {
+	c.deleted, err = l.DeleteImages(slices.Concat(slices.Collect(maps.Keys(others)), slices.Collect(maps.Keys(c.kept))))
+	if variables := l.VariablesPath; err == nil && exists(variables) && c.kept[variables] == "" {
 		if err = os.Remove(variables); err == nil {
-			deleted = append(deleted, variables)
-		} else if errors.Is(err, fs.ErrNotExist) {
-			err = nil
+			c.deleted = append(c.deleted, variables)
 		}
 	}
-	r.log.Info().Str("pair", p.Name).Strs("files", deleted).Msg("the images of the removed guest were deleted")
-	return deleted, err
+	if err == nil {
+		c.explainRest(p, l, own)
+	}
+	r.log.Info().Str("pair", p.Name).Strs("files", c.deleted).Any("kept", c.kept).Msg("the images of the removed guest were deleted")
+	return c, err
+}
+
+// listOwnFiles returns the files that exist of a VM's disks and UEFI variables.
+func listOwnFiles(l *disk.Layout) (all []string) {
+	for _, d := range l.Disks {
+		if d.Kind == disk.Replicated {
+			all = slices.Concat(all, []string{d.Path, realpath.Resolve(d.Path)}, needed.ListBeside(d.Path))
+		}
+	}
+	all = slices.Concat(all, needed.ListTree(l.Dir), []string{l.VariablesPath})
+	return slices.DeleteFunc(all, func(path string) bool { return !exists(path) })
+}
+
+// explainRest names the files of a VM that colod never deletes.
+func (c *cleaning) explainRest(p *config.Pair, l *disk.Layout, own []string) {
+	keep := func(path, why string) {
+		if exists(path) {
+			c.kept[path] = cmp.Or(c.kept[path], why)
+		}
+	}
+	for _, d := range l.Disks {
+		switch {
+		case d.Kind == disk.Shared:
+			keep(d.Path, "it is a shared disk")
+		case d.Device:
+			keep(d.Path, "it is a block device")
+		default:
+			keep(d.Path, cmp.Or(c.kept[realpath.Resolve(d.Path)], "it is no image file"))
+		}
+	}
+	for _, path := range p.CDROMs {
+		keep(path, "it is a CD image")
+	}
+	for _, path := range own {
+		if st, err := os.Stat(path); err == nil && st.Mode().IsRegular() {
+			keep(path, "it is an earlier state of the VM's disk that was set aside: delete it when nobody needs it")
+		}
+	}
 }

@@ -26,7 +26,7 @@ type siteCopy struct {
 
 	// Guarded by Roster.changing.
 	failed  map[string]failedEntry // by pair
-	deleted map[string][]string    // files of removed pairs
+	deleted map[string]cleaning    // by removed pair
 }
 
 // siteOutcome is what the node has made of a description.
@@ -46,7 +46,7 @@ func (r *Roster) openSite(file *config.Config) *config.Config {
 	if err != nil {
 		r.log.Error().Err(err).Msg("colod starts with its file alone, and gets the site's settings from another host")
 	}
-	r.site = siteCopy{Keeper: keeper, wake: make(chan struct{}, 1), failed: map[string]failedEntry{}, deleted: map[string][]string{}}
+	r.site = siteCopy{Keeper: keeper, wake: make(chan struct{}, 1), failed: map[string]failedEntry{}, deleted: map[string]cleaning{}}
 	h, own := keeper.Look()
 	v, _ := r.resolve(h, own.Description)
 	for i := range v.Config.Pairs {
@@ -169,7 +169,7 @@ func (r *Roster) answerAsHost(q site.Exchange) api.SiteHost {
 	if q.Apply {
 		r.Apply(SettleWait)
 		r.changing.Lock()
-		host.Deleted = r.site.deleted[q.Pair]
+		host.Deleted, host.Kept = r.site.deleted[q.Pair].deleted, r.site.deleted[q.Pair].kept
 		delete(r.site.deleted, q.Pair)
 		r.changing.Unlock()
 	}
