@@ -173,7 +173,7 @@ type VM struct {
 	Kernel    string            `yaml:"kernel" default:"" doc:"Kernel to boot directly; empty means that the guest boots from its disks."`
 	Initrd    string            `yaml:"initrd" default:"" doc:"Initial RAM disk of the kernel."`
 	Append    string            `yaml:"append" default:"" doc:"Kernel command line."`
-	Args      []string          `yaml:"args" doc:"Further QEMU arguments, one per list item. Not allowed: -qmp, -incoming, -netdev, -daemonize, -S. A disk that the guest writes belongs in disks, because only those are replicated. No passwords: every user of the host sees the arguments, and etcd holds them for spare nodes. QEMU reads a secret from a file (-object secret,file=...)."`
+	Args      []string          `yaml:"args" doc:"Further QEMU arguments, one per list item. Not allowed: -qmp, -incoming, -netdev, -daemonize, -S. -smp may only group the processors, as in sockets=2,threads=1. A disk that the guest writes belongs in disks, because only those are replicated. No passwords: every user of the host sees the arguments, and etcd holds them for spare nodes. QEMU reads a secret from a file (-object secret,file=...)."`
 	Env       map[string]string `yaml:"env" doc:"Environment variables added for QEMU."`
 	Reach     []string          `yaml:"reach" doc:"What QEMU may use besides the guest's disks and what args, env and qemu name: paths of files and directories, the word network for TCP and UDP, or the word everything, which ends its confinement."`
 	Allocator string            `yaml:"allocator" default:"auto" enum:"auto,system" doc:"Memory allocator of QEMU. auto uses jemalloc if it is installed (Debian: libjemalloc2), which makes checkpoints of QEMU 10 and 11 shorter. system uses the C library."`
@@ -200,6 +200,8 @@ type Disk struct {
 	Format string `yaml:"format" default:"qcow2" enum:"raw,qcow2" doc:"Format of the image."`
 	Size   Size   `yaml:"size" required:"true" example:"8G" doc:"Virtual size. colod enlarges an image file that is smaller, also while the guest runs. An image that is larger is refused."`
 	Kind   string `yaml:"kind" default:"replicated" enum:"replicated,shared" refused:"shared-writable=a disk that both nodes see and the guest writes is not offered: both copies of the guest would write it, and what the lost one wrote since the last checkpoint could not be taken back; use kind replicated with an image on each node, or let the guest itself mount a network file system" doc:"replicated means that every write also goes to the image on the secondary's node. shared means one image that all nodes see, and that the guest can only read."`
+	Serial string `yaml:"serial" default:"" encode:"set" doc:"Serial number that the guest sees, which names the disk in /dev/disk/by-id. Up to 36 characters; with disk_bus virtio or ide the guest sees the first 20. A change takes effect at the guest's next start."`
+	WWN    string `yaml:"wwn" default:"" encode:"set" doc:"World Wide Name that the guest sees, in quotes: '0x5000c50015ea71ac'. Not with disk_bus virtio. A change takes effect at the guest's next start."`
 	Zeros  string `yaml:"zeros" default:"keep" enum:"keep,free" encode:"set" doc:"free gives the space of blocks that the guest fills with zeros back to the host, in the images of both nodes."`
 }
 

@@ -5,7 +5,13 @@ import (
 	"path/filepath"
 	"strings"
 
+	"colod/internal/util/lazyre"
 	"colod/qmp/disk"
+)
+
+var (
+	serialNumber  = lazyre.New(`^\w[\w .+:-]{0,35}$`)
+	worldWideName = lazyre.New(`^0x[0-9a-fA-F]{16}$`)
 )
 
 // imageOwner is the part of a pair that uses an image file.
@@ -40,6 +46,14 @@ func (ck checker) disks(p *Pair, key string, images map[string]imageOwner) {
 				ck.bad(k+".path", fmt.Sprintf("%s is also the image of %s", path, first.name), "give each disk its own image")
 			}
 			images[path] = imageOwner{name: fmt.Sprintf("disk %d of pair %s", i, p.Name), shared: shared}
+		}
+		if d.Serial != "" && !serialNumber().MatchString(d.Serial) {
+			ck.bad(k+".serial", fmt.Sprintf("%q is no serial number", d.Serial), "use up to 36 letters, digits, spaces and the signs . _ + : -")
+		}
+		if d.WWN != "" && !worldWideName().MatchString(d.WWN) {
+			ck.bad(k+".wwn", fmt.Sprintf("%q is no WWN", d.WWN), "write 0x and 16 hexadecimal digits")
+		} else if d.WWN != "" && disk.Bus(p.VM.DiskBus) == disk.Virtio {
+			ck.bad(k+".wwn", "a virtio disk has no WWN", "remove the key, or write disk_bus: scsi")
 		}
 		if ck.has(k+".size") && (d.Size < 1<<20 || d.Size > 1<<46 || d.Size%512 != 0) {
 			ck.bad(k+".size", fmt.Sprintf("%s is out of range", d.Size), "use 1M to 64T")

@@ -14,7 +14,7 @@ func TestDisks(t *testing.T) {
 	}
 	c, err := Parse("x.yaml", []byte(with("[{path: /d/a.qcow2, size: 8G}, {path: /dev/vg/b, format: raw, size: 1G, zeros: free}, {path: /d/ro, format: raw, size: 1M, kind: shared}]")))
 	must.OK(t, err)
-	want := []Disk{{"/d/a.qcow2", "qcow2", 8 << 30, "replicated", "keep"}, {"/dev/vg/b", "raw", 1 << 30, "replicated", "free"}, {"/d/ro", "raw", 1 << 20, "shared", "keep"}}
+	want := []Disk{{Path: "/d/a.qcow2", Format: "qcow2", Size: 8 << 30, Kind: "replicated", Zeros: "keep"}, {Path: "/dev/vg/b", Format: "raw", Size: 1 << 30, Kind: "replicated", Zeros: "free"}, {Path: "/d/ro", Format: "raw", Size: 1 << 20, Kind: "shared", Zeros: "keep"}}
 	for i, d := range c.Pairs[0].Disks {
 		if d != want[i] {
 			t.Errorf("disk %d: %+v, want %+v", i, d, want[i])

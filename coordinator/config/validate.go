@@ -435,7 +435,7 @@ func (ck checker) vm(p *Pair, key string) {
 		if strings.HasPrefix(name, "--") {
 			name = name[1:]
 		}
-		if slices.Contains(reservedArgs, name) {
+		if slices.Contains(reservedArgs, name) && !(name == "-smp" && i+1 < len(vm.Args) && ck.topology(vm, vm.Args[i+1], k)) {
 			ck.bad(fmt.Sprintf("%s.args[%d]", k, i), fmt.Sprintf("%s is set by colod", a), "remove it and use the key that stands for it")
 		}
 	}

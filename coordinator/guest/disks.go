@@ -22,6 +22,7 @@ func Disks(p *config.Pair, stateDir string) *disk.Layout {
 		st, err := os.Stat(d.Path) // what is not there yet is looked at again before a VM is launched
 		l.Disks = append(l.Disks, disk.Disk{
 			Path: d.Path, Format: d.Format, Size: int64(d.Size), Kind: disk.Kind(d.Kind), FreeZeros: d.Zeros == "free",
+			Serial: d.Serial, WWN: d.WWN,
 			Device: err == nil && st.Mode().Type() == fs.ModeDevice,
 		})
 	}

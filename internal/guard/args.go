@@ -50,6 +50,7 @@ var options = map[string]option{
 	"-usbdevice":       {first: "type", kinds: "tablet mouse keyboard"},
 	"-audiodev":        {first: "driver", kinds: "none", words: "id"},
 	"-name":            {first: "guest", words: "process debug-threads"},
+	"-smp":             {words: "sockets threads"},
 	"-rtc":             {words: "base clock driftfix"},
 	"-msg":             {words: "timestamp guest-name"},
 	"-overcommit":      {words: "mem-lock cpu-pm"},

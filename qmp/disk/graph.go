@@ -23,7 +23,7 @@ func (l *Layout) Args(incoming bool) []string {
 		for _, g := range l.graph(i, incoming) {
 			a = append(a, "-blockdev", text(g))
 		}
-		a = append(a, "-device", l.device(i))
+		a = append(a, "-device", l.device(i)+l.formatNumbers(i))
 	}
 	return a
 }
@@ -60,6 +60,21 @@ func (l *Layout) device(i int) string {
 		return fmt.Sprintf("scsi-hd,id=%s,bus=disks.0,scsi-id=%d,drive=%s,%s,%s", deviceName(i), i, nodeDisk(i), errors, trim)
 	}
 	return fmt.Sprintf("virtio-blk-pci,id=%s,drive=%s,%s,use-disabled-flag=off", deviceName(i), nodeDisk(i), errors)
+}
+
+// formatNumbers returns the properties for the serial number and the WWN of a disk. Linux names a SCSI
+// disk after device_id, which newer QEMUs refuse to take from a serial number of more than 20 characters.
+func (l *Layout) formatNumbers(i int) (properties string) {
+	d := &l.Disks[i]
+	if d.Serial != "" {
+		if properties = fmt.Sprintf(",serial=%.20s", d.Serial); l.Bus == SCSI {
+			properties = fmt.Sprintf(",serial=%s,device_id=%.20s", d.Serial, d.Serial)
+		}
+	}
+	if d.WWN != "" {
+		properties += ",wwn=" + d.WWN
+	}
+	return properties
 }
 
 // graph is the block nodes of one disk, in the order in which they are made.

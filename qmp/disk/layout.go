@@ -43,6 +43,8 @@ type Disk struct {
 	Device bool // Path is a block device; looked at again by [Layout.Check]
 	// FreeZeros makes holes in the images of both nodes where the guest writes zeros.
 	FreeZeros bool
+	// Serial and WWN are what the guest knows the disk by; "" for none. Neither has a comma.
+	Serial, WWN string
 }
 
 // Bus is what the guest's disks are connected to.

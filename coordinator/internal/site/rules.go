@@ -38,7 +38,7 @@ var rules = []struct {
 	{[]string{"vm.args", "vm.kernel", "vm.initrd", "vm.append"}, perHost | atStart},
 	{[]string{"cdroms", "vm.accel", "vm.allocator", "vm.agent", "network.bridge", "network.mtu", "disks.zeros"}, perHost | atStart},
 	{[]string{"vm.grace", "disks.size"}, 0},
-	{[]string{"vm.", "network."}, atStart},
+	{[]string{"vm.", "network.", "disks.serial", "disks.wwn"}, atStart},
 	{[]string{"state.transport", "state.differences", "notify.mail.helo", "notify.mail.from"}, perHost},
 	{[]string{"api.listen", tokenPrefix}, perHost},
 	{[]string{"notify.mail.password_file", "notify.webhook.header_file", "notify.ca"}, content},

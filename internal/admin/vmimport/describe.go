@@ -118,6 +118,12 @@ func (m *Machine) Describe(at Place) (string, error) {
 		line("  - path: %s", word(d.Path))
 		line("    format: qcow2")
 		line("    size: %s", size(d.Size))
+		if d.Serial != "" {
+			line("    serial: %s", word(d.Serial))
+		}
+		if d.WWN != "" {
+			line("    wwn: %s", word(d.WWN))
+		}
 	}
 	if len(m.CDROMs) > 0 {
 		line("cdroms:")
@@ -138,9 +144,7 @@ func (m *Machine) Describe(at Place) (string, error) {
 
 // listArgs returns what the guest needs of QEMU besides the keys of its entry.
 func (m *Machine) listArgs() (args []string) {
-	if m.UUID != "" {
-		args = append(args, "-uuid", m.UUID)
-	}
+	args = m.listIdentityArgs()
 	if m.Local {
 		args = append(args, "-rtc", "base=localtime")
 	}

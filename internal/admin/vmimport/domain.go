@@ -51,6 +51,7 @@ func FromDomain(text []byte) (*Machine, error) {
 			return nil, fmt.Errorf("domain %s: %w", d.Name, err)
 		}
 	}
+	m.readDomainIdentity(d)
 	m.others(d)
 	if err := m.rest(plain); err != nil {
 		return nil, fmt.Errorf("domain %s: %w", d.Name, err)
@@ -147,11 +148,17 @@ func (m *Machine) processor(d *libvirtxml.Domain) error {
 	switch c := d.CPU; {
 	case c != nil && c.Mode == "custom" && c.Model != nil && c.Model.Value != "":
 		m.CPU = c.Model.Value
-		if len(c.Features) > 0 {
-			m.differs("cpu: the %d features that are added to or taken from model %s are not carried over", len(c.Features), m.CPU)
+		var left []string
+		for _, f := range c.Features {
+			if sign := map[string]string{"": "+", "require": "+", "force": "+", "disable": "-"}[f.Policy]; sign == "" || !m.addFeature(sign, f.Name) {
+				left = append(left, f.Name)
+			}
+		}
+		if len(left) > 0 {
+			m.differs("cpu: these features that are added to or taken from model %s are not carried over: %s", c.Model.Value, strings.Join(left, ", "))
 		}
 	case c != nil && c.Mode != "":
-		m.differs("cpu mode %s: both hosts must offer the same, so the guest gets a model that both have; set vm.cpu to a newer one if it needs more (qemu-system-x86_64 -cpu help)", c.Mode)
+		m.leaveCPU("mode " + c.Mode)
 	default:
 		m.differs("cpu: the guest gets a model that both hosts have")
 	}
@@ -192,15 +199,16 @@ func (m *Machine) disks(d *libvirtxml.Domain) error {
 			return err
 		}
 		if k.Shareable != nil {
-			return fmt.Errorf("disk %s is shareable: a disk that several guests write cannot be replicated; take it out, or let the guest mount a network file system", from.Target)
+			return refuseShared(from.Target, "shareable")
+		}
+		if k.Transient != nil {
+			return refuseTransient(from.Target, "transient")
 		}
 		if b := k.BlockIO; b != nil && b.LogicalBlockSize > 512 {
 			return fmt.Errorf("disk %s has blocks of %d bytes, and those of colod have 512: the guest would not find its partitions; copy its files to a new disk within the guest, and take this one out",
 				from.Target, b.LogicalBlockSize)
 		}
-		if id := cmp.Or(k.Serial, k.WWN); id != "" {
-			m.differs("disk %s loses its serial number %s: a guest that mounts by /dev/disk/by-id needs UUIDs in /etc/fstab and its boot loader", from.Target, id)
-		}
+		m.numberDisk(&from.Disk, k.Serial, k.WWN)
 		if k.ReadOnly != nil {
 			m.differs("disk %s is read-only in the domain; colod lets the guest write its copy", from.Target)
 		}
@@ -285,6 +293,7 @@ func (m *Machine) bus(all []source, same bool) {
 		m.proven = disk.SCSI
 	}
 	for i, k := range all {
+		k.Disk.bus = k.bus
 		m.Disks = append(m.Disks, k.Disk)
 		name := fmt.Sprintf("%s%c", letters, 'a'+rune(i))
 		switch {
@@ -449,7 +458,6 @@ func (m *Machine) others(d *libvirtxml.Domain) {
 		{"shared memory (shmem) is not carried over", len(v.Shmems) > 0},
 		{"only the first serial port is carried over", len(v.Serials) > 1},
 		{"parallel ports, smart cards, vsock and crypto devices are not carried over", len(v.Parallels)+len(v.Smartcards)+len(v.Crypto) > 0 || v.VSock != nil},
-		{"the machine's SMBIOS data (sysinfo) is not carried over: write what the guest reads in vm.args (-smbios)", len(d.SysInfo) > 0},
 		{"the encryption of the guest's memory (launchSecurity) is not carried over", d.LaunchSecurity != nil},
 		{"huge pages, pinned processors, NUMA and I/O limits are not carried over",
 			d.MemoryBacking != nil || d.CPUTune != nil || d.NUMATune != nil || d.BlockIOTune != nil || d.MemoryTune != nil},

@@ -54,13 +54,8 @@ func ToDomain(p *config.Pair, disks, cdroms []string, firmware *qmp.Firmware) (s
 		},
 	}
 	for i, arg := range p.VM.Args[:max(len(p.VM.Args)-1, 0)] {
-		switch value := p.VM.Args[i+1]; arg {
-		case "-uuid":
-			d.UUID = value
-		case "-rtc":
-			if strings.Contains(value, "base=localtime") {
-				d.Clock.Offset = "localtime"
-			}
+		if value := p.VM.Args[i+1]; !exportIdentity(d, arg, value) && arg == "-rtc" && strings.Contains(value, "base=localtime") {
+			d.Clock.Offset = "localtime"
 		}
 	}
 	bus, letters := "virtio", "vd"
@@ -80,6 +75,9 @@ func ToDomain(p *config.Pair, disks, cdroms []string, firmware *qmp.Firmware) (s
 			Source: &libvirtxml.DomainDiskSource{File: &libvirtxml.DomainDiskSourceFile{File: path}},
 			Target: &libvirtxml.DomainDiskTarget{Dev: fmt.Sprintf("%s%c", letters, 'a'+rune(i)), Bus: bus},
 		})
+		if i < len(p.Disks) {
+			d.Devices.Disks[i].Serial, d.Devices.Disks[i].WWN = p.Disks[i].Serial, strings.TrimPrefix(p.Disks[i].WWN, "0x")
+		}
 	}
 	if firmware != nil {
 		d.OS.Loader = &libvirtxml.DomainLoader{Path: firmware.Code, Readonly: "yes", Type: "pflash"}
@@ -142,7 +140,7 @@ func toCPU(text string) *libvirtxml.DomainCPU {
 		if strings.HasPrefix(name, "-") || value == "off" {
 			policy = "disable"
 		}
-		if name = strings.TrimLeft(name, "+-"); name != "" && !strings.HasPrefix(name, "hv") && (value == "" || value == "on" || value == "off") {
+		if name = strings.TrimLeft(name, "+-"); name != "" && name != "enforce" && !strings.HasPrefix(name, "hv") && (value == "" || value == "on" || value == "off") {
 			cpu.Features = append(cpu.Features, libvirtxml.DomainCPUFeature{Policy: policy, Name: name})
 		}
 	}
@@ -167,8 +165,10 @@ func NotInDomain(p *config.Pair) (all []string) {
 		}
 	}
 	var args []string
+	scratch := &libvirtxml.Domain{OS: &libvirtxml.DomainOS{}, CPU: &libvirtxml.DomainCPU{}, VCPU: &libvirtxml.DomainVCPU{}}
 	for i := 0; i < len(p.VM.Args); i++ {
-		if a := p.VM.Args[i]; a == "-uuid" || a == "-rtc" || qmp.HasEntropyDevice(p.VM.Args[i:min(i+2, len(p.VM.Args))]) {
+		a, both := p.VM.Args[i], p.VM.Args[i:min(i+2, len(p.VM.Args))]
+		if a == "-rtc" || qmp.HasEntropyDevice(both) || len(both) == 2 && exportIdentity(scratch, a, both[1]) {
 			i++
 		} else {
 			args = append(args, a)

@@ -38,7 +38,8 @@ func (m *Machine) fitCPU(ctx context.Context) {
 		return
 	}
 	for _, a := range qmp.HostAbilities(ctx, "qemu-system-x86_64") {
-		if _, ok := a.Lacking(m.CPU); !ok {
+		model, _, _ := strings.Cut(m.CPU, ",")
+		if _, ok := a.Lacking(model); !ok {
 			m.differs("cpu model %s is not in this host's QEMU: the guest gets one that both hosts have", m.CPU)
 			m.CPU = ""
 			return

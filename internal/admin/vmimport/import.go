@@ -39,6 +39,7 @@ func (m *Machine) Fill(ctx context.Context, dir string) error {
 		d.Path = filepath.Join(dir, name+".qcow2")
 	}
 	m.lookInside(ctx)
+	m.fitDiskNumbers()
 	if !m.Windows && (m.foreign || len(m.Disks) > 0 && slices.Contains([]string{"vmdk", "vdi", "vhdx", "vpc"}, m.Disks[0].Format)) {
 		m.differs("the image is of another hypervisor: the guest needs the drivers virtio_pci, virtio_blk or virtio_scsi, and virtio_net " +
 			"in its initial RAM disk (docs/existing-vms.md, Another hypervisor)")

@@ -45,6 +45,10 @@ type Machine struct {
 	// Stopped asks the VM's hypervisor, and fails if the VM runs; nil if there is nobody to ask.
 	Stopped func(ctx context.Context) error
 
+	smbios     []string // values of QEMU's option -smbios
+	generation string   // the VM generation ID; "" for none
+	topology   string   // sockets and threads, as QEMU's option -smp has them; "" for its default
+
 	domain    string   // its name in libvirt; "" for another source
 	foreign   bool     // of another hypervisor than KVM
 	otherBoot bool     // the source does not say by which firmware the guest boots
@@ -79,6 +83,9 @@ type Disk struct {
 	Size   int64  // bytes
 	Was    string // name in the guest, if Target is another one
 	Only   int64  // the copy has only this number of bytes; 0 for all
+	Serial string // that the guest sees; "" for none
+	WWN    string // with 0x; "" for none
+	bus    string // in the source
 	Wake   string // command that makes the source appear if it is not there
 	Doing  string // what CopyDisks does with it at the moment
 	Named  bool   // a person has named the source, not the description of a VM

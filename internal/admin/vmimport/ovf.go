@@ -87,6 +87,8 @@ func (o *ovf) readSystem() error {
 	}
 	o.readFirmware()
 	o.nameSections()
+	o.nameVendorRest()
+	o.leaveCPU("of its host")
 	return nil
 }
 
@@ -185,7 +187,7 @@ func (o *ovf) readFirmware() {
 	case "2":
 		firmware = "efi"
 	}
-	others := false
+	others := options{}
 	for _, s := range append(o.hardware.all("ExtraConfig"), o.hardware.all("Config")...) { // of VMware
 		switch key, value := s.attribute("key"), strings.TrimSpace(s.attribute("value")); key {
 		case "firmware":
@@ -193,7 +195,10 @@ func (o *ovf) readFirmware() {
 		case "bootOptions.efiSecureBootEnabled", "uefi.secureBoot.enabled":
 			secure = secure || isTrue(value)
 		default:
-			others = true
+			others[key] = value
+			if strings.HasPrefix(key, "guestinfo.") { // it often holds passwords for cloud-init
+				others[key] = "..."
+			}
 		}
 	}
 	if firmware = cmp.Or(vbox.first("Hardware", "Firmware").attribute("type"), firmware); firmware != "" {
@@ -205,9 +210,7 @@ func (o *ovf) readFirmware() {
 	if o.UEFI {
 		o.differs("%s", newVariables)
 	}
-	if others {
-		o.differs("the other settings for VMware (vmw:Config, vmw:ExtraConfig) are not carried over")
-	}
+	o.nameRest("settings for VMware (vmw:Config, vmw:ExtraConfig)", others)
 	o.Local = o.Local || o.Windows
 }
 

@@ -49,6 +49,9 @@ func (o *ovf) disks(items []item) error {
 		if k.Disk, err = o.image(i, entry); err != nil {
 			return err
 		}
+		if err := o.checkDisk(k.Target, i, items, entry); err != nil {
+			return err
+		}
 		if k.bus == "nvme" {
 			k.Was = fmt.Sprintf("nvme%dn1", k.place[3])
 		}
@@ -161,7 +164,7 @@ func (o *ovf) image(i item, entry *element) (Disk, error) {
 	case host == "" && i["virtualquantity"] != "":
 		d.Target, capacity, unit = i.name(), i["virtualquantity"], i.unit()
 	case len(o.sections("SharedDiskSection")) > 0:
-		return d, fmt.Errorf("disk %q is shared (SharedDiskSection), and a disk that several guests write cannot be replicated: take it out", host)
+		return d, refuseShared(host, "SharedDiskSection")
 	default:
 		return d, fmt.Errorf("disk %q is not among its disks (DiskSection)", cmp.Or(host, i.name()))
 	}

@@ -24,6 +24,8 @@ func itemOf(e *element) item {
 		k := &e.Elements[n]
 		if name, text := strings.ToLower(k.XMLName.Local), strings.TrimSpace(k.Text); text != "" && i[name] == "" {
 			i[name] = text
+		} else if key := k.attribute("key"); key != "" { // vmw:Config
+			i[key] = k.attribute("value")
 		}
 	}
 	return i
@@ -53,7 +55,6 @@ const (
 	kindExtent      = "19"
 	kindStorage     = "20" // SATA, or NVMe
 	kindSerial      = "21"
-	kindUSB         = "23"
 	kindScreen      = "24"
 	kindLogicalDisk = "31"
 	kindVolume      = "32"
@@ -112,6 +113,7 @@ func (o *ovf) readHardware(items []item) error {
 	adapters := slices.DeleteFunc(o.system.all("Machine", "Hardware", "Network", "Adapter"), func(a *element) bool {
 		return !isTrue(a.attribute("enabled"))
 	})
+	hasSerial := false
 	for _, i := range items {
 		var err error
 		switch kind := i.kind(); {
@@ -130,13 +132,17 @@ func (o *ovf) readHardware(items []item) error {
 				o.differs("the screen is not carried over: use colod console, or set vm.screen to true")
 			}
 		case i.isDisk(), kind == kindFloppy && i["hostresource"] == "", kind == kindOther && i["resourcesubtype"] == "vmware.vmci":
-		case kind == kindIDE, kind == kindSCSI, kind == kindStorage, kind == kindUSB, kind == kindSerial:
+		case kind == kindIDE, kind == kindSCSI, kind == kindStorage:
+		case kind == kindSerial && !hasSerial: // every guest has one
+			hasSerial = true
 		default:
 			o.differs("not carried over: %s", i.name())
+			continue
 		}
 		if err != nil {
 			return err
 		}
+		o.nameItemRest(i)
 	}
 	if o.Memory == 0 {
 		return errors.New("its description does not say how much memory it has")
@@ -163,6 +169,13 @@ func (o *ovf) readProcessors(i item) error {
 		}
 	}
 	o.SMP = int(total)
+	if cores, _ := number(i["corespersocket"]); cores > 0 { // VMware
+		o.setTopology(int(total/cores), 1)
+	} else if len(factors) > 1 {
+		sockets, _ := number(factors[0]) // both were read above
+		threads, _ := number(factors[2])
+		o.setTopology(int(sockets), int(threads))
+	}
 	return nil
 }
 

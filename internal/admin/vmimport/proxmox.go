@@ -112,7 +112,7 @@ func fromProxmox(text, storages []byte, id string, backup func(drive string) *Di
 		return nil, fmt.Errorf("VM %s of Proxmox VE is hibernated, so its disks lack what is still in its memory: resume it, and shut it down", cmp.Or(name, id))
 	}
 	p.call(cmp.Or(name, "vm"+id))
-	for _, step := range []func() error{p.system, p.processor, p.disks, p.cards} {
+	for _, step := range []func() error{p.system, p.readIdentity, p.processor, p.disks, p.cards} {
 		if err := step(); err != nil {
 			return nil, fmt.Errorf("VM %s of Proxmox VE: %w", cmp.Or(name, id), err)
 		}
@@ -162,11 +162,6 @@ func (p *proxmox) system() error {
 	if len(machine) > 0 {
 		p.differs("not carried over: machine: %s", machine)
 	}
-	ids := optionsOf(p.left.take("smbios1"), "uuid")
-	p.UUID = ids.take("uuid")
-	if delete(ids, "base64"); len(ids) > 0 {
-		p.differs("the machine's SMBIOS data is not carried over: write what the guest reads in vm.args (-smbios)")
-	}
 	system := p.left.take("ostype")
 	p.Windows = strings.HasPrefix(system, "w")
 	p.Local = p.Windows
@@ -205,9 +200,8 @@ func (p *proxmox) processor() error {
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return err
 	}
-	if p.SMP = started; sockets > 1 {
-		p.differs("the %d processors are %[1]d sockets with one core each, not %d sockets with %d cores: a licence may count them", p.SMP, sockets, cores)
-	}
+	p.SMP = started
+	p.setTopology(sockets, 1)
 	memory := optionsOf(cmp.Or(p.left.take("memory"), "512"), "current")
 	n, err := strconv.ParseInt(memory["current"], 10, 32)
 	if err != nil || n <= 0 {
@@ -216,10 +210,17 @@ func (p *proxmox) processor() error {
 	p.Memory = n << 20
 	cpu := optionsOf(cmp.Or(p.left.take("cpu"), "kvm64"), "cputype")
 	switch model := cpu.take("cputype"); {
+	case p.setLevel(model):
 	case model == "host", model == "max", strings.HasPrefix(model, "custom-"), strings.HasPrefix(model, "x86-64-v"):
-		p.differs("cpu %s: both hosts must offer the same, so the guest gets a model that both have; set vm.cpu to a newer one if it needs more (qemu-system-x86_64 -cpu help)", model)
+		p.leaveCPU(model)
 	default:
 		p.CPU = model
+	}
+	flags := slices.DeleteFunc(strings.Split(cpu.take("flags"), ";"), func(flag string) bool {
+		return flag == "" || strings.ContainsAny(flag[:1], "+-") && p.addFeature(flag[:1], flag[1:])
+	})
+	if len(flags) > 0 {
+		cpu["flags"] = strings.Join(flags, ";")
 	}
 	if len(cpu) > 0 {
 		p.differs("not carried over: cpu: %s", cpu)
@@ -276,9 +277,10 @@ func (p *proxmox) disks() error {
 			p.CDROMs = append(p.CDROMs, d)
 			continue
 		}
-		if id := o.take("serial"); id != "" {
-			p.differs("disk %s loses its serial number %s: a guest that mounts by /dev/disk/by-id needs UUIDs in /etc/fstab and its boot loader", name, id)
+		if slices.Contains([]string{"1", "on", "yes", "true"}, o.take("snapshot")) {
+			return refuseTransient(name, "snapshot=1")
 		}
+		p.numberDisk(&d, unescapeSerial(o.take("serial")), o.take("wwn"))
 		if len(o) > 0 {
 			p.differs("not carried over: %s: %s", name, o)
 		}

@@ -188,7 +188,7 @@ func TestLeftOut(t *testing.T) {
 		{"offset='localtime'/>", "offset='utc'><timer name='hpet' present='no'/></clock>", "not carried over: clock: timer name='hpet' present='no'"},
 		{"<mac ", "<link state='down'/><mac ", "the cable of the network card is pulled"},
 		{"<target dev='vdb'", "<iotune><total_iops_sec>100</total_iops_sec></iotune><target dev='vdb'", "not carried over: disk vdb: iotune (total_iops_sec 100)"},
-		{"check='none' migratable='on'/>", "check='none'><topology sockets='2' cores='1'/></cpu>", "not carried over: cpu: topology sockets='2' cores='1'"},
+		{"check='none' migratable='on'/>", "check='none'><topology sockets='1' dies='2' cores='1'/></cpu>", "not carried over: cpu: topology dies='2'"},
 		{"<features>", "<features><tomorrow state='on'>new</tomorrow>", "not carried over: features: tomorrow state='on' new"},
 		{"<devices>", "<devices><panic model='hyperv'/>", "not carried over: panic model='hyperv'"},
 		{"<driver name='qemu' type='raw'/><source file='DIR/data", "<driver name='qemu' type='raw' queues='4'/><source file='DIR/data", "not carried over: disk vdb: driver queues='4'"},

@@ -16,6 +16,7 @@ const read = `
 domain type id
 domain/name
 domain/uuid
+domain/genid
 domain/title
 domain/description
 domain/metadata/**
@@ -28,6 +29,7 @@ domain/os/firmware/**
 domain/os/loader readonly=yes type=pflash|rom secure format=raw
 domain/os/nvram template templateFormat format type=file
 domain/os/nvram/source file
+domain/os/smbios mode=sysinfo|emulate
 domain/os/kernel
 domain/os/initrd
 domain/os/cmdline
@@ -48,6 +50,7 @@ domain/features/hyperv/tlbflush state=on
 domain/features/hyperv/ipi state=on
 domain/cpu mode match=exact|minimum check migratable
 domain/cpu/model fallback
+domain/cpu/topology sockets cores threads dies=1 clusters=1
 domain/cpu/feature/**
 domain/clock offset=utc|localtime
 domain/clock/timer name=hypervclock present=yes

@@ -362,7 +362,7 @@ func TestBootDisk(t *testing.T) {
 func TestNamesWhatIsLost(t *testing.T) {
 	for add, want := range map[string]string{
 		"<target dev='vdb' bus='virtio'/>":                                                                      "", // as it is
-		"<target dev='vdb' bus='virtio'/><serial>WD-42</serial>":                                                "disk vdb loses its serial number WD-42",
+		"<target dev='vdb' bus='virtio'/><serial>WD/42</serial>":                                                `disk vdb loses its number "WD/42"`,
 		"<target dev='vdb' bus='virtio'/></disk><serial type='pty'/><serial type='pty'/><disk device='floppy'>": "only the first serial port",
 		"<target dev='vdb' bus='virtio'/></disk><vsock model='virtio'/><disk device='floppy'>":                  "vsock",
 	} {
@@ -621,7 +621,7 @@ func TestRefused(t *testing.T) {
 		{"no card", change("<interface type='bridge'>", "<interface-gone>"), "virsh dumpxml"},
 		{"volume", change("<disk type='file' device='disk'><driver name='qemu' type='qcow2'/><source file='DIR/web.qcow2' index='2'/>",
 			"<disk type='volume' device='disk'><source pool='default' volume='web.qcow2'/>"), "virsh vol-path web.qcow2 --pool default"},
-		{"shareable", change("<target dev='vdb' bus='virtio'/>", "<target dev='vdb' bus='virtio'/><shareable/>"), "disk vdb is shareable"},
+		{"shareable", change("<target dev='vdb' bus='virtio'/>", "<target dev='vdb' bus='virtio'/><shareable/>"), "disk vdb is shared"},
 	} {
 		if _, err := FromDomain([]byte(c.text)); err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "\n") {
 			t.Errorf("%s: %v, want %q", c.name, err, c.want)

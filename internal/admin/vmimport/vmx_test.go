@@ -56,7 +56,7 @@ func TestVMX(t *testing.T) {
 		t.Errorf("%+v", m)
 	}
 	said := strings.Join(m.Differs, "\n")
-	for _, want := range []string{`where the VM names D:\VMs\web\web.vmdk`, "CD ide1:0 is not carried over", "uuid.bios",
+	for _, want := range []string{`where the VM names D:\VMs\web\web.vmdk`, "CD ide1:0 is not carried over",
 		`the network "bridged", joins a bridge`, "initial RAM disk"} {
 		if !strings.Contains(said, want) {
 			t.Errorf("what differs does not say %q:\n%s", want, said)

@@ -1,0 +1,15 @@
+package vmimport
+
+import "fmt"
+
+// All readers refuse the same disks, in the same words. setting is what the source calls it.
+
+func refuseShared(disk, setting string) error {
+	return fmt.Errorf("disk %s is shared (%s): a disk that several guests write cannot be replicated; take it out, or let the guest mount a network file system",
+		disk, setting)
+}
+
+func refuseTransient(disk, setting string) error {
+	return fmt.Errorf("disk %s is not persistent (%s): its writes are discarded when the VM ends, and colod would keep them; remove that setting, or take the disk out",
+		disk, setting)
+}
