@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -59,19 +60,26 @@ func checkLimit(d config.Disk, im image) (what, cure string) {
 	return "", ""
 }
 
-// KeepSizes returns p with the present size of each image that cannot grow to its configured one,
-// and the reasons. A size that is only a wish then costs the VM neither its start nor its protection.
-func KeepSizes(p *config.Pair) (*config.Pair, []Problem) {
+// KeepSizes returns p with the present size of each image that cannot have its configured one, and
+// the reasons. A size that is only a wish then costs the VM no start. An image that is too large
+// counts only if the VM has run here, because it may be another VM's.
+func KeepSizes(p *config.Pair, hasRun bool) (*config.Pair, []Problem) {
 	var all []Problem
 	out := *p
 	for i, d := range p.Disks {
 		im := readImage(d)
-		if what, cure := checkLimit(d, im); what != "" && d.Kind == string(disk.Replicated) && im.size >= 1<<20 && im.size%512 == 0 {
-			out.Disks = append([]config.Disk{}, out.Disks...)
+		what, cure := checkLimit(d, im)
+		if what != "" {
+			cure += ", or take it back"
+		} else if hasRun && im.size > int64(d.Size) {
+			what, cure = d.Path+" is larger than configured", "give the disk that size"
+		}
+		if what != "" && d.Kind == string(disk.Replicated) && im.size >= 1<<20 && im.size%512 == 0 {
+			out.Disks = slices.Clone(out.Disks)
 			out.Disks[i].Size = config.Size(im.size)
 			all = append(all, Problem{
 				Key: fmt.Sprintf("disks[%d].size", i), What: fmt.Sprintf("the disk keeps %s, because %s", out.Disks[i].Size, what),
-				Cure: fmt.Sprintf("%s, or take it back: colod disk resize %s %s --disk %d", cure, p.Name, out.Disks[i].Size, i),
+				Cure: fmt.Sprintf("%s: colod disk resize %s %s --disk %d", cure, p.Name, out.Disks[i].Size, i),
 			})
 		}
 	}
@@ -101,7 +109,7 @@ func (h Host) checkDisks(was, next *config.Pair) (all []Problem) {
 			p.What = fmt.Sprintf("%s could grow by %s, and its file system has %s free", d.Path, formatBytes(size-im.used), formatBytes(free))
 			p.Cure = fmt.Sprintf("an enlargement cannot be taken back, so choose a smaller size, or confirm it: colod disk resize %s %s --disk %d --thin", next.Name, d.Size, i)
 		case isThin:
-			p.What = fmt.Sprintf("the disk has %s, and the file system of %s has %s free", d.Size, d.Path, formatBytes(free))
+			p.What = fmt.Sprintf("the disk has %s, and the file system of %s has %s free", d.Size, filepath.Dir(d.Path), formatBytes(free))
 			p.Cure, p.Warning = "the VM is protected while its data fits, and is paused when no host has space", true
 		default:
 			continue

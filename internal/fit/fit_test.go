@@ -176,13 +176,19 @@ func TestSizes(t *testing.T) {
 		must.OK(t, check(Host{Thin: true}, "4M", follow(t, check(Host{}, "4M", "40G"), `colod disk resize g (\w+) --disk 0 --thin`)))
 		follow(t, check(Host{Thin: true}, "4M", "40T"), `(cannot hold) a file of 40T`)
 		must.OK(t, check(Host{}, "40T", follow(t, check(Host{}, "40T", "2M"), `choose (\w+) or more`)))
-		kept, problems := KeepSizes(sized("40T"))
+		kept, problems := KeepSizes(sized("40T"), false)
 		if kept.Disks[0].Size != 4<<20 {
 			t.Errorf("%s has the size %s", format, kept.Disks[0].Size)
 		}
 		must.OK(t, check(Host{}, "40T", follow(t, FindFault(problems), `colod disk resize g (\w+) --disk 0`)))
-		if _, problems := KeepSizes(sized("40G")); len(problems) > 0 {
+		if _, problems := KeepSizes(sized("40G"), true); len(problems) > 0 {
 			t.Errorf("a host that follows a thin enlargement: %v", problems)
+		}
+	}
+	small := makePair(t, "disks[0].path", filepath.Join(dir, "raw"), "disks[0].format", "raw", "disks[0].size", "2M")
+	for hasRun, want := range map[bool]config.Size{false: 2 << 20, true: 4 << 20} {
+		if kept, _ := KeepSizes(small, hasRun); kept.Disks[0].Size != want {
+			t.Errorf("an image that is too large; the VM has run here: %t; its size is %s", hasRun, kept.Disks[0].Size)
 		}
 	}
 	added := func(size string) *config.Pair {

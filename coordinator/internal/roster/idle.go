@@ -21,6 +21,9 @@ type idlePair struct {
 	end   func() // of its supervision; nil before its first failure
 }
 
+// beingReloaded is why a pair is idle before its first failure.
+const beingReloaded = "its configuration is being reloaded"
+
 // retryPairs is how often such a pair is tried again.
 const retryPairs = 5 * time.Second
 
@@ -39,7 +42,7 @@ func (r *Roster) openConfigured() {
 
 // park adds a pair without a driver. The caller holds r.mu.
 func (r *Roster) park(p *config.Pair) *idlePair {
-	idle := &idlePair{cfg: p, since: time.Now(), why: "its configuration is being reloaded"}
+	idle := &idlePair{cfg: p, since: time.Now(), why: beingReloaded}
 	r.idle = append(r.idle, idle)
 	return idle
 }

@@ -131,7 +131,7 @@ func (r *Roster) applyLocked(patience time.Duration) (changes []api.ConfigChange
 	h, own := r.site.Look()
 	v, held := r.resolve(h, own.Description)
 	for i := range v.Config.Pairs {
-		held = append(held, keepSizes(&v.Config.Pairs[i])...)
+		held = append(held, keepSizes(&v.Config.Pairs[i], r.cfg.StateDir)...)
 	}
 	if host, ok := r.platform.(interface{ AddPrivateFiles(*config.Config) }); ok {
 		host.AddPrivateFiles(v.Config)
@@ -237,7 +237,7 @@ func (r *Roster) reloadTaken(h *site.Host, d site.Description, v *site.View) (ch
 		}
 		entry := *h.ResolveTaken(d, from, old, v)
 		p := &entry
-		changes = append(changes, keepSizes(p)...)
+		changes = append(changes, keepSizes(p, r.cfg.StateDir)...)
 		if keys := listChangedKeys(old, p); len(keys) > 0 {
 			err := r.changePair(old, p)
 			if err == nil {
@@ -315,8 +315,12 @@ func (r *Roster) changePair(old, p *config.Pair) error {
 	if err := r.checkUndisturbed(p.Name); err != nil {
 		return err
 	}
+	has := *old
+	if r.Driver(p.Name) == nil && len(old.Cards()) == len(p.Cards()) && r.hasWorkingCards(p) { // the VM has never had those of old
+		has.Network, has.Networks = p.Network, p.Networks
+	}
 	idle, err := r.closePair(old, func(role pair.Role) error {
-		if role != pair.NoRole && !hasSameDevices(old, p) {
+		if role != pair.NoRole && !hasSameDevices(&has, p) {
 			return fmt.Errorf("a running guest keeps its network cards and disks: it gets the change after colod stop %s", p.Name)
 		}
 		return nil

@@ -50,7 +50,7 @@ func (r *Roster) openSite(file *config.Config) *config.Config {
 	h, own := keeper.Look()
 	v, _ := r.resolve(h, own.Description)
 	for i := range v.Config.Pairs {
-		keepSizes(&v.Config.Pairs[i])
+		keepSizes(&v.Config.Pairs[i], file.StateDir)
 	}
 	// As a spare, the node may run such a guest with other devices. Apply takes care of that.
 	v.Config.Pairs = slices.DeleteFunc(v.Config.Pairs, func(p config.Pair) bool {

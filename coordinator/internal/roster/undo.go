@@ -17,8 +17,10 @@ import (
 	"colod/coordinator/internal/site"
 	"colod/coordinator/internal/working"
 	"colod/coordinator/pair"
+	"colod/coordinator/platform"
 	"colod/internal/fit"
 	"colod/internal/util/wiretext"
+	"colod/qmp"
 	"colod/qmp/disk"
 )
 
@@ -43,7 +45,50 @@ func (r *Roster) watchStarts() {
 				r.RecoverStart(r.ctx, d)
 			}
 		}
+		for _, p := range r.listIdleConfigs() {
+			if tried[p.Name].IsZero() {
+				tried[p.Name] = time.Now()
+				r.undoBridges(p)
+			}
+		}
 	}
+}
+
+// bridgeWait is how long a VM that is off waits for a new bridge, which a host that boots may make late.
+const bridgeWait = 30 * time.Second
+
+// undoBridges holds back the new bridges of a file with which a pair has no driver since colod has
+// started. The other host may run the VM, so no setting changes.
+func (r *Roster) undoBridges(p *config.Pair) {
+	r.mu.RLock()
+	idle := r.findIdle(p.Name)
+	due := idle != nil && idle.why != beingReloaded
+	late := due && time.Since(idle.since) > bridgeWait
+	r.mu.RUnlock()
+	if _, alive := qmp.RegisteredTaps(platform.VMDir(r.cfg.RunDir, p.Name)); !due || !alive && !late {
+		return
+	}
+	m, values, held := working.Read(r.cfg.StateDir, p.Name), p.ListValues(), false
+	_, own := r.site.Look()
+	m.Failed, m.Why = cloneMap(m.Failed), r.idleWhy(p.Name)
+	for key, old := range m.ListChanged(p) {
+		if strings.HasSuffix(key, ".bridge") && !own.Description.HasSetting(p.Name, key) && fit.CheckBridge(old) == nil {
+			m.Failed[key], held = values[key], true
+		}
+	}
+	if !held {
+		return
+	}
+	if err := working.Write(r.cfg.StateDir, p.Name, m); err != nil {
+		r.log.Warn().Err(err).Str("pair", p.Name).Msg("the VM cannot go back to its last working bridge")
+	}
+	r.Apply(0)
+}
+
+// hasWorkingCards reports whether an entry has the network cards with which its QEMU was started.
+func (r *Roster) hasWorkingCards(p *config.Pair) bool {
+	m := working.Read(r.cfg.StateDir, p.Name)
+	return m.Values != nil && !slices.ContainsFunc(slices.Collect(maps.Keys(m.ListChanged(p))), func(key string) bool { return strings.HasPrefix(key, "network") })
 }
 
 // findStartFailure returns why a driver's QEMU does not start, or "".
@@ -70,8 +115,11 @@ func (r *Roster) lockStart(name string) (unlock func()) {
 func (r *Roster) RecoverStart(ctx context.Context, d *driver.Driver) *driver.Driver {
 	name := d.Name()
 	defer r.lockStart(name)()
-	// Other settings would not repair an image.
-	if why := findStartFailure(d); why != "" && r.Driver(name) == d && !strings.Contains(why, disk.ErrImage.Error()) {
+	switch why := findStartFailure(d); {
+	case why == "" || r.Driver(name) != d:
+	case strings.Contains(why, disk.ErrImage.Error()): // no other machine would help, but the image's own size may
+		r.Apply(SettleWait)
+	default:
 		if err := r.undo(ctx, d.Config(), why); err != nil && !errors.Is(err, errNothingToUndo) {
 			r.log.Warn().Err(err).Str("pair", name).Msg("the VM cannot go back to its last working settings")
 		}
@@ -195,9 +243,9 @@ func (r *Roster) forgetFailures(file *config.Config) {
 	}
 }
 
-// keepSizes gives disks that cannot grow their present sizes, and returns these as conflicts.
-func keepSizes(p *config.Pair) (held []api.ConfigChange) {
-	kept, problems := fit.KeepSizes(p)
+// keepSizes gives disks that cannot have their configured sizes their present ones, and returns these as conflicts.
+func keepSizes(p *config.Pair, stateDir string) (held []api.ConfigChange) {
+	kept, problems := fit.KeepSizes(p, working.Read(stateDir, p.Name).Values != nil)
 	*p = *kept
 	for _, problem := range problems {
 		held = append(held, api.ConfigChange{Pair: p.Name, Kind: api.ConfigConflict, Keys: []string{problem.Key}, Reason: problem.Error()})
