@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/admin/configfile"
+	"colod/internal/fit"
 )
 
 // TestRestrictionsWarned: config check accepts a file of an earlier release, and names what no longer works with it.
@@ -37,7 +37,7 @@ pairs:
 func TestConfiguredCDFormat(t *testing.T) {
 	d := newImportDir(t)
 	d.sh(seed)
-	check := configfile.NewHostChecks(t.Context()).CDROM
+	check := fit.CheckCD
 	if what, cure := check(d.path + "/seed.qcow2"); !strings.Contains(what, "format qcow2") || !strings.Contains(cure, "qemu-img convert") {
 		t.Errorf("%q, %q", what, cure)
 	}
