@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"colod/coordinator/config"
+	"colod/coordinator/internal/installation"
 	"colod/coordinator/notify"
 	"colod/coordinator/pair"
 	"colod/coordinator/peer"
@@ -90,9 +91,11 @@ func (n *Node) know(p config.PairNode) bool {
 }
 
 func (n *Node) newLink(p config.PairNode) *peer.Link {
+	self := installation.Open(n.cfg.StateDir, n.cfg.Node)
 	return peer.NewLink(peer.LinkOptions{
 		Self: n.cfg.Node, Peer: p.Name, Addrs: func() []string { return n.healthy(p) }, Boot: n.boot, Version: n.opt.Version, Identity: n.id,
 		Interval: n.cfg.Heartbeat.Interval.D(), Timeout: n.cfg.Heartbeat.Timeout.D(), Log: n.log,
+		Installation: self.Installation, Admit: func(id string) error { return self.Admit(p.Name, id) },
 		Steady:  func() bool { return n.steady(p.Name) },
 		Secured: func(cs *tls.ConnectionState) error { return n.secured(p.Name, cs) },
 		Greeted: func(cs *tls.ConnectionState) { n.greeted(p.Name, cs) },

@@ -11,8 +11,10 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
+	"colod/coordinator/internal/installation"
 	"colod/coordinator/pair"
 	"colod/coordinator/registry"
+	"colod/internal/identity"
 )
 
 // registryEvery is how often a node tells the registry that it is alive, writes
@@ -115,6 +117,9 @@ type writtenSpecs struct {
 }
 
 func (n *Node) writeRegistry(r registry.Registry, written *writtenSpecs) error {
+	if err := installation.Open(n.cfg.StateDir, n.cfg.Node).CheckReplaced(); err != nil {
+		return err // the entries of this name are those of the other machine
+	}
 	if err := r.RegisterNode(n.ctx, n.entry()); err != nil {
 		return err
 	}
@@ -201,6 +206,9 @@ func (n *Node) Cluster(ctx context.Context) api.Cluster {
 		e.Up = e.Name == n.cfg.Node || n.Connected(e.Name)
 		e.Linked = e.Name == n.cfg.Node || n.otherNode(e.Name) != nil
 		e.Paths = n.paths(e.Name)
+	}
+	for i := range c.Pairs {
+		c.Pairs[i].Record.Reason = identity.StripMark(c.Pairs[i].Record.Reason)
 	}
 	if c.Nodes == nil {
 		c.Nodes = []api.ClusterNode{}

@@ -9,7 +9,7 @@ import (
 // folders orders the project from the bottom up. A package imports only from its own folder and
 // from those before it.
 var folders = []string{
-	"internal/util", "internal/sys", "internal/frame", "internal/certs", "internal/guard", "internal/workload",
+	"internal/util", "internal/sys", "internal/frame", "internal/certs", "internal/guard", "internal/identity", "internal/workload",
 	"compare", "netfilter", "proxy", "qmp", "internal/needed", "internal/divergence", "coordinator",
 	"internal/admin", "internal/lab", "internal/cli", "cmd", "deploy", "bench",
 }
@@ -94,9 +94,10 @@ func TestLayers(t *testing.T) {
 		}
 	}
 	for core, may := range map[string][]string{
-		"coordinator/pair":                    {"coordinator/arbiter", "internal/util/wiretext", "coordinator/pair/internal/coldstart", "coordinator/pair/internal/ownership"},
+		"coordinator/pair":                    {"coordinator/arbiter", "internal/identity", "internal/util/wiretext", "coordinator/pair/internal/coldstart", "coordinator/pair/internal/ownership"},
 		"coordinator/pair/internal/coldstart": {"coordinator/pair/internal/ownership"},
-		"coordinator/pair/internal/ownership": {"coordinator/arbiter"},
+		"coordinator/pair/internal/ownership": {"coordinator/arbiter", "internal/identity"},
+		"internal/identity":                   {"internal/util/vmid"},
 
 		"compare": {"internal/frame", "internal/util/wiretext"}, "proxy/seqadj": {"internal/frame", "compare"},
 		"proxy/inputlog": {"internal/frame", "compare"}, "coordinator/mode": nil, "coordinator/pace": nil, "coordinator/placement": nil,

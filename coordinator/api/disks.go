@@ -17,6 +17,10 @@ type DiskStatus struct {
 	Verified  *DisksVerified `json:"verified,omitempty"`
 	// Damaged says which node's disks are damaged, and how; "" if nothing is known of it.
 	Damaged string `json:"damaged,omitempty"`
+	// Parted says which hosts have disks with writes that the others lack, and how to choose between them.
+	Parted string `json:"parted,omitempty"`
+	// OneCopy says that only one host has the disks of a VM that is shut down.
+	OneCopy string `json:"one_copy,omitempty"`
 }
 
 // DiskCopied is what it took to make the other node's disks equal.

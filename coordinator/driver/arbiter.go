@@ -27,6 +27,7 @@ func (d *Driver) AnnounceArbiter() {
 // arbiter's worker.
 
 func (d *Driver) readRecord(a pair.ReadRecord) {
+	d.history.NoteVM(d.identifyVM())
 	d.workers.arbiter.do(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), d.arbiterLimit)
 		defer cancel()

@@ -26,6 +26,7 @@ import (
 	"colod/coordinator/custody"
 	"colod/coordinator/guest"
 	"colod/coordinator/guestnet"
+	"colod/coordinator/internal/cdcopy"
 	"colod/coordinator/internal/notice"
 	"colod/coordinator/internal/versions"
 	"colod/coordinator/notes"
@@ -95,6 +96,8 @@ type Driver struct {
 
 	backups  backup.Backups
 	notes    *notes.Notes
+	history  history
+	cds      cdcopy.Fetcher
 	reserved reservation // for the secondary that is being made here
 
 	stats       tally.Tally
@@ -169,7 +172,7 @@ func New(o Options) (*Driver, error) {
 	d.Reports.Open(reports.Options{Node: self, Pair: cfg, Cards: d.cards, Log: d.log})
 	d.loop.machine = pair.New(pair.Config{
 		Pair: cfg.Name, Self: d.node, Peers: cfg.Peers(d.node), First: cfg.First(d.node), Outside: o.Outside,
-		Guest: d.sizes.Fingerprint(), Cards: len(cfg.Cards()), AutoProtect: cfg.AutoProtect,
+		Guest: d.sizes.Fingerprint(), Cards: len(cfg.Cards()), AutoProtect: cfg.AutoProtect, Identity: d.openHistory(),
 		Fencing: cfg.Fencing.Used(), FencingRequired: cfg.Fencing.Required, RebootCrashed: cfg.VM.RebootCrashed(),
 		IdleInterval: cfg.Checkpoint.IdleInterval.D(), CheckpointTimeout: cfg.Checkpoint.Timeout.D(),
 		Retrigger: cfg.Checkpoint.Retrigger.D(), SyncTimeout: cfg.Checkpoint.SyncTimeout.D(),
@@ -221,7 +224,9 @@ func (d *Driver) step(ev pair.Event) {
 		}
 	}
 	d.judgeVersions(ev)
-	for _, a := range d.loop.machine.Step(ev) {
+	actions := d.loop.machine.Step(ev)
+	d.saveHistory()
+	for _, a := range actions {
 		d.act(a)
 	}
 	d.notes.Keep(d.loop.machine.Record(), d.loop.machine.Arbiter())
@@ -385,7 +390,9 @@ func (d *Driver) moved(a pair.Moved) {
 	if s := d.Sessions.present; s != nil && s.disks.Given.Load() && a.From == pair.Switching && a.To == pair.Fenced {
 		d.disks.Gave(s.disks)
 	}
-	d.disks.Moved(d.loop.machine, a.To)
+	if !d.history.HasLastState() { // else the disks here are not outdated, although the record does not name this node
+		d.disks.Moved(d.loop.machine, a.To)
+	}
 	d.reserved.moved(a)
 	if a.From == pair.Syncing && a.To == pair.Protected {
 		d.versions.Forget(d.loop.machine.Partner())
@@ -416,6 +423,9 @@ func (d *Driver) send(a pair.Send) {
 		d.Sessions.set(now)
 		p.Secret = s.Secret()
 		p.KeepFormer, p.Doubtful = d.disks.Keeps(a.To)
+		if d.history.MayBeBetter(a.To) {
+			p.KeepFormer, p.Doubtful = true, true
+		}
 		d.describe(&p, h)
 		msg = p
 	}
@@ -449,7 +459,7 @@ func (d *Driver) offer(from string, p pair.Prepare, disks []int64) bool {
 		own.MemFree += d.reserved.bytes.Load() // to this pair, by an earlier request
 		needs := needs(d.cfg, d.domain, nil, size)
 		needs.Machine, needs.Accel = cmp.Or(p.Machine, needs.Machine), cmp.Or(p.Accel, needs.Accel)
-		why := guest.OtherCDROM(d.cfg, p.CDROMs, d.node, from)
+		why := d.checkCDs(from, p.CDROMs)
 		if no := placement.Check(needs, own); len(no) > 0 {
 			why = d.node + " has no room for the secondary: " + strings.Join(no, "; ")
 		}

@@ -6,6 +6,7 @@ import (
 
 	"colod/coordinator/arbiter"
 	"colod/coordinator/backup"
+	"colod/coordinator/internal/installation"
 	"colod/coordinator/pair"
 	"colod/coordinator/storage"
 	"colod/internal/util/vmid"
@@ -58,6 +59,8 @@ func (d *Driver) Backups() *backup.Backups { return &d.backups }
 // tellWorth gives the machine what the images here are worth, unless a VM has them. It is called on any goroutine.
 func (d *Driver) tellWorth(r arbiter.Record) {
 	if d.VM() == nil {
+		replaced := installation.ListReplaced(d.stateDir) // the record of another VM may have named them
+		d.loop.box.post(func() { d.history.NoteReplaced(replaced...) })
 		d.post(d.disks.Worth(r.Generation > 1))
 	}
 }

@@ -32,6 +32,8 @@ type view struct {
 	hasVM  bool
 	loses  string
 
+	parted, oneCopy string // see api.DiskStatus
+
 	strangers []string // connected nodes that use another arbiter
 }
 
@@ -79,6 +81,7 @@ func (d *Driver) look() view {
 		state: m.State(), role: m.Role(), reason: m.Reason(), since: d.loop.since, record: m.Record(),
 		paused: m.Paused() && m.Halted() == "", halted: m.Halted(), hasVM: m.HasVM(),
 		strangers: m.Strangers(), loses: m.Loses(), killed: findKill(m),
+		parted: d.history.ExplainParted(), oneCopy: d.explainOneCopy(),
 	}
 	partner := m.Partner()
 	for i, name := range m.Peers() {
@@ -96,6 +99,9 @@ func (d *Driver) look() view {
 	}
 	if !m.MissesSpeaker() { // else it says what can be done
 		v.reason = cmp.Or(v.unheard(), v.reason)
+	}
+	if d.history.IsReplaced() && !v.hasVM {
+		v.reason, v.loses = d.history.ExplainReplaced(), ""
 	}
 	return v
 }
@@ -189,7 +195,7 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 	st.Size, st.Crashes = d.sizes.Compare(), d.Crashes.Kept()
 	st.Clock = d.clock.Status()
 	st.Memory = d.memory.Status()
-	st.Disks, st.Reason = d.disks.Status(), d.disks.Why(st.Reason)
+	st.Disks, st.Reason = v.withHistory(d.disks.Status()), d.disks.Why(st.Reason)
 	st.Backup, st.LastBackup = d.backups.Status(), d.backups.Outcome()
 	d.stats.Fill(&st)
 	st.Checkpoints.MaxPauseMS = tally.MS(d.cfg.Checkpoint.MaxPause.D())

@@ -580,7 +580,7 @@ func (d *Driver) startColo(s *protection) error {
 	d.watchers.Go(func() {
 		d.memory.Watch(ctx, d.cfg.Checkpoint.SyncTimeout.D()/4, d.disks.Copying, func() { d.post(pair.CopyMoved{Session: s.Name}) })
 	})
-	if err := d.disks.Copy(ctx, d.turn(), s.disks); err != nil {
+	if err := d.copyDisks(ctx, s); err != nil {
 		return err
 	}
 	d.watchers.Go(func() { d.disks.ShareLater(s.disks) })

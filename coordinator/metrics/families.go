@@ -85,6 +85,7 @@ var families = []Family{
 			s.at(b.Time)
 		}
 	})},
+	{"colod_pair_disks_parted", Gauge, "", []string{"pair"}, "1 while the disks of two hosts have parted, and a person has to choose between them.", pairs(func(s sink, p *Pair) { s.flag(p.Status.Disks != nil && p.Status.Disks.Parted != "") })},
 	{"colod_pair_disks_damaged", Gauge, "", []string{"pair"}, "1 while the disks of one node are known to differ from those of the other one. colod status says which.", pairs(func(s sink, p *Pair) { s.flag(p.Status.Disks != nil && p.Status.Disks.Damaged != "") })},
 	{"colod_pair_disks_verified_time_seconds", Gauge, "seconds", []string{"pair"}, "When the disks of both nodes were last compared from this node while the guest was protected, in Unix time.", pairs(func(s sink, p *Pair) {
 		if d := p.Status.Disks; d != nil && d.Verified != nil {

@@ -12,6 +12,8 @@ func (m *Machine) chosen(ev Chosen) {
 		reason = ev.Peer + " is to run the secondary: " + ev.Reason
 	}
 	switch {
+	case ev.Err != "" && m.cfg.Identity.ExplainParted() != "":
+		m.notChosen(m.cfg.Identity.ExplainParted())
 	case ev.Err != "":
 		m.notChosen("no node can run a secondary: " + ev.Err)
 	case m.cannotProtect() != "":
@@ -20,6 +22,9 @@ func (m *Machine) chosen(ev Chosen) {
 		m.notChosen(ev.Peer + " was chosen to run a secondary and does not answer")
 	case m.peers.isStranger(ev.Peer):
 		m.notChosen(m.peers.explainStranger(ev.Peer))
+	case m.cfg.Identity.CheckTarget(ev.Peer) != "":
+		m.choice.demote(ev.Peer)
+		m.notChosen(m.cfg.Identity.CheckTarget(ev.Peer))
 	case m.choice.asked:
 		m.toSyncing(ev.Peer, "asked for by an operator; "+reason)
 		m.syncing.why = ev.Reason

@@ -93,7 +93,7 @@ func (c *claim) stage() promoteStage {
 // writeClaim writes this node alone into the record.
 func (st *claimingState) writeClaim() {
 	m := st.m
-	if m.peers.knowsNewerRecord() && !m.forced && st.against == 0 {
+	if m.peers.knowsNewerRecord() && !m.forced && st.against == 0 && !m.owner.IsUsurped() {
 		m.readRecord() // nothing follows from an old record
 		m.clock.set(timerRetry, m.cfg.RecordPoll)
 		return

@@ -16,6 +16,7 @@ func (m *Machine) Loses() string {
 // saveDisksCurrent saves the note that the local disks are current for a generation of the record;
 // 0 withdraws it.
 func (m *Machine) saveDisksCurrent(gen uint64) {
+	m.cfg.Identity.NoteHeir(gen)
 	m.disks.BeginSave(m.out.newOp(), gen)
 	m.out.emit(Inherit{Op: m.disks.SaveOp, Generation: gen})
 }
@@ -49,8 +50,8 @@ func (m *Machine) checkLocalImages(a Ask) string {
 	switch {
 	case m.disks.AcceptImages(a.Force):
 		return ""
-	case m.disks.Images.Useless:
-		return m.disks.Images.Lost
+	case m.disks.Judge().Useless:
+		return m.disks.Judge().Lost
 	}
 	return m.forceStartHint()
 }
@@ -62,7 +63,7 @@ func (m *Machine) forceStartHint() string { return m.disks.FormatForceHint(m.Los
 // startFromLocalDisks handles an operator's start on a node without a VM, while the record names
 // another node too. It returns why it cannot, or "".
 func (m *Machine) startFromLocalDisks(a Ask) string {
-	sure := m.disks.Images.Lost == "" && (m.owner.Record.Speaker == m.cfg.Self || m.disks.AreCurrent() && !m.peers.isUp(m.owner.Record.Speaker))
+	sure := m.disks.Judge().Lost == "" && (m.owner.Record.Speaker == m.cfg.Self || m.disks.AreCurrent() && !m.peers.isUp(m.owner.Record.Speaker))
 	handed := m.owner.Record.Speaker == m.cfg.Self && m.owner.HandedOverBy() != ""
 	switch {
 	case m.peers.explainRunningGuest() != "" && !handed:
@@ -70,8 +71,8 @@ func (m *Machine) startFromLocalDisks(a Ask) string {
 	case m.peers.explainRunningGuest() != "" && !a.Force:
 		why, _ := m.idle.explainWait()
 		return why
-	case m.disks.Images.Useless:
-		return m.disks.Images.Lost
+	case m.disks.Judge().Useless:
+		return m.disks.Judge().Lost
 	case sure, a.Force, a.Op == OpForce:
 	case m.state == Standby && m.peers.isUp(m.owner.Record.Speaker) && m.peers.lastStatus(m.owner.Record.Speaker) != nil && m.peers.lastStatus(m.owner.Record.Speaker).Images == "":
 		return m.busy() // it starts the guest, or says why not

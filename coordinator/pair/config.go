@@ -1,6 +1,10 @@
 package pair
 
-import "time"
+import (
+	"time"
+
+	"colod/internal/identity"
+)
 
 // Config configures a Machine. Durations of zero take the defaults.
 type Config struct {
@@ -36,6 +40,10 @@ type Config struct {
 
 	RebootCrashed bool // reset a guest that has crashed
 
+	// Identity tracks this host's installation and the history of its disks. The machine feeds it,
+	// and the caller saves its reports. With nil the machine knows only names.
+	Identity *identity.Tracker
+
 	// Strict makes an illegal move panic; for tests.
 	Strict bool
 }
@@ -61,6 +69,9 @@ func (c *Config) defaults() {
 	def(&c.QuitWait, 3*time.Second)
 	def(&c.NetworkLoss, networkLoss)
 	def(&c.NetworkBack, networkBack)
+	if c.Identity == nil {
+		c.Identity = identity.New(identity.Options{})
+	}
 	if c.MaxRestarts == 0 {
 		c.MaxRestarts = 3
 	}

@@ -75,6 +75,7 @@ type (
 
 		from string // node whose operator asks; "" = this one's
 		to   string // node that it was passed on to; "" = none
+		step bool   // it is a step of a selection, which gets the answer
 	}
 )
 

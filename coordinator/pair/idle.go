@@ -113,6 +113,9 @@ func (st *idleState) chooseState() {
 	if m.peers.knowsNewerRecord() {
 		return // the record is being read again: see catchUpRecord
 	}
+	if m.namesakes.yield() {
+		return
+	}
 	have := m.vm.id != 0
 	if m.vm.migratedAway && have && m.owner.Record.Exists() && m.owner.Record.Speaker == m.cfg.Self && !m.owner.Record.Ended {
 		m.guestLeft()

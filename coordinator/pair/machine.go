@@ -15,6 +15,7 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/pair/internal/coldstart"
 	"colod/coordinator/pair/internal/ownership"
+	"colod/internal/identity"
 )
 
 // restartMemory is how long a guest has to run alone for earlier deaths to
@@ -62,6 +63,8 @@ type Machine struct {
 	planner   planner
 	handover  handover
 	shutdown  shutdown
+	namesakes namesakes
+	selection selection
 
 	// A session is one synchronisation and the protection that follows from it.
 	session  string
@@ -86,7 +89,7 @@ func New(cfg Config) *Machine {
 	cfg.defaults()
 	m := &Machine{cfg: cfg, state: Idle, reason: "colod starts"}
 
-	m.owner = ownership.New(cfg.Pair, cfg.Self)
+	m.owner = ownership.New(cfg.Pair, cfg.Self, cfg.Identity)
 	m.disks = coldstart.New(cfg.Pair, cfg.Self, cfg.TakeoverWait, &m.owner)
 	m.peers = peerSet{cfg: &m.cfg, out: &m.out, clock: &m.clock, owner: &m.owner}
 	m.requests = requestQueue{cfg: &m.cfg, out: &m.out, owner: &m.owner, peers: &m.peers}
@@ -100,6 +103,7 @@ func New(cfg Config) *Machine {
 
 	m.idle.m, m.standby.m, m.syncing.m, m.secondary.m, m.claiming.m = m, m, m, m, m
 	m.promoting.m, m.stopped.m, m.switching.m, m.planner.m, m.handover.m, m.shutdown.m = m, m, m, m, m, m
+	m.namesakes.m, m.selection.m = m, m
 	return m
 }
 
@@ -210,6 +214,8 @@ func (m *Machine) settle() {
 	m.shutdown.advance()
 	m.handover.advance()
 	m.networkNext()
+	m.selection.advance()
+	m.announceIdentity()
 	if !m.quit || m.exited {
 		return
 	}
@@ -257,6 +263,7 @@ func (m *Machine) become(s State, r Role, reason string) {
 	}
 	from := m.state
 	routine := routine(from, s)
+	reason = identity.StripMark(reason) // it may be that of a record
 	m.state, m.role, m.reason = s, r, reason
 	if r == Secondary && routine {
 		// A checkpoint that begins or ends here says nothing of what the secondary waits for.
@@ -278,6 +285,7 @@ func (m *Machine) become(s State, r Role, reason string) {
 		m.vm.keepPaused, m.vm.resumeWhenFreed, m.vm.unmanaged = false, false, false
 		m.forced, m.startRequested, m.choice.restore, m.disks.Forced = false, false, false, false
 		m.clock.clear(timerForce)
+		m.cfg.Identity.Leave()
 	}
 	m.out.emit(Moved{From: from, To: s, Role: r, Reason: reason})
 	m.planner.followTransition(s)

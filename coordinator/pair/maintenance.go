@@ -72,7 +72,7 @@ func (m *Machine) startHeld() string {
 	case m.maint.on && !m.startRequested:
 		return "maintenance holds its start back"
 	case m.disks.BlockStart():
-		return m.disks.Images.Lost
+		return m.disks.Judge().Lost
 	}
 	return m.peers.explainRival()
 }

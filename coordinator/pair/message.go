@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"colod/coordinator/arbiter"
+	"colod/internal/identity"
 )
 
 // Message is what the machines of the two nodes say to each other. A
@@ -71,6 +72,8 @@ type (
 		Reboots int `json:"reboots,omitempty"`
 		// Images is why the sender will not start the guest from its disks; see the event Images. Older releases do not say.
 		Images string `json:"images,omitempty"`
+		// Identity is the sender's installation, and the history of its disks. Older releases do not say.
+		Identity *identity.Report `json:"identity,omitempty"`
 	}
 	// Prepare asks a standby for a secondary. Guest is a fingerprint of what
 	// the guest sees; Secret is the session's, made by the speaker's driver,
@@ -103,6 +106,8 @@ type (
 		SMP        int     `json:"smp,omitempty"`
 		CPU        string  `json:"cpu,omitempty"`
 		Accel      string  `json:"accel,omitempty"`
+
+		Identity *identity.Report `json:"identity,omitempty"` // as in Status, which a spare has not got yet
 	}
 	// Prepared says that the secondary waits for the state.
 	Prepared struct {
@@ -252,7 +257,8 @@ func (m Status) check() error {
 	if m.NetworkLost < 0 || m.NetworkLost > maxCards {
 		return fmt.Errorf("%d network cards that no client reaches are out of range", m.NetworkLost)
 	}
-	return errors.Join(checkReason(m.Reason), checkReason(m.MaintenanceWhy), checkReason(m.NetworkWhy), checkReason(m.Images), checkReason(m.Damage), checkSize(m.Memory, m.SMP))
+	return errors.Join(checkReason(m.Reason), checkReason(m.MaintenanceWhy), checkReason(m.NetworkWhy), checkReason(m.Images), checkReason(m.Damage),
+		checkSize(m.Memory, m.SMP), m.Identity.Check())
 }
 
 func (m Prepare) check() error {
@@ -277,7 +283,7 @@ func (m Prepare) check() error {
 	if !slices.Contains([]string{"", "kvm", "tcg"}, m.Accel) {
 		return fmt.Errorf("accelerator %q is not known", m.Accel)
 	}
-	return errors.Join(checkSession(m.Session), checkSize(m.Memory, m.SMP))
+	return errors.Join(checkSession(m.Session), checkSize(m.Memory, m.SMP), m.Identity.Check())
 }
 
 func (m Prepared) check() error { return checkSession(m.Session) }

@@ -13,21 +13,22 @@ func (m *Machine) observe(ev Event) bool {
 	switch ev := ev.(type) {
 	case Start:
 		m.boot, m.disks.Generation = ev.Boot, ev.Heir
+		m.cfg.Identity.NoteHeir(ev.Heir)
 		m.owner.Restore(ev.Last.Record, ev.Last.Arbiter, ev.Last.Named)
 	case Quit:
 		m.quit, m.owner.ArbiterDown = true, false
 		m.clock.set(timerQuit, m.cfg.QuitWait)
 	case Ask:
-		return m.admit(ev)
+		return !m.namesakes.refuseIfReplaced(ev) && !m.selection.forwardStart(ev) && m.admit(ev)
 	case expired:
 		return m.observeTimer(ev.t)
 	case ArbiterMoved:
 		m.setArbiter(ev.Arbiter)
 		return false
 	case RecordRead:
-		return m.observeRead(ev)
+		return m.observeRead(ev) && !m.namesakes.yield()
 	case Swapped:
-		return m.observeSwap(ev)
+		return m.observeSwap(ev) && !m.namesakes.yield()
 	case VMFound, VMLaunched, VMChecked, VMFreed, VMGone:
 		return m.observeVMResult(ev)
 	case VMPaused, VMContinued, VMReset:
@@ -80,6 +81,8 @@ func (m *Machine) observeTimer(t timer) bool {
 	switch t {
 	case timerBehind:
 		m.catchUpRecord()
+	case timerOwner:
+		m.namesakes.pollProtected()
 	case timerForce:
 		m.forceAgain()
 	case timerHalt:
@@ -105,9 +108,8 @@ func (m *Machine) observeTimer(t timer) bool {
 func (m *Machine) observeDisks(ev Event) {
 	switch ev := ev.(type) {
 	case Images:
-		if images := coldstart.Images(ev); images != m.disks.Images && m.vm.id == 0 && m.vm.launching == 0 {
-			m.disks.Images = images
-			m.sendStatus()
+		if m.vm.id == 0 && m.vm.launching == 0 {
+			m.disks.Files = coldstart.Images(ev) // see announceIdentity
 		}
 	case Damaged:
 		if ev != m.damage {

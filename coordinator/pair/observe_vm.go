@@ -99,7 +99,7 @@ func (m *Machine) observeVMResult(ev Event) bool {
 		m.notCrashed("")
 		if ev.Err == "" {
 			m.vm.id, m.vm.unmanaged = ev.Op, false
-			m.disks.Images, m.disks.Forced = coldstart.Images{}, false
+			m.disks.Files, m.disks.Forced = coldstart.Images{}, false
 			if ev.Outside {
 				m.vm.coldStartAt = 0
 			}

@@ -1,5 +1,7 @@
 package pair
 
+import "colod/internal/identity"
+
 // Op is an operator's wish.
 type Op string
 
@@ -107,6 +109,10 @@ func init() {
 		{op: OpRelease, ask: (*Machine).askRelease, step: (*planner).handleReleaseEvent, settles: true,
 			text:  "the record is written without the secondary. The guest's network is made ready to work without colod, and the record says that this node has released the guest. Then the VM gets its tap back, and keeps running without colod",
 			fault: "until the record says so: the guest continues here, and is protected again. After that: colod, also after a restart, repeats the rest until it succeeds. The VM is never ended"},
+		{op: identity.OpChoose, ask: func(m *Machine, a Ask) string { return m.selection.begin(a) }, settles: true,
+			api:   "Continue with the disks of the host target, after the disks of the hosts have parted. The other hosts' disks are overwritten. A VM that runs on another host is shut down first.",
+			text:  "a VM that runs on another host is shut down, and is started from the disks of the chosen host. Those of the other hosts may then be overwritten",
+			fault: "no disk is overwritten before the VM runs on the chosen host. The VM may be off: repeat the command"},
 		{op: OpAdopt, ask: (*Machine).askStart, done: []State{Protected, Solo}, lost: []State{Standby},
 			text:  "a VM that runs the guest on this node without colod is adopted. The record names this node first",
 			fault: "colod continues with it after a restart. No VM is launched beside it. If the VM cannot be adopted, it keeps running, and the record says that the guest is released"},

@@ -59,6 +59,7 @@ func (m *Machine) observeMessage(ev Received) bool {
 		m.peers.refuse(ev.From, msg.Session, m.cfg.Self+" is "+m.state.Word()+": "+m.reason)
 		return false
 	case Prepare:
+		m.cfg.Identity.Hear(ev.From, msg.Identity)
 		m.standby.receiveOffer(ev.From, msg)
 		return false
 	default:
@@ -76,6 +77,9 @@ func (restarted) isEvent() {}
 // observeStatus stores another node's status, and acts on what has changed.
 func (m *Machine) observeStatus(from string, msg Status) {
 	change := m.peers.storeStatus(from, &msg)
+	if from == m.with && m.role == Secondary && (m.state == Protected || m.state == Checkpointing) {
+		m.cfg.Identity.Follow()
+	}
 	if change.restarted {
 		m.startedAnew(from)
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"colod/coordinator/pair/internal/ownership"
+	"colod/internal/identity"
 )
 
 // peerSet tracks the other nodes: those of the pair's list, and others that the record or a choice
@@ -17,6 +18,10 @@ type peerSet struct {
 
 	order []string // the pair's list first, then the others as they were learned
 	by    map[string]*peerNode
+
+	// What the last status has said of the disks here.
+	toldLost     string
+	toldIdentity *identity.Report
 }
 
 // peerNode is what is known about one other node.
@@ -60,6 +65,7 @@ func (ps *peerSet) storeStatus(name string, s *Status) statusChange {
 
 	wasStranger, wasRival := ps.isStranger(name), p.rival || ps.isRival(name)
 	p.boot, p.status, p.at = s.Boot, s, ps.clock.now
+	ps.cfg.Identity.Hear(name, s.Identity)
 	// A colod that is starting does not know its arbiter, record or VM yet, so it stays a rival.
 	starting := s.Arbiter == "" || s.State == Idle && s.Generation == 0 && !s.HasVM
 	p.rival = wasRival && starting && s.Waives && s.Arbiter != ps.owner.Arbiter
@@ -167,6 +173,16 @@ func (ps *peerSet) findVMHolder() string {
 	return ""
 }
 
+// findPrimary returns a connected node that runs the guest as the primary, or "".
+func (ps *peerSet) findPrimary() string {
+	for _, name := range ps.order {
+		if s := ps.lastStatus(name); s != nil && s.HasVM && s.Role == Speaker {
+			return name
+		}
+	}
+	return ""
+}
+
 // hasNoVM reports whether the node has no VM and is not about to start one.
 func (ps *peerSet) hasNoVM(name string) bool {
 	p := ps.lastStatus(name)
@@ -188,7 +204,7 @@ func (ps *peerSet) explainRunningGuest() string {
 func (ps *peerSet) listReady() []string {
 	var names []string
 	for _, name := range ps.order {
-		if p := ps.by[name]; p.up && p.status != nil && p.status.Ready && !ps.isStranger(name) {
+		if p := ps.by[name]; p.up && p.status != nil && p.status.Ready && !ps.isStranger(name) && ps.cfg.Identity.CheckTarget(name) == "" {
 			names = append(names, name)
 		}
 	}
@@ -216,6 +232,8 @@ func (ps *peerSet) explainNotReady(name string) string {
 		return name + " has not reported its state yet"
 	case ps.isStranger(name):
 		return ps.explainStranger(name)
+	case ps.cfg.Identity.CheckTarget(name) != "":
+		return ps.cfg.Identity.CheckTarget(name)
 	case p.status.State == Standby:
 		return name + " is not ready: it is getting ready"
 	default:
@@ -239,4 +257,14 @@ func (ps *peerSet) reportedCrash(node string) CrashKind {
 		return CrashKind(s.CopyCrashed)
 	}
 	return ""
+}
+
+// listOtherCopies returns the connected hosts on which a stopped VM would start.
+func (ps *peerSet) listOtherCopies() (hosts []string) {
+	for _, name := range ps.order {
+		if s := ps.lastStatus(name); s != nil && s.Identity != nil && s.State == Stopped && s.Images == "" && s.Generation == ps.owner.Record.Generation {
+			hosts = append(hosts, name)
+		}
+	}
+	return hosts
 }

@@ -6,14 +6,15 @@ import (
 
 	"colod/coordinator/arbiter"
 	"colod/coordinator/pair/internal/ownership"
+	"colod/internal/identity"
 )
 
 // newPeerSet returns the peers of node a, which knows generation 5 of arbiter x. Node b is connected.
 func newPeerSet() *peerSet {
-	owner := ownership.New("g", "a")
+	owner := ownership.New("g", "a", identity.New(identity.Options{}))
 	owner.Arbiter = "x"
 	owner.Learn(arbiter.Record{Pair: "g", Generation: 5, Speaker: "a"})
-	ps := &peerSet{cfg: &Config{Self: "a"}, out: &outbox{}, clock: &clock{}, owner: &owner}
+	ps := &peerSet{cfg: &Config{Self: "a", Identity: owner.Identity}, out: &outbox{}, clock: &clock{}, owner: &owner}
 	ps.ensure("b").up = true
 	return ps
 }

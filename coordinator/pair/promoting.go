@@ -41,6 +41,7 @@ func (m *Machine) toPromoting(stage promoteStage, how How, reason string) {
 	if m.path.linked && how == Alone {
 		how = Released
 	}
+	m.cfg.Identity.BeginAlone()
 	m.promoting.promotion, m.startRequested = promotion{how: how, why: reason}, false
 	m.become(Promoting, Speaker, reason)
 	switch stage {

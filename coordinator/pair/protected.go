@@ -11,6 +11,7 @@ func (m *Machine) toProtectedSpeaker() {
 	m.peers.send(m.with, Armed{Session: m.session, Record: m.owner.Record})
 	m.planner.continueProtected() // its question is for a secondary that knows that it is one
 	m.ckpt.scheduleNext()
+	m.clock.set(timerOwner, soloPoll)
 	m.quitSwap()
 	m.pauseNow()
 	m.checkpointNow()
@@ -223,5 +224,6 @@ func (m *Machine) speakerShutdown(ev VMShutdown) {
 // standby, and the record was taken in.
 func (m *Machine) toProtectedSecondary() {
 	m.become(Protected, Secondary, "secondary of "+m.with)
+	m.cfg.Identity.Follow()
 	m.saveDisksCurrent(m.owner.Record.Generation)
 }

@@ -4,17 +4,20 @@ import (
 	"fmt"
 
 	"colod/coordinator/arbiter"
+	"colod/internal/identity"
 )
 
 // swapRecord asks the arbiter to replace the record with next.
 func (m *Machine) swapRecord(next arbiter.Record, reason string) {
-	next.Reason = clip(reason)
+	next.Reason = clip(identity.StripMark(reason))
 	a := Swap{Op: m.out.newOp()}
 	if m.owner.IsStale() && m.mayRewriteRecord() {
 		a.Prev, a.Next = m.owner.BeginRewrite(a.Op, m.peers.newestGeneration(), next)
 	} else {
 		a.Prev, a.Next = m.owner.BeginSwap(a.Op, next)
 	}
+	overrules := m.disks.Forced || m.claiming.overrulesRecord() || m.owner.IsDeleted() && !next.Ended
+	a.Next = m.owner.Stamp(identity.Write{Overrules: overrules, HasVM: m.vm.id != 0})
 	m.out.emit(a)
 }
 
@@ -76,6 +79,9 @@ func (m *Machine) observeSwap(ev Swapped) bool {
 	switch ev.Outcome {
 	case SwapWon, SwapLost:
 		m.owner.FinishSwap(ev.Record, ev.Outcome == SwapWon)
+		if m.state == Protected || m.state == Checkpointing {
+			m.sendStatus() // so that the secondary renews its note, if the record was written again
+		}
 	default:
 		if !m.owner.ArbiterDown {
 			m.out.warn(fmt.Sprintf("the ownership record cannot be written (%s): %s", ev.Outcome, ev.Err))
@@ -116,12 +122,18 @@ func (m *Machine) catchUpRecord() {
 // by an operator's decision.
 func (m *Machine) mayRewriteRecord() bool {
 	mine := m.owner.MayRewrite(m.peers.newestGeneration())
+	// A guest that was shut down here has not continued on a secondary that is back without it.
+	mine = mine || m.state == Stopped && m.stopped.record && m.owner.Record.Speaker == m.cfg.Self &&
+		m.peers.hasNoVM(m.owner.Record.Standby) && !m.peers.knowsNewerRecord()
 	return mine || m.forced || m.owner.RewriteRequested || m.state == Claiming && m.claiming.against != 0 || m.state == Stopped && m.stopped.starting
 }
 
 // reportStaleRecord returns what is wrong with the arbiter's record and what an operator can do. A
 // node that waits for the record also shows this as its reason.
 func (m *Machine) reportStaleRecord() string {
+	if m.owner.IsUsurped() {
+		return explainNamesake(m.cfg.Self, m.cfg.Pair)
+	}
 	where := "On the node that has the guest"
 	if !m.peers.knowsNewerRecord() {
 		where = "If " + m.owner.Record.Speaker + " has the guest, type there"
@@ -151,6 +163,9 @@ func (m *Machine) rewriteStaleRecord() {
 	switch {
 	case !serves || m.owner.SwapOp != 0:
 	case m.owner.IsStale():
+		if m.owner.IsUsurped() {
+			m.out.emit(Note{Text: explainNamesake(m.cfg.Self, m.cfg.Pair)})
+		}
 		m.swapRecord(arbiter.Record{Speaker: m.owner.Record.Speaker, Standby: m.owner.Record.Standby}, "written again: the arbiter had an older record")
 	case m.owner.RewriteRequested:
 		m.answerRewrite("there is nothing to be forced; the pair is " + m.state.Word() + ": " + m.reason)

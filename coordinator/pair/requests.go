@@ -15,6 +15,8 @@ type requestQueue struct {
 	peers *peerSet
 
 	pending []Ask
+	// stepAnswer is the answer to the last step of a selection; nil until it has come.
+	stepAnswer *string
 }
 
 // add keeps a request until it is fulfilled or fails.
@@ -28,8 +30,19 @@ func (q *requestQueue) forward(a Ask) bool {
 	if to == q.cfg.Self || !q.peers.isUp(to) || a.from != "" {
 		return false
 	}
-	q.peers.send(to, Request{Op: a.Op, GraceMS: int64(a.Grace / time.Millisecond), Target: a.Target, Role: a.Role, On: a.On, Force: a.Force})
+	q.send(to, a)
 	return true
+}
+
+// passOn has another node carry a request out, and keeps it until that node replies.
+func (q *requestQueue) passOn(to string, a Ask) {
+	q.send(to, a)
+	a.to = to
+	q.add(a)
+}
+
+func (q *requestQueue) send(to string, a Ask) {
+	q.peers.send(to, Request{Op: a.Op, GraceMS: int64(a.Grace / time.Millisecond), Target: a.Target, Role: a.Role, On: a.On, Force: a.Force})
 }
 
 // addForwarded keeps a forwarded request until the primary replies.
@@ -41,6 +54,8 @@ func (q *requestQueue) addForwarded(a Ask) {
 // reply answers one request, to the operator here or to the node that forwarded it.
 func (q *requestQueue) reply(a Ask, err string) {
 	switch {
+	case a.step:
+		q.stepAnswer = &err
 	case a.ID != 0:
 		q.out.emit(Answer{ID: a.ID, Err: err})
 	case a.from != "":
@@ -97,6 +112,8 @@ func (q *requestQueue) answerTransition(s State, reason string, how How) {
 	why := s.String() + ": " + reason
 	for _, o := range operations {
 		switch {
+		case o.op == OpStart && s == Standby && slices.ContainsFunc(q.pending, func(a Ask) bool { return a.Op == OpStart && a.to != "" }):
+			// The node that it was passed on to has started the guest, and will reply.
 		case slices.Contains(o.done, s):
 			q.answer(o.op, "")
 		case slices.Contains(o.lost, s), s == Stopped && !o.settles:

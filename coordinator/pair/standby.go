@@ -154,6 +154,8 @@ func (st *standbyState) answerOffer() {
 	case from != m.owner.Record.Speaker:
 		refuse("the ownership record does not name " + from + " as the primary: " + m.owner.Record.String())
 		m.rereadRecord()
+	case m.cfg.Identity.CheckSource(from) != "":
+		refuse(m.cfg.Identity.CheckSource(from))
 	default:
 		st.offer = offer{}
 		m.session, m.with = p.Session, from
@@ -167,7 +169,7 @@ func (st *standbyState) answerOffer() {
 // watchPrimary starts the guest here if the primary will not, and the local disks allow it.
 func (st *standbyState) watchPrimary() {
 	m := st.m
-	if m.quit || !m.owner.Record.Exists() || m.vm.id != 0 || m.startHeld() != "" && m.disks.Images.Lost == "" {
+	if m.quit || !m.owner.Record.Exists() || m.vm.id != 0 || m.startHeld() != "" && m.disks.Judge().Lost == "" {
 		return
 	}
 	speaker, s := m.owner.Record.Speaker, m.peers.lastStatus(m.owner.Record.Speaker)

@@ -19,13 +19,14 @@ func (m *Machine) buildStatus() Status {
 		Waived: m.waiver(), Waives: true, ManyCards: true,
 		NetworkKnown: m.net.known, NetworkLost: m.net.lost, NetworkWhy: m.net.why,
 		MaintenanceRev: m.maint.rev, Maintenance: m.maint.on, MaintenanceWhy: m.maint.why,
-		Images: clip(m.disks.Images.Lost), Damage: m.damageThere(),
+		Images: clip(m.peers.toldLost), Identity: m.peers.toldIdentity, Damage: m.damageThere(),
 		CopyCrashed: string(m.crashThere()), Reboots: len(m.crash.reboots),
 	}
 }
 
 // sendStatus sends the status to all connected nodes.
 func (m *Machine) sendStatus() {
+	m.peers.toldLost, m.peers.toldIdentity = m.explainLostImages(), m.cfg.Identity.Report()
 	for _, name := range m.peers.order {
 		m.peers.send(name, m.buildStatus())
 	}
@@ -33,7 +34,7 @@ func (m *Machine) sendStatus() {
 
 // isReady reports whether this node would accept a request for a secondary.
 func (m *Machine) isReady() bool {
-	return m.state == Standby && m.vm.id == 0 && m.path.muted && !m.quit && !m.handover.on
+	return m.state == Standby && m.vm.id == 0 && m.path.muted && !m.quit && !m.handover.on && !m.cfg.Identity.IsReplaced()
 }
 
 // setReason changes the reason of the present state, and sends it to the other nodes.
@@ -50,4 +51,22 @@ func (m *Machine) reportWait(why string, needsOperator bool) {
 		m.out.emit(Note{Text: why})
 	}
 	m.setReason(why)
+}
+
+// explainLostImages returns why the VM would not start from the disks here, or "".
+func (m *Machine) explainLostImages() string {
+	if m.vm.id != 0 {
+		return m.disks.Files.Lost
+	}
+	return m.disks.Judge().Lost
+}
+
+// announceIdentity sends the status if what it says of the disks here has changed.
+func (m *Machine) announceIdentity() {
+	if m.stopped.forgot && m.owner.IsDeleted() {
+		m.cfg.Identity.Forget()
+	}
+	if m.cfg.Identity.Report() != m.peers.toldIdentity || m.explainLostImages() != m.peers.toldLost {
+		m.sendStatus()
+	}
 }

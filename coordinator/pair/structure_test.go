@@ -78,6 +78,7 @@ func TestOnlyHandlersKnowMachine(t *testing.T) {
 	}
 	handlers := []string{
 		"idle", "standby", "syncing", "secondary", "claiming", "promoting", "stopped", "switching", "planner", "handover", "shutdown",
+		"namesakes", "selection",
 	}
 	machine := reflect.TypeFor[Machine]()
 	for i := range machine.NumField() {

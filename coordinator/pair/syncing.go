@@ -51,7 +51,7 @@ func (m *Machine) toSyncing(node, reason string) {
 // the request or its answer may have been lost.
 func (st *syncingState) requestSecondary() {
 	m := st.m
-	m.peers.send(m.with, Prepare{Session: m.session, Generation: m.owner.Record.Generation, Guest: m.cfg.Guest})
+	m.peers.send(m.with, Prepare{Session: m.session, Generation: m.owner.Record.Generation, Guest: m.cfg.Guest, Identity: m.cfg.Identity.Report()})
 }
 
 // advance moves to the next step, which must be done within limit.

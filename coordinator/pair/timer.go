@@ -30,13 +30,14 @@ const (
 	timerNetTry                 // try again to give the guest to the node that clients reach
 	timerPress                  // press the power button again
 	timerHeld                   // refuse a shutdown that has waited for a change of roles
+	timerOwner                  // a protected primary looks whether the record is still its own
 	numTimers
 )
 
 // lasting are the timers that survive changes of state.
 var lasting = [...]timer{
 	timerGrace, timerSwitch, timerForce, timerBehind, timerQuit, timerHalt, timerOff, timerFree, timerNetwork, timerCrash, timerNetTry,
-	timerPress,
+	timerPress, timerOwner,
 }
 
 // clock holds the time of the last Tick, and the timers.

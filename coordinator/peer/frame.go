@@ -28,6 +28,8 @@ type hello struct {
 	Node    string `json:"node"`    // must be the name in the certificate
 	Boot    uint64 `json:"boot"`    // run of colod
 	Version string `json:"version"` // of the software, for people
+
+	Installation string `json:"installation,omitempty"` // earlier releases do not say
 }
 
 // beat is a heartbeat. Times are the sender's own, in nanoseconds.

@@ -25,6 +25,8 @@ type LinkOptions struct {
 	Boot     uint64
 	Version  string
 	Identity *certs.Identity
+	// Installation tells this machine from others of its name; "" if it is not known.
+	Installation string
 	Interval time.Duration // between heartbeats
 	Timeout  time.Duration // silence after which Down is called
 	Log      zerolog.Logger
@@ -34,6 +36,9 @@ type LinkOptions struct {
 	// made anew, and only after SteadyTimeout the peer counts as lost. Nil means
 	// that it never is.
 	Steady func() bool
+	// Admit returns why the installation that greets as the peer is not let in. It gets "" for an
+	// earlier release. Nil admits all.
+	Admit func(installation string) error
 	// Secured gets the state of each new connection before, Greeted after the
 	// nodes have greeted each other: what both sides take from it for
 	// themselves is expected when Greeted comes. Both may be nil.
@@ -417,7 +422,7 @@ func (l *Link) run(raw net.Conn, conn *tls.Conn) error {
 			return err
 		}
 	}
-	hi, err := appendFrame(nil, &frame{Hello: &hello{Node: l.o.Self, Boot: l.o.Boot, Version: l.o.Version}})
+	hi, err := appendFrame(nil, &frame{Hello: &hello{Node: l.o.Self, Boot: l.o.Boot, Version: l.o.Version, Installation: l.o.Installation}})
 	if err != nil {
 		return err
 	}
@@ -433,6 +438,11 @@ func (l *Link) run(raw net.Conn, conn *tls.Conn) error {
 		return fmt.Errorf("%w: the first one is no hello", ErrFrame)
 	case f.Hello.Node != l.o.Peer:
 		return fmt.Errorf("%w: hello of %q over the certificate of %q", ErrFrame, f.Hello.Node, l.o.Peer)
+	}
+	if l.o.Admit != nil { // before the connection takes the place of the right machine's
+		if err := l.o.Admit(f.Hello.Installation); err != nil {
+			return err
+		}
 	}
 	l.version.Store(&f.Hello.Version)
 	l.trouble.Store(nil)

@@ -16,6 +16,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/driver"
+	"colod/coordinator/internal/cdcopy"
 )
 
 // What only the node of a guest's primary can answer is passed on to it, over a connection of class api between the nodes. The
@@ -177,6 +178,7 @@ func (s *Server) newNodes() *nodes {
 	mux.HandleFunc("POST /v1/witness", s.answerWitness)
 	mux.HandleFunc("POST /v1/site/exchange", s.exchangeSite)
 	mux.HandleFunc("GET /v1/pairs/{name}/description", s.ofPair(s.describe))
+	mux.HandleFunc(cdcopy.Route, s.ofPair(s.serveCD))
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusNotFound, fmt.Sprintf("%s %s is not passed on between nodes", r.Method, r.URL.Path))
 	})
@@ -192,6 +194,15 @@ func (s *Server) newNodes() *nodes {
 		}),
 	}
 	return n
+}
+
+// serveCD gives a CD image of a guest to another of its nodes.
+func (s *Server) serveCD(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
+	if from, _ := r.Context().Value(fromNode{}).(string); !d.HasPart(from) {
+		refuse(w, http.StatusForbidden, fmt.Sprintf("node %s has no part in pair %s", from, d.Name()))
+		return
+	}
+	cdcopy.Serve(w, r, d.Config())
 }
 
 // AnswerNode takes a connection on which another node passes requests on.

@@ -111,7 +111,7 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 		k.Log.Warn().Err(done.Whole).Msg("what the other node's disks lack could not be found out; they are copied whole")
 	}
 	if err == nil {
-		talk.keep = k.layout.Replaced()
+		talk.keep, talk.origin = k.layout.Replaced(), k.findUncheckedOrigin(s.With)
 		err = talk.equal()
 	}
 	if err != nil {
@@ -126,7 +126,7 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 		k.Log.Warn().Err(err).Msg("cannot save that the disks are complete")
 	}
 	k.Go(k.measureAgain)
-	k.forgetOrigin()
+	k.learn(func(f *findings) { f.Origin = talk.origin })
 	if done.Partly {
 		k.copiedChanges(s.With, changes.Moved())
 	} else if since == "" {

@@ -126,6 +126,15 @@ type origin struct {
 
 func (k *Disks) forgetOrigin() { k.learn(func(f *findings) { f.Origin = origin{} }) }
 
+// findUncheckedOrigin returns the origin unless a copy to node checks it. A third node inherits it
+// with the disks, because it may be the one that later overwrites those of the origin's node.
+func (k *Disks) findUncheckedOrigin(node string) origin {
+	if o := k.known().Origin; o.With != node {
+		return o
+	}
+	return origin{}
+}
+
 // checkOrigin refuses a copy to a node whose trail does not fit the one that the guest was started
 // from. This host may then have been set back together with its notes, as by a snapshot of its file
 // system. In the next attempt the other node keeps its images.

@@ -70,6 +70,7 @@ type word struct {
 	Activity []byte      `json:"activity,omitempty"`  // secondary, in reply: the file of its trail's activity log
 	Round    uint64      `json:"round,omitempty"`     // speaker, on forRound
 	Unlogged bool        `json:"unlogged,omitempty"`  // speaker, on forRound: its activity log has failed
+	Origin   origin      `json:"origin,omitzero"`     // speaker, with Equal: see findUncheckedOrigin
 }
 
 // maxTalk bounds what one side reads of the other, in bytes.
@@ -85,8 +86,9 @@ type talker struct {
 	out  *json.Encoder
 	stop func() bool
 
-	offer disk.Offer // what the other side has offered; set by listen
-	keep  bool       // it is to keep its former images for longer than the copy takes
+	offer  disk.Offer // what the other side has offered; set by listen
+	keep   bool       // it is to keep its former images for longer than the copy takes
+	origin origin     // it is to inherit
 
 	rounds   bool        // it knows rounds; set by listen
 	trail    *disk.Trail // of its images; set by listen
@@ -174,7 +176,7 @@ func (t *talker) begin(knows func(base string) (bool, error)) (since string, err
 
 // equal tells that the images are equal, and waits until that is noted.
 func (t *talker) equal() error {
-	if err := t.say(word{Equal: true, Keep: t.keep}); err != nil {
+	if err := t.say(word{Equal: true, Keep: t.keep, Origin: t.origin}); err != nil {
 		return fmt.Errorf("report that the disks are equal: %w", err)
 	}
 	w, err := t.hear(noteTimeout)
@@ -298,6 +300,7 @@ func (k *Disks) answer(ctx context.Context, conn net.Conn, s *Session) error {
 		}
 	}
 	k.measureAgain()
+	k.learn(func(f *findings) { f.Origin = w.Origin })
 	end := k.layout.EndCopy
 	if w.Keep {
 		end = k.layout.Follow

@@ -169,7 +169,7 @@ func (r *Requests) Moved(m *pair.Machine, to pair.State) {
 	}
 	r.Go(func() {
 		r.Say("the guest was being shut down for a rollback when the host that ran it failed: it is started again, with the disks that were to be replaced")
-		if err := r.startAgain(func(api.SnapshotProgress) {}); err != nil {
+		if err := r.startAgain(false, func(api.SnapshotProgress) {}); err != nil {
 			r.Say("the guest is off: " + sentence(err) + "; colod start " + r.Pair.Name + " starts it")
 		}
 	})
@@ -207,7 +207,7 @@ func (r *Requests) finishRollback(back *disk.Rollback, ends bool, tell func(api.
 			if back.Stage == disk.RollbackReady {
 				err = r.exchange(r.Ctx, back)
 			}
-			err = errors.Join(err, r.startAgain(tell)) // with its present disks, if they were not exchanged
+			err = errors.Join(err, r.startAgain(back.Stage == disk.RollbackDone, tell)) // with its present disks, if they were not exchanged
 			break
 		}
 		decided := rec.Exists() && !(here && state == pair.Idle)
@@ -230,13 +230,13 @@ func (r *Requests) finishRollback(back *disk.Rollback, ends bool, tell func(api.
 }
 
 // startAgain starts a guest that was ended for a rollback. It tries again as long as that takes, such as until the arbiter is back, unless
-// somebody has decided otherwise.
-func (r *Requests) startAgain(tell func(api.SnapshotProgress)) error {
+// somebody has decided otherwise. chosen says that a person has put the images there, so their history does not count.
+func (r *Requests) startAgain(chosen bool, tell func(api.SnapshotProgress)) error {
 	tell(api.SnapshotProgress{What: "starting the guest"})
 	began, told := time.Now(), false
 	for {
 		decided := false
-		err := r.AskIf(r.Ctx, pair.Ask{Op: pair.OpStart}, func(m *pair.Machine) error {
+		err := r.AskIf(r.Ctx, pair.Ask{Op: pair.OpStart, Force: chosen}, func(m *pair.Machine) error {
 			if decided = m.Deleted() || m.Record().Speaker != r.Node; decided {
 				return errors.New("somebody has decided otherwise: " + m.Reason())
 			}

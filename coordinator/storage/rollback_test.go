@@ -31,7 +31,7 @@ func TestStartAgain(t *testing.T) {
 				}
 				return nil
 			}
-			if err := r.startAgain(func(api.SnapshotProgress) {}); (err != nil) != released || events != 1 {
+			if err := r.startAgain(false, func(api.SnapshotProgress) {}); (err != nil) != released || events != 1 {
 				t.Errorf("released %v: %v, %d events", released, err, events)
 			}
 		})

@@ -81,6 +81,13 @@ groups:
         annotations:
           summary: "a disk of {{ $labels.pair }} is damaged on one node"
           description: "The disks of the two nodes differ. The guest runs, but after a takeover it would read the damaged disk. colod status on the primary's node says what differs. Check the disks of both hosts. colod disk repair PAIR copies the disks again."
+      - alert: ColodDisksParted
+        expr: max without (instance, job, host, hostname, node) (colod_pair_disks_parted) == 1
+        for: 10s
+        labels: {severity: warning}
+        annotations:
+          summary: "the disks of {{ $labels.pair }} have parted"
+          description: "Two hosts have writes that the other one lacks, so the VM may be running with old data. colod keeps both disks. Find the right one, then run colod disk choose {{ $labels.pair }} HOST."
       - alert: ColodBackupFailed
         expr: colod_backup_failed == 1
         labels: {severity: warning}

@@ -2488,6 +2488,49 @@ paths:
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Error"}
+  /v1/pairs/{name}/choose:
+    parameters:
+      - {$ref: "#/components/parameters/name"}
+    post:
+      operationId: choose
+      tags: [operate]
+      summary: "Continue with the disks of the host target, after the disks of the hosts have parted"
+      description: "The other hosts' disks are overwritten. A VM that runs on another host is shut down first."
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/OpRequest"}
+      responses:
+        "200":
+          description: Done; the status after it.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/PairStatus"}
+        "400":
+          description: The request is wrong.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "401":
+          description: Nobody known calls (over TLS).
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "403":
+          description: The caller may not do this.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "404":
+          description: There is no such pair.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "409":
+          description: It cannot be done now; the sentence says why.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
 components:
   parameters:
     name: {name: name, in: path, required: true, description: Name of the pair or node., schema: {type: string}}
@@ -2837,6 +2880,8 @@ components:
         verifying: {$ref: "#/components/schemas/DiskCopy", description: "Verifying is how far a comparison of both nodes' disks is, and Verified what the last one on this node has found."}
         verified: {$ref: "#/components/schemas/DisksVerified"}
         damaged: {type: string, description: "Damaged says which node's disks are damaged, and how; \"\" if nothing is known of it."}
+        parted: {type: string, description: "Parted says which hosts have disks with writes that the others lack, and how to choose between them."}
+        one_copy: {type: string, description: "OneCopy says that only one host has the disks of a VM that is shut down."}
     DisksVerified:
       type: object
       description: "DisksVerified is what a comparison of both nodes' disks has found while the guest was protected. Sizes and places are in bytes."

@@ -19,7 +19,7 @@ import (
 
 func (c *cli) diskCommand() *cobra.Command {
 	return group(&cobra.Command{Use: "disk", Short: "Add, enlarge, remove, compare or repair the disks of a guest"},
-		c.diskAddCommand(), c.diskResizeCommand(), c.diskRemoveCommand(), c.diskVerifyCommand(), c.diskRepairCommand())
+		c.diskAddCommand(), c.diskResizeCommand(), c.diskRemoveCommand(), c.diskVerifyCommand(), c.diskRepairCommand(), c.diskChooseCommand())
 }
 
 func (c *cli) diskAddCommand() *cobra.Command {

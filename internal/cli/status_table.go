@@ -53,6 +53,12 @@ func printStatus(w io.Writer, st *api.NodeStatus) {
 		if p.Unreachable != "" {
 			fmt.Fprintf(w, "  NO NETWORK: clients cannot reach the guest on this node: %s\n", termsafe.Line(p.Unreachable))
 		}
+		if d := p.Disks; d != nil && d.Parted != "" {
+			fmt.Fprintf(w, "  PARTED DISKS: %s\n", termsafe.Line(d.Parted))
+		}
+		if d := p.Disks; d != nil && d.OneCopy != "" {
+			fmt.Fprintf(w, "  ONE COPY: %s\n", termsafe.Line(d.OneCopy))
+		}
 		if d := p.Disks; d != nil && d.Damaged != "" {
 			fmt.Fprintf(w, "  DAMAGED DISKS: %s\n", termsafe.Line(d.Damaged))
 		} else if d != nil && d.Verified != nil && d.Verified.Equal && d.Verifying == nil {

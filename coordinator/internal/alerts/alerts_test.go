@@ -67,6 +67,7 @@ func TestFind(t *testing.T) {
 		{"no node can take over the guests of a", failParts("arbiter", "arbiter/w:2379")},
 		{"arbiter/w:2379 on a does not work", failParts("arbiter/w:2379")},
 		{"state_dir on a does not work; pair/g/setup on a does not work", failParts("state_dir", "node/b", "pair/g/setup")},
+		{"the disks of g have parted", func(_ *S, p *P) { p.Status.Disks = &api.DiskStatus{Parted: "a and b"} }},
 		{"the storage of a is nearly full", failParts("storage")},
 		{"a cannot reach node b", func(s *S, _ *P) { s.Peers[0].Up, s.Peers[0].Paths[0].Up = false, false }},
 		{"", func(s *S, p *P) { s.Peers[0].Up, p.Status.State = false, "solo" }}, // it is unprotected

@@ -92,6 +92,18 @@ Second: no node that had the pair until it went down can be scraped, for up to a
 		SentAs:      "damaged",
 	},
 	{
+		Name: "ColodDisksParted", Severity: Warning, For: 10 * time.Second,
+		Expr:        `max without (` + perHost + `) (colod_pair_disks_parted) == 1`,
+		Summary:     "the disks of {{ $labels.pair }} have parted",
+		Description: "Two hosts have writes that the other one lacks, so the VM may be running with old data. colod keeps both disks. Find the right one, then run colod disk choose {{ $labels.pair }} HOST.",
+		Find: eachPair(func(_ *view, p *metrics.Pair) []match {
+			if st := p.Status; st.Disks != nil && st.Disks.Parted != "" {
+				return []match{{reason: st.Disks.Parted, quiet: st.Speaker != "" && st.Speaker != st.Node}}
+			}
+			return nil
+		}),
+	},
+	{
 		Name: "ColodBackupFailed", Severity: Warning,
 		Expr:        `colod_backup_failed == 1`,
 		Summary:     "the backup of {{ $labels.pair }} on {{ $labels.instance }} has failed",

@@ -10,7 +10,7 @@ import (
 // CleanStateDir removes the files that a node without pairs keeps in its state directory. It
 // returns the paths of all other files there.
 func CleanStateDir(dir string) (left []string, err error) {
-	for _, name := range []string{"arbiter.id", "audit.log", "notify", "certificates", "events", "checkpoints", "trial", "site", "site-files", "needed"} {
+	for _, name := range []string{"arbiter.id", "installation.id", "replaced-hosts", "audit.log", "notify", "certificates", "events", "checkpoints", "trial", "site", "site-files", "needed"} {
 		if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
 			return nil, err
 		}
@@ -19,8 +19,10 @@ func CleanStateDir(dir string) (left []string, err error) {
 	pairs, _ := os.ReadDir(filepath.Join(dir, "pairs")) // what cannot be read is reported as left
 	for _, p := range pairs {
 		path := filepath.Join(dir, "pairs", p.Name())
-		if err := os.Remove(filepath.Join(path, "newest-record")); err != nil && p.IsDir() && !errors.Is(err, os.ErrNotExist) {
-			return nil, err
+		for _, note := range []string{"newest-record", "history"} {
+			if err := os.Remove(filepath.Join(path, note)); err != nil && p.IsDir() && !errors.Is(err, os.ErrNotExist) {
+				return nil, err
+			}
 		}
 		_ = syscall.Rmdir(path) // notes about images stay with the images
 	}

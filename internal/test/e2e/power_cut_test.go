@@ -95,19 +95,19 @@ func wantKept(t *testing.T, l *lab.Lab, what, node, content string) {
 }
 
 // setHostBack gives the primary's host an older state of its whole file system, in which colod's
-// notes fit the image.
+// notes fit the image. The record shows that they are old, so the other host starts the guest.
 func setHostBack(t *testing.T, l *lab.Lab, w *writer) {
 	st, older := awaitRoles(t, l, "", ""), filepath.Join(t.TempDir(), "volume")
 	for _, back := range []bool{false, true} {
 		must.OK(t, w.await(t, 3*time.Minute))
 		cutPower(t, l, nil, st.Speaker, st.Standby)
-		good := readFile(l.DiskImage(st.Standby))
 		must.OK(t, l.CopyStorage(t.Context(), st.Speaker, older, back))
-		w.reconnect(back)
+		w.reconnect(false)
 		fault(t, l, lab.Heal, "")
-		awaitRoles(t, l, st.Speaker, st.Standby)
 		if back {
-			wantKept(t, l, "host set back", st.Standby, good)
+			awaitRoles(t, l, st.Standby, st.Speaker)
+		} else {
+			awaitRoles(t, l, st.Speaker, st.Standby)
 		}
 	}
 	must.OK(t, w.await(t, 3*time.Minute))

@@ -47,6 +47,7 @@ func (n *node) act(a pair.Action) {
 			w.stats.Takeovers++
 		}
 		n.leftBehind(a.To)
+		n.checkNotParted()
 	case pair.Warn, pair.Note, pair.KeepCrash:
 	case pair.StopSaving:
 		n.colod(int64(w.rnd(int(sec))), func() { n.step(pair.Saving{}) })
@@ -395,7 +396,7 @@ func (n *node) speak(a pair.Speak) {
 			n.emitting = n.px.RoleName() == "secondary"
 			n.speaking = true
 			if n.emitting && !w.forced { // its guest has all that was agreed on, and QEMU writes that into the image
-				n.image.has, n.image.behind, n.image.unfinished = w.answer, false, false
+				n.image.has, n.image.behind, n.image.unfinished, n.image.unnamed = n.lastAgreed(), false, false, false
 			}
 			goSolo, promote := n.now((*proxy.Proxy).GoSolo), n.now((*proxy.Proxy).Promote)
 			first := n.solo

@@ -55,11 +55,15 @@ func (n *node) readRecord(a pair.ReadRecord) {
 // swap is a write: it may be applied at once, late or never, and its answer may be lost; but it is applied at most once.
 func (n *node) swap(a pair.Swap) {
 	w := n.w
-	if a.Next.Generation != a.Prev.Generation+1 {
+	if a.Next.Generation <= a.Prev.Generation || a.Next.Generation > a.Prev.Generation+1 && !w.opt.SetBack {
 		w.fail("model", "%s asks for a swap from generation %d to %d", n.name, a.Prev.Generation, a.Next.Generation)
 	}
 	if err := a.Next.Check("g"); err != nil {
 		w.fail("model", "%s asks for a swap to a bad record: %v", n.name, err)
+	}
+	if a.Next.Standby != "" { // it waits for the notes
+		n.naming = n.m.Record()
+		n.arbLane.do(func(done func()) { n.colod(max(n.image.noting-w.now, 0)+us, done) })
 	}
 	rec := n.record()
 	apply := func() bool {

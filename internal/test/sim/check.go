@@ -66,7 +66,7 @@ func (w *world) checkAuthority(n *node) {
 	s := w.byName(r.Standby)
 	waived := s != nil && s.waived && (s.vm == nil || !s.vm.alive)
 	if r.Speaker != n.name || r.Standby != "" && !waived || r.Ended && !w.letsGo(n) {
-		if w.forced {
+		if w.forced || w.past.doubtful {
 			return // an operator took that upon himself
 		}
 		w.fail("authority", "%s lets output out alone, but the record says: %v", n.name, *r)
@@ -78,6 +78,9 @@ const meeting = 400 * ms
 
 // checkAlone is checkAuthority for all nodes whose guest could be heard alone now, whether it says something or not.
 func (w *world) checkAlone() {
+	if w.opt.SetBack {
+		w.checkOnePrimary()
+	}
 	alone := 0
 	for _, n := range w.nodes {
 		if v := n.vm; v != nil && v.alive && (n.mode == proxy.Pass || n.role() == "solo" || n.role() == "primary" && !n.px.Armed()) {
@@ -86,7 +89,7 @@ func (w *world) checkAlone() {
 		}
 	}
 	switch {
-	case alone < 2 || w.forced:
+	case alone < 2 || w.forced || w.past.doubtful:
 		w.both = 0
 	case w.both == 0:
 		w.both = w.now
@@ -113,7 +116,7 @@ func (w *world) standby(n *node) *node {
 
 func (w *world) checkSegment(n *node, b []byte, p *frame.Parsed, alone bool) {
 	f := w.flows[p.DstPort]
-	if f == nil || f.lost || w.forced { // what is forced may be an old copy: the operator was told
+	if f == nil || f.lost || w.forced || w.past.doubtful { // what is forced may be an old copy: the operator was told
 		return
 	}
 	if p.Flags&frame.RST != 0 {

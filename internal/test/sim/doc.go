@@ -13,6 +13,7 @@
 //   - each byte of a stream, its beginning and its end are decided once, whoever says them and however often;
 //   - a datagram is not sent again by a node that was told of its release;
 //   - guests get the bytes that clients sent, and no living connection is reset;
+//   - histories of the disks do not part unless something was forced or set back, and then no copy overwrites the only disk with a confirmed write;
 //   - once faults have stopped, the pair is protected again within bounded time and every client is served.
 //
 // The models of the surroundings promise no more than the real ones do: an arbiter's write may time out and be applied

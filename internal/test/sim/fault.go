@@ -42,7 +42,7 @@ func (w *world) anyMoment() {
 
 // strike makes something happen at n, and mends it later. A kind that is not here is what an operator asks n for.
 func (w *world) strike(kind string, n *node, later int64) {
-	o := w.nodes[(n.i+1+w.rnd(len(w.nodes)-1))%len(w.nodes)]
+	o := w.nodes[(n.i+1+w.rnd(w.plan.nodes-1))%w.plan.nodes]
 	w.stats.Faults++
 	w.mendedAt = max(w.mendedAt, w.now+later)
 	w.logf("FAULT: %s at %s, with %s, for %v", kind, n.name, o.name, time.Duration(later))
@@ -276,6 +276,7 @@ func (w *world) saveMemory(n *node, d int64) {
 
 // ask is an operator's wish.
 func (w *world) ask(n *node, a pair.Ask) {
+	w.overruled = w.overruled || a.Op == pair.OpForce || a.Op == pair.OpStart && a.Force
 	w.logf("OPERATOR asks %s to %s %s", n.name, a.Op, a.Target)
 	if n.awake() {
 		n.step(a)

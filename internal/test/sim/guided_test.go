@@ -408,6 +408,10 @@ func TestTwoArbiters(t *testing.T) {
 		b.die()
 		b.arbiter = rightArbiter
 		b.start()
+		w.run(w.now+10*sec, nil)
+		if w.stats.Lost > 0 { // the guest may have run on b for a moment, whose disk is then kept
+			w.chooseRunning()
+		}
 		w.protected("one arbiter", 120*sec)
 		if kind != "kill vm" && a.vm != guest {
 			w.fail("guest lost", "the guest was lost")

@@ -1,6 +1,9 @@
 package sim
 
-import "colod/coordinator/pair"
+import (
+	"colod/coordinator/pair"
+	"colod/internal/identity"
+)
 
 // image is a node's copy of the guest's disk, with what the node has noted on its own disk. All of it outlives the host.
 //
@@ -14,8 +17,20 @@ type image struct {
 	behind     bool   // the node has noted that the guest goes on without it
 	session    string // whose copy it is
 
-	heir   uint64 // of the last pair.Inherit
-	noting int64  // when the last note will be on the disk
+	agreed  uint64 // newest answer on which the guest here has agreed as a secondary
+	unnamed bool   // it is a copy, and this node has not learned that the record names it
+	torn    bool   // it is from a backup that was taken while a VM had it
+
+	notes
+}
+
+// notes are what colod keeps beside an image.
+type notes struct {
+	installation string // "" until colod has made one
+	history      identity.History
+	unsaved      bool   // a newer history is on its way to the disk
+	heir         uint64 // of the last pair.Inherit
+	noting       int64  // when the last note will be on the disk
 }
 
 // newest is the last answer whose data a guest finds that is started from it.
@@ -36,9 +51,13 @@ func (w *world) saved(n *node, alone bool) {
 		return
 	}
 	w.answer++
+	w.past.noteWrite(n.image.has)
 	n.image.has = w.answer
 	if s := n.sess; s != nil && s.with != nil {
 		o := s.with
+		if !alone && o.image.session == s.name {
+			o.image.agreed = w.answer
+		}
 		switch {
 		case o.image.session != s.name || o.image.unfinished:
 		case !n.cutLong(s.name, alone) && !o.cutLong(s.name, alone):
@@ -78,7 +97,7 @@ func (n *node) inherit(a pair.Inherit) {
 	n.colod(n.image.noting-w.now, func() {
 		bad := w.chance(20)
 		if !bad || w.rnd(2) == 0 {
-			n.image.heir = a.Generation
+			n.image.heir, n.image.unnamed = a.Generation, n.image.unnamed && a.Generation == 0
 		}
 		n.step(pair.Noted{Op: a.Op, Err: errIf(bad)})
 	})
@@ -87,6 +106,11 @@ func (n *node) inherit(a pair.Inherit) {
 // begun: a guest is started from the image here.
 func (w *world) begun(n *node, chosen bool) {
 	i := &n.image
+	if w.opt.SetBack {
+		w.past.noteStart(n)
+		*i = image{has: i.newest(), notes: i.notes}
+		return
+	}
 	for _, o := range w.nodes {
 		if o.keeps() && w.alone != n && n.peers[o.i].up {
 			w.fail("guest lost", "%s starts the guest from a disk, and %s still has it", n.name, o.name)
@@ -99,17 +123,20 @@ func (w *world) begun(n *node, chosen bool) {
 	case !i.whole(w.answer):
 		w.fail("data lost", "%s starts the guest from a disk with %d of %d answers, by itself: %+v", n.name, i.newest(), w.answer, *i)
 	}
-	*i = image{has: w.answer, heir: i.heir, noting: i.noting}
+	*i = image{has: w.answer, notes: i.notes}
 }
 
 // copying and copied are the beginning and the end of a copy of the disk here to another node's.
 func (n *node) copying(o *node, session string) {
+	n.w.checkOverwrite(o)
+	o.image.unnamed, o.image.torn = true, false
 	o.image.unfinished, o.image.strange, o.image.session, o.image.over = true, false, session, 0
 	n.cutSession, o.cutSession = "", "" // an earlier try may have had this name
 }
 
 func (n *node) copied(o *node) {
 	o.image.unfinished, o.image.behind, o.image.has = false, false, n.image.has
+	o.image.agreed = n.image.has
 }
 
 // leftBehind notes that the record names other nodes.
@@ -119,7 +146,7 @@ func (n *node) leftBehind(to pair.State) {
 	}
 	switch to {
 	case pair.Standby, pair.Stopped, pair.Fenced, pair.Idle:
-		if r := n.m.Record(); r.Exists() && r.Speaker != n.name && r.Standby != n.name && !(to == pair.Idle && n.m.HasVM()) {
+		if r := n.m.Record(); r.Exists() && r.Speaker != n.name && r.Standby != n.name && !(to == pair.Idle && n.m.HasVM()) && !n.identity.HasLastState() {
 			n.image.behind = true
 		}
 	}
@@ -127,9 +154,9 @@ func (n *node) leftBehind(to pair.State) {
 
 // exchange puts a new disk into a host that is off, in place of the guest's, or of all.
 func (n *node) exchange(all bool) {
-	n.image = image{strange: true, wiped: all, heir: n.image.heir}
+	n.image = image{strange: true, wiped: all, notes: n.image.notes}
 	if all {
-		n.image.heir = 0
+		n.image.notes = notes{}
 	}
 }
 

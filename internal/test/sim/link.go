@@ -20,7 +20,7 @@ type peerView struct {
 
 // hears says that what node o sends reaches n now.
 func (n *node) hears(o *node) bool {
-	return n.powered && o.powered && !n.paused && !o.paused && !n.w.cut[o.i][n.i]
+	return n.powered && o.powered && !n.namesake && !o.namesake && !n.paused && !o.paused && !n.w.cut[o.i][n.i]
 }
 
 // hearsWire is the same for a connection that stands already: it waits for a node that stands still.

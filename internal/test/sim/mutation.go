@@ -28,11 +28,13 @@ const (
 	InputDropped
 	// RequestUnguarded: the request of an early checkpoint reaches the secondary's QEMU before its data path knows of it.
 	RequestUnguarded
+	// NamesOnly: hosts have no identities and disks no histories, as with an earlier release.
+	NamesOnly
 	numMutations
 )
 
 var mutationNames = [numMutations]string{"none", "ack before log", "promotion without the record", "watermark ignored", "output unchecked",
-	"swap without compare", "deaf mute", "cover early", "cover late", "load untold", "input dropped", "request unguarded"}
+	"swap without compare", "deaf mute", "cover early", "cover late", "load untold", "input dropped", "request unguarded", "names only"}
 
 func (m Mutation) String() string {
 	if m < numMutations {

@@ -4,7 +4,9 @@ import (
 	"encoding/json"
 	"time"
 
+	"colod/coordinator/arbiter"
 	"colod/coordinator/pair"
+	"colod/internal/identity"
 	"colod/proxy"
 )
 
@@ -56,6 +58,11 @@ type node struct {
 	cutSession   string // the last session that this node has ended, and when
 	cutAt        int64
 	image        image
+	identity     *identity.Tracker
+	queued       *identity.Report // the last one that is being saved
+	restored     *pair.Newest     // the note that the next run of colod finds, if not that of the last run
+	naming       arbiter.Record   // the last one that was to be replaced by one with a standby
+	namesake     bool             // another machine has its place: it reaches only the arbiter and clients
 	linkSess     string
 	pipe         *pipeEnd
 	speaking     bool              // Speak is being carried out: the record was won
@@ -193,17 +200,16 @@ func (n *node) start() {
 	n.px = proxy.OpenDirect(proxy.Options{Pair: "g", Tap: tapName, Uplink: uplinkName, MAC: []byte("\x52\x54\x00\x00\x00\x0a"), Path: n.dev,
 		HoldMin: 5 * time.Millisecond, HoldMax: 200 * time.Millisecond, Events: n.pathEvent, SaveAdjusted: n.saveAdjusted}, n.dev)
 	cfg := pair.Config{
-		Pair: "g", Self: n.name, First: n.i == 0, AutoProtect: true, Strict: true, Fencing: w.plan.fencing > 0, FencingRequired: w.plan.fencing > 1,
+		Pair: "g", Self: n.name, First: n.name == "a", AutoProtect: true, Strict: true, Fencing: w.plan.fencing > 0, FencingRequired: w.plan.fencing > 1,
 		RebootCrashed: w.opt.Crashes, IdleInterval: time.Duration(w.plan.idle), CheckpointTimeout: 3 * time.Second, StepTimeout: 5 * time.Second,
 		SyncTimeout: 20 * time.Second, TakeoverWait: 5 * time.Second, MaxRestarts: 1000, RetryMax: 4 * time.Second,
 	}
-	for k := 1; k < len(w.nodes); k++ {
-		cfg.Peers = append(cfg.Peers, w.nodes[(n.i+k)%len(w.nodes)].name)
+	for k := 1; k < w.plan.nodes; k++ {
+		cfg.Peers = append(cfg.Peers, w.nodes[(int(n.name[0]-'a')+k)%w.plan.nodes].name)
 	}
-	var last pair.Newest
-	if n.m != nil && !n.image.wiped {
-		last = pair.Newest{Record: n.m.Record(), Arbiter: n.asked}
-	}
+	last := n.newestNote()
+	n.restored = nil
+	cfg.Identity = n.openIdentity()
 	n.asked = n.arbiter
 	n.m = pair.New(cfg)
 	if w.plan.buffered {
@@ -345,6 +351,7 @@ func (n *node) step(ev pair.Event) {
 	w.stats.Steps++
 	now := time.Duration(n.mono() - n.started)
 	acts := n.m.Step(pair.Tick{Now: now})
+	n.saveHistory()
 	for _, a := range acts {
 		n.act(a)
 	}
@@ -355,7 +362,9 @@ func (n *node) step(ev pair.Event) {
 			}
 		}
 		n.show("<-", ev)
-		for _, a := range n.m.Step(ev) {
+		acts = n.m.Step(ev)
+		n.saveHistory()
+		for _, a := range acts {
 			n.act(a)
 		}
 	}

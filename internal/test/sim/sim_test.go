@@ -101,3 +101,34 @@ func number(t *testing.T, name string, def uint64) uint64 {
 	}
 	return n
 }
+
+// TestSetBack: hosts and the witness are set back, replaced and switched on in any order. A second
+// primary runs only where nobody can tell, and not for long. No copy overwrites the only disk with
+// a confirmed write before a person has chosen.
+func TestSetBack(t *testing.T) {
+	sum := stories(t, "COLOD_SIM_SET_BACK", 300, Options{SetBack: true})
+	if *seedFlag == 0 && (sum.Parted == 0 || sum.Namesakes == 0) {
+		t.Errorf("the stories miss their subject: %+v", sum)
+	}
+}
+
+// TestSetBackNeedsIdentities: with names and generations alone, the same stories lose data and have
+// two primaries.
+func TestSetBackNeedsIdentities(t *testing.T) {
+	r, missing := NewRunner(), map[string]bool{"overwritten": true, "namesake": true}
+	for seed := uint64(1); seed <= 3000 && len(missing) > 0; seed++ {
+		delete(missing, r.Run(seed, Options{SetBack: true, Mutation: NamesOnly}).Kind)
+	}
+	if len(missing) > 0 {
+		t.Errorf("not found: %v", missing)
+	}
+}
+
+// TestReleases: upgrades and the way back, in any order with other faults and power cuts, make no
+// histories part, and keep the guest from starting no more often than TestPowerCuts allows.
+func TestReleases(t *testing.T) {
+	sum := stories(t, "COLOD_SIM_RELEASES", 300, Options{Power: true, Releases: true})
+	if *seedFlag == 0 && sum.Decided*65 > sum.Faults {
+		t.Errorf("an operator had to decide %d times after %d faults", sum.Decided, sum.Faults)
+	}
+}

@@ -86,6 +86,10 @@ func (w *world) tell() {
 	for _, n := range w.nodes {
 		w.after(w.between(0, sec), n.start)
 	}
+	if w.opt.SetBack {
+		w.tellSetBack()
+		return
+	}
 	w.faults = w.rnd(4) != 0
 	w.run(w.between(0, 4*sec), nil)
 	for i := range w.plan.faults {
@@ -162,7 +166,7 @@ func (w *world) peace() {
 		if w.now >= next {
 			next = w.now + 2*sec
 			w.after(0, w.operator)
-			if w.now > end-150*sec {
+			if w.now > end-150*sec && !w.opt.SetBack {
 				w.after(0, w.decide)
 			}
 		}
@@ -170,8 +174,8 @@ func (w *world) peace() {
 	}) {
 		w.fail("progress", "not protected again three minutes after the last fault: %s", w.states())
 	}
-	if w.forced {
-		w.forced = false
+	if w.forced || w.past.doubtful {
+		w.forced, w.past.doubtful = false, false
 		w.guestLost()
 	}
 	// Every client gets an answer.
@@ -228,7 +232,12 @@ func (n *node) keeps() bool {
 
 // operator does by hand what nothing does by itself.
 func (w *world) operator() {
+	if w.opt.SetBack {
+		w.sortOut()
+		return
+	}
 	w.continueKept()
+	w.chooseRunning()
 	first := w.rnd(len(w.nodes))
 	for i := range w.nodes {
 		n := w.nodes[(first+i)%len(w.nodes)]

@@ -15,7 +15,8 @@ const (
 	sec = int64(1e9)
 )
 
-const maxNodes = 3
+// maxNodes is three hosts, and a second machine with the name of one.
+const maxNodes = 4
 
 // Options choose what is simulated beside the seed.
 type Options struct {
@@ -33,6 +34,10 @@ type Options struct {
 	Cables bool
 	// Crashes lets the guest's system crash now and then: both copies of it, or one.
 	Crashes bool
+	// SetBack restores hosts and the witness from backups, replaces hosts, and switches replaced ones on.
+	SetBack bool
+	// Releases has each run of colod be of this release, or of one without identities, by chance.
+	Releases bool
 	// Trace keeps the story; Verbose, beside it, the frames too.
 	Trace, Verbose bool
 	// Skip leaves out the faults whose bit is set (the first fault is bit 0): for finding those that matter.
@@ -64,6 +69,11 @@ type Stats struct {
 	Continued uint64
 	// Rebooted is how often an operator had to reboot a guest of whose crash colod did not know.
 	Rebooted uint64
+	// Parted is how often an operator had to choose between histories, and Kept how often a host kept
+	// its disk because of a doubt. Namesakes is how often a second machine of one name was switched on.
+	Parted, Kept, Namesakes uint64
+	// Untold is how often two primaries ran for a while in a way that nobody can tell at once.
+	Untold uint64
 	// Thrown are segments that a deaf QEMU threw away; Missed are those of them that a client had to send again.
 	Thrown, Missed uint64
 }
@@ -100,11 +110,14 @@ type world struct {
 	incarnation int     // of the guest that is served
 	answer      uint64  // number of the newest answer that clients have; see image
 
+	past past // see Options.SetBack
+
 	trace           []string
 	stats           Stats
 	mendedAt        int64 // when the last fault mends itself
 	clockSet        bool  // a wall clock was set
 	forced          bool  // somebody let a node speak without the record
+	overruled       bool  // somebody has forced something, so histories may have parted
 	crashedAt       int64 // the guest crashed last
 	pausedOnPurpose bool  // somebody stopped the guest
 	rest            int64 // how long a colod that is to end may take; 0: no matter
@@ -140,7 +153,7 @@ func (w *world) between(lo, hi int64) int64 { return lo + w.rng.Int64N(hi-lo+1) 
 func (w *world) chance(n int) bool { return w.faults && w.rnd(n) == 0 }
 
 func (w *world) byName(name string) *node {
-	if len(name) != 1 || int(name[0]-'a') >= len(w.nodes) {
+	if len(name) != 1 || int(name[0]-'a') >= min(len(w.nodes), maxNodes-1) {
 		return nil
 	}
 	return w.nodes[name[0]-'a']

@@ -26,7 +26,7 @@ type Images struct {
 
 // Disks holds what this node knows about its copy of the guest's disks.
 type Disks struct {
-	Images     Images
+	Files      Images // as the host sees them; Judge adds what their history says
 	Forced     bool   // an operator chose these images although they may be outdated
 	Generation uint64 // of the record for which the saved note calls them current; 0 = none
 	SaveOp     uint64 // the awaited operation that saves the note; 0 = none
@@ -42,6 +42,18 @@ func New(pair, self string, wait time.Duration, owner *ownership.Tracker) Disks 
 	return Disks{pair: pair, self: self, wait: wait, owner: owner}
 }
 
+// Judge returns the state of the images. Files that look right may still be outdated by their history.
+func (d *Disks) Judge() Images {
+	switch id := d.owner.Identity; {
+	case id.IsReplaced():
+		return Images{Lost: id.ExplainReplaced(), Useless: true}
+	case d.Files.Lost != "" || d.owner.IsDeleted():
+		return d.Files
+	default:
+		return Images{Lost: id.ObjectToStart()}
+	}
+}
+
 // BeginSave registers the operation that saves the note for a generation; 0 withdraws the note.
 func (d *Disks) BeginSave(op, generation uint64) {
 	d.Generation, d.SaveOp, d.missingSince = generation, op, 0
@@ -50,21 +62,21 @@ func (d *Disks) BeginSave(op, generation uint64) {
 // AreCurrent reports whether this node is the secondary, and its disks hold the guest's last state.
 func (d *Disks) AreCurrent() bool {
 	r := &d.owner.Record
-	return d.Generation != 0 && d.owner.Known && d.Generation == r.Generation && r.Standby == d.self && d.Images.Lost == ""
+	return d.Generation != 0 && d.owner.Known && d.Generation == r.Generation && r.Standby == d.self && d.Judge().Lost == ""
 }
 
 // BlockStart reports whether the state of the images prevents a start.
-func (d *Disks) BlockStart() bool { return d.Images.Lost != "" && !d.Forced }
+func (d *Disks) BlockStart() bool { return d.Judge().Lost != "" && !d.Forced }
 
 // AcceptImages reports whether an operator's start may use the images, and sets Forced if they may
 // be outdated. Restored images need no force, unless a secondary may have newer ones.
 func (d *Disks) AcceptImages(force bool) bool {
 	switch {
-	case d.Images.Lost == "":
+	case d.Judge().Lost == "":
 		return true
-	case d.Images.Useless:
+	case d.Judge().Useless:
 		return false
-	case force, d.Images.Restored && d.owner.Record.Standby == "":
+	case force, d.Judge().Restored && d.owner.Record.Standby == "":
 		d.Forced = true
 		return true
 	}
@@ -77,8 +89,8 @@ func (d *Disks) DescribeLoss() string {
 	switch {
 	case !r.Exists():
 		return ""
-	case d.Images.Lost != "":
-		return "The disks here are not those with which the guest ran last: " + d.Images.Lost
+	case d.Judge().Lost != "":
+		return "The disks here are not those with which the guest ran last: " + d.Judge().Lost
 	case r.Ended:
 		return ""
 	case d.AreCurrent(), r.Speaker == d.self:
@@ -89,8 +101,8 @@ func (d *Disks) DescribeLoss() string {
 
 // FormatForceHint tells an operator how to start the guest from these disks, and at what loss.
 func (d *Disks) FormatForceHint(loss string) string {
-	if d.Images.Useless {
-		return "The guest cannot be started here: " + d.Images.Lost
+	if d.Judge().Useless {
+		return "The guest cannot be started here: " + d.Judge().Lost
 	}
 	return "To start the guest here anyway: colod vm start " + d.pair + " --force. " + loss
 }

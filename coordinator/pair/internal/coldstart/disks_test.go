@@ -6,16 +6,17 @@ import (
 
 	"colod/coordinator/arbiter"
 	"colod/coordinator/pair/internal/ownership"
+	"colod/internal/identity"
 )
 
 const wait = 30 * time.Second
 
 // newDisks returns the disks of node b under generation 5 of a record whose primary is a.
 func newDisks(secondary string, noted uint64, images Images) *Disks {
-	owner := ownership.New("g", "b")
+	owner := ownership.New("g", "b", identity.New(identity.Options{}))
 	owner.Learn(arbiter.Record{Pair: "g", Generation: 5, Speaker: "a", Standby: secondary})
 	d := New("g", "b", wait, &owner)
-	d.Generation, d.Images = noted, images
+	d.Generation, d.Files = noted, images
 	return &d
 }
 

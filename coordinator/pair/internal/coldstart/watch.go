@@ -42,5 +42,5 @@ func (d *Disks) WatchPrimary(now time.Duration, up, diskless bool) Verdict {
 
 // OffersStart reports whether the primary is missing, and the guest can be started here instead.
 func (d *Disks) OffersStart(now time.Duration) bool {
-	return d.missingSince != 0 && (d.AreCurrent() || !d.Images.Useless && now-d.missingSince >= d.wait)
+	return d.missingSince != 0 && (d.AreCurrent() || !d.Judge().Useless && now-d.missingSince >= d.wait)
 }

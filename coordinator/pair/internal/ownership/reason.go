@@ -1,6 +1,10 @@
 package ownership
 
-import "strings"
+import (
+	"strings"
+
+	"colod/internal/identity"
+)
 
 // STORED FORMAT: never reword these texts. They are part of the reason in the arbiter's record, and
 // every release of colod decides by them. Only this file reads and writes them.
@@ -24,6 +28,7 @@ type Reason struct {
 
 // ParseReason decodes the reason of a record.
 func ParseReason(stored string) Reason {
+	stored = identity.StripMark(stored)
 	r := Reason{
 		Released: strings.HasPrefix(stored, releasedPrefix),
 		Deleted:  strings.HasPrefix(stored, deletedPrefix),

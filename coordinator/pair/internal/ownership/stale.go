@@ -1,6 +1,9 @@
 package ownership
 
-import "colod/coordinator/arbiter"
+import (
+	"colod/coordinator/arbiter"
+	"colod/internal/identity"
+)
 
 // staleRecord tracks whether the arbiter holds an older record than the nodes, as after the restore
 // of a backup. Such a record must decide nothing, because it can name a node that has lost the
@@ -9,6 +12,8 @@ import "colod/coordinator/arbiter"
 type staleRecord struct {
 	found  bool           // the arbiter's last answer was stale
 	record arbiter.Record // that answer
+	// usurped means that the answer is not old, but that a namesake of this node has written it.
+	usurped bool
 
 	newestAtRead, newestAtSwap uint64 // highest known generation when the last read or swap began
 
@@ -80,13 +85,17 @@ func (t *Tracker) DetectStaleSwap(r arbiter.Record) bool {
 func (t *Tracker) detectStale(r arbiter.Record, newest uint64) bool {
 	known := &t.Record
 	differs := r.Speaker != known.Speaker || r.Standby != known.Standby || r.Ended != known.Ended
-	t.stale.found = r.Generation < newest || r.Exists() && r.Generation == known.Generation && differs
+	t.stale.usurped = t.Identity.IsUsurped(identity.Record(r))
+	t.stale.found = t.stale.usurped || r.Generation < newest || r.Exists() && r.Generation == known.Generation && differs
 	t.stale.record = r
 	return t.stale.found
 }
 
 // IsStale reports whether the arbiter's last answer was a stale record.
 func (t *Tracker) IsStale() bool { return t.stale.found }
+
+// IsUsurped reports whether the stale record is that of another machine with this node's name.
+func (t *Tracker) IsUsurped() bool { return t.stale.usurped }
 
 // StaleRecord returns the arbiter's record, if IsStale is true.
 func (t *Tracker) StaleRecord() arbiter.Record { return t.stale.record }
@@ -99,5 +108,5 @@ func (t *Tracker) StaleRecord() arbiter.Record { return t.stale.record }
 // Then the last primary may write it again.
 func (t *Tracker) MayRewrite(newest uint64) bool {
 	alone := t.Record.Standby == "" && !t.unconfirmed.namesSecondary
-	return t.Record.Speaker == t.self && newest <= t.Record.Generation && (alone || !t.stale.record.Exists())
+	return t.stale.usurped || t.Record.Speaker == t.self && newest <= t.Record.Generation && (alone || !t.stale.record.Exists())
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"colod/coordinator/arbiter"
+	"colod/internal/identity"
 )
 
 // Tracker holds the newest known record, and the reads and swaps that are in flight.
@@ -15,6 +16,8 @@ type Tracker struct {
 	Record  arbiter.Record // the newest one known, possibly saved by the previous run of colod
 	Known   bool           // Record was learned in this run of colod
 	Arbiter string         // identity of the arbiter that this node uses; "" = not known yet
+
+	Identity *identity.Tracker // is told of each record that is learned
 
 	ReadOp, SwapOp uint64         // operations whose results are awaited; 0 = none
 	ReadAt         time.Duration  // when the last read began
@@ -31,7 +34,9 @@ type Tracker struct {
 }
 
 // New returns the tracker of the node self for a pair.
-func New(pair, self string) Tracker { return Tracker{pair: pair, self: self} }
+func New(pair, self string, id *identity.Tracker) Tracker {
+	return Tracker{pair: pair, self: self, Identity: id}
+}
 
 // Restore loads the record that the previous run of colod saved, and the identity of its arbiter.
 // namedSecondary is true if that run was about to write a secondary into the record.
@@ -45,6 +50,7 @@ func (t *Tracker) Learn(r arbiter.Record) {
 		return
 	}
 	t.Record, t.Known = r, true
+	t.Identity.Observe(identity.Record(r))
 }
 
 // BeginRead registers a read. newest is the highest generation that any connected node knows.
@@ -64,7 +70,13 @@ func (t *Tracker) BeginSwap(op uint64, next arbiter.Record) (prev, proposed arbi
 // BeginRewrite is BeginSwap for an arbiter that holds a stale record. The new generation is above
 // newest, the highest one that any connected node knows.
 func (t *Tracker) BeginRewrite(op, newest uint64, next arbiter.Record) (prev, proposed arbiter.Record) {
-	return t.registerSwap(op, t.stale.record, newest, next)
+	return t.registerSwap(op, t.stale.record, max(newest, t.stale.record.Generation), next)
+}
+
+// Stamp adds this machine's mark to the record of the swap that has just begun, and returns it.
+func (t *Tracker) Stamp(w identity.Write) arbiter.Record {
+	t.Proposed.Reason += t.Identity.Stamp(identity.Record(t.Proposed), w)
+	return t.Proposed
 }
 
 func (t *Tracker) registerSwap(op uint64, prev arbiter.Record, gen uint64, next arbiter.Record) (_, _ arbiter.Record) {
@@ -108,10 +120,10 @@ func (t *Tracker) HasUnconfirmedWrite() bool { return t.unconfirmed.possible }
 func (t *Tracker) MayChange() bool { return t.SwapOp != 0 || t.unconfirmed.possible }
 
 // OwnsAlone reports whether the arbiter's record names this node and no secondary, and no
-// unconfirmed write can change that.
+// unconfirmed write can change that. A record of another run of colod may be that of a namesake.
 func (t *Tracker) OwnsAlone() bool {
 	r := &t.Record
-	return r.Speaker == t.self && r.Standby == "" && !r.Ended && !t.unconfirmed.possible && !t.stale.found
+	return r.Speaker == t.self && r.Standby == "" && !r.Ended && !t.unconfirmed.possible && !t.stale.found && !t.Identity.IsOfAnotherRun()
 }
 
 // MayRunAlone reports whether this node may release the guest's output without a secondary: it

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"colod/coordinator/arbiter"
+	"colod/internal/identity"
 )
 
 func record(gen uint64, primary, secondary string) arbiter.Record {
@@ -12,7 +13,7 @@ func record(gen uint64, primary, secondary string) arbiter.Record {
 
 // newOwner returns the tracker of node a, which has just won generation 5 for itself alone.
 func newOwner() *Tracker {
-	t := New("g", "a")
+	t := New("g", "a", identity.New(identity.Options{}))
 	t.FinishSwap(record(5, "a", ""), true)
 	return &t
 }
@@ -41,7 +42,10 @@ func TestMayRunAlone(t *testing.T) {
 		{"that write was overtaken", func(t *Tracker) { failSwap(t, true); t.FinishRead(record(6, "a", "")) }, true},
 		{"a write was abandoned", func(t *Tracker) { t.BeginSwap(1, record(0, "a", "b")); t.AbandonSwap() }, false},
 		{"the arbiter was set back", func(t *Tracker) { t.BeginRead(1, 5, 0); t.DetectStaleRead(record(4, "a", "")) }, false},
-		{"only read since colod started", func(t *Tracker) { *t = New("g", "a"); t.FinishRead(record(5, "a", "")) }, false},
+		{"only read since colod started", func(t *Tracker) {
+			*t = New("g", "a", identity.New(identity.Options{}))
+			t.FinishRead(record(5, "a", ""))
+		}, false},
 	} {
 		tr := newOwner()
 		if c.then(tr); tr.MayRunAlone() != c.want {
@@ -66,7 +70,7 @@ func TestStaleRecord(t *testing.T) {
 		{"gone, on the primary", record(5, "a", "b"), arbiter.Record{}, 5, true, true},
 		{"gone, on the secondary", record(5, "b", "a"), arbiter.Record{}, 5, true, false},
 	} {
-		tr := New("g", "a")
+		tr := New("g", "a", identity.New(identity.Options{}))
 		tr.Learn(c.known)
 		tr.BeginRead(1, c.newest, 0)
 		stale := tr.DetectStaleRead(c.answer)
@@ -90,7 +94,7 @@ func TestDetectNewArbiter(t *testing.T) {
 		saved, present string
 		replaced       bool
 	}{{"x", "x", false}, {"", "x", false}, {"x", "", false}, {"x", "y", true}} {
-		tr := New("g", "a")
+		tr := New("g", "a", identity.New(identity.Options{}))
 		tr.Restore(record(5, "a", ""), c.saved, false)
 		tr.DetectNewArbiter(c.present)
 		if tr.Record.Exists() == c.replaced || tr.WasPrimaryAtFormerArbiter() != c.replaced {
@@ -111,7 +115,7 @@ func TestOtherCopy(t *testing.T) {
 		{arbiter.Record{Speaker: "a", Ended: true, Reason: handover}, ""},
 		{arbiter.Record{Speaker: "b", Reason: handover}, ""},
 	} {
-		tr := New("g", "a")
+		tr := New("g", "a", identity.New(identity.Options{}))
 		if tr.Learn(c.record); tr.OtherCopy() != c.want {
 			t.Errorf("%#v: got %q, want %q", c.record, tr.OtherCopy(), c.want)
 		}

@@ -1,0 +1,37 @@
+package driver
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+
+	"colod/coordinator/guest"
+	"colod/coordinator/peer"
+)
+
+// checkCDs returns why the CD images here are not those of the primary's host, or "". It begins to
+// fetch those that are missing, so a later request for a secondary succeeds.
+func (d *Driver) checkCDs(from string, sizes []int64) string {
+	why := guest.OtherCDROM(d.cfg, sizes, d.node, from)
+	if why == "" || d.cfg.NodeOf(d.node).Name == "" { // a spare writes to no path that another host has chosen
+		return why
+	}
+	job, status := d.cds.Begin(d.cfg, sizes, func(ctx context.Context) (net.Conn, error) {
+		raw, err := d.network.Dial(ctx, from, peer.ClassAPI, false)
+		if err != nil {
+			return nil, err
+		}
+		return tls.Client(raw, d.Sessions.streams.Identity.Client(from)), nil
+	})
+	if job != nil {
+		d.watchers.Go(func() {
+			if err := job(d.ctx); err == nil {
+				d.loop.box.post(func() { d.say("the VM's CD images were copied from host " + from) })
+			}
+		})
+	}
+	if status == "" {
+		return why
+	}
+	return "host " + d.node + ": " + status
+}

@@ -1,0 +1,141 @@
+package driver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/coordinator/internal/installation"
+	"colod/coordinator/pair"
+	"colod/coordinator/statefile"
+	"colod/internal/identity"
+)
+
+const (
+	historyKind = "colod-history-1"
+	// historyRetry is the time between two attempts to save the history.
+	historyRetry = 5 * time.Second
+)
+
+// history is the tracker that the pair's machine feeds, and what was saved of it. For the loop only.
+type history struct {
+	*identity.Tracker
+	queued *identity.Report // the last one that was given to the disk's worker
+}
+
+func (d *Driver) historyPath() string { return filepath.Join(d.state, "history") }
+
+// openHistory loads this host's identity and the history of the VM's disks.
+func (d *Driver) openHistory() *identity.Tracker {
+	id, err := installation.Load(d.stateDir)
+	if err != nil {
+		d.log.Error().Err(err).Msg("until colod is restarted, it cannot tell this host from another machine of its name, or notice disks that have parted")
+	}
+	var saved identity.History
+	if err := statefile.Read(d.historyPath(), historyKind, &saved); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		d.log.Warn().Err(err).Msg("the history of the disks here is not known, so the VM may need --force to start from them")
+		saved = identity.History{}
+	}
+	t := identity.New(identity.Options{
+		Pair: d.cfg.Name, Self: identity.Machine{Name: d.node, Installation: id}, Run: rand.Uint64()>>16 | 1,
+		HasDisks: d.disks.Replicates(), Saved: saved, IDFile: installation.Path(d.stateDir),
+	})
+	d.history = history{Tracker: t, queued: t.Report()}
+	t.NoteReplaced(installation.ListReplaced(d.stateDir)...)
+	return t
+}
+
+// saveHistory saves the history if it has changed. It comes before the actions of a step, so the
+// note that the disks here are current is never on the disk without it.
+func (d *Driver) saveHistory() {
+	h := &d.history
+	r := h.Report()
+	if r == h.queued {
+		return
+	}
+	h.queued = r
+	d.workers.disk.do(func() {
+		if d.writeHistory(r) {
+			d.loop.box.post(func() { h.NoteSaved(r) })
+			return
+		}
+		time.AfterFunc(historyRetry, func() {
+			d.loop.box.post(func() {
+				if h.queued == r {
+					h.queued = nil
+					d.saveHistory()
+				}
+			})
+		})
+	})
+}
+
+// writeHistory reports whether r is on the disk.
+func (d *Driver) writeHistory(r *identity.Report) bool {
+	if r == nil {
+		return true
+	}
+	var err error
+	if r.Head() == "" { // the floor counts only with an epoch, and the next record raises it again
+		err = statefile.Remove(d.historyPath())
+	} else {
+		err = statefile.Write(d.historyPath(), historyKind, r.History)
+	}
+	if err := errors.Join(err, installation.AddReplaced(d.stateDir, r.Replaced)); err != nil {
+		d.log.Warn().Err(err).Msg("cannot save the history of the disks; colod tries again")
+		return false
+	}
+	return true
+}
+
+// explainOneCopy warns if only one host has the disks of a stopped VM. It is called on the loop.
+func (d *Driver) explainOneCopy() string {
+	m := d.loop.machine
+	if r := m.Record(); !d.disks.Replicates() || m.State() != pair.Stopped || !r.Ended || m.Deleted() || d.history.IsReplaced() {
+		return ""
+	}
+	var holders []string
+	if m.Loses() == "" {
+		holders = append(holders, d.node)
+	}
+	for _, name := range m.Peers() {
+		switch s := m.PeerStatus(name); {
+		case s == nil && slices.Contains(d.cfg.Peers(d.node), name), s != nil && s.HasVM:
+			return "" // what it has is not known
+		case s != nil && s.Images == "":
+			holders = append(holders, name)
+		}
+	}
+	if len(holders) != 1 {
+		return ""
+	}
+	return fmt.Sprintf("only host %s has the present disks of this VM. To copy them to another host, start it: colod start %s", holders[0], d.cfg.Name)
+}
+
+// withHistory adds what is wrong with the copies of the disks to their status, which may be nil.
+func (v *view) withHistory(st *api.DiskStatus) *api.DiskStatus {
+	if v.parted == "" && v.oneCopy == "" {
+		return st
+	}
+	st = cmp.Or(st, new(api.DiskStatus))
+	st.Parted, st.OneCopy = v.parted, v.oneCopy
+	return st
+}
+
+// copyDisks copies the disks to the session's other host. That ends a doubt about them only for this
+// host, so the history remembers it for the others.
+func (d *Driver) copyDisks(ctx context.Context, s *protection) error {
+	doubted := d.disks.Replicates() && d.disks.Layout().Unchecked()
+	err := d.disks.Copy(ctx, d.turn(), s.disks)
+	if err == nil && doubted {
+		d.loop.box.post(func() { d.history.Doubt() })
+	}
+	return err
+}

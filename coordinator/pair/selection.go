@@ -1,0 +1,133 @@
+package pair
+
+import (
+	"time"
+
+	"colod/internal/identity"
+)
+
+// selection decides on which host's disks the VM continues: as a person says after their histories
+// have parted, or for a stopped VM whose disks are not on the host that is asked to start it.
+type selection struct {
+	m        *Machine
+	step     selectStep
+	deadline time.Duration // for the end of the VM to show in the record
+}
+
+type selectStep uint8
+
+const (
+	selectNone     selectStep = iota
+	selectStopping            // the other host shuts the VM down
+	selectStopped             // the record is to show that
+	selectStarting            // the VM is started from the disks here
+)
+
+// begin takes a person's choice, or passes it on to the chosen host. It returns why it cannot, or "".
+func (s *selection) begin(a Ask) string {
+	m := s.m
+	switch there := m.peers.lastStatus(a.Target); {
+	case a.Target == m.cfg.Self:
+	case m.peers.by[a.Target] == nil:
+		return "name the host whose disks are to be kept: one of " + m.peers.listNodes()
+	case there == nil || a.from != "":
+		return "host " + a.Target + " does not answer, so its disks cannot be used"
+	case there.Identity == nil:
+		return "host " + a.Target + " has an earlier release of colod, which keeps no history of its disks"
+	default:
+		m.requests.passOn(a.Target, a)
+		return ""
+	}
+	switch {
+	case s.step != selectNone:
+	case !m.cfg.Identity.NeedsChoice():
+		return "there is nothing to choose: the disks of host " + m.cfg.Self + " have not parted from those of another host"
+	case m.vm.id != 0 && m.role == Speaker:
+		m.requests.add(a)
+		s.finish("")
+		return ""
+	case m.vm.id != 0 && m.state != Protected && m.state != Checkpointing:
+		return m.busy()
+	case m.vm.id != 0:
+		return "host " + m.cfg.Self + " has the same disks as " + m.owner.Record.Speaker + ", which runs the VM: choose that host"
+	case m.disks.Judge().Useless: // before the VM is shut down for them
+		return "the VM cannot be started on host " + m.cfg.Self + ": " + m.disks.Judge().Lost
+	case m.owner.ArbiterDown && !m.owner.IsStale():
+		return "the witness does not answer, so the VM cannot be started on host " + m.cfg.Self
+	case m.peers.findPrimary() != "":
+		s.step, m.requests.stepAnswer = selectStopping, nil
+		m.requests.passOn(m.peers.findPrimary(), Ask{Op: OpStop, Grace: a.Grace, step: true})
+	default:
+		s.startHere()
+	}
+	m.requests.add(a)
+	return ""
+}
+
+// startHere starts the VM from the disks here, also against a record that went back.
+func (s *selection) startHere() {
+	m := s.m
+	a := Ask{Op: OpStart, Force: true, step: true}
+	s.step, m.requests.stepAnswer = selectStarting, nil
+	if m.state != Idle || !m.owner.IsStale() || m.vm.id != 0 || m.vm.finding != 0 || m.vm.ending != 0 {
+		m.admit(a)
+	} else if why := m.startFromLocalDisks(a); why != "" {
+		m.requests.reply(a, why)
+	}
+}
+
+// advance goes on after each event.
+func (s *selection) advance() {
+	m := s.m
+	answer := m.requests.stepAnswer
+	switch {
+	case s.step == selectNone || answer == nil:
+	case *answer != "" || s.step == selectStarting:
+		s.finish(*answer)
+	case s.step == selectStopping:
+		s.step, s.deadline = selectStopped, m.clock.now+m.cfg.StepTimeout
+		m.rereadRecord()
+	case m.state == Stopped && m.stopped.settled, m.owner.IsStale() && m.peers.findVMHolder() == "":
+		s.startHere()
+	case m.clock.now > s.deadline:
+		s.finish("the VM was shut down, and is not started here: " + m.reason)
+	}
+}
+
+// finish answers the choice. Without an error the VM runs here, so the other disks are given up.
+func (s *selection) finish(err string) {
+	m := s.m
+	s.step = selectNone
+	if err == "" && (m.role != Speaker || m.vm.id == 0) {
+		err = "the VM does not run on host " + m.cfg.Self + ": " + m.reason
+	}
+	m.requests.answer(identity.OpChoose, err)
+	if err != "" {
+		return
+	}
+	m.cfg.Identity.Prevail()
+	m.out.emit(Note{Text: "an operator has chosen the disks of host " + m.cfg.Self + "; those of the other hosts will be overwritten"})
+	if m.owner.IsStale() && m.owner.SwapOp == 0 { // another host knows a higher generation, which no longer counts
+		m.owner.RewriteRequested = true
+		m.rereadRecord()
+	}
+	if m.state == Solo {
+		m.choice.failures = 0
+		m.clock.set(timerRetry, 0)
+	}
+}
+
+// forwardStart passes the start of a stopped VM on to a host that has its disks, if this one has
+// not. It reports whether it did.
+func (s *selection) forwardStart(a Ask) bool {
+	m := s.m
+	if a.Op != OpStart || a.Force || a.from != "" || m.state != Stopped || m.owner.ReleasedBy() != "" || m.owner.IsDeleted() {
+		return false
+	}
+	images, hosts := m.disks.Judge(), m.peers.listOtherCopies()
+	if images.Lost == "" || images.Restored || len(hosts) == 0 {
+		return false
+	}
+	m.requests.passOn(hosts[0], a)
+	return true
+}

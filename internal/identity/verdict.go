@@ -1,0 +1,183 @@
+package identity
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// OpChoose is the operation of the API by which a person chooses between parted histories.
+const OpChoose = "choose"
+
+// IsReplaced reports whether another installation has taken this machine's name.
+func (t *Tracker) IsReplaced() bool { return slices.Contains(t.history.Replaced, t.Self) }
+
+// ExplainReplaced tells an operator what IsReplaced means, and what to do.
+func (t *Tracker) ExplainReplaced() string { return ExplainReplaced(t.Self.Name, t.IDFile) }
+
+// ExplainReplaced is that text for a host whose installation is kept in idFile.
+func ExplainReplaced(host, idFile string) string {
+	return fmt.Sprintf("this machine was replaced by another one named %s, so it starts no VM: switch it off. "+
+		"To use it instead of the other one, switch that off, delete %s here, and restart colod", host, idFile)
+}
+
+// ObjectToStart returns why the VM must not start from the disks here unless a person forces it,
+// or "". It judges by the newest record, and by what the other hosts have reported.
+func (t *Tracker) ObjectToStart() string {
+	r, m := &t.record, t.mark
+	switch {
+	case m == nil || m.Run == 0:
+	case m.VM != "" && m.VM != t.history.VM && t.vm != nil && !t.vm.Has(m.VM) && (t.HasDisks || !r.Ended):
+		return "the ownership record is that of another VM named " + t.Pair + ": check that no other site uses this witness with the same prefix"
+	case !t.HasDisks:
+	case r.Speaker == t.Self.Name:
+		if !t.fitsAsPrimary() {
+			return fmt.Sprintf("the VM ran on a host named %s since it used the disks here: "+
+				"this machine was set back from a backup, or another one has its name", r.Speaker)
+		}
+	case (r.Standby == t.Self.Name || r.Ended) && !t.wasOldSecondary() && !slices.Contains(t.history.Epochs, m.Head()):
+		return "the disks here are older than those of host " + r.Speaker
+	}
+	for _, host := range t.listAhead() {
+		if t.peers[host].contains(t.history.Head()) {
+			return fmt.Sprintf("host %s has newer disks. To start the VM from them: colod disk choose %s %s", host, t.Pair, host)
+		}
+	}
+	return ""
+}
+
+// fitsAsPrimary reports whether the writer of the newest record had the disks that are here. An
+// epoch may also have begun after the record, while the witness was unreachable.
+func (t *Tracker) fitsAsPrimary() bool {
+	head := t.history.Head()
+	return slices.Contains(t.mark.Epochs, head) ||
+		slices.Contains(t.history.Epochs, t.mark.Head()) && head.generation() > t.record.Generation
+}
+
+// wasOldSecondary reports whether this host may have been the secondary while it kept no history.
+func (t *Tracker) wasOldSecondary() bool {
+	if t.mark == nil {
+		return true
+	}
+	o := t.mark.findHolder(t.Self.Name)
+	return o.Name != "" && o.Epoch == ""
+}
+
+// HasLastState reports whether the VM was shut down on another host, and the disks here had all its
+// confirmed writes until then. The record of a VM that has ended names no secondary.
+func (t *Tracker) HasLastState() bool {
+	switch r := &t.record; {
+	case !r.Ended || r.Speaker == t.Self.Name:
+		return false
+	case t.wasOldSecondary():
+		return t.heir != 0 && t.heir == r.Generation-1
+	}
+	return slices.Contains(t.history.Epochs, t.mark.Head())
+}
+
+// IsOfAnotherRun reports whether another run of colod has made this host's name the primary in the
+// newest record. That run may be alive, so this one must write the record before it runs the VM.
+func (t *Tracker) IsOfAnotherRun() bool {
+	return t.mark != nil && t.mark.Run != 0 && t.mark.Run != t.Run && t.record.Speaker == t.Self.Name
+}
+
+// IsUsurped reports whether another machine of this name has written r directly over this run's
+// record, and no person or other host had a part in that. The VM that runs here is then the right
+// one, so this run writes its record again.
+func (t *Tracker) IsUsurped(r Record) bool {
+	if t.named == 0 || r.Generation <= t.named || r.Speaker != t.Self.Name || t.record.Speaker != t.Self.Name || t.record.Ended {
+		return false
+	}
+	if m := parseMark(r); m != nil {
+		return m.Run != t.Run && m.Over == t.Run
+	}
+	return r.Generation == t.named+1
+}
+
+// NamesAnotherMachine reports whether the newest record has this host's name, and means another
+// machine by it. hasVM is false for a host that is about to start the VM from its disks.
+func (t *Tracker) NamesAnotherMachine(hasVM bool) bool {
+	r, m := &t.record, t.mark
+	switch {
+	case m == nil || m.Run == 0 || m.Run == t.Run || r.Speaker != t.Self.Name && r.Standby != t.Self.Name:
+		return false
+	case slices.Contains(m.Replaced, t.Self):
+		return true
+	case t.named == 0:
+		// A VM that was found running proves more than notes, which may have been lost under it.
+		return !hasVM && r.Speaker == t.Self.Name && t.HasDisks && !t.fitsAsPrimary()
+	case r.Speaker == t.Self.Name:
+		return r.Generation >= t.named // equal after the witness was set back
+	}
+	return m.Head() != t.history.Head() && r.Generation > t.named
+}
+
+// CheckSource returns why the disks of a host must not be copied over those here, or "".
+func (t *Tracker) CheckSource(host string) string {
+	switch r := t.peers[host]; {
+	case t.IsReplaced():
+		return t.Self.Name + ": " + t.ExplainReplaced()
+	case r != nil && t.HasDisks && !r.covers(&t.history):
+		return t.explainParted([]string{host})
+	}
+	return ""
+}
+
+// CheckTarget returns why the disks here must not be copied over those of a host, or "".
+func (t *Tracker) CheckTarget(host string) string {
+	switch r := t.peers[host]; {
+	case r == nil:
+	case slices.Contains(t.history.Replaced, Machine{host, r.Installation}):
+		return host + " is a machine that was replaced; colod status there says what to do"
+	case t.HasDisks && !t.history.covers(&r.History):
+		return t.explainParted([]string{host})
+	}
+	return ""
+}
+
+// MayBeBetter reports whether a host is to keep its images when it gets a copy: see History.Doubted.
+func (t *Tracker) MayBeBetter(host string) bool {
+	r := t.peers[host]
+	return r != nil && r.Head() != "" && r.Head().generation() < t.history.Doubted
+}
+
+// listAhead returns the hosts that have writes which the disks here lack.
+func (t *Tracker) listAhead() (hosts []string) {
+	for _, host := range slices.Sorted(maps.Keys(t.peers)) {
+		if r := t.peers[host]; t.HasDisks && !t.history.covers(&r.History) && !slices.Contains(t.history.Replaced, Machine{host, r.Installation}) {
+			hosts = append(hosts, host)
+		}
+	}
+	return hosts
+}
+
+// ExplainParted names the hosts whose history has parted from the one here, and says how to
+// choose. It returns "" if there are none.
+func (t *Tracker) ExplainParted() string {
+	hosts := slices.DeleteFunc(t.listAhead(), func(host string) bool {
+		for _, r := range t.peers {
+			if !t.open && r.covers(&t.history) && r.covers(&t.peers[host].History) {
+				return true // a newer history has both
+			}
+		}
+		return false
+	})
+	if len(hosts) == 0 {
+		return ""
+	}
+	return t.explainParted(hosts)
+}
+
+func (t *Tracker) explainParted(others []string) string {
+	hosts := slices.Sorted(slices.Values(append(others, t.Self.Name)))
+	return fmt.Sprintf("the disks of hosts %s have parted: each may hold writes that exist nowhere else, so colod keeps them all. "+
+		"To continue with those of one host: colod disk choose %s HOST", strings.Join(hosts, " and "), t.Pair)
+}
+
+// NeedsChoice reports whether the disks here are parted from those of another host, or are newer
+// than those of the host that the record names as the primary.
+func (t *Tracker) NeedsChoice() bool {
+	primary := t.peers[t.record.Speaker]
+	return t.ExplainParted() != "" || t.HasDisks && primary != nil && !primary.covers(&t.history)
+}
