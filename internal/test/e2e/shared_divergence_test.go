@@ -24,12 +24,24 @@ func finish(t *testing.T, l *lab.Lab, limit time.Duration, loads ...client.Load)
 	return reports
 }
 
+// comparing makes a lab whose primary waits long for the secondary's output. An emulated secondary
+// translates its code again after a checkpoint. If that takes longer than the usual wait, each
+// answer causes the next checkpoint, and nothing is ever compared.
+func comparing(t *testing.T, name string) *lab.Lab {
+	beside(t)
+	l := up(t, name, lab.Options{Hold: 5 * time.Second})
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("logs of the nodes:\n%s", l.Logs(60))
+		}
+	})
+	return l
+}
+
 // TestRandomDiverges: an answer that the twin cannot give is found out, healed
 // by a checkpoint, and arrives whole; the place of the difference is exact.
 func TestRandomDiverges(t *testing.T) {
-	sharing(t)
-	l := protected(t)
-	giveUpIfFailed(t, l)
+	l := comparing(t, "random")
 	n := rounds(20, 200)
 	before := status(t, l)
 	done := make(chan struct{})
@@ -80,9 +92,7 @@ func TestRandomDiverges(t *testing.T) {
 
 // TestStaticAgrees: equal content is never taken for different.
 func TestStaticAgrees(t *testing.T) {
-	sharing(t)
-	l := protected(t)
-	giveUpIfFailed(t, l)
+	l := comparing(t, "static")
 	n := rounds(400, 10_000)
 	before := status(t, l)
 	finish(t, l, 20*time.Minute,
