@@ -169,6 +169,8 @@ func TestLateCorrection(t *testing.T) {
 	g := &slowGuest{exec: true, behind: 3 * time.Second}
 	var execs, told atomic.Int32
 	var runs atomic.Bool // the program that sets the clock comes to its turn
+	first, giveUp := context.WithCancel(t.Context())
+	defer giveUp()
 	a := agent.New(agenttest.Serve(t, func(name string, args json.RawMessage) (any, error) {
 		switch name {
 		case "guest-exec":
@@ -178,17 +180,15 @@ func TestLateCorrection(t *testing.T) {
 			return map[string]int{"pid": 7}, nil
 		case "guest-exec-status":
 			told.Add(1)
+			giveUp()
 			return map[string]any{"exited": runs.Load()}, nil
 		}
 		return g.answer(name, args)
 	}))
 	defer a.Close()
 	s := setter{clock: &Guest{}, agent: a, took: firstSet}
-	for range 2 {
-		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
-		s.tend(ctx)
-		cancel()
-	}
+	s.tend(first)
+	s.tend(t.Context())
 	if execs.Load() != 1 || told.Load() == 0 {
 		t.Fatalf("%d corrections, %d answers about them; want one correction", execs.Load(), told.Load())
 	}

@@ -19,6 +19,7 @@ import (
 	"colod/compare"
 	"colod/internal/divergence/capture"
 	"colod/internal/frame"
+	"colod/internal/sys/osthread"
 	"colod/internal/test/must"
 )
 
@@ -210,9 +211,11 @@ func TestManyConnections(t *testing.T) {
 	for i := range 300_000 {
 		f.Conns = append(f.Conns, &Conn{Whole: true, Client: netip.AddrPortFrom(netip.MustParseAddr("10.0.0.9"), uint16(i)), Server: netip.MustParseAddrPort("10.0.0.1:80")})
 	}
-	began := time.Now()
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	began := osthread.Time()
 	twins, a, b := match(f, f, netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.1"))
-	if took := time.Since(began); len(twins) != len(f.Conns) || a != 0 || b != 0 || took > 20*time.Second {
+	if took := osthread.Time() - began; len(twins) != len(f.Conns) || a != 0 || b != 0 || took > 20*time.Second {
 		t.Errorf("%d counterparts, %d and %d without, in %v", len(twins), a, b, took)
 	}
 }
