@@ -16,13 +16,16 @@ set -euo pipefail
 PATH=$PATH:/usr/sbin:/sbin
 die() { echo "root.sh: $*" >&2 && exit 2; }
 
-if [[ $$ != 1 ]]; then
+if [[ $$ != 1 || ! -v COLOD_ROOT_UNSHARED ]]; then
 	[[ $(id -u) == 0 ]] || die "run this as root"
 	for t in mmdebstrap:mmdebstrap mkfs.ext4:e2fsprogs git:git go:Go; do
 		command -v "${t%%:*}" >/dev/null || die "${t%%:*} is missing: install ${t##*:}"
 	done
-	exec unshare --mount --uts --ipc --pid --fork --kill-child --mount-proc bash "$0" "$@"
+	# Not exec: unshare does not end by SIGTERM. So it dies with this shell, and takes all others along.
+	COLOD_ROOT_UNSHARED=1 setpriv --pdeathsig KILL unshare --mount --uts --ipc --pid --fork --kill-child --mount-proc bash "$0" "$@"
+	exit
 fi
+trap 'exit 130' INT # a first process has no default actions
 
 suite=trixie backports=
 while [[ ${1-} == -* ]]; do
@@ -95,14 +98,17 @@ mount --bind "$root" "$root"
 mount --bind /dev "$root/dev"
 share /dev/pts /dev/pts
 share /sys /sys
-share "$(go env GOROOT)" /usr/local/go ro
 share "$(go env GOCACHE)" /root/.cache/go-build
 share "$(go env GOMODCACHE)" /root/go/pkg/mod
+goroot=$(go env GOROOT)
+share "$goroot" "$goroot" ro
+# Debian's package of Go links to directories in /usr/share.
+while read -r dir; do share "$dir" "$dir" ro; done < <(find "$goroot/" -maxdepth 1 -type l -xtype d -exec realpath {} +)
 mount -t proc proc "$root/proc"
 mount -t tmpfs -o mode=755 tmpfs "$root/run"
 mount -t tmpfs tmpfs "$root/dev/shm"
 # Go's cache holds results of tests on this machine's system, which say nothing about the root: -count=1.
-environment=(HOME=/root PATH=/usr/local/go/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin LANG=C.UTF-8
+environment=(HOME=/root "PATH=$goroot/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin" LANG=C.UTF-8
 	"GOFLAGS=$(go env GOFLAGS) -count=1" "GOPROXY=$(go env GOPROXY)" "GOSUMDB=$(go env GOSUMDB)")
 for name in TERM VERBOSE COLOD_SEED {http,https,no}_proxy {HTTP,HTTPS,NO}_PROXY; do
 	[[ ! -v $name ]] || environment+=("$name=${!name}")
