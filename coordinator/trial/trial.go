@@ -191,7 +191,7 @@ func (n *Node) describe(ctx context.Context, req api.TrialRequest) (*guest, erro
 	}
 	vm := map[string]any{"memory": memory, "kernel": "/kernel", "append": strings.Join([]string{
 		"console=ttyS0 quiet loglevel=4 nokaslr panic=-1 tsc=reliable no_timer_check mitigations=off audit=0 selinux=0 apparmor=0 nowatchdog ipv6.autoconf=0 net.ifnames=0",
-		"colod.ip4=" + g.IPv4 + prefix, "colod.ip6=" + g.IPv6 + "/64", "colod.seed=" + hex.EncodeToString(seed[:]),
+		"rootfstype=ramfs", "colod.ip4=" + g.IPv4 + prefix, "colod.ip6=" + g.IPv6 + "/64", "colod.seed=" + hex.EncodeToString(seed[:]),
 	}, " ")}
 	pair := map[string]any{"name": g.Pair, "nodes": list, "vm": vm, "network": map[string]any{"bridge": "br0", "tap": tapName, "mac": g.MAC}}
 	if own := n.findModel(); own != nil {
