@@ -12,7 +12,12 @@ import (
 // ImageTool is qemu-img in a cell, with the files of s and no others. Guests write what it reads, and who takes over a QEMU can write an
 // image that names any file.
 func ImageTool(ctx context.Context, s sandbox.Spec, args ...string) (*exec.Cmd, error) {
-	bin, err := exec.LookPath("qemu-img")
+	return ConfineTool(ctx, "qemu-img", s, args...)
+}
+
+// ConfineTool is [ImageTool] for another program of QEMU that reads images.
+func ConfineTool(ctx context.Context, program string, s sandbox.Spec, args ...string) (*exec.Cmd, error) {
+	bin, err := exec.LookPath(program)
 	if err != nil {
 		return nil, err
 	}

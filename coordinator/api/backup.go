@@ -29,6 +29,8 @@ type BackupSnapshot struct {
 	Disks  []BackupDisk `json:"disks"`
 	// Machine says that the node gives the guest's description and UEFI variables for this snapshot.
 	Machine bool `json:"machine,omitempty"`
+	// Stopped is present if the guest is shut down. It is equal in two snapshots if the disks have not changed between them.
+	Stopped string `json:"stopped,omitempty"`
 }
 
 // BackupDisk is one disk of a snapshot.

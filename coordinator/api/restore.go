@@ -14,6 +14,8 @@ import (
 type BackupMachine struct {
 	Config    string `json:"config"`              // the pair's description: JSON with the keys of colod.yaml
 	Variables []byte `json:"variables,omitempty"` // the guest's UEFI variables
+	// NoImages says, in the answer to a check, that the guest does not run and its images are missing or empty.
+	NoImages bool `json:"no_images,omitempty"`
 }
 
 // MaxVariables bounds the UEFI variables of a guest, in bytes. Those of OVMF have 528 KiB.
@@ -55,7 +57,7 @@ func (c *Client) ReportBackup(ctx context.Context, pair string, o BackupOutcome)
 }
 
 // CheckRestore fails if the guest cannot be restored from such a backup now, and changes nothing.
-// The result is the guest's present description.
+// The result is the guest's present description. A request without disks asks only for that.
 func (c *Client) CheckRestore(ctx context.Context, pair string, req RestoreRequest) (*BackupMachine, error) {
 	m := new(BackupMachine)
 	req.Variables = nil

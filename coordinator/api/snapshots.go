@@ -21,6 +21,8 @@ type Snapshot struct {
 	Memory bool      `json:"memory"`         // it has the guest's memory as well
 	Bytes  int64     `json:"bytes"`          // that it takes on a node
 	Nodes  []string  `json:"nodes"`          // that have it
+	// Foreign says that it is of a deleted VM with the same name and the same paths.
+	Foreign bool `json:"foreign,omitempty"`
 	// Missing is why the other node does not have it yet, in the answer to the request for it.
 	Missing string `json:"missing,omitempty"`
 	// Killed is, in the answer to a rollback or a restore, why colod had to kill the VM instead of shutting it down.
@@ -51,6 +53,8 @@ type SnapshotRequest struct {
 type RollbackRequest struct {
 	// Boot starts the guest from the disks of the snapshot, also if the snapshot has its memory.
 	Boot bool `json:"boot,omitempty"`
+	// Force accepts a foreign snapshot.
+	Force bool `json:"force,omitempty"`
 }
 
 // SnapshotProgress is how far something is that takes long.

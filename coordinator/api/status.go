@@ -82,6 +82,10 @@ type PairStatus struct {
 	Path   PathInfo      `json:"path"`
 	// LastBackup is the last regular backup that has failed on this node, or succeeded on any.
 	LastBackup *BackupOutcome `json:"last_backup,omitempty"`
+	// BackupOverdue says, on the host that is to make them, that two nightly backups are missing.
+	BackupOverdue string `json:"backup_overdue,omitempty"`
+	// StoppedOn is the host that ran the guest last, if it is shut down and neither deleted nor released.
+	StoppedOn string `json:"stopped_on,omitempty"`
 	// Cards are the guest's network cards if it has several; path and released are of all of them.
 	Cards  []CardStatus `json:"cards,omitempty"`
 	Reason string       `json:"reason"` // why it is in this state

@@ -1,4 +1,4 @@
-// Package backup takes snapshots of a running guest's disks, for whoever reads them.
+// Package backup offers the disks of a VM as they are at one moment, for whoever reads them.
 package backup
 
 import (
@@ -15,10 +15,12 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/coordinator/api"
+	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/coordinator/tally"
+	"colod/internal/util/vmid"
 	"colod/qmp"
 	"colod/qmp/agent"
 	"colod/qmp/disk"
@@ -34,6 +36,12 @@ type Options struct {
 
 	Config      *config.Pair
 	OutcomePath string // of the file that keeps how the last regular backup ended
+	AgePath     string // of the file that keeps the time of the newest one
+
+	Identity    func() *vmid.VMIdentity // of the VM; returns nil while it is not known
+	IsNightly   func() bool             // whether the site makes nightly backups
+	Record      func() arbiter.Record   // as the pair knows it
+	CheckImages func() error            // says why the images here are not the disks of the stopped VM
 
 	Ctx context.Context // ends with the pair's driver
 	Go  func(func())    // runs what the driver waits for at its end
@@ -54,7 +62,8 @@ type Backups struct {
 	frozen   atomic.Pointer[agent.Client] // of a guest whose file systems it does not release after a backup; nil: there is none
 
 	noting  sync.Mutex // held while an outcome is written
-	outcome atomic.Pointer[api.BackupOutcome]
+	outcome atomic.Pointer[savedOutcome]
+	age     atomic.Pointer[savedAge]
 }
 
 // backup is a snapshot of the guest's disks that somebody reads.
@@ -64,6 +73,9 @@ type backup struct {
 	vm     *platform.Running
 	ctx    context.Context
 	cancel context.CancelCauseFunc
+
+	stop    uint64                 // see findStop; 0 for a VM that runs
+	offered atomic.Pointer[string] // socket at which the images of a stopped VM are read
 
 	progress atomic.Pointer[api.BackupProgress]
 	rate     tally.Rate
@@ -95,15 +107,20 @@ func (k *Backups) findSocket() string {
 func (k *Backups) Backup(ctx context.Context, req api.BackupRequest, at platform.Moment, begun func(*api.BackupSnapshot) error) error {
 	state, role, why := k.Where()
 	vm := k.VM()
+	var stop uint64
+	if at == nil && state == pair.Stopped {
+		stop = k.findStop()
+	}
 	switch {
 	case !k.replicates():
 		return api.WithCode(api.CodeNoDisks, errors.New("the guest has no disks of colod's: only those that the pair's configuration lists under disks can be backed up"))
+	case stop != 0:
 	case role != pair.Speaker || vm == nil:
 		return api.WithCode(api.CodeTemporary, fmt.Errorf("the guest does not run on node %s; it is %s: %s", k.Node, state, why))
 	case state == pair.Syncing:
 		return api.WithCode(api.CodeTemporary, fmt.Errorf("the guest is being copied to the other node; a backup can begin when the pair is protected, see colod status: %s", why))
 	}
-	b := &backup{BackupSnapshot: api.BackupSnapshot{ID: rand.Text(), Pair: k.Pair, Node: k.Node, Machine: true}, began: time.Now(), vm: vm}
+	b := &backup{BackupSnapshot: api.BackupSnapshot{ID: rand.Text(), Pair: k.Pair, Node: k.Node, Machine: true}, began: time.Now(), vm: vm, stop: stop}
 	b.ctx, b.cancel = context.WithCancelCause(ctx)
 	defer b.cancel(nil)
 	// One that has just ended is still being taken out of QEMU.
@@ -116,6 +133,10 @@ func (k *Backups) Backup(ctx context.Context, req api.BackupRequest, at platform
 			return ctx.Err()
 		case <-time.After(50 * time.Millisecond):
 		}
+	}
+	if stop != 0 {
+		defer k.now.Store(nil)
+		return k.backUpStopped(ctx, b, begun)
 	}
 	defer func() {
 		// Only the next backup waits for that. The reader of this one is told the reason of its end first.
@@ -278,6 +299,9 @@ func (k *Backups) Reader(id string) (func(io.ReadWriteCloser) error, error) {
 		return nil, err
 	}
 	return func(client io.ReadWriteCloser) error {
+		if sock := b.offered.Load(); sock != nil {
+			return disk.ServeSnapshot(b.ctx, stoppedReader{client, func() error { return k.checkStillStopped(b) }}, *sock)
+		}
 		err := disk.ServeSnapshot(b.ctx, client, k.findSocket())
 		if k.Layout.SnapshotFull() {
 			b.cancel(fmt.Errorf("the backup has failed: %w: the guest has overwritten more during it than %s has room for; make room there, or back up at a quieter time",

@@ -140,7 +140,7 @@ func (ck checker) notify(n *Notify) {
 // ignorableAlerts have messages of their own. Package alerts depends on this one, so a test there
 // compares this list with its table.
 var ignorableAlerts = []string{
-	"ColodArbiterNotReady", "ColodBackupFailed", "ColodCertificateEnds", "ColodClientsNetworkLost", "ColodDisksParted", "ColodEtcdCertificateEnds",
+	"ColodArbiterNotReady", "ColodBackupFailed", "ColodBackupOverdue", "ColodCertificateEnds", "ColodClientsNetworkLost", "ColodDisksParted", "ColodEtcdCertificateEnds",
 	"ColodFramesLost", "ColodGuestClockBehind", "ColodHeartbeatsRestart", "ColodHistoryLost", "ColodMaintenanceForgotten",
 	"ColodManyCheckpoints", "ColodPartFailed", "ColodPathLost", "ColodPeerLost", "ColodRolesChanged", "ColodSlowRelease",
 	"ColodStandsStill", "ColodStorageLow", "ColodToleranceHidesTooMuch", "ColodTwoSpeakers", "ColodVMHung",

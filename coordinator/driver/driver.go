@@ -80,6 +80,7 @@ type Driver struct {
 	outside  bool // see Options.Outside
 
 	vmIdentity func() *vmid.VMIdentity // see Options.VMIdentity
+	isNightly  func() bool             // see Options.IsNightly
 
 	vm        atomic.Pointer[vmHandle]
 	unadopted uint64 // the machine's number of a VM that runs and has not answered since colod started; 0: there is none. For the VM's worker only
@@ -144,6 +145,8 @@ type Options struct {
 	Outside bool
 	// VMIdentity returns that of the VM, or nil while it is not known. It never waits, and may be nil.
 	VMIdentity func() *vmid.VMIdentity
+	// IsNightly reports whether the site makes nightly backups now; nil: it never does.
+	IsNightly func() bool
 }
 
 // New opens the guest's devices and starts the driver; the machine
@@ -156,7 +159,7 @@ func New(o Options) (*Driver, error) {
 		stateDir: self.StateDir,
 		platform: plat, arbiter: o.Arbiter, arbiterLimit: self.Arbiter.Limit(), network: o.Network, audit: o.Audit,
 		log: o.Log.With().Str("pair", cfg.Name).Logger(), publish: o.Publish,
-		loop: newLoop(), requests: newRequests(), outside: o.Outside, vmIdentity: o.VMIdentity,
+		loop: newLoop(), requests: newRequests(), outside: o.Outside, vmIdentity: o.VMIdentity, isNightly: o.IsNightly,
 	}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
 	d.stats.Init()
@@ -189,6 +192,7 @@ func New(o Options) (*Driver, error) {
 	d.supervision.Begin()
 	d.watchers.Go(func() { d.clients.Run(d.ctx) })
 	d.disks.Start()
+	d.watchers.Go(d.backups.WatchAge)
 	if cfg.VM.OwnAgent() {
 		d.watchers.Go(func() { d.clock.Keep(d.ctx, d.Agent, func() bool { return d.standsStill() != "" }) })
 	}

@@ -20,7 +20,7 @@ func (d *Driver) openDisks() {
 		VM: d.VM, Turns: d.giveTurn, Session: d.Sessions.disks,
 		Post: d.post, Say: func(text string) { d.loop.box.post(func() { d.say(text) }) },
 		Loop:      func(fn func(*pair.Machine)) { d.loop.box.post(func() { fn(d.loop.machine) }) },
-		Enlarging: d.backups.Enlarged,
+		Enlarging: d.backups.Enlarged, Identity: d.identifyVM,
 	})
 	d.disks.RequestOptions = storage.RequestOptions{
 		Where: d.where, Record: d.LastRecord, Released: func() error { return d.Custody.Free() }, Ask: d.Ask, Backups: &d.backups,
@@ -37,7 +37,8 @@ func (d *Driver) openDisks() {
 	d.backups.Options = backup.Options{
 		Pair: d.cfg.Name, Node: d.node, VMDir: d.dir, Layout: d.disks.Layout(), Log: d.log,
 		Ctx: d.ctx, Go: d.watchers.Go, VM: d.VM, Turns: d.giveTurn, Where: d.where, Agent: d.Agent, Stands: d.standsStill,
-		Config: d.cfg, OutcomePath: filepath.Join(d.stateDir, "backups", d.cfg.Name),
+		Config: d.cfg, OutcomePath: filepath.Join(d.stateDir, "backups", d.cfg.Name), AgePath: filepath.Join(d.stateDir, "backup-ages", d.cfg.Name),
+		Identity: d.identifyVM, IsNightly: d.isNightly, Record: d.LastRecord, CheckImages: d.disks.CheckImages,
 	}
 	d.backups.LoadOutcome()
 }

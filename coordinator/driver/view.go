@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"colod/coordinator/api"
@@ -197,6 +198,12 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 	st.Memory = d.memory.Status()
 	st.Disks, st.Reason = v.withHistory(d.disks.Status()), d.disks.Why(st.Reason)
 	st.Backup, st.LastBackup = d.backups.Status(), d.backups.Outcome()
+	if r := v.record; r.Ended && !pair.IsDeleted(r) && !strings.HasPrefix(r.Reason, pair.ReleasedOn(r.Speaker)) {
+		st.StoppedOn = r.Speaker
+	}
+	if st.Speaker == d.node || st.StoppedOn == d.node {
+		st.BackupOverdue = d.backups.ExplainOverdue()
+	}
 	d.stats.Fill(&st)
 	st.Checkpoints.MaxPauseMS = tally.MS(d.cfg.Checkpoint.MaxPause.D())
 	if v.role == pair.Speaker && (v.state == pair.Protected || v.state == pair.Checkpointing) {

@@ -80,6 +80,7 @@ var families = []Family{
 			s.flag(b.Error != "")
 		}
 	})},
+	{"colod_backup_overdue", Gauge, "", []string{"pair"}, "1 if this node is to make the VM's nightly backups, and the last two are missing.", pairs(func(s sink, p *Pair) { s.flag(p.Status.BackupOverdue != "") })},
 	{"colod_backup_last_time_seconds", Gauge, "seconds", []string{"pair"}, "When the last regular backup failed on this node or succeeded on any, in Unix time.", pairs(func(s sink, p *Pair) {
 		if b := p.Status.LastBackup; b != nil {
 			s.at(b.Time)

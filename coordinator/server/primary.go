@@ -54,7 +54,7 @@ func (s *Server) atPrimary(what string, here func(http.ResponseWriter, *http.Req
 			refuse(w, http.StatusForbidden, fmt.Sprintf("node %s has no part in pair %s", from, d.Name()))
 		case !rec.Exists():
 			refuse(w, http.StatusServiceUnavailable, fmt.Sprintf("pair %s has no primary yet", d.Name()))
-		case rec.Ended && r.Header.Get("Upgrade") != "":
+		case rec.Ended && r.Header.Get("Upgrade") != "" && what != "backup":
 			refuse(w, http.StatusGone, fmt.Sprintf("guest %s is shut down; colod start %s starts it", d.Name(), d.Name()))
 		case rec.Speaker == s.cfg.Node:
 			here(w, r, d)

@@ -23,10 +23,14 @@ func (s *Server) backupMachine(w http.ResponseWriter, r *http.Request, _ *driver
 func (s *Server) checkRestore(w http.ResponseWriter, r *http.Request, _ *driver.Driver) {
 	var req api.RestoreRequest
 	s.onPair(w, r, &req, func(_ context.Context, d *driver.Driver) (any, error) {
-		if err := d.Disks().CheckRestore(req); err != nil {
-			return nil, err
+		if len(req.Disks) > 0 {
+			if err := d.Disks().CheckRestore(req); err != nil {
+				return nil, err
+			}
 		}
-		return d.Backups().Describe()
+		present, err := d.Backups().Describe()
+		present.NoImages = d.Disks().HasNoImages()
+		return present, err
 	})
 }
 

@@ -17,6 +17,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/coordinator/tally"
+	"colod/internal/util/vmid"
 	"colod/qmp/disk"
 )
 
@@ -39,6 +40,8 @@ type Options struct {
 	Post func(pair.Event)          // tells the pair's machine something
 	Loop func(func(*pair.Machine)) // runs something on the machine's goroutine
 	Say  func(string)              // makes an event
+
+	Identity func() *vmid.VMIdentity // of the VM; it may be nil, or return nil
 
 	Enlarging func() // is called before the disks of a running guest grow
 }
@@ -85,6 +88,7 @@ func New(o Options) *Disks {
 	}
 	k := &Disks{Options: o, layout: l}
 	k.writeOut = k.flush
+	l.IsForeign = k.isForeign
 	k.completeRollback()
 	k.first()
 	k.loadTrail()

@@ -39,6 +39,14 @@ func (r *Requests) Rollback(ctx context.Context, name string, req api.RollbackRe
 	if err != nil {
 		return nil, err
 	}
+	if r.isForeign(to) && !req.Force {
+		return nil, fmt.Errorf("snapshot %s is from before a VM with this name was deleted; if the present one is to get its disks, add --force", name)
+	}
+	for i, d := range r.layout.Disks {
+		if d.Kind == disk.Replicated && !slices.ContainsFunc(to.Disks, func(s disk.SavedDisk) bool { return s.Disk == i }) {
+			tell(api.SnapshotProgress{What: fmt.Sprintf("disk %d is not in the snapshot, and keeps its present content", i)})
+		}
+	}
 	if to.Memory != nil && req.Boot {
 		to.Memory = nil
 	} else if to.Memory != nil {
@@ -72,7 +80,7 @@ func (r *Requests) replaceDisks(ctx context.Context, tell func(api.SnapshotProgr
 		return nil, errors.Join(err, errors.New("an earlier rollback is not finished: see colod status"))
 	}
 	now := time.Now()
-	kept := disk.Saved{Format: 1, ID: rand.Text(), Name: r.nameOf(now, disk.ReplacedPrefix), Time: now}
+	kept := disk.Saved{Format: 1, ID: rand.Text(), VM: r.identify().String(), Name: r.nameOf(now, disk.ReplacedPrefix), Time: now}
 	if err := r.layout.MayBeNamed(kept.Name); err != nil {
 		return nil, err
 	}

@@ -15,6 +15,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/internal/sys/netconn"
+	"colod/internal/util/vmid"
 	"colod/qmp/disk"
 )
 
@@ -68,8 +69,22 @@ func (r *Requests) Snapshots() ([]api.Snapshot, error) {
 	return all, err
 }
 
+func (k *Disks) identify() *vmid.VMIdentity {
+	if k.Identity == nil {
+		return nil
+	}
+	return k.Identity()
+}
+
+// isForeign reports whether a snapshot is of an earlier VM with this name. That one was deleted stays
+// known, whosever it was.
+func (k *Disks) isForeign(s *disk.Saved) bool {
+	return !s.Deleted && k.identify().Disowns(s.VM, s.Time)
+}
+
 func (k *Disks) describe(s *disk.Saved) api.Snapshot {
 	a := api.Snapshot{Name: s.Name, Time: s.Time, Frozen: s.Frozen, Note: s.Note, Memory: s.Memory != nil, Nodes: slices.Clone(s.Nodes)}
+	a.Foreign = k.isForeign(s)
 	files, err := k.layout.SavedFiles(s)
 	if err == nil {
 		a.Nodes = append([]string{k.Node}, a.Nodes...)
@@ -96,7 +111,7 @@ func (r *Requests) Take(ctx context.Context, req api.SnapshotRequest, tell func(
 		return nil, err
 	}
 	defer r.saving.Unlock()
-	s := disk.Saved{Format: 1, ID: rand.Text(), Name: cmp.Or(req.Name, r.nameOf(time.Now(), ""))}
+	s := disk.Saved{Format: 1, ID: rand.Text(), VM: r.identify().String(), Name: cmp.Or(req.Name, r.nameOf(time.Now(), ""))}
 	if err := r.layout.MayBeNamed(s.Name); err != nil {
 		return nil, err
 	}

@@ -149,6 +149,9 @@ func (c *cli) listSnapshots(pair string, all []api.Snapshot) error {
 	fmt.Fprintln(w, "TIME\tNAME\tSIZE\tMEMORY\tNODES")
 	for _, s := range all {
 		at, nodes := s.Time.Local().Format("2006-01-02 15:04:05"), strings.Join(s.Nodes, ", ")
+		if s.Foreign {
+			nodes += " (of a deleted VM with this name)"
+		}
 		memory := "no"
 		if s.Memory {
 			memory = "yes"
@@ -191,6 +194,7 @@ A guest that was shut down is started as well.`,
 		},
 	}
 	c.socketFlag(cmd)
+	cmd.Flags().BoolVar(&req.Force, "force", false, "accept a snapshot of a deleted VM with the same name")
 	cmd.Flags().BoolVar(&req.Boot, "boot", false, "boot the guest, also if the snapshot has its memory")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
 	cmd.ValidArgsFunction = c.snapshotNames

@@ -71,6 +71,8 @@ type Layout struct {
 	Private []string
 	// Backing lists the backing files that the images may have.
 	Backing qmp.BackingList
+	// IsForeign, if set, reports whether a snapshot is of an earlier VM with this name.
+	IsForeign func(*Saved) bool
 
 	mu      sync.Mutex             // held while the ledger is changed
 	unsaved atomic.Pointer[Ledger] // counts in place of the file, which could not be written; nil: the file counts

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"colod/internal/util/atomicfile"
 )
@@ -28,30 +29,47 @@ func (r *Rollback) Origin() string {
 	return "snapshot " + r.To
 }
 
-// FitRestore says why the guest cannot get these disks of a backup. The index -1 of a single disk
-// is replaced by that of the guest's only one.
+// checkOthers refuses an exchange of some disks if another one has no image. That would become an
+// empty disk, which would then replace the other host's.
+func (l *Layout) checkOthers(disks []SavedDisk) error {
+	for _, i := range l.replicated() {
+		d := &l.Disks[i]
+		if !slices.ContainsFunc(disks, func(s SavedDisk) bool { return s.Disk == i }) && !exists(d.Path) {
+			return fmt.Errorf("disk %d was added later and keeps its content, but its image %s does not exist: put it back, "+
+				"or make an empty one with qemu-img create -f %s %[2]s %[4]d", i, d.Path, d.Format, d.Size)
+		}
+	}
+	return nil
+}
+
+// FitRestore says why the guest cannot get these disks of a backup. Its other disks stay as they
+// are. The index -1 of a single disk is replaced by that of the guest's only one.
 func (l *Layout) FitRestore(disks []SavedDisk) error {
 	own := l.replicated()
-	if len(disks) != len(own) {
-		return fmt.Errorf("the backup has %d disks, and the guest has %d replicated ones: name the directory of a whole backup, "+
-			"or make the list disks in colod.yaml as it was at the time of the backup", len(disks), len(own))
+	if len(disks) == 0 {
+		return errors.New("the backup has no disks")
+	}
+	if len(own) == 1 && len(disks) == 1 && disks[0].Disk == -1 {
+		disks[0].Disk = own[0]
 	}
 	space := spaces{}
-	for n, i := range own {
-		from, d := &disks[n], &l.Disks[i]
-		if len(own) == 1 && from.Disk == -1 {
-			from.Disk = i
+	for n := range disks {
+		from, i := &disks[n], disks[n].Disk
+		if !slices.Contains(own, i) {
+			return fmt.Errorf("the backup has disk %d, and the VM has no such replicated disk: add one with colod disk add, "+
+				"or restore the backup under another name", i)
 		}
+		d := &l.Disks[i]
 		switch {
-		case from.Disk != i:
-			return fmt.Errorf("the backup has disk %d where the guest has disk %d", from.Disk, i)
+		case slices.ContainsFunc(disks[:n], func(s SavedDisk) bool { return s.Disk == i }):
+			return fmt.Errorf("the backup has disk %d twice", i)
 		case d.Device:
 			return fmt.Errorf("disk %d is the block device %s, whose content colod cannot keep: see \"Restore to a block device\" "+
 				"in docs/reference/backups.md", i, d.Path)
 		case from.Size <= 0 || from.Bytes < 0 || from.Bytes > from.Size:
 			return fmt.Errorf("disk %d of the backup has %d bytes, with %d bytes of data", i, from.Size, from.Bytes)
 		case from.Size > d.Size:
-			return fmt.Errorf("disk %d has %d bytes in the backup, and the configuration says %d: correct its size on all nodes",
+			return fmt.Errorf("disk %d has %d bytes in the backup, and the configuration says %d: enlarge it with colod disk resize",
 				i, from.Size, d.Size)
 		}
 		// One copy as it is received, and one in the format of the image.
@@ -59,7 +77,7 @@ func (l *Layout) FitRestore(disks []SavedDisk) error {
 			return fmt.Errorf("disk %d: %w", i, err)
 		}
 	}
-	return nil
+	return l.checkOthers(disks)
 }
 
 // PrepareRestore is [Layout.PrepareRollback] for a backup. receive writes the raw content of each

@@ -102,17 +102,16 @@ func (l *Layout) prepareCopies(ctx context.Context, r *Rollback, to *Saved, from
 	for n, d := range to.Disks {
 		at[d.Disk] = n
 	}
-	if len(at) != len(l.replicated()) {
-		return nil, fmt.Errorf("snapshot %s has %d disks, the guest has %d that are replicated: make the list disks "+
-			"in colod.yaml as it was then (after colod config save), or copy the snapshot into files with colod clone", to.Name, len(at), len(l.replicated()))
+	if err := l.checkOthers(to.Disks); err != nil {
+		return nil, err
 	}
 	var jobs []conversion
 	for _, i := range l.replicated() {
 		n, there := at[i]
 		d := &l.Disks[i]
 		switch {
-		case !there:
-			return nil, fmt.Errorf("snapshot %s has no disk %d", to.Name, i)
+		case !there: // it was added later, and keeps its content
+			continue
 		case d.Device:
 			return nil, fmt.Errorf("disk %d is the block device %s: only image files can be rolled back; "+
 				"colod clone copies the snapshot into a file", i, d.Path)
@@ -124,7 +123,7 @@ func (l *Layout) prepareCopies(ctx context.Context, r *Rollback, to *Saved, from
 			return nil, fmt.Errorf("disk %d: %s needs its backing file %s, and a snapshot must need no other file: shut the guest down, "+
 				"merge both (qemu-img rebase -f qcow2 -b '' %s), and start it", i, d.Path, base[0], d.Path)
 		}
-		saved := SavedDisk{Disk: i, Format: d.Format, Size: l.size(i)}
+		saved := SavedDisk{Disk: i, Format: d.Format, Size: l.size(i), Image: filepath.Base(d.Path)}
 		r.Kept.Disks = append(r.Kept.Disks, saved)
 		m := ImageMoves{Image: d.place(), Saved: l.savedFile(r.Kept.Name, &saved)}
 		m.Copy = m.Image + ".rollback"
@@ -132,6 +131,9 @@ func (l *Layout) prepareCopies(ctx context.Context, r *Rollback, to *Saved, from
 		jobs = append(jobs, conversion{
 			disk: i, from: from[n], fromFormat: to.Disks[n].Format, to: m.Copy, toFormat: d.Format, files: []string{from[n]}, owner: m.Image,
 		})
+	}
+	if len(jobs) == 0 {
+		return nil, fmt.Errorf("the VM has none of the disks of snapshot %s: colod clone copies it into files", to.Name)
 	}
 	begun := r
 	defer func() {

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/internal/util/atomicfile"
+	"colod/internal/util/vmid"
 )
 
 // A saved snapshot is what the replicated disks of a guest held at one moment, in whole images of their own: PATH.snapshots/NAME.qcow2 for
@@ -34,16 +35,18 @@ type Saved struct {
 	Disks  []SavedDisk  `json:"disks"`
 	Memory *SavedMemory `json:"memory,omitempty"` // of the same moment; nil: it was not saved
 	Nodes  []string     `json:"nodes,omitempty"`  // other nodes that have it, as far as is known here
+	VM     string       `json:"vm,omitempty"`     // ID of the VM; earlier releases write none
 	// Deleted: it is only known that it was deleted, for nodes that do not know it yet.
 	Deleted bool `json:"deleted,omitempty"`
 }
 
 // SavedDisk is one disk of a saved snapshot.
 type SavedDisk struct {
-	Disk   int    `json:"disk"`   // its place in the layout
-	Format string `json:"format"` // of its image
-	Size   int64  `json:"size"`   // that the guest sees, bytes
-	Bytes  int64  `json:"bytes"`  // that its image takes
+	Disk   int    `json:"disk"`            // its place in the layout
+	Format string `json:"format"`          // of its image
+	Size   int64  `json:"size"`            // that the guest sees, bytes
+	Bytes  int64  `json:"bytes"`           // that its image takes
+	Image  string `json:"image,omitempty"` // file name of the disk, which finds it when its place has changed
 }
 
 // Memory is the format of the file with the memory of a snapshot.
@@ -106,10 +109,41 @@ func (l *Layout) ListSaved(damaged func(error)) ([]Saved, error) {
 			damaged(fmt.Errorf("read the snapshot described by %s: %w", path, err))
 			continue
 		}
+		l.followDisks(&s)
+		if _, absent := l.SavedFiles(&s); absent != nil && l.IsForeign != nil && l.IsForeign(&s) {
+			continue // its images are beside those of the deleted VM
+		}
 		all = append(all, s)
 	}
 	slices.SortFunc(all, func(a, b Saved) int { return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Name, b.Name)) })
 	return all, nil
+}
+
+// followDisks gives the parts of a snapshot the places that their disks have now, and leaves out those
+// of disks that were removed. Their images stay beside the image of such a disk.
+func (l *Layout) followDisks(s *Saved) {
+	var then [MaxDisks]string
+	for _, d := range s.Disks {
+		then[d.Disk] = d.Image
+	}
+	var now []string
+	for i := range l.Disks {
+		now = append(now, l.Disks[i].Path)
+	}
+	var left []SavedDisk
+	for _, d := range s.Disks {
+		if d.Disk = vmid.FindDisk(then[:], d.Disk, now); d.Disk >= 0 {
+			left = append(left, d)
+		}
+	}
+	if left == nil { // it stays listed, and can be deleted
+		return
+	}
+	if s.Disks = left; s.Memory != nil {
+		if s.Memory.Disk = vmid.FindDisk(then[:], s.Memory.Disk, now); s.Memory.Disk < 0 {
+			s.Memory = nil
+		}
+	}
 }
 
 // ValidSaved refuses a description that leads to files other than a snapshot's.
@@ -234,7 +268,7 @@ func part(path string) string { return path + ".part" }
 func (l *Layout) Save(ctx context.Context, s *Saved, source func(disk int) string, progress func(disk int, done, total int64)) error {
 	var jobs []conversion
 	for _, i := range l.replicated() {
-		d := SavedDisk{Disk: i, Format: QCOW2, Size: l.size(i)}
+		d := SavedDisk{Disk: i, Format: QCOW2, Size: l.size(i), Image: filepath.Base(l.Disks[i].Path)}
 		s.Disks = append(s.Disks, d)
 		jobs = append(jobs, conversion{disk: i, from: source(i), fromFormat: Raw, to: part(l.savedFile(s.Name, &d)), toFormat: QCOW2})
 	}

@@ -116,6 +116,15 @@ Second: no node that had the pair until it went down can be scraped, for up to a
 		}),
 	},
 	{
+		Name: "ColodBackupOverdue", Severity: Warning,
+		Expr:        `colod_backup_overdue == 1`,
+		Summary:     "{{ $labels.pair }} has had no backup for two nights",
+		Description: "The nightly run on {{ $labels.instance }} did not start, hangs or failed. Check systemctl status colod-nightly.timer and journalctl -u colod-nightly there.",
+		Find: eachPair(func(_ *view, p *metrics.Pair) []match {
+			return when(p.Status.BackupOverdue != "", match{reason: p.Status.BackupOverdue})
+		}),
+	},
+	{
 		Name: "ColodUnprotected", Severity: Warning, For: 5 * time.Minute,
 		Expr:        `max without (` + perHost + `) (colod_pair_protected) == 0 and max without (` + perHost + `) (colod_pair_speaker) == 1`,
 		Summary:     "{{ $labels.pair }} is unprotected",

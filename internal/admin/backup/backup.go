@@ -43,6 +43,11 @@ type Options struct {
 	id        string
 	order     time.Time // see manifest
 	machine   *api.BackupMachine
+	vm        Owner
+	deleted   []string // before the backup
+	// skipUnchanged makes no backup of a stopped VM whose disks the series has. Copies of one state
+	// would push out all earlier states.
+	skipUnchanged bool
 }
 
 // Result is a backup that is complete.
@@ -60,6 +65,9 @@ type Result struct {
 	Described bool     `json:"described"`          // it has the guest's description, which nodes of older releases do not give
 	Deleted   []string `json:"deleted,omitempty"`  // older backups of its series
 	Warnings  []string `json:"warnings,omitempty"` // of what has failed besides the backup
+	VMID      string   `json:"vm_id,omitempty"`    // of the VM; absent if its host does not know it
+
+	unchanged bool // no backup was made, and Files names the one that has the disks
 }
 
 // File is one disk of it.
@@ -75,7 +83,7 @@ type File struct {
 // finished.
 func Take(ctx context.Context, c *api.Client, o Options) (*Result, error) {
 	if o.Keep > 0 {
-		dir, err := beginSeries(o.To, o.Pair, time.Now())
+		dir, err := openSeries(o.To, o.Pair)
 		if err != nil {
 			return nil, err
 		}
@@ -87,18 +95,65 @@ func Take(ctx context.Context, c *api.Client, o Options) (*Result, error) {
 	o.id = rand.Text()
 	var res *Result
 	err := c.Backup(ctx, o.Pair, api.BackupRequest{NoFreeze: o.NoFreeze}, func(ctx context.Context, s *api.BackupSnapshot) (err error) {
-		res, err = o.write(ctx, c, s)
+		if err := o.describe(ctx, c, s); err != nil {
+			return err
+		}
+		if o.Keep > 0 {
+			res, err = o.writeMember(ctx, c, s)
+		} else {
+			res, err = o.write(ctx, c, s)
+		}
 		return err
 	})
+	switch {
+	case err != nil && len(o.deleted) > 0:
+		return nil, fmt.Errorf("%w; %d backups beyond the %d to keep were deleted before", err, len(o.deleted), o.Keep)
+	case err != nil:
+		return nil, err
+	case o.Keep == 0 || res.unchanged:
+		return res, nil
+	}
+	deleted, err := pruneSeries(o.To, o.vm, o.Keep)
+	if err != nil {
+		return nil, fmt.Errorf("%s is complete, but an older backup cannot be deleted: %w", o.To, err)
+	}
+	res.Deleted = append(o.deleted, deleted...)
+	if others := describeOthers(filepath.Dir(o.To), o.vm); others != "" {
+		res.Warnings = append(res.Warnings, others)
+	}
+	return res, nil
+}
+
+// describe asks for what a backup holds of the VM besides its disks.
+func (o *Options) describe(ctx context.Context, c *api.Client, s *api.BackupSnapshot) error {
+	identity, err := fetchIdentity(ctx, c, s.Pair)
+	if err == nil && s.Machine {
+		o.machine, err = c.BackupMachine(ctx, s)
+	}
+	o.vm = NewOwner(identity, o.machine)
+	return err
+}
+
+// writeMember adds a backup to the series in o.To, and makes o.To the backup's directory. colod allows
+// one backup of a VM at a time, and this is it.
+func (o *Options) writeMember(ctx context.Context, c *api.Client, s *api.BackupSnapshot) (_ *Result, err error) {
+	series := o.To
+	sweepSeries(series, o.vm)
+	if all := listOwn(series, o.vm); o.skipUnchanged && s.Stopped != "" && len(all) > 0 {
+		if last := all[len(all)-1]; last.manifest.Stopped == s.Stopped {
+			return &Result{unchanged: true, Files: []File{{Path: last.images[0]}}}, nil
+		}
+	}
+	if o.deleted, err = o.pruneBefore(ctx, series); err != nil {
+		return nil, fmt.Errorf("delete the backups beyond the %d to keep: %w", o.Keep, err)
+	}
+	o.order = nextOrder(series, s.Time)
+	o.To, err = addMember(series, o.vm, time.Now())
+	defer closeMember(o.To)
 	if err != nil {
 		return nil, err
 	}
-	if o.Keep > 0 {
-		if res.Deleted, err = pruneSeries(o.To, o.Keep); err != nil {
-			return nil, fmt.Errorf("%s is complete, but an older backup cannot be deleted: %w", o.To, err)
-		}
-	}
-	return res, nil
+	return o.write(ctx, c, s)
 }
 
 // look finds what is wrong with the place before anything is asked of the guest.
@@ -184,15 +239,6 @@ func imageName(s *api.BackupSnapshot, d api.BackupDisk) string {
 }
 
 func (o *Options) write(ctx context.Context, c *api.Client, s *api.BackupSnapshot) (_ *Result, err error) {
-	if o.Keep > 0 { // colod allows one backup of a guest at a time, and this is it
-		sweepSeries(filepath.Dir(o.To))
-		o.order = nextOrder(filepath.Dir(o.To), s.Time)
-	}
-	if s.Machine {
-		if o.machine, err = c.BackupMachine(ctx, s); err != nil {
-			return nil, err
-		}
-	}
 	paths, err := o.files(s)
 	if err != nil {
 		return nil, err
@@ -224,7 +270,8 @@ func (o *Options) write(ctx context.Context, c *api.Client, s *api.BackupSnapsho
 	if err := o.room(ctx, s, paths, source); err != nil {
 		return nil, err
 	}
-	res := &Result{Pair: s.Pair, Node: s.Node, Time: s.Time, Frozen: s.Frozen, Note: s.Note, Compared: !o.NoCheck, ID: o.id, Described: s.Machine}
+	res := &Result{Pair: s.Pair, Node: s.Node, Time: s.Time, Frozen: s.Frozen, Note: s.Note, Compared: !o.NoCheck, ID: o.id, Described: s.Machine,
+		VMID: o.vm.Identity.String()}
 	for i, d := range s.Disks {
 		if err := o.writeDisk(ctx, c, s, d, source(d), paths[i], bases[i]); err != nil {
 			return nil, fmt.Errorf("disk %d: %w", d.Disk, err)
@@ -257,7 +304,7 @@ func (o *Options) write(ctx context.Context, c *api.Client, s *api.BackupSnapsho
 		res.Files = append(res.Files, f)
 	}
 	dirs := []string{filepath.Dir(paths[0])}
-	if o.made { // older backups are deleted next, so the new one must not vanish with its directory
+	if o.made || o.Keep > 0 { // older backups are deleted next, so the new one must not vanish with its directory
 		dirs = append(dirs, filepath.Dir(o.To))
 	}
 	if o.Keep > 0 {
@@ -290,7 +337,11 @@ func (o *Options) room(ctx context.Context, s *api.BackupSnapshot, paths []strin
 		if all < 100*unit {
 			unit, name = 1<<10, "KiB"
 		}
-		return fmt.Errorf("%s has %d %s free, and the backup may need %d %s: choose another place, or try --compress", dir, free/unit, name, (all+unit-1)/unit, name)
+		cure := "choose another place, or try --compress"
+		if o.Keep > 1 {
+			cure = "keep fewer backups, " + cure
+		}
+		return fmt.Errorf("%s has %d %s free, and the backup may need %d %s: %s", dir, free/unit, name, (all+unit-1)/unit, name, cure)
 	}
 	return nil
 }
@@ -349,7 +400,7 @@ func (o *Options) writeDisk(ctx context.Context, c *api.Client, s *api.BackupSna
 		}
 	}
 	m := &manifest{Format: 1, ID: o.id, Pair: s.Pair, Time: s.Time, Frozen: s.Frozen, Series: o.Keep > 0, Order: o.order,
-		Disk: d.Disk, Machine: o.machine}
+		Disk: d.Disk, Machine: o.machine, VM: o.vm.Identity, Stopped: s.Stopped}
 	for _, d := range s.Disks {
 		m.Disks = append(m.Disks, d.Disk)
 	}

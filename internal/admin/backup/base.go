@@ -26,6 +26,9 @@ func (o *Options) bases(ctx context.Context, s *api.BackupSnapshot, paths []stri
 				return nil, fmt.Errorf("%s is the base, or the base needs it: choose another name", paths[i])
 			}
 		}
+		if of, is := o.findNamesake(paths[i]); is {
+			return nil, fmt.Errorf("%s is a backup of another VM with this name (%s): choose another name, or delete the file", paths[i], of)
+		}
 		if err := freeName(ctx, paths[i]); err != nil {
 			return nil, err
 		}
@@ -45,6 +48,9 @@ func (o *Options) base(ctx context.Context, s *api.BackupSnapshot, d api.BackupD
 	} else if len(s.Disks) > 1 {
 		return nil, fmt.Errorf("the guest has %d disks, and %s is a file: name the directory of an earlier backup", len(s.Disks), o.Base)
 	}
+	if of, is := o.findNamesake(path); is {
+		return nil, fmt.Errorf("%s is a backup of another VM with this name (%s); without --base the backup is a whole one", path, of)
+	}
 	// If the chain does not open, qemu-img says why. It also knows bases in other formats.
 	if c, err := openChain(path); err == nil {
 		if err := c.mend(ctx); err != nil {
@@ -59,6 +65,16 @@ func (o *Options) base(ctx context.Context, s *api.BackupSnapshot, d api.BackupD
 		return nil, fmt.Errorf("%s is a backup of %s, not of %s; without --base the backup is a whole one", path, mark, markFor(s, d))
 	}
 	return img, errors.Join(img.Doubt, img.Check(ctx))
+}
+
+// findNamesake reports whether an image is known to be a backup of another VM with this one's name.
+func (o *Options) findNamesake(path string) (Owner, bool) {
+	l, err := readLayer(path)
+	if err != nil || l.manifest == nil || l.manifest.Pair != o.Pair {
+		return Owner{}, false
+	}
+	of := l.manifest.readOwner()
+	return of, o.vm.relate(of, l.manifest.Time) == foreign
 }
 
 func same(a, b string) bool {

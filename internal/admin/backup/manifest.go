@@ -12,6 +12,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"colod/coordinator/api"
+	"colod/internal/util/vmid"
 )
 
 // manifest is what an image of a backup knows of itself. It is stored as compressed JSON in an
@@ -33,7 +34,11 @@ type manifest struct {
 	Order time.Time `json:"order,omitzero"`
 
 	Machine *api.BackupMachine `json:"machine,omitempty"`
+	VM      *vmid.VMIdentity   `json:"vm,omitempty"`
+	Stopped string             `json:"stopped,omitempty"` // see api.BackupSnapshot
 }
+
+func (m *manifest) readOwner() Owner { return NewOwner(m.VM, m.Machine) }
 
 const (
 	manifestKind = 0x636f6c6d // "colm": the manifest

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/coordinator/config"
 	"colod/coordinator/siteconfig"
 )
 
@@ -30,7 +31,7 @@ func (r *Runner) TakeNightly(ctx context.Context, file string) ([]Outcome, error
 	if err != nil {
 		return nil, err
 	}
-	n := &night{node: st.Node, to: cfg.Backup.To, day: time.Now()}
+	n := &night{node: st.Node, to: cfg.Backup.To, day: time.Now(), pairs: cfg.Pairs}
 	for _, p := range st.Pairs {
 		if p.Speaker == st.Node {
 			n.own = append(n.own, p.Pair)
@@ -47,7 +48,7 @@ func (r *Runner) reportUnreadSettings(ctx context.Context, cause error) {
 		return // nobody could send the message
 	}
 	for _, p := range st.Pairs {
-		if p.Speaker == st.Node && p.LastBackup != nil {
+		if (p.Speaker == st.Node || p.StoppedOn == st.Node) && p.LastBackup != nil {
 			r.report(ctx, Options{Pair: p.Pair}, nil, fmt.Errorf("the settings of the nightly backup cannot be read: %w", cause))
 		}
 	}
@@ -59,18 +60,25 @@ type night struct {
 	day      time.Time
 	// own are the guests that ran here when the run began. They stay in it if they move away,
 	// because the other host may have had its last run of the night.
-	own []string
+	own   []string
+	pairs []config.Pair // as this host describes them
 }
 
 // explainSkip says why a guest gets no backup in this run, or returns "" if one is due.
 func (n *night) explainSkip(p api.PairStatus) string {
 	series := filepath.Join(n.to, p.Pair)
+	vm := Owner{Identity: p.Identity}
+	if at := slices.IndexFunc(n.pairs, func(c config.Pair) bool { return c.Name == p.Pair }); at >= 0 {
+		vm.Config = &n.pairs[at]
+	}
 	switch b := p.LastBackup; {
+	case p.StoppedOn != "" && p.StoppedOn != n.node:
+		return "it is shut down, and node " + p.StoppedOn + " ran it last"
 	case p.Speaker != "" && p.Speaker != n.node && !slices.Contains(n.own, p.Pair):
 		return "node " + p.Speaker + " runs it"
 	case b != nil && b.Error == "" && b.Node != n.node && strings.HasPrefix(b.Path, series+"/") && isSameDay(b.Time, n.day):
 		return "node " + b.Node + " has backed it up today"
-	case hasDay(series, n.day):
+	case hasDay(series, vm, n.day):
 		return "it has a backup of today"
 	}
 	return ""

@@ -28,6 +28,10 @@ type Backup struct {
 	Disks []*Disk   `json:"disks"`
 	// Machine is nil for the backups of older releases.
 	Machine *api.BackupMachine `json:"-"`
+	VMID    string             `json:"vm_id,omitempty"` // of the VM; earlier releases do not say
+	Owner   Owner              `json:"-"`
+	// Partial says that it is one image without a description, beside images of the VM's other disks.
+	Partial bool `json:"-"`
 }
 
 // Disk is one disk of a [Backup].
@@ -57,14 +61,18 @@ var (
 // Open finds the images of a backup and their bases. path is an image, the directory of a backup,
 // or that of a series, whose newest backup is taken. In a directory with the images of several
 // guests, those of pair are taken.
-func Open(path, pair string) (*Backup, error) {
+func Open(path, pair string) (*Backup, error) { return OpenFor(path, pair, nil) }
+
+// OpenFor is [Open] for a VM that exists. Of a series that it shares with other VMs, its own newest
+// backup is taken.
+func OpenFor(path, pair string, vm *Owner) (*Backup, error) {
 	st, err := os.Stat(path)
 	if err != nil {
 		return nil, err
 	}
 	paths := []string{path}
 	if st.IsDir() {
-		if paths, err = findImages(path, pair); err != nil {
+		if paths, err = findImages(path, pair, vm); err != nil {
 			return nil, err
 		}
 	}
@@ -74,12 +82,15 @@ func Open(path, pair string) (*Backup, error) {
 	}
 	b := &Backup{Time: first.modified}
 	if m := first.manifest; m != nil {
-		b.Pair, b.Time, b.Machine = m.Pair, m.Time, m.Machine
+		b.Pair, b.Time, b.Machine, b.VMID, b.Owner = m.Pair, m.Time, m.Machine, m.VM.String(), m.readOwner()
 		if len(m.Disks) > 1 || len(paths) > 1 {
 			if paths, err = findSiblings(first); err != nil {
 				return nil, err
 			}
 		}
+	} else if name := imageNamed().FindStringSubmatch(filepath.Base(path)); name != nil && !st.IsDir() {
+		beside, _ := findImages(filepath.Dir(path), name[1], nil) // if they cannot be listed, it is the only one
+		b.Partial = len(beside) > 1
 	}
 	for _, path := range paths {
 		c, err := openChain(path)
@@ -106,7 +117,7 @@ func Open(path, pair string) (*Backup, error) {
 
 // findImages lists the images of one guest in a directory. If that also has a series of the guest, the
 // newer backup is taken.
-func findImages(dir, pair string) ([]string, error) {
+func findImages(dir, pair string, vm *Owner) ([]string, error) {
 	files, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, err
@@ -117,9 +128,9 @@ func findImages(dir, pair string) ([]string, error) {
 			byPair[found[1]] = append(byPair[found[1]], filepath.Join(dir, f.Name()))
 		}
 	}
-	newest, err := findNewest(dir)
+	newest, err := findNewest(dir, vm)
 	if newest == nil && err == nil {
-		newest, err = findNewest(filepath.Join(dir, pair))
+		newest, err = findNewest(filepath.Join(dir, pair), vm)
 	}
 	switch pairs := slices.Sorted(maps.Keys(byPair)); {
 	case err != nil:

@@ -17,6 +17,7 @@ import (
 	"colod/coordinator/api"
 	"colod/internal/test/must"
 	"colod/internal/util/sparse"
+	"colod/internal/util/vmid"
 )
 
 func checked(t *testing.T, path string) (*Backup, error) {
@@ -184,13 +185,18 @@ func TestMachine(t *testing.T) {
 // fakeBackup writes empty images with the manifests of one backup of two disks.
 func fakeBackup(t *testing.T, dir string, at time.Time, series bool) {
 	t.Helper()
+	fakeBackupOf(t, dir, at, series, newVM("ours"), nil)
+}
+
+func fakeBackupOf(t *testing.T, dir string, at time.Time, series bool, vm *vmid.VMIdentity, machine *api.BackupMachine) {
+	t.Helper()
 	must.OK(t, os.MkdirAll(dir, 0o700))
 	id := rand.Text()
 	for disk := range 2 {
 		f, err := os.Create(filepath.Join(dir, imageName(&api.BackupSnapshot{Pair: "web1"}, api.BackupDisk{Disk: disk})))
 		must.OK(t, err)
 		_, err = f.Write(emptyHeader())
-		m := &manifest{Format: 1, ID: id, Pair: "web1", Time: at, Series: series, Disk: disk, Disks: []int{0, 1}}
+		m := &manifest{Format: 1, ID: id, Pair: "web1", Time: at, Series: series, Disk: disk, Disks: []int{0, 1}, VM: vm, Machine: machine}
 		must.OK(t, errors.Join(err, writeManifest(f, m), f.Close()))
 	}
 }
@@ -226,8 +232,9 @@ func TestSeries(t *testing.T) {
 	if b, err := Open(root, "web1"); err != nil || b.Time.Day() != 7 || len(b.Disks) != 2 {
 		t.Errorf("the newest backup: %+v, %v", b, err)
 	}
-	sweepSeries(filepath.Join(root, "web1"))
-	deleted, err := pruneSeries(dir(1), 3) // the clock was set back
+	must.OK(t, os.WriteFile(filepath.Join(dir(8), writerPrefix+"ours"), nil, 0o600))
+	sweepSeries(filepath.Join(root, "web1"), Owner{Identity: newVM("ours")})
+	deleted, err := pruneSeries(dir(1), Owner{Identity: newVM("ours")}, 3) // the clock was set back
 	must.OK(t, err)
 	if want := []string{dir(4), dir(5)}; !slices.Equal(deleted, want) {
 		t.Errorf("deleted %q, want %q", deleted, want)

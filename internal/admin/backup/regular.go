@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"time"
 
 	"colod/coordinator/api"
@@ -89,6 +90,7 @@ func (r *Runner) TakeAll(ctx context.Context, o Options) ([]Outcome, error) {
 // others from theirs.
 func (r *Runner) takeEach(ctx context.Context, pending []api.PairStatus, o Options, skip func(api.PairStatus) string) []Outcome {
 	all := []Outcome{}
+	o.skipUnchanged = true
 	for end := time.Now().Add(backupPatience); len(pending) > 0; {
 		var again []api.PairStatus
 		for _, p := range pending {
@@ -104,8 +106,11 @@ func (r *Runner) takeEach(ctx context.Context, pending []api.PairStatus, o Optio
 				again = append(again, p)
 				continue
 			}
-			if done.Skipped == "" {
+			if done.Skipped == "" || done.Result != nil {
 				r.report(ctx, o, done.Result, err)
+			}
+			if done.Skipped != "" {
+				done.Result = nil
 			}
 			if err != nil {
 				done.Error = err.Error()
@@ -124,16 +129,28 @@ func (r *Runner) takeEach(ctx context.Context, pending []api.PairStatus, o Optio
 }
 
 func (r *Runner) takeIfDue(ctx context.Context, p api.PairStatus, o Options, skip func(api.PairStatus) string) (done Outcome, err error) {
-	if p.State == pair.Stopped.String() && p.Speaker == "" {
+	if p.State == pair.Stopped.String() && p.Speaker == "" && p.StoppedOn == "" { // it is deleted, or the host has an earlier release
 		return Outcome{Pair: p.Pair, Skipped: "it is shut down"}, nil
 	}
 	if done = (Outcome{Pair: p.Pair, Skipped: skip(p)}); done.Skipped != "" {
 		return done, nil
 	}
-	if done.Result, err = r.take(ctx, o); classifyRefusal(err) == api.CodeNoDisks {
+	done.Result, err = r.take(ctx, o)
+	switch code := classifyRefusal(err); {
+	case code == api.CodeNoDisks:
 		return Outcome{Pair: p.Pair, Skipped: "it has no disks"}, nil
+	case code == api.CodeTemporary && r.isStoppedElsewhere(ctx, p.Pair):
+		// That host is off, or has an earlier release. Neither is worth hours of attempts.
+		return Outcome{Pair: p.Pair, Skipped: fmt.Sprintf("it is shut down, and the node that ran it last does not offer its disks (%v)", err)}, nil
+	case err == nil && done.Result.unchanged:
+		done.Skipped = "it is shut down, and has not changed since its backup " + filepath.Dir(done.Result.Files[0].Path)
 	}
 	return done, err
+}
+
+func (r *Runner) isStoppedElsewhere(ctx context.Context, name string) bool {
+	st, err := r.Daemon.FetchPairStatus(ctx, name)
+	return err == nil && st.Pairs[0].StoppedOn != "" && st.Pairs[0].StoppedOn != st.Node
 }
 
 // classifyRefusal returns the code of a backup's error. An older daemon sends only the text.

@@ -10,10 +10,13 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"colod/internal/util/vmid"
 )
 
 // A series is a directory with one directory for each regular backup of a guest, named by its time.
-// Only what colod has made there is ever deleted.
+// VMs of one name share it, so each backup is asked whose it is. Only what colod has made there of
+// the same VM is ever deleted.
 
 const seriesTime = "2006-01-02-150405"
 
@@ -22,9 +25,12 @@ type member struct {
 	dir      string
 	manifest *manifest
 	images   []string
+	owner    Owner
 }
 
 func (m *member) order() time.Time { return cmp.Or(m.manifest.Order, m.manifest.Time) }
+
+func (m *member) relateTo(vm Owner) relation { return vm.relate(m.owner, m.manifest.Time) }
 
 // memberDirs are the directories of a series that are named by a time.
 func memberDirs(series string) (all []string) {
@@ -47,7 +53,7 @@ func listSeries(series string) (all []member) {
 				continue
 			}
 			if images, err := findSiblings(l); err == nil {
-				all = append(all, member{dir, l.manifest, images})
+				all = append(all, member{dir, l.manifest, images, l.manifest.readOwner()})
 			}
 			break
 		}
@@ -56,9 +62,17 @@ func listSeries(series string) (all []member) {
 	return all
 }
 
-// hasDay reports whether a series has a complete backup of that day.
-func hasDay(series string, day time.Time) bool {
-	return slices.ContainsFunc(listSeries(series), func(m member) bool { return isSameDay(m.manifest.Time, day) })
+// listOwn returns the backups that are certainly of this VM at this site, the oldest first.
+func listOwn(series string, vm Owner) []member {
+	return slices.DeleteFunc(listSeries(series), func(m member) bool { return m.relateTo(vm) != own })
+}
+
+// hasDay reports whether a series has a complete backup of the VM of that day.
+func hasDay(series string, vm Owner, day time.Time) bool {
+	return slices.ContainsFunc(listSeries(series), func(m member) bool {
+		// A spare whose daemon is of an earlier release knows only the name, and writes no ID.
+		return isSameDay(m.manifest.Time, day) && (m.relateTo(vm) == own || vm == Owner{} && m.owner.Identity == nil)
+	})
 }
 
 // isSameDay reports whether two times have the same date in this host's time zone.
@@ -74,11 +88,42 @@ func nextOrder(series string, now time.Time) time.Time {
 	return now
 }
 
-// findNewest returns the newest backup of a series; nil if it has none. It fails if a later one is
+// chooseNewest returns the newest backup that the VM would want. Without a VM, or if none is its own,
+// it fails unless all are of one VM.
+func chooseNewest(series string, all []member, vm *Owner) (*member, error) {
+	if vm != nil {
+		// A VM that was set up again from its old files has a new ID. Backups of earlier releases then
+		// look like its own, although they are older than those with its former ID.
+		known := slices.ContainsFunc(all, func(m member) bool { return vm.Identity.IsSameVM(m.owner.Identity) })
+		for _, least := range []relation{ancestor, uncertain} {
+			for i, m := range slices.Backward(all) {
+				if m.relateTo(*vm) >= least || !known && m.owner.Identity != nil && vm.SharesMAC(m.owner) {
+					return &all[i], nil
+				}
+			}
+		}
+	}
+	var heads []*member // the newest of each VM
+	var choices []string
+	for i, m := range slices.Backward(all) {
+		if !slices.ContainsFunc(heads, func(h *member) bool { r := m.relateTo(h.owner); return r != foreign && r != twin }) {
+			heads, choices = append(heads, &all[i]), append(choices, fmt.Sprintf("%s (%s)", m.dir, m.owner))
+		}
+	}
+	if len(heads) > 1 {
+		return nil, fmt.Errorf("%s has backups of %d VMs with one name, so name the directory of a backup; the newest of each VM are %s",
+			series, len(heads), strings.Join(choices, ", and "))
+	}
+	return heads[0], nil
+}
+
+// findNewest is chooseNewest for a directory; nil if it has no series. It fails if a later backup is
 // damaged: a check must not pass, nor a restore lose a day, because that one was skipped.
-func findNewest(series string) (newest *member, err error) {
+func findNewest(series string, vm *Owner) (newest *member, err error) {
 	if all := listSeries(series); len(all) > 0 {
-		newest = &all[len(all)-1]
+		if newest, err = chooseNewest(series, all, vm); err != nil {
+			return nil, err
+		}
 	}
 	for _, dir := range slices.Backward(memberDirs(series)) {
 		if newest != nil && dir == newest.dir {
@@ -118,9 +163,9 @@ func checkHeaders(dir string) error {
 	return nil
 }
 
-// beginSeries returns the directory for a new backup of pair in root, which must exist: it may be on
-// a file system that is not mounted.
-func beginSeries(root, pair string, now time.Time) (string, error) {
+// openSeries returns the directory of pair's series in root, which must exist: it may be on a file
+// system that is not mounted.
+func openSeries(root, pair string) (string, error) {
 	switch st, err := os.Stat(root); {
 	case errors.Is(err, fs.ErrNotExist):
 		return "", fmt.Errorf("the directory %s does not exist: make it, or mount its file system", root)
@@ -133,46 +178,64 @@ func beginSeries(root, pair string, now time.Time) (string, error) {
 	if err := os.Mkdir(series, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return "", err
 	}
+	return series, nil
+}
+
+// writerPrefix and a mark of the VM name an empty file in the directory of an incomplete backup,
+// whose images do not say yet whose they are.
+const writerPrefix = ".written-by-"
+
+// addMember makes the directory of a new backup. Another site may begin one in the same second.
+func addMember(series string, vm Owner, now time.Time) (string, error) {
 	for ; ; now = now.Add(time.Second) {
 		dir := filepath.Join(series, now.Format(seriesTime))
-		if _, err := os.Lstat(dir); errors.Is(err, fs.ErrNotExist) {
-			return dir, nil
-		} else if err != nil {
-			return "", err
+		err := os.Mkdir(dir, 0o700)
+		if err == nil && vm.Identity != nil && len(vm.Identity.Marks) > 0 {
+			err = os.WriteFile(filepath.Join(dir, writerPrefix+filepath.Base(vm.Identity.Marks[0])), nil, 0o600)
+		}
+		if !errors.Is(err, fs.ErrExist) {
+			return dir, err
 		}
 	}
 }
 
-// sweepSeries removes what backups have left that were killed. No other one of the guest may run.
-func sweepSeries(series string) {
+// closeMember removes the writer's name from the directory of a backup, and the directory if it is empty.
+func closeMember(dir string) {
+	files, _ := os.ReadDir(dir) // what cannot be listed stays
+	for _, f := range files {
+		if strings.HasPrefix(f.Name(), writerPrefix) {
+			os.Remove(filepath.Join(dir, f.Name()))
+		}
+	}
+	os.Remove(dir)
+}
+
+// abandonedAfter is the time without a write after which an incomplete backup of any VM has ended.
+const abandonedAfter = 23 * time.Hour
+
+// sweepSeries removes what backups have left that were killed. No other one of this VM may run, but
+// one of a namesake may.
+func sweepSeries(series string, vm Owner) {
 	for _, dir := range memberDirs(series) {
 		files, _ := os.ReadDir(dir)
-		if slices.ContainsFunc(files, func(f fs.DirEntry) bool { return !strings.HasSuffix(f.Name(), part(".qcow2")) }) {
+		mine, recent, complete := false, isRecent(dir), false
+		for _, f := range files {
+			mark, isWriter := strings.CutPrefix(f.Name(), writerPrefix)
+			mine = mine || isWriter && vm.Identity.IsSameInstance(&vmid.VMIdentity{Marks: []string{mark}})
+			recent = recent || isRecent(filepath.Join(dir, f.Name()))
+			complete = complete || !isWriter && !strings.HasSuffix(f.Name(), part(".qcow2"))
+		}
+		if complete || recent && !mine {
 			continue
 		}
-		for _, f := range files {
+		for _, f := range slices.Backward(files) { // the writer's name goes last
 			os.Remove(filepath.Join(dir, f.Name()))
 		}
 		os.Remove(dir)
 	}
 }
 
-// pruneSeries deletes the oldest backups until keep are left, and returns their directories. The one
-// in newest stays, whatever the clock says, and so does one that an increment needs.
-func pruneSeries(newest string, keep int) (deleted []string, err error) {
-	older := slices.DeleteFunc(listSeries(filepath.Dir(newest)), func(m member) bool { return m.dir == newest })
-	for _, m := range older[:max(len(older)-(keep-1), 0)] {
-		if slices.ContainsFunc(m.images, func(path string) bool { return len(dependents(path)) > 0 }) {
-			continue
-		}
-		for _, path := range m.images {
-			if err := os.Remove(path); err != nil {
-				return deleted, err
-			}
-			os.Remove(dependentsList(path))
-		}
-		os.Remove(m.dir) // unless somebody has put other files there
-		deleted = append(deleted, m.dir)
-	}
-	return deleted, nil
+func isRecent(path string) bool {
+	st, err := os.Lstat(path)
+	return err != nil || time.Since(st.ModTime()) < abandonedAfter
 }

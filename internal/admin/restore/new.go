@@ -69,7 +69,9 @@ func (r *Job) restoreNew(ctx context.Context) error {
 	if err := n.hosts.ApplyConfig(context.WithoutCancel(ctx)); err != nil {
 		return fmt.Errorf("the guest is restored, and starts with colod: %w", err)
 	}
-	if err := n.hosts.AwaitGuest(ctx, offSince); err != nil {
+	err := n.hosts.AwaitGuest(ctx, offSince)
+	r.inheritIdentity(ctx) // after the start, which gives the namesake of a deleted VM a new one
+	if err != nil {
 		return fmt.Errorf("the guest is restored, but does not run yet; see colod status: %w", err)
 	}
 	if !n.pair.AutoProtect {

@@ -3,12 +3,14 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
@@ -16,6 +18,7 @@ import (
 	"colod/internal/admin/exitcode"
 	"colod/internal/admin/protect"
 	"colod/internal/util/termsafe"
+	"colod/internal/util/vmid"
 )
 
 // Options are the flags of colod restore.
@@ -74,24 +77,50 @@ func unchanged(err error) error {
 
 // Run restores the backup at path, or with Check only examines it.
 func (r *Job) Run(ctx context.Context, path string) (err error) {
+	st, unreached := r.o.Daemon.FetchStatus(ctx)
+	if unreached == nil {
+		if at := slices.IndexFunc(st.Pairs, func(p api.PairStatus) bool { return p.Pair == r.Pair }); at >= 0 {
+			return r.restoreExisting(ctx, path, st.Pairs[at].Identity)
+		}
+	}
 	if r.Backup, err = backup.Open(path, r.Pair); err != nil {
 		return unchanged(err)
 	}
-	st, err := r.o.Daemon.FetchStatus(ctx)
-	if r.o.Check && errors.Is(err, api.ErrUnreachable) {
+	if r.o.Check && errors.Is(unreached, api.ErrUnreachable) {
 		r.note("colod does not run here, so only the backup was checked")
 		if err := r.checkBackup(ctx); err != nil {
 			return err
 		}
 		return r.user.ConfirmPlan(ctx, "")
 	}
+	if unreached != nil {
+		return unchanged(unreached)
+	}
+	r.New = true
+	return r.restoreNew(ctx)
+}
+
+// inheritIdentity makes the VM the one that the backup is of, so that it continues that one's series.
+// The VM is restored whether this works or not.
+func (r *Job) inheritIdentity(ctx context.Context) {
+	if r.Backup.Pair != r.Pair { // under another name, it is a new VM beside the original
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+	defer cancel()
+	st, err := r.o.Daemon.FetchPairStatus(ctx, r.Pair)
+	if err == nil && st.Pairs[0].Identity == nil && r.Backup.VMID == "" {
+		return // both are of earlier releases
+	}
+	if err == nil {
+		// A backup without an ID confirms the present one, so that older backups count as the VM's.
+		id := cmp.Or(r.Backup.VMID, st.Pairs[0].Identity.String())
+		_, err = r.o.Daemon.NewClient().ChangeSite(ctx, api.SiteChange{Pair: r.Pair, RestoredID: id})
+	}
 	if err != nil {
-		return unchanged(err)
+		r.note("the VM has not got the ID of the backup, so its earlier backups count as another VM's: %v", err)
+		r.user.ShowStep("identity", r.Notes[len(r.Notes)-1])
 	}
-	if r.New = !slices.ContainsFunc(st.Pairs, func(p api.PairStatus) bool { return p.Pair == r.Pair }); r.New {
-		return r.restoreNew(ctx)
-	}
-	return r.restoreExisting(ctx)
 }
 
 func (r *Job) note(format string, a ...any) { r.Notes = append(r.Notes, fmt.Sprintf(format, a...)) }
@@ -131,19 +160,34 @@ func (r *Job) finish(text string) error {
 }
 
 // restoreExisting has the primary's node exchange the guest's disks, as in a rollback.
-func (r *Job) restoreExisting(ctx context.Context) error {
-	if of := r.Backup.Pair; of != "" && of != r.Pair && !r.o.Force {
-		return unchanged(fmt.Errorf("this is a backup of %s; if %s is to get its disks, add --force", termsafe.Line(of), r.Pair))
+func (r *Job) restoreExisting(ctx context.Context, path string, identity *vmid.VMIdentity) (err error) {
+	present := r.describeVM(ctx, api.RestoreRequest{})
+	vm := backup.NewOwner(identity, present)
+	if r.Backup, err = backup.OpenFor(path, r.Pair, &vm); err != nil {
+		return unchanged(err)
+	}
+	if present == nil { // an earlier release describes the VM only for disks that fit
+		present = r.describeVM(ctx, r.Backup.Request())
+		vm = backup.NewOwner(identity, present)
+	}
+	foreign, inherits, err := r.checkOwner(vm, present != nil && present.NoImages)
+	if err != nil {
+		return unchanged(err)
+	}
+	places, err := r.placeDisks(vm.Config, foreign)
+	if err != nil {
+		return unchanged(err)
 	}
 	// The first question spares the reading of a backup that does not fit. The second knows its size.
 	// A check is to tell of the backup in any case.
-	if _, err := r.o.Daemon.NewClient().CheckRestore(ctx, r.Pair, r.Backup.Request()); err != nil && !r.o.Check {
+	if _, err := r.o.Daemon.NewClient().CheckRestore(ctx, r.Pair, r.selectDisks(places).Request()); err != nil && !r.o.Check {
 		return unchanged(err)
 	}
 	if err := r.checkBackup(ctx); err != nil {
 		return err
 	}
-	present, err := r.o.Daemon.NewClient().CheckRestore(ctx, r.Pair, r.Backup.Request())
+	selected := r.selectDisks(places)
+	present, err = r.o.Daemon.NewClient().CheckRestore(ctx, r.Pair, selected.Request())
 	if err != nil {
 		return r.refuseChecked(err)
 	}
@@ -154,9 +198,9 @@ func (r *Job) restoreExisting(ctx context.Context) error {
 	if err := r.user.ConfirmPlan(ctx, plan); err != nil || r.o.Check {
 		return err
 	}
-	r.Replaced, err = r.o.Daemon.NewClient().Restore(ctx, r.Pair, r.Backup.Request(), func(w io.Writer) error {
+	r.Replaced, err = r.o.Daemon.NewClient().Restore(ctx, r.Pair, selected.Request(), func(w io.Writer) error {
 		defer r.user.EndCopy()
-		return r.Backup.Send(ctx, w, r.progress("sending"))
+		return selected.Send(ctx, w, r.progress("sending"))
 	}, r.user.ShowExchange)
 	r.user.EndCopy()
 	switch {
@@ -165,7 +209,43 @@ func (r *Job) restoreExisting(ctx context.Context) error {
 	case err != nil:
 		return err
 	}
+	if inherits {
+		r.inheritIdentity(ctx)
+	}
 	return r.finish(fmt.Sprintf("the disks are those of the backup; to undo this: colod rollback %s %s", r.Pair, termsafe.Line(r.Replaced.Name)))
+}
+
+// describeVM returns the VM's present description; nil if its host refuses. The refusal comes again
+// when the restore is tried.
+func (r *Job) describeVM(ctx context.Context, req api.RestoreRequest) *api.BackupMachine {
+	present, err := r.o.Daemon.NewClient().CheckRestore(ctx, r.Pair, req)
+	if err != nil {
+		return nil
+	}
+	return present
+}
+
+// checkOwner refuses the backup of another VM, unless that is forced. After a total loss, hosts that
+// were set up from their old files have a VM with a new ID, the old MAC address and no images. That
+// VM inherits the identity in the backup.
+func (r *Job) checkOwner(vm backup.Owner, noImages bool) (foreign, inherits bool, err error) {
+	b := r.Backup
+	var whose string
+	switch {
+	case b.Pair != "" && b.Pair != r.Pair:
+		whose = termsafe.Line(b.Pair)
+	case !vm.IsForeign(b):
+		return false, false, nil
+	case noImages && vm.SharesMAC(b.Owner):
+		return false, true, nil
+	default:
+		whose = fmt.Sprintf("another VM with this name (%s), and not of this one (%s)", b.Owner, vm)
+	}
+	if !r.o.Force {
+		return true, false, fmt.Errorf("this is a backup of %s; if %s is to get its disks, add --force", whose, r.Pair)
+	}
+	r.note("this is a backup of %s", whose)
+	return true, false, nil
 }
 
 // differences lists what the guest saw at the time of the backup, and does not see now.

@@ -36,6 +36,9 @@ func FormatCopies(p *api.PairStatus) []string {
 		}
 		lines = append(lines, "last regular backup: "+FormatAge(b.Time)+" ago, "+termsafe.Line(place))
 	}
+	if p.BackupOverdue != "" {
+		lines = append(lines, "BACKUP OVERDUE: "+termsafe.Line(p.BackupOverdue))
+	}
 	return lines
 }
 

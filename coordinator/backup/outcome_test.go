@@ -1,0 +1,50 @@
+package backup
+
+import (
+	"context"
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/internal/util/vmid"
+	"colod/qmp/disk"
+)
+
+// TestOverdue: backups that are missing are noticed without any report, also across restarts. The
+// backups of a deleted namesake do not count.
+func TestOverdue(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		id, nightly := &vmid.VMIdentity{ID: "first"}, true
+		// after starts colod, lets it run for some hours, and expects the alert or its absence.
+		after := func(what string, hours time.Duration, overdue bool) *Backups {
+			t.Helper()
+			ctx, stop := context.WithTimeout(t.Context(), hours*time.Hour)
+			defer stop()
+			k := &Backups{Options: Options{
+				Ctx: ctx, OutcomePath: filepath.Join(dir, "outcome"), AgePath: filepath.Join(dir, "age"),
+				Layout:   &disk.Layout{Disks: []disk.Disk{{Kind: disk.Replicated}}},
+				Identity: func() *vmid.VMIdentity { return id }, IsNightly: func() bool { return nightly },
+			}}
+			k.LoadOutcome()
+			if k.WatchAge(); (k.ExplainOverdue() != "") != overdue {
+				t.Errorf("%s: %q", what, k.ExplainOverdue())
+			}
+			return k
+		}
+		nightly = false
+		after("no nightly backups", 100, false)
+		nightly = true
+		after("they were just turned on", 30, false)
+		after("the timer is off", 30, true).NoteOutcome(api.BackupOutcome{Time: time.Now()})
+		after("one night is missing", 49, false).NoteOutcome(api.BackupOutcome{Time: time.Now(), Error: "full"})
+		after("two nights are missing", 5, true).NoteOutcome(api.BackupOutcome{Time: time.Now()})
+		id = &vmid.VMIdentity{ID: "second"}
+		if o := after("a new VM", 53, false).Outcome(); o != nil {
+			t.Errorf("a new VM has the last backup %+v", o)
+		}
+		after("the new VM has none", 1, true)
+	})
+}

@@ -1,0 +1,81 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/coordinator/pair"
+)
+
+// A VM that is shut down is backed up from its images, on the host that ran it last. Nothing holds
+// its start back: a start ends the backup.
+
+var errStarted = api.WithCode(api.CodeTemporary, errors.New("the VM was started during its backup; start the backup again"))
+
+// findStop returns the generation of the record that says that the VM was shut down on this host;
+// 0 if it runs, may run, or ran elsewhere.
+func (k *Backups) findStop() uint64 {
+	state, _, _ := k.Where()
+	if r := k.Record(); state == pair.Stopped && r.Ended && r.Speaker == k.Node && k.VM() == nil {
+		return r.Generation
+	}
+	return 0
+}
+
+// backUpStopped is Backup for a VM that is shut down. It holds the turn of backups.
+func (k *Backups) backUpStopped(ctx context.Context, b *backup, begun func(*api.BackupSnapshot) error) error {
+	if err := k.CheckImages(); err != nil {
+		return fmt.Errorf("the VM is shut down, and its disks on node %s cannot be backed up: %w", k.Node, err)
+	}
+	server, err := k.Layout.ServeImages(b.ctx)
+	if err != nil && k.findStop() != b.stop {
+		return errStarted
+	} else if err != nil {
+		return fmt.Errorf("the VM is shut down, and its disks on node %s cannot be backed up: %w", k.Node, err)
+	}
+	defer server.Close()
+	b.offered.Store(&server.Sock)
+	b.Time, b.Note, b.Stopped = time.Now(), "the VM is shut down", fmt.Sprint(b.stop, server.Stamp)
+	for _, d := range server.Disks {
+		b.Disks = append(b.Disks, api.BackupDisk{Disk: d.Disk, Size: d.Size, Export: d.Export})
+	}
+	k.Log.Info().Msg("a backup of the disks of the stopped VM has begun")
+	if err := begun(&b.BackupSnapshot); err != nil {
+		return err
+	}
+	for k.checkStillStopped(b) == nil {
+		select {
+		case <-b.ctx.Done():
+			return b.await(ctx)
+		case <-time.After(200 * time.Millisecond):
+		}
+	}
+	return b.await(ctx)
+}
+
+// checkStillStopped ends the backup if the VM has been started.
+func (k *Backups) checkStillStopped(b *backup) error {
+	if k.findStop() == b.stop {
+		return nil
+	}
+	b.cancel(errStarted)
+	return errStarted
+}
+
+// stoppedReader passes data on only if the VM is still shut down after the data was read. The record
+// changes before any QEMU opens the images, so the reader never gets a block that a start has changed.
+type stoppedReader struct {
+	io.ReadWriteCloser
+	check func() error
+}
+
+func (r stoppedReader) Write(data []byte) (int, error) {
+	if err := r.check(); err != nil {
+		return 0, err
+	}
+	return r.ReadWriteCloser.Write(data)
+}

@@ -1,0 +1,33 @@
+package vmid
+
+import (
+	"path/filepath"
+	"slices"
+
+	"colod/internal/util/lazyre"
+)
+
+// addedName matches the image of a disk that colod disk add has made. Its name is random, and the
+// same on all hosts.
+var addedName = lazyre.New(`-disk[0-9]+-[a-z2-7]{6}\.qcow2$`)
+
+// FindDisk returns the index among the paths now of the disk that had the index i among the paths
+// then; -1 if the VM no longer has it. Names decide where they can, because indices change when a
+// disk is removed. But other hosts may have other names for the same disks, and "" is an unknown one.
+func FindDisk(then []string, i int, now []string) int {
+	find := func(paths []string, path string) int {
+		named := func(p string) bool { return p != "" && filepath.Base(p) == filepath.Base(path) }
+		at := slices.IndexFunc(paths, named)
+		if at >= 0 && slices.ContainsFunc(paths[at+1:], named) {
+			return -1
+		}
+		return at
+	}
+	switch at := find(now, then[i]); {
+	case at >= 0 && find(then, then[i]) == i:
+		return at
+	case i >= len(now), then[i] != "" && addedName().MatchString(now[i]), find(then, now[i]) >= 0 && find(now, now[i]) == i:
+		return -1
+	}
+	return i
+}
