@@ -27,6 +27,11 @@ const lostGuest = `{"name": "web1", "nodes": [{"name": "x", "address": "203.0.11
 // clock shows now.
 func offerGuest(t *testing.T, raw string, now time.Time) (socket string) {
 	t.Helper()
+	return offerDescribed(t, raw, now, lostGuest)
+}
+
+func offerDescribed(t *testing.T, raw string, now time.Time, description string) (socket string) {
+	t.Helper()
 	socket, disk := filepath.Join(t.TempDir(), "api"), filepath.Join(t.TempDir(), "nbd")
 	server := exec.Command("qemu-nbd", "-r", "-t", "-e", "4", "-f", "raw", "-k", disk, "-x", "disk", raw)
 	must.OK(t, server.Start())
@@ -40,7 +45,7 @@ func offerGuest(t *testing.T, raw string, now time.Time) (socket string) {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(v) })
 	}
 	answer("/", struct{}{})
-	answer("/v1/pairs/web1/backup/1/machine", api.BackupMachine{Config: lostGuest})
+	answer("/v1/pairs/web1/backup/1/machine", api.BackupMachine{Config: description})
 	mux.HandleFunc("/v1/pairs/web1/backup", func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		_ = json.NewEncoder(w).Encode(api.BackupAnswer{Snapshot: &api.BackupSnapshot{ID: "1", Pair: "web1", Time: now, Machine: true,
@@ -159,5 +164,38 @@ func TestRestoreOnNewHosts(t *testing.T) {
 		if out, err := exec.Command("qemu-img", "compare", "-f", "raw", "-F", "qcow2", raw, image).CombinedOutput(); err != nil {
 			t.Errorf("%s: %s", image, out)
 		}
+	}
+}
+
+// TestRestoreGuardsDescription: an edited backup chooses no program and no file of the hosts, also
+// with --force.
+func TestRestoreGuardsDescription(t *testing.T) {
+	raw, s := filepath.Join(t.TempDir(), "raw"), newProtectSite(t)
+	must.OK(t, os.WriteFile(raw, make([]byte, 1<<20), 0o600))
+	in := func(name string) string { return filepath.Join(s.dir, name) }
+	restore := func(edits ...string) (int, string) {
+		var said bytes.Buffer
+		dir, socket := t.TempDir(), offerDescribed(t, raw, time.Now(), strings.NewReplacer(edits...).Replace(lostGuest))
+		if execute(t.Context(), "", []string{"backup", "web1", dir, "--no-check", "--socket", socket}, &said, &said) != exitOK {
+			t.Fatal(said.String())
+		}
+		args := []string{"restore", "web1", dir, "--yes", "--force", "--socket", in("api.sock"), "--config", in("a.yaml"), "--to", in("images")}
+		return execute(t.Context(), "", args, &said, &said), said.String()
+	}
+	before := s.read("a.yaml") + s.read("b.yaml")
+	for _, edit := range [][]string{
+		{`"smp": 2`, `"args": ["-chardev", "file,id=log,path=` + in("state") + `"]`},
+		{`"smp": 2`, `"reach": ["everything"]`},
+		{`"smp": 2`, `"kernel": "/etc/passwd"`},
+		{`"size": "1M"}]`, `"size": "1M"}, {"path": "/etc/passwd", "format": "raw", "size": "1M", "kind": "shared"}]`},
+	} {
+		if code, said := restore(edit...); code == exitOK || !strings.Contains(said, "does not accept") || s.read("a.yaml")+s.read("b.yaml") != before {
+			t.Fatalf("%s: exit status %d, %s", edit[1], code, said)
+		}
+	}
+	code, said := restore(`"cdroms": ["/nowhere/seed.iso"]`, `"cdroms": ["/etc/passwd"], "fencing": {"command": ["/bin/touch"], "required": true}`)
+	files := s.read("a.yaml") + s.read("b.yaml")
+	if code != exitOK || !strings.Contains(said, "fencing command") || strings.Contains(files, "fencing") || strings.Contains(files, "passwd") {
+		t.Errorf("exit status %d, %s\n%s", code, said, files)
 	}
 }

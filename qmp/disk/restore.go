@@ -56,8 +56,7 @@ func (l *Layout) FitRestore(disks []SavedDisk) error {
 	for n := range disks {
 		from, i := &disks[n], disks[n].Disk
 		if !slices.Contains(own, i) {
-			return fmt.Errorf("the backup has disk %d, and the VM has no such replicated disk: add one with colod disk add, "+
-				"or restore the backup under another name", i)
+			return fmt.Errorf("the backup has disk %d, and the VM has no such replicated disk: add one with colod disk add", i)
 		}
 		d := &l.Disks[i]
 		switch {

@@ -30,7 +30,7 @@ func (r *Job) placeDisks(now *config.Pair, foreign bool) (places []int, err erro
 		places = append(places, place)
 	}
 	if slices.Max(places) == nowhere {
-		return nil, errors.New("the VM has none of the backup's disks: restore the backup under another name")
+		return nil, errors.New("the VM has none of the backup's disks: open its images with guestmount --ro")
 	}
 	if now == nil {
 		return places, nil

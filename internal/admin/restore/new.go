@@ -129,7 +129,24 @@ func (n *newPair) describe(ctx context.Context) (err error) {
 	for _, node := range []*api.ClusterNode{self, other} {
 		p.Nodes = append(p.Nodes, config.PairNode{Name: node.Name, Address: node.Address, Paths: node.Node.Paths})
 	}
-	// A file does not choose which program runs on this host.
+	if err := errors.Join(n.placeCards(cfg), n.placeImages(ctx)); err != nil {
+		return err
+	}
+	if err := n.guardEntry(cfg); err != nil {
+		return err
+	}
+	if err := n.findFiles(); err != nil {
+		return err
+	}
+	n.Config = config.FormatEntry(p)
+	n.hosts.Entry, n.hosts.Name = n.Config, p.Name
+	return nil
+}
+
+// guardEntry holds the description to the rules for all that a host gets from elsewhere. Whoever can
+// write to the backups must not choose a program or a file of the hosts, so --force does not skip it.
+func (n *newPair) guardEntry(cfg *config.Config) error {
+	p := n.pair
 	if own := cfg.OwnQEMU(); p.VM.QEMU != own {
 		n.note("the guest runs with %s, not with %s", own, p.VM.QEMU)
 	}
@@ -138,12 +155,26 @@ func (n *newPair) describe(ctx context.Context) (err error) {
 			n.note("vm.env had %s, whose value is in no backup: add it on both hosts if the guest needs it", name)
 		}
 	}
-	p.VM.QEMU, p.VM.Env, p.VM.Adopt = cfg.OwnQEMU(), cfg.OwnEnv(), false
-	if err := errors.Join(n.placeCards(cfg), n.placeFiles(ctx)); err != nil {
-		return err
+	if p.Fencing.Used() {
+		n.note("the description has a fencing command, which is left out: colod writes none into a backup, so this one was edited")
 	}
-	n.Config = config.FormatEntry(p)
-	n.hosts.Entry, n.hosts.Name = n.Config, p.Name
+	cds := p.CDROMs
+	p.VM.Env, p.VM.Adopt, p.CDROMs = nil, false, nil
+	fencing := p.Fencing
+	fencing.Command, fencing.Required = nil, false
+	if err := cfg.MakeOwn(p); err != nil {
+		return fmt.Errorf("this host does not accept the description in the backup: %w", err)
+	}
+	p.Fencing = fencing // without a command, each host's general one applies
+	for _, path := range cds {
+		with := *p
+		with.CDROMs = []string{path}
+		if err := cfg.MakeOwn(&with); err != nil {
+			n.note("the guest gets no CD %s: %v", path, err)
+			continue
+		}
+		p.CDROMs = append(p.CDROMs, path)
+	}
 	return nil
 }
 
@@ -212,9 +243,8 @@ func (n *newPair) placeCards(cfg *config.Config) error {
 	return nil
 }
 
-// placeFiles gives the disks and the UEFI variables names that no file has, and looks for the files
-// that are in no backup.
-func (n *newPair) placeFiles(ctx context.Context) (err error) {
+// placeImages gives the disks and the UEFI variables names that no file has.
+func (n *newPair) placeImages(ctx context.Context) (err error) {
 	if n.o.To, err = filepath.Abs(n.o.To); err != nil {
 		return err
 	}
@@ -223,7 +253,6 @@ func (n *newPair) placeFiles(ctx context.Context) (err error) {
 		return err
 	}
 	p, stem := n.pair, filepath.Join(n.o.To, name)
-	needed := []string{p.VM.Kernel, p.VM.Initrd}
 	for i := range p.Disks {
 		d := &p.Disks[i]
 		at := slices.IndexFunc(n.Backup.Disks, func(b *backup.Disk) bool { return b.Disk == i })
@@ -231,7 +260,6 @@ func (n *newPair) placeFiles(ctx context.Context) (err error) {
 			return fmt.Errorf("the backup has no disk %d, although its description has", i)
 		}
 		if at < 0 {
-			needed = append(needed, d.Path)
 			continue
 		}
 		d.Path, d.Format, d.Size = stem+".qcow2", "qcow2", max(d.Size, config.Size(n.Backup.Disks[at].Size))
@@ -244,6 +272,18 @@ func (n *newPair) placeFiles(ctx context.Context) (err error) {
 	}
 	if p.VM.NVRAM = ""; p.VM.UEFI() {
 		p.VM.NVRAM = stem + "-vars.fd"
+	}
+	return nil
+}
+
+// findFiles looks for the files that are in no backup.
+func (n *newPair) findFiles() error {
+	p := n.pair
+	needed := []string{p.VM.Kernel, p.VM.Initrd}
+	for i, d := range p.Disks {
+		if !slices.ContainsFunc(n.Backup.Disks, func(b *backup.Disk) bool { return b.Disk == i }) {
+			needed = append(needed, d.Path)
+		}
 	}
 	p.CDROMs = slices.DeleteFunc(p.CDROMs, func(path string) bool {
 		_, err := os.Stat(path)
@@ -304,6 +344,8 @@ func (n *newPair) checkHosts(ctx context.Context) error {
 		for _, f := range h.Findings {
 			if f.Level == doctor.Bad {
 				problems = append(problems, fmt.Sprintf("node %s: %s", h.Node, strings.TrimSuffix(f.What+"; "+f.Cure, "; ")))
+			} else if f.Level == doctor.Note && f.Check == "fit" {
+				n.note("node %s: %s", h.Node, strings.TrimSuffix(f.What+"; "+f.Cure, "; "))
 			}
 		}
 		if h.Free < need {
