@@ -94,6 +94,12 @@ groups:
         annotations:
           summary: "the backup of {{ $labels.pair }} on {{ $labels.instance }} has failed"
           description: "The guest is not affected, and its older backups are kept. colod status on this host shows the cause. Fix it, and run the backup again."
+      - alert: ColodBackupOverdue
+        expr: colod_backup_overdue == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.pair }} has had no backup for two nights"
+          description: "The nightly run on {{ $labels.instance }} did not start, hangs or failed. Check systemctl status colod-nightly.timer and journalctl -u colod-nightly there."
       - alert: ColodUnprotected
         expr: max without (instance, job, host, hostname, node) (colod_pair_protected) == 0 and max without (instance, job, host, hostname, node) (colod_pair_speaker) == 1
         for: 5m

@@ -2608,6 +2608,7 @@ components:
       properties:
         config: {type: string, description: "the pair's description: JSON with the keys of colod.yaml"}
         variables: {type: string, contentEncoding: base64, description: "the guest's UEFI variables"}
+        no_images: {type: boolean, description: "NoImages says, in the answer to a check, that the guest does not run and its images are missing or empty."}
     BackupOutcome:
       type: object
       description: "BackupOutcome is how a regular backup of a guest has ended."
@@ -2645,6 +2646,7 @@ components:
         note: {type: string, description: "why not"}
         disks: {type: [array, "null"], items: {$ref: "#/components/schemas/BackupDisk"}}
         machine: {type: boolean, description: "Machine says that the node gives the guest's description and UEFI variables for this snapshot."}
+        stopped: {type: string, description: "Stopped is present if the guest is shut down. It is equal in two snapshots if the disks have not changed between them."}
     BackupStatus:
       type: object
       description: "BackupStatus is a backup under way."
@@ -3189,6 +3191,8 @@ components:
         backup: {$ref: "#/components/schemas/BackupStatus", description: "of the disks, under way on this node"}
         path: {$ref: "#/components/schemas/PathInfo"}
         last_backup: {$ref: "#/components/schemas/BackupOutcome", description: "LastBackup is the last regular backup that has failed on this node, or succeeded on any."}
+        backup_overdue: {type: string, description: "BackupOverdue says, on the host that is to make them, that two nightly backups are missing."}
+        stopped_on: {type: string, description: "StoppedOn is the host that ran the guest last, if it is shut down and neither deleted nor released."}
         cards: {type: array, items: {$ref: "#/components/schemas/CardStatus"}, description: "Cards are the guest's network cards if it has several; path and released are of all of them."}
         reason: {type: string, description: "why it is in this state"}
         since: {type: string, format: date-time, description: "of this state; a checkpoint does not count as a change"}
@@ -3380,6 +3384,7 @@ components:
       description: "RollbackRequest asks for a rollback."
       properties:
         boot: {type: boolean, description: "Boot starts the guest from the disks of the snapshot, also if the snapshot has its memory."}
+        force: {type: boolean, description: "Force accepts a foreign snapshot."}
     SeriesAnswer:
       type: object
       description: "SeriesAnswer is what a pair did lately."
@@ -3470,6 +3475,7 @@ components:
         memory: {type: boolean, description: "it has the guest's memory as well"}
         bytes: {type: integer, description: "that it takes on a node"}
         nodes: {type: [array, "null"], items: {type: string}, description: "that have it"}
+        foreign: {type: boolean, description: "Foreign says that it is of a deleted VM with the same name and the same paths."}
         missing: {type: string, description: "Missing is why the other node does not have it yet, in the answer to the request for it."}
         killed: {type: string, description: "Killed is, in the answer to a rollback or a restore, why colod had to kill the VM instead of shutting it down."}
         booted: {type: string, description: "Booted is, in the answer to a rollback, why the guest has not gone on with the memory of the snapshot."}
