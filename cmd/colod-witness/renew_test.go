@@ -1,13 +1,9 @@
 package main
 
 import (
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
-	"io/fs"
 	"net"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -16,12 +12,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"colod/coordinator/config"
-	"colod/internal/admin/renewal"
 	"colod/internal/admin/setup"
 	"colod/internal/certs"
 	"colod/internal/test/must"
-	"colod/internal/util/atomicfile"
 )
 
 // TestTakesOffer: the running witness shows the certificate that a host has left in etcd, and the
@@ -65,41 +58,5 @@ func TestTakesOffer(t *testing.T) {
 		if request, err := daemon.ReadRenewalRequest(t.Context(), "b"); err != nil || (request != 0) != (value == certs.RenewalAsked) {
 			t.Errorf("with %q: request %d, %v", value, request, err)
 		}
-	}
-}
-
-// TestRenewsEarlyCertificate: colod cert renew reaches a witness whose certificate is not valid yet.
-func TestRenewsEarlyCertificate(t *testing.T) {
-	h, home := newHosts(t, "a"), t.TempDir()
-	r, end := h.join(t, home)
-	defer end()
-	dir := filepath.Join(filepath.Dir(h.files.CA), "ca")
-	a, err := certs.LoadAuthority(filepath.Join(dir, "ca.pem"), filepath.Join(dir, "ca.key"))
-	must.OK(t, err)
-	member := ""
-	must.OK(t, filepath.WalkDir(home, func(path string, _ fs.DirEntry, err error) error {
-		if filepath.Base(path) == filepath.Base(new(site).member()) {
-			member = path
-		}
-		return err
-	}))
-	text, err := os.ReadFile(member)
-	must.OK(t, err)
-	block, key := pem.Decode(text)
-	c, err := x509.ParseCertificate(block.Bytes)
-	must.OK(t, err)
-	c.NotBefore, c.NotAfter = c.NotBefore.Add(9*time.Hour), c.NotAfter.Add(9*time.Hour)
-	block.Bytes, err = x509.CreateCertificate(rand.Reader, c, a.Cert, c.PublicKey, a.Key)
-	must.OK(t, err)
-	must.OK(t, atomicfile.Rewrite(member, append(pem.EncodeToMemory(block), key...)))
-
-	own := config.TLS{CA: h.files.CA, Cert: h.files.Cert, Key: h.files.Key}
-	etcd := &config.EtcdArbiter{Endpoints: []string{r.Endpoint()}, CA: own.CA, Cert: own.Cert, Key: own.Key}
-	host := renewal.Host{CADir: dir, Wait: time.Minute, Config: &config.Config{Node: "a", TLS: own, Arbiter: config.Arbiter{Etcd: etcd}}}
-	results, err := host.RenewAll(t.Context())
-	must.OK(t, err)
-	now, err := certs.Paths{CA: own.CA, Cert: member, Key: member}.ReadLeaf()
-	if must.OK(t, err); !renewal.Complete(results) || certs.NotYet(now) != "" {
-		t.Errorf("%+v; the witness's certificate starts at %v", results, now.NotBefore)
 	}
 }

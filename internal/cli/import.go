@@ -76,6 +76,7 @@ func (c *cli) importVM(ctx context.Context, source string, o vmimport.Options) e
 	if err != nil {
 		return err
 	}
+	m.Differs = append(m.Differs, o.TryEntry(ctx, text)...)
 	for _, d := range m.CDROMs {
 		m.Differs = append(m.Differs, "the CD image "+d.Path+" is read on both hosts: copy it to the other one too")
 	}

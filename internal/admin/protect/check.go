@@ -147,6 +147,8 @@ func (j *Job) checkHosts(ctx context.Context, self, other *api.ClusterNode) erro
 		for _, f := range h.Findings {
 			if f.Level == doctor.Bad {
 				j.addProblem(h.Node, strings.TrimSuffix(f.What+"; "+f.Cure, "; "))
+			} else if f.Level == doctor.Note && f.Check == "fit" {
+				j.Notes = append(j.Notes, strings.TrimSuffix("on host "+h.Node+": "+f.What+"; "+f.Cure, "; "))
 			}
 		}
 		if h.Free < j.CopyBytes {

@@ -28,3 +28,20 @@ func TestDomainChoosesNoFileOfTheHost(t *testing.T) {
 		}
 	}
 }
+
+// TestEntryIsTried: the import says before the copy what this host could not run.
+func TestEntryIsTried(t *testing.T) {
+	dir := t.TempDir()
+	o := &Options{Config: filepath.Join(dir, "colod.yaml")}
+	must.OK(t, os.WriteFile(o.Config, []byte(strings.Replace(node, "pairs:", "state_dir: "+dir+"\nspare: {bridge: br0}\npairs: []", 1)), 0o600))
+	m := ForImage("web", "/none", "raw")
+	m.Disks[0].Path, m.Disks[0].Size = filepath.Join(dir, "web.qcow2"), 1<<20
+	for memory, refused := range map[int64]bool{64 << 20: false, 60 << 40: true} {
+		m.Memory = memory
+		entry, err := m.Describe(place)
+		must.OK(t, err)
+		if notes := strings.Join(o.TryEntry(t.Context(), entry), "\n"); strings.Contains(notes, "like this: vm.memory") != refused {
+			t.Errorf("%d bytes of memory: %q", memory, notes)
+		}
+	}
+}
