@@ -145,7 +145,7 @@ func ListBeside(image string) (all []string) {
 	for _, file := range files {
 		rest, is := strings.CutPrefix(file.Name(), filepath.Base(real)+".")
 		kind, _, _ := strings.Cut(rest, ".")
-		if is && slices.Contains([]string{"snapshots", "former", "undamaged", "rollback", "parted"}, kind) {
+		if is && slices.Contains([]string{"snapshots", "former", "undamaged", "rollback"}, kind) {
 			all = append(all, ListTree(filepath.Join(filepath.Dir(real), file.Name()))...)
 		}
 	}

@@ -44,6 +44,7 @@ type Options struct {
 	order     time.Time // see manifest
 	machine   *api.BackupMachine
 	vm        Owner
+	stateDir  string   // of this host; "" if it is not known
 	deleted   []string // before the backup
 	// skipUnchanged makes no backup of a stopped VM whose disks the series has. Copies of one state
 	// would push out all earlier states.
@@ -113,7 +114,7 @@ func Take(ctx context.Context, c *api.Client, o Options) (*Result, error) {
 	case o.Keep == 0 || res.unchanged:
 		return res, nil
 	}
-	deleted, err := pruneSeries(o.To, o.vm, o.Keep)
+	deleted, err := pruneSeries(o.To, o.vm, o.Keep, o.stateDir)
 	if err != nil {
 		return nil, fmt.Errorf("%s is complete, but an older backup cannot be deleted: %w", o.To, err)
 	}

@@ -37,7 +37,7 @@ func (r *Runner) TakeNightly(ctx context.Context, file string) ([]Outcome, error
 			n.own = append(n.own, p.Pair)
 		}
 	}
-	return r.takeEach(ctx, st.Pairs, Options{To: n.to, Keep: cfg.Backup.Keep, Compress: cfg.Backup.Compress}, n.explainSkip), nil
+	return r.takeEach(ctx, st.Pairs, Options{To: n.to, Keep: cfg.Backup.Keep, Compress: cfg.Backup.Compress, stateDir: cfg.StateDir}, n.explainSkip), nil
 }
 
 // reportUnreadSettings keeps a mistake in the file from ending the backups without a message. Only

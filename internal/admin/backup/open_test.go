@@ -234,7 +234,7 @@ func TestSeries(t *testing.T) {
 	}
 	must.OK(t, os.WriteFile(filepath.Join(dir(8), writerPrefix+"ours"), nil, 0o600))
 	sweepSeries(filepath.Join(root, "web1"), Owner{Identity: newVM("ours")})
-	deleted, err := pruneSeries(dir(1), Owner{Identity: newVM("ours")}, 3) // the clock was set back
+	deleted, err := pruneSeries(dir(1), Owner{Identity: newVM("ours")}, 3, t.TempDir()) // the clock was set back
 	must.OK(t, err)
 	if want := []string{dir(4), dir(5)}; !slices.Equal(deleted, want) {
 		t.Errorf("deleted %q, want %q", deleted, want)

@@ -57,7 +57,7 @@ func TestWhoseBackup(t *testing.T) {
 		b, err := OpenFor(series, "web1", &vm)
 		must.OK(t, err)
 		counts, warns := hasDay(series, vm, made), describeOthers(series, vm) != ""
-		deleted, err := pruneSeries(filepath.Join(series, "new"), vm, 1)
+		deleted, err := pruneSeries(filepath.Join(series, "new"), vm, 1, t.TempDir())
 		must.OK(t, err)
 		if counts != c.counts || (len(deleted) > 0) != c.deleted || vm.IsForeign(b) != c.refused || c.refused && !warns || c.counts && warns {
 			t.Errorf("%s: counts %v, deleted %q, refused %v, warns %v", name, counts, deleted, vm.IsForeign(b), warns)

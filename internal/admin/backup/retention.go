@@ -1,14 +1,18 @@
 package backup
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"time"
 
 	"colod/coordinator/api"
+	"colod/internal/needed"
 )
 
 // originalSilence is how long the original of a restored VM must have made no backup before it counts
@@ -41,9 +45,17 @@ func listExcess(all []member, keep int) []member {
 	return slices.DeleteFunc(slices.Clone(all[:max(len(all)-keep, 0)]), member.isBase)
 }
 
-// deleteMembers returns the directories of those that it has deleted.
-func deleteMembers(all []member) (deleted []string, err error) {
+// deleteMembers returns the directories of those that it has deleted. A backup stays while a VM uses
+// it as a disk or a backing file, or a QEMU has it open. Without stateDir, the usual one is asked.
+func deleteMembers(all []member, stateDir string) (deleted []string, err error) {
+	files, err := needed.Load(cmp.Or(stateDir, "/var/lib/colod"), "")
+	if err != nil && len(all) > 0 && !errors.Is(err, fs.ErrPermission) { // only root and colod may read it
+		return nil, err
+	}
 	for _, m := range all {
+		if slices.ContainsFunc(m.images, func(path string) bool { return files.Explain(path) != "" || needed.IsLocked(path) }) {
+			continue
+		}
 		for _, path := range m.images {
 			if err := os.Remove(path); err != nil {
 				return deleted, err
@@ -58,9 +70,9 @@ func deleteMembers(all []member) (deleted []string, err error) {
 
 // pruneSeries deletes the VM's oldest backups until keep are left. The one in newest stays, whatever
 // the clock says.
-func pruneSeries(newest string, vm Owner, keep int) (deleted []string, err error) {
+func pruneSeries(newest string, vm Owner, keep int, stateDir string) (deleted []string, err error) {
 	older := slices.DeleteFunc(listRotating(filepath.Dir(newest), vm, time.Now()), func(m member) bool { return m.dir == newest })
-	return deleteMembers(listExcess(older, keep-1))
+	return deleteMembers(listExcess(older, keep-1), stateDir)
 }
 
 // pruneBefore deletes what exceeds o.Keep before a backup, which may need the space. The new backup
@@ -81,7 +93,7 @@ func (o *Options) pruneBefore(ctx context.Context, series string) (deleted []str
 			})
 		}
 		if err == nil {
-			return deleteMembers(slices.DeleteFunc(excess, func(e member) bool { return e.dir == m.dir }))
+			return deleteMembers(slices.DeleteFunc(excess, func(e member) bool { return e.dir == m.dir }), o.stateDir)
 		}
 	}
 	return nil, ctx.Err()
