@@ -37,6 +37,7 @@ import (
 	"colod/coordinator/trial"
 	"colod/internal/certs"
 	"colod/internal/util/atomicfile"
+	"colod/internal/util/fallback"
 	"colod/internal/util/vmid"
 )
 
@@ -83,6 +84,8 @@ type Node struct {
 	facts atomic.Pointer[platform.HostFacts]
 	audit *audit.Log
 
+	fallbacks *fallback.Set // of the host; in ctx
+
 	mu      sync.RWMutex
 	others  map[string]*other    // the other nodes, by name
 	beating map[string]bool      // those whose heartbeats come
@@ -112,7 +115,8 @@ func NewNode(opt Options) (*Node, error) {
 		others: map[string]*other{}, beating: map[string]bool{},
 		changed: make(chan struct{}, 1), strange: make(chan struct{}, 1), met: make(chan struct{}, 1), quit: make(chan bool, 1),
 	}
-	n.ctx, n.cancel = context.WithCancel(context.Background())
+	n.fallbacks = fallback.NewSet(n.log)
+	n.ctx, n.cancel = context.WithCancel(n.fallbacks.Attach(context.Background()))
 	n.boot = roster.MakeBoot()
 	n.roster = roster.Open(n.ctx, opt.Config, rosterDaemon{n}, n.log)
 	n.cfg = n.roster.Applied()
@@ -121,6 +125,7 @@ func NewNode(opt Options) (*Node, error) {
 	}
 	if n.opt.Platform == nil {
 		n.opt.Platform = host.NewHost(n.cfg)
+		reportHostFallbacks(n.ctx)
 	}
 	return n, nil
 }
@@ -325,6 +330,7 @@ func (n *Node) close() error {
 // Status is the node's status.
 func (n *Node) Status() api.NodeStatus {
 	st := api.NodeStatus{Node: n.cfg.Node, Version: n.opt.Version, Since: api.Moment(n.start), Pairs: []api.PairStatus{}, Warnings: slices.Concat(n.roster.Applied().Warnings, n.roster.ListWarnings())}
+	st.Fallbacks = n.fallbacks.List()
 	if n.sup != nil {
 		st.Supervision = n.sup.Status()
 	}
@@ -385,6 +391,9 @@ func (n *Node) statusOf(d *driver.Driver) (api.PairStatus, bool) {
 		}
 		if p.Node == st.Peer.Node {
 			st.Peer = *p
+			if p.Up && st.Protected() {
+				st.Fallbacks = fallback.AddRemote(st.Fallbacks, n.listRemoteFallbacks(p.Node, &st), p.Node)
+			}
 		}
 	}
 	return st, ok

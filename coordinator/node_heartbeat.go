@@ -4,19 +4,21 @@ import (
 	"crypto/tls"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/heartbeat"
 	"colod/coordinator/tally"
+	"colod/internal/util/fallback"
 )
 
 // minBeat is the shortest interval that package heartbeat serves.
 const minBeat = 5 * time.Millisecond
 
 // openHeartbeats starts the heartbeats over all paths. Without them the nodes
-// still see each other by their ctl connections, which is said in the log.
+// still see each other by their ctl connections, which is reported as a fallback.
 func (n *Node) openHeartbeats() {
 	interval := max(n.cfg.Heartbeat.Interval.D(), minBeat)
 	opt := heartbeat.Options{
@@ -24,13 +26,18 @@ func (n *Node) openHeartbeats() {
 	}
 	hb, err := heartbeat.New(opt)
 	if err != nil && len(opt.Command) > 0 {
-		n.log.Warn().Err(err).Msg("the heartbeat process cannot be started; a thread replaces it, which is less reliable on a busy host")
+		cause := "a thread replaces their process, which cannot be started: " + err.Error()
 		opt.Command = nil
-		hb, err = heartbeat.New(opt)
+		if hb, err = heartbeat.New(opt); err == nil {
+			fallback.HeartbeatPriority.Report(n.ctx, cause)
+		}
 	}
 	if err != nil {
-		n.log.Warn().Err(err).Msg("no heartbeats over UDP: a lost node is only noticed by its TCP connection, which is slower")
+		fallback.NoHeartbeats.Report(n.ctx, err.Error())
 		return
+	}
+	if how := hb.Scheduling(); len(opt.Command) > 0 && !strings.HasPrefix(how, "SCHED_RR") {
+		fallback.HeartbeatPriority.Report(n.ctx, "real-time priority is refused, so they run with "+how)
 	}
 	n.log.Debug().Strs("local", hb.Local()).Str("scheduling", hb.Scheduling()).Msg("heartbeats")
 	n.hb = hb

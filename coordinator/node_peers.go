@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"colod/coordinator/config"
+	"colod/coordinator/driver"
 	"colod/coordinator/internal/installation"
 	"colod/coordinator/notify"
 	"colod/coordinator/pair"
@@ -22,13 +23,14 @@ import (
 // other is another node as this one knows it. Its fields are guarded by
 // Node.mu, except for the link, which does not change.
 type other struct {
-	node  config.PairNode
-	link  *peer.Link
-	up    bool
-	entry *registry.Node // what it said of itself last
-	tries bool           // it takes part in trials
-	views []registry.View
-	site  string // digest of its description of the site
+	node      config.PairNode
+	link      *peer.Link
+	up        bool
+	entry     *registry.Node // what it said of itself last
+	tries     bool           // it takes part in trials
+	views     []registry.View
+	fallbacks map[string]pairFallbacks
+	site      string // digest of its description of the site
 	// said is its newest status of each pair on the present connection. A status comes only with the connection or
 	// a change, so a driver that is made later needs it from here.
 	said map[string][]byte
@@ -51,6 +53,8 @@ type facts struct {
 	TimeLost map[string]time.Duration `json:"time_lost,omitempty"`
 	// Site is the digest of the node's description of the site.
 	Site string `json:"site,omitempty"`
+	// Fallbacks are those of the VMs there, by pair.
+	Fallbacks map[string]pairFallbacks `json:"fallbacks,omitempty"`
 }
 
 // factsEvery is how often it is sent.
@@ -235,13 +239,14 @@ func (n *Node) nodeMessage(from, kind string, body []byte) {
 			n.roster.Wake()
 		}
 		if f.Views != nil {
-			o.views = f.Views
+			o.views, o.fallbacks = f.Views, f.Fallbacks
 		}
 	}
 }
 
 func (n *Node) sendFacts(to string) {
-	f := facts{Node: n.entry(), Views: n.views(), Tries: true, Told: n.notifier.Load().Told(), TimeLost: map[string]time.Duration{}, Site: n.roster.Digest()}
+	pairs := statuses(n.Drivers(), (*driver.Driver).Status)
+	f := facts{Node: n.entry(), Views: makeViews(pairs), Fallbacks: collectFallbacks(pairs), Tries: true, Told: n.notifier.Load().Told(), TimeLost: map[string]time.Duration{}, Site: n.roster.Digest()}
 	for _, d := range n.Drivers() {
 		if lost, primary := d.TimeLost(); primary {
 			f.TimeLost[d.Name()] = lost

@@ -37,8 +37,12 @@ func (n *Node) Registry() registry.Registry {
 
 // views are what this node sees of its pairs.
 func (n *Node) views() []registry.View {
+	return makeViews(statuses(n.Drivers(), (*driver.Driver).Status))
+}
+
+func makeViews(pairs []api.PairStatus) []registry.View {
 	views := []registry.View{}
-	for _, st := range statuses(n.Drivers(), (*driver.Driver).Status) {
+	for _, st := range pairs {
 		v := registry.View{
 			Pair: st.Pair, Node: st.Node, State: st.State, Role: st.Role, Generation: st.Generation,
 			Protected: st.Protected(), Reason: st.Reason, Since: st.Since, Updated: time.Now(),

@@ -8,6 +8,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/pair"
+	"colod/internal/util/fallback"
 	"colod/internal/util/vmid"
 )
 
@@ -21,6 +22,8 @@ type NodeStatus struct {
 	Supervision []SupervisedPart `json:"supervision"`
 	// Warnings are mistakes in the configuration with which colod runs, but is not safe; colod config check refuses them.
 	Warnings []config.Problem `json:"warnings,omitempty"`
+	// Fallbacks are the ways in which this host works slower or weaker than the manual says, for all its VMs.
+	Fallbacks []fallback.Fallback `json:"fallbacks,omitempty"`
 }
 
 // PairStatus is where a node stands with one pair.
@@ -65,6 +68,9 @@ type PairStatus struct {
 	Pending []string `json:"pending,omitempty"`
 	// Undone names the settings that were taken back because the VM did not start with them, and why.
 	Undone string `json:"undone,omitempty"`
+
+	// Fallbacks are the ways in which this VM runs or is protected slower or weaker than the manual says, here or on its other host.
+	Fallbacks []fallback.Fallback `json:"fallbacks,omitempty"`
 
 	// Screen says that the guest has a screen.
 	Screen bool `json:"screen,omitempty"`

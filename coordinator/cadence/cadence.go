@@ -3,6 +3,7 @@ package cadence
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -13,6 +14,8 @@ import (
 	"colod/coordinator/mode"
 	"colod/coordinator/pace"
 	"colod/coordinator/platform"
+	"colod/internal/util/fallback"
+	"colod/qmp"
 )
 
 // Cadence is that of one pair. The goroutine of the pair's machine owns it.
@@ -106,8 +109,9 @@ func (c *Cadence) WatchMemory(ctx context.Context, m Memory, due func(still func
 	err := c.watch.run(ctx, m, func(number uint32) {
 		due(func() bool { return c.watch.epoch.Load().number == number })
 	})
-	if err != nil && ctx.Err() == nil {
-		c.log.Info().Err(err).Msg("the guest's memory is not watched any more, so a sudden load may cause a pause longer than checkpoint.max_pause")
+	if err != nil && !errors.Is(err, qmp.ErrVMDied) {
+		fallback.PrimaryMemory.Report(ctx, err.Error())
+		<-ctx.Done() // the report lasts as long as ctx
 	}
 }
 

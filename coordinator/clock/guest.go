@@ -11,6 +11,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/platform"
 	"colod/coordinator/tally"
+	"colod/internal/util/fallback"
 	"colod/qmp/agent"
 )
 
@@ -49,7 +50,7 @@ func OpenAgent(port platform.AgentPort, log zerolog.Logger) *agent.Client {
 	defer cancel()
 	path, err := port.AgentSocket(ctx)
 	if err != nil || path == "" {
-		log.Warn().Err(err).Msg("the VM has no port for the guest agent: the guest's clock is not kept right")
+		log.Debug().Err(err).Msg("no port for the guest agent was found") // the caller reports the fallback
 		return nil
 	}
 	return agent.New(path)
@@ -103,6 +104,7 @@ func (c *Guest) Keep(ctx context.Context, present func() *agent.Client, still fu
 			s = setter{clock: c, agent: a, took: firstSet}
 			c.Forget()
 		}
+		s.reportProblem(ctx)
 		if a == nil {
 			continue
 		}
@@ -137,6 +139,26 @@ type setter struct {
 	looked   time.Time     // whether the guest runs
 	preceded time.Time     // when the agent last got precedence
 	last     time.Time     // when the last correction began
+	failing  time.Time     // since when the clock cannot be read or set; zero if it can
+}
+
+// bootTime is how long an agent may be silent before that is a fallback.
+const bootTime = 30 * time.Second
+
+// reportProblem keeps the fallback of a clock that cannot be read or set up to date.
+func (s *setter) reportProblem(ctx context.Context) {
+	s.clock.mu.Lock()
+	problem := s.clock.problem
+	s.clock.mu.Unlock()
+	switch {
+	case problem == "":
+		s.failing = time.Time{}
+		fallback.GuestClock.Clear(ctx)
+	case s.failing.IsZero():
+		s.failing = time.Now()
+	case time.Since(s.failing) >= bootTime:
+		fallback.GuestClock.Report(ctx, problem)
+	}
 }
 
 // tend measures the clock and sets it if need be.

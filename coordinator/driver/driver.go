@@ -41,6 +41,7 @@ import (
 	"colod/coordinator/tally"
 	"colod/internal/certs"
 	"colod/internal/fit"
+	"colod/internal/util/fallback"
 	"colod/internal/util/termsafe"
 	"colod/internal/util/vmid"
 	"colod/proxy"
@@ -103,6 +104,7 @@ type Driver struct {
 
 	stats       tally.Tally
 	views       views
+	fallbacks   *fallback.Set // in the contexts of the driver and of its sessions
 	supervision *supervise.Pair
 	versions    versions.Judge // loop only
 
@@ -161,7 +163,8 @@ func New(o Options) (*Driver, error) {
 		log: o.Log.With().Str("pair", cfg.Name).Logger(), publish: o.Publish,
 		loop: newLoop(), requests: newRequests(), outside: o.Outside, vmIdentity: o.VMIdentity, isNightly: o.IsNightly,
 	}
-	d.ctx, d.cancel = context.WithCancel(context.Background())
+	d.fallbacks = fallback.NewSet(d.log)
+	d.ctx, d.cancel = context.WithCancel(d.fallbacks.Attach(context.Background()))
 	d.stats.Init()
 	d.cards = guestnet.NewCards(plat, cfg, d.log, d.onProxy)
 	d.data = d.cards.Data()
@@ -422,6 +425,7 @@ func (d *Driver) send(a pair.Send) {
 			d.log.Error().Err(err).Msg("cannot make a session's secret")
 			return
 		}
+		s.Ctx = d.fallbacks.Attach(s.Ctx)
 		now := protect(s)
 		now.disks.Dial = func(ctx context.Context) (net.Conn, error) { return d.Sessions.streams.Dial(ctx, s, peer.ClassDisk) }
 		d.Sessions.set(now)
@@ -478,6 +482,7 @@ func (d *Driver) offer(from string, p pair.Prepare, disks []int64) bool {
 		}
 		d.reserved.make()
 	}
+	made.Ctx = d.fallbacks.Attach(made.Ctx)
 	s := protect(made)
 	s.asked, s.size, s.sizes, s.disks.KeepFormer = p, size, disks, p.KeepFormer
 	d.Sessions.offer(s)

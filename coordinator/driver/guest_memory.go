@@ -1,11 +1,18 @@
 package driver
 
 import (
+	"bytes"
 	"context"
+	"fmt"
+	"os"
+	"strings"
+	"time"
 
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
+	"colod/internal/util/fallback"
 	"colod/qmp"
+	"colod/qmp/relay"
 )
 
 // watchChanges asks for a checkpoint whenever the primary's guest has changed as much memory as one
@@ -23,24 +30,88 @@ func (d *Driver) watchChanges(s *protection, ram *qmp.RAM) {
 	})
 }
 
+// openPrimaryMemory starts the sampler, and returns the primary's memory for the session's relay; nil
+// if QEMU does not say where it is. Digests need only its name, so it is returned even if it cannot be read.
+func (d *Driver) openPrimaryMemory(ctx context.Context, vm platform.VM, s *protection) relay.Memory {
+	ram, err := vm.RAM(ctx)
+	if err != nil {
+		fallback.PrimaryMemory.Report(s.Ctx, err.Error())
+		return nil
+	}
+	if err := probeMemory(ram); err != nil {
+		fallback.PrimaryMemory.Report(s.Ctx, err.Error())
+	} else {
+		d.watchers.Go(func() { d.watchChanges(s, ram) })
+	}
+	return &primaryMemory{Memory: ram, ctx: s.Ctx, mode: d.cadence.Mode}
+}
+
+// probeMemory reads one byte, to see whether colod may.
+func probeMemory(ram *qmp.RAM) error {
+	_, err := ram.ReadAt(make([]byte, 1), 0)
+	return err
+}
+
+const (
+	// Digests are judged in windows of so many offered pages: 32 MiB.
+	digestWindow = 8192
+	// They find nothing if less than one in missPart pages is found. Even for a database it is a tenth.
+	missPart = 20
+	// missShown is how long the status shows that, unless a later window finds more.
+	missShown = 10 * time.Minute
+)
+
+// primaryMemory is the primary's memory as the relay uses it. It reports when digests find nothing.
+type primaryMemory struct {
+	relay.Memory
+	ctx            context.Context // of the session
+	mode           func() string   // as in the status
+	offered, found int             // pages in the present window
+}
+
+// ObserveRound is called by the relay after each round of digests.
+func (m *primaryMemory) ObserveRound(offered, found int) {
+	if strings.Contains(m.mode(), "epoch") { // the secondary does not run then
+		return
+	}
+	m.offered, m.found = m.offered+offered, m.found+found
+	if m.offered < digestWindow {
+		return
+	}
+	if m.found < m.offered/missPart {
+		fallback.DigestsMiss.ReportFor(m.ctx, missShown,
+			fmt.Sprintf("it had %d of the last %d pages, so it lags behind the primary or computes other data", m.found, m.offered))
+	} else {
+		fallback.DigestsMiss.Clear(m.ctx)
+	}
+	m.offered, m.found = 0, 0
+}
+
 // openCopyMemory lets the session's relay use the memory of a new secondary, and keeps its checkpoint
 // cache quick to free. Without that, protection works but is slower.
 func (d *Driver) openCopyMemory(ctx context.Context, vm platform.VM, s *protection) {
 	ram, err := vm.RAM(ctx)
 	if err != nil {
-		d.log.Info().Err(err).Msg("the secondary's memory cannot be read, so checkpoints also carry pages that it has already")
+		fallback.SecondaryMemory.Report(s.Ctx, err.Error())
 		return
+	}
+	if err := probeMemory(ram); err != nil { // zeros and huge pages need fewer rights
+		fallback.SecondaryMemory.Report(s.Ctx, err.Error())
 	}
 	s.SetCopyMemory(ram)
 	d.watchers.Go(func() {
-		defer ram.Close()
 		ctx, cancel := d.untilEndOf(s)
 		defer cancel()
-		if err := ram.CollapseCache(ctx, s.Checkpointing); err != nil && ctx.Err() == nil {
-			d.log.Warn().Err(err).Msg("a takeover may take 0.1 s longer per GiB of the guest's memory, unless transparent huge pages are set to always")
+		if err := ram.CollapseCache(ctx, s.Checkpointing); err != nil && ctx.Err() == nil && !hasHugePagesAlways() {
+			fallback.SmallPages.Report(s.Ctx, err.Error())
 		}
-		<-ctx.Done()
 	})
+}
+
+// hasHugePagesAlways reports whether the kernel gives huge pages to programs that do not ask for them.
+func hasHugePagesAlways() bool {
+	setting, _ := os.ReadFile("/sys/kernel/mm/transparent_hugepage/enabled")
+	return bytes.Contains(setting, []byte("[always]"))
 }
 
 // untilEndOf returns a context that ends with the session or with the driver.

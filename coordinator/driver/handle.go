@@ -10,7 +10,6 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"colod/coordinator/api"
 	"colod/coordinator/guest"
 	"colod/coordinator/internal/devices"
 	"colod/coordinator/pair"
@@ -270,9 +269,6 @@ func readProcessor(ctx context.Context, vm platform.Machine, log zerolog.Logger)
 	p, err := vm.Processor(ctx)
 	if err != nil {
 		log.Warn().Err(err).Msg("the VM does not say what processor its guest has: a copy gets that of the configuration")
-	}
-	if p.Counter {
-		log.Warn().Msg(api.LateTimers)
 	}
 	return p
 }

@@ -14,6 +14,7 @@ import (
 	"colod/coordinator/guestnet"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
+	"colod/internal/util/fallback"
 	"colod/proxy"
 )
 
@@ -115,7 +116,7 @@ func (d *Driver) startSecondary(s *protection, card int, link platform.NetLink) 
 	if err != nil {
 		// Frames that wait in the tap over a checkpoint may then reach the
 		// guest late; it takes them for repetitions.
-		d.log.Warn().Err(err).Msg("cannot reach QEMU's descriptor of the tap")
+		fallback.TapQueue.Report(s.Ctx, err.Error())
 	} else {
 		if ps.TapFD, err = dupFD(f); err != nil {
 			link.Close()

@@ -42,6 +42,7 @@ func (d *Driver) take(vm platform.VM, id uint64, want guest.Size) *vmHandle {
 	if d.cfg.VM.OwnAgent() {
 		h.agent = clock.OpenAgent(vm, d.log)
 	}
+	endFallbacks := d.reportVMFallbacks(h)
 	d.vm.Store(h)
 	d.disks.Look(d.turn())
 	if path := guest.Variables(d.cfg, d.stateDir); path != "" {
@@ -49,6 +50,7 @@ func (d *Driver) take(vm platform.VM, id uint64, want guest.Size) *vmHandle {
 	}
 	d.watchers.Go(func() {
 		defer close(h.done)
+		defer endFallbacks()
 		defer stop()
 		h.watch(events, func(e qmp.Event) bool { return d.onVM(h, e) }, func() {
 			d.post(pair.VMDied{VM: h.id, Reason: h.DeathReport()})
@@ -584,14 +586,7 @@ func (d *Driver) startColo(s *protection) error {
 		return err
 	}
 	d.watchers.Go(func() { d.disks.ShareLater(s.disks) })
-	var ram relay.Memory
-	if m, err := h.run.RAM(ctx); err == nil {
-		ram = m
-		d.watchers.Go(func() { d.watchChanges(s, m) })
-	} else {
-		d.log.Debug().Err(err).Msg("no memory is sent ahead of checkpoints")
-	}
-	r, err := d.Sessions.streams.Connect(s.Session, h.size().Memory, ram)
+	r, err := d.Sessions.streams.Connect(s.Session, h.size().Memory, d.openPrimaryMemory(ctx, h.run, s))
 	if err != nil {
 		return err
 	}
@@ -614,6 +609,7 @@ func (d *Driver) startColo(s *protection) error {
 		}
 		return err
 	}
+	d.reportOlderHost(s)
 	st := r.Stats()
 	d.log.Info().Dur("took_ms", time.Since(began)).Uint64("bytes", st.Forward).Bool("spliced", st.Spliced).Msg("guest copied; both VMs run")
 	return nil

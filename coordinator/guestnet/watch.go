@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/coordinator/pair"
+	"colod/internal/util/fallback"
 )
 
 // Watch keeps the paths of a guest together and tells whether clients reach the guest by them.
@@ -44,7 +45,7 @@ func (w *Watch) Run(ctx context.Context) {
 		}
 	}
 	if stop, err := w.Cards.all[0].Platform.WatchNetwork(notice); err != nil {
-		w.Log.Warn().Err(err).Dur("every_ms", watchEvery).Msg("changes of the host's network are noticed late")
+		fallback.SlowNetworkWatch.Report(ctx, err.Error())
 	} else {
 		defer stop()
 	}

@@ -16,6 +16,7 @@ import (
 	"colod/coordinator/platform"
 	"colod/internal/certs"
 	"colod/internal/sys/netconn"
+	"colod/internal/util/fallback"
 	"colod/proxy"
 	"colod/qmp"
 	"colod/qmp/relay"
@@ -107,13 +108,29 @@ func (o *Streams) Connect(s *Session, memory int64, ram relay.Memory) (platform.
 	opt.ReadsAhead = func() bool { return o.Network.Offers(s.With, OffersAhead) }
 	opt.ReadsOffers = func() bool { return o.Network.Offers(s.With, OffersEqualPages) }
 	opt.ReadsEarly = func() bool { return o.Network.Offers(s.With, OffersEarly) }
-	opt.Short = func() bool { return relay.MemoryIsShort() || o.Network.MemoryIsShort(s.With) }
+	opt.Short = func() bool { return o.isMemoryShort(s) }
 	r, err := o.Platform.PrimaryRelay(s.Sock(o.Dir), func(ctx context.Context) (net.Conn, error) { return o.Dial(ctx, s, peer.ClassState) }, opt)
 	if err != nil {
 		return nil, err
 	}
 	s.SetRelay(r)
 	return r, nil
+}
+
+// shortShown is how long the status shows that memory was short. The cache grows only after such a time without pressure.
+const shortShown = time.Minute
+
+// isMemoryShort reports whether one of the session's hosts is short of memory, and says so in the status.
+func (o *Streams) isMemoryShort(s *Session) bool {
+	switch {
+	case relay.MemoryIsShort():
+		fallback.MemoryShort.ReportFor(s.Ctx, shortShown, "the primary's host is short of memory")
+	case o.Network.MemoryIsShort(s.With):
+		fallback.MemoryShort.ReportFor(s.Ctx, shortShown, "host "+s.With+" is short of memory")
+	default:
+		return false
+	}
+	return true
 }
 
 // Dial makes a connection of class state or disk to the session's other node, secured unless state.encryption is plain, and greets it.
@@ -231,7 +248,7 @@ func (o *Streams) AcceptState(ctx context.Context, s *Session, in *Stream) error
 			return err
 		}
 	}
-	r, err := o.Platform.SecondaryRelay(ctx, in.Conn, s.Sock(o.Dir), opt)
+	r, err := o.Platform.SecondaryRelay(s.Ctx, in.Conn, s.Sock(o.Dir), opt)
 	if err != nil {
 		return err
 	}

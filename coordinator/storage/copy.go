@@ -11,6 +11,7 @@ import (
 	"colod/coordinator/guest"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
+	"colod/internal/util/fallback"
 	"colod/qmp"
 	"colod/qmp/disk"
 )
@@ -108,7 +109,7 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 		talk.spare()
 		err = errors.Join(err, k.noteUnchecked())
 	} else if done.Whole != nil {
-		k.Log.Warn().Err(done.Whole).Msg("what the other node's disks lack could not be found out; they are copied whole")
+		k.reportFullResync(done.Whole)
 	}
 	if err == nil {
 		talk.keep, talk.origin = k.layout.Replaced(), k.findUncheckedOrigin(s.With)
@@ -139,10 +140,15 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	if !talk.rounds { // an earlier release
 		k.Go(func() { k.renew(s, q) })
 	} else if err := k.logActivity(ctx, t, q, s); err != nil && ctx.Err() == nil {
-		k.Log.Warn().Err(err).Msg("cannot log the writes to the disks; after the loss of this node, they will be compared in full")
+		fallback.NoWriteLog.Report(s.Ctx, err.Error())
 		k.Go(func() { k.renew(s, q) })
 	}
 	return nil
+}
+
+// reportFullResync says for an hour why the next or the present copy cannot be limited to changes.
+func (k *Disks) reportFullResync(cause error) {
+	fallback.FullResync.ReportFor(k.Ctx, time.Hour, cause.Error())
 }
 
 // noteProgress keeps how far a copy is for the status, and tells the log of it from time to time.

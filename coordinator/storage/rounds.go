@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"colod/coordinator/platform"
+	"colod/internal/util/fallback"
 	"colod/internal/util/termsafe"
 	"colod/qmp"
 	"colod/qmp/disk"
@@ -53,7 +54,7 @@ func (k *Disks) logActivity(ctx context.Context, t platform.Turn, q *qmp.Monitor
 // the log may not let the trail be removed either, so the secondary's node removes its own too.
 func (k *Disks) endTrails(s *Session, cause error) {
 	s.faulted.Store(true)
-	k.Log.Error().Err(cause).Msg("after the loss of a node, the disks will be compared in full")
+	fallback.NoWriteLog.Report(s.Ctx, cause.Error())
 	k.removeTrail()
 	if err := s.askSecondary(s.Ctx, word{Unlogged: true}); err != nil && s.Ctx.Err() == nil {
 		k.Log.Warn().Err(err).Msg("cannot report to the other node that the log of disk writes has failed")

@@ -192,7 +192,7 @@ func (k *Disks) checkTrail(incoming, chosen bool) (doubted bool) {
 	}
 	err := k.doubtTrail(t, incoming)
 	if err != nil {
-		k.Log.Info().Err(err).Msg("the disks of both nodes will be compared in full")
+		k.reportFullResync(err)
 	}
 	if err != nil || !incoming {
 		k.removeTrail()
@@ -258,7 +258,7 @@ func (k *Disks) followTrail(ctx context.Context, q disk.QMP) {
 	k.learn(func(f *findings) { f.Origin = origin{t.Trail, t.With} })
 	if slices.Equal(t.Sizes, k.layout.Sizes()) {
 		if err := k.layout.RecordBoot(ctx, q, t.Trail); err != nil {
-			k.Log.Info().Err(err).Msg("the disks of both nodes will be compared in full")
+			k.reportFullResync(err)
 		}
 	}
 }
@@ -276,7 +276,7 @@ func (k *Disks) recordTakeover(ctx context.Context, q disk.QMP, s *Session) {
 		err = k.layout.Taken(ctx, q, s.Name)
 	}
 	if err != nil {
-		k.Log.Warn().Err(err).Msg("the disks will be compared in full when they are copied back, and damage will not be noticed")
+		k.reportFullResync(fmt.Errorf("the changes after the takeover are not recorded, so damage will not be noticed either: %w", err))
 	}
 }
 
@@ -297,7 +297,7 @@ func (k *Disks) findChanges(ctx context.Context, q disk.QMP, talk *talker) *disk
 	defer cancel()
 	changes, err := k.layout.ChangesSince(ctx, q, *talk.trail, talk.activity)
 	if err != nil {
-		k.Log.Info().Err(err).Msg("the disks of both nodes are compared in full")
+		k.reportFullResync(err)
 		return nil
 	}
 	changes.Strict = k.known().Origin != origin{}

@@ -2942,6 +2942,17 @@ components:
         generation: {type: integer, minimum: 0}
         reason: {type: string}
         routine: {type: boolean, description: "begin or end of a checkpoint; not kept"}
+    Fallback:
+      type: object
+      description: "Fallback is a way in which colod works slower or weaker at present than its manual says."
+      required: [name, effect, cause, fix, since]
+      properties:
+        name: {type: string, description: "stable; see docs/reference/fallbacks.md"}
+        node: {type: string, description: "the other host of the VM, if the fallback is there"}
+        effect: {type: string, description: "what is off"}
+        cause: {type: string}
+        fix: {type: string}
+        since: {type: string, format: date-time}
     FileSystem:
       type: object
       description: "FileSystem is the space on one file system of a host."
@@ -3078,6 +3089,7 @@ components:
         pairs: {type: [array, "null"], items: {$ref: "#/components/schemas/PairStatus"}}
         supervision: {type: [array, "null"], items: {$ref: "#/components/schemas/SupervisedPart"}, description: "Supervision are the parts of the node that are watched, by name."}
         warnings: {type: array, items: {$ref: "#/components/schemas/Problem"}, description: "Warnings are mistakes in the configuration with which colod runs, but is not safe; colod config check refuses them."}
+        fallbacks: {type: array, items: {$ref: "#/components/schemas/Fallback"}, description: "Fallbacks are the ways in which this host works slower or weaker than the manual says, for all its VMs."}
     NotifyAnswer:
       type: object
       description: "NotifyAnswer is what came of a test message."
@@ -3181,6 +3193,7 @@ components:
         hold_us: {$ref: "#/components/schemas/Quantiles", description: "from the kernel's receipt to the release, microseconds"}
         pending: {type: array, items: {type: string}, description: "Pending are settings that wait for the next start of the guest, each as KEY=VALUE."}
         undone: {type: string, description: "Undone names the settings that were taken back because the VM did not start with them, and why."}
+        fallbacks: {type: array, items: {$ref: "#/components/schemas/Fallback"}, description: "Fallbacks are the ways in which this VM runs or is protected slower or weaker than the manual says, here or on its other host."}
         screen: {type: boolean, description: "Screen says that the guest has a screen."}
         clock: {$ref: "#/components/schemas/GuestClock", description: "Clock is that of the guest, on the node of the primary; nil for a guest without an agent of which colod knows."}
         time_lost_ms: {type: integer, description: "TimeLostMS is how long pauses have stopped the guest's clock at least, on the node of the primary, while colod cannot set the clock."}

@@ -43,9 +43,7 @@ restart it then (systemd: RestartPreventExitStatus=78).`,
 				return configError(err)
 			}
 			defer flush()
-			if err := host.RaisePriority(); err != nil {
-				log.Info().Err(err).Msg("colod runs with ordinary priority; for shorter delays on a busy host give it CAP_SYS_NICE, or LimitNICE=-15 in its service")
-			}
+			_ = host.RaisePriority() // the node reports a failure as a fallback
 			self, err := os.Executable()
 			if err != nil {
 				return fmt.Errorf("find this program: %w", err)

@@ -7,6 +7,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/internal/cli/clitest"
+	"colod/internal/util/fallback"
 	"colod/internal/util/termsafe"
 )
 
@@ -110,20 +111,22 @@ func TestSizeIsShown(t *testing.T) {
 	}
 }
 
-// TestCausesAreShown: why the other node cannot be reached, and that a guest is emulated, stand below the pair's state.
+// TestCausesAreShown: why the other node cannot be reached, and its fallbacks, stand below the pair's state.
 func TestCausesAreShown(t *testing.T) {
 	st := clitest.NewStatus("g")
 	st.Pairs[0].Peers = []api.Peer{{Node: "b", Error: "its certificate is of another authority" + clitest.HostileText}, {Node: "c", Up: true, Error: "old"}}
-	st.Pairs[0].VM = &api.VMStatus{PID: 1, QEMU: "7.2.22", Accel: "tcg"}
+	st.Fallbacks = []fallback.Fallback{{Name: "slow-host", Effect: "it is slow", Cause: clitest.HostileText, Fix: "hurry"}}
+	st.Pairs[0].Fallbacks = []fallback.Fallback{{Name: "no-kvm", Node: "b", Effect: "it runs without KVM", Cause: "there is none", Fix: "get one"}}
 	var b strings.Builder
 	printStatus(&b, st)
 	if s := b.String(); !strings.Contains(s, "  no connection to b: its certificate is of another authority") || strings.Contains(s, clitest.HostileText) ||
-		strings.Contains(s, "to c") || !strings.Contains(s, "without KVM") {
+		strings.Contains(s, "to c") || !strings.Contains(s, "\nfallback slow-host: it is slow: ") ||
+		!strings.Contains(s, "\n  fallback no-kvm: on host b, it runs without KVM: there is none\n    fix: get one\n") {
 		t.Error(s)
 	}
-	st.Pairs[0].VM.Accel = "kvm"
+	st.Fallbacks, st.Pairs[0].Fallbacks = nil, nil
 	b.Reset()
-	if printStatus(&b, st); strings.Contains(b.String(), "KVM") {
+	if printStatus(&b, st); strings.Contains(b.String(), "fallback") {
 		t.Error(b.String())
 	}
 }

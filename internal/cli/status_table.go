@@ -11,6 +11,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/internal/cli/display"
 	"colod/internal/util/bytesize"
+	"colod/internal/util/fallback"
 	"colod/internal/util/termsafe"
 )
 
@@ -28,6 +29,9 @@ func printStatus(w io.Writer, st *api.NodeStatus) {
 		if p.Part == "storage" && p.State == "failed" {
 			fmt.Fprintf(w, "WARNING: make space, or guests will be paused: %s\n\n", termsafe.Line(p.Reason))
 		}
+	}
+	if printFallbacks(w, "", st.Fallbacks); len(st.Fallbacks) > 0 {
+		fmt.Fprintln(w)
 	}
 	if len(st.Pairs) == 0 {
 		fmt.Fprintln(w, "no pairs")
@@ -69,15 +73,7 @@ func printStatus(w io.Writer, st *api.NodeStatus) {
 				fmt.Fprintf(w, "  no connection to %s: %s\n", termsafe.Line(o.Node), termsafe.Line(o.Error))
 			}
 		}
-		if p.VM != nil && p.VM.Accel == "tcg" {
-			fmt.Fprintln(w, "  the guest runs without KVM, which is slow (colod doctor --kvm names the cause)")
-		}
-		if p.VM != nil && p.VM.LateTimers {
-			fmt.Fprintf(w, "  %s\n", api.LateTimers)
-		}
-		if p.VM != nil && p.VM.ConfinedWhy != "" {
-			fmt.Fprintf(w, "  QEMU is %sconfined: %s\n", map[string]string{"no": "not ", "partly": "partly "}[p.VM.Confined], termsafe.Line(p.VM.ConfinedWhy))
-		}
+		printFallbacks(w, "  ", p.Fallbacks)
 		if p.Paused {
 			fmt.Fprintf(w, "  the guest is paused, and clients get no answer (colod vm resume %s resumes it)\n", termsafe.Line(p.Pair))
 		}
@@ -139,13 +135,18 @@ func printStatus(w io.Writer, st *api.NodeStatus) {
 	printSupervision(w, st.Supervision)
 }
 
-// clockLine says how right the guest's clock is; "" if nobody can tell.
+// printFallbacks writes two lines for each: what is off and why, and the fix.
+func printFallbacks(w io.Writer, indent string, all []fallback.Fallback) {
+	for _, f := range all {
+		fmt.Fprintf(w, "%sfallback %s: %s\n%s  fix: %s\n", indent, termsafe.Line(f.Name), termsafe.Line(f.String()), indent, termsafe.Line(f.Fix))
+	}
+}
+
+// clockLine says how right the guest's clock is; "" if nobody can tell, which becomes a fallback.
 func clockLine(g *api.GuestClock) string {
 	switch {
-	case g == nil:
+	case g == nil || g.LagMS == nil:
 		return ""
-	case g.LagMS == nil:
-		return "the guest's clock is not kept right: " + g.Problem
 	case *g.LagMS < 0:
 		return fmt.Sprintf("the guest's clock is %s ms ahead of this host's", figure(-*g.LagMS))
 	}

@@ -38,6 +38,8 @@ function listNotes(vm) {
     p.disks?.damaged && ["bad", `Damaged disks: ${p.disks.damaged}`],
     p.last_backup?.error && ["bad", `The last backup failed: ${p.last_backup.error}`],
     p.maintenance && ["warn", `In maintenance for ${age(p.maintenance.since)}${p.maintenance.why ? ": " + p.maintenance.why : ""}`],
+    ...(p.fallbacks ?? []).filter((f) => f.name !== "no-kvm") // the row of the processors has that one
+      .map((f) => ["warn", `Fallback ${f.name}${f.node ? " on host " + f.node : ""}: ${f.effect}: ${f.cause}. Fix: ${f.fix}`]),
     disk && ["", `${disk.comparing ? "Comparing" : "Copying"} disk ${disk.disk}: ${far(disk)}`],
     p.disks?.verifying && ["", `Comparing disk ${p.disks.verifying.disk}: ${far(p.disks.verifying)}`],
     memory && ["", `Copying the memory: ${far(memory)}` + (memory.slowed_percent ? `. The VM runs ${memory.slowed_percent} % slower until the copy ends` : "")],

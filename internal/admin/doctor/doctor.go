@@ -12,7 +12,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -23,6 +22,7 @@ import (
 	"colod/internal/fit"
 	"colod/internal/sys/netconn"
 	"colod/internal/sys/sandbox"
+	"colod/internal/util/fallback"
 	"colod/netfilter"
 	"colod/qmp"
 )
@@ -139,9 +139,9 @@ func permissions(add adder) {
 	if !missing {
 		add("permissions", OK, "", "colod has all rights that it needs")
 	}
-	if scope, err := os.ReadFile("/proc/sys/kernel/yama/ptrace_scope"); err == nil && strings.TrimSpace(string(scope)) != "0" {
-		add("permissions", Note, "set kernel.yama.ptrace_scope=0, or give the service CAP_SYS_PTRACE",
-			"kernel.yama.ptrace_scope is %s: a colod without CAP_SYS_PTRACE cannot empty the tap's queue of a QEMU that ran before it was restarted, so frames may reach the secondary late", strings.TrimSpace(string(scope)))
+	if scope := sandbox.YamaScope(); scope > 1 { // with 1, each QEMU that colod starts allows it
+		k := fallback.SecondaryMemory
+		add("permissions", Note, k.Fix, "kernel.yama.ptrace_scope is %d, so unless the service has the right of ptrace, %s", scope, k.Effect)
 	}
 }
 

@@ -25,6 +25,7 @@ func daemon(ctx context.Context, add adder, socket string) {
 		return
 	}
 	arbiterOf(add, st)
+	listFallbacks(add, st)
 	units, _ := exec.CommandContext(ctx, "systemctl", "is-active", "colod.service", "colod-handover.service").Output() // its status tells of all units together
 	rebootOf(add, st, strings.Fields(string(units)))
 }

@@ -32,6 +32,19 @@ func widen(fd int) {
 	}
 }
 
+// CheckBuffers returns an error if this process may not exceed the system's limit for socket buffers.
+func CheckBuffers() error {
+	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return fmt.Errorf("make a socket: %w", err)
+	}
+	defer unix.Close(fd)
+	if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, roomy); err != nil {
+		return fmt.Errorf("set SO_SNDBUFFORCE: %w", err)
+	}
+	return nil
+}
+
 // WidenPeer is Widen for the other end of a connection that was accepted on a socket of its own, where another process writes. The buffer
 // belongs to the sender, so its descriptor is borrowed for that.
 func WidenPeer(c net.Conn) error {

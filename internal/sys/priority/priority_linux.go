@@ -8,6 +8,7 @@ import (
 	"os"
 	"runtime"
 	"strconv"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 )
@@ -29,7 +30,20 @@ func Raise() error {
 		runtime.GOMAXPROCS(n)
 	}
 	Calm()
-	return errors.Join(Set(os.Getpid(), Niceness), raiseSession())
+	err := errors.Join(Set(os.Getpid(), Niceness), raiseSession())
+	refusal.Store(&err)
+	return err
+}
+
+// refusal is the result of Raise. It is global because a priority belongs to the process.
+var refusal atomic.Pointer[error]
+
+// Refusal returns why Raise has failed; nil if it has not, or was not called.
+func Refusal() error {
+	if err := refusal.Load(); err != nil {
+		return *err
+	}
+	return nil
 }
 
 // Set sets the niceness of all threads of a process. Threads that are made

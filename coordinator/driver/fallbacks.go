@@ -1,0 +1,61 @@
+package driver
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+
+	"colod/coordinator/session"
+	"colod/internal/sys/sandbox"
+	"colod/internal/util/fallback"
+	"colod/qmp"
+)
+
+// reportVMFallbacks reports what a VM's QEMU lacks, until the returned function is called.
+func (d *Driver) reportVMFallbacks(h *vmHandle) (end func()) {
+	ctx, end := context.WithCancel(d.ctx)
+	if h.Accel() == "tcg" {
+		cause := "KVM did not work when it was started"
+		if d.cfg.VM.Accel == "tcg" {
+			cause = "vm.accel is tcg"
+		}
+		fallback.NoKVM.Report(ctx, cause)
+	}
+	if h.Accel() == "kvm" && !sandbox.MayFilter() {
+		fallback.FullDirtyLog.Report(ctx, "colod cannot filter QEMU's system calls")
+	}
+	if h.processor.Counter {
+		fallback.LateTimers.Report(ctx, "its timers run by the processor's time stamp counter, because this release of colod did not start it")
+	}
+	if h.confinedWhy != "" {
+		fallback.NotConfined.Report(ctx, h.confinedWhy)
+	}
+	if d.cfg.VM.OwnAgent() && h.agent == nil {
+		fallback.NoAgentPort.Report(ctx, "its QEMU has no port for the guest agent")
+	}
+	if d.cfg.VM.Allocator == "auto" && !h.Version().Less(10, 0, 0) && lacksJemalloc(h.PID()) {
+		cause := "it was started without it"
+		if qmp.Jemalloc() == "" {
+			cause = "it is not installed"
+		}
+		fallback.NoJemalloc.Report(ctx, cause)
+	}
+	return end
+}
+
+// lacksJemalloc reports whether a process is known to run without that library.
+func lacksJemalloc(pid int) bool {
+	maps, err := os.ReadFile(fmt.Sprintf("/proc/%d/maps", pid))
+	return err == nil && len(maps) > 0 && !bytes.Contains(maps, []byte("/libjemalloc."))
+}
+
+// reportOlderHost reports if the relay of the session's other host lacks one of this relay's ways.
+func (d *Driver) reportOlderHost(s *protection) {
+	for _, feature := range []string{session.OffersDifferences, session.OffersAhead, session.OffersEqualPages, session.OffersEarly} {
+		if !d.network.Offers(s.With, feature) {
+			fallback.OlderHost.Report(s.Ctx, fmt.Sprintf("host %s has an earlier release of colod, without %s", s.With, feature))
+			return
+		}
+	}
+}

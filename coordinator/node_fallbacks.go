@@ -1,0 +1,48 @@
+package coordinator
+
+import (
+	"context"
+
+	"colod/coordinator/api"
+	"colod/internal/sys/netconn"
+	"colod/internal/sys/priority"
+	"colod/internal/util/fallback"
+)
+
+// reportHostFallbacks reports which rights this process lacks that it can do without.
+func reportHostFallbacks(ctx context.Context) {
+	if err := priority.Refusal(); err != nil {
+		fallback.OrdinaryPriority.Report(ctx, err.Error())
+	}
+	if err := netconn.CheckBuffers(); err != nil {
+		fallback.SmallBuffers.Report(ctx, err.Error())
+	}
+}
+
+// pairFallbacks are those of one VM on one host. Both hosts of a VM show them, because people look
+// at only one. The generation keeps those of an earlier secondary out of the status.
+type pairFallbacks struct {
+	Generation uint64              `json:"generation"`
+	List       []fallback.Fallback `json:"list"`
+}
+
+// collectFallbacks returns what this host sends to the others, by pair.
+func collectFallbacks(pairs []api.PairStatus) map[string]pairFallbacks {
+	all := map[string]pairFallbacks{}
+	for i := range pairs {
+		if p := &pairs[i]; len(p.Fallbacks) > 0 {
+			all[p.Pair] = pairFallbacks{p.Generation, p.Fallbacks}
+		}
+	}
+	return all
+}
+
+// listRemoteFallbacks returns what another host has last sent of the pair.
+func (n *Node) listRemoteFallbacks(node string, st *api.PairStatus) []fallback.Fallback {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	if o := n.others[node]; o != nil && o.fallbacks[st.Pair].Generation == st.Generation {
+		return o.fallbacks[st.Pair].List
+	}
+	return nil
+}
