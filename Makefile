@@ -302,6 +302,7 @@ test-deploy: test-playbooks ## Playbooks, guide, reboots and trials on booted ho
 	deploy/test/restore.sh $(BIN)
 	deploy/test/second-day.sh $(BIN)
 	deploy/test/proxmox.sh $(BIN)
+	deploy/test/yama.sh $(BIN)
 
 .PHONY: test-manual
 test-manual: setup setup-check build ## Type the manual's recipes and the examples of --help that test-deploy does not (root; needs debootstrap)
