@@ -98,7 +98,7 @@ func TestNamesakesShareADirectory(t *testing.T) {
 	}
 	second.present.NoImages = true // it was set up from the files of the first site, which is lost
 	second.expect(exitOK, "the disks are those of the backup", "restore", "web1", theirs, "--yes")
-	if <-second.asked; len(second.asked) != 1 || !bytes.Contains(<-second.asked, []byte(`"restored_id":"firstsite"`)) {
+	if len(second.asked) != 2 || !bytes.Contains(<-second.asked, []byte(`"restored_id":"firstsite"`)) {
 		t.Error("the VM has not got the ID of its backup")
 	}
 }

@@ -198,6 +198,9 @@ func (r *Job) restoreExisting(ctx context.Context, path string, identity *vmid.V
 	if err := r.user.ConfirmPlan(ctx, plan); err != nil || r.o.Check {
 		return err
 	}
+	if inherits { // first, because the daemon completes a restore also without this command
+		r.inheritIdentity(ctx)
+	}
 	r.Replaced, err = r.o.Daemon.NewClient().Restore(ctx, r.Pair, selected.Request(), func(w io.Writer) error {
 		defer r.user.EndCopy()
 		return selected.Send(ctx, w, r.progress("sending"))
@@ -208,9 +211,6 @@ func (r *Job) restoreExisting(ctx context.Context, path string, identity *vmid.V
 		return errors.New("interrupted; if the guest was being shut down already, colod completes the restore: see colod status")
 	case err != nil:
 		return err
-	}
-	if inherits {
-		r.inheritIdentity(ctx)
 	}
 	return r.finish(fmt.Sprintf("the disks are those of the backup; to undo this: colod rollback %s %s", r.Pair, termsafe.Line(r.Replaced.Name)))
 }
