@@ -431,8 +431,8 @@ ANSWER=web1 passes a 'colod restore web1 /backup/web1.qcow2'
 await web1
 passes a 'colod backup --all /backup --keep 7'
 passes a 'colod restore web1 /backup/web1 --yes'
-for n in a b; do on "$n" mkdir /mnt/backup; done
-passes a 'colod set backup.to=/mnt/backup backup.keep=14'
+for n in a b; do on "$n" mkdir -p /mnt/nas/colod; done
+passes a 'colod set backup.to=/mnt/nas/colod backup.keep=14'
 
 step "disks"
 on_a

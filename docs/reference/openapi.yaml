@@ -1413,7 +1413,7 @@ paths:
       summary: Take a snapshot of the guest's disks, to be read while the guest runs
       description: >-
         The first line of the answer describes the snapshot. The snapshot ends when the client closes the connection. If it ends before, a
-        line with the reason follows. Any node of the pair can be asked. colod backup does all of it.
+        line with the reason follows. Any node of the pair can be asked. colod backup does all of it. A guest that is shut down is read from its images, and its start ends the snapshot.
       requestBody:
         content:
           application/json:
@@ -1602,6 +1602,7 @@ paths:
       operationId: checkRestore
       tags: [disks]
       summary: Check whether the guest can be restored from such a backup
+      description: A request without disks only asks for the description.
       requestBody:
         content:
           application/json:

@@ -42,7 +42,7 @@ For password_file, header_file and notify.ca, all hosts get the content of the f
   colod set web1 'tolerances+={name: date, port: 80, header: Date}'
   colod set web1 --unset mode
   colod set mail.to=admin@example.org mail.server=mail.example.org:587
-  colod set backup.to=/mnt/backup backup.keep=14`,
+  colod set backup.to=/mnt/nas/colod backup.keep=14`,
 		Args: rangeArgs(0, 100),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			change, err := parseSettings(args)

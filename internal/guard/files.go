@@ -144,7 +144,7 @@ func (c *check) checkSocketPath(path string) *Refusal {
 
 func checkBackupDir(_ *check, _, dir string) *Refusal {
 	if real := realpath.Resolve(dir); filepath.IsAbs(dir) && (real == "/" || isWithinAny(real, systemDirs)) {
-		return &Refusal{File: dir, Why: "belongs to the system; use a directory such as /mnt/backup", Final: true}
+		return &Refusal{File: dir, Why: "belongs to the system; use a directory such as /mnt/nas/colod", Final: true}
 	}
 	return nil
 }
