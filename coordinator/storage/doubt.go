@@ -25,18 +25,19 @@ func (k *Disks) InDoubt() bool {
 }
 
 // readNote returns what was noted of the images; its Files are nil if nothing was.
-func (k *Disks) readNote() imageFiles {
-	if note := k.readNoteOfFirstDisks(); len(note.Files) == len(k.layout.Disks) {
-		return note
-	}
-	return imageFiles{}
-}
-
-// readNoteOfFirstDisks is readNote, also if disks were added since.
-func (k *Disks) readNoteOfFirstDisks() (note imageFiles) {
-	if statefile.Read(k.imageFilesPath(), imageFilesKind, &note) != nil || note.Files == nil || len(note.Files) > len(k.layout.Disks) {
+func (k *Disks) readNote() (note imageFiles) {
+	if statefile.Read(k.imageFilesPath(), imageFilesKind, &note) != nil || len(note.Files) != len(k.layout.Disks) {
 		return imageFiles{}
 	}
+	return note
+}
+
+// readNoteOfFirstDisks is readNote, also if the last disks were added or removed since.
+func (k *Disks) readNoteOfFirstDisks() (note imageFiles) {
+	if statefile.Read(k.imageFilesPath(), imageFilesKind, &note) != nil || note.Files == nil {
+		return imageFiles{}
+	}
+	note.Files = note.Files[:min(len(note.Files), len(k.layout.Disks))]
 	return note
 }
 

@@ -189,6 +189,14 @@ func TestWorthOfAnAddedDisk(t *testing.T) {
 	write("system", "a system")
 	write("data", "written by the guest")
 	colod("system", "data").Opened()
+	expect("", "system") // the last disk is removed
+	expect("data is not the file that the guest used here last", "data")
+	for _, names := range [][]string{{"system"}, {"system", "data", "more"}} {
+		if strange := colod(names...).strange(); strange[0] {
+			t.Errorf("with the disks %q a secondary does not know its first image", names)
+		}
+	}
+	colod("system", "data").Opened()
 	write("data", "\x00")
 	expect("data is empty", "system", "data")
 }

@@ -52,7 +52,7 @@ func (k *Disks) Worth(ran bool) pair.Images {
 // strange are the replicated images of which nobody noted that a VM of this pair had them, or that are not there, or are
 // spoiled. A block device counts as strange if nothing was noted at all: nothing tells it from another one.
 func (k *Disks) strange() []bool {
-	note, now := k.readNote(), k.images()
+	note, now := k.readNoteOfFirstDisks(), k.images()
 	strange := make([]bool, len(now))
 	for i := range now {
 		strange[i] = k.isStrange(note, i, now[i])

@@ -74,7 +74,7 @@ func (l *Layout) SetAside(strange []bool, doubtful bool) error {
 		if err := l.Disks[i].checkLocks(); err != nil {
 			return err
 		}
-		need[l.Disks[i].fileSystem()] += l.Disks[i].Size
+		need[l.Disks[i].fileSystem()] += l.Disks[i].estimateCopy()
 	}
 	for _, i := range moves {
 		d := &l.Disks[i]

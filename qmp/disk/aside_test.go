@@ -92,8 +92,9 @@ func TestUndamagedImageStays(t *testing.T) {
 // TestNoRoomForTheFormerImage: without room for both, nothing is overwritten.
 func TestNoRoomForTheFormerImage(t *testing.T) {
 	l, d := imageLayout(t, Raw)
+	d.Path = filepath.Join(t.TempDir(), "fs", "image")
+	smallFS(t, filepath.Dir(d.Path), "200k")
 	occupy(t, d)
-	d.Size = 1 << 60
 	if err := l.SetAside([]bool{true}, false); !errors.Is(err, ErrImage) || !strings.Contains(err.Error(), "make room") {
 		t.Errorf("answered with: %v", err)
 	}
@@ -168,6 +169,18 @@ func TestFormerImagesTogether(t *testing.T) {
 			t.Errorf("left: %q, %v", left, err)
 		}
 	}
+}
+
+// TestThinDiskNeedsRoomForItsData: a disk that is larger than its file system can be set aside, and have snapshots.
+func TestThinDiskNeedsRoomForItsData(t *testing.T) {
+	l, d := imageLayout(t, Raw)
+	occupy(t, d)
+	d.Size = 1 << 60
+	must.OK(t, spaces{}.take(l, filepath.Dir(d.Path), 1<<20))
+	if err := (spaces{}).take(l, filepath.Dir(d.Path), 1<<59); err == nil {
+		t.Error("a copy that does not fit is accepted")
+	}
+	must.OK(t, l.SetAside([]bool{true}, false))
 }
 
 // TestRoomForOneOfTwo: former images are kept if there is room for the copies of all disks, and else nothing is changed.

@@ -224,6 +224,16 @@ func (d *Disk) checkSpace(in info) error {
 	return nil
 }
 
+// estimateCopy returns the room for another copy of the disk: its size, or about what its image has
+// now if the disk is thin, so that even this image could never be filled.
+func (d *Disk) estimateCopy() int64 {
+	used, _, err := allocated(d.Path)
+	if free, unknown := freeSpace(filepath.Dir(d.place())); err == nil && unknown == nil && d.Size-used > free {
+		return min(d.Size, used+minImageSpace)
+	}
+	return d.Size
+}
+
 func (l *Layout) checkOverlays() error {
 	if err := atomicfile.MkdirAll(l.Dir, 0o700); err != nil {
 		return fmt.Errorf("make directory of overlays: %w", err)

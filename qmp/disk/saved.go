@@ -421,7 +421,7 @@ func (e RoomError) Error() string { return string(e) }
 type spaces map[uint64]int64
 
 // take finds out whether the file system of a directory, which is made, has room for so much more. What the guest's images there may still
-// grow by stays free for them.
+// grow by stays free for them, or half of the free space if that is less than they could take.
 func (s spaces) take(l *Layout, dir string, bytes int64) error {
 	if err := atomicfile.MkdirAll(dir, 0o700); err != nil {
 		return err
@@ -431,15 +431,18 @@ func (s spaces) take(l *Layout, dir string, bytes int64) error {
 		return err
 	}
 	s[on.Dev] += bytes
-	need := s[on.Dev]
+	var growth int64
 	for _, i := range l.replicated() {
 		var st unix.Stat_t
 		if d := &l.Disks[i]; !d.Device && unix.Stat(d.Path, &st) == nil && st.Dev == on.Dev {
-			need += max(d.Size-st.Blocks*512, 0)
+			growth += max(d.Size-st.Blocks*512, 0)
 		}
 	}
 	free, err := freeSpace(dir)
-	if err == nil && free < need {
+	if growth > free && free/2 >= minImageSpace { // thin disks could never be filled
+		growth = free / 2
+	}
+	if need := s[on.Dev] + growth; err == nil && free < need {
 		const text = "%s has %d MiB free, %d MiB are needed for the copy and for what the guest's disks may still grow by: " +
 			"make room there, or delete a snapshot"
 		err = RoomError(fmt.Sprintf(text, dir, free>>20, (need+1<<20-1)>>20))
