@@ -114,7 +114,9 @@ func TestUndoAfterPowerCut(t *testing.T) {
 					}
 				}
 			}
-			p.awaitProtection("g", 0)
+			if st := p.awaitProtection("g", 0); st.Undone != "" {
+				t.Errorf("after the correction: %s", st.Undone)
+			}
 			_, err := p.nodes["a"].client.Restart(t.Context(), "g")
 			must.OK(t, err)
 			p.awaitValue("a", "g", c.key, c.better)

@@ -151,6 +151,9 @@ func (h *Host) Record(c *Change, share bool) error {
 			return err
 		}
 		c.passOn(node, p.Name, e, share)
+		if last, _ := c.get(filed, node, p.Name); share && last.Value != string(text) {
+			c.NoteUndone(p.Name, "") // the edit may be the correction
+		}
 		c.put(filed, node, p.Name, string(text))
 	}
 	for _, pair := range append(sortKeys(c.list(filed, node)), sortKeys(c.list(removed, node))...) {
