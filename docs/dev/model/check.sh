@@ -6,7 +6,7 @@
 #   check.sh -k DIR     the same, keeping what spin makes (verifiers, trails) in DIR
 set -euo pipefail
 cd "$(dirname "$0")"
-pair=$PWD/pair.pml spare=$PWD/spare.pml
+pair=$PWD/pair.pml spare=$PWD/spare.pml identity=$PWD/identity.pml
 model=$pair
 if [[ ${1:-} == -k ]]; then
 	dir=$2
@@ -67,6 +67,11 @@ model=$spare
 one spare holds "" "$safe" "$big" || bad=1
 for m in DOUBT START EARLY ANYCOPY ADOPT AGREE LETGO FORGET WAIVER AHEAD NEWDISK HEIR; do
 	one "spare-${m,,}" found "-DBAD_$m" "$safe" "$small" || bad=1
+done
+model=$identity
+one identity holds "" "$safe" "$big" || bad=1
+for m in NEWER NAME SHARED FOLLOW; do
+	one "id-${m,,}" found "-DBAD_$m" "$safe" "$big" || bad=1
 done
 wait $first || bad=1
 if ((bad)); then
