@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"colod/coordinator/api"
@@ -98,7 +99,9 @@ func (d *Driver) writeHistory(r *identity.Report) bool {
 // explainOneCopy warns if only one host has the disks of a stopped VM. It is called on the loop.
 func (d *Driver) explainOneCopy() string {
 	m := d.loop.machine
-	if r := m.Record(); !d.disks.Replicates() || m.State() != pair.Stopped || !r.Ended || m.Deleted() || d.history.IsReplaced() {
+	r := m.Record()
+	isOff := m.State() == pair.Stopped && r.Ended && !m.Deleted() && !strings.HasPrefix(r.Reason, pair.ReleasedOn(r.Speaker))
+	if !isOff || !d.disks.Replicates() || d.history.IsReplaced() {
 		return ""
 	}
 	var holders []string

@@ -118,14 +118,14 @@ func (s *selection) finish(err string) {
 }
 
 // forwardStart passes the start of a stopped VM on to a host that has its disks, if this one has
-// not. It reports whether it did.
+// never had them. It reports whether it did.
 func (s *selection) forwardStart(a Ask) bool {
 	m := s.m
 	if a.Op != OpStart || a.Force || a.from != "" || m.state != Stopped || m.owner.ReleasedBy() != "" || m.owner.IsDeleted() {
 		return false
 	}
-	images, hosts := m.disks.Judge(), m.peers.listOtherCopies()
-	if images.Lost == "" || images.Restored || len(hosts) == 0 {
+	images, own, hosts := m.disks.Judge(), m.cfg.Identity.Report(), m.peers.listOtherCopies()
+	if images.Lost == "" || images.Restored || own == nil || own.Head() != "" || len(hosts) == 0 {
 		return false
 	}
 	m.requests.passOn(hosts[0], a)

@@ -177,6 +177,23 @@ tests:
             exp_annotations:
               summary: "a disk of k is damaged on one node"
               description: "The disks of the two nodes differ. The guest runs, but after a takeover it would read the damaged disk. colod status on the primary's node says what differs. Check the disks of both hosts. colod disk repair PAIR copies the disks again."
+  # Both hosts report that the disks of m have parted.
+  - interval: 10s
+    input_series:
+      - series: 'colod_pair_disks_parted{pair="m", instance="a"}'
+        values: "0x6 1x30"
+      - series: 'colod_pair_disks_parted{pair="m", instance="b"}'
+        values: "0x6 1x30"
+    alert_rule_test:
+      - eval_time: 50s
+        alertname: ColodDisksParted
+      - eval_time: 3m
+        alertname: ColodDisksParted
+        exp_alerts:
+          - exp_labels: {severity: warning, pair: m}
+            exp_annotations:
+              summary: "the disks of m have parted"
+              description: "Two hosts have writes that the other one lacks, so the VM may be running with old data. colod keeps both disks. Find the right one, then run colod disk choose m HOST."
   # Two nodes see the members of etcd; the certificate of m1 ends in 20 days, that of m2 in a year.
   - interval: 10s
     input_series:

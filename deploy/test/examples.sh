@@ -446,6 +446,8 @@ echo damage | dd of="$image" bs=1 seek=$((offset + 100)) conv=notrunc status=non
 fails a 'colod disk verify web1'
 passes a 'colod disk repair web1'
 await web1
+ANSWER=web1 fails a 'colod disk choose web1 b' # TestRestoredWitness has disks that have parted
+says "there is nothing to choose"
 passes a 'colod disk verify web1'
 passes a 'colod disk resize web1 4G'
 await web1

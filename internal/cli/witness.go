@@ -16,7 +16,8 @@ First make sure that every other host is off, and that the old witness never run
 a VM can run twice. If a missing host ran a VM without these hosts knowing, the VM continues here
 from an older state.
 
-On a host that has returned, this gives up what it alone knows: its disks are overwritten.`
+On a host that has returned, this gives up the record that it alone knows. If its disks have newer
+data, they are kept until colod disk choose decides, or overwritten if a host has an earlier release.`
 
 func (c *cli) witnessCommand() *cobra.Command {
 	cmd := &cobra.Command{

@@ -221,7 +221,7 @@ func CheckMove(r Report, c *etcd.Candidate, move Move) error {
 			continue
 		}
 		newer := fmt.Sprintf("it knows a newer state of %s (%s) than the hosts that accepted the witness without it. "+
-			"Its disks may hold data that the VM lacks now: copy them if you need them. To join, and have them overwritten", record.Pair, record)
+			"If its disks hold data that the VM lacks now, they are kept until you run colod disk choose. To join", record.Pair, record)
 		// A pair gives up only a record from before its start. It would write any other one over
 		// that of the new witness, also after its VM was shut down, and so end the other hosts' VM.
 		if slices.Contains(r.Learned, record.Pair) {
