@@ -142,3 +142,15 @@ func (d *Driver) copyDisks(ctx context.Context, s *protection) error {
 	}
 	return err
 }
+
+// checkImages returns why the images here are not those of the stopped VM. Files that look right
+// may be those of a machine that was replaced or set back.
+func (d *Driver) checkImages() error {
+	if err := d.disks.CheckImages(); err != nil {
+		return err
+	}
+	if v, _ := d.views.pair.ask(); v.loses != "" {
+		return errors.New(v.loses)
+	}
+	return nil
+}

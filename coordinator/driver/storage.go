@@ -38,7 +38,7 @@ func (d *Driver) openDisks() {
 		Pair: d.cfg.Name, Node: d.node, VMDir: d.dir, Layout: d.disks.Layout(), Log: d.log,
 		Ctx: d.ctx, Go: d.watchers.Go, VM: d.VM, Turns: d.giveTurn, Where: d.where, Agent: d.Agent, Stands: d.standsStill,
 		Config: d.cfg, OutcomePath: filepath.Join(d.stateDir, "backups", d.cfg.Name), AgePath: filepath.Join(d.stateDir, "backup-ages", d.cfg.Name),
-		Identity: d.identifyVM, IsNightly: d.isNightly, Record: d.LastRecord, CheckImages: d.disks.CheckImages,
+		Identity: d.identifyVM, IsNightly: d.isNightly, Record: d.LastRecord, CheckImages: d.checkImages,
 	}
 	d.backups.LoadOutcome()
 }

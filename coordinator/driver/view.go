@@ -102,7 +102,7 @@ func (d *Driver) look() view {
 		v.reason = cmp.Or(v.unheard(), v.reason)
 	}
 	if d.history.IsReplaced() && !v.hasVM {
-		v.reason, v.loses = d.history.ExplainReplaced(), ""
+		v.reason = d.history.ExplainReplaced()
 	}
 	return v
 }

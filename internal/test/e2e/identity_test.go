@@ -1,0 +1,142 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"colod/internal/lab"
+	"colod/internal/test/must"
+)
+
+// awaitStatus waits until a host's own status fulfils the condition.
+func awaitStatus(t *testing.T, l *lab.Lab, node, what string, holds func(*lab.Status) bool) *lab.Status {
+	t.Helper()
+	for deadline := time.Now().Add(4 * time.Minute); ; time.Sleep(200 * time.Millisecond) {
+		st, err := l.NodeStatus(t.Context(), node)
+		if err == nil && holds(st) {
+			return st
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("host %s: %s did not come: %+v, %v\n%s", node, what, st, err, l.Logs(30))
+		}
+	}
+}
+
+func awaitAlone(t *testing.T, l *lab.Lab, node string) {
+	t.Helper()
+	awaitStatus(t, l, node, "the VM", func(st *lab.Status) bool { return st.State == "solo" })
+	must.OK(t, l.AwaitGuest(t.Context()))
+}
+
+// copyTree makes to a copy of from.
+func copyTree(t *testing.T, from, to string) {
+	t.Helper()
+	must.OK(t, os.RemoveAll(to))
+	if out, err := exec.CommandContext(t.Context(), "cp", "-a", from, to).CombinedOutput(); err != nil {
+		t.Fatalf("copy %s: %v: %s", from, err, out)
+	}
+}
+
+// TestRestoredWitness: b has run the VM alone. The witness is restored from an older copy, and a
+// starts the VM from its older disk. When b returns, both disks stay until one command chooses.
+func TestRestoredWitness(t *testing.T) {
+	beside(t)
+	l := up(t, "oldwitness", lab.Options{Arbiter: "etcd", Members: 1, Disk: "32M", FileSystems: []string{"ext4"}})
+	awaitRoles(t, l, lab.NodeA, lab.NodeB)
+	data, backup := filepath.Join(l.Dir(), "etcd", l.Members()[0], "data"), filepath.Join(t.TempDir(), "data")
+	fault(t, l, lab.StopArbiter, "")
+	copyTree(t, data, backup)
+	fault(t, l, lab.StartArbiter, "")
+
+	cutPower(t, l, nil, lab.NodeA)
+	awaitAlone(t, l, lab.NodeB)
+	inGuest(t, l, "echo FRIDAY >/data/friday; sync")
+	cutPower(t, l, nil, lab.NodeB)
+	fault(t, l, lab.StopArbiter, "")
+	copyTree(t, backup, data)
+	fault(t, l, lab.StartArbiter, "")
+
+	fault(t, l, lab.Heal, lab.NodeA)
+	awaitStatus(t, l, lab.NodeA, "the record", func(st *lab.Status) bool { return strings.Contains(st.Reason, "waiting for b") || st.State == "solo" })
+	must.OK(t, l.Operate(t.Context(), lab.NodeA, "start", "guest"))
+	must.OK(t, l.Operate(t.Context(), lab.NodeA, "stop", "guest", "--now")) // so a's generation is the higher one
+	must.OK(t, l.Operate(t.Context(), lab.NodeA, "start", "guest"))
+	awaitAlone(t, l, lab.NodeA)
+	fault(t, l, lab.Heal, "")
+	for _, node := range l.Nodes() {
+		awaitStatus(t, l, node, "the warning", func(st *lab.Status) bool { return st.Disks != nil && st.Disks.Parted != "" })
+	}
+	awaitStatus(t, l, lab.NodeB, "its readiness", func(st *lab.Status) bool { return st.State == "standby" })
+	if err := l.Operate(t.Context(), lab.NodeA, "protect", "guest"); err == nil {
+		t.Fatal("the VM was protected over the newer disk")
+	}
+
+	must.OK(t, l.Operate(t.Context(), lab.NodeA, "disk", "choose", "guest", lab.NodeB, "--yes"))
+	if st := awaitRoles(t, l, lab.NodeB, lab.NodeA); st.Disks.Parted != "" {
+		t.Errorf("after the choice: %s", st.Disks.Parted)
+	}
+	must.OK(t, l.AwaitGuest(t.Context()))
+	if got := inGuest(t, l, "cat /data/friday"); !strings.Contains(got, "FRIDAY") {
+		t.Errorf("the VM reads %q", got)
+	}
+}
+
+// TestReplacedHost: host a is replaced while the VM is shut down, and the VM starts without force.
+// Later the old machine is switched on beside the new one, which runs the VM.
+func TestReplacedHost(t *testing.T) {
+	beside(t)
+	l := up(t, "oldhost", lab.Options{Arbiter: "etcd", Members: 1, Disk: "32M"})
+	awaitRoles(t, l, lab.NodeA, lab.NodeB)
+	inGuest(t, l, "echo JANUARY >/data/file; sync")
+	must.OK(t, l.Operate(t.Context(), lab.NodeA, "stop", "guest"))
+	awaitStatus(t, l, lab.NodeB, "the end", func(st *lab.Status) bool { return st.State == "stopped" && st.Speaker == "" })
+
+	dir, old := filepath.Join(l.Dir(), lab.NodeA), filepath.Join(l.Dir(), "old")
+	fault(t, l, lab.KillNode, lab.NodeA)
+	fault(t, l, lab.KillNode, lab.NodeB) // what b knows of its disks must outlast a reboot
+	copyTree(t, dir, old)
+	must.OK(t, os.RemoveAll(filepath.Join(old, "r")))
+	must.OK(t, os.RemoveAll(l.StateDir(lab.NodeA)))
+	must.OK(t, os.Remove(l.DiskImage(lab.NodeA)))
+	fault(t, l, lab.Heal, "")
+	for _, node := range l.Nodes() {
+		awaitStatus(t, l, node, "the warning", func(st *lab.Status) bool { return st.Disks != nil && strings.Contains(st.Disks.OneCopy, "only host b") })
+	}
+	must.OK(t, l.Operate(t.Context(), lab.NodeA, "start", "guest"))
+	awaitRoles(t, l, lab.NodeB, lab.NodeA)
+	must.OK(t, l.AwaitGuest(t.Context()))
+	must.OK(t, l.Operate(t.Context(), lab.NodeB, "switchover", "guest"))
+	before := awaitRoles(t, l, lab.NodeA, lab.NodeB)
+
+	// The old machine has its own files, and the addresses of the new one, whose ports are in use.
+	// So it reaches the witness, and b.
+	config := readFile(filepath.Join(old, "colod.yaml"))
+	config = strings.ReplaceAll(strings.ReplaceAll(config, dir+"/", old+"/"), "tap: ", "tap: o")
+	must.OK(t, os.WriteFile(filepath.Join(old, "colod.yaml"), []byte(config), 0o600))
+	daemon := l.Command(t.Context(), lab.NodeA, program, "run", "--config", filepath.Join(old, "colod.yaml"))
+	must.OK(t, daemon.Start())
+	t.Cleanup(func() { _ = daemon.Wait() }) // the end of the test's context kills it
+	askOld := func(words ...string) string {
+		out, err := exec.CommandContext(t.Context(), program, append(words, "--socket", filepath.Join(old, "r", "api.sock"))...).CombinedOutput()
+		return fmt.Sprint(string(out), err)
+	}
+	for deadline := time.Now().Add(time.Minute); !strings.Contains(askOld("status"), "this machine was replaced"); time.Sleep(200 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("the old machine says: %s", askOld("status"))
+		}
+	}
+	if said := askOld("vm", "start", "guest", "--force", "--yes"); !strings.Contains(said, "this machine was replaced") {
+		t.Errorf("a forced start on the old machine: %s", said)
+	}
+	if got := inGuest(t, l, "cat /data/file"); !strings.Contains(got, "JANUARY") {
+		t.Errorf("the VM reads %q", got)
+	}
+	if now := status(t, l); now.Generation != before.Generation || !replicating(now) {
+		t.Errorf("generation %d -> %d, %s: %s", before.Generation, now.Generation, now.State, now.Reason)
+	}
+}
