@@ -2,8 +2,10 @@ package coordinator
 
 import (
 	"context"
+	"encoding/json"
 
 	"colod/coordinator/api"
+	"colod/coordinator/peer"
 	"colod/internal/sys/netconn"
 	"colod/internal/sys/priority"
 	"colod/internal/util/fallback"
@@ -26,12 +28,23 @@ type pairFallbacks struct {
 	List       []fallback.Fallback `json:"list"`
 }
 
-// collectFallbacks returns what this host sends to the others, by pair.
+// mostFallbackBytes keeps the fallbacks of many VMs from making the host's facts larger than a frame.
+const mostFallbackBytes = peer.MaxFrame / 8
+
+// collectFallbacks returns what this host sends to the others, by pair. Those that do not fit are
+// shown only here.
 func collectFallbacks(pairs []api.PairStatus) map[string]pairFallbacks {
 	all := map[string]pairFallbacks{}
+	room := mostFallbackBytes
 	for i := range pairs {
-		if p := &pairs[i]; len(p.Fallbacks) > 0 {
-			all[p.Pair] = pairFallbacks{p.Generation, p.Fallbacks}
+		p := &pairs[i]
+		if len(p.Fallbacks) == 0 {
+			continue
+		}
+		entry := pairFallbacks{p.Generation, p.Fallbacks}
+		text, err := json.Marshal(entry)
+		if size := len(text) + len(p.Pair) + len(`"":,`); err == nil && size <= room {
+			all[p.Pair], room = entry, room-size
 		}
 	}
 	return all
