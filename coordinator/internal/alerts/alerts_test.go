@@ -88,6 +88,7 @@ func TestFind(t *testing.T) {
 		{"the clock of g has lost 17s", func(_ *S, p *P) { p.Status.TimeLostMS = 17200 }},
 		{"the backup of g on a has failed", func(_ *S, p *P) { p.Status.LastBackup = &api.BackupOutcome{Error: "no room"} }},
 		{"", func(_ *S, p *P) { p.Status.LastBackup = &api.BackupOutcome{} }},
+		{"g has had no backup for two nights", func(_ *S, p *P) { p.Status.BackupOverdue = "no backup was made" }},
 		{"a cannot keep its events", func(s *S, _ *P) { s.EventsLost = 1 }},
 		{"a virtual machine on a hung", func(s *S, _ *P) { s.Supervision.Failures["vm"] = 1 }},
 		{"the heartbeat process on a ends again and again", func(s *S, _ *P) { s.Supervision.HeartbeatRestarts = 3 }},
