@@ -91,7 +91,7 @@ func (c *Guest) Keep(ctx context.Context, present func() *agent.Client, still fu
 	c.mu.Lock()
 	c.pause = pause
 	c.mu.Unlock()
-	var s setter
+	s := setter{clock: c}
 	for {
 		select {
 		case <-tick.C:
