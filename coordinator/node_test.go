@@ -30,6 +30,7 @@ import (
 
 func TestMain(m *testing.M) {
 	lookEvery, roster.SettleWait = time.Second, 3*time.Second
+	roster.BridgeWait = 0
 	fit.CheckBridge = func(name string) error { // the platform of the tests needs none
 		if strings.HasPrefix(name, "br") {
 			return nil

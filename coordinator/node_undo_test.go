@@ -159,6 +159,25 @@ func TestStartWithoutTheNewBridge(t *testing.T) {
 	p.awaitUndone("network.bridge", "br0", "network.bridge=br1")
 }
 
+// TestWrongBridgeInTheFile, with which colod is started: the pair gets a driver with its old one.
+func TestWrongBridgeInTheFile(t *testing.T) {
+	p := newProtectedPair(t)
+	p.nodes["b"].stop(t)
+	p.NetworkYAML = `network: {bridge: br9, tap: vm0, mac: "52:54:00:12:34:56"}`
+	b := p.prepare("b")
+	b.plat.FailPaths("br9", syscall.ENODEV)
+	p.launch(b)
+	p.awaitValue("b", "g", "network.bridge", "br0")
+	p.protected("a", "b")
+	must.Come(t, "the warning", func() bool {
+		return strings.Contains(fmt.Sprint(b.node.Status().Warnings), "correct the file, and run colod reload")
+	})
+	p.NetworkYAML = ""
+	if changes := p.reload("b", ""); len(changes) > 0 || len(b.node.Status().Warnings) > 0 {
+		t.Errorf("the correction: %+v", changes)
+	}
+}
+
 // TestRestartNeedsItsFiles: the CD is gone since the VM has started, or since the change was tried.
 func TestRestartNeedsItsFiles(t *testing.T) {
 	p := newProtectedPair(t)

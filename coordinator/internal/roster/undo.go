@@ -54,8 +54,9 @@ func (r *Roster) watchStarts() {
 	}
 }
 
-// bridgeWait is how long a VM that is off waits for a new bridge, which a host that boots may make late.
-const bridgeWait = 30 * time.Second
+// BridgeWait is how long a VM that is off waits for a new bridge, which a host that boots may make late.
+// Tests have less.
+var BridgeWait = 30 * time.Second
 
 // undoBridges holds back the new bridges of a file with which a pair has no driver since colod has
 // started. The other host may run the VM, so no setting changes.
@@ -63,7 +64,7 @@ func (r *Roster) undoBridges(p *config.Pair) {
 	r.mu.RLock()
 	idle := r.findIdle(p.Name)
 	due := idle != nil && idle.why != beingReloaded
-	late := due && time.Since(idle.since) > bridgeWait
+	late := due && time.Since(idle.since) > BridgeWait
 	r.mu.RUnlock()
 	if _, alive := qmp.RegisteredTaps(platform.VMDir(r.cfg.RunDir, p.Name)); !due || !alive && !late {
 		return
