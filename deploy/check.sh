@@ -250,7 +250,10 @@ candidates() { # a release is newer than its candidates and the builds before it
 check "package: a release is newer than its candidates" candidates
 check "package: no command that installs others removes one" deploy/test/installs.sh
 check "package: two builds are equal" cmp "$deb" "$tmp/two/${deb##*/}"
-check "package: lintian" lintian --allow-root --fail-on error,warning --tag-display-limit 0 "$deb"
+# One package serves Debian 12 and 13. Debian 12's dpkg can lose a file that an upgrade moves from /lib to /usr/lib.
+aliased=()
+[[ ! -e /usr/share/lintian/tags/a/aliased-location.tag ]] || aliased=(--suppress-tags aliased-location)
+check "package: lintian" lintian --allow-root "${aliased[@]}" --fail-on error,warning --tag-display-limit 0 "$deb"
 deploy/tarball/build.sh 1.0.0 "$binary" "$tmp/two" >/dev/null
 check "tarball: two builds are equal" cmp <(head -n 2 "$tmp/one/SHA256SUMS") "$tmp/two/SHA256SUMS"
 # shellcheck disable=SC2317 # called by check
