@@ -123,7 +123,9 @@ func (c *cli) changeSite(ctx context.Context, change api.SiteChange, restart boo
 		fmt.Fprintf(c.err, "restarting %s\n", name)
 		end := c.showShutdownWait(name, grace)
 		done.Restarted, err = c.client().Restart(ctx, change.Pair)
-		if end(); err != nil {
+		if end(); err != nil && ctx.Err() != nil {
+			return fmt.Errorf("interrupted: the change is made, and a restart that has begun continues; see colod status %s", name)
+		} else if err != nil {
 			return fmt.Errorf("the change is made, but the restart has failed: %w; see colod status %s", err, change.Pair)
 		}
 		c.reportKill(name, done.Restarted.Killed)
