@@ -34,7 +34,7 @@ type Config struct {
 	Arbiter   Arbiter   `yaml:"arbiter" required:"true" doc:"The arbiter (witness): it decides which node continues when two lose each other. All nodes of a pair must use the same one."`
 	Domain    string    `yaml:"domain" default:"" doc:"Failure domain of this node, such as its rack or power feed. colod prefers a secondary in another domain than the primary's."`
 	Spare     Spare     `yaml:"spare" doc:"Lets this node run the secondary of pairs that do not list it. This needs etcd, which holds the pairs' descriptions."`
-	Accept    accept    `yaml:"accept" doc:"What this host takes from backups, imports, other hosts and colod set, beyond what colod allows by itself. Write the same on all hosts."`
+	Accept    accept    `yaml:"accept" doc:"What this host takes from backups, imports, other hosts and colod set, beyond what colod always allows. Write the same on all hosts."`
 	Fencing   Fencing   `yaml:"fencing" doc:"A command that switches a lost node off, for example with IPMI. colod runs it during a takeover, before the guest's output reaches clients. colod does not need it. It is for sites that demand that a lost host is off."`
 	Reports   Reports   `yaml:"reports" doc:"Reports of divergences between the two guests."`
 	Notify    Notify    `yaml:"notify" doc:"Messages to people when a guest is unprotected, was taken over, does not serve clients, or is protected again. One node sends each of them, so write the same on all nodes."`

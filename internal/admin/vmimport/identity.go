@@ -56,11 +56,12 @@ func (m *Machine) setTopology(sockets, threads int) {
 }
 
 // levels are the features that each level of the x86-64 psABI adds to qemu64. Proxmox VE offers the
-// levels as models, and has AES in those after the first.
+// levels as models, and has AES in those after the first. Every processor with AVX2 has xsaveopt, and
+// without it an emulated VM hangs when it turns XSAVE on (cr4_reserved_bits in target/i386/cpu.h).
 var levels = [][2]string{
 	{"x86-64-v2", "pni ssse3 sse4.1 sse4.2 popcnt"},
 	{"x86-64-v2-AES", "aes"},
-	{"x86-64-v3", "avx avx2 bmi1 bmi2 f16c fma abm movbe xsave"},
+	{"x86-64-v3", "avx avx2 bmi1 bmi2 f16c fma abm movbe xsave xsaveopt"},
 	{"x86-64-v4", "avx512f avx512bw avx512cd avx512dq avx512vl"},
 }
 
@@ -81,7 +82,7 @@ func (m *Machine) setLevel(model string) bool {
 // addFeature adds an instruction set to the VM's model or takes it away, and reports whether name is
 // one. Other features describe the old host, or would keep the VM from being copied.
 func (m *Machine) addFeature(sign, name string) bool {
-	known := "pclmulqdq pclmuldq pdpe1gb pcid sha-ni xsaveopt"
+	known := "pclmulqdq pclmuldq pdpe1gb pcid sha-ni"
 	for _, level := range levels {
 		known += " " + level[1]
 	}

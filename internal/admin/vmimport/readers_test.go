@@ -119,7 +119,7 @@ func TestKeepsIdentity(t *testing.T) {
 	for e, want := range map[edit][]string{
 		{"conf", "cpu: host", "cpu: x86-64-v2"}:                       {"qemu64,+pni,+ssse3,+sse4.1,+sse4.2,+popcnt"},
 		{"conf", "cpu: host,flags=+aes", "cpu: x86-64-v2-AES"}:        {"+popcnt,+aes"},
-		{"conf", "cpu: host", "cpu: x86-64-v3"}:                       {"+avx,+avx2,"},
+		{"conf", "cpu: host", "cpu: x86-64-v3"}:                       {"+avx,+avx2,", "+xsave,+xsaveopt"},
 		{"conf", "cpu: host", "cpu: cputype=x86-64-v4"}:               {"+avx2,", "+avx512vl"},
 		{"conf", "sockets: 1", "sockets: 2\nvmgenid: " + id}:          {"-smp sockets=2,threads=1", "-device vmgenid,guid=" + id},
 		{"conf", "smbios1: ", "smbios1: base64=1,serial=QSxCIDE=,"}:   {"-smbios type=1,serial=A,,B 1"},
