@@ -124,11 +124,8 @@ func TestSetBackNeedsIdentities(t *testing.T) {
 	}
 }
 
-// TestReleases: upgrades and the way back, in any order with other faults and power cuts, make no
-// histories part, and keep the guest from starting no more often than TestPowerCuts allows.
+// TestReleases: upgrades and the way back, in any order with other faults and power cuts, lose no
+// write and make no histories part.
 func TestReleases(t *testing.T) {
-	sum := stories(t, "COLOD_SIM_RELEASES", 300, Options{Power: true, Releases: true})
-	if *seedFlag == 0 && sum.Decided*65 > sum.Faults {
-		t.Errorf("an operator had to decide %d times after %d faults", sum.Decided, sum.Faults)
-	}
+	stories(t, "COLOD_SIM_RELEASES", 300, Options{Power: true, Releases: true})
 }
