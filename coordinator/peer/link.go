@@ -27,9 +27,9 @@ type LinkOptions struct {
 	Identity *certs.Identity
 	// Installation tells this machine from others of its name; "" if it is not known.
 	Installation string
-	Interval time.Duration // between heartbeats
-	Timeout  time.Duration // silence after which Down is called
-	Log      zerolog.Logger
+	Interval     time.Duration // between heartbeats
+	Timeout      time.Duration // silence after which Down is called
+	Log          zerolog.Logger
 
 	// Steady reports whether the peer is heard in another way than over this
 	// link's connection. While it is, a connection that breaks or is silent is
