@@ -33,7 +33,9 @@ func (l *Lab) processes(node string) []process {
 // VM returns the process of a node's QEMU.
 func (l *Lab) VM(node string) (pid int, err error) {
 	for _, p := range l.processes(node) {
-		if strings.HasPrefix(p.exe, "qemu-system-") && strings.Contains(p.arg, l.nodeDir(node)+"/") {
+		// A QEMU that was only unpacked is started by its own loader.
+		isQEMU := strings.HasPrefix(p.exe, "qemu-system-") || strings.HasPrefix(p.exe, "ld-linux") && strings.Contains(p.arg, "/qemu-system-")
+		if isQEMU && strings.Contains(p.arg, l.nodeDir(node)+"/") {
 			return p.pid, nil
 		}
 	}

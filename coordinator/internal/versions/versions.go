@@ -24,8 +24,9 @@ type Judge struct {
 // failures are the copies to one host that QEMU has ended in a row.
 type failures struct {
 	Copy
-	count int
-	cause string
+	count     int
+	cause     string
+	explained bool // cause is the last words of a secondary
 }
 
 // Copy is one attempt to make a secondary.
@@ -46,14 +47,17 @@ func (j *Judge) CountFailure(c Copy, cause string) {
 	if j.hosts == nil {
 		j.hosts = map[string]*failures{}
 	}
-	j.hosts[c.Host] = &failures{Copy: c, count: f.count + 1, cause: cause}
+	if !f.explained {
+		f.cause = cause
+	}
+	f.Copy, f.count, j.hosts[c.Host] = c, f.count+1, f
 }
 
 // ExplainFailure takes the last words of a secondary. They often arrive after the primary has seen a
 // broken connection, which explains nothing.
 func (j *Judge) ExplainFailure(host, session, cause string) {
 	if f := j.hosts[host]; f != nil && f.Session == session {
-		f.cause = cause
+		f.cause, f.explained = cause, true
 	}
 }
 
@@ -71,7 +75,7 @@ func (j *Judge) Refusal(host, primary, installed string, translates bool) string
 		return ""
 	}
 	return fmt.Sprintf("QEMU %s there cannot take the VM from QEMU %s here, so colod has stopped trying after %d copies; "+
-		"shut the VM down and start it with the same QEMU on both hosts, or install QEMU %s there and restart colod (the last copy ended with: %s)",
+		"shut the VM down and start it with the same QEMU on both hosts, or install QEMU %s there and restart colod (a copy ended with: %s)",
 		f.Secondary, primary, attempts, series(primary), f.cause)
 }
 

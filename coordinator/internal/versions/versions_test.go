@@ -31,6 +31,7 @@ func TestRefusal(t *testing.T) {
 			fail(j, 3, "10.0.13", "12.0.0")
 			j.ExplainFailure("b", "s", "unknown command")
 			j.ExplainFailure("b", "earlier", "killed")
+			fail(j, 1, "10.0.13", "12.0.0")
 		}, want: "ended with: unknown command"},
 	} {
 		var j Judge
