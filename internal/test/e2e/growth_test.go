@@ -48,6 +48,9 @@ func TestNothingGrows(t *testing.T) {
 	// What may still grow between the two quarters, which are half of the checkpoints apart. In full,
 	// that is 0.16 KiB per checkpoint for QEMU.
 	allowed := map[string]int{"QEMU, KiB": 8 << 10, "daemon, KiB": 32 << 10, "descriptors": 2, "threads": 4, "files": 2}
+	if !long {
+		allowed["QEMU, KiB"] = 32 << 10 // its allocator and its tables of translated code are still filling
+	}
 	results := map[string]any{"checkpoints": checkpoints}
 	for name, values := range series {
 		early, late := slices.Min(values[looks/4:looks/2]), slices.Min(values[3*looks/4:])
@@ -82,7 +85,7 @@ func awaitCheckpoints(t *testing.T, l *lab.Lab, first *lab.Status, n uint64) *la
 }
 
 // measureHeap returns the KiB of anonymous memory that a process uses, in RAM or swap. It leaves out
-// translated code, and mappings of guestKiB: the guest's memory and the secondary's cache of it.
+// translated code, and mappings of guestKiB, such as the guest's memory.
 func measureHeap(t *testing.T, pid, guestKiB int) (kib int) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps", pid))
 	must.OK(t, err)
