@@ -47,8 +47,8 @@ func upWithQEMU(t *testing.T, name, suite string) (l *lab.Lab, link string) {
 	return up(t, name, lab.Options{QEMU: link, Accel: "tcg", Disk: "64M", Defaults: true}), link
 }
 
-// awaitStatus returns the first status of the primary that fulfils the condition.
-func awaitStatus(t *testing.T, l *lab.Lab, what string, is func(*lab.Status) bool) *lab.Status {
+// awaitPrimaryStatus returns the first status of the primary that fulfils the condition.
+func awaitPrimaryStatus(t *testing.T, l *lab.Lab, what string, is func(*lab.Status) bool) *lab.Status {
 	t.Helper()
 	for start := time.Now(); ; time.Sleep(100 * time.Millisecond) {
 		st, err := l.Status(t.Context())
@@ -64,7 +64,7 @@ func awaitStatus(t *testing.T, l *lab.Lab, what string, is func(*lab.Status) boo
 // reprotect waits until the pair is protected in a later generation.
 func reprotect(t *testing.T, l *lab.Lab, before *lab.Status) *lab.Status {
 	t.Helper()
-	return awaitStatus(t, l, "new protection", func(st *lab.Status) bool { return st.Generation > before.Generation && replicating(st) })
+	return awaitPrimaryStatus(t, l, "new protection", func(st *lab.Status) bool { return st.Generation > before.Generation && replicating(st) })
 }
 
 // needsShutdown returns why the status says that the installed QEMU cannot take the VM; "" if it does not.
@@ -123,12 +123,12 @@ func TestQEMUThatNeedsAShutdown(t *testing.T) {
 	l, link := upWithQEMU(t, "wide", qemuSuites[1])
 	before := status(t, l)
 	installQEMU(t, link, qemuSuites[2])
-	st := awaitStatus(t, l, "warning", func(st *lab.Status) bool { return needsShutdown(st) != "" })
+	st := awaitPrimaryStatus(t, l, "warning", func(st *lab.Status) bool { return needsShutdown(st) != "" })
 	if t.Log(needsShutdown(st)); st.Generation != before.Generation || !replicating(st) {
 		t.Errorf("the warning came too late: %+v", st)
 	}
 	fault(t, l, lab.RestartColod, other(st.Speaker))
-	st = awaitStatus(t, l, "end of the attempts", func(st *lab.Status) bool {
+	st = awaitPrimaryStatus(t, l, "end of the attempts", func(st *lab.Status) bool {
 		return strings.Contains(st.Reason, "cannot take the VM from QEMU "+before.VM.QEMU)
 	})
 	t.Log(st.Reason)
@@ -160,7 +160,7 @@ func TestReboots(t *testing.T) {
 				} else {
 					must.OK(t, l.Operate(t.Context(), st.Speaker, "vm", "reboot", st.Pair))
 				}
-				awaitStatus(t, l, "reboot", func(now *lab.Status) bool {
+				awaitPrimaryStatus(t, l, "reboot", func(now *lab.Status) bool {
 					return now.Generation != st.Generation || countResets(t, l, st.Speaker) > resets
 				})
 				must.OK(t, l.AwaitGuest(t.Context()))
