@@ -174,3 +174,16 @@ func FuzzMark(f *testing.F) {
 		}
 	})
 }
+
+// TestTakeoverWithoutTheLastReport: the secondary reads the record that names it, and never hears of
+// the epoch that began with it. The primary's earlier report is then no other history.
+func TestTakeoverWithoutTheLastReport(t *testing.T) {
+	s, a, b := newProtected()
+	s.claim(a, Write{HasVM: true})
+	meet(a, b)
+	s.write(a, Record{Standby: "b"}, Write{HasVM: true})
+	s.claim(b, Write{HasVM: true})
+	if why := b.ExplainParted(); why != "" {
+		t.Error(why)
+	}
+}

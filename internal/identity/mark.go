@@ -28,6 +28,9 @@ type mark struct {
 	Generation uint64 `json:"generation"`
 	Run        uint64 `json:"run,omitempty"`  // of the primary's colod; 0 if another host wrote it
 	Over       uint64 `json:"over,omitempty"` // the run of that name from which it took the VM unasked
+	// Parent is the epoch before those of History, if that begins with a new one. A secondary that
+	// has missed the primary's last report still knows the primary by it.
+	Parent Epoch `json:"parent,omitempty"`
 
 	// History is the primary's. Its Epochs begin with the newest one that was safely on its disk,
 	// or with "" if none was.
@@ -49,7 +52,7 @@ func formatMark(m *mark) string {
 func parseMark(r Record) *mark {
 	_, text, _ := strings.Cut(r.Reason, markPrefix)
 	m := new(mark)
-	if json.Unmarshal([]byte(text), m) != nil || m.Generation == 0 || m.Generation != r.Generation || m.Check() != nil {
+	if json.Unmarshal([]byte(text), m) != nil || m.Generation == 0 || m.Generation != r.Generation || m.Check() != nil || checkToken(string(m.Parent)) != nil {
 		return nil
 	}
 	return m

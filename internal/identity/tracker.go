@@ -143,7 +143,7 @@ func (t *Tracker) Stamp(next Record, w Write) string {
 
 	m := &mark{Generation: next.Generation, Run: t.Run, Over: t.over, History: t.history}
 	if m.Epochs = t.listTail(); shares && savesWork {
-		m.Epochs = m.Epochs[1:]
+		m.Parent, m.Epochs = m.Epochs[0], m.Epochs[1:]
 	}
 	if w.Overrules && t.mark != nil {
 		m.Dropped = addMissing(m.Dropped, maxDropped, t.listForeignEpochs()...)
@@ -218,7 +218,7 @@ func (t *Tracker) catchUp() {
 	default:
 		return
 	}
-	h.Epochs = addMissing(h.Epochs, maxEpochs, m.Epochs...)
+	h.Epochs = addMissing(addMissing(h.Epochs, maxEpochs, m.Parent), maxEpochs, m.Epochs...)
 	h.Dropped = addMissing(h.Dropped, maxDropped, m.Dropped...)
 	h.Floor, h.Doubted = max(h.Floor, m.Floor), max(h.Doubted, m.Doubted)
 	for _, o := range m.Holders {
