@@ -55,9 +55,10 @@ func TestRestore(t *testing.T) {
 		expect("after a broken request", "n")
 	}
 	for want, disks := range map[string][]api.RestoreDisk{
-		"the backup has 2 disks": {{Size: 512}, {Disk: 1, Size: 512}},
-		"correct its size":       {{Size: 2 << 20}},
-		"has disk 1 where":       {{Disk: 1, Size: 512}},
+		"add one with colod disk add":       {{Size: 512}, {Disk: 1, Size: 512}},
+		"enlarge it with colod disk resize": {{Size: 2 << 20}},
+		"the backup has disk 1":             {{Disk: 1, Size: 512}},
+		"disk 0 twice":                      {{Size: 512}, {Size: 512}},
 	} {
 		if err := a.Disks().CheckRestore(api.RestoreRequest{Disks: disks}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: %v, want %q", disks, err, want)
