@@ -75,6 +75,9 @@ func (n *Node) trialPartner(name string) (config.PairNode, error) {
 	}
 	n.mu.RLock()
 	defer n.mu.RUnlock()
+	if o.entry == nil { // its facts follow the connection
+		return config.PairNode{}, fmt.Errorf("node %s %w", n.cfg.Node, trial.ErrAlone)
+	}
 	if !o.tries {
 		return config.PairNode{}, fmt.Errorf("node %s runs colod %s, which has no trials: install colod %s there too", name, o.link.PeerVersion(), n.opt.Version)
 	}
