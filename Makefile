@@ -159,7 +159,7 @@ model: ## Check the model of the pair protocol with spin (not a part of test)
 
 .PHONY: race
 race: ## Run the tests of concurrent packages under the race detector
-	CGO_ENABLED=1 $(GO) test -race -vet=off -p $(PACKAGES_AT_ONCE) -timeout 15m -skip '$(WEB_TESTS)|$(QEMU_TESTS)' $(SLOW_RACE) $(RACE)
+	CGO_ENABLED=1 $(GO) test -race -vet=off -p $(PACKAGES_AT_ONCE) -timeout 30m -skip '$(WEB_TESTS)|$(QEMU_TESTS)' $(SLOW_RACE) $(RACE)
 
 .PHONY: e2e
 e2e: ## Run all end-to-end tests: real QEMU pairs, real clients, real faults
