@@ -118,7 +118,7 @@ func (o *ImageServer) runServer(ctx context.Context, spec sandbox.Spec, args []s
 		defer os.RemoveAll(filepath.Dir(o.Sock))
 		cmd, err := qmp.ConfineTool(ctx, "qemu-storage-daemon", spec, args...)
 		if err != nil {
-			failure = fmt.Errorf("%w: install it (Debian: apt install qemu-system-common qemu-utils)", err)
+			failure = fmt.Errorf("%w: install it (Debian: apt install --no-remove qemu-system-common qemu-utils)", err)
 			return
 		}
 		// The kernel sends the signal when the thread ends that has started the program.
