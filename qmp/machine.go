@@ -187,9 +187,11 @@ func (r *deviceReader) device(ctx context.Context, path string, props []qomPrope
 		return err
 	}
 	var addr *int
+	// QEMU 10 calls the type of a PCI address "str", and still answers with a number.
+	onPCI := slices.ContainsFunc(props, func(p qomProperty) bool { return p.Name == "multifunction" })
 	for _, p := range props {
 		switch {
-		case p.Name == "addr" && strings.HasSuffix(p.Type, "32"):
+		case p.Name == "addr" && (onPCI || strings.HasSuffix(p.Type, "32")):
 			var n int
 			if get(p.Name, &n) == nil {
 				addr = &n
