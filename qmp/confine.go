@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"io"
 	"io/fs"
 	"net"
 	"os"
@@ -15,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"colod/internal/sys/qemutool"
 	"colod/internal/sys/sandbox"
 	"colod/internal/util/lazyre"
 )
@@ -25,21 +25,7 @@ const (
 	ReachEverything = "everything" // no confinement at all
 )
 
-// Files that every QEMU and its libraries use. /etc is not among them as a whole: colod's keys are there.
-var (
-	programFiles = []string{"/usr", "/lib", "/lib32", "/lib64", "/libx32", "/bin", "/sbin", "/opt", "/nix/store", "/gnu/store"}
-	readFiles    = []string{
-		"/etc/ld.so.cache", "/etc/ld.so.conf", "/etc/ld.so.conf.d", "/etc/ld.so.preload", "/etc/malloc.conf", "/etc/localtime", "/etc/alternatives",
-		"/etc/gnutls", "/etc/crypto-policies", "/etc/ssl/openssl.cnf", "/etc/ssl/certs", "/etc/ca-certificates", "/etc/pki/tls", "/etc/pki/ca-trust",
-		"/etc/nsswitch.conf", "/etc/passwd", "/etc/group", "/etc/hosts", "/etc/host.conf", "/etc/resolv.conf", "/etc/gai.conf", "/etc/services",
-		"/etc/qemu", "/sys", "/proc/sys",
-		// Not all of /proc/self: its net/unix has the names of all sockets.
-		"/proc/self/status", "/proc/self/stat", "/proc/self/statm", "/proc/self/maps", "/proc/self/auxv", "/proc/self/limits", "/proc/self/mountinfo",
-		"/proc/self/mounts", "/proc/self/cgroup", "/proc/self/cmdline", "/proc/self/fd", "/proc/self/fdinfo",
-		"/proc/filesystems", "/proc/cpuinfo", "/proc/meminfo", "/proc/stat", "/proc/version",
-	}
-	deviceFiles = []string{"/dev/null", "/dev/zero", "/dev/full", "/dev/random", "/dev/urandom", "/dev/kvm", "/dev/vhost-net"}
-)
+var deviceFiles = []string{"/dev/null", "/dev/zero", "/dev/full", "/dev/random", "/dev/urandom", "/dev/kvm", "/dev/vhost-net"}
 
 // networkWords are in arguments that need the internet's protocols; paths are cut out before.
 var networkWords = lazyre.New(`(?i)(^|[^a-z0-9])(tcp|udp|inet|rbd|ceph|iscsi|nbd|nfs|ssh|sftp|https?|ftps?|gluster|sheepdog|rdma|spice|telnet|tn3270|websocket|mcast|l2tpv3)($|[^a-z0-9])|://|(^|,)(host|hostfwd|guestfwd|connect|listen)=|^(socket|udp),.*port=`)
@@ -47,24 +33,16 @@ var networkWords = lazyre.New(`(?i)(^|[^a-z0-9])(tcp|udp|inet|rbd|ceph|iscsi|nbd
 // spawnWords are in arguments with which QEMU starts other programs.
 var spawnWords = lazyre.New(`(^|,)(script|downscript|helper|smb|guestfwd)=(?:[^n]|n[^o])|exec:`)
 
-// scriptPaths are the paths that a script names.
-var scriptPaths = lazyre.New(`/[A-Za-z0-9_.+@/-]+`)
-
 // cellSpec is what the QEMU with this command line may reach; false: everything.
 func (c *VMConfig) cellSpec(line []string) (sandbox.Spec, bool) {
 	if slices.Contains(c.Reach, ReachEverything) {
 		return sandbox.Spec{}, false
 	}
-	s := sandbox.Spec{
-		Programs: append(slices.Clone(programFiles), c.program(line[0])...),
-		Read:     slices.Clone(readFiles),
-		Write:    append(slices.Clone(deviceFiles), c.Later...),
-		Sockets:  []string{c.RunDir},
-	}
+	s := qemutool.MakeSpec(line[0], c.holdsPrivate)
+	s.Write, s.Sockets = slices.Concat(deviceFiles, c.Later), []string{c.RunDir}
 	for _, name := range []string{FileConsole, FileConsoleIn} {
 		s.Write = append(s.Write, filepath.Join(c.RunDir, name))
 	}
-	s.Forks = isScript(line[0])
 	for _, e := range c.Env {
 		_, value, _ := strings.Cut(e, "=")
 		for _, p := range strings.FieldsFunc(value, func(r rune) bool { return r == ':' || r == ' ' || r == ',' }) {
@@ -282,46 +260,6 @@ func (c *VMConfig) holdsPrivate(dir string) bool {
 
 func within(path, dir string) bool {
 	return path == dir || dir == "/" || strings.HasPrefix(path, dir+"/")
-}
-
-// program is where a QEMU that is not the distribution's has its files.
-func (c *VMConfig) program(bin string) []string {
-	at := []string{bin}
-	if real, err := filepath.EvalSymlinks(bin); err == nil && real != bin {
-		at = append(at, real)
-	}
-	if isScript(bin) {
-		if f, err := os.Open(bin); err == nil {
-			text, _ := io.ReadAll(io.LimitReader(f, 64<<10))
-			f.Close()
-			for _, p := range scriptPaths().FindAllString(string(text), 100) {
-				if !c.holdsPrivate(p) && strings.Count(p, "/") > 1 {
-					at = append(at, p)
-				}
-			}
-		}
-	}
-	for _, p := range at[:len(at):len(at)] {
-		dir := filepath.Dir(p)
-		if filepath.Base(dir) == "bin" {
-			dir = filepath.Dir(dir)
-		}
-		if strings.Count(dir, "/") > 1 && !c.holdsPrivate(dir) {
-			at = append(at, dir)
-		}
-	}
-	return at
-}
-
-func isScript(path string) bool {
-	f, err := os.Open(path)
-	if err != nil {
-		return false
-	}
-	defer f.Close()
-	var b [2]byte
-	_, err = io.ReadFull(f, b[:])
-	return err == nil && string(b[:]) == "#!"
 }
 
 // sandboxArgs have QEMU give up system calls by itself once it runs, foremost those that start programs. Arguments of the user's decide.

@@ -17,6 +17,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
+	"colod/coordinator/internal/backupage"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/coordinator/tally"
@@ -35,11 +36,10 @@ type Options struct {
 	Log        zerolog.Logger
 
 	Config      *config.Pair
-	OutcomePath string // of the file that keeps how the last regular backup ended
-	AgePath     string // of the file that keeps the time of the newest one
+	OutcomePath string           // of the file that keeps how the last regular backup ended
+	Age         *backupage.Watch // is told of each outcome; may be nil
 
 	Identity    func() *vmid.VMIdentity // of the VM; returns nil while it is not known
-	IsNightly   func() bool             // whether the site makes nightly backups
 	Record      func() arbiter.Record   // as the pair knows it
 	CheckImages func() error            // says why the images here are not the disks of the stopped VM
 
@@ -63,7 +63,6 @@ type Backups struct {
 
 	noting  sync.Mutex // held while an outcome is written
 	outcome atomic.Pointer[savedOutcome]
-	age     atomic.Pointer[savedAge]
 }
 
 // backup is a snapshot of the guest's disks that somebody reads.

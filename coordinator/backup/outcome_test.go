@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/coordinator/internal/backupage"
 	"colod/internal/util/vmid"
-	"colod/qmp/disk"
 )
 
 // TestOverdue: backups that are missing are noticed without any report, also across restarts. The
@@ -23,14 +23,12 @@ func TestOverdue(t *testing.T) {
 			t.Helper()
 			ctx, stop := context.WithTimeout(t.Context(), hours*time.Hour)
 			defer stop()
-			k := &Backups{Options: Options{
-				Ctx: ctx, OutcomePath: filepath.Join(dir, "outcome"), AgePath: filepath.Join(dir, "age"),
-				Layout:   &disk.Layout{Disks: []disk.Disk{{Kind: disk.Replicated}}},
-				Identity: func() *vmid.VMIdentity { return id }, IsNightly: func() bool { return nightly },
-			}}
+			k := &Backups{Options: Options{OutcomePath: filepath.Join(dir, "outcome"), Identity: func() *vmid.VMIdentity { return id }}}
+			k.Age = &backupage.Watch{Path: filepath.Join(dir, "age"), Identity: k.Identity, IsDue: func() bool { return nightly }, Outcome: k.Outcome}
 			k.LoadOutcome()
-			if k.WatchAge(); (k.ExplainOverdue() != "") != overdue {
-				t.Errorf("%s: %q", what, k.ExplainOverdue())
+			k.Age.Load()
+			if k.Age.Run(ctx); (k.Age.ExplainOverdue() != "") != overdue {
+				t.Errorf("%s: %q", what, k.Age.ExplainOverdue())
 			}
 			return k
 		}

@@ -31,18 +31,16 @@ func (k *Backups) backUpStopped(ctx context.Context, b *backup, begun func(*api.
 	if err := k.CheckImages(); err != nil {
 		return fmt.Errorf("the VM is shut down, and its disks on node %s cannot be backed up: %w", k.Node, err)
 	}
-	server, err := k.Layout.ServeImages(b.ctx)
+	server, err := serveImages(b.ctx, k.Layout)
 	if err != nil && k.findStop() != b.stop {
 		return errStarted
 	} else if err != nil {
 		return fmt.Errorf("the VM is shut down, and its disks on node %s cannot be backed up: %w", k.Node, err)
 	}
-	defer server.Close()
-	b.offered.Store(&server.Sock)
-	b.Time, b.Note, b.Stopped = time.Now(), "the VM is shut down", fmt.Sprint(b.stop, server.Stamp)
-	for _, d := range server.Disks {
-		b.Disks = append(b.Disks, api.BackupDisk{Disk: d.Disk, Size: d.Size, Export: d.Export})
-	}
+	defer server.stop()
+	b.offered.Store(&server.sock)
+	b.Time, b.Note, b.Stopped = time.Now(), "the VM is shut down", fmt.Sprint(b.stop, server.stamp)
+	b.Disks = server.disks
 	k.Log.Info().Msg("a backup of the disks of the stopped VM has begun")
 	if err := begun(&b.BackupSnapshot); err != nil {
 		return err

@@ -195,7 +195,7 @@ func New(o Options) (*Driver, error) {
 	d.supervision.Begin()
 	d.watchers.Go(func() { d.clients.Run(d.ctx) })
 	d.disks.Start()
-	d.watchers.Go(d.backups.WatchAge)
+	d.watchers.Go(func() { d.backups.Age.Run(d.ctx) })
 	if cfg.VM.OwnAgent() {
 		d.watchers.Go(func() { d.clock.Keep(d.ctx, d.Agent, func() bool { return d.standsStill() != "" }) })
 	}

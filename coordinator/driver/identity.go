@@ -146,7 +146,10 @@ func (d *Driver) copyDisks(ctx context.Context, s *protection) error {
 // checkImages returns why the images here are not those of the stopped VM. Files that look right
 // may be those of a machine that was replaced or set back.
 func (d *Driver) checkImages() error {
-	if err := d.disks.CheckImages(); err != nil {
+	if worth := d.disks.Worth(true); worth.Lost != "" && !worth.Restored {
+		return errors.New(worth.Lost)
+	}
+	if err := d.disks.Released(); err != nil {
 		return err
 	}
 	if v, _ := d.views.pair.ask(); v.loses != "" {

@@ -6,6 +6,7 @@ import (
 
 	"colod/coordinator/arbiter"
 	"colod/coordinator/backup"
+	"colod/coordinator/internal/backupage"
 	"colod/coordinator/internal/installation"
 	"colod/coordinator/pair"
 	"colod/coordinator/storage"
@@ -34,11 +35,16 @@ func (d *Driver) openDisks() {
 			return d.askIf(ctx, a, func() error { return may(d.loop.machine) })
 		},
 	}
+	age := &backupage.Watch{
+		Node: d.node, Path: filepath.Join(d.stateDir, "backup-ages", d.cfg.Name), Log: d.log, Identity: d.identifyVM, Outcome: d.backups.Outcome,
+		IsDue: func() bool { return d.disks.Replicates() && d.isNightly != nil && d.isNightly() },
+	}
+	age.Load()
 	d.backups.Options = backup.Options{
 		Pair: d.cfg.Name, Node: d.node, VMDir: d.dir, Layout: d.disks.Layout(), Log: d.log,
 		Ctx: d.ctx, Go: d.watchers.Go, VM: d.VM, Turns: d.giveTurn, Where: d.where, Agent: d.Agent, Stands: d.standsStill,
-		Config: d.cfg, OutcomePath: filepath.Join(d.stateDir, "backups", d.cfg.Name), AgePath: filepath.Join(d.stateDir, "backup-ages", d.cfg.Name),
-		Identity: d.identifyVM, IsNightly: d.isNightly, Record: d.LastRecord, CheckImages: d.checkImages,
+		Config: d.cfg, OutcomePath: filepath.Join(d.stateDir, "backups", d.cfg.Name), Age: age,
+		Identity: d.identifyVM, Record: d.LastRecord, CheckImages: d.checkImages,
 	}
 	d.backups.LoadOutcome()
 }

@@ -202,7 +202,7 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 		st.StoppedOn = r.Speaker
 	}
 	if st.Speaker == d.node || st.StoppedOn == d.node {
-		st.BackupOverdue = d.backups.ExplainOverdue()
+		st.BackupOverdue = d.backups.Age.ExplainOverdue()
 	}
 	d.stats.Fill(&st)
 	st.Checkpoints.MaxPauseMS = tally.MS(d.cfg.Checkpoint.MaxPause.D())

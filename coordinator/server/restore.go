@@ -6,11 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net/http"
+	"slices"
 	"time"
 
 	"colod/coordinator/api"
 	"colod/coordinator/driver"
+	"colod/qmp/disk"
 )
 
 // backupMachine changes nothing. It is no GET because the role read must not get UEFI variables.
@@ -29,8 +32,19 @@ func (s *Server) checkRestore(w http.ResponseWriter, r *http.Request, _ *driver.
 			}
 		}
 		present, err := d.Backups().Describe()
-		present.NoImages = d.Disks().HasNoImages()
+		present.NoImages = hasNoImages(d)
 		return present, err
+	})
+}
+
+// hasNoImages reports whether the VM does not run, and has no image with data here.
+func hasNoImages(d *driver.Driver) bool {
+	if !d.Disks().Replicates() || d.VM() != nil {
+		return false
+	}
+	return !slices.ContainsFunc(d.Disks().Layout().Disks, func(image disk.Disk) bool {
+		blank, err := image.Blank()
+		return image.Kind == disk.Replicated && !blank && !errors.Is(err, fs.ErrNotExist)
 	})
 }
 

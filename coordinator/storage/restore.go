@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
-	"slices"
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
@@ -77,25 +75,6 @@ func (r *Requests) RestoreBackup(ctx context.Context, req api.RestoreRequest, co
 			tell(api.SnapshotProgress{What: fmt.Sprintf("making the image of disk %d", i), Done: done, Total: total})
 		})
 	})
-}
-
-// HasNoImages reports whether the guest does not run, and has no image with data here.
-func (r *Requests) HasNoImages() bool {
-	if !r.Replicates() || r.VM() != nil {
-		return false
-	}
-	return !slices.ContainsFunc(r.layout.Disks, func(d disk.Disk) bool {
-		blank, err := d.Blank()
-		return d.Kind == disk.Replicated && !blank && !errors.Is(err, fs.ErrNotExist)
-	})
-}
-
-// CheckImages says why the images here are not the disks with which the stopped guest ran last.
-func (r *Requests) CheckImages() error {
-	if worth := r.Worth(true); worth.Lost != "" && !worth.Restored {
-		return errors.New(worth.Lost)
-	}
-	return r.Released()
 }
 
 // waitsForImages reports whether the guest is not started because its images here are lost. It

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/internal/sys/diskspace"
+	"colod/internal/sys/qemutool"
 	"colod/internal/util/atomicfile"
 )
 
@@ -142,29 +143,13 @@ func (d *Disk) otherSize(has int64) error {
 	return fmt.Errorf("%s has %d bytes, the configuration says %d: %s", d.Path, has, d.Size, cure)
 }
 
-// Bytes of an image that QEMU locks (block/file-posix.c): somebody writes it, or does not want others to.
-const (
-	lockWrites   = 101
-	lockNoWrites = 201
-)
-
 // checkLocks refuses an image that another QEMU has: reading a raw one, as qemu-img does, does not meet its locks.
 func (d *Disk) checkLocks() error {
-	f, err := os.OpenFile(d.Path, os.O_RDWR, 0)
-	if err != nil {
-		return err
+	locked, err := qemutool.IsLocked(d.Path)
+	if locked {
+		return d.explain(errors.New("another QEMU has locked it"))
 	}
-	defer f.Close()
-	for _, at := range []int64{lockWrites, lockNoWrites} {
-		l := unix.Flock_t{Type: unix.F_WRLCK, Start: at, Len: 1}
-		if err := unix.FcntlFlock(f.Fd(), unix.F_OFD_GETLK, &l); err != nil {
-			return nil //nolint:nilerr // this file system has none: QEMU will say what it needs
-		}
-		if l.Type != unix.F_UNLCK {
-			return d.explain(errors.New("another QEMU has locked it"))
-		}
-	}
-	return nil
+	return err
 }
 
 // explain makes qemu-img's commonest complaints readable.
