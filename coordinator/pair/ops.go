@@ -70,7 +70,7 @@ func init() {
 			fault: "until the record is written, the guest stays protected by the present secondary. After that it continues unprotected, and is protected again by any node that is ready, the failed one last"},
 		{op: OpPause, ask: (*Machine).askPause, lost: []State{Fenced, Idle},
 			api:   "Pause the guest.",
-			text:  "the guest is paused, and no checkpoint is taken meanwhile",
+			text:  "the guest is paused, and no checkpoint is taken meanwhile. A copy that is under way is finished first",
 			fault: "a node that takes over pauses it again. The guest resumes if colod is restarted on the node of a protected primary, or of one that continued alone in a switchover"},
 		{op: OpCont, ask: (*Machine).askCont, lost: []State{Fenced, Idle},
 			api:   "Resume the guest.",

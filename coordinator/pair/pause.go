@@ -10,7 +10,7 @@ func (m *Machine) askPause(a Ask) string {
 		switch {
 		case m.clock.isSet(timerGrace):
 			return beingShutDown
-		case m.vm.paused:
+		case m.vm.paused && !m.syncing.controlsVM():
 			m.vm.keepPaused = true
 			m.requests.reply(a, "")
 			m.sendStatus()
@@ -95,7 +95,8 @@ func (m *Machine) resumed() {
 	if !m.vm.paused {
 		return
 	}
-	m.vm.paused, m.vm.keepPaused = false, false
+	m.vm.paused = false
+	m.vm.keepPaused = m.vm.keepPaused && m.syncing.controlsVM()
 	switch {
 	case m.role != Speaker:
 	case m.state == Protected || m.state == Checkpointing:

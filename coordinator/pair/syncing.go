@@ -60,6 +60,12 @@ func (st *syncingState) advance(s syncStep, limit time.Duration) {
 	st.m.clock.set(timerPhase, limit)
 }
 
+// controlsVM reports whether QEMU may stop and resume the primary's VM for the copy. An operator's
+// pause has to wait until that is over.
+func (st *syncingState) controlsVM() bool {
+	return st.m.state == Syncing && (st.step == syncCopying || st.step == syncArming)
+}
+
 // explainRefusal returns why the other node runs no secondary. An earlier release does not know of
 // several network cards, and only reports a different guest.
 func (st *syncingState) explainRefusal(r Refused) string {
@@ -329,7 +335,7 @@ func (st *syncingState) handleAsSecondary(ev Event) {
 			}
 		}
 	case RecordRead:
-		if st.armed && ev.Err != "" {
+		if st.armed && ev.Err != "" && !m.owner.IsStale() { // a restored witness will never name this VM
 			m.clock.set(timerRetry, m.cfg.RecordPoll)
 			return
 		}
