@@ -29,7 +29,7 @@ type Config struct {
 	RetryMax          time.Duration // longest such wait, default 60 s
 	RecordPoll        time.Duration // how often a waiting node reads the record, default 500 ms
 	TakeoverWait      time.Duration // how long a speaker without VM waits for the standby to take over, default 30 s
-	AdoptWait         time.Duration // how long a secondary found at start waits for the speaker, default 2 s
+	AdoptWait         time.Duration // how long a secondary found at start waits for the speaker, and the start of a guest for the other nodes, default 2 s
 	SettleWait        time.Duration // how long after a takeover the next synchronisation waits, so that clients are served first; default 500 ms
 	SuspectWait       time.Duration // how long a secondary that is no longer fed waits for the speaker's word, default 500 ms
 	SwitchWait        time.Duration // how long the steps of a planned change of roles may take each, default 5 s

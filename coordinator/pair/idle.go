@@ -1,6 +1,8 @@
 package pair
 
 import (
+	"time"
+
 	"colod/coordinator/arbiter"
 	"colod/coordinator/pair/internal/ownership"
 )
@@ -23,8 +25,9 @@ const (
 type idleState struct {
 	m            *Machine
 	wait         waiting
-	givenSession string // the session whose secondary an operator's failover asked to take over
-	statusMissed bool   // waitStatus has timed out
+	givenSession string        // the session whose secondary an operator's failover asked to take over
+	startedAt    time.Duration // of this run of colod
+	statusMissed bool          // waitStatus has timed out
 }
 
 // handleEvent collects what is needed to leave Idle: when colod starts, and after the primary's VM
@@ -33,7 +36,7 @@ func (st *idleState) handleEvent(ev Event) {
 	m := st.m
 	switch ev := ev.(type) {
 	case Start:
-		st.wait = waitFacts
+		st.wait, st.startedAt = waitFacts, m.clock.now
 		m.readRecord()
 		m.vm.finding = m.out.newOp()
 		m.out.emit(FindVM{Op: m.vm.finding})
@@ -192,6 +195,9 @@ func (st *idleState) chooseAsPrimary(have bool) {
 			m.toHeld("the guest does not run")
 		}
 		st.schedulePoll()
+	case m.owner.OtherCopy() == "" && st.mayLearnBetter():
+		m.setReason("the guest is started once the other hosts have reported, or in " + m.cfg.AdoptWait.String())
+		st.schedulePoll()
 	case m.owner.OtherCopy() == "":
 		m.toPromoting(promoteLaunch, Alone, "the guest is started")
 	case have:
@@ -219,6 +225,13 @@ func (st *idleState) chooseAsPrimary(have bool) {
 		}
 		st.schedulePoll()
 	}
+}
+
+// mayLearnBetter reports whether a colod that has just started is to wait for its links. If this host
+// and the witness were both set back, only another host knows that the guest has run since.
+func (st *idleState) mayLearnBetter() bool {
+	m := st.m
+	return m.cfg.Identity.IsOfAnotherRun() && m.clock.now < st.startedAt+m.cfg.AdoptWait && !m.peers.haveAllReported()
 }
 
 // chooseAsSecondary is chooseState for a secondary VM that the previous colod left behind. A live

@@ -1,9 +1,11 @@
 package pair
 
 import (
+	"slices"
 	"strings"
 	"time"
 
+	"colod/coordinator/arbiter"
 	"colod/coordinator/pair/internal/ownership"
 	"colod/internal/identity"
 )
@@ -151,6 +153,18 @@ func (ps *peerSet) knowsNewerRecord() bool { return ps.newestGeneration() > ps.o
 // isServing reports whether a status is that of a primary whose output reaches clients.
 func (ps *peerSet) isServing(s Status) bool {
 	return s.Role == Speaker && s.State != Promoting && s.State != Claiming && s.Generation >= ps.owner.Record.Generation
+}
+
+// servesBy reports whether the primary of r is connected, runs the guest by that generation, and
+// keeps a history of its disks.
+func (ps *peerSet) servesBy(r arbiter.Record) bool {
+	s := ps.lastStatus(r.Speaker)
+	return s != nil && s.HasVM && s.Identity != nil && s.Arbiter == ps.owner.Arbiter && s.Generation == r.Generation && !r.Ended && ps.isServing(*s)
+}
+
+// haveAllReported reports whether each node of the pair's list has said which record it knows.
+func (ps *peerSet) haveAllReported() bool {
+	return !slices.ContainsFunc(ps.cfg.Peers, func(name string) bool { return ps.lastStatus(name) == nil })
 }
 
 // findNewerPrimary returns a connected node that runs the guest by a newer record, or "".

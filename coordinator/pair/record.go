@@ -27,6 +27,11 @@ func (m *Machine) rejectStaleRecord(ev Event) Event {
 	switch ev := ev.(type) {
 	case RecordRead:
 		m.owner.DetectNewArbiter(ev.Arbiter)
+		if ev.Op == m.owner.ReadOp && ev.Err == "" && m.vm.id == 0 && ev.Record.Generation == m.owner.Record.Generation && m.peers.servesBy(ev.Record) {
+			// A restored witness has given this generation out twice. The primary cannot see that, so
+			// this host gives way. The histories decide whether its disks may be overwritten.
+			m.owner.Learn(ev.Record)
+		}
 		if ev.Op != m.owner.ReadOp || ev.Err != "" || !m.owner.DetectStaleRead(ev.Record) {
 			return ev
 		}

@@ -70,6 +70,12 @@ func (n *node) swap(a pair.Swap) {
 		if *rec != a.Prev && w.opt.Mutation != NoCompare {
 			return false
 		}
+		if w.opt.SetBack {
+			w.past.noteRecord(*rec, a.Next)
+		}
+		if n.namesake && !n.found.Exists() {
+			n.found = *rec
+		}
 		*rec = a.Next
 		w.logf("record: %v (%s)", a.Next, a.Next.Reason)
 		w.checkAlone()

@@ -186,3 +186,55 @@ func TestStoppedAndReplaced(t *testing.T) {
 		}
 	})
 }
+
+// TestHostAndWitnessSetBack: a host and the witness are restored to a time when that host ran the
+// guest alone. Only the other host knows better, so it is asked before the start.
+func TestHostAndWitnessSetBack(t *testing.T) {
+	eachKind(t, []string{"other host runs", "other host is off"}, func(w *world, kind string) {
+		a, b := w.guideSetBack(2)
+		b.crash()
+		w.await("the loss of b", func() bool { return a.m.State() == pair.Solo && !a.image.unsaved })
+		old, record := a.takeBackup(), w.arb.rec
+		b.boot()
+		w.protected("the return of b", 60*sec)
+		a.restore(old)
+		w.await("the takeover", func() bool { return b.m.State() == pair.Solo })
+		w.serves(b)
+		vm := b.vm
+		w.arb.rec, w.past.doubtful = record, true
+		if kind == "other host is off" {
+			b.crash()
+			a.boot()
+			if !w.run(w.now+4*sec, func() bool { return a.m.State() == pair.Solo }) {
+				w.fail("progress", "the start waits too long for a host that is off: %s", w.states())
+			}
+			return
+		}
+		a.boot()
+		w.run(w.now+30*sec, nil)
+		if b.vm != vm || !vm.alive || w.incarnation != 1 {
+			w.fail("twice", "the restored host has started the guest: %s", w.states())
+		}
+	})
+}
+
+// TestGenerationGivenTwice: after it and the witness are restored, the primary writes a record whose
+// generation the other host knows with another content. That host follows it all the same.
+func TestGenerationGivenTwice(t *testing.T) {
+	eachKind(t, []string{"shut down"}, func(w *world, kind string) {
+		a, b := w.guideSetBack(2)
+		old, record := a.takeBackup(), w.arb.rec
+		w.carryOut(a, pair.Ask{Op: pair.OpStop})
+		w.run(w.now+2*sec, nil)
+		b.crash()
+		a.restore(old)
+		w.arb.rec, w.past.doubtful = record, true
+		a.boot()
+		w.await("the start", func() bool { return a.m.State() == pair.Solo })
+		if known := b.m.Record(); w.arb.rec.Generation != known.Generation || !known.Ended {
+			w.fail("model", "the story misses its subject: %s", w.states())
+		}
+		b.boot()
+		w.protected(kind, 60*sec)
+	})
+}

@@ -63,6 +63,9 @@ type node struct {
 	restored     *pair.Newest     // the note that the next run of colod finds, if not that of the last run
 	naming       arbiter.Record   // the last one that was to be replaced by one with a standby
 	namesake     bool             // another machine has its place: it reaches only the arbiter and clients
+	isCopy       bool             // it is a namesake, and a system backup of the machine that has its place
+	bootEpoch    identity.Epoch   // the newest one of a namesake when it was switched on
+	found        arbiter.Record   // the first one that a namesake has replaced
 	linkSess     string
 	pipe         *pipeEnd
 	speaking     bool              // Speak is being carried out: the record was won

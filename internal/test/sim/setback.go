@@ -7,7 +7,6 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/pair"
 	"colod/internal/identity"
-	"colod/proxy"
 )
 
 // past is what the stories of Options.SetBack keep. Their answers form a tree, because a guest can
@@ -20,11 +19,12 @@ type past struct {
 	kept    []uint64          // what the images hold that were kept because of a doubt
 	torn    []identity.Epoch  // in which a backup was taken that a guest was started from
 
-	// doubtful is set once something was done that no host can always tell: the witness was set back,
-	// or a copy of a host was switched on beside it. Two primaries are then possible for a while.
+	// doubtful is set once the witness was set back, or a copy of a host was switched on beside it. A
+	// host may then serve clients against the record. Only checkOnePrimary says whether two may.
 	doubtful bool
-	both     int64 // since when there are two; 0 = there are not
-	decided  bool  // a person has chosen, or forced
+	before   map[arbiter.Record]arbiter.Record // the record that each one has replaced
+	twice    map[[2]*vm]int64                  // since when each two VMs are both primaries
+	decided  bool                              // a person has chosen, or forced
 	peaceAt  int64
 }
 
@@ -83,37 +83,6 @@ func (w *world) checkOverwrite(o *node) {
 	}
 }
 
-// noticeTime is how long two primaries may take to find each other out by the record.
-const noticeTime = 25 * sec
-
-// checkOnePrimary counts the nodes whose guest can answer clients.
-func (w *world) checkOnePrimary() {
-	var serving []*node
-	for _, n := range w.nodes {
-		if v := n.vm; v != nil && v.alive && (n.mode == proxy.Pass || n.role() == "solo" || n.role() == "primary" && n.m.State() != pair.Claiming) {
-			serving = append(serving, n)
-		}
-	}
-	p := &w.past
-	if n := w.nodes[len(w.nodes)-1]; n.namesake && n.image.installation != "" && n.image.installation == w.byName(n.name).image.installation {
-		p.doubtful = true // one is a copy of the other
-	}
-	switch {
-	case len(serving) < 2:
-		p.both = 0
-	case !p.doubtful && serving[0].name == serving[len(serving)-1].name, !p.doubtful && serving[len(serving)-1].namesake:
-		w.fail("namesake", "a replaced machine runs the guest too: %s", w.states())
-	case !p.doubtful: // checkAlone and checkSegment judge the moments of a takeover
-	case p.both == 0:
-		p.both = w.now
-		if serving[len(serving)-1].namesake || !serving[0].armed() && !serving[1].armed() {
-			w.stats.Untold++
-		}
-	case w.now-p.both > noticeTime:
-		w.fail("twice", "two primaries do not find each other out: %s", w.states())
-	}
-}
-
 func (n *node) takeBackup() backup {
 	b := backup{n.image, n.newestNote()}
 	b.image.torn = b.image.torn || n.vm != nil && n.vm.alive
@@ -135,7 +104,10 @@ func (w *world) tellSetBack() {
 		w.run(w.now+w.between(0, []int64{200 * ms, 3 * sec, 12 * sec}[w.rnd(3)]), nil)
 	}
 	w.run(w.now+w.between(0, 40*sec), nil)
-	w.switchNamesakeOff()
+	if w.nodes[len(w.nodes)-1].namesake {
+		w.switchNamesakeOff()
+		w.run(w.now+noticeTime/2, nil) // its last write is found by the next look at the record
+	}
 	w.past.peaceAt = w.now
 	w.peace()
 }
@@ -145,7 +117,7 @@ func (w *world) meddle(n *node) {
 	p := &w.past
 	kinds := []string{
 		"back up", "back up", "host off", "host off", "host on", "host on", "host on", "all off", "restart", "switchover",
-		"restore witness", "restore host", "replace", "old one instead", "old one beside", "copy beside",
+		"restore witness", "restore host", "restore host and witness", "replace", "old one instead", "old one beside", "copy beside",
 	}
 	kind := kinds[w.rnd(len(kinds)-w.rnd(2))]
 	w.logf("ADMINISTRATOR: %s, %s", kind, n.name)
@@ -176,6 +148,13 @@ func (w *world) meddle(n *node) {
 	case "restore host":
 		if len(backups) > 0 {
 			n.restore(backups[w.rnd(len(backups))])
+			w.after(w.between(sec, 10*sec), n.boot)
+		}
+	case "restore host and witness":
+		if len(backups) > 0 {
+			i := w.rnd(len(backups))
+			n.restore(backups[i])
+			w.arb.rec, p.doubtful = p.records[i], true
 			w.after(w.between(sec, 10*sec), n.boot)
 		}
 	case "replace":
@@ -209,6 +188,7 @@ func (w *world) switchNamesakeOn(of *node, b backup) {
 	w.stats.Namesakes++
 	n := &node{w: w, i: maxNodes - 1, name: of.name, namesake: true, rate: 1024, told: slices.Clone(of.told), boots: w.stats.Namesakes << 16}
 	w.nodes = append(w.nodes, n)
+	n.bootEpoch = b.image.history.Head()
 	n.restore(b)
 	n.boot()
 }

@@ -72,8 +72,8 @@ type Stats struct {
 	// Parted is how often an operator had to choose between histories, and Kept how often a host kept
 	// its disk because of a doubt. Namesakes is how often a second machine of one name was switched on.
 	Parted, Kept, Namesakes uint64
-	// Untold is how often two primaries ran for a while in a way that nobody can tell at once.
-	Untold uint64
+	// How often two primaries ran for a while: beside a system backup, and after the witness was restored.
+	TwiceByCopy, TwiceByWitness uint64
 	// Thrown are segments that a deaf QEMU threw away; Missed are those of them that a client had to send again.
 	Thrown, Missed uint64
 }
