@@ -45,6 +45,12 @@ func (d *Driver) Ask(ctx context.Context, a pair.Ask) error {
 func (d *Driver) askIf(ctx context.Context, a pair.Ask, may func() error) error {
 	launches := a.Op == pair.OpStart || a.Op == pair.OpForce
 	if launches || a.Op == pair.OpAdopt {
+		// A start that wins the record with outdated images keeps the VM from the host with the right
+		// ones. So what the last move has queued comes first. The launch reports a worker that hangs.
+		if d.hasDeadVM() {
+			_ = d.workers.vm.queue(func() {}).await(d.arbiterLimit)
+		}
+		_ = d.workers.disk.queue(func() {}).await(d.arbiterLimit)
 		d.tellWorth(d.LastRecord()) // somebody may have replaced them a moment ago
 	}
 	if launches {

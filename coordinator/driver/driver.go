@@ -400,6 +400,9 @@ func (d *Driver) moved(a pair.Moved) {
 	if !d.history.HasLastState() { // else the disks here are not outdated, although the record does not name this node
 		d.disks.Moved(d.loop.machine, a.To)
 	}
+	if a.To == pair.Stopped && !d.loop.machine.HasVM() {
+		d.workers.vm.do(d.clearDeadVM)
+	}
 	d.reserved.moved(a)
 	if a.From == pair.Syncing && a.To == pair.Protected {
 		d.versions.Forget(d.loop.machine.Partner())

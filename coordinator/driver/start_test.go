@@ -11,6 +11,7 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
 	"colod/coordinator/pair"
+	"colod/internal/test/must"
 )
 
 // A request to start the guest that launches nothing does not let colod launch the VM later.
@@ -47,6 +48,17 @@ func TestStartThatLosesTheRecordChangesNothing(t *testing.T) {
 	if err == nil || ctx.Err() != nil || a.Custody.Launches() {
 		t.Errorf("the start was answered with %v; colod may launch the VM: %v", err, a.Custody.Launches())
 	}
+}
+
+// A secondary's VM can die just before the guest is shut down. The driver must not keep it, because
+// it would not look at its images before the next start.
+func TestDeadSecondaryIsForgotten(t *testing.T) {
+	a, b := newTestPair(t).protected()
+	must.OK(t, a.Ask(t.Context(), pair.Ask{Op: pair.OpMaintenance, On: true})) // no new secondary
+	b.pair.Hosts.VM(b.dir).Die("guest-shutdown")
+	a.awaitState("solo", "speaker")
+	must.OK(t, a.Ask(t.Context(), pair.Ask{Op: pair.OpDelete}))
+	b.await("the end of the dead VM", func(st api.PairStatus) bool { return st.State == "stopped" && b.VM() == nil })
 }
 
 // A start on a node whose images are outdated because the guest runs on the other one is refused for that, and not with what to

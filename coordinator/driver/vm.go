@@ -382,6 +382,33 @@ func (d *Driver) clear(ctx context.Context) error {
 	return nil
 }
 
+// hasDeadVM reports whether the driver still holds a VM that has died.
+func (d *Driver) hasDeadVM() bool {
+	h := d.vm.Load()
+	if h == nil {
+		return false
+	}
+	select {
+	case <-h.Died():
+		return true
+	default:
+		return false
+	}
+}
+
+// clearDeadVM forgets a VM that has died, which the machine does not end. While the driver holds it,
+// its images count as in use: nobody judges them before a start.
+func (d *Driver) clearDeadVM() {
+	if !d.hasDeadVM() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
+	defer cancel()
+	if err := d.clear(ctx); err != nil {
+		d.log.Warn().Err(err).Msg("cannot remove the VM that has died")
+	}
+}
+
 func (d *Driver) endVM(a pair.EndVM) {
 	ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
 	defer cancel()

@@ -99,6 +99,10 @@ func (m *Machine) askStart(a Ask) string {
 		if m.idle.wait == waitFormer && a.Force && !m.owner.Record.Exists() {
 			return m.startFromLocalDisks(a)
 		}
+		if m.idle.wait == waitLinks {
+			m.requests.add(a)
+			return ""
+		}
 		if m.idle.wait != waitHeld {
 			return m.busy()
 		}
@@ -121,6 +125,11 @@ func (m *Machine) askStart(a Ask) string {
 		m.requests.reply(a, "")
 	case Standby:
 		return m.startFromLocalDisks(a)
+	case Claiming:
+		if m.vm.id != 0 || a.Op != OpStart {
+			return m.busy()
+		}
+		m.requests.add(a) // the claim is for a start
 	case Promoting:
 		m.requests.add(a)
 		if m.promoting.launching && m.vm.launching == 0 && m.vm.ending == 0 && m.clock.isSet(timerRetry) {

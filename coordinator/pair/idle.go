@@ -19,6 +19,7 @@ const (
 	waitFormer                  // the other nodes' word about the record of a replaced arbiter
 	waitStatus                  // the first status of connected nodes, before the pair is taken for a new one
 	waitServed                  // the node that has won the record is to be heard: the VM here was handed over to it
+	waitLinks                   // the first status of the other hosts, before the guest is started
 )
 
 // idleState handles Idle.
@@ -196,6 +197,7 @@ func (st *idleState) chooseAsPrimary(have bool) {
 		}
 		st.schedulePoll()
 	case m.owner.OtherCopy() == "" && st.mayLearnBetter():
+		st.wait = waitLinks
 		m.setReason("the guest is started once the other hosts have reported, or in " + m.cfg.AdoptWait.String())
 		st.schedulePoll()
 	case m.owner.OtherCopy() == "":

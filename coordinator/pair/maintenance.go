@@ -89,6 +89,7 @@ func (m *Machine) toHeld(reason string) {
 	m.idle.wait = waitHeld
 	m.reason = reason + "; " + m.startHeld()
 	m.out.warn(m.reason)
+	m.requests.answerStart(m.reason)
 	m.clock.set(timerPoll, m.cfg.RecordPoll)
 	m.sendStatus()
 }
