@@ -28,10 +28,11 @@ import (
 )
 
 // TestPowerCuts cuts the power of hosts with ext4 and XFS, so that they lose what they had not synced.
+// Redis writes to the first disk. In the random rounds, a database's scattered writes go to the second.
 func TestPowerCuts(t *testing.T) {
 	besideEarly(t)
 	timeout := max(500*time.Millisecond, heartbeatTimeout)
-	l := up(t, "cuts", lab.Options{Disk: "32M", FileSystems: []string{"ext4", "xfs"}, Timeout: timeout})
+	l := up(t, "cuts", lab.Options{Disk: "32M", MoreDisks: []lab.Disk{scatteredDisk}, FileSystems: []string{"ext4", "xfs"}, Timeout: timeout})
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(l.Logs(80))
@@ -125,11 +126,16 @@ func cutAtRandom(t *testing.T, l *lab.Lab, w *writer, timeout time.Duration) {
 		_, err := l.Fault(t.Context(), lab.Heal, "")
 		must.OK(t, err)
 	}
+	s := newScatterer(t, l, "vdb")
 	for i := range n {
 		began := time.Now()
 		kind := kinds[i%len(kinds)]
 		if i%len(kinds) == 0 || random.IntN(3) > 0 {
 			awaitRoles(t, l, "", "")
+			wantEqualImages(t, l)
+			s.startAndSpread(t)
+		} else {
+			s.start()
 		}
 		time.Sleep(within(time.Second))
 		st := status(t, l)
@@ -178,6 +184,7 @@ func cutAtRandom(t *testing.T, l *lab.Lab, w *writer, timeout time.Duration) {
 			}
 		}
 		if both || kind == "primary" && st.State != "protected" {
+			s.stop()
 			w.reconnect(false)
 		}
 		counts[kind]++
@@ -197,12 +204,15 @@ func cutAtRandom(t *testing.T, l *lab.Lab, w *writer, timeout time.Duration) {
 			t.Logf("forced: %v: %s", err, out)
 			must.OK(t, w.await(t, 3*time.Minute))
 		}
+		s.check(t)
 		heal()
 		t.Logf("round %d: %s of a pair that was %s %v: %d writes are there, %.1f s", i, kind, st.State, found, w.confirmed.Load(), time.Since(began).Seconds())
 	}
+	awaitRoles(t, l, "", "")
+	wantEqualImages(t, l)
 	writes := w.confirmed.Load() - first
-	t.Logf("%d rounds %v: %d confirmed writes, none lost; %d clean file systems; %d rounds needed a person", n, counts, writes, checked, persons)
-	record(t, map[string]any{"rounds": n, "kinds": counts, "confirmed": writes, "checked_images": checked, "needed_a_person": persons})
+	t.Logf("%d rounds %v: %d confirmed writes and %d scattered ones, none lost; %d clean file systems; %d rounds needed a person", n, counts, writes, s.confirmed.Load(), checked, persons)
+	record(t, map[string]any{"rounds": n, "kinds": counts, "confirmed": writes, "scattered": s.confirmed.Load(), "checked_images": checked, "needed_a_person": persons})
 }
 
 // cutWhileResizing enlarges the disk by the manual's steps. Both hosts lose power after the second

@@ -2,24 +2,23 @@ package e2e
 
 import (
 	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"os"
 	"testing"
 	"time"
 
-	"colod/coordinator/api"
 	"colod/internal/lab"
 	"colod/internal/test/must"
 )
 
 // TestResync loses VMs and hosts while the guest writes all over a disk without syncing. Protection
 // must come back without reading the disk's data, and a full comparison must then find no difference.
+// Further cases add a database's scattered writes, of which no confirmed one may be lost.
 func TestResync(t *testing.T) {
 	besideEarly(t)
 	const data = 192 << 20
 	l := up(t, "resync", lab.Options{
-		Disk: "32M", MoreDisks: []lab.Disk{{Size: "256M", Kind: "replicated"}}, FileSystems: []string{"ext4", "xfs"}, Timeout: 2 * time.Second,
+		Disk: "32M", MoreDisks: []lab.Disk{{Size: "256M", Kind: "replicated"}, scatteredDisk}, FileSystems: []string{"ext4", "xfs"}, Timeout: 2 * time.Second,
 	})
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -31,21 +30,13 @@ func TestResync(t *testing.T) {
 	for _, node := range l.Nodes() { // faster than an emulated guest
 		writeImage(t, l.MoreImage(node, 0), 0, content)
 	}
-	verify := func(t *testing.T) {
-		t.Helper()
-		var v api.DisksVerified
-		out, errs, _ := colod(t, "disk", "verify", "--json", "--rate", "1G", "--socket", l.Socket(status(t, l).Speaker))
-		if err := json.Unmarshal([]byte(out), &v); err != nil || !v.Equal {
-			t.Fatalf("disk verify: %v: %s%s", err, out, errs)
-		}
-	}
 	// The guest changes the pages of a file while its kernel writes them out, and never writes them again.
 	inGuest(t, l, `cd $(awk '/vda/{print $2}' /proc/mounts); yes A | head -c 2097152 > /tmp/A; yes B | head -c 2097152 > /tmp/B
 		for n in 1 2 3; do cp /tmp/A busy$n
 			(while ! [ -e /tmp/stop$n ]; do for f in A B; do dd if=/tmp/$f of=busy$n bs=64k conv=notrunc; done; done 2> /dev/null) &
 			sleep 0.3; sync; touch /tmp/stop$n; wait
 		done; rm busy*; sync`)
-	verify(t)
+	wantEqualImages(t, l)
 
 	powerCut := func(nodes ...string) {
 		cutPower(t, l, nil, nodes...)
@@ -85,8 +76,11 @@ func TestResync(t *testing.T) {
 		{"primary's colod", either, func(p, _ string) { fault(t, l, lab.KillColod, p) }},
 		{"primary's VM", changes, func(p, _ string) { fault(t, l, lab.KillVM, p) }},
 	}
-	for i := range rounds(len(cases), 10*len(cases)) {
+	// Every second pass has the scattered writes. A short run ends after its first three cases.
+	s := newScatterer(t, l, "vdc")
+	for i := range rounds(len(cases)+3, 10*len(cases)) {
 		c, before := cases[i%len(cases)], status(t, l)
+		scattered := i/len(cases)%2 == 1
 		must.OK(t, l.AwaitGuest(t.Context()))
 		// The guest writes to 37 places that no sample covers, until it boots again.
 		inGuest(t, l, `if ! [ -e /tmp/count ]; then
@@ -95,7 +89,15 @@ func TestResync(t *testing.T) {
 			fi
 			: > /tmp/count; until [ -s /tmp/count ] || [ -e /tmp/failed ]; do sleep 0.1; done
 			! [ -e /tmp/failed ] || { tail -n 3 /tmp/dd >&2; false; }`)
+		if scattered {
+			c.name += " under scattered writes"
+			if c.reads == changes { // the log's extents may cover the data of the other disk too
+				c.reads = either
+			}
+			s.startAndSpread(t)
+		}
 		c.lose(before.Speaker, other(before.Speaker))
+		s.stop()
 		now := awaitRoles(t, l, "", "")
 		for limit := time.Now().Add(time.Minute); now.Generation == before.Generation && time.Now().Before(limit); time.Sleep(100 * time.Millisecond) {
 			now = awaitRoles(t, l, "", "")
@@ -113,7 +115,11 @@ func TestResync(t *testing.T) {
 			}
 			t.Logf("in the background: %+v", now.Disks.Verified)
 		}
-		verify(t)
+		wantEqualImages(t, l)
+		if scattered {
+			must.OK(t, l.AwaitGuest(t.Context()))
+			s.check(t)
+		}
 	}
 }
 

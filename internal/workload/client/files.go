@@ -29,28 +29,28 @@ type Files struct{ Dial DialFunc }
 
 // Write makes the guest compute a file.
 func (c Files) Write(ctx context.Context, f File, size, rate int64) error {
-	return c.transfer(ctx, http.MethodPost, fmt.Sprintf("/%s?size=%d&rate=%d", f, size, rate), nil, size)
+	return c.Dial.transfer(ctx, http.MethodPost, fmt.Sprintf("/files/%s?size=%d&rate=%d", f, size, rate), nil, size)
 }
 
 // Upload sends a file to the guest, which keeps it.
 func (c Files) Upload(ctx context.Context, f File, size, rate int64) error {
-	return c.transfer(ctx, http.MethodPut, "/"+f.String(), pattern.NewReader(f.Number, size, rate), size)
+	return c.Dial.transfer(ctx, http.MethodPut, "/files/"+f.String(), pattern.NewReader(f.Number, size, rate), size)
 }
 
 // Read makes the guest read a file of the given size from its disk into its page cache.
 func (c Files) Read(ctx context.Context, f File, size, rate int64) error {
-	return c.transfer(ctx, http.MethodGet, fmt.Sprintf("/%s?rate=%d", f, rate), nil, size)
+	return c.Dial.transfer(ctx, http.MethodGet, fmt.Sprintf("/files/%s?rate=%d", f, rate), nil, size)
 }
 
 // Remove deletes a file.
 func (c Files) Remove(ctx context.Context, f File) error {
-	return c.transfer(ctx, http.MethodDelete, "/"+f.String(), nil, 0)
+	return c.Dial.transfer(ctx, http.MethodDelete, "/files/"+f.String(), nil, 0)
 }
 
 // Check makes the guest compare every byte of its files. It fails unless the guest has exactly the
 // files of want, with these sizes.
 func (c Files) Check(ctx context.Context, want map[File]int64) error {
-	answer, err := c.request(ctx, http.MethodGet, "", nil, 0)
+	answer, err := c.Dial.request(ctx, http.MethodGet, "/files", nil, 0)
 	if err != nil {
 		return err
 	}
@@ -68,16 +68,16 @@ func (c Files) Check(ctx context.Context, want map[File]int64) error {
 	return nil
 }
 
-func (c Files) transfer(ctx context.Context, method, path string, body io.Reader, size int64) error {
-	answer, err := c.request(ctx, method, path, body, size)
+func (dial DialFunc) transfer(ctx context.Context, method, path string, body io.Reader, size int64) error {
+	answer, err := dial.request(ctx, method, path, body, size)
 	if err == nil && answer != strconv.FormatInt(size, 10) {
-		err = fmt.Errorf("%s /files%s: the guest counts %s bytes, want %d", method, path, answer, size)
+		err = fmt.Errorf("%s %s: the guest counts %s bytes, want %d", method, path, answer, size)
 	}
 	return err
 }
 
-func (c Files) request(ctx context.Context, method, path string, body io.Reader, size int64) (string, error) {
-	req, err := http.NewRequestWithContext(ctx, method, "http://guest/files"+path, body)
+func (dial DialFunc) request(ctx context.Context, method, path string, body io.Reader, size int64) (string, error) {
+	req, err := http.NewRequestWithContext(ctx, method, "http://guest"+path, body)
 	if err != nil {
 		return "", err
 	}
@@ -86,20 +86,20 @@ func (c Files) request(ctx context.Context, method, path string, body io.Reader,
 	}
 	transport := &http.Transport{
 		DisableKeepAlives: true,
-		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return c.Dial(ctx, 80) },
+		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx, 80) },
 	}
 	resp, err := transport.RoundTrip(req)
 	if err != nil {
-		return "", fmt.Errorf("%s /files%s: %w", method, path, err)
+		return "", fmt.Errorf("%s %s: %w", method, path, err)
 	}
 	defer resp.Body.Close()
 	data, err := io.ReadAll(resp.Body)
 	answer := strings.TrimSpace(string(data))
 	if err != nil {
-		return "", fmt.Errorf("%s /files%s: %w", method, path, err)
+		return "", fmt.Errorf("%s %s: %w", method, path, err)
 	}
 	if resp.StatusCode != http.StatusOK {
-		return "", fmt.Errorf("%s /files%s: %s: %s", method, path, resp.Status, answer)
+		return "", fmt.Errorf("%s %s: %s: %s", method, path, resp.Status, answer)
 	}
 	return answer, nil
 }

@@ -97,11 +97,12 @@ func handler() http.Handler {
 	mux.HandleFunc("GET /ask-time", askTime)
 	mux.HandleFunc("GET /job/{name}", job)
 	guestFiles().register(mux)
+	blockDevices("/dev").register(mux)
 	mux.HandleFunc("POST /watchdog", startWatchdog)
 	mux.HandleFunc("POST /reseed", reseed)
 	mux.HandleFunc("POST /agent", func(http.ResponseWriter, *http.Request) { askAgent() })
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
-		text(w, "colod lab guest\n/static/SIZE /random?bytes=N /time /sleep/DURATION /upload /counter /date /cookie /json /fetch?url=URL /ask-time?n=N&server=ADDRESS:PORT /job/NAME?n=N /files /watchdog /reseed /agent")
+		text(w, "colod lab guest\n/static/SIZE /random?bytes=N /time /sleep/DURATION /upload /counter /date /cookie /json /fetch?url=URL /ask-time?n=N&server=ADDRESS:PORT /job/NAME?n=N /files /blocks /watchdog /reseed /agent")
 	})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// The clock would make every answer differ between the two guests.
