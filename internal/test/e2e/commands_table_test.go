@@ -25,6 +25,7 @@ type command struct {
 	line    string
 	verdict verdict
 	ends    bool // it stops or pauses the VM, perhaps also if it fails
+	deletes bool // the same, and what was saved until then may count as another VM's
 	waits   bool // it waits for the witness, up to its --timeout
 	done    func()
 	failed  func(said string)
@@ -53,8 +54,8 @@ func (a *admin) chooseSlip() command {
 		"cdroms=/nosuch.iso", "cdroms="+a.dir, "vm.args=[-device,nosuch]", "vm.kernel=/nosuch", "bridge=nosuch", "ram=1G", "memory=320M cpu=nosuch",
 	)
 	lines := []string{
-		"disk add guest 0" + restart, "disk add guest big" + restart, "disk add guest -1G" + restart, "disk resize guest 1M", "disk resize guest 40",
-		"disk resize guest 64M --disk 7", "disk resize guest 40T", "disk remove guest --disk 7" + restart, "set backup.to=/nosuch/typo", "set gust memory=1G" + restart,
+		"disk add guest 0" + restart, "disk add guest big" + restart, "disk add guest -1G" + restart, "disk resize guest 1M --disk 0", "disk resize guest 40 --disk 0",
+		"disk resize guest 64M --disk 7", "disk resize guest 40T --disk 0", "disk remove guest --disk 7" + restart, "set backup.to=/nosuch/typo", "set gust memory=1G" + restart,
 		"rollback guest nosuch --yes", "snapshot guest ../up", "snapshot guest nosuch --delete", "restore guest /nosuch.qcow2 --yes", "restore guest " + program + " --yes",
 		"backup guest /nosuch/guest.qcow2", "stop gust", "stop guest --grace 2h", "start gust", "vm migrate guest --to nosuch", "vm delete guest", "vm pause gust",
 	}
@@ -92,7 +93,7 @@ func (a *admin) chooseDiskChange() command {
 	switch n := a.rng.IntN(3); {
 	case n == 0:
 		a.sizeMiB += 4 // also if it fails: a rollback may make the disk smaller, but nothing makes it larger
-		return command{line: fmt.Sprintf("disk resize guest %dM", a.sizeMiB), verdict: right, waits: true}
+		return command{line: fmt.Sprintf("disk resize guest %dM --disk 0", a.sizeMiB), verdict: right, waits: true}
 	case a.disks == 1, n == 1 && a.disks < 3:
 		return command{line: "disk add guest 8M" + restart, verdict: right, done: func() { a.disks++ }}
 	}
@@ -102,7 +103,7 @@ func (a *admin) chooseDiskChange() command {
 func (a *admin) chooseOperation() command {
 	return pick(a.rng,
 		command{line: "stop guest", verdict: right, ends: true, waits: true},
-		command{line: "vm delete guest --yes", verdict: right, ends: true, waits: true},
+		command{line: "vm delete guest --yes", verdict: right, ends: true, deletes: true, waits: true},
 		command{line: "vm pause guest", verdict: right, ends: true, waits: true},
 		command{line: "start guest", verdict: right, waits: true},
 		command{line: "vm resume guest", verdict: right, waits: true},
@@ -115,7 +116,7 @@ func (a *admin) chooseOperation() command {
 
 // chooseSaving takes a snapshot or a backup, or returns to one.
 func (a *admin) chooseSaving() command {
-	saved := savedDisks{name: fmt.Sprint("s", a.typed), values: a.values, disks: a.disks}
+	saved := savedDisks{name: fmt.Sprint("s", a.typed), values: a.values, disks: a.disks, deletions: a.deletions}
 	switch n := a.rng.IntN(4); {
 	case n == 0 && len(a.snapshots) > 0:
 		to := pick(a.rng, a.snapshots...)
@@ -136,7 +137,7 @@ func (a *admin) chooseSaving() command {
 // makeReturn makes the command that gives the VM older disks.
 func (a *admin) makeReturn(line string, to savedDisks) command {
 	c := command{line: line, verdict: doubtful}
-	if to.disks == 1 {
+	if to.disks == 1 && to.deletions == a.deletions {
 		c.verdict = right
 	}
 	c.done = func() { a.values, a.mayBeOff = slices.Clone(to.values), false }

@@ -104,6 +104,7 @@ type admin struct {
 	values   []int // that the VM may have: the confirmed one, and those whose fate is not known
 
 	disks, sizeMiB     int // as configured; the size is that of the first disk
+	deletions          int // how often a command was to delete the VM
 	snapshots, backups []savedDisks
 
 	typed  int
@@ -112,9 +113,10 @@ type admin struct {
 
 // savedDisks is a snapshot or a backup.
 type savedDisks struct {
-	name   string
-	values []int
-	disks  int
+	name      string
+	values    []int
+	disks     int
+	deletions int
 }
 
 func (a *admin) switchOff(host string) (on func()) {
@@ -158,6 +160,9 @@ func (a *admin) typeCommand(c command) {
 	}
 	a.typed++
 	a.mayBeOff = a.mayBeOff || c.ends
+	if c.deletes {
+		a.deletions++
+	}
 	said, err := a.run(pick(a.rng, a.hosts...), c.line)
 	switch {
 	case err == nil && c.verdict == wrong:
