@@ -32,7 +32,7 @@ UNIT = $(filter-out %/internal/test/e2e $(RACE),$(shell $(GO) list ./...))
 # in test-guests if it is an end-to-end test. So none can be left out.
 QEMU_TESTS    := ^TestReal
 WEB_TESTS     := ^Test(Page|HTMLInChromium)$$
-E2E_MAIN      := ^Test(Status|StaticAgrees|RandomDiverges|Transcripts|LossOf(Primary|Secondary|Node)|OtherFaults|Demo|Disk|EachAdviceIsFollowed)$$
+E2E_MAIN      := ^Test(Status|StaticAgrees|RandomDiverges|Transcripts|LossOf(Primary|Secondary|Node)|OtherFaults|Demo|Disk|RandomCommands|EachAdviceIsFollowed)$$
 E2E_SAMPLES   := ^TestPartitions$$/^both-ways$$|^TestPlannedOperations$$/^switchover$$
 E2E_FAULTS    := ^Test(Torture.*|SlowCopy|HungVM|Power.*|Lives|Partitions|Blips|PlannedOperations|ArbiterNotReady|.*Spare|FailoversInARow|MuteSecondary|FrozenColod|ClientsNetwork)$$
 E2E_DISKS     := ^Test(Disk.+|Large|Care|Restore.*|Backup.*)$$
