@@ -237,7 +237,7 @@ campaign: setup ## One end-to-end campaign in full: make campaign TEST=TestLossO
 	COLOD_LONG=1 COLOD_RESULTS=$(RESULTS) $(GO) test -count=1 -v -timeout 4h -run '^$(TEST)$$' ./internal/test/e2e
 
 BENCH = $(GO) run ./bench/cmd/bench -program $(or $(COLOD_PROGRAM),$(abspath $(BIN))) $(if $(ONLY),-only $(ONLY)) $(if $(CASE),-case $(CASE)) \
-	$(if $(BASE),-base $(BASE)) $(if $(LIMIT),-limit $(LIMIT))
+	$(if $(BASE),-base $(BASE)) $(if $(LIMIT),-limit $(LIMIT)) $(if $(SYSTEM),-system $(SYSTEM))
 
 .PHONY: bench
 bench: setup build ## Measure bench/REPORT.md, half an hour (root; LIMIT=20m, BASE=REVISION); ONLY=NAME,NAME or CASE=write/1 only prints
@@ -245,6 +245,7 @@ bench: setup build ## Measure bench/REPORT.md, half an hour (root; LIMIT=20m, BA
 
 .PHONY: bench-quick
 bench-quick: setup build ## The same with small amounts, into a temporary directory: shows that it works
+	$(if $(ONLY)$(CASE)$(SYSTEM),,$(BENCH) -quick -only disk-writes)
 	$(BENCH) -quick
 
 .PHONY: bench-report

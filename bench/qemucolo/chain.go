@@ -154,6 +154,11 @@ func (c *Chain) launch(ctx context.Context, node string, o Options, chardevs []s
 	if o.Disk != "" {
 		cfg.Args = append(cfg.Args, "-drive", "if=virtio,format=raw,snapshot=on,file="+strings.ReplaceAll(o.Disk, ",", ",,"))
 	}
+	disks, err := c.prepareDisks(ctx, node)
+	if err != nil {
+		return nil, fmt.Errorf("start QEMU's COLO: %w", err)
+	}
+	cfg.Args = append(cfg.Args, disks...)
 	if err := os.MkdirAll(cfg.RunDir, 0o700); err != nil {
 		return nil, fmt.Errorf("start QEMU's COLO: %w", err)
 	}
@@ -273,6 +278,9 @@ func (c *Chain) protect(ctx context.Context, o Options) error {
 	if o.OverTCP {
 		uri = fmt.Sprintf("tcp:%s:%d", lab.NodeBIPv4, portState)
 	}
+	if err := c.connectDisks(ctx); err != nil {
+		return fmt.Errorf("replicate the disks: %w", err)
+	}
 	if err := c.Secondary.PrepareSecondaryAt(ctx, uri); err != nil {
 		return err
 	}
@@ -284,7 +292,6 @@ func (c *Chain) protect(ctx context.Context, o Options) error {
 		return err
 	}
 	m := c.Primary.Monitor()
-	type object = map[string]any
 	filter := func(kind, id, queue, end, dev string) object {
 		return object{"qom-type": kind, "id": id, "netdev": "net0", "queue": queue, end: dev, "vnet_hdr_support": true}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"colod/bench/internal/probe"
 	"colod/bench/rig"
 	"colod/internal/lab"
 	"colod/internal/workload/client"
@@ -81,15 +82,15 @@ func (s *subject) measureWrite(t *rig.TB, add addFunc, size, rate int64) {
 // measureLoad watches a load that changes so many bytes of memory, and receives so many from clients.
 func (s *subject) measureLoad(t *rig.TB, add addFunc, changed, received int64, load func() error) {
 	w := s.openWindow(t)
-	p, wire, began := startProbe(t, s.lab), s.wireBytes(t), time.Now()
+	p, wire, began := probe.Start(t, s.lab), s.wireBytes(t), time.Now()
 	t.Must(load())
 	took := time.Since(began)
 	w.checkpoint() // so that all changed memory has crossed the wire, however long a system puts that off
-	exchanges := p.stop(t)
+	exchanges := p.Stop(t)
 	sent := float64(s.wireBytes(t)-wire) - float64(received)
-	add(longestWaitMS, longestWait(exchanges))
+	add(longestWaitMS, probe.LongestWait(exchanges))
 	if s.system == current || s.system == base {
-		paused, sent := s.pausedDuring(t, findLongest(exchanges))
+		paused, sent := s.pausedDuring(t, probe.FindLongest(exchanges))
 		add(pausedInWaitMS, paused)
 		add(sentInWaitMiB, sent)
 	}

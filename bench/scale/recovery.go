@@ -3,6 +3,7 @@ package scale
 import (
 	"time"
 
+	"colod/bench/internal/probe"
 	"colod/bench/rig"
 	"colod/internal/lab"
 	"colod/internal/sys/procstat"
@@ -44,7 +45,7 @@ func lossRow(memory, used int64, fault string) row {
 			defer func() { t.Must(s.lab.Files().Remove(t.Context(), f)) }()
 		}
 		s.openWindow(t)
-		before, p := s.awaitProtected(t, 0), startProbe(t, s.lab)
+		before, p := s.awaitProtected(t, 0), probe.Start(t, s.lab)
 		t.Must(sleep(t.Context(), afterwards))
 		began := time.Now()
 		_, err := s.lab.Fault(t.Context(), fault, before.Speaker)
@@ -58,9 +59,9 @@ func lossRow(memory, used int64, fault string) row {
 		st := s.awaitProtected(t, before.Generation)
 		took := time.Since(began)
 		t.Must(sleep(t.Context(), afterwards))
-		all := p.stop(t)
-		add(takeoverWaitMS, longestWait(untilFirstAfter(all, lost)))
-		add(longestWaitMS, longestWait(all))
+		all := p.Stop(t)
+		add(takeoverWaitMS, probe.LongestWait(probe.UntilFirstAfter(all, lost)))
+		add(longestWaitMS, probe.LongestWait(all))
 		add(unprotectedS, took.Seconds())
 		add(checkpointCount, float64(len(s.pausesSince(t, began))))
 		pid, err := s.lab.VM(st.Standby)

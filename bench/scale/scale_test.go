@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"colod/bench/report"
 	"colod/bench/rig"
@@ -115,14 +114,5 @@ func TestReadSince(t *testing.T) {
 	after := map[int]usage{1: {0, 100 + 20 + 1005}, 3: {1, 13}, 4: {1, 40}}
 	if got := readSince(before, after); got != 20+5+3+40 {
 		t.Errorf("read %d", got)
-	}
-}
-
-// TestWaitAtTakeover: the wait that spans the loss counts, and a later one of the first copy does not.
-func TestWaitAtTakeover(t *testing.T) {
-	at := func(ms int64) time.Time { return time.UnixMilli(ms) }
-	all := []exchange{{at(0), at(1)}, {at(10), at(40)}, {at(50), at(52)}, {at(60), at(900)}}
-	if takeover, whole := longestWait(untilFirstAfter(all, at(11))), longestWait(all); takeover != 30 || whole != 840 {
-		t.Errorf("%g ms at the takeover, %g in all", takeover, whole)
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"colod/bench/internal/probe"
 	"colod/bench/qemucolo"
 	"colod/bench/rig"
 	"colod/bench/vmlab"
@@ -83,9 +84,9 @@ func (s *subject) startChain(ctx context.Context, t *rig.TB, opt lab.Options) {
 	if opt.Disk != "" {
 		o.Disk = s.lab.DiskImage(lab.NodeA)
 	}
-	var p *probe
+	var p *probe.Probe
 	var began time.Time
-	o.BeforeCopy = func() { p, began = startProbe(t, s.lab), time.Now() }
+	o.BeforeCopy = func() { p, began = probe.Start(t, s.lab), time.Now() }
 	t.Cleanup(func() {
 		if s.chain != nil {
 			t.Must(s.chain.Close())
@@ -94,7 +95,7 @@ func (s *subject) startChain(ctx context.Context, t *rig.TB, opt lab.Options) {
 	s.chain, err = qemucolo.Start(ctx, s.lab, o)
 	t.Must(err)
 	s.firstCopyTook = time.Since(began)
-	s.firstCopyWait = longestWait(p.stop(t))
+	s.firstCopyWait = probe.LongestWait(p.Stop(t))
 }
 
 // works reports whether the guest has begun the work of its command line.
@@ -181,10 +182,10 @@ func (s *subject) records(t *rig.TB) (all []api.CheckpointRecord) {
 
 // pausedDuring logs the checkpoints that an exchange has met, and returns for how many ms of it they paused
 // the guest, and how many MiB they sent.
-func (s *subject) pausedDuring(t *rig.TB, e exchange) (paused, sent float64) {
-	length := milliseconds(e.answered.Sub(e.sent))
+func (s *subject) pausedDuring(t *rig.TB, e probe.Exchange) (paused, sent float64) {
+	length := milliseconds(e.Answered.Sub(e.Sent))
 	for _, c := range s.records(t) {
-		stop := milliseconds(c.Time.Sub(e.sent)) + c.RequestMS
+		stop := milliseconds(c.Time.Sub(e.Sent)) + c.RequestMS
 		if overlap := min(stop+c.StopMS, length) - max(stop, 0); overlap > 0 {
 			paused, sent = paused+overlap, sent+float64(cmp.Or(c.WireBytes, c.Bytes))/mib
 			t.Logf("  a checkpoint %v in the longest wait, %.1f ms after its start: buffer %.1f, request %.1f, transfer %.1f, load %.1f ms; %d KiB of state, %d on the wire",

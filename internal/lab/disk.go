@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -17,6 +18,11 @@ type Disk struct {
 	// Image is the path of a shared disk, which must exist. Each node has that of a replicated one in its own
 	// directory, where it is made.
 	Image string `json:"image,omitempty"`
+	// Unformatted leaves a replicated disk without a file system, so that it may have any size. Only
+	// such a disk can have the next two fields. A native guest gets it too, and so does node b of a bare lab.
+	Unformatted bool   `json:"unformatted,omitempty"`
+	Format      string `json:"format,omitempty"` // "raw" or "qcow2"; "raw"
+	From        string `json:"from,omitempty"`   // a raw image of the same size with its content; "": zeros
 }
 
 // DiskImage is the path of the guest's first disk on a node.
@@ -35,26 +41,42 @@ func (l *Lab) DiskImage(node string) string {
 
 // MoreImage is the path of a further disk, the first of which is 0, on a node.
 func (l *Lab) MoreImage(node string, i int) string {
-	return filepath.Join(l.storageDir(node), fmt.Sprintf("more%d.raw", i))
+	return filepath.Join(l.storageDir(node), fmt.Sprintf("more%d.%s", i, l.state.MoreDisks[i].format()))
+}
+
+func (d Disk) format() string { return cmp.Or(d.Format, "raw") }
+
+// UnformattedDisks are those of the further disks, with their images on a node.
+func (l *Lab) UnformattedDisks(node string) (all []Disk) {
+	for i, d := range l.state.MoreDisks {
+		if d.Unformatted {
+			d.Image, d.Format = l.MoreImage(node, i), d.format()
+			all = append(all, d)
+		}
+	}
+	return all
 }
 
 // diskConfig is one disk in a node's configuration file.
-type diskConfig struct{ Path, Format, Size, Kind string }
+type diskConfig struct {
+	Path, Format, Size, Kind string
+	unformatted              bool
+}
 
 // disks are those of the guest as a node's configuration has them.
 func (l *Lab) disks(node string) (all []diskConfig) {
 	if o := l.state.Own; o != nil {
-		all = append(all, diskConfig{l.DiskImage(node), "qcow2", fmt.Sprintf("%dK", o.Size>>10), "replicated"})
+		all = append(all, diskConfig{l.DiskImage(node), "qcow2", fmt.Sprintf("%dK", o.Size>>10), "replicated", false})
 	}
 	if l.state.Disk != "" {
-		all = append(all, diskConfig{l.DiskImage(node), "raw", l.state.Disk, "replicated"})
+		all = append(all, diskConfig{l.DiskImage(node), "raw", l.state.Disk, "replicated", false})
 	}
 	for i, d := range l.state.MoreDisks {
 		path := d.Image
 		if path == "" {
 			path = l.MoreImage(node, i)
 		}
-		all = append(all, diskConfig{path, "raw", d.Size, d.Kind})
+		all = append(all, diskConfig{path, d.format(), d.Size, d.Kind, d.Unformatted})
 	}
 	return all
 }
@@ -88,14 +110,33 @@ func (l *Lab) ResizeGuest(node, memory string) error {
 // makeDisks makes the images of node a, with empty file systems. colod makes those of the other nodes.
 func (l *Lab) makeDisks(ctx context.Context) error {
 	for _, d := range l.disks(NodeA) {
-		if d.Kind != "replicated" || d.Format != "raw" {
+		if d.Kind != "replicated" || d.Format != "raw" || d.unformatted {
 			continue
 		}
 		if err := makeDisk(ctx, d.Path, d.Size); err != nil {
 			return fmt.Errorf("make the guest's disk: %w", err)
 		}
 	}
+	unformatted := l.UnformattedDisks(NodeA)
+	if l.state.Bare {
+		unformatted = append(unformatted, l.UnformattedDisks(NodeB)...)
+	}
+	for _, d := range unformatted {
+		if err := d.makeUnformatted(ctx); err != nil {
+			return fmt.Errorf("make the guest's disk: %w", err)
+		}
+	}
 	return nil
+}
+
+func (d Disk) makeUnformatted(ctx context.Context) error {
+	if err := os.MkdirAll(filepath.Dir(d.Image), 0o755); err != nil {
+		return err
+	}
+	if d.From != "" {
+		return run(ctx, "qemu-img", "convert", "-t", "writeback", "-f", "raw", "-O", d.Format, d.From, d.Image) // with a sync at the end
+	}
+	return run(ctx, "qemu-img", "create", "-q", "-f", d.Format, d.Image, d.Size)
 }
 
 func makeDisk(ctx context.Context, path, length string) error {

@@ -327,6 +327,8 @@ func Up(ctx context.Context, opt Options) (_ *Lab, err error) {
 		l.state.SSHKey, l.state.Known, l.state.CACert = img.SSHKey, img.Known, img.CACert
 		if l.state.Disk != "" {
 			l.state.Append += " colod.disk=vda"
+		} else if len(l.state.MoreDisks) > 0 {
+			l.state.Append += " colod.blocks=yes"
 		}
 		if opt.Unaided {
 			l.state.Append += " colod.network=usual"

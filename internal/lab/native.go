@@ -82,6 +82,9 @@ func (l *Lab) startNative(ctx context.Context) error {
 	if l.state.Disk != "" {
 		args = append(args, "-drive", "if=virtio,format=raw,file="+l.DiskImage(NodeA))
 	}
+	for _, d := range l.UnformattedDisks(NodeA) {
+		args = append(args, "-drive", "if=virtio,format="+d.Format+",file="+d.Image)
+	}
 	pid, err := startIn(ns, args, filepath.Join(dir, "qemu.log"))
 	if err != nil {
 		return err

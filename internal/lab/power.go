@@ -66,6 +66,9 @@ func (l *Lab) makeVolumes(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		if d.unformatted { // it stays sparse, and a file system of terabytes takes long to make
+			n = min(n, 16<<30)
+		}
 		size += 4 * int64(n) // former images and snapshots too
 	}
 	for i, node := range l.Nodes() {

@@ -10,6 +10,7 @@ import (
 	"colod/bench/datapath"
 	"colod/bench/drop"
 	"colod/bench/failover"
+	"colod/bench/internal/diskwrites"
 	"colod/bench/internal/services"
 	"colod/bench/load"
 	"colod/bench/moment"
@@ -33,6 +34,7 @@ var benchmarks = []rig.Benchmark{
 	moment.Benchmark,
 	services.Benchmark,
 	services.Captures,
+	diskwrites.Benchmark,
 }
 
 var coloCompare = rig.Benchmark{

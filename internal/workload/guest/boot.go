@@ -49,6 +49,11 @@ func boot() error {
 			return err
 		}
 	}
+	if args["colod.blocks"] != "" { // disks without a file system
+		if err := loadModules("disk-order"); err != nil {
+			return err
+		}
+	}
 	if args["colod.cdrom"] != "" {
 		if err := loadModules("cdrom-order"); err != nil {
 			return err

@@ -1,4 +1,5 @@
-package scale
+// Package probe is the client whose waits the benchmarks measure.
+package probe
 
 import (
 	"context"
@@ -15,31 +16,31 @@ import (
 // probeEvery is the time from an answer to the next request.
 const probeEvery = 10 * time.Millisecond
 
-// exchange is one request of a probe.
-type exchange struct{ sent, answered time.Time }
+// Exchange is one request of a probe.
+type Exchange struct{ Sent, Answered time.Time }
 
-// probe is a client that asks the guest's echo service again and again over one connection.
-type probe struct {
+// Probe is a client that asks the guest's echo service again and again over one connection.
+type Probe struct {
 	conn       net.Conn
 	quit, done chan struct{}
-	exchanges  []exchange
+	exchanges  []Exchange
 	err        error
 }
 
-// startProbe returns when the guest has answered once. That answer does not count.
-func startProbe(t *rig.TB, l *lab.Lab) *probe {
+// Start returns when the guest has answered once. That answer does not count.
+func Start(t *rig.TB, l *lab.Lab) *Probe {
 	conn, err := l.DialGuest(t.Context(), guest.PortEcho)
 	t.Must(err)
 	t.Cleanup(func() { conn.Close() })
 	context.AfterFunc(t.Context(), func() { conn.Close() })
-	p := &probe{conn: conn, quit: make(chan struct{}), done: make(chan struct{})}
+	p := &Probe{conn: conn, quit: make(chan struct{}), done: make(chan struct{})}
 	_, err = p.ask(0)
 	t.Must(err)
 	go p.run()
 	return p
 }
 
-func (p *probe) run() {
+func (p *Probe) run() {
 	defer close(p.done)
 	// The last request is sent after the end, so that a pause just before the end is always seen.
 	for n, last := byte(1), false; !last; n++ {
@@ -48,7 +49,7 @@ func (p *probe) run() {
 			last = true
 		case <-time.After(probeEvery):
 		}
-		var e exchange
+		var e Exchange
 		if e, p.err = p.ask(n); p.err != nil {
 			return
 		}
@@ -56,8 +57,8 @@ func (p *probe) run() {
 	}
 }
 
-func (p *probe) ask(n byte) (exchange, error) {
-	e, b := exchange{sent: time.Now()}, []byte{n}
+func (p *Probe) ask(n byte) (Exchange, error) {
+	e, b := Exchange{Sent: time.Now()}, []byte{n}
 	_, err := p.conn.Write(b)
 	if err == nil {
 		_, err = io.ReadFull(p.conn, b)
@@ -68,12 +69,12 @@ func (p *probe) ask(n byte) (exchange, error) {
 	if b[0] != n {
 		return e, fmt.Errorf("the client sent %d and got %d", n, b[0])
 	}
-	e.answered = time.Now()
+	e.Answered = time.Now()
 	return e, nil
 }
 
-// stop waits for the last answer, and returns all exchanges.
-func (p *probe) stop(t *rig.TB) []exchange {
+// Stop waits for the last answer, and returns all exchanges.
+func (p *Probe) Stop(t *rig.TB) []Exchange {
 	close(p.quit)
 	<-p.done
 	p.conn.Close()
@@ -81,26 +82,26 @@ func (p *probe) stop(t *rig.TB) []exchange {
 	return p.exchanges
 }
 
-// longestWait is in ms.
-func longestWait(all []exchange) float64 {
-	e := findLongest(all)
-	return milliseconds(e.answered.Sub(e.sent))
+// LongestWait is in ms.
+func LongestWait(all []Exchange) float64 {
+	e := FindLongest(all)
+	return float64(e.Answered.Sub(e.Sent).Microseconds()) / 1000
 }
 
-func findLongest(all []exchange) (longest exchange) {
+func FindLongest(all []Exchange) (longest Exchange) {
 	for _, e := range all {
-		if e.answered.Sub(e.sent) > longest.answered.Sub(longest.sent) {
+		if e.Answered.Sub(e.Sent) > longest.Answered.Sub(longest.Sent) {
 			longest = e
 		}
 	}
 	return longest
 }
 
-// untilFirstAfter are the exchanges up to the first one that was sent after a time. If a VM was
+// UntilFirstAfter are the exchanges up to the first one that was sent after a time. If a VM was
 // dead by then, they end with an answer of its successor.
-func untilFirstAfter(all []exchange, at time.Time) []exchange {
+func UntilFirstAfter(all []Exchange, at time.Time) []Exchange {
 	for i, e := range all {
-		if e.sent.After(at) {
+		if e.Sent.After(at) {
 			return all[:i+1]
 		}
 	}

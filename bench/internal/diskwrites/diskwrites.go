@@ -1,0 +1,186 @@
+// Package diskwrites measures what protection costs a VM that has large disks and writes to them.
+package diskwrites
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"colod/bench/internal/release"
+	"colod/bench/report"
+	"colod/bench/rig"
+	"colod/bench/vmlab"
+)
+
+// Benchmark is registered in bench/cmd/bench.
+var Benchmark = rig.Benchmark{
+	Name: "disk-writes", What: "large disks, bulk writes and a database's scattered writes",
+	Peer:  "an earlier release, an unprotected VM and QEMU's own block replication",
+	Cases: func() []string { return slices.Concat(loads, formats, fileSystems) }, Run: run,
+}
+
+// defaultBase is the earlier release, unless -base names another.
+const defaultBase = "14457e66"
+
+// The systems, by the names that -system takes.
+const (
+	native  = "native"
+	qemu    = "qemu"
+	base    = "base"
+	current = "colod"
+)
+
+// The loads, by the names that -case takes.
+const (
+	idlePause  = "idle-pause"
+	scattered  = "scattered"
+	bulkDirect = "bulk-direct"
+	bulkCached = "bulk-cached"
+	bulkRead   = "bulk-read"
+	reprotect  = "reprotect"
+)
+
+var (
+	systems     = []string{native, qemu, base, current}
+	loads       = []string{idlePause, scattered, bulkDirect, bulkCached, bulkRead, reprotect}
+	formats     = []string{"raw", "qcow2"}
+	fileSystems = []string{"ext4", "xfs"}
+)
+
+// storage is the format of the images, and the hosts' file system.
+type storage struct{ format, fileSystem string }
+
+func (s storage) String() string { return s.format + " on " + s.fileSystem }
+
+// plan is what a run measures.
+type plan struct {
+	systems, loads []string
+	writes, pauses []storage // for the loads that write or read, and for idlePause
+}
+
+// makePlan reads -system and -case. Of each kind of word, none means all. But a run that names no
+// format and no file system has each of them only once, and a quick one has only the first.
+func makePlan(o rig.Options) (plan, error) {
+	choose := func(all []string, words string) []string {
+		named := slices.DeleteFunc(slices.Clone(all), func(w string) bool { return !slices.Contains(strings.Split(words, ","), w) })
+		if len(named) == 0 {
+			return all
+		}
+		return named
+	}
+	for name := range strings.SplitSeq(o.System, ",") {
+		if o.System != "" && !slices.Contains(systems, name) {
+			return plan{}, fmt.Errorf("no system %q: want some of %s", name, strings.Join(systems, ", "))
+		}
+	}
+	p := plan{systems: choose(systems, o.System), loads: choose(loads, o.Case)}
+	if o.Quick && o.System == "" {
+		p.systems = []string{current}
+	}
+	if o.Case != "" && slices.ContainsFunc(slices.Concat(formats, fileSystems), o.Wants) {
+		for _, format := range choose(formats, o.Case) {
+			for _, fileSystem := range choose(fileSystems, o.Case) {
+				p.writes = append(p.writes, storage{format, fileSystem})
+			}
+		}
+		p.pauses = p.writes
+	} else {
+		p.writes = []storage{{"raw", "ext4"}, {"qcow2", "xfs"}}
+		if p.pauses = p.writes[:1]; o.Quick {
+			p.writes = p.pauses
+		}
+	}
+	if !p.has(idlePause) {
+		p.pauses = nil
+	} else if len(p.loads) == 1 {
+		p.writes = nil
+	}
+	return p, nil
+}
+
+func (p plan) has(load string) bool { return slices.Contains(p.loads, load) }
+
+// runner measures one lab after the other: two processors carry only one pair.
+type runner struct {
+	rig.Options
+	plan
+	program, baseProgram, baseName string
+
+	template string // the image that the written disk starts as
+	sheets   map[string]*report.Sheet
+	titles   []string // of the sheets, in the order of their first figures
+	failures []report.System
+}
+
+func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
+	p, err := makePlan(o)
+	if err != nil {
+		return nil, err
+	}
+	r := &runner{Options: o, plan: p, baseName: cmp.Or(o.Base, defaultBase), sheets: map[string]*report.Sheet{}}
+	err = rig.Run(ctx, "disk-writes", o.Log, func(t *rig.TB) {
+		t.Must(vmlab.Sweep(ctx, o.Log))
+		r.program = vmlab.Program(t)
+		if slices.Contains(p.systems, base) {
+			r.baseProgram, r.baseName = release.Find(t, r.baseName)
+		}
+		if len(p.writes) > 0 {
+			r.template = r.makeTemplate(t)
+		}
+		for _, st := range p.writes {
+			for _, system := range p.systems {
+				if system == base || system == current || slices.ContainsFunc(p.loads, isForAll) {
+					r.runLab(ctx, system, st.String(), func(t *rig.TB) { r.measureWrites(t, system, st) })
+				}
+			}
+		}
+		for _, st := range p.pauses {
+			for _, system := range p.systems {
+				if system != native {
+					r.measurePauses(ctx, system, st)
+				}
+			}
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	return []*report.Result{r.summarize()}, nil
+}
+
+// isForAll reports whether a load writes or reads, and needs no colod.
+func isForAll(load string) bool { return load != idlePause && load != reprotect }
+
+// runLab keeps a failure for the result, so that it does not take the other labs' figures away.
+func (r *runner) runLab(ctx context.Context, system, what string, measure func(*rig.TB)) {
+	if ctx.Err() != nil {
+		return
+	}
+	if err := rig.Run(ctx, system+", "+what, r.Log, measure); err != nil {
+		r.Log("%v", err)
+		r.failures = append(r.failures, report.System{Name: system, Failed: err.Error()})
+	}
+}
+
+// add records a system's value of a figure in this round.
+func (r *runner) add(title, system string, f figure, value float64) {
+	if r.sheets[title] == nil {
+		order := r.systems
+		if f.protectedOnly { // the first system is the reference of the ratios
+			order = slices.DeleteFunc(slices.Clone(order), func(s string) bool { return s == native || s == qemu && f == untilProtected })
+		}
+		r.sheets[title], r.titles = report.NewSheet(title, order...), append(r.titles, title)
+	}
+	r.sheets[title].Add(system, f.name, f.unit, f.better, value)
+	r.Log("%s, %s: %s %.2f %s", system, title, f.name, value, f.unit)
+}
+
+// choose returns the amount of a full run, or of a quick one.
+func (r *runner) choose(full, quick int64) int64 {
+	if r.Quick {
+		return quick
+	}
+	return full
+}

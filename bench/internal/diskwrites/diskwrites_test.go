@@ -1,0 +1,38 @@
+package diskwrites
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"colod/bench/rig"
+)
+
+func TestPlan(t *testing.T) {
+	for _, c := range []struct {
+		options rig.Options
+		want    string // systems, number of loads, storage of the writes and of the pauses
+	}{
+		{rig.Options{}, "[native qemu base colod] 6 [raw on ext4 qcow2 on xfs] [raw on ext4]"},
+		{rig.Options{Quick: true}, "[colod] 6 [raw on ext4] [raw on ext4]"},
+		{rig.Options{System: "colod,native", Case: "scattered,xfs"}, "[native colod] 1 [raw on xfs qcow2 on xfs] []"},
+		{rig.Options{System: "base", Case: "idle-pause,qcow2,ext4"}, "[base] 1 [] [qcow2 on ext4]"},
+	} {
+		p, err := makePlan(c.options)
+		if got := fmt.Sprint(p.systems, len(p.loads), p.writes, p.pauses); err != nil || got != c.want {
+			t.Errorf("-system %q -case %q: got %s, %v; want %s", c.options.System, c.options.Case, got, err, c.want)
+		}
+	}
+	if _, err := makePlan(rig.Options{System: "colod,xen"}); err == nil {
+		t.Error("an unknown system is accepted")
+	}
+}
+
+func TestBusiestThreadIsNoVCPU(t *testing.T) {
+	vm, daemon := process{"QEMU on a", 10, true}, process{"colod on a", 20, false}
+	before := map[thread]time.Duration{{vm, 10}: 100, {vm, 11}: 5000, {daemon, 21}: 9000}
+	after := map[thread]time.Duration{{vm, 10}: 140, {vm, 11}: 5900, {vm, 12}: 7, {daemon, 21}: 9030}
+	if got, want := compareThreads(before, after), (usage{77, 40, "the main thread of QEMU on a"}); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}

@@ -1,0 +1,91 @@
+package diskwrites
+
+import (
+	"colod/bench/report"
+)
+
+// Titles of the cases.
+const (
+	idleTitle      = "Idle VM"
+	coldTitle      = "Scattered synced writes, the first ones"
+	warmTitle      = "Scattered synced writes, later"
+	atOnceTitle    = "Scattered synced writes, 8 at once"
+	directTitle    = "Bulk write with O_DIRECT"
+	cachedTitle    = "Bulk write through the guest's page cache"
+	readTitle      = "Bulk read"
+	reprotectTitle = "Takeover under scattered writes"
+)
+
+func nameCase(title string, st storage) string { return title + " (" + st.String() + ")" }
+
+// figure is a row of a case's table.
+type figure struct {
+	name, unit, better string
+	protectedOnly      bool // the case has no unprotected VM
+}
+
+var (
+	latency        = figure{name: "mean latency", unit: "ms", better: "less"}
+	syncsPerWrite  = figure{name: "syncs on both hosts per write", better: "less"}
+	busiestThread  = figure{name: "busiest thread per write", unit: "µs", better: "less"}
+	allThreads     = figure{name: "all threads per write", unit: "µs", better: "less"}
+	writeRate      = figure{name: "writes", unit: "/s", better: "more"}
+	medianWait     = figure{name: "a client's median wait", unit: "ms", better: "less"}
+	p99Wait        = figure{name: "a client's p99 wait", unit: "ms", better: "less"}
+	byteRate       = figure{name: "rate", unit: "MiB/s", better: "more"}
+	longestWait    = figure{name: "a client's longest wait", unit: "ms", better: "less"}
+	untilProtected = figure{"until protected", "s", "less", true}
+	resyncRead     = figure{"read by the resync", "MiB", "less", true}
+)
+
+func leastPause(disks string) figure { return figure{"least pause with " + disks, "ms", "less", true} }
+
+func pauseGrowth(disks string) figure {
+	return figure{"pause with " + disks + ", of that with " + idleDisks[0].name, "", "less", true}
+}
+
+// summarize makes the result, with the figures that are wanted.
+func (r *runner) summarize() *report.Result {
+	res := &report.Result{
+		Name: "disk-writes", Title: "Disk writes", Rounds: r.Options.Rounds,
+		How: []string{
+			"The VM has 1 processor and 256 MiB. The daemons have the shipped defaults, with TLS and etcd, but a heartbeat timeout of " + heartbeatTimeout.String() + ". " +
+				"The system base is " + r.baseName + ", and qemu is QEMU's own COLO with its own block replication. Ratios are to a table's first column.",
+			"Scattered writes have 4 KiB, in a working set of 4 GiB. A bulk write has 1 GiB and no sync. Processor times leave out the vCPUs.",
+			"Unless -rounds is given, there are 3 rounds, 2 of a takeover, and 1 of a bulk write. The first scattered writes happen once for each boot.",
+		},
+		Limits: []string{
+			"Both hosts share one machine and one disk, and their wire has no limit. Their file systems are on loop devices, whose files the machine caches.",
+			"The systems are measured one after the other, and all rounds of a system share one boot.",
+			"A sixteenth of the working set holds data. A resync of a full one reads more.",
+		},
+	}
+	for _, title := range r.titles {
+		res.Cases = append(res.Cases, r.sheets[title].Case())
+	}
+	for _, f := range r.failures {
+		res.Cases = append(res.Cases, report.Case{Name: "A failed lab", Systems: []report.System{f}})
+	}
+	atMost := func(title string, f figure, want float64, pick func(report.Figure) float64) {
+		if got, ok := res.Find(title, current, f.name); ok {
+			res.AtMost(title+": "+f.name, want, pick(got), f.unit)
+		}
+	}
+	median, worst := func(f report.Figure) float64 { return f.Median }, func(f report.Figure) float64 { return f.Max }
+	for _, st := range r.pauses {
+		for _, disks := range idleDisks[1:] {
+			atMost(nameCase(idleTitle, st), pauseGrowth(disks.name), 1.2, median)
+		}
+	}
+	for _, st := range r.writes {
+		for _, title := range []string{nameCase(directTitle, st), nameCase(cachedTitle, st)} {
+			atMost(title, longestWait, 100, worst)
+			if got, ok := res.Find(title, current, byteRate.name); ok && got.RatioTo == native {
+				res.AtLeast(title+": rate, of the unprotected VM's", 0.8, got.Ratio, "")
+			}
+		}
+		atMost(nameCase(warmTitle, st), syncsPerWrite, 2.05, median)
+		atMost(nameCase(warmTitle, st), busiestThread, 150, median)
+	}
+	return res
+}
