@@ -147,7 +147,7 @@ type Peer struct {
 type Checkpoints struct {
 	Count   uint64            `json:"count"`
 	Reasons map[string]uint64 `json:"reasons"`  // a checkpoint may have several
-	PauseMS Quantiles         `json:"pause_ms"` // from QEMU's STOP to RESUME, of the last 4096
+	PauseMS Quantiles         `json:"pause_ms"` // as clients notice it: from the request to the release of output, of the last 4096
 	CostMS  float64           `json:"cost_ms"`  // moving average from the request to the release
 	Bytes   uint64            `json:"bytes"`    // state sent, without the first copy
 	// PhasesMS are buffer, request, transfer, load and release, which follow each other, and delay, their sum; since colod started.

@@ -116,13 +116,14 @@ func (s *Tally) Done(n uint64) (cost, took time.Duration, diverged bool) {
 		s.reasons[r]++
 		diverged = diverged || !pair.Planned(r)
 	}
-	if pause, ok := s.standstill(); ok {
-		s.pauses[s.paused%len(s.pauses)] = pause
-		s.paused++
-		s.longest = max(s.longest, pause)
-		s.stop.Add(pause)
+	if stop, ok := s.standstill(); ok {
+		s.stop.Add(stop)
 	}
+	// Output is held from the request on, so that is the pause which a client notices.
 	took = time.Since(s.began)
+	s.pauses[s.paused%len(s.pauses)] = took
+	s.paused++
+	s.longest = max(s.longest, took)
 	s.records.add(n, s.now, s.began, s.stopAt, s.resumeT, took)
 	s.cost = cmp.Or(s.cost, took)
 	s.cost += (took - s.cost) / 8

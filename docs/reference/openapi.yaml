@@ -2733,7 +2733,7 @@ components:
       properties:
         count: {type: integer, minimum: 0}
         reasons: {type: [object, "null"], additionalProperties: {type: integer, minimum: 0}, description: "a checkpoint may have several"}
-        pause_ms: {$ref: "#/components/schemas/Quantiles", description: "from QEMU's STOP to RESUME, of the last 4096"}
+        pause_ms: {$ref: "#/components/schemas/Quantiles", description: "as clients notice it: from the request to the release of output, of the last 4096"}
         cost_ms: {type: number, description: "moving average from the request to the release"}
         bytes: {type: integer, minimum: 0, description: "state sent, without the first copy"}
         phases_ms: {type: object, additionalProperties: {$ref: "#/components/schemas/Quantiles"}, description: "PhasesMS are buffer, request, transfer, load and release, which follow each other, and delay, their sum; since colod started."}

@@ -145,7 +145,7 @@ func (c *protectionCost) addPauses(records []api.CheckpointRecord, maxPauseMS fl
 	c.MaxPauseMS = maxPauseMS
 	pausedMS := 0.0
 	for i, r := range records {
-		c.LongestPauseMS = max(c.LongestPauseMS, r.StopMS)
+		c.LongestPauseMS = max(c.LongestPauseMS, r.RequestMS+r.StopMS+r.ReleaseMS)
 		// Only a checkpoint of the same run of colod tells when the interval began.
 		if r.Slowed && i > 0 && records[i-1].N+1 == r.N && r.Time.After(records[i-1].Time) {
 			c.SlowedSeconds += r.Time.Sub(records[i-1].Time).Seconds()
