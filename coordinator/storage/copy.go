@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"time"
 
 	"colod/coordinator/api"
@@ -79,8 +78,7 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	}
 	s.digests.Store(talk.offer.Digests == disk.Digests)
 	s.saves.Store(talk.offer.Saves)
-	stream, err := disk.NewPrimaryStream(k.sock(s), func(ctx context.Context) (net.Conn, error) { return s.connect(ctx, forData) },
-		func(err error) { k.streamEnded(t.VM, err) })
+	stream, err := disk.NewPrimaryStream(k.sock(s), s.connectData, func(err error) { k.streamEnded(t.VM, err) })
 	if err != nil {
 		return err
 	}
@@ -126,6 +124,7 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	if err := errors.Join(k.layout.Committed(), k.layout.Copied()); err != nil {
 		k.Log.Warn().Err(err).Msg("cannot save that the disks are complete")
 	}
+	k.limitPrimaryWrites(s, t.VM, talk.rounds)
 	k.Go(k.measureAgain)
 	k.learn(func(f *findings) { f.Origin = talk.origin })
 	if done.Partly {

@@ -121,6 +121,9 @@ func (k *Disks) Moved(m *pair.Machine, to pair.State) {
 	if !k.Replicates() {
 		return
 	}
+	if s := k.Session(); s != nil && to == pair.Protected { // as after each checkpoint
+		s.flow.EmptyOverlays()
+	}
 	rec := m.Record()
 	if vm := k.VM(); vm != nil && vm.ID == k.lacking.vm && m.Role() == pair.Speaker {
 		switch to {

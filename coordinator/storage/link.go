@@ -37,7 +37,7 @@ func (k *Disks) Serve(ctx context.Context, conn net.Conn, s *Session) error {
 		if stream == nil {
 			return errors.New("the disks are not offered yet")
 		}
-		return stream.Join(ctx, conn, k.sock(s))
+		return stream.Join(ctx, s.flow.WatchReads(conn), k.sock(s))
 	case forTalk:
 		return k.answer(ctx, conn, s)
 	case forRound:
@@ -299,6 +299,7 @@ func (k *Disks) answer(ctx context.Context, conn net.Conn, s *Session) error {
 			k.Say("the guest's disks are damaged, or may be; its former disk of this node is kept as " + path + ": delete it when you know that the guest's data are good")
 		}
 	}
+	k.limitWrites(s, nil)
 	k.measureAgain()
 	k.learn(func(f *findings) { f.Origin = w.Origin })
 	end := k.layout.EndCopy

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"colod/coordinator/platform"
+	"colod/internal/sys/activity"
 	"colod/internal/util/fallback"
 	"colod/internal/util/termsafe"
 	"colod/qmp"
@@ -19,10 +20,12 @@ import (
 // the bitmaps can forget what was written before it.
 const (
 	roundPoll = 5 * time.Second
-	// A round is due when the log has more than roundSize bytes of regions, or any after roundAge.
-	// After each round, the guest's first write to a block has to pass the trap again.
-	roundSize = 64 << 20
-	roundAge  = 5 * time.Minute
+	// After a round the log has to learn the guest's working set again, which costs some dozen syncs. So
+	// a round is due only after roundAge, or when a log of more than roundSize has seen roundWrites
+	// bytes of writes, or at activity.MostData.
+	roundAge    = 5 * time.Minute
+	roundSize   = 64 << 20
+	roundWrites = 256 << 20
 	// faultDelay is longer than QEMU holds back the event of a failed write.
 	faultDelay = 2 * time.Second
 )
@@ -69,19 +72,21 @@ func (k *Disks) runRounds(vm *platform.Running, s *Session, log *disk.Activity) 
 	ctx, cancel := context.WithCancel(s.Ctx)
 	defer cancel()
 	defer context.AfterFunc(k.Ctx, cancel)()
-	round, last := uint64(1), time.Now()
+	round, last, sent := uint64(1), time.Now(), s.Stream().Stats().Out
 	for sleep(ctx, roundPoll) == nil && !s.faulted.Load() {
-		if size := log.Size(); size == 0 || size <= roundSize && time.Since(last) < roundAge {
+		if !isRoundDue(log.Size(), s.Stream().Stats().Out-sent, time.Since(last)) {
 			continue
 		}
-		// Replacing the traps flushes both images while the guest waits. This leaves little for it.
-		err := k.layout.FlushPrimary(ctx, k.stepper(vm), k.server())
+		err := k.stepper(vm)(ctx, func(ctx context.Context, q disk.QMP) error {
+			// Replacing the traps completes all writes and flushes both images while the guest waits.
+			if err := k.settleWrites(ctx, s, q); err != nil {
+				return err
+			}
+			round, last, sent = round+1, time.Now(), s.Stream().Stats().Out
+			return log.BeginRound(ctx, q, round)
+		})
 		if err == nil {
-			err = s.sendRound(ctx, 0)
-		}
-		if err == nil {
-			round, last = round+1, time.Now()
-			err = k.makeRound(ctx, vm, s, log, round)
+			err = k.endRound(ctx, vm, s, log, round)
 		}
 		if err != nil && ctx.Err() == nil && !errors.Is(err, platform.ErrVMBusy) {
 			k.Log.Warn().Err(err).Msg("cannot shorten the log of disk writes; more will be compared after a takeover")
@@ -89,16 +94,13 @@ func (k *Disks) runRounds(vm *platform.Running, s *Session, log *disk.Activity) 
 	}
 }
 
-func (k *Disks) makeRound(ctx context.Context, vm *platform.Running, s *Session, log *disk.Activity, round uint64) error {
+// isRoundDue takes the log's size, and the bytes written and the time since the last round.
+func isRoundDue(size int64, written uint64, age time.Duration) bool {
+	return size > 0 && age >= roundAge || size > roundSize && written >= roundWrites || size > activity.MostData
+}
+
+func (k *Disks) endRound(ctx context.Context, vm *platform.Running, s *Session, log *disk.Activity, round uint64) error {
 	do := k.stepper(vm)
-	if err := do(ctx, func(ctx context.Context, q disk.QMP) error {
-		if !s.Replicates() { // the gate may be gone
-			return errNotProtected
-		}
-		return log.BeginRound(ctx, q, round)
-	}); err != nil {
-		return err
-	}
 	files := k.images()
 	if err := k.layout.FlushPrimary(ctx, do, k.server()); err != nil {
 		return err

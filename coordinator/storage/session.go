@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"colod/internal/diskflow"
 	"colod/internal/sys/netconn"
 	"colod/qmp/disk"
 )
@@ -34,6 +35,8 @@ type Session struct {
 
 	attached atomic.Pointer[time.Time] // just before replicas became true
 
+	flow diskflow.Meter // of the writes that pass the stream
+
 	mu     sync.Mutex
 	cut    bool
 	stream *disk.Stream
@@ -55,6 +58,7 @@ func (s *Session) Carry(r *disk.Stream) {
 
 // Cut breaks the stream. It may be called again.
 func (s *Session) Cut() {
+	s.flow.Stop() // the stream may be waiting for it
 	s.mu.Lock()
 	s.cut = true
 	stream := s.stream

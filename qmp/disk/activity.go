@@ -20,8 +20,10 @@ import (
 // QEMU reports the writes through a trap: a copy-before-write filter above the quorum. Before the
 // first write to a block of 64 KiB passes, the filter sends the block's old content to its target,
 // and waits. That target is an NBD export of colod, which drops the content and replies when the
-// block's region is in the log. Without a reply the write fails, and QEMU pauses the guest. A trap
-// reports each block once, so the log can only shrink after the trap was replaced.
+// block's region is in the log. Without a reply the write fails, and QEMU pauses the guest.
+//
+// After the reply colod opens the trap for all that the log has around the block, so that writes there
+// pass at no cost. A trap never closes again, so the log can only shrink after it was replaced.
 
 // Activity is the activity log of a session on the primary's node.
 type Activity struct {
@@ -29,6 +31,10 @@ type Activity struct {
 	session string
 	log     *activity.Log
 	server  *netconn.Group
+
+	// opening is held from the choice of ranges until QEMU has opened them, and for a rotation of the
+	// log. Otherwise a range of the retired generation could be opened in the trap of the next one.
+	opening chan struct{}
 }
 
 func (l *Layout) activityPath() string { return filepath.Join(l.Dir, "activity.log") }
@@ -40,6 +46,9 @@ func (l *Layout) ReadActivity() ([]byte, error) { return os.ReadFile(l.activityP
 // QEMU reports them on the unix socket sock. If the log cannot be written, failed is called before
 // the write goes on without it.
 //
+// Call [Layout.FlushPrimary] first. The guest would otherwise wait while QEMU writes the images out, and
+// without the NBD server that it names, each block of 64 KiB has to be reported.
+//
 // The guest cannot write after the result is closed, so call Leave first. The result may be non-nil
 // with an error.
 func (l *Layout) LogActivity(ctx context.Context, q QMP, session, sock string, failed func(error)) (*Activity, error) {
@@ -50,7 +59,8 @@ func (l *Layout) LogActivity(ctx context.Context, q QMP, session, sock string, f
 	if err != nil {
 		return nil, err
 	}
-	a := &Activity{layout: l, session: session, log: log, server: netconn.NewGroup()}
+	log.SetData(l.measureData())
+	a := &Activity{layout: l, session: session, log: log, server: netconn.NewGroup(), opening: make(chan struct{}, 1)}
 	listener, err := a.server.Listen(sock)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("listen for QEMU's writes: %w", err), log.Close())
@@ -65,6 +75,9 @@ func (l *Layout) LogActivity(ctx context.Context, q QMP, session, sock string, f
 		}}
 	}
 	a.server.Start(func() { a.accept(listener, sinks) })
+	if server := l.server.Load(); server != nil {
+		a.server.Go(func() { a.openTraps(*server) })
+	}
 	for _, i := range l.replicated() {
 		if err := q.Run(ctx, "blockdev-add", remote(nodeLog(i), sock, exportName(i)), nil); err != nil {
 			return a, fmt.Errorf("log the writes to disk %d: %w", i, err)
@@ -90,6 +103,60 @@ func (a *Activity) accept(listener net.Listener, sinks map[string]nbd.Sink) {
 	}
 }
 
+// openTraps opens the traps for what the log has taken in, until the log is closed. It cannot be a part of
+// the reply to a trap: while QEMU waits for all writes to end, its NBD server takes no request.
+func (a *Activity) openTraps(server string) {
+	ctx := a.server.Context()
+	var openers [MaxDisks]*nbd.Client
+	var stops [MaxDisks]func() bool
+	drop := func(i int) {
+		if openers[i] != nil {
+			stops[i]()
+			openers[i].Close()
+			openers[i] = nil
+		}
+	}
+	for a.log.AwaitOpenable(ctx) && a.lockOpening(ctx) == nil {
+		for _, o := range a.log.TakeOpenable() {
+			// The connection ends with its trap. If the next one fails too, the trap reports the range again.
+			if c := openers[o.Disk]; c != nil && c.Trim(o.Range) == nil {
+				continue
+			}
+			drop(o.Disk)
+			if c, err := nbd.Dial(ctx, server, nodeOpener(o.Disk)); err == nil {
+				openers[o.Disk], stops[o.Disk] = c, context.AfterFunc(ctx, func() { c.Close() })
+				_ = c.Trim(o.Range)
+			}
+		}
+		<-a.opening
+	}
+	for i := range openers {
+		drop(i)
+	}
+}
+
+func (a *Activity) lockOpening(ctx context.Context) error {
+	select {
+	case a.opening <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// measureData is the most that a comparison of the disks would read, in bytes. It skips holes.
+func (l *Layout) measureData() (bytes int64) {
+	for _, i := range l.replicated() {
+		d := &l.Disks[i]
+		used, _, err := allocated(d.Path)
+		if err != nil || d.Device || len(d.basedOn()) > 0 {
+			used = l.size(i)
+		}
+		bytes += used
+	}
+	return bytes
+}
+
 // Close ends the log and leaves its file. a may be nil.
 func (a *Activity) Close() {
 	if a != nil {
@@ -98,8 +165,12 @@ func (a *Activity) Close() {
 	}
 }
 
-// Size is that of the regions in the log, in bytes.
-func (a *Activity) Size() int64 { return a.log.Size() }
+// Size is that of the regions in the log, in bytes. Beyond 8 GiB it is no more than the disks hold.
+func (a *Activity) Size() int64 {
+	data := a.layout.measureData()
+	a.log.SetData(data)
+	return min(a.log.Size(), max(data, activity.MostData))
+}
 
 func (a *Activity) replaceTraps(ctx context.Context, q QMP) error {
 	ns, err := nodes(ctx, q)
@@ -122,7 +193,11 @@ func (a *Activity) BeginRound(ctx context.Context, q QMP, round uint64) error {
 			return err
 		}
 	}
+	if err := a.lockOpening(ctx); err != nil {
+		return err
+	}
 	a.log.Rotate()
+	<-a.opening
 	return a.replaceTraps(ctx, q)
 }
 
@@ -166,6 +241,7 @@ const flushPrefix = "colod-flushed-"
 // QEMU's NBD server on the unix socket server, because a flush by the monitor would stall the guest,
 // and one through the quorum would hide an error.
 func (l *Layout) FlushPrimary(ctx context.Context, do Do, server string) error {
+	l.server.Store(&server)
 	err := do(ctx, func(ctx context.Context, q QMP) error {
 		if err := unlend(ctx, q, flushPrefix); err != nil {
 			return err

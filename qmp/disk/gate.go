@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"syscall"
+
+	"colod/internal/diskflow"
 )
 
 // While both images take every write, the guest's writes pass these nodes on their way to the quorum:
@@ -14,6 +17,7 @@ import (
 // image, and a guest may change the buffer meanwhile, as Linux does with a page under write-out. The
 // only node of QEMU that makes such a copy is the filter of a write-blocking mirror
 // (bdrv_mirror_top_pwritev in block/mirror.c), so a mirror runs here whose target drops everything.
+// A write goes there after the images have it, so that is also where package diskflow holds completions.
 //
 // Since QEMU 9.1 that filter forgets that zeros may become holes. Where holes are wanted, zeros turns
 // them into data, as in [Layout.offer], and the gate detects them again.
@@ -26,6 +30,9 @@ func nodeZeros(i int) string  { return fmt.Sprintf("colod-zeros%d", i) }
 func nodeGate(i int) string   { return fmt.Sprintf("colod-gate%d", i) }
 func nodeLog(i int) string    { return fmt.Sprintf("colod-log%d", i) } // the traps' target
 func jobBounce(i int) string  { return fmt.Sprintf("colod-bouncing%d", i) }
+
+// nodeOpener is where colod opens the trap that is in use for the regions in the log.
+func nodeOpener(i int) string { return fmt.Sprintf("colod-opener%d", i) }
 
 // nodeTraps are the names that the traps of a disk have in turn.
 func nodeTraps(i int) [2]string {
@@ -70,7 +77,11 @@ func (l *Layout) replaceMirror(ctx context.Context, q QMP, i int) error {
 // addGate puts the bounce and the gate between the guest's device and the node that it is on.
 func (l *Layout) addGate(ctx context.Context, q QMP, i int, below string) error {
 	top := nodeGate(i)
-	add := []obj{l.gate(i, below), {"driver": "null-co", "node-name": nodeNull(i), "size": l.size(i)}}
+	if err := diskflow.AddHold(ctx, q); err != nil {
+		return err
+	}
+	null := obj{"driver": "null-co", "size": l.size(i)}
+	add := []obj{l.gate(i, below), {"driver": "throttle", "node-name": nodeNull(i), "throttle-group": diskflow.HoldGroup, "file": null}}
 	if l.holes(i) {
 		top = nodeZeros(i)
 		add = append(add, obj{"driver": "blkdebug", "node-name": top, "image": nodeGate(i), "discard": "unmap", "opt-write-zero": zerosAlign})
@@ -92,6 +103,10 @@ func (l *Layout) addGate(ctx context.Context, q QMP, i int, below string) error 
 // removeGate undoes addGate and takes the traps out. Nothing there is no error.
 func (l *Layout) removeGate(ctx context.Context, q QMP, ns map[string]blockNode, i int) error {
 	if _, there := ns[nodeGate(i)]; there {
+		_ = diskflow.ReleaseCompletions(ctx, q) // the gate of an earlier release has no hold
+		if err := removeOpener(ctx, q, ns, i); err != nil {
+			return err
+		}
 		if _, logged := ns[nodeLog(i)]; logged { // a trap in use lets nobody else write below it
 			if err := q.Run(ctx, "blockdev-reopen", obj{"options": []obj{l.gate(i, belowGate(ns, i))}}, nil); err != nil {
 				return err
@@ -126,6 +141,14 @@ func (l *Layout) route(ctx context.Context, q QMP, i int, node string) error {
 	if _, logged := ns[nodeLog(i)]; !logged {
 		return q.Run(ctx, "blockdev-reopen", obj{"options": []obj{l.gate(i, node)}}, nil)
 	}
+	return l.replaceTrap(ctx, q, ns, i, node)
+}
+
+// replaceTrap puts a new trap between the gate and a node.
+func (l *Layout) replaceTrap(ctx context.Context, q QMP, ns map[string]blockNode, i int, node string) error {
+	if err := removeOpener(ctx, q, ns, i); err != nil {
+		return err
+	}
 	next, former := nodeTraps(i)[0], nodeTraps(i)[1]
 	// Both are there after an interrupted call. QEMU refuses to delete the one that is in use.
 	if _, there := ns[next]; there && deleteNode(ctx, q, next) != nil {
@@ -134,12 +157,52 @@ func (l *Layout) route(ctx context.Context, q QMP, i int, node string) error {
 			return err
 		}
 	}
-	trap := obj{"driver": "copy-before-write", "node-name": next, "file": node, "target": nodeLog(i), "discard": "unmap"}
+	trap := obj{"driver": "copy-before-write", "node-name": next, "file": hideHoles(node), "target": nodeLog(i), "discard": "unmap"}
 	if err := q.Run(ctx, "blockdev-add", trap, nil); err != nil {
 		return err
 	}
 	if err := q.Run(ctx, "blockdev-reopen", obj{"options": []obj{l.gate(i, next)}}, nil); err != nil {
 		return err
 	}
-	return deleteNode(ctx, q, former)
+	if err := deleteNode(ctx, q, former); err != nil {
+		return err
+	}
+	return l.addOpener(ctx, q, i, next)
+}
+
+// hideHoles is a node that passes everything on, except the question where the holes are. A trap asks it
+// for each block that it reports, in QEMU's main loop. ZFS answers only after its next commit.
+func hideHoles(node string) obj {
+	return obj{
+		"driver": "blkdebug", "image": node,
+		"inject-error": []obj{{"event": "none", "iotype": "block-status", "errno": int(syscall.ENOTSUP), "immediately": true}},
+	}
+}
+
+// addOpener exports the trap's view of the old data. Nobody reads that, but a discard there tells the
+// trap not to report the range any more (cbw_co_pdiscard_snapshot in block/copy-before-write.c).
+func (l *Layout) addOpener(ctx context.Context, q QMP, i int, trap string) error {
+	server := l.server.Load()
+	if server == nil {
+		return nil
+	}
+	name := nodeOpener(i)
+	if err := q.Run(ctx, "blockdev-add", obj{"driver": "snapshot-access", "node-name": name, "file": trap, "discard": "unmap"}, nil); err != nil {
+		return err
+	}
+	if err := listen(ctx, q, *server); err != nil {
+		return err
+	}
+	return q.Run(ctx, "block-export-add", obj{"type": "nbd", "id": name + ".", "node-name": name, "name": name, "writable": true}, nil)
+}
+
+// removeOpener comes before each change of the trap: with an opener, it lets nobody else write below it.
+func removeOpener(ctx context.Context, q QMP, ns map[string]blockNode, i int) error {
+	if _, there := ns[nodeOpener(i)]; !there {
+		return nil
+	}
+	if err := unlend(ctx, q, nodeOpener(i)+"."); err != nil { // the dot tells disk 1 from disk 10
+		return err
+	}
+	return deleteNode(ctx, q, nodeOpener(i))
 }

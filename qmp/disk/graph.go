@@ -111,11 +111,15 @@ func (l *Layout) holes(i int) bool {
 	return l.Bus == SCSI && !l.Disks[i].Device || l.Disks[i].FreeZeros
 }
 
-// overlay is one of a secondary's. QEMU empties it in each checkpoint, while the guest stands still. If it could flush, it would first
-// write it out to the disk, which takes long after large writes and serves nobody: what is in it counts only after a takeover. Nor does it
-// make holes in the file, which takes as long; see clusters.
+// overlay is one of a secondary's. QEMU empties it in each checkpoint, while the guest stands still, so
+// nothing in that may wait for the host's disk:
+//
+//   - It is not flushed. What it holds counts only after a takeover.
+//   - Its tables are cleared by plain writes. File systems write a range out before they make it a hole,
+//     so the node between takes no zeros as such.
 func overlay(node, path string) obj {
-	return obj{"driver": QCOW2, "node-name": node, "pass-discard-snapshot": false, "file": overlayFile(node, path, false)}
+	plain := obj{"driver": "blkdebug", "image": overlayFile(node, path, false), "opt-write-zero": zerosAlign}
+	return obj{"driver": QCOW2, "node-name": node, "file": plain}
 }
 
 func overlayFile(node, path string, flush bool) obj {

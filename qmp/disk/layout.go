@@ -79,6 +79,8 @@ type Layout struct {
 
 	overlaid atomic.Uint32 // a bit for each disk whose overlays were in use at the last look
 
+	server atomic.Pointer[string] // socket of the NBD server of a primary's QEMU, once FlushPrimary was told
+
 	now [MaxDisks]atomic.Int64 // sizes of the running VM's disks; 0: as above
 }
 

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"strings"
+	"time"
 )
 
 // A primary's QEMU has one NBD server. A backup, a comparison and a verification share it: the first of them has it started, and the last
@@ -48,7 +49,7 @@ func lend(ctx context.Context, q QMP, node string, more obj) (name string, err e
 
 // unlend ends the exports whose IDs begin with prefix, and the server if nobody else needs it.
 func unlend(ctx context.Context, q QMP, prefix string) error {
-	for ended := false; ; ended = true {
+	for ended, wait := false, time.Duration(0); ; ended, wait = true, min(2*wait+time.Millisecond, pollInterval) {
 		all, err := exports(ctx, q)
 		if err != nil {
 			return err
@@ -68,7 +69,7 @@ func unlend(ctx context.Context, q QMP, prefix string) error {
 		}
 		switch {
 		case left > 0:
-			if err := pause(ctx, pollInterval); err != nil {
+			if err := pause(ctx, wait); err != nil {
 				return err
 			}
 		case !ended || len(all) > 0:

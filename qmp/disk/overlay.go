@@ -24,45 +24,34 @@ func (l *Layout) MakeOverlays(ctx context.Context) error {
 	}
 	for _, i := range l.replicated() {
 		d := &l.Disks[i]
-		for _, o := range []struct{ path, backing, format string }{
-			{l.hidden(i), d.Path, d.Format}, {l.active(i), l.hidden(i), QCOW2},
+		for _, o := range []struct {
+			path string
+			more []string
+		}{
+			{l.hidden(i), []string{"-u", "-b", d.Path, "-F", d.Format}},
+			// With subclusters, a small write of the guest does not copy the rest of its cluster. The
+			// header names no backing file: QEMU would refuse the hidden overlay's nodes beside that name.
+			{l.active(i), []string{"-o", "extended_l2=on"}},
 		} {
 			if err := os.Remove(o.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return fmt.Errorf("make overlay: %w", err)
 			}
-			// With lazy reference counts QEMU marks an overlay as soon as it writes into it, and clears the mark
-			// when it closes it: so a dead QEMU's overlay says whether it may hold anything.
-			cluster, keeps := clusters(d.Size)
-			if err := l.create(ctx, o.path, d.Size, "-u", "-f", QCOW2, "-o", fmt.Sprintf("compat=1.1,lazy_refcounts=on,cluster_size=%d", cluster),
-				"-b", o.backing, "-F", o.format); err != nil {
+			if err := l.create(ctx, o.path, d.Size, append(o.more, "-f", QCOW2, "-o", overlayOptions)...); err != nil {
 				return fmt.Errorf("make overlay: %w", err)
-			}
-			if keeps {
-				if _, err := l.img(ctx, []string{o.path, o.backing, d.Path}, "snapshot", "-q", "-c", "empty", o.path); err != nil {
-					return fmt.Errorf("make overlay: %w", err)
-				}
 			}
 		}
 	}
 	return nil
 }
 
-// clusters is the size of an overlay's clusters, and whether it keeps its file's blocks when it is emptied.
+// overlayOptions are those of qemu-img for an overlay.
 //
-// QEMU empties an overlay by cutting its file off, while the guest stands still. The kernel then drops what it has of the file in memory:
-// after large writes that takes ten times as long as the rest of a checkpoint. It does not cut off a file with an internal snapshot, but
-// marks all clusters as free, and uses them again. For that it looks at an entry of eight bytes for each cluster of the disk, so that a
-// large disk would take longer than cutting off. Larger clusters are no way out: of each that the guest writes to, all has to be copied.
-func clusters(size int64) (bytes int64, keeps bool) {
-	const least, most, entries = 64 << 10, 128 << 10, 1 << 20
-	switch {
-	case size <= least*entries:
-		return least, true
-	case size <= most*entries:
-		return most, true
-	}
-	return least, false
-}
+// With lazy reference counts QEMU marks an overlay as soon as it writes into it, and clears the mark
+// when it closes it. So a dead QEMU's overlay says whether it may hold anything.
+//
+// An overlay must have no snapshot and no stored bitmap. QEMU then empties it by cutting its file off,
+// which costs what was written. Otherwise it visits every cluster of the disk (qcow2_make_empty).
+const overlayOptions = "compat=1.1,lazy_refcounts=on,cluster_size=65536"
 
 // RemoveOverlays deletes the overlays. None there is no error.
 func (l *Layout) RemoveOverlays() error {

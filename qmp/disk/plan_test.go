@@ -52,8 +52,10 @@ func TestArgs(t *testing.T) {
 	}
 	for _, want := range []string{
 		`{"driver":"replication","file":{"backing":{"backing":"colod-base0","driver":"qcow2",` +
-			`"file":{"cache":{"no-flush":true},"driver":"file","filename":"/s/disks/g/disk0-hidden.qcow2","node-name":"colod-hidden0-file"},"node-name":"colod-hidden0","pass-discard-snapshot":false},` +
-			`"driver":"qcow2","file":{"cache":{"no-flush":true},"driver":"file","filename":"/s/disks/g/disk0-active.qcow2","node-name":"colod-active0-file"},"node-name":"colod-active0","pass-discard-snapshot":false},` +
+			`"file":{"driver":"blkdebug","image":{"cache":{"no-flush":true},"driver":"file","filename":"/s/disks/g/disk0-hidden.qcow2",` +
+			`"node-name":"colod-hidden0-file"},"opt-write-zero":4194304},"node-name":"colod-hidden0"},` +
+			`"driver":"qcow2","file":{"driver":"blkdebug","image":{"cache":{"no-flush":true},"driver":"file","filename":"/s/disks/g/disk0-active.qcow2",` +
+			`"node-name":"colod-active0-file"},"opt-write-zero":4194304},"node-name":"colod-active0"},` +
 			`"mode":"secondary","node-name":"colod-top0","top-id":"colod-disk0"}`,
 		`{"children":["colod-top0"],"driver":"quorum","node-name":"colod-disk0","read-pattern":"fifo","vote-threshold":1}`,
 	} {

@@ -15,6 +15,7 @@ import (
 // logActivity starts the primary's activity log, and completes the first round.
 func (x *protection) logActivity() *Activity {
 	x.t.Helper()
+	x.flush()
 	a, err := x.p.layout.LogActivity(testContext(x.t, time.Minute), x.p.vm.Monitor(), x.session, x.sock()+"-log", func(err error) { x.t.Error(err) })
 	x.t.Cleanup(a.Close)
 	must.OK(x.t, err)

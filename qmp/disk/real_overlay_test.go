@@ -1,63 +1,85 @@
 package disk
 
 import (
+	"fmt"
+	"os"
 	"testing"
-
-	"golang.org/x/sys/unix"
+	"time"
 
 	"colod/internal/test/must"
 )
 
-// TestRealEmptied: a checkpoint leaves the overlays' blocks where they are, as taking them away would stop the guest for long after large
-// writes. The next writes use them again, so that the overlays do not grow from checkpoint to checkpoint.
-func TestRealEmptied(t *testing.T) {
-	a, b := newHost(t, "a"), newHost(t, "b")
+// sizedPair is a protected pair with empty raw disks of these sizes.
+func sizedPair(t testing.TB, sizes ...int64) (a, b *host, x *protection) {
+	formats := make([]string, len(sizes))
+	for i := range formats {
+		formats[i] = Raw
+	}
+	a, b = newHost(t, "a", formats...), newHost(t, "b", formats...)
+	for i, size := range sizes {
+		a.layout.Disks[i].Size, b.layout.Disks[i].Size = size, size
+	}
 	a.makeImages()
 	a.launch(false)
-	a.write(0, 1, "0", "32M")
-	x := protect(t, a, b)
-	space := func() (all [2]int64) {
-		for i, path := range []string{b.layout.hidden(0), b.layout.active(0)} {
-			var st unix.Stat_t
-			must.OK(t, unix.Stat(path, &st))
-			all[i] = st.Blocks * 512
-		}
-		return all
-	}
-	var first [2]int64
-	for i := range 5 {
-		for _, h := range []*host{a, b} {
-			h.write(0, byte(2+i), []string{"0", "16M"}[i%2], "16M")
-		}
-		written := space()
-		x.checkpoint()
-		if i == 0 {
-			first = written
-		}
-		for n, size := range space() {
-			if size < 16<<20 || size < written[n] || size > first[n]+first[n]/4 {
-				t.Fatalf("round %d, overlay %d: %d bytes with 16 MiB in it, %d behind the checkpoint, %d in the first round", i, n, written[n], size, first[n])
-			}
-		}
-		b.reads(0, byte(2+i), []string{"0", "16M"}[i%2], "16M")
-	}
-	// What is written now counts; what the overlays held before does not.
-	b.write(0, 9, "4M", "64k")
-	a.end()
-	x.takeOver()
-	x.committed()
-	b.reads(0, 6, "0", "4M")
-	b.reads(0, 9, "4M", "64k")
-	b.reads(0, 5, "16M", "16M")
+	return a, b, protect(t, a, b)
 }
 
-func TestClusters(t *testing.T) {
-	for _, c := range []struct {
-		size, cluster int64
-		keeps         bool
-	}{{1 << 20, 64 << 10, true}, {64 << 30, 64 << 10, true}, {64<<30 + 512, 128 << 10, true}, {128 << 30, 128 << 10, true}, {128<<30 + 512, 64 << 10, false}} {
-		if cluster, keeps := clusters(c.size); cluster != c.cluster || keeps != c.keeps {
-			t.Errorf("%d bytes: clusters of %d, %v; want %d, %v", c.size, cluster, keeps, c.cluster, c.keeps)
-		}
+// TestRealEmptied: a checkpoint cuts the overlays off, whatever the disk's size. QEMU's other way to empty
+// them visits each cluster of the disk, and leaves its tables in the file.
+func TestRealEmptied(t *testing.T) {
+	for _, size := range []int64{testSize, 64 << 30, 2 << 40} {
+		t.Run(fmt.Sprint(size>>20, "M"), func(t *testing.T) {
+			a, b, x := sizedPair(t, size)
+			a.write(0, 1, "0", "32M")
+			x.checkpoint()
+			wantLengths := func(least, most int64) {
+				t.Helper()
+				for _, path := range []string{b.layout.hidden(0), b.layout.active(0)} {
+					st, err := os.Stat(path)
+					must.OK(t, err)
+					if st.Size() < least || st.Size() > most {
+						t.Fatalf("%s has %d bytes, want %d to %d", path, st.Size(), least, most)
+					}
+				}
+			}
+			for i := range 3 {
+				at := []string{"0", "16M"}[i%2]
+				a.write(0, byte(2+i), at, "16M")
+				b.write(0, byte(2+i), at, "16M")
+				wantLengths(16<<20, 17<<20)
+				x.checkpoint()
+				wantLengths(0, 256<<10)
+				b.reads(0, byte(2+i), at, "16M")
+			}
+			// What is written now counts; what the overlays held before does not.
+			b.write(0, 9, "4100k", "4k")
+			b.write(0, 8, "5121k", "512")
+			a.write(0, 7, "4M", "64k")
+			a.end()
+			x.takeOver()
+			x.committed()
+			b.reads(0, 4, "0", "4100k")
+			b.reads(0, 9, "4100k", "4k")
+			b.reads(0, 4, "4104k", "1017k")
+			b.reads(0, 8, "5121k", "512")
+			b.reads(0, 3, "16M", "16M")
+		})
+	}
+}
+
+// BenchmarkRealIdleCheckpoint measures what disks add to a checkpoint in which nothing was written.
+func BenchmarkRealIdleCheckpoint(b *testing.B) {
+	const gib = 1 << 30
+	for _, sizes := range [][]int64{{testSize}, {64 * gib}, {2048 * gib}, {100 * gib, 100 * gib, 100 * gib, 100 * gib}} {
+		b.Run(fmt.Sprint(len(sizes), "x", sizes[0]>>20, "M"), func(b *testing.B) {
+			_, _, x := sizedPair(b, sizes...)
+			var took []time.Duration
+			for b.Loop() {
+				began := time.Now()
+				x.checkpoint()
+				took = append(took, time.Since(began))
+			}
+			reportFastest(b, took)
+		})
 	}
 }

@@ -19,6 +19,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"colod/internal/sys/nbd"
 	"colod/internal/sys/netconn"
 	"colod/internal/test/conntest"
 	"colod/internal/test/must"
@@ -234,8 +235,8 @@ func prepare(t testing.TB, p, s *host) *protection {
 	sessions++
 	x := &protection{t: t, p: p, s: s, session: fmt.Sprintf("t-%d", sessions)}
 	s.launch(true)
-	nbd := filepath.Join(s.vm.RunDir(), "nbd-"+x.session)
-	must.OK(t, s.layout.Export(ctx, s.vm.Monitor(), nbd))
+	server := filepath.Join(s.vm.RunDir(), "nbd-"+x.session)
+	must.OK(t, s.layout.Export(ctx, s.vm.Monitor(), server))
 	x.refused = make(chan error, 16)
 	x.streamS = NewSecondaryStream(func(err error) {
 		select {
@@ -248,12 +249,12 @@ func prepare(t testing.TB, p, s *host) *protection {
 	x.streamP, err = NewPrimaryStream(x.sock(), func(ctx context.Context) (net.Conn, error) {
 		a, b := conntest.Loopback(t)
 		count := &flushCounter{Conn: a}
-		count.asks.asked = func(kind uint16, _ uint64) {
-			if kind == 3 {
+		count.asks.Asked = func(r nbd.Request) {
+			if r.IsFlush() {
 				x.flushes.Add(1)
 			}
 		}
-		return count, x.streamS.Join(ctx, b, nbd)
+		return count, x.streamS.Join(ctx, b, server)
 	}, nil)
 	must.OK(t, err)
 	t.Cleanup(x.streamP.Cut)
@@ -263,14 +264,14 @@ func prepare(t testing.TB, p, s *host) *protection {
 // flushCounter is a connection to the other node's images.
 type flushCounter struct {
 	net.Conn
-	asks asking
+	asks nbd.Follower
 }
 
 func (c *flushCounter) NetConn() net.Conn { return c.Conn }
 func (c *flushCounter) CloseWrite() error { return netconn.CloseWrite(c.Conn) }
 
 func (c *flushCounter) Write(b []byte) (int, error) {
-	c.asks.saw(b)
+	c.asks.Follow(b)
 	return c.Conn.Write(b)
 }
 

@@ -17,6 +17,14 @@ import (
 	"colod/internal/test/must"
 )
 
+// Numbers of NBD that only the tests' client needs.
+const (
+	nbdOptAbort   = 2
+	nbdRequest    = 0x25609513
+	nbdWrite      = 1
+	nbdDisconnect = 2
+)
+
 func isErr(err, want error) bool { return errors.Is(err, want) }
 
 // streams is a stream with a server behind it that answers as serve says.

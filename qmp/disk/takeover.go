@@ -142,7 +142,8 @@ func (l *Layout) FinishTakeover(ctx context.Context, replaced []bool) (repaired 
 // commitOverlays leaves the overlays' content as it is, so it may be repeated.
 func (l *Layout) commitOverlays(ctx context.Context, i int) error {
 	image := l.Disks[i].Path
-	if _, err := l.img(ctx, []string{l.active(i), l.hidden(i), image}, "commit", "-q", "-d", "-f", QCOW2, "-b", image, l.active(i)); err != nil {
+	layers := "json:" + text(obj{"file": file(l.active(i)), "backing": obj{"driver": QCOW2, "file": file(l.hidden(i))}})
+	if _, err := l.img(ctx, []string{l.active(i), l.hidden(i), image}, "commit", "-q", "-d", "-f", QCOW2, "-b", image, layers); err != nil {
 		return err
 	}
 	return atomicfile.SyncFiles(image)

@@ -32,7 +32,6 @@ const (
 	nbdMagic       = 0x4e42444d41474943
 	nbdOptMagic    = 0x49484156454F5054
 	nbdOptReply    = 0x0003e889045565a9
-	nbdOptAbort    = 2
 	nbdOptGo       = 7
 	nbdRepAck      = 1
 	nbdSimple      = 0x67446698

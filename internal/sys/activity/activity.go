@@ -8,13 +8,18 @@ package activity
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"maps"
+	"math"
 	"math/bits"
 	"os"
+	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -28,9 +33,6 @@ const RegionSize = 1 << 20
 const (
 	sectorSize = 512
 	sectorBits = sectorSize - crc32.Size // bytes of bits in a sector
-	// maxAhead regions are logged ahead of a sequential writer, which then waits for one sync in
-	// that many regions.
-	maxAhead = 32
 )
 
 // shape maps the regions of all disks to bits.
@@ -75,11 +77,17 @@ type Log struct {
 	retired bitset           // written before it
 	durable bitset           // known to be in the file
 	unsaved map[int]struct{} // sectors
+	growth  growth
+	// openable has the runs of current and durable regions in which a write was reported, by their first
+	// bits. It is emptied with current.
+	openable map[int]Openable
+	wake     chan struct{} // has a token while openable may have something
 }
 
 // Create replaces the file by an empty log of a session, for disks of these sizes in bytes.
 func Create(path, session string, sizes []int64) (*Log, error) {
-	l := &Log{shape: newShape(session, sizes), unsaved: map[int]struct{}{}}
+	l := &Log{shape: newShape(session, sizes), unsaved: map[int]struct{}{}, openable: map[int]Openable{}, wake: make(chan struct{}, 1)}
+	l.growth.data = math.MaxInt64
 	n := l.sectors * sectorBits
 	l.current, l.retired, l.durable = make(bitset, n), make(bitset, n), make(bitset, n)
 	var empty []byte
@@ -104,32 +112,94 @@ func (l *Log) Mark(disk int, r nbd.Range) error {
 	first := l.first[disk]
 	from, to := first+int(r.Off/RegionSize), first+int((r.Off+r.Len-1)/RegionSize)+1
 	l.mu.Lock()
-	logged, end := l.isDurable(from, to), to
+	logged, begin, end := l.isDurable(from, to), from, to
 	if !logged {
-		run := 0
-		for run < maxAhead && from-run > first && l.current.has(from-run-1) {
-			run++
-		}
-		end = min(to+run, l.first[disk+1])
+		begin, end = l.chooseExtent(disk, from, to)
 	}
-	for i := from; i < end; i++ {
-		if l.current.add(i); !l.durable.has(i) {
+	for i := begin; i < end; i++ {
+		if !l.current.has(i) {
+			l.current.add(i)
+			l.growth.regions++
+		}
+		if !l.durable.has(i) {
 			l.unsaved[i/8/sectorBits] = struct{}{}
 		}
 	}
 	l.mu.Unlock()
-	if logged {
-		return nil
+	if !logged {
+		if err := l.awaitDurable(from, to); err != nil {
+			return err
+		}
 	}
+	l.noteOpenable(disk, to-1)
+	return nil
+}
+
+func (l *Log) awaitDurable(from, to int) error {
 	l.saving.Lock()
 	defer l.saving.Unlock()
 	l.mu.Lock()
-	logged = l.isDurable(from, to)
+	logged := l.isDurable(from, to)
+	if !logged {
+		l.growth.countWait(time.Now())
+	}
 	l.mu.Unlock()
 	if logged {
 		return nil
 	}
 	return l.save()
+}
+
+// Openable is a range of a disk that the file has until the DropRetired after the next Rotate. Until that
+// Rotate, writes there need no Mark.
+type Openable struct {
+	Disk int
+	nbd.Range
+}
+
+// noteOpenable notes the logged regions around one, as far as they are in its zone or the next.
+func (l *Log) noteOpenable(disk, at int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	isLogged := func(i int) bool { return l.current.has(i) && l.durable.has(i) }
+	if !isLogged(at) { // the log was rotated meanwhile
+		return
+	}
+	first := l.first[disk]
+	low, high := l.findZone(disk, at)
+	high = min(high+maxAhead, l.first[disk+1])
+	from, to := at, at+1
+	for from > low && isLogged(from-1) {
+		from--
+	}
+	for to < high && isLogged(to) {
+		to++
+	}
+	off := int64(from-first) * RegionSize
+	l.openable[from] = Openable{disk, nbd.Range{Off: off, Len: min(int64(to-first)*RegionSize, l.sizes[disk]) - off}}
+	select {
+	case l.wake <- struct{}{}:
+	default:
+	}
+}
+
+// AwaitOpenable returns true when TakeOpenable may have something, and false when ctx ends.
+func (l *Log) AwaitOpenable(ctx context.Context) bool {
+	select {
+	case <-l.wake:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// TakeOpenable returns the ranges around the writes that were marked since the last call.
+func (l *Log) TakeOpenable() []Openable {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	all := slices.Collect(maps.Values(l.openable))
+	clear(l.openable)
+	return all
 }
 
 func (l *Log) isDurable(from, to int) bool {
@@ -187,6 +257,8 @@ func (l *Log) Rotate() {
 		l.retired[i] |= b
 	}
 	clear(l.current)
+	clear(l.openable)
+	l.growth.regions = 0
 }
 
 // DropRetired removes the regions that were not marked since the last Rotate.

@@ -1,6 +1,7 @@
 package activity
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"path/filepath"
@@ -29,7 +30,7 @@ func logged(path string, disk int, r nbd.Range) bool {
 	data, _ := os.ReadFile(path)
 	regions, err := Parse(data, "s", sizes)
 	for off := r.Off / RegionSize * RegionSize; err == nil && off < r.Off+r.Len; off += RegionSize {
-		if !slices.ContainsFunc(regions[disk], func(r nbd.Range) bool { return r.Off == off }) {
+		if _, there := slices.BinarySearchFunc(regions[disk], off, func(r nbd.Range, off int64) int { return cmp.Compare(r.Off, off) }); !there {
 			return false
 		}
 	}

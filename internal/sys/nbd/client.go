@@ -41,6 +41,7 @@ const (
 
 	cmdRead   = 0
 	cmdFlush  = 3
+	cmdTrim   = 4
 	cmdZero   = 6
 	cmdStatus = 7
 
@@ -319,6 +320,15 @@ func (c *Client) Zero(all ...Range) error {
 		}
 	}
 	return refused
+}
+
+// Trim discards a range, which is shorter than 2 GiB.
+func (c *Client) Trim(r Range) error {
+	if err := c.request(cmdTrim, r.Off, int(r.Len)); err != nil {
+		return err
+	}
+	refused, err := c.done()
+	return cmp.Or(err, refused)
 }
 
 // Flush returns when all that was written to the export, by whomever, is on the server's disk.

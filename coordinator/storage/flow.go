@@ -1,0 +1,103 @@
+package storage
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+
+	"golang.org/x/sys/unix"
+
+	"colod/coordinator/pair"
+	"colod/coordinator/platform"
+	"colod/internal/diskflow"
+	"colod/qmp/disk"
+)
+
+// connectData makes one of the primary's NBD connections.
+func (s *Session) connectData(ctx context.Context) (net.Conn, error) {
+	conn, err := s.connect(ctx, forData)
+	if err != nil {
+		return nil, err
+	}
+	return s.flow.WatchWrites(conn), nil
+}
+
+// limitWrites keeps the guest's writes from piling up for a checkpoint, from the end of the copy to the
+// end of the session. due is nil on the secondary's node.
+func (k *Disks) limitWrites(s *Session, due func()) {
+	k.Go(func() {
+		defer context.AfterFunc(s.Ctx, s.flow.Stop)()
+		defer context.AfterFunc(k.Ctx, s.flow.Stop)()
+		s.flow.Run(diskflow.Options{MaxPause: k.Pair.Checkpoint.MaxPause.D(), WriteOut: k.syncImages, Due: due})
+	})
+}
+
+// limitPrimaryWrites also asks for a checkpoint whenever the secondary's overlays are large enough.
+func (k *Disks) limitPrimaryWrites(s *Session, vm *platform.Running, answersRounds bool) {
+	due := make(chan struct{}, 1)
+	k.limitWrites(s, func() {
+		select {
+		case due <- struct{}{}:
+		default:
+		}
+	})
+	k.Go(func() {
+		ctx, cancel := context.WithCancel(s.Ctx)
+		defer cancel()
+		defer context.AfterFunc(k.Ctx, cancel)()
+		for {
+			select {
+			case <-due:
+			case <-ctx.Done():
+				return
+			}
+			err := k.stepper(vm)(ctx, func(ctx context.Context, q disk.QMP) error {
+				if !answersRounds || !s.flow.IsDue() {
+					return nil
+				}
+				return k.settleWrites(ctx, s, q)
+			})
+			if err != nil && ctx.Err() == nil {
+				k.Log.Debug().Err(err).Msg("cannot write the disks out before a checkpoint")
+			}
+			if s.flow.IsDue() { // no other checkpoint has come meanwhile
+				k.Post(pair.MemoryChanged{})
+			}
+		}
+	})
+}
+
+// settleWrites returns when the guest's writes are on the disks of both nodes, as far as that can be
+// while it runs. It needs a turn at the VM: a change of the block graph would wait for the held
+// completions, with QEMU's main loop stopped.
+func (k *Disks) settleWrites(ctx context.Context, s *Session, q disk.QMP) error {
+	if !s.Replicates() { // the gate may be gone
+		return errNotProtected
+	}
+	return diskflow.Settle(ctx, q, func() bool { return s.Unanswered() != 0 }, func(ctx context.Context) error {
+		here := make(chan struct{})
+		k.Go(func() { k.syncImages(); close(here) })
+		err := s.sendRound(ctx, 0)
+		select {
+		case <-here:
+			return err
+		case <-ctx.Done(): // a disk that hangs must not keep the turn
+			return fmt.Errorf("write the images out: %w", ctx.Err())
+		}
+	})
+}
+
+// syncImages writes out what the kernel holds of the images. Errors are left to QEMU: the kernel reports
+// a failed write-out once to each open file, so QEMU's next flush fails too.
+func (k *Disks) syncImages() {
+	for _, d := range k.layout.Disks {
+		if d.Kind != disk.Replicated {
+			continue
+		}
+		if f, err := os.Open(d.Path); err == nil {
+			_ = unix.Fdatasync(int(f.Fd()))
+			f.Close()
+		}
+	}
+}
