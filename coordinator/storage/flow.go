@@ -10,7 +10,7 @@ import (
 
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
-	"colod/internal/diskflow"
+	"colod/internal/sys/diskflow"
 	"colod/qmp/disk"
 )
 

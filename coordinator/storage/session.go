@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"colod/internal/diskflow"
+	"colod/internal/sys/diskflow"
 	"colod/internal/sys/netconn"
 	"colod/qmp/disk"
 )

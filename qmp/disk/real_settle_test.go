@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/diskflow"
+	"colod/internal/sys/diskflow"
 	"colod/internal/test/must"
 )
 
