@@ -32,7 +32,7 @@ const (
 	leastOverlaid, mostOverlaid = 16 << 20, 1 << 30
 )
 
-// Options of [Meter.Run].
+// Options of [Meter.Start].
 type Options struct {
 	// MaxPause is the longest that a checkpoint should take; 0: any time.
 	MaxPause time.Duration
@@ -42,33 +42,27 @@ type Options struct {
 	Due func()
 }
 
-// Meter is that of a session on one host. It counts nothing before Run, so that it does not slow the
+// Meter is that of a session on one host. It counts nothing before Start, so that it does not slow the
 // first copy. Its zero value is ready, and its methods may be called concurrently.
 type Meter struct {
 	mu      sync.Mutex
-	opts    *Options // nil: Run is not under way
+	opts    *Options // nil before Start and after Stop
 	stopped bool
 	conns   map[*watchedConn]struct{}
 
 	window   int64
-	wake     chan struct{} // has a token when half of the window is full
-	written  chan struct{} // closed when the write-out under way, or the next one, ends
+	writing  bool          // a write-out is under way
+	written  chan struct{} // closed when a write-out ends
 	overlaid int64         // bytes since the last checkpoint
 	asked    bool          // Due was called since then
 }
 
-// Run writes the images out whenever half of the window is full, until Stop.
-func (m *Meter) Run(o Options) {
-	wake := make(chan struct{}, 1)
+// Start has the images written out whenever half of the window is full, until Stop.
+func (m *Meter) Start(o Options) {
 	m.mu.Lock()
-	if m.stopped || m.opts != nil {
-		m.mu.Unlock()
-		return
-	}
-	m.opts, m.window, m.wake, m.written = &o, leastWindow, wake, make(chan struct{})
-	m.mu.Unlock()
-	for range wake {
-		m.writeOut(&o)
+	defer m.mu.Unlock()
+	if !m.stopped && m.opts == nil {
+		m.opts, m.window, m.written = &o, leastWindow, make(chan struct{})
 	}
 }
 
@@ -77,35 +71,34 @@ func (m *Meter) Stop() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.opts != nil {
-		close(m.wake)
 		m.endWait()
 	}
 	m.opts, m.stopped = nil, true
 }
 
-func (m *Meter) writeOut(o *Options) {
-	m.mu.Lock()
-	bytes := m.countUnwritten()
-	if m.stopped || bytes < m.window/2 { // the VM has flushed, or the token is from before the last write-out
-		m.endWait()
-		m.mu.Unlock()
+// writeOutIfDue begins a write-out, unless one is under way. The caller holds m.mu.
+func (m *Meter) writeOutIfDue() {
+	bytes, o := m.countUnwritten(), m.opts
+	if o == nil || m.writing || bytes < m.window/2 {
 		return
 	}
+	m.writing = true
 	for c := range m.conns {
 		c.writing = c.unwritten
 	}
-	m.mu.Unlock()
-	began := time.Now()
-	o.WriteOut()
-	took := time.Since(began)
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for c := range m.conns {
-		c.unwritten, c.writing = c.unwritten-c.writing, 0
-	}
-	m.window = sizeWindow(m.window, bytes, took, o.MaxPause)
-	m.endWait()
-	m.wakeIfDue()
+	go func() {
+		began := time.Now()
+		o.WriteOut()
+		took := time.Since(began)
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		for c := range m.conns {
+			c.unwritten, c.writing = c.unwritten-c.writing, 0
+		}
+		m.writing, m.window = false, sizeWindow(m.window, bytes, took, o.MaxPause)
+		m.endWait()
+		m.writeOutIfDue()
+	}()
 }
 
 // sizeWindow returns the window after so many bytes were written out. It shrinks at once, and grows slowly.
@@ -120,15 +113,6 @@ func sizeWindow(window, bytes int64, took, maxPause time.Duration) int64 {
 func (m *Meter) endWait() {
 	close(m.written)
 	m.written = make(chan struct{})
-}
-
-func (m *Meter) wakeIfDue() {
-	if !m.stopped && m.countUnwritten() >= m.window/2 {
-		select {
-		case m.wake <- struct{}{}:
-		default:
-		}
-	}
 }
 
 func (m *Meter) countUnwritten() (bytes int64) {
@@ -181,7 +165,7 @@ func (m *Meter) countChange(c *watchedConn, off, length int64) {
 		c.unwritten += max(length, blockSize)
 	}
 	c.next = off + length
-	m.wakeIfDue()
+	m.writeOutIfDue()
 	if m.opts.Due == nil || m.asked {
 		return
 	}

@@ -56,13 +56,11 @@ func startMeter(t *testing.T, d *slowDisk, maxPause time.Duration) (*Meter, net.
 	conn := m.WatchWrites(d)
 	_, err := conn.Write(make([]byte, 4)) // the client's flags
 	must.OK(t, err)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		m.Run(Options{MaxPause: maxPause, WriteOut: d.writeOut, Due: func() { due.Add(1) }})
-	}()
-	t.Cleanup(func() { m.Stop(); <-done })
-	synctest.Wait()
+	m.Start(Options{MaxPause: maxPause, WriteOut: d.writeOut, Due: func() { due.Add(1) }})
+	t.Cleanup(func() {
+		m.Stop()
+		time.Sleep(24 * time.Hour) // of the test's clock, for the last write-out
+	})
 	return m, conn, due
 }
 
