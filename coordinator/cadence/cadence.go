@@ -2,6 +2,7 @@
 package cadence
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -20,14 +21,18 @@ import (
 
 // Cadence is that of one pair. The goroutine of the pair's machine owns it.
 type Cadence struct {
-	pair     *config.Pair
-	data     platform.GuestPath
-	log      zerolog.Logger
-	mode     *mode.Controller
-	pace     *pace.Controller
-	waits    uint64 // of the data path at the last checkpoint
-	waited   time.Duration
-	buffered bool // the mode that the data path was told
+	pair   *config.Pair
+	data   platform.GuestPath
+	log    zerolog.Logger
+	mode   *mode.Controller
+	pace   *pace.Controller
+	waits  uint64 // of the data path at the last checkpoint
+	waited time.Duration
+
+	details  pace.Details  // of the checkpoint that comes next
+	decision mode.Decision // for the present epoch
+	talked   bool          // in it
+	last     time.Duration // when it began
 
 	epochs atomic.Bool  // the same or a trial of lock-step, for other goroutines
 	slowed atomic.Int32 // percent
@@ -40,33 +45,32 @@ func New(p *config.Pair, data platform.GuestPath, log zerolog.Logger) *Cadence {
 	return &Cadence{
 		pair: p, data: data, log: log,
 		mode: mode.New(mode.Config{Kind: kinds[p.Mode], Interval: p.Epoch.Interval.D(), LatencyBound: p.Epoch.LatencyBound.D()}, 0),
-		pace: pace.New(pace.Config{Idle: p.Checkpoint.IdleInterval.D(), Limit: p.Checkpoint.DirtyLimit.Bytes(), MaxPause: p.Checkpoint.MaxPause.D()}),
+		pace: pace.New(pace.Config{
+			Idle: p.Checkpoint.IdleInterval.D(), Limit: p.Checkpoint.DirtyLimit.Bytes(),
+			MaxPause: p.Checkpoint.MaxPause.D(), MaxSlowdown: float64(p.Checkpoint.MaxSlowdownPercent) / 100,
+		}),
 	}
 }
 
 // Talked says that the guest talks.
-func (c *Cadence) Talked() { c.mode.Talked() }
+func (c *Cadence) Talked() {
+	c.talked = true
+	c.mode.Talked()
+}
 
 // Begin makes the first decision the present one; see Checkpoint for what it returns.
 func (c *Cadence) Begin() (interval, talking time.Duration) { return c.set(c.mode.Decision()) }
 
 // SetDetails takes the record of the checkpoint that Checkpoint is told of next.
 func (c *Cadence) SetDetails(r api.CheckpointRecord) {
-	c.pace.SetDetails(pace.Details{Request: time.Duration(r.RequestMS * float64(time.Millisecond)), Wire: r.WireBytes})
+	c.details = pace.Details{Request: time.Duration(r.RequestMS * float64(time.Millisecond)), Wire: r.WireBytes}
 }
 
 // Checkpoint takes what a checkpoint has cost, and decides how the next epochs are kept: it returns the longest time between two checkpoints,
 // and if there is one, the shorter one for when the guest talks.
 func (c *Cadence) Checkpoint(now, took time.Duration, diverged bool, state uint64) (interval, talking time.Duration) {
 	c.mode.Checkpoint(took, diverged)
-	c.pace.SetRewritten(float64(c.watch.rewritten.Load()) / 100)
-	c.pace.Checkpoint(now, state, took, c.data.WarmUp())
-	c.slowed.Store(int32(100 * c.pace.Slowed()))
-	next := epoch{number: 1, allowed: c.pace.Allowed(), carried: state}
-	if e := c.watch.epoch.Load(); e != nil {
-		next.number += e.number
-	}
-	c.watch.epoch.Store(&next)
+	c.updatePace(now, took, state)
 	frames, waited := c.data.Waits()
 	if n := frames - c.waits; n < 1<<31 { // a data path that was opened anew counts from 0
 		c.mode.Waited(int(n), waited-c.waited)
@@ -83,12 +87,44 @@ func (c *Cadence) Checkpoint(now, took time.Duration, diverged bool, state uint6
 	return c.set(dec)
 }
 
+// usualInterval is the interval without a bound if checkpoint.idle_interval sets none.
+const usualInterval = 10 * time.Second
+
+// updatePace passes a checkpoint on to the controller, and begins the sampler's next epoch.
+func (c *Cadence) updatePace(now, took time.Duration, state uint64) {
+	c.details.Fresh, c.details.Usual = c.watch.fresh.Swap(0), c.findEpochInterval()
+	c.pace.SetDetails(c.details)
+	c.pace.SetRewritten(float64(c.watch.rewritten.Load()) / 100)
+	c.pace.Checkpoint(now, state, took, c.data.WarmUp())
+	c.slowed.Store(int32(100 * c.pace.Slowed()))
+	next := epoch{
+		number: 1, allowed: c.pace.Allowed(), carried: state,
+		horizon: cmp.Or(c.details.Usual, c.pair.Checkpoint.IdleInterval.D(), usualInterval),
+	}
+	if e := c.watch.epoch.Load(); e != nil {
+		next.number, next.began = e.number+1, e.began+max(now-c.last-took, 0)
+	}
+	c.watch.epoch.Store(&next)
+	c.last, c.talked = now, false
+}
+
+// findEpochInterval returns how long the present epoch would be without a bound; 0 in lockstep.
+func (c *Cadence) findEpochInterval() time.Duration {
+	switch {
+	case !c.decision.Buffered:
+		return 0
+	case c.talked:
+		return c.decision.Interval
+	}
+	return c.decision.Quiet
+}
+
 // set makes a decision the present one.
 func (c *Cadence) set(dec mode.Decision) (interval, talking time.Duration) {
-	if dec.Buffered != c.buffered {
-		c.buffered = dec.Buffered
+	if dec.Buffered != c.decision.Buffered {
 		c.data.SetBuffered(dec.Buffered)
 	}
+	c.decision = dec
 	c.epochs.Store(dec.Buffered || dec.Trial)
 	interval = c.pace.Interval()
 	switch {

@@ -46,6 +46,9 @@ type epoch struct {
 	number  uint32 // counts checkpoints, from 1
 	allowed uint64 // changed memory at which the next checkpoint is due, in bytes
 	carried uint64 // by the checkpoint that began it
+
+	began   time.Duration // for how long the guest had run before it, in all
+	horizon time.Duration // for how long it would run without a bound
 }
 
 // sample is what is known of one page.
@@ -55,6 +58,8 @@ type sample struct {
 	changed uint32 // number of the newest epoch in which it was found changed
 	counted uint32 // the same, where the change was one of that epoch
 	fresh   bool   // it was found changed when it was read last
+
+	changedAt time.Duration // when the epoch changed began
 }
 
 // sampler estimates how much memory the guest has changed since the last checkpoint.
@@ -72,6 +77,7 @@ type sampler struct {
 	// stay the same, so some guests hit more of them than their share.
 	excess    int
 	rewritten float64 // share of the changes
+	unsent    float64 // see pace.Details.Fresh; bytes since it was last taken
 }
 
 func newSampler(m Memory, random *rand.Rand) *sampler {
@@ -118,12 +124,25 @@ func (s *sampler) noteChange(p *sample, ofThisEpoch bool) {
 		if p.fresh || p.changed != 0 && now-p.changed <= recentEpochs {
 			s.rewritten += 1.0 / recentChanges
 		}
-		p.changed = now
+		s.unsent += stratum * s.weighChange(p)
+		p.changed, p.changedAt = now, s.epoch.began
 	}
 	if ofThisEpoch && p.counted != now {
 		p.counted = now
 		s.changed++
 	}
+}
+
+// weighChange returns how likely it is that a page's first change in this epoch would have been sent
+// without a bound too. That is so if a checkpoint would have come since its last change.
+func (s *sampler) weighChange(p *sample) float64 {
+	switch {
+	case p.changed == 0:
+		return 1
+	case p.changed+1 == s.epoch.number:
+		return 0
+	}
+	return min(float64(s.epoch.began-p.changedAt)/float64(max(s.epoch.horizon, 1)), 1)
 }
 
 func (s *sampler) isCheckpointDue() bool {
@@ -134,6 +153,7 @@ func (s *sampler) isCheckpointDue() bool {
 type memoryWatch struct {
 	epoch     atomic.Pointer[epoch] // nil before the first checkpoint
 	rewritten atomic.Int32          // percent
+	fresh     atomic.Uint64         // see pace.Details.Fresh; the pair's loop takes it at each checkpoint
 }
 
 // run samples until ctx ends, and calls due with an epoch's number when that epoch should end.
@@ -169,6 +189,8 @@ func (w *memoryWatch) run(ctx context.Context, m Memory, due func(number uint32)
 			credit = min(credit, sampleMost)
 		}
 		w.rewritten.Store(int32(100*s.rewritten + 0.5))
+		w.fresh.Add(uint64(s.unsent))
+		s.unsent = 0
 		if reported != e.number && s.isCheckpointDue() {
 			reported = e.number
 			due(e.number)

@@ -219,12 +219,13 @@ type Epoch struct {
 
 // Checkpoint configures checkpoints.
 type Checkpoint struct {
-	IdleInterval Duration `yaml:"idle_interval" default:"10s" doc:"Longest time without a checkpoint; 0s means no limit. A checkpoint proves that the secondary can still be reached. In lockstep it may come up to a tenth later, so that no client waits for a response when it begins."`
-	DirtyLimit   Size     `yaml:"dirty_limit" default:"16M" doc:"In lockstep, how much changed memory may accumulate before a checkpoint is taken in the background. The next divergence pauses the guest for as long as it takes to send this memory. Such checkpoints take at most 1 % of the time, unless max_pause needs more of them. 0M means no limit."`
-	MaxPause     Duration `yaml:"max_pause" default:"100ms" encode:"set" doc:"Longest time for which a checkpoint should pause the guest. colod takes checkpoints often enough for that. A guest that changes memory faster than they carry it is slowed evenly, and colod status shows by how much. A longer time slows such a guest less. 0s means no limit."`
-	Timeout      Duration `yaml:"timeout" default:"10s" doc:"If a checkpoint takes longer, the other side counts as lost."`
-	Retrigger    Duration `yaml:"retrigger" default:"1s" doc:"Time after which colod repeats a request for a checkpoint that QEMU has not begun."`
-	SyncTimeout  Duration `yaml:"sync_timeout" default:"10m" doc:"Longest time in which the first copy of the guest to the other node makes no progress. The copy itself may take as long as it needs."`
+	IdleInterval       Duration `yaml:"idle_interval" default:"10s" doc:"Longest time without a checkpoint; 0s means no limit. A checkpoint proves that the secondary can still be reached. In lockstep it may come up to a tenth later, so that no client waits for a response when it begins."`
+	DirtyLimit         Size     `yaml:"dirty_limit" default:"16M" doc:"In lockstep, how much changed memory may accumulate before a checkpoint is taken in the background. The next divergence pauses the guest for as long as it takes to send this memory. Such checkpoints take at most 1 % of the time, unless max_pause needs more of them. 0M means no limit."`
+	MaxPause           Duration `yaml:"max_pause" default:"100ms" encode:"set" doc:"Longest time for which a checkpoint should pause the guest. colod takes checkpoints often enough for that. A guest that changes memory fast is slowed by them, up to max_slowdown_percent. colod status shows by how much, and whether pauses are longer. 0s means no limit."`
+	MaxSlowdownPercent int      `yaml:"max_slowdown_percent" default:"10" min:"1" max:"100" encode:"set" doc:"Share of its time that the VM may lose to keep max_pause, beyond what it would lose without that limit. Past that, pauses get longer. This concerns programs that keep rewriting much memory, such as those with a garbage collector. 100 keeps max_pause at any price."`
+	Timeout            Duration `yaml:"timeout" default:"10s" doc:"If a checkpoint takes longer, the other side counts as lost."`
+	Retrigger          Duration `yaml:"retrigger" default:"1s" doc:"Time after which colod repeats a request for a checkpoint that QEMU has not begun."`
+	SyncTimeout        Duration `yaml:"sync_timeout" default:"10m" doc:"Longest time in which the first copy of the guest to the other node makes no progress. The copy itself may take as long as it needs."`
 }
 
 // Verify configures the comparison of the disks of both nodes.

@@ -50,7 +50,7 @@ func plain(v reflect.Value) any {
 				continue
 			}
 			value := plain(fv)
-			if f.sf.Tag.Get("encode") == "set" && (fv.IsZero() || value == f.sf.Tag.Get("default")) { // older nodes refuse the key, and are as it says
+			if f.sf.Tag.Get("encode") == "set" && (fv.IsZero() || fmt.Sprint(value) == f.sf.Tag.Get("default")) { // older nodes refuse the key, and are as it says
 				continue
 			}
 			if keys, ok := value.(map[string]any); ok && len(keys) == 0 && f.sf.Tag.Get("encode") == "set" {

@@ -51,6 +51,9 @@ func (s site) simulate(c *Controller, length time.Duration) (o outcome) {
 		if s.set > 0 && s.set <= 3*changed { // as the sampler sees it
 			c.SetRewritten(1)
 		}
+		if s.set == 0 {
+			c.SetDetails(Details{Fresh: uint64(changed)})
+		}
 		c.Checkpoint(now, device+uint64(changed), cost, 0)
 		o.longest, o.paused = max(o.longest, cost), o.paused+float64(cost)
 	}
@@ -102,7 +105,7 @@ func TestSecondaryThatLagsNowAndThen(t *testing.T) {
 }
 
 // TestRewritingGuestIsLeftAlone: more checkpoints do not help a guest that changes the same memory again and
-// again. It gets none while its pauses are well within the bound, and is slowed only beyond it.
+// again. It gets none while its pauses are well within the bound, and beyond it only those that it can afford.
 func TestRewritingGuestIsLeftAlone(t *testing.T) {
 	for _, set := range []float64{1, 4, 8, 12, 16, 20} {
 		c, s := New(defaults), site{fixed: 6 * ms, wire: 350 * mib, rate: 400 * mib, set: set * mib}
@@ -111,10 +114,12 @@ func TestRewritingGuestIsLeftAlone(t *testing.T) {
 			t.Errorf("%.0f MiB: %+v", set, o)
 		}
 	}
-	c, s := New(defaults), site{fixed: 6 * ms, wire: 350 * mib, rate: 400 * mib, set: 500 * mib}
+	anyPrice := defaults
+	anyPrice.MaxSlowdown = 1
+	c, s := New(anyPrice), site{fixed: 6 * ms, wire: 350 * mib, rate: 400 * mib, set: 500 * mib}
 	s.simulate(c, time.Minute)
 	if o := s.simulate(c, time.Minute); o.longest > maxPause {
-		t.Errorf("500 MiB: %+v", o)
+		t.Errorf("500 MiB at any price: %+v", o)
 	}
 }
 
@@ -182,7 +187,7 @@ func TestFirstMissesFit(t *testing.T) {
 		ran := min(c.Interval(), time.Duration(float64(c.Allowed())/rate*1e9))
 		changed := rate * ran.Seconds()
 		cost := fixed + time.Duration(changed*perEqualByte)
-		c.SetDetails(Details{Wire: 1 + uint64(changed/50)})
+		c.SetDetails(Details{Wire: 1 + uint64(changed/50), Fresh: uint64(changed)})
 		c.Checkpoint(c.last+ran+cost, uint64(changed), cost, 0)
 	}
 	if cost := fixed + time.Duration(float64(c.Allowed())*(perEqualByte+assumedPerByte/2)); cost > maxPause {
@@ -200,6 +205,7 @@ func TestBurstsFit(t *testing.T) {
 		ran := c.Interval()
 		changed := []float64{30 * mib, 200 * mib}[i%2] * ran.Seconds()
 		cost := fixed + time.Duration(changed/wire*1e9)
+		c.SetDetails(Details{Fresh: uint64(changed)})
 		if c.Checkpoint(c.last+ran+cost, uint64(changed), cost, 0); i > 2 && cost > maxPause {
 			t.Fatalf("checkpoint %d takes %v, after an interval of %v", i, cost, ran)
 		}
@@ -237,7 +243,7 @@ func simulateLag(c *Controller, rate float64, lag time.Duration, checkpoints int
 		ran := min(c.Interval(), time.Duration(float64(c.Allowed())/rate*1e9)+40*ms)
 		changed, missed := rate*ran.Seconds(), rate*min(lag, ran).Seconds()
 		cost := fixed + time.Duration((missed/wire+(changed-missed)/memory)*1e9)
-		c.SetDetails(Details{Wire: device + uint64(missed)})
+		c.SetDetails(Details{Wire: device + uint64(missed), Fresh: uint64(changed)})
 		c.Checkpoint(c.last+ran+cost, device+uint64(changed), cost, 0)
 		all, found = all+changed, found+changed-missed
 	}

@@ -1,6 +1,6 @@
 // Package pace decides how long a guest in lock-step may run before a checkpoint is taken in the background, so that changed memory
 // does not pile up: the checkpoint that a divergence asks for stops the guest for as long as it takes to send what has changed. It
-// also keeps each checkpoint within a longest pause. It is pure: times and measurements come in.
+// also keeps each checkpoint within a longest pause, as far as the guest can afford that. It is pure: times and measurements come in.
 package pace
 
 import (
@@ -14,8 +14,11 @@ type Config struct {
 	Idle time.Duration
 	// Limit is how much changed memory may wait for a checkpoint, bytes; 0: any amount.
 	Limit uint64
-	// MaxPause is the longest that a checkpoint should take; 0: any time. It goes before the share of time that checkpoints may take.
+	// MaxPause is the longest that a checkpoint should take; 0: any time.
 	MaxPause time.Duration
+	// MaxSlowdown is the share of time that MaxPause may cost, beyond what checkpoints take without
+	// it: up to 1; 0: a tenth. Past that, pauses get longer.
+	MaxSlowdown float64
 }
 
 const (
@@ -29,10 +32,16 @@ const (
 	usualRequestPart = 5
 	// most is what an interval that no bound asks for counts as, so that it can be compared.
 	most = 24 * time.Hour
+	// zeroWeight is for how many bytes a page of zeros counts. It never crosses the network, and both
+	// QEMUs together need a quarter of the time that they need for another page.
+	zeroWeight = 1024
 )
 
 // Controller decides for one pair; its zero value has no bounds. See New.
 type Controller struct {
+	// Relaxed says that the interval is longer than MaxPause asks for, because of MaxSlowdown. Only the controller sets it.
+	Relaxed bool
+
 	cfg   Config
 	last  time.Duration // end of the newest checkpoint
 	known bool          // last and base are
@@ -41,13 +50,18 @@ type Controller struct {
 	next  time.Duration // by the changed memory and the share of time
 
 	bound   pauseBound
+	price   priceLimit
 	details Details // of the checkpoint that comes next
 	paused  float64 // share of the time, lately
 }
 
 // New makes a controller.
 func New(cfg Config) *Controller {
-	return &Controller{cfg: cfg, next: cfg.Idle, bound: pauseBound{longest: cfg.MaxPause, perByte: assumedPerByte, wire: assumedPerByte}}
+	return &Controller{
+		cfg: cfg, next: cfg.Idle,
+		bound: pauseBound{longest: cfg.MaxPause, perByte: assumedPerByte, wire: assumedPerByte},
+		price: newPriceLimit(cmp.Or(cfg.MaxSlowdown, defaultSlowdown)),
+	}
 }
 
 // Checkpoint tells of a checkpoint that ended at now and carried so many bytes of state; cost is what checkpoints cost at present,
@@ -66,32 +80,61 @@ func (c *Controller) Checkpoint(now time.Duration, bytes uint64, cost, after tim
 	}
 	// A secondary that is slow to stop says nothing about the cost of memory, and the guest runs meanwhile.
 	late := min(max(c.details.Request-c.cfg.MaxPause/usualRequestPart, 0), cost)
-	c.bound.observe(max(ran, 0)+late, float64(bytes-min(c.base, mostBase)), cost-late)
-	c.bound.learnWire(float64(cmp.Or(c.details.Wire, bytes)), cost-late)
-	c.paused += (float64(cost-late)/float64(max(ran, 0)+cost+1) - c.paused) / 4
-	if c.cfg.Limit == 0 {
-		return
+	zeros := c.details.Zeros * zeroWeight
+	t := c.describeTurn(max(ran, 0)+late, cost-late, float64(bytes-min(c.base, mostBase)+zeros))
+	c.bound.observe(t.ran, t.changed, t.cost)
+	c.bound.learnWire(float64(cmp.Or(c.details.Wire, bytes)), t.cost)
+	c.paused += (divide(t.cost, t.ran+t.cost) - c.paused) / 4
+	if c.cfg.Limit != 0 {
+		c.next = c.computeUsual(ran, bytes-c.base+zeros, cost)
 	}
+	if c.cfg.MaxPause != 0 {
+		c.price.observe(t, &c.bound, cmp.Or(c.details.Usual, c.next, most))
+		c.Relaxed = c.price.least != 0
+	}
+}
+
+// describeTurn compares a turn with what the controller had planned for it.
+func (c *Controller) describeTurn(ran, cost time.Duration, changed float64) turn {
+	usual := cmp.Or(c.details.Usual, c.next, most)
+	t := turn{
+		ran: ran, cost: cost, changed: changed, fresh: float64(c.details.Fresh),
+		horizon: cmp.Or(c.details.Usual, c.cfg.Idle, saveFor), full: ran >= scale(usual, onTime),
+	}
+	// The sampler's count is an estimate, so it may have asked at half of what is allowed.
+	t.cut = !t.full && (ran >= scale(c.Bound(usual), onTime) || changed >= float64(c.Allowed())/2)
+	return t
+}
+
+// computeUsual returns the interval without a bound.
+func (c *Controller) computeUsual(ran time.Duration, changed uint64, cost time.Duration) time.Duration {
 	idle := cmp.Or(c.cfg.Idle, most)
 	// A guest that changes the same memory again and again changes less in a longer time than in proportion: then the next
 	// checkpoint is smaller than expected, and the interval grows by itself.
 	d := idle
-	if changed := bytes - c.base; changed > 0 {
+	if changed > 0 {
 		if want := max(ran, time.Millisecond).Seconds() * float64(c.cfg.Limit) / float64(changed); want < idle.Seconds() {
 			d = time.Duration(want * float64(time.Second))
 		}
 	}
 	d = min(max(d, share*(cost+c.after), shortest), idle)
 	if d == most {
-		d = 0
+		return 0
 	}
-	c.next = d
+	return d
 }
 
 // Details are what may be known of a checkpoint besides its size and cost.
 type Details struct {
 	Request time.Duration // the part of the cost that passed before the guest was paused
 	Wire    uint64        // bytes that crossed the network; 0: all of the state
+	Zeros   uint64        // pages of zeros, which take only nine bytes of the state each
+	// Usual is the interval that the checkpoint would have had without a bound, if that is not the controller's: the one of epochs.
+	Usual time.Duration
+	// Fresh is the changed memory that would have been sent without a bound too, in bytes. A page
+	// counts in the proportion of the guest's run time since its last change to Usual, or else to
+	// Config.Idle, or else to 10 s, and at most once. It does not count if the checkpoint before had it.
+	Fresh uint64
 }
 
 // SetDetails comes before [Controller.Checkpoint].
@@ -103,9 +146,9 @@ func (c *Controller) SetRewritten(share float64) { c.bound.rewritten = share }
 // Interval is how long the guest may run from the newest checkpoint on; 0: without bound.
 func (c *Controller) Interval() time.Duration { return c.Bound(c.next) }
 
-// Bound shortens an interval to what the longest pause allows. 0 stands for an interval without end.
+// Bound shortens an interval to what the longest pause allows and the guest can afford. 0 stands for an interval without end.
 func (c *Controller) Bound(interval time.Duration) time.Duration {
-	if b := c.bound.interval; b != 0 && (interval == 0 || b < interval) {
+	if b := max(c.bound.interval, c.price.least); c.bound.interval != 0 && b < cmp.Or(interval, most) {
 		return b
 	}
 	return interval
@@ -116,7 +159,11 @@ func (c *Controller) Allowed() uint64 {
 	if c.cfg.MaxPause == 0 {
 		return 0
 	}
-	return uint64(c.bound.allowedBytes(partRewritten))
+	allowed := c.bound.allowedBytes(partRewritten)
+	if c.Relaxed {
+		allowed = max(allowed, min(c.price.allowed, 1<<50))
+	}
+	return uint64(allowed)
 }
 
 // Slowed is the share of time that checkpoints took lately, if the longest pause makes that more than twice their usual share. Otherwise it is 0.

@@ -44,7 +44,7 @@ var rules = buildRules(map[string]rule{
 	"network.bridge network.mac network.pci network.model network.mtu network.vlan network.isolated":                {ways: byAnyone},
 	"disks.size disks.zeros disks.serial disks.wwn mode auto_protect tolerances epoch.interval epoch.latency_bound": {ways: byAnyone},
 	"hold.min hold.max verify.every verify.rate state.transport state.differences":                                  {ways: byAnyone},
-	"checkpoint.idle_interval checkpoint.dirty_limit checkpoint.max_pause":                                          {ways: byAnyone},
+	"checkpoint.idle_interval checkpoint.dirty_limit checkpoint.max_pause checkpoint.max_slowdown_percent":          {ways: byAnyone},
 	"checkpoint.timeout checkpoint.retrigger checkpoint.sync_timeout":                                               {ways: byAnyone},
 	"notify.after notify.ignore notify.webhook.url notify.webhook.service backup.keep backup.compress":              {ways: Setting | Operator},
 	"notify.mail.to notify.mail.from notify.mail.server notify.mail.tls notify.mail.user":                           {ways: Setting | Operator},

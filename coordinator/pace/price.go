@@ -1,0 +1,121 @@
+package pace
+
+import "time"
+
+const (
+	defaultSlowdown = 0.1
+	// saveFor is for how long a VM can save up the share that the bound may take. A burst spends it.
+	saveFor = 10 * time.Second
+	// mostDebt is how many times those savings a VM can owe. It repays them before it saves again.
+	mostDebt = 10
+	// A longer interval is planned for this part of the limit, so that debts are repaid.
+	partOfLimit = 0.8
+	// A pause beyond the bound is worth its price only if it is this many times shorter than
+	// the pause without a bound.
+	leastGain = 3
+	// freshMemory is about how many changed bytes the share of fresh memory is an average of.
+	// The sampler reads one page per MiB, so fewer would be chance.
+	freshMemory = 32 << 20
+	// A checkpoint counts as on time from this part of its interval on.
+	onTime = 0.9
+)
+
+// turn is a time in which the VM ran, and the checkpoint at its end.
+type turn struct {
+	ran, cost time.Duration
+	changed   float64 // bytes
+	fresh     float64 // see Details.Fresh
+	// horizon is how long the VM would run without a bound, if its pauses were beyond it.
+	horizon time.Duration
+	// full: the turn lasted as long as it would without a bound. cut: the bound ended it earlier.
+	// If neither is set, something else did, such as a divergence.
+	full, cut bool
+}
+
+// priceLimit limits the share of time that the bound takes, beyond the share that checkpoints would
+// take without it. Fresh memory is sent once either way. The price is the rest: the fixed cost of
+// each additional checkpoint, and the memory that it sends again.
+type priceLimit struct {
+	limit   float64       // share of the time
+	balance time.Duration // what the bound may still spend
+	fresh   float64       // share of the changed memory, lately
+
+	least   time.Duration // the shortest interval that the VM can afford; 0: any, most: only the usual one
+	allowed float64       // bytes that it may change in that interval
+	calm    time.Duration // for how long it has run since a pause was beyond the bound
+}
+
+func newPriceLimit(limit float64) priceLimit {
+	p := priceLimit{limit: limit, fresh: 1}
+	p.balance = p.computeSavings()
+	return p
+}
+
+func (p *priceLimit) computeSavings() time.Duration { return scale(saveFor, p.limit) }
+
+// observe takes a turn, of which b knows already. usual is the next interval without a bound.
+func (p *priceLimit) observe(t turn, b *pauseBound, usual time.Duration) {
+	p.learnFresh(t)
+	fixed := min(b.fixed, t.cost)
+	needed := scale(t.cost-fixed, min(p.fresh, 1))
+	// Without a bound, the VM would be paused so long for each unit of time that it runs.
+	perRun := divide(needed, t.ran) + divide(fixed, t.horizon)
+	usualShare := perRun / (1 + perRun)
+	p.charge(t, usualShare)
+	if p.calm += t.ran; t.cost > b.longest {
+		p.calm = 0
+	}
+	switch {
+	case p.least == 0 && (p.balance > 0 || !t.cut):
+	case t.full || t.cut || t.cost > b.longest:
+		p.least = chooseInterval(t, needed, usualShare+partOfLimit*p.limit, b.longest)
+		// Twice as much as is expected is another load, which may be one that can afford the bound.
+		p.allowed = 2 * t.changed * max(divide(min(p.least, t.horizon), t.ran), 1)
+		if b.interval == 0 || b.interval >= min(p.least, max(min(t.horizon, usual), t.ran)) {
+			p.least = 0
+		}
+	case p.calm >= t.horizon: // other causes end all turns early, so none will show that the load is over
+		p.least = 0
+	}
+}
+
+func (p *priceLimit) learnFresh(t turn) {
+	p.fresh += (t.fresh - p.fresh*t.changed) / (t.changed + freshMemory)
+	// The sampler finds some changes late, so one turn may have more than its share.
+	p.fresh = min(p.fresh, 1.25)
+	if t.changed <= mostSmall { // nothing is known of the next load
+		p.fresh += (1 - p.fresh) * min(divide(t.ran, t.horizon), 1)
+	}
+}
+
+// charge books a turn. Without a bound, checkpoints would take usualShare of the time.
+func (p *priceLimit) charge(t turn, usualShare float64) {
+	whole := t.ran + t.cost
+	p.balance += scale(whole, p.limit)
+	if t.cut {
+		p.balance -= t.cost - scale(whole, usualShare)
+	}
+	p.balance = min(max(p.balance, -mostDebt*p.computeSavings()), p.computeSavings())
+}
+
+// chooseInterval returns the shortest interval at which checkpoints take an affordable share of the
+// time, if that is worth its price. needed is what the turn's fresh memory has cost. It assumes that
+// a longer turn sends no more memory again than this one. If it does, the next interval is longer still.
+func chooseInterval(t turn, needed time.Duration, affordable float64, longest time.Duration) time.Duration {
+	if affordable >= 1 {
+		return 0
+	}
+	rate, again := divide(needed, t.ran), t.cost-needed
+	interval := scale(again, 1/(affordable/(1-affordable)-rate))
+	pause, unbounded := again+scale(interval, rate), again+scale(t.horizon, rate)
+	if interval >= t.horizon || unbounded <= longest || pause > longest && unbounded <= leastGain*pause {
+		return most
+	}
+	return interval
+}
+
+func scale(d time.Duration, factor float64) time.Duration {
+	return time.Duration(min(float64(d)*factor, float64(most)))
+}
+
+func divide(a, b time.Duration) float64 { return float64(a) / float64(max(b, 1)) }
