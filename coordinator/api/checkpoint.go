@@ -26,6 +26,8 @@ type CheckpointRecord struct {
 	WireBytes uint64 `json:"wire_bytes,omitempty"`
 	// EqualBytes is the part of the state that was not sent, because the secondary's guest had the same pages already.
 	EqualBytes uint64 `json:"equal_bytes,omitempty"`
+	// ZeroPages is the number of its pages that hold zeros. Each is only nine bytes of the state, but takes time. With state.encryption plain they may not be counted.
+	ZeroPages uint64 `json:"zero_pages,omitempty"`
 	// Slowed says that the guest changed memory so fast that checkpoint.max_pause decided the time since the checkpoint before.
 	Slowed bool `json:"slowed,omitempty"`
 }

@@ -63,7 +63,7 @@ func (c *Cadence) Begin() (interval, talking time.Duration) { return c.set(c.mod
 
 // SetDetails takes the record of the checkpoint that Checkpoint is told of next.
 func (c *Cadence) SetDetails(r api.CheckpointRecord) {
-	c.details = pace.Details{Request: time.Duration(r.RequestMS * float64(time.Millisecond)), Wire: r.WireBytes}
+	c.details = pace.Details{Request: time.Duration(r.RequestMS * float64(time.Millisecond)), Wire: r.WireBytes, Zeros: r.ZeroPages}
 }
 
 // Checkpoint takes what a checkpoint has cost, and decides how the next epochs are kept: it returns the longest time between two checkpoints,
@@ -98,7 +98,7 @@ func (c *Cadence) updatePace(now, took time.Duration, state uint64) {
 	c.pace.Checkpoint(now, state, took, c.data.WarmUp())
 	c.slowed.Store(int32(100 * c.pace.Slowed()))
 	next := epoch{
-		number: 1, allowed: c.pace.Allowed(), carried: state,
+		number: 1, allowed: c.pace.Allowed(), carried: state + c.details.Zeros*pageSize,
 		horizon: cmp.Or(c.details.Usual, c.pair.Checkpoint.IdleInterval.D(), usualInterval),
 	}
 	if e := c.watch.epoch.Load(); e != nil {

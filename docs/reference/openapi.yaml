@@ -2725,6 +2725,7 @@ components:
         bytes: {type: integer, minimum: 0, description: "state sent"}
         wire_bytes: {type: integer, minimum: 0, description: "WireBytes is what that took between the nodes, where state.differences is set; else it is absent."}
         equal_bytes: {type: integer, minimum: 0, description: "EqualBytes is the part of the state that was not sent, because the secondary's guest had the same pages already."}
+        zero_pages: {type: integer, minimum: 0, description: "ZeroPages is the number of its pages that hold zeros. Each is only nine bytes of the state, but takes time. With state.encryption plain they may not be counted."}
         slowed: {type: boolean, description: "Slowed says that the guest changed memory so fast that checkpoint.max_pause decided the time since the checkpoint before."}
     Checkpoints:
       type: object

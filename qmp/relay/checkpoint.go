@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"colod/qmp/relay/internal/zeros"
 )
 
 // Phase of a checkpoint as the back channel shows it.
@@ -40,6 +42,8 @@ type Checkpoint struct {
 	Bytes uint64    // forward, all of this checkpoint
 	Wire  uint64    // of them between the nodes, if differences are allowed; else 0
 	Equal uint64    // of them in pages that the secondary's guest had already; only the primary's relay counts them
+	// Zeros is the number of its pages that hold zeros. The primary's relay counts them, unless the kernel moves the stream.
+	Zeros uint64
 	// Stop is from the request to the secondary's answer that it has stopped, Transfer from there until
 	// it has all the state, Load until it runs with it.
 	Stop, Transfer, Load time.Duration
@@ -72,6 +76,8 @@ type tracker struct {
 	reply     time.Time
 	received  time.Time
 	sent      transfer
+	zeros     zeros.Counter
+	zerosBase uint64 // when the last checkpoint ended
 
 	word [4]byte
 	have int
@@ -116,7 +122,7 @@ func (t *tracker) start(now time.Time, forward, wire *atomic.Uint64) {
 func (t *tracker) stats() Stats {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return Stats{Back: t.back, Checkpoints: t.n, Phase: t.phase, Last: t.last, Reply: t.reply}
+	return Stats{Back: t.back, Checkpoints: t.n, Phase: t.phase, Last: t.last, Reply: t.reply, Zeros: t.zeros.Pages}
 }
 
 // sawForward is told of every forward movement, to learn when a checkpoint begins.
@@ -130,6 +136,13 @@ func (t *tracker) sawForward(now time.Time) {
 	if t.phase == Transferring && t.sent.begin.IsZero() && t.forward.Load()-t.sent.base >= pageBegins {
 		t.sent.begin = now
 	}
+}
+
+// countZeros takes bytes that the primary's QEMU has written, before they are passed on.
+func (t *tracker) countZeros(b []byte) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.zeros.Count(b)
 }
 
 // sawEqual counts bytes of the present checkpoint that the secondary's guest had already.
@@ -188,6 +201,7 @@ func (t *tracker) message(now time.Time, msg uint32) (Checkpoint, bool) {
 		t.phase, t.reply = Transferring, now
 		t.now.Stop = now.Sub(t.now.Begin)
 		t.sent.base, t.sent.begin = t.forward.Load(), time.Time{}
+		t.zeros.Begin()
 	case msgReceived:
 		t.phase, t.received = Loading, now
 		t.now.Transfer = now.Sub(t.reply)
@@ -201,6 +215,7 @@ func (t *tracker) message(now time.Time, msg uint32) (Checkpoint, bool) {
 		f, w := t.forward.Load(), t.wire.Load()
 		t.now.Bytes, t.base = f-t.base, f
 		t.now.Wire, t.wireBase = w-t.wireBase, w
+		t.now.Zeros, t.zerosBase = t.zeros.Pages-t.zerosBase, t.zeros.Pages
 		t.phase, t.began, t.last = Idle, false, t.now
 		return t.last, true
 	}

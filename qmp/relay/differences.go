@@ -142,6 +142,7 @@ func (s *sender) piece() error {
 	s.ahead.heard(now)
 	s.forward.Add(uint64(n))
 	s.track.sawForward(now)
+	s.track.countZeros(b[differ.BlockHead:])
 	if plain {
 		differ.AsIs(b, n)
 		if s.choice.now == guarded {

@@ -215,6 +215,9 @@ func (r *Relay) copy(to, from net.Conn) error {
 		if n > 0 {
 			r.forward.Add(uint64(n))
 			r.track.sawForward(time.Now())
+			if r.primary {
+				r.track.countZeros(buf[:n])
+			}
 			r.writing.Store(true)
 			err := pass(to, out, buf[:n])
 			r.writing.Store(false)

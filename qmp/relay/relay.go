@@ -64,6 +64,7 @@ type Stats struct {
 	Forward     uint64     // bytes from the primary's QEMU to the secondary's, counted as they are taken
 	Wire        uint64     // bytes of the forward stream between the nodes, if differences are allowed; else 0
 	Untouched   uint64     // bytes of memory that the secondary's relay has left out of the first copy, because they are zeros in both VMs
+	Zeros       uint64     // pages of zeros in checkpoints; see Checkpoint.Zeros
 	Back        uint64     // bytes the other way
 	Checkpoints uint64     // completed
 	Phase       Phase      // of the present checkpoint

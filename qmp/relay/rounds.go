@@ -138,6 +138,7 @@ func (s *sender) offerPages() (readErr, err error) {
 		s.ahead.heard(now)
 		s.forward.Add(uint64(n))
 		s.track.sawForward(now)
+		s.track.countZeros(room[:n])
 		if s.coded = o.Hold(s.coded[:0], n); len(s.coded) > 0 {
 			if err := s.pass(s.coded); err != nil {
 				return nil, err
