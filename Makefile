@@ -68,6 +68,9 @@ DEMO_FILES := $(wordlist 1,3,$(FILES))
 # The same for a new Debian in a directory, and for booted hosts.
 ROOT_TOOLS := mmdebstrap:mmdebstrap mkfs.ext4:e2fsprogs git:git
 HOSTS_TOOLS := debootstrap:debootstrap dpkg-scanpackages:dpkg-dev ansible-playbook:ansible openssl:openssl
+# The same for the programs that the benchmark native-speed runs.
+NATIVE_TOOLS := javac:default-jdk-headless g++:g++ xz:xz-utils redis-cli:redis-tools git:git
+NATIVE_FILES := /usr/lib/postgresql/*/bin/pgbench:postgresql
 # The same for what checks deploy.
 CHECK_TOOLS := systemd-analyze:systemd shellcheck:shellcheck yamllint:yamllint ansible-lint:ansible-lint ansible-playbook:ansible \
 	lintian:lintian dpkg-deb:dpkg xz:xz-utils man:man-db zsh:zsh fish:fish xmllint:libxml2-utils ocf-tester:resource-agents ssh-keygen:openssh-client
@@ -79,7 +82,7 @@ WEB := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/colod/web
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-.PHONY: setup setup-packages setup-test setup-check setup-demo setup-root setup-hosts
+.PHONY: setup setup-packages setup-test setup-check setup-demo setup-root setup-hosts setup-native
 setup-packages: TOOLS += $(MORE_TOOLS)
 setup-test: ## Install what 'make test' needs
 setup-check: TOOLS := $(CHECK_TOOLS)
@@ -90,7 +93,9 @@ setup-demo: ## Install what the demo needs
 setup-root: TOOLS := $(ROOT_TOOLS)
 setup-root: FILES :=
 setup-hosts: TOOLS += $(HOSTS_TOOLS)
-setup-packages setup-test setup-check setup-demo setup-root setup-hosts:
+setup-native: TOOLS := $(NATIVE_TOOLS)
+setup-native: FILES := $(NATIVE_FILES)
+setup-packages setup-test setup-check setup-demo setup-root setup-hosts setup-native:
 	@missing=; \
 	for t in $(TOOLS); do \
 		PATH="$$PATH:/usr/sbin:/sbin" command -v "$${t%%:*}" >/dev/null || missing="$$missing $${t##*:}"; \
@@ -108,6 +113,7 @@ setup-packages setup-test setup-check setup-demo setup-root setup-hosts:
 		apt-get install -q -y --no-install-recommends $$missing; \
 		if [[ "$$missing" == *etcd-server* && -d /run/systemd/system ]]; then systemctl disable -q --now etcd; fi; \
 		if [[ "$$missing" == *prometheus* && -d /run/systemd/system ]]; then systemctl disable -q --now prometheus; fi; \
+		if [[ "$$missing" == *postgresql* && -d /run/systemd/system ]]; then systemctl disable -q --now postgresql; fi; \
 	fi
 	@command -v $(GO) >/dev/null || { echo "setup: install Go 1.26 or newer" >&2; exit 1; }
 
@@ -240,12 +246,13 @@ BENCH = $(GO) run ./bench/cmd/bench -program $(or $(COLOD_PROGRAM),$(abspath $(B
 	$(if $(BASE),-base $(BASE)) $(if $(LIMIT),-limit $(LIMIT)) $(if $(SYSTEM),-system $(SYSTEM))
 
 .PHONY: bench
-bench: setup build ## Measure bench/REPORT.md, half an hour (root; LIMIT=20m, BASE=REVISION); ONLY=NAME,NAME or CASE=write/1 only prints
+bench: setup $(if $(findstring native-speed,$(ONLY)),setup-native) build ## Measure bench/REPORT.md, half an hour (root; LIMIT=20m, BASE=REVISION); ONLY=NAME,NAME or CASE=write/1 only prints
 	$(BENCH)
 
 .PHONY: bench-quick
-bench-quick: setup build ## The same with small amounts, into a temporary directory: shows that it works
+bench-quick: setup setup-native build ## The same with small amounts, into a temporary directory: shows that it works
 	$(if $(ONLY)$(CASE)$(SYSTEM),,$(BENCH) -quick -only disk-writes)
+	$(if $(ONLY)$(CASE)$(SYSTEM),,$(BENCH) -quick -only native-speed -base '')
 	$(BENCH) -quick
 
 .PHONY: bench-report

@@ -11,6 +11,7 @@ import (
 	"colod/bench/drop"
 	"colod/bench/failover"
 	"colod/bench/internal/diskwrites"
+	"colod/bench/internal/nativespeed"
 	"colod/bench/internal/services"
 	"colod/bench/load"
 	"colod/bench/moment"
@@ -35,6 +36,7 @@ var benchmarks = []rig.Benchmark{
 	services.Benchmark,
 	services.Captures,
 	diskwrites.Benchmark,
+	nativespeed.Benchmark,
 }
 
 var coloCompare = rig.Benchmark{

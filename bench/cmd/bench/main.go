@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"colod/bench/internal/diskwrites"
+	"colod/bench/internal/nativespeed"
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/bench/scale"
@@ -52,9 +53,9 @@ func run(ctx context.Context, args []string) int {
 	fs.BoolVar(&o.Quick, "quick", false, "a short run: to see that it works; writes to a temporary directory unless -out is given")
 	fs.IntVar(&o.Rounds, "rounds", 0, "rounds (default: each benchmark's own)")
 	fs.DurationVar(&o.Each, "each", 0, "time of one measurement (default: each benchmark's own)")
-	fs.StringVar(&o.Case, "case", "", "run only this case; several of the report or of disk-writes are separated by commas")
+	fs.StringVar(&o.Case, "case", "", "run only this case; several of the report, disk-writes or native-speed are separated by commas")
 	fs.StringVar(&o.System, "system", "", "run only this system of the report: colod, base, qemu or native; disk-writes takes several")
-	fs.StringVar(&o.Base, "base", "", "the earlier release in the report: a revision, or the path of a program (default 8913c78b; in disk-writes 14457e66)")
+	fs.StringVar(&o.Base, "base", "", "the earlier release in the report: a revision, or the path of a program (default 8913c78b; in disk-writes and native-speed 14457e66)")
 	fs.DurationVar(&o.Limit, "limit", 0, "time after which the report's remaining lines are left out; 0 for none")
 	program := fs.String("program", "", "the colod to measure, as COLOD_PROGRAM (default: built from this tree)")
 	fs.StringVar(&o.Congestion, "congestion", "", "TCP congestion control in data-path (default cubic)")
@@ -132,6 +133,9 @@ func run(ctx context.Context, args []string) int {
 	return 0
 }
 
+// takeSeveralCases are the benchmarks whose -case is a list. The others take one case.
+var takeSeveralCases = []string{scale.Benchmark.Name, diskwrites.Benchmark.Name, nativespeed.Benchmark.Name}
+
 // pick is the benchmarks to run: those named, those that have the cases, or the report.
 func pick(only, cases string) ([]rig.Benchmark, error) {
 	todo := benchmarks
@@ -154,7 +158,7 @@ func pick(only, cases string) ([]rig.Benchmark, error) {
 	var with []rig.Benchmark
 	for _, b := range todo {
 		lacks := func(name string) bool { return b.Cases == nil || !slices.Contains(b.Cases(), name) }
-		several := strings.Contains(cases, ",") && b.Name != scale.Benchmark.Name && b.Name != diskwrites.Benchmark.Name // the others take one
+		several := strings.Contains(cases, ",") && !slices.Contains(takeSeveralCases, b.Name)
 		if !several && !slices.ContainsFunc(strings.Split(cases, ","), lacks) {
 			with = append(with, b)
 		}

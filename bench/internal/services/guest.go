@@ -81,10 +81,23 @@ func (g *guest) changeMode(t *rig.TB, mode string) {
 	g.awaitProtected(t, st.Generation)
 }
 
+// findProcessor returns the thread that runs the primary's processor, or the unprotected guest's.
+func (g *guest) findProcessor(t *rig.TB) processor {
+	node := lab.NodeA
+	if g.system != native {
+		node = g.awaitProtected(t, 0).Speaker
+	}
+	pid, err := g.VM(node)
+	t.Must(err)
+	p, err := findBusiestThread(pid)
+	t.Must(err)
+	return p
+}
+
 // cost is what some checkpoints have cost.
 type cost struct {
 	checkpoints, differences int
-	waited, paused           time.Duration
+	paused                   time.Duration
 }
 
 // costSince adds up the checkpoints since a time. It fails if the protection was interrupted.
@@ -104,7 +117,6 @@ func (g *guest) costSince(t *rig.TB, since time.Time) (c cost) {
 		if slices.ContainsFunc(r.Reasons, func(reason string) bool { return !pair.Planned(reason) }) {
 			c.differences++
 		}
-		c.waited += time.Duration(r.BufferMS * float64(time.Millisecond))
 		c.paused += time.Duration(r.StopMS * float64(time.Millisecond))
 		return nil
 	}))

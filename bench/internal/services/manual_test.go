@@ -3,6 +3,7 @@ package services
 import (
 	"flag"
 	"fmt"
+	"math"
 	"os"
 	"strings"
 	"testing"
@@ -38,20 +39,29 @@ var remedies = map[string]string{
 // formatTable returns the manual's table of services.
 func formatTable(t *testing.T, res *report.Result) string {
 	var b strings.Builder
-	b.WriteString("| service and clients | throughput | response time | checkpoints per 100 operations | output waits | VM is paused | why, and what helps |\n|---|---|---|---|---|---|---|\n")
+	b.WriteString("| service and clients | divergences per 100 operations | pause | ceiling, operations per second | why, and what helps |\n|---|---|---|---|---|\n")
 	for _, l := range loads {
-		find := func(system, figure string) float64 {
-			f, ok := res.Find(l.title, system, figure)
+		find := func(figure string) float64 {
+			f, ok := res.Find(l.title, lockstep, figure)
 			if !ok || remedies[l.name] == "" {
 				t.Fatalf("%s has no remedy, or no figure %q", l.name, figure)
 			}
 			return f.Median
 		}
-		fmt.Fprintf(&b, "| %s | %.0f %% | %.1f times | %.0f | %.0f %% | %.0f %% | %s |\n", l.title,
-			100*find(lockstep, rate)/find(native, rate), find(lockstep, medianWait)/find(native, medianWait),
-			find(lockstep, checkpoints), find(lockstep, waiting), find(lockstep, paused), remedies[l.name])
+		// Both are per checkpoint or per operation, so the emulator's speed is in neither.
+		pause := find(paused) / find(rate) / find(checkpoints) // in seconds: the percents cancel
+		ceiling := "none"
+		if find(differences) >= 0.5 {
+			ceiling = fmt.Sprintf("%.0f", roundToTwoDigits(100/find(differences)/pause))
+		}
+		fmt.Fprintf(&b, "| %s | %.0f | %.0f ms | %s | %s |\n", l.title, find(differences), 1000*pause, ceiling, remedies[l.name])
 	}
 	return b.String()
+}
+
+func roundToTwoDigits(x float64) float64 {
+	unit := math.Pow(10, math.Floor(math.Log10(x))-1)
+	return unit * math.Round(x/unit)
 }
 
 // TestManualHasTheResults: the table of services in the manual is that of a whole run of the benchmark.

@@ -30,8 +30,8 @@ func (r *runner) summarize(baseName string) *report.Result {
 		}
 	}
 	for _, l := range loads {
-		if f, ok := res.Find(l.title, lockstep, waiting); ok && l.name == "postgresql" {
-			res.AtMost(l.title+": "+waiting, 10, f.Median, "%")
+		if f, ok := res.Find(l.title, lockstep, differences); ok && l.name == "postgresql" {
+			res.AtMost(l.title+": checkpoints for a difference per 100 operations", 7, f.Median, "")
 		}
 		if f, ok := res.Find(l.title, lockstep, medianWait); ok && f.Ratio > 0 && l.name == "wireguard" {
 			res.AtMost(l.title+": median, of the unprotected guest's", 3, f.Ratio, "")

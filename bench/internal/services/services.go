@@ -144,8 +144,9 @@ const (
 	failed      = "failed"
 	checkpoints = "checkpoints per 100 operations"
 	differences = "of them for a difference"
-	waiting     = "output waits for a checkpoint to be requested"
 	paused      = "guest is paused"
+	pausedEach  = "paused per operation"
+	lostEach    = "lost per operation: paused or without work"
 )
 
 // warmUp lets an emulated guest translate the service's code, and adaptive choose its mode.
@@ -160,8 +161,12 @@ func (r *runner) measureLoad(t *rig.TB, g *guest, system string, l load) {
 	t.Must(err)
 	// pgbench counts its logins as a part of its time, and in epochs they can take all of it.
 	length := max((r.EachOr(15*time.Second, 4*time.Second) + warm.setup).Truncate(time.Second), time.Second)
-	began := time.Now()
-	o, err := g.runClients(t, l.name, length)
+	vCPU, began := g.findProcessor(t), time.Now()
+	var o outcome
+	lost, err := vCPU.measureLoss(func() {
+		o, err = g.runClients(t, l.name, length)
+		t.Must(err)
+	})
 	t.Must(err)
 	began, length = began.Add(o.setup), length-o.setup
 	took, n := time.Since(began), float64(len(o.waits))
@@ -180,12 +185,13 @@ func (r *runner) measureLoad(t *rig.TB, g *guest, system string, l load) {
 		add(checkpoints, "", "less", 100*float64(c.checkpoints)/n)
 		add(differences, "", "less", 100*float64(c.differences)/n)
 		add(paused, "%", "less", 100*c.paused.Seconds()/took.Seconds())
+		add(pausedEach, "ms", "less", 1000*c.paused.Seconds()/n)
 	}
-	if system == base || system == lockstep { // in epochs all output waits by design
-		add(waiting, "%", "less", 100*c.waited.Seconds()/took.Seconds())
+	if !l.paced { // else the guest waits for its clients by design
+		add(lostEach, "ms", "less", 1000*lost.Seconds()/n)
 	}
-	t.Logf("%s, %s: %.0f operations, median %.1f ms, %d failed; %d checkpoints (%d for a difference), waited %s, paused %s", l.name, system, n,
-		report.Median(o.waits), len(o.bad), c.checkpoints, c.differences, c.waited.Round(time.Millisecond), c.paused.Round(time.Millisecond))
+	t.Logf("%s, %s: %.0f operations, median %.1f ms, %d failed; %d checkpoints (%d for a difference), paused %s, lost %s", l.name, system, n,
+		report.Median(o.waits), len(o.bad), c.checkpoints, c.differences, c.paused.Round(time.Millisecond), lost.Round(time.Millisecond))
 }
 
 // adder returns the function that records a system's figures of a case.

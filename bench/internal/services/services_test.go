@@ -2,9 +2,11 @@ package services
 
 import (
 	"math"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"colod/bench/report"
 )
@@ -26,6 +28,25 @@ func TestParseOutcome(t *testing.T) {
 		if _, err := parseOutcome(text); err == nil {
 			t.Errorf("%q is taken for a result", text)
 		}
+	}
+}
+
+// TestLossIsTimeWithoutWork: a thread loses the time in which it sleeps, and not that in which it works.
+func TestLossIsTimeWithoutWork(t *testing.T) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	const each = 100 * time.Millisecond
+	p, began := processor("/proc/thread-self/schedstat"), time.Now()
+	lost, err := p.measureLoss(func() {
+		time.Sleep(each)
+		first, _, err := p.readTimes()
+		for ran := first; ran < first+each && err == nil; {
+			ran, _, err = p.readTimes()
+		}
+	})
+	// The kernel adds to the times at each tick of its clock.
+	if took := time.Since(began); err != nil || lost < each/2 || lost > took-each/2 {
+		t.Errorf("lost %s of %s, %v", lost, took, err)
 	}
 }
 

@@ -1,0 +1,102 @@
+package nativespeed
+
+import (
+	"fmt"
+	"slices"
+
+	"colod/bench/report"
+)
+
+// figure is a row of a case's table.
+type figure struct{ name, unit, better string }
+
+var (
+	pausedShare     = figure{"time paused", "%", "less"}
+	medianPause     = figure{"median pause", "ms", "less"}
+	longestPause    = figure{"longest pause", "ms", "less"}
+	checkpointCount = figure{name: "checkpoints"}
+	meanState       = figure{name: "state of a checkpoint", unit: "MiB"}
+	pauseError      = figure{name: "error of a pause, given its real size", unit: "%"}
+	operationTime   = figure{"processor time per operation", "µs", "less"}
+	operationRate   = figure{"operations", "/s", "more"}
+	differenceCount = figure{"differences per 100 operations, on a real pair", "", "less"}
+	throughputShare = figure{"throughput, of unprotected", "%", "more"}
+)
+
+// mostPaused is the wanted share of time, in percent, for the two programs that rewrite a large area.
+const mostPaused = 15
+
+func nameCase(l load, gbit float64) string { return fmt.Sprintf("%s, %.0f Gbit/s", l.title, gbit) }
+
+// value is a system's value of a figure in one round.
+type value struct {
+	system string
+	figure
+	number float64
+}
+
+// add records a value. A table's first system is the reference of its ratios.
+func (r *runner) add(title, system string, f figure, number float64) {
+	if r.values[title] == nil {
+		r.titles = append(r.titles, title)
+	}
+	r.values[title] = append(r.values[title], value{system, f, number})
+}
+
+func makeCase(title string, values []value) report.Case {
+	var systems []string
+	for _, v := range values {
+		if !slices.Contains(systems, v.system) {
+			systems = append(systems, v.system)
+		}
+	}
+	sheet := report.NewSheet(title, systems...)
+	for _, v := range values {
+		sheet.Add(v.system, v.name, v.unit, v.better, v.number)
+	}
+	return sheet.Case()
+}
+
+func (r *runner) addPauses(title, system string, pauses []float64, share, bytes float64) {
+	r.add(title, system, pausedShare, share)
+	r.add(title, system, medianPause, report.Median(pauses))
+	r.add(title, system, longestPause, slices.Max(pauses))
+	r.add(title, system, checkpointCount, float64(len(pauses)))
+	r.add(title, system, meanState, bytes/mib/float64(len(pauses)))
+	r.Log("%s, %s: paused for %.1f %% of the time, at most %.0f ms, in %d checkpoints", title, system, share, slices.Max(pauses), len(pauses))
+}
+
+// summarize makes the result, with the figures that are wanted.
+func (r *runner) summarize() *report.Result {
+	res := &report.Result{
+		Name: "native-speed", Title: "Programs at native speed (modelled)", Rounds: r.RoundsOr(1, 1),
+		How: []string{
+			"All figures are modelled, except for the columns " + measured + " and " + unprotected + ". Each program runs natively on one processor, in the turns that the controller chooses. " +
+				"Its changed pages go through this tree's coder. A pause is computed from the pages, the coder's processor time and the bytes on the wire, with a core for each process.",
+			"Throughput is at 1 Gbit/s. It follows from the server's processor time per operation, the differences in " + observationsFile + ", and the modelled pause.",
+			"The real pair has the shipped defaults, but state.differences: 0M and a heartbeat timeout of 3 s.",
+		},
+		Limits: []string{
+			"The model leaves out the guest's kernel and page cache, pages that are rewritten with the same bytes, KVM's dirty log and disks. All of these make real pauses longer. " +
+				"It also leaves out digests and pages that are sent ahead, which make them shorter.",
+			"Throughput is an upper bound: it counts pauses only, and neither the waits for the secondary nor the daemons' work per request.",
+		},
+	}
+	for _, title := range r.titles {
+		res.Cases = append(res.Cases, makeCase(title, r.values[title]))
+	}
+	if len(r.failures) > 0 {
+		res.Cases = append(res.Cases, report.Case{Name: "Failed cases", Systems: r.failures})
+	}
+	for _, l := range loads {
+		if f, ok := res.Find(nameCase(l, 1), current, pausedShare.name); ok && l.isJudged {
+			res.AtMost(nameCase(l, 1)+": "+f.Name+" (modelled)", mostPaused, f.Median, f.Unit)
+		}
+	}
+	for _, s := range services {
+		if f, ok := res.Find(s.title, current, throughputShare.name); ok {
+			res.AtLeast(s.title+": "+f.Name+" (modelled)", s.wanted, f.Median, f.Unit)
+		}
+	}
+	return res
+}
