@@ -316,6 +316,7 @@ func (k *Backups) Progress(id string, p api.BackupProgress) error {
 	if err != nil {
 		return err
 	}
+	was := b.progress.Swap(&p) // also the last phase: the status has it until the snapshot is out of QEMU
 	switch p.Phase {
 	case api.BackupComplete:
 		b.cancel(errComplete)
@@ -324,11 +325,10 @@ func (k *Backups) Progress(id string, p api.BackupProgress) error {
 		b.cancel(errors.New(p.Error))
 		return nil
 	}
-	if was := b.progress.Load(); was == nil || was.Disk != p.Disk || was.Phase != p.Phase {
+	if was == nil || was.Disk != p.Disk || was.Phase != p.Phase {
 		b.rate.Reset()
 	}
 	b.rate.Note(time.Now(), p.Done)
-	b.progress.Store(&p)
 	return nil
 }
 

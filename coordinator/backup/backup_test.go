@@ -124,6 +124,10 @@ func TestBackupOutcome(t *testing.T) {
 		k.now.Store(b)
 		c.ends(k, b, left)
 		err := b.await(ctx)
+		// The next command must not be refused for a backup that has ended.
+		if phase := k.Status().Phase; c.want == "" && phase != api.BackupComplete {
+			t.Errorf("%s: the status has the phase %q", c.what, phase)
+		}
 		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s: %v, want %q", c.what, err, c.want)
 		}

@@ -345,7 +345,7 @@ func (r *Roster) checkUndisturbed(name string) error {
 	switch st, _ := r.daemon.PairStatus(name); {
 	case st.Paused && st.VM != nil && st.Role == pair.Speaker.String():
 		return fmt.Errorf("the guest is paused: run colod vm resume %s first", name)
-	case st.Backup != nil:
+	case st.Backup != nil && st.Backup.Phase != api.BackupComplete && st.Backup.Phase != api.BackupFailed:
 		return errors.New("the guest is being backed up: wait until that has ended")
 	}
 	return nil
