@@ -186,6 +186,8 @@ func (w *writer) measureReprotection() {
 	}
 }
 
+const hugeDisk = "2 TiB"
+
 // idleDisks are the disks of the idle VMs. The first is the reference of the others.
 var idleDisks = []struct {
 	name  string
@@ -193,13 +195,16 @@ var idleDisks = []struct {
 }{
 	{"64 MiB", []string{"64M"}},
 	{"64 GiB", []string{"64G"}},
-	{"2 TiB", []string{"2048G"}},
+	{hugeDisk, []string{"2048G"}},
 	{"four disks of 100 GiB", []string{"100G", "100G", "100G", "100G"}},
 }
 
 func (r *runner) measurePauses(ctx context.Context, system string, st storage) {
 	var reference []float64 // by round
 	for i, disks := range idleDisks[:r.choose(int64(len(idleDisks)), 2)] {
+		if system == base && disks.name == hugeDisk { // 14457e66 refuses a disk that its file system could not hold in full
+			continue
+		}
 		r.runLab(ctx, system, st.String()+", "+disks.name, func(t *rig.TB) {
 			s := r.boot(t, system, st, "", disks.sizes...)
 			for round := range r.RoundsOr(3, 1) {
