@@ -21,6 +21,10 @@ import (
 
 // Cadence is that of one pair. The goroutine of the pair's machine owns it.
 type Cadence struct {
+	// Relaxed says that checkpoint.max_slowdown_percent keeps the interval longer than checkpoint.max_pause
+	// asks for. Any goroutine may read it.
+	Relaxed atomic.Bool
+
 	pair   *config.Pair
 	data   platform.GuestPath
 	log    zerolog.Logger
@@ -31,7 +35,7 @@ type Cadence struct {
 
 	details  pace.Details  // of the checkpoint that comes next
 	decision mode.Decision // for the present epoch
-	talked   bool          // in it
+	talked   [2]bool       // in it, and in the one before: what is sent during a checkpoint belongs to either
 	last     time.Duration // when it began
 
 	epochs atomic.Bool  // the same or a trial of lock-step, for other goroutines
@@ -54,7 +58,7 @@ func New(p *config.Pair, data platform.GuestPath, log zerolog.Logger) *Cadence {
 
 // Talked says that the guest talks.
 func (c *Cadence) Talked() {
-	c.talked = true
+	c.talked[0] = true
 	c.mode.Talked()
 }
 
@@ -70,6 +74,7 @@ func (c *Cadence) SetDetails(r api.CheckpointRecord) {
 // and if there is one, the shorter one for when the guest talks.
 func (c *Cadence) Checkpoint(now, took time.Duration, diverged bool, state uint64) (interval, talking time.Duration) {
 	c.mode.Checkpoint(took, diverged)
+	c.details.Forced = diverged
 	c.updatePace(now, took, state)
 	frames, waited := c.data.Waits()
 	if n := frames - c.waits; n < 1<<31 { // a data path that was opened anew counts from 0
@@ -97,6 +102,7 @@ func (c *Cadence) updatePace(now, took time.Duration, state uint64) {
 	c.pace.SetRewritten(float64(c.watch.rewritten.Load()) / 100)
 	c.pace.Checkpoint(now, state, took, c.data.WarmUp())
 	c.slowed.Store(int32(100 * c.pace.Slowed()))
+	c.Relaxed.Store(c.pace.Relaxed)
 	next := epoch{
 		number: 1, allowed: c.pace.Allowed(), carried: state + c.details.Zeros*pageSize,
 		horizon: cmp.Or(c.details.Usual, c.pair.Checkpoint.IdleInterval.D(), usualInterval),
@@ -105,7 +111,7 @@ func (c *Cadence) updatePace(now, took time.Duration, state uint64) {
 		next.number, next.began = e.number+1, e.began+max(now-c.last-took, 0)
 	}
 	c.watch.epoch.Store(&next)
-	c.last, c.talked = now, false
+	c.last, c.talked = now, [2]bool{false, c.talked[0]}
 }
 
 // findEpochInterval returns how long the present epoch would be without a bound; 0 in lockstep.
@@ -113,7 +119,7 @@ func (c *Cadence) findEpochInterval() time.Duration {
 	switch {
 	case !c.decision.Buffered:
 		return 0
-	case c.talked:
+	case c.talked[0] || c.talked[1]:
 		return c.decision.Interval
 	}
 	return c.decision.Quiet

@@ -86,6 +86,26 @@ func TestSamplerEstimatesChanges(t *testing.T) {
 	}
 }
 
+// TestSamplerTellsFreshMemory: a heap counts once for each time that it would be sent without a bound,
+// however often the VM goes through it. New memory counts in full.
+func TestSamplerTellsFreshMemory(t *testing.T) {
+	const turn, horizon, each = 100 * time.Millisecond, 2 * time.Second, 8
+	for heap, want := range map[int64]float64{each: 0, 40: 40, 80: 80, 1000: each * float64(horizon/turn)} {
+		m := newMemory(1 << 30)
+		s := newSampler(m, rand.New(rand.NewPCG(1, 1)))
+		for n := range int64(2*horizon/turn) + 1 {
+			s.beginEpoch(epoch{number: uint32(n + 1), began: time.Duration(n) * turn, horizon: horizon})
+			m.write(n*each%heap*mib, each*mib, 1)
+			if readAll(t, s); n == int64(horizon/turn) {
+				s.unsent = 0
+			}
+		}
+		if got := s.unsent / mib; math.Abs(got-want) > 0.5 {
+			t.Errorf("heap of %d MiB: %.1f MiB are fresh, want %.0f", heap, got, want)
+		}
+	}
+}
+
 // TestSamplerForgetsWhatWasCarried: changes from before a large checkpoint do not cause the next one.
 func TestSamplerForgetsWhatWasCarried(t *testing.T) {
 	m := newMemory(1 << 30)

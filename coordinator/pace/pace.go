@@ -102,7 +102,7 @@ func (c *Controller) describeTurn(ran, cost time.Duration, changed float64) turn
 		horizon: cmp.Or(c.details.Usual, c.cfg.Idle, saveFor), full: ran >= scale(usual, onTime),
 	}
 	// The sampler's count is an estimate, so it may have asked at half of what is allowed.
-	t.cut = !t.full && (ran >= scale(c.Bound(usual), onTime) || changed >= float64(c.Allowed())/2)
+	t.cut = !t.full && !c.details.Forced && (ran >= scale(c.Bound(usual), onTime) || changed >= float64(c.Allowed())/2)
 	return t
 }
 
@@ -129,6 +129,7 @@ type Details struct {
 	Request time.Duration // the part of the cost that passed before the guest was paused
 	Wire    uint64        // bytes that crossed the network; 0: all of the state
 	Zeros   uint64        // pages of zeros, which take only nine bytes of the state each
+	Forced  bool          // it would have come without a bound too, such as for a divergence
 	// Usual is the interval that the checkpoint would have had without a bound, if that is not the controller's: the one of epochs.
 	Usual time.Duration
 	// Fresh is the changed memory that would have been sent without a bound too, in bytes. A page

@@ -2,6 +2,8 @@ package pace
 
 import (
 	"fmt"
+	"math"
+	"math/rand/v2"
 	"testing"
 	"time"
 )
@@ -19,6 +21,12 @@ type machine struct {
 	fixed time.Duration
 	wire  float64       // MiB per second
 	epoch time.Duration // the interval of epochs; 0: lockstep
+	// diverges is the run time after which output differs; 0: never.
+	diverges time.Duration
+	// lag is the time in which the sampler reads all of its pages. unseen is what it has yet to find, in MiB.
+	lag    time.Duration
+	unseen float64
+	random *rand.Rand
 
 	now, ran time.Duration
 	turns    int
@@ -32,7 +40,7 @@ type change struct {
 }
 
 func newMachine(cfg Config, fixed time.Duration, wire float64) *machine {
-	m := &machine{c: New(cfg), fixed: fixed, wire: wire, pages: map[int]change{}}
+	m := &machine{c: New(cfg), fixed: fixed, wire: wire, pages: map[int]change{}, random: rand.New(rand.NewPCG(1, 1))}
 	m.c.Checkpoint(0, deviceState, fixed, 0)
 	m.run(load{}, time.Minute)
 	return m
@@ -59,6 +67,9 @@ func (m *machine) planTurn(l load) time.Duration {
 	if m.epoch != 0 {
 		ran = m.c.Bound(m.epoch)
 	}
+	if m.diverges != 0 {
+		ran = min(ran, m.diverges)
+	}
 	if l.zeros {
 		l.heap = 0
 	}
@@ -73,7 +84,7 @@ func (m *machine) planTurn(l load) time.Duration {
 func (m *machine) takeTurn(l load, ran time.Duration) (cost time.Duration) {
 	m.turns++
 	heap, fresh := min(l.heapRate*ran.Seconds(), l.heap), l.newRate*ran.Seconds()
-	d, data := Details{Usual: m.epoch}, fresh
+	d, data := Details{Usual: m.epoch, Forced: ran == m.diverges}, fresh
 	if l.zeros {
 		d.Zeros, cost = uint64(heap*256), time.Duration(heap/zeroRate*1e9)
 	} else {
@@ -85,7 +96,14 @@ func (m *machine) takeTurn(l load, ran time.Duration) (cost time.Duration) {
 	m.at += l.heapRate * ran.Seconds()
 	cost += m.fixed + time.Duration(data/m.wire*1e9)
 	m.now, m.ran = m.now+ran+cost, m.ran+ran
-	d.Fresh = uint64(fresh * mib)
+	// The sampler finds whole MiB, some by chance and some late.
+	m.unseen += fresh
+	found := min(math.Floor(m.unseen*min(divide(ran+cost, m.lag), 1)+3*m.random.Float64()-1), m.unseen+2)
+	if fresh < 1 && m.lag == 0 {
+		found = fresh
+	}
+	found = max(found, 0)
+	m.unseen, d.Fresh = m.unseen-found, uint64(found*mib)
 	m.c.SetDetails(d)
 	m.c.Checkpoint(m.now, deviceState+uint64(data*mib)+9*d.Zeros, cost, 0)
 	return cost
@@ -123,8 +141,8 @@ var hosts = []struct {
 // runUnbounded returns what a load costs without a longest pause.
 func runUnbounded(fixed time.Duration, wire float64, l load) outcome {
 	m := newMachine(Config{Idle: defaults.Idle, Limit: defaults.Limit}, fixed, wire)
-	m.run(l, 30*time.Second)
-	return m.run(l, 3*time.Minute)
+	m.run(l, 20*time.Second)
+	return m.run(l, 40*time.Second)
 }
 
 // TestPriceIsLimited: whatever a VM does, the bound takes at most a tenth of its time. Where the
@@ -145,6 +163,128 @@ func TestPriceIsLimited(t *testing.T) {
 					}
 				}
 			}
+		}
+	}
+}
+
+// TestNewMemoryKeepsItsBound: each page is sent once either way, so short pauses cost little. That
+// holds for a large VM too, whose sampler is late.
+func TestNewMemoryKeepsItsBound(t *testing.T) {
+	const saved = 1.0 / 60 // a second of the minute
+	for _, h := range hosts {
+		for _, rate := range []float64{2, 20, 50, 120, 500} {
+			for _, lag := range []time.Duration{0, 500 * ms} {
+				l, m := load{newRate: rate}, newMachine(defaults, h.fixed, h.wire)
+				m.lag = lag
+				// Where an empty checkpoint is long, the bound is too dear, but pauses grow only as far as needed.
+				longest := max(maxPause, 8*h.fixed)
+				first, o, free := m.run(l, 5*time.Second), m.run(l, time.Minute), runUnbounded(h.fixed, h.wire, l)
+				if unseen := scale(40*ms, rate/h.wire); first.longest > longest+unseen || o.longest > longest || o.paused > free.paused+0.1+saved {
+					t.Errorf("%+v, %.0f MiB/s, sampler %v late: first %+v, then %+v; without a bound %+v", h, rate, lag, first, o, free)
+				}
+			}
+		}
+	}
+}
+
+// TestAffordableHeapsKeepTheirBound: a VM that needs seconds for a round through its memory, or writes
+// zeros slowly, sends little of it again.
+func TestAffordableHeapsKeepTheirBound(t *testing.T) {
+	for _, c := range []struct {
+		wire float64
+		load load
+	}{{112, load{heap: 1024, heapRate: 100}}, {900, load{heap: 256, heapRate: 50}}, {112, load{heap: 1536, heapRate: 200, zeros: true}}} {
+		m := newMachine(defaults, 3*ms, c.wire)
+		m.run(c.load, 20*time.Second)
+		if o := m.run(c.load, 3*time.Minute); o.longest > maxPause || runUnbounded(3*ms, c.wire, c.load).longest < 2*maxPause {
+			t.Errorf("%+v: %+v", c, o)
+		}
+	}
+}
+
+// TestBurstsGetShortPauses: a VM that has been quiet has saved up for them.
+func TestBurstsGetShortPauses(t *testing.T) {
+	m, burst := newMachine(defaults, 3*ms, 112), load{heap: 32, heapRate: 100}
+	for range 10 {
+		if o := m.run(burst, 1500*ms); o.longest > maxPause {
+			t.Fatalf("%+v", o)
+		}
+		m.run(load{}, 15*time.Second)
+	}
+}
+
+// TestLimitIsASetting: at any price, a VM that rewrites its heap keeps the bound and hardly runs.
+func TestLimitIsASetting(t *testing.T) {
+	l := load{heap: 256, heapRate: 60} // 35 % in short turns, and 19 % without a bound
+	for limit, kept := range map[float64]bool{0.01: false, 0.1: false, 0.25: true, 1: true} {
+		cfg := defaults
+		cfg.MaxSlowdown = limit
+		m := newMachine(cfg, 3*ms, 112)
+		m.run(l, time.Minute)
+		if o := m.run(l, time.Minute); kept != (o.longest <= maxPause) || kept == m.c.Relaxed {
+			t.Errorf("limit %.2f: %+v, relaxed: %t", limit, o, m.c.Relaxed)
+		}
+	}
+}
+
+// TestEpochsKeepTheirInterval: the bound shortens them only within the limit.
+func TestEpochsKeepTheirInterval(t *testing.T) {
+	for _, epoch := range []time.Duration{25 * ms, time.Second} {
+		for _, l := range []load{{heap: 14, heapRate: 5000}, {heap: 64, heapRate: 1000}, {newRate: 500}} {
+			var o [2]outcome
+			for i, cfg := range []Config{defaults, {Idle: defaults.Idle}} {
+				m := newMachine(cfg, 3*ms, 112)
+				m.epoch = epoch
+				m.run(l, 30*time.Second)
+				o[i] = m.run(l, 2*time.Minute)
+			}
+			if o[0].paused > o[1].paused+0.105 || l.heap == 0 && o[0].longest > maxPause {
+				t.Errorf("epochs of %v, %+v: %+v; without a bound %+v", epoch, l, o[0], o[1])
+			}
+		}
+	}
+}
+
+// TestDivergencesAreNotCharged: their checkpoints come anyway. They do not hide the end of a load either.
+func TestDivergencesAreNotCharged(t *testing.T) {
+	m, service := newMachine(defaults, 3*ms, 112), load{heap: 6, heapRate: 1000}
+	m.diverges = 30 * ms
+	if m.run(service, time.Minute); m.c.price.balance != m.c.price.computeSavings() {
+		t.Errorf("%v are left", m.c.price.balance)
+	}
+	m.diverges = time.Second
+	if m.run(load{heap: 64, heapRate: 1000}, time.Minute); !m.c.Relaxed {
+		t.Error("a heap keeps its short turns")
+	}
+	if m.run(service, 15*time.Second); m.c.Relaxed {
+		t.Error("the bound has not returned")
+	}
+}
+
+// TestLoadsThatChange: over any series of loads the limit holds, but for a round through each new heap,
+// which looks like new memory. Afterwards, new memory has its bound again.
+func TestLoadsThatChange(t *testing.T) {
+	for seed := range uint64(200) {
+		m, random := newMachine(defaults, 5*ms, 112), rand.New(rand.NewPCG(seed, 0))
+		pick := func(from ...float64) float64 { return from[random.IntN(len(from))] }
+		var loads []load
+		lost, allowed := 0.0, m.c.price.computeSavings().Seconds()
+		for range 1 + random.IntN(5) {
+			l := load{pick(0, 4, 12, 30, 64, 200, 500), pick(10, 80, 400, 3000), pick(0, 0, 5, 60), random.IntN(4) == 0}
+			began := m.now
+			o := m.run(l, time.Duration(1+random.IntN(90))*time.Second)
+			took, free := (m.now - began).Seconds(), runUnbounded(m.fixed, m.wire, l)
+			loads, lost = append(loads, l), lost+o.paused*took
+			// A sudden load is seen after 40 ms, and the share of fresh memory is an average.
+			allowed += (free.paused+0.1)*took + (l.heap+min(l.heap, l.heapRate*0.04)+freshMemory/mib)/m.wire
+		}
+		if lost > allowed {
+			t.Errorf("%+v: paused for %.1f s, and %.1f s are allowed", loads, lost, allowed)
+		}
+		filling := load{newRate: 50}
+		m.run(filling, 30*time.Second)
+		if o := m.run(filling, 10*time.Second); o.longest > maxPause {
+			t.Errorf("%+v: new memory afterwards: %+v", loads, o)
 		}
 	}
 }
