@@ -30,4 +30,6 @@ type CheckpointRecord struct {
 	ZeroPages uint64 `json:"zero_pages,omitempty"`
 	// Slowed says that the guest changed memory so fast that checkpoint.max_pause decided the time since the checkpoint before.
 	Slowed bool `json:"slowed,omitempty"`
+	// Relaxed says that this time was longer than checkpoint.max_pause asked for, because of checkpoint.max_slowdown_percent.
+	Relaxed bool `json:"relaxed,omitempty"`
 }

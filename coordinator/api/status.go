@@ -157,6 +157,14 @@ type Checkpoints struct {
 	// fast that this bound decides their interval.
 	MaxPauseMS    float64 `json:"max_pause_ms,omitempty"`
 	SlowedPercent int     `json:"slowed_percent,omitempty"`
+	// Recent is the number of checkpoints in the last minute: at least the newest one, and at most 1024. It is absent unless the VM is protected.
+	Recent int `json:"recent,omitempty"`
+	// Missed is how many of the recent checkpoints took longer than checkpoint.max_pause, from the request to the release.
+	Missed int `json:"missed,omitempty"`
+	// MissedLongestMS is the longest of these pauses.
+	MissedLongestMS float64 `json:"missed_longest_ms,omitempty"`
+	// MissedAdvice names its cause, and what would help. It is a text for people.
+	MissedAdvice string `json:"missed_advice,omitempty"`
 }
 
 // Divergences counts the differences between the two guests' output.

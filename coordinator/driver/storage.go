@@ -21,7 +21,7 @@ func (d *Driver) openDisks() {
 		VM: d.VM, Turns: d.giveTurn, Session: d.Sessions.disks,
 		Post: d.post, Say: func(text string) { d.loop.box.post(func() { d.say(text) }) },
 		Loop:      func(fn func(*pair.Machine)) { d.loop.box.post(func() { fn(d.loop.machine) }) },
-		Enlarging: d.backups.Enlarged, Identity: d.identifyVM,
+		Enlarging: d.backups.Enlarged, Identity: d.identifyVM, IsPauseLong: d.isPauseLongAnyway,
 	})
 	d.disks.RequestOptions = storage.RequestOptions{
 		Where: d.where, Record: d.LastRecord, Released: func() error { return d.Custody.Free() }, Ask: d.Ask, Backups: &d.backups,

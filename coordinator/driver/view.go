@@ -208,6 +208,8 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 	st.Checkpoints.MaxPauseMS = tally.MS(d.cfg.Checkpoint.MaxPause.D())
 	if v.role == pair.Speaker && (v.state == pair.Protected || v.state == pair.Checkpointing) {
 		st.Checkpoints.SlowedPercent = d.cadence.SlowedPercent()
+		records, _ := d.stats.CheckpointsAfter(0)
+		fillMisses(&st.Checkpoints, records, time.Now())
 	}
 	p, still := d.views.traffic.ask()
 	st.Released = released(&p.Stats)

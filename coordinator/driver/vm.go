@@ -637,6 +637,7 @@ func (d *Driver) startColo(s *protection) error {
 		return err
 	}
 	d.reportOlderHost(s)
+	d.watchers.Go(func() { d.watchTransfers(s, r.Stats) })
 	st := r.Stats()
 	d.log.Info().Dur("took_ms", time.Since(began)).Uint64("bytes", st.Forward).Bool("spliced", st.Spliced).Msg("guest copied; both VMs run")
 	return nil

@@ -93,6 +93,10 @@ func (m *Machine) checkpointEvent(ev Event) {
 		default:
 			m.trackPause(ev)
 		}
+	case CopyMoved:
+		if ev.Session == m.session && m.ckpt.phase != 0 {
+			m.clock.set(timerPhase, m.ckpt.limit)
+		}
 	case Covered:
 		if ev.N != m.ckpt.n || m.ckpt.phase != ckptCovering {
 			return

@@ -243,8 +243,8 @@ type (
 	// Saving says that the guest's memory is about to be saved for a snapshot, or no longer. QEMU does not copy it to another node at the
 	// same time.
 	Saving struct{ On bool }
-	// CopyMoved says that the copy of the guest to the other node has come further, since the last one of these. The time allowed for
-	// the copy begins again.
+	// CopyMoved says that the copy of the guest to the other node, or a large checkpoint, has come further since the last one of
+	// these. The time allowed for it begins again.
 	CopyMoved struct{ Session string }
 	// COLOExit is QEMU's COLO_EXIT.
 	COLOExit struct {

@@ -44,6 +44,8 @@ type Options struct {
 	Identity func() *vmid.VMIdentity // of the VM; it may be nil, or return nil
 
 	Enlarging func() // is called before the disks of a running guest grow
+
+	IsPauseLong func() bool // reports whether pauses are beyond checkpoint.max_pause anyway; it may be nil
 }
 
 // Disks are those of a guest on this node; nil for a guest without.

@@ -26,7 +26,7 @@ func (s *Session) connectData(ctx context.Context) (net.Conn, error) {
 // limitWrites keeps the guest's writes from piling up for a checkpoint, from the end of the copy to the
 // end of the session. due is nil on the secondary's node.
 func (k *Disks) limitWrites(s *Session, due func()) {
-	s.flow.Start(diskflow.Options{MaxPause: k.Pair.Checkpoint.MaxPause.D(), WriteOut: k.syncImages, Due: due})
+	s.flow.Start(diskflow.Options{MaxPause: k.Pair.Checkpoint.MaxPause.D(), WriteOut: k.syncImages, Due: due, IsPauseLong: k.IsPauseLong})
 }
 
 // limitPrimaryWrites also asks for a checkpoint whenever the secondary's overlays are large enough.

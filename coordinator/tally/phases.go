@@ -71,6 +71,7 @@ type records struct {
 	state   relay.Checkpoint // of the one under way, once told of
 	covered proxy.Covered    // of the one under way, once told of
 	slowed  bool             // the same
+	relaxed bool             // the same
 }
 
 // begin forgets what was told of the one before.
@@ -92,7 +93,7 @@ func (r *records) add(n uint64, reasons []string, began, stopped, resumed time.T
 		BufferMS: fineMS(p.buffer), RequestMS: fineMS(p.request), TransferMS: fineMS(p.transfer), LoadMS: fineMS(p.load),
 		ReleaseMS: fineMS(p.release), StopMS: fineMS(p.transfer + p.load), DelayMS: fineMS(p.sum()), LongestMS: fineMS(r.covered.Longest),
 		Frames: r.covered.Frames, Output: r.covered.Bytes, Bytes: r.state.Bytes, WireBytes: r.state.Wire, EqualBytes: r.state.Equal,
-		ZeroPages: r.state.Zeros, Slowed: r.slowed,
+		ZeroPages: r.state.Zeros, Slowed: r.slowed, Relaxed: r.relaxed,
 	}
 	r.n++
 }

@@ -22,6 +22,9 @@ import (
 
 // Tally counts what the status tells. Safe for use by many goroutines.
 type Tally struct {
+	// IsRelaxed, if set, is asked at the beginning of each checkpoint; see api.CheckpointRecord.Relaxed.
+	IsRelaxed func() bool
+
 	mu sync.Mutex
 
 	// Checkpoints since colod started, taken here as primary.
@@ -58,6 +61,7 @@ func (s *Tally) Begin(n uint64, reasons []string) {
 	defer s.mu.Unlock()
 	s.n, s.now, s.began, s.stopAt = n, reasons, time.Now(), time.Time{}
 	s.records.begin()
+	s.records.relaxed = s.IsRelaxed != nil && s.IsRelaxed()
 }
 
 // Began is when the newest checkpoint was asked for.

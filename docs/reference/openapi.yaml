@@ -2727,6 +2727,7 @@ components:
         equal_bytes: {type: integer, minimum: 0, description: "EqualBytes is the part of the state that was not sent, because the secondary's guest had the same pages already."}
         zero_pages: {type: integer, minimum: 0, description: "ZeroPages is the number of its pages that hold zeros. Each is only nine bytes of the state, but takes time. With state.encryption plain they may not be counted."}
         slowed: {type: boolean, description: "Slowed says that the guest changed memory so fast that checkpoint.max_pause decided the time since the checkpoint before."}
+        relaxed: {type: boolean, description: "Relaxed says that this time was longer than checkpoint.max_pause asked for, because of checkpoint.max_slowdown_percent."}
     Checkpoints:
       type: object
       description: "Checkpoints counts the checkpoints taken here as speaker, since colod started."
@@ -2741,6 +2742,10 @@ components:
         last: {$ref: "#/components/schemas/CheckpointRecord"}
         max_pause_ms: {type: number, description: "MaxPauseMS is checkpoint.max_pause. SlowedPercent is the share of time that checkpoints take at present, if the guest changes memory so fast that this bound decides their interval."}
         slowed_percent: {type: integer}
+        recent: {type: integer, description: "Recent is the number of checkpoints in the last minute: at least the newest one, and at most 1024. It is absent unless the VM is protected."}
+        missed: {type: integer, description: "Missed is how many of the recent checkpoints took longer than checkpoint.max_pause, from the request to the release."}
+        missed_longest_ms: {type: number, description: "MissedLongestMS is the longest of these pauses."}
+        missed_advice: {type: string, description: "MissedAdvice names its cause, and what would help. It is a text for people."}
     Cluster:
       type: object
       description: "Cluster is what one node knows of all nodes and pairs."

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"colod/internal/admin/daemon"
 	"colod/internal/cli/display"
 	"colod/internal/divergence/report"
+	"colod/internal/pausereport"
 	"colod/internal/util/bytesize"
 )
 
@@ -39,6 +41,9 @@ type protectionCost struct {
 	// SlowedSeconds is for how long the guest changed memory so fast that this bound slowed it, and SlowedShare by how much, 0 to 1.
 	SlowedSeconds float64 `json:"slowed_seconds,omitempty"`
 	SlowedShare   float64 `json:"slowed_share,omitempty"`
+	// Missed is how many pauses were longer than the bound. MissedAdvice names the cause of the longest, and what would help.
+	Missed       int    `json:"missed,omitempty"`
+	MissedAdvice string `json:"missed_advice,omitempty"`
 
 	delayEstimated bool // from the intervals; else it is the status's, of all packets since colod started
 }
@@ -140,12 +145,14 @@ func estimateDelay(points []api.Point, quantile float64) float64 {
 	return 0
 }
 
-// addPauses finds the longest pause, and how much the bound on pauses has slowed the guest.
+// addPauses finds the longest pause, those beyond the bound, and how much the bound has slowed the guest.
 func (c *protectionCost) addPauses(records []api.CheckpointRecord, maxPauseMS float64) {
 	c.MaxPauseMS = maxPauseMS
+	misses := pausereport.FindMisses(records, maxPauseMS)
+	c.Missed, c.MissedAdvice = misses.Count, misses.Advice
 	pausedMS := 0.0
 	for i, r := range records {
-		c.LongestPauseMS = max(c.LongestPauseMS, r.RequestMS+r.StopMS+r.ReleaseMS)
+		c.LongestPauseMS = max(c.LongestPauseMS, pausereport.MeasurePause(&r))
 		// Only a checkpoint of the same run of colod tells when the interval began.
 		if r.Slowed && i > 0 && records[i-1].N+1 == r.N && r.Time.After(records[i-1].Time) {
 			c.SlowedSeconds += r.Time.Sub(records[i-1].Time).Seconds()
@@ -214,6 +221,9 @@ func (c *protectionCost) write(w io.Writer) {
 	if c.SlowedSeconds > 0 {
 		line("slowed", "by %.0f %% for %.0f s, in which the guest changed memory fast; the longest pause was %.0f ms, and checkpoint.max_pause is %.0f ms",
 			100*c.SlowedShare, c.SlowedSeconds, c.LongestPauseMS, c.MaxPauseMS)
+	}
+	if c.Missed > 0 {
+		line("long pauses", "%d took longer than checkpoint.max_pause (%s ms), up to %.0f ms. %s", c.Missed, figure(c.MaxPauseMS), math.Ceil(c.LongestPauseMS), c.MissedAdvice)
 	}
 	line("added delay", "%.1f ms for half of the guest's packets, %.1f ms for 1 in 100%s", c.DelayP50US/1000, c.DelayP99US/1000, delayTime)
 	line("wire", "%s/s between the hosts, %s/s at the busiest moment%s", bytesize.Format(uint64(c.Wire)), bytesize.Format(uint64(c.WirePeak)), recent)

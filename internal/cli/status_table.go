@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"io"
+	"math"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -98,9 +99,7 @@ func printStatus(w io.Writer, st *api.NodeStatus) {
 		if lost := time.Duration(p.TimeLostMS) * time.Millisecond; lost >= time.Second {
 			fmt.Fprintf(w, "  the guest's clock has lost %s in pauses, unless its own time service has corrected that (colod does it with qemu-guest-agent in the guest, and vm.agent: true)\n", lost.Round(time.Second))
 		}
-		if c := p.Checkpoints; c.SlowedPercent > 0 {
-			fmt.Fprintf(w, "  the guest changes memory fast and is slowed by %d %%, so that no pause is longer than %s ms (checkpoint.max_pause)\n", c.SlowedPercent, figure(c.MaxPauseMS))
-		}
+		printPauseBound(w, &p.Checkpoints)
 		for _, line := range display.FormatCopies(&p) {
 			fmt.Fprintf(w, "  %s\n", termsafe.Line(line))
 		}
@@ -162,4 +161,15 @@ func figure(v float64) string {
 		return fmt.Sprintf("%.1f", v)
 	}
 	return fmt.Sprintf("%.2f", v)
+}
+
+// printPauseBound says what checkpoint.max_pause costs at present, and whether it is missed.
+func printPauseBound(w io.Writer, c *api.Checkpoints) {
+	if c.SlowedPercent > 0 {
+		fmt.Fprintf(w, "  the VM changes memory fast and is slowed by %d %%, because colod shortens its pauses with more checkpoints\n", c.SlowedPercent)
+	}
+	if c.Missed > 0 {
+		fmt.Fprintf(w, "  %d of the last %d pauses took longer than checkpoint.max_pause (%s ms), up to %.0f ms. %s\n",
+			c.Missed, c.Recent, figure(c.MaxPauseMS), math.Ceil(c.MissedLongestMS), termsafe.Line(c.MissedAdvice))
+	}
 }

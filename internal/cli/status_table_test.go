@@ -52,3 +52,25 @@ func TestStatusNamesTheLostHost(t *testing.T) {
 		}
 	}
 }
+
+// TestMissedBoundIsShown: the status and the summary say by how much, and what would help.
+func TestMissedBoundIsShown(t *testing.T) {
+	st := clitest.NewStatus("g")
+	c := &st.Pairs[0].Checkpoints
+	c.MaxPauseMS, c.SlowedPercent = 100, 12
+	var b strings.Builder
+	if printStatus(&b, st); !strings.Contains(b.String(), "slowed by 12 %") || strings.Contains(b.String(), "longer than") {
+		t.Errorf("within the bound:\n%s", &b)
+	}
+	c.Recent, c.Missed, c.MissedLongestMS, c.MissedAdvice = 18, 17, 794.2, "Do this"
+	if printStatus(&b, st); !strings.Contains(b.String(), "17 of the last 18 pauses took longer than checkpoint.max_pause (100 ms), up to 795 ms. Do this\n") {
+		t.Errorf("beyond it:\n%s", &b)
+	}
+	b.Reset()
+	now := time.Now()
+	records := []api.CheckpointRecord{{Time: now.Add(-time.Minute), StopMS: 90}, {Time: now, RequestMS: 5, StopMS: 790, Bytes: 90 << 20, Relaxed: true}}
+	costOf(records, nil, &st.Pairs[0], time.Time{}, now).write(&b)
+	if !strings.Contains(b.String(), "1 took longer than checkpoint.max_pause (100 ms), up to 795 ms") || !strings.Contains(b.String(), "max_slowdown_percent") {
+		t.Errorf("summary:\n%s", &b)
+	}
+}

@@ -28,7 +28,7 @@ const quiet = (text) => make("span", "quiet", text);
 function listNotes(vm) {
   const p = vm.status;
   const far = (c) => `${Math.round(100 * c.done / Math.max(c.total, 1))} % of ${bytes(c.total)}` + (c.rate && c.left_s ? `, ${bytes(c.rate)}/s, ${duration(c.left_s)} left` : "");
-  const disk = p.disks?.copying, memory = p.memory?.copying;
+  const disk = p.disks?.copying, memory = p.memory?.copying, pauses = p.checkpoints ?? {};
   return [
     vm.note && ["warn", `The primary's figures are missing, because ${vm.note}`],
     p.halted && ["bad", `The VM is paused: ${p.halted}`],
@@ -40,6 +40,8 @@ function listNotes(vm) {
     p.maintenance && ["warn", `In maintenance for ${age(p.maintenance.since)}${p.maintenance.why ? ": " + p.maintenance.why : ""}`],
     ...(p.fallbacks ?? []).filter((f) => f.name !== "no-kvm") // the row of the processors has that one
       .map((f) => ["warn", `Fallback ${f.name}${f.node ? " on host " + f.node : ""}: ${f.effect}: ${f.cause}. Fix: ${f.fix}`]),
+    pauses.missed && ["warn", `${pauses.missed} of the last ${pauses.recent} pauses took longer than checkpoint.max_pause (${pauses.max_pause_ms} ms), up to ${Math.ceil(pauses.missed_longest_ms)} ms. ${pauses.missed_advice}`],
+    pauses.slowed_percent && ["", `The VM changes memory fast and is slowed by ${pauses.slowed_percent} %, because colod shortens its pauses with more checkpoints`],
     disk && ["", `${disk.comparing ? "Comparing" : "Copying"} disk ${disk.disk}: ${far(disk)}`],
     p.disks?.verifying && ["", `Comparing disk ${p.disks.verifying.disk}: ${far(p.disks.verifying)}`],
     memory && ["", `Copying the memory: ${far(memory)}` + (memory.slowed_percent ? `. The VM runs ${memory.slowed_percent} % slower until the copy ends` : "")],

@@ -36,6 +36,8 @@ const (
 type Options struct {
 	// MaxPause is the longest that a checkpoint should take; 0: any time.
 	MaxPause time.Duration
+	// IsPauseLong, if set, reports whether pauses are beyond MaxPause anyway. Due is then called as without a bound.
+	IsPauseLong func() bool
 	// WriteOut returns when what was written to the images here is on the disk.
 	WriteOut func()
 	// Due, if set, asks for a checkpoint. It is called once between two, and must not block.
@@ -175,7 +177,11 @@ func (m *Meter) countChange(c *watchedConn, off, length int64) {
 			m.overlaid += blockSize
 		}
 	}
-	if m.asked = m.overlaid >= limitOverlays(m.opts.MaxPause); m.asked {
+	m.asked = m.overlaid >= limitOverlays(m.opts.MaxPause)
+	if m.asked && m.opts.IsPauseLong != nil && m.opts.IsPauseLong() {
+		m.asked = m.overlaid >= limitOverlays(0)
+	}
+	if m.asked {
 		m.opts.Due()
 	}
 }

@@ -127,6 +127,26 @@ func TestOverlaysAskForACheckpoint(t *testing.T) {
 	})
 }
 
+// TestLongPausesStayRare: a VM that sends its whole heap in each checkpoint gets one for its disks only
+// where it would without a bound.
+func TestLongPausesStayRare(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, conn, due := startMeter(t, &slowDisk{rate: 1000 * mib}, 100*time.Millisecond)
+		m.mu.Lock()
+		m.opts.IsPauseLong = func() bool { return true }
+		m.mu.Unlock()
+		for n := range int64(mostOverlaid / blockSize) {
+			if due.Load() != 0 {
+				t.Fatalf("a checkpoint after %d blocks", n)
+			}
+			sendRequest(t, conn, write, n*mib, 512)
+		}
+		if due.Load() != 1 {
+			t.Errorf("%d checkpoints for full overlays", due.Load())
+		}
+	})
+}
+
 // TestStuckDisk: a write waits for a bounded time, and not at all after Stop, as at a takeover.
 func TestStuckDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -1,0 +1,64 @@
+package driver
+
+import (
+	"context"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/coordinator/pair"
+	"colod/coordinator/tally"
+	"colod/internal/pausereport"
+	"colod/qmp/relay"
+)
+
+const (
+	// leastTransferRate, in bytes of memory per second, is what a network of 100 Mbit/s carries with
+	// some to spare. At less, the VM is better off without its secondary than paused for it.
+	leastTransferRate = 8 << 20
+	// missesShown is for how long the status shows a pause beyond checkpoint.max_pause.
+	missesShown = time.Minute
+)
+
+// watchTransfers lets large checkpoints take longer than checkpoint.timeout. It returns at the session's end.
+func (d *Driver) watchTransfers(s *protection, stats func() relay.Stats) {
+	ctx, cancel := d.untilEndOf(s)
+	defer cancel()
+	reportProgress(ctx, max(d.cfg.Checkpoint.Timeout.D()/4, time.Millisecond), stats, func() { d.post(pair.CopyMoved{Session: s.Name}) })
+}
+
+// reportProgress looks at a relay at an interval, and calls moved if a checkpoint is under way and
+// has come further at a useful rate.
+func reportProgress(ctx context.Context, every time.Duration, stats func() relay.Stats, moved func()) {
+	const pageSize = 4096
+	tick := time.NewTicker(every)
+	defer tick.Stop()
+	for was := stats(); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		now := stats()
+		carried := now.Forward - was.Forward + (now.Zeros-was.Zeros)*pageSize
+		if now.Phase > relay.Idle && now.Checkpoints == was.Checkpoints && float64(carried) >= leastTransferRate*every.Seconds() {
+			moved()
+		}
+		was = now
+	}
+}
+
+// isPauseLongAnyway reports whether the VM's memory keeps its pauses beyond checkpoint.max_pause. Early
+// checkpoints for its disks would then only send that memory again.
+func (d *Driver) isPauseLongAnyway() bool {
+	return d.cadence.Relaxed.Load() && d.stats.LastRecord().StopMS > tally.MS(d.cfg.Checkpoint.MaxPause.D())
+}
+
+// fillMisses writes the recent pauses beyond checkpoint.max_pause into a status. The newest checkpoint
+// counts as recent however old it is.
+func fillMisses(c *api.Checkpoints, records []api.CheckpointRecord, now time.Time) {
+	for len(records) > 1 && now.Sub(records[0].Time) > missesShown {
+		records = records[1:]
+	}
+	m := pausereport.FindMisses(records, c.MaxPauseMS)
+	c.Recent, c.Missed, c.MissedLongestMS, c.MissedAdvice = len(records), m.Count, m.LongestMS, m.Advice
+}
