@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -68,13 +69,14 @@ func (c *Cadence) Begin() (interval, talking time.Duration) { return c.set(c.mod
 // SetDetails takes the record of the checkpoint that Checkpoint is told of next.
 func (c *Cadence) SetDetails(r api.CheckpointRecord) {
 	c.details = pace.Details{Request: time.Duration(r.RequestMS * float64(time.Millisecond)), Wire: r.WireBytes, Zeros: r.ZeroPages}
+	c.details.Forced = slices.ContainsFunc(r.Reasons, func(reason string) bool { return reason != "timer" })
 }
 
 // Checkpoint takes what a checkpoint has cost, and decides how the next epochs are kept: it returns the longest time between two checkpoints,
 // and if there is one, the shorter one for when the guest talks.
 func (c *Cadence) Checkpoint(now, took time.Duration, diverged bool, state uint64) (interval, talking time.Duration) {
 	c.mode.Checkpoint(took, diverged)
-	c.details.Forced = diverged
+	c.details.Forced = c.details.Forced || diverged
 	c.updatePace(now, took, state)
 	frames, waited := c.data.Waits()
 	if n := frames - c.waits; n < 1<<31 { // a data path that was opened anew counts from 0
@@ -108,10 +110,13 @@ func (c *Cadence) updatePace(now, took time.Duration, state uint64) {
 		horizon: cmp.Or(c.details.Usual, c.pair.Checkpoint.IdleInterval.D(), usualInterval),
 	}
 	if e := c.watch.epoch.Load(); e != nil {
-		next.number, next.began = e.number+1, e.began+max(now-c.last-took, 0)
+		next.number, next.began, next.forced = e.number+1, e.began+max(now-c.last-took, 0), e.forced
+		if c.details.Forced {
+			next.forced = e.number
+		}
 	}
 	c.watch.epoch.Store(&next)
-	c.last, c.talked = now, [2]bool{false, c.talked[0]}
+	c.details, c.last, c.talked = pace.Details{}, now, [2]bool{false, c.talked[0]}
 }
 
 // findEpochInterval returns how long the present epoch would be without a bound; 0 in lockstep.

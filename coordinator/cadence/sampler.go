@@ -49,6 +49,7 @@ type epoch struct {
 
 	began   time.Duration // for how long the guest had run before it, in all
 	horizon time.Duration // for how long it would run without a bound
+	forced  uint32        // number of the newest epoch whose checkpoint would have come without a bound too
 }
 
 // sample is what is known of one page.
@@ -137,10 +138,10 @@ func (s *sampler) noteChange(p *sample, ofThisEpoch bool) {
 // without a bound too. That is so if a checkpoint would have come since its last change.
 func (s *sampler) weighChange(p *sample) float64 {
 	switch {
-	case p.changed == 0:
-		return 1
-	case p.changed+1 == s.epoch.number:
+	case p.changed != 0 && p.changed+1 == s.epoch.number:
 		return 0
+	case p.changed <= s.epoch.forced:
+		return 1
 	}
 	return min(float64(s.epoch.began-p.changedAt)/float64(max(s.epoch.horizon, 1)), 1)
 }

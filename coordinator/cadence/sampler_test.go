@@ -10,6 +10,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rs/zerolog"
+
+	"colod/coordinator/api"
+	"colod/coordinator/config"
+	"colod/coordinator/platform/platformtest"
 	"colod/internal/test/must"
 )
 
@@ -102,6 +107,26 @@ func TestSamplerTellsFreshMemory(t *testing.T) {
 		}
 		if got := s.unsent / mib; math.Abs(got-want) > 0.5 {
 			t.Errorf("heap of %d MiB: %.1f MiB are fresh, want %.0f", heap, got, want)
+		}
+	}
+}
+
+// TestPagesAreFreshAfterAForcedCheckpoint: a file that takes the pages of a deleted one would be sent
+// without a bound too, if a checkpoint lies between them that the bound has not caused.
+func TestPagesAreFreshAfterAForcedCheckpoint(t *testing.T) {
+	for reason, want := range map[string]float64{"timer": 5, "manual": 50, "payload": 50} {
+		c, m := New(&config.Pair{}, new(platformtest.DataPath), zerolog.Nop()), newMemory(256*mib)
+		s := newSampler(m, rand.New(rand.NewPCG(1, 1)))
+		for n, ends := range []string{"timer", "timer", "timer", reason} {
+			c.SetDetails(api.CheckpointRecord{Reasons: []string{ends}})
+			c.Checkpoint(time.Duration(n)*usualInterval/20, 0, ends == "payload", 0)
+			s.beginEpoch(*c.watch.epoch.Load())
+			s.unsent = 0
+			m.write(0, int64(n%2)*50*mib, 1)
+			readAll(t, s)
+		}
+		if got := s.unsent / mib; math.Abs(got-want) > 0.5 {
+			t.Errorf("after %s: %.1f MiB are fresh, want %.0f", reason, got, want)
 		}
 	}
 }

@@ -134,7 +134,8 @@ type Details struct {
 	Usual time.Duration
 	// Fresh is the changed memory that would have been sent without a bound too, in bytes. A page
 	// counts in the proportion of the guest's run time since its last change to Usual, or else to
-	// Config.Idle, or else to 10 s, and at most once. It does not count if the checkpoint before had it.
+	// Config.Idle, or else to 10 s, and at most once. It counts once if a Forced checkpoint lies between,
+	// and not at all if the checkpoint before had it.
 	Fresh uint64
 }
 

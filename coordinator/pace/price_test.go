@@ -30,6 +30,7 @@ type machine struct {
 
 	now, ran time.Duration
 	turns    int
+	forced   int     // the newest turn that a divergence ended
 	at       float64 // in the heap, MiB
 	pages    map[int]change
 }
@@ -68,7 +69,7 @@ func (m *machine) planTurn(l load) time.Duration {
 		ran = m.c.Bound(m.epoch)
 	}
 	if m.diverges != 0 {
-		ran = min(ran, m.diverges)
+		ran = min(ran, m.diverges-m.ran%m.diverges)
 	}
 	if l.zeros {
 		l.heap = 0
@@ -84,7 +85,7 @@ func (m *machine) planTurn(l load) time.Duration {
 func (m *machine) takeTurn(l load, ran time.Duration) (cost time.Duration) {
 	m.turns++
 	heap, fresh := min(l.heapRate*ran.Seconds(), l.heap), l.newRate*ran.Seconds()
-	d, data := Details{Usual: m.epoch, Forced: ran == m.diverges}, fresh
+	d, data := Details{Usual: m.epoch, Forced: m.diverges != 0 && (m.ran+ran)%m.diverges == 0}, fresh
 	if l.zeros {
 		d.Zeros, cost = uint64(heap*256), time.Duration(heap/zeroRate*1e9)
 	} else {
@@ -104,7 +105,9 @@ func (m *machine) takeTurn(l load, ran time.Duration) (cost time.Duration) {
 	}
 	found = max(found, 0)
 	m.unseen, d.Fresh = m.unseen-found, uint64(found*mib)
-	m.c.SetDetails(d)
+	if m.c.SetDetails(d); d.Forced {
+		m.forced = m.turns
+	}
 	m.c.Checkpoint(m.now, deviceState+uint64(data*mib)+9*d.Zeros, cost, 0)
 	return cost
 }
@@ -119,9 +122,10 @@ func (m *machine) sampleHeap(l load, changed float64) (fresh, again float64) {
 		page := i % int(l.heap)
 		last, known := m.pages[page]
 		switch {
-		case !known:
+		case known && last.turn == m.turns-1:
+		case last.turn <= m.forced:
 			fresh++
-		case last.turn < m.turns-1:
+		default:
 			fresh += min(divide(m.ran-last.began, horizon), 1)
 		}
 		if known && last.turn >= m.turns-2 {
@@ -258,6 +262,24 @@ func TestDivergencesAreNotCharged(t *testing.T) {
 	}
 	if m.run(service, 15*time.Second); m.c.Relaxed {
 		t.Error("the bound has not returned")
+	}
+}
+
+// TestDivergencesKeepTheLimit: without a bound, each of them would send the heap. The price counts from there.
+func TestDivergencesKeepTheLimit(t *testing.T) {
+	for _, every := range []time.Duration{100 * ms, 500 * ms, 3 * time.Second} {
+		for _, l := range []load{{heap: 16, heapRate: 1000}, {heap: 64, heapRate: 100}, {heap: 64, heapRate: 1000}, {heap: 500, heapRate: 1000}} {
+			var o [2]outcome
+			for i, cfg := range []Config{defaults, {Idle: defaults.Idle, Limit: defaults.Limit}} {
+				m := newMachine(cfg, 3*ms, 112)
+				m.diverges = every
+				m.run(l, 30*time.Second)
+				o[i] = m.run(l, 2*time.Minute)
+			}
+			if o[0].paused > o[1].paused+0.105 {
+				t.Errorf("a divergence every %v, %+v: %+v; without a bound %+v", every, l, o[0], o[1])
+			}
+		}
 	}
 }
 
