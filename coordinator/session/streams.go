@@ -16,11 +16,11 @@ import (
 	"colod/coordinator/platform"
 	"colod/internal/certs"
 	"colod/internal/sys/netconn"
+	"colod/internal/util/differ"
 	"colod/internal/util/fallback"
 	"colod/proxy"
 	"colod/qmp"
 	"colod/qmp/relay"
-	"colod/qmp/relay/differ"
 )
 
 // OffersAhead is what a node says of itself whose relay takes memory that is sent ahead of a checkpoint.

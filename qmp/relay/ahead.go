@@ -6,7 +6,7 @@ import (
 	"os"
 	"time"
 
-	"colod/qmp/relay/differ"
+	"colod/internal/util/differ"
 )
 
 // Memory is the guest's main memory, read while the guest runs.

@@ -7,12 +7,17 @@ import (
 	"io"
 	"slices"
 	"sync"
+
+	"colod/internal/util/differ"
 )
 
 // The answer to a round travels on the back channel, between QEMU's own messages. It has the form of a
 // return path message, with a type that QEMU does not have. The primary's relay takes it out again.
-// An empty answer confirms a mark.
-const answerType = 0xc01d
+// An empty answer confirms a mark. Only a relay that asks for interim answers gets their type.
+const (
+	answerType  = 0xc01d
+	interimType = 0xc01e
+)
 
 // backMessageLength is the length of the back channel's message that begins with these four bytes.
 func backMessageLength(head []byte) int {
@@ -62,10 +67,14 @@ func (w *answerWriter) Write(b []byte) (int, error) {
 	return len(b), err
 }
 
-func (w *answerWriter) writeAnswer(answer []byte) error {
+func (w *answerWriter) writeAnswer(answer differ.Answer) error {
+	kind := uint32(answerType)
+	if answer.Interim {
+		kind = interimType
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.frame = append(binary.BigEndian.AppendUint32(w.frame[:0], answerType<<16|uint32(len(answer))), answer...)
+	w.frame = append(binary.BigEndian.AppendUint32(w.frame[:0], kind<<16|uint32(len(answer.Bits))), answer.Bits...)
 	_, err := w.to.Write(w.frame)
 	return err
 }
@@ -74,9 +83,9 @@ func (w *answerWriter) writeAnswer(answer []byte) error {
 // answers to a channel.
 type answerReader struct {
 	from      *bufio.Reader
-	answers   chan<- []byte
-	confirmed chan<- []byte // takes the empty ones
-	left      int           // bytes of a message of QEMU
+	answers   chan<- differ.Answer
+	confirmed chan<- differ.Answer // takes the empty ones
+	left      int                  // bytes of a message of QEMU
 }
 
 func (r *answerReader) Read(b []byte) (int, error) {
@@ -86,7 +95,8 @@ func (r *answerReader) Read(b []byte) (int, error) {
 			return 0, err
 		}
 		length := backMessageLength(head)
-		if binary.BigEndian.Uint16(head) != answerType {
+		kind := binary.BigEndian.Uint16(head)
+		if kind != answerType && kind != interimType {
 			r.left = length
 			break
 		}
@@ -99,7 +109,7 @@ func (r *answerReader) Read(b []byte) (int, error) {
 			to = r.confirmed
 		}
 		select {
-		case to <- frame[4:]:
+		case to <- differ.Answer{Bits: frame[4:], Interim: kind == interimType}:
 		default:
 			return 0, errors.New("the other node has answered a round that was not offered")
 		}

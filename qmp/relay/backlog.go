@@ -3,7 +3,7 @@ package relay
 import (
 	"fmt"
 
-	"colod/qmp/relay/differ"
+	"colod/internal/util/differ"
 )
 
 // Memory that compresses well takes next to no room in socket buffers, but the secondary's QEMU still has

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"colod/internal/util/stage"
 	"colod/qmp/relay/internal/zeros"
 )
 
@@ -103,6 +104,13 @@ func (t *tracker) transfer() transfer {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.sent
+}
+
+// isLarge reports whether a checkpoint is under way that has carried enough to use several cores.
+func (t *tracker) isLarge() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.phase == Transferring && t.forward.Load()-t.sent.base >= stage.WorthFrom
 }
 
 // idle reports whether no checkpoint is under way.

@@ -52,6 +52,8 @@ const (
 	// slowWhole, in nanoseconds per byte, is 2 Gbit/s. Where whole pages cost more, the wire decides. Differences
 	// that find nothing then take as long as whole pages, so chance picks the manner, and digests would gain much.
 	slowWhole = 4
+	// slowMemory is for how many transfers with digests a wire counts as slow. One trial then checks it.
+	slowMemory = 1000
 )
 
 // cost is time per byte, the newest transfers counting most.
@@ -92,11 +94,15 @@ type choice struct {
 	home  manner  // coded or whole: what is used between trials
 	costs [2]cost // of differences, and of whole pages
 	debt  float64 // of trials: time that they have cost and that has not been earned yet
+	slow  int     // transfers for which the wire still counts as slow
 	young int     // transfers so far, up to trying
 }
 
 // done is told of a transfer, and returns how the next one is sent.
 func (c *choice) done(bytes uint64, took time.Duration) manner {
+	if c.now.whole() && bytes >= leastJudged {
+		c.judgeWire(bytes, took)
+	}
 	c.now = c.next(bytes, took)
 	return c.now
 }
@@ -146,9 +152,20 @@ func (c *choice) next(bytes uint64, took time.Duration) manner {
 	return guarded
 }
 
-// keepCoded is done for a transfer whose digests have found much. No trial follows, because whole pages
-// would be those that the other side has. Its cost counts, so that one that finds nothing does not decide.
+// judgeWire takes the time of bytes that were sent whole.
+func (c *choice) judgeWire(bytes uint64, took time.Duration) {
+	if c.slow = 0; float64(took) > slowWhole*float64(bytes) {
+		c.slow = slowMemory
+	}
+}
+
+// isWireSlow reports whether whole pages cannot be faster than digests that find much.
+func (c *choice) isWireSlow() bool { return c.slow > 0 }
+
+// keepCoded is done for a transfer on a slow wire whose digests have found much. No trial follows, because
+// it would only lengthen a pause. Its cost counts, so that one that finds nothing does not decide.
 func (c *choice) keepCoded(bytes uint64, took time.Duration) {
+	c.slow--
 	if c.home == whole {
 		c.costs[0] = cost{} // of transfers that found nothing
 	}
@@ -179,6 +196,7 @@ func (c *choice) hopeless(bytes uint64, since time.Duration) bool {
 	if c.now != guarded || since < graceTime || float64(since) < tooSlow*c.costs[0].of(bytes) {
 		return false
 	}
+	c.judgeWire(bytes, since)
 	c.costs[1] = cost{}
 	c.costs[1].add(bytes, since, 0)
 	c.now = givenUp

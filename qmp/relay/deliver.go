@@ -4,8 +4,8 @@ import (
 	"context"
 	"io"
 
+	"colod/internal/util/differ"
 	"colod/internal/util/fallback"
-	"colod/qmp/relay/differ"
 	"colod/qmp/relay/internal/zeros"
 )
 
@@ -51,8 +51,8 @@ func (r *Relay) deliver(qemu io.Writer, b []byte) error {
 			return nil
 		}
 	}
-	r.writing.Store(true)
-	defer r.writing.Store(false)
+	r.writing.Add(1)
+	defer r.writing.Add(-1)
 	_, err := qemu.Write(b)
 	return err
 }

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/qmp/relay/differ"
+	"colod/internal/util/differ"
 )
 
 // Total returns the duration of the whole checkpoint.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"colod/internal/test/must"
-	"colod/qmp/relay/differ"
+	"colod/internal/util/differ"
 )
 
 // TestDeprecatedCoded: Coded recognizes the format and leaves the stream unread.

@@ -6,13 +6,13 @@ import (
 	"errors"
 	"io"
 	"net"
-	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"colod/internal/sys/netconn"
-	"colod/qmp/relay/differ"
+	"colod/internal/util/differ"
+	"colod/internal/util/stage"
 )
 
 // encode moves the forward stream to the other node's relay as differences to what was sent before (see package differ), or as it
@@ -26,18 +26,19 @@ func (r *Relay) encode(to, from net.Conn) error {
 	p := r.pipeOf(to, from)
 	defer p.close()
 	s := sender{
-		Relay: r, to: to, from: from, out: netconn.RecordsOf(to), pipe: p,
+		Relay: r, to: to, from: from, sending: r.startSending(to), pipe: p,
 		e:     differ.NewEncoder(r.opt.Pages),
 		pages: room{most: r.opt.Pages, now: r.opt.Pages, short: MemoryIsShort},
-		buf:   make([]byte, differ.BlockHead+copySize),
 		began: time.Now(),
 	}
 	defer s.e.Close()
+	defer s.sending.Close()
 	if m := r.opt.Memory; m != nil && r.opt.ReadsAhead() {
 		s.ahead.memory = differ.NewMemory(m.Name(), m)
 	}
 	if r.answers != nil {
 		s.rounds = rounds{offerer: differ.NewOfferer(s.e, r.opt.Memory.Name(), *r.opt.Key), direct: directLeast}
+		s.rounds.overlap = differ.NewRounds(s.rounds.offerer)
 		defer s.rounds.offerer.Close()
 	}
 	r.repliesEarly.Store(r.opt.ReadsEarly != nil && r.opt.ReadsEarly())
@@ -49,18 +50,19 @@ func (r *Relay) encode(to, from net.Conn) error {
 	}
 	for {
 		if err := s.piece(); errors.Is(err, io.EOF) {
-			return nil
+			return s.sending.Drain()
 		} else if err != nil {
 			return err
 		}
 	}
 }
 
-// sender is the primary's end of a coded stream.
+// sender is the primary's end of a coded stream. It reads and codes. In a large checkpoint, a second
+// goroutine encrypts and sends.
 type sender struct {
 	*Relay
 	to, from net.Conn
-	out      *netconn.Records
+	sending  *stage.Stage
 	pipe     *pipe // nil: what is sent whole is copied
 	e        *differ.Encoder
 	pages    room
@@ -97,7 +99,7 @@ func (s *sender) decide() {
 
 // chooseNext takes a finished transfer, and sets the manner of the next one.
 func (s *sender) chooseNext(bytes uint64, took time.Duration) {
-	if s.rounds.isFinding() {
+	if s.rounds.isFinding() && !s.choice.now.whole() && s.choice.isWireSlow() {
 		s.choice.keepCoded(bytes, took)
 		return
 	}
@@ -119,6 +121,7 @@ func (s *sender) piece() error {
 		s.e.Bound(most) // the next piece tells the other side, too
 	}
 	plain := s.choice.now.whole() && !changed
+	s.buf = resize(s.buf, differ.BlockHead+copySize)
 	if plain && s.choice.now == whole && s.pipe != nil {
 		return s.splice()
 	}
@@ -143,18 +146,7 @@ func (s *sender) piece() error {
 	s.forward.Add(uint64(n))
 	s.track.sawForward(now)
 	s.track.countZeros(b[differ.BlockHead:])
-	if plain {
-		differ.AsIs(b, n)
-		if s.choice.now == guarded {
-			s.e.Follow(b[differ.BlockHead:]) // so that it can go on in the middle
-		} else {
-			s.e.Lose()
-		}
-	} else {
-		s.coded = s.e.Encode(s.coded[:0], b[differ.BlockHead:])
-		b = s.coded
-	}
-	if err := s.pass(b); err != nil {
+	if err := s.sendPiece(b, plain); err != nil {
 		return err
 	}
 	if early {
@@ -167,16 +159,42 @@ func (s *sender) piece() error {
 	return err
 }
 
+// sendPiece codes and sends b, which is s.buf with room for a head before QEMU's bytes.
+func (s *sender) sendPiece(b []byte, plain bool) (err error) {
+	raw := b[differ.BlockHead:]
+	if !plain {
+		s.coded, err = s.send(s.e.Encode(s.coded[:0], raw))
+		return err
+	}
+	differ.AsIs(b, len(raw))
+	if s.choice.now == guarded {
+		s.e.Follow(raw) // so that it can go on in the middle
+	} else {
+		s.e.Lose()
+	}
+	s.buf, err = s.send(b)
+	return err
+}
+
 // pass writes b to the other relay.
 func (s *sender) pass(b []byte) error {
 	s.wire.Add(uint64(len(b)))
-	s.writing.Store(true)
-	defer s.writing.Store(false)
-	return pass(s.to, s.out, b)
+	_, err := s.sending.Pass(b, false)
+	return err
+}
+
+// send is pass for a checkpoint's bytes. It may keep b, and returns a buffer in its place. A trial of
+// whole pages is not queued, because a slow wire would have to carry the queue after it was given up.
+func (s *sender) send(b []byte) (next []byte, err error) {
+	s.wire.Add(uint64(len(b)))
+	return s.sending.Pass(b, s.choice.now != guarded && s.track.isLarge())
 }
 
 // splice lets the kernel move a piece as it is.
 func (s *sender) splice() error {
+	if err := s.sending.Drain(); err != nil {
+		return err
+	}
 	n, err := s.pipe.take(differ.MaxRaw)
 	switch {
 	case errors.Is(err, unix.EINVAL): // these sockets cannot do it
@@ -196,8 +214,8 @@ func (s *sender) splice() error {
 	s.forward.Add(uint64(n))
 	s.wire.Add(uint64(differ.BlockHead + n))
 	s.track.sawForward(time.Now())
-	s.writing.Store(true)
-	defer s.writing.Store(false)
+	s.writing.Add(1)
+	defer s.writing.Add(-1)
 	differ.AsIs(s.buf, n)
 	if err := s.pipe.announce(s.buf[:differ.BlockHead]); err != nil {
 		return err
@@ -240,28 +258,34 @@ func (r *Relay) decode(to, from net.Conn) error {
 	defer d.Close()
 	p := r.pipeOf(to, from)
 	defer p.close()
-	in := receiver{mover: mover{Relay: r, to: to, from: from, in: netconn.RecordsOf(from), pipe: p}, decoder: d}
+	in := receiver{mover: r.newMover(to, from, p), decoder: d}
+	defer in.delivering.Close()
 	if r.answerer != nil {
 		in.finder = differ.NewFinder(d, r.opt.CopyMemory, *r.opt.Key)
 		defer in.finder.Close()
 	}
+	in.decoding = stage.Start(in.decodeBlock, r.failForward)
+	defer in.decoding.Close() // before the memory of the decoder and the finder is unmapped
 	r.wire.Add(differ.HeaderLen)
 	for {
 		if err := in.moveBlock(); errors.Is(err, errLastBlock) {
-			return nil
+			return in.drain()
 		} else if err != nil {
 			return err
 		}
 	}
 }
 
-// receiver is the secondary's end of a coded stream.
+// receiver is the secondary's end of a coded stream. It receives and decrypts. In a large checkpoint, a
+// second goroutine finds pages and decodes, and a third one verifies checksums and writes to QEMU.
 type receiver struct {
 	mover
-	decoder   *differ.Decoder
-	finder    *differ.Finder // nil: it takes no offers
+	decoding  *stage.Stage
+	decoder   *differ.Decoder // with finder and raw, it belongs to that stage
+	finder    *differ.Finder  // nil: it takes no offers
+	raw       []byte
 	head      [differ.BlockHead]byte
-	body, raw []byte
+	block     []byte
 	inRequest bool // of an early checkpoint
 }
 
@@ -282,34 +306,66 @@ func (r *receiver) moveBlock() error {
 	}
 	r.wire.Add(uint64(differ.BlockHead + n))
 	if plain {
+		if err := r.decoding.Drain(); err != nil {
+			return err
+		}
 		return r.move(n)
 	}
-	r.body = slices.Grow(r.body[:0], n)[:n]
-	if _, err := io.ReadFull(r.from, r.body); err != nil {
+	r.block = resize(r.block, differ.BlockHead+n)
+	body := r.block[copy(r.block, head):]
+	if _, err := io.ReadFull(r.from, body); err != nil {
 		return err
 	}
-	switch {
-	case differ.IsEarly(head):
-		return r.passEarlyRequest()
-	case differ.IsOffers(head):
-		return r.answerOffers(r.finder, head, r.body)
+	if differ.IsEarly(head) {
+		return r.passEarlyRequest(body)
 	}
-	if r.raw, err = r.decoder.Decode(r.raw[:0], head, r.body); err != nil || differ.IsAhead(head) {
+	r.block, err = r.decoding.Pass(r.block, r.track.isLarge())
+	return err
+}
+
+// decodeBlock takes a coded block with its head.
+func (r *receiver) decodeBlock(block []byte) (err error) {
+	head, body := block[:differ.BlockHead], block[differ.BlockHead:]
+	if differ.IsOffers(head) {
+		return r.answerOffers(r.finder, head, body)
+	}
+	if differ.IsAhead(head) {
+		r.raw, err = r.decoder.Decode(r.raw[:0], head, body)
+		return err
+	}
+	if r.raw, err = differ.Expand(r.decoder, r.raw, head, body); err != nil {
 		return err
 	}
 	r.spliced.Store(false)
-	r.forward.Add(uint64(len(r.raw)))
+	r.forward.Add(uint64(len(r.raw) - differ.BlockHead))
 	r.track.sawForward(time.Now())
-	return r.deliver(r.to, r.raw)
+	r.raw, err = r.delivering.Pass(r.raw, r.track.isLarge())
+	return err
 }
+
+// drain waits until all blocks so far have been written to QEMU.
+func (r *receiver) drain() error { return cmp.Or(r.decoding.Drain(), r.delivering.Drain()) }
 
 // mover passes on what comes as it is in a coded stream.
 type mover struct {
 	*Relay
-	to, from net.Conn
-	in       *netconn.Records
-	pipe     *pipe // nil: it is copied
-	buf      []byte
+	from       net.Conn
+	in         *netconn.Records
+	pipe       *pipe // nil: it is copied
+	delivering *stage.Stage
+	buf        []byte
+}
+
+// newMover returns a mover whose stage must be closed.
+func (r *Relay) newMover(to, from net.Conn, p *pipe) mover {
+	deliver := func(expanded []byte) error {
+		b, err := differ.Verify(expanded)
+		if err != nil {
+			return err
+		}
+		return r.deliver(to, b)
+	}
+	return mover{Relay: r, from: from, in: netconn.RecordsOf(from), pipe: p, delivering: stage.Start(deliver, r.failForward)}
 }
 
 // move passes on n bytes, each as soon as it is there.
@@ -329,6 +385,11 @@ func (m *mover) move(n int) error {
 
 // some moves at most so many bytes.
 func (m *mover) some(most int) (n int, err error) {
+	if m.pipe != nil { // spliced bytes must not overtake queued ones
+		if err := m.delivering.Drain(); err != nil {
+			return 0, err
+		}
+	}
 	splicing := m.pipe != nil && !m.filtering()
 	if splicing {
 		n, err = m.pipe.take(most)
@@ -337,10 +398,8 @@ func (m *mover) some(most int) (n int, err error) {
 			return 0, nil
 		}
 	} else {
-		if m.buf == nil {
-			m.buf = make([]byte, copySize)
-		}
-		n, err = read(m.from, m.in, m.buf[:min(most, len(m.buf))])
+		m.buf = resize(m.buf, differ.BlockHead+min(most, copySize))
+		n, err = read(m.from, m.in, m.buf[differ.BlockHead:])
 	}
 	if n == 0 {
 		return 0, cmp.Or(err, io.EOF)
@@ -349,9 +408,12 @@ func (m *mover) some(most int) (n int, err error) {
 	m.forward.Add(uint64(n))
 	m.track.sawForward(time.Now())
 	if !splicing {
-		return n, cmp.Or(m.deliver(m.to, m.buf[:n]), err)
+		differ.AsIs(m.buf, n)
+		next, deliverErr := m.delivering.Pass(m.buf[:differ.BlockHead+n], m.track.isLarge())
+		m.buf = next
+		return n, cmp.Or(deliverErr, err)
 	}
-	m.writing.Store(true)
-	defer m.writing.Store(false)
+	m.writing.Add(1)
+	defer m.writing.Add(-1)
 	return n, m.pipe.give(n)
 }

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"colod/qmp/relay/differ"
+	"colod/internal/util/differ"
 )
 
 // QEMU begins a checkpoint with a request, and stops the primary only after the secondary's reply
@@ -49,8 +49,8 @@ func (s *sender) reply() error {
 
 // passEarlyRequest takes the block that announces an early checkpoint, and the request behind it. It
 // returns when the state may follow.
-func (r *receiver) passEarlyRequest() error {
-	n, err := differ.ReadEarly(r.body)
+func (r *receiver) passEarlyRequest(body []byte) error {
+	n, err := differ.ReadEarly(body)
 	switch {
 	case err != nil:
 		return err
@@ -59,13 +59,18 @@ func (r *receiver) passEarlyRequest() error {
 	case r.answerer == nil || r.opt.BeforeRequest == nil:
 		return errors.New("the other node begins a checkpoint early, which this relay does not take")
 	}
+	if err := r.drain(); err != nil {
+		return err
+	}
 	ctx := r.group.Context()
 	if err := r.opt.BeforeRequest(ctx, n); err != nil {
 		return fmt.Errorf("wait for the data path to begin checkpoint %d: %w", n, err)
 	}
 	replied, before := r.answerer.dropReply(), r.forward.Load()
 	r.inRequest = true
-	err = r.moveBlock()
+	if err = r.moveBlock(); err == nil {
+		err = r.drain()
+	}
 	r.inRequest = false
 	if err != nil {
 		return err

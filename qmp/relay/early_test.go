@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"colod/internal/test/must"
-	"colod/qmp/relay/differ"
+	"colod/internal/util/differ"
 )
 
 const msgRequest = 1

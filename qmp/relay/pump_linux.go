@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"colod/internal/sys/netconn"
+	"colod/internal/util/stage"
 )
 
 const (
@@ -37,10 +39,15 @@ func (r *Relay) pumpForward(to, from net.Conn) error {
 
 // plain moves the forward stream as it is.
 func (r *Relay) plain(to, from net.Conn) error {
-	for m := (mover{Relay: r, to: to, from: from, in: netconn.RecordsOf(from)}); r.filtering(); {
+	m := r.newMover(to, from, nil)
+	defer m.delivering.Close()
+	for r.filtering() {
 		if _, err := m.some(copySize); errors.Is(err, io.EOF) {
 			return nil
 		} else if err != nil {
+			return err
+		}
+		if err := m.delivering.Drain(); err != nil { // it changes what filtering reads
 			return err
 		}
 	}
@@ -78,11 +85,12 @@ func (r *Relay) splice(to, from syscall.Conn) (moved bool, err error) {
 		// Counted before it is passed on, so that no answer can come before the count.
 		r.forward.Add(uint64(n))
 		r.track.sawForward(time.Now())
-		r.writing.Store(true)
-		if err := p.give(n); err != nil {
+		r.writing.Add(1)
+		err = p.give(n)
+		r.writing.Add(-1)
+		if err != nil {
 			return moved, err
 		}
-		r.writing.Store(false)
 	}
 }
 
@@ -203,36 +211,49 @@ func spliceOnce(wait func(func(uintptr) bool) error, op func(fd int) (int64, err
 
 // copy moves bytes through our own memory, each piece as soon as it is there.
 func (r *Relay) copy(to, from net.Conn) error {
-	buf := make([]byte, copySize)
-	out, in := netconn.RecordsOf(to), netconn.RecordsOf(from)
+	in := netconn.RecordsOf(from)
 	if t, ok := to.(*tls.Conn); ok {
 		if err := t.Handshake(); err != nil { // done already as a rule
 			return err
 		}
 	}
-	for {
-		n, err := read(from, in, buf)
+	sending := r.startSending(to)
+	defer sending.Close()
+	for buf := []byte(nil); ; {
+		buf = resize(buf, copySize)
+		n, readErr := read(from, in, buf)
 		if n > 0 {
 			r.forward.Add(uint64(n))
 			r.track.sawForward(time.Now())
 			if r.primary {
 				r.track.countZeros(buf[:n])
 			}
-			r.writing.Store(true)
-			err := pass(to, out, buf[:n])
-			r.writing.Store(false)
-			if err != nil {
+			var err error
+			if buf, err = sending.Pass(buf[:n], r.track.isLarge()); err != nil {
 				return err
 			}
 		}
 		switch {
-		case errors.Is(err, io.EOF):
-			return nil
-		case err != nil:
-			return err
+		case errors.Is(readErr, io.EOF):
+			return sending.Drain()
+		case readErr != nil:
+			return readErr
 		}
 	}
 }
+
+// startSending returns the stage that encrypts and writes.
+func (r *Relay) startSending(to net.Conn) *stage.Stage {
+	out := netconn.RecordsOf(to)
+	return stage.Start(func(b []byte) error {
+		r.writing.Add(1)
+		defer r.writing.Add(-1)
+		return pass(to, out, b)
+	}, r.failForward)
+}
+
+// resize returns a buffer of n bytes, in the memory of b if that is large enough.
+func resize(b []byte, n int) []byte { return slices.Grow(b[:0], n)[:n] }
 
 // read waits for bytes, and takes all of TLS's records that are there.
 func read(from net.Conn, in *netconn.Records, buf []byte) (int, error) {

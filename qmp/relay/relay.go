@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"colod/internal/sys/netconn"
-	"colod/qmp/relay/differ"
+	"colod/internal/util/differ"
 	"colod/qmp/relay/internal/dialect"
 	"colod/qmp/relay/internal/zeros"
 )
@@ -84,16 +84,16 @@ type Relay struct {
 	forward atomic.Uint64
 	wire    atomic.Uint64
 	spliced atomic.Bool
-	writing atomic.Bool
-	qemu    net.Conn // the secondary's; nil in the primary's relay
+	writing atomic.Int32 // goroutines that wait for the receiving side
+	qemu    net.Conn     // the secondary's; nil in the primary's relay
 	track   tracker
 
 	inRound      atomic.Bool   // the primary's relay reads QEMU's stream for a round, or is about to
 	repliesEarly atomic.Bool   // both relays can
 	early        atomic.Uint64 // the checkpoint whose request comes next, if it is an early one
 
-	answers    chan []byte         // to the primary's rounds; nil: it makes none
-	confirmed  chan []byte         // of its marks; nil likewise
+	answers    chan differ.Answer  // to the primary's rounds; nil: it makes none
+	confirmed  chan differ.Answer  // of its marks; nil likewise
 	answerer   *answerWriter       // the secondary's; nil: it takes no offers
 	dialect    *dialect.Translator // the secondary's; nil: its QEMU needs none
 	zeros      *zeros.Filter
@@ -168,7 +168,7 @@ func (r *Relay) servePrimary(l net.Listener, dial func(context.Context) (net.Con
 	}
 	limitUnsent(c)
 	if o := &r.opt; o.Key != nil && o.Memory != nil && o.ReadsOffers != nil && o.ReadsOffers() {
-		r.answers, r.confirmed = make(chan []byte, 1), make(chan []byte, mostMarks)
+		r.answers, r.confirmed = make(chan differ.Answer, differ.MaxAnswers), make(chan differ.Answer, mostMarks)
 	}
 	r.join(u, c)
 }
@@ -201,7 +201,7 @@ func (r *Relay) join(from, to net.Conn) {
 		return
 	}
 	if err := r.pumpForward(to, from); err != nil {
-		r.group.End(fmt.Errorf("forward: %w", err))
+		r.failForward(err)
 		return
 	}
 	// The primary's side has closed and everything was handed over. Let the other one see the end
@@ -216,6 +216,8 @@ func (r *Relay) join(from, to net.Conn) {
 	}
 	r.group.End(io.EOF)
 }
+
+func (r *Relay) failForward(err error) { r.group.End(fmt.Errorf("forward: %w", err)) }
 
 // lingerTime is what the far side gets to close by itself after a stream that ended in order.
 const lingerTime = 200 * time.Millisecond
@@ -255,7 +257,7 @@ func (r *Relay) Stats() Stats {
 	s.Forward, s.Wire = r.forward.Load(), r.wire.Load()
 	s.Spliced, s.Untouched = r.spliced.Load(), r.untouched.Load()
 	s.Primary = r.primary
-	s.Unread = r.writing.Load() || r.qemu != nil && unsent(r.qemu) > 0
+	s.Unread = r.writing.Load() > 0 || r.qemu != nil && unsent(r.qemu) > 0
 	return s
 }
 

@@ -1,12 +1,13 @@
 package relay
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"time"
 
-	"colod/qmp/relay/differ"
+	"colod/internal/util/differ"
 )
 
 const (
@@ -30,9 +31,10 @@ const (
 // rounds sends digests in place of pages that the secondary's guest has already. See package differ.
 type rounds struct {
 	offerer *differ.Offerer // nil: the other relay does not take offers
-	direct  uint64          // bytes on the wire after which a checkpoint goes on in rounds
-	base    uint64          // bytes on the wire when the checkpoint began
-	probed  uint64          // the same at the last round that began early in its checkpoint
+	overlap *differ.Rounds
+	direct  uint64 // bytes on the wire after which a checkpoint goes on in rounds
+	base    uint64 // bytes on the wire when the checkpoint began
+	probed  uint64 // the same at the last round that began early in its checkpoint
 }
 
 // roundObserver is a [Memory] that wants to know how many pages each round has found.
@@ -77,78 +79,68 @@ func (s *sender) isRoundDue() bool {
 
 // sendRound moves the stream up to the end of the guest's memory, or as much as a round holds.
 func (s *sender) sendRound() error {
-	o := s.rounds.offerer
-	o.Begin()
-	readErr, err := s.offerPages()
+	link := roundLink{sender: s}
+	err := s.rounds.overlap.Send(&link)
 	s.inRound.Store(false)
-	if err != nil {
-		return err
+	return cmp.Or(err, link.readErr)
+}
+
+// roundLink is the [differ.Link] of one round.
+type roundLink struct {
+	*sender
+	readErr error // what was read before it still has to be sent
+}
+
+func (l *roundLink) Read(room []byte) (n int, more bool) {
+	if l.readErr = l.from.SetReadDeadline(time.Now().Add(roundPatience)); l.readErr != nil {
+		return 0, false
 	}
-	var offered, found int
-	if s.coded, offered = o.Ask(s.coded[:0]); offered > 0 {
-		if err := s.pass(s.coded); err != nil {
-			return err
-		}
-		answer, err := s.awaitAnswer(s.answers)
-		if err != nil {
-			return fmt.Errorf("wait for the pages that the other node has: %w", err)
-		}
-		if found, err = o.TakeAnswer(answer); err != nil {
-			return err
-		}
+	n, err := l.from.Read(room)
+	if !errors.Is(err, os.ErrDeadlineExceeded) {
+		l.readErr = err
 	}
-	s.track.sawEqual(uint64(found) * pageSize)
-	s.rounds.judge(offered, found)
-	if observer, ok := s.opt.Memory.(roundObserver); ok {
-		observer.ObserveRound(offered, found)
+	now := time.Now()
+	l.ahead.heard(now)
+	l.forward.Add(uint64(n))
+	l.track.sawForward(now)
+	l.track.countZeros(room[:n])
+	return n, err == nil
+}
+
+func (l *roundLink) Send(blocks []byte) ([]byte, error) { return l.send(blocks) }
+
+func (l *roundLink) HasRoom() bool { return l.sending.HasRoom() }
+
+func (l *roundLink) Receive(wait bool) (answer differ.Answer, err error) {
+	if !wait && len(l.answers) == 0 {
+		return answer, nil
 	}
-	for {
-		if s.coded = o.Next(s.coded[:0]); len(s.coded) == 0 {
-			return readErr
-		}
-		if err := s.pass(s.coded); err != nil {
-			return err
-		}
+	if answer, err = l.awaitAnswer(l.answers); err != nil {
+		err = fmt.Errorf("wait for the pages that the other node has: %w", err)
+	}
+	return answer, err
+}
+
+func (l *roundLink) Report(o differ.Outcome) {
+	_ = l.from.SetReadDeadline(time.Time{}) // it has taken one before, or the next read fails too
+	l.inRound.Store(false)
+	l.track.sawEqual(uint64(o.Saved) * pageSize)
+	l.rounds.judge(o.Offered, o.Found)
+	if observer, ok := l.opt.Memory.(roundObserver); ok {
+		observer.ObserveRound(o.Offered, o.Saved)
 	}
 }
 
 // awaitAnswer waits for the other relay. QEMU's stream stands still meanwhile, as in a write that blocks.
-func (s *sender) awaitAnswer(answers <-chan []byte) ([]byte, error) {
-	s.writing.Store(true)
-	defer s.writing.Store(false)
+func (s *sender) awaitAnswer(answers <-chan differ.Answer) (differ.Answer, error) {
+	s.writing.Add(1)
+	defer s.writing.Add(-1)
 	select {
 	case answer := <-answers:
 		return answer, nil
 	case <-s.group.Context().Done():
-		return nil, s.group.Context().Err()
+		return differ.Answer{}, s.group.Context().Err()
 	}
-}
-
-// offerPages reads the stream of a round, and sends its offers. What was read before readErr still has to be sent.
-func (s *sender) offerPages() (readErr, err error) {
-	defer s.from.SetReadDeadline(time.Time{})
-	o := s.rounds.offerer
-	for room := o.Room(); len(room) > 0 && readErr == nil; room = o.Room() {
-		if err := s.from.SetReadDeadline(time.Now().Add(roundPatience)); err != nil {
-			return nil, err
-		}
-		var n int
-		n, readErr = s.from.Read(room)
-		now := time.Now()
-		s.ahead.heard(now)
-		s.forward.Add(uint64(n))
-		s.track.sawForward(now)
-		s.track.countZeros(room[:n])
-		if s.coded = o.Hold(s.coded[:0], n); len(s.coded) > 0 {
-			if err := s.pass(s.coded); err != nil {
-				return nil, err
-			}
-		}
-	}
-	if errors.Is(readErr, os.ErrDeadlineExceeded) {
-		readErr = nil
-	}
-	return readErr, nil
 }
 
 // judge sets how early the next round begins.
@@ -168,11 +160,11 @@ func (r *Relay) answerOffers(finder *differ.Finder, head, body []byte) error {
 		return errors.New("the other node offers pages, which this relay does not take")
 	}
 	if differ.IsMark(head) {
-		return r.answerer.writeAnswer(nil)
+		return r.answerer.writeAnswer(differ.Answer{})
 	}
 	answer, err := finder.TakeOffers(head, body)
 	if err != nil || len(answer) == 0 {
 		return err
 	}
-	return r.answerer.writeAnswer(answer)
+	return r.answerer.writeAnswer(differ.Answer{Bits: answer, Interim: differ.IsInterim(head)})
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/internal/test/must"
+	"colod/internal/util/differ"
 	"colod/internal/util/fallback"
-	"colod/qmp/relay/differ"
 )
 
 // twinMemory is the memory of a guest that has done the same work as the primary's.
@@ -143,11 +143,11 @@ func TestAnswersStayOutOfMessages(t *testing.T) {
 		var wire bytes.Buffer
 		w := answerWriter{to: &wire}
 		w.Write(messages[:cut])
-		must.OK(t, w.writeAnswer([]byte("bits")))
+		must.OK(t, w.writeAnswer(differ.Answer{Bits: []byte("bits"), Interim: cut%2 == 0}))
 		w.Write(messages[cut:])
-		answers := make(chan []byte, 1)
+		answers := make(chan differ.Answer, 1)
 		got, err := io.ReadAll(&answerReader{from: bufio.NewReader(iotest.OneByteReader(&wire)), answers: answers})
-		if err != nil || !bytes.Equal(got, messages) || len(answers) != 1 || string(<-answers) != "bits" {
+		if err != nil || !bytes.Equal(got, messages) || len(answers) != 1 || string((<-answers).Bits) != "bits" {
 			t.Errorf("cut at %d: %x, %v", cut, got, err)
 		}
 	}
@@ -156,8 +156,9 @@ func TestAnswersStayOutOfMessages(t *testing.T) {
 // FuzzAnswers: whatever comes on the back channel, no more than that reaches QEMU.
 func FuzzAnswers(f *testing.F) {
 	f.Add([]byte("\x00\x00\x00\x02\xc0\x1d\x00\x01x"))
+	f.Add([]byte("\xc0\x1e\x00\x01x\xc0\x1e\x00\x00"))
 	f.Fuzz(func(t *testing.T, back []byte) {
-		got, _ := io.ReadAll(&answerReader{from: bufio.NewReader(bytes.NewReader(back)), answers: make(chan []byte, 1)})
+		got, _ := io.ReadAll(&answerReader{from: bufio.NewReader(bytes.NewReader(back)), answers: make(chan differ.Answer, 1)})
 		if len(got) > len(back) {
 			t.Errorf("%d bytes of %d", len(got), len(back))
 		}

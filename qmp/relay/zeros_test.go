@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"testing"
 
-	"colod/qmp/relay/differ"
+	"colod/internal/util/differ"
 )
 
 // TestZerosAreCounted: in each way in which a checkpoint passes through the primary's relay.

@@ -308,8 +308,43 @@ func (d *Decoder) unpack(body []byte) ([]byte, error) {
 
 // Decode appends what a block stands for to dst.
 func (d *Decoder) Decode(dst, head, body []byte) ([]byte, error) {
+	from := len(dst)
+	dst, err := d.expand(dst, head, body)
+	if err != nil {
+		return dst, err
+	}
+	return dst, checkSum(head, dst[from:])
+}
+
+// Expand and Verify are Decode in two steps, which may run on two cores. Expand puts the block's head and
+// its unchecked bytes into buffer.
+func Expand(d *Decoder, buffer, head, body []byte) ([]byte, error) {
+	return d.expand(append(buffer[:0], head...), head, body)
+}
+
+// Verify returns the bytes in a result of Expand if their checksum is right. It also takes a block of
+// bytes as they are, which has none.
+func Verify(expanded []byte) ([]byte, error) {
+	head, raw := expanded[:BlockHead], expanded[BlockHead:]
+	if binary.BigEndian.Uint32(head)&asIs != 0 {
+		return raw, nil
+	}
+	if err := checkSum(head, raw); err != nil {
+		return nil, err
+	}
+	return raw, nil
+}
+
+func checkSum(head, raw []byte) error {
+	if crc32.Checksum(raw, castagnoli) != binary.BigEndian.Uint32(head[8:]) {
+		return fmt.Errorf("%w: the sum is another one", ErrCorrupt)
+	}
+	return nil
+}
+
+func (d *Decoder) expand(dst, head, body []byte) ([]byte, error) {
 	be := binary.BigEndian
-	want, sum, from := int(be.Uint32(head[4:])), be.Uint32(head[8:]), len(dst)
+	want, from := int(be.Uint32(head[4:])), len(dst)
 	if want > MaxRaw {
 		return dst, fmt.Errorf("%w: a block for %d bytes", ErrCorrupt, want)
 	}
@@ -367,8 +402,8 @@ func (d *Decoder) Decode(dst, head, body []byte) ([]byte, error) {
 			body = body[n:]
 		}
 	}
-	if len(dst)-from != want || crc32.Checksum(dst[from:], castagnoli) != sum {
-		return dst, fmt.Errorf("%w: the sum is another one", ErrCorrupt)
+	if len(dst)-from != want {
+		return dst, corruptf("%d bytes in a block for %d", len(dst)-from, want)
 	}
 	return dst, nil
 }

@@ -5,7 +5,7 @@
 // comes: what the Encoder takes for a page and is none costs some bytes, no more. Each block carries the checksum of what
 // it stands for, and is compressed if that makes it smaller. Where that does not pay, blocks hold bytes as they are, which neither end looks into.
 //
-// A page that the secondary's guest has already is not sent at all: see Offerer and Finder.
+// A page that the secondary's guest has already is not sent at all: see Offerer, Finder and Rounds.
 //
 // The package does no I/O.
 package differ

@@ -16,7 +16,7 @@ import (
 //     and answers with one bit per page.
 //  3. The Offerer encodes what it held back. A page that was found becomes a reference to its copy.
 //
-// The secondary's QEMU gets the same bytes as without a round.
+// The secondary's QEMU gets the same bytes as without a round. [Rounds] lets these steps overlap.
 //
 // The body of a block of offers is a list. An entry is the distance in pages from the entry before
 // (a signed varint), the page's fingerprint and its digest. The second number of the block's head
@@ -25,10 +25,14 @@ const (
 	// offers, in a block's length, marks a block of offers.
 	offers = 1 << 28
 
-	firstOfRound = 1 // the offers before are void
-	lastOfRound  = 2 // the answer is due
-	mark         = 4 // no part of a round: see AppendMark
-	early        = 8 // neither: see AppendEarly
+	firstOfRound = 1  // the offers before are void
+	lastOfRound  = 2  // the answer is due
+	mark         = 4  // no part of a round: see AppendMark
+	early        = 8  // neither: see AppendEarly
+	interim      = 16 // an interim answer is due: see Rounds
+	// The flags from this bit on are the number of an offer. An interim answer begins with it. The last
+	// answer has all offers, but the pages before this one are sent already, and are not searched for.
+	firstShift = 16
 
 	// MaxOffers is the most pages in a round: 32 MiB.
 	MaxOffers = 8192
@@ -104,6 +108,7 @@ func isReplaced(old *[pageSize]byte, now []byte) bool {
 type reference struct {
 	offset int // of the page's first byte
 	offer  int // its number in the round
+	found  bool
 }
 
 // Offerer is the primary's side of rounds. It uses an Encoder, which nobody else may use from Begin
@@ -113,13 +118,16 @@ type Offerer struct {
 	digester *digester
 	block    uint64 // the guest's main memory, as the parser names it
 
-	buffer store
-	held   []byte
-	sent   int // bytes of held that are encoded
-	parser parser
-	last   uint64 // page number of the newest offer
-	begun  bool   // the other side knows of this round
-	pages  []reference
+	buffer  store
+	held    []byte
+	sent    int // bytes of held that are encoded
+	parser  parser
+	last    uint64 // page number of the newest offer
+	begun   bool   // the other side knows of this round
+	ended   uint64 // sections of memory before the round
+	pages   []reference
+	next    int         // the first of pages that is not encoded
+	inBlock []reference // those of one block that were found
 }
 
 // NewOfferer returns an Offerer for the block of memory that QEMU's stream calls name.
@@ -138,12 +146,13 @@ func (o *Offerer) Begin() {
 	o.held = unsafe.Slice(&o.buffer.page(0, MaxOffers)[0], MaxOffers*pageSize)[:0]
 	o.parser = o.encoder.p
 	o.sent, o.last, o.begun, o.pages = 0, 0, false, o.pages[:0]
+	o.next, o.ended = 0, o.parser.ended
 }
 
 // Room is where the caller puts the next bytes of the stream, before it calls Hold. It is empty when
 // the round is complete: the section of memory has ended, or nothing more fits.
 func (o *Offerer) Room() []byte {
-	if o.parser.ended != o.encoder.p.ended {
+	if o.parser.ended != o.ended {
 		return nil
 	}
 	return o.held[len(o.held):min(cap(o.held), len(o.held)+roundPiece)]
@@ -205,25 +214,37 @@ func (o *Offerer) finishBlock(dst []byte, head int, flags uint32) []byte {
 // and returns 0.
 func (o *Offerer) Ask(dst []byte) (block []byte, offered int) {
 	if len(o.pages) < leastOffers {
-		o.pages = o.pages[:0]
+		o.pages, o.next = o.pages[:0], 0
 		return dst, 0
 	}
-	return o.finishBlock(append(dst, make([]byte, BlockHead)...), len(dst), lastOfRound), len(o.pages)
+	return o.appendQuestion(dst, lastOfRound, o.next), len(o.pages)
+}
+
+// appendQuestion appends an empty block of offers that asks for an answer of the given kind.
+func (o *Offerer) appendQuestion(dst []byte, kind uint32, first int) []byte {
+	return o.finishBlock(append(dst, make([]byte, BlockHead)...), len(dst), kind|uint32(first)<<firstShift)
 }
 
 // TakeAnswer takes the Finder's answer, and returns how many pages the other side has.
-func (o *Offerer) TakeAnswer(answer []byte) (found int, err error) {
-	if len(answer) != (len(o.pages)+7)/8 {
-		return 0, corruptf("an answer of %d bytes to %d offers", len(answer), len(o.pages))
+func (o *Offerer) TakeAnswer(answer []byte) (found int, err error) { return markFound(o.pages, answer) }
+
+func markFound(pages []reference, answer []byte) (found int, err error) {
+	if len(answer) != (len(pages)+7)/8 {
+		return 0, corruptf("an answer of %d bytes to %d offers", len(answer), len(pages))
 	}
-	for i, page := range o.pages {
-		if answer[i/8]&(1<<(i%8)) != 0 {
-			o.pages[found] = page
-			found++
+	for i := range pages {
+		pages[i].found = answer[i/8]&(1<<(i%8)) != 0
+	}
+	return countFound(pages), nil
+}
+
+func countFound(pages []reference) (n int) {
+	for _, page := range pages {
+		if page.found {
+			n++
 		}
 	}
-	o.pages = o.pages[:found]
-	return found, nil
+	return n
 }
 
 // Next appends the next block of what was held back to dst. It appends nothing at the round's end.
@@ -231,15 +252,21 @@ func (o *Offerer) Next(dst []byte) []byte {
 	if o.sent == len(o.held) {
 		return dst
 	}
-	end := min(o.sent+roundPiece, len(o.held))
-	n := 0
-	for ; n < len(o.pages) && o.pages[n].offset < end; n++ {
-		end = max(end, o.pages[n].offset+pageSize) // a reference stands for a whole page
-		o.pages[n].offset -= o.sent
+	return o.encodeHeld(dst, len(o.held))
+}
+
+// encodeHeld appends a block of the held bytes before limit, which is not inside an offered page.
+func (o *Offerer) encodeHeld(dst []byte, limit int) []byte {
+	end := min(o.sent+roundPiece, limit)
+	for o.inBlock = o.inBlock[:0]; o.next < len(o.pages) && o.pages[o.next].offset < end; o.next++ {
+		if page := o.pages[o.next]; page.found {
+			end = max(end, page.offset+pageSize) // a reference stands for a whole page
+			page.offset -= o.sent
+			o.inBlock = append(o.inBlock, page)
+		}
 	}
-	dst = o.encoder.encode(dst, o.held[o.sent:end], o.pages[:n])
+	dst = o.encoder.encode(dst, o.held[o.sent:end], o.inBlock)
 	o.sent = end
-	o.pages = o.pages[:copy(o.pages, o.pages[n:])]
 	return dst
 }
 

@@ -273,12 +273,13 @@ func TestAnyStreamArrivesInRounds(t *testing.T) {
 
 // FuzzOffers: no offers and no references make the secondary's side crash, or read outside the guest.
 func FuzzOffers(f *testing.F) {
-	f.Add(append([]byte{2}, make([]byte, 4+digestSize)...), []byte{0, 0}, uint8(firstOfRound|lastOfRound))
-	f.Fuzz(func(t *testing.T, list, commands []byte, flags uint8) {
+	f.Add(append([]byte{2}, make([]byte, 4+digestSize)...), []byte{0, 0}, uint32(firstOfRound|lastOfRound))
+	f.Add([]byte{}, []byte{}, uint32(interim|1<<firstShift))
+	f.Fuzz(func(t *testing.T, list, commands []byte, flags uint32) {
 		p := newRoundPair(4, &sparseMemory{size: 100 * pageSize}, DigestKey{}, DigestKey{})
 		defer p.close()
 		head := make([]byte, BlockHead)
-		binary.BigEndian.PutUint32(head[4:], uint32(flags))
+		binary.BigEndian.PutUint32(head[4:], flags)
 		binary.BigEndian.PutUint32(head[8:], crc32.Checksum(list, castagnoli))
 		if _, err := p.finder.TakeOffers(head, list); err != nil && !errors.Is(err, ErrCorrupt) {
 			t.Error(err)

@@ -85,7 +85,7 @@ func NewFinder(d *Decoder, memory Gatherer, key DigestKey) *Finder {
 // Close frees the Finder's memory.
 func (f *Finder) Close() { f.copies.release() }
 
-// TakeOffers takes a block of offers. After the last one of a round it returns the answer, which is
+// TakeOffers takes a block of offers. If the block asks for an answer, it returns that, which is
 // valid until the next call.
 func (f *Finder) TakeOffers(head, body []byte) (answer []byte, err error) {
 	flags := binary.BigEndian.Uint32(head[4:])
@@ -108,15 +108,23 @@ func (f *Finder) TakeOffers(head, body []byte) (answer []byte, err error) {
 		}
 	}
 	f.copyPages(f.offsets)
-	if flags&lastOfRound == 0 {
+	if flags&(lastOfRound|interim) == 0 {
 		return nil, nil
 	}
-	if missing := f.matchOffers(); missing > 0 && f.memory != nil {
-		f.searchRegions(missing)
-		f.matchOffers()
+	if first = int(flags >> firstShift); first > len(f.offers) {
+		return nil, corruptf("a question from offer %d on, of %d", first, len(f.offers))
 	}
-	f.answer = append(f.answer[:0], make([]byte, (len(f.offers)+7)/8)...)
-	for i, o := range f.offers {
+	answered := f.offers[first:]
+	missing := f.matchOffers(answered)
+	if flags&lastOfRound != 0 {
+		if missing > 0 && f.memory != nil {
+			f.searchRegions(answered, missing)
+		}
+		answered = f.offers
+		f.matchOffers(answered)
+	}
+	f.answer = append(f.answer[:0], make([]byte, (len(answered)+7)/8)...)
+	for i, o := range answered {
 		if o.slot != notFound {
 			f.answer[i/8] |= 1 << (i % 8)
 		}
@@ -168,9 +176,9 @@ func (f *Finder) copyPages(offsets []int64) {
 }
 
 // matchOffers gives each offer the copy with its digest, and returns how many have none.
-func (f *Finder) matchOffers() (missing int) {
-	for i := range f.offers {
-		if o := &f.offers[i]; o.slot == notFound {
+func (f *Finder) matchOffers(offers []offer) (missing int) {
+	for i := range offers {
+		if o := &offers[i]; o.slot == notFound {
 			if slot, ok := f.slots[o.digest]; ok {
 				o.slot = slot
 			} else {
@@ -182,11 +190,11 @@ func (f *Finder) matchOffers() (missing int) {
 }
 
 // searchRegions is step 3.
-func (f *Finder) searchRegions(missing int) {
+func (f *Finder) searchRegions(offers []offer, missing int) {
 	clear(f.searched)
 	clear(f.wanted)
 	f.regions = f.regions[:0]
-	for _, o := range f.offers {
+	for _, o := range offers {
 		if !f.hasPage(o.page) {
 			continue
 		}
