@@ -90,12 +90,13 @@ func (c cost) of(bytes uint64) float64 { return c.each() * float64(bytes+fixedBy
 //
 // The zero value sends differences. It has no clock.
 type choice struct {
-	now   manner
-	home  manner  // coded or whole: what is used between trials
-	costs [2]cost // of differences, and of whole pages
-	debt  float64 // of trials: time that they have cost and that has not been earned yet
-	slow  int     // transfers for which the wire still counts as slow
-	young int     // transfers so far, up to trying
+	now     manner
+	home    manner  // coded or whole: what is used between trials
+	costs   [2]cost // of differences, and of whole pages
+	debt    float64 // of trials: time that they have cost and that has not been earned yet
+	slow    int     // transfers for which the wire still counts as slow
+	finding bool    // the newest round of digests has found much
+	young   int     // transfers so far, up to trying
 }
 
 // done is told of a transfer, and returns how the next one is sent.
@@ -191,9 +192,13 @@ func (c *choice) back() manner {
 }
 
 // hopeless says, in the middle of a guarded transfer, whether to go over to differences: so many bytes have left this host in the
-// time since the first one.
+// time since the first one. While digests are finding pages, a slow wire is reason enough.
 func (c *choice) hopeless(bytes uint64, since time.Duration) bool {
-	if c.now != guarded || since < graceTime || float64(since) < tooSlow*c.costs[0].of(bytes) {
+	most := tooSlow * c.costs[0].of(bytes)
+	if c.finding {
+		most = min(most, slowWhole*float64(bytes+fixedBytes))
+	}
+	if c.now != guarded || since < graceTime || float64(since) < most {
 		return false
 	}
 	c.judgeWire(bytes, since)

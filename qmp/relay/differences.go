@@ -99,7 +99,8 @@ func (s *sender) decide() {
 
 // chooseNext takes a finished transfer, and sets the manner of the next one.
 func (s *sender) chooseNext(bytes uint64, took time.Duration) {
-	if s.rounds.isFinding() && !s.choice.now.whole() && s.choice.isWireSlow() {
+	s.choice.finding = s.rounds.isFinding()
+	if s.choice.finding && !s.choice.now.whole() && s.choice.isWireSlow() {
 		s.choice.keepCoded(bytes, took)
 		return
 	}

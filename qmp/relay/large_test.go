@@ -154,3 +154,15 @@ func TestWholePagesBesideDigests(t *testing.T) {
 		}
 	}
 }
+
+// TestSlowWireEndsTheTrial: also on hosts so busy that digests take nearly as long as whole pages.
+func TestSlowWireEndsTheTrial(t *testing.T) {
+	const ms = time.Millisecond
+	s := &sender{Relay: &Relay{}, rounds: rounds{offerer: &differ.Offerer{}}}
+	for range trying {
+		s.chooseNext(24*mib, 170*ms)
+	}
+	if c := &s.choice; c.now != guarded || c.hopeless(8*mib, 8*ms) || !c.hopeless(mib, 9*ms) || !c.isWireSlow() {
+		t.Errorf("%+v", c)
+	}
+}
