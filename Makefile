@@ -18,7 +18,7 @@ export CGO_ENABLED := 0
 export GOFLAGS := $(shell $(GO) env GOFLAGS) $(if $(findstring -trimpath,$(shell $(GO) env GOFLAGS)),,-trimpath)
 
 # Packages whose tests run under the race detector: those with goroutines, which are all of these but the ones whose tests only compute.
-COMPUTING := ./coordinator/{audit,guest,metrics,mode,pace,pair,placement,registry,rfb,statefile,tally} ./proxy/{inputlog,seqadj} ./qmp/relay/differ
+COMPUTING := ./coordinator/{audit,guest,metrics,mode,pace,pair,placement,registry,rfb,statefile,tally} ./proxy/{inputlog,seqadj} ./internal/util/differ
 RACE = $(shell comm -23 <($(GO) list ./coordinator/... ./proxy/... ./qmp/... ./internal/workload/client/... ./internal/divergence/report ./internal/divergence/recording | sort) \
 	<($(GO) list $(COMPUTING) | sort))
 # Those of them that take longest. They begin first, so that none of them ends alone.
