@@ -62,6 +62,7 @@ type Engine struct {
 	holdMax   int64 `since:"evidence"` // Config.HoldMax
 	warmWait  int64 `since:"evidence"` // longest wait for the secondary in the WarmUp of this epoch
 	timerOnly bool  `since:"evidence"` // restored from a release that knew no evidence, and decides as it did
+	hasty     bool  `since:"stall"`    // see hasty.go
 }
 
 // sidEntry is a flow number of the secondary.

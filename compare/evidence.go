@@ -14,6 +14,9 @@ import (
 // again. So a kind of evidence is trusted only for a while after it has lasted until the timeout.
 // At other times, equal output costs no checkpoint that the timeout would not have cost.
 //
+// A wait costs the VM nothing while it serves other clients, and a checkpoint stops them all. So
+// evidence counts only for the time in which no other output finds its twin.
+//
 // Then the engine waits only a moment, its patience, and learns how long that should be. Evidence
 // that vanishes in the second half of the patience shows that this half has saved a checkpoint.
 // Evidence that stays shows that it was wasted. The patience rises by half of what was saved, and
@@ -27,7 +30,8 @@ const (
 	evidenceReplaced evidence = iota
 	// evidenceCrossed: in another flow, the secondary's output has no twin either.
 	evidenceCrossed
-	// evidencePassed: output that the primary sent later has found its twin.
+	// evidencePassed: output that the primary sent later has found its twin. It only shows
+	// that a timeout is not for a slow secondary.
 	evidencePassed
 	evidenceKinds
 
@@ -50,15 +54,6 @@ const (
 	// A checkpoint counts for firstCost until one was measured, and for leastCost at least.
 	firstCost = 10 * time.Millisecond
 	leastCost = 2 * time.Millisecond
-)
-
-// Clients that queue for a lock have asked long before one of them is answered. Copies that merely
-// take turns in another order mostly answer both soon after their requests. So evidenceCrossed also
-// ends a wait when both requests are queuedFactor patiences old, and it has lasted for 1/queuedPart
-// of the patience.
-const (
-	queuedFactor = 3
-	queuedPart   = 8
 )
 
 // patiences has the first and the least patience for each kind of evidence. Weaker evidence gets more.
@@ -159,21 +154,19 @@ func (e *Engine) computeDue(k evidence, f *Frame, since, lasts int64) int64 {
 	switch {
 	case since == 0, k == evidencePassed && e.judge.reached < since+lasts:
 		return 0
-	case k == evidenceCrossed:
-		if asked := e.findBothAsked(f.link.fl, e.swait.head); asked != 0 {
-			return min(max(asked+queuedFactor*lasts, since+lasts/queuedPart), since+lasts)
-		}
+	case k == evidenceCrossed && e.hasty:
+		return e.computeHastyDue(f, since, lasts)
 	}
 	return since + lasts
 }
 
-// findBothAsked returns since when the copies have worked on the requests of two clients, or 0 if
-// one of them has asked for nothing.
-func (e *Engine) findBothAsked(a, b *flow) int64 {
-	if a.asked == 0 || b.asked == 0 {
-		return 0
+// findStall returns since when evidence that began at since has cost the VM time: from then on, no
+// output has found its twin. So evidencePassed never ends a wait before the timeout.
+func (e *Engine) findStall(since int64) int64 {
+	if since == 0 || e.hasty {
+		return since
 	}
-	return max(a.asked, b.asked, e.resumed)
+	return max(since, e.judge.reached)
 }
 
 // findEvidenceDeadline returns when weighEvidence has something to do about f, or 0.
@@ -187,7 +180,7 @@ func (e *Engine) findEvidenceDeadline(f *Frame) (first int64) {
 		if e.judge.learners[k].suspect != since {
 			lasts /= 2
 		}
-		first = pickEarlier(first, e.computeDue(k, f, since, lasts))
+		first = pickEarlier(first, e.computeDue(k, f, e.findStall(since), lasts))
 	}
 	return first
 }
@@ -221,6 +214,9 @@ func (e *Engine) reviewSuspects(now int64) {
 // which evidence. With timedOut it is over anyway.
 func (e *Engine) weighEvidence(now int64, f *Frame, timedOut bool) (over bool, by evidence) {
 	hasLasted := func(k evidence, since, lasts int64) bool {
+		if !timedOut {
+			since = e.findStall(since)
+		}
 		due := e.computeDue(k, f, since, lasts)
 		return due != 0 && due <= now
 	}

@@ -137,20 +137,37 @@ func TestPatienceFollowsTheCheckpoint(t *testing.T) {
 	}
 }
 
-// TestPassedOutput: the secondary leaves one answer out, and keeps up with all later ones.
-func TestPassedOutput(t *testing.T) {
-	v := newServer(t, Config{Hold: 2 * time.Second}, 2)
-	v.trustEvidence()
-	began := v.now
-	v.answerPrimary(0)
-	for len(v.diverged) == 0 {
-		v.answerPrimary(1)
-		v.answerSecondary(1)
-		v.pass(time.Millisecond)
-	}
-	v.only(ReasonSilenceSecondary)
-	if waited := time.Duration(v.now - began); waited.Truncate(checkpointTime) != 8*checkpointTime || v.diverged[0].Overtaken {
-		t.Errorf("found after %v: %+v", waited, v.diverged)
+// TestWaitsWhileOthersAreServed: no evidence ends a wait as long as the VM serves other clients.
+// Once it stalls, the patience begins.
+func TestWaitsWhileOthersAreServed(t *testing.T) {
+	const hold = 2 * time.Second
+	for _, c := range []struct {
+		crossed      bool
+		serves, want time.Duration
+	}{
+		{false, time.Minute, hold}, {true, time.Minute, hold}, {false, time.Second, hold}, {true, time.Second, time.Second + checkpointTime},
+	} {
+		v := newServer(t, Config{Hold: hold}, 3)
+		v.trustEvidence()
+		began := v.now
+		v.answerPrimary(0)
+		if c.crossed {
+			v.answerSecondary(1)
+		}
+		for len(v.diverged) == 0 {
+			if time.Duration(v.now-began).Truncate(time.Millisecond) <= c.serves {
+				v.answerPrimary(2)
+				v.answerSecondary(2)
+			}
+			v.pass(time.Millisecond)
+		}
+		v.only(ReasonSilenceSecondary)
+		if waited := time.Duration(v.now - began); (waited-c.want).Abs() > 2*time.Millisecond || v.diverged[0].Overtaken != c.crossed {
+			t.Errorf("%+v: found after %v: %+v", c, waited, v.diverged)
+		}
+		if v.e.slow != 0 {
+			t.Errorf("%+v: the secondary counts as slow", c)
+		}
 	}
 }
 
@@ -337,7 +354,7 @@ func TestSnapshotKeepsPatience(t *testing.T) {
 	}
 }
 
-// TestQueuedClients: crossed answers wait less if both clients have waited long for them.
+// TestQueuedClients: in a hasty engine, crossed answers wait less if both clients have waited long.
 func TestQueuedClients(t *testing.T) {
 	ask := func(v *server, clients ...int) {
 		for _, i := range clients {
@@ -372,6 +389,7 @@ func TestQueuedClients(t *testing.T) {
 		{"both have waited before a checkpoint", func(v *server) { ask(v, 0, 1); v.pass(long); v.heal() }, checkpointTime},
 	} {
 		v := newServer(t, Config{Hold: 2 * time.Second}, 2)
+		v.e.hasty = true
 		v.trustEvidence()
 		c.before(v)
 		if waited, _ := v.cross(time.Minute); (waited - c.want).Abs() > checkpointTime/100 {

@@ -50,10 +50,12 @@ func (e *Engine) Restore(b []byte) error {
 func (e *Engine) restore(s *snapReader) error {
 	switch s.uint() {
 	case layout():
+	case hastyLayout:
+		s.hasty = true
 	case timerLayout:
-		s.timerOnly = true
+		s.hasty, s.timerOnly = true, true
 	case releasedLayout:
-		s.timerOnly, s.released = true, true
+		s.hasty, s.timerOnly, s.released = true, true, true
 	default:
 		return ErrSnapshot
 	}
@@ -63,6 +65,7 @@ func (e *Engine) restore(s *snapReader) error {
 			s.value(root.Field(i))
 		}
 	}
+	e.hasty = e.hasty || s.hasty
 	if s.timerOnly {
 		e.timerOnly, e.holdMax = true, 0
 	}
@@ -75,12 +78,19 @@ func (e *Engine) restore(s *snapReader) error {
 	return s.err
 }
 
-// timerLayout is the layout of 28d9486 and 8913c78b. It lacks the fields with the tag since:"evidence".
+// hastyLayout is the layout of 14457e66. It lacks the fields with the tag since:"stall".
+const hastyLayout = 2189133757536322126
+
+// timerLayout is the layout of 28d9486 and 8913c78b. It also lacks the fields with the tag since:"evidence".
 const timerLayout = 15361297576275474242
 
 // hasField reports whether the snapshot has a value for the field f.
 func (s *snapReader) hasField(f reflect.StructField) bool {
-	return !s.timerOnly || f.Tag.Get("since") != "evidence"
+	if !s.hasty {
+		return true
+	}
+	since := f.Tag.Get("since")
+	return since != "stall" && (since != "evidence" || !s.timerOnly)
 }
 
 // releasedLayout is the layout of 5e641e2. Its engine knew of the resets of a connection's client only whether there was one.
@@ -226,6 +236,7 @@ const (
 type snapReader struct {
 	b         []byte
 	room      int  // memory that may still be taken
+	hasty     bool // it is of hastyLayout, or older
 	timerOnly bool // it is of timerLayout, or older
 	released  bool // it is of releasedLayout
 	err       error

@@ -280,9 +280,12 @@ func TestReplayOfSilence(t *testing.T) {
 }
 
 // TestReplayOfRelease: the recordings of releases are replayed, with the answers of then. In that of
-// 8913c78b, WireGuard's datagrams differ and wait for the whole timeout.
+// 8913c78b, WireGuard's datagrams differ and wait for the whole timeout. In that of 14457e66,
+// evidence ends waits while another client is served.
 func TestReplayOfRelease(t *testing.T) {
-	for release, want := range map[string]Run{"5e641e2": {Releases: 213, Divergences: 14}, "8913c78b": {Releases: 41, Divergences: 5}} {
+	for release, want := range map[string]Run{
+		"5e641e2": {Releases: 213, Divergences: 14}, "8913c78b": {Releases: 41, Divergences: 5}, "14457e66": {Releases: 110, Divergences: 6},
+	} {
 		t.Run(release, func(t *testing.T) {
 			packed, err := os.ReadFile("testdata/" + release + ".rec.gz")
 			must.OK(t, err)

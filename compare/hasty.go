@@ -1,0 +1,20 @@
+package compare
+
+// 14457e66 counts the patience from the start of the evidence, also while the VM serves other
+// clients. An engine that is restored from its recordings is hasty, and decides as that release did.
+
+// With evidenceCrossed, a hasty engine also ends a wait when both requests are queuedFactor
+// patiences old, and the evidence has lasted for 1/queuedPart of the patience.
+const (
+	queuedFactor = 3
+	queuedPart   = 8
+)
+
+// computeHastyDue is computeDue for evidenceCrossed.
+func (e *Engine) computeHastyDue(f *Frame, since, lasts int64) int64 {
+	a, b := f.link.fl.asked, e.swait.head.asked
+	if a == 0 || b == 0 {
+		return since + lasts
+	}
+	return min(max(max(a, b, e.resumed)+queuedFactor*lasts, since+lasts/queuedPart), since+lasts)
+}
