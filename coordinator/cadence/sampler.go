@@ -30,6 +30,9 @@ const (
 	sampleEvery = 40 * time.Millisecond
 	sampleMost  = 2 * time.Millisecond
 	guestPart   = 8
+	// It stops early when one part in calmPart of the samples in a row has shown nothing new. The
+	// order is random, so a load of 20 MiB escapes that in 3 of 1,000 tries, and only until the next.
+	calmPart = 4
 )
 
 // Memory is the primary's main memory.
@@ -74,6 +77,7 @@ type sampler struct {
 
 	epoch   epoch
 	changed int // samples in this epoch
+	calm    int // samples in a row that were read again in this epoch, without their first change in it
 	// excess is how many more samples changed lately than the checkpoints justified. The sampled pages
 	// stay the same, so some guests hit more of them than their share.
 	excess    int
@@ -109,6 +113,9 @@ func (s *sampler) readBatch() (int, error) {
 		p := &s.samples[s.next+i]
 		hash := uint32(maphash.Bytes(s.seed, s.buffer[i*pageSize:][:pageSize]))
 		changed := p.read != 0 && hash != p.hash
+		if s.calm++; p.read != s.epoch.number || changed && p.counted != s.epoch.number {
+			s.calm = 0
+		}
 		if changed {
 			s.noteChange(p, p.read == s.epoch.number || !strict)
 		}
@@ -178,7 +185,8 @@ func (w *memoryWatch) run(ctx context.Context, m Memory, due func(number uint32)
 		now := m.CPUTime()
 		credit, used = min(credit+(now-used)/guestPart, time.Second), now
 		began := time.Now()
-		for read := 0; read < len(s.samples) && time.Since(began) < min(credit, sampleMost); {
+		s.calm = 0
+		for read := 0; read < len(s.samples) && calmPart*s.calm < len(s.samples) && time.Since(began) < min(credit, sampleMost); {
 			n, err := s.readBatch()
 			if err != nil {
 				return err

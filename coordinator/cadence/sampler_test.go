@@ -207,3 +207,37 @@ func TestWatchMemory(t *testing.T) {
 		}
 	})
 }
+
+// TestCalmGuestIsReadLess: a guest that rewrites the same pages costs a quarter of the reads, and a
+// load is still found at the next look.
+func TestCalmGuestIsReadLess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		const samples, looks = 512, 20
+		m := newMemory(samples * stratum)
+		var w memoryWatch
+		w.epoch.Store(&epoch{number: 1, allowed: 100 * mib})
+		due := make(chan uint32, 1)
+		go w.run(ctx, m, func(number uint32) { due <- number })
+		look := func(changed int64) (reads int) {
+			m.write(0, changed, 1)
+			before := m.reads
+			time.Sleep(sampleEvery)
+			synctest.Wait()
+			m.CPUTime()
+			return m.reads - before
+		}
+		for range 2 * calmPart {
+			look(2 * mib)
+		}
+		for range looks {
+			if reads := look(2 * mib); reads != samples/calmPart {
+				t.Fatalf("%d of %d samples were read", reads, samples)
+			}
+		}
+		if look(200 * mib); len(due) == 0 {
+			t.Error("the load was not found")
+		}
+	})
+}
