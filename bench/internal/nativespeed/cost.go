@@ -7,23 +7,16 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/qmp/relay/differ"
+	"colod/bench/internal/replay"
+	"colod/internal/util/differ"
 )
 
-// What a checkpoint costs besides the coding, in ms per MiB. The values are processor times from
-// profiles of a real pair.
-const (
-	qemuWrites, qemuReads, qemuFlushes = 0.45, 0.47, 0.2
-	relayReads, tlsSends               = 0.26, 0.7
-	// zeroPart is the part of QEMU's costs that a page of zeros has.
-	zeroPart = 0.4
-	// wireAtGigabit includes the headers of TLS, TCP, IP and Ethernet.
-	wireAtGigabit = 8.9
-)
+// zeroPart is the part of QEMU's costs that a page of zeros has. The costs are those of package replay.
+const zeroPart = 0.4
 
 const (
 	// An idle VM has this pause, and this much state of its devices and its kernel.
-	idlePause = 4 * time.Millisecond
+	idlePause = time.Duration(replay.Fixed * float64(time.Millisecond))
 	idleBytes = 400 << 10
 	// cachePages is state.differences of a VM with 4 GiB or more.
 	cachePages = 256 * pagesPerMiB
@@ -42,14 +35,14 @@ func (s state) computePause(gbit float64) (pause time.Duration, wire int) {
 	memory := (float64(s.pages-s.zeros) + zeroPart*float64(s.zeros)) / pagesPerMiB
 	transfer := func(wire int, coding time.Duration) float64 {
 		sent := float64(wire) / mib
-		relay := float64(s.bytes)/mib*relayReads + milliseconds(coding) + sent*tlsSends
-		return max(memory*qemuWrites, relay, sent*wireAtGigabit/gbit, memory*qemuReads)
+		relay := float64(s.bytes)/mib*replay.RelayReads + milliseconds(coding) + sent*replay.TLSSends
+		return max(memory*replay.QEMUWrites, relay, sent*replay.WireAtGbit/gbit, memory*replay.QEMUReads)
 	}
 	ms, wire := transfer(s.bytes, 0), s.bytes
 	if coded := transfer(s.coded, s.coding); s.coded > 0 && coded < ms {
 		ms, wire = coded, s.coded
 	}
-	return idlePause + time.Duration((ms+memory*qemuFlushes)*float64(time.Millisecond)), wire
+	return idlePause + time.Duration((ms+memory*replay.QEMUFlushes)*float64(time.Millisecond)), wire
 }
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }

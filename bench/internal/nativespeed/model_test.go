@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"colod/bench/internal/replay"
 	"colod/coordinator/pace"
 	"colod/internal/test/must"
 	"colod/internal/workload/pattern"
@@ -27,12 +28,12 @@ func TestPauseIsThatOfTheSlowestStage(t *testing.T) {
 		perMiB   float64
 		wantWire int
 	}{
-		{"random bytes", size*mib + 1, time.Millisecond, 1, wireAtGigabit, size * mib},
-		{"small changes", mib / 2, time.Millisecond, 1, qemuReads, mib / 2},
-		{"a slow coder", 12 * mib, 50 * time.Millisecond, 10, relayReads + tlsSends, size * mib},
+		{"random bytes", size*mib + 1, time.Millisecond, 1, replay.WireAtGbit, size * mib},
+		{"small changes", mib / 2, time.Millisecond, 1, replay.QEMUReads, mib / 2},
+		{"a slow coder", 12 * mib, 50 * time.Millisecond, 10, replay.RelayReads + replay.TLSSends, size * mib},
 	} {
 		pause, wire := state{pages: size * pagesPerMiB, bytes: size * mib, coded: c.coded, coding: c.coding}.computePause(c.gbit)
-		if want := milliseconds(idlePause) + size*(c.perMiB+qemuFlushes); math.Abs(milliseconds(pause)-want) > 0.01 || wire != c.wantWire {
+		if want := milliseconds(idlePause) + size*(c.perMiB+replay.QEMUFlushes); math.Abs(milliseconds(pause)-want) > 0.01 || wire != c.wantWire {
 			t.Errorf("%s: %s and %d bytes, want %.2f ms and %d", c.name, pause, wire, want, c.wantWire)
 		}
 	}

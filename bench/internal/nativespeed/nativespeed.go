@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"colod/bench/internal/replay"
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/coordinator/pace"
@@ -34,8 +35,12 @@ const (
 	measured, modelled = "real pair", "model"
 )
 
-// checkCase compares the model with a real pair.
-const checkCase = "real-pair"
+const (
+	// checkCase compares the model with a real pair.
+	checkCase = "real-pair"
+	// replayCase is the model of one large checkpoint, which has a result of its own.
+	replayCase = "replay"
+)
 
 // links are the rates between the hosts, in Gbit/s.
 var links = []float64{1, 10}
@@ -47,7 +52,7 @@ func listCases() (names []string) {
 	for _, s := range services {
 		names = append(names, s.name)
 	}
-	return append(names, checkCase)
+	return append(names, checkCase, replayCase)
 }
 
 type runner struct {
@@ -66,6 +71,7 @@ func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 		return nil, fmt.Errorf("-system %s: all systems watch the same run of a program, so choose with -case", o.System)
 	}
 	r := &runner{Options: o, base: cmp.Or(o.Base, defaultBase), values: map[string][]value{}}
+	var results []*report.Result
 	err := rig.Run(ctx, "native-speed", o.Log, func(t *rig.TB) {
 		r.defaults, r.observations = readDefaults(t), readObservations(t)
 		if slices.ContainsFunc(loads, func(l load) bool { return o.Wants(l.name) }) {
@@ -80,11 +86,19 @@ func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 			}
 			r.runCase(ctx, checkCase, r.checkModel)
 		}
+		r.runCase(ctx, replayCase, func(t *rig.TB) {
+			var err error
+			results, err = replay.Run(ctx, o)
+			t.Must(err)
+		})
 	})
 	if err != nil {
 		return nil, err
 	}
-	return []*report.Result{r.summarize()}, nil
+	if own := r.summarize(); len(own.Cases) > 0 {
+		results = slices.Insert(results, 0, own)
+	}
+	return results, nil
 }
 
 // runCase keeps a failure for the result, so that it does not take the other cases' figures away.

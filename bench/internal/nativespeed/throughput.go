@@ -54,7 +54,7 @@ func (r *runner) measureThroughput(t *rig.TB, s service) {
 		p := newPair(t, o.system, 1, fixedTurns(max(time.Duration(between*float64(each)), 2*nearEnough)), turns)
 		protect(g, 10*time.Second, p)
 		pause := report.Median(listMilliseconds(p.pauses))
-		perSecond := 1000 * between / (between*milliseconds(max(each, o.least)) + pause)
+		perSecond := 1000 * between / (between*milliseconds(each) + pause)
 		r.add(s.title, o.system, differenceCount, o.differences)
 		r.add(s.title, o.system, medianPause, pause)
 		r.add(s.title, o.system, operationRate, perSecond)
@@ -68,8 +68,7 @@ const observationsFile = "bench/results/differences.tsv"
 // observation is a line of that file.
 type observation struct {
 	service, system string
-	differences     float64       // checkpoints for them, per 100 operations
-	least           time.Duration // from one operation to the next, where the data path lets only one in at a time
+	differences     float64 // checkpoints for them, per 100 operations
 }
 
 func readObservations(t *rig.TB) (all []observation) {
@@ -81,11 +80,9 @@ func readObservations(t *rig.TB) (all []observation) {
 			continue
 		}
 		var o observation
-		var least int64
-		if _, err := fmt.Sscan(line, &o.service, &o.system, &o.differences, &least); err != nil || !(o.differences > 0) {
-			t.Fatalf("%s: %q: want a service, a system, a number above 0, and microseconds", observationsFile, line)
+		if _, err := fmt.Sscan(line, &o.service, &o.system, &o.differences); err != nil || !(o.differences > 0) {
+			t.Fatalf("%s: %q: want a service, a system and a number above 0", observationsFile, line)
 		}
-		o.least = time.Duration(least) * time.Microsecond
 		all = append(all, o)
 	}
 	return all

@@ -7,9 +7,9 @@ const (
 	QEMUReads   = 0.47 // the secondary's QEMU reads them into its cache
 	QEMUFlushes = 0.2  // it copies them from there into the VM, after the transfer
 
-	relayReads  = 0.26 // from QEMU's socket
+	RelayReads  = 0.26 // from QEMU's socket
 	relayWrites = 0.25 // to QEMU's socket
-	tlsSends    = 0.7  // encryption and TCP
+	TLSSends    = 0.7  // encryption and TCP
 	tlsReceives = 0.75
 	readsPages  = 0.21 // from the secondary's VM, with process_vm_readv
 

@@ -69,7 +69,7 @@ func (p *pair) measurePause(gbit float64) (ms float64, sent int, err error) {
 	c := &clock{}
 	t := &transfer{pair: p, clock: c, fromQEMU: socket{clock: c}, toQEMU: socket{clock: c}}
 	t.forward, t.back = wire[[]byte]{clock: c, perMiB: WireAtGbit / gbit}, wire[differ.Answer]{clock: c, perMiB: WireAtGbit / gbit}
-	t.sending = startStep(c, func(b []byte) { t.forward.write(slices.Clone(b), len(b), tlsSends) })
+	t.sending = startStep(c, func(b []byte) { t.forward.write(slices.Clone(b), len(b), TLSSends) })
 	t.decoding, t.delivering = startStep(c, t.decodeBlock), startStep(c, t.deliver)
 	size := len(p.guest.stream)
 	c.start(func() {
@@ -157,7 +157,7 @@ func (t *transfer) sendSerialRound() {
 // Read and the next four methods are a [differ.Link] that never fails.
 func (t *transfer) Read(room []byte) (n int, more bool) {
 	defer t.leaveCoder()()
-	n = t.fromQEMU.read(len(room), relayReads)
+	n = t.fromQEMU.read(len(room), RelayReads)
 	t.taken += copy(room[:n], t.guest.stream[t.taken:])
 	return n, true
 }
@@ -215,7 +215,7 @@ func (t *transfer) decodeBlock(block []byte) {
 		bits, err := t.finder.TakeOffers(head, body)
 		t.spend(t.readSecondaryTime() - began)
 		if t.fail(err); len(bits) > 0 {
-			t.back.write(differ.Answer{Bits: slices.Clone(bits), Interim: differ.IsInterim(head)}, len(bits), tlsSends)
+			t.back.write(differ.Answer{Bits: slices.Clone(bits), Interim: differ.IsInterim(head)}, len(bits), TLSSends)
 		}
 		return
 	}
