@@ -89,7 +89,8 @@ func (r *runner) summarize() *report.Result {
 		res.Cases = append(res.Cases, report.Case{Name: "Failed cases", Systems: r.failures})
 	}
 	for _, l := range loads {
-		if f, ok := res.Find(nameCase(l, 1), current, pausedShare.name); ok && l.isJudged {
+		// A quick run ends within the first short turns, which any burst gets.
+		if f, ok := res.Find(nameCase(l, 1), current, pausedShare.name); ok && l.isJudged && !r.Quick {
 			res.AtMost(nameCase(l, 1)+": "+f.Name+" (modelled)", mostPaused, f.Median, f.Unit)
 		}
 	}
