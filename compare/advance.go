@@ -164,7 +164,7 @@ func (e *Engine) flushWhole(now int64, fl *flow) {
 		}
 		t.held.drop(1)
 		e.unkeep(f)
-		e.noteAgreed(now, f)
+		e.noteAgreed(now, fl, f)
 		e.segment(now, fl, f, f.link.start, f.link.end, true, true, WhyAgreed)
 	}
 }

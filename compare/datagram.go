@@ -73,7 +73,7 @@ func (e *Engine) primaryDatagram(now int64, fl *flow, f *Frame) {
 func (e *Engine) releaseDatagram(now int64, fl *flow, f *Frame) {
 	if !quiet(fl.key.Kind) {
 		e.markDatagram(fl, f.link.index)
-		e.noteAgreed(now, f)
+		e.noteAgreed(now, fl, f)
 	}
 	e.whole(now, f, WhyAgreed)
 }

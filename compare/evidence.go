@@ -51,6 +51,10 @@ const (
 	// A wait that was cut short does not count, because it might have ended well.
 	trustTime = 30 * time.Second
 
+	// A VM that works on a request is silent too. So crossed output waits at least for the usual
+	// work of so many answers.
+	workFactor = 3
+
 	// A checkpoint counts for firstCost until one was measured, and for leastCost at least.
 	firstCost = 10 * time.Millisecond
 	leastCost = 2 * time.Millisecond
@@ -78,6 +82,7 @@ type judge struct {
 	cost     int64 // smoothed time of a checkpoint
 	measured bool  // cost is not firstCost any more
 	reached  int64 // arrival of the primary's newest frame that found its twin
+	work     int64 `since:"stall"` // smoothed time that the primary works for one answer
 }
 
 // measureCheckpoint takes the time of the checkpoint that ends now. A shorter one counts more than
@@ -107,7 +112,20 @@ func (e *Engine) computePatience(k evidence) int64 {
 	if l.wasted%probeEvery == 0 {
 		parts = max(parts, patiences[k].first)
 	}
-	return min(e.judge.cost, e.hold/2) * parts / oneCheckpoint
+	patience := min(e.judge.cost, e.hold/2) * parts / oneCheckpoint
+	if k == evidenceCrossed && !e.hasty {
+		return max(patience, workFactor*e.judge.work)
+	}
+	return patience
+}
+
+// measureWork takes an answer of the primary in fl. The work on it began with its request, or with
+// the answer before it. One that took longer than the timeout has probably waited for something.
+func (e *Engine) measureWork(fl *flow, arrived int64) {
+	if j := &e.judge; fl.asked != 0 && arrived > j.reached {
+		took := arrived - max(fl.asked, j.reached, e.resumed)
+		j.work += (min(max(took, 0), e.hold) - j.work) / 16
+	}
 }
 
 // adjustPatience changes the patience with evidence of kind k, within its bounds.

@@ -397,3 +397,24 @@ func TestQueuedClients(t *testing.T) {
 		}
 	}
 }
+
+// TestSlowRequestsAreNoStall: a VM that needs longer for an answer than for a checkpoint is given
+// the time for a few answers. The time in which nobody asks is no work.
+func TestSlowRequestsAreNoStall(t *testing.T) {
+	for _, c := range []struct{ idle, work, want time.Duration }{
+		{0, 2 * checkpointTime, workFactor * 2 * checkpointTime}, {time.Second, checkpointTime / 100, checkpointTime},
+	} {
+		v := newServer(t, Config{Hold: 2 * time.Second}, 3)
+		for range 100 {
+			v.pass(c.idle)
+			v.input(v.p[2].fromClient(v.p[2].iss, 0, []byte{'?'}, 0, 0))
+			v.pass(c.work)
+			v.answerPrimary(2)
+			v.answerSecondary(2)
+		}
+		v.trustEvidence()
+		if waited, _ := v.cross(time.Minute); (waited - c.want).Abs() > c.want/100 {
+			t.Errorf("%+v: found after %v", c, waited)
+		}
+	}
+}

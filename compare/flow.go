@@ -20,7 +20,7 @@ type flow struct {
 	broken   uint32 // Engine.round in which the streams were found to differ
 	pTime    int64  // kernel's time of the primary's newest frame, for reports
 	sTime    int64  // kernel's time of the secondary's newest, by its host's clock
-	asked    int64  `since:"evidence"` // arrival of the client's newest data, 0 once an answer is released; see hasty.go
+	asked    int64  `since:"evidence"` // arrival of the client's newest data, 0 once an answer is released
 	next     *flow  // the secondary is ahead with a new connection on the same key
 	tol      *tolerance
 	swait    timer

@@ -157,7 +157,7 @@ func (e *Engine) exact(now int64, fl *flow, f *Frame, end frame.Num) bool {
 		e.popPiece(t)
 	}
 	t.v = end
-	e.noteAgreed(now, f)
+	e.noteAgreed(now, fl, f)
 	e.segment(now, fl, f, p.Seq, end, true, true, WhyAgreed)
 	e.swait.rest(fl)
 	if t.rst != nil {

@@ -313,7 +313,7 @@ func (s *snapReader) value(v reflect.Value) {
 		s.b = s.b[n:]
 	case reflect.Struct:
 		for i := range v.NumField() {
-			if !s.timerOnly || s.hasField(v.Type().Field(i)) {
+			if !s.hasty || s.hasField(v.Type().Field(i)) {
 				s.value(v.Field(i))
 			}
 		}

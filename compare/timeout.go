@@ -52,9 +52,10 @@ func (e *Engine) lowerTimeout() {
 	e.warmWait = 0
 }
 
-// noteAgreed records that the secondary has sent the twin of f.
-func (e *Engine) noteAgreed(now int64, f *Frame) {
+// noteAgreed records that the secondary has sent the twin of f, a frame of fl.
+func (e *Engine) noteAgreed(now int64, fl *flow, f *Frame) {
 	arrived := f.link.arrived
+	e.measureWork(fl, arrived)
 	e.judge.reached = max(e.judge.reached, arrived)
 	if e.slow > 0 && arrived-e.resumed < int64(WarmUp) {
 		e.warmWait = max(e.warmWait, now-arrived)
