@@ -35,6 +35,12 @@ func newMemory(size int64) *countingMemory {
 
 func (m *countingMemory) Size() int64 { return m.size }
 
+func (m *countingMemory) countReads() int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.reads
+}
+
 func (m *countingMemory) CPUTime() time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -222,11 +228,10 @@ func TestCalmGuestIsReadLess(t *testing.T) {
 		go w.run(ctx, m, func(number uint32) { due <- number })
 		look := func(changed int64) (reads int) {
 			m.write(0, changed, 1)
-			before := m.reads
+			before := m.countReads()
 			time.Sleep(sampleEvery)
 			synctest.Wait()
-			m.CPUTime()
-			return m.reads - before
+			return m.countReads() - before
 		}
 		for range 2 * calmPart {
 			look(2 * mib)
