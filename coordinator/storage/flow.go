@@ -2,6 +2,7 @@ package storage
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -72,16 +73,23 @@ func (k *Disks) settleWrites(ctx context.Context, s *Session, q disk.QMP) error 
 		return errNotProtected
 	}
 	return diskflow.Settle(ctx, q, func() bool { return s.Unanswered() != 0 }, func(ctx context.Context) error {
-		here := make(chan struct{})
-		k.Go(func() { k.syncImages(); close(here) })
-		err := s.sendRound(ctx, 0)
+		awaitSync := k.beginSync()
+		return errors.Join(s.sendRound(ctx, 0), awaitSync(ctx))
+	})
+}
+
+// beginSync starts syncImages. The returned function waits for it, but a disk that hangs does not keep the caller.
+func (k *Disks) beginSync() (await func(context.Context) error) {
+	done := make(chan struct{})
+	k.Go(func() { k.syncImages(); close(done) })
+	return func(ctx context.Context) error {
 		select {
-		case <-here:
-			return err
-		case <-ctx.Done(): // a disk that hangs must not keep the turn
+		case <-done:
+			return nil
+		case <-ctx.Done():
 			return fmt.Errorf("write the images out: %w", ctx.Err())
 		}
-	})
+	}
 }
 
 // syncImages writes out what the kernel holds of the images. Errors are left to QEMU: the kernel reports

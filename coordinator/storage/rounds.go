@@ -26,12 +26,20 @@ const (
 	roundAge    = 5 * time.Minute
 	roundSize   = 64 << 20
 	roundWrites = 256 << 20
+	// After logTimeout the guest is protected without a log.
+	logTimeout = time.Minute
 	// faultDelay is longer than QEMU holds back the event of a failed write.
 	faultDelay = 2 * time.Second
 )
 
 // logActivity starts the activity log of a session whose images are equal, and makes the first round.
 func (k *Disks) logActivity(ctx context.Context, t platform.Turn, q *qmp.Monitor, s *Session) error {
+	// This may take long. What follows does not, and the guest is unprotected until its end.
+	if err := k.beginSync()(ctx); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, logTimeout)
+	defer cancel()
 	flush := func() error { return k.layout.FlushPrimary(ctx, disk.Directly(q), k.server()) }
 	if err := flush(); err != nil { // else QEMU does it when the trap is put in, and the guest waits
 		return err
