@@ -19,7 +19,7 @@ const (
 
 	// The window is what may be waiting for the disk, in bytes. With less than leastWindow, the fixed time of
 	// a sync would bound the rate.
-	leastWindow, mostWindow = 4 << 20, 256 << 20
+	leastWindow, mostWindow = 8 << 20, 256 << 20
 	// Writing the window out takes this part of the longest pause. The two hosts do it one after the other.
 	windowPart = 5
 	// A write waits for the disk no longer than mostStall. The other host takes 8 s for a failed disk.
