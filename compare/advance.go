@@ -6,27 +6,27 @@ import (
 	"colod/internal/frame"
 )
 
-// advance moves the agreed position as far as both sides' bytes allow and releases what it passes.
-func (e *Engine) advance(now int64, fl *flow) {
+// advanceStream moves the agreed position as far as both sides' bytes allow and releases what it passes.
+func (e *Engine) advanceStream(now int64, fl *flow) {
 	t := &fl.t
-	if !t.known || !t.s.ok || t.syn != nil || fl.broken == e.round || e.doubting(fl) {
+	if !t.known || !t.s.ok || t.syn != nil || fl.broken == e.round || e.awaitsRules(fl) {
 		return
 	}
 	was := t.v
-	for e.step(now, fl) {
-		e.flushWhole(now, fl)
+	for e.agreeNextPiece(now, fl) {
+		e.releaseAgreedFrames(now, fl)
 	}
 	if t.v != was {
-		e.flush(now, fl)
-		e.swait.rest(fl)
+		e.releaseAgreed(now, fl)
+		e.swait.stopTimerLazily(fl)
 	}
 	if t.rst != nil {
-		e.tryRST(now, fl)
+		e.tryReleaseRST(now, fl)
 	}
 }
 
-// step moves the agreed position by one piece or FIN. False means that nothing more can be agreed now.
-func (e *Engine) step(now int64, fl *flow) bool {
+// agreeNextPiece moves the agreed position by one piece or FIN. False means that nothing more can be agreed now.
+func (e *Engine) agreeNextPiece(now int64, fl *flow) bool {
 	t := &fl.t
 	for t.pieces.len() > 0 && t.pieces.at(0).end().AtMost(t.v) {
 		e.popPiece(t)
@@ -41,42 +41,42 @@ func (e *Engine) step(now int64, fl *flow) bool {
 			t.v++
 			return true
 		case pc != nil && pc.seq.AtMost(t.v):
-			e.diverge(now, fl, Divergence{Reason: ReasonLength, Seq: t.v, Len: uint32(pc.end() - t.v),
+			e.reportDivergence(now, fl, Divergence{Reason: ReasonLength, Seq: t.v, Len: uint32(pc.end() - t.v),
 				Detail: "the primary closes, the secondary sends more"})
 		}
 		return false
 	}
 	if closed := t.sFIN && t.sFINSeq == t.v; closed || pc == nil || pc.seq.After(t.v) {
 		if closed {
-			if h := t.reach(t.v); h != t.v {
-				e.diverge(now, fl, Divergence{Reason: ReasonLength, Seq: t.v, Len: uint32(h - t.v),
+			if h := t.findHeldEnd(t.v); h != t.v {
+				e.reportDivergence(now, fl, Divergence{Reason: ReasonLength, Seq: t.v, Len: uint32(h - t.v),
 					Detail: "the secondary closes, the primary sends more"})
 			}
 		}
 		return false
 	}
-	h := t.reach(t.v)
+	h := t.findHeldEnd(t.v)
 	if h == t.v {
 		return false
 	}
 	if pc.twin != nil {
-		return e.stepLocal(now, fl, pc, h)
+		return e.agreeLocalPiece(now, fl, pc, h)
 	}
 	if pc.seq == t.v && pc.end().AtMost(h) {
-		if !e.matches(pc, e.bytes(t, pc.seq, pc.n)) {
-			e.differ(now, fl, pc.span)
+		if !e.matchesPiece(pc, e.collectHeld(t, pc.seq, pc.n)) {
+			e.handleMismatch(now, fl, pc.span)
 			return false
 		}
 		t.v = pc.end()
 		e.popPiece(t)
 		return true
 	}
-	e.askNext(fl, span{t.v, uint32(pc.end().Min(h) - t.v)})
+	e.requestNextDigest(fl, span{t.v, uint32(pc.end().Min(h) - t.v)})
 	return false
 }
 
-// matches says that b, as long as pc, is what the secondary's guest said there.
-func (e *Engine) matches(pc *piece, b []byte) bool {
+// matchesPiece says that b, as long as pc, is what the secondary's guest said there.
+func (e *Engine) matchesPiece(pc *piece, b []byte) bool {
 	if pc.twin != nil {
 		return bytes.Equal(b, pc.twin.Buf[pc.pos:][:len(b)])
 	}
@@ -84,12 +84,12 @@ func (e *Engine) matches(pc *piece, b []byte) bool {
 }
 
 func (e *Engine) popPiece(t *tcpState) {
-	t.pieces.drop(1)
+	t.pieces.dropFirst(1)
 	e.npieces--
 }
 
-// reach is the end of the held payload that is contiguous from v on; it looks only as far as the first piece.
-func (t *tcpState) reach(v frame.Num) frame.Num {
+// findHeldEnd is the end of the held payload that is contiguous from v on; it looks only as far as the first piece.
+func (t *tcpState) findHeldEnd(v frame.Num) frame.Num {
 	for i := range t.held.len() {
 		f := *t.held.at(i)
 		if f.link.start.After(v) {
@@ -109,12 +109,12 @@ func (t *tcpState) reach(v frame.Num) frame.Num {
 	return v
 }
 
-// bytes are the held payload bytes [seq, seq+n), which must be held. They are joined in a scratch buffer when
+// collectHeld are the held payload bytes [seq, seq+n), which must be held. They are joined in a scratch buffer when
 // they lie in several frames.
-func (e *Engine) bytes(t *tcpState, seq frame.Num, n uint32) []byte {
+func (e *Engine) collectHeld(t *tcpState, seq frame.Num, n uint32) []byte {
 	join := e.dig.join[:0]
 	for i := range t.held.len() {
-		b := (*t.held.at(i)).from(seq)
+		b := (*t.held.at(i)).slicePayload(seq)
 		if b == nil {
 			continue
 		}
@@ -131,8 +131,8 @@ func (e *Engine) bytes(t *tcpState, seq frame.Num, n uint32) []byte {
 	return join
 }
 
-// from is a held frame's payload from seq on, which must not lie before it: nil if the frame ends before.
-func (f *Frame) from(seq frame.Num) []byte {
+// slicePayload is a held frame's payload from seq on, which must not lie before it: nil if the frame ends before.
+func (f *Frame) slicePayload(seq frame.Num) []byte {
 	if f.link.end.AtMost(seq) {
 		return nil
 	}
@@ -141,46 +141,46 @@ func (f *Frame) from(seq frame.Num) []byte {
 	return f.Buf[off:min(p.End, off+int(f.link.end-seq))]
 }
 
-// flush releases what is held before the agreed position.
-func (e *Engine) flush(now int64, fl *flow) {
-	e.flushWhole(now, fl)
+// releaseAgreed releases what is held before the agreed position.
+func (e *Engine) releaseAgreed(now int64, fl *flow) {
+	e.releaseAgreedFrames(now, fl)
 	t := &fl.t
 	if t.held.len() == 0 {
 		return
 	}
 	if f := *t.held.at(0); f.link.start.Before(t.v) {
-		e.segment(now, fl, f, f.link.start, t.v, false, true, WhyAgreed)
+		e.releaseSegment(now, fl, f, f.link.start, t.v, false, true, WhyAgreed)
 		f.link.start = t.v
 	}
 }
 
-// flushWhole releases the frames that end before the agreed position.
-func (e *Engine) flushWhole(now int64, fl *flow) {
+// releaseAgreedFrames releases the frames that end before the agreed position.
+func (e *Engine) releaseAgreedFrames(now int64, fl *flow) {
 	t := &fl.t
 	for t.held.len() > 0 {
 		f := *t.held.at(0)
 		if f.link.end.After(t.v) {
 			return
 		}
-		t.held.drop(1)
-		e.unkeep(f)
+		t.held.dropFirst(1)
+		e.unholdFrame(f)
 		e.noteAgreed(now, fl, f)
-		e.segment(now, fl, f, f.link.start, f.link.end, true, true, WhyAgreed)
+		e.releaseSegment(now, fl, f, f.link.start, f.link.end, true, true, WhyAgreed)
 	}
 }
 
-// askNext asks for a digest of s, the next range that is held, because the secondary described it together with
+// requestNextDigest asks for a digest of s, the next range that is held, because the secondary described it together with
 // bytes that the primary has not sent yet or has already released.
-func (e *Engine) askNext(fl *flow, s span) {
+func (e *Engine) requestNextDigest(fl *flow, s span) {
 	t := &fl.t
 	if t.ask == s {
 		return
 	}
 	t.ask = s
-	e.ask(fl, s, true)
+	e.requestDigest(fl, s, true)
 }
 
-func (e *Engine) ask(fl *flow, s span, fine bool) {
+func (e *Engine) requestDigest(fl *flow, s span, fine bool) {
 	e.stats.Asks++
-	e.send(Message{Kind: MessageAsk, Ask: Ask{Flow: fl.sid, Seq: s.seq, Len: s.n, Fine: fine}})
+	e.sendMessage(Message{Kind: MessageAsk, Ask: Ask{Flow: fl.sid, Seq: s.seq, Len: s.n, Fine: fine}})
 }

@@ -290,18 +290,18 @@ func TestRepetitionsAfterGigabytes(t *testing.T) {
 	at := frame.Num(1000)
 	for i := range 5 << 30 / size {
 		end := at.Add(size)
-		switch lo, hi, ok := d.fresh(&fl, at, end); {
+		switch lo, hi, ok := d.takeUndescribed(&fl, at, end); {
 		case !ok || lo != at || hi != end:
 			t.Fatalf("after %d MiB: new bytes [%d, %d) are taken for [%d, %d), %v", i*size>>20, at, end, lo, hi, ok)
 		case i == 0:
 		case i%1000 == 0: // one is lost, and comes later
-			d.fresh(&fl, end.Add(size), end.Add(2*size))
-			if lo, hi, ok := d.fresh(&fl, end, end.Add(size)); !ok || lo != end || hi != end.Add(size) {
+			d.takeUndescribed(&fl, end.Add(size), end.Add(2*size))
+			if lo, hi, ok := d.takeUndescribed(&fl, end, end.Add(size)); !ok || lo != end || hi != end.Add(size) {
 				t.Fatalf("after %d MiB: a hole is taken for [%d, %d), %v", i*size>>20, lo, hi, ok)
 			}
 			end = end.Add(2 * size)
 		case i%100 == 0:
-			if lo, hi, ok := d.fresh(&fl, at-size, at); ok {
+			if lo, hi, ok := d.takeUndescribed(&fl, at-size, at); ok {
 				t.Fatalf("after %d MiB: a repetition is new from %d to %d", i*size>>20, lo, hi)
 			}
 		}

@@ -5,7 +5,7 @@ import "colod/internal/frame"
 // BeginCheckpoint suspends comparison: frames of the primary are queued from here on. What was held before may
 // still be released by what the secondary said before.
 func (e *Engine) BeginCheckpoint(now int64) {
-	e.completeAll(now)
+	e.finishAllPostponed(now)
 	e.reviewSuspects(now)
 	e.holding, e.judge.begun = true, now
 }
@@ -17,27 +17,27 @@ func (e *Engine) BeginCheckpoint(now int64) {
 // A clock that was set back in between must not make new output look old, so the first queued frame that is
 // not covered ends the covered part.
 func (e *Engine) EndCheckpoint(now, resume int64) {
-	e.completeAll(now)
-	e.cover(now, WhyCovered)
+	e.finishAllPostponed(now)
+	e.releaseAllHeld(now, WhyCovered)
 	for f := e.queued.head; f != nil && f.KTime < resume; f = e.queued.head {
 		e.queued.remove(f)
-		e.pass(now, f, WhyCovered)
+		e.releaseQueued(now, f, WhyCovered)
 	}
-	e.settleAll(now)
+	e.releaseDeferredAcks(now)
 	if !e.solo { // the first one belongs to the copy of the guest
 		e.judge.measureCheckpoint(now)
 	}
 	e.lowerTimeout()
 	e.epoch++
-	e.restart()
-	e.dropNumbers()
+	e.resetEpochState()
+	e.dropFlowNumbers()
 	e.npieces = 0
 	e.solo, e.holding, e.resumed, e.buffer = false, false, now, e.next
 	if e.buffer {
 		e.early = nil
 		return // what is queued waits for the next one
 	}
-	e.drain(now)
+	e.compareQueued(now)
 	early := e.early
 	e.early = nil
 	for i := range early {
@@ -54,7 +54,7 @@ func (e *Engine) Buffered() bool { return e.buffer && !e.solo }
 
 // AbortCheckpoint ends the suspension without a checkpoint: comparison goes on with what was queued.
 func (e *Engine) AbortCheckpoint(now int64) {
-	e.completeAll(now)
+	e.finishAllPostponed(now)
 	e.holding = false
 	for f := e.held.head; f != nil; f = f.link.next {
 		f.link.arrived = now
@@ -69,26 +69,26 @@ func (e *Engine) AbortCheckpoint(now int64) {
 	e.judge.clearSuspects()
 	e.early = nil
 	if !e.buffer {
-		e.drain(now)
+		e.compareQueued(now)
 	}
 }
 
 // Solo releases all that is held, and all that comes, by the authority of the arbiter's record.
 func (e *Engine) Solo(now int64) {
-	e.completeAll(now)
-	e.cover(now, WhySolo)
+	e.finishAllPostponed(now)
+	e.releaseAllHeld(now, WhySolo)
 	e.solo, e.holding, e.buffer = true, false, false
-	e.settleAll(now)
-	e.restart()
+	e.releaseDeferredAcks(now)
+	e.resetEpochState()
 	e.early = nil
 	for f := e.queued.pop(); f != nil; f = e.queued.pop() {
-		e.pass(now, f, WhySolo)
+		e.releaseQueued(now, f, WhySolo)
 	}
 }
 
-// dropNumbers forgets the flow numbers of the epoch that ends. Those after the last that was used stay: the
+// dropFlowNumbers forgets the flow numbers of the epoch that ends. Those after the last that was used stay: the
 // secondary's guest goes on first, so flows of the new epoch may be defined already.
-func (e *Engine) dropNumbers() {
+func (e *Engine) dropFlowNumbers() {
 	n := copy(e.sids, e.sids[e.sidUsed:])
 	clear(e.sids[n:])
 	e.sids = e.sids[:n]
@@ -96,8 +96,8 @@ func (e *Engine) dropNumbers() {
 	e.sidUsed = 0
 }
 
-// restart forgets what belongs to the epoch that ends: timers, reports of divergences.
-func (e *Engine) restart() {
+// resetEpochState forgets what belongs to the epoch that ends: timers, reports of divergences.
+func (e *Engine) resetEpochState() {
 	e.owed.clear()
 	e.swait.clear()
 	e.round++
@@ -119,33 +119,33 @@ func (e *Engine) restart() {
 	e.soft = e.soft[:0]
 }
 
-func (e *Engine) drain(now int64) {
+func (e *Engine) compareQueued(now int64) {
 	for f := e.queued.pop(); f != nil; f = e.queued.pop() {
 		e.Primary(now, f)
 	}
 }
 
-// cover releases every held frame, in order of arrival.
-func (e *Engine) cover(now int64, why Why) {
+// releaseAllHeld releases every held frame, in order of arrival.
+func (e *Engine) releaseAllHeld(now int64, why Why) {
 	for f := e.held.head; f != nil; f = e.held.head {
 		fl, w := f.link.fl, f.link.wait
 		from, to := f.link.start, f.link.end
-		e.unkeep(f)
+		e.unholdFrame(f)
 		t := &fl.t
 		switch w {
 		case waitData:
-			e.segment(now, fl, f, from, to, true, false, why)
+			e.releaseSegment(now, fl, f, from, to, true, false, why)
 		case waitAgain:
-			e.segment(now, fl, f, f.P.Seq, f.P.SegEnd(), true, false, why)
+			e.releaseSegment(now, fl, f, f.P.Seq, f.P.SegEnd(), true, false, why)
 		case waitSYN:
 			t.synOK = true
 			e.releaseSYN(now, fl, f, why)
 		case waitRST:
 			t.rst = nil
-			e.stamped(now, fl, f, why)
+			e.releaseWholeSegment(now, fl, f, why)
 		default:
-			e.remember(fl, f)
-			e.whole(now, f, why)
+			e.rememberHousekeeping(fl, f)
+			e.releaseFrame(now, f, why)
 		}
 		t.held.reset()
 		t.again.reset()
@@ -154,19 +154,19 @@ func (e *Engine) cover(now int64, why Why) {
 	}
 }
 
-// pass releases a queued frame that needs no agreement.
-func (e *Engine) pass(now int64, f *Frame, why Why) {
+// releaseQueued releases a queued frame that needs no agreement.
+func (e *Engine) releaseQueued(now int64, f *Frame, why Why) {
 	f.link.wait = waitNone
-	fl := e.lookup(f.P.Key(true), true)
+	fl := e.lookupFlow(f.P.Key(true), true)
 	p := &f.P
 	if p.Kind != frame.KindTCP {
 		fl.pSeen = true
-		e.remember(fl, f)
-		e.whole(now, f, why)
+		e.rememberHousekeeping(fl, f)
+		e.releaseFrame(now, f, why)
 		return
 	}
-	if p.Flags&frame.SYN != 0 && (!fl.t.issKnown || fl.t.iss != p.Seq || fl.t.otherPeer(p.Flags, p.Ack)) {
-		e.newConnection(fl, f)
+	if p.Flags&frame.SYN != 0 && (!fl.t.issKnown || fl.t.iss != p.Seq || fl.t.answersOtherSYN(p.Flags, p.Ack)) {
+		e.startConnection(fl, f)
 		t := &fl.t
 		t.known = true
 		t.v, t.pmax, t.rel, t.base = p.Seq, p.Seq, p.Seq, p.Seq+1
@@ -174,23 +174,23 @@ func (e *Engine) pass(now int64, f *Frame, why Why) {
 		t.synHasAck, t.synAck = p.Flags&frame.ACK != 0, p.Ack
 		t.scaleOK, t.scale = true, uint8(max(p.WScale, 0))
 	}
-	e.learn(fl, f)
-	e.letOut(now, fl, f, why)
+	e.learnHeader(fl, f)
+	e.releaseUnchecked(now, fl, f, why)
 }
 
-// settleAll tells clients the acknowledgements that waited for the secondary: all state that the primary had
+// releaseDeferredAcks tells clients the acknowledgements that waited for the secondary: all state that the primary had
 // is common now.
-func (e *Engine) settleAll(int64) {
+func (e *Engine) releaseDeferredAcks(int64) {
 	for fl := e.owed.head; fl != nil; fl = e.owed.head {
-		e.owed.disarm(fl)
-		if t := &fl.t; t.behind() {
-			e.madeAck(fl, t.p.ack, t.p.win, nil)
+		e.owed.stopTimer(fl)
+		if t := &fl.t; t.isClientBehind() {
+			e.synthesizeAck(fl, t.p.ack, t.p.win, nil)
 		}
 	}
 }
 
-// rebase brings fl into epoch: the secondary is a copy of the primary, so all that the primary said is common.
-func (fl *flow) rebase(epoch uint32) {
+// enterEpoch brings fl into epoch: the secondary is a copy of the primary, so all that the primary said is common.
+func (fl *flow) enterEpoch(epoch uint32) {
 	t := &fl.t
 	fl.epoch, fl.sid, fl.next, fl.reported, fl.broken = epoch, 0, nil, 0, 0
 	t.v, t.covered, t.coverOK = t.pmax, t.pmax, t.known
@@ -202,7 +202,7 @@ func (fl *flow) rebase(epoch uint32) {
 	t.nRST, t.rstOpen = 0, false
 	t.s = t.p
 	t.logOK = false // counts anew from what both have now
-	if !quiet(fl.key.Kind) {
+	if !isHousekeeping(fl.key.Kind) {
 		fl.d.said.reset()
 	}
 	fl.d.next, fl.d.mask, fl.d.farMask, fl.d.replaced = 0, 0, 0, 0

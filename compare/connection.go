@@ -2,16 +2,16 @@ package compare
 
 import "colod/internal/frame"
 
-// primarySYN handles a SYN or SYN+ACK.
-func (e *Engine) primarySYN(now int64, fl *flow, f *Frame) {
+// handlePrimarySYN handles a SYN or SYN+ACK.
+func (e *Engine) handlePrimarySYN(now int64, fl *flow, f *Frame) {
 	p := &f.P
-	if t := &fl.t; t.issKnown && t.iss == p.Seq && !t.otherPeer(p.Flags, p.Ack) {
-		e.learn(fl, f)
+	if t := &fl.t; t.issKnown && t.iss == p.Seq && !t.answersOtherSYN(p.Flags, p.Ack) {
+		e.learnHeader(fl, f)
 		switch {
 		case e.solo:
-			e.letOut(now, fl, f, WhySolo)
+			e.releaseUnchecked(now, fl, f, WhySolo)
 		case t.synOK:
-			e.announce(fl, f)
+			e.announceSYN(fl, f)
 			why := WhyCovered
 			if t.sSYN {
 				why = WhyAgreed
@@ -19,14 +19,14 @@ func (e *Engine) primarySYN(now int64, fl *flow, f *Frame) {
 			e.releaseSYN(now, fl, f, why)
 		default:
 			e.stats.Repeated++
-			e.free(f)
+			e.freeFrame(f)
 		}
 		return
 	}
-	e.newConnection(fl, f)
+	e.startConnection(fl, f)
 	t := &fl.t
 	t.scaleOK, t.scale = true, uint8(max(p.WScale, 0))
-	e.learn(fl, f)
+	e.learnHeader(fl, f)
 	t.known = true
 	t.v, t.pmax, t.rel, t.base = p.Seq, p.Seq+1, p.Seq, p.Seq+1
 	t.iss, t.issKnown, t.pSYN = p.Seq, true, true
@@ -36,41 +36,41 @@ func (e *Engine) primarySYN(now int64, fl *flow, f *Frame) {
 	}
 	if e.solo {
 		t.synOK = true
-		e.letOut(now, fl, f, WhySolo)
+		e.releaseUnchecked(now, fl, f, WhySolo)
 		t.v = t.pmax
 		return
 	}
-	if !e.keep(now, fl, f, waitSYN) {
+	if !e.holdFrame(now, fl, f, waitSYN) {
 		t.issKnown = false // as if it had not been sent
 		return
 	}
 	t.syn = f
-	e.announce(fl, f)
-	if !e.trySYN(now, fl) {
+	e.announceSYN(fl, f)
+	if !e.tryReleaseSYN(now, fl) {
 		e.syns = append(e.syns, fl)
 	}
-	e.watch(now, fl)
+	e.updateSecondaryTimer(now, fl)
 }
 
-// otherPeer says that a SYN with these flags and acknowledgement answers another SYN of the client than the one that
+// answersOtherSYN says that a SYN with these flags and acknowledgement answers another SYN of the client than the one that
 // opened the connection.
-func (t *tcpState) otherPeer(flags uint8, ack frame.Num) bool {
+func (t *tcpState) answersOtherSYN(flags uint8, ack frame.Num) bool {
 	return t.synHasAck && flags&frame.ACK != 0 && t.synAck != ack
 }
 
-// announce tells the peer the initial numbers of a SYN, once in an epoch.
-func (e *Engine) announce(fl *flow, f *Frame) {
+// announceSYN tells the peer the initial numbers of a SYN, once in an epoch.
+func (e *Engine) announceSYN(fl *flow, f *Frame) {
 	if fl.t.announced != 0 {
 		return
 	}
 	p := &f.P
-	fl.t.announced = e.send(Message{Kind: MessageAnnounce, Announce: Announce{Key: fl.key, Seq: p.Seq, Ack: p.Ack,
+	fl.t.announced = e.sendMessage(Message{Kind: MessageAnnounce, Announce: Announce{Key: fl.key, Seq: p.Seq, Ack: p.Ack,
 		HasAck: p.Flags&frame.ACK != 0, HasTS: p.HasTS, TSVal: p.TSVal}})
 }
 
-// newConnection makes fl the state of the connection that the SYN f opens. What was held of the connection
+// startConnection makes fl the state of the connection that the SYN f opens. What was held of the connection
 // before is given up: its own guest has given it up.
-func (e *Engine) newConnection(fl *flow, f *Frame) {
+func (e *Engine) startConnection(fl *flow, f *Frame) {
 	p := &f.P
 	fits := func(t *tcpState) bool {
 		return t.sSYN && (t.synHasAck == (p.Flags&frame.ACK != 0)) && (!t.synHasAck || t.synAck == p.Ack)
@@ -88,15 +88,15 @@ func (e *Engine) newConnection(fl *flow, f *Frame) {
 			e.sids[fl.sid-e.sidOff].fl = fl
 		}
 	} else if next != nil {
-		e.retire(next)
+		e.retireNumber(next)
 	}
 }
 
 // clearFlow makes fl empty; its number is given up.
 func (e *Engine) clearFlow(fl *flow) {
-	e.owed.disarm(fl)
-	e.swait.disarm(fl)
-	e.retire(fl)
+	e.owed.stopTimer(fl)
+	e.swait.stopTimer(fl)
+	e.retireNumber(fl)
 	t := &fl.t
 	held, again, pieces := t.held, t.again, t.pieces
 	held.reset()
@@ -106,8 +106,8 @@ func (e *Engine) clearFlow(fl *flow) {
 	fl.pSeen, fl.reported = false, 0
 }
 
-// retire ends the use of the secondary's number of fl.
-func (e *Engine) retire(fl *flow) {
+// retireNumber ends the use of the secondary's number of fl.
+func (e *Engine) retireNumber(fl *flow) {
 	if fl.sid != 0 {
 		if i := fl.sid - e.sidOff; i < uint32(len(e.sids)) {
 			e.sids[i].fl, e.sids[i].stale = nil, true
@@ -130,34 +130,34 @@ func (e *Engine) dropHeld(fl *flow) {
 	t := &fl.t
 	for t.held.len() > 0 {
 		f := *t.held.at(0)
-		t.held.drop(1)
-		e.unkeep(f)
-		e.free(f)
+		t.held.dropFirst(1)
+		e.unholdFrame(f)
+		e.freeFrame(f)
 	}
 	for t.again.len() > 0 {
 		f := *t.again.at(0)
-		t.again.drop(1)
-		e.unkeep(f)
-		e.free(f)
+		t.again.dropFirst(1)
+		e.unholdFrame(f)
+		e.freeFrame(f)
 	}
 	for d := &fl.d; d.held.len() > 0; {
 		f := *d.held.at(0)
-		d.held.drop(1)
-		e.unkeep(f)
-		e.free(f)
+		d.held.dropFirst(1)
+		e.unholdFrame(f)
+		e.freeFrame(f)
 	}
 	for _, f := range [2]*Frame{t.syn, t.rst} {
 		if f != nil {
-			e.unkeep(f)
-			e.free(f)
+			e.unholdFrame(f)
+			e.freeFrame(f)
 		}
 	}
 	t.syn, t.rst = nil, nil
 }
 
-// trySYN releases the held SYN when the secondary has opened the same connection and its node knows the
+// tryReleaseSYN releases the held SYN when the secondary has opened the same connection and its node knows the
 // numbers of this one. It says whether the SYN waits no more.
-func (e *Engine) trySYN(now int64, fl *flow) bool {
+func (e *Engine) tryReleaseSYN(now int64, fl *flow) bool {
 	t := &fl.t
 	if t.syn == nil {
 		return true
@@ -166,7 +166,7 @@ func (e *Engine) trySYN(now int64, fl *flow) bool {
 		return false
 	}
 	if t.pOpt != t.sOpt {
-		e.diverge(now, fl, Divergence{Reason: ReasonOptions, Seq: t.iss, Detail: optionDetail(t.pOpt, t.sOpt)})
+		e.reportDivergence(now, fl, Divergence{Reason: ReasonOptions, Seq: t.iss, Detail: formatOptions(t.pOpt, t.sOpt)})
 		return false
 	}
 	if t.announced > e.received {
@@ -174,9 +174,9 @@ func (e *Engine) trySYN(now int64, fl *flow) bool {
 	}
 	f := t.syn
 	t.syn, t.synOK = nil, true
-	e.unkeep(f)
+	e.unholdFrame(f)
 	e.releaseSYN(now, fl, f, WhyAgreed)
-	e.advance(now, fl) // both may have sent more behind it
+	e.advanceStream(now, fl) // both may have sent more behind it
 	return true
 }
 
@@ -192,15 +192,15 @@ func (e *Engine) releaseSYN(now int64, fl *flow, f *Frame, why Why) {
 		p.DropOption(f.Buf, frame.OptionMPTCP)
 	}
 	h := frame.Header{Seq: p.Seq, Ack: p.Ack, Window: p.Window, TSVal: p.TSVal}
-	e.stamp(fl, p, &h)
+	e.clampTimestamp(fl, p, &h)
 	p.SetHeader(f.Buf, h)
 	t.v = t.v.Max(t.iss + 1)
 	t.rel = t.rel.Max(t.iss + 1)
 	if p.Flags&frame.ACK != 0 {
-		e.told(fl, p.Ack, p.Window)
+		e.noteReleasedAck(fl, p.Ack, p.Window)
 	}
 	if p.Len() == 0 && p.Flags&frame.FIN == 0 {
-		e.whole(now, f, why)
+		e.releaseFrame(now, f, why)
 		e.out.Releases[len(e.out.Releases)-1].Flow = fl.sid
 		return
 	}
@@ -210,5 +210,5 @@ func (e *Engine) releaseSYN(now int64, fl *flow, f *Frame, why Why) {
 	r.Head[p.L4+13] &^= frame.FIN | frame.PSH
 	r.F, r.Last, r.Held = f, true, now-f.link.arrived
 	f.link = heldLink{}
-	e.count(r)
+	e.countRelease(r)
 }

@@ -2,42 +2,42 @@ package compare
 
 import "colod/internal/frame"
 
-// datagram describes a frame that is not TCP, and keeps it until a watermark says that its twin was released.
-func (d *Describer) datagram(fl *dflow, f *Frame) {
+// describeDatagram describes a frame that is not TCP, and keeps it until a watermark says that its twin was released.
+func (d *Describer) describeDatagram(fl *dflow, f *Frame) {
 	if f.P.NTP(f.Buf) {
-		d.free(f) // the primary's goes out uncompared
+		d.freeFrame(f) // the primary's goes out uncompared
 		return
 	}
-	from, to, meta := compared(f.Buf, &f.P)
+	from, to, meta := selectCompared(f.Buf, &f.P)
 	d.stats.Described++
-	id := d.number(fl)
+	id := d.assignNumber(fl)
 	index := fl.count
 	fl.count++
 	start := len(d.out.digests)
-	d.quoted(f, false)
-	digests := d.digest(start, id, index, f.Buf[from:to])
-	d.quoted(f, true)
-	d.emit(Descriptor{Kind: DescribeDatagram, Flow: id, Len: uint32(to - from), Index: index, Meta: meta, Piece: uint32(to - from),
+	d.translateQuoted(f, false)
+	digests := d.appendDigest(start, id, index, f.Buf[from:to])
+	d.translateQuoted(f, true)
+	d.emitDescriptor(Descriptor{Kind: DescribeDatagram, Flow: id, Len: uint32(to - from), Index: index, Meta: meta, Piece: uint32(to - from),
 		Digests: digests, WScale: -1, KTime: f.KTime})
-	if quiet(fl.key.Kind) {
-		d.free(f) // sent again and again anyway
+	if isHousekeeping(fl.key.Kind) {
+		d.freeFrame(f) // sent again and again anyway
 		return
 	}
 	f.link.index = index
 	if fl.dkept.len() >= 2*d.cfg.MaxFlowFrames {
-		d.fault(ReasonQueue)
+		d.reportFault(ReasonQueue)
 		d.stats.Refused++
-		d.free(f)
+		d.freeFrame(f)
 		return
 	}
-	if d.keep(f) {
+	if d.keepFrame(f) {
 		fl.dkept.push(f)
 	}
 }
 
-// quoted brings the client's segment that an ICMP error or redirect of the guest quotes into the primary's space, or back: the guest was
+// translateQuoted brings the client's segment that an ICMP error or redirect of the guest quotes into the primary's space, or back: the guest was
 // given it in its own.
-func (d *Describer) quoted(f *Frame, back bool) {
+func (d *Describer) translateQuoted(f *Frame, back bool) {
 	var q frame.Parsed
 	if !f.P.Quoted(f.Buf, &q) {
 		return
@@ -51,15 +51,15 @@ func (d *Describer) quoted(f *Frame, back bool) {
 
 // Watermark takes how far the primary's side has released a flow.
 func (d *Describer) Watermark(w Watermark) {
-	fl := d.flowByID(w.Flow)
+	fl := d.findFlowByID(w.Flow)
 	if fl == nil {
 		return
 	}
 	if w.Kind != fl.key.Kind {
 		return
 	}
-	if tcp(fl) {
-		fl.sawTS(w.TSVal)
+	if isTCP(fl) {
+		fl.noteTimestamp(w.TSVal)
 		if w.Known && (!fl.relOK || w.Seq.After(fl.rel)) {
 			fl.rel, fl.relOK = w.Seq, true
 		}
@@ -68,10 +68,10 @@ func (d *Describer) Watermark(w Watermark) {
 	i := 0
 	for i < fl.dkept.len() && (*fl.dkept.at(i)).link.index < w.Next {
 		d.kept.remove(*fl.dkept.at(i))
-		d.free(*fl.dkept.at(i))
+		d.freeFrame(*fl.dkept.at(i))
 		i++
 	}
-	fl.dkept.drop(i)
+	fl.dkept.dropFirst(i)
 	i = 0
 	for to := fl.dkept.len(); i < to; { // the first from w.From on
 		if mid := (i + to) / 2; (*fl.dkept.at(mid)).link.index < w.From {
@@ -92,6 +92,6 @@ func (d *Describer) Watermark(w Watermark) {
 		}
 		fl.dkept.remove(i)
 		d.kept.remove(f)
-		d.free(f)
+		d.freeFrame(f)
 	}
 }

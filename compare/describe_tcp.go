@@ -2,31 +2,31 @@ package compare
 
 import "colod/internal/frame"
 
-// tcp describes a segment of the secondary's guest.
-func (d *Describer) tcp(fl *dflow, f *Frame) {
+// handleTCP describes a segment of the secondary's guest.
+func (d *Describer) handleTCP(fl *dflow, f *Frame) {
 	p := &f.P
 	if p.Flags&frame.SYN != 0 {
-		d.syn(fl, f)
+		d.describeSYN(fl, f)
 		return
 	}
-	fl.note(f)
+	fl.noteHeader(f)
 	if fl.born && !fl.mapped {
 		if fl.waiting.len() >= maxUnmapped {
-			d.fault(ReasonQueue)
+			d.reportFault(ReasonQueue)
 			d.stats.Refused++
-			d.free(f)
+			d.freeFrame(f)
 			return
 		}
-		if d.keep(f) {
+		if d.keepFrame(f) {
 			fl.waiting.push(f)
 		}
 		return
 	}
-	d.segment(fl, f)
+	d.describeSegment(fl, f)
 }
 
-// note takes the numbers that an acknowledgement after a promotion is made from.
-func (fl *dflow) note(f *Frame) {
+// noteHeader takes the numbers that an acknowledgement after a promotion is made from.
+func (fl *dflow) noteHeader(f *Frame) {
 	p := &f.P
 	fl.rst = p.Flags&frame.RST != 0
 	if !fl.tmpl.Known() {
@@ -47,50 +47,50 @@ func (fl *dflow) note(f *Frame) {
 	}
 }
 
-// syn handles a SYN or SYN+ACK: a new one starts a new connection with a number of its own.
-func (d *Describer) syn(fl *dflow, f *Frame) {
+// describeSYN handles a SYN or SYN+ACK: a new one starts a new connection with a number of its own.
+func (d *Describer) describeSYN(fl *dflow, f *Frame) {
 	p := &f.P
 	if !fl.born || fl.iss != p.Seq || fl.hasAck && p.Flags&frame.ACK != 0 && fl.synAck != p.Ack {
-		d.drop(fl)
-		d.retire(fl)
+		d.dropKept(fl)
+		d.retireNumber(fl)
 		*fl = dflow{key: fl.key, touched: true, kept: fl.kept, waiting: fl.waiting, dkept: fl.dkept}
 		fl.born, fl.iss = true, p.Seq
 		fl.hasTS, fl.synTS = p.HasTS, p.TSVal
 		if p.Flags&frame.ACK != 0 {
 			fl.hasAck, fl.synAck = true, p.Ack
 		}
-		if a, ok := d.early[fl.key]; ok && fl.fits(&a) {
+		if a, ok := d.early[fl.key]; ok && fl.matchesAnnouncement(&a) {
 			delete(d.early, fl.key)
-			d.mapTo(fl, &a)
+			d.applyAnnouncement(fl, &a)
 		}
 	}
-	fl.note(f)
-	desc := d.header(fl, f)
+	fl.noteHeader(f)
+	desc := d.emitHeader(fl, f)
 	desc.MSS, desc.WScale, desc.SACKPerm = p.MSS, p.WScale, p.SACKPerm
 	desc.Seq, desc.TSVal, desc.Mapped = p.Seq.Add(fl.seqOff), p.TSVal+fl.tsOff, fl.mapped
 	d.stats.Described++
 	f.link.start, f.link.end = p.Seq.Add(fl.seqOff), p.Seq.Add(fl.seqOff+1)
 	if fl.kept.len() > 0 || fl.unaOK {
 		d.stats.Repeated++
-		d.free(f)
+		d.freeFrame(f)
 		return
 	}
-	if d.keep(f) {
+	if d.keepFrame(f) {
 		fl.kept.push(f)
 	}
 }
 
-func (fl *dflow) fits(a *Announce) bool {
+func (fl *dflow) matchesAnnouncement(a *Announce) bool {
 	return fl.born && !fl.mapped && a.HasAck == fl.hasAck && (!a.HasAck || a.Ack == fl.synAck)
 }
 
-// mapTo takes the primary's numbers for the connection.
-func (d *Describer) mapTo(fl *dflow, a *Announce) {
+// applyAnnouncement takes the primary's numbers for the connection.
+func (d *Describer) applyAnnouncement(fl *dflow, a *Announce) {
 	fl.mapped = true
 	fl.seqOff = uint32(a.Seq - fl.iss)
 	if a.HasTS && fl.hasTS {
 		fl.tsOff = a.TSVal - fl.synTS
-		fl.sawTS(a.TSVal)
+		fl.noteTimestamp(a.TSVal)
 	}
 	for i := range fl.kept.len() { // the SYN
 		f := *fl.kept.at(i)
@@ -98,30 +98,30 @@ func (d *Describer) mapTo(fl *dflow, a *Announce) {
 	}
 	for fl.waiting.len() > 0 {
 		f := *fl.waiting.at(0)
-		fl.waiting.drop(1)
+		fl.waiting.dropFirst(1)
 		d.kept.remove(f)
-		d.segment(fl, f)
+		d.describeSegment(fl, f)
 	}
 }
 
 // Announce takes the primary's numbers of a connection.
 func (d *Describer) Announce(a Announce) {
-	fl := d.lookup(a.Key, false)
-	if fl != nil && fl.fits(&a) {
-		d.mapTo(fl, &a)
+	fl := d.lookupFlow(a.Key, false)
+	if fl != nil && fl.matchesAnnouncement(&a) {
+		d.applyAnnouncement(fl, &a)
 		return
 	}
 	if len(d.early) >= d.cfg.MaxFlows {
-		d.fault(ReasonQueue)
+		d.reportFault(ReasonQueue)
 		return
 	}
 	d.early[a.Key] = a
 }
 
-// header fills what every TCP descriptor has.
-func (d *Describer) header(fl *dflow, f *Frame) *Descriptor {
+// emitHeader fills what every TCP descriptor has.
+func (d *Describer) emitHeader(fl *dflow, f *Frame) *Descriptor {
 	p := &f.P
-	desc := d.emit(Descriptor{Kind: DescribeTCP, Flow: d.number(fl), Seq: p.Seq.Add(fl.seqOff), Flags: p.Flags, Ack: p.Ack,
+	desc := d.emitDescriptor(Descriptor{Kind: DescribeTCP, Flow: d.assignNumber(fl), Seq: p.Seq.Add(fl.seqOff), Flags: p.Flags, Ack: p.Ack,
 		Window: p.Window, HasTS: p.HasTS, TSVal: p.TSVal + fl.tsOff, TSEcr: p.TSEcr, WScale: -1, KTime: f.KTime, Mapped: true})
 	for i := range min(p.SACKLen/8, len(desc.SACK)) {
 		l, r := p.SACK(f.Buf, i)
@@ -131,17 +131,17 @@ func (d *Describer) header(fl *dflow, f *Frame) *Descriptor {
 	return desc
 }
 
-// segment describes a segment whose translation is known.
-func (d *Describer) segment(fl *dflow, f *Frame) {
+// describeSegment describes a segment whose translation is known.
+func (d *Describer) describeSegment(fl *dflow, f *Frame) {
 	p := &f.P
 	d.stats.Described++
-	desc := d.header(fl, f)
+	desc := d.emitHeader(fl, f)
 	if p.Flags&frame.RST != 0 {
 		if p.Seq == 0 {
 			desc.Seq = 0 // the answer to a segment without acknowledgement has no sequence number
 		}
 		desc.Flags &^= frame.FIN
-		d.free(f)
+		d.freeFrame(f)
 		return
 	}
 	n, fin := uint32(p.Len()), p.Flags&frame.FIN != 0
@@ -154,19 +154,19 @@ func (d *Describer) segment(fl *dflow, f *Frame) {
 		desc.Seq = end
 		desc.Pure = !fin
 		if !fin {
-			d.free(f)
+			d.freeFrame(f)
 			return
 		}
-		d.retain(fl, f, s, end+1)
+		d.retainSegment(fl, f, s, end+1)
 		return
 	}
-	if lo, hi, ok := d.fresh(fl, s, end); ok {
+	if lo, hi, ok := d.takeUndescribed(fl, s, end); ok {
 		last := end
 		if fin {
 			last++
 		}
-		if !d.cfg.Local || !d.lend(fl, f, desc, span{s, uint32(last - s)}, lo, hi) {
-			d.describe(fl, f, desc, lo, hi)
+		if !d.cfg.Local || !d.lendFrame(fl, f, desc, span{s, uint32(last - s)}, lo, hi) {
+			d.addDigests(fl, f, desc, lo, hi)
 		}
 		if fin && hi != end {
 			desc.Flags &^= frame.FIN
@@ -177,29 +177,29 @@ func (d *Describer) segment(fl *dflow, f *Frame) {
 	if fin {
 		end++
 	}
-	d.retain(fl, f, s, end)
+	d.retainSegment(fl, f, s, end)
 }
 
-// fresh is the part of [s, end) that was not described yet. When there are several parts the first is taken, and
+// takeUndescribed is the part of [s, end) that was not described yet. When there are several parts the first is taken, and
 // the rest is left for the guest's next repetition.
-func (d *Describer) fresh(fl *dflow, s, end frame.Num) (lo, hi frame.Num, ok bool) {
+func (d *Describer) takeUndescribed(fl *dflow, s, end frame.Num) (lo, hi frame.Num, ok bool) {
 	switch {
 	case !fl.known:
 		fl.known, fl.lo, fl.hi, fl.pos = true, s, end, uint64(end)
 		return s, end, true
 	case end.After(fl.hi):
 		if s.After(fl.hi) && !fl.addHole(span{fl.hi, uint32(s - fl.hi)}) {
-			d.fault(ReasonLost)
+			d.reportFault(ReasonLost)
 		}
 		lo = s.Max(fl.hi)
 		fl.pos = (fl.pos + uint64(end-fl.hi)) & posMask
 		fl.hi = end
-		fl.follow()
+		fl.limitDescribedRange()
 		return lo, end, true
 	case s.Before(fl.lo):
 		hi = end.Min(fl.lo)
 		if hi.Before(fl.lo) && !fl.addHole(span{hi, uint32(fl.lo - hi)}) {
-			d.fault(ReasonLost)
+			d.reportFault(ReasonLost)
 		}
 		fl.lo = s
 		return s, hi, true
@@ -216,16 +216,16 @@ func (d *Describer) fresh(fl *dflow, s, end frame.Num) (lo, hi frame.Num, ok boo
 			fl.addHole(span{h.seq, uint32(lo - h.seq)})
 		}
 		if e := h.seq.Add(h.n); hi.Before(e) && !fl.addHole(span{hi, uint32(e - hi)}) {
-			d.fault(ReasonLost)
+			d.reportFault(ReasonLost)
 		}
 		return lo, hi, true
 	}
 	return 0, 0, false
 }
 
-// follow lets the beginning of what was described follow its end: numbers that lie half of their space (2 GiB) or more apart
+// limitDescribedRange lets the beginning of what was described follow its end: numbers that lie half of their space (2 GiB) or more apart
 // have no order (RFC 9293, 3.4). Nothing is older than the largest window, 1 GiB (RFC 7323, 2.3).
-func (fl *dflow) follow() {
+func (fl *dflow) limitDescribedRange() {
 	const window = 1 << 30
 	if fl.hi.Diff(fl.lo) <= window {
 		return
@@ -252,16 +252,16 @@ func (fl *dflow) addHole(s span) bool {
 	return true
 }
 
-// position is the stream position of seq.
-func (fl *dflow) position(seq frame.Num) uint64 {
+// computePosition is the stream position of seq.
+func (fl *dflow) computePosition(seq frame.Num) uint64 {
 	return (fl.pos + uint64(int64(seq.Diff(fl.hi)))) & posMask
 }
 
-// describe puts the digests of [lo, hi) into desc.
-func (d *Describer) describe(fl *dflow, f *Frame, desc *Descriptor, lo, hi frame.Num) {
+// addDigests puts the digests of [lo, hi) into desc.
+func (d *Describer) addDigests(fl *dflow, f *Frame, desc *Descriptor, lo, hi frame.Num) {
 	p := &f.P
 	off := p.Payload + int(lo-p.Seq.Add(fl.seqOff))
-	pos := fl.position(lo)
+	pos := fl.computePosition(lo)
 	desc.Seq, desc.Len, desc.Hi = lo, uint32(hi-lo), uint16(pos>>32)
 	desc.Piece = desc.Len
 	if fl.fine {
@@ -274,21 +274,21 @@ func (d *Describer) describe(fl *dflow, f *Frame, desc *Descriptor, lo, hi frame
 	start := len(d.out.digests)
 	for at := uint32(0); at < desc.Len; at += desc.Piece {
 		n := min(desc.Piece, desc.Len-at)
-		desc.Digests = d.digest(start, desc.Flow, (pos+uint64(at))&posMask, f.Buf[off+int(at):off+int(at+n)])
+		desc.Digests = d.appendDigest(start, desc.Flow, (pos+uint64(at))&posMask, f.Buf[off+int(at):off+int(at+n)])
 	}
 }
 
-// retain keeps f for questions and for a promotion, if it has bytes that no kept frame has and that the client
+// retainSegment keeps f for questions and for a promotion, if it has bytes that no kept frame has and that the client
 // has not acknowledged.
-func (d *Describer) retain(fl *dflow, f *Frame, s, end frame.Num) {
-	i, s, end := fl.place(s, end)
+func (d *Describer) retainSegment(fl *dflow, f *Frame, s, end frame.Num) {
+	i, s, end := fl.findInsertion(s, end)
 	if s.AtLeast(end) {
 		d.stats.Repeated++
-		d.free(f)
+		d.freeFrame(f)
 		return
 	}
 	f.link.start, f.link.end = s, end
-	if !d.keep(f) {
+	if !d.keepFrame(f) {
 		return
 	}
 	if i == fl.kept.len() {
@@ -297,12 +297,12 @@ func (d *Describer) retain(fl *dflow, f *Frame, s, end frame.Num) {
 		fl.kept.insert(i, f)
 	}
 	if fl.nasks > 0 {
-		d.pending(fl)
+		d.answerPending(fl)
 	}
 }
 
-// place is what of [s, end) no kept frame has and the client has not acknowledged, and its place in kept.
-func (fl *dflow) place(s, end frame.Num) (int, frame.Num, frame.Num) {
+// findInsertion is what of [s, end) no kept frame has and the client has not acknowledged, and its place in kept.
+func (fl *dflow) findInsertion(s, end frame.Num) (int, frame.Num, frame.Num) {
 	if fl.unaOK && s.Before(fl.una) {
 		s = fl.una
 	}
@@ -327,7 +327,7 @@ func (d *Describer) Input(_ int64, p *frame.Parsed) {
 	if p.Kind != frame.KindTCP {
 		return
 	}
-	fl := d.lookup(p.Key(false), false)
+	fl := d.lookupFlow(p.Key(false), false)
 	if fl == nil {
 		return
 	}
@@ -344,25 +344,25 @@ func (d *Describer) Input(_ int64, p *frame.Parsed) {
 		return
 	}
 	if p.HasTS {
-		fl.sawTS(p.TSEcr)
+		fl.noteTimestamp(p.TSEcr)
 	}
 	if fl.born && !fl.mapped && p.Ack == fl.iss+1 {
 		// The client knows the number, so it was released, and not by way of an announcement: a checkpoint
 		// covered it, and the guests have the same.
-		d.mapTo(fl, &Announce{Seq: fl.iss, HasTS: fl.hasTS, TSVal: fl.synTS})
+		d.applyAnnouncement(fl, &Announce{Seq: fl.iss, HasTS: fl.hasTS, TSVal: fl.synTS})
 	}
-	d.acknowledged(fl, p.Ack)
+	d.freeAcknowledged(fl, p.Ack)
 }
 
 // Forget says that nothing before end will be asked for of the stream with this number of the describer's (Release.Flow).
 func (d *Describer) Forget(flow uint32, end frame.Num) {
-	if fl := d.flowByID(flow); fl != nil {
-		d.acknowledged(fl, end)
+	if fl := d.findFlowByID(flow); fl != nil {
+		d.freeAcknowledged(fl, end)
 	}
 }
 
-// acknowledged frees what lies before una.
-func (d *Describer) acknowledged(fl *dflow, una frame.Num) {
+// freeAcknowledged frees what lies before una.
+func (d *Describer) freeAcknowledged(fl *dflow, una frame.Num) {
 	if fl.born && !fl.mapped || fl.unaOK && una.AtMost(fl.una) {
 		return
 	}
@@ -376,22 +376,22 @@ func (d *Describer) acknowledged(fl *dflow, una frame.Num) {
 		if f.link.end.After(fl.una) {
 			break
 		}
-		fl.kept.drop(1)
+		fl.kept.dropFirst(1)
 		d.kept.remove(f)
-		d.free(f)
+		d.freeFrame(f)
 	}
 	if fl.nasks > 0 {
-		d.pending(fl)
+		d.answerPending(fl)
 	}
 }
 
-func (fl *dflow) sawTS(ts uint32) {
+func (fl *dflow) noteTimestamp(ts uint32) {
 	if !fl.tsSeen || frame.Num(ts).After(fl.lastTS) {
 		fl.lastTS, fl.tsSeen = frame.Num(ts), true
 	}
 }
 
-// closed says that both sides have closed the connection and all is acknowledged, or that it was reset.
-func (fl *dflow) closed() bool {
+// isClosed says that both sides have closed the connection and all is acknowledged, or that it was reset.
+func (fl *dflow) isClosed() bool {
 	return fl.rst || fl.resets.Taken() || fl.fin && fl.cfin && fl.unaOK && fl.una.AtLeast(fl.finEnd)
 }

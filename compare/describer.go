@@ -116,41 +116,41 @@ func (d *Describer) Secondary(now int64, f *Frame) {
 	f.link = heldLink{arrived: now}
 	key := f.P.Key(true)
 	if key.Kind == frame.KindTCP {
-		d.tcp(d.lookup(key, true), f)
+		d.handleTCP(d.lookupFlow(key, true), f)
 		return
 	}
-	d.datagram(d.lookup(key, true), f)
+	d.describeDatagram(d.lookupFlow(key, true), f)
 }
 
-func (d *Describer) lookup(key frame.FlowKey, create bool) *dflow {
-	fl := *d.recent.place(&key)
+func (d *Describer) lookupFlow(key frame.FlowKey, create bool) *dflow {
+	fl := *d.recent.findSlot(&key)
 	if fl == nil || fl.key != key {
 		fl = d.flows[key]
 		if fl == nil {
 			if !create {
 				return nil
 			}
-			fl = d.create(key)
+			fl = d.createFlow(key)
 		}
-		d.recent.note(&key, fl, len(d.flows))
+		d.recent.put(&key, fl, len(d.flows))
 	}
 	fl.touched = true
 	return fl
 }
 
-func (d *Describer) create(key frame.FlowKey) *dflow {
+func (d *Describer) createFlow(key frame.FlowKey) *dflow {
 	fl := &dflow{key: key, touched: true}
 	if len(d.ring) < d.cfg.MaxFlows {
 		d.ring = append(d.ring, fl)
-	} else if i, ok := d.evict(); ok {
+	} else if i, ok := d.evictFlow(); ok {
 		d.ring[i] = fl
 	} else {
 		d.crowded = true
-		d.fault(ReasonQueue)
+		d.reportFault(ReasonQueue)
 		if len(d.ring) < 2*d.cfg.MaxFlows {
 			d.ring = append(d.ring, fl)
 		} else {
-			d.forget(d.ring[d.hand])
+			d.forgetFlow(d.ring[d.hand])
 			d.ring[d.hand] = fl
 			d.hand = (d.hand + 1) % len(d.ring)
 		}
@@ -159,8 +159,8 @@ func (d *Describer) create(key frame.FlowKey) *dflow {
 	return fl
 }
 
-// evict forgets a flow that needs no translation, keeps nothing, and was not used for the longest time.
-func (d *Describer) evict() (int, bool) {
+// evictFlow forgets a flow that needs no translation, keeps nothing, and was not used for the longest time.
+func (d *Describer) evictFlow() (int, bool) {
 	if d.crowded {
 		return 0, false // a checkpoint is on its way, and until then each new flow would walk through all
 	}
@@ -171,55 +171,55 @@ func (d *Describer) evict() (int, bool) {
 		switch {
 		case fl.touched:
 			fl.touched = false
-		case fl.kept.len() == 0 && fl.dkept.len() == 0 && fl.waiting.len() == 0 && fl.nasks == 0 && (!fl.born || fl.closed()):
-			d.forget(fl)
+		case fl.kept.len() == 0 && fl.dkept.len() == 0 && fl.waiting.len() == 0 && fl.nasks == 0 && (!fl.born || fl.isClosed()):
+			d.forgetFlow(fl)
 			return i, true
 		}
 	}
 	return 0, false
 }
 
-func (d *Describer) forget(fl *dflow) {
+func (d *Describer) forgetFlow(fl *dflow) {
 	d.stats.Evicted++
-	d.drop(fl)
-	d.retire(fl)
-	d.recent.drop(&fl.key, fl)
+	d.dropKept(fl)
+	d.retireNumber(fl)
+	d.recent.remove(&fl.key, fl)
 	delete(d.flows, fl.key)
 }
 
-// retire gives up the number of fl.
-func (d *Describer) retire(fl *dflow) {
+// retireNumber gives up the number of fl.
+func (d *Describer) retireNumber(fl *dflow) {
 	if fl.id != 0 {
 		d.byID[fl.id-d.idOff] = nil
 		fl.id = 0
 	}
 }
 
-// drop gives all kept frames of fl back.
-func (d *Describer) drop(fl *dflow) {
+// dropKept gives all kept frames of fl back.
+func (d *Describer) dropKept(fl *dflow) {
 	for _, q := range [3]*queue[*Frame]{&fl.kept, &fl.waiting, &fl.dkept} {
 		for i := range q.len() {
 			f := *q.at(i)
 			d.kept.remove(f)
-			d.free(f)
+			d.freeFrame(f)
 		}
 		q.reset()
 	}
 }
 
-func (d *Describer) free(f *Frame) {
+func (d *Describer) freeFrame(f *Frame) {
 	f.link = heldLink{}
 	d.out.Free = append(d.out.Free, f)
 }
 
-// keep takes f into the order of arrival. False means that it was refused and given back.
-func (d *Describer) keep(f *Frame) bool {
+// keepFrame takes f into the order of arrival. False means that it was refused and given back.
+func (d *Describer) keepFrame(f *Frame) bool {
 	n, b := d.kept.n+1, d.kept.bytes+int64(len(f.Buf))
 	if n > d.cfg.MaxFrames || b > d.cfg.MaxBytes {
-		d.fault(ReasonQueue)
+		d.reportFault(ReasonQueue)
 		if n > 2*d.cfg.MaxFrames || b > 2*d.cfg.MaxBytes {
 			d.stats.Refused++
-			d.free(f)
+			d.freeFrame(f)
 			return false
 		}
 	}
@@ -227,18 +227,18 @@ func (d *Describer) keep(f *Frame) bool {
 	return true
 }
 
-// fault tells the primary's side that only a checkpoint helps, once for a reason and epoch.
-func (d *Describer) fault(r Reason) {
+// reportFault tells the primary's side that only a checkpoint helps, once for a reason and epoch.
+func (d *Describer) reportFault(r Reason) {
 	if d.faulted[r] {
 		return
 	}
 	d.faulted[r] = true
 	d.stats.Faults++
-	d.emit(Descriptor{Kind: DescribeFault, Reason: r, WScale: -1})
+	d.emitDescriptor(Descriptor{Kind: DescribeFault, Reason: r, WScale: -1})
 }
 
-// number gives fl its number at the first descriptor.
-func (d *Describer) number(fl *dflow) uint32 {
+// assignNumber gives fl its number at the first descriptor.
+func (d *Describer) assignNumber(fl *dflow) uint32 {
 	if fl.id == 0 {
 		fl.id = d.nextID
 		d.nextID++
@@ -248,7 +248,7 @@ func (d *Describer) number(fl *dflow) uint32 {
 	return fl.id
 }
 
-func (d *Describer) flowByID(id uint32) *dflow {
+func (d *Describer) findFlowByID(id uint32) *dflow {
 	i := id - d.idOff
 	if id == 0 || i >= uint32(len(d.byID)) {
 		return nil
@@ -256,15 +256,15 @@ func (d *Describer) flowByID(id uint32) *dflow {
 	return d.byID[i]
 }
 
-func (d *Describer) emit(desc Descriptor) *Descriptor {
+func (d *Describer) emitDescriptor(desc Descriptor) *Descriptor {
 	desc.Epoch = d.epoch
 	d.stats.Descriptors++
 	d.out.Descriptors = append(d.out.Descriptors, desc)
 	return &d.out.Descriptors[len(d.out.Descriptors)-1]
 }
 
-// digest appends the digest of data to the output and returns the digests from start on.
-func (d *Describer) digest(start int, flow uint32, pos uint64, data []byte) [][DigestLen]byte {
+// appendDigest appends the digest of data to the output and returns the digests from start on.
+func (d *Describer) appendDigest(start int, flow uint32, pos uint64, data []byte) [][DigestLen]byte {
 	d.out.digests = append(d.out.digests, *d.dig.sum(flow, pos, data))
 	return d.out.digests[start:len(d.out.digests):len(d.out.digests)]
 }
@@ -273,7 +273,7 @@ func (d *Describer) digest(start int, flow uint32, pos uint64, data []byte) [][D
 // lower by it in the secondary's space. known is false, and both are 0, for a flow that was not opened
 // since the last checkpoint or whose announcement is not here.
 func (d *Describer) Translate(key frame.FlowKey) (seqOff, tsOff uint32, known bool) {
-	fl := d.lookup(key, false)
+	fl := d.lookupFlow(key, false)
 	if fl == nil || !fl.mapped {
 		return 0, 0, false
 	}
@@ -287,7 +287,7 @@ func (d *Describer) Untold() { d.nextID = d.idOff }
 // Reset says that a checkpoint was loaded: the guest is a copy of the primary's. Everything kept is freed.
 func (d *Describer) Reset(int64) {
 	for f := d.kept.pop(); f != nil; f = d.kept.pop() {
-		d.free(f)
+		d.freeFrame(f)
 	}
 	clear(d.flows)
 	clear(d.ring)

@@ -212,7 +212,7 @@ func TestChangedDatagramDiverges(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var p frame.Parsed
 			frame.Parse(buf, &p)
-			from, _, _ := compared(buf, &p)
+			from, _, _ := selectCompared(buf, &p)
 			w := protected(t, Config{Hold: 5 * time.Millisecond})
 			w.primary(buf)
 			changed := append([]byte(nil), buf...)

@@ -41,10 +41,10 @@ func (d *digester) sum(flow uint32, pos uint64, data []byte) *[DigestLen]byte {
 	return &d.tag
 }
 
-// compared is the part of a datagram's frame that must be equal on both sides, and meta the header fields
+// selectCompared is the part of a datagram's frame that must be equal on both sides, and meta the header fields
 // before it that must be: TTL, TOS, fragment word, ICMP type and code, segment size. Left out are
 // checksums, the IP identification and the flow label, which a guest draws at random.
-func compared(buf []byte, p *frame.Parsed) (from, to int, meta uint64) {
+func selectCompared(buf []byte, p *frame.Parsed) (from, to int, meta uint64) {
 	to = p.End
 	switch p.Kind {
 	case frame.KindOther:

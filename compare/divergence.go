@@ -25,8 +25,8 @@ type report struct {
 
 type place struct{ pos, off int }
 
-// diverge reports d, once in a round for each flow, and for each reason where fl is nil because it concerns no flow.
-func (e *Engine) diverge(now int64, fl *flow, d Divergence) {
+// reportDivergence reports d, once in a round for each flow, and for each reason where fl is nil because it concerns no flow.
+func (e *Engine) reportDivergence(now int64, fl *flow, d Divergence) {
 	if e.solo {
 		return
 	}
@@ -40,7 +40,7 @@ func (e *Engine) diverge(now int64, fl *flow, d Divergence) {
 			return
 		}
 		fl.reported = e.round
-		e.timing(now, fl, &d)
+		e.addFlowDetails(now, fl, &d)
 	} else {
 		if e.reported[d.Reason] == e.round {
 			return
@@ -59,36 +59,36 @@ func (e *Engine) diverge(now int64, fl *flow, d Divergence) {
 	e.out.Divergences = append(e.out.Divergences, d)
 }
 
-// overflow reports a reached bound.
-func (e *Engine) overflow(now int64, what string) {
+// reportOverflow reports a reached bound.
+func (e *Engine) reportOverflow(now int64, what string) {
 	if e.reported[ReasonQueue] == e.round {
 		return
 	}
-	e.diverge(now, nil, Divergence{Reason: ReasonQueue, Detail: "bound on " + what + " reached"})
+	e.reportDivergence(now, nil, Divergence{Reason: ReasonQueue, Detail: "bound on " + what + " reached"})
 }
 
-// differ reports that the range s of a stream is not the same on both sides, and asks for the secondary's bytes
+// handleMismatch reports that the range s of a stream is not the same on both sides, and asks for the secondary's bytes
 // to find out where.
-func (e *Engine) differ(now int64, fl *flow, s span) {
-	if fl.tol != nil && e.doubted(fl, s) {
+func (e *Engine) handleMismatch(now int64, fl *flow, s span) {
+	if fl.tol != nil && e.doubtRange(fl, s) {
 		return
 	}
-	if id := e.declare(now, fl, s); id != 0 {
-		e.send(Message{Kind: MessageAskRaw, Ask: Ask{Flow: fl.sid, Seq: s.seq, Len: s.n, ID: id}})
+	if id := e.reportMismatch(now, fl, s); id != 0 {
+		e.sendMessage(Message{Kind: MessageAskRaw, Ask: Ask{Flow: fl.sid, Seq: s.seq, Len: s.n, ID: id}})
 	}
 }
 
-// declare reports that s differs and returns the number under which Raw makes the report exact, 0 when
+// reportMismatch reports that s differs and returns the number under which Raw makes the report exact, 0 when
 // it is final already.
-func (e *Engine) declare(now int64, fl *flow, s span) uint32 {
+func (e *Engine) reportMismatch(now int64, fl *flow, s span) uint32 {
 	t := &fl.t
 	d := Divergence{Reason: ReasonPayload, Seq: s.seq, Len: s.n}
 	if fl.reported == e.round || len(e.reports) >= maxReports {
 		d.Final = len(e.reports) >= maxReports
-		e.diverge(now, fl, d)
+		e.reportDivergence(now, fl, d)
 		return 0
 	}
-	e.diverge(now, fl, d)
+	e.reportDivergence(now, fl, d)
 	r := report{d: e.out.Divergences[len(e.out.Divergences)-1]}
 	add := func(f *Frame) {
 		p := &f.P
@@ -106,7 +106,7 @@ func (e *Engine) declare(now int64, fl *flow, s span) uint32 {
 		}
 	} else {
 		for i := range t.again.len() {
-			if f := *t.again.at(i); againSpan(t, f) == s {
+			if f := *t.again.at(i); findRetransmitSpan(t, f) == s {
 				add(f)
 				break
 			}
@@ -120,8 +120,8 @@ func (e *Engine) declare(now int64, fl *flow, s span) uint32 {
 	return r.d.ID
 }
 
-// timing fills in when the two sides spoke.
-func (e *Engine) timing(now int64, fl *flow, d *Divergence) {
+// addFlowDetails fills in when the two sides spoke.
+func (e *Engine) addFlowDetails(now int64, fl *flow, d *Divergence) {
 	d.PrimaryTime, d.SecondaryTime = fl.pTime, fl.sTime
 	var oldest *Frame
 	switch {
@@ -140,19 +140,19 @@ func (e *Engine) timing(now int64, fl *flow, d *Divergence) {
 		d.PrimaryTime, d.Waited = oldest.KTime, max(now-oldest.link.arrived, 0)
 	}
 	if fl.tol != nil {
-		d.Rule = e.blame(fl)
+		d.Rule = e.blameRule(fl)
 	}
 }
 
 // Raw takes the secondary's bytes for a report: it is final then.
 func (e *Engine) Raw(now int64, raw *Raw) {
 	if !e.settleDoubt(now, raw) {
-		e.exactly(raw, 0)
+		e.locateDifference(raw, 0)
 	}
 }
 
-// exactly makes the report final that asked for raw. The first difference is looked for from the byte first on.
-func (e *Engine) exactly(raw *Raw, first int) {
+// locateDifference makes the report final that asked for raw. The first difference is looked for from the byte first on.
+func (e *Engine) locateDifference(raw *Raw, first int) {
 	for i := range e.reports {
 		r := &e.reports[i]
 		if r.d.ID != raw.ID {
@@ -201,46 +201,46 @@ func (e *Engine) closeReports() {
 	e.reports = e.reports[:0]
 }
 
-// tooLong reports the frame that has waited longest for the secondary.
-func (e *Engine) tooLong(now int64, f *Frame) {
+// reportTimeout reports the frame that has waited longest for the secondary.
+func (e *Engine) reportTimeout(now int64, f *Frame) {
 	fl, p := f.link.fl, &f.P
 	if fl.t.resets.Taken() {
-		e.dropReset(fl)
+		e.dropResetConnection(fl)
 		return
 	}
-	if fl.tol != nil && e.doubtTooLong(now, fl) {
+	if fl.tol != nil && e.expireDoubt(now, fl) {
 		return
 	}
 	switch f.link.wait {
 	case waitDatagram:
-		e.datagramTooLong(now, fl, f)
+		e.reportDatagramTimeout(now, fl, f)
 	case waitSYN:
 		detail := "the secondary " + wiretext.NotOpened
 		if fl.t.sSYN {
 			detail = "the peer does not confirm the announcement"
 		} else if fl.t.nRST > 0 {
-			e.diverge(now, fl, Divergence{Reason: ReasonFlags, Seq: p.Seq, Detail: "the secondary refuses the connection"})
+			e.reportDivergence(now, fl, Divergence{Reason: ReasonFlags, Seq: p.Seq, Detail: "the secondary refuses the connection"})
 			return
 		}
-		e.diverge(now, fl, Divergence{Reason: ReasonSilenceSecondary, Seq: p.Seq, Len: 1, Detail: detail})
+		e.reportDivergence(now, fl, Divergence{Reason: ReasonSilenceSecondary, Seq: p.Seq, Len: 1, Detail: detail})
 	case waitRST:
 		if fl.sTime == 0 && fl.next == nil { // it may only be slow, as after a checkpoint: see computeTimeout
-			e.diverge(now, fl, Divergence{Reason: ReasonSilenceSecondary, Seq: p.Seq, Detail: "the secondary does not answer the connection that the primary refuses"})
+			e.reportDivergence(now, fl, Divergence{Reason: ReasonSilenceSecondary, Seq: p.Seq, Detail: "the secondary does not answer the connection that the primary refuses"})
 			return
 		}
-		e.diverge(now, fl, Divergence{Reason: ReasonFlags, Seq: p.Seq, Detail: "the primary resets, the secondary does not"})
+		e.reportDivergence(now, fl, Divergence{Reason: ReasonFlags, Seq: p.Seq, Detail: "the primary resets, the secondary does not"})
 	default:
 		d := Divergence{Reason: ReasonSilenceSecondary, Seq: f.link.start, Len: uint32(f.link.end - f.link.start),
-			Detail: fl.t.standing(now, f)}
+			Detail: fl.t.formatProgress(now, f)}
 		if fl.t.rstOpen {
 			d.Reason, d.Detail = ReasonFlags, "the secondary resets, the primary does not"
 		}
-		e.diverge(now, fl, d)
+		e.reportDivergence(now, fl, d)
 	}
 }
 
-// standing says in words how far a stream has come that f waits in.
-func (t *tcpState) standing(now int64, f *Frame) string {
+// formatProgress says in words how far a stream has come that f waits in.
+func (t *tcpState) formatProgress(now int64, f *Frame) string {
 	s := fmt.Sprintf("held %v as %d of %d frames, agreed to %d, sent to %d", time.Duration(now-f.link.arrived), f.link.wait, t.held.len(), t.v, t.pmax)
 	if n := t.pieces.len(); n > 0 {
 		s += fmt.Sprintf(", described from %d to %d", t.pieces.at(0).seq, t.pieces.at(n-1).end())
@@ -251,8 +251,8 @@ func (t *tcpState) standing(now int64, f *Frame) string {
 	return s + fmt.Sprintf(", acknowledged by clients to %d", t.una)
 }
 
-// watch keeps the timer for what the secondary has said and the primary has not.
-func (e *Engine) watch(now int64, fl *flow) {
+// updateSecondaryTimer keeps the timer for what the secondary has said and the primary has not.
+func (e *Engine) updateSecondaryTimer(now int64, fl *flow) {
 	t := &fl.t
 	open := false
 	switch {
@@ -260,19 +260,19 @@ func (e *Engine) watch(now int64, fl *flow) {
 		open = !t.resets.Taken() && (t.rstOpen && t.rst == nil || t.sSYN && !fl.pSeen || fl.next != nil ||
 			t.held.len() == 0 && (t.pieces.len() > 0 && t.pieces.at(t.pieces.len()-1).end().After(t.v) ||
 				t.sFIN && t.known && t.sFINSeq.AtLeast(t.v)))
-	case quiet(fl.key.Kind):
+	case isHousekeeping(fl.key.Kind):
 		return
 	default:
 		open = fl.d.said.len() > 0 && fl.d.held.len() == 0
 	}
 	if !open {
-		e.swait.rest(fl)
+		e.swait.stopTimerLazily(fl)
 		return
 	}
-	e.swait.arm(fl, now)
+	e.swait.startTimer(fl, now)
 }
 
-func optionDetail(p, s synOptions) string {
+func formatOptions(p, s synOptions) string {
 	return fmt.Sprintf("primary mss %d wscale %d sack %t timestamps %t, secondary mss %d wscale %d sack %t timestamps %t",
 		p.mss, p.wscale, p.sackPerm, p.hasTS, s.mss, s.wscale, s.sackPerm, s.hasTS)
 }

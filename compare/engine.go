@@ -111,12 +111,12 @@ func NewEngine(cfg Config) *Engine {
 // Out is what is to be done since its last Reset. The call completes it (watermarks are gathered until then, and held data that
 // the secondary's segments agree with), so it belongs after each batch of input, not before.
 func (e *Engine) Out() *Out {
-	e.completeAll(e.lateAt)
+	e.finishAllPostponed(e.lateAt)
 	for i, fl := range e.dirty {
 		fl.dirty = false
 		e.dirty[i] = nil
 		if !fl.dead && fl.epoch == e.epoch && fl.sid != 0 && !e.solo {
-			e.watermark(fl)
+			e.sendWatermark(fl)
 		}
 	}
 	e.dirty = e.dirty[:0]
@@ -139,21 +139,21 @@ func (e *Engine) Epoch() uint32 { return e.epoch }
 func (e *Engine) Primary(now int64, f *Frame) {
 	f.link = heldLink{arrived: now}
 	if e.holding || e.buffer {
-		if e.full(now, f) {
+		if e.refuseIfFull(now, f) {
 			return
 		}
 		f.link.wait = waitQueue
 		e.queued.push(f)
 		return
 	}
-	fl := e.lookup(f.P.Key(true), true)
-	e.complete(now, fl)
+	fl := e.lookupFlow(f.P.Key(true), true)
+	e.finishPostponed(now, fl)
 	fl.pTime = f.KTime
 	if f.P.Kind == frame.KindTCP {
-		e.primaryTCP(now, fl, f)
+		e.handlePrimaryTCP(now, fl, f)
 		return
 	}
-	e.primaryDatagram(now, fl, f)
+	e.handlePrimaryDatagram(now, fl, f)
 }
 
 // Input takes the headers of a client's frame on its way to the guest.
@@ -161,18 +161,18 @@ func (e *Engine) Input(now int64, p *frame.Parsed) {
 	if p.Kind != frame.KindTCP {
 		return
 	}
-	if fl := e.lookup(p.Key(false), false); fl != nil {
-		e.complete(e.lateAt, fl)
-		e.clientTCP(fl, p)
+	if fl := e.lookupFlow(p.Key(false), false); fl != nil {
+		e.finishPostponed(e.lateAt, fl)
+		e.handleClientTCP(fl, p)
 		if p.End > p.Payload {
 			fl.asked = now
 		}
 	}
 }
 
-// keep holds f for the reason w. False means that f was refused and given back.
-func (e *Engine) keep(now int64, fl *flow, f *Frame, w wait) bool {
-	if e.full(now, f) {
+// holdFrame holds f for the reason w. False means that f was refused and given back.
+func (e *Engine) holdFrame(now int64, fl *flow, f *Frame, w wait) bool {
+	if e.refuseIfFull(now, f) {
 		return false
 	}
 	f.link.fl, f.link.wait = fl, w
@@ -181,73 +181,73 @@ func (e *Engine) keep(now int64, fl *flow, f *Frame, w wait) bool {
 	return true
 }
 
-// full reports a reached bound. Up to twice the bound frames are still taken: the checkpoint that the report
+// refuseIfFull reports a reached bound. Up to twice the bound frames are still taken: the checkpoint that the report
 // asks for needs time. Beyond that f is given back unreleased, which to the guest is a lost frame.
-func (e *Engine) full(now int64, f *Frame) bool {
+func (e *Engine) refuseIfFull(now int64, f *Frame) bool {
 	n, b := e.held.n+e.queued.n+1, e.held.bytes+e.queued.bytes+int64(len(f.Buf))
 	if n <= e.cfg.MaxFrames && b <= e.cfg.MaxBytes {
 		return false
 	}
-	e.overflow(now, "held frames")
+	e.reportOverflow(now, "held frames")
 	if n <= 2*e.cfg.MaxFrames && b <= 2*e.cfg.MaxBytes {
 		return false
 	}
 	e.stats.Refused++
-	e.free(f)
+	e.freeFrame(f)
 	return true
 }
 
-// unkeep ends the wait of f without giving it back.
-func (e *Engine) unkeep(f *Frame) {
+// unholdFrame ends the wait of f without giving it back.
+func (e *Engine) unholdFrame(f *Frame) {
 	e.held.remove(f)
 	f.link.fl.held--
 }
 
-func (e *Engine) free(f *Frame) {
+func (e *Engine) freeFrame(f *Frame) {
 	f.link = heldLink{}
 	e.out.Free = append(e.out.Free, f)
 }
 
-// lookup finds a flow or makes it. The result belongs to the present epoch.
-func (e *Engine) lookup(key frame.FlowKey, create bool) *flow {
-	fl := *e.recent.place(&key)
+// lookupFlow finds a flow or makes it. The result belongs to the present epoch.
+func (e *Engine) lookupFlow(key frame.FlowKey, create bool) *flow {
+	fl := *e.recent.findSlot(&key)
 	if fl == nil || fl.key != key {
 		fl = e.flows[key]
 		if fl == nil {
 			if !create {
 				return nil
 			}
-			fl = e.create(key)
+			fl = e.createFlow(key)
 		}
-		e.recent.note(&key, fl, len(e.flows))
+		e.recent.put(&key, fl, len(e.flows))
 	}
 	fl.touched = true
 	if fl.epoch != e.epoch {
-		fl.rebase(e.epoch)
+		fl.enterEpoch(e.epoch)
 	}
 	return fl
 }
 
-func (e *Engine) create(key frame.FlowKey) *flow {
+func (e *Engine) createFlow(key frame.FlowKey) *flow {
 	fl := &flow{key: key, epoch: e.epoch, touched: true}
 	if len(e.cfg.Tolerances) > 0 {
-		fl.tol = e.rulesFor(&key)
+		fl.tol = e.selectRules(&key)
 	}
 	switch {
 	case len(e.ring) < e.cfg.MaxFlows:
 		e.ring = append(e.ring, fl)
 	default:
-		i, ok := e.evict()
+		i, ok := e.evictFlow()
 		if !ok {
 			e.crowded = e.round
-			e.overflow(0, "flow table")
+			e.reportOverflow(0, "flow table")
 			if len(e.ring) < 2*e.cfg.MaxFlows {
 				e.ring = append(e.ring, fl)
 				break
 			}
 			i = e.hand
 			e.hand = (i + 1) % len(e.ring)
-			e.abandon(e.ring[i])
+			e.abandonFlow(e.ring[i])
 		}
 		e.ring[i] = fl
 	}
@@ -255,8 +255,8 @@ func (e *Engine) create(key frame.FlowKey) *flow {
 	return fl
 }
 
-// evict forgets an idle flow that was not used for the longest time (second chance) and returns its place.
-func (e *Engine) evict() (int, bool) {
+// evictFlow forgets an idle flow that was not used for the longest time (second chance) and returns its place.
+func (e *Engine) evictFlow() (int, bool) {
 	if e.crowded == e.round {
 		return 0, false // a checkpoint is on its way, and until then each new flow would walk through all
 	}
@@ -267,8 +267,8 @@ func (e *Engine) evict() (int, bool) {
 		switch {
 		case fl.touched:
 			fl.touched = false
-		case fl.idle():
-			e.forget(fl)
+		case fl.isIdle():
+			e.forgetFlow(fl)
 			e.stats.Evicted++
 			return i, true
 		}
@@ -276,30 +276,30 @@ func (e *Engine) evict() (int, bool) {
 	return 0, false
 }
 
-// abandon forgets a flow that is not idle: the bound was reported and exceeded by far. Its guest takes the
+// abandonFlow forgets a flow that is not idle: the bound was reported and exceeded by far. Its guest takes the
 // frames held for lost ones.
-func (e *Engine) abandon(fl *flow) {
+func (e *Engine) abandonFlow(fl *flow) {
 	e.stats.Refused += uint64(fl.held)
 	e.stats.Evicted++
 	e.dropHeld(fl)
-	e.dropSaid(fl)
-	e.forget(fl)
+	e.dropUnmatched(fl)
+	e.forgetFlow(fl)
 	e.clearFlow(fl)
 }
 
-// forget takes fl out of the table; its place in the ring is the caller's business.
-func (e *Engine) forget(fl *flow) {
+// forgetFlow takes fl out of the table; its place in the ring is the caller's business.
+func (e *Engine) forgetFlow(fl *flow) {
 	fl.dead = true
-	e.swait.disarm(fl)
-	e.owed.disarm(fl)
-	e.recent.drop(&fl.key, fl)
+	e.swait.stopTimer(fl)
+	e.owed.stopTimer(fl)
+	e.recent.remove(&fl.key, fl)
 	if i := fl.sid - e.sidOff; fl.sid != 0 && fl.epoch == e.epoch && i < uint32(len(e.sids)) {
 		e.sids[i].fl = nil
 	}
 	delete(e.flows, fl.key)
 }
 
-func (e *Engine) mark(fl *flow) {
+func (e *Engine) scheduleWatermark(fl *flow) {
 	if !fl.dirty {
 		fl.dirty = true
 		e.dirty = append(e.dirty, fl)
@@ -310,24 +310,24 @@ func (e *Engine) mark(fl *flow) {
 // client's acknowledgement, which is mirrored anyway, says the same a round trip later: it belongs where something goes to
 // that node anyway, and into a slow tick. Like Out it completes a batch.
 func (e *Engine) Notify(now int64) {
-	e.completeAll(now)
+	e.finishAllPostponed(now)
 	for i, fl := range e.soft {
 		e.soft[i] = nil
 		if fl.soft && !fl.dead && fl.epoch == e.epoch && fl.sid != 0 && !e.solo {
-			e.watermark(fl)
+			e.sendWatermark(fl)
 		}
 		fl.soft = false
 	}
 	e.soft = e.soft[:0]
 }
 
-func (e *Engine) send(m Message) uint64 {
+func (e *Engine) sendMessage(m Message) uint64 {
 	e.out.Messages = append(e.out.Messages, m)
 	e.sent++
 	return e.sent
 }
 
-func (e *Engine) watermark(fl *flow) {
+func (e *Engine) sendWatermark(fl *flow) {
 	t := &fl.t
 	w := Watermark{Flow: fl.sid, Kind: fl.key.Kind}
 	if fl.key.Kind == frame.KindTCP {
@@ -337,13 +337,13 @@ func (e *Engine) watermark(fl *flow) {
 		w.Next, w.From, w.Mask = d.next, d.far, d.farMask
 		d.farMask = 0
 		if !d.told {
-			e.send(Message{Kind: MessageWatermark, Watermark: w})
+			e.sendMessage(Message{Kind: MessageWatermark, Watermark: w})
 			w.From, w.Mask, d.told = d.next+1, d.mask, true
 		}
 	} else {
 		w.Next, w.From, w.Mask, d.told = d.next, d.next+1, d.mask, true
 	}
-	e.send(Message{Kind: MessageWatermark, Watermark: w})
+	e.sendMessage(Message{Kind: MessageWatermark, Watermark: w})
 }
 
 // Received says that the peer has the first n messages of all that were ever put in Out.
@@ -357,7 +357,7 @@ func (e *Engine) Received(now int64, n uint64) {
 	}
 	wait := e.syns[:0]
 	for _, fl := range e.syns {
-		if fl.t.syn != nil && !e.trySYN(now, fl) {
+		if fl.t.syn != nil && !e.tryReleaseSYN(now, fl) {
 			wait = append(wait, fl)
 		}
 	}

@@ -137,7 +137,7 @@ func (e *Engine) adjustPatience(k evidence, by int64) {
 // findEvidence returns since when there is evidence of kind k against the held frame f, or 0.
 func (e *Engine) findEvidence(k evidence, f *Frame) int64 {
 	fl, arrived := f.link.fl, f.link.arrived
-	if e.timerOnly || quiet(fl.key.Kind) || e.doubting(fl) {
+	if e.timerOnly || isHousekeeping(fl.key.Kind) || e.awaitsRules(fl) {
 		return 0
 	}
 	switch {
@@ -209,7 +209,7 @@ func (e *Engine) reviewSuspects(now int64) {
 	if e.timerOnly {
 		return
 	}
-	e.swait.due(now, e.computePatience(evidenceCrossed)/2)
+	e.swait.findExpired(now, e.computePatience(evidenceCrossed)/2)
 	for k := range evidenceKinds {
 		l := &e.judge.learners[k]
 		if l.suspect == 0 {

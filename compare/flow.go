@@ -164,8 +164,8 @@ type timer struct {
 	off        bool  // in the list, but not waiting
 }
 
-// waiting says that the flow waits for something.
-func (t *timer) waiting() bool { return t.in && !t.off }
+// isWaiting says that the flow waits for something.
+func (t *timer) isWaiting() bool { return t.in && !t.off }
 
 // timerList is a list of flows that wait equally long, in the order in which their waits began. A wait that ends
 // and begins again with nearly every frame only flips a flag (rest); its entry is put in order when it gets to the
@@ -175,8 +175,8 @@ type timerList struct {
 	of         func(*flow) *timer
 }
 
-// arm begins a wait unless there is one.
-func (l *timerList) arm(fl *flow, now int64) {
+// startTimer begins a wait unless there is one.
+func (l *timerList) startTimer(fl *flow, now int64) {
 	t := l.of(fl)
 	if t.in {
 		if t.off {
@@ -193,11 +193,11 @@ func (l *timerList) arm(fl *flow, now int64) {
 	l.tail = fl
 }
 
-// rest ends a wait and leaves the entry in its place.
-func (l *timerList) rest(fl *flow) { l.of(fl).off = true }
+// stopTimerLazily ends a wait and leaves the entry in its place.
+func (l *timerList) stopTimerLazily(fl *flow) { l.of(fl).off = true }
 
-// disarm ends a wait and takes the entry out.
-func (l *timerList) disarm(fl *flow) {
+// stopTimer ends a wait and takes the entry out.
+func (l *timerList) stopTimer(fl *flow) {
 	t := l.of(fl)
 	if !t.in {
 		return
@@ -215,24 +215,24 @@ func (l *timerList) disarm(fl *flow) {
 	*t = timer{}
 }
 
-// deadline is when the head may be due, 0 for an empty list.
-func (l *timerList) deadline(budget int64) int64 {
+// findDeadline is when the head may be due, 0 for an empty list.
+func (l *timerList) findDeadline(budget int64) int64 {
 	if l.head == nil {
 		return 0
 	}
 	return l.of(l.head).place + budget
 }
 
-// due is a flow that has waited for budget, nil when there is none.
-func (l *timerList) due(now, budget int64) *flow {
+// findExpired is a flow that has waited for budget, nil when there is none.
+func (l *timerList) findExpired(now, budget int64) *flow {
 	for fl := l.head; fl != nil && l.of(fl).place+budget <= now; fl = l.head {
 		t := *l.of(fl)
-		if t.waiting() && t.since == t.place {
+		if t.isWaiting() && t.since == t.place {
 			return fl
 		}
-		l.disarm(fl)
-		if t.waiting() {
-			l.arm(fl, t.since)
+		l.stopTimer(fl)
+		if t.isWaiting() {
+			l.startTimer(fl, t.since)
 		}
 	}
 	return nil
@@ -240,11 +240,11 @@ func (l *timerList) due(now, budget int64) *flow {
 
 func (l *timerList) clear() {
 	for l.head != nil {
-		l.disarm(l.head)
+		l.stopTimer(l.head)
 	}
 }
 
-// idle says that nothing of fl is pending, so that forgetting it costs no more than a checkpoint later.
-func (fl *flow) idle() bool {
-	return fl.held == 0 && !fl.owed.in && !fl.swait.waiting() && fl.next == nil && fl.t.pieces.len() == 0 && !fl.dirty
+// isIdle says that nothing of fl is pending, so that forgetting it costs no more than a checkpoint later.
+func (fl *flow) isIdle() bool {
+	return fl.held == 0 && !fl.owed.in && !fl.swait.isWaiting() && fl.next == nil && fl.t.pieces.len() == 0 && !fl.dirty
 }

@@ -163,7 +163,7 @@ func FuzzDescriber(f *testing.F) {
 				if u.desc == nil {
 					continue
 				}
-				if why := u.desc.check(); why != "" {
+				if why := u.desc.findDefect(); why != "" {
 					t.Fatalf("makes a descriptor that an engine refuses: %s", why)
 				}
 			}

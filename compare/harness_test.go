@@ -458,7 +458,7 @@ func (o *oracle) checkpoint() {
 }
 
 func gram(buf []byte, p *frame.Parsed) string {
-	from, to, meta := compared(buf, p)
+	from, to, meta := selectCompared(buf, p)
 	return fmt.Sprintf("%x:%s", meta, buf[from:to])
 }
 
@@ -476,7 +476,7 @@ func (o *oracle) released(x *wire) {
 		if x.why == WhyAgreed && !fl.all[s] {
 			o.t.Fatalf("released a %v frame that the secondary did not send", p.Kind)
 		}
-		if quiet(p.Kind) {
+		if isHousekeeping(p.Kind) {
 			fl.all[s] = true // its repetitions tell nothing new
 		}
 		return

@@ -88,8 +88,8 @@ func (q *queue[T]) push(v T) {
 	q.s = append(q.s, v)
 }
 
-// drop removes the first n.
-func (q *queue[T]) drop(n int) {
+// dropFirst removes the first n.
+func (q *queue[T]) dropFirst(n int) {
 	clear(q.s[q.head : q.head+n])
 	q.head += n
 	if q.head == len(q.s) {
@@ -108,7 +108,7 @@ func (q *queue[T]) insert(i int, v T) {
 
 func (q *queue[T]) remove(i int) {
 	if i == 0 {
-		q.drop(1)
+		q.dropFirst(1)
 		return
 	}
 	s := q.s[q.head:]

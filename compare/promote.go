@@ -15,7 +15,7 @@ import "colod/internal/frame"
 // their first frame came.
 func (d *Describer) Promote(int64) (unreleased []*Frame, adjusted []Adjusted) {
 	for _, fl := range d.flows {
-		if !tcp(fl) || !fl.relOK {
+		if !isTCP(fl) || !fl.relOK {
 			continue
 		}
 		for i := range fl.kept.len() {
@@ -25,22 +25,22 @@ func (d *Describer) Promote(int64) (unreleased []*Frame, adjusted []Adjusted) {
 	}
 	for f := d.kept.pop(); f != nil; f = d.kept.pop() {
 		if f.link.agreed {
-			d.free(f)
+			d.freeFrame(f)
 			continue
 		}
 		f.link = heldLink{}
 		unreleased = append(unreleased, f)
 	}
 	for _, fl := range d.ring {
-		if !tcp(fl) || d.flows[fl.key] != fl {
+		if !isTCP(fl) || d.flows[fl.key] != fl {
 			continue
 		}
 		if fl.mapped && (fl.seqOff != 0 || fl.tsOff != 0) {
 			adjusted = append(adjusted, Adjusted{Key: fl.key, SeqOff: fl.seqOff, TSOff: fl.tsOff, HasTS: fl.hasTS,
-				LastTS: uint32(fl.lastTS), Closed: fl.closed()})
+				LastTS: uint32(fl.lastTS), Closed: fl.isClosed()})
 		}
-		if fl.acked && fl.tmpl.Known() && !fl.closed() && (!fl.born || fl.mapped) {
-			unreleased = append(unreleased, fl.madeAck())
+		if fl.acked && fl.tmpl.Known() && !fl.isClosed() && (!fl.born || fl.mapped) {
+			unreleased = append(unreleased, fl.synthesizeAck())
 		}
 	}
 	clear(d.flows)
@@ -50,8 +50,8 @@ func (d *Describer) Promote(int64) (unreleased []*Frame, adjusted []Adjusted) {
 	return unreleased, adjusted
 }
 
-// madeAck is the newest acknowledgement of the guest as a frame of its own, in the guest's space.
-func (fl *dflow) madeAck() *Frame {
+// synthesizeAck is the newest acknowledgement of the guest as a frame of its own, in the guest's space.
+func (fl *dflow) synthesizeAck() *Frame {
 	f := &Frame{Buf: make([]byte, frame.MaxHead), Index: -1}
 	n := fl.tmpl.Make(f.Buf, &frame.Pure{Seq: fl.nxt, Ack: fl.ack, Window: fl.win, HasTS: fl.hasTS, TSVal: fl.ts, TSEcr: fl.ecr})
 	f.Buf = f.Buf[:n]

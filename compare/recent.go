@@ -15,14 +15,14 @@ type recent[F any] struct {
 
 func newRecent[F any]() recent[F] { return recent[F]{make([]*F, 64), 64 - 6} }
 
-// place is where the flow of k is if it is the last of its place.
-func (r *recent[F]) place(k *frame.FlowKey) **F {
+// findSlot is where the flow of k is if it is the last of its place.
+func (r *recent[F]) findSlot(k *frame.FlowKey) **F {
 	h := binary.LittleEndian.Uint64(k.Peer[8:]) + uint64(k.PeerPort)<<16 + uint64(k.GuestPort)
 	return &r.at[h*0x9e3779b97f4a7c15>>r.shift] // Fibonacci hashing: neighbours lie apart
 }
 
-// note puts fl, one of n flows, in the place of k; there are at least four for each.
-func (r *recent[F]) note(k *frame.FlowKey, fl *F, n int) {
+// put puts fl, one of n flows, in the place of k; there are at least four for each.
+func (r *recent[F]) put(k *frame.FlowKey, fl *F, n int) {
 	size := len(r.at)
 	for ; size < 4*n; size *= 2 {
 		r.shift--
@@ -30,12 +30,12 @@ func (r *recent[F]) note(k *frame.FlowKey, fl *F, n int) {
 	if size > len(r.at) {
 		r.at = make([]*F, size)
 	}
-	*r.place(k) = fl
+	*r.findSlot(k) = fl
 }
 
-// drop takes fl out of the place of k.
-func (r *recent[F]) drop(k *frame.FlowKey, fl *F) {
-	if p := r.place(k); *p == fl {
+// remove takes fl out of the place of k.
+func (r *recent[F]) remove(k *frame.FlowKey, fl *F) {
+	if p := r.findSlot(k); *p == fl {
 		*p = nil
 	}
 }

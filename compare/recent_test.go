@@ -16,17 +16,17 @@ func TestRecent(t *testing.T) {
 		k := &all[i].key
 		k.Kind, k.GuestPort, k.PeerPort = frame.KindTCP, 80, uint16(20000+i)
 		k.Peer[15] = byte(i / 1000)
-		r.note(k, &all[i], i+1)
-		if *r.place(k) != &all[i] {
+		r.put(k, &all[i], i+1)
+		if *r.findSlot(k) != &all[i] {
 			t.Fatalf("flow %d is not in its place", i)
 		}
 	}
 	for i := range all {
-		r.note(&all[i].key, &all[i], n)
+		r.put(&all[i].key, &all[i], n)
 	}
 	found := 0
 	for i := range all {
-		if *r.place(&all[i].key) == &all[i] {
+		if *r.findSlot(&all[i].key) == &all[i] {
 			found++
 		}
 	}
@@ -34,9 +34,9 @@ func TestRecent(t *testing.T) {
 		t.Errorf("%d of %d flows are found", found, n)
 	}
 	for i := range all {
-		was := *r.place(&all[i].key)
-		r.drop(&all[i].key, &all[i])
-		if now := *r.place(&all[i].key); now == &all[i] || was != &all[i] && now != was {
+		was := *r.findSlot(&all[i].key)
+		r.remove(&all[i].key, &all[i])
+		if now := *r.findSlot(&all[i].key); now == &all[i] || was != &all[i] && now != was {
 			t.Fatalf("flow %d was taken out: %v in the place of %v", i, now, was)
 		}
 	}

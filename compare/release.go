@@ -16,7 +16,7 @@ func (e *Engine) newRelease(why Why) *Release {
 	return r
 }
 
-func (e *Engine) count(r *Release) {
+func (e *Engine) countRelease(r *Release) {
 	e.stats.Released++
 	e.stats.Bytes += uint64(r.Len())
 	switch r.Reason {
@@ -31,27 +31,27 @@ func (e *Engine) count(r *Release) {
 	}
 }
 
-// whole releases f as it is and ends the loan.
-func (e *Engine) whole(now int64, f *Frame, why Why) {
+// releaseFrame releases f as it is and ends the loan.
+func (e *Engine) releaseFrame(now int64, f *Frame, why Why) {
 	r := e.newRelease(why)
 	r.F, r.Payload[1], r.Last, r.Held = f, len(f.Buf), true, now-f.link.arrived
 	f.link = heldLink{}
-	e.count(r)
+	e.countRelease(r)
 }
 
-// segment releases the stream range [from, to) of f, whose payload covers it; limited says that the header must
+// releaseSegment releases the stream range [from, to) of f, whose payload covers it; limited says that the header must
 // say no more than both sides stand for. With last the loan ends.
-func (e *Engine) segment(now int64, fl *flow, f *Frame, from, to frame.Num, last, limited bool, why Why) {
+func (e *Engine) releaseSegment(now int64, fl *flow, f *Frame, from, to frame.Num, last, limited bool, why Why) {
 	t, p := &fl.t, &f.P
 	h := frame.Header{Seq: p.Seq, Ack: p.Ack, Window: p.Window, TSVal: p.TSVal}
 	if p.Flags&frame.ACK != 0 {
 		if limited && t.p.ok && t.s.ok {
-			h.Ack, h.Window = t.limit()
+			h.Ack, h.Window = t.computeCommonAck()
 			t.limitSACK(f)
 		}
-		e.told(fl, h.Ack, h.Window)
+		e.noteReleasedAck(fl, h.Ack, h.Window)
 	}
-	e.stamp(fl, p, &h)
+	e.clampTimestamp(fl, p, &h)
 	p.SetHeader(f.Buf, h)
 	r := e.newRelease(why)
 	r.F, r.Last, r.Flow, r.Held = f, last, fl.sid, now-f.link.arrived
@@ -82,19 +82,19 @@ func (e *Engine) segment(now int64, fl *flow, f *Frame, from, to frame.Num, last
 	if last {
 		f.link = heldLink{}
 	}
-	e.count(r)
+	e.countRelease(r)
 }
 
 // limitSACK takes the SACK blocks out of f that the secondary does not stand for.
 func (t *tcpState) limitSACK(f *Frame) {
 	if f.P.SACKLen > 0 {
-		f.P.DropSACK(f.Buf, func(l, r frame.Num) bool { return t.s.sack.covers(t.s.ack, l, r) })
+		f.P.DropSACK(f.Buf, func(l, r frame.Num) bool { return t.s.sack.coversRange(t.s.ack, l, r) })
 	}
 }
 
-// stamp keeps released timestamps from going back: a client drops a segment whose timestamp is older than one
+// clampTimestamp keeps released timestamps from going back: a client drops a segment whose timestamp is older than one
 // it has seen (RFC 7323 section 5).
-func (e *Engine) stamp(fl *flow, p *frame.Parsed, h *frame.Header) {
+func (e *Engine) clampTimestamp(fl *flow, p *frame.Parsed, h *frame.Header) {
 	if !p.HasTS {
 		return
 	}
@@ -110,55 +110,55 @@ func (e *Engine) stamp(fl *flow, p *frame.Parsed, h *frame.Header) {
 	t.relTS, t.relTSOK = ts, true
 	if ts.Diff(t.markTS) >= 64 {
 		t.markTS = ts
-		e.mark(fl)
+		e.scheduleWatermark(fl)
 	}
 }
 
-// stamped is whole for a segment, whose timestamp must not go back.
-func (e *Engine) stamped(now int64, fl *flow, f *Frame, why Why) {
+// releaseWholeSegment is whole for a segment, whose timestamp must not go back.
+func (e *Engine) releaseWholeSegment(now int64, fl *flow, f *Frame, why Why) {
 	p := &f.P
 	h := frame.Header{Seq: p.Seq, Ack: p.Ack, Window: p.Window, TSVal: p.TSVal}
-	e.stamp(fl, p, &h)
+	e.clampTimestamp(fl, p, &h)
 	p.SetHeader(f.Buf, h)
-	e.whole(now, f, why)
+	e.releaseFrame(now, f, why)
 	e.out.Releases[len(e.out.Releases)-1].Flow = fl.sid
 }
 
-// pure releases the acknowledgement f now, lowered to what both sides stand for, and ends the loan.
-func (e *Engine) pure(now int64, fl *flow, f *Frame, ack frame.Num, win uint16, why Why) {
+// releasePureAck releases the acknowledgement f now, lowered to what both sides stand for, and ends the loan.
+func (e *Engine) releasePureAck(now int64, fl *flow, f *Frame, ack frame.Num, win uint16, why Why) {
 	t, p := &fl.t, &f.P
 	h := frame.Header{Seq: p.Seq, Ack: ack, Window: win, TSVal: p.TSVal}
 	if t.known && h.Seq.After(t.rel) {
 		h.Seq = t.rel // data before it is still held
 	}
 	t.limitSACK(f)
-	e.stamp(fl, p, &h)
-	e.told(fl, ack, win)
+	e.clampTimestamp(fl, p, &h)
+	e.noteReleasedAck(fl, ack, win)
 	p.SetHeader(f.Buf, h)
-	e.whole(now, f, why)
+	e.releaseFrame(now, f, why)
 }
 
-// headerOnly releases the headers of f without its payload and ends the loan: the client has the payload, and
+// releaseHeader releases the headers of f without its payload and ends the loan: the client has the payload, and
 // wants to be asked for its state.
-func (e *Engine) headerOnly(now int64, fl *flow, f *Frame, why Why) {
+func (e *Engine) releaseHeader(now int64, fl *flow, f *Frame, why Why) {
 	t, p := &fl.t, &f.P
 	h := frame.Header{Seq: p.Seq, Ack: p.Ack, Window: p.Window, TSVal: p.TSVal}
 	if t.p.ok && t.s.ok {
-		h.Ack, h.Window = t.limit()
+		h.Ack, h.Window = t.computeCommonAck()
 		t.limitSACK(f)
 	}
-	e.stamp(fl, p, &h)
+	e.clampTimestamp(fl, p, &h)
 	p.SetHeader(f.Buf, h)
 	r := e.newRelease(why)
 	r.HeadLen = p.Cut(r.Head[:], f.Buf, 0, 0)
 	r.Head[p.L4+13] &^= frame.FIN | frame.PSH
 	r.F, r.Last, r.Held = f, true, now-f.link.arrived
 	f.link = heldLink{}
-	e.count(r)
+	e.countRelease(r)
 }
 
-// madeAck releases an acknowledgement made from the flow's template.
-func (e *Engine) madeAck(fl *flow, ack frame.Num, win uint16, sack *sackSet) {
+// synthesizeAck releases an acknowledgement made from the flow's template.
+func (e *Engine) synthesizeAck(fl *flow, ack frame.Num, win uint16, sack *sackSet) {
 	t := &fl.t
 	if !t.tmpl.Known() {
 		return
@@ -183,6 +183,6 @@ func (e *Engine) madeAck(fl *flow, ack frame.Num, win uint16, sack *sackSet) {
 	}
 	r := e.newRelease(WhyAck)
 	r.HeadLen = t.tmpl.Make(r.Head[:], &a)
-	e.told(fl, ack, win)
-	e.count(r)
+	e.noteReleasedAck(fl, ack, win)
+	e.countRelease(r)
 }

@@ -2,23 +2,23 @@ package compare
 
 import "colod/internal/frame"
 
-// primaryRST handles a reset: it waits for the data before it and for the secondary's.
-func (e *Engine) primaryRST(now int64, fl *flow, f *Frame) {
+// handlePrimaryRST handles a reset: it waits for the data before it and for the secondary's.
+func (e *Engine) handlePrimaryRST(now int64, fl *flow, f *Frame) {
 	t := &fl.t
 	if t.rst != nil {
 		e.stats.Repeated++
-		e.free(f)
+		e.freeFrame(f)
 		return
 	}
-	if !e.keep(now, fl, f, waitRST) {
+	if !e.holdFrame(now, fl, f, waitRST) {
 		return
 	}
 	t.rst = f
-	e.tryRST(now, fl)
+	e.tryReleaseRST(now, fl)
 }
 
-// tryRST releases the held reset if the secondary has sent the same.
-func (e *Engine) tryRST(now int64, fl *flow) {
+// tryReleaseRST releases the held reset if the secondary has sent the same.
+func (e *Engine) tryReleaseRST(now int64, fl *flow) {
 	t := &fl.t
 	f := t.rst
 	if f == nil || t.held.len() > 0 && f.P.Seq.After(t.v) {
@@ -30,14 +30,14 @@ func (e *Engine) tryRST(now int64, fl *flow) {
 			continue
 		}
 		t.rst, t.rstOpen = nil, false
-		e.unkeep(f)
-		e.stamped(now, fl, f, WhyAgreed)
+		e.unholdFrame(f)
+		e.releaseWholeSegment(now, fl, f, WhyAgreed)
 		return
 	}
 }
 
-// clientTCP handles a segment from the client.
-func (e *Engine) clientTCP(fl *flow, p *frame.Parsed) {
+// handleClientTCP handles a segment from the client.
+func (e *Engine) handleClientTCP(fl *flow, p *frame.Parsed) {
 	t := &fl.t
 	if p.Flags&frame.SYN != 0 && p.Flags&frame.ACK != 0 && t.issKnown && p.Ack == t.iss+1 && p.WScale < 0 {
 		t.scale = 0 // the client does not scale, so neither side does (RFC 7323 section 2.2)
@@ -45,7 +45,7 @@ func (e *Engine) clientTCP(fl *flow, p *frame.Parsed) {
 	t.resets.Client(p)
 	if p.Flags&frame.RST != 0 {
 		if t.resets.Taken() {
-			e.swait.disarm(fl)
+			e.swait.stopTimer(fl)
 		}
 		return
 	}
@@ -66,21 +66,21 @@ func (e *Engine) clientTCP(fl *flow, p *frame.Parsed) {
 			continue
 		}
 		t.again.remove(i)
-		e.unkeep(f)
+		e.unholdFrame(f)
 		e.stats.Repeated++
-		e.free(f)
+		e.freeFrame(f)
 	}
 }
 
-// dropReset gives up what is held of a connection that the client has reset: the guests have learned of that at
+// dropResetConnection gives up what is held of a connection that the client has reset: the guests have learned of that at
 // different moments, which is no divergence. Should they not have taken the reset after all, they
 // go on, and repeat what is dropped here as they repeat a lost segment.
-func (e *Engine) dropReset(fl *flow) {
+func (e *Engine) dropResetConnection(fl *flow) {
 	e.stats.Reset += uint64(fl.held)
 	t := &fl.t
 	e.dropHeld(fl)
 	e.dropPieces(fl)
 	t.ask = span{}
-	e.owed.disarm(fl)
-	e.swait.disarm(fl)
+	e.owed.stopTimer(fl)
+	e.swait.stopTimer(fl)
 }

@@ -34,8 +34,8 @@ func (s *sackSet) removeAt(i int) {
 	s.n--
 }
 
-// prune forgets what ack covers.
-func (s *sackSet) prune(ack frame.Num) {
+// dropAcknowledged forgets what ack covers.
+func (s *sackSet) dropAcknowledged(ack frame.Num) {
 	for i := 0; i < s.n; {
 		if s.b[i][1].AtMost(ack) {
 			s.removeAt(i)
@@ -45,8 +45,8 @@ func (s *sackSet) prune(ack frame.Num) {
 	}
 }
 
-// covers says whether [l, r) is known given all before ack.
-func (s *sackSet) covers(ack, l, r frame.Num) bool {
+// coversRange says whether [l, r) is known given all before ack.
+func (s *sackSet) coversRange(ack, l, r frame.Num) bool {
 	if r.AtMost(ack) {
 		return true
 	}

@@ -324,7 +324,7 @@ func flagNames(f uint8) string {
 // show is a frame in the words of the scenario.
 func (s *scene) show(p *frame.Parsed, buf []byte, iss uint32) string {
 	if p.Kind != frame.KindTCP {
-		from, to, _ := compared(buf, p)
+		from, to, _ := selectCompared(buf, p)
 		return fmt.Sprintf("%s %q", p.Kind, buf[from:to])
 	}
 	var b strings.Builder

@@ -6,14 +6,14 @@ import "colod/internal/frame"
 func (e *Engine) Descriptor(now int64, d *Descriptor) {
 	if e.solo && !e.holding {
 		if int32(d.Epoch-e.epoch) > 0 {
-			e.later(d)
+			e.queueEarlyDescriptor(d)
 		}
 		return
 	}
 	switch {
 	case d.Epoch == e.epoch && !e.solo && !e.buffer:
 	case d.Epoch == e.epoch+1 && e.holding:
-		e.later(d)
+		e.queueEarlyDescriptor(d)
 		return
 	default:
 		e.stats.Stale++
@@ -24,43 +24,43 @@ func (e *Engine) Descriptor(now int64, d *Descriptor) {
 		if r <= reasonInvalid || r >= reasonEnd {
 			r = ReasonProtocol
 		}
-		e.diverge(now, nil, Divergence{Reason: r, Detail: "reported by the secondary's node"})
+		e.reportDivergence(now, nil, Divergence{Reason: r, Detail: "reported by the secondary's node"})
 		return
 	}
-	if why := d.check(); why != "" {
-		e.diverge(now, nil, Divergence{Reason: ReasonProtocol, Seq: d.Seq, Len: d.Len, Detail: why})
+	if why := d.findDefect(); why != "" {
+		e.reportDivergence(now, nil, Divergence{Reason: ReasonProtocol, Seq: d.Seq, Len: d.Len, Detail: why})
 		return
 	}
-	fl := e.flowOf(d)
+	fl := e.resolveFlow(d)
 	if fl == nil {
 		return
 	}
 	fl.touched = true
 	if d.Kind != DescribeTCP {
-		e.complete(now, fl)
+		e.finishPostponed(now, fl)
 	}
 	if d.KTime != 0 {
 		fl.sTime = d.KTime
 	}
 	switch {
 	case fl.key.Kind != frame.KindTCP && d.Kind == DescribeDatagram:
-		e.secondaryDatagram(now, fl, d)
+		e.handleSecondaryDatagram(now, fl, d)
 	case fl.key.Kind != frame.KindTCP || d.Kind == DescribeDatagram:
-		e.diverge(now, fl, Divergence{Reason: ReasonProtocol, Detail: "descriptor of another kind than its flow"})
+		e.reportDivergence(now, fl, Divergence{Reason: ReasonProtocol, Detail: "descriptor of another kind than its flow"})
 	case d.Kind == DescribeTCP:
-		e.secondaryTCP(now, fl, d)
+		e.handleSecondaryTCP(now, fl, d)
 	case d.Kind == DescribeReply:
-		e.reply(now, fl, d)
+		e.handleReply(now, fl, d)
 	case d.Kind == DescribeGone:
-		e.gone(now, fl, d)
+		e.handleGone(now, fl, d)
 	}
 	if !fl.dead {
-		e.watch(now, fl)
+		e.updateSecondaryTimer(now, fl)
 	}
 }
 
-// later keeps a descriptor of the epoch that begins when the checkpoint ends.
-func (e *Engine) later(d *Descriptor) {
+// queueEarlyDescriptor keeps a descriptor of the epoch that begins when the checkpoint ends.
+func (e *Engine) queueEarlyDescriptor(d *Descriptor) {
 	if len(e.early) >= e.cfg.MaxPieces {
 		e.stats.EarlyDropped++
 		return
@@ -70,8 +70,8 @@ func (e *Engine) later(d *Descriptor) {
 	e.early = append(e.early, c)
 }
 
-// check says what is wrong with d by itself, "" when nothing is.
-func (d *Descriptor) check() string {
+// findDefect says what is wrong with d by itself, "" when nothing is.
+func (d *Descriptor) findDefect() string {
 	if d.Kind <= descriptorInvalid || d.Kind >= descriptorEnd {
 		return "descriptor of unknown kind"
 	}
@@ -102,19 +102,19 @@ func (d *Descriptor) check() string {
 	return ""
 }
 
-// secondaryTCP handles a segment of the secondary's guest.
-func (e *Engine) secondaryTCP(now int64, fl *flow, d *Descriptor) {
+// handleSecondaryTCP handles a segment of the secondary's guest.
+func (e *Engine) handleSecondaryTCP(now int64, fl *flow, d *Descriptor) {
 	t := &fl.t
 	if d.Flags&(frame.SYN|frame.FIN|frame.RST) != 0 {
-		e.complete(now, fl)
+		e.finishPostponed(now, fl)
 	}
 	if d.Flags&frame.SYN != 0 {
-		e.secondarySYN(now, fl, d)
+		e.handleSecondarySYN(now, fl, d)
 		return
 	}
 	if t.known && d.Flags&frame.RST == 0 {
 		if off := d.Seq.Diff(t.v); off > maxOffset || off < -maxOffset {
-			e.diverge(now, fl, Divergence{Reason: ReasonProtocol, Seq: d.Seq, Len: d.Len,
+			e.reportDivergence(now, fl, Divergence{Reason: ReasonProtocol, Seq: d.Seq, Len: d.Len,
 				Detail: "descriptor far from the agreed position"})
 			return
 		}
@@ -127,7 +127,7 @@ func (e *Engine) secondaryTCP(now int64, fl *flow, d *Descriptor) {
 		t.sRST[t.nRST] = rstMark{d.Seq, d.Ack}
 		t.nRST++
 		t.rstOpen = true
-		e.tryRST(now, fl)
+		e.tryReleaseRST(now, fl)
 		return
 	}
 	repeated := false
@@ -137,10 +137,10 @@ func (e *Engine) secondaryTCP(now int64, fl *flow, d *Descriptor) {
 			t.s.sack.add(b[0], b[1])
 		}
 		before := t.s.ack
-		t.s.take(d.Ack, d.Window, t.scale, false)
+		t.s.recordAck(d.Ack, d.Window, t.scale, false)
 		if fl.owed.in && t.s.ack.After(before) {
-			e.owed.disarm(fl) // it follows: the wait begins anew
-			e.owed.arm(fl, now)
+			e.owed.stopTimer(fl) // it follows: the wait begins anew
+			e.owed.startTimer(fl, now)
 		}
 	}
 	if d.Flags&frame.FIN != 0 && !t.sFIN {
@@ -150,23 +150,23 @@ func (e *Engine) secondaryTCP(now int64, fl *flow, d *Descriptor) {
 		e.addPieces(now, fl, d)
 	}
 	if (d.Len > 0 || fl.late) && t.held.len() > 0 && d.Flags&frame.FIN == 0 && !repeated {
-		e.postpone(now, fl)
+		e.postponeFlow(now, fl)
 		return
 	}
-	e.complete(now, fl)
+	e.finishPostponed(now, fl)
 	if d.Len > 0 || d.Flags&frame.FIN != 0 {
-		e.advance(now, fl)
+		e.advanceStream(now, fl)
 	}
-	e.consider(now, fl, repeated)
+	e.serveAcksAndRetransmits(now, fl, repeated)
 }
 
-// consider looks at what a segment of the secondary allows beside the release of data.
-func (e *Engine) consider(now int64, fl *flow, repeated bool) {
+// serveAcksAndRetransmits looks at what a segment of the secondary allows beside the release of data.
+func (e *Engine) serveAcksAndRetransmits(now int64, fl *flow, repeated bool) {
 	if fl.t.p.ok {
-		e.secondaryAck(now, fl, repeated)
+		e.releaseCommonAck(now, fl, repeated)
 	}
 	if fl.t.again.len() > 0 {
-		e.askAgain(fl)
+		e.requestRetransmitDigests(fl)
 	}
 }
 
@@ -174,7 +174,7 @@ func (e *Engine) consider(now int64, fl *flow, repeated bool) {
 func (e *Engine) addPieces(now int64, fl *flow, d *Descriptor) {
 	t := &fl.t
 	if e.npieces+len(d.Digests) > e.cfg.MaxPieces {
-		e.overflow(now, "described ranges")
+		e.reportOverflow(now, "described ranges")
 		if e.npieces+len(d.Digests) > 2*e.cfg.MaxPieces {
 			return
 		}
@@ -207,8 +207,8 @@ func (e *Engine) addPiece(t *tcpState, pc piece) {
 	}
 }
 
-// secondarySYN handles a SYN of the secondary's guest.
-func (e *Engine) secondarySYN(now int64, fl *flow, d *Descriptor) {
+// handleSecondarySYN handles a SYN of the secondary's guest.
+func (e *Engine) handleSecondarySYN(now int64, fl *flow, d *Descriptor) {
 	t := &fl.t
 	if !t.pSYN && fl.pSeen {
 		return // repeated from before the checkpoint
@@ -217,13 +217,13 @@ func (e *Engine) secondarySYN(now int64, fl *flow, d *Descriptor) {
 		if !t.pSYN {
 			t.synHasAck, t.synAck = true, d.Ack
 		}
-		t.s.take(d.Ack, d.Window, uint8(min(max(d.WScale, 0), 14)), true)
+		t.s.recordAck(d.Ack, d.Window, uint8(min(max(d.WScale, 0), 14)), true)
 	}
 	if !t.sSYN {
 		t.sSYN = true
 		t.sOpt = synOptions{mss: d.MSS, wscale: d.WScale, sackPerm: d.SACKPerm, hasTS: d.HasTS}
 	}
 	if t.syn != nil {
-		e.trySYN(now, fl)
+		e.tryReleaseSYN(now, fl)
 	}
 }

@@ -27,29 +27,29 @@ var byteType = reflect.TypeFor[byte]()
 // Snapshot appends the state of e to b. Out must be empty: it belongs after Out and its Reset.
 func (e *Engine) Snapshot(b []byte) []byte {
 	s := snapWriter{b: b, ids: map[unsafe.Pointer]uint64{}}
-	s.uint(layout())
+	s.writeUint(hashLayout())
 	root := reflect.ValueOf(e).Elem()
 	for i := range root.NumField() {
 		if !notSaved[root.Type().Field(i).Name] {
-			s.value(root.Field(i))
+			s.writeValue(root.Field(i))
 		}
 	}
 	for len(s.todo) > 0 {
 		v := s.todo[0]
 		s.todo = s.todo[1:]
-		s.value(v)
+		s.writeValue(v)
 	}
 	return s.b
 }
 
 // Restore brings e, a new engine with the configuration of the one that made the snapshot, into its state.
 func (e *Engine) Restore(b []byte) error {
-	return e.restore(&snapReader{b: b, room: leastRoom + roomPerByte*len(b)})
+	return e.readSnapshot(&snapReader{b: b, room: leastRoom + roomPerByte*len(b)})
 }
 
-func (e *Engine) restore(s *snapReader) error {
-	switch s.uint() {
-	case layout():
+func (e *Engine) readSnapshot(s *snapReader) error {
+	switch s.readUint() {
+	case hashLayout():
 	case hastyLayout:
 		s.hasty = true
 	case timerLayout:
@@ -62,7 +62,7 @@ func (e *Engine) restore(s *snapReader) error {
 	root := reflect.ValueOf(e).Elem()
 	for i := range root.NumField() {
 		if f := root.Type().Field(i); !notSaved[f.Name] && s.hasField(f) {
-			s.value(root.Field(i))
+			s.readValue(root.Field(i))
 		}
 	}
 	e.hasty = e.hasty || s.hasty
@@ -70,7 +70,7 @@ func (e *Engine) restore(s *snapReader) error {
 		e.timerOnly, e.holdMax = true, 0
 	}
 	for i := 0; i < len(s.objects); i++ {
-		s.value(s.objects[i])
+		s.readValue(s.objects[i])
 	}
 	if s.err == nil && len(s.b) > 0 {
 		s.err = fmt.Errorf("%w: %d bytes are left", ErrSnapshot, len(s.b))
@@ -98,8 +98,8 @@ const releasedLayout = 9041098958031234616
 
 var resetsType = reflect.TypeFor[frame.Resets]()
 
-// layout is a number for the types that a snapshot is made of.
-func layout() uint64 {
+// hashLayout is a number for the types that a snapshot is made of.
+func hashLayout() uint64 {
 	h := uint64(14695981039346656037)
 	seen := map[reflect.Type]bool{}
 	add := func(s string) {
@@ -138,8 +138,8 @@ func layout() uint64 {
 	return h
 }
 
-// open is v without the protection of unexported fields; v must be addressable.
-func open(v reflect.Value) reflect.Value {
+// makeSettable is v without the protection of unexported fields; v must be addressable.
+func makeSettable(v reflect.Value) reflect.Value {
 	return reflect.NewAt(v.Type(), unsafe.Pointer(v.UnsafeAddr())).Elem()
 }
 
@@ -150,9 +150,9 @@ type snapWriter struct {
 	todo []reflect.Value
 }
 
-func (s *snapWriter) uint(n uint64) { s.b = binary.AppendUvarint(s.b, n) }
+func (s *snapWriter) writeUint(n uint64) { s.b = binary.AppendUvarint(s.b, n) }
 
-func (s *snapWriter) value(v reflect.Value) {
+func (s *snapWriter) writeValue(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Bool:
 		if v.Bool() {
@@ -163,33 +163,33 @@ func (s *snapWriter) value(v reflect.Value) {
 	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
 		s.b = binary.AppendVarint(s.b, v.Int())
 	case reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
-		s.uint(v.Uint())
+		s.writeUint(v.Uint())
 	case reflect.String:
-		s.uint(uint64(v.Len()))
+		s.writeUint(uint64(v.Len()))
 		s.b = append(s.b, v.String()...)
 	case reflect.Struct:
 		for i := range v.NumField() {
-			s.value(v.Field(i))
+			s.writeValue(v.Field(i))
 		}
 	case reflect.Array:
 		for i := range v.Len() {
-			s.value(v.Index(i))
+			s.writeValue(v.Index(i))
 		}
 	case reflect.Slice:
-		s.uint(uint64(v.Len()))
+		s.writeUint(uint64(v.Len()))
 		if v.Type().Elem() == byteType {
 			s.b = append(s.b, v.Bytes()...)
 			return
 		}
 		for i := range v.Len() {
-			s.value(v.Index(i))
+			s.writeValue(v.Index(i))
 		}
 	case reflect.Map:
-		s.uint(uint64(v.Len()))
-		s.entries(v)
+		s.writeUint(uint64(v.Len()))
+		s.writeMap(v)
 	case reflect.Pointer:
 		if v.IsNil() {
-			s.uint(0)
+			s.writeUint(0)
 			return
 		}
 		p := v.UnsafePointer()
@@ -200,15 +200,15 @@ func (s *snapWriter) value(v reflect.Value) {
 			s.ids[p] = id
 			s.todo = append(s.todo, v.Elem())
 		}
-		s.uint(id)
+		s.writeUint(id)
 	case reflect.Func:
 	default:
 		panic("compare: no snapshot of a " + v.Kind().String())
 	}
 }
 
-// entries writes a map in the order of its keys, so that equal states make equal snapshots.
-func (s *snapWriter) entries(v reflect.Value) {
+// writeMap writes a map in the order of its keys, so that equal states make equal snapshots.
+func (s *snapWriter) writeMap(v reflect.Value) {
 	type entry struct {
 		key   []byte
 		value reflect.Value
@@ -216,13 +216,13 @@ func (s *snapWriter) entries(v reflect.Value) {
 	all := make([]entry, 0, v.Len())
 	for it := v.MapRange(); it.Next(); {
 		k := snapWriter{}
-		k.value(it.Key())
+		k.writeValue(it.Key())
 		all = append(all, entry{k.b, it.Value()})
 	}
 	slices.SortFunc(all, func(a, b entry) int { return bytes.Compare(a.key, b.key) })
 	for _, x := range all {
 		s.b = append(s.b, x.key...)
-		s.value(x.value)
+		s.writeValue(x.value)
 	}
 }
 
@@ -243,117 +243,117 @@ type snapReader struct {
 	objects   []reflect.Value // by number, from 1
 }
 
-func (s *snapReader) uint() uint64 {
+func (s *snapReader) readUint() uint64 {
 	n, k := binary.Uvarint(s.b)
 	if k <= 0 {
-		s.fail()
+		s.markDamaged()
 		return 0
 	}
 	s.b = s.b[k:]
 	return n
 }
 
-func (s *snapReader) fail() {
+func (s *snapReader) markDamaged() {
 	if s.err == nil {
 		s.err = fmt.Errorf("%w: it is damaged", ErrSnapshot)
 	}
 	s.b = nil
 }
 
-// size is a number of things that take at least a byte each.
-func (s *snapReader) size() int {
-	n := s.uint()
+// readCount is a number of things that take at least a byte each.
+func (s *snapReader) readCount() int {
+	n := s.readUint()
 	if n > uint64(len(s.b)) {
-		s.fail()
+		s.markDamaged()
 		return 0
 	}
 	return int(n)
 }
 
-// take counts the memory for n things of type t before it is made. False means that the snapshot asks for more than one of its size can.
-func (s *snapReader) take(n int, t reflect.Type) bool {
+// reserveMemory counts the memory for n things of type t before it is made. False means that the snapshot asks for more than one of its size can.
+func (s *snapReader) reserveMemory(n int, t reflect.Type) bool {
 	size := int(t.Size()) + 1
 	if n > s.room/size {
-		s.fail()
+		s.markDamaged()
 		return false
 	}
 	s.room -= n * size
 	return true
 }
 
-func (s *snapReader) value(v reflect.Value) {
+func (s *snapReader) readValue(v reflect.Value) {
 	if s.err != nil {
 		return
 	}
-	v = open(v)
+	v = makeSettable(v)
 	if s.released && v.Type() == resetsType {
-		v = open(v.FieldByName("taken"))
+		v = makeSettable(v.FieldByName("taken"))
 	}
 	switch v.Kind() {
 	case reflect.Bool:
-		v.SetBool(s.uint() != 0)
+		v.SetBool(s.readUint() != 0)
 	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
 		n, k := binary.Varint(s.b)
 		if k <= 0 || v.OverflowInt(n) {
-			s.fail()
+			s.markDamaged()
 			return
 		}
 		s.b = s.b[k:]
 		v.SetInt(n)
 	case reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
-		n := s.uint()
+		n := s.readUint()
 		if v.OverflowUint(n) {
-			s.fail()
+			s.markDamaged()
 			return
 		}
 		v.SetUint(n)
 	case reflect.String:
-		n := s.size()
+		n := s.readCount()
 		v.SetString(string(s.b[:n]))
 		s.b = s.b[n:]
 	case reflect.Struct:
 		for i := range v.NumField() {
 			if !s.hasty || s.hasField(v.Type().Field(i)) {
-				s.value(v.Field(i))
+				s.readValue(v.Field(i))
 			}
 		}
 	case reflect.Array:
 		for i := range v.Len() {
-			s.value(v.Index(i))
+			s.readValue(v.Index(i))
 		}
 	case reflect.Slice:
-		s.slice(v)
+		s.readSlice(v)
 	case reflect.Map:
-		n := s.size()
+		n := s.readCount()
 		if n == 0 {
 			if !v.IsNil() {
 				v.Clear()
 			}
 			return
 		}
-		if !s.take(n, v.Type().Key()) || !s.take(n, v.Type().Elem()) {
+		if !s.reserveMemory(n, v.Type().Key()) || !s.reserveMemory(n, v.Type().Elem()) {
 			return
 		}
 		m := reflect.MakeMapWithSize(v.Type(), n)
 		for range n {
 			k, e := reflect.New(v.Type().Key()).Elem(), reflect.New(v.Type().Elem()).Elem()
-			s.value(k)
-			s.value(e)
+			s.readValue(k)
+			s.readValue(e)
 			m.SetMapIndex(k, e)
 		}
 		v.Set(m)
 	case reflect.Pointer:
-		s.pointer(v)
+		s.readPointer(v)
 	}
 }
 
-func (s *snapReader) slice(v reflect.Value) {
-	n := s.size()
+func (s *snapReader) readSlice(v reflect.Value) {
+	n := s.readCount()
 	if n == 0 {
 		v.SetZero()
 		return
 	}
-	if !s.take(n, v.Type().Elem()) {
+	if !s.reserveMemory(n, v.Type().Elem()) {
 		return
 	}
 	sl := reflect.MakeSlice(v.Type(), n, n)
@@ -364,30 +364,30 @@ func (s *snapReader) slice(v reflect.Value) {
 		return
 	}
 	for i := range n {
-		s.value(sl.Index(i))
+		s.readValue(sl.Index(i))
 	}
 }
 
-func (s *snapReader) pointer(v reflect.Value) {
-	id := s.uint()
+func (s *snapReader) readPointer(v reflect.Value) {
+	id := s.readUint()
 	switch {
 	case id == 0:
 		v.SetZero()
 	case id <= uint64(len(s.objects)):
 		o := s.objects[id-1]
 		if o.Type() != v.Type().Elem() {
-			s.fail()
+			s.markDamaged()
 			return
 		}
 		v.Set(o.Addr())
 	case id == uint64(len(s.objects))+1:
-		if !s.take(1, v.Type().Elem()) {
+		if !s.reserveMemory(1, v.Type().Elem()) {
 			return
 		}
 		o := reflect.New(v.Type().Elem())
 		s.objects = append(s.objects, o.Elem())
 		v.Set(o)
 	default:
-		s.fail()
+		s.markDamaged()
 	}
 }

@@ -125,27 +125,27 @@ func TestSnapshotMemory(t *testing.T) {
 	}
 	real := w.e.Snapshot(nil)
 	s := snapReader{b: real, room: roomPerByte * len(real)}
-	if err := NewEngine(w.e.cfg).restore(&s); err != nil || s.room < roomPerByte*len(real)/3 {
+	if err := NewEngine(w.e.cfg).readSnapshot(&s); err != nil || s.room < roomPerByte*len(real)/3 {
 		t.Errorf("a real snapshot of %d bytes leaves %d of %d bytes: %v", len(real), s.room, roomPerByte*len(real), err)
 	}
 
 	// A list of flows of which none follows: each costs three bytes.
 	evil := snapWriter{ids: map[unsafe.Pointer]uint64{}}
-	evil.uint(layout())
+	evil.writeUint(hashLayout())
 	root := reflect.ValueOf(NewEngine(Config{})).Elem()
 	for i := range root.NumField() {
 		name := root.Type().Field(i).Name
 		if name == "ring" {
 			const n = 1 << 20
-			evil.uint(n)
+			evil.writeUint(n)
 			for range n {
 				evil.next++
-				evil.uint(evil.next)
+				evil.writeUint(evil.next)
 			}
 			break
 		}
 		if !notSaved[name] {
-			evil.value(root.Field(i))
+			evil.writeValue(root.Field(i))
 		}
 	}
 	var before, after runtime.MemStats

@@ -62,22 +62,22 @@ func (e *Engine) noteAgreed(now int64, fl *flow, f *Frame) {
 	}
 }
 
-// ackBudget is the budget of the acknowledgement that has waited longest.
-func (e *Engine) ackBudget() int64 {
+// computeAckTimeout is the budget of the acknowledgement that has waited longest.
+func (e *Engine) computeAckTimeout() int64 {
 	if e.owed.head == nil {
 		return 0
 	}
 	return max(e.computeTimeout(e.owed.head.owed.since), int64(e.cfg.AckHold))
 }
 
-func (e *Engine) silenceBudget() int64 { return max(e.hold*silenceFactor, int64(silenceLeast)) }
+func (e *Engine) computeSilenceTimeout() int64 { return max(e.hold*silenceFactor, int64(silenceLeast)) }
 
 // Deadline is the time at which Tick may have something to do, 0 when nothing waits.
 func (e *Engine) Deadline() int64 {
 	if e.solo || e.holding || e.buffer {
 		return 0
 	}
-	d := pickEarlier(e.owed.deadline(e.ackBudget()), e.swait.deadline(e.silenceBudget()))
+	d := pickEarlier(e.owed.findDeadline(e.computeAckTimeout()), e.swait.findDeadline(e.computeSilenceTimeout()))
 	if f := e.held.head; f != nil {
 		d = pickEarlier(d, f.link.arrived+e.computeTimeout(f.link.arrived))
 		d = pickEarlier(d, e.findEvidenceDeadline(f))
@@ -90,7 +90,7 @@ func (e *Engine) Deadline() int64 {
 
 // Tick reports what has waited too long.
 func (e *Engine) Tick(now int64) {
-	e.completeAll(now)
+	e.finishAllPostponed(now)
 	if d := e.Deadline(); d == 0 || now < d {
 		return
 	}
@@ -98,8 +98,8 @@ func (e *Engine) Tick(now int64) {
 	if f := e.held.head; f != nil {
 		if over, by := e.weighEvidence(now, f, now >= f.link.arrived+e.computeTimeout(f.link.arrived)); over {
 			overtaken, passed := by == evidenceCrossed && e.isOvertaken(f), by != noEvidence || e.isPassed(now, f)
-			e.newRound()
-			e.tooLong(now, f)
+			e.startRound()
+			e.reportTimeout(now, f)
 			if d := e.findSilence(before); d != nil {
 				d.Overtaken, d.Passed = overtaken, passed
 				if by == noEvidence {
@@ -109,21 +109,21 @@ func (e *Engine) Tick(now int64) {
 			return
 		}
 	}
-	if fl := e.owed.due(now, e.ackBudget()); fl != nil {
-		e.newRound()
-		e.owedTooLong(now, fl)
+	if fl := e.owed.findExpired(now, e.computeAckTimeout()); fl != nil {
+		e.startRound()
+		e.reportAckTimeout(now, fl)
 		if e.findSilence(before) != nil {
 			e.raiseTimeout(now)
 		}
 		return
 	}
-	if fl := e.swait.due(now, e.silenceBudget()); fl != nil {
-		e.newRound()
+	if fl := e.swait.findExpired(now, e.computeSilenceTimeout()); fl != nil {
+		e.startRound()
 		d := Divergence{Reason: ReasonSilencePrimary, Seq: fl.t.v}
 		if fl.t.pieces.len() > 0 {
 			d.Len = fl.t.pieces.at(0).n
 		}
-		e.diverge(now, fl, d)
+		e.reportDivergence(now, fl, d)
 	}
 }
 
@@ -136,21 +136,21 @@ func (e *Engine) findSilence(n int) *Divergence {
 	return nil
 }
 
-// newRound lets divergences be reported anew: no checkpoint followed the last report.
-func (e *Engine) newRound() {
+// startRound lets divergences be reported anew: no checkpoint followed the last report.
+func (e *Engine) startRound() {
 	if e.silentAt != 0 {
 		e.round++
 		e.silentAt = 0
 	}
 }
 
-// owedTooLong reports an acknowledgement or window of the primary that the secondary does not give.
-func (e *Engine) owedTooLong(now int64, fl *flow) {
+// reportAckTimeout reports an acknowledgement or window of the primary that the secondary does not give.
+func (e *Engine) reportAckTimeout(now int64, fl *flow) {
 	t := &fl.t
 	if t.resets.Taken() {
-		e.dropReset(fl)
+		e.dropResetConnection(fl)
 		return
 	}
-	e.diverge(now, fl, Divergence{Reason: ReasonSilenceSecondary, Seq: t.v,
+	e.reportDivergence(now, fl, Divergence{Reason: ReasonSilenceSecondary, Seq: t.v,
 		Detail: fmt.Sprintf("the primary acknowledges %d with window %d, the secondary %d with %d", t.p.ack, t.p.win, t.s.ack, t.s.win)})
 }

@@ -65,7 +65,7 @@ func (t *Tolerance) Check() string {
 		return "a header is part of a tcp stream"
 	case t.Header != "" && strings.ContainsAny(t.Header, ": \t\r\n"):
 		return fmt.Sprintf("%q is not a header's name", t.Header)
-	case framing(t.Header):
+	case isFramingHeader(t.Header):
 		return fmt.Sprintf("header %s says how the body is cut: a difference there is one of the body", t.Header)
 	case t.Pattern != nil && t.Pattern.NumSubexp() != 1:
 		return fmt.Sprintf("the pattern has %d groups; put the part that may differ into one (...)", t.Pattern.NumSubexp())
@@ -75,8 +75,8 @@ func (t *Tolerance) Check() string {
 	return ""
 }
 
-// framing says whether a client cuts a response's body by the header.
-func framing(header string) bool {
+// isFramingHeader says whether a client cuts a response's body by the header.
+func isFramingHeader(header string) bool {
 	for _, h := range [...]string{"Content-Length", "Transfer-Encoding", "Content-Range", "Connection", "Upgrade"} {
 		if strings.EqualFold(header, h) {
 			return true
@@ -85,8 +85,8 @@ func framing(header string) bool {
 	return false
 }
 
-// matches says whether the rule is about the flow.
-func (t *Tolerance) matches(k *frame.FlowKey) bool {
+// appliesTo says whether the rule is about the flow.
+func (t *Tolerance) appliesTo(k *frame.FlowKey) bool {
 	return t.Kind == k.Kind && (t.Port == 0 || t.Port == k.GuestPort) && (t.PeerPort == 0 || t.PeerPort == k.PeerPort)
 }
 
@@ -101,8 +101,8 @@ type window struct {
 // run is a range of differing bytes.
 type run struct{ from, to int }
 
-// runs are the differences, nil when there are none or too many.
-func (w *window) runs() []run {
+// findRuns are the differences, nil when there are none or too many.
+func (w *window) findRuns() []run {
 	var all []run
 	for i := w.from; i < w.to; i++ {
 		if w.mine[i] == w.theirs[i] {
@@ -120,10 +120,10 @@ func (w *window) runs() []run {
 	return all
 }
 
-// tolerate says whether every difference in w is one that a rule declares harmless, and by[i] how many bytes
+// coverDifferences says whether every difference in w is one that a rule declares harmless, and by[i] how many bytes
 // rule rules[i] hid. When one is not, first is where the first such difference lies within the compared range.
-func tolerate(all []Tolerance, rules []int, w *window) (by []int, first int, ok bool) {
-	left := w.runs()
+func coverDifferences(all []Tolerance, rules []int, w *window) (by []int, first int, ok bool) {
+	left := w.findRuns()
 	if len(left) == 0 {
 		return nil, 0, false
 	}
@@ -132,7 +132,7 @@ func tolerate(all []Tolerance, rules []int, w *window) (by []int, first int, ok 
 		t := &all[r]
 		rest := left[:0]
 		for _, d := range left {
-			if t.covers(w, d) {
+			if t.coversRun(w, d) {
 				by[i] += d.to - d.from
 			} else {
 				rest = append(rest, d)
@@ -145,7 +145,7 @@ func tolerate(all []Tolerance, rules []int, w *window) (by []int, first int, ok 
 	return nil, left[0].from - w.from, false
 }
 
-func (t *Tolerance) covers(w *window, d run) bool {
+func (t *Tolerance) coversRun(w *window, d run) bool {
 	switch {
 	case t.Header != "":
 		return t.coversHeader(w, d)
@@ -158,8 +158,8 @@ func (t *Tolerance) covers(w *window, d run) bool {
 // coversPattern looks for a match that has the same place and length on both sides and d within its group.
 func (t *Tolerance) coversPattern(w *window, d run) bool {
 	lo, hi := max(0, d.from-maxLook), min(len(w.mine), d.to+maxLook)
-	theirs := matchesOf(t.Pattern, w.theirs[lo:hi])
-	for _, m := range matchesOf(t.Pattern, w.mine[lo:hi]) {
+	theirs := findMatches(t.Pattern, w.theirs[lo:hi])
+	for _, m := range findMatches(t.Pattern, w.mine[lo:hi]) {
 		a, b := m[2]+lo, m[3]+lo
 		if d.from < a || d.to > b || b-a > MaxToleratedRun || (m[1]-m[0])-(m[3]-m[2]) < leastAnchor {
 			continue
@@ -173,9 +173,9 @@ func (t *Tolerance) coversPattern(w *window, d run) bool {
 	return false
 }
 
-// matchesOf are the matches of re in b, each with its one group. A byte is one character of Latin-1, so that
+// findMatches are the matches of re in b, each with its one group. A byte is one character of Latin-1, so that
 // patterns such as \x81 mean bytes.
-func matchesOf(re *regexp.Regexp, b []byte) [][4]int {
+func findMatches(re *regexp.Regexp, b []byte) [][4]int {
 	chars, at := make([]byte, 0, 2*len(b)), make([]int, 0, 2*len(b)+1)
 	for i, c := range b {
 		if at = append(at, i); c < 0x80 {
@@ -209,34 +209,34 @@ func (t *Tolerance) coversHeader(w *window, d run) bool {
 		return false
 	}
 	// The blanks around the value are not of it (RFC 9110 section 5.5).
-	for value < end && blank(w.mine[value]) {
+	for value < end && isBlank(w.mine[value]) {
 		value++
 	}
-	for end > value && blank(w.mine[end-1]) {
+	for end > value && isBlank(w.mine[end-1]) {
 		end--
 	}
 	if d.from < value || d.to > end {
 		return false
 	}
 	for i := d.from; i < d.to; i++ {
-		if !text(w.mine[i]) || !text(w.theirs[i]) {
+		if !isText(w.mine[i]) || !isText(w.theirs[i]) {
 			return false
 		}
 	}
-	if !w.inHead(line) {
+	if !w.isInHead(line) {
 		return false
 	}
 	if !strings.EqualFold(t.Header, "date") {
 		return true
 	}
-	a, aok := httpDate(w.mine[value:end])
-	b, bok := httpDate(w.theirs[value:end])
+	a, aok := parseHTTPDate(w.mine[value:end])
+	b, bok := parseHTTPDate(w.theirs[value:end])
 	return aok && bok && max(a-b, b-a) <= MaxDateSkew
 }
 
-// inHead says whether the line that begins at line belongs to the head of a response whose status line
+// isInHead says whether the line that begins at line belongs to the head of a response whose status line
 // begins a segment.
-func (w *window) inHead(line int) bool {
+func (w *window) isInHead(line int) bool {
 	for at := line; at > 0 && line-at < maxHead; {
 		prev := at - 1
 		if w.mine[prev] != '\n' {
@@ -251,7 +251,7 @@ func (w *window) inHead(line int) bool {
 				return true
 			}
 		}
-		if !headerLine(w.mine[from:prev]) {
+		if !isHeaderLine(w.mine[from:prev]) {
 			return false
 		}
 		at = from
@@ -259,8 +259,8 @@ func (w *window) inHead(line int) bool {
 	return false
 }
 
-// headerLine says whether b, without its end of line, can be a header field: a name of token characters, a colon.
-func headerLine(b []byte) bool {
+// isHeaderLine says whether b, without its end of line, can be a header field: a name of token characters, a colon.
+func isHeaderLine(b []byte) bool {
 	for i, c := range b {
 		switch {
 		case c == ':':
@@ -272,17 +272,17 @@ func headerLine(b []byte) bool {
 	return false
 }
 
-func text(c byte) bool { return c >= ' ' && c != 0x7f || c == '\t' }
+func isText(c byte) bool { return c >= ' ' && c != 0x7f || c == '\t' }
 
-func blank(c byte) bool { return c == ' ' || c == '\t' }
+func isBlank(c byte) bool { return c == ' ' || c == '\t' }
 
 const (
 	weekdays = "SunMonTueWedThuFriSat"
 	months   = "JanFebMarAprMayJunJulAugSepOctNovDec"
 )
 
-// httpDate reads an IMF-fixdate such as "Sun, 06 Nov 1994 08:49:37 GMT" as seconds since some day.
-func httpDate(b []byte) (int64, bool) {
+// parseHTTPDate reads an IMF-fixdate such as "Sun, 06 Nov 1994 08:49:37 GMT" as seconds since some day.
+func parseHTTPDate(b []byte) (int64, bool) {
 	const form = "aaa, 00 aaa 0000 00:00:00 GMT"
 	if len(b) != len(form) {
 		return 0, false

@@ -46,12 +46,12 @@ type tolerance struct {
 	usedOK      bool
 }
 
-// rulesFor is the tolerance of a new flow, nil when no rule is about it.
-func (e *Engine) rulesFor(k *frame.FlowKey) *tolerance {
+// selectRules is the tolerance of a new flow, nil when no rule is about it.
+func (e *Engine) selectRules(k *frame.FlowKey) *tolerance {
 	var tl *tolerance
 	for i := range e.cfg.Tolerances {
 		r := &e.cfg.Tolerances[i]
-		if !r.matches(k) {
+		if !r.appliesTo(k) {
 			continue
 		}
 		if tl == nil {
@@ -71,20 +71,20 @@ func (e *Engine) SetTolerances(rules []Tolerance) {
 	e.cfg.Tolerances, e.tolerated = rules, nil
 	clear(e.doubts)
 	for _, fl := range e.ring {
-		fl.tol = e.rulesFor(&fl.key)
+		fl.tol = e.selectRules(&fl.key)
 	}
 }
 
 // Tolerances are the uses of Config.Tolerances, in their order.
 func (e *Engine) Tolerances() []ToleranceStats { return append([]ToleranceStats(nil), e.tolerated...) }
 
-// live says whether the answer to d still means anything.
-func (e *Engine) live(fl *flow, d *doubt) bool {
+// isDoubtOpen says whether the answer to d still means anything.
+func (e *Engine) isDoubtOpen(fl *flow, d *doubt) bool {
 	return d.id != 0 && d.epoch == e.epoch && d.sid == fl.sid && !fl.dead
 }
 
-// doubting says whether the agreed position of fl waits for a decision of the rules.
-func (e *Engine) doubting(fl *flow) bool { return fl.tol != nil && e.live(fl, &fl.tol.data) }
+// awaitsRules says whether the agreed position of fl waits for a decision of the rules.
+func (e *Engine) awaitsRules(fl *flow) bool { return fl.tol != nil && e.isDoubtOpen(fl, &fl.tol.data) }
 
 // ask opens d. False means that too many are open.
 func (e *Engine) openDoubt(fl *flow, d *doubt, a Ask) bool {
@@ -98,33 +98,33 @@ func (e *Engine) openDoubt(fl *flow, d *doubt, a Ask) bool {
 		e.doubts = make(map[uint32]*flow)
 	}
 	e.doubts[d.id] = fl
-	e.send(Message{Kind: MessageAskRaw, Ask: a})
+	e.sendMessage(Message{Kind: MessageAskRaw, Ask: a})
 	return true
 }
 
-// doubted asks for the secondary's bytes of the differing range s instead of declaring a divergence. False means
+// doubtRange asks for the secondary's bytes of the differing range s instead of declaring a divergence. False means
 // that the rules do not help.
-func (e *Engine) doubted(fl *flow, s span) bool {
+func (e *Engine) doubtRange(fl *flow, s span) bool {
 	if len(fl.tol.rules) == 0 || fl.broken == e.round {
 		return false
 	}
 	d := &fl.tol.data
 	if s.seq != fl.t.v {
 		d = &fl.tol.again
-		if e.live(fl, d) {
-			return true // one repetition after the other; askAgain follows
+		if e.isDoubtOpen(fl, d) {
+			return true // one repetition after the other; requestRetransmitDigests follows
 		}
-	} else if e.live(fl, d) {
+	} else if e.isDoubtOpen(fl, d) {
 		return d.s == s
 	}
 	*d = doubt{s: s}
 	return e.openDoubt(fl, d, Ask{Flow: fl.sid, Seq: s.seq, Len: s.n})
 }
 
-// doubtTooLong declares the difference that f waits for, because the answer does not come.
-func (e *Engine) doubtTooLong(now int64, fl *flow) bool {
+// expireDoubt declares the difference that f waits for, because the answer does not come.
+func (e *Engine) expireDoubt(now int64, fl *flow) bool {
 	for _, d := range [2]*doubt{&fl.tol.data, &fl.tol.again} {
-		if !e.live(fl, d) {
+		if !e.isDoubtOpen(fl, d) {
 			continue
 		}
 		delete(e.doubts, d.id)
@@ -133,8 +133,8 @@ func (e *Engine) doubtTooLong(now int64, fl *flow) bool {
 		if fl.key.Kind != frame.KindTCP {
 			continue
 		}
-		if id := e.declare(now, fl, s); id != 0 {
-			e.send(Message{Kind: MessageAskRaw, Ask: Ask{Flow: fl.sid, Seq: s.seq, Len: s.n, ID: id}})
+		if id := e.reportMismatch(now, fl, s); id != 0 {
+			e.sendMessage(Message{Kind: MessageAskRaw, Ask: Ask{Flow: fl.sid, Seq: s.seq, Len: s.n, ID: id}})
 		}
 		return true
 	}
@@ -153,7 +153,7 @@ func (e *Engine) settleDoubt(now int64, raw *Raw) bool {
 			continue
 		}
 		d := *slot
-		live := e.live(fl, slot)
+		live := e.isDoubtOpen(fl, slot)
 		*slot = doubt{}
 		switch {
 		case !live || e.holding:
@@ -162,7 +162,7 @@ func (e *Engine) settleDoubt(now int64, raw *Raw) bool {
 		case slot == &fl.tol.data:
 			e.settleData(now, fl, d.s, raw)
 		default:
-			e.settleAgain(now, fl, d.s, raw)
+			e.settleRetransmission(now, fl, d.s, raw)
 		}
 	}
 	return true
@@ -172,59 +172,59 @@ func (e *Engine) settleDoubt(now int64, raw *Raw) bool {
 func (e *Engine) settleData(now int64, fl *flow, s span, raw *Raw) {
 	t := &fl.t
 	end := s.seq.Add(s.n)
-	if !t.known || t.v != s.seq || t.reachFor(end).Before(end) {
-		e.advance(now, fl) // it moved by another way
+	if !t.known || t.v != s.seq || t.findHeldEndUpTo(end).Before(end) {
+		e.advanceStream(now, fl) // it moved by another way
 		return
 	}
-	if first, ok := e.decide(fl, e.around(t, s, raw.Data), s, false); !ok {
-		e.refuse(now, fl, s, raw, first)
+	if first, ok := e.applyRules(fl, e.buildHeldWindow(t, s, raw.Data), s, false); !ok {
+		e.reportUntolerated(now, fl, s, raw, first)
 		return
 	}
 	t.v = end
-	e.flush(now, fl)
-	e.swait.rest(fl)
-	e.advance(now, fl)
-	e.secondaryAck(now, fl, false)
-	e.watch(now, fl)
+	e.releaseAgreed(now, fl)
+	e.swait.stopTimerLazily(fl)
+	e.advanceStream(now, fl)
+	e.releaseCommonAck(now, fl, false)
+	e.updateSecondaryTimer(now, fl)
 }
 
-// settleAgain decides on a repeated segment.
-func (e *Engine) settleAgain(now int64, fl *flow, s span, raw *Raw) {
+// settleRetransmission decides on a repeated segment.
+func (e *Engine) settleRetransmission(now int64, fl *flow, s span, raw *Raw) {
 	t := &fl.t
 	for i := range t.again.len() {
 		f := *t.again.at(i)
-		if againSpan(t, f) != s {
+		if findRetransmitSpan(t, f) != s {
 			continue
 		}
 		off := f.P.Payload + int(s.seq-f.P.Seq)
-		w := widen(f.Buf[f.P.Payload:f.P.End], off-f.P.Payload, int(s.n), raw.Data)
+		w := buildWindow(f.Buf[f.P.Payload:f.P.End], off-f.P.Payload, int(s.n), raw.Data)
 		if w != nil {
 			w.starts = append(w.starts, 0)
 		}
-		if first, ok := e.decide(fl, w, s, true); !ok {
-			e.refuse(now, fl, s, raw, first)
+		if first, ok := e.applyRules(fl, w, s, true); !ok {
+			e.reportUntolerated(now, fl, s, raw, first)
 			return
 		}
 		t.again.remove(i)
-		e.unkeep(f)
-		e.segment(now, fl, f, f.link.start, f.link.end, true, true, WhyAgreed)
+		e.unholdFrame(f)
+		e.releaseSegment(now, fl, f, f.link.start, f.link.end, true, true, WhyAgreed)
 		break
 	}
 	for i := range t.again.len() { // those that came in between
 		(*t.again.at(i)).link.index = 0
 	}
-	e.askAgain(fl)
+	e.requestRetransmitDigests(fl)
 }
 
-// refuse declares the difference of s, whose bytes are here. Those before first are equal or tolerated.
-func (e *Engine) refuse(now int64, fl *flow, s span, raw *Raw, first int) {
-	if id := e.declare(now, fl, s); id != 0 {
-		e.exactly(&Raw{ID: id, Flow: raw.Flow, Seq: raw.Seq, Data: raw.Data}, first)
+// reportUntolerated declares the difference of s, whose bytes are here. Those before first are equal or tolerated.
+func (e *Engine) reportUntolerated(now int64, fl *flow, s span, raw *Raw, first int) {
+	if id := e.reportMismatch(now, fl, s); id != 0 {
+		e.locateDifference(&Raw{ID: id, Flow: raw.Flow, Seq: raw.Seq, Data: raw.Data}, first)
 	}
 }
 
-// around is the window of the range s, with what the primary said before it as far as that is held.
-func (e *Engine) around(t *tcpState, s span, theirs []byte) *window {
+// buildHeldWindow is the window of the range s, with what the primary said before it as far as that is held.
+func (e *Engine) buildHeldWindow(t *tcpState, s span, theirs []byte) *window {
 	var all []byte
 	var starts []int
 	var at, next frame.Num // of all[0], and behind all
@@ -257,15 +257,15 @@ func (e *Engine) around(t *tcpState, s span, theirs []byte) *window {
 		return nil
 	}
 	from := int(s.seq - at)
-	w := widen(all[:from+int(s.n)], from, int(s.n), theirs)
+	w := buildWindow(all[:from+int(s.n)], from, int(s.n), theirs)
 	if w != nil {
 		w.starts = starts
 	}
 	return w
 }
 
-// widen is the window of mine in which [from, from+n) are theirs; nil when theirs has another length.
-func widen(mine []byte, from, n int, theirs []byte) *window {
+// buildWindow is the window of mine in which [from, from+n) are theirs; nil when theirs has another length.
+func buildWindow(mine []byte, from, n int, theirs []byte) *window {
 	if len(theirs) != n || from < 0 || from+n > len(mine) {
 		return nil
 	}
@@ -274,26 +274,26 @@ func widen(mine []byte, from, n int, theirs []byte) *window {
 	return &window{mine: mine, theirs: other, from: from, to: from + n}
 }
 
-// decide asks the rules of fl about w and notes their use. When they do not cover it, first is where the first difference
+// applyRules asks the rules of fl about w and notes their use. When they do not cover it, first is where the first difference
 // lies in s that none covers.
-func (e *Engine) decide(fl *flow, w *window, s span, again bool) (first int, ok bool) {
+func (e *Engine) applyRules(fl *flow, w *window, s span, again bool) (first int, ok bool) {
 	if w == nil {
 		return 0, false
 	}
-	by, first, ok := tolerate(e.cfg.Tolerances, fl.tol.rules, w)
+	by, first, ok := coverDifferences(e.cfg.Tolerances, fl.tol.rules, w)
 	if !ok {
 		return first, false
 	}
 	for i, n := range by {
 		if n > 0 {
-			e.use(fl, fl.tol.rules[i], n, s.seq, again)
+			e.countRuleUse(fl, fl.tol.rules[i], n, s.seq, again)
 		}
 	}
 	return 0, true
 }
 
-// use notes that a rule hid n bytes.
-func (e *Engine) use(fl *flow, rule, n int, seq frame.Num, again bool) {
+// countRuleUse notes that a rule hid n bytes.
+func (e *Engine) countRuleUse(fl *flow, rule, n int, seq frame.Num, again bool) {
 	tl := fl.tol
 	tl.used, tl.usedEpoch, tl.usedOK = rule, e.epoch, true
 	if e.tolerated == nil {
@@ -304,9 +304,9 @@ func (e *Engine) use(fl *flow, rule, n int, seq frame.Num, again bool) {
 	e.out.Tolerated = append(e.out.Tolerated, Tolerated{Rule: rule, Key: fl.key, Epoch: e.epoch, Bytes: n, Seq: seq, Again: again})
 }
 
-// blame is the name of the rule that hid something in fl since the last checkpoint, "" when none did: what
+// blameRule is the name of the rule that hid something in fl since the last checkpoint, "" when none did: what
 // differs now may follow from that.
-func (e *Engine) blame(fl *flow) string {
+func (e *Engine) blameRule(fl *flow) string {
 	tl := fl.tol
 	if !tl.usedOK || tl.usedEpoch != e.epoch {
 		return ""
@@ -315,19 +315,19 @@ func (e *Engine) blame(fl *flow) string {
 	return e.cfg.Tolerances[tl.used].Name
 }
 
-// uncompared releases a datagram of the primary that a rule lets out.
-func (e *Engine) uncompared(now int64, fl *flow, f *Frame) bool {
+// releaseUncompared releases a datagram of the primary that a rule lets out.
+func (e *Engine) releaseUncompared(now int64, fl *flow, f *Frame) bool {
 	if fl.tol.uncompared < 0 {
 		return false
 	}
-	from, to, _ := compared(f.Buf, &f.P)
-	e.use(fl, fl.tol.uncompared, to-from, 0, false)
-	e.whole(now, f, WhyUncompared)
+	from, to, _ := selectCompared(f.Buf, &f.P)
+	e.countRuleUse(fl, fl.tol.uncompared, to-from, 0, false)
+	e.releaseFrame(now, f, WhyUncompared)
 	return true
 }
 
-// unheard drops what the secondary says in a flow that is not compared: its node keeps nothing of it either.
-func (e *Engine) unheard(fl *flow, index uint64) bool {
+// skipUncompared drops what the secondary says in a flow that is not compared: its node keeps nothing of it either.
+func (e *Engine) skipUncompared(fl *flow, index uint64) bool {
 	if fl.tol.uncompared < 0 {
 		return false
 	}
@@ -338,7 +338,7 @@ func (e *Engine) unheard(fl *flow, index uint64) bool {
 // doubtDatagram asks for the bytes of the secondary's datagram that may be the twin of the first that is held.
 func (e *Engine) doubtDatagram(fl *flow) {
 	d, tl := &fl.d, fl.tol
-	if len(tl.rules) == 0 || e.live(fl, &tl.data) {
+	if len(tl.rules) == 0 || e.isDoubtOpen(fl, &tl.data) {
 		return
 	}
 	for i := range min(d.held.len(), maxTries) {
@@ -346,7 +346,7 @@ func (e *Engine) doubtDatagram(fl *flow) {
 		if f.link.agreed {
 			continue
 		}
-		from, to, meta := compared(f.Buf, &f.P)
+		from, to, meta := selectCompared(f.Buf, &f.P)
 		for j := range min(d.said.len(), maxTries) {
 			s := d.said.at(j)
 			if int(s.n) != to-from || s.meta != meta || tl.refused.f == f && tl.refused.index == s.index && tl.refused.epoch == e.epoch {
@@ -381,16 +381,16 @@ func (e *Engine) settleDatagram(now int64, fl *flow, q *doubt, theirs []byte) {
 		e.doubtDatagram(fl)
 		return
 	}
-	from, to, _ := compared(f.Buf, &f.P)
-	w := widen(f.Buf[from:to], 0, to-from, theirs)
-	if _, ok := e.decide(fl, w, span{}, false); !ok {
+	from, to, _ := selectCompared(f.Buf, &f.P)
+	w := buildWindow(f.Buf[from:to], 0, to-from, theirs)
+	if _, ok := e.applyRules(fl, w, span{}, false); !ok {
 		fl.tol.refused = doubt{f: f, index: q.index, epoch: e.epoch}
 		return
 	}
 	f.link.agreed, f.link.index = true, q.index
 	d.said.remove(at)
 	e.npieces--
-	e.flushDatagrams(now, fl)
+	e.releaseAgreedDatagrams(now, fl)
 	e.doubtDatagram(fl)
-	e.watch(now, fl)
+	e.updateSecondaryTimer(now, fl)
 }

@@ -95,7 +95,7 @@ func TestByteBesideToleranceDiverges(t *testing.T) {
 		date, sid := bytes.Index(mine, []byte("Sat,")), bytes.Index(mine, []byte("sid="))+4
 		theirs[at] = byte(rapid.IntRange(0, 255).Draw(rt, "byte"))
 		within := at >= sid && at < sid+8 && strings.IndexByte("0123456789abcdef", theirs[at]) >= 0
-		_, ok := httpDate(theirs[date : date+29])
+		_, ok := parseHTTPDate(theirs[date : date+29])
 		within = within || at >= date && at < date+29 && ok || theirs[at] == mine[at] || theirs[at] == response(26, "Set-Cookie: sid=0011aaff\r\n", "hello")[at]
 		if at >= date && at < date+29 && ok {
 			return // another date: how far apart is checked elsewhere
@@ -327,16 +327,16 @@ func TestToleranceCheck(t *testing.T) {
 // TestHTTPDate: the reader agrees with the standard library, and refuses what is no date.
 func TestHTTPDate(t *testing.T) {
 	const layout = "Mon, 02 Jan 2006 15:04:05 GMT"
-	zero, _ := httpDate([]byte(time.Unix(0, 0).UTC().Format(layout)))
+	zero, _ := parseHTTPDate([]byte(time.Unix(0, 0).UTC().Format(layout)))
 	for u := int64(0); u < 4e9; u += 86399*17 + 11 {
 		s := time.Unix(u, 0).UTC().Format(layout)
-		if v, ok := httpDate([]byte(s)); !ok || v-zero != u {
+		if v, ok := parseHTTPDate([]byte(s)); !ok || v-zero != u {
 			t.Fatalf("%s: %d %t, want %d", s, v-zero, ok, u)
 		}
 	}
 	for _, s := range []string{"", "Sat, 21 Nov 2026 15:09:25 GMZ", "Sat, 21 Nou 2026 15:09:25 GMT", "Sax, 21 Nov 2026 15:09:25 GMT",
 		"Sat, 32 Nov 2026 15:09:25 GMT", "Sat, 21 Nov 2026 25:09:25 GMT"} {
-		if _, ok := httpDate([]byte(s)); ok {
+		if _, ok := parseHTTPDate([]byte(s)); ok {
 			t.Errorf("%q is a date", s)
 		}
 	}
@@ -355,9 +355,9 @@ func FuzzTolerate(f *testing.F) {
 		}
 		mine, theirs = mine[:n], theirs[:n]
 		from = max(0, min(from, n-1))
-		w := widen(mine, from, n-from, theirs[from:])
+		w := buildWindow(mine, from, n-from, theirs[from:])
 		w.starts = []int{0}
-		by, _, ok := tolerate(rules, []int{0, 1, 2}, w)
+		by, _, ok := coverDifferences(rules, []int{0, 1, 2}, w)
 		if !ok {
 			return
 		}

@@ -12,7 +12,7 @@ import (
 // tags are the VLAN tags of a frame as they lie in it, without priority; all 0 for none.
 type tags [8]byte
 
-func tagsOf(buf []byte, p *frame.Parsed) (t tags) {
+func readTags(buf []byte, p *frame.Parsed) (t tags) {
 	if p.VLAN != 0 {
 		copy(t[:], buf[tagsAt:p.L3-2])
 		t[2], t[6] = t[2]&0x0f, t[6]&0x0f
@@ -26,8 +26,8 @@ const (
 	tagsAt   = frame.VnetLen + 12
 )
 
-// on is the untagged frame f with the tags.
-func (t tags) on(f []byte) []byte {
+// insertInto is the untagged frame f with the tags.
+func (t tags) insertInto(f []byte) []byte {
 	n := 0
 	for n < len(t) && t[n] != 0 {
 		n += 4
@@ -82,41 +82,41 @@ func (a *addresses) init() {
 	*a = addresses{stations: newRecent[station, struct{}](), own: newRecent[address, [6]byte]()}
 }
 
-// learn takes a frame of the guest.
-func (a *addresses) learn(buf []byte, p *frame.Parsed) {
+// learnFromOutput takes a frame of the guest.
+func (a *addresses) learnFromOutput(buf []byte, p *frame.Parsed) {
 	if len(buf) < tagsAt {
 		return
 	}
 	if from := (source{[6]byte(buf[sourceAt:]), p.VLAN}); from != a.lastOut {
 		if from.mac[0]&1 == 0 && from.mac != [6]byte{} { // switches learn no other
-			a.record(addressChange{station: station{from.mac, tagsOf(buf, p)}})
+			a.recordChange(addressChange{station: station{from.mac, readTags(buf, p)}})
 		}
 		a.lastOut = from
 	}
 	if (p.Kind == frame.KindARP || p.Kind == frame.KindND) && !a.follows {
-		if ip, mac, ok := claim(buf, p); ok {
-			a.record(addressChange{station: station{mac, tagsOf(buf, p)}, ip: ip, claimed: true})
+		if ip, mac, ok := parseClaim(buf, p); ok {
+			a.recordChange(addressChange{station: station{mac, readTags(buf, p)}, ip: ip, claimed: true})
 		}
 	}
 }
 
-// heard takes a frame for the guest: an address that another host uses is the guest's no more. That
+// learnFromInput takes a frame for the guest: an address that another host uses is the guest's no more. That
 // of its card always is: the other node may still send a late frame from it.
-func (a *addresses) heard(buf []byte, p *frame.Parsed, card net.HardwareAddr) {
+func (a *addresses) learnFromInput(buf []byte, p *frame.Parsed, card net.HardwareAddr) {
 	if len(buf) < tagsAt {
 		return
 	}
 	if from := (source{[6]byte(buf[sourceAt:]), p.VLAN}); from != a.lastIn {
 		if !bytes.Equal(from.mac[:], card) {
-			a.record(addressChange{station: station{from.mac, tagsOf(buf, p)}, gone: true})
+			a.recordChange(addressChange{station: station{from.mac, readTags(buf, p)}, gone: true})
 		}
 		a.lastIn = from
 	}
 	if p.Kind == frame.KindARP || p.Kind == frame.KindND {
-		ip, mac, ok := claim(buf, p)
-		at := address{ip, tagsOf(buf, p)}
+		ip, mac, ok := parseClaim(buf, p)
+		at := address{ip, readTags(buf, p)}
 		if ours, known := a.own.get(at); ok && known && ours != mac {
-			a.record(addressChange{station: station{ours, at.vlan}, ip: ip, claimed: true, gone: true})
+			a.recordChange(addressChange{station: station{ours, at.vlan}, ip: ip, claimed: true, gone: true})
 		}
 	}
 }
@@ -135,14 +135,14 @@ func (a *addresses) listIPs() (ips []netip.Addr) {
 	return ips
 }
 
-// record applies a change, and keeps it for the secondary if it is one.
-func (a *addresses) record(c addressChange) {
-	if a.apply(c) {
+// recordChange applies a change, and keeps it for the secondary if it is one.
+func (a *addresses) recordChange(c addressChange) {
+	if a.applyChange(c) {
 		a.changes = append(a.changes, c)
 	}
 }
 
-func (a *addresses) apply(c addressChange) (changed bool) {
+func (a *addresses) applyChange(c addressChange) (changed bool) {
 	switch {
 	case c.claimed && c.gone:
 		a.own.remove(address{c.ip, c.vlan})
@@ -164,9 +164,9 @@ func (a *addresses) apply(c addressChange) (changed bool) {
 	return changed
 }
 
-// claim is the address that the sender of an ARP packet or a neighbour advertisement calls its own, if any. An
+// parseClaim is the address that the sender of an ARP packet or a neighbour advertisement calls its own, if any. An
 // advertisement without the override flag is one for somebody else, or of an address that several have (RFC 4861 section 7.2.4).
-func claim(buf []byte, p *frame.Parsed) (ip [16]byte, mac [6]byte, ok bool) {
+func parseClaim(buf []byte, p *frame.Parsed) (ip [16]byte, mac [6]byte, ok bool) {
 	if p.Kind == frame.KindARP {
 		copy(mac[:], buf[p.L3+8:])
 		return p.Src, mac, [4]byte(p.Src[12:]) != [4]byte{}
@@ -185,8 +185,8 @@ type BridgeEntry struct {
 	Behind bool   // the guest's port; else another one
 }
 
-// bridgeEntries asks the bridge. It is not called on the proxy's thread, where frames would wait.
-func (p *Proxy) bridgeEntries() []BridgeEntry {
+// readBridge asks the bridge. It is not called on the proxy's thread, where frames would wait.
+func (p *Proxy) readBridge() []BridgeEntry {
 	if p.opt.Bridge == nil {
 		return nil
 	}
@@ -206,7 +206,7 @@ func (p *Proxy) learnFromBridge(entries []BridgeEntry) {
 			c.vlan = tags{frame.EtherVLAN >> 8, frame.EtherVLAN & 0xff, byte(e.VLAN >> 8), byte(e.VLAN)}
 		}
 		if e.Behind || !bytes.Equal(e.MAC[:], p.opt.MAC) {
-			p.addrs.record(c)
+			p.addrs.recordChange(c)
 		}
 	}
 	p.shareAddresses()
@@ -217,9 +217,9 @@ func (p *Proxy) shareAddresses() {
 	if len(p.addrs.changes) == 0 {
 		return
 	}
-	if p.role == rolePrimary && p.link != nil && p.link.takesAddresses && p.link.backlog() < softBacklog {
+	if p.role == rolePrimary && p.link != nil && p.link.takesAddresses && p.link.countUnsent() < softBacklog {
 		for i := range p.addrs.changes {
-			p.link.address(&p.addrs.changes[i])
+			p.link.sendAddress(&p.addrs.changes[i])
 		}
 	}
 	p.addrs.changes = p.addrs.changes[:0]
@@ -230,7 +230,7 @@ func (p *Proxy) shareAddresses() {
 func (p *Proxy) shareAllAddresses() {
 	a := &p.addrs
 	if len(p.opt.MAC) == 6 {
-		a.apply(addressChange{station: station{mac: [6]byte(p.opt.MAC)}})
+		a.applyChange(addressChange{station: station{mac: [6]byte(p.opt.MAC)}})
 	}
 	a.stations.each(func(s station, _ struct{}) { a.changes = append(a.changes, addressChange{station: s}) })
 	a.own.each(func(at address, mac [6]byte) {

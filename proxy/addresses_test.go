@@ -50,7 +50,7 @@ func guestSends(p *Proxy, frames ...[]byte) {
 	var pd frame.Parsed
 	for _, f := range frames {
 		frame.Parse(f, &pd)
-		p.addrs.learn(f, &pd)
+		p.addrs.learnFromOutput(f, &pd)
 		p.shareAddresses()
 	}
 }
@@ -58,7 +58,7 @@ func guestSends(p *Proxy, frames ...[]byte) {
 func guestGets(p *Proxy, f []byte) {
 	var pd frame.Parsed
 	frame.Parse(f, &pd)
-	p.addrs.heard(f, &pd, p.opt.MAC)
+	p.addrs.learnFromInput(f, &pd, p.opt.MAC)
 	p.shareAddresses()
 }
 
@@ -66,19 +66,19 @@ func guestGets(p *Proxy, f []byte) {
 func (x *addressPair) deliver() {
 	x.b.link.in, x.b.link.inOff, x.a.link.plain = x.a.link.plain, 0, nil
 	for {
-		m, err := x.b.link.next()
+		m, err := x.b.link.nextMessage()
 		must.OK(x.t, err)
 		if m == nil {
 			return
 		}
-		must.OK(x.t, x.b.message(m))
+		must.OK(x.t, x.b.handleMessage(m))
 	}
 }
 
 // takeOver returns what the secondary announces beside the guest's card.
 func (x *addressPair) takeOver() (all []string) {
 	x.deliver()
-	x.b.announce()
+	x.b.announceAddresses()
 	var pd frame.Parsed
 	for _, f := range x.b.upTX.tx.(*sink).frames {
 		frame.Parse(f, &pd)
@@ -167,7 +167,7 @@ func TestAddressesOnlyIfOffered(t *testing.T) {
 	x := newAddressPair(t)
 	guestSends(x.a, containerARP(1, "192.0.2.21"))
 	x.a.shareAllAddresses()
-	if x.a.link.pending() {
+	if x.a.link.hasUnflushed() {
 		t.Errorf("the primary sends %x", x.a.link.plain)
 	}
 }
@@ -184,14 +184,14 @@ func TestLearningAllocatesNothing(t *testing.T) {
 		x.a.link.plain = x.a.link.plain[:0]
 		for i, f := range frames {
 			if i < 3 {
-				x.a.addrs.learn(f, &parsed[i])
+				x.a.addrs.learnFromOutput(f, &parsed[i])
 			} else {
-				x.a.addrs.heard(f, &parsed[i], testCard)
+				x.a.addrs.learnFromInput(f, &parsed[i], testCard)
 			}
 			x.a.shareAddresses()
 		}
 	})
-	if allocs != 0 || x.a.link.pending() {
+	if allocs != 0 || x.a.link.hasUnflushed() {
 		t.Errorf("known addresses cost %v allocations and %d bytes on the link", allocs, len(x.a.link.plain))
 	}
 }

@@ -62,18 +62,18 @@ func (d *duplex) take(p *Proxy) *compare.Frame {
 // step carries one frame of each guest through, and the client's acknowledgement of it.
 func (d *duplex) step() error {
 	d.a.nowMono, d.b.nowMono = d.a.nowMono+1, d.b.nowMono+1
-	d.b.sec.output(d.b, d.take(d.b))
-	d.b.sec.act(d.b)
+	d.b.sec.handleOutput(d.b, d.take(d.b))
+	d.b.sec.sendDescriptions(d.b)
 	d.a.link.in, d.a.link.inOff = d.b.link.plain, 0
 	for {
-		m, err := d.a.link.next()
+		m, err := d.a.link.nextMessage()
 		if err != nil {
 			return err
 		}
 		if m == nil {
 			break
 		}
-		if err := d.a.message(m); err != nil {
+		if err := d.a.handleMessage(m); err != nil {
 			return err
 		}
 	}
@@ -84,7 +84,7 @@ func (d *duplex) step() error {
 	} else if d.toB != nil {
 		d.a.pri.engine.Notify(d.a.nowMono)
 	}
-	d.a.pri.act(d.a)
+	d.a.pri.applyDecisions(d.a)
 	if d.toB != nil {
 		if err := d.toB(); err != nil {
 			return err
@@ -98,7 +98,7 @@ func (d *duplex) step() error {
 	ack.Ether, ack.Proto = frame.EtherIPv4, frame.ProtoTCP
 	d.a.pri.engine.Input(d.a.nowMono, nil, &ack)
 	d.b.sec.desc.Input(d.b.nowMono, &ack)
-	d.b.sec.act(d.b)
+	d.b.sec.sendDescriptions(d.b)
 	return nil
 }
 

@@ -19,12 +19,12 @@ func announced(sent, got [][]byte) (all []string) {
 	var pd frame.Parsed
 	for _, b := range sent {
 		frame.Parse(b, &pd)
-		p.addrs.learn(b, &pd)
+		p.addrs.learnFromOutput(b, &pd)
 	}
 	for _, b := range got {
-		p.sec.deliver(p, b)
+		p.sec.deliverInput(p, b)
 	}
-	p.announce()
+	p.announceAddresses()
 	for _, b := range p.upTX.tx.(*sink).frames {
 		frame.Parse(b, &pd)
 		s := fmt.Sprintf("vlan %d %x", pd.VLAN&0xfff, b[frame.VnetLen+6:frame.VnetLen+12])

@@ -27,8 +27,8 @@ func TestLoserKeepsStill(t *testing.T) {
 			p.pri.engine.Primary(now, f)
 			now++
 		}
-		p.pri.act(p)
-		p.flush()
+		p.pri.applyDecisions(p)
+		p.flushQueues()
 		return len(out.frames) - before
 	}
 	if n := say(arp); n != 1 {

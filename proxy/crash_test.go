@@ -112,7 +112,7 @@ func (w *watched) answers() int {
 func (p *pair) on(side int, fn func(*Proxy)) {
 	p.t.Helper()
 	px := p.proxy[side]
-	p.must(px.call(p.ctx(), func(reply func(error)) { fn(px); reply(nil) }))
+	p.must(px.callAndWait(p.ctx(), func(reply func(error)) { fn(px); reply(nil) }))
 }
 
 func crash(t *testing.T, proto frame.Kind, point crashPoint, want outcome) {
@@ -152,7 +152,7 @@ func crash(t *testing.T, proto frame.Kind, point crashPoint, want outcome) {
 	p.on(1, func(px *Proxy) {
 		survivor.Sender = px.upTX.tx
 		px.upTX.tx = survivor
-		kept = px.pool.lent()
+		kept = px.pool.countLent()
 	})
 
 	injected, held := p.proxy[1].Stats().Injected, p.proxy[0].Stats().Held
@@ -164,7 +164,7 @@ func crash(t *testing.T, proto frame.Kind, point crashPoint, want outcome) {
 		must.Come(t, "the request at the other node", func() bool { return p.proxy[1].Stats().Injected > injected })
 		must.Come(t, "its description", func() bool {
 			var now int
-			p.on(1, func(px *Proxy) { now = px.pool.lent() })
+			p.on(1, func(px *Proxy) { now = px.pool.countLent() })
 			return now > kept
 		})
 	case beforeOutput, beforeNotice:

@@ -55,16 +55,16 @@ type kernel struct {
 }
 
 func (k kernel) OpenRX(dev string, o afpacket.Options) (Receiver, error) {
-	return open(k.in, func() (Receiver, error) { return afpacket.OpenRX(dev, o) })
+	return openIn(k.in, func() (Receiver, error) { return afpacket.OpenRX(dev, o) })
 }
 func (k kernel) OpenTX(dev string) (Sender, error) {
-	return open(k.in, func() (Sender, error) { return afpacket.OpenTX(dev) })
+	return openIn(k.in, func() (Sender, error) { return afpacket.OpenTX(dev) })
 }
 func (k kernel) OpenSeam(uplink string) (Seam, error) {
-	return open(k.in, func() (Seam, error) { return afpacket.OpenSeam(uplink) })
+	return openIn(k.in, func() (Seam, error) { return afpacket.OpenSeam(uplink) })
 }
 
-func open[T any](in func(func() error) error, f func() (T, error)) (v T, err error) {
+func openIn[T any](in func(func() error) error, f func() (T, error)) (v T, err error) {
 	if in == nil {
 		return f()
 	}
@@ -73,8 +73,8 @@ func open[T any](in func(func() error) error, f func() (T, error)) (v T, err err
 }
 
 func (kernel) Settle()          { afpacket.Settle() }
-func (kernel) Monotonic() int64 { return monotonic() }
-func (kernel) Realtime() int64  { return realtime() }
+func (kernel) Monotonic() int64 { return readMonotonic() }
+func (kernel) Realtime() int64  { return readRealtime() }
 
 // Direct is a data path without a thread, for a simulation: it does something
 // only when it is called. Frames must be shorter than 2048 bytes.
@@ -106,14 +106,14 @@ func (d *Direct) Do(reply func(error), fn func(context.Context, *Proxy) error) {
 }
 
 // Turn does all the work that is there.
-func (d *Direct) Turn() { d.turn(nil) }
+func (d *Direct) Turn() { d.runTurn(nil) }
 
 // Next is the time (Monotonic) at which Turn has something to do without a frame or message; 0: none.
 func (d *Direct) Next() int64 {
 	if d.role == roleIdle || d.role == roleMuted || d.role == roleSolo && d.mode == Pass {
 		return 0
 	}
-	return max(d.due(), 1)
+	return max(d.findDeadline(), 1)
 }
 
 // LinkBacklog says that Turn has more to read from the link.
@@ -122,7 +122,7 @@ func (d *Direct) LinkBacklog() bool { return d.link != nil && d.linkMore && !d.l
 // RoleName is the present role, as in Stats.
 func (d *Direct) RoleName() string { return d.role.String() }
 
-func (d *Direct) call(fn func(reply func(error))) error {
+func (d *Direct) callDirectly(fn func(reply func(error))) error {
 	reply := d.reply
 	d.reply = nil
 	fn(func(err error) {
@@ -151,7 +151,7 @@ func (l *Link) Feed(b []byte) { l.in = append(l.in, b...); l.bytesIn += uint64(l
 // Break ends the link from the peer's side, behind all that was fed.
 func (l *Link) Break(err error) { l.direct.err = err }
 
-func (l *Link) directFill() (more bool, err error) {
+func (l *Link) fillDirect() (more bool, err error) {
 	if l.inOff > 0 {
 		l.in = l.in[:copy(l.in, l.in[l.inOff:])]
 		l.inOff = 0
@@ -159,7 +159,7 @@ func (l *Link) directFill() (more bool, err error) {
 	return false, l.direct.err
 }
 
-func (l *Link) directFlush() error {
+func (l *Link) flushDirect() error {
 	if len(l.plain) > 0 {
 		l.bytesOut += uint64(len(l.plain))
 		l.direct.send(l.plain)

@@ -76,7 +76,7 @@ func TestDrainEnds(t *testing.T) {
 			}, fn)
 			if what == "begin a checkpoint" {
 				peer := NewDirectLink("b", nil, nil)
-				peer.mark(msgCkptReady, 1)
+				peer.sendMark(msgCkptReady, 1)
 				p.link.Feed(peer.plain)
 				p.Turn()
 			}

@@ -33,8 +33,8 @@ type earlyCheckpoint struct {
 	end     func(error) // ends it when that mark comes, or fails it
 }
 
-// settle takes the mark "ready", or the reason why it will never come.
-func (e *earlyCheckpoint) settle(err error) {
+// finishWait takes the mark "ready", or the reason why it will never come.
+func (e *earlyCheckpoint) finishWait(err error) {
 	e.unready = e.unready && err != nil
 	if end := e.end; end != nil {
 		e.end = nil
@@ -45,7 +45,7 @@ func (e *earlyCheckpoint) settle(err error) {
 // BeginEarly makes the next Hold of checkpoint n answer as soon as the peer's mark is sent. The
 // caller must have the secondary's relay wait for AwaitBegin.
 func (p *Proxy) BeginEarly(n uint64) {
-	p.post(func() {
+	p.postCall(func() {
 		if p.pri != nil {
 			p.pri.early.n = n
 		}
@@ -86,7 +86,7 @@ func (w *beginWaiter) wakeIfBegun() {
 // AwaitBegin calls begun, on the proxy's thread, once this secondary has begun checkpoint n. It
 // must not block. It is not called if the proxy has another role, or gets one first.
 func (p *Proxy) AwaitBegin(n uint64, begun func()) {
-	p.post(func() {
+	p.postCall(func() {
 		if s := p.sec; s != nil {
 			s.waiter.awaited, s.waiter.wake = n, begun
 			s.waiter.wakeIfBegun()

@@ -17,7 +17,7 @@ func (p *pair) beginWithoutPeer() (covered <-chan error, freePeer func()) {
 	freePeer = sync.OnceFunc(func() { close(free) })
 	p.t.Cleanup(freePeer)
 	held := make(chan struct{})
-	p.proxy[1].post(func() { close(held); <-free })
+	p.proxy[1].postCall(func() { close(held); <-free })
 	<-held
 
 	p.epoch++
@@ -75,7 +75,7 @@ func TestEarlyCheckpointLosesItsPeer(t *testing.T) {
 	p.protect(0, 1)
 	covered, _ := p.beginWithoutPeer()
 	primary := p.proxy[0]
-	primary.post(func() { primary.loseLink(io.EOF) })
+	primary.postCall(func() { primary.loseLink(io.EOF) })
 	if err := <-covered; !errors.Is(err, ErrLink) {
 		t.Errorf("the checkpoint that waited: %v", err)
 	}

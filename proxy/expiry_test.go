@@ -58,7 +58,7 @@ func (s survivor) keepSilent(d time.Duration) {
 		px.seqadj.Each(func(key frame.FlowKey, _, _ uint32) {
 			px.seqadj.Add(px.nowMono-int64(d), compare.Adjusted{Key: key}) // adds no offset
 		})
-		px.housekeeping()
+		px.runHousekeeping()
 	})
 }
 

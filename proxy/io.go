@@ -17,19 +17,19 @@ const rxBatch = afpacket.MaxBatch
 // rxFirst is how many buffers of 64 KiB and more a data path has until a batch has needed more.
 const rxFirst = 4
 
-// moreBuffers makes room for n more frames in a batch.
-func (p *Proxy) moreBuffers(n int) {
+// addBuffers makes room for n more frames in a batch.
+func (p *Proxy) addBuffers(n int) {
 	for range min(n, p.rxMost-len(p.rxBufs)) {
 		p.rxBufs = append(p.rxBufs, make([]byte, bigBuf))
 		p.rxMeta = append(p.rxMeta, afpacket.Meta{})
 	}
 }
 
-// recv takes the frames that wait in r.
-func (p *Proxy) recv(r *rx) (int, error) {
+// receiveBatch takes the frames that wait in r.
+func (p *Proxy) receiveBatch(r *rx) (int, error) {
 	n, err := r.Recv(p.rxBufs, p.rxMeta)
 	if n == len(p.rxBufs) {
-		p.moreBuffers(n)
+		p.addBuffers(n)
 	}
 	return n, err
 }
@@ -52,7 +52,7 @@ type outq struct {
 	kept int
 }
 
-func (q *outq) pending() bool { return len(q.msgs) > 0 }
+func (q *outq) hasUnsent() bool { return len(q.msgs) > 0 }
 
 // add queues a frame made of head and payload. Both must stay unchanged until flush has sent them.
 func (q *outq) add(head, payload []byte, after *compare.Frame) {
@@ -69,10 +69,10 @@ func (q *outq) flush(p *Proxy) {
 	for done < len(q.msgs) {
 		n, err := q.tx.Send(q.msgs[done:])
 		for _, i := range q.tx.Refused() {
-			q.refused(p, &q.msgs[done+i])
+			q.countRefused(p, &q.msgs[done+i])
 		}
 		if n == 0 && err == nil {
-			n = q.pass(p, done)
+			n = q.skipStuckFrame(p, done)
 		}
 		for i := done; i < done+n; i++ {
 			if f := q.after[i]; f != nil {
@@ -120,17 +120,17 @@ func (q *outq) flush(p *Proxy) {
 	q.kept = k
 }
 
-// pass finds out whether the device takes no frame at all now, or only not frame i: one that can never leave must not keep the
+// skipStuckFrame finds out whether the device takes no frame at all now, or only not frame i: one that can never leave must not keep the
 // others. Once one behind it has left, those before that have a last chance. It returns how many are done with from i on.
-func (q *outq) pass(p *Proxy, i int) int {
+func (q *outq) skipStuckFrame(p *Proxy, i int) int {
 	const tries = 16
 	for next := i + 1; next < min(i+tries, len(q.msgs)); next++ {
-		if !q.leaves(next) {
+		if !q.trySend(next) {
 			continue
 		}
 		for j := i; j < next; j++ {
-			if !q.leaves(j) {
-				q.refused(p, &q.msgs[j])
+			if !q.trySend(j) {
+				q.countRefused(p, &q.msgs[j])
 			}
 		}
 		return next - i + 1
@@ -138,14 +138,14 @@ func (q *outq) pass(p *Proxy, i int) int {
 	return 0
 }
 
-// leaves sends frame i, if the device takes it.
-func (q *outq) leaves(i int) bool {
+// trySend sends frame i, if the device takes it.
+func (q *outq) trySend(i int) bool {
 	n, err := q.tx.Send(q.msgs[i : i+1])
 	return n == 1 && err == nil && len(q.tx.Refused()) == 0
 }
 
-// refused counts a frame that will never leave.
-func (q *outq) refused(p *Proxy, m *afpacket.Msg) {
+// countRefused counts a frame that will never leave.
+func (q *outq) countRefused(p *Proxy, m *afpacket.Msg) {
 	p.stats.Refused++
 	if p.stats.Refused&(p.stats.Refused-1) == 0 {
 		p.log.Warn().Uint64("frames", p.stats.Refused).Hex("head", m.A[:min(len(m.A), 80)]).Int("head_len", len(m.A)).Int("payload_len", len(m.B)).
@@ -197,7 +197,7 @@ func (p *Proxy) openUplinkTX() error {
 
 // Replug opens the sockets on the uplink again, which was deleted and made again. What waits to be sent stays in its queue.
 func (p *Proxy) Replug(ctx context.Context) error {
-	return p.call(ctx, func(reply func(error)) {
+	return p.callAndWait(ctx, func(reply func(error)) {
 		if p.upTX != nil {
 			tx, err := p.dev.OpenTX(p.opt.Uplink)
 			if err != nil {
@@ -251,9 +251,9 @@ func (p *Proxy) closeSockets() {
 	}
 }
 
-// take moves frame i of the batch into a buffer of the pool. Small frames are
+// takeFrame moves frame i of the batch into a buffer of the pool. Small frames are
 // copied, large ones change places with a fresh buffer.
-func (p *Proxy) take(i int) *compare.Frame {
+func (p *Proxy) takeFrame(i int) *compare.Frame {
 	m := &p.rxMeta[i]
 	f := p.pool.get(m.Len)
 	if f == nil {
@@ -270,12 +270,12 @@ func (p *Proxy) take(i int) *compare.Frame {
 
 // readTap handles one batch of what the guest sent and, for a primary, of what it was sent. It returns how many frames that were.
 func (p *Proxy) readTap() int {
-	if p.tapRX == nil || p.throttled() {
+	if p.tapRX == nil || p.isThrottled() {
 		return 0
 	}
-	n, err := p.recv(p.tapRX)
+	n, err := p.receiveBatch(p.tapRX)
 	if err != nil {
-		p.deviceError(err)
+		p.reportDeviceError(err)
 	}
 	var pd frame.Parsed
 	for i := range n {
@@ -293,20 +293,20 @@ func (p *Proxy) readTap() int {
 			if p.role == rolePrimary {
 				buf := p.rxBufs[i][:m.Len]
 				frame.Parse(buf, &pd)
-				p.addrs.heard(buf, &pd, p.opt.MAC)
+				p.addrs.learnFromInput(buf, &pd, p.opt.MAC)
 				p.shareAddresses()
-				p.pri.input(p, m.KTime, buf, &pd)
+				p.pri.mirrorInput(p, m.KTime, buf, &pd)
 			}
 			continue
 		}
-		f := p.take(i)
+		f := p.takeFrame(i)
 		if f == nil {
 			p.stats.OutputLost++
 			p.opt.Events(OutputLost{Frames: 1})
 			continue
 		}
 		frame.Parse(f.Buf, &f.P)
-		p.addrs.learn(f.Buf, &f.P)
+		p.addrs.learnFromOutput(f.Buf, &f.P)
 		p.shareAddresses()
 		if p.owed != nil {
 			p.owed.log.Guest(f.P.Key(true), &f.P)
@@ -317,11 +317,11 @@ func (p *Proxy) readTap() int {
 				p.pri.late.dropAcknowledged(&f.P)
 			}
 			p.pri.engine.Primary(p.nowMono, f)
-			p.pri.sent(p)
+			p.pri.noteOutput(p)
 		case roleSecondary:
-			p.sec.output(p, f)
+			p.sec.handleOutput(p, f)
 		case roleSolo:
-			p.releaseAlone(f)
+			p.releaseUnprotected(f)
 		default:
 			p.pool.put(f)
 		}
@@ -337,16 +337,16 @@ func (p *Proxy) drainTap() (last int64) {
 		if n > 0 {
 			last = p.rxMeta[n-1].KTime
 		}
-		if !p.holdsMore(n, began) {
+		if !p.mayHoldMore(n, began) {
 			return last
 		}
 	}
 }
 
-// holdsMore reports whether a socket may hold more of what had come by the time at, after a batch of n frames was read. An empty
+// mayHoldMore reports whether a socket may hold more of what had come by the time at, after a batch of n frames was read. An empty
 // socket is not waited for: frames can come faster than they are handled. Where the clock was set back, nothing tells old frames from
 // new ones, and what is left is handled later.
-func (p *Proxy) holdsMore(n int, at int64) bool {
+func (p *Proxy) mayHoldMore(n int, at int64) bool {
 	return n > 0 && p.rxMeta[n-1].KTime <= at && p.dev.Realtime() >= at
 }
 
@@ -355,13 +355,13 @@ func (p *Proxy) readUplink() {
 	if p.upRX == nil {
 		return
 	}
-	n, err := p.recv(p.upRX)
+	n, err := p.receiveBatch(p.upRX)
 	if err != nil {
-		p.deviceError(err)
+		p.reportDeviceError(err)
 	}
 	for i := range n {
 		if m := &p.rxMeta[i]; m.KTime >= p.upRX.since {
-			p.inputByUs(p.rxBufs[i][:m.Len])
+			p.forwardInput(p.rxBufs[i][:m.Len])
 		}
 	}
 	if n > 0 && p.tapTX != nil {
@@ -370,17 +370,17 @@ func (p *Proxy) readUplink() {
 	}
 }
 
-// tapFrames takes all that the guest has sent and that waits in the tap's socket.
-func (p *Proxy) tapFrames() (all []*compare.Frame) {
+// collectTapFrames takes all that the guest has sent and that waits in the tap's socket.
+func (p *Proxy) collectTapFrames() (all []*compare.Frame) {
 	began := p.dev.Realtime()
 	for {
-		n, err := p.recv(p.tapRX)
+		n, err := p.receiveBatch(p.tapRX)
 		for i := range n {
 			m := &p.rxMeta[i]
 			if m.Outgoing || m.KTime < p.tapRX.since {
 				continue
 			}
-			f := p.take(i)
+			f := p.takeFrame(i)
 			if f == nil {
 				p.stats.OutputLost++
 				continue
@@ -388,7 +388,7 @@ func (p *Proxy) tapFrames() (all []*compare.Frame) {
 			frame.Parse(f.Buf, &f.P)
 			all = append(all, f)
 		}
-		if err != nil || !p.holdsMore(n, began) {
+		if err != nil || !p.mayHoldMore(n, began) {
 			return all
 		}
 	}
@@ -397,41 +397,41 @@ func (p *Proxy) tapFrames() (all []*compare.Frame) {
 // readUplinkUntil is readUplink for all frames of before at.
 func (p *Proxy) readUplinkUntil(at int64) {
 	for p.upRX != nil {
-		n, err := p.recv(p.upRX)
+		n, err := p.receiveBatch(p.upRX)
 		if err != nil {
 			return
 		}
 		for i := range n {
 			if m := &p.rxMeta[i]; m.KTime < at && m.KTime >= p.upRX.since {
-				p.inputByUs(p.rxBufs[i][:m.Len])
+				p.forwardInput(p.rxBufs[i][:m.Len])
 			}
 		}
 		p.tapTX.flush(p)
-		if !p.holdsMore(n, at) {
+		if !p.mayHoldMore(n, at) {
 			return
 		}
 	}
 }
 
-// inputByUs gives a client's frame to the guest, rewritten where its connection needs it; an orphan gives it
+// forwardInput gives a client's frame to the guest, rewritten where its connection needs it; an orphan gives it
 // to the other node's guest.
-func (p *Proxy) inputByUs(buf []byte) {
+func (p *Proxy) forwardInput(buf []byte) {
 	var pd frame.Parsed
 	frame.Parse(buf, &pd)
-	p.addrs.heard(buf, &pd, p.opt.MAC)
+	p.addrs.learnFromInput(buf, &pd, p.opt.MAC)
 	p.shareAddresses()
 	p.seqadj.In(p.nowMono, buf, &pd)
 	if p.role != roleOrphan {
 		p.tapTX.add(nil, buf, nil)
-	} else if p.link != nil && p.link.backlog() < softBacklog {
-		p.link.input(msgInput, p.nowReal, buf)
+	} else if p.link != nil && p.link.countUnsent() < softBacklog {
+		p.link.sendInput(msgInput, p.nowReal, buf)
 		p.stats.Mirrored++
 		p.stats.MirroredBytes += uint64(len(buf))
 	}
 }
 
-// deviceError handles what a packet socket complains of.
-func (p *Proxy) deviceError(err error) {
+// reportDeviceError handles what a packet socket complains of.
+func (p *Proxy) reportDeviceError(err error) {
 	if errors.Is(err, afpacket.ErrDown) {
 		return // it serves again when the device is up
 	}
@@ -441,8 +441,8 @@ func (p *Proxy) deviceError(err error) {
 	}
 }
 
-// releaseAlone sends a frame of a guest that runs unprotected.
-func (p *Proxy) releaseAlone(f *compare.Frame) {
+// releaseUnprotected sends a frame of a guest that runs unprotected.
+func (p *Proxy) releaseUnprotected(f *compare.Frame) {
 	p.seqadj.Out(p.nowMono, f.Buf, &f.P, f.P.Len())
 	p.stats.Alone++
 	p.countRelease(len(f.Buf))
@@ -454,6 +454,6 @@ func (p *Proxy) countRelease(n int) {
 	p.stats.ReleasedBytes += uint64(n - frame.VnetLen)
 }
 
-func roleError(want string, r role) error {
+func newRoleError(want string, r role) error {
 	return fmt.Errorf("%s while %s: %w", want, r, ErrRole)
 }

@@ -38,8 +38,8 @@ type lateFrame struct {
 
 func (l *lateInput) clear() { l.mem, l.frames = l.mem[:0], l.frames[:0] }
 
-// keep copies a segment that the client would have to send again.
-func (l *lateInput) keep(ktime int64, buf []byte, pd *frame.Parsed) {
+// keepSegment copies a segment that the client would have to send again.
+func (l *lateInput) keepSegment(ktime int64, buf []byte, pd *frame.Parsed) {
 	if pd.Kind != frame.KindTCP || pd.SegEnd() == pd.Seq || len(l.mem)+len(buf) > maxLate {
 		return
 	}
@@ -59,8 +59,8 @@ func (l *lateInput) dropAcknowledged(pd *frame.Parsed) {
 	})
 }
 
-// give gives the guest, which runs again, what QEMU may have thrown away.
-func (l *lateInput) give(p *Proxy) {
+// replayMissed gives the guest, which runs again, what QEMU may have thrown away.
+func (l *lateInput) replayMissed(p *Proxy) {
 	from, to := p.deafFrom.Swap(0), p.deafTo.Load()
 	if from == 0 || len(l.frames) == 0 {
 		return

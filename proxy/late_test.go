@@ -22,7 +22,7 @@ func TestLateInput(t *testing.T) {
 	keep := func(ktime int64, buf []byte) {
 		var pd frame.Parsed
 		frame.Parse(buf, &pd)
-		p.pri.late.keep(ktime, buf, &pd)
+		p.pri.late.keepSegment(ktime, buf, &pd)
 	}
 	input := func() {
 		for at := range int64(5) {
@@ -35,7 +35,7 @@ func TestLateInput(t *testing.T) {
 	}
 	again := func() (at []uint32) {
 		tap.frames = nil
-		p.pri.late.give(p)
+		p.pri.late.replayMissed(p)
 		for _, b := range tap.frames {
 			var pd frame.Parsed
 			frame.Parse(b, &pd)

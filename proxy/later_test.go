@@ -14,7 +14,7 @@ func TestStreamWatermarkWaits(t *testing.T) {
 	sent := 0
 	l := NewDirectLink("b", func([]byte) { sent++ }, func() {})
 	watermark := func(kind frame.Kind) {
-		l.engineMessage(&compare.Message{Kind: compare.MessageWatermark, Watermark: compare.Watermark{Flow: 1, Kind: kind}})
+		l.sendEngineMessage(&compare.Message{Kind: compare.MessageWatermark, Watermark: compare.Watermark{Flow: 1, Kind: kind}})
 	}
 	flush := func(now int64) {
 		t.Helper()
@@ -22,31 +22,31 @@ func TestStreamWatermarkWaits(t *testing.T) {
 	}
 	const start = int64(1e12)
 	flush(start)
-	if sent != 0 || l.deadline() != 0 {
+	if sent != 0 || l.findDeadline() != 0 {
 		t.Fatal("nothing was to be sent")
 	}
 	watermark(frame.KindTCP)
 	flush(start)
 	flush(start + maxLater - 1)
-	if sent != 0 || l.deadline() != start+maxLater {
-		t.Fatalf("sent %d, deadline %d: a stream's watermark waits until %d", sent, l.deadline(), start+maxLater)
+	if sent != 0 || l.findDeadline() != start+maxLater {
+		t.Fatalf("sent %d, deadline %d: a stream's watermark waits until %d", sent, l.findDeadline(), start+maxLater)
 	}
 	flush(start + maxLater)
-	if sent != 1 || l.deadline() != 0 || l.pending() {
-		t.Fatalf("sent %d, deadline %d: its time is over", sent, l.deadline())
+	if sent != 1 || l.findDeadline() != 0 || l.hasUnflushed() {
+		t.Fatalf("sent %d, deadline %d: its time is over", sent, l.findDeadline())
 	}
 	watermark(frame.KindTCP)
 	flush(start)
-	l.mark(msgCkptBegin, 1)
+	l.sendMark(msgCkptBegin, 1)
 	flush(start)
-	if sent != 2 || l.deadline() != 0 {
+	if sent != 2 || l.findDeadline() != 0 {
 		t.Fatalf("sent %d: what must go takes along what waits, in order", sent)
 	}
 	watermark(frame.KindTCP)
 	flush(start)
 	watermark(frame.KindUDP)
 	flush(start)
-	if sent != 3 || l.deadline() != 0 {
+	if sent != 3 || l.findDeadline() != 0 {
 		t.Fatalf("sent %d: a datagram's watermark goes at once", sent)
 	}
 	for range maxLaterBytes {

@@ -183,7 +183,7 @@ const (
 // received, and its error is shown to the peer. Handshake takes over
 // raw: it is closed when an error is returned.
 func Handshake(ctx context.Context, raw net.Conn, conf *tls.Config, server bool, hello Hello, check func(Hello) error) (*Link, error) {
-	l, err := handshake(ctx, raw, conf, server, hello, check)
+	l, err := runHandshake(ctx, raw, conf, server, hello, check)
 	if err != nil {
 		raw.Close()
 		return nil, fmt.Errorf("net link with %s: %w", raw.RemoteAddr(), err)
@@ -191,7 +191,7 @@ func Handshake(ctx context.Context, raw net.Conn, conf *tls.Config, server bool,
 	return l, nil
 }
 
-func handshake(ctx context.Context, raw net.Conn, conf *tls.Config, server bool, hello Hello, check func(Hello) error) (*Link, error) {
+func runHandshake(ctx context.Context, raw net.Conn, conf *tls.Config, server bool, hello Hello, check func(Hello) error) (*Link, error) {
 	tcp, ok := raw.(*net.TCPConn)
 	if !ok {
 		return nil, fmt.Errorf("not a TCP connection but %T", raw)
@@ -358,14 +358,14 @@ func (l *Link) HangUp() {
 // Close ends a link that was not given to a Proxy.
 func (l *Link) Close() error { l.close(); return nil }
 
-// backlog is the number of bytes that wait to be sent.
-func (l *Link) backlog() int { return len(l.plain) + len(l.t.out) }
+// countUnsent is the number of bytes that wait to be sent.
+func (l *Link) countUnsent() int { return len(l.plain) + len(l.t.out) }
 
-// pending says that something was written since the last flush.
-func (l *Link) pending() bool { return len(l.plain) > 0 }
+// hasUnflushed says that something was written since the last flush.
+func (l *Link) hasUnflushed() bool { return len(l.plain) > 0 }
 
-// wantWrite says that the socket should be polled for writing.
-func (l *Link) wantWrite() bool { return len(l.t.out) > 0 }
+// needsWrite says that the socket should be polled for writing.
+func (l *Link) needsWrite() bool { return len(l.t.out) > 0 }
 
 // What nothing of the client's sight depends on waits up to maxLater (ns) for company: a record of its own would cost both
 // nodes a system call and the other one a wake-up, in the middle of the next answer's way. Nothing counts such messages in
@@ -375,8 +375,8 @@ const (
 	maxLaterBytes = 4 << 10
 )
 
-// later says whether all that was written may wait.
-func (l *Link) later(now int64) bool {
+// mayDelay says whether all that was written may wait.
+func (l *Link) mayDelay(now int64) bool {
 	if l.urgent || len(l.plain) >= maxLaterBytes {
 		return false
 	}
@@ -384,8 +384,8 @@ func (l *Link) later(now int64) bool {
 	return now-l.since < maxLater
 }
 
-// deadline is when flush has to be called without anything having happened; 0: never.
-func (l *Link) deadline() int64 {
+// findDeadline is when flush has to be called without anything having happened; 0: never.
+func (l *Link) findDeadline() int64 {
 	if l.since == 0 {
 		return 0
 	}
@@ -394,7 +394,7 @@ func (l *Link) deadline() int64 {
 
 // flush encrypts what was written since the last flush, unless it may wait, and sends what the socket takes.
 func (l *Link) flush(now int64) error {
-	wait := len(l.plain) > 0 && l.later(now)
+	wait := len(l.plain) > 0 && l.mayDelay(now)
 	if !wait {
 		l.urgent, l.since = false, 0
 	}
@@ -402,7 +402,7 @@ func (l *Link) flush(now int64) error {
 		if wait {
 			return nil
 		}
-		return l.directFlush()
+		return l.flushDirect()
 	}
 	if len(l.plain) > 0 && !wait {
 		l.bytesOut += uint64(len(l.plain))
@@ -417,11 +417,11 @@ func (l *Link) flush(now int64) error {
 	return nil
 }
 
-// fill reads what there is. It says whether there may be more than it read,
+// fillBuffer reads what there is. It says whether there may be more than it read,
 // in the socket or, where no poll sees it, in the TLS layer.
-func (l *Link) fill() (more bool, err error) {
+func (l *Link) fillBuffer() (more bool, err error) {
 	if l.direct != nil {
-		return l.directFill()
+		return l.fillDirect()
 	}
 	l.t.drained = false
 	for {
@@ -448,8 +448,8 @@ func (l *Link) fill() (more bool, err error) {
 	}
 }
 
-// next returns the body of the next whole message, valid until the next fill, or nil.
-func (l *Link) next() ([]byte, error) {
+// nextMessage returns the body of the next whole message, valid until the next fill, or nil.
+func (l *Link) nextMessage() ([]byte, error) {
 	b := l.in[l.inOff:]
 	if len(b) < 4 {
 		return nil, nil
@@ -465,19 +465,19 @@ func (l *Link) next() ([]byte, error) {
 	return b[4 : 4+n], nil
 }
 
-// begin starts a message in the output; end closes it.
-func (l *Link) begin(kind byte) int {
+// beginMessage starts a message in the output; end closes it.
+func (l *Link) beginMessage(kind byte) int {
 	at := len(l.plain)
 	l.plain = append(l.plain, 0, 0, 0, 0, kind)
 	return at
 }
 
-func (l *Link) end(at int) {
+func (l *Link) endMessage(at int) {
 	l.urgent = true
-	l.endLater(at)
+	l.endDelayableMessage(at)
 }
 
-// endLater is end for a message that may wait.
-func (l *Link) endLater(at int) {
+// endDelayableMessage is end for a message that may wait.
+func (l *Link) endDelayableMessage(at int) {
 	binary.BigEndian.PutUint32(l.plain[at:], uint32(len(l.plain)-at-4))
 }

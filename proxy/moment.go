@@ -13,8 +13,8 @@ type asked [256]struct {
 // something that nobody answers, such as an upload, or waits for news.
 const longRequest = int64(100e6)
 
-// request takes a client's frame. Of two ports the server's is the lower one: where the guest itself is the client, nobody waits for it.
-func (a *asked) request(now int64, p *frame.Parsed) {
+// noteRequest takes a client's frame. Of two ports the server's is the lower one: where the guest itself is the client, nobody waits for it.
+func (a *asked) noteRequest(now int64, p *frame.Parsed) {
 	if p.SrcPort <= p.DstPort || p.Kind != frame.KindUDP && (p.Kind != frame.KindTCP || p.SegEnd() == p.Seq) {
 		return
 	}
@@ -25,14 +25,14 @@ func (a *asked) request(now int64, p *frame.Parsed) {
 	r.last = now
 }
 
-// answer takes a frame with data that has left for a client.
-func (a *asked) answer(p *frame.Parsed) {
+// noteAnswer takes a frame with data that has left for a client.
+func (a *asked) noteAnswer(p *frame.Parsed) {
 	if p.DstPort > p.SrcPort {
 		a[uint8(p.DstPort)].since = 0
 	}
 }
 
-func (a *asked) waiting(now int64) bool {
+func (a *asked) isClientWaiting(now int64) bool {
 	for i := range a {
 		if r := &a[i]; r.since != 0 && now-r.since < longRequest {
 			return true
@@ -44,7 +44,7 @@ func (a *asked) waiting(now int64) bool {
 // Moment calls found at the next moment at which no client waits for an answer, on the proxy's thread: it must not block. Such a moment
 // may never come. In a buffered epoch it is now, since the answers wait for the checkpoint.
 func (p *Proxy) Moment(found func()) {
-	p.post(func() {
+	p.postCall(func() {
 		if p.pri != nil {
 			p.pri.moment = found
 		}
@@ -53,7 +53,7 @@ func (p *Proxy) Moment(found func()) {
 
 // lookForMoment belongs behind act, which sends the answers.
 func (r *primary) lookForMoment(now int64) {
-	if r.moment == nil || !r.buffered && (r.asked.waiting(now) || r.engine.Stats().HeldFrames > 0) {
+	if r.moment == nil || !r.buffered && (r.asked.isClientWaiting(now) || r.engine.Stats().HeldFrames > 0) {
 		return
 	}
 	found := r.moment

@@ -39,12 +39,12 @@ func TestWhoWaits(t *testing.T) {
 			var p frame.Parsed
 			frame.Parse(frametest.TCP{Src: frametest.A(e.from), Dst: frametest.A(e.to), Seq: 1, Ack: 1, Flags: frame.ACK, Payload: make([]byte, e.bytes)}.Bytes(), &p)
 			if e.from == web || e.from == database {
-				a.answer(&p)
+				a.noteAnswer(&p)
 			} else {
-				a.request(e.at*ms, &p)
+				a.noteRequest(e.at*ms, &p)
 			}
 		}
-		if got := a.waiting(c.at * ms); got != c.want {
+		if got := a.isClientWaiting(c.at * ms); got != c.want {
 			t.Errorf("%s: somebody waits: %t, want %t", c.name, got, c.want)
 		}
 	}
@@ -62,7 +62,7 @@ func TestMoment(t *testing.T) {
 	request := frametest.TCP{Src: frametest.A("192.0.2.1:40000"), Dst: frametest.A("192.0.2.10:80"), Seq: 1, Ack: d.seq, Flags: frame.ACK, Payload: []byte("?")}.Bytes()
 	var p frame.Parsed
 	frame.Parse(request, &p)
-	d.a.pri.input(d.a, 10, request, &p)
+	d.a.pri.mirrorInput(d.a, 10, request, &p)
 	d.a.Moment(func() { found++ })
 	if look() != 0 {
 		t.Fatal("a checkpoint may come while a client waits")

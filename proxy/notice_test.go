@@ -28,12 +28,12 @@ func BenchmarkNotification(b *testing.B) {
 					bytes += len(d.a.link.plain)
 					d.b.link.in, d.b.link.inOff = d.a.link.plain, 0
 					for {
-						m, err := d.b.link.next()
+						m, err := d.b.link.nextMessage()
 						if m == nil || err != nil {
 							d.a.link.plain = d.a.link.plain[:0]
 							return err
 						}
-						if err := d.b.message(m); err != nil {
+						if err := d.b.handleMessage(m); err != nil {
 							return err
 						}
 					}

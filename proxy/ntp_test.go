@@ -21,7 +21,7 @@ func TestTimeServersAnswer(t *testing.T) {
 		buf := frametest.UDP(frametest.Link{}, frametest.A("198.51.100.1:123"), frametest.A("192.0.2.10:40000"), payload, false)
 		var pd frame.Parsed
 		frame.Parse(buf, &pd)
-		p.pri.input(p, 1, buf, &pd)
+		p.pri.mirrorInput(p, 1, buf, &pd)
 		if p.stats.Mirrored != c.mirrored {
 			t.Errorf("a datagram that begins with %#x: %d mirrored, want %d", c.first, p.stats.Mirrored, c.mirrored)
 		}

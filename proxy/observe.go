@@ -7,8 +7,8 @@ import (
 	"colod/compare"
 )
 
-// compareConfig is the configuration of a session's engine.
-func (p *Proxy) compareConfig(s Session, hold time.Duration) compare.Config {
+// makeCompareConfig is the configuration of a session's engine.
+func (p *Proxy) makeCompareConfig(s Session, hold time.Duration) compare.Config {
 	return compare.Config{Key: s.Key, Hold: hold, HoldMax: p.opt.HoldMax, Tolerances: p.opt.Tolerances, Context: p.opt.Context}
 }
 
@@ -16,13 +16,13 @@ func (p *Proxy) compareConfig(s Session, hold time.Duration) compare.Config {
 // configuration without the key, its state, and the time by the engine's and by the kernel's clock.
 // The observer is called on the proxy's thread and must not block.
 func (p *Proxy) Observe(ctx context.Context, start func(cfg compare.Config, state []byte, mono, real int64) compare.Observer) error {
-	return p.call(ctx, func(reply func(error)) {
+	return p.callAndWait(ctx, func(reply func(error)) {
 		if p.role != rolePrimary {
-			reply(roleError("record", p.role))
+			reply(newRoleError("record", p.role))
 			return
 		}
-		p.pri.act(p) // the state is taken between two batches
-		cfg := p.compareConfig(p.pri.session, p.pri.hold)
+		p.pri.applyDecisions(p) // the state is taken between two batches
+		cfg := p.makeCompareConfig(p.pri.session, p.pri.hold)
 		p.pri.engine.SetObserver(start(cfg, p.pri.engine.Snapshot(nil), p.nowMono, p.nowReal))
 		reply(nil)
 	})
@@ -31,7 +31,7 @@ func (p *Proxy) Observe(ctx context.Context, start func(cfg compare.Config, stat
 // Unobserve removes the observer. It reports whether obs has seen everything up to now: its engine is still the
 // present one.
 func (p *Proxy) Unobserve(ctx context.Context, obs compare.Observer) (whole bool, err error) {
-	err = p.call(ctx, func(reply func(error)) {
+	err = p.callAndWait(ctx, func(reply func(error)) {
 		if p.pri != nil {
 			if was := p.pri.engine.SetObserver(nil); was == obs {
 				whole = true

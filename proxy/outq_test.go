@@ -42,7 +42,7 @@ func TestOneFrameBlocksNoOthers(t *testing.T) {
 	for _, f := range d.frames {
 		got = append(got, string(f))
 	}
-	if len(got) != 4 || got[0] != "first" || got[1] != "second" || got[2] != "third" || got[3] != "fourth" || p.stats.Refused != 3 || q.pending() {
+	if len(got) != 4 || got[0] != "first" || got[1] != "second" || got[2] != "third" || got[3] != "fourth" || p.stats.Refused != 3 || q.hasUnsent() {
 		t.Errorf("sent %q, %d refused, %d left", got, p.stats.Refused, len(q.msgs))
 	}
 }

@@ -54,5 +54,5 @@ func (p *pool) put(f *compare.Frame) {
 	}
 }
 
-// lent is how many frames are out.
-func (p *pool) lent() int { return p.bigMade + p.smallMade - len(p.big) - len(p.small) }
+// countLent is how many frames are out.
+func (p *pool) countLent() int { return p.bigMade + p.smallMade - len(p.big) - len(p.small) }

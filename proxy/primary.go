@@ -20,7 +20,7 @@ type primary struct {
 
 	epoch      uint64  // of the newest checkpoint begun
 	holding    bool    // between BeginCheckpoint and EndCheckpoint
-	clock      int64   // wallOffset at BeginCheckpoint
+	clock      int64   // readWallOffset at BeginCheckpoint
 	covered    Covered // by the checkpoint that ends
 	waiting    uint64  // checkpoint that begins once the peer is done with the one before; 0: none
 	peerDone   bool    // the peer has said that its side of the epoch's checkpoint is done
@@ -54,12 +54,12 @@ type primary struct {
 // now on, but still released at once, by the record's authority, until
 // the first EndCheckpoint. The link belongs to the proxy afterwards, also on error.
 func (p *Proxy) StartPrimary(ctx context.Context, link *Link, s Session) error {
-	if err := p.call(ctx, func(reply func(error)) { reply(p.startPrimary(link, s)) }); err != nil {
+	if err := p.callAndWait(ctx, func(reply func(error)) { reply(p.startPrimary(link, s)) }); err != nil {
 		return err
 	}
 	// The bridge is asked once the proxy sees every frame, so that no address falls in between.
-	if entries := p.bridgeEntries(); len(entries) > 0 {
-		p.post(func() { p.learnFromBridge(entries) })
+	if entries := p.readBridge(); len(entries) > 0 {
+		p.postCall(func() { p.learnFromBridge(entries) })
 	}
 	return nil
 }
@@ -67,11 +67,11 @@ func (p *Proxy) StartPrimary(ctx context.Context, link *Link, s Session) error {
 func (p *Proxy) startPrimary(link *Link, s Session) error {
 	if p.role != roleSolo && p.role != rolePrimary {
 		link.close()
-		return roleError("start as primary", p.role)
+		return newRoleError("start as primary", p.role)
 	}
 	var err error
 	if p.role == roleSolo && p.mode == Pass {
-		err = p.outputFromKernel()
+		err = p.takeOutputFromKernel()
 	} else {
 		err = p.openTap(true)
 	}
@@ -95,24 +95,24 @@ func (p *Proxy) startPrimary(link *Link, s Session) error {
 	if p.pri != nil {
 		p.drainTap()
 		p.pri.engine.Solo(p.nowMono)
-		p.pri.act(p)
-		p.flush()
+		p.pri.applyDecisions(p)
+		p.flushQueues()
 	}
 	p.link, p.linkMore, p.linkPaused = link, true, false
 	pri := &primary{min: p.opt.HoldMin, max: p.opt.HoldMax, session: s}
 	pri.budget = min(max(4*p.opt.HoldMin, p.opt.HoldMin), p.opt.HoldMax)
 	pri.hold = pri.budget
-	pri.engine = compare.NewObserved(p.compareConfig(s, pri.budget))
+	pri.engine = compare.NewObserved(p.makeCompareConfig(s, pri.budget))
 	pri.wantBuffer = p.wantBuffer
 	p.pri, p.role = pri, rolePrimary
-	p.seqadj.Each(link.adjusted)
+	p.seqadj.Each(link.sendAdjusted)
 	p.seqadj.Gone()
 	p.shareAllAddresses()
 	return nil
 }
 
-// inputToKernel lets the kernel pass input on again, once no rewritten connection is left.
-func (p *Proxy) inputToKernel() error {
+// returnInputToKernel lets the kernel pass input on again, once no rewritten connection is left.
+func (p *Proxy) returnInputToKernel() error {
 	at := p.dev.Realtime()
 	if err := p.setMode(Steal); err != nil {
 		return err
@@ -122,14 +122,14 @@ func (p *Proxy) inputToKernel() error {
 	return nil
 }
 
-// input mirrors a client's frame to the other side.
-func (r *primary) input(p *Proxy, ktime int64, buf []byte, pd *frame.Parsed) {
+// mirrorInput mirrors a client's frame to the other side.
+func (r *primary) mirrorInput(p *Proxy, ktime int64, buf []byte, pd *frame.Parsed) {
 	if r.holding {
-		r.late.keep(ktime, buf, pd)
+		r.late.keepSegment(ktime, buf, pd)
 	}
 	r.engine.Input(p.nowMono, buf, pd)
-	r.heard(p, buf)
-	r.asked.request(p.nowMono, pd)
+	r.noteInput(p, buf)
+	r.asked.noteRequest(p.nowMono, pd)
 	if p.link == nil || r.epoch == 0 {
 		return // the guest is not protected yet: the first checkpoint carries all
 	}
@@ -139,7 +139,7 @@ func (r *primary) input(p *Proxy, ktime int64, buf []byte, pd *frame.Parsed) {
 	if r.buffered && (!r.holding || r.next || r.waiting != 0) {
 		return // nobody compares, and nobody was told that it arrived: the next checkpoint carries it
 	}
-	if p.link.backlog() > softBacklog {
+	if p.link.countUnsent() > softBacklog {
 		p.stats.InputLost++
 		r.inputLost++
 		return
@@ -147,35 +147,35 @@ func (r *primary) input(p *Proxy, ktime int64, buf []byte, pd *frame.Parsed) {
 	kind := msgInput
 	if pd.Kind == frame.KindTCP && pd.SegEnd() != pd.Seq {
 		kind = msgInputTold
-		r.log.sent(pd)
+		r.log.noteSent(pd)
 	}
-	p.link.input(kind, ktime, buf)
+	p.link.sendInput(kind, ktime, buf)
 	p.stats.Mirrored++
 	p.stats.MirroredBytes += uint64(len(buf))
 }
 
-// act carries out what the engine has decided.
-func (r *primary) act(p *Proxy) {
-	if p.link != nil && p.link.pending() {
+// applyDecisions carries out what the engine has decided.
+func (r *primary) applyDecisions(p *Proxy) {
+	if p.link != nil && p.link.hasUnflushed() {
 		r.engine.Notify(p.nowMono) // an occasion: something goes to the other node anyway
 	}
 	out := r.engine.Out()
 	if len(out.Releases) > 0 {
 		for i := range out.Releases {
-			r.release(p, &out.Releases[i])
+			r.queueRelease(p, &out.Releases[i])
 		}
 		// Log, then output, then notify: the messages below tell what has been sent.
 		p.upTX.flush(p)
 	}
 	if p.link != nil {
 		for i := range out.Messages {
-			p.link.engineMessage(&out.Messages[i])
+			p.link.sendEngineMessage(&out.Messages[i])
 		}
 	}
 	gone := p.seqadj.Gone()
 	for i := range gone {
 		if p.link != nil {
-			p.link.adjustedGone(&gone[i])
+			p.link.sendAdjustedGone(&gone[i])
 		}
 	}
 	for i := range out.Divergences {
@@ -210,8 +210,8 @@ func (r *primary) act(p *Proxy) {
 	}
 }
 
-// release sends one frame, or a part of one, to the network.
-func (r *primary) release(p *Proxy, rel *compare.Release) {
+// queueRelease sends one frame, or a part of one, to the network.
+func (r *primary) queueRelease(p *Proxy, rel *compare.Release) {
 	head := rel.Head[:rel.HeadLen]
 	var payload []byte
 	n := len(head)
@@ -220,7 +220,7 @@ func (r *primary) release(p *Proxy, rel *compare.Release) {
 		n += len(payload)
 	}
 	if p.seqadj.Len() > 0 {
-		p.adjustOut(rel, head, payload)
+		p.adjustRelease(rel, head, payload)
 	}
 	switch rel.Reason {
 	case compare.WhyAgreed:
@@ -241,7 +241,7 @@ func (r *primary) release(p *Proxy, rel *compare.Release) {
 	if rel.Last {
 		p.hold.Add(time.Duration(rel.Held))
 		if f := &rel.F.P; f.Kind != frame.KindTCP || f.SegEnd() != f.Seq {
-			r.asked.answer(f)
+			r.asked.noteAnswer(f)
 			p.waits.Add(1)
 			p.waited.Add(rel.Held)
 			if rel.Reason == compare.WhyAgreed && p.nowMono-r.resumed < int64(compare.WarmUp) && rel.Held > p.warm.Load() {
@@ -261,8 +261,8 @@ func (r *primary) release(p *Proxy, rel *compare.Release) {
 	}
 }
 
-// adjustOut rewrites a release of a connection that lived through a takeover.
-func (p *Proxy) adjustOut(rel *compare.Release, head, payload []byte) {
+// adjustRelease rewrites a release of a connection that lived through a takeover.
+func (p *Proxy) adjustRelease(rel *compare.Release, head, payload []byte) {
 	switch {
 	case rel.F == nil:
 		var pd frame.Parsed
@@ -286,7 +286,7 @@ func (p *Proxy) adjustOut(rel *compare.Release, head, payload []byte) {
 // BeginCheckpoint holds all output from now on, tells the peer that checkpoint
 // n comes and waits until the peer has stopped describing.
 func (p *Proxy) BeginCheckpoint(ctx context.Context, n uint64) error {
-	return p.call(ctx, func(reply func(error)) { p.beginCheckpoint(n, reply) })
+	return p.callAndWait(ctx, func(reply func(error)) { p.beginCheckpoint(n, reply) })
 }
 
 // Hold is BeginCheckpoint for a caller that does not wait: done is called with the outcome, on the proxy's thread, and must not
@@ -295,31 +295,31 @@ func (p *Proxy) BeginCheckpoint(ctx context.Context, n uint64) error {
 // Checkpoint 0 never comes: all output is held until GoSolo or Mute. It is for a primary that may have lost the record. Some
 // frames need no word of the other guest, such as repeated ARP answers, and each of them would have switches send clients' frames here.
 func (p *Proxy) Hold(n uint64, done func(error)) {
-	p.ask(func(reply func(error)) { p.beginCheckpoint(n, reply) }, done)
+	p.callAsync(func(reply func(error)) { p.beginCheckpoint(n, reply) }, done)
 }
 
 func (p *Proxy) beginCheckpoint(n uint64, reply func(error)) {
 	r := p.pri
 	switch {
 	case p.role != rolePrimary:
-		reply(roleError("begin a checkpoint", p.role))
+		reply(newRoleError("begin a checkpoint", p.role))
 	case n == 0:
-		r.keepAll(p)
+		r.holdIndefinitely(p)
 		reply(nil)
 	case p.link == nil:
 		reply(ErrLink)
 	case r.epoch == 0 && p.owed != nil:
 		// Clients were told that this input arrived, and neither guest has it: once the pair is armed, the other
 		// node may be the one that goes on, and nobody there could give it to its guest.
-		r.arm = func() { r.suspend(p, n, reply) }
+		r.arm = func() { r.holdForCheckpoint(p, n, reply) }
 		r.armReply = reply
 	default:
-		r.suspend(p, n, reply)
+		r.holdForCheckpoint(p, n, reply)
 	}
 }
 
-// keepAll holds all output of a guest that was protected; one that was not yet is let out by the record's authority.
-func (r *primary) keepAll(p *Proxy) {
+// holdIndefinitely holds all output of a guest that was protected; one that was not yet is let out by the record's authority.
+func (r *primary) holdIndefinitely(p *Proxy) {
 	p.announceFrom = 0
 	if r.armed && !r.holding {
 		p.drainTap()
@@ -329,13 +329,13 @@ func (r *primary) keepAll(p *Proxy) {
 	}
 }
 
-// suspend holds all output for checkpoint n.
-func (r *primary) suspend(p *Proxy, n uint64, reply func(error)) {
+// holdForCheckpoint holds all output for checkpoint n.
+func (r *primary) holdForCheckpoint(p *Proxy, n uint64, reply func(error)) {
 	p.drainTap()
 	r.engine.BeginCheckpoint(p.nowMono)
 	r.holding, r.ready = true, reply
 	r.late.clear()
-	r.clock = p.wallOffset()
+	r.clock = p.readWallOffset()
 	silent := r.buffered && r.next && r.wantBuffer && r.peerDone && n == r.epoch+1 && n != r.early.n
 	p.silent.Store(silent)
 	if silent {
@@ -349,20 +349,20 @@ func (r *primary) suspend(p *Proxy, n uint64, reply func(error)) {
 		r.waiting = n // the peer's side of the one before is not done yet
 		return
 	}
-	r.begin(p, n)
+	r.announceCheckpoint(p, n)
 }
 
-// mayArm lets the arming checkpoint begin that waits for what the guest is owed.
-func (r *primary) mayArm() {
+// resumeArming lets the arming checkpoint begin that waits for what the guest is owed.
+func (r *primary) resumeArming() {
 	if arm := r.arm; arm != nil {
 		r.arm, r.armReply = nil, nil
 		arm()
 	}
 }
 
-// wallOffset is by how much, in ns, the wall clock is ahead of the monotonic one. Only setting it changes that. Of three
+// readWallOffset is by how much, in ns, the wall clock is ahead of the monotonic one. Only setting it changes that. Of three
 // readings the one counts that was interrupted least between the two clocks.
-func (p *Proxy) wallOffset() int64 {
+func (p *Proxy) readWallOffset() int64 {
 	off := p.dev.Realtime() - p.dev.Monotonic()
 	for range 2 {
 		off = max(off, p.dev.Realtime()-p.dev.Monotonic())
@@ -370,16 +370,16 @@ func (p *Proxy) wallOffset() int64 {
 	return off
 }
 
-// begin tells the peer that checkpoint n comes.
-func (r *primary) begin(p *Proxy, n uint64) {
+// announceCheckpoint tells the peer that checkpoint n comes.
+func (r *primary) announceCheckpoint(p *Proxy, n uint64) {
 	r.epoch, r.peerDone, r.waiting, r.begun = n, false, 0, p.nowMono
 	r.next = r.wantBuffer
 	r.engine.SetBuffer(r.next)
 	if r.next != r.nextTold {
-		p.link.buffer(r.next)
+		p.link.sendBufferMode(r.next)
 		r.nextTold = r.next
 	}
-	p.link.mark(msgCkptBegin, n)
+	p.link.sendMark(msgCkptBegin, n)
 	if ready := r.ready; ready != nil && n == r.early.n {
 		r.ready, r.early.unready = nil, true
 		ready(nil)
@@ -391,9 +391,9 @@ func (p *Proxy) Stopped(n uint64, at time.Time) {
 	if p.silent.Load() {
 		return
 	}
-	p.post(func() {
+	p.postCall(func() {
 		if p.role == rolePrimary && p.link != nil {
-			p.link.markTime(msgCkptStopped, n, at.UnixNano())
+			p.link.sendTimedMark(msgCkptStopped, n, at.UnixNano())
 		}
 	})
 }
@@ -402,12 +402,12 @@ func (p *Proxy) Stopped(n uint64, at time.Time) {
 // completed checkpoint n: what it had sent before is released, what it sends
 // from then on is compared.
 func (p *Proxy) EndCheckpoint(ctx context.Context, n uint64, resume time.Time) error {
-	return p.call(ctx, func(reply func(error)) { p.endWhenReady(n, resume, reply) })
+	return p.callAndWait(ctx, func(reply func(error)) { p.endWhenReady(n, resume, reply) })
 }
 
 // Cover is EndCheckpoint for a caller that does not wait; see Hold.
 func (p *Proxy) Cover(n uint64, resume time.Time, done func(error)) {
-	p.ask(func(reply func(error)) { p.endWhenReady(n, resume, reply) }, done)
+	p.callAsync(func(reply func(error)) { p.endWhenReady(n, resume, reply) }, done)
 }
 
 // unansweredAfter is a wait in which a secondary that runs at all sends something.
@@ -416,29 +416,29 @@ const unansweredAfter = 100 * time.Millisecond
 func (p *Proxy) endCheckpoint(n uint64, resume time.Time) error {
 	r := p.pri
 	if p.role != rolePrimary || !r.holding || r.epoch != n {
-		return roleError("end a checkpoint", p.role)
+		return newRoleError("end a checkpoint", p.role)
 	}
 	p.drainTap()
 	// A wall clock that was set back since QEMU took the time would make output of after the checkpoint look like
 	// what it covers. Whenever in the checkpoint that was, by as much the line is moved; if it was before the guest
 	// went on, less counts as covered, and another checkpoint follows.
-	line := resume.UnixNano() + min(p.wallOffset()-r.clock, 0)
+	line := resume.UnixNano() + min(p.readWallOffset()-r.clock, 0)
 	r.covered = Covered{N: n}
 	r.engine.EndCheckpoint(p.nowMono, line)
 	compared := !r.buffered
 	r.holding, r.armed, r.buffered = false, true, r.next
-	r.newEpoch(p)
+	r.resetActivity(p)
 	r.resumed = p.nowMono
 	r.inputLost, r.lostBefore = 0, false
 	if p.link != nil && !p.silent.Load() {
-		p.link.mark(msgCkptEnd, n)
+		p.link.sendMark(msgCkptEnd, n)
 	}
 	if p.linkPaused && r.peerDone {
 		p.linkPaused, p.linkMore = false, true
 	}
-	r.act(p)
-	r.late.give(p)
-	p.flush()
+	r.applyDecisions(p)
+	r.late.replayMissed(p)
+	p.flushQueues()
 	if compared && r.covered.Longest-time.Duration(p.nowMono-r.begun) >= unansweredAfter {
 		p.stats.Unanswered++
 	}
@@ -448,10 +448,10 @@ func (p *Proxy) endCheckpoint(n uint64, resume time.Time) error {
 
 // AbortCheckpoint takes BeginCheckpoint back: the trigger failed, and both guests ran on.
 func (p *Proxy) AbortCheckpoint(ctx context.Context, n uint64) error {
-	return p.call(ctx, func(reply func(error)) {
+	return p.callAndWait(ctx, func(reply func(error)) {
 		r := p.pri
 		if p.role != rolePrimary || !r.holding || r.epoch != n && r.waiting != n {
-			reply(roleError("abort a checkpoint", p.role))
+			reply(newRoleError("abort a checkpoint", p.role))
 			return
 		}
 		r.engine.AbortCheckpoint(p.nowMono)
@@ -461,7 +461,7 @@ func (p *Proxy) AbortCheckpoint(ctx context.Context, n uint64) error {
 		} else if r.waiting == n {
 			r.waiting = 0 // nor was it here
 		} else if p.link != nil {
-			p.link.mark(msgCkptAbort, n)
+			p.link.sendMark(msgCkptAbort, n)
 			r.peerDone = true // nothing more is to come of it
 		}
 		reply(nil)
@@ -471,7 +471,7 @@ func (p *Proxy) AbortCheckpoint(ctx context.Context, n uint64) error {
 // SetCheckpointCost tells what a checkpoint costs the guest now. A frame is held
 // no longer than about that: then a checkpoint is cheaper than waiting.
 func (p *Proxy) SetCheckpointCost(d time.Duration) {
-	p.post(func() {
+	p.postCall(func() {
 		if p.pri != nil {
 			p.pri.budget = min(max(2*d, p.pri.min), p.pri.max)
 			p.pri.engine.SetBudget(p.pri.budget)
@@ -482,7 +482,7 @@ func (p *Proxy) SetCheckpointCost(d time.Duration) {
 // SetBuffered says whether the epochs that begin with the next checkpoints are buffered ones: output is not compared but
 // waits for the checkpoint that covers it.
 func (p *Proxy) SetBuffered(on bool) {
-	p.post(func() {
+	p.postCall(func() {
 		p.wantBuffer = on
 		if p.pri != nil {
 			p.pri.wantBuffer = on
@@ -490,9 +490,9 @@ func (p *Proxy) SetBuffered(on bool) {
 	})
 }
 
-// linkLost: whoever waits for the peer does so in vain.
-func (r *primary) linkLost() {
-	r.early.settle(ErrLink)
+// failWaiters: whoever waits for the peer does so in vain.
+func (r *primary) failWaiters() {
+	r.early.finishWait(ErrLink)
 	if r.armReply != nil {
 		r.armReply(ErrLink)
 		r.arm, r.armReply = nil, nil
@@ -506,9 +506,9 @@ func (r *primary) linkLost() {
 // GoSolo releases all that is held: the caller has won the record, and this
 // node speaks alone.
 func (p *Proxy) GoSolo(ctx context.Context) error {
-	return p.call(ctx, func(reply func(error)) {
+	return p.callAndWait(ctx, func(reply func(error)) {
 		if p.role != rolePrimary {
-			reply(roleError("release alone", p.role))
+			reply(newRoleError("release alone", p.role))
 			return
 		}
 		if p.link != nil {
@@ -516,13 +516,13 @@ func (p *Proxy) GoSolo(ctx context.Context) error {
 			p.link.close()
 			p.link = nil
 		}
-		p.pri.linkLost()
+		p.pri.failWaiters()
 		p.drainTap()
 		p.pri.engine.Solo(p.nowMono)
-		p.pri.act(p)
-		p.flush()
+		p.pri.applyDecisions(p)
+		p.flushQueues()
 		p.dropRoles()
 		p.role = roleSolo
-		reply(p.carry())
+		reply(p.configureSoloPath())
 	})
 }

@@ -244,9 +244,9 @@ func Open(opt Options) (*Proxy, error) {
 		few:    opt.Log.Sample(&zerolog.BurstSampler{Burst: 20, Period: time.Second}),
 		rxMost: rxBatch,
 	}
-	p.moreBuffers(rxFirst)
+	p.addBuffers(rxFirst)
 	p.addrs.init()
-	go th.run(p)
+	go th.runLoop(p)
 	return p, nil
 }
 
@@ -259,15 +259,15 @@ func (p *Proxy) Close() error {
 	return nil
 }
 
-// watch implements the thread's loop.
-func (p *Proxy) watch(set *pollset.Set) time.Duration {
+// preparePoll implements the thread's loop.
+func (p *Proxy) preparePoll(set *pollset.Set) time.Duration {
 	for _, r := range []*rx{p.tapRX, p.upRX} {
-		if r != nil && !p.throttled() {
+		if r != nil && !p.isThrottled() {
 			set.Add(r.FD(), pollset.In, r)
 		}
 	}
 	for _, q := range []*outq{p.tapTX, p.upTX} {
-		if q != nil && q.pending() {
+		if q != nil && q.hasUnsent() {
 			set.Add(q.tx.FD(), pollset.Out, q)
 		}
 	}
@@ -276,7 +276,7 @@ func (p *Proxy) watch(set *pollset.Set) time.Duration {
 		if !p.linkPaused {
 			ev |= pollset.In
 		}
-		if p.link.wantWrite() {
+		if p.link.needsWrite() {
 			ev |= pollset.Out
 		}
 		if ev != 0 {
@@ -286,11 +286,11 @@ func (p *Proxy) watch(set *pollset.Set) time.Duration {
 	if p.linkMore && !p.linkPaused {
 		return 0
 	}
-	return time.Duration(max(p.due()-p.dev.Monotonic(), 0))
+	return time.Duration(max(p.findDeadline()-p.dev.Monotonic(), 0))
 }
 
-// due is when there is something to do without a frame or message.
-func (p *Proxy) due() int64 {
+// findDeadline is when there is something to do without a frame or message.
+func (p *Proxy) findDeadline() int64 {
 	at := p.houseKeep
 	if p.pri != nil {
 		if d := p.pri.engine.Deadline(); d != 0 && d < at {
@@ -298,7 +298,7 @@ func (p *Proxy) due() int64 {
 		}
 	}
 	if p.link != nil {
-		if d := p.link.deadline(); d != 0 && d < at {
+		if d := p.link.findDeadline(); d != 0 && d < at {
 			at = d
 		}
 		if p.sec != nil && p.sec.tellAt != 0 {
@@ -308,8 +308,8 @@ func (p *Proxy) due() int64 {
 	return at
 }
 
-// turn does all the work that is there.
-func (p *Proxy) turn(set *pollset.Set) {
+// runTurn does all the work that is there.
+func (p *Proxy) runTurn(set *pollset.Set) {
 	p.nowMono, p.nowReal = p.dev.Monotonic(), p.dev.Realtime()
 	// A descriptor that was not polled was opened since.
 	ready := func(fd int) bool {
@@ -328,20 +328,20 @@ func (p *Proxy) turn(set *pollset.Set) {
 		if d := p.pri.engine.Deadline(); d != 0 && p.nowMono >= d {
 			p.pri.engine.Tick(p.nowMono)
 		}
-		p.pri.act(p)
+		p.pri.applyDecisions(p)
 		p.pri.lookForMoment(p.nowMono)
 	}
 	if p.sec != nil {
-		p.sec.act(p)
+		p.sec.sendDescriptions(p)
 	}
 	if p.nowMono >= p.houseKeep {
-		p.housekeeping()
+		p.runHousekeeping()
 	}
-	p.flush()
+	p.flushQueues()
 }
 
-// flush sends what the turn has put into queues.
-func (p *Proxy) flush() {
+// flushQueues sends what the turn has put into queues.
+func (p *Proxy) flushQueues() {
 	if p.tapTX != nil {
 		p.tapTX.flush(p)
 	}
@@ -357,9 +357,9 @@ func (p *Proxy) flush() {
 
 const housekeepingEvery = int64(250e6)
 
-// housekeeping looks for what no event tells: frames that the kernel dropped,
+// runHousekeeping looks for what no event tells: frames that the kernel dropped,
 // connections that need no rewriting any more.
-func (p *Proxy) housekeeping() {
+func (p *Proxy) runHousekeeping() {
 	p.houseKeep = p.nowMono + housekeepingEvery
 	if p.tapRX != nil {
 		if n, err := p.tapRX.Drops(); err == nil && n > 0 {
@@ -367,28 +367,28 @@ func (p *Proxy) housekeeping() {
 			p.opt.Events(OutputLost{Frames: uint64(n)})
 		}
 	}
-	p.giveAgain()
-	p.announceDue()
+	p.retransmitInput()
+	p.repeatAnnouncement()
 	if p.pri != nil && p.link != nil {
 		p.pri.engine.Notify(p.nowMono)
-		p.pri.act(p)
+		p.pri.applyDecisions(p)
 	}
 	if p.role == roleOrphan && p.nowMono > p.orphanEnd {
-		p.silence()
+		p.becomeMuted()
 	}
 	empty := p.expireAdjusted()
 	if p.role == roleSolo && p.mode != Pass && p.nowMono > p.kernelAt && p.owed == nil && empty {
 		was := p.mode
-		if err := p.toKernel(); err != nil {
+		if err := p.returnToKernel(); err != nil {
 			p.log.Error().Err(err).Msg("give the traffic back to the kernel")
 		} else if was == StealBoth {
-			p.adjustedGone()
+			p.reportAdjustedGone()
 		}
 	} else if p.role == rolePrimary && p.mode == StealBoth && empty {
-		if err := p.inputToKernel(); err != nil {
+		if err := p.returnInputToKernel(); err != nil {
 			p.log.Error().Err(err).Msg("give the input back to the kernel")
 		} else {
-			p.adjustedGone()
+			p.reportAdjustedGone()
 		}
 	}
 }
@@ -404,7 +404,7 @@ func (p *Proxy) expireAdjusted() (empty bool) {
 	}
 	empty = p.seqadj.Expire(p.nowMono)
 	if p.pri != nil {
-		p.pri.act(p) // tells the secondary
+		p.pri.applyDecisions(p) // tells the secondary
 	}
 	if !empty && p.nowMono >= p.saveAt {
 		p.saveAdjusted()
@@ -412,7 +412,7 @@ func (p *Proxy) expireAdjusted() (empty bool) {
 	return empty
 }
 
-func (p *Proxy) adjustedGone() {
+func (p *Proxy) reportAdjustedGone() {
 	p.saveAdjusted()
 	p.opt.Events(AdjustedGone{})
 }
@@ -437,9 +437,9 @@ func (p *Proxy) RestoreAdjusted(ctx context.Context, saved []byte) error {
 	if err != nil {
 		return err
 	}
-	return p.call(ctx, func(reply func(error)) {
+	return p.callAndWait(ctx, func(reply func(error)) {
 		if p.role != roleIdle && p.role != roleMuted {
-			reply(roleError("restore connections", p.role))
+			reply(newRoleError("restore connections", p.role))
 			return
 		}
 		for _, f := range adjusted {
@@ -458,22 +458,22 @@ func (p *Proxy) loseLink(err error) {
 	p.link.close()
 	p.link, p.linkMore, p.linkPaused = nil, false, false
 	if p.pri != nil {
-		p.pri.linkLost()
+		p.pri.failWaiters()
 	}
 	if p.role == roleOrphan {
-		p.silence()
+		p.becomeMuted()
 	}
 	p.opt.Events(LinkLost{Err: err})
 }
 
-// stop implements the thread's loop.
-func (p *Proxy) stop() {
+// releaseResources implements the thread's loop.
+func (p *Proxy) releaseResources() {
 	if p.link != nil {
 		p.link.close()
 		p.link = nil
 	}
 	if p.role == roleSolo && (p.mode != StealBoth || p.seqadj.Expire(p.dev.Monotonic())) {
-		if err := p.toKernel(); err != nil {
+		if err := p.returnToKernel(); err != nil {
 			p.log.Error().Err(err).Msg("give the traffic back to the kernel")
 		}
 	}
@@ -502,47 +502,47 @@ func (p *Proxy) setMode(m Mode) error {
 	return nil
 }
 
-// throttled says that the pool is nearly used up: frames stay in the kernel.
-func (p *Proxy) throttled() bool {
+// isThrottled says that the pool is nearly used up: frames stay in the kernel.
+func (p *Proxy) isThrottled() bool {
 	return p.pool.bigMade-len(p.pool.big) > maxBig-2*rxBatch || p.pool.smallMade-len(p.pool.small) > maxSmall-2*rxBatch
 }
 
-// call runs fn on the thread and waits for what fn hands to its argument, now or later.
-func (p *Proxy) call(ctx context.Context, fn func(reply func(error))) error {
-	call := func(fn func(reply func(error))) error { return p.th.call(ctx, fn) }
+// callAndWait runs fn on the thread and waits for what fn hands to its argument, now or later.
+func (p *Proxy) callAndWait(ctx context.Context, fn func(reply func(error))) error {
+	call := func(fn func(reply func(error))) error { return p.th.callAndWait(ctx, fn) }
 	if p.direct != nil {
-		call = p.direct.call
+		call = p.direct.callDirectly
 	}
-	return call(func(reply func(error)) { p.carryOut(fn, reply) })
+	return call(func(reply func(error)) { p.runCall(fn, reply) })
 }
 
-// ask is call without the waiting: done is called with the outcome, on the thread, and must not block.
-func (p *Proxy) ask(fn func(reply func(error)), done func(error)) {
-	if !p.post(func() { p.carryOut(fn, done) }) {
+// callAsync is call without the waiting: done is called with the outcome, on the thread, and must not block.
+func (p *Proxy) callAsync(fn func(reply func(error)), done func(error)) {
+	if !p.postCall(func() { p.runCall(fn, done) }) {
 		done(ErrClosed)
 	}
 }
 
-// carryOut is a turn of the thread in which fn is what there is to do.
-func (p *Proxy) carryOut(fn func(reply func(error)), reply func(error)) {
+// runCall is a turn of the thread in which fn is what there is to do.
+func (p *Proxy) runCall(fn func(reply func(error)), reply func(error)) {
 	p.nowMono, p.nowReal = p.dev.Monotonic(), p.dev.Realtime()
 	fn(reply)
 	if p.pri != nil {
-		p.pri.act(p)
+		p.pri.applyDecisions(p)
 	}
 	if p.sec != nil {
-		p.sec.act(p)
+		p.sec.sendDescriptions(p)
 	}
-	p.flush()
+	p.flushQueues()
 }
 
-// post runs fn on the thread without waiting for it. It reports whether the thread will.
-func (p *Proxy) post(fn func()) bool {
+// postCall runs fn on the thread without waiting for it. It reports whether the thread will.
+func (p *Proxy) postCall(fn func()) bool {
 	if p.direct != nil {
 		fn()
 		return true
 	}
-	return p.th.post(fn)
+	return p.th.postCall(fn)
 }
 
 // Waits is how many frames with data were released since Open, and how long they had waited in sum. It costs nothing.
@@ -558,14 +558,14 @@ func (p *Proxy) WarmUp() time.Duration { return time.Duration(p.warm.Swap(0)) }
 func (p *Proxy) Stats() Stats {
 	ch := make(chan Stats, 1)
 	delay, hold := new(loghist.Hist), new(loghist.Hist) // made here, so that the thread only copies
-	if !p.post(func() {
+	if !p.postCall(func() {
 		s := p.stats
 		s.Role, s.Mode = p.role.String(), p.mode.String()
 		*delay, *hold = p.hold, p.agreed
 		s.Delay, s.Hold = delay, hold
 		s.HoldP50, s.HoldP99 = p.hold.Quantile(0.5), p.hold.Quantile(0.99)
 		s.Rewritten = p.seqadj.Len()
-		s.Held = p.pool.lent()
+		s.Held = p.pool.countLent()
 		s.Addresses = p.addrs.listIPs()
 		if p.link != nil {
 			s.addLink(p.link)

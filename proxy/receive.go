@@ -10,17 +10,17 @@ import (
 // readLink handles what the peer sent. It reports whether there was anything.
 func (p *Proxy) readLink() bool {
 	before := p.link.bytesIn
-	more, err := p.link.fill()
+	more, err := p.link.fillBuffer()
 	p.linkMore = more
 	worked := more || err != nil
 	for p.link != nil && !p.linkPaused {
-		b, merr := p.link.next()
+		b, merr := p.link.nextMessage()
 		if merr == nil && b == nil {
 			break
 		}
 		if merr == nil {
 			worked = true
-			merr = p.message(b)
+			merr = p.handleMessage(b)
 		}
 		if merr != nil {
 			p.loseLink(merr)
@@ -37,15 +37,15 @@ func (p *Proxy) readLink() bool {
 	return worked || p.link != nil && p.link.bytesIn != before
 }
 
-// message handles one message of the peer.
-func (p *Proxy) message(b []byte) error {
+// handleMessage handles one message of the peer.
+func (p *Proxy) handleMessage(b []byte) error {
 	kind, body := b[0], b[1:]
 	var err error
 	switch p.role {
 	case rolePrimary:
-		err = p.pri.message(p, kind, body)
+		err = p.pri.handleMessage(p, kind, body)
 	case roleSecondary:
-		err = p.sec.message(p, kind, body)
+		err = p.sec.handleMessage(p, kind, body)
 	}
 	if err != nil {
 		return fmt.Errorf("net link: message of kind %d and %d bytes: %w", kind, len(body), err)
@@ -55,13 +55,13 @@ func (p *Proxy) message(b []byte) error {
 
 var errKind = fmt.Errorf("unknown here: does the peer run another version of colod?")
 
-// message of the secondary.
-func (r *primary) message(p *Proxy, kind byte, body []byte) error {
+// handleMessage of the secondary.
+func (r *primary) handleMessage(p *Proxy, kind byte, body []byte) error {
 	rd := reader{b: body}
 	switch kind {
 	case msgFlowDef:
-		id, key := rd.u32(), rd.key()
-		if err := rd.end(); err != nil {
+		id, key := rd.readUint32(), rd.readKey()
+		if err := rd.checkEnd(); err != nil {
 			return err
 		}
 		r.engine.FlowDef(id, key)
@@ -74,42 +74,42 @@ func (r *primary) message(p *Proxy, kind byte, body []byte) error {
 		}
 		r.engine.Descriptor(p.nowMono, &r.desc)
 	case msgRaw:
-		raw := compare.Raw{ID: rd.u32(), Flow: rd.u32(), Seq: frame.Num(rd.u32())}
+		raw := compare.Raw{ID: rd.readUint32(), Flow: rd.readUint32(), Seq: frame.Num(rd.readUint32())}
 		if rd.err != nil {
 			return rd.err
 		}
 		raw.Data = rd.b
 		r.engine.Raw(p.nowMono, &raw)
 	case msgLogged:
-		n, void := rd.u64(), rd.u8() != 0
-		if err := rd.end(); err != nil {
+		n, void := rd.readUint64(), rd.readUint8() != 0
+		if err := rd.checkEnd(); err != nil {
 			return err
 		}
-		return r.log.arrived(n, func(in *toldInput) {
+		return r.log.confirmUpTo(n, func(in *toldInput) {
 			if !void {
 				r.engine.Logged(p.nowMono, in.key, in.seq, in.end)
 			}
 		})
 	case msgReceived:
-		n := rd.u64()
-		if err := rd.end(); err != nil {
+		n := rd.readUint64()
+		if err := rd.checkEnd(); err != nil {
 			return err
 		}
 		r.engine.Received(p.nowMono, n)
 	case msgCkptReady:
-		n := rd.u64()
-		if err := rd.end(); err != nil {
+		n := rd.readUint64()
+		if err := rd.checkEnd(); err != nil {
 			return err
 		}
 		if r.ready != nil && n == r.epoch {
 			r.ready(nil)
 			r.ready = nil
 		} else if n == r.epoch {
-			r.early.settle(nil)
+			r.early.finishWait(nil)
 		}
 	case msgCkptDone:
-		n := rd.u64()
-		if err := rd.end(); err != nil {
+		n := rd.readUint64()
+		if err := rd.checkEnd(); err != nil {
 			return err
 		}
 		if n != r.epoch {
@@ -117,7 +117,7 @@ func (r *primary) message(p *Proxy, kind byte, body []byte) error {
 		}
 		r.peerDone = true
 		if r.waiting != 0 {
-			r.begin(p, r.waiting)
+			r.announceCheckpoint(p, r.waiting)
 			break
 		}
 		if r.holding {
@@ -130,12 +130,12 @@ func (r *primary) message(p *Proxy, kind byte, body []byte) error {
 	return nil
 }
 
-// message of the primary.
-func (s *secondary) message(p *Proxy, kind byte, body []byte) error {
+// handleMessage of the primary.
+func (s *secondary) handleMessage(p *Proxy, kind byte, body []byte) error {
 	rd := reader{b: body}
 	switch kind {
 	case msgInput, msgInputTold:
-		ktime := int64(rd.u64())
+		ktime := int64(rd.readUint64())
 		if rd.err != nil {
 			return rd.err
 		}
@@ -146,22 +146,22 @@ func (s *secondary) message(p *Proxy, kind byte, body []byte) error {
 			s.toTell++
 			s.untold += len(rd.b)
 		}
-		if logged := s.input(p, ktime, rd.b); kind == msgInputTold {
-			s.answered(p, logged)
+		if logged := s.handleInput(p, ktime, rd.b); kind == msgInputTold {
+			s.noteLogResult(p, logged)
 		}
 	case msgAnnounce:
-		a := compare.Announce{Key: rd.key(), Seq: frame.Num(rd.u32()), Ack: frame.Num(rd.u32()), TSVal: rd.u32()}
-		bits := rd.u8()
+		a := compare.Announce{Key: rd.readKey(), Seq: frame.Num(rd.readUint32()), Ack: frame.Num(rd.readUint32()), TSVal: rd.readUint32()}
+		bits := rd.readUint8()
 		a.HasAck, a.HasTS = bits&1 != 0, bits&2 != 0
-		if err := rd.end(); err != nil {
+		if err := rd.checkEnd(); err != nil {
 			return err
 		}
 		s.taken++
 		s.confirm = true
 		s.desc.Announce(a)
 	case msgAsk, msgAskRaw:
-		a := compare.Ask{Flow: rd.u32(), Seq: frame.Num(rd.u32()), Len: rd.u32(), Index: rd.u64(), ID: rd.u32()}
-		if err := rd.end(); err != nil {
+		a := compare.Ask{Flow: rd.readUint32(), Seq: frame.Num(rd.readUint32()), Len: rd.readUint32(), Index: rd.readUint64(), ID: rd.readUint32()}
+		if err := rd.checkEnd(); err != nil {
 			return err
 		}
 		if a.Len > maxMessage {
@@ -174,26 +174,26 @@ func (s *secondary) message(p *Proxy, kind byte, body []byte) error {
 			s.desc.AskRaw(a)
 		}
 	case msgWatermark:
-		w := compare.Watermark{Flow: rd.u32(), Kind: frame.Kind(rd.u8())}
+		w := compare.Watermark{Flow: rd.readUint32(), Kind: frame.Kind(rd.readUint8())}
 		if w.Kind == frame.KindTCP {
-			w.Seq, w.Ack, w.TSVal, w.Known = frame.Num(rd.u32()), frame.Num(rd.u32()), rd.u32(), rd.u8() != 0
+			w.Seq, w.Ack, w.TSVal, w.Known = frame.Num(rd.readUint32()), frame.Num(rd.readUint32()), rd.readUint32(), rd.readUint8() != 0
 		} else {
-			w.Next, w.From, w.Mask = rd.u64(), rd.u64(), rd.u64()
+			w.Next, w.From, w.Mask = rd.readUint64(), rd.readUint64(), rd.readUint64()
 		}
-		if err := rd.end(); err != nil {
+		if err := rd.checkEnd(); err != nil {
 			return err
 		}
 		s.taken++
-		s.watermark(p, w)
+		s.handleWatermark(p, w)
 	case msgBuffer:
-		on := rd.u8() != 0
-		if err := rd.end(); err != nil {
+		on := rd.readUint8() != 0
+		if err := rd.checkEnd(); err != nil {
 			return err
 		}
 		s.nextQuiet = on
 	case msgCkptBegin:
-		n := rd.u64()
-		if err := rd.end(); err != nil {
+		n := rd.readUint64()
+		if err := rd.checkEnd(); err != nil {
 			return err
 		}
 		if s.inCkpt {
@@ -203,10 +203,10 @@ func (s *secondary) message(p *Proxy, kind byte, body []byte) error {
 			s.later, p.linkPaused = n, true
 			break
 		}
-		s.begin(p, n)
+		s.beginCheckpoint(p, n)
 	case msgCkptStopped:
-		n, at := rd.u64(), int64(rd.u64())
-		if err := rd.end(); err != nil {
+		n, at := rd.readUint64(), int64(rd.readUint64())
+		if err := rd.checkEnd(); err != nil {
 			return err
 		}
 		if n == s.epoch {
@@ -214,8 +214,8 @@ func (s *secondary) message(p *Proxy, kind byte, body []byte) error {
 			s.maybeReplay(p)
 		}
 	case msgCkptEnd:
-		n := rd.u64()
-		if err := rd.end(); err != nil {
+		n := rd.readUint64()
+		if err := rd.checkEnd(); err != nil {
 			return err
 		}
 		if n == s.epoch && s.inCkpt {
@@ -223,16 +223,16 @@ func (s *secondary) message(p *Proxy, kind byte, body []byte) error {
 			p.linkPaused = true
 		}
 	case msgCkptAbort:
-		n := rd.u64()
-		if err := rd.end(); err != nil {
+		n := rd.readUint64()
+		if err := rd.checkEnd(); err != nil {
 			return err
 		}
 		if n == s.epoch && s.inCkpt {
-			s.abort(p)
+			s.abortCheckpoint(p)
 		}
 	case msgAdjusted:
-		f := compare.Adjusted{Key: rd.key(), SeqOff: rd.u32(), TSOff: rd.u32()}
-		if err := rd.end(); err != nil {
+		f := compare.Adjusted{Key: rd.readKey(), SeqOff: rd.readUint32(), TSOff: rd.readUint32()}
+		if err := rd.checkEnd(); err != nil {
 			return err
 		}
 		if len(s.inherited) >= maxInherited {
@@ -240,15 +240,15 @@ func (s *secondary) message(p *Proxy, kind byte, body []byte) error {
 		}
 		s.inherited[f.Key] = f
 	case msgAddress:
-		c := rd.address()
-		if err := rd.end(); err != nil {
+		c := rd.readAddress()
+		if err := rd.checkEnd(); err != nil {
 			return err
 		}
 		p.addrs.follows = true
-		p.addrs.apply(c)
+		p.addrs.applyChange(c)
 	case msgAdjustedGone:
-		key := rd.key()
-		if err := rd.end(); err != nil {
+		key := rd.readKey()
+		if err := rd.checkEnd(); err != nil {
 			return err
 		}
 		delete(s.inherited, key)

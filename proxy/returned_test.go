@@ -27,7 +27,7 @@ func TestMirroredErrors(t *testing.T) {
 		quote := append([]byte{0, 0, 5, 0x78}, s[frame.VnetLen+14:]...)
 		return frametest.ICMP(frametest.Link{}, netip.MustParseAddr("198.51.100.9"), netip.MustParseAddr("192.0.2.10"), 3, 4, quote)
 	}
-	p.sec.input(p, 1, tooLong(primary))
+	p.sec.handleInput(p, 1, tooLong(primary))
 	p.tapTX.flush(p)
 	if got := p.tapTX.tx.(*sink).frames; len(got) != 1 || string(got[0]) != string(tooLong(secondary)) {
 		t.Errorf("the secondary's guest gets\n% x, want\n% x", got, tooLong(secondary))

@@ -31,7 +31,7 @@ type secondary struct {
 	standing bool // our guest stands still
 	// Frames of before resumeAt (the kernel's time) that come until lateUntil (monotonic) are of before the checkpoint.
 	resumeAt, lateUntil int64
-	clock               int64            // wallOffset at CkptBegin
+	clock               int64            // readWallOffset at CkptBegin
 	queued              []*compare.Frame // output since CkptBegin
 
 	// Input waits from CkptBegin on until both our guest's RESUME and the
@@ -71,7 +71,7 @@ const maxInherited = 1 << 20
 // and the socket. Later ones are told by nothing but their order: their time of day may be anything.
 const latest = int64(1e9)
 
-// clockNoise is by how much (ns) two readings of wallOffset may differ although the clock was not set.
+// clockNoise is by how much (ns) two readings of readWallOffset may differ although the clock was not set.
 const clockNoise = int64(50e3)
 
 // maxHeldInput bounds the input that waits for the end of a checkpoint, in bytes.
@@ -81,7 +81,7 @@ const maxHeldInput = 64 << 20
 // from link and its output is described there. Nothing of it reaches the
 // network until Promote. The link and s.TapFD belong to the proxy afterwards, also on error.
 func (p *Proxy) StartSecondary(ctx context.Context, link *Link, s Session) error {
-	return p.call(ctx, func(reply func(error)) { reply(p.startSecondary(link, s)) })
+	return p.callAndWait(ctx, func(reply func(error)) { reply(p.startSecondary(link, s)) })
 }
 
 func (p *Proxy) startSecondary(link *Link, s Session) error {
@@ -93,7 +93,7 @@ func (p *Proxy) startSecondary(link *Link, s Session) error {
 		return err
 	}
 	if p.role == roleSolo || p.role == rolePrimary {
-		return fail(roleError("start as secondary", p.role))
+		return fail(newRoleError("start as secondary", p.role))
 	}
 	if err := p.setMode(Mute); err != nil {
 		return fail(err)
@@ -138,38 +138,38 @@ func (s *secondary) close() {
 	}
 }
 
-// output takes a frame of the secondary's guest.
-func (s *secondary) output(p *Proxy, f *compare.Frame) {
+// handleOutput takes a frame of the secondary's guest.
+func (s *secondary) handleOutput(p *Proxy, f *compare.Frame) {
 	switch {
 	case f.KTime < s.resumeAt && p.nowMono < s.lateUntil:
 		p.pool.put(f) // of the time before the last checkpoint
 	case s.inCkpt:
 		s.queued = append(s.queued, f)
 	default:
-		s.describe(p, f)
+		s.describeFrame(p, f)
 	}
 }
 
-func (s *secondary) describe(p *Proxy, f *compare.Frame) {
+func (s *secondary) describeFrame(p *Proxy, f *compare.Frame) {
 	s.log.Guest(f.P.Key(true), &f.P)
 	s.desc.Secondary(p.nowMono, f)
 }
 
-// act sends what the describer has to say.
-func (s *secondary) act(p *Proxy) {
+// sendDescriptions sends what the describer has to say.
+func (s *secondary) sendDescriptions(p *Proxy) {
 	out := s.desc.Out()
 	if p.link != nil && p.role == roleSecondary {
 		if !s.quiet {
-			p.link.descriptions(out)
+			p.link.sendDescriptions(out)
 			for i := range out.FlowDefs {
 				s.keys[out.FlowDefs[i].ID] = out.FlowDefs[i].Key
 			}
 		}
 		if s.confirm {
-			p.link.mark(msgReceived, s.taken)
+			p.link.sendMark(msgReceived, s.taken)
 			s.confirm = false
 		}
-		s.tell(p, p.link.urgent)
+		s.confirmLogged(p, p.link.urgent)
 	}
 	for _, f := range out.Free {
 		p.pool.put(f)
@@ -177,8 +177,8 @@ func (s *secondary) act(p *Proxy) {
 	out.Reset()
 }
 
-// watermark: the primary has released output of a flow.
-func (s *secondary) watermark(p *Proxy, w compare.Watermark) {
+// handleWatermark: the primary has released output of a flow.
+func (s *secondary) handleWatermark(p *Proxy, w compare.Watermark) {
 	s.desc.Watermark(w)
 	if w.Kind != frame.KindTCP {
 		return
@@ -192,14 +192,14 @@ func (s *secondary) watermark(p *Proxy, w compare.Watermark) {
 	}
 }
 
-// answered notes what became of the newest input that the peer waits to hear of. It is told of each run of them that had the same
+// noteLogResult notes what became of the newest input that the peer waits to hear of. It is told of each run of them that had the same
 // fate, so that one which is not in the log costs only its own client the early acknowledgement.
-func (s *secondary) answered(p *Proxy, logged bool) {
+func (s *secondary) noteLogResult(p *Proxy, logged bool) {
 	if s.inputHeld {
 		return // all that waits has one answer
 	}
 	if before := s.toTell - 1; s.void == logged && s.told != before && p.link != nil {
-		p.link.logged(before, s.void)
+		p.link.sendLogged(before, s.void)
 		s.told = before
 	}
 	s.void = !logged
@@ -213,24 +213,24 @@ const (
 	tellBytes = 2 << 10
 )
 
-// tell says how much input is logged: now, or when that cannot wait any longer.
-func (s *secondary) tell(p *Proxy, now bool) {
+// confirmLogged says how much input is logged: now, or when that cannot wait any longer.
+func (s *secondary) confirmLogged(p *Proxy, now bool) {
 	if s.toTell == s.told || s.inputHeld {
 		return
 	}
 	s.tellAt = cmp.Or(s.tellAt, p.nowMono+tellLater)
 	if now || s.void || s.untold >= tellBytes || p.nowMono >= s.tellAt {
-		p.link.logged(s.toTell, s.void)
+		p.link.sendLogged(s.toTell, s.void)
 		s.told, s.void, s.untold, s.tellAt = s.toTell, false, 0, 0
 	}
 }
 
-// input takes a client's frame from the primary. It reports whether the log has it now, if it belongs there.
-func (s *secondary) input(p *Proxy, ktime int64, buf []byte) (logged bool) {
+// handleInput takes a client's frame from the primary. It reports whether the log has it now, if it belongs there.
+func (s *secondary) handleInput(p *Proxy, ktime int64, buf []byte) (logged bool) {
 	p.stats.Mirrored++
 	p.stats.MirroredBytes += uint64(len(buf))
 	if !s.inputHeld {
-		return s.deliver(p, buf)
+		return s.deliverInput(p, buf)
 	}
 	if s.heldBytes+len(buf) > maxHeldInput {
 		s.void = true
@@ -242,21 +242,21 @@ func (s *secondary) input(p *Proxy, ktime int64, buf []byte) (logged bool) {
 	return false
 }
 
-// deliver gives a client's frame to the guest, in the guest's own sequence space. It reports whether the log has it, if it belongs there.
-func (s *secondary) deliver(p *Proxy, buf []byte) (logged bool) {
+// deliverInput gives a client's frame to the guest, in the guest's own sequence space. It reports whether the log has it, if it belongs there.
+func (s *secondary) deliverInput(p *Proxy, buf []byte) (logged bool) {
 	var pd frame.Parsed
 	frame.Parse(buf, &pd)
-	p.addrs.heard(buf, &pd, p.opt.MAC)
+	p.addrs.learnFromInput(buf, &pd, p.opt.MAC)
 	p.shareAddresses()
 	s.desc.Input(p.nowMono, &pd)
 	key := pd.Key(false)
 	logged = s.log.Add(p.nowMono, key, &pd, buf)
-	s.inject(p, key, &pd, buf)
+	s.injectFrame(p, key, &pd, buf)
 	return logged
 }
 
-// inject rewrites buf in place and queues it for the tap: it must stay as it is until tapTX is flushed.
-func (s *secondary) inject(p *Proxy, key frame.FlowKey, pd *frame.Parsed, buf []byte) {
+// injectFrame rewrites buf in place and queues it for the tap: it must stay as it is until tapTX is flushed.
+func (s *secondary) injectFrame(p *Proxy, key frame.FlowKey, pd *frame.Parsed, buf []byte) {
 	if s.quiet {
 		return
 	}
@@ -282,43 +282,43 @@ func (s *secondary) inject(p *Proxy, key frame.FlowKey, pd *frame.Parsed, buf []
 	p.tapTX.add(nil, buf, nil)
 }
 
-// replay gives the guest again what it may not have.
-func (s *secondary) replay(p *Proxy) {
+// replayLog gives the guest again what it may not have.
+func (s *secondary) replayLog(p *Proxy) {
 	var pd frame.Parsed
-	s.log.Replay(p.nowMono, func(buf []byte) { s.again(p, &pd, buf) })
+	s.log.Replay(p.nowMono, func(buf []byte) { s.reinjectFrame(p, &pd, buf) })
 }
 
-// again gives the guest a frame of the log; pd is memory for it.
-func (s *secondary) again(p *Proxy, pd *frame.Parsed, buf []byte) {
+// reinjectFrame gives the guest a frame of the log; pd is memory for it.
+func (s *secondary) reinjectFrame(p *Proxy, pd *frame.Parsed, buf []byte) {
 	f := p.pool.get(len(buf))
 	if f == nil {
 		return
 	}
 	copy(f.Buf, buf) // the log keeps the client's space
 	frame.Parse(f.Buf, pd)
-	s.inject(p, pd.Key(false), pd, f.Buf)
+	s.injectFrame(p, pd.Key(false), pd, f.Buf)
 	p.tapTX.flush(p)
 	p.stats.Replayed++
 	p.pool.put(f)
 }
 
-// begin answers CkptBegin.
-func (s *secondary) begin(p *Proxy, n uint64) {
+// beginCheckpoint answers CkptBegin.
+func (s *secondary) beginCheckpoint(p *Proxy, n uint64) {
 	p.drainTap()
-	s.act(p)
-	s.tell(p, true)
+	s.sendDescriptions(p)
+	s.confirmLogged(p, true)
 	s.epoch, s.inCkpt, s.stopped, s.inputHeld, s.priStopped = n, true, s.standing, true, 0
-	s.clock = p.wallOffset()
-	p.link.mark(msgCkptReady, n)
+	s.clock = p.readWallOffset()
+	p.link.sendMark(msgCkptReady, n)
 	s.waiter.begun = n
 	s.waiter.wakeIfBegun()
 }
 
-// abort takes begin back.
-func (s *secondary) abort(p *Proxy) {
+// abortCheckpoint takes begin back.
+func (s *secondary) abortCheckpoint(p *Proxy) {
 	s.inCkpt = false
 	for _, f := range s.queued {
-		s.describe(p, f)
+		s.describeFrame(p, f)
 	}
 	s.queued = s.queued[:0]
 	s.releaseInput(p, 0)
@@ -336,15 +336,15 @@ func (s *secondary) releaseInput(p *Proxy, since int64) {
 		if pd.Kind != frame.KindTCP && h.ktime < since {
 			continue
 		}
-		if !s.deliver(p, h.buf) {
+		if !s.deliverInput(p, h.buf) {
 			s.void = true
 		}
 	}
 	p.tapTX.flush(p)
 }
 
-// resumed: our guest has loaded the checkpoint and runs as a copy of the primary's.
-func (s *secondary) resumed(p *Proxy, at int64) {
+// endCheckpoint: our guest has loaded the checkpoint and runs as a copy of the primary's.
+func (s *secondary) endCheckpoint(p *Proxy, at int64) {
 	told := s.inCkpt
 	if !told {
 		s.inCkpt = true // so that what comes now waits
@@ -352,7 +352,7 @@ func (s *secondary) resumed(p *Proxy, at int64) {
 	}
 	p.drainTap()
 	s.inCkpt, s.resumeAt, s.lateUntil = false, at, p.nowMono+latest
-	s.act(p)
+	s.sendDescriptions(p)
 	if s.quiet {
 		s.desc.Untold()
 	}
@@ -361,24 +361,24 @@ func (s *secondary) resumed(p *Proxy, at int64) {
 	s.log.Checkpoint(p.nowMono)
 	s.oldKeys, s.keys = s.keys, make(map[uint32]frame.FlowKey)
 	if p.link != nil && told {
-		p.link.mark(msgCkptDone, s.epoch)
+		p.link.sendMark(msgCkptDone, s.epoch)
 	}
 	// Where the clock was set back in the checkpoint, nothing tells frames of before it from those of after. All of them
 	// are dropped then: one of before is of a guest that is no more, and one of after is missed, which another checkpoint heals.
-	set := p.wallOffset()-s.clock < -clockNoise
+	set := p.readWallOffset()-s.clock < -clockNoise
 	for _, f := range s.queued {
 		if f.KTime < at || set { // of before the checkpoint
 			p.pool.put(f)
 		} else {
-			s.describe(p, f)
+			s.describeFrame(p, f)
 		}
 	}
 	clear(s.queued)
 	s.queued = s.queued[:0]
-	s.clock = p.wallOffset()
+	s.clock = p.readWallOffset()
 	if n := s.later; n != 0 && n <= s.epoch+1 {
 		s.later = 0
-		s.begin(p, n)
+		s.beginCheckpoint(p, n)
 	}
 	if p.linkPaused && s.later == 0 {
 		p.linkPaused, p.linkMore = false, true
@@ -394,14 +394,14 @@ func (s *secondary) maybeReplay(p *Proxy) {
 	if !s.inputHeld || s.inCkpt || s.priStopped == 0 {
 		return
 	}
-	s.replay(p)
+	s.replayLog(p)
 	s.releaseInput(p, s.priStopped)
 }
 
 // SecondaryStopped says that the secondary's guest was stopped, at the time of
 // QEMU's STOP event: for the checkpoint that the primary has begun, or because nobody listens to it.
 func (p *Proxy) SecondaryStopped(at time.Time) {
-	p.post(func() {
+	p.postCall(func() {
 		s := p.sec
 		if p.role != roleSecondary {
 			return
@@ -420,7 +420,7 @@ func (p *Proxy) SecondaryStopped(at time.Time) {
 // SecondaryResumed says that the secondary's guest has loaded the checkpoint and
 // runs on, at the time of QEMU's RESUME event.
 func (p *Proxy) SecondaryResumed(at time.Time) {
-	p.post(func() {
+	p.postCall(func() {
 		s := p.sec
 		if p.role != roleSecondary {
 			return
@@ -430,9 +430,9 @@ func (p *Proxy) SecondaryResumed(at time.Time) {
 			return
 		}
 		p.nowMono, p.nowReal = p.dev.Monotonic(), p.dev.Realtime()
-		s.resumed(p, at.UnixNano())
-		s.act(p)
-		p.flush()
+		s.endCheckpoint(p, at.UnixNano())
+		s.sendDescriptions(p)
+		p.flushQueues()
 	})
 }
 
@@ -441,16 +441,16 @@ func (p *Proxy) SecondaryResumed(at time.Time) {
 // released is sent at once, connections are rewritten from here on to what
 // clients know, and the guest's addresses are announced.
 func (p *Proxy) Promote(ctx context.Context) error {
-	return p.call(ctx, func(reply func(error)) {
+	return p.callAndWait(ctx, func(reply func(error)) {
 		if p.role != roleSecondary {
-			reply(roleError("promote", p.role))
+			reply(newRoleError("promote", p.role))
 			return
 		}
-		reply(p.promote())
+		reply(p.promoteSecondary())
 	})
 }
 
-func (p *Proxy) promote() error {
+func (p *Proxy) promoteSecondary() error {
 	s := p.sec
 	// What the former primary's node has sent until now counts; what it may send for ever does not.
 	for i := 0; i < 64 && p.link != nil && !p.linkPaused && p.readLink(); i++ {
@@ -467,7 +467,7 @@ func (p *Proxy) promote() error {
 		// The checkpoint did not reach this guest: it goes on from its own state.
 		s.inCkpt = false
 		for _, f := range s.queued {
-			s.describe(p, f)
+			s.describeFrame(p, f)
 		}
 		s.queued = nil
 	}
@@ -476,13 +476,13 @@ func (p *Proxy) promote() error {
 		held := s.held
 		s.held, s.heldBytes = nil, 0
 		for _, h := range held {
-			s.deliver(p, h.buf)
+			s.deliverInput(p, h.buf)
 		}
 		p.tapTX.flush(p)
 	}
 	// Input that the guest has not acknowledged goes to it again: the client may have been told that it arrived. Our
 	// log is in the former primary's space, and the describer knows the way from there only until it is promoted.
-	s.owe(p)
+	s.replayOwedInput(p)
 	unreleased, flows := s.desc.Promote(p.nowMono)
 	p.seqadj = seqadj.New()
 	for _, f := range s.inherited {
@@ -492,12 +492,12 @@ func (p *Proxy) promote() error {
 		p.seqadj.Add(p.nowMono, f)
 	}
 	// The way in is open before the first word goes out: a client may answer at once.
-	if err := p.carry(); err != nil {
+	if err := p.configureSoloPath(); err != nil {
 		return err
 	}
-	p.announce()
+	p.announceAddresses()
 	for _, f := range unreleased {
-		p.releaseAlone(f)
+		p.releaseUnprotected(f)
 	}
 	p.upTX.flush(p)
 	out := s.desc.Out()

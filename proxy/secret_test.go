@@ -21,7 +21,7 @@ func TestLogHoldsNoPayload(t *testing.T) {
 	out := p.pri.engine.Out()
 	out.Divergences = append(out.Divergences, compare.Divergence{ID: 1, Reason: compare.ReasonPayload, Exact: true, Position: 4711,
 		Primary: []byte(secret), Secondary: []byte(secret), PrimaryAround: []byte(secret), SecondaryAround: []byte(secret)})
-	p.pri.act(p)
+	p.pri.applyDecisions(p)
 	if s := log.String(); !strings.Contains(s, `"position":4711`) || strings.Contains(s, secret) || strings.Contains(s, hex.EncodeToString([]byte(secret))) {
 		t.Errorf("log: %s", s)
 	}

@@ -13,38 +13,38 @@ const kernelAfter = int64(2e9)
 // Solo makes this node the speaker without a peer, by the record's authority.
 // The kernel carries the traffic, unless rewritten connections are left.
 func (p *Proxy) Solo(ctx context.Context) error {
-	return p.call(ctx, func(reply func(error)) {
+	return p.callAndWait(ctx, func(reply func(error)) {
 		switch p.role {
 		case roleIdle, roleMuted, roleSolo, roleOrphan:
 			if p.role == roleOrphan {
-				p.silence()
+				p.becomeMuted()
 			}
 			p.role = roleSolo
-			err := p.carry()
+			err := p.configureSoloPath()
 			if err == nil {
 				err = p.openUplinkTX()
 			}
 			if err == nil {
-				p.announce() // a guest that was not heard here before may say nothing by itself
+				p.announceAddresses() // a guest that was not heard here before may say nothing by itself
 			}
 			if err == nil && p.seqadj.Len() == 0 {
-				err = p.toKernel()
+				err = p.returnToKernel()
 			}
 			reply(err)
 		default:
-			reply(roleError("release alone", p.role))
+			reply(newRoleError("release alone", p.role))
 		}
 	})
 }
 
-// carry sets the path of a speaker without a peer so that nothing is lost from this instant on: where the
+// configureSoloPath sets the path of a speaker without a peer so that nothing is lost from this instant on: where the
 // proxy has carried frames it goes on to do so, and it must where connections are rewritten.
-func (p *Proxy) carry() error {
+func (p *Proxy) configureSoloPath() error {
 	p.kernelAt = p.nowMono + kernelAfter
 	p.seqadj.Expire(p.nowMono)
 	rewritten := p.seqadj.Len() > 0
 	if !rewritten && p.tapRX == nil {
-		return nil // toKernel is all that is needed
+		return nil // returnToKernel is all that is needed
 	}
 	err := p.openTap(false)
 	if err == nil {
@@ -65,21 +65,21 @@ func (p *Proxy) carry() error {
 	return p.setMode(Steal)
 }
 
-// toKernel lets the kernel carry the traffic of a speaker without a peer.
-func (p *Proxy) toKernel() error {
+// returnToKernel lets the kernel carry the traffic of a speaker without a peer.
+func (p *Proxy) returnToKernel() error {
 	if p.mode == Pass {
 		return nil
 	}
-	if err := p.outputToKernel(); err != nil {
+	if err := p.returnOutputToKernel(); err != nil {
 		return err
 	}
 	p.closeSockets()
 	return nil
 }
 
-// outputToKernel changes to Pass. Each frame of the guest leaves once: the seam
+// returnOutputToKernel changes to Pass. Each frame of the guest leaves once: the seam
 // tells which of those that the socket saw the kernel has carried.
-func (p *Proxy) outputToKernel() error {
+func (p *Proxy) returnOutputToKernel() error {
 	if p.tapRX == nil || p.upTX == nil {
 		return p.setMode(Pass) // nothing was taken from the kernel
 	}
@@ -97,13 +97,13 @@ func (p *Proxy) outputToKernel() error {
 		return err
 	}
 	p.dev.Settle()
-	ours := p.tapFrames()
+	ours := p.collectTapFrames()
 	p.dev.Settle() // what was read has left by now, if the kernel carries it
 	if err := seam.Poll(); err != nil {
 		return err
 	}
 	if first := seam.First(); first != 0 {
-		ours = append(ours, p.tapFrames()...) // the first that left may have come since
+		ours = append(ours, p.collectTapFrames()...) // the first that left may have come since
 		i := len(ours) - 1
 		for i >= 0 && ours[i].KTime > first {
 			i--
@@ -114,7 +114,7 @@ func (p *Proxy) outputToKernel() error {
 		ours = ours[:max(i, 0)]
 	}
 	for _, f := range ours {
-		p.releaseAlone(f)
+		p.releaseUnprotected(f)
 	}
 	p.upTX.flush(p)
 	// A client repeats what falls between the carriers in its direction.
@@ -122,8 +122,8 @@ func (p *Proxy) outputToKernel() error {
 	return nil
 }
 
-// outputFromKernel changes from Pass to Steal, with a new socket on the tap.
-func (p *Proxy) outputFromKernel() error {
+// takeOutputFromKernel changes from Pass to Steal, with a new socket on the tap.
+func (p *Proxy) takeOutputFromKernel() error {
 	seam, err := p.dev.OpenSeam(p.opt.Uplink)
 	if err != nil {
 		return err
@@ -151,22 +151,22 @@ const orphanTime = int64(3e9)
 // primary with a link goes on mirroring what clients send here, so that the
 // other node's guest gets what is on its way while the roles change.
 func (p *Proxy) Mute(ctx context.Context) error {
-	return p.call(ctx, func(reply func(error)) {
+	return p.callAndWait(ctx, func(reply func(error)) {
 		err := p.setMode(Mute)
 		if p.pri != nil {
-			p.pri.linkLost()
+			p.pri.failWaiters()
 		}
-		if p.role == rolePrimary && p.link != nil && p.pri.armed && err == nil && p.orphan() == nil {
+		if p.role == rolePrimary && p.link != nil && p.pri.armed && err == nil && p.becomeOrphan() == nil {
 			reply(nil)
 			return
 		}
-		p.silence()
+		p.becomeMuted()
 		reply(err)
 	})
 }
 
-// orphan keeps the link and the sight of the uplink, and nothing else.
-func (p *Proxy) orphan() error {
+// becomeOrphan keeps the link and the sight of the uplink, and nothing else.
+func (p *Proxy) becomeOrphan() error {
 	if err := p.openUplinkRX(); err != nil {
 		return err
 	}
@@ -178,8 +178,8 @@ func (p *Proxy) orphan() error {
 	return nil
 }
 
-// silence ends everything but the thread.
-func (p *Proxy) silence() {
+// becomeMuted ends everything but the thread.
+func (p *Proxy) becomeMuted() {
 	if p.link != nil {
 		p.stats.addLink(p.link)
 		p.link.close()

@@ -8,21 +8,21 @@ type talking struct {
 	later Talks // during the checkpoint under way: it belongs to the epoch behind it, or did the checkpoint no harm
 }
 
-// sent takes a frame of the guest.
-func (r *primary) sent(p *Proxy) {
+// noteOutput takes a frame of the guest.
+func (r *primary) noteOutput(p *Proxy) {
 	if !r.talking.told.Sent {
-		r.talk(p, Talks{Sent: true})
+		r.reportActivity(p, Talks{Sent: true})
 	}
 }
 
-// heard takes a frame for the guest. What is for everybody is not for the guest.
-func (r *primary) heard(p *Proxy, buf []byte) {
+// noteInput takes a frame for the guest. What is for everybody is not for the guest.
+func (r *primary) noteInput(p *Proxy, buf []byte) {
 	if !r.talking.told.Heard && len(buf) > frame.VnetLen && buf[frame.VnetLen]&1 == 0 {
-		r.talk(p, Talks{Heard: true})
+		r.reportActivity(p, Talks{Heard: true})
 	}
 }
 
-func (r *primary) talk(p *Proxy, now Talks) {
+func (r *primary) reportActivity(p *Proxy, now Talks) {
 	t := &r.talking
 	if r.holding {
 		t.later.Sent, t.later.Heard = t.later.Sent || now.Sent, t.later.Heard || now.Heard
@@ -35,11 +35,11 @@ func (r *primary) talk(p *Proxy, now Talks) {
 	p.opt.Events(now)
 }
 
-// newEpoch begins one, after a checkpoint.
-func (r *primary) newEpoch(p *Proxy) {
+// resetActivity begins one, after a checkpoint.
+func (r *primary) resetActivity(p *Proxy) {
 	later := r.talking.later
 	r.talking = talking{}
 	if later.Sent || later.Heard {
-		r.talk(p, later)
+		r.reportActivity(p, later)
 	}
 }

@@ -39,14 +39,14 @@ func newThread(counts bool) (*thread, error) {
 	return &thread{set: set, calls: calls, counts: counts, done: make(chan struct{})}, nil
 }
 
-// post queues fn for the thread. It reports whether the thread will run it.
-func (t *thread) post(fn func()) bool { return t.calls.Post(fn) }
+// postCall queues fn for the thread. It reports whether the thread will run it.
+func (t *thread) postCall(fn func()) bool { return t.calls.Post(fn) }
 
-// call runs fn on the thread and waits for the error that fn hands to its
+// callAndWait runs fn on the thread and waits for the error that fn hands to its
 // argument, now or later.
-func (t *thread) call(ctx context.Context, fn func(reply func(error))) error {
+func (t *thread) callAndWait(ctx context.Context, fn func(reply func(error))) error {
 	ch := make(chan error, 1)
-	if !t.post(func() {
+	if !t.postCall(func() {
 		fn(func(err error) {
 			select {
 			case ch <- err:
@@ -74,13 +74,13 @@ func (t *thread) call(ctx context.Context, fn func(reply func(error))) error {
 // close makes the thread refuse further calls and end. It may be called again.
 func (t *thread) close() { t.calls.Close() }
 
-// run turns the loop until close.
-func (t *thread) run(loop interface {
+// runLoop turns the loop until close.
+func (t *thread) runLoop(loop interface {
 	// watch adds what to wait for, and says for how long (0: not at all).
-	watch(set *pollset.Set) time.Duration
+	preparePoll(set *pollset.Set) time.Duration
 	// turn does the work that is there; what the set has looked at and not found ready need not be asked.
-	turn(set *pollset.Set)
-	stop()
+	runTurn(set *pollset.Set)
+	releaseResources()
 }) {
 	defer close(t.done)
 	set := t.set
@@ -88,7 +88,7 @@ func (t *thread) run(loop interface {
 	for {
 		set.Clear()
 		t.calls.Watch(set)
-		if err := set.Wait(loop.watch(set)); err != nil {
+		if err := set.Wait(loop.preparePoll(set)); err != nil {
 			panic(fmt.Sprintf("proxy: %v", err)) // a descriptor of ours is bad: a bug
 		}
 		var began time.Duration
@@ -99,23 +99,23 @@ func (t *thread) run(loop interface {
 		if !t.calls.Run(set) {
 			break
 		}
-		loop.turn(set)
+		loop.runTurn(set)
 		t.turns.Add(1)
 		if t.counts {
 			t.cpu.Add(int64(osthread.Time() - began))
 			runtime.UnlockOSThread()
 		}
 	}
-	loop.stop()
+	loop.releaseResources()
 	t.calls.End() // whose callers learn of the end from done
 }
 
 // started is the origin of monotonic.
 var started = time.Now()
 
-// monotonic is the time that the engines count in: nanoseconds of the monotonic clock, from an hour before the
+// readMonotonic is the time that the engines count in: nanoseconds of the monotonic clock, from an hour before the
 // process began, so that it is never 0.
-func monotonic() int64 { return int64(time.Since(started) + time.Hour) }
+func readMonotonic() int64 { return int64(time.Since(started) + time.Hour) }
 
-// realtime is the clock of the kernel's frame timestamps and of QEMU's events, ns.
-func realtime() int64 { return time.Now().UnixNano() }
+// readRealtime is the clock of the kernel's frame timestamps and of QEMU's events, ns.
+func readRealtime() int64 { return time.Now().UnixNano() }

@@ -21,8 +21,8 @@ type toldInput struct {
 	seq, end frame.Num
 }
 
-// sent notes input that was put on the link as msgInputTold.
-func (t *toLog) sent(p *frame.Parsed) {
+// noteSent notes input that was put on the link as msgInputTold.
+func (t *toLog) noteSent(p *frame.Parsed) {
 	if t.head > 1024 && t.head > len(t.q)/2 {
 		t.q = t.q[:copy(t.q, t.q[t.head:])]
 		t.head = 0
@@ -30,9 +30,9 @@ func (t *toLog) sent(p *frame.Parsed) {
 	t.q = append(t.q, toldInput{p.Key(false), p.Seq, p.SegEnd()})
 }
 
-// arrived takes the other side's word that it has dealt with the first n, and gives out those that it had not before;
+// confirmUpTo takes the other side's word that it has dealt with the first n, and gives out those that it had not before;
 // ranges that follow each other are given as one.
-func (t *toLog) arrived(n uint64, give func(*toldInput)) error {
+func (t *toLog) confirmUpTo(n uint64, give func(*toldInput)) error {
 	if n < t.done || n-t.done > uint64(len(t.q)-t.head) {
 		return fmt.Errorf("%d inputs are said to be logged, of %d sent", n, t.done+uint64(len(t.q)-t.head))
 	}
@@ -69,14 +69,14 @@ type owed struct {
 // without a word takes nothing more of it.
 const owedLongest = int64(20e9)
 
-// owe gives the guest all input that it has not acknowledged, rewritten for good into its own space, and remembers what
+// replayOwedInput gives the guest all input that it has not acknowledged, rewritten for good into its own space, and remembers what
 // of it clients were told of.
-func (s *secondary) owe(p *Proxy) {
+func (s *secondary) replayOwedInput(p *Proxy) {
 	var pd frame.Parsed
 	s.log.Promoted()
 	s.log.Replay(p.nowMono, func(buf []byte) {
 		frame.Parse(buf, &pd)
-		s.inject(p, pd.Key(false), &pd, buf)
+		s.injectFrame(p, pd.Key(false), &pd, buf)
 		p.stats.Replayed++
 	})
 	p.tapTX.flush(p)
@@ -85,11 +85,11 @@ func (s *secondary) owe(p *Proxy) {
 	}
 }
 
-// giveAgain gives the guest what nobody else will send: on a secondary what the log says, after a takeover what is owed.
-func (p *Proxy) giveAgain() {
+// retransmitInput gives the guest what nobody else will send: on a secondary what the log says, after a takeover what is owed.
+func (p *Proxy) retransmitInput() {
 	if s := p.sec; s != nil && p.role == roleSecondary && !s.inCkpt && !s.inputHeld && s.log.Bytes() > 0 {
 		var pd frame.Parsed
-		s.log.Again(p.nowMono, func(buf []byte) { s.again(p, &pd, buf) })
+		s.log.Again(p.nowMono, func(buf []byte) { s.reinjectFrame(p, &pd, buf) })
 	}
 	if p.owed == nil {
 		return
@@ -102,7 +102,7 @@ func (p *Proxy) giveAgain() {
 	if n == 0 || late || p.tapTX == nil {
 		p.owed = nil
 		if p.pri != nil {
-			p.pri.mayArm()
+			p.pri.resumeArming()
 		}
 		return
 	}

@@ -22,7 +22,7 @@ func toldOf(t *testing.T, p *Proxy) (got []answer) {
 	t.Helper()
 	p.link.in, p.link.inOff, p.link.plain, p.link.urgent = p.link.plain, 0, nil, false
 	for {
-		m, err := p.link.next()
+		m, err := p.link.nextMessage()
 		must.OK(t, err)
 		if m == nil {
 			return got
@@ -42,28 +42,28 @@ func TestLoggedWaitsForTheAnswer(t *testing.T) {
 		then func(p *Proxy)
 		told bool
 	}{
-		{"no answer yet", 1, func(p *Proxy) { p.nowMono = p.due() - 1 }, false},
-		{"no answer in time", 1, func(p *Proxy) { p.nowMono = p.due() }, true},
+		{"no answer yet", 1, func(p *Proxy) { p.nowMono = p.findDeadline() - 1 }, false},
+		{"no answer in time", 1, func(p *Proxy) { p.nowMono = p.findDeadline() }, true},
 		{"an upload", tellBytes, func(*Proxy) {}, true},
 		{"the answer", 1, func(p *Proxy) {
 			f := &compare.Frame{Buf: frametest.TCP{Src: guest, Dst: client, Seq: 1, Ack: 2, Flags: frame.ACK, Payload: []byte("a")}.Bytes()}
 			frame.Parse(f.Buf, &f.P)
-			p.sec.output(p, f)
+			p.sec.handleOutput(p, f)
 		}, true},
-		{"a checkpoint", 1, func(p *Proxy) { p.sec.begin(p, 1) }, true},
+		{"a checkpoint", 1, func(p *Proxy) { p.sec.beginCheckpoint(p, 1) }, true},
 	} {
 		p := bareProxy(roleSecondary)
 		p.nowMono, p.houseKeep = 1e12, 1e12+housekeepingEvery
 		request := frametest.TCP{Src: client, Dst: guest, Seq: 1, Ack: 1, Flags: frame.ACK, Payload: make([]byte, c.size)}.Bytes()
-		must.OK(t, p.message(append([]byte{msgInputTold, 0, 0, 0, 0, 0, 0, 0, 1}, request...)))
-		p.sec.act(p)
+		must.OK(t, p.handleMessage(append([]byte{msgInputTold, 0, 0, 0, 0, 0, 0, 0, 1}, request...)))
+		p.sec.sendDescriptions(p)
 		c.then(p)
-		p.sec.act(p)
+		p.sec.sendDescriptions(p)
 		if got := toldOf(t, p); slices.Equal(got, []answer{{1, false}}) != c.told || !c.told && got != nil {
 			t.Errorf("%s: answers %v", c.name, got)
 		}
-		if waits := p.due() == 1e12+tellLater; waits == c.told {
-			t.Errorf("%s: the next turn is due after %d ns", c.name, p.due()-1e12)
+		if waits := p.findDeadline() == 1e12+tellLater; waits == c.told {
+			t.Errorf("%s: the next turn is due after %d ns", c.name, p.findDeadline()-1e12)
 		}
 	}
 }
@@ -76,7 +76,7 @@ func TestFullLogIsTold(t *testing.T) {
 		t.Helper()
 		b := frametest.TCP{Src: frametest.A("198.51.100.1:40000"), Dst: frametest.A("192.0.2.10:80"), Seq: 1, Ack: 1, Flags: flags, Payload: payload}.Bytes()
 		binary.BigEndian.PutUint32(b[frame.VnetLen+14+12:], 0x0a000000+uint32(i)) // the client's address
-		must.OK(t, p.message(append([]byte{msgInputTold, 0, 0, 0, 0, 0, 0, 0, 1}, b...)))
+		must.OK(t, p.handleMessage(append([]byte{msgInputTold, 0, 0, 0, 0, 0, 0, 0, 1}, b...)))
 		p.tapTX.flush(p)
 	}
 	client(0, frame.ACK, []byte("known"))
@@ -88,7 +88,7 @@ func TestFullLogIsTold(t *testing.T) {
 	}
 	client(0, frame.ACK, []byte("known"))
 	client(sent, frame.ACK, []byte("unasked"))
-	p.sec.act(p)
+	p.sec.sendDescriptions(p)
 
 	got := toldOf(t, p)
 	n := uint64(sent)

@@ -17,7 +17,7 @@ const (
 	msgAnnounce     byte = 2  // see appendAnnounce
 	msgAsk          byte = 3  // flow, seq, len, index, id
 	msgAskRaw       byte = 4  // the same
-	msgWatermark    byte = 5  // see engineMessage
+	msgWatermark    byte = 5  // see sendEngineMessage
 	msgCkptBegin    byte = 6  // n
 	msgCkptStopped  byte = 7  // n, time of the primary's STOP by its clock
 	msgCkptEnd      byte = 8  // n: what follows is of epoch n
@@ -43,100 +43,100 @@ var errShort = errors.New("message too short")
 // (RFC 9293 section 3.7.1), rounded up.
 const maxDigests = 128
 
-func (l *Link) mark(kind byte, n uint64) {
-	at := l.begin(kind)
+func (l *Link) sendMark(kind byte, n uint64) {
+	at := l.beginMessage(kind)
 	l.plain = binary.BigEndian.AppendUint64(l.plain, n)
-	l.end(at)
+	l.endMessage(at)
 }
 
-func (l *Link) markTime(kind byte, n uint64, t int64) {
-	at := l.begin(kind)
+func (l *Link) sendTimedMark(kind byte, n uint64, t int64) {
+	at := l.beginMessage(kind)
 	l.plain = binary.BigEndian.AppendUint64(l.plain, n)
 	l.plain = binary.BigEndian.AppendUint64(l.plain, uint64(t))
-	l.end(at)
+	l.endMessage(at)
 }
 
-// logged tells how many of the msgInputTold of this link have been logged.
-func (l *Link) logged(n uint64, void bool) {
-	at := l.begin(msgLogged)
+// sendLogged tells how many of the msgInputTold of this link have been logged.
+func (l *Link) sendLogged(n uint64, void bool) {
+	at := l.beginMessage(msgLogged)
 	l.plain = binary.BigEndian.AppendUint64(l.plain, n)
-	l.plain = append(l.plain, flagBits(void))
-	l.end(at)
+	l.plain = append(l.plain, packFlags(void))
+	l.endMessage(at)
 }
 
-// buffer tells what the next epochs are like.
-func (l *Link) buffer(on bool) {
-	at := l.begin(msgBuffer)
-	l.plain = append(l.plain, flagBits(on))
-	l.end(at)
+// sendBufferMode tells what the next epochs are like.
+func (l *Link) sendBufferMode(on bool) {
+	at := l.beginMessage(msgBuffer)
+	l.plain = append(l.plain, packFlags(on))
+	l.endMessage(at)
 }
 
-func (l *Link) input(kind byte, ktime int64, buf []byte) {
-	at := l.begin(kind)
+func (l *Link) sendInput(kind byte, ktime int64, buf []byte) {
+	at := l.beginMessage(kind)
 	l.plain = binary.BigEndian.AppendUint64(l.plain, uint64(ktime))
 	l.plain = append(l.plain, buf...)
-	l.end(at)
+	l.endMessage(at)
 }
 
-func (l *Link) adjusted(key frame.FlowKey, seqOff, tsOff uint32) {
-	at := l.begin(msgAdjusted)
+func (l *Link) sendAdjusted(key frame.FlowKey, seqOff, tsOff uint32) {
+	at := l.beginMessage(msgAdjusted)
 	l.plain = appendKey(l.plain, &key)
 	l.plain = binary.BigEndian.AppendUint32(l.plain, seqOff)
 	l.plain = binary.BigEndian.AppendUint32(l.plain, tsOff)
-	l.end(at)
+	l.endMessage(at)
 }
 
-func (l *Link) adjustedGone(key *frame.FlowKey) {
-	at := l.begin(msgAdjustedGone)
+func (l *Link) sendAdjustedGone(key *frame.FlowKey) {
+	at := l.beginMessage(msgAdjustedGone)
 	l.plain = appendKey(l.plain, key)
-	l.end(at)
+	l.endMessage(at)
 }
 
-func (l *Link) address(c *addressChange) {
-	at := l.begin(msgAddress)
+func (l *Link) sendAddress(c *addressChange) {
+	at := l.beginMessage(msgAddress)
 	b := append(l.plain, c.mac[:]...)
 	b = append(b, c.vlan[:]...)
 	b = append(b, c.ip[:]...)
-	l.plain = append(b, flagBits(c.claimed, c.gone))
-	l.end(at)
+	l.plain = append(b, packFlags(c.claimed, c.gone))
+	l.endMessage(at)
 }
 
-func (r *reader) address() (c addressChange) {
-	copy(c.mac[:], r.take(len(c.mac)))
-	copy(c.vlan[:], r.take(len(c.vlan)))
-	copy(c.ip[:], r.take(len(c.ip)))
-	bits := r.u8()
+func (r *reader) readAddress() (c addressChange) {
+	copy(c.mac[:], r.readBytes(len(c.mac)))
+	copy(c.vlan[:], r.readBytes(len(c.vlan)))
+	copy(c.ip[:], r.readBytes(len(c.ip)))
+	bits := r.readUint8()
 	c.claimed, c.gone = bits&1 != 0, bits&2 != 0
 	return c
 }
 
-// engineMessage writes a message of the comparing engine.
-func (l *Link) engineMessage(m *compare.Message) {
+// sendEngineMessage writes a message of the comparing engine.
+func (l *Link) sendEngineMessage(m *compare.Message) {
 	be := binary.BigEndian
 	switch m.Kind {
 	case compare.MessageAnnounce:
-		at := l.begin(msgAnnounce)
+		at := l.beginMessage(msgAnnounce)
 		a := &m.Announce
 		b := appendKey(l.plain, &a.Key)
 		b = be.AppendUint32(b, uint32(a.Seq))
 		b = be.AppendUint32(b, uint32(a.Ack))
 		b = be.AppendUint32(b, a.TSVal)
-		l.plain = append(b, flagBits(a.HasAck, a.HasTS))
-		l.end(at)
+		l.plain = append(b, packFlags(a.HasAck, a.HasTS))
+		l.endMessage(at)
 	case compare.MessageAsk, compare.MessageAskRaw:
 		kind := msgAsk
 		if m.Kind == compare.MessageAskRaw {
 			kind = msgAskRaw
 		}
-		at := l.begin(kind)
+		at := l.beginMessage(kind)
 		b := be.AppendUint32(l.plain, m.Ask.Flow)
 		b = be.AppendUint32(b, uint32(m.Ask.Seq))
 		b = be.AppendUint32(b, m.Ask.Len)
 		b = be.AppendUint64(b, m.Ask.Index)
 		l.plain = be.AppendUint32(b, m.Ask.ID)
-		l.end(at)
+		l.endMessage(at)
 	case compare.MessageWatermark:
-		at := l.begin(msgWatermark)
+		at := l.beginMessage(msgWatermark)
 		w := &m.Watermark
 		b := be.AppendUint32(l.plain, w.Flow)
 		b = append(b, byte(w.Kind))
@@ -144,45 +144,45 @@ func (l *Link) engineMessage(m *compare.Message) {
 			b = be.AppendUint32(b, uint32(w.Seq))
 			b = be.AppendUint32(b, uint32(w.Ack))
 			b = be.AppendUint32(b, w.TSVal)
-			l.plain = append(b, flagBits(w.Known))
+			l.plain = append(b, packFlags(w.Known))
 			// After a loss of this node the other one counts all that it has logged as acknowledged, and repeats
 			// what it does not know to be released, as TCP may.
-			l.endLater(at)
+			l.endDelayableMessage(at)
 			return
 		}
 		b = be.AppendUint64(b, w.Next)
 		b = be.AppendUint64(b, w.From)
 		l.plain = be.AppendUint64(b, w.Mask)
-		l.end(at) // a datagram would be said twice
+		l.endMessage(at) // a datagram would be said twice
 	}
 }
 
-// descriptions writes what the describer has to say.
-func (l *Link) descriptions(out *compare.DescOut) {
+// sendDescriptions writes what the describer has to say.
+func (l *Link) sendDescriptions(out *compare.DescOut) {
 	be := binary.BigEndian
 	for i := range out.FlowDefs {
 		d := &out.FlowDefs[i]
-		at := l.begin(msgFlowDef)
+		at := l.beginMessage(msgFlowDef)
 		l.plain = appendKey(be.AppendUint32(l.plain, d.ID), &d.Key)
-		l.end(at)
+		l.endMessage(at)
 	}
 	for i := range out.Descriptors {
-		at := l.begin(msgDescriptor)
+		at := l.beginMessage(msgDescriptor)
 		l.plain = appendDescriptor(l.plain, &out.Descriptors[i])
-		l.end(at)
+		l.endMessage(at)
 	}
 	for i := range out.Raws {
 		r := &out.Raws[i]
-		at := l.begin(msgRaw)
+		at := l.beginMessage(msgRaw)
 		b := be.AppendUint32(l.plain, r.ID)
 		b = be.AppendUint32(b, r.Flow)
 		b = be.AppendUint32(b, uint32(r.Seq))
 		l.plain = append(b, r.Data...)
-		l.end(at)
+		l.endMessage(at)
 	}
 }
 
-func flagBits(bits ...bool) (b byte) {
+func packFlags(bits ...bool) (b byte) {
 	for i, on := range bits {
 		if on {
 			b |= 1 << i
@@ -208,7 +208,7 @@ type reader struct {
 	err error
 }
 
-func (r *reader) take(n int) []byte {
+func (r *reader) readBytes(n int) []byte {
 	if r.err != nil || len(r.b) < n {
 		r.err = errShort
 		return nil
@@ -218,48 +218,48 @@ func (r *reader) take(n int) []byte {
 	return v
 }
 
-func (r *reader) u8() uint8 {
-	if b := r.take(1); b != nil {
+func (r *reader) readUint8() uint8 {
+	if b := r.readBytes(1); b != nil {
 		return b[0]
 	}
 	return 0
 }
 
-func (r *reader) u16() uint16 {
-	if b := r.take(2); b != nil {
+func (r *reader) readUint16() uint16 {
+	if b := r.readBytes(2); b != nil {
 		return binary.BigEndian.Uint16(b)
 	}
 	return 0
 }
 
-func (r *reader) u32() uint32 {
-	if b := r.take(4); b != nil {
+func (r *reader) readUint32() uint32 {
+	if b := r.readBytes(4); b != nil {
 		return binary.BigEndian.Uint32(b)
 	}
 	return 0
 }
 
-func (r *reader) u64() uint64 {
-	if b := r.take(8); b != nil {
+func (r *reader) readUint64() uint64 {
+	if b := r.readBytes(8); b != nil {
 		return binary.BigEndian.Uint64(b)
 	}
 	return 0
 }
 
-// end returns the error of the fields taken, or complains of bytes that are left.
-func (r *reader) end() error {
+// checkEnd returns the error of the fields taken, or complains of bytes that are left.
+func (r *reader) checkEnd() error {
 	if r.err == nil && len(r.b) != 0 {
 		return fmt.Errorf("%d bytes too many", len(r.b))
 	}
 	return r.err
 }
 
-func (r *reader) key() (k frame.FlowKey) {
-	copy(k.Guest[:], r.take(16))
-	copy(k.Peer[:], r.take(16))
-	k.GuestPort, k.PeerPort, k.Ether = r.u16(), r.u16(), r.u16()
-	k.Proto, k.Kind = r.u8(), frame.Kind(r.u8())
-	k.VLAN = r.u32()
+func (r *reader) readKey() (k frame.FlowKey) {
+	copy(k.Guest[:], r.readBytes(16))
+	copy(k.Peer[:], r.readBytes(16))
+	k.GuestPort, k.PeerPort, k.Ether = r.readUint16(), r.readUint16(), r.readUint16()
+	k.Proto, k.Kind = r.readUint8(), frame.Kind(r.readUint8())
+	k.VLAN = r.readUint32()
 	return k
 }
 
@@ -278,7 +278,7 @@ const (
 // with one digest takes 56 bytes, an acknowledgement 36.
 func appendDescriptor(b []byte, d *compare.Descriptor) []byte {
 	be := binary.BigEndian
-	bits := flagBits(d.HasTS, d.Pure, d.Mapped, d.SACKPerm)
+	bits := packFlags(d.HasTS, d.Pure, d.Mapped, d.SACKPerm)
 	syn := d.Flags&frame.SYN != 0
 	if syn {
 		bits |= descSYN
@@ -331,63 +331,63 @@ func appendDescriptor(b []byte, d *compare.Descriptor) []byte {
 // parseDescriptor reads what appendDescriptor wrote. digests is memory for the digests.
 func parseDescriptor(b []byte, d *compare.Descriptor, digests [][compare.DigestLen]byte) error {
 	r := reader{b: b}
-	*d = compare.Descriptor{Kind: compare.DescriptorKind(r.u8())}
-	bits := r.u8()
+	*d = compare.Descriptor{Kind: compare.DescriptorKind(r.readUint8())}
+	bits := r.readUint8()
 	d.HasTS, d.Pure = bits&descHasTS != 0, bits&descPure != 0
 	d.Mapped, d.SACKPerm = bits&descMapped != 0, bits&descSACKPerm != 0
-	d.Flow, d.Epoch = r.u32(), r.u32()
+	d.Flow, d.Epoch = r.readUint32(), r.readUint32()
 	switch d.Kind {
 	case compare.DescribeFault:
-		d.Reason = compare.Reason(r.u8())
-		return r.end()
+		d.Reason = compare.Reason(r.readUint8())
+		return r.checkEnd()
 	case compare.DescribeTCP, compare.DescribeDatagram, compare.DescribeReply, compare.DescribeGone:
 	default:
 		return fmt.Errorf("descriptor of unknown kind %d", d.Kind)
 	}
-	d.Len, d.KTime = r.u32(), int64(r.u64())
+	d.Len, d.KTime = r.readUint32(), int64(r.readUint64())
 	if d.Len > maxMessage {
 		return fmt.Errorf("descriptor of %d bytes: a frame has at most %d", d.Len, maxMessage)
 	}
-	if r.u8() != 0 {
-		d.Index, d.Meta = r.u64(), r.u64()
+	if r.readUint8() != 0 {
+		d.Index, d.Meta = r.readUint64(), r.readUint64()
 	}
-	d.Seq, d.Hi = frame.Num(r.u32()), r.u16()
+	d.Seq, d.Hi = frame.Num(r.readUint32()), r.readUint16()
 	d.WScale = -1
 	if d.Kind == compare.DescribeTCP {
-		d.Flags = r.u8()
+		d.Flags = r.readUint8()
 		if (bits&descSYN != 0) != (d.Flags&frame.SYN != 0) {
 			return errors.New("descriptor whose bits and flags disagree about a SYN")
 		}
-		d.Ack, d.Window = frame.Num(r.u32()), r.u16()
+		d.Ack, d.Window = frame.Num(r.readUint32()), r.readUint16()
 		if d.HasTS {
-			d.TSVal, d.TSEcr = r.u32(), r.u32()
+			d.TSVal, d.TSEcr = r.readUint32(), r.readUint32()
 		}
 		if bits&descSYN != 0 {
-			d.WScale, d.MSS = int8(r.u8()), r.u16()
+			d.WScale, d.MSS = int8(r.readUint8()), r.readUint16()
 		}
-		d.NSACK = r.u8()
+		d.NSACK = r.readUint8()
 		if int(d.NSACK) > len(d.SACK) {
 			return fmt.Errorf("descriptor with %d SACK blocks: at most %d fit a segment", d.NSACK, len(d.SACK))
 		}
 		for i := range int(d.NSACK) {
-			d.SACK[i] = [2]frame.Num{frame.Num(r.u32()), frame.Num(r.u32())}
+			d.SACK[i] = [2]frame.Num{frame.Num(r.readUint32()), frame.Num(r.readUint32())}
 		}
 	}
-	n := int(r.u8())
+	n := int(r.readUint8())
 	if n > maxDigests {
 		return fmt.Errorf("descriptor with %d digests: at most %d are allowed", n, maxDigests)
 	}
 	d.Piece = d.Len
 	if n > 1 {
-		d.Piece = r.u32()
+		d.Piece = r.readUint32()
 		if d.Piece == 0 || uint64(d.Piece)*uint64(n-1) >= uint64(d.Len) || uint64(d.Piece)*uint64(n) < uint64(d.Len) {
 			return fmt.Errorf("descriptor of %d bytes with %d digests of %d bytes each", d.Len, n, d.Piece)
 		}
 	}
 	for range n {
 		digests = append(digests, [compare.DigestLen]byte{})
-		copy(digests[len(digests)-1][:], r.take(compare.DigestLen))
+		copy(digests[len(digests)-1][:], r.readBytes(compare.DigestLen))
 	}
 	d.Digests = digests
-	return r.end()
+	return r.checkEnd()
 }

@@ -145,23 +145,23 @@ func FuzzHello(f *testing.F) {
 func FuzzMessages(f *testing.F) {
 	key := frame.FlowKey{Proto: 6, Kind: frame.KindTCP}
 	l := &Link{t: &transport{fd: -1}}
-	l.mark(msgCkptBegin, 1)
-	l.markTime(msgCkptStopped, 1, 2)
-	l.adjusted(key, 1, 2)
-	l.input(msgInput, 5, make([]byte, 80))
-	l.input(msgInputTold, 6, make([]byte, 80))
-	l.logged(1, false)
-	l.engineMessage(&compare.Message{Kind: compare.MessageAnnounce, Announce: compare.Announce{Key: key}})
-	l.engineMessage(&compare.Message{Kind: compare.MessageAsk, Ask: compare.Ask{Flow: 1, Len: 2}})
-	l.engineMessage(&compare.Message{Kind: compare.MessageWatermark, Watermark: compare.Watermark{Flow: 1, Kind: frame.KindTCP}})
-	l.engineMessage(&compare.Message{Kind: compare.MessageWatermark, Watermark: compare.Watermark{Flow: 1, Kind: frame.KindUDP}})
+	l.sendMark(msgCkptBegin, 1)
+	l.sendTimedMark(msgCkptStopped, 1, 2)
+	l.sendAdjusted(key, 1, 2)
+	l.sendInput(msgInput, 5, make([]byte, 80))
+	l.sendInput(msgInputTold, 6, make([]byte, 80))
+	l.sendLogged(1, false)
+	l.sendEngineMessage(&compare.Message{Kind: compare.MessageAnnounce, Announce: compare.Announce{Key: key}})
+	l.sendEngineMessage(&compare.Message{Kind: compare.MessageAsk, Ask: compare.Ask{Flow: 1, Len: 2}})
+	l.sendEngineMessage(&compare.Message{Kind: compare.MessageWatermark, Watermark: compare.Watermark{Flow: 1, Kind: frame.KindTCP}})
+	l.sendEngineMessage(&compare.Message{Kind: compare.MessageWatermark, Watermark: compare.Watermark{Flow: 1, Kind: frame.KindUDP}})
 	out := compare.DescOut{
 		FlowDefs:    []compare.FlowDef{{ID: 1, Key: key}},
 		Descriptors: []compare.Descriptor{randomDescriptor(rand.New(rand.NewPCG(1, 1)))},
 		Raws:        []compare.Raw{{ID: 1, Data: []byte("abc")}},
 	}
-	l.descriptions(&out)
-	l.mark(msgCkptDone, 1)
+	l.sendDescriptions(&out)
+	l.sendMark(msgCkptDone, 1)
 	for b := l.plain; len(b) > 0; {
 		n := int(binary.BigEndian.Uint32(b))
 		f.Add(b[4 : 4+n])
@@ -173,8 +173,8 @@ func FuzzMessages(f *testing.F) {
 		}
 		for _, role := range []role{rolePrimary, roleSecondary} {
 			p := bareProxy(role)
-			p.message(b)
-			p.message(b)
+			p.handleMessage(b)
+			p.handleMessage(b)
 			if p.pri != nil {
 				p.pri.engine.Out().Reset()
 			}
@@ -224,13 +224,13 @@ func TestHostileMessages(t *testing.T) {
 		{"greedy ask", roleSecondary, append([]byte{msgAsk, 0, 0, 0, 1, 0, 0, 0, 0, 0xff, 0xff, 0xff, 0xff}, make([]byte, 12)...)},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if err := bareProxy(c.role).message(c.msg); err == nil {
+			if err := bareProxy(c.role).handleMessage(c.msg); err == nil {
 				t.Error("taken without error")
 			}
 		})
 	}
 	l := &Link{t: &transport{fd: -1}, in: []byte{0xff, 0xff, 0xff, 0xff, 1}}
-	if _, err := l.next(); err == nil {
+	if _, err := l.nextMessage(); err == nil {
 		t.Error("a message of 4 GiB is waited for")
 	}
 }

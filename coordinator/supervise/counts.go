@@ -10,9 +10,9 @@ import (
 // partKinds are the kinds of supervised parts, as the metrics name them.
 var partKinds = []string{PartAPI, PartArbiter, "arbiter-part", PartCertificate, "guest", "heartbeats", PartListen, PartLoop, "network", "node", PartNotify, "output", "path", PartProxy, PartStateDir, PartStorage, "vm"}
 
-// partKind is the kind of a part: the last word of pair/NAME/vm, node or path of
+// classifyPart is the kind of a part: the last word of pair/NAME/vm, node or path of
 // node/NAME/..., arbiter or arbiter-part of arbiter/..., else its name.
-func partKind(part string) string {
+func classifyPart(part string) string {
 	words := strings.Split(part, "/")
 	switch {
 	case words[0] == "pair":

@@ -10,7 +10,7 @@ func TestPartKind(t *testing.T) {
 		"pair/g/vm": "vm", "pair/g/loop": "loop", "pair/g/proxy": "proxy", "pair/g/guest": "guest", "pair/g/output": "output",
 		"node/b": "node", "node/b/path/1": "path", "arbiter": "arbiter", "heartbeats": "heartbeats",
 	} {
-		if got := partKind(part); got != want || !slices.Contains(partKinds, got) {
+		if got := classifyPart(part); got != want || !slices.Contains(partKinds, got) {
 			t.Errorf("%s is of kind %s, want %s", part, got, want)
 		}
 	}

@@ -99,7 +99,7 @@ func (j *HangJudge) Look(now time.Duration, v vitals) (reason string, by Blame) 
 		j.began, j.cpu = true, v.CPU
 		j.silent, j.still, j.stopped = 0, 0, 0
 		if j.owed >= diskAfter || j.owed >= patience && j.pausing >= patience {
-			return fmt.Sprintf("it has not answered a request for %s", round(j.owed)), OtherDisk
+			return fmt.Sprintf("it has not answered a request for %s", roundDuration(j.owed)), OtherDisk
 		}
 		return "", Nothing
 	}
@@ -109,20 +109,20 @@ func (j *HangJudge) Look(now time.Duration, v vitals) (reason string, by Blame) 
 	j.cpu = v.CPU
 	switch {
 	case j.stopped >= hangStopped:
-		return fmt.Sprintf("its process is stopped since %s, and its monitor is silent", round(j.stopped)), ThisVM
+		return fmt.Sprintf("its process is stopped since %s, and its monitor is silent", roundDuration(j.stopped)), ThisVM
 	case j.silent >= patience && j.owed >= patience:
-		return fmt.Sprintf("it has not answered a request for %s", round(j.owed)), OtherDisk
+		return fmt.Sprintf("it has not answered a request for %s", roundDuration(j.owed)), OtherDisk
 	case j.still >= hangAfter && j.request == 0:
-		return fmt.Sprintf("its monitor is silent and its process has used no processor for %s", round(j.still)), ThisVM
+		return fmt.Sprintf("its monitor is silent and its process has used no processor for %s", roundDuration(j.still)), ThisVM
 	case j.silent >= time.Second && (v.Waits || j.request != 0):
-		return fmt.Sprintf("its monitor is silent for %s; it waits for the other node", round(j.silent)), Nothing
+		return fmt.Sprintf("its monitor is silent for %s; it waits for the other node", roundDuration(j.silent)), Nothing
 	case j.silent >= time.Second:
-		return fmt.Sprintf("its monitor is silent for %s", round(j.silent)), Nothing
+		return fmt.Sprintf("its monitor is silent for %s", roundDuration(j.silent)), Nothing
 	}
 	return "", Nothing
 }
 
-func round(d time.Duration) time.Duration { return d.Round(100 * time.Millisecond) }
+func roundDuration(d time.Duration) time.Duration { return d.Round(100 * time.Millisecond) }
 
 // Limits of DeafJudge.
 const (
@@ -185,11 +185,11 @@ func (j *DeafJudge) Look(now time.Duration, o Outputs) (reason string, deaf bool
 	j.waits += o.Unanswered - last.Unanswered
 	silent := now - j.since
 	if j.waits >= deafUnanswered && silent >= deafUnansweredTime {
-		return fmt.Sprintf("it has sent nothing for %s, in which output waited for it before %d checkpoints", round(silent), j.waits), true
+		return fmt.Sprintf("it has sent nothing for %s, in which output waited for it before %d checkpoints", roundDuration(silent), j.waits), true
 	}
 	if j.row == 0 {
 		return "", false
 	}
-	reason = fmt.Sprintf("it has sent nothing for %s, which caused %d checkpoints", round(silent), j.row)
+	reason = fmt.Sprintf("it has sent nothing for %s, which caused %d checkpoints", roundDuration(silent), j.row)
 	return reason, j.row >= deafCheckpoints && silent >= deafTime && o.Said > j.said
 }

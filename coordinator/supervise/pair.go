@@ -47,12 +47,12 @@ func (p *Pair) Begin() {
 		return p.by.Check(PairPart(p.Pair, part), every, limit, failAfter, fn)
 	}
 	p.ends = []func(){
-		check(PartLoop, time.Second, 3*time.Second, 2, p.loopAnswers),
-		check(PartProxy, time.Second, 3*time.Second, 2, p.dataAnswers),
+		check(PartLoop, time.Second, 3*time.Second, 2, p.checkLoop),
+		check(PartProxy, time.Second, 3*time.Second, 2, p.checkDataPath),
 		check("guest", 10*time.Second, 5*time.Second, 3, p.Looks),
 		check("network", 30*time.Second, 10*time.Second, 2, func(context.Context) error { return p.Network() }),
 		p.by.Add(Part{
-			Name: PairPart(p.Pair, "output"), Every: 500 * time.Millisecond, Limit: 5 * time.Second, Check: p.listen,
+			Name: PairPart(p.Pair, "output"), Every: 500 * time.Millisecond, Limit: 5 * time.Second, Check: p.checkOutputs,
 			onFailure: func(err error) {
 				if silent := new(silenceError); errors.As(err, &silent) {
 					p.Deaf(silent.reason)
@@ -72,15 +72,15 @@ func (p *Pair) Close() {
 	}
 }
 
-func (p *Pair) loopAnswers(ctx context.Context) error {
-	if !p.loop.ask(ctx, p.Loop) {
+func (p *Pair) checkLoop(ctx context.Context) error {
+	if !p.loop.awaitReturn(ctx, p.Loop) {
 		return errors.New("the pair's loop does not answer")
 	}
 	return nil
 }
 
-func (p *Pair) dataAnswers(ctx context.Context) error {
-	if !p.data.ask(ctx, p.Data) {
+func (p *Pair) checkDataPath(ctx context.Context) error {
+	if !p.data.awaitReturn(ctx, p.Data) {
 		return errors.New("the data path's thread does not answer")
 	}
 	return nil
@@ -92,8 +92,8 @@ type question struct {
 	open chan struct{} // closed with the answer; nil: none is open
 }
 
-// ask reports whether fn, or the call of an earlier fn that is still open, returns before ctx ends.
-func (q *question) ask(ctx context.Context, fn func()) bool {
+// awaitReturn reports whether fn, or the call of an earlier fn that is still open, returns before ctx ends.
+func (q *question) awaitReturn(ctx context.Context, fn func()) bool {
 	q.mu.Lock()
 	answer := q.open
 	if answer == nil {
@@ -122,8 +122,8 @@ type silenceError struct{ reason string }
 
 func (e *silenceError) Error() string { return "the secondary's guest: " + e.reason }
 
-// listen looks at what the two guests of a pair say on each network card.
-func (p *Pair) listen(context.Context) error {
+// checkOutputs looks at what the two guests of a pair say on each network card.
+func (p *Pair) checkOutputs(context.Context) error {
 	cards := p.Outputs()
 	if p.start.IsZero() {
 		p.start, p.judges = time.Now(), make([]DeafJudge, len(cards))

@@ -14,7 +14,7 @@ func TestChecksDoNotPileUp(t *testing.T) {
 	p := (*Supervisor)(nil).OfPair(PairOptions{Data: func() { asked.Add(1); <-end }})
 	for range 20 {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Millisecond)
-		if p.dataAnswers(ctx) == nil {
+		if p.checkDataPath(ctx) == nil {
 			t.Error("a hung data path answers")
 		}
 		cancel()
@@ -23,7 +23,7 @@ func TestChecksDoNotPileUp(t *testing.T) {
 		t.Errorf("asked %d times", n)
 	}
 	close(end)
-	if err := p.dataAnswers(t.Context()); err != nil {
+	if err := p.checkDataPath(t.Context()); err != nil {
 		t.Error(err)
 	}
 }

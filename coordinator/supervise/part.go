@@ -76,7 +76,7 @@ func (s *Supervisor) Add(p Part) (end func()) {
 	}
 	w := &part{Part: p, state: New, since: time.Now()}
 	s.parts[p.Name] = w
-	s.work.Go(func() { s.watch(ctx, w) })
+	s.work.Go(func() { s.watchPart(ctx, w) })
 	return func() {
 		cancel()
 		s.mu.Lock()
@@ -92,8 +92,8 @@ func (s *Supervisor) Check(name string, every, limit time.Duration, failAfter in
 	return s.Add(Part{Name: name, Every: every, Limit: limit, FailAfter: failAfter, Check: fn})
 }
 
-// watch checks the part again and again.
-func (s *Supervisor) watch(ctx context.Context, p *part) {
+// watchPart checks the part again and again.
+func (s *Supervisor) watchPart(ctx context.Context, p *part) {
 	for wait := time.Duration(0); ; wait = p.Every {
 		select {
 		case <-ctx.Done():
@@ -112,31 +112,31 @@ func (s *Supervisor) watch(ctx context.Context, p *part) {
 			case <-ctx.Done():
 				return
 			case err := <-result:
-				s.result(p, err)
+				s.handleResult(p, err)
 				waiting = false
 			case <-time.After(late):
-				s.result(p, fmt.Errorf("its check has not returned for %s", p.Limit))
+				s.handleResult(p, fmt.Errorf("its check has not returned for %s", p.Limit))
 			}
 		}
 	}
 }
 
-// result takes the result of a check, and tells of a failure if that is due.
-func (s *Supervisor) result(p *part, err error) {
+// handleResult takes the result of a check, and tells of a failure if that is due.
+func (s *Supervisor) handleResult(p *part, err error) {
 	s.mu.Lock()
-	due := s.parts[p.Name] == p && s.judge(p, time.Now(), err)
+	due := s.parts[p.Name] == p && s.updatePart(p, time.Now(), err)
 	s.mu.Unlock()
 	if due {
 		p.onFailure(err)
 	}
 }
 
-// judge reports whether somebody has to be told. It needs s.mu.
-func (s *Supervisor) judge(p *part, now time.Time, err error) bool {
+// updatePart reports whether somebody has to be told. It needs s.mu.
+func (s *Supervisor) updatePart(p *part, now time.Time, err error) bool {
 	p.expiring = errors.As(err, new(certs.ExpiryError))
 	if err == nil {
 		p.bad = 0
-		s.become(p, now, OK, "")
+		s.setState(p, now, OK, "")
 		return false
 	}
 	p.bad++
@@ -149,16 +149,16 @@ func (s *Supervisor) judge(p *part, now time.Time, err error) bool {
 			p.due = now.Add(p.Again)
 		}
 		p.failed = now
-		s.become(p, now, Failed, err.Error())
+		s.setState(p, now, Failed, err.Error())
 	default:
-		s.become(p, now, Suspect, err.Error())
+		s.setState(p, now, Suspect, err.Error())
 	}
 	if p.state != Failed || p.onFailure == nil || now.Before(p.due) {
 		return false
 	}
 	p.due = now.Add(p.Again)
 	p.actions++
-	s.actions[partKind(p.Name)]++
+	s.actions[classifyPart(p.Name)]++
 	if !p.told { // whatever follows from the others is logged by the pair
 		p.told = true
 		s.log.Info().Str("part", p.Name).Str("action", tellPair).Msg("supervision acts: " + p.reason)
@@ -169,8 +169,8 @@ func (s *Supervisor) judge(p *part, now time.Time, err error) bool {
 // tellPair is what Tell does, in status and log.
 const tellPair = "tell the pair"
 
-// become writes a change into the log. That a part is suspect is often over before anybody reads it.
-func (s *Supervisor) become(p *part, now time.Time, to State, reason string) {
+// setState writes a change into the log. That a part is suspect is often over before anybody reads it.
+func (s *Supervisor) setState(p *part, now time.Time, to State, reason string) {
 	from := p.state
 	p.reason = reason
 	if from == to {
@@ -183,7 +183,7 @@ func (s *Supervisor) become(p *part, now time.Time, to State, reason string) {
 	ev := s.log.Debug()
 	switch Failed {
 	case to:
-		s.failures[partKind(p.Name)]++
+		s.failures[classifyPart(p.Name)]++
 		ev = s.log.Warn()
 	case from:
 		ev = s.log.Info()

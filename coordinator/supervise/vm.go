@@ -27,7 +27,7 @@ func (p *Pair) WatchVM(vm platform.Monitored, waits func() (state bool, disk Awa
 	}
 	w := &vmWatch{vm: vm, waits: waits, start: time.Now()}
 	return p.by.Add(Part{
-		Name: PairPart(p.Pair, "vm"), Every: HangLook, Limit: 2 * time.Second, Check: w.look,
+		Name: PairPart(p.Pair, "vm"), Every: HangLook, Limit: 2 * time.Second, Check: w.checkVM,
 		Again: 2 * time.Second,
 		onFailure: func(err error) {
 			if disk := new(peerDiskError); errors.As(err, &disk) {
@@ -45,11 +45,11 @@ type peerDiskError struct{ reason string }
 
 func (e *peerDiskError) Error() string { return "the other node's disk: " + e.reason }
 
-// look looks once at the VM. Its threads are only read while its monitor is silent, because that is most of what a look costs.
-func (w *vmWatch) look(ctx context.Context) error {
+// checkVM looks once at the VM. Its threads are only read while its monitor is silent, because that is most of what a look costs.
+func (w *vmWatch) checkVM(ctx context.Context) error {
 	v, alive := vitals{Answered: true}, true
-	if w.ask(ctx) {
-		w.tend(ctx)
+	if w.pingMonitor(ctx) {
+		w.tendThreads(ctx)
 	} else if v, alive = ReadProcess(w.vm.PID()); !alive {
 		return nil // others tell of that
 	}
@@ -66,10 +66,10 @@ func (w *vmWatch) look(ctx context.Context) error {
 	return nil
 }
 
-// ask asks the monitor for a sign of life, unless it owes an answer already: a
+// pingMonitor asks the monitor for a sign of life, unless it owes an answer already: a
 // monitor that does not answer must not be given a queue. A late answer is as
 // good as another.
-func (w *vmWatch) ask(ctx context.Context) bool {
+func (w *vmWatch) pingMonitor(ctx context.Context) bool {
 	if w.vm.Unanswered() > 0 {
 		w.due = true
 		return false
@@ -84,8 +84,8 @@ func (w *vmWatch) ask(ctx context.Context) bool {
 	return err == nil
 }
 
-// tend sees to the threads of a VM whose monitor answers.
-func (w *vmWatch) tend(ctx context.Context) {
+// tendThreads sees to the threads of a VM whose monitor answers.
+func (w *vmWatch) tendThreads(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, platform.AskTimeout)
 	defer cancel()
 	w.vm.Tend(ctx)

@@ -41,7 +41,7 @@ func TestVMWatch(t *testing.T) {
 	watch := func() (err error) { // for as long as a stopped process may take to be found
 		for range hangStopped / HangLook {
 			w.start = w.start.Add(-HangLook)
-			err = w.look(t.Context())
+			err = w.checkVM(t.Context())
 		}
 		return err
 	}

@@ -33,7 +33,7 @@ func OpenRX(ifname string, o Options) (*RX, error) {
 	fail := func(err error) (*RX, error) {
 		return nil, &Error{Op: "open receiving socket on", Device: ifname, Err: err}
 	}
-	fd, err := packetSocket()
+	fd, err := openPacketSocket()
 	if err != nil {
 		return fail(err)
 	}
@@ -116,7 +116,7 @@ func (r *RX) Recv(bufs [][]byte, meta []Meta) (int, error) {
 		case 0:
 			r.used = got
 			for i := range got {
-				r.take(i, bufs[i], &meta[i])
+				r.fillMeta(i, bufs[i], &meta[i])
 			}
 			return got, nil
 		case unix.EAGAIN:
@@ -125,13 +125,13 @@ func (r *RX) Recv(bufs [][]byte, meta []Meta) (int, error) {
 		case unix.EINVAL:
 			// net/packet/af_packet.c packet_rcv_vnet: no virtio-net header exists for the frame, and it is thrown away.
 		default:
-			return 0, deviceError("receive from", r.device, r.fd, e)
+			return 0, newDeviceError("receive from", r.device, r.fd, e)
 		}
 	}
 }
 
-// take fills in the meta data of message i and puts a VLAN tag back.
-func (r *RX) take(i int, buf []byte, m *Meta) {
+// fillMeta fills in the meta data of message i and puts a VLAN tag back.
+func (r *RX) fillMeta(i int, buf []byte, m *Meta) {
 	msg := &r.msgs[i]
 	*m = Meta{
 		Len:       int(msg.len),

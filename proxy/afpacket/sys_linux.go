@@ -45,9 +45,9 @@ func getsockopt(fd, level, name int, p unsafe.Pointer, size uintptr) error {
 	return nil
 }
 
-// packetSocket opens a packet socket with virtio-net headers, bound to nothing yet: with protocol 0 it receives no
+// openPacketSocket opens a packet socket with virtio-net headers, bound to nothing yet: with protocol 0 it receives no
 // frame of any device until it is bound.
-func packetSocket() (int, error) {
+func openPacketSocket() (int, error) {
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		if errors.Is(err, unix.EPERM) {
@@ -78,11 +78,11 @@ func bindTo(fd int, ifname string, proto uint16) error {
 		return fmt.Errorf("%w (%w)", ErrGone, err)
 	}
 	ll := unix.SockaddrLinklayer{Ifindex: dev.Index, Protocol: proto<<8 | proto>>8}
-	return explain(unix.Bind(fd, &ll))
+	return wrapErrno(unix.Bind(fd, &ll))
 }
 
-// explain adds ErrDown or ErrGone to an errno that means it.
-func explain(err error) error {
+// wrapErrno adds ErrDown or ErrGone to an errno that means it.
+func wrapErrno(err error) error {
 	switch {
 	case errors.Is(err, unix.ENETDOWN):
 		return fmt.Errorf("%w (%w)", ErrDown, err)
@@ -92,10 +92,10 @@ func explain(err error) error {
 	return err
 }
 
-// deviceError reports an error of a bound socket. The kernel says ENETDOWN both when a device goes down and when it
+// newDeviceError reports an error of a bound socket. The kernel says ENETDOWN both when a device goes down and when it
 // is deleted; in the second case the socket is bound to no device any more.
-func deviceError(op, device string, fd int, e unix.Errno) error {
-	err := explain(e)
+func newDeviceError(op, device string, fd int, e unix.Errno) error {
+	err := wrapErrno(e)
 	if e == unix.ENETDOWN {
 		if sa, e2 := unix.Getsockname(fd); e2 == nil {
 			if ll, ok := sa.(*unix.SockaddrLinklayer); ok && ll.Ifindex <= 0 {

@@ -20,7 +20,7 @@ func OpenTX(ifname string) (*TX, error) {
 	fail := func(err error) (*TX, error) {
 		return nil, &Error{Op: "open sending socket on", Device: ifname, Err: err}
 	}
-	fd, err := packetSocket()
+	fd, err := openPacketSocket()
 	if err != nil {
 		return fail(err)
 	}
@@ -64,7 +64,7 @@ func (t *TX) Send(msgs []Msg) (int, error) {
 	for done < len(msgs) {
 		n := min(len(msgs)-done, MaxBatch)
 		for i, m := range msgs[done : done+n] {
-			t.set(i, m)
+			t.setMessage(i, m)
 		}
 		off := 0
 		for off < n {
@@ -78,7 +78,7 @@ func (t *TX) Send(msgs []Msg) (int, error) {
 			case unix.EAGAIN:
 				return done + off, nil
 			case unix.ENETDOWN, unix.ENXIO, unix.ENODEV, unix.EBADF, unix.ENOTSOCK:
-				return done + off, deviceError("send to", t.device, t.fd, e)
+				return done + off, newDeviceError("send to", t.device, t.fd, e)
 			}
 			if t.nref < len(t.refused) {
 				t.refused[t.nref] = done + off
@@ -91,8 +91,8 @@ func (t *TX) Send(msgs []Msg) (int, error) {
 	return done, nil
 }
 
-// set makes message i of the batch carry m.
-func (t *TX) set(i int, m Msg) {
+// setMessage makes message i of the batch carry m.
+func (t *TX) setMessage(i int, m Msg) {
 	v := &t.iovs[i]
 	k := 0
 	if len(m.A) > 0 {

@@ -72,13 +72,13 @@ func TestAddAllocatesNothing(t *testing.T) {
 // allowed.
 func TestSpareKeepsBytes(t *testing.T) {
 	var s spare
-	a := s.copyOf([]byte("first of all"))
+	a := s.copyFrame([]byte("first of all"))
 	s.put(a)
-	b := s.copyOf([]byte("second"))
+	b := s.copyFrame([]byte("second"))
 	if string(b) != "second" || cap(b) != 128 || s.bytes != 0 {
 		t.Errorf("%q, capacity %d, %d bytes spare", b, cap(b), s.bytes)
 	}
-	if long := make([]byte, spareSizes[len(spareSizes)-1]+1); len(s.copyOf(long)) != len(long) {
+	if long := make([]byte, spareSizes[len(spareSizes)-1]+1); len(s.copyFrame(long)) != len(long) {
 		t.Error("a long one is cut")
 	}
 	s.put(make([]byte, 3, 77)) // not one of ours

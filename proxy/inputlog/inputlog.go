@@ -91,17 +91,17 @@ func (l *Log) Bytes() int { return l.bytes }
 // Refused is the number of frames that were not logged because the log was full.
 func (l *Log) Refused() uint64 { return l.refused }
 
-// find returns the flow, or nil. Frames of one flow come in runs, and hashing its key is half of a small frame's price.
-func (l *Log) find(key *frame.FlowKey) *flow {
+// findFlow returns the flow, or nil. Frames of one flow come in runs, and hashing its key is half of a small frame's price.
+func (l *Log) findFlow(key *frame.FlowKey) *flow {
 	if l.recent == nil || l.recent.key.PeerPort != key.PeerPort || l.recent.key != *key { // the port tells most flows apart
 		l.recent = l.flows[*key]
 	}
 	return l.recent
 }
 
-// lookup finds or makes the flow; nil: there is no room for another.
-func (l *Log) lookup(now int64, key *frame.FlowKey) *flow {
-	f := l.find(key)
+// findOrAddFlow finds or makes the flow; nil: there is no room for another.
+func (l *Log) findOrAddFlow(now int64, key *frame.FlowKey) *flow {
+	f := l.findFlow(key)
 	if f == nil {
 		if len(l.all) < maxFlows {
 			f = &flow{}
@@ -127,13 +127,13 @@ func (l *Log) makeRoom() *flow {
 		}
 	}
 	if idlest != nil {
-		l.forget(idlest)
+		l.forgetFlow(idlest)
 	}
 	return idlest
 }
 
-// forget takes a flow out. Entries that it still has stay until they are not needed.
-func (l *Log) forget(f *flow) {
+// forgetFlow takes a flow out. Entries that it still has stay until they are not needed.
+func (l *Log) forgetFlow(f *flow) {
 	end := len(l.all) - 1
 	l.all[f.place] = l.all[end]
 	l.all[f.place].place = f.place
@@ -180,9 +180,9 @@ func (l *Log) Add(now int64, key frame.FlowKey, p *frame.Parsed, buf []byte) boo
 		return true
 	}
 	if p.Flags&frame.RST != 0 {
-		if f := l.find(&key); f != nil {
+		if f := l.findFlow(&key); f != nil {
 			if f.resets.Client(p); f.resets.Sure() {
-				l.drop(f)
+				l.dropConnection(f)
 			}
 		}
 		return true
@@ -192,7 +192,7 @@ func (l *Log) Add(now int64, key frame.FlowKey, p *frame.Parsed, buf []byte) boo
 	if p.Flags&frame.SYN != 0 {
 		bytes--
 	}
-	f := l.lookup(now, &key)
+	f := l.findOrAddFlow(now, &key)
 	if f == nil {
 		if bytes == 0 {
 			return true
@@ -214,14 +214,14 @@ func (l *Log) Add(now int64, key frame.FlowKey, p *frame.Parsed, buf []byte) boo
 	l.came++
 	if l.bytes+len(buf) > maxBytes {
 		if l.came > (len(l.entries)-l.head)/4 { // else it would walk through all for each frame
-			l.compact()
+			l.compactEntries()
 		}
 		if l.bytes+len(buf) > maxBytes {
 			l.refused++
 			return false
 		}
 	}
-	l.entries = append(l.entries, entry{f, p.SegEnd(), f.conn, f.asked, l.epoch, now, l.spare.copyOf(buf)})
+	l.entries = append(l.entries, entry{f, p.SegEnd(), f.conn, f.asked, l.epoch, now, l.spare.copyFrame(buf)})
 	l.bytes += len(buf)
 	if f.kept == 0 {
 		f.tries = 0
@@ -230,26 +230,28 @@ func (l *Log) Add(now int64, key frame.FlowKey, p *frame.Parsed, buf []byte) boo
 	return true
 }
 
-// told says that the client was told that the entry arrived.
-func (l *Log) told(e *entry) bool {
+// isAckedToClient says that the client was told that the entry arrived.
+func (l *Log) isAckedToClient(e *entry) bool {
 	return l.promoted || e.flow.ackedIn == l.epoch && !e.end.After(e.flow.acked)
 }
 
-// has says that the guest has acknowledged the entry since it was last set back.
-func (l *Log) has(e *entry) bool {
+// isAckedByGuest says that the guest has acknowledged the entry since it was last set back.
+func (l *Log) isAckedByGuest(e *entry) bool {
 	return e.flow.guestIn == l.epoch && !e.end.After(e.flow.guestAck)
 }
 
-// current says that the entry belongs to the flow's newest connection. A checkpoint may bring one before the guest here has answered its SYN:
+// isCurrent says that the entry belongs to the flow's newest connection. A checkpoint may bring one before the guest here has answered its SYN:
 // what came for it until then was counted to the connection before.
-func (e *entry) current() bool {
+func (e *entry) isCurrent() bool {
 	f := e.flow
 	return e.conn == f.conn || e.conn+1 == f.conn && e.asked == f.opened
 }
 
-func (l *Log) needed(e *entry) bool { return e.current() && !(l.told(e) && l.has(e)) }
+func (l *Log) isNeeded(e *entry) bool {
+	return e.isCurrent() && !(l.isAckedToClient(e) && l.isAckedByGuest(e))
+}
 
-func (l *Log) free(i int) {
+func (l *Log) freeEntry(i int) {
 	e := &l.entries[i]
 	l.bytes -= len(e.buf)
 	l.spare.put(e.buf)
@@ -257,10 +259,10 @@ func (l *Log) free(i int) {
 	*e = entry{}
 }
 
-// trim frees what is not needed at the head.
-func (l *Log) trim() {
-	for l.head < len(l.entries) && !l.needed(&l.entries[l.head]) {
-		l.free(l.head)
+// trimHead frees what is not needed at the head.
+func (l *Log) trimHead() {
+	for l.head < len(l.entries) && !l.isNeeded(&l.entries[l.head]) {
+		l.freeEntry(l.head)
 		l.head++
 	}
 	if l.head > 1024 && l.head > len(l.entries)/2 {
@@ -272,7 +274,7 @@ func (l *Log) trim() {
 
 // Released says that the client of a flow was told that all before ack arrived.
 func (l *Log) Released(now int64, key frame.FlowKey, ack frame.Num) {
-	f := l.find(&key)
+	f := l.findFlow(&key)
 	if f == nil {
 		return
 	}
@@ -284,18 +286,18 @@ func (l *Log) Released(now int64, key frame.FlowKey, ack frame.Num) {
 	}
 	f.acked, f.ackedIn, f.touched = ack, l.epoch, now
 	f.resets.Acked(ack)
-	l.trim()
+	l.trimHead()
 }
 
 // Guest notes what a segment of the guest here says: how much it has, that it has reset the connection, or that it has
 // opened another one on the same ports.
 func (l *Log) Guest(key frame.FlowKey, p *frame.Parsed) {
-	f := l.find(&key)
+	f := l.findFlow(&key)
 	if f == nil || p.Kind != frame.KindTCP {
 		return
 	}
 	if p.Flags&frame.RST != 0 {
-		l.drop(f)
+		l.dropConnection(f)
 		return
 	}
 	if p.Flags&frame.SYN != 0 {
@@ -306,32 +308,32 @@ func (l *Log) Guest(key frame.FlowKey, p *frame.Parsed) {
 		if name != f.opened {
 			f.opened, f.closed, f.ackedIn, f.guestIn, f.resets = name, false, 0, 0, frame.Resets{}
 			f.conn++
-			l.trim()
+			l.trimHead()
 		}
 	}
 	if p.Flags&frame.ACK != 0 && (f.guestIn != l.epoch || p.Ack.After(f.guestAck)) {
 		f.guestAck, f.guestIn, f.tries = p.Ack, l.epoch, 0
 		f.resets.Acked(p.Ack)
-		l.trim()
+		l.trimHead()
 	}
 }
 
-// drop forgets a connection that was reset, with all its bytes.
-func (l *Log) drop(f *flow) {
+// dropConnection forgets a connection that was reset, with all its bytes.
+func (l *Log) dropConnection(f *flow) {
 	f.conn += 2 // see current
-	l.forget(f)
-	l.trim()
+	l.forgetFlow(f)
+	l.trimHead()
 }
 
-// compact drops entries that are not needed from the middle too.
-func (l *Log) compact() {
+// compactEntries drops entries that are not needed from the middle too.
+func (l *Log) compactEntries() {
 	l.came = 0
 	kept := l.entries[:0]
 	for i := l.head; i < len(l.entries); i++ {
-		if e := &l.entries[i]; l.needed(e) {
+		if e := &l.entries[i]; l.isNeeded(e) {
 			kept = append(kept, *e)
 		} else {
-			l.free(i)
+			l.freeEntry(i)
 		}
 	}
 	clear(l.entries[len(kept):])
@@ -344,7 +346,7 @@ func (l *Log) compact() {
 func (l *Log) Checkpoint(now int64) {
 	for i := l.head; i < len(l.entries); i++ {
 		e := &l.entries[i]
-		if l.told(e) || e.epoch < l.epoch {
+		if l.isAckedToClient(e) || e.epoch < l.epoch {
 			e.flow.kept--
 			l.bytes -= len(e.buf)
 			l.spare.put(e.buf)
@@ -364,7 +366,7 @@ func (l *Log) Checkpoint(now int64) {
 	for range min(sweep, len(l.all)) {
 		l.hand = (l.hand + 1) % len(l.all)
 		if f := l.all[l.hand]; f.kept == 0 && now-f.touched > idle {
-			if l.forget(f); len(l.all) == 0 {
+			if l.forgetFlow(f); len(l.all) == 0 {
 				break
 			}
 		}
@@ -380,7 +382,7 @@ var gone = &flow{}
 func (l *Log) Replay(now int64, give func(buf []byte)) {
 	for i := l.head; i < len(l.entries); i++ {
 		e := &l.entries[i]
-		if l.needed(e) && !l.has(e) && !e.flow.resets.Taken() {
+		if l.isNeeded(e) && !l.isAckedByGuest(e) && !e.flow.resets.Taken() {
 			e.given = now
 			give(e.buf)
 		}
@@ -409,7 +411,7 @@ func (l *Log) Again(now int64, give func(buf []byte)) {
 	for i := l.head; i < len(l.entries); i++ {
 		e := &l.entries[i]
 		f := e.flow
-		if !l.told(e) || !l.needed(e) || f.again >= burst || now-e.given < retry<<min(f.tries, maxTries) {
+		if !l.isAckedToClient(e) || !l.isNeeded(e) || f.again >= burst || now-e.given < retry<<min(f.tries, maxTries) {
 			continue
 		}
 		if f.again == 0 {
@@ -439,7 +441,7 @@ func (l *Log) Again(now int64, give func(buf []byte)) {
 // Owed is the number of frames that clients were told to have arrived and the guest has not acknowledged.
 func (l *Log) Owed() (n int) {
 	for i := l.head; i < len(l.entries); i++ {
-		if e := &l.entries[i]; l.told(e) && l.needed(e) {
+		if e := &l.entries[i]; l.isAckedToClient(e) && l.isNeeded(e) {
 			n++
 		}
 	}

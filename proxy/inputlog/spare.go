@@ -14,8 +14,8 @@ type spare struct {
 	bytes int
 }
 
-// copyOf is a copy of buf, in a buffer that was in use before if there is one.
-func (s *spare) copyOf(buf []byte) []byte {
+// copyFrame is a copy of buf, in a buffer that was in use before if there is one.
+func (s *spare) copyFrame(buf []byte) []byte {
 	i := slices.IndexFunc(spareSizes[:], func(size int) bool { return len(buf) <= size })
 	if i < 0 {
 		return slices.Clone(buf)

@@ -103,17 +103,17 @@ func (t *Table) Add(now int64, f compare.Adjusted) {
 		}
 	}
 	e.ended = e.ended || f.Closed
-	e.closing(now)
+	e.updateClosed(now)
 	e.since, e.touched = now, now
 }
 
-// plain says that a connection needs no rewriting any more: it has no offset, and the guest's clock has passed
+// needsNoRewrite says that a connection needs no rewriting any more: it has no offset, and the guest's clock has passed
 // the former speaker's, whether or not it has said so.
-func (e *flow) plain(now int64) bool {
+func (e *flow) needsNoRewrite(now int64) bool {
 	return e.seqOff == 0 && e.tsOff == 0 && (!e.floor || now-e.since > clocks)
 }
 
-func (t *Table) forget(key frame.FlowKey) {
+func (t *Table) forgetFlow(key frame.FlowKey) {
 	delete(t.flows, key)
 	t.gone = append(t.gone, key)
 }
@@ -122,7 +122,7 @@ func (t *Table) forget(key frame.FlowKey) {
 // begins with the virtio-net header, p describes it, n is the length of the payload that goes with it.
 func (t *Table) Out(now int64, buf []byte, p *frame.Parsed, n int) {
 	if p.Kind != frame.KindTCP {
-		t.returned(buf, p, false)
+		t.rewriteQuoted(buf, p, false)
 		return
 	}
 	key := p.Key(true)
@@ -132,7 +132,7 @@ func (t *Table) Out(now int64, buf []byte, p *frame.Parsed, n int) {
 	}
 	e.touched = now
 	if p.Flags&frame.SYN != 0 && (p.Flags&frame.ACK == 0 || e.closedAt != 0) {
-		t.forget(key) // the ports are used for a new connection
+		t.forgetFlow(key) // the ports are used for a new connection
 		return
 	}
 	var ed frame.Edit
@@ -155,7 +155,7 @@ func (t *Table) Out(now int64, buf []byte, p *frame.Parsed, n int) {
 		// Nothing follows a FIN: another number is that of a FIN which the guest did not take.
 		e.ackOut = e.ackOut || e.finIn && p.Ack == e.finPeer
 	}
-	e.closing(now)
+	e.updateClosed(now)
 	ed.Rewrite(buf, p)
 }
 
@@ -164,10 +164,10 @@ func (t *Table) In(now int64, buf []byte, p *frame.Parsed) {
 	switch p.Kind {
 	case frame.KindTCP:
 	case frame.KindFragment:
-		t.begun(now, buf, p)
+		t.rewriteFirstFragment(now, buf, p)
 		return
 	default:
-		t.returned(buf, p, true)
+		t.rewriteQuoted(buf, p, true)
 		return
 	}
 	key := p.Key(false)
@@ -187,13 +187,13 @@ func (t *Table) In(now int64, buf []byte, p *frame.Parsed) {
 		e.ackIn = true
 	}
 	e.resets.Client(p)
-	e.closing(now)
+	e.updateClosed(now)
 	ed.Rewrite(buf, p)
 }
 
-// begun rewrites the header of a client's segment that a router has cut into fragments: the first one has it. Where the segment ends
+// rewriteFirstFragment rewrites the header of a client's segment that a router has cut into fragments: the first one has it. Where the segment ends
 // is not known, so nothing else is learned from it.
-func (t *Table) begun(now int64, buf []byte, p *frame.Parsed) {
+func (t *Table) rewriteFirstFragment(now int64, buf []byte, p *frame.Parsed) {
 	var q frame.Parsed
 	if !p.Begun(buf, &q) {
 		return
@@ -204,9 +204,9 @@ func (t *Table) begun(now int64, buf []byte, p *frame.Parsed) {
 	}
 }
 
-// returned rewrites the segment that an ICMP error quotes. Who sent it looks there for a number of its own, and does not believe
+// rewriteQuoted rewrites the segment that an ICMP error quotes. Who sent it looks there for a number of its own, and does not believe
 // the error without (RFC 5927 section 4.1): it would never learn that its segments are too long.
-func (t *Table) returned(buf []byte, p *frame.Parsed, toGuest bool) {
+func (t *Table) rewriteQuoted(buf []byte, p *frame.Parsed, toGuest bool) {
 	var q frame.Parsed
 	if !p.Quoted(buf, &q) {
 		return
@@ -232,8 +232,8 @@ func ReturnedToGuest(seqOff, tsOff uint32) frame.Edit {
 	return frame.Edit{SeqAdd: -seqOff, TSValAdd: -tsOff}
 }
 
-// closing notes since when the connection has ended. One that goes on after a reset has not.
-func (e *flow) closing(now int64) {
+// updateClosed notes since when the connection has ended. One that goes on after a reset has not.
+func (e *flow) updateClosed(now int64) {
 	switch closed := e.ended || e.ackIn && e.ackOut || e.guestReset || e.resets.Taken(); {
 	case !closed:
 		e.closedAt = 0
@@ -251,8 +251,8 @@ func (t *Table) Expire(now int64) (empty bool) {
 			break
 		}
 		switch silent := now - e.touched; {
-		case e.plain(now), silent > e.maxSilence(), len(t.flows) > maxFlows:
-			t.forget(k)
+		case e.needsNoRewrite(now), silent > e.findIdleLimit(), len(t.flows) > maxFlows:
+			t.forgetFlow(k)
 		case !e.reported && silent > finishTime && (e.ended || e.ackIn && e.ackOut):
 			e.reported = true
 			t.gone = append(t.gone, k)
@@ -261,8 +261,8 @@ func (t *Table) Expire(now int64) (empty bool) {
 	return len(t.flows) == 0
 }
 
-// maxSilence is how long (ns) the connection may be silent before it is forgotten.
-func (e *flow) maxSilence() int64 {
+// findIdleLimit is how long (ns) the connection may be silent before it is forgotten.
+func (e *flow) findIdleLimit() int64 {
 	switch {
 	case e.closedAt != 0:
 		return linger
