@@ -268,6 +268,22 @@ forged() { ! (echo >>"$tmp/one/SHA256SUMS" && verified); }
 check "release: changed checksums are found" forged
 check "tarball: the guide's commands install it" deploy/test/tarball.sh "$tmp/one/colod-1.0.0-linux-$(dpkg --print-architecture).tar.xz"
 dpkg-deb -x "$deb" "$tmp/x"
+# shellcheck disable=SC2317 # called by check
+noticed() { # FILE PROGRAM...: the file has a licence for each module that the linker has put into the programs
+	local module count=0
+	for module in std $(go version -m "${@:2}" | awk '$1 == "dep" && $2 != "colod" { print $2 }'); do
+		grep -aqiE "^$module: (licen[cs]e|copying)" "$1" || { echo "$1 has no licence of $module"; return 1; }
+		count=$((count + 1))
+	done
+	((count > 20))
+}
+check "package: the notices of all modules" noticed "$tmp/x/usr/share/doc/colod/third-party-notices" "$tmp"/x/usr/{bin/colod,lib/colod/colod-capture}
+tar -xf "$tmp"/one/*.tar.xz -C "$tmp/two" --strip-components=1
+check "tarball: the notices of all modules" noticed "$tmp/two/third-party-notices" "$tmp"/two/bin/*
+witness=$tmp/one/colod-witness-1.0.0-linux
+"$witness-$(go env GOARCH)" licenses >"$tmp/printed"
+check "witness: prints the notices of all modules" noticed "$tmp/printed" "$witness-$(go env GOARCH)"
+check "witness: has them on ARM too" noticed "$witness-arm64" "$witness-arm64"
 check "manual pages: no warning" silent manuals
 check "manual pages: one for every command" pages colod
 check "completion: bash, zsh, fish" completions

@@ -59,7 +59,7 @@ To begin, run colod setup on the first host, and type the line that it shows her
 	}
 	root.SetOut(out)
 	root.PersistentFlags().StringVar(&w.dir, "dir", standardDir, "directory of the data")
-	root.AddCommand(w.setupCommand(), w.runCommand(), w.statusCommand(), w.restoreCommand(), w.removeCommand())
+	root.AddCommand(w.setupCommand(), w.runCommand(), w.statusCommand(), w.restoreCommand(), w.removeCommand(), w.licensesCommand())
 	return root
 }
 

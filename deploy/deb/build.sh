@@ -58,12 +58,13 @@ install -D -m 644 "$top/deploy/udev/84-colod.rules" "$root/lib/udev/rules.d/84-c
 install -d "$root/lib/systemd/network"
 install -m 644 "$top"/deploy/udev/00-colod.{link,network} "$root/lib/systemd/network/"
 install -D -m 644 "$here/copyright" "$doc/copyright"
+(cd "$top" && go run ./deploy/notices cmd/colod cmd/colod-capture) >"$doc/third-party-notices"
 install -D -m 644 "$here/lintian-overrides" "$root/usr/share/lintian/overrides/colod"
 install -d "$doc/examples"
 "$binary" config example >"$doc/examples/colod.yaml"
 install -m 644 "$top"/deploy/prometheus/*.yml "$top/deploy/grafana/colod.json" "$top/docs/reference/openapi.yaml" "$top/deploy/libvirt/domain.xml" "$doc/examples/"
 # Pages link to these.
-install -D -m 644 -t "$doc" "$top/README.md"
+install -D -m 644 -t "$doc" "$top"/{README,CONTRIBUTING,SECURITY}.md
 install -D -m 644 -t "$doc/bench" "$top"/bench/{README,REPORT}.md
 for page in $(cd "$top/docs" && find . -name '*.md' -o -name '*.json' -o -name '*.yaml' -o -name '*.svg'); do
 	install -D -m 644 "$top/docs/$page" "$doc/docs/$page"

@@ -2,6 +2,7 @@
 // CycloneDX 1.5 JSON, from what the Go linker wrote into it: every module with
 // version and hash, the toolchain, the build settings. Equal binaries and equal
 // dates give equal documents. Programs that come with it are components, and so are their modules.
+// It runs at the top of the checkout that the binaries were built from, which names their licences.
 //
 //	go run ./deploy/sbom -name colod -version VERSION [-date @SECONDS] BINARY [WITH...]
 package main
@@ -17,11 +18,14 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"colod/deploy/internal/licenses"
 )
 
 func main() {
@@ -54,6 +58,9 @@ func run(paths []string, name, version string, at time.Time, out io.Writer) erro
 			name = filepath.Base(path)
 		}
 		one, err := describe(info, sha256.Sum256(data), name, version, at)
+		if err == nil {
+			err = one.addLicenses(info)
+		}
 		if err != nil {
 			return fmt.Errorf("describe %s: %w", path, err)
 		}
@@ -67,6 +74,40 @@ func run(paths []string, name, version string, at time.Time, out io.Writer) erro
 	enc.SetIndent("", "  ")
 	enc.SetEscapeHTML(false)
 	return enc.Encode(doc)
+}
+
+// ownLicense is colod's.
+const ownLicense = "Apache-2.0"
+
+// addLicenses names the licences of each component of the program that info belongs to.
+func (doc *document) addLicenses(info *debug.BuildInfo) error {
+	arch := runtime.GOARCH
+	for _, s := range info.Settings {
+		if s.Key == "GOARCH" {
+			arch = s.Value
+		}
+	}
+	modules, err := licenses.FindModules(arch, strings.TrimSuffix(strings.TrimPrefix(info.Path, "colod/"), ".test"))
+	if err != nil {
+		return err
+	}
+	modules = append(modules, licenses.Module{Path: "colod", IDs: []string{ownLicense}}) // colod-witness links it
+	for i, c := range doc.Components {
+		at := slices.IndexFunc(modules, func(m licenses.Module) bool { return m.Path == c.Name && (m.Version == "" || m.Version == c.Version) })
+		if at < 0 {
+			return fmt.Errorf("it links %s %s, and this checkout does not: build it again", c.Name, c.Version)
+		}
+		doc.Components[i].Licenses = listLicenses(modules[at].IDs...)
+	}
+	return nil
+}
+
+func listLicenses(ids ...string) []license {
+	list := make([]license, len(ids))
+	for i, id := range ids {
+		list[i].License.ID = id
+	}
+	return list
 }
 
 // add takes up a program that comes with the one that doc describes.
@@ -135,9 +176,7 @@ func describe(info *debug.BuildInfo, sum [32]byte, name, version string, at time
 		Type: "application", Ref: name, Name: name, Version: version,
 		Hashes: []hash{{"SHA-256", hex.EncodeToString(sum[:])}},
 	}
-	var own license
-	own.License.ID = "Apache-2.0"
-	main.Licenses = []license{own}
+	main.Licenses = listLicenses(ownLicense)
 	for _, s := range info.Settings {
 		main.Properties = append(main.Properties, property{"go:build:" + s.Key, s.Value})
 	}

@@ -17,6 +17,7 @@ func TestOwnBinary(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Chdir("../..")
 	at := time.Unix(1790000000, 0)
 	var a, b bytes.Buffer
 	if err := run([]string{self}, "colod", "1.2", at, &a); err != nil {
@@ -46,6 +47,9 @@ func TestOwnBinary(t *testing.T) {
 			t.Errorf("%s stands twice", c.Ref)
 		}
 		refs[c.Ref] = true
+		if len(c.Licenses) == 0 {
+			t.Errorf("%s has no licence", c.Ref)
+		}
 	}
 	if len(doc.Dependencies) != 1 || len(doc.Dependencies[0].DependsOn) != len(doc.Components) {
 		t.Errorf("dependencies %+v do not name the %d components", doc.Dependencies, len(doc.Components))
@@ -99,6 +103,25 @@ func TestModules(t *testing.T) {
 	info.Deps[0].Sum = "h2:x"
 	if _, err := describe(info, [32]byte{1}, "colod", "1", time.Unix(0, 0)); err == nil || !strings.Contains(err.Error(), "z.example/z") {
 		t.Errorf("a sum of another kind: %v", err)
+	}
+}
+
+func TestLicensesOfModules(t *testing.T) {
+	t.Chdir("../..")
+	info := &debug.BuildInfo{Path: "colod/cmd/colod-capture", GoVersion: "go1.26.8", Deps: []*debug.Module{{Path: "github.com/google/gopacket", Version: "v1.1.19"}}}
+	doc, err := describe(info, [32]byte{1}, "colod-capture", "1", time.Unix(0, 0))
+	if err == nil {
+		err = doc.addLicenses(info)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := doc.Components[0].Licenses; len(got) != 1 || got[0].License.ID != "BSD-3-Clause" {
+		t.Errorf("gopacket has the licences %v", got)
+	}
+	doc.Components[0].Version = "v1.0.0"
+	if err := doc.addLicenses(info); err == nil || !strings.Contains(err.Error(), "gopacket v1.0.0") {
+		t.Errorf("a version that the checkout does not have: %v", err)
 	}
 }
 

@@ -35,7 +35,7 @@ install -D -m 755 "$binary" "$root/bin/colod"
 install -d "$root/systemd" "$root/completions" "$root/man"
 install -m 644 "$top/LICENSE" "$root/LICENSE"
 # Pages link to these.
-install -D -m 644 -t "$root" "$top/README.md"
+install -D -m 644 -t "$root" "$top"/{README,CONTRIBUTING,SECURITY}.md
 install -D -m 644 -t "$root/bench" "$top"/bench/{README,REPORT}.md
 for page in $(cd "$top/docs" && find . -name '*.md' -o -name '*.json' -o -name '*.yaml' -o -name '*.svg'); do
 	install -D -m 644 "$top/docs/$page" "$root/docs/$page"
@@ -53,6 +53,7 @@ for shell in bash zsh fish; do
 done
 cd "$top"
 go run ./deploy/manpages -date "@$SOURCE_DATE_EPOCH" "$binary" "$root/man"
+go run ./deploy/notices -arch "$arch" cmd/colod cmd/colod-capture >"$root/third-party-notices"
 go run ./deploy/sbom -version "$version" -date "$SOURCE_DATE_EPOCH" "$binary" "$root/bin/colod-capture" >"$root/colod.cdx.json"
 cp "$root/colod.cdx.json" "$out/colod-$version.cdx.json"
 tar --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" --format=gnu \
