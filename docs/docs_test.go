@@ -4,9 +4,11 @@ package docs
 import (
 	"flag"
 	"fmt"
+	"go/ast"
 	"go/doc"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"io/fs"
 	"maps"
 	"os"
@@ -16,12 +18,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	"colod/internal/test/must"
 )
 
-var update = flag.Bool("update", false, "write the table of packages in dev/architecture.md")
+var update = flag.Bool("update", false, "write the table of packages in dev/packages.md")
 
 // goPackage is one package of the project.
 type goPackage struct {
@@ -30,13 +33,38 @@ type goPackage struct {
 	imports []string // of the project
 	foreign []string // all other imports
 	command bool     // package main
+
+	methods         map[string]int // by the name of their type
+	startsGoroutine bool
 }
 
-// packages reads all packages of the project, by path.
+// addDeclarations notes the methods and the go statements of one file.
+func (p *goPackage) addDeclarations(f *ast.File) {
+	ast.Inspect(f, func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.GoStmt:
+			p.startsGoroutine = true
+		case *ast.FuncDecl:
+			if n.Recv != nil {
+				receiver, _, _ := strings.Cut(types.ExprString(n.Recv.List[0].Type), "[")
+				p.methods[strings.TrimPrefix(receiver, "*")]++
+			}
+		}
+		return true
+	})
+}
+
+// packages returns all packages of the project, by path.
 func packages(t *testing.T) map[string]*goPackage {
 	t.Helper()
+	all, err := readPackages()
+	must.OK(t, err)
+	return all
+}
+
+var readPackages = sync.OnceValues(func() (map[string]*goPackage, error) {
 	all := map[string]*goPackage{}
-	must.OK(t, filepath.WalkDir("..", func(file string, e fs.DirEntry, err error) error {
+	err := filepath.WalkDir("..", func(file string, e fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
@@ -50,17 +78,18 @@ func packages(t *testing.T) map[string]*goPackage {
 		if err != nil {
 			return err
 		}
-		f, err := parser.ParseFile(token.NewFileSet(), file, text, parser.ImportsOnly|parser.ParseComments)
+		f, err := parser.ParseFile(token.NewFileSet(), file, text, parser.SkipObjectResolution|parser.ParseComments)
 		if err != nil {
 			return err
 		}
 		name := filepath.ToSlash(strings.TrimPrefix(filepath.Dir(file), "../"))
 		p := all[name]
 		if p == nil {
-			p = &goPackage{}
+			p = &goPackage{methods: map[string]int{}}
 			all[name] = p
 		}
 		p.lines += strings.Count(string(text), "\n")
+		p.addDeclarations(f)
 		p.command = f.Name.Name == "main"
 		if f.Doc != nil {
 			p.does = new(doc.Package).Synopsis(f.Doc.Text())
@@ -73,11 +102,11 @@ func packages(t *testing.T) map[string]*goPackage {
 			}
 		}
 		return nil
-	}))
-	return all
-}
+	})
+	return all, err
+})
 
-// tableOfPackages is what stands in dev/architecture.md. Lines are rounded to hundreds.
+// tableOfPackages is what stands in dev/packages.md. Lines are rounded to hundreds.
 func tableOfPackages(all map[string]*goPackage) string {
 	var b strings.Builder
 	b.WriteString("| package | what it does | lines | imports of ours |\n|---|---|---|---|\n")
@@ -96,7 +125,7 @@ func tableOfPackages(all map[string]*goPackage) string {
 }
 
 // pageOfPackages has the table.
-const pageOfPackages = "dev/architecture.md"
+const pageOfPackages = "dev/packages.md"
 
 const (
 	tableBegin = "<!-- packages: go test ./docs -update -->\n"
@@ -105,7 +134,7 @@ const (
 
 var lineCount = regexp.MustCompile(`\| (\d+) \|`)
 
-// TestPackages: the table of packages in dev/architecture.md is that of the code. A count of lines may be off by a quarter.
+// TestPackages: the table of packages in dev/packages.md is that of the code. A count of lines may be off by a quarter.
 func TestPackages(t *testing.T) {
 	all := packages(t)
 	text, err := os.ReadFile(pageOfPackages)
@@ -113,7 +142,7 @@ func TestPackages(t *testing.T) {
 	before, rest, ok := strings.Cut(string(text), tableBegin)
 	have, after, ok2 := strings.Cut(rest, tableEnd)
 	if !ok || !ok2 {
-		t.Fatal("dev/architecture.md has no place for the table of packages")
+		t.Fatal("dev/packages.md has no place for the table of packages")
 	}
 	want := tableOfPackages(all)
 	if *update {
@@ -136,7 +165,7 @@ func TestPackages(t *testing.T) {
 		}
 		hn, wn := lineCount.FindStringSubmatch(h), lineCount.FindStringSubmatch(w)
 		if lineCount.ReplaceAllString(h, "") != lineCount.ReplaceAllString(w, "") || hn != nil && wn != nil && !near(hn[1], wn[1]) {
-			t.Fatalf("the table of packages in dev/architecture.md is out of date (go test ./docs -update):\nhas   %s\nwants %s", h, w)
+			t.Fatalf("the table of packages in dev/packages.md is out of date (go test ./docs -update):\nhas   %s\nwants %s", h, w)
 		}
 	}
 }
@@ -181,7 +210,7 @@ var (
 // pages are all documents of the project, as paths from here.
 func pages(t *testing.T) []string {
 	t.Helper()
-	found := []string{"../README.md", "../bench/README.md"}
+	found := []string{"../README.md", "../CONTRIBUTING.md", "../SECURITY.md", "../bench/README.md"}
 	err := filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
 		if filepath.Ext(path) == ".md" {
 			found = append(found, path)
@@ -195,7 +224,7 @@ func pages(t *testing.T) []string {
 }
 
 // packaged are what the package and the tarball install of the tree for readers, with the same places to each other.
-var packaged = regexp.MustCompile(`^(docs|README\.md|bench/(README|REPORT)\.md)(/|$)`)
+var packaged = regexp.MustCompile(`^(docs|(README|CONTRIBUTING|SECURITY)\.md|bench/(README|REPORT)\.md)(/|$)`)
 
 // TestLinksOfPackage: no link of an installed page leads out of the package.
 func TestLinksOfPackage(t *testing.T) {
