@@ -17,16 +17,16 @@ export CGO_ENABLED := 0
 # What is compiled and linted does not depend on the folder: another clone on this machine need not do it again.
 export GOFLAGS := $(shell $(GO) env GOFLAGS) $(if $(findstring -trimpath,$(shell $(GO) env GOFLAGS)),,-trimpath)
 
-# Packages whose tests run under the race detector: those with goroutines, which are all of these but the ones whose tests only compute.
-COMPUTING := ./coordinator/{audit,guest,metrics,mode,pace,pair,placement,registry,rfb,statefile,tally} ./proxy/{inputlog,seqadj} ./internal/util/differ
-RACE = $(shell comm -23 <($(GO) list ./coordinator/... ./proxy/... ./qmp/... ./internal/workload/client/... ./internal/divergence/report ./internal/divergence/recording | sort) \
-	<($(GO) list $(COMPUTING) | sort))
+# Packages whose tests run under the race detector: those that start a goroutine, also in a test, or have a lock.
+CONCURRENT = { grep -rlE --include='*.go' '^\s*go [[:alpha:](]|\.Go\(|\.AfterFunc\(' .; grep -rlE --include='*.go' --exclude='*_test.go' '"sync(/atomic)?"' .; }
+PACKAGES = $(filter-out ./internal/test/e2e,$(patsubst colod/%,./%,$(shell $(GO) list -find ./...)))
+RACE = $(filter $(shell $(CONCURRENT) | xargs dirname),$(PACKAGES))
 # Those of them that take longest. They begin first, so that none of them ends alone.
 SLOW_RACE := ./coordinator ./coordinator/arbiter/etcd ./proxy
 # Many tests wait for a time limit, so one package more is tested at once than there are processors.
 PACKAGES_AT_ONCE := $(shell echo $$(($$(nproc) + 1)))
 # All others but the end-to-end tests, which run alone.
-UNIT = $(filter-out %/internal/test/e2e $(RACE),$(shell $(GO) list ./...))
+UNIT = $(filter-out $(RACE),$(PACKAGES))
 
 # The tests have two tiers: 'make test', and the groups of 'make test-full'. A test that no list below names is in the first tier, or
 # in test-guests if it is an end-to-end test. So none can be left out.
@@ -43,6 +43,17 @@ VERBOSE       ?= -v
 E2E            = $(GO) test -vet=off -count=1 $(VERBOSE) -timeout 150m ./internal/test/e2e
 # The seed of all random choices in 'make test'. The second tier takes another one in each run, and prints it.
 SEED ?= 1
+
+# Every script that can be run in these folders is a test, unless its head says that it is a tool. One that neither deploy/check.sh
+# nor a target below names is in test-libvirt, test-manual or test-deploy. So none can be left out.
+SCRIPTS = $(shell find deploy/test deploy/libvirt deploy/ocf -name '*.sh' -perm -u+x | sort | xargs grep -L '^. This is a tool, not a test')
+NAMED_SCRIPTS = $(shell { grep -oP '^check.*\K\btest/[\w-]+\.sh' deploy/check.sh; grep -oP '^\t.*deploy/\K\w+/[\w-]+\.sh' Makefile; } | sed 's,^,deploy/,')
+LIBVIRT_SCRIPTS = $(filter deploy/libvirt/%,$(SCRIPTS))
+MANUAL_SCRIPTS = $(filter deploy/test/manual-% deploy/test/examples%,$(SCRIPTS))
+DEPLOY_SCRIPTS = $(filter-out $(NAMED_SCRIPTS) $(LIBVIRT_SCRIPTS) $(MANUAL_SCRIPTS),$(SCRIPTS))
+# These run all that they are given, also after a failure, and print the time of each.
+run_scripts = deploy/test/stages.sh -k $(foreach script,$(1),'$(script) $(BIN)')
+run_targets = deploy/test/stages.sh -k $(foreach target,$(1),'make $(target)')
 
 # colod-witness is a Go module of its own, so that etcd's server is no dependency of colod.
 WITNESS := $(GO) -C cmd/colod-witness
@@ -71,6 +82,10 @@ HOSTS_TOOLS := debootstrap:debootstrap dpkg-scanpackages:dpkg-dev ansible-playbo
 # The same for the programs that the benchmark native-speed runs.
 NATIVE_TOOLS := javac:default-jdk-headless g++:g++ xz:xz-utils redis-cli:redis-tools git:git
 NATIVE_FILES := /usr/lib/postgresql/*/bin/pgbench:postgresql
+# The same for the tests with a real libvirtd, and for the model.
+LIBVIRT_TOOLS := libvirtd:libvirt-daemon virsh:libvirt-clients virt-install:virtinst
+LIBVIRT_FILES := /usr/lib/*/libvirt/connection-driver/libvirt_driver_qemu.so:libvirt-daemon-driver-qemu
+MODEL_TOOLS := spin:spin cc:gcc
 # The same for what checks deploy.
 CHECK_TOOLS := systemd-analyze:systemd shellcheck:shellcheck yamllint:yamllint ansible-lint:ansible-lint ansible-playbook:ansible \
 	lintian:lintian dpkg-deb:dpkg xz:xz-utils man:man-db zsh:zsh fish:fish xmllint:libxml2-utils ocf-tester:resource-agents ssh-keygen:openssh-client
@@ -79,71 +94,35 @@ CHECK_TOOLS := systemd-analyze:systemd shellcheck:shellcheck yamllint:yamllint a
 WEB := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/colod/web
 
 .PHONY: help
-help: ## List the targets
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+help:
+	@awk -F ':.*## ' '/^##@ / { printf "%s%s\n", gap, substr($$0, 5); gap = "\n" } /^[a-z0-9-]+:.*## / { printf "  %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-.PHONY: setup setup-packages setup-test setup-check setup-demo setup-root setup-hosts setup-native
-setup-packages: TOOLS += $(MORE_TOOLS)
-setup-test: ## Install what 'make test' needs
-setup-check: TOOLS := $(CHECK_TOOLS)
-setup-check: ## Install what check-deploy needs and is missing, in the same way
-setup-demo: TOOLS := $(DEMO_TOOLS)
-setup-demo: FILES := $(DEMO_FILES)
-setup-demo: ## Install what the demo needs
-setup-root: TOOLS := $(ROOT_TOOLS)
-setup-root: FILES :=
-setup-hosts: TOOLS += $(HOSTS_TOOLS)
-setup-native: TOOLS := $(NATIVE_TOOLS)
-setup-native: FILES := $(NATIVE_FILES)
-setup-packages setup-test setup-check setup-demo setup-root setup-hosts setup-native:
-	@missing=; \
-	for t in $(TOOLS); do \
-		PATH="$$PATH:/usr/sbin:/sbin" command -v "$${t%%:*}" >/dev/null || missing="$$missing $${t##*:}"; \
-	done; \
-	set -f; \
-	for f in $(FILES); do \
-		compgen -G "$${f%%:*}" >/dev/null || missing="$$missing $${f##*:}"; \
-	done; \
-	if [[ -n "$$missing" ]]; then \
-		if [[ $$(id -u) != 0 ]]; then echo "setup: run as root to install:$$missing" >&2; exit 1; fi; \
-		missing=$$(tr ' ' '\n' <<<"$$missing" | sort -u | tr '\n' ' '); \
-		echo "setup: installing $$missing"; \
-		export DEBIAN_FRONTEND=noninteractive; \
-		apt-get update -q; \
-		apt-get install -q -y --no-install-recommends $$missing; \
-		if [[ "$$missing" == *etcd-server* && -d /run/systemd/system ]]; then systemctl disable -q --now etcd; fi; \
-		if [[ "$$missing" == *prometheus* && -d /run/systemd/system ]]; then systemctl disable -q --now prometheus; fi; \
-		if [[ "$$missing" == *postgresql* && -d /run/systemd/system ]]; then systemctl disable -q --now postgresql; fi; \
-	fi
-	@command -v $(GO) >/dev/null || { echo "setup: install Go 1.26 or newer" >&2; exit 1; }
+##@ Begin here
 
-setup: setup-packages ## Install what is missing on this machine, from Debian's packages (needs root)
-	@if ! cmp -s coordinator/web/test/package-lock.json $(WEB)/installed; then \
-		echo "setup: installing Playwright in $(WEB)"; \
-		mkdir -p $(WEB); \
-		cp coordinator/web/test/{package.json,package-lock.json,.npmrc} $(WEB)/; \
-		npm ci --no-audit --no-fund --loglevel=error --prefix $(WEB); \
-		cp coordinator/web/test/package-lock.json $(WEB)/installed; \
-	fi
+.PHONY: demo
+demo: setup-demo build ## See a VM survive the loss of its primary (about a minute; root)
+	./$(BIN) lab demo $(DEMO)
+
+.PHONY: test
+test: export COLOD_SEED := $(SEED)
+test: export RAPID_SEED := $(SEED)
+test: setup-test e2e-main lint unit race ## Run the first tier of the tests: the main job on real QEMU pairs, lint, and the packages (root)
 
 .PHONY: build
-build: ## Build bin/colod, and what it calls for captures
+build: ## Build bin/colod
 	$(GO) build -trimpath -ldflags '-s -w' -o $(dir $(BIN))colod-capture ./cmd/colod-capture
 	$(GO) build -trimpath -ldflags '-s -w -X main.version=$(VERSION)' -o $(BIN) ./cmd/colod
 
-.PHONY: install
-install: PREFIX ?= /usr/local
-install: build ## Install the programs in PREFIX/bin (PREFIX=/usr/local, DESTDIR=); hosts need the package
-	install -D -m 755 -t "$(DESTDIR)$(PREFIX)/bin" $(BIN) $(dir $(BIN))colod-capture
+.PHONY: deb
+deb: build ## Build the Debian package for the hosts, in dist
+	deploy/deb/build.sh $(VERSION) $(BIN) dist
 
 .PHONY: witness
 witness: ARCH ?= $(shell $(GO) env GOARCH)
-witness: ## Build the program for a small third machine in dist (ARCH=amd64 or arm64)
+witness: ## Build the program for the witness, in dist (ARCH=amd64 or arm64)
 	deploy/witness.sh "$(VERSION)" $(ARCH) dist/colod-witness-$(patsubst v%,%,$(VERSION))-linux-$(ARCH)
 
-.PHONY: demo
-demo: setup-demo build ## See a guest survive the loss of its VM (about a minute; needs root)
-	./$(BIN) lab demo $(DEMO)
+##@ Parts of the first tier
 
 .PHONY: lint
 lint: ## Check format, go vet and staticcheck
@@ -155,75 +134,119 @@ lint: ## Check format, go vet and staticcheck
 	$(WITNESS) tool -modfile=../../tools/go.mod staticcheck .
 
 .PHONY: unit
-unit: ## Run the tests of packages without goroutines, and those of colod-witness
+unit: ## Run the tests of packages without goroutines
 	$(GO) test -vet=off -p $(PACKAGES_AT_ONCE) -timeout 10m -skip '$(WEB_TESTS)' $(UNIT)
-	$(WITNESS) test -timeout 10m .
-
-.PHONY: model
-model: ## Check the model of the pair protocol with spin (not a part of test)
-	docs/dev/model/check.sh
 
 .PHONY: race
-race: ## Run the tests of concurrent packages under the race detector
+race: ## Run the tests of all other packages and of colod-witness, under the race detector
 	CGO_ENABLED=1 $(GO) test -race -vet=off -p $(PACKAGES_AT_ONCE) -timeout 30m -skip '$(WEB_TESTS)|$(QEMU_TESTS)' $(SLOW_RACE) $(RACE)
-
-.PHONY: e2e
-e2e: ## Run all end-to-end tests: real QEMU pairs, real clients, real faults
-	$(E2E)
+	CGO_ENABLED=1 $(WITNESS) test -race -vet=off -timeout 10m .
 
 .PHONY: e2e-main
 e2e-main: ## Run the end-to-end tests of the main job: equal and different output, each kind of loss, a switchover, disks
 	$(E2E) -run '$(E2E_MAIN)|$(E2E_SAMPLES)'
 
-.PHONY: test-vm
-test-vm: setup ## Protect a Debian with its own boot loader, nginx, PostgreSQL and agent: a part of test-guests (root)
-	$(GO) test -count=1 -v -timeout 20m -run '^TestOrdinaryVM$$' ./internal/test/e2e
+##@ The second tier (root)
 
-.PHONY: test-kvm-quick
-test-kvm-quick: setup build ## Second tier: lose a VM that runs with KVM, on an emulated host if this machine has none (root)
-	deploy/test/kvm.sh $(BIN) 1 vm 1
-
-.PHONY: test
-test: export COLOD_SEED := $(SEED)
-test: export RAPID_SEED := $(SEED)
-test: setup-test e2e-main lint unit race ## The first tier of the tests: the main job on real QEMU pairs, lint, and the packages (root)
+# The second tier, short groups first. TestReleaseRunsEverything in docs fails for a target or a script that is missing here.
+GROUPS := test-qemu test-injected test-web check-deploy test-lab
+FULL   := $(GROUPS) test-debian13 test-advice test-upgrade test-ocf test-libvirt model bench-quick test-newest test-deploy test-manual test-kvm
 
 .PHONY: test-groups test-full
-test-groups: test-qemu test-web check-deploy test-lab ## The groups of the second tier that use this machine's system, without test-advice and emulated KVM (root)
-test-full: test-groups test-debian13 test-newest test-advice test-kvm-quick ## The whole second tier (root); test-deploy and test-manual are not in it
+test-full: ## Run all of the second tier (hours; root)
+	$(call run_targets,$(FULL))
+test-groups: ## Run the groups that need neither another Debian nor booted hosts
+	$(call run_targets,$(GROUPS))
+
+.PHONY: test-qemu
+test-qemu: setup-test ## Packages that drive real QEMUs and disks, under the race detector
+	CGO_ENABLED=1 $(GO) test -race -vet=off -p $(PACKAGES_AT_ONCE) -timeout 20m -run '$(QEMU_TESTS)' $$(grep -rl --include='*_test.go' '^func TestReal' $(RACE) | xargs dirname | sort -u)
+
+.PHONY: test-injected
+test-injected: setup-test ## Remove one safety step after the other, and see a test fail for each
+	COLOD_FAULTS=1 $(GO) test -vet=off -count=1 -v -timeout 60m -run '^TestInjectedFaults$$' ./internal/test/faults
+
+.PHONY: test-web
+test-web: setup ## The pages in Chromium, those of a real pair too (PICTURES=DIR leaves pictures)
+	COLOD_PICTURES=$(PICTURES) CGO_ENABLED=1 $(GO) test -race -vet=off -count=1 -timeout 10m -run '$(WEB_TESTS)' ./coordinator ./internal/divergence/report
+	COLOD_PICTURES=$(PICTURES) $(E2E) -run '$(E2E_WEB)'
+
+.PHONY: check-deploy
+check-deploy: setup-check build ## Check what is in deploy: units, scripts, playbooks, package, completion, man pages
+	deploy/check.sh $(BIN)
+
+.PHONY: test-faults test-disks test-guests test-lab
+test-faults: setup ## Torture, partitions, planned operations, power failures, spare hosts
+	$(E2E) -run '$(E2E_FAULTS)'
+test-disks: setup ## Faults of disks, resizing, comparison, snapshots and backups
+	$(E2E) -run '$(E2E_DISKS)'
+test-guests: setup ## Other VMs, clients, releases, and all other end-to-end tests
+	$(E2E) -skip '$(E2E_MAIN)|$(E2E_FAULTS)|$(E2E_DISKS)|$(E2E_WEB)|$(E2E_ADVICE)'
+test-lab: setup ## test-faults, test-disks and test-guests in one run, which keeps the processors busier
+	$(E2E) -skip '$(E2E_MAIN)|$(E2E_WEB)|$(E2E_ADVICE)'
 
 .PHONY: test-debian13 test-newest qemu-11 test-playbooks
-test-debian13: setup-root ## Second tier: the demo and e2e-main in a new Debian 13, with its QEMU and a guest made there
+test-debian13: setup-root ## The demo and e2e-main in a new Debian 13, with its QEMU and a VM made there
 	COLOD_SEED=$(SEED) deploy/test/root.sh make demo setup-test e2e-main
-test-newest: setup-root ## Second tier: the same with QEMU 11 from the backports, and the playbooks with Debian 13's Ansible
+test-newest: setup-root ## The same with QEMU 11 from the backports, and the playbooks with Debian 13's Ansible
 	deploy/test/root.sh --backports make setup-test qemu-11 demo e2e-main check-deploy test-playbooks
 qemu-11:
 	@qemu-system-x86_64 --version | grep -E '^QEMU emulator version (1[1-9]|[2-9][0-9])\.' || { echo "this QEMU is older than 11" >&2; exit 1; }
 test-playbooks: setup-hosts build ## The playbooks on booted hosts, from nothing to their uninstall: a part of test-deploy (root)
 	deploy/test/playbooks.sh $(BIN)
 
-.PHONY: test-qemu
-test-qemu: setup-test ## Second tier: packages that drive real QEMUs and disks, under the race detector
-	CGO_ENABLED=1 $(GO) test -race -vet=off -p $(PACKAGES_AT_ONCE) -timeout 20m -run '$(QEMU_TESTS)' $$(grep -rl --include='*_test.go' '^func TestReal' $(RACE:colod/%=./%) | xargs dirname | sort -u)
-
-.PHONY: test-faults test-disks test-guests test-lab
-test-faults: setup ## Second tier: torture, partitions, planned operations, power failures, spare hosts
-	$(E2E) -run '$(E2E_FAULTS)'
-test-disks: setup ## Second tier: faults of disks, resizing, comparison, snapshots and backups
-	$(E2E) -run '$(E2E_DISKS)'
-test-guests: setup ## Second tier: other guests, clients, releases, and all other end-to-end tests
-	$(E2E) -skip '$(E2E_MAIN)|$(E2E_FAULTS)|$(E2E_DISKS)|$(E2E_WEB)|$(E2E_ADVICE)'
-test-lab: setup ## test-faults, test-disks and test-guests in one run, which keeps the processors busier
-	$(E2E) -skip '$(E2E_MAIN)|$(E2E_WEB)|$(E2E_ADVICE)'
-
 .PHONY: test-advice
-test-advice: setup ## Second tier: provoke each kind of divergence, follow the report's advice, and count again
+test-advice: setup ## Provoke each kind of divergence, follow the report's advice, and count again
 	$(E2E) -run '$(E2E_ADVICE)'
 
-.PHONY: test-web
-test-web: setup ## Second tier: the pages in Chromium, those of a real pair too (PICTURES=DIR leaves pictures)
-	COLOD_PICTURES=$(PICTURES) CGO_ENABLED=1 $(GO) test -race -vet=off -count=1 -timeout 10m -run '$(WEB_TESTS)' ./coordinator ./internal/divergence/report
-	COLOD_PICTURES=$(PICTURES) $(E2E) -run '$(E2E_WEB)'
+.PHONY: test-upgrade
+test-upgrade: setup build ## Run pairs of the newest release and this version under checked load and faults (BASE=REVISION, FOR=90s)
+	deploy/test/upgrade.sh $(BIN) $(BASE)
+
+.PHONY: test-ocf
+test-ocf: setup setup-check build ## Run Pacemaker's ocf-tester with the agent against a real pair
+	deploy/ocf/test.sh $(BIN)
+
+.PHONY: test-libvirt
+test-libvirt: setup setup-libvirt build ## Adopt, import and export domains of a real libvirtd
+	$(call run_scripts,$(LIBVIRT_SCRIPTS))
+
+.PHONY: model
+model: setup-model ## Check the model of the pair protocol with spin
+	docs/dev/model/check.sh
+
+.PHONY: test-deploy
+test-deploy: setup-hosts build ## Playbooks, setup, reboots, certificates, the sandbox and trials on booted hosts
+	$(call run_scripts,deploy/test/playbooks.sh $(DEPLOY_SCRIPTS) deploy/test/trial.sh)
+
+.PHONY: test-manual
+test-manual: setup setup-hosts setup-check build ## Type the manual's recipes and the examples of --help on booted hosts
+	$(call run_scripts,$(MANUAL_SCRIPTS))
+
+.PHONY: test-kvm
+test-kvm: setup build ## Lose VMs and hosts that run with KVM, and try colod trial there (root; KEEP=DIR keeps the logs)
+	$(if $(KEEP),KEEP=$(KEEP)/one) deploy/test/kvm.sh $(BIN) 1 vm 3
+	$(if $(KEEP),KEEP=$(KEEP)/two) GUEST_CPU=host GUEST_SMP=2 GUEST_DISK=64M deploy/test/kvm.sh $(BIN) 2 both 4
+	$(if $(KEEP),KEEP=$(KEEP)/operations) deploy/test/kvm-operations.sh $(BIN)
+	$(if $(KEEP),KEEP=$(KEEP)/trial) HOSTS_KVM=auto deploy/test/trial.sh $(BIN) clean
+
+##@ The same tests in other cuts, or for longer
+
+.PHONY: e2e
+e2e: ## Run all end-to-end tests: real QEMU pairs, real clients, real faults
+	$(E2E)
+
+.PHONY: test-vm
+test-vm: setup ## Protect a Debian with its own boot loader, nginx, PostgreSQL and agent: a part of test-guests (root)
+	$(GO) test -count=1 -v -timeout 20m -run '^TestOrdinaryVM$$' ./internal/test/e2e
+
+.PHONY: test-kvm-quick
+test-kvm-quick: setup build ## Lose a VM that runs with KVM, on an emulated host if this machine has none (root)
+	deploy/test/kvm.sh $(BIN) 1 vm 1
+
+.PHONY: campaign
+campaign: setup ## One end-to-end campaign in full: make campaign TEST=TestLossOfNode
+	COLOD_LONG=1 COLOD_RESULTS=$(RESULTS) $(GO) test -count=1 -v -timeout 4h -run '^$(TEST)$$' ./internal/test/e2e
 
 .PHONY: test-long
 test-long: setup ## The end-to-end campaigns in full, with their figures (hours)
@@ -238,9 +261,7 @@ fuzz: ## Give each parser random input for ten minutes (FOR=1m for less, AT_ONCE
 		out=$$($(GO) -C "$$0" test -vet=off -run "^$$" -fuzz "^$$1$$" -fuzztime $(FOR) -fuzzminimizetime 20x -parallel 1 . 2>&1) || { echo "$$0 $$1:"; tail -n 40 <<<"$$out"; exit 1; }; \
 		echo "$$0 $$1: $$(grep -o "execs: [0-9]*" <<<"$$out" | tail -n 1)"'
 
-.PHONY: campaign
-campaign: setup ## One end-to-end campaign in full: make campaign TEST=TestLossOfNode
-	COLOD_LONG=1 COLOD_RESULTS=$(RESULTS) $(GO) test -count=1 -v -timeout 4h -run '^$(TEST)$$' ./internal/test/e2e
+##@ Benchmarks
 
 BENCH = $(GO) run ./bench/cmd/bench -program $(or $(COLOD_PROGRAM),$(abspath $(BIN))) $(if $(ONLY),-only $(ONLY)) $(if $(CASE),-case $(CASE)) \
 	$(if $(BASE),-base $(BASE)) $(if $(LIMIT),-limit $(LIMIT)) $(if $(SYSTEM),-system $(SYSTEM))
@@ -264,70 +285,72 @@ bench-compare: ## Compare the stages of the hot path with a revision: make bench
 	@[[ -n "$(BASE)" ]] || { echo "bench-compare: BASE=REVISION is missing" >&2; exit 2; }
 	bench/compare.sh $(BASE) $(WHAT)
 
-.PHONY: test-upgrade
-test-upgrade: setup build ## Run pairs of the newest release and this version under checked load and faults (BASE=REVISION, FOR=90s)
-	deploy/test/upgrade.sh $(BIN) $(BASE)
+##@ Releases and this machine
 
-.PHONY: deb
-deb: build ## Build the Debian package in dist (reproducible)
-	deploy/deb/build.sh $(VERSION) $(BIN) dist
+.PHONY: release
+release: VERSION := $(if $(filter file,$(origin VERSION)),$(NUMBER),$(VERSION))
+release: ## Run every test and script, then build a signed release in dist: make release KEY=~/.ssh/id_ed25519 (VERSION=1.2.0)
+	@[[ -z "$$(git status --porcelain)" ]] || { echo "release: there are changes that are not committed: git status" >&2; exit 1; }
+	@[[ -r "$(KEY_FILE)" ]] || { echo "release: KEY=FILE must name the SSH key that signs it; ssh-keygen -t ed25519 makes one" >&2; exit 1; }
+	env -u MAKEFLAGS -u VERSION $(call run_targets,test $(FULL))
+	$(MAKE) build VERSION="$(VERSION)"
+	deploy/release.sh "$(VERSION)" $(BIN) dist "$(KEY_FILE)"
+# Not every shell expands the ~ in KEY=~/FILE.
+KEY_FILE = $(patsubst ~/%,$(HOME)/%,$(KEY))
 
 .PHONY: tarball
 tarball: build ## Build the tarball with checksums and bill of materials in dist
 	deploy/tarball/build.sh $(VERSION) $(BIN) dist
 
-.PHONY: release
-release: VERSION := $(if $(filter file,$(origin VERSION)),$(NUMBER),$(VERSION))
-release: build ## Pass both tiers of the tests, and build a signed release in dist: make release KEY=~/.ssh/id_ed25519 (VERSION=1.2.0)
-	@[[ -z "$$(git status --porcelain)" ]] || { echo "release: there are changes that are not committed: git status" >&2; exit 1; }
-	$(MAKE) test test-full
-	deploy/release.sh "$(VERSION)" $(BIN) dist "$(KEY)"
+.PHONY: install
+install: PREFIX ?= /usr/local
+install: build ## Install the programs in PREFIX/bin (PREFIX=/usr/local, DESTDIR=); hosts need the package
+	install -D -m 755 -t "$(DESTDIR)$(PREFIX)/bin" $(BIN) $(dir $(BIN))colod-capture
 
-.PHONY: check-deploy
-check-deploy: setup-check build ## Second tier: check what is in deploy: units, scripts, playbooks, package, completion, man pages
-	deploy/check.sh $(BIN)
+.PHONY: setup setup-packages setup-test setup-check setup-demo setup-root setup-hosts setup-native setup-libvirt setup-model
+setup-packages: TOOLS += $(MORE_TOOLS)
+setup-check: TOOLS := $(CHECK_TOOLS)
+setup-demo: TOOLS := $(DEMO_TOOLS)
+setup-demo: FILES := $(DEMO_FILES)
+setup-root: TOOLS := $(ROOT_TOOLS)
+setup-root: FILES :=
+setup-hosts: TOOLS += $(HOSTS_TOOLS)
+setup-native: TOOLS := $(NATIVE_TOOLS)
+setup-native: FILES := $(NATIVE_FILES)
+setup-libvirt: TOOLS := $(LIBVIRT_TOOLS)
+setup-libvirt: FILES := $(LIBVIRT_FILES)
+setup-model: TOOLS := $(MODEL_TOOLS)
+setup-model: FILES := $(firstword $(FILES))
+setup-packages setup-test setup-check setup-demo setup-root setup-hosts setup-native setup-libvirt setup-model:
+	@missing=; \
+	for t in $(TOOLS); do \
+		PATH="$$PATH:/usr/sbin:/sbin" command -v "$${t%%:*}" >/dev/null || missing="$$missing $${t##*:}"; \
+	done; \
+	set -f; \
+	for f in $(FILES); do \
+		compgen -G "$${f%%:*}" >/dev/null || missing="$$missing $${f##*:}"; \
+	done; \
+	if [[ -n "$$missing" ]]; then \
+		if [[ $$(id -u) != 0 ]]; then echo "setup: run as root to install:$$missing" >&2; exit 1; fi; \
+		missing=$$(tr ' ' '\n' <<<"$$missing" | sort -u | tr '\n' ' '); \
+		echo "setup: installing $$missing"; \
+		export DEBIAN_FRONTEND=noninteractive; \
+		apt-get update -q; \
+		apt-get install -q -y --no-install-recommends $$missing; \
+		if [[ "$$missing" == *etcd-server* && -d /run/systemd/system ]]; then systemctl disable -q --now etcd; fi; \
+		if [[ "$$missing" == *prometheus* && -d /run/systemd/system ]]; then systemctl disable -q --now prometheus; fi; \
+		if [[ "$$missing" == *postgresql* && -d /run/systemd/system ]]; then systemctl disable -q --now postgresql; fi; \
+	fi
+	@command -v $(GO) >/dev/null || { echo "setup: install Go 1.26 or newer" >&2; exit 1; }
 
-.PHONY: test-ocf
-test-ocf: setup setup-check build ## Run Pacemaker's ocf-tester with the agent against a real pair (root; some minutes)
-	deploy/ocf/test.sh $(BIN)
-
-.PHONY: test-libvirt
-test-libvirt: setup build ## Adopt, import and export domains of a real libvirtd (root; says which packages it needs)
-	deploy/libvirt/hook.sh $(BIN)
-	deploy/libvirt/test.sh $(BIN)
-	deploy/libvirt/protect.sh $(BIN)
-	deploy/libvirt/domains.sh $(BIN)
-
-.PHONY: test-deploy
-test-deploy: test-playbooks ## Playbooks, guide, reboots and trials on booted hosts (root)
-	deploy/test/removal.sh $(BIN)
-	deploy/test/byhand.sh $(BIN)
-	deploy/test/packages.sh $(BIN)
-	deploy/test/reboot.sh $(BIN)
-	deploy/test/trial.sh $(BIN)
-	deploy/test/setup.sh $(BIN)
-	deploy/test/certificates.sh $(BIN)
-	deploy/test/restore.sh $(BIN)
-	deploy/test/second-day.sh $(BIN)
-	deploy/test/proxmox.sh $(BIN)
-	deploy/test/yama.sh $(BIN)
-
-.PHONY: test-manual
-test-manual: setup setup-check build ## Type the manual's recipes and the examples of --help that test-deploy does not (root; needs debootstrap)
-	deploy/test/manual-tasks.sh $(BIN)
-	deploy/test/manual-moves.sh $(BIN)
-	deploy/test/manual-network.sh
-	deploy/test/manual-playbooks.sh $(BIN)
-	deploy/test/examples.sh $(BIN)
-	deploy/test/examples-lab.sh $(BIN)
-	deploy/test/manual-source.sh $(BIN)
-
-.PHONY: test-kvm
-test-kvm: setup build ## Lose VMs and hosts that run with KVM, and try colod trial there (root; KEEP=DIR keeps the logs)
-	$(if $(KEEP),KEEP=$(KEEP)/one) deploy/test/kvm.sh $(BIN) 1 vm 3
-	$(if $(KEEP),KEEP=$(KEEP)/two) GUEST_CPU=host GUEST_SMP=2 GUEST_DISK=64M deploy/test/kvm.sh $(BIN) 2 both 4
-	$(if $(KEEP),KEEP=$(KEEP)/operations) deploy/test/kvm-operations.sh $(BIN)
-	$(if $(KEEP),KEEP=$(KEEP)/trial) HOSTS_KVM=auto deploy/test/trial.sh $(BIN) clean
+setup: setup-packages ## Install what most tests need, from Debian's packages (root)
+	@if ! cmp -s coordinator/web/test/package-lock.json $(WEB)/installed; then \
+		echo "setup: installing Playwright in $(WEB)"; \
+		mkdir -p $(WEB); \
+		cp coordinator/web/test/{package.json,package-lock.json,.npmrc} $(WEB)/; \
+		npm ci --no-audit --no-fund --loglevel=error --prefix $(WEB); \
+		cp coordinator/web/test/package-lock.json $(WEB)/installed; \
+	fi
 
 .PHONY: clean
 clean: ## Remove what was built; the download cache stays

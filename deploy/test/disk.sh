@@ -8,6 +8,7 @@
 #    disk.sh services  the same, with the servers of services.sh. Its files are also in root/, for their clients
 #
 # Needs root, mmdebstrap, e2fsprogs, fdisk, openssh-client, qemu-utils.
+# This is a tool, not a test.
 set -euo pipefail
 : "${HOSTS_CACHE:=${XDG_CACHE_HOME:-$HOME/.cache}/colod/deploy}"
 PATH=$PATH:/usr/sbin:/sbin

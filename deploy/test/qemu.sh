@@ -3,6 +3,7 @@
 # Nothing is installed, and the directory works in any place.
 #
 #   deploy/test/qemu.sh bookworm|trixie|trixie-backports
+# This is a tool, not a test.
 set -euo pipefail
 suite=${1:?usage: qemu.sh SUITE}
 # shellcheck source-path=SCRIPTDIR source=hosts.sh

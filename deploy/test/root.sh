@@ -12,6 +12,7 @@
 # kernel removes everything when the command ends or this script is killed.
 #
 # Needs root, mmdebstrap, e2fsprogs and loop devices.
+# This is a tool, not a test.
 set -euo pipefail
 PATH=$PATH:/usr/sbin:/sbin
 die() { echo "root.sh: $*" >&2 && exit 2; }

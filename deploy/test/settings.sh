@@ -5,6 +5,7 @@
 #   deploy/test/settings.sh
 #
 # Needs root, Go, QEMU and what disk.sh needs.
+# This is a tool, not a test.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 page=docs/reference/network.md

@@ -5,6 +5,7 @@
 #   deploy/test/stall.sh COMMAND...      (STALL=1 freezes for a second)
 #
 # The freezer of cgroups does it, because SIGCONT would also wake what a test has stopped on purpose. Needs root.
+# This is a tool, not a test.
 set -euo pipefail
 (($# > 0)) || { echo "usage: stall.sh COMMAND..." >&2 && exit 2; }
 group=$(awk '$3 == "cgroup2" { print $2; exit }' /proc/mounts)$(sed -n 's/^0:://p' /proc/self/cgroup)/colod-stall-$SRANDOM

@@ -1,0 +1,97 @@
+package docs
+
+import (
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"colod/internal/test/must"
+)
+
+// runMake returns the output of make at the top of the checkout.
+func runMake(t *testing.T, args ...string) string {
+	t.Helper()
+	cmd := exec.Command("make", append([]string{"-C", "..", "--no-print-directory"}, args...)...)
+	cmd.Env = append(os.Environ(), "MAKEFLAGS=")
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("make %s: %v\n%s", strings.Join(args, " "), err, out)
+	}
+	return string(out)
+}
+
+// otherCuts are the targets that run only tests which the release runs under another name.
+var otherCuts = []string{
+	"test-full", "test-groups", "test-faults", "test-disks", "test-guests", "test-vm", "test-playbooks", "test-kvm-quick", "test-long",
+}
+
+// TestReleaseRunsEverything: make release runs each group of tests, and each script that is no tool.
+func TestReleaseRunsEverything(t *testing.T) {
+	var stages []string
+	for _, m := range regexp.MustCompile(`'make ([\w-]+)'`).FindAllStringSubmatch(runMake(t, "-n", "release"), -1) {
+		stages = append(stages, m[1])
+	}
+	if len(stages) == 0 {
+		t.Fatal("make release runs no tests")
+	}
+	files := readFiles(t, "../Makefile", "../deploy/check.sh")
+	for _, m := range regexp.MustCompile(`(?m)^((?:test|check)[\w-]*):`).FindAllStringSubmatch(files["../Makefile"], -1) {
+		if !slices.Contains(stages, m[1]) && !slices.Contains(otherCuts, m[1]) {
+			t.Errorf("make release does not run make %s", m[1])
+		}
+	}
+
+	commands := runMake(t, append([]string{"-n"}, stages...)...)
+	commands += strings.Join(regexp.MustCompile(`(?m)^check.*$`).FindAllString(files["../deploy/check.sh"], -1), "\n")
+	commands = strings.ReplaceAll(commands, " ../test/", " deploy/test/")
+	scripts, sources := 0, ""
+	for _, text := range readFiles(t, "../deploy/*/*.sh") {
+		sources += strings.Join(regexp.MustCompile(`(?m)(^|\s)(source|\.) .*\.sh`).FindAllString(text, -1), "\n")
+	}
+	must.OK(t, filepath.WalkDir("../deploy", func(path string, e fs.DirEntry, err error) error {
+		if err != nil || filepath.Ext(path) != ".sh" {
+			return err
+		}
+		text, err := os.ReadFile(path)
+		name := strings.TrimPrefix(path, "../")
+		isSourced := strings.Contains(sources, "/"+e.Name())
+		isBuild := name == "deploy/witness.sh" || name == "deploy/release.sh" || e.Name() == "build.sh"
+		if isSourced || isBuild || strings.Contains(string(text), "\n# This is a tool, not a test.\n") {
+			return err
+		}
+		scripts++
+		if !strings.Contains(commands, name) {
+			t.Errorf("make release does not run %s; is it executable?", name)
+		}
+		return err
+	}))
+	if scripts < 30 {
+		t.Errorf("only %d scripts were found", scripts)
+	}
+}
+
+// TestRaceDetectorSeesEachGoroutine checks the Makefile's search against the syntax of the code.
+func TestRaceDetectorSeesEachGoroutine(t *testing.T) {
+	raced := strings.Fields(runMake(t, "-n", "race"))
+	for name, p := range packages(t) {
+		if p.startsGoroutine && !slices.Contains(raced, "./"+name) && name != "cmd/colod-witness" && !p.command {
+			t.Errorf("make race does not test %s, which starts a goroutine", name)
+		}
+	}
+}
+
+func TestHelpBeginsWithFiveTargets(t *testing.T) {
+	first, _, _ := strings.Cut(runMake(t, "help"), "\n\n")
+	var got []string
+	for _, line := range strings.Split(first, "\n")[1:] {
+		got = append(got, strings.Fields(line)[0])
+	}
+	if want := []string{"demo", "test", "build", "deb", "witness"}; !slices.Equal(got, want) {
+		t.Errorf("make help begins with %v, want %v", got, want)
+	}
+}
