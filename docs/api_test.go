@@ -15,6 +15,8 @@ import (
 const (
 	// withdrawnFile has the lines of testdata/released.txt that this version cannot offer.
 	withdrawnFile = "testdata/withdrawn.txt"
+	// addedFile has the exported names that no release has yet.
+	addedFile = "testdata/added.txt"
 	// withdrawnHeading begins the part of reference/releases.md that explains them.
 	withdrawnHeading = "\n### Names that are gone or changed\n"
 )
@@ -22,14 +24,7 @@ const (
 // TestReleasedGoAPI: a Go program that was written against a release finds its exported names, with
 // the same types. Each exception is still needed, and its package is named in releases.md.
 func TestReleasedGoAPI(t *testing.T) {
-	var paths []string
-	all := packages(t)
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		if isImportable(name) && !all[name].command {
-			paths = append(paths, "colod/"+name)
-		}
-	}
-	api := loadAPI(t, "..", paths)
+	api := loadOwnAPI(t)
 	offers := matchAPI(api)
 
 	present, promised := api.lines, readLines(t, "testdata/released.txt")
@@ -56,6 +51,49 @@ func TestReleasedGoAPI(t *testing.T) {
 		present = append(present, line)
 	}
 	released.Keep(t, present)
+}
+
+// TestNoNewExportedNames: a name outside internal/ is a promise for good, so each new one is listed
+// by hand. A field or method of a new type needs no line of its own.
+func TestNoNewExportedNames(t *testing.T) {
+	promised := map[string]bool{}
+	for _, line := range readLines(t, "testdata/released.txt") {
+		name, _, _ := strings.Cut(line, " ")
+		promised[name] = true
+	}
+	added, unused := readLines(t, addedFile), map[string]bool{}
+	for _, name := range added {
+		unused[name] = true
+	}
+	api := loadOwnAPI(t)
+	for _, line := range api.lines {
+		name, _, _ := strings.Cut(line, " ")
+		owner := name[:strings.LastIndex(name, ".")]
+		// The members of an alias are listed with its target, unless that is under an internal/.
+		if target := api.aliases[owner]; promised[name] || target != "" && target != unnamable {
+			continue
+		}
+		delete(unused, name)
+		if !slices.Contains(added, name) && !slices.Contains(added, owner) {
+			t.Errorf("%s is a new exported name: put it under an internal/, or on purpose into docs/%s", name, addedFile)
+		}
+	}
+	for name := range unused {
+		t.Errorf("docs/%s lists %s, which is released or gone", addedFile, name)
+	}
+}
+
+// loadOwnAPI lists what other modules can use of this checkout.
+func loadOwnAPI(t *testing.T) goAPI {
+	t.Helper()
+	var paths []string
+	all := packages(t)
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if isImportable(name) && !all[name].command {
+			paths = append(paths, "colod/"+name)
+		}
+	}
+	return loadAPI(t, "..", paths)
 }
 
 // matchAPI returns a function that reports whether api fulfils a line of a release.
