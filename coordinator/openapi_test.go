@@ -84,7 +84,7 @@ type schemas struct {
 func newSchemas(t *testing.T) *schemas {
 	t.Helper()
 	s := &schemas{names: map[reflect.Type]string{}, done: map[string]string{}, docs: map[string]string{}}
-	for _, dir := range []string{"api", "config", "metrics", "registry", "placement", "heartbeat", "../internal/util/fallback", "../internal/divergence/report", "../internal/util/vmid"} {
+	for _, dir := range []string{"api", "config", "metrics", "registry", "placement", "heartbeat", "../internal/util/fallback", "../internal/divergence/report", "../internal/util/vmid", "../internal/util/verdict"} {
 		files, err := filepath.Glob(filepath.Join(dir, "*.go"))
 		must.OK(t, err)
 		for _, f := range files {

@@ -20,7 +20,7 @@ const testHelpers = "internal/test"
 func isBelow(name, folder string) bool { return strings.HasPrefix(name+"/", folder+"/") }
 
 func rankPackage(name string) int {
-	if name == "internal/fit" || name == "internal/pausereport" { // parts of the daemon, and used by commands too
+	if name == "internal/fit" || name == "internal/pausereport" || isBelow(name, "internal/health") { // parts of the daemon, and used by commands too
 		name = "coordinator"
 	}
 	return slices.IndexFunc(folders, func(folder string) bool { return isBelow(name, folder) })

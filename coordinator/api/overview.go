@@ -5,6 +5,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/internal/divergence/report"
+	"colod/internal/util/verdict"
 )
 
 // Overview is the whole site as one node finds it: all hosts, the witness, and each guest with the
@@ -14,6 +15,8 @@ type Overview struct {
 	Witness []string        `json:"witness"` // addresses of etcd; none with the arbiter file
 	Hosts   []OverviewHost  `json:"hosts"`
 	Guests  []OverviewGuest `json:"guests"`
+	// WitnessVerdict says whether the hosts can use the witness.
+	WitnessVerdict *verdict.Verdict `json:"witness_verdict,omitempty"`
 }
 
 // OverviewHost is one host of the site.
@@ -30,6 +33,8 @@ type OverviewHost struct {
 	Storage     []FileSystem     `json:"storage,omitempty"`   // of the images and of state_dir
 	Supervision []SupervisedPart `json:"supervision,omitempty"`
 	Warnings    []config.Problem `json:"warnings,omitempty"`
+	// Verdict says how the host is. What concerns a VM or the witness is in their verdicts.
+	Verdict *verdict.Verdict `json:"verdict,omitempty"`
 }
 
 // FileSystem is the space on one file system of a host.

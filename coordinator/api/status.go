@@ -9,6 +9,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/pair"
 	"colod/internal/util/fallback"
+	"colod/internal/util/verdict"
 	"colod/internal/util/vmid"
 )
 
@@ -98,6 +99,10 @@ type PairStatus struct {
 	Since  time.Time    `json:"since"`  // of this state; a checkpoint does not count as a change
 	// Problem says which part of the pair does not answer; the values are those that were known last.
 	Problem string `json:"problem,omitempty"`
+	// Ended says why no host is to run the VM: stopped, deleted or released.
+	Ended string `json:"ended,omitempty"`
+	// Verdict says how the VM is as a whole, and is the same on every host. What other hosts contribute may be 3 s old. It is absent in the answer to an operation.
+	Verdict *verdict.Verdict `json:"verdict,omitempty"`
 }
 
 // GuestClock is the guest's clock compared with its host's.

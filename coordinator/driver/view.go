@@ -14,6 +14,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/coordinator/tally"
+	"colod/internal/util/verdict"
 	"colod/internal/util/wiretext"
 	"colod/proxy"
 )
@@ -198,8 +199,14 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 	st.Memory = d.memory.Status()
 	st.Disks, st.Reason = v.withHistory(d.disks.Status()), d.disks.Why(st.Reason)
 	st.Backup, st.LastBackup = d.backups.Status(), d.backups.Outcome()
-	if r := v.record; r.Ended && !pair.IsDeleted(r) && !strings.HasPrefix(r.Reason, pair.ReleasedOn(r.Speaker)) {
-		st.StoppedOn = r.Speaker
+	switch r := v.record; {
+	case !r.Ended:
+	case pair.IsDeleted(r):
+		st.Ended = verdict.Deleted
+	case strings.HasPrefix(r.Reason, pair.ReleasedOn(r.Speaker)):
+		st.Ended = verdict.Released
+	default:
+		st.Ended, st.StoppedOn = verdict.Stopped, r.Speaker
 	}
 	if st.Speaker == d.node || st.StoppedOn == d.node {
 		st.BackupOverdue = d.backups.Age.ExplainOverdue()

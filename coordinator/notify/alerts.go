@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"colod/coordinator/internal/alerts"
+	"colod/internal/health/alerts"
 	"colod/internal/util/termsafe"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"colod/coordinator/internal/alerts"
+	"colod/internal/health/alerts"
 	"colod/internal/test/must"
 )
 

@@ -15,9 +15,9 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/coordinator/internal/alerts"
 	"colod/coordinator/metrics"
 	"colod/coordinator/statefile"
+	"colod/internal/health/alerts"
 	"colod/internal/util/termsafe"
 )
 

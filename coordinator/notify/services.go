@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"colod/coordinator/internal/alerts"
+	"colod/internal/health/alerts"
 )
 
 // What the services take of one message, by their documentation. Counted in bytes here, which are

@@ -8,6 +8,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/metrics"
 	"colod/coordinator/pair"
+	"colod/internal/health"
 )
 
 func stateNames() []string {
@@ -19,25 +20,20 @@ func stateNames() []string {
 }
 
 // snapshot looks at all pairs.
-func (s *Server) snapshot() metrics.Snapshot {
+func (s *Server) snapshot(status api.NodeStatus) metrics.Snapshot {
 	snap := metrics.Snapshot{Node: s.cfg.Node, Version: s.version, Since: api.Moment(s.since), CertExpires: s.id.Expires(), EtcdExpires: s.node.ArbiterCertificates(), EventsLost: s.kept.Lost(),
 		Supervision: s.sup.Sample()}
-	seen := map[string]bool{}
-	status := s.node.Status()
 	snap.Parts = status.Supervision
+	var served []api.PairStatus
 	for _, st := range status.Pairs {
 		d := s.node.Driver(st.Pair)
 		if d == nil {
 			continue
 		}
 		snap.Pairs = append(snap.Pairs, d.Sample(&st))
-		for _, p := range append(st.Peers, st.Peer) {
-			if p.Node != "" && !seen[p.Node] {
-				seen[p.Node] = true
-				snap.Peers = append(snap.Peers, p)
-			}
-		}
+		served = append(served, st)
 	}
+	snap.Peers = health.ListPeers(served)
 	return snap
 }
 

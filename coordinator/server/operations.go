@@ -18,7 +18,7 @@ import (
 )
 
 func (s *Server) status(w http.ResponseWriter, _ *http.Request) {
-	reply(w, http.StatusOK, s.node.Status())
+	reply(w, http.StatusOK, s.judgeStatus(s.node.Status()))
 }
 
 func (s *Server) pair(w http.ResponseWriter, r *http.Request) {
@@ -27,7 +27,8 @@ func (s *Server) pair(w http.ResponseWriter, r *http.Request) {
 		s.noPair(w, r)
 		return
 	}
-	reply(w, http.StatusOK, st)
+	one := api.NodeStatus{Node: s.cfg.Node, Pairs: []api.PairStatus{st}, Supervision: s.sup.Status()}
+	reply(w, http.StatusOK, s.judgeStatus(one).Pairs[0])
 }
 
 // maxWhy bounds an operator's sentence.

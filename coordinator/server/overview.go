@@ -17,6 +17,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/coordinator/registry"
+	"colod/internal/health"
 )
 
 // The overview shows the whole site on any node. Each node is asked for its share, which holds none
@@ -36,6 +37,7 @@ const (
 type overviewCache struct {
 	cluster cached[api.Cluster]
 	storage cached[[]api.FileSystem]
+	shares  sync.Map // other node's name to *cached[api.Overview], for the verdicts in the status
 	agents  sync.Map // pair's name to *cached[map[string][]netip.Addr]
 }
 
@@ -176,6 +178,7 @@ func mergeShares(shares []api.Overview, cluster *api.Cluster) api.Overview {
 	for _, name := range slices.Sorted(maps.Keys(guests)) {
 		o.Guests = append(o.Guests, mergeGuest(guests[name], o.Node, hosts))
 	}
+	health.JudgeSite(time.Now(), &o, slices.Concat(slices.Collect(maps.Values(guests))...))
 	return o
 }
 

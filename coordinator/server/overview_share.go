@@ -17,10 +17,8 @@ import (
 // makeShare is the overview of this node alone.
 func (s *Server) makeShare() api.Overview {
 	st := s.node.Status()
-	o := api.Overview{Node: st.Node, Witness: []string{}, Hosts: []api.OverviewHost{{
-		Name: st.Node, Up: true, Version: st.Version, Since: st.Since, Supervision: st.Supervision, Warnings: st.Warnings,
-		Storage: s.cache.storage.get(overviewAge, overviewWait, s.listStorage),
-	}}}
+	o := api.Overview{Node: st.Node, Witness: []string{}, Hosts: []api.OverviewHost{s.describeHost(&st)}}
+	o.Hosts[0].Storage = s.cache.storage.get(overviewAge, overviewWait, s.listStorage)
 	if e := s.cfg.Arbiter.Etcd; e != nil {
 		o.Witness = e.Endpoints
 	}

@@ -59,7 +59,7 @@ func (s *Server) Routes() *routes {
 	mux.HandleFunc("GET /v1/pairs/{name}/series", s.points)
 	mux.HandleFunc("GET /v1/pairs/{name}/checkpoints", s.ofPair(s.checkpoints))
 	mux.HandleFunc("GET /v1/pairs/{name}/crashes/{id}/{file}", s.ofPair(s.crashFile))
-	mux.HandleFunc("GET /metrics", metrics.Handler(metrics.NewRegistry(s.snapshot, stateNames())).ServeHTTP)
+	mux.HandleFunc("GET /metrics", metrics.Handler(metrics.NewRegistry(func() metrics.Snapshot { return s.snapshot(s.judgeStatus(s.node.Status())) }, stateNames())).ServeHTTP)
 	web.Routes(mux.HandleFunc)
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusNotFound, wiretext.FormatUnknownRoute(r.Method, r.URL.Path))

@@ -23,6 +23,7 @@ import (
 	"colod/coordinator/trial"
 	"colod/coordinator/web"
 	"colod/internal/certs"
+	"colod/internal/health/alerts"
 )
 
 // servedNode is the node that a server shows, and asks for what people want.
@@ -79,6 +80,7 @@ type Server struct {
 	ckpts  *ckptHistory
 	series *metrics.Series
 	latest atomic.Pointer[metrics.Snapshot]
+	trends atomic.Pointer[[]alerts.Finding] // that have lasted until the latest sample
 	cache  overviewCache
 
 	local  *socket
@@ -139,8 +141,11 @@ func (s *Server) Serve() {
 	s.wg.Go(func() {
 		t := time.NewTicker(sampleEvery)
 		defer t.Stop()
+		var past alerts.Evaluator
 		for {
-			snap := s.snapshot()
+			snap := s.snapshot(s.node.Status())
+			trends := past.FindTrends(time.Now(), &snap)
+			s.trends.Store(&trends)
 			s.series.Add(time.Now(), &snap)
 			s.latest.Store(&snap)
 			s.ckpts.keep(s.node.Drivers())

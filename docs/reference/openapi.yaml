@@ -3029,6 +3029,18 @@ components:
       description: "HandoverRequest asks a node to prepare for the end of its host."
       properties:
         within: {type: string, description: "how long it may take, such as 5m"}
+    Issue:
+      type: object
+      description: "Issue is one thing that needs attention."
+      required: [code, level, why]
+      properties:
+        code: {type: string, description: "stable: the code of a verdict, the name of an alert, or see docs/reference/verdicts.md"}
+        level: {type: string, description: "notice, warning or critical"}
+        why: {type: string}
+        advice: {type: string}
+        vm: {type: string, description: "that it concerns"}
+        host: {type: string, description: "that has found it"}
+        key: {type: string, description: "tells issues with the same code apart"}
     MachineCard:
       type: object
       description: "MachineCard is a network card of a guest."
@@ -3130,6 +3142,7 @@ components:
         witness: {type: [array, "null"], items: {type: string}, description: "addresses of etcd; none with the arbiter file"}
         hosts: {type: [array, "null"], items: {$ref: "#/components/schemas/OverviewHost"}}
         guests: {type: [array, "null"], items: {$ref: "#/components/schemas/OverviewGuest"}}
+        witness_verdict: {$ref: "#/components/schemas/Verdict", description: "WitnessVerdict says whether the hosts can use the witness."}
     OverviewGuest:
       type: object
       description: "OverviewGuest is one guest of the site."
@@ -3160,6 +3173,7 @@ components:
         storage: {type: array, items: {$ref: "#/components/schemas/FileSystem"}, description: "of the images and of state_dir"}
         supervision: {type: array, items: {$ref: "#/components/schemas/SupervisedPart"}}
         warnings: {type: array, items: {$ref: "#/components/schemas/Problem"}}
+        verdict: {$ref: "#/components/schemas/Verdict", description: "Verdict says how the host is. What concerns a VM or the witness is in their verdicts."}
     Pair:
       type: object
       description: "Pair is a pair's record together with what its nodes see."
@@ -3217,6 +3231,8 @@ components:
         reason: {type: string, description: "why it is in this state"}
         since: {type: string, format: date-time, description: "of this state; a checkpoint does not count as a change"}
         problem: {type: string, description: "Problem says which part of the pair does not answer; the values are those that were known last."}
+        ended: {type: string, description: "Ended says why no host is to run the VM: stopped, deleted or released."}
+        verdict: {$ref: "#/components/schemas/Verdict", description: "Verdict says how the VM is as a whole, and is the same on every host. What other hosts contribute may be 3 s old. It is absent in the answer to an operation."}
     PathInfo:
       type: object
       description: "PathInfo is what the data path does."
@@ -3655,6 +3671,18 @@ components:
         late_timers: {type: boolean, description: "LateTimers says that timers of the guest may be late after a takeover, see [LateTimers]."}
         confined: {type: string, description: "Confined says whether QEMU reaches only what the guest needs: yes, partly or no."}
         confined_why: {type: string, description: "why not wholly"}
+    Verdict:
+      type: object
+      description: "Verdict says how a VM, a host or the witness is, why, and what to do. Programs decide by code and level. The texts are for people, and may change."
+      required: [code, level, word, why]
+      properties:
+        code: {type: string, description: "stable; see docs/reference/verdicts.md"}
+        level: {type: string, description: "ok, off, notice, warning or critical"}
+        word: {type: string, description: "Word is a short label, such as \"protected\" or \"unprotected, maintenance\"."}
+        why: {type: string, description: "whole sentences"}
+        advice: {type: string, description: "whole sentences; absent if the code needs no action"}
+        since: {type: string, format: date-time, description: "when the state began, if that is known"}
+        issues: {type: array, items: {$ref: "#/components/schemas/Issue"}, description: "Issues are the other things that need attention, the worst first."}
     VerifyAnswer:
       type: object
       description: "VerifyAnswer is one line of the answer to a VerifyRequest: how far it is, and at the end the result or why there is none."

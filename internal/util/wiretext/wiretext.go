@@ -14,6 +14,8 @@ const (
 	NoKVM = "without KVM"
 	// CannotStart begins the reason of a guest whose QEMU did not start.
 	CannotStart = "the guest cannot be started"
+	// NotProtected begins most reasons of a VM that has no secondary.
+	NotProtected = "not protected: "
 )
 
 // Parts of the reason of a stopped VM that colod had to kill. The ownership record stores them.

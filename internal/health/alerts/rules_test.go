@@ -20,7 +20,7 @@ const rulesHead = `# Alerts on colod. Scrape every node with the job name "colod
 # severity critical: clients are without service, or soon may be. warning: protection or comfort suffers. info: it may be harmless.
 # Alerts keep your own labels, such as site. Of these, only host, hostname and node may differ between the hosts of one pair.
 # For another one, such as rack: sed -i 's/hostname,/hostname, rack,/g' colod.rules.yml
-# Generated from coordinator/internal/alerts.
+# Generated from internal/health/alerts.
 groups:
   - name: colod
     rules:
@@ -51,7 +51,7 @@ func TestRules(t *testing.T) {
 	shipped, err := os.ReadFile(rulesFile)
 	must.OK(t, err)
 	if string(shipped) != formatRules() {
-		t.Errorf("%s differs from the table; run go test ./coordinator/internal/alerts -update", rulesFile)
+		t.Errorf("%s differs from the table; run go test ./internal/health/alerts -update", rulesFile)
 	}
 }
 

@@ -1,8 +1,8 @@
-// Package alerts is the one table of the conditions that people must learn of. Prometheus' rules
-// and colod's own messages are both made from it, so neither knows less than the other.
+// Package alerts is the one table of the conditions that people must learn of. Prometheus' rules,
+// colod's own messages and the issues of a verdict are made from it, so none knows less than another.
 //
 // To add a condition, add its row in table.go and a case in TestFind. Then
-// go test ./coordinator/internal/alerts -update writes the rules.
+// go test ./internal/health/alerts -update writes the rules.
 package alerts
 
 import (
@@ -62,7 +62,10 @@ type Finding struct {
 
 // Evaluator finds the conditions that hold on a node. It has no clock and no I/O. The zero value
 // is ready to use.
-type Evaluator struct{ counters counters }
+type Evaluator struct {
+	counters counters
+	since    map[string]time.Time // of the trends that held last, by key
+}
 
 // view is what a row's Find sees.
 type view struct {
@@ -73,11 +76,37 @@ type view struct {
 // Evaluate takes the snapshots of one run of colod in their order.
 func (e *Evaluator) Evaluate(now time.Time, s *metrics.Snapshot) []Finding {
 	e.counters.advance(now)
-	v := &view{s, &e.counters}
-	var all []Finding
+	return find(&view{s, &e.counters}, func(*Condition) bool { return true })
+}
+
+// isTrend reports whether a condition needs the host's past: counters, or minutes in which it lasts.
+func (c *Condition) isTrend() bool { return c.Once || c.For >= 5*time.Minute }
+
+// FindTrends is Evaluate for the conditions that need the past. It returns those that have lasted
+// as long as their alerts wait.
+func (e *Evaluator) FindTrends(now time.Time, s *metrics.Snapshot) (lasted []Finding) {
+	e.counters.advance(now)
+	since := map[string]time.Time{}
+	for _, f := range find(&view{s, &e.counters}, (*Condition).isTrend) {
+		if since[f.Key] = cmp.Or(e.since[f.Key], now); now.Sub(since[f.Key]) >= f.For {
+			lasted = append(lasted, f)
+		}
+	}
+	e.since = since
+	return lasted
+}
+
+// FindPresent returns the other conditions, which one snapshot decides. Of its pairs it reads only
+// the status.
+func FindPresent(now time.Time, s *metrics.Snapshot) []Finding {
+	return find(&view{s, &counters{now: now}}, func(c *Condition) bool { return !c.isTrend() })
+}
+
+func find(v *view, wanted func(*Condition) bool) (all []Finding) {
+	s := v.Snapshot
 	for i := range table {
 		c := &table[i]
-		if c.Find == nil {
+		if c.Find == nil || !wanted(c) {
 			continue
 		}
 		for _, m := range c.Find(v) {
