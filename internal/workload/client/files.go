@@ -32,6 +32,11 @@ func (c Files) Write(ctx context.Context, f File, size, rate int64) error {
 	return c.Dial.transfer(ctx, http.MethodPost, fmt.Sprintf("/files/%s?size=%d&rate=%d", f, size, rate), nil, size)
 }
 
+// WriteDiffering is Write with other bytes in each copy of the guest. Check fails while the file exists.
+func (c Files) WriteDiffering(ctx context.Context, f File, size, rate int64) error {
+	return c.Dial.transfer(ctx, http.MethodPost, fmt.Sprintf("/files/%s?size=%d&rate=%d&differ=1", f, size, rate), nil, size)
+}
+
 // Upload sends a file to the guest, which keeps it.
 func (c Files) Upload(ctx context.Context, f File, size, rate int64) error {
 	return c.Dial.transfer(ctx, http.MethodPut, "/files/"+f.String(), pattern.NewReader(f.Number, size, rate), size)

@@ -38,6 +38,7 @@ const fileChunk = 128 << 10
 // is the same in both copies of the guest. So every byte can be checked without any other state.
 //
 //	POST   /files/PLACE/NUMBER?size=400m&rate=20m   write a file, at a rate per second
+//	POST   /files/PLACE/NUMBER?size=400m&differ=1   the same with other bytes in each copy; it fails the check
 //	PUT    /files/PLACE/NAME                        keep the request's body
 //	GET    /files/disk/NAME?rate=20m                read a file from the disk into the page cache
 //	DELETE /files/PLACE/NAME                        remove a file
@@ -88,7 +89,28 @@ func generateFile(path string, r *http.Request) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
+	if r.URL.Query().Has("differ") {
+		return storeFile(path, &differingReader{size: size, rate: rate, start: time.Now()})
+	}
 	return storeFile(path, pattern.NewReader(stream, size, rate))
+}
+
+// differingReader returns bytes that the other copy of the guest does not have. Each read takes its
+// stream from the clock, because a checkpoint gives both copies the same state of any generator.
+type differingReader struct {
+	size, rate, done int64
+	start            time.Time
+}
+
+func (r *differingReader) Read(b []byte) (int, error) {
+	if r.done == r.size {
+		return 0, io.EOF
+	}
+	r.start = pattern.Pace(r.start, r.done, r.rate)
+	b = b[:min(int64(len(b)), r.size-r.done)]
+	pattern.Fill(b, uint64(time.Now().UnixNano()), uint64(r.done))
+	r.done += int64(len(b))
+	return len(b), nil
 }
 
 func receiveFile(path string, r *http.Request) (int64, error) { return storeFile(path, r.Body) }

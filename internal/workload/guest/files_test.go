@@ -51,3 +51,25 @@ func TestFilesAreCheckedByteByByte(t *testing.T) {
 		must.OK(t, files.Write(ctx, f, size, 0))
 	}
 }
+
+// TestDifferingFilesShareNoChunk: two copies of a guest that get the same request write other bytes.
+func TestDifferingFilesShareNoChunk(t *testing.T) {
+	const size = 2*fileChunk + 13
+	var copies [2][]byte
+	for i := range copies {
+		store, mux := fileStore{InMemory: t.TempDir()}, http.NewServeMux()
+		store.register(mux)
+		srv := httptest.NewServer(mux)
+		defer srv.Close()
+		files := client.Files{Dial: func(context.Context, int) (net.Conn, error) { return net.Dial("tcp", srv.Listener.Addr().String()) }}
+		must.OK(t, files.WriteDiffering(t.Context(), client.File{Place: InMemory, Number: 7}, size, 0))
+		var err error
+		copies[i], err = os.ReadFile(filepath.Join(store[InMemory], FilePrefix+"7"))
+		must.OK(t, err)
+	}
+	for at := 0; at < size; at += fileChunk {
+		if string(copies[0][at:at+8]) == string(copies[1][at:at+8]) {
+			t.Errorf("both copies have the same bytes at %d", at)
+		}
+	}
+}
