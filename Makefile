@@ -264,16 +264,15 @@ fuzz: ## Give each parser random input for ten minutes (FOR=1m for less, AT_ONCE
 ##@ Benchmarks
 
 BENCH = $(GO) run ./bench/cmd/bench -program $(or $(COLOD_PROGRAM),$(abspath $(BIN))) $(if $(ONLY),-only $(ONLY)) $(if $(CASE),-case $(CASE)) \
-	$(if $(BASE),-base $(BASE)) $(if $(LIMIT),-limit $(LIMIT)) $(if $(SYSTEM),-system $(SYSTEM))
+	$(if $(BASE),-base $(BASE)) $(if $(LIMIT),-limit $(LIMIT)) $(if $(SYSTEM),-system $(SYSTEM)) $(if $(PART),-part $(PART))
 
 .PHONY: bench
-bench: setup $(if $(findstring native-speed,$(ONLY)),setup-native) build ## Measure bench/REPORT.md, half an hour (root; LIMIT=20m, BASE=REVISION); ONLY=NAME,NAME or CASE=write/1 only prints
+bench: setup setup-native build ## Measure bench/REPORT.md, 35 minutes (root; LIMIT=40m, PART=loads); ONLY=NAME,NAME or CASE=write/1 only prints
 	$(BENCH)
 
 .PHONY: bench-quick
 bench-quick: setup setup-native build ## The same with small amounts, into a temporary directory: shows that it works
-	$(if $(ONLY)$(CASE)$(SYSTEM),,$(BENCH) -quick -only disk-writes)
-	$(if $(ONLY)$(CASE)$(SYSTEM),,$(BENCH) -quick -only native-speed -base '')
+	$(if $(ONLY)$(CASE)$(SYSTEM)$(PART),,$(BENCH) -quick -only native-speed -case compiler,redis-keys,pgbench,real-pair)
 	$(BENCH) -quick
 
 .PHONY: bench-report

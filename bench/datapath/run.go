@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"os/exec"
 	"slices"
+	"strings"
 	"time"
 
+	"colod/bench/internal/ratio"
 	"colod/bench/load"
 	"colod/bench/report"
 	"colod/bench/rig"
@@ -16,7 +18,7 @@ import (
 type Options struct {
 	Rounds  int
 	Each    time.Duration // of one load in one mode
-	Only    string        // name of one load
+	Only    string        // names of loads, separated by commas
 	Profile string        // file for a CPU profile of the data path that is the primary
 	// Congestion is the congestion control of client and guests; default cubic, that of most distributions.
 	Congestion string
@@ -119,7 +121,7 @@ func Loads(only string) []load.Kind {
 	var out []load.Kind
 	_, err := exec.LookPath("redis-server")
 	for _, k := range load.Kinds {
-		if only != "" && k.Name != only || k.Name == "redis" && err != nil {
+		if only != "" && !slices.Contains(strings.Split(only, ","), k.Name) || k.Name == "redis" && err != nil {
 			continue
 		}
 		out = append(out, k)
@@ -163,6 +165,7 @@ const (
 	added50    = "p50 added"
 	added99    = "p99 added"
 	used       = "CPUs used by all parts"
+	perCore    = " per core" // by the processor time of the busier proxy
 )
 
 // floor is the system of what no lockstep can be below: see roundTrip.
@@ -171,6 +174,7 @@ const floor = "bare round trip to the other node"
 func (s *Sample) note(sh *report.Sheet, k load.Kind, m Mode, kernel *Sample) {
 	name := m.String()
 	add := func(figure, unit, better string, v float64) { sh.Add(name, figure, unit, better, v) }
+	busier := max(s.A.Total, s.B.Total).Seconds()
 	if k.Bulk {
 		gb := float64(s.Bytes) / 1e9
 		add(throughput, "Gbit/s", "more", gb*8/s.Seconds)
@@ -178,6 +182,7 @@ func (s *Sample) note(sh *report.Sheet, k load.Kind, m Mode, kernel *Sample) {
 		if m != Kernel {
 			add("CPU of proxy A per GB", "s", "less", s.A.Total.Seconds()/gb)
 			add("CPU of proxy B per GB", "s", "less", s.B.Total.Seconds()/gb)
+			add(throughput+perCore, "Gbit/s", "more", gb*8/busier)
 		}
 	} else {
 		ops := float64(s.Ops)
@@ -189,6 +194,7 @@ func (s *Sample) note(sh *report.Sheet, k load.Kind, m Mode, kernel *Sample) {
 			add(added99, "us", "less", s.P99-kernel.P99)
 			add("CPU of proxy A per operation", "us", "less", s.A.Total.Seconds()*1e6/ops)
 			add("CPU of proxy B per operation", "us", "less", s.B.Total.Seconds()*1e6/ops)
+			add(rate+perCore, "1/s", "more", ops/busier)
 			add("changes of context to proxy A per operation", "", "less", float64(s.A.Switches)/ops)
 			add("changes of context to proxy B per operation", "", "less", float64(s.B.Switches)/ops)
 		}
@@ -209,6 +215,7 @@ func goals(r *report.Result) {
 		c := k.Name + ": " + k.About
 		if f, ok := r.Find(c, LockStep.String(), throughput); ok {
 			r.AtLeast(k.About+": throughput in lockstep to kernel forwarding (where a core is free for the proxy)", 0.8, f.Ratio, "x")
+			ratio.MarkLast(r, len(f.RatioRounds))
 		}
 		if !k.Single() {
 			continue

@@ -152,7 +152,9 @@ func (c *Chain) launch(ctx context.Context, node string, o Options, chardevs []s
 		RunDir: c.runDir(node), // below the node's directory, where the lab's faults look for its machine
 	}
 	if o.Disk != "" {
-		cfg.Args = append(cfg.Args, "-drive", "if=virtio,format=raw,snapshot=on,file="+strings.ReplaceAll(o.Disk, ",", ",,"))
+		// With if=virtio, QEMU would put this disk behind the replicated ones.
+		cfg.Args = append(cfg.Args, "-drive", "if=none,id=first,format=raw,snapshot=on,file="+strings.ReplaceAll(o.Disk, ",", ",,"),
+			"-device", "virtio-blk-pci,drive=first")
 	}
 	disks, err := c.prepareDisks(ctx, node)
 	if err != nil {

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -10,6 +11,9 @@ import (
 // intro says what all figures have in common.
 const intro = "Written by `make bench`. Values are medians, with the lowest and the highest in brackets. " +
 	"[benchmarks.md](../docs/dev/benchmarks.md) says how to repeat them, and what bounds them."
+
+// leastRounds is how many rounds a ratio needs. With fewer, the machine's spread cannot be seen.
+const leastRounds = 3
 
 // Markdown is the report of some results, without plots.
 func Markdown(results []*Result) string { return markdown(results, "", nil) }
@@ -26,7 +30,9 @@ func markdown(results []*Result, dir string, plots map[*Result][]Plot) string {
 	if results[0].Quick {
 		b.WriteString("\n**A quick run, with smaller amounts than the text says: it shows that the benchmark works and no more.**\n")
 	}
-	b.WriteString("\n" + results[0].where() + "\n")
+	// A part that was repeated has its own time. The longest is that of the whole run.
+	whole := slices.MaxFunc(results, func(a, b *Result) int { return cmp.Compare(a.Seconds, b.Seconds) })
+	b.WriteString("\n" + whole.where() + "\n")
 	for _, r := range results {
 		for _, p := range r.Preface {
 			b.WriteString("\n" + p + "\n")
@@ -40,8 +46,11 @@ func markdown(results []*Result, dir string, plots map[*Result][]Plot) string {
 				goals = true
 			}
 			got := number(g.Got) + " " + g.Unit
-			if g.Unknown {
+			switch {
+			case g.Unknown:
 				got = "nothing"
+			case g.Rounds > 0 && g.Rounds < leastRounds:
+				got, g.Reached = "too few rounds", false
 			}
 			fmt.Fprintf(&b, "| [%s](#%s) | %s | %s | %s | %s |\n", r.Name, anchor(r.Title), g.Text, g.Bound(), got, g.verdict())
 		}
@@ -170,7 +179,7 @@ func (s *System) cell(name string) string {
 		if f.P99 != nil {
 			t += fmt.Sprintf(" p99 %s", number(*f.P99))
 		}
-		if f.Ratio != 0 {
+		if f.Ratio != 0 && len(f.RatioRounds) >= leastRounds {
 			t += fmt.Sprintf(" = **%s** x", number(f.Ratio))
 		}
 		return t

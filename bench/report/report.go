@@ -40,6 +40,8 @@ type Result struct {
 	Curves []Curve `json:"curves,omitempty"`
 	// Table, from 1 on, is the place of a result that is shown as one table without plots; 0: a table for each case.
 	Table int `json:"table,omitempty"`
+	// Columns are the figures that a Table shows, in their order; none: all.
+	Columns []string `json:"columns,omitempty"`
 	// Preface are paragraphs for the top of the report.
 	Preface []string `json:"preface,omitempty"`
 }
@@ -120,6 +122,8 @@ type Goal struct {
 	Most    bool    `json:"most"` // Want is the most that may be, not the least that must
 	Reached bool    `json:"reached"`
 	Unknown bool    `json:"unknown,omitempty"` // it could not be measured
+	// Rounds is how many the weaker side of a ratio has; 0 where the figure is no ratio.
+	Rounds int `json:"rounds,omitempty"`
 }
 
 // Machine is what the figures depend on.

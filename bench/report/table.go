@@ -24,6 +24,10 @@ func (r *Result) writeTable(b *strings.Builder) {
 			}
 		}
 	}
+	if len(r.Columns) > 0 {
+		columns = slices.DeleteFunc(columns, func(f Figure) bool { return !slices.Contains(r.Columns, f.Name) })
+		slices.SortFunc(columns, func(a, b Figure) int { return slices.Index(r.Columns, a.Name) - slices.Index(r.Columns, b.Name) })
+	}
 	b.WriteString("| | system | rounds |")
 	for _, f := range columns {
 		fmt.Fprintf(b, " %s |", strings.TrimSuffix(f.Name+", "+f.Unit, ", "))

@@ -1,6 +1,7 @@
 package scale
 
 import (
+	"bufio"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -84,13 +85,11 @@ func (s *subject) measureAnswers(t *rig.TB, add addFunc, path string, n int) {
 		return report.Median(all)
 	}
 	median(n / 5) // an emulated guest is slow until its code is translated
-	w, cpu := s.openWindow(t), s.daemonCPU(t)
+	finish := s.watchAnswers(t, add)
 	add(answerMS, median(n))
-	if s.system == native {
+	if finish(n); !s.system.isColod() {
 		return
 	}
-	add(daemonMicros, float64((s.daemonCPU(t)-cpu).Microseconds())/float64(n))
-	add(checkpointsPer100, float64(100*len(w.close()))/float64(n))
 
 	wire, err := s.lab.DelayWire(t.Context())
 	t.Must(err)
@@ -101,19 +100,95 @@ func (s *subject) measureAnswers(t *rig.TB, add addFunc, path string, n int) {
 	add(roundTrips, (median(n/5)-near)/milliseconds(farTrip-nearTrip))
 }
 
-// daemonCPU is the processor time that both daemons have used.
-func (s *subject) daemonCPU(t *rig.TB) (sum time.Duration) {
-	if s.system == native {
-		return 0
+// watchAnswers returns a function that records what so many answers have cost since the call.
+func (s *subject) watchAnswers(t *rig.TB, add addFunc) (finish func(answers int)) {
+	w := s.openWindow(t)
+	primary, both := s.readDaemonCPU(t)
+	return func(answers int) {
+		n := float64(answers)
+		if primaryNow, bothNow := s.readDaemonCPU(t); s.system.isColod() {
+			add(daemonMicros, float64((bothNow-both).Microseconds())/n)
+			add(primaryMicros, float64((primaryNow-primary).Microseconds())/n)
+		}
+		if s.system != native {
+			add(checkpointsPer100, float64(100*len(w.close()))/n)
+		}
 	}
+}
+
+// readDaemonCPU returns the processor time that the primary's daemon has used, and that of both.
+func (s *subject) readDaemonCPU(t *rig.TB) (primary, both time.Duration) {
+	if !s.system.isColod() {
+		return 0, 0
+	}
+	st, err := s.lab.Status(t.Context())
+	t.Must(err)
 	for _, node := range lab.Nodes {
 		pid, err := s.lab.Daemon(node)
 		t.Must(err)
 		cpu, err := rig.ProcessCPU(pid)
 		t.Must(err)
-		sum += cpu.Total
+		if both += cpu.Total; node == st.Speaker {
+			primary = cpu.Total
+		}
 	}
-	return sum
+	return primary, both
+}
+
+const (
+	redisTitle   = "redis"
+	redisPort    = 6379
+	redisClients = 8
+)
+
+// redisRow keeps the daemons busy with equal answers, so that their idle work counts little.
+func redisRow(z sizes) row {
+	return row{"redis-answers", answersTable, redisTitle, answerLimit, func(t *rig.TB, s *subject, add addFunc) {
+		conns := make([]net.Conn, redisClients)
+		for i := range conns {
+			conn, err := s.lab.DialGuest(t.Context(), redisPort)
+			t.Must(err)
+			t.Cleanup(func() { conn.Close() })
+			t.Must(conn.SetDeadline(time.Now().Add(answerLimit)))
+			conns[i] = conn
+		}
+		ask := func(n int) []float64 {
+			return askAtOnce(t, len(conns), func(i int) ([]float64, error) { return increment(conns[i], i, n) })
+		}
+		ask(z.requests) // an emulated VM is slow until its code is translated
+		finish := s.watchAnswers(t, add)
+		all := ask(6 * z.requests)
+		add(answerMS, report.Median(all))
+		finish(len(all))
+	}}
+}
+
+// increment counts one client's own key up n times, and returns how long each request took, in ms.
+func increment(conn net.Conn, client, n int) (all []float64, err error) {
+	request, answers := fmt.Appendf(nil, "INCR k%d\r\n", client), bufio.NewReader(conn)
+	for range n {
+		began := time.Now()
+		if _, err := conn.Write(request); err != nil {
+			return nil, err
+		}
+		if answer, err := answers.ReadString('\n'); err != nil || answer[0] != ':' {
+			return nil, errors.Join(fmt.Errorf("redis answers INCR with %q", answer), err)
+		}
+		all = append(all, milliseconds(time.Since(began)))
+	}
+	return all, nil
+}
+
+// askAtOnce runs some clients, and returns the response times of all.
+func askAtOnce(t *rig.TB, clients int, ask func(client int) ([]float64, error)) []float64 {
+	times, errs := make([][]float64, clients), make([]error, clients)
+	var asking sync.WaitGroup
+	for i := range clients {
+		asking.Go(func() { times[i], errs[i] = ask(i) })
+	}
+	asking.Wait()
+	t.Must(errors.Join(errs...))
+	return slices.Concat(times...)
 }
 
 func tlsRows(z sizes) (rows []row) {
@@ -136,16 +211,8 @@ func (s *subject) measureTLS(t *rig.TB, add addFunc, clients, each int) {
 	_, err = c.time(t.Context(), equalPath, 3, 0)
 	t.Must(err)
 
-	w, cpu := s.openWindow(t), s.daemonCPU(t)
-	times, errs := make([][]float64, clients), make([]error, clients)
-	var asking sync.WaitGroup
-	for i := range clients {
-		asking.Go(func() { times[i], errs[i] = c.time(t.Context(), equalPath, each, 0) })
-	}
-	asking.Wait()
-	t.Must(errors.Join(errs...))
-	all := slices.Concat(times...)
+	finish := s.watchAnswers(t, add)
+	all := askAtOnce(t, clients, func(int) ([]float64, error) { return c.time(t.Context(), equalPath, each, 0) })
 	add(answerMS, report.Median(all))
-	add(daemonMicros, float64((s.daemonCPU(t)-cpu).Microseconds())/float64(len(all)))
-	add(checkpointsPer100, float64(100*len(w.close()))/float64(len(all)))
+	finish(len(all))
 }

@@ -14,20 +14,26 @@ import (
 
 const (
 	loadRate  = 20 * mib // per second
-	loadLimit = 45 * time.Second
+	loadLimit = time.Minute
 )
 
-// The titles of the three loads.
+// The titles of the loads.
 const (
-	writes  = "writes"
-	uploads = "upload"
-	reads   = "reads"
+	writes          = "writes"
+	differingWrites = "differing writes"
+	uploads         = "upload"
+	reads           = "reads"
 )
 
 func loadRows(z sizes) []row {
 	return []row{
 		{"write", loadsTable, writes, loadLimit, func(t *rig.TB, s *subject, add addFunc) {
 			s.measureWrite(t, add, z.write, loadRate)
+		}},
+		{"write-differing", loadsTable, differingWrites, loadLimit, func(t *rig.TB, s *subject, add addFunc) {
+			f := s.newFile(guest.InMemory)
+			s.measureLoad(t, add, z.write, 0, func() error { return s.lab.Files().WriteDiffering(t.Context(), f, z.write, loadRate) })
+			t.Must(s.lab.Files().Remove(t.Context(), f))
 		}},
 		{"upload", loadsTable, uploads, loadLimit, func(t *rig.TB, s *subject, add addFunc) {
 			f := s.newFile(guest.InMemory)
@@ -49,6 +55,9 @@ func loadRows(z sizes) []row {
 // addDiskFiles gives a lab a disk with one file for each round.
 func addDiskFiles(size int64) func(*rig.TB, *session, string) {
 	return func(_ *rig.TB, s *session, _ string) {
+		if !slices.ContainsFunc(s.rows, func(r row) bool { return r.title == reads }) {
+			return
+		}
 		s.lab.Disk, s.lab.DiskFile, s.lab.DiskFiles = sizeText(2*size*int64(s.rounds)), sizeText(size), s.rounds
 	}
 }
@@ -86,10 +95,10 @@ func (s *subject) measureLoad(t *rig.TB, add addFunc, changed, received int64, l
 	t.Must(load())
 	took := time.Since(began)
 	w.checkpoint() // so that all changed memory has crossed the wire, however long a system puts that off
-	exchanges := p.Stop(t)
+	within, exchanges := time.Since(began), p.Stop(t)
 	sent := float64(s.wireBytes(t)-wire) - float64(received)
 	add(longestWaitMS, probe.LongestWait(exchanges))
-	if s.system == current || s.system == base {
+	if s.system.isColod() {
 		paused, sent := s.pausedDuring(t, probe.FindLongest(exchanges))
 		add(pausedInWaitMS, paused)
 		add(sentInWaitMiB, sent)
@@ -97,6 +106,7 @@ func (s *subject) measureLoad(t *rig.TB, add addFunc, changed, received int64, l
 	if pauses := w.close(); s.system != native {
 		add(checkpointCount, float64(len(pauses)))
 		add(longestPauseMS, slices.Max(pauses))
+		add(pausedShare, computeShare(pauses, within))
 		add(wireShare, sent/float64(changed))
 	}
 	add(achievedRate, float64(changed)/mib/took.Seconds())

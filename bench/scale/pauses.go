@@ -16,7 +16,7 @@ const (
 
 func idleRow(z sizes) row {
 	return row{"idle", pausesTable, idleTitle, pauseLimit, func(t *rig.TB, s *subject, add addFunc) {
-		s.measureRequested(t, add, z.requests/2, 50*time.Millisecond)
+		s.measureRequested(t, add, z.requests/4, 50*time.Millisecond)
 	}}
 }
 
@@ -24,7 +24,7 @@ func idleRow(z sizes) row {
 func workRows(name, title string, z sizes) []row {
 	return []row{
 		{name, pausesTable, title, pauseLimit, func(t *rig.TB, s *subject, add addFunc) {
-			s.measureRequested(t, add, z.requests/4, requestEvery)
+			s.measureRequested(t, add, z.requests/8+1, requestEvery)
 		}},
 		{name + "-alone", pausesTable, title + " left alone", pauseLimit, func(t *rig.TB, s *subject, add addFunc) {
 			w, began := s.openWindow(t), time.Now()
@@ -49,7 +49,7 @@ func (s *subject) measureRequested(t *rig.TB, add addFunc, n int, every time.Dur
 	w.close()
 	w, began := take(n)
 	addPauses(add, w.close(), time.Since(began))
-	if s.system == current || s.system == base {
+	if s.system.isColod() {
 		s.logSteps(t, began)
 	}
 }
@@ -68,11 +68,16 @@ func (s *subject) logSteps(t *rig.TB, since time.Time) {
 }
 
 func addPauses(add addFunc, pauses []float64, within time.Duration) {
+	add(checkpointCount, float64(len(pauses)))
+	add(pauseMS, pauses...)
+	add(pausedShare, computeShare(pauses, within))
+}
+
+// computeShare returns how much of a time the pauses have taken, in percent.
+func computeShare(pauses []float64, within time.Duration) float64 {
 	sum := 0.0
 	for _, ms := range pauses {
 		sum += ms
 	}
-	add(checkpointCount, float64(len(pauses)))
-	add(pauseMS, pauses...)
-	add(pausedShare, 100*sum/milliseconds(within))
+	return 100 * sum / milliseconds(within)
 }

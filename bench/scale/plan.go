@@ -27,74 +27,75 @@ var (
 	quickSizes = sizes{20 * mib, 10 * mib, 40 * mib, gib, 64 * mib, 256 * mib, time.Second, 10}
 )
 
-// rounds says how many rounds each system gets.
-type rounds map[system]int
+// largeDisk is the thin disk that each VM has. Some costs grow with a disk's size, even if it is empty.
+const largeDisk = 64 * gib
 
-// plan lists all sessions, the most important first: a run that reaches its time limit loses the last ones.
+// usualRounds is the least that a ratio needs.
+const usualRounds = 3
+
+// plan lists all sessions: first those of the report, the most important first, and then the extra ones.
 func plan(quick bool) (all []session) {
 	z := fullSizes
 	if quick {
 		z = quickSizes
 	}
-	add := func(s session, smp int, n rounds) {
+	planned, extra := map[line]bool{}, false
+	add := func(s session, smp, rounds int, systems ...system) {
+		rows := s.rows
 		for _, s.system = range systems {
-			if s.rounds, s.lab.SMP = n[s.system], smp; s.rounds > 0 {
+			s.rounds, s.lab.SMP, s.extra, s.rows = rounds, smp, extra, nil
+			for _, r := range rows {
+				if l := (line{r.table, s.title(r), s.system}); !planned[l] {
+					planned[l], s.rows = true, append(s.rows, r)
+				}
+			}
+			if len(s.rows) > 0 {
 				all = append(all, s)
 			}
 		}
 	}
-	guest := func(memory int64, rows ...row) session {
-		return session{lab: lab.Options{Memory: sizeText(memory)}, rows: rows}
+	vm := func(memory int64, rows ...row) session {
+		disk := lab.Disk{Size: sizeText(largeDisk), Kind: "replicated", Unformatted: true}
+		return session{lab: lab.Options{Memory: sizeText(memory), MoreDisks: []lab.Disk{disk}}, rows: rows}
 	}
-	idle, lossSmall := idleRow(z), lossRow(smallMemory, 0, lab.KillVM)
-	large := guest(z.largeMemory, lossRow(z.largeMemory, 0, lab.KillVM))
-	loads, disk := guest(gib, loadRows(z)...), guest(smallMemory, diskRows()...)
+	first := func(s session, n int) session {
+		s.rows = s.rows[:n]
+		return s
+	}
+	loads, disk := vm(gib, loadRows(z)...), vm(smallMemory, diskRows()...)
 	loads.prepare, disk.prepare = addDiskFiles(z.read), fillDisk(z.diskData)
-	redis, postgres := guest(smallMemory, workRows("redis", "redis", z)...), guest(2*smallMemory, workRows("postgresql", "PostgreSQL", z)...)
+	equalLoads := loads // for an unprotected VM, which has no second copy to differ from
+	equalLoads.rows = slices.DeleteFunc(slices.Clone(loads.rows), func(r row) bool { return r.title == differingWrites })
+	plain := vm(smallMemory, answerRows(z)...)
+	answers := vm(smallMemory, slices.Concat(plain.rows, []row{redisRow(z)}, tlsRows(z), []row{idleRow(z)})...)
+	small := vm(smallMemory, lossRow(smallMemory, 0, lab.KillVM), lossRow(smallMemory, 0, lab.KillNode))
+	large, firstCopy := vm(z.largeMemory, lossRow(z.largeMemory, 0, lab.KillVM)), vm(z.largeMemory, firstCopyRow(z.largeMemory))
+	used := vm(2*gib, lossRow(2*gib, z.usedMemory, lab.KillVM))
+	redis, postgres := vm(smallMemory, workRows("redis", "redis", z)...), vm(2*smallMemory, workRows("postgresql", "PostgreSQL", z)...)
 	redis.lab.Work, postgres.lab.Work = "redis", "pgbench"
 
-	for smp := 1; smp <= 2; smp++ {
-		add(loads, smp, rounds{current: 3, base: 2})
-		add(guest(smallMemory, idle, lossSmall), smp, rounds{current: 5, base: 3})
-		add(large, smp, rounds{current: 3})
-	}
-	add(disk, 1, rounds{current: 2})
-	add(large, 1, rounds{base: 1})
-	add(redis, 1, rounds{current: 1, base: 1})
-	add(postgres, 1, rounds{current: 1, base: 1})
-	add(guest(smallMemory, slices.Concat(answerRows(z), tlsRows(z), []row{lossRow(smallMemory, 0, lab.KillNode)})...), 1, rounds{current: 2})
-	add(guest(smallMemory, answerRows(z)...), 1, rounds{native: 2})
-	add(loads, 1, rounds{qemu: 1, native: 1})
-	add(guest(gib, rateRows(z)...), 1, rounds{current: 1})
-	add(disk, 1, rounds{base: 1})
-	add(guest(smallMemory, idle), 1, rounds{qemu: 1})
-	add(redis, 1, rounds{qemu: 1})
-	add(guest(2*gib, lossRow(2*gib, z.usedMemory, lab.KillVM)), 1, rounds{current: 1})
-	add(loads, 2, rounds{qemu: 1})
-	add(redis, 2, rounds{current: 1, base: 1})
-	add(postgres, 2, rounds{current: 1, base: 1})
-	add(postgres, 1, rounds{qemu: 1})
-	add(guest(z.largeMemory, firstCopyRow(z.largeMemory)), 1, rounds{qemu: 1})
+	add(loads, 1, usualRounds, current, careful, qemu)
+	add(equalLoads, 1, usualRounds, native)
+	add(first(loads, 1), 2, usualRounds, current)
+	add(small, 1, usualRounds, current)
+	add(large, 1, usualRounds, current)
+	add(disk, 1, usualRounds, current)
+	add(used, 1, 1, current)
+	add(firstCopy, 1, 1, qemu)
+	add(answers, 1, usualRounds, current)
+	add(plain, 1, usualRounds, native, careful)
+	add(vm(smallMemory, append(answerRows(z), idleRow(z))...), 1, usualRounds, qemu)
+	add(first(postgres, 1), 1, usualRounds, current, qemu)
 
-	usual := len(all)
-	again := func(s session, smp, turn int) {
-		s.rows, s.turn = s.rows[:1], turn
-		add(s, smp, rounds{current: 1, base: 1})
+	extra = true
+	for smp := 1; smp <= 2; smp++ {
+		for _, s := range []session{loads, vm(smallMemory, idleRow(z)), redis, postgres} {
+			add(s, smp, usualRounds, current, base, qemu)
+		}
+		for _, s := range []session{answers, small, large, disk} {
+			add(s, smp, usualRounds, current, base)
+		}
 	}
-	for turn := 1; turn <= 2; turn++ {
-		again(guest(smallMemory, idle), 1, turn)
-		again(guest(smallMemory, idle), 2, turn)
-	}
-	again(redis, 1, 1)
-	again(postgres, 1, 1)
-	add(guest(smallMemory, tlsRows(z)...), 2, rounds{current: 2})
-	add(disk, 2, rounds{current: 1})
-	add(large, 2, rounds{base: 1})
-	for _, s := range []session{guest(smallMemory, idle), redis, postgres} {
-		add(s, 2, rounds{qemu: 1})
-	}
-	for i := range all[usual:] {
-		all[usual+i].extra = true
-	}
+	add(vm(gib, rateRows(z)...), 1, 1, current)
 	return all
 }

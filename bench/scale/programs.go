@@ -35,5 +35,5 @@ func findPrograms(t *rig.TB, asked string, needsBase bool) programs {
 
 // label is a system's name in the report.
 func (p programs) label(s system) string {
-	return map[system]string{current: "colod", base: p.baseName, qemu: "QEMU", native: "unprotected"}[s]
+	return map[system]string{current: "colod", base: p.baseName, qemu: "QEMU", careful: "QEMU-250", native: "unprotected"}[s]
 }

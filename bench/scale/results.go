@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"colod/bench/internal/ratio"
 	"colod/bench/report"
 )
 
@@ -16,6 +17,13 @@ type figure struct{ name, unit string }
 type sample struct {
 	figure figure
 	values []float64
+}
+
+func listNames(figures []figure) (names []string) {
+	for _, f := range figures {
+		names = append(names, f.name)
+	}
+	return names
 }
 
 func describe(round []sample) string {
@@ -53,9 +61,6 @@ func newResults(sessions []session, p programs) *results {
 	for _, s := range sessions {
 		for _, row := range s.rows {
 			l := line{row.table, s.title(row), s.system}
-			if s.turn > 0 && r.outcomes[l] != nil {
-				continue
-			}
 			r.lines = append(r.lines, l)
 			r.outcomes[l] = &outcome{sheet: report.NewSheet(l.title, p.label(s.system))}
 		}
@@ -71,9 +76,6 @@ func (r *results) of(s session, row row) *outcome {
 func (r *results) pending(s session) []row {
 	rows := slices.DeleteFunc(slices.Clone(s.rows), func(row row) bool {
 		o := r.of(s, row)
-		if row.table == pausesTable { // one round per boot: the range is that of single pauses
-			return o.failed != "" || o.rounds > s.turn
-		}
 		return o.failed != "" || o.rounds >= s.rounds
 	})
 	slices.SortStableFunc(rows, func(a, b row) int { return r.of(s, a).rounds - r.of(s, b).rounds })
@@ -99,7 +101,7 @@ func (r *results) fail(s session, row row, why string) { r.of(s, row).failed = w
 // tables are the results so far. Each has all lines of the plan, also those that are not measured yet.
 func (r *results) tables() (all []*report.Result) {
 	for i, t := range tables {
-		res := &report.Result{Name: t.name, Title: t.title, How: t.how, Table: i + 1}
+		res := &report.Result{Name: t.name, Title: t.title, How: t.how, Columns: listNames(t.columns), Table: i + 1}
 		for _, l := range r.lines {
 			if l.table == t && !slices.ContainsFunc(res.Cases, func(c report.Case) bool { return c.Name == l.title }) {
 				res.Cases = append(res.Cases, r.caseOf(t, l.title))
@@ -161,6 +163,9 @@ func typical(f report.Figure) float64 { return f.Median }
 func (g goalSetter) atMost(title string, f figure, want float64) {
 	if v, planned := g.value(title, current, f, worst); planned {
 		g.add(title+": "+f.name, want, v, f.unit)
+		if f == wireShare {
+			ratio.MarkLast(g.res, g.countRounds(title, current))
+		}
 	}
 }
 
@@ -170,7 +175,19 @@ func (g goalSetter) ratioAtMost(text, title string, f figure, otherTitle string,
 	theirs, plannedToo := g.value(otherTitle, other, f, typical)
 	if planned && plannedToo {
 		g.add(text, want, ours/theirs, "times")
+		ratio.MarkLast(g.res, min(g.countRounds(title, current), g.countRounds(otherTitle, other)))
 	}
+}
+
+func (g goalSetter) countRounds(title string, s system) int {
+	for _, c := range g.res.Cases {
+		for _, sys := range c.Systems {
+			if c.Name == title && sys.Name == g.programs.label(s) {
+				return sys.Rounds
+			}
+		}
+	}
+	return 0
 }
 
 func (g goalSetter) add(text string, want, got float64, unit string) {

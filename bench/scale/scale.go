@@ -1,6 +1,6 @@
-// Package scale measures what the report holds: how long clients wait for a guest that changes much
-// memory, has much memory or has a large disk. It runs the daemons as they are shipped, beside
-// those of an earlier release and beside QEMU's own COLO.
+// Package scale measures how long clients wait for a VM that changes much memory, has much memory or
+// has a large disk. It runs the daemons as they are shipped, beside QEMU's own COLO and, on request,
+// beside an earlier release.
 package scale
 
 import (
@@ -17,9 +17,9 @@ import (
 	"colod/internal/lab"
 )
 
-// Benchmark is registered in bench/cmd/bench.
+// Benchmark has the report's first tables. Its cases are their lines, and their names.
 var Benchmark = rig.Benchmark{
-	Name: "report", What: "all figures of bench/REPORT.md", Peer: "an earlier release and QEMU's own COLO",
+	Name: "report", What: "waits, pauses and recovery of a VM", Peer: "QEMU's own COLO",
 	Cases: caseNames, Run: run,
 }
 
@@ -31,10 +31,14 @@ const (
 	current system = "colod"
 	base    system = "base" // an earlier release
 	qemu    system = "qemu"
+	careful system = "qemu-250" // with the interval period.Careful
 	native  system = "native"
 )
 
-var systems = []system{current, base, qemu, native}
+var systems = []system{current, base, qemu, careful, native}
+
+func (s system) isColod() bool { return s == current || s == base }
+func (s system) isQEMU() bool  { return s == qemu || s == careful }
 
 // row is one line of a table for each system.
 type row struct {
@@ -54,12 +58,8 @@ type session struct {
 	rounds  int
 	lab     lab.Options
 	prepare func(t *rig.TB, s *session, dir string) // before the boot, with a directory that lasts for the run; may be nil
-	// An extra session runs only without a time limit, or if its case is asked for.
-	extra bool
-	// turn counts the sessions before this one that have the same rows of pauses. The systems take turns,
-	// because the machine's speed changes within minutes.
-	turn int
-	rows []row
+	rows    []row
+	extra   bool // it is not in the report, and runs only on request
 }
 
 func (s session) caseName(r row) string { return fmt.Sprintf("%s/%d", r.name, s.lab.SMP) }
@@ -69,6 +69,11 @@ func (s session) title(r row) string { return rowTitle(r.title, s.lab.SMP) }
 func rowTitle(title string, smp int) string { return fmt.Sprintf("%s, %d vCPU", title, smp) }
 
 func caseNames() (names []string) {
+	for _, t := range tables {
+		if t != ratesTable { // it has only extra lines
+			names = append(names, t.name)
+		}
+	}
 	for _, s := range plan(false) {
 		for _, r := range s.rows {
 			if !slices.Contains(names, s.caseName(r)) {
@@ -84,12 +89,23 @@ func selectSessions(o rig.Options) (all []session, err error) {
 	if o.System != "" && !slices.Contains(systems, system(o.System)) {
 		return nil, fmt.Errorf("no system %q: want one of %v", o.System, systems)
 	}
+	usual := map[string]bool{} // the cases that the report has
+	isWanted := func(s session, r row) bool {
+		named := o.Case != "" && o.Wants(s.caseName(r))
+		switch {
+		case !s.extra:
+			usual[s.caseName(r)] = true
+			return named || o.Wants(r.table.name)
+		case named && o.System != "":
+			return true
+		case s.system == base:
+			return (o.Base != "" || system(o.System) == base) && (named || usual[s.caseName(r)] && o.Wants(r.table.name))
+		}
+		return named && !usual[s.caseName(r)]
+	}
 	for _, s := range plan(o.Quick) {
 		s.rounds = o.RoundsOr(s.rounds, 1)
-		s.rows = slices.DeleteFunc(slices.Clone(s.rows), func(r row) bool { return !o.Wants(s.caseName(r)) })
-		if s.extra && o.Limit > 0 && o.Case == "" {
-			continue
-		}
+		s.rows = slices.DeleteFunc(slices.Clone(s.rows), func(r row) bool { return !isWanted(s, r) })
 		if len(s.rows) > 0 && (o.System == "" || system(o.System) == s.system) {
 			all = append(all, s)
 		}

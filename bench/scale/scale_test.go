@@ -11,16 +11,6 @@ import (
 	"colod/internal/test/must"
 )
 
-// columns are the figures that the rows of each table add.
-var columns = map[*table][]figure{
-	loadsTable:    {longestWaitMS, pausedInWaitMS, sentInWaitMiB, checkpointCount, longestPauseMS, wireShare, achievedRate},
-	ratesTable:    {longestWaitMS, pausedInWaitMS, sentInWaitMiB, checkpointCount, longestPauseMS, wireShare, achievedRate},
-	recoveryTable: {takeoverWaitMS, longestWaitMS, unprotectedS, checkpointCount, residentMiB},
-	disksTable:    {readMiB, unprotectedS, longestWaitMS, checkpointCount},
-	pausesTable:   {checkpointCount, pauseMS, pausedShare},
-	answersTable:  {answerMS, daemonMicros, checkpointsPer100, roundTrips},
-}
-
 // inventRun fills all lines of the plan with values that differ from round to round.
 func inventRun(t *testing.T) (*results, []session) {
 	sessions, err := selectSessions(rig.Options{})
@@ -30,7 +20,7 @@ func inventRun(t *testing.T) (*results, []session) {
 		for n := 0.0; len(r.pending(s)) > 0; n++ {
 			row := r.pending(s)[0]
 			var round []sample
-			for _, f := range columns[row.table] {
+			for _, f := range row.table.columns {
 				values := []float64{10 + n}
 				if f == pauseMS {
 					values = append(values, 50)
@@ -43,11 +33,10 @@ func inventRun(t *testing.T) (*results, []session) {
 	return r, sessions
 }
 
-// TestWholeReportIsShort: a run of the whole plan fits the report, with room for the machine's
-// description and for some failures.
+// TestWholeReportIsShort: a run of the whole plan leaves room for the tables of the other benchmarks.
 func TestWholeReportIsShort(t *testing.T) {
 	r, _ := inventRun(t)
-	const room = 120
+	const room = 2100
 	if n := len(strings.Fields(report.Markdown(r.tables()))); n > report.MaxWords-room {
 		t.Errorf("the report has %d words, want at most %d", n, report.MaxWords-room)
 	}
@@ -92,7 +81,7 @@ func TestFailureMissesGoal(t *testing.T) {
 	for _, res := range r.tables() {
 		goals += len(res.Goals)
 	}
-	if goals != 12+4+4+6 {
+	if goals != 9+2+2+1 {
 		t.Errorf("%d goals: a title in tables.go is not one of the plan", goals)
 	}
 	r.fail(sessions[0], sessions[0].rows[0], "the protection was interrupted")
@@ -105,6 +94,53 @@ func TestFailureMissesGoal(t *testing.T) {
 	}
 	if text := report.Markdown(r.tables()); !strings.Contains(text, "3, **failed** (1)") || !strings.Contains(text, "1. `the protection was interrupted`") {
 		t.Errorf("the report does not show the failure:\n%s", text)
+	}
+}
+
+// TestReportIsFair: each VM has a disk of real size, and QEMU's own interval never stands alone in the loads.
+func TestReportIsFair(t *testing.T) {
+	r, sessions := inventRun(t)
+	for _, s := range sessions {
+		if len(s.lab.MoreDisks) != 1 || s.lab.MoreDisks[0].Size != sizeText(64*gib) {
+			t.Errorf("%s of %s has the disks %+v", s.caseName(s.rows[0]), s.system, s.lab.MoreDisks)
+		}
+	}
+	for _, l := range r.lines {
+		if l.table == loadsTable && l.system == qemu && r.outcomes[line{l.table, l.title, careful}] == nil {
+			t.Errorf("%s has no line for %s", l.title, careful)
+		}
+	}
+	for _, res := range r.tables() {
+		for _, g := range res.Goals {
+			if isRatio := g.Unit == "" || g.Unit == "times"; isRatio && g.Rounds < 3 {
+				t.Errorf("%s has %d rounds", g.Text, g.Rounds)
+			}
+		}
+	}
+}
+
+// TestExtraLinesRunOnRequest: lines that the report leaves out can still be measured.
+func TestExtraLinesRunOnRequest(t *testing.T) {
+	for _, c := range []struct {
+		options rig.Options
+		want    string
+	}{
+		{rig.Options{Case: "write/2"}, "colod"},
+		{rig.Options{Case: "write/2", System: "qemu"}, "qemu"},
+		{rig.Options{Case: "read/2"}, "colod qemu"},
+		{rig.Options{Case: "rate-5-1gbit/1"}, "colod"},
+		{rig.Options{Case: "loss-large/1", System: "base"}, "base"},
+		{rig.Options{Case: "disks", Base: "HEAD"}, "colod base"},
+	} {
+		sessions, err := selectSessions(c.options)
+		must.OK(t, err)
+		var got []string
+		for _, s := range sessions {
+			got = append(got, string(s.system))
+		}
+		if strings.Join(got, " ") != c.want {
+			t.Errorf("%+v: sessions of %v, want %s", c.options, got, c.want)
+		}
 	}
 }
 

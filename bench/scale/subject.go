@@ -12,6 +12,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"colod/bench/internal/period"
 	"colod/bench/internal/probe"
 	"colod/bench/qemucolo"
 	"colod/bench/rig"
@@ -29,7 +30,7 @@ import (
 type subject struct {
 	system system
 	lab    *lab.Lab
-	chain  *qemucolo.Chain // of the system qemu
+	chain  *qemucolo.Chain // of the systems with QEMU's own COLO
 	// firstCopyWait is a client's longest wait during the chain's first copy, in ms.
 	firstCopyWait float64
 	firstCopyTook time.Duration
@@ -51,8 +52,8 @@ func (r *runner) boot(t *rig.TB, s session) *subject {
 		s.prepare(t, &s, r.dir)
 	}
 	opt := s.lab
-	opt.Program, opt.Defaults = r.programs.current, s.system == current || s.system == base
-	opt.Bare, opt.Native = s.system == qemu, s.system == native
+	opt.Program, opt.Defaults = r.programs.current, s.system.isColod()
+	opt.Bare, opt.Native = s.system.isQEMU(), s.system == native
 	if s.system == base {
 		opt.Releases = map[string]string{lab.NodeA: r.programs.base, lab.NodeB: r.programs.base}
 	}
@@ -63,7 +64,7 @@ func (r *runner) boot(t *rig.TB, s session) *subject {
 	ctx, cancel := context.WithTimeout(t.Context(), bootLimit)
 	defer cancel()
 	switch s.system {
-	case qemu:
+	case qemu, careful:
 		sub.startChain(ctx, t, opt)
 	case native:
 		pid, err := l.VM(lab.NodeA)
@@ -200,7 +201,7 @@ func (s *subject) openWindow(t *rig.TB) window {
 	switch s.system {
 	case native:
 		return window{func() {}, func() []float64 { return nil }}
-	case qemu:
+	case qemu, careful:
 		return s.openChainWindow(t)
 	}
 	before := s.awaitProtected(t, 0)
@@ -239,7 +240,11 @@ func (s *subject) pausesSince(t *rig.TB, since time.Time) (pauses []float64) {
 }
 
 func (s *subject) openChainWindow(t *rig.TB) window {
-	checkpoint := func() { t.Must(s.chain.Checkpoint(t.Context())) }
+	interval := period.Default
+	if s.system == careful {
+		interval = period.Careful
+	}
+	checkpoint := func() { t.Must(period.TakeCheckpoint(t.Context(), s.chain.Primary, interval)) }
 	checkpoint()
 	events := s.chain.Primary.Subscribe(1 << 12)
 	t.Cleanup(events.Close)

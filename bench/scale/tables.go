@@ -10,6 +10,7 @@ import (
 type table struct {
 	name, title string
 	how         []string
+	columns     []figure // those that the report shows; the results have all
 	goals       func(goalSetter)
 }
 
@@ -33,43 +34,47 @@ var (
 	answerMS          = figure{"response time", "ms"}
 	roundTrips        = figure{"round trips", ""}
 	daemonMicros      = figure{"daemons' CPU per request", "µs"}
+	primaryMicros     = figure{"primary daemon's CPU", "µs"}
 	checkpointsPer100 = figure{"checkpoints per 100", ""}
 )
 
 // preface is what all tables have in common.
 func preface(p programs, accel string) []string {
-	guests := "There is no KVM, so the guests are emulated, which makes them slow and their waits longer. "
+	vms := "There is no KVM, so the VMs are emulated, which makes them slow and their waits longer. "
 	if accel == "kvm" {
-		guests = "The guests run with KVM. "
+		vms = "The VMs run with KVM. "
 	}
 	return []string{
-		fmt.Sprintf("*colod* is %s, and *%s* an earlier release. Both run with the shipped defaults: lockstep, hold, heartbeats, TLS between the hosts, and etcd. ", p.version, p.baseName) +
-			"*QEMU* is QEMU's own COLO with colo-compare and its own TCP channel, without encryption. All VMs have the same scheduling policy. The wire between the hosts carries 1 Gbit/s.",
-		"A *wait* is what a client sees that asks an echo service every 10 ms. A *pause* is how long a checkpoint stops the guest. " +
-			"A wanted figure has to hold in the worst round, a wanted ratio for the medians.",
-		"Both hosts, etcd and the client share one machine, and compete for its processors. " + guests +
-			"The guest has no RDRAND and sends no neighbor probes. Times will differ on your hosts. Throughput is left out, because it needs two real hosts.",
+		fmt.Sprintf("*colod* is %s with the shipped defaults, which include TLS between the hosts. ", p.version) +
+			"*QEMU* is QEMU's own COLO with colo-compare and block replication, without encryption, at its default checkpoint interval of 20 s. " +
+			"*QEMU-250* has 250 ms, as a user would choose who wants colod's 100 ms for the longest pause: " +
+			"20 MiB/s then need 45 ms on the wire, and QEMU's TCP channel stalls for 40 ms in each checkpoint.",
+		fmt.Sprintf("Each VM has a thin disk of %s. Unless a table says otherwise, the wire between the hosts carries 1 Gbit/s. ", sizeWords(largeDisk)) +
+			"A *wait* is what a client sees that asks an echo service every 10 ms. A *pause* is how long a checkpoint stops the VM. " +
+			"Wanted waits, wire shares and sizes must hold in the worst round, other figures for the median. " +
+			"Those beside an earlier release, and most with two vCPUs, are not measured here.",
+		"Both hosts, the witness and the client share one machine's processors and disk. " + vms + "Times will differ on your hosts.",
 	}
 }
 
 var loadsTable = &table{
-	name: "loads", title: "A guest that changes much memory",
+	name: "loads", title: "A VM that changes much memory",
 	how: []string{
-		fmt.Sprintf("A guest of 1 GiB *writes* %s of new memory at 20 MiB/s, keeps an *upload* of %s at 20 MiB/s, or *reads* a file of %s from its disk at full speed. ",
+		fmt.Sprintf("A VM of 1 GiB *writes* %s of new memory at 20 MiB/s, keeps an *upload* of %s at 20 MiB/s, or *reads* %s from a second disk at full speed. ",
 			sizeWords(fullSizes.write), sizeWords(fullSizes.upload), sizeWords(fullSizes.read)) +
-			"The bytes do not compress, and both copies get the same ones. A requested checkpoint ends each round. The *rate* shows how much the guest is slowed. " +
-			"The two columns after the longest wait show what bounds it. The wire needs 9 ms for each MiB.",
-		"The kernel counts the bytes on the wire, in both directions. The upload itself, which every system mirrors to the secondary, is subtracted. QEMU's disk is not replicated.",
+			"Both copies get the same bytes, which is colod's best case. *Differing writes* are its worst. Nothing compresses. " +
+			"A checkpoint ends each round. The wire share leaves out the upload itself. QEMU does not replicate the second disk.",
 	},
+	columns: []figure{longestWaitMS, checkpointCount, pausedShare, wireShare, achievedRate},
 	goals: func(g goalSetter) {
-		for _, goal := range []struct {
-			f    figure
-			want float64
-		}{{longestWaitMS, 100}, {wireShare, .15}} {
-			for smp := 1; smp <= 2; smp++ {
-				for _, load := range []string{writes, uploads, reads} {
-					g.atMost(rowTitle(load, smp), goal.f, goal.want)
-				}
+		for smp := 1; smp <= 2; smp++ {
+			for _, load := range []string{writes, differingWrites, uploads, reads} {
+				g.atMost(rowTitle(load, smp), longestWaitMS, 100)
+			}
+		}
+		for smp := 1; smp <= 2; smp++ {
+			for _, load := range []string{writes, uploads, reads} {
+				g.atMost(rowTitle(load, smp), wireShare, .15)
 			}
 		}
 	},
@@ -77,15 +82,16 @@ var loadsTable = &table{
 
 var ratesTable = &table{
 	name: "rates", title: "The pause by the rate of new memory",
-	how: []string{"The same guest writes new memory for 5 s, on a wire of 1 or 10 Gbit/s."},
+	how: []string{"A VM of 1 GiB writes new memory for 5 s, on a wire of 1 or 10 Gbit/s."},
 }
 
 var recoveryTable = &table{
 	name: "recovery", title: "From a loss until protected",
 	how: []string{
-		"The primary VM of an idle guest is killed. The *longest wait* includes the takeover and the first copy to the new secondary. The *secondary's memory* is the resident size of its QEMU. " +
-			"A lost host is noticed by heartbeats, and returns right after the takeover. QEMU cannot protect a guest again, so its line is the first protection, without a loss.",
+		"The primary's QEMU of an idle VM is killed, or its host is lost and returns. The *longest wait* includes the first copy to the new secondary. " +
+			"QEMU cannot protect a VM again, so its line is the first protection.",
 	},
+	columns: []figure{takeoverWaitMS, longestWaitMS, unprotectedS, residentMiB},
 	goals: func(g goalSetter) {
 		small := lossTitle(smallMemory, 0, lab.KillVM)
 		for smp := 1; smp <= 2; smp++ {
@@ -99,10 +105,10 @@ var recoveryTable = &table{
 var disksTable = &table{
 	name: "disks", title: "Protecting a large disk again",
 	how: []string{
-		fmt.Sprintf("The guest's disk holds %s of data. It writes %s, and then the roles change. ", sizeWords(fullSizes.diskData), sizeWords(diskChange)) +
-			"*Data read* is what the kernel counts for the host that reads more, until the guest is protected. Both images are dropped from the page cache first. " +
-			"A comparison that follows in the background is not counted. QEMU has no line, because it leaves this copy to its operator.",
+		fmt.Sprintf("A second disk holds %s of data. The VM writes %s, and then the roles change. ", sizeWords(fullSizes.diskData), sizeWords(diskChange)) +
+			"*Data read* is that of the host that reads more, until the VM is protected. QEMU leaves this copy to its operator.",
 	},
+	columns: []figure{readMiB, unprotectedS, longestWaitMS},
 	goals: func(g goalSetter) {
 		for smp := 1; smp <= 2; smp++ {
 			for _, event := range []string{afterSwitchover, afterTakeover} {
@@ -113,12 +119,11 @@ var disksTable = &table{
 }
 
 var pausesTable = &table{
-	name: "pauses", title: "Pauses of an idle guest, redis and PostgreSQL",
+	name: "pauses", title: "Pauses of an idle and a busy VM",
 	how: []string{
-		"A checkpoint is requested every 50 ms of the idle guest, and every 250 ms of a busy one, as answers that differ would do. *Left alone*, the system chooses for 6 s, and one is requested at the end. " +
-			"The range is that of the single pauses. Inside the guest, redis sets 100,000 keys in random order, and pgbench runs four clients. " +
-			"A fixed stall of about 40 ms in QEMU's TCP channel is part of each of its pauses.",
+		"A checkpoint is requested every 50 ms of the idle VM, and every 250 ms of a busy one, so QEMU's own interval does not matter. The range is that of single pauses.",
 	},
+	columns: []figure{pauseMS, pausedShare},
 	goals: func(g goalSetter) {
 		for smp := 1; smp <= 2; smp++ {
 			for _, work := range []string{idleTitle, "redis", "PostgreSQL"} {
@@ -132,7 +137,14 @@ var pausesTable = &table{
 var answersTable = &table{
 	name: "answers", title: "What an answer costs",
 	how: []string{
-		"One client asks for 16 bytes over HTTP every 5 ms. They are *equal* in both copies, or *differing*. *Round trips* between the hosts add to the response time on a real network. " +
-			"They are counted by delaying the wire by 2 and by 12 ms. The daemons' CPU includes their idle work. *TLS* is one request per new connection to a Go server. Other TLS libraries differ.",
+		"One client asks for 16 bytes over HTTP every 5 ms. They are *equal* in both copies, or *differing*. Eight clients of *redis* count their own keys without a rest. " +
+			"*TLS* opens a connection per request. CPU is per answer, and includes idle work. *Round trips* between the hosts add to the response time on a real network.",
+	},
+	columns: []figure{answerMS, primaryMicros, checkpointsPer100, roundTrips},
+	goals: func(g goalSetter) {
+		title := rowTitle(redisTitle, 1)
+		if v, planned := g.value(title, current, primaryMicros, typical); planned {
+			g.add(title+": "+primaryMicros.name, 120, v, primaryMicros.unit)
+		}
 	},
 }

@@ -12,18 +12,18 @@ import (
 	"colod/bench/failover"
 	"colod/bench/internal/diskwrites"
 	"colod/bench/internal/nativespeed"
+	"colod/bench/internal/parts"
 	"colod/bench/internal/services"
 	"colod/bench/load"
 	"colod/bench/moment"
 	"colod/bench/report"
 	"colod/bench/rig"
-	"colod/bench/scale"
 	"colod/bench/systems"
 )
 
 // benchmarks are all that -only can name. The first makes the report, and the others are tools that print their results.
 var benchmarks = []rig.Benchmark{
-	scale.Benchmark,
+	parts.NewBenchmark(""),
 	coloCompare,
 	dataPath,
 	systems.Benchmark,

@@ -3,6 +3,7 @@
 //
 //	go run ./bench/cmd/bench                               the report
 //	go run ./bench/cmd/bench -quick                        the same, too short for claims
+//	go run ./bench/cmd/bench -part loads                   one part again, into the results that there are
 //	go run ./bench/cmd/bench -case write/1 -system colod   one line of it, printed
 //	go run ./bench/cmd/bench -only colo-compare            another benchmark, printed
 //	go run ./bench/cmd/bench -render                       the report of the results that there are
@@ -23,6 +24,7 @@ import (
 
 	"colod/bench/internal/diskwrites"
 	"colod/bench/internal/nativespeed"
+	"colod/bench/internal/parts"
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/bench/scale"
@@ -46,7 +48,8 @@ func run(ctx context.Context, args []string) int {
 	var o rig.Options
 	fs := flag.NewFlagSet("bench", flag.ContinueOnError)
 	only := fs.String("only", "", "run these benchmarks in place of the report, separated by commas")
-	out := fs.String("out", "bench/results", "directory for the results; a part of the report and other benchmarks are written only if it is given")
+	part := fs.String("part", "", "measure only these parts of the report, and keep the results of the others: "+strings.Join(parts.Names(), ", "))
+	out := fs.String("out", "bench/results", "directory for the results; single lines of the report and other benchmarks are written only if it is given")
 	rep := fs.String("report", "bench/REPORT.md", "the report of all results in -out; empty for none")
 	list := fs.Bool("list", false, "list the benchmarks and their cases")
 	render := fs.Bool("render", false, "measure nothing: write the report of the results that there are")
@@ -54,8 +57,8 @@ func run(ctx context.Context, args []string) int {
 	fs.IntVar(&o.Rounds, "rounds", 0, "rounds (default: each benchmark's own)")
 	fs.DurationVar(&o.Each, "each", 0, "time of one measurement (default: each benchmark's own)")
 	fs.StringVar(&o.Case, "case", "", "run only this case; several of the report, disk-writes or native-speed are separated by commas")
-	fs.StringVar(&o.System, "system", "", "run only this system of the report: colod, base, qemu or native; disk-writes takes several")
-	fs.StringVar(&o.Base, "base", "", "the earlier release in the report: a revision, or the path of a program (default 8913c78b; in disk-writes and native-speed 14457e66)")
+	fs.StringVar(&o.System, "system", "", "run only this system of the report: colod, base, qemu, qemu-250 or native; disk-writes takes several")
+	fs.StringVar(&o.Base, "base", "", "an earlier release to measure too: a revision, or the path of a program (-system base takes 8913c78b, and disk-writes 14457e66)")
 	fs.DurationVar(&o.Limit, "limit", 0, "time after which the report's remaining lines are left out; 0 for none")
 	program := fs.String("program", "", "the colod to measure, as COLOD_PROGRAM (default: built from this tree)")
 	fs.StringVar(&o.Congestion, "congestion", "", "TCP congestion control in data-path (default cubic)")
@@ -91,6 +94,13 @@ func run(ctx context.Context, args []string) int {
 	fs.Visit(func(f *flag.Flag) { set[f.Name] = true })
 	// Only a whole run of the report replaces the results in the tree.
 	whole := len(todo) == 1 && todo[0].Name == scale.Benchmark.Name && o.Case == "" && o.System == ""
+	if *part != "" {
+		if !whole {
+			fmt.Fprintln(os.Stderr, "bench: -part cannot be combined with -only, -case or -system")
+			return 2
+		}
+		todo = []rig.Benchmark{parts.NewBenchmark(*part)}
+	}
 	switch {
 	case set["out"] || *render:
 	case o.Quick || !whole && set["report"] && *rep != "":
@@ -104,6 +114,12 @@ func run(ctx context.Context, args []string) int {
 	} else if !set["report"] && (o.Quick || set["out"] && !*render) {
 		*rep = filepath.Join(*out, "REPORT.md")
 	}
+	if *part != "" {
+		if err := checkRevision(*out); err != nil {
+			fmt.Fprintf(os.Stderr, "bench: %v\n", err)
+			return 1
+		}
+	}
 	began := time.Now()
 	o.Log = func(format string, args ...any) {
 		fmt.Fprintf(os.Stderr, "%6.1fs  %s\n", time.Since(began).Seconds(), fmt.Sprintf(format, args...))
@@ -114,7 +130,7 @@ func run(ctx context.Context, args []string) int {
 			break
 		}
 		// One that fails does not take the others' figures away.
-		if err := measure(ctx, b, o, *out); err != nil {
+		if err := measure(ctx, b, o, *out, whole && *part == ""); err != nil {
 			failed = append(failed, fmt.Errorf("%s: %w", b.Name, err))
 			o.Log("%v", failed[len(failed)-1])
 		}
@@ -170,9 +186,16 @@ func pick(only, cases string) ([]rig.Benchmark, error) {
 }
 
 // measure runs one benchmark and prints its results. It writes them to dir too, unless that is "".
-func measure(ctx context.Context, b rig.Benchmark, o rig.Options, dir string) error {
+// With replace, its first results take the place of all tables of an earlier report.
+func measure(ctx context.Context, b rig.Benchmark, o rig.Options, dir string, replace bool) error {
 	m, start := report.ThisMachine(), time.Now()
 	o.Save = func(results []*report.Result) error {
+		if replace && dir != "" {
+			if err := removeTables(dir); err != nil {
+				return err
+			}
+			replace = false
+		}
 		m.LoadTo = report.Load()
 		for _, r := range results {
 			r.Schema, r.Start, r.Seconds, r.Quick, r.Machine = report.Schema, start.UTC(), time.Since(start).Seconds(), o.Quick, m
@@ -201,6 +224,29 @@ func measure(ctx context.Context, b rig.Benchmark, o rig.Options, dir string) er
 		return fmt.Errorf("these have failed: %s", strings.Join(failures, "; "))
 	}
 	return nil
+}
+
+// removeTables removes the results of an earlier report. It leaves all other files.
+func removeTables(dir string) error {
+	results, err := report.Read(dir)
+	for _, r := range results {
+		if r.Table > 0 {
+			err = errors.Join(err, os.Remove(filepath.Join(dir, filepath.Base(r.Name)+".json")))
+		}
+	}
+	return err
+}
+
+// checkRevision refuses to measure a part that could not stand beside the results in dir.
+func checkRevision(dir string) error {
+	results, err := report.Read(dir)
+	here := report.ThisMachine().Revision
+	for _, r := range results {
+		if r.Machine.Revision != here {
+			return fmt.Errorf("the results in %s are of revision %s, and this tree is %s: check that one out, run all parts, or name another directory with -out", dir, r.Machine.Revision, here)
+		}
+	}
+	return err
 }
 
 func writeReport(file, dir string) error {

@@ -28,6 +28,7 @@ const defaultBase = "14457e66"
 const (
 	native  = "native"
 	qemu    = "qemu"
+	careful = "qemu-250" // with the interval period.Careful
 	base    = "base"
 	current = "colod"
 )
@@ -43,7 +44,7 @@ const (
 )
 
 var (
-	systems     = []string{native, qemu, base, current}
+	systems     = []string{native, qemu, careful, base, current}
 	loads       = []string{idlePause, scattered, bulkDirect, bulkCached, bulkRead, reprotect}
 	formats     = []string{"raw", "qcow2"}
 	fileSystems = []string{"ext4", "xfs"}
@@ -138,7 +139,7 @@ func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 		}
 		for _, st := range p.pauses {
 			for _, system := range p.systems {
-				if system != native {
+				if system != native && system != careful { // these checkpoints are requested, so no interval matters
 					r.measurePauses(ctx, system, st)
 				}
 			}
@@ -162,6 +163,11 @@ func (r *runner) runLab(ctx context.Context, system, what string, measure func(*
 		r.Log("%v", err)
 		r.failures = append(r.failures, report.System{Name: system, Failed: err.Error()})
 	}
+	if r.Save != nil {
+		if err := r.Save([]*report.Result{r.summarize()}); err != nil {
+			r.Log("%v", err)
+		}
+	}
 }
 
 // add records a system's value of a figure in this round.
@@ -169,7 +175,7 @@ func (r *runner) add(title, system string, f figure, value float64) {
 	if r.sheets[title] == nil {
 		order := r.systems
 		if f.protectedOnly { // the first system is the reference of the ratios
-			order = slices.DeleteFunc(slices.Clone(order), func(s string) bool { return s == native || s == qemu && f == untilProtected })
+			order = slices.DeleteFunc(slices.Clone(order), func(s string) bool { return s == native || s == careful || s == qemu && f == untilProtected })
 		}
 		r.sheets[title], r.titles = report.NewSheet(title, order...), append(r.titles, title)
 	}

@@ -13,7 +13,7 @@ func TestPlan(t *testing.T) {
 		options rig.Options
 		want    string // systems, number of loads, storage of the writes and of the pauses
 	}{
-		{rig.Options{}, "[native qemu base colod] 6 [raw on ext4 qcow2 on xfs] [raw on ext4]"},
+		{rig.Options{}, "[native qemu qemu-250 base colod] 6 [raw on ext4 qcow2 on xfs] [raw on ext4]"},
 		{rig.Options{Quick: true}, "[colod] 6 [raw on ext4] [raw on ext4]"},
 		{rig.Options{System: "colod,native", Case: "scattered,xfs"}, "[native colod] 1 [raw on xfs qcow2 on xfs] []"},
 		{rig.Options{System: "base", Case: "idle-pause,qcow2,ext4"}, "[base] 1 [] [qcow2 on ext4]"},

@@ -19,7 +19,7 @@ import (
 // The written disk: the working set, and then an area for each bulk write.
 const (
 	mib, gib   = 1 << 20, 1 << 30
-	diskSize   = 8 * gib
+	diskSize   = 64 * gib
 	workingSet = 4 * gib
 	directArea = workingSet
 	cachedArea = directArea + gib
@@ -64,8 +64,8 @@ type writer struct {
 func (r *runner) measureWrites(t *rig.TB, system string, st storage) {
 	s := r.boot(t, system, st, r.template, fmt.Sprintf("%dG", diskSize/gib))
 	w := &writer{runner: r, subject: s, storage: st, t: t, blocks: client.Blocks{Dial: s.lab.DialGuest, Disk: "vda", Set: workingSet, Places: r.places()}}
-	repeat := func(load string, rounds int, measure func()) {
-		for range r.RoundsOr(rounds, 1) {
+	repeat := func(load string, measure func()) {
+		for range r.RoundsOr(3, 1) {
 			if r.has(load) {
 				s.checkpoint(t) // so that nothing earlier counts
 				measure()
@@ -75,26 +75,23 @@ func (r *runner) measureWrites(t *rig.TB, system string, st storage) {
 	if r.has(scattered) {
 		w.measureOneByOne(coldTitle, r.choose(1000, 100))
 	}
-	repeat(scattered, 3, func() { w.measureOneByOne(warmTitle, r.choose(400, 50)) })
-	repeat(scattered, 3, w.measureAtOnce)
+	repeat(scattered, func() { w.measureOneByOne(warmTitle, r.choose(400, 50)) })
+	repeat(scattered, w.measureAtOnce)
 	size := r.choose(gib, 32*mib)
-	repeat(bulkDirect, bulkRounds, func() { w.measureBulk(directTitle, directArea, size, false) })
-	repeat(bulkCached, bulkRounds, func() { w.measureBulk(cachedTitle, cachedArea, size, true) })
+	repeat(bulkDirect, func() { w.measureBulk(directTitle, directArea, size, false) })
+	repeat(bulkCached, func() { w.measureBulk(cachedTitle, cachedArea, size, true) })
 	if r.has(bulkRead) && !r.has(bulkDirect) {
 		runStep(t, func(ctx context.Context) error { return w.blocks.Write(ctx, directArea, size, false) })
 	}
-	repeat(bulkRead, 3, func() {
+	repeat(bulkRead, func() {
 		took := runStep(t, func(ctx context.Context) error { return w.blocks.Read(ctx, directArea, size) })
 		s.checkpoint(t)
 		w.record(readTitle, byteRate, float64(size)/mib/took.Seconds())
 	})
 	if s.status != nil { // last, because a VM that has taken over has another block graph
-		repeat(reprotect, 2, w.measureReprotection)
+		repeat(reprotect, w.measureReprotection)
 	}
 }
-
-// bulkRounds is small, because these loads take most of the time.
-const bulkRounds = 1
 
 func (w *writer) record(title string, f figure, value float64) {
 	w.add(nameCase(title, w.storage), w.system, f, value)

@@ -1,6 +1,7 @@
 package diskwrites
 
 import (
+	"colod/bench/internal/ratio"
 	"colod/bench/report"
 )
 
@@ -50,9 +51,9 @@ func (r *runner) summarize() *report.Result {
 		Name: "disk-writes", Title: "Disk writes", Rounds: r.Options.Rounds,
 		How: []string{
 			"The VM has 1 processor and 256 MiB. The daemons have the shipped defaults, with TLS and etcd, but a heartbeat timeout of " + heartbeatTimeout.String() + ". " +
-				"The system base is " + r.baseName + ", and qemu is QEMU's own COLO with its own block replication. Ratios are to a table's first column.",
-			"Scattered writes have 4 KiB, in a working set of 4 GiB. A bulk write has 1 GiB and no sync. Processor times leave out the vCPUs.",
-			"Unless -rounds is given, there are 3 rounds, 2 of a takeover, and 1 of a bulk write. The first scattered writes happen once for each boot.",
+				"The system base is " + r.baseName + ", and qemu is QEMU's own COLO with its own block replication; qemu-250 has a checkpoint every 250 ms. Ratios are to a table's first column.",
+			"Scattered writes have 4 KiB, in a working set of 4 GiB on a disk of 64 GiB. A bulk write has 1 GiB and no sync. Processor times leave out the vCPUs.",
+			"Unless -rounds is given, there are 3 rounds. The first scattered writes happen once for each boot.",
 		},
 		Limits: []string{
 			"Both hosts share one machine and one disk, and their wire has no limit. Their file systems are on loop devices, whose files the machine caches.",
@@ -69,6 +70,9 @@ func (r *runner) summarize() *report.Result {
 	atMost := func(title string, f figure, want float64, pick func(report.Figure) float64) {
 		if got, ok := res.Find(title, current, f.name); ok {
 			res.AtMost(title+": "+f.name, want, pick(got), f.unit)
+			if f.unit == "" {
+				ratio.MarkLast(res, len(got.Rounds))
+			}
 		}
 	}
 	median, worst := func(f report.Figure) float64 { return f.Median }, func(f report.Figure) float64 { return f.Max }
@@ -82,6 +86,7 @@ func (r *runner) summarize() *report.Result {
 			atMost(title, longestWait, 100, worst)
 			if got, ok := res.Find(title, current, byteRate.name); ok && got.RatioTo == native {
 				res.AtLeast(title+": rate, of the unprotected VM's", 0.8, got.Ratio, "")
+				ratio.MarkLast(res, len(got.RatioRounds))
 			}
 		}
 		atMost(nameCase(warmTitle, st), syncsPerWrite, 2.05, median)

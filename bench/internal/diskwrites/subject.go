@@ -5,6 +5,7 @@ import (
 	"math"
 	"time"
 
+	"colod/bench/internal/period"
 	"colod/bench/qemucolo"
 	"colod/bench/rig"
 	"colod/bench/vmlab"
@@ -20,14 +21,14 @@ const (
 	// heartbeatTimeout lets a host that shares two busy processors with the other one count as alive.
 	heartbeatTimeout = 3 * time.Second
 	// stepLimit bounds one boot, one load or one wait for protection.
-	stepLimit = 5 * time.Minute
+	stepLimit = 2 * time.Minute
 )
 
 // subject is a VM that runs under one of the systems.
 type subject struct {
 	system string
 	lab    *lab.Lab
-	chain  *qemucolo.Chain // of the system qemu
+	chain  *qemucolo.Chain // of the systems with QEMU's own COLO
 	status *lab.Status     // of colod's pair, when it last became protected
 }
 
@@ -35,7 +36,7 @@ type subject struct {
 func (r *runner) boot(t *rig.TB, system string, st storage, template string, sizes ...string) *subject {
 	began := time.Now()
 	opt := lab.Options{
-		Program: r.program, Defaults: system == base || system == current, Bare: system == qemu, Native: system == native,
+		Program: r.program, Defaults: system == base || system == current, Bare: system == qemu || system == careful, Native: system == native,
 		FileSystems: []string{st.fileSystem}, Timeout: heartbeatTimeout,
 	}
 	for _, size := range sizes {
@@ -52,12 +53,13 @@ func (r *runner) boot(t *rig.TB, system string, st storage, template string, siz
 		pid, err := l.VM(lab.NodeA)
 		t.Must(err)
 		t.Must(priority.Batch(pid, true)) // as colod does with its VMs
-	case qemu:
+	case qemu, careful:
 		runStep(t, func(ctx context.Context) (err error) {
 			s.chain, err = qemucolo.Start(ctx, l, qemucolo.Options{Memory: memory})
 			t.Cleanup(func() { t.Must(s.chain.Close()) })
 			return err
 		})
+		s.checkpoint(t) // sets the interval
 	default:
 		s.awaitProtected(t, 0)
 	}
@@ -95,7 +97,9 @@ func (s *subject) checkpoint(t *rig.TB) {
 	switch s.system {
 	case native:
 	case qemu:
-		runStep(t, s.chain.Checkpoint)
+		runStep(t, func(ctx context.Context) error { return period.TakeCheckpoint(ctx, s.chain.Primary, period.Default) })
+	case careful:
+		runStep(t, func(ctx context.Context) error { return period.TakeCheckpoint(ctx, s.chain.Primary, period.Careful) })
 	default:
 		runStep(t, func(ctx context.Context) error {
 			_, err := s.daemon().Do(ctx, s.status.Pair, pair.OpCheckpoint, api.OpRequest{})

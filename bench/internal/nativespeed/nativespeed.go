@@ -6,7 +6,6 @@
 package nativespeed
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -21,11 +20,8 @@ import (
 // Benchmark is registered in bench/cmd/bench.
 var Benchmark = rig.Benchmark{
 	Name: "native-speed", What: "modelled pauses and throughput of programs at a real processor's speed",
-	Peer: "an earlier release, max_pause: 0s and a real pair", Cases: listCases, Run: run,
+	Peer: "max_pause: 0s, a real pair and, with -base, an earlier release", Cases: listCases, Run: run,
 }
-
-// defaultBase is the earlier release, unless -base names another.
-const defaultBase = "14457e66"
 
 // The columns of the results, besides that of the earlier release.
 const (
@@ -57,7 +53,7 @@ func listCases() (names []string) {
 
 type runner struct {
 	rig.Options
-	base, earlier string // the revision, and the program around its controller
+	base, earlier string // the revision, and the program around its controller; "" for none
 	defaults      pace.Config
 	observations  []observation
 
@@ -70,14 +66,14 @@ func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 	if o.System != "" {
 		return nil, fmt.Errorf("-system %s: all systems watch the same run of a program, so choose with -case", o.System)
 	}
-	r := &runner{Options: o, base: cmp.Or(o.Base, defaultBase), values: map[string][]value{}}
+	r := &runner{Options: o, base: o.Base, values: map[string][]value{}}
 	var results []*report.Result
 	err := rig.Run(ctx, "native-speed", o.Log, func(t *rig.TB) {
 		r.defaults, r.observations = readDefaults(t), readObservations(t)
-		if slices.ContainsFunc(loads, func(l load) bool { return o.Wants(l.name) }) {
+		if r.base != "" && slices.ContainsFunc(loads, func(l load) bool { return o.Wants(l.name) }) {
 			r.earlier = buildEarlier(t, r.base)
 		}
-		for range o.RoundsOr(1, 1) {
+		for range o.RoundsOr(3, 1) {
 			for _, l := range loads {
 				r.runCase(ctx, l.name, func(t *rig.TB) { r.measureLoad(t, l) })
 			}
@@ -114,10 +110,9 @@ func (r *runner) runCase(ctx context.Context, name string, measure func(*rig.TB)
 
 // measureLoad lets all systems protect one run of a program, on both links.
 func (r *runner) measureLoad(t *rig.TB, l load) {
-	length := 21 * time.Second // two of the longest turns
-	if l.isJudged {
-		length = 61 * time.Second // so that the savings which the controller spends at first count little
-	}
+	// Two of the longest turns, after a second in which the controller spends its savings. So a program
+	// that runs for longer loses a smaller share.
+	length := 21 * time.Second
 	// Each checkpoint costs a scan of all memory, so their number has a limit. Only a controller that
 	// keeps to very short turns reaches it.
 	length, warmUp, most := r.EachOr(length, 500*time.Millisecond), 3*time.Second, 600
@@ -128,8 +123,10 @@ func (r *runner) measureLoad(t *rig.TB, l load) {
 	withoutBound.MaxPause = 0
 	var pairs []*pair
 	for _, gbit := range links {
+		if r.base != "" {
+			pairs = append(pairs, newPair(t, r.base, gbit, startEarlier(t, r.earlier, r.defaults), most/5))
+		}
 		pairs = append(pairs,
-			newPair(t, r.base, gbit, startEarlier(t, r.earlier, r.defaults), most/5),
 			newPair(t, current, gbit, ownController{pace.New(r.defaults)}, most),
 			newPair(t, unbounded, gbit, ownController{pace.New(withoutBound)}, most))
 	}

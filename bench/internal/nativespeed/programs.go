@@ -56,7 +56,7 @@ func makeCommand(t *rig.TB, dir, name string, args ...string) *exec.Cmd {
 	}
 	cmd := exec.CommandContext(t.Context(), name, args...)
 	if _, err := exec.LookPath(name); err != nil {
-		t.Fatalf("%v (make bench ONLY=native-speed installs it)", err)
+		t.Fatalf("%v (make setup-native installs it)", err)
 	}
 	cmd.Dir, cmd.Env = dir, []string{"PATH=" + os.Getenv("PATH"), "TMPDIR=" + dir, "LC_ALL=C", "PGHOST=" + dir, "PGUSER=postgres"}
 	return cmd

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"colod/bench/internal/ratio"
 	"colod/bench/report"
 )
 
@@ -69,7 +70,7 @@ func (r *runner) addPauses(title, system string, pauses []float64, share, bytes 
 // summarize makes the result, with the figures that are wanted.
 func (r *runner) summarize() *report.Result {
 	res := &report.Result{
-		Name: "native-speed", Title: "Programs at native speed (modelled)", Rounds: r.RoundsOr(1, 1),
+		Name: "native-speed", Title: "Programs at native speed (modelled)", Rounds: r.RoundsOr(3, 1),
 		How: []string{
 			"All figures are modelled, except for the columns " + measured + " and " + unprotected + ". Each program runs natively on one processor, in the turns that the controller chooses. " +
 				"Its changed pages go through this tree's coder. A pause is computed from the pages, the coder's processor time and the bytes on the wire, with a core for each process.",
@@ -92,11 +93,13 @@ func (r *runner) summarize() *report.Result {
 		// A quick run ends within the first short turns, which any burst gets.
 		if f, ok := res.Find(nameCase(l, 1), current, pausedShare.name); ok && l.isJudged && !r.Quick {
 			res.AtMost(nameCase(l, 1)+": "+f.Name+" (modelled)", mostPaused, f.Median, f.Unit)
+			ratio.MarkLast(res, len(f.Rounds))
 		}
 	}
 	for _, s := range services {
 		if f, ok := res.Find(s.title, current, throughputShare.name); ok {
 			res.AtLeast(s.title+": "+f.Name+" (modelled)", s.wanted, f.Median, f.Unit)
+			ratio.MarkLast(res, len(f.Rounds))
 		}
 	}
 	return res

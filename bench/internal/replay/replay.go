@@ -8,6 +8,7 @@ import (
 	"math"
 	"runtime"
 
+	"colod/bench/internal/ratio"
 	"colod/bench/report"
 	"colod/bench/rig"
 )
@@ -60,58 +61,67 @@ func measureDesign(ctx context.Context, d design, g *guest, tries int) (pauses, 
 
 // Run returns the result "replay". It needs no VM and no privileges.
 func Run(ctx context.Context, opt rig.Options) ([]*report.Result, error) {
-	tries := opt.RoundsOr(10, 1)
+	rounds, tries := opt.RoundsOr(3, 1), 3
+	if opt.Quick {
+		tries = 1
+	}
 	result := &report.Result{
-		Name: "replay", Title: "Pause for 24 MiB (modelled)", Rounds: 1,
+		Name: "replay", Title: "Pause for 24 MiB (modelled)", Rounds: rounds,
 		How: []string{fmt.Sprintf("Checkpoints go through the relays' coder. Each call's processor time is put on a simulated clock, with a core "+
-			"for each goroutine and each QEMU. Sockets, TLS and QEMU cost constants from profiles. Each figure is the shortest of %d checkpoints. "+
+			"for each goroutine and each QEMU. Sockets, TLS and QEMU cost constants from profiles. A round's figure is the shortest of %d checkpoints. "+
 			"The pause is that of the manner that the relay settles on: coded or whole pages.", tries)},
 		Limits: []string{"The load is steady, its pages do not compress, and equal pages are at equal addresses. " +
 			"Hosts with fewer than three free cores for a relay take longer."},
 	}
 	for _, l := range []load{hasPages, lacksPages, smallChanges} {
-		g, all := newGuest(l, checkpointSize), map[design]pauses{}
-		for _, d := range []design{{serial: true}, {}, {whole: true, serial: true}, {whole: true}} {
-			n := tries
-			if d.whole { // all costs are constants
-				n = 1
-			}
-			var err error
-			if all[d], err = measureDesign(ctx, d, g, n); err != nil {
-				return nil, err
+		g, all := newGuest(l, checkpointSize), make([]map[design]pauses, rounds)
+		for round := range all {
+			all[round] = map[design]pauses{}
+			for _, d := range []design{{serial: true}, {}, {whole: true, serial: true}, {whole: true}} {
+				n := tries
+				if d.whole { // all costs are constants
+					n = 1
+				}
+				var err error
+				if all[round][d], err = measureDesign(ctx, d, g, n); err != nil {
+					return nil, err
+				}
 			}
 		}
-		for i, gbit := range rates {
-			addCase(result, g, gbit, func(d design) float64 { return all[d][i] })
+		for rate := range rates {
+			addCase(result, g, rate, all)
 		}
 	}
 	return []*report.Result{result}, nil
 }
 
-func addCase(result *report.Result, g *guest, gbit float64, pauseOf func(design) float64) {
+// addCase adds the pauses of all rounds at one of rates.
+func addCase(result *report.Result, g *guest, rate int, rounds []map[design]pauses) {
+	gbit := rates[rate]
 	name := fmt.Sprintf("%s, %g Gbit/s", g.name, gbit)
 	sheet := report.NewSheet(name, qemuTLS, qemuPlain, earlier, present)
-	own := measureOwnChannel(len(g.stream), gbit, true)
-	sheet.Add(qemuTLS, pauseFigure, "ms", "less", own)
-	sheet.Add(qemuPlain, pauseFigure, "ms", "less", measureOwnChannel(len(g.stream), gbit, false))
-	addRelays := func(system string, serial bool) float64 {
-		coded, whole := pauseOf(design{serial: serial}), pauseOf(design{serial: serial, whole: true})
-		chosen := min(coded, whole)
-		if serial && g.equal { // it does not try whole pages while digests find some
-			chosen = coded
+	for _, round := range rounds {
+		sheet.Add(qemuTLS, pauseFigure, "ms", "less", measureOwnChannel(len(g.stream), gbit, true))
+		sheet.Add(qemuPlain, pauseFigure, "ms", "less", measureOwnChannel(len(g.stream), gbit, false))
+		for _, system := range []string{earlier, present} {
+			serial := system == earlier
+			coded, whole := round[design{serial: serial}][rate], round[design{serial: serial, whole: true}][rate]
+			chosen := min(coded, whole)
+			if serial && g.equal { // it does not try whole pages while digests find some
+				chosen = coded
+			}
+			sheet.Add(system, pauseFigure, "ms", "less", chosen)
+			sheet.Add(system, "coded", "ms", "less", coded)
+			sheet.Add(system, "whole pages", "ms", "less", whole)
 		}
-		sheet.Add(system, pauseFigure, "ms", "less", chosen)
-		sheet.Add(system, "coded", "ms", "less", coded)
-		sheet.Add(system, "whole pages", "ms", "less", whole)
-		return chosen
 	}
-	addRelays(earlier, true)
-	pause := addRelays(present, false)
 	result.Cases = append(result.Cases, sheet.Case())
+	pause, _ := result.Find(name, present, pauseFigure)
 	if want, ok := map[load]float64{hasPages: 23, lacksPages: 35}[g.load]; ok && gbit == 10 {
-		result.AtMost("pause, "+name, want, pause, "ms")
+		result.AtMost("pause, "+name, want, pause.Median, "ms")
 	}
 	if g.load == lacksPages { // the case in which colod saves nothing
-		result.AtMost("pause beside QEMU's own channel with TLS, "+name, 1, pause/own, "times")
+		result.AtMost("pause beside QEMU's own channel with TLS, "+name, 1, pause.Ratio, "times")
+		ratio.MarkLast(result, len(rounds))
 	}
 }

@@ -1,0 +1,37 @@
+package main
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+
+	"colod/bench/report"
+	"colod/bench/rig"
+	"colod/internal/test/must"
+)
+
+// TestPartJoinsResults: a whole run replaces the tables of an earlier one, and a part adds to them.
+func TestPartJoinsResults(t *testing.T) {
+	dir := t.TempDir()
+	old := &report.Result{Schema: report.Schema, Name: "old", Table: 1, Machine: report.Machine{Revision: "another"}}
+	must.OK(t, old.Write(dir))
+	if err := checkRevision(dir); err == nil || !strings.Contains(err.Error(), "revision another") {
+		t.Errorf("a part beside results of another revision: %v", err)
+	}
+	for _, name := range []string{"whole", "part"} {
+		b := rig.Benchmark{Run: func(context.Context, rig.Options) ([]*report.Result, error) {
+			return []*report.Result{{Name: name, Table: 1}}, nil
+		}}
+		must.OK(t, measure(t.Context(), b, rig.Options{}, dir, name == "whole"))
+	}
+	results, err := report.Read(dir)
+	must.OK(t, err)
+	var names []string
+	for _, r := range results {
+		names = append(names, r.Name)
+	}
+	if !slices.Equal(names, []string{"part", "whole"}) {
+		t.Errorf("results: %v", names)
+	}
+}

@@ -1,0 +1,193 @@
+package parts
+
+import (
+	"context"
+	"time"
+
+	"colod/bench/colocompare"
+	"colod/bench/datapath"
+	"colod/bench/internal/diskwrites"
+	"colod/bench/internal/nativespeed"
+	"colod/bench/report"
+	"colod/bench/rig"
+	"colod/bench/scale"
+)
+
+// plan has the most important parts first. The models come last, because they depend least on a quiet machine.
+var plan = []part{
+	{"loads", 520 * time.Second, choose(scale.Benchmark, "loads", ""), nil},
+	{"recovery", 270 * time.Second, choose(scale.Benchmark, "recovery,disks", ""), nil},
+	{"answers", 220 * time.Second, choose(scale.Benchmark, "answers,pauses", ""), nil},
+	{"disk-writes", 360 * time.Second, choose(diskwrites.Benchmark, "scattered,bulk-direct,bulk-cached,reprotect,raw,ext4", "native,qemu,qemu-250,colod"), []table{bulkTable, scatteredTable}},
+	{"disk-sizes", 100 * time.Second, choose(diskwrites.Benchmark, "idle-pause,raw,ext4", "qemu,colod"), []table{sizesTable}},
+	{"comparator", 90 * time.Second, measureComparator, []table{comparatorTable}},
+	{"data-path", 60 * time.Second, measureDataPath, []table{bytesTable, requestsTable}},
+	{"large-checkpoint", 50 * time.Second, choose(nativespeed.Benchmark, "replay", ""), []table{largeTable}},
+	{"native-speed", 240 * time.Second, choose(nativespeed.Benchmark, "java,xz,redis-counter,postgresql-rows", ""), []table{priceTable, throughputTable}},
+}
+
+// choose runs some cases and systems of a benchmark.
+func choose(b rig.Benchmark, cases, systems string) func(context.Context, rig.Options) ([]*report.Result, error) {
+	return func(ctx context.Context, o rig.Options) ([]*report.Result, error) {
+		if o.Case, o.System = cases, systems; b.Name != scale.Benchmark.Name {
+			o.Base = "" // only its tables have a line for an earlier release
+		}
+		return b.Run(ctx, o)
+	}
+}
+
+func measureComparator(ctx context.Context, o rig.Options) ([]*report.Result, error) {
+	r, err := colocompare.Run(ctx, colocompare.Options{Rounds: o.RoundsOr(3, 1), Each: o.EachOr(300*time.Millisecond, 50*time.Millisecond), Frames: 16384, Log: o.Log})
+	return []*report.Result{r}, err
+}
+
+func measureDataPath(ctx context.Context, o rig.Options) ([]*report.Result, error) {
+	r, err := datapath.Run(ctx, datapath.Options{Rounds: o.RoundsOr(3, 1), Each: o.EachOr(time.Second, 300*time.Millisecond), Only: "down,up,down-1g,tcp-rr,http", Log: o.Log})
+	return []*report.Result{r}, err
+}
+
+var (
+	colod       = system{"colod", "colod"}
+	qemu        = system{"qemu", "QEMU"}
+	diskSystems = []system{colod, qemu, {"qemu-250", "QEMU-250"}, {"native", "unprotected"}}
+	pathSystems = []system{{"lockstep", "colod"}, {"kernel", "kernel"}}
+)
+
+const (
+	direct = "Bulk write with O_DIRECT"
+	cached = "Bulk write through"
+	single = "Scattered synced writes, later"
+)
+
+var sizesTable = table{
+	place: 0, name: "disk-sizes", title: "Least pause by the size of the disks",
+	how:     "The VM is idle. Each round requests 12 checkpoints. In this and the next two tables, images are raw on ext4, the wire has no limit, and QEMU's state takes a unix socket, which does not stall.",
+	systems: []system{colod, qemu},
+	rows: []row{{"idle", []cell{
+		{"64 MiB", "Idle", "least pause with 64 MiB"}, {"64 GiB", "Idle", "least pause with 64 GiB"},
+		{"2 TiB", "Idle", "least pause with 2 TiB"}, {"four of 100 GiB", "Idle", "least pause with four disks of 100 GiB"},
+	}}},
+	goals: []goal{
+		{"pause with 64 GiB, of 64 MiB", []string{"pause with 64 GiB"}},
+		{"with 2 TiB", []string{"pause with 2 TiB"}},
+		{"with four of 100 GiB", []string{"pause with four"}},
+	},
+}
+
+var bulkTable = table{
+	place: 1, name: "bulk-writes", title: "Bulk writes to a disk",
+	how:     "The VM writes 1 GiB without a sync: *direct*, or *cached* in its page cache. A checkpoint ends each round. QEMU and the unprotected VM only fill the host's page cache.",
+	systems: diskSystems,
+	rows: []row{{"1 GiB", []cell{
+		{"direct: longest wait", direct, "a client's longest wait"}, {"direct: rate", direct, "rate"},
+		{"cached: longest wait", cached, "a client's longest wait"}, {"cached: rate", cached, "rate"},
+	}}},
+	goals: []goal{
+		{"direct: longest wait", []string{direct, "longest wait"}}, {"cached: longest wait", []string{cached, "longest wait"}},
+		{"direct: rate, of unprotected", []string{direct, ": rate"}}, {"cached: rate, of unprotected", []string{cached, ": rate"}},
+	},
+}
+
+var scatteredTable = table{
+	place: 2, name: "scattered-writes", title: "Scattered writes to a disk",
+	how:     "The VM writes and syncs 4 KiB at a time, scattered over 4 GiB. Syncs on both hosts and processor time are per write. At last the primary's QEMU is killed under these writes.",
+	systems: diskSystems,
+	rows: []row{{"4 KiB", []cell{
+		{"latency", single, "mean latency"}, {"syncs", single, "syncs on both hosts per write"}, {"busiest thread", single, "busiest thread per write"},
+		{"8 writers", "Scattered synced writes, 8", "writes"}, {"until protected", "Takeover", "until protected"},
+	}}},
+	goals: []goal{{"syncs per write", []string{single, "syncs on"}}, {"busiest thread", []string{single, "busiest"}}},
+}
+
+var priceTable = table{
+	place: 3, name: "price-limit", title: "The price limit at native speed (modelled)",
+	how: "Real programs run natively for 21 s, in the turns that colod's controller chooses. Their changed pages go through its coder, and each pause is modelled for 1 Gbit/s. " +
+		"The first second has short turns, so a longer run loses less.",
+	systems: []system{colod, {"max_pause: 0s", "no `max_pause`"}},
+	rows:    []row{makePriceRow("Java", "Java that makes garbage"), makePriceRow("xz", "xz -6")},
+	goals:   []goal{{"Java: time paused, modelled", []string{"Java"}}, {"xz: time paused, modelled", []string{"xz"}}},
+}
+
+func makePriceRow(title, load string) row {
+	load += ", 1 Gbit/s"
+	return row{title, []cell{{"modelled time paused", load, "time paused"}, {"modelled longest pause", load, "longest pause"}}}
+}
+
+var throughputTable = table{
+	place: 4, name: "throughput", title: "Databases at native speed (modelled)",
+	how: "Eight clients share one counter, or four rows, so the copies differ. Only the modelled pauses count. " +
+		"The differences are not measured in this run: they are stored counts of earlier revisions with emulated VMs.",
+	systems: []system{colod},
+	rows:    []row{makeThroughputRow("redis"), makeThroughputRow("PostgreSQL")},
+	goals:   []goal{{"redis, of unprotected, modelled", []string{"redis"}}, {"PostgreSQL, of unprotected, modelled", []string{"PostgreSQL"}}},
+}
+
+func makeThroughputRow(server string) row {
+	return row{server, []cell{
+		{"differences per 100", server, "differences per 100 operations, on a real pair"},
+		{"modelled operations", server, "operations"}, {"of unprotected", server, "throughput, of unprotected"},
+	}}
+}
+
+var largeTable = table{
+	place: 5, name: "large-checkpoint", title: "The pause for 24 MiB (modelled)",
+	how: "The secondary *has* the new pages, or *lacks* them. They go through the real coder, on a simulated clock with a core for each thread. " +
+		"The costs of sockets, TLS and QEMU are constants. No real pair has confirmed this model above 1 Gbit/s.",
+	systems: []system{colod, {"QEMU, no TLS", "QEMU"}, {"QEMU, TLS", "QEMU, TLS"}},
+	rows:    []row{makeLargeRow("has", "new pages that the secondary has"), makeLargeRow("lacks", "new pages that it lacks")},
+	goals: []goal{
+		{"has, 10 Gbit/s, modelled", []string{"pause, new pages that the"}}, {"lacks, 10 Gbit/s, modelled", []string{"pause, new pages that it"}},
+		{"lacks, 1 Gbit/s, of QEMU with TLS, modelled", []string{"beside", " 1 Gbit/s"}},
+		{"the same, 10 Gbit/s, modelled", []string{"beside", " 10 Gbit/s"}}, {"the same, 25 Gbit/s, modelled", []string{"beside", " 25 Gbit/s"}},
+	},
+}
+
+func makeLargeRow(title, load string) row {
+	r := row{title: title}
+	for _, rate := range []string{"1 Gbit/s", "10 Gbit/s", "25 Gbit/s"} {
+		r.cells = append(r.cells, cell{rate, load + ", " + rate, "pause"})
+	}
+	return r
+}
+
+var comparatorTable = table{
+	place: 6, name: "comparator", title: "The comparator beside colo-compare",
+	how:     "No VM runs. Both get the same traces of two equal copies, so each checkpoint that they ask for is false. The wanted figures cover all 13 traces.",
+	systems: []system{colod, {"QEMU", "QEMU"}},
+	rows: []row{
+		makeComparatorRow("TCP, 1 flow", "tcp-1448-1:"), makeComparatorRow("TCP, 1,000 flows reordered", "tcp-order:"), makeComparatorRow("small UDP, 1 flow", "udp-64-1:"),
+	},
+	goals: []goal{{"frames per core, of QEMU, worst trace", []string{"least ratio"}}, {"false checkpoints", []string{"false checkpoints"}}},
+}
+
+func makeComparatorRow(title, trace string) row {
+	return row{title, []cell{{"frames per core", trace, "frames per CPU second"}, {"false checkpoints per million", trace, "checkpoints asked for per million frames"}}}
+}
+
+var bytesTable = table{
+	place: 7, name: "data-path", title: "Bulk traffic through the data path",
+	how: "Network namespaces stand in for the VMs, and the wire has no limit. *Kernel* forwards without colod. " +
+		"*Per core* divides by the processor time of the busier host's data path. The plain rates are bounded by this machine, which runs everything.",
+	systems: pathSystems,
+	rows:    []row{makeBytesRow("download", "down:"), makeBytesRow("upload", "up:")},
+	goals: []goal{
+		{"download, of kernel", []string{"download, 1 connection:"}}, {"upload, of kernel", []string{"upload, 1 connection:"}},
+		{"download at 1 Gbit/s, of kernel", []string{"download", "line of 1 Gbit/s"}},
+	},
+}
+
+func makeBytesRow(title, load string) row {
+	return row{title, []cell{{"throughput", load, "throughput"}, {"per core", load, "throughput per core"}}}
+}
+
+var requestsTable = table{
+	place: 8, name: "requests", title: "Requests through the data path",
+	how:     "One client exchanges a byte over TCP, or 16 clients fetch 10 KiB over HTTP.",
+	systems: pathSystems,
+	rows:    []row{makeRequestsRow("TCP", "tcp-rr:"), makeRequestsRow("HTTP", "http:")},
+	goals:   []goal{{"TCP: added to the median", []string{"TCP request", "p50 added"}}, {"TCP: p99", []string{"TCP request", "p99"}}},
+}
+
+func makeRequestsRow(title, load string) row {
+	return row{title, []cell{{"requests", load, "operations"}, {"per core", load, "operations per core"}, {"median", load, "p50"}}}
+}
