@@ -84,6 +84,8 @@ type Node struct {
 	facts atomic.Pointer[platform.HostFacts]
 	audit *audit.Log
 
+	timeline *sharedTimeline
+
 	fallbacks *fallback.Set // of the host; in ctx
 
 	mu      sync.RWMutex
@@ -198,6 +200,7 @@ func (n *Node) open() error {
 		}
 	}
 	n.audit = audit.Open(filepath.Join(n.cfg.StateDir, "audit.log"), n.cfg.Node, n.log)
+	n.timeline = openTimeline(n)
 	n.sup = supervise.Start(n.log)
 	n.server, err = server.Open(server.Options{
 		Node: guardedNode{n}, Config: n.cfg, Version: n.opt.Version, Since: n.start, Identity: n.id, Audit: n.audit, Supervision: n.sup, Log: n.log,
@@ -230,7 +233,7 @@ func (n *Node) open() error {
 	n.listener.Serve()
 	n.server.Serve()
 	n.roster.Start()
-	for _, job := range []func(){n.tellFacts, n.keepRegistry, n.watchCertificates, func() { n.trial.Keep(n.ctx) }} {
+	for _, job := range []func(){n.tellFacts, n.timeline.catchUp, n.keepRegistry, n.watchCertificates, func() { n.trial.Keep(n.ctx) }} {
 		n.work.Go(job)
 	}
 	return nil
@@ -238,7 +241,7 @@ func (n *Node) open() error {
 
 func (n *Node) newDriver(p *config.Pair, boot uint64) (*driver.Driver, error) {
 	return driver.New(driver.Options{
-		Pair: p, Node: n.cfg, Platform: n.opt.Platform, Arbiter: n.arb, Identity: n.id, Network: n, Boot: boot,
+		Pair: p, Node: n.cfg, Platform: n.opt.Platform, Arbiter: n.arb, Identity: n.id, Network: driverNetwork{n}, Boot: boot,
 		IsNightly:  func() bool { return n.roster.Applied().Backup.To != "" },
 		VMIdentity: func() *vmid.VMIdentity { return n.roster.VMIdentity(p.Name) },
 		Log:        n.log, Publish: n.publish, Audit: n.audit, Supervision: n.sup, Outside: n.Registry() != nil && !trial.Is(p.Name),
@@ -320,6 +323,9 @@ func (n *Node) close() error {
 	}
 	if n.server != nil {
 		errs = append(errs, n.server.Close())
+	}
+	if n.timeline != nil {
+		errs = append(errs, n.timeline.book.Close())
 	}
 	if n.arb != nil && n.opt.Arbiter == nil {
 		errs = append(errs, n.arb.Close())

@@ -13,6 +13,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
 	"colod/coordinator/internal/installation"
+	"colod/coordinator/internal/logbook"
 	"colod/coordinator/notify"
 	"colod/coordinator/pair"
 	"colod/coordinator/peer"
@@ -53,6 +54,8 @@ type facts struct {
 	TimeLost map[string]time.Duration `json:"time_lost,omitempty"`
 	// Site is the digest of the node's description of the site.
 	Site string `json:"site,omitempty"`
+	// Timeline is the digest of the node's timeline.
+	Timeline string `json:"timeline,omitempty"`
 	// Fallbacks are those of the VMs there, by pair.
 	Fallbacks map[string]pairFallbacks `json:"fallbacks,omitempty"`
 }
@@ -113,7 +116,7 @@ func (n *Node) peerUp(name string) {
 	n.log.Info().Str("peer", name).Msg("connected with the other node")
 	n.setUp(name, true)
 	// The views come a moment later: they wait for the pairs' loops, and the word that this node is lost must not wait for those.
-	n.Send(name, peer.NodeItself, factsKind, facts{Node: n.entry(), Tries: true, Site: n.roster.Digest()})
+	n.Send(name, peer.NodeItself, factsKind, facts{Node: n.entry(), Tries: true, Site: n.roster.Digest(), Timeline: n.timeline.book.Digest()})
 	select {
 	case n.met <- struct{}{}:
 	default:
@@ -217,6 +220,9 @@ func (n *Node) IfUp(name string, fn func()) {
 // nodeMessage takes a message that is about the node itself. Kinds that are
 // not known are of a newer colod.
 func (n *Node) nodeMessage(from, kind string, body []byte) {
+	if kind == logbook.Kind {
+		n.timeline.takeEntry(from, body)
+	}
 	if kind != factsKind {
 		return
 	}
@@ -225,6 +231,7 @@ func (n *Node) nodeMessage(from, kind string, body []byte) {
 		n.log.Warn().Str("peer", from).Err(err).Msg("the other node's description of itself cannot be read")
 		return
 	}
+	n.timeline.compareDigest(from, f.Timeline)
 	n.notifier.Load().Heard(f.Told)
 	for name, lost := range f.TimeLost {
 		if d := n.Driver(name); d != nil {
@@ -252,6 +259,7 @@ func (n *Node) sendFacts(to string) {
 			f.TimeLost[d.Name()] = lost
 		}
 	}
+	f.Timeline = n.timeline.book.Digest()
 	n.Send(to, peer.NodeItself, factsKind, f)
 }
 

@@ -22,14 +22,22 @@ func (n *Node) PairNames() []string { return n.roster.PairNames() }
 
 // Reload reads the configuration file and applies what has changed. Edits of keys that the hosts have in
 // common reach the other hosts too. After an error nothing has changed.
-func (n *Node) Reload(by string) (api.ReloadAnswer, error) { return n.roster.Reload(by) }
+func (n *Node) Reload(by string) (api.ReloadAnswer, error) {
+	a, err := n.roster.Reload(by)
+	n.timeline.recordReload(a.Changes)
+	return a, err
+}
 
 // Site returns the newest description that this node can get.
 func (n *Node) Site(ctx context.Context) api.Site { return n.roster.Site(ctx) }
 
 // ChangeSite has the connected hosts check a change, orders it through the arbiter, and has it applied.
 func (n *Node) ChangeSite(ctx context.Context, q *api.SiteChange, by string, atSocket bool) (*api.SiteAnswer, error) {
-	return n.roster.ChangeSite(ctx, q, by, atSocket)
+	a, err := n.roster.ChangeSite(ctx, q, by, atSocket)
+	if err == nil {
+		n.timeline.recordChange(q.Pair, a.Changed)
+	}
+	return a, err
 }
 
 // ExchangeSite answers another node that sends its description of the site.

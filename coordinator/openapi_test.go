@@ -33,6 +33,7 @@ import (
 	"colod/coordinator/server"
 	"colod/internal/divergence/report"
 	"colod/internal/test/must"
+	"colod/internal/util/timeline"
 )
 
 var update = flag.Bool("update", false, "write what is made from the code in docs/reference/openapi.yaml")
@@ -56,6 +57,7 @@ var apiTypes = map[string]any{
 	"BackupMachine": api.BackupMachine{}, "BackupOutcome": api.BackupOutcome{}, "RestoreRequest": api.RestoreRequest{},
 	"Snapshot": api.Snapshot{}, "SnapshotRequest": api.SnapshotRequest{}, "RollbackRequest": api.RollbackRequest{}, "SnapshotAnswer": api.SnapshotAnswer{},
 	"DiskResized": api.DiskResized{}, "VerifyRequest": api.VerifyRequest{}, "VerifyAnswer": api.VerifyAnswer{},
+	"Timeline": timeline.List{}, "TimelineEntry": timeline.Entry{},
 	"Overview": api.Overview{}, "GuestDetails": api.GuestDetails{},
 	"TrialRequest": api.TrialRequest{}, "TrialLook": api.TrialLook{}, "Trial": api.Trial{},
 	"StopRequest": struct {
@@ -84,7 +86,7 @@ type schemas struct {
 func newSchemas(t *testing.T) *schemas {
 	t.Helper()
 	s := &schemas{names: map[reflect.Type]string{}, done: map[string]string{}, docs: map[string]string{}}
-	for _, dir := range []string{"api", "config", "metrics", "registry", "placement", "heartbeat", "../internal/util/fallback", "../internal/divergence/report", "../internal/util/vmid", "../internal/util/verdict"} {
+	for _, dir := range []string{"api", "config", "metrics", "registry", "placement", "heartbeat", "../internal/util/fallback", "../internal/divergence/report", "../internal/util/vmid", "../internal/util/timeline", "../internal/util/verdict"} {
 		files, err := filepath.Glob(filepath.Join(dir, "*.go"))
 		must.OK(t, err)
 		for _, f := range files {
@@ -516,6 +518,8 @@ func TestOpenAPIAnswers(t *testing.T) {
 	get("/v1/overview/g/details?node=nobody", "/v1/overview/{name}/details", 503)
 	get("/v1/cluster", "/v1/cluster", 200)
 	get("/v1/events?follow=false&since=all", "/v1/events", 200)
+	get("/v1/timeline?since=1d&limit=5", "/v1/timeline", 200)
+	get("/v1/timeline?limit=0", "/v1/timeline", 400)
 	get("/v1/events?follow=perhaps", "/v1/events", 400)
 	get("/v1/events?since=yesterday", "/v1/events", 400)
 	get("/metrics", "/metrics", 200)

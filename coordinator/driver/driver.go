@@ -107,6 +107,7 @@ type Driver struct {
 	fallbacks   *fallback.Set // in the contexts of the driver and of its sessions
 	supervision *supervise.Pair
 	versions    versions.Judge // loop only
+	teller      teller
 
 	// Parts that the node uses as well. They are set before New returns.
 	Peers    Peers
@@ -165,6 +166,7 @@ func New(o Options) (*Driver, error) {
 	}
 	d.fallbacks = fallback.NewSet(d.log)
 	d.ctx, d.cancel = context.WithCancel(d.fallbacks.Attach(context.Background()))
+	d.teller.open(d)
 	d.stats.Init()
 	d.cards = guestnet.NewCards(plat, cfg, d.log, d.onProxy)
 	d.data = d.cards.Data()
@@ -234,6 +236,7 @@ func (d *Driver) step(ev pair.Event) {
 	d.judgeVersions(ev)
 	actions := d.loop.machine.Step(ev)
 	d.saveHistory()
+	d.teller.narrate(ev, actions)
 	for _, a := range actions {
 		d.act(a)
 	}

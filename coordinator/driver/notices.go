@@ -2,6 +2,7 @@ package driver
 
 import (
 	"slices"
+	"time"
 
 	"colod/coordinator/internal/notice"
 	"colod/coordinator/internal/versions"
@@ -21,6 +22,10 @@ func (d *Driver) sendNotice(s *protection, n notice.Notice) {
 // takeNotice is called on the connection's goroutine, so that a reboot is known before its checkpoint.
 func (d *Driver) takeNotice(from string, body []byte) error {
 	n, err := notice.Decode(body)
+	if err == nil && n.Cause != "" { // the session may have ended here already
+		now := time.Now()
+		d.loop.box.post(func() { d.teller.narrator.TakeCause(now, from, n.Session, n.Cause) })
+	}
 	s, h := d.Sessions.shared.Load(), d.vm.Load()
 	if err != nil || s == nil || h == nil || s.With != from || s.Name != n.Session {
 		return err

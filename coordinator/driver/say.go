@@ -4,14 +4,81 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/coordinator/internal/narrator"
+	"colod/coordinator/internal/notice"
+	"colod/coordinator/pair"
+	"colod/internal/util/timeline"
 )
 
+// timelineKeeper is a Network that keeps a timeline.
+type timelineKeeper interface {
+	Record(time.Time, timeline.Fact)
+	IsSilent(host string) bool
+	FindLastHeartbeat(host string) time.Time
+}
+
+// teller is the part of a driver that writes events which are no changes of state. It runs on the loop.
+type teller struct {
+	d        *Driver
+	keeper   timelineKeeper // may be nil
+	narrator narrator.Narrator
+}
+
 // say makes an event of something that is no change of the pair's state, on the loop.
-func (d *Driver) say(reason string) {
+func (d *Driver) say(text string) {
+	d.teller.tell(timeline.Fact{Kind: timeline.Note, Detail: text}, text)
+}
+
+// tell is say for something that has a sentence of its own in the timeline.
+func (t *teller) tell(f timeline.Fact, reason string) {
+	d := t.d
 	d.log.Info().Msg(reason)
-	state := d.loop.machine.State().String()
+	now, state := time.Now(), d.loop.machine.State().String()
+	if t.keeper != nil {
+		f.VM, f.Host = d.cfg.Name, d.node
+		t.keeper.Record(now, f)
+	}
 	d.publish(api.Event{
-		Time: time.Now(), Pair: d.cfg.Name, From: state, State: state, Role: d.loop.machine.Role().String(),
+		Time: now, Pair: d.cfg.Name, From: state, State: state, Role: d.loop.machine.Role().String(),
 		Generation: d.loop.machine.Record().Generation, Reason: reason,
 	}, false)
+}
+
+// open must be called before the driver's context is given to its parts.
+func (t *teller) open(d *Driver) {
+	t.d = d
+	d.ctx = timeline.Attach(d.ctx, func(f timeline.Fact, raw string) { d.loop.box.post(func() { t.tell(f, raw) }) })
+	if t.keeper, _ = d.network.(timelineKeeper); t.keeper != nil {
+		t.narrator.VM, t.narrator.Self, t.narrator.IsSilent = d.cfg.Name, d.node, t.keeper.IsSilent
+	}
+}
+
+// narrate writes the sentences for a step of the machine. It runs before the step's actions, so that
+// the other host has the cause of a loss before it learns of the loss.
+func (t *teller) narrate(ev pair.Event, actions []pair.Action) {
+	d := t.d
+	if t.keeper == nil {
+		return
+	}
+	now, m := time.Now(), d.loop.machine
+	for _, f := range t.narrator.Step(now, m, ev, actions) {
+		t.keeper.Record(now, f)
+	}
+	for _, a := range actions {
+		if send, ok := a.(pair.Send); ok {
+			if session, cause := t.narrator.ExplainLoss(m, ev, send.Msg); cause != "" && d.network.Offers(send.To, notice.Offer) {
+				d.network.Send(send.To, d.cfg.Name, notice.Kind, notice.Notice{Session: session, Cause: cause})
+			}
+		}
+	}
+	if down, ok := ev.(pair.PeerDown); ok {
+		d.watchers.Go(func() { // a takeover must not wait for the heartbeat process
+			last := t.keeper.FindLastHeartbeat(down.Peer)
+			d.loop.box.post(func() {
+				if f, at, ok := t.narrator.TakeSilence(down.Peer, last); ok {
+					t.keeper.Record(at, f)
+				}
+			})
+		})
+	}
 }

@@ -175,6 +175,7 @@ func (s *Server) newNodes() *nodes {
 	s.primaryRoutes(mux.HandleFunc)
 	mux.HandleFunc("POST /v1/pairs/{name}/backup/outcome", s.ofPair(s.noteOtherBackup))
 	s.overviewRoutes(mux.HandleFunc)
+	mux.HandleFunc("GET /v1/timeline", s.serveTimeline)
 	mux.HandleFunc("POST /v1/witness", s.answerWitness)
 	mux.HandleFunc("POST /v1/site/exchange", s.exchangeSite)
 	mux.HandleFunc("GET /v1/pairs/{name}/description", s.ofPair(s.describe))

@@ -56,6 +56,7 @@ func (s *Server) Routes() *routes {
 	s.primaryRoutes(mux.HandleFunc)
 	s.overviewRoutes(mux.HandleFunc)
 	mux.HandleFunc("GET /v1/events", s.events)
+	mux.HandleFunc("GET /v1/timeline", s.serveTimeline)
 	mux.HandleFunc("GET /v1/pairs/{name}/series", s.points)
 	mux.HandleFunc("GET /v1/pairs/{name}/checkpoints", s.ofPair(s.checkpoints))
 	mux.HandleFunc("GET /v1/pairs/{name}/crashes/{id}/{file}", s.ofPair(s.crashFile))

@@ -11,6 +11,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
+	"colod/internal/util/timeline"
 	"colod/internal/util/wiretext"
 	"colod/qmp"
 	"colod/qmp/disk"
@@ -302,7 +303,8 @@ func (r *Requests) exchange(ctx context.Context, back *disk.Rollback) (err error
 		return stopped
 	}
 	if err == nil {
-		r.Say("the guest's disks were set back to " + back.Origin() + "; those that were replaced are snapshot " + back.Kept.Name)
+		timeline.Tell(r.Ctx, timeline.Fact{Kind: timeline.RolledBack, Detail: back.Origin() + " (the replaced disks are snapshot " + back.Kept.Name + ")"},
+			"the guest's disks were set back to "+back.Origin()+"; those that were replaced are snapshot "+back.Kept.Name)
 	}
 	return err
 }

@@ -33,6 +33,7 @@ func (k *Disks) enlarge(ctx context.Context, vm *platform.Running, q *qmp.Monito
 		vm.Aside()
 	})
 	for _, g := range grown {
+		// Released scripts look for these words in colod events.
 		k.Say(fmt.Sprintf("disk %d of the running guest was enlarged from %s to %s", g.Disk, config.Size(g.From), config.Size(g.To)))
 	}
 	if errors.Is(err, disk.ErrPaused) {

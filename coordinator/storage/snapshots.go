@@ -15,6 +15,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/internal/sys/netconn"
+	"colod/internal/util/timeline"
 	"colod/internal/util/vmid"
 	"colod/qmp/disk"
 )
@@ -142,7 +143,7 @@ func (r *Requests) Take(ctx context.Context, req api.SnapshotRequest, tell func(
 		r.Log.Warn().Err(err).Msg("the snapshot is not on the other node yet")
 		r.Go(func() { r.ShareLater(r.protected()) })
 	}
-	r.Say("snapshot " + s.Name + " of the " + held(&s) + " was taken")
+	timeline.Tell(r.Ctx, timeline.Fact{Kind: timeline.SnapshotTaken, Detail: s.Name}, "snapshot "+s.Name+" of the "+held(&s)+" was taken")
 	now, err := r.layout.Find(s.Name)
 	if err != nil {
 		return nil, err
@@ -267,7 +268,7 @@ func (r *Requests) Delete(ctx context.Context, name string) error {
 		r.Log.Warn().Err(err).Msg("the other node deletes the snapshot later")
 		r.Go(func() { r.ShareLater(r.protected()) })
 	}
-	r.Say("snapshot " + name + " was deleted")
+	timeline.Tell(r.Ctx, timeline.Fact{Kind: timeline.SnapshotDeleted, Detail: name}, "snapshot "+name+" was deleted")
 	return nil
 }
 

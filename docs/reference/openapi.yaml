@@ -380,6 +380,33 @@ paths:
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Error"}
+  /v1/timeline:
+    get:
+      operationId: timeline
+      tags: [look]
+      summary: What happened, in sentences
+      description: One entry for each thing that happened. The hosts exchange their entries, so all have the same list.
+      parameters:
+        - {name: since, in: query, description: "how far back - a duration such as 90m or 7d, a time, or all; without it, all", schema: {type: string}}
+        - {name: pair, in: query, description: "only of this VM", schema: {type: string}}
+        - {name: limit, in: query, description: "only so many of the newest", schema: {type: integer, minimum: 1}}
+        - {name: known, in: query, description: "the digest of an earlier answer; if it still holds, the answer has no entries", schema: {type: string}}
+      responses:
+        "200":
+          description: The entries.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Timeline"}
+        "400":
+          description: The request is wrong.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "401":
+          description: Nobody known calls (over TLS).
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
   /v1/audit:
     get:
       operationId: audit

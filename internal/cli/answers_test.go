@@ -20,7 +20,10 @@ func TestAnswers(t *testing.T) {
 		{"maintenance on g", "g: maintenance on; protected: ", ""},
 		{"maintenance off g", "g: maintenance off; protected: ", ""},
 		{"events gg", "", ""}, // a script sees that there are none
-		{"events g", "  g  ", ""},
+		{"events g", "  g started on a.\n", ""},
+		{"events g --raw", "  g  idle -> ", ""},
+		{"events g --json", `"from":"idle"`, ""},
+		{"events g --json --sentences", `"kind":"started"`, ""},
 	} {
 		var out, said bytes.Buffer
 		args := append(strings.Fields(c.line), "--socket", s.socket["a"])

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"colod/internal/util/lazyre"
+	"colod/internal/util/timeline"
 )
 
 const (
@@ -22,6 +23,8 @@ type Notice struct {
 	Session  string `json:"session"`
 	QEMU     string `json:"qemu,omitempty"`     // from the secondary: the version that it was launched with
 	Rebooted bool   `json:"rebooted,omitempty"` // from the primary: its guest was reset just now
+	// Cause is why the sender gives its copy of the VM up. It is for the timeline.
+	Cause timeline.Cause `json:"cause,omitempty"`
 }
 
 var version = lazyre.New(`^([0-9]{1,4}\.[0-9]{1,4}\.[0-9]{1,4})?$`)

@@ -1,0 +1,64 @@
+package logbook
+
+import (
+	"encoding/json"
+	"reflect"
+	"strconv"
+	"testing"
+	"time"
+
+	"colod/internal/test/must"
+	"colod/internal/util/timeline"
+)
+
+func open(t *testing.T, dir, host string) *Book {
+	b, err := Open(dir, host, func(timeline.Entry) {})
+	must.OK(t, err)
+	t.Cleanup(func() { b.Close() })
+	return b
+}
+
+// TestFullBooksConverge: hosts that were apart for long keep the same newest entries, also after a restart.
+func TestFullBooksConverge(t *testing.T) {
+	dir := t.TempDir()
+	a, b := open(t, t.TempDir(), "a"), open(t, dir, "b")
+	for i := range maxEntries + 100 {
+		a.Record(time.Unix(int64(1000+2*i), 0), timeline.Fact{Kind: timeline.Note, Detail: strconv.Itoa(i)})
+		if i%100 == 0 {
+			b.Record(time.Unix(int64(1001+2*i), 0), timeline.Fact{Kind: timeline.Paused})
+		}
+	}
+	fromA, fromB := a.All(), b.All()
+	a.Merge(fromB.Entries...)
+	b.Merge(fromA.Entries...)
+	must.OK(t, b.Close())
+	if got := open(t, dir, "b").All(); len(got.Entries) != maxEntries || !reflect.DeepEqual(got, a.All()) || got.Digest == fromA.Digest {
+		t.Errorf("b has %d entries and the digest %s, a has %s and had %s", len(got.Entries), got.Digest, a.Digest(), fromA.Digest)
+	}
+}
+
+func TestEffectFollowsCauseWithWrongClock(t *testing.T) {
+	a, b := open(t, t.TempDir(), "a"), open(t, t.TempDir(), "b")
+	a.Record(time.Unix(5000, 0), timeline.Fact{Kind: timeline.Protected})
+	b.Merge(a.All().Entries...)
+	b.Record(time.Unix(10, 0), timeline.Fact{Kind: timeline.Moved})
+	if got := b.Select("", time.Time{}).Entries; len(got) != 2 || got[1].Kind != timeline.Moved {
+		t.Errorf("%+v", got)
+	}
+}
+
+// FuzzDecode: what a host accepts, it can pass on.
+func FuzzDecode(f *testing.F) {
+	f.Add([]byte(`{"id":"x","order":1,"time":"2026-01-01T00:00:00Z","what":"web1 moved to b","replaces":["y"]}`))
+	f.Add([]byte(`{"id":"x","order":-1}`))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		e, err := Decode(body)
+		if err != nil {
+			return
+		}
+		again, err := json.Marshal(e)
+		must.OK(t, err)
+		_, err = Decode(again)
+		must.OK(t, err)
+	})
+}

@@ -1,0 +1,153 @@
+package narrator
+
+import (
+	"time"
+
+	"colod/coordinator/pair"
+	"colod/internal/util/timeline"
+)
+
+func isRequest(ev pair.Event) bool {
+	switch ev := ev.(type) {
+	case pair.Ask:
+		return true
+	case pair.Received:
+		_, ok := ev.Msg.(pair.Request)
+		return ok
+	}
+	return false
+}
+
+// ExplainLoss returns why this host gives its copy of the VM up, if msg is the first message that
+// says so. The other host is the author of the sentence, but only this one knows the cause.
+func (n *Narrator) ExplainLoss(m *pair.Machine, ev pair.Event, msg pair.Message) (session string, cause timeline.Cause) {
+	switch msg := msg.(type) {
+	case pair.PeerVMDied:
+		session, cause = msg.Session, n.findLocalCause(m, ev)
+	case pair.HandOver:
+		if msg.Check {
+			return "", ""
+		}
+		session, cause = msg.Session, n.findLocalCause(m, ev)
+		switch {
+		case cause != "":
+		case m.State() == pair.Switching && !msg.Paused:
+			cause = timeline.Crashed // the only fault that a timer or a status decides
+		case m.Unreachable() != "":
+			cause = timeline.NetworkLost
+		default:
+			cause = timeline.Request
+		}
+	}
+	if cause == "" || n.given != "" {
+		return "", ""
+	}
+	n.given = cause
+	return session, cause
+}
+
+// findLocalCause returns what on this host ends its copy of the VM, or "".
+func (n *Narrator) findLocalCause(m *pair.Machine, ev pair.Event) timeline.Cause {
+	switch ev := ev.(type) {
+	case pair.VMDied:
+		return timeline.QEMUEnded
+	case pair.VMChecked:
+		return timeline.Hung
+	case pair.VMHung:
+		if ev.Slow {
+			return timeline.Hung
+		}
+		return timeline.DiskFailed
+	}
+	switch {
+	case m.HostEnds():
+		return timeline.HostLeaves
+	case n.Reconfigured:
+		return timeline.NewSettings
+	case n.quitting:
+		return timeline.DaemonStopped
+	}
+	return ""
+}
+
+// findCause returns why the event has begun a change, and on which host the cause arose.
+func (n *Narrator) findCause(m *pair.Machine, ev pair.Event, a pair.Moved) (timeline.Cause, string) {
+	if _, died := ev.(pair.VMDied); died {
+		return timeline.QEMUEnded, n.Self
+	}
+	if isRequest(ev) {
+		return timeline.Request, n.Self
+	}
+	if n.partner == "" {
+		return "", ""
+	}
+	switch ev := ev.(type) {
+	case pair.VMHung:
+		return timeline.DiskFailed, n.partner
+	case pair.SecondaryDeaf:
+		return timeline.Hung, n.partner
+	case pair.VMChecked:
+		return timeline.ReplicationLost, n.partner
+	case pair.Received:
+		switch msg := ev.Msg.(type) {
+		case pair.PeerVMDied:
+			return timeline.CopyEnded, n.partner
+		case pair.COLOBroken:
+			return timeline.Hung, n.partner
+		case pair.HandOver: // of an earlier release, which sends no cause
+			if msg.Paused {
+				return timeline.Request, n.partner
+			}
+			return "", ""
+		case pair.Status:
+			if !m.HostEnds() {
+				return timeline.DaemonRestarted, n.partner
+			}
+		}
+	}
+	_, swapped := ev.(pair.Swapped)
+	switch local := n.findLocalCause(m, ev); {
+	case n.from != "":
+		return "", ""
+	case local != "":
+		return local, n.Self
+	case a.From == pair.Switching:
+		return timeline.MoveFailed, n.partner
+	case a.From == pair.Idle:
+		return timeline.QEMUEnded, n.Self
+	case swapped:
+		return timeline.Request, n.Self
+	}
+	return timeline.ReplicationLost, n.partner
+}
+
+// TakeCause takes the result of the other host's ExplainLoss.
+func (n *Narrator) TakeCause(now time.Time, from, session string, cause timeline.Cause) {
+	if from != n.partner || session != n.session || n.isTold {
+		return
+	}
+	n.cause, n.causeHost, n.isTold = cause, from, true
+	// With these causes the primary served clients until just now. A hang began at an unknown time.
+	if n.role == pair.Secondary && (cause == timeline.Request || cause == timeline.HostLeaves || cause == timeline.QEMUEnded) {
+		n.since = now
+	}
+}
+
+// TakeSilence must follow each PeerDown, with the time of that host's last heartbeat, or the zero time.
+// No output leaves a protected VM without both hosts. It returns the fact that has waited for this.
+func (n *Narrator) TakeSilence(host string, since time.Time) (f timeline.Fact, at time.Time, ok bool) {
+	if n.held.Kind != "" && host == n.held.CauseHost {
+		f, n.held, n.awaitsSilence = n.held, timeline.Fact{}, false
+		if !since.IsZero() {
+			f.Waited = n.heldAt.Sub(since)
+		}
+		return f, n.heldAt, true
+	}
+	if host == n.partner || n.partner == "" {
+		n.awaitsSilence = false
+	}
+	if host == n.partner && n.session != "" && n.since.IsZero() && !n.isTold {
+		n.since = since
+	}
+	return f, at, false
+}

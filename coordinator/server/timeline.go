@@ -1,0 +1,44 @@
+package server
+
+import (
+	"net/http"
+	"strconv"
+	"time"
+
+	"colod/coordinator/internal/logbook"
+	"colod/internal/util/timeline"
+)
+
+// timelineNode is a node that keeps a timeline.
+type timelineNode interface{ Timeline() *logbook.Book }
+
+// serveTimeline answers with the sentences. Another host gets all entries, to merge them with its own.
+func (s *Server) serveTimeline(w http.ResponseWriter, r *http.Request) {
+	node, ok := s.node.(timelineNode)
+	if !ok {
+		reply(w, http.StatusOK, timeline.List{Entries: []timeline.Entry{}})
+		return
+	}
+	if isFromNode(r) {
+		reply(w, http.StatusOK, node.Timeline().All())
+		return
+	}
+	q, err := parseEventQuery(r, time.Now())
+	if err != nil {
+		refuse(w, http.StatusBadRequest, err.Error())
+		return
+	}
+	list := node.Timeline().Select(q.Pair, q.Since)
+	if text := r.URL.Query().Get("limit"); text != "" {
+		limit, err := strconv.Atoi(text)
+		if err != nil || limit < 1 {
+			refuse(w, http.StatusBadRequest, "limit "+strconv.Quote(text)+" is not a positive number")
+			return
+		}
+		list.Entries = list.Entries[max(len(list.Entries)-limit, 0):]
+	}
+	if r.URL.Query().Get("known") == list.Digest {
+		list.Entries = list.Entries[:0]
+	}
+	reply(w, http.StatusOK, list)
+}

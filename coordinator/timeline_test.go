@@ -1,0 +1,125 @@
+package coordinator
+
+import (
+	"encoding/json"
+	"net/http"
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/coordinator/pair"
+	"colod/internal/test/must"
+	"colod/internal/util/timeline"
+)
+
+// story follows the timeline of a test's hosts.
+type story struct {
+	*testPair
+	told int // entries that were expected so far
+}
+
+func (s *story) list(host string) (list timeline.List) {
+	resp, err := s.nodes[host].client.Open(s.T.Context(), http.MethodGet, timeline.Route, nil)
+	if err == nil { // else the host is still starting
+		defer resp.Body.Close()
+		must.OK(s.T, json.NewDecoder(resp.Body).Decode(&list))
+	}
+	return list
+}
+
+var measuredWait = regexp.MustCompile(`waited (less than )?[0-9.]+ s`)
+
+// expect waits until the hosts have the same list, and exactly these sentences are new in it.
+func (s *story) expect(hosts string, want ...string) {
+	s.T.Helper()
+	var got []string
+	for began := time.Now(); time.Since(began) < patience; time.Sleep(10 * time.Millisecond) {
+		first, last := s.list(hosts[:1]), s.list(hosts[len(hosts)-1:])
+		got = nil
+		for _, e := range first.Entries[min(s.told, len(first.Entries)):] {
+			got = append(got, measuredWait.ReplaceAllString(e.What+e.Rest, "waited N s"))
+		}
+		if reflect.DeepEqual(got, want) && len(first.Entries) >= s.told && reflect.DeepEqual(first, last) {
+			s.told += len(want)
+			return
+		}
+	}
+	s.T.Fatalf("the hosts %s differ, or have:\n%s\nwant:\n%s", hosts, strings.Join(got, "\n"), strings.Join(want, "\n"))
+}
+
+func (s *story) ask(host string, op pair.Op) {
+	s.T.Helper()
+	_, err := s.nodes[host].client.Ask(s.T.Context(), "g", op, -1)
+	must.OK(s.T, err)
+}
+
+func TestTimelineOfOperations(t *testing.T) {
+	s := &story{testPair: newProtectedPair(t)}
+	s.expect("ab", "g started on a.", "g is protected by b.")
+	s.ask("b", pair.OpSwitchover)
+	s.expect("ab", "g moved to b on request. Clients waited N s.", "g is protected by a.")
+	s.protected("b", "a")
+	s.ask("b", pair.OpFailover)
+	s.expect("ab", "g moved to a on request. Clients waited N s.", "g is protected by b.")
+	s.protected("a", "b")
+	s.ask("b", pair.OpPause)
+	s.ask("a", pair.OpCont)
+	s.expect("ab", "g was paused.", "g was resumed.")
+	s.ask("a", pair.OpReboot)
+	s.expect("ab", "g was reset on request.")
+	_, err := s.nodes["b"].client.Restart(t.Context(), "g")
+	must.OK(t, err)
+	s.expect("ab", "g was restarted on a on request.", "g is protected by b.")
+	s.protected("a", "b")
+	s.VM("a").PowerOff()
+	s.expect("ab", "g was shut down by its own operating system.")
+	s.awaitState("b", "stopped", "none")
+	_, err = s.nodes["a"].client.ChangeSite(t.Context(), api.SiteChange{Pair: "g", Set: map[string]string{"vm.grace": "41s"}})
+	must.OK(t, err)
+	s.expect("ab", "The settings of g were changed: vm.grace=41s.")
+	if got := s.list("a").LastTakeover; got != nil {
+		t.Errorf("a move on request counts as a takeover: %+v", got)
+	}
+}
+
+func TestTimelineOfFaults(t *testing.T) {
+	s := &story{testPair: newTestPair(t)}
+	s.bare = true
+	s.start("a")
+	s.start("b")
+	s.protected("a", "b")
+	s.expect("ab", "g started on a.", "g is protected by b.")
+	s.VM("a").Die("signal: killed")
+	s.expect("ab", "g moved to b, because its QEMU on a ended unexpectedly. Clients waited N s.", "g is protected by a.")
+	s.protected("b", "a")
+
+	// The survivor tells of the takeover, and the host that returns gets that sentence.
+	s.crash("b")
+	s.expect("a", "g moved to a, because b stopped answering. Clients waited N s.")
+	s.VM("a").Die("signal: killed")
+	s.expect("a", "g was restarted on a, because its QEMU on a ended unexpectedly.")
+	s.start("b")
+	s.expect("ab", "g is protected by b.")
+	s.protected("a", "b")
+	if got := s.list("b").LastTakeover; got == nil || got.Cause != timeline.HostLost || got.WaitedMS == 0 {
+		t.Errorf("the last takeover is %+v", got)
+	}
+
+	// A host that has lost its list gets all of it, and keeps it without the other host.
+	s.nodes["b"].stop(t)
+	s.expect("a", "g lost its protection, because colod was stopped on b.")
+	must.OK(t, os.RemoveAll(filepath.Join(s.nodes["b"].cfg.StateDir, "events")))
+	s.start("b")
+	s.expect("ab", "g is protected by b.")
+	s.protected("a", "b")
+	s.nodes["a"].stop(t)
+	s.expect("b", "g lost its protection, because colod was stopped on a.")
+	s.nodes["b"].stop(t)
+	s.start("b")
+	s.expect("b")
+}

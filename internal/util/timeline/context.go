@@ -1,0 +1,20 @@
+package timeline
+
+import "context"
+
+// Teller takes a fact for the timeline, and its text for the raw events and the log.
+type Teller func(f Fact, raw string)
+
+type tellerKey struct{}
+
+// Attach returns a context whose facts go to tell.
+func Attach(ctx context.Context, tell Teller) context.Context {
+	return context.WithValue(ctx, tellerKey{}, tell)
+}
+
+// Tell reports a fact about the VM that the context belongs to.
+func Tell(ctx context.Context, f Fact, raw string) {
+	if tell, ok := ctx.Value(tellerKey{}).(Teller); ok {
+		tell(f, raw)
+	}
+}

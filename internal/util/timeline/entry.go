@@ -1,0 +1,52 @@
+// Package timeline turns what happened to a VM into sentences for people. The host that did a thing
+// writes its sentence, and all hosts keep it unchanged.
+package timeline
+
+import "time"
+
+// Route is where the API serves the timeline.
+const Route = "/v1/timeline"
+
+// Entry is one thing that happened. Its sentence is what, followed by rest.
+type Entry struct {
+	ID    string    `json:"id"`
+	Order int64     `json:"order"` // sorts the entries; an effect follows its cause even if the hosts' clocks differ
+	Time  time.Time `json:"time"`
+	Host  string    `json:"host"`         // that wrote the entry
+	VM    string    `json:"vm,omitempty"` // absent for settings of the whole site
+	// Kind is moved, recovered, started, restarted, protected, unprotected, stopped, note, and so on. More may be added.
+	Kind     Kind     `json:"kind"`
+	Cause    Cause    `json:"cause,omitempty"`     // such as request, host-lost or qemu-ended; absent if it is not known
+	Level    string   `json:"level"`               // info, or warning for what a fault has caused
+	WaitedMS int64    `json:"waited_ms,omitempty"` // for how long no output left the VM; absent if that was not measured
+	What     string   `json:"what"`                // such as "web1 moved to b"; a reader may add the time, in its own zone
+	Rest     string   `json:"rest"`                // such as ", because a stopped answering. Clients waited 0.4 s."
+	Replaces []string `json:"replaces,omitempty"`  // IDs of the steps that this entry sums up; they are not listed any more
+}
+
+// Levels of an entry.
+const (
+	Info    = "info"
+	Warning = "warning"
+)
+
+// List is what happened, as all hosts know it.
+type List struct {
+	Digest  string  `json:"digest"`  // changes with every new entry
+	Entries []Entry `json:"entries"` // oldest first
+	// LastTakeover is the newest entry in which a VM went to another host because of a fault, however old it is.
+	LastTakeover *Entry `json:"last_takeover,omitempty"`
+}
+
+// Sentence returns the entry's text. That of a move has the time of day in the given zone.
+func (e *Entry) Sentence(zone *time.Location) string {
+	if e.Kind == Moved || e.Kind == Recovered {
+		return e.What + " at " + e.Time.In(zone).Format("15:04") + e.Rest
+	}
+	return e.What + e.Rest
+}
+
+// IsTakeover reports whether the VM went to another host because of a fault.
+func (e *Entry) IsTakeover() bool {
+	return (e.Kind == Moved || e.Kind == Recovered) && e.Level == Warning
+}

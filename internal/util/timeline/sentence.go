@@ -1,0 +1,203 @@
+package timeline
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"colod/internal/util/termsafe"
+)
+
+// Kind says what happened. The values are stored, and are part of the API.
+type Kind string
+
+// The kinds.
+const (
+	Started         Kind = "started"
+	StartFailed     Kind = "start-failed"
+	Restarted       Kind = "restarted"
+	Recovered       Kind = "recovered" // booted from the disks of another host than the last primary's
+	Adopted         Kind = "adopted"
+	Released        Kind = "released"
+	Protected       Kind = "protected"
+	CopyFailed      Kind = "copy-failed"
+	Unprotected     Kind = "unprotected"
+	Moved           Kind = "moved" // kept running, on another host
+	Stopped         Kind = "stopped"
+	Down            Kind = "down" // does not run, although nobody asked for that
+	Deleted         Kind = "deleted"
+	Paused          Kind = "paused"
+	Resumed         Kind = "resumed"
+	Reset           Kind = "reset"
+	Rebooted        Kind = "rebooted"
+	TakeoversOff    Kind = "takeovers-off"
+	TakeoversOn     Kind = "takeovers-on"
+	SnapshotTaken   Kind = "snapshot-taken"
+	SnapshotDeleted Kind = "snapshot-deleted"
+	RolledBack      Kind = "rolled-back"
+	Configured      Kind = "configured"
+	Note            Kind = "note"
+)
+
+// Cause says why. The values are stored, are part of the API, and are sent between hosts.
+type Cause string
+
+// The causes.
+const (
+	Request         Cause = "request"
+	HostLost        Cause = "host-lost"
+	HostLeaves      Cause = "host-leaves"
+	DaemonStopped   Cause = "daemon-stopped"
+	DaemonRestarted Cause = "daemon-restarted"
+	NewSettings     Cause = "new-settings"
+	QEMUEnded       Cause = "qemu-ended"
+	QEMUKeepsEnding Cause = "qemu-keeps-ending"
+	CopyEnded       Cause = "copy-ended" // an earlier release does not tell why
+	Hung            Cause = "hung"
+	DiskFailed      Cause = "disk-failed"
+	Crashed         Cause = "crashed"
+	NetworkLost     Cause = "network-lost"
+	ReplicationLost Cause = "replication-lost"
+	MoveFailed      Cause = "move-failed"
+	PoweredOff      Cause = "powered-off"
+	KilledLate      Cause = "killed-late"
+	KilledCrashed   Cause = "killed-crashed"
+	MigratedAway    Cause = "migrated-away"
+)
+
+// Fact is something that happened to a VM.
+type Fact struct {
+	Kind      Kind
+	VM        string
+	Host      string // where it happened; for Protected and CopyFailed the secondary's host
+	Cause     Cause
+	CauseHost string        // where the cause arose
+	Waited    time.Duration // 0 if it was not measured
+	Detail    string        // a snapshot, settings, an error, or the text of a note
+}
+
+// phrase is the wording of a kind or a cause. {vm}, {host} and {detail} stand for the fact's values.
+type phrase struct {
+	text    string
+	isFault bool
+}
+
+var kindPhrases = map[Kind]phrase{
+	Started:         {text: "{vm} started on {host}"},
+	StartFailed:     {"{vm} could not start on {host}: {detail}", true},
+	Restarted:       {text: "{vm} was restarted on {host}"},
+	Recovered:       {text: "{vm} booted from its disks on {host}"},
+	Adopted:         {text: "{vm}, which was already running on {host}, is now managed by colod"},
+	Released:        {text: "{vm} keeps running on {host} without colod"},
+	Protected:       {text: "{vm} is protected by {host}"},
+	CopyFailed:      {"{vm} could not be copied to {host}, and stayed unprotected", true},
+	Unprotected:     {"{vm} lost its protection", true},
+	Moved:           {text: "{vm} moved to {host}"},
+	Stopped:         {text: "{vm} was shut down"},
+	Down:            {"{vm} stopped running on {host}", true},
+	Deleted:         {text: "{vm} was deleted"},
+	Paused:          {text: "{vm} was paused"},
+	Resumed:         {text: "{vm} was resumed"},
+	Reset:           {text: "{vm} was reset"},
+	Rebooted:        {text: "{vm} rebooted"},
+	TakeoversOff:    {text: "{vm} is in maintenance, so its takeovers are off"},
+	TakeoversOn:     {text: "{vm} left maintenance, so its takeovers are on"},
+	SnapshotTaken:   {text: "Snapshot {detail} of {vm} was taken"},
+	SnapshotDeleted: {text: "Snapshot {detail} of {vm} was deleted"},
+	RolledBack:      {text: "{vm} was rolled back to {detail}"},
+	Configured:      {text: "The settings of {vm} were changed: {detail}"},
+	Note:            {text: "{vm} on {host}: {detail}"},
+}
+
+var causePhrases = map[Cause]phrase{
+	Request:         {text: " on request"},
+	HostLost:        {", because {host} stopped answering", true},
+	HostLeaves:      {text: ", because {host} was being shut down or drained"},
+	DaemonStopped:   {text: ", because colod was stopped on {host}"},
+	DaemonRestarted: {", because colod was restarted on {host}", true},
+	NewSettings:     {text: ", because its settings changed on {host}"},
+	QEMUEnded:       {", because its QEMU on {host} ended unexpectedly", true},
+	QEMUKeepsEnding: {", because its QEMU on {host} failed repeatedly", true},
+	CopyEnded:       {", because its copy on {host} ended", true},
+	Hung:            {", because its copy on {host} stopped responding", true},
+	DiskFailed:      {", because its disk or its QEMU on {host} failed", true},
+	Crashed:         {", because its operating system crashed on {host}", true},
+	NetworkLost:     {", because clients could not reach it on {host}", true},
+	ReplicationLost: {", because the replication to {host} failed", true},
+	MoveFailed:      {", because a move to {host} failed", true},
+	PoweredOff:      {text: " by its own operating system"},
+	KilledLate:      {" by force, because it did not shut down in time", true},
+	KilledCrashed:   {" by force, because it had crashed", true},
+	MigratedAway:    {", because another program migrated it", true},
+}
+
+// Describe returns the entry for a fact, without its ID, order, time and author. An unknown cause,
+// such as one of a later release, is left out.
+func Describe(f Fact) Entry {
+	kind := kindPhrases[f.Kind]
+	cause, known := causePhrases[f.Cause]
+	e := Entry{VM: f.VM, Kind: f.Kind, Level: Info}
+	if known {
+		e.Cause = f.Cause
+	}
+	isMove := f.Kind == Moved || f.Kind == Recovered
+	if kind.isFault || cause.isFault || isMove && !known {
+		e.Level = Warning
+	}
+	// One pass, so that a placeholder in a user's text stays as it is.
+	detail := strings.TrimSuffix(termsafe.Foreign(f.Detail), ".")
+	e.What = strings.NewReplacer("{vm}", cmp.Or(f.VM, "the site"), "{host}", f.Host, "{detail}", detail).Replace(kind.text)
+	e.Rest = strings.ReplaceAll(cause.text, "{host}", f.CauseHost) + "."
+	if f.Waited > 0 {
+		e.WaitedMS = max(f.Waited.Milliseconds(), 1)
+		e.Rest += " Clients waited " + formatWait(f.Waited) + "."
+	}
+	return e
+}
+
+func formatWait(d time.Duration) string {
+	switch {
+	case d < 100*time.Millisecond:
+		return "less than 0.1 s"
+	case d < time.Minute:
+		return fmt.Sprintf("%.1f s", d.Seconds())
+	}
+	return d.Round(time.Second).String()
+}
+
+// sumUpWithin is the longest time between two steps of one operation.
+const sumUpWithin = time.Minute
+
+// SumUp makes e stand for the steps that led to it, if it ends a restart, a rollback or a deletion.
+// before are the earlier entries of its VM, newest first. A forced shutdown stays an entry of its own.
+func SumUp(e Entry, before []Entry) Entry {
+	follows := func(kinds ...Kind) bool {
+		next := e.Time
+		for i, kind := range kinds {
+			if i >= len(before) {
+				return false
+			}
+			b := before[i]
+			if b.Kind != kind || b.Host != e.Host || next.Sub(b.Time).Abs() > sumUpWithin || kind == Stopped && b.Cause != Request {
+				return false
+			}
+			next = b.Time
+		}
+		for _, b := range before[:len(kinds)] {
+			e.Replaces = append(e.Replaces, b.ID)
+		}
+		return true
+	}
+	switch {
+	case e.Kind == Deleted:
+		follows(Stopped)
+	case e.Kind != Started:
+	case follows(Stopped):
+		d := Describe(Fact{Kind: Restarted, VM: e.VM, Host: e.Host, Cause: Request})
+		e.Kind, e.Cause, e.What, e.Rest = d.Kind, d.Cause, d.What, d.Rest
+	case follows(RolledBack, Stopped):
+		e.Kind, e.What = RolledBack, before[0].What+", and was started on "+e.Host
+	}
+	return e
+}
