@@ -2956,6 +2956,23 @@ components:
         count: {type: integer, minimum: 0}
         by_reason: {type: [object, "null"], additionalProperties: {type: integer, minimum: 0}}
         last: {$ref: "#/components/schemas/DivergenceInfo"}
+    Entry:
+      type: object
+      description: "Entry is one thing that happened. Its sentence is what, followed by rest."
+      required: [id, order, time, host, kind, level, what, rest]
+      properties:
+        id: {type: string}
+        order: {type: integer, description: "sorts the entries; an effect follows its cause even if the hosts' clocks differ"}
+        time: {type: string, format: date-time}
+        host: {type: string, description: "that wrote the entry"}
+        vm: {type: string, description: "absent for settings of the whole site"}
+        kind: {type: string, description: "Kind is moved, recovered, started, restarted, protected, unprotected, stopped, note, and so on. More may be added."}
+        cause: {type: string, description: "such as request, host-lost or qemu-ended; absent if it is not known"}
+        level: {type: string, description: "info, or warning for what a fault has caused"}
+        waited_ms: {type: integer, description: "for how long no output left the VM; absent if that was not measured"}
+        what: {type: string, description: "such as \"web1 moved to b\"; a reader may add the time, in its own zone"}
+        rest: {type: string, description: "such as \", because a stopped answering. Clients waited 0.4 s.\""}
+        replaces: {type: array, items: {type: string}, description: "IDs of the steps that this entry sums up; they are not listed any more"}
     Error:
       type: object
       required: [error]
@@ -3602,6 +3619,14 @@ components:
         reason: {type: string}
         actions: {type: integer, minimum: 0, description: "taken, since the part is watched"}
         last_action: {type: string, description: "and its outcome"}
+    Timeline:
+      type: object
+      description: "List is what happened, as all hosts know it."
+      required: [digest, entries]
+      properties:
+        digest: {type: string, description: "changes with every new entry"}
+        entries: {type: [array, "null"], items: {$ref: "#/components/schemas/Entry"}, description: "oldest first"}
+        last_takeover: {$ref: "#/components/schemas/Entry", description: "LastTakeover is the newest entry in which a VM went to another host because of a fault, however old it is."}
     Timing:
       type: object
       description: "Timing says when the two sides spoke, each by its own host's clock."
