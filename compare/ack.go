@@ -2,8 +2,8 @@ package compare
 
 import "colod/internal/frame"
 
-// recordAck notes what one guest says with a segment, and whether that is nothing new. The window of a SYN is not scaled
-// (RFC 7323 section 2.2).
+// recordAck records the acknowledgement and window of one segment, and whether they are new. The
+// window of a SYN is not scaled (RFC 7323 section 2.2).
 func (a *ackState) recordAck(ack frame.Num, win uint16, scale uint8, syn bool) {
 	edge := ack.Add(uint32(win) << scale)
 	if syn {
@@ -11,7 +11,7 @@ func (a *ackState) recordAck(ack frame.Num, win uint16, scale uint8, syn bool) {
 	}
 	if a.ok && ack.Before(a.ack) {
 		a.same = true
-		return // overtaken by a newer one
+		return // a newer acknowledgement has overtaken it
 	}
 	a.same = a.ok && ack == a.ack && win == a.win
 	a.ok, a.ack, a.win, a.edge = true, ack, win, edge
@@ -20,10 +20,13 @@ func (a *ackState) recordAck(ack frame.Num, win uint16, scale uint8, syn bool) {
 	}
 }
 
-// computeCommonAck is the acknowledgement and raw window that both sides stand for: the lower of each, the window by its
-// right edge. The secondary's side stands for what its guest has acknowledged, and for what its node has logged and
-// will give that guest as often as it takes. Where the scale is not known the smaller raw value is used: its edge is
-// below both edges, since it counts from the lower acknowledgement.
+// computeCommonAck returns the acknowledgement and the unscaled window that are safe to release,
+// because both guests could honour them. These are the lower acknowledgement and the lower right
+// edge of the window. For the secondary, data in its host's input log counts as acknowledged,
+// because the log repeats it until the guest has it.
+//
+// If the scale is unknown, the smaller unscaled window is used. It counts from the lower
+// acknowledgement, so its edge exceeds neither guest's.
 func (t *tcpState) computeCommonAck() (frame.Num, uint16) {
 	if !t.scaleOK {
 		return t.p.ack.Min(t.s.ack), min(t.p.win, t.s.win)
@@ -43,8 +46,8 @@ func (t *tcpState) computeCommonAck() (frame.Num, uint16) {
 	return ack, uint16(min(uint32(room)>>t.scale, 0xffff))
 }
 
-// noteReleasedAck notes what clients have been told. Progress goes to the secondary's node, which keeps the client's bytes
-// until then.
+// noteReleasedAck records an acknowledgement and window that are released to the client. Progress
+// causes a watermark, because the secondary host keeps the client's data until then.
 func (e *Engine) noteReleasedAck(fl *flow, ack frame.Num, win uint16) {
 	t := &fl.t
 	if t.relOK && ack.Before(t.relAck) {
@@ -57,8 +60,9 @@ func (e *Engine) noteReleasedAck(fl *flow, ack frame.Num, win uint16) {
 	t.resets.Acked(ack)
 }
 
-// isClientBehind says that clients know less than the primary has said, in a way that can stop them: of the acknowledgement, or
-// of a window that is closed or too small to be used for them and open at the primary.
+// isClientBehind reports whether the client may stall because it has not received the primary's
+// newest state. Either the acknowledgement is withheld, or the released window is too small to use
+// while the primary's is open.
 func (t *tcpState) isClientBehind() bool {
 	if !t.p.ok {
 		return false
@@ -67,12 +71,12 @@ func (t *tcpState) isClientBehind() bool {
 	return !t.relOK || t.p.ack.After(t.relAck) || small && uint32(t.p.win) > 2*t.relWin
 }
 
-// handlePrimaryAck handles the acknowledgement in a segment of the primary that carries nothing else. f is the
-// engine's to release or free.
+// handlePrimaryAck handles a segment of the primary without data, SYN, FIN or RST. It releases or
+// frees f.
 func (e *Engine) handlePrimaryAck(now int64, fl *flow, f *Frame) {
 	t, p := &fl.t, &f.P
 	if p.Flags&frame.ACK == 0 {
-		e.releaseFrame(now, f, WhyAgreed) // says nothing at all
+		e.releaseFrame(now, f, WhyAgreed) // it carries no information
 		return
 	}
 	if !t.s.ok {
@@ -88,13 +92,13 @@ func (e *Engine) handlePrimaryAck(now int64, fl *flow, f *Frame) {
 	case p.Ack.After(ack):
 		e.releasePureAck(now, fl, f, ack, win, WhyAck)
 	case !progress && !t.p.same && p.SACKLen == 0 && ack == t.relAck && uint32(win) == t.relWin:
-		// A window update that the secondary does not stand for yet. Sent lowered it would be a repetition, and
-		// clients count those.
+		// This is a window update that the secondary has not matched yet. With the lower window it
+		// would be a duplicate acknowledgement, which clients count as a sign of loss.
 		t.winOwed = true
 		e.stats.Merged++
 		e.freeFrame(f)
 	default:
-		// Both stand for it, old or new. A repeated one is passed on.
+		// Both guests have acknowledged this much. A duplicate is released too.
 		if p.Ack.Before(ack) {
 			ack, win = p.Ack, min(win, p.Window)
 		}
@@ -107,8 +111,8 @@ func (e *Engine) handlePrimaryAck(now int64, fl *flow, f *Frame) {
 	e.updateAckTimer(now, fl)
 }
 
-// deferAck notes that the primary's newest acknowledgement waits for the secondary's and gives f back: its content
-// is in the flow's state.
+// deferAck frees f, whose acknowledgement must wait for the secondary's, and starts the timer. The
+// flow's state has all that is needed to make the acknowledgement later.
 func (e *Engine) deferAck(now int64, fl *flow, f *Frame) {
 	fl.t.tmpl.Learn(f.Buf, &f.P)
 	e.stats.Merged++
@@ -116,12 +120,13 @@ func (e *Engine) deferAck(now int64, fl *flow, f *Frame) {
 	e.freeFrame(f)
 }
 
-// Logged says that the client's bytes [seq, end) of a flow are in the input log of the secondary's node, which will give
-// them to its guest until that has them. Clients may then be told that they arrived, once the primary has said so.
-// Calls come in the order in which the bytes were mirrored.
+// Logged records that the client's bytes [seq, end) are in the secondary host's input log, which
+// repeats them until the secondary has them. They may then be acknowledged to the client as soon as
+// the primary acknowledges them. Calls must come in the order in which the bytes were mirrored.
 func (e *Engine) Logged(now int64, key frame.FlowKey, seq, end frame.Num) {
 	if e.solo || e.buffer {
-		return // nobody is asked; after the next checkpoint the secondary has what the primary has
+		// Nothing is compared. The next checkpoint gives the secondary all that the primary has.
+		return
 	}
 	fl := e.lookupFlow(key, false)
 	if fl == nil || !fl.t.s.ok {
@@ -134,17 +139,20 @@ func (e *Engine) Logged(now int64, key frame.FlowKey, seq, end frame.Num) {
 		from = t.log
 	}
 	if seq.After(from) || !end.After(from) {
-		return // not joined to what is there: clients may have sent it out of order, or the log lacks what is before
+		// The range does not extend the logged data. The client may have sent it out of order, or
+		// the log lacks the bytes before it.
+		return
 	}
 	t.log, t.logOK = end, true
 	e.releaseCommonAck(now, fl, false)
 	e.updateSecondaryTimer(now, fl)
 }
 
-// isSecondaryBehind says that the secondary's guest has not acknowledged what the primary's has.
+// isSecondaryBehind reports whether the primary has acknowledged more than the secondary.
 func (t *tcpState) isSecondaryBehind() bool { return t.p.ok && t.s.ok && t.p.ack.After(t.s.ack) }
 
-// updateAckTimer brings the owed timer in line with the state.
+// updateAckTimer runs the flow's timer in Engine.owed exactly while the client or the secondary is
+// behind the primary.
 func (e *Engine) updateAckTimer(now int64, fl *flow) {
 	if !fl.t.isClientBehind() && !fl.t.isSecondaryBehind() {
 		if fl.owed.in {
@@ -155,8 +163,8 @@ func (e *Engine) updateAckTimer(now int64, fl *flow) {
 	e.owed.startTimer(fl, now)
 }
 
-// releaseCommonAck handles the acknowledgement in a segment of the secondary: clients are told what has become
-// common ground by it.
+// releaseCommonAck releases an acknowledgement if the secondary's progress allows a higher one, or
+// a much larger window. repeated is set if the secondary has sent a duplicate acknowledgement.
 func (e *Engine) releaseCommonAck(now int64, fl *flow, repeated bool) {
 	t := &fl.t
 	if !t.p.ok || !t.s.ok {
@@ -174,7 +182,8 @@ func (e *Engine) releaseCommonAck(now int64, fl *flow, repeated bool) {
 			}
 		}
 	case repeated && ack == t.relAck && t.s.ack == ack && t.p.ack.After(t.s.ack):
-		// The secondary misses what the primary has, and so does its node's log: let the client send it again.
+		// The secondary and its host's log lack data that the primary has. A duplicate
+		// acknowledgement makes the client retransmit it.
 		var common sackSet
 		for _, b := range t.s.sack.b[:t.s.sack.n] {
 			if t.p.sack.coversRange(t.p.ack, b[0], b[1]) {

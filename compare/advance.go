@@ -6,7 +6,8 @@ import (
 	"colod/internal/frame"
 )
 
-// advanceStream moves the agreed position as far as both sides' bytes allow and releases what it passes.
+// advanceStream moves the agreed position as far as both guests' bytes match, and releases the data
+// before it.
 func (e *Engine) advanceStream(now int64, fl *flow) {
 	t := &fl.t
 	if !t.known || !t.s.ok || t.syn != nil || fl.broken == e.round || e.awaitsRules(fl) {
@@ -25,7 +26,8 @@ func (e *Engine) advanceStream(now int64, fl *flow) {
 	}
 }
 
-// agreeNextPiece moves the agreed position by one piece or FIN. False means that nothing more can be agreed now.
+// agreeNextPiece moves the agreed position past one piece or the FIN. It returns false if nothing
+// more can be agreed now.
 func (e *Engine) agreeNextPiece(now int64, fl *flow) bool {
 	t := &fl.t
 	for t.pieces.len() > 0 && t.pieces.at(0).end().AtMost(t.v) {
@@ -75,7 +77,7 @@ func (e *Engine) agreeNextPiece(now int64, fl *flow) bool {
 	return false
 }
 
-// matchesPiece says that b, as long as pc, is what the secondary's guest said there.
+// matchesPiece reports whether b, which has the length of pc, equals the secondary's bytes there.
 func (e *Engine) matchesPiece(pc *piece, b []byte) bool {
 	if pc.twin != nil {
 		return bytes.Equal(b, pc.twin.Buf[pc.pos:][:len(b)])
@@ -88,7 +90,8 @@ func (e *Engine) popPiece(t *tcpState) {
 	e.npieces--
 }
 
-// findHeldEnd is the end of the held payload that is contiguous from v on; it looks only as far as the first piece.
+// findHeldEnd returns the end of the held payload that is contiguous from v. It stops looking at
+// the end of the first piece.
 func (t *tcpState) findHeldEnd(v frame.Num) frame.Num {
 	for i := range t.held.len() {
 		f := *t.held.at(i)
@@ -109,8 +112,8 @@ func (t *tcpState) findHeldEnd(v frame.Num) frame.Num {
 	return v
 }
 
-// collectHeld are the held payload bytes [seq, seq+n), which must be held. They are joined in a scratch buffer when
-// they lie in several frames.
+// collectHeld returns the payload [seq, seq+n), all of which must be held. Bytes from several
+// frames are joined in a scratch buffer, which the next call reuses.
 func (e *Engine) collectHeld(t *tcpState, seq frame.Num, n uint32) []byte {
 	join := e.dig.join[:0]
 	for i := range t.held.len() {
@@ -131,7 +134,8 @@ func (e *Engine) collectHeld(t *tcpState, seq frame.Num, n uint32) []byte {
 	return join
 }
 
-// slicePayload is a held frame's payload from seq on, which must not lie before it: nil if the frame ends before.
+// slicePayload returns a held frame's payload from seq on, or nil if the frame ends by seq. seq
+// must not lie before the frame.
 func (f *Frame) slicePayload(seq frame.Num) []byte {
 	if f.link.end.AtMost(seq) {
 		return nil
@@ -141,7 +145,7 @@ func (f *Frame) slicePayload(seq frame.Num) []byte {
 	return f.Buf[off:min(p.End, off+int(f.link.end-seq))]
 }
 
-// releaseAgreed releases what is held before the agreed position.
+// releaseAgreed releases all held data before the agreed position. It cuts a frame if needed.
 func (e *Engine) releaseAgreed(now int64, fl *flow) {
 	e.releaseAgreedFrames(now, fl)
 	t := &fl.t
@@ -154,7 +158,7 @@ func (e *Engine) releaseAgreed(now int64, fl *flow) {
 	}
 }
 
-// releaseAgreedFrames releases the frames that end before the agreed position.
+// releaseAgreedFrames releases the held frames that end at or before the agreed position.
 func (e *Engine) releaseAgreedFrames(now int64, fl *flow) {
 	t := &fl.t
 	for t.held.len() > 0 {
@@ -169,8 +173,9 @@ func (e *Engine) releaseAgreedFrames(now int64, fl *flow) {
 	}
 }
 
-// requestNextDigest asks for a digest of s, the next range that is held, because the secondary described it together with
-// bytes that the primary has not sent yet or has already released.
+// requestNextDigest requests a digest of s, the next held range, unless that request is open. It is
+// needed if the secondary's piece includes bytes that the primary has not sent yet, or that are
+// already released.
 func (e *Engine) requestNextDigest(fl *flow, s span) {
 	t := &fl.t
 	if t.ask == s {

@@ -4,11 +4,12 @@ import "colod/internal/frame"
 
 func isTCP(fl *dflow) bool { return fl.key.Kind == frame.KindTCP }
 
-// Ask answers for a range of a stream: at once when all of it is kept, when the guest has sent it otherwise.
+// Ask answers a request for the digest of a range. If the guest has not sent all of the range yet,
+// the answer follows when it has.
 func (d *Describer) Ask(a Ask) {
 	fl := d.findFlowByID(a.Flow)
 	if fl == nil || !isTCP(fl) || a.Len == 0 || a.Len > maxSegment {
-		return // of an epoch or connection that is over
+		return // its epoch or connection is over, or it is invalid
 	}
 	d.stats.Asked++
 	if a.Fine {
@@ -25,7 +26,7 @@ func (d *Describer) Ask(a Ask) {
 	fl.nasks++
 }
 
-// answerPending answers the questions that can be answered now.
+// answerPending answers the waiting requests whose bytes have arrived.
 func (d *Describer) answerPending(fl *dflow) {
 	left := 0
 	for i := range fl.nasks {
@@ -37,7 +38,7 @@ func (d *Describer) answerPending(fl *dflow) {
 	fl.nasks = left
 }
 
-// tryAnswer emits the answer to a. False means that the bytes are not there yet.
+// tryAnswer emits the answer to a. It returns false if the bytes have not arrived yet.
 func (d *Describer) tryAnswer(fl *dflow, a *Ask) bool {
 	if fl.unaOK && a.Seq.Before(fl.una) {
 		d.emitDescriptor(Descriptor{Kind: DescribeGone, Flow: fl.id, Seq: a.Seq, Len: a.Len, WScale: -1})
@@ -58,8 +59,8 @@ func (d *Describer) tryAnswer(fl *dflow, a *Ask) bool {
 	return true
 }
 
-// collectKept is the kept bytes from seq on, at most n and contiguous. They are joined in a scratch buffer when they
-// lie in several frames.
+// collectKept returns up to n contiguous kept bytes from seq on. Bytes from several frames are
+// joined in a scratch buffer, which the next call reuses.
 func (d *Describer) collectKept(fl *dflow, seq frame.Num, n uint32) []byte {
 	join := d.dig.join[:0]
 	for i := range fl.kept.len() {
@@ -89,7 +90,8 @@ func (d *Describer) collectKept(fl *dflow, seq frame.Num, n uint32) []byte {
 	return join
 }
 
-// AskRaw answers with the bytes themselves, as many as are kept, for a report.
+// AskRaw answers a request for the bytes themselves, with as many as are kept. The engine needs
+// them for a report or a tolerance.
 func (d *Describer) AskRaw(a Ask) {
 	fl := d.findFlowByID(a.Flow)
 	r := Raw{ID: a.ID, Flow: a.Flow, Seq: a.Seq}

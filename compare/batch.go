@@ -1,7 +1,8 @@
 package compare
 
-// postponeFlow leaves what is held of fl until the end of the batch, or until something else happens in fl: what the secondary said
-// in several segments may release one frame of the primary, which would else go out in as many parts.
+// postponeFlow delays the comparison of fl until the end of the batch, or until the flow's next
+// other event. Several segments of the secondary may match one frame of the primary, which would
+// otherwise be released in as many parts.
 func (e *Engine) postponeFlow(now int64, fl *flow) {
 	e.lateAt = now
 	if !fl.late {
@@ -10,7 +11,7 @@ func (e *Engine) postponeFlow(now int64, fl *flow) {
 	}
 }
 
-// finishPostponed makes up for what was postponed of fl.
+// finishPostponed runs the postponed comparison of fl, if there is one.
 func (e *Engine) finishPostponed(now int64, fl *flow) {
 	if !fl.late {
 		return
@@ -21,7 +22,7 @@ func (e *Engine) finishPostponed(now int64, fl *flow) {
 	e.updateSecondaryTimer(now, fl)
 }
 
-// finishAllPostponed makes up for all that was postponed.
+// finishAllPostponed runs all postponed comparisons.
 func (e *Engine) finishAllPostponed(now int64) {
 	for i := 0; i < len(e.late); i++ {
 		if fl := e.late[i]; !fl.dead {

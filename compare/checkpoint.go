@@ -2,20 +2,21 @@ package compare
 
 import "colod/internal/frame"
 
-// BeginCheckpoint suspends comparison: frames of the primary are queued from here on. What was held before may
-// still be released by what the secondary said before.
+// BeginCheckpoint suspends the comparison: the primary's frames are queued from now on. Frames that
+// are already held can still be released by the secondary's output from before the checkpoint.
 func (e *Engine) BeginCheckpoint(now int64) {
 	e.finishAllPostponed(now)
 	e.reviewSuspects(now)
 	e.holding, e.judge.begun = true, now
 }
 
-// EndCheckpoint takes the completed checkpoint into account. resume is the kernel's time at which the primary's
-// guest went on: queued frames received before it, and all that was held before BeginCheckpoint, are
-// covered and released; the rest is compared, in a new epoch, against a secondary that is now a copy.
+// EndCheckpoint begins a new epoch after a completed checkpoint. resume is the time at which the
+// primary resumed, by the clock of Frame.KTime. The checkpoint covers all held frames and the
+// queued frames from before resume, so these are released. The others are compared with the
+// secondary, which is now a copy of the primary.
 //
-// A clock that was set back in between must not make new output look old, so the first queued frame that is
-// not covered ends the covered part.
+// If the clock was set back, new output could look old. So the covered part of the queue ends at
+// the first frame that is not covered.
 func (e *Engine) EndCheckpoint(now, resume int64) {
 	e.finishAllPostponed(now)
 	e.releaseAllHeld(now, WhyCovered)
@@ -24,7 +25,7 @@ func (e *Engine) EndCheckpoint(now, resume int64) {
 		e.releaseQueued(now, f, WhyCovered)
 	}
 	e.releaseDeferredAcks(now)
-	if !e.solo { // the first one belongs to the copy of the guest
+	if !e.solo { // the first checkpoint is part of the initial copy
 		e.judge.measureCheckpoint(now)
 	}
 	e.lowerTimeout()
@@ -35,7 +36,7 @@ func (e *Engine) EndCheckpoint(now, resume int64) {
 	e.solo, e.holding, e.resumed, e.buffer = false, false, now, e.next
 	if e.buffer {
 		e.early = nil
-		return // what is queued waits for the next one
+		return // the queued frames wait for the next checkpoint
 	}
 	e.compareQueued(now)
 	early := e.early
@@ -45,14 +46,15 @@ func (e *Engine) EndCheckpoint(now, resume int64) {
 	}
 }
 
-// SetBuffer says what the epochs are like that begin with the next checkpoints. In a buffered one nothing is compared:
-// output waits until a checkpoint covers it (Remus, Kemari and Cuju work so).
+// SetBuffer sets whether the epochs from the next checkpoint on are buffered. In a buffered epoch
+// nothing is compared, and output waits until a checkpoint covers it, as in Remus, Kemari and Cuju.
 func (e *Engine) SetBuffer(on bool) { e.next = on }
 
-// Buffered reports whether the present epoch is a buffered one.
+// Buffered reports whether the current epoch is buffered.
 func (e *Engine) Buffered() bool { return e.buffer && !e.solo }
 
-// AbortCheckpoint ends the suspension without a checkpoint: comparison goes on with what was queued.
+// AbortCheckpoint resumes the comparison without a checkpoint, starting with the queued frames. All
+// timeouts restart.
 func (e *Engine) AbortCheckpoint(now int64) {
 	e.finishAllPostponed(now)
 	e.holding = false
@@ -73,7 +75,8 @@ func (e *Engine) AbortCheckpoint(now int64) {
 	}
 }
 
-// Solo releases all that is held, and all that comes, by the authority of the arbiter's record.
+// Solo releases all held frames, and all later ones until the next checkpoint. The ownership record
+// must allow this host to run the VM unprotected.
 func (e *Engine) Solo(now int64) {
 	e.finishAllPostponed(now)
 	e.releaseAllHeld(now, WhySolo)
@@ -86,8 +89,8 @@ func (e *Engine) Solo(now int64) {
 	}
 }
 
-// dropFlowNumbers forgets the flow numbers of the epoch that ends. Those after the last that was used stay: the
-// secondary's guest goes on first, so flows of the new epoch may be defined already.
+// dropFlowNumbers forgets the flow numbers of the ending epoch. Numbers after the last used one are
+// kept: the secondary resumes first, so it may have defined flows of the new epoch already.
 func (e *Engine) dropFlowNumbers() {
 	n := copy(e.sids, e.sids[e.sidUsed:])
 	clear(e.sids[n:])
@@ -96,7 +99,7 @@ func (e *Engine) dropFlowNumbers() {
 	e.sidUsed = 0
 }
 
-// resetEpochState forgets what belongs to the epoch that ends: timers, reports of divergences.
+// resetEpochState clears the timers, open reports and lists of the ending epoch.
 func (e *Engine) resetEpochState() {
 	e.owed.clear()
 	e.swait.clear()
@@ -119,6 +122,7 @@ func (e *Engine) resetEpochState() {
 	e.soft = e.soft[:0]
 }
 
+// compareQueued passes the queued frames to the comparison.
 func (e *Engine) compareQueued(now int64) {
 	for f := e.queued.pop(); f != nil; f = e.queued.pop() {
 		e.Primary(now, f)
@@ -154,7 +158,7 @@ func (e *Engine) releaseAllHeld(now int64, why Why) {
 	}
 }
 
-// releaseQueued releases a queued frame that needs no agreement.
+// releaseQueued releases a queued frame that needs no comparison, and updates its flow.
 func (e *Engine) releaseQueued(now int64, f *Frame, why Why) {
 	f.link.wait = waitNone
 	fl := e.lookupFlow(f.P.Key(true), true)
@@ -178,8 +182,8 @@ func (e *Engine) releaseQueued(now int64, f *Frame, why Why) {
 	e.releaseUnchecked(now, fl, f, why)
 }
 
-// releaseDeferredAcks tells clients the acknowledgements that waited for the secondary: all state that the primary had
-// is common now.
+// releaseDeferredAcks releases the acknowledgements that waited for the secondary. After a
+// checkpoint, or without a secondary, the primary's acknowledgements are safe.
 func (e *Engine) releaseDeferredAcks(int64) {
 	for fl := e.owed.head; fl != nil; fl = e.owed.head {
 		e.owed.stopTimer(fl)
@@ -189,7 +193,8 @@ func (e *Engine) releaseDeferredAcks(int64) {
 	}
 }
 
-// enterEpoch brings fl into epoch: the secondary is a copy of the primary, so all that the primary said is common.
+// enterEpoch updates fl for a new epoch. The secondary is now a copy of the primary, so all of the
+// primary's output so far counts as agreed.
 func (fl *flow) enterEpoch(epoch uint32) {
 	t := &fl.t
 	fl.epoch, fl.sid, fl.next, fl.reported, fl.broken = epoch, 0, nil, 0, 0
@@ -201,7 +206,7 @@ func (fl *flow) enterEpoch(epoch uint32) {
 	t.sFIN, t.sFINSeq = t.pFIN, t.pFINSeq
 	t.nRST, t.rstOpen = 0, false
 	t.s = t.p
-	t.logOK = false // counts anew from what both have now
+	t.logOK = false // the log counts again from what both guests have now
 	if !isHousekeeping(fl.key.Kind) {
 		fl.d.said.reset()
 	}

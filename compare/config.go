@@ -12,32 +12,32 @@ const (
 	defaultFlowFrames = 1024
 	defaultContext    = 256
 
-	// silenceFactor and silenceLeast give the time that the secondary may be ahead with something that the
-	// primary has not said: nobody waits for it, so it is long.
+	// silenceFactor and silenceLeast give the timeout for output that only the secondary has sent.
+	// It is long, because no client waits for that output.
 	silenceFactor = 10
 	silenceLeast  = time.Second
-	// reportAgain is the pause before a silence is reported again when no checkpoint followed.
+	// reportAgain is the pause before a timeout is reported again, if no checkpoint has followed.
 	reportAgain = time.Second
-	// WarmUp is the first time of an epoch, in which the secondary's guest may be slow; maxSlow bounds how often
-	// the hold budget is doubled for it.
-	WarmUp  = time.Second
+	// WarmUp is the period at the start of an epoch in which the secondary may be slow.
+	WarmUp = time.Second
+	// maxSlow bounds how often the comparison timeout is doubled during WarmUp.
 	maxSlow = 3
-	// smallWindow is the window, in bytes, below which a sender may wait for a larger one (RFC 9293 section 3.8.6.2.1);
-	// three segments.
+	// smallWindow is the window, in bytes, below which a sender may wait for a larger one (RFC 9293
+	// section 3.8.6.2.1). It is three segments.
 	smallWindow = 3 * 1460
-	// maxTries bounds the digests made to find the twin of one datagram.
+	// maxTries bounds the candidates that are tried to find the twin of one datagram.
 	maxTries = 64
-	// maxSegment bounds the length of one described or asked range, in bytes.
+	// maxSegment bounds the length of one described or requested range, in bytes.
 	maxSegment = 1 << 17
 	// maxOffset bounds the distance of a descriptor from the agreed position.
 	maxOffset = 1 << 30
-	// maxPendingAsks bounds the questions of one flow that wait for the secondary's guest.
+	// maxPendingAsks bounds the requests of one flow that wait for the secondary's output.
 	maxPendingAsks = 16
 	// maxUnmapped bounds the frames of one flow that wait for its announcement.
 	maxUnmapped = 64
-	// minPiece is the least length of a digest's range in fine mode.
+	// minPiece is the least length of a piece in a flow with dflow.fine set.
 	minPiece = 512
-	// housekeeping is how many of the secondary's ARP or neighbour discovery packets a flow remembers.
+	// housekeeping is how many datagrams a housekeeping flow remembers; see isHousekeeping.
 	housekeeping = 8
 )
 

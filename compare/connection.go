@@ -2,7 +2,7 @@ package compare
 
 import "colod/internal/frame"
 
-// handlePrimarySYN handles a SYN or SYN+ACK.
+// handlePrimarySYN handles a SYN or SYN+ACK of the primary.
 func (e *Engine) handlePrimarySYN(now int64, fl *flow, f *Frame) {
 	p := &f.P
 	if t := &fl.t; t.issKnown && t.iss == p.Seq && !t.answersOtherSYN(p.Flags, p.Ack) {
@@ -41,7 +41,7 @@ func (e *Engine) handlePrimarySYN(now int64, fl *flow, f *Frame) {
 		return
 	}
 	if !e.holdFrame(now, fl, f, waitSYN) {
-		t.issKnown = false // as if it had not been sent
+		t.issKnown = false // treat the SYN as never sent
 		return
 	}
 	t.syn = f
@@ -52,13 +52,13 @@ func (e *Engine) handlePrimarySYN(now int64, fl *flow, f *Frame) {
 	e.updateSecondaryTimer(now, fl)
 }
 
-// answersOtherSYN says that a SYN with these flags and acknowledgement answers another SYN of the client than the one that
-// opened the connection.
+// answersOtherSYN reports whether a SYN with these flags and this acknowledgement responds to a
+// different client SYN than the one that opened the connection.
 func (t *tcpState) answersOtherSYN(flags uint8, ack frame.Num) bool {
 	return t.synHasAck && flags&frame.ACK != 0 && t.synAck != ack
 }
 
-// announceSYN tells the peer the initial numbers of a SYN, once in an epoch.
+// announceSYN sends the describer the initial numbers of a SYN, once per epoch.
 func (e *Engine) announceSYN(fl *flow, f *Frame) {
 	if fl.t.announced != 0 {
 		return
@@ -68,15 +68,15 @@ func (e *Engine) announceSYN(fl *flow, f *Frame) {
 		HasAck: p.Flags&frame.ACK != 0, HasTS: p.HasTS, TSVal: p.TSVal}})
 }
 
-// startConnection makes fl the state of the connection that the SYN f opens. What was held of the connection
-// before is given up: its own guest has given it up.
+// startConnection prepares fl for the connection that the SYN f opens. Held frames of the previous
+// connection are dropped, because the primary itself has abandoned it.
 func (e *Engine) startConnection(fl *flow, f *Frame) {
 	p := &f.P
 	fits := func(t *tcpState) bool {
 		return t.sSYN && (t.synHasAck == (p.Flags&frame.ACK != 0)) && (!t.synHasAck || t.synAck == p.Ack)
 	}
 	if !fl.pSeen && fits(&fl.t) {
-		return // the secondary was first
+		return // the secondary has opened this connection first
 	}
 	e.dropHeld(fl)
 	next := fl.next
@@ -92,7 +92,7 @@ func (e *Engine) startConnection(fl *flow, f *Frame) {
 	}
 }
 
-// clearFlow makes fl empty; its number is given up.
+// clearFlow resets the TCP state of fl, stops its timers and retires its number.
 func (e *Engine) clearFlow(fl *flow) {
 	e.owed.stopTimer(fl)
 	e.swait.stopTimer(fl)
@@ -106,7 +106,7 @@ func (e *Engine) clearFlow(fl *flow) {
 	fl.pSeen, fl.reported = false, 0
 }
 
-// retireNumber ends the use of the secondary's number of fl.
+// retireNumber marks the describer's number of fl as stale, and drops the flow's pieces.
 func (e *Engine) retireNumber(fl *flow) {
 	if fl.sid != 0 {
 		if i := fl.sid - e.sidOff; i < uint32(len(e.sids)) {
@@ -117,7 +117,7 @@ func (e *Engine) retireNumber(fl *flow) {
 	e.dropPieces(fl)
 }
 
-// dropPieces forgets what the secondary has described of fl.
+// dropPieces forgets the secondary's pieces of fl.
 func (e *Engine) dropPieces(fl *flow) {
 	if fl.epoch == e.epoch {
 		e.npieces -= fl.t.pieces.len()
@@ -125,7 +125,7 @@ func (e *Engine) dropPieces(fl *flow) {
 	fl.t.pieces.reset()
 }
 
-// dropHeld gives all held frames of fl back unreleased.
+// dropHeld frees all held frames of fl without releasing them.
 func (e *Engine) dropHeld(fl *flow) {
 	t := &fl.t
 	for t.held.len() > 0 {
@@ -155,8 +155,8 @@ func (e *Engine) dropHeld(fl *flow) {
 	t.syn, t.rst = nil, nil
 }
 
-// tryReleaseSYN releases the held SYN when the secondary has opened the same connection and its node knows the
-// numbers of this one. It says whether the SYN waits no more.
+// tryReleaseSYN releases the held SYN if the secondary has opened the same connection, and the
+// describer has received the announcement. It reports whether no SYN is held afterwards.
 func (e *Engine) tryReleaseSYN(now int64, fl *flow) bool {
 	t := &fl.t
 	if t.syn == nil {
@@ -176,16 +176,16 @@ func (e *Engine) tryReleaseSYN(now int64, fl *flow) bool {
 	t.syn, t.synOK = nil, true
 	e.unholdFrame(f)
 	e.releaseSYN(now, fl, f, WhyAgreed)
-	e.advanceStream(now, fl) // both may have sent more behind it
+	e.advanceStream(now, fl) // both guests may have sent data after the SYN
 	return true
 }
 
-// releaseSYN releases f without the payload that it may carry: clients take the missing acknowledgement of
-// it for a refused fast open (RFC 7413 section 4.2) and the guest sends it again as ordinary data.
+// releaseSYN releases f without any payload that it carries. To the client that looks like a
+// refused fast open (RFC 7413 section 4.2), and the guest retransmits the payload as ordinary data.
 //
-// Of a connection that both guests have opened, each by itself, the option for several paths is left out: it has, or asks for,
-// keys that each guest draws anew, and the other one could not go on with them. Both ends use one path then
-// (RFC 8684 section 3.7).
+// If each guest has opened the connection by itself, the Multipath TCP option is removed. It
+// carries or requests keys that each guest chooses at random, so the secondary could not continue
+// with the primary's. Both ends then use a single path (RFC 8684 section 3.7).
 func (e *Engine) releaseSYN(now int64, fl *flow, f *Frame, why Why) {
 	t, p := &fl.t, &f.P
 	if why == WhyAgreed {

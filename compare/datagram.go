@@ -7,15 +7,15 @@ import (
 	"colod/internal/util/wiretext"
 )
 
-// isHousekeeping says whether frames of the kind are housekeeping: the guests send them at times of their own choosing
-// (random timers), again and again, and one more or less means nothing. What the secondary said once, or what was
-// released once, stands for every later repetition by the primary: it tells the network nothing that it was not
-// told before. And the secondary may say what the primary does not.
+// isHousekeeping reports whether frames of kind k are ARP, neighbour discovery or multicast group
+// messages. Guests repeat these on random timers, and one more or less does not matter. So once the
+// secondary has sent such a frame, or it was released, the primary's repetitions are released at
+// once: they carry no new information. The secondary may also send ones that the primary does not.
 func isHousekeeping(k frame.Kind) bool {
 	return k == frame.KindARP || k == frame.KindND || k == frame.KindGroup
 }
 
-// handlePrimaryDatagram handles a frame that is not TCP.
+// handlePrimaryDatagram handles a frame of the primary that is not TCP.
 func (e *Engine) handlePrimaryDatagram(now int64, fl *flow, f *Frame) {
 	fl.pSeen = true
 	if e.solo {
@@ -70,6 +70,7 @@ func (e *Engine) handlePrimaryDatagram(now int64, fl *flow, f *Frame) {
 	e.updateSecondaryTimer(now, fl)
 }
 
+// releaseDatagram releases a datagram whose twin was found.
 func (e *Engine) releaseDatagram(now int64, fl *flow, f *Frame) {
 	if !isHousekeeping(fl.key.Kind) {
 		e.markDatagram(fl, f.link.index)
@@ -78,8 +79,8 @@ func (e *Engine) releaseDatagram(now int64, fl *flow, f *Frame) {
 	e.releaseFrame(now, f, WhyAgreed)
 }
 
-// markDatagram puts the secondary's datagram index into the next watermark of fl. Where it does not fit beside what is
-// there, that is told first: the other side hears of each, in however wild an order they leave.
+// markDatagram adds the secondary's datagram index to the next watermark of fl. If it does not fit,
+// the current watermark is sent first. So the describer learns of every release, in any order.
 func (e *Engine) markDatagram(fl *flow, index uint64) {
 	if !fl.d.markReleased(index) {
 		if fl.sid != 0 {
@@ -91,7 +92,8 @@ func (e *Engine) markDatagram(fl *flow, index uint64) {
 	e.scheduleWatermark(fl)
 }
 
-// markReleased notes that the secondary's datagram index is released. False: it does not fit.
+// markReleased records that the twin of the secondary's datagram index is released. It returns
+// false if the index fits in neither mask.
 func (d *dgramState) markReleased(index uint64) bool {
 	off := index - d.next
 	switch {
@@ -108,8 +110,8 @@ func (d *dgramState) markReleased(index uint64) bool {
 		d.told = false
 		d.mask |= 1 << (off - 1)
 	case d.farMask == 0:
-		// The first that is missing may be missing for ever: the primary's guest did not get the question.
-		d.far = index - 16 // the next may be a little before
+		// next may never advance, for example if the primary did not receive that request.
+		d.far = index - 16 // leave room for slightly lower indexes
 		d.farMask = 1 << 16
 	case index-d.far < 64:
 		d.farMask |= 1 << (index - d.far)
@@ -119,7 +121,8 @@ func (d *dgramState) markReleased(index uint64) bool {
 	return true
 }
 
-// handleSecondaryDatagram handles a datagram of the secondary's guest.
+// handleSecondaryDatagram matches a datagram of the secondary with a held one, or stores it until
+// its twin arrives.
 func (e *Engine) handleSecondaryDatagram(now int64, fl *flow, desc *Descriptor) {
 	d := &fl.d
 	s := said{index: desc.Index, meta: desc.Meta, n: desc.Len, flow: desc.Flow, digest: desc.Digests[0]}
@@ -161,7 +164,7 @@ func (e *Engine) handleSecondaryDatagram(now int64, fl *flow, desc *Descriptor) 
 	}
 }
 
-// handleSecondaryHousekeeping remembers s and lets go what waits for it.
+// handleSecondaryHousekeeping remembers s and releases the held frames that match it.
 func (e *Engine) handleSecondaryHousekeeping(now int64, fl *flow, s said) {
 	d := &fl.d
 	for i := range d.held.len() {
@@ -184,7 +187,8 @@ func (e *Engine) dropUnmatched(fl *flow) {
 	fl.d.said.reset()
 }
 
-// addHousekeeping puts s among what stands for repetitions; the oldest is forgotten.
+// addHousekeeping remembers s, so that its repetitions match. If the flow has no room, it forgets
+// the oldest.
 func (d *dgramState) addHousekeeping(s said) {
 	if d.said.len() == housekeeping {
 		d.said.dropFirst(1)
@@ -192,8 +196,9 @@ func (d *dgramState) addHousekeeping(s said) {
 	d.said.push(s)
 }
 
-// rememberHousekeeping notes a housekeeping frame that is released without the secondary's word, so that its repetitions are not
-// held. Number 0 is no flow of the secondary: its digests never leave the engine.
+// rememberHousekeeping remembers a housekeeping frame that is released without a twin, so that its
+// repetitions are not held. The digest uses flow number 0, which the describer never assigns, and
+// it never leaves the engine.
 func (e *Engine) rememberHousekeeping(fl *flow, f *Frame) {
 	if !isHousekeeping(fl.key.Kind) {
 		return
@@ -208,12 +213,13 @@ func (e *Engine) rememberHousekeeping(fl *flow, f *Frame) {
 	d.addHousekeeping(said{meta: meta, n: uint32(to - from), digest: *e.dig.sum(0, 0, f.Buf[from:to])})
 }
 
+// isTwin reports whether s describes the same datagram as f.
 func (e *Engine) isTwin(f *Frame, s *said) bool {
 	from, to, meta := selectCompared(f.Buf, &f.P)
 	return int(s.n) == to-from && s.meta == meta && *e.dig.sum(s.flow, s.index, f.Buf[from:to]) == s.digest
 }
 
-// releaseAgreedDatagrams releases the agreed datagrams up to the first that is not.
+// releaseAgreedDatagrams releases the held datagrams up to the first one without a twin.
 func (e *Engine) releaseAgreedDatagrams(now int64, fl *flow) {
 	d := &fl.d
 	for d.held.len() > 0 {
@@ -231,8 +237,8 @@ func (e *Engine) releaseAgreedDatagrams(now int64, fl *flow) {
 	}
 }
 
-// reportDatagramTimeout reports a datagram without a twin: as different when the secondary has said something else
-// in its place, as silence when not.
+// reportDatagramTimeout reports a datagram without a twin. It is a difference if the secondary has
+// sent another datagram instead, and otherwise ReasonSilenceSecondary.
 func (e *Engine) reportDatagramTimeout(now int64, fl *flow, f *Frame) {
 	d := &fl.d
 	if f.link.agreed && d.held.len() > 0 {

@@ -2,10 +2,11 @@ package compare
 
 import "colod/internal/frame"
 
-// describeDatagram describes a frame that is not TCP, and keeps it until a watermark says that its twin was released.
+// describeDatagram describes a frame that is not TCP, and keeps it until a watermark shows that its
+// twin was released.
 func (d *Describer) describeDatagram(fl *dflow, f *Frame) {
 	if f.P.NTP(f.Buf) {
-		d.freeFrame(f) // the primary's goes out uncompared
+		d.freeFrame(f) // the primary's is released without comparison
 		return
 	}
 	from, to, meta := selectCompared(f.Buf, &f.P)
@@ -20,7 +21,7 @@ func (d *Describer) describeDatagram(fl *dflow, f *Frame) {
 	d.emitDescriptor(Descriptor{Kind: DescribeDatagram, Flow: id, Len: uint32(to - from), Index: index, Meta: meta, Piece: uint32(to - from),
 		Digests: digests, WScale: -1, KTime: f.KTime})
 	if isHousekeeping(fl.key.Kind) {
-		d.freeFrame(f) // sent again and again anyway
+		d.freeFrame(f) // the guest repeats it anyway
 		return
 	}
 	f.link.index = index
@@ -35,8 +36,9 @@ func (d *Describer) describeDatagram(fl *dflow, f *Frame) {
 	}
 }
 
-// translateQuoted brings the client's segment that an ICMP error or redirect of the guest quotes into the primary's space, or back: the guest was
-// given it in its own.
+// translateQuoted rewrites the client's segment that an ICMP error or redirect of the guest quotes.
+// The guest has received that segment in its own space. It is translated into the primary's space
+// or, if back is set, from there.
 func (d *Describer) translateQuoted(f *Frame, back bool) {
 	var q frame.Parsed
 	if !f.P.Quoted(f.Buf, &q) {
@@ -49,7 +51,7 @@ func (d *Describer) translateQuoted(f *Frame, back bool) {
 	frame.Edit{AckAdd: seqOff, SACKAdd: seqOff, TSEcrAdd: tsOff}.RewriteQuoted(f.Buf, &f.P, &q)
 }
 
-// Watermark takes how far the primary's side has released a flow.
+// Watermark records how far the primary host has released a flow, and frees the released datagrams.
 func (d *Describer) Watermark(w Watermark) {
 	fl := d.findFlowByID(w.Flow)
 	if fl == nil {
@@ -73,7 +75,7 @@ func (d *Describer) Watermark(w Watermark) {
 	}
 	fl.dkept.dropFirst(i)
 	i = 0
-	for to := fl.dkept.len(); i < to; { // the first from w.From on
+	for to := fl.dkept.len(); i < to; { // find the first index >= w.From
 		if mid := (i + to) / 2; (*fl.dkept.at(mid)).link.index < w.From {
 			i = mid + 1
 		} else {

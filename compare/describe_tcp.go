@@ -2,7 +2,7 @@ package compare
 
 import "colod/internal/frame"
 
-// handleTCP describes a segment of the secondary's guest.
+// handleTCP describes a segment of the secondary, or keeps it until its connection is announced.
 func (d *Describer) handleTCP(fl *dflow, f *Frame) {
 	p := &f.P
 	if p.Flags&frame.SYN != 0 {
@@ -25,7 +25,8 @@ func (d *Describer) handleTCP(fl *dflow, f *Frame) {
 	d.describeSegment(fl, f)
 }
 
-// noteHeader takes the numbers that an acknowledgement after a promotion is made from.
+// noteHeader records the numbers from which synthesizeAck makes an acknowledgement after a
+// promotion.
 func (fl *dflow) noteHeader(f *Frame) {
 	p := &f.P
 	fl.rst = p.Flags&frame.RST != 0
@@ -47,7 +48,8 @@ func (fl *dflow) noteHeader(f *Frame) {
 	}
 }
 
-// describeSYN handles a SYN or SYN+ACK: a new one starts a new connection with a number of its own.
+// describeSYN describes a SYN or SYN+ACK. Unless it is a retransmission, it starts a new connection
+// with a new flow number.
 func (d *Describer) describeSYN(fl *dflow, f *Frame) {
 	p := &f.P
 	if !fl.born || fl.iss != p.Seq || fl.hasAck && p.Flags&frame.ACK != 0 && fl.synAck != p.Ack {
@@ -80,11 +82,13 @@ func (d *Describer) describeSYN(fl *dflow, f *Frame) {
 	}
 }
 
+// matchesAnnouncement reports whether a is the announcement that the connection waits for.
 func (fl *dflow) matchesAnnouncement(a *Announce) bool {
 	return fl.born && !fl.mapped && a.HasAck == fl.hasAck && (!a.HasAck || a.Ack == fl.synAck)
 }
 
-// applyAnnouncement takes the primary's numbers for the connection.
+// applyAnnouncement computes the offsets to the primary's space, and describes the segments that
+// waited for them.
 func (d *Describer) applyAnnouncement(fl *dflow, a *Announce) {
 	fl.mapped = true
 	fl.seqOff = uint32(a.Seq - fl.iss)
@@ -92,7 +96,7 @@ func (d *Describer) applyAnnouncement(fl *dflow, a *Announce) {
 		fl.tsOff = a.TSVal - fl.synTS
 		fl.noteTimestamp(a.TSVal)
 	}
-	for i := range fl.kept.len() { // the SYN
+	for i := range fl.kept.len() { // only the SYN is kept so far
 		f := *fl.kept.at(i)
 		f.link.start, f.link.end = f.link.start.Add(fl.seqOff), f.link.end.Add(fl.seqOff)
 	}
@@ -104,7 +108,8 @@ func (d *Describer) applyAnnouncement(fl *dflow, a *Announce) {
 	}
 }
 
-// Announce takes the primary's numbers of a connection.
+// Announce takes the primary's initial numbers of a connection. If the secondary has not opened
+// that connection yet, they are kept until it does.
 func (d *Describer) Announce(a Announce) {
 	fl := d.lookupFlow(a.Key, false)
 	if fl != nil && fl.matchesAnnouncement(&a) {
@@ -118,7 +123,7 @@ func (d *Describer) Announce(a Announce) {
 	d.early[a.Key] = a
 }
 
-// emitHeader fills what every TCP descriptor has.
+// emitHeader emits a descriptor with the header fields of f, for the caller to complete.
 func (d *Describer) emitHeader(fl *dflow, f *Frame) *Descriptor {
 	p := &f.P
 	desc := d.emitDescriptor(Descriptor{Kind: DescribeTCP, Flow: d.assignNumber(fl), Seq: p.Seq.Add(fl.seqOff), Flags: p.Flags, Ack: p.Ack,
@@ -131,14 +136,14 @@ func (d *Describer) emitHeader(fl *dflow, f *Frame) *Descriptor {
 	return desc
 }
 
-// describeSegment describes a segment whose translation is known.
+// describeSegment describes a segment of a connection whose offsets are known.
 func (d *Describer) describeSegment(fl *dflow, f *Frame) {
 	p := &f.P
 	d.stats.Described++
 	desc := d.emitHeader(fl, f)
 	if p.Flags&frame.RST != 0 {
 		if p.Seq == 0 {
-			desc.Seq = 0 // the answer to a segment without acknowledgement has no sequence number
+			desc.Seq = 0 // the reply to a segment without ACK has no sequence number
 		}
 		desc.Flags &^= frame.FIN
 		d.freeFrame(f)
@@ -180,8 +185,9 @@ func (d *Describer) describeSegment(fl *dflow, f *Frame) {
 	d.retainSegment(fl, f, s, end)
 }
 
-// takeUndescribed is the part of [s, end) that was not described yet. When there are several parts the first is taken, and
-// the rest is left for the guest's next repetition.
+// takeUndescribed returns the part of [s, end) that was not described yet, and records it as
+// described. If there are several parts it takes one, and leaves the rest for the guest's next
+// retransmission.
 func (d *Describer) takeUndescribed(fl *dflow, s, end frame.Num) (lo, hi frame.Num, ok bool) {
 	switch {
 	case !fl.known:
@@ -223,8 +229,9 @@ func (d *Describer) takeUndescribed(fl *dflow, s, end frame.Num) (lo, hi frame.N
 	return 0, 0, false
 }
 
-// limitDescribedRange lets the beginning of what was described follow its end: numbers that lie half of their space (2 GiB) or more apart
-// have no order (RFC 9293, 3.4). Nothing is older than the largest window, 1 GiB (RFC 7323, 2.3).
+// limitDescribedRange moves lo up so that it stays within 1 GiB of hi. Sequence numbers that are 2
+// GiB or more apart have no order (RFC 9293 section 3.4). No data is retransmitted from further
+// back than the largest window, 1 GiB (RFC 7323 section 2.3).
 func (fl *dflow) limitDescribedRange() {
 	const window = 1 << 30
 	if fl.hi.Diff(fl.lo) <= window {
@@ -243,6 +250,7 @@ func (fl *dflow) limitDescribedRange() {
 	fl.nholes = left
 }
 
+// addHole records an undescribed range. It returns false if there is no room.
 func (fl *dflow) addHole(s span) bool {
 	if fl.nholes == len(fl.holes) {
 		return false
@@ -252,7 +260,7 @@ func (fl *dflow) addHole(s span) bool {
 	return true
 }
 
-// computePosition is the stream position of seq.
+// computePosition returns the stream position of seq.
 func (fl *dflow) computePosition(seq frame.Num) uint64 {
 	return (fl.pos + uint64(int64(seq.Diff(fl.hi)))) & posMask
 }
@@ -278,8 +286,8 @@ func (d *Describer) addDigests(fl *dflow, f *Frame, desc *Descriptor, lo, hi fra
 	}
 }
 
-// retainSegment keeps f for questions and for a promotion, if it has bytes that no kept frame has and that the client
-// has not acknowledged.
+// retainSegment keeps f for requests and for a promotion, if it has bytes that are neither kept
+// already nor acknowledged by the client. Otherwise it frees f.
 func (d *Describer) retainSegment(fl *dflow, f *Frame, s, end frame.Num) {
 	i, s, end := fl.findInsertion(s, end)
 	if s.AtLeast(end) {
@@ -301,7 +309,8 @@ func (d *Describer) retainSegment(fl *dflow, f *Frame, s, end frame.Num) {
 	}
 }
 
-// findInsertion is what of [s, end) no kept frame has and the client has not acknowledged, and its place in kept.
+// findInsertion trims [s, end) to bytes that are neither kept nor acknowledged by the client. It
+// returns their index in kept and the trimmed range, which may be empty.
 func (fl *dflow) findInsertion(s, end frame.Num) (int, frame.Num, frame.Num) {
 	if fl.unaOK && s.Before(fl.una) {
 		s = fl.una
@@ -321,8 +330,8 @@ func (fl *dflow) findInsertion(s, end frame.Num) (int, frame.Num, frame.Num) {
 	return i, s, end
 }
 
-// Input takes the headers of a client's frame on its way to the guest, in the clients' space, before it is
-// rewritten.
+// Input takes the headers of a frame that a client sends to the guest. They must still be in the
+// primary's space, not yet rewritten for the secondary.
 func (d *Describer) Input(_ int64, p *frame.Parsed) {
 	if p.Kind != frame.KindTCP {
 		return
@@ -336,7 +345,8 @@ func (d *Describer) Input(_ int64, p *frame.Parsed) {
 	}
 	fl.resets.Client(p)
 	if p.Flags&frame.RST != 0 {
-		// A guest that has only asked for the connection knows the answer by its acknowledgement (RFC 9293 section 3.10.7.3).
+		// A guest that has only sent its SYN accepts a reset by its acknowledgement number (RFC
+		// 9293 section 3.10.7.3).
 		fl.rst = fl.rst || fl.born && !fl.acked && p.Ack == fl.iss.Add(fl.seqOff+1)
 		return
 	}
@@ -347,28 +357,30 @@ func (d *Describer) Input(_ int64, p *frame.Parsed) {
 		fl.noteTimestamp(p.TSEcr)
 	}
 	if fl.born && !fl.mapped && p.Ack == fl.iss+1 {
-		// The client knows the number, so it was released, and not by way of an announcement: a checkpoint
-		// covered it, and the guests have the same.
+		// The client acknowledges the secondary's own number, so the SYN was released without an
+		// announcement. A checkpoint has covered it, and both guests have the same numbers.
 		d.applyAnnouncement(fl, &Announce{Seq: fl.iss, HasTS: fl.hasTS, TSVal: fl.synTS})
 	}
 	d.freeAcknowledged(fl, p.Ack)
 }
 
-// Forget says that nothing before end will be asked for of the stream with this number of the describer's (Release.Flow).
+// Forget frees a stream's bytes before end, which the engine will not request any more. flow is the
+// describer's number of the stream, as in Release.Flow.
 func (d *Describer) Forget(flow uint32, end frame.Num) {
 	if fl := d.findFlowByID(flow); fl != nil {
 		d.freeAcknowledged(fl, end)
 	}
 }
 
-// freeAcknowledged frees what lies before una.
+// freeAcknowledged frees the kept frames that end at or before una.
 func (d *Describer) freeAcknowledged(fl *dflow, una frame.Num) {
 	if fl.born && !fl.mapped || fl.unaOK && una.AtMost(fl.una) {
 		return
 	}
 	if fl.known && una.After(fl.hi+1) || fl.mapped && !fl.known && una.After(fl.iss.Add(fl.seqOff+1)) ||
 		!fl.known && !fl.mapped && una.After(fl.nxt+1) {
-		return // of bytes that it cannot have; the 1 is the FIN's, or a keepalive probe's
+		// It acknowledges bytes that were never sent. The 1 allows for a FIN or a keepalive probe.
+		return
 	}
 	fl.una, fl.unaOK = una, true
 	for fl.kept.len() > 0 {
@@ -385,13 +397,15 @@ func (d *Describer) freeAcknowledged(fl *dflow, una frame.Num) {
 	}
 }
 
+// noteTimestamp raises lastTS to ts.
 func (fl *dflow) noteTimestamp(ts uint32) {
 	if !fl.tsSeen || frame.Num(ts).After(fl.lastTS) {
 		fl.lastTS, fl.tsSeen = frame.Num(ts), true
 	}
 }
 
-// isClosed says that both sides have closed the connection and all is acknowledged, or that it was reset.
+// isClosed reports whether the connection was reset, or both ends have closed it and the guest's
+// FIN is acknowledged.
 func (fl *dflow) isClosed() bool {
 	return fl.rst || fl.resets.Taken() || fl.fin && fl.cfin && fl.unaOK && fl.una.AtLeast(fl.finEnd)
 }

@@ -4,114 +4,181 @@ import (
 	"colod/internal/frame"
 )
 
-// Describer tells what the secondary's guest says, in the primary's space, and keeps what clients may not have
-// got yet. Results are collected in Out.
+// Describer describes the secondary's output in the primary's space, and keeps the frames that
+// clients may not have received. Results are collected in Out.
 type Describer struct {
+	// cfg is the configuration, with defaults filled in.
 	cfg Config
+	// dig computes the digests of the secondary's bytes.
 	dig *digester
+	// out collects the results until the caller resets it.
 	out DescOut
 
-	epoch   uint32
-	flows   map[frame.FlowKey]*dflow
-	ring    []*dflow
-	hand    int
-	crowded bool // no flow could be forgotten in this epoch: none is looked for again
-	recent  recent[dflow]
-	byID    []*dflow // by number, from idOff on
-	idOff   uint32
-	nextID  uint32
-	kept    frameList // frames not released as far as is known, in order of arrival
-	early   map[frame.FlowKey]Announce
-	faulted [reasonEnd]bool // in this epoch
-	stats   DescStats
+	// epoch counts the calls of Reset.
+	epoch uint32
+	// flows is the flow table of this epoch. It has at most 2*cfg.MaxFlows entries.
+	flows map[frame.FlowKey]*dflow
+	// ring holds the same flows, for eviction.
+	ring []*dflow
+	// hand is the index in ring at which evictFlow continues.
+	hand int
+	// crowded is set if evictFlow has found no idle flow. It does not search again in this epoch.
+	crowded bool
+	// recent is a cache in front of flows.
+	recent recent[dflow]
+	// byID maps this epoch's flow numbers to flows. byID[i] is for number idOff+i, and is nil once
+	// that number is retired.
+	byID []*dflow
+	// idOff is the first flow number of this epoch.
+	idOff uint32
+	// nextID is the next flow number to assign. It equals idOff+len(byID), except between Untold
+	// and Reset.
+	nextID uint32
+	// kept lists all borrowed frames, in order of arrival. Each is also in a queue of its flow.
+	kept frameList
+	// early holds the announcements of connections that the secondary has not opened yet.
+	early map[frame.FlowKey]Announce
+	// faulted records which reasons were reported in this epoch.
+	faulted [reasonEnd]bool
+	// stats holds the counters. The method Stats fills in the gauges.
+	stats DescStats
 }
 
-// DescStats are the describer's gauges and counters since it was made.
+// DescStats holds the describer's gauges, and its counters since it was created.
 type DescStats struct {
-	Flows       int
-	KeptFrames  int
-	KeptBytes   int64
-	Epoch       uint32
-	Described   uint64 // frames
-	Descriptors uint64
-	Repeated    uint64 // segments of the guest that repeat what is kept
-	Refused     uint64 // frames freed undescribed because a bound was exceeded; the bound was reported
-	Asked       uint64
-	Faults      uint64
-	Evicted     uint64
+	Flows       int    // flows in the table now
+	KeptFrames  int    // frames that are kept now
+	KeptBytes   int64  // their size
+	Epoch       uint32 // calls of Reset
+	Described   uint64 // frames described
+	Descriptors uint64 // descriptors emitted, including answers and faults
+	Repeated    uint64 // segments whose bytes were already kept or acknowledged
+	Refused     uint64 // frames freed because a bound, already reported, was exceeded
+	Asked       uint64 // valid requests for a digest
+	Faults      uint64 // faults reported
+	Evicted     uint64 // flows evicted from the table
 }
 
-// dflow is a flow of the secondary's guest. Numbers are in the primary's space unless said otherwise. What every segment needs
-// comes first, on few cache lines: with many flows these are what a segment costs most.
+// dflow is the describer's state for one flow. Sequence numbers are in the primary's space unless
+// noted. The fields that every segment needs come first, on few cache lines, because with many
+// flows cache misses are the main cost of a segment.
 type dflow struct {
-	key    frame.FlowKey
-	id     uint32
-	lo, hi frame.Num // [lo, hi) is described, but for holes
-	una    frame.Num
-	nxt    frame.Num // secondary's own
+	// key identifies the flow.
+	key frame.FlowKey
+	// id is the flow's number, or 0 before its first descriptor.
+	id uint32
+	// lo is the start of the described range. All of [lo, hi) is described, except for holes.
+	lo frame.Num
+	// hi is the end of the described range. As it advances, lo follows within 1 GiB.
+	hi frame.Num
+	// una is the client's highest acknowledgement. Frames that end by it are freed.
+	una frame.Num
+	// nxt is the end of the highest range that the guest has sent, in the secondary's space.
+	nxt frame.Num
 
-	pos    uint64    // stream position of hi
-	seqOff uint32    // primary's = secondary's + seqOff
-	tsOff  uint32    // the same of timestamps
-	iss    frame.Num // of the SYN, the secondary's own
-	ack    frame.Num
-	ts     uint32 // secondary's own
-	ecr    uint32
-	win    uint16
-	resets frame.Resets // of the client
+	// pos is the stream position of hi: its sequence number, extended to 48 bits.
+	pos uint64
+	// seqOff is added to the secondary's sequence numbers to get the primary's. It is 0 unless
+	// mapped is set.
+	seqOff uint32
+	// tsOff is the same for timestamps.
+	tsOff uint32
+	// iss is the sequence number of the guest's SYN, in the secondary's space.
+	iss frame.Num
+	// ack is the guest's newest acknowledgement.
+	ack frame.Num
+	// ts is the guest's newest timestamp, by its own clock.
+	ts uint32
+	// ecr is the timestamp that the guest last echoed.
+	ecr uint32
+	// win is the guest's newest window, unscaled as in the header.
+	win uint16
+	// resets tracks whether the client has reset the connection.
+	resets frame.Resets
 
+	// touched is set if the flow was used since evictFlow last passed it.
 	touched bool
-	born    bool // its SYN was sent in this epoch
-	mapped  bool // seqOff and tsOff are valid
-	known   bool // hi and pos are valid
-	unaOK   bool
-	fine    bool
-	fin     bool // the guest has closed
-	cfin    bool // the client has
-	rst     bool // the guest has reset the connection, or was refused it
-	hasTS   bool
-	hasAck  bool
-	acked   bool // the guest has acknowledged something new since the last Reset
-	tsSeen  bool
-	relOK   bool
+	// born is set if the guest has sent the SYN in this epoch, so that iss is valid. Only such a
+	// connection needs offsets.
+	born bool
+	// mapped is set once seqOff and tsOff are known. It implies born.
+	mapped bool
+	// known is set once data was described, so that lo, hi and pos are valid.
+	known bool
+	// unaOK is set if una is valid.
+	unaOK bool
+	// fine is set if the engine has asked for small pieces; see Ask.Fine.
+	fine bool
+	// fin is set if the guest has sent a FIN, so that finEnd is valid.
+	fin bool
+	// cfin is set if the client has sent a FIN.
+	cfin bool
+	// rst is set if the guest's newest segment is a reset, or the client has refused the guest's
+	// SYN.
+	rst bool
+	// hasTS is set if the guest sends timestamps, so that ts and ecr are valid.
+	hasTS bool
+	// hasAck is set if the guest's SYN was a SYN+ACK, so that synAck is valid.
+	hasAck bool
+	// acked is set if the guest has sent an acknowledgement in this epoch, so that ack and win are
+	// valid.
+	acked bool
+	// tsSeen is set if lastTS is valid.
+	tsSeen bool
+	// relOK is set if rel is valid.
+	relOK bool
 
+	// nholes is the number of valid entries in holes.
 	nholes int
-	nasks  int
-	kept   queue[*Frame] // by start; ranges are disjoint
-	tmpl   frame.Template
+	// nasks is the number of valid entries in asks.
+	nasks int
+	// kept holds the retained segments, sorted by link.start. Their ranges are disjoint.
+	kept queue[*Frame]
+	// tmpl holds the headers for the acknowledgement that Promote makes.
+	tmpl frame.Template
 
-	synAck  frame.Num
-	synTS   uint32
-	lastTS  frame.Num // highest timestamp that clients have echoed or that was released
-	rel     frame.Num // all before it is known to be released; valid with relOK
-	finEnd  frame.Num
-	holes   [4]span
-	waiting queue[*Frame] // for the announcement
-	asks    [maxPendingAsks]Ask
+	// synAck is the acknowledgement in the guest's SYN+ACK, which identifies the connection.
+	synAck frame.Num
+	// synTS is the timestamp of the guest's SYN, by its own clock.
+	synTS uint32
+	// lastTS is the highest timestamp that the client has echoed or the primary host has released.
+	lastTS frame.Num
+	// rel is the highest watermark: all bytes before it are known to be released.
+	rel frame.Num
+	// finEnd is the sequence number after the guest's FIN.
+	finEnd frame.Num
+	// holes holds the ranges within [lo, hi) that are not described yet.
+	holes [4]span
+	// waiting holds the segments that wait for the announcement, at most maxUnmapped.
+	waiting queue[*Frame]
+	// asks holds the requests that wait for the guest's output, the oldest first.
+	asks [maxPendingAsks]Ask
 
-	count uint64        // datagrams described
-	dkept queue[*Frame] // datagrams, by index
+	// count is the number of datagrams described, and so the index of the next one.
+	count uint64
+	// dkept holds the datagrams that no watermark has covered, sorted by index.
+	dkept queue[*Frame]
 }
 
-// NewDescriber makes a describer whose guest is a copy of the primary's at this moment.
+// NewDescriber returns a describer for a guest that is, at this moment, a copy of the primary.
 func NewDescriber(cfg Config) *Describer {
 	cfg = cfg.withDefaults()
 	return &Describer{cfg: cfg, dig: newDigester(cfg.Key), flows: make(map[frame.FlowKey]*dflow), recent: newRecent[dflow](), idOff: 1, nextID: 1,
 		early: make(map[frame.FlowKey]Announce)}
 }
 
-// Out is what is to be done since its last Reset.
+// Out returns the results since they were last Reset.
 func (d *Describer) Out() *DescOut { return &d.out }
 
-// Stats are the present figures.
+// Stats returns the current statistics.
 func (d *Describer) Stats() DescStats {
 	s := d.stats
 	s.Flows, s.KeptFrames, s.KeptBytes, s.Epoch = len(d.flows), d.kept.n, d.kept.bytes, d.epoch
 	return s
 }
 
-// Secondary takes a frame of the secondary's guest, in the kernel's order; f.P is parsed. The describer has f
-// on loan from here.
+// Secondary takes a frame of the secondary. Frames must come in the kernel's order, with f.P
+// parsed. The describer borrows f; see Frame.
 func (d *Describer) Secondary(now int64, f *Frame) {
 	f.link = heldLink{arrived: now}
 	key := f.P.Key(true)
@@ -122,6 +189,8 @@ func (d *Describer) Secondary(now int64, f *Frame) {
 	d.describeDatagram(d.lookupFlow(key, true), f)
 }
 
+// lookupFlow returns the flow of key. If there is none, it creates one if create is set, and
+// otherwise returns nil.
 func (d *Describer) lookupFlow(key frame.FlowKey, create bool) *dflow {
 	fl := *d.recent.findSlot(&key)
 	if fl == nil || fl.key != key {
@@ -138,6 +207,7 @@ func (d *Describer) lookupFlow(key frame.FlowKey, create bool) *dflow {
 	return fl
 }
 
+// createFlow adds a flow to the table, and evicts another if the table is full.
 func (d *Describer) createFlow(key frame.FlowKey) *dflow {
 	fl := &dflow{key: key, touched: true}
 	if len(d.ring) < d.cfg.MaxFlows {
@@ -159,10 +229,12 @@ func (d *Describer) createFlow(key frame.FlowKey) *dflow {
 	return fl
 }
 
-// evictFlow forgets a flow that needs no translation, keeps nothing, and was not used for the longest time.
+// evictFlow forgets a flow that needs no translation, has nothing pending, and was not used
+// recently (second chance). It returns the flow's index in ring.
 func (d *Describer) evictFlow() (int, bool) {
 	if d.crowded {
-		return 0, false // a checkpoint is on its way, and until then each new flow would walk through all
+		// A checkpoint is requested. Until it comes, each new flow would search the whole ring.
+		return 0, false
 	}
 	for range 2 * len(d.ring) {
 		i := d.hand
@@ -187,7 +259,7 @@ func (d *Describer) forgetFlow(fl *dflow) {
 	delete(d.flows, fl.key)
 }
 
-// retireNumber gives up the number of fl.
+// retireNumber invalidates the number of fl.
 func (d *Describer) retireNumber(fl *dflow) {
 	if fl.id != 0 {
 		d.byID[fl.id-d.idOff] = nil
@@ -195,7 +267,7 @@ func (d *Describer) retireNumber(fl *dflow) {
 	}
 }
 
-// dropKept gives all kept frames of fl back.
+// dropKept frees all kept frames of fl.
 func (d *Describer) dropKept(fl *dflow) {
 	for _, q := range [3]*queue[*Frame]{&fl.kept, &fl.waiting, &fl.dkept} {
 		for i := range q.len() {
@@ -212,7 +284,8 @@ func (d *Describer) freeFrame(f *Frame) {
 	d.out.Free = append(d.out.Free, f)
 }
 
-// keepFrame takes f into the order of arrival. False means that it was refused and given back.
+// keepFrame adds f to the kept frames. Above the bound it reports a fault. Above twice the bound it
+// frees f and returns false.
 func (d *Describer) keepFrame(f *Frame) bool {
 	n, b := d.kept.n+1, d.kept.bytes+int64(len(f.Buf))
 	if n > d.cfg.MaxFrames || b > d.cfg.MaxBytes {
@@ -227,7 +300,7 @@ func (d *Describer) keepFrame(f *Frame) bool {
 	return true
 }
 
-// reportFault tells the primary's side that only a checkpoint helps, once for a reason and epoch.
+// reportFault reports to the engine that a checkpoint is needed, once per reason and epoch.
 func (d *Describer) reportFault(r Reason) {
 	if d.faulted[r] {
 		return
@@ -237,7 +310,7 @@ func (d *Describer) reportFault(r Reason) {
 	d.emitDescriptor(Descriptor{Kind: DescribeFault, Reason: r, WScale: -1})
 }
 
-// assignNumber gives fl its number at the first descriptor.
+// assignNumber returns the number of fl. On the first call it assigns one and emits the FlowDef.
 func (d *Describer) assignNumber(fl *dflow) uint32 {
 	if fl.id == 0 {
 		fl.id = d.nextID
@@ -263,15 +336,17 @@ func (d *Describer) emitDescriptor(desc Descriptor) *Descriptor {
 	return &d.out.Descriptors[len(d.out.Descriptors)-1]
 }
 
-// appendDigest appends the digest of data to the output and returns the digests from start on.
+// appendDigest appends the digest of data to the output, and returns the output's digests from
+// index start on.
 func (d *Describer) appendDigest(start int, flow uint32, pos uint64, data []byte) [][DigestLen]byte {
 	d.out.digests = append(d.out.digests, *d.dig.sum(flow, pos, data))
 	return d.out.digests[start:len(d.out.digests):len(d.out.digests)]
 }
 
-// Translate is the offset between the two guests' spaces for a flow: what clients acknowledge and echo is
-// lower by it in the secondary's space. known is false, and both are 0, for a flow that was not opened
-// since the last checkpoint or whose announcement is not here.
+// Translate returns a flow's offsets between the two guests' spaces. Subtract them from the
+// client's acknowledgements and echoed timestamps to get the secondary's numbers. known is false,
+// and both offsets are 0, if the connection is older than the last checkpoint or is not announced
+// yet.
 func (d *Describer) Translate(key frame.FlowKey) (seqOff, tsOff uint32, known bool) {
 	fl := d.lookupFlow(key, false)
 	if fl == nil || !fl.mapped {
@@ -280,11 +355,12 @@ func (d *Describer) Translate(key frame.FlowKey) (seqOff, tsOff uint32, known bo
 	return fl.seqOff, fl.tsOff, true
 }
 
-// Untold says that the engine heard nothing of this epoch: the numbers of its flows are given again in the next one. It
-// belongs right before Reset.
+// Untold records that no descriptor of this epoch was sent to the engine, so the next epoch reuses
+// its flow numbers. Call it right before Reset.
 func (d *Describer) Untold() { d.nextID = d.idOff }
 
-// Reset says that a checkpoint was loaded: the guest is a copy of the primary's. Everything kept is freed.
+// Reset begins a new epoch: the guest has loaded a checkpoint and is a copy of the primary. All
+// kept frames are freed.
 func (d *Describer) Reset(int64) {
 	for f := d.kept.pop(); f != nil; f = d.kept.pop() {
 		d.freeFrame(f)
@@ -300,7 +376,7 @@ func (d *Describer) Reset(int64) {
 	d.epoch++
 }
 
-// Message takes a message of the engine.
+// Message handles a message of the engine.
 func (d *Describer) Message(m *Message) {
 	switch m.Kind {
 	case MessageAnnounce:

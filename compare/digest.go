@@ -8,23 +8,24 @@ import (
 	"colod/internal/frame"
 )
 
-// posMask bounds a stream position to the 48 bits that a nonce has room for.
+// posMask limits a stream position to the 48 bits that fit in a nonce.
 const posMask = 1<<48 - 1
 
-// digester makes keyed digests: the tag of AES-128-GCM over the bytes as additional data. The nonce binds a
-// digest to its place: flow number (never used twice in a session), stream position or datagram index, length.
-// Digests travel inside TLS only, and the key lives as long as a session.
+// digester computes keyed digests: the tag of AES-128-GCM, with the bytes as additional data. The
+// nonce binds a digest to its place. It consists of the flow number, the stream position or
+// datagram index, and the length. A flow number is never sent for two flows in a session. Digests
+// travel only inside TLS, and each session has its own key.
 type digester struct {
-	aead  cipher.AEAD
-	nonce [12]byte
-	tag   [DigestLen]byte
-	join  []byte // grows to the longest range that several frames have brought
+	aead  cipher.AEAD     // AES-128-GCM with the session's key
+	nonce [12]byte        // scratch space for sum
+	tag   [DigestLen]byte // the last result of sum
+	join  []byte          // scratch space for a range that spans several frames
 }
 
 func newDigester(key [16]byte) *digester {
 	block, err := aes.NewCipher(key[:])
 	if err != nil {
-		panic(err) // the key has the right length by its type
+		panic(err) // the key's type guarantees a valid length
 	}
 	aead, err := cipher.NewGCM(block)
 	if err != nil {
@@ -33,7 +34,7 @@ func newDigester(key [16]byte) *digester {
 	return &digester{aead: aead}
 }
 
-// sum is the digest of data; the result is valid until the next call.
+// sum returns the digest of data. The result is valid until the next call.
 func (d *digester) sum(flow uint32, pos uint64, data []byte) *[DigestLen]byte {
 	binary.BigEndian.PutUint32(d.nonce[:], flow)
 	binary.BigEndian.PutUint64(d.nonce[4:], pos<<16|uint64(uint16(len(data))))
@@ -41,9 +42,10 @@ func (d *digester) sum(flow uint32, pos uint64, data []byte) *[DigestLen]byte {
 	return &d.tag
 }
 
-// selectCompared is the part of a datagram's frame that must be equal on both sides, and meta the header fields
-// before it that must be: TTL, TOS, fragment word, ICMP type and code, segment size. Left out are
-// checksums, the IP identification and the flow label, which a guest draws at random.
+// selectCompared returns the range of a datagram's frame that must be equal in both guests. meta
+// packs the header fields that must be equal too: TTL, TOS, fragment word, ICMP type and code, and
+// segment size. Checksums are left out, and so are the IP identification and the flow label, which
+// a guest chooses at random.
 func selectCompared(buf []byte, p *frame.Parsed) (from, to int, meta uint64) {
 	to = p.End
 	switch p.Kind {
@@ -64,10 +66,11 @@ func selectCompared(buf []byte, p *frame.Parsed) (from, to int, meta uint64) {
 	if p.IPv6 {
 		fixed = 40
 		if p.Kind == frame.KindFragment {
-			fixed = p.L4 - p.L3 // the identification is in the last extension header
+			fixed = p.L4 - p.L3 // skip the last extension header, which has the identification
 		}
 	}
-	for _, b := range buf[min(p.L3+fixed, p.L4):p.L4] { // options and extension headers, FNV-1a
+	// Hash the options and extension headers with FNV-1a.
+	for _, b := range buf[min(p.L3+fixed, p.L4):p.L4] {
 		meta = (meta ^ uint64(b)) * 0x100000001b3
 	}
 	return from, to, meta

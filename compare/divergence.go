@@ -8,24 +8,27 @@ import (
 	"colod/internal/util/wiretext"
 )
 
-// excerptLen bounds the bytes of each side in a Divergence, maxReports the open questions for raw bytes.
+// excerptLen bounds the bytes of each side in a Divergence. maxReports bounds the reports that wait
+// for the secondary's bytes.
 const (
 	excerptLen = 32
 	maxReports = 16
 )
 
-// report is a payload divergence whose exact position was asked for.
+// report is a divergence that waits for the secondary's bytes, to find its exact position.
 type report struct {
-	d    Divergence
-	mine []byte // the primary's bytes of the range
-	// frames says where in the primary's frames those bytes lay: from at[i].pos on in a frame at offset at[i].off.
-	at   []place
-	base uint64 // stream position of mine[0]
+	d    Divergence // as first reported
+	mine []byte     // the primary's bytes of the range
+	at   []place    // where these bytes were in the primary's frames
+	base uint64     // stream position of mine[0]
 }
 
+// place maps report.mine to a frame: the bytes from index pos on were at offset off in their
+// Ethernet frame.
 type place struct{ pos, off int }
 
-// reportDivergence reports d, once in a round for each flow, and for each reason where fl is nil because it concerns no flow.
+// reportDivergence adds d to Out, once per flow and round. If fl is nil, d concerns no flow, and is
+// reported once per reason and round.
 func (e *Engine) reportDivergence(now int64, fl *flow, d Divergence) {
 	if e.solo {
 		return
@@ -59,7 +62,7 @@ func (e *Engine) reportDivergence(now int64, fl *flow, d Divergence) {
 	e.out.Divergences = append(e.out.Divergences, d)
 }
 
-// reportOverflow reports a reached bound.
+// reportOverflow reports that a bound was reached.
 func (e *Engine) reportOverflow(now int64, what string) {
 	if e.reported[ReasonQueue] == e.round {
 		return
@@ -67,8 +70,8 @@ func (e *Engine) reportOverflow(now int64, what string) {
 	e.reportDivergence(now, nil, Divergence{Reason: ReasonQueue, Detail: "bound on " + what + " reached"})
 }
 
-// handleMismatch reports that the range s of a stream is not the same on both sides, and asks for the secondary's bytes
-// to find out where.
+// handleMismatch handles a range s in which the streams differ. It requests the secondary's bytes,
+// either to try the tolerances or to locate the difference for the report.
 func (e *Engine) handleMismatch(now int64, fl *flow, s span) {
 	if fl.tol != nil && e.doubtRange(fl, s) {
 		return
@@ -78,8 +81,8 @@ func (e *Engine) handleMismatch(now int64, fl *flow, s span) {
 	}
 }
 
-// reportMismatch reports that s differs and returns the number under which Raw makes the report exact, 0 when
-// it is final already.
+// reportMismatch reports that the range s differs. It returns the ID with which Raw completes the
+// report, or 0 if no bytes need to be requested.
 func (e *Engine) reportMismatch(now int64, fl *flow, s span) uint32 {
 	t := &fl.t
 	d := Divergence{Reason: ReasonPayload, Seq: s.seq, Len: s.n}
@@ -120,7 +123,8 @@ func (e *Engine) reportMismatch(now int64, fl *flow, s span) uint32 {
 	return r.d.ID
 }
 
-// addFlowDetails fills in when the two sides spoke.
+// addFlowDetails fills in when each guest sent its output, and which tolerance was used in the
+// flow.
 func (e *Engine) addFlowDetails(now int64, fl *flow, d *Divergence) {
 	d.PrimaryTime, d.SecondaryTime = fl.pTime, fl.sTime
 	var oldest *Frame
@@ -144,14 +148,16 @@ func (e *Engine) addFlowDetails(now int64, fl *flow, d *Divergence) {
 	}
 }
 
-// Raw takes the secondary's bytes for a report: it is final then.
+// Raw takes the secondary's bytes that the engine has requested, for a doubt or to complete a
+// report.
 func (e *Engine) Raw(now int64, raw *Raw) {
 	if !e.settleDoubt(now, raw) {
 		e.locateDifference(raw, 0)
 	}
 }
 
-// locateDifference makes the report final that asked for raw. The first difference is looked for from the byte first on.
+// locateDifference completes the report that requested raw. It searches for the first difference
+// from offset first on.
 func (e *Engine) locateDifference(raw *Raw, first int) {
 	for i := range e.reports {
 		r := &e.reports[i]
@@ -190,7 +196,7 @@ func (e *Engine) locateDifference(raw *Raw, first int) {
 	}
 }
 
-// closeReports makes the reports final whose answer cannot come any more.
+// closeReports completes the open reports without a position, because their bytes will not arrive.
 func (e *Engine) closeReports() {
 	for i := range e.reports {
 		d := e.reports[i].d
@@ -201,7 +207,7 @@ func (e *Engine) closeReports() {
 	e.reports = e.reports[:0]
 }
 
-// reportTimeout reports the frame that has waited longest for the secondary.
+// reportTimeout reports f, the frame that has waited longest for the secondary.
 func (e *Engine) reportTimeout(now int64, f *Frame) {
 	fl, p := f.link.fl, &f.P
 	if fl.t.resets.Taken() {
@@ -224,7 +230,8 @@ func (e *Engine) reportTimeout(now int64, f *Frame) {
 		}
 		e.reportDivergence(now, fl, Divergence{Reason: ReasonSilenceSecondary, Seq: p.Seq, Len: 1, Detail: detail})
 	case waitRST:
-		if fl.sTime == 0 && fl.next == nil { // it may only be slow, as after a checkpoint: see computeTimeout
+		// The secondary may only be slow, as after a checkpoint; see computeTimeout.
+		if fl.sTime == 0 && fl.next == nil {
 			e.reportDivergence(now, fl, Divergence{Reason: ReasonSilenceSecondary, Seq: p.Seq, Detail: "the secondary does not answer the connection that the primary refuses"})
 			return
 		}
@@ -239,7 +246,7 @@ func (e *Engine) reportTimeout(now int64, f *Frame) {
 	}
 }
 
-// formatProgress says in words how far a stream has come that f waits in.
+// formatProgress describes the state of the stream in which f waits, for a report.
 func (t *tcpState) formatProgress(now int64, f *Frame) string {
 	s := fmt.Sprintf("held %v as %d of %d frames, agreed to %d, sent to %d", time.Duration(now-f.link.arrived), f.link.wait, t.held.len(), t.v, t.pmax)
 	if n := t.pieces.len(); n > 0 {
@@ -251,7 +258,8 @@ func (t *tcpState) formatProgress(now int64, f *Frame) string {
 	return s + fmt.Sprintf(", acknowledged by clients to %d", t.una)
 }
 
-// updateSecondaryTimer keeps the timer for what the secondary has said and the primary has not.
+// updateSecondaryTimer runs the flow's timer in Engine.swait while the flow has output from the
+// secondary only.
 func (e *Engine) updateSecondaryTimer(now int64, fl *flow) {
 	t := &fl.t
 	open := false

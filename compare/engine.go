@@ -2,102 +2,161 @@ package compare
 
 import "colod/internal/frame"
 
-// Engine compares the output of the primary's guest with what the secondary's guest says, and releases it.
+// Engine compares the output of the primary with that of the secondary, and releases it.
 //
 //	          EndCheckpoint
-//	solo ------------------> comparing      BeginCheckpoint .. EndCheckpoint or AbortCheckpoint
-//	  ^                          |          suspend both: every frame is queued
+//	solo ------------------> comparing      In both states, every frame is queued from
+//	  ^                          |          BeginCheckpoint to EndCheckpoint or AbortCheckpoint.
 //	  +--------- Solo -----------+
 //
-// A new Engine is solo: it lets everything out at once, by the authority of whoever made it, and learns the
-// flows, until the first checkpoint ends. All times are nanoseconds of one steady clock; frames carry the
-// kernel's time beside it. Results are collected in Out.
+// A new Engine is solo until the first checkpoint ends: it releases every frame at once, and only
+// learns the flows. The caller must have the authority for that. All times are nanoseconds of one
+// monotonic clock, and frames also carry the kernel's timestamp. Results are collected in Out.
+//
+// The names and types of the fields, and of all that they refer to, are part of the snapshot
+// format; see snapshot.go.
 type Engine struct {
-	cfg  Config
-	dig  *digester
-	out  Out
-	hold int64 // budget, ns
-	// Patience with a secondary that is slow after a checkpoint: see computeTimeout.
+	// cfg is the configuration, with defaults filled in.
+	cfg Config
+	// dig computes the digests of the primary's bytes.
+	dig *digester
+	// out collects the results until the caller resets it.
+	out Out
+	// hold is the comparison timeout; see SetBudget. It is always positive.
+	hold int64
+	// resumed is when the last checkpoint ended.
 	resumed int64
-	slow    uint
+	// slow is how often the timeout is doubled during WarmUp; see computeTimeout. Always
+	// slow <= maxSlow.
+	slow uint
 
-	solo    bool // releases need no agreement
-	buffer  bool // only a checkpoint releases: nothing is compared
-	next    bool // buffer of the epoch that begins with the next checkpoint
-	holding bool // a checkpoint is under way
-	epoch   uint32
-	round   uint32 // grows whenever divergences may be reported anew
+	// solo is set while output is released without comparison.
+	solo bool
+	// buffer is set in a buffered epoch, in which only a checkpoint releases output. It is never
+	// set together with solo.
+	buffer bool
+	// next is the value that buffer takes when the next checkpoint ends.
+	next bool
+	// holding is set during a checkpoint. New frames go to queued meanwhile.
+	holding bool
+	// epoch counts the checkpoints that have ended.
+	epoch uint32
+	// round is the number of the current round, from 1. It grows with each epoch, when a checkpoint
+	// is aborted, and when none has followed a report. Fields that store a round expire in this
+	// way, without being cleared.
+	round uint32
 
-	flows   map[frame.FlowKey]*flow
-	ring    []*flow // all flows, for eviction
-	hand    int
-	crowded uint32 // round in which no flow could be forgotten: none is looked for again in it
-	recent  recent[flow]
-	sids    []sidEntry
-	sidOff  uint32 // number of sids[0]
-	sidUsed int    // sids before this index were used in this epoch
+	// flows is the flow table. It has at most 2*cfg.MaxFlows entries.
+	flows map[frame.FlowKey]*flow
+	// ring holds the same flows, for eviction.
+	ring []*flow
+	// hand is the index in ring at which evictFlow continues.
+	hand int
+	// crowded is the round in which evictFlow found no idle flow. It does not search again in that
+	// round.
+	crowded uint32
+	// recent is a cache in front of flows.
+	recent recent[flow]
+	// sids maps the describer's flow numbers to flows. sids[i] is for number sidOff+i.
+	sids []sidEntry
+	// sidOff is the number of sids[0]. Lower numbers belong to past epochs.
+	sidOff uint32
+	// sidUsed is the index after the last entry of sids that a descriptor of this epoch has used.
+	// Always sidUsed <= len(sids).
+	sidUsed int
 
-	held      frameList // frames that wait, in order of arrival
-	queued    frameList // frames that wait for the end of the checkpoint
-	owed      timerList // flows with an acknowledgement of the primary that the secondary has not given
-	swait     timerList // flows in which the secondary said what the primary has not
-	syns      []*flow   // flows with a SYN that waits
-	dirty     []*flow   // flows that owe a watermark
-	soft      []*flow   // flows that owe one when there is an occasion
-	late      []*flow   // flows whose held data waits for the end of the batch
-	lateAt    int64     // time of the newest event that was postponed so
-	npieces   int
-	sent      uint64 // messages put in Out since the beginning
-	received  uint64 // of them known to have arrived
-	early     []Descriptor
-	nextID    uint32            // of a divergence
-	reported  [reasonEnd]uint32 // round of the last report that concerned no flow
-	reports   []report
-	silentAt  int64 // when a divergence was last reported in this round, 0 when none was
-	doubts    map[uint32]*flow
+	// held lists the frames that wait for the secondary, in order of arrival. Each is also
+	// referenced by its flow.
+	held frameList
+	// queued lists the frames that wait for the end of a checkpoint, in order of arrival. They have
+	// not been compared yet.
+	queued frameList
+	// owed lists the flows in which the primary has acknowledged more than the secondary, or more
+	// than was released to the client.
+	owed timerList
+	// swait lists the flows with output from the secondary only.
+	swait timerList
+	// syns lists the flows whose SYN may still be held. Received retries them.
+	syns []*flow
+	// dirty lists the flows whose watermark the next Out sends.
+	dirty []*flow
+	// soft lists the flows whose watermark can wait for the next Notify.
+	soft []*flow
+	// late lists the flows whose comparison is postponed to the end of the batch.
+	late []*flow
+	// lateAt is the time of the newest postponed event.
+	lateAt int64
+	// npieces counts the secondary's unmatched pieces and datagrams in this epoch, over all flows.
+	// Housekeeping datagrams do not count.
+	npieces int
+	// sent counts all messages that were ever put in Out.
+	sent uint64
+	// received counts those that the peer has confirmed. It never decreases.
+	received uint64
+	// early holds descriptors of the next epoch that arrived before the checkpoint ended here.
+	early []Descriptor
+	// nextID is the last ID that was given to a divergence or a doubt.
+	nextID uint32
+	// reported holds, for each reason, the round of the last divergence that concerned no flow.
+	reported [reasonEnd]uint32
+	// reports holds the divergences that wait for the secondary's raw bytes, at most maxReports.
+	reports []report
+	// silentAt is when the first divergence of this round was reported, or 0 if none was. Timeouts
+	// pause for reportAgain from then on.
+	silentAt int64
+	// doubts maps the ID of each open doubt to its flow. It has at most maxDoubts entries.
+	doubts map[uint32]*flow
+	// tolerated counts the uses of each rule in cfg.Tolerances. It is nil before the first use.
 	tolerated []ToleranceStats
-	stats     Stats
+	// stats holds the counters. The method Stats fills in the gauges.
+	stats Stats
 
-	judge     judge `since:"evidence"`
-	holdMax   int64 `since:"evidence"` // Config.HoldMax
-	warmWait  int64 `since:"evidence"` // longest wait for the secondary in the WarmUp of this epoch
-	timerOnly bool  `since:"evidence"` // restored from a release that knew no evidence, and decides as it did
-	hasty     bool  `since:"stall"`    // see hasty.go
+	// judge weighs the evidence that a twin will never arrive; see evidence.go.
+	judge judge `since:"evidence"`
+	// holdMax is Config.HoldMax. With 0, only maxSlow limits the timeout.
+	holdMax int64 `since:"evidence"`
+	// warmWait is the longest wait for the secondary during the WarmUp of this epoch.
+	warmWait int64 `since:"evidence"`
+	// timerOnly is set if the engine was restored from a release of colod that did not weigh
+	// evidence. It then decides as that release did.
+	timerOnly bool `since:"evidence"`
+	// hasty is set if the engine was restored from an earlier release of colod; see hasty.go.
+	hasty bool `since:"stall"`
 }
 
-// sidEntry is a flow number of the secondary.
+// sidEntry is the engine's state for one of the describer's flow numbers.
 type sidEntry struct {
-	key   frame.FlowKey
-	fl    *flow
-	stale bool
+	key   frame.FlowKey // from the FlowDef
+	fl    *flow         // nil before the number's first use, and after the flow has lost it
+	stale bool          // the number's connection is over, so its descriptors are ignored
 }
 
-// Stats are the engine's gauges and counters since it was made.
+// Stats holds the engine's gauges, and its counters since it was created.
 type Stats struct {
-	Flows        int
-	HeldFrames   int
-	HeldBytes    int64
-	Pieces       int
-	Epoch        uint32
-	Released     uint64 // frames
-	Bytes        uint64 // of them, virtio-net headers included
-	Agreed       uint64
-	Covered      uint64
-	Solo         uint64
-	Acks         uint64 // made or lowered by the engine
-	Cut          uint64 // released in parts
-	Asks         uint64
-	Repeated     uint64 // frames of the primary that repeat what is held, freed
-	Merged       uint64 // acknowledgements of the primary that went into later ones
-	Reset        uint64 // frames freed unreleased because the client had reset their connection
-	Refused      uint64 // frames freed unreleased because the bounds were exceeded; each bound was reported
-	Evicted      uint64 // flows
+	Flows        int    // flows in the table now
+	HeldFrames   int    // frames that are held or queued now
+	HeldBytes    int64  // their size
+	Pieces       int    // unmatched pieces and datagrams of the secondary now
+	Epoch        uint32 // checkpoints that have ended
+	Released     uint64 // frames released
+	Bytes        uint64 // their size, including virtio-net headers
+	Agreed       uint64 // releases with WhyAgreed
+	Covered      uint64 // releases with WhyCovered
+	Solo         uint64 // releases with WhySolo
+	Acks         uint64 // acknowledgements that the engine made or lowered
+	Cut          uint64 // releases of a part of a frame
+	Asks         uint64 // requests for a digest
+	Repeated     uint64 // retransmissions of the primary that were freed as redundant
+	Merged       uint64 // acknowledgements of the primary that were merged into later ones
+	Reset        uint64 // frames freed unreleased because the client had reset the connection
+	Refused      uint64 // frames freed unreleased because a bound, already reported, was exceeded
+	Evicted      uint64 // flows evicted from the table
 	Stale        uint64 // descriptors of an epoch or connection that is over
-	Diverged     uint64
-	EarlyDropped uint64
+	Diverged     uint64 // divergences reported
+	EarlyDropped uint64 // descriptors of the next epoch that were dropped for lack of room
 }
 
-// NewEngine makes an engine that is solo.
+// NewEngine returns an engine that is solo.
 func NewEngine(cfg Config) *Engine {
 	cfg = cfg.withDefaults()
 	e := &Engine{cfg: cfg, dig: newDigester(cfg.Key), hold: int64(cfg.Hold), solo: true, round: 1, sidOff: 1,
@@ -108,8 +167,8 @@ func NewEngine(cfg Config) *Engine {
 	return e
 }
 
-// Out is what is to be done since its last Reset. The call completes it (watermarks are gathered until then, and held data that
-// the secondary's segments agree with), so it belongs after each batch of input, not before.
+// Out returns the results since they were last Reset. It first finishes the postponed comparisons
+// and adds the pending watermarks, so call it after each batch of input.
 func (e *Engine) Out() *Out {
 	e.finishAllPostponed(e.lateAt)
 	for i, fl := range e.dirty {
@@ -123,7 +182,7 @@ func (e *Engine) Out() *Out {
 	return &e.out
 }
 
-// Stats are the present figures.
+// Stats returns the current statistics.
 func (e *Engine) Stats() Stats {
 	s := e.stats
 	s.Flows, s.Epoch, s.Pieces = len(e.flows), e.epoch, e.npieces
@@ -131,11 +190,11 @@ func (e *Engine) Stats() Stats {
 	return s
 }
 
-// Epoch is the number of checkpoints that have ended.
+// Epoch returns the number of checkpoints that have ended.
 func (e *Engine) Epoch() uint32 { return e.epoch }
 
-// Primary takes a frame of the primary's guest, in the kernel's order; f.P is parsed. The engine has f on loan
-// from here.
+// Primary takes a frame of the primary. Frames must come in the kernel's order, with f.P parsed.
+// The engine borrows f; see Frame.
 func (e *Engine) Primary(now int64, f *Frame) {
 	f.link = heldLink{arrived: now}
 	if e.holding || e.buffer {
@@ -156,7 +215,7 @@ func (e *Engine) Primary(now int64, f *Frame) {
 	e.handlePrimaryDatagram(now, fl, f)
 }
 
-// Input takes the headers of a client's frame on its way to the guest.
+// Input takes the headers of a frame that a client sends to the guest.
 func (e *Engine) Input(now int64, p *frame.Parsed) {
 	if p.Kind != frame.KindTCP {
 		return
@@ -170,7 +229,8 @@ func (e *Engine) Input(now int64, p *frame.Parsed) {
 	}
 }
 
-// holdFrame holds f for the reason w. False means that f was refused and given back.
+// holdFrame adds f to the held frames, with w as the reason. It returns false if f was refused and
+// freed.
 func (e *Engine) holdFrame(now int64, fl *flow, f *Frame, w wait) bool {
 	if e.refuseIfFull(now, f) {
 		return false
@@ -181,8 +241,9 @@ func (e *Engine) holdFrame(now int64, fl *flow, f *Frame, w wait) bool {
 	return true
 }
 
-// refuseIfFull reports a reached bound. Up to twice the bound frames are still taken: the checkpoint that the report
-// asks for needs time. Beyond that f is given back unreleased, which to the guest is a lost frame.
+// refuseIfFull reports a divergence if f exceeds the bound on held frames. Frames are still
+// accepted up to twice the bound, because the checkpoint takes time. Beyond that it frees f and
+// returns true. To the guest, that is a lost frame.
 func (e *Engine) refuseIfFull(now int64, f *Frame) bool {
 	n, b := e.held.n+e.queued.n+1, e.held.bytes+e.queued.bytes+int64(len(f.Buf))
 	if n <= e.cfg.MaxFrames && b <= e.cfg.MaxBytes {
@@ -197,18 +258,20 @@ func (e *Engine) refuseIfFull(now int64, f *Frame) bool {
 	return true
 }
 
-// unholdFrame ends the wait of f without giving it back.
+// unholdFrame removes f from the held frames. The caller must release or free it.
 func (e *Engine) unholdFrame(f *Frame) {
 	e.held.remove(f)
 	f.link.fl.held--
 }
 
+// freeFrame returns f to the caller without releasing it.
 func (e *Engine) freeFrame(f *Frame) {
 	f.link = heldLink{}
 	e.out.Free = append(e.out.Free, f)
 }
 
-// lookupFlow finds a flow or makes it. The result belongs to the present epoch.
+// lookupFlow returns the flow of key, brought into the current epoch. If there is none, it creates
+// one if create is set, and otherwise returns nil.
 func (e *Engine) lookupFlow(key frame.FlowKey, create bool) *flow {
 	fl := *e.recent.findSlot(&key)
 	if fl == nil || fl.key != key {
@@ -228,6 +291,7 @@ func (e *Engine) lookupFlow(key frame.FlowKey, create bool) *flow {
 	return fl
 }
 
+// createFlow adds a flow to the table, and evicts another if the table is full.
 func (e *Engine) createFlow(key frame.FlowKey) *flow {
 	fl := &flow{key: key, epoch: e.epoch, touched: true}
 	if len(e.cfg.Tolerances) > 0 {
@@ -255,10 +319,12 @@ func (e *Engine) createFlow(key frame.FlowKey) *flow {
 	return fl
 }
 
-// evictFlow forgets an idle flow that was not used for the longest time (second chance) and returns its place.
+// evictFlow forgets an idle flow that was not used recently (second chance), and returns its index
+// in ring.
 func (e *Engine) evictFlow() (int, bool) {
 	if e.crowded == e.round {
-		return 0, false // a checkpoint is on its way, and until then each new flow would walk through all
+		// A checkpoint is requested. Until it comes, each new flow would search the whole ring.
+		return 0, false
 	}
 	for range 2 * len(e.ring) {
 		i := e.hand
@@ -276,8 +342,8 @@ func (e *Engine) evictFlow() (int, bool) {
 	return 0, false
 }
 
-// abandonFlow forgets a flow that is not idle: the bound was reported and exceeded by far. Its guest takes the
-// frames held for lost ones.
+// abandonFlow forgets a flow that is not idle, because the table has reached twice its bound. To
+// the guest, the flow's held frames are lost.
 func (e *Engine) abandonFlow(fl *flow) {
 	e.stats.Refused += uint64(fl.held)
 	e.stats.Evicted++
@@ -287,7 +353,7 @@ func (e *Engine) abandonFlow(fl *flow) {
 	e.clearFlow(fl)
 }
 
-// forgetFlow takes fl out of the table; its place in the ring is the caller's business.
+// forgetFlow removes fl from the table. The caller must reuse its slot in ring.
 func (e *Engine) forgetFlow(fl *flow) {
 	fl.dead = true
 	e.swait.stopTimer(fl)
@@ -299,6 +365,7 @@ func (e *Engine) forgetFlow(fl *flow) {
 	delete(e.flows, fl.key)
 }
 
+// scheduleWatermark makes the next Out send a watermark for fl.
 func (e *Engine) scheduleWatermark(fl *flow) {
 	if !fl.dirty {
 		fl.dirty = true
@@ -306,9 +373,10 @@ func (e *Engine) scheduleWatermark(fl *flow) {
 	}
 }
 
-// Notify tells the secondary's node how far the released streams go, in Out. It is not done with each release, since a
-// client's acknowledgement, which is mirrored anyway, says the same a round trip later: it belongs where something goes to
-// that node anyway, and into a slow tick. Like Out it completes a batch.
+// Notify adds to Out the watermarks of the streams whose released data has advanced. They are not
+// sent with each release, because the client's acknowledgement, which is mirrored anyway, has the
+// same information one round trip later. Call Notify when something goes to the peer anyway, and
+// from a slow timer. Like Out, it finishes the postponed comparisons.
 func (e *Engine) Notify(now int64) {
 	e.finishAllPostponed(now)
 	for i, fl := range e.soft {
@@ -321,12 +389,15 @@ func (e *Engine) Notify(now int64) {
 	e.soft = e.soft[:0]
 }
 
+// sendMessage adds m to Out and returns its number; see Message.
 func (e *Engine) sendMessage(m Message) uint64 {
 	e.out.Messages = append(e.out.Messages, m)
 	e.sent++
 	return e.sent
 }
 
+// sendWatermark adds the watermark of fl to Out. Datagrams may need two messages, one for each
+// mask.
 func (e *Engine) sendWatermark(fl *flow) {
 	t := &fl.t
 	w := Watermark{Flow: fl.sid, Kind: fl.key.Kind}
@@ -346,7 +417,8 @@ func (e *Engine) sendWatermark(fl *flow) {
 	e.sendMessage(Message{Kind: MessageWatermark, Watermark: w})
 }
 
-// Received says that the peer has the first n messages of all that were ever put in Out.
+// Received records that the peer has the first n messages that were ever put in Out. It releases
+// the SYNs that waited only for that.
 func (e *Engine) Received(now int64, n uint64) {
 	if n <= e.received {
 		return

@@ -10,17 +10,19 @@ import (
 // it will never send it. The timeout (timeout.go) is for the first case. This file recognizes the
 // second, by what the secondary sends instead.
 //
-// No evidence is proof: copies that serve clients in another order look the same until they meet
-// again. So a kind of evidence is trusted only for a while after it has lasted until the timeout.
-// At other times, equal output costs no checkpoint that the timeout would not have cost.
+// No evidence is proof: copies that serve clients in a different order look the same until they
+// catch up with each other. So a kind of evidence is trusted only for a while after it has lasted
+// until the timeout. At other times, equal output costs no checkpoint that the timeout would not
+// have cost.
 //
 // A wait costs the VM nothing while it serves other clients, and a checkpoint stops them all. So
 // evidence counts only for the time in which no other output finds its twin.
 //
-// Then the engine waits only a moment, its patience, and learns how long that should be. Evidence
-// that vanishes in the second half of the patience shows that this half has saved a checkpoint.
-// Evidence that stays shows that it was wasted. The patience rises by half of what was saved, and
-// falls by half of what was wasted. It settles where waiting longer costs as much as it saves.
+// With trusted evidence the engine waits only a short time, its patience, and learns how long that
+// should be. Evidence that vanishes in the second half of the patience shows that this half has
+// saved a checkpoint. Evidence that stays shows that it was wasted. The patience rises by half of
+// what was saved, and falls by half of what was wasted. It settles where waiting longer costs as
+// much as it saves.
 
 // evidence is a sign that the secondary will not send the twin of a held frame.
 type evidence uint8
@@ -38,55 +40,59 @@ const (
 	noEvidence = evidenceKinds
 )
 
-// A patience is counted in parts of the time that a checkpoint takes.
+// A patience is counted in 256ths of the time that a checkpoint takes.
 const (
 	oneCheckpoint = 256
 	mostPatience  = 16 * oneCheckpoint
 
-	// probeEvery is how often the engine waits for the first patience, although it has learned a
-	// shorter one. Otherwise it would never see that longer waits have begun to end well.
+	// probeEvery is how often the engine uses the first patience although it has learned a shorter
+	// one. Otherwise it would never notice that longer waits have begun to succeed.
 	probeEvery = 16
 
-	// trustTime is for how long evidence is trusted after it has last lasted until the timeout.
-	// A wait that was cut short does not count, because it might have ended well.
+	// trustTime is how long evidence is trusted after it has last lasted until the timeout. A wait
+	// that was cut short does not count, because it might have succeeded.
 	trustTime = 30 * time.Second
 
-	// A VM that works on a request is silent too. So crossed output waits at least for the usual
-	// work of so many answers.
+	// A VM that works on a request sends nothing either. So with evidenceCrossed, output waits at
+	// least for the usual work of workFactor responses.
 	workFactor = 3
 
-	// A checkpoint counts for firstCost until one was measured, and for leastCost at least.
+	// A checkpoint is assumed to take firstCost until one is measured, and never less than
+	// leastCost.
 	firstCost = 10 * time.Millisecond
 	leastCost = 2 * time.Millisecond
 )
 
-// patiences has the first and the least patience for each kind of evidence. Weaker evidence gets more.
+// patiences has the first and the least patience for each kind of evidence. Weaker evidence gets
+// more.
 var patiences = [evidenceKinds]struct{ first, least int64 }{
 	evidenceReplaced: {oneCheckpoint / 4, oneCheckpoint / 8},
 	evidenceCrossed:  {oneCheckpoint, oneCheckpoint / 8},
 	evidencePassed:   {8 * oneCheckpoint, oneCheckpoint},
 }
 
-// learner is the patience with one kind of evidence.
+// learner holds the learned patience for one kind of evidence.
 type learner struct {
 	trustedUntil int64  // frames that arrive from then on wait for the timeout
-	offset       int64  // from the first patience
+	offset       int64  // the learned patience minus the first one
 	wasted       uint32 // waits that ended in a divergence
 	suspect      int64  // start of the evidence that has lasted for half of the patience; 0: none
 }
 
-// judge is what the engine keeps to weigh evidence. Times are nanoseconds.
+// judge is the engine's state for weighing evidence. Times are in nanoseconds.
 type judge struct {
-	learners [evidenceKinds]learner
-	begun    int64 // when the checkpoint under way began
-	cost     int64 // smoothed time of a checkpoint
-	measured bool  // cost is not firstCost any more
-	reached  int64 // arrival of the primary's newest frame that found its twin
-	work     int64 `since:"stall"` // smoothed time that the primary works for one answer
+	learners [evidenceKinds]learner // one for each kind of evidence
+	begun    int64                  // when the newest checkpoint began
+	cost     int64                  // smoothed duration of a checkpoint
+	measured bool                   // cost was measured, and is not just firstCost
+	// reached is when the primary's newest frame that has found its twin arrived.
+	reached int64
+	// work is the smoothed time that the primary needs for one response.
+	work int64 `since:"stall"`
 }
 
-// measureCheckpoint takes the time of the checkpoint that ends now. A shorter one counts more than
-// a longer one, so that a single slow checkpoint does not make many clients wait.
+// measureCheckpoint updates cost with the checkpoint that ends now. A shorter one has more weight
+// than a longer one, so that a single slow checkpoint does not make many clients wait.
 func (j *judge) measureCheckpoint(now int64) {
 	switch took := max(now-j.begun, int64(leastCost)); {
 	case !j.measured:
@@ -98,7 +104,7 @@ func (j *judge) measureCheckpoint(now int64) {
 	}
 }
 
-// clearSuspects forgets the waits under way: nothing can be learned from them.
+// clearSuspects forgets the running waits, from which nothing can be learned.
 func (j *judge) clearSuspects() {
 	for k := range j.learners {
 		j.learners[k].suspect = 0
@@ -119,8 +125,9 @@ func (e *Engine) computePatience(k evidence) int64 {
 	return patience
 }
 
-// measureWork takes an answer of the primary in fl. The work on it began with its request, or with
-// the answer before it. One that took longer than the timeout has probably waited for something.
+// measureWork updates judge.work with a response of the primary in fl. The work on it began with
+// its request, or with the previous response. One that took longer than the timeout has probably
+// waited for something, and counts only up to the timeout.
 func (e *Engine) measureWork(fl *flow, arrived int64) {
 	if j := &e.judge; fl.asked != 0 && arrived > j.reached {
 		took := arrived - max(fl.asked, j.reached, e.resumed)
@@ -134,7 +141,8 @@ func (e *Engine) adjustPatience(k evidence, by int64) {
 	l.offset = min(max(p.first+l.offset+by, p.least), mostPatience) - p.first
 }
 
-// findEvidence returns since when there is evidence of kind k against the held frame f, or 0.
+// findEvidence returns when evidence of kind k against the held frame f began, or 0 if there is
+// none.
 func (e *Engine) findEvidence(k evidence, f *Frame) int64 {
 	fl, arrived := f.link.fl, f.link.arrived
 	if e.timerOnly || isHousekeeping(fl.key.Kind) || e.awaitsRules(fl) {
@@ -144,30 +152,32 @@ func (e *Engine) findEvidence(k evidence, f *Frame) int64 {
 	case k == evidenceReplaced && fl.d.replaced != 0:
 		return max(arrived, fl.d.replaced)
 	case k == evidenceCrossed && e.swait.head != nil && !isCatchingUp(f):
-		return max(arrived, e.swait.head.swait.place) // weighEvidence first drops a head that waits no more
+		// weighEvidence first drops a head that has stopped waiting.
+		return max(arrived, e.swait.head.swait.place)
 	case k == evidencePassed && e.judge.reached > arrived && !isCatchingUp(f):
 		return arrived
 	}
 	return 0
 }
 
-// isCatchingUp reports whether the secondary has sent what f waits for, and only an answer of its
-// node is missing.
+// isCatchingUp reports whether the secondary has sent what f waits for, and only a message from its
+// host is missing.
 func isCatchingUp(f *Frame) bool {
 	t := &f.link.fl.t
 	return f.link.wait == waitAgain || f.link.wait == waitSYN && t.sSYN || t.pieces.len() > 0
 }
 
-// noteReplaced records that the secondary has sent something else than the first held datagram of fl.
+// noteReplaced records that the secondary has sent something other than the first held datagram of
+// fl.
 func (fl *flow) noteReplaced(now int64) {
 	if d := &fl.d; d.replaced == 0 && d.held.len() > 0 {
 		d.replaced = now
 	}
 }
 
-// computeDue returns when evidence of kind k against f that began at since has lasted for a time,
-// or 0 if that does not depend on the clock. evidencePassed lasts as far as the secondary has got,
-// so a secondary that stands still adds nothing to it.
+// computeDue returns when evidence of kind k against f, which began at since, will have lasted for
+// the time lasts. It returns 0 if that does not depend on the clock. evidencePassed lasts only as
+// far as the secondary has got, so a paused secondary adds nothing to it.
 func (e *Engine) computeDue(k evidence, f *Frame, since, lasts int64) int64 {
 	switch {
 	case since == 0, k == evidencePassed && e.judge.reached < since+lasts:
@@ -178,8 +188,8 @@ func (e *Engine) computeDue(k evidence, f *Frame, since, lasts int64) int64 {
 	return since + lasts
 }
 
-// findStall returns since when evidence that began at since has cost the VM time: from then on, no
-// output has found its twin. So evidencePassed never ends a wait before the timeout.
+// findStall returns when evidence that began at since started to cost the VM time: no output has
+// found its twin from then on. So evidencePassed never ends a wait before the timeout.
 func (e *Engine) findStall(since int64) int64 {
 	if since == 0 || e.hasty {
 		return since
@@ -187,7 +197,7 @@ func (e *Engine) findStall(since int64) int64 {
 	return max(since, e.judge.reached)
 }
 
-// findEvidenceDeadline returns when weighEvidence has something to do about f, or 0.
+// findEvidenceDeadline returns when weighEvidence must next examine f, or 0.
 func (e *Engine) findEvidenceDeadline(f *Frame) (first int64) {
 	for k := range evidenceKinds {
 		since := e.findEvidence(k, f)
@@ -203,8 +213,8 @@ func (e *Engine) findEvidenceDeadline(f *Frame) (first int64) {
 	return first
 }
 
-// reviewSuspects raises the patience for evidence that has vanished in the second half of it.
-// Evidence that only gave way to the next has saved nothing.
+// reviewSuspects raises the patience for evidence that has vanished in the second half of the
+// patience. Evidence that was only replaced by new evidence has saved nothing.
 func (e *Engine) reviewSuspects(now int64) {
 	if e.timerOnly {
 		return
@@ -266,8 +276,8 @@ func (e *Engine) weighEvidence(now int64, f *Frame, timedOut bool) (over bool, b
 	return timedOut, noEvidence
 }
 
-// isOvertaken reports whether the two copies have answered different clients: the primary the one
-// of the held frame f, and the secondary another one.
+// isOvertaken reports whether the two guests have responded to different clients: the primary to
+// the client of the held frame f, and the secondary to another.
 func (e *Engine) isOvertaken(f *Frame) bool {
 	other := e.swait.head
 	return f.link.wait == waitData && other != nil && other.key.Kind == frame.KindTCP && other.t.pieces.len() > 0
@@ -281,7 +291,7 @@ func (e *Engine) isPassed(now int64, f *Frame) bool {
 	return keptUp || e.findEvidence(evidenceCrossed, f) != 0 && e.isOvertaken(f)
 }
 
-// pickEarlier returns the earlier of two times, of which 0 is none.
+// pickEarlier returns the earlier of two times, where 0 stands for none.
 func pickEarlier(a, b int64) int64 {
 	if a == 0 || b != 0 && b < a {
 		return b

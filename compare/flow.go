@@ -2,105 +2,190 @@ package compare
 
 import "colod/internal/frame"
 
-// flow is what the engine knows of one flow. TCP numbers are in the primary's space, acknowledgements in the
-// client's. As in dflow, what every segment needs comes first.
+// flow is the engine's state for one flow. Sequence numbers are in the primary's space, and
+// acknowledgements in the client's. The fields that every segment needs come first, as in dflow.
 type flow struct {
-	key   frame.FlowKey
-	epoch uint32 // state below belongs to this epoch; see Engine.renew
-	sid   uint32 // the secondary's number for it, 0 when not known
-	held  int    // frames of it that are held
+	// key identifies the flow.
+	key frame.FlowKey
+	// epoch is the epoch that the state below belongs to. lookupFlow updates an older flow by
+	// calling enterEpoch, so that a checkpoint need not visit every flow.
+	epoch uint32
+	// sid is the describer's number for the flow, or 0 if it is not known in this epoch.
+	sid uint32
+	// held counts the flow's frames in Engine.held.
+	held int
 
-	touched  bool   // used since the eviction hand came by
-	dead     bool   // not in the table any more
-	dirty    bool   // in Engine.dirty
-	soft     bool   // in Engine.soft, and owes it
-	late     bool   // in Engine.late, and waits for it
-	pSeen    bool   // the primary's guest has spoken in this connection
-	reported uint32 // Engine.round in which a divergence was reported
-	broken   uint32 // Engine.round in which the streams were found to differ
-	pTime    int64  // kernel's time of the primary's newest frame, for reports
-	sTime    int64  // kernel's time of the secondary's newest, by its host's clock
-	asked    int64  `since:"evidence"` // arrival of the client's newest data, 0 once an answer is released
-	next     *flow  // the secondary is ahead with a new connection on the same key
-	tol      *tolerance
-	swait    timer
-	owed     timer
+	// touched is set if the flow was used since evictFlow last passed it.
+	touched bool
+	// dead is set once the flow is removed from the table. Lists may still refer to it.
+	dead bool
+	// dirty is set while the flow is in Engine.dirty.
+	dirty bool
+	// soft is set while the flow is in Engine.soft and its watermark is unsent.
+	soft bool
+	// late is set while the flow is in Engine.late and its comparison is unfinished.
+	late bool
+	// pSeen is set once the primary has sent a frame in this connection.
+	pSeen bool
+	// reported is the round in which the flow last reported a divergence.
+	reported uint32
+	// broken is the round in which the streams were found to differ. The agreed position does not
+	// advance in that round.
+	broken uint32
+	// pTime is the kernel's timestamp of the primary's newest frame, for reports.
+	pTime int64
+	// sTime is the same for the secondary, by the clock of its host. It is 0 before its first
+	// frame.
+	sTime int64
+	// asked is when the client's newest data arrived, or 0 once a response is released.
+	asked int64 `since:"evidence"`
+	// next is a new connection with the same key that only the secondary has opened so far, or nil.
+	// It is not in the flow table.
+	next *flow
+	// tol is the state of the tolerances that apply to the flow, or nil if none does.
+	tol *tolerance
+	// swait is the flow's entry in Engine.swait.
+	swait timer
+	// owed is the flow's entry in Engine.owed.
+	owed timer
 
+	// t is the state of a TCP flow.
 	t tcpState
+	// d is the state of any other flow.
 	d dgramState
 }
 
-// tcpState is the state of one TCP connection.
+// tcpState is the state of one TCP connection. The prefix p stands for the primary, s for the
+// secondary, and rel for what was released to the client. SYN and FIN count as one byte each.
 type tcpState struct {
-	// known says that v, pmax, rel and base are valid: the primary has sent stream bytes. Always
-	// v <= pmax, and rel <= v unless a checkpoint or solo authority let out more.
-	v       frame.Num // all before it is agreed on
-	pmax    frame.Num // highest end that the primary sent
-	rel     frame.Num // highest end released
-	base    frame.Num // the first byte compared
-	hint    frame.Num // highest sequence number of the primary; valid with hintOK
-	una     frame.Num // highest acknowledgement by the client, never beyond what it was sent
+	// v is the agreed position: all bytes before it match, or need no comparison. Always v <= pmax.
+	v frame.Num
+	// pmax is the end of the highest range that the primary has sent.
+	pmax frame.Num
+	// rel is the end of the highest range that was released. rel <= v, unless a checkpoint or Solo
+	// has released more.
+	rel frame.Num
+	// base is the first byte that was compared. Reports count from it if iss is unknown.
+	base frame.Num
+	// hint is the highest sequence number in a header of the primary. It stands in for rel while
+	// known is not set.
+	hint frame.Num
+	// una is the client's highest acknowledgement. One for bytes that the client cannot have
+	// received is ignored.
+	una frame.Num
+	// pFINSeq is the sequence number of the primary's FIN.
 	pFINSeq frame.Num
+	// sFINSeq is the sequence number of the secondary's FIN.
 	sFINSeq frame.Num
 
-	known    bool
-	hintOK   bool
-	unaOK    bool
-	coverOK  bool
-	pSYN     bool // the primary sent a SYN in this epoch
-	sSYN     bool // the secondary did
-	synOK    bool // the SYN was released
+	// known is set once the primary has sent a SYN, data or a FIN. Only then are v, pmax, rel and
+	// base valid.
+	known bool
+	// hintOK is set if hint is valid.
+	hintOK bool
+	// unaOK is set if una is valid.
+	unaOK bool
+	// coverOK is set if covered is valid.
+	coverOK bool
+	// pSYN is set if the primary has opened the connection in this epoch.
+	pSYN bool
+	// sSYN is set if the secondary has done so.
+	sSYN bool
+	// synOK is set once the SYN was released. Its retransmissions are released at once.
+	synOK bool
+	// issKnown is set if the engine has seen the primary's SYN, so that iss is valid.
 	issKnown bool
-	pFIN     bool
-	sFIN     bool
-	rstOpen  bool // the secondary reset and the primary did not
-	logOK    bool
-	relOK    bool
-	// winOwed says that a window update of the primary was released lowered or not at all.
+	// pFIN is set if the primary has sent a FIN, so that pFINSeq is valid.
+	pFIN bool
+	// sFIN is set if the secondary has sent a FIN, so that sFINSeq is valid.
+	sFIN bool
+	// rstOpen is set while a reset of the secondary has no matching reset of the primary.
+	rstOpen bool
+	// logOK is set if log is valid.
+	logOK bool
+	// relOK is set if relAck and relWin are valid.
+	relOK bool
+	// winOwed is set if a window update of the primary was lowered or withheld.
 	winOwed bool
-	// resets tell whether the client has reset the connection: what the guests say in it is of no use to anyone then.
-	resets  frame.Resets
-	scale   uint8
+	// resets tracks whether the client has reset the connection. If so, the guests' further output
+	// in it is of no use.
+	resets frame.Resets
+	// scale is the shift of the guests' receive window.
+	scale uint8
+	// scaleOK is set if scale is known from the primary's SYN.
 	scaleOK bool
-	hasTS   bool
+	// hasTS is set if the primary sends timestamps, so that pTS and pEcr are valid.
+	hasTS bool
+	// relTSOK is set if relTS is valid.
 	relTSOK bool
 
+	// relAck is the highest released acknowledgement.
 	relAck frame.Num
-	relWin uint32    // released right edge minus relAck
-	log    frame.Num // all of the client's before it is in the input log of the secondary's node; valid with logOK
-	pTS    frame.Num
-	pEcr   uint32
-	relTS  frame.Num
-	markTS frame.Num // relTS of the last watermark
+	// relWin is the window that was released with relAck, unscaled as in the header.
+	relWin uint32
+	// log is the end of the client's data that the secondary has acknowledged or that its host has
+	// logged, without gaps.
+	log frame.Num
+	// pTS is the primary's newest timestamp.
+	pTS frame.Num
+	// pEcr is the timestamp that the primary last echoed.
+	pEcr uint32
+	// relTS is the highest released timestamp. No lower one is released after it.
+	relTS frame.Num
+	// markTS is the value of relTS when it last caused a watermark; see clampTimestamp.
+	markTS frame.Num
 
-	syn    *Frame         // the held SYN
-	rst    *Frame         // the held reset
-	held   queue[*Frame]  // waitData, by start
-	again  queue[*Frame]  // waitAgain, by arrival
-	pieces queue[piece]   // of the secondary, by seq, beyond v
-	p, s   ackState       // what each guest has acknowledged
-	tmpl   frame.Template // for acknowledgements that are made here
+	// syn is the held SYN, or nil.
+	syn *Frame
+	// rst is the held reset, or nil.
+	rst *Frame
+	// held holds the frames with waitData, sorted by link.start. Their ranges are disjoint.
+	held queue[*Frame]
+	// again holds the frames with waitAgain, in order of arrival.
+	again queue[*Frame]
+	// pieces holds the secondary's unmatched pieces, sorted by seq.
+	pieces queue[piece]
+	// p is what the primary has acknowledged.
+	p ackState
+	// s is what the secondary has acknowledged. A checkpoint sets it to p.
+	s ackState
+	// tmpl holds the headers for acknowledgements that the engine makes.
+	tmpl frame.Template
 
-	covered   frame.Num // all before it needs no comparison: a checkpoint holds it; valid with coverOK
-	iss       frame.Num
+	// covered is pmax at the last checkpoint. Bytes before it need no comparison, even if they are
+	// retransmitted.
+	covered frame.Num
+	// iss is the primary's initial sequence number.
+	iss frame.Num
+	// synHasAck is set if the guest has accepted the connection with a SYN+ACK.
 	synHasAck bool
-	synAck    frame.Num // acknowledgement of the SYN+ACK: names the connection
-	announced uint64    // number of its Announce
-	pOpt      synOptions
-	sOpt      synOptions
-	ask       span // the open question at v, none when empty
-	sRST      [4]rstMark
-	nRST      int
+	// synAck is the acknowledgement in that SYN+ACK. It is the same for both guests, so it
+	// identifies the connection.
+	synAck frame.Num
+	// announced is the message number of the connection's Announce in this epoch, or 0. The SYN is
+	// held until Engine.received has reached it.
+	announced uint64
+	// pOpt holds the options of the primary's SYN.
+	pOpt synOptions
+	// sOpt holds the options of the secondary's SYN. They must equal pOpt.
+	sOpt synOptions
+	// ask is the range at the agreed position whose digest was requested. It is empty if no request
+	// is open.
+	ask span
+	// sRST holds the secondary's newest resets, the oldest first.
+	sRST [4]rstMark
+	// nRST is the number of valid entries in sRST.
+	nRST int
 }
 
-// ackState is what one guest has said about the client's bytes.
+// ackState is what one guest has acknowledged of the client's data.
 type ackState struct {
-	ok   bool
-	ack  frame.Num
-	win  uint16    // newest raw window
-	edge frame.Num // newest ack plus scaled window
-	same bool      // the newest segment repeated ack and win
-	sack sackSet
+	ok   bool      // the guest has sent an acknowledgement, so the fields are valid
+	ack  frame.Num // its highest acknowledgement
+	win  uint16    // its newest window, unscaled as in the header
+	edge frame.Num // the right edge of that window: ack plus the scaled win
+	same bool      // its newest segment repeated ack and win, or had an older ack
+	sack sackSet   // the ranges beyond ack that it has received
 }
 
 // span is the range [seq, seq+n) of a stream.
@@ -109,73 +194,88 @@ type span struct {
 	n   uint32
 }
 
-// piece is a range that the secondary described.
+// piece is a range of a stream that the secondary has described.
 type piece struct {
 	span
-	flow   uint32
-	pos    uint64 // stream position for the nonce; the place in twin
-	digest [DigestLen]byte
-	twin   *Frame // the bytes themselves, nil: digest stands for them
+	flow   uint32          // the describer's flow number, for the nonce
+	pos    uint64          // stream position for the nonce, or the offset in twin.Buf
+	digest [DigestLen]byte // digest of the secondary's bytes, if twin is nil
+	twin   *Frame          // with Config.Local, the frame that holds these bytes
 }
 
 func (p *piece) end() frame.Num { return p.seq.Add(p.n) }
 
-// synOptions is what two SYNs must have in common.
+// synOptions holds the options that must be equal in both guests' SYNs.
 type synOptions struct {
-	mss      uint16
-	wscale   int8
-	sackPerm bool
-	hasTS    bool
+	mss      uint16 // maximum segment size; 0 if absent
+	wscale   int8   // window scale; -1 if absent
+	sackPerm bool   // selective acknowledgements are permitted
+	hasTS    bool   // timestamps are used
 }
 
-// rstMark is a reset that the secondary sent.
+// rstMark holds the numbers of a reset that the secondary has sent.
 type rstMark struct {
 	seq, ack frame.Num
 }
 
-// dgramState is the state of a flow of datagrams.
+// dgramState is the state of a flow that is not TCP. Indexes are those that the describer gives to
+// the secondary's datagrams.
 type dgramState struct {
+	// held holds the primary's unreleased datagrams. They are released in this order.
 	held queue[*Frame]
-	said queue[said] // the secondary's that wait for a twin
-	// Watermark: all of the secondary's below next are released, and next+1+i where bit i of mask is set; told says that
-	// the other side knows. Of those further ahead, far+i where bit i of farMask is set; these are told once.
-	next, mask   uint64
-	told         bool
-	far, farMask uint64
+	// said holds the secondary's datagrams that have no twin yet. In a housekeeping flow it holds
+	// the last few known datagrams, matched or not; see isHousekeeping.
+	said queue[said]
+	// next is the lowest index whose twin is not released.
+	next uint64
+	// mask has bit i set if the twin of index next+1+i is released.
+	mask uint64
+	// told is set if a watermark with the current next and mask was sent.
+	told bool
+	// far is the first index of farMask.
+	far uint64
+	// farMask has bit i set if the twin of index far+i is released. It is for indexes beyond the
+	// reach of mask. It is sent in one watermark and then cleared.
+	farMask uint64
 
-	replaced int64 `since:"evidence"` // when evidenceReplaced appeared against the first of held; 0: there is none
+	// replaced is when evidenceReplaced appeared against the first datagram in held, or 0.
+	replaced int64 `since:"evidence"`
 }
 
-// said is a datagram of the secondary.
+// said is the description of one datagram of the secondary.
 type said struct {
-	index  uint64
-	meta   uint64
-	n      uint32
-	flow   uint32
-	digest [DigestLen]byte
+	index  uint64          // its index in the flow
+	meta   uint64          // header fields that must match; see selectCompared
+	n      uint32          // length of the compared bytes
+	flow   uint32          // the describer's flow number, for the nonce
+	digest [DigestLen]byte // digest of the compared bytes
 }
 
-// timer is an entry in a timerList.
+// timer is a flow's entry in a timerList.
 type timer struct {
-	prev, next *flow
-	since      int64 // when the wait began
-	place      int64 // since, when the entry got its place in the list
-	in         bool  // in the list
-	off        bool  // in the list, but not waiting
+	prev  *flow // the previous flow in the list, or nil
+	next  *flow // the next flow, or nil
+	since int64 // when the current wait began
+	place int64 // the value of since when the entry was appended; place <= since
+	in    bool  // the entry is in the list
+	off   bool  // its wait has ended, although it may still be in the list
 }
 
-// isWaiting says that the flow waits for something.
+// isWaiting reports whether the timer is running.
 func (t *timer) isWaiting() bool { return t.in && !t.off }
 
-// timerList is a list of flows that wait equally long, in the order in which their waits began. A wait that ends
-// and begins again with nearly every frame only flips a flag (rest); its entry is put in order when it gets to the
-// head, so it may be found due late, by one wait at most.
+// timerList is a list of flows with the same timeout, in the order in which their waits began.
+//
+// Some waits end and restart with nearly every frame. To keep that cheap, stopTimerLazily only sets
+// a flag, and findExpired moves the entry when it reaches the head. So a timeout may be detected
+// late, by at most one timeout.
 type timerList struct {
-	head, tail *flow
-	of         func(*flow) *timer
+	head *flow              // the first flow, or nil
+	tail *flow              // the last flow, or nil
+	of   func(*flow) *timer // returns a flow's entry for this list
 }
 
-// startTimer begins a wait unless there is one.
+// startTimer starts the wait of fl, unless it is already waiting.
 func (l *timerList) startTimer(fl *flow, now int64) {
 	t := l.of(fl)
 	if t.in {
@@ -193,10 +293,10 @@ func (l *timerList) startTimer(fl *flow, now int64) {
 	l.tail = fl
 }
 
-// stopTimerLazily ends a wait and leaves the entry in its place.
+// stopTimerLazily ends the wait of fl, but leaves its entry in the list.
 func (l *timerList) stopTimerLazily(fl *flow) { l.of(fl).off = true }
 
-// stopTimer ends a wait and takes the entry out.
+// stopTimer ends the wait of fl and removes its entry.
 func (l *timerList) stopTimer(fl *flow) {
 	t := l.of(fl)
 	if !t.in {
@@ -215,7 +315,7 @@ func (l *timerList) stopTimer(fl *flow) {
 	*t = timer{}
 }
 
-// findDeadline is when the head may be due, 0 for an empty list.
+// findDeadline returns the earliest time at which the head can expire, or 0 if the list is empty.
 func (l *timerList) findDeadline(budget int64) int64 {
 	if l.head == nil {
 		return 0
@@ -223,7 +323,8 @@ func (l *timerList) findDeadline(budget int64) int64 {
 	return l.of(l.head).place + budget
 }
 
-// findExpired is a flow that has waited for budget, nil when there is none.
+// findExpired returns a flow that has waited for at least budget, or nil. On the way it removes
+// stopped entries and moves restarted ones to the tail.
 func (l *timerList) findExpired(now, budget int64) *flow {
 	for fl := l.head; fl != nil && l.of(fl).place+budget <= now; fl = l.head {
 		t := *l.of(fl)
@@ -244,7 +345,8 @@ func (l *timerList) clear() {
 	}
 }
 
-// isIdle says that nothing of fl is pending, so that forgetting it costs no more than a checkpoint later.
+// isIdle reports whether fl has nothing pending. Evicting such a flow costs at most one checkpoint
+// later.
 func (fl *flow) isIdle() bool {
 	return fl.held == 0 && !fl.owed.in && !fl.swait.isWaiting() && fl.next == nil && fl.t.pieces.len() == 0 && !fl.dirty
 }

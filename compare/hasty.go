@@ -1,7 +1,8 @@
 package compare
 
-// 14457e66 counts the patience from the start of the evidence, also while the VM serves other
-// clients. An engine that is restored from its recordings is hasty, and decides as that release did.
+// Release 14457e66 counts the patience from the start of the evidence, even while the VM serves
+// other clients. An engine that is restored from its recordings is hasty, and decides as that
+// release did.
 
 // With evidenceCrossed, a hasty engine also ends a wait when both requests are queuedFactor
 // patiences old, and the evidence has lasted for 1/queuedPart of the patience.

@@ -2,35 +2,49 @@ package compare
 
 import "colod/internal/frame"
 
-// wait says what a held frame waits for.
+// wait is the reason why a frame is held.
 type wait uint8
 
 const (
 	waitNone     wait = iota
-	waitData          // the stream range [start, end) has to be agreed on
-	waitAgain         // a repetition of agreed bytes has to be compared with the secondary's
-	waitSYN           // the connection has to be agreed on and announced
-	waitRST           // the secondary has to reset too
-	waitDatagram      // a datagram has to be matched
+	waitData          // agreement on the range [start, end)
+	waitAgain         // the secondary's digest of a retransmitted range
+	waitSYN           // the secondary's SYN, and the confirmed announcement
+	waitRST           // the secondary's reset
+	waitDatagram      // the datagram's twin
 	waitQueue         // the end of a checkpoint
 )
 
-// heldLink is what the package keeps in a lent frame.
+// heldLink is the state that the engine or describer keeps in a borrowed frame.
 type heldLink struct {
-	prev, next *Frame
-	fl         *flow
-	start, end frame.Num // range of the stream, FIN counted, that is still to be released
-	arrived    int64
-	index      uint64 // of a datagram
-	wait       wait
-	agreed     bool // a datagram that is matched but not first in its flow
+	// prev is the previous frame in the frameList, or nil.
+	prev *Frame
+	// next is the next frame there, or nil.
+	next *Frame
+	// fl is the flow of a frame in Engine.held.
+	fl *flow
+	// start is the beginning of the range of the stream that is still to be released or kept.
+	start frame.Num
+	// end is the end of that range. A FIN counts as one byte.
+	end frame.Num
+	// arrived is when the frame's wait began.
+	arrived int64
+	// index is the index of the secondary's datagram. With waitAgain it is the flow number under
+	// which the digest was requested, or 0.
+	index uint64
+	// wait is why the engine holds the frame.
+	wait wait
+	// agreed is set for a datagram that has a twin, but waits behind an earlier one. Promote uses
+	// it to mark released segments.
+	agreed bool
 }
 
-// frameList is a list of lent frames in order of arrival. A frame is in one list at most.
+// frameList is a list of borrowed frames in order of arrival. A frame is in at most one list.
 type frameList struct {
-	head, tail *Frame
-	n          int
-	bytes      int64
+	head  *Frame // the oldest frame, or nil
+	tail  *Frame // the newest frame, or nil
+	n     int    // the number of frames
+	bytes int64  // the total length of their buffers
 }
 
 func (l *frameList) push(f *Frame) {
@@ -69,10 +83,10 @@ func (l *frameList) pop() *Frame {
 	return f
 }
 
-// queue is a sequence that is used at both ends and keeps its memory.
+// queue is a sequence that grows at the back, shrinks at the front, and reuses its memory.
 type queue[T any] struct {
-	s    []T
-	head int
+	s    []T // the elements are s[head:]
+	head int // head <= len(s)
 }
 
 func (q *queue[T]) len() int    { return len(q.s) - q.head }
@@ -88,7 +102,7 @@ func (q *queue[T]) push(v T) {
 	q.s = append(q.s, v)
 }
 
-// dropFirst removes the first n.
+// dropFirst removes the first n elements.
 func (q *queue[T]) dropFirst(n int) {
 	clear(q.s[q.head : q.head+n])
 	q.head += n

@@ -6,8 +6,9 @@ import (
 	"colod/internal/frame"
 )
 
-// lendFrame puts f itself into desc instead of digests of [lo, hi). It does so only if f will be kept for the whole range, so that
-// its bytes stay until the client has acknowledged them; whole is the range that f occupies.
+// lendFrame puts f itself into desc instead of digests of [lo, hi), and reports whether it did. It
+// does so only if f will be kept for all of that range, so that the bytes stay valid until the
+// client has acknowledged them. whole is the range that f occupies.
 func (d *Describer) lendFrame(fl *dflow, f *Frame, desc *Descriptor, whole span, lo, hi frame.Num) bool {
 	_, start, end := fl.findInsertion(whole.seq, whole.seq.Add(whole.n))
 	if start.After(lo) || end.Before(hi) || d.kept.n+1 > d.cfg.MaxFrames || d.kept.bytes+int64(len(f.Buf)) > d.cfg.MaxBytes {
@@ -19,7 +20,8 @@ func (d *Describer) lendFrame(fl *dflow, f *Frame, desc *Descriptor, whole span,
 	return true
 }
 
-// agreeLocalPiece is step for a piece with the secondary's bytes: all that is held of it is compared, be it cut as it may.
+// agreeLocalPiece is agreeNextPiece for a piece with the secondary's bytes. It compares all of the
+// piece that is held, up to h, wherever the guests have cut their segments.
 func (e *Engine) agreeLocalPiece(now int64, fl *flow, pc *piece, h frame.Num) bool {
 	t := &fl.t
 	n := uint32(pc.end().Min(h) - t.v)
@@ -35,7 +37,8 @@ func (e *Engine) agreeLocalPiece(now int64, fl *flow, pc *piece, h frame.Num) bo
 	return true
 }
 
-// matchLocalPieces says that the secondary's bytes are here for all of b, which begins at seq, and are b; n is how many pieces end with it.
+// matchLocalPieces reports whether the pieces have the secondary's bytes for all of b, which begins
+// at seq, and whether they equal b. n is the number of pieces that are then used up.
 func (t *tcpState) matchLocalPieces(seq frame.Num, b []byte) (n int, same bool) {
 	for i := 0; len(b) > 0; i++ {
 		if i == t.pieces.len() {
@@ -60,7 +63,8 @@ func (t *tcpState) matchLocalPieces(seq frame.Num, b []byte) (n int, same bool) 
 	return n, true
 }
 
-// matchesHeld says that the held payload from seq on, which must be long enough, is b.
+// matchesHeld reports whether the held payload from seq on begins with b. Enough of it must be
+// held.
 func matchesHeld(t *tcpState, seq frame.Num, b []byte) bool {
 	for i := range t.held.len() {
 		have := (*t.held.at(i)).slicePayload(seq)

@@ -2,7 +2,8 @@ package compare
 
 import "colod/internal/frame"
 
-// FlowDef takes the number that the secondary's node gives to a flow. Numbers come in order without gaps.
+// FlowDef records the number that the describer has given to a flow. Numbers must arrive in order,
+// without gaps.
 func (e *Engine) FlowDef(id uint32, key frame.FlowKey) {
 	if id != e.sidOff+uint32(len(e.sids)) {
 		e.reportDivergence(0, nil, Divergence{Reason: ReasonProtocol, Key: key, Detail: "flow number out of order"})
@@ -11,8 +12,12 @@ func (e *Engine) FlowDef(id uint32, key frame.FlowKey) {
 	e.sids = append(e.sids, sidEntry{key: key})
 }
 
-// resolveFlow finds the flow of d by its number. At the number's first use it is tied to the connection that it
-// belongs to: the present one of its key, or the one after it when the secondary is ahead.
+// resolveFlow returns the flow that d's number refers to, or nil if the number is stale or
+// undefined.
+//
+// A key can be used by several connections in turn, and each has its own number. So the first
+// descriptor with a number binds it to a connection. That is the key's current connection or, if
+// the secondary is ahead of the primary, the next one (flow.next).
 func (e *Engine) resolveFlow(d *Descriptor) *flow {
 	i := d.Flow - e.sidOff
 	if d.Flow == 0 || i >= uint32(len(e.sids)) {
@@ -36,7 +41,8 @@ func (e *Engine) resolveFlow(d *Descriptor) *flow {
 	switch {
 	case s.key.Kind != frame.KindTCP:
 		if fl.sid != 0 {
-			e.dropUnmatched(fl) // the secondary's node forgot the flow in between
+			// The describer has evicted the flow and numbered it again, so its indexes restart.
+			e.dropUnmatched(fl)
 			fl.d.next, fl.d.mask, fl.d.farMask = 0, 0, 0
 			e.retireNumber(fl)
 		}
@@ -49,7 +55,8 @@ func (e *Engine) resolveFlow(d *Descriptor) *flow {
 		if fl.next != nil {
 			e.retireNumber(fl.next)
 		}
-		if !fl.pSeen { // only the secondary has used this flow so far, and it has moved on
+		// Only the secondary has used the previous connection, so the new one can replace it.
+		if !fl.pSeen {
 			e.clearFlow(fl)
 		} else {
 			fl.next = &flow{key: s.key, epoch: e.epoch, next: nil}
@@ -63,11 +70,12 @@ func (e *Engine) resolveFlow(d *Descriptor) *flow {
 	return fl
 }
 
-// belongsToConnection says whether d, the first descriptor of its number, is of the connection that fl is in.
+// belongsToConnection reports whether d, the first descriptor with its number, belongs to the
+// current connection of fl.
 func belongsToConnection(t *tcpState, fl *flow, d *Descriptor) bool {
 	syn, ack := d.Flags&frame.SYN != 0, d.Flags&frame.ACK != 0
 	switch {
-	case !t.pSYN && !t.sSYN: // a connection older than the epoch, or nothing yet
+	case !t.pSYN && !t.sSYN: // the connection is older than the epoch, or there is none yet
 		return !syn || !fl.pSeen || t.issKnown && d.Seq == t.iss && !t.answersOtherSYN(d.Flags, d.Ack)
 	case syn:
 		return fl.sid == 0 && (!t.synHasAck || !ack || t.synAck == d.Ack)
@@ -78,7 +86,8 @@ func belongsToConnection(t *tcpState, fl *flow, d *Descriptor) bool {
 	}
 }
 
-// opensConnection says whether d may open a connection that the primary's guest has not got to yet.
+// opensConnection reports whether d is a SYN, which may open a connection that the primary has not
+// opened yet.
 func opensConnection(fl *flow, d *Descriptor) bool {
 	return d.Flags&frame.SYN != 0 && fl.key.Kind == frame.KindTCP
 }

@@ -6,8 +6,8 @@ import (
 	"colod/internal/frame"
 )
 
-// Observer sees every call of an Engine, in order and before the engine does, and every result.
-// It may keep nothing that it is given.
+// Observer sees every call of an Engine, in order and before the engine does, and every result. It
+// must not keep anything that it is given.
 type Observer interface {
 	Primary(now int64, f *Frame)
 	Input(now int64, buf []byte)
@@ -27,16 +27,17 @@ type Observer interface {
 	Out(out *Out)
 }
 
-// Observed is an Engine that an Observer can follow. Without an observer this costs one comparison per call.
+// Observed is an Engine that an Observer can follow. Without an observer, this costs one comparison
+// per call.
 type Observed struct {
 	Engine
-	obs Observer
+	obs Observer // nil if there is none
 }
 
-// NewObserved makes an engine as NewEngine does.
+// NewObserved is NewEngine for an engine that can be observed.
 func NewObserved(cfg Config) *Observed { return &Observed{Engine: *NewEngine(cfg)} }
 
-// SetObserver makes obs the observer; nil means none. It returns the previous one.
+// SetObserver replaces the observer and returns the previous one. nil stands for none.
 func (o *Observed) SetObserver(obs Observer) Observer {
 	was := o.obs
 	o.obs = obs

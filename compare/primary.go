@@ -2,7 +2,7 @@ package compare
 
 import "colod/internal/frame"
 
-// handlePrimaryTCP handles a segment of the primary's guest.
+// handlePrimaryTCP handles a segment of the primary.
 func (e *Engine) handlePrimaryTCP(now int64, fl *flow, f *Frame) {
 	p := &f.P
 	if p.Flags&frame.SYN != 0 {
@@ -25,14 +25,14 @@ func (e *Engine) handlePrimaryTCP(now int64, fl *flow, f *Frame) {
 	e.updateSecondaryTimer(now, fl)
 }
 
-// learnHeader takes the header numbers of a segment of the primary that is not a SYN into the flow's state.
+// learnHeader records the header fields of a segment of the primary in the flow's state.
 func (e *Engine) learnHeader(fl *flow, f *Frame) {
 	t, p := &fl.t, &f.P
 	if !fl.pSeen {
 		fl.pSeen = true
 		t.tmpl.Learn(f.Buf, p)
 	}
-	if !t.hintOK || p.Seq.After(t.hint) { // a keepalive probe has a lower one
+	if !t.hintOK || p.Seq.After(t.hint) { // a keepalive probe has a lower number
 		t.hint, t.hintOK = p.Seq, true
 	}
 	if p.HasTS {
@@ -47,7 +47,8 @@ func (e *Engine) learnHeader(fl *flow, f *Frame) {
 	}
 }
 
-// releaseUnchecked releases a frame of the primary that needs no agreement, and notes what it says as released.
+// releaseUnchecked releases a segment that needs no comparison, and records its data and
+// acknowledgement as released.
 func (e *Engine) releaseUnchecked(now int64, fl *flow, f *Frame, why Why) {
 	t, p := &fl.t, &f.P
 	if p.Flags&frame.RST == 0 {
@@ -69,7 +70,8 @@ func (e *Engine) releaseUnchecked(now int64, fl *flow, f *Frame, why Why) {
 	e.releaseWholeSegment(now, fl, f, why)
 }
 
-// noteSentRange notes that the primary sent stream bytes [s, end).
+// noteSentRange records that the primary has sent the range [s, end). The first range sets the
+// agreed position.
 func (t *tcpState) noteSentRange(s, end frame.Num) {
 	if !t.known {
 		t.known = true
@@ -96,8 +98,8 @@ func (e *Engine) handlePrimaryData(now int64, fl *flow, f *Frame) {
 		e.handleRetransmission(now, fl, f)
 		return
 	}
-	// What is neither agreed nor held already is new; it is one range, or the first of several: the guest
-	// will repeat the rest.
+	// Only bytes that are neither agreed nor held are new. If they form several ranges, the first
+	// is held, and the guest will retransmit the rest.
 	i := t.held.len()
 	if i == 0 && s == t.v && e.tryReleaseAtOnce(now, fl, f, end) {
 		return
@@ -135,9 +137,11 @@ func (e *Engine) handlePrimaryData(now int64, fl *flow, f *Frame) {
 	e.advanceStream(now, fl)
 }
 
-// tryReleaseAtOnce releases f at once when the secondary has described just its range or, where its bytes are here, all of it; end is
-// that of f, whose start is the agreed position, and nothing is held. Most data takes this way. False means that f is as it
-// was.
+// tryReleaseAtOnce is the fast path, which most data takes. It releases f if the secondary's first
+// piece has exactly its range and matches. With Config.Local, the pieces need only cover the range.
+//
+// f must begin at the agreed position and end at end, and no data may be held. If the result is
+// false, nothing has changed.
 func (e *Engine) tryReleaseAtOnce(now int64, fl *flow, f *Frame, end frame.Num) bool {
 	t, p := &fl.t, &f.P
 	if t.pieces.len() == 0 || p.Flags&frame.FIN != 0 || !t.s.ok || t.syn != nil || fl.broken == e.round {

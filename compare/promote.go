@@ -2,17 +2,20 @@ package compare
 
 import "colod/internal/frame"
 
-// Promote ends the describer's work: this guest speaks from now on. unreleased are the frames that are not known to
-// have been released, in order of arrival and in the guest's own space: stream bytes and datagrams that no watermark
-// covers; and for each connection that has acknowledged client bytes a made acknowledgement (Index -1, of no
-// pool), so that an upload goes on at once. They are the caller's again; what was released is in Out.Free.
+// Promote ends the describer's work, because the secondary takes over.
 //
-// The host that died may have swallowed the last that it released. So where a stream ends with released bytes that its
-// client has not acknowledged, the last segment of them is there too, as a tail loss probe (RFC 8985 section 7): the
-// client's answer shows the guest what is missing, long before a timer does.
+// unreleased are the frames to send now, in the guest's own space. First come the segments and
+// datagrams that no watermark covers, in order of arrival. Then comes a new acknowledgement (with
+// Index -1, from no pool) for each open connection in which the guest has sent one, so that an
+// upload continues at once. The caller owns these frames again. The released ones are in Out.Free.
 //
-// adjusted are the connections whose space differs from the clients', in the same order as
-// their first frame came.
+// The failed host may have lost the last frames that it released. So if a stream ends with released
+// bytes that the client has not acknowledged, unreleased also has their last segment, as a tail
+// loss probe (RFC 8985 section 7). The client's response shows the guest what is missing, long
+// before a timer would.
+//
+// adjusted are the connections whose space differs from the primary's. They are in the order of
+// their first frames, unless flows were evicted.
 func (d *Describer) Promote(int64) (unreleased []*Frame, adjusted []Adjusted) {
 	for _, fl := range d.flows {
 		if !isTCP(fl) || !fl.relOK {
@@ -50,7 +53,8 @@ func (d *Describer) Promote(int64) (unreleased []*Frame, adjusted []Adjusted) {
 	return unreleased, adjusted
 }
 
-// synthesizeAck is the newest acknowledgement of the guest as a frame of its own, in the guest's space.
+// synthesizeAck returns a new frame with the guest's newest acknowledgement, in the guest's own
+// space.
 func (fl *dflow) synthesizeAck() *Frame {
 	f := &Frame{Buf: make([]byte, frame.MaxHead), Index: -1}
 	n := fl.tmpl.Make(f.Buf, &frame.Pure{Seq: fl.nxt, Ack: fl.ack, Window: fl.win, HasTS: fl.hasTS, TSVal: fl.ts, TSEcr: fl.ecr})

@@ -1,23 +1,23 @@
 package compare
 
-// Reason says why the two guests are not one any more, or why a checkpoint is wanted.
+// Reason is why the guests have diverged, or why else a checkpoint is needed.
 type Reason uint8
 
 const (
 	reasonInvalid Reason = iota
 	// ReasonPayload: a byte of a stream or datagram differs.
 	ReasonPayload
-	// ReasonLength: one stream ends where the other goes on.
+	// ReasonLength: one stream ends where the other continues, or datagrams differ in length.
 	ReasonLength
 	// ReasonFlags: one side closes or resets a connection where the other does not.
 	ReasonFlags
 	// ReasonOptions: the options of a SYN differ.
 	ReasonOptions
-	// ReasonSilenceSecondary: the primary spoke and the secondary did not within the hold budget.
+	// ReasonSilenceSecondary: the secondary did not match the primary's output in time.
 	ReasonSilenceSecondary
-	// ReasonSilencePrimary: the secondary spoke and the primary did not.
+	// ReasonSilencePrimary: the primary did not match the secondary's output in time.
 	ReasonSilencePrimary
-	// ReasonProtocol: the peer's messages contradict themselves or what is known.
+	// ReasonProtocol: the peer's messages contradict each other or the engine's state.
 	ReasonProtocol
 	// ReasonQueue: a bound on held frames, bytes, flows or descriptors was reached.
 	ReasonQueue
@@ -35,7 +35,7 @@ const (
 var reasonNames = [...]string{"invalid", "payload", "length", "flags", "options", "silence-secondary",
 	"silence-primary", "protocol", "queue", "lost", "manual", "unparsable", "timer"}
 
-// String is the word used in logs, metrics and the API alike.
+// String returns the name that logs, metrics and the API use.
 func (r Reason) String() string {
 	if r < reasonEnd {
 		return reasonNames[r]
@@ -43,7 +43,7 @@ func (r Reason) String() string {
 	return "invalid"
 }
 
-// Reasons are all valid reasons in order.
+// Reasons returns all valid reasons, in order.
 func Reasons() []Reason {
 	all := make([]Reason, 0, reasonEnd-1)
 	for r := reasonInvalid + 1; r < reasonEnd; r++ {

@@ -6,22 +6,24 @@ import (
 	"colod/internal/frame"
 )
 
-// recent finds flows without the map of all of them, which costs several cache misses a frame where there are many. Each place
-// has the flow that was used last of those whose keys lead there.
+// recent is a direct-mapped cache of flows. With many flows, a lookup in the map costs several
+// cache misses per frame. Each slot holds the last used flow whose key hashes to it.
 type recent[F any] struct {
-	at    []*F // 1<<(64-shift) places
-	shift uint8
+	at    []*F  // the slots; len(at) == 1<<(64-shift)
+	shift uint8 // turns a 64-bit hash into an index
 }
 
 func newRecent[F any]() recent[F] { return recent[F]{make([]*F, 64), 64 - 6} }
 
-// findSlot is where the flow of k is if it is the last of its place.
+// findSlot returns the slot of k. It may be empty or hold another flow.
 func (r *recent[F]) findSlot(k *frame.FlowKey) **F {
 	h := binary.LittleEndian.Uint64(k.Peer[8:]) + uint64(k.PeerPort)<<16 + uint64(k.GuestPort)
-	return &r.at[h*0x9e3779b97f4a7c15>>r.shift] // Fibonacci hashing: neighbours lie apart
+	// Fibonacci hashing spreads neighbouring keys.
+	return &r.at[h*0x9e3779b97f4a7c15>>r.shift]
 }
 
-// put puts fl, one of n flows, in the place of k; there are at least four for each.
+// put stores fl in the slot of k. n is the number of flows. If there are fewer than four slots per
+// flow, the cache is first replaced by a larger, empty one.
 func (r *recent[F]) put(k *frame.FlowKey, fl *F, n int) {
 	size := len(r.at)
 	for ; size < 4*n; size *= 2 {
@@ -33,7 +35,7 @@ func (r *recent[F]) put(k *frame.FlowKey, fl *F, n int) {
 	*r.findSlot(k) = fl
 }
 
-// remove takes fl out of the place of k.
+// remove empties the slot of k if it holds fl.
 func (r *recent[F]) remove(k *frame.FlowKey, fl *F) {
 	if p := r.findSlot(k); *p == fl {
 		*p = nil

@@ -2,7 +2,8 @@ package compare
 
 import "colod/internal/frame"
 
-// newRelease extends Out.Releases by one and returns it; everything but Head is zero.
+// newRelease appends a release to Out and returns it. All fields but Reason and Head are zero. Head
+// may hold old bytes.
 func (e *Engine) newRelease(why Why) *Release {
 	rs := e.out.Releases
 	if len(rs) < cap(rs) {
@@ -31,7 +32,7 @@ func (e *Engine) countRelease(r *Release) {
 	}
 }
 
-// releaseFrame releases f as it is and ends the loan.
+// releaseFrame releases f unchanged and returns it to the caller.
 func (e *Engine) releaseFrame(now int64, f *Frame, why Why) {
 	r := e.newRelease(why)
 	r.F, r.Payload[1], r.Last, r.Held = f, len(f.Buf), true, now-f.link.arrived
@@ -39,8 +40,8 @@ func (e *Engine) releaseFrame(now int64, f *Frame, why Why) {
 	e.countRelease(r)
 }
 
-// releaseSegment releases the stream range [from, to) of f, whose payload covers it; limited says that the header must
-// say no more than both sides stand for. With last the loan ends.
+// releaseSegment releases the range [from, to) of f. With limited, the acknowledgement, window and
+// SACK blocks are lowered to what both guests could honour. With last, f returns to the caller.
 func (e *Engine) releaseSegment(now int64, fl *flow, f *Frame, from, to frame.Num, last, limited bool, why Why) {
 	t, p := &fl.t, &f.P
 	h := frame.Header{Seq: p.Seq, Ack: p.Ack, Window: p.Window, TSVal: p.TSVal}
@@ -85,15 +86,16 @@ func (e *Engine) releaseSegment(now int64, fl *flow, f *Frame, from, to frame.Nu
 	e.countRelease(r)
 }
 
-// limitSACK takes the SACK blocks out of f that the secondary does not stand for.
+// limitSACK removes from f the SACK blocks whose data the secondary has not received.
 func (t *tcpState) limitSACK(f *Frame) {
 	if f.P.SACKLen > 0 {
 		f.P.DropSACK(f.Buf, func(l, r frame.Num) bool { return t.s.sack.coversRange(t.s.ack, l, r) })
 	}
 }
 
-// clampTimestamp keeps released timestamps from going back: a client drops a segment whose timestamp is older than one
-// it has seen (RFC 7323 section 5).
+// clampTimestamp keeps released timestamps from going back, because a client drops a segment with
+// an older timestamp than it has seen (RFC 7323 section 5). Every 64 ticks it schedules a
+// watermark, so that the describer knows the timestamp after a takeover.
 func (e *Engine) clampTimestamp(fl *flow, p *frame.Parsed, h *frame.Header) {
 	if !p.HasTS {
 		return
@@ -114,7 +116,7 @@ func (e *Engine) clampTimestamp(fl *flow, p *frame.Parsed, h *frame.Header) {
 	}
 }
 
-// releaseWholeSegment is whole for a segment, whose timestamp must not go back.
+// releaseWholeSegment is releaseFrame for a TCP segment, whose timestamp must not go back.
 func (e *Engine) releaseWholeSegment(now int64, fl *flow, f *Frame, why Why) {
 	p := &f.P
 	h := frame.Header{Seq: p.Seq, Ack: p.Ack, Window: p.Window, TSVal: p.TSVal}
@@ -124,12 +126,13 @@ func (e *Engine) releaseWholeSegment(now int64, fl *flow, f *Frame, why Why) {
 	e.out.Releases[len(e.out.Releases)-1].Flow = fl.sid
 }
 
-// releasePureAck releases the acknowledgement f now, lowered to what both sides stand for, and ends the loan.
+// releasePureAck releases f, a segment without data, with the given acknowledgement and window. f
+// returns to the caller.
 func (e *Engine) releasePureAck(now int64, fl *flow, f *Frame, ack frame.Num, win uint16, why Why) {
 	t, p := &fl.t, &f.P
 	h := frame.Header{Seq: p.Seq, Ack: ack, Window: win, TSVal: p.TSVal}
 	if t.known && h.Seq.After(t.rel) {
-		h.Seq = t.rel // data before it is still held
+		h.Seq = t.rel // the data before it is still held
 	}
 	t.limitSACK(f)
 	e.clampTimestamp(fl, p, &h)
@@ -138,8 +141,8 @@ func (e *Engine) releasePureAck(now int64, fl *flow, f *Frame, ack frame.Num, wi
 	e.releaseFrame(now, f, why)
 }
 
-// releaseHeader releases the headers of f without its payload and ends the loan: the client has the payload, and
-// wants to be asked for its state.
+// releaseHeader releases f without its payload, and returns f to the caller. The client already has
+// the payload, and the header makes it send its acknowledgement again.
 func (e *Engine) releaseHeader(now int64, fl *flow, f *Frame, why Why) {
 	t, p := &fl.t, &f.P
 	h := frame.Header{Seq: p.Seq, Ack: p.Ack, Window: p.Window, TSVal: p.TSVal}
@@ -157,7 +160,7 @@ func (e *Engine) releaseHeader(now int64, fl *flow, f *Frame, why Why) {
 	e.countRelease(r)
 }
 
-// synthesizeAck releases an acknowledgement made from the flow's template.
+// synthesizeAck releases an acknowledgement that is made from the flow's template.
 func (e *Engine) synthesizeAck(fl *flow, ack frame.Num, win uint16, sack *sackSet) {
 	t := &fl.t
 	if !t.tmpl.Known() {

@@ -2,11 +2,14 @@ package compare
 
 import "colod/internal/frame"
 
-// handleRetransmission handles a segment all of whose bytes are agreed: the guest sends it again.
+// handleRetransmission handles a segment whose bytes all lie before the agreed position. Bytes that
+// are neither acknowledged by the client nor covered by a checkpoint are compared again.
 func (e *Engine) handleRetransmission(now int64, fl *flow, f *Frame) {
 	t, p := &fl.t, &f.P
 	if !t.s.ok && p.Flags&frame.ACK != 0 {
-		e.deferAck(now, fl, f) // nothing is known that the header could be limited to; the guest will repeat it again
+		// The header cannot be limited before the secondary has acknowledged anything. The guest
+		// will retransmit the segment again.
+		e.deferAck(now, fl, f)
 		return
 	}
 	payEnd := p.Seq.Add(uint32(p.Len()))
@@ -19,7 +22,7 @@ func (e *Engine) handleRetransmission(now int64, fl *flow, f *Frame) {
 	case lo.AtLeast(end): // the client has all of it
 		e.releaseHeader(now, fl, f, WhyAgreed)
 		return
-	case lo.AtLeast(payEnd): // only the FIN is left, and that is agreed
+	case lo.AtLeast(payEnd): // only the FIN is left, and it is agreed
 		e.releaseSegment(now, fl, f, lo, end, true, true, WhyAgreed)
 		return
 	case t.coverOK && payEnd.AtMost(t.covered):
@@ -48,7 +51,7 @@ func (e *Engine) handleRetransmission(now int64, fl *flow, f *Frame) {
 	}
 }
 
-// findRetransmitSpan is the part of a repeated segment that has to be compared.
+// findRetransmitSpan returns the part of a retransmitted segment that must be compared.
 func findRetransmitSpan(t *tcpState, f *Frame) span {
 	s, end := f.link.start, f.P.Seq.Add(uint32(f.P.Len()))
 	if t.coverOK {

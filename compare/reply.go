@@ -2,7 +2,8 @@ package compare
 
 import "colod/internal/frame"
 
-// requestRetransmitDigests repeats the questions for repeated segments that were held before the secondary's number was known.
+// requestRetransmitDigests requests a digest for each held retransmission that has no request under
+// the flow's current number.
 func (e *Engine) requestRetransmitDigests(fl *flow) {
 	t := &fl.t
 	for i := range t.again.len() {
@@ -13,7 +14,8 @@ func (e *Engine) requestRetransmitDigests(fl *flow) {
 	}
 }
 
-// handleReply takes the digest of a range that was asked for.
+// handleReply compares a requested digest with the held retransmission or the held data that it is
+// for.
 func (e *Engine) handleReply(now int64, fl *flow, d *Descriptor) {
 	t := &fl.t
 	pos := uint64(d.Hi)<<32 | uint64(d.Seq)
@@ -49,7 +51,7 @@ func (e *Engine) handleReply(now int64, fl *flow, d *Descriptor) {
 	e.releaseCommonAck(now, fl, false)
 }
 
-// findHeldEndUpTo is reach, looking as far as to.
+// findHeldEndUpTo is findHeldEnd from the agreed position, but looks as far as to.
 func (t *tcpState) findHeldEndUpTo(to frame.Num) frame.Num {
 	v := t.v
 	for i := range t.held.len() {
@@ -62,8 +64,8 @@ func (t *tcpState) findHeldEndUpTo(to frame.Num) frame.Num {
 	return v
 }
 
-// handleGone takes the answer that the client has acknowledged a range, so that it was freed at the secondary's
-// node. The repeated segment that it was asked for is of no use any more.
+// handleGone handles the answer that the describer has freed a requested range, because the client
+// has acknowledged it. A retransmission of that range is not needed any more.
 func (e *Engine) handleGone(now int64, fl *flow, d *Descriptor) {
 	t := &fl.t
 	for i := range t.again.len() {

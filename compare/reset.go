@@ -2,7 +2,8 @@ package compare
 
 import "colod/internal/frame"
 
-// handlePrimaryRST handles a reset: it waits for the data before it and for the secondary's.
+// handlePrimaryRST holds a reset until the data before it is released and the secondary has sent
+// the same reset.
 func (e *Engine) handlePrimaryRST(now int64, fl *flow, f *Frame) {
 	t := &fl.t
 	if t.rst != nil {
@@ -36,11 +37,13 @@ func (e *Engine) tryReleaseRST(now int64, fl *flow) {
 	}
 }
 
-// handleClientTCP handles a segment from the client.
+// handleClientTCP records a client's reset or acknowledgement, and frees the held retransmissions
+// that it acknowledges.
 func (e *Engine) handleClientTCP(fl *flow, p *frame.Parsed) {
 	t := &fl.t
 	if p.Flags&frame.SYN != 0 && p.Flags&frame.ACK != 0 && t.issKnown && p.Ack == t.iss+1 && p.WScale < 0 {
-		t.scale = 0 // the client does not scale, so neither side does (RFC 7323 section 2.2)
+		// If the client does not scale its window, neither end does (RFC 7323 section 2.2).
+		t.scale = 0
 	}
 	t.resets.Client(p)
 	if p.Flags&frame.RST != 0 {
@@ -53,7 +56,8 @@ func (e *Engine) handleClientTCP(fl *flow, p *frame.Parsed) {
 		return
 	}
 	if t.known && p.Ack.After(t.rel) || !t.known && (!t.hintOK || p.Ack.After(t.hint+1)) {
-		return // of bytes that it cannot have; the 1 is a keepalive probe's
+		// It acknowledges bytes that were never released. The 1 allows for a keepalive probe.
+		return
 	}
 	if t.unaOK && p.Ack.AtMost(t.una) {
 		return
@@ -72,9 +76,9 @@ func (e *Engine) handleClientTCP(fl *flow, p *frame.Parsed) {
 	}
 }
 
-// dropResetConnection gives up what is held of a connection that the client has reset: the guests have learned of that at
-// different moments, which is no divergence. Should they not have taken the reset after all, they
-// go on, and repeat what is dropped here as they repeat a lost segment.
+// dropResetConnection drops the held frames of a connection that the client has reset. The guests
+// have received the reset at different moments, which is not a divergence. If they have ignored it
+// after all, they retransmit the dropped frames like any lost segment.
 func (e *Engine) dropResetConnection(fl *flow) {
 	e.stats.Reset += uint64(fl.held)
 	t := &fl.t

@@ -2,13 +2,15 @@ package compare
 
 import "colod/internal/frame"
 
-// sackSet is what one guest is known to have received beyond its acknowledgement: disjoint ranges of the
-// client's space. When it is full it forgets the oldest, which only makes a released header say less.
+// sackSet holds the ranges that one guest has received beyond its acknowledgement, in the client's
+// space. When it is full it forgets the oldest. That is safe: a released header then only has fewer
+// SACK blocks.
 type sackSet struct {
-	n int
-	b [8][2]frame.Num
+	n int             // the number of valid ranges in b
+	b [8][2]frame.Num // disjoint ranges [left, right), the oldest first
 }
 
+// add records the range [l, r), and merges it with the ranges that it touches.
 func (s *sackSet) add(l, r frame.Num) {
 	if !l.Before(r) {
 		return
@@ -34,7 +36,7 @@ func (s *sackSet) removeAt(i int) {
 	s.n--
 }
 
-// dropAcknowledged forgets what ack covers.
+// dropAcknowledged forgets the ranges that end at or before ack.
 func (s *sackSet) dropAcknowledged(ack frame.Num) {
 	for i := 0; i < s.n; {
 		if s.b[i][1].AtMost(ack) {
@@ -45,7 +47,8 @@ func (s *sackSet) dropAcknowledged(ack frame.Num) {
 	}
 }
 
-// coversRange says whether [l, r) is known given all before ack.
+// coversRange reports whether the guest has received all of [l, r), given that it has acknowledged
+// ack.
 func (s *sackSet) coversRange(ack, l, r frame.Num) bool {
 	if r.AtMost(ack) {
 		return true

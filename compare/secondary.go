@@ -2,7 +2,7 @@ package compare
 
 import "colod/internal/frame"
 
-// Descriptor takes what the secondary's guest has said. d is not kept.
+// Descriptor takes a descriptor of the secondary's output. The caller may reuse d afterwards.
 func (e *Engine) Descriptor(now int64, d *Descriptor) {
 	if e.solo && !e.holding {
 		if int32(d.Epoch-e.epoch) > 0 {
@@ -59,7 +59,7 @@ func (e *Engine) Descriptor(now int64, d *Descriptor) {
 	}
 }
 
-// queueEarlyDescriptor keeps a descriptor of the epoch that begins when the checkpoint ends.
+// queueEarlyDescriptor keeps a copy of a descriptor of the next epoch until the checkpoint ends.
 func (e *Engine) queueEarlyDescriptor(d *Descriptor) {
 	if len(e.early) >= e.cfg.MaxPieces {
 		e.stats.EarlyDropped++
@@ -70,7 +70,7 @@ func (e *Engine) queueEarlyDescriptor(d *Descriptor) {
 	e.early = append(e.early, c)
 }
 
-// findDefect says what is wrong with d by itself, "" when nothing is.
+// findDefect returns what makes d invalid in itself, or "" if it is valid.
 func (d *Descriptor) findDefect() string {
 	if d.Kind <= descriptorInvalid || d.Kind >= descriptorEnd {
 		return "descriptor of unknown kind"
@@ -102,7 +102,7 @@ func (d *Descriptor) findDefect() string {
 	return ""
 }
 
-// handleSecondaryTCP handles a segment of the secondary's guest.
+// handleSecondaryTCP handles the descriptor of a segment.
 func (e *Engine) handleSecondaryTCP(now int64, fl *flow, d *Descriptor) {
 	t := &fl.t
 	if d.Flags&(frame.SYN|frame.FIN|frame.RST) != 0 {
@@ -139,7 +139,7 @@ func (e *Engine) handleSecondaryTCP(now int64, fl *flow, d *Descriptor) {
 		before := t.s.ack
 		t.s.recordAck(d.Ack, d.Window, t.scale, false)
 		if fl.owed.in && t.s.ack.After(before) {
-			e.owed.stopTimer(fl) // it follows: the wait begins anew
+			e.owed.stopTimer(fl) // the secondary makes progress, so restart the timer
 			e.owed.startTimer(fl, now)
 		}
 	}
@@ -160,7 +160,8 @@ func (e *Engine) handleSecondaryTCP(now int64, fl *flow, d *Descriptor) {
 	e.serveAcksAndRetransmits(now, fl, repeated)
 }
 
-// serveAcksAndRetransmits looks at what a segment of the secondary allows beside the release of data.
+// serveAcksAndRetransmits does what a segment of the secondary allows besides releasing data. It
+// releases the common acknowledgement, and requests digests for held retransmissions.
 func (e *Engine) serveAcksAndRetransmits(now int64, fl *flow, repeated bool) {
 	if fl.t.p.ok {
 		e.releaseCommonAck(now, fl, repeated)
@@ -170,7 +171,7 @@ func (e *Engine) serveAcksAndRetransmits(now int64, fl *flow, repeated bool) {
 	}
 }
 
-// addPieces puts the described ranges of d among the pieces, by position.
+// addPieces adds the ranges that d describes to the flow's pieces.
 func (e *Engine) addPieces(now int64, fl *flow, d *Descriptor) {
 	t := &fl.t
 	if e.npieces+len(d.Digests) > e.cfg.MaxPieces {
@@ -191,6 +192,7 @@ func (e *Engine) addPieces(now int64, fl *flow, d *Descriptor) {
 	}
 }
 
+// addPiece inserts pc in order of sequence numbers, unless all of it is agreed already.
 func (e *Engine) addPiece(t *tcpState, pc piece) {
 	if t.known && pc.end().AtMost(t.v) {
 		return
@@ -207,11 +209,11 @@ func (e *Engine) addPiece(t *tcpState, pc piece) {
 	}
 }
 
-// handleSecondarySYN handles a SYN of the secondary's guest.
+// handleSecondarySYN handles the descriptor of a SYN or SYN+ACK.
 func (e *Engine) handleSecondarySYN(now int64, fl *flow, d *Descriptor) {
 	t := &fl.t
 	if !t.pSYN && fl.pSeen {
-		return // repeated from before the checkpoint
+		return // a retransmission of a SYN from before the checkpoint
 	}
 	if d.Flags&frame.ACK != 0 {
 		if !t.pSYN {

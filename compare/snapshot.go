@@ -12,19 +12,22 @@ import (
 	"colod/internal/frame"
 )
 
-// A snapshot is all that an Engine knows, so that another one goes on exactly as it would. It is made by walking
-// over the types: a field that is added to the engine is in it by itself, and a snapshot of a build whose
-// types differ is refused, but for those of a release.
+// A snapshot holds the whole state of an Engine, so that another one can continue exactly as it
+// would. It is made by reflection, so a new field of the engine is included automatically. It
+// begins with a hash of the names and types of all fields. A snapshot with another hash is refused,
+// unless it comes from an earlier release of colod.
 
-// ErrSnapshot says that a snapshot cannot be used.
+// ErrSnapshot means that a snapshot is damaged or has an unknown layout.
 var ErrSnapshot = errors.New("not a snapshot of this version's engine")
 
-// notSaved are the fields of Engine that a new engine has by itself, that are empty between two calls, or that save time only.
+// notSaved names the fields of Engine that a snapshot omits. NewEngine sets them, or they are empty
+// between calls, or they only save time.
 var notSaved = map[string]bool{"cfg": true, "dig": true, "out": true, "recent": true, "crowded": true}
 
 var byteType = reflect.TypeFor[byte]()
 
-// Snapshot appends the state of e to b. Out must be empty: it belongs after Out and its Reset.
+// Snapshot appends the state of e to b. No results may be pending, so call it after Out and its
+// Reset.
 func (e *Engine) Snapshot(b []byte) []byte {
 	s := snapWriter{b: b, ids: map[unsafe.Pointer]uint64{}}
 	s.writeUint(hashLayout())
@@ -42,7 +45,8 @@ func (e *Engine) Snapshot(b []byte) []byte {
 	return s.b
 }
 
-// Restore brings e, a new engine with the configuration of the one that made the snapshot, into its state.
+// Restore loads a snapshot into e. e must be new, and have the configuration of the engine that
+// made the snapshot.
 func (e *Engine) Restore(b []byte) error {
 	return e.readSnapshot(&snapReader{b: b, room: leastRoom + roomPerByte*len(b)})
 }
@@ -81,7 +85,8 @@ func (e *Engine) readSnapshot(s *snapReader) error {
 // hastyLayout is the layout of 14457e66. It lacks the fields with the tag since:"stall".
 const hastyLayout = 2189133757536322126
 
-// timerLayout is the layout of 28d9486 and 8913c78b. It also lacks the fields with the tag since:"evidence".
+// timerLayout is the layout of 28d9486 and 8913c78b. It also lacks the fields with the tag
+// since:"evidence".
 const timerLayout = 15361297576275474242
 
 // hasField reports whether the snapshot has a value for the field f.
@@ -93,12 +98,13 @@ func (s *snapReader) hasField(f reflect.StructField) bool {
 	return since != "stall" && (since != "evidence" || !s.timerOnly)
 }
 
-// releasedLayout is the layout of 5e641e2. Its engine knew of the resets of a connection's client only whether there was one.
+// releasedLayout is the layout of 5e641e2. In place of a frame.Resets it has only a flag for
+// whether the client has reset the connection.
 const releasedLayout = 9041098958031234616
 
 var resetsType = reflect.TypeFor[frame.Resets]()
 
-// hashLayout is a number for the types that a snapshot is made of.
+// hashLayout returns a hash (FNV-1a) of the types and field names that a snapshot consists of.
 func hashLayout() uint64 {
 	h := uint64(14695981039346656037)
 	seen := map[reflect.Type]bool{}
@@ -138,16 +144,18 @@ func hashLayout() uint64 {
 	return h
 }
 
-// makeSettable is v without the protection of unexported fields; v must be addressable.
+// makeSettable returns v in a form that can be set even if it is an unexported field. v must be
+// addressable.
 func makeSettable(v reflect.Value) reflect.Value {
 	return reflect.NewAt(v.Type(), unsafe.Pointer(v.UnsafeAddr())).Elem()
 }
 
+// snapWriter encodes values. It writes a pointer as a number, and its target later.
 type snapWriter struct {
-	b    []byte
-	ids  map[unsafe.Pointer]uint64
-	next uint64
-	todo []reflect.Value
+	b    []byte                    // the output
+	ids  map[unsafe.Pointer]uint64 // the number of each pointer seen, from 1; nil is 0
+	next uint64                    // the last number assigned
+	todo []reflect.Value           // targets that are not written yet, by number
 }
 
 func (s *snapWriter) writeUint(n uint64) { s.b = binary.AppendUvarint(s.b, n) }
@@ -207,7 +215,8 @@ func (s *snapWriter) writeValue(v reflect.Value) {
 	}
 }
 
-// writeMap writes a map in the order of its keys, so that equal states make equal snapshots.
+// writeMap writes a map's entries in the order of their encoded keys, so that equal states give
+// equal snapshots.
 func (s *snapWriter) writeMap(v reflect.Value) {
 	type entry struct {
 		key   []byte
@@ -226,21 +235,23 @@ func (s *snapWriter) writeMap(v reflect.Value) {
 	}
 }
 
-// A snapshot may take leastRoom bytes of memory, and roomPerByte for each of its own. Those of real engines take less than 10 for each:
-// a flow is 1.5 KiB, of which most are numbers that are written in a byte or two.
+// Restoring a snapshot may allocate leastRoom bytes, plus roomPerByte for each of its bytes. Real
+// snapshots need less than 10 per byte: a flow takes 1.5 KiB, mostly for numbers that are encoded
+// in a byte or two.
 const (
 	leastRoom   = 1 << 20
 	roomPerByte = 24
 )
 
+// snapReader decodes the output of a snapWriter.
 type snapReader struct {
-	b         []byte
-	room      int  // memory that may still be taken
-	hasty     bool // it is of hastyLayout, or older
-	timerOnly bool // it is of timerLayout, or older
-	released  bool // it is of releasedLayout
-	err       error
-	objects   []reflect.Value // by number, from 1
+	b         []byte          // the unread input
+	room      int             // bytes of memory that may still be allocated
+	hasty     bool            // the snapshot has hastyLayout or an older one
+	timerOnly bool            // it has timerLayout or an older one
+	released  bool            // it has releasedLayout
+	err       error           // the first error; nothing is read after it
+	objects   []reflect.Value // the targets of pointers; number n is objects[n-1]
 }
 
 func (s *snapReader) readUint() uint64 {
@@ -260,7 +271,8 @@ func (s *snapReader) markDamaged() {
 	s.b = nil
 }
 
-// readCount is a number of things that take at least a byte each.
+// readCount reads a number of elements. Each takes at least one byte, so the number cannot exceed
+// the unread input.
 func (s *snapReader) readCount() int {
 	n := s.readUint()
 	if n > uint64(len(s.b)) {
@@ -270,7 +282,8 @@ func (s *snapReader) readCount() int {
 	return int(n)
 }
 
-// reserveMemory counts the memory for n things of type t before it is made. False means that the snapshot asks for more than one of its size can.
+// reserveMemory accounts for n values of type t before they are allocated. It returns false if that
+// is more than a snapshot of this size may need.
 func (s *snapReader) reserveMemory(n int, t reflect.Type) bool {
 	size := int(t.Size()) + 1
 	if n > s.room/size {

@@ -32,7 +32,8 @@ func (e *Engine) limitTimeout(d int64) int64 {
 	return max(min(d, e.holdMax), e.hold)
 }
 
-// raiseTimeout notes that the secondary was too slow.
+// raiseTimeout records that the secondary was too slow. Shortly after a checkpoint, that doubles
+// the timeout for WarmUp. Later it resets that timeout.
 func (e *Engine) raiseTimeout(now int64) {
 	e.warmWait = max(e.warmWait, e.hold<<maxSlow)
 	switch {
@@ -43,8 +44,8 @@ func (e *Engine) raiseTimeout(now int64) {
 	}
 }
 
-// lowerTimeout halves the longer timeout at the end of an epoch in whose WarmUp the secondary needed
-// less than a quarter of it.
+// lowerTimeout halves the timeout for WarmUp at the end of an epoch, if the secondary needed less
+// than a quarter of it.
 func (e *Engine) lowerTimeout() {
 	if e.slow > 0 && !e.timerOnly && e.warmWait < e.limitTimeout(e.hold<<e.slow)/4 {
 		e.slow--
@@ -62,7 +63,7 @@ func (e *Engine) noteAgreed(now int64, fl *flow, f *Frame) {
 	}
 }
 
-// computeAckTimeout is the budget of the acknowledgement that has waited longest.
+// computeAckTimeout returns the timeout of the acknowledgement that has waited longest.
 func (e *Engine) computeAckTimeout() int64 {
 	if e.owed.head == nil {
 		return 0
@@ -70,9 +71,10 @@ func (e *Engine) computeAckTimeout() int64 {
 	return max(e.computeTimeout(e.owed.head.owed.since), int64(e.cfg.AckHold))
 }
 
+// computeSilenceTimeout returns the timeout for output that only the secondary has sent.
 func (e *Engine) computeSilenceTimeout() int64 { return max(e.hold*silenceFactor, int64(silenceLeast)) }
 
-// Deadline is the time at which Tick may have something to do, 0 when nothing waits.
+// Deadline returns when Tick must be called next, or 0 if no timer is running.
 func (e *Engine) Deadline() int64 {
 	if e.solo || e.holding || e.buffer {
 		return 0
@@ -88,7 +90,7 @@ func (e *Engine) Deadline() int64 {
 	return d
 }
 
-// Tick reports what has waited too long.
+// Tick reports a divergence if output or an acknowledgement has waited too long.
 func (e *Engine) Tick(now int64) {
 	e.finishAllPostponed(now)
 	if d := e.Deadline(); d == 0 || now < d {
@@ -127,8 +129,8 @@ func (e *Engine) Tick(now int64) {
 	}
 }
 
-// findSilence returns the silence of the secondary among the divergences that were reported after
-// the first n, or nil.
+// findSilence returns the divergence after the first n in Out if it is a ReasonSilenceSecondary,
+// and otherwise nil.
 func (e *Engine) findSilence(n int) *Divergence {
 	if found := e.out.Divergences[n:]; len(found) > 0 && found[0].Reason == ReasonSilenceSecondary {
 		return &found[0]
@@ -136,7 +138,8 @@ func (e *Engine) findSilence(n int) *Divergence {
 	return nil
 }
 
-// startRound lets divergences be reported anew: no checkpoint followed the last report.
+// startRound lets divergences be reported again, because no checkpoint has followed the last
+// report.
 func (e *Engine) startRound() {
 	if e.silentAt != 0 {
 		e.round++
@@ -144,7 +147,8 @@ func (e *Engine) startRound() {
 	}
 }
 
-// reportAckTimeout reports an acknowledgement or window of the primary that the secondary does not give.
+// reportAckTimeout reports an acknowledgement or window of the primary that the secondary has not
+// matched.
 func (e *Engine) reportAckTimeout(now int64, fl *flow) {
 	t := &fl.t
 	if t.resets.Taken() {

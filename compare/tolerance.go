@@ -8,43 +8,48 @@ import (
 	"colod/internal/frame"
 )
 
-// Tolerance declares a difference between the two guests' bytes harmless. It is safe by construction: both sides say
-// equally many bytes, so that every stream position stays what it was; the primary's bytes are the ones that are
-// released, first and whenever they are repeated; and nothing outside of what the rule names may differ. Exactly one
-// of Header, Pattern and Uncompared is set.
+// Tolerance is a rule that declares a difference between the two guests' bytes harmless. Exactly
+// one of Header, Pattern and Uncompared must be set.
+//
+// A rule cannot corrupt a stream. Both guests must send the same number of bytes, so all stream
+// positions stay equal. The primary's bytes are the ones released, also in retransmissions. Nothing
+// may differ outside of what the rule names.
 type Tolerance struct {
-	// Name stands in counters and reports.
+	// Name identifies the rule in counters and reports.
 	Name string
 	// Kind is frame.KindTCP or frame.KindUDP.
 	Kind frame.Kind
-	// Port is the guest's port and PeerPort the other end's; 0 is any, but not both are.
+	// Port is the guest's port, and PeerPort the other end's. 0 matches any port, but at least one
+	// must be set.
 	Port, PeerPort uint16
-	// Header is the name of a header field of an HTTP/1 response, such as Date. Of Date the value must be a date of
-	// RFC 9110 section 5.6.7 on both sides, and the dates at most MaxDateSkew seconds apart.
+	// Header is the name of a header field of an HTTP/1 response, such as Date. For Date, both
+	// values must be dates of RFC 9110 section 5.6.7, at most MaxDateSkew seconds apart.
 	Header string
-	// Pattern must match both sides at the same place with the same length. Only what its one group matched may
-	// differ, and something must lie outside of the group.
+	// Pattern must match both sides at the same place and with the same length. It has one group,
+	// and only the group's bytes may differ. The match must also have bytes outside of the group.
 	Pattern *regexp.Regexp
-	// Uncompared lets datagrams out that nobody compares: what the secondary says there is not looked at.
+	// Uncompared releases the flow's datagrams without comparison, and ignores the secondary's.
 	Uncompared bool
 }
 
 // Bounds of tolerances.
 const (
-	// MaxDateSkew is how far two Date headers may lie apart, in seconds: more is a guest whose clock is wrong.
+	// MaxDateSkew is how far apart two Date headers may be, in seconds. More means that a guest's
+	// clock is wrong.
 	MaxDateSkew = 60
 	// MaxToleratedRun bounds what one header or one match of a pattern may hide, in bytes.
 	MaxToleratedRun = 512
-	// leastAnchor is how many bytes of a match must be equal on both sides.
+	// leastAnchor is how many bytes of a match must lie outside of its group.
 	leastAnchor = 3
-	// maxRuns bounds the separate differences that are looked at in one range.
+	// maxRuns bounds the separate differences that are examined in one range.
 	maxRuns = 256
-	// maxLook bounds the bytes around the differences that patterns are tried on, maxHead those of a response's head.
+	// maxLook bounds the bytes on each side of a difference that a pattern is tried on.
 	maxLook = 1024
+	// maxHead bounds the size of a response's head, in bytes.
 	maxHead = 16384
 )
 
-// Check says what is wrong with t by itself, "" when nothing is.
+// Check returns what makes t invalid in itself, or "" if it is valid.
 func (t *Tolerance) Check() string {
 	kinds := 0
 	for _, on := range [3]bool{t.Header != "", t.Pattern != nil, t.Uncompared} {
@@ -75,7 +80,7 @@ func (t *Tolerance) Check() string {
 	return ""
 }
 
-// isFramingHeader says whether a client cuts a response's body by the header.
+// isFramingHeader reports whether the header determines how a client delimits a response's body.
 func isFramingHeader(header string) bool {
 	for _, h := range [...]string{"Content-Length", "Transfer-Encoding", "Content-Range", "Connection", "Upgrade"} {
 		if strings.EqualFold(header, h) {
@@ -85,23 +90,24 @@ func isFramingHeader(header string) bool {
 	return false
 }
 
-// appliesTo says whether the rule is about the flow.
+// appliesTo reports whether the rule applies to the flow with key k.
 func (t *Tolerance) appliesTo(k *frame.FlowKey) bool {
 	return t.Kind == k.Kind && (t.Port == 0 || t.Port == k.GuestPort) && (t.PeerPort == 0 || t.PeerPort == k.PeerPort)
 }
 
-// window is what both guests said: theirs differs from mine within [from, to) at most. starts are the offsets in it
-// at which a segment of the primary, or the datagram, begins.
+// window holds both guests' bytes of a differing range, with the context that rules need.
 type window struct {
-	mine, theirs []byte
-	from, to     int
-	starts       []int
+	mine   []byte // the primary's bytes
+	theirs []byte // the secondary's: as long as mine, and equal to it outside of [from, to)
+	from   int    // the start of the compared range
+	to     int    // its end
+	starts []int  // the offsets at which the primary's segments begin
 }
 
 // run is a range of differing bytes.
 type run struct{ from, to int }
 
-// findRuns are the differences, nil when there are none or too many.
+// findRuns returns the ranges that differ, or nil if there are none or more than maxRuns.
 func (w *window) findRuns() []run {
 	var all []run
 	for i := w.from; i < w.to; i++ {
@@ -120,8 +126,9 @@ func (w *window) findRuns() []run {
 	return all
 }
 
-// coverDifferences says whether every difference in w is one that a rule declares harmless, and by[i] how many bytes
-// rule rules[i] hid. When one is not, first is where the first such difference lies within the compared range.
+// coverDifferences reports whether the rules cover every difference in w. If so, by[i] is the
+// number of bytes that rules[i] has hidden. If not, first is the offset of the first uncovered
+// difference within the compared range.
 func coverDifferences(all []Tolerance, rules []int, w *window) (by []int, first int, ok bool) {
 	left := w.findRuns()
 	if len(left) == 0 {
@@ -155,7 +162,8 @@ func (t *Tolerance) coversRun(w *window, d run) bool {
 	return false
 }
 
-// coversPattern looks for a match that has the same place and length on both sides and d within its group.
+// coversPattern reports whether a match has the same place and length on both sides, with d inside
+// its group.
 func (t *Tolerance) coversPattern(w *window, d run) bool {
 	lo, hi := max(0, d.from-maxLook), min(len(w.mine), d.to+maxLook)
 	theirs := findMatches(t.Pattern, w.theirs[lo:hi])
@@ -173,8 +181,8 @@ func (t *Tolerance) coversPattern(w *window, d run) bool {
 	return false
 }
 
-// findMatches are the matches of re in b, each with its one group. A byte is one character of Latin-1, so that
-// patterns such as \x81 mean bytes.
+// findMatches returns the matches of re in b, each as the offsets of the match and of its group.
+// Each byte is treated as a Latin-1 character, so that a pattern such as \x81 matches a byte.
 func findMatches(re *regexp.Regexp, b []byte) [][4]int {
 	chars, at := make([]byte, 0, 2*len(b)), make([]int, 0, 2*len(b)+1)
 	for i, c := range b {
@@ -194,7 +202,7 @@ func findMatches(re *regexp.Regexp, b []byte) [][4]int {
 	return all
 }
 
-// coversHeader says whether d lies in the value of the header in the head of a response.
+// coversHeader reports whether d lies in the value of the rule's header, in the head of a response.
 func (t *Tolerance) coversHeader(w *window, d run) bool {
 	line := d.from
 	for line > 0 && w.mine[line-1] != '\n' {
@@ -208,7 +216,7 @@ func (t *Tolerance) coversHeader(w *window, d run) bool {
 	if end-value > MaxToleratedRun || d.from < value || !strings.EqualFold(string(w.mine[line:value-1]), t.Header) || w.mine[value-1] != ':' {
 		return false
 	}
-	// The blanks around the value are not of it (RFC 9110 section 5.5).
+	// White space around the value is not part of it (RFC 9110 section 5.5).
 	for value < end && isBlank(w.mine[value]) {
 		value++
 	}
@@ -234,7 +242,7 @@ func (t *Tolerance) coversHeader(w *window, d run) bool {
 	return aok && bok && max(a-b, b-a) <= MaxDateSkew
 }
 
-// isInHead says whether the line that begins at line belongs to the head of a response whose status line
+// isInHead reports whether the line at offset line is in the head of a response whose status line
 // begins a segment.
 func (w *window) isInHead(line int) bool {
 	for at := line; at > 0 && line-at < maxHead; {
@@ -259,7 +267,8 @@ func (w *window) isInHead(line int) bool {
 	return false
 }
 
-// isHeaderLine says whether b, without its end of line, can be a header field: a name of token characters, a colon.
+// isHeaderLine reports whether b, a line without its end, can be a header field: token characters
+// followed by a colon.
 func isHeaderLine(b []byte) bool {
 	for i, c := range b {
 		switch {
@@ -281,7 +290,8 @@ const (
 	months   = "JanFebMarAprMayJunJulAugSepOctNovDec"
 )
 
-// parseHTTPDate reads an IMF-fixdate such as "Sun, 06 Nov 1994 08:49:37 GMT" as seconds since some day.
+// parseHTTPDate parses an IMF-fixdate such as "Sun, 06 Nov 1994 08:49:37 GMT". It returns seconds
+// since an arbitrary day.
 func parseHTTPDate(b []byte) (int64, bool) {
 	const form = "aaa, 00 aaa 0000 00:00:00 GMT"
 	if len(b) != len(form) {
@@ -315,7 +325,7 @@ func parseHTTPDate(b []byte) (int64, bool) {
 	if day < 1 || day > 31 || hour > 23 || minute > 59 || sec > 60 {
 		return 0, false
 	}
-	if m <= 2 { // days from civil: the year begins in March
+	if m <= 2 { // count years from March, so that the leap day comes last
 		y, m = y-1, m+12
 	}
 	days := 365*y + y/4 - y/100 + y/400 + (153*(m-3)+2)/5 + day

@@ -2,51 +2,63 @@ package compare
 
 import "colod/internal/frame"
 
-// maxDoubts bounds the open questions for bytes that a rule may tolerate; beyond it a difference is a divergence at once.
+// maxDoubts bounds the open doubts. Beyond it no rule is tried, so a difference is a divergence.
 const maxDoubts = 64
 
-// Tolerated tells of one use of a rule.
+// Tolerated reports one use of a rule.
 type Tolerated struct {
-	Rule  int // index in Config.Tolerances
-	Key   frame.FlowKey
-	Epoch uint32
-	Bytes int // that differed and were hidden; a whole datagram's when it was not compared
-	// Seq is where the range began that was looked at, Again that it was a repetition.
-	Seq   frame.Num
-	Again bool
+	Rule  int           // index in Config.Tolerances
+	Key   frame.FlowKey // the flow
+	Epoch uint32        // the engine's epoch
+	Bytes int           // bytes hidden; for an uncompared datagram, all of them
+	Seq   frame.Num     // the start of the examined range
+	Again bool          // the range was a retransmission
 }
 
-// ToleranceStats count the uses of one rule since the engine was made.
+// ToleranceStats counts the uses of one rule since the engine was created.
 type ToleranceStats struct {
-	Uses  uint64
+	// Uses counts the ranges and datagrams in which the rule has hidden something.
+	Uses uint64
+	// Bytes counts the hidden bytes.
 	Bytes uint64
-	// Followed counts the divergences in connections in which the rule had hidden something since the last
-	// checkpoint: signs that it hides more than it should.
+	// Followed counts the divergences in flows in which the rule had hidden something since the
+	// last checkpoint. They suggest that it hides more than it should.
 	Followed uint64
 }
 
-// doubt is a difference of which the rules are to decide once the secondary's bytes are here.
+// doubt is a difference that a rule may tolerate. The rules are applied once the secondary's bytes
+// have arrived.
 type doubt struct {
-	id    uint32 // of the question; 0: none
-	epoch uint32
-	sid   uint32
-	s     span   // of a stream
-	index uint64 // of a datagram
+	id    uint32 // the ID of the request for these bytes; 0 if none is open
+	epoch uint32 // the epoch of the request; the doubt is void in another
+	sid   uint32 // the flow's number then; the doubt is void if that changes
+	s     span   // the differing range of a stream
+	index uint64 // the index of the secondary's datagram
 	f     *Frame // the primary's datagram
 }
 
-// tolerance is what a flow has when rules are about it.
+// tolerance is the state of a flow to which rules apply.
 type tolerance struct {
-	rules       []int
-	uncompared  int // the rule that lets its datagrams out; -1: none
-	data, again doubt
-	refused     doubt // the pair of datagrams that was looked at last, in vain
-	used        int   // the rule used last, valid with usedEpoch
-	usedEpoch   uint32
-	usedOK      bool
+	// rules holds the indexes in Config.Tolerances of the flow's Header and Pattern rules.
+	rules []int
+	// uncompared is the index of the flow's Uncompared rule, or -1.
+	uncompared int
+	// data is the doubt at the agreed position, or about a datagram.
+	data doubt
+	// again is the doubt about a retransmission.
+	again doubt
+	// refused is the last pair of datagrams that no rule covered. It is not tried again.
+	refused doubt
+	// used is the index of the rule that was used last.
+	used int
+	// usedEpoch is the epoch of that use.
+	usedEpoch uint32
+	// usedOK is set if used and usedEpoch are valid.
+	usedOK bool
 }
 
-// selectRules is the tolerance of a new flow, nil when no rule is about it.
+// selectRules returns the state for the rules that apply to the flow with key k, or nil if none
+// does.
 func (e *Engine) selectRules(k *frame.FlowKey) *tolerance {
 	var tl *tolerance
 	for i := range e.cfg.Tolerances {
@@ -66,7 +78,8 @@ func (e *Engine) selectRules(k *frame.FlowKey) *tolerance {
 	return tl
 }
 
-// SetTolerances replaces the rules, such as for a recording that is run again with others. Their counters begin at 0.
+// SetTolerances replaces the rules and resets their counters, for example to replay a recording
+// with other rules.
 func (e *Engine) SetTolerances(rules []Tolerance) {
 	e.cfg.Tolerances, e.tolerated = rules, nil
 	clear(e.doubts)
@@ -75,18 +88,18 @@ func (e *Engine) SetTolerances(rules []Tolerance) {
 	}
 }
 
-// Tolerances are the uses of Config.Tolerances, in their order.
+// Tolerances returns the counters of the rules, in the order of Config.Tolerances.
 func (e *Engine) Tolerances() []ToleranceStats { return append([]ToleranceStats(nil), e.tolerated...) }
 
-// isDoubtOpen says whether the answer to d still means anything.
+// isDoubtOpen reports whether the answer to d is still relevant.
 func (e *Engine) isDoubtOpen(fl *flow, d *doubt) bool {
 	return d.id != 0 && d.epoch == e.epoch && d.sid == fl.sid && !fl.dead
 }
 
-// awaitsRules says whether the agreed position of fl waits for a decision of the rules.
+// awaitsRules reports whether the agreed position of fl waits for a doubt to be settled.
 func (e *Engine) awaitsRules(fl *flow) bool { return fl.tol != nil && e.isDoubtOpen(fl, &fl.tol.data) }
 
-// ask opens d. False means that too many are open.
+// openDoubt requests the secondary's bytes for d. It returns false if too many doubts are open.
 func (e *Engine) openDoubt(fl *flow, d *doubt, a Ask) bool {
 	if len(e.doubts) >= maxDoubts {
 		return false
@@ -102,8 +115,8 @@ func (e *Engine) openDoubt(fl *flow, d *doubt, a Ask) bool {
 	return true
 }
 
-// doubtRange asks for the secondary's bytes of the differing range s instead of declaring a divergence. False means
-// that the rules do not help.
+// doubtRange opens a doubt about the differing range s, in place of a divergence. It returns false
+// if the rules cannot help.
 func (e *Engine) doubtRange(fl *flow, s span) bool {
 	if len(fl.tol.rules) == 0 || fl.broken == e.round {
 		return false
@@ -112,7 +125,7 @@ func (e *Engine) doubtRange(fl *flow, s span) bool {
 	if s.seq != fl.t.v {
 		d = &fl.tol.again
 		if e.isDoubtOpen(fl, d) {
-			return true // one repetition after the other; requestRetransmitDigests follows
+			return true // one retransmission at a time; settleRetransmission asks again
 		}
 	} else if e.isDoubtOpen(fl, d) {
 		return d.s == s
@@ -121,7 +134,8 @@ func (e *Engine) doubtRange(fl *flow, s span) bool {
 	return e.openDoubt(fl, d, Ask{Flow: fl.sid, Seq: s.seq, Len: s.n})
 }
 
-// expireDoubt declares the difference that f waits for, because the answer does not come.
+// expireDoubt closes the flow's doubts when their answer is overdue. It returns true if it has
+// reported the doubted range of a stream as a divergence.
 func (e *Engine) expireDoubt(now int64, fl *flow) bool {
 	for _, d := range [2]*doubt{&fl.tol.data, &fl.tol.again} {
 		if !e.isDoubtOpen(fl, d) {
@@ -141,7 +155,7 @@ func (e *Engine) expireDoubt(now int64, fl *flow) bool {
 	return false
 }
 
-// settleDoubt takes the answer to a doubt. False means that raw is none.
+// settleDoubt handles raw if it answers a doubt, and reports whether it does.
 func (e *Engine) settleDoubt(now int64, raw *Raw) bool {
 	fl := e.doubts[raw.ID]
 	if fl == nil {
@@ -168,12 +182,12 @@ func (e *Engine) settleDoubt(now int64, raw *Raw) bool {
 	return true
 }
 
-// settleData decides on a range at the agreed position.
+// settleData applies the rules to a range at the agreed position.
 func (e *Engine) settleData(now int64, fl *flow, s span, raw *Raw) {
 	t := &fl.t
 	end := s.seq.Add(s.n)
 	if !t.known || t.v != s.seq || t.findHeldEndUpTo(end).Before(end) {
-		e.advanceStream(now, fl) // it moved by another way
+		e.advanceStream(now, fl) // the position has moved in the meantime
 		return
 	}
 	if first, ok := e.applyRules(fl, e.buildHeldWindow(t, s, raw.Data), s, false); !ok {
@@ -188,7 +202,7 @@ func (e *Engine) settleData(now int64, fl *flow, s span, raw *Raw) {
 	e.updateSecondaryTimer(now, fl)
 }
 
-// settleRetransmission decides on a repeated segment.
+// settleRetransmission applies the rules to a retransmitted segment.
 func (e *Engine) settleRetransmission(now int64, fl *flow, s span, raw *Raw) {
 	t := &fl.t
 	for i := range t.again.len() {
@@ -210,24 +224,26 @@ func (e *Engine) settleRetransmission(now int64, fl *flow, s span, raw *Raw) {
 		e.releaseSegment(now, fl, f, f.link.start, f.link.end, true, true, WhyAgreed)
 		break
 	}
-	for i := range t.again.len() { // those that came in between
+	for i := range t.again.len() { // the digests that arrived meanwhile were ignored
 		(*t.again.at(i)).link.index = 0
 	}
 	e.requestRetransmitDigests(fl)
 }
 
-// reportUntolerated declares the difference of s, whose bytes are here. Those before first are equal or tolerated.
+// reportUntolerated reports the difference in s with its exact position, because the secondary's
+// bytes are at hand. The bytes before offset first are equal or tolerated.
 func (e *Engine) reportUntolerated(now int64, fl *flow, s span, raw *Raw, first int) {
 	if id := e.reportMismatch(now, fl, s); id != 0 {
 		e.locateDifference(&Raw{ID: id, Flow: raw.Flow, Seq: raw.Seq, Data: raw.Data}, first)
 	}
 }
 
-// buildHeldWindow is the window of the range s, with what the primary said before it as far as that is held.
+// buildHeldWindow returns the window for the range s. Its context is the primary's held payload
+// before s.
 func (e *Engine) buildHeldWindow(t *tcpState, s span, theirs []byte) *window {
 	var all []byte
 	var starts []int
-	var at, next frame.Num // of all[0], and behind all
+	var at, next frame.Num // the start and the end of all
 	end := s.seq.Add(s.n)
 	for i := range t.held.len() {
 		f := *t.held.at(i)
@@ -241,7 +257,7 @@ func (e *Engine) buildHeldWindow(t *tcpState, s span, theirs []byte) *window {
 			at = p.Seq
 			starts = append(starts, 0)
 		case p.Seq.After(next):
-			return nil // cannot be: the range is held as a whole
+			return nil // impossible, because all of the range is held
 		default:
 			if p.Seq == next {
 				starts = append(starts, len(all))
@@ -264,7 +280,8 @@ func (e *Engine) buildHeldWindow(t *tcpState, s span, theirs []byte) *window {
 	return w
 }
 
-// buildWindow is the window of mine in which [from, from+n) are theirs; nil when theirs has another length.
+// buildWindow returns a window over mine in which theirs replaces [from, from+n). It returns nil if
+// theirs has another length.
 func buildWindow(mine []byte, from, n int, theirs []byte) *window {
 	if len(theirs) != n || from < 0 || from+n > len(mine) {
 		return nil
@@ -274,8 +291,8 @@ func buildWindow(mine []byte, from, n int, theirs []byte) *window {
 	return &window{mine: mine, theirs: other, from: from, to: from + n}
 }
 
-// applyRules asks the rules of fl about w and notes their use. When they do not cover it, first is where the first difference
-// lies in s that none covers.
+// applyRules reports whether the rules of fl cover all differences in w, and if so counts their
+// use. If not, first is the offset in s of the first uncovered difference.
 func (e *Engine) applyRules(fl *flow, w *window, s span, again bool) (first int, ok bool) {
 	if w == nil {
 		return 0, false
@@ -292,7 +309,7 @@ func (e *Engine) applyRules(fl *flow, w *window, s span, again bool) (first int,
 	return 0, true
 }
 
-// countRuleUse notes that a rule hid n bytes.
+// countRuleUse counts and reports that a rule has hidden n bytes.
 func (e *Engine) countRuleUse(fl *flow, rule, n int, seq frame.Num, again bool) {
 	tl := fl.tol
 	tl.used, tl.usedEpoch, tl.usedOK = rule, e.epoch, true
@@ -304,8 +321,8 @@ func (e *Engine) countRuleUse(fl *flow, rule, n int, seq frame.Num, again bool) 
 	e.out.Tolerated = append(e.out.Tolerated, Tolerated{Rule: rule, Key: fl.key, Epoch: e.epoch, Bytes: n, Seq: seq, Again: again})
 }
 
-// blameRule is the name of the rule that hid something in fl since the last checkpoint, "" when none did: what
-// differs now may follow from that.
+// blameRule returns the name of the rule that last hid something in fl since the last checkpoint,
+// or "". The current divergence may follow from that, so it counts in the rule's Followed.
 func (e *Engine) blameRule(fl *flow) string {
 	tl := fl.tol
 	if !tl.usedOK || tl.usedEpoch != e.epoch {
@@ -315,7 +332,8 @@ func (e *Engine) blameRule(fl *flow) string {
 	return e.cfg.Tolerances[tl.used].Name
 }
 
-// releaseUncompared releases a datagram of the primary that a rule lets out.
+// releaseUncompared releases a datagram of the primary if an Uncompared rule applies, and reports
+// whether it did.
 func (e *Engine) releaseUncompared(now int64, fl *flow, f *Frame) bool {
 	if fl.tol.uncompared < 0 {
 		return false
@@ -326,7 +344,8 @@ func (e *Engine) releaseUncompared(now int64, fl *flow, f *Frame) bool {
 	return true
 }
 
-// skipUncompared drops what the secondary says in a flow that is not compared: its node keeps nothing of it either.
+// skipUncompared ignores a datagram of the secondary if an Uncompared rule applies, and reports
+// whether it did. The next watermark lets the describer free it.
 func (e *Engine) skipUncompared(fl *flow, index uint64) bool {
 	if fl.tol.uncompared < 0 {
 		return false
@@ -335,7 +354,8 @@ func (e *Engine) skipUncompared(fl *flow, index uint64) bool {
 	return true
 }
 
-// doubtDatagram asks for the bytes of the secondary's datagram that may be the twin of the first that is held.
+// doubtDatagram requests the bytes of a datagram of the secondary that may be the twin of the first
+// unmatched held one.
 func (e *Engine) doubtDatagram(fl *flow) {
 	d, tl := &fl.d, fl.tol
 	if len(tl.rules) == 0 || e.isDoubtOpen(fl, &tl.data) {
@@ -362,7 +382,8 @@ func (e *Engine) doubtDatagram(fl *flow) {
 	}
 }
 
-// settleDatagram decides on a pair of datagrams, both of which may have found other twins since.
+// settleDatagram applies the rules to a pair of datagrams. Either may have found another twin in
+// the meantime.
 func (e *Engine) settleDatagram(now int64, fl *flow, q *doubt, theirs []byte) {
 	d := &fl.d
 	var f *Frame

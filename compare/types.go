@@ -9,63 +9,66 @@ import (
 // DigestLen is the length of a digest in bytes.
 const DigestLen = 16
 
-// Config bounds an Engine or a Describer. A zero value of a field means its default.
+// Config configures an Engine or a Describer. A zero field takes its default.
 type Config struct {
-	// Key is the session's digest key, the same on both sides and fresh for each session.
+	// Key is the digest key. It is the same on both hosts, and new for each session.
 	Key [16]byte
-	// Hold is the first hold budget; default 20 ms. See Engine.SetBudget.
+	// Hold is the initial comparison timeout; default 20 ms. See Engine.SetBudget.
 	Hold time.Duration
-	// HoldMax bounds the longer timeout after a checkpoint; default eight times the budget.
+	// HoldMax bounds the longer timeout after a checkpoint; default eight times the timeout.
 	HoldMax time.Duration
-	// AckHold is the least time that an acknowledgement of the primary waits for the secondary's before
-	// that is a divergence; default 100 ms: longer than a delayed acknowledgement of Linux (40 ms).
+	// AckHold is the least time that an acknowledgement of the primary waits for the secondary's
+	// before that is a divergence. The default of 100 ms is longer than Linux delays an
+	// acknowledgement (40 ms).
 	AckHold time.Duration
 	// MaxFlows bounds the flow table; default 16384.
 	MaxFlows int
-	// MaxFrames and MaxBytes bound the frames kept (held by the Engine, retained by the Describer);
-	// defaults 4096 frames and 64 MiB of frame bytes.
+	// MaxFrames bounds the frames that the Engine holds or the Describer keeps; default 4096.
 	MaxFrames int
-	MaxBytes  int64
-	// MaxPieces bounds the described ranges that wait for the primary, over all flows; default 65536.
+	// MaxBytes bounds their size; default 64 MiB.
+	MaxBytes int64
+	// MaxPieces bounds the pieces that wait for the primary, over all flows; default 65536.
 	MaxPieces int
-	// Local says that engine and describer are in one process and share the frames: bytes are compared instead of digests
-	// where the describer keeps them. Descriptors that are lent frames cannot be sent.
+	// Local is set if engine and describer run in one process and share frames. The bytes that the
+	// describer keeps are then compared directly, without digests. A descriptor with a Twin cannot
+	// be sent to another process.
 	Local bool
-	// MaxFlowFrames bounds the datagrams and repeated segments waiting in one flow; default 1024.
+	// MaxFlowFrames bounds the datagrams and retransmissions that wait in one flow; default 1024.
 	MaxFlowFrames int
-	// Tolerances are the differences that are no divergences; each must pass its Check.
+	// Tolerances are the differences that do not count as divergences. Each must pass its Check.
 	Tolerances []Tolerance
-	// Context is how many bytes of each side a divergence shows before and behind the first difference;
-	// default 256.
+	// Context is how many bytes of each side a divergence shows before and after the first
+	// difference; default 256.
 	Context int
 }
 
-// Frame is one captured frame. The caller's pool owns the memory; it lends a frame by passing it in, and
-// gets it back in Out.Free, or with the Release that has Last set, each exactly once. While it is lent the
-// callee may edit Buf, and between two calls the pool may move what Buf holds: places in a frame are kept as offsets.
+// Frame is one captured frame. The caller's pool owns the memory, and lends a frame by passing it
+// in. It gets the frame back exactly once: in Out.Free, or with the Release that has Last set. The
+// borrower may edit Buf. Between two calls the pool may move the contents of Buf, because positions
+// in a frame are stored as offsets.
 type Frame struct {
 	Buf   []byte       // virtio-net header and Ethernet frame
-	KTime int64        // kernel's receive time, ns of CLOCK_REALTIME
-	P     frame.Parsed // of Buf
-	Index int          // the pool's; negative: made by this package and not of any pool
+	KTime int64        // the kernel's timestamp, in ns of CLOCK_REALTIME
+	P     frame.Parsed // the parsed headers of Buf
+	Index int          // for the pool's use; negative if this package made the frame
 
-	link heldLink
+	link heldLink // the borrower's state
 }
 
-// Why says what allowed a release.
+// Why is the reason that allowed a release.
 type Why uint8
 
 const (
 	_ Why = iota
-	// WhyAgreed: the secondary said the same.
+	// WhyAgreed: the secondary has sent the same.
 	WhyAgreed
 	// WhyCovered: a completed checkpoint holds the state that produced it.
 	WhyCovered
-	// WhySolo: this node speaks alone, by the arbiter's record.
+	// WhySolo: the ownership record lets this host run the VM unprotected.
 	WhySolo
-	// WhyAck: an acknowledgement that both sides stand for, made or lowered by the engine.
+	// WhyAck: the engine has made or lowered an acknowledgement that both guests could honour.
 	WhyAck
-	// WhyUncompared: a tolerance lets the datagram out without comparison, or it is of a time service.
+	// WhyUncompared: the datagram is NTP, or a tolerance exempts it from comparison.
 	WhyUncompared
 )
 
@@ -78,25 +81,26 @@ func (w Why) String() string {
 	return "invalid"
 }
 
-// Release is one frame for the network: Head[:HeadLen] and then F.Buf[Payload[0]:Payload[1]].
+// Release is one frame for the network: Head[:HeadLen] followed by F.Buf[Payload[0]:Payload[1]].
 //
-// An untouched or in place edited frame has HeadLen 0 and a Payload that is the whole buffer. A made frame
-// has no F and an empty Payload. Head starts with a virtio-net header whenever HeadLen > 0.
+// A frame that is unchanged or edited in place has HeadLen 0, and Payload spans its whole buffer. A
+// frame that the engine has made has no F and an empty Payload. If HeadLen > 0, Head starts with a
+// virtio-net header.
 type Release struct {
-	F       *Frame
-	Payload [2]int
-	HeadLen int
-	Last    bool // F goes back to the pool once this is sent
-	Reason  Why
-	Flow    uint32 // the describer's number of the stream that this is of; 0: none
-	Held    int64  // ns that the frame waited
-	Head    [frame.MaxHead]byte
+	F       *Frame              // the source frame, or nil
+	Payload [2]int              // the range of F.Buf to send
+	HeadLen int                 // the bytes of Head to send before it
+	Last    bool                // F returns to the pool once this is sent
+	Reason  Why                 // why it may be sent
+	Flow    uint32              // the describer's number of the stream, or 0
+	Held    int64               // how long the frame has waited, in ns
+	Head    [frame.MaxHead]byte // new headers, for a part of F or a made frame
 }
 
-// Len is the length of the frame to send, virtio-net header included.
+// Len returns the length of the frame to send, including the virtio-net header.
 func (r *Release) Len() int { return r.HeadLen + r.Payload[1] - r.Payload[0] }
 
-// MessageKind tells the kinds of Message apart.
+// MessageKind identifies the kind of a Message.
 type MessageKind uint8
 
 const (
@@ -111,51 +115,56 @@ const (
 	MessageWatermark
 )
 
-// Message goes from the Engine to the Describer, in order. The proxy numbers them: the first message ever put
-// in Out.Messages is number 1, and Engine.Received(n) says that the peer has all up to n.
+// Message goes from the Engine to the Describer, in order. Messages are numbered implicitly: the
+// first one ever put in Out.Messages is number 1. Engine.Received(n) confirms that the peer has all
+// up to n.
 type Message struct {
-	Kind      MessageKind
-	Announce  Announce
-	Ask       Ask
-	Watermark Watermark
+	Kind      MessageKind // selects which of the other fields is valid
+	Announce  Announce    // for MessageAnnounce
+	Ask       Ask         // for MessageAsk and MessageAskRaw
+	Watermark Watermark   // for MessageWatermark
 }
 
-// Announce tells the initial sequence number and timestamp that the primary's guest chose for a connection.
+// Announce carries the initial sequence number and timestamp that the primary has chosen for a
+// connection.
 type Announce struct {
-	Key    frame.FlowKey
-	Seq    frame.Num // of the SYN
-	Ack    frame.Num // of a SYN+ACK: names the connection when a port pair is used again
-	HasAck bool
-	HasTS  bool
-	TSVal  uint32
+	Key    frame.FlowKey // the connection
+	Seq    frame.Num     // the sequence number of the SYN
+	Ack    frame.Num     // of a SYN+ACK; identifies the connection if ports are reused
+	HasAck bool          // Ack is valid
+	HasTS  bool          // TSVal is valid
+	TSVal  uint32        // the timestamp of the SYN
 }
 
-// Ask asks for a range of a flow, in the primary's space; for datagrams Index names one. An empty Len with
-// datagrams means the whole frame.
+// Ask requests the range [Seq, Seq+Len) of a stream, in the primary's space, or all compared bytes
+// of one datagram.
 type Ask struct {
-	Flow  uint32
-	Seq   frame.Num
-	Len   uint32
-	Index uint64
-	ID    uint32 // echoed in the Raw reply
-	Fine  bool   // the guests cut this stream differently: describe it in smaller ranges from now on
+	Flow  uint32    // the describer's flow number
+	Seq   frame.Num // the start of the range
+	Len   uint32    // its length; 0 for a datagram
+	Index uint64    // the datagram's index
+	ID    uint32    // echoed in the Raw reply
+	Fine  bool      // the guests cut this stream differently, so use small pieces from now on
 }
 
-// Watermark tells how far the output of a flow was released.
+// Watermark reports how far the output of a flow was released.
 type Watermark struct {
-	Flow uint32
-	Kind frame.Kind
-	// TCP: Seq is the end of the released stream, Ack the released acknowledgement, TSVal the highest
-	// released timestamp.
-	Seq, Ack frame.Num
-	Known    bool // Seq is valid
-	TSVal    uint32
-	// Datagrams: all of the secondary's with Index < Next are released, and From+i where bit i of Mask is set. What one
-	// watermark has told need not be in a later one.
-	Next, From, Mask uint64
+	Flow  uint32     // the describer's flow number
+	Kind  frame.Kind // selects the fields for TCP or for datagrams
+	Seq   frame.Num  // TCP: the end of the released data
+	Ack   frame.Num  // TCP: the released acknowledgement
+	Known bool       // Seq is valid
+	TSVal uint32     // TCP: the highest released timestamp
+	// Next, for datagrams, is an index below which all twins are released.
+	Next uint64
+	// From is the first index of Mask.
+	From uint64
+	// Mask has bit i set if the twin of index From+i is released. A later watermark need not repeat
+	// the bits of an earlier one.
+	Mask uint64
 }
 
-// DescriptorKind tells the kinds of Descriptor apart.
+// DescriptorKind identifies the kind of a Descriptor.
 type DescriptorKind uint8
 
 const (
@@ -166,119 +175,133 @@ const (
 	DescribeDatagram
 	// DescribeReply answers an Ask: one digest of [Seq, Seq+Len).
 	DescribeReply
-	// DescribeGone answers an Ask for bytes that the client has acknowledged and that are not kept any more.
+	// DescribeGone answers an Ask for bytes that are freed because the client has acknowledged
+	// them.
 	DescribeGone
-	// DescribeFault says that the secondary's side lost something; Reason says what. Only a checkpoint helps.
+	// DescribeFault reports that the describer has lost something, so a checkpoint is needed.
+	// Reason has the cause.
 	DescribeFault
 	descriptorEnd
 )
 
-// Descriptor tells what the secondary's guest said, in the primary's space.
+// Descriptor describes output of the secondary, in the primary's space.
 type Descriptor struct {
-	Kind  DescriptorKind
-	Flow  uint32 // defined by a FlowDef before; 0 for a fault
-	Epoch uint32 // number of Describer.Reset calls before, modulo 2^32
-	// TCP: the described range is [Seq, Seq+Len), bytes that were not described before; Hi are the 16 bits
-	// above Seq in the stream position that the digests are bound to.
-	Seq    frame.Num
-	Len    uint32
-	Hi     uint16
-	Flags  uint8 // TCP flags; FIN lies at Seq+Len
-	Pure   bool  // the segment had no payload, SYN, FIN or RST: an acknowledgement
-	Mapped bool  // false on a SYN whose translation is not known yet: Seq and TSVal are the secondary's own
-	Ack    frame.Num
-	Window uint16 // raw field
-	HasTS  bool
-	TSVal  uint32
-	TSEcr  uint32
-	// SYN options; WScale -1 when absent, MSS 0 when absent.
-	WScale   int8
-	SACKPerm bool
-	MSS      uint16
-	NSACK    uint8
-	SACK     [4][2]frame.Num // blocks in the client's space
-	// Datagrams: Index counts them per flow, Meta packs the header fields that must agree, Len is the
-	// length of the compared bytes.
-	Index uint64
-	Meta  uint64
-	// Piece is the length of the range of each digest but the last; with one digest it equals Len.
-	Piece   uint32
-	Digests [][DigestLen]byte
-	// Twin is, with Config.Local, the secondary's frame that holds the described range from TwinAt on, and Digests is empty.
-	// The describer keeps it until the client has acknowledged the range, so until it was released.
-	Twin   *Frame
-	TwinAt int
-	KTime  int64 // kernel's receive time at the secondary, ns
-	Reason Reason
-}
-
-// FlowDef gives a number to a flow of the secondary. Numbers grow by one from 1 and are never used again in a
-// session; a new connection on the same key and every epoch get new ones.
-type FlowDef struct {
-	ID  uint32
-	Key frame.FlowKey
-}
-
-// Raw answers an AskRaw: the bytes of the secondary from Seq on (or of a datagram). It is short when not all
-// of the range is kept.
-type Raw struct {
-	ID   uint32
-	Flow uint32
-	Seq  frame.Num
-	Data []byte
-}
-
-// Divergence is a reason for a checkpoint. Each has an ID; one of reason payload comes twice when the exact
-// position has to be asked for: first with Final false, then with Final true and the same ID.
-type Divergence struct {
-	ID     uint32
-	Reason Reason
-	Key    frame.FlowKey
-	Epoch  uint32
-	Final  bool
-	// Seq and Len are the range that is known to differ or that got no answer, in the primary's space.
+	Kind  DescriptorKind // selects which of the other fields are valid
+	Flow  uint32         // defined by an earlier FlowDef; 0 for a fault
+	Epoch uint32         // the number of earlier Describer.Reset calls, modulo 2^32
+	// Seq, for TCP, is the start of the described range, whose bytes were not described before.
 	Seq frame.Num
+	// Len is the length of that range, or of a datagram's compared bytes.
 	Len uint32
-	// Exact says that Position and FrameOffset are valid. Position is the stream position of the first
-	// difference, counted from the first payload byte when Absolute is set, else from the first byte
-	// compared in this flow. For datagrams it is the offset within the compared bytes. FrameOffset is the
-	// offset of that byte in the primary's Ethernet frame, without virtio-net header.
-	Exact       bool
-	Absolute    bool
-	Position    uint64
+	// Hi holds the 16 bits above Seq in the stream position that the digests are bound to.
+	Hi       uint16
+	Flags    uint8           // TCP flags; a FIN lies at Seq+Len
+	Pure     bool            // the segment had no payload, SYN, FIN or RST
+	Mapped   bool            // false on an unannounced SYN, whose Seq and TSVal are untranslated
+	Ack      frame.Num       // the acknowledgement, in the client's space
+	Window   uint16          // unscaled, as in the header
+	HasTS    bool            // TSVal and TSEcr are valid
+	TSVal    uint32          // the timestamp, translated to the primary's clock
+	TSEcr    uint32          // the echoed timestamp
+	WScale   int8            // option of a SYN: the window scale; -1 if absent
+	SACKPerm bool            // option of a SYN: SACK is permitted
+	MSS      uint16          // option of a SYN: the segment size; 0 if absent
+	NSACK    uint8           // the number of valid blocks in SACK
+	SACK     [4][2]frame.Num // blocks in the client's space
+	// Index counts the datagrams of a flow, from 0.
+	Index uint64
+	// Meta packs the header fields of a datagram that must match.
+	Meta uint64
+	// Piece is the length of the range of each digest but the last. With one digest it equals Len.
+	Piece uint32
+	// Digests holds one digest for each piece of the range, or one for a datagram.
+	Digests [][DigestLen]byte
+	// Twin is, with Config.Local, the secondary's frame that holds the described range from offset
+	// TwinAt on. Digests is empty then. The describer keeps the frame until the client has
+	// acknowledged the range, and so beyond its release.
+	Twin *Frame
+	// TwinAt is the offset of the described range in Twin.Buf.
+	TwinAt int
+	KTime  int64  // the kernel's timestamp on the secondary host, in ns
+	Reason Reason // the cause of a fault
+}
+
+// FlowDef assigns a number to a flow of the secondary. Numbers count up from 1, and the engine
+// never receives one twice in a session. A flow gets a new number with each epoch and each new
+// connection.
+type FlowDef struct {
+	ID  uint32        // the number
+	Key frame.FlowKey // the flow
+}
+
+// Raw answers an AskRaw with the secondary's bytes of a range or a datagram.
+type Raw struct {
+	ID   uint32    // Ask.ID
+	Flow uint32    // Ask.Flow
+	Seq  frame.Num // Ask.Seq
+	Data []byte    // shorter than requested if not all of the range is kept
+}
+
+// Divergence is a reason for a checkpoint. If the exact position of a difference must be requested,
+// the divergence is reported a second time with the same ID, and with Final set.
+type Divergence struct {
+	ID     uint32        // unique in the engine, and growing
+	Reason Reason        // the kind of divergence
+	Key    frame.FlowKey // the flow; zero if it concerns none
+	Epoch  uint32        // the engine's epoch
+	Final  bool          // no further report with this ID follows
+	// Seq is the start of the range that differs or has no twin, in the primary's space.
+	Seq frame.Num
+	// Len is the length of that range.
+	Len uint32
+	// Exact is set if the first difference is known, so that Position and FrameOffset are valid.
+	Exact bool
+	// Absolute is set if Position counts from the first payload byte. Otherwise it counts from the
+	// first byte that was compared in this flow.
+	Absolute bool
+	// Position is the stream position of the first difference. For a datagram it is the offset
+	// within the compared bytes.
+	Position uint64
+	// FrameOffset is the offset of that byte in the primary's Ethernet frame, without the
+	// virtio-net header.
 	FrameOffset int
 	// Primary and Secondary are up to 32 bytes of each side from Position on.
 	Primary, Secondary []byte
-	Detail             string
-	// Offset is where the first difference lies within the range, valid with Exact.
+	// Detail explains the divergence to a person. It may be empty.
+	Detail string
+	// Offset is the position of the first difference within the range. It is valid with Exact.
 	Offset int
-	// PrimaryAround and SecondaryAround are the bytes of each side around the first difference, which is at
-	// Around in both; see Config.Context. They are there when Exact is.
+	// PrimaryAround and SecondaryAround are each side's bytes around the first difference; see
+	// Config.Context. They are valid with Exact.
 	PrimaryAround, SecondaryAround []byte
-	Around                         int
-	// PrimaryTime and SecondaryTime are when the primary's guest sent the frame that waits longest in the flow, and
-	// when the secondary's guest last spoke in it: the kernel's time, ns, each by its own host's clock; 0 when not
-	// known. Waited is how long that frame has been held, ns.
+	// Around is the index of the first difference in both.
+	Around int
+	// PrimaryTime is when the primary sent the flow's oldest held frame, and SecondaryTime when the
+	// secondary last sent a frame in the flow. Both are kernel timestamps in ns, each by its own
+	// host's clock, or 0 if unknown.
 	PrimaryTime, SecondaryTime int64
-	Waited                     int64
-	// Rule is the tolerance that hid a difference in this flow since the last checkpoint, "" when none did.
+	// Waited is how long that frame of the primary has been held, in ns.
+	Waited int64
+	// Rule names the tolerance that has hidden a difference in this flow since the last checkpoint.
+	// It is "" if none has.
 	Rule string
-	// Overtaken says, with ReasonSilenceSecondary, that the secondary is not slow: it has gone on in
-	// other flows and left this output out. The copies serve their clients in different orders.
+	// Overtaken, with ReasonSilenceSecondary, means that the secondary is not slow: it has
+	// continued in other flows and skipped this output. The guests serve their clients in different
+	// orders.
 	Overtaken bool `since:"evidence"`
 	// Passed is a weaker sign of the same: the secondary sent other output while this one waited.
 	Passed bool `since:"evidence"`
 }
 
-// Out is what an Engine wants done since the last Reset of it. Messages go to the peer in order; a release
-// that needs the peer to have a message is not in Out before Received said so, so there is no order between
-// Releases and Messages. Releases go to the network in order.
+// Out holds an Engine's results since the last Reset. Releases must go to the network in order, and
+// Messages to the peer in order. No release has to wait for a message in the same Out: one that
+// depends on a message appears only after Received has confirmed that message.
 type Out struct {
-	Releases    []Release
-	Messages    []Message
-	Divergences []Divergence
-	Tolerated   []Tolerated
-	Free        []*Frame
+	Releases    []Release    // frames to send to the network
+	Messages    []Message    // messages to send to the describer
+	Divergences []Divergence // reasons for a checkpoint
+	Tolerated   []Tolerated  // uses of tolerances
+	Free        []*Frame     // frames that return to the pool
 }
 
 // Reset empties o and keeps its memory.
@@ -291,15 +314,15 @@ func (o *Out) Reset() {
 	o.Free = o.Free[:0]
 }
 
-// DescOut is what a Describer wants done since the last Reset of it: all FlowDefs are sent before all
+// DescOut holds a Describer's results since the last Reset. All FlowDefs must be sent before the
 // Descriptors. Digests and Data are valid until Reset.
 type DescOut struct {
-	FlowDefs    []FlowDef
-	Descriptors []Descriptor
-	Raws        []Raw
-	Free        []*Frame
+	FlowDefs    []FlowDef    // new flow numbers
+	Descriptors []Descriptor // descriptions, answers and faults, in order
+	Raws        []Raw        // answers to AskRaw
+	Free        []*Frame     // frames that return to the pool
 
-	digests [][DigestLen]byte
+	digests [][DigestLen]byte // storage for the Digests of Descriptors
 }
 
 // Reset empties o and keeps its memory.
@@ -313,16 +336,16 @@ func (o *DescOut) Reset() {
 	o.digests = o.digests[:0]
 }
 
-// Adjusted is a connection whose sequence or timestamp space differs between the guest that speaks now and
-// its clients: what the guest says has to be rewritten by adding the offsets, and what clients say by
-// subtracting them.
+// Adjusted is a connection whose sequence numbers or timestamps differ between a promoted guest and
+// its client. The offsets are added to the guest's numbers, and subtracted from the client's
+// acknowledgements and echoes.
 type Adjusted struct {
-	Key    frame.FlowKey
-	SeqOff uint32
-	TSOff  uint32
-	HasTS  bool
-	// LastTS is the highest timestamp, in the clients' space, that clients are known to have been sent.
+	Key    frame.FlowKey // the connection
+	SeqOff uint32        // the offset of sequence numbers
+	TSOff  uint32        // the offset of timestamps
+	HasTS  bool          // the connection uses timestamps
+	// LastTS is the highest timestamp known to have been sent to the client, in the client's space.
 	LastTS uint32
-	// Closed says that both sides have closed; what is left are late repetitions.
+	// Closed is set if the connection is closed or reset, so only late retransmissions remain.
 	Closed bool
 }

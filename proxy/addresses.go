@@ -9,7 +9,8 @@ import (
 	"colod/internal/frame"
 )
 
-// tags are the VLAN tags of a frame as they lie in it, without priority; all 0 for none.
+// tags holds a frame's VLAN tags in wire format, without the priority bits. It is all zeros for an
+// untagged frame.
 type tags [8]byte
 
 func readTags(buf []byte, p *frame.Parsed) (t tags) {
@@ -20,13 +21,13 @@ func readTags(buf []byte, p *frame.Parsed) (t tags) {
 	return t
 }
 
-// Where a frame has its source address and its tags, behind the virtio-net header.
+// Offsets of a frame's source address and VLAN tags, including the virtio-net header.
 const (
 	sourceAt = frame.VnetLen + 6
 	tagsAt   = frame.VnetLen + 12
 )
 
-// insertInto is the untagged frame f with the tags.
+// insertInto returns the untagged frame f with the tags added.
 func (t tags) insertInto(f []byte) []byte {
 	n := 0
 	for n < len(t) && t[n] != 0 {
@@ -35,60 +36,70 @@ func (t tags) insertInto(f []byte) []byte {
 	return slices.Insert(f, tagsAt, t[:n]...)
 }
 
-// station is what a switch learns from a frame.
+// station is what a switch learns from a frame: a MAC address in a VLAN.
 type station struct {
 	mac  [6]byte
 	vlan tags
 }
 
+// address is an IP address in a VLAN. An IPv4 address is stored in its IPv6-mapped form.
 type address struct {
 	ip   [16]byte
 	vlan tags
 }
 
-// addresses are what a takeover has to announce.
+// addresses holds the guest's addresses, which a takeover must announce.
 //
-// Every MAC address that the guest sends from is behind its port: those of containers, of nested
-// VMs, of VRRP. An IP address counts only if the guest claims it by ARP or a neighbour
-// advertisement: a server behind a balancer answers from the balancer's, and a router forwards.
+// Every MAC address that the guest sends from is behind its port, including those of containers,
+// nested VMs and VRRP. An IP address counts only if the guest claims it by ARP or a neighbour
+// advertisement. A source address proves nothing: a server behind a load balancer responds from the
+// balancer's address, and a router forwards other hosts' packets.
 //
-// The primary sends each change to the secondary. The guest there may be paused, and has not seen
-// what happened before it was copied.
+// The primary sends each change to the secondary. The secondary's guest may be paused, and its
+// proxy has not seen the traffic from before the VM was copied.
 type addresses struct {
+	// stations holds the MAC addresses behind the guest's port.
 	stations recent[station, struct{}]
-	own      recent[address, [6]byte] // MAC address
-	changes  []addressChange          // that the secondary has not been sent yet
-	// follows: the primary sends its changes. A claim of the guest here may differ from that, and the
-	// next checkpoint would undo it.
+	// own maps each IP address that the guest has claimed to its MAC address.
+	own recent[address, [6]byte]
+	// changes holds the changes that shareAddresses has not handled yet.
+	changes []addressChange
+	// follows is set on a secondary whose primary sends its changes. The local guest's claims are
+	// ignored then: they may differ from the primary's, and the next checkpoint would undo them.
 	follows bool
 
-	// The sources of the last frames out and in: most frames need no look-up.
-	lastOut, lastIn source
+	// lastOut is the source of the last frame from the guest. Most frames repeat it and need no
+	// lookup. It is reset when stations changes.
+	lastOut source
+	// lastIn is the same for frames to the guest.
+	lastIn source
 }
 
+// source is a frame's source address and VLAN, in the form that is cheapest to compare.
 type source struct {
 	mac  [6]byte
 	vlan uint32
 }
 
-// addressChange is a station or, with claimed, an IP address of it, that has come or gone.
+// addressChange adds or removes a station, or one of its IP addresses.
 type addressChange struct {
 	station
-	ip            [16]byte
-	claimed, gone bool
+	ip      [16]byte // valid if claimed is set
+	claimed bool     // the change concerns ip, not the station
+	gone    bool     // it removes the address instead of adding it
 }
 
 func (a *addresses) init() {
 	*a = addresses{stations: newRecent[station, struct{}](), own: newRecent[address, [6]byte]()}
 }
 
-// learnFromOutput takes a frame of the guest.
+// learnFromOutput records the addresses that a frame of the guest uses or claims.
 func (a *addresses) learnFromOutput(buf []byte, p *frame.Parsed) {
 	if len(buf) < tagsAt {
 		return
 	}
 	if from := (source{[6]byte(buf[sourceAt:]), p.VLAN}); from != a.lastOut {
-		if from.mac[0]&1 == 0 && from.mac != [6]byte{} { // switches learn no other
+		if from.mac[0]&1 == 0 && from.mac != [6]byte{} { // switches learn only these
 			a.recordChange(addressChange{station: station{from.mac, readTags(buf, p)}})
 		}
 		a.lastOut = from
@@ -100,8 +111,9 @@ func (a *addresses) learnFromOutput(buf []byte, p *frame.Parsed) {
 	}
 }
 
-// learnFromInput takes a frame for the guest: an address that another host uses is the guest's no more. That
-// of its card always is: the other node may still send a late frame from it.
+// learnFromInput forgets an address of the guest if a frame shows that another machine uses it. The
+// card's own MAC address is never forgotten, because the other host may still send a late frame
+// from it.
 func (a *addresses) learnFromInput(buf []byte, p *frame.Parsed, card net.HardwareAddr) {
 	if len(buf) < tagsAt {
 		return
@@ -135,7 +147,7 @@ func (a *addresses) listIPs() (ips []netip.Addr) {
 	return ips
 }
 
-// recordChange applies a change, and keeps it for the secondary if it is one.
+// recordChange applies c. If that changed anything, it queues c for the secondary.
 func (a *addresses) recordChange(c addressChange) {
 	if a.applyChange(c) {
 		a.changes = append(a.changes, c)
@@ -152,7 +164,7 @@ func (a *addresses) applyChange(c addressChange) (changed bool) {
 	case c.gone:
 		if _, changed = a.stations.get(c.station); changed {
 			a.stations.remove(c.station)
-			// Their announcements would draw the station back.
+			// Announcing its IP addresses would attract the station's traffic again.
 			a.own.removeFunc(func(at address, mac [6]byte) bool { return station{mac, at.vlan} == c.station })
 		}
 	default:
@@ -164,8 +176,9 @@ func (a *addresses) applyChange(c addressChange) (changed bool) {
 	return changed
 }
 
-// parseClaim is the address that the sender of an ARP packet or a neighbour advertisement calls its own, if any. An
-// advertisement without the override flag is one for somebody else, or of an address that several have (RFC 4861 section 7.2.4).
+// parseClaim returns the address that the sender of an ARP packet or a neighbour advertisement
+// claims, if any. An advertisement without the override flag claims nothing: it comes from a proxy,
+// or is for an anycast address (RFC 4861 section 7.2.4).
 func parseClaim(buf []byte, p *frame.Parsed) (ip [16]byte, mac [6]byte, ok bool) {
 	if p.Kind == frame.KindARP {
 		copy(mac[:], buf[p.L3+8:])
@@ -180,12 +193,13 @@ func parseClaim(buf []byte, p *frame.Parsed) (ip [16]byte, mac [6]byte, ok bool)
 
 // BridgeEntry is a MAC address that the host's bridge has learned.
 type BridgeEntry struct {
-	MAC    [6]byte
-	VLAN   uint16 // as the guest's frames are tagged; 0: not at all
-	Behind bool   // the guest's port; else another one
+	MAC    [6]byte // the address
+	VLAN   uint16  // the tag of the guest's frames; 0 if they are untagged
+	Behind bool    // it was learned on the guest's port, not on another
 }
 
-// readBridge asks the bridge. It is not called on the proxy's thread, where frames would wait.
+// readBridge returns the bridge's entries. It must not run on the proxy's thread, where it would
+// delay frames.
 func (p *Proxy) readBridge() []BridgeEntry {
 	if p.opt.Bridge == nil {
 		return nil
@@ -197,8 +211,8 @@ func (p *Proxy) readBridge() []BridgeEntry {
 	return entries
 }
 
-// learnFromBridge catches up on the time in which the proxy saw no frames: while the kernel carried
-// them, and before colod was started.
+// learnFromBridge catches up on the addresses that the proxy could not see: while the kernel
+// forwarded the traffic, and before colod was started.
 func (p *Proxy) learnFromBridge(entries []BridgeEntry) {
 	for _, e := range entries {
 		c := addressChange{station: station{mac: e.MAC}, gone: !e.Behind}
@@ -212,7 +226,8 @@ func (p *Proxy) learnFromBridge(entries []BridgeEntry) {
 	p.shareAddresses()
 }
 
-// shareAddresses sends the secondary what has changed.
+// shareAddresses sends the queued changes to the secondary, if it accepts them and the link has
+// room. It empties the queue in any case.
 func (p *Proxy) shareAddresses() {
 	if len(p.addrs.changes) == 0 {
 		return
@@ -225,8 +240,8 @@ func (p *Proxy) shareAddresses() {
 	p.addrs.changes = p.addrs.changes[:0]
 }
 
-// shareAllAddresses sends a new secondary all that is known. That is at least the card's own address,
-// so the secondary knows that this primary sends them.
+// shareAllAddresses sends all known addresses to a new secondary. They include at least the card's
+// own, so the secondary learns that this primary sends changes.
 func (p *Proxy) shareAllAddresses() {
 	a := &p.addrs
 	if len(p.opt.MAC) == 6 {

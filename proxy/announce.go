@@ -2,7 +2,8 @@ package proxy
 
 import "colod/internal/frame"
 
-// announceAddresses tells switches and neighbours where the guest is now.
+// announceAddresses announces the guest's new location to switches and neighbours, and schedules
+// the repetitions.
 func (p *Proxy) announceAddresses() {
 	if len(p.opt.MAC) != 6 {
 		return
@@ -20,17 +21,19 @@ func (p *Proxy) announceAddresses() {
 	p.announceMACs()
 }
 
-// announceAgain are the times (ns) after a takeover, or after the other node is heard again, at which the guest's address is
-// announced again: a last repetition of the former speaker may have drawn it back to its port of a switch.
+// announceAgain lists when (ns) the announcement is repeated, counted from a takeover or from the
+// return of the other host. A late frame of the former primary may have made a switch learn the old
+// port again.
 var announceAgain = [...]int64{200e6, 500e6, 1e9, 2e9, 5e9, 10e9}
 
-// Announce announces the guest's address now and several times in the next seconds, while this node speaks alone. It
-// belongs where the other node is heard again.
+// Announce announces the guest's MAC addresses now and several times in the next seconds, as long
+// as the VM is unprotected. Call it when the other host becomes reachable again.
 func (p *Proxy) Announce() {
 	entries := p.readBridge()
 	p.postCall(func() {
 		p.nowMono = p.dev.Monotonic()
-		if p.role == roleSolo && p.mode == Pass { // a container may have moved to another host unseen
+		// A container may have moved to another host while the kernel forwarded the traffic.
+		if p.role == roleSolo && p.mode == Pass {
 			p.learnFromBridge(entries)
 		}
 		p.scheduleAnnouncements()
@@ -40,10 +43,10 @@ func (p *Proxy) Announce() {
 	})
 }
 
-// scheduleAnnouncements begins the repetitions anew.
+// scheduleAnnouncements restarts the schedule of announceAgain.
 func (p *Proxy) scheduleAnnouncements() { p.announceFrom, p.announced = p.nowMono, 0 }
 
-// repeatAnnouncement sends a repetition that is due.
+// repeatAnnouncement sends the next repetition if it is due.
 func (p *Proxy) repeatAnnouncement() {
 	if p.role != roleSolo || p.announceFrom == 0 {
 		return
@@ -59,9 +62,13 @@ func (p *Proxy) repeatAnnouncement() {
 	p.announceMACs()
 }
 
-// announceMACs sends what needs no IP address of the guest, in any mode of the path: it may have been silent. Switches learn the
-// port of each of its MAC addresses, and of its card's in each VLAN. The guest is asked for its multicast groups: its reports open the new port for them, which switches keep
-// closed until the next querier asks, for two minutes at worst (RFC 4541).
+// announceMACs sends the announcements that need no IP address, which a guest without traffic has
+// not revealed. It works in any mode of the path. Switches learn the port of each of the guest's
+// MAC addresses, and of the card's address in each VLAN.
+//
+// It also queries the guest for its multicast groups, so that the guest's reports open the new port
+// for them. Otherwise switches keep it closed until the next query, for up to two minutes (RFC
+// 4541).
 func (p *Proxy) announceMACs() {
 	if len(p.opt.MAC) != 6 {
 		return
@@ -83,7 +90,8 @@ func (p *Proxy) announceMACs() {
 	p.sendAnnouncements(&p.tapTX, p.openTapTX, toGuest)
 }
 
-// sendAnnouncements sends frames out of a device, whose socket is opened for that if there is none.
+// sendAnnouncements sends frames out of a device. If its socket is closed, it is opened just for
+// these frames.
 func (p *Proxy) sendAnnouncements(q **outq, open func() error, frames [][]byte) {
 	had := *q != nil
 	if err := open(); err != nil {

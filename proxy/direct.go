@@ -9,23 +9,23 @@ import (
 	"colod/proxy/seqadj"
 )
 
-// Devices are the sockets and clocks that a data path uses. Options without
-// any use the kernel's.
+// Devices provides the sockets and clocks of a data path. Open uses the kernel's, and OpenDirect
+// those of a simulation.
 type Devices interface {
-	// OpenRX and OpenTX open sockets of a device; see package afpacket.
+	// OpenRX and OpenTX open a device's sockets; see package afpacket.
 	OpenRX(device string, o afpacket.Options) (Receiver, error)
 	OpenTX(device string) (Sender, error)
-	// OpenSeam watches what the kernel sends out of the uplink; Settle waits
-	// until a change of the path's mode holds for every frame.
+	// OpenSeam watches the frames that the kernel sends out of the uplink. Settle waits until a
+	// change of the path's mode applies to every frame.
 	OpenSeam(uplink string) (Seam, error)
 	Settle()
-	// Monotonic is the time in which the comparison counts, Realtime the one of the
-	// kernel's frame timestamps and of QEMU's events; both in ns, the first never 0.
+	// Monotonic is the comparison's clock, and is never 0. Realtime is the wall clock, which the
+	// kernel's frame timestamps and QEMU's events use. Both count nanoseconds.
 	Monotonic() int64
 	Realtime() int64
 }
 
-// Receiver is an *afpacket.RX.
+// Receiver is the interface of *afpacket.RX.
 type Receiver interface {
 	Recv(bufs [][]byte, meta []afpacket.Meta) (int, error)
 	Drops() (uint32, error)
@@ -33,7 +33,7 @@ type Receiver interface {
 	Close() error
 }
 
-// Sender is an *afpacket.TX.
+// Sender is the interface of *afpacket.TX.
 type Sender interface {
 	Send([]afpacket.Msg) (int, error)
 	Refused() []int
@@ -41,7 +41,7 @@ type Sender interface {
 	Close() error
 }
 
-// Seam is an *afpacket.Seam.
+// Seam is the interface of *afpacket.Seam.
 type Seam interface {
 	Poll() error
 	First() int64
@@ -49,7 +49,7 @@ type Seam interface {
 	Close() error
 }
 
-// kernel are the devices of the host.
+// kernel implements Devices with the host's sockets and clocks.
 type kernel struct {
 	in func(func() error) error // see Options.In
 }
@@ -64,6 +64,7 @@ func (k kernel) OpenSeam(uplink string) (Seam, error) {
 	return openIn(k.in, func() (Seam, error) { return afpacket.OpenSeam(uplink) })
 }
 
+// openIn runs f through in, or directly if in is nil.
 func openIn[T any](in func(func() error) error, f func() (T, error)) (v T, err error) {
 	if in == nil {
 		return f()
@@ -76,14 +77,14 @@ func (kernel) Settle()          { afpacket.Settle() }
 func (kernel) Monotonic() int64 { return readMonotonic() }
 func (kernel) Realtime() int64  { return readRealtime() }
 
-// Direct is a data path without a thread, for a simulation: it does something
-// only when it is called. Frames must be shorter than 2048 bytes.
+// Direct is a data path without a thread, for simulations. It works only when it is called. Frames
+// must be shorter than 2048 bytes.
 type Direct struct {
 	*Proxy
-	reply func(error)
+	reply func(error) // receives the result of the method that Do is calling
 }
 
-// OpenDirect makes a data path that lives on dev.
+// OpenDirect returns a data path that uses the sockets and clocks of dev.
 func OpenDirect(opt Options, dev Devices) *Direct {
 	p := &Proxy{opt: opt, log: zerolog.Nop(), few: zerolog.Nop(), dev: dev, seqadj: seqadj.New(),
 		rxBufs: make([][]byte, 4), rxMeta: make([]afpacket.Meta, 4), rxMost: 4}
@@ -97,18 +98,19 @@ func OpenDirect(opt Options, dev Devices) *Direct {
 	return d
 }
 
-// Do lets fn call one method of the data path; what the method would have
-// returned is given to reply, perhaps later.
+// Do lets fn call one method of the data path. The method's result is passed to reply, at once or
+// later.
 func (d *Direct) Do(reply func(error), fn func(context.Context, *Proxy) error) {
 	d.reply = reply
-	// What a call returns at once without a thread is nil; its answer goes to reply.
+	// Without a thread the method returns nil, and its real result goes to reply.
 	_ = fn(context.Background(), d.Proxy)
 }
 
-// Turn does all the work that is there.
+// Turn does all pending work.
 func (d *Direct) Turn() { d.runTurn(nil) }
 
-// Next is the time (Monotonic) at which Turn has something to do without a frame or message; 0: none.
+// Next returns the monotonic time at which Turn is due even if no frame or message arrives. It
+// returns 0 if no turn is due.
 func (d *Direct) Next() int64 {
 	if d.role == roleIdle || d.role == roleMuted || d.role == roleSolo && d.mode == Pass {
 		return 0
@@ -116,10 +118,10 @@ func (d *Direct) Next() int64 {
 	return max(d.findDeadline(), 1)
 }
 
-// LinkBacklog says that Turn has more to read from the link.
+// LinkBacklog reports whether Turn has more to read from the link.
 func (d *Direct) LinkBacklog() bool { return d.link != nil && d.linkMore && !d.linkPaused }
 
-// RoleName is the present role, as in Stats.
+// RoleName returns the current role, as in Stats.
 func (d *Direct) RoleName() string { return d.role.String() }
 
 func (d *Direct) callDirectly(fn func(reply func(error))) error {
@@ -133,22 +135,23 @@ func (d *Direct) callDirectly(fn func(reply func(error))) error {
 	return nil
 }
 
-// NewDirectLink makes a link of two functions: send gets what is to reach the
-// peer, in order, and must not keep it; closed is called when the data path gives the link up.
+// NewDirectLink returns a link for a simulation. send receives the bytes for the peer, in order,
+// and must not keep them. closed is called when the data path closes the link.
 func NewDirectLink(peer string, send func([]byte), closed func()) *Link {
 	return &Link{Peer: peer, t: &transport{fd: -1}, direct: &directLink{send: send, closed: closed}}
 }
 
+// directLink replaces the connection of a Link in a simulation.
 type directLink struct {
-	send   func([]byte)
-	closed func()
-	err    error // the peer has gone
+	send   func([]byte) // see NewDirectLink
+	closed func()       // see NewDirectLink
+	err    error        // set by Break, and returned by the next read
 }
 
-// Feed gives the link what the peer sent; it is copied.
+// Feed passes bytes from the peer to the link, which copies them.
 func (l *Link) Feed(b []byte) { l.in = append(l.in, b...); l.bytesIn += uint64(len(b)) }
 
-// Break ends the link from the peer's side, behind all that was fed.
+// Break ends the link from the peer's side, after all bytes that were fed.
 func (l *Link) Break(err error) { l.direct.err = err }
 
 func (l *Link) fillDirect() (more bool, err error) {
@@ -168,13 +171,16 @@ func (l *Link) flushDirect() error {
 	return nil
 }
 
-// Rewritten is the number of connections that lived through a takeover.
+// Rewritten returns the number of connections that have survived a takeover.
 func (d *Direct) Rewritten() int { return d.seqadj.Len() }
 
-// Armed says that the path is a primary's whose output is compared.
+// Armed reports whether this is a primary whose first checkpoint has completed.
 func (d *Direct) Armed() bool { return d.pri != nil && d.pri.armed }
 
-// WireInput says that a message of this kind carries a client's frame, behind 8 bytes of time; WireWatermark that it tells
-// of a release: the flow's number (4 bytes), its kind (1 byte) and how far.
-func WireInput(kind byte) bool     { return kind == msgInput || kind == msgInputTold }
+// WireInput reports whether a message of this kind carries a client's frame, after an 8-byte
+// timestamp.
+func WireInput(kind byte) bool { return kind == msgInput || kind == msgInputTold }
+
+// WireWatermark reports whether a message of this kind is a watermark: the flow's number (4 bytes),
+// its kind (1 byte), and how far it was released.
 func WireWatermark(kind byte) bool { return kind == msgWatermark }

@@ -1,18 +1,27 @@
-// Package proxy is the data path of a pair: it takes what a guest sends before
-// the network sees it, and decides, with package compare, when it may go.
+// Package proxy is the data path of a protected VM: it captures the guest's output before the
+// network sees it, and decides, with package compare, when to release it.
 //
-// One goroutine a pair (its "thread") owns everything: it reads the guest's tap through a
-// packet socket, gives frames to the pure comparison, sends what is released out
-// of the uplink, and speaks with the data path of the other node over one
-// connection. There is no hand-over between goroutines per frame. Frames keep their
-// virtio-net header all the way, so a 64 KiB segment of the guest stays one
-// frame and no checksum is computed.
+// One goroutine per Proxy, called its thread, owns all state. It reads the guest's tap through a
+// packet socket, passes the frames to the comparison, and sends released frames out of the uplink.
+// It also exchanges messages with the peer, the data path on the other host, over one connection
+// (the Link). No frame is handed from one goroutine to another. Frames keep their virtio-net header
+// all the way, so a 64 KiB segment stays one frame and no checksum is computed.
 //
-// The invariant that this package keeps is output commit: a frame leaves the
-// uplink only because the other side's output agrees with it, because a completed
-// checkpoint covers it, or because the caller said, by GoSolo or Solo, that the
-// arbiter's record lets this node speak alone. When in doubt it stays silent.
+// The package's invariant is output commit. A frame leaves through the uplink only if one of the
+// following holds. In case of doubt, output stays blocked.
 //
-// It refuses to decide anything about roles: checkpoints, promotion and the loss
-// of a peer are the coordinator's business, which calls the methods of Proxy.
+//   - The secondary's output agrees with it.
+//   - A completed checkpoint covers it.
+//   - The ownership record lets this host run the VM unprotected. The caller confirms that by
+//     calling Solo, GoSolo or Promote.
+//
+// Datagrams that package compare does not compare are the exception.
+//
+// An epoch is the time between two checkpoints. In a buffered epoch nothing is compared, and all
+// output waits for the next checkpoint. A mark is a message that reports a step of a checkpoint to
+// the peer. Times are in nanoseconds of Devices.Monotonic, unless a comment names the wall clock
+// (Devices.Realtime).
+//
+// The package decides nothing about roles. The coordinator handles checkpoints, promotion and the
+// loss of the peer, and calls the methods of Proxy.
 package proxy

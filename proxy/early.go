@@ -7,17 +7,17 @@ import (
 	"colod/compare"
 )
 
-// An early checkpoint saves two round trips: the primary's QEMU is asked for it while the mark
-// "begin" is still on its way. Two waits keep the order that the round trips gave:
+// An early checkpoint saves two round trips: the primary's QEMU is asked to start it while
+// msgCkptBegin is still in flight. Two waits keep the order that the round trips would give:
 //
-//   - The secondary's relay keeps QEMU's request until the data path there has that mark
-//     (AwaitBegin). Otherwise it would describe a guest that has been replaced.
-//   - The primary's data path ends the checkpoint only after the mark "ready". Descriptors before
-//     that mark are of the replaced guest, and must never meet output of the new epoch.
+//   - The secondary's relay holds back QEMU's request until the data path there has received
+//     msgCkptBegin (AwaitBegin). Otherwise it would describe a guest that has been replaced.
+//   - The primary's data path ends the checkpoint only after msgCkptReady. Descriptors before that
+//     mark come from the replaced guest, and must never be compared with output of the new epoch.
 
-// IsDifference reports whether the reason of a checkpoint is output of the secondary that differs.
-// Only such a checkpoint should begin early: a client waits for it, and the secondary has just
-// answered. After a silence the primary's guest would be paused for as long as the secondary lags.
+// IsDifference reports whether a checkpoint's reason is that the secondary's output differs. Only
+// such a checkpoint should begin early: a client waits for it, and the secondary has just
+// responded. After a timeout, the primary would be paused for as long as the secondary lags.
 func IsDifference(reason string) bool {
 	return slices.ContainsFunc(differences, func(r compare.Reason) bool { return r.String() == reason })
 }
@@ -26,14 +26,17 @@ var differences = []compare.Reason{
 	compare.ReasonPayload, compare.ReasonLength, compare.ReasonFlags, compare.ReasonOptions, compare.ReasonUnparsable,
 }
 
-// earlyCheckpoint is the primary's side.
+// earlyCheckpoint is the primary's state for an early checkpoint.
 type earlyCheckpoint struct {
-	n       uint64      // the checkpoint that begins early; 0: none
-	unready bool        // it has begun, and the mark "ready" has not come
-	end     func(error) // ends it when that mark comes, or fails it
+	// n is the checkpoint that begins early, or 0.
+	n uint64
+	// unready is set from the beginning of that checkpoint until msgCkptReady arrives.
+	unready bool
+	// end completes or fails an EndCheckpoint that waits for msgCkptReady. It is nil if none waits.
+	end func(error)
 }
 
-// finishWait takes the mark "ready", or the reason why it will never come.
+// finishWait handles msgCkptReady, or the error that keeps it from ever arriving.
 func (e *earlyCheckpoint) finishWait(err error) {
 	e.unready = e.unready && err != nil
 	if end := e.end; end != nil {
@@ -42,8 +45,8 @@ func (e *earlyCheckpoint) finishWait(err error) {
 	}
 }
 
-// BeginEarly makes the next Hold of checkpoint n answer as soon as the peer's mark is sent. The
-// caller must have the secondary's relay wait for AwaitBegin.
+// BeginEarly makes the next Hold of checkpoint n complete as soon as the checkpoint is announced to
+// the peer. The caller must make the secondary's relay wait for AwaitBegin.
 func (p *Proxy) BeginEarly(n uint64) {
 	p.postCall(func() {
 		if p.pri != nil {
@@ -69,11 +72,11 @@ func (p *Proxy) endWhenReady(n uint64, resume time.Time, reply func(error)) {
 	}
 }
 
-// beginWaiter is the secondary's side.
+// beginWaiter is the secondary's state for an early checkpoint.
 type beginWaiter struct {
-	begun   uint64 // the newest checkpoint whose mark has come
-	awaited uint64
-	wake    func()
+	begun   uint64 // the newest checkpoint that has begun here
+	awaited uint64 // the checkpoint that wake waits for
+	wake    func() // called once when begun >= awaited; nil if nothing waits
 }
 
 func (w *beginWaiter) wakeIfBegun() {
@@ -83,8 +86,8 @@ func (w *beginWaiter) wakeIfBegun() {
 	}
 }
 
-// AwaitBegin calls begun, on the proxy's thread, once this secondary has begun checkpoint n. It
-// must not block. It is not called if the proxy has another role, or gets one first.
+// AwaitBegin calls begun once this secondary has begun checkpoint n. begun runs on the proxy's
+// thread and must not block. It is not called if the proxy has another role, or gets one first.
 func (p *Proxy) AwaitBegin(n uint64, begun func()) {
 	p.postCall(func() {
 		if s := p.sec; s != nil {

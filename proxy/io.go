@@ -10,14 +10,14 @@ import (
 	"colod/proxy/afpacket"
 )
 
-// rxBatch is how many frames one system call takes at most, and how many a turn
-// handles before it looks at the other sources.
+// rxBatch is the most frames that one system call reads. A turn handles one batch before it looks
+// at the other sources.
 const rxBatch = afpacket.MaxBatch
 
-// rxFirst is how many buffers of 64 KiB and more a data path has until a batch has needed more.
+// rxFirst is the initial number of receive buffers, of more than 64 KiB each.
 const rxFirst = 4
 
-// addBuffers makes room for n more frames in a batch.
+// addBuffers makes room for n more frames in a batch, up to rxMost.
 func (p *Proxy) addBuffers(n int) {
 	for range min(n, p.rxMost-len(p.rxBufs)) {
 		p.rxBufs = append(p.rxBufs, make([]byte, bigBuf))
@@ -25,7 +25,8 @@ func (p *Proxy) addBuffers(n int) {
 	}
 }
 
-// receiveBatch takes the frames that wait in r.
+// receiveBatch reads waiting frames from r into rxBufs and rxMeta. If they fill all buffers, it
+// doubles the number of buffers.
 func (p *Proxy) receiveBatch(r *rx) (int, error) {
 	n, err := r.Recv(p.rxBufs, p.rxMeta)
 	if n == len(p.rxBufs) {
@@ -34,36 +35,44 @@ func (p *Proxy) receiveBatch(r *rx) (int, error) {
 	return n, err
 }
 
-// rx is a receiving socket with what this package has to remember of it.
+// rx is a receiving socket and its state.
 type rx struct {
 	Receiver
-	inputToo bool  // it sees input as well
-	since    int64 // frames of before (ns, CLOCK_REALTIME) were handled by somebody else
-	lost     uint32
+	// inputToo is set if this socket on the tap also captures the frames to the guest.
+	inputToo bool
+	// since is a time by the wall clock. Older frames are skipped, because the kernel or another
+	// socket has handled them.
+	since int64
+	// lost is the last value of afpacket.Meta.Lost that was counted.
+	lost uint32
 }
 
-// outq collects what a turn sends out of one device.
+// outq queues the frames that a turn sends out of one device.
 type outq struct {
-	tx   Sender
+	// tx is the device's socket.
+	tx Sender
+	// msgs holds the unsent frames, in order.
 	msgs []afpacket.Msg
-	// after[i] goes back to the pool when msgs[i] is sent; nil: nothing does.
+	// after has the same length as msgs. after[i], unless nil, returns to the pool when msgs[i] is
+	// sent.
 	after []*compare.Frame
-	// kept is how many messages at the front have waited before, and so have memory of their own.
+	// kept is how many frames at the front of msgs are left from an earlier flush. Their bytes are
+	// in memory that no turn reuses.
 	kept int
 }
 
 func (q *outq) hasUnsent() bool { return len(q.msgs) > 0 }
 
-// add queues a frame made of head and payload. Both must stay unchanged until flush has sent them.
+// add queues a frame that consists of head and payload. Neither may change before the next flush.
 func (q *outq) add(head, payload []byte, after *compare.Frame) {
 	q.msgs = append(q.msgs, afpacket.Msg{A: head, B: payload})
 	q.after = append(q.after, after)
 }
 
-// maxUnsent bounds the frames that wait for a device that takes none.
+// maxUnsent bounds the frames that wait for a blocked device. Beyond it the oldest are dropped.
 const maxUnsent = 4096
 
-// flush sends what the device takes. What it does not take now stays queued.
+// flush sends as many frames as the device accepts. The others stay queued.
 func (q *outq) flush(p *Proxy) {
 	done := 0
 	for done < len(q.msgs) {
@@ -82,7 +91,7 @@ func (q *outq) flush(p *Proxy) {
 		done += n
 		if err != nil {
 			p.stats.SendErrors++
-			if p.stats.SendErrors&(p.stats.SendErrors-1) == 0 { // 1, 2, 4, 8...: no flood of lines
+			if p.stats.SendErrors&(p.stats.SendErrors-1) == 0 { // log only error 1, 2, 4, 8...
 				p.log.Warn().Err(err).Uint64("errors", p.stats.SendErrors).Msg("send a frame")
 			}
 			if n == 0 {
@@ -110,7 +119,8 @@ func (q *outq) flush(p *Proxy) {
 	k := copy(q.msgs, q.msgs[done:])
 	copy(q.after, q.after[done:])
 	q.msgs, q.after = q.msgs[:k], q.after[:k]
-	// The heads lie in memory that the next turn uses again. Each is copied once, however long it waits.
+	// The next turn reuses the memory of these frames, so copy them. Each is copied only once,
+	// however long it waits.
 	for i := max(q.kept-done, 0); i < k; i++ {
 		q.msgs[i].A = append([]byte(nil), q.msgs[i].A...)
 		if q.after[i] == nil {
@@ -120,8 +130,9 @@ func (q *outq) flush(p *Proxy) {
 	q.kept = k
 }
 
-// skipStuckFrame finds out whether the device takes no frame at all now, or only not frame i: one that can never leave must not keep the
-// others. Once one behind it has left, those before that have a last chance. It returns how many are done with from i on.
+// skipStuckFrame finds out whether the device refuses all frames, or only frame i. A frame that can
+// never be sent must not block the others. If a later frame can be sent, those before it get one
+// more try. It returns how many frames, from i on, are sent or dropped.
 func (q *outq) skipStuckFrame(p *Proxy, i int) int {
 	const tries = 16
 	for next := i + 1; next < min(i+tries, len(q.msgs)); next++ {
@@ -138,13 +149,13 @@ func (q *outq) skipStuckFrame(p *Proxy, i int) int {
 	return 0
 }
 
-// trySend sends frame i, if the device takes it.
+// trySend sends frame i, and reports whether the device accepted it.
 func (q *outq) trySend(i int) bool {
 	n, err := q.tx.Send(q.msgs[i : i+1])
 	return n == 1 && err == nil && len(q.tx.Refused()) == 0
 }
 
-// countRefused counts a frame that will never leave.
+// countRefused counts a frame that is dropped because the kernel refuses it.
 func (q *outq) countRefused(p *Proxy, m *afpacket.Msg) {
 	p.stats.Refused++
 	if p.stats.Refused&(p.stats.Refused-1) == 0 {
@@ -153,7 +164,8 @@ func (q *outq) countRefused(p *Proxy, m *afpacket.Msg) {
 	}
 }
 
-// openTap opens the socket on the tap, unless there is one that sees enough.
+// openTap opens the receiving socket on the tap, unless the open one captures enough. With
+// inputToo, it also captures the frames to the guest.
 func (p *Proxy) openTap(inputToo bool) error {
 	if p.tapRX != nil && (p.tapRX.inputToo || !inputToo) {
 		return nil
@@ -164,7 +176,7 @@ func (p *Proxy) openTap(inputToo bool) error {
 	}
 	fresh := &rx{Receiver: r, inputToo: inputToo}
 	if p.tapRX != nil {
-		// The new socket sees all from its opening on; the old one has the rest.
+		// The new socket has all frames since it was opened, and the old one has the rest.
 		fresh.since = p.dev.Realtime()
 		fresh.since = max(fresh.since, p.drainTap()+1)
 		p.tapRX.Close()
@@ -195,7 +207,8 @@ func (p *Proxy) openUplinkTX() error {
 	return err
 }
 
-// Replug opens the sockets on the uplink again, which was deleted and made again. What waits to be sent stays in its queue.
+// Replug reopens the sockets on the uplink after that device was deleted and created again. Unsent
+// frames stay queued.
 func (p *Proxy) Replug(ctx context.Context) error {
 	return p.callAndWait(ctx, func(reply func(error)) {
 		if p.upTX != nil {
@@ -251,8 +264,8 @@ func (p *Proxy) closeSockets() {
 	}
 }
 
-// takeFrame moves frame i of the batch into a buffer of the pool. Small frames are
-// copied, large ones change places with a fresh buffer.
+// takeFrame moves frame i of the batch into a frame of the pool. A small frame is copied, and a
+// large one swaps buffers with the pool's. It returns nil if the pool is exhausted.
 func (p *Proxy) takeFrame(i int) *compare.Frame {
 	m := &p.rxMeta[i]
 	f := p.pool.get(m.Len)
@@ -268,7 +281,8 @@ func (p *Proxy) takeFrame(i int) *compare.Frame {
 	return f
 }
 
-// readTap handles one batch of what the guest sent and, for a primary, of what it was sent. It returns how many frames that were.
+// readTap handles one batch of the guest's output and, on a primary, of its input. It returns the
+// number of frames read.
 func (p *Proxy) readTap() int {
 	if p.tapRX == nil || p.isThrottled() {
 		return 0
@@ -329,7 +343,8 @@ func (p *Proxy) readTap() int {
 	return n
 }
 
-// drainTap handles all that waits in the tap's socket. It returns the time of the last frame; 0: there was none.
+// drainTap handles all frames that wait in the tap's socket. It returns the timestamp of the last
+// one, or 0 if there was none.
 func (p *Proxy) drainTap() (last int64) {
 	began := p.dev.Realtime()
 	for {
@@ -343,14 +358,15 @@ func (p *Proxy) drainTap() (last int64) {
 	}
 }
 
-// mayHoldMore reports whether a socket may hold more of what had come by the time at, after a batch of n frames was read. An empty
-// socket is not waited for: frames can come faster than they are handled. Where the clock was set back, nothing tells old frames from
-// new ones, and what is left is handled later.
+// mayHoldMore reports whether a socket may hold more frames from before the time at, after a batch
+// of n was read. Callers cannot read until the socket is empty, because frames can arrive faster
+// than they are handled. If the wall clock was set back, timestamps cannot separate old frames from
+// new ones, and the rest is left for later.
 func (p *Proxy) mayHoldMore(n int, at int64) bool {
 	return n > 0 && p.rxMeta[n-1].KTime <= at && p.dev.Realtime() >= at
 }
 
-// readUplink handles one batch of what clients sent, where the kernel does not pass it on.
+// readUplink handles one batch of input, in the modes in which the kernel does not forward it.
 func (p *Proxy) readUplink() {
 	if p.upRX == nil {
 		return
@@ -365,12 +381,12 @@ func (p *Proxy) readUplink() {
 		}
 	}
 	if n > 0 && p.tapTX != nil {
-		// The buffers are used again by the next batch.
+		// Send now, because the next batch reuses the buffers.
 		p.tapTX.flush(p)
 	}
 }
 
-// collectTapFrames takes all that the guest has sent and that waits in the tap's socket.
+// collectTapFrames reads and returns all of the guest's output that waits in the tap's socket.
 func (p *Proxy) collectTapFrames() (all []*compare.Frame) {
 	began := p.dev.Realtime()
 	for {
@@ -394,7 +410,7 @@ func (p *Proxy) collectTapFrames() (all []*compare.Frame) {
 	}
 }
 
-// readUplinkUntil is readUplink for all frames of before at.
+// readUplinkUntil is readUplink for all frames that arrived before the time at.
 func (p *Proxy) readUplinkUntil(at int64) {
 	for p.upRX != nil {
 		n, err := p.receiveBatch(p.upRX)
@@ -413,8 +429,8 @@ func (p *Proxy) readUplinkUntil(at int64) {
 	}
 }
 
-// forwardInput gives a client's frame to the guest, rewritten where its connection needs it; an orphan gives it
-// to the other node's guest.
+// forwardInput passes a client's frame to the guest, rewritten if its connection needs that. In
+// roleOrphan it sends the frame to the peer instead.
 func (p *Proxy) forwardInput(buf []byte) {
 	var pd frame.Parsed
 	frame.Parse(buf, &pd)
@@ -430,10 +446,10 @@ func (p *Proxy) forwardInput(buf []byte) {
 	}
 }
 
-// reportDeviceError handles what a packet socket complains of.
+// reportDeviceError counts and logs a read error of a packet socket.
 func (p *Proxy) reportDeviceError(err error) {
 	if errors.Is(err, afpacket.ErrDown) {
-		return // it serves again when the device is up
+		return // the socket works again when the device is up
 	}
 	p.stats.SendErrors++
 	if p.stats.SendErrors&(p.stats.SendErrors-1) == 0 {
@@ -441,7 +457,7 @@ func (p *Proxy) reportDeviceError(err error) {
 	}
 }
 
-// releaseUnprotected sends a frame of a guest that runs unprotected.
+// releaseUnprotected queues a frame of an unprotected VM for the uplink.
 func (p *Proxy) releaseUnprotected(f *compare.Frame) {
 	p.seqadj.Out(p.nowMono, f.Buf, &f.P, f.P.Len())
 	p.stats.Alone++

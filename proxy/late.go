@@ -7,12 +7,15 @@ import (
 	"colod/internal/frame"
 )
 
-// Deaf says that the primary's guest may have missed input that came between these times: the request for a checkpoint, and QEMU's STOP.
-// QEMU discards a frame that it reads from the tap while it stops the guest (net/net.c, net_vm_change_state_handler; seen with QEMU 7.2).
-// If its main loop is busy, that frame may have come milliseconds before. The client would send it again after 200 ms at the earliest.
+// Deaf records that the primary may have missed the input between two times: the request for a
+// checkpoint, and QEMU's STOP. QEMU discards a frame that it reads from the tap while it pauses the
+// guest (net/net.c, net_vm_change_state_handler; seen with QEMU 7.2). If its main loop is busy,
+// that frame may have arrived milliseconds earlier. The client would retransmit it after 200 ms at
+// the earliest.
 //
-// Once the guest runs, the data path gives it those segments again that it has not acknowledged. It takes any that it has for
-// retransmissions. Datagrams are not given again, because the guest might answer twice.
+// When the guest has resumed, the data path injects again those segments that it has not
+// acknowledged. The guest treats any duplicate as a retransmission. Datagrams are not injected
+// again, because the guest might respond twice.
 func (p *Proxy) Deaf(from, to time.Time) {
 	if !from.IsZero() {
 		p.deafFrom.Store(from.UnixNano())
@@ -20,25 +23,27 @@ func (p *Proxy) Deaf(from, to time.Time) {
 	}
 }
 
-// maxLate bounds the input of one checkpoint that is kept, in bytes.
+// maxLate bounds the input that is kept during one checkpoint, in bytes.
 const maxLate = 1 << 20
 
-// lateInput is what clients have sent since a checkpoint was begun and may have to be given again.
+// lateInput holds the segments that clients have sent since a checkpoint began; see Deaf.
 type lateInput struct {
-	mem    []byte
-	frames []lateFrame
+	mem    []byte      // the frames' bytes; at most maxLate
+	frames []lateFrame // the unacknowledged frames, in order of arrival
 }
 
+// lateFrame is one segment in a lateInput.
 type lateFrame struct {
-	ktime    int64
-	from, to int // in mem
-	flow     frame.FlowKey
-	end      frame.Num // of the segment
+	ktime int64         // when it arrived, by the wall clock
+	from  int           // its start in lateInput.mem
+	to    int           // its end there
+	flow  frame.FlowKey // its connection
+	end   frame.Num     // the sequence number after it
 }
 
 func (l *lateInput) clear() { l.mem, l.frames = l.mem[:0], l.frames[:0] }
 
-// keepSegment copies a segment that the client would have to send again.
+// keepSegment copies a frame if it is a segment that the client would have to retransmit.
 func (l *lateInput) keepSegment(ktime int64, buf []byte, pd *frame.Parsed) {
 	if pd.Kind != frame.KindTCP || pd.SegEnd() == pd.Seq || len(l.mem)+len(buf) > maxLate {
 		return
@@ -48,7 +53,7 @@ func (l *lateInput) keepSegment(ktime int64, buf []byte, pd *frame.Parsed) {
 	l.frames = append(l.frames, lateFrame{ktime, at, len(l.mem), pd.Key(false), pd.SegEnd()})
 }
 
-// dropAcknowledged takes a frame of the guest's, and forgets the segments that it acknowledges.
+// dropAcknowledged forgets the segments that pd, a frame of the guest, acknowledges.
 func (l *lateInput) dropAcknowledged(pd *frame.Parsed) {
 	if len(l.frames) == 0 || pd.Kind != frame.KindTCP || pd.Flags&frame.ACK == 0 {
 		return
@@ -59,7 +64,7 @@ func (l *lateInput) dropAcknowledged(pd *frame.Parsed) {
 	})
 }
 
-// replayMissed gives the guest, which runs again, what QEMU may have thrown away.
+// replayMissed injects into the resumed guest the segments that QEMU may have dropped.
 func (l *lateInput) replayMissed(p *Proxy) {
 	from, to := p.deafFrom.Swap(0), p.deafTo.Load()
 	if from == 0 || len(l.frames) == 0 {

@@ -20,42 +20,40 @@ import (
 
 // Limits of the link between the two data paths.
 const (
-	// maxMessage bounds one message: a 64 KiB segment with its headers and
-	// virtio-net header (66,048 bytes at most, see proxy/afpacket) and the
-	// message's own fields.
+	// maxMessage bounds one message: a 64 KiB segment with its headers and virtio-net header (at
+	// most 66,048 bytes, see proxy/afpacket), and the message's own fields.
 	maxMessage = 70 * 1024
-	// softBacklog is the unsent amount above which mirrored input is no longer
-	// queued: the secondary is then said to have lost input, and a
-	// checkpoint brings it up to date.
+	// softBacklog is the number of unsent bytes above which input is not mirrored. The primary then
+	// reports InputLost, and a checkpoint brings the secondary up to date.
 	softBacklog = 32 << 20
-	// hardBacklog is the unsent amount at which the link is given up: the
-	// peer has not read anything for that long.
+	// hardBacklog is the number of unsent bytes above which the link is closed, because the peer
+	// has stopped reading.
 	hardBacklog = 64 << 20
-	// linkReadChunk is how much plaintext one read asks for; TLS records carry at most 16 KiB.
+	// linkReadChunk is the least room for plaintext in one read. A TLS record carries at most 16
+	// KiB.
 	linkReadChunk = 64 << 10
 )
 
-// ErrBacklog says that the peer stopped reading the link.
+// ErrBacklog means that the peer has stopped reading the link.
 var ErrBacklog = errors.New("peer does not read the net link: unsent data exceeds 64 MiB")
 
-// errWouldBlock is what the transport under TLS answers when the socket has
-// nothing to read. It is a temporary net.Error, which crypto/tls passes on
-// without ending the connection, keeping what it has of a record.
+// errWouldBlock is returned by a transport whose socket has nothing to read. It is a temporary
+// net.Error, so crypto/tls passes it on without ending the connection, and keeps any partial
+// record.
 type errWouldBlock struct{}
 
 func (errWouldBlock) Error() string   { return "would block" }
 func (errWouldBlock) Timeout() bool   { return true }
 func (errWouldBlock) Temporary() bool { return true }
 
-// transport is the net.Conn below TLS. During the handshake it is the
-// TCP connection; from then on it is a nonblocking descriptor: reads never
-// wait, and writes go to a buffer which flush sends.
+// transport is the net.Conn below TLS. During the handshake it wraps the TCP connection. Afterwards
+// it uses a nonblocking socket: reads never wait, and writes go to a buffer that flush sends.
 type transport struct {
 	net.Conn // set during the handshake only
 
-	fd      int
-	drained bool   // the last read has taken all there was
-	out     []byte // encrypted, not yet sent
+	fd      int    // the socket after the handshake; -1 once it is closed
+	drained bool   // the last read has emptied the socket
+	out     []byte // encrypted bytes that are not sent yet
 }
 
 func (t *transport) Read(b []byte) (int, error) {
@@ -63,7 +61,7 @@ func (t *transport) Read(b []byte) (int, error) {
 		return t.Conn.Read(b)
 	}
 	if t.drained {
-		return 0, errWouldBlock{} // what has come since, poll tells
+		return 0, errWouldBlock{} // poll reports what has arrived since
 	}
 	for {
 		n, err := unix.Read(t.fd, b)
@@ -105,7 +103,7 @@ func (t *transport) Close() error {
 	return nil
 }
 
-// flush sends what the socket takes.
+// flush sends as many bytes as the socket accepts.
 func (t *transport) flush() error {
 	sent := 0
 	for sent < len(t.out) {
@@ -137,51 +135,63 @@ func (t *transport) flush() error {
 	return nil
 }
 
-// Link is the authenticated connection between the data paths of the two
-// nodes of a pair (class "net"). It carries, in one order, mirrored input,
-// descriptors, announcements, watermarks and checkpoint marks.
+// Link is the authenticated connection between the data paths on the two hosts (class "net"). It
+// carries mirrored input, descriptors, announcements, watermarks and checkpoint marks, all in one
+// order.
 //
-// A Link is made by Handshake and then belongs to one Proxy, whose thread
-// alone uses it, but for HangUp.
+// Handshake creates a Link, which then belongs to one Proxy. Only that proxy's thread may use it,
+// except for HangUp.
 type Link struct {
-	Peer string // name in the peer's certificate
+	Peer string // the name in the peer's certificate
 
-	t      *transport
-	direct *directLink // instead of t and tls
-	tls    *tls.Conn
-	in     []byte // plaintext, from inOff on not yet consumed
-	inOff  int
-	plain  []byte // messages written since the last flush
-	urgent bool   // of them, one that must not wait
-	since  int64  // when the first of those that may wait was left for later; 0: none was
+	// t is the socket below tls.
+	t *transport
+	// direct replaces t and tls in a simulation, and is nil otherwise.
+	direct *directLink
+	// tls encrypts the messages.
+	tls *tls.Conn
+	// in holds the received plaintext.
+	in []byte
+	// inOff is the start of the first unread message in in. Always inOff <= len(in).
+	inOff int
+	// plain holds the messages that are written but not yet encrypted.
+	plain []byte
+	// urgent is set if a message in plain must not be delayed.
+	urgent bool
+	// since is when flush first delayed the messages in plain, or 0 if it has not.
+	since int64
 
-	takesAddresses bool // the peer has offered to take msgAddress
+	// takesAddresses is set if the peer accepts msgAddress; see offersAddresses.
+	takesAddresses bool
 
-	bytesIn, bytesOut uint64
+	// bytesIn counts the plaintext received.
+	bytesIn uint64
+	// bytesOut counts the plaintext sent.
+	bytesOut uint64
 
-	ending sync.Mutex // the descriptor must not be closed while HangUp uses it
+	// ending keeps close from closing the socket while HangUp uses it.
+	ending sync.Mutex
 }
 
-// Hello is what the dialling side says of the link it wants.
+// Hello is the dialling side's request for a link.
 type Hello struct {
-	Pair    string // name of the pair, at most 255 bytes
-	Session uint64 // number of this protection; both nodes know it from the ctl connection
+	Pair    string // name of the VM, at most 255 bytes
+	Session uint64 // number of the session; both hosts know it from the ctl connection
 }
 
 const (
 	helloMagic   = "colod-net"
 	wireVersion  = 2
 	helloReplyOK = 0
-	// offersAddresses is a word in the text of a positive reply, which earlier releases skip. They end
-	// the link at a kind of message that they do not know.
+	// offersAddresses, in the text of a positive reply, shows that the server accepts msgAddress.
+	// Earlier releases ignore that text, but close the link at an unknown kind of message.
 	offersAddresses = "addresses-1"
 )
 
-// Handshake makes a Link of raw, a TCP connection on which nothing but the
-// class preamble was sent. conf must demand TLS 1.3 and verify the peer. On the
-// dialling side hello is sent; on the server side check decides on the one
-// received, and its error is shown to the peer. Handshake takes over
-// raw: it is closed when an error is returned.
+// Handshake turns raw into a Link. raw is a TCP connection on which only the class preamble was
+// sent. conf must require TLS 1.3 and verify the peer. The dialling side sends hello. The server
+// passes the hello that it receives to check, and sends an error of check to the peer. Handshake
+// takes ownership of raw, and closes it on error.
 func Handshake(ctx context.Context, raw net.Conn, conf *tls.Config, server bool, hello Hello, check func(Hello) error) (*Link, error) {
 	l, err := runHandshake(ctx, raw, conf, server, hello, check)
 	if err != nil {
@@ -203,7 +213,7 @@ func runHandshake(ctx context.Context, raw net.Conn, conf *tls.Config, server bo
 	}
 
 	conf = conf.Clone()
-	// Every flush is one write; records of full size cost the least.
+	// Each flush is one write, so full-size records are the cheapest.
 	conf.DynamicRecordSizingDisabled = true
 	conf.SessionTicketsDisabled = true
 	t := &transport{Conn: tcp}
@@ -248,7 +258,7 @@ func runHandshake(ctx context.Context, raw net.Conn, conf *tls.Config, server bo
 		return nil, err
 	}
 
-	// From here the descriptor is ours; the copy in the runtime's poller goes.
+	// Duplicate the socket and close the original, to take it out of the runtime's poller.
 	sc, err := tcp.SyscallConn()
 	if err != nil {
 		return nil, err
@@ -315,7 +325,7 @@ func writeHelloReply(w io.Writer, refusal error) error {
 	return err
 }
 
-// readHelloReply returns what the peer offers.
+// readHelloReply returns the optional features that the peer offers.
 func readHelloReply(r io.Reader) ([]string, error) {
 	var b [2]byte
 	if _, err := io.ReadFull(r, b[:]); err != nil {
@@ -345,37 +355,39 @@ func (l *Link) close() {
 	}
 }
 
-// HangUp breaks the connection below the link, whoever has the link: its Proxy finds it lost. It does not wait and may be
-// called on any goroutine.
+// HangUp breaks the link's connection, so that the Proxy that owns the link sees it fail. It does
+// not block, and any goroutine may call it.
 func (l *Link) HangUp() {
 	l.ending.Lock()
 	defer l.ending.Unlock()
 	if l.t.fd >= 0 {
-		_ = unix.Shutdown(l.t.fd, unix.SHUT_RDWR) // broken already: it is what is wanted
+		// An error means that the connection is already broken.
+		_ = unix.Shutdown(l.t.fd, unix.SHUT_RDWR)
 	}
 }
 
 // Close ends a link that was not given to a Proxy.
 func (l *Link) Close() error { l.close(); return nil }
 
-// countUnsent is the number of bytes that wait to be sent.
+// countUnsent returns the number of bytes that wait to be sent.
 func (l *Link) countUnsent() int { return len(l.plain) + len(l.t.out) }
 
-// hasUnflushed says that something was written since the last flush.
+// hasUnflushed reports whether any message is written but not yet encrypted.
 func (l *Link) hasUnflushed() bool { return len(l.plain) > 0 }
 
-// needsWrite says that the socket should be polled for writing.
+// needsWrite reports whether the socket should be polled for writing.
 func (l *Link) needsWrite() bool { return len(l.t.out) > 0 }
 
-// What nothing of the client's sight depends on waits up to maxLater (ns) for company: a record of its own would cost both
-// nodes a system call and the other one a wake-up, in the middle of the next answer's way. Nothing counts such messages in
-// less than the input log's 300 ms (proxy/inputlog); maxLaterBytes bounds them.
+// A message that no client waits for is delayed up to maxLater (ns), so that it can share a TLS
+// record with others. A record of its own would cost both hosts a system call, and would wake the
+// peer while the next response is in flight. The shortest timer that depends on such messages is
+// the input log's, of 300 ms (proxy/inputlog). maxLaterBytes bounds the delayed messages.
 const (
 	maxLater      = int64(20e6)
 	maxLaterBytes = 4 << 10
 )
 
-// mayDelay says whether all that was written may wait.
+// mayDelay reports whether all written messages may still wait. It starts the delay's timer.
 func (l *Link) mayDelay(now int64) bool {
 	if l.urgent || len(l.plain) >= maxLaterBytes {
 		return false
@@ -384,7 +396,7 @@ func (l *Link) mayDelay(now int64) bool {
 	return now-l.since < maxLater
 }
 
-// findDeadline is when flush has to be called without anything having happened; 0: never.
+// findDeadline returns when flush must send the delayed messages, or 0 if there are none.
 func (l *Link) findDeadline() int64 {
 	if l.since == 0 {
 		return 0
@@ -392,7 +404,8 @@ func (l *Link) findDeadline() int64 {
 	return l.since + maxLater
 }
 
-// flush encrypts what was written since the last flush, unless it may wait, and sends what the socket takes.
+// flush encrypts the written messages, unless they may wait, and sends as many bytes as the socket
+// accepts.
 func (l *Link) flush(now int64) error {
 	wait := len(l.plain) > 0 && l.mayDelay(now)
 	if !wait {
@@ -417,8 +430,8 @@ func (l *Link) flush(now int64) error {
 	return nil
 }
 
-// fillBuffer reads what there is. It says whether there may be more than it read,
-// in the socket or, where no poll sees it, in the TLS layer.
+// fillBuffer reads the available plaintext. It reports whether more may be waiting, in the socket
+// or in the TLS layer, where poll cannot see it.
 func (l *Link) fillBuffer() (more bool, err error) {
 	if l.direct != nil {
 		return l.fillDirect()
@@ -448,7 +461,8 @@ func (l *Link) fillBuffer() (more bool, err error) {
 	}
 }
 
-// nextMessage returns the body of the next whole message, valid until the next fill, or nil.
+// nextMessage returns the next complete message without its length, or nil. The result is valid
+// until the next fillBuffer.
 func (l *Link) nextMessage() ([]byte, error) {
 	b := l.in[l.inOff:]
 	if len(b) < 4 {
@@ -465,19 +479,20 @@ func (l *Link) nextMessage() ([]byte, error) {
 	return b[4 : 4+n], nil
 }
 
-// beginMessage starts a message in the output; end closes it.
+// beginMessage starts a message and returns its offset, which endMessage needs.
 func (l *Link) beginMessage(kind byte) int {
 	at := len(l.plain)
 	l.plain = append(l.plain, 0, 0, 0, 0, kind)
 	return at
 }
 
+// endMessage completes the message at the given offset. The next flush sends it.
 func (l *Link) endMessage(at int) {
 	l.urgent = true
 	l.endDelayableMessage(at)
 }
 
-// endDelayableMessage is end for a message that may wait.
+// endDelayableMessage is endMessage for a message that may wait; see maxLater.
 func (l *Link) endDelayableMessage(at int) {
 	binary.BigEndian.PutUint32(l.plain[at:], uint32(len(l.plain)-at-4))
 }

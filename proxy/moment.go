@@ -2,30 +2,33 @@ package proxy
 
 import "colod/internal/frame"
 
-// asked tells whether clients wait for an answer, by the low byte of their port. Two clients that share an entry hide each other's request
-// at times: one of them may wait for a checkpoint then, as anybody who asks during it.
+// asked tracks which clients wait for a response, indexed by the low byte of the client's port. Two
+// clients that share an entry can hide each other's request. One of them may then wait for a
+// checkpoint, like any client that sends a request during one.
 type asked [256]struct {
-	since int64 // when (ns) the oldest request without an answer came; 0: there is none
-	last  int64 // when the newest came
+	since int64 // when the oldest unanswered request arrived; 0 if there is none
+	last  int64 // when the newest request arrived
 }
 
-// longRequest is how long (ns) a request is waited for. A client that has waited so long hardly notices a checkpoint, or sends
-// something that nobody answers, such as an upload, or waits for news.
+// longRequest is how long (ns) a request counts as waiting. A client that has waited so long hardly
+// notices a checkpoint. Or it expects no prompt response, as in an upload or a long poll.
 const longRequest = int64(100e6)
 
-// noteRequest takes a client's frame. Of two ports the server's is the lower one: where the guest itself is the client, nobody waits for it.
+// noteRequest records a client's frame if it is a request. The lower of the two ports is taken to
+// be the server's. If the guest is the client, nothing waits for it.
 func (a *asked) noteRequest(now int64, p *frame.Parsed) {
 	if p.SrcPort <= p.DstPort || p.Kind != frame.KindUDP && (p.Kind != frame.KindTCP || p.SegEnd() == p.Seq) {
 		return
 	}
 	r := &a[uint8(p.SrcPort)]
-	if r.since == 0 || now-r.last >= longRequest { // what nobody has answered for so long hides no later request
+	// An old unanswered request must not hide a new one.
+	if r.since == 0 || now-r.last >= longRequest {
 		r.since = now
 	}
 	r.last = now
 }
 
-// noteAnswer takes a frame with data that has left for a client.
+// noteAnswer records that a frame with data was released to a client.
 func (a *asked) noteAnswer(p *frame.Parsed) {
 	if p.DstPort > p.SrcPort {
 		a[uint8(p.DstPort)].since = 0
@@ -41,8 +44,9 @@ func (a *asked) isClientWaiting(now int64) bool {
 	return false
 }
 
-// Moment calls found at the next moment at which no client waits for an answer, on the proxy's thread: it must not block. Such a moment
-// may never come. In a buffered epoch it is now, since the answers wait for the checkpoint.
+// Moment calls found at the next moment at which no client waits for a response. That moment may
+// never come. In a buffered epoch it is now, because the responses wait for the checkpoint. found
+// runs on the proxy's thread and must not block.
 func (p *Proxy) Moment(found func()) {
 	p.postCall(func() {
 		if p.pri != nil {
@@ -51,7 +55,8 @@ func (p *Proxy) Moment(found func()) {
 	})
 }
 
-// lookForMoment belongs behind act, which sends the answers.
+// lookForMoment calls the callback of Moment if no client waits. Call it after applyDecisions,
+// which sends the responses.
 func (r *primary) lookForMoment(now int64) {
 	if r.moment == nil || !r.buffered && (r.asked.isClientWaiting(now) || r.engine.Stats().HeldFrames > 0) {
 		return

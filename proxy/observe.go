@@ -7,29 +7,29 @@ import (
 	"colod/compare"
 )
 
-// makeCompareConfig is the configuration of a session's engine.
+// makeCompareConfig returns the configuration of a session's engine.
 func (p *Proxy) makeCompareConfig(s Session, hold time.Duration) compare.Config {
 	return compare.Config{Key: s.Key, Hold: hold, HoldMax: p.opt.HoldMax, Tolerances: p.opt.Tolerances, Context: p.opt.Context}
 }
 
-// Observe gives the comparing engine an observer. start makes it, on the proxy's thread, from the engine's
-// configuration without the key, its state, and the time by the engine's and by the kernel's clock.
-// The observer is called on the proxy's thread and must not block.
+// Observe attaches an observer to the engine. start creates the observer from the engine's
+// configuration, a snapshot of its state, and the current monotonic and wall clock times. Both
+// start and the observer run on the proxy's thread and must not block.
 func (p *Proxy) Observe(ctx context.Context, start func(cfg compare.Config, state []byte, mono, real int64) compare.Observer) error {
 	return p.callAndWait(ctx, func(reply func(error)) {
 		if p.role != rolePrimary {
 			reply(newRoleError("record", p.role))
 			return
 		}
-		p.pri.applyDecisions(p) // the state is taken between two batches
+		p.pri.applyDecisions(p) // a snapshot needs an engine without pending results
 		cfg := p.makeCompareConfig(p.pri.session, p.pri.hold)
 		p.pri.engine.SetObserver(start(cfg, p.pri.engine.Snapshot(nil), p.nowMono, p.nowReal))
 		reply(nil)
 	})
 }
 
-// Unobserve removes the observer. It reports whether obs has seen everything up to now: its engine is still the
-// present one.
+// Unobserve detaches obs. It reports whether obs has seen everything up to now, which is so if the
+// engine was not replaced.
 func (p *Proxy) Unobserve(ctx context.Context, obs compare.Observer) (whole bool, err error) {
 	err = p.callAndWait(ctx, func(reply func(error)) {
 		if p.pri != nil {

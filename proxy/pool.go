@@ -5,25 +5,27 @@ import (
 	"colod/proxy/afpacket"
 )
 
-// Buffer classes. A super-frame of a guest is up to 64 KiB and its headers; most others are an MTU or less.
+// The two sizes of buffer. A frame with segmentation offload has up to 64 KiB plus headers. Most
+// other frames have one MTU or less.
 const (
 	bigBuf   = afpacket.BufSize
 	smallBuf = 2048
-	// Limits of what one pair may hold at a time: 130 MiB of
-	// super-frames and 64 MiB of small frames. Beyond them the proxy leaves
-	// frames in the packet socket, whose drops are counted as lost output.
+	// The most buffers that one proxy may hold: 130 MiB of large ones and 64 MiB of small ones.
+	// Beyond that, frames stay in the packet socket, whose drops count as lost output.
 	maxBig   = 2048
 	maxSmall = 32768
 )
 
-// pool lends frames with their buffers. Last in, first out: the hottest
-// buffer is used next. It belongs to the proxy's thread.
+// pool lends frames with their buffers. The last one returned is lent first, because it is most
+// likely in the cache. A pool belongs to the proxy's thread.
 type pool struct {
-	big, small         []*compare.Frame
-	bigMade, smallMade int
+	big       []*compare.Frame // free frames with a buffer of bigBuf bytes
+	small     []*compare.Frame // free frames with a buffer of smallBuf bytes
+	bigMade   int              // large frames, free or lent; at most maxBig
+	smallMade int              // small frames, free or lent; at most maxSmall
 }
 
-// get returns a frame whose buffer has at least n bytes, or nil when the pool is exhausted.
+// get returns a frame with a buffer of n bytes, or nil if the pool is exhausted.
 func (p *pool) get(n int) *compare.Frame {
 	list, made, limit, size := &p.small, &p.smallMade, maxSmall, smallBuf
 	if n > smallBuf {
@@ -42,10 +44,10 @@ func (p *pool) get(n int) *compare.Frame {
 	return &compare.Frame{Buf: make([]byte, n, size)}
 }
 
-// put takes a frame back.
+// put returns a frame to the pool.
 func (p *pool) put(f *compare.Frame) {
 	if f.Index < 0 {
-		return // made by the comparison, of no pool
+		return // package compare made it, not the pool
 	}
 	if cap(f.Buf) >= bigBuf {
 		p.big = append(p.big, f)
@@ -54,5 +56,5 @@ func (p *pool) put(f *compare.Frame) {
 	}
 }
 
-// countLent is how many frames are out.
+// countLent returns the number of frames in use.
 func (p *pool) countLent() int { return p.bigMade + p.smallMade - len(p.big) - len(p.small) }

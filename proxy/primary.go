@@ -9,55 +9,99 @@ import (
 	"colod/internal/frame"
 )
 
-// primary is the side whose guest's output reaches clients.
+// primary is the state of a data path in rolePrimary, whose guest's output reaches the clients.
 type primary struct {
-	engine  *compare.Observed
+	// engine compares the output of the two guests and decides what to release.
+	engine *compare.Observed
+	// session holds the digest key that both hosts use.
 	session Session
-	hold    time.Duration // the engine's first budget
-	budget  time.Duration
-	min     time.Duration
-	max     time.Duration
+	// hold is the comparison timeout that the engine was created with. It never changes.
+	hold time.Duration
+	// budget is the current comparison timeout. Always min <= budget <= max.
+	budget time.Duration
+	// min is Options.HoldMin.
+	min time.Duration
+	// max is Options.HoldMax.
+	max time.Duration
 
-	epoch      uint64  // of the newest checkpoint begun
-	holding    bool    // between BeginCheckpoint and EndCheckpoint
-	clock      int64   // readWallOffset at BeginCheckpoint
-	covered    Covered // by the checkpoint that ends
-	waiting    uint64  // checkpoint that begins once the peer is done with the one before; 0: none
-	peerDone   bool    // the peer has said that its side of the epoch's checkpoint is done
-	ready      func(error)
-	arm        func() // begins the arming checkpoint, which waits until nothing is owed to the guest
-	armReply   func(error)
-	early      earlyCheckpoint
-	armed      bool // a checkpoint has completed: output is compared
-	inputLost  uint64
+	// epoch is the number of the newest checkpoint that has begun, or 0 before the first.
+	epoch uint64
+	// holding is set while the engine queues all output: from BeginCheckpoint until EndCheckpoint
+	// or AbortCheckpoint.
+	holding bool
+	// clock is the result of readWallOffset at BeginCheckpoint. It shows whether the wall clock was
+	// set back during the checkpoint.
+	clock int64
+	// covered counts the output that the ending checkpoint releases.
+	covered Covered
+	// waiting is a checkpoint that is announced as soon as peerDone is set, or 0. Output is already
+	// held for it.
+	waiting uint64
+	// peerDone is set when the peer has finished its part of the last announced checkpoint, or that
+	// checkpoint was aborted. The next one is not announced before.
+	peerDone bool
+	// ready completes the pending BeginCheckpoint when msgCkptReady arrives. It is nil if no call
+	// is pending.
+	ready func(error)
+	// arm begins the first checkpoint, which is delayed until Proxy.owed is nil. It is nil if no
+	// checkpoint is delayed.
+	arm func()
+	// armReply completes the call that waits for arm. It is nil exactly when arm is.
+	armReply func(error)
+	// early is the state of a checkpoint that does not wait for msgCkptReady before it begins.
+	early earlyCheckpoint
+	// armed is set once the first checkpoint has completed. Until then output is released at once.
+	armed bool
+	// inputLost counts the frames that could not be mirrored since the last checkpoint ended.
+	inputLost uint64
+	// lostBefore is set once InputLost was reported for these frames: one event per epoch is
+	// enough.
 	lostBefore bool
-	// Of buffered epochs: the present one, the one that begins with the checkpoint under way or the next, what the
-	// other side was told of that, and what the coordinator wants.
-	buffered, next, nextTold, wantBuffer bool
-	talking                              talking
+	// buffered is set if the current epoch is buffered. It takes the value of next when a
+	// checkpoint ends.
+	buffered bool
+	// next is set if the epoch after the running checkpoint is buffered. It takes the value of
+	// wantBuffer when a checkpoint is announced.
+	next bool
+	// nextTold is the last value of next that was sent to the peer.
+	nextTold bool
+	// wantBuffer is the value that the coordinator last passed to SetBuffered.
+	wantBuffer bool
+	// talking records which traffic was already reported in a buffered epoch.
+	talking talking
 
-	asked  asked
-	moment func() // see Moment; nil: nobody waits for one
+	// asked tracks which clients wait for a response.
+	asked asked
+	// moment is the pending callback of Moment, or nil.
+	moment func()
 
-	counted uint32 // ID of the newest divergence that is counted
+	// counted is the ID of the newest divergence in the statistics. IDs only grow, so a report with
+	// this ID or a lower one is an update.
+	counted uint32
 
-	log  toLog // input on its way to the other side's log
+	// log holds the mirrored input that the peer has not yet confirmed as logged.
+	log toLog
+	// late holds the input that arrived during the checkpoint, which QEMU may have dropped.
 	late lateInput
 
-	desc    compare.Descriptor // memory of the descriptor being read
+	// desc is reused for each descriptor that is read from the link.
+	desc compare.Descriptor
+	// digests is the storage for desc.Digests.
 	digests [maxDigests][compare.DigestLen]byte
-	begun   int64 // beginning of the newest checkpoint
-	resumed int64 // end of the newest checkpoint
+	// begun is when the last checkpoint was announced to the peer.
+	begun int64
+	// resumed is when the last checkpoint ended.
+	resumed int64
 }
 
-// StartPrimary gives the data path its peer. The guest's output is stolen from
-// now on, but still released at once, by the record's authority, until
-// the first EndCheckpoint. The link belongs to the proxy afterwards, also on error.
+// StartPrimary makes this data path the primary, with the peer at the other end of link. From now
+// on the proxy captures the guest's output. Until the first EndCheckpoint it still releases the
+// output at once, as the ownership record allows. The proxy takes ownership of link, even on error.
 func (p *Proxy) StartPrimary(ctx context.Context, link *Link, s Session) error {
 	if err := p.callAndWait(ctx, func(reply func(error)) { reply(p.startPrimary(link, s)) }); err != nil {
 		return err
 	}
-	// The bridge is asked once the proxy sees every frame, so that no address falls in between.
+	// Read the bridge only after the proxy sees every frame, so that no address is missed.
 	if entries := p.readBridge(); len(entries) > 0 {
 		p.postCall(func() { p.learnFromBridge(entries) })
 	}
@@ -111,7 +155,7 @@ func (p *Proxy) startPrimary(link *Link, s Session) error {
 	return nil
 }
 
-// returnInputToKernel lets the kernel pass input on again, once no rewritten connection is left.
+// returnInputToKernel lets the kernel forward input again. No rewritten connection may be left.
 func (p *Proxy) returnInputToKernel() error {
 	at := p.dev.Realtime()
 	if err := p.setMode(Steal); err != nil {
@@ -122,7 +166,7 @@ func (p *Proxy) returnInputToKernel() error {
 	return nil
 }
 
-// mirrorInput mirrors a client's frame to the other side.
+// mirrorInput records a client's frame and sends a copy of it to the peer.
 func (r *primary) mirrorInput(p *Proxy, ktime int64, buf []byte, pd *frame.Parsed) {
 	if r.holding {
 		r.late.keepSegment(ktime, buf, pd)
@@ -131,13 +175,18 @@ func (r *primary) mirrorInput(p *Proxy, ktime int64, buf []byte, pd *frame.Parse
 	r.noteInput(p, buf)
 	r.asked.noteRequest(p.nowMono, pd)
 	if p.link == nil || r.epoch == 0 {
-		return // the guest is not protected yet: the first checkpoint carries all
+		// The VM is not protected yet. The first checkpoint includes the effect of this frame.
+		return
 	}
 	if pd.NTP(buf) {
-		return // an answer to the primary alone: the other guest would say that it has not asked, which is a difference
+		// This responds to the primary only. The secondary would reject it with an ICMP error,
+		// which is a divergence.
+		return
 	}
 	if r.buffered && (!r.holding || r.next || r.waiting != 0) {
-		return // nobody compares, and nobody was told that it arrived: the next checkpoint carries it
+		// Nothing is compared, and no acknowledgement of this frame is released before the next
+		// checkpoint. That checkpoint includes its effect.
+		return
 	}
 	if p.link.countUnsent() > softBacklog {
 		p.stats.InputLost++
@@ -154,17 +203,20 @@ func (r *primary) mirrorInput(p *Proxy, ktime int64, buf []byte, pd *frame.Parse
 	p.stats.MirroredBytes += uint64(len(buf))
 }
 
-// applyDecisions carries out what the engine has decided.
+// applyDecisions carries out the engine's results: it sends releases and messages, reports events,
+// and returns free frames to the pool.
 func (r *primary) applyDecisions(p *Proxy) {
 	if p.link != nil && p.link.hasUnflushed() {
-		r.engine.Notify(p.nowMono) // an occasion: something goes to the other node anyway
+		// A record goes to the peer anyway, so the watermarks cost no extra write.
+		r.engine.Notify(p.nowMono)
 	}
 	out := r.engine.Out()
 	if len(out.Releases) > 0 {
 		for i := range out.Releases {
 			r.queueRelease(p, &out.Releases[i])
 		}
-		// Log, then output, then notify: the messages below tell what has been sent.
+		// The order is: log the input, send the output, notify the peer. The watermarks below
+		// report these frames as sent.
 		p.upTX.flush(p)
 	}
 	if p.link != nil {
@@ -180,7 +232,8 @@ func (r *primary) applyDecisions(p *Proxy) {
 	}
 	for i := range out.Divergences {
 		d := &out.Divergences[i]
-		again := d.ID <= r.counted // some come again when their exact place is known
+		// A divergence is reported a second time once its exact position is known.
+		again := d.ID <= r.counted
 		if !again {
 			r.counted = d.ID
 			p.stats.Divergences++
@@ -192,7 +245,8 @@ func (r *primary) applyDecisions(p *Proxy) {
 		ev := p.few.Info().Uint32("id", d.ID).Stringer("cause", d.Reason).Stringer("flow", d.Key).Uint32("epoch", d.Epoch).
 			Uint32("seq", uint32(d.Seq)).Uint32("len", d.Len)
 		if d.Exact {
-			ev.Uint64("position", d.Position).Int("frame_offset", d.FrameOffset) // never the bytes: they are the guest's secrets
+			// Never log the bytes: they may be the guest's secrets.
+			ev.Uint64("position", d.Position).Int("frame_offset", d.FrameOffset)
 		}
 		ev.Str("detail", d.Detail).Msg("the guests differ")
 		p.opt.Events(Diverged{*d, again})
@@ -210,7 +264,7 @@ func (r *primary) applyDecisions(p *Proxy) {
 	}
 }
 
-// queueRelease sends one frame, or a part of one, to the network.
+// queueRelease queues a released frame, or a part of one, for the uplink, and counts it.
 func (r *primary) queueRelease(p *Proxy, rel *compare.Release) {
 	head := rel.Head[:rel.HeadLen]
 	var payload []byte
@@ -261,7 +315,7 @@ func (r *primary) queueRelease(p *Proxy, rel *compare.Release) {
 	}
 }
 
-// adjustRelease rewrites a release of a connection that lived through a takeover.
+// adjustRelease rewrites a release if its connection has survived a takeover.
 func (p *Proxy) adjustRelease(rel *compare.Release, head, payload []byte) {
 	switch {
 	case rel.F == nil:
@@ -271,7 +325,7 @@ func (p *Proxy) adjustRelease(rel *compare.Release, head, payload []byte) {
 	case len(head) == 0:
 		p.seqadj.Out(p.nowMono, payload, &rel.F.P, rel.F.P.Len())
 	case rel.F.P.Kind == frame.KindTCP:
-		// The head of a part: the geometry is the frame's, the numbers are its own.
+		// This is a part of a frame. Its header has the frame's offsets, but its own numbers.
 		pd := rel.F.P
 		be := binary.BigEndian
 		pd.Seq, pd.Ack = frame.Num(be.Uint32(head[pd.L4+4:])), frame.Num(be.Uint32(head[pd.L4+8:]))
@@ -283,17 +337,20 @@ func (p *Proxy) adjustRelease(rel *compare.Release, head, payload []byte) {
 	}
 }
 
-// BeginCheckpoint holds all output from now on, tells the peer that checkpoint
-// n comes and waits until the peer has stopped describing.
+// BeginCheckpoint holds all output from now on, announces checkpoint n to the peer, and waits until
+// the peer has stopped describing its guest's output.
 func (p *Proxy) BeginCheckpoint(ctx context.Context, n uint64) error {
 	return p.callAndWait(ctx, func(reply func(error)) { p.beginCheckpoint(n, reply) })
 }
 
-// Hold is BeginCheckpoint for a caller that does not wait: done is called with the outcome, on the proxy's thread, and must not
-// block. It is not called when the proxy is closed meanwhile, or is given another role.
+// Hold is BeginCheckpoint for a caller that does not wait. It calls done with the result, on the
+// proxy's thread, so done must not block. done is not called if the proxy is closed or gets another
+// role in the meantime.
 //
-// Checkpoint 0 never comes: all output is held until GoSolo or Mute. It is for a primary that may have lost the record. Some
-// frames need no word of the other guest, such as repeated ARP answers, and each of them would have switches send clients' frames here.
+// With n == 0 no checkpoint follows, and all output is held until GoSolo or Mute. This is for a
+// primary that may have lost the ownership record. Some frames, such as repeated ARP replies, are
+// released without new output of the secondary. Each of them would make the switches send the
+// clients' frames to this host.
 func (p *Proxy) Hold(n uint64, done func(error)) {
 	p.callAsync(func(reply func(error)) { p.beginCheckpoint(n, reply) }, done)
 }
@@ -309,8 +366,9 @@ func (p *Proxy) beginCheckpoint(n uint64, reply func(error)) {
 	case p.link == nil:
 		reply(ErrLink)
 	case r.epoch == 0 && p.owed != nil:
-		// Clients were told that this input arrived, and neither guest has it: once the pair is armed, the other
-		// node may be the one that goes on, and nobody there could give it to its guest.
+		// The guest still lacks input that was acknowledged to clients, and only this host has it.
+		// After the first checkpoint the other host may take over, and could not deliver that
+		// input. So the checkpoint waits.
 		r.arm = func() { r.holdForCheckpoint(p, n, reply) }
 		r.armReply = reply
 	default:
@@ -318,7 +376,8 @@ func (p *Proxy) beginCheckpoint(n uint64, reply func(error)) {
 	}
 }
 
-// holdIndefinitely holds all output of a guest that was protected; one that was not yet is let out by the record's authority.
+// holdIndefinitely holds all output of a protected VM. Before the first checkpoint the output still
+// flows, as the ownership record allows.
 func (r *primary) holdIndefinitely(p *Proxy) {
 	p.announceFrom = 0
 	if r.armed && !r.holding {
@@ -329,7 +388,7 @@ func (r *primary) holdIndefinitely(p *Proxy) {
 	}
 }
 
-// holdForCheckpoint holds all output for checkpoint n.
+// holdForCheckpoint holds all output for checkpoint n, and announces it to the peer if needed.
 func (r *primary) holdForCheckpoint(p *Proxy, n uint64, reply func(error)) {
 	p.drainTap()
 	r.engine.BeginCheckpoint(p.nowMono)
@@ -339,20 +398,21 @@ func (r *primary) holdForCheckpoint(p *Proxy, n uint64, reply func(error)) {
 	silent := r.buffered && r.next && r.wantBuffer && r.peerDone && n == r.epoch+1 && n != r.early.n
 	p.silent.Store(silent)
 	if silent {
-		// Nobody compares before this checkpoint nor after it: the other side has nothing to prepare.
+		// The epochs before and after this checkpoint are both buffered, so the peer has nothing to
+		// prepare.
 		r.epoch = n
 		r.ready = nil
 		reply(nil)
 		return
 	}
 	if r.epoch != 0 && !r.peerDone {
-		r.waiting = n // the peer's side of the one before is not done yet
+		r.waiting = n // the peer has not finished the previous checkpoint
 		return
 	}
 	r.announceCheckpoint(p, n)
 }
 
-// resumeArming lets the arming checkpoint begin that waits for what the guest is owed.
+// resumeArming begins the first checkpoint, if it was delayed for owed input.
 func (r *primary) resumeArming() {
 	if arm := r.arm; arm != nil {
 		r.arm, r.armReply = nil, nil
@@ -360,8 +420,9 @@ func (r *primary) resumeArming() {
 	}
 }
 
-// readWallOffset is by how much, in ns, the wall clock is ahead of the monotonic one. Only setting it changes that. Of three
-// readings the one counts that was interrupted least between the two clocks.
+// readWallOffset returns how far the wall clock is ahead of the monotonic clock, in ns. The offset
+// changes only when the wall clock is set. An interruption between reading the two clocks lowers
+// the result, so the highest of three readings is used.
 func (p *Proxy) readWallOffset() int64 {
 	off := p.dev.Realtime() - p.dev.Monotonic()
 	for range 2 {
@@ -370,7 +431,7 @@ func (p *Proxy) readWallOffset() int64 {
 	return off
 }
 
-// announceCheckpoint tells the peer that checkpoint n comes.
+// announceCheckpoint sends the peer the mark that begins checkpoint n.
 func (r *primary) announceCheckpoint(p *Proxy, n uint64) {
 	r.epoch, r.peerDone, r.waiting, r.begun = n, false, 0, p.nowMono
 	r.next = r.wantBuffer
@@ -386,7 +447,8 @@ func (r *primary) announceCheckpoint(p *Proxy, n uint64) {
 	}
 }
 
-// Stopped tells the peer when, by the primary's clock, its guest was stopped for checkpoint n.
+// Stopped sends the peer the time, by this host's wall clock, at which the primary was paused for
+// checkpoint n.
 func (p *Proxy) Stopped(n uint64, at time.Time) {
 	if p.silent.Load() {
 		return
@@ -398,9 +460,8 @@ func (p *Proxy) Stopped(n uint64, at time.Time) {
 	})
 }
 
-// EndCheckpoint says that the primary's guest went on, at resume, after the
-// completed checkpoint n: what it had sent before is released, what it sends
-// from then on is compared.
+// EndCheckpoint records that checkpoint n has completed and that the primary has resumed at the
+// given time. Output from before that time is released. Later output belongs to the new epoch.
 func (p *Proxy) EndCheckpoint(ctx context.Context, n uint64, resume time.Time) error {
 	return p.callAndWait(ctx, func(reply func(error)) { p.endWhenReady(n, resume, reply) })
 }
@@ -410,7 +471,8 @@ func (p *Proxy) Cover(n uint64, resume time.Time, done func(error)) {
 	p.callAsync(func(reply func(error)) { p.endWhenReady(n, resume, reply) }, done)
 }
 
-// unansweredAfter is a wait in which a secondary that runs at all sends something.
+// unansweredAfter is how long output must have waited before a checkpoint to count in
+// Stats.Unanswered. A secondary that runs at all sends something within this time.
 const unansweredAfter = 100 * time.Millisecond
 
 func (p *Proxy) endCheckpoint(n uint64, resume time.Time) error {
@@ -419,9 +481,10 @@ func (p *Proxy) endCheckpoint(n uint64, resume time.Time) error {
 		return newRoleError("end a checkpoint", p.role)
 	}
 	p.drainTap()
-	// A wall clock that was set back since QEMU took the time would make output of after the checkpoint look like
-	// what it covers. Whenever in the checkpoint that was, by as much the line is moved; if it was before the guest
-	// went on, less counts as covered, and another checkpoint follows.
+	// If the wall clock was set back after QEMU took the time of RESUME, later output would look
+	// covered by the checkpoint. So the boundary moves back by as much as the clock did during the
+	// checkpoint. If the clock was set before RESUME, too little counts as covered, which only
+	// costs another checkpoint.
 	line := resume.UnixNano() + min(p.readWallOffset()-r.clock, 0)
 	r.covered = Covered{N: n}
 	r.engine.EndCheckpoint(p.nowMono, line)
@@ -446,7 +509,8 @@ func (p *Proxy) endCheckpoint(n uint64, resume time.Time) error {
 	return nil
 }
 
-// AbortCheckpoint takes BeginCheckpoint back: the trigger failed, and both guests ran on.
+// AbortCheckpoint undoes BeginCheckpoint. It is for a checkpoint that QEMU did not start, so that
+// both guests have kept running.
 func (p *Proxy) AbortCheckpoint(ctx context.Context, n uint64) error {
 	return p.callAndWait(ctx, func(reply func(error)) {
 		r := p.pri
@@ -457,19 +521,20 @@ func (p *Proxy) AbortCheckpoint(ctx context.Context, n uint64) error {
 		r.engine.AbortCheckpoint(p.nowMono)
 		r.holding = false
 		if p.silent.Load() {
-			r.epoch = n - 1 // the peer was not told
+			r.epoch = n - 1 // it was silent, so the peer knows nothing of it
 		} else if r.waiting == n {
-			r.waiting = 0 // nor was it here
+			r.waiting = 0 // it was not announced yet
 		} else if p.link != nil {
 			p.link.sendMark(msgCkptAbort, n)
-			r.peerDone = true // nothing more is to come of it
+			r.peerDone = true // no msgCkptDone will follow
 		}
 		reply(nil)
 	})
 }
 
-// SetCheckpointCost tells what a checkpoint costs the guest now. A frame is held
-// no longer than about that: then a checkpoint is cheaper than waiting.
+// SetCheckpointCost sets how long a checkpoint currently pauses the guest. The comparison timeout
+// becomes twice that, within Options.HoldMin and HoldMax. Beyond it, a checkpoint is cheaper than
+// waiting.
 func (p *Proxy) SetCheckpointCost(d time.Duration) {
 	p.postCall(func() {
 		if p.pri != nil {
@@ -479,8 +544,8 @@ func (p *Proxy) SetCheckpointCost(d time.Duration) {
 	})
 }
 
-// SetBuffered says whether the epochs that begin with the next checkpoints are buffered ones: output is not compared but
-// waits for the checkpoint that covers it.
+// SetBuffered sets whether the epochs from the next checkpoint on are buffered. In a buffered
+// epoch, output is not compared but waits for the checkpoint that covers it.
 func (p *Proxy) SetBuffered(on bool) {
 	p.postCall(func() {
 		p.wantBuffer = on
@@ -490,7 +555,7 @@ func (p *Proxy) SetBuffered(on bool) {
 	})
 }
 
-// failWaiters: whoever waits for the peer does so in vain.
+// failWaiters returns ErrLink to all calls that wait for the peer.
 func (r *primary) failWaiters() {
 	r.early.finishWait(ErrLink)
 	if r.armReply != nil {
@@ -503,8 +568,8 @@ func (r *primary) failWaiters() {
 	}
 }
 
-// GoSolo releases all that is held: the caller has won the record, and this
-// node speaks alone.
+// GoSolo turns a primary into an unprotected VM's data path and releases all held output. The
+// caller must have won the ownership record.
 func (p *Proxy) GoSolo(ctx context.Context) error {
 	return p.callAndWait(ctx, func(reply func(error)) {
 		if p.role != rolePrimary {

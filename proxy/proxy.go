@@ -18,18 +18,18 @@ import (
 	"colod/proxy/seqadj"
 )
 
-// Mode is what the kernel does with the frames of a guest's path. The values are
-// those of netfilter.Mode, which this package does not import.
+// Mode selects which of a guest's frames the kernel forwards by itself. The values are those of
+// netfilter.Mode, which this package does not import.
 type Mode uint8
 
 const (
-	// Pass: the kernel carries both directions.
+	// Pass lets the kernel forward both directions.
 	Pass Mode = iota + 1
-	// Steal: the kernel passes input on; output reaches only the proxy.
+	// Steal lets the kernel forward input. Output reaches only the proxy.
 	Steal
-	// StealBoth: input too reaches only the proxy.
+	// StealBoth sends both input and output only to the proxy.
 	StealBoth
-	// Mute: nothing passes; the proxy gives the guest its input and takes its output.
+	// Mute forwards nothing. The proxy injects the guest's input and captures its output.
 	Mute
 )
 
@@ -47,84 +47,93 @@ func (m Mode) String() string {
 	return fmt.Sprintf("mode %d", uint8(m))
 }
 
-// Path is the guest's way through the kernel.
+// Path controls the kernel's filters between the guest's tap and the uplink.
 type Path interface {
 	SetMode(Mode) error
 }
 
-// Options of a Proxy.
+// Options configures a Proxy.
 type Options struct {
-	Pair   string // name, for logs
-	Tap    string // the guest's tap device
-	Uplink string // the device towards the bridge
-	MAC    net.HardwareAddr
-	Path   Path
+	Pair   string           // name of the VM, for logs
+	Tap    string           // the guest's tap device
+	Uplink string           // the device towards the bridge
+	MAC    net.HardwareAddr // address of the guest's network card
+	Path   Path             // the kernel's filters between Tap and Uplink
 
-	// HoldMin and HoldMax bound the hold budget, which follows the measured
-	// cost of a checkpoint. Defaults: 5 ms and 200 ms.
+	// HoldMin and HoldMax bound the comparison timeout, which follows the measured cost of a
+	// checkpoint. The defaults are 5 ms and 200 ms.
 	HoldMin, HoldMax time.Duration
 
-	// Tolerances are the differences between the guests that are no divergences; see compare.Config.
+	// Tolerances are the differences between the guests that do not count as divergences; see
+	// compare.Config.
 	Tolerances []compare.Tolerance
-	// Context is how many bytes of each side a divergence shows around the difference; see compare.Config.
+	// Context is how many bytes of each side a divergence shows around the difference; see
+	// compare.Config.
 	Context int
 
-	// Bridge, if set, lists what the guest's bridge has learned.
+	// Bridge, if set, lists the MAC addresses that the guest's bridge has learned.
 	Bridge func() ([]BridgeEntry, error)
 
-	// In, if set, runs what opens sockets, for example in another network namespace.
+	// In, if set, runs the functions that open sockets, for example in another network namespace.
 	In func(func() error) error
-	// CountCPU makes the Stats tell the processor time, which takes two system calls a turn.
+	// CountCPU enables Stats.CPU, which costs two system calls per turn of the thread's loop.
 	CountCPU bool
 
+	// Log receives the proxy's log messages.
 	Log zerolog.Logger
-	// SaveAdjusted, if set, is given the connections that are rewritten from now on, for RestoreAdjusted in a later process; nil
-	// when none is left. It is called on the proxy's thread, at a takeover and every few seconds afterwards, and must not block.
+	// SaveAdjusted, if set, receives the table of rewritten connections, so that a later process
+	// can pass it to RestoreAdjusted. It receives nil when the table is empty. It is called at a
+	// takeover and every few seconds afterwards, on the proxy's thread, and must not block.
 	SaveAdjusted func([]byte)
 
-	// Events is called on the proxy's thread and must not block.
+	// Events receives the proxy's events. It is called on the proxy's thread and must not block.
 	Events func(Event)
 }
 
-// Event is one of Diverged, Tolerated, LinkLost, OutputLost, InputLost, Covered, Unheard, AdjustedGone, Talks.
+// Event is one of Diverged, Tolerated, LinkLost, OutputLost, InputLost, Covered, Unheard,
+// AdjustedGone and Talks.
 type Event interface{ event() }
 
-// Diverged says that the guests' outputs differ: a checkpoint is needed.
+// Diverged reports that the guests' outputs differ, so a checkpoint is needed.
 type Diverged struct {
 	compare.Divergence
-	Again bool // told before: more is known of it now
+	Again bool // this adds details to an earlier report with the same ID
 }
 
-// Tolerated says that a rule of Options.Tolerances hid a difference.
+// Tolerated reports that a rule of Options.Tolerances has hidden a difference.
 type Tolerated struct{ compare.Tolerated }
 
-// LinkLost says that the connection to the other data path ended. A primary
-// is silent from then on, until GoSolo or a new StartPrimary.
+// LinkLost reports that the connection to the peer has ended. A primary's output then waits until
+// GoSolo or a new StartPrimary.
 type LinkLost struct{ Err error }
 
-// OutputLost says that the kernel dropped frames of the guest because the proxy was too slow: a checkpoint is needed.
+// OutputLost reports that frames of the guest were dropped because the proxy was too slow. A
+// checkpoint is needed.
 type OutputLost struct{ Frames uint64 }
 
-// InputLost says that input could not be mirrored: a checkpoint is needed.
+// InputLost reports that input could not be mirrored. A checkpoint is needed.
 type InputLost struct{ Frames uint64 }
 
-// Covered says what a completed checkpoint has let out, before EndCheckpoint returns.
+// Covered reports the output that a completed checkpoint has released. It is emitted before
+// EndCheckpoint returns.
 type Covered struct {
-	N       uint64        // of the checkpoint
-	Frames  uint64        // of the guest
-	Bytes   uint64        // of the same
-	Longest time.Duration // wait of the frame that waited longest; 0: none was held
+	N       uint64        // number of the checkpoint
+	Frames  uint64        // frames of the guest that it released
+	Bytes   uint64        // size of these frames
+	Longest time.Duration // longest wait of one of them; 0 if none was held
 }
 
-// Talks says that the guest has sent something in this buffered epoch, which waits for the next checkpoint, or that it was sent
-// something. Each is said once in an epoch.
+// Talks reports traffic in a buffered epoch. Each of the two kinds is reported once per epoch. Sent
+// means that the guest has sent a frame, which now waits for the next checkpoint. Heard means that
+// it has received one.
 type Talks struct{ Sent, Heard bool }
 
-// Unheard says that nobody listens to the secondary's guest, which has just taken a checkpoint, until the next one: it may as well
-// stand still.
+// Unheard reports that the secondary has loaded a checkpoint and begins a buffered epoch. Its
+// output is not compared until the next checkpoint, so it can be paused.
 type Unheard struct{}
 
-// AdjustedGone says that no rewritten connection is left and that the kernel carries the traffic alone.
+// AdjustedGone reports that no rewritten connection is left, so the kernel forwards the input
+// again. It also forwards the output of an unprotected VM.
 type AdjustedGone struct{}
 
 func (Diverged) event()     {}
@@ -137,88 +146,139 @@ func (Unheard) event()      {}
 func (Talks) event()        {}
 func (Covered) event()      {}
 
-// Session is what both nodes agreed on over the ctl connection for one protection.
+// Session holds the parameters of one period of protection. The hosts agree on it over the ctl
+// connection.
 type Session struct {
-	Key   [16]byte // of the descriptors' digests; fresh for each session
-	TapFD int      // secondary: a duplicate of QEMU's descriptor of the tap, owned by the proxy from now on; -1: none
+	// Key is the key of the digests in descriptors. Each session has a new one.
+	Key [16]byte
+	// TapFD is, on a secondary, a duplicate of QEMU's file descriptor of the tap, or -1. The proxy
+	// takes ownership of it.
+	TapFD int
 }
 
-// Errors that callers decide on.
+// Errors that callers test for.
 var (
 	ErrRole = errors.New("not possible in this role")
 	ErrLink = errors.New("net link is lost")
 )
 
+// role is what a data path currently does.
 type role uint8
 
 const (
-	roleIdle role = iota
-	roleMuted
-	roleSolo
-	rolePrimary
-	roleSecondary
-	roleOrphan // a primary whose guest died: what clients still send here goes on to the other node
+	roleIdle      role = iota // no role was given yet, and the path is untouched
+	roleMuted                 // output is blocked
+	roleSolo                  // the VM runs unprotected
+	rolePrimary               // output is compared or buffered, then released
+	roleSecondary             // output is described to the peer, and not released
+	roleOrphan                // a former primary that only forwards client frames to the peer
 )
 
 func (r role) String() string {
 	return [...]string{"idle", "muted", "solo", "primary", "secondary", "orphan"}[r]
 }
 
-// Proxy is the data path of one pair on one node.
+// Proxy is the data path of one network card of a VM, on one host.
 type Proxy struct {
+	// opt is the configuration. It does not change after Open.
 	opt Options
+	// dev provides the sockets and the clocks.
 	dev Devices
+	// log is Options.Log.
 	log zerolog.Logger
-	few zerolog.Logger // for what can come in floods: the first 20 lines a second
-	th  *thread
-	// direct, if set, takes the thread's place.
+	// few is log, limited to 20 lines per second, for messages that can come in floods.
+	few zerolog.Logger
+	// th is the goroutine that runs the data path. It is nil if direct is set.
+	th *thread
+	// direct is set in a simulation, where the caller runs the data path instead of th.
 	direct *Direct
 
-	// What follows belongs to the thread.
+	// The fields below belong to the thread. Other goroutines may use only the atomic ones.
 
-	role   role
-	mode   Mode // 0: not set by us yet
-	pool   pool
+	// role is the current role.
+	role role
+	// mode is the path's mode as this proxy last set it, or 0 if it has not set one.
+	mode Mode
+	// pool provides the buffers for the guest's frames.
+	pool pool
+	// seqadj holds the connections that have survived a takeover and must be rewritten.
 	seqadj *seqadj.Table
-	addrs  addresses
+	// addrs holds the guest's addresses, which a takeover announces.
+	addrs addresses
 
-	tapRX, upRX *rx
-	tapTX, upTX *outq
+	// tapRX captures frames on the tap. Like the next three fields, it is nil while its socket is
+	// closed.
+	tapRX *rx
+	// upRX captures input on the uplink while the kernel does not forward it.
+	upRX *rx
+	// tapTX queues frames for the guest.
+	tapTX *outq
+	// upTX queues frames for the network.
+	upTX *outq
 
-	pri  *primary
-	sec  *secondary
-	owed *owed // nil: nothing
-	// wantBuffer: see SetBuffered.
+	// pri is the primary's state. It is nil in all roles but rolePrimary.
+	pri *primary
+	// sec is the secondary's state. It is nil in all roles but roleSecondary.
+	sec *secondary
+	// owed is the input that the guest must still receive after a takeover, or nil.
+	owed *owed
+	// wantBuffer is the last value of SetBuffered. It is kept for the next StartPrimary.
 	wantBuffer bool
 
-	link       *Link
-	linkMore   bool
+	// link is the connection to the peer, or nil.
+	link *Link
+	// linkMore is set if the link may have unread data that poll would not report.
+	linkMore bool
+	// linkPaused is set while the link's next messages belong to an epoch that has not begun here.
+	// The link is not read meanwhile.
 	linkPaused bool
 
-	stats     Stats
-	hold      loghist.Hist // of every frame of the guest that was released
-	agreed    loghist.Hist // of those that both sides had said
-	silent    atomic.Bool  // the checkpoint under way is one of which the peer is not told
-	deafFrom  atomic.Int64 // see Deaf
-	deafTo    atomic.Int64
-	waits     atomic.Uint64 // frames with data among all that were released
-	waited    atomic.Int64  // what these waited in sum, ns
-	warm      atomic.Int64  // see WarmUp
+	// stats holds the counters. The method Stats fills in the other fields.
+	stats Stats
+	// hold is the distribution of the waits of all frames that the engine released.
+	hold loghist.Hist
+	// agreed is the same for the frames that were released because both guests agreed.
+	agreed loghist.Hist
+	// silent is set if the newest checkpoint lies between two buffered epochs, and so is not
+	// announced to the peer.
+	silent atomic.Bool
+	// deafFrom is the start of the period in which QEMU may have dropped input, by the wall clock.
+	// It is 0 if no such period is pending; see Deaf.
+	deafFrom atomic.Int64
+	// deafTo is the end of that period.
+	deafTo atomic.Int64
+	// waits counts the released frames that carry data.
+	waits atomic.Uint64
+	// waited is the total wait of these frames.
+	waited atomic.Int64
+	// warm is the longest wait since the last call of WarmUp, which resets it.
+	warm atomic.Int64
+	// houseKeep is when runHousekeeping is due.
 	houseKeep int64
-	rxBufs    [][]byte // as many as a batch had frames so far, rxMost at most
-	rxMost    int
-	rxMeta    []afpacket.Meta
-	// Repetitions of the announcement of the guest's address: since when, 0: none; and how many were sent.
+	// rxBufs are the buffers of one batch. More are added when a batch fills them all.
+	rxBufs [][]byte
+	// rxMost is the limit of len(rxBufs).
+	rxMost int
+	// rxMeta describes the frames in rxBufs, and has the same length.
+	rxMeta []afpacket.Meta
+	// announceFrom is when the repeated announcements of the guest's addresses began, or 0 if none
+	// is scheduled.
 	announceFrom int64
-	announced    int
-	kernelAt     int64 // alone: when the kernel may carry the traffic
-	saveAt       int64 // when to save the rewritten connections again
-	orphanEnd    int64 // orphan: when to give up
-	nowMono      int64
-	nowReal      int64
+	// announced counts the repetitions that were sent since. It indexes announceAgain.
+	announced int
+	// kernelAt is, in roleSolo, the earliest time to return the traffic to the kernel.
+	kernelAt int64
+	// saveAt is when the rewritten connections must be saved again.
+	saveAt int64
+	// orphanEnd is when roleOrphan ends.
+	orphanEnd int64
+	// nowMono is the monotonic time at the start of the current turn or call.
+	nowMono int64
+	// nowReal is the wall clock's time at the same moment.
+	nowReal int64
 }
 
-// Open starts the thread of a data path. It touches nothing until it is given a role.
+// Open starts the thread of a data path. It touches no device until it is given a role.
 func Open(opt Options) (*Proxy, error) {
 	if opt.Tap == "" || opt.Uplink == "" || opt.Path == nil {
 		return nil, errors.New("open proxy: tap, uplink and path are needed")
@@ -250,16 +310,17 @@ func Open(opt Options) (*Proxy, error) {
 	return p, nil
 }
 
-// Close ends the thread. A speaker without a peer leaves its traffic to the kernel, unless connections are left that
-// lived through a takeover: what the kernel would carry of them, their ends would not understand. Then, and in
-// any other role, the kernel's filters stay as they are: the guest is mute until a later process goes on.
+// Close ends the thread. The traffic of an unprotected VM is returned to the kernel, unless
+// rewritten connections are left, which would break without the proxy. In that case, and in all
+// other roles, the kernel's filters stay as they are. The guest's output is then blocked until
+// another process takes over the data path.
 func (p *Proxy) Close() error {
 	p.th.close()
 	<-p.th.done
 	return nil
 }
 
-// preparePoll implements the thread's loop.
+// preparePoll adds the file descriptors to wait for to set, and returns the longest time to wait.
 func (p *Proxy) preparePoll(set *pollset.Set) time.Duration {
 	for _, r := range []*rx{p.tapRX, p.upRX} {
 		if r != nil && !p.isThrottled() {
@@ -289,7 +350,7 @@ func (p *Proxy) preparePoll(set *pollset.Set) time.Duration {
 	return time.Duration(max(p.findDeadline()-p.dev.Monotonic(), 0))
 }
 
-// findDeadline is when there is something to do without a frame or message.
+// findDeadline returns when the next turn is due even if no frame or message arrives.
 func (p *Proxy) findDeadline() int64 {
 	at := p.houseKeep
 	if p.pri != nil {
@@ -308,10 +369,11 @@ func (p *Proxy) findDeadline() int64 {
 	return at
 }
 
-// runTurn does all the work that is there.
+// runTurn is one turn of the thread's loop: it reads what is ready, runs the timers that are due,
+// and sends the results.
 func (p *Proxy) runTurn(set *pollset.Set) {
 	p.nowMono, p.nowReal = p.dev.Monotonic(), p.dev.Realtime()
-	// A descriptor that was not polled was opened since.
+	// A file descriptor that is not in the set was opened after the poll, so try it.
 	ready := func(fd int) bool {
 		return set == nil || set.Ready(fd) || !set.Has(fd)
 	}
@@ -340,7 +402,7 @@ func (p *Proxy) runTurn(set *pollset.Set) {
 	p.flushQueues()
 }
 
-// flushQueues sends what the turn has put into queues.
+// flushQueues sends the queued frames and messages.
 func (p *Proxy) flushQueues() {
 	if p.tapTX != nil {
 		p.tapTX.flush(p)
@@ -355,10 +417,12 @@ func (p *Proxy) flushQueues() {
 	}
 }
 
+// housekeepingEvery is the interval (ns) of runHousekeeping.
 const housekeepingEvery = int64(250e6)
 
-// runHousekeeping looks for what no event tells: frames that the kernel dropped,
-// connections that need no rewriting any more.
+// runHousekeeping does the work that no event triggers. It counts the frames that the kernel has
+// dropped, repeats input and announcements, and expires rewritten connections. It returns traffic
+// to the kernel when the proxy is not needed for it.
 func (p *Proxy) runHousekeeping() {
 	p.houseKeep = p.nowMono + housekeepingEvery
 	if p.tapRX != nil {
@@ -393,8 +457,8 @@ func (p *Proxy) runHousekeeping() {
 	}
 }
 
-// saveEvery is how often (ns) the table of rewritten connections is saved. The next process would
-// take connections that have ended since for open ones.
+// saveEvery is how often (ns) the table of rewritten connections is saved. With an older table, the
+// next process would treat connections that have ended as open.
 const saveEvery = int64(10e9)
 
 // expireAdjusted forgets rewritten connections that have ended, and reports whether none is left.
@@ -404,7 +468,7 @@ func (p *Proxy) expireAdjusted() (empty bool) {
 	}
 	empty = p.seqadj.Expire(p.nowMono)
 	if p.pri != nil {
-		p.pri.applyDecisions(p) // tells the secondary
+		p.pri.applyDecisions(p) // reports the ended connections to the secondary
 	}
 	if !empty && p.nowMono >= p.saveAt {
 		p.saveAdjusted()
@@ -417,7 +481,7 @@ func (p *Proxy) reportAdjustedGone() {
 	p.opt.Events(AdjustedGone{})
 }
 
-// saveAdjusted hands out the table of rewritten connections.
+// saveAdjusted passes the table of rewritten connections to Options.SaveAdjusted.
 func (p *Proxy) saveAdjusted() {
 	p.saveAt = p.nowMono + saveEvery
 	if p.opt.SaveAdjusted == nil {
@@ -430,8 +494,8 @@ func (p *Proxy) saveAdjusted() {
 	p.opt.SaveAdjusted(p.seqadj.Save())
 }
 
-// RestoreAdjusted takes the rewritten connections that an earlier process saved for the guest that runs here. It belongs
-// before Solo.
+// RestoreAdjusted loads the rewritten connections that an earlier process saved for this VM. Call
+// it before Solo.
 func (p *Proxy) RestoreAdjusted(ctx context.Context, saved []byte) error {
 	adjusted, err := seqadj.Load(saved)
 	if err != nil {
@@ -449,6 +513,7 @@ func (p *Proxy) RestoreAdjusted(ctx context.Context, saved []byte) error {
 	})
 }
 
+// loseLink closes the link after an error, and reports LinkLost.
 func (p *Proxy) loseLink(err error) {
 	if p.link == nil {
 		return
@@ -466,7 +531,7 @@ func (p *Proxy) loseLink(err error) {
 	p.opt.Events(LinkLost{Err: err})
 }
 
-// releaseResources implements the thread's loop.
+// releaseResources closes the link and the sockets when the thread ends; see Close.
 func (p *Proxy) releaseResources() {
 	if p.link != nil {
 		p.link.close()
@@ -481,13 +546,13 @@ func (p *Proxy) releaseResources() {
 	p.closeSockets()
 }
 
-// dropRoles forgets engine and describer with all that they hold.
+// dropRoles discards the state of the primary or secondary, with all frames that it holds.
 func (p *Proxy) dropRoles() {
 	if p.sec != nil {
 		p.sec.close()
 	}
 	p.pri, p.sec = nil, nil
-	// The frames that they held go with them; the pool makes new ones.
+	// The held frames never return to the pool, so start a new pool.
 	p.pool = pool{}
 }
 
@@ -502,12 +567,13 @@ func (p *Proxy) setMode(m Mode) error {
 	return nil
 }
 
-// isThrottled says that the pool is nearly used up: frames stay in the kernel.
+// isThrottled reports whether the pool is nearly exhausted. Frames then stay in the kernel.
 func (p *Proxy) isThrottled() bool {
 	return p.pool.bigMade-len(p.pool.big) > maxBig-2*rxBatch || p.pool.smallMade-len(p.pool.small) > maxSmall-2*rxBatch
 }
 
-// callAndWait runs fn on the thread and waits for what fn hands to its argument, now or later.
+// callAndWait runs fn on the thread, and waits for the result that fn passes to reply. fn may call
+// reply at once or in a later turn.
 func (p *Proxy) callAndWait(ctx context.Context, fn func(reply func(error))) error {
 	call := func(fn func(reply func(error))) error { return p.th.callAndWait(ctx, fn) }
 	if p.direct != nil {
@@ -516,14 +582,15 @@ func (p *Proxy) callAndWait(ctx context.Context, fn func(reply func(error))) err
 	return call(func(reply func(error)) { p.runCall(fn, reply) })
 }
 
-// callAsync is call without the waiting: done is called with the outcome, on the thread, and must not block.
+// callAsync is callAndWait without the wait. It calls done with the result, on the thread, so done
+// must not block. If the proxy is closed, it calls done with ErrClosed at once.
 func (p *Proxy) callAsync(fn func(reply func(error)), done func(error)) {
 	if !p.postCall(func() { p.runCall(fn, done) }) {
 		done(ErrClosed)
 	}
 }
 
-// runCall is a turn of the thread in which fn is what there is to do.
+// runCall updates the clocks, runs fn, and sends what fn has produced.
 func (p *Proxy) runCall(fn func(reply func(error)), reply func(error)) {
 	p.nowMono, p.nowReal = p.dev.Monotonic(), p.dev.Realtime()
 	fn(reply)
@@ -536,7 +603,7 @@ func (p *Proxy) runCall(fn func(reply func(error)), reply func(error)) {
 	p.flushQueues()
 }
 
-// postCall runs fn on the thread without waiting for it. It reports whether the thread will.
+// postCall queues fn for the thread without waiting. It reports whether the thread will run it.
 func (p *Proxy) postCall(fn func()) bool {
 	if p.direct != nil {
 		fn()
@@ -545,19 +612,22 @@ func (p *Proxy) postCall(fn func()) bool {
 	return p.th.postCall(fn)
 }
 
-// Waits is how many frames with data were released since Open, and how long they had waited in sum. It costs nothing.
+// Waits returns how many frames with data were released since Open, and their total wait. It reads
+// two atomic counters and does not involve the thread.
 func (p *Proxy) Waits() (frames uint64, sum time.Duration) {
 	return p.waits.Load(), time.Duration(p.waited.Load())
 }
 
-// WarmUp is how long, at most, data waited for the secondary's guest within compare.WarmUp of a checkpoint, since it was last
-// called: an emulated guest translates its code anew then.
+// WarmUp returns the longest time that data has waited for the secondary within compare.WarmUp of a
+// checkpoint, since the last call. The secondary is slow in that period, because an emulator must
+// translate its code again.
 func (p *Proxy) WarmUp() time.Duration { return time.Duration(p.warm.Swap(0)) }
 
-// Stats returns counters; see Stats.
+// Stats returns the current statistics, or zero values if the proxy is closed.
 func (p *Proxy) Stats() Stats {
 	ch := make(chan Stats, 1)
-	delay, hold := new(loghist.Hist), new(loghist.Hist) // made here, so that the thread only copies
+	// Allocate here, so that the thread only has to copy.
+	delay, hold := new(loghist.Hist), new(loghist.Hist)
 	if !p.postCall(func() {
 		s := p.stats
 		s.Role, s.Mode = p.role.String(), p.mode.String()
@@ -594,41 +664,45 @@ func (p *Proxy) Stats() Stats {
 	}
 }
 
-// Stats counts since Open.
+// Stats holds the state of a Proxy and its counters since Open.
 type Stats struct {
-	Role, Mode     string
-	ReleasedFrames uint64
-	ReleasedBytes  uint64 // Ethernet bytes
-	Agreed         uint64 // frames released since both sides said them
-	Covered        uint64 // frames released by a checkpoint
-	Alone          uint64 // frames released by the record's authority
-	MadeAcks       uint64 // acknowledgements made of what both sides stand for
-	Mirrored       uint64 // input frames sent to, or received from, the other side
-	MirroredBytes  uint64
-	Described      uint64 // primary: frames of the secondary's guest of which its node has told
-	Unanswered     uint64 // primary: checkpoints before which output had waited long for the secondary's
-	Injected       uint64 // input frames given to the secondary's guest
-	Replayed       uint64 // of them, given again after a checkpoint
-	InputLost      uint64
-	OutputLost     uint64
-	SendErrors     uint64
-	Refused        uint64 // frames that the kernel threw away instead of sending them
-	Divergences    uint64
-	ByReason       map[string]uint64
-	LinkIn         uint64 // bytes before encryption
-	LinkOut        uint64
-	HoldP50        time.Duration // from the kernel's receipt to the release
-	HoldP99        time.Duration
-	Delay          *loghist.Hist // the same of every released frame: what clients wait for colod
-	Hold           *loghist.Hist // of frames released since both sides said them: how long the wait for the other side is
-	Budget         time.Duration
-	Rewritten      int // connections that lived through a takeover
-	Held           int // frames held now
-	Turns          uint64
-	CPU            time.Duration // of the turns, without falling asleep and waking; only with Options.CountCPU
-	// Tolerated are the uses of Options.Tolerances, in their order, in this protection; nil before the first.
+	Role           string            // the current role
+	Mode           string            // the path's current mode
+	ReleasedFrames uint64            // frames released to the network
+	ReleasedBytes  uint64            // their size, without the virtio-net headers
+	Agreed         uint64            // frames released because both guests sent them
+	Covered        uint64            // frames released by a checkpoint
+	Alone          uint64            // frames released while the VM was unprotected
+	MadeAcks       uint64            // acknowledgements that the engine made or lowered
+	Mirrored       uint64            // input frames sent to the peer, or received from it
+	MirroredBytes  uint64            // their size
+	Described      uint64            // primary: frames that the peer has described
+	Unanswered     uint64            // primary: checkpoints after a long wait for the secondary
+	Injected       uint64            // input frames injected into the secondary
+	Replayed       uint64            // input frames given to the guest a second time
+	InputLost      uint64            // input frames that the secondary did not get
+	OutputLost     uint64            // frames of the guest dropped before the proxy handled them
+	SendErrors     uint64            // socket errors, and frames dropped from a full queue
+	Refused        uint64            // frames that the kernel refused to send
+	Divergences    uint64            // divergences, each counted once
+	ByReason       map[string]uint64 // the same, by reason
+	LinkIn         uint64            // bytes received from the peer, after decryption
+	LinkOut        uint64            // bytes sent to the peer, before encryption
+	HoldP50        time.Duration     // median of Delay
+	HoldP99        time.Duration     // 99th percentile of Delay
+	Delay          *loghist.Hist     // wait of each released frame: the delay that colod adds
+	Hold           *loghist.Hist     // wait of each agreed frame: how far the secondary lags
+	Budget         time.Duration     // the current comparison timeout
+	Rewritten      int               // connections that have survived a takeover
+	Held           int               // frames that are held now
+	Turns          uint64            // turns of the thread's loop
+	// CPU is the processor time of the turns, without the cost of sleeping and waking. It is 0
+	// unless Options.CountCPU is set.
+	CPU time.Duration
+	// Tolerated counts the uses of each rule in Options.Tolerances in this session. It is nil
+	// before the first use.
 	Tolerated []compare.ToleranceStats
-	// Addresses are the lowest IP addresses that the guest has claimed, for people.
+	// Addresses are the lowest IP addresses that the guest has claimed, for display.
 	Addresses []netip.Addr
 }
 

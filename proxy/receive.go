@@ -7,7 +7,8 @@ import (
 	"colod/internal/frame"
 )
 
-// readLink handles what the peer sent. It reports whether there was anything.
+// readLink handles the messages that the peer has sent. It reports whether anything arrived or the
+// link failed.
 func (p *Proxy) readLink() bool {
 	before := p.link.bytesIn
 	more, err := p.link.fillBuffer()
@@ -28,7 +29,8 @@ func (p *Proxy) readLink() bool {
 		}
 	}
 	if p.sec != nil && p.tapTX != nil {
-		p.tapTX.flush(p) // the frames lie in the link's buffer, which the next call uses again
+		// The frames point into the link's buffer, which the next call reuses.
+		p.tapTX.flush(p)
 	}
 	if p.link != nil && err != nil {
 		p.loseLink(err)
@@ -37,7 +39,7 @@ func (p *Proxy) readLink() bool {
 	return worked || p.link != nil && p.link.bytesIn != before
 }
 
-// handleMessage handles one message of the peer.
+// handleMessage passes one message of the peer to the current role.
 func (p *Proxy) handleMessage(b []byte) error {
 	kind, body := b[0], b[1:]
 	var err error
@@ -55,7 +57,7 @@ func (p *Proxy) handleMessage(b []byte) error {
 
 var errKind = fmt.Errorf("unknown here: does the peer run another version of colod?")
 
-// handleMessage of the secondary.
+// handleMessage handles one message from the secondary.
 func (r *primary) handleMessage(p *Proxy, kind byte, body []byte) error {
 	rd := reader{b: body}
 	switch kind {
@@ -121,7 +123,7 @@ func (r *primary) handleMessage(p *Proxy, kind byte, body []byte) error {
 			break
 		}
 		if r.holding {
-			// What follows belongs to the time after our RESUME, of which we do not know yet.
+			// The next messages belong to the new epoch, which begins here only with EndCheckpoint.
 			p.linkPaused = true
 		}
 	default:
@@ -130,7 +132,7 @@ func (r *primary) handleMessage(p *Proxy, kind byte, body []byte) error {
 	return nil
 }
 
-// handleMessage of the primary.
+// handleMessage handles one message from the primary.
 func (s *secondary) handleMessage(p *Proxy, kind byte, body []byte) error {
 	rd := reader{b: body}
 	switch kind {
@@ -219,7 +221,8 @@ func (s *secondary) handleMessage(p *Proxy, kind byte, body []byte) error {
 			return err
 		}
 		if n == s.epoch && s.inCkpt {
-			// What follows belongs to the time after our guest's RESUME, of which we do not know yet.
+			// The next messages belong to the new epoch, which begins here only with the guest's
+			// RESUME.
 			p.linkPaused = true
 		}
 	case msgCkptAbort:

@@ -2,16 +2,19 @@ package proxy
 
 import "maps"
 
-// recentLimit bounds what a guest that forges addresses can make us keep and announce.
+// recentLimit bounds how many addresses a guest that forges them can make the proxy keep and
+// announce.
 const recentLimit = 1024
 
 // recent is a map that keeps at least the recentLimit keys that were put last, and at most twice as
-// many. So containers that come and go, each with a new address, never fill it for good.
+// many. So short-lived containers, each with a new address, cannot fill it permanently. New keys go
+// into now. When now is full, it replaces before.
 type recent[K, V comparable] struct{ now, before map[K]V }
 
 func newRecent[K, V comparable]() recent[K, V] { return recent[K, V]{map[K]V{}, map[K]V{}} }
 
-// put reports whether anything has changed. A copy that gets these puts has the same keys.
+// put stores a value and reports whether the map has changed. A second map that receives only the
+// puts that returned true has the same keys.
 func (r *recent[K, V]) put(key K, value V) bool {
 	was, known := r.now[key]
 	if known && was == value {
@@ -44,7 +47,7 @@ func (r *recent[K, V]) removeFunc(match func(K, V) bool) {
 	maps.DeleteFunc(r.before, match)
 }
 
-// each visits the older keys first.
+// each calls visit for every entry, those of the older generation first.
 func (r *recent[K, V]) each(visit func(K, V)) {
 	for _, m := range [...]map[K]V{r.before, r.now} {
 		for key, value := range m {

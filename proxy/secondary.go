@@ -14,72 +14,107 @@ import (
 	"colod/proxy/seqadj"
 )
 
-// secondary is the side whose guest runs along, unheard.
+// secondary is the state of a data path in roleSecondary. Its guest receives the same input as the
+// primary, but its output does not reach the network.
 type secondary struct {
+	// desc describes the guest's output to the peer, and keeps the frames for a promotion.
 	desc *compare.Describer
-	log  *inputlog.Log
-	// inherited are the offsets of connections that lived through earlier
-	// takeovers: from the primary's guest to the client.
+	// log keeps the client data that the guest may still need.
+	log *inputlog.Log
+	// inherited holds the offsets of the connections that have survived earlier takeovers. They
+	// translate from the primary's sequence space to the client's.
 	inherited map[frame.FlowKey]compare.Adjusted
 
+	// tapFD is a duplicate of QEMU's file descriptor of the tap, or -1.
 	tapFD int
 
-	epoch    uint64
-	waiter   beginWaiter
-	inCkpt   bool // between CkptBegin and our guest's RESUME
-	stopped  bool // our guest's STOP was seen, or it stood still before
-	standing bool // our guest stands still
-	// Frames of before resumeAt (the kernel's time) that come until lateUntil (monotonic) are of before the checkpoint.
-	resumeAt, lateUntil int64
-	clock               int64            // readWallOffset at CkptBegin
-	queued              []*compare.Frame // output since CkptBegin
+	// epoch is the number of the newest checkpoint that has begun here.
+	epoch uint64
+	// waiter is the pending call of AwaitBegin.
+	waiter beginWaiter
+	// inCkpt is set from msgCkptBegin until the guest's RESUME, or until the checkpoint is aborted.
+	inCkpt bool
+	// stopped is set if the guest has been paused since msgCkptBegin, or was paused already. Only
+	// then does a RESUME end the checkpoint.
+	stopped bool
+	// standing is set while the guest is paused.
+	standing bool
+	// resumeAt is the time of the RESUME that ended the last checkpoint, by the wall clock. Frames
+	// with an earlier timestamp come from the state that the checkpoint replaced.
+	resumeAt int64
+	// lateUntil is the time until which such frames are expected and dropped; see latest.
+	lateUntil int64
+	// clock is the result of readWallOffset when the last checkpoint began or ended.
+	clock int64
+	// queued is the guest's output since msgCkptBegin. It is empty unless inCkpt is set.
+	queued []*compare.Frame
 
-	// Input waits from CkptBegin on until both our guest's RESUME and the
-	// time of the primary's STOP are known.
-	inputHeld  bool
-	priStopped int64 // primary's STOP of this epoch, its clock; 0: not known yet
-	held       []heldInput
-	heldBytes  int
+	// inputHeld is set while input waits: from msgCkptBegin until both the guest's RESUME and
+	// priStopped are known.
+	inputHeld bool
+	// priStopped is the time of the primary's STOP for this checkpoint, by the primary's wall
+	// clock. It is 0 until msgCkptStopped arrives.
+	priStopped int64
+	// held is the waiting input, in order. It is empty unless inputHeld is set.
+	held []heldInput
+	// heldBytes is the size of held. Always heldBytes <= maxHeldInput.
+	heldBytes int
 
-	toTell uint64 // msgInputTold that came
-	told   uint64 // of them, those that the peer was answered about
-	void   bool   // since the last answer, input came that is not in the log
-	untold int    // bytes that came since the last answer
-	tellAt int64  // when the next answer must go; 0: none waits
+	// toTell counts the msgInputTold received on this link.
+	toTell uint64
+	// told counts those that msgLogged has answered. Always told <= toTell.
+	told uint64
+	// void is set if some of the unanswered input is not in the log.
+	void bool
+	// untold is the size of the input received since confirmLogged last answered, in bytes.
+	untold int
+	// tellAt is when the next msgLogged is due, or 0 if none is pending.
+	tellAt int64
 
-	// quiet: nobody wants to hear what the guest says in this epoch; it is kept for a promotion. Nor does the guest get input:
-	// the next checkpoint brings it. The primary tells of that one's beginning only if the epoch after it is not quiet.
-	quiet, nextQuiet bool
-	later            uint64 // such a checkpoint, while the end of an earlier one has not been seen; 0: none
+	// quiet is set in a buffered epoch. The guest's output is kept for a promotion, but not
+	// described to the peer. The guest gets no input, because the next checkpoint includes its
+	// effect. The primary announces that checkpoint only if the epoch after it is not buffered.
+	quiet bool
+	// nextQuiet is the value of the last msgBuffer, which applies from the next epoch on.
+	nextQuiet bool
+	// later is a checkpoint that was announced before an earlier, unannounced one has ended here.
+	// It is 0 if there is none. The link is paused until it can begin.
+	later uint64
 
-	taken   uint64 // engine messages of the peer
-	confirm bool   // the peer waits to hear that they were
+	// taken counts the engine messages received from the peer.
+	taken uint64
+	// confirm is set if the peer waits for a msgReceived with that count.
+	confirm bool
 
-	// keys name the flows of this epoch and of the one before.
-	keys, oldKeys map[uint32]frame.FlowKey
+	// keys maps the flow numbers of this epoch to their keys.
+	keys map[uint32]frame.FlowKey
+	// oldKeys does so for the previous epoch, whose watermarks may still arrive.
+	oldKeys map[uint32]frame.FlowKey
 }
 
+// heldInput is a client's frame that waits for the end of a checkpoint.
 type heldInput struct {
-	ktime int64 // of the primary's host
-	buf   []byte
+	ktime int64  // when the primary host received it, by that host's wall clock
+	buf   []byte // a copy of the frame
 }
 
-// maxInherited bounds the connections that lived through earlier takeovers.
+// maxInherited bounds the connections that have survived earlier takeovers.
 const maxInherited = 1 << 20
 
-// latest is how long (ns) after the guest went on a frame of before may still come, held up in the kernel between the device
-// and the socket. Later ones are told by nothing but their order: their time of day may be anything.
+// latest is how long (ns) after RESUME a frame from before the checkpoint may still arrive. The
+// kernel can delay it between the device and the socket. After this time the timestamps are
+// ignored, because the wall clock may have been set.
 const latest = int64(1e9)
 
-// clockNoise is by how much (ns) two readings of readWallOffset may differ although the clock was not set.
+// clockNoise is how much (ns) two results of readWallOffset may differ if the clock was not set.
 const clockNoise = int64(50e3)
 
 // maxHeldInput bounds the input that waits for the end of a checkpoint, in bytes.
 const maxHeldInput = 64 << 20
 
-// StartSecondary makes this node the one that runs along: the guest's input comes
-// from link and its output is described there. Nothing of it reaches the
-// network until Promote. The link and s.TapFD belong to the proxy afterwards, also on error.
+// StartSecondary makes this data path the secondary. The guest's input comes from link, and its
+// output is described on link. No output reaches the network until Promote. The proxy takes
+// ownership of link and s.TapFD, even on error.
 func (p *Proxy) StartSecondary(ctx context.Context, link *Link, s Session) error {
 	return p.callAndWait(ctx, func(reply func(error)) { reply(p.startSecondary(link, s)) })
 }
@@ -107,7 +142,7 @@ func (p *Proxy) startSecondary(link *Link, s Session) error {
 		err = p.openTapTX()
 	}
 	if err == nil {
-		err = p.openUplinkTX() // so that a promotion has nothing left that can fail
+		err = p.openUplinkTX() // now, so that it cannot fail during a promotion
 	}
 	if err != nil {
 		return fail(err)
@@ -138,11 +173,11 @@ func (s *secondary) close() {
 	}
 }
 
-// handleOutput takes a frame of the secondary's guest.
+// handleOutput drops, queues or describes a frame of the guest.
 func (s *secondary) handleOutput(p *Proxy, f *compare.Frame) {
 	switch {
 	case f.KTime < s.resumeAt && p.nowMono < s.lateUntil:
-		p.pool.put(f) // of the time before the last checkpoint
+		p.pool.put(f) // it was sent before the last checkpoint
 	case s.inCkpt:
 		s.queued = append(s.queued, f)
 	default:
@@ -150,12 +185,13 @@ func (s *secondary) handleOutput(p *Proxy, f *compare.Frame) {
 	}
 }
 
+// describeFrame passes a frame of the guest to the input log and to the describer.
 func (s *secondary) describeFrame(p *Proxy, f *compare.Frame) {
 	s.log.Guest(f.P.Key(true), &f.P)
 	s.desc.Secondary(p.nowMono, f)
 }
 
-// sendDescriptions sends what the describer has to say.
+// sendDescriptions sends the describer's results and pending confirmations to the peer.
 func (s *secondary) sendDescriptions(p *Proxy) {
 	out := s.desc.Out()
 	if p.link != nil && p.role == roleSecondary {
@@ -177,7 +213,7 @@ func (s *secondary) sendDescriptions(p *Proxy) {
 	out.Reset()
 }
 
-// handleWatermark: the primary has released output of a flow.
+// handleWatermark records how far the primary has released a flow's output.
 func (s *secondary) handleWatermark(p *Proxy, w compare.Watermark) {
 	s.desc.Watermark(w)
 	if w.Kind != frame.KindTCP {
@@ -192,11 +228,12 @@ func (s *secondary) handleWatermark(p *Proxy, w compare.Watermark) {
 	}
 }
 
-// noteLogResult notes what became of the newest input that the peer waits to hear of. It is told of each run of them that had the same
-// fate, so that one which is not in the log costs only its own client the early acknowledgement.
+// noteLogResult records whether the newest msgInputTold is in the log. Each run of inputs with the
+// same result gets its own msgLogged. So an input that is not logged delays only its own client's
+// acknowledgement.
 func (s *secondary) noteLogResult(p *Proxy, logged bool) {
 	if s.inputHeld {
-		return // all that waits has one answer
+		return // all held input is answered together
 	}
 	if before := s.toTell - 1; s.void == logged && s.told != before && p.link != nil {
 		p.link.sendLogged(before, s.void)
@@ -205,15 +242,18 @@ func (s *secondary) noteLogResult(p *Proxy, logged bool) {
 	s.void = !logged
 }
 
-// A request is mostly answered at once, and the answer acknowledges it. So the word that a request is logged waits up to tellLater (ns) for the
-// answer's descriptor. A record of its own would wake the primary's node, which would send the client an acknowledgement that it does not need.
-// From tellBytes on, input is an upload, whose speed depends on its acknowledgements.
+// A guest usually responds to a request at once, and the response acknowledges the request. So
+// msgLogged waits up to tellLater (ns) for the response's descriptor. A record of its own would
+// wake the primary host, which would send the client an unnecessary acknowledgement. Input of
+// tellBytes or more is an upload. Its speed depends on the acknowledgements, so it is confirmed at
+// once.
 const (
 	tellLater = int64(5e6)
 	tellBytes = 2 << 10
 )
 
-// confirmLogged says how much input is logged: now, or when that cannot wait any longer.
+// confirmLogged sends msgLogged for the unanswered input if now is set, or if the message cannot
+// wait any longer.
 func (s *secondary) confirmLogged(p *Proxy, now bool) {
 	if s.toTell == s.told || s.inputHeld {
 		return
@@ -225,7 +265,8 @@ func (s *secondary) confirmLogged(p *Proxy, now bool) {
 	}
 }
 
-// handleInput takes a client's frame from the primary. It reports whether the log has it now, if it belongs there.
+// handleInput delivers or holds a client's frame that the primary has mirrored. It reports whether
+// the frame is now in the log, or needs no logging.
 func (s *secondary) handleInput(p *Proxy, ktime int64, buf []byte) (logged bool) {
 	p.stats.Mirrored++
 	p.stats.MirroredBytes += uint64(len(buf))
@@ -234,7 +275,8 @@ func (s *secondary) handleInput(p *Proxy, ktime int64, buf []byte) (logged bool)
 	}
 	if s.heldBytes+len(buf) > maxHeldInput {
 		s.void = true
-		p.stats.InputLost++ // what was not delivered is seen by comparison: the guests' answers differ
+		// The comparison detects the loss, because the guests' responses will differ.
+		p.stats.InputLost++
 		return false
 	}
 	s.held = append(s.held, heldInput{ktime, append([]byte(nil), buf...)})
@@ -242,7 +284,8 @@ func (s *secondary) handleInput(p *Proxy, ktime int64, buf []byte) (logged bool)
 	return false
 }
 
-// deliverInput gives a client's frame to the guest, in the guest's own sequence space. It reports whether the log has it, if it belongs there.
+// deliverInput logs a client's frame and injects it into the guest. It reports whether the frame is
+// in the log, or needs no logging.
 func (s *secondary) deliverInput(p *Proxy, buf []byte) (logged bool) {
 	var pd frame.Parsed
 	frame.Parse(buf, &pd)
@@ -255,7 +298,8 @@ func (s *secondary) deliverInput(p *Proxy, buf []byte) (logged bool) {
 	return logged
 }
 
-// injectFrame rewrites buf in place and queues it for the tap: it must stay as it is until tapTX is flushed.
+// injectFrame rewrites buf in place into the guest's sequence space, and queues it for the tap. buf
+// must not change until tapTX is flushed.
 func (s *secondary) injectFrame(p *Proxy, key frame.FlowKey, pd *frame.Parsed, buf []byte) {
 	if s.quiet {
 		return
@@ -282,19 +326,19 @@ func (s *secondary) injectFrame(p *Proxy, key frame.FlowKey, pd *frame.Parsed, b
 	p.tapTX.add(nil, buf, nil)
 }
 
-// replayLog gives the guest again what it may not have.
+// replayLog injects the logged input that the guest may lack.
 func (s *secondary) replayLog(p *Proxy) {
 	var pd frame.Parsed
 	s.log.Replay(p.nowMono, func(buf []byte) { s.reinjectFrame(p, &pd, buf) })
 }
 
-// reinjectFrame gives the guest a frame of the log; pd is memory for it.
+// reinjectFrame injects a copy of a logged frame. It uses pd as scratch space.
 func (s *secondary) reinjectFrame(p *Proxy, pd *frame.Parsed, buf []byte) {
 	f := p.pool.get(len(buf))
 	if f == nil {
 		return
 	}
-	copy(f.Buf, buf) // the log keeps the client's space
+	copy(f.Buf, buf) // the log's copy must stay in the client's sequence space
 	frame.Parse(f.Buf, pd)
 	s.injectFrame(p, pd.Key(false), pd, f.Buf)
 	p.tapTX.flush(p)
@@ -302,7 +346,8 @@ func (s *secondary) reinjectFrame(p *Proxy, pd *frame.Parsed, buf []byte) {
 	p.pool.put(f)
 }
 
-// beginCheckpoint answers CkptBegin.
+// beginCheckpoint handles msgCkptBegin. It describes the remaining output, holds further input and
+// output, and replies with msgCkptReady.
 func (s *secondary) beginCheckpoint(p *Proxy, n uint64) {
 	p.drainTap()
 	s.sendDescriptions(p)
@@ -314,7 +359,7 @@ func (s *secondary) beginCheckpoint(p *Proxy, n uint64) {
 	s.waiter.wakeIfBegun()
 }
 
-// abortCheckpoint takes begin back.
+// abortCheckpoint undoes beginCheckpoint.
 func (s *secondary) abortCheckpoint(p *Proxy) {
 	s.inCkpt = false
 	for _, f := range s.queued {
@@ -324,8 +369,8 @@ func (s *secondary) abortCheckpoint(p *Proxy) {
 	s.releaseInput(p, 0)
 }
 
-// releaseInput ends the waiting of input. Datagrams that the primary's guest had
-// before its STOP are part of the state that ours was given.
+// releaseInput delivers the held input. It skips datagrams that arrived before since, the time of
+// the primary's STOP, because the checkpoint already includes their effect.
 func (s *secondary) releaseInput(p *Proxy, since int64) {
 	s.inputHeld = false
 	held := s.held
@@ -343,11 +388,12 @@ func (s *secondary) releaseInput(p *Proxy, since int64) {
 	p.tapTX.flush(p)
 }
 
-// endCheckpoint: our guest has loaded the checkpoint and runs as a copy of the primary's.
+// endCheckpoint begins a new epoch. The guest has loaded a checkpoint and has resumed at the given
+// time, as a copy of the primary.
 func (s *secondary) endCheckpoint(p *Proxy, at int64) {
 	told := s.inCkpt
 	if !told {
-		s.inCkpt = true // so that what comes now waits
+		s.inCkpt = true // so that drainTap queues the frames
 		s.epoch++
 	}
 	p.drainTap()
@@ -356,18 +402,20 @@ func (s *secondary) endCheckpoint(p *Proxy, at int64) {
 	if s.quiet {
 		s.desc.Untold()
 	}
-	s.quiet = s.nextQuiet || s.later != 0 // what the primary has told is of the checkpoint that waits
+	// If a checkpoint waits in later, nextQuiet applies to the epoch after that one.
+	s.quiet = s.nextQuiet || s.later != 0
 	s.desc.Reset(p.nowMono)
 	s.log.Checkpoint(p.nowMono)
 	s.oldKeys, s.keys = s.keys, make(map[uint32]frame.FlowKey)
 	if p.link != nil && told {
 		p.link.sendMark(msgCkptDone, s.epoch)
 	}
-	// Where the clock was set back in the checkpoint, nothing tells frames of before it from those of after. All of them
-	// are dropped then: one of before is of a guest that is no more, and one of after is missed, which another checkpoint heals.
+	// If the wall clock was set back during the checkpoint, timestamps cannot separate old frames
+	// from new ones. All are dropped then. An old frame comes from the replaced state, and a
+	// missing new frame only costs another checkpoint.
 	set := p.readWallOffset()-s.clock < -clockNoise
 	for _, f := range s.queued {
-		if f.KTime < at || set { // of before the checkpoint
+		if f.KTime < at || set { // it was sent before the checkpoint
 			p.pool.put(f)
 		} else {
 			s.describeFrame(p, f)
@@ -389,7 +437,7 @@ func (s *secondary) endCheckpoint(p *Proxy, at int64) {
 	}
 }
 
-// maybeReplay lets input flow again when both sides of the checkpoint are known.
+// maybeReplay lets input flow again once the guest's RESUME and the primary's STOP are both known.
 func (s *secondary) maybeReplay(p *Proxy) {
 	if !s.inputHeld || s.inCkpt || s.priStopped == 0 {
 		return
@@ -398,8 +446,8 @@ func (s *secondary) maybeReplay(p *Proxy) {
 	s.releaseInput(p, s.priStopped)
 }
 
-// SecondaryStopped says that the secondary's guest was stopped, at the time of
-// QEMU's STOP event: for the checkpoint that the primary has begun, or because nobody listens to it.
+// SecondaryStopped records QEMU's STOP event, which came at the given time. The secondary is paused
+// either for a checkpoint or during a buffered epoch.
 func (p *Proxy) SecondaryStopped(at time.Time) {
 	p.postCall(func() {
 		s := p.sec
@@ -408,8 +456,8 @@ func (p *Proxy) SecondaryStopped(at time.Time) {
 		}
 		s.standing, s.stopped = true, true
 		if s.tapFD >= 0 && (s.inCkpt || s.quiet) {
-			// Nothing in the tap's queue may reach the guest after the checkpoint:
-			// it is rewritten for what the guest was before. The log has it.
+			// Frames in the tap's queue are rewritten for the guest's old state, so they must not
+			// reach it after the checkpoint. The log still has them.
 			if _, err := afpacket.DrainTap(s.tapFD); err != nil {
 				p.log.Warn().Err(err).Msg("empty the tap's queue")
 			}
@@ -417,8 +465,8 @@ func (p *Proxy) SecondaryStopped(at time.Time) {
 	})
 }
 
-// SecondaryResumed says that the secondary's guest has loaded the checkpoint and
-// runs on, at the time of QEMU's RESUME event.
+// SecondaryResumed records QEMU's RESUME event, which came at the given time: the secondary has
+// loaded the checkpoint and runs again.
 func (p *Proxy) SecondaryResumed(at time.Time) {
 	p.postCall(func() {
 		s := p.sec
@@ -436,10 +484,10 @@ func (p *Proxy) SecondaryResumed(at time.Time) {
 	})
 }
 
-// Promote makes the secondary the speaker. The caller has won the record and
-// the guest runs on by itself. What the former speaker is not known to have
-// released is sent at once, connections are rewritten from here on to what
-// clients know, and the guest's addresses are announced.
+// Promote makes the secondary's output reach the clients. The caller must have won the ownership
+// record, and the guest must run on its own. Output that the former primary may not have released
+// is sent at once. From now on, connections are rewritten into the clients' sequence space. The
+// guest's addresses are announced.
 func (p *Proxy) Promote(ctx context.Context) error {
 	return p.callAndWait(ctx, func(reply func(error)) {
 		if p.role != roleSecondary {
@@ -452,7 +500,8 @@ func (p *Proxy) Promote(ctx context.Context) error {
 
 func (p *Proxy) promoteSecondary() error {
 	s := p.sec
-	// What the former primary's node has sent until now counts; what it may send for ever does not.
+	// Handle what the former primary has sent so far. The loop is bounded, because it may never
+	// stop sending.
 	for i := 0; i < 64 && p.link != nil && !p.linkPaused && p.readLink(); i++ {
 	}
 	if p.link != nil {
@@ -464,7 +513,7 @@ func (p *Proxy) promoteSecondary() error {
 	p.drainTap()
 	s.quiet = false
 	if s.inCkpt {
-		// The checkpoint did not reach this guest: it goes on from its own state.
+		// The checkpoint did not reach this guest, so it continues from its own state.
 		s.inCkpt = false
 		for _, f := range s.queued {
 			s.describeFrame(p, f)
@@ -480,8 +529,9 @@ func (p *Proxy) promoteSecondary() error {
 		}
 		p.tapTX.flush(p)
 	}
-	// Input that the guest has not acknowledged goes to it again: the client may have been told that it arrived. Our
-	// log is in the former primary's space, and the describer knows the way from there only until it is promoted.
+	// Inject again all input that the guest has not acknowledged, because the former primary may
+	// have acknowledged it to the client. This must precede desc.Promote: the log is in the former
+	// primary's sequence space, and Promote discards the offsets from there.
 	s.replayOwedInput(p)
 	unreleased, flows := s.desc.Promote(p.nowMono)
 	p.seqadj = seqadj.New()
@@ -491,7 +541,7 @@ func (p *Proxy) promoteSecondary() error {
 	for _, f := range flows {
 		p.seqadj.Add(p.nowMono, f)
 	}
-	// The way in is open before the first word goes out: a client may answer at once.
+	// Open the input path before the first frame leaves, because a client may respond at once.
 	if err := p.configureSoloPath(); err != nil {
 		return err
 	}

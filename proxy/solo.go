@@ -6,12 +6,13 @@ import (
 	"colod/proxy/seqadj"
 )
 
-// kernelAfter is how long (ns) a speaker that lost its peer carries its guest's frames itself before the kernel
-// does it: the change costs some milliseconds, and most often protection is back by then.
+// kernelAfter is how long (ns) the proxy keeps forwarding frames after the VM became unprotected,
+// before it returns the traffic to the kernel. The switch takes some milliseconds, and protection
+// is usually back within this time.
 const kernelAfter = int64(2e9)
 
-// Solo makes this node the speaker without a peer, by the record's authority.
-// The kernel carries the traffic, unless rewritten connections are left.
+// Solo lets the VM's traffic flow without a peer. The ownership record must allow that. The kernel
+// forwards the traffic, unless rewritten connections are left.
 func (p *Proxy) Solo(ctx context.Context) error {
 	return p.callAndWait(ctx, func(reply func(error)) {
 		switch p.role {
@@ -25,7 +26,8 @@ func (p *Proxy) Solo(ctx context.Context) error {
 				err = p.openUplinkTX()
 			}
 			if err == nil {
-				p.announceAddresses() // a guest that was not heard here before may say nothing by itself
+				// A guest that is new on this host may send nothing by itself.
+				p.announceAddresses()
 			}
 			if err == nil && p.seqadj.Len() == 0 {
 				err = p.returnToKernel()
@@ -37,14 +39,14 @@ func (p *Proxy) Solo(ctx context.Context) error {
 	})
 }
 
-// configureSoloPath sets the path of a speaker without a peer so that nothing is lost from this instant on: where the
-// proxy has carried frames it goes on to do so, and it must where connections are rewritten.
+// configureSoloPath sets the path's mode for an unprotected VM without losing a frame. If the proxy
+// has been forwarding frames, it continues. It must also do so while connections are rewritten.
 func (p *Proxy) configureSoloPath() error {
 	p.kernelAt = p.nowMono + kernelAfter
 	p.seqadj.Expire(p.nowMono)
 	rewritten := p.seqadj.Len() > 0
 	if !rewritten && p.tapRX == nil {
-		return nil // returnToKernel is all that is needed
+		return nil // returnToKernel does all that is needed
 	}
 	err := p.openTap(false)
 	if err == nil {
@@ -65,7 +67,7 @@ func (p *Proxy) configureSoloPath() error {
 	return p.setMode(Steal)
 }
 
-// returnToKernel lets the kernel carry the traffic of a speaker without a peer.
+// returnToKernel lets the kernel forward an unprotected VM's traffic, and closes the sockets.
 func (p *Proxy) returnToKernel() error {
 	if p.mode == Pass {
 		return nil
@@ -77,15 +79,16 @@ func (p *Proxy) returnToKernel() error {
 	return nil
 }
 
-// returnOutputToKernel changes to Pass. Each frame of the guest leaves once: the seam
-// tells which of those that the socket saw the kernel has carried.
+// returnOutputToKernel switches the path to Pass. Each frame of the guest leaves exactly once: the
+// seam shows which of the captured frames the kernel has also forwarded.
 func (p *Proxy) returnOutputToKernel() error {
 	if p.tapRX == nil || p.upTX == nil {
-		return p.setMode(Pass) // nothing was taken from the kernel
+		return p.setMode(Pass) // the proxy has captured nothing
 	}
 	p.upTX.flush(p)
-	// A frame that was read and sent may still be on its way to the filters, on a processor that was held up there: it
-	// must find them as they are, or the kernel carries it as well.
+	// A frame that the proxy has already read and sent may not have reached the tc filters yet, if
+	// its processor was delayed. It must still find the old filters, or the kernel would forward it
+	// too.
 	p.dev.Settle()
 	seam, err := p.dev.OpenSeam(p.opt.Uplink)
 	if err != nil {
@@ -98,12 +101,14 @@ func (p *Proxy) returnOutputToKernel() error {
 	}
 	p.dev.Settle()
 	ours := p.collectTapFrames()
-	p.dev.Settle() // what was read has left by now, if the kernel carries it
+	// After this, the frames just read have left, if the kernel forwards them.
+	p.dev.Settle()
 	if err := seam.Poll(); err != nil {
 		return err
 	}
 	if first := seam.First(); first != 0 {
-		ours = append(ours, p.collectTapFrames()...) // the first that left may have come since
+		// The first frame that the kernel forwarded may have arrived after the read above.
+		ours = append(ours, p.collectTapFrames()...)
 		i := len(ours) - 1
 		for i >= 0 && ours[i].KTime > first {
 			i--
@@ -117,12 +122,12 @@ func (p *Proxy) returnOutputToKernel() error {
 		p.releaseUnprotected(f)
 	}
 	p.upTX.flush(p)
-	// A client repeats what falls between the carriers in its direction.
+	// Input that is lost in the switch is retransmitted by the client.
 	p.readUplinkUntil(before)
 	return nil
 }
 
-// takeOutputFromKernel changes from Pass to Steal, with a new socket on the tap.
+// takeOutputFromKernel switches the path from Pass to Steal, with a new socket on the tap.
 func (p *Proxy) takeOutputFromKernel() error {
 	seam, err := p.dev.OpenSeam(p.opt.Uplink)
 	if err != nil {
@@ -132,7 +137,8 @@ func (p *Proxy) takeOutputFromKernel() error {
 	if err := p.openTap(true); err != nil {
 		return err
 	}
-	p.dev.Settle() // what the new socket has not seen is carried by the kernel before that does not carry any more
+	// Frames that the new socket has missed must pass the filters while these still forward them.
+	p.dev.Settle()
 	if err := p.setMode(Steal); err != nil {
 		return err
 	}
@@ -144,12 +150,13 @@ func (p *Proxy) takeOutputFromKernel() error {
 	return nil
 }
 
-// orphanTime is how long (ns) an orphan passes input on at most: until the other node speaks, or is lost too.
+// orphanTime is how long (ns) a data path stays in roleOrphan at most. By then the other host has
+// taken over, or has failed too.
 const orphanTime = int64(3e9)
 
-// Mute takes the voice from this node: it lost the race, or its guest is gone. A
-// primary with a link goes on mirroring what clients send here, so that the
-// other node's guest gets what is on its way while the roles change.
+// Mute blocks the guest's output, because this host has lost the ownership record or its QEMU has
+// ended. A primary with a link keeps mirroring client frames for a while. So the other host's guest
+// receives the frames that are in flight during the takeover.
 func (p *Proxy) Mute(ctx context.Context) error {
 	return p.callAndWait(ctx, func(reply func(error)) {
 		err := p.setMode(Mute)
@@ -165,7 +172,7 @@ func (p *Proxy) Mute(ctx context.Context) error {
 	})
 }
 
-// becomeOrphan keeps the link and the sight of the uplink, and nothing else.
+// becomeOrphan keeps only the link and the uplink's sockets, to forward input to the peer.
 func (p *Proxy) becomeOrphan() error {
 	if err := p.openUplinkRX(); err != nil {
 		return err
@@ -178,7 +185,8 @@ func (p *Proxy) becomeOrphan() error {
 	return nil
 }
 
-// becomeMuted ends everything but the thread.
+// becomeMuted closes the link and the sockets, and drops the state of the role. The thread keeps
+// running.
 func (p *Proxy) becomeMuted() {
 	if p.link != nil {
 		p.stats.addLink(p.link)

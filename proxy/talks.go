@@ -2,26 +2,31 @@ package proxy
 
 import "colod/internal/frame"
 
-// talking is what was heard of the guest in a buffered epoch. Who decides when the next checkpoint comes is told once of each kind.
+// talking records the guest's traffic in a buffered epoch. The scheduler of checkpoints gets one
+// Talks event per epoch for each direction.
 type talking struct {
-	told  Talks // in the present epoch
-	later Talks // during the checkpoint under way: it belongs to the epoch behind it, or did the checkpoint no harm
+	// told is the traffic that was already reported in this epoch.
+	told Talks
+	// later is the traffic seen during the running checkpoint. It is reported in the next epoch:
+	// either it belongs there, or the extra report is harmless.
+	later Talks
 }
 
-// noteOutput takes a frame of the guest.
+// noteOutput records that the guest has sent a frame.
 func (r *primary) noteOutput(p *Proxy) {
 	if !r.talking.told.Sent {
 		r.reportActivity(p, Talks{Sent: true})
 	}
 }
 
-// noteInput takes a frame for the guest. What is for everybody is not for the guest.
+// noteInput records that the guest has received a frame. Broadcast and multicast do not count.
 func (r *primary) noteInput(p *Proxy, buf []byte) {
 	if !r.talking.told.Heard && len(buf) > frame.VnetLen && buf[frame.VnetLen]&1 == 0 {
 		r.reportActivity(p, Talks{Heard: true})
 	}
 }
 
+// reportActivity emits a Talks event in a buffered epoch, or defers it during a checkpoint.
 func (r *primary) reportActivity(p *Proxy, now Talks) {
 	t := &r.talking
 	if r.holding {
@@ -35,7 +40,7 @@ func (r *primary) reportActivity(p *Proxy, now Talks) {
 	p.opt.Events(now)
 }
 
-// resetActivity begins one, after a checkpoint.
+// resetActivity starts a new epoch's record, and reports the traffic seen during the checkpoint.
 func (r *primary) resetActivity(p *Proxy) {
 	later := r.talking.later
 	r.talking = talking{}

@@ -15,15 +15,14 @@ import (
 // ErrClosed is returned by every call on a closed Proxy.
 var ErrClosed = errors.New("proxy is closed")
 
-// thread is the one goroutine that owns a pair's data path, with a queue of
-// calls that other goroutines want carried out on it.
+// thread is the goroutine that owns a data path, with a queue of calls from other goroutines.
 type thread struct {
-	set    *pollset.Set
-	calls  *pollset.Calls
-	counts bool // of the processor time that its turns take
-	turns  atomic.Uint64
-	cpu    atomic.Int64 // ns
-	done   chan struct{}
+	set    *pollset.Set   // the file descriptors that the loop waits for
+	calls  *pollset.Calls // functions that are queued to run on the thread
+	counts bool           // measure cpu; see Options.CountCPU
+	turns  atomic.Uint64  // completed turns of the loop
+	cpu    atomic.Int64   // processor time of these turns, in ns
+	done   chan struct{}  // closed when the goroutine has ended
 }
 
 func newThread(counts bool) (*thread, error) {
@@ -42,8 +41,8 @@ func newThread(counts bool) (*thread, error) {
 // postCall queues fn for the thread. It reports whether the thread will run it.
 func (t *thread) postCall(fn func()) bool { return t.calls.Post(fn) }
 
-// callAndWait runs fn on the thread and waits for the error that fn hands to its
-// argument, now or later.
+// callAndWait runs fn on the thread, and waits for the result that fn passes to reply. fn may call
+// reply at once or in a later turn.
 func (t *thread) callAndWait(ctx context.Context, fn func(reply func(error))) error {
 	ch := make(chan error, 1)
 	if !t.postCall(func() {
@@ -71,14 +70,16 @@ func (t *thread) callAndWait(ctx context.Context, fn func(reply func(error))) er
 	}
 }
 
-// close makes the thread refuse further calls and end. It may be called again.
+// close makes the thread refuse further calls and end. It may be called more than once.
 func (t *thread) close() { t.calls.Close() }
 
-// runLoop turns the loop until close.
+// runLoop runs the loop until close is called.
 func (t *thread) runLoop(loop interface {
-	// watch adds what to wait for, and says for how long (0: not at all).
+	// preparePoll adds the file descriptors to wait for, and returns the longest time to wait. 0
+	// means not to wait.
 	preparePoll(set *pollset.Set) time.Duration
-	// turn does the work that is there; what the set has looked at and not found ready need not be asked.
+	// runTurn does the pending work. It may skip file descriptors that the set has polled and not
+	// found ready.
 	runTurn(set *pollset.Set)
 	releaseResources()
 }) {
@@ -89,11 +90,11 @@ func (t *thread) runLoop(loop interface {
 		set.Clear()
 		t.calls.Watch(set)
 		if err := set.Wait(loop.preparePoll(set)); err != nil {
-			panic(fmt.Sprintf("proxy: %v", err)) // a descriptor of ours is bad: a bug
+			panic(fmt.Sprintf("proxy: %v", err)) // a bad file descriptor is a bug
 		}
 		var began time.Duration
 		if t.counts {
-			runtime.LockOSThread() // the clock is that of one thread
+			runtime.LockOSThread() // the clock counts the time of one OS thread
 			began = osthread.Time()
 		}
 		if !t.calls.Run(set) {
@@ -107,15 +108,16 @@ func (t *thread) runLoop(loop interface {
 		}
 	}
 	loop.releaseResources()
-	t.calls.End() // whose callers learn of the end from done
+	t.calls.End() // waiting callers see the end through done
 }
 
-// started is the origin of monotonic.
+// started is the reference time of readMonotonic.
 var started = time.Now()
 
-// readMonotonic is the time that the engines count in: nanoseconds of the monotonic clock, from an hour before the
-// process began, so that it is never 0.
+// readMonotonic returns the engine's time: nanoseconds of the monotonic clock, counted from an hour
+// before the process began, so that it is never 0.
 func readMonotonic() int64 { return int64(time.Since(started) + time.Hour) }
 
-// readRealtime is the clock of the kernel's frame timestamps and of QEMU's events, ns.
+// readRealtime returns the wall clock's time in ns. The kernel's frame timestamps and QEMU's events
+// use this clock.
 func readRealtime() int64 { return time.Now().UnixNano() }

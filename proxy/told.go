@@ -7,21 +7,21 @@ import (
 	"colod/proxy/inputlog"
 )
 
-// toLog remembers, on the primary, which client bytes are on their way to the input log of the other side: clients may be
-// told that they arrived when that has them.
+// toLog tracks, on the primary, the client data that is in flight to the secondary's input log. The
+// data may be acknowledged to the client once that log has it.
 type toLog struct {
-	q    []toldInput
-	head int
-	done uint64 // answered, since the link began
+	q    []toldInput // one entry per msgInputTold, in order
+	head int         // index of the first unanswered entry; head <= len(q)
+	done uint64      // entries that the peer has answered since the link began
 }
 
-// toldInput is a range of a client's stream.
+// toldInput is the range [seq, end) of a client's stream.
 type toldInput struct {
 	key      frame.FlowKey
 	seq, end frame.Num
 }
 
-// noteSent notes input that was put on the link as msgInputTold.
+// noteSent records a segment that was sent as msgInputTold.
 func (t *toLog) noteSent(p *frame.Parsed) {
 	if t.head > 1024 && t.head > len(t.q)/2 {
 		t.q = t.q[:copy(t.q, t.q[t.head:])]
@@ -30,8 +30,8 @@ func (t *toLog) noteSent(p *frame.Parsed) {
 	t.q = append(t.q, toldInput{p.Key(false), p.Seq, p.SegEnd()})
 }
 
-// confirmUpTo takes the other side's word that it has dealt with the first n, and gives out those that it had not before;
-// ranges that follow each other are given as one.
+// confirmUpTo handles the peer's answer for the first n inputs. It calls give for those that were
+// not answered before, and merges adjacent ranges.
 func (t *toLog) confirmUpTo(n uint64, give func(*toldInput)) error {
 	if n < t.done || n-t.done > uint64(len(t.q)-t.head) {
 		return fmt.Errorf("%d inputs are said to be logged, of %d sent", n, t.done+uint64(len(t.q)-t.head))
@@ -58,19 +58,20 @@ func (t *toLog) confirmUpTo(n uint64, give func(*toldInput)) error {
 	return nil
 }
 
-// owed is input that clients were told to have arrived when this node's guest was the secondary: after a takeover
-// nobody but this node can give it to the guest.
+// owed is input that was acknowledged to clients while this host had the secondary, and that the
+// guest has not acknowledged. After a takeover, only this host can deliver it.
 type owed struct {
-	log   *inputlog.Log
-	since int64
+	log   *inputlog.Log // the former secondary's log, in the guest's sequence space
+	since int64         // when the takeover happened
 }
 
-// owedLongest is how long (ns) protection waits for a guest to take what it is owed. A guest that has closed a connection
-// without a word takes nothing more of it.
+// owedLongest is how long (ns) after a takeover the first checkpoint waits for the guest to accept
+// owed input. A guest that has dropped a connection without a reset never accepts it.
 const owedLongest = int64(20e9)
 
-// replayOwedInput gives the guest all input that it has not acknowledged, rewritten for good into its own space, and remembers what
-// of it clients were told of.
+// replayOwedInput injects all input that the guest has not acknowledged, and rewrites the log's
+// frames permanently into the guest's sequence space. It sets Proxy.owed if any such input remains,
+// because clients may have had it acknowledged.
 func (s *secondary) replayOwedInput(p *Proxy) {
 	var pd frame.Parsed
 	s.log.Promoted()
@@ -85,7 +86,8 @@ func (s *secondary) replayOwedInput(p *Proxy) {
 	}
 }
 
-// retransmitInput gives the guest what nobody else will send: on a secondary what the log says, after a takeover what is owed.
+// retransmitInput injects again the input that no client will retransmit: on a secondary from the
+// log, and after a takeover from Proxy.owed.
 func (p *Proxy) retransmitInput() {
 	if s := p.sec; s != nil && p.role == roleSecondary && !s.inCkpt && !s.inputHeld && s.log.Bytes() > 0 {
 		var pd frame.Parsed

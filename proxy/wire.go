@@ -9,40 +9,42 @@ import (
 	"colod/internal/frame"
 )
 
-// Kinds of message on the net link. A message is its length (4 bytes, the kind
-// counted), its kind (1 byte) and fields in network byte order.
+// The kinds of message on the link. A message consists of its length (4 bytes, counting the kind),
+// its kind (1 byte), and fields in network byte order. The comments list the fields.
 const (
 	// From the primary.
 	msgInput        byte = 1  // ktime, frame with virtio-net header
-	msgAnnounce     byte = 2  // see appendAnnounce
+	msgAnnounce     byte = 2  // see sendEngineMessage
 	msgAsk          byte = 3  // flow, seq, len, index, id
-	msgAskRaw       byte = 4  // the same
+	msgAskRaw       byte = 4  // as msgAsk
 	msgWatermark    byte = 5  // see sendEngineMessage
 	msgCkptBegin    byte = 6  // n
-	msgCkptStopped  byte = 7  // n, time of the primary's STOP by its clock
-	msgCkptEnd      byte = 8  // n: what follows is of epoch n
+	msgCkptStopped  byte = 7  // n, wall clock time of the primary's STOP
+	msgCkptEnd      byte = 8  // n: later messages belong to epoch n
 	msgCkptAbort    byte = 9  // n
-	msgAdjusted     byte = 10 // key, seqOff, tsOff: from the primary's guest to the client
+	msgAdjusted     byte = 10 // key, seqOff, tsOff: from the primary's space to the client's
 	msgAdjustedGone byte = 11 // key: that connection has ended
-	msgBuffer       byte = 13 // 0 or 1: in the epochs that begin with the next checkpoints, only checkpoints release
-	msgInputTold    byte = 12 // as msgInput: the sender wants to hear when it is logged
-	msgAddress      byte = 14 // MAC, tags, IP, flags: see addressChange. Only after offersAddresses
+	msgBuffer       byte = 13 // 0 or 1: whether the next epochs are buffered
+	msgInputTold    byte = 12 // as msgInput, and to be answered by msgLogged
+	msgAddress      byte = 14 // MAC, tags, IP, flags: see addressChange and offersAddresses
 	// From the secondary.
 	msgFlowDef    byte = 32 // id, key
 	msgDescriptor byte = 33 // see appendDescriptor
 	msgRaw        byte = 34 // id, flow, seq, data
-	msgReceived   byte = 35 // n: engine messages up to number n have been taken
+	msgReceived   byte = 35 // n: the first n engine messages have arrived
 	msgCkptReady  byte = 36 // n
-	msgCkptDone   byte = 37 // n: what follows is of epoch n
-	msgLogged     byte = 38 // n: msgInputTold up to number n are in the input log; 0 or 1: some of them are not, so none counts
+	msgCkptDone   byte = 37 // n: later messages belong to epoch n
+	msgLogged     byte = 38 // n, void: see sendLogged
 )
 
 var errShort = errors.New("message too short")
 
-// maxDigests bounds the digests of one descriptor: a 64 KiB segment in pieces of 536 bytes, the least MSS of IPv4
-// (RFC 9293 section 3.7.1), rounded up.
+// maxDigests bounds the digests of one descriptor. It is a 64 KiB segment in pieces of 536 bytes,
+// the least MSS of IPv4 (RFC 9293 section 3.7.1), rounded up.
 const maxDigests = 128
 
+// sendMark writes a message whose only field is n. Like all send methods, it leaves the actual
+// sending to flush.
 func (l *Link) sendMark(kind byte, n uint64) {
 	at := l.beginMessage(kind)
 	l.plain = binary.BigEndian.AppendUint64(l.plain, n)
@@ -56,7 +58,8 @@ func (l *Link) sendTimedMark(kind byte, n uint64, t int64) {
 	l.endMessage(at)
 }
 
-// sendLogged tells how many of the msgInputTold of this link have been logged.
+// sendLogged answers the msgInputTold of this link up to number n. The newly answered ones are in
+// the input log, unless void is set: then some are missing, and none of them counts as logged.
 func (l *Link) sendLogged(n uint64, void bool) {
 	at := l.beginMessage(msgLogged)
 	l.plain = binary.BigEndian.AppendUint64(l.plain, n)
@@ -64,7 +67,7 @@ func (l *Link) sendLogged(n uint64, void bool) {
 	l.endMessage(at)
 }
 
-// sendBufferMode tells what the next epochs are like.
+// sendBufferMode writes whether the next epochs are buffered.
 func (l *Link) sendBufferMode(on bool) {
 	at := l.beginMessage(msgBuffer)
 	l.plain = append(l.plain, packFlags(on))
@@ -110,7 +113,7 @@ func (r *reader) readAddress() (c addressChange) {
 	return c
 }
 
-// sendEngineMessage writes a message of the comparing engine.
+// sendEngineMessage writes a message of the engine.
 func (l *Link) sendEngineMessage(m *compare.Message) {
 	be := binary.BigEndian
 	switch m.Kind {
@@ -145,19 +148,20 @@ func (l *Link) sendEngineMessage(m *compare.Message) {
 			b = be.AppendUint32(b, uint32(w.Ack))
 			b = be.AppendUint32(b, w.TSVal)
 			l.plain = append(b, packFlags(w.Known))
-			// After a loss of this node the other one counts all that it has logged as acknowledged, and repeats
-			// what it does not know to be released, as TCP may.
+			// A TCP watermark may wait. If this host fails, the peer treats all logged input as
+			// acknowledged. It also repeats the output that may not have been released, which TCP
+			// allows.
 			l.endDelayableMessage(at)
 			return
 		}
 		b = be.AppendUint64(b, w.Next)
 		b = be.AppendUint64(b, w.From)
 		l.plain = be.AppendUint64(b, w.Mask)
-		l.endMessage(at) // a datagram would be said twice
+		l.endMessage(at) // without it, a takeover would send the datagram twice
 	}
 }
 
-// sendDescriptions writes what the describer has to say.
+// sendDescriptions writes the describer's results.
 func (l *Link) sendDescriptions(out *compare.DescOut) {
 	be := binary.BigEndian
 	for i := range out.FlowDefs {
@@ -182,6 +186,7 @@ func (l *Link) sendDescriptions(out *compare.DescOut) {
 	}
 }
 
+// packFlags returns a byte in which bit i is bits[i].
 func packFlags(bits ...bool) (b byte) {
 	for i, on := range bits {
 		if on {
@@ -202,9 +207,10 @@ func appendKey(b []byte, k *frame.FlowKey) []byte {
 	return be.AppendUint32(b, k.VLAN)
 }
 
-// reader takes fields off a message. After the first that is missing, all are zero and err is set.
+// reader parses the fields of a message. Once a field is missing, err is set and all further fields
+// are zero.
 type reader struct {
-	b   []byte
+	b   []byte // the unread bytes
 	err error
 }
 
@@ -246,7 +252,7 @@ func (r *reader) readUint64() uint64 {
 	return 0
 }
 
-// checkEnd returns the error of the fields taken, or complains of bytes that are left.
+// checkEnd returns an error if a field was missing or if bytes are left.
 func (r *reader) checkEnd() error {
 	if r.err == nil && len(r.b) != 0 {
 		return fmt.Errorf("%d bytes too many", len(r.b))
@@ -271,11 +277,11 @@ const (
 	descSACKPerm
 	descSYN // the options of a SYN follow
 	descDatagram
-	descReply // a reply to an Ask: ranges and digests only
+	descReply // not used: the kind shows that a descriptor is a reply
 )
 
-// appendDescriptor writes d: kind, bits, flow, epoch, then what the kind and the bits say. An ordinary segment
-// with one digest takes 56 bytes, an acknowledgement 36.
+// appendDescriptor appends d: kind, bits, flow and epoch, then the fields that the kind and the
+// bits call for. An ordinary segment with one digest takes 56 bytes, and an acknowledgement 36.
 func appendDescriptor(b []byte, d *compare.Descriptor) []byte {
 	be := binary.BigEndian
 	bits := packFlags(d.HasTS, d.Pure, d.Mapped, d.SACKPerm)
@@ -328,7 +334,8 @@ func appendDescriptor(b []byte, d *compare.Descriptor) []byte {
 	return b
 }
 
-// parseDescriptor reads what appendDescriptor wrote. digests is memory for the digests.
+// parseDescriptor parses the output of appendDescriptor. It appends the digests to digests, which
+// then backs d.Digests.
 func parseDescriptor(b []byte, d *compare.Descriptor, digests [][compare.DigestLen]byte) error {
 	r := reader{b: b}
 	*d = compare.Descriptor{Kind: compare.DescriptorKind(r.readUint8())}

@@ -7,11 +7,11 @@ import (
 	"colod/coordinator/metrics"
 )
 
-// partKinds are the kinds of supervised parts, as the metrics name them.
+// partKinds are the kinds of supervised part, as the metrics name them.
 var partKinds = []string{PartAPI, PartArbiter, "arbiter-part", PartCertificate, "guest", "heartbeats", PartListen, PartLoop, "network", "node", PartNotify, "output", "path", PartProxy, PartStateDir, PartStorage, "vm"}
 
-// classifyPart is the kind of a part: the last word of pair/NAME/vm, node or path of
-// node/NAME/..., arbiter or arbiter-part of arbiter/..., else its name.
+// classifyPart returns the kind of a part. That is the last element for pair/NAME/PART, "path" for
+// node/NAME/PATH, "arbiter-part" for arbiter/NAME, and otherwise the first element.
 func classifyPart(part string) string {
 	words := strings.Split(part, "/")
 	switch {
@@ -25,17 +25,17 @@ func classifyPart(part string) string {
 	return words[0]
 }
 
-// Restarted counts that the process of the heartbeats was started again.
+// Restarted counts a restart of the heartbeat process.
 func (s *Supervisor) Restarted() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.restarts++
 }
 
-// Sample is what the metrics tell of the supervision.
+// Sample returns the metrics of the supervision.
 func (s *Supervisor) Sample() metrics.Supervision {
 	if s == nil {
-		return metrics.Supervision{} // nobody watches
+		return metrics.Supervision{} // supervision is off
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

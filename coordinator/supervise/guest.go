@@ -16,34 +16,35 @@ import (
 	"colod/qmp"
 )
 
-// guestBite is how long the bite of a guest's watchdog device is shown.
+// guestBite is how long Look reports that the guest's watchdog has expired.
 const guestBite = time.Minute
 
-// maxAgentReply bounds what is read of a guest agent.
+// maxAgentReply bounds one line from a guest agent, in bytes.
 const maxAgentReply = 64 << 10
 
-// GuestWatch is what is known of the guest inside of the VM: how often it was
-// started, whether its watchdog device has bitten of late, and whether its agent
-// answers. Both copies of a guest
-// do the same, so that nothing can be failed over to: it is told.
+// GuestWatch tracks the guest operating system: how often it has booted, and whether its watchdog
+// device has expired recently. A failover cannot fix a guest that hangs, because both copies behave
+// the same. So such a problem is only reported.
 type GuestWatch struct {
-	Boots atomic.Uint64 // starts and resets of the guest, since colod runs
+	Boots atomic.Uint64 // starts and resets of the guest since colod started
 
-	mu     sync.Mutex
-	bitten time.Time
-	action string // what QEMU did
+	mu     sync.Mutex // guards the fields below
+	bitten time.Time  // when the watchdog last expired; zero if it never has
+	action string     // what QEMU did then
 }
 
-// Bite takes QEMU's WATCHDOG event: the guest did not feed its watchdog device.
+// Bite records QEMU's WATCHDOG event, which means that the guest did not feed its watchdog device.
+// It returns the action that QEMU took.
 func (w *GuestWatch) Bite(e qmp.Event) (action string) {
 	var d struct{ Action string }
-	_ = json.Unmarshal(e.Data, &d) // an unreadable one is no action
+	_ = json.Unmarshal(e.Data, &d) // an unreadable event has no action
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.bitten, w.action = time.Now(), d.Action
 	return d.Action
 }
 
+// Look returns an error if the guest's watchdog has expired within the last minute.
 func (w *GuestWatch) Look() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -53,9 +54,9 @@ func (w *GuestWatch) Look() error {
 	return fmt.Errorf("the guest's watchdog device has bitten %s ago; QEMU's action is %q", time.Since(w.bitten).Round(time.Second), w.action)
 }
 
-// AskAgent asks a QEMU guest agent on a unix socket for a sign of life: guest-sync
-// (qga/qapi-schema.json), which gives back a number, behind what the agent may still have
-// had to say to somebody else.
+// AskAgent checks that the QEMU guest agent on a unix socket responds. It sends guest-sync
+// (qga/qapi-schema.json), which echoes a number. Replies that were meant for an earlier client may
+// come first, and are skipped.
 func AskAgent(ctx context.Context, path string) error {
 	conn, err := (&net.Dialer{}).DialContext(ctx, "unix", path)
 	if err != nil {

@@ -5,76 +5,84 @@ import (
 	"time"
 )
 
-// HangLook is how often a VM is looked at.
+// HangLook is the interval at which a VM is checked.
 const HangLook = 200 * time.Millisecond
 
-// Silence of a VM after which it hangs. A process that was stopped by a signal
-// does nothing for sure. Any other one is given twice as long: when the other
-// node's VM was stopped, this one may wait for it inside of QEMU, and that node
-// is to find it first.
+// How long a VM must be unresponsive to count as hung. A process that was stopped by a signal
+// certainly does nothing. Any other gets twice as long: it may be waiting inside QEMU for a stopped
+// VM on the other host, and that host should detect its own VM first.
 const (
 	hangStopped = 2 * time.Second
 	hangAfter   = 4 * time.Second
 )
 
-// Time without an answer of the other node's disk after which it is of no use. If everything waits for it, that is less than a checkpoint may
-// take, so that the disk is named. Else it is what Linux guests allow a SCSI disk (SD_TIMEOUT in drivers/scsi/sd.h).
+// How long the other host's disk may leave a request unanswered before it counts as failed.
+// diskPause applies if the whole VM waits for it. It is shorter than a checkpoint may take, so that
+// the disk is named as the cause. Otherwise diskAfter applies, which is Linux's timeout for a SCSI
+// disk (SD_TIMEOUT in drivers/scsi/sd.h).
 const (
 	diskPause = 8 * time.Second
 	diskAfter = 30 * time.Second
 )
 
-// vitals are what one look at a VM shows. CPU, Stopped and Runnable are only known without an answer.
+// vitals is the result of one check of a VM. CPU, Stopped and Runnable are read only if the monitor
+// has not responded.
 type vitals struct {
-	Answered bool   // its monitor has answered since the last look
-	CPU      uint64 // time on a processor of all its threads, ns; any unit will do, as only changes count
+	Answered bool   // the monitor has responded since the last check
+	CPU      uint64 // processor time of all threads, in any unit: only changes count
 	Stopped  bool   // the process is stopped, by a signal or a debugger
-	Runnable bool   // one of its threads has, or waits for, a processor
-	Waits    bool   // it may be waiting for the other node's VM, in a checkpoint
+	Runnable bool   // a thread is running, or waits for a processor
+	Waits    bool   // it may be waiting for the other host's VM, in a checkpoint
 	Awaits
 }
 
-// Awaits are what a VM may wait for of the other node's disk.
+// Awaits describes how a VM depends on the other host's disk at the moment.
 type Awaits struct {
-	Request uint64 // number of the oldest request to it without an answer; 0: there is none
-	Pause   bool   // the guest is to be paused, as for a checkpoint: both VMs finish all requests first
-	Copying bool   // the guest's memory is being copied: QEMU on the other node also takes requests late then
+	// Request is the number of the oldest unanswered request to that disk, or 0.
+	Request uint64
+	// Pause is set while the guest is being paused, as for a checkpoint. Both VMs must finish all
+	// requests first.
+	Pause bool
+	// Copying is set while the guest's memory is copied. The other host's QEMU is slow to handle
+	// requests then.
+	Copying bool
 }
 
-// Blame says what a VM hangs by.
+// Blame is the cause of a VM's hang.
 type Blame uint8
 
-// What there is to blame.
+// The causes.
 const (
-	Nothing   Blame = iota // it does not hang
-	ThisVM                 // itself, or the disk of this node
-	OtherDisk              // the other node's disk: this VM goes on without it
+	Nothing   Blame = iota // the VM does not hang
+	ThisVM                 // the VM itself, or this host's disk
+	OtherDisk              // the other host's disk, so this VM must continue without it
 )
 
-// HangJudge decides from looks whether a VM hangs: its monitor is silent, its
-// process uses no processor, and it does not merely wait for the other node.
-// All of it has to be so for the whole time; it is not enough that one of them
-// is. The judge is pure. Time counts only as far as this process was awake.
+// HangJudge decides from periodic checks whether a VM hangs. That is so if its monitor does not
+// respond, its process uses no processor time, and it is not just waiting for the other host. All
+// three must hold for the whole period.
+//
+// The judge is pure. Each check adds at most 2*HangLook to its durations, so a pause of colod
+// itself is not held against the VM.
 type HangJudge struct {
-	began  bool
-	looked time.Duration
-	cpu    uint64
+	began  bool          // Look was called before
+	looked time.Duration // the time of the last call
+	cpu    uint64        // vitals.CPU at the last call
 
-	silent  time.Duration // without an answer
-	still   time.Duration // and without the use of a processor, or a wait for the other node
-	stopped time.Duration
+	silent  time.Duration // how long the monitor has not responded
+	still   time.Duration // how long the VM has also been idle, and not in a checkpoint; <= silent
+	stopped time.Duration // how long its process has also been stopped; <= silent
 
-	request uint64        // the oldest one to the other node's disk
-	owed    time.Duration // how long it has had no answer
-	pausing time.Duration
+	request uint64        // the oldest unanswered request to the other host's disk, or 0
+	owed    time.Duration // how long that request has been the oldest
+	pausing time.Duration // how long Awaits.Pause has been set
 }
 
-// Look takes what a look has shown, and says whom to blame if the VM hangs;
-// reason also tells of a silence that may become one.
+// Look takes the result of a check, and returns the cause if the VM hangs. With Nothing, a reason
+// that is not empty describes a delay that may become a hang.
 //
-// Every write goes to the disks of both nodes, and QEMU waits for all of them
-// with its main lock held when it stops the guest. So a VM that waits for the
-// other node's disk looks as one that hangs.
+// Every write goes to the disks of both hosts. When QEMU pauses the guest, it waits for all writes
+// with its main lock held. So a VM that waits for the other host's disk looks like one that hangs.
 func (j *HangJudge) Look(now time.Duration, v vitals) (reason string, by Blame) {
 	step := min(max(now-j.looked, 0), 2*HangLook)
 	j.looked = now
@@ -129,44 +137,47 @@ const (
 	deafCheckpoints = 5
 	deafTime        = 3 * time.Second
 
-	// Where checkpoint.max_pause makes the interval shorter than the hold, no checkpoint is caused by
-	// silence. The secondary then had less time for each answer, so it gets more chances.
+	// If checkpoint.max_pause makes the interval shorter than the comparison timeout, no checkpoint
+	// is caused by a timeout. The secondary then had less time for each response, so it gets more
+	// chances.
 	deafUnanswered     = 10
 	deafUnansweredTime = 10 * time.Second
 
-	// deafBoot is how long after its start a guest counts as booting. It says a few
-	// frames then, at times that follow from how fast it gets there: the copy may be
-	// behind with each of them, and every checkpoint for that puts it off again.
+	// deafBoot is how long a guest counts as booting after its start. It then sends a few frames,
+	// at times that depend on its speed. The secondary may be late with each of them, and every
+	// resulting checkpoint delays it again.
 	deafBoot = time.Minute
 )
 
-// Outputs are what one look at a protected speaker's data path shows. Numbers
-// count from an arbitrary start.
+// Outputs holds the counters of a protected primary's data path at one check. They count from an
+// arbitrary start.
 type Outputs struct {
-	Session  string // what they are of; another one begins anew
-	Boots    uint64 // starts and resets of the guest here
-	Silences uint64 // checkpoints since the secondary's guest did not say what the primary's said
-	Heard    uint64 // frames that the secondary's guest said
-	Said     uint64 // frames of the primary's guest that were let out
+	Session  string // the session that they belong to; "" if there is none
+	Boots    uint64 // starts and resets of the guest on this host
+	Silences uint64 // checkpoints because the secondary did not match the primary's output
+	Heard    uint64 // frames that the secondary has sent
+	Said     uint64 // frames of the primary that were released
 
-	// Unanswered counts checkpoints of any cause before which output had waited long for the secondary's.
+	// Unanswered counts the checkpoints, of any cause, before which output had waited long for the
+	// secondary.
 	Unanswered uint64
 }
 
-// DeafJudge decides whether the secondary's guest has gone dumb: several
-// checkpoints in a row were taken since it did not say what the primary's said,
-// and after none of them it said anything at all, while the primary's went on.
-// Checkpoints of other causes count too, more slowly, if output had waited before them.
-// While the guest boots nothing is decided. It is pure.
+// DeafJudge decides whether the secondary has stopped sending. That is so if several checkpoints in
+// a row were caused by its missing output, and it has sent nothing after any of them, while the
+// primary kept sending. Checkpoints of other causes also count if output had waited before them,
+// but more of them are needed. Nothing is decided while the guest boots. The judge is pure.
 type DeafJudge struct {
-	last   Outputs
-	row    uint64        // of Silences
-	waits  uint64        // the same of Unanswered
-	since  time.Duration // of the first silence of the row
-	said   uint64        // then
-	booted time.Duration // until then the guest counts as booting
+	last   Outputs       // the counters at the last call of Look
+	row    uint64        // growth of Silences since the secondary last sent a frame
+	waits  uint64        // growth of Unanswered since then
+	since  time.Duration // when the first of these checkpoints was seen
+	said   uint64        // Outputs.Said just before that
+	booted time.Duration // the time until which the guest counts as booting
 }
 
+// Look takes the counters at a check, and reports whether the secondary has stopped sending.
+// Otherwise, a reason that is not empty describes a suspicion.
 func (j *DeafJudge) Look(now time.Duration, o Outputs) (reason string, deaf bool) {
 	last := j.last
 	j.last = o

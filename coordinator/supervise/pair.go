@@ -7,38 +7,47 @@ import (
 	"time"
 )
 
-// PairOptions are what the supervision of a pair asks, and whom it tells.
+// PairOptions holds the probes and the callback for the supervision of one VM.
 type PairOptions struct {
-	Pair       string
-	Loop, Data func()                      // go once through the pair's loop and its data path, which may hang
-	Looks      func(context.Context) error // at the guest that clients reach
-	Network    func() error                // looks at the guest's paths
-	Outputs    func() []CardOutputs
-	Deaf       func(reason string) // the secondary's guest says nothing any more
+	// Pair is the name of the VM.
+	Pair string
+	// Loop makes one round trip through the VM's event loop. It blocks if the loop hangs.
+	Loop func()
+	// Data does the same for the data path.
+	Data func()
+	// Looks checks the guest that the clients reach.
+	Looks func(context.Context) error
+	// Network checks the guest's network paths.
+	Network func() error
+	// Outputs returns the counters of each network card, always in the same order.
+	Outputs func() []CardOutputs
+	// Deaf is called if the secondary has stopped sending.
+	Deaf func(reason string)
 }
 
-// CardOutputs are what the guests of a pair say on one network card.
+// CardOutputs holds the counters of one network card.
 type CardOutputs struct {
-	Card string // "" for the only one
+	Card string // the card's name; "" if the VM has only one
 	Outputs
 }
 
-// Pair watches one pair.
+// Pair supervises one VM.
 type Pair struct {
 	PairOptions
-	Guest GuestWatch
+	Guest GuestWatch // the state of the guest operating system
 
-	by         *Supervisor // nil: nobody watches
-	loop, data question
-	judges     []DeafJudge // by network card
-	start      time.Time   // of their time
-	ends       []func()
+	by     *Supervisor // nil if supervision is off
+	loop   question    // the running call of Loop
+	data   question    // the running call of Data
+	judges []DeafJudge // one for each network card
+	start  time.Time   // the origin of the judges' time; zero before the first check
+	ends   []func()    // the functions that end the checks
 }
 
-// OfPair prepares to watch a pair; without a supervisor nobody does.
+// OfPair prepares the supervision of a VM. If s is nil, the result checks nothing.
 func (s *Supervisor) OfPair(o PairOptions) *Pair { return &Pair{PairOptions: o, by: s} }
 
-// Begin has the pair watched until Close.
+// Begin starts the VM's checks, which run until Close.
 func (p *Pair) Begin() {
 	if p.by == nil {
 		return
@@ -65,7 +74,7 @@ func (p *Pair) Begin() {
 	}
 }
 
-// Close ends the watching.
+// Close ends the checks that Begin has started.
 func (p *Pair) Close() {
 	for _, end := range p.ends {
 		end()
@@ -86,13 +95,15 @@ func (p *Pair) checkDataPath(ctx context.Context) error {
 	return nil
 }
 
-// question goes to something that may hang. While one has no answer no other is asked, so that none pile up.
+// question runs a call that may hang. While one call has not returned, no other is started, so that
+// goroutines do not pile up.
 type question struct {
-	mu   sync.Mutex
-	open chan struct{} // closed with the answer; nil: none is open
+	mu   sync.Mutex    // guards open
+	open chan struct{} // closed when the running call returns; nil if none runs
 }
 
-// awaitReturn reports whether fn, or the call of an earlier fn that is still open, returns before ctx ends.
+// awaitReturn reports whether fn returns before ctx ends. If an earlier call is still running, it
+// waits for that one instead.
 func (q *question) awaitReturn(ctx context.Context, fn func()) bool {
 	q.mu.Lock()
 	answer := q.open
@@ -116,13 +127,13 @@ func (q *question) awaitReturn(ctx context.Context, fn func()) bool {
 	}
 }
 
-// silenceError is a secondary whose guest has stopped sending. The log gets the whole text. The
-// pair's state machine gets only the reason, because it names that guest itself.
+// silenceError means that the secondary has stopped sending. The log gets the whole text. The VM's
+// state machine gets only the reason, because it names the secondary itself.
 type silenceError struct{ reason string }
 
 func (e *silenceError) Error() string { return "the secondary's guest: " + e.reason }
 
-// checkOutputs looks at what the two guests of a pair say on each network card.
+// checkOutputs checks on each network card that the secondary still sends.
 func (p *Pair) checkOutputs(context.Context) error {
 	cards := p.Outputs()
 	if p.start.IsZero() {

@@ -9,60 +9,68 @@ import (
 	"colod/internal/certs"
 )
 
-// State is how a part is.
+// State is the health of a part.
 type State string
 
 // The states.
 const (
-	New     State = "new"     // nothing is known yet
-	OK      State = "ok"      // the last check was good
-	Suspect State = "suspect" // checks were bad, but not enough of them
+	New     State = "new"     // no check has finished yet
+	OK      State = "ok"      // the last check succeeded
+	Suspect State = "suspect" // checks have failed, but not enough of them
 	Failed  State = "failed"  // it does not work
 )
 
-// Part is something that is supervised.
+// Part describes something to supervise.
 type Part struct {
-	Name string // unique
+	Name string // unique within the Supervisor
 
-	// Check is called again and again, with pauses of Every, and has to return without an error within Limit.
-	// One that hangs counts as bad again and again, and is not called a second time meanwhile.
-	Check        func(ctx context.Context) error
-	Every, Limit time.Duration
-	FailAfter    int // bad results in a row; a [Certain] error is enough, and with 0 nothing else is
+	// Check must return nil within Limit if the part works. A call that hangs counts as a failed
+	// check at each interval, and Check is not called again meanwhile.
+	Check func(ctx context.Context) error
+	// Every is the pause between two checks.
+	Every time.Duration
+	// Limit is the timeout of one check.
+	Limit time.Duration
+	// FailAfter is how many checks in a row must fail before the part is Failed. One [Certain]
+	// error is always enough. With 0, only such an error counts.
+	FailAfter int
 
-	// Tell leaves the rest to the pair's state machine. It is told when the part has failed, and every Again while it is,
-	// since what stood against a remedy, such as an absent peer, may end. May be nil.
-	Tell  func(reason string)
+	// Tell, if set, reports the failure to the VM's state machine, which decides what to do.
+	Tell func(reason string)
+	// Again is the interval at which Tell is repeated while the part is Failed. An obstacle to the
+	// remedy, such as an unreachable peer, may have gone by then.
 	Again time.Duration
 
-	onFailure func(error) // in place of Tell, for a part that needs the type of the error
+	onFailure func(error) // replaces Tell, for a part that needs the error's type
 }
 
-// Certain makes an error of a check one that leaves no doubt: the part has failed with the first.
+// Certain marks a check's error as beyond doubt, so that the part fails at once.
 func Certain(err error) error { return certain{err} }
 
 type certain struct{ error }
 
 func (c certain) Unwrap() error { return c.error }
 
-// part is a Part with what is known of it.
+// part is a Part with its state, which Supervisor.mu guards.
 type part struct {
 	Part
-	state    State
-	since    time.Time
-	reason   string
+	state    State     // the current state
+	since    time.Time // when it entered that state
+	reason   string    // the last error's text; "" in the states New and OK
 	expiring bool      // the last error was a certs.ExpiryError
-	bad      int       // results in a row
-	failed   time.Time // the last time that it did
-	due      time.Time // for Tell
-	told     bool      // of this failure
-	actions  uint64
+	bad      int       // failed checks in a row
+	failed   time.Time // when it last entered the state Failed; zero if never
+	due      time.Time // when the failure must be reported next
+	told     bool      // the report of the current failure is logged
+	actions  uint64    // how often a failure was reported
 }
 
-// memory is how long a failure is remembered: who is told of another one within it is told after a pause.
+// memory is how long a failure is remembered. A new failure within this time is reported only after
+// Part.Again.
 const memory = 10 * time.Minute
 
-// Add begins to watch a part; the returned function ends it, and does not wait for a check that is under way.
+// Add starts to supervise a part. The returned function ends that, without waiting for a running
+// check.
 func (s *Supervisor) Add(p Part) (end func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -87,12 +95,12 @@ func (s *Supervisor) Add(p Part) (end func()) {
 	}
 }
 
-// Check begins to watch a part by a function alone.
+// Check is Add for a part without Tell.
 func (s *Supervisor) Check(name string, every, limit time.Duration, failAfter int, fn func(context.Context) error) (end func()) {
 	return s.Add(Part{Name: name, Every: every, Limit: limit, FailAfter: failAfter, Check: fn})
 }
 
-// watchPart checks the part again and again.
+// watchPart checks p periodically until ctx ends.
 func (s *Supervisor) watchPart(ctx context.Context, p *part) {
 	for wait := time.Duration(0); ; wait = p.Every {
 		select {
@@ -106,7 +114,7 @@ func (s *Supervisor) watchPart(ctx context.Context, p *part) {
 			defer cancel()
 			result <- p.Check(limit)
 		})
-		late := p.Limit + p.Limit/10 // one that heeds its context returns by then
+		late := p.Limit + p.Limit/10 // a check that obeys its context returns by then
 		for waiting := true; waiting; late = p.Every {
 			select {
 			case <-ctx.Done():
@@ -121,7 +129,7 @@ func (s *Supervisor) watchPart(ctx context.Context, p *part) {
 	}
 }
 
-// handleResult takes the result of a check, and tells of a failure if that is due.
+// handleResult records the result of a check, and reports a failure if that is due.
 func (s *Supervisor) handleResult(p *part, err error) {
 	s.mu.Lock()
 	due := s.parts[p.Name] == p && s.updatePart(p, time.Now(), err)
@@ -131,7 +139,8 @@ func (s *Supervisor) handleResult(p *part, err error) {
 	}
 }
 
-// updatePart reports whether somebody has to be told. It needs s.mu.
+// updatePart updates the state of p with the result of a check. It returns true if the caller must
+// call onFailure. s.mu must be held.
 func (s *Supervisor) updatePart(p *part, now time.Time, err error) bool {
 	p.expiring = errors.As(err, new(certs.ExpiryError))
 	if err == nil {
@@ -159,17 +168,18 @@ func (s *Supervisor) updatePart(p *part, now time.Time, err error) bool {
 	p.due = now.Add(p.Again)
 	p.actions++
 	s.actions[classifyPart(p.Name)]++
-	if !p.told { // whatever follows from the others is logged by the pair
+	if !p.told { // log it once; the state machine logs the effects of later reports
 		p.told = true
 		s.log.Info().Str("part", p.Name).Str("action", tellPair).Msg("supervision acts: " + p.reason)
 	}
 	return true
 }
 
-// tellPair is what Tell does, in status and log.
+// tellPair names the action of Tell in the status and the log.
 const tellPair = "tell the pair"
 
-// setState writes a change into the log. That a part is suspect is often over before anybody reads it.
+// setState changes the state of p and logs the change. Suspect is logged only at debug level,
+// because it is often over before anyone reads it.
 func (s *Supervisor) setState(p *part, now time.Time, to State, reason string) {
 	from := p.state
 	p.reason = reason
@@ -178,7 +188,7 @@ func (s *Supervisor) setState(p *part, now time.Time, to State, reason string) {
 	}
 	p.state, p.since, p.told = to, now, false
 	if from == New && to == OK {
-		return // nothing to tell
+		return // the normal start needs no log line
 	}
 	ev := s.log.Debug()
 	switch Failed {

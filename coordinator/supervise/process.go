@@ -7,8 +7,8 @@ import (
 	"colod/internal/sys/procstat"
 )
 
-// ReadProcess fills in what /proc tells of a process (proc(5)). ok is false when
-// there is none.
+// ReadProcess reads a process's state and processor time from /proc (proc(5)). ok is false if the
+// process does not exist.
 func ReadProcess(pid int) (v vitals, ok bool) {
 	dir := "/proc/" + strconv.Itoa(pid)
 	s, err := procstat.Dir(dir)

@@ -1,4 +1,5 @@
-// Package supervise watches the parts of a node and judges whether a VM hangs or a guest is silent.
+// Package supervise checks the parts of a host periodically, and detects a VM that hangs or a
+// secondary that has stopped sending.
 package supervise
 
 import (
@@ -13,21 +14,32 @@ import (
 	"colod/coordinator/api"
 )
 
-// Supervisor watches the parts of this node: of each pair its loop, its data
-// path, its VM and what the guests say, the other nodes and the paths to them,
-// the arbiter and the heartbeats.
+// Supervisor checks the parts of this host. For each VM these are its event loop, its data path,
+// its QEMU and the guests' output. It also checks the other hosts and the network paths to them,
+// the witness, and the heartbeats.
 type Supervisor struct {
-	log    zerolog.Logger
-	ctx    context.Context
+	// log receives the changes of state.
+	log zerolog.Logger
+	// ctx is the parent of all checks' contexts.
+	ctx context.Context
+	// cancel ends ctx. It is called with mu held, so that Add starts nothing after Close.
 	cancel context.CancelFunc
-	work   sync.WaitGroup
+	// work counts the goroutines that watch or check a part.
+	work sync.WaitGroup
 
-	mu                sync.Mutex
-	parts             map[string]*part
-	failures, actions map[string]uint64 // by kind of part, since colod started
-	restarts          uint64            // of the process of the heartbeats
+	// mu guards the fields below, and the state of each part.
+	mu sync.Mutex
+	// parts holds the supervised parts by name.
+	parts map[string]*part
+	// failures counts, by kind of part, how often one has entered the state Failed.
+	failures map[string]uint64
+	// actions counts, by kind of part, how often a failure was reported to a VM's state machine.
+	actions map[string]uint64
+	// restarts counts the restarts of the heartbeat process.
+	restarts uint64
 }
 
+// Start returns a Supervisor without any parts.
 func Start(log zerolog.Logger) *Supervisor {
 	s := &Supervisor{log: log, parts: map[string]*part{}, failures: map[string]uint64{}, actions: map[string]uint64{}}
 	for _, k := range partKinds {
@@ -37,7 +49,7 @@ func Start(log zerolog.Logger) *Supervisor {
 	return s
 }
 
-// Close ends the supervision; it waits for checks, whose contexts end.
+// Close ends the supervision. It cancels the running checks and waits for them.
 func (s *Supervisor) Close() {
 	s.mu.Lock()
 	s.cancel()
@@ -45,7 +57,7 @@ func (s *Supervisor) Close() {
 	s.work.Wait()
 }
 
-// Status tells of all parts, sorted by name.
+// Status returns the state of all parts, sorted by name.
 func (s *Supervisor) Status() []api.SupervisedPart {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -61,38 +73,40 @@ func (s *Supervisor) Status() []api.SupervisedPart {
 	return out
 }
 
-// PartArbiter is the arbiter as a takeover needs it; PartArbiter/NAME is a part of it.
+// PartArbiter is the witness, as far as a takeover needs it. PartArbiter/NAME is a part of it.
 const PartArbiter = "arbiter"
 
-// PartCertificate is what this node proves with who it is.
+// PartCertificate is this host's TLS certificate.
 const PartCertificate = "certificate"
 
 // PartAPI is the API over TLS.
 const PartAPI = "api"
 
-// PartListen is the address at which other nodes reach this one.
+// PartListen is the address at which other hosts reach this one.
 const PartListen = "listen"
 
-// PartStateDir is the directory in which this node keeps what outlives colod.
+// PartStateDir is the directory for this host's persistent state.
 const PartStateDir = "state_dir"
 
-// PartStorage is the free space for the guests' images.
+// PartStorage is the free space for the VMs' disk images.
 const PartStorage = "storage"
 
-// PartNotify/WAY are the ways of messages to people.
+// PartNotify is the prefix of the notification channels, which are named PartNotify/CHANNEL.
 const PartNotify = "notify"
 
+// PairPart returns the full name of a part of a VM.
 func PairPart(pair, part string) string { return "pair/" + pair + "/" + part }
 
-// The parts without which colod is of no use: systemd is told that it lives only
-// while all of them answer.
+// The parts of a VM that colod cannot work without. systemd's watchdog is fed only while all of
+// them respond.
 const (
 	PartLoop  = "loop"
 	PartProxy = "proxy"
 )
 
-// Vital names the pairs' loops and data paths that have not answered once for at least this long. On a starved host they answer now and then:
-// a restart of colod would only make clients wait longer.
+// Vital returns the event loops and data paths that have been in the state Failed for at least
+// long. On an overloaded host they still respond now and then, and are not returned, because a
+// restart of colod would only make clients wait longer.
 func (s *Supervisor) Vital(long time.Duration) (dead []string) {
 	for _, p := range s.Status() {
 		own := strings.HasPrefix(p.Part, "pair/") && (strings.HasSuffix(p.Part, "/"+PartLoop) || strings.HasSuffix(p.Part, "/"+PartProxy))

@@ -9,18 +9,19 @@ import (
 	"colod/coordinator/platform"
 )
 
-// vmWatch watches one VM.
+// vmWatch checks whether one QEMU hangs.
 type vmWatch struct {
-	vm    platform.Monitored
-	waits func() (state bool, disk Awaits)
+	vm    platform.Monitored               // the QEMU process and its monitor
+	waits func() (state bool, disk Awaits) // see WatchVM
 
-	start time.Time
-	judge HangJudge
-	due   bool // a reply that was given up is still to come
+	start time.Time // the origin of the judge's time
+	judge HangJudge // decides from the results of the checks
+	due   bool      // a monitor command has timed out, and its reply is outstanding
 }
 
-// WatchVM has the pair's VM watched until the returned function is called. waits reports whether it may be waiting for the other node's VM, in a
-// checkpoint, and what it may be waiting for of the other node's disk; hung is told why it hangs, and whether by that disk.
+// WatchVM checks whether vm hangs, until the returned function is called. waits reports whether the
+// VM may be waiting for the other host's VM in a checkpoint, and how it depends on the other host's
+// disk. hung receives the reason for a hang, and whether that disk is the cause.
 func (p *Pair) WatchVM(vm platform.Monitored, waits func() (state bool, disk Awaits), hung func(reason string, disk bool)) (end func()) {
 	if p.by == nil {
 		return func() {}
@@ -39,19 +40,20 @@ func (p *Pair) WatchVM(vm platform.Monitored, waits func() (state bool, disk Awa
 	})
 }
 
-// peerDiskError is a VM that hangs because of the other node's disk. The log gets the whole text.
-// The pair's state machine gets only the reason, because it names that node itself.
+// peerDiskError means that a VM hangs because of the other host's disk. The log gets the whole
+// text. The VM's state machine gets only the reason, because it names that host itself.
 type peerDiskError struct{ reason string }
 
 func (e *peerDiskError) Error() string { return "the other node's disk: " + e.reason }
 
-// checkVM looks once at the VM. Its threads are only read while its monitor is silent, because that is most of what a look costs.
+// checkVM checks the VM once. It reads the threads' state only if the monitor does not respond,
+// because that is the most expensive part.
 func (w *vmWatch) checkVM(ctx context.Context) error {
 	v, alive := vitals{Answered: true}, true
 	if w.pingMonitor(ctx) {
 		w.tendThreads(ctx)
 	} else if v, alive = ReadProcess(w.vm.PID()); !alive {
-		return nil // others tell of that
+		return nil // the end of the process is reported elsewhere
 	}
 	v.Waits, v.Awaits = w.waits()
 	reason, by := w.judge.Look(time.Since(w.start), v)
@@ -66,9 +68,8 @@ func (w *vmWatch) checkVM(ctx context.Context) error {
 	return nil
 }
 
-// pingMonitor asks the monitor for a sign of life, unless it owes an answer already: a
-// monitor that does not answer must not be given a queue. A late answer is as
-// good as another.
+// pingMonitor reports whether the monitor responds. It sends no command while one is unanswered, so
+// that commands do not pile up. A late reply counts as a response.
 func (w *vmWatch) pingMonitor(ctx context.Context) bool {
 	if w.vm.Unanswered() > 0 {
 		w.due = true
@@ -84,15 +85,16 @@ func (w *vmWatch) pingMonitor(ctx context.Context) bool {
 	return err == nil
 }
 
-// tendThreads sees to the threads of a VM whose monitor answers.
+// tendThreads lets a VM whose monitor responds adjust its threads; see platform.Monitored.
 func (w *vmWatch) tendThreads(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, platform.AskTimeout)
 	defer cancel()
 	w.vm.Tend(ctx)
 }
 
-// WatchDevices calls broken for devices that QEMU gives up in a secondary, until ctx ends. A device that was broken from the start is the
-// primary's, and the secondary a true copy. copied reports whether the VM is a secondary.
+// WatchDevices calls broken for each device that QEMU marks as broken in a secondary, until ctx
+// ends. A device that was broken from the start is ignored: it is broken in the primary too, so the
+// secondary is a true copy. copied reports whether the VM is a secondary.
 //
 // Deprecated: colod first tries to repair such a device.
 func WatchDevices(ctx context.Context, vm platform.Devices, copied func() bool, broken func(reason string)) {

@@ -8,27 +8,31 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// soRxqOvfl (SO_RXQ_OVFL, asm-generic/socket.h) makes the kernel deliver, with each frame, how many were lost before it.
+// soRxqOvfl (SO_RXQ_OVFL, asm-generic/socket.h) makes the kernel report with each frame how many
+// were lost before it.
 const soRxqOvfl = unix.SO_RXQ_OVFL
 
-// controlLen is room for the control messages of one frame: time stamp, auxiliary data, loss count (32+40+24 bytes).
+// controlLen is the room for one frame's control messages: timestamp, auxiliary data and loss count
+// (32+40+24 bytes).
 const controlLen = 128
 
 // RX is a socket that receives the frames of one device. It belongs to one goroutine.
 type RX struct {
-	fd      int
-	device  string
-	lost    uint32 // newest loss count of SO_RXQ_OVFL
-	used    int    // headers which the last call has written to
+	fd     int    // the socket; -1 after Close
+	device string // the device's name, for errors
+	lost   uint32 // the newest loss count of SO_RXQ_OVFL
+	used   int    // entries of msgs that the kernel has changed, which Recv must reset
+	// msgs is the argument of recvmmsg. msgs[i] points to entry i of the three arrays below.
 	msgs    [MaxBatch]mmsghdr
-	iovs    [MaxBatch]unix.Iovec
-	names   [MaxBatch]unix.RawSockaddrLinklayer
-	control [MaxBatch][controlLen]byte
+	iovs    [MaxBatch]unix.Iovec                // the caller's buffers
+	names   [MaxBatch]unix.RawSockaddrLinklayer // the addresses, which show the direction
+	control [MaxBatch][controlLen]byte          // the control messages
 }
 
-// OpenRX opens a receiving socket on a device. It sees every frame that comes in from the device, before tc's ingress
-// filters, and (unless o says otherwise) every frame that the host sends out of it, after tc's egress filters, in the
-// order in which the kernel handles them.
+// OpenRX opens a receiving socket on a device. It sees every frame that arrives from the device,
+// before tc's ingress filters. Unless o.IgnoreOutgoing is set, it also sees every frame that the
+// host sends out of the device, after tc's egress filters. Frames come in the order in which the
+// kernel handles them.
 func OpenRX(ifname string, o Options) (*RX, error) {
 	fail := func(err error) (*RX, error) {
 		return nil, &Error{Op: "open receiving socket on", Device: ifname, Err: err}
@@ -72,7 +76,7 @@ func OpenRX(ifname string, o Options) (*RX, error) {
 	return r, nil
 }
 
-// FD is the socket, for poll(2): readable when a frame waits or an error is pending.
+// FD returns the socket, for poll(2). It is readable when a frame or an error is pending.
 func (r *RX) FD() int { return r.fd }
 
 // Close closes the socket.
@@ -85,12 +89,13 @@ func (r *RX) Close() error {
 	return err
 }
 
-// Recv takes up to min(len(bufs), len(meta), MaxBatch) waiting frames: frame i goes to bufs[i], what is known of it to
-// meta[i]. It returns 0 and no error when none waits. A buffer should be BufSize bytes long; 4 bytes of it are kept
-// free for a VLAN tag. The socket keeps a reference to the buffers until the next call, but writes only during Recv.
+// Recv reads up to min(len(bufs), len(meta), MaxBatch) waiting frames. Frame i goes to bufs[i], and
+// its metadata to meta[i]. It returns 0 and no error if no frame waits. A buffer should be BufSize
+// bytes long, of which 4 are reserved for a VLAN tag. The socket keeps a reference to the buffers
+// until the next call, but writes to them only during Recv.
 //
-// An error is of type *Error. After ErrDown the socket goes on when the device is up again; after ErrGone it is of no
-// more use. Frames received before the error are returned by the same or an earlier call, without error.
+// An error is of type *Error. After ErrDown the socket works again when the device is up. After
+// ErrGone it is useless. A call returns either frames or an error, never both.
 func (r *RX) Recv(bufs [][]byte, meta []Meta) (int, error) {
 	n := min(len(bufs), len(meta), MaxBatch)
 	for {
@@ -123,14 +128,15 @@ func (r *RX) Recv(bufs [][]byte, meta []Meta) (int, error) {
 			return 0, nil
 		case unix.EINTR:
 		case unix.EINVAL:
-			// net/packet/af_packet.c packet_rcv_vnet: no virtio-net header exists for the frame, and it is thrown away.
+			// The kernel has dropped a frame that no virtio-net header can describe
+			// (net/packet/af_packet.c, packet_rcv_vnet).
 		default:
 			return 0, newDeviceError("receive from", r.device, r.fd, e)
 		}
 	}
 }
 
-// fillMeta fills in the meta data of message i and puts a VLAN tag back.
+// fillMeta fills in the metadata of message i, and restores its VLAN tag.
 func (r *RX) fillMeta(i int, buf []byte, m *Meta) {
 	msg := &r.msgs[i]
 	*m = Meta{
@@ -148,7 +154,8 @@ func (r *RX) fillMeta(i int, buf []byte, m *Meta) {
 	m.Lost = r.lost
 }
 
-// parseControl reads the control messages of one frame (recvmsg(2), packet(7) "struct tpacket_auxdata").
+// parseControl parses the control messages of one frame (recvmsg(2), and struct tpacket_auxdata in
+// packet(7)).
 func (r *RX) parseControl(b []byte, m *Meta) {
 	const head = unix.SizeofCmsghdr
 	for len(b) >= head {
@@ -182,9 +189,9 @@ func (r *RX) parseControl(b []byte, m *Meta) {
 	}
 }
 
-// Drops returns how many frames the kernel has thrown away for want of room in the socket since the last call
-// (PACKET_STATISTICS, which the kernel resets at each reading). Read it at least each time Recv has run empty: what is
-// lost after the last received frame is known by no other way.
+// Drops returns how many frames the kernel has dropped for lack of room in the socket since the
+// last call (PACKET_STATISTICS, which each reading resets). Call it regularly: nothing else reveals
+// a loss after the last received frame.
 func (r *RX) Drops() (uint32, error) {
 	var s unix.TpacketStats
 	if err := getsockopt(r.fd, unix.SOL_PACKET, unix.PACKET_STATISTICS, unsafe.Pointer(&s), unsafe.Sizeof(s)); err != nil {

@@ -10,14 +10,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// mmsghdr is struct mmsghdr of recvmmsg(2): the compiler pads it as C does.
+// mmsghdr is struct mmsghdr of recvmmsg(2). The compiler pads it as C does.
 type mmsghdr struct {
 	hdr unix.Msghdr
 	len uint32
 }
 
-// recvmmsg receives up to len(v) messages without waiting. RawSyscall6 is right because MSG_DONTWAIT never sleeps:
-// the scheduler need not hand the processor over, which is worth about 100 ns a call.
+// recvmmsg receives up to len(v) messages without waiting. RawSyscall6 is safe because MSG_DONTWAIT
+// never sleeps. It bypasses the scheduler, which saves about 100 ns per call.
 func recvmmsg(fd int, v []mmsghdr) (int, unix.Errno) {
 	n, _, e := unix.RawSyscall6(unix.SYS_RECVMMSG, uintptr(fd), uintptr(unsafe.Pointer(&v[0])), uintptr(len(v)),
 		unix.MSG_DONTWAIT, 0, 0)
@@ -45,8 +45,8 @@ func getsockopt(fd, level, name int, p unsafe.Pointer, size uintptr) error {
 	return nil
 }
 
-// openPacketSocket opens a packet socket with virtio-net headers, bound to nothing yet: with protocol 0 it receives no
-// frame of any device until it is bound.
+// openPacketSocket opens an unbound packet socket with virtio-net headers. With protocol 0, it
+// receives no frames until it is bound.
 func openPacketSocket() (int, error) {
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -62,7 +62,7 @@ func openPacketSocket() (int, error) {
 	return fd, nil
 }
 
-// setBuf sets the size of a socket's buffer, beyond the system's limit where the process may (CAP_NET_ADMIN).
+// setBuf sets the size of a socket's buffer. With CAP_NET_ADMIN it may exceed the system's limit.
 func setBuf(fd, force, plain, size int) error {
 	size = cmp.Or(size, DefaultBuf)
 	if unix.SetsockoptInt(fd, unix.SOL_SOCKET, force, size) == nil {
@@ -81,7 +81,7 @@ func bindTo(fd int, ifname string, proto uint16) error {
 	return wrapErrno(unix.Bind(fd, &ll))
 }
 
-// wrapErrno adds ErrDown or ErrGone to an errno that means it.
+// wrapErrno adds ErrDown or ErrGone to an errno with that meaning.
 func wrapErrno(err error) error {
 	switch {
 	case errors.Is(err, unix.ENETDOWN):
@@ -92,8 +92,9 @@ func wrapErrno(err error) error {
 	return err
 }
 
-// newDeviceError reports an error of a bound socket. The kernel says ENETDOWN both when a device goes down and when it
-// is deleted; in the second case the socket is bound to no device any more.
+// newDeviceError returns the error for an errno of a bound socket. The kernel returns ENETDOWN both
+// for a device that is down and for one that is deleted. In the second case the socket has lost its
+// binding.
 func newDeviceError(op, device string, fd int, e unix.Errno) error {
 	err := wrapErrno(e)
 	if e == unix.ENETDOWN {

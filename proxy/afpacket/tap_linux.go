@@ -8,18 +8,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// rwfNowait (RWF_NOWAIT, linux/fs.h) makes one read fail with EAGAIN rather than wait, whatever the descriptor's flags.
+// rwfNowait (RWF_NOWAIT, linux/fs.h) makes one read fail with EAGAIN instead of waiting, whatever
+// the file descriptor's flags are.
 const rwfNowait = 0x8
 
-// DrainTap throws away every frame that waits in a tap's queue for its reader, and returns how many there were. fd is
-// a descriptor of the tap, or a duplicate of another process's (pidfd_getfd(2)): reading never waits and the flags,
-// which the duplicate shares with the original, are left alone. The other process may read at the same time.
+// DrainTap discards every frame that waits in a tap's queue, and returns how many there were. fd is
+// a file descriptor of the tap, and may be a duplicate of another process's (pidfd_getfd(2)).
+// DrainTap never waits, and does not change the flags, which a duplicate shares with the original.
+// The other process may read at the same time.
 //
-// A node does this to the tap of a VM that stood still: what queued up meanwhile has been counted as input already.
+// It is used on the tap of a paused VM, whose queued frames have already been counted as input.
 func DrainTap(fd int) (frames int, err error) {
 	buf := make([]byte, BufSize)
 	iov := [][]byte{buf}
-	// A reader that is fast enough could go on for ever under traffic: the queue itself is never longer than this.
+	// Under heavy traffic the loop might never end. The queue itself is never longer than this.
 	const limit = 1 << 20
 	for frames < limit {
 		_, err := unix.Preadv2(fd, iov, -1, rwfNowait)
@@ -39,7 +41,8 @@ func DrainTap(fd int) (frames int, err error) {
 	return frames, nil
 }
 
-// readNonblocking reads from a descriptor if it is known not to wait (kernels before 5.12 have no RWF_NOWAIT on taps).
+// readNonblocking reads from fd only if it is nonblocking. It is for kernels before 5.12, which
+// have no RWF_NOWAIT on taps.
 func readNonblocking(fd int, buf []byte) (int, error) {
 	flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFL, 0)
 	if err != nil {
@@ -51,17 +54,18 @@ func readNonblocking(fd int, buf []byte) (int, error) {
 	return unix.Read(fd, buf)
 }
 
-// Offloads which the reader of a tap can take (TUNSETOFFLOAD): frames of up to 64 KiB which the reader would have to
-// cut, and checksums which it would have to complete.
+// The offloads that the reader of a tap can accept (TUNSETOFFLOAD): partial checksums, and
+// unsegmented frames of up to 64 KiB.
 const (
 	OffloadCsum = unix.TUN_F_CSUM
 	OffloadTSO  = unix.TUN_F_CSUM | unix.TUN_F_TSO4 | unix.TUN_F_TSO6 | unix.TUN_F_TSO_ECN
 )
 
-// OpenTap attaches to the tap of that name as its reader, with the virtio-net header and one queue as QEMU does it
-// (vnet_hdr=on), and creates a tap that vanishes at Close where there is none. Offload is a set of the Offload
-// constants, 0 for none. The file is nonblocking and serves Read and Write of one frame each, behind Go's poller.
-// A tap that another process reads is refused with EBUSY.
+// OpenTap attaches to the named tap as its reader, with the virtio-net header and one queue, as
+// QEMU does (vnet_hdr=on). If the tap does not exist, it creates one that is deleted on Close.
+// offload is a set of the Offload constants, or 0. The file is nonblocking and uses Go's poller,
+// and each Read or Write transfers one frame. A tap that another process reads is refused with
+// EBUSY.
 func OpenTap(name string, offload int) (*os.File, error) {
 	fail := func(op string, err error) (*os.File, error) {
 		return nil, &Error{Op: "attach to tap", Device: name, Err: fmt.Errorf("%s: %w", op, err)}

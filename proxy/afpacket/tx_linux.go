@@ -4,18 +4,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TX is a socket that sends frames out of one device. It belongs to one goroutine and receives nothing.
+// TX is a socket that sends frames out of one device, and receives nothing. It belongs to one
+// goroutine.
 type TX struct {
-	fd      int
-	device  string
-	refused [MaxBatch]int // indices into the last batch
-	nref    int
-	msgs    [MaxBatch]mmsghdr
-	iovs    [MaxBatch][2]unix.Iovec
+	fd      int                     // the socket; -1 after Close
+	device  string                  // the device's name, for errors
+	refused [MaxBatch]int           // indexes of the frames that the last Send could not send
+	nref    int                     // the number of valid entries in refused
+	msgs    [MaxBatch]mmsghdr       // the argument of sendmmsg; msgs[i] points to iovs[i]
+	iovs    [MaxBatch][2]unix.Iovec // the parts of each frame that are not empty
 }
 
-// OpenTX opens a sending socket on a device. The frames pass tc's egress filters of the device and are seen, as
-// outgoing, by receiving sockets on it.
+// OpenTX opens a sending socket on a device. Its frames pass the device's tc egress filters, and
+// receiving sockets on the device see them as outgoing.
 func OpenTX(ifname string) (*TX, error) {
 	fail := func(err error) (*TX, error) {
 		return nil, &Error{Op: "open sending socket on", Device: ifname, Err: err}
@@ -39,7 +40,7 @@ func OpenTX(ifname string) (*TX, error) {
 	return t, nil
 }
 
-// FD is the socket, for poll(2): writable when there is room for a frame.
+// FD returns the socket, for poll(2). It is writable when there is room for a frame.
 func (t *TX) FD() int { return t.fd }
 
 // Close closes the socket. Frames that were sent still leave.
@@ -52,12 +53,12 @@ func (t *TX) Close() error {
 	return err
 }
 
-// Send sends the frames in order without waiting. It returns how many of them, from the front, are done with: sent,
-// or refused by the kernel each alone (listed by Refused). The rest is to be given again
-// once FD is writable. A full socket is no error.
+// Send sends the frames in order, without waiting. It returns how many, from the front, were sent
+// or individually refused by the kernel (see Refused). Pass the rest again once FD is writable. A
+// full socket is not an error.
 //
-// An error is of type *Error and concerns the socket, not a frame: ErrDown (the caller may give the rest again when
-// the device is up) or ErrGone.
+// An error is of type *Error, and concerns the socket rather than a frame: ErrDown or ErrGone.
+// After ErrDown, the caller may pass the rest again when the device is up.
 func (t *TX) Send(msgs []Msg) (int, error) {
 	t.nref = 0
 	done := 0
@@ -91,7 +92,7 @@ func (t *TX) Send(msgs []Msg) (int, error) {
 	return done, nil
 }
 
-// setMessage makes message i of the batch carry m.
+// setMessage points message i of the batch to the bytes of m.
 func (t *TX) setMessage(i int, m Msg) {
 	v := &t.iovs[i]
 	k := 0
@@ -108,6 +109,6 @@ func (t *TX) setMessage(i int, m Msg) {
 	t.msgs[i].hdr.SetIovlen(k)
 }
 
-// Refused lists the indices of the frames which the kernel refused in the last call of Send, at most MaxBatch of them.
-// The slice is valid until the next call.
+// Refused returns the indexes of the frames that the kernel refused in the last Send, at most
+// MaxBatch of them. The slice is valid until the next Send.
 func (t *TX) Refused() []int { return t.refused[:t.nref] }

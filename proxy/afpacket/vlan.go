@@ -2,7 +2,7 @@ package afpacket
 
 import "encoding/binary"
 
-// Layout of the virtio-net header (virtio specification 1.2, section 5.1.6, struct virtio_net_hdr of 10 bytes).
+// The layout of the 10-byte struct virtio_net_hdr (virtio specification 1.2, section 5.1.6).
 const (
 	vnetFlags     = 0
 	vnetGSOType   = 1
@@ -11,12 +11,12 @@ const (
 
 	vnetNeedsCsum = 1
 
-	tagAt = VnetLen + 12 // behind the two MAC addresses
+	tagAt = VnetLen + 12 // after the two MAC addresses
 )
 
-// InsertTag puts a VLAN tag (tag protocol identifier << 16 | tag control information) into the first n bytes of buf,
-// which must have room for 4 more, and moves the offsets in the virtio-net header with it. It returns the new length.
-// What is too short to be an Ethernet frame is left as it is.
+// InsertTag inserts a VLAN tag (tag protocol identifier << 16 | tag control information) into the
+// frame buf[:n], and adjusts the offsets in its virtio-net header. It returns the new length. It
+// changes nothing if buf has no room for 4 more bytes, or if the frame is too short for Ethernet.
 func InsertTag(buf []byte, n int, vlan uint32) int {
 	if n < tagAt+2 || n+TagLen > len(buf) {
 		return n

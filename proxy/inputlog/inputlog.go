@@ -1,105 +1,156 @@
-// Package inputlog keeps, on the secondary's node, the client bytes that clients were told, or are about to be told, to
-// have arrived, until the guest there has them for certain. It is pure: no I/O and no clock of its own.
+// Package inputlog keeps client data on the secondary host until the guest there certainly has it,
+// because the primary host may acknowledge that data to the client first. It is pure: it has no I/O
+// and no clock.
 //
-// Only what guests say ends a connection here. Anybody can send a SYN, a FIN or a reset with a client's address, and guests
-// take few of them (RFC 5961).
+// Client data is acknowledged only once it is in this log, or the secondary has acknowledged it
+// itself. The client may then discard data that the secondary does not have yet. There are three
+// ways for the secondary to miss it:
 //
-// An acknowledgement of client bytes leaves only when they are in this log (or the secondary's guest has acknowledged
-// them itself), so the client may forget them while that guest does not have them yet. Three things can keep them from
-// it: a checkpoint sets the guest back to where the primary's was (Replay), a queue on the way overflows (Again), or the
-// primary is lost while they are on their way (Replay, and Again until Owed is 0).
+//   - A checkpoint sets the guest back to the primary's state (Replay).
+//   - A queue on the way to the guest overflows (Again).
+//   - The primary fails while the data is in flight (Replay, then Again until Owed is 0).
+//
+// A connection ends here only by the guest's own segments, or by a reset that the guest is certain
+// to accept. Anyone can send a SYN, FIN or reset with a client's address, and guests accept few of
+// them (RFC 5961).
 package inputlog
 
 import "colod/internal/frame"
 
-// Limits of the log of one pair.
+// Limits of one log.
 const (
 	maxBytes = 64 << 20
 	maxFlows = 65536
-	// maxLast is the longest frame without payload that is kept: headers are shorter, and the rest is padding.
+	// maxLast is the length of the longest frame without payload that is kept. Headers are shorter,
+	// so a longer frame is padded.
 	maxLast = 256
-	// looks is how many flows are looked at to find room for a new one, sweep how many to forget old ones at a checkpoint.
+	// looks is how many flows makeRoom examines.
 	looks = 8
+	// sweep is how many flows each checkpoint examines, to forget idle ones.
 	sweep = 1024
 	// idle is how long (ns) a flow without logged bytes is remembered.
 	idle = int64(600e9)
-	// retry is how long (ns) the guest may take to acknowledge what only the log can give it again; it doubles with
-	// each repetition, up to retry << maxTries. TCP's own least time is 200 ms (Linux, TCP_RTO_MIN).
+	// retry is how long (ns) the guest may take to acknowledge data before Again repeats it. It
+	// doubles with each repetition, up to retry << maxTries. TCP's own minimum is 200 ms (Linux,
+	// TCP_RTO_MIN).
 	retry    = int64(300e6)
 	maxTries = 4
-	// burst bounds the frames of a flow that are given again at a time.
+	// burst bounds the frames of one flow that one call of Again repeats.
 	burst = 16
 )
 
-// Log is the input log of one pair. It is not safe for concurrent use.
+// Log is the input log of one data path. It is not safe for concurrent use.
 type Log struct {
-	entries []entry // in the order of arrival; those before head are free
-	head    int
-	bytes   int
-	came    int // frames since compact was called last
-	flows   map[frame.FlowKey]*flow
-	recent  *flow   // the one of them that was found last, or nil
-	all     []*flow // the same flows, each at its place
-	hand    int     // where in all the next one to forget is looked for
-	lasts   []*flow // those with a frame in last, in the order in which they got it; nil where one was forgotten
-	epoch   uint64  // checkpoints since the log began, and 1
-	spare   spare
+	// entries holds the logged frames from index head on, in order of arrival.
+	entries []entry
+	// head is the index of the oldest entry in use. Always head <= len(entries).
+	head int
+	// bytes is the size of the logged frames. Always bytes <= maxBytes.
+	bytes int
+	// came counts the frames with data since the last compactEntries.
+	came int
+	// flows is the flow table. It has at most maxFlows entries.
+	flows map[frame.FlowKey]*flow
+	// recent caches the last result of findFlow. It is nil or in flows.
+	recent *flow
+	// all holds the same flows as flows, with all[f.place] == f.
+	all []*flow
+	// hand is the index in all that was last examined for eviction.
+	hand int
+	// lasts lists the flows that have stored a frame in flow.last since the last Replay, in that
+	// order. The entry of a forgotten flow is nil.
+	lasts []*flow
+	// epoch is the number of checkpoints plus 1, so that 0 in a flow's fields means never.
+	epoch uint64
+	// spare recycles the buffers of entries.
+	spare spare
 
-	promoted bool // the primary is lost
-	refused  uint64
+	// promoted is set once the primary is lost; see Promoted.
+	promoted bool
+	// refused counts the frames that were not logged for lack of room.
+	refused uint64
 }
 
+// entry is one logged segment.
 type entry struct {
-	flow  *flow
-	end   frame.Num // sequence number after the last byte, FIN counted
-	conn  uint32    // which of the flow's connections it belongs to
-	asked frame.Num // flow.asked when it came
-	epoch uint64    // in which it came
+	flow  *flow     // its flow, which may have left the table since
+	end   frame.Num // the sequence number after it, counting a FIN
+	conn  uint32    // flow.conn when it arrived
+	asked frame.Num // flow.asked when it arrived
+	epoch uint64    // Log.epoch when it arrived
 	given int64     // when it was last given to the guest
-	buf   []byte
+	buf   []byte    // a copy of the frame
 }
 
+// flow is the log's state for one pair of addresses and ports.
 type flow struct {
-	touched  int64
-	kept     int // entries in the log
-	place    int // in Log.all
-	lastAt   int // in Log.lasts, and 1; 0: not there
-	key      frame.FlowKey
-	acked    frame.Num // acknowledged to the client in epoch ackedIn
-	ackedIn  uint64
-	guestAck frame.Num // acknowledged by the guest here in epoch guestIn
-	guestIn  uint64
-	conn     uint32    // connections that are over: nobody needs their bytes
-	opened   frame.Num // names the newest one that the guest has opened
-	asked    frame.Num // names the one that the client's newest SYN asks for
-	resets   frame.Resets
-	tries    uint8     // repetitions since the guest's last progress
-	again    int       // frames given again in the present call of Again
-	last     []byte    // newest frame without payload, since the last replay
-	lastIn   uint64    // epoch in which it came
-	syn      frame.Num // end of it, if it is a SYN that the client was not told of
-	synSet   bool
-	closed   bool // the client has sent its FIN: what it acknowledges now may be of no connection any more
+	// touched is when the flow was last used.
+	touched int64
+	// kept counts the flow's entries in the log. Only a flow without any is evicted.
+	kept int
+	// place is the flow's index in Log.all.
+	place int
+	// lastAt is the flow's index in Log.lasts plus 1, or 0 if it is not listed.
+	lastAt int
+	// key identifies the flow.
+	key frame.FlowKey
+	// acked is the acknowledgement that the primary host has released to the client.
+	acked frame.Num
+	// ackedIn is the epoch of acked, which is valid only in that epoch.
+	ackedIn uint64
+	// guestAck is the highest acknowledgement of the guest on this host.
+	guestAck frame.Num
+	// guestIn is the epoch of guestAck, which is valid only in that epoch, because a checkpoint may
+	// set the guest back.
+	guestIn uint64
+	// conn grows when a connection begins or is reset. Entries of earlier connections are not
+	// needed; see isCurrent.
+	conn uint32
+	// opened identifies the newest connection that the guest has opened: the acknowledgement of its
+	// SYN+ACK, or the sequence number of its SYN.
+	opened frame.Num
+	// asked is the value that opened takes if the guest accepts the client's newest SYN.
+	asked frame.Num
+	// resets tracks whether the client has reset the connection.
+	resets frame.Resets
+	// tries counts the repetitions since the guest's last progress, up to maxTries.
+	tries uint8
+	// again counts the frames repeated in the running call of Again.
+	again int
+	// last is the newest SYN or frame without payload since the last Replay. It may be empty.
+	last []byte
+	// lastIn is the epoch in which last arrived.
+	lastIn uint64
+	// syn is the sequence number after last, if synSet is set.
+	syn frame.Num
+	// synSet is set if last is a SYN whose acknowledgement is not released yet.
+	synSet bool
+	// closed is set once the client has sent its FIN. Its later acknowledgements are not kept,
+	// because the guest may have forgotten the connection.
+	closed bool
 }
 
-// New makes an empty log.
+// New returns an empty log.
 func New() *Log { return &Log{flows: make(map[frame.FlowKey]*flow), epoch: 1} }
 
-// Bytes is the size of the frames in the log.
+// Bytes returns the size of the frames in the log.
 func (l *Log) Bytes() int { return l.bytes }
 
-// Refused is the number of frames that were not logged because the log was full.
+// Refused returns the number of frames that were not logged because the log was full.
 func (l *Log) Refused() uint64 { return l.refused }
 
-// findFlow returns the flow, or nil. Frames of one flow come in runs, and hashing its key is half of a small frame's price.
+// findFlow returns the flow of key, or nil. It caches the result, because a flow's frames come in
+// runs, and hashing the key is half the cost of a small frame.
 func (l *Log) findFlow(key *frame.FlowKey) *flow {
-	if l.recent == nil || l.recent.key.PeerPort != key.PeerPort || l.recent.key != *key { // the port tells most flows apart
+	// The port is compared first, because it distinguishes most flows.
+	if l.recent == nil || l.recent.key.PeerPort != key.PeerPort || l.recent.key != *key {
 		l.recent = l.flows[*key]
 	}
 	return l.recent
 }
 
-// findOrAddFlow finds or makes the flow; nil: there is no room for another.
+// findOrAddFlow returns the flow of key, and creates it if needed. It returns nil if there is no
+// room.
 func (l *Log) findOrAddFlow(now int64, key *frame.FlowKey) *flow {
 	f := l.findFlow(key)
 	if f == nil {
@@ -116,8 +167,9 @@ func (l *Log) findOrAddFlow(now int64, key *frame.FlowKey) *flow {
 	return f
 }
 
-// makeRoom forgets a flow without logged bytes: of the few that it looks at, the one that was silent for longest. If all of them have
-// some, the next call looks at others.
+// makeRoom evicts a flow without entries and returns it for reuse. Of the few flows that it
+// examines, it picks the one that has been idle longest. If all of them have entries it returns
+// nil, and the next call examines others.
 func (l *Log) makeRoom() *flow {
 	var idlest *flow
 	for range looks {
@@ -132,7 +184,7 @@ func (l *Log) makeRoom() *flow {
 	return idlest
 }
 
-// forgetFlow takes a flow out. Entries that it still has stay until they are not needed.
+// forgetFlow removes f from the table. Its entries stay as long as they are needed.
 func (l *Log) forgetFlow(f *flow) {
 	end := len(l.all) - 1
 	l.all[f.place] = l.all[end]
@@ -147,7 +199,7 @@ func (l *Log) forgetFlow(f *flow) {
 	f.last, f.lastAt = f.last[:0], 0
 }
 
-// keepLast keeps the newest frame without payload of a flow.
+// keepLast stores a SYN or a frame without payload in f.last.
 func (l *Log) keepLast(f *flow, p *frame.Parsed, buf []byte) {
 	syn := p.Flags&frame.SYN != 0
 	if f.closed && !syn || len(buf) > maxLast {
@@ -157,7 +209,7 @@ func (l *Log) keepLast(f *flow, p *frame.Parsed, buf []byte) {
 	if f.lastAt != 0 {
 		return
 	}
-	if len(l.lasts) >= 2*maxFlows { // at least half of them are forgotten
+	if len(l.lasts) >= 2*maxFlows { // at least half of the entries are nil
 		kept := l.lasts[:0]
 		for _, f := range l.lasts {
 			if f != nil {
@@ -172,9 +224,10 @@ func (l *Log) keepLast(f *flow, p *frame.Parsed, buf []byte) {
 	f.lastAt = len(l.lasts)
 }
 
-// Add logs one client frame that is given to the guest now; p describes buf, which is copied. Only TCP is kept:
-// datagrams have no sender who would be told that they arrived. False means that it is not in the log, which may be full of bytes or of
-// flows: clients must not be told by this log's authority that the frame arrived.
+// Add logs a client's frame that is given to the guest now. p describes buf, which is copied. Only
+// TCP is logged, because nothing acknowledges a datagram. Add returns false if the frame's data is
+// not in the log, for example because the log has no room for more bytes or flows. The frame must
+// then not be acknowledged on the strength of this log.
 func (l *Log) Add(now int64, key frame.FlowKey, p *frame.Parsed, buf []byte) bool {
 	if p.Kind != frame.KindTCP {
 		return true
@@ -187,7 +240,8 @@ func (l *Log) Add(now int64, key frame.FlowKey, p *frame.Parsed, buf []byte) boo
 		}
 		return true
 	}
-	// Nobody is told by the log's authority that a SYN arrived: both guests have answered it then, or a checkpoint has the answer.
+	// A SYN is never acknowledged on the strength of the log. Its response is released only if both
+	// guests have sent it, or a checkpoint covers it.
 	bytes := uint32(p.SegEnd() - p.Seq)
 	if p.Flags&frame.SYN != 0 {
 		bytes--
@@ -213,7 +267,8 @@ func (l *Log) Add(now int64, key frame.FlowKey, p *frame.Parsed, buf []byte) boo
 	}
 	l.came++
 	if l.bytes+len(buf) > maxBytes {
-		if l.came > (len(l.entries)-l.head)/4 { // else it would walk through all for each frame
+		// Compact only now and then. Otherwise each frame would scan the whole of a full log.
+		if l.came > (len(l.entries)-l.head)/4 {
 			l.compactEntries()
 		}
 		if l.bytes+len(buf) > maxBytes {
@@ -230,23 +285,25 @@ func (l *Log) Add(now int64, key frame.FlowKey, p *frame.Parsed, buf []byte) boo
 	return true
 }
 
-// isAckedToClient says that the client was told that the entry arrived.
+// isAckedToClient reports whether the entry counts as acknowledged to the client.
 func (l *Log) isAckedToClient(e *entry) bool {
 	return l.promoted || e.flow.ackedIn == l.epoch && !e.end.After(e.flow.acked)
 }
 
-// isAckedByGuest says that the guest has acknowledged the entry since it was last set back.
+// isAckedByGuest reports whether the guest has acknowledged the entry since the last checkpoint.
 func (l *Log) isAckedByGuest(e *entry) bool {
 	return e.flow.guestIn == l.epoch && !e.end.After(e.flow.guestAck)
 }
 
-// isCurrent says that the entry belongs to the flow's newest connection. A checkpoint may bring one before the guest here has answered its SYN:
-// what came for it until then was counted to the connection before.
+// isCurrent reports whether the entry belongs to the flow's newest connection. A checkpoint can
+// create a connection in the guest before the guest has answered its SYN here. Entries that arrived
+// until then carry the previous value of conn, and are recognized by asked.
 func (e *entry) isCurrent() bool {
 	f := e.flow
 	return e.conn == f.conn || e.conn+1 == f.conn && e.asked == f.opened
 }
 
+// isNeeded reports whether the entry must stay in the log.
 func (l *Log) isNeeded(e *entry) bool {
 	return e.isCurrent() && !(l.isAckedToClient(e) && l.isAckedByGuest(e))
 }
@@ -259,7 +316,7 @@ func (l *Log) freeEntry(i int) {
 	*e = entry{}
 }
 
-// trimHead frees what is not needed at the head.
+// trimHead frees the oldest entries, up to the first one that is needed.
 func (l *Log) trimHead() {
 	for l.head < len(l.entries) && !l.isNeeded(&l.entries[l.head]) {
 		l.freeEntry(l.head)
@@ -272,7 +329,7 @@ func (l *Log) trimHead() {
 	}
 }
 
-// Released says that the client of a flow was told that all before ack arrived.
+// Released records that the primary host has acknowledged all data before ack to the client.
 func (l *Log) Released(now int64, key frame.FlowKey, ack frame.Num) {
 	f := l.findFlow(&key)
 	if f == nil {
@@ -289,8 +346,8 @@ func (l *Log) Released(now int64, key frame.FlowKey, ack frame.Num) {
 	l.trimHead()
 }
 
-// Guest notes what a segment of the guest here says: how much it has, that it has reset the connection, or that it has
-// opened another one on the same ports.
+// Guest takes a segment of the guest on this host. It records what the guest has acknowledged, and
+// whether it has reset the connection or opened a new one on the same ports.
 func (l *Log) Guest(key frame.FlowKey, p *frame.Parsed) {
 	f := l.findFlow(&key)
 	if f == nil || p.Kind != frame.KindTCP {
@@ -318,14 +375,14 @@ func (l *Log) Guest(key frame.FlowKey, p *frame.Parsed) {
 	}
 }
 
-// dropConnection forgets a connection that was reset, with all its bytes.
+// dropConnection forgets a connection that was reset, with all its entries.
 func (l *Log) dropConnection(f *flow) {
-	f.conn += 2 // see current
+	f.conn += 2 // so that isCurrent is false for all its entries
 	l.forgetFlow(f)
 	l.trimHead()
 }
 
-// compactEntries drops entries that are not needed from the middle too.
+// compactEntries frees all entries that are not needed, not just the oldest.
 func (l *Log) compactEntries() {
 	l.came = 0
 	kept := l.entries[:0]
@@ -340,9 +397,10 @@ func (l *Log) compactEntries() {
 	l.entries, l.head = kept, 0
 }
 
-// Checkpoint says that the guest is now a copy of the primary's. What clients were told of goes: the primary's guest has
-// acknowledged it, so the copy has it. What came before the last checkpoint but one goes too: the primary's guest
-// has it, and so has ours, or the client was not told that it arrived and sends it again.
+// Checkpoint records that the guest is now a copy of the primary, and frees two kinds of entry.
+// Those that were acknowledged to the client are in the copy, because the primary has acknowledged
+// them. Those from before the previous checkpoint are either in the copy too, or were never
+// acknowledged, so that the client retransmits them.
 func (l *Log) Checkpoint(now int64) {
 	for i := l.head; i < len(l.entries); i++ {
 		e := &l.entries[i]
@@ -373,12 +431,16 @@ func (l *Log) Checkpoint(now int64) {
 	}
 }
 
-// gone marks entries that are taken out.
+// gone marks the entries that Checkpoint removes.
 var gone = &flow{}
 
-// Replay gives out, oldest first, every frame that the guest has not acknowledged, then, once, the newest frame without
-// payload of each flow, but for connections that their clients have reset. A frame of before the last checkpoint but one is in the guest
-// already: its connection may be over, and a SYN would open another. give may change buf, for good, but must not keep it.
+// Replay calls give for every frame that the guest has not acknowledged, the oldest first. Then it
+// calls give for each flow's newest frame without payload, which is replayed only once. Connections
+// that the client has reset are skipped.
+//
+// A frame without payload from before the previous checkpoint is skipped too, because the guest
+// already has it. Its connection may be over, and a SYN would open a new one. give may change buf
+// permanently, but must not keep it.
 func (l *Log) Replay(now int64, give func(buf []byte)) {
 	for i := l.head; i < len(l.entries); i++ {
 		e := &l.entries[i]
@@ -400,12 +462,12 @@ func (l *Log) Replay(now int64, give func(buf []byte)) {
 	l.lasts = l.lasts[:0]
 }
 
-// Promoted says that the primary is lost. What its node was told to be in this log may have been acknowledged to clients
-// in its last instant, so from now on all of it counts as that.
+// Promoted records that the primary is lost. It may have acknowledged any logged data at the last
+// moment, so from now on all of it counts as acknowledged to the clients.
 func (l *Log) Promoted() { l.promoted = true }
 
-// Again gives out what clients were told to have arrived and the guest still does not acknowledge: nobody else will ever
-// send it. It belongs into a slow, regular tick.
+// Again calls give for the frames that were acknowledged to the client, but that the guest has not
+// acknowledged in time. The client will never retransmit them. Call it from a slow, regular timer.
 func (l *Log) Again(now int64, give func(buf []byte)) {
 	var first, last *flow
 	for i := l.head; i < len(l.entries); i++ {
@@ -438,7 +500,7 @@ func (l *Log) Again(now int64, give func(buf []byte)) {
 	}
 }
 
-// Owed is the number of frames that clients were told to have arrived and the guest has not acknowledged.
+// Owed returns the number of frames that were acknowledged to the client, but not by the guest.
 func (l *Log) Owed() (n int) {
 	for i := l.head; i < len(l.entries); i++ {
 		if e := &l.entries[i]; l.isAckedToClient(e) && l.isNeeded(e) {

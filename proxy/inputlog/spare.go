@@ -2,19 +2,19 @@ package inputlog
 
 import "slices"
 
-// spareSizes are the capacities of buffers (bytes): those of common frames, and the longest.
+// spareSizes are the capacities of buffers, in bytes. They fit the common frames and the longest.
 var spareSizes = [...]int{128, 256, 512, 1024, 1664, 4096, 16384, 69632}
 
-// maxSpare bounds the buffers that wait for their next use (bytes).
+// maxSpare bounds the total capacity of unused buffers, in bytes.
 const maxSpare = 4 << 20
 
-// spare keeps the buffers of entries that have gone, so that a frame that is logged leaves no garbage.
+// spare recycles the buffers of freed entries, so that logging a frame leaves no garbage.
 type spare struct {
-	free  [len(spareSizes)][][]byte
-	bytes int
+	free  [len(spareSizes)][][]byte // unused buffers; those in free[i] have capacity spareSizes[i]
+	bytes int                       // their total capacity, at most maxSpare
 }
 
-// copyFrame is a copy of buf, in a buffer that was in use before if there is one.
+// copyFrame returns a copy of buf, in a recycled buffer if there is one.
 func (s *spare) copyFrame(buf []byte) []byte {
 	i := slices.IndexFunc(spareSizes[:], func(size int) bool { return len(buf) <= size })
 	if i < 0 {
@@ -30,7 +30,7 @@ func (s *spare) copyFrame(buf []byte) []byte {
 	return append(make([]byte, 0, spareSizes[i]), buf...)
 }
 
-// put takes a buffer that nobody looks at any more.
+// put recycles a buffer. The caller must not use it afterwards.
 func (s *spare) put(buf []byte) {
 	if i := slices.Index(spareSizes[:], cap(buf)); i >= 0 && s.bytes+cap(buf) <= maxSpare {
 		s.free[i] = append(s.free[i], buf[:0])

@@ -10,19 +10,19 @@ import (
 	"colod/internal/frame"
 )
 
-// A saved table is a header of 16 bytes (magic, version, number of entries), entries of entryLen bytes in no order, and
-// the CRC-32 (IEEE) of all before it. Numbers are big endian.
+// A saved table consists of a 16-byte header (magic, version, number of entries), entries of
+// entryLen bytes in any order, and the CRC-32 (IEEE) of all before it. Numbers are big endian.
 const (
 	magic    = "colodfrt"
 	version  = 1
 	entryLen = 16 + 16 + 2 + 2 + 2 + 1 + 1 + 4 + 4 + 4 + 4 + 1
 )
 
-// ErrSaved is the cause of every refusal of a saved table.
+// ErrSaved is wrapped by every error of Load.
 var ErrSaved = errors.New("not a saved table of rewritten connections")
 
-// Save returns the table in a form that Load reads. What changes with each frame is not worth saving: it only keeps
-// timestamps from going back, and the guest's clock does that too.
+// Save returns the table in the form that Load reads. The table need not be saved after each frame.
+// What a frame changes only keeps timestamps from going back, and the guest's clock does that too.
 func (t *Table) Save() []byte {
 	be := binary.BigEndian
 	b := make([]byte, 0, 20+len(t.flows)*entryLen)
@@ -52,7 +52,7 @@ func (t *Table) Save() []byte {
 	return be.AppendUint32(b, crc32.ChecksumIEEE(b))
 }
 
-// Load reads what Save returned.
+// Load parses the output of Save.
 func Load(b []byte) ([]compare.Adjusted, error) {
 	be := binary.BigEndian
 	if len(b) < 20 || string(b[:8]) != magic {

@@ -1,5 +1,5 @@
-// Package seqadj rewrites the sequence numbers of connections that lived through a takeover, as the sequence adjustment of
-// netfilter does for connections whose payload it changes. It is pure: no I/O, no clock.
+// Package seqadj rewrites the sequence numbers of connections that have survived a takeover, as
+// netfilter does for connections whose payload it changes. It is pure: it has no I/O and no clock.
 package seqadj
 
 import (
@@ -9,66 +9,89 @@ import (
 
 // Limits of the table.
 const (
-	// idleTime is how long (ns) an open connection may be silent before it is forgotten, which breaks
-	// it. There has to be a limit, because a connection can end without a segment, as at a reboot.
+	// idleTime is how long (ns) an open connection may be idle before it is forgotten, which breaks
+	// it. A limit is needed, because a connection can end without a segment, as at a reboot.
 	idleTime = int64(30 * 24 * 3600e9)
 	// halfClosedTime is the same for a connection that the guest has closed and the client has not.
-	// Guests give such a connection up without a segment.
+	// Guests abandon such a connection without a segment.
 	halfClosedTime = int64(24 * 3600e9)
-	// finishTime is how long (ns) after both sides have closed a connection a secondary is to forget it.
+	// finishTime is how long (ns) a connection that both ends have closed must be idle before Gone
+	// reports it.
 	finishTime = int64(3e9)
-	// maxFlows bounds the table, which grows only at takeovers. It is half of what a secondary accepts.
+	// maxFlows bounds the table, which grows only at takeovers. It is half of what a secondary
+	// accepts.
 	maxFlows = 1 << 19
-	// linger is how long (ns) a closed connection has to be silent before it is
-	// forgotten: its last segments may be repeated for 2 MSL, RFC 9293 section 3.4.2.
+	// linger is how long (ns) a closed connection must be idle before it is forgotten. Its last
+	// segments may be retransmitted for 2 MSL (RFC 9293 section 3.4.2).
 	linger = int64(240e9)
-	// clocks is how long (ns) the clock of a new speaker's guest may be behind the former one's: they run
-	// apart since the last checkpoint only.
+	// clocks is how far (ns) a promoted guest's clock may be behind the former primary's. They have
+	// drifted apart only since the last checkpoint.
 	clocks = int64(10e9)
-	// sweep is how many connections one call of Expire looks at: no frame passes meanwhile.
+	// sweep is how many connections one call of Expire examines. No frame is forwarded meanwhile.
 	sweep = 4096
-	// tsSlack is added to the newest timestamp that the former speaker was
-	// known to have sent: what it sent in its last instant may not have been told.
-	// In ticks of the guest's TCP clock (Linux: 1 ms).
+	// tsSlack is added to the newest known timestamp of the former primary, because its last frames
+	// may not have been reported. It is in ticks of the guest's TCP clock (1 ms in Linux).
 	tsSlack = 4
 )
 
-// Table rewrites the connections that lived through a takeover. Clients
-// count in the sequence space of the guest that opened a connection; the guest that
-// speaks now has another one. The difference stays for the connection's life.
+// Table rewrites the connections that have survived a takeover. A client uses the sequence space of
+// the guest that opened the connection, and the promoted guest has a different one. The offset
+// lasts as long as the connection.
 type Table struct {
-	flows map[frame.FlowKey]*flow
-	gone  []frame.FlowKey // forgotten since the last Gone
+	flows map[frame.FlowKey]*flow // the rewritten connections
+	gone  []frame.FlowKey         // the connections that the next Gone reports
 }
 
+// flow is the state of one rewritten connection.
 type flow struct {
-	seqOff uint32 // client's sequence number - guest's
-	tsOff  uint32 // client's timestamp value - guest's
+	// seqOff is added to the guest's sequence numbers to get those that the client expects.
+	seqOff uint32
+	// tsOff is the same for timestamps.
+	tsOff uint32
 
-	// The client's PAWS check (RFC 7323 section 5) drops what has an older timestamp
-	// than it saw, so none before lastTS leaves.
+	// lastTS is the highest timestamp that the client may have seen. No lower one is sent, because
+	// the client's PAWS check would drop the segment (RFC 7323 section 5).
 	lastTS uint32
-	hasTS  bool
-	floor  bool // lastTS came from the former speaker and has not been passed yet
+	// hasTS is set if lastTS is valid.
+	hasTS bool
+	// floor is set while lastTS comes from the former primary, and the guest has not reached it.
+	floor bool
 
-	since, touched  int64
-	finOut, finIn   bool
-	finSeq, finPeer frame.Num
-	ackOut, ackIn   bool // the other side acknowledged the FIN
-	resets          frame.Resets
-	guestReset      bool // the guest's newest segment is a reset
-	ended           bool // before it was entered here
-	closedAt        int64
-	reported        bool // by Gone, although it is still here
+	// since is when Add last entered the connection.
+	since int64
+	// touched is when the connection last had a frame, or was added.
+	touched int64
+	// finOut is set if the guest has sent a FIN, so that finSeq is valid.
+	finOut bool
+	// finIn is set if the client has sent a FIN, so that finPeer is valid.
+	finIn bool
+	// finSeq is the sequence number after the guest's FIN, in the guest's space.
+	finSeq frame.Num
+	// finPeer is the sequence number after the client's FIN.
+	finPeer frame.Num
+	// ackOut is set if the guest has acknowledged the client's FIN.
+	ackOut bool
+	// ackIn is set if the client has acknowledged the guest's FIN.
+	ackIn bool
+	// resets tracks whether the client has reset the connection.
+	resets frame.Resets
+	// guestReset is set if the guest's newest segment is a reset.
+	guestReset bool
+	// ended is set if the connection was already closed when it was added.
+	ended bool
+	// closedAt is when the connection was closed or reset, or 0 while it is open.
+	closedAt int64
+	// reported is set if the connection was queued for Gone, although it is still in the table.
+	reported bool
 }
 
-// New makes an empty table.
+// New returns an empty table.
 func New() *Table { return &Table{flows: make(map[frame.FlowKey]*flow)} }
 
-// Len is the number of connections that are rewritten.
+// Len returns the number of rewritten connections.
 func (t *Table) Len() int { return len(t.flows) }
 
-// Each calls f for every connection, in no order. Gone later reports the closed ones among them.
+// Each calls f for every connection, in any order. Gone later reports the closed ones again.
 func (t *Table) Each(f func(key frame.FlowKey, seqOff, tsOff uint32)) {
 	for key, e := range t.flows {
 		e.reported = false
@@ -76,9 +99,9 @@ func (t *Table) Each(f func(key frame.FlowKey, seqOff, tsOff uint32)) {
 	}
 }
 
-// Gone are the connections that were forgotten since the last call, and those that both sides have
-// closed: a secondary that kept them would take them for open ones after its takeover. The slice is
-// valid until the table is used again.
+// Gone returns the connections that were forgotten since the last call, and those that both ends
+// have closed. A secondary that kept these would treat them as open after its takeover. The slice
+// is valid until the table is used again.
 func (t *Table) Gone() []frame.FlowKey {
 	g := t.gone
 	t.gone = t.gone[:0]
@@ -92,8 +115,8 @@ func (t *Table) Add(now int64, f compare.Adjusted) {
 		e = &flow{}
 		t.flows[f.Key] = e
 	}
-	// Offsets add up over takeovers: what this guest's space differs from
-	// that of the former speaker, and that one's from the client's.
+	// Offsets add up over takeovers: from this guest's space to the former primary's, and from
+	// there to the client's.
 	e.seqOff += f.SeqOff
 	e.tsOff += f.TSOff
 	if f.HasTS {
@@ -107,8 +130,8 @@ func (t *Table) Add(now int64, f compare.Adjusted) {
 	e.since, e.touched = now, now
 }
 
-// needsNoRewrite says that a connection needs no rewriting any more: it has no offset, and the guest's clock has passed
-// the former speaker's, whether or not it has said so.
+// needsNoRewrite reports whether the connection has no offset, and the guest's clock has passed the
+// former primary's. After the time clocks, that is assumed even without a segment that shows it.
 func (e *flow) needsNoRewrite(now int64) bool {
 	return e.seqOff == 0 && e.tsOff == 0 && (!e.floor || now-e.since > clocks)
 }
@@ -118,8 +141,8 @@ func (t *Table) forgetFlow(key frame.FlowKey) {
 	t.gone = append(t.gone, key)
 }
 
-// Out rewrites a frame of the guest, or the head of one, for the clients. buf
-// begins with the virtio-net header, p describes it, n is the length of the payload that goes with it.
+// Out rewrites a frame of the guest, or only its headers, for the client. buf begins with the
+// virtio-net header, and p describes it. n is the length of the frame's payload.
 func (t *Table) Out(now int64, buf []byte, p *frame.Parsed, n int) {
 	if p.Kind != frame.KindTCP {
 		t.rewriteQuoted(buf, p, false)
@@ -132,7 +155,7 @@ func (t *Table) Out(now int64, buf []byte, p *frame.Parsed, n int) {
 	}
 	e.touched = now
 	if p.Flags&frame.SYN != 0 && (p.Flags&frame.ACK == 0 || e.closedAt != 0) {
-		t.forgetFlow(key) // the ports are used for a new connection
+		t.forgetFlow(key) // a new connection reuses the ports
 		return
 	}
 	var ed frame.Edit
@@ -152,7 +175,8 @@ func (t *Table) Out(now int64, buf []byte, p *frame.Parsed, n int) {
 	e.guestReset = p.Flags&frame.RST != 0
 	if p.Flags&frame.ACK != 0 && !e.guestReset {
 		e.resets.Acked(p.Ack)
-		// Nothing follows a FIN: another number is that of a FIN which the guest did not take.
+		// Nothing follows a FIN, so any other number means that the guest has not accepted that
+		// FIN.
 		e.ackOut = e.ackOut || e.finIn && p.Ack == e.finPeer
 	}
 	e.updateClosed(now)
@@ -177,7 +201,9 @@ func (t *Table) In(now int64, buf []byte, p *frame.Parsed) {
 	}
 	e.touched = now
 	if p.Flags&frame.SYN != 0 && p.Flags&frame.ACK == 0 {
-		return // Anybody can send one. The guest answers for the connection that it has, or opens another one.
+		// Anyone can send a SYN. The guest's response shows whether it keeps the old connection or
+		// opens a new one.
+		return
 	}
 	ed := ToGuest(e.seqOff, e.tsOff)
 	if p.Flags&frame.FIN != 0 {
@@ -191,8 +217,9 @@ func (t *Table) In(now int64, buf []byte, p *frame.Parsed) {
 	ed.Rewrite(buf, p)
 }
 
-// rewriteFirstFragment rewrites the header of a client's segment that a router has cut into fragments: the first one has it. Where the segment ends
-// is not known, so nothing else is learned from it.
+// rewriteFirstFragment rewrites the header of a client's segment that a router has fragmented. Only
+// the first fragment has that header. The segment's end is unknown, so the connection's state is
+// not updated from it.
 func (t *Table) rewriteFirstFragment(now int64, buf []byte, p *frame.Parsed) {
 	var q frame.Parsed
 	if !p.Begun(buf, &q) {
@@ -204,8 +231,9 @@ func (t *Table) rewriteFirstFragment(now int64, buf []byte, p *frame.Parsed) {
 	}
 }
 
-// rewriteQuoted rewrites the segment that an ICMP error quotes. Who sent it looks there for a number of its own, and does not believe
-// the error without (RFC 5927 section 4.1): it would never learn that its segments are too long.
+// rewriteQuoted rewrites the segment that an ICMP error quotes. The segment's sender ignores the
+// error unless it finds its own sequence number there (RFC 5927 section 4.1). It would then never
+// learn that its segments are too long.
 func (t *Table) rewriteQuoted(buf []byte, p *frame.Parsed, toGuest bool) {
 	var q frame.Parsed
 	if !p.Quoted(buf, &q) {
@@ -221,18 +249,18 @@ func (t *Table) rewriteQuoted(buf []byte, p *frame.Parsed, toGuest bool) {
 	}
 }
 
-// ToGuest is the edit that brings a client's frame into the space of a guest
-// which is seqOff and tsOff behind the space that the client knows.
+// ToGuest returns the edit that translates a client's frame into the space of a guest that is
+// seqOff and tsOff behind the client's numbers.
 func ToGuest(seqOff, tsOff uint32) frame.Edit {
 	return frame.Edit{AckAdd: -seqOff, SACKAdd: -seqOff, TSEcrAdd: -tsOff}
 }
 
-// ReturnedToGuest is the same for a segment of that guest which comes back to it in an ICMP error.
+// ReturnedToGuest is the same for a segment of that guest that is quoted in an ICMP error.
 func ReturnedToGuest(seqOff, tsOff uint32) frame.Edit {
 	return frame.Edit{SeqAdd: -seqOff, TSValAdd: -tsOff}
 }
 
-// updateClosed notes since when the connection has ended. One that goes on after a reset has not.
+// updateClosed updates closedAt. A connection that continues after a reset counts as open again.
 func (e *flow) updateClosed(now int64) {
 	switch closed := e.ended || e.ackIn && e.ackOut || e.guestReset || e.resets.Taken(); {
 	case !closed:
@@ -242,8 +270,8 @@ func (e *flow) updateClosed(now int64) {
 	}
 }
 
-// Expire forgets connections that ended or need no rewriting. It reports
-// whether none is left. Of very many it looks at some, chosen by chance.
+// Expire forgets the connections that have ended or need no rewriting, and reports whether the
+// table is empty. In a large table it examines only a random part.
 func (t *Table) Expire(now int64) (empty bool) {
 	looked := 0
 	for k, e := range t.flows {
@@ -261,7 +289,7 @@ func (t *Table) Expire(now int64) (empty bool) {
 	return len(t.flows) == 0
 }
 
-// findIdleLimit is how long (ns) the connection may be silent before it is forgotten.
+// findIdleLimit returns how long (ns) the connection may be idle before it is forgotten.
 func (e *flow) findIdleLimit() int64 {
 	switch {
 	case e.closedAt != 0:
