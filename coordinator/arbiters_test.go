@@ -37,7 +37,7 @@ func TestTwoArbiters(t *testing.T) {
 			must.OK(t, err)
 			p.ArbiterYAML = fmt.Sprintf("{file: {path: %q}}", wrong)
 			b := p.start("b")
-			const why = "uses another arbiter than"
+			const why = "uses a different witness than"
 			if stale.Speaker == "b" {
 				p.await("b", "a start that is held", func(s api.PairStatus) bool {
 					return s.VM == nil && s.State == "idle" && strings.Contains(s.Reason, why)
@@ -48,7 +48,7 @@ func TestTwoArbiters(t *testing.T) {
 			}
 			p.await("a", "a word in the status", func(api.PairStatus) bool {
 				return slices.ContainsFunc(a.node.Status().Supervision, func(s api.SupervisedPart) bool {
-					return s.Part == supervise.PartArbiter && s.State == "failed" && strings.HasPrefix(s.Reason, "b and this node use different arbiters")
+					return s.Part == supervise.PartArbiter && s.State == "failed" && strings.HasPrefix(s.Reason, "b and this host use different witnesses")
 				})
 			})
 			if _, err := a.client.Ask(t.Context(), "g", pair.OpProtect, 0); err == nil || !strings.Contains(err.Error(), "b "+why+" a") {

@@ -82,23 +82,23 @@ func TestRefusedCertificates(t *testing.T) {
 	}{
 		{
 			name: "expired", node: "b", from: now.Add(-2 * time.Hour), to: now.Add(-time.Hour),
-			dialed: "certificate has expired", dialer: "refuses this node's certificate as expired",
-			dials: "renew the other node's certificate", refusedOne: "refuses this node's certificate",
+			dialed: "certificate has expired", dialer: "refuses this host's certificate as expired",
+			dials: "renew the other host's certificate", refusedOne: "refuses this host's certificate",
 		},
 		{
 			name: "not valid yet", node: "b", from: now.Add(time.Hour), to: now.Add(2 * time.Hour),
-			dialed: "certificate has expired or is not yet valid", dialer: "refuses this node's certificate as expired",
-			dials: "renew the other node's certificate", refusedOne: "refuses this node's certificate",
+			dialed: "certificate has expired or is not yet valid", dialer: "refuses this host's certificate as expired",
+			dials: "renew the other host's certificate", refusedOne: "refuses this host's certificate",
 		},
 		{
 			name: "another authority", foreign: true, node: "b", from: now.Add(-time.Hour), to: now.Add(time.Hour),
-			dialed: "unknown authority", dialer: "does not trust the authority of this node's certificate",
-			dials: "of another authority", refusedOne: "refuses this node's certificate",
+			dialed: "unknown authority", dialer: "does not trust the authority of this host's certificate",
+			dials: "of another authority", refusedOne: "refuses this host's certificate",
 		},
 		{
 			name: "another node", node: "z", from: now.Add(-time.Hour), to: now.Add(time.Hour),
-			dialed: `is for node \"z\"`, dialer: "refuses this node's certificate",
-			dials: "another node than the expected one answers", refusedOne: "refuses this node's certificate",
+			dialed: `is for node \"z\"`, dialer: "refuses this host's certificate",
+			dials: "a different host than the expected one answers", refusedOne: "refuses this host's certificate",
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -246,7 +246,7 @@ func TestExpiresWhileProtected(t *testing.T) {
 	}
 	p.VM("b").Die("signal: killed")
 	p.await("a", "the cure", func(s api.PairStatus) bool {
-		return s.State == "solo" && strings.Contains(s.Reason, "renew the other node's certificate with colod cert renew")
+		return s.State == "solo" && strings.Contains(s.Reason, "renew the other host's certificate with colod cert renew")
 	})
 	p.writeTrust("b", p.CA, p.CA)
 	hangUpSelf(t)

@@ -112,7 +112,7 @@ func TestConsole(t *testing.T) {
 		again.Close()
 	}
 
-	for node, who := range map[string]string{"a": " through node b", "b": ""} {
+	for node, who := range map[string]string{"a": " through host b", "b": ""} {
 		begun, ended := 0, 0
 		for end := time.Now().Add(patience); begun == 0 || ended < begun; time.Sleep(5 * time.Millisecond) {
 			all, err := p.nodes[node].client.Audit(context.Background(), 100, "g")
@@ -163,7 +163,7 @@ func TestConsoleOfOlderNode(t *testing.T) {
 		if errors.Is(err, api.ErrNotNow) && time.Now().Before(end) {
 			continue // it has not said yet what it is
 		}
-		if err == nil || !strings.Contains(err.Error(), "runs on node a") || !strings.Contains(err.Error(), "upgrade colod there") {
+		if err == nil || !strings.Contains(err.Error(), "runs on host a") || !strings.Contains(err.Error(), "upgrade colod there") {
 			t.Errorf("console through b: %v", err)
 		}
 		break

@@ -159,7 +159,7 @@ func (n *Node) Run(ctx context.Context) error {
 	case <-ctx.Done():
 		if n.opt.HostEnds != nil && n.opt.HostEnds(context.Background()) {
 			if err := n.HandOver(context.Background(), stopHandover); err != nil {
-				n.log.Error().Err(err).Msg("not all guests were handed over")
+				n.log.Error().Err(err).Msg("not all VMs were handed over")
 			}
 		}
 	case w := <-n.quit:

@@ -120,7 +120,7 @@ func (n *Node) handleNet(ctx context.Context, raw net.Conn, _ bool) {
 	link, err := n.opt.Platform.Link(ctx, raw, n.id.Server(n.peers()), true, proxy.Hello{}, func(h proxy.Hello) error {
 		d, number = n.Driver(h.Pair), h.Session
 		if d == nil {
-			return fmt.Errorf("pair %q is not known here", h.Pair)
+			return fmt.Errorf("VM %q is not known here", h.Pair)
 		}
 		return d.Sessions.ExpectLink(h)
 	})
@@ -166,7 +166,7 @@ func (n *Node) takeState(ctx context.Context, raw net.Conn, plain bool) error {
 	}
 	d := n.Driver(in.Greeting.Pair)
 	if d == nil {
-		return session.Refuse(in.Conn, fmt.Errorf("pair %q is not known here", in.Greeting.Pair))
+		return session.Refuse(in.Conn, fmt.Errorf("VM %q is not known here", in.Greeting.Pair))
 	}
 	return d.Sessions.AcceptState(ctx, in)
 }
@@ -185,7 +185,7 @@ func (n *Node) takeDisk(ctx context.Context, raw net.Conn, plain bool) error {
 	}
 	d := n.Driver(in.Greeting.Pair)
 	if d == nil {
-		return session.Refuse(in.Conn, fmt.Errorf("pair %q is not known here", in.Greeting.Pair))
+		return session.Refuse(in.Conn, fmt.Errorf("VM %q is not known here", in.Greeting.Pair))
 	}
 	return d.Sessions.AcceptDisk(ctx, in)
 }
@@ -210,7 +210,7 @@ func (n *Node) DialAPI(ctx context.Context, node string) (net.Conn, error) {
 	conn := tls.Client(raw, n.id.Client(node))
 	if err := conn.HandshakeContext(ctx); err != nil {
 		raw.Close()
-		return nil, fmt.Errorf("secure the connection with node %s: %w", node, certs.Explain(err))
+		return nil, fmt.Errorf("secure the connection with host %s: %w", node, certs.Explain(err))
 	}
 	return conn, nil
 }

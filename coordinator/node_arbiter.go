@@ -35,7 +35,7 @@ func openArbiter(ctx context.Context, cfg *config.Config) (arbiter.Arbiter, erro
 			TLS: etcd.TLS{CA: e.CA, Cert: e.Cert, Key: e.Key, ServerName: e.ServerName, Kept: cfg.KeptCertificate("arbiter")},
 		})
 	}
-	return nil, errors.New("the configuration names no arbiter")
+	return nil, errors.New("the configuration names no witness (arbiter section)")
 }
 
 // superviseArbiter watches whether a takeover would find the arbiter ready, and those of its parts that can fail unseen.
@@ -71,7 +71,7 @@ func (n *Node) strangers() error {
 	}
 	slices.Sort(names)
 	return &arbiter.NotReadyError{
-		Problem: strings.Join(slices.Compact(names), " and ") + " and this node use different arbiters, so they do not protect a guest together",
-		Cure:    "after a new witness, run colod witness accept; otherwise correct arbiter in the configuration that is wrong; the log of colod there names the file to remove", Refused: true,
+		Problem: strings.Join(slices.Compact(names), " and ") + " and this host use different witnesses, so they do not protect a VM together",
+		Cure:    "after a new witness, run colod witness accept; otherwise correct the arbiter section of the wrong configuration. The log of colod there names the file to remove", Refused: true,
 	}
 }

@@ -51,9 +51,9 @@ func (n *Node) watchCertificates() {
 			told = time.Now()
 			ev := n.log.Warn().Time("expires", n.id.Expires())
 			if left < 0 {
-				ev.Msg("this node's certificate has expired: no other node will connect; run colod cert renew")
+				ev.Msg("this host's certificate has expired: no other host will connect; run colod cert renew")
 			} else {
-				ev.Msg("this node's certificate expires soon; run colod cert renew")
+				ev.Msg("this host's certificate expires soon; run colod cert renew")
 			}
 		}
 		for member, end := range n.ArbiterCertificates() {
@@ -125,13 +125,13 @@ func (n *Node) ArbiterCertificates() map[string]time.Time {
 func (n *Node) checkCertificate(context.Context) error {
 	leaf := n.id.Now().Cert.Leaf
 	if why := certs.NotYet(leaf); why != "" {
-		return supervise.Certain(fmt.Errorf("this node's certificate %s, so no other node connects: set the clock, or run colod cert renew if the clock is right", why))
+		return supervise.Certain(fmt.Errorf("this host's certificate %s, so no other host connects: set the clock, or run colod cert renew if the clock is right", why))
 	}
 	if err := n.badFiles.Load(); err != nil {
 		return supervise.Certain(fmt.Errorf("colod uses the last good certificates, because the new files cannot be used: %w", *err))
 	}
 	if end := certs.EndsSoon(leaf); end != "" {
-		err := fmt.Errorf("this node's certificate %s, and no other node connects after that: run colod cert renew", end)
+		err := fmt.Errorf("this host's certificate %s, and no other host connects after that: run colod cert renew", end)
 		return supervise.Certain(certs.ExpiryError{Err: err})
 	}
 	return nil

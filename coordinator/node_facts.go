@@ -59,7 +59,7 @@ func (n *Node) entry() registry.Node {
 		}
 	}
 	if held > 0 && held == len(e.Pairs) {
-		e.Maintenance = "all pairs of this node are in maintenance"
+		e.Maintenance = "all VMs of this host are in maintenance"
 	}
 	return e
 }

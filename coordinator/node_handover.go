@@ -18,7 +18,7 @@ const stopHandover = 20 * time.Second
 // speak here are given to other nodes, or shut down. From then on the node takes
 // no guest.
 func (n *Node) HandOver(ctx context.Context, within time.Duration) error {
-	n.log.Warn().Dur("within_ms", within).Msg("this host is being shut down: guests are handed over to other nodes, or shut down if none can take them")
+	n.log.Warn().Dur("within_ms", within).Msg("this host is being shut down: VMs are handed over to other hosts, or shut down if none can take them")
 	now := time.Now()
 	n.hostEnds.Store(&now)
 	ctx, cancel := context.WithTimeout(ctx, within)
@@ -29,7 +29,7 @@ func (n *Node) HandOver(ctx context.Context, within time.Duration) error {
 	for i, d := range ds {
 		wg.Go(func() {
 			if err := d.Ask(ctx, pair.Ask{Op: pair.OpHandover, Grace: d.Config().VM.Grace.D(), Within: within}); err != nil {
-				errs[i] = fmt.Errorf("pair %s: %w", d.Name(), err)
+				errs[i] = fmt.Errorf("VM %s: %w", d.Name(), err)
 			}
 		})
 	}

@@ -68,7 +68,7 @@ func (n *Node) secured(name string, cs *tls.ConnectionState) error {
 	}
 	if o := n.otherNode(name); o != nil {
 		if err := n.hb.AddPeer(name, o.node.Addresses()); err != nil {
-			n.log.Warn().Err(err).Str("peer", name).Msg("no heartbeats with this node")
+			n.log.Warn().Err(err).Str("peer", name).Msg("no heartbeats with this host")
 			return nil
 		}
 	}
@@ -111,7 +111,7 @@ func (n *Node) onHeartbeat(e heartbeat.Event) {
 		}
 	case heartbeat.Restarted:
 		n.sup.Restarted()
-		n.log.Error().Msg("the heartbeat process ended and was restarted; connections between the nodes are made again for its keys")
+		n.log.Error().Msg("the heartbeat process ended and was restarted; connections between the hosts are made again for its keys")
 		for _, name := range n.peers() {
 			n.setBeating(name, false)
 			if o := n.otherNode(name); o != nil {

@@ -113,7 +113,7 @@ func (n *Node) newLink(p config.PairNode) *peer.Link {
 }
 
 func (n *Node) peerUp(name string) {
-	n.log.Info().Str("peer", name).Msg("connected with the other node")
+	n.log.Info().Str("peer", name).Msg("connected to the other host")
 	n.setUp(name, true)
 	// The views come a moment later: they wait for the pairs' loops, and the word that this node is lost must not wait for those.
 	n.Send(name, peer.NodeItself, factsKind, facts{Node: n.entry(), Tries: true, Site: n.roster.Digest(), Timeline: n.timeline.book.Digest()})
@@ -127,7 +127,7 @@ func (n *Node) peerUp(name string) {
 }
 
 func (n *Node) peerDown(name, reason string) {
-	n.log.Warn().Str("peer", name).Msg("the other node is considered lost: " + reason)
+	n.log.Warn().Str("peer", name).Msg("the other host is considered lost: " + reason)
 	n.setUp(name, false)
 	for _, d := range n.Drivers() {
 		d.Peers.Down(name, reason)
@@ -228,7 +228,7 @@ func (n *Node) nodeMessage(from, kind string, body []byte) {
 	}
 	var f facts
 	if err := json.Unmarshal(body, &f); err != nil || f.Node.Name != from {
-		n.log.Warn().Str("peer", from).Err(err).Msg("the other node's description of itself cannot be read")
+		n.log.Warn().Str("peer", from).Err(err).Msg("the other host's description of itself cannot be read")
 		return
 	}
 	n.timeline.compareDigest(from, f.Timeline)
@@ -292,11 +292,11 @@ func (n *Node) Send(to, name, kind string, body any) {
 func (n *Node) Dial(ctx context.Context, to string, class peer.Class, plain bool) (net.Conn, error) {
 	o := n.otherNode(to)
 	if o == nil {
-		return nil, fmt.Errorf("connect for %s: node %q is not known here", class, to)
+		return nil, fmt.Errorf("connect for %s: host %q is not known here", class, to)
 	}
 	conn, err := peer.DialAny(ctx, n.healthy(o.node), class, plain)
 	if err != nil {
-		return nil, fmt.Errorf("reach node %s: %w", to, err)
+		return nil, fmt.Errorf("reach host %s: %w", to, err)
 	}
 	return conn, nil
 }

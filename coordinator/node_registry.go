@@ -164,7 +164,7 @@ func (n *Node) learnNodes(r registry.Registry) error {
 	for _, e := range nodes {
 		if e.Spare || n.cfg.Spare.Bridge != "" {
 			if n.know(config.PairNode{Name: e.Name, Address: e.Address, Paths: e.Paths}) {
-				n.log.Info().Str("peer", e.Name).Str("address", e.Address).Bool("spare", e.Spare).Msg("node learned from the registry")
+				n.log.Info().Str("peer", e.Name).Str("address", e.Address).Bool("spare", e.Spare).Msg("host learned from the registry")
 			}
 		}
 	}
@@ -178,7 +178,7 @@ func (n *Node) ForgetPair(name string) {
 		ctx, cancel := context.WithTimeout(n.ctx, n.cfg.Arbiter.Limit())
 		defer cancel()
 		if err := r.ForgetPair(ctx, name); err != nil {
-			n.log.Warn().Err(err).Str("pair", name).Msg("the registry still has the deleted pair")
+			n.log.Warn().Err(err).Str("pair", name).Msg("the registry still has the deleted VM")
 		}
 	}
 }

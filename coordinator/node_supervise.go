@@ -21,7 +21,7 @@ func (n *Node) superviseNode() {
 	}
 	if n.hb == nil {
 		n.sup.Check("heartbeats", time.Second, 5*time.Second, 3, func(context.Context) error {
-			return supervise.Certain(errors.New("there are none over UDP, so the loss of a node is noticed later: see the log for the cause, then restart colod"))
+			return supervise.Certain(errors.New("there are none over UDP, so the loss of a host is noticed later: see the log for the cause, then restart colod"))
 		})
 	}
 	n.superviseArbiter()

@@ -406,7 +406,7 @@ func TestWrongCertificates(t *testing.T) {
 	cfg := p.Config("a")
 	node, err := NewNode(Options{Config: cfg, Platform: platformtest.NewPlatform(cfg, p.Hosts), Log: zerolog.Nop()})
 	must.OK(t, err)
-	if err := node.Run(context.Background()); err == nil || !strings.Contains(err.Error(), `not for node "a"`) {
+	if err := node.Run(context.Background()); err == nil || !strings.Contains(err.Error(), `not for host "a"`) {
 		t.Errorf("start with the certificate of z: %v", err)
 	}
 

@@ -62,24 +62,24 @@ func (n *Node) trialPartner(name string) (config.PairNode, error) {
 		}
 		switch len(up) {
 		case 0:
-			return config.PairNode{}, fmt.Errorf("node %s %w", n.cfg.Node, trial.ErrAlone)
+			return config.PairNode{}, fmt.Errorf("host %s %w", n.cfg.Node, trial.ErrAlone)
 		case 1:
 			name = up[0]
 		default:
-			return config.PairNode{}, fmt.Errorf("node %s is connected with several nodes (%s): choose one with --with", n.cfg.Node, strings.Join(up, ", "))
+			return config.PairNode{}, fmt.Errorf("host %s is connected with several hosts (%s): choose one with --with", n.cfg.Node, strings.Join(up, ", "))
 		}
 	}
 	o := n.otherNode(name)
 	if o == nil || !n.Connected(name) {
-		return config.PairNode{}, fmt.Errorf("node %s is not connected with node %q; colod nodes shows which nodes are known", n.cfg.Node, name)
+		return config.PairNode{}, fmt.Errorf("host %s is not connected with host %q; colod nodes shows which hosts are known", n.cfg.Node, name)
 	}
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	if o.entry == nil { // its facts follow the connection
-		return config.PairNode{}, fmt.Errorf("node %s %w", n.cfg.Node, trial.ErrAlone)
+		return config.PairNode{}, fmt.Errorf("host %s %w", n.cfg.Node, trial.ErrAlone)
 	}
 	if !o.tries {
-		return config.PairNode{}, fmt.Errorf("node %s runs colod %s, which has no trials: install colod %s there too", name, o.link.PeerVersion(), n.opt.Version)
+		return config.PairNode{}, fmt.Errorf("host %s runs colod %s, which has no trials: install colod %s there too", name, o.link.PeerVersion(), n.opt.Version)
 	}
 	return o.node, nil
 }

@@ -18,7 +18,7 @@ import (
 // refusedValue fails the launches of VMs with a value that the trial has let through.
 type refusedValue struct{ key, value string }
 
-func (r refusedValue) Error() string              { return "QEMU said: not with " + r.value }
+func (r refusedValue) Error() string              { return "QEMU reported: not with " + r.value }
 func (r refusedValue) Spares(p *config.Pair) bool { return p.ListValues()[r.key] != r.value }
 
 func (p *testPair) do(node string, op pair.Op) (*api.PairStatus, error) {
@@ -69,7 +69,7 @@ func TestFailedRestartIsUndone(t *testing.T) {
 	_, err = a.client.ChangeSite(t.Context(), api.SiteChange{Pair: "g", AddDisk: "1M"})
 	must.OK(t, err)
 	st, err := a.client.Restart(t.Context(), "g")
-	const undone = "did not start with vm.cpu=Westmere, vm.memory=128M, the new disk 0, so it has its last working settings again: QEMU said: not with Westmere"
+	const undone = "did not start with vm.cpu=Westmere, vm.memory=128M, the new disk 0, so it has its last working settings again: QEMU reported: not with Westmere"
 	if must.OK(t, err); !strings.Contains(st.Undone, undone) || st.VM == nil || st.VM.Memory != 64<<20 {
 		t.Errorf("the answer: %+v", st)
 	}

@@ -17,7 +17,7 @@ import (
 	"colod/coordinator/trial"
 )
 
-var errNoEtcd = errors.New("the arbiter of this host is not etcd")
+var errNoEtcd = errors.New("the witness of this host is not etcd")
 
 // AcceptWitness makes all nodes of the site use the etcd that answers at the endpoints now.
 func (n *Node) AcceptWitness(ctx context.Context, site witness.Site, force bool) (api.WitnessAnswer, error) {
@@ -59,7 +59,7 @@ func (n *Node) AnswerWitness(ctx context.Context, move *witness.Move) (witness.R
 		return witness.Report{}, err
 	}
 	if before.Arbiter != move.To {
-		n.log.Warn().Str("former", before.Arbiter).Str("identity", move.To).Msg("this node has given its witness up for a new one")
+		n.log.Warn().Str("former", before.Arbiter).Str("identity", move.To).Msg("this host has left its witness for a new one")
 	}
 	for _, d := range n.Drivers() {
 		d.AnnounceArbiter()

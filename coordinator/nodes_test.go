@@ -77,7 +77,7 @@ func TestReadyNodeNamesThePrimary(t *testing.T) {
 	p.start("c")
 	runsOn := func(node string) {
 		t.Helper()
-		p.await("c", "the primary's name", func(s api.PairStatus) bool { return s.State == "standby" && s.Reason == "the guest runs on "+node })
+		p.await("c", "the primary's name", func(s api.PairStatus) bool { return s.State == "standby" && s.Reason == "the VM runs on "+node })
 	}
 	runsOn("a")
 	for _, ask := range []struct {
@@ -218,7 +218,7 @@ func TestMaintenance(t *testing.T) {
 	file := filepath.Join(p.Dir, "b", "state", "pairs", "g", "maintenance")
 	must.OK(t, os.WriteFile(file, []byte("colod-maintenance-1\n{\"on\":fal"), 0o600))
 	b := p.start("b") // until a tells it that the maintenance is over
-	must.Come(t, "a word about the torn file", func() bool { return strings.Contains(b.log.String(), "the pair counts as in maintenance") })
+	must.Come(t, "a word about the torn file", func() bool { return strings.Contains(b.log.String(), "the VM counts as in maintenance") })
 	p.protected("a", "b")
 }
 
@@ -325,7 +325,7 @@ func TestPlannedOperations(t *testing.T) {
 		t.Error("the guest was started anew")
 	}
 	for req, want := range map[api.OpRequest]string{
-		{Target: "z z"}:                               "is not the name of a node",
+		{Target: "z z"}:                               "is not the name of a host",
 		{Target: "b", Role: "none"}:                   `is neither "speaker" nor "secondary"`,
 		{Target: "b", Grace: "soon"}:                  "is not a duration",
 		{Target: "b", Why: strings.Repeat("x", 1000)}: "at most 500",
@@ -373,7 +373,7 @@ func TestCertificatesRenewed(t *testing.T) {
 	p.WriteCerts("a", "z", p.CA) // another node's
 	hangUpSelf(t)
 	must.Come(t, "a word about the wrong certificate", func() bool {
-		return strings.Contains(a.log.String(), "the new certificates cannot be used") && strings.Contains(a.log.String(), `not for node \"a\"`)
+		return strings.Contains(a.log.String(), "the new certificates cannot be used") && strings.Contains(a.log.String(), `not for host \"a\"`)
 	})
 	p.WriteCerts("a", "a", p.CA)
 	hangUpSelf(t)

@@ -28,12 +28,12 @@ func TestPassedOn(t *testing.T) {
 			who += e.Who.Name + ";"
 		}
 	}
-	if !strings.Contains(who, "through node b;") {
+	if !strings.Contains(who, "through host b;") {
 		t.Errorf("asked for by %q", who)
 	}
 	p.nodes["a"].stop(t)
 	err = p.nodes["b"].client.Backup(t.Context(), "g", api.BackupRequest{}, nil)
-	if err == nil || !strings.Contains(err.Error(), "runs on node a, which ") {
+	if err == nil || !strings.Contains(err.Error(), "runs on host a, which ") {
 		t.Errorf("without the primary's node: %v", err)
 	}
 }

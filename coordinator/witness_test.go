@@ -129,7 +129,7 @@ func TestReplaceWitness(t *testing.T) {
 		return spec.Pair == "g" && len(p.nodes["a"].node.Cluster(t.Context()).Nodes) == 2
 	})
 	entries, err := p.nodes["a"].node.audit.Last(1, "")
-	if err != nil || len(entries) != 1 || entries[0].What != "accept witness" || !strings.Contains(entries[0].Who.Name, "through node b") {
+	if err != nil || len(entries) != 1 || entries[0].What != "accept witness" || !strings.Contains(entries[0].Who.Name, "through host b") {
 		t.Errorf("audit log of a: %+v, %v", entries, err)
 	}
 

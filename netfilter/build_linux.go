@@ -32,7 +32,7 @@ func (p *Path) build() error {
 	if p.record.head != (header{}) && p.record.head != h {
 		return &Error{Op: "open path of", Device: c.Tap,
 			Err:  fmt.Errorf("it %w: %s has it with uplink %s", ErrForeign, p.record.head.Owner, p.record.head.Uplink),
-			Cure: "end that pair, or have its remains removed first"}
+			Cure: "stop that VM, or remove what it left behind first"}
 	}
 	tap, err := p.links.find(c.Tap)
 	if err != nil {

@@ -40,7 +40,7 @@ func (p *Path) Carrier() error {
 		return err
 	}
 	if tap == nil || tap.Attrs().Index != int(p.guest.index) {
-		return &Error{Op: "use tap", Device: p.cfg.Tap, Err: fmt.Errorf("it %w", ErrGone), Cure: "the guest has no network until its VM is started again"}
+		return &Error{Op: "use tap", Device: p.cfg.Tap, Err: fmt.Errorf("it %w", ErrGone), Cure: "the VM has no network until it is started again"}
 	}
 	port, err := p.links.find(p.cfg.PortName())
 	if err != nil {

@@ -94,7 +94,7 @@ func (p *Path) join() (br, tap, port netlink.Link, err error) {
 		return fail(errClosed)
 	}
 	if p.mode != Pass {
-		return fail(fmt.Errorf("its mode is %v: only the kernel's own way can be handed over", p.mode))
+		return fail(fmt.Errorf("its mode is %v: only the kernel's own path can be handed over", p.mode))
 	}
 	if br, err = p.links.bridge(p.cfg.Bridge); err != nil {
 		return nil, nil, nil, err

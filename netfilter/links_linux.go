@@ -91,7 +91,7 @@ func usable(br netlink.Link) error {
 		return nil
 	case openVSwitch:
 		return &Error{Op: "use bridge", Device: name, Err: errors.New("it is a bridge of Open vSwitch, and colod needs one of the kernel"),
-			Cure: "make a Linux bridge, join it to Open vSwitch with a veth pair, and name it in network.bridge"}
+			Cure: "make a Linux bridge, join it to Open vSwitch with a veth VM, and name it in network.bridge"}
 	}
 	return &Error{Op: "use bridge", Device: name, Err: fmt.Errorf("it is a %s, not a bridge", br.Type()), Cure: "correct network.bridge"}
 }
@@ -120,7 +120,7 @@ func (l *links) checkTap(tap netlink.Link, running bool, from int) error {
 	}
 	if strings.HasPrefix(a.Alias, mark+":") {
 		return refuse(fmt.Errorf("it %w: its alias is %q", ErrForeign, a.Alias),
-			"end that pair first, or choose another name in network.tap")
+			"stop that VM first, or choose another name in network.tap")
 	}
 	if a.MasterIndex != 0 && a.MasterIndex != from {
 		master := fmt.Sprintf("device %d", a.MasterIndex)
@@ -140,7 +140,7 @@ func (l *links) checkTap(tap netlink.Link, running bool, from int) error {
 	}
 	for _, addr := range addrs {
 		if !addr.IP.IsLinkLocalUnicast() {
-			return refuse(fmt.Errorf("it has the address %s, so the host would answer for the guest", addr.IPNet),
+			return refuse(fmt.Errorf("it has the address %s, so the host would answer for the VM", addr.IPNet),
 				"remove it with `ip addr del`")
 		}
 	}

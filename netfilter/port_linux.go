@@ -226,7 +226,7 @@ func (l *links) checkVLANs(br netlink.Link, want []VLAN) error {
 	if on := d[nl.IFLA_BR_VLAN_FILTERING]; len(on) == 1 && on[0] == 1 {
 		return nil
 	}
-	return &Error{Op: "put the guest into its VLAN on", Device: br.Attrs().Name, Err: errors.New("the bridge is not VLAN-aware"),
+	return &Error{Op: "put the VM into its VLAN on", Device: br.Attrs().Name, Err: errors.New("the bridge is not VLAN-aware"),
 		Cure: "ip link set " + br.Attrs().Name + " type bridge vlan_filtering 1, or remove network.vlan"}
 }
 

@@ -25,7 +25,7 @@ func (p *Path) Repair() (did string, fresh bool, err error) {
 		return "", false, err
 	}
 	if tap == nil || tap.Attrs().Index != int(p.guest.index) {
-		return "", false, &Error{Op: "use tap", Device: p.cfg.Tap, Err: fmt.Errorf("it %w", ErrGone), Cure: "the guest has no network until its VM is started again"}
+		return "", false, &Error{Op: "use tap", Device: p.cfg.Tap, Err: fmt.Errorf("it %w", ErrGone), Cure: "the VM has no network until it is started again"}
 	}
 	port, err := p.links.find(p.cfg.PortName())
 	if err != nil {

@@ -243,7 +243,7 @@ func (r *rules) foreign(h hook) error {
 		return nil
 	}
 	return &Error{Op: "take", Device: h.device, Err: fmt.Errorf("a %s %w", s.foreign, ErrForeign),
-		Cure: "remove it with `tc filter del dev " + h.device + " ...`, or give the guest another tap"}
+		Cure: "remove it with `tc filter del dev " + h.device + " ...`, or give the VM another tap"}
 }
 
 // list returns the rules of one side of a device, without the entries that only stand for a priority or a u32 table.

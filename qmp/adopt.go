@@ -80,7 +80,7 @@ const forkTime = 2 * time.Second
 // EndStale kills the VM registered in a run directory, if the very same process still runs, and
 // cleans the directory: for a VM that hangs and cannot be adopted. No VM there is no error.
 func EndStale(ctx context.Context, runDir string) error {
-	fail := func(err error) error { return fmt.Errorf("end stale VM in %s: %w", runDir, err) }
+	fail := func(err error) error { return fmt.Errorf("end stale QEMU in %s: %w", runDir, err) }
 	reg, err := readRegistry(runDir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fail(err)

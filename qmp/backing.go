@@ -62,7 +62,7 @@ func (l BackingList) Allowed(image string, private []string) ([]string, error) {
 	for i, path := range chain {
 		if !slices.Contains(listed.Backing, path) {
 			return chain[:i], fmt.Errorf("%s names the backing file %s, which it did not have when colod first opened it: "+
-				"if you made this change, delete %s and start the guest again. Otherwise its QEMU may have been taken over", image, path, file)
+				"if you made this change, delete %s and start the VM again. Otherwise its QEMU may have been taken over", image, path, file)
 		}
 	}
 	return chain, nil

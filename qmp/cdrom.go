@@ -52,7 +52,7 @@ func CDROMSize(path string) (int64, error) {
 	f, err := os.Open(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return bad("the CD image "+path+" does not exist on this host", "copy it from the other node, or correct the path")
+		return bad("the CD image "+path+" does not exist on this host", "copy it from the other host, or correct the path")
 	case err != nil:
 		return bad("the CD image cannot be read: "+err.Error(), "let the user colod read it")
 	}

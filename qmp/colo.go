@@ -125,7 +125,7 @@ func (v *VM) StartColoAt(ctx context.Context, uri string) (time.Time, error) {
 		return time.Time{}, fmt.Errorf("start COLO: %w", err)
 	}
 	if !was.Running {
-		return time.Time{}, fmt.Errorf("start COLO: guest is not running (%s): continue it first, as COLO would start it anyway", was.Status)
+		return time.Time{}, fmt.Errorf("start COLO: the VM is not running (%s): resume it first, because COLO would resume it anyway", was.Status)
 	}
 	if c, err := v.QueryColo(ctx); err == nil && c.Mode != "none" {
 		return time.Time{}, fmt.Errorf("start COLO: the VM is in COLO already, as %s", c.Mode) // another migrate would destroy it
@@ -218,7 +218,7 @@ func (v *VM) leaveColo() error {
 				return nil
 			}
 			if err := v.Cont(ctx); err != nil {
-				return fmt.Errorf("continue the guest (%s): %w", s.Status, err)
+				return fmt.Errorf("resume the VM (%s): %w", s.Status, err)
 			}
 			return nil
 		default:
@@ -393,7 +393,7 @@ func (v *VM) lostHeartbeat(ctx context.Context) (time.Time, error) {
 			case s.Running && (run.resumed() || under):
 				return run.at, nil
 			case s.Running:
-				return fail(fmt.Errorf("guest runs without a RESUME event: %w", ev.Err()))
+				return fail(fmt.Errorf("the VM runs without a RESUME event: %w", ev.Err()))
 			case s.Status == "paused" && run.last == "" && !asked:
 				// It stood still before. QEMU 7.2 starts it all the same; another one may not.
 				asked = true
@@ -414,7 +414,7 @@ func (v *VM) lostHeartbeat(ctx context.Context) (time.Time, error) {
 		case <-v.Died():
 			return fail(fmt.Errorf("%w: %s", ErrVMDied, v.DeathReport()))
 		case <-ctx.Done():
-			return fail(fmt.Errorf("guest does not run yet (COLO mode %s): %w", c.Mode, ctx.Err()))
+			return fail(fmt.Errorf("the VM does not run yet (COLO mode %s): %w", c.Mode, ctx.Err()))
 		}
 	}
 }

@@ -191,7 +191,7 @@ func TestStartColoBrokenIsFoundAndGuestContinued(t *testing.T) {
 		t.Fatalf("got %v", err)
 	}
 	want := "start COLO: QEMU 7.2.22 cannot run COLO (its COLO migration ended as an ordinary one); " +
-		"its guest runs on unprotected: use QEMU 7.2, 10.0.13, 10.2.2 or 11.1 on both nodes"
+		"the VM keeps running unprotected: use QEMU 7.2, 10.0.13, 10.2.2 or 11.1 on both nodes"
 	if err.Error() != want {
 		t.Errorf("message %q", err)
 	}
@@ -416,7 +416,7 @@ func TestLostHeartbeatOfACrashedGuest(t *testing.T) {
 		> query-status
 		< {"status": "internal-error", "running": false}
 	`)
-	if _, err := v.LostHeartbeat(testContext(t, 10*time.Second)); err == nil || !strings.Contains(err.Error(), "guest cannot run: internal-error") {
+	if _, err := v.LostHeartbeat(testContext(t, 10*time.Second)); err == nil || !strings.Contains(err.Error(), "the VM cannot run: internal-error") {
 		t.Fatalf("got %v", err)
 	}
 }

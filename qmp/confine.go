@@ -295,7 +295,7 @@ func (v *VM) Confined() (how, why string) {
 	case !st.Files && !st.Calls && v.reg.Accel == "":
 		return "no", "another program started it"
 	case !st.Files && !st.Calls && v.reg.Key == "":
-		return "no", "an older colod started it; the next start of the guest or a switchover confines it"
+		return "no", "an older colod started it; the next start of the VM or a switchover confines it"
 	case !st.Files && !st.Calls:
 		return "no", "vm.reach allows it everything, or this host sets another limit for message queues (LimitMSGQUEUE)"
 	case !st.Files:

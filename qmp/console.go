@@ -21,19 +21,19 @@ func makeConsole(dir string) error {
 	in, out := filepath.Join(dir, FileConsoleIn), filepath.Join(dir, fileConsoleOut)
 	for _, p := range []string{in, out} {
 		if err := os.Remove(p); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("make the guest's console: %w", err)
+			return fmt.Errorf("make the VM's console: %w", err)
 		}
 	}
 	if err := unix.Mkfifo(in, 0o600); err != nil {
-		return fmt.Errorf("make the guest's console: %s: %w", in, err)
+		return fmt.Errorf("make the VM's console: %s: %w", in, err)
 	}
 	if err := os.Symlink(os.DevNull, out); err != nil { // the log has it all
-		return fmt.Errorf("make the guest's console: %w", err)
+		return fmt.Errorf("make the VM's console: %w", err)
 	}
 	// QEMU may write to it, but makes no files here: colod trusts those in this directory.
 	log, err := os.OpenFile(filepath.Join(dir, FileConsole), os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
-		return fmt.Errorf("make the guest's console: %w", err)
+		return fmt.Errorf("make the VM's console: %w", err)
 	}
 	return log.Close()
 }
@@ -67,7 +67,7 @@ func (v *VM) OpenConsole(ctx context.Context) error {
 	}}, nil)
 	if err != nil {
 		_ = os.Remove(filepath.Join(dir, FileConsoleIn)) // tried again the next time
-		return fmt.Errorf("let the guest's console take input: %w", err)
+		return fmt.Errorf("let the VM's console take input: %w", err)
 	}
 	return nil
 }

@@ -54,7 +54,7 @@ const pictureSet = 7420
 
 // Picture writes what the guest's screen shows to a file, as PNG. QEMU refuses it for a guest without a screen.
 func (v *VM) Picture(ctx context.Context, path string) error {
-	fail := func(err error) error { return fmt.Errorf("take a picture of the guest's screen: %w", err) }
+	fail := func(err error) error { return fmt.Errorf("take a picture of the VM's screen: %w", err) }
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600) // QEMU takes none that can be read as well
 	if err != nil {
 		return fail(err)

@@ -91,7 +91,7 @@ func bootUntil(ctx context.Context, binary, dir string, accel Accel, want string
 		case <-q.proc.died:
 			return fmt.Errorf("%w: %s", ErrVMDied, logTail(q.log))
 		case <-ctx.Done():
-			return fmt.Errorf("the guest sent nothing within %v: use accel: tcg", kvmPatience)
+			return fmt.Errorf("the VM sent nothing within %v: use accel: tcg", kvmPatience)
 		}
 	}
 }
@@ -138,7 +138,7 @@ func CheckMemory(guest int64) error {
 		return err
 	}
 	if need := NeededMemory(guest); free < need {
-		return fmt.Errorf("check memory: a guest of %d MiB needs %d MiB in the secondary's role, %d MiB are free", guest>>20, need>>20, free>>20)
+		return fmt.Errorf("check memory: a VM of %d MiB needs %d MiB in the secondary's role, %d MiB are free", guest>>20, need>>20, free>>20)
 	}
 	return nil
 }

@@ -21,7 +21,7 @@ func TestRealBootSectorSpeaks(t *testing.T) {
 	short, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
 	err := bootUntil(short, os.Getenv("COLOD_QEMU"), dir, TCG, "never said", "-drive", "if=floppy,format=raw,readonly=on,file="+disk)
-	if err == nil || !strings.Contains(err.Error(), "the guest sent nothing") {
+	if err == nil || !strings.Contains(err.Error(), "the VM sent nothing") {
 		t.Errorf("a guest that does not speak: %v", err)
 	}
 }
@@ -55,7 +55,7 @@ func TestRealProbe(t *testing.T) {
 func TestCheckMemory(t *testing.T) {
 	must.OK(t, CheckMemory(1<<20))
 	err := CheckMemory(1 << 50)
-	if err == nil || !strings.Contains(err.Error(), "a guest of 1073741824 MiB needs 2147483904 MiB") {
+	if err == nil || !strings.Contains(err.Error(), "a VM of 1073741824 MiB needs 2147483904 MiB") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -23,11 +23,11 @@ var (
 	// ErrColoExit: QEMU left COLO by itself (event COLO_EXIT); the other side or the stream is lost.
 	ErrColoExit = errors.New("QEMU left COLO")
 	// ErrVMRunning: the run directory belongs to a VM that is alive.
-	ErrVMRunning = errors.New("VM is already running")
+	ErrVMRunning = errors.New("QEMU is already running")
 	// ErrNoVM: there is no live VM behind the run directory or socket.
-	ErrNoVM = errors.New("no running VM")
+	ErrNoVM = errors.New("no running QEMU")
 	// ErrGuestEnded: the VM is there, and its guest cannot run any more: it has shut down or crashed, or KVM has given it up.
-	ErrGuestEnded = errors.New("guest cannot run")
+	ErrGuestEnded = errors.New("the VM cannot run")
 	// ErrVMDied: the QEMU process ended.
 	ErrVMDied = errors.New("QEMU ended")
 )
@@ -73,8 +73,8 @@ type ColoBrokenError struct {
 }
 
 func (e *ColoBrokenError) Error() string {
-	return fmt.Sprintf("start COLO: QEMU %s cannot run COLO (%s); its guest runs on unprotected: "+
-		"use QEMU %s on both nodes", e.Version, termsafe.Foreign(e.Seen), Works)
+	return fmt.Sprintf("start COLO: QEMU %s cannot run COLO (%s); the VM keeps running unprotected: "+
+		"use QEMU %s on both hosts", e.Version, termsafe.Foreign(e.Seen), Works)
 }
 
 func (e *ColoBrokenError) Unwrap() error { return ErrColoBroken }

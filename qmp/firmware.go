@@ -52,10 +52,10 @@ func findFirmware(among []Firmware, size int64) (*Firmware, error) {
 	}
 	const install = "install it (Debian: apt install --no-remove ovmf; Fedora: dnf install edk2-ovmf)"
 	if other != "" {
-		return nil, &HostFileError{fmt.Sprintf("the UEFI firmware %s does not fit the guest's variables, which have %d bytes", other, size),
+		return nil, &HostFileError{fmt.Sprintf("the UEFI firmware %s does not fit the VM's variables, which have %d bytes", other, size),
 			"install the build that fits on this host"}
 	}
-	return nil, &HostFileError{"there is no UEFI firmware for guests on this host", install}
+	return nil, &HostFileError{"there is no UEFI firmware for VMs on this host", install}
 }
 
 // Machine is what the machine's options say of the firmware.

@@ -30,7 +30,7 @@ func TestFindFirmware(t *testing.T) {
 	}{
 		{[]Firmware{none, half, large, small}, 0, large.Code},
 		{[]Firmware{none, half, large, small}, 4096, small.Code},
-		{[]Firmware{large, small}, 12288, "does not fit the guest's variables, which have 12288 bytes"},
+		{[]Firmware{large, small}, 12288, "does not fit the VM's variables, which have 12288 bytes"},
 		{[]Firmware{none, half}, 0, "apt install --no-remove ovmf"},
 	} {
 		f, err := findFirmware(c.among, c.size)

@@ -151,7 +151,7 @@ func (v *VM) endThrottle(ctx context.Context) error {
 		err = v.mon.Run(ctx, "migrate-set-parameters", throttleParameters(false), nil)
 	}
 	if err != nil {
-		return fmt.Errorf("give the guest all its processor time: %w", err)
+		return fmt.Errorf("give the VM all its processor time: %w", err)
 	}
 	return nil
 }

@@ -68,7 +68,7 @@ func (v *VM) Disown() error {
 		return nil
 	}
 	if err := os.Remove(filepath.Join(v.cfg.RunDir, FileRegistry)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("disown VM %s: %w", v.reg.Name, err)
+		return fmt.Errorf("release QEMU %s: %w", v.reg.Name, err)
 	}
 	return nil
 }
@@ -114,7 +114,7 @@ func (v *VM) Process() Process {
 	}
 	fds, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
 	if err != nil {
-		deny("see its descriptors, of which one is its tap", err)
+		deny("see its file descriptors, one of which is its tap", err)
 	}
 	for _, fd := range fds {
 		to, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", pid, fd.Name()))
@@ -175,7 +175,7 @@ func (v *VM) ForgetTap(tap string) error {
 	}
 	defer f.Close()
 	if err := unix.IoctlSetInt(int(f.Fd()), unix.TUNSETPERSIST, 0); err != nil {
-		return fmt.Errorf("let tap %s go with its VM: %w", tap, err)
+		return fmt.Errorf("let tap %s end with its QEMU: %w", tap, err)
 	}
 	return nil
 }

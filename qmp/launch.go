@@ -62,7 +62,7 @@ func (c *VMConfig) complete() error {
 	}
 	for _, n := range c.nics() {
 		if _, err := net.ParseMAC(n.MAC); err != nil {
-			bad("MAC address %q of the guest's NIC: %w", n.MAC, err)
+			bad("MAC address %q of the VM's NIC: %w", n.MAC, err)
 		}
 		if len(n.Tap) >= unix.IFNAMSIZ || strings.ContainsAny(n.Tap, ", /\n") {
 			bad("tap name %q: not an interface name", n.Tap)
@@ -176,7 +176,7 @@ func (c *VMConfig) environ() []string {
 // [ErrVMRunning].
 func Launch(ctx context.Context, cfg VMConfig, incoming bool) (*VM, error) {
 	fail := func(err error) (*VM, error) {
-		return nil, fmt.Errorf("launch VM %s: %w", cfg.Name, err)
+		return nil, fmt.Errorf("launch QEMU for %s: %w", cfg.Name, err)
 	}
 	reg, proc, err := start(&cfg, incoming)
 	if err != nil {
@@ -272,7 +272,7 @@ func startError(p *process, log string, err error) error {
 	default:
 	}
 	if tail := logTail(log); tail != "" {
-		err = fmt.Errorf("%w; QEMU said: %s", err, tail)
+		err = fmt.Errorf("%w; QEMU reported: %s", err, tail)
 	}
 	return err
 }

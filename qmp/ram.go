@@ -27,11 +27,11 @@ type RAM struct {
 func (v *VM) RAM(ctx context.Context) (*RAM, error) {
 	var text string
 	if err := v.mon.Run(ctx, "human-monitor-command", map[string]string{"command-line": "gpa2hva 0"}, &text); err != nil {
-		return nil, fmt.Errorf("ask for the guest's memory: %w", err)
+		return nil, fmt.Errorf("ask for the VM's memory: %w", err)
 	}
 	name, at, ok := hostAddress(text)
 	if !ok {
-		return nil, fmt.Errorf("ask for the guest's memory: QEMU answers %q", text)
+		return nil, fmt.Errorf("ask for the VM's memory: QEMU answers %q", text)
 	}
 	size, _, err := v.Size(ctx)
 	if err != nil {

@@ -82,9 +82,9 @@ func (r *RAM) read(dst []byte, pieces []unix.RemoteIovec) error {
 	case errors.Is(err, unix.EPERM):
 		return fmt.Errorf("%s: %w", sandbox.ExplainRefusedAccess(), err)
 	case err != nil:
-		return fmt.Errorf("read the guest's memory: %w", err)
+		return fmt.Errorf("read the VM's memory: %w", err)
 	case got != len(dst):
-		return fmt.Errorf("read the guest's memory: %d of %d bytes", got, len(dst))
+		return fmt.Errorf("read the VM's memory: %d of %d bytes", got, len(dst))
 	}
 	return nil
 }
@@ -100,7 +100,7 @@ func (r *RAM) Gather(dst []byte, offsets []int64) error {
 		n := 0
 		for r.pieces = r.pieces[:0]; n < len(offsets) && len(r.pieces) < maxPieces; n++ {
 			if offsets[n] < 0 || offsets[n] > r.size-int64(each) {
-				return fmt.Errorf("read the guest's memory: offset %d is outside it", offsets[n])
+				return fmt.Errorf("read the VM's memory: offset %d is outside it", offsets[n])
 			}
 			if n > 0 && offsets[n] == offsets[n-1]+int64(each) {
 				r.pieces[len(r.pieces)-1].Len += each
@@ -123,7 +123,7 @@ func (r *RAM) Touched() ([]uint64, error) {
 		return nil, r.unmapped
 	}
 	if !r.anonymous {
-		return nil, errors.New("the guest's memory is shared or in a file")
+		return nil, errors.New("the VM's memory is shared or in a file")
 	}
 	pagemap, err := os.Open(fmt.Sprintf("/proc/%d/pagemap", r.pid))
 	if err != nil {

@@ -101,7 +101,7 @@ func TestRealLaunchErrors(t *testing.T) {
 	}{
 		{"no binary", func(c *VMConfig) { c.Binary = "qemu-that-is-not-there" }, []string{"find QEMU", "apt install --no-remove qemu-system-x86"}},
 		{"not QEMU", func(c *VMConfig) { c.Binary = "/bin/false" }, []string{"QEMU ended", "exit status 1"}},
-		{"wrong option", func(c *VMConfig) { c.Args = []string{"-no-such-option"} }, []string{"exit status 1", "QEMU said", "-no-such-option"}},
+		{"wrong option", func(c *VMConfig) { c.Args = []string{"-no-such-option"} }, []string{"exit status 1", "QEMU reported", "-no-such-option"}},
 		{"no accelerator", func(c *VMConfig) { c.Accel = 0 }, []string{"want KVM or TCG"}},
 		{"no memory", func(c *VMConfig) { c.Memory = 1000 }, []string{"memory 1000 bytes"}},
 		{"bad name", func(c *VMConfig) { c.Name = "a,b" }, []string{`name "a,b"`}},

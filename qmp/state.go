@@ -26,13 +26,13 @@ const streamName = "colod-state"
 func (v *VM) SaveState(ctx context.Context, w io.Writer, still func(context.Context) error) (paused time.Duration, err error) {
 	v.coloMu.Lock()
 	defer v.coloMu.Unlock()
-	fail := func(err error) (time.Duration, error) { return 0, fmt.Errorf("save the guest's memory: %w", err) }
+	fail := func(err error) (time.Duration, error) { return 0, fmt.Errorf("save the VM's memory: %w", err) }
 	st, err := v.QueryStatus(ctx)
 	if err != nil {
 		return fail(err)
 	}
 	if c, err := v.QueryColo(ctx); err != nil || c.Mode != "none" || !st.Running {
-		return fail(errors.Join(err, fmt.Errorf("the guest has to run alone: it is %s, and in COLO %s", st.Status, c.Mode)))
+		return fail(errors.Join(err, fmt.Errorf("the VM must run unprotected: it is %s, and in COLO %s", st.Status, c.Mode)))
 	}
 	if err := v.notePause(true); err != nil {
 		return fail(err)
@@ -170,7 +170,7 @@ func (v *VM) LoadState(ctx context.Context, r io.Reader) error {
 	case <-time.After(endTimeout):
 	case <-ctx.Done():
 	}
-	return fmt.Errorf("load the guest's memory: %w", err)
+	return fmt.Errorf("load the VM's memory: %w", err)
 }
 
 // endTimeout is how long a QEMU may take to end that has closed its connections: it gives the guest's memory back first.

@@ -72,6 +72,6 @@ func (v Version) Support() (Support, string) {
 	case v.Major == 8 && v.Minor == 2 && v.Micro < 4, v.Major == 9 && v.Minor == 0 && v.Micro == 0:
 		return Faulty, fmt.Sprintf("the secondary of QEMU %s is known to abort when COLO begins, which 8.2.4 and 9.0.1 repair", v)
 	default:
-		return Unverified, fmt.Sprintf("QEMU %s has not been tried with guests: colod's tests use %s", v, Works)
+		return Unverified, fmt.Sprintf("QEMU %s has not been tried with VMs: colod's tests use %s", v, Works)
 	}
 }

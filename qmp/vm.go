@@ -166,7 +166,7 @@ func (v *VM) DiedAt() time.Time { return v.proc.diedAt() }
 func (v *VM) DeathReport() string {
 	s := v.proc.status()
 	if t := v.LogTail(); t != "" {
-		s += "; QEMU said: " + t
+		s += "; QEMU reported: " + t
 	}
 	return s
 }
@@ -177,13 +177,13 @@ func (v *VM) LogTail() string { return logTail(v.reg.Log) }
 // Kill ends the process at once (SIGKILL) and returns when it is gone. Killing a dead VM is no error.
 func (v *VM) Kill(ctx context.Context) error {
 	if err := v.proc.kill(); err != nil {
-		return fmt.Errorf("kill VM %s (pid %d): %w", v.reg.Name, v.proc.pid, err)
+		return fmt.Errorf("kill QEMU of %s (pid %d): %w", v.reg.Name, v.proc.pid, err)
 	}
 	select {
 	case <-v.proc.exited:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("kill VM %s (pid %d): not gone yet: %w", v.reg.Name, v.proc.pid, ctx.Err())
+		return fmt.Errorf("kill QEMU of %s (pid %d): not gone yet: %w", v.reg.Name, v.proc.pid, ctx.Err())
 	}
 }
 

@@ -96,10 +96,10 @@ func (w *witness) restoreCommand() *cobra.Command {
 		Use:   "restore HOSTS [BACKUP]",
 		Short: "Replace the data by a backup",
 		Long: `Restore replaces the data of a group of hosts by their newest backup, or by the file BACKUP.
-The old data stay beside the new ones.
+The old data stays next to the new ones.
 
 If a host has taken over since the backup, colod may report on the hosts that the record went back,
-and say what to type there.`,
+and show what to run there.`,
 		Args: cobra.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s, err := choose(w.dir, args[0])

@@ -72,7 +72,7 @@ type BackupStatus struct {
 	Pace
 }
 
-var errBackupCut = WithCode(CodeTemporary, errors.New("colod has ended the backup: the node that ran the guest has failed, or the guest has moved; start the backup again"))
+var errBackupCut = WithCode(CodeTemporary, errors.New("colod has ended the backup: the host that ran the VM has failed, or the VM has moved; start the backup again"))
 
 // reasonWait is how long the reason of an end may be behind the end.
 const reasonWait = 2 * time.Second

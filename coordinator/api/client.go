@@ -188,7 +188,7 @@ func refusal(resp *http.Response) error {
 		e.Error = fmt.Sprintf("colod answered %s", resp.Status)
 	}
 	if r := resp.Request; r != nil && resp.StatusCode == http.StatusNotFound && e.Error == wiretext.FormatUnknownRoute(r.Method, r.URL.Path) {
-		e.Error = "the running colod is older than this command and does not know it; restart the service (systemctl restart colod; guests keep running)"
+		e.Error = "the running colod is older than this command and does not know it; restart the service (systemctl restart colod; VMs keep running)"
 	}
 	if resp.StatusCode == http.StatusServiceUnavailable {
 		e.Code = cmp.Or(e.Code, CodeTemporary)

@@ -49,7 +49,7 @@ func ParseConsolePlace(s string) (p ConsolePlace, err error) {
 var ErrNotNow = errors.New("not now")
 
 // ErrShutDown says that the guest was shut down on purpose.
-var ErrShutDown = errors.New("the guest is shut down")
+var ErrShutDown = errors.New("the VM is shut down")
 
 // Console is an open serial console.
 type Console struct {

@@ -51,7 +51,7 @@ func (c *Client) VerifyDisks(ctx context.Context, pair string, req VerifyRequest
 	return long(ctx, c, "/v1/pairs/"+url.PathEscape(pair)+"/disks/verify", req, errVerifyCut, parts, progress)
 }
 
-var errVerifyCut = errors.New("colod has ended the comparison of the disks: the node that ran the guest has failed, or the guest has moved; start it again when the pair is protected")
+var errVerifyCut = errors.New("colod has ended the comparison of the disks: the host that ran the VM has failed, or the VM has moved; start it again when the VM is protected")
 
 // RepairDisks copies the disks of a guest to its secondary's node again, and returns when the guest is protected.
 func (c *Client) RepairDisks(ctx context.Context, pair string) error {

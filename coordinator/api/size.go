@@ -39,10 +39,10 @@ func (s *GuestSize) Differences(node string) []string {
 	} {
 		switch {
 		case v.next != v.has:
-			all = append(all, fmt.Sprintf("the guest has %s %s, and gets %s when node %s starts it the next time, as the configuration there says",
+			all = append(all, fmt.Sprintf("the VM has %s %s, and gets %s when host %s starts it the next time, as the configuration there says",
 				v.text(v.has), v.what, v.text(v.next), node))
 		case v.config != v.has:
-			all = append(all, fmt.Sprintf("the guest has %s %s, and keeps this when node %s starts it, although the configuration there says %s",
+			all = append(all, fmt.Sprintf("the VM has %s %s, and keeps this when host %s starts it, although the configuration there says %s",
 				v.text(v.has), v.what, node, v.text(v.config)))
 		}
 	}

@@ -224,8 +224,8 @@ type VMStatus struct {
 }
 
 // LateTimers is for people: what is wrong with a VM whose guest runs its timers by the processor's time stamp counter, and what to do.
-const LateTimers = "after a takeover, timers of the guest may be late by as much as the hosts' clocks have drifted apart since the guest was copied: " +
-	"its VM was not started by this release of colod. Shut the guest down and start it again; a reboot inside the guest is not enough"
+const LateTimers = "after a takeover, the VM's timers may be late by as much as the hosts' clocks have drifted apart since the VM was copied: " +
+	"its QEMU was not started by this release of colod. Shut the VM down and start it again; a reboot inside the VM is not enough"
 
 // CardStatus is one of several network cards of a guest.
 type CardStatus struct {

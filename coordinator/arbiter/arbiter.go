@@ -44,7 +44,7 @@ func (r Record) String() string {
 func (r Record) Check(pair string) error {
 	switch {
 	case r.Pair != pair:
-		return fmt.Errorf("record is of pair %q, not %q", r.Pair, pair)
+		return fmt.Errorf("record is of VM %q, not %q", r.Pair, pair)
 	case r.Generation == 0:
 		return errors.New("record has generation 0")
 	case r.Speaker == "":
@@ -61,7 +61,7 @@ func (r Record) Check(pair string) error {
 var (
 	// ErrLost says that the swap did not happen because the record is not
 	// the expected one. The current record comes with it.
-	ErrLost = errors.New("record was changed by another node")
+	ErrLost = errors.New("record was changed by another host")
 	// ErrUnknown says that it is not known whether the swap happened: read
 	// the record before anything else.
 	ErrUnknown = errors.New("outcome of the swap is unknown")
@@ -132,7 +132,7 @@ func CheckSwap(prev, next Record) error {
 		return fmt.Errorf("generation %d does not follow %d", next.Generation, prev.Generation)
 	}
 	if prev.Exists() && prev.Pair != next.Pair {
-		return fmt.Errorf("records of two pairs, %q and %q", prev.Pair, next.Pair)
+		return fmt.Errorf("records of two VMs, %q and %q", prev.Pair, next.Pair)
 	}
 	return nil
 }

@@ -50,13 +50,13 @@ type CorruptError struct {
 }
 
 func (e *CorruptError) Error() string {
-	return fmt.Sprintf("read record %s: %s; no node will take a role until it is repaired or removed (stop both nodes first)", e.Path, e.Why)
+	return fmt.Sprintf("read record %s: %s; no host will take a role until it is repaired or removed (stop both hosts first)", e.Path, e.Why)
 }
 
 // OpenFile opens the arbiter in directory dir, which is made if it is absent.
 func OpenFile(dir string) (*File, error) {
 	if err := atomicfile.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make arbiter directory: %w", err)
+		return nil, fmt.Errorf("make witness directory: %w", err)
 	}
 	return &File{dir: dir}, nil
 }
@@ -66,7 +66,7 @@ func (f *File) Close() error { return nil }
 
 func (f *File) path(pair string) (string, error) {
 	if !pairName().MatchString(pair) {
-		return "", fmt.Errorf("%q is not a pair name", pair)
+		return "", fmt.Errorf("%q is not a valid name for a VM", pair)
 	}
 	return filepath.Join(f.dir, pair+".record"), nil
 }

@@ -31,7 +31,7 @@ type OtherDirectoryError struct {
 }
 
 func (e *OtherDirectoryError) Error() string {
-	return fmt.Sprintf("%s is not the record directory that this node has used: mount its file system, or correct arbiter.file.path; %s", e.Dir, e.Kept.Cure())
+	return fmt.Sprintf("%s is not the record directory that this host has used: mount its file system, or correct arbiter.file.path; %s", e.Dir, e.Kept.Cure())
 }
 
 // ID implements Identified.

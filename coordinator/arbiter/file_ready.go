@@ -68,7 +68,7 @@ func (f *File) notReady(err error) error {
 	case err == nil:
 		return nil
 	case errors.As(err, new(*OtherDirectoryError)):
-		n.Problem = "the record directory " + f.dir + " is another one than before"
+		n.Problem = "the record directory " + f.dir + " is not the same as before"
 		n.Cure = "mount its file system, or correct arbiter.file.path; " + f.identity.kept.Cure()
 	case errors.Is(err, unix.EROFS):
 		n.Problem = "the record directory " + f.dir + " is read-only"

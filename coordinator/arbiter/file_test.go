@@ -54,7 +54,7 @@ func TestSwap(t *testing.T) {
 		{second, rec(2, "a", ""), "does not follow"},
 		{second, rec(3, "", ""), "names no primary"},
 		{second, rec(3, "a", "a"), "both primary and secondary"},
-		{second, Record{Pair: "../p", Generation: 3, Speaker: "a"}, "two pairs"},
+		{second, Record{Pair: "../p", Generation: 3, Speaker: "a"}, "two VMs"},
 		{Record{}, Record{Pair: "../p", Generation: 1, Speaker: "a"}, "not a pair name"},
 	} {
 		if _, err := f.Swap(ctx, bad.prev, bad.next); err == nil || !strings.Contains(err.Error(), bad.want) {
@@ -123,7 +123,7 @@ func TestTornAndForeignFiles(t *testing.T) {
 		{"torn", string(whole[:len(whole)-20]), "cut short"},
 		{"longer", string(whole) + "x", "something behind its end"},
 		{"edited", strings.Replace(string(whole), `"speaker":"a"`, `"speaker":"b"`, 1), "checksum is wrong"},
-		{"of another pair", string(other), `is of pair "q", not "p"`},
+		{"of another pair", string(other), `is of VM "q", not "p"`},
 		{"huge", strings.Repeat("x", 100_000), "larger than"},
 	} {
 		must.OK(t, os.WriteFile(path, []byte(c.text), 0o600))

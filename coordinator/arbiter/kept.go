@@ -41,11 +41,11 @@ func (k Kept) Read() (string, error) {
 		return "", nil
 	}
 	if err != nil {
-		return "", fmt.Errorf("read which arbiter this node uses: %w", err)
+		return "", fmt.Errorf("read which witness this host uses: %w", err)
 	}
 	id := strings.TrimSpace(string(b))
 	if id != "" && !identityForm().MatchString(id) {
-		return "", fmt.Errorf("%s does not hold the identity of an arbiter: remove it after you made sure that this node's configuration names the same arbiter as the other nodes'", k)
+		return "", fmt.Errorf("%s does not hold the identity of a witness: remove it after you made sure that this host's configuration names the same witness as the other hosts'", k)
 	}
 	return id, nil
 }
@@ -56,7 +56,7 @@ func (k Kept) Write(id string) error {
 		return nil
 	}
 	if err := atomicfile.Replace(string(k), []byte(id+"\n")); err != nil {
-		return fmt.Errorf("note which arbiter this node uses: %w", err)
+		return fmt.Errorf("record which witness this host uses: %w", err)
 	}
 	return nil
 }
@@ -64,7 +64,7 @@ func (k Kept) Write(id string) error {
 // Cure is the way to another arbiter.
 func (k Kept) Cure() string {
 	if k == "" {
-		return "if it was replaced on purpose, restart colod on all nodes"
+		return "if it was replaced on purpose, restart colod on all hosts"
 	}
-	return fmt.Sprintf("if it was replaced, emptied or restored on purpose, make sure that each guest runs on one node only, stop colod on all nodes, remove %s on each, and start colod again", k)
+	return fmt.Sprintf("if it was replaced, emptied or restored on purpose, make sure that each VM runs on one host only, stop colod on all hosts, remove %s on each, and start colod again", k)
 }

@@ -31,7 +31,7 @@ func TestHide(t *testing.T) {
 func TestOldEntries(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.log")
 	old := `{"time":"2026-01-02T03:04:05Z","node":"a","pair":"g","what":"fence","who":{"name":"colod"},"args":{"command":["/sbin/fence","b","hunter2"],"node":"b"},` +
-		`"outcome":"failed","error":"/sbin/fence: exit status 1; it said: b refuses hunter2","took_ms":1}` + "\n"
+		`"outcome":"failed","error":"/sbin/fence: exit status 1; its output: b refuses hunter2","took_ms":1}` + "\n"
 	must.OK(t, os.WriteFile(path, []byte(old), 0o600))
 	all, err := Open(path, "a", zerolog.Nop()).Last(1, "")
 	if err != nil || len(all) != 1 {

@@ -87,8 +87,8 @@ var (
 	// errComplete ends a backup whose reader has all that it wants.
 	errComplete = errors.New("the backup is complete")
 	errOver     = errors.New("there is no such backup, or it has ended")
-	errVMEnded  = api.WithCode(api.CodeTemporary, errors.New("the guest's VM on this node has ended, and the backup with it; start the backup again"))
-	errEnlarged = api.WithCode(api.CodeTemporary, errors.New("the guest's disks are enlarged; start the backup again"))
+	errVMEnded  = api.WithCode(api.CodeTemporary, errors.New("the VM's QEMU on this host has ended, and the backup with it; start the backup again"))
+	errEnlarged = api.WithCode(api.CodeTemporary, errors.New("the VM's disks are being enlarged; start the backup again"))
 )
 
 func (k *Backups) replicates() bool { return k.Layout != nil && k.Layout.Replicates() }
@@ -112,12 +112,12 @@ func (k *Backups) Backup(ctx context.Context, req api.BackupRequest, at platform
 	}
 	switch {
 	case !k.replicates():
-		return api.WithCode(api.CodeNoDisks, errors.New("the guest has no disks of colod's: only those that the pair's configuration lists under disks can be backed up"))
+		return api.WithCode(api.CodeNoDisks, errors.New("colod manages no disks of this VM: only the disks that its configuration lists under disks can be backed up"))
 	case stop != 0:
 	case role != pair.Speaker || vm == nil:
-		return api.WithCode(api.CodeTemporary, fmt.Errorf("the guest does not run on node %s; it is %s: %s", k.Node, state, why))
+		return api.WithCode(api.CodeTemporary, fmt.Errorf("the VM does not run on host %s; it is %s: %s", k.Node, state, why))
 	case state == pair.Syncing:
-		return api.WithCode(api.CodeTemporary, fmt.Errorf("the guest is being copied to the other node; a backup can begin when the pair is protected, see colod status: %s", why))
+		return api.WithCode(api.CodeTemporary, fmt.Errorf("the VM is being copied to the other host; a backup can begin when the VM is protected, see colod status: %s", why))
 	}
 	b := &backup{BackupSnapshot: api.BackupSnapshot{ID: rand.Text(), Pair: k.Pair, Node: k.Node, Machine: true}, began: time.Now(), vm: vm, stop: stop}
 	b.ctx, b.cancel = context.WithCancelCause(ctx)
@@ -125,7 +125,7 @@ func (k *Backups) Backup(ctx context.Context, req api.BackupRequest, at platform
 	// One that has just ended is still being taken out of QEMU.
 	for limit := time.Now().Add(turnWait); !k.now.CompareAndSwap(nil, b); {
 		if time.Now().After(limit) {
-			return api.WithCode(api.CodeTemporary, errors.New("another backup of this guest is under way, see colod status"))
+			return api.WithCode(api.CodeTemporary, errors.New("another backup of this VM is under way, see colod status"))
 		}
 		select {
 		case <-ctx.Done():
@@ -303,7 +303,7 @@ func (k *Backups) Reader(id string) (func(io.ReadWriteCloser) error, error) {
 		}
 		err := disk.ServeSnapshot(b.ctx, client, k.findSocket())
 		if k.Layout.SnapshotFull() {
-			b.cancel(fmt.Errorf("the backup has failed: %w: the guest has overwritten more during it than %s has room for; make room there, or back up at a quieter time",
+			b.cancel(fmt.Errorf("the backup has failed: %w: the VM has overwritten more during it than %s has room for; make room there, or back up at a quieter time",
 				disk.ErrNoSnapshotRoom, k.Layout.Dir))
 		}
 		return err

@@ -116,7 +116,7 @@ func TestBackupOutcome(t *testing.T) {
 			_ = k.Progress("1", api.BackupProgress{Phase: api.BackupFailed, Error: "No space left on device"})
 		}, "No space left"},
 		{"Ctrl-C", func(_ *Backups, _ *backup, left context.CancelFunc) { left() }, "interrupted"},
-		{"the VM ends", func(_ *Backups, b *backup, _ context.CancelFunc) { b.cancel(errVMEnded) }, "VM on this node has ended"},
+		{"the VM ends", func(_ *Backups, b *backup, _ context.CancelFunc) { b.cancel(errVMEnded) }, "QEMU on this host has ended"},
 	} {
 		ctx, left := context.WithCancel(t.Context())
 		k, b := new(Backups), &backup{BackupSnapshot: api.BackupSnapshot{ID: "1"}}

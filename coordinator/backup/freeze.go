@@ -24,7 +24,7 @@ func (k *Backups) freeze(ctx context.Context) (thaw func() (why string), why str
 	none := func() string { return why }
 	a := k.Agent()
 	if a == nil {
-		return none, "the guest has no agent (vm.agent)"
+		return none, "the VM has no guest agent (vm.agent)"
 	}
 	if why := k.Stands(); why != "" {
 		return none, why
@@ -79,7 +79,7 @@ func (k *Backups) thaw(ctx context.Context, a *agent.Client) (why string) {
 			return why
 		}
 	}
-	k.Log.Error().Err(err).Msg("the guest's file systems are frozen for a backup, and its agent does not release them; it is asked again")
+	k.Log.Error().Err(err).Msg("the VM's file systems are frozen for a backup, and the guest agent does not thaw them; colod keeps trying")
 	k.frozen.Store(a)
 	k.Go(func() {
 		defer k.frozen.CompareAndSwap(a, nil)
@@ -91,7 +91,7 @@ func (k *Backups) thaw(ctx context.Context, a *agent.Client) (why string) {
 			}
 			err = ask(k.Ctx)
 		}
-		k.Log.Info().AnErr("agent", err).Msg("the guest's file systems are no longer frozen")
+		k.Log.Info().AnErr("agent", err).Msg("the VM's file systems are no longer frozen")
 	})
 	return why
 }
@@ -101,7 +101,7 @@ func (k *Backups) Frozen() error {
 	if a := k.frozen.Load(); a == nil || a != k.Agent() {
 		return nil
 	}
-	return errors.New("the guest's file systems are frozen for a backup, and its agent does not release them: restart qemu-guest-agent in the guest, or reset it with colod vm reboot")
+	return errors.New("the VM's file systems are frozen for a backup, and the guest agent does not thaw them: restart qemu-guest-agent in the VM, or reset it with colod vm reboot")
 }
 
 // Release lets a guest write again that was frozen for a backup by a node or a colod that has failed since. Right after a takeover its agent may
@@ -133,7 +133,7 @@ func (k *Backups) unfrozen(a *agent.Client) bool {
 		return errors.As(err, &refused) || errors.Is(err, net.ErrClosed)
 	}
 	if frozen {
-		k.Log.Warn().Msg("the guest's file systems were frozen for a backup that has failed; they are being released")
+		k.Log.Warn().Msg("the VM's file systems were frozen for a backup that has failed; they are being thawed")
 		k.thaw(k.Ctx, a)
 	}
 	return true

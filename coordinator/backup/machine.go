@@ -24,7 +24,7 @@ func (k *Backups) Machine(id string) (*api.BackupMachine, error) {
 	m, err := k.Describe()
 	if err == nil && k.Layout.VariablesPath != "" {
 		if m.Variables, err = readSettled(k.Layout.VariablesPath); err != nil {
-			return nil, fmt.Errorf("read the guest's UEFI variables: %w", err)
+			return nil, fmt.Errorf("read the VM's UEFI variables: %w", err)
 		}
 	}
 	return m, err
@@ -41,5 +41,5 @@ func readSettled(path string) ([]byte, error) {
 		}
 		last = now
 	}
-	return nil, errors.New("the guest changes them all the time")
+	return nil, errors.New("the VM keeps changing them")
 }

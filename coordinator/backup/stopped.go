@@ -29,13 +29,13 @@ func (k *Backups) findStop() uint64 {
 // backUpStopped is Backup for a VM that is shut down. It holds the turn of backups.
 func (k *Backups) backUpStopped(ctx context.Context, b *backup, begun func(*api.BackupSnapshot) error) error {
 	if err := k.CheckImages(); err != nil {
-		return fmt.Errorf("the VM is shut down, and its disks on node %s cannot be backed up: %w", k.Node, err)
+		return fmt.Errorf("the VM is shut down, and its disks on host %s cannot be backed up: %w", k.Node, err)
 	}
 	server, err := serveImages(b.ctx, k.Layout)
 	if err != nil && k.findStop() != b.stop {
 		return errStarted
 	} else if err != nil {
-		return fmt.Errorf("the VM is shut down, and its disks on node %s cannot be backed up: %w", k.Node, err)
+		return fmt.Errorf("the VM is shut down, and its disks on host %s cannot be backed up: %w", k.Node, err)
 	}
 	defer server.stop()
 	b.offered.Store(&server.sock)

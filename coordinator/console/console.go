@@ -145,7 +145,7 @@ func (t *Tail) Close() error { return errors.Join(t.told.Close(), t.log.Close())
 func Input(dir string) (*os.File, error) {
 	f, err := os.OpenFile(filepath.Join(dir, qmp.FileConsoleIn), os.O_WRONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
-		return nil, fmt.Errorf("type on the guest's console: %w", err)
+		return nil, fmt.Errorf("type on the VM's console: %w", err)
 	}
 	return f, nil
 }

@@ -57,16 +57,16 @@ type attached struct{ vm VM }
 
 var (
 	// ErrElsewhere says that the guest's primary does not run on this node.
-	ErrElsewhere = errors.New("the guest's primary does not run on this node")
+	ErrElsewhere = errors.New("the VM's primary does not run on this host")
 	// ErrNoScreen says that a guest has none.
-	ErrNoScreen = errors.New("the guest has no screen")
+	ErrNoScreen = errors.New("the VM has no screen")
 )
 
 // primary is the primary's VM.
 func (g *Guest) primary() (VM, error) {
 	vm := g.VM()
 	if vm == nil || !g.Primary() {
-		return nil, fmt.Errorf("pair %s: %w", g.Pair, ErrElsewhere)
+		return nil, fmt.Errorf("VM %s: %w", g.Pair, ErrElsewhere)
 	}
 	return vm, nil
 }
@@ -124,7 +124,7 @@ func (g *Guest) Begins() { g.since.Store(Size(g.Dir)) }
 // Taken continues the former primary's log with the guest's that is taken over.
 func (g *Guest) Taken() {
 	if err := TakeOver(g.Dir); err != nil {
-		g.Log.Warn().Err(err).Msg("the log of the guest's console has a gap")
+		g.Log.Warn().Err(err).Msg("the log of the VM's console has a gap")
 	}
 	g.Begins()
 }
@@ -151,7 +151,7 @@ func (g *Guest) OpenScreen(ctx context.Context) (*Screen, error) {
 		return nil, err
 	}
 	if !g.Screen {
-		return nil, fmt.Errorf("%w. Shut %s down, set vm.screen to true on all nodes, and start it again", ErrNoScreen, g.Pair)
+		return nil, fmt.Errorf("%w. Shut %s down, set vm.screen to true on all hosts, and start it again", ErrNoScreen, g.Pair)
 	}
 	var dial net.Dialer
 	conn, err := dial.DialContext(ctx, "unix", qmp.Socket(g.Dir, qmp.FileScreen))
@@ -159,12 +159,12 @@ func (g *Guest) OpenScreen(ctx context.Context) (*Screen, error) {
 		wait, cancel := context.WithTimeout(ctx, exitTime)
 		defer cancel()
 		if (attached{vm}).Wait(wait); wait.Err() == nil {
-			return nil, fmt.Errorf("pair %s: %w", g.Pair, ErrElsewhere)
+			return nil, fmt.Errorf("VM %s: %w", g.Pair, ErrElsewhere)
 		}
-		return nil, fmt.Errorf("%w: its VM was started without one. Shut %s down and start it again", ErrNoScreen, g.Pair)
+		return nil, fmt.Errorf("%w: its QEMU was started without one. Shut %s down and start it again", ErrNoScreen, g.Pair)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("connect with the guest's screen: %w", err)
+		return nil, fmt.Errorf("connect to the VM's screen: %w", err)
 	}
 	return &Screen{conn, attached{vm}}, nil
 }

@@ -101,7 +101,7 @@ func (c *Crashes) Keep(ctx context.Context, kind pair.CrashKind, screen platform
 		}
 	}
 	if err != nil {
-		c.Log.Warn().Err(err).Msg("the last moment of the crashed guest cannot be kept")
+		c.Log.Warn().Err(err).Msg("the console output and screen of the crashed VM cannot be saved")
 	}
 	c.keepPicture(ctx, screen, filepath.Join(dir, filePicture))
 	all := c.find()
@@ -123,7 +123,7 @@ func (c *Crashes) keepPicture(ctx context.Context, screen platform.Screen, path 
 		err = fmt.Errorf("it has %d bytes", st.Size())
 	}
 	if err != nil && c.Screen {
-		c.Log.Warn().Err(err).Msg("no picture of the crashed guest's screen is kept")
+		c.Log.Warn().Err(err).Msg("no picture of the crashed VM's screen is kept")
 	}
 	if err != nil {
 		_ = os.Remove(path)
@@ -149,7 +149,7 @@ func (c *Crashes) Present() pair.CrashKind {
 // Over: the guest here is reset, or another one is started.
 func (c *Crashes) Over() {
 	if err := os.Remove(c.presentFile()); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		c.Log.Warn().Err(err).Msg("the next colod may reboot the guest for a crash of before")
+		c.Log.Warn().Err(err).Msg("after a restart, colod may reboot the VM for an earlier crash")
 	}
 }
 
@@ -186,11 +186,11 @@ func (c *Crashes) File(id, name string) (*os.File, error) {
 	all := c.Kept()
 	i := slices.IndexFunc(all, func(k api.Crash) bool { return k.ID == id })
 	if i < 0 || name != fileConsole && name != filePicture {
-		return nil, fmt.Errorf("node %s keeps no %s of a crash %s of %s", c.Node, name, id, c.Pair)
+		return nil, fmt.Errorf("host %s keeps no %s of a crash %s of %s", c.Node, name, id, c.Pair)
 	}
 	f, err := os.Open(filepath.Join(all[i].Dir, name))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("node %s has kept no %s of this crash", c.Node, name)
+		return nil, fmt.Errorf("host %s has kept no %s of this crash", c.Node, name)
 	}
 	return f, err
 }

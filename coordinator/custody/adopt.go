@@ -28,12 +28,12 @@ func (c *Custody) Adopt(ctx context.Context, req api.AdoptRequest) (*api.AdoptAn
 	}
 	defer end()
 	if vm := c.VM(); vm != nil {
-		return nil, fmt.Errorf("colod runs the pair's VM here already, as process %d", vm.PID())
+		return nil, fmt.Errorf("colod already runs this VM here, as process %d", vm.PID())
 	}
 	if req.Monitor == "" {
 		l := c.released()
 		if l == nil {
-			return nil, errors.New("no VM was let go here that still runs; name the QMP socket of the VM: --monitor")
+			return nil, errors.New("no released VM still runs here; name the VM's QMP socket with --monitor")
 		}
 		req.Monitor, req.OOB, req.Log = l.Foreign.Monitor, l.Foreign.OOB, l.Foreign.Log
 	}
@@ -67,7 +67,7 @@ func (c *Custody) Adopt(ctx context.Context, req api.AdoptRequest) (*api.AdoptAn
 	}
 	err = c.Ask(ctx, pair.Ask{Op: pair.OpAdopt, On: true, Force: true})
 	if vm := c.VM(); err == nil && (vm == nil || vm.PID() != a.PID) {
-		err = errors.New("the pair's guest runs by now, and not in this VM; see colod status")
+		err = errors.New("the VM has been started meanwhile, in a different QEMU; see colod status")
 	}
 	if err != nil {
 		if l.Offered && ctx.Err() == nil && (c.Record().Speaker != c.Node || c.VM() != nil) {
@@ -102,7 +102,7 @@ func (c *Custody) note(p qmp.Process, f qmp.Foreign) (*letGo, error) {
 	}
 	c.launches.Store(false)
 	if err := statefile.Write(c.file(), letGoKind, l); err != nil {
-		return nil, fmt.Errorf("note which VM is to be adopted: %w", err)
+		return nil, fmt.Errorf("record which QEMU is to be adopted: %w", err)
 	}
 	return l, nil
 }

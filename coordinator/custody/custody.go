@@ -93,7 +93,7 @@ func (c *Custody) Free() error {
 	if l.Offered {
 		was = "to be adopted"
 	}
-	return fmt.Errorf("process %d, which was %s %s ago, still runs the guest: adopt it (colod adopt %s) or end it", l.Process.PID, was, time.Since(l.Since).Round(time.Second), c.Pair.Name)
+	return fmt.Errorf("process %d, which was %s %s ago, still runs the VM: adopt it (colod adopt %s) or end it", l.Process.PID, was, time.Since(l.Since).Round(time.Second), c.Pair.Name)
 }
 
 // begin begins an adoption or a release, unless another one is under way.

@@ -52,7 +52,7 @@ func (c *Custody) Take(ctx context.Context) (platform.VM, error) {
 	case c.launches.Load() || !c.Pair.VM.Adopt:
 		return nil, nil
 	default:
-		return nil, fmt.Errorf("somebody else starts this guest: colod adopt %s --monitor SOCKET takes it, colod start %s launches one", c.Pair.Name, c.Pair.Name)
+		return nil, fmt.Errorf("another program starts this VM: colod adopt %s --monitor SOCKET adopts it, and colod start %s launches it with colod", c.Pair.Name, c.Pair.Name)
 	}
 	vm, err := c.Host.ClaimVM(ctx, c.VMDir, l.Foreign)
 	if err != nil {

@@ -49,13 +49,13 @@ func (c *Custody) Unbind(ctx context.Context, force bool) error {
 		if n := data.Stats().Rewritten; n > 0 {
 			return errRewritten(n)
 		}
-		return fmt.Errorf("wait until the kernel carries the guest's connections: %w", err)
+		return fmt.Errorf("wait until the kernel carries the VM's connections: %w", err)
 	}
 	if data.Stats().Mode != "pass" {
 		return nil
 	}
 	if err := poll(ctx, joinWait, c.Cards.Join); err != nil {
-		return fmt.Errorf("wait for the bridge to take the guest's tap: %w", err)
+		return fmt.Errorf("wait for the bridge to take the VM's tap: %w", err)
 	}
 	return nil
 }
@@ -83,19 +83,19 @@ func (c *Custody) LetGo(now platform.Turn) error {
 	vm := now.VM
 	l := letGo{Process: vm.Process(), Foreign: vm.Sockets(), Since: time.Now()}
 	if err := statefile.Write(c.file(), letGoKind, &l); err != nil {
-		return fmt.Errorf("note which VM is let go: %w", err)
+		return fmt.Errorf("record which QEMU is released: %w", err)
 	}
 	for i, tap := range l.Foreign.Taps() {
 		if cards := c.Pair.Cards(); i >= len(cards) || tap != cards[i].Tap {
 			continue
 		}
 		if err := vm.ForgetTap(tap); err != nil {
-			c.Log.Warn().Err(err).Msg("the guest's tap stays when its VM has ended")
+			c.Log.Warn().Err(err).Msg("the VM's tap will remain after its QEMU has ended")
 		}
 	}
 	if err := vm.Disown(); err != nil {
 		return err
 	}
-	c.Log.Info().Int("pid", l.Process.PID).Str("tap", strings.Join(l.Foreign.Taps(), ", ")).Msg("VM released; its guest keeps running without colod")
+	c.Log.Info().Int("pid", l.Process.PID).Str("tap", strings.Join(l.Foreign.Taps(), ", ")).Msg("VM released; it keeps running without colod")
 	return nil
 }

@@ -8,7 +8,7 @@ func (d *Driver) standsStill() string {
 	case v.halted != "":
 		return v.halted
 	case v.paused:
-		return "the guest is paused"
+		return "the VM is paused"
 	}
 	return ""
 }

@@ -82,6 +82,6 @@ func TestCardsDiffer(t *testing.T) {
 	p.NetworkYAML = ""
 	p.start("b")
 	a.await("the refusal", func(st api.PairStatus) bool {
-		return strings.Contains(st.Reason, "each network card in both nodes' files")
+		return strings.Contains(st.Reason, "each network card in both hosts' files")
 	})
 }

@@ -201,7 +201,7 @@ func (d *Driver) HasVM() bool { return d.VM() != nil }
 func (d *Driver) Kill(ctx context.Context) error {
 	vm := d.VM()
 	if vm == nil {
-		return fmt.Errorf("no VM of pair %s runs on node %s", d.Name(), d.node)
+		return fmt.Errorf("VM %s does not run on host %s", d.Name(), d.node)
 	}
 	return vm.Kill(ctx)
 }

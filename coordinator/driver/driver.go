@@ -254,7 +254,7 @@ func (d *Driver) act(a pair.Action) {
 	case pair.Note:
 		d.say(a.Text)
 	case pair.Fault:
-		d.log.Error().Msg("mistake in the pair's state machine: " + a.Text)
+		d.log.Error().Msg("bug in the VM's state machine: " + a.Text)
 
 	case pair.ReadRecord:
 		d.readRecord(a)
@@ -271,15 +271,15 @@ func (d *Driver) act(a pair.Action) {
 		d.workers.vm.do(d.powerDown)
 	case pair.PauseVM:
 		d.workers.vm.do(func() {
-			d.post(pair.VMPaused{Op: a.Op, Err: d.vm.Load().tell(d.ctx, "stop the guest", platform.VM.Stop)})
+			d.post(pair.VMPaused{Op: a.Op, Err: d.vm.Load().tell(d.ctx, "pause the VM", platform.VM.Stop)})
 		})
 	case pair.ContVM:
 		d.workers.vm.do(func() {
-			d.post(pair.VMContinued{Op: a.Op, Err: d.vm.Load().tell(d.ctx, "continue the guest", platform.VM.Cont)})
+			d.post(pair.VMContinued{Op: a.Op, Err: d.vm.Load().tell(d.ctx, "resume the VM", platform.VM.Cont)})
 		})
 	case pair.ResetVM:
 		d.workers.vm.do(func() {
-			d.post(pair.VMReset{Op: a.Op, Err: d.vm.Load().tell(d.ctx, "reset the guest", platform.VM.SystemReset)})
+			d.post(pair.VMReset{Op: a.Op, Err: d.vm.Load().tell(d.ctx, "reset the VM", platform.VM.SystemReset)})
 		})
 	case pair.KeepCrash:
 		d.workers.vm.do(func() {
@@ -336,7 +336,7 @@ func (d *Driver) act(a pair.Action) {
 					return
 				}
 				if h := d.vm.Load(); freed.err != nil && h != nil && h.id == freed.id { // another one was launched since, if not
-					d.post(pair.Speaking{Op: a.Op, Err: "the VM here has not left COLO: " + pair.Why(freed.err)})
+					d.post(pair.Speaking{Op: a.Op, Err: "QEMU on this host has not left COLO: " + pair.Why(freed.err)})
 					return
 				}
 			}
@@ -500,13 +500,13 @@ func (d *Driver) offer(from string, p pair.Prepare, disks []int64) bool {
 func (d *Driver) Message(from, kind string, body []byte) {
 	if kind == notice.Kind {
 		if err := d.takeNotice(from, body); err != nil {
-			d.log.Warn().Err(err).Str("peer", from).Msg("message of the other node refused")
+			d.log.Warn().Err(err).Str("peer", from).Msg("a message from the other host was refused")
 		}
 		return
 	}
 	msg, err := pair.DecodeMessage(kind, body)
 	if err != nil {
-		d.log.Warn().Err(err).Str("peer", from).Msg("message of the other node refused")
+		d.log.Warn().Err(err).Str("peer", from).Msg("a message from the other host was refused")
 		return
 	}
 	d.post(pair.Received{From: from, Msg: plain(msg)})
@@ -536,7 +536,7 @@ func (d *Driver) onProxy(card int, ev proxy.Event) {
 			d.post(pair.Diverged{Reason: ev.Reason.String()})
 		}
 		d.log.Debug().Stringer("reason", ev.Reason).Str("flow", tally.FlowName(&ev.Key)).Bool("exact", ev.Exact).
-			Uint64("position", ev.Position).Str("detail", ev.Detail).Msg("the guests' outputs differ")
+			Uint64("position", ev.Position).Str("detail", ev.Detail).Msg("the outputs of primary and secondary differ")
 	case proxy.Tolerated:
 		d.Reports.Tolerances.Used(ev.Tolerated)
 	case proxy.LinkLost:
@@ -547,7 +547,7 @@ func (d *Driver) onProxy(card int, ev proxy.Event) {
 		d.log.Warn().Uint64("frames", ev.Frames).Msg("input could not be mirrored; a checkpoint heals it")
 		d.post(pair.Diverged{Reason: compare.ReasonLost.String()})
 	case proxy.OutputLost:
-		d.log.Warn().Uint64("frames", ev.Frames).Msg("the kernel dropped frames of the guest; a checkpoint heals it")
+		d.log.Warn().Uint64("frames", ev.Frames).Msg("the kernel dropped frames of the VM; a checkpoint repairs that")
 		d.post(pair.Diverged{Reason: compare.ReasonLost.String()})
 	case proxy.Covered:
 		d.stats.Covered(ev)
@@ -560,7 +560,7 @@ func (d *Driver) onProxy(card int, ev proxy.Event) {
 	case proxy.Unheard:
 		d.Sessions.hush(d.vm.Load())
 	case proxy.AdjustedGone:
-		d.log.Info().Msg("no rewritten connection is left: the kernel carries the guest's traffic again")
+		d.log.Info().Msg("no rewritten connection is left: the kernel carries the VM's traffic again")
 	}
 }
 

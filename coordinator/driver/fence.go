@@ -28,7 +28,7 @@ func fence(ctx context.Context, cfg *config.Pair, node string, log zerolog.Logge
 		args[i] = strings.NewReplacer("{node}", node, "{pair}", cfg.Name).Replace(arg)
 	}
 	program := args[:1] // the arguments may hold a password, and neither log nor records of it are to
-	log.Warn().Str("node", node).Strs("command", program).Msg("the lost node is being fenced")
+	log.Warn().Str("node", node).Strs("command", program).Msg("the lost host is being fenced")
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.WaitDelay = time.Second // whoever keeps its output open does not keep us
 	out, err := cmd.CombinedOutput()
@@ -41,7 +41,7 @@ func fence(ctx context.Context, cfg *config.Pair, node string, log zerolog.Logge
 		failed = fmt.Sprintf("%s: %v", args[0], err)
 		said := audit.Hide(string(out), args, node, cfg.Name)
 		if text := strings.TrimSpace(said[max(0, len(said)-fenceOutput):]); text != "" {
-			failed += "; it said: " + text
+			failed += "; its output: " + text
 		}
 	}
 	log.WithLevel(level).Str("node", node).Dur("took_ms", time.Since(began)).Str("error", failed).Msg("fencing " + outcome)

@@ -205,7 +205,7 @@ func (h *vmHandle) check(a pair.CheckVM) pair.VMChecked {
 // tell carries out one command on the VM. The result is "" or why it did not work.
 func (h *vmHandle) tell(ctx context.Context, what string, fn func(platform.VM, context.Context) error) string {
 	if h == nil {
-		return what + ": there is no VM"
+		return what + ": there is no QEMU"
 	}
 	ctx, cancel := context.WithTimeout(ctx, triggerTimeout)
 	defer cancel()
@@ -223,7 +223,7 @@ func (h *vmHandle) forgetCOLO(log zerolog.Logger) {
 	ctx, cancel := context.WithTimeout(context.Background(), platform.CheckTimeout)
 	defer cancel()
 	if err := h.ForgetColo(ctx); err != nil {
-		log.Debug().Err(err).Msg("the VM's next migration starts COLO, also if another program requests it")
+		log.Debug().Err(err).Msg("QEMU's next migration starts COLO, also if another program requests it")
 	}
 }
 
@@ -237,7 +237,7 @@ func (h *vmHandle) told(ctx context.Context, resumed time.Time) error {
 		select {
 		case <-tick.C:
 		case <-h.done:
-			return errors.New("the VM is not watched any more")
+			return errors.New("QEMU is no longer monitored")
 		case <-ctx.Done():
 			return fmt.Errorf("QEMU's RESUME of %s was not seen: %w", resumed.Format(time.RFC3339Nano), ctx.Err())
 		}
@@ -249,7 +249,7 @@ func (h *vmHandle) told(ctx context.Context, resumed time.Time) error {
 func readSize(ctx context.Context, vm platform.Machine, want guest.Size, log zerolog.Logger) guest.Size {
 	memory, cpus, err := vm.Size(ctx)
 	if err != nil {
-		log.Warn().Err(err).Msg("the VM does not say how much memory and how many processors it has")
+		log.Warn().Err(err).Msg("QEMU does not report the VM's memory size and number of processors")
 		return want
 	}
 	return guest.Size{Memory: memory, SMP: cpus}
@@ -259,7 +259,7 @@ func readSize(ctx context.Context, vm platform.Machine, want guest.Size, log zer
 func machineType(ctx context.Context, vm platform.Machine, log zerolog.Logger) string {
 	kind, err := vm.MachineType(ctx)
 	if err != nil {
-		log.Warn().Err(err).Msg("the VM does not say its machine type: only a node with the same QEMU can protect it")
+		log.Warn().Err(err).Msg("QEMU does not report the VM's machine type, so only a host with the same QEMU can protect it")
 	}
 	return kind
 }
@@ -268,7 +268,7 @@ func machineType(ctx context.Context, vm platform.Machine, log zerolog.Logger) s
 func readProcessor(ctx context.Context, vm platform.Machine, log zerolog.Logger) qmp.Processor {
 	p, err := vm.Processor(ctx)
 	if err != nil {
-		log.Warn().Err(err).Msg("the VM does not say what processor its guest has: a copy gets that of the configuration")
+		log.Warn().Err(err).Msg("QEMU does not report the VM's processor model, so a secondary gets the configured one")
 	}
 	return p
 }

@@ -103,14 +103,14 @@ func (l *loop) callIn(ctx context.Context, fn func()) error {
 	case <-ctx.Done():
 	}
 	if taken.CompareAndSwap(false, true) {
-		return fmt.Errorf("the pair's loop does not answer, and nothing was done; see colod status: %w", ctx.Err())
+		return fmt.Errorf("the VM's control loop does not answer, and nothing was done; see colod status: %w", ctx.Err())
 	}
 	select {
 	case <-done:
 		return nil
 	default:
 	}
-	return fmt.Errorf("the pair's loop has begun with it and does not answer; see colod status: %w", ctx.Err())
+	return fmt.Errorf("the VM's control loop has begun the request and does not answer; see colod status: %w", ctx.Err())
 }
 
 // hasEnded reports whether the loop has.

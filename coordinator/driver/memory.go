@@ -38,7 +38,7 @@ func (d *Driver) describe(p *pair.Prepare, h *vmHandle) {
 func (d *Driver) guestNow() (json.RawMessage, error) {
 	h := d.vm.Load()
 	if h == nil {
-		return nil, errors.New("the guest does not run here")
+		return nil, errors.New("the VM does not run here")
 	}
 	if why := mayCopy(h.VM, d.cfg); why != "" {
 		return nil, errors.New(why)
@@ -81,12 +81,12 @@ func (d *Driver) fits(raw json.RawMessage) error {
 func (d *Driver) readModel(raw json.RawMessage) (*model, error) {
 	var s savedGuest
 	if err := json.Unmarshal(raw, &s); err != nil {
-		return nil, fmt.Errorf("read the description of its VM: %w", err)
+		return nil, fmt.Errorf("read the snapshot's description of the VM: %w", err)
 	}
 	m := &model{size: guest.SizeOf(d.sizes.Asked(&s.Prepare)), asked: s.Prepare}
 	m.sizes = d.sizes.Agree(&s.Prepare)
 	if s.Guest != d.sizes.Fingerprint() {
-		return nil, errors.New("the pair's configuration describes another machine than the guest had then")
+		return nil, errors.New("the VM's configuration describes a different machine than the snapshot does")
 	}
 	if why := guest.OtherCDROM(d.cfg, s.CDROMs, d.node, "of the snapshot"); why != "" {
 		return nil, errors.New(why)
@@ -96,7 +96,7 @@ func (d *Driver) readModel(raw json.RawMessage) (*model, error) {
 	n := s.Needs
 	n.Memory, n.SMP, n.Listed, n.Env, n.File = 0, 0, nil, nil, ""
 	if no := placement.Check(n, own); len(no) > 0 {
-		return nil, fmt.Errorf("node %s: %s", d.node, strings.Join(no, "; "))
+		return nil, fmt.Errorf("host %s: %s", d.node, strings.Join(no, "; "))
 	}
 	return m, nil
 }

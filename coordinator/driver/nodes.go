@@ -43,13 +43,13 @@ func (d *Driver) choose(a pair.Choose, latest time.Duration) {
 	ev := pair.Chosen{Op: a.Op, Peer: node, Reason: reason}
 	switch {
 	case node == "" && len(refused) == 0:
-		ev.Err = "no node is ready for it"
+		ev.Err = "the other hosts are down or not ready"
 	case node == "":
 		ev.Err = placement.Refusals(refused)
 	default:
 		d.Peers.Meet(node)
 	}
-	d.log.Debug().Str("node", node).Str("reason", reason).Interface("refused", refused).Msg("a node for the secondary")
+	d.log.Debug().Str("node", node).Str("reason", reason).Interface("refused", refused).Msg("a host was chosen for the secondary")
 	d.post(ev)
 }
 
@@ -58,11 +58,11 @@ func (d *Driver) choose(a pair.Choose, latest time.Duration) {
 func (d *Driver) forget() {
 	d.workers.vm.do(func() {
 		if h := d.vm.Load(); h != nil {
-			d.log.Error().Int("pid", h.PID()).Msg("a VM runs, its files are not removed")
+			d.log.Error().Int("pid", h.PID()).Msg("QEMU still runs, so the VM's files are not removed")
 			return
 		}
 		if err := os.RemoveAll(d.dir); err != nil {
-			d.log.Warn().Err(err).Msg("cannot remove what is left of the guest")
+			d.log.Warn().Err(err).Msg("cannot remove what is left of the VM")
 		}
 		d.notes.Forget()
 		d.sizes.Forget()

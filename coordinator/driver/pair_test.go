@@ -188,7 +188,7 @@ func (s *testSide) Send(to, _, kind string, body any) {
 func (s *testSide) Dial(ctx context.Context, to string, class peer.Class, plain bool) (net.Conn, error) {
 	o := s.other(to)
 	if o == nil {
-		return nil, fmt.Errorf("there is no node %s", to)
+		return nil, fmt.Errorf("there is no host %s", to)
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

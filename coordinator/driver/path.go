@@ -47,7 +47,7 @@ func speak(data platform.GuestPath, how pair.How, log zerolog.Logger) error {
 	if err := guestnet.Speak(ctx, data, first); err != nil {
 		return err
 	}
-	log.Debug().Stringer("how", how).Dur("took_ms", time.Since(began)).Msg("the guest's output reaches clients")
+	log.Debug().Stringer("how", how).Dur("took_ms", time.Since(began)).Msg("the VM's output reaches clients")
 	return nil
 }
 
@@ -87,9 +87,9 @@ func (d *Driver) AcceptLink(link platform.NetLink, raw net.Conn, number uint64) 
 	}
 	switch {
 	case card < 0:
-		return fmt.Errorf("session %x of pair %s is over", number, d.cfg.Name)
+		return fmt.Errorf("session %x of VM %s is over", number, d.cfg.Name)
 	case link.PeerName() != s.With:
-		return fmt.Errorf("node %q is not the other node of this session of pair %s, which is %q", link.PeerName(), d.cfg.Name, s.With)
+		return fmt.Errorf("host %q is not the other host of this session of VM %s, which is %q", link.PeerName(), d.cfg.Name, s.With)
 	}
 	s.Carries(raw)
 	s.CarriesLink(raw, link)

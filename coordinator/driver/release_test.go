@@ -31,7 +31,7 @@ func TestReleaseAndAdopt(t *testing.T) {
 		if a.vm.Load() != nil || !vm.Lives() {
 			t.Errorf("after the release colod has VM %v, and the guest's lives: %v", a.vm.Load(), vm.Lives())
 		}
-		if err := a.Ask(t.Context(), pair.Ask{Op: pair.OpStart}); err == nil || !strings.Contains(err.Error(), "still runs the guest") {
+		if err := a.Ask(t.Context(), pair.Ask{Op: pair.OpStart}); err == nil || !strings.Contains(err.Error(), "still runs the VM") {
 			t.Errorf("a start beside the running guest was answered with: %v", err)
 		}
 	}

@@ -18,7 +18,7 @@ import (
 const restTimeout = 15 * time.Second
 
 // errSpeaksElsewhere keeps a guest from being ended that another node of its pair runs.
-var errSpeaksElsewhere = errors.New("the guest does not run here")
+var errSpeaksElsewhere = errors.New("the VM does not run here")
 
 // Rest brings the pair to rest, within restTimeout and the guest's grace. withGuest ends the guest if it speaks here; one that
 // speaks on another node goes on there, and only its secondary here ends, as it does without.
@@ -33,7 +33,7 @@ func (d *Driver) Rest(withGuest bool) {
 			return nil
 		})
 		if err != nil && !errors.Is(err, errSpeaksElsewhere) {
-			d.log.Warn().Err(err).Msg("the guest was not ended")
+			d.log.Warn().Err(err).Msg("the VM was not stopped")
 		}
 		cancel()
 	}
@@ -42,7 +42,7 @@ func (d *Driver) Rest(withGuest bool) {
 }
 
 // ErrUnsettled says that a pair is between two roles, or that its secondary may be the guest's last copy.
-var ErrUnsettled = errors.New("the pair is busy")
+var ErrUnsettled = errors.New("the VM is busy")
 
 // RestIf is Rest for a pair that is settled, if allow agrees with its role. NoRole means that no VM runs here.
 // The decision and the request to quit are one step of the loop, so no takeover begins between them.
@@ -89,7 +89,7 @@ func (d *Driver) checkSettled(alive bool) error {
 		primary := m.PeerStatus(m.Partner())
 		settled = m.Role() == pair.Speaker || primary != nil && primary.Role == pair.Speaker && primary.HasVM
 		if !settled {
-			return fmt.Errorf("%w: the VM here may be the guest's last copy; see colod status", ErrUnsettled)
+			return fmt.Errorf("%w: QEMU on this host may be the VM's last copy; see colod status", ErrUnsettled)
 		}
 	}
 	if !settled {
@@ -102,7 +102,7 @@ func (d *Driver) awaitRest() {
 	select {
 	case <-d.loop.exited:
 	case <-time.After(restTimeout):
-		d.log.Warn().Msg("the pair could not be stopped in order in time; its VM and its network stay as they are")
+		d.log.Warn().Msg("the VM's protection could not be ended cleanly in time; its QEMU and its network stay as they are")
 	}
 }
 
@@ -145,7 +145,7 @@ func (d *Driver) close(open bool, before func() error) error {
 		errs = append(errs, d.data.Solo(ctx))
 		if n := d.data.Stats().Rewritten; n > 0 && !open {
 			alone = false
-			d.log.Warn().Int("connections", n).Msg("connections that survived a takeover are kept, so the guest is unreachable until colod runs again; with colod stop it would stay reachable, and only these connections would pause")
+			d.log.Warn().Int("connections", n).Msg("connections that survived a takeover are kept, so the VM is unreachable until colod runs again; with colod stop it would stay reachable, and only these connections would pause")
 		}
 	}
 	errs = append(errs, d.data.Close())

@@ -111,7 +111,7 @@ func TestRestoreOfLostImage(t *testing.T) {
 		must.OK(t, lose(a.disks.Layout().Disks[0].Path))
 		a = a.restart()
 		a.await("the wait for the image", func(st api.PairStatus) bool {
-			return st.State == "idle" && strings.Contains(st.Reason, "the guest does not run")
+			return st.State == "idle" && strings.Contains(st.Reason, "the VM does not run")
 		})
 		req, content := backupOf(t, "b")
 		if _, err := a.Disks().RestoreBackup(t.Context(), req, bytes.NewReader(content), quiet); err != nil {

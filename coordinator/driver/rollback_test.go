@@ -81,7 +81,7 @@ func TestRollback(t *testing.T) {
 		t.Errorf("the guest has the disks %q", got)
 	}
 	a.awaitState("solo", "speaker")
-	if got := strings.Join(said, ", "); got != "shutting the guest down, which may take up to 1s, starting the guest" {
+	if got := strings.Join(said, ", "); got != "shutting the VM down, which may take up to 1s, starting the VM" {
 		t.Errorf("it says: %s", got)
 	}
 	if err := a.Ask(t.Context(), pair.Ask{Op: pair.OpStop}); err != nil {
@@ -236,7 +236,7 @@ func TestRollbackTooLate(t *testing.T) {
 	refused := func(a *testSide, has func() string, meanwhile func()) {
 		t.Helper()
 		_, err := a.Disks().Rollback(t.Context(), "old", api.RollbackRequest{}, func(p api.SnapshotProgress) {
-			if strings.HasPrefix(p.What, "shutting the guest down") {
+			if strings.HasPrefix(p.What, "shutting the VM down") {
 				meanwhile()
 			}
 		})
@@ -285,7 +285,7 @@ func TestRollbackOfReleased(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = a.Disks().Rollback(t.Context(), "old", api.RollbackRequest{}, func(p api.SnapshotProgress) { t.Error(p.What) })
-	if err == nil || !strings.Contains(err.Error(), "still runs the guest") || has() != "n" {
+	if err == nil || !strings.Contains(err.Error(), "still runs the VM") || has() != "n" {
 		t.Errorf("answered with %v; the disks are %q", err, has())
 	}
 }

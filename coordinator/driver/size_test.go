@@ -48,7 +48,7 @@ func TestSizeFollows(t *testing.T) {
 	if st.VM.Memory != 64*m || st.Size == nil || *st.Size != (api.GuestSize{Memory: 64 * m, SMP: 1, ConfigMemory: 128 * m, ConfigSMP: 4, NextMemory: 128 * m, NextSMP: 4}) {
 		t.Errorf("status of a: %+v, %+v", st.VM, st.Size)
 	}
-	if want := "the guest has 64M of memory, and gets 128M when node a starts it the next time"; !strings.Contains(a.log.String(), want) {
+	if want := "the VM has 64M of memory, and gets 128M when host a starts it the next time"; !strings.Contains(a.log.String(), want) {
 		t.Errorf("node a has no event %q", want)
 	}
 
@@ -57,7 +57,7 @@ func TestSizeFollows(t *testing.T) {
 	if st, _ := a.Status(); st.Size != nil {
 		t.Errorf("a's configuration is that of the guest: %+v", st.Size)
 	}
-	if want := "the guest has 4 processors, and keeps this when node b starts it, although the configuration there says 1"; strings.Count(b.log.String(), want) != 1 {
+	if want := "the VM has 4 processors, and keeps this when host b starts it, although the configuration there says 1"; strings.Count(b.log.String(), want) != 1 {
 		t.Errorf("node b has not one event %q:\n%s", want, b.log.String())
 	}
 

@@ -22,7 +22,7 @@ func TestTakeoverOfSlowCopy(t *testing.T) {
 		s.SetRelay(&platformtest.Relay{Now: relay.Stats{Phase: relay.Transferring}}) // the data path needs to know which checkpoint the copy continues from
 		vm.Hang()
 		b.Peers.Down("a", "it sent nothing")
-		b.await("the question that is repeated", func(s api.PairStatus) bool { return strings.Contains(s.Reason, "is asked again until it does") })
+		b.await("the question that is repeated", func(s api.PairStatus) bool { return strings.Contains(s.Reason, "colod keeps asking it") })
 		if dies {
 			vm.Die("killed")
 		} else {

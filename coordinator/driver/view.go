@@ -250,5 +250,5 @@ func pathInfo(p *proxy.Stats) api.PathInfo {
 
 // unanswered says that a part of the pair stands still.
 func unanswered(part string, since time.Time) string {
-	return fmt.Sprintf("the pair's %s has not answered for %s; the values shown are older", part, time.Since(since).Round(time.Second))
+	return fmt.Sprintf("the VM's %s has not answered for %s; the values shown are older", part, time.Since(since).Round(time.Second))
 }

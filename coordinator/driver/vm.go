@@ -106,7 +106,7 @@ func (d *Driver) onVM(h *vmHandle, e qmp.Event) bool {
 		h.ran.Store(e.Time.UnixNano())
 		d.disks.Resumed()
 	case qmp.EventReconnected:
-		d.log.Warn().RawJSON("reason", e.Data).Msg("the connection to QEMU was lost and is restored; the guest was not touched")
+		d.log.Warn().RawJSON("reason", e.Data).Msg("the connection to QEMU was lost and is restored; the VM was not touched")
 	case qmp.EventSuspend:
 		d.post(pair.VMSuspended{VM: h.id})
 	case qmp.EventWakeup:
@@ -135,7 +135,7 @@ func (d *Driver) onVM(h *vmHandle, e qmp.Event) bool {
 		}
 	case qmp.EventWatchdog:
 		if !d.cfg.VM.RebootCrashed() { // else it is up to the pair's machine
-			d.log.Warn().Str("action", d.supervision.Guest.Bite(e)).Msg("the guest has not fed its watchdog device")
+			d.log.Warn().Str("action", d.supervision.Guest.Bite(e)).Msg("the VM has not reset its watchdog device")
 		}
 		d.guestCrashed(h, pair.CrashHang)
 	case qmp.EventPanicked:
@@ -170,10 +170,10 @@ func (d *Driver) findVM(a pair.FindVM) {
 	ev := pair.VMFound{Op: a.Op}
 	if _, gone := qmp.Identity(d.dir); !errors.Is(err, qmp.ErrNoVM) && !errors.Is(gone, qmp.ErrNoVM) {
 		// It may be the only copy of the guest. FreeVM comes back to it.
-		d.log.Warn().Err(err).Msg("a VM runs here and does not answer; colod tries to adopt it until it does")
+		d.log.Warn().Err(err).Msg("QEMU runs here and does not answer; colod tries to adopt it until it does")
 		d.unadopted, ev.Found = a.Op, true
 	} else if !errors.Is(err, qmp.ErrNoVM) {
-		d.log.Warn().Err(err).Msg("what is left of a VM that has ended is removed")
+		d.log.Warn().Err(err).Msg("removing what an ended QEMU left behind")
 		if err := d.platform.EndStale(ctx, d.dir); err != nil {
 			d.log.Error().Err(err).Msg("cannot remove it")
 		}
@@ -187,7 +187,7 @@ func (d *Driver) findVM(a pair.FindVM) {
 
 // adopted takes a VM that was found running. tell is given what the machine has to know.
 func (d *Driver) adopted(ctx context.Context, vm platform.VM, id uint64, tell func(pair.VMFound)) {
-	d.log.Info().Int("pid", vm.PID()).Stringer("qemu", vm.Version()).Msg("a running VM was found and is adopted")
+	d.log.Info().Int("pid", vm.PID()).Stringer("qemu", vm.Version()).Msg("a running QEMU was found and is adopted")
 	settled := d.disks.Settle(ctx, vm)
 	ev := pair.VMFound{Op: id, Found: true}
 	if c, err := vm.QueryColo(ctx); err == nil {
@@ -196,7 +196,7 @@ func (d *Driver) adopted(ctx context.Context, vm platform.VM, id uint64, tell fu
 	st, err := vm.QueryStatus(ctx)
 	switch {
 	case err != nil:
-		d.log.Warn().Err(err).Msg("the VM that was found does not report its state")
+		d.log.Warn().Err(err).Msg("the QEMU that was found does not report its state")
 	case st.Status == "paused":
 		ev.Paused = !ev.Copy // a secondary to which nobody listened stands still by no operator's wish
 	case st.Status == "postmigrate":
@@ -259,7 +259,7 @@ func (d *Driver) launchVM(a pair.LaunchVM, s *protection) error {
 	if !a.Incoming && d.data.Stats().Role == "secondary" {
 		// The data path of the copy that was here still holds the tap, which the new VM has to open.
 		if err := d.data.Mute(ctx); err != nil {
-			return fmt.Errorf("take the tap back from the former VM: %w", err)
+			return fmt.Errorf("take the tap back from the former QEMU: %w", err)
 		}
 	}
 	began := time.Now()
@@ -319,7 +319,7 @@ func (d *Driver) launchVM(a pair.LaunchVM, s *protection) error {
 		return errors.Join(errors.New(why), d.clear(kctx))
 	}
 	d.log.Info().Int("pid", vm.PID()).Stringer("qemu", vm.Version()).Bool("incoming", a.Incoming).
-		Dur("took_ms", time.Since(began)).Msg("VM launched")
+		Dur("took_ms", time.Since(began)).Msg("VM launched") // scripts of earlier releases look for this text
 	if !a.Incoming {
 		if !loads {
 			d.supervision.Guest.Boots.Add(1)
@@ -362,7 +362,7 @@ func (d *Driver) clear(ctx context.Context) error {
 	h := d.vm.Load()
 	if h == nil && d.unadopted != 0 {
 		if err := d.platform.EndStale(ctx, d.dir); err != nil {
-			return fmt.Errorf("end the VM that does not answer: %w", err)
+			return fmt.Errorf("end the QEMU that does not answer: %w", err)
 		}
 		d.unadopted = 0
 	}
@@ -370,14 +370,14 @@ func (d *Driver) clear(ctx context.Context) error {
 		return nil
 	}
 	if err := h.Kill(ctx); err != nil {
-		return fmt.Errorf("end VM (process %d): %w", h.PID(), err)
+		return fmt.Errorf("end QEMU (process %d): %w", h.PID(), err)
 	}
 	h.ended.Do(d.disks.Left)
 	d.vm.Store(nil)
 	err := h.Remove()
 	h.letGo()
 	if err != nil {
-		d.log.Warn().Err(err).Msg("cannot remove what the VM left")
+		d.log.Warn().Err(err).Msg("cannot remove what QEMU left")
 	}
 	return nil
 }
@@ -405,7 +405,7 @@ func (d *Driver) clearDeadVM() {
 	ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
 	defer cancel()
 	if err := d.clear(ctx); err != nil {
-		d.log.Warn().Err(err).Msg("cannot remove the VM that has died")
+		d.log.Warn().Err(err).Msg("cannot clean up after the QEMU that died")
 	}
 }
 
@@ -419,7 +419,7 @@ func (d *Driver) endVM(a pair.EndVM) {
 	had := d.vm.Load()
 	err := d.clear(ctx)
 	if err == nil && had != nil {
-		d.log.Info().Int("pid", had.PID()).Msg("VM ended")
+		d.log.Info().Int("pid", had.PID()).Msg("QEMU ended")
 	}
 	d.post(pair.VMGone{Op: a.Op, Err: pair.Why(err)})
 }
@@ -452,12 +452,12 @@ func (d *Driver) powerDown() {
 	ctx, cancel := context.WithTimeout(context.Background(), platform.CheckTimeout)
 	defer cancel()
 	if err := h.SystemPowerdown(ctx); err != nil {
-		d.log.Warn().Err(err).Msg("cannot press the guest's power button")
+		d.log.Warn().Err(err).Msg("cannot press the VM's power button")
 	}
 	if a := d.Agent(); a != nil {
 		d.watchers.Go(func() {
 			if err := a.ShutDownWindows(d.ctx); err != nil { // the button may have been enough
-				d.log.Debug().Err(err).Msg("the guest's agent does not shut it down")
+				d.log.Debug().Err(err).Msg("the guest agent does not shut the VM down")
 			}
 		})
 	}
@@ -530,7 +530,7 @@ func (d *Driver) freeVM(s *protection, secondary bool, saved func()) error {
 		return err
 	}
 	h.colo.Store(false)
-	d.log.Debug().Dur("took_ms", time.Since(began)).Msg("VM freed from its peer")
+	d.log.Debug().Dur("took_ms", time.Since(began)).Msg("QEMU no longer waits for the other host")
 	if s == nil || !secondary {
 		return nil
 	}
@@ -544,7 +544,7 @@ func (d *Driver) freeVM(s *protection, secondary bool, saved func()) error {
 	if n == 1 && ran.After(toldAt) {
 		at = ran // it ran already when it was freed
 	}
-	d.log.Info().Msg("the last checkpoint arrived completely: the guest continues from it")
+	d.log.Info().Msg("the last checkpoint arrived completely: the VM continues from it")
 	d.data.SecondaryStopped(at)
 	d.data.SecondaryResumed(at)
 	return nil
@@ -572,7 +572,7 @@ func (d *Driver) trigger(a pair.Trigger) {
 	d.workers.vm.do(func() {
 		h := d.vm.Load()
 		if h == nil || s == nil {
-			done(errors.New("there is no VM"))
+			done(errors.New("there is no QEMU"))
 			return
 		}
 		ctx, cancel := context.WithTimeout(s.Ctx, min(triggerTimeout, d.cfg.Checkpoint.Timeout.D()))
@@ -639,6 +639,6 @@ func (d *Driver) startColo(s *protection) error {
 	d.reportOlderHost(s)
 	d.watchers.Go(func() { d.watchTransfers(s, r.Stats) })
 	st := r.Stats()
-	d.log.Info().Dur("took_ms", time.Since(began)).Uint64("bytes", st.Forward).Bool("spliced", st.Spliced).Msg("guest copied; both VMs run")
+	d.log.Info().Dur("took_ms", time.Since(began)).Uint64("bytes", st.Forward).Bool("spliced", st.Spliced).Msg("VM copied; primary and secondary run")
 	return nil
 }

@@ -26,9 +26,9 @@ func OtherCDROM(p *config.Pair, primary []int64, here, there string) string {
 	for i, path := range p.CDROMs {
 		switch size, err := qmp.CDROMSize(path); {
 		case err != nil:
-			return fmt.Sprintf("node %s: %v", here, err)
+			return fmt.Sprintf("host %s: %v", here, err)
 		case primary[i] != 0 && size != primary[i]:
-			return fmt.Sprintf("the CD image %s has %d bytes on node %s, and %d on node %s: copy it from node %s", path, size, here, primary[i], there, there)
+			return fmt.Sprintf("the CD image %s has %d bytes on host %s, and %d on host %s: copy it from host %s", path, size, here, primary[i], there, there)
 		}
 	}
 	return ""
@@ -42,7 +42,7 @@ func compareCDROMs(p *config.Pair, got []foreignDisk) []api.Misfit {
 		for _, d := range got {
 			if d.Node == qmp.CDROMNode(i) && err == nil && d.Size != (size+511)/512*512 { // QEMU counts in sectors
 				all = append(all, misfit(fmt.Sprintf("its CD %d has %d bytes, and %s has %d", i, d.Size, path, size), "query-block",
-					"write the image that the VM has into cdroms, on all nodes"))
+					"write the image that the VM has into cdroms, on all hosts"))
 			}
 		}
 	}

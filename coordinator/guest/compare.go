@@ -82,24 +82,24 @@ func Compare(p *config.Pair, got *Running, want *qmp.Machine) []api.Misfit {
 	}
 	m := got.Machine
 	if m.Version != want.Version {
-		bad("QMP greeting", "set vm.qemu to the program that runs it, on both nodes, or start the VM with "+p.VM.QEMU,
+		bad("QMP greeting", "set vm.qemu to the program that runs it, on both hosts, or start the VM with "+p.VM.QEMU,
 			"it runs in QEMU %s, and %s is QEMU %s", m.Version, p.VM.QEMU, want.Version)
 	}
 	if s, why := m.Version.Support(); s == qmp.Unsupported {
 		bad("QMP greeting", "use another QEMU", "%s", why)
 	}
 	if m.Type != want.Type {
-		bad("qom-get /machine type", "set vm.machine to "+m.Type+" on both nodes, or start the VM with the other",
+		bad("qom-get /machine type", "set vm.machine to "+m.Type+" on both hosts, or start the VM with the other",
 			"the machine is %s, and the configuration makes %s", m.Type, want.Type)
 	}
 	if m.KVM != want.KVM {
 		bad("query-kvm", "set vm.accel", "KVM is %s, and %s with the configuration", onOff(m.KVM), onOff(want.KVM))
 	}
 	if m.Memory != want.Memory {
-		bad("query-memory-size-summary", fmt.Sprintf("set vm.memory to %dM on both nodes", m.Memory>>20), "the guest has %d MiB of memory, and %d MiB in the configuration", m.Memory>>20, want.Memory>>20)
+		bad("query-memory-size-summary", fmt.Sprintf("set vm.memory to %dM on both hosts", m.Memory>>20), "the VM has %d MiB of memory, and %d MiB in the configuration", m.Memory>>20, want.Memory>>20)
 	}
 	if m.CPUs != want.CPUs {
-		bad("query-cpus-fast", fmt.Sprintf("set vm.smp to %d on both nodes", m.CPUs), "the guest has %d processors, and %d in the configuration", m.CPUs, want.CPUs)
+		bad("query-cpus-fast", fmt.Sprintf("set vm.smp to %d on both hosts", m.CPUs), "the VM has %d processors, and %d in the configuration", m.CPUs, want.CPUs)
 	}
 	all = append(all, compareDevices(m.Devices, want.Devices)...)
 	all = append(all, compareBlocks(m.Blocks, want.Blocks)...)
@@ -121,19 +121,19 @@ func comparePort(n *config.Network, key string, got *Port) (all []api.Misfit) {
 	switch {
 	case n.VLAN.Equal(got.VLAN):
 	case len(got.VLAN) == 0:
-		all = append(all, misfit("the guest is in the VLAN of the bridge's new ports, and the configuration names "+n.VLAN.String(), "bridge vlan",
-			"remove "+key+".vlan on all nodes, or give the tap this VLAN (bridge vlan add)"))
+		all = append(all, misfit("the VM is in the VLAN of the bridge's new ports, and the configuration names "+n.VLAN.String(), "bridge vlan",
+			"remove "+key+".vlan on all hosts, or give the tap this VLAN (bridge vlan add)"))
 	default:
 		has := "names none"
 		if len(n.VLAN) > 0 {
 			has = "names " + n.VLAN.String()
 		}
-		all = append(all, misfit("the guest's VLAN is "+got.VLAN.String()+", and the configuration "+has, "bridge vlan",
-			"set "+key+".vlan to "+got.VLAN.String()+" on all nodes"))
+		all = append(all, misfit("the VM's VLAN is "+got.VLAN.String()+", and the configuration "+has, "bridge vlan",
+			"set "+key+".vlan to "+got.VLAN.String()+" on all hosts"))
 	}
 	if got.Isolated && !n.Isolated {
-		all = append(all, misfit("the guest's port on the bridge is isolated, and would not be after a takeover", "bridge -d link",
-			"set "+key+".isolated to true on all nodes"))
+		all = append(all, misfit("the VM's port on the bridge is isolated, and would not be after a takeover", "bridge -d link",
+			"set "+key+".isolated to true on all hosts"))
 	}
 	return all
 }
@@ -169,7 +169,7 @@ func compareDevices(got, want []qmp.Device) []api.Misfit {
 		switch {
 		case !there:
 			all = append(all, misfit(fmt.Sprintf("it has no %s at %s, as the configuration makes one", w.Type, w.At), read,
-				"start the VM with the device, or take it out of the pair's configuration"))
+				"start the VM with the device, or remove it from the VM's configuration"))
 		case h.Type != w.Type:
 			all = append(all, misfit(fmt.Sprintf("at %s it has a %s, and the configuration makes a %s there", w.At, h.Type, w.Type), read,
 				"give the devices the same addresses: -device ...,addr= in the VM's command line, or in vm.args"))
@@ -180,7 +180,7 @@ func compareDevices(got, want []qmp.Device) []api.Misfit {
 	for _, k := range slices.Sorted(maps.Keys(have)) {
 		if h := have[k]; wanted[k].Type == "" {
 			all = append(all, misfit(fmt.Sprintf("it has a %s at %s, and the configuration makes none", h.Type, h.At), read,
-				"start the VM without the device, or add it to vm.args on both nodes: a -device "+h.Type+" item"))
+				"start the VM without the device, or add it to vm.args on both hosts: a -device "+h.Type+" item"))
 		}
 	}
 	return all
@@ -194,7 +194,7 @@ func compareProps(got, want qmp.Device) []api.Misfit {
 			all = append(all, misfit(
 				fmt.Sprintf("%s of the %s at %s is %s, and %s in the configuration", name, got.Type, got.At, h, w),
 				"qom-get of "+name,
-				fmt.Sprintf("start the VM with -global %s.%s=%s, or give the pair's VM the other value in vm.args", got.Type, name, strings.Trim(w, `"`)),
+				fmt.Sprintf("start the VM with -global %s.%s=%s, or set the other value in vm.args", got.Type, name, strings.Trim(w, `"`)),
 			))
 		}
 	}
@@ -244,7 +244,7 @@ func compareDisks(p *config.Pair, got []foreignDisk, variables string) []api.Mis
 				"start the VM with the -blockdev and -device arguments that colod adopt --arguments prints"))
 		case h.Size > int64(d.Size), h.Size < int64(d.Size) && d.Kind != string(disk.Replicated): // others are enlarged
 			all = append(all, misfit(fmt.Sprintf("disk %d has %d bytes, and %d in the configuration", i, h.Size, int64(d.Size)), read,
-				"set its size in disks to "+config.Size(h.Size).String()+" on all nodes"))
+				"set its size in disks to "+config.Size(h.Size).String()+" on all hosts"))
 		case h.Writable != (d.Kind == string(disk.Replicated)):
 			all = append(all, misfit(fmt.Sprintf("disk %d is %s, and %s in the configuration", i, writable(h.Writable), d.Kind), read, "set its kind, or start the VM with the other"))
 		}
@@ -256,14 +256,14 @@ func compareDisks(p *config.Pair, got []foreignDisk, variables string) []api.Mis
 		if strings.HasPrefix(h.Device, flash) { // its content is a part of the guest's memory
 			if h.File != variables {
 				all = append(all, misfit(fmt.Sprintf("it keeps its UEFI variables in %s, and the configuration in %s", h.File, cmp.Or(variables, "none")), read,
-					"set vm.firmware to uefi on all nodes, and vm.nvram to "+h.File+" on this one"))
+					"set vm.firmware to uefi on all hosts, and vm.nvram to "+h.File+" on this one"))
 			}
 			continue
 		}
 		all = append(all, misfit(
-			fmt.Sprintf("the guest writes to %s (device %s, block node %s, driver %s), which is not under a replication layer: the other node would not have what is written",
+			fmt.Sprintf("the VM writes to %s (device %s, block node %s, driver %s), which is not under a replication layer: the other host would not have what is written",
 				h.File, h.Device, h.Node, h.Driver), read,
-			"list it in disks and start the VM with the -blockdev and -device arguments that colod adopt --arguments prints; a disk cannot be put under a layer while the guest uses it",
+			"list it in disks and start the VM with the -blockdev and -device arguments that colod adopt --arguments prints; a disk cannot be put under a layer while the VM uses it",
 		))
 	}
 	return all
@@ -287,7 +287,7 @@ func compareProcess(p *config.Pair, got *Running) []api.Misfit {
 	}
 	proc := fmt.Sprintf("/proc/%d", got.Process.PID)
 	if got.Status != "running" {
-		bad("query-status", "continue the guest", "the guest does not run: it is %s", got.Status)
+		bad("query-status", "resume the VM", "the VM does not run: it is %s", got.Status)
 	}
 	if got.COLO != "none" {
 		bad("query-colo-status", "end what protects it now", "it is in COLO already, as %s", got.COLO)
@@ -302,7 +302,7 @@ func compareProcess(p *config.Pair, got *Running) []api.Misfit {
 	}
 	for _, o := range got.Objects {
 		if strings.HasPrefix(o, "filter-") || o == "colo-compare" {
-			bad("qom-list /objects", "take the object out with object-del", "QEMU has a %s in the guest's network", o)
+			bad("qom-list /objects", "take the object out with object-del", "QEMU has a %s in the VM's network", o)
 		}
 	}
 	if got.Process.DirtyRing() {
@@ -323,7 +323,7 @@ func compareProcess(p *config.Pair, got *Running) []api.Misfit {
 		case len(got.Process.Taps) != cards:
 			bad(proc+"/fd", "start the VM with one NIC on one tap with one queue", "it has %d taps open (%s), and one is possible", len(got.Process.Taps), termsafe.List(got.Process.Taps))
 		case got.MayTap != nil:
-			bad("pidfd_getfd", "run QEMU and colod as the same user, or give colod CAP_SYS_PTRACE", "the descriptor of its tap cannot be reached: %v", got.MayTap)
+			bad("pidfd_getfd", "run QEMU and colod as the same user, or give colod CAP_SYS_PTRACE", "the file descriptor of its tap cannot be reached: %v", got.MayTap)
 		}
 		if got.Process.VHost {
 			bad(proc+"/fd", "start the VM with vhost=off (libvirt: <driver name='qemu'/> in the interface)", "the kernel's vhost-net carries its frames, and a checkpoint cannot hold them")

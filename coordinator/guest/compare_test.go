@@ -64,7 +64,7 @@ func TestCompareVM(t *testing.T) {
 		}, "memory block 0000:00:02.0/virtio-net-pci.rom"},
 		{"disk", func(f *Running) {
 			f.Disks = []foreignDisk{{Device: "vda", Node: "#block1", Driver: "qcow2", File: "/g.qcow2", Writable: true}}
-		}, "the guest writes to /g.qcow2"},
+		}, "the VM writes to /g.qcow2"},
 		{"paused", func(f *Running) { f.Status = "paused" }, "it is paused"},
 		{"COLO", func(f *Running) { f.COLO = "primary" }, "in COLO already"},
 		{"migration", func(f *Running) { f.Moving = "active" }, "being migrated"},
@@ -74,7 +74,7 @@ func TestCompareVM(t *testing.T) {
 		{"vhost", func(f *Running) { f.Process.VHost = true }, "vhost-net"},
 		{"VLAN", func(f *Running) {
 			f.Ports = map[string]*Port{"vnet0": {VLAN: config.VLANs{{First: 100, Last: 100, Untagged: true}}}}
-		}, "the guest's VLAN is 100, and the configuration names none"},
+		}, "the VM's VLAN is 100, and the configuration names none"},
 		{"isolated", func(f *Running) { f.Ports = map[string]*Port{"vnet0": {Isolated: true}} }, "is isolated, and would not be after a takeover"},
 		{"two taps", func(f *Running) { f.Process.Taps = []string{"a", "b"} }, "2 taps"},
 		{"rights", func(f *Running) { f.Process.Deny = []string{"send it a signal: EPERM"} }, "colod may not send it a signal"},

@@ -47,7 +47,7 @@ func OpenSizes(o SizesOptions) *Sizes {
 	s.fingerprint = s.files.Fingerprint(o.Pair)
 	was, err := ReadLast(o.StateDir, o.Pair.Name)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		o.Log.Warn().Err(err).Msg("the guest's memory and processors are those of the configuration when it is started here")
+		o.Log.Warn().Err(err).Msg("the VM gets the configured memory and processors when it is started here")
 	}
 	if s.last = was.Read(s.own); s.last != was {
 		s.write()
@@ -108,7 +108,7 @@ func (s *Sizes) write() {
 	now := s.last
 	s.mu.Unlock()
 	if err := statefile.Write(filepath.Join(s.StateDir, "pairs", s.Pair.Name, LastFile), LastKind, now); err != nil {
-		s.Log.Error().Err(err).Msg("a restarted colod will not know how much memory and how many processors the guest had")
+		s.Log.Error().Err(err).Msg("a restarted colod will not know how much memory and how many processors the VM had")
 	}
 }
 

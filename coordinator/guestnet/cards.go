@@ -69,9 +69,9 @@ func (c *Cards) ByMAC(mac string) (*Network, error) {
 	}
 	all := strings.Join(macs, ", ")
 	if mac == "" {
-		return nil, fmt.Errorf("the guest of pair %s has several network cards, and one can be recorded at a time: name it by its MAC address (%s)", pair, all)
+		return nil, fmt.Errorf("VM %s has several network cards, and one can be recorded at a time: name it by its MAC address (%s)", pair, all)
 	}
-	return nil, fmt.Errorf("the guest of pair %s has no network card %q; it has %s", pair, mac, all)
+	return nil, fmt.Errorf("VM %s has no network card %q; it has %s", pair, mac, all)
 }
 
 // Silences is how many checkpoints were taken since the secondary's guest did not say on a card what the primary's said there.

@@ -41,7 +41,7 @@ type Network struct {
 
 // errNoPath is the answer to what needs the guest's network when it is not
 // colod's.
-var errNoPath = errors.New("the guest's network is not in colod's hands")
+var errNoPath = errors.New("colod does not manage the VM's network now")
 
 // Open opens the path on a tap. A running guest's tap may be a port of the
 // bridge. The caller holds the lock, or is alone.
@@ -53,17 +53,17 @@ func (w *Network) Open(tap string, running bool) error {
 	}
 	path, err := open(on)
 	if err != nil {
-		return fmt.Errorf("open network of pair %s: %w", w.Pair.Name, err)
+		return fmt.Errorf("open network of VM %s: %w", w.Pair.Name, err)
 	}
 	data, err := w.Platform.OpenDataPath(on, path, w.Log, w.Events)
 	if err != nil {
-		return errors.Join(fmt.Errorf("open data path of pair %s: %w", w.Pair.Name, err), path.Detach())
+		return errors.Join(fmt.Errorf("open data path of VM %s: %w", w.Pair.Name, err), path.Detach())
 	}
 	w.set(tap, path, data)
 	if f, ok := path.(filtered); ok {
 		found, err := f.Firewall()
 		if err != nil {
-			w.Log.Warn().Err(err).Msg("it is not known whether the host's firewall lets the guest's packets pass")
+			w.Log.Warn().Err(err).Msg("it is not known whether the host's firewall lets the VM's packets pass")
 		}
 		for _, f := range found {
 			level := zerolog.InfoLevel
@@ -130,7 +130,7 @@ func (w *Network) Use(tap string, running bool) error {
 		return nil
 	}
 	if err := w.shut(); err != nil {
-		w.Log.Warn().Err(err).Msg("cannot remove all of the guest's former network devices")
+		w.Log.Warn().Err(err).Msg("cannot remove all of the VM's former network devices")
 	}
 	err := w.Open(tap, running)
 	if err != nil && running {
@@ -231,7 +231,7 @@ func (w *Network) Mute(ctx context.Context) error {
 		if _, gone := net.InterfaceByName(tap); gone == nil {
 			return err
 		}
-		w.Log.Info().Str("tap", tap).Msg("the guest's tap went with its VM")
+		w.Log.Info().Str("tap", tap).Msg("the VM's tap disappeared with its QEMU")
 		return w.Use(w.Pair.Network.Tap, false)
 	}
 }

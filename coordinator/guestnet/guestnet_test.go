@@ -99,8 +99,8 @@ func TestFirewallIsNamed(t *testing.T) {
 		failed string
 	}{
 		{"nothing", nil, nil, "", ""},
-		{"drops", []firewall.Finding{drops}, nil, `{"level":"warn","bridge":"br0","cure":"insert a rule","message":"the host's firewall drops the guest's packets`, "has the policy drop; insert a rule"},
-		{"may drop", []firewall.Finding{may}, nil, `{"level":"info","bridge":"br0","cure":"insert a rule","message":"the host's firewall may drop the guest's packets`, ""},
+		{"drops", []firewall.Finding{drops}, nil, `{"level":"warn","bridge":"br0","cure":"insert a rule","message":"the host's firewall drops the VM's packets`, "has the policy drop; insert a rule"},
+		{"may drop", []firewall.Finding{may}, nil, `{"level":"info","bridge":"br0","cure":"insert a rule","message":"the host's firewall may drop the VM's packets`, ""},
 		{"port taken away", nil, errors.New("vm0upbr is no port of br0"), "", "no port of br0"},
 	} {
 		var log strings.Builder

@@ -19,7 +19,7 @@ type kept interface {
 const replugLimit = 5 * time.Second
 
 // ErrBusy says that the path is being exchanged, and was not looked at.
-var ErrBusy = errors.New("the guest's path is being changed")
+var ErrBusy = errors.New("the VM's network path is being changed")
 
 // Keep puts back what others have taken of the path, and says why no client reaches the guest by it, or nil. gone says that
 // the tap was deleted: Renew makes another one for the next VM.
@@ -41,7 +41,7 @@ func (w *Network) Keep() (gone bool, err error) {
 		}
 	}
 	if did != "" {
-		w.Log.Warn().Str("bridge", w.Pair.Network.Bridge).Msg("somebody has changed the guest's network devices, and colod has repaired them: " + did)
+		w.Log.Warn().Str("bridge", w.Pair.Network.Bridge).Msg("somebody has changed the VM's network devices, and colod has repaired them: " + did)
 		w.data.Announce()
 	}
 	if err != nil {
@@ -74,7 +74,7 @@ func (w *Network) Renew() error {
 		return nil // it was made again already
 	}
 	if err := w.shut(); err != nil {
-		w.Log.Warn().Err(err).Msg("cannot remove all of the guest's former network devices")
+		w.Log.Warn().Err(err).Msg("cannot remove all of the VM's former network devices")
 	}
 	if err := w.Open(w.Pair.Network.Tap, false); err != nil {
 		return err

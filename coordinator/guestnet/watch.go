@@ -116,6 +116,6 @@ func (w *Watch) renew(card *Network) {
 		return
 	}
 	if err := card.Renew(); err != nil {
-		w.Log.Warn().Err(err).Msg("the guest's tap was deleted, and cannot be made again")
+		w.Log.Warn().Err(err).Msg("the VM's tap was deleted, and cannot be made again")
 	}
 }

@@ -355,7 +355,7 @@ func (l *loop) addPeer(name string, addrs []netip.AddrPort) error {
 		return nil
 	}
 	if old == nil && len(l.peers) >= maxPeers {
-		return fmt.Errorf("more than %d nodes", maxPeers)
+		return fmt.Errorf("more than %d hosts", maxPeers)
 	}
 	n := max(len(addrs), len(l.socks))
 	r := &remote{state: newState(name, l.t.Interval, l.t.Timeout, l.now(), n), addrs: addrs, to: make([]pathTo, n), since: l.now()}
@@ -396,7 +396,7 @@ func (l *loop) removePeer(name string) {
 func (l *loop) expect(peer string, k Keys) error {
 	r := l.peers[peer]
 	if r == nil {
-		return fmt.Errorf("node %s is not known to heartbeats", peer)
+		return fmt.Errorf("host %s is not known to heartbeats", peer)
 	}
 	if l.keys[k.ID] != nil {
 		return fmt.Errorf("keys %x are known already", k.ID)
@@ -423,7 +423,7 @@ func (l *loop) dropOlder(r *remote, k *recvKey) {
 func (l *loop) use(peer string, k Keys) error {
 	r := l.peers[peer]
 	if r == nil {
-		return fmt.Errorf("node %s is not known to heartbeats", peer)
+		return fmt.Errorf("host %s is not known to heartbeats", peer)
 	}
 	if r.send == nil {
 		r.next = l.now()

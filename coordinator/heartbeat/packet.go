@@ -61,7 +61,7 @@ type Keys struct {
 // come to matching keys.
 func DeriveKeys(export func(label string, context []byte, length int) ([]byte, error), self, peer string) (Keys, error) {
 	if self == peer {
-		return Keys{}, fmt.Errorf("derive keys of heartbeats: both nodes are named %q", self)
+		return Keys{}, fmt.Errorf("derive keys of heartbeats: both hosts are named %q", self)
 	}
 	b, err := export("EXPORTER-colod-heartbeat-1", nil, exportSize)
 	if err != nil {

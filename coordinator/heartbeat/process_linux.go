@@ -199,7 +199,7 @@ func (p *process) greet(conn *net.UnixConn) error {
 		return errors.New(a.Err)
 	}
 	if a.Info == nil {
-		return fmt.Errorf("process %q says nothing of itself", p.command)
+		return fmt.Errorf("process %q does not identify itself", p.command)
 	}
 	p.mu.Lock()
 	p.is = *a.Info
@@ -438,7 +438,7 @@ func ProcessMain() error {
 	file.Close()
 	conn, ok := c.(*net.UnixConn)
 	if !ok {
-		return fmt.Errorf("serve heartbeats: descriptor %d is no unix socket; this is a part of colod run, not to be run by hand", processFD)
+		return fmt.Errorf("serve heartbeats: file descriptor %d is not a unix socket; this is a part of colod run, not to be run by hand", processFD)
 	}
 	defer conn.Close()
 	buf := make([]byte, maxMessage)

@@ -120,14 +120,14 @@ func (s *Service) Local() []string {
 // differ.
 func (s *Service) AddPeer(name string, addrs []string) error {
 	if len(addrs) == 0 || len(addrs) > MaxPaths {
-		return fmt.Errorf("add node %s to heartbeats: %d addresses, 1 to %d are possible", name, len(addrs), MaxPaths)
+		return fmt.Errorf("add host %s to heartbeats: %d addresses, 1 to %d are possible", name, len(addrs), MaxPaths)
 	}
 	to, err := resolveAll(addrs)
 	if err != nil {
-		return fmt.Errorf("add node %s to heartbeats: %w", name, err)
+		return fmt.Errorf("add host %s to heartbeats: %w", name, err)
 	}
 	if err := s.addPeer(name, to); err != nil {
-		return fmt.Errorf("add node %s to heartbeats: %w", name, err)
+		return fmt.Errorf("add host %s to heartbeats: %w", name, err)
 	}
 	return nil
 }

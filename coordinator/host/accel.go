@@ -92,7 +92,7 @@ func (a *accelChoice) of(ctx context.Context, vm *config.VM) (qmp.Accel, error) 
 	case err == nil:
 		return qmp.KVM, nil
 	case vm.RunsOn == "kvm":
-		return 0, fmt.Errorf("the guest runs with KVM, which does not work here (colod doctor --kvm tries it): %w", err)
+		return 0, fmt.Errorf("the VM runs with KVM, which does not work here (colod doctor --kvm tries it): %w", err)
 	}
 	return qmp.TCG, nil
 }

@@ -56,7 +56,7 @@ func TestAccelOfCopy(t *testing.T) {
 		{"start with KVM", "auto", "", nil, qmp.KVM, ""},
 		{"start without", "auto", "", broken, qmp.TCG, ""},
 		{"copy with KVM", "auto", "kvm", nil, qmp.KVM, ""},
-		{"copy without", "auto", "kvm", broken, 0, "the guest runs with KVM, which does not work here"},
+		{"copy without", "auto", "kvm", broken, 0, "the VM runs with KVM, which does not work here"},
 		{"copy of an emulated guest", "auto", "tcg", nil, qmp.TCG, ""},
 		{"configured", "kvm", "", broken, qmp.KVM, ""},
 	} {
@@ -71,7 +71,7 @@ func TestAccelOfCopy(t *testing.T) {
 
 // TestAccelIsTriedAgain: a busy host on which KVM's test took too long is not taken for one without KVM until its reboot.
 func TestAccelIsTriedAgain(t *testing.T) {
-	a, tests, outcome := testChoice(t), 0, errors.New("the guest sent nothing")
+	a, tests, outcome := testChoice(t), 0, errors.New("the VM sent nothing")
 	a.test = func(context.Context, string, string) error { tests++; return outcome }
 	vm := &config.VM{Accel: "auto", QEMU: "qemu"}
 	expect := func(want qmp.Accel, after int) {

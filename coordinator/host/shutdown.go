@@ -22,7 +22,7 @@ func ShutDownGuests(ctx context.Context, runDir string, out io.Writer) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("look for guests: %w", err)
+		return fmt.Errorf("look for VMs: %w", err)
 	}
 	errs := make([]error, len(vms))
 	var wg sync.WaitGroup
@@ -30,7 +30,7 @@ func ShutDownGuests(ctx context.Context, runDir string, out io.Writer) error {
 		wg.Go(func() {
 			dir := filepath.Join(platform.VMDir(runDir, ""), e.Name())
 			if err := shutDownGuest(ctx, dir, out); err != nil && !errors.Is(err, qmp.ErrNoVM) {
-				errs[i] = fmt.Errorf("shut down guest %s: %w", e.Name(), err)
+				errs[i] = fmt.Errorf("shut down VM %s: %w", e.Name(), err)
 			}
 		})
 	}
@@ -57,7 +57,7 @@ func shutDownGuest(ctx context.Context, dir string, out io.Writer) error {
 		defer a.Close()
 		_ = a.ShutDownWindows(ctx) // the button may have been enough
 	}
-	fmt.Fprintf(out, "%s: colod does not run; the guest is shut down\n", filepath.Base(dir))
+	fmt.Fprintf(out, "%s: colod does not run; the VM is shut down\n", filepath.Base(dir))
 	select {
 	case <-vm.Exited():
 		return nil

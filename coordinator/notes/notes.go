@@ -51,7 +51,7 @@ const newestFile = "newest-record"
 func Open(o Options, boot uint64) (*Notes, pair.Start) {
 	n := &Notes{Options: o}
 	if err := statefile.Read(n.file(newestFile), newestKind, &n.newest); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		n.Log.Warn().Err(err).Msg("it is not known which ownership record this node went by last")
+		n.Log.Warn().Err(err).Msg("it is not known which ownership record this host used last")
 		n.newest = pair.Newest{}
 	}
 	return n, pair.Start{Boot: boot, Heir: n.heir(), Last: n.newest}
@@ -121,7 +121,7 @@ func (n *Notes) Close() {
 
 func (n *Notes) writeNewest(now pair.Newest) {
 	if err := statefile.Write(n.file(newestFile), newestKind, now); err != nil {
-		n.Log.Warn().Err(err).Msg("after a restart, colod would not notice that the arbiter was restored from an older backup")
+		n.Log.Warn().Err(err).Msg("after a restart, colod would not notice that the witness was restored from an older backup")
 	}
 }
 
@@ -148,7 +148,7 @@ func (n *Notes) heir() uint64 {
 	var h inherits
 	if err := statefile.Read(n.file("heir"), heirKind, &h); err != nil {
 		if !errors.Is(err, fs.ErrNotExist) {
-			n.Log.Warn().Err(err).Msg("this node does not know whether it may start the guest if the other one does not come back")
+			n.Log.Warn().Err(err).Msg("this host does not know whether it may start the VM if the other one does not come back")
 		}
 		return 0
 	}
@@ -187,7 +187,7 @@ func (n *Notes) Forget() {
 		}
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		n.Log.Warn().Err(err).Msg("cannot remove what is left of the guest")
+		n.Log.Warn().Err(err).Msg("cannot remove what is left of the VM")
 	}
 }
 
@@ -214,7 +214,7 @@ func (n *Notes) Restore() {
 	case errors.Is(err, fs.ErrNotExist):
 		return
 	case err != nil:
-		n.Log.Error().Err(err).Msg("the pair counts as in maintenance; end it with colod maintenance off")
+		n.Log.Error().Err(err).Msg("the VM counts as in maintenance; end it with colod maintenance off")
 		why := "what was kept of the maintenance mode cannot be read: " + termsafe.Foreign(err.Error())
 		*m = Maintenance{On: true, Why: why, Rev: 1, Since: time.Now()}
 	}

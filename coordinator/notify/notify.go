@@ -433,7 +433,7 @@ func (n *Notifier) Problems() map[string]func(context.Context) error {
 // Test sends a test message on all ways at the same time.
 func (n *Notifier) Test(ctx context.Context) ([]api.NotifyTry, error) {
 	if n == nil {
-		return nil, errors.New("nobody gets messages: add notify to the configuration of this node, and run colod reload")
+		return nil, errors.New("messages have no recipient: add notify to the configuration of this host, and run colod reload")
 	}
 	m := test(n.opt.Node, time.Now())
 	all := make([]api.NotifyTry, len(n.ways))

@@ -118,7 +118,7 @@ func sendMail(ctx context.Context, c *config.Notify, node string, m Message) (st
 	}
 	if mode == "starttls" {
 		if ok, _ := s.Extension("STARTTLS"); !ok {
-			return "", fmt.Errorf("%s does not offer STARTTLS: set notify.mail.tls to tls, or to none if nobody can listen on the way", to.Server)
+			return "", fmt.Errorf("%s does not offer STARTTLS: set notify.mail.tls to tls, or to none if the network to it is trusted", to.Server)
 		}
 		if err := s.StartTLS(t); err != nil {
 			return "", fmt.Errorf("secure the connection to %s: %w", to.Server, untrusted(err))
@@ -238,7 +238,7 @@ func run(ctx context.Context, command []string, m Message) (string, error) {
 	case ctx.Err() != nil:
 		return "", fmt.Errorf("%s did not end in time", command[0])
 	case err != nil:
-		return "", &refusal{error: fmt.Errorf("%s: %w; it said: %s", command[0], err, said)}
+		return "", &refusal{error: fmt.Errorf("%s: %w; its output: %s", command[0], err, said)}
 	}
 	return strings.TrimSpace(command[0] + " ended without an error. " + said), nil
 }

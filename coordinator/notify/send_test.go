@@ -200,7 +200,7 @@ func TestCommand(t *testing.T) {
 	if want := m.Text + m.Subject + "\n" + string(body); err != nil || string(got) != want {
 		t.Errorf("%v, the command got\n%s\nwant\n%s", err, got, want)
 	}
-	if _, err := run(t.Context(), []string{"sh", "-c", "echo no modem; exit 3"}, m); err == nil || !strings.Contains(err.Error(), "exit status 3; it said: no modem") {
+	if _, err := run(t.Context(), []string{"sh", "-c", "echo no modem; exit 3"}, m); err == nil || !strings.Contains(err.Error(), "exit status 3; its output: no modem") {
 		t.Errorf("a command that fails: %v", err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)

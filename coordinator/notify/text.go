@@ -32,49 +32,49 @@ type wording struct{ title, happened, clients, do, heading string }
 var wordings = map[string]wording{
 	TakenOver: {
 		"{guest} now runs on {node}",
-		"Host {node} has taken over the guest {guest}. Before that, it ran on {from}.",
-		"They keep their connections, and notice a short pause. If the reason says that the guest was started, they have to connect again.",
-		"If nobody has moved the guest on purpose, check host {from} and its network. Do not start the guest by other means, because it runs.",
+		"Host {node} has taken over the VM {guest}. Before that, it ran on {from}.",
+		"They keep their connections, and notice a short pause. If the reason says that the VM was started, they have to connect again.",
+		"If nobody has moved the VM on purpose, check host {from} and its network. Do not start the VM by other means, because it is running.",
 		"A VM was taken over",
 	},
 	Crashed: {
 		"{guest} crashed",
-		"The operating system of the guest {guest} crashed or hung. The guest was rebooted and runs on host {node}.",
+		"The operating system of the VM {guest} crashed or hung. The VM was rebooted and runs on host {node}.",
 		"Their connections broke. They can connect again.",
-		"Run 'colod vm crashes {guest}' on {node}, which shows the last lines of the guest's console.",
+		"Run 'colod vm crashes {guest}' on {node}, which shows the last lines of the VM's console.",
 		"A VM crashed",
 	},
 	string(Unprotected): {
 		"{guest} is unprotected",
-		"The guest {guest} runs on host {node} only.",
+		"The VM {guest} runs on host {node} only.",
 		"They notice nothing now. If host {node} fails, the service is interrupted.",
-		"Run 'colod status' on {node}, which says what is missing. Do not reboot {node}, and do not stop the guest.",
+		"Run 'colod status' on {node}, which shows what is missing. Do not reboot {node}, and do not stop the VM.",
 		"A VM is unprotected",
 	},
 	string(Damaged): {
 		"{guest} has damaged disks",
-		"The guest {guest} runs on host {node}. The disks of its copy on another host are damaged.",
-		"They notice nothing now. If host {node} fails, the guest continues with the damaged disks.",
+		"The VM {guest} runs on host {node}. The disks of its copy on another host are damaged.",
+		"They notice nothing now. If host {node} fails, the VM continues with the damaged disks.",
 		"Find the cause, then run 'colod disk repair {guest}'.",
 		"A VM has damaged disks",
 	},
 	string(NotServed): {
 		"{guest} does not serve clients",
-		"No host that this one can reach serves the guest {guest}. It last ran on {node}.",
+		"No host that this one can reach serves the VM {guest}. It last ran on {node}.",
 		"They get no answer.",
-		"Remove the cause that the reason names. Run 'colod status' on the guest's hosts, and switch on those that are off. Do not use --force before you know that the guest runs nowhere.",
+		"Remove the cause that the reason names. Run 'colod status' on the VM's hosts, and switch on those that are off. Do not use --force before you know that the VM runs nowhere.",
 		"A VM does not serve clients",
 	},
 	string(Protected): {
 		"{guest} is protected again",
-		"The guest {guest} runs on host {node}, and another host has a copy that can take over.",
+		"The VM {guest} runs on host {node}, and another host has a copy that can take over.",
 		"They notice nothing.",
 		"Nothing.",
 		"",
 	},
 	string(ShutDown): {
 		"{guest} was shut down",
-		"The guest {guest} was shut down on purpose.",
+		"The VM {guest} was shut down on purpose.",
 		"They get no answer.",
 		"Nothing. 'colod start {guest}' starts it.",
 		"",
@@ -105,7 +105,7 @@ func write(node string, now time.Time, events []Event) Message {
 		titles = append(titles, title)
 		fmt.Fprintf(&b, "%s\n\n%s", title, fill(w.happened))
 		if e.Event == TakenOver {
-			b.WriteString(map[bool]string{true: " Another host has a copy again.", false: " The guest is unprotected until another host has a copy."}[e.Condition == Protected])
+			b.WriteString(map[bool]string{true: " Another host has a copy again.", false: " The VM is unprotected until another host has a copy."}[e.Condition == Protected])
 		}
 		fmt.Fprintf(&b, "\nSince: %s\n", e.Since.Format("2006-01-02 15:04:05 MST"))
 		if e.Reason != "" {
@@ -120,7 +120,7 @@ func write(node string, now time.Time, events []Event) Message {
 	m.Subject = "colod: " + titles[0]
 	if len(titles) > 1 {
 		slices.Sort(titles)
-		m.Subject = termsafe.Cut(fmt.Sprintf("colod: %d guests: %s", len(titles), strings.Join(titles, ", ")), 200)
+		m.Subject = termsafe.Cut(fmt.Sprintf("colod: %d VMs: %s", len(titles), strings.Join(titles, ", ")), 200)
 	}
 	fmt.Fprintf(&b, "Sent by colod on %s.\n", node)
 	m.Text = b.String()
@@ -132,8 +132,8 @@ func test(node string, now time.Time) Message {
 	return Message{
 		ID: fmt.Sprintf("%s-%d", node, now.UnixNano()), Time: now.UTC().Truncate(time.Second), Node: node, Events: []Event{}, isTest: true,
 		Subject: "colod: test message from " + node,
-		Text: "This is a test. Host " + node + " can send messages about its guests.\n\n" +
-			"colod sends one when a guest is unprotected, was taken over, does not serve clients, or is protected again.\n" +
+		Text: "This is a test. Host " + node + " can send messages about its VMs.\n\n" +
+			"colod sends one when a VM is unprotected, was taken over, does not serve clients, or is protected again.\n" +
 			"It also reports faults of the hosts, such as a witness that is off, or storage that is nearly full.\n",
 	}
 }

@@ -1,5 +1,11 @@
 package pair
 
+import (
+	"strings"
+
+	"colod/internal/util/wiretext"
+)
+
 // admit takes an operator's wish. A wish that only the speaker can fulfil is
 // passed on to it. It reports whether the state is to see the event: never.
 func (m *Machine) admit(a Ask) bool {
@@ -54,7 +60,7 @@ func (m *Machine) askCheckpoint(a Ask) string {
 func (m *Machine) askFailover(a Ask) string {
 	switch {
 	case m.state != Protected && m.state != Checkpointing:
-		return "there is no secondary that could take over; the pair is " + m.state.Word() + ": " + m.reason
+		return "there is no secondary that could take over; " + describeState(m.state, m.reason)
 	case m.secondary.heldTakeover != "":
 		m.requests.add(a)
 		m.toClaiming(claim{how: TakeOver}, "takeover asked for by an operator: "+m.secondary.heldTakeover)
@@ -65,7 +71,7 @@ func (m *Machine) askFailover(a Ask) string {
 			return why
 		}
 		if why := m.damaged(m.with); why != "" {
-			return why + "; colod switchover --force moves the guest anyway"
+			return why + "; colod switchover --force moves the VM anyway"
 		}
 		return m.planner.beginFailover(a)
 	default:
@@ -152,7 +158,7 @@ func (m *Machine) askAlone(a Ask) string {
 	case m.state == Protected || m.state == Checkpointing:
 		m.requests.add(a)
 		if a.Why == "" {
-			a.Why = "an operator releases the guest"
+			a.Why = "an operator releases the VM"
 		}
 		m.peerUnusable(a.Why)
 	case m.state == Claiming || m.state == Promoting:
@@ -164,5 +170,13 @@ func (m *Machine) askAlone(a Ask) string {
 }
 
 func (m *Machine) busy() string {
-	return "not possible now; the pair is " + m.state.Word() + ": " + m.reason
+	return "not possible now; " + describeState(m.state, m.reason)
+}
+
+// describeState returns the state and its reason as the end of a refusal.
+func describeState(state State, reason string) string {
+	if cause, ok := strings.CutPrefix(reason, wiretext.NotProtected); ok && state == Solo {
+		return "the VM is unprotected, because " + cause
+	}
+	return "the VM is " + state.Word() + ": " + reason
 }

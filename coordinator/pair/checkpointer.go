@@ -37,13 +37,13 @@ type checkpoint struct {
 func (p ckptPhase) String() string {
 	switch p {
 	case ckptHolding:
-		return "waiting for the other node to hold"
+		return "waiting for the other host to hold its output"
 	case ckptTriggered:
-		return "waiting for the VM to stop"
+		return "waiting for QEMU to pause"
 	case ckptStopped:
-		return "waiting for the VM to run again"
+		return "waiting for QEMU to resume"
 	case ckptCovering:
-		return "waiting for the other node's VM to run again"
+		return "waiting for QEMU on the other host to resume"
 	}
 	return "none"
 }

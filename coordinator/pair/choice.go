@@ -15,7 +15,7 @@ func (m *Machine) chosen(ev Chosen) {
 	case ev.Err != "" && m.cfg.Identity.ExplainParted() != "":
 		m.notChosen(m.cfg.Identity.ExplainParted())
 	case ev.Err != "":
-		m.notChosen("no node can run a secondary: " + ev.Err)
+		m.notChosen("no host can run a secondary: " + ev.Err)
 	case m.cannotProtect() != "":
 		m.notChosen(m.cannotProtect())
 	case !m.peers.isUp(ev.Peer) || ev.Peer == m.cfg.Self:
@@ -38,7 +38,7 @@ func (m *Machine) chosen(ev Chosen) {
 func (m *Machine) notChosen(why string) {
 	m.choice.failures++
 	m.choice.none = true
-	m.reason = "not protected: " + why
+	m.reason = notProtected + why
 	m.requests.answer(OpProtect, m.reason)
 	m.sendStatus()
 	m.clock.set(timerRetry, m.choice.backoff(m.promoting.how))

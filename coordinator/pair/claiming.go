@@ -76,7 +76,7 @@ func (st *claimingState) handleVMLoss(why string) {
 	switch {
 	case st.waits:
 		m.peers.send(st.node, PeerVMDied{Session: st.session, Generation: m.owner.Record.Generation, Reason: clip(why)})
-		m.toFenced("the VM here is lost: " + why)
+		m.toFenced("QEMU on this host is lost: " + why)
 	case m.vm.id != 0:
 		m.endVM()
 	}
@@ -154,7 +154,7 @@ func (st *claimingState) handleEvent(ev Event) {
 		}
 	case VMFreed:
 		if ev.Err != "" {
-			m.out.warn("the guest here is lost: " + ev.Err)
+			m.out.warn("the copy on this host is lost: " + ev.Err)
 			st.handleVMLoss(ev.Err)
 			return
 		}
@@ -207,7 +207,7 @@ func (st *claimingState) evaluateRecord() {
 	case st.still && m.keeps():
 		m.keep()
 	default:
-		m.toFenced("another node has taken over: " + m.owner.Record.String())
+		m.toFenced("another host has taken over: " + m.owner.Record.String())
 	}
 }
 
@@ -227,13 +227,13 @@ func (st *claimingState) finish() {
 	case m.vm.isActive():
 		m.toPromoting(st.stage(), st.how, st.reason)
 	case st.canGiveBack():
-		st.giveBack("the VM on " + m.cfg.Self + " died")
+		st.giveBack("QEMU on " + m.cfg.Self + " died")
 	case m.startHeld() != "":
-		m.toHeld(st.reason + "; the VM here is gone")
+		m.toHeld(st.reason + "; QEMU on this host is gone")
 	default:
 		reason := st.reason
 		if st.how != Alone {
-			reason += "; the VM here is gone as well: the guest is started again"
+			reason += "; QEMU on this host is gone too, so the VM is started again"
 		}
 		m.toPromoting(promoteLaunch, Alone, reason)
 	}
@@ -265,12 +265,12 @@ func (st *claimingState) handleFenceResult(ev FencedNode) {
 		wait := doubled(m.cfg.RetryMin, m.cfg.RetryMax, st.failed)
 		st.failed++
 		m.reason = st.reason + "; " + st.node + " cannot be fenced: " + ev.Err
-		m.out.warn(m.reason + "; the guest's output is blocked, and colod tries again in " + wait.String())
+		m.out.warn(m.reason + "; the VM's output is blocked, and colod tries again in " + wait.String())
 		m.clock.set(timerRetry, wait)
 		m.sendStatus()
 		return
 	default:
-		m.out.warn(st.node + " cannot be fenced, and the guest continues here anyway (fencing.required is false): " + ev.Err)
+		m.out.warn(st.node + " cannot be fenced, and the VM continues here anyway (fencing.required is false): " + ev.Err)
 	}
 	st.gaveUp = true
 	st.finish()
@@ -284,6 +284,6 @@ func (st *claimingState) overrulesRecord() bool {
 // continueOnWaiver lets the guest continue before the record is won, because the secondary has
 // promised not to take over.
 func (st *claimingState) continueOnWaiver() {
-	st.m.out.warn("the arbiter does not answer, and " + st.node + " has ended its copy of the guest and cannot take over: the guest continues unprotected, and the ownership record will be written later")
+	st.m.out.warn("the witness does not answer, but " + st.node + " has ended its copy of the VM and cannot take over. The VM continues unprotected, and the ownership record will be written later")
 	st.m.ahead(st.stage(), st.how, st.reason)
 }

@@ -38,10 +38,10 @@ func (m *Machine) handleNoteSaved(ev Noted) {
 		}
 	case m.disks.Generation == 0:
 		m.waived = "" // the note may last, and then it would not be true
-		m.out.warn("cannot note that this node no longer follows the guest: " + ev.Err)
+		m.out.warn("cannot record that this host's copy of the VM is no longer current: " + ev.Err)
 	default:
 		m.disks.Generation = 0
-		m.out.warn("if both hosts lose power, this node will not start the guest automatically: " + ev.Err)
+		m.out.warn("if both hosts lose power, this host will not start the VM automatically: " + ev.Err)
 	}
 }
 

@@ -22,16 +22,16 @@ const (
 )
 
 var crashWords = map[CrashKind]string{
-	CrashPanic: "the guest's operating system has crashed",
-	CrashDump:  "the guest's operating system has crashed and saves a dump",
-	CrashHang:  "the guest hangs: it no longer feeds its watchdog device",
+	CrashPanic: "the VM's operating system has crashed",
+	CrashDump:  "the VM's operating system has crashed and is saving a dump",
+	CrashHang:  "the VM hangs: it no longer resets its watchdog device",
 }
 
 func (k CrashKind) String() string {
 	if w := crashWords[k]; w != "" {
 		return w
 	}
-	return "the guest has crashed" // as a later release says
+	return "the VM has crashed" // as a later release says
 }
 
 // Limits of what is done about a crash.
@@ -42,7 +42,7 @@ const (
 	maxReboots  = 3 // within crashMemory; after that something is wrong that no reboot cures
 )
 
-const reasonCrash = "crash of the secondary's guest"
+const reasonCrash = "the secondary has crashed"
 
 // crash is what is known of the guest here.
 type crash struct {
@@ -128,7 +128,7 @@ func (m *Machine) rebootCrashed() bool {
 		return false
 	}
 	c.reboots = append(c.reboots, m.clock.now)
-	m.out.emit(Note{Text: "colod reboots the guest: " + c.kind.String()})
+	m.out.emit(Note{Text: "colod reboots the VM: " + c.kind.String()})
 	m.vm.resetting = m.out.newOp()
 	m.out.emit(ResetVM{Op: m.vm.resetting})
 	return true
@@ -137,7 +137,7 @@ func (m *Machine) rebootCrashed() bool {
 // notRebooted: the reset has failed.
 func (m *Machine) notRebooted(why string) {
 	if c := &m.crash; c.kind != "" && len(c.reboots) > 0 {
-		m.out.warn("the crashed guest cannot be reset: " + why)
+		m.out.warn("the crashed VM cannot be reset: " + why)
 		c.reboots = c.reboots[:len(c.reboots)-1]
 		m.clock.set(timerCrash, haltAgain)
 	}

@@ -13,27 +13,25 @@ var meanings = []struct {
 	state State
 	text  string
 }{
-	{Idle, "nothing is decided yet: colod has just started, or the other node is taking over from the VM that died here, or was to take over and does not answer"},
-	{Standby, "this node can run the secondary. The guest runs on another node"},
-	{Syncing, "the guest is being copied to the secondary. It is not protected yet"},
+	{Idle, "nothing is decided yet: colod has just started, or the other host is taking over from a QEMU that died here, or it should have taken over and does not answer"},
+	{Standby, "this host can run the secondary. The VM runs on another host"},
+	{Syncing, "the VM is being copied to the secondary. It is not protected yet"},
 	{Protected, "both copies run, and either host may be lost"},
 	{Checkpointing, "as protected, and a checkpoint is being taken"},
-	{Claiming, "the other side is lost, and this node asks the arbiter whether it may continue alone"},
-	{Promoting, "this node may continue alone, and is making its VM and network ready"},
-	{Solo, "the guest runs here and is not protected"},
-	{Stopped, "the guest was shut down on purpose, or cannot be kept running. No node runs it"},
-	{Fenced, "the other node is the primary although a VM runs here. This VM is being ended"},
-	{Switching, "a switchover: the guest is paused until the other node has taken over, or continues here"},
+	{Claiming, "the other side is lost, and this host asks the witness whether it may continue unprotected"},
+	{Promoting, "this host may continue unprotected, and is preparing QEMU and the network"},
+	{Solo, "the VM runs here and is not protected"},
+	{Stopped, "the VM was shut down on purpose, or cannot be kept running. No host runs it"},
+	{Fenced, "the other host is the primary although QEMU runs here. This QEMU is being ended"},
+	{Switching, "a switchover: the VM is paused until the other host has taken over, or continues here"},
 }
 
 // StatesDocument is the content of docs/reference/states.md.
 func StatesDocument() string {
 	var b strings.Builder
-	b.WriteString(`# States of a pair
+	b.WriteString(`# States of a VM
 
-On this page, *guest* is the protected VM, and *VM* is the QEMU process of one copy.
-
-Each host (*node*) has its own state for each guest (*pair*). ` + "`colod status`" + ` shows it with the reason. JSON and metrics use the names in the last column.
+Each host has its own state for each VM. ` + "`colod status`" + ` shows it with the reason. JSON and metrics use the names in the last column.
 
 | state | meaning | in JSON |
 |---|---|---|
@@ -44,7 +42,7 @@ Each host (*node*) has its own state for each guest (*pair*). ` + "`colod status
 	b.WriteString(`
 ## Transitions
 
-*The record* is the ownership record: the arbiter's entry that names the pair's primary and secondary ([arbitration](../dev/arbitration.md)).
+*The record* is the ownership record: the witness's entry that names the VM's primary and secondary ([arbitration](../dev/arbitration.md)).
 
 | from | to | when |
 |---|---|---|
@@ -53,12 +51,12 @@ Each host (*node*) has its own state for each guest (*pair*). ` + "`colod status
 		fmt.Fprintf(&b, "| %s | %s | %s |\n", t.From.Word(), t.To.Word(), t.When)
 	}
 	b.WriteString(`
-A guest's output reaches clients without comparison only in the states promoting and unprotected, and on the primary while syncing. The record then names this node and no secondary, or one that has left for good.
+A VM's output reaches clients without comparison only in the states promoting and unprotected, and on the primary while syncing. The record then names this host and no secondary, or one that has left for good.
 In the states protected, checkpointing and switching, the primary releases only what both copies have sent, or what a checkpoint covers. The one exception is ` + "`colod failover --force`" + `.
 
 ## Requests
 
-What happens on each request, and what follows if something fails in the middle. Any node of the pair accepts a request, and passes it on to the primary's node. Only a start happens on the node that is asked.
+What happens on each request, and what follows if something fails in the middle. Any host of the VM accepts a request, and passes it on to the primary's host. Only a start happens on the host that is asked.
 
 | request | what happens | if something fails |
 |---|---|---|

@@ -24,13 +24,13 @@ func (m *Machine) stepFenced(ev Event) {
 	switch ev := ev.(type) {
 	case Muted:
 		if ev.Err != "" {
-			m.out.warn("the guest's output cannot be blocked: " + ev.Err)
+			m.out.warn("the VM's output cannot be blocked: " + ev.Err)
 			m.clock.set(timerRetry, m.cfg.RetryMin)
 			return
 		}
 	case VMGone:
 		if ev.Err != "" {
-			m.out.warn("the VM here does not end: " + ev.Err)
+			m.out.warn("QEMU on this host does not end: " + ev.Err)
 			m.endVM()
 			return
 		}

@@ -21,12 +21,12 @@ func (m *Machine) askForce(a Ask) string {
 		m.claiming.finish()
 		return ""
 	case m.state == Claiming && !m.owner.MustReread && m.owner.SwapOp != 0 && m.claiming.tries < 2:
-		return "the ownership record is being written; --force is only for an arbiter that does not answer"
+		return "the ownership record is being written; --force is only for a witness that does not answer"
 	case m.state == Claiming:
 		how, reason := m.claiming.how, "forced by an operator: "+m.claiming.reason
 		m.requests.add(a)
 		if !m.vm.isActive() {
-			m.force(promoteLaunch, Alone, reason+"; the VM here is gone: the guest is started again")
+			m.force(promoteLaunch, Alone, reason+"; QEMU on this host is gone, so the VM is started again")
 			return ""
 		}
 		m.force(m.claiming.stage(), how, reason)
@@ -43,7 +43,7 @@ func (m *Machine) askForce(a Ask) string {
 		if m.ranUnderFormerArbiter() {
 			m.claiming.against = m.owner.Record.Generation
 		}
-		m.force(promoteFree, Alone, "forced by an operator: the VM found here becomes the primary")
+		m.force(promoteFree, Alone, "forced by an operator: the copy on this host becomes the primary")
 		return ""
 	case (m.state == Idle || m.state == Standby) && m.vm.id == 0 && m.vm.ending == 0 && m.vm.finding == 0:
 		return m.startFromLocalDisks(a)
@@ -53,13 +53,13 @@ func (m *Machine) askForce(a Ask) string {
 		m.rereadRecord()
 		return ""
 	case m.state == Solo || m.state == Protected || m.state == Checkpointing || m.state == Syncing:
-		return "there is nothing to be forced; the pair is " + m.state.Word() + ": " + m.reason
+		return "there is nothing to force; " + describeState(m.state, m.reason)
 	}
-	return "no VM here can become the primary; the pair is " + m.state.Word() + ": " + m.reason
+	return "this host has no copy that can become the primary; " + describeState(m.state, m.reason)
 }
 
 func (m *Machine) force(stage promoteStage, how How, reason string) {
-	m.out.warn("this node is the primary without the arbiter's consent (" + m.owner.Record.String() + "): if another node is primary too, clients get answers from both")
+	m.out.warn("this host is the primary without the witness's consent (" + m.owner.Record.String() + "): if another host is primary too, clients get answers from both")
 	m.ahead(stage, how, reason)
 }
 
@@ -89,14 +89,14 @@ func (m *Machine) forcedRecord(ev Event) {
 	case m.owner.OwnsAlone():
 		m.forced = false
 		m.clock.clear(timerForce)
-		m.out.warn("the ownership record now names this node alone")
+		m.out.warn("the ownership record now names only this host")
 		if m.state == Solo && !m.clock.isSet(timerRetry) {
 			m.protectAgain()
 		}
 	case m.owner.IsClaimable(), m.claiming.overrulesRecord():
 		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, m.reason)
 	default:
-		m.toFenced("another node has taken over: " + m.owner.Record.String())
+		m.toFenced("another host has taken over: " + m.owner.Record.String())
 	}
 }
 

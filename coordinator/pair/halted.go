@@ -51,13 +51,13 @@ func (m *Machine) ranState(ev VMChecked) {
 		m.clock.set(timerHalt, haltAgain) // whether it hangs, others find out
 	case ev.State == stateInternalError:
 		m.vm.paused = true // a checkpoint must not start it
-		m.vm.halt.why = "KVM cannot run the guest any more: QEMU is in the state " + ev.State
+		m.vm.halt.why = "KVM cannot run the VM any more: QEMU is in the state " + ev.State
 		m.clock.set(timerHalt, haltAgain) // something may stand against what is done now
 		m.vmLost(m.vm.halt.why)
 	case ev.State == statePanicked:
-		m.halted("the guest's operating system has crashed and the VM is stopped (" + ev.State + "); colod vm reboot restarts the guest")
+		m.halted("the VM's operating system has crashed and QEMU has paused it (" + ev.State + "); colod vm reboot restarts the VM")
 	case ev.State == stateWatchdog:
-		m.halted("the guest's watchdog device has stopped the VM; colod vm reboot restarts the guest")
+		m.halted("the watchdog device has paused the VM; colod vm reboot restarts it")
 	case ev.State == statePaused:
 		m.vm.halt.paused = true
 	}
@@ -90,5 +90,5 @@ func (m *Machine) whyPaused() string {
 	if why := m.Halted(); why != "" {
 		return why
 	}
-	return "the guest is paused by an operator"
+	return "the VM is paused by an operator"
 }

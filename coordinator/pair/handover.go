@@ -30,7 +30,7 @@ const (
 
 func (m *Machine) askHandover(a Ask) string {
 	if a.from != "" {
-		return "a node hands over when its own host ends, not when another node asks for it"
+		return "a host hands its VMs over when it shuts down, not when another host asks for it"
 	}
 	h := &m.handover
 	h.on, h.began, h.grace = true, m.clock.now, min(a.Grace, a.Within*3/4)
@@ -64,7 +64,7 @@ func (h *handover) advance() {
 func (h *handover) expire() {
 	m := h.m
 	if m.clock.now-h.began >= HostEndWait {
-		m.out.warn("this host was to be shut down, and still runs: the node takes part again")
+		m.out.warn("this host was about to shut down but still runs, so it takes part again")
 		*h = handover{m: m}
 		m.sendStatus()
 		m.idle.retryStart()
@@ -93,7 +93,7 @@ func (h *handover) takeNextStep() bool {
 		}
 	case Syncing:
 		if m.role == Speaker && late && m.syncing.step != syncRecording {
-			m.syncing.abort(hostEnds + ", and there is no time to copy the guest")
+			m.syncing.abort(hostEnds + ", and there is no time to copy the VM")
 		}
 	case Solo:
 		if !m.clock.isSet(timerGrace) && (late || !h.awaitProtection()) {
@@ -101,7 +101,7 @@ func (h *handover) takeNextStep() bool {
 		}
 	case Promoting:
 		if !here {
-			m.toHeld("the guest does not run")
+			m.toHeld("the VM does not run")
 		}
 	case Idle, Claiming: // they need the arbiter
 		if m.vm.isActive() && !m.clock.isSet(timerGrace) && (long || late) {
@@ -122,7 +122,7 @@ func (h *handover) moveGuest(long bool) {
 	case s != nil && s.HostEnds:
 		m.toClaiming(claim{how: Released}, "the host of "+m.with+" is being shut down as well")
 	case m.damaged(m.with) != "":
-		m.toClaiming(claim{how: Released}, "the guest is not given to "+m.with+": "+m.damaged(m.with))
+		m.toClaiming(claim{how: Released}, "the VM is not moved to "+m.with+": "+m.damaged(m.with))
 	case long:
 		m.failover()
 	case m.clock.now >= h.next:
@@ -157,7 +157,7 @@ func (h *handover) awaitProtection() bool {
 // shutDownGuest asks the guest to shut down.
 func (h *handover) shutDownGuest() {
 	m := h.m
-	const reason = hostEnds + ", and no other node can take over: the guest is shut down"
+	const reason = hostEnds + ", and no other host can take over: the VM is shut down"
 	if m.state == Solo {
 		m.become(Solo, Speaker, reason)
 	} else {
@@ -176,7 +176,7 @@ func (h *handover) finishShutdown() {
 	if m.vm.isActive() {
 		m.endVM()
 	}
-	m.toHeld("the guest was shut down")
+	m.toHeld("the VM was shut down")
 }
 
 // HostEnds reports whether this node hands over because its host ends.

@@ -37,7 +37,7 @@ func (m *Machine) vmSlow(reason string) {
 	case m.state == Syncing && m.syncing.step != syncRecording: // the record is written soon, and names who can take over
 		m.syncing.abort(reason)
 	case m.state == Solo:
-		m.vm.warnSlow(reason + "; it is the only copy of the guest, so colod does not end it: colod stop does, and colod start then starts the guest from its disks")
+		m.vm.warnSlow(reason + "; it is the only copy of the VM, so colod does not end it. To start it from its disks, run colod stop and then colod start")
 	}
 }
 
@@ -104,10 +104,10 @@ func (m *Machine) secondaryDeaf(reason string) {
 	switch {
 	case m.role != Speaker || m.state != Protected && m.state != Checkpointing || m.unusable != "" || m.vm.paused:
 	case m.maint.on:
-		m.out.warn("the secondary's guest does not respond: " + reason + "; maintenance prevents the repair")
+		m.out.warn("the secondary does not respond: " + reason + "; maintenance prevents the repair")
 	default:
 		m.choice.countSilentSecondary()
 		m.choice.demote(m.with)
-		m.toClaiming(claim{how: Released}, "the secondary's guest on "+m.with+" does not respond: "+reason)
+		m.toClaiming(claim{how: Released}, "the secondary on "+m.with+" does not respond: "+reason)
 	}
 }

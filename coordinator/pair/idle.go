@@ -57,7 +57,7 @@ func (st *idleState) handleEvent(ev Event) {
 		}
 	case VMGone:
 		if ev.Err != "" {
-			m.out.warn("the VM here does not end: " + ev.Err)
+			m.out.warn("QEMU on this host does not end: " + ev.Err)
 			m.endVM()
 			return
 		}
@@ -128,17 +128,17 @@ func (st *idleState) chooseState() {
 	switch {
 	case !m.owner.Record.Exists() && (m.cfg.First || have && !m.vm.foundAsSecondary) && m.peers.explainRival() != "":
 		if st.wait != waitHeld {
-			m.toHeld("the guest is not started")
+			m.toHeld("the VM is not started")
 		}
 		st.schedulePoll()
 	case !m.owner.Record.Exists() && !have && m.peers.findVMHolder() != "":
 		// The record is gone, as when etcd was replaced: it is for the node that has the guest to write a new one.
-		m.reason = "the pair has no ownership record; waiting for " + m.peers.findVMHolder() + ", which has a VM of the guest"
+		m.reason = "the VM has no ownership record; waiting for " + m.peers.findVMHolder() + ", which has a running copy"
 		st.schedulePoll()
 	case !m.owner.Record.Exists() && !have && m.peers.knowsFormerRecord():
 		st.restoreFormerRecord()
 	case !m.owner.Record.Exists() && !have && m.cfg.First && m.peers.findUnplacedRecord() != "":
-		m.setReason("the pair has no ownership record; waiting for " + m.peers.findUnplacedRecord() + ", which has had one")
+		m.setReason("the VM has no ownership record; waiting for " + m.peers.findUnplacedRecord() + ", which has run it before")
 		st.schedulePoll()
 	case !m.owner.Record.Exists() && !have && m.cfg.First && !st.statusMissed && m.peers.anyOwesStatus():
 		if st.wait != waitStatus { // not for ever: a node that does not have the pair sends none
@@ -147,20 +147,20 @@ func (st *idleState) chooseState() {
 		}
 	case !m.owner.Record.Exists() && (m.cfg.First || have && !m.vm.foundAsSecondary):
 		st.wait = waitCreate
-		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, "new pair")
+		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, "new VM")
 	case !m.owner.Record.Exists() && have:
-		m.toFenced("a secondary was found here, but the pair has no ownership record")
+		m.toFenced("a secondary was found here, but the VM has no ownership record")
 	case !m.owner.Record.Exists():
-		m.toStandby("waiting for " + m.cfg.firstNode() + " to start the guest")
+		m.toStandby("waiting for " + m.cfg.firstNode() + " to start the VM")
 	case have && m.owner.RestartedAfterEnd():
 		st.wait = waitCreate
-		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, "written again: the arbiter had an older record")
+		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, "written again: the witness had an older record")
 	case m.owner.Record.Ended:
 		m.toStopped(m.owner.Record.Reason, stopKeep)
 	case m.owner.Record.Speaker == m.cfg.Self:
 		st.chooseAsPrimary(have)
 	case !have:
-		m.toStandby("the guest runs on " + m.owner.Record.Speaker)
+		m.toStandby("the VM runs on " + m.owner.Record.Speaker)
 	case m.keeps():
 		st.awaitHandover()
 	case m.ranUnderFormerArbiter():
@@ -168,7 +168,7 @@ func (st *idleState) chooseState() {
 	case m.owner.Record.Standby == m.cfg.Self:
 		st.chooseAsSecondary()
 	default:
-		m.toFenced("the guest belongs to " + m.owner.Record.Speaker + ", and this node is not its secondary")
+		m.toFenced("the VM belongs to " + m.owner.Record.Speaker + ", and this host is not its secondary")
 	}
 }
 
@@ -188,32 +188,32 @@ func (st *idleState) chooseAsPrimary(have bool) {
 		if m.vm.paused && ownership.ParseReason(m.owner.Record.Reason).Resume {
 			m.vm.keepPaused, m.vm.resumeWhenFreed = false, true
 		}
-		m.toPromoting(promoteFree, Alone, "the guest runs here already and is adopted")
+		m.toPromoting(promoteFree, Alone, "the VM runs here already and is adopted")
 	case m.owner.Record.Standby == "" && m.vm.unmanaged:
-		m.toPromoting(promoteLaunch, Alone, "the guest runs here without colod and is adopted")
+		m.toPromoting(promoteLaunch, Alone, "the VM runs here without colod and is adopted")
 	case m.owner.Record.Standby == "" && m.startHeld() != "":
 		if st.wait != waitHeld {
-			m.toHeld("the guest does not run")
+			m.toHeld("the VM does not run")
 		}
 		st.schedulePoll()
 	case m.owner.OtherCopy() == "" && st.mayLearnBetter():
 		st.wait = waitLinks
-		m.setReason("the guest is started once the other hosts have reported, or in " + m.cfg.AdoptWait.String())
+		m.setReason("the VM starts when the other hosts have reported, or in " + m.cfg.AdoptWait.String())
 		st.schedulePoll()
 	case m.owner.OtherCopy() == "":
-		m.toPromoting(promoteLaunch, Alone, "the guest is started")
+		m.toPromoting(promoteLaunch, Alone, "the VM is started")
 	case have:
 		// colod died here in the middle of protection: the session is gone. If
 		// the VM stands still, that may have been for a switchover.
 		m.vm.keepPaused, m.vm.resumeWhenFreed = false, m.vm.paused
-		m.toClaiming(claim{how: Alone}, "the guest runs here already; its protection ended with the former colod")
+		m.toClaiming(claim{how: Alone}, "the VM already runs here; its protection ended when colod stopped")
 	case m.disks.BlockStart():
 		if st.wait != waitHeld {
-			m.toHeld("the guest does not run")
+			m.toHeld("the VM does not run")
 		}
 		st.schedulePoll()
 	case m.peers.hasNoVM(m.owner.OtherCopy()) && m.startHeld() == "":
-		m.toClaiming(claim{how: Alone}, "no node has the guest's state any more: it is started again")
+		m.toClaiming(claim{how: Alone}, "no host has a running copy any more, so the VM is started again")
 	default:
 		// The other node may hold the only copy: let it take over.
 		if st.wait != waitTakeover {
@@ -242,14 +242,14 @@ func (st *idleState) chooseAsSecondary() {
 	m := st.m
 	if p := m.peers.lastStatus(m.owner.Record.Speaker); p != nil {
 		if p.HasVM {
-			m.toFenced("the guest runs on " + m.owner.Record.Speaker + "; the secondary found here no longer receives its state")
+			m.toFenced("the VM runs on " + m.owner.Record.Speaker + "; the secondary found here no longer receives its state")
 			return
 		}
 		if m.maint.on {
 			return
 		}
 		m.vm.keepPaused, m.vm.resumeWhenFreed = false, m.vm.paused
-		m.toClaiming(claim{how: Alone}, m.owner.Record.Speaker+" has no VM: the secondary found here takes over")
+		m.toClaiming(claim{how: Alone}, m.owner.Record.Speaker+" has no running copy, so the secondary found here takes over")
 		return
 	}
 	if st.wait != waitSpeaker {
@@ -281,7 +281,7 @@ func (st *idleState) handleTimeout() {
 			m.clock.set(timerPhase, m.cfg.TakeoverWait)
 			return
 		}
-		m.toClaiming(claim{how: Alone, missing: true}, m.owner.OtherCopy()+" did not take over in "+m.cfg.TakeoverWait.String()+": the guest is started again here")
+		m.toClaiming(claim{how: Alone, missing: true}, m.owner.OtherCopy()+" did not take over in "+m.cfg.TakeoverWait.String()+": the VM is started again here")
 	case waitSpeaker:
 		if m.peers.isUp(m.owner.Record.Speaker) {
 			m.clock.set(timerPhase, m.cfg.AdoptWait)
@@ -323,10 +323,10 @@ func (st *idleState) retryStart() {
 func (st *idleState) awaitNewPrimary() {
 	m := st.m
 	if s := m.peers.lastStatus(m.owner.Record.Speaker); s != nil && s.HasVM && m.peers.isServing(*s) {
-		m.toFenced("the guest runs on " + m.owner.Record.Speaker)
+		m.toFenced("the VM runs on " + m.owner.Record.Speaker)
 		return
 	}
-	m.reportWait("the guest ran here by the record of another arbiter, and the record of this one names "+m.owner.Record.Speaker+
-		", as after the restore of an older backup. If the guest is here, type: colod failover "+m.cfg.Pair+" --force", true)
+	m.reportWait("the VM ran here under another witness, and the record of this witness names "+m.owner.Record.Speaker+
+		", as after the restore of an older backup. If the VM is here, run: colod failover "+m.cfg.Pair+" --force", true)
 	st.schedulePoll()
 }

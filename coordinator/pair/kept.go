@@ -27,7 +27,7 @@ func (m *Machine) keep() {
 func (st *idleState) awaitHandover() {
 	m := st.m
 	if s := m.peers.lastStatus(m.owner.Record.Speaker); s != nil && m.peers.isServing(*s) {
-		m.toFenced("the guest runs on " + m.owner.Record.Speaker)
+		m.toFenced("the VM runs on " + m.owner.Record.Speaker)
 		return
 	}
 	st.wait = waitServed
@@ -42,11 +42,11 @@ func (st *idleState) explainKeptVM() (why string, needsOperator bool) {
 	to := m.owner.Record.Speaker
 	switch {
 	case !m.peers.isUp(to):
-		return to + " was to take over, and does not answer. The guest is paused here until it does. If " + to + " is off, continue the guest here: colod failover " +
+		return to + " should have taken over, but does not answer. The VM is paused here until it does. If " + to + " is off, resume the VM here: colod failover " +
 			m.cfg.Pair + " --force", true
 	case m.peers.hasNoVM(to):
-		return to + " was to take over, and has lost its copy of the guest. The guest is paused here. To continue it: colod failover " + m.cfg.Pair +
-			" --force. What " + to + " may have told clients in its last moment is then lost", true
+		return to + " should have taken over, but has lost its copy of the VM. The VM is paused here. To resume it: colod failover " + m.cfg.Pair +
+			" --force. Anything that " + to + " sent to clients in its last moment is then lost", true
 	}
 	return to + " has won and is about to take over", false
 }
@@ -69,7 +69,7 @@ func (m *Machine) continueKept(a Ask) string {
 // confirm writes that the guest is heard here, if the node that has handed it over cannot be told.
 func (m *Machine) confirm() {
 	if from := m.owner.HandedOverBy(); from != "" && !m.peers.isUp(from) && !m.forced && m.owner.SwapOp == 0 {
-		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, "the guest runs on "+m.cfg.Self)
+		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, "the VM runs on "+m.cfg.Self)
 	}
 }
 
@@ -79,8 +79,8 @@ func (st *idleState) explainWait() (why string, needsOperator bool) {
 	m := st.m
 	other := m.owner.OtherCopy()
 	if s := m.peers.lastStatus(other); m.owner.Record.Standby == "" && s != nil && s.HasVM {
-		return other + " has the guest as it was handed over, paused. To continue it: colod failover " + m.cfg.Pair + " --force on " + other +
+		return other + " has the VM, paused as it was handed over. To resume it: colod failover " + m.cfg.Pair + " --force on " + other +
 			". To start it from the disks of " + m.cfg.Self + " instead: colod vm start " + m.cfg.Pair + " --force", true
 	}
-	return "the guest is not here; waiting for " + other + " to take over", false
+	return "the VM is not here; waiting for " + other + " to take over", false
 }

@@ -234,7 +234,7 @@ func (m *Machine) settle() {
 		switch {
 		case m.stopped.settled:
 		case away && m.vm.isGone():
-			m.out.warn("colod stops, but the arbiter does not answer, so it is not recorded that the guest was shut down: the other node, or the next start of colod here, may start it again")
+			m.out.warn("colod is stopping and the witness does not answer, so the VM's shutdown is not recorded. The other host may start the VM again, and so may the next colod here")
 		default:
 			return
 		}
@@ -243,7 +243,7 @@ func (m *Machine) settle() {
 			return
 		}
 		// Whoever reaches the arbiter first goes on with the guest: the other node, or the next colod here.
-		m.out.warn("colod stops, but the arbiter does not answer, and the ownership record still says " + m.owner.Record.String() + ": the guest's output is blocked until colod, here or on the other node, reaches the arbiter")
+		m.out.warn("colod is stopping, the witness does not answer, and the ownership record still says " + m.owner.Record.String() + ". The VM's output is blocked until colod on either host reaches the witness")
 	default:
 		return
 	}
@@ -306,7 +306,7 @@ func (m *Machine) launch(incoming bool) {
 	m.vm.launching = m.out.newOp()
 	m.path.muted = false // the data path will have a role
 	m.vm.keepPaused, m.vm.resumeWhenFreed = false, false
-	m.requests.answer(OpPause, "the VM is started again")
+	m.requests.answer(OpPause, "QEMU is started again")
 	a := LaunchVM{Op: m.vm.launching, Incoming: incoming, Chosen: m.disks.Forced && !incoming}
 	if incoming {
 		a.Session, m.vm.coldStartAt = m.session, 0

@@ -21,7 +21,7 @@ func (m *Machine) Held() string {
 	case m.secondary.heldTakeover != "":
 		return "takeover: " + m.secondary.heldTakeover
 	case m.state == Idle && m.idle.wait == waitHeld:
-		return "start of the guest: " + m.reason
+		return "start of the VM: " + m.reason
 	case m.net.lost > 0 && m.role == Speaker && m.state != Solo:
 		return "handover to " + m.with + ": " + m.net.why
 	case m.state == Solo && m.cfg.AutoProtect:

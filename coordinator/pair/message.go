@@ -206,7 +206,7 @@ const (
 // checkSize checks the memory and the processors of a guest, 0 if they are not told.
 func checkSize(memory int64, smp int) error {
 	if memory < 0 || memory > maxMemory || smp < 0 || smp > maxSMP || (memory == 0) != (smp == 0) {
-		return fmt.Errorf("a guest with %d bytes of memory and %d processors is out of range", memory, smp)
+		return fmt.Errorf("a VM with %d bytes of memory and %d processors is out of range", memory, smp)
 	}
 	return nil
 }
@@ -246,10 +246,10 @@ func (m Status) check() error {
 		}
 	}
 	if m.AgeMS < 0 || m.AgeMS > longAge.Milliseconds()*1000 {
-		return fmt.Errorf("age of the guest of %d ms is out of range", m.AgeMS)
+		return fmt.Errorf("age of the VM of %d ms is out of range", m.AgeMS)
 	}
 	if n := max(len(m.Arbiter), len(m.FormerArbiter)); n > maxToken {
-		return fmt.Errorf("identity of the arbiter of %d bytes, at most %d allowed", n, maxToken)
+		return fmt.Errorf("identity of the witness of %d bytes, at most %d allowed", n, maxToken)
 	}
 	if len(m.CopyCrashed) > maxToken || m.Reboots < 0 || m.Reboots > 100*maxReboots {
 		return fmt.Errorf("kind of crash of %d bytes or %d reboots are out of range", len(m.CopyCrashed), m.Reboots)
@@ -263,7 +263,7 @@ func (m Status) check() error {
 
 func (m Prepare) check() error {
 	if len(m.Guest) > maxGuest || len(m.GuestNow) > maxGuest || len(m.Secret) > maxToken {
-		return fmt.Errorf("guest or secret of %d and %d bytes is too long", len(m.Guest), len(m.Secret))
+		return fmt.Errorf("VM fingerprint or secret of %d and %d bytes is too long", len(m.Guest), len(m.Secret))
 	}
 	if len(m.CDROMs) > maxCDROMs {
 		return fmt.Errorf("%d CDs, at most %d allowed", len(m.CDROMs), maxCDROMs)

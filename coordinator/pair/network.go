@@ -34,7 +34,7 @@ func (m *Machine) networkSaid(ev Network) {
 		m.clock.set(timerNetwork, m.cfg.NetworkBack)
 	}
 	if n.now < n.lost && m.planner.why != "" && (m.planner.step == planCheck || m.planner.step == planCover) {
-		m.planner.abort("the guest stays where it is: clients can reach it again")
+		m.planner.abort("the VM stays where it is: clients can reach it again")
 	}
 }
 
@@ -46,9 +46,9 @@ func (m *Machine) networkSettled() {
 	m.clock.clear(timerNetTry)
 	switch {
 	case n.lost > 0:
-		m.out.emit(Note{Text: "clients cannot reach the guest on this node: " + n.why})
+		m.out.emit(Note{Text: "clients cannot reach the VM on this host: " + n.why})
 	case was > 0:
-		m.out.emit(Note{Text: "clients can reach the guest on this node again"})
+		m.out.emit(Note{Text: "clients can reach the VM on this host again"})
 	}
 	m.sendStatus()
 }
@@ -67,7 +67,7 @@ func (m *Machine) networkNext() {
 		m.net.refused++
 		m.clock.set(timerNetTry, doubled(m.cfg.SwitchWait, m.cfg.RetryMax, m.net.refused))
 		m.planner.beginSwitchover(Ask{Op: OpSwitchover, Force: true}, m.with)
-		m.planner.why = "clients cannot reach the guest on " + m.cfg.Self + ": " + m.net.why
+		m.planner.why = "clients cannot reach the VM on " + m.cfg.Self + ": " + m.net.why
 		m.planner.read = true // the arbiter may be on that network, too: the other node has to reach it
 	}
 }
@@ -79,7 +79,7 @@ func (m *Machine) unreached(node, override string) string {
 	if s == nil || !s.NetworkKnown || s.NetworkLost <= m.net.now {
 		return ""
 	}
-	return "clients could not reach the guest on " + node + ": " + s.NetworkWhy + "; repair its network, or use " + override
+	return "clients could not reach the VM on " + node + ": " + s.NetworkWhy + "; repair its network, or use " + override
 }
 
 // Defaults of Config.

@@ -51,7 +51,7 @@ func (m *Machine) observeVMEvent(ev Event) bool {
 			return true
 		}
 		// The guest was asked to shut down, so this is its planned end, whatever QEMU reported.
-		m.endGuest("ended by an operator; the VM ended: " + ev.Reason)
+		m.endGuest("ended by an operator; QEMU ended: " + ev.Reason)
 	case VMHung:
 		m.vmHung(ev)
 	case VMMigration:
@@ -163,4 +163,4 @@ func (m *Machine) observeControlResult(ev Event) {
 	}
 }
 
-const suspendedToRAM = "the guest has suspended itself to RAM; no checkpoint is taken until it wakes up, as QEMU would lose it"
+const suspendedToRAM = "the VM has suspended itself to RAM; no checkpoint is taken until it wakes up, because QEMU would lose its state"

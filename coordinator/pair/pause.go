@@ -15,7 +15,7 @@ func (m *Machine) askPause(a Ask) string {
 			m.requests.reply(a, "")
 			m.sendStatus()
 		case m.planner.step != planNone:
-			return "a planned change of roles is under way"
+			return "a switchover is under way"
 		case m.saving:
 			return savingMemory
 		default:
@@ -45,8 +45,8 @@ func (m *Machine) pauseNow() {
 func (m *Machine) paused(ev VMPaused) {
 	if ev.Err != "" {
 		m.vm.keepPaused = false
-		m.out.warn("the guest cannot be stopped: " + ev.Err)
-		m.requests.answer(OpPause, "the guest cannot be stopped: "+ev.Err)
+		m.out.warn("the VM cannot be paused: " + ev.Err)
+		m.requests.answer(OpPause, "the VM cannot be paused: "+ev.Err)
 		m.checkpointNow()
 		return
 	}
@@ -60,7 +60,7 @@ func (m *Machine) askCont(a Ask) string {
 	case m.role == Speaker && (m.state == Solo || m.state == Protected || m.state == Checkpointing || m.state == Syncing):
 		m.vm.keepPaused = false
 		if m.vm.pausing == 0 {
-			m.requests.answer(OpPause, "the guest is being resumed")
+			m.requests.answer(OpPause, "the VM is being resumed")
 		}
 		if !m.vm.paused && m.vm.pausing == 0 {
 			m.requests.reply(a, "")
@@ -80,8 +80,8 @@ func (m *Machine) askCont(a Ask) string {
 // continued is the result of cont; RESUME may have come before.
 func (m *Machine) continued(ev VMContinued) {
 	if ev.Err != "" {
-		m.out.warn("the guest cannot be continued: " + ev.Err)
-		m.requests.answer(OpCont, "the guest cannot be continued: "+ev.Err)
+		m.out.warn("the VM cannot be resumed: " + ev.Err)
+		m.requests.answer(OpCont, "the VM cannot be resumed: "+ev.Err)
 		return
 	}
 	m.resumed()
@@ -149,7 +149,7 @@ const reasonReset = "reset"
 
 // migrating follows a migration that somebody else has started.
 func (m *Machine) migrating(ev VMMigration) {
-	const away = "another program is migrating the guest"
+	const away = "another program is migrating the VM"
 	switch ev.Status {
 	case "completed":
 		m.vm.migrating = false
@@ -159,7 +159,7 @@ func (m *Machine) migrating(ev VMMigration) {
 	case "failed", "cancelled", "none":
 		if m.vm.migrating {
 			m.vm.migrating = false
-			m.out.warn("the guest's migration by another program ended: " + ev.Status)
+			m.out.warn("the VM's migration by another program ended: " + ev.Status)
 			if m.state == Solo && !m.clock.isSet(timerRetry) {
 				m.protectAgain()
 			}
@@ -179,7 +179,7 @@ func (m *Machine) migrating(ev VMMigration) {
 // guestLeft: the guest runs elsewhere, out of colod's hands.
 func (m *Machine) guestLeft() {
 	m.vm.migratedAway = false
-	const reason = "another program has migrated the guest"
+	const reason = "another program has migrated the VM"
 	switch m.state {
 	case Solo, Promoting, Idle, Syncing, Protected, Checkpointing, Claiming, Switching:
 		if m.session != "" {

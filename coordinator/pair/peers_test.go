@@ -106,10 +106,10 @@ func TestWishOfAnotherNode(t *testing.T) {
 func TestNodeOfOneCard(t *testing.T) {
 	m := standby(t)
 	m.cfg.Cards, m.with = 2, "a"
-	no := Refused{Reason: "the guest is configured differently on a"}
+	no := Refused{Reason: "the VM is configured differently on a"}
 	status := Status{Boot: 1, State: Standby, Generation: 3, Ready: true}
 	m.Step(Received{From: "a", Msg: status})
-	if got := m.syncing.explainRefusal(no); got != "its colod protects guests with one network card, and this guest has 2: install the colod of b there" {
+	if got := m.syncing.explainRefusal(no); got != "its colod protects VMs with one network card, and this VM has 2: install the colod of b there" {
 		t.Errorf("an earlier release: %q", got)
 	}
 	status.ManyCards = true

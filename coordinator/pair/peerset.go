@@ -208,7 +208,7 @@ func (ps *peerSet) hasNoVM(name string) bool {
 func (ps *peerSet) explainRunningGuest() string {
 	for _, name := range ps.order {
 		if s := ps.lastStatus(name); s != nil && (s.HasVM || s.State == Promoting || s.State == Claiming) {
-			return "the guest runs on " + name + ", or is being started there: " + s.Reason
+			return "the VM runs on " + name + ", or is being started there: " + s.Reason
 		}
 	}
 	return ""
@@ -232,7 +232,7 @@ func (ps *peerSet) explainNoneReady() string {
 		why = append(why, ps.explainNotReady(name))
 	}
 	if len(why) == 0 {
-		return "the pair has no other node"
+		return "the VM has no other host"
 	}
 	return strings.Join(why, "; ")
 }

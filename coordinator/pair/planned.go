@@ -55,7 +55,7 @@ func (m *Machine) askSwitchover(a Ask) string {
 		m.requests.addForwarded(a)
 		return ""
 	}
-	return "there is no secondary that could take over; the pair is " + m.state.Word() + ": " + m.reason
+	return "there is no secondary that could take over; " + describeState(m.state, m.reason)
 }
 
 // beginSwitchover starts to exchange roles with the secondary. It returns why it cannot, or "".
@@ -68,7 +68,7 @@ func (p *planner) beginSwitchover(a Ask, target string) string {
 		return why
 	}
 	if why := m.damaged(target); why != "" && !a.Force {
-		return why + "; --force moves the guest anyway"
+		return why + "; --force moves the VM anyway"
 	}
 	m.requests.add(a)
 	p.plan = plan{op: a.Op, target: target, role: Speaker}
@@ -85,11 +85,11 @@ func (p *planner) beginFailover(a Ask) string {
 		m.requests.add(a)
 		return ""
 	case p.step != planNone:
-		return "a planned change of roles is under way"
+		return "a switchover is under way"
 	case m.quit:
 		return "colod is being stopped"
 	case m.clock.isSet(timerGrace):
-		return "the guest is being ended"
+		return "the VM is being stopped"
 	case m.unusable != "":
 		return "the secondary is being given up: " + m.unusable
 	}
@@ -157,13 +157,13 @@ func (p *planner) handleTimeout() {
 			p.abort(m.with + " did not confirm within " + m.cfg.SwitchWait.String() + " that it can take over")
 			return
 		}
-		p.abort("the arbiter cannot be read from both nodes in " + m.cfg.SwitchWait.String() + ", and without it no node can take over")
+		p.abort("the witness has not answered both hosts within " + m.cfg.SwitchWait.String() + ", and without it no host can take over")
 	case planReach:
-		p.abort("the guest stays where it is: the arbiter cannot be read in " + m.cfg.SwitchWait.String())
+		p.abort("the VM stays where it is: the witness has not answered within " + m.cfg.SwitchWait.String())
 	case planLetGo:
 		p.dropSecondary()
 	case planPause:
-		p.abortAndResume("the guest could not be stopped in " + m.cfg.SwitchWait.String())
+		p.abortAndResume("the VM could not be paused within " + m.cfg.SwitchWait.String())
 	}
 }
 
@@ -172,7 +172,7 @@ func (p *planner) explainObstacle() string {
 	m := p.m
 	switch {
 	case p.step != planNone:
-		return "a planned change of roles is under way"
+		return "a switchover is under way"
 	case m.quit:
 		return "colod is being stopped"
 	case m.vm.paused || m.vm.keepPaused:
@@ -180,7 +180,7 @@ func (p *planner) explainObstacle() string {
 	case m.saving:
 		return savingMemory
 	case m.clock.isSet(timerGrace):
-		return "the guest is being ended"
+		return "the VM is being stopped"
 	case m.unusable != "":
 		return "the secondary is being given up: " + m.unusable
 	}
@@ -191,7 +191,7 @@ func (m *Machine) askMigrate(a Ask) string {
 	speaks := m.role == Speaker && (m.state == Protected || m.state == Checkpointing || m.state == Solo)
 	switch {
 	case a.Target == "":
-		return "the node to migrate to is missing"
+		return "the host to migrate to is missing"
 	case !speaks && m.role != Speaker && m.requests.forward(a):
 		m.requests.addForwarded(a)
 		return ""
@@ -201,7 +201,7 @@ func (m *Machine) askMigrate(a Ask) string {
 		m.requests.reply(a, "") // it is there
 		return ""
 	case a.Target == m.cfg.Self && m.state == Solo:
-		return "there is no secondary that could take over; the pair is " + m.state.Word() + ": " + m.reason
+		return "there is no secondary that could take over; " + describeState(m.state, m.reason)
 	case a.Target == m.cfg.Self:
 		return m.planner.beginSwitchover(a, m.with)
 	case m.state != Solo && a.Target == m.with && a.Role == Secondary:
@@ -220,12 +220,12 @@ func (p *planner) beginMove(a Ask) string {
 		return why
 	}
 	if m.vm.migrating {
-		return "another program is migrating the guest"
+		return "another program is migrating the VM"
 	}
 	known := m.peers.by[a.Target]
 	switch {
 	case known == nil && !m.cfg.Outside:
-		return a.Target + " is not a node of this pair; it has " + m.peers.listNodes()
+		return a.Target + " is not a host of this VM; its hosts are " + m.peers.listNodes()
 	case known != nil && !slices.Contains(m.peers.listReady(), a.Target) && !m.cfg.Outside:
 		return m.peers.explainNotReady(a.Target)
 	}
@@ -250,7 +250,7 @@ func (p *planner) handleChoice(ev Chosen) {
 	}
 	switch {
 	case ev.Err != "":
-		p.abort("the guest stays where it is: " + ev.Err)
+		p.abort("the VM stays where it is: " + ev.Err)
 	case p.m.state == Solo:
 		p.syncTarget()
 	default:
@@ -270,7 +270,7 @@ func (p *planner) checkArbiter() {
 // handleRead continues after checkArbiter.
 func (p *planner) handleRead(ev RecordRead) {
 	if ev.Err != "" {
-		p.abort("the guest stays where it is: the arbiter cannot be read: " + ev.Err)
+		p.abort("the VM stays where it is: the witness cannot be read: " + ev.Err)
 		return
 	}
 	p.m.protectedRecord()
@@ -293,7 +293,7 @@ func (p *planner) dropSecondary() {
 // explainDrop returns why the present secondary is dropped.
 func (p *planner) explainDrop() string {
 	if p.op == OpRelease {
-		return p.m.with + " is let go: the guest is being released"
+		return p.m.with + " is dropped, because the VM is being released"
 	}
 	return p.m.with + " is let go: " + p.target + " becomes the secondary"
 }
@@ -323,9 +323,9 @@ func (p *planner) handleSwap(ev Swapped) {
 	case ev.Outcome == SwapUnknown, ev.Outcome == SwapFailed && m.owner.HasUnconfirmedWrite():
 		m.clock.set(timerSwitch, m.cfg.RecordPoll)
 	case ev.Outcome == SwapFailed:
-		p.abort("the guest stays where it is: the ownership record cannot be written: " + ev.Err)
+		p.abort("the VM stays where it is: the ownership record cannot be written: " + ev.Err)
 	default:
-		p.abort("the guest stays where it is: the ownership record was changed meanwhile: " + m.owner.Record.String())
+		p.abort("the VM stays where it is: the ownership record was changed meanwhile: " + m.owner.Record.String())
 		m.protectedRecord()
 	}
 }
@@ -374,7 +374,7 @@ func (p *planner) pauseAfterCheckpoint(rs reasons) {
 func (p *planner) handlePause(ev VMPaused) {
 	m := p.m
 	if ev.Err != "" {
-		p.abortAndResume("the guest cannot be stopped: " + ev.Err)
+		p.abortAndResume("the VM cannot be paused: " + ev.Err)
 		return
 	}
 	m.vm.paused = true

@@ -95,7 +95,7 @@ func (st *promotingState) handleEvent(ev Event) {
 		st.finishIfReady()
 	case VMFreed:
 		if ev.Err != "" {
-			m.out.warn("the guest here is lost: " + ev.Err)
+			m.out.warn("the copy on this host is lost: " + ev.Err)
 			m.endVM()
 			st.launchVM()
 			return
@@ -104,7 +104,7 @@ func (st *promotingState) handleEvent(ev Event) {
 		st.finishIfReady()
 	case VMGone:
 		if ev.Err != "" {
-			m.out.warn("the VM here does not end: " + ev.Err)
+			m.out.warn("QEMU on this host does not end: " + ev.Err)
 			m.endVM()
 			return
 		}
@@ -117,15 +117,15 @@ func (st *promotingState) handleEvent(ev Event) {
 			return // it was being ended anyway
 		}
 		if m.startHeld() != "" {
-			m.toHeld("the VM died: " + ev.Reason)
+			m.toHeld("QEMU died: " + ev.Reason)
 			return
 		}
 		m.restarts++
 		if m.restarts > m.cfg.MaxRestarts {
-			m.toStopped("the VM died again and again: "+ev.Reason, stopKeep)
+			m.toStopped("QEMU died again and again: "+ev.Reason, stopKeep)
 			return
 		}
-		m.out.warn("the VM died and is launched again: " + ev.Reason)
+		m.out.warn("QEMU died and is launched again: " + ev.Reason)
 		st.launchVM()
 	case VMShutdown:
 		m.speakerShutdown(ev)
@@ -178,7 +178,7 @@ func (st *promotingState) awaitsRetry() bool {
 func (m *Machine) soloRecord(ev RecordRead) {
 	if ev.Err != "" {
 		if by := m.peers.findNewerPrimary(); by != "" && m.owner.IsStale() {
-			m.toFenced("the guest runs on " + by + " by a newer record than that of the arbiter")
+			m.toFenced("the VM runs on " + by + " under a newer record than the witness has")
 		}
 		return
 	}
@@ -186,7 +186,7 @@ func (m *Machine) soloRecord(ev RecordRead) {
 	case m.owner.Record.Ended:
 		m.toStopped(m.owner.Record.Reason, stopEnd)
 	case m.owner.Record.Speaker != m.cfg.Self:
-		m.toFenced("another node is the primary: " + m.owner.Record.String())
+		m.toFenced("another host is the primary: " + m.owner.Record.String())
 	}
 }
 
@@ -195,5 +195,5 @@ func (m *Machine) soloRecord(ev RecordRead) {
 func (st *promotingState) abandonAdoption(why string) {
 	m := st.m
 	m.requests.answerStart(wiretext.CannotStart + ": " + why)
-	m.toStopped(ReleasedOn(m.cfg.Self)+": colod could not adopt its VM: "+why, stopRecord)
+	m.toStopped(ReleasedOn(m.cfg.Self)+": colod could not adopt its QEMU: "+why, stopRecord)
 }

@@ -43,7 +43,7 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 			}
 		case PeerVMDied:
 			if msg.Session == m.session {
-				m.toClaiming(claim{how: Released, gaveUp: true}, "the VM on "+m.with+" ended: "+msg.Reason)
+				m.toClaiming(claim{how: Released, gaveUp: true}, "QEMU on "+m.with+" ended: "+msg.Reason)
 			}
 		case COLOBroken:
 			switch {
@@ -52,13 +52,13 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 				m.choice.demote(m.with)
 				m.toClaiming(claim{how: Released}, m.with+" cannot take over: "+msg.Reason)
 			default:
-				m.peerUnusable(m.with + " no longer receives the guest's state: " + msg.Reason)
+				m.peerUnusable(m.with + " no longer receives the VM's state: " + msg.Reason)
 			}
 		}
 	case VMChecked:
 		m.vmChecked(ev)
 	case VMDied:
-		m.handOver("the VM here died: "+ev.Reason, "its VM died: "+ev.Reason)
+		m.handOver("QEMU on this host died: "+ev.Reason, "its QEMU died: "+ev.Reason)
 	case VMShutdown:
 		m.speakerShutdown(ev)
 	case Chosen:
@@ -83,7 +83,7 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 			m.planner.read = true
 			m.planner.continueIfChecked()
 		case m.planner.step == planCheck && m.planner.why == "":
-			m.planner.abort("the arbiter cannot be read, and without it no node can take over: " + ev.Err)
+			m.planner.abort("the witness cannot be read, and without it no host can take over: " + ev.Err)
 		}
 	case Quit:
 		m.quitSpeaker()
@@ -133,7 +133,7 @@ func (m *Machine) quitSpeaker() {
 	m.quitSwap()
 }
 
-const reasonQuit = "colod is being stopped: the guest continues unprotected"
+const reasonQuit = "colod is being stopped: the VM continues unprotected"
 
 // quitSwap writes the record without the secondary. If the host ends too, the secondary is to have the guest.
 func (m *Machine) quitSwap() {
@@ -190,7 +190,7 @@ func (m *Machine) vmChecked(ev VMChecked) {
 		m.handOver("QEMU here is in the state "+ev.State, "its QEMU is in the state "+ev.State)
 		return
 	case ev.Err != "" && m.peers.isUp(m.with):
-		m.leaveTo("the VM here does not answer: "+ev.Err, "its VM does not answer: "+ev.Err)
+		m.leaveTo("QEMU on this host does not answer: "+ev.Err, "its QEMU does not answer: "+ev.Err)
 		return
 	}
 	if !m.saving { // else it is to have the guest again
@@ -217,7 +217,7 @@ func (m *Machine) speakerShutdown(ev VMShutdown) {
 		return
 	}
 	m.peers.send(m.Partner(), PeerEnded{Generation: m.owner.Record.Generation, Reason: clip(ev.Reason)})
-	m.toStopped("the guest was ended: "+ev.Reason, stopRecord)
+	m.toStopped("the VM was stopped: "+ev.Reason, stopRecord)
 }
 
 // toProtectedSecondary: the speaker says that the record names this node as

@@ -139,11 +139,11 @@ func (m *Machine) reportStaleRecord() string {
 	if m.owner.IsUsurped() {
 		return explainNamesake(m.cfg.Self, m.cfg.Pair)
 	}
-	where := "On the node that has the guest"
+	where := "On the host that has the VM"
 	if !m.peers.knowsNewerRecord() {
-		where = "If " + m.owner.Record.Speaker + " has the guest, type there"
+		where = "If " + m.owner.Record.Speaker + " has the VM, run there"
 	}
-	why := fmt.Sprintf("the ownership record went back from generation %d to %s, as after the restore of an older backup of the arbiter. %s: colod failover %s --force",
+	why := fmt.Sprintf("the ownership record went back from generation %d to %s, as after the restore of an older backup of the witness. %s: colod failover %s --force",
 		m.peers.newestGeneration(), m.owner.StaleRecord(), where, m.cfg.Pair)
 	if m.state == Idle || m.state == Standby || m.state == Claiming {
 		m.reportWait(why, true)
@@ -171,9 +171,9 @@ func (m *Machine) rewriteStaleRecord() {
 		if m.owner.IsUsurped() {
 			m.out.emit(Note{Text: explainNamesake(m.cfg.Self, m.cfg.Pair)})
 		}
-		m.swapRecord(arbiter.Record{Speaker: m.owner.Record.Speaker, Standby: m.owner.Record.Standby}, "written again: the arbiter had an older record")
+		m.swapRecord(arbiter.Record{Speaker: m.owner.Record.Speaker, Standby: m.owner.Record.Standby}, "written again: the witness had an older record")
 	case m.owner.RewriteRequested:
-		m.answerRewrite("there is nothing to be forced; the pair is " + m.state.Word() + ": " + m.reason)
+		m.answerRewrite("there is nothing to force; " + describeState(m.state, m.reason))
 	}
 }
 

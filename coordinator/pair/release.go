@@ -18,9 +18,9 @@ func (m *Machine) askRelease(a Ask) string {
 	if m.role != Speaker {
 		node := m.owner.Record.Speaker
 		if node == "" {
-			node = "the primary's node"
+			node = "the primary's host"
 		}
-		return "the guest does not run here; release it on " + node
+		return "the VM does not run here; release it on " + node
 	}
 	switch {
 	case m.state != Solo && m.state != Protected && m.state != Checkpointing:
@@ -28,21 +28,21 @@ func (m *Machine) askRelease(a Ask) string {
 	case m.planner.op == OpRelease:
 		return "another adoption or release is under way"
 	case m.planner.step != planNone:
-		return "a planned change of roles is under way"
+		return "a switchover is under way"
 	case m.quit:
 		return "colod is being stopped"
 	case m.handover.on:
 		return hostEnds
 	case m.clock.isSet(timerGrace) || m.vm.ending != 0:
-		return "the guest is being ended"
+		return "the VM is being stopped"
 	case m.unusable != "":
 		return "the secondary is being given up: " + m.unusable
 	case m.vm.migrating:
-		return "another program is migrating the guest"
+		return "another program is migrating the VM"
 	case m.saving:
 		return savingMemory
 	case m.forced:
-		return "the ownership record does not name this node yet"
+		return "the ownership record does not name this host yet"
 	}
 	m.requests.add(a)
 	m.planner.plan = plan{op: OpRelease, force: a.Force}
@@ -77,7 +77,7 @@ func (p *planner) handleUnbind(ev Unbound) {
 func (p *planner) recordRelease() {
 	m := p.m
 	if m.owner.SwapOp == 0 {
-		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self, Ended: true}, ReleasedOn(m.cfg.Self)+" by an operator: the guest keeps running without colod")
+		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self, Ended: true}, ReleasedOn(m.cfg.Self)+" by an operator: the VM keeps running without colod")
 	}
 }
 

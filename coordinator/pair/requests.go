@@ -154,7 +154,7 @@ func (q *requestQueue) refuseStops() (refused bool) {
 	kept := q.pending[:0]
 	for _, a := range q.pending {
 		if a.to == "" && (a.Op == OpStop || a.Op == OpDelete) {
-			q.reply(a, "not ended: the guest went to "+q.owner.Record.Speaker+" meanwhile, and continues there; repeat the command")
+			q.reply(a, "not stopped: the VM moved to "+q.owner.Record.Speaker+" meanwhile and keeps running there; repeat the command")
 			refused = true
 		} else {
 			kept = append(kept, a)

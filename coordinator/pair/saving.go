@@ -4,7 +4,7 @@ package pair
 // given up (OpAlone), and says when it is done. Until then the guest runs unprotected, and only its end is not held up. If its host is to end, the saving is given up.
 
 // savingMemory is why the guest is neither protected, moved nor paused meanwhile.
-const savingMemory = "the guest's memory is being saved for a snapshot; wait until that is done"
+const savingMemory = "the VM's memory is being saved for a snapshot; wait until that is done"
 
 func (m *Machine) savesMemory(on bool) {
 	m.saving = on

@@ -219,7 +219,7 @@ func (s *story) answer(n *storyNode, a Action) {
 	switch a := a.(type) {
 	case ReadRecord:
 		if n.away {
-			err = "the arbiter does not answer"
+			err = "the witness does not answer"
 		}
 		if !n.told {
 			n.told = true

@@ -17,7 +17,7 @@ func (st *secondaryState) handleEvent(ev Event) {
 	case VMStopped:
 		m.out.emit(SecondaryStopped{At: ev.At})
 		if m.state == Protected {
-			st.followCheckpoint(Checkpointing, "the VM here takes the primary's state")
+			st.followCheckpoint(Checkpointing, "QEMU on this host loads the primary's state")
 		}
 	case VMResumed:
 		m.out.emit(SecondaryResumed{At: ev.At})
@@ -73,7 +73,7 @@ func (st *secondaryState) handleEvent(ev Event) {
 		case m.owner.Record.Ended:
 			m.toStopped(m.owner.Record.Reason, stopEnd)
 		case m.owner.Record.Speaker != m.with || m.owner.Record.Standby != m.cfg.Self:
-			m.toFenced("the ownership record no longer names this node: " + m.owner.Record.String())
+			m.toFenced("the ownership record no longer names this host: " + m.owner.Record.String())
 		case st.mustConfirm:
 			st.mustConfirm = false
 			m.peers.send(m.with, Prepared{Session: m.session})
@@ -82,9 +82,9 @@ func (st *secondaryState) handleEvent(ev Event) {
 		}
 	case VMDied:
 		m.peers.send(m.with, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(ev.Reason)})
-		m.toStandby("the VM here died: " + ev.Reason)
+		m.toStandby("QEMU on this host died: " + ev.Reason)
 	case VMShutdown:
-		m.out.warn("the secondary's guest shut down: " + ev.Reason)
+		m.out.warn("the secondary shut down: " + ev.Reason)
 	case Quit:
 		m.peers.send(m.with, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: "colod is being stopped"})
 		m.toFenced("colod is being stopped")

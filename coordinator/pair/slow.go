@@ -20,8 +20,8 @@ func (m *Machine) notFreed(why string) {
 		return
 	}
 	first := m.vm.slow.why == ""
-	m.vm.slow.why = "the VM here does not answer, and is asked again until it does: " + why +
-		"; it may be the only copy of the guest, so colod does not end it (colod stop does, and colod start then starts the guest from its disks)"
+	m.vm.slow.why = "QEMU on this host does not answer, and colod keeps asking it: " + why +
+		"; it may be the only copy of the VM, so colod does not end it (to start the VM from its disks, run colod stop and then colod start)"
 	m.clock.set(timerFree, doubled(m.cfg.RetryMin/4, freeAgain, m.vm.slow.tries))
 	m.vm.slow.tries++
 	if first {

@@ -95,17 +95,17 @@ func (m *Machine) cannotProtect() string {
 	case m.quit:
 		return "colod is being stopped"
 	case m.clock.isSet(timerGrace):
-		return "the guest is being ended"
+		return "the VM is being stopped"
 	case m.planner.op == OpRelease:
-		return "the guest is being released"
+		return "the VM is being released"
 	case m.vm.paused || m.vm.pausing != 0 || m.vm.keepPaused:
 		return m.whyPaused()
 	case m.vm.migrating:
-		return "another program is migrating the guest"
+		return "another program is migrating the VM"
 	case m.saving:
 		return savingMemory
 	case m.forced:
-		return "the ownership record does not name this node yet"
+		return "the ownership record does not name this host yet"
 	case m.cfg.Outside || len(m.peers.listReady()) > 0:
 		return ""
 	}
@@ -118,10 +118,10 @@ func (m *Machine) guestLost(reason string) {
 	switch {
 	case m.vm.migrating:
 		// It may run elsewhere now: nobody here can tell.
-		m.toStopped("the VM died while another program migrated the guest: "+reason, stopRecord)
+		m.toStopped("QEMU died while another program migrated the VM: "+reason, stopRecord)
 		return
 	case m.startHeld() != "":
-		m.toHeld("the VM died: " + reason)
+		m.toHeld("QEMU died: " + reason)
 		return
 	}
 	if m.clock.now-m.soloAt > restartMemory {
@@ -129,8 +129,8 @@ func (m *Machine) guestLost(reason string) {
 	}
 	m.restarts++
 	if m.restarts > m.cfg.MaxRestarts {
-		m.toStopped("the VM died again and again: "+reason, stopKeep)
+		m.toStopped("QEMU died again and again: "+reason, stopKeep)
 		return
 	}
-	m.toPromoting(promoteLaunch, Alone, "the VM died, and no node has a copy; it is started again: "+reason)
+	m.toPromoting(promoteLaunch, Alone, "QEMU died, and no host has a copy; it is started again: "+reason)
 }

@@ -27,7 +27,7 @@ func (st *standbyState) handleEvent(ev Event) {
 	switch ev := ev.(type) {
 	case Muted:
 		if ev.Err != "" {
-			m.out.warn("the guest's output cannot be blocked: " + ev.Err)
+			m.out.warn("the VM's output cannot be blocked: " + ev.Err)
 			m.clock.set(timerRetry, m.cfg.RetryMin)
 			return
 		}
@@ -60,13 +60,13 @@ func (st *standbyState) followRecord() {
 	switch {
 	case !m.owner.Known || m.quit:
 	case !m.owner.Record.Exists() && m.cfg.First, m.owner.Record.Exists() && !m.owner.Record.Ended && m.owner.Record.Speaker == m.cfg.Self:
-		m.become(Idle, NoRole, "the ownership record names this node as the primary")
+		m.become(Idle, NoRole, "the ownership record names this host as the primary")
 		m.idle.wait = waitFacts
 		m.idle.chooseState()
 	case m.owner.Record.Ended:
 		m.toStopped(m.owner.Record.Reason, stopKeep)
 	case m.owner.Record.Speaker != st.runsOn: // the reason is of the time before
-		m.reason, st.runsOn = "the guest runs on "+m.owner.Record.Speaker, m.owner.Record.Speaker
+		m.reason, st.runsOn = "the VM runs on "+m.owner.Record.Speaker, m.owner.Record.Speaker
 	}
 }
 
@@ -144,7 +144,7 @@ func (st *standbyState) answerOffer() {
 	case m.peers.isStranger(from):
 		refuse(m.peers.explainStranger(from))
 	case p.Guest != m.cfg.Guest:
-		refuse("the guest is configured differently on " + m.cfg.Self + ": compare vm, disks, cdroms, and mac, mtu and pci of each network card in both nodes' files")
+		refuse("the VM is configured differently on " + m.cfg.Self + ": compare vm, disks, cdroms, and mac, mtu and pci of each network card in both hosts' files")
 	case m.state == Idle || !m.path.muted:
 		// Wait: for the record, a VM to be ended, or the devices to be muted.
 	case p.Generation > m.owner.Record.Generation:
@@ -176,19 +176,19 @@ func (st *standbyState) watchPrimary() {
 	diskless := s != nil && s.Images != "" && !s.HasVM
 	switch m.disks.WatchPrimary(m.clock.now, m.peers.isUp(speaker), diskless) {
 	case coldstart.PrimaryReturned:
-		m.setReason("the guest runs on " + speaker)
+		m.setReason("the VM runs on " + speaker)
 	case coldstart.StartScheduled:
-		m.setReason(speaker + " ran the guest last and does not answer; the disks here are as new, and the guest is started here in " +
+		m.setReason(speaker + " ran the VM last and does not answer; the disks here are current, so the VM starts here in " +
 			m.cfg.TakeoverWait.String() + ", or at once with colod start " + m.cfg.Pair)
 	case coldstart.StartNow:
-		m.toClaiming(claim{how: Alone}, speaker+" no longer has the guest's disks, so the guest is started from those of "+m.cfg.Self)
+		m.toClaiming(claim{how: Alone}, speaker+" no longer has the VM's disks, so the VM is started from those of "+m.cfg.Self)
 	case coldstart.StartOverdue:
-		m.toClaiming(claim{how: Alone, missing: true}, speaker+" did not come back in "+m.cfg.TakeoverWait.String()+": the guest is started here")
+		m.toClaiming(claim{how: Alone, missing: true}, speaker+" did not come back in "+m.cfg.TakeoverWait.String()+": the VM is started here")
 	case coldstart.NeedsOperator:
 		if diskless {
-			m.setReason(speaker + " ran the guest last and no longer has its disks. " + m.forceStartHint())
+			m.setReason(speaker + " ran the VM last and no longer has its disks. " + m.forceStartHint())
 		} else {
-			m.setReason(speaker + " ran the guest last and does not answer. " + m.forceStartHint())
+			m.setReason(speaker + " ran the VM last and does not answer. " + m.forceStartHint())
 		}
 	}
 }

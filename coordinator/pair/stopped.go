@@ -78,12 +78,12 @@ func (st *stoppedState) handleEvent(ev Event) {
 	switch ev := ev.(type) {
 	case VMGone:
 		if ev.Err != "" && st.isReleasingVM() {
-			m.out.warn("the VM here cannot be released: " + ev.Err)
+			m.out.warn("QEMU on this host cannot be released: " + ev.Err)
 			m.clock.set(timerRetry, m.cfg.RetryMin)
 			return
 		}
 		if ev.Err != "" {
-			m.out.warn("the VM here does not end: " + ev.Err)
+			m.out.warn("QEMU on this host does not end: " + ev.Err)
 			m.endVM()
 			return
 		}
@@ -94,9 +94,9 @@ func (st *stoppedState) handleEvent(ev Event) {
 		}
 	case Muted:
 		if ev.Err != "" {
-			what := "the guest's output cannot be blocked: "
+			what := "the VM's output cannot be blocked: "
 			if st.isReleasingVM() {
-				what = "the guest's network cannot be given back to it: "
+				what = "the VM's network cannot be given back to it: "
 			}
 			m.out.warn(what + ev.Err)
 			m.clock.set(timerRetry, m.cfg.RetryMin)
@@ -146,7 +146,7 @@ func (st *stoppedState) handleSwap(ev Swapped) {
 		m.toPromoting(promoteLaunch, Alone, "started by an operator")
 	default:
 		st.starting = false
-		m.requests.answerStart("the other node has changed the ownership record: " + m.owner.Record.String())
+		m.requests.answerStart("the other host has changed the ownership record: " + m.owner.Record.String())
 		st.reconcileRecord()
 	}
 }
@@ -176,13 +176,13 @@ func (st *stoppedState) reconcileRecord() {
 	case m.owner.Record.Ended && st.deleting && !m.owner.IsDeleted():
 		st.recordEnd()
 	case m.owner.Record.Ended && m.owner.Record.Generation > st.gen+1 && m.owner.Record.Speaker != m.cfg.Self && m.vm.id == 0 && m.vm.ending == 0:
-		m.toStandby("the guest ran on " + m.owner.Record.Speaker + " since it was ended here") // the disks here are older: a move has that noted
+		m.toStandby("the VM has run on " + m.owner.Record.Speaker + " since it was stopped here") // the disks here are older: a move has that noted
 	case m.owner.Record.Ended:
 		st.record, st.deleting, st.gen = false, false, m.owner.Record.Generation
 	case m.owner.Record.Speaker != m.cfg.Self && m.owner.Record.Exists():
 		st.record = false
 		if m.vm.id == 0 && m.vm.ending == 0 {
-			m.toStandby("the guest runs on " + m.owner.Record.Speaker)
+			m.toStandby("the VM runs on " + m.owner.Record.Speaker)
 		}
 	default:
 		if st.await && m.owner.Record.Speaker == m.cfg.Self {
@@ -225,19 +225,19 @@ func (st *stoppedState) startGuest(a Ask) string {
 	m := st.m
 	switch {
 	case m.owner.IsDeleted() && !a.On:
-		return "the guest was deleted; start it with --create to make it again"
+		return "the VM was deleted; start it with --create to create it again"
 	case m.owner.ReleasedBy() != "" && !m.owner.IsReleasedHere() && !a.Force:
-		return m.owner.Record.Speaker + " has released the guest, whose VM may run there without colod: a start here would make a second one; " +
-			"take it back there (colod adopt), or, if that VM has ended, start the guest there, or here with --force"
+		return m.owner.Record.Speaker + " has released the VM, which may still run there without colod. A start here would make a second one; " +
+			"take it back there (colod adopt), or, if it has ended, start the VM there, or here with --force"
 	case !st.settled:
-		return "the guest is still being ended; try again"
+		return "the VM is still being stopped; try again"
 	case m.checkLocalImages(a) != "":
 		return m.checkLocalImages(a)
 	case m.owner.Record.Speaker == m.cfg.Self && !m.owner.Record.Ended:
 		m.restarts = 0
 		m.toPromoting(promoteLaunch, Alone, "started by an operator")
 	case !m.owner.Record.Ended:
-		return "the ownership record does not say that the guest was shut down: " + m.owner.Record.String()
+		return "the ownership record does not say that the VM was shut down: " + m.owner.Record.String()
 	default:
 		m.restarts = 0
 		st.starting, st.settled = true, false
@@ -256,7 +256,7 @@ func (m *Machine) askDelete(a Ask) string {
 		return m.askStop(a)
 	}
 	if by := m.owner.ReleasedBy(); by != "" && by != m.cfg.Self {
-		return by + " has released the guest, whose VM may run there without colod; delete the guest there"
+		return by + " has released the VM, which may still run there without colod; delete the VM there"
 	}
 	m.requests.add(a)
 	if !m.owner.IsDeleted() {

@@ -22,11 +22,11 @@ func (st *switchingState) handleEvent(ev Event) {
 		switch msg := ev.Msg.(type) {
 		case Status:
 			if m.owner.Record.Speaker == ev.From && m.peers.isServing(msg) {
-				m.toFenced("the guest runs on " + ev.From)
+				m.toFenced("the VM runs on " + ev.From)
 			}
 		case PeerVMDied:
 			if msg.Session == m.session {
-				st.takeBack("the VM on " + m.with + " ended: " + msg.Reason)
+				st.takeBack("QEMU on " + m.with + " ended: " + msg.Reason)
 			}
 		case Refused:
 			if msg.Session == m.session {
@@ -42,7 +42,7 @@ func (st *switchingState) handleEvent(ev Event) {
 	case restarted:
 		st.takeBack("colod on " + m.with + " was started again")
 	case VMDied:
-		m.handOver("the VM here died: "+ev.Reason, "its VM died: "+ev.Reason)
+		m.handOver("QEMU on this host died: "+ev.Reason, "its QEMU died: "+ev.Reason)
 	case VMShutdown:
 		m.speakerShutdown(ev)
 	case Quit:
@@ -90,17 +90,17 @@ func (st *switchingState) followRecord() {
 		m.toStopped(m.owner.Record.Reason, stopEnd)
 	case m.owner.Record.Speaker == m.cfg.Self && m.owner.Record.Standby == "":
 		m.vm.resumeWhenFreed = true
-		reason := m.with + " gave the guest back: " + ownership.ParseReason(m.owner.Record.Reason).Text
+		reason := m.with + " gave the VM back: " + ownership.ParseReason(m.owner.Record.Reason).Text
 		m.cut()
 		m.toPromoting(promoteFree, Released, reason)
 	case m.owner.Record.Speaker == m.cfg.Self:
 	case m.owner.Record.Speaker != m.with || !m.peers.isUp(m.with) && !m.keeps():
-		m.toFenced("the guest runs on " + m.owner.Record.Speaker)
+		m.toFenced("the VM runs on " + m.owner.Record.Speaker)
 	case !m.peers.isUp(m.with):
 		m.keep()
 	default:
 		if said := m.peers.lastStatus(m.with); said != nil && m.peers.isServing(*said) { // it said so before the record was read
-			m.toFenced("the guest runs on " + m.with)
+			m.toFenced("the VM runs on " + m.with)
 			return
 		}
 		m.reason = m.with + " has won and is about to take over"
@@ -121,7 +121,7 @@ func (st *switchingState) takeBack(reason string) {
 	}
 	m.vm.resumeWhenFreed = true
 	m.choice.demote(m.with)
-	reason += ": the guest continues here"
+	reason += ": the VM continues here"
 	if st.fault != "" {
 		reason += ", although " + st.fault
 	}

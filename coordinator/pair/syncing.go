@@ -71,7 +71,7 @@ func (st *syncingState) controlsVM() bool {
 func (st *syncingState) explainRefusal(r Refused) string {
 	m := st.m
 	if s := m.peers.lastStatus(m.with); m.cfg.Cards > 1 && s != nil && !s.ManyCards {
-		return fmt.Sprintf("its colod protects guests with one network card, and this guest has %d: install the colod of %s there", m.cfg.Cards, m.cfg.Self)
+		return fmt.Sprintf("its colod protects VMs with one network card, and this VM has %d: install the colod of %s there", m.cfg.Cards, m.cfg.Self)
 	}
 	return r.Reason
 }
@@ -94,11 +94,11 @@ func (st *syncingState) handleAsPrimary(ev Event) {
 			}
 		case PeerVMDied:
 			if msg.Session == m.session {
-				st.abort("the VM on " + m.with + " ended: " + msg.Reason)
+				st.abort("QEMU on " + m.with + " ended: " + msg.Reason)
 			}
 		case COLOBroken:
 			if msg.Session == m.session {
-				st.abort(m.with + " no longer receives the guest's state: " + msg.Reason)
+				st.abort(m.with + " no longer receives the VM's state: " + msg.Reason)
 			}
 		}
 	case Linked:
@@ -124,7 +124,7 @@ func (st *syncingState) handleAsPrimary(ev Event) {
 			if ev.Permanent {
 				m.choice.permanentErr = ev.Err
 			}
-			st.abort("the guest cannot be copied: " + ev.Err)
+			st.abort("the VM cannot be copied: " + ev.Err)
 			return
 		}
 		st.step = syncArming
@@ -151,10 +151,10 @@ func (st *syncingState) handleAsPrimary(ev Event) {
 	case VMDied:
 		if st.step == syncRecording {
 			// The record may name the standby already, which holds a copy.
-			m.handOver("the VM here died: "+ev.Reason, "its VM died: "+ev.Reason)
+			m.handOver("QEMU on this host died: "+ev.Reason, "its QEMU died: "+ev.Reason)
 			return
 		}
-		m.peers.send(m.with, Abort{Session: m.session, Reason: clip("the guest's VM died: " + ev.Reason)})
+		m.peers.send(m.with, Abort{Session: m.session, Reason: clip("the primary's QEMU died: " + ev.Reason)})
 		m.cut()
 		m.guestLost(ev.Reason)
 	case VMShutdown:
@@ -188,7 +188,7 @@ func (s syncStage) name() string {
 	case syncLinking:
 		return "connecting the data paths"
 	case syncCopying:
-		return "copying the guest"
+		return "copying the VM"
 	case syncArming:
 		return "first checkpoint"
 	case syncRecording:
@@ -196,7 +196,7 @@ func (s syncStage) name() string {
 	case syncLaunching:
 		return "launching the secondary"
 	case syncWaiting:
-		return "waiting for the guest's state"
+		return "waiting for the VM's state"
 	}
 	return "synchronising"
 }
@@ -258,7 +258,7 @@ func (m *Machine) recordLost() {
 		m.toClaiming(claim{how: Released}, "the ownership record was changed: "+m.owner.Record.String())
 		return
 	}
-	m.toFenced("another node is the primary: " + m.owner.Record.String())
+	m.toFenced("another host is the primary: " + m.owner.Record.String())
 }
 
 // abort gives up a synchronisation that has failed, which delays the next one.
@@ -281,10 +281,10 @@ func (st *syncingState) giveUp(reason string) {
 		m.toClaiming(claim{how: Released}, reason)
 	case step == syncPreparing:
 		m.cut()
-		m.toSolo("not protected: " + reason)
+		m.toSolo(notProtected + reason)
 	default:
 		m.cut()
-		m.toPromoting(promoteFree, Released, "not protected: "+reason)
+		m.toPromoting(promoteFree, Released, notProtected+reason)
 	}
 }
 
@@ -348,9 +348,9 @@ func (st *syncingState) handleAsSecondary(ev Event) {
 		st.handlePrimaryLoss("colod on " + m.with + " was started again")
 	case VMDied:
 		m.peers.send(m.with, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(ev.Reason)})
-		m.toStandby("the VM here died: " + ev.Reason)
+		m.toStandby("QEMU on this host died: " + ev.Reason)
 	case VMShutdown:
-		m.out.warn("the secondary's guest shut down: " + ev.Reason)
+		m.out.warn("the secondary shut down: " + ev.Reason)
 	case Quit:
 		m.peers.send(m.with, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: "colod is being stopped"})
 		m.toFenced("colod is being stopped")

@@ -101,7 +101,7 @@ func decodeFrame(b []byte) (*frame, error) {
 	if f.Hello != nil {
 		parts++
 		if f.Hello.Node == "" || len(f.Hello.Node) > 253 || len(f.Hello.Version) > maxName {
-			return nil, fmt.Errorf("%w: hello with a node name of %d and a version of %d bytes", ErrFrame, len(f.Hello.Node), len(f.Hello.Version))
+			return nil, fmt.Errorf("%w: hello with a host name of %d and a version of %d bytes", ErrFrame, len(f.Hello.Node), len(f.Hello.Version))
 		}
 	}
 	if f.Beat != nil {

@@ -415,7 +415,7 @@ func (l *Link) run(raw net.Conn, conn *tls.Conn) error {
 		return err
 	}
 	if name != l.o.Peer {
-		return fmt.Errorf("the certificate is of node %q, not of %q", name, l.o.Peer)
+		return fmt.Errorf("the certificate is of host %q, not of %q", name, l.o.Peer)
 	}
 	if l.o.Secured != nil {
 		if err := l.o.Secured(&state); err != nil {
@@ -427,7 +427,7 @@ func (l *Link) run(raw net.Conn, conn *tls.Conn) error {
 		return err
 	}
 	if _, err := conn.Write(hi); err != nil {
-		return fmt.Errorf("say hello: %w", err)
+		return fmt.Errorf("send hello: %w", err)
 	}
 	r := bufio.NewReader(conn)
 	f, buf, err := readFrame(r, nil)

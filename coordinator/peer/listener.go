@@ -50,7 +50,7 @@ type Listener struct {
 // guests run without other nodes, too. Handlers are called from Serve on.
 func Listen(addrs []string, log zerolog.Logger) (*Listener, error) {
 	if len(addrs) == 0 {
-		return nil, errors.New("listen for other nodes: no address")
+		return nil, errors.New("listen for other hosts: no address")
 	}
 	l := &Listener{
 		addrs: addrs, handlers: map[Class]Handler{}, log: log, isNode: func(net.Addr) bool { return false },
@@ -59,7 +59,7 @@ func Listen(addrs []string, log zerolog.Logger) (*Listener, error) {
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	for i := range addrs {
 		if _, err := l.open(i); err != nil {
-			log.Error().Err(err).Msg("cannot listen for other nodes; colod runs without, and tries again")
+			log.Error().Err(err).Msg("cannot listen for other hosts; colod keeps running and tries again")
 		}
 	}
 	return l, nil
@@ -114,7 +114,7 @@ func (l *Listener) Serve() {
 				case <-time.After(listenEvery):
 				}
 				if ln, _ = l.open(i); ln != nil {
-					l.log.Info().Stringer("listen", ln.Addr()).Msg("other nodes can connect to this address now")
+					l.log.Info().Stringer("listen", ln.Addr()).Msg("other hosts can connect to this address now")
 				}
 			}
 			defer context.AfterFunc(l.ctx, func() { ln.Close() })() // it may have come after Close

@@ -86,7 +86,7 @@ func readPreamble(r io.Reader) (c Class, plain bool, err error) {
 	case !bytes.Equal(b[:5], magic):
 		return 0, false, fmt.Errorf("%w: it begins with %q", ErrPreamble, b[:5])
 	case b[5] != protocolVersion:
-		return 0, false, fmt.Errorf("%w of version %d: it has version %d; run the same release of colod on both nodes", ErrPreamble, protocolVersion, b[5])
+		return 0, false, fmt.Errorf("%w of version %d: it has version %d; run the same release of colod on both hosts", ErrPreamble, protocolVersion, b[5])
 	case b[6] < byte(ClassCtl) || b[6] > byte(ClassTrial):
 		return 0, false, fmt.Errorf("%w: class %d is not known", ErrPreamble, b[6])
 	case b[7]&^flagPlain != 0 || !bytes.Equal(b[8:], make([]byte, 8)):

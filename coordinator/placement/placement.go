@@ -70,34 +70,34 @@ func Check(n Needs, f Facts) []string {
 	}
 	listed := len(n.Listed) > 0 && slices.Contains(n.Listed, f.Name)
 	if !f.Spare && len(n.Listed) > 0 && !listed {
-		refuse("not in the pair's list of nodes (%s), and not a spare", strings.Join(n.Listed, ", "))
+		refuse("not in the VM's list of hosts (%s), and not a spare", strings.Join(n.Listed, ", "))
 	}
 	if f.Spare && len(n.Listed) > 0 && !listed {
 		for _, name := range n.Env {
 			if !slices.Contains(f.Env, name) {
-				refuse("a spare node uses no environment of other nodes, and vm.env has %s: set it in spare.env there, or add the node to the pair's list", name)
+				refuse("a spare host does not accept environment variables from other hosts, and vm.env has %s: set it in spare.env there, or add the host to the VM's list", name)
 			}
 		}
 		if n.File != "" {
-			refuse("vm.args name %s, and on a spare node they may only name files in /var/lib/colod-images: move the file, or add the node to the pair's list", n.File)
+			refuse("vm.args names %s, and on a spare host it may only name files in /var/lib/colod-images: move the file, or add the host to the VM's list", n.File)
 		}
 	}
 	if want := SecondaryMemory(n.Memory); f.MemFree < want {
-		refuse("%s of memory are free of %s, a secondary needs %s (twice the guest's %s and %s)",
+		refuse("%s of memory are free of %s, a secondary needs %s (twice the VM's %s and %s)",
 			mib(f.MemFree), mib(f.MemTotal), mib(want), mib(n.Memory), mib(Overhead))
 	}
 	// A guest with more processors than the host has runs there, but slower. Who lists the node has chosen that.
 	if !listed && n.SMP > 0 && f.CPUCount > 0 && f.CPUCount < n.SMP {
-		refuse("%d CPUs, the guest has %d; a node of the pair's list may have fewer", f.CPUCount, n.SMP)
+		refuse("%d CPUs, the VM has %d; a host of the VM's list may have fewer", f.CPUCount, n.SMP)
 	}
 	if missing(f.Machines, n.Machine) {
-		refuse("QEMU there has no machine type %q; give vm.machine a versioned one that all nodes have", n.Machine)
+		refuse("QEMU there has no machine type %q; give vm.machine a versioned one that all hosts have", n.Machine)
 	}
 	if model, _, _ := strings.Cut(n.CPU, ","); missing(f.CPUs, model) {
 		refuse("QEMU there has no CPU model %q", model)
 	}
 	if missing(f.Accel, n.Accel) {
-		refuse("accelerator %q does not work there (it has %s), and a guest cannot change it while it runs", n.Accel, strings.Join(f.Accel, ", "))
+		refuse("accelerator %q does not work there (it has %s), and a VM cannot change it while it runs", n.Accel, strings.Join(f.Accel, ", "))
 	}
 	if len(f.CPUFlags) > 0 {
 		var lacking []string
@@ -107,7 +107,7 @@ func Check(n Needs, f Facts) []string {
 			}
 		}
 		if len(lacking) > 0 {
-			refuse("its CPU lacks %s, which the guest uses; give vm.cpu a model that all nodes have", strings.Join(lacking, ", "))
+			refuse("its CPU lacks %s, which the VM uses; give vm.cpu a model that all hosts have", strings.Join(lacking, ", "))
 		}
 	}
 	if why := versions(n.QEMU, f.QEMU); why != "" {
@@ -132,7 +132,7 @@ func versions(speaker, node string) string {
 	a, aok := major(speaker)
 	b, bok := major(node)
 	if aok && bok && a > b {
-		return fmt.Sprintf("QEMU %s there, and the guest has run with %s: an older major version cannot take the guest; upgrade QEMU there, then restart colod", node, speaker)
+		return fmt.Sprintf("QEMU %s there, and the VM has run with %s: an older major version cannot take the VM; upgrade QEMU there, then restart colod", node, speaker)
 	}
 	return ""
 }
@@ -187,9 +187,9 @@ func Choose(n Needs, all []Facts) (node, reason string, refused map[string]strin
 	case len(fit) == 0:
 		return "", "", refused
 	case len(fit) == 1 && len(all) == 1:
-		return fit[0].Name, "the only node that is ready", refused
+		return fit[0].Name, "the only host that is ready", refused
 	case len(fit) == 1:
-		return fit[0].Name, "the only node that fits", refused
+		return fit[0].Name, "the only host that fits", refused
 	}
 	best := slices.MinFunc(fit, func(a, b *Facts) int { d, _ := rank(n, a, b); return d })
 	var equals, rest []*Facts
@@ -207,7 +207,7 @@ func Choose(n Needs, all []Facts) (node, reason string, refused map[string]strin
 		two := draw(n, equals)
 		why := "as loaded as %s"
 		if a, b := two[0].Pairs, two[1].Pairs; max(a, b)-min(a, b) > max(a, b)/near {
-			why = "fewer pairs than %s"
+			why = "fewer VMs than %s"
 			if b < a {
 				two[0], two[1] = two[1], two[0]
 			}
@@ -290,7 +290,7 @@ func rank(n Needs, a, b *Facts) (int, string) {
 		return 0
 	}
 	if d := unreached(a) - unreached(b); d != 0 {
-		return d, "clients reach the guest there, unlike on %s"
+		return d, "clients reach the VM there, unlike on %s"
 	}
 	if d := newer(n.QEMU, a.QEMU) - newer(n.QEMU, b.QEMU); d != 0 {
 		return d, "the primary's version of QEMU, unlike %s"
@@ -298,7 +298,7 @@ func rank(n Needs, a, b *Facts) (int, string) {
 	if d := sameDomain(a) - sameDomain(b); d != 0 {
 		return d, "in another failure domain than the primary, unlike %s"
 	}
-	return listed(a) - listed(b), "earlier in the pair's list than %s"
+	return listed(a) - listed(b), "earlier in the VM's list than %s"
 }
 
 // compare is rank, and between equals by their load.
@@ -307,7 +307,7 @@ func compare(n Needs, a, b *Facts) (int, string) {
 		return d, why
 	}
 	if d := a.Pairs - b.Pairs; d != 0 {
-		return d, "fewer pairs than %s"
+		return d, "fewer VMs than %s"
 	}
 	if a.MemFree != b.MemFree {
 		if a.MemFree > b.MemFree {

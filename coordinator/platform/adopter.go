@@ -23,4 +23,4 @@ type Adopter interface {
 	ClaimVM(ctx context.Context, dir string, f qmp.Foreign) (VM, error)
 }
 
-var ErrNotHere = errors.New("this platform has no VMs of others")
+var ErrNotHere = errors.New("this platform cannot adopt VMs")

@@ -40,8 +40,8 @@ type Turn struct {
 type Turns func(within time.Duration, job func(Turn)) error
 
 var (
-	ErrVMGone = errors.New("the guest's VM on this node has ended")
-	ErrVMBusy = errors.New("the VM is busy with something else, such as a copy to the other node; see colod status, and try again")
+	ErrVMGone = errors.New("the VM's QEMU on this host has ended")
+	ErrVMBusy = errors.New("the VM is busy with something else, such as a copy to the other host; see colod status, and try again")
 )
 
 const (

@@ -17,14 +17,14 @@ const observeTimeout = 10 * time.Second
 // guest that has several. Once it has begun it asks begin where to write to. An error says why it has not begun.
 func (r *Reports) Record(ctx context.Context, mac string, length time.Duration, begin func() (w io.Writer, flush func() error)) error {
 	if err := r.Payload.Recording(); err != nil {
-		return fmt.Errorf("record pair %s: %w", r.Pair.Name, err)
+		return fmt.Errorf("record VM %s: %w", r.Pair.Name, err)
 	}
 	l, err := r.Cards.ByMAC(mac)
 	if err != nil {
 		return err
 	}
 	if !r.recording.CompareAndSwap(false, true) {
-		return fmt.Errorf("pair %s is being recorded already", r.Pair.Name)
+		return fmt.Errorf("VM %s is being recorded already", r.Pair.Name)
 	}
 	defer r.recording.Store(false)
 	octx, cancel := context.WithTimeout(ctx, observeTimeout)
@@ -35,7 +35,7 @@ func (r *Reports) Record(ctx context.Context, mac string, length time.Duration, 
 		return rec
 	})
 	if err != nil {
-		return fmt.Errorf("record pair %s: %w; only the primary's node of a protected pair can record", r.Pair.Name, err)
+		return fmt.Errorf("record VM %s: %w; only the primary's host of a protected VM can record", r.Pair.Name, err)
 	}
 	w, flush := begin()
 	end, stop := context.WithTimeout(ctx, length)

@@ -22,7 +22,7 @@ func (s *Server) adopt(w http.ResponseWriter, r *http.Request) {
 			case a.Adopted:
 				e.Args["pid"] = a.PID
 			default:
-				e.Outcome, e.Error = "failed", "the VM does not fit"
+				e.Outcome, e.Error = "failed", "the VM does not match its configuration"
 			}
 			return err
 		})

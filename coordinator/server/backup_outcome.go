@@ -35,7 +35,7 @@ func (s *Server) backupOutcome(w http.ResponseWriter, r *http.Request) {
 			if o.Error == "" && s.node.Connected(peer.Node) {
 				wg.Go(func() {
 					if err := s.shareOutcome(ctx, peer.Node, d.Name(), o); err != nil {
-						s.log.Info().Err(err).Str("pair", d.Name()).Str("peer", peer.Node).Msg("the other node does not know of the backup")
+						s.log.Info().Err(err).Str("pair", d.Name()).Str("peer", peer.Node).Msg("the other host does not know about the backup")
 					}
 				})
 			}
@@ -72,7 +72,7 @@ func (s *Server) shareOutcome(ctx context.Context, node, pair string, o api.Back
 func (s *Server) noteOtherBackup(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 	from, _ := r.Context().Value(fromNode{}).(string)
 	if !d.HasPart(from) {
-		refuse(w, http.StatusForbidden, fmt.Sprintf("node %s has no part in pair %s", from, d.Name()))
+		refuse(w, http.StatusForbidden, fmt.Sprintf("host %s is not a host of VM %s", from, d.Name()))
 		return
 	}
 	var o api.BackupOutcome

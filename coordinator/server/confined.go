@@ -33,7 +33,7 @@ func (l *outsiders) Accept() (net.Conn, error) {
 		c.Close()
 		if now := time.Now(); now.Sub(l.told) > time.Minute {
 			l.told = now
-			l.log.Error().Int32("pid", pid).Msg("a guest's QEMU has tried to use colod's API and was refused: the guest may have broken out; shut it down and examine it")
+			l.log.Error().Int32("pid", pid).Msg("a VM's QEMU has tried to use colod's API and was refused: the VM may have broken out; shut it down and examine it")
 		}
 	}
 }

@@ -109,7 +109,7 @@ func (s *Server) consoleLog(w http.ResponseWriter, r *http.Request, d *driver.Dr
 		log, err = console.Log(d.Console.Dir)
 	}
 	if err != nil {
-		refuse(w, http.StatusNotFound, fmt.Sprintf("node %s has no console log of pair %s: %v", s.cfg.Node, d.Name(), err))
+		refuse(w, http.StatusNotFound, fmt.Sprintf("host %s has no console log of VM %s: %v", s.cfg.Node, d.Name(), err))
 		return
 	}
 	defer log.Close()

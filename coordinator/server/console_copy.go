@@ -50,7 +50,7 @@ func (s *Server) copyLogs() {
 func (s *Server) copyLog(d *driver.Driver) error {
 	from := d.LastRecord().Speaker
 	if peer := s.node.Peer(from); peer == nil || !slices.Contains(peer.Answers, "console") {
-		return fmt.Errorf("node %q does not offer it", from)
+		return fmt.Errorf("host %q does not offer it", from)
 	}
 	ctx, cancel := context.WithCancel(s.ctx)
 	defer cancel()
@@ -70,7 +70,7 @@ func (s *Server) copyLog(d *driver.Driver) error {
 	defer resp.Body.Close()
 	size, err := strconv.ParseInt(resp.Header.Get(api.HeaderConsoleRecent), 10, 64)
 	if resp.StatusCode != http.StatusOK || err != nil {
-		return fmt.Errorf("node %s answers %s", from, resp.Status)
+		return fmt.Errorf("host %s answers %s", from, resp.Status)
 	}
 	return console.Copy(d.Console.Dir, resp.Body, size)
 }

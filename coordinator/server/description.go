@@ -35,7 +35,7 @@ func (s *Server) describe(w http.ResponseWriter, r *http.Request, d *driver.Driv
 func (s *Server) Described(ctx context.Context, node, pair string) (spec registry.Spec, err error) {
 	peer := s.node.Peer(node)
 	if peer == nil {
-		return spec, fmt.Errorf("node %s is not connected", node)
+		return spec, fmt.Errorf("host %s is not connected", node)
 	}
 	if !slices.Contains(peer.Answers, description) {
 		return s.node.Registry().Spec(ctx, pair)
@@ -46,7 +46,7 @@ func (s *Server) Described(ctx context.Context, node, pair string) (spec registr
 	}
 	resp, err := s.toNode(node).RoundTrip(r)
 	if err != nil {
-		return spec, fmt.Errorf("ask node %s for the description of pair %s: %w", node, pair, err)
+		return spec, fmt.Errorf("ask host %s for the description of VM %s: %w", node, pair, err)
 	}
 	defer resp.Body.Close()
 	b, err := io.ReadAll(io.LimitReader(resp.Body, maxDescription))
@@ -54,7 +54,7 @@ func (s *Server) Described(ctx context.Context, node, pair string) (spec registr
 		err = json.Unmarshal(b, &spec)
 	}
 	if err != nil || resp.StatusCode != http.StatusOK || spec.Pair != pair {
-		return registry.Spec{}, fmt.Errorf("node %s has no description of pair %s: %s, %v", node, pair, resp.Status, err)
+		return registry.Spec{}, fmt.Errorf("host %s has no description of VM %s: %s, %v", node, pair, resp.Status, err)
 	}
 	return spec, nil
 }

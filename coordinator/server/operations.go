@@ -49,7 +49,7 @@ func wish(q *api.OpRequest, op pair.Op, cfg *config.Pair, who api.AuditWho) (pai
 	}
 	switch {
 	case op == pair.OpMigrate && !config.ValidNodeName(q.Target):
-		return a, fmt.Errorf("target %q is not the name of a node", q.Target)
+		return a, fmt.Errorf("target %q is not the name of a host", q.Target)
 	case len(q.Why) > maxWhy:
 		return a, fmt.Errorf("why has %d bytes, at most %d allowed", len(q.Why), maxWhy)
 	}
@@ -168,7 +168,7 @@ func (s *Server) maintenance(w http.ResponseWriter, r *http.Request) {
 	for i, d := range all {
 		wg.Go(func() {
 			if err := s.carry(r.Context(), d, asks[i], &req, who); err != nil {
-				failed[i] = fmt.Sprintf("pair %s: %v", d.Name(), err)
+				failed[i] = fmt.Sprintf("VM %s: %v", d.Name(), err)
 			}
 		})
 	}
@@ -189,15 +189,15 @@ func (s *Server) forgetNode(w http.ResponseWriter, r *http.Request) {
 	reg := s.node.Registry()
 	switch {
 	case reg == nil:
-		refuse(w, http.StatusConflict, "the arbiter of this node has no registry; only etcd has one")
+		refuse(w, http.StatusConflict, "the witness of this host has no registry; only etcd has one")
 		return
 	case name == s.cfg.Node || s.node.Connected(name):
-		refuse(w, http.StatusConflict, fmt.Sprintf("node %q runs; stop colod there first, or it is registered again", name))
+		refuse(w, http.StatusConflict, fmt.Sprintf("host %q runs; stop colod there first, or it is registered again", name))
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), s.cfg.Arbiter.Limit())
 	defer cancel()
-	e := api.AuditEntry{What: "forget node", Who: caller(r), Args: map[string]any{"node": name}}
+	e := api.AuditEntry{What: "forget host", Who: caller(r), Args: map[string]any{"node": name}}
 	if err := s.audited(e, func(*api.AuditEntry) error { return reg.ForgetNode(ctx, name) }); err != nil {
 		refuse(w, http.StatusBadGateway, err.Error())
 		return

@@ -102,7 +102,7 @@ func (s *Server) listAgentIPs(d *driver.Driver) map[string][]netip.Addr {
 		defer cancel()
 		ips, err := agent.ListAddresses(ctx)
 		if err != nil {
-			s.log.Debug().Err(err).Str("pair", d.Name()).Msg("the guest's agent reports no addresses")
+			s.log.Debug().Err(err).Str("pair", d.Name()).Msg("the guest agent reports no addresses")
 		}
 		return ips
 	})

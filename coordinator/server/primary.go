@@ -51,15 +51,15 @@ func (s *Server) atPrimary(what string, here func(http.ResponseWriter, *http.Req
 		from, passed := r.Context().Value(fromNode{}).(string)
 		switch {
 		case passed && !d.HasPart(from):
-			refuse(w, http.StatusForbidden, fmt.Sprintf("node %s has no part in pair %s", from, d.Name()))
+			refuse(w, http.StatusForbidden, fmt.Sprintf("host %s is not a host of VM %s", from, d.Name()))
 		case !rec.Exists():
-			refuse(w, http.StatusServiceUnavailable, fmt.Sprintf("pair %s has no primary yet", d.Name()))
+			refuse(w, http.StatusServiceUnavailable, fmt.Sprintf("VM %s has no primary yet", d.Name()))
 		case rec.Ended && r.Header.Get("Upgrade") != "" && what != "backup":
-			refuse(w, http.StatusGone, fmt.Sprintf("guest %s is shut down; colod start %s starts it", d.Name(), d.Name()))
+			refuse(w, http.StatusGone, fmt.Sprintf("VM %s is shut down; colod start %s starts it", d.Name(), d.Name()))
 		case rec.Speaker == s.cfg.Node:
 			here(w, r, d)
 		case passed:
-			refuse(w, http.StatusServiceUnavailable, fmt.Sprintf("the primary of %s is no longer on node %s, but on %s", d.Name(), s.cfg.Node, rec.Speaker))
+			refuse(w, http.StatusServiceUnavailable, fmt.Sprintf("the primary of %s is no longer on host %s, but on %s", d.Name(), s.cfg.Node, rec.Speaker))
 		default:
 			s.passOn(w, r, d, rec.Speaker, what)
 		}
@@ -94,11 +94,11 @@ const lookEvery = 100 * time.Millisecond
 func (s *Server) passOn(w http.ResponseWriter, r *http.Request, d *driver.Driver, to, what string) {
 	peer := s.node.Peer(to)
 	if peer == nil {
-		refuse(w, http.StatusServiceUnavailable, fmt.Sprintf("the primary of %s runs on node %s, which cannot be reached from node %s", d.Name(), to, s.cfg.Node))
+		refuse(w, http.StatusServiceUnavailable, fmt.Sprintf("the primary of %s runs on host %s, which cannot be reached from host %s", d.Name(), to, s.cfg.Node))
 		return
 	}
 	if !slices.Contains(peer.Answers, what) {
-		refuse(w, http.StatusNotImplemented, fmt.Sprintf("the primary of %s runs on node %s, whose colod %s has no %s: upgrade colod there", d.Name(), to, peer.Colod, what))
+		refuse(w, http.StatusNotImplemented, fmt.Sprintf("the primary of %s runs on host %s, whose colod %s has no %s: upgrade colod there", d.Name(), to, peer.Colod, what))
 		return
 	}
 	ctx, cancel := context.WithCancel(r.Context())
@@ -126,7 +126,7 @@ func (s *Server) passOn(w http.ResponseWriter, r *http.Request, d *driver.Driver
 			return nil
 		},
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
-			refuse(w, http.StatusServiceUnavailable, fmt.Sprintf("the primary of %s runs on node %s, which does not answer: %v", d.Name(), to, err))
+			refuse(w, http.StatusServiceUnavailable, fmt.Sprintf("the primary of %s runs on host %s, which does not answer: %v", d.Name(), to, err))
 		},
 		ErrorLog: stdlog.New(debugLog{s.log}, "", 0),
 	}
@@ -153,7 +153,7 @@ func (b bounded) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 type debugLog struct{ log zerolog.Logger }
 
 func (l debugLog) Write(b []byte) (int, error) {
-	l.log.Debug().Msgf("API between nodes: %q", b)
+	l.log.Debug().Msgf("API between hosts: %q", b)
 	return len(b), nil
 }
 
@@ -181,7 +181,7 @@ func (s *Server) newNodes() *nodes {
 	mux.HandleFunc("GET /v1/pairs/{name}/description", s.ofPair(s.describe))
 	mux.HandleFunc(cdcopy.Route, s.ofPair(s.serveCD))
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		refuse(w, http.StatusNotFound, fmt.Sprintf("%s %s is not passed on between nodes", r.Method, r.URL.Path))
+		refuse(w, http.StatusNotFound, fmt.Sprintf("%s %s is not forwarded between hosts", r.Method, r.URL.Path))
 	})
 	n := &nodes{conns: make(chan net.Conn), ended: make(chan struct{})}
 	n.http = &http.Server{
@@ -190,7 +190,7 @@ func (s *Server) newNodes() *nodes {
 			return context.WithValue(ctx, fromNode{}, c.(nodeConn).node)
 		},
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			who := api.AuditWho{Name: fmt.Sprintf("%s through node %s", r.Header.Get(headerCaller), r.Context().Value(fromNode{}))}
+			who := api.AuditWho{Name: fmt.Sprintf("%s through host %s", r.Header.Get(headerCaller), r.Context().Value(fromNode{}))}
 			mux.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, who)))
 		}),
 	}
@@ -200,7 +200,7 @@ func (s *Server) newNodes() *nodes {
 // serveCD gives a CD image of a guest to another of its nodes.
 func (s *Server) serveCD(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 	if from, _ := r.Context().Value(fromNode{}).(string); !d.HasPart(from) {
-		refuse(w, http.StatusForbidden, fmt.Sprintf("node %s has no part in pair %s", from, d.Name()))
+		refuse(w, http.StatusForbidden, fmt.Sprintf("host %s is not a host of VM %s", from, d.Name()))
 		return
 	}
 	cdcopy.Serve(w, r, d.Config())

@@ -114,7 +114,7 @@ func (r *remote) check(context.Context) error {
 		err = r.web.Err()
 	}
 	if err != nil {
-		return supervise.Certain(fmt.Errorf("the API over TLS does not work as configured, and guests are not affected: %w", err))
+		return supervise.Certain(fmt.Errorf("the API over TLS does not work as configured, and VMs are not affected: %w", err))
 	}
 	return nil
 }

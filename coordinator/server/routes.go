@@ -105,7 +105,7 @@ func (s *Server) noPair(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusConflict, st.Reason)
 		return
 	}
-	refuse(w, http.StatusNotFound, fmt.Sprintf("node %s has no pair %q; it has %s", s.cfg.Node, r.PathValue("name"), termsafe.List(s.node.PairNames())))
+	refuse(w, http.StatusNotFound, fmt.Sprintf("host %s has no VM %q; it has %s", s.cfg.Node, r.PathValue("name"), termsafe.List(s.node.PairNames())))
 }
 
 // body reads a request's JSON strictly; none at all is as good as {}.

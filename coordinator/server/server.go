@@ -164,7 +164,7 @@ func (s *Server) Serve() {
 	s.wg.Go(s.copyLogs)
 	s.wg.Go(func() {
 		if err := s.nodes.serve(); err != nil {
-			s.log.Error().Err(err).Msg("the API between nodes ended")
+			s.log.Error().Err(err).Msg("the API between hosts ended")
 		}
 	})
 	if s.remote != nil {

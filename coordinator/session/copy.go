@@ -44,7 +44,7 @@ func (m *Memory) Copy(ctx context.Context, vm *platform.Running, sock string, lo
 			}
 			if c := vm.FirstCopy(); c != nil {
 				log.Info().Int64("total", c.Total).Int64("left", c.Left).Int64("per_second", c.Rate).Int64("changes_per_second", c.Changes).
-					Int("slowed_percent", c.Throttled).Msg("the guest's memory is being copied")
+					Int("slowed_percent", c.Throttled).Msg("the VM's memory is being copied")
 			}
 		}
 	})

@@ -23,7 +23,7 @@ type Greeting struct {
 
 func (g *Greeting) write(w io.Writer) error {
 	if len(g.Pair) == 0 || len(g.Pair) > 64 || len(g.session) == 0 || len(g.session) > 64 {
-		return errors.New("name of pair or session is too long")
+		return errors.New("name of VM or session is too long")
 	}
 	b := make([]byte, 0, maxGreeting)
 	b = append(b, byte(len(g.Pair)), byte(len(g.session)))
@@ -84,7 +84,7 @@ func readAnswer(r io.Reader) error {
 	if _, err := io.ReadFull(r, text); err != nil {
 		return fmt.Errorf("read answer: %w", err)
 	}
-	return fmt.Errorf("the other node refused: %s", text)
+	return fmt.Errorf("the other host refused: %s", text)
 }
 
 // greet says on a fresh connection what it is for and waits to be

@@ -174,7 +174,7 @@ func TestStateAnswer(t *testing.T) {
 			}
 		}()
 		err := greet(c, &Greeting{Pair: "g", session: "s"}, 10*time.Second)
-		if (err != nil) != (refusal != "") || err != nil && !strings.Contains(err.Error(), "the other node refused: context deadline") {
+		if (err != nil) != (refusal != "") || err != nil && !strings.Contains(err.Error(), "the other host refused: context deadline") {
 			t.Errorf("%q: %v", refusal, err)
 		}
 		c.Close()

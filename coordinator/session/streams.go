@@ -209,19 +209,19 @@ func (o *Streams) check(s *Session, class peer.Class, in *Stream) error {
 		return errors.New("no session is expected")
 	}
 	g, want := in.Greeting, s.token(class)
-	what := "state of pair " + o.Pair.Name + " is"
+	what := "state of VM " + o.Pair.Name + " is"
 	if class == peer.ClassDisk {
-		what = "disks of pair " + o.Pair.Name + " are"
+		what = "disks of VM " + o.Pair.Name + " are"
 	}
 	switch {
 	case g.Pair != o.Pair.Name || g.session != s.Name:
-		return fmt.Errorf("session %q of pair %q is not expected here", g.session, g.Pair)
+		return fmt.Errorf("session %q of VM %q is not expected here", g.session, g.Pair)
 	case subtle.ConstantTimeCompare(want[:], g.token[:]) != 1:
 		return errors.New("the token is wrong")
 	case !in.Plain && in.From != s.With:
-		return fmt.Errorf("node %q is not the other node of this session of pair %s, which is %q", in.From, o.Pair.Name, s.With)
+		return fmt.Errorf("host %q is not the other host of this session of VM %s, which is %q", in.From, o.Pair.Name, s.With)
 	case in.Plain != (o.Pair.State.Encryption == "plain"):
-		return fmt.Errorf("the %s to be sent with encryption %q, and came differently; set state.encryption alike on both nodes", what, o.Pair.State.Encryption)
+		return fmt.Errorf("the %s to be sent with encryption %q, and arrived with a different one; set state.encryption to the same value on both hosts", what, o.Pair.State.Encryption)
 	}
 	return nil
 }

@@ -60,7 +60,7 @@ func (k *Disks) watchContention(ctx context.Context, vm *platform.Running) func(
 	}
 	err := k.stepper(vm)(ctx, func(ctx context.Context, q disk.QMP) error { return q.Run(ctx, "query-cpus-fast", nil, &cpus) })
 	if err != nil {
-		k.Log.Debug().Err(err).Msg("the comparison of the disks cannot give way to the guest")
+		k.Log.Debug().Err(err).Msg("the comparison of the disks cannot be given a lower priority than the VM")
 		return nil
 	}
 	var threads []string

@@ -30,7 +30,7 @@ func (k *Disks) Offer(ctx context.Context, t platform.Turn, s *Session) error {
 	s.Carry(disk.NewSecondaryStream(func(err error) {
 		// What is posted here comes before whatever the speaker may do about it, its death included.
 		s.faulted.Store(true)
-		err = fmt.Errorf("disks of node %s: %w", k.Node, err)
+		err = fmt.Errorf("disks of host %s: %w", k.Node, err)
 		k.last.Store(&vmFault{api.DiskFault{Disk: -1, Write: true, Text: sentence(err), At: time.Now()}, t.VM.ID})
 		k.Post(pair.VMHung{VM: t.VM.ID, Reason: sentence(err)})
 	}))
@@ -162,7 +162,7 @@ func (k *Disks) noteProgress() func(disk.Progress) {
 			told = now
 			what := "disks are being copied"
 			if p.Compared {
-				what = "disks are being compared with the other node's"
+				what = "disks are being compared with the other host's"
 			}
 			k.Log.Info().Int("disk", p.Disk).Int64("done", p.Done).Int64("total", p.Total).Bool("changes_only", p.Changed).Msg(what)
 		}
@@ -220,7 +220,7 @@ func (k *Disks) BeforeFree(ctx context.Context, t platform.Turn, s *Session) err
 	k.recordTakeover(ctx, q, s)
 	if err = k.layout.Promote(ctx, q); errors.Is(err, disk.ErrUnsynced) {
 		// The guest goes on; its disks are safe when the overlays are committed, in some seconds.
-		k.Log.Error().Err(err).Msg("a crash of this host would now lose what the guest writes")
+		k.Log.Error().Err(err).Msg("a crash of this host would now lose what the VM writes")
 		return nil
 	}
 	return err
@@ -245,7 +245,7 @@ func (k *Disks) AfterFree(t platform.Turn) {
 			k.tryAgain(m, t.VM)
 		})
 	}
-	k.Log.Debug().Dur("took_ms", time.Since(began)).Msg("the replication to the other node's images has ended")
+	k.Log.Debug().Dur("took_ms", time.Since(began)).Msg("the replication to the other host's images has ended")
 	k.Go(func() {
 		if err := k.layout.AwaitCommit(k.Ctx, q); err != nil {
 			return // ended meanwhile: the next launch looks at what is left
@@ -277,7 +277,7 @@ func (k *Disks) leave(t platform.Turn) error {
 // endOrphanedLog lets a guest write again whose activity log has ended with an earlier colod.
 func (k *Disks) endOrphanedLog(t platform.Turn) {
 	if err := k.leave(t); err != nil {
-		k.Log.Warn().Err(err).Msg("the guest may be paused at its next write")
+		k.Log.Warn().Err(err).Msg("the VM may be paused at its next write")
 	}
 }
 
@@ -288,7 +288,7 @@ func (k *Disks) Close(t platform.Turn) {
 		return
 	}
 	if err := k.leave(t); err != nil {
-		k.Log.Warn().Err(err).Msg("the guest may be paused at its next write until colod runs again")
+		k.Log.Warn().Err(err).Msg("the VM may be paused at its next write until colod runs again")
 	}
 	k.activity.Swap(nil).Close()
 }

@@ -179,13 +179,13 @@ func TestLostConnectionIsNoDiskFault(t *testing.T) {
 		s.Carry(stream)
 		s.replicas.Store(true)
 		p.session = s
-		want := "disk 0: write of the image of the other node failed: Input/output error"
+		want := "disk 0: write of the image of the other host failed: Input/output error"
 		if broken {
 			if _, err := net.Dial("unix", sock); err != nil {
 				t.Fatal(err)
 			}
 			<-stream.Done()
-			want = "the disks are no longer replicated: connect to the other node: reset by peer"
+			want = "the disks are no longer replicated: connect to the other host: reset by peer"
 		}
 		k.fault(p.machine, &platform.Running{ID: 7}, disk.Fault{Where: disk.Remote, Write: true, Text: "Input/output error"})
 		if got := p.posted; len(got) != 1 || got[0] != (pair.COLOExit{VM: 7, Reason: want}) {
@@ -244,7 +244,7 @@ func TestGoesOnWithoutAWrite(t *testing.T) {
 	defer end()
 	p.session, p.vm = s, &platform.Running{ID: p.protect(t)}
 	k.fault(p.machine, p.vm, disk.Fault{Where: disk.Local, Write: true, Text: "Input/output error"})
-	const why = "the image of node a lacks a write: disk 0: write of the image here failed: Input/output error"
+	const why = "a write is missing from the image on host a: disk 0: write of the image here failed: Input/output error"
 	if got := p.posted; len(got) != 1 || got[0] != (pair.VMHung{VM: p.vm.ID, Reason: why}) {
 		t.Fatalf("posted %+v", got)
 	}
@@ -252,7 +252,7 @@ func TestGoesOnWithoutAWrite(t *testing.T) {
 	if former, _ := k.Keeps("b"); !former {
 		t.Error("the images of the other node would be overwritten")
 	}
-	if st := k.Status(); st == nil || !strings.Contains(st.Damaged, "the disks of node a are damaged: they lack a write") {
+	if st := k.Status(); st == nil || !strings.Contains(st.Damaged, "the disks of host a are damaged: they lack a write") {
 		t.Errorf("status %+v", st)
 	}
 }

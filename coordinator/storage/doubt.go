@@ -62,7 +62,7 @@ func (k *Disks) findSpoil(note imageFiles, i int, now imageFile) string {
 		}
 	}
 	if was := note.Files[i].Length; now.Length < was {
-		return fmt.Sprintf("%s has %d bytes, and had %d when the guest used it", d.Path, now.Length, was)
+		return fmt.Sprintf("%s has %d bytes, and had %d when the VM used it", d.Path, now.Length, was)
 	}
 	return ""
 }
@@ -114,8 +114,8 @@ func (k *Disks) noteUnchecked() error {
 		return err
 	}
 	k.forgetOrigin() // so that an operator's repair ends the doubt
-	k.Say("the guest's disks may have changed while it was off, so the other node keeps its own as PATH.undamaged; " +
-		"if it has no room for that and the guest's data are good, run colod disk repair " + k.Pair.Name)
+	k.Say("the VM's disks may have changed while it was off, so the other host keeps its own as PATH.undamaged; " +
+		"if it has no room for that and the VM's data is intact, run colod disk repair " + k.Pair.Name)
 	return nil
 }
 
@@ -151,7 +151,7 @@ func (k *Disks) checkOrigin(node string, other *disk.Trail) error {
 	if other.Session == own.Session && other.Round <= newest {
 		return nil
 	}
-	return errors.Join(fmt.Errorf("node %s may have newer disks than those that the guest was started from", node), k.noteUnchecked())
+	return errors.Join(fmt.Errorf("host %s may have newer disks than those that the VM was started from", node), k.noteUnchecked())
 }
 
 // finishTimeout is for a commit of large overlays to a slow disk.

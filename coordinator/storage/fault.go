@@ -54,7 +54,7 @@ func (k *Disks) Resumed() {
 			now := *was
 			now.Stopped = ""
 			k.last.Store(&now)
-			k.Say("the guest runs again; it was paused because of this: " + was.Text)
+			k.Say("the VM runs again; it was paused because of this: " + was.Text)
 		})
 	})
 }
@@ -124,7 +124,7 @@ func (k *Disks) again(t platform.Turn) {
 		return
 	}
 	if err := t.VM.Cont(ctx); err != nil {
-		k.Log.Warn().Err(err).Msg("the guest is paused at a disk error and cannot be resumed")
+		k.Log.Warn().Err(err).Msg("the VM is paused at a disk error and cannot be resumed")
 	}
 }
 
@@ -148,12 +148,12 @@ type lacking struct {
 
 // lacks is why the guest should go on elsewhere.
 func (k *Disks) lacks() string {
-	return "the image of node " + k.Node + " lacks a write: " + k.lacking.fault
+	return "a write is missing from the image on host " + k.Node + ": " + k.lacking.fault
 }
 
 // goesOnWithout notes that the guest runs on here all the same, as the other node could not take over: its images are not to be overwritten.
 func (k *Disks) goesOnWithout() {
-	k.Say(k.lacks() + "; no other node could take over, so the guest continues here: check its file systems")
+	k.Say(k.lacks() + "; no other host could take over, so the VM continues here: check its file systems")
 	how := "they lack a write: " + k.lacking.fault
 	k.learn(func(f *findings) { f.damaged(k.Node, how) })
 	k.lacking = lacking{}
@@ -183,7 +183,7 @@ func (k *Disks) fault(m *pair.Machine, vm *platform.Running, f disk.Fault) {
 	secondary := m.Role() == pair.Secondary
 	stopped := ""
 	if f.Where == disk.Guest && !secondary {
-		stopped = "the guest is paused in this request, which is repeated every 5 s until the cause is repaired; nothing is lost"
+		stopped = "the VM is paused in this request, which is repeated every 5 s until the cause is repaired; nothing is lost"
 	}
 	was := k.last.Load()
 	isNew := k.note(vm, f, stopped)
@@ -196,7 +196,7 @@ func (k *Disks) fault(m *pair.Machine, vm *platform.Running, f disk.Fault) {
 		k.Post(pair.COLOExit{VM: vm.ID, Reason: f.String()})
 	case secondary && f.Where == disk.Guest:
 		// It is of no use; the speaker's is well.
-		k.Post(pair.VMHung{VM: vm.ID, Reason: "the guest of node " + k.Node + " is paused: " + f.String()})
+		k.Post(pair.VMHung{VM: vm.ID, Reason: "the VM on host " + k.Node + " is paused: " + f.String()})
 	case inStep && f.Where == disk.Local && f.Write:
 		// The other node has what this image lacks, and the guest here would read the old from it.
 		k.lacking = lacking{vm.ID, f.String()}
@@ -212,7 +212,7 @@ func (k *Disks) fault(m *pair.Machine, vm *platform.Running, f disk.Fault) {
 		}
 	case f.Where == disk.Local && !f.Write && s.Replicates():
 		if isNew {
-			k.Say(f.String() + "; read from the other node's image instead: replace the disk here after a switchover")
+			k.Say(f.String() + "; read from the other host's image instead: replace the disk here after a switchover")
 		}
 	}
 }

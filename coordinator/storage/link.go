@@ -123,7 +123,7 @@ func (t *talker) hear(limit time.Duration) (w word, err error) {
 		return w, err
 	}
 	if w.Error != "" {
-		return w, fmt.Errorf("the other node cannot: %s", w.Error)
+		return w, fmt.Errorf("the other host cannot do it: %s", w.Error)
 	}
 	return w, nil
 }
@@ -149,7 +149,7 @@ func (t *talker) listen() error {
 		return err
 	}
 	if w.Offer == nil {
-		return errors.New("the other node did not describe its images")
+		return errors.New("the other host did not describe its images")
 	}
 	t.offer, t.rounds, t.trail = *w.Offer, w.Rounds, w.Trail
 	return nil
@@ -168,7 +168,7 @@ func (t *talker) begin(knows func(base string) (bool, error)) (since string, err
 	}
 	w, err := t.hear(noteTimeout)
 	if err == nil && !w.Done {
-		err = errors.New("the other node did not agree")
+		err = errors.New("the other host did not agree")
 	}
 	t.activity = w.Activity
 	return since, err
@@ -181,7 +181,7 @@ func (t *talker) equal() error {
 	}
 	w, err := t.hear(noteTimeout)
 	if err == nil && !w.Done {
-		err = errors.New("the other node did not agree")
+		err = errors.New("the other host did not agree")
 	}
 	if err != nil {
 		return fmt.Errorf("report that the disks are equal: %w", err)
@@ -228,7 +228,7 @@ func (k *Disks) keepFlushed(ctx context.Context, s *Session) (last func() error)
 // flush has QEMU write out the images here. Without the VM they are not whole: it keeps a part of them in its memory until then.
 func (k *Disks) flush(ctx context.Context, s *Session) error {
 	if k.VM() == nil {
-		return errors.New("the VM that received the disks has ended")
+		return errors.New("the QEMU that received the disks has ended")
 	}
 	return k.layout.FlushImages(ctx, k.sock(s))
 }
@@ -255,7 +255,7 @@ func (k *Disks) answer(ctx context.Context, conn net.Conn, s *Session) error {
 		return err
 	}
 	if w.Copy == "" {
-		return fail(errors.New("unexpected message of the primary's node"))
+		return fail(errors.New("unexpected message from the primary's host"))
 	}
 	k.removeTrail()
 	if err := k.layout.BeginCopy(s.Name, s.With); err != nil {
@@ -285,7 +285,7 @@ func (k *Disks) answer(ctx context.Context, conn net.Conn, s *Session) error {
 		return t.say(word{Done: true})
 	}
 	if !w.Equal {
-		return fail(errors.New("unexpected message of the primary's node"))
+		return fail(errors.New("unexpected message from the primary's host"))
 	}
 	if err := flushed(); err != nil {
 		return fail(err)
@@ -296,7 +296,7 @@ func (k *Disks) answer(ctx context.Context, conn net.Conn, s *Session) error {
 			return fail(err)
 		}
 		for _, path := range kept {
-			k.Say("the guest's disks are damaged, or may be; its former disk of this node is kept as " + path + ": delete it when you know that the guest's data are good")
+			k.Say("the VM's disks are damaged, or may be; its former disk on this host is kept as " + path + ": delete it when you know that the VM's data is intact")
 		}
 	}
 	k.limitWrites(s, nil)

@@ -23,7 +23,7 @@ func (r *Requests) alone(ctx context.Context) error {
 	r.Post(pair.Saving{On: true})
 	err := r.AskIf(ctx, pair.Ask{Op: pair.OpAlone, Why: "its memory is being saved for a snapshot"}, func(m *pair.Machine) error {
 		if m.Paused() || m.HeldStill() {
-			return errors.New("the guest is paused: resume it first")
+			return errors.New("the VM is paused: resume it first")
 		}
 		return nil
 	})
@@ -34,7 +34,7 @@ func (r *Requests) alone(ctx context.Context) error {
 }
 
 // errHostEnds ends a snapshot with the guest's memory: the guest has to be copied to another node instead.
-var errHostEnds = errors.New("the snapshot was given up, because this host is being shut down: take it again where the guest runs then")
+var errHostEnds = errors.New("the snapshot was cancelled, because this host is being shut down: take it again on the VM's new host")
 
 // mayGiveUp returns a context that StopSaving ends, until end is called.
 func (r *Requests) mayGiveUp(ctx context.Context) (_ context.Context, end func()) {
@@ -82,7 +82,7 @@ func (r *Requests) openMemory(ctx context.Context, s *disk.Saved) (*memoryFile, 
 
 // save writes the guest's memory, and has the disks taken in the same moment.
 func (f *memoryFile) save(ctx context.Context, vm *platform.Running, take func(context.Context) error, tell func(api.SnapshotProgress)) error {
-	tell(api.SnapshotProgress{What: "saving the memory; the guest runs, and is not protected meanwhile"})
+	tell(api.SnapshotProgress{What: "saving the memory; the VM runs, and is not protected meanwhile"})
 	stop, done := make(chan struct{}), make(chan struct{})
 	defer func() { close(stop); <-done }()
 	go func() {
@@ -107,7 +107,7 @@ func (f *memoryFile) save(ctx context.Context, vm *platform.Running, take func(c
 
 // complete writes the file out to the host's disk.
 func (f *memoryFile) complete(tell func(api.SnapshotProgress)) error {
-	tell(api.SnapshotProgress{What: fmt.Sprintf("the guest was paused for %d ms; writing its memory out to the disk", f.paused.Milliseconds())})
+	tell(api.SnapshotProgress{What: fmt.Sprintf("the VM was paused for %d ms; writing its memory out to the disk", f.paused.Milliseconds())})
 	err := f.Sync()
 	if st, serr := f.Stat(); serr == nil {
 		f.of.Size = st.Size()
@@ -134,5 +134,5 @@ func (k *Disks) GoesOn() (guest json.RawMessage, file string) {
 func (k *Disks) Boots(why error) {
 	text := sentence(why)
 	k.booted.Store(&text)
-	k.Say("the guest boots from the disks of the snapshot, because it cannot go on with its memory: " + text)
+	k.Say("the VM boots from the disks of the snapshot, because it cannot resume from its memory: " + text)
 }

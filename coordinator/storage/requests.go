@@ -62,19 +62,19 @@ func (r *Requests) Start() {
 // Resize gives the disks of a guest that is not protected the sizes that the configuration here has. The guest runs.
 func (r *Requests) Resize(ctx context.Context) ([]api.DiskResized, error) {
 	if !r.Replicates() {
-		return nil, errors.New("the guest has no disks that could be enlarged while it runs")
+		return nil, errors.New("the VM has no disks that could be enlarged while it runs")
 	}
 	state, role, why := r.Where()
 	vm := r.VM()
 	switch {
 	case role != pair.Speaker || vm == nil:
-		return nil, fmt.Errorf("the guest does not run on node %s; it is %s: %s", r.Node, state, why)
+		return nil, fmt.Errorf("the VM does not run on host %s; it is %s: %s", r.Node, state, why)
 	case slices.Equal(r.layout.Sizes(), r.layout.Configured()):
 		return []api.DiskResized{}, nil
 	case state == pair.Syncing:
-		return nil, fmt.Errorf("the guest is being copied to the other node, which enlarges its disks if both nodes have the new size; see colod status: %s", why)
+		return nil, fmt.Errorf("the VM is being copied to the other host, which enlarges its disks if both hosts have the new size; see colod status: %s", why)
 	case state != pair.Solo:
-		return nil, errors.New("the guest is protected, so its disks grow as soon as both nodes have the new size: write it into colod.yaml on the other node too, and run colod reload there")
+		return nil, errors.New("the VM is protected, so its disks grow as soon as both hosts have the new size: write it into colod.yaml on the other host too, and run colod reload there")
 	}
 	all := []api.DiskResized{}
 	err := r.Turns.Step(ctx, vm, func(ctx context.Context, q *qmp.Monitor) error {
@@ -91,14 +91,14 @@ func (r *Requests) Resize(ctx context.Context) ([]api.DiskResized, error) {
 // kept until the copy is whole, if there is room for both.
 func (r *Requests) Repair(ctx context.Context) error {
 	if !r.Replicates() {
-		return errors.New("the guest has no replicated disks")
+		return errors.New("the VM has no replicated disks")
 	}
 	state, role, why := r.Where()
 	switch {
 	case role != pair.Speaker:
-		return fmt.Errorf("the guest does not run on node %s; it is %s: %s", r.Node, state.Word(), why)
+		return fmt.Errorf("the VM does not run on host %s; it is %s: %s", r.Node, state.Word(), why)
 	case r.known().Node == r.Node:
-		return errors.New("the guest runs on the damaged disks, so there are no better ones to copy; the other node keeps its undamaged ones: see colod events there")
+		return errors.New("the VM runs on the damaged disks, so there are no better ones to copy; the other host keeps its undamaged ones: see colod events there")
 	case r.known().Unknown != "":
 		r.learn(func(f *findings) { f.damaged("", "") })
 		r.keepOther.Store(true)
@@ -113,7 +113,7 @@ func (r *Requests) Repair(ctx context.Context) error {
 	}
 	r.repair.Store(true)
 	defer r.repair.Store(false)
-	if err := r.Ask(ctx, pair.Ask{Op: pair.OpAlone, Why: "an operator has the damaged disks of node " + r.known().Node + " copied again"}); err != nil {
+	if err := r.Ask(ctx, pair.Ask{Op: pair.OpAlone, Why: "an operator asked to copy the damaged disks of host " + r.known().Node + " again"}); err != nil {
 		return err
 	}
 	err := r.soon(ctx, pair.OpProtect, r.repair.Load)

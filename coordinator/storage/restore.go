@@ -16,7 +16,7 @@ import (
 // CheckRestore says why the guest cannot be restored from such a backup now.
 func (r *Requests) CheckRestore(req api.RestoreRequest) error {
 	if !r.Replicates() {
-		return errors.New("the guest has no disks of colod's: list them under disks in colod.yaml, or restore it under another name")
+		return errors.New("colod manages no disks of this VM: list them under disks in colod.yaml, or restore it under another name")
 	}
 	if err := errors.Join(r.snapshotsHere(), r.Released()); err != nil {
 		return err
@@ -28,7 +28,7 @@ func (r *Requests) CheckRestore(req api.RestoreRequest) error {
 		return r.Ctx.Err()
 	case yes := <-deleted:
 		if yes {
-			return fmt.Errorf("the guest was deleted: run colod vm delete %s --remove, then restore it", r.Pair.Name)
+			return fmt.Errorf("the VM was deleted: run colod vm delete %s --remove, then restore it", r.Pair.Name)
 		}
 	}
 	return r.layout.FitRestore(restoreDisks(req))

@@ -52,7 +52,7 @@ func (r *Requests) Rollback(ctx context.Context, name string, req api.RollbackRe
 		to.Memory = nil
 	} else if to.Memory != nil {
 		if err := r.Fits(to.Memory.Guest); err != nil {
-			return nil, fmt.Errorf("the guest cannot go on with the memory of snapshot %s: %w; --boot starts it from the disks of the snapshot", name, err)
+			return nil, fmt.Errorf("the VM cannot resume from the memory of snapshot %s: %w; --boot starts it from the disks of the snapshot", name, err)
 		}
 	}
 	return r.replaceDisks(ctx, tell, func(kept disk.Saved) (*disk.Rollback, error) {
@@ -69,7 +69,7 @@ func (r *Requests) replaceDisks(ctx context.Context, tell func(api.SnapshotProgr
 	switch {
 	case canShutDown(state), r.waitsForImages(state):
 	default:
-		return nil, fmt.Errorf("the guest is %s: %s; try again when it runs", state.Word(), why)
+		return nil, fmt.Errorf("the VM is %s: %s; try again when it runs", state.Word(), why)
 	}
 	if err := r.Arbiter(ctx); err != nil {
 		return nil, keepsDisks(err)
@@ -100,12 +100,12 @@ func (r *Requests) replaceDisks(ctx context.Context, tell func(api.SnapshotProgr
 		return nil, err
 	}
 	if state == pair.Protected || state == pair.Checkpointing || state == pair.Syncing {
-		tell(api.SnapshotProgress{What: "the guest runs; its disks are being copied to the other node"})
+		tell(api.SnapshotProgress{What: "the VM runs; its disks are being copied to the other host"})
 		if err := r.soon(ctx, pair.OpProtect, always); err != nil {
-			return nil, fmt.Errorf("the guest runs with the disks of %s, but is not protected yet: %w", back.Origin(), err)
+			return nil, fmt.Errorf("the VM runs with the disks of %s, but is not protected yet: %w", back.Origin(), err)
 		}
 		if err := r.share(ctx, tell); err != nil {
-			r.Log.Warn().Err(err).Msg("the snapshot of the replaced disks is not on the other node yet")
+			r.Log.Warn().Err(err).Msg("the snapshot of the replaced disks is not on the other host yet")
 			r.Go(func() { r.ShareLater(r.protected()) })
 		}
 	}
@@ -125,7 +125,7 @@ func canShutDown(state pair.State) bool {
 	return slices.Contains([]pair.State{pair.Stopped, pair.Promoting, pair.Solo, pair.Syncing, pair.Protected, pair.Checkpointing}, state)
 }
 
-func keepsDisks(err error) error { return fmt.Errorf("the guest keeps its disks: %w", err) }
+func keepsDisks(err error) error { return fmt.Errorf("the VM keeps its disks: %w", err) }
 
 // setBack ends the guest, exchanges its images and starts it. One that was shut down is started as well: else the other node, which has
 // the replaced disks, could start it. killed says why the guest did not shut itself down, if so.
@@ -133,7 +133,7 @@ func (r *Requests) setBack(ctx context.Context, back *disk.Rollback, tell func(a
 	if state, _, _ := r.Where(); r.waitsForImages(state) {
 		return "", r.finishRollback(back, false, tell)
 	}
-	tell(api.SnapshotProgress{What: "shutting the guest down, which may take up to " + r.Pair.VM.Grace.String()})
+	tell(api.SnapshotProgress{What: "shutting the VM down, which may take up to " + r.Pair.VM.Grace.String()})
 	// Much may have changed while the snapshot was copied. Without the arbiter, a guest that was ended cannot be started again.
 	err = r.Arbiter(ctx)
 	asked, ran := false, false
@@ -149,7 +149,7 @@ func (r *Requests) setBack(ctx context.Context, back *disk.Rollback, tell func(a
 		return "", errors.Join(keepsDisks(err), r.layout.EndRollback())
 	}
 	if err != nil { // it may end all the same
-		err = fmt.Errorf("shut the guest down: %w", err)
+		err = fmt.Errorf("shut the VM down: %w", err)
 	} else if ran {
 		killed = wiretext.FindKill(r.Record().Reason)
 	}
@@ -166,7 +166,7 @@ func (r *Requests) announceEnd(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, sayTimeout)
 	defer cancel()
 	if _, err := r.askSaved(ctx, s, savedRequest{Op: "restart"}, nil); err != nil { // one of an earlier release does not know that
-		r.Log.Debug().Err(err).Msg("the other node does not know that the guest is to be started after its end")
+		r.Log.Debug().Err(err).Msg("the other host does not know that the VM is to be started again after its shutdown")
 	}
 }
 
@@ -177,9 +177,9 @@ func (r *Requests) Moved(m *pair.Machine, to pair.State) {
 		return
 	}
 	r.Go(func() {
-		r.Say("the guest was being shut down for a rollback when the host that ran it failed: it is started again, with the disks that were to be replaced")
+		r.Say("the VM was being shut down for a rollback when the host that ran it failed: it is started again, with the disks that were to be replaced")
 		if err := r.startAgain(false, func(api.SnapshotProgress) {}); err != nil {
-			r.Say("the guest is off: " + sentence(err) + "; colod start " + r.Pair.Name + " starts it")
+			r.Say("the VM is off: " + sentence(err) + "; colod start " + r.Pair.Name + " starts it")
 		}
 	})
 }
@@ -189,7 +189,7 @@ func (r *Requests) mayEnd(m *pair.Machine) error {
 	at := m.Record().Speaker
 	switch state := m.State(); {
 	case at != r.Node:
-		return fmt.Errorf("it moved to node %s meanwhile: try again there", at)
+		return fmt.Errorf("it moved to host %s meanwhile: try again there", at)
 	case m.Deleted():
 		return errors.New("it was deleted meanwhile")
 	case canShutDown(state):
@@ -233,7 +233,7 @@ func (r *Requests) finishRollback(back *disk.Rollback, ends bool, tell func(api.
 		return err
 	}
 	if err == nil && back.Stage == disk.RollbackReady {
-		err = errors.New("the guest has not ended, or was started meanwhile, and keeps its disks: see colod status")
+		err = errors.New("the VM has not shut down, or was started meanwhile, and keeps its disks: see colod status")
 	}
 	return errors.Join(err, r.layout.EndRollback())
 }
@@ -241,7 +241,7 @@ func (r *Requests) finishRollback(back *disk.Rollback, ends bool, tell func(api.
 // startAgain starts a guest that was ended for a rollback. It tries again as long as that takes, such as until the arbiter is back, unless
 // somebody has decided otherwise. chosen says that a person has put the images there, so their history does not count.
 func (r *Requests) startAgain(chosen bool, tell func(api.SnapshotProgress)) error {
-	tell(api.SnapshotProgress{What: "starting the guest"})
+	tell(api.SnapshotProgress{What: "starting the VM"})
 	began, told := time.Now(), false
 	for {
 		decided := false
@@ -254,17 +254,17 @@ func (r *Requests) startAgain(chosen bool, tell func(api.SnapshotProgress)) erro
 		if err == nil {
 			return nil
 		}
-		err = fmt.Errorf("start the guest: %w", err)
+		err = fmt.Errorf("start the VM: %w", err)
 		if decided || r.Released() != nil || r.Ctx.Err() != nil {
 			return err
 		}
 		wait := 200 * time.Millisecond
 		if time.Since(began) > readyWait {
 			wait = 5 * time.Second
-			tell(api.SnapshotProgress{What: "the guest is off, and colod tries again: " + sentence(err)})
+			tell(api.SnapshotProgress{What: "the VM is off, and colod tries again: " + sentence(err)})
 			if !told {
 				told = true
-				r.Say("the guest is off after a rollback, and colod keeps trying: " + sentence(err))
+				r.Say("the VM is off after a rollback, and colod keeps trying: " + sentence(err))
 			}
 		}
 		select {
@@ -280,7 +280,7 @@ func (r *Requests) exchange(ctx context.Context, back *disk.Rollback) (err error
 	stopped := r.Turns(0, func(t platform.Turn) {
 		rec := r.Record()
 		if state, _, why := r.Where(); t.VM != nil || rec.Speaker != r.Node || state != pair.Stopped && !r.waitsForImages(state) {
-			err = fmt.Errorf("the guest keeps its disks: somebody has started it meanwhile; it is %s: %s", state.Word(), why)
+			err = fmt.Errorf("the VM keeps its disks: somebody has started it meanwhile; it is %s: %s", state.Word(), why)
 			return
 		}
 		if err = r.Released(); err != nil {
@@ -304,7 +304,7 @@ func (r *Requests) exchange(ctx context.Context, back *disk.Rollback) (err error
 	}
 	if err == nil {
 		timeline.Tell(r.Ctx, timeline.Fact{Kind: timeline.RolledBack, Detail: back.Origin() + " (the replaced disks are snapshot " + back.Kept.Name + ")"},
-			"the guest's disks were set back to "+back.Origin()+"; those that were replaced are snapshot "+back.Kept.Name)
+			"the VM's disks were rolled back to "+back.Origin()+"; the replaced disks are kept as snapshot "+back.Kept.Name)
 	}
 	return err
 }
@@ -316,7 +316,7 @@ func (k *Disks) completeRollback() {
 	k.layout.Sweep()
 	done, err := k.layout.Resume()
 	if err != nil {
-		k.Log.Error().Err(err).Msg("a rollback cannot be completed, and the guest cannot be started on this node")
+		k.Log.Error().Err(err).Msg("a rollback cannot be completed, and the VM cannot be started on this host")
 	} else if done {
 		k.Opened()
 	}
@@ -337,6 +337,6 @@ func (r *Requests) resumeRollback() {
 	}
 	if err != nil {
 		r.Log.Error().Err(err).Msg("a rollback was interrupted")
-		r.Say("a rollback was interrupted: " + sentence(err) + "; if the guest is off, colod start " + r.Pair.Name + " starts it")
+		r.Say("a rollback was interrupted: " + sentence(err) + "; if the VM is off, colod start " + r.Pair.Name + " starts it")
 	}
 }

@@ -68,7 +68,7 @@ func (k *Disks) endTrails(s *Session, cause error) {
 	fallback.NoWriteLog.Report(s.Ctx, cause.Error())
 	k.removeTrail()
 	if err := s.askSecondary(s.Ctx, word{Unlogged: true}); err != nil && s.Ctx.Err() == nil {
-		k.Log.Warn().Err(err).Msg("cannot report to the other node that the log of disk writes has failed")
+		k.Log.Warn().Err(err).Msg("cannot report to the other host that the log of disk writes has failed")
 	}
 }
 
@@ -153,7 +153,7 @@ func sleep(ctx context.Context, d time.Duration) error {
 // sendRound has the secondary's node flush its images and note a round. With 0 it only flushes.
 func (s *Session) sendRound(ctx context.Context, round uint64) error {
 	if err := s.askSecondary(ctx, word{Round: round}); err != nil {
-		return fmt.Errorf("flush the other node's disks: %w", err)
+		return fmt.Errorf("flush the other host's disks: %w", err)
 	}
 	return nil
 }
@@ -172,7 +172,7 @@ func (s *Session) askSecondary(ctx context.Context, request word) error {
 	}
 	w, err := t.hear(2 * noteTimeout)
 	if err == nil && !w.Done {
-		err = errors.New("the other node did not agree")
+		err = errors.New("the other host did not agree")
 	}
 	return err
 }

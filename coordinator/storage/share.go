@@ -51,10 +51,10 @@ func readSaved(r *bufio.Reader, v any) error {
 func (r *Requests) share(ctx context.Context, tell func(api.SnapshotProgress)) error {
 	s := r.protected()
 	if s == nil {
-		return errors.New("the guest is not protected")
+		return errors.New("the VM is not protected")
 	}
 	if !s.saves.Load() {
-		return fmt.Errorf("the colod of node %s keeps no snapshots: upgrade it", s.With)
+		return fmt.Errorf("colod on host %s does not support snapshots: upgrade it", s.With)
 	}
 	mine, err := r.layout.Saved()
 	if err != nil {
@@ -171,7 +171,7 @@ func (k *Disks) talkSaved(conn net.Conn, with string, req savedRequest, tell fun
 		err = k.receiveImages(r, *req.Saved, with)
 	}
 	if err == nil && req.Op == "put" {
-		if err = k.sendImages(conn, req.Saved, savedProgress("copying snapshot "+req.Saved.Name+" to node "+with, req.Saved, tell)); err == nil {
+		if err = k.sendImages(conn, req.Saved, savedProgress("copying snapshot "+req.Saved.Name+" to host "+with, req.Saved, tell)); err == nil {
 			_, err = hearSaved(r)
 		}
 	}
@@ -200,7 +200,7 @@ func (k *Disks) answerSaved(ctx context.Context, conn net.Conn, s *Session) erro
 	answer := func(all []disk.Saved, err error) error {
 		a := savedAnswer{All: all, Former: req.Op == "list" && k.layout.HasFormer()}
 		if err != nil {
-			a.Error = "node " + k.Node + ": " + termsafe.Foreign(sentence(err))
+			a.Error = "host " + k.Node + ": " + termsafe.Foreign(sentence(err))
 		}
 		return errors.Join(err, json.NewEncoder(conn).Encode(a))
 	}
@@ -330,6 +330,6 @@ func (r *Requests) ShareLater(s *Session) {
 			return
 		}
 		wait = min(2*wait, 30*time.Minute)
-		r.Log.Warn().Err(err).Msg("the snapshots of both nodes differ")
+		r.Log.Warn().Err(err).Msg("the snapshots of both hosts differ")
 	}
 }

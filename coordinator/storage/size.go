@@ -49,7 +49,7 @@ func (k *Disks) enlarge(ctx context.Context, vm *platform.Running, q *qmp.Monito
 func (k *Disks) Smaller(sizes []int64) {
 	for i, want := range k.layout.Configured() {
 		if i < len(sizes) && sizes[i] < want {
-			k.Say(fmt.Sprintf("disk %d keeps %s until the configurations of both nodes say %s", i, config.Size(sizes[i]), config.Size(want)))
+			k.Say(fmt.Sprintf("disk %d keeps %s until the configurations of both hosts say %s", i, config.Size(sizes[i]), config.Size(want)))
 		}
 	}
 }
@@ -114,7 +114,7 @@ func (k *Disks) Settle(ctx context.Context, vm platform.VM) bool {
 	defer cancel()
 	err := k.layout.Settle(ctx, vm.Monitor())
 	if err != nil {
-		k.Log.Error().Err(err).Msg("cannot end what was begun with the guest's disks")
+		k.Log.Error().Err(err).Msg("cannot finish an interrupted operation on the VM's disks")
 	}
 	return err == nil
 }

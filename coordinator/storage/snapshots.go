@@ -24,7 +24,7 @@ import (
 // the copy to the other node; see snapshots_share.go.
 
 // errSnapshotBusy: one thing is done with the snapshots of a guest at a time.
-var errSnapshotBusy = errors.New("something else is being done with the snapshots of this guest: wait until it has ended, see colod status")
+var errSnapshotBusy = errors.New("another snapshot operation on this VM is under way: wait until it has ended, see colod status")
 
 // ErrNoSnapshot: there is none of that name.
 var ErrNoSnapshot = disk.ErrNoSaved
@@ -45,10 +45,10 @@ func (r *Requests) beginSaving() error {
 // snapshotsHere says why nothing can be done with the snapshots of the guest on this node.
 func (r *Requests) snapshotsHere() error {
 	if !r.Replicates() {
-		return errors.New("the guest has no disks of colod's: only those that the pair's configuration lists under disks have snapshots")
+		return errors.New("colod manages no disks of this VM: only the disks that its configuration lists under disks have snapshots")
 	}
 	if at := r.Record().Speaker; at != r.Node {
-		return fmt.Errorf("the guest does not run on node %s, but on %s", r.Node, cmp.Or(at, "the primary's node"))
+		return fmt.Errorf("the VM does not run on host %s, but on %s", r.Node, cmp.Or(at, "the primary's host"))
 	}
 	return nil
 }
@@ -59,7 +59,7 @@ func (r *Requests) Snapshots() ([]api.Snapshot, error) {
 		return nil, err
 	}
 	known, err := r.layout.ListSaved(func(err error) {
-		r.Log.Warn().Err(err).Msg("a snapshot is not listed until it is copied from the other node again; its images are kept")
+		r.Log.Warn().Err(err).Msg("a snapshot is not listed until it is copied from the other host again; its images are kept")
 	})
 	all := []api.Snapshot{}
 	for i := range known {
@@ -117,7 +117,7 @@ func (r *Requests) Take(ctx context.Context, req api.SnapshotRequest, tell func(
 		return nil, err
 	}
 	if r.VM() == nil {
-		return nil, errors.New("the guest does not run: start it, or copy its images")
+		return nil, errors.New("the VM does not run: start it, or copy its images")
 	}
 	was := r.protected()
 	err := r.take(ctx, &s, req, tell)
@@ -130,9 +130,9 @@ func (r *Requests) Take(ctx context.Context, req api.SnapshotRequest, tell func(
 	}
 	missing := ""
 	if was != nil && req.Memory {
-		tell(api.SnapshotProgress{What: "waiting until the guest is protected again"})
+		tell(api.SnapshotProgress{What: "waiting until the VM is protected again"})
 		if err := r.soon(ctx, pair.OpProtect, always); err != nil {
-			r.Log.Warn().Err(err).Msg("the guest is not protected yet")
+			r.Log.Warn().Err(err).Msg("the VM is not protected yet")
 		}
 	}
 	if err := r.share(ctx, tell); err != nil {
@@ -140,7 +140,7 @@ func (r *Requests) Take(ctx context.Context, req api.SnapshotRequest, tell func(
 			return nil, errors.Join(ctx.Err(), r.layout.Delete(s))
 		}
 		missing = sentence(err)
-		r.Log.Warn().Err(err).Msg("the snapshot is not on the other node yet")
+		r.Log.Warn().Err(err).Msg("the snapshot is not on the other host yet")
 		r.Go(func() { r.ShareLater(r.protected()) })
 	}
 	timeline.Tell(r.Ctx, timeline.Fact{Kind: timeline.SnapshotTaken, Detail: s.Name}, "snapshot "+s.Name+" of the "+held(&s)+" was taken")
@@ -265,7 +265,7 @@ func (r *Requests) Delete(ctx context.Context, name string) error {
 		return err
 	}
 	if err := r.share(ctx, func(api.SnapshotProgress) {}); err != nil {
-		r.Log.Warn().Err(err).Msg("the other node deletes the snapshot later")
+		r.Log.Warn().Err(err).Msg("the other host deletes the snapshot later")
 		r.Go(func() { r.ShareLater(r.protected()) })
 	}
 	timeline.Tell(r.Ctx, timeline.Fact{Kind: timeline.SnapshotDeleted, Detail: name}, "snapshot "+name+" was deleted")

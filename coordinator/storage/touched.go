@@ -68,7 +68,7 @@ func (k *Disks) BeforeLaunch(_ platform.Turn, incoming, doubtful, chosen bool) e
 	switch {
 	case incoming && err == nil:
 		if err := k.finishTakeover(); err != nil { // the copy repairs the images
-			k.Log.Warn().Err(err).Msg("the former disks of this node are incomplete")
+			k.Log.Warn().Err(err).Msg("the former disks of this host are incomplete")
 		}
 		return k.keepFormer(doubtful)
 	case !incoming && chosen:
@@ -156,7 +156,7 @@ func (k *Disks) Left() {
 
 func (k *Disks) saveFiles(f imageFiles) {
 	if err := statefile.Write(k.imageFilesPath(), imageFilesKind, f); err != nil {
-		k.Log.Warn().Err(err).Msg("cannot note how the images are: the next copy to this node begins with a comparison")
+		k.Log.Warn().Err(err).Msg("cannot record the state of the images: the next copy to this host begins with a comparison")
 	}
 }
 

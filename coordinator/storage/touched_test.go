@@ -115,7 +115,7 @@ func TestWorthOfImages(t *testing.T) {
 			t.Errorf("%+v, want %+v", got, want)
 		}
 	}
-	const other = " is not the file that the guest used here last"
+	const other = " is not the file that the VM used here last"
 	worth(pair.Images{Lost: " does not exist", Useless: true})
 	write("\x00\x00\x00")
 	worth(pair.Images{Lost: " is empty"}) // as qemu-img create makes it; also for the second colod
@@ -190,7 +190,7 @@ func TestWorthOfAnAddedDisk(t *testing.T) {
 	write("data", "written by the guest")
 	colod("system", "data").Opened()
 	expect("", "system") // the last disk is removed
-	expect("data is not the file that the guest used here last", "data")
+	expect("data is not the file that the VM used here last", "data")
 	for _, names := range [][]string{{"system"}, {"system", "data", "more"}} {
 		if strange := colod(names...).strange(); strange[0] {
 			t.Errorf("with the disks %q a secondary does not know its first image", names)

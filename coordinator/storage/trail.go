@@ -178,7 +178,7 @@ func (k *Disks) endTrail() {
 		return t.Session != ""
 	})
 	if err != nil {
-		k.Log.Warn().Err(err).Msg("cannot note how the images are: the next copy to this node may begin with a full comparison")
+		k.Log.Warn().Err(err).Msg("cannot record the state of the images: the next copy to this host may begin with a full comparison")
 	}
 }
 
@@ -213,16 +213,16 @@ func (k *Disks) doubtTrail(t *trail, incoming bool) error {
 		return err
 	}
 	if !incoming && !t.Ended && boot == t.Boot { // the lease alone is too little to let the other images be overwritten
-		return errors.New("colod has not seen the guest's VM end")
+		return errors.New("colod did not see the VM's QEMU end")
 	}
 	last := k.lastChange()
 	if last > t.Until || boot != t.Boot && last >= procstat.SinceBoot().UnixNano() {
-		return fmt.Errorf("an image was changed at %s, after its VM had ended", time.Unix(0, last).Format(time.DateTime))
+		return fmt.Errorf("an image was changed at %s, after its QEMU had ended", time.Unix(0, last).Format(time.DateTime))
 	}
 	for i, d := range k.layout.Disks {
 		// A device has no times. It is trusted only from the end of a VM to the next secondary.
 		if d.Kind == disk.Replicated && t.Files[i].Modified == 0 && (!incoming || !t.Ended || boot != t.Boot) {
-			return fmt.Errorf("nothing tells whether the device %s was written", d.Path)
+			return fmt.Errorf("it is not known whether the device %s was written", d.Path)
 		}
 	}
 	return nil

@@ -68,7 +68,7 @@ func (k *Disks) Restore() {
 	case errors.Is(err, fs.ErrNotExist):
 		return
 	case err != nil:
-		k.Log.Error().Err(err).Msg("it is not known whether the disks of a node are damaged")
+		k.Log.Error().Err(err).Msg("it is not known whether the disks of a host are damaged")
 		f = findings{Unknown: sentence(err)}
 	}
 	k.findings.Store(&f)
@@ -126,7 +126,7 @@ func (k *Disks) copiedChanges(node string, elder bool) {
 var (
 	errVerifying    = errors.New("the disks are being compared already; colod status shows how far that is")
 	errSuperseded   = errors.New("an operator has the disks compared")
-	errNotProtected = errors.New("the pair is no longer protected, and the comparison of the disks has ended with that; start it again when the pair is protected")
+	errNotProtected = errors.New("the VM is no longer protected, which has ended the comparison of the disks; start it again when the VM is protected")
 )
 
 // verifyWait is for how long a verification waits for its turn on a busy VM.
@@ -135,7 +135,7 @@ const verifyWait = time.Minute
 // Verify compares the disks of a protected guest with those of the secondary's node. tell is given how far it is. It ends with ctx.
 func (r *Requests) Verify(ctx context.Context, req api.VerifyRequest, tell func(api.DiskCopy)) (*api.DisksVerified, error) {
 	if !r.Replicates() {
-		return nil, errors.New("the guest has no replicated disks")
+		return nil, errors.New("the VM has no replicated disks")
 	}
 	for {
 		found, err := r.verify(ctx, req, &verification{tell: tell})
@@ -157,11 +157,11 @@ func (r *Requests) verify(ctx context.Context, req api.VerifyRequest, progress *
 	vm, s := r.VM(), r.Session()
 	switch {
 	case role != pair.Speaker || vm == nil:
-		return nil, fmt.Errorf("the guest does not run on node %s; it is %s: %s", r.Node, state.Word(), why)
+		return nil, fmt.Errorf("the VM does not run on host %s; it is %s: %s", r.Node, state.Word(), why)
 	case state != pair.Protected && state != pair.Checkpointing || s == nil:
-		return nil, fmt.Errorf("the disks of both nodes can be compared while the pair is protected; it is %s: %s", state.Word(), why)
+		return nil, fmt.Errorf("the disks of both hosts can only be compared while the VM is protected; it is %s: %s", state.Word(), why)
 	case !s.digests.Load():
-		return nil, fmt.Errorf("the colod of node %s cannot compare disks: upgrade it", s.With)
+		return nil, fmt.Errorf("colod on host %s cannot compare disks: upgrade it", s.With)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -214,7 +214,7 @@ func resultOf(found *disk.Verified, primary, secondary string) *api.DisksVerifie
 func (k *Disks) verified(v *api.DisksVerified) {
 	how := differs(v)
 	if k.known().Elder == v.Secondary {
-		how += "; the disks of node " + v.Primary + " may be the damaged ones instead, so a repair keeps the others as PATH.undamaged"
+		how += "; the disks of host " + v.Primary + " may be the damaged ones instead, so a repair keeps the others as PATH.undamaged"
 	}
 	k.learn(func(f *findings) {
 		if f.Last, f.Owed = v, false; v.Equal {
@@ -224,7 +224,7 @@ func (k *Disks) verified(v *api.DisksVerified) {
 			f.damaged(v.Secondary, how)
 		}
 	})
-	text := fmt.Sprintf("the disks of nodes %s and %s are equal: %s compared", v.Primary, v.Secondary, config.Size(v.Compared))
+	text := fmt.Sprintf("the disks of hosts %s and %s are equal: %s compared", v.Primary, v.Secondary, config.Size(v.Compared))
 	if !v.Equal {
 		text = damageText(v.Secondary, how, k.Pair.Name)
 		k.Log.Error().Msg(text)
@@ -236,8 +236,8 @@ func (k *Disks) verified(v *api.DisksVerified) {
 func (f *findings) text(pair string) string {
 	switch {
 	case f.Unknown != "":
-		return "it is not known whether the disks of a node are damaged: " + f.Unknown +
-			"; so the other node keeps its own when the guest is copied there. If the guest's disks are well, colod disk repair " + pair + " copies over them instead"
+		return "it is not known whether the disks of a host are damaged: " + f.Unknown +
+			"; so the other host keeps its own when the VM is copied there. If the VM's disks are intact, colod disk repair " + pair + " copies over them instead"
 	case f.Node != "":
 		return damageText(f.Node, f.How, pair)
 	}
@@ -246,7 +246,7 @@ func (f *findings) text(pair string) string {
 
 // damageText is what operators read of damaged disks.
 func damageText(node, how, name string) string {
-	return fmt.Sprintf("the disks of node %s are damaged: %s; colod disk repair %s copies them again", node, how, name)
+	return fmt.Sprintf("the disks of host %s are damaged: %s; colod disk repair %s copies them again", node, how, name)
 }
 
 // mostNamed parts are in a sentence.
@@ -266,7 +266,7 @@ func differs(v *api.DisksVerified) string {
 	if v.Partly {
 		least = "at least "
 	}
-	return fmt.Sprintf("%s%d KiB differ from the disks of node %s (%s)", least, v.Differs>>10, v.Primary, strings.Join(parts, ", "))
+	return fmt.Sprintf("%s%d KiB differ from the disks of host %s (%s)", least, v.Differs>>10, v.Primary, strings.Join(parts, ", "))
 }
 
 const (
@@ -306,7 +306,7 @@ func (r *Requests) keepVerified() {
 		<-turn
 		if err != nil && r.Ctx.Err() == nil && !errors.Is(err, errNotProtected) && !errors.Is(err, errSuperseded) && !errors.Is(err, errVerifying) {
 			failed, failedIn = time.Now(), session
-			r.Log.Warn().Err(err).Msg("the regular comparison of the disks has failed; it is tried again in an hour, or when the guest is protected again")
+			r.Log.Warn().Err(err).Msg("the regular comparison of the disks has failed; it is tried again in an hour, or when the VM is protected again")
 		}
 	}
 }
@@ -321,7 +321,7 @@ func due(last *api.DisksVerified, every time.Duration, now time.Time) bool {
 func (k *Disks) damagedHere(from string, damage *disk.DamageError) {
 	how := differs(resultOf(&damage.Verified, from, k.Node))
 	k.learn(func(f *findings) { f.damaged(k.Node, how) })
-	text := fmt.Sprintf("the guest has moved to damaged disks: on node %s, %s; node %s keeps its undamaged ones", k.Node, how, from)
+	text := fmt.Sprintf("the VM has moved to damaged disks: on host %s, %s; host %s keeps its undamaged ones", k.Node, how, from)
 	k.Log.Error().Msg(text)
 	k.Say(text)
 }

@@ -25,7 +25,7 @@ func TestFindings(t *testing.T) {
 	k.learn(func(f *findings) { f.Last = v; f.damaged(v.Secondary, differs(v)) })
 
 	k = colod()
-	const want = "the disks of node b are damaged: 128 KiB differ from the disks of node a (disk 1 bytes 65536 to 196607); colod disk repair g copies them again"
+	const want = "the disks of host b are damaged: 128 KiB differ from the disks of host a (disk 1 bytes 65536 to 196607); colod disk repair g copies them again"
 	if st := k.Status(); st == nil || st.Damaged != want || st.Verified == nil || st.Verified.Differs != v.Differs {
 		t.Errorf("after a restart: %+v", st)
 	}
@@ -77,7 +77,7 @@ func TestVerifyRefuses(t *testing.T) {
 		want  string
 	}{
 		{pair.Standby, pair.NoRole, "does not run on node"}, {pair.Protected, pair.Secondary, "does not run on node"},
-		{pair.Solo, pair.Speaker, "while the pair is protected"}, {pair.Syncing, pair.Speaker, "while the pair is protected"},
+		{pair.Solo, pair.Speaker, "while the VM is protected"}, {pair.Syncing, pair.Speaker, "while the VM is protected"},
 	} {
 		p := newTestPair()
 		p.vm = new(platform.Running)

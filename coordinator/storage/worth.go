@@ -41,7 +41,7 @@ func (k *Disks) Worth(ran bool) pair.Images {
 		case blank:
 			return pair.Images{Lost: d.Path + " is empty"}
 		}
-		replaced = pair.Images{Lost: d.Path + " is not the file that the guest used here last", Restored: true}
+		replaced = pair.Images{Lost: d.Path + " is not the file that the VM used here last", Restored: true}
 		if i < len(note.Files) && note.Files[i].is(now[i]) {
 			replaced.Lost = cmp.Or(k.findSpoil(note, i, now[i]), replaced.Lost)
 		}
@@ -96,7 +96,7 @@ func (k *Disks) Written() string {
 // choose makes the images here usable, because an operator has decided for them.
 func (k *Disks) choose() error {
 	if err := k.layout.Choose(); err != nil {
-		return fmt.Errorf("use the disks of this node as an operator has decided: %w", err)
+		return fmt.Errorf("use the disks of this host as an operator has decided: %w", err)
 	}
 	return nil
 }

@@ -66,7 +66,7 @@ func (n *Node) ask(ctx context.Context, with string, ask question, files ...io.R
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	fail := func(err error) (*api.TrialNode, error) {
-		return nil, fmt.Errorf("ask node %s to %s the trial: %w", with, ask.Do, certs.Explain(err))
+		return nil, fmt.Errorf("ask host %s to %s the trial: %w", with, ask.Do, certs.Explain(err))
 	}
 	raw, err := n.Dial(ctx, with)
 	if err != nil {
@@ -151,7 +151,7 @@ func (n *Node) answer(ctx context.Context, from string, r *bufio.Reader) (*api.T
 	}
 	var ask question
 	if err := json.Unmarshal(line, &ask); err != nil || ask.Guest == nil {
-		return nil, errors.New("the question about a trial cannot be read; run the same release of colod on both nodes")
+		return nil, errors.New("the request about a trial cannot be read; run the same release of colod on both hosts")
 	}
 	g := ask.Guest
 	if ask.Do == doBegin {
@@ -162,7 +162,7 @@ func (n *Node) answer(ctx context.Context, from string, r *bufio.Reader) (*api.T
 		if ask.Do == doEnd {
 			return &api.TrialNode{}, nil
 		}
-		return nil, fmt.Errorf("node %s has no guest of trial %s any more", n.Config.Node, g.Pair)
+		return nil, fmt.Errorf("host %s no longer has the VM of trial %s", n.Config.Node, g.Pair)
 	}
 	switch ask.Do {
 	case doMeet:
@@ -176,7 +176,7 @@ func (n *Node) answer(ctx context.Context, from string, r *bufio.Reader) (*api.T
 	case doEnd:
 		return &api.TrialNode{}, n.drop(g.Pair, false)
 	}
-	return nil, fmt.Errorf("node %s knows no question %q about a trial; run the same release of colod on both nodes", n.Config.Node, ask.Do)
+	return nil, fmt.Errorf("host %s does not know the trial request %q; run the same release of colod on both hosts", n.Config.Node, ask.Do)
 }
 
 // join takes part in the trial that another node begins.
@@ -185,11 +185,11 @@ func (n *Node) join(g *guest, kernel, initrd int64, files io.Reader) error {
 		return fmt.Errorf("%q is not the name of a trial", g.Pair)
 	}
 	if !n.changing.TryLock() {
-		return fmt.Errorf("node %s: %w", n.Config.Node, errRuns)
+		return fmt.Errorf("host %s: %w", n.Config.Node, errRuns)
 	}
 	if n.guest.Load() != nil {
 		n.changing.Unlock()
-		return fmt.Errorf("node %s: %w", n.Config.Node, errRuns)
+		return fmt.Errorf("host %s: %w", n.Config.Node, errRuns)
 	}
 	err := n.take(g, kernel, initrd, files)
 	if err == nil {
@@ -199,7 +199,7 @@ func (n *Node) join(g *guest, kernel, initrd int64, files io.Reader) error {
 	if err != nil {
 		return errors.Join(err, n.drop(g.Pair, false))
 	}
-	n.Log.Info().Str("pair", g.Pair).Str("with", g.With).Msg("this node takes part in a trial")
+	n.Log.Info().Str("pair", g.Pair).Str("with", g.With).Msg("this host takes part in a trial")
 	return nil
 }
 
@@ -340,7 +340,7 @@ func (n *Node) Kill(ctx context.Context) error {
 func (n *Node) killHere(ctx context.Context, name string) error {
 	vm, primary := n.VM(name)
 	if vm == nil || !primary {
-		return fmt.Errorf("node %s does not run the trial's primary", n.Config.Node)
+		return fmt.Errorf("host %s does not run the trial's primary", n.Config.Node)
 	}
 	return vm.Kill(ctx) // as a failure would: the other node takes over
 }

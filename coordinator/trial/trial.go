@@ -115,9 +115,9 @@ func (r renewing) Read(b []byte) (int, error) {
 }
 
 var (
-	errRuns  = errors.New("a trial is under way on this node already; colod trial --remove ends it")
-	errNone  = errors.New("there is no trial on this node")
-	ErrAlone = errors.New("is not connected with any other node; colod runs on both, and a pair in colod.yaml has to list both, or both have the key spare (colod nodes shows which nodes are known)")
+	errRuns  = errors.New("a trial is under way on this host already; colod trial --remove ends it")
+	errNone  = errors.New("there is no trial on this host")
+	ErrAlone = errors.New("is not connected to any other host; colod must run on both, and a VM in colod.yaml must list both, or both must have the key spare (colod nodes lists the known hosts)")
 )
 
 func (n *Node) file(name string) string { return filepath.Join(n.Config.StateDir, "trial", name) }
@@ -205,13 +205,13 @@ func (n *Node) describe(ctx context.Context, req api.TrialRequest) (*guest, erro
 
 // pair is the pair as this node runs it. What another node has said of it decides neither which program runs here nor what it reads.
 func (n *Node) pair(g *guest) (*config.Pair, error) {
-	p, err := config.DecodePair("guest of the trial", g.Config, n.bridge(g), tapName)
+	p, err := config.DecodePair("VM of the trial", g.Config, n.bridge(g), tapName)
 	if err != nil {
 		return nil, err
 	}
 	with := p.Peers(n.Config.Node)
 	if !Is(p.Name) || p.Name != g.Pair || len(p.Nodes) != 2 || len(with) != 1 || with[0] != g.With {
-		return nil, fmt.Errorf("pair %q of nodes %s is not the guest of a trial of %s and %s", p.Name, strings.Join(with, ", "), n.Config.Node, g.With)
+		return nil, fmt.Errorf("VM %q of hosts %s is not the VM of a trial of %s and %s", p.Name, strings.Join(with, ", "), n.Config.Node, g.With)
 	}
 	given := guard.Values{"vm.machine": p.VM.Machine, "vm.cpu": p.VM.CPU} // all other text is replaced below
 	if err := guard.Check[guard.Entry](n.Config, guard.Description, given, guard.Values{}, nil).Err(); err != nil {
@@ -258,7 +258,7 @@ func (n *Node) bridge(g *guest) string {
 // take stores what the guest needs here. It is called with changing held.
 func (n *Node) take(g *guest, kernel, initrd int64, files io.Reader) error {
 	if _, err := reach.LinkLocal(n.bridge(g)); !g.Routed && errors.Is(err, reach.ErrNoIPv6) {
-		return fmt.Errorf("node %s: %w; give the guest a free IPv4 address of the hosts' network instead, such as --address 192.0.2.50/24", n.Config.Node, err)
+		return fmt.Errorf("host %s: %w; give the VM a free IPv4 address of the hosts' network instead, such as --address 192.0.2.50/24", n.Config.Node, err)
 	}
 	n.guest.Store(g)
 	n.renew()
@@ -272,7 +272,7 @@ func (n *Node) take(g *guest, kernel, initrd int64, files io.Reader) error {
 		size int64
 	}{{"kernel", kernel}, {"initrd", initrd}} {
 		if f.size <= 0 || f.size > maxFile {
-			return fmt.Errorf("the guest's %s has %d bytes; 1 to %d are possible", f.name, f.size, maxFile)
+			return fmt.Errorf("the VM's %s has %d bytes; 1 to %d are possible", f.name, f.size, maxFile)
 		}
 		if err := writeFile(n.file(f.name), n.while(io.LimitReader(files, f.size)), f.size); err != nil {
 			return n.storage(err, kernel+initrd)
@@ -285,9 +285,9 @@ func (n *Node) take(g *guest, kernel, initrd int64, files io.Reader) error {
 // storage explains why the guest's files cannot be stored.
 func (n *Node) storage(err error, size int64) error {
 	if errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
-		return fmt.Errorf("the state directory of node %s is full: free at least %d MB in %s there (%w)", n.Config.Node, size/1e6+1, n.Config.StateDir, err)
+		return fmt.Errorf("the state directory of host %s is full: free at least %d MB in %s there (%w)", n.Config.Node, size/1e6+1, n.Config.StateDir, err)
 	}
-	return fmt.Errorf("node %s cannot store the guest's files: %w", n.Config.Node, err)
+	return fmt.Errorf("host %s cannot store the VM's files: %w", n.Config.Node, err)
 }
 
 func writeFile(path string, from io.Reader, size int64) error {
@@ -309,7 +309,7 @@ func (n *Node) open(g *guest) error {
 		return err
 	}
 	if err := n.Open(p); err != nil {
-		return fmt.Errorf("node %s: %w", n.Config.Node, err)
+		return fmt.Errorf("host %s: %w", n.Config.Node, err)
 	}
 	n.Meet(p.Name, g.With)
 	return nil
@@ -323,7 +323,7 @@ func (n *Node) End(ctx context.Context) error {
 	}
 	_, err := n.ask(ctx, g.With, question{Do: doEnd, Guest: &guest{Pair: g.Pair}})
 	if err != nil {
-		err = fmt.Errorf("node %s removes its part of the trial automatically, within two minutes of its next start at the latest: %w", g.With, err)
+		err = fmt.Errorf("host %s removes its part of the trial automatically, within two minutes of its next start at the latest: %w", g.With, err)
 	}
 	return errors.Join(err, n.drop(g.Pair, true))
 }
@@ -336,7 +336,7 @@ func (n *Node) Expire(now time.Time) error {
 	if g == nil || !n.over(now) {
 		return nil
 	}
-	n.Log.Warn().Str("pair", g.Pair).Msg("nobody asks for the guest of the trial any more: it is removed")
+	n.Log.Warn().Str("pair", g.Pair).Msg("the trial's VM is no longer in use, so it is removed")
 	return n.remove(g.Pair, true)
 }
 
@@ -358,13 +358,13 @@ func (n *Node) remove(pair string, last bool) error {
 	}
 	if err != nil {
 		n.until.Store(time.Now().Add(lease / 2).UnixNano())
-		return fmt.Errorf("node %s has not removed all of the trial: %w", n.Config.Node, err)
+		return fmt.Errorf("host %s has not removed all of the trial: %w", n.Config.Node, err)
 	}
 	if err := os.RemoveAll(n.file("")); err != nil {
 		return err
 	}
 	n.guest.Store(nil)
-	n.Log.Info().Str("pair", pair).Msg("the trial is over: its guest and its files are removed")
+	n.Log.Info().Str("pair", pair).Msg("the trial is over: its VM and its files are removed")
 	return nil
 }
 

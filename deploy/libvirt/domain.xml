@@ -20,7 +20,7 @@
   <cpu mode="custom" match="exact" check="none">
     <model fallback="forbid">qemu64</model>
   </cpu>
-  <!-- If QEMU ends, libvirt must not start it again: the other node has taken over. -->
+  <!-- If QEMU ends, libvirt must not start it again: the other host has taken over. -->
   <on_poweroff>destroy</on_poweroff>
   <on_reboot>restart</on_reboot>
   <on_crash>destroy</on_crash>

@@ -15,9 +15,9 @@ func configPage(day string, sections []config.Section) string {
 	line := func(format string, a ...any) { fmt.Fprintf(&b, format+"\n", a...) }
 	line(`.TH %s 5 %s colod "File Formats"`, strings.ToUpper(configFile), day)
 	line(".SH NAME\n%s %s", configFile, escape("- configuration of colod"))
-	line(".SH DESCRIPTION\ncolod reads this YAML file when it starts. After a change, check the file and reload it. Keys outside pairs and notify need systemctl restart colod.")
+	line(".SH DESCRIPTION\ncolod reads this YAML file when it starts. After a change, check the file and reload it. Keys outside notify and the pairs section need systemctl restart colod.")
 	line(".PP\n.nf\n    colod config check\n    colod reload\n.fi")
-	line(".PP\nWhat the guest sees must be the same on all nodes of a pair: machine type, CPU model, MAC address, kernel, arguments, disks.")
+	line(".PP\nWhat the VM sees must be the same on all its hosts: machine type, CPU model, MAC address, kernel, arguments, disks.")
 	line(".PP\nDurations are written like 250ms, 10s or 2h, and sizes like 256M or 4G.")
 	line(".SH KEYS")
 	for _, s := range sections {
@@ -41,7 +41,7 @@ func configPage(day string, sections []config.Section) string {
 		}
 	}
 	line(".SH FILES")
-	line(".TP\n.B %s\n%s", escape("/etc/colod/"+configFile), "the file of a node")
+	line(".TP\n.B %s\n%s", escape("/etc/colod/"+configFile), "the file of a host")
 	line(".TP\n.B %s\n%s", escape("/usr/share/doc/colod/examples/"+configFile), escape("an example with all keys, as 'colod config example' prints it"))
 	b.WriteString(seeAlso([]string{"colod (1)", "colod-config (1)", "colod-config-check (1)"}))
 	return b.String()

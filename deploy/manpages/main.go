@@ -59,7 +59,7 @@ func writeAll(binary, dir, day string) error {
 		path  []string
 		about string // one line about it, from its parent's list
 	}
-	queue := []item{{nil, "fault tolerant virtual machine pairs"}}
+	queue := []item{{nil, "fault-tolerant virtual machines"}}
 	for len(queue) > 0 {
 		path, about := queue[0].path, queue[0].about
 		queue = queue[1:]

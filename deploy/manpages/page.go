@@ -80,7 +80,7 @@ func parseHelp(text string) help {
 // What the first page has besides its help text.
 var (
 	files = []option{
-		{"/etc/colod/colod.yaml", "configuration of the node and its pairs"},
+		{"/etc/colod/colod.yaml", "configuration of the host and its VMs"},
 		{"/run/colod/api.sock", "socket of the daemon, for all commands"},
 		{"/var/lib/colod", "what the daemon has to keep: certificates, disks' overlays, reports, events"},
 	}

@@ -90,10 +90,10 @@ type Node struct {
 // connection.
 func (a *Authority) Issue(name string, validity time.Duration) (*Node, error) {
 	if name == "" {
-		return nil, errors.New("issue certificate: the node's name is empty")
+		return nil, errors.New("issue certificate: the host's name is empty")
 	}
 	if net.ParseIP(name) != nil {
-		return nil, fmt.Errorf("issue certificate for %s: a node is known by a name, not by an address", name)
+		return nil, fmt.Errorf("issue certificate for %s: a host is identified by a name, not by an address", name)
 	}
 	return a.issue(name, validity, &x509.Certificate{
 		DNSNames:    []string{name},

@@ -72,7 +72,7 @@ func TestNodesMeet(t *testing.T) {
 	if cerr, serr := meet(t, a.Client("b"), b.Server([]string{"a"})); cerr != nil || serr != nil {
 		t.Errorf("a meets b: %v, %v", cerr, serr)
 	}
-	if _, serr := meet(t, c.Client("b"), b.Server([]string{"a"})); serr == nil || !strings.Contains(serr.Error(), `for node "c", which is not expected here`) {
+	if _, serr := meet(t, c.Client("b"), b.Server([]string{"a"})); serr == nil || !strings.Contains(serr.Error(), `for host "c", which is not expected here`) {
 		t.Errorf("c meets b, which expects a: %v", serr)
 	}
 	if cerr, _ := meet(t, a.Client("b"), c.Server([]string{"a"})); cerr == nil {
@@ -118,7 +118,7 @@ func TestLoadRefuses(t *testing.T) {
 		{"junk authority", at(dir, "junk.pem"), at(dir, "a.pem"), at(dir, "a.key"), "a", "no certificate in"},
 		{"no certificate", at(dir, "ca.pem"), at(dir, "none.pem"), at(dir, "a.key"), "a", "colod cert node makes them"},
 		{"other key", at(dir, "ca.pem"), at(dir, "a.pem"), at(dir, "b.key"), "a", "private key does not match"},
-		{"other node", at(dir, "ca.pem"), at(dir, "b.pem"), at(dir, "b.key"), "a", `it is for "b", not for node "a"`},
+		{"other node", at(dir, "ca.pem"), at(dir, "b.pem"), at(dir, "b.key"), "a", `it is for "b", not for host "a"`},
 		{"other authority", at(other, "ca.pem"), at(dir, "a.pem"), at(dir, "a.key"), "a", "unknown authority"},
 	} {
 		if _, err := Load(c.ca, c.cert, c.key, c.node); err == nil || !strings.Contains(err.Error(), c.want) {

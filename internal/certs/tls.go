@@ -57,7 +57,7 @@ func nearest(c *x509.Certificate, t time.Time) time.Time {
 
 func verify(leaf *x509.Certificate, pool *x509.CertPool, node string, at time.Time) error {
 	if !slices.Contains(leaf.DNSNames, node) {
-		return fmt.Errorf("it is for %s, not for node %q; make one with colod cert node %s", termsafe.List(leaf.DNSNames), node, node)
+		return fmt.Errorf("it is for %s, not for host %q; make one with colod cert node %s", termsafe.List(leaf.DNSNames), node, node)
 	}
 	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
 		if _, err := leaf.Verify(x509.VerifyOptions{Roots: pool, CurrentTime: at, KeyUsages: []x509.ExtKeyUsage{usage}}); err != nil {
@@ -108,7 +108,7 @@ func checkName(cs tls.ConnectionState, peers []string) error {
 		return err
 	}
 	if !slices.Contains(peers, name) {
-		return fmt.Errorf("peer's certificate is for node %q, which is not expected here (expected: %s)", name, termsafe.List(peers))
+		return fmt.Errorf("peer's certificate is for host %q, which is not expected here (expected: %s)", name, termsafe.List(peers))
 	}
 	return nil
 }
@@ -120,7 +120,7 @@ func PeerName(cs tls.ConnectionState) (string, error) {
 	}
 	names := cs.PeerCertificates[0].DNSNames
 	if len(names) != 1 {
-		return "", fmt.Errorf("peer's certificate must name one node, and it names %s", termsafe.List(names))
+		return "", fmt.Errorf("peer's certificate must name one host, and it names %s", termsafe.List(names))
 	}
 	return names[0], nil
 }
@@ -138,12 +138,12 @@ func Explain(err error) error {
 			" `ping -M do -s 8972 ADDRESS` tests an MTU of 9000, and -s 1472 one of 1500", err)
 	}
 	for _, c := range []struct{ seen, cure string }{
-		{"remote error: tls: expired certificate", "the other node refuses this node's certificate as expired or not valid yet: run colod cert renew here, and there if that does not help, or set the clocks"},
-		{"remote error: tls: unknown certificate authority", "the other node does not trust the authority of this node's certificate: both need the same tls.ca"},
-		{"remote error: tls: bad certificate", "the other node refuses this node's certificate; its log has the cause: the certificate must be signed by the other's tls.ca, valid now, and name a node that the other one expects"},
-		{"certificate has expired or is not yet valid", "renew the other node's certificate with colod cert renew there, and run that here too if the authority is not valid yet, or set the clocks"},
-		{"certificate signed by unknown authority", "the other node's certificate is of another authority: both need the same tls.ca"},
-		{"certificate is valid for", "another node than the expected one answers: check the addresses, and each node's tls.cert"},
+		{"remote error: tls: expired certificate", "the other host refuses this host's certificate as expired or not valid yet: run colod cert renew here, and there if that does not help, or set the clocks"},
+		{"remote error: tls: unknown certificate authority", "the other host does not trust the authority of this host's certificate: both need the same tls.ca"},
+		{"remote error: tls: bad certificate", "the other host refuses this host's certificate; its log has the cause: the certificate must be signed by the other's tls.ca, valid now, and name a host that the other one expects"},
+		{"certificate has expired or is not yet valid", "renew the other host's certificate with colod cert renew there, and run that here too if the authority is not valid yet, or set the clocks"},
+		{"certificate signed by unknown authority", "the other host's certificate is from another authority: both need the same tls.ca"},
+		{"certificate is valid for", "a different host than the expected one answers: check the addresses, and each host's tls.cert"},
 	} {
 		if strings.Contains(text, c.seen) {
 			return fmt.Errorf("%w; %s", err, c.cure)

@@ -70,11 +70,11 @@ func TestNightly(t *testing.T) {
 		says, reports string // reports: success, a part of the error, or nothing
 	}{
 		{"no directory is set", "{}", here, here, "", ""},
-		{"on the other host", "{to: DIRS/1}", there, there, "node b runs it", ""},
+		{"on the other host", "{to: DIRS/1}", there, there, "host b runs it", ""},
 		{"here", "{to: DIRS/1}", here, here, "web1-disk1.qcow2", "success"},
 		{"the next run", "{to: DIRS/1}", here, here, "it has a backup of today", ""},
 		{"it moves away before its turn", "{to: DIRS/2}", here, there, "web1-disk1.qcow2", "success"},
-		{"it has come with a backup", "{to: DIRS/3}", here, afterB("3", now), "node b has backed it up today", ""},
+		{"it has come with a backup", "{to: DIRS/3}", here, afterB("3", now), "host b has backed it up today", ""},
 		{"with one of yesterday", "{to: DIRS/3}", here, afterB("3", yesterday), "web1-disk1.qcow2", "success"},
 		{"with one in another directory", "{to: DIRS/4}", here, afterB("3", now), "web1-disk1.qcow2", "success"},
 		{"the next night", "{to: DIRS/5, keep: 1}", here, here, ": deleted", "success"},

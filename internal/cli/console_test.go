@@ -125,7 +125,7 @@ func TestConsoleOnATerminal(t *testing.T) {
 	o := startOnTerminal(t, 80, 24, nil, "console", "g", "--socket", s.socket[speaker])
 	o.await("press Ctrl-] to leave")
 	s.VM(speaker).PowerOff()
-	o.await("guest g is shut down")
+	o.await("VM g is shut down")
 	o.end()
 	o = startOnTerminal(t, 80, 24, nil, "console", "--log", "--socket", s.socket[speaker])
 	o.end()

@@ -29,6 +29,6 @@ func TestImportFindsTheHosts(t *testing.T) {
 		t.Errorf("--node does not win:\n%s", entry)
 	}
 	for _, unclear := range []string{command("a", a, off), command("a", a, b, c), command("b", a, b)} {
-		d.refuses(unclear, "which two nodes run the guest?")
+		d.refuses(unclear, "which two hosts run the VM?")
 	}
 }

@@ -20,7 +20,7 @@ func TestProtectProvesCOLO(t *testing.T) {
 		vmStays     bool
 		unprovenToo bool
 	}{
-		"this host": {here: standin.SecondaryDies, want: "cannot protect a guest", vmStays: true, unprovenToo: true},
+		"this host": {here: standin.SecondaryDies, want: "cannot protect a VM", vmStays: true, unprovenToo: true},
 		"the other host": {files: map[string]string{"findings": `{"check": "colo", "level": "bad", "what": "it cannot"}`},
 			want: "node b: it cannot", vmStays: true},
 		"a faulty version in an older colod": {files: map[string]string{"qemu-b": "10.1.2"},
@@ -41,7 +41,7 @@ func TestProtectProvesCOLO(t *testing.T) {
 			}
 			code, said := s.protect(t.Context(), "100", "--yes")
 			if (code != exitOK) != c.vmStays || (s.read("state") == "running\n") != c.vmStays || !strings.Contains(said, c.want) ||
-				strings.Contains(said, "COLO was not tried on node b") != c.unprovenToo {
+				strings.Contains(said, "COLO was not tried on host b") != c.unprovenToo {
 				t.Errorf("exit status %d, the VM is %s%s\nwant %q", code, s.read("state"), said, c.want)
 			}
 		})

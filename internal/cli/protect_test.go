@@ -178,7 +178,7 @@ func TestProtectVM(t *testing.T) {
 			"deaf":                      "shut it down from inside",
 			"fail-qemu-img-convert":     "no luck",
 			"fail-systemctl-restart":    "no luck",
-			"broken":                    "colod does not start the guest: QEMU ended",
+			"broken":                    "colod does not start the VM: QEMU ended",
 			"slow":                      "interrupted",
 			"late":                      "interrupted",
 			"fail-virsh-autostart":      "no luck",
@@ -251,7 +251,7 @@ func TestRewrittenMeanwhile(t *testing.T) {
 		s := newProtectSite(t)
 		s.write("meanwhile", s.read("a.yaml")+mistake)
 		code, said := s.protect(t.Context(), "web1", "--yes")
-		if code == exitOK || !strings.Contains(said, "so the old VM stays off") || s.read("state") != "shut off\n" || !s.has("images/web1.qcow2") {
+		if code == exitOK || !strings.Contains(said, "out of date and it stays off") || s.read("state") != "shut off\n" || !s.has("images/web1.qcow2") {
 			t.Errorf("mistake %q: exit status %d, %s, its disk is there: %v\n%s", mistake, code, s.read("state"), s.has("images/web1.qcow2"), said)
 		}
 		if mistake == "" && !strings.Contains(s.read("a.yaml"), "\n  - name: web1\n") {
@@ -294,7 +294,7 @@ func TestProtectNames(t *testing.T) {
 		"db1":                       "VM 100 (db1) of Proxmox VE becomes pair db1",
 		"100.conf":                  "VM 100 (db1) of Proxmox VE becomes pair db1",
 		"./web1.img":                "disk image ./web1.img becomes pair web1",
-		"web1.img --name elsewhere": "there is a pair elsewhere already, whose primary is b",
+		"web1.img --name elsewhere": "there is already a VM elsewhere, whose primary is b",
 		"nosuch":                    "no VM and no disk image of this name",
 	} {
 		if code, said := s.protect(t.Context(), append(strings.Fields(name), "--check")...); (code == exitOK) != strings.Contains(want, "becomes") || !strings.Contains(said, want) {

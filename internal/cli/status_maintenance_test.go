@@ -102,8 +102,8 @@ func TestSizeIsShown(t *testing.T) {
 	var b strings.Builder
 	printStatus(&b, st)
 	for _, want := range []string{
-		"  the guest has 8G of memory, and keeps this when node b starts it, although the configuration there says 4G\n",
-		"  the guest has 1 processor, and gets 2 when node b starts it the next time, as the configuration there says\n",
+		"  the VM has 8G of memory, and keeps this when host b starts it, although the configuration there says 4G\n",
+		"  the VM has 1 processor, and gets 2 when host b starts it the next time, as the configuration there says\n",
 	} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("%s does not say %s", b.String(), want)

@@ -148,7 +148,7 @@ func CheckCD(path string) (what, cure string) {
 		return e.What, e.Cure
 	}
 	if format := readContainer(path); format != "" {
-		return fmt.Sprintf("the CD image %s has the format %s, so the guest finds no files on it", path, format),
+		return fmt.Sprintf("the CD image %s has the format %s, so the VM finds no files on it", path, format),
 			fmt.Sprintf("convert it: qemu-img convert -f %s -O raw %s NEW.iso", format, path)
 	}
 	return "", ""

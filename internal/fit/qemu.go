@@ -31,7 +31,7 @@ func (h Host) tryQEMU(ctx context.Context, p *config.Pair, accel qmp.Accel, firm
 	if err == nil {
 		return nil
 	}
-	_, said, spoke := strings.Cut(err.Error(), "QEMU said: ")
+	_, said, spoke := strings.Cut(err.Error(), "QEMU reported: ")
 	said, _, _ = strings.Cut(said, " (command line in ")
 	if !spoke || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, qmp.ErrNoReply) && !errors.Is(err, qmp.ErrVMDied) {
 		return []Problem{{Key: "vm.qemu", What: "the machine could not be tried: " + termsafe.Foreign(err.Error()), Warning: true}}

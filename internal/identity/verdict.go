@@ -129,7 +129,7 @@ func (t *Tracker) CheckTarget(host string) string {
 	switch r := t.peers[host]; {
 	case r == nil:
 	case slices.Contains(t.history.Replaced, Machine{host, r.Installation}):
-		return host + " is a machine that was replaced; colod status there says what to do"
+		return host + " is a machine that was replaced; colod status there shows what to do"
 	case t.HasDisks && !t.history.covers(&r.History):
 		return t.explainParted([]string{host})
 	}

@@ -70,7 +70,7 @@ func (c *diskCopy) advanced(st *Status, progress func(string)) bool {
 		if now.Comparing {
 			what = "compared with"
 		}
-		progress(fmt.Sprintf("disk %d: %d of %d MiB %s the other node", now.Disk, now.Done>>20, now.Total>>20, what))
+		progress(fmt.Sprintf("disk %d: %d of %d MiB %s the other host", now.Disk, now.Done>>20, now.Total>>20, what))
 	}
 	return true
 }

@@ -134,7 +134,7 @@ goes to a layer that ends with the lab. The guest gets its network settings by D
 			}
 			l, err := Up(ctx, opt)
 			if err != nil && ctx.Err() != nil {
-				return errors.New("interrupted; the lab is cleared away")
+				return errors.New("interrupted; the lab is removed")
 			}
 			if err != nil {
 				return err
@@ -150,7 +150,7 @@ goes to a layer that ends with the lab. The guest gets its network settings by D
 				l.printOwn(cmd.OutOrStdout(), i, time.Since(start))
 				return nil
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "lab %s: %s, primary %s, guest %s and %s, %.1f s\n", l.Name, i.State, i.Speaker,
+			fmt.Fprintf(cmd.OutOrStdout(), "lab %s: %s, primary %s, VM %s and %s, %.1f s\n", l.Name, i.State, i.Speaker,
 				i.Guest.IPv4, i.Guest.IPv6, time.Since(start).Seconds())
 			fmt.Fprintf(cmd.OutOrStdout(), "try: colod lab exec client -- curl -s http://%s/counter\n", i.Guest.IPv4)
 			return nil

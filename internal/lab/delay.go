@@ -48,7 +48,7 @@ func (l *Lab) DelayWire(ctx context.Context) (*DelayedWire, error) {
 			link set %[3]s master %[1]s`, delayBridge, replNet.bridge, replNet.port(NodeB)))
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("delay the nodes' wire: %w", err), w.Close())
+		return nil, errors.Join(fmt.Errorf("delay the hosts' wire: %w", err), w.Close())
 	}
 	return w, nil
 }

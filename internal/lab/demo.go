@@ -107,12 +107,12 @@ serves them, and check that no client lost a byte. Exit code 0 only if none did.
 					if derr := d.lab.Down(clear); derr != nil {
 						err = errors.Join(err, derr)
 					} else {
-						d.say(dim, "the lab is cleared away")
+						d.say(dim, "the lab is removed")
 					}
 				}
 			}
 			if ctx.Err() != nil && err != nil {
-				err = errors.New("interrupted; the lab is cleared away")
+				err = errors.New("interrupted; the lab is removed")
 			}
 			d.sum.OK = err == nil
 			d.sum.Seconds = time.Since(d.start).Seconds()
@@ -191,7 +191,7 @@ func (d *demo) run(ctx context.Context, opt Options) error {
 	if err != nil {
 		return err
 	}
-	d.say(bold, "protected: the primary runs on node "+before.Speaker+", the secondary on node "+otherNode(before.Speaker))
+	d.say(bold, "protected: the primary runs on host "+before.Speaker+", the secondary on host "+otherNode(before.Speaker))
 
 	d.say(plain, "connecting the clients: numbered bytes echoed, a download, an ssh session that counts, redis")
 	session, err := d.lab.Client(ctx, demoClients)
@@ -226,7 +226,7 @@ func (d *demo) run(ctx context.Context, opt Options) error {
 		return err
 	}
 	d.sum.TakeoverMS = float64(time.Since(killed).Microseconds()) / 1000
-	d.say(green, fmt.Sprintf("node %s is the primary now: %s", after.Speaker, after.Reason))
+	d.say(green, fmt.Sprintf("host %s is the primary now: %s", after.Speaker, after.Reason))
 	if err := d.watch(ctx, session, demoAfter); err != nil {
 		return err
 	}
@@ -270,7 +270,7 @@ func (d *demo) awaitTakeover(ctx context.Context, victim string) (*Status, error
 			if err == nil {
 				err = fmt.Errorf("it is %s: %s", pair.Word(st.State), st.Reason)
 			}
-			return nil, fmt.Errorf("wait for node %s to take over: %w", otherNode(victim), err)
+			return nil, fmt.Errorf("wait for host %s to take over: %w", otherNode(victim), err)
 		}
 		select {
 		case <-ctx.Done():
@@ -353,9 +353,9 @@ func (d *demo) summarise(reports []client.Report) error {
 	}
 	fmt.Fprintf(d.out, "  %-16s %d of %d\n", "survived", s.Survived, s.Connections)
 	fmt.Fprintf(d.out, "  %-16s %d lost, %d repeated, %d corrupt of %d\n", "bytes", s.Lost, s.Repeated, s.Corrupt, s.Bytes)
-	fmt.Fprintf(d.out, "  %-16s %.0f ms at the takeover (the other node was the primary after %.0f ms), at most %.0f ms while the new secondary was made\n", "pause",
+	fmt.Fprintf(d.out, "  %-16s %.0f ms at the takeover (the other host was the primary after %.0f ms), at most %.0f ms while the new secondary was made\n", "pause",
 		s.GapMS, s.TakeoverMS, s.PauseMS)
-	fmt.Fprintf(d.out, "  %-16s %d before the loss (%s), guest stopped p50 %.1f ms, max %.1f ms\n", "checkpoints", s.Checkpoints.Count,
+	fmt.Fprintf(d.out, "  %-16s %d before the loss (%s), VM paused p50 %.1f ms, max %.1f ms\n", "checkpoints", s.Checkpoints.Count,
 		counts(s.Checkpoints.Reasons), s.Checkpoints.PauseMS.P50, s.Checkpoints.PauseMS.Max)
 	fmt.Fprintln(d.out)
 	if len(errs) > 0 {

@@ -91,7 +91,7 @@ func (l *Lab) ResizeDisks(node string, sizes ...string) error {
 		}
 	}
 	if err := l.writeConfig(node); err != nil {
-		return fmt.Errorf("resize disks of node %s: %w", node, err)
+		return fmt.Errorf("resize disks of host %s: %w", node, err)
 	}
 	return l.save()
 }
@@ -102,7 +102,7 @@ func (l *Lab) ResizeGuest(node, memory string) error {
 	defer func() { l.state.Memory = all }()
 	l.state.Memory = memory
 	if err := l.writeConfig(node); err != nil {
-		return fmt.Errorf("resize the guest in the file of node %s: %w", node, err)
+		return fmt.Errorf("resize the VM in the file of host %s: %w", node, err)
 	}
 	return nil
 }
@@ -114,7 +114,7 @@ func (l *Lab) makeDisks(ctx context.Context) error {
 			continue
 		}
 		if err := makeDisk(ctx, d.Path, d.Size); err != nil {
-			return fmt.Errorf("make the guest's disk: %w", err)
+			return fmt.Errorf("make the VM's disk: %w", err)
 		}
 	}
 	unformatted := l.UnformattedDisks(NodeA)
@@ -123,7 +123,7 @@ func (l *Lab) makeDisks(ctx context.Context) error {
 	}
 	for _, d := range unformatted {
 		if err := d.makeUnformatted(ctx); err != nil {
-			return fmt.Errorf("make the guest's disk: %w", err)
+			return fmt.Errorf("make the VM's disk: %w", err)
 		}
 	}
 	return nil

@@ -75,7 +75,7 @@ func (l *Lab) Break(ctx context.Context, f Fault) (string, error) {
 	if f.Node == "" && slices.Contains([]string{KillVM, KillNode, CutPower, KillColod, RestartColod, FreezeVM, MuteVM, FreezeColod, Isolate, CutLAN}, f.Kind) {
 		st, err := l.Status(ctx)
 		if err != nil {
-			return "", fmt.Errorf("make fault %s: find the primary: %w (name a node with --node)", f.Kind, err)
+			return "", fmt.Errorf("make fault %s: find the primary: %w (name a host with --node)", f.Kind, err)
 		}
 		f.Node = st.Speaker
 	}
@@ -98,17 +98,17 @@ func (l *Lab) checkFault(f Fault) error {
 		}
 	}
 	if l.state.Native && (f.Kind == KillColod || f.Kind == RestartColod || f.Kind == FreezeColod || f.Node == NodeB) {
-		return fmt.Errorf("make fault %s: this lab has one unprotected guest, on node a", f.Kind)
+		return fmt.Errorf("make fault %s: this lab has one unprotected VM, on host a", f.Kind)
 	}
 	if f.Kind == CutPower && !l.hasVolumes() {
-		return fmt.Errorf("make fault %s: the nodes of this lab have no file systems of their own: make it with lab up --file-system ext4, or use %s", f.Kind, KillNode)
+		return fmt.Errorf("make fault %s: the hosts of this lab have no file systems of their own: make it with lab up --file-system ext4, or use %s", f.Kind, KillNode)
 	}
 	if f.Path < AllPaths || f.Path >= len(l.paths()) {
-		return fmt.Errorf("make fault %s: there is no path %d: this lab has %d between its nodes, counted from 0 (lab up --paths)", f.Kind, f.Path, len(l.paths()))
+		return fmt.Errorf("make fault %s: there is no path %d: this lab has %d between its hosts, counted from 0 (lab up --paths)", f.Kind, f.Path, len(l.paths()))
 	}
 	if f.Kind == StopArbiter || f.Kind == StartArbiter || f.Kind == CutArbiter {
 		if len(l.Members()) == 0 {
-			return fmt.Errorf("make fault %s: the arbiter of this lab is a directory: lab up --arbiter etcd makes one that can fail", f.Kind)
+			return fmt.Errorf("make fault %s: the witness of this lab is a directory: lab up --arbiter etcd makes one that can fail", f.Kind)
 		}
 		if f.Member != "" {
 			if err := checkHost(f.Member, l.Members()); err != nil {
@@ -128,7 +128,7 @@ func (l *Lab) do(ctx context.Context, f Fault) (string, error) {
 	case ThawVM:
 		return l.thaw(f.Node, "virtual machine", l.VM)
 	case MuteVM:
-		return fmt.Sprintf("unplugged the guest's device of node %s, whose VM runs on", f.Node), l.setTap(ctx, f.Node, false)
+		return fmt.Sprintf("unplugged the VM's network device on host %s; QEMU keeps running", f.Node), l.setTap(ctx, f.Node, false)
 	case UnmuteVM:
 		var said []string
 		for _, n := range l.Nodes() {
@@ -139,7 +139,7 @@ func (l *Lab) do(ctx context.Context, f Fault) (string, error) {
 				said = append(said, n)
 			}
 		}
-		return "plugged in the guest's device of " + strings.Join(said, ", "), nil
+		return "plugged in the VM's network device on " + strings.Join(said, ", "), nil
 	case KillColod:
 		return l.signalColod(f.Node, syscall.SIGKILL, "killed")
 	case FreezeColod:
@@ -149,7 +149,7 @@ func (l *Lab) do(ctx context.Context, f Fault) (string, error) {
 	case RestartColod:
 		return l.restartColod(ctx, f.Node)
 	case KillNode:
-		return "killed node " + f.Node + ": every process, and its wires are silent", l.endNode(ctx, f.Node, func() error { return nil })
+		return "killed host " + f.Node + ": every process, and its wires are silent", l.endNode(ctx, f.Node, func() error { return nil })
 	case CutPower:
 		return l.cutPower(ctx, f.Node)
 	case Partition:
@@ -163,7 +163,7 @@ func (l *Lab) do(ctx context.Context, f Fault) (string, error) {
 		return l.cutPath(ctx, f.Path, true)
 	case CutLAN:
 		// The node sees it, as with a cable that is pulled.
-		return fmt.Sprintf("pulled node %s's cable to the clients", f.Node), ip(ctx, "-n", l.ns(sw), "link", "set", lanNet.port(f.Node), "down")
+		return fmt.Sprintf("pulled host %s's cable to the clients", f.Node), ip(ctx, "-n", l.ns(sw), "link", "set", lanNet.port(f.Node), "down")
 	case CutArbiter:
 		return l.cutArbiter(ctx, f.Node, f.Member)
 	case Blip:
@@ -185,7 +185,7 @@ func (l *Lab) signalVM(node string, sig syscall.Signal, did string) (string, err
 	if err := sendSignal(pid, sig); err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("%s the virtual machine (process %d) of node %s", did, pid, node), nil
+	return fmt.Sprintf("%s QEMU (process %d) of host %s", did, pid, node), nil
 }
 
 // guestTap is the tap of the guest on each node.
@@ -208,7 +208,7 @@ func (l *Lab) signalColod(node string, sig syscall.Signal, did string) (string, 
 	if err := sendSignal(pid, sig); err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("%s colod (process %d) of node %s; its guest keeps running", did, pid, node), nil
+	return fmt.Sprintf("%s colod (process %d) of host %s; its VM keeps running", did, pid, node), nil
 }
 
 // sendSignal sends a signal and, if it is the one that stops, returns when the process stands still.
@@ -230,7 +230,7 @@ func (l *Lab) thaw(node, what string, find func(node string) (int, error)) (stri
 			if err := syscall.Kill(pid, syscall.SIGCONT); err != nil {
 				return "", err
 			}
-			said = append(said, fmt.Sprintf("thawed the %s (process %d) of node %s", what, pid, n))
+			said = append(said, fmt.Sprintf("thawed the %s (process %d) of host %s", what, pid, n))
 		}
 	}
 	if len(said) == 0 {
@@ -304,18 +304,18 @@ func (l *Lab) partition(ctx context.Context, from, to string) (string, error) {
 	}
 	switch {
 	case from == "" && to == "":
-		return "cut the nodes from each other", nil
+		return "cut the hosts from each other", nil
 	case to == "":
-		return fmt.Sprintf("nothing from node %s reaches another node", from), nil
+		return fmt.Sprintf("nothing from host %s reaches another host", from), nil
 	case from == "":
-		return fmt.Sprintf("nothing from another node reaches node %s", to), nil
+		return fmt.Sprintf("nothing from another host reaches host %s", to), nil
 	}
-	return fmt.Sprintf("nothing from node %s reaches node %s", from, to), nil
+	return fmt.Sprintf("nothing from host %s reaches host %s", from, to), nil
 }
 
 // isolate cuts all wires of a node.
 func (l *Lab) isolate(ctx context.Context, node string) (string, error) {
-	return "cut all wires of node " + node, l.cutAll(ctx, node)
+	return "cut all wires of host " + node, l.cutAll(ctx, node)
 }
 
 func (l *Lab) cutPath(ctx context.Context, path int, cut bool) (string, error) {
@@ -334,9 +334,9 @@ func (l *Lab) cutPath(ctx context.Context, path int, cut bool) (string, error) {
 		}
 	}
 	if path == AllPaths {
-		return did + " every path between the nodes", nil
+		return did + " every path between the hosts", nil
 	}
-	return fmt.Sprintf("%s path %d between the nodes", did, path), nil
+	return fmt.Sprintf("%s path %d between the hosts", did, path), nil
 }
 
 // blip cuts a path for a while.
@@ -372,7 +372,7 @@ func (l *Lab) cutArbiter(ctx context.Context, node, member string) (string, erro
 			return "", err
 		}
 	}
-	return "cut the wires to the arbiter of " + strings.Join(hosts, ", "), nil
+	return "cut the wires to the witness of " + strings.Join(hosts, ", "), nil
 }
 
 // Rejoin mends the wires of a node.
@@ -426,9 +426,9 @@ func (l *Lab) heal(ctx context.Context, node string) (string, error) {
 		for _, find := range []func(string) (int, error){l.VM, l.Daemon} {
 			if pid, err := find(n); err == nil && stopped(pid) {
 				if err := syscall.Kill(pid, syscall.SIGCONT); err != nil {
-					return "", fmt.Errorf("thaw node %s: %w", n, err)
+					return "", fmt.Errorf("thaw host %s: %w", n, err)
 				}
-				said = append(said, fmt.Sprintf("thawed process %d of node %s", pid, n))
+				said = append(said, fmt.Sprintf("thawed process %d of host %s", pid, n))
 			}
 		}
 		if l.state.Native || l.state.Bare {
@@ -439,7 +439,7 @@ func (l *Lab) heal(ctx context.Context, node string) (string, error) {
 			return "", err
 		}
 		if started {
-			said = append(said, "started colod on node "+n)
+			said = append(said, "started colod on host "+n)
 		}
 	}
 	return strings.Join(said, "; "), nil

@@ -353,7 +353,7 @@ func Up(ctx context.Context, opt Options) (_ *Lab, err error) {
 		return nil, err
 	}
 	if err := l.addDiskFile(ctx); err != nil {
-		return nil, fmt.Errorf("put a file on the guest's disk: %w", err)
+		return nil, fmt.Errorf("put a file on the VM's disk: %w", err)
 	}
 	if err := l.addWork(ctx); err != nil {
 		return nil, err
@@ -392,7 +392,7 @@ func Up(ctx context.Context, opt Options) (_ *Lab, err error) {
 		}
 	}
 	if l.state.Native {
-		l.progress("starting the guest, unprotected")
+		l.progress("starting the VM, unprotected")
 		if err := l.startNative(ctx); err != nil {
 			return nil, err
 		}
@@ -432,7 +432,7 @@ func (opt *Options) complete() error {
 		name     string
 		v        *int
 		def, top int
-	}{{"nodes", &opt.Nodes, 2, maxNodes}, {"paths", &opt.Paths, 1, maxPaths}, {"network cards", &opt.Cards, 1, maxCards}, {"members of the arbiter", &opt.Members, 1, maxMembers}} {
+	}{{"nodes", &opt.Nodes, 2, maxNodes}, {"paths", &opt.Paths, 1, maxPaths}, {"network cards", &opt.Cards, 1, maxCards}, {"members of the witness", &opt.Members, 1, maxMembers}} {
 		if *f.v == 0 {
 			*f.v = f.def
 		}
@@ -441,7 +441,7 @@ func (opt *Options) complete() error {
 		}
 	}
 	if opt.Arbiter != "file" && opt.Arbiter != "etcd" {
-		return fmt.Errorf("bring lab up: arbiter %q: want file or etcd", opt.Arbiter)
+		return fmt.Errorf("bring lab up: --arbiter %q: want file or etcd", opt.Arbiter)
 	}
 	for _, kind := range opt.FileSystems {
 		if !slices.Contains(volume.Kinds, kind) {
@@ -451,15 +451,15 @@ func (opt *Options) complete() error {
 	if opt.Native {
 		opt.Arbiter = "file"
 		if opt.Cards > 1 {
-			return errors.New("bring lab up: an unprotected guest has one network card (--cards 1)")
+			return errors.New("bring lab up: an unprotected VM has one network card (--cards 1)")
 		}
 	}
 	if opt.Own != nil {
 		if opt.Own.UEFI && opt.Native {
-			return errors.New("bring lab up: an unprotected guest boots by BIOS (leave out --native or --uefi)")
+			return errors.New("bring lab up: an unprotected VM boots by BIOS (leave out --native or --uefi)")
 		}
 		if opt.Disk != "" {
-			return errors.New("bring lab up: the image is the guest's disk: leave out --disk")
+			return errors.New("bring lab up: the image is the VM's disk: leave out --disk")
 		}
 		if err := opt.Own.complete(); err != nil {
 			return fmt.Errorf("bring lab up: %w", err)
@@ -467,20 +467,20 @@ func (opt *Options) complete() error {
 	}
 	for node, program := range opt.Releases {
 		if !slices.Contains([]string{NodeA, NodeB, NodeC}, node) {
-			return fmt.Errorf("bring lab up: release of node %q: want one of a, b, c", node)
+			return fmt.Errorf("bring lab up: release of host %q: want one of a, b, c", node)
 		}
 		if _, err := exec.LookPath(program); err != nil || !filepath.IsAbs(program) {
-			return fmt.Errorf("bring lab up: release of node %s: %q is not the absolute path of a program", node, program)
+			return fmt.Errorf("bring lab up: release of host %s: %q is not the absolute path of a program", node, program)
 		}
 		if opt.Arbiter != "etcd" { // the key arbiter.file.shared is younger than the first release
-			return errors.New("bring lab up: nodes with other releases need etcd (--arbiter etcd)")
+			return errors.New("bring lab up: hosts with other releases need etcd (--arbiter etcd)")
 		}
 	}
 	if opt.Registered && (opt.Nodes < 3 || opt.Arbiter != "etcd") {
-		return errors.New("bring lab up: a registered spare needs a third node and etcd (--nodes 3 --arbiter etcd)")
+		return errors.New("bring lab up: a registered spare needs a third host and etcd (--nodes 3 --arbiter etcd)")
 	}
 	if opt.Members == 2 {
-		return errors.New("bring lab up: 2 members of the arbiter: want 1 or 3, since two fail as soon as one does")
+		return errors.New("bring lab up: 2 members of the witness: want 1 or 3, since two fail as soon as one does")
 	}
 	return nil
 }
@@ -532,13 +532,13 @@ func (l *Lab) awaitGuest(ctx context.Context) error {
 	start := time.Now()
 	for {
 		if err := l.echoOnce(); err == nil {
-			l.progress(fmt.Sprintf("the guest serves after %.1f s", time.Since(start).Seconds()))
+			l.progress(fmt.Sprintf("the VM serves after %.1f s", time.Since(start).Seconds()))
 			return nil
 		} else if ctx.Err() != nil {
-			return fmt.Errorf("wait for the guest: no answer within %.0f s: %w", time.Since(start).Seconds(), err)
+			return fmt.Errorf("wait for the VM: no answer within %.0f s: %w", time.Since(start).Seconds(), err)
 		}
 		if len(pidsIn(l.state.Networks...)) == 0 {
-			return errors.New("wait for the guest: no process is left in the lab")
+			return errors.New("wait for the VM: no process is left in the lab")
 		}
 		select {
 		case <-ctx.Done():

@@ -92,16 +92,16 @@ func (l *Lab) makeOwn(ctx context.Context) error {
 	o.Size = (img.Size + 1023) &^ 1023 // the configuration has no smaller unit
 	for _, node := range l.Nodes() {
 		if err := os.MkdirAll(l.layers(node), 0o700); err != nil {
-			return fmt.Errorf("make room for the guest's disk: %w", err)
+			return fmt.Errorf("make room for the VM's disk: %w", err)
 		}
 	}
 	out, err := exec.CommandContext(ctx, "qemu-img", "create", "-q", "-f", "qcow2", "-F", img.Format, "-b", img.Path, l.DiskImage(NodeA), strconv.FormatInt(o.Size, 10)).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("make a layer on %s: %w: %s", img.Path, err, strings.TrimSpace(string(out)))
 	}
-	l.progress(fmt.Sprintf("the guest is %s, %d MiB; the file itself is only read", filepath.Base(o.Image), o.Size>>20))
+	l.progress(fmt.Sprintf("the VM is %s, %d MiB; the file itself is only read", filepath.Base(o.Image), o.Size>>20))
 	if len(img.Others) > 0 {
-		l.progress("the guest also sees the files that this image names: " + strings.Join(img.Others, ", "))
+		l.progress("the VM also sees the files that this image names: " + strings.Join(img.Others, ", "))
 	}
 	return nil
 }
@@ -153,7 +153,7 @@ func routerCommand() *cobra.Command {
 				return err
 			}
 			if l.state.Own == nil {
-				return errors.New("the lab's guest has its network settings")
+				return errors.New("the lab's VM has its network settings")
 			}
 			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGINT, syscall.SIGTERM)
 			defer stop()
@@ -197,18 +197,18 @@ func (l *Lab) awaitOwn(ctx context.Context) error {
 		address := l.GuestIPv4()
 		if address != "" && known.IsZero() {
 			known = time.Now()
-			l.progress(fmt.Sprintf("the guest has the address %s after %.0f s", address, time.Since(start).Seconds()))
+			l.progress(fmt.Sprintf("the VM has the address %s after %.0f s", address, time.Since(start).Seconds()))
 		}
 		if port := l.serves(address); port != 0 {
-			l.progress(fmt.Sprintf("the guest serves port %d after %.0f s", port, time.Since(start).Seconds()))
+			l.progress(fmt.Sprintf("the VM serves port %d after %.0f s", port, time.Since(start).Seconds()))
 			return nil
 		}
 		switch {
 		case !known.IsZero() && time.Since(known) > moment:
-			l.progress("none of the guest's usual ports answers yet")
+			l.progress("none of the VM's usual ports answers yet")
 			return nil
 		case len(pidsIn(l.state.Networks...)) == 0:
-			return errors.New("wait for the guest: no process is left in the lab")
+			return errors.New("wait for the VM: no process is left in the lab")
 		}
 		if refused++; known.IsZero() && !l.state.Native {
 			why := l.whyNotStarted(ctx)
@@ -247,12 +247,12 @@ func (l *Lab) silent(after time.Duration) error {
 		hint = "its console is empty too: if it boots by UEFI, add --uefi; else " + hint
 	default:
 		hint += "; if it does not find its disk, add --scsi"
-		end = "\n--- end of the guest's console"
+		end = "\n--- end of the VM's console"
 		for line := range strings.Lines(tail(string(text), 12)) {
 			end += "\n" + termsafe.Line(strings.TrimSpace(line))
 		}
 	}
-	return fmt.Errorf("wait for the guest: it has said nothing on its network for %.0f s: %s%s", after.Seconds(), hint, end)
+	return fmt.Errorf("wait for the VM: it has sent nothing on its network for %.0f s: %s%s", after.Seconds(), hint, end)
 }
 
 // serves is a port that accepts connections, 0 if none does.
@@ -278,6 +278,7 @@ func (l *Lab) printOwn(w io.Writer, i info, took time.Duration) {
 	if l.Name != DefaultName {
 		named = " --name " + l.Name
 	}
+	// Scripts of earlier releases look for "guest ADDRESS".
 	fmt.Fprintf(w, "lab %s: %s, primary %s, guest %s, %.0f s\n", l.Name, i.State, i.Speaker, cmp.Or(i.Guest.IPv4, "without an address"), took.Seconds())
 	fmt.Fprintf(w, "its clients:    colod lab%s exec client -- curl -k https://%s/\n", named, cmp.Or(i.Guest.IPv4, "ADDRESS"))
 	if !l.state.Native {

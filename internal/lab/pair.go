@@ -205,7 +205,7 @@ func (l *Lab) SetTolerances(rules ...string) error {
 	l.state.Tolerances = rules
 	for _, node := range l.Nodes() {
 		if err := l.writeConfig(node); err != nil {
-			return fmt.Errorf("set tolerances of node %s: %w", node, err)
+			return fmt.Errorf("set tolerances of host %s: %w", node, err)
 		}
 	}
 	return l.save()
@@ -234,10 +234,10 @@ func (l *Lab) startPair(ctx context.Context) error {
 	}
 	for _, node := range l.Nodes() {
 		if err := l.writeNode(node, authority); err != nil {
-			return fmt.Errorf("set up node %s: %w", node, err)
+			return fmt.Errorf("set up host %s: %w", node, err)
 		}
 	}
-	l.progress("starting colod on the nodes " + strings.Join(l.Nodes(), ", ") + ", and the guest on a")
+	l.progress("starting colod on the hosts " + strings.Join(l.Nodes(), ", ") + ", and the VM on a")
 	for _, node := range l.Nodes() {
 		if err := l.startDaemon(ctx, node); err != nil {
 			return err
@@ -302,7 +302,7 @@ func (l *Lab) restartColod(ctx context.Context, node string) (string, error) {
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
 		pid, err := l.Daemon(node)
 		if err == nil && pid != old {
-			return fmt.Sprintf("restarted colod on node %s: process %d after %d", node, pid, old), nil
+			return fmt.Sprintf("restarted colod on host %s: process %d after %d", node, pid, old), nil
 		}
 		if err != nil && l.keeper(node) == 0 {
 			if err := l.startDaemon(ctx, node); err != nil {
@@ -310,7 +310,7 @@ func (l *Lab) restartColod(ctx context.Context, node string) (string, error) {
 			}
 		}
 		if ctx.Err() != nil || time.Now().After(deadline) {
-			return "", fmt.Errorf("restart colod on node %s: process %d did not end within a minute", node, old)
+			return "", fmt.Errorf("restart colod on host %s: process %d did not end within a minute", node, old)
 		}
 	}
 }

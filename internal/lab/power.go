@@ -35,7 +35,7 @@ func (l *Lab) CopyStorage(ctx context.Context, node, file string, back bool) err
 		from, to = to, from
 	}
 	if out, err := exec.CommandContext(ctx, "cp", "--sparse=always", from, to).CombinedOutput(); err != nil {
-		return fmt.Errorf("copy the file system of node %s: %w: %s", node, err, out)
+		return fmt.Errorf("copy the file system of host %s: %w: %s", node, err, out)
 	}
 	return v.Remount(ctx)
 }
@@ -74,7 +74,7 @@ func (l *Lab) makeVolumes(ctx context.Context) error {
 	for i, node := range l.Nodes() {
 		kind := l.state.FileSystems[i%len(l.state.FileSystems)]
 		if err := errors.Join(l.volume(node).Make(ctx, kind, size), l.renewBootID(node)); err != nil {
-			return fmt.Errorf("make the file system of node %s: %w", node, err)
+			return fmt.Errorf("make the file system of host %s: %w", node, err)
 		}
 	}
 	return nil
@@ -106,7 +106,7 @@ func (l *Lab) cutPower(ctx context.Context, node string) (string, error) {
 	if err := errors.Join(v.Remount(ctx), l.renewBootID(node)); err != nil {
 		return "", err
 	}
-	return "cut the power of node " + node + ": what it had not synced is lost", nil
+	return "cut the power of host " + node + ": what it had not synced is lost", nil
 }
 
 // removeVolumes needs no state, which a crash may have left unreadable.

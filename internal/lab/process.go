@@ -39,13 +39,13 @@ func (l *Lab) VM(node string) (pid int, err error) {
 			return p.pid, nil
 		}
 	}
-	return 0, fmt.Errorf("find the virtual machine of node %s: none runs there", node)
+	return 0, fmt.Errorf("find the QEMU of host %s: none runs there", node)
 }
 
 // Daemon returns the process of a node's colod.
 func (l *Lab) Daemon(node string) (pid int, err error) {
 	if pid = l.withArg(node, " run --config "+l.configFile(node)+" "); pid == 0 {
-		return 0, fmt.Errorf("find the daemon of node %s: none runs there", node)
+		return 0, fmt.Errorf("find the daemon of host %s: none runs there", node)
 	}
 	return pid, nil
 }

@@ -35,12 +35,12 @@ func (l *Lab) get(ctx context.Context, node, path string) (*http.Response, error
 	}
 	resp, err := transport.RoundTrip(req)
 	if err != nil {
-		return nil, fmt.Errorf("ask node %s: %w", node, err)
+		return nil, fmt.Errorf("ask host %s: %w", node, err)
 	}
 	if resp.StatusCode != http.StatusOK {
 		defer resp.Body.Close()
 		said, _ := io.ReadAll(io.LimitReader(resp.Body, 4<<10))
-		return nil, fmt.Errorf("ask node %s: %s: %s", node, resp.Status, strings.TrimSpace(string(said)))
+		return nil, fmt.Errorf("ask host %s: %s: %s", node, resp.Status, strings.TrimSpace(string(said)))
 	}
 	return resp, nil
 }
@@ -56,14 +56,14 @@ func (l *Lab) nodeStatus(ctx context.Context, node string) (*Status, error) {
 	defer resp.Body.Close()
 	var answer api.NodeStatus
 	if err := json.NewDecoder(io.LimitReader(resp.Body, 4<<20)).Decode(&answer); err != nil {
-		return nil, fmt.Errorf("ask node %s: %w", node, err)
+		return nil, fmt.Errorf("ask host %s: %w", node, err)
 	}
 	for _, st := range answer.Pairs {
 		if st.Pair == pairName {
 			return &st, nil
 		}
 	}
-	return nil, fmt.Errorf("ask node %s: it has no pair %q", node, pairName)
+	return nil, fmt.Errorf("ask host %s: it has no VM %q", node, pairName)
 }
 
 // maxEvent is longer than an event, in bytes.
@@ -84,7 +84,7 @@ func (l *Lab) Events(ctx context.Context, node string, fn func(api.Event) bool) 
 			return ctx.Err()
 		}
 		if err != nil {
-			return fmt.Errorf("read events of node %s: %w", node, err)
+			return fmt.Errorf("read events of host %s: %w", node, err)
 		}
 		if e.Pair == pairName && !fn(e) {
 			return nil
@@ -93,7 +93,7 @@ func (l *Lab) Events(ctx context.Context, node string, fn func(api.Event) bool) 
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	return fmt.Errorf("read events of node %s: its colod has ended", node)
+	return fmt.Errorf("read events of host %s: its colod has ended", node)
 }
 
 // NodeStatus asks the daemon of one node.

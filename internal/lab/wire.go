@@ -19,12 +19,12 @@ func (l *Lab) SlowWire(ctx context.Context, rate string) (undo func(), err error
 		f := strings.Fields(string(out))
 		if err != nil || len(f) < 2 {
 			undo()
-			return nil, fmt.Errorf("make the nodes' wire slow: node %s has no device on it: %q, %v", node, out, err)
+			return nil, fmt.Errorf("make the hosts' wire slow: host %s has no device on it: %q, %v", node, out, err)
 		}
 		args := []string{"tc", "qdisc", "add", "dev", f[1], "root", "tbf", "rate", rate, "burst", "256kb", "latency", "50ms"}
 		if out, err := l.Command(ctx, node, args...).CombinedOutput(); err != nil {
 			undo()
-			return nil, fmt.Errorf("make the wire of node %s slow: %w: %s", node, err, out)
+			return nil, fmt.Errorf("make the wire of host %s slow: %w: %s", node, err, out)
 		}
 		slow = append(slow, [2]string{node, f[1]})
 	}

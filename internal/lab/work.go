@@ -17,7 +17,7 @@ func (l *Lab) addWork(ctx context.Context) error {
 	}
 	i := slices.IndexFunc(guest.Works, func(w guest.Work) bool { return w.Name == l.state.Work })
 	if i < 0 {
-		return fmt.Errorf("bring lab up: the guest has no work %q", l.state.Work)
+		return fmt.Errorf("bring lab up: the VM has no work %q", l.state.Work)
 	}
 	l.state.Append += " colod.work=" + l.state.Work
 	if guest.Works[i].Software == "" {

@@ -38,7 +38,7 @@ func (f Finding) String() string {
 	if f.Certain {
 		verb = "drops"
 	}
-	return fmt.Sprintf("the host's firewall %s the guest's packets: chain %s of table %s %s has %s", verb, f.Chain, f.Family, f.Table, f.Why)
+	return fmt.Sprintf("the host's firewall %s the VM's packets: chain %s of table %s %s has %s", verb, f.Chain, f.Family, f.Table, f.Why)
 }
 
 // Families are those whose packets the bridge gives to the firewall.

@@ -90,7 +90,7 @@ func TestFirewall(t *testing.T) {
 		reaches bool
 	}{
 		{"no rules", nftables.ChainPolicyAccept, nil, nil, "", true},
-		{"Docker's policy", nftables.ChainPolicyDrop, nil, nil, "drops the guest's packets: chain FORWARD of table ip filter has the policy drop", false},
+		{"Docker's policy", nftables.ChainPolicyDrop, nil, nil, "drops the VM's packets: chain FORWARD of table ip filter has the policy drop", false},
 		{"Docker's rules", nftables.ChainPolicyDrop, [][]expr.Any{jump("USER"), join(ifname(expr.MetaKeyOIFNAME, "docker0"), does(expr.VerdictAccept))}, nil, "the policy drop", false},
 		{"the cure", nftables.ChainPolicyDrop, [][]expr.Any{join(bridged, does(expr.VerdictAccept))}, nil, "", true},
 		{"the cure in a chain of the user's", nftables.ChainPolicyDrop, [][]expr.Any{jump("USER")}, [][]expr.Any{join(bridged, does(expr.VerdictAccept))}, "", true},
@@ -98,7 +98,7 @@ func TestFirewall(t *testing.T) {
 		{"another bridge's", nftables.ChainPolicyAccept, [][]expr.Any{join(ifname(expr.MetaKeyIIFNAME, "br1"), does(expr.VerdictDrop))}, nil, "", true},
 		{"a drop", nftables.ChainPolicyAccept, [][]expr.Any{join(bridged, does(expr.VerdictDrop))}, nil, "rule 1, which drops packets", false},
 		{"a drop in a chain of the user's", nftables.ChainPolicyAccept, [][]expr.Any{jump("USER")}, [][]expr.Any{does(expr.VerdictDrop)}, "rule 1, which drops packets (in chain USER)", false},
-		{"a port dropped", nftables.ChainPolicyAccept, [][]expr.Any{join(port, does(expr.VerdictDrop))}, nil, "may drop the guest's packets: chain FORWARD of table ip filter has rule 1, which drops packets on a condition", true},
+		{"a port dropped", nftables.ChainPolicyAccept, [][]expr.Any{join(port, does(expr.VerdictDrop))}, nil, "may drop the VM's packets: chain FORWARD of table ip filter has rule 1, which drops packets on a condition", true},
 		{"a port accepted", nftables.ChainPolicyDrop, [][]expr.Any{join(port, does(expr.VerdictAccept))}, nil, "may drop", false},
 		{"return", nftables.ChainPolicyAccept, [][]expr.Any{jump("USER")}, [][]expr.Any{does(expr.VerdictReturn), does(expr.VerdictDrop)}, "", true},
 	} {

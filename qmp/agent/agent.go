@@ -30,7 +30,7 @@ import (
 const Port = "org.qemu.guest_agent.0"
 
 // ErrSilent says that no agent has answered: it is not installed, not started, or busy.
-var ErrSilent = errors.New("the guest agent does not answer (in the guest: install and start qemu-guest-agent)")
+var ErrSilent = errors.New("the guest agent does not answer (in the VM: install and start qemu-guest-agent)")
 
 // silence is ErrSilent with its cause, which says nothing to people: a deadline, or an end of the connection.
 type silence struct{ cause error }

@@ -48,7 +48,7 @@ const (
 )
 
 // ErrUnattended says that no program in the guest waits to set the clock.
-var ErrUnattended = errors.New("no program waits to set the guest's clock")
+var ErrUnattended = errors.New("no program is waiting to set the VM's clock")
 
 // attends reports whether there is a setter that can be told of a correction.
 func (s *setter) attends() bool { return s != nil && s.in != 0 }

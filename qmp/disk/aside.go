@@ -83,7 +83,7 @@ func (l *Layout) SetAside(strange []bool, doubtful bool) error {
 			return err
 		}
 		if lacks := need[d.fileSystem()] - free; lacks > 0 {
-			return fmt.Errorf("disk %d: %w: %s: %sto keep the guest's disks here until the copy is complete, their file system needs %d bytes more: "+
+			return fmt.Errorf("disk %d: %w: %s: %sto keep the VM's disks here until the copy is complete, their file system needs %d bytes more: "+
 				"make room, or delete them if nobody needs them", i, ErrImage, d.Path, overwritten, lacks)
 		}
 	}
@@ -110,7 +110,7 @@ func (l *Layout) SetAside(strange []bool, doubtful bool) error {
 	return nil
 }
 
-const overwritten = "it may hold something that exists nowhere else, and the guest's disk would be copied over it: "
+const overwritten = "it may hold something that exists nowhere else, and the VM's disk would be copied over it: "
 
 // toSetAside returns the images that are to be renamed. whole says that they are, with those that are kept already, all disks of the guest.
 func (l *Layout) toSetAside(strange []bool, doubtful bool) (moves []int, whole bool, err error) {
@@ -226,7 +226,7 @@ func (l *Layout) Choose() error {
 	}
 	if g.Copying != "" || g.Aside {
 		if !l.KeepsFormer() {
-			return fmt.Errorf("start from the disks of this node: %w of those of node %s, and the former ones were not all kept", ErrUnfinished, g.From)
+			return fmt.Errorf("start from the disks of this host: %w of those of host %s, and the former ones were not all kept", ErrUnfinished, g.From)
 		}
 		if err := l.update(true, func(g *Ledger) { g.Copying, g.Aside = "", true }); err != nil { // once begun, it can be tried again
 			return err
@@ -234,7 +234,7 @@ func (l *Layout) Choose() error {
 		for _, i := range l.replicated() {
 			d := &l.Disks[i]
 			if err := os.Rename(d.aside(), d.place()); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return fmt.Errorf("start from the disks of this node: %w", err)
+				return fmt.Errorf("start from the disks of this host: %w", err)
 			}
 			if err := atomicfile.SyncDir(filepath.Dir(d.place())); err != nil {
 				return err

@@ -68,7 +68,7 @@ func (l *Layout) RecordBoot(ctx context.Context, q QMP, t Trail) error {
 	errs = append(errs, q.Run(ctx, "query-blockstats", obj{"query-nodes": true}, &all))
 	for _, n := range all {
 		if index(n.Node, "colod-base") >= 0 && n.Stats.Highest > 0 {
-			errs = append(errs, errors.New("the guest has written to its disks already"))
+			errs = append(errs, errors.New("the VM has written to its disks already"))
 		}
 	}
 	if errors.Join(errs...) == nil {
@@ -98,14 +98,14 @@ func (l *Layout) ChangesSince(ctx context.Context, q QMP, other Trail, log []byt
 		case len(asPrimary) > 0:
 			fits = !other.Primary && asPrimary[0] <= other.Round
 		case len(since) == 0:
-			return nil, errors.New("this node has no record of the guest's writes since the disks were equal")
+			return nil, errors.New("this host has no record of the VM's writes since the disks were equal")
 		case other.Primary:
 			fits, needsLog = since[0]-other.Round <= 1, true
 		default:
 			fits, needsLog = other.Round-since[0] <= 1, true
 		}
 		if !fits {
-			return nil, errors.New("the nodes disagree on when their disks were equal")
+			return nil, errors.New("the hosts disagree on when their disks were equal")
 		}
 	}
 	c := &Changes{session: other.Session}
@@ -135,7 +135,7 @@ func recorded(ns map[string]blockNode, i int, session string) (bitmaps []obj) {
 }
 
 // ErrUnexplained ends a comparison of changes that has found a difference elsewhere.
-var ErrUnexplained = errors.New("the disks differ in a place that the guest has not written")
+var ErrUnexplained = errors.New("the disks differ in a place that the VM has not written")
 
 // A comparison of changes also reads this many samples of a disk's data. They cannot prove that the
 // rest is equal, but they find an image that was emptied or exchanged.

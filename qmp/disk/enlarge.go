@@ -29,7 +29,7 @@ const (
 )
 
 // ErrPaused: the guest is paused because its disks could not be given back to it. [Layout.Settle] is to be called until it does that.
-var ErrPaused = errors.New("the guest is paused in the middle of an enlargement of its disks")
+var ErrPaused = errors.New("the VM is paused in the middle of an enlargement of its disks")
 
 // Look reads how large the disks of the running VM are.
 func (l *Layout) Look(ctx context.Context, q QMP) error {
@@ -109,7 +109,7 @@ func (l *Layout) mayGrow(g Grown) error {
 	d := l.Disks[g.Disk]
 	d.Size = g.To
 	if g.From > g.To {
-		return fmt.Errorf("it has %d bytes in the running guest, the configuration says %d: set its size to %d on all nodes; a disk cannot be made smaller", g.From, g.To, g.From)
+		return fmt.Errorf("it has %d bytes in the running VM, the configuration says %d: set its size to %d on all hosts; a disk cannot be made smaller", g.From, g.To, g.From)
 	}
 	st, err := os.Stat(d.Path)
 	if err != nil {
@@ -142,7 +142,7 @@ func (l *Layout) grow(ctx context.Context, q QMP, all []Grown, pausing func()) (
 		return nil, fmt.Errorf("enlarge disks: %w", err)
 	}
 	if st.Status != running {
-		return nil, fmt.Errorf("enlarge disks: the guest does not run, it is %s", st.Status)
+		return nil, fmt.Errorf("enlarge disks: the VM does not run, it is %s", st.Status)
 	}
 	if err := l.DropSnapshot(ctx, q); err != nil {
 		return nil, err
@@ -166,7 +166,7 @@ func (l *Layout) grow(ctx context.Context, q QMP, all []Grown, pausing func()) (
 	defer cancel()
 	pausing()
 	if err := q.Run(ctx, "stop", nil, nil); err != nil {
-		return nil, fmt.Errorf("pause the guest to enlarge its disks: %w", err)
+		return nil, fmt.Errorf("pause the VM to enlarge its disks: %w", err)
 	}
 	var errs []error
 	for _, g := range all {
@@ -210,7 +210,7 @@ func (l *Layout) Settle(ctx context.Context, q QMP) error {
 	if err != nil {
 		return fmt.Errorf("look at disks: %w", err)
 	}
-	fail := func(err error) error { return fmt.Errorf("give the guest its disks back: %w", err) }
+	fail := func(err error) error { return fmt.Errorf("give the VM its disks back: %w", err) }
 	var marked []int
 	for _, i := range l.replicated() {
 		if _, there := ns[nodeHeld(i)]; !there {

@@ -13,7 +13,7 @@ var (
 	// ErrUnfinished: the image here is an unfinished copy of the other node's.
 	ErrUnfinished = errors.New("unfinished copy")
 	// ErrStale: another node's guest has gone on without this image.
-	ErrStale = errors.New("older than another node's")
+	ErrStale = errors.New("older than another host's")
 	// ErrUncertain: whether the overlays or the images hold the newest state cannot be told.
 	ErrUncertain = errors.New("what they hold is not certain")
 	// ErrLedger: what this node knows of the worth of its images cannot be read. A full copy makes it new.

@@ -35,9 +35,9 @@ func (w Where) String() string {
 	case Local:
 		return "the image here"
 	case Remote:
-		return "the image of the other node"
+		return "the image of the other host"
 	case Guest:
-		return "the guest's disk"
+		return "the VM's disk"
 	}
 	return fmt.Sprintf("Where(%d)", uint8(w))
 }

@@ -28,7 +28,7 @@ func (l *Layout) Taken(ctx context.Context, q QMP, session string) error {
 type DamageError struct{ Verified }
 
 func (e *DamageError) Error() string {
-	return fmt.Sprintf("%d KiB of the disks differ that the guest has not written since it moved", e.Bytes>>10)
+	return fmt.Sprintf("%d KiB of the disks differ that the VM has not written since it moved", e.Bytes>>10)
 }
 
 // unexpected adds to found what differs although nobody has written it since the session gave the guest to this node.

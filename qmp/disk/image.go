@@ -132,13 +132,13 @@ func (l *Layout) resize(ctx context.Context, d *Disk) error {
 
 // otherSize is the error of an image that has another size than the configuration says.
 func (d *Disk) otherSize(has int64) error {
-	cure := fmt.Sprintf("set the disk's size to %d on all nodes; the image would lose data if it were made smaller", has)
+	cure := fmt.Sprintf("set the disk's size to %d on all hosts; the image would lose data if it were made smaller", has)
 	switch {
 	case has > d.Size:
 	case d.Kind == Shared:
-		cure = fmt.Sprintf("correct size on all nodes, or enlarge the image (qemu-img resize -f %s %s %d)", d.Format, d.Path, d.Size)
+		cure = fmt.Sprintf("correct size on all hosts, or enlarge the image (qemu-img resize -f %s %s %d)", d.Format, d.Path, d.Size)
 	default:
-		cure = "correct size on all nodes, or enlarge the device on all nodes (of LVM: lvextend)"
+		cure = "correct size on all hosts, or enlarge the device on all hosts (of LVM: lvextend)"
 	}
 	return fmt.Errorf("%s has %d bytes, the configuration says %d: %s", d.Path, has, d.Size, cure)
 }
@@ -157,7 +157,7 @@ func (d *Disk) explain(err error) error {
 	s := err.Error()
 	switch {
 	case strings.Contains(s, "lock"):
-		return fmt.Errorf("%s is in use by another process (see lslocks or fuser -v %s): end it, or give the guest another image: %w", d.Path, d.Path, err)
+		return fmt.Errorf("%s is in use by another process (see lslocks or fuser -v %s): end it, or give the VM another image: %w", d.Path, d.Path, err)
 	case strings.Contains(s, "not in qcow2 format"):
 		return fmt.Errorf("%s is no qcow2 image: set format: raw, or convert it (qemu-img convert -O qcow2): %w", d.Path, err)
 	}

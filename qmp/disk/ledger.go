@@ -279,18 +279,18 @@ func (l *Layout) Usable() error {
 	switch {
 	case errors.Is(err, ErrLedger):
 		if busy, _ := l.Uncommitted(); busy {
-			return fmt.Errorf("%w; it tells whether another node has newer disks, and whether the overlays in %s count: "+
-				"if the guest had just taken over here, the images may mix two states", err, l.Dir)
+			return fmt.Errorf("%w; it records whether another host has newer disks, and whether the overlays in %s count: "+
+				"if the VM had just taken over here, the images may mix two states", err, l.Dir)
 		}
-		return fmt.Errorf("%w; it tells whether another node has newer disks", err)
+		return fmt.Errorf("%w; it records whether another host has newer disks", err)
 	case err != nil:
 		return err
 	case g.Copying != "":
-		return fmt.Errorf("the disks here are an %w of those of node %s", ErrUnfinished, g.From)
+		return fmt.Errorf("the disks here are an %w of those of host %s", ErrUnfinished, g.From)
 	case g.Aside:
-		return fmt.Errorf("the disks here were to be replaced by those of another node: %w", ErrUnfinished)
+		return fmt.Errorf("the disks here were to be replaced by those of another host: %w", ErrUnfinished)
 	case g.Behind != "":
-		return fmt.Errorf("the disks here are %w: the guest continued on node %s", ErrStale, g.Behind)
+		return fmt.Errorf("the disks here are %w: the VM continued on host %s", ErrStale, g.Behind)
 	}
 	return l.checkCertain(g)
 }

@@ -112,7 +112,7 @@ func TestFaultOf(t *testing.T) {
 			t.Errorf("%s %s: %+v, %v; want %+v, %v", c.name, c.data, f, ok, c.want, c.ok)
 		}
 	}
-	if s := (Fault{Where: Remote, Disk: 1, Write: true, Text: "No space left on device"}).String(); s != "disk 1: write of the image of the other node failed: No space left on device" {
+	if s := (Fault{Where: Remote, Disk: 1, Write: true, Text: "No space left on device"}).String(); s != "disk 1: write of the image of the other host failed: No space left on device" {
 		t.Error(s)
 	}
 }

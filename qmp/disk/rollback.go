@@ -116,11 +116,11 @@ func (l *Layout) prepareCopies(ctx context.Context, r *Rollback, to *Saved, from
 			return nil, fmt.Errorf("disk %d is the block device %s: only image files can be rolled back; "+
 				"colod clone copies the snapshot into a file", i, d.Path)
 		case to.Disks[n].Size > d.Size:
-			return nil, fmt.Errorf("disk %d has %d bytes in snapshot %s, the configuration says %d: correct its size on all nodes",
+			return nil, fmt.Errorf("disk %d has %d bytes in snapshot %s, the configuration says %d: correct its size on all hosts",
 				i, to.Disks[n].Size, to.Name, d.Size)
 		}
 		if base := d.basedOn(); len(base) > 0 { // its name may lead nowhere from where snapshots are
-			return nil, fmt.Errorf("disk %d: %s needs its backing file %s, and a snapshot must need no other file: shut the guest down, "+
+			return nil, fmt.Errorf("disk %d: %s needs its backing file %s, and a snapshot must need no other file: shut the VM down, "+
 				"merge both (qemu-img rebase -f qcow2 -b '' %s), and start it", i, d.Path, base[0], d.Path)
 		}
 		saved := SavedDisk{Disk: i, Format: d.Format, Size: l.size(i), Image: filepath.Base(d.Path)}
@@ -211,7 +211,7 @@ func (l *Layout) Resume() (bool, error) {
 func (l *Layout) move(r *Rollback) error {
 	for _, m := range r.Moves {
 		if err := m.do(); err != nil {
-			return fmt.Errorf("roll back to %s: %w; this is tried again when the guest or colod is started", r.Origin(), err)
+			return fmt.Errorf("roll back to %s: %w; this is tried again when the VM or colod is started", r.Origin(), err)
 		}
 	}
 	if err := l.exchangeVariables(r); err != nil {

@@ -249,11 +249,11 @@ func (l *Layout) SavedFiles(s *Saved) ([]string, error) {
 	var all []string
 	for _, d := range s.Parts() {
 		if d.Disk >= len(l.Disks) {
-			return nil, fmt.Errorf("snapshot %s is of a guest with other disks", s.Name)
+			return nil, fmt.Errorf("snapshot %s is of a VM with other disks", s.Name)
 		}
 		path := l.savedFile(s.Name, d)
 		if _, err := os.Stat(path); err != nil {
-			return nil, fmt.Errorf("snapshot %s is not complete on this node: %w", s.Name, err)
+			return nil, fmt.Errorf("snapshot %s is not complete on this host: %w", s.Name, err)
 		}
 		all = append(all, path)
 	}
@@ -307,7 +307,7 @@ func (l *Layout) MayReceive(s *Saved) error {
 	space := spaces{}
 	for _, d := range s.Parts() {
 		if d.Disk >= len(l.Disks) || l.Disks[d.Disk].Kind != Replicated {
-			return fmt.Errorf("the guest has no replicated disk %d here", d.Disk)
+			return fmt.Errorf("the VM has no replicated disk %d here", d.Disk)
 		}
 		if err := space.take(l, filepath.Dir(l.savedFile(s.Name, d)), d.Bytes); err != nil {
 			return err
@@ -443,7 +443,7 @@ func (s spaces) take(l *Layout, dir string, bytes int64) error {
 		growth = free / 2
 	}
 	if need := s[on.Dev] + growth; err == nil && free < need {
-		const text = "%s has %d MiB free, %d MiB are needed for the copy and for what the guest's disks may still grow by: " +
+		const text = "%s has %d MiB free, %d MiB are needed for the copy and for what the VM's disks may still grow by: " +
 			"make room there, or delete a snapshot"
 		err = RoomError(fmt.Sprintf(text, dir, free>>20, (need+1<<20-1)>>20))
 	}

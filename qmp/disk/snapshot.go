@@ -17,7 +17,7 @@ import (
 // breaks, not the write. The filter is above the quorum, so that protection can end and begin below it.
 
 // ErrNoSnapshotRoom: what the guest overwrites could not be kept any longer.
-var ErrNoSnapshotRoom = errors.New("no room for what the guest overwrites meanwhile")
+var ErrNoSnapshotRoom = errors.New("no room for what the VM overwrites meanwhile")
 
 // minSnapshotRoom is what must be free to begin with.
 const minSnapshotRoom = 64 << 20

@@ -90,7 +90,7 @@ func (s *Stream) servePrimary(u net.Conn, dial func(context.Context) (net.Conn, 
 	c, err := dial(ctx)
 	cancel()
 	if err != nil {
-		s.group.End(fmt.Errorf("connect to the other node: %w", err))
+		s.group.End(fmt.Errorf("connect to the other host: %w", err))
 		return
 	}
 	if !s.group.Own(c) {
@@ -111,7 +111,7 @@ func (s *Stream) servePrimary(u net.Conn, dial func(context.Context) (net.Conn, 
 		err := move(c, u, &s.out, open.sent)
 		close(quit)
 		if err != nil && !errors.Is(err, errRead) {
-			s.group.End(fmt.Errorf("send to the other node: %w", err))
+			s.group.End(fmt.Errorf("send to the other host: %w", err))
 			return
 		}
 		_ = netconn.CloseWrite(c) // QEMU closed it, or is gone: the other side may close by itself
@@ -143,7 +143,7 @@ func (s *Stream) lost(err error, quit <-chan struct{}) error {
 	case <-quit:
 	case <-s.group.Context().Done():
 	case <-time.After(orderlyWait):
-		return errors.New("the other node closed it")
+		return errors.New("the other host closed it")
 	}
 	return nil
 }

@@ -184,7 +184,7 @@ func (l *Layout) reach(ctx context.Context, q QMP, s *Sync, i int, node string) 
 		return nil
 	}
 	if err := q.Run(ctx, "blockdev-add", remote(node, s.Sock, exportName(i)), nil); err != nil {
-		return fmt.Errorf("reach the other node's image: %w", err)
+		return fmt.Errorf("reach the other host's image: %w", err)
 	}
 	return nil
 }

@@ -182,7 +182,7 @@ func (l *Layout) checkCertain(g Ledger) error {
 		return nil
 	}
 	return fmt.Errorf("the disks here may mix two states, and %w: the host went down right after the takeover, before the overlays in %s "+
-		"were on its disk; the other node has what was saved before the takeover", ErrUncertain, l.Dir)
+		"were on its disk; the other host has what was saved before the takeover", ErrUncertain, l.Dir)
 }
 
 const ignoredSuffix = ".ignored"

@@ -111,7 +111,7 @@ func (r *answerReader) Read(b []byte) (int, error) {
 		select {
 		case to <- differ.Answer{Bits: frame[4:], Interim: kind == interimType}:
 		default:
-			return 0, errors.New("the other node has answered a round that was not offered")
+			return 0, errors.New("the other host has answered a round that was not offered")
 		}
 	}
 	n, err := r.from.Read(b[:min(len(b), r.left)])

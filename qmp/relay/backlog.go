@@ -36,7 +36,7 @@ func (s *sender) limitBacklog() error {
 		return nil
 	}
 	if _, err := s.awaitAnswer(s.confirmed); err != nil {
-		return fmt.Errorf("wait for the other node to take the first copy: %w", err)
+		return fmt.Errorf("wait for the other host to take the first copy: %w", err)
 	}
 	b.unconfirmed--
 	return nil

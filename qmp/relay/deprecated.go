@@ -37,7 +37,7 @@ func Coded(conn *net.TCPConn, limit time.Duration) (bool, error) {
 		err = io.ErrUnexpectedEOF
 	}
 	if err != nil {
-		return false, fmt.Errorf("read the first byte of the guest's state: %w", err)
+		return false, fmt.Errorf("read the first byte of the VM's state: %w", err)
 	}
 	return first[0] == differ.Magic[0], conn.SetReadDeadline(time.Time{})
 }

@@ -57,7 +57,7 @@ func (r *receiver) passEarlyRequest(body []byte) error {
 	case r.inRequest:
 		return fmt.Errorf("%w: checkpoint %d is announced in place of a request", differ.ErrCorrupt, n)
 	case r.answerer == nil || r.opt.BeforeRequest == nil:
-		return errors.New("the other node begins a checkpoint early, which this relay does not take")
+		return errors.New("the other host begins a checkpoint early, which this relay does not take")
 	}
 	if err := r.drain(); err != nil {
 		return err
@@ -82,6 +82,6 @@ func (r *receiver) passEarlyRequest(body []byte) error {
 	case <-replied:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("wait for the secondary's VM to stop: %w", ctx.Err())
+		return fmt.Errorf("wait for the secondary's QEMU to pause: %w", ctx.Err())
 	}
 }

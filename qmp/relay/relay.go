@@ -163,7 +163,7 @@ func (r *Relay) servePrimary(l net.Listener, dial func(context.Context) (net.Con
 	r.whenCopied = func() { _ = netconn.WidenPeer(u) } // without it all is the same, but slower
 	c, err := dial(r.group.Context())
 	if err != nil {
-		r.group.End(fmt.Errorf("connect to the other node: %w", err))
+		r.group.End(fmt.Errorf("connect to the other host: %w", err))
 		return
 	}
 	limitUnsent(c)

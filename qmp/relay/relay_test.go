@@ -298,7 +298,7 @@ func TestPrimaryErrors(t *testing.T) {
 		t.Errorf("read %d, %v", n, err)
 	}
 	<-r.Done()
-	if err := <-ended; !errors.Is(err, why) || !strings.HasPrefix(err.Error(), "connect to the other node") {
+	if err := <-ended; !errors.Is(err, why) || !strings.HasPrefix(err.Error(), "connect to the other host") {
 		t.Errorf("reason %v", err)
 	}
 

@@ -116,7 +116,7 @@ func (l *roundLink) Receive(wait bool) (answer differ.Answer, err error) {
 		return answer, nil
 	}
 	if answer, err = l.awaitAnswer(l.answers); err != nil {
-		err = fmt.Errorf("wait for the pages that the other node has: %w", err)
+		err = fmt.Errorf("wait for the pages that the other host has: %w", err)
 	}
 	return answer, err
 }
@@ -157,7 +157,7 @@ func (r *rounds) judge(offered, found int) {
 // answerOffers is the secondary's part of a round.
 func (r *Relay) answerOffers(finder *differ.Finder, head, body []byte) error {
 	if finder == nil {
-		return errors.New("the other node offers pages, which this relay does not take")
+		return errors.New("the other host offers pages, which this relay does not take")
 	}
 	if differ.IsMark(head) {
 		return r.answerer.writeAnswer(differ.Answer{})

@@ -79,7 +79,7 @@ func (a *Arbiter) tellAlive(ctx context.Context, node string, o *own) error {
 		return err
 	}
 	since := time.Now().UTC().Format(time.RFC3339)
-	if _, err := a.change(ctx, "tell that node "+node+" is alive", clientv3.OpPut(a.aliveKey(node), since, clientv3.WithLease(clientv3.LeaseID(lease)))); err != nil {
+	if _, err := a.change(ctx, "report that host "+node+" is alive", clientv3.OpPut(a.aliveKey(node), since, clientv3.WithLease(clientv3.LeaseID(lease)))); err != nil {
 		return err
 	}
 	o.lease = lease

@@ -163,7 +163,7 @@ func TestMajorityOfEndpointsDecides(t *testing.T) {
 			}
 			return err
 		}, "remove "+kept)
-		refusedWith(t, "ready", ready(x, "p"), "not the etcd cluster that this node has used")
+		refusedWith(t, "ready", ready(x, "p"), "not the etcd cluster that this host has used")
 	}
 	n.reach("2379", "2389", "3379")
 	holds(t, c.open(t, &n, kept, list...), record("p", 1, "a", "")) // one endpoint of the right cluster is enough by now

@@ -52,7 +52,7 @@ func checkEndpoint(e string, plain bool) error {
 	case u.Hostname() == "" || u.Port() == "" || (u.Path != "" && u.Path != "/") || u.RawQuery != "" || u.User != nil:
 		return fmt.Errorf("endpoint %q: write https://host:port and nothing else", e)
 	case u.Scheme == "http" && !plain:
-		return fmt.Errorf("endpoint %q: without TLS anyone on the network can decide which node is the primary; write https, and set the files of tls", e)
+		return fmt.Errorf("endpoint %q: without TLS anyone on the network can decide which host is the primary; write https, and set the files of tls", e)
 	case u.Scheme == "https" && plain:
 		return fmt.Errorf("endpoint %q: https with TLS switched off", e)
 	}

@@ -80,7 +80,7 @@ type CorruptError struct {
 }
 
 func (e *CorruptError) Error() string {
-	return fmt.Sprintf("read %s from etcd: %s; no node will take a role until it is repaired or removed (etcdctl get or del %[1]s; stop both nodes first)", e.Key, e.Why)
+	return fmt.Sprintf("read %s from etcd: %s; no host will take a role until it is repaired or removed (etcdctl get or del %[1]s; stop both hosts first)", e.Key, e.Why)
 }
 
 // WentBackError says that etcd holds an older record than was seen before, as when a backup of it was restored. Who
@@ -91,8 +91,8 @@ type WentBackError struct {
 }
 
 func (e *WentBackError) Error() string {
-	return fmt.Sprintf("the ownership record of pair %s went back from %q to %q, as after the restore of an older backup of etcd; "+
-		"no node can take over until the record is written again: colod failover %[1]s --force on the node that runs the guest", e.Pair, e.Seen, e.Now)
+	return fmt.Sprintf("the ownership record of VM %s went back from %q to %q, as after the restore of an older backup of etcd; "+
+		"no host can take over until the record is written again: colod failover %[1]s --force on the host that runs the VM", e.Pair, e.Seen, e.Now)
 }
 
 // OtherClusterError says that an endpoint belongs to another cluster than the one that was asked first, or that this
@@ -167,7 +167,7 @@ func (a *Arbiter) explain(endpoint string, err error) EndpointError {
 	var other *OtherClusterError
 	switch {
 	case errors.As(err, &other):
-		e.Cure = "if this is a new witness, run colod witness accept; otherwise name only members of one cluster in arbiter.etcd.endpoints, the same one on all nodes; " +
+		e.Cure = "if this is a new witness, run colod witness accept; otherwise name only members of one cluster in arbiter.etcd.endpoints, the same one on all hosts; " +
 			strings.Replace(a.cfg.Kept.Cure(), "replaced, emptied or restored on purpose", "restored from a backup", 1)
 	case errors.As(err, new(*FewError)):
 		e.Cure = "name only members of one cluster in arbiter.etcd.endpoints; more than half of them must be reachable when colod uses it for the first time"
@@ -215,7 +215,7 @@ func (a *Arbiter) explain(endpoint string, err error) EndpointError {
 }
 
 func (a *Arbiter) grant() string {
-	return "grant the user of this node's certificate read and write on keys that begin with " + a.cfg.Prefix + "/"
+	return "grant the user of this host's certificate read and write on keys that begin with " + a.cfg.Prefix + "/"
 }
 
 var errSilence = errors.New("no answer")

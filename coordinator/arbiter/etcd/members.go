@@ -152,7 +152,7 @@ func (a *Arbiter) checkCertificate(context.Context) error {
 		return err
 	}
 	if end := certs.EndsSoon(a.files.Now().Cert.Leaf); end != "" {
-		return fmt.Errorf("the certificate %s, with which this node connects to etcd, %s: run colod cert renew", a.cfg.TLS.Cert, end)
+		return fmt.Errorf("the certificate %s, with which this host connects to etcd, %s: run colod cert renew", a.cfg.TLS.Cert, end)
 	}
 	return nil
 }

@@ -98,14 +98,14 @@ func (a *Arbiter) notReady(err error) error {
 	case errors.Is(err, rpctypes.ErrCorrupt):
 		n.Problem, n.Cure = "etcd found that the data of a member are damaged", "replace the member that etcdctl alarm list names, then run etcdctl alarm disarm"
 	case errors.Is(err, rpctypes.ErrPermissionDenied), errors.Is(err, rpctypes.ErrUserEmpty):
-		n.Problem, n.Cure = "etcd refuses the writes of this node", a.grant()
+		n.Problem, n.Cure = "etcd refuses the writes of this host", a.grant()
 	case !errors.As(err, &e) || len(e.Endpoints) == 0:
 		return err // it says what to do, or that the arbiter was closed
 	case errors.As(err, new(*OtherClusterError)):
-		n.Problem, n.Cure = "this is not the etcd cluster that this node has used", e.cures()
+		n.Problem, n.Cure = "this is not the etcd cluster that this host has used", e.cures()
 	case errors.As(err, new(*FewError)):
 		n.Refused = false
-		n.Problem, n.Cure = "it is not known which etcd cluster is the arbiter", e.cures()
+		n.Problem, n.Cure = "it is not known which etcd cluster is the witness", e.cures()
 	default:
 		n.Refused = false
 		n.Problem, n.Cure = "etcd does not answer", e.cures()

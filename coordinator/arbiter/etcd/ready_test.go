@@ -157,7 +157,7 @@ func TestNotReady(t *testing.T) {
 	}
 	must.OK(t, err)
 	holds(t, a, r)
-	becomes(t, "may only read", ready(a, "p"), "etcd refuses the writes of this node: grant the user of this node's certificate read and write on keys that begin with /colod/")
+	becomes(t, "may only read", ready(a, "p"), "etcd refuses the writes of this host: grant the user of this host's certificate read and write on keys that begin with /colod/")
 }
 
 func refused(err error) bool {
@@ -211,7 +211,7 @@ func TestParts(t *testing.T) {
 	becomes(t, "a member that was replaced", parts["127.0.0.1:9"], "no member of the cluster has this address: correct the endpoints, the members are "+c.Endpoints()[0])
 
 	certificate(time.Second / 100)
-	becomes(t, "expired certificate", parts["certificate"], own.Cert+", with which this node connects to etcd, expired on ")
+	becomes(t, "expired certificate", parts["certificate"], own.Cert+", with which this host connects to etcd, expired on ")
 	becomes(t, "expired certificate at the member", parts[member], "it refuses the certificate "+own.Cert)
 	becomes(t, "the connection that exists", ready(a), "")
 	certificate(20 * 24 * time.Hour)

@@ -38,7 +38,7 @@ func (a *Arbiter) viewKey(node, pair string) string {
 
 // RegisterNode tells that the node is alive, and writes its entry if it has changed.
 func (a *Arbiter) RegisterNode(ctx context.Context, n registry.Node) error {
-	op := "register node " + n.Name
+	op := "register host " + n.Name
 	if err := checkName("node", n.Name); err != nil {
 		return fmt.Errorf("%s: %w", op, err)
 	}
@@ -72,9 +72,9 @@ func (a *Arbiter) Publish(ctx context.Context, views ...registry.View) error {
 		return o.revisions[a.viewKey(v.Node, v.Pair)] != 0 && v.Same(o.views[v.Pair])
 	})
 	for some := range slices.Chunk(changed, maxOps) {
-		op := "publish pair " + some[0].Pair
+		op := "publish VM " + some[0].Pair
 		if len(some) > 1 {
-			op = fmt.Sprintf("publish %d pairs", len(some))
+			op = fmt.Sprintf("publish %d VMs", len(some))
 		}
 		var ops []clientv3.Op
 		for _, v := range some {
@@ -124,7 +124,7 @@ func put(key string, entry any) (clientv3.Op, error) {
 
 // ForgetNode removes a node's entry and views.
 func (a *Arbiter) ForgetNode(ctx context.Context, name string) error {
-	op := "forget node " + name
+	op := "forget host " + name
 	if err := checkName("node", name); err != nil {
 		return fmt.Errorf("%s: %w", op, err)
 	}
@@ -134,7 +134,7 @@ func (a *Arbiter) ForgetNode(ctx context.Context, name string) error {
 
 // Forget removes a node's view of a pair.
 func (a *Arbiter) Forget(ctx context.Context, pair, node string) error {
-	op := "forget pair " + pair
+	op := "forget VM " + pair
 	if err := checkName("node", node); err != nil {
 		return fmt.Errorf("%s: %w", op, err)
 	}
@@ -149,7 +149,7 @@ func (a *Arbiter) specKey(pair string) string { return a.cfg.Prefix + "/specs/" 
 
 // PutSpec writes the description of a pair.
 func (a *Arbiter) PutSpec(ctx context.Context, s registry.Spec) error {
-	op := "write description of pair " + s.Pair
+	op := "write description of VM " + s.Pair
 	if err := checkName("pair", s.Pair); err != nil {
 		return fmt.Errorf("%s: %w", op, err)
 	}
@@ -159,7 +159,7 @@ func (a *Arbiter) PutSpec(ctx context.Context, s registry.Spec) error {
 
 // Spec reads the description of a pair.
 func (a *Arbiter) Spec(ctx context.Context, pair string) (registry.Spec, error) {
-	op := "read description of pair " + pair
+	op := "read description of VM " + pair
 	if err := checkName("pair", pair); err != nil {
 		return registry.Spec{}, fmt.Errorf("%s: %w", op, err)
 	}
@@ -170,7 +170,7 @@ func (a *Arbiter) Spec(ctx context.Context, pair string) (registry.Spec, error) 
 		}
 		var s registry.Spec
 		if err := json.Unmarshal(res.Kvs[0].Value, &s); err != nil || s.Pair != pair {
-			return registry.Spec{}, &CorruptError{Key: a.specKey(pair), Why: "it is not the description of the pair"}
+			return registry.Spec{}, &CorruptError{Key: a.specKey(pair), Why: "it is not the description of the VM"}
 		}
 		return s, nil
 	})
@@ -179,7 +179,7 @@ func (a *Arbiter) Spec(ctx context.Context, pair string) (registry.Spec, error) 
 
 // ForgetPair removes what the registry has of a pair. Its record stays.
 func (a *Arbiter) ForgetPair(ctx context.Context, pair string) error {
-	op := "forget pair " + pair
+	op := "forget VM " + pair
 	if err := checkName("pair", pair); err != nil {
 		return fmt.Errorf("%s: %w", op, err)
 	}
@@ -201,7 +201,7 @@ func (a *Arbiter) ForgetPair(ctx context.Context, pair string) error {
 
 // Remove forgets the record of a pair.
 func (a *Arbiter) Remove(ctx context.Context, pair string) error {
-	op := "remove record of pair " + pair
+	op := "remove record of VM " + pair
 	if err := checkName("pair", pair); err != nil {
 		return fmt.Errorf("%s: %w", op, err)
 	}
@@ -229,7 +229,7 @@ func (a *Arbiter) change(ctx context.Context, op string, ops ...clientv3.Op) (re
 
 // Nodes lists the nodes.
 func (a *Arbiter) Nodes(ctx context.Context) ([]registry.Node, error) {
-	const op = "list nodes"
+	const op = "list hosts"
 	kvs, err := a.list(ctx, a.nodeKey(""), a.aliveKey(""))
 	if err != nil {
 		return nil, named(op, false, err)
@@ -251,7 +251,7 @@ func (a *Arbiter) Nodes(ctx context.Context) ([]registry.Node, error) {
 
 // Pairs lists the pairs.
 func (a *Arbiter) Pairs(ctx context.Context) ([]registry.Pair, error) {
-	const op = "list pairs"
+	const op = "list VMs"
 	kvs, err := a.list(ctx, a.cfg.Prefix+"/pairs/", a.cfg.Prefix+"/views/", a.aliveKey(""))
 	if err != nil {
 		return nil, named(op, false, err)

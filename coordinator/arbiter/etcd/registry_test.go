@@ -89,7 +89,7 @@ func TestRegistry(t *testing.T) {
 	for name, err := range map[string]error{
 		"node": a.RegisterNode(ctx, registry.Node{Name: "a/b"}), "view": a.Publish(ctx, registry.View{Pair: "p", Node: ""}),
 		"view's pair": a.Publish(ctx, registry.View{Pair: "../p", Node: "a"}), "forget": a.Forget(ctx, "p", "/"),
-		"forget's pair": a.Forget(ctx, "", "a"), "forget node": a.ForgetNode(ctx, ""),
+		"forget's pair": a.Forget(ctx, "", "a"), "forget host": a.ForgetNode(ctx, ""),
 		"large": a.RegisterNode(ctx, registry.Node{Name: "a", CPU: strings.Repeat("x", maxEntry)}),
 	} {
 		if err == nil {

@@ -16,12 +16,12 @@ import (
 // Get reads the record of pair.
 func (a *Arbiter) Get(ctx context.Context, pair string) (arbiter.Record, error) {
 	s, err := a.get(ctx, pair)
-	return s.record, named("read record of pair "+pair, false, err)
+	return s.record, named("read record of VM "+pair, false, err)
 }
 
 // Swap replaces the record of a pair. See the package's comment for what happens to a swap whose answer is lost.
 func (a *Arbiter) Swap(ctx context.Context, prev, next arbiter.Record) (arbiter.Record, error) {
-	op := "swap record of pair " + next.Pair
+	op := "swap record of VM " + next.Pair
 	if err := checkSwap(prev, next); err != nil {
 		return arbiter.Record{}, fmt.Errorf("%s: %w", op, err)
 	}

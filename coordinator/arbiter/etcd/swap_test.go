@@ -71,7 +71,7 @@ func TestSwapRefusesWhatNoCallerMeans(t *testing.T) {
 		"same generation":      {record("p", 1, "a", ""), record("p", 1, "b", "")},
 		"no speaker":           {arbiter.Record{}, record("p", 1, "", "")},
 		"speaker is standby":   {arbiter.Record{}, record("p", 1, "a", "a")},
-		"two pairs":            {record("p", 1, "a", ""), record("q", 2, "a", "")},
+		"two VMs":              {record("p", 1, "a", ""), record("q", 2, "a", "")},
 		"name with a slash":    {arbiter.Record{}, record("p/q", 1, "a", "")},
 		"no name":              {arbiter.Record{}, record("", 1, "a", "")},
 		"more than a record":   {arbiter.Record{}, arbiter.Record{Pair: "p", Generation: 1, Speaker: "a", Reason: strings.Repeat("x", maxRecord)}},

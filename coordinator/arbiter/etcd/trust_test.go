@@ -35,7 +35,7 @@ func TestOpenRefuses(t *testing.T) {
 		"no scheme":           {Config{TLS: good, Endpoints: []string{"member:2379"}}, "https://host:port"},
 		"no port":             {Config{TLS: good, Endpoints: []string{"https://198.51.100.11"}}, "https://host:port"},
 		"path":                {Config{TLS: good, Endpoints: []string{"https://198.51.100.11:2379/v3"}}, "nothing else"},
-		"unencrypted":         {Config{TLS: good, Endpoints: []string{"http://198.51.100.11:2379"}}, "which node is the primary"},
+		"unencrypted":         {Config{TLS: good, Endpoints: []string{"http://198.51.100.11:2379"}}, "which host is the primary"},
 		"unencrypted and not": {Config{Plain: true, Endpoints: one}, "switched off"},
 		"twice":               {Config{TLS: good, Endpoints: append(one, one...)}, "twice"},
 		"prefix":              {Config{TLS: good, Endpoints: one, Prefix: "colod/"}, "prefix"},

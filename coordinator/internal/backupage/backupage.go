@@ -112,7 +112,7 @@ func (w *Watch) ExplainOverdue() string {
 	if age == nil || !w.IsDue() || time.Since(age.Time) < overdueAfter {
 		return ""
 	}
-	const cure = "see systemctl status colod-nightly.timer and journalctl -u colod-nightly on node "
+	const cure = "see systemctl status colod-nightly.timer and journalctl -u colod-nightly on host "
 	since := age.Time.Local().Format("2006-01-02 15:04")
 	if !age.Made {
 		return fmt.Sprintf("no backup was made, although nightly backups are on since %s: %s%s", since, cure, w.Node)

@@ -208,7 +208,7 @@ func (s *survey) mergeRecords(force bool) ([]arbiter.Record, error) {
 func CheckMove(r Report, c *etcd.Candidate, move Move) error {
 	switch {
 	case c.Reserved != move.To:
-		return errors.New("it reaches another etcd: compare arbiter in colod.yaml on all hosts")
+		return errors.New("it reaches another etcd: compare the arbiter section of colod.yaml on all hosts")
 	case r.Arbiter == move.To, len(r.Records) == 0:
 		return nil
 	case !lineage.Same(r.Arbiter, move.To) || lineage.Rank(move.To) <= lineage.Rank(r.Arbiter):

@@ -1,7 +1,7 @@
 ---
 # Brings a pair that was added to colod_pairs into service; other guests stay protected.
 #   ansible-playbook playbooks/add-pair.yml -e colod_pair=guest2
-- name: Check the new pair
+- name: Check the new VM
   hosts: colod_nodes
   gather_facts: false
   any_errors_fatal: true
@@ -16,15 +16,15 @@
           - colod_pair is defined
           - colod_pair | string in colod_read | map(attribute='name')
         fail_msg: >-
-          colod_pair must be the name of a pair in colod_pairs of the inventory (it is {{ colod_pair | default('not set') }};
-          there are {{ colod_pairs | map(attribute='name') | join(', ') }}); describe the new pair there first
+          colod_pair must be the name of a VM in colod_pairs of the inventory (it is {{ colod_pair | default('not set') }};
+          there are {{ colod_pairs | map(attribute='name') | join(', ') }}); describe the new VM there first
         quiet: true
     - name: Check that tap and MAC address are its own
       ansible.builtin.assert:
         that:
           - colod_cards | map(attribute='tap') | unique | length == colod_cards | length
           - colod_cards | map(attribute='mac') | map('lower') | unique | length == colod_cards | length
-        fail_msg: "colod_pairs: each pair must have a network.tap and a network.mac of its own (with several network cards: each item of networks)"
+        fail_msg: "colod_pairs: each VM must have a network.tap and a network.mac of its own (with several network cards: each item of networks)"
         quiet: true
       vars:
         colod_cards: "{{ colod_read | selectattr('networks', 'defined') | map(attribute='networks') | flatten
@@ -38,7 +38,7 @@
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    - name: Ask for the pair
+    - name: Ask for the VM
       ansible.builtin.command:
         argv: [colod, status, "{{ colod_pair }}", --json]
       register: colod_new
@@ -46,10 +46,10 @@
       when:
         - not ansible_check_mode
         - colod_node | default(inventory_hostname) in (colod_read | selectattr('name', 'equalto', colod_pair | string) | first).nodes
-    - name: Check that one node is the primary and another the secondary
+    - name: Check that one host is the primary and another the secondary
       ansible.builtin.assert:
         that: colod_roles | sort == ['secondary', 'speaker']
-        fail_msg: "{{ colod_pair }} is not protected: its nodes are {{ colod_roles | join(', ') }}"
+        fail_msg: "{{ colod_pair }} is not protected: its hosts are {{ colod_roles | join(', ') }}"
         quiet: true
       vars:
         colod_roles: "{{ ansible_play_hosts | map('extract', hostvars, 'colod_new') | select('defined') | rejectattr('skipped', 'defined')

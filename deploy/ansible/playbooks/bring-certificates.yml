@@ -15,7 +15,7 @@
         name: arbiter
         tasks_from: restart.yml
 
-- name: Bring them to nodes
+- name: Bring them to hosts
   hosts: colod_nodes
   gather_facts: false
   any_errors_fatal: true

@@ -60,7 +60,7 @@
       delegate_to: localhost
       become: false
 
-    - name: Say what could not be asked
+    - name: Report what could not be collected
       ansible.builtin.debug:
         msg: "{{ inventory_hostname }}: {{ item.item.name }}: {{ item.stderr }}"
       loop: "{{ colod_said.results | rejectattr('rc', 'equalto', 0) }}"

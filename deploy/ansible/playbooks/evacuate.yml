@@ -26,7 +26,7 @@
           - colod_host in ansible_play_hosts_all
           - ansible_play_hosts_all | length > 1
         fail_msg: >-
-          --limit must name {{ colod_host }} and the other nodes of its pairs, because the playbook works on all of them
+          --limit must name {{ colod_host }} and the other hosts of its VMs, because the playbook works on all of them
           (it leaves {{ ansible_play_hosts_all | join(', ') }})
         quiet: true
     - name: Check colod_to
@@ -37,14 +37,14 @@
         fail_msg: "colod_to must be another host of colod_nodes than {{ colod_host }} (it is {{ colod_to }})"
         quiet: true
       when: colod_to is defined
-    - name: Ask the nodes
+    - name: Ask the hosts
       ansible.builtin.command:
         argv: [colod, status, --json]
       register: colod_before
       changed_when: false
       failed_when: colod_before.rc not in [0, 3] or (colod_before.rc == 3 and inventory_hostname != colod_host) # 3: it is stopped already
       check_mode: false
-    - name: Sort out which pairs the host has, and where they can go
+    - name: Find out which VMs the host has, and where they can go
       ansible.builtin.set_fact:
         colod_host_node: "{{ hostvars[colod_host].colod_node | default(colod_host) }}"
         colod_own: "{{ (colod_before.stdout | from_json).pairs if colod_before.rc == 0 else [] }}"
@@ -56,7 +56,7 @@
           {{ found }}
         colod_wanted: "{{ [hostvars[colod_to].colod_node | default(colod_to)] if colod_to is defined else [] }}"
 
-- name: Check that pairs stay protected
+- name: Check that VMs stay protected
   hosts: "{{ colod_host | default('none') }}"
   gather_facts: false
   any_errors_fatal: true
@@ -65,7 +65,7 @@
       ansible.builtin.assert:
         that: colod_thirds | length > 0 or colod_unprotected | default(false) | bool
         fail_msg: >-
-          {{ item.pair }} has no third node: colod_unprotected must be true to say that it may be unprotected while {{ colod_host }} is away
+          {{ item.pair }} has no third host: colod_unprotected must be true to confirm that it may be unprotected while {{ colod_host }} is down
         quiet: true
       vars:
         colod_listed: "{{ (colod_read | selectattr('name', 'equalto', item.pair) | list + [{'nodes': []}]) | first }}"
@@ -75,7 +75,7 @@
       loop_control:
         label: "{{ item.pair }}"
 
-    - name: Move guests to their other node
+    - name: Move VMs to their other host
       ansible.builtin.command:
         argv: [colod, switchover, "{{ item.pair }}"]
       loop: "{{ colod_own | selectattr('role', 'equalto', 'speaker') }}"
@@ -96,7 +96,7 @@
       failed_when: colod_now.rc not in [0, 3] or (colod_now.rc == 3 and inventory_hostname != colod_host)
       check_mode: false
 
-    - name: Move each secondary from the host to a third node
+    - name: Move each secondary from this host to a third one
       ansible.builtin.command:
         argv: [colod, migrate, "{{ item.pair }}", --to, "{{ colod_to_node }}", --role, secondary]
       vars:
@@ -111,7 +111,7 @@
       changed_when: true
 
     # What is left has no third node. The secondary ends with the host's daemon; nothing tries to protect the pair again until it is back.
-    - name: Begin maintenance of pairs without a third node
+    - name: Begin maintenance of VMs without a third host
       ansible.builtin.command:
         argv: [colod, maintenance, "on", "{{ item.pair }}", --reason, "{{ colod_host }} is evacuated"]
       vars:
@@ -157,7 +157,7 @@
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    - name: Wait until pairs that are not in maintenance are protected
+    - name: Wait until VMs that are not in maintenance are protected
       ansible.builtin.import_role:
         name: node
         tasks_from: await.yml

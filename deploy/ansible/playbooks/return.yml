@@ -19,7 +19,7 @@
           - colod_host in ansible_play_hosts_all
           - ansible_play_hosts_all | length > 1
         fail_msg: >-
-          --limit must name {{ colod_host }} and the other nodes of its pairs, because the playbook works on all of them
+          --limit must name {{ colod_host }} and the other hosts of its VMs, because the playbook works on all of them
           (it leaves {{ ansible_play_hosts_all | join(', ') }})
         quiet: true
 
@@ -39,7 +39,7 @@
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    - name: Ask the nodes
+    - name: Ask the hosts
       ansible.builtin.command:
         argv: [colod, status, --json]
       register: colod_now

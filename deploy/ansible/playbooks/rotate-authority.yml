@@ -19,7 +19,7 @@
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    - name: Say so on the controller
+    - name: Record that on the controller
       ansible.builtin.import_role:
         name: certs
         tasks_from: issuing.yml

@@ -18,7 +18,7 @@
         name: arbiter
         tasks_from: configure.yml
 
-- name: Replace the certificates of nodes
+- name: Replace the certificates of hosts
   hosts: colod_nodes
   gather_facts: false
   any_errors_fatal: true

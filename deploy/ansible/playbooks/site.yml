@@ -5,7 +5,7 @@
   gather_facts: true
   any_errors_fatal: true
   tasks:
-    - name: Check those of the nodes
+    - name: Check those of the hosts
       ansible.builtin.include_role:
         name: node
         tasks_from: validate.yml
@@ -20,24 +20,24 @@
         name: certs
         tasks_from: validate.yml
 
-- name: Let only nodes reach colod's ports
+- name: Let only hosts reach colod's ports
   hosts: colod_nodes:colod_arbiter_members
   gather_facts: false
   any_errors_fatal: true
   roles:
     - role: firewall
 
-- name: Make the arbiter
+- name: Make the witness
   hosts: colod_arbiter_members
   gather_facts: false
   any_errors_fatal: true
   roles:
     - role: arbiter
 
-- name: Bring changes of the arbiter into effect
+- name: Bring changes of the witness into effect
   ansible.builtin.import_playbook: restart-arbiter.yml
 
-- name: Install and configure the nodes
+- name: Install and configure the hosts
   hosts: colod_nodes
   gather_facts: false
   any_errors_fatal: true

@@ -11,16 +11,16 @@
         that:
           - colod_pair is defined
           - colod_to is defined
-        fail_msg: colod_pair must be the pair's name, and colod_to the node that is to speak
+        fail_msg: colod_pair must be the VM's name, and colod_to the host that is to become the primary
         quiet: true
-    - name: See which node is the primary
+    - name: See which host is the primary
       ansible.builtin.command:
         argv: [colod, status, "{{ colod_pair }}", --json]
       register: colod_before
       changed_when: false
       failed_when: false # a spare may not know the pair
       check_mode: false
-    - name: Let the other node take over
+    - name: Let the other host take over
       ansible.builtin.command:
         argv: [colod, migrate, "{{ colod_pair }}", --to, "{{ colod_to }}", --role, speaker]
       when:
@@ -36,12 +36,12 @@
     - name: Check that it is known
       ansible.builtin.assert:
         that: ansible_play_hosts | map('extract', hostvars, 'colod_before') | selectattr('rc', 'equalto', 0) | list | length > 0
-        fail_msg: "colod_pair must be a pair that runs on one of these nodes; {{ colod_pair }} does not"
+        fail_msg: "colod_pair must be a VM that runs on one of these hosts; {{ colod_pair }} does not"
         quiet: true
     - name: Check that it is the primary
       ansible.builtin.assert:
         that: ((colod_status.stdout | from_json).pairs | selectattr('pair', 'equalto', colod_pair) | first).speaker == colod_to
-        fail_msg: "{{ colod_to }} does not speak; is it a node of {{ colod_pair }}?"
+        fail_msg: "{{ colod_to }} is not the primary; is it a host of {{ colod_pair }}?"
         quiet: true
       when:
         - not ansible_check_mode

@@ -14,7 +14,7 @@
     - name: Check colod_end_guests
       ansible.builtin.assert:
         that: colod_end_guests | default(false) | bool
-        fail_msg: colod_end_guests must be true to say that the guests may be ended
+        fail_msg: colod_end_guests must be true to confirm that the VMs may be shut down
         quiet: true
 
     - name: See what runs
@@ -25,7 +25,7 @@
       failed_when: false
       check_mode: false
 
-    - name: Shut the guests down on their primary
+    - name: Shut the VMs down on their primary
       ansible.builtin.command:
         argv: [colod, stop, "{{ item.pair }}"]
       loop: "{{ (colod_before.stdout | from_json).pairs | selectattr('role', 'equalto', 'speaker') if colod_before.rc == 0 else [] }}"
@@ -38,7 +38,7 @@
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    - name: Stop the daemon, and what is left of the guests with it
+    - name: Stop the daemon, and what is left of the VMs with it
       ansible.builtin.command:
         argv: [colod, stop, --with-guests]
         removes: /run/colod/api.sock
@@ -259,7 +259,7 @@
         purge: true
       when: colod_remove_packages | default([]) | length > 0
 
-- name: Say what is left
+- name: Report what is left
   hosts: colod_nodes:colod_arbiter_members
   gather_facts: false
   any_errors_fatal: true

@@ -218,7 +218,7 @@ func (o *Options) files(s *api.BackupSnapshot) ([]string, error) {
 	case !errors.Is(err, fs.ErrExist):
 		return nil, err
 	case !o.dir:
-		return nil, fmt.Errorf("the guest has %d disks, and %s is a file: name a directory", len(s.Disks), o.To)
+		return nil, fmt.Errorf("the VM has %d disks, and %s is a file: name a directory", len(s.Disks), o.To)
 	}
 	var all []string
 	for _, d := range s.Disks {
@@ -450,7 +450,7 @@ func check(ctx context.Context, f *os.File, source, path string, base *vmimport.
 		return fmt.Errorf("check %s: %w", path, err)
 	}
 	if err := vmimport.WorkOn(ctx, f, files, tell, "compare", "-p", "-f", "raw", "-F", "qcow2", source, vmimport.Output); err != nil {
-		return fmt.Errorf("compare %s with the guest's disk: %w", path, err)
+		return fmt.Errorf("compare %s with the VM's disk: %w", path, err)
 	}
 	return nil
 }

@@ -46,10 +46,10 @@ func (o *Options) base(ctx context.Context, s *api.BackupSnapshot, d api.BackupD
 	} else if st.IsDir() {
 		path = filepath.Join(path, imageName(s, d))
 	} else if len(s.Disks) > 1 {
-		return nil, fmt.Errorf("the guest has %d disks, and %s is a file: name the directory of an earlier backup", len(s.Disks), o.Base)
+		return nil, fmt.Errorf("the VM has %d disks, and %s is a file: name the directory of an earlier backup", len(s.Disks), o.Base)
 	}
 	if of, is := o.findNamesake(path); is {
-		return nil, fmt.Errorf("%s is a backup of another VM with this name (%s); without --base the backup is a whole one", path, of)
+		return nil, fmt.Errorf("%s is a backup of another VM with this name (%s); without --base the backup is a full one", path, of)
 	}
 	// If the chain does not open, qemu-img says why. It also knows bases in other formats.
 	if c, err := openChain(path); err == nil {

@@ -73,11 +73,11 @@ func (n *night) explainSkip(p api.PairStatus) string {
 	}
 	switch b := p.LastBackup; {
 	case p.StoppedOn != "" && p.StoppedOn != n.node:
-		return "it is shut down, and node " + p.StoppedOn + " ran it last"
+		return "it is shut down, and host " + p.StoppedOn + " ran it last"
 	case p.Speaker != "" && p.Speaker != n.node && !slices.Contains(n.own, p.Pair):
-		return "node " + p.Speaker + " runs it"
+		return "host " + p.Speaker + " runs it"
 	case b != nil && b.Error == "" && b.Node != n.node && strings.HasPrefix(b.Path, series+"/") && isSameDay(b.Time, n.day):
-		return "node " + b.Node + " has backed it up today"
+		return "host " + b.Node + " has backed it up today"
 	case hasDay(series, vm, n.day):
 		return "it has a backup of today"
 	}

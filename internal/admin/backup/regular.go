@@ -141,7 +141,7 @@ func (r *Runner) takeIfDue(ctx context.Context, p api.PairStatus, o Options, ski
 		return Outcome{Pair: p.Pair, Skipped: "it has no disks"}, nil
 	case code == api.CodeTemporary && r.isStoppedElsewhere(ctx, p.Pair):
 		// That host is off, or has an earlier release. Neither is worth hours of attempts.
-		return Outcome{Pair: p.Pair, Skipped: fmt.Sprintf("it is shut down, and the node that ran it last does not offer its disks (%v)", err)}, nil
+		return Outcome{Pair: p.Pair, Skipped: fmt.Sprintf("it is shut down, and the host that ran it last does not offer its disks (%v)", err)}, nil
 	case err == nil && done.Result.unchanged:
 		done.Skipped = "it is shut down, and has not changed since its backup " + filepath.Dir(done.Result.Files[0].Path)
 	}

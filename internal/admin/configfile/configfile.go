@@ -75,7 +75,7 @@ func AddPair(ctx context.Context, file, entry, replace string, check bool) (*Cha
 	}
 	p := cfg.Pairs[len(cfg.Pairs)-1]
 	if gone >= 0 && !slices.EqualFunc(was.Pairs[gone].Nodes, p.Nodes, func(a, b config.PairNode) bool { return a.Name == b.Name }) {
-		return nil, fmt.Errorf("%s describes a pair %s of other nodes", file, replace)
+		return nil, fmt.Errorf("%s describes a VM %s on other hosts", file, replace)
 	}
 	problems := fit.NewHost(cfg.StateDir).Check(ctx, nil, &p)
 	if at := slices.IndexFunc(problems, func(p fit.Problem) bool { return p.ByQEMU }); at >= 0 {
@@ -106,7 +106,7 @@ func AddPair(ctx context.Context, file, entry, replace string, check bool) (*Cha
 func liftRemoval(ctx context.Context, file *config.Config, name string) error {
 	_, err := api.NewClient(file.API.Socket).ChangeSite(ctx, api.SiteChange{Pair: name, Keep: true})
 	if err != nil {
-		return fmt.Errorf("%s has the entry, but colod takes it for the guest %s that was removed: %w; run this command again", file.File, name, err)
+		return fmt.Errorf("%s has the entry, but colod treats it as the removed VM %s: %w; run this command again", file.File, name, err)
 	}
 	return nil
 }

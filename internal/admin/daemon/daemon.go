@@ -40,7 +40,7 @@ func (s Socket) FetchPairStatus(ctx context.Context, name string) (*api.NodeStat
 	}
 	st.Pairs = slices.DeleteFunc(st.Pairs, func(p api.PairStatus) bool { return p.Pair != name })
 	if len(st.Pairs) == 0 {
-		return nil, fmt.Errorf("node %s has no pair %q", st.Node, name)
+		return nil, fmt.Errorf("host %s has no VM %q", st.Node, name)
 	}
 	return st, nil
 }

@@ -15,8 +15,8 @@ func Authority(c *config.Config) (what, cure string) {
 	if e == nil || c.API.Listen == "" || !certs.Shared(c.API.ClientCA, e.CA) {
 		return "", ""
 	}
-	return fmt.Sprintf("one authority (%s) signs the certificates of the API's clients and those of etcd: each client, also with the role read, can write to etcd "+
-			"and so decide which node is the primary", e.CA),
+	return fmt.Sprintf("one authority (%s) signs the certificates of the API's clients and those of etcd: every client, even with the role read, can write to etcd "+
+			"and so decide which host is the primary", e.CA),
 		"make an authority of its own for etcd (colod cert ca --dir etcd-ca), or one for the clients (api.client_ca)"
 }
 

@@ -102,7 +102,7 @@ func Run(ctx context.Context, opt Options) []Finding {
 		if err != nil {
 			add("memory", Note, "", "free memory is unknown: %v", err)
 		} else {
-			add("memory", OK, "", "%d MiB free; a node needs twice its guest's memory plus 256 MiB", free>>20)
+			add("memory", OK, "", "%d MiB free; a host needs twice a VM's memory plus 256 MiB", free>>20)
 		}
 	}
 	daemon(ctx, add, socket)
@@ -156,17 +156,17 @@ func device(add adder, path, cure string) {
 }
 
 // noKVM is what to do without KVM.
-const noKVM = "switch on virtualisation (VT-x, AMD-V) in the host's firmware; if this host is a VM itself, switch on nested virtualisation for it"
+const noKVM = "enable virtualisation (VT-x, AMD-V) in the host's firmware; if this host is itself virtual, enable nested virtualisation for it"
 
 // kvmDevice looks at KVM's device without proving that it works.
 func kvmDevice(add adder, path string) {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
-		add("kvm", Note, noKVM, "KVM cannot be used: guests are emulated, many times slower, and not protected: %v", err)
+		add("kvm", Note, noKVM, "KVM cannot be used: VMs are emulated, many times slower, and not protected: %v", err)
 		return
 	}
 	f.Close()
-	add("kvm", OK, "", "%s can be opened; colod doctor --kvm also runs a small guest with it", path)
+	add("kvm", OK, "", "%s can be opened; colod doctor --kvm also runs a small VM with it", path)
 	hostKernel(add)
 }
 
@@ -210,11 +210,11 @@ func cells(add adder) {
 	const kernel = "use a kernel of Debian 12 or newer; Landlock must be in the list of /sys/kernel/security/lsm (kernel parameter lsm=)"
 	switch {
 	case sandbox.LandlockVersion() == 0:
-		add("confinement", Note, kernel, "the kernel offers no Landlock: who breaks out of a guest can open the files of colod and of the other guests")
+		add("confinement", Note, kernel, "the kernel offers no Landlock: an attacker who breaks out of a VM can open the files of colod and of the other VMs")
 	case !sandbox.MayFilter():
-		add("confinement", Note, "use a kernel with seccomp filters", "system calls cannot be filtered: who breaks out of a guest can end other guests")
+		add("confinement", Note, "use a kernel with seccomp filters", "system calls cannot be filtered: an attacker who breaks out of a VM can end other VMs")
 	default:
-		add("confinement", OK, "", "each guest's QEMU can be kept from colod and from the other guests")
+		add("confinement", OK, "", "each VM's QEMU can be isolated from colod and from the other VMs")
 	}
 }
 
@@ -227,15 +227,15 @@ func qemuImg(add adder, c *config.Config) {
 	if c != nil && slices.ContainsFunc(c.Pairs, func(p config.Pair) bool { return len(p.Disks) > 0 }) {
 		level = Bad
 	}
-	add("qemu-img", level, "install it (Debian: apt install --no-remove qemu-utils)", "qemu-img is missing; guests with disks need it")
+	add("qemu-img", level, "install it (Debian: apt install --no-remove qemu-utils)", "qemu-img is missing; VMs with disks need it")
 }
 
 func kvm(ctx context.Context, add adder, binary, kernel string) {
 	if err := qmp.CheckKVM(ctx, binary, kernel); err != nil {
-		add("kvm", Note, noKVM, "KVM does not run guests here: they are emulated, many times slower, and not protected: %v", err)
+		add("kvm", Note, noKVM, "KVM does not run VMs here: they are emulated, many times slower, and not protected: %v", err)
 		return
 	}
-	add("kvm", OK, "", "a small guest runs with it")
+	add("kvm", OK, "", "a small VM runs with it")
 	hostKernel(add)
 }
 
@@ -266,15 +266,15 @@ func configured(add adder, c *config.Config) {
 				if e := new(netfilter.Error); errors.As(err, &e) {
 					cure, err = e.Cure, e.Err
 				}
-				add("bridge", Bad, cure, "pair %s: bridge %s: %v", p.Name, name, err)
+				add("bridge", Bad, cure, "VM %s: bridge %s: %v", p.Name, name, err)
 			} else {
-				add("bridge", OK, "", "pair %s: %s", p.Name, name)
+				add("bridge", OK, "", "VM %s: %s", p.Name, name)
 				bridge(add, p.Name, name)
 			}
 		}
 		for _, n := range p.Cards() {
 			if key, what, cure := fit.CheckCard(n); key == "vlan" {
-				add("bridge", Bad, cure, "pair %s: network.vlan: %s", p.Name, what)
+				add("bridge", Bad, cure, "VM %s: network.vlan: %s", p.Name, what)
 			}
 		}
 		for _, f := range []string{p.VM.Kernel, p.VM.Initrd} {
@@ -282,7 +282,7 @@ func configured(add adder, c *config.Config) {
 				continue
 			}
 			if h, err := os.Open(f); err != nil {
-				add("boot file", Bad, "correct vm.kernel or vm.initrd", "pair %s: %v", p.Name, err)
+				add("boot file", Bad, "correct vm.kernel or vm.initrd", "VM %s: %v", p.Name, err)
 			} else {
 				h.Close()
 			}
@@ -292,12 +292,12 @@ func configured(add adder, c *config.Config) {
 		memory := size(add, p, c)
 		need := qmp.NeededMemory(memory)
 		if err := qmp.CheckMemory(memory); err != nil {
-			add("memory", Bad, "give the host more memory, or the guest less", "pair %s: %v", p.Name, err)
+			add("memory", Bad, "give the host more memory, or the VM less", "VM %s: %v", p.Name, err)
 		} else {
-			add("memory", OK, "", "pair %s: it may need %d MiB, which are free", p.Name, need>>20)
+			add("memory", OK, "", "VM %s: it may need %d MiB, which are free", p.Name, need>>20)
 		}
 		if _, err := exec.LookPath(p.VM.QEMU); err != nil && filepath.IsAbs(p.VM.QEMU) {
-			add("qemu", Bad, "correct vm.qemu", "pair %s: %v", p.Name, err)
+			add("qemu", Bad, "correct vm.qemu", "VM %s: %v", p.Name, err)
 		}
 	}
 }
@@ -311,7 +311,7 @@ func size(add adder, p *config.Pair, c *config.Config) int64 {
 	}
 	next := last.Next(own)
 	for _, text := range last.Compare(own).Differences(c.Node) {
-		add("guest", Note, "", "pair %s: %s", p.Name, text)
+		add("guest", Note, "", "VM %s: %s", p.Name, text)
 	}
 	return max(next.Memory, last.Size.Memory)
 }
@@ -320,9 +320,9 @@ func size(add adder, p *config.Pair, c *config.Config) int64 {
 func firmware(add adder, p *config.Pair, stateDir string) {
 	f, err := guest.FindFirmware(p, stateDir)
 	if e := new(qmp.HostFileError); errors.As(err, &e) {
-		add("firmware", Bad, e.Cure, "pair %s: %s", p.Name, e.What)
+		add("firmware", Bad, e.Cure, "VM %s: %s", p.Name, e.What)
 	} else if f != nil {
-		add("firmware", OK, "", "pair %s: %s", p.Name, f.Code)
+		add("firmware", OK, "", "VM %s: %s", p.Name, f.Code)
 	}
 }
 
@@ -331,10 +331,10 @@ func cdroms(add adder, p *config.Pair) {
 	for _, path := range p.CDROMs {
 		size, err := qmp.CDROMSize(path)
 		if e := new(qmp.HostFileError); errors.As(err, &e) {
-			add("cdrom", Bad, e.Cure, "pair %s: %s", p.Name, e.What)
+			add("cdrom", Bad, e.Cure, "VM %s: %s", p.Name, e.What)
 			continue
 		}
-		add("cdrom", OK, "", "pair %s: %s has %d bytes, as it must have on every node", p.Name, path, size)
+		add("cdrom", OK, "", "VM %s: %s has %d bytes; it must have the same size on every host", p.Name, path, size)
 	}
 }
 
@@ -342,15 +342,15 @@ func cdroms(add adder, p *config.Pair) {
 func bridge(add adder, pair, name string) {
 	firewall(add, name)
 	if err := netfilter.Carrier(name); err != nil {
-		add("bridge", Bad, "check the cable, the switch's port, and that the network card is up (`ip link set NAME up`)", "pair %s: clients cannot reach the guest: %v", pair, err)
+		add("bridge", Bad, "check the cable, the switch's port, and that the network card is up (`ip link set NAME up`)", "VM %s: clients cannot reach the VM: %v", pair, err)
 	}
 	delay, err := netfilter.PortDelay(name)
 	switch {
 	case err != nil:
-		add("bridge", Note, "", "pair %s: colod cannot find out whether %s runs STP: %v", pair, name, err)
+		add("bridge", Note, "", "VM %s: colod cannot find out whether %s runs STP: %v", pair, name, err)
 	case delay > 0:
 		add("bridge", Note, fmt.Sprintf("if no loop is possible there, switch STP off: `ip link set %s type bridge stp_state 0`, and in netplan `parameters: {stp: false}` or in NetworkManager `bridge.stp no`", name),
-			"pair %s: %s runs STP, so a guest has no network in the first %v after the host's start", pair, name, delay)
+			"VM %s: %s runs STP, so a VM has no network in the first %v after the host's start", pair, name, delay)
 	}
 }
 
@@ -358,7 +358,7 @@ func bridge(add adder, pair, name string) {
 func firewall(add adder, bridge string) {
 	found, err := netfilter.Firewall(bridge)
 	if err != nil {
-		add("firewall", Note, "run as root", "colod cannot find out whether the firewall lets guests' packets pass: %v", err)
+		add("firewall", Note, "run as root", "colod cannot find out whether the firewall lets the VMs' packets pass: %v", err)
 		return
 	}
 	for _, f := range found {
@@ -369,7 +369,7 @@ func firewall(add adder, bridge string) {
 		add("firewall", level, f.Cure, "%v", f)
 	}
 	if len(found) == 0 {
-		add("firewall", OK, "", "it lets guests' packets pass")
+		add("firewall", OK, "", "it lets the VMs' packets pass")
 	}
 }
 

@@ -183,7 +183,7 @@ func TestWhatIsThere(t *testing.T) {
 	last := guest.Last{Size: guest.Size{Memory: 96 << 20, SMP: 1}, Config: guest.Size{Memory: 64 << 20, SMP: 1}}
 	must.OK(t, statefile.Write(at("state/pairs/g/"+guest.LastFile), guest.LastKind, last))
 	fs := Run(context.Background(), Options{Config: parse(t, dir, "", "")})
-	if got := find(fs, "guest"); len(got) != 1 || got[0].Level != Note || !strings.Contains(got[0].What, "the guest has 96M of memory, and keeps this when node a starts it") {
+	if got := find(fs, "guest"); len(got) != 1 || got[0].Level != Note || !strings.Contains(got[0].What, "the VM has 96M of memory, and keeps this when host a starts it") {
 		t.Errorf("the guest has more memory than configured: %+v", got)
 	}
 	for check, want := range map[string]Level{"qemu": OK, "memory": OK, "directory": OK, "certificate": Note} {

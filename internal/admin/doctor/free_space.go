@@ -12,6 +12,6 @@ func freeSpace(add adder, c *config.Config) {
 		pairs = append(pairs, &c.Pairs[i])
 	}
 	if err := diskspace.Check(c.StateDir, config.ListOwnImages(pairs)); err != nil {
-		add("storage", Note, "make space: a guest is paused when no host has space for it", "%v", err)
+		add("storage", Note, "free some space: a VM is paused when no host has space for it", "%v", err)
 	}
 }

@@ -34,5 +34,5 @@ func losesTimers(version string) string {
 	if n, err := strconv.Atoi(m[1]); err != nil || n >= 194 {
 		return ""
 	}
-	return fmt.Sprintf("KVM of Debian's kernel 6.1.%s can lose a guest's timer interrupt when the guest continues from a checkpoint: it may hang after a takeover until something else wakes it", m[1])
+	return fmt.Sprintf("KVM of Debian's kernel 6.1.%s can lose a VM's timer interrupt when the VM continues from a checkpoint: it may hang after a takeover until something else wakes it", m[1])
 }

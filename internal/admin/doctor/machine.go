@@ -37,9 +37,9 @@ func machines(ctx context.Context, add adder, c *config.Config) {
 }
 
 func machine(add adder, p *config.Pair, a *qmp.Abilities, kvm bool) {
-	const all = "colod nodes --json lists what each node has"
+	const all = "colod nodes --json lists what each host has"
 	if p.VM.Machine != "" && !a.HasMachine(p.VM.Machine) {
-		add("machine", Bad, "set vm.machine to a type that QEMU has on all nodes; "+all, "pair %s: QEMU here has no machine type %q", p.Name, p.VM.Machine)
+		add("machine", Bad, "set vm.machine to a type that QEMU has on all hosts; "+all, "VM %s: QEMU here has no machine type %q", p.Name, p.VM.Machine)
 	}
 	model, _, _ := strings.Cut(p.VM.CPU, ",")
 	if model == "" {
@@ -50,9 +50,9 @@ func machine(add adder, p *config.Pair, a *qmp.Abilities, kvm bool) {
 	lacks = slices.DeleteFunc(slices.Clone(lacks), func(f string) bool { return f == "svm" || f == "vmx" })
 	switch {
 	case !ok:
-		add("machine", Bad, "leave vm.cpu out, or set it to a model that QEMU has on all nodes; "+all, "pair %s: QEMU here has no CPU model %q", p.Name, model)
+		add("machine", Bad, "leave vm.cpu out, or set it to a model that QEMU has on all hosts; "+all, "VM %s: QEMU here has no CPU model %q", p.Name, model)
 	case kvm && len(lacks) > 0:
-		add("machine", Note, "leave vm.cpu out, or set it to a model that all hosts can give a guest",
-			"pair %s: this host's processor cannot give a guest all of %s. It lacks %s. A program that uses them ends when the guest continues here", p.Name, model, strings.Join(lacks, ", "))
+		add("machine", Note, "leave vm.cpu out, or set it to a model that all hosts can give a VM",
+			"VM %s: this host's processor cannot give a VM all of %s. It lacks %s. A program that uses them ends when the VM continues here", p.Name, model, strings.Join(lacks, ", "))
 	}
 }

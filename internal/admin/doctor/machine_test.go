@@ -17,9 +17,9 @@ func TestMachine(t *testing.T) {
 	}{
 		{"pc", "", true, ""},
 		{"pc-i440fx-7.2", "Westmere,+ssse3", true, ""},
-		{"pc-i440fx-10.0", "", true, `bad: pair g: QEMU here has no machine type "pc-i440fx-10.0"`},
-		{"pc", "Westmeer", true, `bad: pair g: QEMU here has no CPU model "Westmeer"`},
-		{"pc", "Skylake-Server", true, "note: pair g: this host's processor cannot give a guest all of Skylake-Server. It lacks avx512f, hle. A program that uses them ends when the guest continues here"},
+		{"pc-i440fx-10.0", "", true, `bad: VM g: QEMU here has no machine type "pc-i440fx-10.0"`},
+		{"pc", "Westmeer", true, `bad: VM g: QEMU here has no CPU model "Westmeer"`},
+		{"pc", "Skylake-Server", true, "note: VM g: this host's processor cannot give a VM all of Skylake-Server. It lacks avx512f, hle. A program that uses them ends when the VM continues here"},
 		{"pc", "Skylake-Server", false, ""}, // emulated: protection is refused anyway
 	} {
 		got := ""

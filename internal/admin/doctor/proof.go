@@ -195,7 +195,7 @@ func blame(err error, v *proofVM) error {
 		return nil
 	}
 	if said := v.LogTail(); said != "" {
-		return fmt.Errorf("%w; the %s said: %s", err, v.role, said)
+		return fmt.Errorf("%w; the %s reported: %s", err, v.role, said)
 	}
 	return err
 }

@@ -50,7 +50,7 @@ func qemu(ctx context.Context, add adder, binary string, withDisk bool) {
 		with = "with a disk"
 	}
 	if err != nil {
-		add(CheckCOLO, Bad, updateQEMU, "QEMU %s cannot protect a guest; a test %s failed: %v", info.Version, with, err)
+		add(CheckCOLO, Bad, updateQEMU, "QEMU %s cannot protect a VM; a test %s failed: %v", info.Version, with, err)
 		return
 	}
 	add(CheckCOLO, OK, "", "two QEMUs %s made checkpoints and a takeover in %v", with, time.Since(began).Round(10*time.Millisecond))

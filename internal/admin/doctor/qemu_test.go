@@ -41,7 +41,7 @@ func TestProof(t *testing.T) {
 		want     string
 	}{
 		"the installed one":       {"", true, OK, "with a disk"},
-		"an ordinary migration":   {standin.EndsMigration, true, Bad, "cannot protect a guest"},
+		"an ordinary migration":   {standin.EndsMigration, true, Bad, "cannot protect a VM"},
 		"a secondary that dies":   {standin.SecondaryDies, true, Bad, "the secondary said: "},
 		"no replication":          {standin.NoReplication, true, Bad, "left-out"},
 		"no replication, no disk": {standin.NoReplication, false, OK, "without a disk"},

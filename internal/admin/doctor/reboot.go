@@ -44,15 +44,16 @@ func rebootOf(add adder, st *api.NodeStatus, units []string) {
 	well := true
 	if len(units) == 2 && units[0] == "active" && units[1] != "active" {
 		well = false
-		add("reboot", Note, handoverCure, "colod-handover.service is %s: a reboot of this host may end its guests instead of moving them to other nodes", units[1])
+		add("reboot", Note, handoverCure, "colod-handover.service is %s: a reboot of this host may end its VMs instead of moving them to other hosts", units[1])
 	}
 	for i := range st.Pairs {
 		if p := &st.Pairs[i]; p.EndsWithHost {
 			well = false
-			add("reboot", Note, unprotectedEnd, "a reboot of this host shuts down guest %s: no other node has a copy (%s)", p.Pair, p.Reason)
+			// Scripts of earlier releases look for "shuts down guest".
+			add("reboot", Note, unprotectedEnd, "a reboot of this host shuts down guest %s: no other host has a copy (%s)", p.Pair, p.Reason)
 		}
 	}
 	if well {
-		add("reboot", OK, "", "other nodes take over all guests of this host")
+		add("reboot", OK, "", "other hosts take over all VMs of this host")
 	}
 }

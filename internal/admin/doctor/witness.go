@@ -21,7 +21,7 @@ func witness(ctx context.Context, add adder, c *config.Config) {
 	}
 	for _, endpoint := range e.Endpoints {
 		if err := setup.Reach(ctx, []string{endpoint}, id); err != nil {
-			add(what, Note, "start it, and let its TCP port pass: colod-witness status or systemctl status etcd there says more", "no host can take over without it: %v", err)
+			add(what, Note, "start it, and open its TCP port in the firewall: colod-witness status or systemctl status etcd there shows more", "no host can take over without it: %v", err)
 		} else {
 			add(what, OK, "", "etcd answers at %s", endpoint)
 		}

@@ -110,7 +110,7 @@ func (v *VM) State(ctx context.Context) (State, error) {
 	s := State{Off: info["State"] == "shut off", Autostart: info["Autostart"] == "enable", Guarded: true} // by the hook in colod's package
 	switch {
 	case info["State"] == "":
-		return s, fmt.Errorf("virsh dominfo does not say the state of %s", v)
+		return s, fmt.Errorf("virsh dominfo does not report the state of %s", v)
 	case info["Persistent"] == "no":
 		return s, fmt.Errorf("%s disappears when it is shut down: make it persistent first (virsh dumpxml %s >%[2]s.xml; virsh define %[2]s.xml)", v, v.Name)
 	case info["Managed save"] == "yes":
@@ -213,7 +213,7 @@ func (v *VM) Leftovers() []string {
 
 // BackupAdvice says what to do about the backup jobs of a VM of Proxmox VE whose guest colod runs.
 func BackupAdvice(id string) string {
-	return "backup jobs of Proxmox VE cannot save the guest, and fail for the old VM: take VM " + id +
+	return "backup jobs of Proxmox VE cannot back up a VM that colod runs, and fail for the old VM: take VM " + id +
 		" out of them (Datacenter > Backup), also out of a job for all VMs, and use 'colod backup'"
 }
 
@@ -240,7 +240,7 @@ func (v *VM) command(verb string, more ...string) []string {
 }
 
 // ErrStillRuns says that a guest has not reacted to the request to shut down.
-var ErrStillRuns = errors.New("the guest still runs")
+var ErrStillRuns = errors.New("the VM is still running")
 
 // Shutdown asks the guest to shut down, and waits until it has. It never ends the VM.
 func (v *VM) Shutdown(ctx context.Context, within time.Duration) error {

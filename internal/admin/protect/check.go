@@ -55,11 +55,11 @@ func (j *Job) Check(ctx context.Context) (err error) {
 		return err
 	}
 	if slices.ContainsFunc(cfg.Pairs, func(p config.Pair) bool { return p.Name == name }) {
-		return fmt.Errorf("%s describes a pair %s, which colod does not know yet: 'colod reload' starts its guest, and 'colod config remove %[2]s' takes it out", j.Options.Config, name)
+		return fmt.Errorf("%s describes a VM %s, which colod does not know yet: 'colod reload' starts it, and 'colod config remove %[2]s' takes it out", j.Options.Config, name)
 	}
 	for _, p := range j.Pairs {
 		if r := p.Record; p.Name == name && r.Exists() && !r.Ended && r.Speaker != self.Name {
-			return exitcode.UsageError(fmt.Errorf("there is a pair %s already, whose primary is %s: choose another name (--name)", name, r.Speaker))
+			return exitcode.UsageError(fmt.Errorf("there is already a VM %s, whose primary is %s: choose another name (--name)", name, r.Speaker))
 		}
 	}
 	j.Machine.Files = FindFreeName(j.Options.To, name)
@@ -80,7 +80,7 @@ func (j *Job) Check(ctx context.Context) (err error) {
 func (j *Job) checkResources(self, other *api.ClusterNode, cfg *config.Config) {
 	for _, n := range []*api.ClusterNode{self, other} {
 		if len(n.Accel) > 0 && !slices.Contains(n.Accel, "kvm") && cfg.Spare.Env["LD_PRELOAD"] == "" { // the lab preloads what repairs QEMU
-			j.addProblem(n.Name, "KVM does not work there, and without it colod cannot protect a guest (colod doctor --kvm)")
+			j.addProblem(n.Name, "KVM does not work there, and without it colod cannot protect a VM (colod doctor --kvm)")
 		}
 	}
 	free := self.MemFree
@@ -88,7 +88,7 @@ func (j *Job) checkResources(self, other *api.ClusterNode, cfg *config.Config) {
 		free += uint64(j.Machine.Memory)
 	}
 	if need := uint64(j.Machine.Memory) + placement.Overhead; free < need {
-		j.addProblem(self.Name, fmt.Sprintf("%s of memory are free, and the guest needs %s", bytesize.Format(free), bytesize.Format(need)))
+		j.addProblem(self.Name, fmt.Sprintf("%s of memory are free, and the VM needs %s", bytesize.Format(free), bytesize.Format(need)))
 	}
 }
 
@@ -173,7 +173,7 @@ func (j *Job) checkQEMUVersion(self, other *api.ClusterNode, answers []*configfi
 		j.addProblem(other.Name, why+"; update QEMU there, then restart colod")
 		return
 	}
-	j.Notes = append(j.Notes, fmt.Sprintf("COLO was not tried on node %s: run 'colod doctor' of this release there first", other.Name))
+	j.Notes = append(j.Notes, fmt.Sprintf("COLO was not tried on host %s: run 'colod doctor' of this release there first", other.Name))
 }
 
 // FindFreeName returns name, with a number if dir has images of that name. A guest's images are
@@ -227,6 +227,6 @@ func measureCopyRate(ctx context.Context, source, dir string) int64 {
 // addProblem records an obstacle on a node, unless what is empty.
 func (p *Plan) addProblem(node, what string) {
 	if what != "" {
-		p.Problems = append(p.Problems, fmt.Sprintf("node %s: %s", node, what))
+		p.Problems = append(p.Problems, fmt.Sprintf("host %s: %s", node, what))
 	}
 }

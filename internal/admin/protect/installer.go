@@ -76,13 +76,13 @@ func (in *Installer) FindNodes(ctx context.Context) (self, other *api.ClusterNod
 	}
 	switch {
 	case self == nil:
-		return nil, nil, fmt.Errorf("node %s does not know itself yet: wait some seconds", cl.Node)
+		return nil, nil, fmt.Errorf("host %s is still starting: wait a few seconds", cl.Node)
 	case len(names) > 1:
-		return nil, nil, exitcode.UsageError(fmt.Errorf("which node gets the copy? Name it: --with %s", strings.Join(names, ", or --with ")))
+		return nil, nil, exitcode.UsageError(fmt.Errorf("which host gets the secondary? Name it: --with %s", strings.Join(names, ", or --with ")))
 	case other == nil && in.Options.With != "":
-		return nil, nil, exitcode.UsageError(fmt.Errorf("there is no node %s: see colod nodes", in.Options.With))
+		return nil, nil, exitcode.UsageError(fmt.Errorf("there is no host %s: see colod nodes", in.Options.With))
 	case other == nil || !other.Up:
-		return nil, nil, fmt.Errorf("node %s is not connected with the other node: see colod nodes", cl.Node)
+		return nil, nil, fmt.Errorf("host %s is not connected to the other host: see colod nodes", cl.Node)
 	}
 	return self, other, nil
 }
@@ -105,7 +105,7 @@ func (in *Installer) CheckOther(ctx context.Context, entry string) (*configfile.
 // ConfigureOther copies the CD images to the other host, adds the pair to its configuration, and
 // applies it there. That node then waits for the guest.
 func (in *Installer) ConfigureOther(ctx context.Context, cdroms []vmimport.Disk) error {
-	in.reportStep("describe", "node %s gets the description", in.Other.Node)
+	in.reportStep("describe", "host %s gets the description", in.Other.Node)
 	for _, d := range cdroms {
 		cd, err := d.OpenCD(ctx)
 		if err != nil {
@@ -119,7 +119,7 @@ func (in *Installer) ConfigureOther(ctx context.Context, cdroms []vmimport.Disk)
 	}
 	in.OnFailure(func(ctx context.Context) error {
 		if _, err := in.Other.ChangeConfig(ctx, "", "remove "+remote.QuoteWord(in.Name)); err != nil {
-			return fmt.Errorf("take the pair out of the configuration: %w", err)
+			return fmt.Errorf("take the VM out of the configuration: %w", err)
 		}
 		return in.applyOnOther(ctx)
 	})
@@ -140,7 +140,7 @@ func (in *Installer) ApplyConfig(ctx context.Context) error {
 }
 
 func (in *Installer) applyOnOther(ctx context.Context) error {
-	return in.apply(ctx, "node "+in.Other.Node, in.Other.ReloadDaemon, in.Other.RestartDaemon, in.Other.ListChanges)
+	return in.apply(ctx, "host "+in.Other.Node, in.Other.ReloadDaemon, in.Other.RestartDaemon, in.Other.ListChanges)
 }
 
 // apply restarts a daemon that cannot reload the pair, such as one of an earlier release. A reload also fails for
@@ -153,7 +153,7 @@ func (in *Installer) apply(ctx context.Context, where string, reload, restart fu
 		if left, err := list(ctx); err == nil && !slices.ContainsFunc(left.Changes, func(c api.ConfigChange) bool { return c.Pair == in.Name && !c.Applied }) {
 			return nil
 		}
-		in.reportStep("describe", "colod on %s cannot reload its file, and is restarted: other guests are unprotected until they are copied again", where)
+		in.reportStep("describe", "colod on %s cannot reload its file, and is restarted: other VMs are unprotected until they are copied again", where)
 	}
 	return restart(ctx)
 }
@@ -178,10 +178,10 @@ func (in *Installer) AwaitGuest(ctx context.Context, offSince time.Time) error {
 			last = err
 		case p.VM != nil && slices.Contains([]string{"solo", "syncing", "protected", "checkpointing"}, p.State):
 			in.undo = nil
-			in.reportStep("runs", "colod runs the guest, which was off for %s", time.Since(offSince).Round(time.Second))
+			in.reportStep("runs", "colod runs the VM, which was off for %s", time.Since(offSince).Round(time.Second))
 			return nil
 		default:
-			last = fmt.Errorf("colod does not start the guest: %s", p.Reason)
+			last = fmt.Errorf("colod does not start the VM: %s", p.Reason)
 			if p.State != "stopped" && p.Loses == "" {
 				break
 			}

@@ -66,7 +66,7 @@ func NewJob(source *Source, o Options, r Reporter) *Job {
 }
 
 // errGuestRuns stops the undo: the guest has run from the copies, so its old disks are out of date.
-var errGuestRuns = errors.New("colod has started the guest, whose old disks are out of date since then, so the old VM stays off: see colod status")
+var errGuestRuns = errors.New("colod has started the VM, so the old VM's disks are out of date and it stays off: see colod status")
 
 // Run moves the VM, and returns when colod runs the guest. After a failure it undoes its changes
 // and starts the old VM again, unless the guest has run from the copies.
@@ -123,7 +123,7 @@ func (j *Job) moveVM(ctx context.Context) error {
 	if err := j.keepCopies(); err != nil {
 		return err
 	}
-	j.reportStep("start", "colod starts the guest")
+	j.reportStep("start", "colod starts the VM")
 	j.OnFailure(j.undoAddPair)
 	if _, err := configfile.AddPair(ctx, j.Options.Config, j.Entry, "", false); err != nil {
 		return err
@@ -141,7 +141,7 @@ func (j *Job) installHook(ctx context.Context) {
 		return
 	}
 	if err := j.Source.vm.Guard(ctx, true); err != nil {
-		j.reportStep("guard", "do not start the old VM while colod runs the guest: nothing refuses that, because no hook could be set: %v", err)
+		j.reportStep("guard", "do not start the old VM while colod runs the new one: nothing prevents that, because no hook could be set: %v", err)
 		return
 	}
 	j.OnFailure(func(ctx context.Context) error { return j.Source.vm.Guard(ctx, false) })
@@ -158,7 +158,7 @@ func (j *Job) shutDownVM(ctx context.Context) error {
 		interrupted := false
 		j.OnFailure(func(ctx context.Context) error {
 			if interrupted {
-				j.reportStep("back", "the guest was already asked to shut down: when it is off, it is started again")
+				j.reportStep("back", "the old VM was already asked to shut down: when it is off, it is started again")
 				if err := vm.Shutdown(ctx, j.Options.ShutdownTimeout); err != nil {
 					return err
 				}

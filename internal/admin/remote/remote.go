@@ -42,7 +42,7 @@ func FindHost(ctx context.Context, node, address, named string) (*Host, error) {
 		}
 		errs = append(errs, err)
 	}
-	return nil, fmt.Errorf("colod changes the configuration of node %s over ssh, which does not work: %w; allow it (ssh-copy-id root@%s), or name the host with --ssh", node, errors.Join(errs...), names[0])
+	return nil, fmt.Errorf("colod changes the configuration of host %s over ssh, which does not work: %w; allow it (ssh-copy-id root@%s), or name the host with --ssh", node, errors.Join(errs...), names[0])
 }
 
 // Run runs a shell command on the host, and returns its output.
@@ -65,15 +65,15 @@ func (h *Host) ChangeConfig(ctx context.Context, entry, command string) (*config
 	}
 	switch bad := json.Unmarshal(out, &answer); {
 	case bad == nil && answer.Error != nil && strings.Contains(answer.Error.Message, wiretext.UnknownCommand):
-		return nil, fmt.Errorf("colod on node %s is too old for this: install the release of this host there", h.Node)
+		return nil, fmt.Errorf("colod on host %s is too old for this: install the release of this host there", h.Node)
 	case bad == nil && answer.Error != nil:
-		return nil, fmt.Errorf("node %s: %s", h.Node, answer.Error.Message)
+		return nil, fmt.Errorf("host %s: %s", h.Node, answer.Error.Message)
 	case err != nil:
 		return nil, err
 	case bad != nil:
 		return nil, fmt.Errorf("host %s: read the answer of colod config: %w", h.SSH, bad)
 	case answer.Node != h.Node:
-		return nil, fmt.Errorf("host %s is node %s, not %s: name the right host with --ssh", h.SSH, answer.Node, h.Node)
+		return nil, fmt.Errorf("host %s is host %s, not %s: name the right host with --ssh", h.SSH, answer.Node, h.Node)
 	}
 	return &answer.Change, nil
 }
@@ -108,8 +108,8 @@ func (h *Host) CopyFile(ctx context.Context, f *os.File, path string) error {
 		return err
 	}
 	_, err = h.Run(ctx, f, fmt.Sprintf(`set -e; umask 077; to=%s; dir=$(dirname "$to"); t=$(mktemp -p "$dir"); trap 'rm -f "$t"' EXIT; cat >"$t"
-[ "$(stat -c %%s "$t")" = %d ] || { echo "$to has not come whole" >&2; exit 1; }
-[ ! -e "$to" ] || { cmp -s "$t" "$to" && exit; echo "$to exists with other content: remove it if no guest uses it, or choose another name (--name)" >&2; exit 1; }
+[ "$(stat -c %%s "$t")" = %d ] || { echo "$to is incomplete" >&2; exit 1; }
+[ ! -e "$to" ] || { cmp -s "$t" "$to" && exit; echo "$to exists with other content: remove it if no VM uses it, or choose another name (--name)" >&2; exit 1; }
 chown --reference="$dir" "$t"; mv -n "$t" "$to"`, QuoteWord(path), st.Size()))
 	return err
 }

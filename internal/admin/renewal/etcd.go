@@ -35,7 +35,7 @@ type site struct {
 func (h *Host) connect(ctx context.Context) (*site, error) {
 	e := h.Config.Arbiter.Etcd
 	if e == nil {
-		return nil, errors.New("the arbiter is not etcd")
+		return nil, errors.New("the witness is not etcd")
 	}
 	conf, err := loadTLS(certs.Paths{CA: e.CA, Cert: e.Cert, Key: e.Key})
 	if err != nil {

@@ -54,11 +54,11 @@ func (r *Job) restoreNew(ctx context.Context) error {
 	if unfit != nil {
 		return r.refuseChecked(unfit)
 	}
-	plan := fmt.Sprintf("%s is made on this host and on node %s:\n\n%s\n", r.Pair, n.hosts.Other.Node, r.Config)
+	plan := fmt.Sprintf("%s is made on this host and on host %s:\n\n%s\n", r.Pair, n.hosts.Other.Node, r.Config)
 	if n.hosts.NeedsRestart() {
-		plan += "colod is restarted for the directory of the images: other guests keep running, and are unprotected until they are copied again.\n"
+		plan += "colod is restarted for the directory of the images: other VMs keep running, and are unprotected until they are copied again.\n"
 	}
-	plan += "The guest has its old MAC address: be sure that it no longer runs anywhere else.\n"
+	plan += "The VM has its old MAC address: make sure that it no longer runs anywhere else.\n"
 	if err := r.user.ConfirmPlan(ctx, plan); err != nil || r.o.Check {
 		return err
 	}
@@ -67,25 +67,25 @@ func (r *Job) restoreNew(ctx context.Context) error {
 	}
 	offSince := time.Now()
 	if err := n.hosts.ApplyConfig(context.WithoutCancel(ctx)); err != nil {
-		return fmt.Errorf("the guest is restored, and starts with colod: %w", err)
+		return fmt.Errorf("the VM is restored, and starts with colod: %w", err)
 	}
 	err := n.hosts.AwaitGuest(ctx, offSince)
 	r.inheritIdentity(ctx) // after the start, which gives the namesake of a deleted VM a new one
 	if err != nil {
-		return fmt.Errorf("the guest is restored, but does not run yet; see colod status: %w", err)
+		return fmt.Errorf("the VM is restored, but does not run yet; see colod status: %w", err)
 	}
 	if !n.pair.AutoProtect {
 		return r.finish("restored; colod protect " + r.Pair + " protects it")
 	}
 	if err := r.user.AwaitProtection(ctx, n.hosts); err != nil {
-		return fmt.Errorf("the guest is restored and runs: %w", err)
+		return fmt.Errorf("the VM is restored and runs: %w", err)
 	}
 	return r.finish("restored and protected")
 }
 
 // restoreBare makes a guest of a backup that has only disks, as colod protect does of any image.
 func (r *Job) restoreBare(ctx context.Context) error {
-	r.note("this node has no pair %s, and the backup has no description: the guest gets default settings and a new MAC address", r.Pair)
+	r.note("this host has no VM %s, and the backup has no description, so the VM gets default settings and a new MAC address", r.Pair)
 	if err := r.checkBackup(ctx); err != nil {
 		return err
 	}
@@ -110,7 +110,7 @@ func (n *newPair) describe(ctx context.Context) (err error) {
 		return err
 	}
 	if slices.ContainsFunc(cfg.Pairs, func(p config.Pair) bool { return p.Name == n.Pair }) {
-		return fmt.Errorf("%s has the pair, but colod does not know it yet: colod reload starts its guest", n.o.Config)
+		return fmt.Errorf("%s has the VM, but colod does not know it yet: colod reload starts its VM", n.o.Config)
 	}
 	self, other, err := n.hosts.FindNodes(ctx)
 	if err != nil {
@@ -148,11 +148,11 @@ func (n *newPair) describe(ctx context.Context) (err error) {
 func (n *newPair) guardEntry(cfg *config.Config) error {
 	p := n.pair
 	if own := cfg.OwnQEMU(); p.VM.QEMU != own {
-		n.note("the guest runs with %s, not with %s", own, p.VM.QEMU)
+		n.note("the VM runs with %s, not with %s", own, p.VM.QEMU)
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.VM.Env)) {
 		if _, has := cfg.OwnEnv()[name]; !has {
-			n.note("vm.env had %s, whose value is in no backup: add it on both hosts if the guest needs it", name)
+			n.note("vm.env had %s, whose value is in no backup: add it on both hosts if the VM needs it", name)
 		}
 	}
 	if p.Fencing.Used() {
@@ -170,7 +170,7 @@ func (n *newPair) guardEntry(cfg *config.Config) error {
 		with := *p
 		with.CDROMs = []string{path}
 		if err := cfg.MakeOwn(&with); err != nil {
-			n.note("the guest gets no CD %s: %v", path, err)
+			n.note("the VM gets no CD %s: %v", path, err)
 			continue
 		}
 		p.CDROMs = append(p.CDROMs, path)
@@ -185,11 +185,11 @@ func refuseLiving(p registry.Pair, name, self string) error {
 		return nil
 	}
 	if r := p.Record; r.Exists() && !r.Ended && r.Speaker != self {
-		return fmt.Errorf("the witness has a pair %s whose primary is %s: run this command there, or choose another name", name, r.Speaker)
+		return fmt.Errorf("the witness has a VM %s whose primary is %s: run this command there, or choose another name", name, r.Speaker)
 	}
 	for _, v := range p.Views {
 		if v.Node != self && p.Record.Exists() && time.Since(v.Updated) < time.Minute {
-			return fmt.Errorf("node %s has a pair %s: start the guest and run this command there, or choose another name", v.Node, name)
+			return fmt.Errorf("host %s has a VM %s: start the VM and run this command there, or choose another name", v.Node, name)
 		}
 	}
 	return nil
@@ -208,7 +208,7 @@ func (n *newPair) findOther(ctx context.Context, other *api.ClusterNode) error {
 		return err
 	}
 	n.hosts.Other = &remote.Host{Node: other.Name}
-	n.note("node %s cannot be reached by ssh: it is not checked, and gets the description from colod here", other.Name)
+	n.note("host %s cannot be reached by ssh: it is not checked, and gets the description from colod here", other.Name)
 	return nil
 }
 
@@ -222,14 +222,14 @@ func (n *newPair) placeCards(cfg *config.Config) error {
 	}
 	cards, bridges := n.pair.Cards(), strings.Split(n.o.Bridge, ",")
 	if n.o.Bridge != "" && len(bridges) != len(cards) {
-		return exitcode.UsageError(fmt.Errorf("--bridge %s: the guest has %d network cards; name one bridge for each", n.o.Bridge, len(cards)))
+		return exitcode.UsageError(fmt.Errorf("--bridge %s: the VM has %d network cards; name one bridge for each", n.o.Bridge, len(cards)))
 	}
 	for i := range cards {
 		card := &cards[i]
 		if n.o.Bridge != "" {
 			card.Bridge = bridges[i]
 		} else if _, err := net.InterfaceByName(card.Bridge); err != nil && len(cards) == 1 && cfg.Spare.Bridge != "" && cfg.Spare.Bridge != card.Bridge {
-			n.note("this host has no bridge %s: the guest joins %s; --bridge names another one", card.Bridge, cfg.Spare.Bridge)
+			n.note("this host has no bridge %s: the VM joins %s; --bridge names another one", card.Bridge, cfg.Spare.Bridge)
 			card.Bridge = cfg.Spare.Bridge
 		}
 		for free := 0; ; free++ {
@@ -288,13 +288,13 @@ func (n *newPair) findFiles() error {
 	p.CDROMs = slices.DeleteFunc(p.CDROMs, func(path string) bool {
 		_, err := os.Stat(path)
 		if err != nil {
-			n.note("the guest gets no CD %s, which is in no backup: to keep it, first copy it there on both hosts", path)
+			n.note("the VM gets no CD %s, which is in no backup: to keep it, first copy it there on both hosts", path)
 		}
 		return err != nil
 	})
 	for _, path := range needed {
 		if _, err := os.Stat(path); path != "" && err != nil {
-			return fmt.Errorf("the guest needs %s, which is in no backup: copy it there on both hosts", path)
+			return fmt.Errorf("the VM needs %s, which is in no backup: copy it there on both hosts", path)
 		}
 	}
 	return nil
@@ -343,17 +343,17 @@ func (n *newPair) checkHosts(ctx context.Context) error {
 	for _, h := range hosts {
 		for _, f := range h.Findings {
 			if f.Level == doctor.Bad {
-				problems = append(problems, fmt.Sprintf("node %s: %s", h.Node, strings.TrimSuffix(f.What+"; "+f.Cure, "; ")))
+				problems = append(problems, fmt.Sprintf("host %s: %s", h.Node, strings.TrimSuffix(f.What+"; "+f.Cure, "; ")))
 			} else if f.Level == doctor.Note && f.Check == "fit" {
-				n.note("node %s: %s", h.Node, strings.TrimSuffix(f.What+"; "+f.Cure, "; "))
+				n.note("host %s: %s", h.Node, strings.TrimSuffix(f.What+"; "+f.Cure, "; "))
 			}
 		}
 		if h.Free < need {
-			problems = append(problems, fmt.Sprintf("node %s: %s are free for images, and the disks need %s", h.Node, bytesize.Format(uint64(h.Free)), bytesize.Format(uint64(need))))
+			problems = append(problems, fmt.Sprintf("host %s: %s are free for images, and the disks need %s", h.Node, bytesize.Format(uint64(h.Free)), bytesize.Format(uint64(need))))
 		}
 	}
 	if len(problems) > 0 && !n.o.Force {
-		return fmt.Errorf("%s; --force restores the guest anyway", strings.Join(problems, "; "))
+		return fmt.Errorf("%s; --force restores the VM anyway", strings.Join(problems, "; "))
 	}
 	n.Notes = append(n.Notes, problems...)
 	return nil

@@ -118,7 +118,7 @@ func (r *Job) inheritIdentity(ctx context.Context) {
 		_, err = r.o.Daemon.NewClient().ChangeSite(ctx, api.SiteChange{Pair: r.Pair, RestoredID: id})
 	}
 	if err != nil {
-		r.note("the VM has not got the ID of the backup, so its earlier backups count as another VM's: %v", err)
+		r.note("the VM did not get the ID of the backup, so its earlier backups count as another VM's: %v", err)
 		r.user.ShowStep("identity", r.Notes[len(r.Notes)-1])
 	}
 }
@@ -135,7 +135,7 @@ func (r *Job) checkBackup(ctx context.Context) error {
 	r.user.EndCopy()
 	switch damaged := errors.As(err, new(backup.DamageError)); {
 	case damaged && r.o.Force:
-		r.note("the guest may get wrong data: %v", err)
+		r.note("the VM may get wrong data: %v", err)
 	case damaged:
 		return unchanged(fmt.Errorf("%w; choose another backup, or restore what can be read with --force", err))
 	case err != nil:
@@ -192,7 +192,7 @@ func (r *Job) restoreExisting(ctx context.Context, path string, identity *vmid.V
 		return r.refuseChecked(err)
 	}
 	if differs := differences(r.Backup.Machine, present); len(differs) > 0 {
-		r.note("the guest keeps its present configuration; the backup has %s", strings.Join(differs, ", "))
+		r.note("the VM keeps its present configuration; the backup has %s", strings.Join(differs, ", "))
 	}
 	plan := r.Pair + " will be shut down, and starts with these disks. Its present disks are kept as a snapshot.\n"
 	if err := r.user.ConfirmPlan(ctx, plan); err != nil || r.o.Check {
@@ -208,7 +208,7 @@ func (r *Job) restoreExisting(ctx context.Context, path string, identity *vmid.V
 	r.user.EndCopy()
 	switch {
 	case errors.Is(err, context.Canceled):
-		return errors.New("interrupted; if the guest was being shut down already, colod completes the restore: see colod status")
+		return errors.New("interrupted; if the VM was being shut down already, colod completes the restore: see colod status")
 	case err != nil:
 		return err
 	}

@@ -69,7 +69,7 @@ func (c *Cluster) Authorities() *Grant {
 func (c *Cluster) Give(ctx context.Context, role Role, r Request, wait func(what string)) (*Grant, error) {
 	if role == Share {
 		if c.Connected == nil || !slices.Contains(c.Connected(), r.Name) {
-			return nil, fmt.Errorf("host %q is not connected with %s: see colod nodes", r.Name, c.First)
+			return nil, fmt.Errorf("host %q is not connected to %s: see colod nodes", r.Name, c.First)
 		}
 		return &Grant{First: c.First, Keys: c.Keys()}, nil
 	}
@@ -163,7 +163,7 @@ func checkReplacement(r Request, lost map[string]string) error {
 // CheckName refuses what is no name of a node.
 func CheckName(name string) error {
 	if !certs.ValidName(name) || net.ParseIP(name) != nil {
-		return fmt.Errorf("%q is not a node name; use a DNS name such as a or host1.example.org", name)
+		return fmt.Errorf("%q is not a valid host name; use a DNS name such as a or host1.example.org", name)
 	}
 	return nil
 }

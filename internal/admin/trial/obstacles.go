@@ -34,24 +34,24 @@ func onHosts(nodes []api.TrialNode) []Obstacle {
 	for i, n := range nodes {
 		with := nodes[(i+1)%len(nodes)].Node
 		if unreachable(n) {
-			add("node", true, "Find out why that host or its colod has ended (systemctl status colod; colod nodes), and repeat the trial.", "Node %s does not answer: %s.", n.Node, n.Pair.Problem)
+			add("node", true, "Find out why that host or its colod has ended (systemctl status colod; colod nodes), and repeat the trial.", "Host %s does not answer: %s.", n.Node, n.Pair.Problem)
 			continue
 		}
 		switch {
 		case n.RecordProblem != "":
-			add("record", true, n.RecordCure, "Node %s cannot write ownership records, so no host could take a guest over: %s.", n.Node, n.RecordProblem)
+			add("record", true, n.RecordCure, "Host %s cannot write ownership records, so no host could take over a VM: %s.", n.Node, n.RecordProblem)
 		case n.RecordMS > slowRecordMS:
 			add("slow-record", false, "Put etcd's data, or the record directory, on a faster disk. Takeovers wait for it.",
-				"The arbiter takes %.0f ms to write a record for node %s.", n.RecordMS, n.Node)
+				"The witness takes %.0f ms to write a record for host %s.", n.RecordMS, n.Node)
 		}
 		for _, p := range n.Paths {
 			_, port, _ := net.SplitHostPort(p.Local)
 			switch {
 			case !p.Up:
 				add("udp", true, fmt.Sprintf("Allow UDP port %s between the two hosts, in both directions, in their firewalls and in those between them.", port),
-					"No heartbeats arrive at node %s from node %s (UDP, %s to %s).", n.Node, with, p.Addr, p.Local)
+					"No heartbeats arrive at host %s from host %s (UDP, %s to %s).", n.Node, with, p.Addr, p.Local)
 			case p.RTTP99US > slowTripUS:
-				add("slow-link", false, "Give the nodes a network of their own, or less traffic on this one.",
+				add("slow-link", false, "Give the hosts a network of their own, or less traffic on this one.",
 					"1 of 100 heartbeats from %s to %s takes %.0f ms or more, half of them take %.1f ms.", n.Node, with, p.RTTP99US/1000, p.RTTP50US/1000)
 			case p.Sent > fewBeats && float64(p.Lost) > manyLost*float64(p.Sent):
 				add("lossy-link", false, "Look for errors on the network cards and switch ports of this network (ip -s link), or for too much traffic.",
@@ -59,11 +59,11 @@ func onHosts(nodes []api.TrialNode) []Obstacle {
 			}
 		}
 		if n.KVM != nil && !*n.KVM {
-			add("kvm", false, "Enable virtualisation in the host's firmware, or nested virtualisation if the host is a virtual machine. colod doctor --kvm says more.",
-				"Guests run without KVM on node %s, many times slower.", n.Node)
+			add("kvm", false, "Enable virtualisation in the host's firmware, or nested virtualisation if the host is a virtual machine. colod doctor --kvm shows more.",
+				"VMs run without KVM on host %s, many times slower.", n.Node)
 		}
 		for _, f := range n.Faults {
-			add("fault", true, "See the log of colod on that host (journalctl -u colod).", "Node %s: %s.", n.Node, f.Reason)
+			add("fault", true, "See the log of colod on that host (journalctl -u colod).", "Host %s: %s.", n.Node, f.Reason)
 		}
 	}
 	return all
@@ -86,28 +86,28 @@ func onNetwork(t *api.Trial, active string) []Obstacle {
 	switch {
 	case near.TCPMS < 0 || near.ARPMS < 0: // or it boots: its network is there before its services
 		return one("host", "Run colod doctor --config /etc/colod/colod.yaml there; it names firewall rules that drop bridged packets.",
-			"The guest does not answer host %s, on which it runs, over bridge %s.", host.Node, host.Bridge)
+			"The VM does not answer host %s, on which it runs, over bridge %s.", host.Node, host.Bridge)
 	case far.TCPMS >= 0 && far.ARPMS >= 0:
 		return nil
 	case far.TCPMS < 0 && far.ARPMS < 0 && !far.Host && !near.Host:
 		return one("network", "Connect both bridges to the same network, and the same VLAN.",
-			"The hosts do not see each other over their bridges (%s of %s, %s of %s), so the guest's clients would lose it with its host.",
+			"The hosts do not see each other over their bridges (%s of %s, %s of %s), so the VM's clients would lose it with its host.",
 			host.Bridge, host.Node, other.Bridge, other.Node)
 	case far.TCPMS < 0 && far.ARPMS < 0:
 		return one("switch-port", "Let the switch port of that host accept further MAC addresses: switch off port security, or raise its limit and let addresses move. "+
 			"On a virtual switch, allow forged transmits and MAC changes; in a cloud, switch off anti-spoofing.",
-			"The network drops what the guest sends from host %s. The guest answers there, and the hosts see each other, but nothing from its address %s arrives at host %s.",
+			"The network drops what the VM sends from host %s. The VM answers there, and the hosts see each other, but nothing from its address %s arrives at host %s.",
 			host.Node, t.MAC, other.Node)
 	case far.ARPMS >= 0 && far.DirectMS < 0:
-		return one("sticky-port", "Let the switch learn the guest's address at the port of each host: remove sticky or static MAC entries for it, and switch off port security.",
-			"The network still sends packets for the guest to another port than that of host %s, on which it runs. Its address %s answers to broadcasts of host %s, but not to packets for it alone.",
+		return one("sticky-port", "Let the switch learn the VM's address at the port of each host: remove sticky or static MAC entries for it, and switch off port security.",
+			"The network still sends packets for the VM to another port than that of host %s, on which it runs. Its address %s answers broadcasts of host %s, but not to unicast packets.",
 			host.Node, t.MAC, other.Node)
 	case far.ARPMS < 0:
-		return one("arp", "Trust the switch ports of both hosts in dynamic ARP inspection, and switch off ARP filtering for the guests' addresses.",
-			"ARP for the guest's address %s is filtered between the hosts: %s gets no answer from host %s, though other packets arrive.", t.IPv4, other.Node, host.Node)
+		return one("arp", "Trust the switch ports of both hosts in dynamic ARP inspection, and switch off ARP filtering for the VMs' addresses.",
+			"ARP for the VM's address %s is filtered between the hosts: %s gets no answer from host %s, though other packets arrive.", t.IPv4, other.Node, host.Node)
 	}
 	return one("ipv6", "Switch off the filtering of IPv6 or neighbour discovery on the switch ports of both hosts.",
-		"Host %s gets the guest's ARP answers from host %s, but cannot connect to %s.", other.Node, host.Node, t.Target)
+		"Host %s gets the VM's ARP answers from host %s, but cannot connect to %s.", other.Node, host.Node, t.Target)
 }
 
 // bad reports whether one of them is.

@@ -27,14 +27,14 @@ func (r *Report) Write(w io.Writer) {
 		if n.KVM != nil {
 			kvm = map[bool]string{true: "with KVM", false: "without KVM"}[*n.KVM]
 		}
-		row("node "+n.Node, "%s, %d CPUs (%s), QEMU %s, Linux %s", kvm, n.CPUs, strings.Join(strings.Fields(n.CPU), " "), n.QEMU, n.Linux)
+		row("host "+n.Node, "%s, %d CPUs (%s), QEMU %s, Linux %s", kvm, n.CPUs, strings.Join(strings.Fields(n.CPU), " "), n.QEMU, n.Linux)
 	}
 	f := &r.Figures
 	if f.ProtectS > 0 {
 		row("start to protected", "%.1f s", f.ProtectS)
 	}
 	if f.RecordMS > 0 {
-		row("pause of the guest", "%s, for each of %d checkpoints", quantiles(f.PauseMS), f.Checkpoints)
+		row("pause of the VM", "%s, for each of %d checkpoints", quantiles(f.PauseMS), f.Checkpoints)
 		row("delay added to answers", "%s", quantiles(f.DelayMS))
 		row("traffic between the hosts", "%.2f MB/s under this load", f.WireBps/1e6)
 		row("round trip between the hosts", "%.2f ms", f.RoundTripMS)
@@ -55,11 +55,11 @@ func (r *Report) Write(w io.Writer) {
 	}
 	if len(r.Obstacles) == 0 {
 		if r.OK {
-			fmt.Fprintln(w, "\nNothing stands in the way.")
+			fmt.Fprintln(w, "\nNo problems found.")
 		}
 		return
 	}
-	fmt.Fprintln(w, "\nWhat stands in the way")
+	fmt.Fprintln(w, "\nProblems")
 	for _, o := range r.Obstacles {
 		level := "note"
 		if o.Bad {

@@ -101,11 +101,11 @@ func Run(ctx context.Context, o Options) *Report {
 	}
 	// A colod that refused to begin has nothing of this trial, but maybe another one.
 	if r.begun || ctx.Err() != nil || errors.Is(err, api.ErrUnreachable) {
-		r.step("removing the guest")
+		r.step("removing the VM")
 		ectx, cancel := context.WithTimeout(context.WithoutCancel(ctx), endLimit)
 		defer cancel()
 		if eerr := o.Client.EndTrial(ectx); eerr != nil {
-			err = errors.Join(err, fmt.Errorf("remove the guest of the trial: %w", eerr))
+			err = errors.Join(err, fmt.Errorf("remove the VM of the trial: %w", eerr))
 		}
 	}
 	if err != nil && (!errors.Is(err, errFound) || !bad(r.report.Obstacles)) {
@@ -140,7 +140,7 @@ func (r *run) run(ctx context.Context) error {
 		return err
 	}
 	first, second := t.Nodes[0].Node, t.Nodes[1].Node
-	r.step("guest %s starts on node %s; node %s will run its secondary", t.Pair, first, second)
+	r.step("VM %s starts on host %s; host %s will run its secondary", t.Pair, first, second)
 	started := time.Now()
 	if _, err = r.protected(ctx, first); err != nil {
 		return err
@@ -190,7 +190,7 @@ func (r *run) begin(ctx context.Context) (*api.Trial, error) {
 		}
 		*size = st.Size()
 	}
-	r.step("sending the guest to both nodes (%d MB)", (r.Request.Kernel+r.Request.Initrd)/1e6)
+	r.step("sending the VM to both hosts (%d MB)", (r.Request.Kernel+r.Request.Initrd)/1e6)
 	t, err := r.Client.BeginTrial(ctx, r.Request, kernel, initrd)
 	if err != nil {
 		return nil, err
@@ -271,12 +271,12 @@ func (r *run) protected(ctx context.Context, active string) (*api.Trial, error) 
 			}
 		}
 		if strings.Contains(why, wiretext.NoKVM) { // it will not be protected by waiting
-			r.found([]Obstacle{{Name: "kvm", Bad: true, What: "The guest is not protected: " + why,
-				Cure: "Enable virtualisation in the firmware of both hosts, or nested virtualisation if they are virtual machines. colod doctor --kvm says more."}})
+			r.found([]Obstacle{{Name: "kvm", Bad: true, What: "The VM is not protected: " + why,
+				Cure: "Enable virtualisation in the firmware of both hosts, or nested virtualisation if they are virtual machines. colod doctor --kvm shows more."}})
 			return nil, errFound
 		}
 		if ready == len(t.Nodes) {
-			r.step("protected: node %s runs the primary, node %s the secondary", t.Nodes[0].Pair.Speaker, t.Nodes[0].Pair.Standby)
+			r.step("protected: host %s runs the primary, host %s the secondary", t.Nodes[0].Pair.Speaker, t.Nodes[0].Pair.Standby)
 			return t, nil
 		}
 		if why != last {
@@ -291,7 +291,7 @@ func (r *run) protected(ctx context.Context, active string) (*api.Trial, error) 
 	if err != nil {
 		return nil, err
 	}
-	r.found(append(onHosts(t.Nodes), Obstacle{Name: "unprotected", Bad: true, What: fmt.Sprintf("The guest was not protected within %s: %s.", protectLimit, why),
+	r.found(append(onHosts(t.Nodes), Obstacle{Name: "unprotected", Bad: true, What: fmt.Sprintf("The VM was not protected within %s: %s.", protectLimit, why),
 		Cure: "See the log of colod on both hosts (journalctl -u colod)."}))
 	return nil, errFound
 }
@@ -335,7 +335,7 @@ func services(ctx context.Context, target string) error {
 				break
 			}
 			if pause(ctx, pollEvery/5) != nil {
-				return fmt.Errorf("the guest's service on port %d has not started: %w", port, err)
+				return fmt.Errorf("the VM's service on port %d has not started: %w", port, err)
 			}
 		}
 	}
@@ -347,7 +347,7 @@ func (r *run) load(ctx context.Context, target string) error {
 	if err := services(ctx, target); err != nil {
 		return err
 	}
-	r.step("clients on this host check each byte of the guest's answers for %s", r.Load)
+	r.step("clients on this host check each byte of the VM's answers for %s", r.Load)
 	cmd := exec.CommandContext(ctx, r.Program, "lab", "client")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C is for this process to answer
 	var err error
@@ -409,7 +409,7 @@ func (r *run) kill(ctx context.Context, to string) error {
 	if err := r.Client.KillTrial(ctx); err != nil {
 		return err
 	}
-	r.step("the primary was killed; node %s takes over", to)
+	r.step("the primary was killed; host %s takes over", to)
 	wait, err := r.goOn(ctx, to)
 	if err != nil {
 		return err
@@ -471,7 +471,7 @@ func (r *run) restart(ctx context.Context) error {
 	if _, err := r.clients.Mark(); err != nil {
 		return err
 	}
-	r.step("restarting colod on this host; its guests run on")
+	r.step("restarting colod on this host; its VMs keep running")
 	if err := r.Restart(ctx); err != nil {
 		return fmt.Errorf("restart colod: %w", err)
 	}

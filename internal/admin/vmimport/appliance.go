@@ -71,7 +71,7 @@ func openOVA(name string) (*appliance, error) {
 			return a, nil
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%s is damaged or has not come whole: %w", name, err)
+			return nil, fmt.Errorf("%s is damaged or is incomplete: %w", name, err)
 		}
 		if h.Typeflag != tar.TypeReg && h.Typeflag != tar.TypeGNUSparse {
 			continue
@@ -91,7 +91,7 @@ func openOVA(name string) (*appliance, error) {
 			return nil, fmt.Errorf("%s holds %q twice, or more than %d files: export the VM again", name, key, maxMembers)
 		}
 		if !m.sparse && m.stored < m.size { // the next entry shows it for a sparse one
-			return nil, fmt.Errorf("%s has not come whole: %q ends behind its last byte; copy it again", name, key)
+			return nil, fmt.Errorf("%s is incomplete: %q ends behind its last byte; copy it again", name, key)
 		}
 		a.members[key] = m
 	}
@@ -139,7 +139,7 @@ func (a *appliance) find(name string) (member, error) {
 		return member{}, fmt.Errorf("%q, which belongs to %s, is missing in its directory: %w", name, a.path, fs.ErrNotExist)
 	}
 	if err != nil {
-		return member{}, fmt.Errorf("%q, which belongs to %s, cannot be used: %w; put the file itself beside it, not a link", name, a.path, err)
+		return member{}, fmt.Errorf("%q, which belongs to %s, cannot be used: %w; put the file itself next to it, not a link", name, a.path, err)
 	}
 	if !st.Mode().IsRegular() {
 		return member{}, fmt.Errorf("%q, which belongs to %s, is no file", name, a.path)
@@ -260,7 +260,7 @@ func (all manifest) check(ctx context.Context, name string, m member, tell func(
 		return err
 	}
 	if is := hex.EncodeToString(h.Sum(nil)); is != s.value {
-		return fmt.Errorf("%q of %s is damaged: its checksum is %s, and the manifest says %s; copy it again", name, m.path, is, s.value)
+		return fmt.Errorf("%q of %s is damaged: its checksum is %s, and the manifest has %s; copy it again", name, m.path, is, s.value)
 	}
 	return nil
 }

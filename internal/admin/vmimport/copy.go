@@ -64,7 +64,7 @@ func (c *copied) drop() error {
 type ExistsError struct{ Path string }
 
 func (e *ExistsError) Error() string {
-	return e.Path + " exists already, and may be the disk of a guest: choose another name or directory"
+	return e.Path + " exists already, and may be the disk of a VM: choose another name or directory"
 }
 
 func copyAs(ctx context.Context, format string, img *Image, to string, progress func(share float64)) (_ *copied, err error) {

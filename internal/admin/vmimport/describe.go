@@ -131,7 +131,7 @@ func (m *Machine) Describe(at Place) (string, error) {
 	for _, d := range m.CDROMs {
 		line("  - %s", word(d.Path))
 	}
-	if _, err := config.CheckPair("description of pair "+m.Name, []byte(b.String())); err != nil {
+	if _, err := config.CheckPair("description of VM "+m.Name, []byte(b.String())); err != nil {
 		return "", err
 	}
 	// As an item of the list pairs.

@@ -35,7 +35,7 @@ func FromDomain(text []byte) (*Machine, error) {
 		}
 		switch rootElement(text) {
 		case "Envelope":
-			return nil, errors.New("this is the description of an appliance, whose disks are beside it: name its file (colod import web1.ovf)")
+			return nil, errors.New("this is the description of an appliance, whose disks are next to it: name its file (colod import web1.ovf)")
 		case "VirtualBox":
 			return nil, errors.New("this is a VM of VirtualBox: export it as an appliance there (VBoxManage export NAME -o NAME.ova), or import the disk image")
 		}
@@ -66,14 +66,14 @@ var upstream = lazyre.New(`^pc(-i440fx|-q35)?(-\d+\.\d+)?$`)
 // system is hypervisor, machine type, firmware and kernel.
 func (m *Machine) system(d *libvirtxml.Domain) error {
 	if d.Type != "kvm" && d.Type != "qemu" {
-		return fmt.Errorf("domain type %q: colod runs guests of QEMU and KVM only", d.Type)
+		return fmt.Errorf("domain type %q: colod runs VMs of QEMU and KVM only", d.Type)
 	}
 	if d.OS == nil || d.OS.Type == nil || d.OS.Type.Type != "hvm" {
-		return errors.New("os/type: colod runs guests with their own kernel only (hvm)")
+		return errors.New("os/type: colod runs VMs with their own kernel only (hvm)")
 	}
 	t := d.OS.Type
 	if t.Arch != "" && t.Arch != "x86_64" {
-		return fmt.Errorf("os/type arch %q: colod runs x86_64 guests only", t.Arch)
+		return fmt.Errorf("os/type arch %q: colod runs x86_64 VMs only", t.Arch)
 	}
 	m.firmware(d.OS)
 	m.machineType(t.Machine, t.Machine)
@@ -96,7 +96,7 @@ func (m *Machine) machineType(named, base string) {
 		m.Type = "q35"
 	}
 	if m.Type != named && named != "" {
-		m.differs("machine type %s is of another distribution's QEMU: the guest gets %s", named, m.Type)
+		m.differs("machine type %s is of another distribution's QEMU: the VM gets %s", named, m.Type)
 	}
 }
 
@@ -123,7 +123,7 @@ func (m *Machine) firmware(os *libvirtxml.DomainOS) {
 		m.NVRAM = []Disk{{Source: n.Source.File.File, Format: n.Format, Target: "nvram"}}
 	}
 	if m.NVRAM == nil {
-		m.differs("the domain names no file of UEFI variables: the guest gets new ones, and boots \\EFI\\BOOT\\BOOTX64.EFI of its disk")
+		m.differs("the domain names no file of UEFI variables: the VM gets new ones, and boots \\EFI\\BOOT\\BOOTX64.EFI of its disk")
 	}
 }
 
@@ -138,7 +138,7 @@ func (m *Machine) processor(d *libvirtxml.Domain) error {
 	}
 	m.Memory = (int64(d.Memory.Value)*units[strings.ToLower(d.Memory.Unit)] + 1<<20 - 1) >> 20 << 20
 	if now := d.CurrentMemory; now != nil && (int64(now.Value)*units[strings.ToLower(now.Unit)]+1<<20-1)>>20<<20 < m.Memory {
-		m.differs("the guest has %d MiB of memory at present, and gets all %d MiB", int64(now.Value)*units[strings.ToLower(now.Unit)]>>20, m.Memory>>20)
+		m.differs("the VM has %d MiB of memory at present, and gets all %d MiB", int64(now.Value)*units[strings.ToLower(now.Unit)]>>20, m.Memory>>20)
 	}
 	if d.VCPU != nil {
 		if m.SMP = int(d.VCPU.Value); d.VCPU.Current != 0 {
@@ -160,7 +160,7 @@ func (m *Machine) processor(d *libvirtxml.Domain) error {
 	case c != nil && c.Mode != "":
 		m.leaveCPU("mode " + c.Mode)
 	default:
-		m.differs("cpu: the guest gets a model that both hosts have")
+		m.differs("cpu: the VM gets a model that both hosts have")
 	}
 	return nil
 }
@@ -205,12 +205,12 @@ func (m *Machine) disks(d *libvirtxml.Domain) error {
 			return refuseTransient(from.Target, "transient")
 		}
 		if b := k.BlockIO; b != nil && b.LogicalBlockSize > 512 {
-			return fmt.Errorf("disk %s has blocks of %d bytes, and those of colod have 512: the guest would not find its partitions; copy its files to a new disk within the guest, and take this one out",
+			return fmt.Errorf("disk %s has blocks of %d bytes, and those of colod have 512: the VM would not find its partitions; copy its files to a new disk within the VM, and take this one out",
 				from.Target, b.LogicalBlockSize)
 		}
 		m.numberDisk(&from.Disk, k.Serial, k.WWN)
 		if k.ReadOnly != nil {
-			m.differs("disk %s is read-only in the domain; colod lets the guest write its copy", from.Target)
+			m.differs("disk %s is read-only in the domain; colod lets the VM write its copy", from.Target)
 		}
 		if all = insert(all, from); len(all) > disk.MaxDisks {
 			return errManyDisks
@@ -229,7 +229,7 @@ func imageOf(k *libvirtxml.DomainDisk, name string) (string, error) {
 	switch s := k.Source; {
 	case s == nil:
 	case k.Encryption != nil || s.Encryption != nil:
-		return "", fmt.Errorf("disk %s is encrypted by QEMU: encrypt it within the guest instead (LUKS), or import a copy that is not", name)
+		return "", fmt.Errorf("disk %s is encrypted by QEMU: encrypt it within the VM instead (LUKS), or import a copy that is not", name)
 	case s.File != nil:
 		path = s.File.File
 	case s.Block != nil:
@@ -300,14 +300,14 @@ func (m *Machine) bus(all []source, same bool) {
 		case m.Windows: // it has other names for them, and its drivers are looked for
 			continue
 		case m.Bus == disk.SCSI && !(k.bus == "scsi" && same):
-			m.differs("disk %s (%s) gets another controller, virtio-scsi: the guest needs the driver virtio_scsi in its initial RAM disk", k.Target, k.bus)
+			m.differs("disk %s (%s) gets another controller, virtio-scsi: the VM needs the driver virtio_scsi in its initial RAM disk", k.Target, k.bus)
 		case m.Bus != disk.SCSI && !virtio(k):
-			m.differs("disk %s (%s) becomes /dev/%s: a guest that mounts by name needs UUIDs in /etc/fstab and its boot loader, and the driver virtio_blk in its initial RAM disk",
+			m.differs("disk %s (%s) becomes /dev/%s: a VM that mounts by name needs UUIDs in /etc/fstab and its boot loader, and the driver virtio_blk in its initial RAM disk",
 				k.Target, k.bus, name)
 			continue
 		}
 		if was := cmp.Or(k.Was, k.Target); usual().MatchString(was) && was[1:] != name[1:] {
-			m.differs("disk %s becomes /dev/%s: a guest that mounts by name needs UUIDs in /etc/fstab and its boot loader", k.Target, name)
+			m.differs("disk %s becomes /dev/%s: a VM that mounts by name needs UUIDs in /etc/fstab and its boot loader", k.Target, name)
 		}
 	}
 }
@@ -336,7 +336,7 @@ func (m *Machine) medium(k *libvirtxml.DomainDisk, name string) {
 
 func (m *Machine) network(d *libvirtxml.Domain) error {
 	if len(d.Devices.Interfaces) == 0 {
-		return errors.New("devices: there is no network card, and colod protects what a guest sends to a network: add an interface")
+		return errors.New("devices: there is no network card, and colod protects what a VM sends to a network: add an interface")
 	}
 	for i := range d.Devices.Interfaces {
 		what := "the network card"
@@ -374,7 +374,7 @@ func (m *Machine) card(i *libvirtxml.DomainInterface, what string) error {
 		m.differs("%s joins a bridge of the host, so its address must be one of that network", what)
 	}
 	if k.other = i.Model != nil && i.Model.Type != "virtio"; k.other && !m.Windows {
-		m.differs("%s, of model %s, becomes virtio: the guest needs its driver (every Linux has it)", what, i.Model.Type)
+		m.differs("%s, of model %s, becomes virtio: the VM needs its driver (every Linux has it)", what, i.Model.Type)
 	}
 	if i.MTU != nil {
 		k.MTU = int(i.MTU.Size)
@@ -390,7 +390,7 @@ func (m *Machine) card(i *libvirtxml.DomainInterface, what string) error {
 		m.differs("the interface's bandwidth limits are not carried over")
 	}
 	if k.PCI = m.place(i); k.PCI == "" && i.Address != nil && i.Address.PCI != nil {
-		m.differs("%s is at another place on the PCI bus, and so may its interface have another name in the guest", what)
+		m.differs("%s is at a different PCI address, so its interface may get a different name in the VM", what)
 	}
 	m.Cards = append(m.Cards, k)
 	return nil
@@ -450,18 +450,18 @@ func (m *Machine) others(d *libvirtxml.Domain) {
 	}{
 		{"the screen (graphics, video) is not carried over: use colod console, or set vm.screen to true", len(v.Graphics)+len(v.Videos) > 0 && !m.Windows},
 		{"devices of the host that are passed through (hostdev) are not carried over: no other host has them", len(v.Hostdevs) > 0},
-		{"shared directories (filesystem) are not carried over: let the guest mount a network file system", len(v.Filesystems) > 0},
+		{"shared directories (filesystem) are not carried over: let the VM mount a network file system", len(v.Filesystems) > 0},
 		{"the TPM is not carried over", len(v.TPMs) > 0},
 		{"sound is not carried over", len(v.Sounds) > 0},
-		{"the settings of the random number device are not carried over: a guest with virtio drivers gets colod's own", len(v.RNGs) > 0},
+		{"the settings of the random number device are not carried over: a VM with virtio drivers gets colod's own", len(v.RNGs) > 0},
 		{"the watchdog device is not carried over", len(v.Watchdogs) > 0},
 		{"shared memory (shmem) is not carried over", len(v.Shmems) > 0},
 		{"only the first serial port is carried over", len(v.Serials) > 1},
 		{"parallel ports, smart cards, vsock and crypto devices are not carried over", len(v.Parallels)+len(v.Smartcards)+len(v.Crypto) > 0 || v.VSock != nil},
-		{"the encryption of the guest's memory (launchSecurity) is not carried over", d.LaunchSecurity != nil},
+		{"the encryption of the VM's memory (launchSecurity) is not carried over", d.LaunchSecurity != nil},
 		{"huge pages, pinned processors, NUMA and I/O limits are not carried over",
 			d.MemoryBacking != nil || d.CPUTune != nil || d.NUMATune != nil || d.BlockIOTune != nil || d.MemoryTune != nil},
-		{"QEMU arguments of the domain (qemu:commandline) are not carried over: write what the guest needs in vm.args",
+		{"QEMU arguments of the domain (qemu:commandline) are not carried over: write what the VM needs in vm.args",
 			d.QEMUCommandline != nil && len(d.QEMUCommandline.Args) > 0},
 	} {
 		if n.there {

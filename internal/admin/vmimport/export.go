@@ -25,11 +25,11 @@ func Newest(stateDir string, p *config.Pair) error {
 	case err != nil:
 		return err
 	case g.Copying != "":
-		return fmt.Errorf("the disks of this node are an unfinished copy of those of node %s: run the command there", g.From)
+		return fmt.Errorf("the disks of this host are an unfinished copy of those of host %s: run the command there", g.From)
 	case g.Behind != "":
-		return fmt.Errorf("the disks of this node are older than those of node %s, where the guest continued: run the command there", g.Behind)
+		return fmt.Errorf("the disks of this host are older than those of host %s, where the VM continued: run the command there", g.Behind)
 	case g.Promoted:
-		return errors.New("the newest writes are not yet in the images: start the guest with colod and shut it down again")
+		return errors.New("the newest writes are not yet in the images: start the VM with colod and shut it down again")
 	}
 	return nil
 }
@@ -161,7 +161,7 @@ func toHyperV() *libvirtxml.DomainFeatureHyperV {
 func NotInDomain(p *config.Pair) (all []string) {
 	for i, n := range p.Cards() {
 		if len(n.VLAN) > 0 {
-			all = append(all, fmt.Sprintf("VLAN %s of network card %d is not in the domain: set it on the card's port of bridge %s, or the guest joins another network", n.VLAN, i+1, n.Bridge))
+			all = append(all, fmt.Sprintf("VLAN %s of network card %d is not in the domain: set it on the card's port of bridge %s, or the VM joins another network", n.VLAN, i+1, n.Bridge))
 		}
 	}
 	var args []string

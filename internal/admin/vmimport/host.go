@@ -29,7 +29,7 @@ func (m *Machine) FitHost(ctx context.Context) {
 	if m.Type = "pc"; kind == "q35" {
 		m.Type = kind
 	}
-	m.differs("machine type %s is not in this host's QEMU, whose release is older or much newer: the guest gets %s", had, m.Type)
+	m.differs("machine type %s is not in this host's QEMU, whose release is older or much newer: the VM gets %s", had, m.Type)
 }
 
 // fitCPU leaves the choice of the CPU model to colod if this host's QEMU does not know that of the source.
@@ -40,7 +40,7 @@ func (m *Machine) fitCPU(ctx context.Context) {
 	for _, a := range qmp.HostAbilities(ctx, "qemu-system-x86_64") {
 		model, _, _ := strings.Cut(m.CPU, ",")
 		if _, ok := a.Lacking(model); !ok {
-			m.differs("cpu model %s is not in this host's QEMU: the guest gets one that both hosts have", m.CPU)
+			m.differs("cpu model %s is not in this host's QEMU: the VM gets one that both hosts have", m.CPU)
 			m.CPU = ""
 			return
 		}

@@ -72,7 +72,7 @@ func (m *Machine) setLevel(model string) bool {
 	for _, level := range levels {
 		if cpu += ",+" + strings.ReplaceAll(level[1], " ", ",+"); level[0] == model {
 			m.CPU = cpu + ",enforce"
-			m.differs("cpu %s is a name that only Proxmox VE knows: the guest keeps its features, which vm.cpu lists, and both hosts must have them", model)
+			m.differs("cpu %s is a name that only Proxmox VE knows: the VM keeps its features, which vm.cpu lists, and both hosts must have them", model)
 			return true
 		}
 	}
@@ -95,7 +95,7 @@ func (m *Machine) addFeature(sign, name string) bool {
 
 // leaveCPU says what a VM gets that had its host's processor, or one that only its hypervisor knows.
 func (m *Machine) leaveCPU(had string) {
-	m.differs("cpu %s: the guest gets Westmere or an older model, which fits different hosts and has no RDRAND, but no AVX either. "+
+	m.differs("cpu %s: the VM gets Westmere or an older model, which fits different hosts and has no RDRAND, but no AVX either. "+
 		"A system built for x86-64-v3 needs another vm.cpu: docs/reference/import.md, The processor", had)
 }
 
@@ -133,7 +133,7 @@ func (m *Machine) readDomainIdentity(d *libvirtxml.Domain) {
 	for _, info := range d.SysInfo {
 		s := info.SMBIOS
 		if s == nil || d.OS.SMBios == nil || d.OS.SMBios.Mode != "sysinfo" {
-			m.differs("sysinfo is not carried over, because it is no SMBIOS data that the guest sees")
+			m.differs("sysinfo is not carried over, because it is no SMBIOS data that the VM sees")
 			continue
 		}
 		add := func(table int, entries []libvirtxml.DomainSysInfoEntry) {
@@ -252,7 +252,7 @@ func (m *Machine) numberDisk(d *Disk, serial, wwn string) {
 	}
 }
 
-const mountByUUID = "a guest that mounts by /dev/disk/by-id needs UUIDs in /etc/fstab and its boot loader"
+const mountByUUID = "a VM that mounts by /dev/disk/by-id needs UUIDs in /etc/fstab and its boot loader"
 
 // unescapeSerial reads a serial number as Proxmox VE writes it.
 func unescapeSerial(text string) string {

@@ -44,7 +44,7 @@ func inspectDisk(ctx context.Context, path string, p *part, format string, inUse
 	switch {
 	case err != nil || img.Format != "raw" || p != nil && p.blank:
 	case img.isCD():
-		err = fmt.Errorf("image %s is a CD: import the disk that the guest boots from", path)
+		err = fmt.Errorf("image %s is a CD: import the disk that the VM boots from", path)
 	case format == "":
 		err = img.noDisk()
 	}
@@ -223,7 +223,7 @@ func (i *Image) hyperV() (format string, err error) {
 		}
 	}
 	if strings.EqualFold(filepath.Ext(i.Path), ".vhd") && !bytes.Contains(append(head[:], foot[:]...), []byte("conectix")) {
-		return "", errors.New("it has not come whole, because the footer of a VHD is missing: copy it again, or say that it is another image (--format raw)")
+		return "", errors.New("it is incomplete, because the footer of a VHD is missing: copy it again, or name another format (--format raw)")
 	}
 	return format, nil
 }

@@ -41,7 +41,7 @@ func (m *Machine) Fill(ctx context.Context, dir string) error {
 	m.lookInside(ctx)
 	m.fitDiskNumbers()
 	if !m.Windows && (m.foreign || len(m.Disks) > 0 && slices.Contains([]string{"vmdk", "vdi", "vhdx", "vpc"}, m.Disks[0].Format)) {
-		m.differs("the image is of another hypervisor: the guest needs the drivers virtio_pci, virtio_blk or virtio_scsi, and virtio_net " +
+		m.differs("the image is of another hypervisor: the VM needs the drivers virtio_pci, virtio_blk or virtio_scsi, and virtio_net " +
 			"in its initial RAM disk (docs/existing-vms.md, Another hypervisor)")
 	}
 	if err := m.fillCDROMs(ctx, dir); err != nil {
@@ -94,7 +94,7 @@ func (m *Machine) rejectNamedFiles(d *Disk, img *Image) error {
 		return fmt.Errorf("image %s has only what was written since a snapshot, and needs %s: delete the VM's snapshots in VMware "+
 			"first, which merges them, or import this image without its description", img.Path, img.Backing)
 	case errors.As(img.Doubt, &doubt):
-		return fmt.Errorf("image %s has its data in %s, which is no .vmdk file in its directory: put the file itself beside it, not a link",
+		return fmt.Errorf("image %s has its data in %s, which is no .vmdk file in its directory: put the file itself next to it, not a link",
 			img.Path, doubt.file)
 	}
 	return img.Doubt
@@ -106,7 +106,7 @@ func (m *Machine) compareCapacity(d *Disk, img *Image) error {
 	switch {
 	case img.Size > d.Size-1024:
 	case img.Format == "raw" && img.Size < d.fileSize:
-		return fmt.Errorf("image %s has not come whole: it has %d bytes, and its description says %d; copy it again", d.Title(), img.Size, d.fileSize)
+		return fmt.Errorf("image %s is incomplete: it has %d bytes, and its description says %d; copy it again", d.Title(), img.Size, d.fileSize)
 	default:
 		m.differs("disk %s gets the size of its image, %s, and the description says %s: colod enlarges it if you raise its size",
 			d.Target, megabytes(img.Size), megabytes(d.Size))
@@ -139,7 +139,7 @@ func (m *Machine) fillCDROMs(ctx context.Context, dir string) error {
 			number = fmt.Sprint(len(there) + 1)
 		}
 		if len(there) == qmp.MaxCDROMs {
-			return fmt.Errorf("the guest has more than %d CDs, which is the most that a pair can have", qmp.MaxCDROMs)
+			return fmt.Errorf("the VM has more than %d CDs, which is the most that colod supports", qmp.MaxCDROMs)
 		}
 		d.Size = size
 		if err := m.fillCD(ctx, &d); err != nil {
@@ -187,7 +187,7 @@ func (m *Machine) fillFirmware(ctx context.Context, dir string) error {
 			return err
 		}
 		if _, err := os.Stat(d.Source); errors.Is(err, fs.ErrNotExist) {
-			m.differs("the UEFI variables in %s do not exist on this host: the guest gets new ones, and boots \\EFI\\BOOT\\BOOTX64.EFI of its disk", d.Source)
+			m.differs("the UEFI variables in %s do not exist on this host: the VM gets new ones, and boots \\EFI\\BOOT\\BOOTX64.EFI of its disk", d.Source)
 			m.NVRAM = nil
 			break
 		}
@@ -213,7 +213,7 @@ func (m *Machine) fillFirmware(ctx context.Context, dir string) error {
 		return nil
 	}
 	if _, err := qmp.FindFirmware(size); err != nil {
-		m.differs("the guest cannot start yet: %v", err)
+		m.differs("the VM cannot start yet: %v", err)
 	}
 	return nil
 }

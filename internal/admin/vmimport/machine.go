@@ -108,13 +108,13 @@ func (d Disk) image() *Image {
 }
 
 // errManyDisks ends the reading of a description early: each disk costs a look at all the others.
-var errManyDisks = fmt.Errorf("it has more than %d disks, which is the most that a pair can have", disk.MaxDisks)
+var errManyDisks = fmt.Errorf("it has more than %d disks, which is the most that colod supports", disk.MaxDisks)
 
 func (m *Machine) differs(format string, args ...any) {
 	m.Differs = append(m.Differs, fmt.Sprintf(format, args...))
 }
 
-const defaultSizeWarning = "the guest gets 1 processor and 1 GiB of memory: change vm.smp and vm.memory to what it needs"
+const defaultSizeWarning = "the VM gets 1 processor and 1 GiB of memory: change vm.smp and vm.memory to what it needs"
 
 // SetMemory gives the guest the memory that the user has chosen. That withdraws the warning about
 // the default size of a disk image's guest.
@@ -133,7 +133,7 @@ func ForImage(name, path, format string) *Machine {
 	}
 	m.call(name)
 	m.Differs = append(m.Differs, defaultSizeWarning)
-	m.differs("the network card has a new MAC address, and is ens3 in most Linux guests: check the guest's network configuration")
+	m.differs("the network card has a new MAC address, and is ens3 in most Linux systems: check the VM's network configuration")
 	return m
 }
 
@@ -163,7 +163,7 @@ func nameOf(s string) string {
 // call gives the machine the name of its source, as far as a pair can have it.
 func (m *Machine) call(name string) {
 	if m.Name = nameOf(name); m.Name != name {
-		m.differs("the pair is called %s, because its name may have only letters from a to z, digits, dots, dashes and underscores (it was %q): --name chooses another", m.Name, name)
+		m.differs("the VM is called %s, because its name may have only letters from a to z, digits, dots, dashes and underscores (it was %q): --name chooses another", m.Name, name)
 	}
 }
 

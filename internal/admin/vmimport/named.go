@@ -27,7 +27,7 @@ func namedFiles(path, format string, chain []imageInfo) (all []string, doubt err
 			case format == "":
 				doubt = &doubtError{path, chain[0].Format, resolved(file)}
 			default:
-				doubt = fmt.Errorf("backing file %s names another file, whose content would get to the guest's disk: %s; if that is right, write the format of the backing file into %s "+
+				doubt = fmt.Errorf("backing file %s names another file, whose content would get to the VM's disk: %s; if that is right, write the format of the backing file into %s "+
 					"(qemu-img rebase -u -F %s -b %[1]s %[3]s)", info.Path, file, chain[i-1].Path, info.Format)
 			}
 		}
@@ -40,8 +40,8 @@ func namedFiles(path, format string, chain []imageInfo) (all []string, doubt err
 type doubtError struct{ image, format, file string }
 
 func (e *doubtError) Error() string {
-	return fmt.Sprintf("image %s names another file, whose content would get to the guest's disk: %s; if that is right, name the format of the image "+
-		"(--format %s; in a domain <driver name='qemu' type='%[3]s'/>). For a raw disk, whose guest may have written this header, use --format raw",
+	return fmt.Sprintf("image %s names another file, whose content would get to the VM's disk: %s; if that is right, name the format of the image "+
+		"(--format %s; in a domain <driver name='qemu' type='%[3]s'/>). For a raw disk, whose VM may have written this header, use --format raw",
 		e.image, e.file, e.format)
 }
 

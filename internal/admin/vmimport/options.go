@@ -68,7 +68,7 @@ func (o *Options) MakeEntry(ctx context.Context, m *Machine) (string, error) {
 		return "", fmt.Errorf("import %s: %w", m.Name, err)
 	}
 	if !IsServiceDir(dir) {
-		m.Differs = append(m.Differs, fmt.Sprintf("colod's service may not write in %s: on all nodes, make this directory, add ReadWritePaths=%[1]s with "+
+		m.Differs = append(m.Differs, fmt.Sprintf("colod's service may not write in %s: on all hosts, make this directory, add ReadWritePaths=%[1]s with "+
 			"'systemctl edit colod', and give it to the user colod (chown -R colod: %[1]s)", dir))
 	}
 	m.FitHost(ctx)

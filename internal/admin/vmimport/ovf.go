@@ -54,7 +54,7 @@ func (o *ovf) findSystem() error {
 	case len(names) == 0:
 		return errors.New("the appliance describes no VM (VirtualSystem): import its disk image")
 	case len(names) > 1:
-		return fmt.Errorf("the appliance holds several VMs (%s): export each one for itself", strings.Join(names, ", "))
+		return fmt.Errorf("the appliance holds several VMs (%s): export them one at a time", strings.Join(names, ", "))
 	}
 	o.envelope.walk(func(e *element) {
 		if e == o.envelope || e == o.system || e.kind() == "VirtualSystemCollection" {
@@ -107,7 +107,7 @@ func (o *ovf) readOperatingSystem() error {
 	section := o.system.first("OperatingSystemSection")
 	vendorType := strings.ToLower(cmp.Or(section.attribute("osType"), section.text("OSType")))
 	if strings.HasPrefix(vendorType, "arm-") || strings.HasSuffix(vendorType, "_arm64") {
-		return fmt.Errorf("its system is for ARM processors (%s), and colod runs x86_64 guests only", vendorType)
+		return fmt.Errorf("its system is for ARM processors (%s), and colod runs x86_64 VMs only", vendorType)
 	}
 	description := strings.ToLower(section.text("Description"))
 	o.Windows = strings.HasPrefix(vendorType, "win") || strings.Contains(description, "windows") ||
@@ -124,7 +124,7 @@ func (o *ovf) chooseOption() {
 		}
 	}
 	if len(names) > 1 {
-		o.differs("the appliance is offered in the sizes %s: the guest gets %s; set vm.smp and vm.memory for another one",
+		o.differs("the appliance is offered in the sizes %s: the VM gets %s; set vm.smp and vm.memory for another one",
 			strings.Join(names, ", "), o.choice)
 	}
 }
@@ -146,7 +146,7 @@ func (o *ovf) chooseHardware() error {
 		return strings.Contains(family, "kvm") || strings.Contains(family, "qemu")
 	}))
 	if o.hardware = all[at]; len(all) > 1 {
-		o.differs("the appliance describes its hardware for %d hypervisors: the guest gets that of number %d", len(all), at+1)
+		o.differs("the appliance describes its hardware for %d hypervisors: the VM gets that of number %d", len(all), at+1)
 	}
 	return nil
 }
@@ -226,7 +226,7 @@ func (o *ovf) nameSections() {
 		keys = append(keys, p.attribute("key"))
 	}
 	if len(keys) > 0 {
-		o.differs("the guest does not get the settings that the appliance asks for when it is deployed: set them in the guest (%s)",
+		o.differs("the VM does not get the settings that the appliance asks for when it is deployed: set them in the VM (%s)",
 			strings.Join(keys, ", "))
 	}
 	if len(o.sections("EulaSection")) > 0 {
@@ -249,4 +249,4 @@ func (o *ovf) nameSections() {
 }
 
 // newVariables is said of a guest whose source has none.
-const newVariables = "the guest gets new UEFI variables, and boots \\EFI\\BOOT\\BOOTX64.EFI of its disk"
+const newVariables = "the VM gets new UEFI variables, and boots \\EFI\\BOOT\\BOOTX64.EFI of its disk"

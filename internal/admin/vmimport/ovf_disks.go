@@ -73,7 +73,7 @@ func (o *ovf) disks(items []item) error {
 		sources = append(sources, k.source)
 	}
 	if len(boot) > 0 && !slices.ContainsFunc(sources, func(k source) bool { return k.boot > 0 }) {
-		o.differs("the appliance's boot order names none of its disks: the guest boots from disk %s", sources[0].Target)
+		o.differs("the appliance's boot order names none of its disks: the VM boots from disk %s", sources[0].Target)
 	}
 	o.bus(bootFirst(sources), false)
 	return nil
@@ -199,7 +199,7 @@ func (o *ovf) reference(d *Disk, id string) error {
 func (o *ovf) find(d *Disk, file *element) error {
 	name, compression, chunk := file.attribute("href"), file.attribute("compression"), file.attribute("chunkSize")
 	if strings.Contains(name, "://") {
-		return fmt.Errorf("disk %s is at %s, and colod fetches nothing: put the file beside the description, and write only its name there (ovf:href)", d.Target, name)
+		return fmt.Errorf("disk %s is at %s, and colod fetches nothing: put the file next to the description, and write only its name there (ovf:href)", d.Target, name)
 	}
 	name = o.files.called(name)
 	// An image is larger than its disk by its tables, and by blocks that are used in part.
@@ -230,7 +230,7 @@ func (o *ovf) find(d *Disk, file *element) error {
 			k.part.size += m.stored
 		}
 		if d.part = k.part; d.Size == 0 {
-			return fmt.Errorf("disk %s is packed, and the description does not say its size", d.Target)
+			return fmt.Errorf("disk %s is compressed, and the description does not give its size", d.Target)
 		}
 	case o.files.dir != nil:
 		d.Source = first.path

@@ -145,11 +145,11 @@ func (o *ovf) readHardware(items []item) error {
 		o.nameItemRest(i)
 	}
 	if o.Memory == 0 {
-		return errors.New("its description does not say how much memory it has")
+		return errors.New("its description does not give its memory size")
 	}
 	if len(o.Cards) == 0 {
 		o.Cards = []Card{{MAC: newMAC(), PCI: "03.0", other: true}}
-		o.differs("the appliance has no network card, and the guest gets one")
+		o.differs("the appliance has no network card, and the VM gets one")
 	}
 	return nil
 }
@@ -227,8 +227,8 @@ func (m *Machine) plug(address, network string) {
 	if m.Windows {
 		m.differs("network card %d, in the network %q, joins a bridge of the host", at+1, network)
 	} else {
-		m.differs("network card %d, in the network %q, joins a bridge of the host and becomes virtio: in most Linux guests it is ens%d, so "+
-			"check the guest's network configuration", at+1, network, 3+at)
+		m.differs("network card %d, in the network %q, joins a bridge of the host and becomes virtio: in most Linux systems it is ens%d, so "+
+			"check the VM's network configuration", at+1, network, 3+at)
 	}
 	m.Cards = append(m.Cards, k)
 }

@@ -72,7 +72,7 @@ func TestOVFStandard(t *testing.T) {
 			"d1</HostResource>", "d1</HostResource><Parent>7</Parent>", "d2</HostResource>", "d2</HostResource><Parent>8</Parent>"}, "disks d2=2M d1=1M,"},
 		"other device": {[]string{"HARDWARE", item("", "9", "1", "<ElementName>Virtual TPM</ElementName>")}, "not carried over: Virtual TPM"},
 		"hardware for several hypervisors": {[]string{"SYSTEM", "<VirtualHardwareSection/>", "HARDWARE",
-			"<System><VirtualSystemType>kvm</VirtualSystemType></System>"}, "the guest gets that of number 2"},
+			"<System><VirtualSystemType>kvm</VirtualSystemType></System>"}, "the VM gets that of number 2"},
 		"one VM in collections": {[]string{"PACKAGE", "<VirtualSystemCollection><StartupSection/><VirtualSystemCollection>",
 			"END", "</VirtualSystemCollection></VirtualSystemCollection>"}, "not carried over: StartupSection"},
 		"nested VMs": {[]string{"PACKAGE", "<VirtualSystemCollection>", "END",
@@ -88,7 +88,7 @@ func TestOVFStandard(t *testing.T) {
 
 		"VMware: boot order":                     {[]string{"SYSTEM", `<BootOrderSection type="cdrom" instanceId="9"/><BootOrderSection type="disk" instanceId="4"/>`}, "disks d2=2M d1=1M,"},
 		"VMware: Windows":                        {[]string{"SYSTEM", `<OperatingSystemSection osType="windows9Server64Guest"/>`}, "local time true"},
-		"VMware: ARM":                            {[]string{"SYSTEM", `<OperatingSystemSection osType="arm-debian12_64Guest"/>`}, "x86_64 guests only"},
+		"VMware: ARM":                            {[]string{"SYSTEM", `<OperatingSystemSection osType="arm-debian12_64Guest"/>`}, "x86_64 VMs only"},
 		"VMware and an empty part of VirtualBox": {[]string{"HARDWARE", efi, "SYSTEM", "<Machine/>"}, "uefi true, local time false"},
 		"VMware and VirtualBox without firmware": {[]string{"HARDWARE", efi + `<Config key="firmware" value=""/>`, "SYSTEM",
 			`<Machine><Hardware><RTC localOrUTC="UTC"/></Hardware></Machine>`}, "uefi true, local time false"},

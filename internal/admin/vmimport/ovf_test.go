@@ -218,7 +218,7 @@ func TestAppliance(t *testing.T) {
 				t.Errorf("%+v", p)
 			}
 			for _, want := range []string{`the network "VM Network", joins a bridge`, "new UEFI variables", "virtio_scsi",
-				"deployed: set them in the guest (hostname)", "the screen is not carried over"} {
+				"deployed: set them in the VM (hostname)", "the screen is not carried over"} {
 				if !strings.Contains(said, want) {
 					t.Errorf("what differs does not say %q:\n%s", want, said)
 				}
@@ -284,7 +284,7 @@ func TestApplianceRefused(t *testing.T) {
 		"missing.ova":     `does not hold "web1-disk1.vmdk"`,
 		"none.ova":        "no description of a VM",
 		"two.ova":         "import web1.ovf, and then web2.ovf",
-		"cut.ova":         "has not come whole",
+		"cut.ova":         "is incomplete",
 		"a/web1.ovf":      "not in its directory",
 		"b/web1.ovf":      "not in its directory",
 		"c/web1.ovf":      "path escapes",

@@ -19,7 +19,7 @@ import (
 func (o *Options) choosePlace(ctx context.Context, m *Machine) (Place, error) {
 	at := Place{}
 	if len(m.Cards) > config.MaxCards {
-		return at, fmt.Errorf("import: the guest has %d network cards, and a pair can have %d: take some out", len(m.Cards), config.MaxCards)
+		return at, fmt.Errorf("import: the VM has %d network cards, and colod supports %d: remove some", len(m.Cards), config.MaxCards)
 	}
 	cfg, err := siteconfig.Load(o.Config)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -29,7 +29,7 @@ func (o *Options) choosePlace(ctx context.Context, m *Machine) (Place, error) {
 	if cfg != nil {
 		for _, p := range cfg.Pairs {
 			if p.Name == m.Name {
-				return at, fmt.Errorf("import: %s has a pair %s already; choose another name (--name)", o.Config, m.Name)
+				return at, fmt.Errorf("import: %s already has a VM %s; choose another name (--name)", o.Config, m.Name)
 			}
 			for _, card := range p.Cards() {
 				taps = append(taps, card.Tap)
@@ -52,7 +52,7 @@ func (o *Options) choosePlace(ctx context.Context, m *Machine) (Place, error) {
 	for _, n := range o.Nodes {
 		name, address, ok := strings.Cut(n, "=")
 		if !ok || name == "" || address == "" {
-			return at, fmt.Errorf("import: --node %s: write a node and its address, such as a=198.51.100.1", n)
+			return at, fmt.Errorf("import: --node %s: write a host and its address, such as a=198.51.100.1", n)
 		}
 		if _, _, err := net.SplitHostPort(address); err != nil {
 			address = net.JoinHostPort(strings.Trim(address, "[]"), "7420")
@@ -60,7 +60,7 @@ func (o *Options) choosePlace(ctx context.Context, m *Machine) (Place, error) {
 		at.Nodes = append(at.Nodes, config.PairNode{Name: name, Address: address})
 	}
 	if len(at.Nodes) < 2 {
-		return at, fmt.Errorf("import: which two nodes run the guest? %s has no pair to take them from, and colod is not connected with exactly one other node: name them, such as --node a=198.51.100.1 --node b=198.51.100.2", o.Config)
+		return at, fmt.Errorf("import: which two hosts run the VM? %s has no VM to take them from, and colod is not connected to exactly one other host: name them, such as --node a=198.51.100.1 --node b=198.51.100.2", o.Config)
 	}
 	if err := o.assignBridges(m, &at); err != nil {
 		return at, err
@@ -69,7 +69,7 @@ func (o *Options) choosePlace(ctx context.Context, m *Machine) (Place, error) {
 		at.Taps = strings.Split(o.Tap, ",")
 	}
 	if len(at.Taps) > len(m.Cards) {
-		return at, fmt.Errorf("import: --tap %s: the guest has %d network cards", o.Tap, len(m.Cards))
+		return at, fmt.Errorf("import: --tap %s: the VM has %d network cards", o.Tap, len(m.Cards))
 	}
 	for i := 0; len(at.Taps) < len(m.Cards); i++ {
 		if tap := fmt.Sprintf("vm%d", i); !slices.Contains(taps, tap) && !slices.Contains(at.Taps, tap) {
@@ -118,11 +118,11 @@ func (o *Options) assignBridges(m *Machine, at *Place) error {
 	case len(names) == 1:
 		at.Bridge = o.Bridge
 	default:
-		return fmt.Errorf("import: --bridge %s: the guest has %d network cards; name one bridge for each, or one for all of which the domain names none", o.Bridge, len(m.Cards))
+		return fmt.Errorf("import: --bridge %s: the VM has %d network cards; name one bridge for each, or one for all of which the domain names none", o.Bridge, len(m.Cards))
 	}
 	for i := range m.Cards {
 		if m.Cards[i].Bridge == "" && at.Bridge == "" {
-			return errors.New("import: which bridge does the guest join? Name it, such as --bridge br0")
+			return errors.New("import: which bridge does the VM join? Name it, such as --bridge br0")
 		}
 	}
 	return nil

@@ -153,7 +153,7 @@ func (p *proxmox) number(key string, otherwise int) (int, error) {
 // system is machine type, firmware and clock.
 func (p *proxmox) system() error {
 	if arch := p.left.take("arch"); arch != "" && arch != "x86_64" {
-		return fmt.Errorf("arch %s: colod runs x86_64 guests only", arch)
+		return fmt.Errorf("arch %s: colod runs x86_64 VMs only", arch)
 	}
 	machine := optionsOf(p.left.take("machine"), "type")
 	kind := machine.take("type")
@@ -174,7 +174,7 @@ func (p *proxmox) system() error {
 	p.UEFI = true
 	vars := optionsOf(p.left.take("efidisk0"), "file")
 	if vars["file"] == "" {
-		p.differs("the VM has no disk of UEFI variables: the guest gets new ones, and boots \\EFI\\BOOT\\BOOTX64.EFI of its disk")
+		p.differs("the VM has no disk of UEFI variables, so it gets new ones, and boots \\EFI\\BOOT\\BOOTX64.EFI of its disk")
 		return nil
 	}
 	d, err := p.volume(vars["file"], "efidisk0")
@@ -290,7 +290,7 @@ func (p *proxmox) disks() error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.left)) {
 		if strings.HasPrefix(name, "unused") {
-			p.differs("disk %s, which the guest does not use, is not carried over: %s", name, p.left.take(name))
+			p.differs("disk %s, which the VM does not use, is not carried over: %s", name, p.left.take(name))
 		}
 	}
 	// The guest numbers disks of one bus in their order.
@@ -348,7 +348,7 @@ func (p *proxmox) cards() error {
 			k.MAC = a
 		}
 		if k.other = model != "virtio"; k.other && !p.Windows {
-			p.differs("network card %s, of model %s, becomes virtio: the guest needs its driver (every Linux has it)", name, model)
+			p.differs("network card %s, of model %s, becomes virtio: the VM needs its driver (every Linux has it)", name, model)
 		}
 		if mtu := o.take("mtu"); mtu != "" && mtu != "1" { // 1 is that of the bridge
 			n, err := strconv.Atoi(mtu)
@@ -372,7 +372,7 @@ func (p *proxmox) cards() error {
 		if n, _ := strconv.Atoi(m[1]); n < 6 && !strings.Contains(p.Type, "q35") {
 			k.PCI = fmt.Sprintf("%02x.0", 0x12+n)
 		} else {
-			p.differs("network card %s is at another place on the PCI bus, and so may its interface have another name in the guest", name)
+			p.differs("network card %s is at a different PCI address, so its interface may get a different name in the VM", name)
 		}
 		if o.take("link_down") == "1" {
 			p.differs("the cable of network card %s is pulled in Proxmox VE, and is plugged in with colod", name)
@@ -383,7 +383,7 @@ func (p *proxmox) cards() error {
 		p.Cards = append(p.Cards, k)
 	}
 	if len(p.Cards) == 0 {
-		return errors.New("there is no network card, and colod protects what a guest sends to a network: add one (qm set ID --net0 virtio,bridge=vmbr0)")
+		return errors.New("there is no network card, and colod protects what a VM sends to a network: add one (qm set ID --net0 virtio,bridge=vmbr0)")
 	}
 	return nil
 }

@@ -100,7 +100,7 @@ func TestProxmox(t *testing.T) {
 // TestProxmoxRefused: a value that Proxmox VE does not write is not guessed at.
 func TestProxmoxRefused(t *testing.T) {
 	for line, want := range map[string]string{
-		"agent: 1 # checked": `agent: "1 # checked" is neither 0 nor 1`, `cores: "2"`: "is no number", "memory: lots": "is no number of MiB", "arch: aarch64": "x86_64 guests only", "cores 2": "is not KEY: VALUE",
+		"agent: 1 # checked": `agent: "1 # checked" is neither 0 nor 1`, `cores: "2"`: "is no number", "memory: lots": "is no number of MiB", "arch: aarch64": "x86_64 VMs only", "cores 2": "is not KEY: VALUE",
 	} {
 		if _, err := FromProxmox([]byte(line+"\nnet0: virtio,bridge=vmbr0\nscsi0: /dev/sdg\n"), nil, "100"); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", line, err, want)
@@ -176,7 +176,7 @@ func TestNames(t *testing.T) {
 			t.Errorf("%q becomes %q, want %q", n, got, want)
 		}
 	}
-	if m := ForImage("Büro", "/x", ""); !strings.Contains(strings.Join(m.Differs, "\n"), "the pair is called Buro") {
+	if m := ForImage("Büro", "/x", ""); !strings.Contains(strings.Join(m.Differs, "\n"), "the VM is called Buro") {
 		t.Errorf("%q", m.Differs)
 	}
 }
@@ -194,7 +194,7 @@ func TestLeftOut(t *testing.T) {
 		{"<driver name='qemu' type='raw'/><source file='DIR/data", "<driver name='qemu' type='raw' queues='4'/><source file='DIR/data", "not carried over: disk vdb: driver queues='4'"},
 		{"<vcpu placement='static'>", "<vcpu placement='static' cpuset='0-3'>", "not carried over: vcpu cpuset='0-3'"},
 		{"</os>", "</os><on_crash>preserve</on_crash>", "not carried over: on_crash preserve"},
-		{"<vcpu", "<currentMemory unit='MiB'>1024</currentMemory><vcpu", "the guest has 1024 MiB of memory at present, and gets all 2048 MiB"},
+		{"<vcpu", "<currentMemory unit='MiB'>1024</currentMemory><vcpu", "the VM has 1024 MiB of memory at present, and gets all 2048 MiB"},
 	} {
 		if !strings.Contains(domain, c.from) {
 			t.Fatalf("%q is not in the domain", c.from)

@@ -15,6 +15,6 @@ func (m *Machine) hideRDRAND() {
 	if m.CPU == "" || !m.getsEntropyDevice() || !qmp.HasRDRAND(m.CPU) {
 		return
 	}
-	m.differs("cpu model %s loses RDRAND and RDSEED, which would cost checkpoints: the guest gets its entropy from a virtio-rng device", m.CPU)
+	m.differs("cpu model %s loses RDRAND and RDSEED, which would cost checkpoints: the VM gets its entropy from a virtio-rng device", m.CPU)
 	m.CPU += qmp.NoRDRAND
 }

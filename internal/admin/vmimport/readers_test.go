@@ -66,7 +66,7 @@ func TestAllReaders(t *testing.T) {
 		refused bool
 		edits   []edit
 	}{
-		{"several guests write", true, []edit{ // Proxmox VE has no such disks
+		{"several VMs write", true, []edit{ // Proxmox VE has no such disks
 			{"xml", ofDisk, ofDisk + "<shareable/>"},
 			addVMX(`scsi0:10.sharing = "multi-writer"`), addVMX(`scsi0.sharedBus = "physical"`), addVMX(`scsi0.sharedBus = "virtual"`),
 			addOVF(diskItem, vmwConfig("backing.sharing", "sharingMultiWriter")),

@@ -5,7 +5,7 @@ import "fmt"
 // All readers refuse the same disks, in the same words. setting is what the source calls it.
 
 func refuseShared(disk, setting string) error {
-	return fmt.Errorf("disk %s is shared (%s): a disk that several guests write cannot be replicated; take it out, or let the guest mount a network file system",
+	return fmt.Errorf("disk %s is shared (%s): a disk that several VMs write cannot be replicated; take it out, or let the VM mount a network file system",
 		disk, setting)
 }
 

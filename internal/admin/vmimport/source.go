@@ -117,7 +117,7 @@ func ReadProxmoxVM(text []byte, source string) (*Machine, error) {
 	if err != nil {
 		return nil, fmt.Errorf("import: %w", err)
 	}
-	m.Differs = append(m.Differs, "a hook keeps Proxmox VE from starting the VM beside colod: see 'No second start' in existing-vms.md")
+	m.Differs = append(m.Differs, "a hook keeps Proxmox VE from starting the VM while colod runs it: see 'No second start' in existing-vms.md")
 	return m, nil
 }
 
@@ -132,7 +132,7 @@ func rejectRunningProxmoxVM(ctx context.Context, id, source string) error {
 	case errors.Is(err, exec.ErrNotFound), err != nil && !ofCluster: // a copy of the file, from elsewhere
 		return nil
 	case err != nil:
-		return fmt.Errorf("qm status %s does not say whether the VM runs (%s): run the import on the host that has the VM", id, answer)
+		return fmt.Errorf("qm status %s does not report whether the VM runs (%s): run the import on the host that has the VM", id, answer)
 	case strings.Contains(answer, "status: stopped"):
 		return nil
 	case ofCluster:

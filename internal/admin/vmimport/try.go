@@ -23,7 +23,7 @@ func (o *Options) TryEntry(ctx context.Context, entry string) (notes []string) {
 	}
 	p.CDROMs = nil // they are not copied yet
 	for _, problem := range fit.NewHost(cfg.StateDir).Check(ctx, nil, p) {
-		lead := "this host cannot run the guest like this: "
+		lead := "this host cannot run the VM like this: "
 		if problem.Warning {
 			lead = "on this host: "
 		}

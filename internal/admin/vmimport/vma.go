@@ -38,7 +38,7 @@ type vmaDevice struct {
 	left int64    // clusters that have not
 }
 
-var errVMA = errors.New("the backup is damaged or has not come whole")
+var errVMA = errors.New("the backup is damaged or is incomplete")
 
 func readVMA(r io.Reader) (*vma, error) {
 	head := make([]byte, vmaFixed)

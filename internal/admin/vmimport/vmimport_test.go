@@ -201,8 +201,8 @@ func TestNewest(t *testing.T) {
 	}
 	for ledger, want := range map[string]string{
 		`{"format":1}`:                          "",
-		`{"format":1,"behind":"b"}`:             "older than those of node b, where the guest continued: run the command there",
-		`{"format":1,"copying":"x","from":"b"}`: "unfinished copy of those of node b: run the command there",
+		`{"format":1,"behind":"b"}`:             "older than those of host b, where the VM continued: run the command there",
+		`{"format":1,"copying":"x","from":"b"}`: "unfinished copy of those of host b: run the command there",
 		`{"format":1,"promoted":true}`:          "shut it down again",
 		`{`:                                     "ledger.json",
 	} {
@@ -335,8 +335,8 @@ func TestBootDisk(t *testing.T) {
 		{"as listed", disk("vda", "virtio", "") + disk("vdb", "virtio", ""), []string{"vda", "vdb"}, ""},
 		{"not in order", disk("vdc", "virtio", "") + disk("vda", "virtio", "") + disk("vdb", "virtio", ""), []string{"vda", "vdb", "vdc"}, ""},
 		{"the second one boots", disk("vda", "virtio", "<boot order='3'/>") + disk("vdb", "virtio", "<boot order='2'/>"), []string{"vdb", "vda"},
-			"disk vdb becomes /dev/vda: a guest that mounts by name needs UUIDs in /etc/fstab and its boot loader\n" +
-				"disk vda becomes /dev/vdb: a guest that mounts by name needs UUIDs in /etc/fstab and its boot loader"},
+			"disk vdb becomes /dev/vda: a VM that mounts by name needs UUIDs in /etc/fstab and its boot loader\n" +
+				"disk vda becomes /dev/vdb: a VM that mounts by name needs UUIDs in /etc/fstab and its boot loader"},
 	} {
 		text := domain[:strings.Index(domain, "<disk")] + c.disks + domain[strings.LastIndex(domain, "</disk>")+len("</disk>"):]
 		m, err := FromDomain([]byte(text))

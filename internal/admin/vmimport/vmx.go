@@ -107,7 +107,7 @@ func (m *Machine) fromVMX(v vmx, files *appliance) error {
 		return errors.New("it is suspended, so its disks lack what is still in its memory: resume it in VMware, and shut it down")
 	}
 	if strings.HasPrefix(strings.ToLower(v.get("guestos")), "arm-") {
-		return fmt.Errorf("its system is for ARM processors (%s), and colod runs x86_64 guests only", v.get("guestos"))
+		return fmt.Errorf("its system is for ARM processors (%s), and colod runs x86_64 VMs only", v.get("guestos"))
 	}
 	if v.get("encryption.keysafe") != "" {
 		return errors.New("it is encrypted: decrypt it in VMware, or export it as an appliance")
@@ -142,7 +142,7 @@ func (m *Machine) fromVMX(v vmx, files *appliance) error {
 		}
 	}
 	if len(m.Cards) == 0 {
-		return errors.New("there is no network card, and colod protects what a guest sends to a network: add one")
+		return errors.New("there is no network card, and colod protects what a VM sends to a network: add one")
 	}
 	for _, n := range []struct {
 		what  string
@@ -153,7 +153,7 @@ func (m *Machine) fromVMX(v vmx, files *appliance) error {
 		{"the TPM is not carried over", v.yes("vtpm.present")},
 		{"sound is not carried over", v.yes("sound.present")},
 		{"devices of the host that are passed through are not carried over: no other host has them", v.yes("pcipassthru0.present")},
-		{"shared folders are not carried over: let the guest mount a network file system", v.yes("sharedfolder0.present")},
+		{"shared folders are not carried over: let the VM mount a network file system", v.yes("sharedfolder0.present")},
 	} {
 		if n.there {
 			m.differs("%s", n.what)
@@ -273,7 +273,7 @@ func twice(name, target, other, otherTarget, file string) error {
 	if !strings.ContainsAny(other, `/\`) { // that is the one which is there
 		name, target, other, otherTarget = other, otherTarget, name, target
 	}
-	return fmt.Errorf("disk %s (%s) is missing: %s is disk %s (%s). Copy the missing one beside it under another name, and write that "+
+	return fmt.Errorf("disk %s (%s) is missing: %s is disk %s (%s). Copy the missing one next to it under another name, and write that "+
 		"name into the VMX file", otherTarget, other, file, target, name)
 }
 

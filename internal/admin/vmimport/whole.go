@@ -49,7 +49,7 @@ func (i *Image) check(ctx context.Context) error {
 	cmd.ExtraFiles = append(cmd.ExtraFiles, nil, i.unpacked())
 	_, err = cmd.Output() // it keeps the first and the last of what may be millions of complaints
 	if exit := new(exec.ExitError); errors.As(err, &exit) && behindEnd().Match(exit.Stderr) {
-		return fmt.Errorf("image %s has not come whole: it refers to data behind the end of its file; copy it again", i.Path)
+		return fmt.Errorf("image %s is incomplete: it refers to data behind the end of its file; copy it again", i.Path)
 	}
 	return ctx.Err()
 }
@@ -138,5 +138,5 @@ func (i *Image) reaches(size uint64, why string) error {
 	if uint64(r.Size()) >= size {
 		return nil
 	}
-	return fmt.Errorf("image %s has not come whole: it has %d bytes, and %s %d; copy it again", i.Path, r.Size(), why, size)
+	return fmt.Errorf("image %s is incomplete: it has %d bytes, and %s %d; copy it again", i.Path, r.Size(), why, size)
 }

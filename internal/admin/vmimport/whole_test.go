@@ -61,7 +61,7 @@ func TestCutOff(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := ForImage("web", at(c.name), format).Fill(t.Context(), dir); err == nil ||
-			!strings.Contains(err.Error(), "has not come whole") && !strings.Contains(err.Error(), "truncated") {
+			!strings.Contains(err.Error(), "is incomplete") && !strings.Contains(err.Error(), "truncated") {
 			t.Errorf("%s, cut off: %v", c.name, err)
 		}
 	}
@@ -112,7 +112,7 @@ func TestCutOffCD(t *testing.T) {
 			if size == len(b) && err != nil {
 				t.Errorf("%s, whole: %v", name, err)
 			}
-			if size < len(b) && (err == nil || !strings.Contains(err.Error(), "CD sdb: image "+image+" has not come whole: it has 817152 bytes, and its file system needs 819200")) {
+			if size < len(b) && (err == nil || !strings.Contains(err.Error(), "CD sdb: image "+image+" is incomplete: it has 817152 bytes, and its file system needs 819200")) {
 				t.Errorf("%s, cut off: %v", name, err)
 			}
 		}

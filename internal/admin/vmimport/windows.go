@@ -65,7 +65,7 @@ func (m *Machine) lookInside(ctx context.Context) {
 	}
 	var files windowsFiles
 	if d := &m.Disks[0]; d.part != nil && d.part.packed && m.otherBoot {
-		m.differs("the guest boots by BIOS, because its description names no firmware and its disk is packed: add --uefi if it needs UEFI")
+		m.differs("the VM boots by BIOS, because its description names no firmware and its disk is packed: add --uefi if it needs UEFI")
 	} else if d.part == nil || !d.part.packed {
 		r := d.image().reader(ctx, m.InUse)
 		head := make([]byte, bootSectors*512)
@@ -77,7 +77,7 @@ func (m *Machine) lookInside(ctx context.Context) {
 		}
 		if is.uefi && m.otherBoot && !m.UEFI {
 			m.UEFI = true
-			m.differs("the guest boots by UEFI, because its disk has a loader for that and none for BIOS (--uefi=false if this is wrong); %s",
+			m.differs("the VM boots by UEFI, because its disk has a loader for that and none for BIOS (--uefi=false if this is wrong); %s",
 				newVariables)
 		}
 	}
@@ -88,7 +88,7 @@ func (m *Machine) lookInside(ctx context.Context) {
 
 // fitWindows gives Windows the devices for which it has drivers.
 func (m *Machine) fitWindows(has windowsFiles) {
-	m.differs("the guest seems to be Windows, which nobody has tried with colod yet: docs/reference/import.md, Windows")
+	m.differs("the VM seems to be Windows, which nobody has tried with colod yet: docs/reference/import.md, Windows")
 	if has.locked {
 		m.differs("a disk is encrypted by BitLocker: have its recovery key ready for the first start")
 	}
@@ -101,13 +101,13 @@ func (m *Machine) fitWindows(has windowsFiles) {
 		m.Bus = m.proven
 	case len(m.Disks) > disk.MaxIDE:
 		m.Bus = disk.SCSI
-		m.differs("the guest does not boot yet: it has no driver for virtio's disks, and more than %d disks. Prepare it with virt-v2v", disk.MaxIDE)
+		m.differs("the VM does not boot yet: it has no driver for virtio's disks, and more than %d disks. Prepare it with virt-v2v", disk.MaxIDE)
 	default:
 		m.Bus = disk.IDE
-		m.differs("the guest has no driver for virtio's disks, and gets slower ones (disk_bus: ide): install virtio-win in it, and change that")
+		m.differs("the VM has no driver for virtio's disks, and gets slower ones (disk_bus: ide): install virtio-win in it, and change that")
 	}
 	if m.Bus == disk.IDE && strings.Contains(m.Type, "q35") {
-		m.differs("machine type %s becomes pc, because the guest needs IDE", m.Type)
+		m.differs("machine type %s becomes pc, because the VM needs IDE", m.Type)
 		m.Type = "pc"
 		for i := range m.Cards {
 			if strings.Contains(m.Cards[i].PCI, ":") { // behind a port that pc has not
@@ -122,7 +122,7 @@ func (m *Machine) fitWindows(has windowsFiles) {
 	if has.card {
 		return
 	}
-	m.differs("the guest has no driver for virtio's network cards, and gets slower ones (model: e1000e): install virtio-win in it, and change that")
+	m.differs("the VM has no driver for virtio's network cards, and gets slower ones (model: e1000e): install virtio-win in it, and change that")
 	for i := range m.Cards {
 		if m.Cards[i].other {
 			m.Cards[i].Model = "e1000e"

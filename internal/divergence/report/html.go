@@ -37,7 +37,7 @@ func WriteHTML(w io.Writer, all []*Report, s *Summary) error {
 		_, err := io.WriteString(w, p.b.String())
 		return err
 	}
-	p.f("<h1>Divergences of pair %s</h1>\n", s.Pair)
+	p.f("<h1>Divergences of VM %s</h1>\n", s.Pair)
 	p.f("<p class=\"lead\">%s to %s UTC (%s): <b>%s</b> divergences, <b>%s</b> of pauses, <b>%s</b> of waiting, %s of state sent.",
 		s.From.UTC().Format(stamp), s.To.UTC().Format(stamp), s.span(), fmt.Sprint(s.Total.Count),
 		length(s.Total.StopMS), length(s.Total.WaitMS), size(s.Total.Bytes))
@@ -228,7 +228,7 @@ func (p *page) detail(r *Report, open bool) {
 		row("secondary sent", t.UTC().Format(stamp+"000")+" by its own clock")
 	}
 	if c := r.Checkpoint; c != nil {
-		row("checkpoint", fmt.Sprintf("%d: guest stopped %.2f ms, %.2f ms in all, %s, shared by %d", c.Number, c.StopMS, c.CostMS, size(float64(c.Bytes)), c.SharedBy))
+		row("checkpoint", fmt.Sprintf("%d: VM paused %.2f ms, %.2f ms in all, %s, shared by %d", c.Number, c.StopMS, c.CostMS, size(float64(c.Bytes)), c.SharedBy))
 	}
 	row("generation, epoch", fmt.Sprintf("%d, %d", r.Generation, r.Epoch))
 	if r.Rule != "" {

@@ -44,7 +44,7 @@ func WritePcapng(w io.Writer, all []*Report) error {
 		b = le.AppendUint16(b, 0)
 		b = le.AppendUint32(b, snapLen)
 		b = option(b, optIfName, []byte(name))
-		b = option(b, optIfDesc, []byte([]string{"what the primary's guest sent", "what the secondary's guest sent"}[i]))
+		b = option(b, optIfDesc, []byte([]string{"what the primary sent", "what the secondary sent"}[i]))
 		b = option(b, optIfTSRes, []byte{9})
 		block(out, blockInterface, option(b, optEnd, nil))
 	}
@@ -120,7 +120,7 @@ func capture(r *Report, side int) (at time.Time, frame []byte, comment string) {
 		fmt.Fprintf(&c, "; payload: %s", r.Bytes.Payload)
 	}
 	if r.Checkpoint != nil {
-		fmt.Fprintf(&c, "; checkpoint %d stopped the guest for %.2f ms", r.Checkpoint.Number, r.Checkpoint.StopMS)
+		fmt.Fprintf(&c, "; checkpoint %d paused the VM for %.2f ms", r.Checkpoint.Number, r.Checkpoint.StopMS)
 	}
 	if r.Detail != "" {
 		fmt.Fprintf(&c, "; %s", r.Detail)

@@ -34,7 +34,7 @@ func (p Payload) Recording() error {
 	if p.full() {
 		return nil
 	}
-	return fmt.Errorf("a recording holds all that the guest sends, and reports.payload is %s: set it to full and restart colod to record", p)
+	return fmt.Errorf("a recording holds all that the VM sends, and reports.payload is %s: set it to full and restart colod to record", p)
 }
 
 // Report takes out of r what must not be shown. The cause was found before.

@@ -12,7 +12,7 @@ func Schema() []byte {
 	s := schemaOf(reflect.TypeFor[Report](), "")
 	s["$schema"] = "https://json-schema.org/draft/2020-12/schema"
 	s["title"] = "colod divergence report"
-	s["description"] = "One divergence between the two copies of a guest, version 1. colod report list --json and export --format json write one such object a line. Fields may be added within a version."
+	s["description"] = "One divergence between the two copies of a VM, version 1. colod report list --json and export --format json write one such object per line. Fields may be added within a version."
 	out, err := json.MarshalIndent(s, "", "  ")
 	if err != nil {
 		panic(err) // made of maps and strings only
@@ -23,10 +23,10 @@ func Schema() []byte {
 // docs are the sentences of the schema, by path.
 var docs = map[string]string{
 	"version":              "Version of this schema.",
-	"number":               "Grows by one with each report of a pair on a node.",
+	"number":               "Grows by one with each report of a VM on a host.",
 	"time":                 "When the divergence was found.",
-	"node":                 "The primary's node, which wrote the report.",
-	"pair":                 "The pair.",
+	"node":                 "The primary's host, which wrote the report.",
+	"pair":                 "The VM's name.",
 	"generation":           "Generation of the ownership record.",
 	"epoch":                "Checkpoints completed in this protection before the divergence.",
 	"reason":               "What the comparison saw: payload, length, flags, options, silence-secondary, silence-primary, protocol, queue, lost, manual, unparsable or timer.",
@@ -39,18 +39,18 @@ var docs = map[string]string{
 	"cause.field":          "What differs within the protocol, such as a header's name. It comes from the payload.",
 	"cause.advice":         "What can be done about it.",
 	"cause.sure":           "True when the comparison or the structure of a protocol proves it; else it is a guess.",
-	"card":                 "MAC address of the guest's network card; absent if the guest has one only.",
-	"flow":                 "The connection, from the guest's side.",
+	"card":                 "MAC address of the VM's network card; absent if the VM has one only.",
+	"flow":                 "The connection, from the VM's side.",
 	"flow.kind":            "tcp, udp, icmp, nd, arp, group, fragment, ip or other; empty when no connection is concerned.",
-	"flow.guest":           "The guest's address.",
-	"flow.guest_port":      "The guest's port.",
+	"flow.guest":           "The VM's address.",
+	"flow.guest_port":      "The VM's port.",
 	"flow.peer":            "The other end's address.",
 	"flow.peer_port":       "The other end's port.",
 	"flow.ether":           "Ethernet type.",
 	"flow.protocol":        "IP protocol.",
 	"flow.vlan":            "4096 plus the inner tag's number, and the same of the outer tag times 65536.",
 	"flow.service":         "Name of the well-known port.",
-	"flow.outgoing":        "True when the guest is the client of the connection.",
+	"flow.outgoing":        "True when the VM is the client of the connection.",
 	"flow.text":            "All of it in one line.",
 	"position":             "Where the first difference is.",
 	"position.exact":       "True when stream, frame and offset are known: the secondary's bytes were there in time.",
@@ -72,7 +72,7 @@ var docs = map[string]string{
 	"timing.held_us":       "How long the primary's frame had waited, microseconds.",
 	"checkpoint":           "The checkpoint that healed the divergence.",
 	"checkpoint.number":    "Its number.",
-	"checkpoint.stop_ms":   "How long the guest was paused, milliseconds.",
+	"checkpoint.stop_ms":   "How long the VM was paused, milliseconds.",
 	"checkpoint.cost_ms":   "From the request to the release of what it covers, milliseconds.",
 	"checkpoint.bytes":     "State sent, bytes.",
 	"checkpoint.delay_ms":  "From the divergence to the request, milliseconds.",

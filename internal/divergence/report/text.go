@@ -87,7 +87,7 @@ func WriteText(w io.Writer, r *Report) error {
 		fmt.Fprintf(&b, "  %-12s %s\n", name, Clean(fmt.Sprintf(format, args...), 2*maxText))
 	}
 	fmt.Fprintf(&b, "report %d: %s\n", r.Number, r.Cause.words(200))
-	line("found", "%s on node %s, pair %s, generation %d, epoch %d", r.Time.UTC().Format(stamp), r.Node, r.Pair, r.Generation, r.Epoch)
+	line("found", "%s on host %s, VM %s, generation %d, epoch %d", r.Time.UTC().Format(stamp), r.Node, r.Pair, r.Generation, r.Epoch)
 	if r.Flow.Text != "" {
 		line("connection", "%s%s", r.Flow.Text, in(r.Flow.Service))
 	}
@@ -114,7 +114,7 @@ func WriteText(w io.Writer, r *Report) error {
 		line("secondary", "last sent in it at %s by its own clock", r.Timing.Secondary.UTC().Format(stamp+"000"))
 	}
 	if c := r.Checkpoint; c != nil {
-		line("checkpoint", "%d: guest stopped %.2f ms, %.2f ms in all, %d bytes, asked for %.2f ms after, shared by %d", c.Number, c.StopMS, c.CostMS,
+		line("checkpoint", "%d: VM paused %.2f ms, %.2f ms in all, %d bytes, asked for %.2f ms after, shared by %d", c.Number, c.StopMS, c.CostMS,
 			c.Bytes, c.DelayMS, c.SharedBy)
 	}
 	if r.Rule != "" {
@@ -214,7 +214,7 @@ func WriteSummary(w io.Writer, s *Summary) error {
 		_, err := fmt.Fprintln(w, "no divergence has a report in this time")
 		return err
 	}
-	fmt.Fprintf(w, "pair %s, %s to %s (%s): %d divergences, %s of pauses, %s of waiting\n", Clean(s.Pair, 64), s.From.UTC().Format(stamp),
+	fmt.Fprintf(w, "VM %s, %s to %s (%s): %d divergences, %s of pauses, %s of waiting\n", Clean(s.Pair, 64), s.From.UTC().Format(stamp),
 		s.To.UTC().Format(stamp), s.span(), s.Total.Count, length(s.Total.StopMS), length(s.Total.WaitMS))
 	if len(s.LeftOut) > 0 {
 		fmt.Fprintf(w, "without a report, and so not in these figures: %s\n", countWords(s.LeftOut))

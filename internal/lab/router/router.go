@@ -164,9 +164,9 @@ func (r *router) learn(own netip.Addr) error {
 	}
 	r.found.Address = own
 	if err := r.reach(own, nil); err != nil {
-		return fmt.Errorf("reach the guest's address %s: %w", own, err)
+		return fmt.Errorf("reach the VM's address %s: %w", own, err)
 	}
-	fmt.Fprintf(r.Log, "the guest has the address %s\n", own)
+	fmt.Fprintf(r.Log, "the VM has the address %s\n", own)
 	text, err := json.Marshal(r.found)
 	if err != nil {
 		return err
@@ -194,8 +194,8 @@ func (r *router) take(a netip.Addr) {
 		err = r.reach(r.found.Address, a.AsSlice())
 	}
 	if err != nil {
-		fmt.Fprintf(r.Log, "the guest looks for %s, and this host cannot take it: %v\n", a, err)
+		fmt.Fprintf(r.Log, "the VM looks for %s, and this host cannot take it: %v\n", a, err)
 		return
 	}
-	fmt.Fprintf(r.Log, "the guest looks for %s: this host takes it\n", a)
+	fmt.Fprintf(r.Log, "the VM looks for %s: this host takes it\n", a)
 }

@@ -69,7 +69,7 @@ func Check(stateDir string, images map[string]int64) error {
 		}
 		text := fmt.Sprintf("the file system of %s is %d%% full, with %d MiB free", f.Path, 100-f.Free*100/f.Size, f.Free>>20)
 		if f.growth >= 1<<20 {
-			text += fmt.Sprintf(", and the guests' images there can grow by %d MiB", f.growth>>20)
+			text += fmt.Sprintf(", and the VMs' images there can grow by %d MiB", f.growth>>20)
 		}
 		problems = append(problems, text)
 	}

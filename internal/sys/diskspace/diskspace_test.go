@@ -41,7 +41,7 @@ func TestCheck(t *testing.T) {
 	images := map[string]int64{dir + "/a.raw": 64 << 20, dir + "/not-copied-yet.raw": 8 << 20}
 	must.OK(t, Check(dir, images))
 	must.OK(t, os.WriteFile(dir+"/other", make([]byte, 15<<20), 0o600))
-	want := "the file system of " + dir + " is 95% full, with 1 MiB free, and the guests' images there can grow by 68 MiB"
+	want := "the file system of " + dir + " is 95% full, with 1 MiB free, and the VMs' images there can grow by 68 MiB"
 	if err := Check(dir, images); err == nil || err.Error() != want {
 		t.Errorf("got %v, want %s", err, want)
 	}

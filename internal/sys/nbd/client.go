@@ -177,7 +177,7 @@ func (c *Client) shake(export string) error {
 		}
 	})
 	if err == nil && (!known || c.size < 0) {
-		err = errors.New("the server does not tell its size")
+		err = errors.New("the server does not report its size")
 	}
 	return err
 }
@@ -418,7 +418,7 @@ func (c *Client) data(off, n int64, do func(Range)) (got int64, err error) {
 		}
 		if done {
 			if refused == nil && got <= 0 {
-				refused = errors.New("the server does not tell where data are")
+				refused = errors.New("the server does not report where its data is")
 			}
 			return min(got, n), refused
 		}

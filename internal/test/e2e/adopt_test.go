@@ -160,7 +160,7 @@ func TestAdopt(t *testing.T) {
 	check("let go")
 
 	// No second guest is started beside it, and it can be had back.
-	if _, err := on(st.Speaker).Ask(ctx, name, pair.OpStart, 0); err == nil || !strings.Contains(err.Error(), "still runs the guest") {
+	if _, err := on(st.Speaker).Ask(ctx, name, pair.OpStart, 0); err == nil || !strings.Contains(err.Error(), "still runs the VM") {
 		t.Errorf("a second guest may be started: %v", err)
 	}
 	other := lab.NodeA

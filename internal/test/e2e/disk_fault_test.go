@@ -409,14 +409,14 @@ func (f *faultLab) aloneAndFull(t *testing.T, speaker, secondary string) {
 	}
 	f.bad[speaker].fill()
 	await := f.written(t)
-	f.awaitReason(t, speaker, "solo", "disk 0: write of the guest's disk failed", "the guest is paused")
-	f.awaitEvent(t, speaker, since, "disk 0: write of the guest's disk failed", "the guest is paused")
+	f.awaitReason(t, speaker, "solo", "disk 0: write of the VM's disk failed", "the VM is paused")
+	f.awaitEvent(t, speaker, since, "disk 0: write of the VM's disk failed", "the VM is paused")
 	st, err := f.NodeStatus(t.Context(), speaker)
 	if err != nil || st.Disks == nil || st.Disks.Fault == nil || st.Disks.Fault.Stopped == "" || !st.Disks.Fault.Write {
 		t.Errorf("status %+v, %v", st, err)
 	}
 	f.bad[speaker].room()
-	f.awaitEvent(t, speaker, since, "the guest runs again")
+	f.awaitEvent(t, speaker, since, "the VM runs again")
 	await()
 
 	f.uselessImages(t, speaker, secondary)

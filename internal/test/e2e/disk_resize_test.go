@@ -71,7 +71,7 @@ func TestDiskResize(t *testing.T) {
 		}
 		if node != before.Speaker { // one node alone does not decide
 			has(64<<11, 32<<11)
-			says(node, "disk 1 keeps 32M until the configurations of both nodes say 80M")
+			says(node, "disk 1 keeps 32M until the configurations of both hosts say 80M")
 		}
 	}
 	says(before.Speaker, "disk 1 of the running guest was enlarged from 32M to 80M")
@@ -101,7 +101,7 @@ func TestDiskResize(t *testing.T) {
 	}
 	again(t, l)
 	larger("started again", true)
-	says(before.Speaker, "the guest has 320M of memory, and keeps this when node "+before.Speaker+" starts it, although the configuration there says 256M")
+	says(before.Speaker, "the VM has 320M of memory, and keeps this when host "+before.Speaker+" starts it, although the configuration there says 256M")
 	before = status(t, l)
 	fault(t, l, lab.KillVM, before.Speaker)
 	awaitSpeaker(t, l, before)
@@ -129,7 +129,7 @@ func TestDiskResizeAlone(t *testing.T) {
 	if err := l.AwaitState(t.Context(), "protected"); err != nil {
 		t.Fatal(err)
 	}
-	if err := resize(); err == nil || !strings.Contains(err.Error(), "grow as soon as both nodes have the new size") {
+	if err := resize(); err == nil || !strings.Contains(err.Error(), "grow as soon as both hosts have the new size") {
 		t.Errorf("a protected guest's disk: %v", err)
 	}
 	fault(t, l, lab.KillNode, away)

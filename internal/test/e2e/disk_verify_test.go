@@ -100,7 +100,7 @@ func TestDiskVerify(t *testing.T) {
 	if kept := readFile(l.MoreImage(secondary, 0) + ".undamaged"); kept != good {
 		t.Errorf("the good image was not kept: %d bytes", len(kept))
 	}
-	if out, errs, err := colod(t, "events", "--socket", l.Socket(primary)); err != nil || !strings.Contains(out, "the guest has moved to damaged disks") {
+	if out, errs, err := colod(t, "events", "--socket", l.Socket(primary)); err != nil || !strings.Contains(out, "the VM has moved to damaged disks") {
 		t.Errorf("the events say nothing of the damage: %v: %s%s", err, out, errs)
 	}
 }

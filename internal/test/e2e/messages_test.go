@@ -62,7 +62,7 @@ func TestMessages(t *testing.T) {
 		{
 			notify.Event{Event: notify.TakenOver, Guest: before.Pair, Node: survivor, From: lost, Condition: notify.Unprotected},
 			[]string{
-				"Host " + survivor + " has taken over the guest guest. Before that, it ran on " + lost, "unprotected until another host has a copy",
+				"Host " + survivor + " has taken over the VM guest. Before that, it ran on " + lost, "unprotected until another host has a copy",
 				"Reason: " + lost + " is lost",
 				"Clients: They keep their connections", "What to do: ", "check host " + lost,
 			},

@@ -141,7 +141,7 @@ func TestDownAfterKilledUp(t *testing.T) {
 		args       []string
 	}{
 		{"native-hosts", "making the hosts", []string{"--native"}},
-		{"native-serves", "the guest serves", []string{"--native"}},
+		{"native-serves", "the VM serves", []string{"--native"}},
 		{"etcd-starts", "starting etcd", big},
 		{"colod-starts", "starting colod", big},
 		{"pair-is-protected", "  protected: ", big},
@@ -186,7 +186,7 @@ func TestInterruptedUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer cmd.Process.Kill()
-	awaitText(t, stderr, "starting the guest")
+	awaitText(t, stderr, "starting the VM")
 	cmd.Process.Signal(os.Interrupt)
 	rest, _ := io.ReadAll(stderr)
 	if err := cmd.Wait(); err == nil {

@@ -22,7 +22,7 @@ func TestOwnThatCannotStart(t *testing.T) {
 	}
 	opt := lab.Options{Name: labName("own"), Program: program, Own: &lab.Own{Image: image}, Memory: "60T"} // more than any host has
 	began := time.Now()
-	if _, err := lab.Up(t.Context(), opt); err == nil || !strings.HasPrefix(err.Error(), "the guest cannot be started: ") || time.Since(began) > time.Minute {
+	if _, err := lab.Up(t.Context(), opt); err == nil || !strings.HasPrefix(err.Error(), "the VM cannot be started: ") || time.Since(began) > time.Minute {
 		t.Errorf("after %.0f s: %v", time.Since(began).Seconds(), err)
 	}
 
@@ -43,7 +43,7 @@ func TestOwnThatCannotStart(t *testing.T) {
 		}
 	}
 	var exit *exec.ExitError
-	if err := cmd.Wait(); !errors.As(err, &exit) || last != "colod: interrupted; the lab is cleared away" {
+	if err := cmd.Wait(); !errors.As(err, &exit) || last != "colod: interrupted; the lab is removed" {
 		t.Errorf("interrupted: %v, %q", err, last)
 	}
 	if left := lab.Leaks(opt.Name); len(left) > 0 {

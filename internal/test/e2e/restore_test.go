@@ -112,7 +112,7 @@ func TestRestore(t *testing.T) {
 
 	var steps []string
 	if long {
-		steps = []string{"sending", "shutting the guest down", "starting the guest"}
+		steps = []string{"sending", "shutting the VM down", "starting the VM"}
 	}
 	for i, step := range steps {
 		power := i > 0

@@ -113,7 +113,7 @@ var unready = []struct {
 		},
 	},
 	{
-		name: "read-only", says: "etcd refuses the writes of this node: grant the user of this node's certificate read and write",
+		name: "read-only", says: "etcd refuses the writes of this host: grant the user of this host's certificate read and write",
 		begin: func(ctx context.Context, l *lab.Lab, c *clientv3.Client) error {
 			_, err := c.UserAddWithOptions(ctx, "root", "", &clientv3.UserAddOptions{NoPassword: true})
 			errs := []error{err}

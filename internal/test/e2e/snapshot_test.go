@@ -77,7 +77,7 @@ func backInTime(t *testing.T, l *lab.Lab) {
 
 	var cuts []string
 	if long {
-		cuts = []string{"shutting the guest down", "starting the guest"}
+		cuts = []string{"shutting the VM down", "starting the VM"}
 	}
 	for _, at := range cuts {
 		st = awaitRoles(t, l, "", "")
@@ -99,7 +99,7 @@ func backInTime(t *testing.T, l *lab.Lab) {
 			t.Fatalf("power cut at %q: %v\n%s", at, err, l.Logs(80))
 		}
 		awaitRoles(t, l, "", "")
-		if got := log(); got != updated && (got != old || at == "starting the guest") {
+		if got := log(); got != updated && (got != old || at == "starting the VM") {
 			t.Errorf("power cut at %q: the guest has %q, want %q", at, got, updated)
 		}
 		typed(t, l, lab.NodeA, "disk verify", "are equal")

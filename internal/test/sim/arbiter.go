@@ -38,7 +38,7 @@ func (n *node) readRecord(a pair.ReadRecord) {
 			if !w.arbiterReaches(n) {
 				n.colod(w.between(ms, 300*ms), func() {
 					done()
-					n.step(pair.RecordRead{Op: a.Op, Err: "the arbiter does not answer"})
+					n.step(pair.RecordRead{Op: a.Op, Err: "the witness does not answer"})
 				})
 				return
 			}
@@ -106,7 +106,7 @@ func (n *node) swap(a pair.Swap) {
 					answer(arbiterTimeout, unknown)
 					return
 				}
-				answer(w.between(ms, 500*ms), pair.Swapped{Op: a.Op, Outcome: pair.SwapFailed, Err: "the arbiter does not answer"})
+				answer(w.between(ms, 500*ms), pair.Swapped{Op: a.Op, Outcome: pair.SwapFailed, Err: "the witness does not answer"})
 			case w.chance(12):
 				switch w.rnd(3) {
 				case 0: // the answer is lost

@@ -53,7 +53,7 @@ var (
 		"colod can neither set the VM's clock nor freeze its file systems for a backup",
 		"stop and start the VM")
 	GuestClock = define("guest-clock",
-		"the guest's clock is not kept right",
+		"the VM's clock is not kept accurate",
 		"install and start qemu-guest-agent in the VM, or set vm.agent to false")
 	SlowNetworkWatch = define("slow-network-watch",
 		"changes of the host's network are noticed up to 10 s late",

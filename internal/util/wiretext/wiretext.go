@@ -12,8 +12,9 @@ import (
 const (
 	// NoKVM is in the reason of a guest that will not be protected, however long one waits.
 	NoKVM = "without KVM"
-	// CannotStart begins the reason of a guest whose QEMU did not start.
-	CannotStart = "the guest cannot be started"
+	// CannotStart begins the reason of a VM whose QEMU did not start. Only the same program on the
+	// same host decides by it.
+	CannotStart = "the VM cannot be started"
 	// NotProtected begins most reasons of a VM that has no secondary.
 	NotProtected = "not protected: "
 )

@@ -90,19 +90,19 @@ func (d *Disks) DescribeLoss() string {
 	case !r.Exists():
 		return ""
 	case d.Judge().Lost != "":
-		return "The disks here are not those with which the guest ran last: " + d.Judge().Lost
+		return "The disks here are not the ones that the VM used last: " + d.Judge().Lost
 	case r.Ended:
 		return ""
 	case d.AreCurrent(), r.Speaker == d.self:
-		return "The disks here hold all that the guest had saved, and only what it had in memory is lost"
+		return "The disks here hold everything that the VM had saved. Only the contents of its memory are lost"
 	}
-	return "What the guest has saved on " + r.Speaker + " since it last used the disks here would be lost"
+	return "What the VM has saved on " + r.Speaker + " since it last used the disks here would be lost"
 }
 
 // FormatForceHint tells an operator how to start the guest from these disks, and at what loss.
 func (d *Disks) FormatForceHint(loss string) string {
 	if d.Judge().Useless {
-		return "The guest cannot be started here: " + d.Judge().Lost
+		return "The VM cannot be started here: " + d.Judge().Lost
 	}
-	return "To start the guest here anyway: colod vm start " + d.pair + " --force. " + loss
+	return "To start the VM here anyway: colod vm start " + d.pair + " --force. " + loss
 }

@@ -115,7 +115,7 @@ func (w *Wizard) resumeFirstHost(ctx context.Context) error {
 		return err
 	}
 	w.configured = cfg
-	here := fmt.Sprintf("this host is configured already (%s, node %s), and colod setup replaces no configuration", setup.Config, cfg.Node)
+	here := fmt.Sprintf("this host is configured already (%s, as %s), and colod setup replaces no configuration", setup.Config, cfg.Node)
 	if cl, err := w.Daemon.FetchCluster(ctx); err == nil && !w.AddHost && !w.RenewWitness && !w.Share {
 		if up := listPeersUp(cl); len(up) > 0 {
 			w.printf("%s. To add a host, use colod setup --add.", strings.ToUpper(here[:1])+here[1:])
@@ -129,7 +129,7 @@ func (w *Wizard) resumeFirstHost(ctx context.Context) error {
 	}
 	address, _, err := net.SplitHostPort(cfg.Listen)
 	if err != nil || net.ParseIP(address) == nil || cfg.Arbiter.Etcd == nil {
-		return fmt.Errorf("%s. It can add hosts only if listen is an IP address and arbiter is etcd", here)
+		return fmt.Errorf("%s. It can add hosts only if listen is an IP address and the witness is etcd", here)
 	}
 	cluster := setup.NewCluster(cfg.Node)
 	cluster.Group = w.findGroup(cfg.Node)
@@ -153,7 +153,7 @@ func (w *Wizard) resumeFirstHost(ctx context.Context) error {
 		return w.awaitMachines(ctx, cluster, n, []setup.Role{setup.Share})
 	}
 	w.lost = w.findLostHosts(ctx)
-	w.printf("This host is configured as node %s. Another host can join it, or replace a lost one.", cfg.Node)
+	w.printf("This host is configured as %s. Another host can join it, or replace a lost one.", cfg.Node)
 	if err := daemon.Systemctl(ctx, "enable", "--now", "colod"); err != nil {
 		return err
 	}

@@ -53,8 +53,8 @@ func (w *Wizard) askHost(ctx context.Context, reached string) (n setup.Node, err
 	if w.Bridge != "" {
 		n.Bridge = w.Bridge
 	} else if len(bridges) == 0 {
-		return n, errors.New(`this host has no bridge for guests. "The bridge" in /usr/share/doc/colod/docs/install.md shows how to make one. Then run colod setup again`)
-	} else if n.Bridge, err = w.ask(ctx, "Bridge for guests"+formatChoices(bridges), bridges[0]); err != nil {
+		return n, errors.New(`this host has no bridge for VMs. "The bridge" in /usr/share/doc/colod/docs/install.md shows how to make one. Then run colod setup again`)
+	} else if n.Bridge, err = w.ask(ctx, "Bridge for VMs"+formatChoices(bridges), bridges[0]); err != nil {
 		return n, err
 	}
 	return n, netfilter.CheckBridge(n.Bridge)
@@ -114,7 +114,7 @@ func (w *Wizard) configureHost(ctx context.Context, n setup.Node, g *setup.Grant
 	if err := setup.Write("/", files); err != nil {
 		return err
 	}
-	w.printf("Wrote %s and the certificates beside it.", setup.Config)
+	w.printf("Wrote %s and the certificates next to it.", setup.Config)
 	return daemon.Systemctl(ctx, "enable", "--now", "colod")
 }
 
@@ -179,7 +179,7 @@ func (w *Wizard) reportConnected(name string, up []string) error {
 	}
 	w.printf("%s is connected with %s and with etcd.", name, strings.Join(up, ", "))
 	if !w.joining && len(w.lost) == 0 {
-		w.printf("\nNext:\n\n    %-18s tries the hosts with a temporary guest\n    %-18s protects a VM", next[0], next[1])
+		w.printf("\nNext:\n\n    %-18s tries the hosts with a temporary VM\n    %-18s protects a VM", next[0], next[1])
 	}
 	return nil
 }

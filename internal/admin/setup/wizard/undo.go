@@ -34,7 +34,7 @@ func (w *Wizard) undoHost(ctx context.Context) error {
 		return err
 	}
 	if cfg.Arbiter.Etcd == nil {
-		return fmt.Errorf("%s is not of colod setup: its arbiter is not etcd", setup.Config)
+		return fmt.Errorf("%s was not written by colod setup: its witness is not etcd", setup.Config)
 	}
 	pairs := make([]string, len(cfg.Pairs))
 	for i, p := range cfg.Pairs {
@@ -50,7 +50,7 @@ func (w *Wizard) undoHost(ctx context.Context) error {
 		}
 	}
 	if len(pairs) > 0 {
-		return fmt.Errorf("this host is for %s: shut the guest down or hand it over, and take it out with 'colod config remove'; nothing was changed", strings.Join(pairs, ", "))
+		return fmt.Errorf("this host is needed for %s: shut the VM down or move it, and take it out with 'colod config remove'; nothing was changed", strings.Join(pairs, ", "))
 	}
 	if err := daemon.Systemctl(ctx, "stop", "colod"); err != nil { // it is enabled by its package, and does not start without a configuration
 		return err
@@ -73,7 +73,7 @@ func (w *Wizard) undoHost(ctx context.Context) error {
 	}
 	w.printf("%s is no host of colod any more. The package is still installed.", cfg.Node)
 	if kept != "" {
-		w.printf("The configuration is not as setup writes it, and is kept: %s. So are the certificates and keys beside it.", kept)
+		w.printf("The configuration is not as setup writes it, and is kept: %s. So are the certificates and keys next to it.", kept)
 	}
 	if len(left) > 0 {
 		w.printf("These files are not of setup, and stay: %s", strings.Join(left, ", "))

@@ -20,12 +20,12 @@ func NewWriter(out io.Writer, comment string) (*Writer, error) {
 	side := func(name, comment string) pcapgo.NgInterface {
 		return pcapgo.NgInterface{Name: name, Comment: comment, LinkType: layers.LinkTypeEthernet, TimestampResolution: 9}
 	}
-	ng, err := pcapgo.NewNgWriterInterface(out, side("guest", "what the primary's guest sent"),
+	ng, err := pcapgo.NewNgWriterInterface(out, side("guest", "what the primary sent"),
 		pcapgo.NgWriterOptions{SectionInfo: pcapgo.NgSectionInfo{Application: "colod", Comment: comment}})
 	if err != nil {
 		return nil, err
 	}
-	if _, err := ng.AddInterface(side("clients", "what the guest received")); err != nil {
+	if _, err := ng.AddInterface(side("clients", "what the VM received")); err != nil {
 		return nil, err
 	}
 	return &Writer{ng}, nil

@@ -17,6 +17,6 @@
     daemon_reload: true
   when: colod_etcd_stale.stdout_lines | default([]) | length > 0
 
-- name: Wait until it is well
+- name: Wait until it is healthy
   ansible.builtin.include_tasks: await.yml
   when: colod_witness_program | length == 0

@@ -7,6 +7,6 @@
     daemon_reload: true
   when: not ansible_check_mode
 
-- name: Wait until it is well
+- name: Wait until it is healthy
   ansible.builtin.import_tasks: await.yml
   when: not ansible_check_mode

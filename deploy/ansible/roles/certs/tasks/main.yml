@@ -1,6 +1,6 @@
 ---
 # The identities of a node: towards other nodes and, with etcd, towards its members.
-- name: Bring the node's certificate
+- name: Bring the host's certificate
   ansible.builtin.include_tasks: bring.yml
   vars:
     colod_identity:
@@ -17,7 +17,7 @@
   ansible.builtin.set_fact:
     colod_certs_new: "{{ colod_brought_trust.changed | default(false) or colod_brought_pair.changed | default(false) }}"
 
-- name: Bring the certificate by which etcd knows the node
+- name: Bring the certificate by which etcd knows the host
   ansible.builtin.include_tasks: bring.yml
   vars:
     colod_identity:

@@ -3,7 +3,7 @@
 # What is in maintenance or was ended is left alone on purpose; a third node is standby while the record names two others.
 # Pairs whose other nodes are lost (colod_alone, of validate.yml) cannot be protected.
 # A guest that is being copied has all the time that it needs: colod ends a copy that makes no progress.
-- name: Wait until the pairs are protected
+- name: Wait until the VMs are protected
   ansible.builtin.command:
     argv: [colod, status, --json]
   register: colod_status

@@ -1,5 +1,5 @@
 ---
-- name: Make the directory of guest files, if the variables name it; the package makes /var/lib/colod-images
+- name: Make the directory of VM files, if the variables name it; the package makes /var/lib/colod-images
   ansible.builtin.file:
     path: /var/lib/colod/images
     state: directory
@@ -8,7 +8,7 @@
     mode: "0750"
   when: "'/var/lib/colod/images/' in [colod_images, colod_pairs] | to_json"
 
-- name: Copy guest files
+- name: Copy VM files
   ansible.builtin.copy:
     src: "{{ item.src | realpath }}"
     dest: "{{ item.dest }}"

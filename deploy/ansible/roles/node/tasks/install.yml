@@ -6,14 +6,14 @@
   changed_when: false
   check_mode: false
 
-- name: See whether programs for guests are there, from any package
+- name: See whether programs for VMs are there, from any package
   ansible.builtin.stat:
     path: "/usr/bin/{{ item }}"
   loop: [qemu-system-x86_64, qemu-img]
   register: colod_programs
 
 # Debian's QEMU conflicts with others, such as that of Proxmox VE. No package is ever removed for it.
-- name: Install the packages that guests need
+- name: Install the packages that VMs need
   vars:
     colod_provided: >-
       {{ (['qemu-system-x86'] if colod_programs.results[0].stat.exists else []) + (['qemu-utils'] if colod_programs.results[1].stat.exists else []) }}

@@ -43,7 +43,7 @@
     - colod_realtime_required | bool
     - "'2' not in colod_policy.stdout_lines"
 
-- name: Say that they have none
+- name: Warn that they have none
   ansible.builtin.debug:
     msg: >-
       {{ inventory_hostname }}: the heartbeats' process has no real-time priority, so on a busy host it may be late; the service's LimitRTPRIO

@@ -69,7 +69,7 @@
       - colod_arbiter is mapping
       - colod_arbiter | length == 1
     fail_msg: >-
-      colod_arbiter must be one arbiter, as the key arbiter of colod.yaml (colod config example shows one),
+      colod_arbiter must be one witness, as the key arbiter of colod.yaml (colod config example shows one),
       or the group colod_arbiter_members must have hosts
     quiet: true
 
@@ -77,7 +77,7 @@
   ansible.builtin.assert:
     that: colod_arbiter.file is not defined or colod_arbiter_shared | bool
     fail_msg: >-
-      colod_arbiter.file keeps the records in a directory. If each node has its own one, both hosts could become primary.
+      colod_arbiter.file keeps the records in a directory. If each host has its own, both hosts could become primary.
       Use etcd: remove colod_arbiter, and put a third machine into the group colod_arbiter_members
     quiet: true
 
@@ -92,10 +92,10 @@
       - colod_pairs is not string
       - colod_pairs | length > 0
       - colod_read | selectattr('name', 'defined') | map(attribute='name') | unique | length == colod_pairs | length
-    fail_msg: colod_pairs must be a list of pairs, each with a name of its own
+    fail_msg: colod_pairs must be a list of VMs, each with a name of its own
     quiet: true
 
-- name: Check the nodes of colod_pairs
+- name: Check the hosts of colod_pairs
   ansible.builtin.assert:
     that:
       - colod_named | unique | length >= 2
@@ -113,7 +113,7 @@
     index_var: colod_index
 
 # The nodes of a pair are configured together, unless one of them is lost. Of a lost one the inventory says what the others need.
-- name: See which nodes that --limit leaves out answer
+- name: See which hosts that --limit leaves out answer
   ansible.builtin.wait_for_connection: # a host that is unreachable for others would end the play
     timeout: 1
   register: colod_asked
@@ -124,7 +124,7 @@
   loop: "{{ colod_read | selectattr('nodes', 'contains', colod_node) | map(attribute='nodes') | flatten | unique | sort }}"
   when: colod_known[item] not in ansible_play_hosts_all
 
-- name: Remember which are lost, and which pairs cannot be protected without them
+- name: Remember which are lost, and which VMs cannot be protected without them
   ansible.builtin.set_fact:
     colod_lost: "{{ colod_gone }}"
     colod_alone: >-
@@ -137,12 +137,12 @@
     colod_gone: "{{ colod_asked.results | selectattr('elapsed', 'defined') | selectattr('msg', 'defined') | map(attribute='item') }}"
     colod_spares: "{{ ansible_play_hosts_all | map('extract', hostvars) | selectattr('colod_spare', 'defined') | selectattr('colod_spare') | length > 0 }}"
 
-- name: Check that --limit leaves out no node of a pair
+- name: Check that --limit leaves out no host of a VM
   ansible.builtin.assert:
     that: colod_left_out | length == 0
     fail_msg: >-
-      --limit leaves out {{ colod_left_out | join(', ') }} of pair {{ item }}: the nodes of a pair are configured together, so run the playbook
-      without --limit, or name all of its nodes there that can be reached
+      --limit leaves out {{ colod_left_out | join(', ') }} of pair {{ item }}: the hosts of a VM are configured together, so run the playbook
+      without --limit, or name all of its hosts there that can be reached
     quiet: true
   vars:
     colod_left_out: "{{ colod_read[colod_index].nodes | difference(colod_lost) | reject('in', colod_here) }}"
@@ -153,7 +153,7 @@
     index_var: colod_index
   when: colod_node in colod_read[colod_index].nodes
 
-- name: Check the addresses of lost nodes
+- name: Check the addresses of lost hosts
   ansible.builtin.assert:
     that: hostvars[colod_known[item]].colod_address | default('') is match('^[0-9a-fA-F.:]+$')
     fail_msg: "{{ item }} does not answer, so the inventory must have its address: set colod_address of {{ colod_known[item] }} to an IP address"
@@ -267,7 +267,7 @@
   become: false
   no_log: true # the controller's own log would have the configuration, with its passwords
 
-- name: Check what colod says
+- name: Check the result
   ansible.builtin.assert:
     that: colod_verdict.rc == 0 or 'No such file' in colod_verdict.msg | default('') # without colod on the controller, the host's own check has to do
     fail_msg: >-

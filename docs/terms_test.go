@@ -1,0 +1,135 @@
+package docs
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"io/fs"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+
+	"colod/internal/test/must"
+)
+
+// The code says guest, pair, node, speaker, standby and arbiter. People read VM, host, primary,
+// secondary and witness.
+var (
+	oldTerm = regexp.MustCompile(`(?i)\b(guest|pair|node|speaker|standby|arbiter)s?\b`)
+
+	// notProse matches names that programs read, and terms of other fields.
+	notProse = regexp.MustCompile(strings.Join([]string{
+		`(?i:guest agent)|veth pair|block node|key pair`,
+		`colod (cert node|nodes)|(arbiter|pairs) section|keys? (node|nodes|pairs|arbiter)\b`,
+		"[\"`'][\\w.-]+[\"`']",               // a quoted name
+		`\{\{.*?\}\}|\{\w+\}`,                // a placeholder
+		`--[\w-]+|\b[A-Z]{4,}\b`,             // a flag, or its argument
+		`[\w%\]]*([-_./=\[][\w%{<\[\]]+)+=?`, // a key, a path or a file
+		`\w+=|(?m:^[\s#-]*\w+:( [\[{%]|$))`,  // a field, or a line of YAML
+	}, "|"))
+)
+
+// keptTerms are texts that keep an old term, by file or directory. An empty text stands for all.
+var keptTerms = []struct{ path, text, why string }{
+	{"coordinator/guest/fingerprint.go", "colod guest 1", "it is hashed"},
+	{"coordinator/pair/internal/ownership/reason.go", "the guest is to go on", "the witness stores it"},
+	{"internal/admin/hypervisor/hypervisor.go", "a VM whose guest colod runs", "colod knows its hook by the content"},
+	{"internal/util/wiretext/", "", "earlier releases send these texts"},
+	{"qmp/disk/errors.go", "Failed to find node", "QEMU sends it"},
+	{"internal/fit/qemu.go", "guest memory", "QEMU sends it"},
+	{"coordinator/storage/size.go", "of the running guest was enlarged", "released scripts look for it"},
+	{"internal/admin/doctor/reboot.go", "shuts down guest", "released scripts look for it"},
+	{"internal/lab/own.go", ", guest %s, ", "released scripts look for it"},
+	{"internal/lab/pair.go", "# Node {{.Node}}", "it is a configuration file"},
+	{"internal/lab/schedule.go", "", "only developers run campaigns"},
+	{"internal/lab/torture", "", "only developers run campaigns"},
+}
+
+// notInstalled matches the directories whose texts no administrator reads.
+var notInstalled = regexp.MustCompile(`^(bench|docs|tools|internal/test|internal/workload/guest|\..+)$|test(data)?$`)
+
+// notYet matches the files whose texts are still to be rewritten.
+var notYet = regexp.MustCompile(`^(internal/(cli|guard|workload|util/usertext|lab/(command|demo|keep|own))|compare|proxy|coordinator/(supervise|config|web|history|metrics|node_notify|internal/(alerts|site|roster)))`)
+
+// TestTermsOfProgram: help, output, errors and log say VM, host and witness.
+func TestTermsOfProgram(t *testing.T) {
+	used := make([]bool, len(keptTerms))
+	isKept := func(path, text string) bool {
+		for i, k := range keptTerms {
+			if strings.HasPrefix(path, k.path) && strings.Contains(text, k.text) {
+				used[i] = true
+				return true
+			}
+		}
+		return false
+	}
+	must.OK(t, filepath.WalkDir("..", func(file string, e fs.DirEntry, err error) error {
+		path := strings.TrimPrefix(file, "../")
+		switch {
+		case err != nil || file == "..":
+			return err
+		case e.IsDir() && notInstalled.MatchString(path):
+			return filepath.SkipDir
+		case !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go"):
+			return nil
+		}
+		return visitTexts(file, func(line int, text string) {
+			if term := findOldTerm(text); term != "" && !isKept(path, text) && !notYet.MatchString(path) {
+				t.Errorf("%s:%d: %q: write VM, host, witness, primary or secondary: %.200q", path, line, term, text)
+			}
+		})
+	}))
+	for i, k := range keptTerms {
+		if !used[i] {
+			t.Errorf("%s no longer has %q, which is kept because %s", k.path, k.text, k.why)
+		}
+	}
+}
+
+func TestOldTermsAreFound(t *testing.T) {
+	for text, want := range map[string]string{
+		"node ":                                   "node",
+		"pair %s: %w":                             "pair",
+		"The guest's disk failed.":                "guest",
+		"ask the arbiter.":                        "arbiter",
+		"first line\nGuests keep running":         "Guests",
+		"see colod nodes on the other node":       "node",
+		"speaker":                                 "",
+		"set arbiter.etcd.endpoints, or --node a": "",
+		"GET /v1/pairs/{name}":                    "",
+		"the guest agent does not answer":         "",
+	} {
+		if got := findOldTerm(text); got != want {
+			t.Errorf("%q: found %q, want %q", text, got, want)
+		}
+	}
+}
+
+// findOldTerm returns the first old term in a text, or "". A single word is a name, not a text.
+func findOldTerm(text string) string {
+	if !strings.Contains(text, " ") || !oldTerm.MatchString(text) {
+		return ""
+	}
+	return oldTerm.FindString(notProse.ReplaceAllString(text, " "))
+}
+
+// visitTexts calls visit for each string literal of a Go file, except the tags of fields.
+func visitTexts(file string, visit func(line int, text string)) error {
+	files := token.NewFileSet()
+	f, err := parser.ParseFile(files, file, nil, parser.SkipObjectResolution)
+	if err != nil {
+		return err
+	}
+	ast.Inspect(f, func(n ast.Node) bool {
+		if lit, ok := n.(*ast.BasicLit); ok && lit.Kind == token.STRING {
+			if text, err := strconv.Unquote(lit.Value); err == nil {
+				visit(files.Position(lit.Pos()).Line, text)
+			}
+		}
+		_, isField := n.(*ast.Field)
+		return !isField
+	})
+	return nil
+}
