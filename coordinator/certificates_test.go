@@ -93,11 +93,11 @@ func TestRefusedCertificates(t *testing.T) {
 		{
 			name: "another authority", foreign: true, node: "b", from: now.Add(-time.Hour), to: now.Add(time.Hour),
 			dialed: "unknown authority", dialer: "does not trust the authority of this host's certificate",
-			dials: "of another authority", refusedOne: "refuses this host's certificate",
+			dials: "from another authority", refusedOne: "refuses this host's certificate",
 		},
 		{
 			name: "another node", node: "z", from: now.Add(-time.Hour), to: now.Add(time.Hour),
-			dialed: `is for node \"z\"`, dialer: "refuses this host's certificate",
+			dialed: `is for host \"z\"`, dialer: "refuses this host's certificate",
 			dials: "a different host than the expected one answers", refusedOne: "refuses this host's certificate",
 		},
 	} {

@@ -287,7 +287,7 @@ func TestOperations(t *testing.T) {
 	}
 	must("a", pair.OpStart)
 	p.protected("a", "b")
-	if _, err := p.nodes["a"].client.Ask(ctx, "h", pair.OpStop, 0); err == nil || !strings.Contains(err.Error(), `no pair "h"`) {
+	if _, err := p.nodes["a"].client.Ask(ctx, "h", pair.OpStop, 0); err == nil || !strings.Contains(err.Error(), `no VM "h"`) {
 		t.Errorf("unknown pair: %v", err)
 	}
 

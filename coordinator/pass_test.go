@@ -16,7 +16,7 @@ func TestPassedOn(t *testing.T) {
 	p := newProtectedPair(t)
 	for _, asked := range []string{"a", "b"} {
 		err := p.nodes[asked].client.Backup(t.Context(), "g", api.BackupRequest{}, func(context.Context, *api.BackupSnapshot) error { return errors.New("taken") })
-		if err == nil || !strings.Contains(err.Error(), "the guest has no disks") || api.CodeOf(err) != api.CodeNoDisks {
+		if err == nil || !strings.Contains(err.Error(), "colod manages no disks") || api.CodeOf(err) != api.CodeNoDisks {
 			t.Errorf("asked on node %s: %v", asked, err)
 		}
 	}

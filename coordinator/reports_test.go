@@ -51,7 +51,7 @@ func TestReports(t *testing.T) {
 	}
 	none := func(r *report.Report) error { t.Errorf("report %d", r.Number); return nil }
 	must.OK(t, c.Reports(ctx, "g", report.Filter{Since: time.Now().Add(time.Hour)}, none))
-	if err := c.Reports(ctx, "other", report.Filter{}, none); err == nil || !strings.Contains(err.Error(), "no pair") {
+	if err := c.Reports(ctx, "other", report.Filter{}, none); err == nil || !strings.Contains(err.Error(), "no VM") {
 		t.Error(err)
 	}
 	if _, err := c.Record(ctx, "g", "", time.Second, new(bytes.Buffer)); err == nil || !strings.Contains(err.Error(), "cannot be recorded") {

@@ -23,7 +23,7 @@ func TestScreen(t *testing.T) {
 	p.await("a", "a guest", func(s api.PairStatus) bool { return s.Role == "speaker" && s.VM != nil })
 	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
 	defer cancel()
-	if _, err := p.nodes["a"].client.Screen(ctx, "g"); err == nil || !strings.Contains(err.Error(), "set vm.screen to true on all nodes") {
+	if _, err := p.nodes["a"].client.Screen(ctx, "g"); err == nil || !strings.Contains(err.Error(), "set vm.screen to true on all hosts") {
 		t.Errorf("a guest without a screen: %v", err)
 	}
 	p.crash("a")

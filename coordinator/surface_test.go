@@ -132,7 +132,7 @@ func TestSeriesOverTheAPI(t *testing.T) {
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
-	if _, err := p.nodes["a"].client.Series(ctx, "nobody", 0); err == nil || !strings.Contains(err.Error(), `no pair "nobody"`) {
+	if _, err := p.nodes["a"].client.Series(ctx, "nobody", 0); err == nil || !strings.Contains(err.Error(), `no VM "nobody"`) {
 		t.Errorf("another pair: %v", err)
 	}
 }

@@ -55,7 +55,7 @@ func TestSwap(t *testing.T) {
 		{second, rec(3, "", ""), "names no primary"},
 		{second, rec(3, "a", "a"), "both primary and secondary"},
 		{second, Record{Pair: "../p", Generation: 3, Speaker: "a"}, "two VMs"},
-		{Record{}, Record{Pair: "../p", Generation: 1, Speaker: "a"}, "not a pair name"},
+		{Record{}, Record{Pair: "../p", Generation: 1, Speaker: "a"}, "not a valid name for a VM"},
 	} {
 		if _, err := f.Swap(ctx, bad.prev, bad.next); err == nil || !strings.Contains(err.Error(), bad.want) {
 			t.Errorf("%v -> %v: %v, want %q", bad.prev, bad.next, err, bad.want)

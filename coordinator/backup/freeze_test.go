@@ -27,7 +27,7 @@ func withAgent(t *testing.T, a *agent.Client) (k *Backups, wait func()) {
 // TestFreeze: the guest's file systems are frozen for the snapshot and released after it, and what keeps the agent from that is said.
 func TestFreeze(t *testing.T) {
 	k, _ := withAgent(t, nil)
-	if _, why := k.freeze(t.Context()); !strings.Contains(why, "no agent") {
+	if _, why := k.freeze(t.Context()); !strings.Contains(why, "no guest agent") {
 		t.Errorf("a guest without an agent: %q", why)
 	}
 	frozen, refuse := 0, false

@@ -28,7 +28,7 @@ func TestOtherCDROM(t *testing.T) {
 		{[]string{seed}, []int64{1000}, ""},
 		{[]string{seed}, []int64{0}, ""}, // the primary's VM has it open, and its name is gone
 		{[]string{seed}, []int64{2048}, seed + " has 1000 bytes on host b, and 2048 on host a: copy it from host a"},
-		{[]string{seed, gone}, []int64{1000, 7}, "node b: the CD image " + gone + " does not exist on this host: copy it"},
+		{[]string{seed, gone}, []int64{1000, 7}, "host b: the CD image " + gone + " does not exist on this host: copy it"},
 		{nil, nil, ""},
 	} {
 		got := OtherCDROM(&config.Pair{CDROMs: c.cdroms}, c.primary, "b", "a")

@@ -3,6 +3,8 @@ package pair
 import (
 	"slices"
 	"time"
+
+	"colod/internal/util/wiretext"
 )
 
 // chosen begins the synchronisation with the node that was chosen.
@@ -38,7 +40,7 @@ func (m *Machine) chosen(ev Chosen) {
 func (m *Machine) notChosen(why string) {
 	m.choice.failures++
 	m.choice.none = true
-	m.reason = notProtected + why
+	m.reason = wiretext.NotProtected + why
 	m.requests.answer(OpProtect, m.reason)
 	m.sendStatus()
 	m.clock.set(timerRetry, m.choice.backoff(m.promoting.how))

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"colod/coordinator/arbiter"
+	"colod/internal/util/wiretext"
 )
 
 // syncStep is how far a synchronisation is.
@@ -281,7 +282,7 @@ func (st *syncingState) giveUp(reason string) {
 		m.toClaiming(claim{how: Released}, reason)
 	case step == syncPreparing:
 		m.cut()
-		m.toSolo(notProtected + reason)
+		m.toSolo(wiretext.NotProtected + reason)
 	default:
 		m.cut()
 		m.toPromoting(promoteFree, Released, notProtected+reason)

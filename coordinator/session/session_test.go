@@ -134,8 +134,8 @@ func TestStateGreeting(t *testing.T) {
 	check := func(g *Greeting) error { return o.check(s, peer.ClassState, &Stream{Plain: true, Greeting: g}) }
 	must.OK(t, check(got))
 	for want, g := range map[string]Greeting{
-		`session "s-2" of pair "g"`: {Pair: "g", session: "s-2", token: s.token(peer.ClassState)},
-		`session "s-1" of pair "h"`: {Pair: "h", session: "s-1", token: s.token(peer.ClassState)},
+		`session "s-2" of VM "g"`: {Pair: "g", session: "s-2", token: s.token(peer.ClassState)},
+		`session "s-1" of VM "h"`: {Pair: "h", session: "s-1", token: s.token(peer.ClassState)},
 		"the token is wrong":        {Pair: "g", session: "s-1"},
 	} {
 		if err := check(&g); err == nil || !strings.Contains(err.Error(), want) {

@@ -142,7 +142,7 @@ func TestDamageAfterAMove(t *testing.T) {
 		t.Error("no comparison follows")
 	}
 	n.verified(differ)
-	if keeps, _ := n.Keeps("b"); !keeps || n.known().Owed || !strings.Contains(n.Status().Damaged, "node a may be the damaged ones") {
+	if keeps, _ := n.Keeps("b"); !keeps || n.known().Owed || !strings.Contains(n.Status().Damaged, "host a may be the damaged ones") {
 		t.Errorf("keeps %v, %+v", keeps, n.known())
 	}
 	n.verified(&api.DisksVerified{Primary: "a", Secondary: "b", Equal: true})

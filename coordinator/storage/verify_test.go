@@ -76,7 +76,7 @@ func TestVerifyRefuses(t *testing.T) {
 		role  pair.Role
 		want  string
 	}{
-		{pair.Standby, pair.NoRole, "does not run on node"}, {pair.Protected, pair.Secondary, "does not run on node"},
+		{pair.Standby, pair.NoRole, "does not run on host"}, {pair.Protected, pair.Secondary, "does not run on host"},
 		{pair.Solo, pair.Speaker, "while the VM is protected"}, {pair.Syncing, pair.Speaker, "while the VM is protected"},
 	} {
 		p := newTestPair()

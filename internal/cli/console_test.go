@@ -160,7 +160,7 @@ func TestConsoleInAScript(t *testing.T) {
 func TestConsoleErrors(t *testing.T) {
 	s := newConsoleSite(t)
 	for args, want := range map[string]string{
-		"console nosuch": `has no pair "nosuch"`,
+		"console nosuch": `has no VM "nosuch"`,
 		"console --json": "a console is text",
 	} {
 		var out bytes.Buffer

@@ -22,7 +22,7 @@ func TestProtectProvesCOLO(t *testing.T) {
 	}{
 		"this host": {here: standin.SecondaryDies, want: "cannot protect a VM", vmStays: true, unprovenToo: true},
 		"the other host": {files: map[string]string{"findings": `{"check": "colo", "level": "bad", "what": "it cannot"}`},
-			want: "node b: it cannot", vmStays: true},
+			want: "host b: it cannot", vmStays: true},
 		"a faulty version in an older colod": {files: map[string]string{"qemu-b": "10.1.2"},
 			want: "node b: QEMU 10.1.2 is known to end", vmStays: true},
 		"a faulty version without ssh": {files: map[string]string{"qemu-b": "8.2.2", "fail-ssh--o": ""},

@@ -153,7 +153,7 @@ func (m *vm) judgeNotServing(state, reason string) (verdict.Issue, bool) {
 		return m.newState(verdict.Unknown, verdict.Critical, "Host {primary}, which ran it last, does not answer, and takeovers are off", "", "Run colod maintenance off {vm} to let host "+st.Node+" take over."), true
 	case isLost:
 		return m.newState(verdict.Unknown, verdict.Critical, "Host {primary}, which ran it last, does not answer. Host "+st.Node+" reports", reason, "Check host {primary}, and the network to it. Do not use --force before you know that the VM runs nowhere."), true
-	case state == pair.Promoting.String() && !strings.Contains(reason, wiretext.CannotStart), state == pair.Fenced.String():
+	case state == pair.Promoting.String() && !wiretext.IsStartFailure(reason), state == pair.Fenced.String():
 		return m.newState(verdict.Starting, verdict.Warning, "Host {primary} is making the VM ready for clients", reason, "If this lasts, see colod events {vm}."), true
 	case !isServing(state):
 		return m.newState(verdict.Down, verdict.Critical, "No host runs it. Host "+st.Node+" reports", reason, adviceDown), true

@@ -94,7 +94,7 @@ func TestFirewall(t *testing.T) {
 		{"Docker's rules", nftables.ChainPolicyDrop, [][]expr.Any{jump("USER"), join(ifname(expr.MetaKeyOIFNAME, "docker0"), does(expr.VerdictAccept))}, nil, "the policy drop", false},
 		{"the cure", nftables.ChainPolicyDrop, [][]expr.Any{join(bridged, does(expr.VerdictAccept))}, nil, "", true},
 		{"the cure in a chain of the user's", nftables.ChainPolicyDrop, [][]expr.Any{jump("USER")}, [][]expr.Any{join(bridged, does(expr.VerdictAccept))}, "", true},
-		{"known connections only", nftables.ChainPolicyDrop, [][]expr.Any{join(states(2|4), does(expr.VerdictAccept))}, nil, "drops the guest's packets", false},
+		{"known connections only", nftables.ChainPolicyDrop, [][]expr.Any{join(states(2|4), does(expr.VerdictAccept))}, nil, "drops the VM's packets", false},
 		{"another bridge's", nftables.ChainPolicyAccept, [][]expr.Any{join(ifname(expr.MetaKeyIIFNAME, "br1"), does(expr.VerdictDrop))}, nil, "", true},
 		{"a drop", nftables.ChainPolicyAccept, [][]expr.Any{join(bridged, does(expr.VerdictDrop))}, nil, "rule 1, which drops packets", false},
 		{"a drop in a chain of the user's", nftables.ChainPolicyAccept, [][]expr.Any{jump("USER")}, [][]expr.Any{does(expr.VerdictDrop)}, "rule 1, which drops packets (in chain USER)", false},

@@ -136,7 +136,7 @@ func TestBridge(t *testing.T) {
 		t.Fatal(err)
 	}
 	fs := look("1")
-	if len(fs) != 2 || fs[0].Level != Bad || !strings.Contains(fs[0].What, "drops the guest's packets") || !strings.Contains(fs[0].Cure, "iptables -I FORWARD -i br0 -o br0 -j ACCEPT") {
+	if len(fs) != 2 || fs[0].Level != Bad || !strings.Contains(fs[0].What, "drops the VM's packets") || !strings.Contains(fs[0].Cure, "iptables -I FORWARD -i br0 -o br0 -j ACCEPT") {
 		t.Errorf("with Docker's policy: %+v", fs)
 	}
 	if last := fs[len(fs)-1]; last.Level != Note || !strings.Contains(last.What, "br0 runs STP") || !strings.Contains(last.What, "30s") || !strings.Contains(last.Cure, "stp: false") {

@@ -306,7 +306,7 @@ func (f *from) Close() error         { f.closed = true; return nil }
 func TestNames(t *testing.T) {
 	f := newFirst(t, true)
 	f.cluster.Connected = func() []string { return []string{"twin"} }
-	for name, want := range map[string]string{"a": "another host", "twin": "another host", "192.0.2.1": "not a node name", "x y": "not a node name"} {
+	for name, want := range map[string]string{"a": "another host", "twin": "another host", "192.0.2.1": "not a valid host name", "x y": "not a valid host name"} {
 		if _, err := f.join(t, f.code(t, Host, time.Hour), name, nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", name, err)
 		}

@@ -12,12 +12,18 @@ import (
 const (
 	// NoKVM is in the reason of a guest that will not be protected, however long one waits.
 	NoKVM = "without KVM"
-	// CannotStart begins the reason of a VM whose QEMU did not start. Only the same program on the
-	// same host decides by it.
+	// CannotStart begins the reason of a VM whose QEMU did not start. For the reason of another
+	// host, use IsStartFailure.
 	CannotStart = "the VM cannot be started"
 	// NotProtected begins most reasons of a VM that has no secondary.
 	NotProtected = "not protected: "
 )
+
+// IsStartFailure reports whether a reason, which an earlier release may have written, says that the
+// VM's QEMU did not start.
+func IsStartFailure(reason string) bool {
+	return strings.Contains(reason, CannotStart) || strings.Contains(reason, "the guest cannot be started")
+}
 
 // Parts of the reason of a stopped VM that colod had to kill. The ownership record stores them.
 const (
