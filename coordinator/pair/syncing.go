@@ -285,7 +285,7 @@ func (st *syncingState) giveUp(reason string) {
 		m.toSolo(wiretext.NotProtected + reason)
 	default:
 		m.cut()
-		m.toPromoting(promoteFree, Released, notProtected+reason)
+		m.toPromoting(promoteFree, Released, wiretext.NotProtected+reason)
 	}
 }
 
