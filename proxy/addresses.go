@@ -206,7 +206,7 @@ func (p *Proxy) readBridge() []BridgeEntry {
 	}
 	entries, err := p.opt.Bridge()
 	if err != nil {
-		p.log.Warn().Err(err).Msg("cannot read the guest's MAC addresses from the bridge; they are learned from its next frames")
+		p.log.Warn().Err(err).Msg("cannot read the VM's MAC addresses from the bridge; they are learned from its next frames")
 	}
 	return entries
 }

@@ -95,7 +95,7 @@ func (p *Proxy) announceMACs() {
 func (p *Proxy) sendAnnouncements(q **outq, open func() error, frames [][]byte) {
 	had := *q != nil
 	if err := open(); err != nil {
-		p.few.Warn().Err(err).Msg("announce the guest's address")
+		p.few.Warn().Err(err).Msg("cannot announce the VM's address")
 		return
 	}
 	for _, f := range frames {

@@ -71,7 +71,7 @@ func (l *lateInput) replayMissed(p *Proxy) {
 		return
 	}
 	if err := p.openTapTX(); err != nil {
-		p.few.Warn().Err(err).Msg("give the guest input again")
+		p.few.Warn().Err(err).Msg("cannot replay the input that the VM may have missed during a checkpoint")
 		return
 	}
 	for _, f := range l.frames {

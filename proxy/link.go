@@ -282,7 +282,7 @@ func runHandshake(ctx context.Context, raw net.Conn, conf *tls.Config, server bo
 
 func writeHello(w io.Writer, h Hello) error {
 	if len(h.Pair) == 0 || len(h.Pair) > 255 {
-		return fmt.Errorf("pair name of %d bytes: 1 to 255 are allowed", len(h.Pair))
+		return fmt.Errorf("VM name of %d bytes: 1 to 255 are allowed", len(h.Pair))
 	}
 	b := append([]byte(helloMagic), wireVersion)
 	b = binary.BigEndian.AppendUint64(b, h.Session)
@@ -301,7 +301,7 @@ func readHello(r io.Reader) (Hello, error) {
 		return Hello{}, fmt.Errorf("the other side does not use colod's protocol: it sent %q", b[:len(helloMagic)])
 	}
 	if v := b[len(helloMagic)]; v != wireVersion {
-		return Hello{}, fmt.Errorf("the other node uses version %d of the protocol, and this node version %d: run the same colod on both", v, wireVersion)
+		return Hello{}, fmt.Errorf("the other host uses version %d of the protocol, and this host version %d: run the same colod on both", v, wireVersion)
 	}
 	h := Hello{Session: binary.BigEndian.Uint64(b[len(helloMagic)+1:])}
 	name := make([]byte, b[len(b)-1])

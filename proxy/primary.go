@@ -248,7 +248,7 @@ func (r *primary) applyDecisions(p *Proxy) {
 			// Never log the bytes: they may be the guest's secrets.
 			ev.Uint64("position", d.Position).Int("frame_offset", d.FrameOffset)
 		}
-		ev.Str("detail", d.Detail).Msg("the guests differ")
+		ev.Str("detail", d.Detail).Msg("the output of the primary and the secondary differs")
 		p.opt.Events(Diverged{*d, again})
 	}
 	for i := range out.Tolerated {

@@ -34,7 +34,7 @@ func (t *toLog) noteSent(p *frame.Parsed) {
 // not answered before, and merges adjacent ranges.
 func (t *toLog) confirmUpTo(n uint64, give func(*toldInput)) error {
 	if n < t.done || n-t.done > uint64(len(t.q)-t.head) {
-		return fmt.Errorf("%d inputs are said to be logged, of %d sent", n, t.done+uint64(len(t.q)-t.head))
+		return fmt.Errorf("the secondary confirms %d frames as logged, of %d sent", n, t.done+uint64(len(t.q)-t.head))
 	}
 	var in *toldInput
 	for ; t.done < n; t.done++ {
@@ -99,7 +99,7 @@ func (p *Proxy) retransmitInput() {
 	n := p.owed.log.Owed()
 	late := p.pri != nil && p.pri.arm != nil && p.nowMono-p.owed.since > owedLongest
 	if late {
-		p.log.Warn().Int("frames", n).Msg("the guest does not accept input that was acknowledged to clients; it is given up")
+		p.log.Warn().Int("frames", n).Msg("the VM does not accept input that was acknowledged to clients, so that input is dropped")
 	}
 	if n == 0 || late || p.tapTX == nil {
 		p.owed = nil

@@ -51,7 +51,7 @@ func (w *GuestWatch) Look() error {
 	if w.bitten.IsZero() || time.Since(w.bitten) > guestBite {
 		return nil
 	}
-	return fmt.Errorf("the guest's watchdog device has bitten %s ago; QEMU's action is %q", time.Since(w.bitten).Round(time.Second), w.action)
+	return fmt.Errorf("the VM's watchdog device expired %s ago; QEMU's action is %q", time.Since(w.bitten).Round(time.Second), w.action)
 }
 
 // AskAgent checks that the QEMU guest agent on a unix socket responds. It sends guest-sync

@@ -65,7 +65,7 @@ func TestGuestWatchdog(t *testing.T) {
 	if a := w.Bite(qmp.Event{Name: qmp.EventWatchdog, Data: json.RawMessage(`{"action":"none"}`)}); a != "none" {
 		t.Errorf("action %q", a)
 	}
-	if err := w.Look(); err == nil || !strings.Contains(err.Error(), "has bitten") {
+	if err := w.Look(); err == nil || !strings.Contains(err.Error(), "watchdog device expired") {
 		t.Error(err)
 	}
 	w.bitten = time.Now().Add(-2 * guestBite)

@@ -123,7 +123,7 @@ func (j *HangJudge) Look(now time.Duration, v vitals) (reason string, by Blame) 
 	case j.still >= hangAfter && j.request == 0:
 		return fmt.Sprintf("its monitor is silent and its process has used no processor for %s", roundDuration(j.still)), ThisVM
 	case j.silent >= time.Second && (v.Waits || j.request != 0):
-		return fmt.Sprintf("its monitor is silent for %s; it waits for the other node", roundDuration(j.silent)), Nothing
+		return fmt.Sprintf("its monitor is silent for %s; it waits for the other host", roundDuration(j.silent)), Nothing
 	case j.silent >= time.Second:
 		return fmt.Sprintf("its monitor is silent for %s", roundDuration(j.silent)), Nothing
 	}

@@ -40,7 +40,7 @@ func TestHangJudge(t *testing.T) {
 		"busy":              {func(i int) vitals { return vitals{CPU: uint64(i)} }, 0, "its monitor is silent for 1m59.8s"},
 		"now and then busy": {func(i int) vitals { return vitals{CPU: uint64(i / 19)} }, 0, "silent"},
 		"starved":           {func(i int) vitals { return vitals{Runnable: true} }, 0, "silent"},
-		"waits":             {func(i int) vitals { return vitals{Waits: true} }, 0, "it waits for the other node"},
+		"waits":             {func(i int) vitals { return vitals{Waits: true} }, 0, "it waits for the other host"},
 		"waits and stalls":  {func(i int) vitals { return vitals{Waits: i < 100} }, 100*HangLook + hangAfter - HangLook, "no processor"},
 		"one answer": {func(i int) vitals { return vitals{Answered: i == 15, CPU: 99} },
 			15*HangLook + hangAfter, "no processor"},

@@ -83,7 +83,7 @@ func (p *Pair) Close() {
 
 func (p *Pair) checkLoop(ctx context.Context) error {
 	if !p.loop.awaitReturn(ctx, p.Loop) {
-		return errors.New("the pair's loop does not answer")
+		return errors.New("colod's event loop for this VM does not answer")
 	}
 	return nil
 }
@@ -131,7 +131,7 @@ func (q *question) awaitReturn(ctx context.Context, fn func()) bool {
 // state machine gets only the reason, because it names the secondary itself.
 type silenceError struct{ reason string }
 
-func (e *silenceError) Error() string { return "the secondary's guest: " + e.reason }
+func (e *silenceError) Error() string { return "the secondary: " + e.reason }
 
 // checkOutputs checks on each network card that the secondary still sends.
 func (p *Pair) checkOutputs(context.Context) error {

@@ -44,7 +44,7 @@ func (p *Pair) WatchVM(vm platform.Monitored, waits func() (state bool, disk Awa
 // text. The VM's state machine gets only the reason, because it names that host itself.
 type peerDiskError struct{ reason string }
 
-func (e *peerDiskError) Error() string { return "the other node's disk: " + e.reason }
+func (e *peerDiskError) Error() string { return "the other host's disk: " + e.reason }
 
 // checkVM checks the VM once. It reads the threads' state only if the monitor does not respond,
 // because that is the most expensive part.

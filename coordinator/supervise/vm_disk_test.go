@@ -35,7 +35,7 @@ func TestPeerDiskHangs(t *testing.T) {
 		})()
 		select {
 		case reason := <-got:
-			if shown := s.Status()[0].Reason; shown != "the other node's disk: "+reason {
+			if shown := s.Status()[0].Reason; shown != "the other host's disk: "+reason {
 				t.Errorf("the pair gets %q, and the status shows %q", reason, shown)
 			}
 		case <-time.After(time.Hour):
