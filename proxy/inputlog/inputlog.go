@@ -115,7 +115,7 @@ type flow struct {
 	resets frame.Resets
 	// tries counts the repetitions since the guest's last progress, up to maxTries.
 	tries uint8
-	// again counts the frames repeated in the running call of Again.
+	// again counts the frames repeated in the running call of Again. It is 0 between calls.
 	again int
 	// last is the newest SYN or frame without payload since the last Replay. It may be empty.
 	last []byte
@@ -469,7 +469,7 @@ func (l *Log) Promoted() { l.promoted = true }
 // Again calls give for the frames that were acknowledged to the client, but that the guest has not
 // acknowledged in time. The client will never retransmit them. Call it from a slow, regular timer.
 func (l *Log) Again(now int64, give func(buf []byte)) {
-	var first, last *flow
+	flows := 0 // those with again > 0
 	for i := l.head; i < len(l.entries); i++ {
 		e := &l.entries[i]
 		f := e.flow
@@ -477,25 +477,17 @@ func (l *Log) Again(now int64, give func(buf []byte)) {
 			continue
 		}
 		if f.again == 0 {
-			if first == nil {
-				first = f
-			}
-			last = f
+			flows++
 		}
 		f.again++
 		e.given = now
 		give(e.buf)
 	}
-	if first == nil {
-		return
-	}
-	for i := l.head; i < len(l.entries); i++ {
+	for i := l.head; flows > 0 && i < len(l.entries); i++ {
 		if f := l.entries[i].flow; f.again > 0 {
 			f.again = 0
 			f.tries = min(f.tries+1, maxTries)
-			if f == last {
-				break
-			}
+			flows--
 		}
 	}
 }
