@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"colod/coordinator/driver"
+	"colod/coordinator/internal/live"
 	"colod/coordinator/internal/logbook"
 	"colod/coordinator/internal/notice"
 	"colod/coordinator/internal/site"
@@ -39,7 +40,7 @@ func (n *Node) entry() registry.Node {
 		QEMU: f.QEMU, Accel: f.Accel, CPU: f.CPU, CPUs: runtime.NumCPU(), CPUFlags: f.Flags, Machines: f.Machines, Models: f.Models, Guests: f.Guests,
 		Spare: n.cfg.Spare.Bridge != "", Answers: append(slices.Clone(server.PassedOn), session.OffersDifferences, session.OffersAhead, session.OffersEqualPages, session.OffersEarly, notice.Offer),
 	}
-	e.Answers = append(e.Answers, site.OfferDiskRemoval, logbook.Offer)
+	e.Answers = append(e.Answers, site.OfferDiskRemoval, logbook.Offer, live.Offer)
 	if e.Spare {
 		e.Env = slices.Sorted(maps.Keys(n.roster.Applied().OwnEnv()))
 	}

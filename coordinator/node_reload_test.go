@@ -94,15 +94,16 @@ func TestReloadTouchesOnlyWhatItNames(t *testing.T) {
 
 			h = p.describeSecondPair("br0", "    mode: epoch\n")
 			p.expectReload(order[0], h, api.ConfigChange{Pair: "h", Kind: api.ConfigChanged, Keys: []string{"mode"}, Applied: true})
-			st = p.awaitProtection("h", st.Generation)
+			generation := st.Generation
+			st = p.awaitProtection("h", 0)
 			if changes := p.reload(order[1], h); len(changes) > 0 || p.nodes[order[1]].node.Driver("h").Config().Mode != "epoch" {
 				t.Errorf("the same edit on the other node: %+v", changes)
 			}
-			if st.Mode != "epoch" || st.Speaker != "a" {
+			if st.Mode != "epoch" || st.Speaker != "a" || st.Generation != generation {
 				t.Errorf("after the change: %+v", st)
 			}
 
-			p.expectReload("a", "", api.ConfigChange{Pair: "h", Kind: api.ConfigRemoved, Reason: "colod vm delete h"})
+			p.expectReload("a", "", api.ConfigChange{Pair: "h", Kind: api.ConfigRemoved, Reason: "colod delete h"})
 			_, err := p.nodes["a"].client.Do(t.Context(), "h", pair.OpDelete, api.OpRequest{})
 			must.OK(t, err)
 			for _, node := range order {
@@ -118,13 +119,13 @@ func TestReloadTouchesOnlyWhatItNames(t *testing.T) {
 	}
 }
 
-// TestReloadKeepsTheGuest: a changed entry costs the guest neither its VM nor a later takeover, also if
+// TestReloadKeepsTheGuest: an entry that needs a new secondary costs the guest neither its VM nor a later takeover, also if
 // both nodes reload at once.
 func TestReloadKeepsTheGuest(t *testing.T) {
 	p := newProtectedPair(t)
 	st, guest := p.awaitProtection("g", 0), p.VM("a")
 	for i := range 5 {
-		p.PairYAML = fmt.Sprintf("    hold: {min: %dms}\n", 10+i)
+		p.PairYAML = fmt.Sprintf("    state: {encryption: %s}\n", []string{"plain", "tls"}[i%2])
 		done := make(chan error, len(p.nodes))
 		for name, n := range p.nodes {
 			p.Config(name)
@@ -156,7 +157,7 @@ func TestReloadRefuses(t *testing.T) {
 	p.expectReload("a", "log: {level: debug}\n", api.ConfigChange{Kind: api.ConfigChanged, Keys: []string{"log"}, Reason: "systemctl restart colod"})
 	p.expectReload("a", "fencing: {command: [/bin/true]}\n", api.ConfigChange{Kind: api.ConfigChanged, Keys: []string{"fencing"}, Reason: "systemctl restart colod"})
 	p.expectReload("a", "    disks: [{path: \"{dir}/new.qcow2\", size: 1M}]\n",
-		api.ConfigChange{Pair: "g", Kind: api.ConfigChanged, Keys: []string{"disks"}, Reason: "colod stop g"})
+		api.ConfigChange{Pair: "g", Kind: api.ConfigChanged, Keys: []string{"disks"}, Reason: "colod shutdown g"})
 	a.plat.FailPaths("br1", syscall.ENODEV)
 	p.expectReload("a", p.describeSecondPair("br1", ""), api.ConfigChange{Pair: "h", Kind: api.ConfigAdded, Reason: syscall.ENODEV.Error()})
 
@@ -267,7 +268,7 @@ func TestReloadKeepsTheLastCopy(t *testing.T) {
 	last := p.VM("b")
 	p.crash("a")
 	p.await("b", "the loss of a", func(s api.PairStatus) bool { return !s.Peer.Up })
-	p.expectReload("b", "    mode: epoch\n", api.ConfigChange{Pair: "g", Kind: api.ConfigChanged, Keys: []string{"mode"}, Reason: "last copy"})
+	p.expectReload("b", "    state: {encryption: plain}\n", api.ConfigChange{Pair: "g", Kind: api.ConfigChanged, Keys: []string{"state"}, Reason: "last copy"})
 	_, err = b.client.Maintenance(t.Context(), false, "")
 	must.OK(t, err)
 	if p.awaitState("b", "solo", "speaker"); p.VM("b") != last || !last.Lives() {
@@ -285,7 +286,7 @@ func TestReloadNeedsTheArbiter(t *testing.T) {
 	p.start("a")
 	p.awaitState("a", "solo", "speaker")
 	away.away.Store(true)
-	p.expectReload("a", "    mode: epoch\n", api.ConfigChange{Pair: "g", Kind: api.ConfigChanged, Keys: []string{"mode"}, Reason: "while the witness answers"})
+	p.expectReload("a", "    state: {encryption: plain}\n", api.ConfigChange{Pair: "g", Kind: api.ConfigChanged, Keys: []string{"state"}, Reason: "while the witness answers"})
 	away.away.Store(false)
 }
 

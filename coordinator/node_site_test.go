@@ -56,8 +56,8 @@ func TestSetTouchesOnlyWhatItNames(t *testing.T) {
 	g, h := p.awaitProtection("g", 0), p.awaitProtection("h", 0)
 
 	p.mustSet("b", "h", "mode", "epoch")
-	live := p.awaitProtection("h", h.Generation)
-	if live.Mode != "epoch" || live.VM.PID != h.VM.PID {
+	live := p.awaitProtection("h", 0)
+	if live.Mode != "epoch" || live.Generation != h.Generation || live.VM.PID != h.VM.PID {
 		t.Errorf("after a change of the mode: %+v", live)
 	}
 	p.mustSet("a", "h", "memory", "128M")
@@ -111,8 +111,8 @@ func TestChangesAtOnce(t *testing.T) {
 			return d != nil && len(d.Config().Tolerances) == 2
 		})
 	}
-	if p.awaitProtection("g", before.Generation); p.VM("a") != guest {
-		t.Error("the guest was started anew")
+	if st := p.awaitProtection("g", 0); st.Generation != before.Generation || p.VM("a") != guest {
+		t.Error("the guest was copied or started anew")
 	}
 }
 
@@ -153,7 +153,7 @@ func TestSlipIsRefusedByEitherHost(t *testing.T) {
 	p := newProtectedPair(t)
 	for want, words := range map[string][]string{
 		"does not exist on this host": {"cdroms", filepath.Join(p.Dir, "iso", "none.iso")},
-		"not for guests":              {"cdroms", filepath.Join(p.nodes["a"].cfg.StateDir, "site")},
+		"not for VMs":                 {"cdroms", filepath.Join(p.nodes["a"].cfg.StateDir, "site")},
 		"more than the host has":      {"memory", "60T"},
 		"there is no bridge":          {"bridge", "none0"},
 	} {
@@ -189,10 +189,9 @@ func TestConflictIsNamed(t *testing.T) {
 // TestSavedSettingsAreTheFiles: with the saved files, the site needs no settings, and no guest notices.
 func TestSavedSettingsAreTheFiles(t *testing.T) {
 	p := newProtectedPair(t)
-	before := p.awaitProtection("g", 0)
+	st := p.awaitProtection("g", 0)
 	p.mustSet("a", "g", "mode", "epoch", "tolerances", `{name: id, port: 80, pattern: "id=([0-9]{8})"}`)
 	p.mustSet("b", "", "webhook.url", "http://127.0.0.1:1/token", "header_file", "Authorization: sesame", "ignore", "ColodPeerLost")
-	st := p.awaitProtection("g", before.Generation)
 	for name, n := range p.nodes {
 		text, saved, err := siteconfig.FormatFile(n.cfg.File)
 		if must.OK(t, err); !slices.Equal(saved, []string{"g", "notify"}) {

@@ -57,6 +57,8 @@ type primary struct {
 	// lostBefore is set once InputLost was reported for these frames: one event per epoch is
 	// enough.
 	lostBefore bool
+	// outdated is set if the options have changed since the engine got them.
+	outdated bool
 	// buffered is set if the current epoch is buffered. It takes the value of next when a
 	// checkpoint ends.
 	buffered bool
@@ -486,6 +488,7 @@ func (p *Proxy) endCheckpoint(n uint64, resume time.Time) error {
 	// checkpoint. If the clock was set before RESUME, too little counts as covered, which only
 	// costs another checkpoint.
 	line := resume.UnixNano() + min(p.readWallOffset()-r.clock, 0)
+	r.applyOptions(p)
 	r.covered = Covered{N: n}
 	r.engine.EndCheckpoint(p.nowMono, line)
 	compared := !r.buffered

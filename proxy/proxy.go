@@ -284,10 +284,10 @@ func Open(opt Options) (*Proxy, error) {
 		return nil, errors.New("open proxy: tap, uplink and path are needed")
 	}
 	if opt.HoldMin <= 0 {
-		opt.HoldMin = 5 * time.Millisecond
+		opt.HoldMin = defaultHoldMin
 	}
 	if opt.HoldMax <= 0 {
-		opt.HoldMax = 200 * time.Millisecond
+		opt.HoldMax = defaultHoldMax
 	}
 	if opt.HoldMax < opt.HoldMin {
 		return nil, fmt.Errorf("open proxy: comparison timeout from %v to %v: the first must not be above the second", opt.HoldMin, opt.HoldMax)

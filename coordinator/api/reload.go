@@ -20,6 +20,8 @@ type ConfigChange struct {
 	Keys    []string `json:"keys,omitempty"` // that have changed
 	Applied bool     `json:"applied"`
 	Reason  string   `json:"reason,omitempty"` // why it is not applied, and what to do
+	// NewSecondary says why the VM is unprotected until it has been copied again; absent if it keeps its protection.
+	NewSecondary string `json:"new_secondary,omitempty"`
 }
 
 // Kinds of a ConfigChange.

@@ -32,6 +32,8 @@ type Setting struct {
 	Time    time.Time `json:"time,omitzero"`     // of the change
 	Node    string    `json:"node,omitempty"`    // on which it was made
 	By      string    `json:"by,omitempty"`
+	// Effect is in the answer to a change: at-once, next-copy, next-start or new-secondary.
+	Effect string `json:"effect,omitempty"`
 }
 
 // Difference is a key in which the files of hosts differ.
@@ -83,6 +85,8 @@ type SiteAnswer struct {
 	Revision uint64     `json:"revision"`
 	Changed  []Setting  `json:"changed"` // the keys of the request, with their values now
 	Hosts    []SiteHost `json:"hosts"`
+	// NewSecondary says why the VM is unprotected until it has been copied again; absent if it keeps its protection.
+	NewSecondary string `json:"new_secondary,omitempty"`
 }
 
 // Site returns the description of the site.

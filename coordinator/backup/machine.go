@@ -8,11 +8,12 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
+	"colod/coordinator/internal/live"
 )
 
 // Describe is the guest's description, without its UEFI variables.
 func (k *Backups) Describe() (*api.BackupMachine, error) {
-	text, err := config.EncodePair(k.Config)
+	text, err := config.EncodePair(live.Read(k.Ctx, k.Config))
 	return &api.BackupMachine{Config: string(text)}, err
 }
 

@@ -26,7 +26,7 @@ type Cadence struct {
 	// asks for. Any goroutine may read it.
 	Relaxed atomic.Bool
 
-	pair   *config.Pair
+	pair   atomic.Pointer[config.Pair]
 	data   platform.GuestPath
 	log    zerolog.Logger
 	mode   *mode.Controller
@@ -38,6 +38,7 @@ type Cadence struct {
 	decision mode.Decision // for the present epoch
 	talked   [2]bool       // in it, and in the one before: what is sent during a checkpoint belongs to either
 	last     time.Duration // when it began
+	leaving  bool          // a setting has ended the epochs, and no checkpoint has ended since
 
 	epochs atomic.Bool  // the same or a trial of lock-step, for other goroutines
 	slowed atomic.Int32 // percent
@@ -46,15 +47,37 @@ type Cadence struct {
 
 // New begins with the mode that the configuration says.
 func New(p *config.Pair, data platform.GuestPath, log zerolog.Logger) *Cadence {
+	c := &Cadence{data: data, log: log, mode: mode.New(describeMode(p), 0), pace: pace.New(describePace(p))}
+	c.pair.Store(p)
+	return c
+}
+
+func describeMode(p *config.Pair) mode.Config {
 	kinds := map[string]mode.Kind{"epoch": mode.Epoch, "adaptive": mode.Adaptive}
-	return &Cadence{
-		pair: p, data: data, log: log,
-		mode: mode.New(mode.Config{Kind: kinds[p.Mode], Interval: p.Epoch.Interval.D(), LatencyBound: p.Epoch.LatencyBound.D()}, 0),
-		pace: pace.New(pace.Config{
-			Idle: p.Checkpoint.IdleInterval.D(), Limit: p.Checkpoint.DirtyLimit.Bytes(),
-			MaxPause: p.Checkpoint.MaxPause.D(), MaxSlowdown: float64(p.Checkpoint.MaxSlowdownPercent) / 100,
-		}),
+	return mode.Config{Kind: kinds[p.Mode], Interval: p.Epoch.Interval.D(), LatencyBound: p.Epoch.LatencyBound.D()}
+}
+
+func describePace(p *config.Pair) pace.Config {
+	return pace.Config{
+		Idle: p.Checkpoint.IdleInterval.D(), Limit: p.Checkpoint.DirtyLimit.Bytes(),
+		MaxPause: p.Checkpoint.MaxPause.D(), MaxSlowdown: float64(p.Checkpoint.MaxSlowdownPercent) / 100,
 	}
+}
+
+// Reconfigure takes changed settings; see Checkpoint for what it returns. A controller whose
+// settings have changed measures from the start again.
+func (c *Cadence) Reconfigure(p *config.Pair, now time.Duration) (interval, talking time.Duration) {
+	old := c.pair.Swap(p)
+	if describeMode(old) != describeMode(p) {
+		c.mode = mode.New(describeMode(p), now)
+		c.leaving = c.leaving || c.decision.Buffered
+	}
+	if describePace(old) != describePace(p) {
+		c.pace = pace.New(describePace(p))
+		c.slowed.Store(0)
+		c.Relaxed.Store(false)
+	}
+	return c.set(c.mode.Decision())
 }
 
 // Talked says that the guest talks.
@@ -91,7 +114,13 @@ func (c *Cadence) Checkpoint(now, took time.Duration, diverged bool, state uint6
 		}
 		c.log.Info().Str("mode", to).Msg(dec.Reason)
 	}
-	return c.set(dec)
+	interval, talking = c.set(dec)
+	if c.leaving && !dec.Buffered {
+		// This checkpoint may have begun before the change, and then output still waits for the next one.
+		interval = mode.DefaultInterval
+	}
+	c.leaving = false
+	return interval, talking
 }
 
 // usualInterval is the interval without a bound if checkpoint.idle_interval sets none.
@@ -107,7 +136,7 @@ func (c *Cadence) updatePace(now, took time.Duration, state uint64) {
 	c.Relaxed.Store(c.pace.Relaxed)
 	next := epoch{
 		number: 1, allowed: c.pace.Allowed(), carried: state + c.details.Zeros*pageSize,
-		horizon: cmp.Or(c.details.Usual, c.pair.Checkpoint.IdleInterval.D(), usualInterval),
+		horizon: cmp.Or(c.details.Usual, c.pair.Load().Checkpoint.IdleInterval.D(), usualInterval),
 	}
 	if e := c.watch.epoch.Load(); e != nil {
 		next.number, next.began, next.forced = e.number+1, e.began+max(now-c.last-took, 0), e.forced
@@ -150,7 +179,7 @@ func (c *Cadence) set(dec mode.Decision) (interval, talking time.Duration) {
 // WatchMemory follows how much memory the guest changes, until ctx ends. It calls due when a checkpoint has to begin at once to stay within
 // checkpoint.max_pause. due gets a function for the goroutine of the pair's machine, which reports whether that still holds.
 func (c *Cadence) WatchMemory(ctx context.Context, m Memory, due func(still func() bool)) {
-	if c.pair.Checkpoint.MaxPause == 0 || m.Size() < stratum {
+	if c.pair.Load().Checkpoint.MaxPause == 0 || m.Size() < stratum {
 		return
 	}
 	err := c.watch.run(ctx, m, func(number uint32) {
@@ -169,9 +198,9 @@ func (c *Cadence) SlowedPercent() int { return int(c.slowed.Load()) }
 // Mode is the mode for the status: with adaptive, also which one it is at present. A short trial of lock-step is no change of it. It is called on
 // any goroutine.
 func (c *Cadence) Mode() string {
-	switch {
-	case c.pair.Mode != "adaptive":
-		return c.pair.Mode
+	switch name := c.pair.Load().Mode; {
+	case name != "adaptive":
+		return name
 	case c.epochs.Load():
 		return "adaptive (epoch)"
 	}

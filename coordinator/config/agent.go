@@ -3,17 +3,21 @@ package config
 import (
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strings"
 
+	"colod/internal/util/usertext"
 	"colod/qmp/agent"
 )
 
 // OwnAgent reports whether colod makes the port of the guest's agent.
-func (vm *VM) OwnAgent() bool { return isOn(strings.ToLower(vm.Agent)) }
+func (vm *VM) OwnAgent() bool {
+	on, _ := usertext.ParseBool(vm.Agent) // a path is not on
+	return on
+}
 
 func (vm *VM) noAgent() bool {
-	return slices.Contains([]string{"", "off", "no", "false", "n"}, strings.ToLower(vm.Agent))
+	on, err := usertext.ParseBool(vm.Agent)
+	return vm.Agent == "" || err == nil && !on
 }
 
 // AgentSocket is the socket of an agent whose port is made by vm.args; empty: there is none.

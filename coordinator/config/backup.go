@@ -7,8 +7,8 @@ import (
 
 // Backup configures the nightly backup.
 type Backup struct {
-	To       string `yaml:"to" default:"" doc:"Directory of the backups, such as /mnt/nas/colod. It must exist on each node. Use a subdirectory of a mount, so that a missing mount fails the backup and does not fill the host's disk. Empty means no nightly backup."`
-	Keep     int    `yaml:"keep" default:"7" min:"1" max:"10000" doc:"Number of backups to keep of each guest in that directory."`
+	To       string `yaml:"to" default:"" doc:"Directory of the backups, such as /mnt/nas/colod. It must exist on each host. Use a subdirectory of a mount, so that a missing mount fails the backup and does not fill the host's disk. Empty means no nightly backup."`
+	Keep     int    `yaml:"keep" default:"7" min:"1" max:"10000" doc:"Number of backups to keep of each VM in that directory."`
 	Compress bool   `yaml:"compress" default:"false" doc:"Write compressed images, which are smaller and slower to write."`
 }
 

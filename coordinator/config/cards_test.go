@@ -39,7 +39,7 @@ func TestCards(t *testing.T) {
 	if again, err := CheckPair("the registry", b); err != nil || len(again.Cards()) != 2 || again.Cards()[1].MAC != cards[1].MAC {
 		t.Errorf("%v: %s", err, b)
 	}
-	if _, err := DecodePair("the registry", b, "br7", "colod1"); err == nil || !strings.Contains(err.Error(), "the guest has 2 network cards") {
+	if _, err := DecodePair("the registry", b, "br7", "colod1"); err == nil || !strings.Contains(err.Error(), "the VM has 2 network cards") {
 		t.Errorf("for a node with one bridge: %v", err)
 	}
 

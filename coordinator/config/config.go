@@ -23,23 +23,23 @@ import (
 // The tags are the reference: doc is the sentence shown in the example, the
 // schema and the manual, default is the value of an absent key.
 type Config struct {
-	Node      string    `yaml:"node" required:"true" example:"a" doc:"Name of this node. Its certificate and the pairs' lists of nodes must have the same name."`
-	Listen    string    `yaml:"listen" required:"true" example:"198.51.100.1:7420" doc:"Address and port at which the other nodes reach this one."`
-	TLS       TLS       `yaml:"tls" required:"true" doc:"Certificates of the links between nodes (made by colod cert). Relative paths start at the directory of this file."`
+	Node      string    `yaml:"node" required:"true" example:"a" doc:"Name of this host. Its certificate and the VMs' lists of hosts must have the same name."`
+	Listen    string    `yaml:"listen" required:"true" example:"198.51.100.1:7420" doc:"Address and port at which the other hosts reach this one."`
+	TLS       TLS       `yaml:"tls" required:"true" doc:"Certificates of the links between hosts (made by colod cert). Relative paths start at the directory of this file."`
 	StateDir  string    `yaml:"state_dir" default:"/var/lib/colod" doc:"Directory of data that must survive a reboot."`
 	RunDir    string    `yaml:"run_dir" default:"/run/colod" doc:"Directory of sockets and of the registry of running VMs. It must survive a restart of colod, but not a reboot."`
 	API       API       `yaml:"api" doc:"Control socket, web page and metrics."`
 	Log       Log       `yaml:"log" doc:"Logging, to standard error."`
-	Heartbeat Heartbeat `yaml:"heartbeat" doc:"Detection of a lost node."`
-	Arbiter   Arbiter   `yaml:"arbiter" required:"true" doc:"The arbiter (witness): it decides which node continues when two lose each other. All nodes of a pair must use the same one."`
-	Domain    string    `yaml:"domain" default:"" doc:"Failure domain of this node, such as its rack or power feed. colod prefers a secondary in another domain than the primary's."`
-	Spare     Spare     `yaml:"spare" doc:"Lets this node run the secondary of pairs that do not list it. This needs etcd, which holds the pairs' descriptions."`
+	Heartbeat Heartbeat `yaml:"heartbeat" doc:"Detection of a lost host."`
+	Arbiter   Arbiter   `yaml:"arbiter" required:"true" doc:"The witness. It decides which host continues when two lose each other. All hosts of a VM must use the same one."`
+	Domain    string    `yaml:"domain" default:"" doc:"Failure domain of this host, such as its rack or power feed. colod prefers a secondary in another domain than the primary's."`
+	Spare     Spare     `yaml:"spare" doc:"Lets this host run the secondary of VMs that do not list it. This needs etcd, which holds the VMs' descriptions."`
 	Accept    accept    `yaml:"accept" doc:"What this host takes from backups, imports, other hosts and colod set, beyond what colod always allows. Write the same on all hosts."`
-	Fencing   Fencing   `yaml:"fencing" doc:"A command that switches a lost node off, for example with IPMI. colod runs it during a takeover, before the guest's output reaches clients. colod does not need it. It is for sites that demand that a lost host is off."`
-	Reports   Reports   `yaml:"reports" doc:"Reports of divergences between the two guests."`
-	Notify    Notify    `yaml:"notify" doc:"Messages to people when a guest is unprotected, was taken over, does not serve clients, or is protected again. One node sends each of them, so write the same on all nodes."`
-	Backup    Backup    `yaml:"backup" doc:"Nightly backup of all guests, run by colod-nightly.timer. Each guest is backed up by its primary node, so write the same on all nodes."`
-	Pairs     []Pair    `yaml:"pairs" required:"true" doc:"The protected guests that this node may run. May be [] on a spare node."`
+	Fencing   Fencing   `yaml:"fencing" doc:"A command that switches a lost host off, for example with IPMI. colod runs it during a takeover, before the VM's output reaches clients. colod does not need it. It is for sites that demand that a lost host is off."`
+	Reports   Reports   `yaml:"reports" doc:"Reports of divergences between the primary and the secondary."`
+	Notify    Notify    `yaml:"notify" doc:"Messages to people when a VM is unprotected, was taken over, does not serve clients, or is protected again. One host sends each of them, so write the same on all hosts."`
+	Backup    Backup    `yaml:"backup" doc:"Nightly backup of all VMs, run by colod-nightly.timer. Each VM is backed up by its primary's host, so write the same on all hosts."`
+	Pairs     []Pair    `yaml:"pairs" required:"true" doc:"The protected VMs that this host may run. May be [] on a spare host."`
 
 	// File is the path the configuration was read from.
 	File string `yaml:"-"`
@@ -50,9 +50,9 @@ type Config struct {
 
 // TLS names the files of the node's identity.
 type TLS struct {
-	CA   string `yaml:"ca" required:"true" example:"ca.pem" doc:"Certificate of the authority that signed both nodes' certificates."`
-	Cert string `yaml:"cert" required:"true" example:"a.pem" doc:"Certificate of this node; its DNS name is the node's name."`
-	Key  string `yaml:"key" required:"true" example:"a.key" doc:"Private key of this node."`
+	CA   string `yaml:"ca" required:"true" example:"ca.pem" doc:"Certificate of the authority that signed both hosts' certificates."`
+	Cert string `yaml:"cert" required:"true" example:"a.pem" doc:"Certificate of this host; its DNS name is the host's name."`
+	Key  string `yaml:"key" required:"true" example:"a.key" doc:"Private key of this host."`
 }
 
 // Log configures logging.
@@ -64,12 +64,12 @@ type Log struct {
 // Heartbeat configures the detection of a lost node.
 type Heartbeat struct {
 	Interval Duration `yaml:"interval" default:"50ms" doc:"Time between two heartbeats, at least 5ms."`
-	Timeout  Duration `yaml:"timeout" default:"250ms" doc:"Silence after which the other node counts as lost. A value that is too short costs needless takeovers, but no data."`
+	Timeout  Duration `yaml:"timeout" default:"250ms" doc:"Silence after which the other host counts as lost. A value that is too short costs needless takeovers, but no data."`
 }
 
 // Arbiter says where the pairs' records are. Exactly one kind is given.
 type Arbiter struct {
-	Etcd *EtcdArbiter `yaml:"etcd" doc:"An etcd cluster, for nodes on several hosts. One member on a third machine is enough. Three members also survive the loss of one of them; at least one must run on neither host of the VM."`
+	Etcd *EtcdArbiter `yaml:"etcd" doc:"An etcd cluster, for a site with several hosts. One member on a third machine is enough. Three members also survive the loss of one of them; at least one must run on neither host of the VM."`
 	File *FileArbiter `yaml:"file" other:"true" doc:"Instead of etcd: a directory, for the lab and for development on one host."`
 }
 
@@ -85,27 +85,27 @@ func (a *Arbiter) Limit() time.Duration {
 type EtcdArbiter struct {
 	Endpoints  []string `yaml:"endpoints" required:"true" example:"['https://198.51.100.11:2379', 'https://198.51.100.12:2379', 'https://198.51.100.13:2379']" doc:"Client URLs of the members of one cluster, in quotes."`
 	CA         string   `yaml:"ca" default:"" doc:"Certificate of the authority that signed the members' certificates; empty means tls.ca."`
-	Cert       string   `yaml:"cert" default:"" doc:"Certificate that this node shows to etcd; empty means tls.cert."`
+	Cert       string   `yaml:"cert" default:"" doc:"Certificate that this host shows to etcd; empty means tls.cert."`
 	Key        string   `yaml:"key" default:"" doc:"Its private key; empty means tls.key."`
 	ServerName string   `yaml:"server_name" default:"" doc:"Name that the members' certificates must contain; empty means the host of each endpoint."`
-	Prefix     string   `yaml:"prefix" default:"/colod/" doc:"Prefix of all keys. Pairs with the same prefix must have different names."`
+	Prefix     string   `yaml:"prefix" default:"/colod/" doc:"Prefix of all keys. VMs with the same prefix must have different names."`
 	Timeout    Duration `yaml:"timeout" default:"3s" doc:"How long colod waits for an answer. If a change is not answered in time, colod first finds out whether it happened."`
 }
 
 // Spare makes a node available to pairs that do not list it.
 type Spare struct {
-	Bridge string `yaml:"bridge" default:"" doc:"Bridge for the guests of those pairs; empty means that this node is not a spare."`
+	Bridge string `yaml:"bridge" default:"" doc:"Bridge for those VMs; empty means that this host is not a spare."`
 	Tap    string `yaml:"tap" default:"colod" doc:"Prefix of the names of their tap devices, followed by a number; at most 6 characters."`
 	// What other nodes write in etcd decides neither which program runs here nor how.
-	QEMU string            `yaml:"qemu" default:"" doc:"QEMU binary for those guests; empty means vm.qemu of this node's first pair, or qemu-system-x86_64."`
-	Env  map[string]string `yaml:"env" doc:"Environment variables for their QEMU; without the key, vm.env of this node's first pair. A pair whose vm.env has other variables is refused."`
+	QEMU string            `yaml:"qemu" default:"" doc:"QEMU binary for those VMs; empty means vm.qemu of this host's first VM, or qemu-system-x86_64."`
+	Env  map[string]string `yaml:"env" doc:"Environment variables for their QEMU; without the key, vm.env of this host's first VM. A VM whose vm.env has other variables is refused."`
 }
 
 // Fencing configures the command that makes sure that a lost node is off.
 type Fencing struct {
-	Command  []string `yaml:"command" doc:"Program and arguments. {node} stands for the lost node and {pair} for the pair. Exit status 0 means that the node is off. Logs name the program only, but while it runs every user of the host can see its arguments: keep a password in a file that the program reads."`
+	Command  []string `yaml:"command" list:"verbatim" doc:"Program and arguments. {node} stands for the lost host and {pair} for the VM. Exit status 0 means that the host is off. Logs name the program only, but while it runs every user of the host can see its arguments: keep a password in a file that the program reads."`
 	Timeout  Duration `yaml:"timeout" default:"30s" doc:"A command that takes longer has failed."`
-	Required bool     `yaml:"required" default:"false" doc:"If true, the guest's output stays blocked until the command succeeds. Otherwise a failure is a warning."`
+	Required bool     `yaml:"required" default:"false" doc:"If true, the VM's output stays blocked until the command succeeds. Otherwise a failure is a warning."`
 }
 
 // Used reports whether there is a command.
@@ -114,47 +114,47 @@ func (f *Fencing) Used() bool { return len(f.Command) > 0 }
 // FileArbiter keeps records in files of one directory.
 type FileArbiter struct {
 	Path   string `yaml:"path" required:"true" example:"/var/lib/colod/arbiter" doc:"Directory of the records. colod creates it if it does not exist."`
-	Shared bool   `yaml:"shared" default:"false" doc:"Write true only if this path is the same directory on all nodes, for example over NFS, and file locks work there. If each host has a directory of its own, both hosts could become primary."`
+	Shared bool   `yaml:"shared" default:"false" doc:"Write true only if this path is the same directory on all hosts, for example over NFS, and file locks work there. If each host has a directory of its own, both hosts could become primary."`
 }
 
 // Pair is one protected guest.
 type Pair struct {
-	Name        string      `yaml:"name" required:"true" example:"guest1" doc:"Name of the pair: letters, digits, dot, dash and underscore, at most 48."`
-	Nodes       []PairNode  `yaml:"nodes" required:"true" doc:"The nodes that may run the guest, two or more, in order of preference. The first starts the guest of a new pair. Two nodes run it at any time, and the others wait."`
-	Network     Network     `yaml:"network" required:"true" unless:"networks" doc:"The guest's connection to the network on this node."`
-	Networks    []Network   `yaml:"networks" other:"true" doc:"Instead of network, for a guest with several network cards: one item per card, with the keys of network. Order, MAC addresses and places must be the same on all nodes."`
-	VM          VM          `yaml:"vm" required:"true" doc:"The virtual machine. What the guest sees must be the same on all nodes, except smp and memory: there the node that starts the guest decides, and the others follow."`
-	Disks       []Disk      `yaml:"disks" other:"true" doc:"The guest's disks, in the order in which it sees them as virtio block devices. Layout and sizes must be the same on all nodes; paths may differ."`
-	CDROMs      []string    `yaml:"cdroms" doc:"Paths of CD images on this node, such as an installation medium or a seed for cloud-init. The guest only reads them. They are not replicated: copy them to all nodes. Number, order and sizes must be the same there."`
+	Name        string      `yaml:"name" required:"true" example:"guest1" doc:"Name of the VM: letters, digits, dot, dash and underscore, at most 48."`
+	Nodes       []PairNode  `yaml:"nodes" required:"true" doc:"The hosts that may run the VM, two or more, in order of preference. The first starts a new VM. Two hosts run it at any time, and the others wait."`
+	Network     Network     `yaml:"network" required:"true" unless:"networks" doc:"The VM's connection to the network on this host."`
+	Networks    []Network   `yaml:"networks" other:"true" doc:"Instead of network, for a VM with several network cards: one item per card, with the keys of network. Order, MAC addresses and places must be the same on all hosts."`
+	VM          VM          `yaml:"vm" required:"true" doc:"The virtual machine. What the VM sees must be the same on all hosts, except smp and memory: there the host that starts the VM decides, and the others follow."`
+	Disks       []Disk      `yaml:"disks" other:"true" doc:"The VM's disks, in the order in which it sees them as virtio block devices. Layout and sizes must be the same on all hosts; paths may differ."`
+	CDROMs      []string    `yaml:"cdroms" list:"paths" doc:"Paths of CD images on this host, such as an installation medium or a seed for cloud-init. The VM only reads them. They are not replicated: copy them to all hosts. Number, order and sizes must be the same there."`
 	Mode        string      `yaml:"mode" default:"lockstep" enum:"lockstep,epoch,adaptive" doc:"In lockstep, output is released when both copies have sent the same, and a difference causes a checkpoint. In epoch, output waits for the next periodic checkpoint. adaptive uses the mode that costs less now."`
 	Epoch       Epoch       `yaml:"epoch" doc:"Periodic checkpoints, in the modes epoch and adaptive."`
 	Hold        Hold        `yaml:"hold" doc:"Comparison timeout: how long output may wait for the other copy before a checkpoint is taken. Between the two limits it follows the measured cost of a checkpoint. It is for a secondary that is slow: one that keeps sending something else causes checkpoints sooner."`
 	Checkpoint  Checkpoint  `yaml:"checkpoint" doc:"Checkpoints."`
-	Verify      Verify      `yaml:"verify" encode:"set" doc:"Regular comparison of the disks of both nodes."`
-	State       State       `yaml:"state" doc:"How the guest's memory and devices are copied between the nodes."`
-	Tolerances  []Tolerance `yaml:"tolerances" other:"true" doc:"Differences between the copies that are harmless and cost no checkpoint. Lengths must be equal, and clients get the primary's bytes. The same on all nodes."`
-	AutoProtect bool        `yaml:"auto_protect" default:"true" doc:"Protect the guest automatically when another node is ready."`
-	Fencing     Fencing     `yaml:"fencing" doc:"Fencing for this pair. Without a command, the general one applies."`
+	Verify      Verify      `yaml:"verify" encode:"set" doc:"Regular comparison of the disks of both hosts."`
+	State       State       `yaml:"state" doc:"How the VM's memory and devices are copied between the hosts."`
+	Tolerances  []Tolerance `yaml:"tolerances" other:"true" doc:"Differences between the copies that are harmless and cost no checkpoint. Lengths must be equal, and clients get the primary's bytes. The same on all hosts."`
+	AutoProtect bool        `yaml:"auto_protect" default:"true" doc:"Protect the VM automatically when another host is ready."`
+	Fencing     Fencing     `yaml:"fencing" doc:"Fencing for this VM. Without a command, the general one applies."`
 }
 
 // PairNode is one node of a pair.
 type PairNode struct {
-	Name    string   `yaml:"name" required:"true" example:"a" doc:"Name of the node."`
-	Address string   `yaml:"address" required:"true" example:"198.51.100.1:7420" doc:"Address and port at which the other nodes reach it."`
+	Name    string   `yaml:"name" required:"true" example:"a" doc:"Name of the host."`
+	Address string   `yaml:"address" required:"true" example:"198.51.100.1:7420" doc:"Address and port at which the other hosts reach it."`
 	Paths   []string `yaml:"paths" doc:"Its addresses with port on further networks. colod sends heartbeats over all of them, and moves connections to the next one when a network fails."`
 }
 
 // Network describes a network card of the guest and its way to the network.
 type Network struct {
-	Bridge   string `yaml:"bridge" required:"true" example:"br0" doc:"Existing bridge that the guest joins."`
-	Tap      string `yaml:"tap" required:"true" example:"vm0" doc:"Name of the tap device that colod makes for the guest."`
+	Bridge   string `yaml:"bridge" required:"true" example:"br0" doc:"Existing bridge that the VM joins."`
+	Tap      string `yaml:"tap" required:"true" example:"vm0" doc:"Name of the tap device that colod makes for the VM."`
 	Uplink   string `yaml:"uplink" default:"" doc:"Name of the veth that joins tap and bridge. For the tap vm0 it is vm0up without this key, and the bridge port is vm0upbr."`
-	MAC      string `yaml:"mac" required:"true" example:"52:54:00:12:34:56" doc:"The guest's MAC address."`
-	PCI      string `yaml:"pci" default:"" encode:"set" doc:"Place of the guest's network card on its PCI bus, as lspci shows it in the guest, in quotes: '03.0', or '01:00.0' with machine q35. It decides the interface's name (ens3, enp1s0). Empty means the first free place."`
-	Model    string `yaml:"model" default:"virtio" enum:"virtio,e1000e" encode:"set" doc:"Device that the guest sees. e1000e, an Intel card, is slower, and is for systems without the virtio driver, such as a Windows that has just been moved. It is part of the guest's machine: a change takes effect at its next start (colod set --restart)."`
+	MAC      string `yaml:"mac" required:"true" example:"52:54:00:12:34:56" doc:"The VM's MAC address."`
+	PCI      string `yaml:"pci" default:"" encode:"set" doc:"Place of the VM's network card on its PCI bus, as lspci shows it in the VM, in quotes: '03.0', or '01:00.0' with machine q35. It decides the interface's name (ens3, enp1s0). Empty means the first free place."`
+	Model    string `yaml:"model" default:"virtio" enum:"virtio,e1000e" encode:"set" doc:"Device that the VM sees. e1000e, an Intel card, is slower, and is for systems without the virtio driver, such as a Windows that has just been moved. It is part of the VM's hardware: a change takes effect at its next start (colod set --restart)."`
 	MTU      int    `yaml:"mtu" default:"0" min:"0" max:"65535" encode:"set" doc:"MTU of tap and uplink, from 576 to 65521; 0 means that of the bridge. The bridge keeps its own."`
-	VLAN     VLANs  `yaml:"vlan" example:"100" doc:"VLAN of the guest on a VLAN-aware bridge. A guest that tags its frames itself gets a list, such as [10, 20-29, 5 untagged]. Its frames without a tag belong to the VLAN named untagged. Without the key the bridge decides (vlan_default_pvid)."`
-	Isolated bool   `yaml:"isolated" default:"false" encode:"set" doc:"Isolate the guest's port. The bridge carries nothing between two isolated ports."`
+	VLAN     VLANs  `yaml:"vlan" example:"100" doc:"VLAN of the VM on a VLAN-aware bridge. A VM that tags its frames itself gets a list, such as [10, 20-29, 5 untagged]. Its frames without a tag belong to the VLAN named untagged. Without the key the bridge decides (vlan_default_pvid)."`
+	Isolated bool   `yaml:"isolated" default:"false" encode:"set" doc:"Isolate the VM's port. The bridge carries nothing between two isolated ports."`
 
 	// Number of the card among the guest's, from 0 on; no key.
 	Number int `yaml:"-"`
@@ -164,24 +164,24 @@ type Network struct {
 type VM struct {
 	QEMU      string            `yaml:"qemu" default:"qemu-system-x86_64" doc:"QEMU binary; a bare name is searched in PATH."`
 	Accel     string            `yaml:"accel" default:"auto" enum:"auto,kvm,tcg" doc:"Accelerator; auto takes KVM where it works."`
-	Machine   string            `yaml:"machine" default:"pc" doc:"QEMU machine type; a versioned one lets nodes with different QEMU builds form a pair."`
-	CPU       string            `yaml:"cpu" default:"qemu64" doc:"QEMU CPU model; must exist on both hosts, so not 'host' unless they are alike. Systems built for x86-64-v2 need Nehalem, Westmere or a newer one; colod import chooses the best of these that both hosts have. With KVM, no guest gets tsc-deadline and invtsc: its timers would be late after a takeover."`
+	Machine   string            `yaml:"machine" default:"pc" doc:"QEMU machine type; a versioned one lets hosts with different QEMU builds protect the VM."`
+	CPU       string            `yaml:"cpu" default:"qemu64" doc:"QEMU CPU model; must exist on both hosts, so not 'host' unless they are alike. Systems built for x86-64-v2 need Nehalem, Westmere or a newer one; colod import chooses the best of these that both hosts have. With KVM, no VM gets tsc-deadline and invtsc: its timers would be late after a takeover."`
 	SMP       int               `yaml:"smp" default:"1" min:"1" max:"255" doc:"Number of virtual CPUs."`
-	Memory    Size              `yaml:"memory" required:"true" example:"256M" doc:"The guest's memory. Each node needs twice as much, plus 256 MiB."`
-	Firmware  string            `yaml:"firmware" default:"bios" enum:"bios,uefi" encode:"set" doc:"Firmware that boots the guest. uefi needs the package ovmf (Fedora: edk2-ovmf) on all nodes. The guest's UEFI variables, such as its boot entries, follow it to the other node."`
-	NVRAM     string            `yaml:"nvram" default:"" encode:"set" doc:"File in which this node keeps the guest's UEFI variables. colod makes a missing one. Empty means a file in state_dir."`
-	Kernel    string            `yaml:"kernel" default:"" doc:"Kernel to boot directly; empty means that the guest boots from its disks."`
+	Memory    Size              `yaml:"memory" required:"true" example:"256M" doc:"The VM's memory. Each host needs twice as much, plus 256 MiB."`
+	Firmware  string            `yaml:"firmware" default:"bios" enum:"bios,uefi" encode:"set" doc:"Firmware that boots the VM. uefi needs the package ovmf (Fedora: edk2-ovmf) on all hosts. The VM's UEFI variables, such as its boot entries, follow it to the other host."`
+	NVRAM     string            `yaml:"nvram" default:"" encode:"set" doc:"File in which this host keeps the VM's UEFI variables. colod makes a missing one. Empty means a file in state_dir."`
+	Kernel    string            `yaml:"kernel" default:"" doc:"Kernel to boot directly; empty means that the VM boots from its disks."`
 	Initrd    string            `yaml:"initrd" default:"" doc:"Initial RAM disk of the kernel."`
 	Append    string            `yaml:"append" default:"" doc:"Kernel command line."`
-	Args      []string          `yaml:"args" doc:"Further QEMU arguments, one per list item. Not allowed: -qmp, -incoming, -netdev, -daemonize, -S. -smp may only group the processors, as in sockets=2,threads=1. A disk that the guest writes belongs in disks, because only those are replicated. No passwords: every user of the host sees the arguments, and etcd holds them for spare nodes. QEMU reads a secret from a file (-object secret,file=...)."`
+	Args      []string          `yaml:"args" list:"verbatim" doc:"Further QEMU arguments, one per list item. Not allowed: -qmp, -incoming, -netdev, -daemonize, -S. -smp may only group the processors, as in sockets=2,threads=1. A disk that the VM writes belongs in disks, because only those are replicated. No passwords: every user of the host sees the arguments, and etcd holds them for spare hosts. QEMU reads a secret from a file (-object secret,file=...)."`
 	Env       map[string]string `yaml:"env" doc:"Environment variables added for QEMU."`
-	Reach     []string          `yaml:"reach" doc:"What QEMU may use besides the guest's disks and what args, env and qemu name: paths of files and directories, the word network for TCP and UDP, or the word everything, which ends its confinement."`
+	Reach     []string          `yaml:"reach" doc:"What QEMU may use besides the VM's disks and what args, env and qemu name: paths of files and directories, the word network for TCP and UDP, or the word everything, which ends its confinement."`
 	Allocator string            `yaml:"allocator" default:"auto" enum:"auto,system" doc:"Memory allocator of QEMU. auto uses jemalloc if it is installed (Debian: libjemalloc2), which makes checkpoints of QEMU 10 and 11 shorter. system uses the C library."`
-	Adopt     bool              `yaml:"adopt" default:"false" doc:"Another program starts the guest's VM, such as libvirt. colod then waits for colod adopt, and only starts secondaries itself."`
-	Screen    bool              `yaml:"screen" default:"false" encode:"set" doc:"Give the guest a screen and a keyboard for colod vnc and the web page. They are part of the guest's machine: a change takes effect at its next start (colod set --restart). If args define a display device, the guest gets no other one."`
-	Agent     string            `yaml:"agent" default:"" encode:"set" doc:"true gives the guest a port for the QEMU guest agent (package qemu-guest-agent), and colod keeps the guest's clock right. A path is the unix socket of a port that args define. colod reports when the agent does not answer. Empty means none."`
-	DiskBus   string            `yaml:"disk_bus" default:"virtio" enum:"virtio,scsi,ide" encode:"set" doc:"What the guest's disks are connected to. With scsi they are /dev/sda, /dev/sdb and so on, fstrim in the guest frees space in the image files of both nodes, and the guest needs the driver virtio_scsi. ide is slow, and is for systems without virtio drivers, such as a Windows that has just been moved: at most 4 disks, and not with machine q35. It is part of the guest's machine: a change takes effect at its next start (colod set --restart)."`
-	OnCrash   string            `yaml:"on_crash" default:"stay" enum:"reboot,stay" encode:"set" doc:"What happens if the guest's operating system crashes or hangs. With reboot, the guest has a panic device (pvpanic) and a watchdog device (i6300esb), and colod reboots a guest that has crashed, up to 3 times within an hour. With stay, it has neither, and waits for a person. The devices are part of the guest's machine: a change takes effect at its next start (colod set --restart)."`
+	Adopt     bool              `yaml:"adopt" default:"false" doc:"Another program starts the VM, such as libvirt. colod then waits for colod adopt, and only starts secondaries itself."`
+	Screen    bool              `yaml:"screen" default:"false" encode:"set" doc:"Give the VM a screen and a keyboard for colod vnc and the web page. They are part of the VM's hardware: a change takes effect at its next start (colod set --restart). If args define a display device, the VM gets no other one."`
+	Agent     string            `yaml:"agent" default:"" encode:"set" doc:"true gives the VM a port for the QEMU guest agent (package qemu-guest-agent), and colod keeps the VM's clock right. A path is the unix socket of a port that args define. colod reports when the agent does not answer. Empty means none."`
+	DiskBus   string            `yaml:"disk_bus" default:"virtio" enum:"virtio,scsi,ide" encode:"set" doc:"What the VM's disks are connected to. With scsi they are /dev/sda, /dev/sdb and so on, fstrim in the VM frees space in the image files of both hosts, and the VM needs the driver virtio_scsi. ide is slow, and is for systems without virtio drivers, such as a Windows that has just been moved: at most 4 disks, and not with machine q35. It is part of the VM's hardware: a change takes effect at its next start (colod set --restart)."`
+	OnCrash   string            `yaml:"on_crash" default:"stay" enum:"reboot,stay" encode:"set" doc:"What happens if the VM's operating system crashes or hangs. With reboot, the VM has a panic device (pvpanic) and a watchdog device (i6300esb), and colod reboots a VM that has crashed, up to 3 times within an hour. With stay, it has neither, and waits for a person. The devices are part of the VM's hardware: a change takes effect at its next start (colod set --restart)."`
 	Grace     Duration          `yaml:"grace" default:"3m" doc:"How long the VM may take to shut itself down before colod kills it."`
 
 	// Variables is no key: it is the size of the primary's UEFI variables in bytes, for the copy of a guest that has them.
@@ -196,13 +196,13 @@ type VM struct {
 
 // Disk is one disk of the guest.
 type Disk struct {
-	Path   string `yaml:"path" required:"true" example:"/var/lib/colod-images/guest1.qcow2" doc:"Image file or block device on this node. Of a replicated disk each node has its own: the one that starts the guest for the first time must have it, and colod makes the others."`
+	Path   string `yaml:"path" required:"true" example:"/var/lib/colod-images/guest1.qcow2" doc:"Image file or block device on this host. Of a replicated disk each host has its own: the one that starts the VM for the first time must have it, and colod makes the others."`
 	Format string `yaml:"format" default:"qcow2" enum:"raw,qcow2" doc:"Format of the image."`
-	Size   Size   `yaml:"size" required:"true" example:"8G" doc:"Virtual size. colod enlarges an image file that is smaller, also while the guest runs. An image that is larger is refused."`
-	Kind   string `yaml:"kind" default:"replicated" enum:"replicated,shared" refused:"shared-writable=a disk that both nodes see and the guest writes is not offered: both copies of the guest would write it, and what the lost one wrote since the last checkpoint could not be taken back; use kind replicated with an image on each node, or let the guest itself mount a network file system" doc:"replicated means that every write also goes to the image on the secondary's node. shared means one image that all nodes see, and that the guest can only read."`
-	Serial string `yaml:"serial" default:"" encode:"set" doc:"Serial number that the guest sees, which names the disk in /dev/disk/by-id. Up to 36 characters; with disk_bus virtio or ide the guest sees the first 20. A change takes effect at the guest's next start."`
-	WWN    string `yaml:"wwn" default:"" encode:"set" doc:"World Wide Name that the guest sees, in quotes: '0x5000c50015ea71ac'. Not with disk_bus virtio. A change takes effect at the guest's next start."`
-	Zeros  string `yaml:"zeros" default:"keep" enum:"keep,free" encode:"set" doc:"free gives the space of blocks that the guest fills with zeros back to the host, in the images of both nodes."`
+	Size   Size   `yaml:"size" required:"true" example:"8G" doc:"Virtual size. colod enlarges an image file that is smaller, also while the VM runs. An image that is larger is refused."`
+	Kind   string `yaml:"kind" default:"replicated" enum:"replicated,shared" refused:"shared-writable=a disk that both hosts see and the VM writes is not offered: both copies of the VM would write it, and what the lost one wrote since the last checkpoint could not be taken back; use kind replicated with an image on each host, or let the VM itself mount a network file system" doc:"replicated means that every write also goes to the image on the secondary's host. shared means one image that all hosts see, and that the VM can only read."`
+	Serial string `yaml:"serial" default:"" encode:"set" doc:"Serial number that the VM sees, which names the disk in /dev/disk/by-id. Up to 36 characters; with disk_bus virtio or ide the VM sees the first 20. A change takes effect at the VM's next start."`
+	WWN    string `yaml:"wwn" default:"" encode:"set" doc:"World Wide Name that the VM sees, in quotes: '0x5000c50015ea71ac'. Not with disk_bus virtio. A change takes effect at the VM's next start."`
+	Zeros  string `yaml:"zeros" default:"keep" enum:"keep,free" encode:"set" doc:"free gives the space of blocks that the VM fills with zeros back to the host, in the images of both hosts."`
 }
 
 // Hold bounds the wait for agreement.
@@ -213,33 +213,33 @@ type Hold struct {
 
 // Epoch configures periodic checkpoints.
 type Epoch struct {
-	Interval     Duration `yaml:"interval" default:"25ms" doc:"Time between two checkpoints while the guest sends or receives something, at least 5ms. With latency_bound it is the longest time. A quiet guest gets a checkpoint about once a second."`
-	LatencyBound Duration `yaml:"latency_bound" default:"0s" doc:"Longest time that output may wait. colod then chooses the interval by how long checkpoints take. If they are too long for the bound, the guest still runs for a quarter of their time. 0s means no limit."`
+	Interval     Duration `yaml:"interval" default:"25ms" doc:"Time between two checkpoints while the VM sends or receives something, at least 5ms. With latency_bound it is the longest time. A quiet VM gets a checkpoint about once a second."`
+	LatencyBound Duration `yaml:"latency_bound" default:"0s" doc:"Longest time that output may wait. colod then chooses the interval by how long checkpoints take. If they are too long for the bound, the VM still runs for a quarter of their time. 0s means no limit."`
 }
 
 // Checkpoint configures checkpoints.
 type Checkpoint struct {
 	IdleInterval       Duration `yaml:"idle_interval" default:"10s" doc:"Longest time without a checkpoint; 0s means no limit. A checkpoint proves that the secondary can still be reached. In lockstep it may come up to a tenth later, so that no client waits for a response when it begins."`
-	DirtyLimit         Size     `yaml:"dirty_limit" default:"16M" doc:"In lockstep, how much changed memory may accumulate before a checkpoint is taken in the background. The next divergence pauses the guest for as long as it takes to send this memory. Such checkpoints take at most 1 % of the time, unless max_pause needs more of them. 0M means no limit."`
-	MaxPause           Duration `yaml:"max_pause" default:"100ms" encode:"set" doc:"Longest time for which a checkpoint should pause the guest. colod takes checkpoints often enough for that. A guest that changes memory fast is slowed by them, up to max_slowdown_percent. colod status shows by how much, and whether pauses are longer. 0s means no limit."`
-	MaxSlowdownPercent int      `yaml:"max_slowdown_percent" default:"10" min:"1" max:"100" encode:"set" doc:"Share of its time that the VM may lose to keep max_pause, beyond what it would lose without that limit. Past that, pauses get longer. This concerns programs that keep rewriting much memory, such as those with a garbage collector. 100 keeps max_pause at any price."`
+	DirtyLimit         Size     `yaml:"dirty_limit" default:"16M" doc:"In lockstep, how much changed memory may accumulate before a checkpoint is taken in the background. The next divergence pauses the VM for as long as it takes to send this memory. Such checkpoints take at most 1 % of the time, unless max_pause needs more of them. 0M means no limit."`
+	MaxPause           Duration `yaml:"max_pause" default:"100ms" encode:"set" doc:"Longest time for which a checkpoint should pause the VM. colod takes checkpoints often enough for that. A VM that changes memory fast is slowed by them, up to max_slowdown_percent. colod status shows by how much, and whether pauses are longer. 0s means no limit."`
+	MaxSlowdownPercent int      `yaml:"max_slowdown_percent" unit:"%" default:"10" min:"1" max:"100" encode:"set" doc:"Share of its time that the VM may lose to keep max_pause, beyond what it would lose without that limit. Past that, pauses get longer. This concerns programs that keep rewriting much memory, such as those with a garbage collector. 100 keeps max_pause at any price."`
 	Timeout            Duration `yaml:"timeout" default:"10s" doc:"If a checkpoint takes longer, the other side counts as lost. A large one may take as long as it carries at least 8 MiB of memory per second."`
 	Retrigger          Duration `yaml:"retrigger" default:"1s" doc:"Time after which colod repeats a request for a checkpoint that QEMU has not begun."`
-	SyncTimeout        Duration `yaml:"sync_timeout" default:"10m" doc:"Longest time in which the first copy of the guest to the other node makes no progress. The copy itself may take as long as it needs."`
+	SyncTimeout        Duration `yaml:"sync_timeout" default:"10m" doc:"Longest time in which the first copy of the VM to the other host makes no progress. The copy itself may take as long as it needs."`
 }
 
 // Verify configures the comparison of the disks of both nodes.
 type Verify struct {
-	Every Duration `yaml:"every" default:"0s" encode:"set" doc:"Time between two comparisons of the disks of both nodes, such as 168h for once a week. They run while the guest is protected. 0s means that there is no regular comparison."`
-	Rate  Size     `yaml:"rate" default:"32M" encode:"set" doc:"How much of its disks each node reads per second for a comparison. One in the background reads an eighth of that while the guest waits for processors."`
+	Every Duration `yaml:"every" default:"0s" encode:"set" doc:"Time between two comparisons of the disks of both hosts, such as 7d for once a week. They run while the VM is protected. 0s means that there is no regular comparison."`
+	Rate  Size     `yaml:"rate" unit:"/s" default:"32M" encode:"set" doc:"How much of its disks each host reads per second for a comparison. One in the background reads an eighth of that while the VM waits for processors."`
 }
 
 // State configures the state stream.
 type State struct {
-	Encryption string `yaml:"encryption" default:"tls" enum:"tls,plain" doc:"plain sends the guest's memory unencrypted. It is for a dedicated network between the hosts."`
-	Transport  string `yaml:"transport" default:"auto" enum:"auto,copy" doc:"How this node moves the state between QEMU and the network. auto lets the kernel move it where possible (encryption plain). copy always copies."`
+	Encryption string `yaml:"encryption" default:"tls" enum:"tls,plain" doc:"plain sends the VM's memory unencrypted. It is for a dedicated network between the hosts. A change needs a new secondary."`
+	Transport  string `yaml:"transport" default:"auto" enum:"auto,copy" doc:"How this host moves the state between QEMU and the network. auto lets the kernel move it where possible (encryption plain). copy always copies."`
 	// Differences is left out for older nodes when colod chooses: it is the sending node's matter.
-	Differences Room `yaml:"differences" default:"auto" encode:"set" doc:"Memory that each node uses per pair to remember the guest's pages as they were sent, so that a checkpoint sends only what has changed in them, where that is faster. It shortens the pause at 1 Gbit/s. auto is a sixteenth of the guest's memory, but at least 64M and at most 256M. 0M sends whole pages."`
+	Differences Room `yaml:"differences" default:"auto" encode:"set" doc:"Memory that each host uses per VM to remember its pages as they were sent, so that a checkpoint sends only what has changed in them, where that is faster. It shortens the pause at 1 Gbit/s. auto is a sixteenth of the VM's memory, but at least 64M and at most 256M. 0M sends whole pages."`
 }
 
 // Load reads, checks and completes the file for a daemon. The error is a

@@ -99,9 +99,9 @@ func TestProblems(t *testing.T) {
 		{"mapping wanted", "heartbeat: {interval: 50ms, timeout: 250ms}", "heartbeat: fast", `x.yaml:4:12: heartbeat: a mapping is expected here, not the value "fast"; with the keys interval, timeout`},
 		{"list wanted", `[{name: a, address: "198.51.100.1:7420"}, {name: b, address: "198.51.100.2:7420"}]`, "both", `pairs[0].nodes: a list is expected here, not the value "both"; begin each item with a dash`},
 		{"scalar wanted", "node: a", "node: [a]", "x.yaml:1:7: node: a single value is expected here, not a list"},
-		{"duration without unit", "interval: 50ms", "interval: 50", `x.yaml:4:23: heartbeat.interval: "50" is not a duration; write a number with its unit, for example 250ms`},
+		{"duration without unit", "interval: 50ms", "interval: 50", `x.yaml:4:23: heartbeat.interval: "50" is not a duration without its unit; write for example 50ms, 50s or 50min`},
 		{"timeout too short", "timeout: 250ms", "timeout: 100ms", "x.yaml:4:29: heartbeat.timeout: 100ms is less than three heartbeats of 50ms; use at least 150ms"},
-		{"size", "memory: 256M", "memory: lots", `pairs[0].vm.memory: "lots" is not a size; write a whole number with its unit`},
+		{"size", "memory: 256M", "memory: lots", `pairs[0].vm.memory: "lots" is not a size; write a number with its unit`},
 		{"size without unit", "memory: 256M", "memory: 268435456", `"268435456" is not a size`},
 		{"size too small", "memory: 256M", "memory: 1M", "pairs[0].vm.memory: 1M is out of range; use 16M to 64T"},
 		{"enum", "pairs:", "log: {level: loud}\npairs:", `log.level: "loud" is not known; write one of trace, debug, info, warn, error`},
@@ -111,27 +111,27 @@ func TestProblems(t *testing.T) {
 		{"MTU too large", "mac: 52:54:00:12:34:56", "mac: 52:54:00:12:34:56, mtu: 65536", "pairs[0].network.mtu: 65536 is out of range"},
 		{"yes or no", "name: guest1", "name: guest1\n    auto_protect: maybe", `pairs[0].auto_protect: "maybe" is neither true nor false; write true or false`},
 		{"address", "listen: 198.51.100.1:7420", "listen: 198.51.100.1", `listen: "198.51.100.1" is not an address with a port; write for example`},
-		{"node name", "node: a", "node: a b", `node: "a b" is not a node name; use a DNS name`},
-		{"not in the list", "node: a\n", "node: c\n", `pairs[0].nodes: this node, "c", is not in the list; add it, or correct the key node`},
-		{"same node twice", "{name: b,", "{name: a,", `pairs[0].nodes[1].name: node "a" is listed twice; a pair needs two different nodes`},
-		{"one node", `, {name: b, address: "198.51.100.2:7420"}`, "", "pairs[0].nodes: 1 nodes are listed; list the nodes of the pair, 2 to 16"},
+		{"node name", "node: a", "node: a b", `node: "a b" is not a host name; use a DNS name`},
+		{"not in the list", "node: a\n", "node: c\n", `pairs[0].nodes: this host, "c", is not in the list; add it, or correct the key node`},
+		{"same node twice", "{name: b,", "{name: a,", `pairs[0].nodes[1].name: host "a" is listed twice; a VM needs two different hosts`},
+		{"one node", `, {name: b, address: "198.51.100.2:7420"}`, "", "pairs[0].nodes: 1 hosts are listed; list the hosts of the VM, 2 to 16"},
 		{"device name", "tap: vm0", "tap: a-very-long-tap-name", `pairs[0].network.tap: "a-very-long-tap-name" is not a network device name`},
 		{"derived device name", "tap: vm0", "tap: twelve-chars", `"twelve-charsupbr" (the bridge port of the uplink) is not a network device name`},
 		{"mac", "52:54:00:12:34:56", "52:54:00", `pairs[0].network.mac: "52:54:00" is not a MAC address; write for example`},
 		{"group mac", "52:54:00:12:34:56", "53:54:00:12:34:56", "is a group address; the first byte must be even"},
 		{"reserved argument", "args: [-rtc,", "args: [-qmp,", "pairs[0].vm.args[0]: -qmp is set by colod; remove it"},
 		{"initrd without kernel", "kernel: /boot/vmlinuz", "initrd: /boot/initrd", "pairs[0].vm: initrd and append need a kernel; add the key kernel"},
-		{"arbiter", "arbiter: {file: {path: /var/lib/colod/arbiter}}", "arbiter: {}", "arbiter: no kind of arbiter is given"},
-		{"two arbiters", "arbiter: {file", "arbiter: {etcd: {endpoints: [\"https://198.51.100.11:2379\"]}, file", "x.yaml:5:1: arbiter: two arbiters are given, file and etcd; keep one of them"},
+		{"arbiter", "arbiter: {file: {path: /var/lib/colod/arbiter}}", "arbiter: {}", "arbiter: no kind of witness is given"},
+		{"two arbiters", "arbiter: {file", "arbiter: {etcd: {endpoints: [\"https://198.51.100.11:2379\"]}, file", "x.yaml:5:1: arbiter: two witnesses are given, file and etcd; keep one of them"},
 		{"no endpoints", "{file: {path: /var/lib/colod/arbiter}}", "{etcd: {endpoints: []}}", "x.yaml:5:18: arbiter.etcd.endpoints: 0 endpoints are listed; list 1 to 16 client URLs"},
 		{"endpoint", "{file: {path: /var/lib/colod/arbiter}}", "{etcd: {endpoints: [198.51.100.11]}}", `arbiter.etcd.endpoints[0]: "198.51.100.11" is not an endpoint; write https://host:port`},
-		{"endpoint without TLS", "{file: {path: /var/lib/colod/arbiter}}", "{etcd: {endpoints: [\"http://198.51.100.11:2379\"]}}", "is without TLS: anyone on the network could decide which node is the primary; write https"},
+		{"endpoint without TLS", "{file: {path: /var/lib/colod/arbiter}}", "{etcd: {endpoints: [\"http://198.51.100.11:2379\"]}}", "is without TLS: anyone on the network could decide which host is the primary; write https"},
 		{"endpoint twice", "{file: {path: /var/lib/colod/arbiter}}", "{etcd: {endpoints: [\"https://h:2379\", \"https://h:2379\"]}}", `arbiter.etcd.endpoints[1]: "https://h:2379" is listed twice`},
 		{"key without cert", "{file: {path: /var/lib/colod/arbiter}}", "{etcd: {endpoints: [\"https://h:2379\"], key: k}}", "arbiter.etcd: cert and key go together, and only one of them is given"},
 		{"prefix", "{file: {path: /var/lib/colod/arbiter}}", "{etcd: {endpoints: [\"https://h:2379\"], prefix: colod}}", `arbiter.etcd.prefix: "colod" is not a prefix of keys; write for example /colod/`},
 		{"etcd timeout", "{file: {path: /var/lib/colod/arbiter}}", "{etcd: {endpoints: [\"https://h:2379\"], timeout: 1ms}}", "arbiter.etcd.timeout: 1ms is out of range; use 100ms to 1m"},
 		{"unknown key of etcd", "{file: {path: /var/lib/colod/arbiter}}", "{etcd: {endpoint: [\"https://h:2379\"]}}", "arbiter.etcd.endpoint: unknown key; did you mean endpoints?"},
-		{"spare without etcd", "pairs:", "spare: {bridge: br0}\npairs:", "x.yaml:6:1: spare: a spare node needs the arbiter etcd, which holds the pairs' descriptions; use arbiter"},
+		{"spare without etcd", "pairs:", "spare: {bridge: br0}\npairs:", "x.yaml:6:1: spare: a spare host needs etcd as its witness, which holds the VMs' descriptions; use arbiter"},
 		{"spare's tap", "pairs:", "spare: {bridge: br0, tap: sevench}\npairs:", `x.yaml:6:22: spare.tap: "sevench" is not a network device name; use 1 to 6 letters`},
 		{"fencing word", "pairs:", "fencing: {command: [/bin/fence, '{host}']}\npairs:", `x.yaml:6:33: fencing.command[1]: "{host}" is not known; use {node} or {pair}`},
 		{"idle interval", "name: guest1", "name: guest1\n    checkpoint: {idle_interval: 2h}", "pairs[0].checkpoint.idle_interval: 2h is out of range; use 50ms to 1h"},
@@ -147,7 +147,7 @@ func TestProblems(t *testing.T) {
 		{"tab", "  - name: guest1", "\t- name: guest1", "this is not YAML"},
 		{"anchor", "node: a", "node: &x a", "node: anchors, aliases and merge keys are not used here; write the value out"},
 		{"two documents", "arbiter:", "---\narbiter:", "the file has more than one document"},
-		{"run_dir too long", "pairs:", "run_dir: /" + strings.Repeat("x", 100) + "\npairs:", "run_dir: the path has 101 characters, too long for the unix sockets of pair \"guest1\" in it; use one of at most 80"},
+		{"run_dir too long", "pairs:", "run_dir: /" + strings.Repeat("x", 100) + "\npairs:", "run_dir: the path has 101 characters, too long for the unix sockets of VM \"guest1\" in it; use one of at most 80"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			text := strings.Replace(good, c.from, c.to, 1)
@@ -184,7 +184,7 @@ func TestEtcd(t *testing.T) {
 	if c, err = Parse("/etc/colod/colod.yaml", []byte(spare)); err != nil || c.Spare.Tap != "colod" {
 		t.Errorf("spare: %v", err)
 	}
-	if _, err = Parse("x.yaml", []byte(strings.Replace(spare, "spare: {bridge: br0}\n", "", 1))); err == nil || !strings.Contains(err.Error(), "or make this node a spare") {
+	if _, err = Parse("x.yaml", []byte(strings.Replace(spare, "spare: {bridge: br0}\n", "", 1))); err == nil || !strings.Contains(err.Error(), "or make this host a spare") {
 		t.Errorf("no pairs: %v", err)
 	}
 }
@@ -206,11 +206,11 @@ func TestSeveralNodes(t *testing.T) {
 	}
 	two := three + strings.NewReplacer("guest1", "guest2", "vm0", "vm1", "34:56", "34:57").Replace(good[strings.Index(good, "  - name"):])
 	_, err = Parse("x.yaml", []byte(two))
-	if want := `pairs[1].nodes[0].paths: node "a" has none here, and "`; err == nil || !strings.Contains(err.Error(), want) {
+	if want := `pairs[1].nodes[0].paths: host "a" has none here, and "`; err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("error %v, want %s", err, want)
 	}
 	_, err = Parse("x.yaml", []byte(strings.Replace(two, `{name: b, address: "198.51.100.2:7420"}]`, `{name: b, address: "198.51.100.9:7420"}]`, 1)))
-	if want := `pairs[1].nodes[1].address: "198.51.100.2:7420" is not what pairs[0].nodes[2].address says of node "b": "198.51.100.9:7420"`; err == nil || !strings.Contains(err.Error(), want) {
+	if want := `pairs[1].nodes[1].address: "198.51.100.2:7420" is not what pairs[0].nodes[2].address says of host "b": "198.51.100.9:7420"`; err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("error %v, want %s", err, want)
 	}
 }
@@ -317,7 +317,7 @@ func TestValues(t *testing.T) {
 			t.Errorf("%s: %d, %v", text, got, err)
 		}
 	}
-	for _, text := range []string{"", "M", "-1M", "1.5G", "99999999999999999999M", "9999999999T"} {
+	for _, text := range []string{"", "M", "-1M", "1,5G", "99999999999999999999M", "9999999999T"} {
 		if got, err := ParseSize(text); err == nil {
 			t.Errorf("%q is taken for %d", text, got)
 		}

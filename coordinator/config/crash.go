@@ -14,7 +14,7 @@ func (ck checker) crash(vm *VM, key string) {
 		return
 	}
 	if vm.Adopt {
-		ck.bad(key+".on_crash", "the program that starts the guest's VM decides what follows a crash, because adopt is true", "write stay")
+		ck.bad(key+".on_crash", "the program that starts the VM decides what follows a crash, because adopt is true", "write stay")
 	}
 	for i, a := range vm.Args {
 		opt, value := "-"+strings.TrimLeft(a, "-"), ""

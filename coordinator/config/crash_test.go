@@ -11,7 +11,7 @@ func TestOnCrash(t *testing.T) {
 		{"on_crash: reboot, ", "", ""},
 		{"on_crash: stay, adopt: true, ", "-no-reboot, ", ""},
 		{"on_crash: restart, ", "", "vm.on_crash"},
-		{"on_crash: reboot, adopt: true, ", "", "vm.on_crash: the program that starts the guest's VM decides"},
+		{"on_crash: reboot, adopt: true, ", "", "vm.on_crash: the program that starts the VM decides"},
 		{"on_crash: reboot, ", "-no-reboot, ", "vm.args[0]: with this argument, a reboot ends the VM"},
 		{"on_crash: reboot, ", "-action, 'reboot=shutdown', ", "vm.args[0]: with this argument, a reboot ends the VM"},
 		{"on_crash: reboot, ", "-action, 'shutdown=pause', ", ""},

@@ -190,7 +190,7 @@ func (d *decoder) value(n ast.Node, v reflect.Value, key string, sf reflect.Stru
 	case reflect.Struct:
 		d.mapping(n, v, key)
 	case reflect.Slice:
-		d.sequence(n, v, key)
+		d.sequence(n, v, key, sf)
 	case reflect.Map:
 		d.stringMap(n, v, key)
 	default:
@@ -244,11 +244,7 @@ func (d *decoder) mapping(n ast.Node, v reflect.Value, key string) {
 		seen[name] = kp
 		i := slices.Index(names, name)
 		if i < 0 {
-			cure := "the keys here are " + strings.Join(names, ", ")
-			if near := nearest(name, names); near != "" {
-				cure = "did you mean " + near + "?"
-			}
-			d.add(kp, path, "unknown key", cure)
+			d.add(kp, path, "unknown key", cmp.Or(suggestKey(name, names), "the keys here are "+strings.Join(names, ", ")))
 			continue
 		}
 		d.pos[path] = kp
@@ -293,7 +289,27 @@ func (d *decoder) key(e *ast.MappingValueNode, parent string) (string, place, bo
 	return "", p, false
 }
 
-func (d *decoder) sequence(n ast.Node, v reflect.Value, key string) {
+// splitItems reads a list of texts that is written with commas. The tag list is "paths" for one of
+// files, and "verbatim" for one whose items have commas of their own.
+func splitItems(n ast.Node, sf reflect.StructField) (items []string) {
+	text, ok := scalarText(n)
+	switch form := sf.Tag.Get("list"); {
+	case !ok, sf.Type != reflect.TypeFor[[]string](), form == "verbatim", strings.TrimSpace(text) == "":
+		return nil
+	case form == "paths":
+		return usertext.SplitPaths(text)
+	}
+	return usertext.SplitList(text)
+}
+
+func (d *decoder) sequence(n ast.Node, v reflect.Value, key string, sf reflect.StructField) {
+	if items := splitItems(n, sf); len(items) > 0 {
+		for i := range items {
+			d.pos[fmt.Sprintf("%s[%d]", key, i)] = at(n)
+		}
+		v.Set(reflect.ValueOf(items))
+		return
+	}
 	s, ok := n.(*ast.SequenceNode)
 	if !ok {
 		d.addWrongKind(n, key, "a list", "begin each item with a dash")
@@ -342,19 +358,24 @@ func (d *decoder) scalar(n ast.Node, v reflect.Value, key string, sf reflect.Str
 		d.addWrongKind(n, key, "a single value", "write it on the same line as the key")
 		return
 	}
+	if bare, has := strings.CutSuffix(strings.TrimSpace(text), sf.Tag.Get("unit")); has && v.Kind() != reflect.String {
+		text = bare
+	}
 	if err := setText(v, text); err != nil {
 		what, cure, _ := strings.Cut(err.Error(), "; ")
 		d.add(at(n), key, what, cure)
 		return
 	}
-	if word, why, ok := strings.Cut(sf.Tag.Get("refused"), "="); ok && text == word { // known, and not offered
+	if word, why, ok := strings.Cut(sf.Tag.Get("refused"), "="); ok && strings.EqualFold(text, word) { // known, and not offered
 		what, cure, _ := strings.Cut(why, "; ")
 		d.add(at(n), key, what, cure)
 		return
 	}
 	if enum := sf.Tag.Get("enum"); enum != "" {
 		words := strings.Split(enum, ",")
-		if !slices.Contains(words, text) {
+		if word, known := usertext.FindChoice(text, words); known {
+			v.SetString(word)
+		} else {
 			cure := "write one of " + strings.Join(words, ", ")
 			if len(words) == 1 {
 				cure = "write " + words[0]
@@ -402,9 +423,6 @@ func setText(v reflect.Value, text string) error {
 		v.SetInt(int64(x))
 		return nil
 	case sizeType:
-		if text == "0" { // what nodes of 5e641e2 write for 0M
-			text = "0M"
-		}
 		x, err := ParseSize(text)
 		if err != nil {
 			return err
@@ -423,16 +441,13 @@ func setText(v reflect.Value, text string) error {
 	case reflect.String:
 		v.SetString(text)
 	case reflect.Bool:
-		switch text {
-		case "true", "True", "TRUE":
-			v.SetBool(true)
-		case "false", "False", "FALSE":
-			v.SetBool(false)
-		default:
-			return fmt.Errorf("%q is neither true nor false; write true or false", text)
+		x, err := usertext.ParseBool(text)
+		if err != nil {
+			return err
 		}
+		v.SetBool(x)
 	case reflect.Int:
-		x, err := strconv.Atoi(text)
+		x, err := strconv.Atoi(strings.TrimSpace(text))
 		if err != nil {
 			return fmt.Errorf("%q is not a whole number; write digits only", text)
 		}

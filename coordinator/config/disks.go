@@ -45,7 +45,7 @@ func (ck checker) disks(p *Pair, key string, images map[string]imageOwner) {
 			if first, dup := images[path]; dup && !(shared && first.shared) {
 				ck.bad(k+".path", fmt.Sprintf("%s is also the image of %s", path, first.name), "give each disk its own image")
 			}
-			images[path] = imageOwner{name: fmt.Sprintf("disk %d of pair %s", i, p.Name), shared: shared}
+			images[path] = imageOwner{name: fmt.Sprintf("disk %d of VM %s", i, p.Name), shared: shared}
 		}
 		if d.Serial != "" && !serialNumber().MatchString(d.Serial) {
 			ck.bad(k+".serial", fmt.Sprintf("%q is no serial number", d.Serial), "use up to 36 letters, digits, spaces and the signs . _ + : -")

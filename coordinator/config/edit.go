@@ -100,7 +100,7 @@ func RemovePair(path string, text []byte, name string) ([]byte, error) {
 	}
 	i := slices.IndexFunc(l.was.Pairs, func(p Pair) bool { return p.Name == name })
 	if i < 0 {
-		return nil, fmt.Errorf("%s has no pair %q", path, name)
+		return nil, fmt.Errorf("%s has no VM %q", path, name)
 	}
 	if len(l.items) != len(l.was.Pairs) {
 		return nil, errByHand

@@ -50,7 +50,7 @@ func TestAddPair(t *testing.T) {
 			t.Errorf("%q: %v, want %q", text, err, want)
 		}
 	}
-	if _, err := RemovePair("colod.yaml", []byte("pairs: []\n"), "web1"); err == nil || !strings.Contains(err.Error(), `has no pair "web1"`) {
+	if _, err := RemovePair("colod.yaml", []byte("pairs: []\n"), "web1"); err == nil || !strings.Contains(err.Error(), `has no VM "web1"`) {
 		t.Error(err)
 	}
 }

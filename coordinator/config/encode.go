@@ -82,7 +82,7 @@ func plain(v reflect.Value) any {
 func DecodePair(name string, data []byte, bridge, tap string) (*Pair, error) {
 	return decodePair(name, data, func(p *Pair) error {
 		if n := len(p.Networks); n > 1 {
-			return fmt.Errorf("%s: the guest has %d network cards, and a node that is not in the pair's list offers one bridge; add the node to the list nodes of the pair", name, n)
+			return fmt.Errorf("%s: the VM has %d network cards, and a host that the VM does not list offers one bridge; add the host to the VM's list nodes", name, n)
 		}
 		if len(p.Networks) == 1 {
 			p.Network, p.Networks = p.Networks[0], nil
@@ -114,7 +114,7 @@ func decodePair(name string, data []byte, place func(*Pair) error) (*Pair, error
 	}
 	p.completeCards()
 	if strings.TrimSpace(p.Name) == "" {
-		return nil, fmt.Errorf("%s: the pair has no name", name)
+		return nil, fmt.Errorf("%s: the VM has no name", name)
 	}
 	return p, nil
 }

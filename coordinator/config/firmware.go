@@ -19,10 +19,10 @@ func (ck checker) firmware(p *Pair, key string, images map[string]imageOwner) {
 	case !filepath.IsAbs(path) || strings.ContainsAny(path, "\n\x00"):
 		ck.bad(k, fmt.Sprintf("%q is not an absolute path", path), "write the path from / on")
 	case !p.VM.UEFI():
-		ck.bad(k, "only guests that boot by UEFI have such variables", "add firmware: uefi, or remove the key")
+		ck.bad(k, "only VMs that boot by UEFI have such variables", "add firmware: uefi, or remove the key")
 	case owner.name != "":
 		ck.bad(k, fmt.Sprintf("%s is also the image of %s", path, owner.name), "give the variables a file of their own")
 	default:
-		images[filepath.Clean(path)] = imageOwner{name: "the UEFI variables of pair " + p.Name}
+		images[filepath.Clean(path)] = imageOwner{name: "the UEFI variables of VM " + p.Name}
 	}
 }

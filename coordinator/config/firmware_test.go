@@ -24,7 +24,7 @@ func TestFirmware(t *testing.T) {
 	for _, c := range []struct{ vm, want string }{
 		{", firmware: efi", `"efi" is not known; write one of bios, uefi`},
 		{", firmware: uefi, nvram: vars.fd", `"vars.fd" is not an absolute path`},
-		{", nvram: /d/vars.fd", "only guests that boot by UEFI have such variables; add firmware: uefi, or remove the key"},
+		{", nvram: /d/vars.fd", "only VMs that boot by UEFI have such variables; add firmware: uefi, or remove the key"},
 	} {
 		if _, err := Parse("x.yaml", []byte(with(c.vm))); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want %s", c.vm, err, c.want)

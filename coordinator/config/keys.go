@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -132,7 +133,8 @@ func setValue(v reflect.Value, key, text string) error {
 	return readValue(v, sf, text)
 }
 
-// readValue replaces v. A list of texts or of mappings may be given as its only item.
+// readValue replaces v. A list of texts or of mappings may be given as its only item, and most lists
+// of texts with commas.
 func readValue(v reflect.Value, sf reflect.StructField, text string) error {
 	quoted, _ := json.Marshal(text) // never fails
 	source := string(quoted)
@@ -147,7 +149,7 @@ func readValue(v reflect.Value, sf reflect.StructField, text string) error {
 		source = text
 	case v.Type().Elem().Kind() == reflect.Struct:
 		source = "[" + text + "]"
-	default:
+	case sf.Tag.Get("list") == "verbatim":
 		source = "[" + source + "]"
 	}
 	d := &decoder{pos: map[string]place{}}
@@ -196,14 +198,10 @@ func formatProblems(d *decoder, rename func(key string) string) (lines []string)
 	return lines
 }
 
-// usualNames are the keys that other hypervisors' words mean. By spelling, cpus would lead to cpu.
-var usualNames = map[string]string{
-	"cpus": "smp", "vcpu": "smp", "vcpus": "smp", "cores": "smp", "sockets": "smp", "processors": "smp", "ram": "memory", "mem": "memory",
-}
-
 // FindKey returns the key that word stands for: the key itself, or its unique end, such as memory
-// for vm.memory.
+// for vm.memory. Case does not matter, and a dash stands for an underscore.
 func FindKey(word string, keys []string) (string, error) {
+	word = strings.ReplaceAll(strings.ToLower(word), "-", "_")
 	word = strings.Replace(word, "networks[0].", "network.", 1)
 	var ends, below, names []string
 	for _, key := range slices.Sorted(slices.Values(keys)) {
@@ -222,10 +220,6 @@ func FindKey(word string, keys []string) (string, error) {
 		return ends[0], nil
 	case len(ends)+len(below) > 0:
 		return "", fmt.Errorf("%q stands for several keys: write one of %s", word, strings.Join(append(ends, below...), ", "))
-	case slices.Contains(names, usualNames[word]):
-		return "", fmt.Errorf("there is no key %q; did you mean %s?", word, usualNames[word])
-	case nearest(word, names) != "":
-		return "", fmt.Errorf("there is no key %q; did you mean %s?", word, nearest(word, names))
 	}
-	return "", fmt.Errorf("there is no key %q; colod config example shows all keys", word)
+	return "", fmt.Errorf("there is no key %q; %s", word, cmp.Or(suggestKey(word, names), "colod config example shows all keys"))
 }

@@ -13,11 +13,11 @@ import (
 
 // Notify says who is to know when a guest is in danger.
 type Notify struct {
-	After   Duration `yaml:"after" default:"5m" doc:"How long a guest may be unprotected before a message is sent, and how long a fault such as an unreachable witness may last. Takeovers and interruptions of the service are reported within 30s."`
+	After   Duration `yaml:"after" default:"5m" doc:"How long a VM may be unprotected before a message is sent, and how long a fault such as an unreachable witness may last. Takeovers and interruptions of the service are reported within 30s."`
 	Mail    Mail     `yaml:"mail" doc:"Mail to people."`
 	Webhook Webhook  `yaml:"webhook" doc:"A web address that gets each message by POST: Slack, Discord, Teams, ntfy, Gotify, or a program of your own."`
-	Command []string `yaml:"command" doc:"Program and arguments. It gets the text on standard input, the subject in COLOD_SUBJECT, and all of it as JSON in COLOD_JSON. It runs as the user colod, within the limits of colod's service. Keep a password in a file that the program reads, because every user of the host can see the arguments."`
-	Ignore  []string `yaml:"ignore" doc:"Alerts that send no message, such as ColodManyCheckpoints. Messages about the state of a guest are always sent."`
+	Command []string `yaml:"command" list:"verbatim" doc:"Program and arguments. It gets the text on standard input, the subject in COLOD_SUBJECT, and all of it as JSON in COLOD_JSON. It runs as the user colod, within the limits of colod's service. Keep a password in a file that the program reads, because every user of the host can see the arguments."`
+	Ignore  []string `yaml:"ignore" doc:"Alerts that send no message, such as ColodManyCheckpoints. Messages about the state of a VM are always sent."`
 	CA      string   `yaml:"ca" default:"" doc:"Certificate of an authority that signed the certificates of your own mail or web server."`
 }
 
@@ -128,7 +128,7 @@ func (ck checker) notify(n *Notify) {
 	}
 	for i, name := range n.Ignore {
 		if key := fmt.Sprintf("notify.ignore[%d]", i); ck.has(key) && !slices.Contains(ignorableAlerts, name) {
-			cure := "copy the name from the line Help of a message; those about the state of a guest are always sent"
+			cure := "copy the name from the line Help of a message; those about the state of a VM are always sent"
 			if near := nearest(name, ignorableAlerts); near != "" {
 				cure = "did you mean " + near + "?"
 			}

@@ -14,7 +14,7 @@ func (c *Config) RandomNumberCosts() []Problem {
 		if p.Mode == "epoch" || !qmp.HasRDRAND(p.VM.CPU) { // epochs compare nothing
 			continue
 		}
-		cure := fmt.Sprintf("shut the guest down, and write %q on all nodes", p.VM.CPU+qmp.NoRDRAND)
+		cure := fmt.Sprintf("shut the VM down, and write %q on all hosts", p.VM.CPU+qmp.NoRDRAND)
 		if !qmp.HasEntropyDevice(p.VM.Args) {
 			cure += fmt.Sprintf(", with \"-device\", %q in vm.args as its source of entropy", qmp.EntropyDevice)
 		}

@@ -16,8 +16,8 @@ colod reads ` + "`/etc/colod/colod.yaml`" + ` when it starts, and on ` + "`colod
 ` + "`man colod.yaml`" + ` shows the keys on a host.
 <!-- generated: go test ./coordinator/config -update -->
 
-What the guest sees must be the same on all nodes of a pair: machine type, CPU model, MAC address, kernel, arguments, disks. Memory and processors may differ, because the
-node that starts the guest [decides on them](settings.md#apply-an-edited-file).
+What a VM sees must be the same on all of its hosts: machine type, CPU model, MAC address, kernel, arguments, disks. Memory and processors may differ, because the
+host that starts the VM [decides on them](settings.md#apply-an-edited-file).
 
 ` + "`colod config check`" + ` reports every mistake with its place and the correction:
 
@@ -25,14 +25,14 @@ node that starts the guest [decides on them](settings.md#apply-an-edited-file).
 $ cp wrong.yaml colod.yaml
 $ colod config check colod.yaml
 colod.yaml:4:1: hartbeat: unknown key; did you mean heartbeat?
-colod.yaml:12:18: pairs[0].vm.memory: "lots" is not a size; write a whole number with its unit, for example 256M or 4G
+colod.yaml:12:18: pairs[0].vm.memory: "lots" is not a size; write a number with its unit, for example 256M or 4G
 [exit status 2]
 $ cp right.yaml colod.yaml
 $ colod config check colod.yaml
 colod.yaml: correct (node a, 1 pair(s))
 ` + "```" + `
 
-Durations are written like 250ms, 10s or 2h, and sizes like 256M or 4G.
+Durations are written like 250ms, 10s or 7d, and sizes like 256M or 1.5G. See [all spellings](settings.md#how-to-write-values).
 
 `)
 	for _, s := range Sections() {

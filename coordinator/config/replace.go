@@ -15,7 +15,7 @@ func ReplacePair(path string, text []byte, name, entry string) ([]byte, error) {
 	}
 	i := slices.IndexFunc(l.was.Pairs, func(p Pair) bool { return p.Name == name })
 	if i < 0 {
-		return nil, fmt.Errorf("%s has no pair %q", path, name)
+		return nil, fmt.Errorf("%s has no VM %q", path, name)
 	}
 	item, err := readEntry(entry)
 	if err != nil {

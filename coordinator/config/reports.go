@@ -11,8 +11,8 @@ import (
 
 // Reports configures the reports of divergences.
 type Reports struct {
-	Payload      string   `yaml:"payload" default:"full" enum:"full,redact,none" doc:"What reports and the status contain of the guest's data. full means the bytes, redact only their shape (letters and digits are replaced), and none nothing. colod record needs full."`
-	MaxSize      Size     `yaml:"max_size" default:"64M" doc:"Space for the reports of one pair, in state_dir/reports. The oldest are deleted first."`
+	Payload      string   `yaml:"payload" default:"full" enum:"full,redact,none" doc:"What reports and the status contain of the VM's data. full means the bytes, redact only their shape (letters and digits are replaced), and none nothing. colod record needs full."`
+	MaxSize      Size     `yaml:"max_size" default:"64M" doc:"Space for the reports of one VM, in state_dir/reports. The oldest are deleted first."`
 	MaxAge       Duration `yaml:"max_age" default:"720h" doc:"Reports older than that are removed."`
 	ContextBytes int      `yaml:"context_bytes" default:"256" min:"16" max:"4096" doc:"Bytes of each side that are kept before and after the first difference."`
 	Rate         int      `yaml:"rate" default:"20" min:"1" max:"1000" doc:"Most reports per second, with bursts of ten times as many. Further divergences are only counted."`
@@ -22,8 +22,8 @@ type Reports struct {
 type Tolerance struct {
 	Name       string `yaml:"name" required:"true" example:"date" doc:"Name of the rule, in counters and reports."`
 	Protocol   string `yaml:"protocol" default:"tcp" enum:"tcp,udp" doc:"Transport."`
-	Port       int    `yaml:"port" default:"0" example:"80" min:"0" max:"65535" doc:"The guest's port; 0 is any if peer_port is given."`
-	PeerPort   int    `yaml:"peer_port" default:"0" min:"0" max:"65535" doc:"The other end's port, for connections that the guest opens."`
+	Port       int    `yaml:"port" default:"0" example:"80" min:"0" max:"65535" doc:"The VM's port; 0 is any if peer_port is given."`
+	PeerPort   int    `yaml:"peer_port" default:"0" min:"0" max:"65535" doc:"The other end's port, for connections that the VM opens."`
 	Header     string `yaml:"header" default:"" example:"Date" doc:"Name of an HTTP/1 response header whose value may differ, such as Date. Two dates may be at most a minute apart."`
 	Pattern    string `yaml:"pattern" default:"" doc:"Regular expression (Go syntax) that must match both sides at the same place with the same length; only what is in its one group (...) may differ."`
 	Uncompared bool   `yaml:"uncompared" default:"false" doc:"If true, datagrams of this port are released without any comparison; for udp only."`

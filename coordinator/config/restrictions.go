@@ -14,7 +14,7 @@ func (c *Config) Restrictions() []Problem {
 	if c.Reports.Payload != "" && c.Reports.Payload != "full" {
 		all = append(all, Problem{
 			File: c.File, Key: "reports.payload",
-			What: fmt.Sprintf("with %s, colod record is refused, because a recording contains all that the guest sends", c.Reports.Payload),
+			What: fmt.Sprintf("with %s, colod record is refused, because a recording contains all that the VM sends", c.Reports.Payload),
 			Cure: "set it to full if you need recordings",
 		})
 	}
@@ -25,8 +25,8 @@ func (c *Config) Restrictions() []Problem {
 		p := &c.Pairs[i]
 		add := func(key, what, cure string) {
 			all = append(all, Problem{
-				File: c.File, Key: fmt.Sprintf("pairs[%d].%s", i, key), What: "a spare node refuses pair " + p.Name + what,
-				Cure: "if you have one, " + cure + ", or add the node to the pair's list",
+				File: c.File, Key: fmt.Sprintf("pairs[%d].%s", i, key), What: "a spare host refuses VM " + p.Name + what,
+				Cure: "if you have one, " + cure + ", or add the host to the VM's list of hosts",
 			})
 		}
 		for _, name := range slices.Sorted(maps.Keys(p.VM.Env)) {

@@ -28,7 +28,7 @@ func TestRoom(t *testing.T) {
 			t.Errorf("%q is %v, with %v; want %v", c.text, r, got, want)
 		}
 	}
-	for _, bad := range []string{"", "0", "-1M", "lots", "automatic"} {
+	for _, bad := range []string{"", "64", "-1M", "lots", "automatic"} {
 		if r, err := ParseRoom(bad); err == nil {
 			t.Errorf("%q is taken as %v", bad, r)
 		}

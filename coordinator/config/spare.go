@@ -32,8 +32,8 @@ func (c *Config) OwnEnv() map[string]string {
 
 // accept lets a host take more from elsewhere than package guard lists.
 type accept struct {
-	Files  []string `yaml:"files" doc:"Directories whose files VMs may get as CDs, kernels, firmware and disks, besides /var/lib/colod-images."`
-	Values []string `yaml:"values" doc:"Values that this host would refuse, written as the refusal quotes them. An item of vm.args is the option, a space and its value, such as '-device usb-host,hostbus=1'."`
+	Files  []string `yaml:"files" list:"paths" doc:"Directories whose files VMs may get as CDs, kernels, firmware and disks, besides /var/lib/colod-images."`
+	Values []string `yaml:"values" list:"verbatim" doc:"Values that this host would refuse, written as the refusal quotes them. An item of vm.args is the option, a space and its value, such as '-device usb-host,hostbus=1'."`
 }
 
 func (ck checker) accept(a accept) {
@@ -72,7 +72,7 @@ func (c *Config) MakeOwn(p *Pair, others ...*Pair) error {
 	own := c.OwnEnv()
 	for _, name := range slices.Sorted(maps.Keys(p.VM.Env)) {
 		if _, ok := own[name]; !ok {
-			return fmt.Errorf("vm.env has %s, and a spare node uses no environment of other nodes: set it in spare.env there, or add the node to the pair's list", name)
+			return fmt.Errorf("vm.env has %s, and a spare host uses no environment of other hosts: set it in spare.env there, or add the host to the VM's list of hosts", name)
 		}
 	}
 	// Also with an error: a guest that an earlier release has taken goes on.

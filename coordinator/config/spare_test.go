@@ -79,7 +79,7 @@ func TestMakeOwn(t *testing.T) {
 		"vm.env has LD_PRELOAD":                            func(p *Pair) { p.VM.Env = map[string]string{"LD_PRELOAD": "/tmp/x.so"} },
 		`vm.args: "-kernel /etc/shadow"`:                   func(p *Pair) { p.VM.Args = []string{"-kernel", "/etc/shadow"} },
 		"/etc/colod/a.key":                                 func(p *Pair) { p.CDROMs = []string{"/etc/colod/a.key"} },
-		`/disks/x" is not for guests`:                      func(p *Pair) { p.Disks[0].Path = "/var/lib/colod/images/../disks/x" },
+		`/disks/x" is not for VMs`:                         func(p *Pair) { p.Disks[0].Path = "/var/lib/colod/images/../disks/x" },
 		`vm.machine: "pc,kernel=/srv/x"`:                   func(p *Pair) { p.VM.Machine = "pc,kernel=/srv/x" },
 		`vm.reach: "everything"`:                           func(p *Pair) { p.VM.Reach = []string{"everything"} },
 		`vm.reach: "/home"`:                                func(p *Pair) { p.VM.Reach = []string{"/home"} },

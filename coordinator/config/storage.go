@@ -153,7 +153,7 @@ func isOn(v string) bool { return slices.Contains([]string{"on", "yes", "true", 
 // storage warns of disks in vm.args that the guest writes: the other node's copy would not have what is written.
 func (ck checker) storage(vm *VM, key string) {
 	for _, s := range written(vm.Machine, vm.Args) {
-		what := fmt.Sprintf("%s lets the guest write to %s, which is not replicated: after a takeover the guest would read other data", s.opt, s.file)
+		what := fmt.Sprintf("%s lets the VM write to %s, which is not replicated: after a takeover the VM would read other data", s.opt, s.file)
 		ck.warn(fmt.Sprintf("%s.args[%d]", key, s.arg), what, s.cure())
 	}
 }
@@ -178,5 +178,5 @@ func (s storage) cure() string {
 	if format != "raw" && format != "qcow2" {
 		format = "qcow2"
 	}
-	return fmt.Sprintf("remove it and add disks: [{path: %s, format: %s, size: SIZE}] to the pair (qemu-img info shows format and virtual size); if the guest only reads it, %s", s.file, format, readOnly)
+	return fmt.Sprintf("remove it and add disks: [{path: %s, format: %s, size: SIZE}] to the VM's entry (qemu-img info shows format and virtual size); if the VM only reads it, %s", s.file, format, readOnly)
 }

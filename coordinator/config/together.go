@@ -47,7 +47,7 @@ func (ck checker) ownAddresses(c *Config) {
 				}
 				at := strings.ToLower(net.JoinHostPort(host, port))
 				if f, dup := seen[at]; dup && f.node != n.Name {
-					ck.warn(key, fmt.Sprintf("%q is also the address of node %q (%s)", addr, f.node, f.key), fmt.Sprintf("write the address of node %q", n.Name))
+					ck.warn(key, fmt.Sprintf("%q is also the address of host %q (%s)", addr, f.node, f.key), fmt.Sprintf("write the address of host %q", n.Name))
 				} else if !dup {
 					seen[at] = first{key, n.Name}
 				}
@@ -66,10 +66,10 @@ func (ck checker) reachable(c *Config) {
 				continue
 			}
 			ip := net.ParseIP(host)
-			key, cure := fmt.Sprintf("pairs[%d].nodes[%d].address", i, j), fmt.Sprintf("write the IP address at which other hosts reach node %q", n.Name)
+			key, cure := fmt.Sprintf("pairs[%d].nodes[%d].address", i, j), fmt.Sprintf("write the IP address at which other hosts reach host %q", n.Name)
 			switch {
 			case host == "" || ip.IsUnspecified():
-				ck.warn(key, fmt.Sprintf("%q stands for every address of a host, and leads other nodes nowhere", n.Address), cure)
+				ck.warn(key, fmt.Sprintf("%q stands for every address of a host, and leads other hosts nowhere", n.Address), cure)
 			case ip.IsMulticast() || ip.Equal(net.IPv4bcast):
 				ck.warn(key, fmt.Sprintf("%q is the address of a group, not of a host", n.Address), cure)
 			case hostOf(n.Address) == localhost && elsewhere(nodes):
@@ -104,7 +104,7 @@ func (ck checker) listens(c *Config) {
 		n := c.Pairs[i].NodeOf(c.Node)
 		others := slices.DeleteFunc(slices.Clone(c.Pairs[i].Nodes), func(o PairNode) bool { return o.Name == c.Node })
 		if hostOf(c.Listen) == localhost && elsewhere(others) {
-			ck.warn("listen", fmt.Sprintf("other hosts cannot reach %q", c.Listen), "write this host's IP address on the network between the nodes")
+			ck.warn("listen", fmt.Sprintf("other hosts cannot reach %q", c.Listen), "write this host's IP address on the network between the hosts")
 			return
 		}
 		toldHost, toldPort, err := net.SplitHostPort(n.Address)
@@ -113,7 +113,7 @@ func (ck checker) listens(c *Config) {
 		}
 		told, all := net.ParseIP(toldHost), host == "" || ip.IsUnspecified()
 		if port != toldPort || !all && ip != nil && told != nil && !ip.Equal(told) && !told.IsUnspecified() && !told.IsLoopback() {
-			ck.warn("listen", fmt.Sprintf("%q is not the address at which other nodes reach this one: %q (pairs[%d])", c.Listen, n.Address, i),
+			ck.warn("listen", fmt.Sprintf("%q is not the address at which other hosts reach this one: %q (pairs[%d])", c.Listen, n.Address, i),
 				"write the same address in both places")
 			return
 		}
@@ -183,7 +183,7 @@ func (ck checker) oneArbiter(c *Config) {
 			case first == "":
 				first = h
 			case h != first:
-				ck.warn("arbiter.file", fmt.Sprintf("the nodes of pair %s are on different hosts, %s and %s; if each host has its own %s, both hosts could become primary",
+				ck.warn("arbiter.file", fmt.Sprintf("the hosts of %s are different machines, %s and %s; if each host has its own %s, both hosts could become primary",
 					c.Pairs[i].Name, first, h, f.Path),
 					"use etcd (arbiter: {etcd: {endpoints: [...]}}), or add shared: true if this directory is the same one on all hosts")
 				return

@@ -42,7 +42,7 @@ func change(t *testing.T, text string, pairs ...string) string {
 
 // TestFileArbiterOfSeveralHosts: with a directory on each host both could become primary; somebody has to say that it is one.
 func TestFileArbiterOfSeveralHosts(t *testing.T) {
-	const says = `x.yaml:5:11: arbiter.file: the nodes of pair guest1 are on different hosts, 198.51.100.1 and 198.51.100.2; ` +
+	const says = `x.yaml:5:11: arbiter.file: the hosts of guest1 are different machines, 198.51.100.1 and 198.51.100.2; ` +
 		`if each host has its own /var/lib/colod/arbiter, both hosts could become primary; use etcd`
 	for _, c := range []struct {
 		name, want string
@@ -51,7 +51,7 @@ func TestFileArbiterOfSeveralHosts(t *testing.T) {
 		{"two addresses", says, nil},
 		{"shared", "", []string{"path: /var/lib/colod/arbiter", "path: /var/lib/colod/arbiter, shared: true"}},
 		{"not shared", says, []string{"path: /var/lib/colod/arbiter", "path: /var/lib/colod/arbiter, shared: false"}},
-		{"two names", "hosts, host1 and host2;", []string{`"198.51.100.1:7420"`, "host1:7420", `"198.51.100.2:7420"`, "host2:7420"}},
+		{"two names", "machines, host1 and host2;", []string{`"198.51.100.1:7420"`, "host1:7420", `"198.51.100.2:7420"`, "host2:7420"}},
 		{"one host", "", []string{"198.51.100.1:7420", "127.0.0.1:7420", "198.51.100.2:7420", "127.0.0.2:7421"}},
 		{"one address", "", []string{"198.51.100.2:7420", "198.51.100.1:7421"}},
 		{"etcd", "", []string{"{file: {path: /var/lib/colod/arbiter}}", `{etcd: {endpoints: ["https://h:2379"]}}`}},
@@ -73,18 +73,18 @@ func TestKeysTogether(t *testing.T) {
 		edits      []string
 	}{
 		{"all is well", "", nil},
-		{"one address for both", `x.yaml:8:64: pairs[0].nodes[1].address: "198.51.100.1:7420" is also the address of node "a" (pairs[0].nodes[0].address); write the address of node "b"`, []string{b, a}},
-		{"a path is the other's address", `pairs[0].nodes[1].address: "198.51.100.2:7420" is also the address of node "a" (pairs[0].nodes[0].paths[0])`, []string{a + "}", a + ", paths: [" + b + "]}"}},
+		{"one address for both", `x.yaml:8:64: pairs[0].nodes[1].address: "198.51.100.1:7420" is also the address of host "a" (pairs[0].nodes[0].address); write the address of host "b"`, []string{b, a}},
+		{"a path is the other's address", `pairs[0].nodes[1].address: "198.51.100.2:7420" is also the address of host "a" (pairs[0].nodes[0].paths[0])`, []string{a + "}", a + ", paths: [" + b + "]}"}},
 		{"one host, two ports", "", []string{b, `"198.51.100.1:7421"`}},
-		{"listen on Debian's own name", `x.yaml:2:1: listen: other hosts cannot reach "127.0.1.1:7420"; write this host's IP address on the network between the nodes`, []string{"listen: 198.51.100.1", "listen: 127.0.1.1"}},
-		{"listen elsewhere", `listen: "198.51.100.7:7420" is not the address at which other nodes reach this one: "198.51.100.1:7420" (pairs[0]); write the same`, []string{"listen: 198.51.100.1", "listen: 198.51.100.7"}},
+		{"listen on Debian's own name", `x.yaml:2:1: listen: other hosts cannot reach "127.0.1.1:7420"; write this host's IP address on the network between the hosts`, []string{"listen: 198.51.100.1", "listen: 127.0.1.1"}},
+		{"listen elsewhere", `listen: "198.51.100.7:7420" is not the address at which other hosts reach this one: "198.51.100.1:7420" (pairs[0]); write the same`, []string{"listen: 198.51.100.1", "listen: 198.51.100.7"}},
 		{"listen on another port", `listen: "198.51.100.1:7421" is not the address`, []string{"listen: 198.51.100.1:7420", "listen: 198.51.100.1:7421"}},
 		{"listen everywhere", "", []string{"listen: 198.51.100.1", "listen: 0.0.0.0"}},
 		{"listen everywhere, by a colon", "", []string{"listen: 198.51.100.1:7420", `listen: ":7420"`}},
 		{"a node named as an address", `pairs[0].nodes[1].name: "198.51.100.2" is an address, and colod cert node makes certificates for names only; use a name such as a or host1.example.org`, []string{"name: b", `name: "198.51.100.2"`}},
 		{"names", "", []string{a, "host1:7420", b, "host2:7420"}},
 		{"IPv6 in two spellings", "", []string{"listen: 198.51.100.1:7420", `listen: "[2001:db8:0::1]:7420"`, a, `"[2001:db8::1]:7420"`, b, `"[2001:db8::2]:7420"`}},
-		{"a loopback address for one", `pairs[0].nodes[1].address: "127.0.0.1:7420" leads every host to itself; write the IP address at which other hosts reach node "b"`, []string{b, `"127.0.0.1:7420"`}},
+		{"a loopback address for one", `pairs[0].nodes[1].address: "127.0.0.1:7420" leads every host to itself; write the IP address at which other hosts reach host "b"`, []string{b, `"127.0.0.1:7420"`}},
 		{"all on this host", "", []string{"198.51.100.1:7420", "127.0.0.1:7420", "198.51.100.2:7420", "127.0.0.1:7421"}},
 		{"no address", `pairs[0].nodes[1].address: "0.0.0.0:7420" stands for every address of a host`, []string{b, `"0.0.0.0:7420"`}},
 		{"a group", `"224.0.0.1:7420" is the address of a group`, []string{b, `"224.0.0.1:7420"`}},
@@ -101,7 +101,7 @@ func TestKeysTogether(t *testing.T) {
 	}
 	for _, c := range []struct{ name, want, from, to string }{
 		{"a tap twice", `device "vm0" is also used by pairs[0].network.tap`, "tap: vm1", "tap: vm0"},
-		{"an image twice", "pairs[1].disks[0].path: /d is also the image of disk 0 of pair guest1", "", ""},
+		{"an image twice", "pairs[1].disks[0].path: /d is also the image of disk 0 of VM guest1", "", ""},
 		{"an MTU that no device has", "pairs[1].network.mtu: 65536 is out of range", "tap: vm1", "tap: vm1, mtu: 65536"},
 	} {
 		text := shared + strings.Replace(second, c.from, c.to, 1)

@@ -83,7 +83,7 @@ func validate(c *Config, d *decoder) {
 	}
 	for i := range c.Pairs {
 		if over := len(c.RunDir) + len("/vm/") + len(c.Pairs[i].Name) - maxVMDir; over > 0 {
-			ck.bad("run_dir", fmt.Sprintf("the path has %d characters, too long for the unix sockets of pair %q in it", len(c.RunDir), c.Pairs[i].Name), fmt.Sprintf("use one of at most %d", len(c.RunDir)-over))
+			ck.bad("run_dir", fmt.Sprintf("the path has %d characters, too long for the unix sockets of VM %q in it", len(c.RunDir), c.Pairs[i].Name), fmt.Sprintf("use one of at most %d", len(c.RunDir)-over))
 			break
 		}
 	}
@@ -115,7 +115,7 @@ func (ck checker) node(key, name string) {
 	switch {
 	case !ck.has(key):
 	case !ValidNodeName(name):
-		ck.bad(key, fmt.Sprintf("%q is not a node name", name), "use a DNS name such as a or host1.example.org: it stands in the node's certificate")
+		ck.bad(key, fmt.Sprintf("%q is not a host name", name), "use a DNS name such as a or host1.example.org: it stands in the host's certificate")
 	case net.ParseIP(name) != nil: // certificates of another authority may be good for it
 		ck.warn(key, fmt.Sprintf("%q is an address, and colod cert node makes certificates for names only", name), "use a name such as a or host1.example.org")
 	}
@@ -155,10 +155,10 @@ func (ck checker) arbiter(a Arbiter) {
 	}
 	switch {
 	case a.File == nil && a.Etcd == nil:
-		ck.bad("arbiter", "no kind of arbiter is given", "add file: {path: /var/lib/colod/arbiter} or etcd: {endpoints: [\"https://198.51.100.11:2379\"]}")
+		ck.bad("arbiter", "no kind of witness is given", "add file: {path: /var/lib/colod/arbiter} or etcd: {endpoints: [\"https://198.51.100.11:2379\"]}")
 		return
 	case a.File != nil && a.Etcd != nil:
-		ck.bad("arbiter", "two arbiters are given, file and etcd", "keep one of them, the same on all nodes")
+		ck.bad("arbiter", "two witnesses are given, file and etcd", "keep one of them, the same on all hosts")
 	}
 	if a.File != nil && ck.has("arbiter.file.path") && !filepath.IsAbs(a.File.Path) {
 		ck.bad("arbiter.file.path", fmt.Sprintf("%q is not an absolute path", a.File.Path), "write the path from / on")
@@ -189,7 +189,7 @@ func (ck checker) etcd(e *EtcdArbiter) {
 			(u.Path != "" && u.Path != "/") || u.RawQuery != "" || u.User != nil:
 			ck.bad(k, fmt.Sprintf("%q is not an endpoint", text), "write https://host:port and nothing else")
 		case u.Scheme == "http":
-			ck.bad(k, fmt.Sprintf("%q is without TLS: anyone on the network could decide which node is the primary", text), "write https, and give the members certificates (etcd --cert-file, --key-file, --trusted-ca-file, --client-cert-auth)")
+			ck.bad(k, fmt.Sprintf("%q is without TLS: anyone on the network could decide which host is the primary", text), "write https, and give the members certificates (etcd --cert-file, --key-file, --trusted-ca-file, --client-cert-auth)")
 		case slices.Contains(e.Endpoints[:i], text):
 			ck.bad(k, fmt.Sprintf("%q is listed twice", text), "list each member once")
 		}
@@ -208,7 +208,7 @@ func (ck checker) etcd(e *EtcdArbiter) {
 func (ck checker) spare(c *Config) {
 	if c.Spare.Bridge == "" {
 		if len(c.Pairs) == 0 && ck.has("pairs") {
-			ck.bad("pairs", "the list is empty", "describe at least one pair, or make this node a spare (spare: {bridge: br0})")
+			ck.bad("pairs", "the list is empty", "describe at least one VM, or make this host a spare (spare: {bridge: br0})")
 		}
 		return
 	}
@@ -217,7 +217,7 @@ func (ck checker) spare(c *Config) {
 	ck.ifname("spare.tap", c.Spare.Tap, "", 6)
 	ck.env(c.Spare.Env, "spare.env")
 	if c.Arbiter.Etcd == nil && c.Arbiter.File != nil {
-		ck.bad("spare", "a spare node needs the arbiter etcd, which holds the pairs' descriptions", "use arbiter: {etcd: ...}, or remove the key and list the node in the pairs")
+		ck.bad("spare", "a spare host needs etcd as its witness, which holds the VMs' descriptions", "use arbiter: {etcd: ...}, or remove the key and list this host in the VMs' entries")
 	}
 }
 
@@ -252,10 +252,10 @@ func (ck checker) pairs(c *Config) {
 		key := fmt.Sprintf("pairs[%d]", i)
 		if ck.has(key + ".name") {
 			if !pairName().MatchString(p.Name) {
-				ck.bad(key+".name", fmt.Sprintf("%q is not a pair name", p.Name), "use letters, digits, dot, dash and underscore, at most 48 of them")
+				ck.bad(key+".name", fmt.Sprintf("%q is not a VM name", p.Name), "use letters, digits, dot, dash and underscore, at most 48 of them")
 			}
 			if first, dup := names[p.Name]; dup {
-				ck.bad(key+".name", fmt.Sprintf("%q is also the name of pairs[%d]", p.Name, first), "give each pair its own name")
+				ck.bad(key+".name", fmt.Sprintf("%q is also the name of pairs[%d]", p.Name, first), "give each VM its own name")
 			}
 			names[p.Name] = i
 		}
@@ -288,9 +288,9 @@ func (ck checker) sameNodes(c *Config) {
 			case !again:
 				seen[n.Name] = first{key, n}
 			case f.node.Address != n.Address:
-				ck.bad(key+".address", fmt.Sprintf("%q is not what %s.address says of node %q: %q", n.Address, f.key, n.Name, f.node.Address), "write the same address in both places")
+				ck.bad(key+".address", fmt.Sprintf("%q is not what %s.address says of host %q: %q", n.Address, f.key, n.Name, f.node.Address), "write the same address in both places")
 			case !slices.Equal(f.node.Paths, n.Paths):
-				ck.bad(key+".paths", fmt.Sprintf("node %q has %s here, and %s in %s.paths", n.Name, termsafe.List(n.Paths), termsafe.List(f.node.Paths), f.key), "write the same list in both places")
+				ck.bad(key+".paths", fmt.Sprintf("host %q has %s here, and %s in %s.paths", n.Name, termsafe.List(n.Paths), termsafe.List(f.node.Paths), f.key), "write the same list in both places")
 			}
 		}
 	}
@@ -302,7 +302,7 @@ func (ck checker) pairNodes(c *Config, p *Pair, key string) {
 		return
 	}
 	if len(p.Nodes) < 2 || len(p.Nodes) > maxNodes {
-		ck.bad(nk, fmt.Sprintf("%d nodes are listed", len(p.Nodes)), fmt.Sprintf("list the nodes of the pair, 2 to %d", maxNodes))
+		ck.bad(nk, fmt.Sprintf("%d hosts are listed", len(p.Nodes)), fmt.Sprintf("list the hosts of the VM, 2 to %d", maxNodes))
 	}
 	seen := map[string]bool{}
 	for j, n := range p.Nodes {
@@ -320,12 +320,12 @@ func (ck checker) pairNodes(c *Config, p *Pair, key string) {
 			ck.bad(k+".paths", fmt.Sprintf("%d paths are listed", len(n.Paths)), fmt.Sprintf("list at most %d", maxPaths))
 		}
 		if n.Name != "" && seen[n.Name] {
-			ck.bad(k+".name", fmt.Sprintf("node %q is listed twice", n.Name), "a pair needs two different nodes")
+			ck.bad(k+".name", fmt.Sprintf("host %q is listed twice", n.Name), "a VM needs two different hosts")
 		}
 		seen[n.Name] = true
 	}
 	if c.Node != "" && len(p.Nodes) > 0 && !seen[c.Node] {
-		ck.bad(nk, fmt.Sprintf("this node, %q, is not in the list", c.Node), "add it, or correct the key node")
+		ck.bad(nk, fmt.Sprintf("this host, %q, is not in the list", c.Node), "add it, or correct the key node")
 	}
 }
 

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/goccy/go-yaml/ast"
+
+	"colod/internal/util/usertext"
 )
 
 // VLANs are those of a guest's port on a VLAN-aware bridge. In the file they
@@ -25,13 +27,13 @@ var vlansType = reflect.TypeFor[VLANs]()
 
 const maxVLAN = 4094
 
-const vlanForms = "write a number from 1 to 4094, such as 100, or for a guest that tags its frames a list such as [10, 20-29, 5 untagged]"
+const vlanForms = "write a number from 1 to 4094, such as 100, or for a VM that tags its frames a list such as [10, 20-29, 5 untagged]"
 
 // ParseVLAN reads an item of the list.
 func ParseVLAN(s string) (VLANRange, error) {
 	bad := fmt.Errorf("%q is not a VLAN; %s", s, vlanForms)
 	var r VLANRange
-	text, untagged := strings.CutSuffix(strings.TrimSpace(s), " untagged")
+	text, untagged := strings.CutSuffix(strings.ToLower(strings.TrimSpace(s)), " untagged")
 	first, last, several := strings.Cut(strings.TrimSpace(text), "-")
 	if !several {
 		last = first
@@ -100,6 +102,11 @@ func (d *decoder) vlans(n ast.Node, v reflect.Value, key string) {
 	items, several := []ast.Node{n}, false
 	if s, ok := n.(*ast.SequenceNode); ok {
 		items, several = s.Values, true
+	} else if text, _ := scalarText(n); len(usertext.SplitList(text)) > 1 {
+		items, several = nil, true
+		for _, item := range usertext.SplitList(text) {
+			items = append(items, &ast.StringNode{Token: n.GetToken(), Value: item})
+		}
 	}
 	var out VLANs
 	for i, item := range items {

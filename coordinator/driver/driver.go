@@ -27,6 +27,7 @@ import (
 	"colod/coordinator/guest"
 	"colod/coordinator/guestnet"
 	"colod/coordinator/internal/cdcopy"
+	"colod/coordinator/internal/live"
 	"colod/coordinator/internal/notice"
 	"colod/coordinator/internal/versions"
 	"colod/coordinator/notes"
@@ -53,7 +54,8 @@ import (
 // other: on the VM, on the data path and on the arbiter. Everything that
 // happens comes to the loop through the mailbox.
 type Driver struct {
-	cfg      *config.Pair
+	cfg      *config.Pair // as the driver was made; Config has the keys that change while it runs
+	entry    live.Entry
 	node     string
 	domain   string // of the node
 	dir      string // of the VM
@@ -164,8 +166,9 @@ func New(o Options) (*Driver, error) {
 		log: o.Log.With().Str("pair", cfg.Name).Logger(), publish: o.Publish,
 		loop: newLoop(), requests: newRequests(), outside: o.Outside, vmIdentity: o.VMIdentity, isNightly: o.IsNightly,
 	}
+	d.entry.Store(cfg)
 	d.fallbacks = fallback.NewSet(d.log)
-	d.ctx, d.cancel = context.WithCancel(d.fallbacks.Attach(context.Background()))
+	d.ctx, d.cancel = context.WithCancel(d.attach(context.Background()))
 	d.teller.open(d)
 	d.stats.Init()
 	d.cards = guestnet.NewCards(plat, cfg, d.log, d.onProxy)
@@ -178,13 +181,11 @@ func New(o Options) (*Driver, error) {
 		return nil, err
 	}
 	d.Reports.Open(reports.Options{Node: self, Pair: cfg, Cards: d.cards, Log: d.log})
-	d.loop.machine = pair.New(pair.Config{
+	d.loop.machine = pair.New(fillSettings(pair.Config{
 		Pair: cfg.Name, Self: d.node, Peers: cfg.Peers(d.node), First: cfg.First(d.node), Outside: o.Outside,
-		Guest: d.sizes.Fingerprint(), Cards: len(cfg.Cards()), AutoProtect: cfg.AutoProtect, Identity: d.openHistory(),
-		Fencing: cfg.Fencing.Used(), FencingRequired: cfg.Fencing.Required, RebootCrashed: cfg.VM.RebootCrashed(),
-		IdleInterval: cfg.Checkpoint.IdleInterval.D(), CheckpointTimeout: cfg.Checkpoint.Timeout.D(),
-		Retrigger: cfg.Checkpoint.Retrigger.D(), SyncTimeout: cfg.Checkpoint.SyncTimeout.D(),
-	})
+		Guest: d.sizes.Fingerprint(), Cards: len(cfg.Cards()), Identity: d.openHistory(),
+		RebootCrashed: cfg.VM.RebootCrashed(), IdleInterval: cfg.Checkpoint.IdleInterval.D(),
+	}, cfg))
 	d.workers = newWorkers()
 	d.clients = guestnet.Watch{Cards: d.cards, HasVM: func() bool { return d.VM() != nil }, Alone: d.workers.vm.do, Tell: func(now pair.Network) { d.post(now) }, Log: d.log}
 	d.cadence = cadence.New(cfg, d.data, d.log)
@@ -208,8 +209,8 @@ func New(o Options) (*Driver, error) {
 // Name is that of the pair.
 func (d *Driver) Name() string { return d.cfg.Name }
 
-// Config is the pair's configuration, which does not change.
-func (d *Driver) Config() *config.Pair { return d.cfg }
+// Config is the pair's present configuration. Callers do not change it.
+func (d *Driver) Config() *config.Pair { return d.entry.Load(d.cfg) }
 
 // post gives the machine an event.
 func (d *Driver) post(ev pair.Event) { d.loop.box.post(ev) }
@@ -238,7 +239,7 @@ func (d *Driver) step(ev pair.Event) {
 	d.saveHistory()
 	d.teller.narrate(ev, actions)
 	for _, a := range actions {
-		d.act(a)
+		d.act(d.correctReason(a))
 	}
 	d.notes.Keep(d.loop.machine.Record(), d.loop.machine.Arbiter())
 }
@@ -296,7 +297,7 @@ func (d *Driver) act(a pair.Action) {
 	case pair.Choose:
 		d.choose(a, d.loop.now()+factsWait)
 	case pair.Fence:
-		d.watchers.Go(func() { d.post(pair.FencedNode{Op: a.Op, Err: fence(d.ctx, d.cfg, a.Node, d.log, d.audit)}) })
+		d.watchers.Go(func() { d.post(pair.FencedNode{Op: a.Op, Err: fence(d.ctx, d.Config(), a.Node, d.log, d.audit)}) })
 	case pair.Maintained:
 		d.notes.Maintain(a)
 	case pair.Inherit:
@@ -432,7 +433,7 @@ func (d *Driver) send(a pair.Send) {
 			d.log.Error().Err(err).Msg("cannot make a session's secret")
 			return
 		}
-		s.Ctx = d.fallbacks.Attach(s.Ctx)
+		s.Ctx = d.attach(s.Ctx)
 		now := protect(s)
 		now.disks.Dial = func(ctx context.Context) (net.Conn, error) { return d.Sessions.streams.Dial(ctx, s, peer.ClassDisk) }
 		d.Sessions.set(now)
@@ -489,7 +490,7 @@ func (d *Driver) offer(from string, p pair.Prepare, disks []int64) bool {
 		}
 		d.reserved.make()
 	}
-	made.Ctx = d.fallbacks.Attach(made.Ctx)
+	made.Ctx = d.attach(made.Ctx)
 	s := protect(made)
 	s.asked, s.size, s.sizes, s.disks.KeepFormer = p, size, disks, p.KeepFormer
 	d.Sessions.offer(s)

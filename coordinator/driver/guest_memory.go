@@ -20,14 +20,15 @@ import (
 func (d *Driver) watchChanges(s *protection, ram *qmp.RAM) {
 	ctx, cancel := d.untilEndOf(s)
 	defer cancel()
-	d.cadence.WatchMemory(ctx, ram, func(still func() bool) {
+	due := func(still func() bool) {
 		d.loop.box.post(func() {
 			if still() {
 				d.step(pair.Tick{Now: d.loop.now()})
 				d.step(pair.MemoryChanged{})
 			}
 		})
-	})
+	}
+	d.entry.Rerun(ctx, func(ctx context.Context) { d.cadence.WatchMemory(ctx, ram, due) })
 }
 
 // openPrimaryMemory starts the sampler, and returns the primary's memory for the session's relay; nil

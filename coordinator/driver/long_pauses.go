@@ -23,7 +23,9 @@ const (
 func (d *Driver) watchTransfers(s *protection, stats func() relay.Stats) {
 	ctx, cancel := d.untilEndOf(s)
 	defer cancel()
-	reportProgress(ctx, max(d.cfg.Checkpoint.Timeout.D()/4, time.Millisecond), stats, func() { d.post(pair.CopyMoved{Session: s.Name}) })
+	d.entry.Rerun(ctx, func(ctx context.Context) {
+		reportProgress(ctx, max(d.Config().Checkpoint.Timeout.D()/4, time.Millisecond), stats, func() { d.post(pair.CopyMoved{Session: s.Name}) })
+	})
 }
 
 // reportProgress looks at a relay at an interval, and calls moved if a checkpoint is under way and
@@ -50,7 +52,7 @@ func reportProgress(ctx context.Context, every time.Duration, stats func() relay
 // isPauseLongAnyway reports whether the VM's memory keeps its pauses beyond checkpoint.max_pause. Early
 // checkpoints for its disks would then only send that memory again.
 func (d *Driver) isPauseLongAnyway() bool {
-	return d.cadence.Relaxed.Load() && d.stats.LastRecord().StopMS > tally.MS(d.cfg.Checkpoint.MaxPause.D())
+	return d.cadence.Relaxed.Load() && d.stats.LastRecord().StopMS > tally.MS(d.Config().Checkpoint.MaxPause.D())
 }
 
 // fillMisses writes the recent pauses beyond checkpoint.max_pause into a status. The newest checkpoint

@@ -24,7 +24,7 @@ var errSpeaksElsewhere = errors.New("the VM does not run here")
 // speaks on another node goes on there, and only its secondary here ends, as it does without.
 func (d *Driver) Rest(withGuest bool) {
 	if withGuest {
-		grace := d.cfg.VM.Grace.D()
+		grace := d.Config().VM.Grace.D()
 		ctx, cancel := context.WithTimeout(context.Background(), grace+restTimeout/3)
 		err := d.askIf(ctx, pair.Ask{Op: pair.OpStop, Grace: grace}, func() error {
 			if d.loop.machine.Role() != pair.Speaker {

@@ -177,7 +177,7 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 		Pair: d.cfg.Name, Node: d.node, Mode: d.cadence.Mode(), Peer: v.peer, Peers: append([]api.Peer{}, slices.Clone(v.peers)...),
 		State: v.state.String(), Role: v.role.String(), Reason: v.reason, Since: api.Moment(v.since), Paused: v.paused, Halted: v.halted, Screen: d.cfg.VM.Screen,
 		Generation: v.record.Generation, Speaker: v.record.Speaker, Standby: v.record.Standby, Unreachable: d.clients.Problem(),
-		GraceMS: d.cfg.VM.Grace.D().Milliseconds(), Killed: v.killed,
+		GraceMS: d.Config().VM.Grace.D().Milliseconds(), Killed: v.killed,
 	}
 	if v.record.Ended {
 		st.Speaker = ""
@@ -212,7 +212,7 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 		st.BackupOverdue = d.backups.Age.ExplainOverdue()
 	}
 	d.stats.Fill(&st)
-	st.Checkpoints.MaxPauseMS = tally.MS(d.cfg.Checkpoint.MaxPause.D())
+	st.Checkpoints.MaxPauseMS = tally.MS(d.Config().Checkpoint.MaxPause.D())
 	if v.role == pair.Speaker && (v.state == pair.Protected || v.state == pair.Checkpointing) {
 		st.Checkpoints.SlowedPercent = d.cadence.SlowedPercent()
 		records, _ := d.stats.CheckpointsAfter(0)

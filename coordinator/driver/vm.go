@@ -575,7 +575,7 @@ func (d *Driver) trigger(a pair.Trigger) {
 			done(errors.New("there is no QEMU"))
 			return
 		}
-		ctx, cancel := context.WithTimeout(s.Ctx, min(triggerTimeout, d.cfg.Checkpoint.Timeout.D()))
+		ctx, cancel := context.WithTimeout(s.Ctx, min(triggerTimeout, d.Config().Checkpoint.Timeout.D()))
 		defer cancel()
 		d.checkpoint.close(s.Ctx)
 		done(h.TriggerCheckpoint(ctx))
@@ -607,7 +607,7 @@ func (d *Driver) startColo(s *protection) error {
 	ctx, cancel := context.WithTimeout(s.Ctx, copyLimit)
 	defer cancel()
 	d.watchers.Go(func() {
-		d.memory.Watch(ctx, d.cfg.Checkpoint.SyncTimeout.D()/4, d.disks.Copying, func() { d.post(pair.CopyMoved{Session: s.Name}) })
+		d.memory.Watch(ctx, d.Config().Checkpoint.SyncTimeout.D()/4, d.disks.Copying, func() { d.post(pair.CopyMoved{Session: s.Name}) })
 	})
 	if err := d.copyDisks(ctx, s); err != nil {
 		return err
@@ -621,7 +621,7 @@ func (d *Driver) startColo(s *protection) error {
 	h.colo.Store(true)
 	s.copying.Store(true)
 	if vm, ok := h.VM.(platform.PauseBounder); ok {
-		vm.SetMaxPause(d.cfg.Checkpoint.MaxPause.D())
+		vm.SetMaxPause(d.Config().Checkpoint.MaxPause.D())
 	}
 	resumed, err := d.memory.Copy(ctx, h.run, s.Sock(d.dir), d.log)
 	if err == nil {

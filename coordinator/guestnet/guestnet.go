@@ -37,6 +37,7 @@ type Network struct {
 	moment   sync.Mutex        // never held while anything waits: the driver's loop takes it
 	now      platform.DataPath // the same as data
 	buffered bool
+	changed  *config.Pair // see Cards.Reconfigure; nil before
 }
 
 // errNoPath is the answer to what needs the guest's network when it is not
@@ -112,6 +113,7 @@ func (w *Network) set(tap string, path platform.Path, data platform.DataPath) {
 	defer w.moment.Unlock()
 	if w.now = data; data != nil {
 		data.SetBuffered(w.buffered)
+		w.passChanges()
 	}
 }
 

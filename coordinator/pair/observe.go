@@ -15,6 +15,9 @@ func (m *Machine) observe(ev Event) bool {
 		m.boot, m.disks.Generation = ev.Boot, ev.Heir
 		m.cfg.Identity.NoteHeir(ev.Heir)
 		m.owner.Restore(ev.Last.Record, ev.Last.Arbiter, ev.Last.Named)
+	case Reconfigured:
+		m.reconfigure(ev)
+		return false
 	case Quit:
 		m.quit, m.owner.ArbiterDown = true, false
 		m.clock.set(timerQuit, m.cfg.QuitWait)

@@ -12,6 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/coordinator/config"
+	"colod/coordinator/internal/live"
 	"colod/coordinator/peer"
 	"colod/coordinator/platform"
 	"colod/internal/certs"
@@ -85,7 +86,7 @@ func (s *Session) token(class peer.Class) [32]byte {
 
 func (o *Streams) options(s *Session) relay.Options {
 	key := differ.DigestKey(s.Derive("pages"))
-	return relay.Options{Key: &key, Copy: o.Pair.State.Transport == "copy", OnEnd: func(err error) {
+	return relay.Options{Key: &key, Copy: live.Read(s.Ctx, o.Pair).State.Transport == "copy", OnEnd: func(err error) {
 		if err != nil && !errors.Is(err, relay.ErrCut) {
 			o.Log.Info().Err(err).Msg("state relay ended")
 		}
@@ -93,8 +94,8 @@ func (o *Streams) options(s *Session) relay.Options {
 }
 
 // pages is for how many pages of the guest's memory both nodes remember what was sent.
-func (o *Streams) pages(memory int64) int {
-	return int(o.Pair.State.Differences.For(config.Size(memory)) / 4096)
+func (o *Streams) pages(s *Session, memory int64) int {
+	return int(live.Read(s.Ctx, o.Pair).State.Differences.For(config.Size(memory)) / 4096)
 }
 
 // Connect makes the way of the guest's state to the session's other node: what QEMU sends to the session's socket. memory is the size of the
@@ -102,7 +103,7 @@ func (o *Streams) pages(memory int64) int {
 func (o *Streams) Connect(s *Session, memory int64, ram relay.Memory) (platform.Relay, error) {
 	opt := o.options(s)
 	opt.OnCheckpoint = o.Relayed
-	opt.Pages = o.pages(memory)
+	opt.Pages = o.pages(s, memory)
 	opt.Reads = func() bool { return o.Network.Offers(s.With, OffersDifferences) }
 	opt.Memory = ram
 	opt.ReadsAhead = func() bool { return o.Network.Offers(s.With, OffersAhead) }

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"time"
 
 	"golang.org/x/sys/unix"
 
+	"colod/coordinator/internal/live"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/internal/sys/diskflow"
@@ -27,7 +29,8 @@ func (s *Session) connectData(ctx context.Context) (net.Conn, error) {
 // limitWrites keeps the guest's writes from piling up for a checkpoint, from the end of the copy to the
 // end of the session. due is nil on the secondary's node.
 func (k *Disks) limitWrites(s *Session, due func()) {
-	s.flow.Start(diskflow.Options{MaxPause: k.Pair.Checkpoint.MaxPause.D(), WriteOut: k.syncImages, Due: due, IsPauseLong: k.IsPauseLong})
+	maxPause := func() time.Duration { return live.Read(k.Ctx, k.Pair).Checkpoint.MaxPause.D() }
+	s.flow.Start(diskflow.Options{MaxPause: maxPause, WriteOut: k.syncImages, Due: due, IsPauseLong: k.IsPauseLong})
 }
 
 // limitPrimaryWrites also asks for a checkpoint whenever the secondary's overlays are large enough.

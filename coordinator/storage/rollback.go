@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/coordinator/internal/live"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/internal/util/timeline"
@@ -133,13 +134,13 @@ func (r *Requests) setBack(ctx context.Context, back *disk.Rollback, tell func(a
 	if state, _, _ := r.Where(); r.waitsForImages(state) {
 		return "", r.finishRollback(back, false, tell)
 	}
-	tell(api.SnapshotProgress{What: "shutting the VM down, which may take up to " + r.Pair.VM.Grace.String()})
+	tell(api.SnapshotProgress{What: "shutting the VM down, which may take up to " + live.Read(r.Ctx, r.Pair).VM.Grace.String()})
 	// Much may have changed while the snapshot was copied. Without the arbiter, a guest that was ended cannot be started again.
 	err = r.Arbiter(ctx)
 	asked, ran := false, false
 	if err == nil {
 		r.announceEnd(ctx)
-		err = r.AskIf(ctx, pair.Ask{Op: pair.OpStop, Grace: r.Pair.VM.Grace.D(), Why: "ended for a rollback to " + back.Origin()}, func(m *pair.Machine) error {
+		err = r.AskIf(ctx, pair.Ask{Op: pair.OpStop, Grace: live.Read(r.Ctx, r.Pair).VM.Grace.D(), Why: "ended for a rollback to " + back.Origin()}, func(m *pair.Machine) error {
 			err := r.mayEnd(m)
 			asked, ran = err == nil, m.HasVM()
 			return err
@@ -204,7 +205,7 @@ func (r *Requests) mayEnd(m *pair.Machine) error {
 func (r *Requests) finishRollback(back *disk.Rollback, ends bool, tell func(api.SnapshotProgress)) (err error) {
 	limit := time.Now()
 	if ends {
-		limit = limit.Add(r.Pair.VM.Grace.D() + readyWait)
+		limit = limit.Add(live.Read(r.Ctx, r.Pair).VM.Grace.D() + readyWait)
 	}
 	t := time.NewTicker(100 * time.Millisecond)
 	defer t.Stop()

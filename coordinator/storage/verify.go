@@ -14,6 +14,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
+	"colod/coordinator/internal/live"
 	"colod/coordinator/pair"
 	"colod/coordinator/statefile"
 	"colod/coordinator/tally"
@@ -183,7 +184,7 @@ func (r *Requests) verify(ctx context.Context, req api.VerifyRequest, progress *
 	found, err := r.layout.Verify(ctx, disk.Verify{
 		Dial:   func(ctx context.Context) (io.ReadWriteCloser, error) { return s.connect(ctx, forSums) },
 		Secret: s.Key("sums"), Server: r.server(), Do: do,
-		Rate: cmp.Or(req.Rate, int64(r.Pair.Verify.Rate)), GiveWay: giveWay, Progress: progress.note,
+		Rate: cmp.Or(req.Rate, int64(live.Read(r.Ctx, r.Pair).Verify.Rate)), GiveWay: giveWay, Progress: progress.note,
 	})
 	if err != nil {
 		if s.Ctx.Err() == nil {
@@ -290,7 +291,7 @@ func (r *Requests) keepVerified() {
 		case <-t.C:
 		}
 		state, role, _ := r.Where()
-		known, every := r.known(), r.Pair.Verify.Every.D()
+		known, every := r.known(), live.Read(r.Ctx, r.Pair).Verify.Every.D()
 		wanted := known.Owed || every != 0 && due(known.Last, every, time.Now())
 		session := r.Session()
 		resting := session == failedIn && time.Since(failed) < verifyLate

@@ -17,9 +17,16 @@ type Tolerances struct {
 	byName map[string]int
 }
 
+// Init sets the rules. One that was there before, by its name, keeps its counts.
 func (c *Tolerances) Init(rules []config.Tolerance) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	counted, places := c.All, c.byName
 	c.All, c.byName = make([]api.ToleranceUses, len(rules)), make(map[string]int, len(rules))
 	for i := range rules {
+		if at, ok := places[rules[i].Name]; ok {
+			c.All[i] = counted[at]
+		}
 		c.All[i].Name = rules[i].Name
 		c.byName[rules[i].Name] = i
 	}

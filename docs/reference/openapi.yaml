@@ -2825,6 +2825,7 @@ components:
         keys: {type: array, items: {type: string}, description: "that have changed"}
         applied: {type: boolean}
         reason: {type: string, description: "why it is not applied, and what to do"}
+        new_secondary: {type: string, description: "NewSecondary says why the VM is unprotected until it has been copied again; absent if it keeps its protection."}
     Cost:
       type: object
       description: "Cost is what protection has cost a guest lately, on average."
@@ -3491,6 +3492,7 @@ components:
         time: {type: string, format: date-time, description: "of the change"}
         node: {type: string, description: "on which it was made"}
         by: {type: string}
+        effect: {type: string, description: "Effect is in the answer to a change: at-once, next-copy, next-start or new-secondary."}
     SignIn:
       type: object
       required: [token]
@@ -3516,6 +3518,7 @@ components:
         revision: {type: integer, minimum: 0}
         changed: {type: [array, "null"], items: {$ref: "#/components/schemas/Setting"}, description: "the keys of the request, with their values now"}
         hosts: {type: [array, "null"], items: {$ref: "#/components/schemas/SiteHost"}}
+        new_secondary: {type: string, description: "NewSecondary says why the VM is unprotected until it has been copied again; absent if it keeps its protection."}
     SiteChange:
       type: object
       description: "SiteChange changes one guest, or the keys of the whole site. All of it is done, or nothing."

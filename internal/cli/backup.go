@@ -12,10 +12,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
-	"colod/coordinator/config"
 	"colod/internal/admin/backup"
 	"colod/internal/util/bytesize"
 	"colod/internal/util/termsafe"
+	"colod/internal/util/usertext"
 )
 
 func (c *cli) backupCommand() *cobra.Command {
@@ -66,8 +66,10 @@ It backs up the guests that run on this host and have no backup of today yet. co
 				return c.finishBackups(c.backupRunner().TakeNightly(ctx, file))
 			}
 			if rate != "" {
-				n, err := config.ParseSize(rate)
-				if err != nil || n <= 0 {
+				n, err := usertext.ParseRate(rate)
+				if err != nil {
+					return usageError(fmt.Errorf("--rate: %w", err))
+				} else if n == 0 {
 					return usageError(fmt.Errorf("--rate %q is no number of bytes per second, such as 50M", rate))
 				}
 				o.Rate = int64(n)

@@ -9,10 +9,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
-	"colod/coordinator/config"
 	"colod/internal/admin/daemon"
 	"colod/internal/util/bytesize"
 	"colod/internal/util/termsafe"
+	"colod/internal/util/usertext"
 )
 
 func (c *cli) diskVerifyCommand() *cobra.Command {
@@ -32,8 +32,10 @@ Ctrl-C ends the comparison.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var req api.VerifyRequest
 			if rate != "" {
-				n, err := config.ParseSize(rate)
-				if err != nil || n <= 0 {
+				n, err := usertext.ParseRate(rate)
+				if err != nil {
+					return usageError(fmt.Errorf("--rate: %w", err))
+				} else if n == 0 {
 					return usageError(fmt.Errorf("--rate %q is no number of bytes per second, such as 50M", rate))
 				}
 				req.Rate = int64(n)

@@ -19,9 +19,8 @@ pairs, notify and backup. systemctl reload colod does the same. An edit of a key
 in common reaches the other hosts too, as with colod set. An edit of a key that colod set has given
 another value is a conflict, and is not used.
 
-Guests whose entry is unchanged notice nothing. A guest whose entry has changed keeps running, and
-is unprotected until its secondary has a new copy. A file with a mistake changes nothing, nor
-does an edit of a VM that a host cannot carry.
+VMs keep running, and stay protected. If a change needs a new secondary, its line says so. A file
+with a mistake changes nothing, nor does an edit of a VM that a host cannot carry.
 
 The exit status is 1 if a change is not applied. Its line says why, and what to do.`,
 		Example: "  colod reload",
@@ -65,6 +64,8 @@ func formatChange(c api.ConfigChange) string {
 		c.Reason = "the guest gets this at its next start"
 	case !c.Applied:
 		line = "NOT " + line
+	case c.NewSecondary != "":
+		c.Reason = describeLoss(c.NewSecondary)
 	}
 	if len(c.Keys) > 0 {
 		line += " " + strings.Join(c.Keys, ", ")

@@ -52,12 +52,12 @@ func (c *cli) applySuggestions(ctx context.Context, f *reportFlags, args []strin
 	}
 	switch {
 	case c.json:
-		c.printJSON(map[string]any{"version": report.Version, "suggestions": all, "applied": applied, "hosts": answer.Hosts})
+		c.printJSON(map[string]any{"version": report.Version, "suggestions": all, "applied": applied, "hosts": answer.Hosts, "new_secondary": answer.NewSecondary})
 	case len(applied) == 0:
 		fmt.Fprintf(c.out, "%s: no tolerance was added\n", termsafe.Line(name))
 	default:
 		fmt.Fprintln(c.out, termsafe.Line(name+" has the tolerances "+strings.Join(applied, ", ")))
-		c.showChange(&api.SiteAnswer{Hosts: answer.Hosts})
+		c.showChange(&api.SiteAnswer{Hosts: answer.Hosts, NewSecondary: answer.NewSecondary})
 	}
 	return nil
 }

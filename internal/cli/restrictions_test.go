@@ -24,8 +24,8 @@ pairs:
 	d.write("old.yaml", strings.NewReplacer("PAYLOAD", "redact", "MORE", "env: {TZ: UTC}, args: [-bios, /srv/bios.bin]").Replace(file))
 	d.expect(d.sh(`colod config check old.yaml`), "old.yaml: correct",
 		"warning: reports.payload: with redact, colod record is refused",
-		"warning: pairs[0].vm.env: a spare node refuses pair web1 unless its spare.env has TZ",
-		"warning: pairs[0].vm.args: a spare node refuses pair web1, because it names /srv/bios.bin")
+		"warning: pairs[0].vm.env: a spare host refuses VM web1 unless its spare.env has TZ",
+		"warning: pairs[0].vm.args: a spare host refuses VM web1, because it names /srv/bios.bin")
 	d.expect(d.sh(`colod config check old.yaml --json`), `"ok": true`, `"warnings"`, "pairs[0].vm.args")
 	d.write("plain.yaml", strings.NewReplacer("PAYLOAD", "full", "MORE", "args: [-bios, /usr/share/seabios/bios.bin]").Replace(file))
 	if out := d.sh(`colod config check plain.yaml`); strings.Contains(out, "warning") {

@@ -165,6 +165,7 @@ not answer. colod run ends with 78 if the configuration is wrong.`,
 	labs.Args, labs.RunE = noArgs, func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 	root.AddCommand(c.versionCommand(), c.heartbeatCommand(), c.hookCommand(), labs)
 	c.completePairs(root)
+	acceptTypedDurations(root)
 	return root
 }
 

@@ -13,6 +13,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/coordinator/siteconfig"
+	"colod/internal/guard"
 	"colod/internal/util/termsafe"
 )
 
@@ -20,22 +21,23 @@ func (c *cli) setCommand() *cobra.Command {
 	var unset []string
 	var restart bool
 	cmd := &cobra.Command{
-		Use:   "set [PAIR] KEY=VALUE...",
-		Short: "Change a guest, the messages or the backups on all hosts",
-		Long: `Set changes keys of the configuration on all hosts, without a restart of colod. A host that is off
-catches up. The witness must answer. With a guest's name, the keys are those of its entry. Without a
-name, they are those below notify and backup, and api.listen. The end of a key is enough if it is
-unique, such as memory for vm.memory.
+		Use:   "set [VM] KEY=VALUE...",
+		Short: "Change a VM, the messages or the backups on all hosts",
+		Long: `Set changes the configuration on all hosts, without a restart of colod. A host that is off catches
+up. The witness must answer. With a VM's name, the keys are those of that VM. Without a name, they
+are those below notify and backup, and api.listen. The end of a key is enough if it is unique, such
+as memory for vm.memory. colod config example lists all keys.
 
-The guest keeps running, and is unprotected until its secondary has a new copy. A key of its machine,
-such as memory or a CD, is pending until its next start. --restart shuts it down and starts it now.
-Other guests notice nothing.
+The VM keeps running, and stays protected. Its hardware, such as memory, smp (processors) or a CD,
+is pending until its next start. --restart shuts it down and starts it now. Only a disk's size and
+state.encryption need a new secondary, and the command then warns you.
 
-Each connected host first tries the change with its QEMU, memory and storage. A VM that does not
-start with it anyway gets its last working settings again, and --restart ends with status 1.
+Each connected host first tries the change with its QEMU, memory and storage. If the VM fails to
+start anyway, it gets its last working settings again, and --restart ends with status 1.
 
-A list is written as in YAML, or as its only item. KEY+=VALUE adds to a list, and KEY= empties it.
-For password_file, header_file and notify.ca, all hosts get the content of the file that you name.`,
+Write sizes as 8G, 1.5GB or +2G, times as 100ms, 5min or 7d, and lists with commas or as in YAML.
+KEY+=VALUE adds to a list, and KEY= empties it. For password_file, header_file and notify.ca, all
+hosts get the content of the file that you name.`,
 		Example: `  colod set web1 mode=adaptive
   colod set web1 memory=512M smp=2 --restart
   colod set web1 cdroms=/var/lib/colod-images/tools.iso
@@ -52,7 +54,7 @@ For password_file, header_file and notify.ca, all hosts get the content of the f
 			change.Unset = unset
 			switch {
 			case restart && change.Pair == "":
-				return usageError(errors.New("--restart needs the name of a guest"))
+				return usageError(errors.New("--restart needs the name of a VM"))
 			case len(change.Set)+len(change.Append)+len(unset) == 0 && !restart:
 				return usageError(errors.New("name what to change, such as colod set web1 memory=4G; colod site shows the settings"))
 			}
@@ -61,7 +63,7 @@ For password_file, header_file and notify.ca, all hosts get the content of the f
 	}
 	c.socketFlag(cmd)
 	cmd.Flags().StringSliceVar(&unset, "unset", nil, "key that gets the value of this host's file again")
-	cmd.Flags().BoolVar(&restart, "restart", false, "shut a running guest down and start it again, if settings are pending")
+	cmd.Flags().BoolVar(&restart, "restart", false, "shut a running VM down and start it again, if settings are pending")
 	return cmd
 }
 
@@ -114,7 +116,7 @@ func (c *cli) changeSite(ctx context.Context, change api.SiteChange, restart boo
 			waits, runs = len(st.Pairs[0].Pending) > 0, st.Pairs[0].State != pair.Stopped.String()
 			grace = time.Duration(st.Pairs[0].GraceMS) * time.Millisecond
 		} else if restart {
-			return fmt.Errorf("the change is made, but the guest is not restarted: %w", err)
+			return fmt.Errorf("the change is made, but the VM is not restarted: %w", err)
 		}
 	}
 	c.showChange(answer)
@@ -140,7 +142,7 @@ func (c *cli) changeSite(ctx context.Context, change api.SiteChange, restart boo
 		return nil
 	case c.json || !waits:
 	case runs:
-		fmt.Fprintf(c.err, "next: colod set %s --restart, when the guest may be shut down\n", name)
+		fmt.Fprintf(c.err, "next: colod set %s --restart, when the VM may be shut down\n", name)
 	default:
 		fmt.Fprintf(c.err, "next: colod start %s\n", name)
 	}
@@ -169,10 +171,16 @@ func (c *cli) showChange(answer *api.SiteAnswer) {
 		if s.Pair != "" {
 			line = s.Pair + ": " + line
 		}
-		if s.Pending {
-			line += " (pending until the guest's next start)"
+		switch {
+		case s.Pending:
+			line += " (pending until the VM's next start)"
+		case s.Effect == string(guard.NextCopy):
+			line += " (applies when the VM is next copied, such as after a switchover)"
 		}
 		fmt.Fprintln(c.out, termsafe.Line(line))
+	}
+	if answer.NewSecondary != "" {
+		fmt.Fprintln(c.err, termsafe.Line("warning: "+describeLoss(answer.NewSecondary)))
 	}
 	for _, line := range formatHosts(answer.Hosts) {
 		fmt.Fprintln(c.err, termsafe.Line(line))
@@ -180,6 +188,10 @@ func (c *cli) showChange(answer *api.SiteAnswer) {
 	if slices.ContainsFunc(answer.Hosts, hasFailed) {
 		fmt.Fprintln(c.err, "The change is saved for all hosts. colod site shows whether they have caught up.")
 	}
+}
+
+func describeLoss(why string) string {
+	return "the VM is unprotected until it has been copied to a new secondary: " + why
 }
 
 // hasFailed reports whether a host could not apply a change that needs no restart of the guest.

@@ -72,7 +72,7 @@ func (c *check) checkFile(path string, written bool, isOfKind func(real string) 
 	}
 	real := realpath.Resolve(path)
 	if c.isPrivate(real) {
-		return &Refusal{File: path, Why: "is not for guests on this host: move the file to " + imageDirs[0], Final: true}
+		return &Refusal{File: path, Why: "is not for VMs on this host: move the file to " + imageDirs[0], Final: true}
 	}
 	if owner := c.findOwner(real, written); owner != "" {
 		return &Refusal{File: path, Why: "belongs to VM " + owner + " on this host: give the file another path", Final: true}
@@ -209,7 +209,7 @@ func CheckSource(file Entry, path string) error {
 	st, err := os.Stat(real)
 	switch {
 	case h.isPrivate(real) && !(realpath.IsWithin(real, "/etc") && sourceName().MatchString(real)): // some keep UEFI variables there
-		return &Refusal{Key: "image", Value: path, Why: "is a file of this host, and not for guests", Final: true}
+		return &Refusal{Key: "image", Value: path, Why: "is a file of this host, and not for VMs", Final: true}
 	case err != nil, isWithinAny(real, h.images), sourceName().MatchString(real), st.Mode().Type() == fs.ModeDevice:
 		return nil // who reads a missing file reports that
 	case !st.Mode().IsRegular() || st.Size()%512 != 0:

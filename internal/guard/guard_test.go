@@ -28,11 +28,17 @@ func TestEveryKey(t *testing.T) {
 		if !guard.IsListed(key) {
 			t.Errorf("%s is not in the table rules", key)
 		}
+		if e := guard.FindEffect(key); e.When == "" || (e.When == guard.AtOnce) != (e.Why == "") {
+			t.Errorf("%s needs a class in the table effects, with a reason unless it is in force at once", key)
+		}
 	}
 	for key := range new(config.Config).ListValues() {
 		ofSite := strings.HasPrefix(key, "notify.") || strings.HasPrefix(key, "backup.") || key == "api.listen"
 		if ofSite && !guard.IsListed(key) {
 			t.Errorf("%s is not in the table rules", key)
+		}
+		if ofSite && guard.FindEffect(key).When != guard.AtOnce {
+			t.Errorf("%s is not in the table effects", key)
 		}
 		if !ofSite && guard.Allows(guard.Setting|guard.Operator|guard.Description, key) {
 			t.Errorf("%s of a host can come from elsewhere", key)

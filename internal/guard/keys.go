@@ -23,7 +23,8 @@ const (
 // rules has all keys of a VM, and the keys of a host that belong to the site. A key that is missing
 // is refused. Give a new one a check if its value names a file or a program, or gets into QEMU's
 // command line as text. disks and network stand for each disk and card.
-var rules = buildRules(map[string]rule{
+// Each key also needs a class in effects.
+var rules = splitGroups(map[string]rule{
 	"vm.qemu vm.env fencing.command fencing.timeout fencing.required notify.command": {ways: byNobody},
 
 	"name nodes network.tap network.uplink disks.format disks.kind vm.adopt": {ways: Description},
@@ -57,16 +58,6 @@ var rules = buildRules(map[string]rule{
 
 // tokenKeys stands for the keys of the API's tokens, which end in the token's name.
 const tokenKeys = "api.tokens.*"
-
-func buildRules(groups map[string]rule) map[string]rule {
-	all := map[string]rule{}
-	for keys, r := range groups {
-		for key := range strings.FieldsSeq(keys) {
-			all[key] = r
-		}
-	}
-	return all
-}
 
 var deviceNumber = lazyre.New(`^(?:(disks)|(network)s)\[\d{1,2}\]\.`)
 

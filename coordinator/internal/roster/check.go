@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"colod/coordinator/config"
+	"colod/coordinator/internal/live"
 	"colod/coordinator/internal/site"
 	"colod/coordinator/pair"
 	"colod/coordinator/placement"
@@ -33,7 +34,7 @@ func (r *Roster) trySite(ctx context.Context, q site.Exchange) (warnings []strin
 	if err != nil || was == nil || next == nil {
 		return nil, err
 	}
-	if len(listChangedKeys(running, now)) > 0 {
+	if live.ExplainNewSecondary(running, now) != "" {
 		if err := r.checkUndisturbed(q.Pair); err != nil {
 			return nil, err
 		}

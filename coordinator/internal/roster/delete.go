@@ -111,12 +111,12 @@ func (r *Roster) deleteImages(p *config.Pair, vms []needed.VM) (c cleaning, err 
 		return c, fmt.Errorf("images are deleted only while the witness answers: %w", err)
 	}
 	if !pair.IsDeleted(record) {
-		r.log.Warn().Str("pair", p.Name).Msg("the images of the removed guest stay, because its ownership record does not say that it is deleted")
+		r.log.Warn().Str("pair", p.Name).Msg("the images of the removed VM stay, because its ownership record does not say that it is deleted")
 		return c, nil
 	}
 	dir := platform.VMDir(r.cfg.RunDir, p.Name)
 	if _, alive := qmp.RegisteredTaps(dir); alive || r.Driver(p.Name) != nil {
-		return c, errors.New("the guest is still served here")
+		return c, errors.New("the VM is still served here")
 	}
 	others := needed.Find(r.cfg.StateDir, slices.DeleteFunc(slices.Clone(vms), func(vm needed.VM) bool { return vm.Name == p.Name }), "")
 	l := guest.Disks(p, r.cfg.StateDir)
@@ -138,7 +138,7 @@ func (r *Roster) deleteImages(p *config.Pair, vms []needed.VM) (c cleaning, err 
 	if err == nil {
 		c.explainRest(p, l, own)
 	}
-	r.log.Info().Str("pair", p.Name).Strs("files", c.deleted).Any("kept", c.kept).Msg("the images of the removed guest were deleted")
+	r.log.Info().Str("pair", p.Name).Strs("files", c.deleted).Any("kept", c.kept).Msg("the images of the removed VM were deleted")
 	return c, err
 }
 

@@ -90,7 +90,7 @@ func (r *Roster) reportIdle(p *idlePair, err error) {
 	p.why = why
 	r.mu.Unlock()
 	if isNew {
-		r.log.Error().Err(err).Str("pair", name).Msg("colod cannot serve this pair, and tries again; other pairs run")
+		r.log.Error().Err(err).Str("pair", name).Msg("colod cannot serve this VM, and tries again; other VMs run")
 	}
 	if p.end == nil {
 		p.end = r.sup.Check(supervise.PairPart(name, "setup"), time.Second, time.Second, 1, func(context.Context) error {
@@ -126,7 +126,7 @@ func (r *Roster) retryIdlePairs() {
 			if err := r.serve(p, MakeBoot()); err != nil {
 				r.reportIdle(p, err)
 			} else {
-				r.log.Info().Str("pair", p.cfg.Name).Msg("colod serves this pair now")
+				r.log.Info().Str("pair", p.cfg.Name).Msg("colod serves this VM now")
 			}
 		}
 		r.changing.Unlock()
@@ -174,7 +174,7 @@ func (r *Roster) ListIdleStatuses() (all []api.PairStatus) {
 	for _, p := range idle {
 		st := api.PairStatus{
 			Pair: p.cfg.Name, Node: r.cfg.Node, State: pair.Idle.String(), Role: pair.NoRole.String(), Since: api.Moment(p.since), Mode: p.cfg.Mode,
-			Peers: []api.Peer{}, Reason: "colod cannot serve this pair on this node, and tries again: " + p.why,
+			Peers: []api.Peer{}, Reason: "colod cannot serve this VM on this host, and tries again: " + p.why,
 		}
 		for _, name := range p.cfg.Peers(r.cfg.Node) {
 			st.Peers = append(st.Peers, api.Peer{Node: name, Up: r.daemon.Connected(name)})
@@ -197,10 +197,10 @@ func (r *Roster) RefuseIdle(from, name, kind string, body []byte) bool {
 	if kind == (pair.Prepare{}).Kind() {
 		msg, err := pair.DecodeMessage(kind, body)
 		if err != nil {
-			r.log.Warn().Err(err).Str("peer", from).Msg("message of the other node refused")
+			r.log.Warn().Err(err).Str("peer", from).Msg("message of the other host refused")
 			return true
 		}
-		refusal := pair.Refused{Session: msg.(pair.Prepare).Session, Reason: termsafe.Foreign(r.cfg.Node + " cannot serve the pair: " + why)}
+		refusal := pair.Refused{Session: msg.(pair.Prepare).Session, Reason: termsafe.Foreign(r.cfg.Node + " cannot serve the VM: " + why)}
 		r.daemon.Send(from, name, refusal.Kind(), refusal)
 	}
 	return true

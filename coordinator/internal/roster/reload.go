@@ -15,6 +15,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
+	"colod/coordinator/internal/live"
 	"colod/coordinator/internal/site"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
@@ -22,9 +23,10 @@ import (
 	"colod/qmp"
 )
 
-// A node runs its file with the site's settings laid over it. A pair whose entry has changed gets a new
-// driver, which takes its VM up as after a restart of colod. The new driver has a boot number of its
-// own, and that tells the other nodes that the old one's session is gone. No other pair is touched.
+// A node runs its file with the site's settings laid over it. The running driver takes most
+// changes of its entry. For the others, see live.ExplainNewSecondary, the pair gets a new driver, which
+// takes its VM up as after a restart of colod. The new driver has a boot number of its own, and that
+// tells the other nodes that the old one's session is gone. No other pair is touched.
 
 // errStopping refuses a reload that comes too late.
 var errStopping = errors.New("colod or its host is stopping; colod reads the file at its next start")
@@ -44,7 +46,8 @@ func (r *Roster) Reload(by string) (api.ReloadAnswer, error) {
 	edit := site.Edit{By: by, File: file, Share: !slices.ContainsFunc(r.daemon.ListPeers(), func(name string) bool {
 		return r.daemon.Peer(name) != nil && !r.daemon.Offers(name, site.Offer)
 	})}
-	shared, warnings, err := r.tryReload(edit)
+	touched, warnings, err := r.tryReload(edit)
+	shared := len(touched) > 0
 	if answer.Warnings = warnings; err != nil {
 		return answer, err
 	}
@@ -61,9 +64,20 @@ func (r *Roster) Reload(by string) (api.ReloadAnswer, error) {
 		return answer, fmt.Errorf("%w; systemctl restart colod applies the file to this host alone", err)
 	}
 	r.site.UseFile(file)
+	losses := map[string]string{}
+	h, own = r.site.Look()
+	after, _ := r.resolve(h, own.Description)
+	for i, p := range after.Config.Pairs {
+		losses[p.Name] = r.explainLoss(findPair(r.applied.Load().Pairs, p.Name), &after.Config.Pairs[i], slices.Contains(touched, p.Name))
+	}
 	others.Go(func() { r.askHosts(r.ctx, r.daemon.ListPeers(), site.Exchange{Apply: shared}) })
 	r.forgetFailures(file)
 	answer.Changes = append(answer.Changes, r.applyLocked(SettleWait)...)
+	for i, c := range answer.Changes {
+		if c.Kind == api.ConfigChanged && c.Applied {
+			answer.Changes[i].NewSecondary = losses[c.Pair]
+		}
+	}
 	pending := r.site.outcome.Load().pending
 	for _, name := range slices.Sorted(maps.Keys(pending)) {
 		if keys := slices.DeleteFunc(slices.Clone(pending[name]), func(s string) bool { return slices.Contains(before.Pending[name], s) }); len(keys) > 0 {
@@ -74,21 +88,21 @@ func (r *Roster) Reload(by string) (api.ReloadAnswer, error) {
 }
 
 // tryReload refuses a file that does not fit the site's settings, or with an edit that colod set would
-// refuse. It reports whether the file changes other hosts too.
-func (r *Roster) tryReload(edit site.Edit) (shared bool, warnings []string, err error) {
+// refuse. It returns the pairs that the file changes on other hosts too.
+func (r *Roster) tryReload(edit site.Edit) (touched []string, warnings []string, err error) {
 	h, own := r.site.Look()
 	before, _ := r.resolve(h, own.Description)
 	h, draft, err := r.site.Draft(edit, own.Description, 0)
 	if err != nil {
-		return false, nil, err
+		return nil, nil, err
 	}
 	after := h.Resolve(draft.Description)
 	for name, err := range after.Problems {
 		if before.Problems[name] == nil {
-			return false, nil, fmt.Errorf("%s: %w; see colod site", cmp.Or(name, r.cfg.File), err)
+			return nil, nil, fmt.Errorf("%s: %w; see colod site", cmp.Or(name, r.cfg.File), err)
 		}
 	}
-	touched := draft.ListTouched()
+	touched = draft.ListTouched()
 	for _, name := range touched {
 		var hosts []api.SiteHost
 		if err = h.CheckResult(draft, name); err == nil {
@@ -96,7 +110,7 @@ func (r *Roster) tryReload(edit site.Edit) (shared bool, warnings []string, err 
 			err = findRefusal(hosts)
 		}
 		if err != nil {
-			return false, nil, fmt.Errorf("%s: %w", cmp.Or(name, r.cfg.File), err)
+			return nil, nil, fmt.Errorf("%s: %w", cmp.Or(name, r.cfg.File), err)
 		}
 		for _, host := range hosts {
 			for _, text := range listWarnings(host) {
@@ -105,13 +119,13 @@ func (r *Roster) tryReload(edit site.Edit) (shared bool, warnings []string, err 
 		}
 	}
 	here, err := r.tryFile(r.ctx, before, after)
-	return len(touched) > 0, append(here, warnings...), err
+	return touched, append(here, warnings...), err
 }
 
 func (r *Roster) loadFile() (*config.Config, error) {
 	file, err := config.Load(r.cfg.File)
 	if err == nil && file.Node != r.cfg.Node {
-		err = fmt.Errorf("%s is for node %s, and this colod runs as node %s", file.File, file.Node, r.cfg.Node)
+		err = fmt.Errorf("%s is for host %s, and this colod runs as host %s", file.File, file.Node, r.cfg.Node)
 	}
 	return file, err
 }
@@ -277,15 +291,15 @@ func (r *Roster) addPair(p *config.Pair) error {
 	}
 	r.mu.Unlock()
 	if making {
-		return errors.New("this node is just joining or leaving the pair as a spare")
+		return errors.New("this host is just joining or leaving the VM as a spare")
 	}
 	if d != nil {
 		var err error
-		if idle, err = r.closePair(p, refusePrimary("its guest runs here by another node's description: run colod switchover "+p.Name)); err != nil {
+		if idle, err = r.closePair(p, refusePrimary("it runs here by another host's description: run colod migrate "+p.Name)); err != nil {
 			return err
 		}
 		if err := statefile.Remove(r.takenFile(p.Name)); err != nil {
-			r.log.Warn().Err(err).Str("pair", p.Name).Msg("the other node's description of the pair stays on disk until the next start")
+			r.log.Warn().Err(err).Str("pair", p.Name).Msg("the other host's description of the VM stays on disk until the next start")
 		}
 	}
 	if err := r.serve(idle, MakeBoot()); err != nil {
@@ -312,6 +326,9 @@ func (r *Roster) changePair(old, p *config.Pair) error {
 	if err := cmp.Or(r.findFailure(p), r.checkFit(p)); err != nil {
 		return err
 	}
+	if d := r.Driver(p.Name); d != nil && live.ExplainNewSecondary(old, p) == "" {
+		return d.Reconfigure(r.ctx, p)
+	}
 	if err := r.checkUndisturbed(p.Name); err != nil {
 		return err
 	}
@@ -321,7 +338,7 @@ func (r *Roster) changePair(old, p *config.Pair) error {
 	}
 	idle, err := r.closePair(old, func(role pair.Role) error {
 		if role != pair.NoRole && !hasSameDevices(&has, p) {
-			return fmt.Errorf("a running guest keeps its network cards and disks: it gets the change after colod stop %s", p.Name)
+			return fmt.Errorf("a running VM keeps its network cards and disks: it gets the change after colod shutdown %s", p.Name)
 		}
 		return nil
 	})
@@ -344,15 +361,15 @@ func (r *Roster) changePair(old, p *config.Pair) error {
 func (r *Roster) checkUndisturbed(name string) error {
 	switch st, _ := r.daemon.PairStatus(name); {
 	case st.Paused && st.VM != nil && st.Role == pair.Speaker.String():
-		return fmt.Errorf("the guest is paused: run colod vm resume %s first", name)
+		return fmt.Errorf("the VM is paused: run colod resume %s first", name)
 	case st.Backup != nil && st.Backup.Phase != api.BackupComplete && st.Backup.Phase != api.BackupFailed:
-		return errors.New("the guest is being backed up: wait until that has ended")
+		return errors.New("the VM is being backed up: wait until that has ended")
 	}
 	return nil
 }
 
 func (r *Roster) removePair(p *config.Pair) error {
-	idle, err := r.closePair(p, refusePrimary("its guest runs here: end it with colod vm delete "+p.Name+", or move it to another host"))
+	idle, err := r.closePair(p, refusePrimary("it runs here: end it with colod delete "+p.Name+", or move it to another host"))
 	if err != nil {
 		return err
 	}
@@ -362,7 +379,7 @@ func (r *Roster) removePair(p *config.Pair) error {
 		ctx, cancel := context.WithTimeout(r.ctx, r.cfg.Arbiter.Limit())
 		defer cancel()
 		if err := board.Forget(ctx, p.Name, r.cfg.Node); err != nil {
-			r.log.Warn().Err(err).Str("pair", p.Name).Msg("colod status --all still shows the removed pair")
+			r.log.Warn().Err(err).Str("pair", p.Name).Msg("colod status --all still shows the removed VM")
 		}
 	}
 	return nil
@@ -378,7 +395,7 @@ func (r *Roster) closePair(p *config.Pair, allow func(pair.Role) error) (*idlePa
 	if d == nil {
 		if _, alive := qmp.RegisteredTaps(platform.VMDir(r.cfg.RunDir, p.Name)); alive {
 			if allow(pair.Speaker) != nil {
-				return nil, errors.New("a VM of the pair runs here without a driver, so this needs systemctl restart colod")
+				return nil, errors.New("a QEMU of the VM runs here without a driver, so this needs systemctl restart colod")
 			}
 		}
 		r.mu.RLock()
@@ -393,7 +410,7 @@ func (r *Roster) closePair(p *config.Pair, allow func(pair.Role) error) (*idlePa
 	idle := r.park(p)
 	r.mu.Unlock()
 	if err := d.Close(false); err != nil {
-		r.log.Warn().Err(err).Str("pair", p.Name).Msg("the pair was not closed in order")
+		r.log.Warn().Err(err).Str("pair", p.Name).Msg("the VM was not closed in order")
 	}
 	return idle, nil
 }
@@ -404,7 +421,7 @@ func (r *Roster) restPair(d *driver.Driver, allow func(pair.Role) error) error {
 	for end := time.Now().Add(r.patience); !r.daemon.Departs(); time.Sleep(50 * time.Millisecond) {
 		err := d.RestIf(r.ctx, func(role pair.Role) error {
 			if role != pair.NoRole && unread != nil { // a new driver lets no guest speak without the record
-				return fmt.Errorf("a running guest's entry changes only while the witness answers: %w", unread)
+				return fmt.Errorf("a running VM's entry changes only while the witness answers: %w", unread)
 			}
 			return allow(role)
 		})
@@ -420,11 +437,11 @@ func (r *Roster) restPair(d *driver.Driver, allow func(pair.Role) error) error {
 func (r *Roster) checkFit(p *config.Pair) error {
 	own, now := p.NodeOf(r.cfg.Node), r.Self()
 	if own.Name != "" && (!slices.Equal(own.Paths, now.Paths) || own.Address != now.Address && len(r.applied.Load().Pairs) > 0) {
-		return errors.New("the addresses of this node have changed, which needs systemctl restart colod")
+		return errors.New("the addresses of this host have changed, which needs systemctl restart colod")
 	}
 	for _, node := range p.Nodes {
 		if known, ok := r.daemon.FindPeer(node.Name); ok && !slices.Equal(known.Addresses(), node.Addresses()) {
-			return fmt.Errorf("the addresses of node %s have changed, which needs systemctl restart colod", node.Name)
+			return fmt.Errorf("the addresses of host %s have changed, which needs systemctl restart colod", node.Name)
 		}
 	}
 	return r.checkOthers(p)
@@ -438,15 +455,15 @@ func (r *Roster) checkOthers(p *config.Pair) error {
 		}
 		for _, card := range p.Cards() {
 			if slices.ContainsFunc(other.Cards(), func(c config.Network) bool { return c.Tap == card.Tap }) {
-				return fmt.Errorf("pair %s still uses the tap %s", other.Name, card.Tap)
+				return fmt.Errorf("VM %s still uses the tap %s", other.Name, card.Tap)
 			}
 			if slices.ContainsFunc(other.Cards(), func(c config.Network) bool { return bytes.Equal(c.HardwareAddr(), card.HardwareAddr()) }) {
-				return fmt.Errorf("pair %s has the MAC address %s", other.Name, card.MAC)
+				return fmt.Errorf("VM %s has the MAC address %s", other.Name, card.MAC)
 			}
 		}
 		for _, disk := range p.Disks {
 			if slices.ContainsFunc(other.Disks, func(d config.Disk) bool { return d.Path == disk.Path && (d.Kind != "shared" || disk.Kind != "shared") }) {
-				return fmt.Errorf("pair %s still uses %s", other.Name, disk.Path)
+				return fmt.Errorf("VM %s still uses %s", other.Name, disk.Path)
 			}
 		}
 	}

@@ -93,7 +93,7 @@ func (r *Roster) keepSite() {
 	}
 }
 
-var errNoSite = errors.New("this arbiter cannot hold the description of a site")
+var errNoSite = errors.New("this witness cannot hold the description of a site")
 
 func (r *Roster) commitSite(ctx context.Context, e site.Edit) error {
 	keeper, ok := r.arb.(arbiter.SiteKeeper)
@@ -242,6 +242,10 @@ func (r *Roster) ChangeSite(ctx context.Context, q *api.SiteChange, by string, a
 	if err := findRefusal(tried); err != nil {
 		return nil, err
 	}
+	h, _ := r.site.Look()
+	running, _, _ := r.resolvePair(h, own.Description, q.Pair)
+	next, _, _ := r.resolvePair(h, draft.Description, q.Pair)
+	answer.NewSecondary = r.explainLoss(running, next, true)
 	if err := r.commitSite(ctx, edit); err != nil {
 		return nil, err
 	}
@@ -314,11 +318,11 @@ func (r *Roster) checkVersions(ctx context.Context, name, offer string) error {
 // draftRemoval takes a deleted guest from the site.
 func (r *Roster) draftRemoval(ctx context.Context, c *site.Change, q *api.SiteChange) error {
 	if len(q.Set)+len(q.Append)+len(q.Unset) > 0 || q.AddDisk != "" || q.RemoveDisk != nil || q.Pair == "" {
-		return errors.New("remove needs a pair, and goes with no other change")
+		return errors.New("remove needs a VM, and goes with no other change")
 	}
 	record, err := r.readRecord(ctx, q.Pair)
 	if err == nil && !pair.IsDeleted(record) && slices.Contains(c.ListPairs(), q.Pair) {
-		err = fmt.Errorf("guest %s is not deleted: run colod vm delete %[1]s --remove", q.Pair)
+		err = fmt.Errorf("VM %s is not deleted: run colod delete %[1]s", q.Pair)
 	}
 	if err != nil {
 		return err

@@ -46,17 +46,17 @@ func (r *Roster) HandleUnknown(from, name, kind string, body []byte) {
 	spare := r.cfg.Spare.Bridge != "" && r.daemon.Registry() != nil
 	if !spare || kind != (pair.Prepare{}).Kind() {
 		if msg, err := pair.DecodeMessage(kind, body); err == nil && kind == (pair.Prepare{}).Kind() { // it was ready before a reload removed the pair
-			refusal := pair.Refused{Session: msg.(pair.Prepare).Session, Reason: "the configuration of " + r.cfg.Node + " has no such pair"}
+			refusal := pair.Refused{Session: msg.(pair.Prepare).Session, Reason: "the configuration of " + r.cfg.Node + " has no such VM"}
 			r.daemon.Send(from, name, refusal.Kind(), refusal)
 		}
 		if !spare && kind != (pair.Status{}).Kind() {
-			r.log.Warn().Str("peer", from).Str("pair", name).Str("kind", kind).Msg("message about a pair that the two nodes do not share; compare the configurations")
+			r.log.Warn().Str("peer", from).Str("pair", name).Str("kind", kind).Msg("message about a VM that the two hosts do not share; compare the configurations")
 		}
 		return
 	}
 	msg, err := pair.DecodeMessage(kind, body)
 	if err != nil {
-		r.log.Warn().Err(err).Str("peer", from).Msg("message of the other node refused")
+		r.log.Warn().Err(err).Str("peer", from).Msg("message of the other host refused")
 		return
 	}
 	if r.daemon.Departs() {
@@ -82,7 +82,7 @@ func (r *Roster) HandleUnknown(from, name, kind string, body []byte) {
 		delete(r.making, name)
 		r.mu.Unlock()
 		if err != nil {
-			r.log.Warn().Err(err).Str("pair", name).Str("peer", from).Msg("this spare node cannot take the pair")
+			r.log.Warn().Err(err).Str("pair", name).Str("peer", from).Msg("this spare host cannot take the VM")
 			refusal := pair.Refused{Session: msg.(pair.Prepare).Session, Reason: termsafe.Foreign(r.cfg.Node + ": " + err.Error())}
 			r.daemon.Send(from, name, refusal.Kind(), refusal)
 			return
@@ -102,7 +102,7 @@ func (r *Roster) joinPair(from, name string) (*driver.Driver, error) {
 		return nil, err
 	}
 	if spec.Pair == "" {
-		return nil, fmt.Errorf("the registry has no description of pair %s", name)
+		return nil, fmt.Errorf("the registry has no description of VM %s", name)
 	}
 	tap, err := r.freeTap()
 	if err != nil {
@@ -124,7 +124,7 @@ func (r *Roster) joinPair(from, name string) (*driver.Driver, error) {
 	if err := r.openTaken(p); err != nil {
 		return nil, errors.Join(err, statefile.Remove(r.takenFile(name)))
 	}
-	r.log.Info().Str("pair", name).Str("described_by", spec.Node).Str("tap", tap).Msg("this spare node takes part in the pair")
+	r.log.Info().Str("pair", name).Str("described_by", spec.Node).Str("tap", tap).Msg("this spare host takes the VM")
 	return r.Driver(name), nil
 }
 
@@ -149,18 +149,18 @@ func checkVacant(p *config.Pair, stateDir string) error {
 		if blank, err := d.Blank(); blank || errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
-		return fmt.Errorf("%s is not empty on this node, and may be something else than the guest's disk: move or clear it, or list the pair in this node's configuration", d.Path)
+		return fmt.Errorf("%s is not empty on this host, and may be something else than the VM's disk: move or clear it, or list the VM in this host's configuration", d.Path)
 	}
 	return nil
 }
 
 func (r *Roster) decodeTaken(g *takenPair) (*config.Pair, error) {
-	p, err := config.DecodePair("description of pair "+g.Spec.Pair+" by node "+g.Spec.Node, g.Spec.Config, r.cfg.Spare.Bridge, g.Tap)
+	p, err := config.DecodePair("description of VM "+g.Spec.Pair+" by host "+g.Spec.Node, g.Spec.Config, r.cfg.Spare.Bridge, g.Tap)
 	if err != nil {
 		return nil, err
 	}
 	if p.Name != g.Spec.Pair {
-		return nil, fmt.Errorf("the description of pair %s is of pair %s", g.Spec.Pair, p.Name)
+		return nil, fmt.Errorf("the description of VM %s is of VM %s", g.Spec.Pair, p.Name)
 	}
 	p.Fencing = r.cfg.Fencing
 	return p, nil
@@ -193,7 +193,7 @@ func (r *Roster) freeTap() (string, error) {
 			return tap, nil
 		}
 	}
-	return "", fmt.Errorf("this node has taken %d pairs already", maxTaken)
+	return "", fmt.Errorf("this host has taken %d VMs already", maxTaken)
 }
 
 // resumeTaken makes the drivers of the pairs that this node took part in when
@@ -202,7 +202,7 @@ func (r *Roster) resumeTaken() {
 	entries, err := os.ReadDir(r.takenDir())
 	if err != nil {
 		if !errors.Is(err, fs.ErrNotExist) {
-			r.log.Error().Err(err).Msg("guests of other nodes cannot be taken up again")
+			r.log.Error().Err(err).Msg("VMs of other hosts cannot be taken up again")
 		}
 		return
 	}
@@ -222,13 +222,13 @@ func (r *Roster) resumeTaken() {
 			var p *config.Pair
 			if p, err = r.decodeTaken(g); err == nil {
 				if why := r.cfg.MakeOwn(p); why != nil { // an earlier release took it, and the guest may run here
-					r.log.Warn().Err(why).Str("pair", e.Name()).Msg("this spare node would not take the pair again")
+					r.log.Warn().Err(why).Str("pair", e.Name()).Msg("this spare host would not take the VM again")
 				}
 				err = r.openTaken(p)
 			}
 		}
 		if err != nil {
-			r.log.Error().Err(err).Str("pair", e.Name()).Msg("the pair is not resumed; the output of its VM here stays blocked")
+			r.log.Error().Err(err).Str("pair", e.Name()).Msg("the VM is not resumed; the output of its QEMU here stays blocked")
 		}
 	}
 }
@@ -318,5 +318,5 @@ func (r *Roster) retireLocked(d *driver.Driver) {
 		defer cancel()
 		err = errors.Join(err, board.Forget(ctx, d.Name(), r.cfg.Node))
 	}
-	r.log.Info().AnErr("error", err).Str("pair", d.Name()).Msg("the pair no longer uses this spare node")
+	r.log.Info().AnErr("error", err).Str("pair", d.Name()).Msg("the VM no longer uses this spare host")
 }

@@ -21,7 +21,7 @@ func TestVacant(t *testing.T) {
 	}
 	vacant := func(want bool, what string) {
 		t.Helper()
-		if err := checkVacant(p, filepath.Join(dir, "state")); (err == nil) != want || err != nil && !strings.Contains(err.Error(), image+" is not empty on this node") {
+		if err := checkVacant(p, filepath.Join(dir, "state")); (err == nil) != want || err != nil && !strings.Contains(err.Error(), image+" is not empty on this host") {
 			t.Errorf("%s: %v", what, err)
 		}
 	}

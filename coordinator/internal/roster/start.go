@@ -37,7 +37,7 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 		c.NoteUndone(name, "")
 		now, next, unfit := r.resolvePair(h, c.Description, name)
 		if now != nil && site.LacksAddedDisk(c.Description, now) {
-			return fmt.Errorf("the guest is not started without one of its disks: %w", unfit)
+			return fmt.Errorf("the VM is not started without one of its disks: %w", unfit)
 		}
 		if next == nil || unfit != nil || waiting && r.checkVersions(ctx, name, site.Offer) != nil {
 			return nil // the status shows that they are still pending
@@ -63,7 +63,7 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 	}
 	for _, c := range r.askAllHosts(ctx, site.Exchange{Apply: true})[0].Open {
 		if depends && c.Pair == name && c.Kind == api.ConfigChanged && !r.undoUnserved(ctx, name, c.Reason) {
-			return fmt.Errorf("the guest is not started, because its settings cannot be applied: %s", c.Reason)
+			return fmt.Errorf("the VM is not started, because its settings cannot be applied: %s", c.Reason)
 		}
 	}
 	r.awaitDriver(ctx, name)

@@ -24,7 +24,7 @@ func (c *Change) Remove(pair string, images bool, spares []string) error {
 		}
 	}
 	if len(hosts) == len(spares) {
-		return refusef("the site has no guest %q", pair)
+		return refusef("the site has no VM %q", pair)
 	}
 	r := Removal{Images: images, Disks: values{}}
 	for key, value := range c.listTargets(pair) {

@@ -29,16 +29,14 @@ const (
 // tokenPrefix begins the key of a token of the API. Its value is the token's role and hash.
 const tokenPrefix = "api.tokens."
 
-// rules has the first match for each key. Keys of a pair that match none apply at once. Package guard
-// decides which keys are local or socketOnly.
+// rules has the first match for each key. Package guard decides which keys are local, atStart or
+// socketOnly.
 var rules = []struct {
 	keys []string // a key, or the beginning of keys if it ends in a dot
 	rule rule
 }{
-	{[]string{"vm.args", "vm.kernel", "vm.initrd", "vm.append"}, perHost | atStart},
-	{[]string{"cdroms", "vm.accel", "vm.allocator", "vm.agent", "network.bridge", "network.mtu", "disks.zeros"}, perHost | atStart},
-	{[]string{"vm.grace", "disks.size"}, 0},
-	{[]string{"vm.", "network.", "disks.serial", "disks.wwn"}, atStart},
+	{[]string{"vm.args", "vm.kernel", "vm.initrd", "vm.append"}, perHost},
+	{[]string{"cdroms", "vm.accel", "vm.allocator", "vm.agent", "network.bridge", "network.mtu", "disks.zeros"}, perHost},
 	{[]string{"state.transport", "state.differences", "notify.mail.helo", "notify.mail.from"}, perHost},
 	{[]string{"api.listen", tokenPrefix}, perHost},
 	{[]string{"notify.mail.password_file", "notify.webhook.header_file", "notify.ca"}, content},
@@ -58,6 +56,9 @@ func ruleOf(pair, key string) rule {
 	var who rule
 	if !guard.Allows(guard.Operator, key) {
 		who = socketOnly
+	}
+	if guard.FindEffect(key).When == guard.NextStart {
+		who |= atStart
 	}
 	key = indexed().ReplaceAllString(key, "$1.")
 	for _, r := range rules {

@@ -12,6 +12,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
+	"colod/internal/guard"
 	"colod/internal/util/lazyre"
 	"colod/internal/util/termsafe"
 )
@@ -21,7 +22,7 @@ type Refusal struct{ error }
 
 func refusef(format string, a ...any) error { return Refusal{fmt.Errorf(format, a...)} }
 
-var errAdopted = refusef("another program starts this guest (vm.adopt): change its machine there, and in colod.yaml on each host")
+var errAdopted = refusef("another program starts this VM (vm.adopt): change its machine there, and in colod.yaml on each host")
 
 var tokenLine = lazyre.New(`^[A-Za-z0-9._@-]{1,64} (read|operate) [0-9a-f]{64}$`)
 
@@ -38,7 +39,7 @@ func (h *Host) Apply(c *Change, q *api.SiteChange, atSocket bool) (keys []string
 		if q.Pair != "" || !strings.HasPrefix(word, tokenPrefix) {
 			if key, err = config.FindKey(word, known); err != nil {
 				if _, other := config.FindKey(word, sortKeys(new(config.Pair).ListValues())); q.Pair == "" && other == nil {
-					err = fmt.Errorf("%s is a key of a guest: write its name first, as in colod set web1 %[1]s=VALUE", word)
+					err = fmt.Errorf("%s is a key of a VM: write its name first, as in colod set web1 %[1]s=VALUE", word)
 				}
 				return "", Refusal{err}
 			}
@@ -80,8 +81,15 @@ func (h *Host) Apply(c *Change, q *api.SiteChange, atSocket bool) (keys []string
 			if err != nil {
 				return nil, err
 			}
-			value, err := h.normalize(c.Description, q.Pair, key, words[word])
-			if _, appends := q.Append[word]; appends && err == nil {
+			value := words[word]
+			_, appends := q.Append[word]
+			if appends && hasSize(key) { // size+=10G
+				value, appends = "+"+strings.TrimPrefix(value, "+"), false
+			}
+			if value, err = resolveRelative(key, value, before); err == nil {
+				value, err = h.normalize(c.Description, q.Pair, key, value)
+			}
+			if appends && err == nil {
 				value, err = h.appendItems(c.Description, q.Pair, key, before[0][key], value)
 			}
 			if err != nil {
@@ -134,7 +142,7 @@ func (h *Host) listOnHosts(d Description, pair string) (all []values, err error)
 		}
 	}
 	if len(all) == 0 {
-		return nil, fmt.Errorf("the site has no guest %q; it has %s", pair, termsafe.List(d.ListPairs()))
+		return nil, fmt.Errorf("the site has no VM %q; it has %s", pair, termsafe.List(d.ListPairs()))
 	}
 	return all, nil
 }
@@ -238,7 +246,7 @@ func (h *Host) unset(c *Change, pair, key string) error {
 
 func checkNamed(pair string) error {
 	if pair == "" {
-		return errors.New("name the guest")
+		return errors.New("name the VM")
 	}
 	return nil
 }
@@ -268,7 +276,7 @@ func (h *Host) CheckResult(c *Change, pair string) error {
 			}
 			for i, d := range was.Disks {
 				if i < len(now.Disks) && now.Disks[i].Size != d.Size && d.Kind == "shared" {
-					return fmt.Errorf("disk %d is shared, and colod does not enlarge it: shut the guest down, and change its size in colod.yaml", i)
+					return fmt.Errorf("disk %d is shared, and colod does not enlarge it: shut the VM down, and change its size in colod.yaml", i)
 				}
 			}
 		}
@@ -319,7 +327,13 @@ func (h *Host) DescribeKeys(d Description, pair string, keys []string) []api.Set
 			value = hosts[0][key]
 		}
 		_, waits := d.get(pending, pair, key)
-		all = append(all, api.Setting{Pair: pair, Key: key, Value: FormatValue(pair, key, value), Pending: waits})
+		when := guard.FindEffect(key).When
+		if waits {
+			when = guard.NextStart
+		} else if when == guard.NextStart { // the VM has this value already
+			when = guard.AtOnce
+		}
+		all = append(all, api.Setting{Pair: pair, Key: key, Value: FormatValue(pair, key, value), Pending: waits, Effect: string(when)})
 	}
 	return all
 }

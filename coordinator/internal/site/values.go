@@ -121,7 +121,7 @@ func layOver(p *config.Pair, settings values, images string) (*config.Pair, erro
 		case ruleOf(p.Name, key)&local != 0:
 			err = fmt.Errorf("%s: only the host's own file can say this", key)
 		case identity != "" && !added && !has:
-			err = fmt.Errorf("%s: the guest has no such device", key)
+			err = fmt.Errorf("%s: the VM has no such device", key)
 		default:
 			err = out.SetValue(key, value)
 		}

@@ -61,7 +61,7 @@ func TestWhatIsMissing(t *testing.T) {
 	must.OK(t, os.WriteFile(filepath.Join(dir, "file"), nil, 0o600))
 	for _, c := range []struct{ check, change, to, want string }{
 		{"bridge", "", "", "bridge nobridge0: does not exist"},
-		{"configuration", "", "", "arbiter.file: the nodes of pair g are on different hosts"},
+		{"configuration", "", "", "arbiter.file: the hosts of g are different machines"},
 		{"listen", "", "", "does not have the address 198.51.100.1"},
 		{"listen", "listen: 198.51.100.1", "listen: localhost", "here (see /etc/hosts), which other hosts cannot reach"},
 		{"certificate", "", "", "read authority certificate"},

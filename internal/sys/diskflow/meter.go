@@ -34,8 +34,8 @@ const (
 
 // Options of [Meter.Start].
 type Options struct {
-	// MaxPause is the longest that a checkpoint should take; 0: any time.
-	MaxPause time.Duration
+	// MaxPause returns the longest that a checkpoint should take now; 0: any time.
+	MaxPause func() time.Duration
 	// IsPauseLong, if set, reports whether pauses are beyond MaxPause anyway. Due is then called as without a bound.
 	IsPauseLong func() bool
 	// WriteOut returns when what was written to the images here is on the disk.
@@ -97,7 +97,7 @@ func (m *Meter) writeOutIfDue() {
 		for c := range m.conns {
 			c.unwritten, c.writing = c.unwritten-c.writing, 0
 		}
-		m.writing, m.window = false, sizeWindow(m.window, bytes, took, o.MaxPause)
+		m.writing, m.window = false, sizeWindow(m.window, bytes, took, o.MaxPause())
 		m.endWait()
 		m.writeOutIfDue()
 	}()
@@ -177,7 +177,7 @@ func (m *Meter) countChange(c *watchedConn, off, length int64) {
 			m.overlaid += blockSize
 		}
 	}
-	m.asked = m.overlaid >= limitOverlays(m.opts.MaxPause)
+	m.asked = m.overlaid >= limitOverlays(m.opts.MaxPause())
 	if m.asked && m.opts.IsPauseLong != nil && m.opts.IsPauseLong() {
 		m.asked = m.overlaid >= limitOverlays(0)
 	}

@@ -56,7 +56,7 @@ func startMeter(t *testing.T, d *slowDisk, maxPause time.Duration) (*Meter, net.
 	conn := m.WatchWrites(d)
 	_, err := conn.Write(make([]byte, 4)) // the client's flags
 	must.OK(t, err)
-	m.Start(Options{MaxPause: maxPause, WriteOut: d.writeOut, Due: func() { due.Add(1) }})
+	m.Start(Options{MaxPause: func() time.Duration { return maxPause }, WriteOut: d.writeOut, Due: func() { due.Add(1) }})
 	t.Cleanup(func() {
 		m.Stop()
 		time.Sleep(24 * time.Hour) // of the test's clock, for the last write-out

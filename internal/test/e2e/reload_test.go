@@ -43,7 +43,7 @@ func awaitPairProtected(t *testing.T, l *lab.Lab, node, name string, after uint6
 }
 
 // TestReload adds, changes and removes a second guest while clients use the first one, which keeps its
-// generation. Then the first guest's own entry changes, before and after a takeover, and its clients go on.
+// generation. Then the first guest's own entry needs a new secondary, before and after a takeover, and its clients go on.
 func TestReload(t *testing.T) {
 	beside(t)
 	l := up(t, "reload", lab.Options{Disk: "32M", Timeout: 2 * time.Second})
@@ -66,12 +66,12 @@ func TestReload(t *testing.T) {
 	changed := strings.Replace(entry, "lockstep", "adaptive", 1)
 	for _, node := range []string{lab.NodeB, lab.NodeA} { // the first edit changes both nodes
 		must.OK(t, reloadWith(t, l, node, strings.NewReplacer(entry, changed).Replace))
-		if now := awaitPairProtected(t, l, lab.NodeA, "second", second.Generation); now.VM.PID != second.VM.PID || !strings.HasPrefix(now.Mode, "adaptive") {
-			t.Errorf("after the reload on %s, the second guest has another QEMU, or the mode %s", node, now.Mode)
+		if now := awaitPairProtected(t, l, lab.NodeA, "second", 0); now.Generation != second.Generation || !strings.HasPrefix(now.Mode, "adaptive") {
+			t.Errorf("after the reload on %s, the second guest has another generation, or the mode %s", node, now.Mode)
 		}
 	}
 	remove := strings.NewReplacer(changed, "").Replace
-	if err := reloadWith(t, l, lab.NodeA, remove); err == nil || !strings.Contains(err.Error(), "second: NOT removed: its guest runs here") {
+	if err := reloadWith(t, l, lab.NodeA, remove); err == nil || !strings.Contains(err.Error(), "second: NOT removed: it runs here") {
 		t.Errorf("removal of a running guest: %v", err)
 	}
 	must.OK(t, l.Operate(t.Context(), lab.NodeA, "vm", "delete", "second", "--yes"))
@@ -85,16 +85,16 @@ func TestReload(t *testing.T) {
 		t.Errorf("the first guest was touched: generation %d, then %d\n%s", first.Generation, now.Generation, l.Logs(60))
 	}
 
-	changeOwnEntry := func(primary, idle string) {
+	changeOwnEntry := func(primary, encryption string) {
 		before := awaitPairProtected(t, l, primary, name, first.Generation-1)
-		must.OK(t, l.Operate(t.Context(), primary, "set", name, "idle_interval="+idle))
+		must.OK(t, l.Operate(t.Context(), primary, "set", name, "encryption="+encryption))
 		if first = awaitPairProtected(t, l, primary, name, before.Generation); first.VM.PID != before.VM.PID {
 			t.Errorf("after the reload on %s, the first guest has another QEMU", primary)
 		}
 	}
-	changeOwnEntry(lab.NodeA, "9s")
+	changeOwnEntry(lab.NodeA, "tls")
 	fault(t, l, lab.KillVM, lab.NodeA)
-	changeOwnEntry(lab.NodeB, "8s") // with connections that have lived through a takeover
+	changeOwnEntry(lab.NodeB, "plain") // with connections that have lived through a takeover
 	fault(t, l, lab.KillVM, lab.NodeB)
 	awaitPairProtected(t, l, lab.NodeA, name, first.Generation)
 	t.Logf("clients waited %.0f ms", silence(finished(t, s)))

@@ -5,10 +5,14 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"colod/internal/util/usertext"
 )
 
 // Forms names what Parse reads, for help texts.
 const Forms = "a duration such as 90m or 7d, a time, or all"
+
+const longestAgo = 100 * 365 * 24 * time.Hour
 
 // layouts are the forms of a time. A time that names no zone is in the local one.
 var layouts = []string{time.RFC3339Nano, "2006-01-02 15:04:05", "2006-01-02 15:04", time.DateOnly}
@@ -16,10 +20,10 @@ var layouts = []string{time.RFC3339Nano, "2006-01-02 15:04:05", "2006-01-02 15:0
 // Parse returns the time that text means. A duration counts back from now, and "all" is the zero time.
 func Parse(text string, now time.Time) (time.Time, error) {
 	s := strings.TrimSpace(text)
-	if s == "all" {
+	if strings.EqualFold(s, "all") {
 		return time.Time{}, nil
 	}
-	if ago, ok := duration(s); ok {
+	if ago, err := usertext.ParseDuration(s); err == nil && ago >= 0 && ago <= longestAgo {
 		return now.Add(-ago), nil
 	}
 	for _, l := range layouts {
@@ -28,15 +32,4 @@ func Parse(text string, now time.Time) (time.Time, error) {
 		}
 	}
 	return time.Time{}, fmt.Errorf("%q is neither a duration such as 90m or 7d, nor a time such as 2026-01-31 or 2026-01-31T12:00:00Z, nor all", text)
-}
-
-// duration reads Go's durations, and days.
-func duration(s string) (time.Duration, bool) {
-	unit := time.Duration(1)
-	if n, ok := strings.CutSuffix(s, "d"); ok && strings.Trim(n, "0123456789.") == "" {
-		s, unit = n+"h", 24
-	}
-	d, err := time.ParseDuration(s)
-	const most = 100 * 365 * 24 * time.Hour
-	return d * unit, err == nil && d >= 0 && d <= most/unit
 }

@@ -1,6 +1,6 @@
 // Package usertext reads text files as people save them: with a byte order
-// mark, in UTF-16, with the line ends of any system. What cannot be read for
-// certain is refused by name.
+// mark, in UTF-16, with the line ends of any system. It also reads sizes, durations,
+// choices and lists as people type them. What cannot be read for certain is refused by name.
 package usertext
 
 import (

@@ -1,0 +1,72 @@
+package driver
+
+import (
+	"context"
+	"errors"
+	"reflect"
+	"strings"
+
+	"colod/coordinator/config"
+	"colod/coordinator/internal/live"
+	"colod/coordinator/pair"
+)
+
+// Reconfigure makes p the VM's entry, and keeps the VM's protection. It refuses an entry that
+// differs in a key which needs a new driver. After an error nothing has changed.
+//
+// The hosts need not do this at the same time: only the primary's host compares output and starts
+// checkpoints, and it tells the other one in each checkpoint whether output is buffered.
+func (d *Driver) Reconfigure(ctx context.Context, p *config.Pair) error {
+	if why := live.ExplainNewSecondary(d.cfg, p); why != "" {
+		return errors.New("the VM needs a new secondary: " + why)
+	}
+	// The loop may take longer than callIn waits for a call that it has begun. The roster tries again then.
+	return d.loop.callIn(ctx, func() {
+		old := d.Config()
+		if old.Hold != p.Hold || !reflect.DeepEqual(old.Tolerances, p.Tolerances) {
+			d.cards.Reconfigure(p)
+			d.Reports.Tolerances.Init(p.Tolerances)
+		}
+		d.loop.machine.SetIntervals(d.cadence.Reconfigure(p, d.loop.now()))
+		d.entry.Store(p) // after the cadence, whose sampler this starts again
+		d.step(pair.Tick{Now: d.loop.now()})
+		d.step(pair.Reconfigured(fillSettings(pair.Config{}, p)))
+	})
+}
+
+// fillSettings returns c with those keys of an entry that can change while the machine runs.
+func fillSettings(c pair.Config, p *config.Pair) pair.Config {
+	c.AutoProtect, c.Fencing, c.FencingRequired = p.AutoProtect, p.Fencing.Used(), p.Fencing.Required
+	c.CheckpointTimeout, c.Retrigger, c.SyncTimeout = p.Checkpoint.Timeout.D(), p.Checkpoint.Retrigger.D(), p.Checkpoint.SyncTimeout.D()
+	return c
+}
+
+// attach gives a context what the driver's parts look for in it.
+func (d *Driver) attach(ctx context.Context) context.Context {
+	return d.entry.Attach(d.fallbacks.Attach(ctx))
+}
+
+// correctReason keeps an action from saying that colod is being stopped when only this driver ends.
+// The machine does the same for both. It runs on the loop.
+func (d *Driver) correctReason(a pair.Action) pair.Action {
+	if !d.teller.narrator.Reconfigured {
+		return a
+	}
+	correct := strings.NewReplacer("colod is being stopped", "the VM's configuration has changed").Replace
+	switch a := a.(type) {
+	case pair.Moved:
+		a.Reason = correct(a.Reason)
+		return a
+	case pair.Send:
+		switch msg := a.Msg.(type) {
+		case pair.PeerVMDied:
+			msg.Reason = correct(msg.Reason)
+			a.Msg = msg
+		case pair.Abort:
+			msg.Reason = correct(msg.Reason)
+			a.Msg = msg
+		}
+		return a
+	}
+	return a
+}

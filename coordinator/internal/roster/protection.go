@@ -1,0 +1,33 @@
+package roster
+
+import (
+	"fmt"
+
+	"colod/coordinator/config"
+	"colod/coordinator/internal/live"
+	"colod/coordinator/internal/site"
+	"colod/coordinator/pair"
+)
+
+// explainLoss says why a VM loses its secondary when this host goes from one entry to another; "" if
+// it does not, or has none. shared says that the other hosts get the change too. It must be called
+// before the change.
+func (r *Roster) explainLoss(old, next *config.Pair, shared bool) string {
+	if old == nil || next == nil || len(listChangedKeys(old, next)) == 0 {
+		return ""
+	}
+	st, _ := r.daemon.PairStatus(old.Name)
+	hasCopy := st.Protected() || st.State == pair.Syncing.String()
+	if !hasCopy && (!shared || st.Peer.State != pair.Protected.String() && st.Peer.State != pair.Checkpointing.String()) {
+		return ""
+	}
+	if why := live.ExplainNewSecondary(old, next); why != "" {
+		return why
+	}
+	for _, host := range []string{st.Speaker, st.Standby} {
+		if peer := r.daemon.Peer(host); shared && peer != nil && r.daemon.Offers(host, site.Offer) && !r.daemon.Offers(host, live.Offer) {
+			return fmt.Sprintf("host %s has colod %s, which needs one for every changed setting", host, peer.Colod)
+		}
+	}
+	return ""
+}
