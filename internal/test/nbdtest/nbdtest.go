@@ -1,0 +1,26 @@
+// Package nbdtest serves an image with qemu-nbd, for tests that need QEMU's NBD server and no VM.
+package nbdtest
+
+import (
+	"os/exec"
+	"testing"
+
+	"colod/internal/sys/nbd"
+	"colod/internal/test/must"
+)
+
+// Serve exports an image under a name on the unix socket sock, until the test ends. args are those
+// of qemu-nbd for the image.
+func Serve(t *testing.T, sock, export string, args ...string) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "qemu-nbd", append([]string{"-t", "-e", "4", "-k", sock, "-x", export}, args...)...)
+	must.OK(t, cmd.Start())
+	t.Cleanup(func() { _ = cmd.Wait() })
+	must.Come(t, "the NBD server", func() bool {
+		c, err := nbd.Dial(t.Context(), sock, export)
+		if err == nil {
+			c.Close()
+		}
+		return err == nil
+	})
+}
