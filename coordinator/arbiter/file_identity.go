@@ -98,5 +98,9 @@ func makeIdentity(path string) (string, error) {
 	if err := os.Link(fresh, path); err != nil && !errors.Is(err, fs.ErrExist) {
 		return "", err
 	}
+	// The caller keeps the identity, and would refuse a directory that has lost it in a power cut.
+	if err := atomicfile.SyncDir(filepath.Dir(path)); err != nil {
+		return "", err
+	}
 	return readIdentity(path)
 }
