@@ -19,14 +19,23 @@ import (
 
 func TestMain(m *testing.M) { netnstest.Main(m) }
 
+// runsInNamespace reports whether this process has a network of its own. If not, it runs the test in
+// one that has. The renewal dials from any thread, so the whole process must be inside.
+func runsInNamespace(t *testing.T) bool {
+	if os.Getenv("COLOD_TEST_IN_NAMESPACE") != "" {
+		return true
+	}
+	cmd := exec.CommandContext(t.Context(), "ip", "netns", "exec", netnstest.New(t, "renewal").Name(), os.Args[0], "-test.run=^"+t.Name()+"$")
+	cmd.Env = append(os.Environ(), "COLOD_TEST_IN_NAMESPACE=1")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return false
+}
+
 // TestRenewEarlyWitness: a host reaches an etcd whose certificate is not valid yet, and has it replaced.
 func TestRenewEarlyWitness(t *testing.T) {
-	if os.Getenv("COLOD_TEST_IN_NAMESPACE") == "" { // the renewal dials from any thread, so the whole process must be inside
-		cmd := exec.CommandContext(t.Context(), "ip", "netns", "exec", netnstest.New(t, "renewal").Name(), os.Args[0], "-test.run=^"+t.Name()+"$")
-		cmd.Env = append(os.Environ(), "COLOD_TEST_IN_NAMESPACE=1")
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, out)
-		}
+	if !runsInNamespace(t) {
 		return
 	}
 	h, dir := newHost(t, 0, 0), filepath.Join(t.TempDir(), "etcd")

@@ -1,0 +1,26 @@
+package coldstart
+
+import (
+	"testing"
+
+	"colod/coordinator/arbiter"
+	"colod/coordinator/pair/internal/ownership"
+	"colod/internal/identity"
+)
+
+func TestImagesNeedTheHistoryOfTheRecord(t *testing.T) {
+	start := func(run uint64, epochs ...identity.Epoch) *identity.Tracker {
+		return identity.New(identity.Options{
+			Self: identity.Machine{Name: "a", Installation: "A"}, Run: run, HasDisks: true, Saved: identity.History{Epochs: epochs},
+		})
+	}
+	r := arbiter.Record{Pair: "g", Generation: 5, Speaker: "a"}
+	r.Reason = start(1, "1.x", "3.y").Stamp(identity.Record(r), identity.Write{})
+	for id, blocked := range map[*identity.Tracker]bool{start(2, "1.x", "3.y"): false, start(2, "1.x"): true} {
+		owner := ownership.New("g", "a", id)
+		owner.Learn(r)
+		if d := New("g", "a", wait, &owner); d.BlockStart() != blocked {
+			t.Errorf("with the epochs %v, the start is blocked: %v", id.Report().Epochs, !blocked)
+		}
+	}
+}

@@ -1,0 +1,184 @@
+package pair
+
+import (
+	"cmp"
+	"slices"
+	"testing"
+
+	"colod/coordinator/arbiter"
+	"colod/internal/identity"
+)
+
+// These tests pin steps of docs/dev/arbitration.md and identity.md that no scenario shows.
+
+func (s *story) play(lines ...string) {
+	for _, line := range lines {
+		s.line(line)
+	}
+}
+
+func trackHistory(host string, epochs ...identity.Epoch) *identity.Tracker {
+	return identity.New(identity.Options{
+		Pair: "g", Self: identity.Machine{Name: host, Installation: host}, Run: uint64(host[0]), HasDisks: true, Saved: identity.History{Epochs: epochs},
+	})
+}
+
+func TestRunningAloneBeginsAnEpoch(t *testing.T) {
+	s, id := newStory(t), trackHistory("a", "1.x")
+	s.node("a").cfg.Identity = id
+	s.play("start a", "pass 5s")
+	if state := s.node("a").m.State(); state != Solo || id.Report().Head() == "1.x" {
+		t.Errorf("%v with the epochs %v", state, id.Report().Epochs)
+	}
+}
+
+func TestPrimaryChoosesNoPartedHost(t *testing.T) {
+	for head, parted := range map[identity.Epoch]bool{"1.x": false, "1.y": true} {
+		s := newStory(t)
+		a := s.node("a")
+		a.cfg.Identity, s.node("b").cfg.Identity = trackHistory("a", "1.x"), trackHistory("b", head)
+		a.cfg.Outside = true // so it asks for a choice also if no host is ready
+		s.play("start a", "start b", "hold a Choose", "pass 5s")
+		at := slices.IndexFunc(a.todo, func(a Action) bool { return actionName(a) == "Choose" })
+		if at < 0 {
+			t.Fatalf("no secondary is chosen:\n%s", &s.out)
+		}
+		choose, ready := a.todo[at].(Choose), a.m.peers.listReady()
+		if s.step(a, Chosen{Op: choose.Op, Peer: "b"}); slices.Contains(ready, "b") == parted || (a.m.State() == Syncing) == parted {
+			t.Errorf("parted %v: %v are ready, and a is %v", parted, ready, a.m.State())
+		}
+	}
+}
+
+func TestSecondaryRefusesAPartedSource(t *testing.T) {
+	for head, want := range map[identity.Epoch]State{"1.x": Syncing, "1.y": Standby} {
+		m := New(Config{Pair: "g", Self: "a", Peers: []string{"b"}, Identity: trackHistory("a", "1.x")})
+		m.owner.Learn(arbiter.Record{Pair: "g", Generation: 3, Speaker: "b"})
+		m.toStandby("")
+		m.Step(PeerUp{Peer: "b"})
+		m.Step(Received{From: "b", Msg: Prepare{Session: "s-1", Generation: 3, Identity: trackHistory("b", head).Report()}})
+		if m.Step(Muted{Op: m.path.muting}); m.state != want {
+			t.Errorf("the source has the epoch %s: %v, want %v", head, m.state, want)
+		}
+	}
+}
+
+func TestHeirsNoteEndsWithTheStream(t *testing.T) {
+	s := newStory(t)
+	if s.play("protected"); s.node("b").heir == 0 {
+		t.Fatal("the secondary has no note")
+	}
+	if s.play("cut", "event b LinkLost", "settle"); s.node("b").heir != 0 {
+		t.Error("the note stays, although the primary may write without these disks")
+	}
+}
+
+// Without the witness, the primary continues only by a waiver that the secondary can keep.
+func TestWaiverMustHold(t *testing.T) {
+	for name, c := range map[string]struct {
+		lines     []string
+		continues bool
+	}{
+		"the secondary has left":     {[]string{"event b VMDied"}, true},
+		"its note cannot be deleted": {[]string{"fail b Inherit full", "event b VMDied"}, false},
+	} {
+		s := newStory(t)
+		s.play("protected", "away a", "away b")
+		s.play(c.lines...)
+		if s.play("pass 5s"); (s.node("a").m.State() != Claiming) != c.continues {
+			t.Errorf("%s: a is %v", name, s.node("a").m.State())
+		}
+	}
+}
+
+func TestWaiverHoldsForItsSession(t *testing.T) {
+	for _, earlier := range []string{"", "earlier"} {
+		s := newStory(t)
+		a := s.node("a")
+		s.play("protected", "away a", "cut")
+		waived := cmp.Or(earlier, a.m.Session())
+		s.play("lose a", "settle", "event a PeerUp Peer=b")
+		s.step(a, Received{From: "b", Msg: Status{Boot: 1, State: Standby, Waives: true, Waived: waived}})
+		if s.play("pass 5s"); (a.m.State() == Claiming) != (earlier != "") {
+			t.Errorf("after a waiver of the session %s, a is %v", waived, a.m.State())
+		}
+	}
+}
+
+// Its swap may still be applied.
+func TestSecondaryThatClaimsWaivesNothing(t *testing.T) {
+	s := newStory(t)
+	s.play("protected", "away b", "cut", "lose b", "pass 1s", "event b VMDied", "pass 1s")
+	if b := s.node("b"); b.m.waived != "" {
+		t.Errorf("b is %v, and waives the session %s", b.m.State(), b.m.waived)
+	}
+}
+
+// markByNamesake writes the record as another machine named a does that a person has chosen.
+func (s *story) markByNamesake() {
+	other := identity.New(identity.Options{Pair: "g", Self: identity.Machine{Name: "a", Installation: "other"}, Run: 1, HasDisks: true})
+	other.Observe(identity.Record(s.recs[""]))
+	r := arbiter.Record{Pair: "g", Generation: s.recs[""].Generation + 1, Speaker: "a"}
+	r.Reason = other.Stamp(identity.Record(r), identity.Write{Overrules: true})
+	s.recs[""] = r
+}
+
+// Nobody tells the protected primary of it. And it has been replaced, so it starts no VM afterwards.
+func TestPrimaryYieldsToAChosenNamesake(t *testing.T) {
+	s := newStory(t)
+	a := s.node("a")
+	a.cfg.Identity, s.node("b").cfg.Identity = trackHistory("a"), trackHistory("b")
+	if s.play("protected", "pass 1s"); a.m.State() != Protected {
+		t.Fatalf("a is %v", a.m.State())
+	}
+	s.markByNamesake()
+	chosen := s.recs[""]
+	if s.play("hold b ReadRecord", "pass 15s"); a.m.HasVM() || s.recs[""] != chosen {
+		t.Fatalf("a is %v, and the record is %v", a.m.State(), s.recs[""])
+	}
+	chosen.Generation, chosen.Ended = chosen.Generation+1, true // the other machine has shut the VM down
+	s.recs[""] = chosen
+	s.play("pass 5s")
+	for _, op := range []Op{OpStart, OpForce, OpDelete} {
+		s.step(a, Ask{ID: 1, Op: op, Force: true})
+		if s.play("pass 1s"); a.m.HasVM() || s.recs[""] != chosen {
+			t.Fatalf("after %s, a is %v, and the record is %v", op, a.m.State(), s.recs[""])
+		}
+	}
+}
+
+func TestPromotionChecksTheRecord(t *testing.T) {
+	s := newStory(t)
+	s.play("protected")
+	m := s.node("a").m
+	if m.toPromoting(promoteFree, Released, ""); m.State() != Claiming {
+		t.Errorf("the record names a secondary, and the primary is %v", m.State())
+	}
+}
+
+func TestWaiverWaitsForTheEndOfTheVM(t *testing.T) {
+	s := newStory(t)
+	s.play("protected", "away a", "away b", "hold b EndVM")
+	b := s.node("b")
+	s.step(b, Received{From: "a", Msg: Abort{Session: b.m.Session()}})
+	if s.play("settle"); b.m.waiver() != "" {
+		t.Error("the VM may still run")
+	}
+	if s.play("go b", "settle"); b.m.waiver() == "" {
+		t.Error("the VM has ended, and there is no waiver")
+	}
+}
+
+// The swap may still name a secondary, although a read shows the record as it was.
+func TestUnknownSwapBlocksRunningAlone(t *testing.T) {
+	for outcome, may := range map[Outcome]bool{SwapFailed: true, SwapUnknown: false} {
+		s := newStory(t)
+		s.play("start a", "pass 5s")
+		m := s.node("a").m
+		m.swapRecord(arbiter.Record{Speaker: "a", Standby: "b"}, "")
+		m.observeSwap(Swapped{Op: m.owner.SwapOp, Outcome: outcome})
+		if m.owner.FinishRead(s.recs[""]); m.owner.MayRunAlone() != may {
+			t.Errorf("after the outcome %v, the VM may run alone: %v", outcome, !may)
+		}
+	}
+}
