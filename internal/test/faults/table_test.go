@@ -348,6 +348,22 @@ var pages = []page{
 			{"unknown-swap-is-failed", "TestScenarios", "after an unknown outcome the host stays blocked",
 				"m.owner.FailSwap(ev.Outcome != SwapFailed)", "m.owner.FailSwap(false)"},
 		}},
+		{"coordinator/notes/notes.go", []fault{
+			{"newest-record-not-kept", "TestSecondaryIsNamedAfterItsNote", "each host keeps the newest record that it knows",
+				"n.Save(func() { n.writeNewest(now) })", ""},
+			{"naming-not-noted", "TestSecondaryIsNamedAfterItsNote", "a host notes that it is about to name a secondary",
+				"n.newest.Named = true", ""},
+			{"naming-note-forgotten", "TestSecondaryIsNamedAfterItsNote", "the note of a secondary stays until the record changes",
+				"Named: n.newest.Named && r == n.newest.Record", "Named: false"},
+			{"heirs-note-stays", "TestHeirsNoteIsReportedAfterItsWrite", "the heir's note is deleted from the disk",
+				`err = statefile.Remove(n.file("heir"))`, ""},
+			{"heirs-note-error-hidden", "TestHeirsNoteIsReportedAfterItsWrite", "a note that cannot be deleted is reported",
+				"Err: pair.Why(err)", "Err: pair.Why(err)[:0]"},
+		}},
+		{"coordinator/driver/arbiter.go", []fault{
+			{"swap-before-notes", "TestNoSecondaryIsNamedBeforeTheNotes", "a record that names a secondary waits for the notes",
+				"case <-kept:", "case <-kept:\n\t\tdefault:"},
+		}},
 	}},
 	{"Identities", "dev/identity.md", []file{
 		{"internal/identity/history.go", []fault{
@@ -415,6 +431,18 @@ var pages = []page{
 		{"coordinator/pair/peerset.go", []fault{
 			{"copy-to-any-target", "TestPrimaryChoosesNoPartedHost", "rule 4: the state machine chooses no parted target",
 				`&& ps.cfg.Identity.CheckTarget(name) == ""`, ""},
+		}},
+		{"coordinator/driver/driver.go", []fault{
+			{"history-not-saved", "TestEpochIsSaved", "the history is saved",
+				"d.saveHistory()", ""},
+		}},
+		{"coordinator/internal/installation/installation.go", []fault{
+			{"installation-not-kept", "TestInstallationOutlastsARestart", "an installation keeps its identity",
+				"err = statefile.Write(Path(stateDir), idKind, id)", "err = nil"},
+			{"replaced-machine-admitted", "TestReplacedMachineGetsNoLink", "the other hosts refuse the link of a replaced machine",
+				"identity.Machine{Name: host, Installation: installation}", "identity.Machine{Name: host}"},
+			{"replaced-machine-links", "TestReplacedMachineGetsNoLink", "a replaced machine opens no link",
+				"return s.CheckReplaced()", "return nil"},
 		}},
 	}},
 	{"The description of the site", "dev/site.md", []file{
@@ -587,6 +615,10 @@ var pages = []page{
 		{"internal/util/differ/code.go", []fault{
 			{"block-no-checksum", "TestChangedBitsAreRefused", "each decoded block is compared with its checksum",
 				"crc32.Checksum(raw, castagnoli) != binary.BigEndian.Uint32(head[8:])", "false"},
+		}},
+		{"coordinator/session/session.go", []fault{
+			{"key-without-secret", "TestKeysDependOnSecretAndPurpose", "the key of the digests is a secret of the session",
+				", s.secret[:]...))", ", s.Name...))"},
 		}},
 	}},
 	{"Renewal of certificates", "reference/certificates.md", []file{
