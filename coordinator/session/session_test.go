@@ -186,7 +186,7 @@ func TestStateAnswer(t *testing.T) {
 // configuration here says.
 func TestRememberedPages(t *testing.T) {
 	o := Streams{Pair: &config.Pair{VM: config.VM{Memory: 1 << 30}}}
-	if n := o.pages(2 << 30); n != 2<<30/16/4096 {
+	if n := o.pages(&Session{Ctx: t.Context()}, 2<<30); n != 2<<30/16/4096 {
 		t.Errorf("%d pages for a guest of 2 GiB", n)
 	}
 }
