@@ -33,6 +33,8 @@ var (
 
 // keptTerms are texts that keep an old term, by file or directory. An empty text stands for all.
 var keptTerms = []struct{ path, text, why string }{
+	{"compare/", "the secondary's node", "reports store it"},
+	{"coordinator/supervise/part.go", "tell the pair", "it is a value in JSON and in the log"},
 	{"coordinator/guest/fingerprint.go", "colod guest 1", "it is hashed"},
 	{"coordinator/pair/internal/ownership/reason.go", "the guest is to go on", "the witness stores it"},
 	{"internal/admin/hypervisor/hypervisor.go", "a VM whose guest colod runs", "colod knows its hook by the content"},
@@ -51,7 +53,7 @@ var keptTerms = []struct{ path, text, why string }{
 var notInstalled = regexp.MustCompile(`^(bench|docs|tools|internal/test|internal/workload/guest|\..+)$|test(data)?$`)
 
 // notYet matches the files whose texts are still to be rewritten.
-var notYet = regexp.MustCompile(`^(internal/(cli|guard|workload|util/usertext|lab/(command|demo|keep|own))|compare|proxy|coordinator/(supervise|config|web|history|metrics|node_notify|internal/(alerts|site|roster)))`)
+var notYet = regexp.MustCompile(`^(internal/(cli|guard|workload|util/usertext|lab/(command|demo|keep|own))|coordinator/(config|web|history|metrics|node_notify|internal/(alerts|site|roster)))`)
 
 // TestTermsOfProgram: help, output, errors and log say VM, host and witness.
 func TestTermsOfProgram(t *testing.T) {

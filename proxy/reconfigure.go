@@ -14,7 +14,8 @@ const (
 )
 
 // Reconfigure replaces HoldMin, HoldMax and Tolerances of the options. A comparison that is under
-// way gets them at the end of the next checkpoint, when no frame waits for a decision by the old rules.
+// way gets them at the end of the next checkpoint, when no frame waits for a decision by the old
+// rules.
 func (p *Proxy) Reconfigure(holdMin, holdMax time.Duration, tolerances []compare.Tolerance) {
 	p.postCall(func() {
 		p.opt.HoldMin, p.opt.Tolerances = cmp.Or(holdMin, defaultHoldMin), tolerances

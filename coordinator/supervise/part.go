@@ -175,7 +175,7 @@ func (s *Supervisor) updatePart(p *part, now time.Time, err error) bool {
 	return true
 }
 
-// tellPair names the action of Tell in the status and the log.
+// tellPair is how the status and the log name the report of a failure.
 const tellPair = "tell the pair"
 
 // setState changes the state of p and logs the change. Suspect is logged only at debug level,
