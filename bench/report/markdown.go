@@ -45,14 +45,16 @@ func markdown(results []*Result, dir string, plots map[*Result][]Plot) string {
 				b.WriteString("\n| benchmark | figure | wanted | measured | |\n|---|---|---|---|---|\n")
 				goals = true
 			}
-			got := number(g.Got) + " " + g.Unit
+			bound, got := g.Bound(), number(g.Got)+" "+g.Unit
 			switch {
+			case g.Unknown && g.Want == 0: // its benchmark has failed, and has not said what it wants
+				bound, got = "", "nothing"
 			case g.Unknown:
 				got = "nothing"
 			case g.Rounds > 0 && g.Rounds < leastRounds:
 				got, g.Reached = "too few rounds", false
 			}
-			fmt.Fprintf(&b, "| [%s](#%s) | %s | %s | %s | %s |\n", r.Name, anchor(r.Title), g.Text, g.Bound(), got, g.verdict())
+			fmt.Fprintf(&b, "| [%s](#%s) | %s | %s | %s | %s |\n", r.Name, anchor(r.Title), g.Text, bound, got, g.verdict())
 		}
 	}
 	for _, r := range results {

@@ -85,7 +85,6 @@ func plan(quick bool) (all []session) {
 	add(answers, 1, usualRounds, current)
 	add(plain, 1, usualRounds, native, careful)
 	add(vm(smallMemory, append(answerRows(z), idleRow(z))...), 1, usualRounds, qemu)
-	add(first(postgres, 1), 1, usualRounds, current, qemu)
 
 	extra = true
 	for smp := 1; smp <= 2; smp++ {

@@ -110,6 +110,12 @@ func selectSessions(o rig.Options) (all []session, err error) {
 			all = append(all, s)
 		}
 	}
+	// An earlier release refuses a disk that its file system could not hold in full. Beside it no VM has one.
+	if slices.ContainsFunc(all, func(s session) bool { return s.system == base }) {
+		for i := range all {
+			all[i].lab.MoreDisks = nil
+		}
+	}
 	if len(all) == 0 {
 		return nil, fmt.Errorf("case %s is not measured with the system %s", o.Case, o.System)
 	}

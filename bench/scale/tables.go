@@ -40,20 +40,24 @@ var (
 
 // preface is what all tables have in common.
 func preface(p programs, accel string) []string {
-	vms := "There is no KVM, so the VMs are emulated, which makes them slow and their waits longer. "
+	vms := "There is no KVM, so the VMs are emulated, which makes them slow and their waits longer. Their checkpoints are not slower, so they look cheaper than they are. "
 	if accel == "kvm" {
 		vms = "The VMs run with KVM. "
+	}
+	disks := fmt.Sprintf("Each VM has a thin disk of %s. Wanted figures beside an earlier release, and most with two vCPUs, are not measured here. ", sizeWords(largeDisk))
+	if p.base != "" {
+		disks = fmt.Sprintf("*%s* is an earlier release. In the tables that have it, no VM has a large thin disk. ", p.baseName)
 	}
 	return []string{
 		fmt.Sprintf("*colod* is %s with the shipped defaults, which include TLS between the hosts. ", p.version) +
 			"*QEMU* is QEMU's own COLO with colo-compare and block replication, without encryption, at its default checkpoint interval of 20 s. " +
 			"*QEMU-250* has 250 ms, as a user would choose who wants colod's 100 ms for the longest pause: " +
 			"20 MiB/s then need 45 ms on the wire, and QEMU's TCP channel stalls for 40 ms in each checkpoint.",
-		fmt.Sprintf("Each VM has a thin disk of %s. Unless a table says otherwise, the wire between the hosts carries 1 Gbit/s. ", sizeWords(largeDisk)) +
+		disks + "Unless a table says otherwise, the wire between the hosts carries 1 Gbit/s. " +
 			"A *wait* is what a client sees that asks an echo service every 10 ms. A *pause* is how long a checkpoint stops the VM. " +
-			"Wanted waits, wire shares and sizes must hold in the worst round, other figures for the median. " +
-			"Those beside an earlier release, and most with two vCPUs, are not measured here.",
-		"Both hosts, the witness and the client share one machine's processors and disk. " + vms + "Times will differ on your hosts.",
+			"Wanted waits, wire shares and sizes must hold in the worst round, other figures for the median.",
+		"Both hosts, the witness and the client share one machine's processors and disk. " + vms +
+			"The systems run one after the other, and a system's rounds share one boot. Times will differ on your hosts.",
 	}
 }
 
@@ -119,9 +123,9 @@ var disksTable = &table{
 }
 
 var pausesTable = &table{
-	name: "pauses", title: "Pauses of an idle and a busy VM",
+	name: "pauses", title: "Pauses of requested checkpoints",
 	how: []string{
-		"A checkpoint is requested every 50 ms of the idle VM, and every 250 ms of a busy one, so QEMU's own interval does not matter. The range is that of single pauses.",
+		"A checkpoint is requested every 50 ms of an idle VM, or every 250 ms of a busy one, so QEMU's own interval does not matter. The range is that of single pauses.",
 	},
 	columns: []figure{pauseMS, pausedShare},
 	goals: func(g goalSetter) {

@@ -51,6 +51,12 @@ func TestRatioNeedsThreeRounds(t *testing.T) {
 	}
 }
 
+func TestUnmeasuredGoalIsMissed(t *testing.T) {
+	if text := report.Markdown([]*report.Result{sampleTable.fill(nil)}); !strings.Contains(text, "| of QEMU |  | nothing | **missed** |") {
+		t.Errorf("the goal is hidden:\n%s", text)
+	}
+}
+
 // TestFailingPartKeepsTheOthers: a part that hangs keeps what it has saved, and the next ones run.
 func TestFailingPartKeepsTheOthers(t *testing.T) {
 	hang := func(ctx context.Context, o rig.Options) ([]*report.Result, error) {

@@ -15,15 +15,15 @@ import (
 
 // plan has the most important parts first. The models come last, because they depend least on a quiet machine.
 var plan = []part{
-	{"loads", 520 * time.Second, choose(scale.Benchmark, "loads", ""), nil},
-	{"recovery", 270 * time.Second, choose(scale.Benchmark, "recovery,disks", ""), nil},
-	{"answers", 220 * time.Second, choose(scale.Benchmark, "answers,pauses", ""), nil},
-	{"disk-writes", 360 * time.Second, choose(diskwrites.Benchmark, "scattered,bulk-direct,bulk-cached,reprotect,raw,ext4", "native,qemu,qemu-250,colod"), []table{bulkTable, scatteredTable}},
+	{"loads", 620 * time.Second, choose(scale.Benchmark, "loads", ""), nil},
+	{"recovery", 250 * time.Second, choose(scale.Benchmark, "recovery,disks", ""), nil},
+	{"answers", 160 * time.Second, choose(scale.Benchmark, "answers,pauses", ""), nil},
+	{"disk-writes", 500 * time.Second, choose(diskwrites.Benchmark, "scattered,bulk-direct,bulk-cached,reprotect,raw,ext4", "native,qemu,qemu-250,colod"), []table{bulkTable, scatteredTable}},
 	{"disk-sizes", 100 * time.Second, choose(diskwrites.Benchmark, "idle-pause,raw,ext4", "qemu,colod"), []table{sizesTable}},
 	{"comparator", 90 * time.Second, measureComparator, []table{comparatorTable}},
 	{"data-path", 60 * time.Second, measureDataPath, []table{bytesTable, requestsTable}},
-	{"large-checkpoint", 50 * time.Second, choose(nativespeed.Benchmark, "replay", ""), []table{largeTable}},
-	{"native-speed", 240 * time.Second, choose(nativespeed.Benchmark, "java,xz,redis-counter,postgresql-rows", ""), []table{priceTable, throughputTable}},
+	{"large-checkpoint", 40 * time.Second, choose(nativespeed.Benchmark, "replay", ""), []table{largeTable}},
+	{"native-speed", 230 * time.Second, choose(nativespeed.Benchmark, "java,xz,redis-counter,postgresql-rows", ""), []table{priceTable, throughputTable}},
 }
 
 // choose runs some cases and systems of a benchmark.
@@ -61,7 +61,8 @@ const (
 
 var sizesTable = table{
 	place: 0, name: "disk-sizes", title: "Least pause by the size of the disks",
-	how:     "The VM is idle. Each round requests 12 checkpoints. In this and the next two tables, images are raw on ext4, the wire has no limit, and QEMU's state takes a unix socket, which does not stall.",
+	how: "The VM is idle. Each round requests 12 checkpoints. In this and the next two tables, " +
+		"images are raw on ext4, the wire has no limit, and colod's heartbeat timeout is 3 s. QEMU's state takes a unix socket, which does not stall.",
 	systems: []system{colod, qemu},
 	rows: []row{{"idle", []cell{
 		{"64 MiB", "Idle", "least pause with 64 MiB"}, {"64 GiB", "Idle", "least pause with 64 GiB"},
@@ -90,7 +91,8 @@ var bulkTable = table{
 
 var scatteredTable = table{
 	place: 2, name: "scattered-writes", title: "Scattered writes to a disk",
-	how:     "The VM writes and syncs 4 KiB at a time, scattered over 4 GiB. Syncs on both hosts and processor time are per write. At last the primary's QEMU is killed under these writes.",
+	how: "The VM writes and syncs 4 KiB at a time, scattered over 4 GiB. Syncs on both hosts and processor time are per write. " +
+		"For the last column, the primary's QEMU is killed under these writes. QEMU's own COLO keeps no log of them, and cannot protect the VM again.",
 	systems: diskSystems,
 	rows: []row{{"4 KiB", []cell{
 		{"latency", single, "mean latency"}, {"syncs", single, "syncs on both hosts per write"}, {"busiest thread", single, "busiest thread per write"},

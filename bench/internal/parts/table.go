@@ -49,16 +49,23 @@ func (t table) fill(results []*report.Result) *report.Result {
 		out.Cases = append(out.Cases, c)
 	}
 	for _, want := range t.goals {
-		for _, r := range results {
-			for _, g := range r.Goals {
-				if !slices.ContainsFunc(want.pieces, func(piece string) bool { return !strings.Contains(g.Text, piece) }) {
-					g.Text = want.text
-					out.Goals = append(out.Goals, g)
-				}
+		g := want.find(results)
+		g.Text = want.text
+		out.Goals = append(out.Goals, g)
+	}
+	return out
+}
+
+// find returns an unknown goal if the benchmark has not come so far, so that a failure hides none.
+func (want goal) find(results []*report.Result) report.Goal {
+	for _, r := range results {
+		for _, g := range r.Goals {
+			if !slices.ContainsFunc(want.pieces, func(piece string) bool { return !strings.Contains(g.Text, piece) }) {
+				return g
 			}
 		}
 	}
-	return out
+	return report.Goal{Unknown: true}
 }
 
 // fillLine counts as many rounds as the figure with the fewest has.
