@@ -99,7 +99,7 @@ func TestEveryKey(t *testing.T) {
 		if _, is := ofVM[key]; is {
 			set = append(set, name)
 		}
-		out, err := l.Command(t.Context(), node, program, slices.Concat(set, settings, []string{"--socket", l.Socket(node)})...).CombinedOutput()
+		out, err := l.Command(t.Context(), node, slices.Concat([]string{program}, set, settings, []string{"--socket", l.Socket(node)})...).CombinedOutput()
 		if err != nil {
 			t.Errorf("%s: %s, %v", key, out, err)
 			continue
