@@ -35,7 +35,5 @@ func (r *primary) applyOptions(p *Proxy) {
 	r.engine.SetObserver(nil) // a recording has the old options in its header, so it ends here
 	r.outdated, r.min, r.max = false, p.opt.HoldMin, p.opt.HoldMax
 	r.budget = min(max(r.budget, r.min), r.max)
-	r.engine.SetBudget(r.budget)
-	r.engine.SetHoldMax(r.max)
-	r.engine.SetTolerances(p.opt.Tolerances)
+	compare.Reconfigure(&r.engine.Engine, compare.Config{Hold: r.budget, HoldMax: r.max, Tolerances: p.opt.Tolerances})
 }

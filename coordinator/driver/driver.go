@@ -168,7 +168,7 @@ func New(o Options) (*Driver, error) {
 	}
 	d.entry.Store(cfg)
 	d.fallbacks = fallback.NewSet(d.log)
-	d.ctx, d.cancel = context.WithCancel(d.attach(context.Background()))
+	d.ctx, d.cancel = context.WithCancel(d.entry.Attach(d.fallbacks.Attach(context.Background())))
 	d.teller.open(d)
 	d.stats.Init()
 	d.cards = guestnet.NewCards(plat, cfg, d.log, d.onProxy)
@@ -239,7 +239,7 @@ func (d *Driver) step(ev pair.Event) {
 	d.saveHistory()
 	d.teller.narrate(ev, actions)
 	for _, a := range actions {
-		d.act(d.correctReason(a))
+		d.act(correctReason(a, d.teller.narrator.Reconfigured))
 	}
 	d.notes.Keep(d.loop.machine.Record(), d.loop.machine.Arbiter())
 }
@@ -433,7 +433,7 @@ func (d *Driver) send(a pair.Send) {
 			d.log.Error().Err(err).Msg("cannot make a session's secret")
 			return
 		}
-		s.Ctx = d.attach(s.Ctx)
+		s.Ctx = d.entry.Attach(d.fallbacks.Attach(s.Ctx))
 		now := protect(s)
 		now.disks.Dial = func(ctx context.Context) (net.Conn, error) { return d.Sessions.streams.Dial(ctx, s, peer.ClassDisk) }
 		d.Sessions.set(now)
@@ -490,7 +490,7 @@ func (d *Driver) offer(from string, p pair.Prepare, disks []int64) bool {
 		}
 		d.reserved.make()
 	}
-	made.Ctx = d.attach(made.Ctx)
+	made.Ctx = d.entry.Attach(d.fallbacks.Attach(made.Ctx))
 	s := protect(made)
 	s.asked, s.size, s.sizes, s.disks.KeepFormer = p, size, disks, p.KeepFormer
 	d.Sessions.offer(s)

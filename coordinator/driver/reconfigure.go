@@ -12,15 +12,14 @@ import (
 )
 
 // Reconfigure makes p the VM's entry, and keeps the VM's protection. It refuses an entry that
-// differs in a key which needs a new driver. After an error nothing has changed.
+// differs in a key which needs a new driver. After any other error, call it again.
 //
 // The hosts need not do this at the same time: only the primary's host compares output and starts
 // checkpoints, and it tells the other one in each checkpoint whether output is buffered.
-func (d *Driver) Reconfigure(ctx context.Context, p *config.Pair) error {
+func Reconfigure(ctx context.Context, d *Driver, p *config.Pair) error {
 	if why := live.ExplainNewSecondary(d.cfg, p); why != "" {
 		return errors.New("the VM needs a new secondary: " + why)
 	}
-	// The loop may take longer than callIn waits for a call that it has begun. The roster tries again then.
 	return d.loop.callIn(ctx, func() {
 		old := d.Config()
 		if old.Hold != p.Hold || !reflect.DeepEqual(old.Tolerances, p.Tolerances) {
@@ -41,15 +40,10 @@ func fillSettings(c pair.Config, p *config.Pair) pair.Config {
 	return c
 }
 
-// attach gives a context what the driver's parts look for in it.
-func (d *Driver) attach(ctx context.Context) context.Context {
-	return d.entry.Attach(d.fallbacks.Attach(ctx))
-}
-
 // correctReason keeps an action from saying that colod is being stopped when only this driver ends.
-// The machine does the same for both. It runs on the loop.
-func (d *Driver) correctReason(a pair.Action) pair.Action {
-	if !d.teller.narrator.Reconfigured {
+// The machine does the same for both.
+func correctReason(a pair.Action, isReplaced bool) pair.Action {
+	if !isReplaced {
 		return a
 	}
 	correct := strings.NewReplacer("colod is being stopped", "the VM's configuration has changed").Replace

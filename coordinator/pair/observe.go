@@ -16,7 +16,7 @@ func (m *Machine) observe(ev Event) bool {
 		m.cfg.Identity.NoteHeir(ev.Heir)
 		m.owner.Restore(ev.Last.Record, ev.Last.Arbiter, ev.Last.Named)
 	case Reconfigured:
-		m.reconfigure(ev)
+		ev.applyTo(m)
 		return false
 	case Quit:
 		m.quit, m.owner.ArbiterDown = true, false

@@ -6,9 +6,9 @@ type Reconfigured Config
 
 func (Reconfigured) isEvent() {}
 
-// reconfigure also asks for a checkpoint, because the data path changes its mode and its tolerances
+// applyTo also asks for a checkpoint, because the data path changes its mode and its tolerances
 // only between two epochs.
-func (m *Machine) reconfigure(ev Reconfigured) {
+func (ev Reconfigured) applyTo(m *Machine) {
 	c := &m.cfg
 	c.AutoProtect, c.Fencing, c.FencingRequired = ev.AutoProtect, ev.Fencing, ev.FencingRequired
 	c.CheckpointTimeout, c.Retrigger, c.SyncTimeout = ev.CheckpointTimeout, ev.Retrigger, ev.SyncTimeout

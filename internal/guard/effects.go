@@ -24,7 +24,7 @@ type Effect struct {
 }
 
 // effects has the class of each key in rules. A key that is AtOnce or NextCopy must be read from
-// package live, or be handed on by Driver.Reconfigure.
+// package live, or be handed on by driver.Reconfigure.
 var effects = splitGroups(map[string]Effect{
 	"mode epoch.interval epoch.latency_bound hold.min hold.max tolerances auto_protect":                    {When: AtOnce},
 	"checkpoint.idle_interval checkpoint.dirty_limit checkpoint.max_pause checkpoint.max_slowdown_percent": {When: AtOnce},

@@ -327,7 +327,7 @@ func (r *Roster) changePair(old, p *config.Pair) error {
 		return err
 	}
 	if d := r.Driver(p.Name); d != nil && live.ExplainNewSecondary(old, p) == "" {
-		return d.Reconfigure(r.ctx, p)
+		return driver.Reconfigure(r.ctx, d, p)
 	}
 	if err := r.checkUndisturbed(p.Name); err != nil {
 		return err

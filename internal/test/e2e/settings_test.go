@@ -51,7 +51,7 @@ func listNewValues(dir, kernel string) map[string][]string {
 }
 
 // prepareEveryKey gives both hosts the files and the bridge that the values name.
-func prepareEveryKey(t *testing.T, l *lab.Lab, own *config.Config) (dir, kernel string) {
+func prepareEveryKey(t *testing.T, l *lab.Lab, own *config.Config) (dir, kernel string, hasVLANs bool) {
 	dir = t.TempDir()
 	kernel = filepath.Join(dir, "vmlinuz")
 	for to, from := range map[string]string{kernel: own.Pairs[0].VM.Kernel, filepath.Join(dir, "ca.pem"): own.TLS.CA} {
@@ -64,11 +64,12 @@ func prepareEveryKey(t *testing.T, l *lab.Lab, own *config.Config) (dir, kernel 
 	}
 	for _, node := range l.Nodes() {
 		must.OK(t, reloadWith(t, l, node, func(text string) string { return text + fmt.Sprintf("accept: {files: [%q]}\n", dir) }))
-		if out, err := l.Command(t.Context(), node, "ip", "link", "add", "other0", "up", "type", "bridge", "vlan_filtering", "1").CombinedOutput(); err != nil {
-			t.Fatalf("a bridge with VLANs: %s, %v", out, err)
+		if out, err := l.Command(t.Context(), node, "ip", "link", "add", "other0", "up", "type", "bridge").CombinedOutput(); err != nil {
+			t.Fatalf("another bridge: %s, %v", out, err)
 		}
+		hasVLANs = l.Command(t.Context(), node, "ip", "link", "set", "other0", "type", "bridge", "vlan_filtering", "1").Run() == nil
 	}
-	return dir, kernel
+	return dir, kernel, hasVLANs
 }
 
 // TestEveryKey sets each key of colod set on a protected VM, on the two hosts in turn, while clients
@@ -80,7 +81,8 @@ func TestEveryKey(t *testing.T) {
 	own, err := config.Load(filepath.Join(l.Dir(), lab.NodeA, "colod.yaml"))
 	must.OK(t, err)
 	name, ofVM := own.Pairs[0].Name, own.Pairs[0].ListValues()
-	values := listNewValues(prepareEveryKey(t, l, own))
+	dir, kernel, hasVLANs := prepareEveryKey(t, l, own)
+	values := listNewValues(dir, kernel)
 	keys := slices.Concat(slices.Collect(maps.Keys(ofVM)), slices.Collect(maps.Keys(own.ListValues())), []string{"api.tokens.test"})
 	keys = slices.DeleteFunc(slices.Sorted(slices.Values(keys)), func(key string) bool { return !guard.Allows(guard.Setting, key) })
 	// The last secondary lives through all other changes, and then has to take over.
@@ -100,7 +102,10 @@ func TestEveryKey(t *testing.T) {
 			set = append(set, name)
 		}
 		out, err := l.Command(t.Context(), node, slices.Concat([]string{program}, set, settings, []string{"--socket", l.Socket(node)})...).CombinedOutput()
-		if err != nil {
+		if key == "network.vlan" && !hasVLANs && strings.Contains(string(out), "VLAN") && err != nil {
+			t.Logf("%-32s %-13s refused, because this kernel's bridges have no VLANs", key, class)
+			continue
+		} else if err != nil {
 			t.Errorf("%s: %s, %v", key, out, err)
 			continue
 		}
