@@ -35,6 +35,11 @@ var (
 var keptTerms = []struct{ path, text, why string }{
 	{"compare/", "the secondary's node", "reports store it"},
 	{"coordinator/supervise/part.go", "tell the pair", "it is a value in JSON and in the log"},
+	{"coordinator/config/", "arbiter: {", "it is a line of the file"},
+	{"coordinator/config/edit.go", "the list pairs", "it names a key"},
+	{"coordinator/config/encode.go", "list nodes", "it names a key"},
+	{"coordinator/config/reference.go", "$ colod config check", "it quotes that command"},
+	{"internal/guard/", "name nodes ", "it is a list of keys"},
 	{"coordinator/guest/fingerprint.go", "colod guest 1", "it is hashed"},
 	{"coordinator/pair/internal/ownership/reason.go", "the guest is to go on", "the witness stores it"},
 	{"internal/admin/hypervisor/hypervisor.go", "a VM whose guest colod runs", "colod knows its hook by the content"},
@@ -53,7 +58,7 @@ var keptTerms = []struct{ path, text, why string }{
 var notInstalled = regexp.MustCompile(`^(bench|docs|tools|internal/test|internal/workload/guest|\..+)$|test(data)?$`)
 
 // notYet matches the files whose texts are still to be rewritten.
-var notYet = regexp.MustCompile(`^(internal/(cli|guard|workload|util/usertext|lab/(command|demo|keep|own))|coordinator/(config|web|history|metrics|node_notify|internal/(alerts|site|roster)))`)
+var notYet = regexp.MustCompile(`^(internal/(cli|workload|lab/(command|demo|keep|own))|coordinator/(web|history|metrics|node_notify|internal/alerts))`)
 
 // TestTermsOfProgram: help, output, errors and log say VM, host and witness.
 func TestTermsOfProgram(t *testing.T) {
