@@ -133,10 +133,7 @@ func (p *Proxy) startSecondary(link *Link, s Session) error {
 	if err := p.setMode(Mute); err != nil {
 		return fail(err)
 	}
-	p.dropRoles()
-	p.closeSockets()
-	p.seqadj = seqadj.New()
-	p.addrs.init()
+	p.becomeMuted() // which is the role if a socket cannot be opened
 	err := p.openTap(false)
 	if err == nil {
 		err = p.openTapTX()
@@ -146,9 +143,6 @@ func (p *Proxy) startSecondary(link *Link, s Session) error {
 	}
 	if err != nil {
 		return fail(err)
-	}
-	if p.link != nil {
-		p.link.close()
 	}
 	p.link, p.linkMore, p.linkPaused = link, true, false
 	p.sec = newSecondary(compare.NewDescriber(compare.Config{Key: s.Key}), s.TapFD)
