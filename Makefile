@@ -19,14 +19,14 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) $(if $(findstring -trimpath,$(shell
 
 # Packages whose tests run under the race detector: those that start a goroutine, also in a test, or have a lock.
 CONCURRENT = { grep -rlE --include='*.go' '^\s*go [[:alpha:](]|\.Go\(|\.AfterFunc\(' .; grep -rlE --include='*.go' --exclude='*_test.go' '"sync(/atomic)?"' .; }
-PACKAGES = $(filter-out ./internal/test/e2e,$(patsubst colod/%,./%,$(shell $(GO) list -find ./...)))
-RACE = $(filter $(shell $(CONCURRENT) | xargs dirname),$(PACKAGES))
+TESTED = $(filter-out ./internal/test/e2e,$(patsubst colod/%,./%,$(shell $(GO) list -find ./...)))
+RACE = $(filter $(shell $(CONCURRENT) | xargs dirname),$(TESTED))
 # Those of them that take longest. They begin first, so that none of them ends alone.
 SLOW_RACE := ./coordinator ./coordinator/arbiter/etcd ./proxy
 # Many tests wait for a time limit, so one package more is tested at once than there are processors.
 PACKAGES_AT_ONCE := $(shell echo $$(($$(nproc) + 1)))
 # All others but the end-to-end tests, which run alone.
-UNIT = $(filter-out $(RACE),$(PACKAGES))
+UNIT = $(filter-out $(RACE),$(TESTED))
 
 # The tests have two tiers: 'make test', and the groups of 'make test-full'. A test that no list below names is in the first tier, or
 # in test-guests if it is an end-to-end test. So none can be left out.

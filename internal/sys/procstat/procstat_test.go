@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"colod/internal/test/must"
 )
 
@@ -79,11 +81,19 @@ func TestKilled(t *testing.T) {
 
 func TestAllocations(t *testing.T) {
 	dir := "/proc/" + strconv.Itoa(os.Getpid())
+	// A bare read copies the path for the kernel. Under the race detector, its buffer escapes too.
+	bare := testing.AllocsPerRun(100, func() {
+		var buf [1024]byte
+		if fd, err := unix.Open(dir, unix.O_RDONLY, 0); err == nil {
+			_, _ = unix.Read(fd, buf[:])
+			unix.Close(fd)
+		}
+	})
 	if n := testing.AllocsPerRun(100, func() {
 		if _, err := Dir(dir); err != nil {
 			t.Fatal(err)
 		}
-	}); n > 2 { // the path, for us and for the kernel
+	}); n > bare+1 { // the path
 		t.Errorf("%v allocations per reading", n)
 	}
 }
