@@ -33,6 +33,7 @@ import (
 	"colod/coordinator/server"
 	"colod/internal/divergence/report"
 	"colod/internal/test/must"
+	"colod/internal/util/drain"
 	"colod/internal/util/timeline"
 )
 
@@ -58,6 +59,7 @@ var apiTypes = map[string]any{
 	"Snapshot": api.Snapshot{}, "SnapshotRequest": api.SnapshotRequest{}, "RollbackRequest": api.RollbackRequest{}, "SnapshotAnswer": api.SnapshotAnswer{},
 	"DiskResized": api.DiskResized{}, "VerifyRequest": api.VerifyRequest{}, "VerifyAnswer": api.VerifyAnswer{},
 	"Timeline": timeline.List{}, "TimelineEntry": timeline.Entry{},
+	"Drain":    drain.State{},
 	"Overview": api.Overview{}, "GuestDetails": api.GuestDetails{},
 	"TrialRequest": api.TrialRequest{}, "TrialLook": api.TrialLook{}, "Trial": api.Trial{},
 	"StopRequest": struct {
@@ -86,7 +88,7 @@ type schemas struct {
 func newSchemas(t *testing.T) *schemas {
 	t.Helper()
 	s := &schemas{names: map[reflect.Type]string{}, done: map[string]string{}, docs: map[string]string{}}
-	for _, dir := range []string{"api", "config", "metrics", "registry", "placement", "heartbeat", "../internal/util/fallback", "../internal/divergence/report", "../internal/util/vmid", "../internal/util/timeline", "../internal/util/verdict"} {
+	for _, dir := range []string{"api", "config", "metrics", "registry", "placement", "heartbeat", "../internal/util/fallback", "../internal/divergence/report", "../internal/util/vmid", "../internal/util/drain", "../internal/util/timeline", "../internal/util/verdict"} {
 		files, err := filepath.Glob(filepath.Join(dir, "*.go"))
 		must.OK(t, err)
 		for _, f := range files {
@@ -564,6 +566,9 @@ func TestOpenAPIAnswers(t *testing.T) {
 	get("/v1/site", "/v1/site", 200)
 	get("/v1/pairs/g/reports/primary", "/v1/pairs/{name}/reports/primary", 200)
 	post("/v1/pairs/g/restart", "{}", "/v1/pairs/{name}/restart", 200)
+	get("/v1/drain", "/v1/drain", 200)
+	post("/v1/drain", `{"drained":1}`, "/v1/drain", 400)
+	post("/v1/drain", "{}", "/v1/drain", 200)
 	post("/v1/handover", "{}", "/v1/handover", 400)
 	post("/v1/handover", `{"within":"1m"}`, "/v1/handover", 200)
 	post("/v1/stop", `{"with":1}`, "/v1/stop", 400)

@@ -12,7 +12,6 @@ var largeTypes = map[string]int{
 	"coordinator/driver.Driver": 132,
 	"coordinator/pair.Machine":  184,
 	"coordinator/storage.Disks": 126,
-	"internal/cli.cli":          139,
 	"internal/lab.Lab":          126,
 	"qmp/disk.Layout":           183,
 }

@@ -29,7 +29,7 @@ colod.yaml:12:18: pairs[0].vm.memory: "lots" is not a size; write a number with 
 [exit status 2]
 $ cp right.yaml colod.yaml
 $ colod config check colod.yaml
-colod.yaml: correct (node a, 1 pair(s))
+colod.yaml: correct (host a, 1 VM)
 ` + "```" + `
 
 Durations are written like 250ms, 10s or 7d, and sizes like 256M or 1.5G. See [all spellings](settings.md#how-to-write-values).

@@ -194,6 +194,7 @@ func New(o Options) (*Driver, error) {
 	d.post(start)
 	d.disks.Restore()
 	d.notes.Restore()
+	restoreDrain(d)
 	d.openViews()
 	go d.loop.run(d.step)
 	d.supervision.Begin()

@@ -12,6 +12,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/peer"
 	"colod/coordinator/placement"
+	"colod/internal/util/wiretext"
 )
 
 // factsWait is how long a node that has just started may take to find out what it can run. Until then nothing speaks against it, although the
@@ -43,7 +44,7 @@ func (d *Driver) choose(a pair.Choose, latest time.Duration) {
 	ev := pair.Chosen{Op: a.Op, Peer: node, Reason: reason}
 	switch {
 	case node == "" && len(refused) == 0:
-		ev.Err = "the other hosts are down or not ready"
+		ev.Err = wiretext.NoHostReady
 	case node == "":
 		ev.Err = placement.Refusals(refused)
 	default:

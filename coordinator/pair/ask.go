@@ -91,6 +91,9 @@ func (m *Machine) askStart(a Ask) string {
 	if m.handover.on {
 		return hostEnds
 	}
+	if m.drain.on && (m.state == Stopped || m.state == Standby) {
+		return explainDrained(m.cfg.Self)
+	}
 	if m.clock.isSet(timerGrace) {
 		return beingShutDown + "; start it when it has stopped"
 	}

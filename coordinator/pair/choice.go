@@ -16,6 +16,8 @@ func (m *Machine) chosen(ev Chosen) {
 	switch {
 	case ev.Err != "" && m.cfg.Identity.ExplainParted() != "":
 		m.notChosen(m.cfg.Identity.ExplainParted())
+	case ev.Err == wiretext.NoHostReady && len(m.peers.listReady()) == 0:
+		m.notChosen(m.peers.explainNoneReady())
 	case ev.Err != "":
 		m.notChosen("no host can run a secondary: " + ev.Err)
 	case m.cannotProtect() != "":

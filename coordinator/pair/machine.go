@@ -16,6 +16,7 @@ import (
 	"colod/coordinator/pair/internal/coldstart"
 	"colod/coordinator/pair/internal/ownership"
 	"colod/internal/identity"
+	"colod/internal/util/wiretext"
 )
 
 // restartMemory is how long a guest has to run alone for earlier deaths to
@@ -65,6 +66,7 @@ type Machine struct {
 	shutdown  shutdown
 	namesakes namesakes
 	selection selection
+	drain     draining
 
 	// A session is one synchronisation and the protection that follows from it.
 	session  string
@@ -103,7 +105,7 @@ func New(cfg Config) *Machine {
 
 	m.idle.m, m.standby.m, m.syncing.m, m.secondary.m, m.claiming.m = m, m, m, m, m
 	m.promoting.m, m.stopped.m, m.switching.m, m.planner.m, m.handover.m, m.shutdown.m = m, m, m, m, m, m
-	m.namesakes.m, m.selection.m = m, m
+	m.namesakes.m, m.selection.m, m.drain.m = m, m, m
 	return m
 }
 
@@ -117,6 +119,9 @@ func (m *Machine) Role() Role { return m.role }
 func (m *Machine) Reason() string {
 	if m.clock.isSet(timerGrace) && !m.handover.down {
 		return m.reason + "; " + beingShutDown + ", and has " + m.shutdown.grace.String() + " for that"
+	}
+	if m.drain.on && m.state == Standby {
+		return m.reason + "; " + wiretext.Drained
 	}
 	if why := m.Halted(); why != "" {
 		return m.reason + "; " + why

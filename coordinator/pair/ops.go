@@ -1,6 +1,9 @@
 package pair
 
-import "colod/internal/identity"
+import (
+	"colod/internal/identity"
+	"colod/internal/util/wiretext"
+)
 
 // Op is an operator's wish.
 type Op string
@@ -97,8 +100,11 @@ func init() {
 			text:  "automatic actions are held: a takeover by the secondary, a start, protection. A primary that loses its secondary still continues unprotected. When maintenance ends, what was held is done",
 			fault: "all hosts of the VM know of it, and keep it over restarts of colod. A host that was unreachable learns of it when it is back"},
 		{op: OpHandover, ask: (*Machine).askHandover, settles: true,
-			text:  "this host's host is about to shut down: a switchover. A VM that is being copied is waited for. One that no other host can take shuts itself down, and starts again with the host",
+			text:  "this host is about to shut down: a switchover. A VM that is being copied is waited for. One that no other host can take shuts itself down, and starts again with the host",
 			fault: "the switchover is tried for 30 s. Then QEMU on this host is ended, and the other host takes over as soon as it reaches the witness"},
+		{op: wiretext.OpDrain, ask: func(m *Machine, a Ask) string { return m.drain.change(a) },
+			text:  "`colod host drain` makes this host refuse secondaries and planned moves, and ends its secondary once no VM runs here. `colod host resume` ends that",
+			fault: "the host stays drained over restarts of colod. A secondary that may be the VM's last copy is not ended"},
 		{op: OpForce, ask: (*Machine).askForce, lost: []State{Standby, Fenced, Idle},
 			api:   "Become the primary without the witness. This can make two primaries. Use it only if the witness cannot be reached, and the VM does not run on the other host.",
 			text:  "a host that cannot reach the witness becomes the primary anyway",

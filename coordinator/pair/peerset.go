@@ -8,6 +8,7 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/pair/internal/ownership"
 	"colod/internal/identity"
+	"colod/internal/util/wiretext"
 )
 
 // peerSet tracks the other nodes: those of the pair's list, and others that the record or a choice
@@ -248,6 +249,8 @@ func (ps *peerSet) explainNotReady(name string) string {
 		return ps.explainStranger(name)
 	case ps.cfg.Identity.CheckTarget(name) != "":
 		return ps.cfg.Identity.CheckTarget(name)
+	case strings.HasSuffix(p.status.Reason, wiretext.Drained):
+		return explainDrained(name)
 	case p.status.State == Standby:
 		return name + " is not ready: it is getting ready"
 	default:

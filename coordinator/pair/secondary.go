@@ -45,6 +45,8 @@ func (st *secondaryState) handleEvent(ev Event) {
 				m.peers.refuse(m.with, msg.Session, "another session is under way")
 			case msg.Check && m.handover.on:
 				m.peers.refuse(m.with, msg.Session, "the host of "+m.cfg.Self+" is being shut down")
+			case msg.Check && m.drain.on:
+				m.peers.refuse(m.with, msg.Session, explainDrained(m.cfg.Self))
 			case msg.Check:
 				st.mustConfirm = true
 				m.rereadRecord()

@@ -139,6 +139,8 @@ func (st *standbyState) answerOffer() {
 		refuse(m.cfg.Self + " is being stopped")
 	case m.handover.on:
 		refuse("the host of " + m.cfg.Self + " is being shut down")
+	case m.drain.on:
+		refuse(explainDrained(m.cfg.Self))
 	case m.state != Idle && m.state != Standby:
 		refuse(m.cfg.Self + " is " + m.state.Word() + ": " + m.reason)
 	case m.peers.isStranger(from):

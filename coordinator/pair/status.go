@@ -34,7 +34,7 @@ func (m *Machine) sendStatus() {
 
 // isReady reports whether this node would accept a request for a secondary.
 func (m *Machine) isReady() bool {
-	return m.state == Standby && m.vm.id == 0 && m.path.muted && !m.quit && !m.handover.on && !m.cfg.Identity.IsReplaced()
+	return m.state == Standby && m.vm.id == 0 && m.path.muted && !m.quit && !m.handover.on && !m.drain.on && !m.cfg.Identity.IsReplaced()
 }
 
 // setReason changes the reason of the present state, and sends it to the other nodes.

@@ -42,6 +42,8 @@ func (s *Server) Routes() *routes {
 	mux.HandleFunc("GET /v1/site", s.site)
 	mux.HandleFunc("POST /v1/site", s.changeSite)
 	mux.HandleFunc("POST /v1/handover", s.handOver)
+	mux.HandleFunc("GET /v1/drain", s.serveDrain)
+	mux.HandleFunc("POST /v1/drain", s.changeDrain)
 	mux.HandleFunc("POST /v1/stop", s.stopNode)
 	mux.HandleFunc("POST /v1/trial", s.beginTrial)
 	mux.HandleFunc("DELETE /v1/trial", s.endTrial)

@@ -86,6 +86,8 @@ func (s *Server) restart(w http.ResponseWriter, r *http.Request, d *driver.Drive
 		case err != nil:
 		case op == pair.OpStart:
 			err = s.startVM(s.ctx, d, a, &req, who)
+		case req.Orderly:
+			op, err = "reboot", s.shutDownForReboot(d, a, who)
 		case !d.LastRecord().Ended:
 			err = s.carry(s.ctx, d, a, &req, who)
 			st, _ := d.Status()

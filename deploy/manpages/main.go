@@ -64,6 +64,9 @@ func writeAll(binary, dir, day string) error {
 		path, about := queue[0].path, queue[0].about
 		queue = queue[1:]
 		cmd := exec.Command(binary, append(append([]string{}, path...), "--help")...)
+		if len(path) == 0 { // --help leaves the less common commands out
+			cmd = exec.Command(binary, "help", "all")
+		}
 		text, err := cmd.Output()
 		if err != nil {
 			return fmt.Errorf("run %s: %w", strings.Join(cmd.Args, " "), err)

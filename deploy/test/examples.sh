@@ -54,7 +54,7 @@ becomes() { hosts_wait 120 "on $1, $2 of web1 does not become $3" is "$@"; }
 # on_a waits until web1 is protected, and makes a its primary.
 on_a() {
 	await web1
-	is a speaker a || { passes a 'colod switchover web1' && await web1; }
+	is a speaker a || { passes a 'colod migrate web1' && await web1; }
 }
 qemu() { on "$1" pgrep -f '^[^ ]*qemu-system.*web1'; }
 has_argument() { on a cat "/proc/$(qemu a)/cmdline" | tr '\0' ' ' | grep -E -e "$1" >/dev/null || die "QEMU has no argument $1"; }
@@ -203,23 +203,25 @@ is_json
 passes a 'colod site'
 passes a 'colod site --json'
 is_json
-passes a 'colod nodes'
+passes a 'colod host list'
 says '^b  *up'
-passes a 'colod nodes --json'
+passes a 'colod host list --json'
 is_json
 
 step "certificates, tokens and mail"
 passes a 'colod cert client prometheus --role read --ca-dir /root/colod-ca/nodes'
 passes a 'colod cert client alice --role operate --ca-dir /root/colod-ca/nodes --days 90'
-passes a 'colod cert node c --ca-dir /root/colod-ca/nodes'
-passes a 'colod cert node member1 --address 198.51.100.11 --ca-dir /root/colod-ca/etcd'
+passes a 'colod cert host c --ca-dir /root/colod-ca/nodes'
+passes a 'colod cert host member1 --address 198.51.100.11 --ca-dir /root/colod-ca/etcd'
 passes a 'openssl verify -CAfile colod-ca/nodes/ca.pem prometheus.pem alice.pem c.pem; openssl verify -CAfile colod-ca/etcd/ca.pem member1.pem'
 passes a 'colod cert renew --json'
 is_json
-passes a 'colod token alice --role operate --add'
+passes a 'colod access create alice --role operate'
 says colod_
-passes a 'colod token alice --revoke'
-passes a 'colod token grafana --json'
+passes a 'colod access list'
+says 'alice  *operate'
+passes a 'colod access delete alice'
+passes a 'colod access create grafana --print-only --json'
 is_json
 mail_server
 for n in a b; do echo '198.51.100.254 mail.example.org' >>"$HOSTS_DIR/$n/root/etc/hosts"; done
@@ -272,7 +274,7 @@ passes a 'colod config add web1.yaml'
 passes a 'ssh b colod config add <web1.yaml'
 for n in a b; do passes "$n" 'colod reload'; done
 await web1
-passes a 'colod stop web1 --now'
+passes a 'colod shutdown web1 --now'
 becomes b state stopped
 for n in a b; do
 	passes "$n" 'colod config remove web1'
@@ -284,7 +286,7 @@ ANSWER=web1 passes a 'colod protect ./web1.qcow2 --memory 512M --smp 2'
 await web1
 has_argument '-m (size=)?512'
 impatient
-ANSWER=web1 passes a 'colod vm delete web1 --disks'
+ANSWER=web1 passes a 'colod delete web1 --disks'
 [[ -z $(on a ls "$images") ]] || die "images are left: $(on a ls "$images")"
 passes a 'colod protect web1 --check'
 ANSWER=web1 passes a 'colod protect web1'
@@ -319,16 +321,20 @@ says checkpoint
 
 step "move it"
 on_a
-passes a 'colod switchover web1'
+passes a 'colod migrate web1 b'
 becomes a speaker b
 await web1
-passes a 'colod switchover web1 --json'
+passes a 'colod migrate web1'
 becomes b speaker a
 await web1
+passes a 'colod host drain'
+says 'Moved away: web1'
+passes a 'colod host resume'
+is a speaker a || die "web1 is not back"
 passes a 'colod failover web1'
 becomes a speaker b
 await web1
-for example in 'colod handover' 'colod handover --within 1m'; do
+for example in 'colod host handover' 'colod host handover --within 1m'; do
 	from=$(web1 a speaker)
 	passes "$from" "$example"
 	! is "$from" speaker "$from" || die "$from is still the primary"
@@ -344,41 +350,41 @@ passes a 'colod maintenance off'
 
 step "pause, stop and start"
 on_a
-passes a 'colod vm pause web1'
-passes a 'colod vm resume web1'
+passes a 'colod pause web1'
+passes a 'colod resume web1'
 await web1
-passes a 'colod vm reboot web1'
-for example in 'colod stop web1' 'colod stop web1 --now' 'colod vm shutdown web1' 'colod vm shutdown web1 --now'; do
+passes a 'colod reset web1'
+for example in 'colod shutdown web1' 'colod shutdown web1 --now'; do
 	await web1
 	passes a "$example"
 	becomes a state stopped
 	passes a 'colod start web1'
 done
 on_a
-ANSWER=stop passes a 'colod stop --with-guests'
+ANSWER=stop passes a 'colod host stop --with-guests'
 hosts_wait 60 "the daemon has not ended" on a sh -c '! pgrep -x colod >/dev/null'
 ! qemu a || die "the guest still runs"
 on a systemctl start colod
-passes a 'colod vm start web1'
+passes a 'colod start web1'
 await web1
-ANSWER=web1 passes a 'colod vm delete web1'
-passes a 'colod vm start web1 --create'
+ANSWER=web1 passes a 'colod delete web1 --keep-entry'
+passes a 'colod start web1 --create'
 await web1
-passes a 'colod vm delete web1 --yes --json'
+passes a 'colod delete web1 --keep-entry --yes --json'
 is_json
-passes a 'colod vm start web1 --create'
+passes a 'colod start web1 --create'
 
 step "release and adopt"
 on_a
-passes a 'colod vm release web1'
+passes a 'colod release web1'
 passes a 'colod adopt web1'
 on_a
-passes a 'colod vm release web1 --force --json'
+passes a 'colod release web1 --force --json'
 is_json
 kill_qemu a
-ANSWER=web1 passes a 'colod vm start web1 --force'
+ANSWER=web1 passes a 'colod start web1 --force'
 on_a
-passes a 'colod stop web1 --now'
+passes a 'colod shutdown web1 --now'
 passes a 'colod adopt web1 --arguments'
 arguments=$(sed 's/CHARDEV/null/; s|SOCKET|/run/web1.qmp|; s/TAP/own0/' "$out" | tr '\n' ' ')
 on a mkdir -p /etc/systemd/system/colod.service.d
@@ -396,27 +402,27 @@ says "it fits"
 passes a 'colod adopt web1 --monitor /run/web1.qmp'
 await web1
 [[ $(qemu a) == "$own" ]] || die "the adopted VM was replaced"
-passes a 'colod stop web1 --now; rm -r /etc/systemd/system/colod.service.d; systemctl daemon-reload; systemctl restart colod; colod start web1'
+passes a 'colod shutdown web1 --now; rm -r /etc/systemd/system/colod.service.d; systemctl daemon-reload; systemctl restart colod; colod start web1'
 
 step "snapshots"
 on_a
-passes a 'colod snapshot web1'
-passes a 'colod snapshot web1 before-update'
-passes a 'colod snapshots web1'
+passes a 'colod snapshot create web1'
+passes a 'colod snapshot create web1 before-update'
+passes a 'colod snapshot list web1'
 says before-update
-passes a 'colod snapshots web1 --json'
+passes a 'colod snapshot list web1 --json'
 is_json
 passes a 'rm web1.qcow2'
-passes a 'colod clone web1 before-update web1.qcow2'
+passes a 'colod snapshot clone web1 before-update web1.qcow2'
 qemu-img compare web1.img "$home/web1.qcow2"
-ANSWER=web1 passes a 'colod rollback web1 before-update'
+ANSWER=web1 passes a 'colod snapshot rollback web1 before-update'
 await web1
-passes a 'colod snapshot web1 before-update --delete'
-passes a 'colod snapshot web1 before-update --memory'
+passes a 'colod snapshot delete web1 before-update'
+passes a 'colod snapshot create web1 before-update --memory'
 await web1
-passes a 'colod rollback web1 before-update --yes --json'
+passes a 'colod snapshot rollback web1 before-update --yes --json'
 await web1
-ANSWER=web1 passes a 'colod rollback web1 before-update --boot'
+ANSWER=web1 passes a 'colod snapshot rollback web1 before-update --boot'
 
 step "backups"
 on_a
@@ -452,6 +458,8 @@ passes a 'colod disk verify web1'
 passes a 'colod disk resize web1 4G'
 await web1
 passes a 'colod disk add web1 1G --restart'
+passes a 'colod disk list web1'
+says '^1  *1G'
 await web1
 passes a 'rm -r /backup/web1'
 passes a 'colod backup web1 /backup/web1/ --json'
@@ -477,11 +485,11 @@ has_argument tools.iso
 
 step "export"
 passes a 'virsh undefine web1; mkdir /srv/vm'
-passes a 'colod stop web1'
+passes a 'colod shutdown web1'
 passes a 'colod export web1 --to /srv/vm'
 [[ $guest_accel == kvm ]] || on a sed -i -E '/<domain /s/kvm/qemu/' /srv/vm/web1.xml
 passes a 'virsh define /srv/vm/web1.xml'
-passes a 'virsh undefine web1; colod vm delete web1 --disks --yes'
+passes a 'virsh undefine web1; colod delete web1 --disks --yes'
 
 step "a guest with an operating system"
 for n in a b; do cp "$HOSTS_DIR"/{vmlinuz,initrd.img} "$HOSTS_DIR/$n/root/usr/share/"; done
@@ -489,7 +497,7 @@ guest_pair web1 192.0.2.10 2001:db8::10 web1 52:54:00:12:34:56 |
 	sed "s|\[a, b\]|[{name: a, address: '198.51.100.1:7420'}, {name: b, address: '198.51.100.2:7420'}]|; s|$images/tcg|/usr/lib/tcg|" |
 	sed "s|$images/|/usr/share/|" >"$home/web1.yaml"
 printf '      %s\n' 'screen: true' 'on_crash: reboot' >>"$home/web1.yaml"
-passes a 'colod config add web1.yaml; colod reload; colod vm start web1 --create' # a VM of this name was deleted
+passes a 'colod config add web1.yaml; colod reload; colod start web1 --create' # a VM of this name was deleted
 hosts_wait 300 "the guest does not answer" guest_answers # an emulated guest boots much faster while nobody copies it
 passes a 'ssh b "colod config add && colod reload" <web1.yaml'
 on_a
@@ -548,16 +556,18 @@ keys=$(compgen -G "$(guest_cache)" | sort -V | tail -n 1)
 client ssh -i "$keys/id_ecdsa" -o "UserKnownHostsFile=$keys/known_hosts" -o BatchMode=yes root@192.0.2.10 \
 	'(sleep 0.3; echo c >/proc/sysrq-trigger) >/dev/null 2>&1 </dev/null &' </dev/null
 hosts_wait 120 "a has not noticed the crash" holds a 'vm crashes web1' "len(j['crashes']) > 0"
-passes a 'colod vm crashes web1'
+passes a 'colod crashes web1'
 says "has crashed"
-passes a "id=$(ask a 'vm crashes web1' "j['crashes'][0]['id']"); "'colod vm crashes web1 --id "$id"'
+passes a "id=$(ask a 'vm crashes web1' "j['crashes'][0]['id']"); "'colod crashes web1 --id "$id"'
 says "has crashed"
-passes a 'colod vm crashes web1 --screen crash.png'
+passes a 'colod crashes web1 --screen crash.png'
 passes a 'head -c 4 crash.png | grep -aq PNG'
 hosts_wait 300 "the guest does not answer after its reboot" guest_answers
-passes a 'colod vm shutdown web1 --grace 2m'
+passes a 'colod reboot web1'
+hosts_wait 300 "the guest does not answer after its orderly reboot" guest_answers
+passes a 'colod shutdown web1 --grace 2m'
 ! grep "in time" "$out" || die "the guest has not shut itself down"
-passes a 'colod vm delete web1 --disks --yes'
+ANSWER=web1 passes a 'colod delete web1'
 
 step "a third host"
 passes a 'colod setup --add --ssh c'
@@ -571,7 +581,7 @@ becomes c speaker c
 hosts_wait 120 "the guest is not protected" protected c web1
 hosts_kill c
 await web1
-passes a 'colod nodes forget c'
+passes a 'colod host remove c'
 
 step "the witness is away, and the primary's VM dies"
 # stranded leaves b with a secondary that may not take over.

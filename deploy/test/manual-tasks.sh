@@ -70,6 +70,10 @@ typed b help >/dev/null
 step "stop, start and maintenance"
 typed b stop-start
 runs_on b
+typed b drain
+says 'Moved away: web1'
+typed b resume-host
+runs_on b
 typed a maintenance
 passes a 'colod audit'
 says "new switch in rack 3"

@@ -762,7 +762,7 @@ paths:
       operationId: restart
       tags: [operate]
       summary: Shut the guest down and start it on the same node, with its pending settings
-      description: Any node of the pair can be asked. Of the request, only grace counts. It continues if the caller leaves.
+      description: Any node of the pair can be asked. Of the request, only grace and orderly count. It continues if the caller leaves.
       requestBody:
         content:
           application/json:
@@ -800,6 +800,62 @@ paths:
               schema: {$ref: "#/components/schemas/Error"}
         "503":
           description: The primary's node cannot be reached.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+  /v1/drain:
+    get:
+      operationId: drain
+      tags: [look]
+      summary: Whether this host is drained, and which VMs are to return to it
+      responses:
+        "200":
+          description: The state of this host.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Drain"}
+        "401":
+          description: Nobody known calls (over TLS).
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "403":
+          description: The caller may not do this.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+    post:
+      operationId: changeDrain
+      tags: [operate]
+      summary: Make this host refuse VMs, or take them again
+      description: It replaces the stored state, and moves no VM. If the host is drained and runs no primary, its secondaries end. colod host drain moves the VMs by switchover, and then repeats this request.
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/Drain"}
+      responses:
+        "200":
+          description: The state of this host.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Drain"}
+        "400":
+          description: The request is wrong.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "401":
+          description: Nobody known calls (over TLS).
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "403":
+          description: The caller may not do this.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "409":
+          description: The state cannot be stored, or a secondary must not end now; the sentence says why.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Error"}
@@ -1968,8 +2024,8 @@ paths:
     post:
       operationId: protect
       tags: [operate]
-      summary: "Protect the guest now"
-      description: "The guest is copied to the other node. Answered when it is protected."
+      summary: "Protect the VM now"
+      description: "The VM is copied to the other host. Answered when it is protected."
       requestBody:
         content:
           application/json:
@@ -2054,7 +2110,7 @@ paths:
     post:
       operationId: failover
       tags: [operate]
-      summary: "Make the other node the primary, as if the primary's VM had died"
+      summary: "Make the other host the primary, as if the primary's QEMU had died"
       requestBody:
         content:
           application/json:
@@ -2096,8 +2152,8 @@ paths:
     post:
       operationId: switchover
       tags: [operate]
-      summary: "Make the other node the primary, as planned"
-      description: "Nothing is lost. The present VM ends after that."
+      summary: "Make the other host the primary, as planned"
+      description: "Nothing is lost. The former primary ends afterwards."
       requestBody:
         content:
           application/json:
@@ -2139,7 +2195,7 @@ paths:
     post:
       operationId: migrate
       tags: [operate]
-      summary: "Give the node target a role"
+      summary: "Give the host target a role"
       description: "Without a role, it gets the one that it does not have."
       requestBody:
         content:
@@ -2182,7 +2238,7 @@ paths:
     post:
       operationId: pause
       tags: [operate]
-      summary: "Pause the guest"
+      summary: "Pause the VM"
       requestBody:
         content:
           application/json:
@@ -2224,7 +2280,7 @@ paths:
     post:
       operationId: cont
       tags: [operate]
-      summary: "Resume the guest"
+      summary: "Resume the VM"
       requestBody:
         content:
           application/json:
@@ -2266,7 +2322,7 @@ paths:
     post:
       operationId: reboot
       tags: [operate]
-      summary: "Reset the guest"
+      summary: "Reset the VM"
       requestBody:
         content:
           application/json:
@@ -2308,8 +2364,8 @@ paths:
     post:
       operationId: stop
       tags: [operate]
-      summary: "Shut the guest down"
-      description: "No node takes over. The guest is ended after grace if it has not shut itself down."
+      summary: "Shut the VM down"
+      description: "No host takes over. The VM is ended after grace if it has not shut itself down."
       requestBody:
         content:
           application/json:
@@ -2351,7 +2407,7 @@ paths:
     post:
       operationId: delete
       tags: [operate]
-      summary: "Shut the guest down for good, and remove colod's files about it"
+      summary: "Shut the VM down for good, and remove colod's files about it"
       requestBody:
         content:
           application/json:
@@ -2393,7 +2449,7 @@ paths:
     post:
       operationId: start
       tags: [operate]
-      summary: "Start a guest that was shut down"
+      summary: "Start a VM that was shut down"
       description: "With on, also one that was deleted."
       requestBody:
         content:
@@ -2479,8 +2535,8 @@ paths:
     post:
       operationId: force
       tags: [operate]
-      summary: "Become the primary without the arbiter"
-      description: "This can make two primaries. Use it only if the arbiter cannot be reached, and the guest does not run on the other node."
+      summary: "Become the primary without the witness"
+      description: "This can make two primaries. Use it only if the witness cannot be reached, and the VM does not run on the other host."
       requestBody:
         content:
           application/json:
@@ -2957,6 +3013,14 @@ components:
         count: {type: integer, minimum: 0}
         by_reason: {type: [object, "null"], additionalProperties: {type: integer, minimum: 0}}
         last: {$ref: "#/components/schemas/DivergenceInfo"}
+    Drain:
+      type: object
+      description: "State is what a host keeps from colod host drain until colod host resume has finished."
+      required: [drained]
+      properties:
+        drained: {type: boolean, description: "Drained says that the host takes no VM and no secondary."}
+        primaries: {type: array, items: {type: string}, description: "Primaries are the VMs that ran on the host, and that are to return."}
+        secondaries: {type: array, items: {type: string}, description: "Secondaries are the VMs whose secondary was on the host."}
     Entry:
       type: object
       description: "Entry is one thing that happened. Its sentence is what, followed by rest."
@@ -3178,6 +3242,7 @@ components:
         on: {type: boolean, description: "maintenance: on or off; start: a deleted guest too"}
         force: {type: boolean, description: "start: also from older disks, or a guest that was released on another node, where it may still run; switchover, migrate: also to a node that clients cannot reach, or whose disks are damaged"}
         why: {type: string, description: "maintenance: a sentence for the status"}
+        orderly: {type: boolean, description: "Orderly is for restart: a VM that does not shut down within grace is not killed, and the request fails."}
     Overview:
       type: object
       description: "Overview is the whole site as one node finds it: all hosts, the witness, and each guest with the figures of its primary."

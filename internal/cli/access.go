@@ -3,9 +3,11 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
+	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -23,7 +25,7 @@ func (c *cli) certClientCommand() *cobra.Command {
 		Use:   "client NAME",
 		Short: "Make a certificate for a client of the API: NAME.pem and NAME.key",
 		Long: `Client makes a certificate for a person or program that uses the API at api.listen.
-The role read allows to see everything, and operate also to change things.`,
+The role read may see everything, and operate may also change things.`,
 		Example: `  colod cert client prometheus --role read --ca-dir /root/colod-ca/nodes
   colod cert client alice --role operate --ca-dir /root/colod-ca/nodes --days 90`,
 		Args: rangeArgs(1, 1),
@@ -59,62 +61,141 @@ The role read allows to see everything, and operate also to change things.`,
 	return cmd
 }
 
-func (c *cli) tokenCommand() *cobra.Command {
+// tokenKeys begins the site's key of each token.
+const tokenKeys = "api.tokens."
+
+func (c accessCommands) accessCommand() *cobra.Command {
+	var role string
+	create := &cobra.Command{
+		Use:   "create NAME",
+		Short: "Create a token, and print it",
+		Long: `Create prints a new token, which is valid on all hosts at once. It replaces an earlier token of this
+name. colod keeps only a hash, so the token is shown only once.
+
+With --print-only, the token is not valid yet, and the command also prints a line for the file that
+api.tokens names. Append the line to make the token valid on one host, and remove it to revoke the token.`,
+		Example: "  colod access create alice --role operate\n  colod access create grafana --print-only --json",
+		Args:    rangeArgs(1, 1),
+	}
+	create.Flags().StringVar(&role, "role", "read", roleUsage)
+	printOnly := create.Flags().Bool("print-only", false, "do not make the token valid")
+	create.RunE = func(cmd *cobra.Command, args []string) error {
+		return c.createToken(cmd.Context(), args[0], role, !*printOnly)
+	}
+	list := &cobra.Command{
+		Use: "list", Short: "List the tokens that are valid on all hosts", Example: "  colod access list", Args: noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return c.listTokens(cmd.Context()) },
+	}
+	remove := &cobra.Command{
+		Use: "delete NAME", Aliases: []string{"revoke"}, Short: "Revoke a token on all hosts", Example: "  colod access delete alice", Args: rangeArgs(1, 1),
+		RunE: func(cmd *cobra.Command, args []string) error { return c.revokeToken(cmd.Context(), args[0]) },
+	}
+	for _, cmd := range []*cobra.Command{create, list, remove} {
+		c.socketFlag(cmd)
+	}
+	return group(&cobra.Command{
+		Use: "access", Short: "Create, list or delete tokens for the web page and the API",
+		Long: "A token lets a person or program use the web page and the API over TLS. colod set api.listen=:7443\nturns that on.",
+	}, create, list, remove)
+}
+
+const roleUsage = "read: may only look; operate: may also change things"
+
+func (c accessCommands) tokenCommand() *cobra.Command {
 	var role string
 	var add, revoke bool
 	cmd := &cobra.Command{
-		Use:   "token NAME",
-		Short: "Make a token for a client of the API",
-		Long: `Token prints a new token. With --add it is valid on all hosts at once, in place of an earlier one of
-this name, until --revoke. colod keeps only a hash, so the token is shown only once.
-
-Without --add, the command also prints a line for the file that api.tokens names. Append the line to
-make the token valid on one host, and remove it to revoke the token.`,
-		Example: `  colod token alice --role operate --add
-  colod token alice --revoke
-  colod token grafana --json`,
-		Args: rangeArgs(1, 1),
+		Long: `Token prints a new token. With --add it is valid on all hosts, until --revoke. Without --add, the
+command also prints a line for the file that api.tokens names.`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) != 1 {
+				return usageError(errors.New("use colod access create NAME, colod access list or colod access delete NAME"))
+			}
+			return nil
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			key := "api.tokens." + args[0]
 			if revoke {
-				return c.revokeToken(cmd.Context(), args[0], key)
+				return c.revokeToken(cmd.Context(), args[0])
 			}
-			r, err := web.ParseRole(role)
-			if err != nil {
-				return usageError(err)
+			err := c.createToken(cmd.Context(), args[0], role, add)
+			if err == nil && !add {
+				c.note("this is a new token with the name %q, and no host accepts it yet. colod access list shows the tokens, and colod access create NAME makes a valid one", args[0])
 			}
-			token, line, err := web.NewToken(args[0], r)
-			if err != nil {
-				return usageError(err)
-			}
-			text := fmt.Sprintf("token (shown only now): %s\n", token)
-			if add {
-				answer, err := c.sendChange(cmd.Context(), api.SiteChange{Set: map[string]string{key: strings.TrimPrefix(line, args[0]+" ")}})
-				if err != nil {
-					return err
-				}
-				c.showChange(&api.SiteAnswer{Hosts: answer.Hosts})
-			} else {
-				text += fmt.Sprintf("line for api.tokens:    %s\n", line)
-			}
-			if c.json {
-				c.printJSON(map[string]string{"token": token, "line": line})
-				return nil
-			}
-			_, err = fmt.Fprint(c.out, text)
 			return err
 		},
 	}
 	c.socketFlag(cmd)
 	cmd.Flags().BoolVar(&add, "add", false, "make the token valid on all hosts")
-	cmd.Flags().BoolVar(&revoke, "revoke", false, "end a token that --add has made")
+	cmd.Flags().BoolVar(&revoke, "revoke", false, "revoke a token that --add has made")
 	cmd.MarkFlagsMutuallyExclusive("add", "revoke")
-	cmd.Flags().StringVar(&role, "role", "read", "read or operate")
+	cmd.Flags().StringVar(&role, "role", "read", roleUsage)
 	return cmd
 }
 
-func (c *cli) revokeToken(ctx context.Context, name, key string) error {
-	answer, err := c.sendChange(ctx, api.SiteChange{Unset: []string{key}})
+// createToken prints a new token. With add, all hosts accept it.
+func (c accessCommands) createToken(ctx context.Context, name, role string, add bool) error {
+	r, err := web.ParseRole(role)
+	if err != nil {
+		return usageError(err)
+	}
+	token, line, err := web.NewToken(name, r)
+	if err != nil {
+		return usageError(err)
+	}
+	text := fmt.Sprintf("token (shown only now): %s\n", token)
+	if add {
+		answer, err := c.sendChange(ctx, api.SiteChange{Set: map[string]string{tokenKeys + name: strings.TrimPrefix(line, name+" ")}})
+		if err != nil {
+			return err
+		}
+		c.showChange(&api.SiteAnswer{Hosts: answer.Hosts})
+	} else {
+		text += fmt.Sprintf("line for api.tokens:    %s\n", line)
+	}
+	if c.json {
+		c.printJSON(map[string]string{"token": token, "line": line})
+		return nil
+	}
+	_, err = fmt.Fprint(c.out, text)
+	return err
+}
+
+func (c accessCommands) listTokens(ctx context.Context) error {
+	site, err := c.client().Site(ctx)
+	if err != nil {
+		return explainSiteError(err)
+	}
+	type token struct {
+		Name    string    `json:"name"`
+		Role    string    `json:"role"`
+		Created time.Time `json:"created"`
+		By      string    `json:"by"`
+	}
+	tokens := []token{}
+	for _, s := range site.Settings {
+		if name, is := strings.CutPrefix(s.Key, tokenKeys); is && s.Pair == "" {
+			role, _, _ := strings.Cut(s.Value, " ")
+			tokens = append(tokens, token{name, role, s.Time, s.By})
+		}
+	}
+	switch {
+	case c.json:
+		c.printJSON(tokens)
+		return nil
+	case len(tokens) == 0:
+		_, err := fmt.Fprintln(c.out, "there are no tokens, apart from any in the file that api.tokens names")
+		return err
+	}
+	w := tabwriter.NewWriter(c.out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "NAME\tROLE\tCREATED\tBY")
+	for _, t := range tokens {
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", safe(t.Name), safe(t.Role), t.Created.Local().Format("2006-01-02 15:04"), safe(t.By))
+	}
+	return w.Flush()
+}
+
+func (c accessCommands) revokeToken(ctx context.Context, name string) error {
+	answer, err := c.sendChange(ctx, api.SiteChange{Unset: []string{tokenKeys + name}})
 	if err != nil {
 		return err
 	}

@@ -20,19 +20,19 @@ func (c *cli) adoptCommand() *cobra.Command {
 	var req api.AdoptRequest
 	var timeout time.Duration
 	cmd := &cobra.Command{
-		Use:   "adopt [PAIR]",
+		Use:   "adopt [VM]",
 		Short: "Protect a VM that another program started, such as libvirt",
-		Long: `Adopt protects a VM that already runs on this node, without restarting its guest. First colod
-compares the VM with the machine that the pair's configuration describes. If something does not
-fit, colod names it with the correction, and changes nothing.
+		Long: `Adopt protects a VM that already runs on this host, without restarting it. First colod compares the
+running QEMU with the VM's configuration. If something does not fit, colod names it with the
+correction, and changes nothing.
 
 A VM that virt-install or virt-manager made does not fit. Shut it down once, and use colod import.
 
 The monitor is a QMP socket on which QEMU itself listens, and that no other program uses. libvirt
-uses its own, so give the domain a second one (docs/reference/adoption.md). Without --monitor, adopt takes
-back the VM that colod vm release has released on this node.
+uses its own, so give the domain a second one (docs/reference/adoption.md). Without --monitor, adopt
+takes back the VM that colod release has released on this host.
 
-The pair's guest must not run yet: shut it down, or set vm.adopt.`,
+colod itself must not run this VM yet: shut that one down, or set vm.adopt.`,
 		Example: `  colod adopt web1 --monitor /run/web1.qmp --check
   colod adopt web1 --monitor /run/web1.qmp
   colod adopt web1 --arguments`,
@@ -100,25 +100,24 @@ func (c *cli) showAdoption(a *api.AdoptAnswer, req api.AdoptRequest) error {
 		return nil
 	}
 	if a.Status == nil {
-		return errors.New("the daemon does not report the pair's state")
+		return errors.New("the daemon does not report the VM's state")
 	}
 	return c.showOutcome(pair.OpAdopt, a.Status)
 }
 
-func (c *cli) releaseCommand() *cobra.Command {
+func (c vmCommands) releaseCommand() *cobra.Command {
 	var req api.ReleaseRequest
 	var timeout time.Duration
 	cmd := &cobra.Command{
-		Use:     "release [PAIR]",
-		Aliases: []string{"unprotect"},
-		Short:   "Stop protecting a guest, which keeps running",
-		Long: `Release gives up the secondary, and leaves the primary's VM running without colod. Its tap becomes
-a port of the bridge, and connections continue. Run it on the primary's node. The pair is stopped
-afterwards: no node starts the guest automatically, and colod adopt takes the VM back.
+		Use:   "release [VM]",
+		Short: "Stop protecting a VM, which keeps running",
+		Long: `Release gives up the secondary, and leaves the primary's QEMU running without colod. Its tap becomes
+a port of the bridge, and connections continue. Run it on the primary's host. colod then lists the VM
+as stopped, and no host starts it automatically. colod adopt takes it back.
 
 colod must rewrite some connections that survived a takeover. While there are any, release is
 refused. --force ends them.`,
-		Example: "  colod vm release web1\n  colod vm release web1 --force --json",
+		Example: "  colod release web1\n  colod release web1 --force --json",
 		Args:    rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)

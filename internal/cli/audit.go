@@ -19,9 +19,9 @@ import (
 func (c *cli) auditCommand() *cobra.Command {
 	var limit int
 	cmd := &cobra.Command{
-		Use:   "audit [PAIR]",
+		Use:   "audit [VM]",
 		Short: "Show who requested which operation, and the result",
-		Long: `Audit shows the last entries of this node's audit log: requested operations, and fencing. The
+		Long: `Audit shows the last entries of this host's audit log: requested operations, and fencing. The
 log is audit.log in state_dir, with one JSON object per line.`,
 		Example: "  colod audit\n  colod audit web1 --limit 20 --json",
 		Args:    rangeArgs(0, 1),
@@ -41,7 +41,7 @@ log is audit.log in state_dir, with one JSON object per line.`,
 				return nil
 			}
 			tw := tabwriter.NewWriter(c.out, 0, 0, 2, ' ', 0)
-			fmt.Fprintln(tw, "TIME\tWHO\tPAIR\tWHAT\tRESULT\tTOOK\tDETAILS")
+			fmt.Fprintln(tw, "TIME\tWHO\tVM\tWHAT\tRESULT\tTOOK\tDETAILS")
 			for _, e := range all {
 				var details []string
 				for _, k := range slices.Sorted(maps.Keys(e.Args)) {

@@ -23,25 +23,25 @@ func (c *cli) backupCommand() *cobra.Command {
 	var rate, file string
 	var all, nightly bool
 	cmd := &cobra.Command{
-		Use:   "backup PAIR FILE",
-		Short: "Copy a guest into a file while it runs",
-		Long: `Backup writes what the guest's disks hold at one moment into qcow2 images, with its description, its UEFI variables
-and checksums. colod restore brings it back. The guest keeps running and stays protected.
-If the guest has an agent, its file systems are frozen for that moment. Without one, the backup is like a disk after a power failure.
+		Use:   "backup VM FILE",
+		Short: "Back up a running VM into a file",
+		Long: `Backup writes what the VM's disks hold at one moment into qcow2 images, with its description, its UEFI variables
+and checksums. colod restore brings it back. The VM keeps running and stays protected.
+With the guest agent, its file systems are frozen for that moment. Without it, the backup is like a disk after a power failure.
 
-FILE is written on the host where the command runs, with your rights. Any node of the pair will do. If the guest has several disks, FILE is a
-directory, and the images are PAIR-disk0.qcow2, PAIR-disk1.qcow2 and so on.
+FILE is written on the host where the command runs, with your rights. Any host of the VM will do. If the VM has several disks, FILE is a
+directory, and the images are VM-disk0.qcow2, VM-disk1.qcow2 and so on.
 
 With --base, the images hold only what differs from an earlier backup, and name it as their backing file. Name the file of the earlier
-backup, or its directory if the guest has several disks.
+backup, or its directory if the VM has several disks.
 
 Each image is compared with the disk before it gets its name. If the backup fails or is interrupted, nothing is left under that name.
 
-With --keep, FILE is a directory that exists. Each backup goes into FILE/PAIR/TIME, and the oldest ones are deleted when it is complete.
-If it fails, colod sends a message. --all does this for each guest of the node.
+With --keep, FILE is a directory that exists. Each backup goes into FILE/VM/TIME, and the oldest ones are deleted when it is complete.
+If it fails, colod sends a message. --all does this for each VM of the host.
 
 --nightly takes the directory and the number to keep from the section backup of the configuration, and does nothing if backup.to is empty.
-It backs up the guests that run on this host and have no backup of today yet. colod-nightly.timer runs it on every host.`,
+It backs up the VMs that run on this host and have no backup of today yet. colod-nightly.timer runs it on every host.`,
 		Example: `  colod backup web1 /backup/web1.qcow2
   colod backup web1 /backup/web1.qcow2 --replace --rate 50M
   colod backup web1 /backup/tuesday.qcow2 --base /backup/monday.qcow2
@@ -92,13 +92,13 @@ It backs up the guests that run on this host and have no backup of today yet. co
 	f.StringVar(&o.Base, "base", "", "write only what differs from this earlier backup, which the new one then needs")
 	f.BoolVar(&o.Replace, "replace", false, "replace a backup of that name, once the new one is complete")
 	f.IntVar(&o.Keep, "keep", 0, "add the backup to a series in the directory FILE, and keep this many")
-	f.BoolVar(&all, "all", false, "back up each guest of this node, in place of PAIR; needs --keep")
-	f.BoolVar(&nightly, "nightly", false, "make this host's nightly backups, in place of PAIR and FILE")
+	f.BoolVar(&all, "all", false, "back up each VM of this host, in place of VM; needs --keep")
+	f.BoolVar(&nightly, "nightly", false, "make this host's nightly backups, in place of VM and FILE")
 	f.StringVar(&file, "config", defaultConfig, "with --nightly: configuration file")
 	f.BoolVar(&o.Compress, "compress", false, "write compressed images: smaller, and slower to write")
 	f.StringVar(&rate, "rate", "", "read no faster than this, in bytes per second, such as 50M")
-	f.BoolVar(&o.NoCheck, "no-check", false, "do not compare the images with the guest's disks")
-	f.BoolVar(&o.NoFreeze, "no-freeze", false, "do not freeze the guest's file systems")
+	f.BoolVar(&o.NoCheck, "no-check", false, "do not compare the images with the VM's disks")
+	f.BoolVar(&o.NoFreeze, "no-freeze", false, "do not freeze the VM's file systems")
 	return cmd
 }
 
@@ -170,7 +170,7 @@ func (c *backupReporter) ShowOutcome(g backup.Outcome) {
 }
 
 func (c *cli) showBackup(res *backup.Result) {
-	how := "file systems frozen by the guest's agent"
+	how := "file systems frozen by the guest agent"
 	if !res.Frozen {
 		how = "not frozen: " + res.Note
 	}
@@ -186,7 +186,7 @@ func (c *cli) showBackup(res *backup.Result) {
 	}
 	fmt.Fprintf(c.err, "%s\n", termsafe.Foreign(how))
 	if !res.Described {
-		fmt.Fprintf(c.err, "the backup has only the disks, because colod on node %s is older: upgrade or restart it\n", safe(res.Node))
+		fmt.Fprintf(c.err, "the backup has only the disks, because colod on host %s is older: upgrade or restart it\n", safe(res.Node))
 	}
 	for _, w := range res.Warnings {
 		fmt.Fprintln(c.err, termsafe.Line(w))

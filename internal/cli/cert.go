@@ -18,7 +18,7 @@ func (c *cli) certCommand() *cobra.Command {
 	var days int
 	ca := &cobra.Command{
 		Use:   "ca",
-		Short: "Make the authority: ca.pem for every node, and ca.key, which you keep safe",
+		Short: "Make the authority: ca.pem for every host, and ca.key, which you keep safe",
 		Example: `  colod cert ca --dir /root/colod-ca/nodes
   colod cert ca --dir . --name "colod rack 7" --days 3650`,
 		Args: noArgs,
@@ -42,21 +42,22 @@ func (c *cli) certCommand() *cobra.Command {
 	var nodeDays int
 	var addresses []net.IP
 	node := &cobra.Command{
-		Use:   "node NAME",
-		Short: "Make a node's certificate and key: NAME.pem and NAME.key",
-		Long: `Node makes the certificate that NAME shows to other nodes, for hosts that are set up by hand.
+		Use:     "host NAME",
+		Aliases: []string{"node"},
+		Short:   "Make a host's certificate and key: NAME.pem and NAME.key",
+		Long: `Host makes the certificate that NAME shows to other hosts, for hosts that are set up by hand.
 colod uses it once you copy the files to tls.cert and tls.key of its configuration, readable by
 the user colod. To renew the certificates of a site, use colod cert renew.
 
 With --address it makes the certificate of an etcd member with these addresses. Use a separate
-authority for etcd, because a certificate of etcd's authority can change which node is the
+authority for etcd, because a certificate of etcd's authority can change which host is the
 primary.`,
-		Example: `  colod cert node c --ca-dir /root/colod-ca/nodes
-  colod cert node member1 --address 198.51.100.11 --ca-dir /root/colod-ca/etcd`,
+		Example: `  colod cert host c --ca-dir /root/colod-ca/nodes
+  colod cert host member1 --address 198.51.100.11 --ca-dir /root/colod-ca/etcd`,
 		Args: rangeArgs(1, 1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if !config.ValidNodeName(args[0]) {
-				return usageError(fmt.Errorf("%q is not a node name; use a DNS name such as a or host1.example.org", args[0]))
+				return usageError(fmt.Errorf("%q is not a host name; use a DNS name such as a or host1.example.org", args[0]))
 			}
 			caDir = cmp.Or(caDir, nodeDir)
 			a, err := certs.LoadAuthority(filepath.Join(caDir, "ca.pem"), filepath.Join(caDir, "ca.key"))
@@ -83,7 +84,7 @@ primary.`,
 	node.Flags().StringVar(&caDir, "ca-dir", "", "directory of ca.pem and ca.key (default: --dir)")
 	node.Flags().IPSliceVar(&addresses, "address", nil, "address of a member of etcd; may be given several times")
 	node.Flags().IntVar(&nodeDays, "days", 730, "validity in days, at most the authority's")
-	return group(&cobra.Command{Use: "cert", Short: "Renew certificates, and make those of nodes, etcd members and clients"},
+	return group(&cobra.Command{Use: "cert", Short: "Renew certificates, and make those of hosts, etcd members and clients"},
 		c.certRenewCommand(), ca, node, c.certClientCommand(), c.certFollowCommand())
 }
 

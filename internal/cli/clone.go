@@ -16,19 +16,19 @@ import (
 	"colod/internal/util/termsafe"
 )
 
-func (c *cli) cloneCommand() *cobra.Command {
+func (c snapshotCommands) cloneCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "clone PAIR NAME FILE",
-		Short: "Copy a snapshot of a guest's disks into a file",
+		Use:   "clone VM NAME FILE",
+		Short: "Copy a snapshot of a VM's disks into a file",
 		Long: `Clone writes the disks of a snapshot into images that can be used by other VMs, such as colod lab up --image. The
-guest is not touched.
+VM is not touched.
 
-FILE is written on the host where the command runs, with your rights. Any node of the pair will do. If the guest has several disks,
-FILE is a directory, and the images are PAIR-disk0, PAIR-disk1 and so on.
+FILE is written on the host where the command runs, with your rights. Any host of the VM will do. If the VM has several disks,
+FILE is a directory, and the images are VM-disk0, VM-disk1 and so on.
 
-The format of an image is qcow2. Disks that a rollback has replaced have the format of the guest's disk. Ctrl-C ends the
+The format of an image is qcow2. Disks that a rollback has replaced have the format of the VM's disk. Ctrl-C ends the
 command, and leaves nothing.`,
-		Example: "  colod clone web1 before-update web1.qcow2\n  colod lab up --image web1.qcow2 --memory 2G",
+		Example: "  colod snapshot clone web1 before-update web1.qcow2\n  colod lab up --image web1.qcow2 --memory 2G",
 		Args:    rangeArgs(3, 3),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, stop := untilHangup(cmd.Context())
@@ -54,7 +54,7 @@ type cloned struct {
 	Size   int64  `json:"size"` // that a guest sees, bytes
 }
 
-func (c *cli) clone(ctx context.Context, pair, name, to string) error {
+func (c snapshotCommands) clone(ctx context.Context, pair, name, to string) error {
 	s, err := c.findSnapshot(ctx, pair, name)
 	if err != nil {
 		return err
@@ -62,7 +62,7 @@ func (c *cli) clone(ctx context.Context, pair, name, to string) error {
 	st, err := os.Stat(to)
 	into := err == nil && st.IsDir()
 	if !into && len(s.Disks) != 1 {
-		return usageError(fmt.Errorf("the guest has %d disks: name a directory that exists", len(s.Disks)))
+		return usageError(fmt.Errorf("the VM has %d disks: name a directory that exists", len(s.Disks)))
 	}
 	var all []cloned
 	for _, d := range s.Disks {
@@ -93,7 +93,7 @@ func (c *cli) clone(ctx context.Context, pair, name, to string) error {
 }
 
 // cloneDisk writes one image. It gets its name when it is complete, and replaces nothing.
-func (c *cli) cloneDisk(ctx context.Context, pair, name string, d api.SnapshotDisk, path string) (err error) {
+func (c snapshotCommands) cloneDisk(ctx context.Context, pair, name string, d api.SnapshotDisk, path string) (err error) {
 	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
 		return errors.Join(err, fmt.Errorf("%s exists: choose another name", path))
 	}

@@ -23,7 +23,7 @@ func (c *cli) compareCommand() *cobra.Command {
 		Use:   "compare PRIMARY.pcap SECONDARY.pcap",
 		Short: "Compare two tcpdump captures: what would diverge?",
 		Long: `Compare reads captures of two machines that run the same service, and shows where their responses differ.
-Each difference would cost a protected guest a checkpoint. Nothing has to be installed on the machines.
+Each difference would cost a protected VM a checkpoint. Nothing has to be installed on the machines.
 
 Capture each machine while the same requests are sent to it, and begin before the clients connect. The machines
 can have different addresses. Only TCP is compared, and time plays no part. Connections whose clients sent
@@ -113,7 +113,7 @@ func (c *cli) showCompared(r *capture.Result) error {
 	switch {
 	case r.Divergences > 0:
 	case r.Bytes == 0:
-		fmt.Fprintln(c.out, "no response could be compared, so this says nothing about a protected guest")
+		fmt.Fprintln(c.out, "no response could be compared, so this says nothing about a protected VM")
 		if r.Requests != nil {
 			fmt.Fprintln(c.out, "send both machines the same requests; for HTTP with the same name: curl --header 'Host: web' http://ADDRESS/")
 		} else if r.Asked > 0 {
@@ -124,7 +124,7 @@ func (c *cli) showCompared(r *capture.Result) error {
 		fmt.Fprintln(c.out, "nothing differs in what was compared")
 		return nil
 	default:
-		fmt.Fprintln(c.out, "no response differs: a protected guest would need no checkpoint for this traffic")
+		fmt.Fprintln(c.out, "no response differs: a protected VM would need no checkpoint for this traffic")
 		return nil
 	}
 	fmt.Fprintf(c.out, "%s would each cost a checkpoint", countOf(r.Divergences, "difference"))

@@ -16,7 +16,7 @@ func (c *cli) completePairs(cmd *cobra.Command) {
 	for _, sub := range cmd.Commands() {
 		c.completePairs(sub)
 	}
-	if strings.Contains(cmd.Use, "PAIR") && cmd.ValidArgsFunction == nil {
+	if (strings.Contains(cmd.Use, "VM") || strings.Contains(cmd.Use, "PAIR")) && cmd.ValidArgsFunction == nil {
 		cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
 			return c.pairNames(cmd.Context(), begun), cobra.ShellCompDirectiveNoFileComp
 		}

@@ -45,7 +45,7 @@ func (c *cli) configCommand() *cobra.Command {
 			for _, w := range warnings {
 				fmt.Fprintf(c.err, "warning: %s: %s; %s\n", w.Key, w.What, w.Cure)
 			}
-			fmt.Fprintf(c.out, "%s: correct (node %s, %d pair(s))\n", path, cfg.Node, len(cfg.Pairs))
+			fmt.Fprintf(c.out, "%s: correct (host %s, %s)\n", path, cfg.Node, countOf(len(cfg.Pairs), "VM"))
 			return nil
 		},
 	}

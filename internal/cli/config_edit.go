@@ -22,12 +22,12 @@ func (c *cli) configAddCommand() *cobra.Command {
 	var check bool
 	cmd := &cobra.Command{
 		Use:   "add [ENTRY]",
-		Short: "Add a pair to the configuration file",
-		Long: `Add puts an entry, as colod import prints it, at the end of the list pairs. It reads the entry from
+		Short: "Add a VM to the configuration file",
+		Long: `Add puts an entry, as colod import prints it, at the end of the list 'pairs'. It reads the entry from
 a file or from standard input. All other text of the configuration stays as it is. The old file is
-kept beside the new one, with ~ behind its name. Run colod reload afterwards.
+kept beside the new one, with ~ added to its name. Run colod reload afterwards.
 
-With --check it changes nothing, and says whether this host can run the guest.`,
+With --check it changes nothing, and says whether this host can run the VM.`,
 		Example: `  colod config add web1.yaml
   ssh b colod config add <web1.yaml`,
 		Args: rangeArgs(0, 1),
@@ -58,25 +58,25 @@ With --check it changes nothing, and says whether this host can run the guest.`,
 					fmt.Fprintf(c.out, "%s: %s: %s; %s\n", f.Level, f.Check, termsafe.Line(f.What), termsafe.Line(f.Cure))
 				}
 			}
-			return c.changedConfig(change, "has pair "+change.Pair)
+			return c.changedConfig(change, "has VM "+change.Pair)
 		},
 	}
 	cmd.Flags().StringVar(&file, "config", defaultConfig, "configuration file")
-	cmd.Flags().BoolVar(&check, "check", false, "only look whether this host can run the guest")
-	cmd.Flags().StringVar(&replace, "replace", "", "pair that is removed first, if it is there and has the same nodes")
+	cmd.Flags().BoolVar(&check, "check", false, "only check whether this host can run the VM")
+	cmd.Flags().StringVar(&replace, "replace", "", "VM that is removed first, if it is there and has the same hosts")
 	return cmd
 }
 
 func (c *cli) configRemoveCommand() *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
-		Use:   "remove PAIR",
-		Short: "Remove a pair from the configuration file",
-		Long: `Remove takes a pair out of the list pairs. The guest's images stay. All other text of the
-configuration stays as it is, and the old file is kept beside the new one, with ~ behind its name.
+		Use:   "remove VM",
+		Short: "Remove a VM from the configuration file",
+		Long: `Remove takes a VM out of the list 'pairs'. The VM's images stay. All other text of the
+configuration stays as it is, and the old file is kept beside the new one, with ~ added to its name.
 Run colod reload afterwards.
 
-It does not shut the guest down, and warns if the guest still runs.`,
+It does not shut the VM down, and warns if it still runs.`,
 		Example: "  colod config remove web1",
 		Args:    rangeArgs(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -89,7 +89,7 @@ It does not shut the guest down, and warns if the guest still runs.`,
 				return nil
 			}
 			c.warnIfRunning(cmd.Context(), change)
-			return c.changedConfig(change, "no longer has pair "+change.Pair)
+			return c.changedConfig(change, "no longer has VM "+change.Pair)
 		},
 	}
 	c.socketFlag(cmd)
@@ -108,7 +108,7 @@ func (c *cli) warnIfRunning(ctx context.Context, change *configfile.Change) {
 	}
 	if p := &st.Pairs[0]; p.Speaker != "" && p.State != pair.Stopped.String() {
 		fmt.Fprintf(c.err, "warning: %s still runs on %s. Removing its entry does not shut it down.\n"+
-			"  To end it for good, run colod vm delete %[1]s before you reload or restart colod.\n"+
+			"  To end it for good, run colod delete %[1]s before you reload or restart colod.\n"+
 			"  To undo the removal, run mv %[3]s %[4]s\n",
 			termsafe.Line(p.Pair), termsafe.Line(p.Speaker), remote.QuoteWord(change.Backup), remote.QuoteWord(strings.TrimSuffix(change.Backup, "~")))
 	}
@@ -119,7 +119,7 @@ func (c *cli) changedConfig(change *configfile.Change, what string) error {
 		_, err := fmt.Fprintf(c.out, "%s: nothing was changed\n", change.File)
 		return err
 	}
-	_, err := fmt.Fprintf(c.out, "%s %s; the file of before is %s\n", change.File, termsafe.Line(what), change.Backup)
+	_, err := fmt.Fprintf(c.out, "%s %s; the old file is %s\n", change.File, termsafe.Line(what), change.Backup)
 	fmt.Fprintln(c.err, "next: colod reload")
 	return err
 }

@@ -11,10 +11,10 @@ import (
 func (c *cli) consoleCommand() *cobra.Command {
 	var log bool
 	cmd := &cobra.Command{
-		Use:   "console [PAIR]",
-		Short: "Use a guest's serial console",
-		Long: `Console connects your terminal to the guest's first serial port. Run it on either host:
-colod finds the primary. The console begins with the last lines that the guest printed.
+		Use:   "console [VM]",
+		Short: "Use a VM's serial console",
+		Long: `Console connects your terminal to the VM's first serial port. Run it on either host:
+colod finds the primary. The console begins with the last lines that the VM printed.
 Press Ctrl-] to leave.
 
 After a takeover, the console continues on the new primary, and one line says so.
@@ -22,10 +22,10 @@ After a takeover, the console continues on the new primary, and one line says so
 Several people can use a console at the same time. All see the same output, and all can
 type.
 
-Without a terminal, console sends its standard input to the guest. It exits when the
-input has ended and the guest has printed nothing for a second.
+Without a terminal, console sends its standard input to the VM. It exits when the
+input has ended and the VM has printed nothing for a second.
 
-With --log, it prints the log of the guest's output and exits.`,
+With --log, it prints the log of the VM's output and exits.`,
 		Example: `  colod console web1
   colod console web1 --log
   echo reboot | colod console web1`,
@@ -46,7 +46,7 @@ With --log, it prints the log of the guest's output and exits.`,
 		},
 	}
 	c.socketFlag(cmd)
-	cmd.Flags().BoolVar(&log, "log", false, "print the log of the guest's output and exit")
+	cmd.Flags().BoolVar(&log, "log", false, "print the log of the VM's output and exit")
 	return cmd
 }
 

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os/exec"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -25,6 +26,7 @@ type consoleSite struct {
 	*platformtest.Site
 	t      *testing.T
 	socket map[string]string
+	stop   map[string]func()
 }
 
 func newConsoleSite(t *testing.T) *consoleSite { return startSite(t, platformtest.NewSite(t)) }
@@ -38,24 +40,27 @@ func newScreenSite(t *testing.T) *consoleSite {
 
 func startSite(t *testing.T, site *platformtest.Site) *consoleSite {
 	t.Helper()
-	s := &consoleSite{Site: site, t: t, socket: map[string]string{}}
-	for _, name := range []string{"a", "b"} {
-		cfg := s.Config(name)
-		n, err := coordinator.NewNode(coordinator.Options{Config: cfg, Version: "test", Platform: platformtest.NewPlatform(cfg, s.Hosts), Log: zerolog.Nop()})
-		must.OK(t, err)
-		ctx, cancel := context.WithCancel(context.Background())
-		done := make(chan error, 1)
-		go func() { done <- n.Run(ctx) }()
-		t.Cleanup(func() {
-			cancel()
-			if err := <-done; err != nil {
-				t.Errorf("node %s: %v", name, err)
-			}
-		})
-		s.socket[name] = cfg.API.Socket
-	}
+	s := &consoleSite{Site: site, t: t, socket: map[string]string{}, stop: map[string]func(){}}
+	s.start("a")
+	s.start("b")
 	s.await("a", func(p api.PairStatus) bool { return p.State == "protected" && p.Role == "speaker" })
 	return s
+}
+
+func (s *consoleSite) start(name string) {
+	cfg := s.Config(name)
+	n, err := coordinator.NewNode(coordinator.Options{Config: cfg, Version: "test", Platform: platformtest.NewPlatform(cfg, s.Hosts), Log: zerolog.Nop()})
+	must.OK(s.t, err)
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan error, 1)
+	go func() { done <- n.Run(ctx) }()
+	s.socket[name], s.stop[name] = cfg.API.Socket, sync.OnceFunc(func() {
+		cancel()
+		if err := <-done; err != nil {
+			s.t.Errorf("node %s: %v", name, err)
+		}
+	})
+	s.t.Cleanup(s.stop[name])
 }
 
 func (s *consoleSite) await(node string, cond func(api.PairStatus) bool) {
@@ -106,7 +111,7 @@ func TestConsoleOnATerminal(t *testing.T) {
 			s.print(speaker, "\x1b[?1049heditor, "+name) // the last lines have those of the other ways of ending
 			o.await("editor, " + name)
 			s.VM(speaker).Die("power lost")
-			o.await("continues on node " + other)
+			o.await("continues on host " + other)
 			speaker, other = other, speaker
 			o.write("again, " + name)
 			o.await("again, " + name)

@@ -20,14 +20,14 @@ import (
 // crashLines is how much of the console of a crashed guest is shown.
 const crashLines = 25
 
-func (c *cli) crashesCommand() *cobra.Command {
+func (c vmCommands) crashesCommand() *cobra.Command {
 	var id, picture string
 	cmd := &cobra.Command{
-		Use:   "crashes [PAIR]",
-		Short: "Show the last crashes of a guest",
-		Long: `Crashes lists the last crashes of a guest with vm.on_crash: reboot, and the last lines that its
-console showed before the latest one. Each node keeps the last 5 crashes of its own copy.`,
-		Example: "  colod vm crashes web1\n  colod vm crashes web1 --id \"$id\"     # an ID from the list\n  colod vm crashes web1 --screen crash.png",
+		Use:   "crashes [VM]",
+		Short: "Show the last crashes of a VM",
+		Long: `Crashes lists the last crashes of a VM with vm.on_crash: reboot, and the last lines that its
+console showed before the latest one. Each host keeps the last 5 crashes of its own copy.`,
+		Example: "  colod crashes web1\n  colod crashes web1 --id \"$id\"     # an ID from the list\n  colod crashes web1 --screen crash.png",
 		Args:    rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name, err := c.answeringPair(cmd.Context(), args)
@@ -43,26 +43,26 @@ console showed before the latest one. Each node keeps the last 5 crashes of its 
 	}
 	c.socketFlag(cmd)
 	cmd.Flags().StringVar(&id, "id", "", "show this crash instead of the latest one")
-	cmd.Flags().StringVar(&picture, "screen", "", "save the picture of the guest's screen as this file (PNG)")
+	cmd.Flags().StringVar(&picture, "screen", "", "save the picture of the VM's screen as this file (PNG)")
 	return cmd
 }
 
-func (c *cli) showCrashes(ctx context.Context, p *api.PairStatus, id, picture string) error {
+func (c vmCommands) showCrashes(ctx context.Context, p *api.PairStatus, id, picture string) error {
 	if c.json && picture == "" {
 		c.printJSON(map[string]any{"crashes": append([]api.Crash{}, p.Crashes...)})
 		return nil
 	}
 	if len(p.Crashes) == 0 {
 		if picture != "" || id != "" {
-			return fmt.Errorf("node %s keeps no crash of %s", p.Node, p.Pair)
+			return fmt.Errorf("host %s keeps no crash of %s", p.Node, p.Pair)
 		}
-		fmt.Fprintf(c.out, "node %s keeps no crash of %s\n", termsafe.Line(p.Node), termsafe.Line(p.Pair))
+		fmt.Fprintf(c.out, "host %s keeps no crash of %s\n", termsafe.Line(p.Node), termsafe.Line(p.Pair))
 		return nil
 	}
 	i := 0
 	if id != "" {
 		if i = slices.IndexFunc(p.Crashes, func(x api.Crash) bool { return x.ID == id }); i < 0 {
-			return fmt.Errorf("node %s keeps no crash %s of %s: colod vm crashes %s lists those that it keeps", p.Node, id, p.Pair, p.Pair)
+			return fmt.Errorf("host %s keeps no crash %s of %s: colod crashes %s lists those that it keeps", p.Node, id, p.Pair, p.Pair)
 		}
 	}
 	if picture != "" {
@@ -88,7 +88,7 @@ func (c *cli) showCrashes(ctx context.Context, p *api.PairStatus, id, picture st
 }
 
 // savePicture writes to a file that does not exist yet.
-func (c *cli) savePicture(ctx context.Context, pair, id, path string) error {
+func (c vmCommands) savePicture(ctx context.Context, pair, id, path string) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return fmt.Errorf("save the picture: %w", err)

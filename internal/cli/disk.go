@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
+	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,19 +20,52 @@ import (
 )
 
 func (c *cli) diskCommand() *cobra.Command {
-	return group(&cobra.Command{Use: "disk", Short: "Add, enlarge, remove, compare or repair the disks of a guest"},
-		c.diskAddCommand(), c.diskResizeCommand(), c.diskRemoveCommand(), c.diskVerifyCommand(), c.diskRepairCommand(), c.diskChooseCommand())
+	return group(&cobra.Command{Use: "disk", Short: "List, add, enlarge, remove, verify or repair the disks of a VM"},
+		c.diskListCommand(), c.diskAddCommand(), c.diskResizeCommand(), c.diskRemoveCommand(), c.diskVerifyCommand(), c.diskRepairCommand(), c.diskChooseCommand())
+}
+
+func (c *cli) diskListCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "list [VM]", Short: "List the disks of a VM", Example: "  colod disk list web1", Args: rangeArgs(0, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			name, err := c.onePair(cmd.Context(), args)
+			if err != nil {
+				return err
+			}
+			var all api.Overview
+			if err := c.daemon().Call(cmd.Context(), http.MethodGet, "/v1/overview", nil, &all); err != nil {
+				return err
+			}
+			i := slices.IndexFunc(all.Guests, func(g api.OverviewGuest) bool { return g.Status.Pair == name })
+			if i < 0 || all.Guests[i].Machine == nil {
+				return fmt.Errorf("no host that answers has a VM %q; see colod status", name)
+			}
+			disks := append([]api.MachineDisk{}, all.Guests[i].Machine.Disks...)
+			if c.json {
+				c.printJSON(disks)
+				return nil
+			}
+			w := tabwriter.NewWriter(c.out, 0, 0, 2, ' ', 0)
+			fmt.Fprintln(w, "DISK\tSIZE\tKIND\tIMAGE")
+			for n, d := range disks {
+				fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", n, config.Size(d.Size), safe(d.Kind), safe(d.Path))
+			}
+			return w.Flush()
+		},
+	}
+	c.socketFlag(cmd)
+	return cmd
 }
 
 func (c *cli) diskAddCommand() *cobra.Command {
 	var restart bool
 	cmd := &cobra.Command{
-		Use:   "add PAIR SIZE",
-		Short: "Give a guest another disk",
-		Long: `Add gives a guest an empty disk behind its others, on all hosts. The guest gets it at its next start.
---restart shuts it down and starts it now. The image is a qcow2 file beside the guest's first one, and
-takes space only as it is written, so it may be larger than the free space. The guest can then no
-longer be set back to earlier snapshots.`,
+		Use:   "add VM SIZE",
+		Short: "Give a VM another disk",
+		Long: `Add gives a VM an empty disk after its others, on all hosts. The VM gets it at its next start.
+--restart shuts it down and starts it now. The image is a qcow2 file next to the first one, and
+takes space only as it is written, so it may be larger than the free space. The VM can then no
+longer be rolled back to earlier snapshots.`,
 		Example: "  colod disk add web1 1G --restart",
 		Args:    rangeArgs(2, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -38,7 +73,7 @@ longer be set back to earlier snapshots.`,
 		},
 	}
 	c.socketFlag(cmd)
-	cmd.Flags().BoolVar(&restart, "restart", false, "shut a running guest down and start it again")
+	cmd.Flags().BoolVar(&restart, "restart", false, "shut a running VM down and start it again")
 	return cmd
 }
 
@@ -46,7 +81,7 @@ func (c *cli) diskRemoveCommand() *cobra.Command {
 	var restart bool
 	var disk int
 	cmd := &cobra.Command{
-		Use:   "remove PAIR --disk NUMBER",
+		Use:   "remove VM --disk NUMBER",
 		Short: "Take the last disk from a VM, and keep its image",
 		Long: `Remove takes the last disk from a VM on all hosts, at the VM's next start. --restart shuts it down and
 starts it now. Take the disk out of the VM's /etc/fstab first. The images stay, and the command names them.`,
@@ -68,16 +103,16 @@ starts it now. Take the disk out of the VM's /etc/fstab first. The images stay, 
 func (c *cli) diskResizeCommand() *cobra.Command {
 	timeout, disk, thin := 2*time.Minute, 0, false
 	cmd := &cobra.Command{
-		Use:   "resize [PAIR [SIZE]]",
-		Short: "Enlarge a disk while the guest runs",
-		Long: `Resize gives a disk a larger size on all hosts, also while one of them is off. The guest is paused for
+		Use:   "resize [VM [SIZE]]",
+		Short: "Enlarge a disk while the VM runs",
+		Long: `Resize gives a disk a larger size on all hosts, also while one of them is off. The VM is paused for
 about a tenth of a second, and is unprotected until its secondary has a new copy. Enlarge the file
-system in the guest afterwards.
+system in the VM afterwards.
 
 A disk cannot be made smaller, so a size beyond the free space of a host needs --thin. A size that no
 image has yet can be taken back by a smaller one.
 
-Without a size, the disks of an unprotected guest get the sizes of this host's configuration at once.`,
+Without a size, the disks of an unprotected VM get the sizes of this host's configuration at once.`,
 		Example: "  colod disk resize web1 4G\n  colod disk resize web1 2G --disk 1",
 		Args:    rangeArgs(0, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -95,7 +130,7 @@ Without a size, the disks of an unprotected guest get the sizes of this host's c
 	}
 	c.socketFlag(cmd)
 	cmd.Flags().DurationVar(&timeout, "timeout", timeout, "how long to wait for the outcome")
-	cmd.Flags().IntVar(&disk, "disk", 0, "number of the disk, from 0, if the guest has several")
+	cmd.Flags().IntVar(&disk, "disk", 0, "number of the disk, from 0, if the VM has several")
 	cmd.Flags().BoolVar(&thin, "thin", false, "allow a size beyond the free space")
 	return cmd
 }
@@ -125,7 +160,7 @@ func (c *cli) enlargeDisk(ctx context.Context, change api.SiteChange, timeout ti
 			enlarged, last = err == nil, err
 		}
 		if !enlarged && protect.WaitForPoll(ctx) != nil {
-			return fmt.Errorf("the size is set, but the guest does not have it after %s: %w", timeout, last)
+			return fmt.Errorf("the size is set, but the VM does not have it after %s: %w", timeout, last)
 		}
 	}
 	switch {
@@ -135,7 +170,7 @@ func (c *cli) enlargeDisk(ctx context.Context, change api.SiteChange, timeout ti
 			Enlarged bool `json:"enlarged"`
 		}{answer, enlarged})
 	case enlarged:
-		fmt.Fprintf(c.out, "%s has the larger disk; enlarge the file system in the guest\n", termsafe.Line(name))
+		fmt.Fprintf(c.out, "%s has the larger disk; enlarge the file system in the VM\n", termsafe.Line(name))
 	}
 	return nil
 }

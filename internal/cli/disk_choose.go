@@ -42,7 +42,7 @@ To save files from them, first copy their images.`,
 		},
 	}
 	c.socketFlag(cmd)
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
 	cmd.Flags().DurationVar(&timeout, "timeout", timeout, "how long to wait for the outcome")
 	return cmd
 }

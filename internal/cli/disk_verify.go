@@ -18,12 +18,12 @@ import (
 func (c *cli) diskVerifyCommand() *cobra.Command {
 	var rate string
 	cmd := &cobra.Command{
-		Use:   "verify [PAIR]",
-		Short: "Compare the disks of both nodes while the guest runs",
-		Long: `Verify reads the disks of a protected guest on both nodes and compares them. Nothing is written to them, and the guest keeps running.
-What the guest writes meanwhile is no difference.
+		Use:   "verify [VM]",
+		Short: "Compare the disks of both hosts while the VM runs",
+		Long: `Verify reads the disks of a protected VM on both hosts and compares them. Nothing is written to them, and the VM keeps running.
+Writes during the comparison do not count as differences.
 
-If the disks differ, the exit code is 1. colod then refuses to move the guest to the node with the damaged disks. colod disk repair
+If the disks differ, the exit code is 1. colod then refuses to move the VM to the host with the damaged disks. colod disk repair
 copies them again.
 
 Ctrl-C ends the comparison.`,
@@ -44,7 +44,7 @@ Ctrl-C ends the comparison.`,
 		},
 	}
 	c.socketFlag(cmd)
-	cmd.Flags().StringVar(&rate, "rate", "", "how much each node reads per second, such as 50M (default: verify.rate of the pair)")
+	cmd.Flags().StringVar(&rate, "rate", "", "how much each host reads per second, such as 50M (default: verify.rate of the VM)")
 	return cmd
 }
 
@@ -81,14 +81,14 @@ func (c *cli) verifyDisks(ctx context.Context, args []string, req api.VerifyRequ
 func (c *cli) showVerified(name string, v *api.DisksVerified) {
 	primary, secondary := termsafe.Line(v.Primary), termsafe.Line(v.Secondary)
 	if v.Equal {
-		fmt.Fprintf(c.out, "%s: the disks of nodes %s and %s are equal (%s compared in %s)\n",
+		fmt.Fprintf(c.out, "%s: the disks of hosts %s and %s are equal (%s compared in %s)\n",
 			name, primary, secondary, bytesize.Format(uint64(v.Compared)), (time.Duration(v.Took) * time.Millisecond).Round(100*time.Millisecond))
 	} else {
 		least := ""
 		if v.Partly {
 			least = "at least "
 		}
-		fmt.Fprintf(c.out, "%s: the disks of node %s are damaged: %s%d KiB differ from those of node %s\n", name, secondary, least, v.Differs>>10, primary)
+		fmt.Fprintf(c.out, "%s: the disks of host %s are damaged: %s%d KiB differ from those of host %s\n", name, secondary, least, v.Differs>>10, primary)
 		var shown int64
 		for _, p := range v.Parts {
 			fmt.Fprintf(c.out, "  disk %d: bytes %d to %d\n", p.Disk, p.Offset, p.Offset+p.Length-1)
@@ -100,24 +100,24 @@ func (c *cli) showVerified(name string, v *api.DisksVerified) {
 		fmt.Fprintf(c.out, "colod disk repair %s copies them again\n", name)
 	}
 	if v.Busy > 0 {
-		fmt.Fprintf(c.out, "%d KiB could not be compared, because the guest writes them all the time\n", v.Busy>>10)
+		fmt.Fprintf(c.out, "%d KiB could not be compared, because the VM writes them all the time\n", v.Busy>>10)
 	}
 	if v.Unread > 0 {
-		fmt.Fprintf(c.out, "%d KiB cannot be read on node %s: move the guest to node %s, and replace the disk of %s\n", v.Unread>>10, primary, secondary, primary)
+		fmt.Fprintf(c.out, "%d KiB cannot be read on host %s: move the VM to host %s, and replace the disk of %s\n", v.Unread>>10, primary, secondary, primary)
 	}
 }
 
 func (c *cli) diskRepairCommand() *cobra.Command {
 	timeout := 24 * time.Hour
 	cmd := &cobra.Command{
-		Use:   "repair [PAIR]",
-		Short: "Copy the damaged disks of the secondary's node again",
-		Long: `Repair copies the disks of the guest to the secondary's node again, after colod disk verify has found that they differ there. The guest keeps
+		Use:   "repair [VM]",
+		Short: "Copy the damaged disks of the secondary's host again",
+		Long: `Repair copies the disks of the VM to the secondary's host again, after colod disk verify has found that they differ there. The VM keeps
 running, and is unprotected until the copy is complete.
 
 colod keeps the damaged images as PATH.former until then. If there is no room for both, it overwrites what differs.
 
-After a power failure the other node keeps its images, and the guest stays unprotected if there is no room for that. Repair then copies the disks over them.`,
+After a power failure the other host keeps its images, and the VM stays unprotected if there is no room for that. Repair then copies the disks over them.`,
 		Example: "  colod disk repair web1",
 		Args:    rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -134,7 +134,7 @@ After a power failure the other node keeps its images, and the guest stays unpro
 				c.printJSON(struct{}{})
 				return nil
 			}
-			fmt.Fprintf(c.out, "%s: the disks were copied again, and the guest is protected\n", name)
+			fmt.Fprintf(c.out, "%s: the disks were copied again, and the VM is protected\n", name)
 			return nil
 		},
 	}

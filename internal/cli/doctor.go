@@ -22,7 +22,7 @@ func (c *cli) doctorCommand() *cobra.Command {
 QEMUs with a disk prove that this QEMU can make a checkpoint and a takeover. With --config it
 also checks what the configuration needs from the host. It changes nothing, and names what to
 do. Exit status 1 means that colod does not work here. Without KVM it works, but protects no
-guest: that is a note, and the exit status is 0.`,
+VM: that is a note, and the exit status is 0.`,
 		Example: `  colod doctor
   colod doctor --config /etc/colod/colod.yaml --kvm --json`,
 		Args: noArgs,
@@ -60,6 +60,6 @@ guest: that is a note, and the exit status is 0.`,
 	}
 	cmd.Flags().StringVarP(&path, "config", "c", "", "also check this configuration")
 	cmd.Flags().StringVar(&qemu, "qemu", "qemu-system-x86_64", "QEMU binary, without --config")
-	cmd.Flags().BoolVar(&kvm, "kvm", false, "test whether guests run with KVM (takes some seconds)")
+	cmd.Flags().BoolVar(&kvm, "kvm", false, "test whether VMs run with KVM (takes some seconds)")
 	return cmd
 }

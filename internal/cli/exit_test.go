@@ -20,7 +20,7 @@ func TestCheckLooksAtHost(t *testing.T) {
 	for host, want := range map[string]string{
 		"127.0.0.1": path + ":11:15: pairs[0].network.bridge: lo: it is a device, not a bridge; correct network.bridge\n" +
 			path + ":13:14: pairs[0].cdroms[0]: the CD image /nowhere/seed.iso does not exist on this host; copy it from the other host",
-		"198.51.100.1": "correct (node a",
+		"198.51.100.1": "correct (host a",
 	} {
 		text := strings.ReplaceAll(strings.NewReplacer("198.51.100.2:7420", host+":7421", "bridge: br0", "bridge: lo").Replace(rightConfig), "198.51.100.1", host)
 		text += "    cdroms: [/nowhere/seed.iso]\n"

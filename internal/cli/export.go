@@ -23,12 +23,12 @@ import (
 func (c *cli) exportCommand() *cobra.Command {
 	var file, to string
 	cmd := &cobra.Command{
-		Use:   "export PAIR",
-		Short: "Move a VM back: write its disk images and a libvirt domain",
-		Long: `Export copies the guest's disks, and writes a domain for virsh define. The guest must be shut down
-(colod stop PAIR). Run it on the node that ran the guest last, because its disks are the newest. The
-pair and its images stay as they are.`,
-		Example: `  colod stop web1
+		Use:   "export VM",
+		Short: "Move a VM to libvirt: write its disk images and a domain",
+		Long: `Export copies the VM's disks, and writes a domain for virsh define. The VM must be shut down
+(colod shutdown VM). Run it on the host that ran the VM last, because its disks are the newest. The
+VM and its images stay as they are.`,
+		Example: `  colod shutdown web1
   colod export web1 --to /srv/vm
   virsh define /srv/vm/web1.xml`,
 		Args: rangeArgs(1, 1),
@@ -43,7 +43,7 @@ pair and its images stay as they are.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&file, "config", defaultConfig, "configuration file that describes the pair")
+	f.StringVar(&file, "config", defaultConfig, "configuration file that describes the VM")
 	f.StringVar(&to, "to", ".", "directory for the images and the domain")
 	return cmd
 }
@@ -60,7 +60,7 @@ func (c *cli) exportVM(ctx context.Context, name, file, to string) error {
 		}
 	}
 	if p == nil {
-		return usageError(fmt.Errorf("export: %s describes no pair %q", file, name))
+		return usageError(fmt.Errorf("export: %s describes no VM %q", file, name))
 	}
 	dir, err := filepath.Abs(to)
 	if err != nil {
@@ -122,7 +122,7 @@ func (c *cli) exportVM(ctx context.Context, name, file, to string) error {
 		return nil
 	}
 	fmt.Fprintf(c.out, "%s\n", domain)
-	fmt.Fprintf(c.err, "next: virsh define %s; also run colod vm delete %s --remove, so that colod does not start the guest again\n", domain, name)
+	fmt.Fprintf(c.err, "next: virsh define %s; also run colod delete %s, so that colod does not start the VM again\n", domain, name)
 	return nil
 }
 

@@ -20,20 +20,20 @@ import (
 // handoverUnit runs colod handover when its host is shut down.
 const handoverUnit = "colod-handover.service"
 
-func (c *cli) handoverCommand() *cobra.Command {
+func (c hostCommands) handoverCommand() *cobra.Command {
 	var atShutdown bool
 	var within time.Duration
 	var path string
 	cmd := &cobra.Command{
 		Use:   "handover",
-		Short: "Move this node's guests to other nodes before the host is shut down",
-		Long: `Handover prepares this node for a shutdown of its host. The other node of each pair takes over the
-guest that runs here, and connections continue. If a guest is still being copied, handover waits. A
-guest that no other node can take is shut down, and starts again with the host. Until colod is
-restarted, this node takes no guest.
+		Short: "Move or shut down all VMs, as a shutdown of this host does",
+		Long: `Handover prepares this host for its shutdown. Each VM that runs here moves to its other host, and
+connections continue. If a VM is still being copied, handover waits. A VM that no other host can
+take is shut down, and starts again with this host. This host then takes no VM for 30 minutes, or
+until colod is restarted. To empty a host for maintenance, use colod host drain instead.
 
 The service ` + handoverUnit + ` does this at every reboot and poweroff.`,
-		Example: "  colod handover\n  colod handover --within 1m",
+		Example: "  colod host handover\n  colod host handover --within 1m",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if atShutdown {
@@ -49,7 +49,7 @@ The service ` + handoverUnit + ` does this at every reboot and poweroff.`,
 	return cmd
 }
 
-func (c *cli) handover(ctx context.Context, within time.Duration) error {
+func (c hostCommands) handover(ctx context.Context, within time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	st, err := c.client().HandOver(ctx, within)
@@ -67,9 +67,9 @@ func (c *cli) handover(ctx context.Context, within time.Duration) error {
 }
 
 // handoverAtShutdown is what the service runs when it is stopped, for whatever reason.
-func (c *cli) handoverAtShutdown(ctx context.Context, path string) error {
+func (c hostCommands) handoverAtShutdown(ctx context.Context, path string) error {
 	if !coordinator.HostEnds(ctx) {
-		fmt.Fprintln(c.out, "this host is not being shut down: guests stay where they are")
+		fmt.Fprintln(c.out, "this host is not being shut down: VMs stay where they are")
 		return nil
 	}
 	within, err := coordinator.StopTime(ctx, handoverUnit)

@@ -29,7 +29,7 @@ func (c *cli) hookCommand() *cobra.Command {
 	var path, vms string
 	cmd := &cobra.Command{
 		Use:    "hook NAME PHASE [ARGUMENT...]",
-		Short:  "Refuse the start of a VM whose guest colod runs (called by libvirt and Proxmox VE)",
+		Short:  "Refuse the start of a VM that colod runs (called by libvirt and Proxmox VE)",
 		Hidden: true,
 		Args:   rangeArgs(2, 10),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -45,7 +45,7 @@ func (c *cli) hookCommand() *cobra.Command {
 				return nil
 			}
 			if args[1] == "pre-start" && lockedForBackup(string(vm)) {
-				return fmt.Errorf("the disks of VM %s are out of date, because colod runs its guest; %s", args[0], hypervisor.BackupAdvice(args[0]))
+				return fmt.Errorf("the disks of VM %s are out of date, because colod runs it; %s", args[0], hypervisor.BackupAdvice(args[0]))
 			}
 			return fmt.Errorf("the VM %s is not started here, because two VMs would have the same network address: %s", args[0], why)
 		},
@@ -91,7 +91,8 @@ func (c *cli) ownGuest(ctx context.Context, path, vm string) string {
 				continue
 			}
 			if !p.VM.Adopt {
-				return fmt.Sprintf("colod runs its guest as %s. Use 'colod start %[1]s' and 'colod status %[1]s'. To give the guest back, see 'The way back' in existing-vms.md", p.Name)
+				// Scripts of earlier releases look for these words.
+				return fmt.Sprintf("colod runs its guest as %s. Use 'colod start %[1]s' and 'colod status %[1]s'. To give the VM back, see 'The way back' in existing-vms.md", p.Name)
 			}
 			return running(ctx, cfg.API.Socket, p.Name)
 		}
@@ -105,11 +106,11 @@ func running(ctx context.Context, socket, name string) string {
 	defer cancel()
 	st, err := api.NewClient(socket).Status(ctx)
 	if err != nil {
-		return fmt.Sprintf("its guest %s may run on another host, and colod does not answer. Run 'systemctl start colod' first", name)
+		return fmt.Sprintf("as %s, it may run on another host, and colod does not answer. Run 'systemctl start colod' first", name)
 	}
 	for _, p := range st.Pairs {
 		if p.Pair == name && p.Speaker != "" {
-			return fmt.Sprintf("its guest %s belongs to host %s now. See 'colod status %[1]s'", name, p.Speaker)
+			return fmt.Sprintf("as %s, it belongs to host %s now. See 'colod status %[1]s'", name, p.Speaker)
 		}
 	}
 	return ""

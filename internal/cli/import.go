@@ -16,7 +16,7 @@ func (c *cli) importCommand() *cobra.Command {
 	var o vmimport.Options
 	cmd := &cobra.Command{
 		Use:   "import FILE|-",
-		Short: "Move a VM to colod: from a disk image, libvirt, Proxmox VE, VMware, VirtualBox or Hyper-V",
+		Short: "Copy the disks of a VM, and print its entry for the configuration file",
 		Long: `Import copies the disks of a VM, and prints the entry for 'pairs' in colod.yaml. The VM must be
 shut down. Its own images are only read.
 
@@ -29,9 +29,9 @@ The file is one of these. - reads the last two from standard input.
   a VM of Proxmox VE     /etc/pve/qemu-server/100.conf
   a domain of libvirt    as virsh dumpxml writes it
 
-Nodes and bridge come from the configuration file, or from --node and --bridge. If the file has no
-pair yet, the nodes are this host and the one that is connected with it. Standard error shows what
-changes for the guest.`,
+Hosts and bridge come from the configuration file, or from --node and --bridge. If the file has no
+VM yet, the hosts are this host and the one that is connected with it. Standard error shows what
+changes for the VM.`,
 		Example: `  colod import web1.qcow2 --node a=198.51.100.1 --node b=198.51.100.2 --bridge br0
   virsh dumpxml web1 | colod import - --check
   virsh dumpxml web1 | colod import - > web1.yaml
@@ -52,17 +52,17 @@ changes for the guest.`,
 	}
 	c.socketFlag(cmd)
 	f := cmd.Flags()
-	f.StringVar(&o.Config, "config", defaultConfig, "configuration file with the nodes and the bridge")
-	f.StringVar(&o.Name, "name", "", "name of the pair (default: that of the domain or the image)")
+	f.StringVar(&o.Config, "config", defaultConfig, "configuration file with the hosts and the bridge")
+	f.StringVar(&o.Name, "name", "", "name of the VM (default: that of the domain or the image)")
 	f.StringVar(&o.Format, "format", "", "format of the image, such as raw (default: detected)")
 	diskFlag(cmd, &o)
-	f.StringArrayVar(&o.CDROMs, "cdrom", nil, "CD image for the guest, such as a seed for cloud-init; can be repeated")
-	f.BoolVar(&o.UEFI, "uefi", false, "the guest boots by UEFI, or with --uefi=false by BIOS (default: as its file or its disk says)")
+	f.StringArrayVar(&o.CDROMs, "cdrom", nil, "CD image for the VM, such as a seed for cloud-init; can be repeated")
+	f.BoolVar(&o.UEFI, "uefi", false, "the VM boots by UEFI, or with --uefi=false by BIOS (default: as its file or its disk says)")
 	f.StringVar(&o.NVRAM, "nvram", "", "file of the UEFI variables that belongs to an image")
 	f.StringVar(&o.To, "to", vmimport.ImagesDir, "directory for the copies of the disks")
-	f.StringArrayVar(&o.Nodes, "node", nil, "a node and its address, a=198.51.100.1; the first one runs the guest at first")
-	f.StringVar(&o.Bridge, "bridge", "", "bridge that the guest joins; one for each of several network cards: br0,br1")
-	f.StringVar(&o.Tap, "tap", "", "name of the guest's tap device, or several as in --bridge (default: the first free one of vm0, vm1, ...)")
+	f.StringArrayVar(&o.Nodes, "node", nil, "a host and its address, a=198.51.100.1; the first one runs the VM at first")
+	f.StringVar(&o.Bridge, "bridge", "", "bridge that the VM joins; one for each of several network cards: br0,br1")
+	f.StringVar(&o.Tap, "tap", "", "name of the VM's tap device, or several as in --bridge (default: the first free one of vm0, vm1, ...)")
 	f.BoolVar(&o.Check, "check", false, "only show what would be done; copy nothing. The VM may run")
 	return cmd
 }
@@ -108,7 +108,7 @@ func (c *cli) importVM(ctx context.Context, source string, o vmimport.Options) e
 		return nil
 	}
 	if len(m.Differs) > 0 {
-		fmt.Fprintf(c.err, "what changes for the guest of pair %s:\n", m.Name)
+		fmt.Fprintf(c.err, "what changes for VM %s:\n", m.Name)
 		for _, d := range m.Differs {
 			fmt.Fprintf(c.err, "  - %s\n", termsafe.Line(d))
 		}
@@ -117,11 +117,11 @@ func (c *cli) importVM(ctx context.Context, source string, o vmimport.Options) e
 		return fmt.Errorf("import %s: print the entry: %w; --check prints it again", m.Name, err)
 	}
 	if !o.Check {
-		fmt.Fprintf(c.err, "next: put this entry into the list 'pairs' of colod.yaml on all nodes, and run 'colod config check' and 'colod reload'\n")
+		fmt.Fprintf(c.err, "next: put this entry into the list 'pairs' of colod.yaml on all hosts, and run 'colod config check' and 'colod reload'\n")
 	}
 	return nil
 }
 
 func diskFlag(cmd *cobra.Command, o *vmimport.Options) {
-	cmd.Flags().StringArrayVar(&o.Disks, "disk", nil, "disk image of the guest besides those that its file names; can be repeated")
+	cmd.Flags().StringArrayVar(&o.Disks, "disk", nil, "disk image of the VM besides those that its file names; can be repeated")
 }

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,13 +17,15 @@ func (c *cli) maintenanceCommand() *cobra.Command {
 	var timeout time.Duration
 	var reason string
 	cmd := &cobra.Command{
-		Use:   "maintenance on|off [PAIR]",
-		Short: "Hold automatic takeovers, restarts and protection",
-		Long: `In maintenance colod does nothing automatically: no takeover by a secondary, no restart of a
-guest, no protection. A primary that loses its secondary still continues alone. Your own commands
-work. Maintenance lasts until you switch it off, also over restarts of colod.
+		Use:   "maintenance on|off [VM]",
+		Short: "Suspend automatic takeovers, restarts and protection",
+		Long: `In maintenance colod does nothing automatically: no secondary takes over, and no VM is restarted or
+protected again. A primary that loses its secondary still keeps running. Your own commands work.
+Maintenance lasts until you switch it off, also over restarts of colod.
 
-Without PAIR it applies to all pairs of this node. It affects all nodes of a pair.`,
+It moves no VM. To empty a host, use colod host drain.
+
+Without a name it applies to all VMs of this host. It affects all hosts of a VM.`,
 		Example: "  colod maintenance on --reason \"new switch in rack 3\"\n  colod maintenance on web1\n  colod maintenance off",
 		Args:    rangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -32,6 +35,12 @@ Without PAIR it applies to all pairs of this node. It affects all nodes of a pai
 			on := args[0] == "on"
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 			defer cancel()
+			cmd.PostRun = func(*cobra.Command, []string) {
+				if on {
+					c.note("automatic takeovers are OFF until %s, and no VM was moved. To empty this host, use colod host drain instead",
+						strings.Join(append([]string{"colod maintenance off"}, args[1:]...), " "))
+				}
+			}
 			say := func(p *api.PairStatus) {
 				fmt.Fprintf(c.out, "%s: maintenance %s; %s: %s\n", p.Pair, args[0], safe(pair.Word(p.State)), termsafe.Line(p.Reason))
 			}

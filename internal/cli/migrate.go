@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -11,23 +12,37 @@ import (
 	"colod/coordinator/pair"
 )
 
-func (c *cli) migrateCommand() *cobra.Command {
+func (c vmCommands) migrateCommand() *cobra.Command {
 	var timeout time.Duration
 	var to, role string
 	var force bool
 	cmd := &cobra.Command{
-		Use:   "migrate [PAIR] --to NODE",
-		Short: "Move a guest, or its secondary, to another node",
-		Long: `Migrate moves a guest or its secondary to NODE. Connections continue.
+		Use:   "migrate VM [HOST]",
+		Short: "Move a running VM to another host",
+		Long: `Migrate moves a running VM to HOST, or without HOST to the host of its secondary. Connections
+continue. The VM is unprotected until it has been copied again. If the move fails, the VM keeps
+running where it was.
 
-If NODE runs the secondary, the guest moves there (as with colod switchover). Otherwise NODE
-gets the secondary, in place of the present one. With --role primary the guest moves there
-afterwards. If something fails, the guest keeps running, protected as before or unprotected.`,
-		Example: "  colod migrate web1 --to c\n  colod migrate web1 --to c --role primary --timeout 10m",
-		Args:    rangeArgs(0, 1),
+--to HOST moves only the secondary, unless HOST already has it. Then the VM moves there.
+
+The move is refused if clients could not reach the VM on that host, or if its disks there are damaged.
+--force moves it anyway. colod moves a VM that clients cannot reach back as soon as it is protected
+again, unless maintenance is on.`,
+		Example: `  colod migrate web1
+  colod migrate web1 b
+  colod migrate web1 --to c
+  colod migrate web1 --to c --role primary --timeout 10m`,
+		Args: rangeArgs(0, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if to == "" {
-				return usageError(errors.New("--to NODE is missing"))
+			switch {
+			case len(args) == 2 && to != "":
+				return usageError(errors.New("the host is named twice: leave --to out"))
+			case len(args) == 2 && args[1] != "":
+				args, to, role = args[:1], args[1], cmp.Or(role, pair.Speaker.String())
+			case to == "" && (len(args) != 1 || role != "" || cmd.Flags().Changed("to")):
+				return usageError(errors.New("name the VM and the host, such as colod migrate web1 b"))
+			case to == "":
+				return c.askFor(cmd.Context(), args, pair.OpSwitchover, api.OpRequest{Force: force}, timeout)
 			}
 			if role == pair.Word(pair.Speaker.String()) {
 				role = pair.Speaker.String()
@@ -39,26 +54,21 @@ afterwards. If something fails, the guest keeps running, protected as before or 
 		},
 	}
 	c.socketFlag(cmd)
-	cmd.Flags().StringVar(&to, "to", "", "the node to move to")
-	cmd.Flags().StringVar(&role, "role", "", "primary or secondary (default: primary if NODE runs the secondary, else secondary)")
-	cmd.Flags().BoolVar(&force, "force", false, "move the guest also to a node that clients cannot reach, or whose disks are damaged")
+	cmd.Flags().StringVar(&to, "to", "", "host that gets the role that it does not have yet")
+	cmd.Flags().StringVar(&role, "role", "", "what the host gets: primary or secondary")
+	cmd.Flags().BoolVar(&force, "force", false, "move the VM also to a host that clients cannot reach, or whose disks are damaged")
+	for _, habit := range []string{"live", "online"} { // of virsh and qm
+		cmd.Flags().Bool(habit, true, "no effect: the VM keeps running anyway")
+		cmd.Flags().Lookup(habit).Hidden = true
+	}
 	cmd.Flags().DurationVar(&timeout, "timeout", 10*time.Minute, "how long to wait for the outcome")
 	return cmd
 }
 
-func (c *cli) switchoverCommand() *cobra.Command {
+func (c vmCommands) switchoverCommand() *cobra.Command {
 	var req api.OpRequest
-	cmd := c.opCommand("switchover", pair.OpSwitchover, &req, "Move a guest to the node of its secondary",
-		`Switchover moves the guest to the node of its secondary. Connections continue. The old VM ends
-only after the new one has taken over. If the other node cannot take over, the guest continues
-where it was.
-
-It is refused if clients could not reach the guest there, but can here. With --force the guest
-moves anyway. colod moves it back as soon as it is protected again, unless you switch
-maintenance on.
-
-It is also refused if colod disk verify has found damaged disks there. --force moves the guest to them.`,
-		"  colod switchover web1\n  colod switchover web1 --json")
-	cmd.Flags().BoolVar(&req.Force, "force", false, "move it also to a node that clients cannot reach, or whose disks are damaged")
+	cmd := c.opCommand("switchover", pair.OpSwitchover, &req, "Move a VM to the host of its secondary",
+		"Switchover moves the VM to the host of its secondary. Connections continue.", "")
+	cmd.Flags().BoolVar(&req.Force, "force", false, "move it also to a host that clients cannot reach, or whose disks are damaged")
 	return cmd
 }

@@ -18,13 +18,13 @@ import (
 	"colod/internal/util/termsafe"
 )
 
-func (c *cli) nodesCommand() *cobra.Command {
+func (c hostCommands) hostListCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "nodes",
-		Short: "Show the nodes, what they can run, and the paths to them",
-		Long: `Nodes shows how each node describes itself. With etcd these are all nodes that ever registered
+		Use:   "list",
+		Short: "Show the hosts, what they can run, and the network paths to them",
+		Long: `List shows how each host describes itself. With a witness these are all hosts that ever registered
 there, and otherwise those connected to this one. AGE is the age of the description.`,
-		Example: "  colod nodes\n  colod nodes --json\n  colod nodes forget c",
+		Example: "  colod host list\n  colod host list --json",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cl, err := c.daemon().FetchCluster(cmd.Context())
@@ -40,10 +40,14 @@ there, and otherwise those connected to this one. AGE is the age of the descript
 		},
 	}
 	c.socketFlag(cmd)
-	forget := &cobra.Command{
-		Use:     "forget NODE",
-		Short:   "Remove a node from the list that is gone for good",
-		Example: "  colod nodes forget c",
+	return cmd
+}
+
+func (c hostCommands) hostRemoveCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "remove HOST",
+		Short:   "Remove a host that is gone for good from the list",
+		Example: "  colod host remove c",
 		Args:    rangeArgs(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), daemon.AnswerTimeout)
@@ -60,14 +64,13 @@ there, and otherwise those connected to this one. AGE is the age of the descript
 			return nil
 		},
 	}
-	c.socketFlag(forget)
-	cmd.AddCommand(forget)
+	c.socketFlag(cmd)
 	return cmd
 }
 
 func printNodes(w io.Writer, cl *api.Cluster) {
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(tw, "NODE\tLINK\tADDRESS\tDOMAIN\tQEMU\tACCEL\tCPUS\tMEMORY free/total\tVMS\tPAIRS\tAGE")
+	fmt.Fprintln(tw, "HOST\tLINK\tADDRESS\tDOMAIN\tQEMU\tACCEL\tCPUS\tMEMORY free/total\tRUNNING\tVMS\tAGE")
 	for _, n := range cl.Nodes {
 		link := "down"
 		switch {
@@ -103,14 +106,14 @@ func printNodes(w io.Writer, cl *api.Cluster) {
 		}
 	}
 	if cl.Problem != "" {
-		fmt.Fprintf(w, "\nThe registry in etcd cannot be reached, so only connected nodes are shown: %s\n", safe(cl.Problem))
+		fmt.Fprintf(w, "\nThe witness cannot be reached, so only connected hosts are shown: %s\n", safe(cl.Problem))
 	}
 }
 
 // printCluster shows all pairs, each with what its nodes see.
 func printCluster(w io.Writer, cl *api.Cluster) {
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(tw, "PAIR\tPRIMARY\tSECONDARY\tGEN\tPROTECTED\tNODES")
+	fmt.Fprintln(tw, "VM\tPRIMARY\tSECONDARY\tGEN\tPROTECTED\tHOSTS")
 	for _, p := range cl.Pairs {
 		if pair.IsDeleted(p.Record) && len(p.Views) == 0 {
 			continue // the record outlives a removed guest, so that no old file starts it
@@ -143,12 +146,12 @@ func printCluster(w io.Writer, cl *api.Cluster) {
 		}
 		for _, v := range p.Views {
 			if v.Role == "speaker" {
-				fmt.Fprintf(w, "\n%s, node %s: %s\n", safe(p.Name), safe(v.Node), safe(v.Reason))
+				fmt.Fprintf(w, "\n%s, host %s: %s\n", safe(p.Name), safe(v.Node), safe(v.Reason))
 			}
 		}
 	}
 	if cl.Problem != "" {
-		fmt.Fprintf(w, "\nThe registry in etcd cannot be reached, so only connected nodes are shown: %s\n", safe(cl.Problem))
+		fmt.Fprintf(w, "\nThe witness cannot be reached, so only connected hosts are shown: %s\n", safe(cl.Problem))
 	}
 }
 

@@ -15,9 +15,9 @@ func (c *cli) notifyCommand() *cobra.Command {
 	test := &cobra.Command{
 		Use:   "test",
 		Short: "Send a test message, and show what the receivers answer",
-		Long: `Test sends a message on each way under notify in the configuration: mail, webhook and command. The
-daemon sends it, as it sends messages about guests. Run it on each node. The exit status is 1 if a
-way fails.`,
+		Long: `Test sends a message through each channel under notify in the configuration: mail, webhook and
+command. The daemon sends it like a real one. Run it on each host. The exit status is 1 if a
+channel fails.`,
 		Example: "  colod notify test",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -47,5 +47,5 @@ way fails.`,
 		},
 	}
 	c.socketFlag(test)
-	return group(&cobra.Command{Use: "notify", Short: "Try the messages to people"}, test)
+	return group(&cobra.Command{Use: "notify", Short: "Test the notifications by mail, webhook and command"}, test)
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,7 +13,6 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/internal/admin/daemon"
-	"colod/internal/util/termsafe"
 )
 
 // defaultSocket is the API socket of a default configuration.
@@ -59,7 +57,7 @@ func (c *cli) onePair(ctx context.Context, args []string) (string, error) {
 		return "", err
 	}
 	if len(st.Pairs) != 1 {
-		return "", usageError(fmt.Errorf("node %s has %d pairs; name one", st.Node, len(st.Pairs)))
+		return "", usageError(fmt.Errorf("host %s has %d VMs; name one", st.Node, len(st.Pairs)))
 	}
 	return st.Pairs[0].Pair, nil
 }
@@ -78,7 +76,7 @@ func (c *cli) answeringPair(ctx context.Context, args []string) (string, error) 
 func (c *cli) opCommand(name string, op pair.Op, req *api.OpRequest, short, long, example string) *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
-		Use: name + " [PAIR]", Short: short, Long: long, Example: example, Args: rangeArgs(0, 1),
+		Use: name + " [VM]", Short: short, Long: long, Example: example, Args: rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error { return c.askFor(cmd.Context(), args, op, *req, timeout) },
 	}
 	c.socketFlag(cmd)
@@ -86,50 +84,50 @@ func (c *cli) opCommand(name string, op pair.Op, req *api.OpRequest, short, long
 	return cmd
 }
 
-func (c *cli) checkpointCommand() *cobra.Command {
+func (c vmCommands) checkpointCommand() *cobra.Command {
 	return c.opCommand("checkpoint", pair.OpCheckpoint, &api.OpRequest{}, "Copy the primary to the secondary now",
 		"Checkpoint waits until the secondary has the primary's state. colod takes checkpoints automatically.",
 		"  colod checkpoint web1 --json")
 }
 
 // forceWarning is what is shown before a forced failover.
-const forceWarning = `FORCED: this node becomes the primary without the arbiter's consent.
+const forceWarning = `FORCED: this host becomes the primary without the witness's consent.
 
-If the guest still runs on another node, both copies will answer clients. Connections break,
+If the VM still runs on another host, both copies will answer clients. Connections break,
 answers contradict each other, and the data of one copy is lost later. First make sure that
-every other node that could run the guest is off, or cannot reach any client.
+every other host that could run the VM is off, or cannot reach any client.
 
-If another node has taken over meanwhile, colod ends the guest here as soon as the arbiter
+If another host has taken over meanwhile, colod ends the VM here as soon as the witness
 is back.`
 
 // loses is what a start of the guest from this node's disks would lose, as a paragraph behind a warning; "" if no such start is possible,
 // or if colod does not answer, which the request itself reports.
-func (c *cli) loses(ctx context.Context, name string) string {
+func (c vmCommands) loses(ctx context.Context, name string) string {
 	st, err := c.fetchStatus(ctx, nil)
 	if err != nil {
 		return ""
 	}
 	for i := range st.Pairs {
 		if p := &st.Pairs[i]; p.Pair == name && p.Loses != "" {
-			return "\n\nThe guest is started from the disks of this node. " + p.Loses + "."
+			return "\n\nThe VM is started from the disks of this host. " + p.Loses + "."
 		}
 	}
 	return ""
 }
 
-func (c *cli) failoverCommand() *cobra.Command {
+func (c vmCommands) failoverCommand() *cobra.Command {
 	var force, yes bool
 	var timeout time.Duration
 	cmd := &cobra.Command{
-		Use:   "failover [PAIR]",
-		Short: "End the primary's VM, so that the secondary takes over",
-		Long: `Failover ends the primary's VM, and the secondary takes over as after a fault. Connections
-continue, and colod protects the guest again afterwards. It is refused unless the other node
-confirms that it can take over. For planned work use colod switchover.
+		Use:   "failover [VM]",
+		Short: "Test a takeover: kill the primary's QEMU, so that the secondary continues",
+		Long: `Failover kills the primary's QEMU, and the secondary takes over as after a fault. Connections
+continue, and colod protects the VM again afterwards. It is refused unless the other host
+confirms that it can take over. For planned work use colod migrate.
 
-With --force, this node becomes the primary although the arbiter cannot be reached. If the
-guest still runs elsewhere, two copies answer clients. Without a VM here, the guest is started
-from the disks of this node. colod says what that loses, asks for confirmation, and writes it
+With --force, this host becomes the primary although the witness cannot be reached. If the
+VM still runs elsewhere, two copies answer clients. If this host has no secondary, the VM is
+started from the disks here. colod says what that loses, asks for confirmation, and writes it
 to the audit log.`,
 		Example: "  colod failover web1\n  colod failover web1 --force\n  colod failover web1 --force --yes --json",
 		Args:    rangeArgs(0, 1),
@@ -149,27 +147,21 @@ to the audit log.`,
 	}
 	c.socketFlag(cmd)
 	cmd.Flags().DurationVar(&timeout, "timeout", 2*time.Minute, "how long to wait for the outcome")
-	cmd.Flags().BoolVar(&force, "force", false, "become the primary without the arbiter")
-	cmd.Flags().BoolVar(&yes, "yes", false, "with --force: do not ask")
+	cmd.Flags().BoolVar(&force, "force", false, "become the primary without the witness")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "with --force: do not ask")
 	return cmd
 }
 
-func (c *cli) startCommand() *cobra.Command {
-	return c.opCommand("start", pair.OpStart, &api.OpRequest{}, "Start a guest that was shut down",
-		`Start starts the guest on this node and waits until it runs. After a power failure it does not
-wait for the other node, if the disks here hold all that the guest had saved. If they may not,
-it says so, and changes nothing.`,
-		"  colod start web1")
-}
-
-// shutdownCommand ends a guest with a grace.
-func (c *cli) shutdownCommand() *cobra.Command {
+// shutdownCommand ends a VM with a grace period.
+func (c vmCommands) shutdownCommand() *cobra.Command {
 	var req api.OpRequest
-	cmd := c.opCommand("shutdown", pair.OpStop, &req, "Shut a guest down",
-		"Shutdown shuts the guest down. No node takes over. It is the same as colod stop PAIR.",
-		"  colod vm shutdown web1\n  colod vm shutdown web1 --grace 2m\n  colod vm shutdown web1 --now")
-	grace := cmd.Flags().Duration("grace", 0, "how long the guest may take to shut itself down (default: vm.grace)")
-	now := cmd.Flags().Bool("now", false, "end the guest at once")
+	cmd := c.opCommand("shutdown", pair.OpStop, &req, "Shut a VM down",
+		`Shutdown presses the VM's power button, and waits until the VM is off. No host takes over.
+If the VM has not shut down within its grace period, colod powers it off, and says so.
+--now powers it off at once, like pulling the plug.`,
+		"  colod shutdown web1\n  colod shutdown web1 --grace 2m\n  colod shutdown web1 --now")
+	grace := cmd.Flags().Duration("grace", 0, graceUsage)
+	now := cmd.Flags().Bool("now", false, "power the VM off at once; data that it has not saved is lost")
 	cmd.Flags().Lookup("timeout").Usage = shutdownTimeoutUsage
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *now {
@@ -186,77 +178,23 @@ func (c *cli) shutdownCommand() *cobra.Command {
 	return cmd
 }
 
-func (c *cli) stopCommand() *cobra.Command {
+// stopCommand is colod shutdown with a name, and colod host stop without.
+func (c vmCommands) stopCommand() *cobra.Command {
 	cmd := c.shutdownCommand()
 	shutdown := cmd.RunE
-	withGuests := cmd.Flags().Bool("with-guests", false, "with the daemon, shut down the guests whose primary is here")
-	yes := cmd.Flags().Bool("yes", false, "without PAIR: do not ask")
-	cmd.Use, cmd.Short = "stop [PAIR]", "Shut a guest down, or stop the daemon"
-	cmd.Long = `Stop PAIR shuts the guest down. No node takes over. A guest that does not shut itself down
-within its grace period is killed, and the command says so.
-
-Without PAIR it stops the daemon of this node. Its guests keep running, but unprotected.
---with-guests shuts down those whose primary is here. Other guests continue in either case.
-On a terminal it asks first, unless you add --yes or --json.`
-	cmd.Example = `  colod stop web1
-  colod stop web1 --now
-  colod stop --with-guests`
+	addDaemonStopFlags(cmd)
+	cmd.Long += "\n\nWithout a VM, it stops the daemon of this host. Its VMs keep running, but unprotected."
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		f := cmd.Flags()
-		switch {
-		case len(args) == 1 && *withGuests:
-			return usageError(errors.New("--with-guests is for the daemon; leave the pair's name out"))
+		switch withGuests, _ := f.GetBool("with-guests"); {
+		case len(args) == 1 && withGuests:
+			return usageError(errors.New("--with-guests is for the daemon; leave the VM's name out"))
 		case len(args) == 1:
 			return shutdown(cmd, args)
 		case f.Changed("now") || f.Changed("grace"):
-			return usageError(errors.New("--now and --grace are for a guest; name the pair"))
+			return usageError(errors.New("--now and --grace are for a VM; add its name"))
 		}
-		if !*yes && c.isInteractive(cmd.InOrStdin()) {
-			if err := c.confirmDaemonStop(cmd, *withGuests); err != nil {
-				return err
-			}
-		}
-		timeout, _ := f.GetDuration("timeout") // it is there: opCommand has made it
-		ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
-		defer cancel()
-		if err := c.client().Stop(ctx, *withGuests); err != nil {
-			return unfinished(err, "stop", timeout)
-		}
-		if c.json {
-			c.printJSON(map[string]any{"stopping": true})
-		}
-		return nil
+		return hostCommands(c).stopDaemon(cmd)
 	}
 	return cmd
-}
-
-// confirmDaemonStop says what the end of the daemon costs, and asks. Whoever typed the command may
-// only have forgotten the name of a guest.
-func (c *cli) confirmDaemonStop(cmd *cobra.Command, withGuests bool) error {
-	st, err := c.fetchStatus(cmd.Context(), nil)
-	if errors.Is(err, api.ErrUnreachable) {
-		return err
-	}
-	lines := []string{"This stops the colod daemon on this host. To shut down one guest, use colod stop PAIR."}
-	if err != nil { // a daemon that hangs may still stop
-		st = &api.NodeStatus{}
-		lines = append(lines, "Its guests lose their protection. With --with-guests, those that run here are shut down.")
-	}
-	var ended, unprotected []string
-	for _, p := range st.Pairs {
-		switch {
-		case p.Role == pair.Speaker.String() && withGuests:
-			ended = append(ended, termsafe.Line(p.Pair))
-		case p.Role == pair.Speaker.String(), p.Role == pair.Secondary.String():
-			unprotected = append(unprotected, termsafe.Line(p.Pair))
-		}
-	}
-	if len(ended) > 0 {
-		lines = append(lines, "These guests are shut down: "+strings.Join(ended, ", ")+".")
-	}
-	if len(unprotected) > 0 {
-		lines = append(lines, "These guests keep running, but unprotected: "+strings.Join(unprotected, ", ")+".")
-	}
-	lines = append(lines, "This host protects no guest until you run systemctl start colod.")
-	return c.confirm(cmd.Context(), cmd.InOrStdin(), strings.Join(lines, "\n"), "stop", false)
 }

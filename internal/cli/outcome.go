@@ -24,6 +24,10 @@ func (c *cli) showOutcome(op pair.Op, st *api.PairStatus) error {
 	if op == pair.OpStart && st.Undone != "" {
 		fmt.Fprintln(c.err, "warning:", termsafe.Line(st.Undone))
 	}
+	if op == pair.OpStart && st.Paused {
+		op = pair.OpPause
+		c.note("the VM was not off, but paused, and stays paused. colod resume %s lets it run again", st.Pair)
+	}
 	_, err := fmt.Fprintln(c.out, termsafe.Line(formatOutcome(op, st)))
 	return err
 }
@@ -55,7 +59,7 @@ func formatOutcome(op pair.Op, st *api.PairStatus) string {
 }
 
 // showDeleted reports a deleted guest, and the images that stay. file is this node's configuration.
-func (c *cli) showDeleted(st *api.PairStatus, file string) error {
+func (c vmCommands) showDeleted(st *api.PairStatus, file string) error {
 	if c.json {
 		c.printJSON(st)
 		return nil
@@ -80,7 +84,7 @@ func (c *cli) showDeleted(st *api.PairStatus, file string) error {
 		for _, d := range disks {
 			line := "  " + d.Path
 			if d.Kind == "shared" {
-				line += " (shared: other guests may use it)"
+				line += " (shared: other VMs may use it)"
 			}
 			lines = append(lines, line)
 		}
@@ -90,12 +94,12 @@ func (c *cli) showDeleted(st *api.PairStatus, file string) error {
 			return err
 		}
 	}
-	fmt.Fprintf(c.err, "next: colod vm delete %s --remove, to take it from all hosts, or --disks, to delete its images too\n", termsafe.Line(st.Pair))
+	fmt.Fprintf(c.err, "note: it is still in the list. colod delete %s removes it from all hosts, and with --disks deletes its images too\n", termsafe.Line(st.Pair))
 	return nil
 }
 
 // removeGuest takes a deleted guest from the site, and reports what each host has deleted.
-func (c *cli) removeGuest(ctx context.Context, st *api.PairStatus, file string, images bool) error {
+func (c vmCommands) removeGuest(ctx context.Context, st *api.PairStatus, file string, images bool) error {
 	disks, _ := findDisks(file, st) // while the site still has the added ones
 	answer, err := c.sendChange(ctx, api.SiteChange{Pair: st.Pair, Remove: true, Images: images})
 	if err != nil {

@@ -63,7 +63,7 @@ func TestDeleteNamesTheImages(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "colod.yaml")
 		must.OK(t, os.WriteFile(file, []byte(text), 0o600))
 		code, out, errs := runLine(t, socket, "vm delete guest1 --yes --config "+file)
-		if code != exitOK || !strings.HasPrefix(out, want) || strings.Contains(out, "operator") || !strings.Contains(errs, "colod vm delete guest1 --remove") {
+		if code != exitOK || !strings.HasPrefix(out, want) || strings.Contains(out, "operator") || !strings.Contains(errs, "colod delete guest1 removes") {
 			t.Errorf("exit status %d, %q, %q; want %q", code, out, errs, want)
 		}
 	}

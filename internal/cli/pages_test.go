@@ -34,7 +34,7 @@ func wrongCall(root *cobra.Command, line string) string {
 		arg = strings.Trim(arg, "[],.:'\"")
 		name, _, _ := strings.Cut(arg, "=")
 		switch {
-		case arg == "--":
+		case arg == "--", cmd.Name() == "help":
 			return ""
 		case strings.HasPrefix(name, "--"):
 			flag := cmd.Flag(strings.TrimPrefix(name, "--"))
@@ -57,6 +57,7 @@ func wrongCall(root *cobra.Command, line string) string {
 func TestCommandsOfPages(t *testing.T) {
 	root := (&cli{out: io.Discard, err: io.Discard}).rootCommand()
 	root.InitDefaultCompletionCmd()
+	root.InitDefaultHelpCmd()
 	found := 0
 	check := func(where, text string) {
 		for _, m := range called.FindAllStringSubmatch(text, -1) {

@@ -26,25 +26,24 @@ type protectOptions struct {
 
 func (c *cli) protectCommand() *cobra.Command {
 	var o protectOptions
-	cmd := c.opCommand("protect", pair.OpProtect, &api.OpRequest{}, "Protect a guest now, or bring a VM to colod",
-		`Protect PAIR copies the guest to another node and waits until it is protected. colod does this
-automatically, unless auto_protect is off.
+	cmd := c.opCommand("protect", pair.OpProtect, &api.OpRequest{}, "Add a VM from a disk image, libvirt or Proxmox VE, and protect it",
+		`Protect adds a VM of this host to colod. Name a disk image, a libvirt domain, the number of a Proxmox VE
+VM, or an appliance or backup that 'colod import' reads.
 
-Protect VM brings a VM of this host to colod: a domain of libvirt, a VM of Proxmox VE by its
-number, a disk image, or an appliance or backup that 'colod import' reads. While the VM runs,
-it checks both hosts and proves that their QEMUs can do COLO. It says what will change and how
-long the VM will be off, and asks. Then it shuts the guest down, copies its disks, and starts it
-as a protected pair. If something fails before that, the old VM is started again. Its own disks
-are only read.
+While the VM still runs, colod checks both hosts and proves that their QEMUs can do COLO. It says what
+will change and how long the VM will be off, and asks. Then it shuts the VM down, copies its disks,
+starts it and protects it. If something fails before that, the old VM is started again. Its own disks
+are only read. colod changes the configuration of the other host over ssh.
 
-colod changes the configuration of the other node over ssh.`,
+For a VM that colod already runs, protect copies it to another host and waits until it is protected.
+colod does this automatically, unless auto_protect is off.`,
 		`  colod protect web1 --timeout 10m
   colod protect web1 --check
   colod protect web1
   colod protect 100
   colod protect ./web1.qcow2 --memory 512M --smp 2`)
 	operate := cmd.RunE
-	cmd.Use = "protect [PAIR|VM]"
+	cmd.Use = "protect [VM|FILE]"
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			return operate(cmd, args)
@@ -70,21 +69,21 @@ colod changes the configuration of the other node over ssh.`,
 		return c.protectVM(cmd, from, o)
 	}
 	f := cmd.Flags()
-	f.BoolVar(&o.Check, "check", false, "of a VM, only check and say what would happen")
-	f.BoolVar(&o.yes, "yes", false, "of a VM, do not ask")
-	f.StringVar(&o.With, "with", "", "node that gets the copy of a VM, if there are several")
-	f.StringVar(&o.SSH, "ssh", "", "the other node's host, as ssh knows it (default: the node's name, then its address)")
-	f.StringVar(&o.Name, "name", "", "name of the new pair (default: that of the VM)")
+	f.BoolVar(&o.Check, "check", false, "for a new VM: only check, and say what would happen")
+	f.BoolVarP(&o.yes, "yes", "y", false, "for a new VM: do not ask")
+	f.StringVar(&o.With, "with", "", "host that gets the copy of a VM, if there are several")
+	f.StringVar(&o.SSH, "ssh", "", "the other host, as ssh knows it (default: its name, then its address)")
+	f.StringVar(&o.Name, "name", "", "name of the VM in colod (default: its present name)")
 	f.StringVar(&o.Bridge, "bridge", "", "bridge for a VM that names none; one for each of several network cards: br0,br1")
 	diskFlag(cmd, &o.Options.Options)
 	f.StringVar(&o.Format, "format", "", "format of a disk image, such as raw (default: detected)")
-	f.BoolVar(&o.UEFI, "uefi", false, "the guest of a file boots by UEFI, or with --uefi=false by BIOS (default: as the file or its "+
+	f.BoolVar(&o.UEFI, "uefi", false, "the VM in a file boots by UEFI, or with --uefi=false by BIOS (default: as the file or its "+
 		"disk says)")
-	f.StringVar(&o.Memory, "memory", "", "memory of the guest, such as 4G (default: that of the VM, and 1G for a disk image)")
-	f.IntVar(&o.SMP, "smp", 0, "number of its processors (default: that of the VM, and 1 for a disk image)")
+	f.StringVar(&o.Memory, "memory", "", "memory of the VM, such as 4G (default: as before, and 1G for a disk image)")
+	f.IntVar(&o.SMP, "smp", 0, "number of its processors (default: as before, and 1 for a disk image)")
 	f.StringVar(&o.To, "to", vmimport.ImagesDir, "directory for the copies of the disks, on both hosts")
 	f.DurationVar(&o.ShutdownTimeout, "shutdown-timeout", 3*time.Minute, "how long a VM may take to shut down")
-	f.StringVar(&o.Config, "config", defaultConfig, "configuration file, which gets the new pair")
+	f.StringVar(&o.Config, "config", defaultConfig, "configuration file, which gets the new VM")
 	return cmd
 }
 

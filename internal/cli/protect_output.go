@@ -59,14 +59,14 @@ func (r *protectReporter) showPlan(job *protect.Job) {
 			"notes": append([]string{}, job.Notes...)})
 		return
 	}
-	w, first := r.out, "Both hosts get the description of the pair."
+	w, first := r.out, "Both hosts get the description of the VM."
 	if job.Other.SSH == "" {
-		first = "This host gets the description of the pair. Node " + job.Other.Node + " cannot be reached by ssh: it gets the description from colod here, and its disk space is not checked."
+		first = "This host gets the description of the VM. Host " + job.Other.Node + " cannot be reached by ssh: it gets the description from colod here, and its disk space is not checked."
 	}
 	if job.NeedsRestart() {
-		first += " colod is restarted for the directory of the images: other guests keep running, and are unprotected until they are copied again."
+		first += " colod is restarted for the directory of the images: other VMs keep running, and are unprotected until they are copied again."
 	}
-	fmt.Fprintf(w, "%s becomes pair %s.\n\nWhat changes for the guest:\n", termsafe.Line(job.Source.String()), job.Name)
+	fmt.Fprintf(w, "%s becomes VM %s.\n\nWhat changes for the VM:\n", termsafe.Line(job.Source.String()), job.Name)
 	for _, d := range job.Machine.Differs {
 		fmt.Fprintf(w, "  - %s\n", termsafe.Line(d))
 	}
@@ -74,8 +74,8 @@ func (r *protectReporter) showPlan(job *protect.Job) {
 What happens:
   - %s
   - The VM is off for about %s: it is shut down, %s are copied to %s, and colod starts it. The old disks stay.
-  - colod copies the guest to node %s while it runs. Then it is protected.
-If something fails before colod runs the guest, the old VM is started again.
+  - colod copies the VM to host %s while it runs. Then it is protected.
+If something fails before colod runs the VM, the old VM is started again.
 `, first, job.Downtime.Round(10*time.Second), bytesize.Format(uint64(job.CopyBytes)), job.Options.To, job.Other.Node)
 	if len(job.Notes) > 0 {
 		fmt.Fprintf(w, "\nWhat is left to you:\n")

@@ -290,10 +290,10 @@ func TestProtectNames(t *testing.T) {
 	s.write("web1", strings.Repeat("a disk of a guest", 1<<17))
 	for name, want := range map[string]string{
 		"web1":                      "write ./web1 for the disk image, or libvirt:web1 for domain web1 of libvirt",
-		"libvirt:web1":              "domain web1 of libvirt becomes pair web1",
-		"db1":                       "VM 100 (db1) of Proxmox VE becomes pair db1",
-		"100.conf":                  "VM 100 (db1) of Proxmox VE becomes pair db1",
-		"./web1.img":                "disk image ./web1.img becomes pair web1",
+		"libvirt:web1":              "domain web1 of libvirt becomes VM web1",
+		"db1":                       "VM 100 (db1) of Proxmox VE becomes VM db1",
+		"100.conf":                  "VM 100 (db1) of Proxmox VE becomes VM db1",
+		"./web1.img":                "disk image ./web1.img becomes VM web1",
 		"web1.img --name elsewhere": "there is already a VM elsewhere, whose primary is b",
 		"nosuch":                    "no VM and no disk image of this name",
 	} {
@@ -321,7 +321,7 @@ func TestProtectAppliance(t *testing.T) {
 	}
 	must.OK(t, os.Remove("fail-qemu-img-convert"))
 	code, said = s.protect(t.Context(), "./shop.ova", "--disk", "web1.img", "--yes")
-	if code != exitOK || !strings.Contains(said, "appliance ./shop.ova becomes pair shop") || !strings.Contains(said, "shop runs on a, protected by b") {
+	if code != exitOK || !strings.Contains(said, "appliance ./shop.ova becomes VM shop") || !strings.Contains(said, "shop runs on a, protected by b") {
 		t.Errorf("exit status %d, %s", code, said)
 	}
 	for _, copied := range []string{"images/shop.qcow2", "images/shop-vdb.qcow2"} {

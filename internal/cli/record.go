@@ -20,13 +20,13 @@ func (c *cli) recordCommand() *cobra.Command {
 	var path, card string
 	var length time.Duration
 	cmd := &cobra.Command{
-		Use:   "record [PAIR] -o FILE",
-		Short: "Record the output of both copies of a guest, for colod replay",
-		Long: `Record writes what the comparison of a protected pair receives and decides: frames of the primary,
+		Use:   "record [VM] -o FILE",
+		Short: "Record the output of both copies of a VM, for colod replay",
+		Long: `Record writes what the comparison of a protected VM receives and decides: frames of the primary,
 descriptions of the secondary's frames, clients' frames, and bytes where the two differ. Run it on
-the primary's node. colod replay runs the recording again, also with other tolerances.
+the primary's host. colod replay runs the recording again, also with other tolerances.
 
-The file contains the guest's traffic. Keep it as secret as that.`,
+The file contains the VM's traffic. Keep it as secret as that.`,
 		Example: `  colod record web1 -o web1.rec --for 10s`,
 		Args:    rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -63,7 +63,7 @@ The file contains the guest's traffic. Keep it as secret as that.`,
 	}
 	c.socketFlag(cmd)
 	cmd.Flags().StringVarP(&path, "output", "o", "", "file to write, readable by its owner only")
-	cmd.Flags().StringVar(&card, "card", "", "MAC address of the network card to record, for a guest with several")
+	cmd.Flags().StringVar(&card, "card", "", "MAC address of the network card to record, for a VM with several")
 	cmd.Flags().DurationVar(&length, "for", time.Minute, "how long to record")
 	return cmd
 }

@@ -18,15 +18,15 @@ func TestReleasedCommands(t *testing.T) {
 
 // offered has one line for each way to call c and the commands below it, and one for each flag there.
 func offered(c *cobra.Command, above string) []string {
-	if c.Hidden {
-		return nil
-	}
 	var lines []string
 	for _, name := range append([]string{c.Name()}, c.Aliases...) {
 		call := above + name
 		lines = append(lines, call)
 		flag := func(f *pflag.Flag) {
 			lines = append(lines, fmt.Sprintf("%s -%s --%s %s %q", call, f.Shorthand, f.Name, f.Value.Type(), f.DefValue))
+			if f.Shorthand != "" { // a release may have had only the long name
+				lines = append(lines, fmt.Sprintf("%s - --%s %s %q", call, f.Name, f.Value.Type(), f.DefValue))
+			}
 		}
 		c.LocalFlags().VisitAll(flag)
 		c.InheritedFlags().VisitAll(flag)

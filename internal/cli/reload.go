@@ -15,7 +15,7 @@ func (c *cli) reloadCommand() *cobra.Command {
 		Use:   "reload",
 		Short: "Apply the edited configuration file without a restart",
 		Long: `Reload makes the daemon of this host read its configuration file, and apply the changes under
-pairs, notify and backup. systemctl reload colod does the same. An edit of a key that the hosts have
+'pairs', notify and backup. systemctl reload colod does the same. An edit of a key that the hosts have
 in common reaches the other hosts too, as with colod set. An edit of a key that colod set has given
 another value is a conflict, and is not used.
 
@@ -61,7 +61,7 @@ func formatChange(c api.ConfigChange) string {
 	case c.Kind == api.ConfigConflict:
 		c.Keys = nil // the reason names them
 	case c.Kind == api.ConfigPending:
-		c.Reason = "the guest gets this at its next start"
+		c.Reason = "the VM gets this at its next start"
 	case !c.Applied:
 		line = "NOT " + line
 	case c.NewSecondary != "":

@@ -114,7 +114,7 @@ func (c *cli) showReplay(res *recording.Result, opt recording.Options, found []*
 		}
 		c.printJSON(out)
 	} else {
-		fmt.Fprintf(c.out, "pair %s on node %s at %s: %s in %d events, replayed in %s, %.0f times as fast\n", report.Clean(res.Header.Pair, 64),
+		fmt.Fprintf(c.out, "VM %s on host %s at %s: %s in %d events, replayed in %s, %.0f times as fast\n", report.Clean(res.Header.Pair, 64),
 			report.Clean(res.Header.Node, 64), res.Header.Started.Format(time.RFC3339), res.Length.Round(time.Millisecond), res.Events,
 			res.Took.Round(time.Millisecond), res.Length.Seconds()/max(res.Took.Seconds(), 1e-6))
 		if !res.Whole {

@@ -38,7 +38,7 @@ func (f *reportFlags) add(c *cli, cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.dir, "dir", "", "read this directory of reports instead of asking the daemon")
 	cmd.Flags().StringVar(&f.since, "since", "", "how far back: "+timearg.Forms)
 	cmd.Flags().StringVar(&f.until, "until", "", "only those before this time, in the same form")
-	cmd.Flags().IntVar(&f.last, "last", 0, "only the newest so many")
+	cmd.Flags().IntVar(&f.last, "last", 0, "only this many of the newest")
 }
 
 func (f *reportFlags) filter(now time.Time) (report.Filter, error) {
@@ -65,7 +65,7 @@ func (f *reportFlags) filter(now time.Time) (report.Filter, error) {
 func (f *reportFlags) read(ctx context.Context, c *cli, args []string, filter report.Filter, fn func(*report.Report) error) error {
 	if f.dir != "" {
 		if len(args) > 0 {
-			return usageError(errors.New("--dir names the reports already; leave the pair out"))
+			return usageError(errors.New("--dir names the reports already; leave the VM out"))
 		}
 		st, err := os.Stat(f.dir)
 		if err == nil && !st.IsDir() {
@@ -154,9 +154,9 @@ var errLeft = errors.New("no more reports are wanted")
 func (c *cli) reportCommand() *cobra.Command {
 	return group(&cobra.Command{
 		Use:   "report",
-		Short: "Show why the two copies of a guest diverged, and what it cost",
-		Long: `Report shows the divergences of a pair: where the two copies of the guest sent different
-bytes, why, which checkpoint that caused and what it cost. The primary's node stores the
+		Short: "Show what protection costs, and why the two copies of a VM diverged",
+		Long: `Report shows the divergences of a VM: where its two copies sent different
+bytes, why, which checkpoint that caused and what it cost. The primary's host stores the
 reports in state_dir/reports. The configuration's key reports limits their number and size.`,
 		Example: `  colod report list --last 20
   colod report show 1
@@ -169,8 +169,8 @@ reports in state_dir/reports. The configuration's key reports limits their numbe
 func (c *cli) reportList() *cobra.Command {
 	var f reportFlags
 	cmd := &cobra.Command{
-		Use:   "list [PAIR]",
-		Short: "List divergences, one a line",
+		Use:   "list [VM]",
+		Short: "List divergences, one per line",
 		Example: `  colod report list web1 --last 20
   colod report list --since 2h --json`,
 		Args: rangeArgs(0, 1),
@@ -197,11 +197,14 @@ func (c *cli) reportList() *cobra.Command {
 func (c *cli) reportShow() *cobra.Command {
 	var f reportFlags
 	cmd := &cobra.Command{
-		Use:     "show NUMBER [PAIR]",
+		Use:     "show [VM] NUMBER",
 		Short:   "Show one divergence in full, with both sides' bytes",
 		Example: `  colod report show 1`,
 		Args:    rangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 2 && c.isVMFirst(cmd.Context(), args) {
+				args = []string{args[1], args[0]}
+			}
 			n, err := strconv.ParseUint(args[0], 10, 64)
 			if err != nil || n == 0 {
 				return usageError(fmt.Errorf("%q is not the number of a report; colod report list shows them", args[0]))
@@ -228,16 +231,28 @@ func (c *cli) reportShow() *cobra.Command {
 	return cmd
 }
 
+// isVMFirst tells VM NUMBER from the older NUMBER VM. The name of a VM may be a number too.
+func (c *cli) isVMFirst(ctx context.Context, args []string) bool {
+	if _, err := strconv.ParseUint(args[1], 10, 64); err != nil {
+		return false
+	}
+	if _, err := strconv.ParseUint(args[0], 10, 64); err != nil {
+		return true
+	}
+	_, err := c.fetchStatus(ctx, args[1:])
+	return err != nil
+}
+
 func (c *cli) reportExport() *cobra.Command {
 	var f reportFlags
 	var format, path string
 	cmd := &cobra.Command{
-		Use:   "export [PAIR]",
+		Use:   "export [VM]",
 		Short: "Write divergences to a file: text, json, html or pcapng",
 		Long: `Export writes divergences in one of four formats:
 
   text    each in full
-  json    one object a line, by docs/reference/report-schema.json
+  json    one object per line, by docs/reference/report-schema.json
   html    one page that needs nothing else and opens offline
   pcapng  a capture of two interfaces, primary and secondary, with comments, for Wireshark`,
 		Example: `  colod report export --format html -o divergences.html
@@ -312,7 +327,7 @@ func exportHTML(w io.Writer, all []*report.Report, f report.Filter) error {
 func (c *cli) reportSummary() *cobra.Command {
 	var f reportFlags
 	cmd := &cobra.Command{
-		Use:     "summary [PAIR]",
+		Use:     "summary [VM]",
 		Short:   "Show what protection costs, in total and by cause",
 		Example: `  colod report summary --since 24h`,
 		Args:    rangeArgs(0, 1),
@@ -357,13 +372,13 @@ func (c *cli) reportSuggest() *cobra.Command {
 	var f reportFlags
 	var apply bool
 	cmd := &cobra.Command{
-		Use:   "suggest [PAIR]",
+		Use:   "suggest [VM]",
 		Short: "Propose tolerances, with what each would have saved",
 		Long: `Suggest reads the divergences and prints tolerances for the configuration, with what each would
-have saved and what it risks. A tolerance hides a difference from colod, not from the guest: what
+have saved and what it risks. A tolerance hides a difference from colod, not from the VM: what
 the two copies think differently stays different until the next checkpoint.
 
---apply gives the guest those tolerances that are sure and risk nothing, on all hosts. For each of the
+--apply gives the VM those tolerances that are sure and risk nothing, on all hosts. For each of the
 others it prints the command that adds it.`,
 		Example: `  colod report suggest --since 24h
   colod report suggest web1 --apply`,
@@ -394,7 +409,7 @@ others it prints the command that adds it.`,
 
 func (c *cli) reportStats() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "stats [PAIR]",
+		Use:     "stats [VM]",
 		Short:   "Count reports written and left out, and uses of tolerances",
 		Example: `  colod report stats web1 --json`,
 		Args:    rangeArgs(0, 1),

@@ -16,7 +16,7 @@ import (
 // applySuggestions adds the harmless tolerances that the reports of the primary's host suggest.
 func (c *cli) applySuggestions(ctx context.Context, f *reportFlags, args []string, filter report.Filter) error {
 	if f.dir != "" {
-		return usageError(errors.New("--apply changes a guest of the running daemon: leave --dir out"))
+		return usageError(errors.New("--apply changes a VM of the running daemon: leave --dir out"))
 	}
 	name, err := c.answeringPair(ctx, args)
 	if err != nil {

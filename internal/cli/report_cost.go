@@ -172,7 +172,7 @@ func (c *cli) protectionCost(ctx context.Context, name, since string, from time.
 	}
 	i := slices.IndexFunc(node.Pairs, func(p api.PairStatus) bool { return p.Pair == name })
 	if i < 0 {
-		return nil, fmt.Errorf("pair %s is not on this node", name)
+		return nil, fmt.Errorf("VM %s is not on this host", name)
 	}
 	var records []api.CheckpointRecord
 	if err := c.client().Checkpoints(ctx, name, since, func(r api.CheckpointRecord) error {
@@ -211,7 +211,7 @@ func (c *protectionCost) write(w io.Writer) {
 	if c.delayEstimated {
 		bound, delayTime = "about", recent
 	}
-	line("fit", "%s: the guest is paused for %s %% of the time, its output waits for a checkpoint for %s %%, and half of its packets wait for %s %.1f ms",
+	line("fit", "%s: the VM is paused for %s %% of the time, its output waits for a checkpoint for %s %%, and half of its packets wait for %s %.1f ms",
 		c.Fit, percentOf(c.StopShare), percentOf(c.WaitShare), bound, c.DelayP50US/1000)
 	if c.Hours < report.RateAfter.Hours() {
 		line("checkpoints", "%.0f in this time (%s); after %.0f minutes of load this is a rate per hour", c.All*c.Hours, scaled(c.Checkpoints, c.Hours), report.RateAfter.Minutes())
@@ -219,19 +219,19 @@ func (c *protectionCost) write(w io.Writer) {
 		line("checkpoints", "%.0f per hour (%s)", c.All, scaled(c.Checkpoints, 1))
 	}
 	if c.SlowedSeconds > 0 {
-		line("slowed", "by %.0f %% for %.0f s, in which the guest changed memory fast; the longest pause was %.0f ms, and checkpoint.max_pause is %.0f ms",
+		line("slowed", "by %.0f %% for %.0f s, in which the VM changed memory fast; the longest pause was %.0f ms, and checkpoint.max_pause is %.0f ms",
 			100*c.SlowedShare, c.SlowedSeconds, c.LongestPauseMS, c.MaxPauseMS)
 	}
 	if c.Missed > 0 {
 		line("long pauses", "%d took longer than checkpoint.max_pause (%s ms), up to %.0f ms. %s", c.Missed, figure(c.MaxPauseMS), math.Ceil(c.LongestPauseMS), c.MissedAdvice)
 	}
-	line("added delay", "%.1f ms for half of the guest's packets, %.1f ms for 1 in 100%s", c.DelayP50US/1000, c.DelayP99US/1000, delayTime)
+	line("added delay", "%.1f ms for half of the VM's packets, %.1f ms for 1 in 100%s", c.DelayP50US/1000, c.DelayP99US/1000, delayTime)
 	line("wire", "%s/s between the hosts, %s/s at the busiest moment%s", bytesize.Format(uint64(c.Wire)), bytesize.Format(uint64(c.WirePeak)), recent)
 	if c.Memory > 0 {
 		line("memory", "%d MiB on each of the two hosts", c.Memory>>20)
 	}
 	if c.Emulated {
-		line("note", "this guest runs without KVM: with KVM pauses and delays are many times shorter")
+		line("note", "this VM runs without KVM: with KVM pauses and delays are many times shorter")
 	}
 }
 

@@ -91,8 +91,8 @@ func TestCostOfWaiting(t *testing.T) {
 	}
 	var out strings.Builder
 	costOf(records, points, st, from, now).write(&out)
-	for _, want := range []string{"last 26s", "poor: the guest is paused for 0.6 % of the time, its output waits for a checkpoint for 31 %",
-		"3.0 ms for half of the guest's packets, 40.0 ms for 1 in 100\n", "1024 KiB/s at the busiest moment\n"} {
+	for _, want := range []string{"last 26s", "poor: the VM is paused for 0.6 % of the time, its output waits for a checkpoint for 31 %",
+		"3.0 ms for half of the VM's packets, 40.0 ms for 1 in 100\n", "1024 KiB/s at the busiest moment\n"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("no %q in:\n%s", want, &out)
 		}

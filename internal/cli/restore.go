@@ -22,17 +22,17 @@ import (
 func (c *cli) restoreCommand() *cobra.Command {
 	r := &restoreUser{cli: c}
 	cmd := &cobra.Command{
-		Use:   "restore PAIR FILE",
-		Short: "Restore a guest from a backup, also on new hosts",
+		Use:   "restore VM FILE",
+		Short: "Restore a VM from a backup, also on new hosts",
 		Long: `Restore checks a backup and all of its bases, says what it will do, and asks.
 FILE is an image of colod backup, or its directory. Of a series, the newest backup is taken.
 
-If this node has the pair, the guest is shut down and starts with the disks and UEFI variables of
-the backup. Its configuration stays. The replaced disks become a snapshot on both nodes, and
-colod rollback returns to them.
+If this host has the VM, it is shut down and starts with the disks and UEFI variables of
+the backup. Its configuration stays. The replaced disks become a snapshot on both hosts, and
+colod snapshot rollback returns to them.
 
-If it has no such pair, as on new hosts, the guest is made from the description in the backup, with
-its MAC addresses. colod changes the configuration of the other node over ssh.
+If it has no such VM, as on new hosts, the VM is made from the description in the backup, with
+its MAC addresses. colod changes the configuration of the other host over ssh.
 
 --check changes nothing. It also works on a machine without colod's service.`,
 		Example: `  colod restore web1 /backup/web1.qcow2 --check
@@ -68,13 +68,13 @@ its MAC addresses. colod changes the configuration of the other node over ssh.
 	c.socketFlag(cmd)
 	f := cmd.Flags()
 	f.BoolVar(&r.o.Check, "check", false, "only check the backup, and say what would happen")
-	f.BoolVar(&r.yes, "yes", false, "do not ask")
-	f.BoolVar(&r.o.Force, "force", false, "restore a backup that is damaged, or that is of another guest")
-	f.StringVar(&r.o.With, "with", "", "for a new pair: node that gets the copy, if there are several")
-	f.StringVar(&r.o.SSH, "ssh", "", "for a new pair: the other node's host, as ssh knows it (default: the node's name, then its address)")
-	f.StringVar(&r.o.Bridge, "bridge", "", "for a new pair: its bridge; one for each network card: br0,br1 (default: as in the backup)")
-	f.StringVar(&r.o.To, "to", vmimport.ImagesDir, "for a new pair: directory for its disks, on both hosts")
-	f.StringVar(&r.o.Config, "config", defaultConfig, "for a new pair: configuration file that gets it")
+	f.BoolVarP(&r.yes, "yes", "y", false, "do not ask")
+	f.BoolVar(&r.o.Force, "force", false, "restore a backup that is damaged, or that is of another VM")
+	f.StringVar(&r.o.With, "with", "", "for a new VM: host that gets the copy, if there are several")
+	f.StringVar(&r.o.SSH, "ssh", "", "for a new VM: the other host, as ssh knows it (default: its name, then its address)")
+	f.StringVar(&r.o.Bridge, "bridge", "", "for a new VM: its bridge; one for each network card: br0,br1 (default: as in the backup)")
+	f.StringVar(&r.o.To, "to", vmimport.ImagesDir, "for a new VM: directory for its disks, on both hosts")
+	f.StringVar(&r.o.Config, "config", defaultConfig, "for a new VM: configuration file that gets it")
 	return cmd
 }
 
@@ -120,7 +120,7 @@ func (r *restoreUser) ConfirmPlan(ctx context.Context, plan string) error {
 
 func (r *restoreUser) showPlan(plan string) {
 	b := r.job.Backup
-	fmt.Fprintf(r.out, "Backup of %s as of %s\n", safe(cmp.Or(b.Pair, "an unnamed guest")), b.Time.Local().Format("2006-01-02 15:04:05"))
+	fmt.Fprintf(r.out, "Backup of %s as of %s\n", safe(cmp.Or(b.Pair, "an unnamed VM")), b.Time.Local().Format("2006-01-02 15:04:05"))
 	for _, d := range b.Disks {
 		verdict := "not verified"
 		if d.Verified {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"os/signal"
 	"slices"
@@ -15,9 +16,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/internal/admin/exitcode"
-	"colod/internal/lab"
 	"colod/internal/util/termsafe"
 )
 
@@ -70,6 +71,7 @@ func execute(ctx context.Context, version string, args []string, out, errOut io.
 	}
 	c.json = slices.Contains(own, "--json") // known also when the command line cannot be read
 	root.SetOut(out)
+	keepReleasedSnapshot(ctx, root, args)
 	root.SetErr(errOut)
 	code := c.report(root.ExecuteContext(ctx))
 	if code == exitOK && answer.err != nil {
@@ -111,7 +113,19 @@ func (c *cli) report(err error) int {
 	} else {
 		fmt.Fprintf(c.err, "colod: %s\n", termsafe.Text(err.Error()))
 	}
+	if errors.Is(err, api.ErrUnreachable) && c.socket == defaultSocket {
+		if _, err := os.Stat(defaultConfig); errors.Is(err, fs.ErrNotExist) {
+			c.note("this host is not set up, because %s does not exist: run colod setup", defaultConfig)
+		}
+	}
 	return code
+}
+
+// note tells a person on standard error what a command has done that its name does not say.
+func (c *cli) note(format string, args ...any) {
+	if !c.json {
+		fmt.Fprintln(c.err, "note:", termsafe.Line(fmt.Sprintf(format, args...)))
+	}
 }
 
 // printJSON writes v as one indented JSON document.
@@ -122,53 +136,6 @@ func (c *cli) printJSON(v any) {
 	_ = enc.Encode(v) // a closed standard output leaves nobody to tell
 }
 
-func (c *cli) rootCommand() *cobra.Command {
-	root := &cobra.Command{
-		Use:   "colod",
-		Short: "Keep a virtual machine in service when its host dies",
-		Long: `colod runs a virtual machine on two hosts at the same time. If one host fails, the
-other continues, and no client connection breaks.
-
-Begin with docs/getting-started.md (in the package: /usr/share/doc/colod/docs).
-
-Exit status: 0 done, 1 failed, 2 wrong usage or configuration, 3 the daemon does
-not answer. colod run ends with 78 if the configuration is wrong.`,
-		SilenceUsage:  true,
-		SilenceErrors: true,
-		Args:          noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return cmd.Help()
-		},
-	}
-	root.PersistentFlags().BoolVar(&c.json, "json", false, "print JSON, errors too")
-	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
-		return usageError(fmt.Errorf("%w; see %s --help", err, cmd.CommandPath()))
-	})
-	for _, g := range []struct {
-		id, title string
-		commands  []*cobra.Command
-	}{
-		{"look", "See the state:", []*cobra.Command{c.statusCommand(), c.topCommand(), c.eventsCommand(), c.nodesCommand(), c.siteCommand(), c.auditCommand()}},
-		{"operate", "Operate guests:", []*cobra.Command{c.protectCommand(), c.checkpointCommand(), c.failoverCommand(), c.switchoverCommand(), c.migrateCommand(),
-			c.stopCommand(), c.startCommand(), c.setCommand(), c.vmCommand(), c.consoleCommand(), c.vncCommand(), c.backupCommand(), c.restoreCommand(), c.snapshotCommand(), c.snapshotsCommand(), c.rollbackCommand(), c.cloneCommand(), c.diskCommand(), c.maintenanceCommand(), c.handoverCommand()}},
-		{"move", "Move VMs to colod and back:", []*cobra.Command{c.importCommand(), c.exportCommand(), c.adoptCommand()}},
-		{"install", "Set up a host:", []*cobra.Command{c.setupCommand(), c.doctorCommand(), c.configCommand(), c.reloadCommand(), c.witnessCommand(), c.certCommand(), c.tokenCommand(), c.notifyCommand(), c.runCommand(), c.trialCommand()}},
-		{"compare", "Find out why the copies differ:", []*cobra.Command{c.reportCommand(), c.recordCommand(), c.replayCommand(), c.compareCommand()}},
-	} {
-		root.AddGroup(&cobra.Group{ID: g.id, Title: g.title})
-		for _, cmd := range g.commands {
-			cmd.GroupID = g.id
-			root.AddCommand(cmd)
-		}
-	}
-	labs := lab.Command()
-	labs.Args, labs.RunE = noArgs, func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
-	root.AddCommand(c.versionCommand(), c.heartbeatCommand(), c.hookCommand(), labs)
-	c.completePairs(root)
-	acceptTypedDurations(root)
-	return root
-}
-
 // noArgs, exactArgs and rangeArgs are cobra's checks with the exit code of
 // wrong usage.
 func noArgs(cmd *cobra.Command, args []string) error {
@@ -177,21 +144,13 @@ func noArgs(cmd *cobra.Command, args []string) error {
 		if near := suggestCommands(cmd, args[0]); len(near) > 0 {
 			meant = fmt.Sprintf("did you mean %s? Or ", strings.Join(near, " or "))
 		}
-		return usageError(fmt.Errorf("unknown argument %q; %ssee %s --help", args[0], meant, cmd.CommandPath()))
+		kind := "argument"
+		if cmd.HasSubCommands() {
+			kind = "command"
+		}
+		return usageError(fmt.Errorf("unknown %s %q; %ssee %s --help", kind, args[0], meant, cmd.CommandPath()))
 	}
 	return nil
-}
-
-// suggestCommands returns the command below cmd that word is a synonym of, or else those with a
-// similar spelling.
-func suggestCommands(cmd *cobra.Command, word string) []string {
-	for _, below := range cmd.Commands() {
-		if slices.Contains(below.SuggestFor, word) {
-			return []string{below.Name()}
-		}
-	}
-	cmd.SuggestionsMinimumDistance = 2
-	return cmd.SuggestionsFor(word)
 }
 
 func rangeArgs(lo, hi int) cobra.PositionalArgs {

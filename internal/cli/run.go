@@ -22,11 +22,11 @@ func (c *cli) runCommand() *cobra.Command {
 	var withGuests bool
 	cmd := &cobra.Command{
 		Use:   "run",
-		Short: "Run the daemon of this node",
-		Long: `Run starts, adopts and protects the guests of the configuration. It ends on
-SIGTERM or SIGINT. Guests then keep running unprotected, unless --with-guests is
-given. If the host is being shut down, run first moves its guests to other nodes, as
-colod handover does. Logs go to standard error.
+		Short: "Run the daemon of this host",
+		Long: `Run starts, adopts and protects the VMs of the configuration. It ends on
+SIGTERM or SIGINT. VMs then keep running unprotected, unless --with-guests is
+given. If the host is being shut down, run first moves its VMs to other hosts, as
+colod host handover does. Logs go to standard error.
 
 It ends with exit status 78 if the configuration is wrong. Service managers should not
 restart it then (systemd: RestartPreventExitStatus=78).`,
@@ -59,7 +59,7 @@ restart it then (systemd: RestartPreventExitStatus=78).`,
 		},
 	}
 	cmd.Flags().StringVarP(&path, "config", "c", defaultConfig, "configuration file")
-	cmd.Flags().BoolVar(&withGuests, "with-guests", false, "when the daemon is stopped, shut down the guests whose primary is here")
+	cmd.Flags().BoolVar(&withGuests, "with-guests", false, "when the daemon is stopped, shut down the VMs whose primary is here")
 	return cmd
 }
 

@@ -38,7 +38,7 @@ keeps the authorities' keys in colod-ca in root's home directory. The witness ne
 If only one host has them, run colod setup --share there.
 With - in place of CODE, setup reads the code from standard input, where no other user sees it.
 
-With --undo it removes from this machine what setup has written. It refuses on a host with a pair.
+With --undo it removes from this machine what setup has written. It refuses on a host with a VM.
 
 With --json, setup prints an object with the lines to type, and one with the result.`,
 		Example: `  colod setup
@@ -75,10 +75,10 @@ With --json, setup prints an object with the lines to type, and one with the res
 	}
 	c.socketFlag(cmd)
 	f := cmd.Flags()
-	f.BoolVar(&yes, "yes", false, "ask nothing: take the defaults")
+	f.BoolVarP(&yes, "yes", "y", false, "ask nothing: take the defaults")
 	f.StringVar(&w.Name, "name", "", "this host's name in colod (default: its host name)")
 	f.StringVar(&w.Address, "address", "", "this host's address for the other hosts")
-	f.StringVar(&w.Bridge, "bridge", "", "this host's bridge for guests")
+	f.StringVar(&w.Bridge, "bridge", "", "this host's bridge for VMs")
 	f.StringVar(&w.HostSSH, "ssh", "", "set up the second host over ssh, as root: its name for ssh")
 	f.StringVar(&w.WitnessSSH, "witness-ssh", "", "set up the witness over ssh, as root: its name for ssh")
 	f.StringVar(&w.WitnessProgram, "witness-program", "", "with --witness-ssh: file of colod-witness for that machine's processor; else it needs Debian's etcd-server")

@@ -17,6 +17,8 @@ import (
 // quietWait is how long a VM may take to shut down before the command shows that it waits.
 const quietWait = 2 * time.Second
 
+const graceUsage = "how long the VM may take to shut down (default: vm.grace)"
+
 const shutdownTimeoutUsage = "how long to wait for the outcome; the default counts from the end of the grace period"
 
 // shutDown asks for a stop or a deletion, and shows the wait. The default of --timeout counts from

@@ -52,7 +52,7 @@ func explainSiteError(err error) error {
 }
 
 func printSite(w io.Writer, s *api.Site) {
-	fmt.Fprintf(w, "revision %d, guests: %s\n", s.Revision, termsafe.Line(cmp.Or(strings.Join(s.Pairs, ", "), "none")))
+	fmt.Fprintf(w, "revision %d, VMs: %s\n", s.Revision, termsafe.Line(cmp.Or(strings.Join(s.Pairs, ", "), "none")))
 	if s.Problem != "" {
 		fmt.Fprintf(w, "WARNING: this may be out of date, and nothing can be changed: %s\n", termsafe.Line(s.Problem))
 	}
@@ -60,7 +60,7 @@ func printSite(w io.Writer, s *api.Site) {
 		fmt.Fprintln(w, "no settings besides the hosts' files")
 	} else {
 		tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-		fmt.Fprintln(tw, "\nGUEST\tKEY\tSINCE\tCHANGED BY\tVALUE")
+		fmt.Fprintln(tw, "\nVM\tKEY\tSINCE\tCHANGED BY\tVALUE")
 		for _, v := range s.Settings {
 			since := v.Time.Local().Format("2006-01-02 15:04")
 			if v.Pending {
@@ -92,12 +92,12 @@ func (c *cli) configSaveCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "save",
 		Short: "Write the site's settings into this host's configuration file",
-		Long: `Save writes what was changed with colod set into the guests' entries and into notify, and takes removed
-guests out. You need it only before you go back to an earlier release, which reads the file alone, or
+		Long: `Save writes what was changed with colod set into the VMs' entries and into notify, and takes removed
+VMs out. You need it only before you go back to an earlier release, which reads the file alone, or
 before you reorder disks or network cards in the file. Pending settings are left out.
 
 An entry that changes loses its comments. All other text stays, and the old file is kept beside the
-new one, with ~ behind its name.`,
+new one, with ~ added to its name.`,
 		Example: "  colod config save",
 		Args:    noArgs,
 		RunE: func(*cobra.Command, []string) error {

@@ -48,15 +48,15 @@ func TestStopAsksOnATerminal(t *testing.T) {
 	}
 
 	o := startOnTerminal(t, 120, 24, nil, "stop", "--socket", socket)
-	o.await("These guests keep running, but unprotected: web1, db1.")
-	o.await("colod stop PAIR")
+	o.await("These VMs keep running, but unprotected: web1, db1.")
+	o.await("colod shutdown VM")
 	o.write("stop\n")
 	o.end()
 	expectStops(t, 1)
 
 	o = startOnTerminal(t, 120, 24, nil, "stop", "--with-guests", "--socket", socket)
-	o.await("These guests are shut down: web1.")
-	o.await("These guests keep running, but unprotected: db1.")
+	o.await("These VMs are shut down: web1.")
+	o.await("These VMs keep running, but unprotected: db1.")
 	o.write("stop\n")
 	o.end()
 	expectStops(t, 1)

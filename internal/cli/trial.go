@@ -31,21 +31,21 @@ func (c *cli) trialCommand() *cobra.Command {
 	var restart, remove bool
 	cmd := &cobra.Command{
 		Use:   "trial",
-		Short: "Try this cluster with a temporary guest",
-		Long: `Trial runs a small guest of its own on this node and another one, through the real
-bridges, switch, link and arbiter. The guest is protected, clients on this host check each
-byte of its answers, and its primary is killed twice: the guest moves to the other host and back.
+		Short: "Try these hosts with a temporary VM",
+		Long: `Trial runs a small VM of its own on this host and another one, through the real
+bridges, switch, link and witness. The VM is protected, clients on this host check each
+byte of its answers, and its primary is killed twice: the VM moves to the other host and back.
 
-It prints what the cluster does and what stands in the way, with the cure, and writes a
-report that you can send. Other guests are not touched. The guest needs no free address: it
+It prints what happens and any problems with their fixes, and writes a
+report that you can send. Other VMs are not touched. The VM needs no free address: it
 has link-local ones. Everything is removed at the end, also after Ctrl-C; if this command
-dies, the nodes remove the guest after a minute.
+dies, the hosts remove the VM after a minute.
 
-Run it as root, on one node, while colod runs on both. The guest is made from Debian packages,
+Run it as root, on one host, while colod runs on both. The VM is made from Debian packages,
 which are downloaded each time and not installed. To keep it, or for hosts without access to
 them, run "colod trial image DIR", copy DIR if it was made elsewhere, and use --guest DIR.
 
-Exit code 1 means that something bad stands in the way.`,
+The exit status is 1 if it has found a serious problem.`,
 		Example: `  colod trial
   colod trial --guest guest --with=b --load=10s --restart-colod
   colod trial --guest /root/guest --json --report /tmp/trial`,
@@ -95,7 +95,7 @@ Exit code 1 means that something bad stands in the way.`,
 			if err := r.Save(report); err != nil {
 				return fmt.Errorf("write the report: %w; choose another place with --report", err)
 			}
-			fmt.Fprintf(out, "\nThe report is in %[1]s.txt and %[1]s.json. It holds names, addresses and hardware of both nodes, and nothing of other guests.\n", report)
+			fmt.Fprintf(out, "\nThe report is in %[1]s.txt and %[1]s.json. It holds names, addresses and hardware of both hosts, and nothing of other VMs.\n", report)
 			if !r.OK {
 				return &silentError{exitFailed}
 			}
@@ -104,12 +104,12 @@ Exit code 1 means that something bad stands in the way.`,
 	}
 	c.socketFlag(cmd)
 	f := cmd.Flags()
-	f.StringVar(&opt.Request.With, "with", "", "the other node (default: the only one that is connected)")
-	f.StringVar(&opt.Request.Bridge, "bridge", "", "bridge for the guest on both nodes (default: that of each node's own guests)")
-	f.StringVar(&opt.Request.Address, "address", "", "free IPv4 address with prefix length for the guest, where IPv6 is switched off on the bridges")
-	f.DurationVar(&opt.Load, "load", 20*time.Second, "how long clients load the guest before its VM is killed")
-	f.BoolVar(&restart, "restart-colod", false, "also restart colod on this host; its other guests keep running, unprotected for some seconds")
-	f.StringVar(&guest, "guest", "", "directory with the guest's files, from colod trial image")
+	f.StringVar(&opt.Request.With, "with", "", "the other host (default: the only one that is connected)")
+	f.StringVar(&opt.Request.Bridge, "bridge", "", "bridge for the VM on both hosts (default: that of each host's own VMs)")
+	f.StringVar(&opt.Request.Address, "address", "", "free IPv4 address with prefix length for the VM, where IPv6 is switched off on the bridges")
+	f.DurationVar(&opt.Load, "load", 20*time.Second, "how long clients load the VM before its QEMU is killed")
+	f.BoolVar(&restart, "restart-colod", false, "also restart colod on this host; its other VMs keep running, unprotected for some seconds")
+	f.StringVar(&guest, "guest", "", "directory with the VM's files, from colod trial image")
 	f.StringVar(&report, "report", "", "write the report into NAME.txt and NAME.json (default: colod-trial-TIME in this directory)")
 	f.BoolVar(&remove, "remove", false, "only remove what an earlier trial has left")
 	cmd.AddCommand(c.trialImageCommand())
@@ -134,8 +134,8 @@ func trialImage(ctx context.Context, say func(string)) (img *image.Image, remove
 func (c *cli) trialImageCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:     "image DIR",
-		Short:   "Write the guest of a trial into a directory",
-		Long:    "Image makes the guest's kernel and initial file system from this system's packages, for hosts that cannot download them.",
+		Short:   "Write the VM of a trial into a directory",
+		Long:    "Image makes the VM's kernel and initial file system from this system's packages, for hosts that cannot download them.",
 		Example: "  colod trial image guest\n  scp -r guest root@a:",
 		Args:    rangeArgs(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -25,13 +25,15 @@ func (c *cli) versionCommand() *cobra.Command {
 		Short:   "Print the version",
 		Example: `  colod version --json`,
 		Args:    noArgs,
-		RunE: func(*cobra.Command, []string) error {
-			if c.json {
-				c.printJSON(map[string]any{"version": c.buildVersion(), "go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH})
-				return nil
-			}
-			_, err := fmt.Fprintf(c.out, "colod %s (%s, %s/%s)\n", c.buildVersion(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
-			return err
-		},
+		RunE:    func(*cobra.Command, []string) error { return c.printVersion() },
 	}
+}
+
+func (c *cli) printVersion() error {
+	if c.json {
+		c.printJSON(map[string]any{"version": c.buildVersion(), "go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH})
+		return nil
+	}
+	_, err := fmt.Fprintf(c.out, "colod %s (%s, %s/%s)\n", c.buildVersion(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
+	return err
 }

@@ -42,8 +42,15 @@ func (c *cli) runOperation(ctx context.Context, args []string, op pair.Op, req a
 
 // typed is the command of an operation, as people type it.
 func typed(op pair.Op) string {
-	if op == pair.OpCont {
+	switch op {
+	case pair.OpCont:
 		return "resume"
+	case pair.OpReboot:
+		return "reset"
+	case pair.OpStop:
+		return "shutdown"
+	case pair.OpSwitchover:
+		return "migrate"
 	}
 	return string(op)
 }
@@ -78,42 +85,64 @@ func (c *cli) confirm(ctx context.Context, in io.Reader, warning, word string, y
 	}
 }
 
-func (c *cli) vmCommand() *cobra.Command {
-	plain := func(name string, op pair.Op, short, long string, before ...string) *cobra.Command {
-		cmd := c.opCommand(name, op, &api.OpRequest{}, short, long, "  colod vm "+name+" web1")
-		cmd.Aliases = before // next to "colod stop", which shuts a guest down, "vm stop" misled
-		return cmd
+// vmCommand has the older spellings of the verbs for a VM.
+func (c vmCommands) vmCommand() *cobra.Command {
+	reset := respell(c.resetCommand(), "reboot [VM]", "reset")
+	reset.PostRun = func(_ *cobra.Command, args []string) {
+		c.note("this was a hard reset. For an orderly reboot, use colod reboot %s", nameOrVM(args))
 	}
-	return group(&cobra.Command{
-		Use:   "vm",
-		Short: "Shut down, reboot, pause, resume, move, release or delete a guest",
-		Long: `Operations on a guest. None of them causes a takeover, also if they are done inside the
-guest or at QEMU's monitor.`,
-	}, c.shutdownCommand(), plain("reboot", pair.OpReboot, "Reset a guest", "Reboot resets the guest as its reset button does. It stays protected."), c.vmStartCommand(),
-		plain("pause", pair.OpPause, "Pause a guest",
-			"Pause stops the guest's processors and keeps its state. It stays on its node, and is not taken for hung.\ncolod vm resume lets it run again.", "stop"),
-		plain("resume", pair.OpCont, "Resume a paused guest", "Resume lets a paused guest run again, protected as before.", "cont"),
-		c.vmDeleteCommand(), c.releaseCommand(), c.migrateCommand(), c.crashesCommand())
-}
-
-// group is a command that only has others below it.
-func group(cmd *cobra.Command, below ...*cobra.Command) *cobra.Command {
-	cmd.Args, cmd.RunE = noArgs, func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
-	cmd.AddCommand(below...)
+	pause := respell(c.pauseCommand(), "pause [VM]", "pause", "stop")
+	pause.PostRun = func(cmd *cobra.Command, args []string) {
+		if cmd.CalledAs() == "stop" {
+			c.note("the VM is paused, not shut down. colod resume %s lets it run again, and colod shutdown %[1]s turns it off", nameOrVM(args))
+		}
+	}
+	cmd := group(&cobra.Command{Use: "vm", Hidden: true, Long: "The commands for a VM need no vm before them: see colod --help."})
+	cmd.AddCommand(reset, pause,
+		respell(c.shutdownCommand(), "shutdown [VM]", "shutdown"), respell(c.startCommand(), "start [VM]", "start"),
+		respell(c.resumeCommand(), "resume [VM]", "resume", "cont"), respell(c.deleteCommand(false), "delete VM", "delete"),
+		respell(c.releaseCommand(), "release [VM]", "release", "unprotect"), respell(c.migrateCommand(), "migrate [VM] [HOST]", "migrate"),
+		respell(c.crashesCommand(), "crashes [VM]", "crashes"))
 	return cmd
 }
 
-func (c *cli) vmStartCommand() *cobra.Command {
+// nameOrVM returns the VM that was typed, or its placeholder.
+func nameOrVM(args []string) string {
+	if len(args) == 0 {
+		return "VM"
+	}
+	return args[0]
+}
+
+func (c vmCommands) resetCommand() *cobra.Command {
+	return c.opCommand("reset", pair.OpReboot, &api.OpRequest{}, "Reset a VM at once, like its reset button",
+		"Reset restarts the VM without a shutdown, so data that it has not saved is lost. It stays protected.\nFor an orderly reboot, use colod reboot.",
+		"  colod reset web1")
+}
+
+func (c vmCommands) pauseCommand() *cobra.Command {
+	return c.opCommand("pause", pair.OpPause, &api.OpRequest{}, "Pause a VM, and keep its memory",
+		"Pause stops the VM's processors and keeps its memory. The VM stays on its host, and stays protected.\ncolod resume lets it run again.",
+		"  colod pause web1")
+}
+
+func (c vmCommands) resumeCommand() *cobra.Command {
+	return c.opCommand("resume", pair.OpCont, &api.OpRequest{}, "Let a paused VM run again",
+		"Resume lets a paused VM run again, protected as before.", "  colod resume web1")
+}
+
+func (c vmCommands) startCommand() *cobra.Command {
 	var req api.OpRequest
 	var yes bool
-	cmd := c.opCommand("start", pair.OpStart, &req, "Start a guest that was shut down",
-		`Start starts the guest on this node and waits until it runs. A guest that was deleted needs
---create. One that another node has released may still run there. It needs --force, and only
-use that if its VM has ended.
+	cmd := c.opCommand("start", pair.OpStart, &req, "Start a VM that was shut down",
+		`Start starts the VM on this host and waits until it runs. After a power failure it does not
+wait for the other host, if the disks here hold all that the VM had saved. If they may not,
+it says so, and changes nothing.
 
---force also starts a guest from older disks, if those of the other node are lost. colod says
-what that loses, and asks for confirmation.`,
-		"  colod vm start web1\n  colod vm start web1 --create\n  colod vm start web1 --force")
+--force starts the VM from older disks, if those of the other host are lost. colod says what
+that loses, and asks for confirmation. A VM that another host has released needs --force too:
+first make sure that its QEMU has ended there. A VM that was deleted needs --create.`,
+		"  colod start web1\n  colod start web1 --create\n  colod start web1 --force")
 	start := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if req.Force {
@@ -130,34 +159,37 @@ what that loses, and asks for confirmation.`,
 		}
 		return start(cmd, args)
 	}
-	cmd.Flags().BoolVar(&req.On, "create", false, "also a guest that was deleted")
-	cmd.Flags().BoolVar(&req.Force, "force", false, "also from older disks, or a guest that was released on another node, if its VM has ended")
-	cmd.Flags().BoolVar(&yes, "yes", false, "with --force: do not ask")
+	cmd.Flags().BoolVar(&req.On, "create", false, "start a VM that was deleted, but is still in the list")
+	cmd.Flags().BoolVar(&req.Force, "force", false, "start from older disks, or start a VM that another host has released")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "with --force: do not ask")
 	return cmd
 }
 
-func (c *cli) vmDeleteCommand() *cobra.Command {
+// deleteCommand deletes a VM. Unless remove is set, the VM stays in the list without --remove or --disks.
+func (c vmCommands) deleteCommand(remove bool) *cobra.Command {
 	var grace time.Duration
 	var file string
-	var yes, remove, disks bool
+	var yes, disks, keep bool
 	cmd := &cobra.Command{
-		Use:   "delete PAIR",
-		Short: "Shut a guest down for good",
-		Long: `Delete shuts the guest down for good, and removes colod's files about it on both nodes, such
-as sockets and logs. The guest's disks are kept, and the command names their images.
-colod vm start --create starts the guest again.
+		Use:   "delete VM",
+		Short: "Shut a VM down and remove it from all hosts",
+		Long: `Delete asks for confirmation, shuts the VM down, and removes it from all hosts. A host that is off
+catches up. The VM's disk images are kept, and the command names them.
 
---remove also takes the guest from all hosts, although their files may still have its entry.
---disks does that too, and deletes its images and snapshots. Backups, CD images, shared disks and
-block devices stay. A host that is off catches up.`,
-		Example: "  colod vm delete web1\n  colod vm delete web1 --disks\n  colod vm delete web1 --yes --json",
+--disks also deletes its images and snapshots. Backups, CD images, shared disks and block devices stay.
+
+With --keep-entry the VM stays in the list, and colod start --create starts it again.`,
+		Example: "  colod delete web1\n  colod delete web1 --disks\n  colod delete web1 --keep-entry --yes --json",
 		Args:    rangeArgs(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if keep && disks {
+				return usageError(errors.New("--keep-entry keeps the disks too: leave it or --disks out"))
+			}
 			fate := "Its disks are kept."
 			if disks {
 				fate = "ITS DISKS AND SNAPSHOTS ARE DELETED on all hosts."
 			}
-			if err := c.confirm(cmd.Context(), cmd.InOrStdin(), "The guest "+args[0]+" will be shut down for good. "+fate, args[0], yes); err != nil {
+			if err := c.confirm(cmd.Context(), cmd.InOrStdin(), "The VM "+args[0]+" will be shut down for good. "+fate, args[0], yes); err != nil {
 				return err
 			}
 			var req api.OpRequest
@@ -168,7 +200,7 @@ block devices stay. A host that is off catches up.`,
 			if err != nil {
 				return err
 			}
-			if remove || disks {
+			if remove && !keep || disks {
 				return c.removeGuest(cmd.Context(), st, file, disks)
 			}
 			return c.showDeleted(st, file)
@@ -176,10 +208,17 @@ block devices stay. A host that is off catches up.`,
 	}
 	c.socketFlag(cmd)
 	cmd.Flags().Duration("timeout", 2*time.Minute, shutdownTimeoutUsage)
-	cmd.Flags().DurationVar(&grace, "grace", 0, "how long the guest may take to shut itself down (default: vm.grace)")
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
-	cmd.Flags().BoolVar(&remove, "remove", false, "also take the guest from all hosts")
-	cmd.Flags().BoolVar(&disks, "disks", false, "as --remove, and delete the guest's images")
-	cmd.Flags().StringVar(&file, "config", defaultConfig, "configuration file, which names the guest's images")
+	cmd.Flags().DurationVar(&grace, "grace", 0, graceUsage)
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	if remove {
+		cmd.Flags().BoolVar(&keep, "keep-entry", false, "keep the VM in the list, as deleted")
+		cmd.Flags().Bool("remove", false, "no effect: the VM is removed anyway")
+		cmd.Flags().Lookup("remove").Hidden = true
+	} else {
+		cmd.Long = "Delete shuts the VM down for good, and keeps its disks. Without --remove or --disks it stays in the list."
+		cmd.Flags().BoolVar(&remove, "remove", false, "also remove the VM from all hosts")
+	}
+	cmd.Flags().BoolVar(&disks, "disks", false, "remove the VM, and delete its disk images and snapshots")
+	cmd.Flags().StringVar(&file, "config", defaultConfig, "configuration file, which names the VM's images")
 	return cmd
 }

@@ -18,10 +18,10 @@ func (c *cli) vncCommand() *cobra.Command {
 	var path string
 	var view bool
 	cmd := &cobra.Command{
-		Use:   "vnc [PAIR]",
-		Short: "Show a guest's screen in a VNC viewer",
+		Use:   "vnc [VM]",
+		Short: "Show a VM's screen in a VNC viewer",
 		Long: `Vnc opens a port on this host's loopback address. Any VNC viewer that connects to it shows
-the guest's screen and sends it keyboard and mouse. Run it on either host: colod finds the
+the VM's screen and sends it keyboard and mouse. Run it on either host: colod finds the
 primary. Press Ctrl-C to stop.
 
 A takeover disconnects the viewer. Connect again to the same port. With --viewer, vnc
@@ -30,7 +30,7 @@ starts a viewer, and starts it again after a takeover.
 Every user of this host can connect to the port. With --unix, vnc opens a socket that only
 you can use.
 
-The guest needs vm.screen: true.`,
+The VM needs vm.screen: true.`,
 		Example: `  colod vnc web1
   colod vnc web1 --viewer
   colod vnc web1 --port 5901

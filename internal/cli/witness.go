@@ -68,6 +68,6 @@ is off or lost, add --force.`,
 	}
 	c.socketFlag(cmd)
 	cmd.Flags().BoolVar(&req.Force, "force", false, "continue without hosts that are off or lost")
-	cmd.Flags().BoolVar(&yes, "yes", false, "with --force: do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "with --force: do not ask")
 	return cmd
 }

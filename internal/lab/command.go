@@ -25,11 +25,11 @@ func Command() *cobra.Command {
 	var name string
 	root := &cobra.Command{
 		Use:   "lab",
-		Short: "Try colod on this machine: hosts, guests, clients and faults",
-		Long: `The lab makes a client host, two nodes and a switch as network namespaces, runs one
-colod daemon in each node and a real guest on the pair, and breaks things on demand.
+		Short: "Try colod on this machine: hosts, VMs, clients and faults",
+		Long: `The lab makes a client, two hosts and a switch as network namespaces, runs one
+colod daemon in each host and a real, protected VM on them, and breaks things on demand.
 
-It needs root and a Linux machine with QEMU; the guest's kernel and programs are downloaded
+It needs root and a Linux machine with QEMU; the VM's kernel and programs are downloaded
 from Debian into a cache and not installed. Everything is removed by 'colod lab down'.`,
 		Example: `  colod lab up
   colod lab exec client -- curl -s http://192.0.2.10/counter
@@ -102,17 +102,17 @@ func upCommand(name *string) *cobra.Command {
 	own := Own{}
 	asJSON := false
 	c := &cobra.Command{
-		Use: "up", Short: "Make a lab and wait until its guest is protected",
+		Use: "up", Short: "Make a lab and wait until its VM is protected",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				return fmt.Errorf("unknown argument %q: to try the disk image of a VM of yours, write --image %[1]s", args[0])
 			}
 			return nil
 		},
-		Long: `Up makes a lab with the lab's own guest, or, with --image, with a VM of yours.
+		Long: `Up makes a lab with the lab's own VM, or, with --image, with a VM of yours.
 
-A VM of yours starts from a disk image (qcow2, raw or another format of qemu-img). The file is only read: what the guest writes
-goes to a layer that ends with the lab. The guest gets its network settings by DHCP, or keeps its fixed address.`,
+A VM of yours starts from a disk image (qcow2, raw or another format of qemu-img). The file is only read: what the VM writes
+goes to a layer that ends with the lab. The VM gets its network settings by DHCP, or keeps its fixed address.`,
 		Example: `  colod lab up
   colod lab up --name two --smp 2 --memory 512M --json
   colod lab up --native
@@ -158,13 +158,13 @@ goes to a layer that ends with the lab. The guest gets its network settings by D
 	}
 	f := c.Flags()
 	labFlags(c, &opt)
-	f.StringVar(&own.Image, "image", "", "disk image of a VM of yours, which is the guest; the file is only read")
+	f.StringVar(&own.Image, "image", "", "disk image of a VM of yours; the file is only read")
 	f.StringVar(&own.MAC, "mac", "", "with --image: MAC address of its network card, if its network settings belong to one")
 	f.StringVar(&own.Address, "address", "", "with --image: its fixed IPv4 address and network, such as 10.0.0.5/24; else it may ask by DHCP")
 	f.BoolVar(&own.UEFI, "uefi", false, "with --image: it boots by UEFI, not BIOS")
 	f.BoolVar(&own.SCSI, "scsi", false, "with --image: its disk is /dev/sda, not /dev/vda")
 	f.BoolVar(&own.Old, "no-virtio", false, "with --image: it has no drivers of virtio, and gets an IDE disk and an Intel network card")
-	f.BoolVar(&opt.Native, "native", false, "one unprotected guest, without colod, for comparison")
+	f.BoolVar(&opt.Native, "native", false, "one unprotected VM, without colod, for comparison")
 	f.BoolVar(&asJSON, "json", false, "print the result as JSON")
 	return c
 }
@@ -175,39 +175,39 @@ func labFlags(c *cobra.Command, opt *Options) {
 	f.StringVar(&opt.Mode, "mode", "lockstep", "mode of protection: lockstep, epoch or adaptive")
 	f.DurationVar(&opt.Interval, "interval", 0, "of checkpoints in the modes epoch and adaptive; 0: colod's default")
 	f.DurationVar(&opt.LatencyBound, "latency-bound", 0, "of output in the modes epoch and adaptive; 0: none")
-	f.IntVar(&opt.SMP, "smp", 1, "processors of the guest")
-	f.StringVar(&opt.Memory, "memory", "256M", "memory of the guest")
-	f.IntVar(&opt.Cards, "cards", 1, fmt.Sprintf("network cards of the guest, at most %d: the second one is at %s, a third one at %s", maxCards, CardIPv4(1), CardIPv4(2)))
+	f.IntVar(&opt.SMP, "smp", 1, "processors of the VM")
+	f.StringVar(&opt.Memory, "memory", "256M", "memory of the VM")
+	f.IntVar(&opt.Cards, "cards", 1, fmt.Sprintf("network cards of the VM, at most %d: the second one is at %s, a third one at %s", maxCards, CardIPv4(1), CardIPv4(2)))
 	f.StringVar(&opt.Disk, "disk", "", "size of a replicated disk with an ext4 file system, on which redis keeps its data; empty for none")
 	f.Lookup("disk").NoOptDefVal = "64M"
-	f.StringSliceVar(&opt.FileSystems, "file-system", nil, "give each node a file system of its own, for the fault cut-power: ext4, xfs, or ext4,xfs for one of each")
+	f.StringSliceVar(&opt.FileSystems, "file-system", nil, "give each host a file system of its own, for the fault cut-power: ext4, xfs, or ext4,xfs for one of each")
 	f.StringVar(&opt.Accel, "accel", "auto", "kvm, tcg, or auto: KVM where it works")
-	f.StringVar(&opt.CPU, "cpu", "", "model of the guest's processor, such as qemu64; empty: host with KVM")
-	f.StringVar(&opt.Machine, "machine", "", "type of the guest's machine, such as q35; empty: pc")
-	f.StringVar(&opt.QEMU, "qemu", "", "program that runs the guest, to try a version; empty: qemu-system-x86_64 as it is installed")
+	f.StringVar(&opt.CPU, "cpu", "", "model of the VM's processor, such as qemu64; empty: host with KVM")
+	f.StringVar(&opt.Machine, "machine", "", "type of the VM's machine, such as q35; empty: pc")
+	f.StringVar(&opt.QEMU, "qemu", "", "program that runs the VM, to try a version; empty: qemu-system-x86_64 as it is installed")
 	f.StringVar(&opt.LogLevel, "log", "info", "what the daemons log: debug, info, warn or error")
 	f.StringVar(&opt.Differences, "differences", "", "memory for remembering sent pages, so that checkpoints send only what has changed in them: a size, 0M for none, or empty for colod's default")
-	f.StringVar(&opt.Encryption, "encryption", "plain", "of the state stream between the nodes: tls or plain")
+	f.StringVar(&opt.Encryption, "encryption", "plain", "of the state stream between the hosts: tls or plain")
 	f.BoolVar(&opt.Defaults, "defaults", false, "run colod as on real hosts, with TLS and etcd, whatever --arbiter and --encryption say")
 	opt.Unaided = true
-	f.BoolFunc("eased", "for counting checkpoints: output of an emulated guest waits longer, and the lab's guest sends nothing unasked", func(value string) error {
+	f.BoolFunc("eased", "for counting checkpoints: output of an emulated VM waits longer, and the lab's VM sends nothing unasked", func(value string) error {
 		eased, err := strconv.ParseBool(value)
 		opt.Unaided = !eased
 		return err
 	})
-	f.StringVar(&opt.Wire, "wire", "", "rate of the wire between the nodes, such as 1gbit; empty for no limit")
-	f.StringVar(&opt.DiskFile, "disk-file", "", "size of a file on the disk, which the guest reads at a GET of /files/disk/1; empty for none")
-	f.IntVar(&opt.Nodes, "nodes", 2, "2, or 3: node c is a spare")
-	f.BoolVar(&opt.Registered, "registered", false, "leave node c out of the pair's list: it is found in the registry")
-	f.BoolVar(&opt.Agent, "agent", false, "run the QEMU guest agent in the guest")
-	f.BoolVar(&opt.Crashes, "on-crash-reboot", false, "reboot the guest when it crashes or hangs")
-	f.BoolVar(&opt.Screen, "screen", false, "give the guest a screen and a keyboard")
-	f.IntVar(&opt.Paths, "paths", 1, "wires between the nodes: 1, or 2 with one more for heartbeats")
+	f.StringVar(&opt.Wire, "wire", "", "rate of the wire between the hosts, such as 1gbit; empty for no limit")
+	f.StringVar(&opt.DiskFile, "disk-file", "", "size of a file on the disk, which the VM reads at a GET of /files/disk/1; empty for none")
+	f.IntVar(&opt.Nodes, "nodes", 2, "2, or 3: host c is a spare")
+	f.BoolVar(&opt.Registered, "registered", false, "leave host c out of the VM's list: it is found in the registry")
+	f.BoolVar(&opt.Agent, "agent", false, "run the QEMU guest agent in the VM")
+	f.BoolVar(&opt.Crashes, "on-crash-reboot", false, "reboot the VM when it crashes or hangs")
+	f.BoolVar(&opt.Screen, "screen", false, "give the VM a screen and a keyboard")
+	f.IntVar(&opt.Paths, "paths", 1, "wires between the hosts: 1, or 2 with one more for heartbeats")
 	f.StringVar(&opt.Arbiter, "arbiter", "file", "where the ownership record is: file (a directory) or etcd (real members)")
 	f.IntVar(&opt.Members, "members", 1, "members of etcd: 1 or 3")
-	f.DurationVar(&opt.Timeout, "heartbeat-timeout", defaultTimeout, "silence after which a node counts as lost")
+	f.DurationVar(&opt.Timeout, "heartbeat-timeout", defaultTimeout, "silence after which a host counts as lost")
 	f.DurationVar(&opt.Hold, "hold", 0, "least time that an answer waits for the secondary's, for slow hosts (hold.min)")
-	f.StringToStringVar(&opt.Releases, "release", nil, "colod binary of a node that runs another release: b=/path/to/colod (needs --arbiter etcd)")
+	f.StringToStringVar(&opt.Releases, "release", nil, "colod binary of a host that runs another release: b=/path/to/colod (needs --arbiter etcd)")
 	f.BoolVar(&opt.NoRestart, "no-restart", false, "leave a daemon that ended; else it is started again as systemd does")
 }
 
@@ -290,25 +290,25 @@ func faultCommand(name *string) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "fault KIND",
 		Short: "Cause a fault, or repair it",
-		Long: `Cause a fault in the lab, or repair it. Without --node the fault hits the primary's node
-(thaw-vm, thaw-colod and heal: every node).
+		Long: `Cause a fault in the lab, or repair it. Without --node the fault hits the primary's host
+(thaw-vm, thaw-colod and heal: every host).
 
-  kill-vm        SIGKILL the node's QEMU
-  kill-node      the whole node dies at once, with its network and every process
-  cut-power      kill-node, and what the node had not synced is lost (needs lab up --file-system)
-  kill-colod     SIGKILL the node's colod; its guest keeps running
-  restart-colod  stop the node's colod and start it again
-  freeze-vm      SIGSTOP the node's QEMU; thaw-vm: SIGCONT
-  mute-vm        take the guest's network device down: the VM keeps running; unmute-vm: up
-  freeze-colod   SIGSTOP the node's colod; thaw-colod: SIGCONT
-  partition      cut the nodes from each other; --from a --to b: this direction only
-  isolate        cut all wires of the node: to its peers, the clients, the arbiter
-  cut-path       cut path --path N between the nodes, all without it
-  cut-lan        pull the node's cable to the clients: its network card loses the carrier
-  cut-arbiter    cut wires to the arbiter: all nodes', --node's or --member's
+  kill-vm        SIGKILL the host's QEMU
+  kill-node      the whole host dies at once, with its network and every process
+  cut-power      kill-node, and what the host had not synced is lost (needs lab up --file-system)
+  kill-colod     SIGKILL the host's colod; its VM keeps running
+  restart-colod  stop the host's colod and start it again
+  freeze-vm      SIGSTOP the host's QEMU; thaw-vm: SIGCONT
+  mute-vm        take the VM's network device down: the VM keeps running; unmute-vm: up
+  freeze-colod   SIGSTOP the host's colod; thaw-colod: SIGCONT
+  partition      cut the hosts from each other; --from a --to b: this direction only
+  isolate        cut all wires of the host: to its peers, the clients, the witness
+  cut-path       cut path --path N between the hosts, all without it
+  cut-lan        pull the host's cable to the clients: its network card loses the carrier
+  cut-arbiter    cut wires to the witness: all hosts', --node's or --member's
   blip           cut path --path N, or all, and repair it after --for
   stop-arbiter   kill the members of etcd, or --member; start-arbiter: start them
-  heal           repair all wires, thaw and start what was killed (with --node: on that node)`,
+  heal           repair all wires, thaw and start what was killed (with --node: on that host)`,
 		Example: `  colod lab fault kill-vm
   colod lab fault partition --from a --to b
   colod lab fault blip --path 1 --for 2s
@@ -332,9 +332,9 @@ func faultCommand(name *string) *cobra.Command {
 			return nil
 		},
 	}
-	c.Flags().StringVar(&f.Node, "node", "", "the node to hit: a, b or c")
-	c.Flags().StringVar(&f.From, "from", "", "partition: the node whose frames are lost")
-	c.Flags().StringVar(&f.To, "to", "", "partition: the node that they do not reach")
+	c.Flags().StringVar(&f.Node, "node", "", "the host to hit: a, b or c")
+	c.Flags().StringVar(&f.From, "from", "", "partition: the host whose frames are lost")
+	c.Flags().StringVar(&f.To, "to", "", "partition: the host that they do not reach")
 	c.Flags().IntVar(&f.Path, "path", AllPaths, "cut-path, blip: the path, counted from 0; -1 for all")
 	c.Flags().StringVar(&f.Member, "member", "", "stop-arbiter, start-arbiter, cut-arbiter: the member, m1 to m3")
 	c.Flags().DurationVar(&f.For, "for", time.Second, "blip: how long")

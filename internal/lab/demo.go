@@ -77,8 +77,8 @@ func demoCommand(name *string) *cobra.Command {
 	opt := Options{Unaided: true, Encryption: "tls"}
 	asJSON, keep := false, false
 	c := &cobra.Command{
-		Use: "demo", Short: "See a guest survive the loss of its VM", Args: cobra.NoArgs,
-		Long: `Bring a lab up, connect real clients to its guest, kill the virtual machine that
+		Use: "demo", Short: "See a VM survive the loss of its QEMU", Args: cobra.NoArgs,
+		Long: `Bring a lab up, connect real clients to its VM, kill the QEMU that
 serves them, and check that no client lost a byte. Exit code 0 only if none did.`,
 		Example: "  colod lab demo\n  colod lab demo --json\n  colod lab demo --keep",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -126,8 +126,8 @@ serves them, and check that no client lost a byte. Exit code 0 only if none did.
 		},
 	}
 	f := c.Flags()
-	f.IntVar(&opt.SMP, "smp", 1, "processors of the guest")
-	f.StringVar(&opt.Memory, "memory", "256M", "memory of the guest")
+	f.IntVar(&opt.SMP, "smp", 1, "processors of the VM")
+	f.StringVar(&opt.Memory, "memory", "256M", "memory of the VM")
 	f.StringVar(&opt.Accel, "accel", "auto", "kvm, tcg, or auto: KVM where it works")
 	f.BoolVar(&asJSON, "json", false, "print the summary as one JSON object")
 	f.BoolVar(&keep, "keep", false, "leave the lab up at the end")

@@ -32,7 +32,7 @@ const (
 // not running on SIGUSR1.
 func keepCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "keep CONFIG", Short: "Keep a node's daemon running (used by the lab itself)", Hidden: true, Args: cobra.ExactArgs(1),
+		Use: "keep CONFIG", Short: "Keep a host's daemon running (used by the lab itself)", Hidden: true, Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			program, err := os.Executable()
 			if err != nil {

@@ -146,7 +146,7 @@ func (l *Lab) startRouter(ctx context.Context) error {
 // routerCommand is the hidden "colod lab router": it stands in for the router of the guest's network.
 func routerCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "router LAB", Short: "Give the guest its network settings (used by the lab itself)", Hidden: true, Args: cobra.ExactArgs(1),
+		Use: "router LAB", Short: "Give the VM its network settings (used by the lab itself)", Hidden: true, Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			l, err := Open(args[0])
 			if err != nil {

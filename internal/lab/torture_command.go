@@ -38,12 +38,12 @@ func tortureCommand(name *string) *cobra.Command {
 	c := &cobra.Command{
 		Use: "torture", Short: "Break things at random under load, and judge what came of it", Args: cobra.NoArgs,
 		Long: `Make random faults under random, checked load, and give a verdict: every byte that clients
-got, every frame that left a node, the daemons' descriptors and memory, and the protection.
+got, every frame that left a host, the daemons' descriptors and memory, and the protection.
 What is done follows from the seed; --from and --steps repeat a part of it. With the same seed
 faults of the same kind come in the same order; when they hit is as exact as a machine is.
 
-Exit code 0 only if nothing was lost, repeated or changed, no connection broke, no two nodes
-said different bytes, nothing leaked and the guest is protected at the end.`,
+Exit code 0 only if nothing was lost, repeated or changed, no connection broke, no two hosts
+said different bytes, nothing leaked and the VM is protected at the end.`,
 		Example: `  colod lab torture --for 30s
   colod lab torture --seed 7 --for 30s --nodes 3 --paths 2 --arbiter etcd --members 3 --json
   colod lab torture --seed 7 --from 12 --steps 1`,
@@ -119,10 +119,10 @@ func (r *TortureReport) Print(w io.Writer) {
 	slices.Sort(gaps)
 	fmt.Fprintf(w, "\n  steps       %d in %.0f s: %s\n", len(r.Steps), r.Seconds, strings.Join(kinds, ", "))
 	if len(gaps) > 0 {
-		fmt.Fprintf(w, "  silence     median %.0f ms, max %.0f ms (arbiter's absence and cuts included)\n", gaps[len(gaps)/2], gaps[len(gaps)-1])
+		fmt.Fprintf(w, "  silence     median %.0f ms, max %.0f ms (witness's absence and cuts included)\n", gaps[len(gaps)/2], gaps[len(gaps)-1])
 	}
 	fmt.Fprintf(w, "  bytes       %d lost, %d repeated, %d corrupt of %s; %d connections broken\n", r.Lost, r.Repeated, r.Corrupt, bytesText(r.Bytes), r.Broken)
-	fmt.Fprintf(w, "  speakers    %d conflicts in %v frames; %d bytes said again, %d of them by another node; %d turns for %d changes of roles\n",
+	fmt.Fprintf(w, "  speakers    %d conflicts in %v frames; %d bytes said again, %d of them by another host; %d turns for %d changes of roles\n",
 		r.Witness.Conflicts, r.Witness.Frames, r.Witness.Compared, r.Witness.Across, r.Witness.Turns, r.Changes)
 	for _, node := range slices.Sorted(maps.Keys(r.Usage)) {
 		u := r.Usage[node]

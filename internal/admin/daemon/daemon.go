@@ -3,6 +3,7 @@ package daemon
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -54,6 +55,18 @@ func (s Socket) FetchCluster(ctx context.Context) (*api.Cluster, error) {
 		return nil, ExplainTimeout(err)
 	}
 	return cl, nil
+}
+
+// Call sends a request that a healthy daemon answers at once, and decodes its JSON into answer.
+func (s Socket) Call(ctx context.Context, method, path string, request, answer any) error {
+	ctx, cancel := context.WithTimeout(ctx, AnswerTimeout)
+	defer cancel()
+	resp, err := s.NewClient().Open(ctx, method, path, request)
+	if err != nil {
+		return ExplainTimeout(err)
+	}
+	defer resp.Body.Close()
+	return json.NewDecoder(resp.Body).Decode(answer)
 }
 
 // MarkUnreachable adds the exit code to the error of a client that could not connect. It returns

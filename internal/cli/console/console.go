@@ -69,7 +69,7 @@ func (g *Guest) Attach(ctx context.Context, in io.Reader) error {
 		var stop context.CancelFunc
 		ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP, syscall.SIGQUIT)
 		defer stop()
-		s.printNotice("console of %s on node %s; press Ctrl-] to leave", g.Pair, conn.Node())
+		s.printNotice("console of %s on host %s; press Ctrl-] to leave", g.Pair, conn.Node())
 		was, err := term.MakeRaw(f.Fd())
 		if err != nil {
 			conn.Close()
@@ -151,7 +151,7 @@ func (s *session) run(ctx context.Context, conn *api.Console) error {
 			return nil
 		}
 		conn = next
-		s.printNotice("the console of %s continues on node %s", s.Pair, conn.Node())
+		s.printNotice("the console of %s continues on host %s", s.Pair, conn.Node())
 	}
 }
 

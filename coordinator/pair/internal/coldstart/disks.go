@@ -12,6 +12,7 @@
 package coldstart
 
 import (
+	"cmp"
 	"time"
 
 	"colod/coordinator/pair/internal/ownership"
@@ -104,5 +105,5 @@ func (d *Disks) FormatForceHint(loss string) string {
 	if d.Judge().Useless {
 		return "The VM cannot be started here: " + d.Judge().Lost
 	}
-	return "To start the VM here anyway: colod vm start " + d.pair + " --force. " + loss
+	return cmp.Or(loss, "The disks here may be out of date") + ". To start the VM here anyway: colod start " + d.pair + " --force"
 }

@@ -1,0 +1,18 @@
+package driver
+
+import (
+	"colod/coordinator/internal/drainfile"
+	"colod/coordinator/pair"
+	"colod/internal/util/wiretext"
+)
+
+// restoreDrain tells a new machine that its host is drained, before any other host can ask it for a secondary.
+func restoreDrain(d *Driver) {
+	state, err := drainfile.Read(d.stateDir)
+	if err != nil {
+		d.log.Error().Err(err).Msg("this host counts as not drained")
+	}
+	if state.Drained {
+		d.post(pair.Ask{Op: wiretext.OpDrain, On: true})
+	}
+}

@@ -1,0 +1,51 @@
+package pair
+
+// draining is what a host does that is emptied for maintenance.
+type draining struct {
+	m  *Machine
+	on bool
+}
+
+// change makes this host refuse new secondaries and planned moves (a.On), or take them again. A
+// takeover after a fault and the restart of a VM that belongs here stay possible. With a.Force, the
+// secondary here ends.
+func (d *draining) change(a Ask) string {
+	m := d.m
+	if a.from != "" {
+		return "a host is drained by a command on that host"
+	}
+	if d.on != a.On {
+		d.on = a.On
+		m.sendStatus()
+	}
+	if a.On && a.Force && m.role == Secondary {
+		if why := d.explainNeededSecondary(); why != "" {
+			return why
+		}
+		reason := m.cfg.Self + " is drained"
+		m.peers.send(m.with, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: reason})
+		m.toFenced(reason)
+	}
+	m.requests.reply(a, "")
+	return ""
+}
+
+// explainNeededSecondary returns why the secondary here must not end now, or "".
+func (d *draining) explainNeededSecondary() string {
+	m := d.m
+	primary := m.peers.lastStatus(m.with)
+	switch {
+	case m.state != Protected && m.state != Checkpointing && m.state != Syncing:
+		return m.busy()
+	case !m.peers.isUp(m.with), primary == nil, primary.Role != Speaker, !primary.HasVM, primary.HostEnds,
+		m.secondary.heldTakeover != "", m.secondary.suspicion != "":
+		return "the secondary here may be the VM's last copy; see colod status"
+	case m.owner.ArbiterDown:
+		return "the witness does not answer, and the VM needs it to continue without its secondary"
+	}
+	return ""
+}
+
+func explainDrained(host string) string {
+	return "host " + host + " is drained; run colod host resume there"
+}

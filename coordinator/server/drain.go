@@ -1,0 +1,62 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+
+	"colod/coordinator/api"
+	"colod/coordinator/driver"
+	"colod/coordinator/internal/drainfile"
+	"colod/coordinator/pair"
+	"colod/internal/util/drain"
+	"colod/internal/util/wiretext"
+)
+
+// draining keeps the file and the state machines in step when two requests come at once.
+var draining sync.Mutex
+
+func (s *Server) serveDrain(w http.ResponseWriter, _ *http.Request) {
+	state, err := drainfile.Read(s.cfg.StateDir)
+	if err != nil {
+		s.log.Error().Err(err).Msg("this host counts as not drained")
+	}
+	reply(w, http.StatusOK, state)
+}
+
+// changeDrain stores the state first, so that a driver that starts later finds it. The secondaries
+// end only once no VM runs here: a drain that fails before that has cost them nothing.
+func (s *Server) changeDrain(w http.ResponseWriter, r *http.Request) {
+	var state drain.State
+	if err := body(r, &state); err != nil {
+		refuse(w, http.StatusBadRequest, err.Error())
+		return
+	}
+	draining.Lock()
+	defer draining.Unlock()
+	e := api.AuditEntry{What: wiretext.OpDrain, Who: caller(r), Args: map[string]any{"drained": state.Drained}}
+	err := s.audited(e, func(*api.AuditEntry) error {
+		if err := drainfile.Write(s.cfg.StateDir, state); err != nil {
+			return err
+		}
+		drivers := s.node.Drivers()
+		runsVM := slices.ContainsFunc(drivers, func(d *driver.Driver) bool {
+			st, known := d.Status()
+			return !known || st.Role == pair.Speaker.String()
+		})
+		var errs []error
+		for _, d := range drivers {
+			if err := d.Ask(r.Context(), pair.Ask{Op: wiretext.OpDrain, On: state.Drained, Force: !runsVM}); err != nil {
+				errs = append(errs, fmt.Errorf("%s: %w", d.Name(), err))
+			}
+		}
+		return errors.Join(errs...)
+	})
+	if err != nil {
+		refuse(w, http.StatusConflict, err.Error())
+		return
+	}
+	reply(w, http.StatusOK, state)
+}

@@ -1,0 +1,15 @@
+// Package drain has what the daemon and the commands share about a host that is emptied for maintenance.
+package drain
+
+// Path is the route of the API that reads and replaces the State.
+const Path = "/v1/drain"
+
+// State is what a host keeps from colod host drain until colod host resume has finished.
+type State struct {
+	// Drained says that the host takes no VM and no secondary.
+	Drained bool `json:"drained"`
+	// Primaries are the VMs that ran on the host, and that are to return.
+	Primaries []string `json:"primaries,omitempty"`
+	// Secondaries are the VMs whose secondary was on the host.
+	Secondaries []string `json:"secondaries,omitempty"`
+}

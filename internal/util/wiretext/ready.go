@@ -1,0 +1,10 @@
+package wiretext
+
+// NoHostReady is how a driver reports that it had no host to choose a secondary from.
+const NoHostReady = "the other hosts are down or not ready"
+
+// OpDrain is the operation by which the state machine of a VM learns that its host is drained, or resumed.
+const OpDrain = "drain"
+
+// Drained ends the reason of a VM's state on a drained host. The other hosts recognise it.
+const Drained = "this host is drained, and colod host resume ends that"
