@@ -66,12 +66,12 @@ func (n *Node) trialPartner(name string) (config.PairNode, error) {
 		case 1:
 			name = up[0]
 		default:
-			return config.PairNode{}, fmt.Errorf("host %s is connected with several hosts (%s): choose one with --with", n.cfg.Node, strings.Join(up, ", "))
+			return config.PairNode{}, fmt.Errorf("host %s is connected to several hosts (%s): choose one with --with", n.cfg.Node, strings.Join(up, ", "))
 		}
 	}
 	o := n.otherNode(name)
 	if o == nil || !n.Connected(name) {
-		return config.PairNode{}, fmt.Errorf("host %s is not connected with host %q; colod nodes shows which hosts are known", n.cfg.Node, name)
+		return config.PairNode{}, fmt.Errorf("host %s is not connected to host %q; colod nodes shows which hosts are known", n.cfg.Node, name)
 	}
 	n.mu.RLock()
 	defer n.mu.RUnlock()

@@ -44,7 +44,7 @@ func (r Record) String() string {
 func (r Record) Check(pair string) error {
 	switch {
 	case r.Pair != pair:
-		return fmt.Errorf("record is of VM %q, not %q", r.Pair, pair)
+		return fmt.Errorf("the record belongs to VM %q, not %q", r.Pair, pair)
 	case r.Generation == 0:
 		return errors.New("record has generation 0")
 	case r.Speaker == "":

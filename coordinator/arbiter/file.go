@@ -174,7 +174,7 @@ func decode(data []byte, pair string) (r Record, why string) {
 		return r, fmt.Sprintf("it does not begin with %q: not a record, or of a newer colod", fileFormat)
 	}
 	if len(lines) != 4 || lines[3] != "" {
-		return r, "it is cut short or has something behind its end"
+		return r, "it is truncated, or has data after its end"
 	}
 	sum := fmt.Sprintf("crc32 %08x", crc32.ChecksumIEEE([]byte(lines[0]+"\n"+lines[1]+"\n")))
 	if lines[2] != sum {

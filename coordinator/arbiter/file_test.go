@@ -120,10 +120,10 @@ func TestTornAndForeignFiles(t *testing.T) {
 		{"empty", "", "not a record"},
 		{"foreign", "#!/bin/sh\n", "not a record"},
 		{"newer", strings.Replace(string(whole), "record-1", "record-2", 1), "newer colod"},
-		{"torn", string(whole[:len(whole)-20]), "cut short"},
-		{"longer", string(whole) + "x", "something behind its end"},
+		{"torn", string(whole[:len(whole)-20]), "truncated"},
+		{"longer", string(whole) + "x", "data after its end"},
 		{"edited", strings.Replace(string(whole), `"speaker":"a"`, `"speaker":"b"`, 1), "checksum is wrong"},
-		{"of another pair", string(other), `is of VM "q", not "p"`},
+		{"of another pair", string(other), `belongs to VM "q", not "p"`},
 		{"huge", strings.Repeat("x", 100_000), "larger than"},
 	} {
 		must.OK(t, os.WriteFile(path, []byte(c.text), 0o600))

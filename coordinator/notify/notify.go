@@ -260,7 +260,7 @@ func (n *Notifier) add(m Message) {
 
 // drop gives a message up. The caller holds the lock.
 func (n *Notifier) drop(i int) {
-	n.opt.Log.Error().Str("subject", n.waiting[i].Message.Subject).Strs("ways", n.waiting[i].Ways).Msg("a message could not be delivered, and is given up")
+	n.opt.Log.Error().Str("subject", n.waiting[i].Message.Subject).Strs("ways", n.waiting[i].Ways).Msg("a message could not be delivered, and is dropped")
 	n.waiting = slices.Delete(n.waiting, i, i+1)
 }
 

@@ -11,7 +11,7 @@ import (
 func (m *Machine) chosen(ev Chosen) {
 	reason := ev.Peer + " is ready to run a secondary"
 	if ev.Reason != "" {
-		reason = ev.Peer + " is to run the secondary: " + ev.Reason
+		reason = ev.Peer + " will run the secondary: " + ev.Reason
 	}
 	switch {
 	case ev.Err != "" && m.cfg.Identity.ExplainParted() != "":

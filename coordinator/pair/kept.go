@@ -58,7 +58,7 @@ func (m *Machine) continueKept(a Ask) string {
 	}
 	m.requests.add(a)
 	m.vm.keepPaused, m.vm.resumeWhenFreed = false, true
-	reason := "continued by an operator: " + m.owner.Record.Speaker + " was to take over, and was lost"
+	reason := "resumed by an operator: " + m.owner.Record.Speaker + " should have taken over, but was lost"
 	m.toClaiming(claim{how: Released, still: true, against: m.owner.Record.Generation}, reason)
 	if m.owner.ArbiterDown && m.state == Claiming {
 		m.force(promoteFree, Released, reason)

@@ -91,7 +91,7 @@ func (p *planner) beginFailover(a Ask) string {
 	case m.clock.isSet(timerGrace):
 		return "the VM is being stopped"
 	case m.unusable != "":
-		return "the secondary is being given up: " + m.unusable
+		return "the secondary is being dropped: " + m.unusable
 	}
 	m.requests.add(a)
 	p.plan = plan{op: OpFailover, target: m.with, role: Speaker}
@@ -182,7 +182,7 @@ func (p *planner) explainObstacle() string {
 	case m.clock.isSet(timerGrace):
 		return "the VM is being stopped"
 	case m.unusable != "":
-		return "the secondary is being given up: " + m.unusable
+		return "the secondary is being dropped: " + m.unusable
 	}
 	return ""
 }
@@ -295,7 +295,7 @@ func (p *planner) explainDrop() string {
 	if p.op == OpRelease {
 		return p.m.with + " is dropped, because the VM is being released"
 	}
-	return p.m.with + " is let go: " + p.target + " becomes the secondary"
+	return p.m.with + " is dropped: " + p.target + " becomes the secondary"
 }
 
 // continueUnprotected continues once the guest runs without the dropped secondary.
@@ -342,7 +342,7 @@ func (p *planner) syncTarget() {
 		return
 	}
 	p.step = planSync
-	m.toSyncing(p.target, p.target+" is to run the secondary: asked for by an operator")
+	m.toSyncing(p.target, p.target+" will run the secondary: asked for by an operator")
 	m.syncing.why = "asked for by an operator"
 }
 

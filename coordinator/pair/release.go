@@ -36,7 +36,7 @@ func (m *Machine) askRelease(a Ask) string {
 	case m.clock.isSet(timerGrace) || m.vm.ending != 0:
 		return "the VM is being stopped"
 	case m.unusable != "":
-		return "the secondary is being given up: " + m.unusable
+		return "the secondary is being dropped: " + m.unusable
 	case m.vm.migrating:
 		return "another program is migrating the VM"
 	case m.saving:

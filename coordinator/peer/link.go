@@ -415,7 +415,7 @@ func (l *Link) run(raw net.Conn, conn *tls.Conn) error {
 		return err
 	}
 	if name != l.o.Peer {
-		return fmt.Errorf("the certificate is of host %q, not of %q", name, l.o.Peer)
+		return fmt.Errorf("the certificate belongs to host %q, not to %q", name, l.o.Peer)
 	}
 	if l.o.Secured != nil {
 		if err := l.o.Secured(&state); err != nil {

@@ -61,11 +61,11 @@ func TestWhoMayReach(t *testing.T) {
 		want[cells[0]] = row
 	}
 	got := map[string]map[string]bool{
-		"a guest": reachOfRole(t, ""), "its QEMU": reachOfQEMU(t), "root, the user `colod`": reachOfQEMU(t, qmp.ReachEverything),
+		"a VM": reachOfRole(t, ""), "its QEMU": reachOfQEMU(t), "root, the user `colod`": reachOfQEMU(t, qmp.ReachEverything),
 		"API, role `read`": reachOfRole(t, "read"), "API, role `operate`": reachOfRole(t, "operate"),
 		"a client of etcd": reachOfEtcdClient(t),
 	}
-	delete(got["a guest"], "own disks") // it needs no API for them
+	delete(got["a VM"], "own disks") // it needs no API for them
 	for who, row := range got {
 		for what, may := range row {
 			if listed, ok := want[who][what]; !ok || listed != may {
@@ -96,7 +96,7 @@ func reachOfQEMU(t *testing.T, reach ...string) map[string]bool {
 		}
 	}()
 	own := file("images/own", "content", 0o600)
-	tries := strings.Join([]string{"own disks " + own, "disks of other guests " + file("images/other", "content", 0o600), "keys of the node " + file("etc/a.key", "content", 0o600),
+	tries := strings.Join([]string{"own disks " + own, "disks of other VMs " + file("images/other", "content", 0o600), "keys of the host " + file("etc/a.key", "content", 0o600),
 		"ownership records " + file("records/g", "content", 0o600)}, "\n")
 	// What a script or the environment names is opened to QEMU. So what must stay closed is written in another way.
 	script := file("qemu/qemu", `#!/bin/sh
@@ -125,7 +125,7 @@ echo all tried
 		t.Fatalf("%v: %s", err, log)
 	}
 	got := map[string]bool{}
-	for _, what := range []string{"own disks", "disks of other guests", "keys of the node", "ownership records", "read the API"} {
+	for _, what := range []string{"own disks", "disks of other VMs", "keys of the host", "ownership records", "read the API"} {
 		got[what] = strings.Contains(string(log), "\nreached "+what+"\n")
 	}
 	got["operate by the API"] = got["read the API"] // the socket makes no difference
@@ -161,7 +161,7 @@ func reachOfRole(t *testing.T, role string) map[string]bool {
 func reachByAPI(may func(method, url string) bool) map[string]bool {
 	return map[string]bool{
 		"read the API": may(http.MethodGet, "/v1/status"), "operate by the API": may(http.MethodPost, "/v1/pairs/g/stop"),
-		"own disks": may(http.MethodPost, "/v1/pairs/g/backup"), "disks of other guests": may(http.MethodPost, "/v1/pairs/h/backup"),
+		"own disks": may(http.MethodPost, "/v1/pairs/g/backup"), "disks of other VMs": may(http.MethodPost, "/v1/pairs/h/backup"),
 	}
 }
 

@@ -90,7 +90,7 @@ func decode(data []byte, kind string, v any) string {
 	}
 	lines := strings.Split(string(data), "\n")
 	if len(lines) != 4 || lines[3] != "" {
-		return "it is cut short or has something behind its end"
+		return "it is truncated, or has data after its end"
 	}
 	if want := fmt.Sprintf("crc32 %08x", crc32.ChecksumIEEE([]byte(lines[0]+"\n"+lines[1]+"\n"))); lines[2] != want {
 		return "its checksum is wrong: it is torn or was edited"

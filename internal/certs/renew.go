@@ -26,7 +26,7 @@ func (a *Authority) Signed(c *x509.Certificate) bool {
 // renewal by a wrong clock must not make a certificate that is invalid once the clock is right.
 func (a *Authority) Renew(old *x509.Certificate) (*x509.Certificate, error) {
 	if !a.Signed(old) {
-		return nil, fmt.Errorf("the certificate of %q is of another authority", old.Subject.CommonName)
+		return nil, fmt.Errorf("the certificate of %q is from another authority", old.Subject.CommonName)
 	}
 	serial, err := newSerial()
 	if err != nil {

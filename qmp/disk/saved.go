@@ -249,7 +249,7 @@ func (l *Layout) SavedFiles(s *Saved) ([]string, error) {
 	var all []string
 	for _, d := range s.Parts() {
 		if d.Disk >= len(l.Disks) {
-			return nil, fmt.Errorf("snapshot %s is of a VM with other disks", s.Name)
+			return nil, fmt.Errorf("snapshot %s belongs to a VM with other disks", s.Name)
 		}
 		path := l.savedFile(s.Name, d)
 		if _, err := os.Stat(path); err != nil {

@@ -109,7 +109,7 @@ func TestForeignValuesAreNeverOverwritten(t *testing.T) {
 		"newer format":  {strings.Replace(string(good), recordFormat, "colod-record-2", 1), "newer colod"},
 		"cut short":     {string(good[:len(good)-5]), "not a record"},
 		"unknown field": {strings.Replace(string(good), `"writer"`, `"x":1,"writer"`, 1), "unknown field"},
-		"another pair":  {strings.Replace(string(good), `"pair":"p"`, `"pair":"q"`, 1), `of VM "q"`},
+		"another pair":  {strings.Replace(string(good), `"pair":"p"`, `"pair":"q"`, 1), `to VM "q"`},
 		"no writer":     {strings.Replace(string(good), `"writer":"writer"`, `"writer":""`, 1), "which swap"},
 		"two":           {string(good) + string(good), "not a record"},
 		"huge":          {string(good) + strings.Repeat(" ", maxRecord), "larger"},

@@ -62,7 +62,7 @@ func (o *Options) base(ctx context.Context, s *api.BackupSnapshot, d api.BackupD
 		return nil, err
 	}
 	if mark := markOf(path); mark != "" && mark != markFor(s, d) {
-		return nil, fmt.Errorf("%s is a backup of %s, not of %s; without --base the backup is a whole one", path, mark, markFor(s, d))
+		return nil, fmt.Errorf("%s is a backup of %s, not of %s; without --base the backup is a full one", path, mark, markFor(s, d))
 	}
 	return img, errors.Join(img.Doubt, img.Check(ctx))
 }

@@ -47,7 +47,7 @@ func readLayer(path string) (*layer, error) {
 	return l, nil
 }
 
-var errNoImage = errors.New("it is not in qcow2 format, so it is no backup of colod's")
+var errNoImage = errors.New("it is not in qcow2 format, so it is not a colod backup")
 
 // parse follows QEMU's docs/interop/qcow2.txt.
 func (l *layer) parse(f io.ReaderAt) error {
@@ -62,7 +62,7 @@ func (l *layer) parse(f io.ReaderAt) error {
 	const externalData = 1 << 2
 	be := binary.BigEndian
 	if be.Uint32(head[32:]) != 0 || be.Uint32(head[4:]) >= 3 && be.Uint64(head[72:])&externalData != 0 {
-		return errors.New("it is encrypted, or has its data in another file, so it is no backup of colod's")
+		return errors.New("it is encrypted, or has its data in another file, so it is not a colod backup")
 	}
 	if l.size = int64(be.Uint64(head[24:])); l.size <= 0 {
 		return errHeader

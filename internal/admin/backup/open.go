@@ -107,7 +107,7 @@ func OpenFor(path, pair string, vm *Owner) (*Backup, error) {
 			b.Pair = cmp.Or(b.Pair, found[1])
 		}
 		if first.manifest == nil && top.manifest != nil && first.broken == nil {
-			return nil, fmt.Errorf("%s and %s are not of the same backup", first.path, top.path)
+			return nil, fmt.Errorf("%s and %s are not from the same backup", first.path, top.path)
 		}
 		b.Disks = append(b.Disks, d)
 	}
@@ -169,7 +169,7 @@ func findSiblings(one *layer) (paths []string, err error) {
 			}
 		}
 		if len(paths) <= slices.Index(m.Disks, disk) {
-			return nil, fmt.Errorf("%s belongs to a backup of %d disks, whose disk %d is missing: %s is not there, is damaged, or is of another backup",
+			return nil, fmt.Errorf("%s belongs to a backup of %d disks, whose disk %d is missing: %s is not there, is damaged, or belongs to another backup",
 				one.path, len(m.Disks), disk, path)
 		}
 	}

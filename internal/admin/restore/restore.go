@@ -141,7 +141,7 @@ func (r *Job) checkBackup(ctx context.Context) error {
 	case err != nil:
 		return unchanged(err)
 	case !r.Backup.Disks[0].Verified:
-		r.note("the backup is of an older release and has no checksums: only its structure was checked")
+		r.note("the backup is from an older release and has no checksums: only its structure was checked")
 	}
 	return nil
 }

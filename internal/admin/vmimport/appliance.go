@@ -91,7 +91,7 @@ func openOVA(name string) (*appliance, error) {
 			return nil, fmt.Errorf("%s holds %q twice, or more than %d files: export the VM again", name, key, maxMembers)
 		}
 		if !m.sparse && m.stored < m.size { // the next entry shows it for a sparse one
-			return nil, fmt.Errorf("%s is incomplete: %q ends behind its last byte; copy it again", name, key)
+			return nil, fmt.Errorf("%s is incomplete: %q extends beyond the end of the file; copy it again", name, key)
 		}
 		a.members[key] = m
 	}

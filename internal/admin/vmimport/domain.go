@@ -96,7 +96,7 @@ func (m *Machine) machineType(named, base string) {
 		m.Type = "q35"
 	}
 	if m.Type != named && named != "" {
-		m.differs("machine type %s is of another distribution's QEMU: the VM gets %s", named, m.Type)
+		m.differs("machine type %s is from another distribution's QEMU: the VM gets %s", named, m.Type)
 	}
 }
 
@@ -365,7 +365,7 @@ func (m *Machine) card(i *libvirtxml.DomainInterface, what string) error {
 	}
 	switch s := i.Source; {
 	case s != nil && s.Bridge != nil && i.VirtualPort != nil:
-		m.differs("%s leaves bridge %s, which is of Open vSwitch: colod needs a bridge of the kernel (docs/reference/network.md, Open vSwitch)", what, s.Bridge.Bridge)
+		m.differs("%s leaves bridge %s, which belongs to Open vSwitch: colod needs a Linux bridge (docs/reference/network.md, Open vSwitch)", what, s.Bridge.Bridge)
 	case s != nil && s.Bridge != nil:
 		k.Bridge = s.Bridge.Bridge
 	case s != nil && s.Network != nil:

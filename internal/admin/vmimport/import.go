@@ -41,7 +41,7 @@ func (m *Machine) Fill(ctx context.Context, dir string) error {
 	m.lookInside(ctx)
 	m.fitDiskNumbers()
 	if !m.Windows && (m.foreign || len(m.Disks) > 0 && slices.Contains([]string{"vmdk", "vdi", "vhdx", "vpc"}, m.Disks[0].Format)) {
-		m.differs("the image is of another hypervisor: the VM needs the drivers virtio_pci, virtio_blk or virtio_scsi, and virtio_net " +
+		m.differs("the image is from another hypervisor: the VM needs the drivers virtio_pci, virtio_blk or virtio_scsi, and virtio_net " +
 			"in its initial RAM disk (docs/existing-vms.md, Another hypervisor)")
 	}
 	if err := m.fillCDROMs(ctx, dir); err != nil {

@@ -167,7 +167,7 @@ func (w *Wizard) resumeFirstHost(ctx context.Context) error {
 // cannot be used.
 func (w *Wizard) reportConfigured(ctx context.Context, cl *api.Cluster, up []string) error {
 	if err := w.checkWitness(ctx, cl); err != nil {
-		return addWitnessAdvice(fmt.Errorf("%s is connected with %s, but %w", cl.Node, strings.Join(up, ", "), err))
+		return addWitnessAdvice(fmt.Errorf("%s is connected to %s, but %w", cl.Node, strings.Join(up, ", "), err))
 	}
 	return w.reportConnected(cl.Node, up)
 }
@@ -176,7 +176,7 @@ func (w *Wizard) reportConfigured(ctx context.Context, cl *api.Cluster, up []str
 func (w *Wizard) renewWitness(ctx context.Context, cluster *setup.Cluster, n setup.Node, endpoints []string) error {
 	if cluster.Members == nil {
 		dir, _ := w.findCADir()
-		return fmt.Errorf("the witness's certificate is not of an authority in %s; name its place with --ca-dir, or renew it where it was made", dir)
+		return fmt.Errorf("the witness's certificate is not from an authority in %s; name its place with --ca-dir, or renew it where it was made", dir)
 	}
 	if len(endpoints) == 1 {
 		if u, err := url.Parse(endpoints[0]); err == nil && net.ParseIP(u.Hostname()) != nil {

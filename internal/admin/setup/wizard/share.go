@@ -75,7 +75,7 @@ func (w *Wizard) findGroup(self string) string {
 // complete by now, so nothing here fails the setup.
 func (w *Wizard) recordSharing(cluster *setup.Cluster, r setup.Request) {
 	if !r.Keeps {
-		w.printf("WARNING: %[1]s runs an earlier colod, and has not got the authorities. Upgrade it, then run here: colod setup --share --ssh %[1]s", r.Name)
+		w.printf("WARNING: %[1]s runs an earlier colod, and did not get the authorities. Upgrade it, then run here: colod setup --share --ssh %[1]s", r.Name)
 	} else if err := w.saveKeys(cluster.Keys()); err != nil {
 		w.printf("WARNING: this host will not renew its certificates automatically: %v", err)
 	}

@@ -76,7 +76,7 @@ func (w *Wizard) undoHost(ctx context.Context) error {
 		w.printf("The configuration is not as setup writes it, and is kept: %s. So are the certificates and keys next to it.", kept)
 	}
 	if len(left) > 0 {
-		w.printf("These files are not of setup, and stay: %s", strings.Join(left, ", "))
+		w.printf("These files were not written by setup, and stay: %s", strings.Join(left, ", "))
 	}
 	if dir, err := w.findCADir(); err == nil {
 		if there, _ := fileExists(dir); there {

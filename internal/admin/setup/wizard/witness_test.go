@@ -61,7 +61,7 @@ func TestUnusableWitness(t *testing.T) {
 			works := c.want == ""
 
 			err := w.reportConfigured(t.Context(), cl, []string{"b"})
-			if (err == nil) != works || strings.Contains(shown.String(), "and with etcd") != works {
+			if (err == nil) != works || strings.Contains(shown.String(), "and to etcd") != works {
 				t.Fatalf("a second run: %v, %q", err, &shown)
 			}
 			if !works && (!strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), "colod setup --witness")) {
