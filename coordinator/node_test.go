@@ -388,7 +388,7 @@ func TestTornRecord(t *testing.T) {
 	must.OK(t, os.WriteFile(file, []byte("colod-record-1\n{\"pair\":\"g\",\"gener"), 0o600))
 	n := p.start("a")
 	deadline := time.Now().Add(patience)
-	for !strings.Contains(n.log.String(), "cut short") {
+	for !strings.Contains(n.log.String(), "is truncated") {
 		if time.Now().After(deadline) {
 			t.Fatalf("no word about the torn record:\n%s", n.log)
 		}

@@ -143,7 +143,7 @@ func TestSpare(t *testing.T) {
 	must.OK(t, err)
 	must.OK(t, os.WriteFile(file, text[:len(text)/2], 0o600))
 	c = p.start("c")
-	must.Come(t, "a word about the torn file", func() bool { return strings.Contains(c.log.String(), "cut short") })
+	must.Come(t, "a word about the torn file", func() bool { return strings.Contains(c.log.String(), "is truncated") })
 }
 
 // TestNoPart: a node reaches nothing of a guest that it has no part in, although it may become a spare of it.
