@@ -266,7 +266,7 @@ func (n *Node) publish(e api.Event, routine bool) {
 	if e.State == pair.Promoting.String() {
 		n.promoted.Store(e.Pair, e.Reason)
 	}
-	n.opt.Notify(fmt.Sprintf("STATUS=pair %s is %s: %s", e.Pair, e.State, e.Reason))
+	n.opt.Notify(fmt.Sprintf("STATUS=VM %s is %s: %s", e.Pair, e.State, e.Reason))
 }
 
 // wakeRegistry has the registry written soon.

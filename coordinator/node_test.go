@@ -82,7 +82,7 @@ func (n *testNode) notify(s string) {
 
 // stick keeps the pair's loop from going on after the next change of state. begun is closed when it stands still.
 func (n *testNode) stick(pair string) (begun <-chan struct{}, goOn func()) {
-	w := &stuckWord{about: "STATUS=pair " + pair + " ", begun: make(chan struct{}), end: make(chan struct{})}
+	w := &stuckWord{about: "STATUS=VM " + pair + " ", begun: make(chan struct{}), end: make(chan struct{})}
 	n.stuck.Store(w)
 	return w.begun, sync.OnceFunc(func() { n.stuck.Store(nil); close(w.end) })
 }
@@ -328,7 +328,7 @@ func TestRestart(t *testing.T) {
 	if !vm.Lives() {
 		t.Fatal("the guest ended with colod")
 	}
-	if notes := p.nodes["a"].notes.String(); !strings.Contains(notes, "READY=1\n") || !strings.Contains(notes, "STATUS=pair g is protected: protected by b\n") ||
+	if notes := p.nodes["a"].notes.String(); !strings.Contains(notes, "READY=1\n") || !strings.Contains(notes, "STATUS=VM g is protected: protected by b\n") ||
 		strings.Index(notes, "STOPPING=1") < strings.Index(notes, "READY=1") {
 		t.Errorf("the service manager was told:\n%s", notes)
 	}

@@ -37,7 +37,7 @@ var keptTerms = []struct{ path, text, why string }{
 	{"coordinator/supervise/part.go", "tell the pair", "it is a value in JSON and in the log"},
 	{"coordinator/config/", "arbiter: {", "it is a line of the file"},
 	{"coordinator/config/edit.go", "the list pairs", "it names a key"},
-	{"coordinator/config/encode.go", "list nodes", "it names a key"},
+	{"coordinator/config/encode.go", "key nodes", "it names a key"},
 	{"coordinator/config/reference.go", "$ colod config check", "it quotes that command"},
 	{"internal/guard/", "name nodes ", "it is a list of keys"},
 	{"coordinator/guest/fingerprint.go", "colod guest 1", "it is hashed"},

@@ -82,7 +82,7 @@ func plain(v reflect.Value) any {
 func DecodePair(name string, data []byte, bridge, tap string) (*Pair, error) {
 	return decodePair(name, data, func(p *Pair) error {
 		if n := len(p.Networks); n > 1 {
-			return fmt.Errorf("%s: the VM has %d network cards, and a host that the VM does not list offers one bridge; add the host to the VM's list nodes", name, n)
+			return fmt.Errorf("%s: the VM has %d network cards, and a host that the VM does not list offers one bridge; add the host to the key nodes of the VM", name, n)
 		}
 		if len(p.Networks) == 1 {
 			p.Network, p.Networks = p.Networks[0], nil

@@ -24,9 +24,9 @@ func TestProtectProvesCOLO(t *testing.T) {
 		"the other host": {files: map[string]string{"findings": `{"check": "colo", "level": "bad", "what": "it cannot"}`},
 			want: "host b: it cannot", vmStays: true},
 		"a faulty version in an older colod": {files: map[string]string{"qemu-b": "10.1.2"},
-			want: "node b: QEMU 10.1.2 is known to end", vmStays: true},
+			want: "host b: QEMU 10.1.2 is known to end", vmStays: true},
 		"a faulty version without ssh": {files: map[string]string{"qemu-b": "8.2.2", "fail-ssh--o": ""},
-			want: "node b: the secondary of QEMU 8.2.2 is known to abort", vmStays: true},
+			want: "host b: the secondary of QEMU 8.2.2 is known to abort", vmStays: true},
 		"a faulty version with the repair": {files: map[string]string{"qemu-b": "8.2.2", "findings": `{"check": "colo", "level": "ok"}`},
 			want: "take VM 100 out of them"},
 	} {

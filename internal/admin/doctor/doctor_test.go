@@ -66,7 +66,7 @@ func TestWhatIsMissing(t *testing.T) {
 		{"listen", "listen: 198.51.100.1", "listen: localhost", "here (see /etc/hosts), which other hosts cannot reach"},
 		{"certificate", "", "", "read authority certificate"},
 		{"qemu", "memory: 64M", "memory: 64M, qemu: qemu-nowhere", "qemu-nowhere"},
-		{"memory", "memory: 64M", "memory: 60T", "pair g"},
+		{"memory", "memory: 64M", "memory: 60T", "VM g"},
 		{"boot file", "memory: 64M", "memory: 64M, kernel: /nonexistent/vmlinuz", "/nonexistent/vmlinuz"},
 		{"directory", "run_dir: " + dir, "run_dir: " + dir + "/file", "not a directory"},
 	} {

@@ -42,7 +42,7 @@ func TestProof(t *testing.T) {
 	}{
 		"the installed one":       {"", true, OK, "with a disk"},
 		"an ordinary migration":   {standin.EndsMigration, true, Bad, "cannot protect a VM"},
-		"a secondary that dies":   {standin.SecondaryDies, true, Bad, "the secondary said: "},
+		"a secondary that dies":   {standin.SecondaryDies, true, Bad, "the secondary reported: "},
 		"no replication":          {standin.NoReplication, true, Bad, "left-out"},
 		"no replication, no disk": {standin.NoReplication, false, OK, "without a disk"},
 		"a disk that loses data":  {standin.LosesWrites, true, Bad, "does not hold what was written"},

@@ -406,7 +406,7 @@ func TestBridges(t *testing.T) {
 		t.Errorf("%v\n%s", err, back)
 	}
 	m, err = FromDomain([]byte(strings.Replace(domain, "<vlan>", "<virtualport type='openvswitch'/><vlan>", 1)))
-	if err != nil || m.Cards[0].Bridge != "" || !strings.Contains(strings.Join(m.Differs, "\n"), "leaves bridge br7, which is of Open vSwitch") {
+	if err != nil || m.Cards[0].Bridge != "" || !strings.Contains(strings.Join(m.Differs, "\n"), "leaves bridge br7, which belongs to Open vSwitch") {
 		t.Errorf("%v, %+v", err, m)
 	}
 }

@@ -68,7 +68,7 @@ func (c Files) Check(ctx context.Context, want map[File]int64) error {
 		ok = ok && lines[fmt.Sprintf("%s %d", f, size)]
 	}
 	if !ok {
-		return fmt.Errorf("check the guest's files: it has %q, want %v", answer, want)
+		return fmt.Errorf("check the VM's files: it has %q, want %v", answer, want)
 	}
 	return nil
 }
@@ -76,7 +76,7 @@ func (c Files) Check(ctx context.Context, want map[File]int64) error {
 func (dial DialFunc) transfer(ctx context.Context, method, path string, body io.Reader, size int64) error {
 	answer, err := dial.request(ctx, method, path, body, size)
 	if err == nil && answer != strconv.FormatInt(size, 10) {
-		err = fmt.Errorf("%s %s: the guest counts %s bytes, want %d", method, path, answer, size)
+		err = fmt.Errorf("%s %s: the VM counts %s bytes, want %d", method, path, answer, size)
 	}
 	return err
 }

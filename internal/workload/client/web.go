@@ -304,7 +304,7 @@ func upload(ctx context.Context, l Load, m *meter) error {
 		m.heard(false)
 		if strings.TrimSpace(string(b)) != hex.EncodeToString(digest.Sum(nil)) {
 			m.update(func(r *Report) { r.Corrupt++ })
-			return 0, fmt.Errorf("the guest got other bytes: SHA-256 %s, sent %x", bytes.TrimSpace(b), digest.Sum(nil))
+			return 0, fmt.Errorf("the VM got other bytes: SHA-256 %s, sent %x", bytes.TrimSpace(b), digest.Sum(nil))
 		}
 		return l.Size, nil
 	})

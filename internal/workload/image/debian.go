@@ -58,7 +58,7 @@ type control struct {
 // version each.
 func show(ctx context.Context, names []string) ([]control, error) {
 	if _, err := exec.LookPath("apt-cache"); err != nil {
-		return nil, errors.New("apt-cache not found: the guest is made of .deb packages, so this needs Debian 12 or 13, or another system with apt")
+		return nil, errors.New("apt-cache not found: the lab's VM is made of .deb packages, so this needs Debian 12 or 13, or another system with apt")
 	}
 	out, err := run(ctx, "", "apt-cache", append([]string{"show", "--no-all-versions"}, names...)...)
 	if err != nil && !strings.HasSuffix(err.Error(), "E: No packages found") {
@@ -173,7 +173,7 @@ func fetch(ctx context.Context, dir string, names []string) ([]string, error) {
 	// Root's apt drops to its own user for downloads, which cannot write here.
 	args := append([]string{"download", "-q", "-o", "APT::Sandbox::User=root"}, names...)
 	if _, err := run(ctx, dir, "apt-get", args...); err != nil {
-		return nil, fmt.Errorf("download guest packages: %w (run 'apt-get update' if apt's lists are old)", err)
+		return nil, fmt.Errorf("download the packages of the lab's VM: %w (run 'apt-get update' if apt's lists are old)", err)
 	}
 	return filepath.Glob(filepath.Join(dir, "*.deb"))
 }

@@ -103,11 +103,11 @@ func (b Builder) Build(ctx context.Context) (*Image, error) {
 		}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("build guest image: %w", err)
+		return nil, fmt.Errorf("build the VM's image: %w", err)
 	}
 	program, err := staticProgram(b.Program)
 	if err != nil {
-		return nil, fmt.Errorf("build guest image: %w", err)
+		return nil, fmt.Errorf("build the VM's image: %w", err)
 	}
 	sum := sha256.Sum256(program)
 	id := hex.EncodeToString(sum[:6])
@@ -125,7 +125,7 @@ func (b Builder) Build(ctx context.Context) (*Image, error) {
 	}
 	base, err := os.ReadFile(filepath.Join(dir, "base.cpio"))
 	if err != nil {
-		return nil, fmt.Errorf("build guest image: %w", err)
+		return nil, fmt.Errorf("build the VM's image: %w", err)
 	}
 	var out bytes.Buffer
 	out.Write(base)
@@ -133,11 +133,11 @@ func (b Builder) Build(ctx context.Context) (*Image, error) {
 	c.dirs["bin"] = true
 	c.File("/bin/colod", 0o755, program)
 	if err := c.Close(); err != nil {
-		return nil, fmt.Errorf("build guest image: %w", err)
+		return nil, fmt.Errorf("build the VM's image: %w", err)
 	}
 	b.prune(dir)
 	if err := writeFile(img.Initrd, out.Bytes(), 0o644); err != nil {
-		return nil, fmt.Errorf("build guest image: %w", err)
+		return nil, fmt.Errorf("build the VM's image: %w", err)
 	}
 	return img, nil
 }
@@ -173,15 +173,15 @@ func modTime(name string) int64 {
 func staticProgram(name string) ([]byte, error) {
 	data, err := os.ReadFile(name)
 	if err != nil {
-		return nil, fmt.Errorf("read guest program: %w", err)
+		return nil, fmt.Errorf("read the VM's program: %w", err)
 	}
 	f, err := elf.NewFile(bytes.NewReader(data))
 	if err != nil {
-		return nil, fmt.Errorf("read guest program %s: %w", name, err)
+		return nil, fmt.Errorf("read the VM's program %s: %w", name, err)
 	}
 	for _, p := range f.Progs {
 		if p.Type == elf.PT_INTERP {
-			return nil, fmt.Errorf("guest program %s is dynamically linked: build colod with CGO_ENABLED=0 (make build)", name)
+			return nil, fmt.Errorf("the VM's program %s is dynamically linked: build colod with CGO_ENABLED=0 (make build)", name)
 		}
 	}
 	return strip(data, f), nil
@@ -213,7 +213,7 @@ func (b Builder) base(ctx context.Context, dir string) error {
 	defer os.RemoveAll(packages)
 	names, err := programPackages(ctx)
 	if errors.Is(err, errNotOffered) {
-		b.Progress("apt does not know the guest's packages yet: fetching its lists")
+		b.Progress("apt does not know the VM's packages yet: fetching its lists")
 		// One broken source fails the update, although the others may have all packages.
 		_, updateErr := run(ctx, "", "apt-get", "update", "-q")
 		if names, err = programPackages(ctx); err != nil {
@@ -227,12 +227,12 @@ func (b Builder) base(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	b.Progress(fmt.Sprintf("downloading %d packages with the guest's programs", len(names)))
+	b.Progress(fmt.Sprintf("downloading %d packages with the VM's programs", len(names)))
 	tree, err := readPackages(ctx, packages, names, func(name string) bool { return !strings.HasPrefix(name, "/usr/share/") })
 	if err != nil {
 		return err
 	}
-	b.Progress("building the guest image")
+	b.Progress("building the VM's image")
 	files, err := collectPrograms(tree)
 	if err != nil {
 		return err

@@ -79,7 +79,7 @@ func findKernel(ctx context.Context, dir string, progress func(string)) (*kernel
 		unfit = append(unfit, fmt.Errorf("%s: %w", meta, err))
 		progress(unfit[len(unfit)-1].Error())
 	}
-	return nil, fmt.Errorf("no kernel that apt offers here fits the guest: %w", errors.Join(unfit...))
+	return nil, fmt.Errorf("no kernel that apt offers here fits the VM: %w", errors.Join(unfit...))
 }
 
 // readKernel takes the kernel and the guest's drivers from the files of its packages.

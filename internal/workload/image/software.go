@@ -49,7 +49,7 @@ var additions = map[string]software{
 func (b Builder) Extend(ctx context.Context, initrd, name, out string) error {
 	archive, err := b.software(ctx, name)
 	if err != nil {
-		return fmt.Errorf("add %s to the guest image: %w", name, err)
+		return fmt.Errorf("add %s to the VM's image: %w", name, err)
 	}
 	to, err := os.Create(out)
 	if err != nil {
