@@ -23,11 +23,11 @@ var (
 	notProse = regexp.MustCompile(strings.Join([]string{
 		`(?i:guest agent)|veth pair|block node|key pair`,
 		`colod (cert node|nodes)|(arbiter|pairs) section|keys? (node|nodes|pairs|arbiter)\b`,
-		"[\"`'][\\w.-]+[\"`']",               // a quoted name
-		`\{\{.*?\}\}|\{\w+\}`,                // a placeholder
-		`--[\w-]+|\b[A-Z]{4,}\b`,             // a flag, or its argument
-		`[\w%\]]*([-_./=\[][\w%{<\[\]]+)+=?`, // a key, a path or a file
-		`\w+=|(?m:^[\s#-]*\w+:( [\[{%]|$))`,  // a field, or a line of YAML
+		"[\"`'][\\w.-]+[\"`']",                      // a quoted name
+		`\{\{.*?\}\}|\{\w+\}`,                       // a placeholder
+		`--[\w-]+|\b[A-Z]{4,}\b`,                    // a flag, or its argument
+		`[\w%\]]*([-_./=\[][\w%{<\[\]]+)+=?`,        // a key, a path or a file
+		`\w+=|\w+: \{|(?m:^[\s#-]*\w+:( [\[{%]|$))`, // a field, or a line of YAML
 	}, "|"))
 )
 
@@ -49,6 +49,9 @@ var keptTerms = []struct{ path, text, why string }{
 	{"coordinator/storage/size.go", "of the running guest was enlarged", "released scripts look for it"},
 	{"internal/admin/doctor/reboot.go", "shuts down guest", "released scripts look for it"},
 	{"internal/lab/own.go", ", guest %s, ", "released scripts look for it"},
+	{"internal/guard/", "name nodes ", "it is a list of keys"},
+	{"internal/workload/image/etc.go", "", "these are files inside the lab's VM, whose name is guest"},
+	{"internal/workload/image/keys.go", "colod lab guest", "it is the comment of a key"},
 	{"internal/lab/pair.go", "# Node {{.Node}}", "it is a configuration file"},
 	{"internal/lab/schedule.go", "", "only developers run campaigns"},
 	{"internal/lab/torture", "", "only developers run campaigns"},

@@ -11,7 +11,7 @@ import (
 )
 
 // errByHand is for files that are written in a way that the functions below do not understand.
-var errByHand = errors.New("the list pairs is written in a form that colod does not change: change it yourself")
+var errByHand = errors.New("the pairs section is written in a form that colod does not change: change it yourself")
 
 // AddPair puts an entry, as colod import prints it, at the end of the list pairs in the text of the file path. All other text stays.
 func AddPair(path string, text []byte, entry string) ([]byte, error) {
