@@ -21,7 +21,7 @@ var (
 
 	// notProse matches names that programs read, and terms of other fields.
 	notProse = regexp.MustCompile(strings.Join([]string{
-		`(?i:guest agent)|veth pair|block node|key pair`,
+		`(?i:guest (agent|operating system))|veth pair|block node|key pair`,
 		`colod (cert node|nodes)|(arbiter|pairs) section|keys? (node|nodes|pairs|arbiter)\b`,
 		"[\"`'][\\w.-]+[\"`']",                      // a quoted name
 		`\{\{.*?\}\}|\{\w+\}`,                       // a placeholder
@@ -35,11 +35,6 @@ var (
 var keptTerms = []struct{ path, text, why string }{
 	{"compare/", "the secondary's node", "reports store it"},
 	{"coordinator/supervise/part.go", "tell the pair", "it is a value in JSON and in the log"},
-	{"coordinator/config/", "arbiter: {", "it is a line of the file"},
-	{"coordinator/config/edit.go", "the list pairs", "it names a key"},
-	{"coordinator/config/encode.go", "key nodes", "it names a key"},
-	{"coordinator/config/reference.go", "$ colod config check", "it quotes that command"},
-	{"internal/guard/", "name nodes ", "it is a list of keys"},
 	{"coordinator/guest/fingerprint.go", "colod guest 1", "it is hashed"},
 	{"coordinator/pair/internal/ownership/reason.go", "the guest is to go on", "the witness stores it"},
 	{"internal/admin/hypervisor/hypervisor.go", "a VM whose guest colod runs", "colod knows its hook by the content"},
@@ -48,6 +43,9 @@ var keptTerms = []struct{ path, text, why string }{
 	{"internal/fit/qemu.go", "guest memory", "QEMU sends it"},
 	{"coordinator/storage/size.go", "of the running guest was enlarged", "released scripts look for it"},
 	{"internal/admin/doctor/reboot.go", "shuts down guest", "released scripts look for it"},
+	{"internal/cli/hook.go", "colod runs its guest as", "released scripts look for it"},
+	{"internal/cli/hints.go", "hosts node nodeinfo", "these are words that people may type"},
+	{"internal/cli/trial.go", "  colod trial", "guest is the name of a directory in the examples"},
 	{"internal/lab/own.go", ", guest %s, ", "released scripts look for it"},
 	{"internal/guard/", "name nodes ", "it is a list of keys"},
 	{"internal/workload/image/etc.go", "", "these are files inside the lab's VM, whose name is guest"},
@@ -61,7 +59,7 @@ var keptTerms = []struct{ path, text, why string }{
 var notInstalled = regexp.MustCompile(`^(bench|docs|tools|internal/test|internal/workload/guest|\..+)$|test(data)?$`)
 
 // notYet matches the files whose texts are still to be rewritten.
-var notYet = regexp.MustCompile(`^(internal/(cli|workload|lab/(command|demo|keep|own))|coordinator/(web|history|metrics|node_notify|internal/alerts))`)
+var notYet = regexp.MustCompile(`^(coordinator/metrics|internal/health/alerts|internal/cli/(display|status|top))`)
 
 // TestTermsOfProgram: help, output, errors and log say VM, host and witness.
 func TestTermsOfProgram(t *testing.T) {
