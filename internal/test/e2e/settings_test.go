@@ -44,7 +44,7 @@ func listNewValues(dir, kernel string) map[string][]string {
 		"notify.after":    {"10min"}, "notify.ignore": {"ColodPeerLost, ColodManyCheckpoints"}, "notify.ca": {filepath.Join(dir, "ca.pem")},
 		"notify.mail.from": with("c@example.org", mail...), "notify.mail.helo": {"a.example.org"}, "notify.mail.oauth_client_id": {"other"},
 		"notify.mail.oauth_scope": {"mail"}, "notify.mail.oauth_url": {"https://127.0.0.1:2/token"}, "notify.mail.password_file": {filepath.Join(dir, "header")},
-		"notify.mail.server": {"127.0.0.1:587"}, "notify.mail.tls": {"STARTTLS"}, "notify.mail.to": {"d@example.org"}, "notify.mail.user": {"e@example.org"},
+		"notify.mail.server": {"127.0.0.2:465"}, "notify.mail.tls": {"STARTTLS"}, "notify.mail.to": {"d@example.org"}, "notify.mail.user": {"e@example.org"},
 		"notify.webhook.header_file": {filepath.Join(dir, "header"), "webhook.url=http://127.0.0.1:1/a"}, "notify.webhook.service": {"ntfy"},
 		"notify.webhook.url": {"http://127.0.0.1:1/b"},
 	}
