@@ -23,9 +23,13 @@ func offered(c *cobra.Command, above string) []string {
 		call := above + name
 		lines = append(lines, call)
 		flag := func(f *pflag.Flag) {
-			lines = append(lines, fmt.Sprintf("%s -%s --%s %s %q", call, f.Shorthand, f.Name, f.Value.Type(), f.DefValue))
+			value := f.DefValue
+			if _, is := f.Value.(typedDuration); is { // its DefValue is only the help's text
+				value = f.Value.String()
+			}
+			lines = append(lines, fmt.Sprintf("%s -%s --%s %s %q", call, f.Shorthand, f.Name, f.Value.Type(), value))
 			if f.Shorthand != "" { // a release may have had only the long name
-				lines = append(lines, fmt.Sprintf("%s - --%s %s %q", call, f.Name, f.Value.Type(), f.DefValue))
+				lines = append(lines, fmt.Sprintf("%s - --%s %s %q", call, f.Name, f.Value.Type(), value))
 			}
 		}
 		c.LocalFlags().VisitAll(flag)

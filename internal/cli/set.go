@@ -175,7 +175,7 @@ func (c *cli) showChange(answer *api.SiteAnswer) {
 		case s.Pending:
 			line += " (pending until the VM's next start)"
 		case s.Effect == string(guard.NextCopy):
-			line += " (applies when the VM is next copied, such as after a switchover)"
+			line += " (applies when the VM is next copied, such as after colod migrate)"
 		}
 		fmt.Fprintln(c.out, termsafe.Line(line))
 	}
