@@ -136,7 +136,7 @@ func TestStateGreeting(t *testing.T) {
 	for want, g := range map[string]Greeting{
 		`session "s-2" of VM "g"`: {Pair: "g", session: "s-2", token: s.token(peer.ClassState)},
 		`session "s-1" of VM "h"`: {Pair: "h", session: "s-1", token: s.token(peer.ClassState)},
-		"the token is wrong":        {Pair: "g", session: "s-1"},
+		"the token is wrong":      {Pair: "g", session: "s-1"},
 	} {
 		if err := check(&g); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: %v", g, err)

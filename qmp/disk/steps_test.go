@@ -80,7 +80,7 @@ func TestTrappedWriteIsLoggedOrReported(t *testing.T) {
 	l, sock := withOneImage(t), filepath.Join(t.TempDir(), "s")
 	var failed atomic.Bool
 	a, err := l.LogActivity(t.Context(), &fakeQEMU{}, "s", sock, func(error) { failed.Store(true) })
-	defer a.Close()
+	t.Cleanup(a.Close)
 	must.OK(t, err)
 	write := func(at string) {
 		runTool(t, "qemu-io", "-f", Raw, "-c", "write "+at+" 64k", "nbd+unix:///"+exportName(0)+"?socket="+sock)
@@ -101,7 +101,7 @@ func TestTrappedWriteIsLoggedOrReported(t *testing.T) {
 func TestRoundReplacesTrapsAndDropsOlderBitmaps(t *testing.T) {
 	l := withOneImage(t)
 	a, err := l.LogActivity(t.Context(), &fakeQEMU{}, "s", filepath.Join(t.TempDir(), "s"), nil)
-	defer a.Close()
+	t.Cleanup(a.Close)
 	must.OK(t, err)
 	q := withBitmaps(nodeDisk(0), "s", 1, 2)
 	must.OK(t, a.BeginRound(t.Context(), q, 2))
@@ -287,7 +287,7 @@ func TestLedgerNotesAreSynced(t *testing.T) {
 
 func TestNoRotationWhileRegionsAreOpened(t *testing.T) {
 	a, err := withOneImage(t).LogActivity(t.Context(), &fakeQEMU{}, "s", filepath.Join(t.TempDir(), "s"), nil)
-	defer a.Close()
+	t.Cleanup(a.Close)
 	must.OK(t, errors.Join(err, a.lockOpening(t.Context())))
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
