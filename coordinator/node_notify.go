@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"cmp"
 	"context"
 	"time"
 
@@ -11,6 +10,7 @@ import (
 	"colod/coordinator/registry"
 	"colod/coordinator/supervise"
 	"colod/coordinator/trial"
+	"colod/internal/health"
 )
 
 // openNotify begins to send messages about the guests, if somebody is to get them.
@@ -18,7 +18,7 @@ func (n *Node) openNotify() {
 	var board noticeBoard
 	notifier := notify.Start(notify.Options{
 		Config: &n.roster.Applied().Notify, Node: n.cfg.Node, StateDir: n.cfg.StateDir, Log: n.log, Look: func() []notify.Guest { return n.lookAtGuests(&board) },
-		Snapshot: n.server.LastSnapshot, IsTrial: trial.Is,
+		Snapshot: n.server.LastSnapshot, IsTrial: trial.Is, Judge: func() []api.PairStatus { return n.server.Judge().Pairs },
 	})
 	n.notifier.Store(notifier)
 	for way, check := range notifier.Problems() {
@@ -57,8 +57,7 @@ func (n *Node) lookAtGuests(board *noticeBoard) []notify.Guest {
 		if trial.Is(st.Pair) || st.Problem != "" {
 			continue
 		}
-		st.Halted = cmp.Or(st.Halted, hungVM(st.Pair, status.Supervision))
-		g := guestOf(&st, n.seenByOthers(st.Pair))
+		g := health.DescribeGuest(time.Now(), &st, status.Supervision, n.seenByOthers(st.Pair))
 		if why, ok := n.promoted.Load(st.Pair); ok {
 			g.Promoted, _ = why.(string)
 		}
@@ -78,7 +77,7 @@ func (n *Node) lookAtGuests(board *noticeBoard) []notify.Guest {
 					}
 				}
 			}
-			g = guestOf(&st, append(views, n.seenByOthers(st.Pair)...))
+			g = health.DescribeGuest(time.Now(), &st, status.Supervision, append(views, n.seenByOthers(st.Pair)...))
 		}
 		all = append(all, g)
 	}
@@ -90,17 +89,6 @@ func (n *Node) lookAtGuests(board *noticeBoard) []notify.Guest {
 func pausedByDisk(st *api.PairStatus) string {
 	if d := st.Disks; d != nil && d.Fault != nil && d.Fault.Stopped != "" && st.VM != nil && st.Role == pair.Speaker.String() {
 		return d.Fault.Text + "; " + d.Fault.Stopped
-	}
-	return ""
-}
-
-// hungVM says why a pair's QEMU does not answer, or "". The only copy of a guest is left running
-// then, so its state looks as if it served clients.
-func hungVM(name string, parts []api.SupervisedPart) string {
-	for _, p := range parts {
-		if p.Part == supervise.PairPart(name, "vm") && p.State == string(supervise.Failed) {
-			return p.Reason
-		}
 	}
 	return ""
 }
@@ -117,63 +105,4 @@ func (n *Node) seenByOthers(name string) (views []registry.View) {
 		}
 	}
 	return views
-}
-
-// guestOf is a guest as a node and the others that it reaches see it. The primary of the ownership record tells people of it. If that is
-// not reached, the first of those that are does.
-func guestOf(st *api.PairStatus, others []registry.View) notify.Guest {
-	g := notify.Guest{Name: st.Pair, Condition: notify.NotServed, Primary: st.Speaker, Reason: st.Reason, Held: st.Maintenance != nil}
-	first, there := st.Node, st.Speaker == st.Node
-	for _, v := range others {
-		first, there = min(first, v.Node), there || v.Node == st.Speaker
-	}
-	if !there {
-		g.Ours = st.Node == first
-	} else {
-		g.Ours = st.Node == st.Speaker
-	}
-	switch {
-	case serves(st.Role, st.State):
-		g.Condition, g.Primary, g.Ours = served(st.Protected()), st.Node, true
-		if d := st.Disks; d != nil && d.Damaged != "" && st.Protected() {
-			g.Condition, g.Reason = notify.Damaged, d.Damaged
-		}
-		if len(st.Crashes) > 0 {
-			g.Crashed, g.Crash = st.Crashes[0].Time, st.Crashes[0].What
-		}
-		for _, why := range []string{st.Unreachable, st.Halted} {
-			if why != "" {
-				g.Condition, g.Reason = notify.NotServed, why
-			}
-		}
-		return g
-	case st.State == pair.Stopped.String() && st.Speaker == "":
-		g.Condition = notify.ShutDown
-		return g
-	case st.Protected(): // the secondary knows it first
-		g.Condition, g.Ours = notify.Protected, false
-		return g
-	}
-	for _, v := range others {
-		if serves(v.Role, v.State) {
-			g.Condition, g.Primary, g.Ours = served(v.Protected), v.Node, false
-		}
-	}
-	return g
-}
-
-// serves reports whether clients get answers of a guest with this role and state.
-func serves(role, state string) bool {
-	switch state {
-	case pair.Solo.String(), pair.Syncing.String(), pair.Protected.String(), pair.Checkpointing.String():
-		return role == pair.Speaker.String()
-	}
-	return false
-}
-
-func served(protected bool) notify.Condition {
-	if protected {
-		return notify.Protected
-	}
-	return notify.Unprotected
 }

@@ -15,7 +15,6 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/notify"
 	"colod/coordinator/pair"
-	"colod/coordinator/registry"
 	"colod/internal/test/must"
 )
 
@@ -55,7 +54,10 @@ func TestMessages(t *testing.T) {
 		select {
 		case m := <-got:
 			if len(m.Events) != 1 || m.Events[0].Event != kind || m.Events[0].Node != node || m.Events[0].Guest != "g" || m.Node != "b" || !strings.Contains(m.Events[0].Reason, reason) {
-				t.Errorf("got %+v, want %s from b, since %q", m, kind, reason)
+				t.Fatalf("got %+v, want %s from b, since %q", m, kind, reason)
+			}
+			if v := m.Events[0].Verdict; v == nil || !strings.Contains(m.Text, "\nState: "+v.Word+". "+v.Why) {
+				t.Errorf("the message lacks the verdict %+v:\n%s", v, m.Text)
 			}
 		case <-time.After(patience):
 			t.Fatalf("no message %s; log of b:\n%s", kind, p.nodes["b"].log)
@@ -70,36 +72,6 @@ func TestMessages(t *testing.T) {
 	p.nodes["b"].stop(t)
 	if len(got) > 0 {
 		t.Errorf("one message too many: %+v", <-got)
-	}
-}
-
-func TestGuestOf(t *testing.T) {
-	view := func(node, role, state string) registry.View {
-		return registry.View{Node: node, Role: role, State: state, Protected: state == "protected"}
-	}
-	for name, c := range map[string]struct {
-		st     api.PairStatus
-		others []registry.View
-		want   string // condition, primary, and whether this node tells of it
-	}{
-		"primary":                       {api.PairStatus{Role: "speaker", State: "protected", Speaker: "b"}, []registry.View{view("a", "secondary", "protected")}, "protected b true"},
-		"being copied":                  {api.PairStatus{Role: "speaker", State: "syncing", Speaker: "b"}, nil, "unprotected b true"},
-		"secondary":                     {api.PairStatus{Role: "secondary", State: "protected", Speaker: "a"}, []registry.View{view("a", "speaker", "protected")}, "protected a false"},
-		"crashed guest":                 {api.PairStatus{Role: "speaker", State: "protected", Speaker: "b", Halted: "panic"}, nil, "not_served b true"},
-		"damaged copy":                  {api.PairStatus{Role: "speaker", State: "protected", Speaker: "b", Disks: &api.DiskStatus{Damaged: "x"}}, nil, "damaged b true"},
-		"no arbiter":                    {api.PairStatus{Role: "secondary", State: "claiming", Speaker: "a"}, nil, "not_served a true"},
-		"the primary is lost":           {api.PairStatus{Role: "none", State: "standby", Speaker: "a"}, nil, "not_served a true"},
-		"the same, and others wait too": {api.PairStatus{Role: "none", State: "standby", Speaker: "c"}, []registry.View{view("a", "none", "standby")}, "not_served c false"},
-		"the primary cannot start it":   {api.PairStatus{Role: "none", State: "idle", Speaker: "b"}, []registry.View{view("a", "none", "standby")}, "not_served b true"},
-		"died again and again":          {api.PairStatus{Role: "none", State: "stopped", Speaker: "b"}, nil, "not_served b true"},
-		"shut down":                     {api.PairStatus{Role: "none", State: "stopped"}, []registry.View{view("a", "none", "stopped")}, "shut_down  false"},
-		"not served here, but there":    {api.PairStatus{Role: "none", State: "idle"}, []registry.View{view("a", "speaker", "solo")}, "unprotected a false"},
-	} {
-		c.st.Node = "b"
-		g := guestOf(&c.st, c.others)
-		if got := fmt.Sprint(g.Condition, " ", g.Primary, " ", g.Ours); got != c.want {
-			t.Errorf("%s: %s, want %s", name, got, c.want)
-		}
 	}
 }
 
@@ -161,14 +133,6 @@ func TestTimeLost(t *testing.T) {
 	p.await("b", "the facts of a", func(st api.PairStatus) bool { return b.Peer("a") != nil && st.TimeLostMS == 0 })
 	p.VM("a").Die("killed")
 	p.await("b", "the lost time after the takeover", func(st api.PairStatus) bool { return st.TimeLostMS >= lost })
-}
-
-// TestHungOnlyCopy: a guest whose only QEMU does not answer serves nobody, whatever its state is.
-func TestHungOnlyCopy(t *testing.T) {
-	parts := []api.SupervisedPart{{Part: "pair/g/vm", State: "failed", Reason: "silent"}, {Part: "pair/h/vm", State: "suspect", Reason: "slow"}}
-	if g, h := hungVM("g", parts), hungVM("h", parts); g != "silent" || h != "" {
-		t.Errorf("g: %q, h: %q", g, h)
-	}
 }
 
 func TestPausedByDisk(t *testing.T) {

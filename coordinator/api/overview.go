@@ -102,4 +102,6 @@ type GuestDetails struct {
 	Snapshots []Snapshot        `json:"snapshots"`
 	// NoSnapshots says why snapshots cannot be listed.
 	NoSnapshots string `json:"no_snapshots,omitempty"`
+	// Settings are all keys of the VM with the values in force on this host. Those of vm.env and fencing.command are hidden.
+	Settings map[string]string `json:"settings,omitempty"`
 }

@@ -101,7 +101,7 @@ type PairStatus struct {
 	Problem string `json:"problem,omitempty"`
 	// Ended says why no host is to run the VM: stopped, deleted or released.
 	Ended string `json:"ended,omitempty"`
-	// Verdict says how the VM is as a whole, and is the same on every host. What other hosts contribute may be 3 s old. It is absent in the answer to an operation.
+	// Verdict says how the VM is as a whole, and is the same on every host. What other hosts contribute may be a second old. It is absent in the answer to an operation.
 	Verdict *verdict.Verdict `json:"verdict,omitempty"`
 }
 

@@ -68,6 +68,11 @@ var families = []Family{
 			s.flag(st == p.Status.State, st)
 		}
 	})},
+	{"colod_pair_verdict", Gauge, "", []string{"pair", "code", "level"}, "Always 1. The labels say how the VM is as a whole, as colod status shows it, and are the same on every host.", pairs(func(s sink, p *Pair) {
+		if v := p.Status.Verdict; v != nil {
+			s.gauge(1, v.Code, string(v.Level))
+		}
+	})},
 	{"colod_pair_state_since_time_seconds", Gauge, "seconds", []string{"pair"}, "When the pair's state began, in Unix time.", pairs(func(s sink, p *Pair) { s.at(p.Status.Since) })},
 	{"colod_pair_speaker", Gauge, "", []string{"pair"}, "1 if this node is the primary: its guest's output reaches clients.", pairs(func(s sink, p *Pair) { s.flag(p.Status.Role == "speaker") })},
 	{"colod_pair_protected", Gauge, "", []string{"pair"}, "1 while either side may be lost without loss of service.", pairs(func(s sink, p *Pair) { s.flag(p.Status.Protected()) })},

@@ -17,6 +17,7 @@ import (
 	"colod/internal/divergence/report"
 	"colod/internal/test/must"
 	"colod/internal/util/loghist"
+	"colod/internal/util/verdict"
 	"colod/proxy"
 )
 
@@ -41,7 +42,8 @@ func sample() Snapshot {
 		Peers: []api.Peer{{Node: "b", Up: true, RTTUS: 250, Paths: []api.PeerPath{{Up: true, RTTP50US: 1000, Lost: 3}, {Path: 1}}}, {Node: "c"}},
 		Pairs: []Pair{{
 			Status: &api.PairStatus{
-				Pair: "g", State: "protected", Role: "speaker", Standby: "b", VM: &api.VMStatus{}, Generation: 4, Since: time.Unix(1500, 0),
+				Verdict: &verdict.Verdict{Code: verdict.Damaged, Level: verdict.Warning},
+				Pair:    "g", State: "protected", Role: "speaker", Standby: "b", VM: &api.VMStatus{}, Generation: 4, Since: time.Unix(1500, 0),
 				Disks: &api.DiskStatus{Damaged: "b", Verified: &api.DisksVerified{Time: time.Unix(1400, 0)}}, Clock: &api.GuestClock{LagMS: new(42.0)}, TimeLostMS: 17000,
 				LastBackup:  &api.BackupOutcome{Time: time.Unix(1400, 0), Error: "no room"},
 				Checkpoints: api.Checkpoints{Count: 2, Reasons: map[string]uint64{"payload": 1, "timer": 1}, Bytes: 4096},
@@ -91,6 +93,7 @@ func TestValues(t *testing.T) {
 		`colod_peer_up{peer="c"} 0`,
 		`colod_guest_clock_lag_seconds{pair="g"} 0.042`,
 		`colod_pair_disks_damaged{pair="g"} 1`,
+		`colod_pair_verdict{code="damaged",level="warning",pair="g"} 1`,
 		`colod_pair_disks_verified_time_seconds{pair="g"} 1400`,
 		`colod_peer_rtt_seconds{peer="b"} 0.00025`,
 		`colod_path_up{path="1",peer="b"} 0`,

@@ -6,6 +6,8 @@ import (
 	"cmp"
 	"maps"
 	"time"
+
+	"colod/internal/util/verdict"
 )
 
 // Condition is how well a guest is served.
@@ -69,6 +71,8 @@ type Event struct {
 	Reason    string    `json:"reason"`
 	Since     time.Time `json:"since"`
 	Reminder  bool      `json:"reminder,omitempty"` // nothing has changed for a day
+	// Verdict is how the VM is when the message is written, as colod status shows it.
+	Verdict *verdict.Verdict `json:"verdict,omitempty"`
 }
 
 // What a message waits for. Each repetition within a day doubles the pauses, up to maxPause.
@@ -154,7 +158,20 @@ func (c *Core) Forget(guest string) {
 // Step takes what there is to see now, and returns what people are to be told: nothing most of the time. Events of one Step belong in
 // one message.
 func (c *Core) Step(now time.Time, guests []Guest) []Event {
-	due := false
+	if !c.observe(now, guests) {
+		return nil
+	}
+	var events []Event
+	for i := range guests {
+		if g := &guests[i]; c.due(now, g, c.guests[g.Name], holdMoved/2) {
+			events = append(events, c.tell(now, g, c.guests[g.Name]))
+		}
+	}
+	return events
+}
+
+// observe reports whether a Step at the same time would return events.
+func (c *Core) observe(now time.Time, guests []Guest) (due bool) {
 	for i := range guests {
 		g := &guests[i]
 		w := c.guests[g.Name]
@@ -165,16 +182,7 @@ func (c *Core) Step(now time.Time, guests []Guest) []Event {
 		c.see(now, g, w)
 		due = due || c.due(now, g, w, 0)
 	}
-	if !due {
-		return nil
-	}
-	var events []Event
-	for i := range guests {
-		if g := &guests[i]; c.due(now, g, c.guests[g.Name], holdMoved/2) {
-			events = append(events, c.tell(now, g, c.guests[g.Name]))
-		}
-	}
-	return events
+	return due
 }
 
 func (c *Core) see(now time.Time, g *Guest, w *watched) {

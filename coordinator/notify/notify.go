@@ -44,6 +44,8 @@ type Options struct {
 	// Snapshot is the node's latest, in which alerts are looked for. It may be nil, or return nil.
 	Snapshot func() *metrics.Snapshot
 	IsTrial  func(pair string) bool // its faults are made on purpose; may be nil
+	// Judge returns the VMs with their verdicts. It asks other hosts, so it is called only for a message. It may be nil.
+	Judge func() []api.PairStatus
 }
 
 // Notifier looks at the guests, and sends messages about them. Each way has a goroutine of its own, and so has the disk: nothing that is
@@ -173,16 +175,35 @@ func (n *Notifier) watch(ctx context.Context) {
 		now := time.Now()
 		n.mu.Lock()
 		n.correct(guests)
-		events := n.core.Step(now, guests)
-		if len(events) > 0 {
-			n.add(write(n.opt.Node, now, events))
-		}
+		isDue := n.core.observe(now, guests)
 		n.mu.Unlock()
+		if isDue {
+			n.report(now, guests)
+		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-t.C:
 		}
+	}
+}
+
+// report queues the message that is due, with the verdicts of its VMs.
+func (n *Notifier) report(now time.Time, guests []Guest) {
+	var judged []api.PairStatus
+	if n.opt.Judge != nil {
+		judged = n.opt.Judge()
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	events := n.core.Step(now, guests)
+	for i := range events {
+		if j := slices.IndexFunc(judged, func(st api.PairStatus) bool { return st.Pair == events[i].Guest }); j >= 0 {
+			events[i].Verdict = judged[j].Verdict
+		}
+	}
+	if len(events) > 0 {
+		n.add(write(n.opt.Node, now, events))
 	}
 }
 

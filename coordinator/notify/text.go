@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"colod/internal/util/termsafe"
+	"colod/internal/util/verdict"
 )
 
 // Message is what is sent. Its JSON is what a web address gets.
@@ -41,14 +42,14 @@ var wordings = map[string]wording{
 		"{guest} crashed",
 		"The operating system of the VM {guest} crashed or hung. The VM was rebooted and runs on host {node}.",
 		"Their connections broke. They can connect again.",
-		"Run 'colod vm crashes {guest}' on {node}, which shows the last lines of the VM's console.",
+		"Run 'colod crashes {guest}' on {node}, which shows the last lines of the VM's console.",
 		"A VM crashed",
 	},
 	string(Unprotected): {
 		"{guest} is unprotected",
 		"The VM {guest} runs on host {node} only.",
 		"They notice nothing now. If host {node} fails, the service is interrupted.",
-		"Run 'colod status' on {node}, which shows what is missing. Do not reboot {node}, and do not stop the VM.",
+		"Run 'colod status', which shows what is missing. Do not reboot {node}, and do not stop the VM.",
 		"A VM is unprotected",
 	},
 	string(Damaged): {
@@ -111,7 +112,22 @@ func write(node string, now time.Time, events []Event) Message {
 		if e.Reason != "" {
 			fmt.Fprintf(&b, "Reason: %s\n", e.Reason)
 		}
-		fmt.Fprintf(&b, "Clients: %s\nWhat to do: %s\n", fill(w.clients), fill(w.do))
+		clients, do := fill(w.clients), fill(w.do)
+		if v := e.Verdict; v != nil {
+			fmt.Fprintf(&b, "State: %s. %s\n", termsafe.Line(v.Word), termsafe.Foreign(v.Why))
+			for _, issue := range v.Issues {
+				if issue.Level != verdict.Notice {
+					fmt.Fprintf(&b, "Also: %s\n", termsafe.Foreign(issue.Why))
+				}
+			}
+			if v.Advice != "" && e.Event != TakenOver && e.Event != Crashed {
+				do = termsafe.Foreign(v.Advice)
+			}
+			if v.Has(verdict.Paused) {
+				clients = "They get no answer."
+			}
+		}
+		fmt.Fprintf(&b, "Clients: %s\nWhat to do: %s\n", clients, do)
 		if w.heading != "" {
 			fmt.Fprintf(&b, "Help: %s, %q\n", page, w.heading)
 		}

@@ -16,6 +16,11 @@ type cached[T any] struct {
 
 // get waits only if there is no recent value, and for at most wait.
 func (c *cached[T]) get(maxAge, wait time.Duration, load func() T) T {
+	return c.getWithin(maxAge, 3*maxAge, wait, load)
+}
+
+// getWithin is get for which a value is recent until it is maxStale old.
+func (c *cached[T]) getWithin(maxAge, maxStale, wait time.Duration, load func() T) T {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	age := time.Since(c.at)
@@ -31,7 +36,7 @@ func (c *cached[T]) get(maxAge, wait time.Duration, load func() T) T {
 		}()
 	}
 	// A value from before a pause of the readers may be days old, so it counts as none.
-	if done := c.loading; done != nil && age > 3*maxAge {
+	if done := c.loading; done != nil && age > maxStale {
 		c.mu.Unlock()
 		select {
 		case <-done:

@@ -17,21 +17,20 @@ import (
 // makeShare is the overview of this node alone.
 func (s *Server) makeShare() api.Overview {
 	st := s.node.Status()
-	o := api.Overview{Node: st.Node, Witness: []string{}, Hosts: []api.OverviewHost{s.describeHost(&st)}}
+	o := s.shareStatus(&st)
 	o.Hosts[0].Storage = s.cache.storage.get(overviewAge, overviewWait, s.listStorage)
 	if e := s.cfg.Arbiter.Etcd; e != nil {
 		o.Witness = e.Endpoints
 	}
-	for _, p := range st.Pairs {
-		p.Divergences.Last = nil // has bytes of the guest
-		g := api.OverviewGuest{Status: p, Primary: p.Speaker, Cost: s.series.Cost(p.Pair)}
-		if d := s.node.Driver(p.Pair); d != nil {
-			g.Machine = s.describeMachine(d, &p)
+	for i := range o.Guests {
+		g := &o.Guests[i]
+		g.Cost = s.series.Cost(g.Status.Pair)
+		if d := s.node.Driver(g.Status.Pair); d != nil {
+			g.Machine = s.describeMachine(d, &g.Status)
 			if g.Primary == "" {
 				g.Primary = d.LastRecord().Speaker
 			}
 		}
-		o.Guests = append(o.Guests, g)
 	}
 	return o
 }
@@ -108,11 +107,22 @@ func (s *Server) listAgentIPs(d *driver.Driver) map[string][]netip.Addr {
 	})
 }
 
+// listSettings returns all keys of a VM with their values. Those that may hold a password are hidden.
+func listSettings(p *config.Pair) map[string]string {
+	values := p.ListValues()
+	for _, key := range []string{"vm.env", "fencing.command"} {
+		if values[key] != "" {
+			values[key] = "(hidden)"
+		}
+	}
+	return values
+}
+
 // detailReports is how many reports the details have.
 const detailReports = 50
 
 func (s *Server) serveDetails(w http.ResponseWriter, _ *http.Request, d *driver.Driver) {
-	a := api.GuestDetails{Node: s.cfg.Node, Causes: d.Reports.Stats().Reports.ByCause}
+	a := api.GuestDetails{Node: s.cfg.Node, Causes: d.Reports.Stats().Reports.ByCause, Settings: listSettings(d.Config())}
 	err := d.Reports.Read(report.Filter{Last: detailReports}, func(r *report.Report) error {
 		a.Reports = append(a.Reports, *r)
 		a.Reports[len(a.Reports)-1].Bytes = nil

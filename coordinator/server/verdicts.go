@@ -10,33 +10,30 @@ import (
 )
 
 // Scripts and cluster managers poll the status, so its verdicts use the other hosts' shares of the
-// last seconds, and never ask the witness.
+// last second, and never ask the witness.
 const (
 	shareAge  = time.Second
 	shareWait = time.Second
 )
 
-// describeHost returns this host as the overview shows it, without its storage.
-func (s *Server) describeHost(st *api.NodeStatus) api.OverviewHost {
+// shareStatus returns the part of this node's share that its status has.
+func (s *Server) shareStatus(st *api.NodeStatus) api.Overview {
 	var trends []alerts.Finding
 	if t := s.trends.Load(); t != nil {
 		trends = *t
 	}
-	return api.OverviewHost{
-		Name: st.Node, Up: true, Version: st.Version, Since: st.Since, Supervision: st.Supervision, Warnings: st.Warnings,
-		Verdict: health.JudgeHost(time.Now(), st, s.LastSnapshot(), trends),
-	}
+	return health.MakeShare(time.Now(), st, s.LastSnapshot(), trends)
 }
+
+// Judge returns the status of this node with the verdicts of its VMs.
+func (s *Server) Judge() api.NodeStatus { return s.judgeStatus(s.node.Status()) }
 
 // judgeStatus gives each VM in a status of this node its verdict.
 func (s *Server) judgeStatus(st api.NodeStatus) api.NodeStatus {
 	if len(st.Pairs) == 0 {
 		return st
 	}
-	own := api.Overview{Node: st.Node, Hosts: []api.OverviewHost{s.describeHost(&st)}}
-	for _, p := range st.Pairs {
-		own.Guests = append(own.Guests, api.OverviewGuest{Status: p, Primary: p.Speaker})
-	}
+	own := s.shareStatus(&st)
 	others := listOtherNodes(&own, &api.Cluster{})
 	shares := make([]api.Overview, len(others))
 	var wg sync.WaitGroup
@@ -44,7 +41,7 @@ func (s *Server) judgeStatus(st api.NodeStatus) api.NodeStatus {
 		wg.Go(func() { shares[i] = s.recallShare(name) })
 	}
 	wg.Wait()
-	for _, g := range mergeShares(append([]api.Overview{own}, shares...), &api.Cluster{}).Guests {
+	for _, g := range health.MergeShares(time.Now(), append([]api.Overview{own}, shares...), &api.Cluster{}).Guests {
 		for i := range st.Pairs {
 			if st.Pairs[i].Pair == g.Status.Pair {
 				st.Pairs[i].Verdict = g.Status.Verdict
@@ -63,8 +60,8 @@ func (s *Server) recallShare(node string) api.Overview {
 	isUp := s.node.Connected(node)
 	if isUp {
 		c, _ := s.cache.shares.LoadOrStore(node, new(cached[dated]))
-		share := c.(*cached[dated]).get(shareAge, shareWait, func() dated { return dated{s.fetchShare(s.ctx, node), time.Now()} })
-		if time.Since(share.at) <= 3*shareAge+shareWait && share.Hosts[0].Up {
+		share := c.(*cached[dated]).getWithin(shareAge, shareAge, shareWait, func() dated { return dated{s.fetchShare(s.ctx, node), time.Now()} })
+		if time.Since(share.at) <= 2*shareAge+shareWait && share.Hosts[0].Up {
 			return share.Overview
 		}
 	}

@@ -31,7 +31,7 @@ tests:
           - exp_labels: {severity: critical, pair: g}
             exp_annotations:
               summary: "g does not serve clients"
-              description: &silent "No node is the primary. If no node of the pair can be scraped, check the hosts. Otherwise colod events PAIR on its nodes shows why. The arbiter may be unreachable."
+              description: &silent "No host is the primary. If no host of the VM can be scraped, check the hosts. Otherwise colod status shows why. The witness may be unreachable."
       - eval_time: 110m
         alertname: ColodNobodySpeaks
         exp_alerts:
@@ -130,15 +130,15 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, part: vm}
             exp_annotations:
-              summary: "a virtual machine on a hung"
-              description: "Its process neither ended nor answered. The other node has taken over, or the secondary was replaced. colod events shows which. If it is the only copy of its guest, colod waits for it. Check the host's disks and memory."
+              summary: "QEMU on a hung"
+              description: "Its process neither ended nor answered. The other host has taken over, or the secondary was replaced. colod events shows which. If it runs the only copy of its VM, colod waits for it. Check the host's disks and memory."
       - eval_time: 14m
         alertname: ColodPartFailed
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations:
               summary: "1 supervised part(s) of colod on a do not work"
-              description: "colod status there names them, with reasons. An unreachable node or path counts too."
+              description: "colod status names them, with reasons. An unreachable host or path counts too."
       - eval_time: 30m
         alertname: ColodPartFailed
       - eval_time: 30m
@@ -147,14 +147,14 @@ tests:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations:
               summary: "the heartbeat process on a ends again and again"
-              description: "Until the nodes have exchanged new keys, a lost node is noticed later. colod's log shows how the process ended."
+              description: "Until the hosts have exchanged new keys, a lost host is noticed later. colod's log shows how the process ended."
       - eval_time: 60m
         alertname: ColodToleranceHidesTooMuch
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, pair: g, rule: cookie}
             exp_annotations:
               summary: "tolerance cookie of g may hide too much"
-              description: "60 divergences in an hour followed what it had hidden. Something in the guest depends on the value. colod report summary names an example."
+              description: "60 divergences in an hour followed what it had hidden. Something in the VM depends on the value. colod report summary names an example."
   # A guest that crashed in both copies was rebooted.
   - interval: 1m
     input_series:
@@ -167,8 +167,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, pair: g}
             exp_annotations:
-              summary: "the guest of g crashed"
-              description: "Its operating system crashed or hung. colod vm crashes on the pair's nodes shows the last lines of its console."
+              summary: "g crashed"
+              description: "Its operating system crashed or hung. colod crashes on its hosts shows the last lines of its console."
   # e keeps its copies in step by epochs; d diverges all the time, and has a timer too; n has none.
   - interval: 1m
     input_series:
@@ -191,8 +191,8 @@ tests:
           - exp_labels: {severity: warning, pair: d, instance: a}
             exp_annotations:
               summary: "d needs 8 checkpoints per second"
-              description: "The two copies rarely agree. colod report summary PAIR shows what differs, and colod report suggest PAIR what helps."
+              description: "The two copies rarely agree. colod report summary shows what differs, and colod report suggest what helps."
           - exp_labels: {severity: warning, pair: n, instance: a}
             exp_annotations:
               summary: "n needs 6 checkpoints per second"
-              description: "The two copies rarely agree. colod report summary PAIR shows what differs, and colod report suggest PAIR what helps."
+              description: "The two copies rarely agree. colod report summary shows what differs, and colod report suggest what helps."

@@ -39,7 +39,7 @@ tests:
           - exp_labels: {severity: critical, pair: web1, site: paris}
             exp_annotations:
               summary: "web1 does not serve clients"
-              description: "No node is the primary. If no node of the pair can be scraped, check the hosts. Otherwise colod events PAIR on its nodes shows why. The arbiter may be unreachable."
+              description: "No host is the primary. If no host of the VM can be scraped, check the hosts. Otherwise colod status shows why. The witness may be unreachable."
   # the hosts have the same names at both sites, and Paris is off
   - interval: 10s
     input_series:

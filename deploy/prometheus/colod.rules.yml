@@ -12,11 +12,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "colod on {{ $labels.instance }} cannot be scraped"
-          description: "Its guests may still run, but nobody watches them. Check the host, and systemctl status colod."
+          description: "Its VMs may still run, but nobody watches them. Check the host, and systemctl status colod."
       - alert: ColodNobodySpeaks
-        # First: all nodes that can be scraped report that they are not the primary. That is no alarm if a node that cannot be scraped may be the
+        # First: all hosts that can be scraped report that they are not the primary. That is no alarm if a host that cannot be scraped may be the
         # primary: the secondary is protected by it, or reaches it and waits.
-        # Second: no node that had the pair until it went down can be scraped, for up to a week.
+        # Second: no host that had the VM until it went down can be scraped, for up to a week.
         expr: (max without (instance, job, host, hostname, node) (colod_pair_speaker) == 0
             unless max without (instance, job, host, hostname, node, state) (colod_pair_state{state="stopped"}) == 1
             unless max without (instance, job, host, hostname, node) (colod_pair_protected) == 1
@@ -40,47 +40,47 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.pair }} does not serve clients"
-          description: "No node is the primary. If no node of the pair can be scraped, check the hosts. Otherwise colod events PAIR on its nodes shows why. The arbiter may be unreachable."
+          description: "No host is the primary. If no host of the VM can be scraped, check the hosts. Otherwise colod status shows why. The witness may be unreachable."
       - alert: ColodGuestHalted
         expr: max without (instance, job, host, hostname, node) (colod_pair_halted) == 1
         for: 10s
         labels: {severity: critical}
         annotations:
-          summary: "the guest of {{ $labels.pair }} has stopped"
+          summary: "{{ $labels.pair }} has stopped"
           description: "Its operating system crashed, hangs or suspended itself, KVM cannot run it, or a disk is full or fails. colod status shows which, and what to do."
       - alert: ColodGuestCrashed
         expr: max without (instance, job, host, hostname, node, kind) (increase(colod_guest_crashes_total[1h])) > 0
         labels: {severity: warning}
         annotations:
-          summary: "the guest of {{ $labels.pair }} crashed"
-          description: "Its operating system crashed or hung. colod vm crashes on the pair's nodes shows the last lines of its console."
+          summary: "{{ $labels.pair }} crashed"
+          description: "Its operating system crashed or hung. colod crashes on its hosts shows the last lines of its console."
       - alert: ColodGuestUnreachable
         expr: max without (instance, job, host, hostname, node) (colod_pair_unreachable and colod_pair_speaker == 1) == 1
         for: 10s
         labels: {severity: critical}
         annotations:
           summary: "clients cannot reach {{ $labels.pair }}"
-          description: "The primary's node has no network to the clients, and no other node could take the guest over. colod status on the pair's nodes names the bridge and the network card."
+          description: "The primary's host has no network to the clients, and no other host could take the VM over. colod status names the bridge and the network card."
       - alert: ColodTwoSpeakers
         expr: sum without (instance, job, host, hostname, node) (colod_pair_speaker) > 1
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "two nodes are the primary of {{ $labels.pair }}"
-          description: "Clients may get contradicting answers. This only happens after colod failover --force. Stop the guest on the node that colod status --all does not name as primary."
+          summary: "two hosts are the primary of {{ $labels.pair }}"
+          description: "Clients may get contradicting answers. This only happens after colod failover --force. Stop the VM on the host that colod status does not name as primary."
       - alert: ColodClientsNetworkLost
         expr: colod_pair_unreachable == 1
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has no network to the clients of {{ $labels.pair }}"
-          description: "The guest cannot continue there for its clients. colod status on that node names the bridge and the network card."
+          description: "Clients could not reach the VM on that host. Repair its bridge or network card, which colod status names."
       - alert: ColodDisksDamaged
         expr: max without (instance, job, host, hostname, node) (colod_pair_disks_damaged and colod_pair_speaker == 1) == 1
         labels: {severity: warning}
         annotations:
-          summary: "a disk of {{ $labels.pair }} is damaged on one node"
-          description: "The disks of the two nodes differ. The guest runs, but after a takeover it would read the damaged disk. colod status on the primary's node says what differs. Check the disks of both hosts. colod disk repair PAIR copies the disks again."
+          summary: "a disk of {{ $labels.pair }} is damaged on one host"
+          description: "The disks of the two hosts differ. The VM runs, but after a takeover it would read the damaged disk. colod status says what differs. Check the disks of both hosts. colod disk repair VM copies the disks again."
       - alert: ColodDisksParted
         expr: max without (instance, job, host, hostname, node) (colod_pair_disks_parted) == 1
         for: 10s
@@ -93,7 +93,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "the backup of {{ $labels.pair }} on {{ $labels.instance }} has failed"
-          description: "The guest is not affected, and its older backups are kept. colod status on this host shows the cause. Fix it, and run the backup again."
+          description: "The VM is not affected, and its older backups are kept. colod status shows the cause. Fix it, and run the backup again."
       - alert: ColodBackupOverdue
         expr: colod_backup_overdue == 1
         labels: {severity: warning}
@@ -106,13 +106,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.pair }} is unprotected"
-          description: "The guest runs, but the next failure interrupts its service. Do not reboot the primary's node. colod status there shows what is missing."
+          description: "The VM runs, but the next failure interrupts its service. Do not reboot the primary's host. colod status shows what is missing."
       - alert: ColodArbiterNotReady
         expr: colod_arbiter_ready == 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "no node can take over the guests of {{ $labels.instance }}"
+          summary: "no host can take over the VMs of {{ $labels.instance }}"
           description: "{{ $labels.problem }}"
       - alert: ColodStorageLow
         expr: colod_storage_low == 1
@@ -120,13 +120,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "the storage of {{ $labels.instance }} is nearly full"
-          description: "Make space on both hosts, because their images grow alike. A guest is paused when no host has space for it. colod status names the file system."
+          description: "Make space on both hosts, because their images grow alike. A VM is paused when no host has space for it. colod status names the file system."
       - alert: ColodPeerLost
         expr: colod_peer_up == 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} cannot reach node {{ $labels.peer }}"
+          summary: "{{ $labels.instance }} cannot reach host {{ $labels.peer }}"
           description: "Check the other host, and the network between the two."
       - alert: ColodPathLost
         expr: colod_path_up == 0 and ignoring (path) colod_peer_up == 1
@@ -134,13 +134,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "path {{ $labels.path }} from {{ $labels.instance }} to {{ $labels.peer }} is silent"
-          description: "Another path still works. If that fails too, the node counts as lost."
+          description: "Another path still works. If that fails too, the host counts as lost."
       - alert: ColodRolesChanged
         expr: changes(colod_pair_generation[10m]) > 4
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.pair }} changes its roles again and again"
-          description: "The roles changed {{ $value }} times in ten minutes. colod events PAIR shows why."
+          description: "The roles changed {{ $value }} times in ten minutes. colod events {{ $labels.pair }} shows why."
       - alert: ColodManyCheckpoints
         # Without those of the timer: in epoch mode there are 40 a second, whether or not the copies agree.
         expr: rate(colod_checkpoints_total[5m]) - (sum without (reason) (rate(colod_checkpoint_reasons_total{reason="timer"}[5m])) or rate(colod_checkpoints_total[5m]) * 0) > 5
@@ -148,14 +148,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.pair }} needs {{ $value | humanize }} checkpoints per second"
-          description: "The two copies rarely agree. colod report summary PAIR shows what differs, and colod report suggest PAIR what helps."
+          description: "The two copies rarely agree. colod report summary shows what differs, and colod report suggest what helps."
       - alert: ColodStandsStill
         expr: histogram_quantile(0.99, sum without (instance, job, host, hostname, node) (rate(colod_checkpoint_stop_seconds_bucket[5m]))) > 0.25
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "checkpoints pause {{ $labels.pair }} for {{ $value | humanizeDuration }}"
-          description: "The guest changes much memory between checkpoints, or the network between the hosts is slow."
+          description: "The VM changes much memory between checkpoints, or the network between the hosts is slow."
       - alert: ColodSlowRelease
         expr: histogram_quantile(0.99, sum without (instance, job, host, hostname, node) (rate(colod_release_delay_seconds_bucket[5m]))) > 0.5
         for: 10m
@@ -175,27 +175,27 @@ groups:
         labels: {severity: info}
         annotations:
           summary: "the clock of {{ $labels.pair }} has lost {{ $value | humanizeDuration }}"
-          description: "Each checkpoint pauses the guest's clock, and colod cannot set it. Install qemu-guest-agent in the guest, and set vm.agent: true. A time service in the guest may have corrected it, which colod cannot see."
+          description: "Each checkpoint pauses the VM's clock, and colod cannot set it. Install qemu-guest-agent in the VM, and set vm.agent: true. A time service in the VM may have corrected it, which colod cannot see."
       - alert: ColodMaintenanceForgotten
         expr: colod_pair_maintenance == 1
         for: 4h
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.pair }} has been in maintenance for hours"
-          description: "No node takes over automatically. colod maintenance off ends it."
+          description: "No host takes over automatically. colod maintenance off ends it."
       - alert: ColodCertificateEnds
         expr: colod_certificate_expiry_time_seconds - time() < 30 * 86400
         labels: {severity: warning}
         annotations:
           summary: "the certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          description: "Without it the nodes cannot connect. Run colod cert renew, or with playbooks rotate-certificates.yml."
+          description: "Without it the hosts cannot connect. Run colod cert renew, or with playbooks rotate-certificates.yml."
       - alert: ColodEtcdCertificateEnds
-        # Every node sees the members' certificates.
+        # Every host sees the members' certificates.
         expr: min without (instance, job, host, hostname, node) (colod_etcd_certificate_expiry_time_seconds) - time() < 30 * 86400
         labels: {severity: warning}
         annotations:
           summary: "the certificate of the etcd member {{ $labels.member }} expires in {{ $value | humanizeDuration }}"
-          description: "No node can take over when most members have none. Run colod cert renew, or with playbooks rotate-certificates.yml."
+          description: "No host can take over when most members have none. Run colod cert renew, or with playbooks rotate-certificates.yml."
       - alert: ColodHistoryLost
         expr: increase(colod_events_lost_total[1h]) > 0
         labels: {severity: warning}
@@ -208,22 +208,22 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} supervised part(s) of colod on {{ $labels.instance }} do not work"
-          description: "colod status there names them, with reasons. An unreachable node or path counts too."
+          description: "colod status names them, with reasons. An unreachable host or path counts too."
       - alert: ColodVMHung
         expr: increase(colod_supervision_failures_total{part="vm"}[15m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "a virtual machine on {{ $labels.instance }} hung"
-          description: "Its process neither ended nor answered. The other node has taken over, or the secondary was replaced. colod events shows which. If it is the only copy of its guest, colod waits for it. Check the host's disks and memory."
+          summary: "QEMU on {{ $labels.instance }} hung"
+          description: "Its process neither ended nor answered. The other host has taken over, or the secondary was replaced. colod events shows which. If it runs the only copy of its VM, colod waits for it. Check the host's disks and memory."
       - alert: ColodHeartbeatsRestart
         expr: increase(colod_heartbeat_restarts_total[1h]) > 2
         labels: {severity: warning}
         annotations:
           summary: "the heartbeat process on {{ $labels.instance }} ends again and again"
-          description: "Until the nodes have exchanged new keys, a lost node is noticed later. colod's log shows how the process ended."
+          description: "Until the hosts have exchanged new keys, a lost host is noticed later. colod's log shows how the process ended."
       - alert: ColodToleranceHidesTooMuch
         expr: increase(colod_tolerance_divergences_total[1h]) > 10 and increase(colod_tolerance_divergences_total[1h]) > 0.1 * increase(colod_tolerance_uses_total[1h])
         labels: {severity: warning}
         annotations:
           summary: "tolerance {{ $labels.rule }} of {{ $labels.pair }} may hide too much"
-          description: "{{ $value | humanize }} divergences in an hour followed what it had hidden. Something in the guest depends on the value. colod report summary names an example."
+          description: "{{ $value | humanize }} divergences in an hour followed what it had hidden. Something in the VM depends on the value. colod report summary names an example."

@@ -26,7 +26,7 @@ tests:
           - exp_labels: {severity: warning, job: colod, instance: b}
             exp_annotations:
               summary: "colod on b cannot be scraped"
-              description: "Its guests may still run, but nobody watches them. Check the host, and systemctl status colod."
+              description: "Its VMs may still run, but nobody watches them. Check the host, and systemctl status colod."
       - eval_time: 5m
         alertname: ColodUnprotected
       - eval_time: 10m
@@ -35,7 +35,7 @@ tests:
           - exp_labels: {severity: warning, pair: g}
             exp_annotations:
               summary: "g is unprotected"
-              description: "The guest runs, but the next failure interrupts its service. Do not reboot the primary's node. colod status there shows what is missing."
+              description: "The VM runs, but the next failure interrupts its service. Do not reboot the primary's host. colod status shows what is missing."
       - eval_time: 10m
         alertname: ColodNobodySpeaks
       - eval_time: 10m
@@ -58,7 +58,7 @@ tests:
           - exp_labels: {severity: critical, pair: g}
             exp_annotations:
               summary: "g does not serve clients"
-              description: "No node is the primary. If no node of the pair can be scraped, check the hosts. Otherwise colod events PAIR on its nodes shows why. The arbiter may be unreachable."
+              description: "No host is the primary. If no host of the VM can be scraped, check the hosts. Otherwise colod status shows why. The witness may be unreachable."
   # Two speakers, many checkpoints, one path of two.
   - interval: 10s
     input_series:
@@ -78,15 +78,15 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, pair: g}
             exp_annotations:
-              summary: "two nodes are the primary of g"
-              description: "Clients may get contradicting answers. This only happens after colod failover --force. Stop the guest on the node that colod status --all does not name as primary."
+              summary: "two hosts are the primary of g"
+              description: "Clients may get contradicting answers. This only happens after colod failover --force. Stop the VM on the host that colod status does not name as primary."
       - eval_time: 5m
         alertname: ColodPathLost
         exp_alerts:
           - exp_labels: {severity: warning, peer: b, path: "1", instance: a}
             exp_annotations:
               summary: "path 1 from a to b is silent"
-              description: "Another path still works. If that fails too, the node counts as lost."
+              description: "Another path still works. If that fails too, the host counts as lost."
 
   # The arbiter is full on one node's word, and well on the other's.
   - interval: 10s
@@ -101,7 +101,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, problem: "etcd is full: empty it"}
             exp_annotations:
-              summary: "no node can take over the guests of a"
+              summary: "no host can take over the VMs of a"
               description: "etcd is full: empty it"
   # A guest whose system crashed is protected and answers nobody.
   - interval: 10s
@@ -118,7 +118,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, pair: g}
             exp_annotations:
-              summary: "the guest of g has stopped"
+              summary: "g has stopped"
               description: "Its operating system crashed, hangs or suspended itself, KVM cannot run it, or a disk is full or fails. colod status shows which, and what to do."
   # a has lost its network to the clients. u runs there, and no other node has it either; v runs on b.
   - interval: 10s
@@ -144,18 +144,18 @@ tests:
           - exp_labels: {severity: critical, pair: u}
             exp_annotations:
               summary: "clients cannot reach u"
-              description: "The primary's node has no network to the clients, and no other node could take the guest over. colod status on the pair's nodes names the bridge and the network card."
+              description: "The primary's host has no network to the clients, and no other host could take the VM over. colod status names the bridge and the network card."
       - eval_time: 4m
         alertname: ColodClientsNetworkLost
         exp_alerts:
           - exp_labels: {severity: warning, pair: u, instance: a}
             exp_annotations:
               summary: "a has no network to the clients of u"
-              description: "The guest cannot continue there for its clients. colod status on that node names the bridge and the network card."
+              description: "Clients could not reach the VM on that host. Repair its bridge or network card, which colod status names."
           - exp_labels: {severity: warning, pair: v, instance: a}
             exp_annotations:
               summary: "a has no network to the clients of v"
-              description: "The guest cannot continue there for its clients. colod status on that node names the bridge and the network card."
+              description: "Clients could not reach the VM on that host. Repair its bridge or network card, which colod status names."
   # The primary's node of k knows of damage; the secondary's node of l remembers some, and its disks were copied again.
   - interval: 10s
     input_series:
@@ -175,8 +175,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, pair: k}
             exp_annotations:
-              summary: "a disk of k is damaged on one node"
-              description: "The disks of the two nodes differ. The guest runs, but after a takeover it would read the damaged disk. colod status on the primary's node says what differs. Check the disks of both hosts. colod disk repair PAIR copies the disks again."
+              summary: "a disk of k is damaged on one host"
+              description: "The disks of the two hosts differ. The VM runs, but after a takeover it would read the damaged disk. colod status says what differs. Check the disks of both hosts. colod disk repair VM copies the disks again."
   # Both hosts report that the disks of m have parted.
   - interval: 10s
     input_series:
@@ -210,4 +210,4 @@ tests:
           - exp_labels: {severity: warning, member: m1}
             exp_annotations:
               summary: "the certificate of the etcd member m1 expires in 19d 23h 59m 0s"
-              description: "No node can take over when most members have none. Run colod cert renew, or with playbooks rotate-certificates.yml."
+              description: "No host can take over when most members have none. Run colod cert renew, or with playbooks rotate-certificates.yml."

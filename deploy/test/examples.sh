@@ -302,6 +302,10 @@ is_json
 passes a 'colod status --all'
 says web1
 interrupted a 'colod status --watch' web1
+passes b 'colod show web1'
+says vm.memory=
+passes b 'colod show web1 --json'
+is_json
 interrupted a 'colod top' web1
 interrupted a 'colod top web1 --interval 500ms' web1
 passes a 'colod top --once'

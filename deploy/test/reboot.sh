@@ -116,7 +116,7 @@ step "the host of a guest that no other node can take"
 o=$(other "$active")
 on "$o" systemctl stop colod
 hosts_wait 120 "$active does not run the guest alone" solo "$active"
-[[ $(on "$active" colod status) == *"a reboot of this host shuts the guest down"* ]] || die "the status does not say that the guest ends with its host"
+[[ $(on "$active" colod status) == *"a reboot of host $active shuts the VM down"* ]] || die "the status does not say that the guest ends with its host"
 [[ $(on "$active" colod doctor) == *"a reboot of this host shuts down guest guest1"* ]] || die "doctor does not say that the guest ends with its host"
 console "$active"
 on "$active" systemctl reboot

@@ -90,10 +90,10 @@ step "the nightly backup"
 night() { for n in b a; do passes "$n" 'systemctl start colod-nightly'; done; }
 for n in a b; do on "$n" systemctl is-active -q colod-nightly.timer || die "on $n the timer does not run"; done
 night
-! on a colod status | grep 'regular backup' || die "a backup without backup.to"
+on a colod show web1 | grep 'Last backup: *none recorded' || die "a backup without backup.to"
 typed a nightly
 night
-on b colod status | grep 'last regular backup: .* on node a' || die "$(on b colod status)"
+on b colod show web1 | grep 'Last backup: .* on host a' || die "$(on b colod show web1)"
 
 step "no second backup after a move, also if the hosts do not share the directory"
 passes a 'colod switchover web1'

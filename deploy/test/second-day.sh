@@ -127,7 +127,7 @@ unnoticed "more memory"
 step "add a disk, and enlarge it"
 passes b 'colod disk add web1 100M'
 passes a 'colod status web1'
-says "pending until the guest's next start: disks\[1\]"
+says "wait for its next start: disks\[1\]"
 passes a 'colod set web1 --restart'
 await web1
 passes b 'colod disk resize web1 200M --disk 1'

@@ -3112,6 +3112,7 @@ components:
         causes: {type: [object, "null"], additionalProperties: {type: integer, minimum: 0}, description: "of divergences, since colod started"}
         snapshots: {type: [array, "null"], items: {$ref: "#/components/schemas/Snapshot"}}
         no_snapshots: {type: string, description: "NoSnapshots says why snapshots cannot be listed."}
+        settings: {type: object, additionalProperties: {type: string}, description: "Settings are all keys of the VM with the values in force on this host. Those of vm.env and fencing.command are hidden."}
     GuestMachine:
       type: object
       description: "GuestMachine is the virtual hardware of a guest."
@@ -3342,7 +3343,7 @@ components:
         since: {type: string, format: date-time, description: "of this state; a checkpoint does not count as a change"}
         problem: {type: string, description: "Problem says which part of the pair does not answer; the values are those that were known last."}
         ended: {type: string, description: "Ended says why no host is to run the VM: stopped, deleted or released."}
-        verdict: {$ref: "#/components/schemas/Verdict", description: "Verdict says how the VM is as a whole, and is the same on every host. What other hosts contribute may be 3 s old. It is absent in the answer to an operation."}
+        verdict: {$ref: "#/components/schemas/Verdict", description: "Verdict says how the VM is as a whole, and is the same on every host. What other hosts contribute may be a second old. It is absent in the answer to an operation."}
     PathInfo:
       type: object
       description: "PathInfo is what the data path does."

@@ -15,7 +15,9 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/pair"
+	"colod/internal/admin/daemon"
 	"colod/internal/admin/protect"
+	"colod/internal/cli/display"
 	"colod/internal/util/termsafe"
 )
 
@@ -139,13 +141,8 @@ Without a size, the disks of an unprotected VM get the sizes of this host's conf
 func (c *cli) enlargeDisk(ctx context.Context, change api.SiteChange, timeout time.Duration) error {
 	name := change.Pair
 	answer, err := c.sendChange(ctx, change)
-	switch {
-	case err != nil && strings.Contains(err.Error(), "several keys"):
-		return usageError(fmt.Errorf("%s has several disks: choose one with --disk, from 0", name))
-	case err != nil && strings.Contains(err.Error(), "there is no key"):
-		return usageError(fmt.Errorf("%s has no such disk; colod disk add gives it one", name))
-	case err != nil:
-		return err
+	if err != nil {
+		return explainDiskChoice(ctx, c.daemon(), change, err)
 	}
 	c.showChange(answer)
 	waits := answer.Changed[0].Pending || slices.ContainsFunc(answer.Hosts, func(h api.SiteHost) bool { return len(h.Open) > 0 })
@@ -195,4 +192,30 @@ func (c *cli) resizeDisks(ctx context.Context, args []string, timeout time.Durat
 		fmt.Fprintf(c.out, "%s: all disks have their configured sizes\n", name)
 	}
 	return nil
+}
+
+// explainDiskChoice replaces the refusal of a new size if the change names none of the VM's disks.
+func explainDiskChoice(ctx context.Context, socket daemon.Socket, change api.SiteChange, refusal error) error {
+	if api.CodeOf(refusal) != api.CodeWrongChange {
+		return refusal
+	}
+	site, err := socket.FetchOverview(ctx)
+	if err != nil {
+		return refusal
+	}
+	vm, err := display.FindVM(site, change.Pair)
+	if err != nil || vm.Machine == nil || slices.ContainsFunc(vm.Status.Pending, func(s string) bool { return strings.HasPrefix(s, "disks[") }) {
+		return refusal // the number of its disks is not known
+	}
+	count := len(vm.Machine.Disks)
+	_, isUnnumbered := change.Set["size"]
+	if isUnnumbered && count > 1 {
+		return usageError(fmt.Errorf("%s has several disks: choose one with --disk, from 0", change.Pair))
+	}
+	for i := range count {
+		if _, isNamed := change.Set[fmt.Sprintf("disks[%d].size", i)]; isNamed || isUnnumbered {
+			return refusal
+		}
+	}
+	return usageError(fmt.Errorf("%s has no such disk; colod disk add gives it one", change.Pair))
 }

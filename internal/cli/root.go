@@ -73,7 +73,8 @@ func execute(ctx context.Context, version string, args []string, out, errOut io.
 	root.SetOut(out)
 	keepReleasedSnapshot(ctx, root, args)
 	root.SetErr(errOut)
-	code := c.report(root.ExecuteContext(ctx))
+	err := root.ExecuteContext(ctx)
+	code := c.report(explainNoSetup(err, c.socket, defaultConfig))
 	if code == exitOK && answer.err != nil {
 		fmt.Fprintf(errOut, "colod: the output is not complete: %v\n", answer.err)
 		return exitFailed

@@ -5,20 +5,29 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
+	"colod/internal/admin/daemon"
+	"colod/internal/cli/display"
 )
 
 func (c *cli) statusCommand() *cobra.Command {
 	var watch, all bool
 	var every time.Duration
 	cmd := &cobra.Command{
-		Use:        "status [PAIR]",
-		Short:      "Show where this node's pairs stand, and why",
-		SuggestFor: []string{"list", "ls"},
+		Use:   "status [VM]",
+		Short: "Show how the VMs, the hosts and the witness are",
+		Long: `Status has a line for each VM, each host and the witness. Below them it lists what needs attention,
+and what to do. It is the same on every host. colod show has the details of a VM.
+
+With --json it prints this host's own status. The field verdict of each VM there is what the table shows.`,
 		Example: `  colod status
   colod status web1 --json
   colod status --watch
@@ -27,7 +36,7 @@ func (c *cli) statusCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if all {
 				if watch || len(args) > 0 {
-					return usageError(errors.New("--all shows all pairs once: leave --watch and the pair's name out"))
+					return usageError(errors.New("--all shows all VMs once: leave out --watch and the VM's name"))
 				}
 				cl, err := c.daemon().FetchCluster(cmd.Context())
 				if err != nil {
@@ -43,27 +52,49 @@ func (c *cli) statusCommand() *cobra.Command {
 			if watch {
 				return c.watchStatus(cmd.Context(), args, every)
 			}
-			st, err := c.fetchStatus(cmd.Context(), args)
-			if err != nil {
-				return err
+			if !c.json {
+				return writeStatus(cmd.Context(), c.daemon(), c.out, args)
 			}
-			return c.showStatus(st)
+			st, err := c.fetchStatus(cmd.Context(), args)
+			if err == nil {
+				c.printJSON(st)
+			}
+			return err
 		},
 	}
 	c.socketFlag(cmd)
-	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "show it again and again, until interrupted")
-	cmd.Flags().BoolVar(&all, "all", false, "show all pairs of the cluster, as their nodes see them")
-	cmd.Flags().DurationVar(&every, "interval", time.Second, "time between two looks with --watch")
+	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "repeat it until interrupted")
+	cmd.Flags().BoolVar(&all, "all", false, "show the raw state of each VM on each host")
+	cmd.Flags().DurationVar(&every, "interval", time.Second, "time between two updates with --watch")
 	return cmd
 }
 
-func (c *cli) showStatus(st *api.NodeStatus) error {
-	if c.json {
-		c.printJSON(st)
-		return nil
+// writeStatus writes the status for people, with only the VM that args name if they name one.
+func writeStatus(ctx context.Context, socket daemon.Socket, w io.Writer, args []string) error {
+	site, err := socket.FetchOverview(ctx)
+	if err != nil {
+		return err
 	}
-	printStatus(c.out, st)
+	if len(args) == 1 {
+		vm, err := display.FindVM(site, args[0])
+		if err != nil {
+			return err
+		}
+		site.Guests = []api.OverviewGuest{*vm}
+	}
+	printStatus(w, site)
 	return nil
+}
+
+// explainNoSetup replaces the error of a command that finds no daemon on a host that was never set up.
+func explainNoSetup(err error, socket, configFile string) error {
+	if socket != defaultSocket || !errors.Is(err, api.ErrUnreachable) {
+		return err
+	}
+	if _, statErr := os.Stat(configFile); !errors.Is(statErr, fs.ErrNotExist) {
+		return err
+	}
+	return daemon.MarkUnreachable(fmt.Errorf("%w, because this host is not set up yet (there is no %s): run colod setup", api.ErrUnreachable, configFile))
 }
 
 // watchStatus repeats the status; with JSON one object a line.
@@ -74,29 +105,16 @@ func (c *cli) watchStatus(ctx context.Context, args []string, every time.Duratio
 	t := time.NewTicker(every)
 	defer t.Stop()
 	for {
-		st, err := c.fetchStatus(ctx, args)
-		switch {
-		case ctx.Err() != nil:
+		var b bytes.Buffer // written at once, so that nobody sees half of it
+		err := writeWatched(ctx, c, &b, args)
+		if ctx.Err() != nil {
 			return nil // interrupted: that is how it ends
-		case err != nil:
+		}
+		if err == nil {
+			_, err = c.out.Write(b.Bytes())
+		}
+		if err != nil {
 			return err
-		case c.json:
-			if err := json.NewEncoder(c.out).Encode(st); err != nil {
-				return err
-			}
-		default:
-			// In one write, so that nobody sees a half of it.
-			var b bytes.Buffer
-			if c.terminal() {
-				b.WriteString("\x1b[H\x1b[2J")
-			}
-			printStatus(&b, st)
-			if !c.terminal() {
-				b.WriteByte('\n')
-			}
-			if _, err := c.out.Write(b.Bytes()); err != nil {
-				return err
-			}
 		}
 		select {
 		case <-ctx.Done():
@@ -104,4 +122,21 @@ func (c *cli) watchStatus(ctx context.Context, args []string, every time.Duratio
 		case <-t.C:
 		}
 	}
+}
+
+// writeWatched writes one repetition of the status.
+func writeWatched(ctx context.Context, c *cli, b *bytes.Buffer, args []string) error {
+	switch {
+	case c.json:
+		st, err := c.fetchStatus(ctx, args)
+		if err != nil {
+			return err
+		}
+		return json.NewEncoder(b).Encode(st)
+	case c.terminal():
+		b.WriteString("\x1b[H\x1b[2J")
+	default:
+		defer b.WriteByte('\n')
+	}
+	return writeStatus(ctx, c.daemon(), b, args)
 }

@@ -12,11 +12,11 @@ import (
 func (c *cli) topCommand() *cobra.Command {
 	var o top.Options
 	cmd := &cobra.Command{
-		Use:   "top [PAIR]",
-		Short: "Show this node's pairs live, with graphs",
-		Long: `Top shows this node's pairs live: state, released output, delays, pauses for
-checkpoints, causes of divergences, and the traffic between the nodes. Up and down
-select a pair, q quits.`,
+		Use:   "top [VM]",
+		Short: "Show the VMs live, with graphs",
+		Long: `Top shows the VMs live: state, released output, delays, pauses for checkpoints,
+causes of divergences, and the traffic between the hosts. The figures are those of
+each VM's primary. Up and down select a VM, q quits.`,
 		Example: `  colod top
   colod top web1 --interval 500ms
   colod top --once`,
@@ -32,7 +32,7 @@ select a pair, q quits.`,
 				o.Pair = args[0]
 			}
 			o.Terminal = c.terminal()
-			return top.Run(cmd.Context(), c.client(), c.out, o)
+			return top.Run(cmd.Context(), c.daemon(), c.out, o)
 		},
 	}
 	c.socketFlag(cmd)

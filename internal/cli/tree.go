@@ -36,6 +36,7 @@ func (c *cli) listSections() []section {
 	return []section{
 		{"Commands for a VM:", true, []*cobra.Command{
 			c.statusCommand(),
+			c.showCommand(),
 			c.eventsCommand(), c.protectCommand(), vm.startCommand(), requireVM(vm.shutdownCommand()), vm.rebootCommand(),
 			requireVM(vm.pauseCommand()), vm.resumeCommand(), c.setCommand(), vm.migrateCommand(), c.consoleCommand(),
 			c.backupCommand(), c.restoreCommand(), vm.deleteCommand(true),

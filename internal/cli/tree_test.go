@@ -165,7 +165,7 @@ func TestHints(t *testing.T) {
 	}
 	root := (&cli{}).rootCommand()
 	for _, n := range neighbours {
-		if wrong := wrongCall(root, n.command); wrong != "" && n.command != "show VM" {
+		if wrong := wrongCall(root, n.command); wrong != "" {
 			t.Errorf("the hint for %s: %s", n.words, wrong)
 		}
 	}

@@ -84,7 +84,7 @@ func convertFinding(f *alerts.Finding, host string) verdict.Issue {
 func convertFallback(f fallback.Fallback, host string) verdict.Issue {
 	return verdict.Issue{
 		Code: "fallback", Level: verdict.Notice, Host: cmp.Or(f.Node, host), Key: f.Name,
-		Why: sentence("Fallback " + f.Name + " on host " + cmp.Or(f.Node, host) + ": " + f.Effect + ": " + f.Cause), Advice: sentence(f.Fix),
+		Why: fmt.Sprintf("On host %s, %s: %s (fallback %s).", cmp.Or(f.Node, host), f.Effect, f.Cause, f.Name), Advice: sentence(f.Fix),
 	}
 }
 

@@ -122,7 +122,7 @@ func (m *vm) listStates() []verdict.Issue {
 		all = append(all, m.judgeUnprotected(reason))
 	case pair.Syncing.String():
 		all = append(all, m.newState(verdict.Copying, verdict.Warning, "It runs on host {primary}, and is not protected until its copy to another host is complete", "",
-			"Wait, and do not reboot host {primary}. colod show {vm} shows the progress."))
+			"Wait, and do not reboot host {primary}. colod status --watch shows the progress."))
 	default:
 		if all = slices.Concat(all, m.judgeDisks(), m.judgeRisks(), m.judgeMaintenance()); len(all) == 0 {
 			all = append(all, m.newState(verdict.Protected, verdict.OK, "If host {primary} fails, host {secondary} takes over, and connections stay open", "", ""))
@@ -132,7 +132,7 @@ func (m *vm) listStates() []verdict.Issue {
 	return slices.Concat(all, m.judgeDisks(), m.judgeMaintenance())
 }
 
-const adviceDown = "Fix that cause, and switch on the hosts that are off. Do not use --force before you know that the VM runs nowhere."
+const adviceDown = "Fix that cause, and switch on any host that is off. Do not use --force before you know that the VM runs nowhere."
 
 // judgeNotServing returns the state of a VM that no host is known to serve.
 func (m *vm) judgeNotServing(state, reason string) (verdict.Issue, bool) {
@@ -154,22 +154,34 @@ func (m *vm) judgeNotServing(state, reason string) (verdict.Issue, bool) {
 	case isLost:
 		return m.newState(verdict.Unknown, verdict.Critical, "Host {primary}, which ran it last, does not answer. Host "+st.Node+" reports", reason, "Check host {primary}, and the network to it. Do not use --force before you know that the VM runs nowhere."), true
 	case state == pair.Promoting.String() && !wiretext.IsStartFailure(reason), state == pair.Fenced.String():
-		return m.newState(verdict.Starting, verdict.Warning, "Host {primary} is making the VM ready for clients", reason, "If this lasts, see colod events {vm}."), true
+		return m.newState(verdict.Starting, verdict.Warning, "Host {primary} is making the VM ready for clients"+m.listReasons(), "", "If this lasts, see colod events {vm}."), true
 	case !isServing(state):
-		return m.newState(verdict.Down, verdict.Critical, "No host runs it. Host "+st.Node+" reports", reason, adviceDown), true
+		return m.newState(verdict.Down, verdict.Critical, "No host runs it"+m.listReasons(), "", adviceDown), true
 	}
 	return verdict.Issue{}, false
+}
+
+// listReasons returns a sentence from each host. Where nobody serves the VM, any of them may know the way out.
+func (m *vm) listReasons() (text string) {
+	for _, r := range m.live {
+		if r.Status.Reason != "" {
+			text += ". Host " + r.Status.Node + " reports: " + r.Status.Reason
+		}
+	}
+	return text
 }
 
 func (m *vm) judgeStopped() verdict.Issue {
 	switch st := &m.lead.Status; {
 	case st.Ended == verdict.Deleted:
-		return m.newState(verdict.Deleted, verdict.Off, "It was deleted, but is still listed", "", "colod vm delete {vm} --remove takes it off the list.")
+		return m.newState(verdict.Deleted, verdict.Off, "It was deleted, but is still listed", "", "colod delete {vm} takes it off the list.")
 	case st.Ended == verdict.Released:
-		return m.newState(verdict.Released, verdict.Off, "colod does not manage it", st.Reason, "")
+		return m.newState(verdict.Released, verdict.Off, "colod does not manage it", st.Reason, "colod adopt takes it back, and colod delete {vm} takes it off the list.")
 	case st.Killed != "":
 		return m.newState(verdict.Stopped, verdict.Off, "It was powered off", st.Killed, "colod start {vm} starts it.")
-	default:
+	case st.Ended != "":
+		return m.newState(verdict.Stopped, verdict.Off, "It is shut down", "", "colod start {vm} starts it.")
+	default: // only the reason of an older colod says whether it was deleted or released
 		return m.newState(verdict.Stopped, verdict.Off, "It is shut down", st.Reason, "colod start {vm} starts it.")
 	}
 }
@@ -179,13 +191,13 @@ func (m *vm) judgeService() (all []verdict.Issue) {
 	st := &m.lead.Status
 	// The only copy of a VM is left running when its QEMU hangs, so its state looks as if it served clients.
 	if why := cmp.Or(st.Halted, m.findFailure(m.primary, "pair/"+m.name+"/vm")); why != "" {
-		all = append(all, m.newState(verdict.Halted, verdict.Critical, "It has stopped on host {primary}, and clients get no answer", why, "Fix that cause. colod console {vm} shows the VM's last output."))
+		all = append(all, m.newState(verdict.Halted, verdict.Critical, "It has stopped on host {primary}, and clients get no answer", why, "Fix that cause. If its system has crashed or hangs, run colod reset {vm}."))
 	}
 	if st.Unreachable != "" && st.Node == m.primary {
 		all = append(all, m.newState(verdict.NoNetwork, verdict.Critical, "Clients cannot reach it on host {primary}", st.Unreachable, "Repair that network, or the same network on the other host."))
 	}
 	if st.Paused && st.Halted == "" {
-		all = append(all, m.newState(verdict.Paused, verdict.Warning, "An operator has paused it, and clients get no answer", "", "Resume it with colod vm resume {vm}."))
+		all = append(all, m.newState(verdict.Paused, verdict.Warning, "An operator has paused it, and clients get no answer", "", "Resume it with colod resume {vm}."))
 	}
 	return all
 }
@@ -214,7 +226,7 @@ func (m *vm) judgeUnprotected(reason string) verdict.Issue {
 func (m *vm) judgeDisks() []verdict.Issue {
 	// The other host keeps an old finding until its next session, so only the lead counts.
 	if d := m.lead.Status.Disks; d != nil && d.Damaged != "" {
-		return []verdict.Issue{m.newState(verdict.Damaged, verdict.Warning, "The disks of one host are damaged", d.Damaged, "Check the disks of both hosts, then run colod disk repair {vm}.")}
+		return []verdict.Issue{m.newState(verdict.Damaged, verdict.Warning, "A takeover is not safe", d.Damaged, "Check the disks of both hosts, then run colod disk repair {vm}.")}
 	}
 	return nil
 }
@@ -249,8 +261,12 @@ func (m *vm) judgeMaintenance() []verdict.Issue {
 	for _, r := range m.live {
 		// A host without a part in the VM holds nothing back while others protect it.
 		if st := &r.Status; st.Maintenance != nil && (!m.lead.Status.Protected() || st.Node == m.primary || st.Node == m.lead.Status.Standby) {
-			return []verdict.Issue{m.newState(verdict.Maintenance, verdict.Warning, "It is in maintenance, so no host takes over or restarts it automatically", st.Maintenance.Why,
-				"End the maintenance with colod maintenance off {vm} on host "+st.Node+".")}
+			state := m.newState(verdict.Maintenance, verdict.Warning, "It is in maintenance, so no host takes over or restarts it automatically", "",
+				"End the maintenance with colod maintenance off {vm} on host "+st.Node+".")
+			if why := st.Maintenance.Why; why != "" {
+				state.Why = strings.TrimSuffix(state.Why, ".") + " (" + why + ")."
+			}
+			return []verdict.Issue{state}
 		}
 	}
 	return nil
@@ -287,10 +303,10 @@ func (m *vm) listNotes(now time.Time) (all []verdict.Issue) {
 	for _, r := range m.live {
 		st := &r.Status
 		if len(st.Crashes) > 0 && now.Sub(st.Crashes[0].Time) < crashShown {
-			add("ColodGuestCrashed", verdict.Warning, "It crashed within the last hour", st.Crashes[0].What, "colod vm crashes {vm} on host "+st.Node+" shows the last lines of its console.")
+			add("ColodGuestCrashed", verdict.Warning, "It crashed within the last hour", st.Crashes[0].What, "colod crashes {vm} on host "+st.Node+" shows the last lines of its console.")
 		}
 		if st.Disks != nil && st.Disks.OneCopy != "" {
-			add("one_copy", verdict.Warning, "It is lost if one disk fails", st.Disks.OneCopy, "")
+			add("one_copy", verdict.Warning, "It is lost if one disk fails", st.Disks.OneCopy, "Start it, and wait until it is protected.")
 		}
 		if st.Undone != "" {
 			add("undone", verdict.Warning, "A change was undone", st.Undone, "Correct the settings with colod set {vm}.")
@@ -301,7 +317,7 @@ func (m *vm) listNotes(now time.Time) (all []verdict.Issue) {
 	}
 	st := &m.lead.Status
 	if len(st.Pending) > 0 {
-		advice := "To apply them now, run colod stop {vm} and colod start {vm}."
+		advice := "To apply them now, run colod reboot {vm}."
 		if st.Speaker == "" {
 			advice = ""
 		}

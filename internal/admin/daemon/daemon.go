@@ -6,11 +6,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
+	"net/url"
 	"slices"
 	"time"
 
 	"colod/coordinator/api"
 	"colod/internal/admin/exitcode"
+	"colod/internal/health"
 )
 
 // AnswerTimeout bounds a request that a healthy daemon answers at once. Tests change it.
@@ -44,6 +47,48 @@ func (s Socket) FetchPairStatus(ctx context.Context, name string) (*api.NodeStat
 		return nil, fmt.Errorf("host %s has no VM %q", st.Node, name)
 	}
 	return st, nil
+}
+
+// FetchOverview returns all VMs and hosts and the witness, each with its verdict. An older daemon
+// gives no verdicts, or no overview, so they are then made here of what it does give.
+func (s Socket) FetchOverview(ctx context.Context) (*api.Overview, error) {
+	var o api.Overview
+	switch err := s.fetch(ctx, "/v1/overview", &o); {
+	case errors.As(err, new(*exitcode.Error)):
+		return nil, err
+	case err != nil || len(o.Hosts) == 0:
+		st, err := s.FetchStatus(ctx)
+		if err != nil {
+			return nil, err
+		}
+		o = health.JudgeStatus(time.Now(), st)
+	case o.WitnessVerdict == nil:
+		health.JudgeSite(time.Now(), &o, o.Guests)
+	}
+	return &o, nil
+}
+
+// FetchDetails returns what a host keeps about a VM. The daemon asks that host.
+func (s Socket) FetchDetails(ctx context.Context, vm, host string) (*api.GuestDetails, error) {
+	d := new(api.GuestDetails)
+	return d, s.fetch(ctx, "/v1/overview/"+url.PathEscape(vm)+"/details?node="+url.QueryEscape(host), d)
+}
+
+// FetchSeries returns the points of a VM on a host that follow the one with the ID after.
+func (s Socket) FetchSeries(ctx context.Context, vm, host string, after uint64) (*api.SeriesAnswer, error) {
+	a := new(api.SeriesAnswer)
+	return a, s.fetch(ctx, fmt.Sprintf("/v1/overview/%s/series?node=%s&after=%d", url.PathEscape(vm), url.QueryEscape(host), after), a)
+}
+
+func (s Socket) fetch(ctx context.Context, path string, answer any) error {
+	ctx, cancel := context.WithTimeout(ctx, AnswerTimeout)
+	defer cancel()
+	resp, err := s.NewClient().Open(ctx, http.MethodGet, path, nil)
+	if err == nil {
+		defer resp.Body.Close()
+		err = json.NewDecoder(resp.Body).Decode(answer)
+	}
+	return ExplainTimeout(err)
 }
 
 // FetchCluster returns the nodes and pairs of the whole cluster.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/internal/health"
 )
 
 // HostileText has control sequences of a terminal, as a name or a reason may at worst.
@@ -29,6 +30,16 @@ func NewStatus(names ...string) *api.NodeStatus {
 		st.Pairs = append(st.Pairs, NewPair(n))
 	}
 	return st
+}
+
+// NewSite returns the overview of a host with this status, whose other hosts have nothing to add.
+func NewSite(st *api.NodeStatus) *api.Overview {
+	shares := []api.Overview{health.MakeShare(time.Now(), st, nil, nil)}
+	for _, p := range health.ListPeers(st.Pairs) {
+		shares = append(shares, api.Overview{Hosts: []api.OverviewHost{{Name: p.Node, Up: p.Up}}})
+	}
+	site := health.MergeShares(time.Now(), shares, &api.Cluster{})
+	return &site
 }
 
 // NewPoints returns the first n points of a pair's series.

@@ -6,10 +6,9 @@ import (
 
 	"colod/coordinator/api"
 	"colod/internal/util/bytesize"
-	"colod/internal/util/termsafe"
 )
 
-// FormatCopies returns one line for each long copy of a pair: disks, memory and backup.
+// FormatCopies returns one line for each long copy of a VM that is under way: disks, memory and backup.
 func FormatCopies(p *api.PairStatus) []string {
 	var lines []string
 	if p.Disks != nil && p.Disks.Copying != nil {
@@ -27,45 +26,34 @@ func FormatCopies(p *api.PairStatus) []string {
 			line = fmt.Sprintf("backup: %s disk %d: %s", b.Phase, b.Disk, FormatProgress(b.Done, b.Total, b.Pace))
 		}
 		lines = append(lines, line)
-	} else if b := p.LastBackup; b != nil && b.Error != "" {
-		lines = append(lines, "the regular backup failed "+FormatAge(b.Time)+" ago: "+termsafe.Line(b.Error))
-	} else if b != nil {
-		place := b.Path
-		if b.Node != "" && b.Node != p.Node {
-			place += " on node " + b.Node
-		}
-		lines = append(lines, "last regular backup: "+FormatAge(b.Time)+" ago, "+termsafe.Line(place))
-	}
-	if p.BackupOverdue != "" {
-		lines = append(lines, "BACKUP OVERDUE: "+termsafe.Line(p.BackupOverdue))
 	}
 	return lines
 }
 
-// formatDiskCopy returns the progress of a disk's copy to the other node, or of its comparison.
+// formatDiskCopy returns the progress of a disk's copy to the other host, or of its comparison.
 func formatDiskCopy(c *api.DiskCopy) string {
 	what := "copying disk"
 	if c.Comparing {
-		return fmt.Sprintf("comparing disk %d with the other node's: %s", c.Disk, FormatProgress(c.Done, c.Total, c.Pace))
+		return fmt.Sprintf("comparing disk %d with the other host's: %s", c.Disk, FormatProgress(c.Done, c.Total, c.Pace))
 	}
 	if c.Changes {
 		what = "copying the changes of disk"
 	}
-	return fmt.Sprintf("%s %d to the other node: %s", what, c.Disk, FormatProgress(c.Done, c.Total, c.Pace))
+	return fmt.Sprintf("%s %d to the other host: %s", what, c.Disk, FormatProgress(c.Done, c.Total, c.Pace))
 }
 
-// formatMemoryCopy returns the progress of the first copy of the memory, and its cost to the guest.
+// formatMemoryCopy returns the progress of the first copy of the memory, and its cost to the VM.
 func formatMemoryCopy(c *api.MemoryCopy) string {
 	pace := c.Pace
 	if c.Left == 0 {
 		pace.Rate = 0
 	}
-	s := "copying the memory to the other node: " + FormatProgress(c.Done, c.Total, pace)
+	s := "copying the memory to the other host: " + FormatProgress(c.Done, c.Total, pace)
 	if c.Left == 0 && c.Rate > 0 {
 		s += ", " + bytesize.Format(uint64(c.Rate)) + "/s"
 	}
 	if c.Changes > 0 {
-		s += "; the guest changes " + bytesize.Format(uint64(c.Changes)) + "/s"
+		s += "; the VM changes " + bytesize.Format(uint64(c.Changes)) + "/s"
 	}
 	if c.Slowed > 0 {
 		s += fmt.Sprintf(" and runs %d %% slower until the copy ends", c.Slowed)

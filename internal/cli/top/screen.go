@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/pair"
 	"colod/internal/cli/display"
 	"colod/internal/util/termsafe"
+	"colod/internal/util/verdict"
 )
 
 // screen renders the view as text. It does no I/O.
@@ -19,9 +19,10 @@ type screen struct {
 	width, height  int // columns and lines; height 0: as many as it takes
 	color, unicode bool
 
-	status   *api.NodeStatus
-	err      error     // of the last poll; the data of earlier polls stay
-	seen     time.Time // last successful poll
+	site     *api.Overview
+	vms      []api.PairStatus // of site
+	err      error            // of the last poll; the data of earlier polls stay
+	seen     time.Time        // last successful poll
 	points   map[string][]api.Point
 	causes   map[string]map[string]uint64
 	selected string // name of a pair
@@ -30,16 +31,25 @@ type screen struct {
 // maxPoints is how many points of a pair the screen keeps: more than the widest graph shows.
 const maxPoints = 900
 
+// maxIssues is how many issues of the selected VM the screen shows. colod status has all.
+const maxIssues = 2
+
 // applyUpdate stores the result of a poll.
 func (m *model) applyUpdate(l update) {
 	m.err = l.err
 	if l.err != nil {
 		return
 	}
-	m.status, m.seen = l.status, time.Now()
+	m.site, m.vms, m.seen = l.site, nil, time.Now()
+	for _, g := range l.site.Guests {
+		m.vms = append(m.vms, g.Status)
+	}
 	points := map[string][]api.Point{}
-	for _, p := range l.status.Pairs {
+	for _, p := range m.vms {
 		all := m.points[p.Pair]
+		if l.moved[p.Pair] {
+			all = nil
+		}
 		for _, pt := range l.series[p.Pair] {
 			if n := len(all); n > 0 && pt.ID <= all[n-1].ID {
 				all = nil // the daemon was restarted
@@ -52,24 +62,24 @@ func (m *model) applyUpdate(l update) {
 	if m.want != "" && m.hasPair(m.want) {
 		m.selected, m.want = m.want, ""
 	}
-	if !m.hasPair(m.selected) && len(l.status.Pairs) > 0 {
-		m.selected = l.status.Pairs[0].Pair
+	if !m.hasPair(m.selected) && len(m.vms) > 0 {
+		m.selected = m.vms[0].Pair
 	}
 }
 
 func (s *screen) hasPair(pair string) bool {
-	return s.status != nil && slices.ContainsFunc(s.status.Pairs, func(p api.PairStatus) bool { return p.Pair == pair })
+	return slices.ContainsFunc(s.vms, func(p api.PairStatus) bool { return p.Pair == pair })
 }
 
 // moveSelection selects the pair that is some rows below the selected one, or above it if by is
 // negative.
 func (s *screen) moveSelection(by int) {
-	if s.status == nil || len(s.status.Pairs) == 0 {
+	if len(s.vms) == 0 {
 		return
 	}
-	i := slices.IndexFunc(s.status.Pairs, func(p api.PairStatus) bool { return p.Pair == s.selected })
-	i = min(max(i+by, 0), len(s.status.Pairs)-1)
-	s.selected = s.status.Pairs[i].Pair
+	i := slices.IndexFunc(s.vms, func(p api.PairStatus) bool { return p.Pair == s.selected })
+	i = min(max(i+by, 0), len(s.vms)-1)
+	s.selected = s.vms[i].Pair
 }
 
 // Colours, as SGR parameters (ECMA-48).
@@ -108,8 +118,11 @@ func (s *screen) render(now time.Time) string {
 	var lines []string
 	add := func(line string) { lines = append(lines, line) }
 	head := "colod top"
-	if st := s.status; st != nil {
-		head += fmt.Sprintf("  node %s  %s  up %s", st.Node, st.Version, display.FormatAge(st.Since))
+	if s.site != nil {
+		for _, h := range s.site.Hosts {
+			head += "  " + h.Name + ": " + h.Verdict.Word
+		}
+		head += "  witness: " + s.site.WitnessVerdict.Word
 	}
 	clock := now.Format("15:04:05")
 	add(s.paint(bold, fitText(head, width-len(clock)-1)+" "+clock))
@@ -118,36 +131,37 @@ func (s *screen) render(now time.Time) string {
 	} else {
 		add("")
 	}
-	if s.status == nil || len(s.status.Pairs) == 0 {
-		add(fitText("no pairs", width))
-		if s.status != nil {
-			for _, line := range display.FormatFailedParts(s.status.Supervision) {
-				add(s.paint(red, fitText(line, width)))
+	if len(s.vms) == 0 {
+		add(fitText("no VMs", width))
+		if s.site != nil {
+			for _, a := range display.ListAttention(s.site) {
+				add(s.paint(chooseColor(a.Level), fitText(a.Subject+": "+a.Why, width)))
 			}
 		}
 		return s.fitHeight(lines, width)
 	}
 	// At least the detail's lines stay free; of many pairs those around the selected one are shown.
-	rows := len(s.status.Pairs)
+	rows := len(s.vms)
 	if s.height > 0 {
 		rows = min(rows, max(1, s.height-20), max(1, s.height-4))
 	}
-	at := max(0, slices.IndexFunc(s.status.Pairs, func(p api.PairStatus) bool { return p.Pair == s.selected }))
-	first := min(max(0, at-rows/2), len(s.status.Pairs)-rows)
+	at := max(0, slices.IndexFunc(s.vms, func(p api.PairStatus) bool { return p.Pair == s.selected }))
+	first := min(max(0, at-rows/2), len(s.vms)-rows)
 	stateWidth := 13
-	for i := range s.status.Pairs {
-		stateWidth = max(stateWidth, len(display.FormatState(&s.status.Pairs[i])))
+	for i := range s.vms {
+		stateWidth = max(stateWidth, len(s.vms[i].Verdict.Word))
 	}
 	nameWidth := max(8, min(24, width-56-stateWidth))
-	add(s.paint(faint, fitText(fitText("PAIR", nameWidth)+" "+fitText("STATE", stateWidth)+" ROLE      MODE     FRAMES/s    DELAY    PAUSE LINK B/s", width)))
+	stateWidth = min(stateWidth, width-nameWidth-1)
+	add(s.paint(faint, fitText(fitText("VM", nameWidth)+" "+fitText("STATE", stateWidth)+" PRIMARY   MODE     FRAMES/s    DELAY    PAUSE LINK B/s", width)))
 	for i := first; i < first+rows; i++ {
-		add(s.renderRow(&s.status.Pairs[i], nameWidth, stateWidth, width, i == at))
+		add(s.renderRow(&s.vms[i], nameWidth, stateWidth, width, i == at))
 	}
-	if rows < len(s.status.Pairs) {
-		add(s.paint(faint, fitText(fmt.Sprintf("pairs %d to %d of %d", first+1, first+rows, len(s.status.Pairs)), width)))
+	if rows < len(s.vms) {
+		add(s.paint(faint, fitText(fmt.Sprintf("VMs %d to %d of %d", first+1, first+rows, len(s.vms)), width)))
 	}
 	add("")
-	lines = append(lines, s.renderDetail(&s.status.Pairs[at], width)...)
+	lines = append(lines, s.renderDetail(&s.vms[at], width)...)
 	return s.fitHeight(lines, width)
 }
 
@@ -167,7 +181,7 @@ func (s *screen) fitHeight(lines []string, width int) string {
 	for len(lines) < body {
 		lines = append(lines, "")
 	}
-	return strings.Join(append(lines, s.paint(faint, fitText("up/down select a pair   q quit", width))), "\n")
+	return strings.Join(append(lines, s.paint(faint, fitText("up/down select a VM   q quit", width))), "\n")
 }
 
 func (s *screen) renderRow(p *api.PairStatus, nameWidth, stateWidth, width int, selected bool) string {
@@ -186,15 +200,15 @@ func (s *screen) renderRow(p *api.PairStatus, nameWidth, stateWidth, width int, 
 			}
 		}
 	}
-	state := s.paint(chooseStateColor(p.State), fitText(display.FormatState(p), stateWidth))
+	state := s.paint(chooseColor(p.Verdict.Level), fitText(p.Verdict.Word, stateWidth))
 	if selected && s.color {
-		state = fitText(display.FormatState(p), stateWidth)
+		state = fitText(p.Verdict.Word, stateWidth)
 	}
 	mark := fitText(p.Pair, nameWidth)
 	mode, _, _ := strings.Cut(p.Mode, " (") // renderDetail shows the rest
-	rest := fmt.Sprintf(" %s %s %s %s %s %s", fitText(pair.Word(p.Role), 9), fitText(mode, 8), fitText(formatAmount(frames), -8), fitText(delay, -8), fitText(stop, -8), fitText(formatAmount(link), -8))
-	if over := nameWidth + 1 + stateWidth + len(rest) - width; over > 0 {
-		rest = rest[:max(0, len(rest)-over)]
+	rest := fmt.Sprintf(" %s %s %s %s %s %s", fitText(cmp.Or(p.Speaker, "-"), 9), fitText(mode, 8), fitText(formatAmount(frames), -8), fitText(delay, -8), fitText(stop, -8), fitText(formatAmount(link), -8))
+	if room := max(0, width-nameWidth-1-stateWidth); termsafe.Width(rest) > room {
+		rest = fitText(rest, room)
 	}
 	line := mark + " " + state + rest
 	if selected {
@@ -211,30 +225,20 @@ func (s *screen) last(pair string) (api.Point, bool) {
 	return pts[len(pts)-1], true
 }
 
-func chooseStateColor(state string) string {
-	switch state {
-	case "protected", "checkpointing":
-		return green
-	case "solo", "syncing", "standby":
-		return yellow
-	case "stopped", "idle":
-		return faint
-	}
-	return red
+func chooseColor(level verdict.Level) string {
+	return cmp.Or(map[verdict.Level]string{verdict.OK: green, verdict.Off: faint, verdict.Notice: cyan, verdict.Critical: red}[level], yellow)
 }
 
-// renderDetail draws the state, the graphs and the divergences of the selected pair.
+// renderDetail draws the verdict, the graphs and the divergences of the selected VM.
 func (s *screen) renderDetail(p *api.PairStatus, width int) []string {
-	title := fmt.Sprintf("%s: primary %s, secondary %s, generation %d, other node %s", p.Pair, display.OrNone(p.Speaker), display.OrNone(p.Standby), p.Generation, display.FormatPeer(p.Peer))
+	v := p.Verdict
+	title := fmt.Sprintf("%s: primary %s, secondary %s, generation %d", p.Pair, display.OrNone(p.Speaker), display.OrNone(display.FindSecondary(p)), p.Generation)
 	if strings.Contains(p.Mode, " (") { // adaptive, and which one it is at present
 		title += ", " + p.Mode
 	}
-	lines := []string{
-		s.paint(bold, fitText(title, width)),
-		fitText(fmt.Sprintf("%s for %s: %s", pair.Word(p.State), display.FormatAge(p.Since), display.FormatReason(s.status, p, s.seen)), width),
-	}
-	if p.Maintenance != nil {
-		lines = append(lines, s.paint(yellow, fitText(display.FormatMaintenance(p), width)))
+	lines := []string{s.paint(bold, fitText(title, width))}
+	for _, issue := range append([]verdict.Issue{{Level: v.Level, Why: v.Why}}, v.Issues[:min(len(v.Issues), maxIssues)]...) {
+		lines = append(lines, s.paint(chooseColor(issue.Level), fitText(issue.Why, width)))
 	}
 	for _, line := range display.FormatCopies(p) {
 		lines = append(lines, s.paint(cyan, fitText(line, width)))

@@ -1,4 +1,4 @@
-// Package top is the live view of a node's pairs on a terminal.
+// Package top is the live view of the VMs on a terminal.
 package top
 
 import (
@@ -16,6 +16,7 @@ import (
 	"colod/coordinator/api"
 	"colod/internal/admin/daemon"
 	"colod/internal/admin/exitcode"
+	"colod/internal/cli/display"
 )
 
 // Options choose what is shown, and how.
@@ -26,10 +27,10 @@ type Options struct {
 	Terminal bool          // the output is a terminal
 }
 
-// Run shows the node's pairs on out until the user quits or ctx ends. It reads keys from standard
+// Run shows the VMs on out until the user quits or ctx ends. It reads keys from standard
 // input.
-func Run(ctx context.Context, client *api.Client, out io.Writer, o Options) error {
-	src := &poller{client: client, last: map[string]uint64{}}
+func Run(ctx context.Context, socket daemon.Socket, out io.Writer, o Options) error {
+	src := &poller{socket: socket, last: map[string]position{}}
 	m := model{every: o.Interval, want: o.Pair}
 	m.screen = screen{width: 80, height: 24, unicode: isUnicodeLocale(), color: o.Terminal && os.Getenv("NO_COLOR") == ""}
 	first := src.poll(ctx)
@@ -37,8 +38,8 @@ func Run(ctx context.Context, client *api.Client, out io.Writer, o Options) erro
 		return daemon.ExplainTimeout(first.err)
 	}
 	m.applyUpdate(first)
-	if m.want != "" && !m.hasPair(m.want) {
-		return errors.New("node " + first.status.Node + " has no pair " + m.want)
+	if _, err := display.FindVM(first.site, o.Pair); o.Pair != "" && err != nil {
+		return err
 	}
 	if o.Once {
 		m.height = 0 // no limit
@@ -70,42 +71,57 @@ func isUnicodeLocale() bool {
 
 // update is the result of one poll of the daemon.
 type update struct {
-	status *api.NodeStatus
+	site   *api.Overview
 	series map[string][]api.Point       // new points by pair
 	causes map[string]map[string]uint64 // of divergences, as the reports name them, by pair
+	moved  map[string]bool              // the VMs whose points now come from another host
 	err    error
 }
 
 // poller queries the daemon, and remembers the last point that it got of each pair.
 type poller struct {
-	client *api.Client
+	socket daemon.Socket
 
 	mu   sync.Mutex
-	last map[string]uint64
+	last map[string]position
+}
+
+// position is a point in a VM's series. Each host counts its own points.
+type position struct {
+	host string
+	id   uint64
 }
 
 func (s *poller) poll(ctx context.Context) update {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-	defer cancel()
-	st, err := s.client.Status(ctx)
+	site, err := s.socket.FetchOverview(ctx)
 	if err != nil {
 		clear(s.last) // a restarted daemon counts its points from 1
 		return update{err: err}
 	}
-	l := update{status: st, series: map[string][]api.Point{}, causes: map[string]map[string]uint64{}}
-	for _, p := range st.Pairs {
-		if r, err := s.client.ReportStats(ctx, p.Pair); err == nil {
-			l.causes[p.Pair] = r.Reports.ByCause
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	l := update{site: site, series: map[string][]api.Point{}, causes: map[string]map[string]uint64{}, moved: map[string]bool{}}
+	client := s.socket.NewClient()
+	for _, g := range site.Guests {
+		name, host := g.Status.Pair, g.Status.Node
+		if l.moved[name] = s.last[name].host != host; l.moved[name] {
+			s.last[name] = position{host: host}
 		}
-		a, err := s.client.Series(ctx, p.Pair, s.last[p.Pair])
-		if err != nil {
-			continue // the pair is being added or removed
+		var a *api.SeriesAnswer
+		if host == site.Node {
+			if r, err := client.ReportStats(ctx, name); err == nil {
+				l.causes[name] = r.Reports.ByCause
+			}
+			a, err = client.Series(ctx, name, s.last[name].id)
+		} else {
+			a, err = s.socket.FetchSeries(ctx, name, host, s.last[name].id)
 		}
-		if n := len(a.Points); n > 0 {
-			s.last[p.Pair] = a.Points[n-1].ID
-			l.series[p.Pair] = a.Points
+		if err != nil { // the VM is being added or removed, or its host is being restarted
+			s.last[name] = position{host: host}
+		} else if n := len(a.Points); n > 0 {
+			s.last[name], l.series[name] = position{host, a.Points[n-1].ID}, a.Points
 		}
 	}
 	return l

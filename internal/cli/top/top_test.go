@@ -16,7 +16,7 @@ import (
 
 func sampleModel(st *api.NodeStatus, width, height int) model {
 	m := model{screen: screen{width: width, height: height, unicode: true}}
-	l := update{status: st, series: map[string][]api.Point{}}
+	l := update{site: clitest.NewSite(st), series: map[string][]api.Point{}}
 	for _, p := range st.Pairs {
 		l.series[p.Pair] = clitest.NewPoints(100)
 	}
@@ -57,7 +57,7 @@ func TestTopFits(t *testing.T) {
 
 func TestTopShowsCauses(t *testing.T) {
 	m := sampleModel(clitest.NewStatus("guest1"), 80, 24)
-	m.applyUpdate(update{status: m.status, causes: map[string]map[string]uint64{"guest1": {"http-date": 7, clitest.HostileText: 3}}})
+	m.applyUpdate(update{site: m.site, causes: map[string]map[string]uint64{"guest1": {"http-date": 7, clitest.HostileText: 3}}})
 	text := m.render(time.Now())
 	if !strings.Contains(text, "http-date") || strings.Contains(text, "silence-secondary ") || strings.Contains(text, "\x1b") {
 		t.Errorf("got\n%s", text)
@@ -69,8 +69,8 @@ func TestTopShows(t *testing.T) {
 	m := sampleModel(clitest.NewStatus("guest1", "guest2"), 80, 24)
 	text := m.render(time.Now())
 	for _, want := range []string{
-		"node a  1.2.3  up 3h00m", "guest1      protected     primary   lockstep      990", "199 us",
-		"guest1: primary a, secondary b, generation 4, other node b up", "protected for 1m15s: protected by b",
+		"a: up  b: up  witness: ", "guest1      protected     a         lockstep      990", "199 us",
+		"guest1: primary a, secondary b, generation 4", "If host a fails, host b takes over",
 		"released/s", "▇█", "divergences  payload", "█████", "2 more", "checkpoints: 40 payload, 2 timer", "q quit",
 	} {
 		if !strings.Contains(text, want) {
@@ -108,7 +108,7 @@ func TestTopKeepsWhatItSaw(t *testing.T) {
 		t.Errorf("got\n%s", text)
 	}
 	// Another colod, whose points count from 1.
-	m.applyUpdate(update{status: clitest.NewStatus("guest1"), series: map[string][]api.Point{"guest1": clitest.NewPoints(2)}})
+	m.applyUpdate(update{site: clitest.NewSite(clitest.NewStatus("guest1")), series: map[string][]api.Point{"guest1": clitest.NewPoints(2)}})
 	if n := len(m.points["guest1"]); n != 2 {
 		t.Errorf("%d points, want the new ones only", n)
 	}
@@ -138,13 +138,13 @@ func TestTopShowsDetails(t *testing.T) {
 	p.Mode = "adaptive (epoch)"
 	p.Memory = &api.MemoryStatus{Copying: &api.MemoryCopy{Done: 4 << 30, Total: 16 << 30, Changes: 200 << 20, Slowed: 30}}
 	for width, wants := range map[int][]string{
-		100: {"maintenance for 5m0", "s: new disks", "primary   adaptive ", ", adaptive (epoch)"},
+		120: {"automatically (new disks", "a         adaptive ", ", adaptive (epoch)"},
 		160: {"runs 30 % slower"},
 	} {
 		m := sampleModel(st, width, 40)
 		text := m.render(time.Now())
 		checkFits(t, text, width, 40)
-		if strings.Count(text, "protected, maintenance") != 1 || strings.Contains(text, clitest.HostileText) {
+		if strings.Count(text, "takeovers off") != 1 || strings.Contains(text, clitest.HostileText) {
 			t.Error(text)
 		}
 		for _, want := range wants {
@@ -152,5 +152,14 @@ func TestTopShowsDetails(t *testing.T) {
 				t.Errorf("%q is missing in:\n%s", want, text)
 			}
 		}
+	}
+}
+
+// TestTopFollowsThePrimary: the points of two hosts are not mixed in one graph.
+func TestTopFollowsThePrimary(t *testing.T) {
+	m := sampleModel(clitest.NewStatus("g"), 80, 24)
+	m.applyUpdate(update{site: m.site, series: map[string][]api.Point{"g": clitest.NewPoints(200)[150:]}, moved: map[string]bool{"g": true}})
+	if n := len(m.points["g"]); n != 50 {
+		t.Errorf("%d points, want the 50 of the new primary", n)
 	}
 }

@@ -8,6 +8,7 @@ package alerts
 import (
 	"cmp"
 	"regexp"
+	"slices"
 	"time"
 
 	"colod/coordinator/metrics"
@@ -39,6 +40,9 @@ type Condition struct {
 	Advice string // replaces Description in messages
 	Once   bool   // one message only: no reminder, and none when it is over
 }
+
+// ListConditions returns the table.
+func ListConditions() []Condition { return slices.Clone(table) }
 
 // match is one subject for which a condition holds.
 type match struct {

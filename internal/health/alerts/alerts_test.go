@@ -61,15 +61,15 @@ func TestFind(t *testing.T) {
 		fault fault
 	}{
 		{"", func(*S, *P) {}},
-		{"two nodes are the primary of g", func(s *S, _ *P) { s.Peers[0].State = "solo" }},
+		{"two hosts are the primary of g", func(s *S, _ *P) { s.Peers[0].State = "solo" }},
 		{"a has no network to the clients of g", func(_ *S, p *P) { p.Status.Role, p.Status.Unreachable = "secondary", "br0" }},
 		{"", func(_ *S, p *P) { p.Status.Unreachable = "br0" }}, // it does not serve clients
-		{"no node can take over the guests of a", failParts("arbiter", "arbiter/w:2379")},
+		{"no host can take over the VMs of a", failParts("arbiter", "arbiter/w:2379")},
 		{"arbiter/w:2379 on a does not work", failParts("arbiter/w:2379")},
 		{"state_dir on a does not work; pair/g/setup on a does not work", failParts("state_dir", "node/b", "pair/g/setup")},
 		{"the disks of g have parted", func(_ *S, p *P) { p.Status.Disks = &api.DiskStatus{Parted: "a and b"} }},
 		{"the storage of a is nearly full", failParts("storage")},
-		{"a cannot reach node b", func(s *S, _ *P) { s.Peers[0].Up, s.Peers[0].Paths[0].Up = false, false }},
+		{"a cannot reach host b", func(s *S, _ *P) { s.Peers[0].Up, s.Peers[0].Paths[0].Up = false, false }},
 		{"", func(s *S, p *P) { s.Peers[0].Up, p.Status.State = false, "solo" }}, // it is unprotected
 		{"path 1 from a to b is silent", func(s *S, _ *P) { s.Peers[0].Paths[1].Up = false }},
 		{"g changes its roles again and again", func(_ *S, p *P) { p.Status.Generation++ }},
@@ -90,7 +90,7 @@ func TestFind(t *testing.T) {
 		{"", func(_ *S, p *P) { p.Status.LastBackup = &api.BackupOutcome{} }},
 		{"g has had no backup for two nights", func(_ *S, p *P) { p.Status.BackupOverdue = "no backup was made" }},
 		{"a cannot keep its events", func(s *S, _ *P) { s.EventsLost = 1 }},
-		{"a virtual machine on a hung", func(s *S, _ *P) { s.Supervision.Failures["vm"] = 1 }},
+		{"QEMU on a hung", func(s *S, _ *P) { s.Supervision.Failures["vm"] = 1 }},
 		{"the heartbeat process on a ends again and again", func(s *S, _ *P) { s.Supervision.HeartbeatRestarts = 3 }},
 		{"tolerance date of g may hide too much", func(_ *S, p *P) { p.Reports.Tolerances[0].Followed++; p.Reports.Tolerances[0].Uses += 5 }},
 		{"", func(_ *S, p *P) { p.Reports.Tolerances[0].Followed++; p.Reports.Tolerances[0].Uses += 50 }},

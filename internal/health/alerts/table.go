@@ -16,14 +16,14 @@ var table = []Condition{
 		Name: "ColodDown", Severity: Warning, For: time.Minute,
 		Expr:        `up{job="colod"} == 0`,
 		Summary:     "colod on {{ $labels.instance }} cannot be scraped",
-		Description: "Its guests may still run, but nobody watches them. Check the host, and systemctl status colod.",
+		Description: "Its VMs may still run, but nobody watches them. Check the host, and systemctl status colod.",
 		SentAs:      "ColodPeerLost", // by the other nodes
 	},
 	{
 		Name: "ColodNobodySpeaks", Severity: Critical, For: 30 * time.Second,
-		Comment: `First: all nodes that can be scraped report that they are not the primary. That is no alarm if a node that cannot be scraped may be the
+		Comment: `First: all hosts that can be scraped report that they are not the primary. That is no alarm if a host that cannot be scraped may be the
 primary: the secondary is protected by it, or reaches it and waits.
-Second: no node that had the pair until it went down can be scraped, for up to a week.`,
+Second: no host that had the VM until it went down can be scraped, for up to a week.`,
 		Expr: `(max without (` + perHost + `) (colod_pair_speaker) == 0
   unless max without (` + perHost + `, state) (colod_pair_state{state="stopped"}) == 1
   unless max without (` + perHost + `) (colod_pair_protected) == 1
@@ -44,42 +44,42 @@ Second: no node that had the pair until it went down can be scraped, for up to a
   unless min without (` + perHost + `, state) (last_over_time(colod_pair_state{state="stopped"}[7d])) == 1
 )`,
 		Summary:     "{{ $labels.pair }} does not serve clients",
-		Description: "No node is the primary. If no node of the pair can be scraped, check the hosts. Otherwise colod events PAIR on its nodes shows why. The arbiter may be unreachable.",
+		Description: "No host is the primary. If no host of the VM can be scraped, check the hosts. Otherwise colod status shows why. The witness may be unreachable.",
 		SentAs:      "not_served",
 	},
 	{
 		Name: "ColodGuestHalted", Severity: Critical, For: 10 * time.Second,
 		Expr:        `max without (` + perHost + `) (colod_pair_halted) == 1`,
-		Summary:     "the guest of {{ $labels.pair }} has stopped",
+		Summary:     "{{ $labels.pair }} has stopped",
 		Description: "Its operating system crashed, hangs or suspended itself, KVM cannot run it, or a disk is full or fails. colod status shows which, and what to do.",
 		SentAs:      "not_served",
 	},
 	{
 		Name: "ColodGuestCrashed", Severity: Warning,
 		Expr:        `max without (` + perHost + `, kind) (increase(colod_guest_crashes_total[1h])) > 0`,
-		Summary:     "the guest of {{ $labels.pair }} crashed",
-		Description: "Its operating system crashed or hung. colod vm crashes on the pair's nodes shows the last lines of its console.",
+		Summary:     "{{ $labels.pair }} crashed",
+		Description: "Its operating system crashed or hung. colod crashes on its hosts shows the last lines of its console.",
 		SentAs:      "crashed",
 	},
 	{
 		Name: "ColodGuestUnreachable", Severity: Critical, For: 10 * time.Second,
 		Expr:        `max without (` + perHost + `) (colod_pair_unreachable and colod_pair_speaker == 1) == 1`,
 		Summary:     "clients cannot reach {{ $labels.pair }}",
-		Description: "The primary's node has no network to the clients, and no other node could take the guest over. colod status on the pair's nodes names the bridge and the network card.",
+		Description: "The primary's host has no network to the clients, and no other host could take the VM over. colod status names the bridge and the network card.",
 		SentAs:      "not_served",
 	},
 	{
 		Name: "ColodTwoSpeakers", Severity: Critical, For: 2 * time.Minute,
 		Expr:        `sum without (` + perHost + `) (colod_pair_speaker) > 1`,
-		Summary:     "two nodes are the primary of {{ $labels.pair }}",
-		Description: "Clients may get contradicting answers. This only happens after colod failover --force. Stop the guest on the node that colod status --all does not name as primary.",
+		Summary:     "two hosts are the primary of {{ $labels.pair }}",
+		Description: "Clients may get contradicting answers. This only happens after colod failover --force. Stop the VM on the host that colod status does not name as primary.",
 		Find:        eachPair(findTwoPrimaries),
 	},
 	{
 		Name: "ColodClientsNetworkLost", Severity: Warning, For: 2 * time.Minute,
 		Expr:        `colod_pair_unreachable == 1`,
 		Summary:     "{{ $labels.instance }} has no network to the clients of {{ $labels.pair }}",
-		Description: "The guest cannot continue there for its clients. colod status on that node names the bridge and the network card.",
+		Description: "Clients could not reach the VM on that host. Repair its bridge or network card, which colod status names.",
 		Find: eachPair(func(_ *view, p *metrics.Pair) []match {
 			return when(p.Status.Unreachable != "", match{reason: p.Status.Unreachable, quiet: isPrimary(p.Status)})
 		}),
@@ -87,8 +87,8 @@ Second: no node that had the pair until it went down can be scraped, for up to a
 	{
 		Name: "ColodDisksDamaged", Severity: Warning,
 		Expr:        `max without (` + perHost + `) (colod_pair_disks_damaged and colod_pair_speaker == 1) == 1`,
-		Summary:     "a disk of {{ $labels.pair }} is damaged on one node",
-		Description: "The disks of the two nodes differ. The guest runs, but after a takeover it would read the damaged disk. colod status on the primary's node says what differs. Check the disks of both hosts. colod disk repair PAIR copies the disks again.",
+		Summary:     "a disk of {{ $labels.pair }} is damaged on one host",
+		Description: "The disks of the two hosts differ. The VM runs, but after a takeover it would read the damaged disk. colod status says what differs. Check the disks of both hosts. colod disk repair VM copies the disks again.",
 		SentAs:      "damaged",
 	},
 	{
@@ -107,7 +107,8 @@ Second: no node that had the pair until it went down can be scraped, for up to a
 		Name: "ColodBackupFailed", Severity: Warning,
 		Expr:        `colod_backup_failed == 1`,
 		Summary:     "the backup of {{ $labels.pair }} on {{ $labels.instance }} has failed",
-		Description: "The guest is not affected, and its older backups are kept. colod status on this host shows the cause. Fix it, and run the backup again.",
+		Description: "The VM is not affected, and its older backups are kept. colod status shows the cause. Fix it, and run the backup again.",
+		Advice:      "Fix the cause, and run the backup again. The VM is not affected, and its older backups are kept.",
 		Find: eachPair(func(_ *view, p *metrics.Pair) []match {
 			if b := p.Status.LastBackup; b != nil && b.Error != "" {
 				return []match{{reason: b.Error}}
@@ -128,15 +129,15 @@ Second: no node that had the pair until it went down can be scraped, for up to a
 		Name: "ColodUnprotected", Severity: Warning, For: 5 * time.Minute,
 		Expr:        `max without (` + perHost + `) (colod_pair_protected) == 0 and max without (` + perHost + `) (colod_pair_speaker) == 1`,
 		Summary:     "{{ $labels.pair }} is unprotected",
-		Description: "The guest runs, but the next failure interrupts its service. Do not reboot the primary's node. colod status there shows what is missing.",
+		Description: "The VM runs, but the next failure interrupts its service. Do not reboot the primary's host. colod status shows what is missing.",
 		SentAs:      "unprotected",
 	},
 	{
 		Name: "ColodArbiterNotReady", Severity: Warning, For: time.Minute,
 		Expr:        `colod_arbiter_ready == 0`,
-		Summary:     "no node can take over the guests of {{ $labels.instance }}",
+		Summary:     "no host can take over the VMs of {{ $labels.instance }}",
 		Description: "{{ $labels.problem }}",
-		Advice:      "Repair the witness (etcd), or the network to it. Until then, the failure of a host stops its guests.",
+		Advice:      "Repair the witness (etcd), or the network to it. Until then, the failure of a host stops its VMs.",
 		Find: func(v *view) []match {
 			problem, failed := v.failed(partArbiter)
 			return when(failed, match{reason: problem})
@@ -146,7 +147,8 @@ Second: no node that had the pair until it went down can be scraped, for up to a
 		Name: "ColodStorageLow", Severity: Warning, For: time.Minute,
 		Expr:        `colod_storage_low == 1`,
 		Summary:     "the storage of {{ $labels.instance }} is nearly full",
-		Description: "Make space on both hosts, because their images grow alike. A guest is paused when no host has space for it. colod status names the file system.",
+		Description: "Make space on both hosts, because their images grow alike. A VM is paused when no host has space for it. colod status names the file system.",
+		Advice:      "Make space on both hosts, because their images grow alike. A VM is paused when no host has space for it.",
 		Find: func(v *view) []match {
 			reason, failed := v.failed(partStorage)
 			return when(failed, match{reason: reason})
@@ -155,7 +157,7 @@ Second: no node that had the pair until it went down can be scraped, for up to a
 	{
 		Name: "ColodPeerLost", Severity: Warning, For: time.Minute,
 		Expr:        `colod_peer_up == 0`,
-		Summary:     "{{ $labels.instance }} cannot reach node {{ $labels.peer }}",
+		Summary:     "{{ $labels.instance }} cannot reach host {{ $labels.peer }}",
 		Description: "Check the other host, and the network between the two.",
 		Find:        findLostPeers,
 	},
@@ -163,14 +165,14 @@ Second: no node that had the pair until it went down can be scraped, for up to a
 		Name: "ColodPathLost", Severity: Warning, For: time.Minute,
 		Expr:        `colod_path_up == 0 and ignoring (path) colod_peer_up == 1`,
 		Summary:     "path {{ $labels.path }} from {{ $labels.instance }} to {{ $labels.peer }} is silent",
-		Description: "Another path still works. If that fails too, the node counts as lost.",
+		Description: "Another path still works. If that fails too, the host counts as lost.",
 		Find:        findLostPaths,
 	},
 	{
 		Name: "ColodRolesChanged", Severity: Warning,
 		Expr:        `changes(colod_pair_generation[10m]) > 4`,
 		Summary:     "{{ $labels.pair }} changes its roles again and again",
-		Description: "The roles changed {{ $value }} times in ten minutes. colod events PAIR shows why.",
+		Description: "The roles changed {{ $value }} times in ten minutes. colod events {{ $labels.pair }} shows why.",
 		Once:        true,
 		Find: eachPair(func(v *view, p *metrics.Pair) []match {
 			n := v.changes("generation "+p.Status.Pair, p.Status.Generation, 10*time.Minute)
@@ -182,7 +184,7 @@ Second: no node that had the pair until it went down can be scraped, for up to a
 		Comment:     `Without those of the timer: in epoch mode there are 40 a second, whether or not the copies agree.`,
 		Expr:        `rate(colod_checkpoints_total[5m]) - (sum without (reason) (rate(colod_checkpoint_reasons_total{reason="timer"}[5m])) or rate(colod_checkpoints_total[5m]) * 0) > 5`,
 		Summary:     "{{ $labels.pair }} needs {{ $value | humanize }} checkpoints per second",
-		Description: "The two copies rarely agree. colod report summary PAIR shows what differs, and colod report suggest PAIR what helps.",
+		Description: "The two copies rarely agree. colod report summary shows what differs, and colod report suggest what helps.",
 		Once:        true,
 		Find:        eachPair(findManyCheckpoints),
 	},
@@ -190,7 +192,7 @@ Second: no node that had the pair until it went down can be scraped, for up to a
 		Name: "ColodStandsStill", Severity: Warning, For: 10 * time.Minute,
 		Expr:        `histogram_quantile(0.99, sum without (` + perHost + `) (rate(colod_checkpoint_stop_seconds_bucket[5m]))) > 0.25`,
 		Summary:     "checkpoints pause {{ $labels.pair }} for {{ $value | humanizeDuration }}",
-		Description: "The guest changes much memory between checkpoints, or the network between the hosts is slow.",
+		Description: "The VM changes much memory between checkpoints, or the network between the hosts is slow.",
 		Once:        true,
 		Find: eachPair(func(v *view, p *metrics.Pair) []match {
 			return v.findSlow("pauses "+p.Status.Pair, &p.Took.Stop, 250*time.Millisecond)
@@ -222,7 +224,7 @@ Second: no node that had the pair until it went down can be scraped, for up to a
 		Name: "ColodGuestClockBehind", Severity: Info,
 		Expr:        `max without (` + perHost + `) (colod_guest_time_lost_seconds) > 10`,
 		Summary:     "the clock of {{ $labels.pair }} has lost {{ $value | humanizeDuration }}",
-		Description: "Each checkpoint pauses the guest's clock, and colod cannot set it. Install qemu-guest-agent in the guest, and set vm.agent: true. A time service in the guest may have corrected it, which colod cannot see.",
+		Description: "Each checkpoint pauses the VM's clock, and colod cannot set it. Install qemu-guest-agent in the VM, and set vm.agent: true. A time service in the VM may have corrected it, which colod cannot see.",
 		Once:        true,
 		Find: eachPair(func(_ *view, p *metrics.Pair) []match {
 			lost := time.Duration(p.Status.TimeLostMS) * time.Millisecond
@@ -233,7 +235,7 @@ Second: no node that had the pair until it went down can be scraped, for up to a
 		Name: "ColodMaintenanceForgotten", Severity: Warning, For: 4 * time.Hour,
 		Expr:        `colod_pair_maintenance == 1`,
 		Summary:     "{{ $labels.pair }} has been in maintenance for hours",
-		Description: "No node takes over automatically. colod maintenance off ends it.",
+		Description: "No host takes over automatically. colod maintenance off ends it.",
 		Find: eachPair(func(_ *view, p *metrics.Pair) []match {
 			if st := p.Status; st.Maintenance != nil {
 				return []match{{reason: st.Maintenance.Why, quiet: st.Speaker != "" && st.Speaker != st.Node}}
@@ -245,15 +247,15 @@ Second: no node that had the pair until it went down can be scraped, for up to a
 		Name: "ColodCertificateEnds", Severity: Warning,
 		Expr:        `colod_certificate_expiry_time_seconds - time() < 30 * 86400`,
 		Summary:     "the certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}",
-		Description: "Without it the nodes cannot connect. Run colod cert renew, or with playbooks rotate-certificates.yml.",
+		Description: "Without it the hosts cannot connect. Run colod cert renew, or with playbooks rotate-certificates.yml.",
 		Find:        func(v *view) []match { return v.findExpiry(partCertificate, v.CertExpires, nil) },
 	},
 	{
 		Name: "ColodEtcdCertificateEnds", Severity: Warning,
-		Comment:     `Every node sees the members' certificates.`,
+		Comment:     `Every host sees the members' certificates.`,
 		Expr:        `min without (` + perHost + `) (colod_etcd_certificate_expiry_time_seconds) - time() < 30 * 86400`,
 		Summary:     "the certificate of the etcd member {{ $labels.member }} expires in {{ $value | humanizeDuration }}",
-		Description: "No node can take over when most members have none. Run colod cert renew, or with playbooks rotate-certificates.yml.",
+		Description: "No host can take over when most members have none. Run colod cert renew, or with playbooks rotate-certificates.yml.",
 		Find:        findEtcdExpiry,
 	},
 	{
@@ -268,16 +270,16 @@ Second: no node that had the pair until it went down can be scraped, for up to a
 		Name: "ColodPartFailed", Severity: Warning, For: 2 * time.Minute,
 		Expr:        `max without (job, state) (colod_supervised_parts{state="failed"}) > 0`,
 		Summary:     "{{ $value }} supervised part(s) of colod on {{ $labels.instance }} do not work",
-		Description: "colod status there names them, with reasons. An unreachable node or path counts too.",
+		Description: "colod status names them, with reasons. An unreachable host or path counts too.",
 		Title:       "{{ $labels.part }} on {{ $labels.instance }} does not work",
-		Advice:      "Remove the cause that the reason names. colod status on {{ $labels.instance }} shows whether it works again.",
+		Advice:      "Fix that cause. colod doctor on {{ $labels.instance }} checks the host.",
 		Find:        findFailedParts,
 	},
 	{
 		Name: "ColodVMHung", Severity: Warning,
 		Expr:        `increase(colod_supervision_failures_total{part="vm"}[15m]) > 0`,
-		Summary:     "a virtual machine on {{ $labels.instance }} hung",
-		Description: "Its process neither ended nor answered. The other node has taken over, or the secondary was replaced. colod events shows which. If it is the only copy of its guest, colod waits for it. Check the host's disks and memory.",
+		Summary:     "QEMU on {{ $labels.instance }} hung",
+		Description: "Its process neither ended nor answered. The other host has taken over, or the secondary was replaced. colod events shows which. If it runs the only copy of its VM, colod waits for it. Check the host's disks and memory.",
 		Once:        true,
 		Find: func(v *view) []match {
 			return when(v.increase("hangs", v.Supervision.Failures["vm"], 15*time.Minute) > 0, match{})
@@ -287,7 +289,7 @@ Second: no node that had the pair until it went down can be scraped, for up to a
 		Name: "ColodHeartbeatsRestart", Severity: Warning,
 		Expr:        `increase(colod_heartbeat_restarts_total[1h]) > 2`,
 		Summary:     "the heartbeat process on {{ $labels.instance }} ends again and again",
-		Description: "Until the nodes have exchanged new keys, a lost node is noticed later. colod's log shows how the process ended.",
+		Description: "Until the hosts have exchanged new keys, a lost host is noticed later. colod's log shows how the process ended.",
 		Once:        true,
 		Find: func(v *view) []match {
 			return when(v.increase("heartbeats", v.Supervision.HeartbeatRestarts, time.Hour) > 2, match{})
@@ -297,7 +299,7 @@ Second: no node that had the pair until it went down can be scraped, for up to a
 		Name: "ColodToleranceHidesTooMuch", Severity: Warning,
 		Expr:        `increase(colod_tolerance_divergences_total[1h]) > 10 and increase(colod_tolerance_divergences_total[1h]) > 0.1 * increase(colod_tolerance_uses_total[1h])`,
 		Summary:     "tolerance {{ $labels.rule }} of {{ $labels.pair }} may hide too much",
-		Description: "{{ $value | humanize }} divergences in an hour followed what it had hidden. Something in the guest depends on the value. colod report summary names an example.",
+		Description: "{{ $value | humanize }} divergences in an hour followed what it had hidden. Something in the VM depends on the value. colod report summary names an example.",
 		Once:        true,
 		Find:        eachPair(findHidingTolerances),
 	},

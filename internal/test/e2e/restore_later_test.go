@@ -54,7 +54,7 @@ func TestRestoreAfterChanges(t *testing.T) {
 	expect(a, true, "", "vm", "delete", "guest", "--yes")
 	expect(a, true, "", "vm", "start", "guest", "--create")
 	ask("true")
-	if out, _, err := colod(t, "status", "--socket", l.Socket(a)); err != nil || strings.Contains(out, "regular backup") {
+	if out, _, err := colod(t, "show", "guest", "--socket", l.Socket(a)); err != nil || !strings.Contains(out, "none recorded") {
 		t.Errorf("the new VM has a backup: %v\n%s", err, out)
 	}
 	expect(a, false, "another VM with this name", "restore", "guest", nas, "--yes")

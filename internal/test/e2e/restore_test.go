@@ -55,7 +55,7 @@ func TestRestore(t *testing.T) {
 	if out, err := run(lab.NodeB, "backup", "--all", filepath.Join(dir, "unmounted"), "--keep", "1"); err == nil {
 		t.Fatalf("a backup into a missing directory: %s", out)
 	}
-	if out := works(lab.NodeB, "status"); !strings.Contains(out, "the regular backup failed") {
+	if out := works(lab.NodeB, "status"); !strings.Contains(out, "backup failed") {
 		t.Errorf("the status does not show the failure:\n%s", out)
 	}
 	works(lab.NodeB, "backup", "--all", dir, "--keep", "1")

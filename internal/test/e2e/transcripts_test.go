@@ -19,8 +19,9 @@ func otherNode(s string) string { return map[string]string{"a": "b", "b": "a"}[s
 
 var nodeName = regexp.MustCompile(`\b[ab]\b`)
 
-// checkpointReason is the reason that status and top show during a checkpoint.
-var checkpointReason = regexp.MustCompile(`: checkpoint: .*`)
+// leftOver is what a verdict adds for the faults of earlier tests in the shared lab, or for the disk
+// of this machine.
+var leftOver = regexp.MustCompile(`, (needs attention|low on space)`)
 
 // TestTranscripts runs the transcripts of all pages that need a protected guest. The
 // pages name it web1 and its primary's node a; names are put in accordingly.
@@ -55,7 +56,7 @@ func TestTranscripts(t *testing.T) {
 		if speaker != "a" {
 			out = nodeName.ReplaceAllStringFunc(out, otherNode)
 		}
-		out = checkpointReason.ReplaceAllString(out, ": protected by b")
+		out = leftOver.ReplaceAllString(out, "")
 		var exit *exec.ExitError
 		if errors.As(err, &exit) {
 			return out, exit.ExitCode(), nil
