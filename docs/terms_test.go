@@ -43,6 +43,7 @@ var keptTerms = []struct{ path, text, why string }{
 	{"internal/fit/qemu.go", "guest memory", "QEMU sends it"},
 	{"coordinator/storage/size.go", "of the running guest was enlarged", "released scripts look for it"},
 	{"internal/admin/doctor/reboot.go", "shuts down guest", "released scripts look for it"},
+	{"internal/cli/status_released.go", "", "released scripts look for these lines"},
 	{"internal/cli/hook.go", "colod runs its guest as", "released scripts look for it"},
 	{"internal/cli/hints.go", "hosts node nodeinfo", "these are words that people may type"},
 	{"internal/cli/trial.go", "  colod trial", "guest is the name of a directory in the examples"},

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/coordinator/internal/drainfile"
 	"colod/internal/health"
 	"colod/internal/health/alerts"
 )
@@ -22,7 +23,11 @@ func (s *Server) shareStatus(st *api.NodeStatus) api.Overview {
 	if t := s.trends.Load(); t != nil {
 		trends = *t
 	}
-	return health.MakeShare(time.Now(), st, s.LastSnapshot(), trends)
+	share := health.MakeShare(time.Now(), st, s.LastSnapshot(), trends)
+	if state, _ := drainfile.Read(s.cfg.StateDir); state.Drained { // with an error it is not drained
+		health.MarkDrained(&share.Hosts[0])
+	}
+	return share
 }
 
 // Judge returns the status of this node with the verdicts of its VMs.

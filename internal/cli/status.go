@@ -53,7 +53,7 @@ With --json it prints this host's own status. The field verdict of each VM there
 				return c.watchStatus(cmd.Context(), args, every)
 			}
 			if !c.json {
-				return writeStatus(cmd.Context(), c.daemon(), c.out, args)
+				return writeStatus(cmd.Context(), c.daemon(), c.out, args, c.terminal())
 			}
 			st, err := c.fetchStatus(cmd.Context(), args)
 			if err == nil {
@@ -70,7 +70,7 @@ With --json it prints this host's own status. The field verdict of each VM there
 }
 
 // writeStatus writes the status for people, with only the VM that args name if they name one.
-func writeStatus(ctx context.Context, socket daemon.Socket, w io.Writer, args []string) error {
+func writeStatus(ctx context.Context, socket daemon.Socket, w io.Writer, args []string, isTerminal bool) error {
 	site, err := socket.FetchOverview(ctx)
 	if err != nil {
 		return err
@@ -82,7 +82,9 @@ func writeStatus(ctx context.Context, socket daemon.Socket, w io.Writer, args []
 		}
 		site.Guests = []api.OverviewGuest{*vm}
 	}
-	printStatus(w, site)
+	if printStatus(w, site); !isTerminal {
+		printReleasedLines(w, site)
+	}
 	return nil
 }
 
@@ -138,5 +140,5 @@ func writeWatched(ctx context.Context, c *cli, b *bytes.Buffer, args []string) e
 	default:
 		defer b.WriteByte('\n')
 	}
-	return writeStatus(ctx, c.daemon(), b, args)
+	return writeStatus(ctx, c.daemon(), b, args, c.terminal())
 }

@@ -7,11 +7,13 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"colod/coordinator/api"
+	"colod/internal/admin/daemon"
 	"colod/internal/cli/clitest"
 	"colod/internal/test/must"
 	"colod/internal/util/fallback"
@@ -63,6 +65,42 @@ func TestStatusNamesTheLostHost(t *testing.T) {
 			if !strings.Contains(b.String(), want) {
 				t.Errorf("want %q in\n%s", want, &b)
 			}
+		}
+	}
+}
+
+// TestReleasedLines: what the scripts of earlier releases grep for is in a pipe, and not on a terminal.
+func TestReleasedLines(t *testing.T) {
+	st := clitest.NewStatus("web1")
+	p := &st.Pairs[0]
+	p.State, p.EndsWithHost, p.Pending = "solo", true, []string{"disks[1].size=100M"}
+	p.LastBackup = &api.BackupOutcome{Time: time.Now(), Path: "/backups", Node: "a"}
+	socket := serveAnswer(t, clitest.NewSite(st))
+	_, piped, _ := runLine(t, socket, "status web1")
+	var terminal strings.Builder
+	must.OK(t, writeStatus(t.Context(), daemon.Socket(socket), &terminal, nil, true))
+	for _, pattern := range []string{"a reboot of this host shuts the guest down", `pending until the guest's next start: disks\[1\]`, "last regular backup: .* on node a"} {
+		if re := regexp.MustCompile(pattern); !re.MatchString(piped) || re.MatchString(terminal.String()) {
+			t.Errorf("%s: in a pipe\n%s\non a terminal\n%s", pattern, piped, &terminal)
+		}
+	}
+}
+
+// TestResizeNamesNoDisk: the hint about --disk follows from the refusal's code and the VM's disks,
+// whatever the daemon's words are.
+func TestResizeNamesNoDisk(t *testing.T) {
+	site := clitest.NewSite(clitest.NewStatus("web1"))
+	site.Guests[0].Machine = &api.GuestMachine{Disks: make([]api.MachineDisk, 2)}
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /v1/overview", func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(site) })
+	mux.HandleFunc("POST /v1/site", func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusBadRequest)
+		_ = json.NewEncoder(w).Encode(api.Error{Error: "any words", Code: api.CodeWrongChange})
+	})
+	socket := serveSocket(t, mux)
+	for flags, want := range map[string]string{"": "has several disks", "--disk 2": "has no such disk", "--disk 1": "any words"} {
+		if code, _, said := runLine(t, socket, "disk resize web1 4G "+flags); code != exitUsage || !strings.Contains(said, want) {
+			t.Errorf("%q: exit status %d, %s", flags, code, said)
 		}
 	}
 }

@@ -16,9 +16,10 @@ var situationStart = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 // simHost is what one host knows of itself and of the VM web1.
 type simHost struct {
 	*api.PairStatus
-	sample metrics.Snapshot
-	status api.NodeStatus // without pairs and parts, which are in the sample
-	isOff  bool
+	sample    metrics.Snapshot
+	status    api.NodeStatus // without pairs and parts, which are in the sample
+	isOff     bool
+	isDrained bool
 }
 
 // newSimHost returns a host of a healthy site, in which a is the primary and b the secondary.
@@ -85,6 +86,7 @@ var situations = []struct {
 		unprotect(a, b)
 		a.State, b.State, b.Role = "syncing", "syncing", "secondary"
 	}},
+	{"b is drained", "ColodUnprotected", func(a, b *simHost) { unprotect(a, b); a.Reason, b.isDrained = "not protected: host b is drained", true }},
 	{"b is off", "ColodUnprotected", func(a, b *simHost) { setRecord("a", a); a.State = "solo"; a.lose(b) }},
 	{"a is off, and b has taken over", "", func(a, b *simHost) { setRecord("b", b); b.become("solo", "speaker", "a is lost"); b.lose(a) }},
 	{"a is off, and b is taking over", "", func(a, b *simHost) { b.become("claiming", "secondary", "a is lost"); b.lose(a) }},

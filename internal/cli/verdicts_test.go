@@ -95,6 +95,9 @@ func (s *simSite) makeOverview(asked string, further ...string) api.Overview {
 		st := h.status
 		st.Pairs, st.Supervision = []api.PairStatus{*h.PairStatus}, h.sample.Parts
 		share := health.MakeShare(s.now, &st, &h.sample, s.trends[h.Node])
+		if h.isDrained {
+			health.MarkDrained(&share.Hosts[0])
+		}
 		if share.Guests[0].Primary = cmp.Or(h.Speaker, "a"); h.isOff {
 			share = api.Overview{Hosts: []api.OverviewHost{{Name: h.Node, Problem: "host " + h.Node + " cannot be reached from host " + asked}}}
 		}

@@ -35,3 +35,20 @@ func TestOlderPrimary(t *testing.T) {
 		}
 	}
 }
+
+// TestShareWithoutVerdict: the faults of a host whose older colod judges nothing still count.
+func TestShareWithoutVerdict(t *testing.T) {
+	own := api.PairStatus{Pair: "g", Node: "a", State: "protected", Role: "speaker", Speaker: "a", Standby: "b", Generation: 2}
+	other := own
+	other.Node, other.Role, other.LastBackup = "b", "secondary", &api.BackupOutcome{Error: "no space"}
+	o := MergeShares(time.Now(), []api.Overview{
+		MakeShare(time.Now(), &api.NodeStatus{Node: "a", Pairs: []api.PairStatus{own}}, nil, nil),
+		{
+			Hosts:  []api.OverviewHost{{Name: "b", Up: true, Supervision: []api.SupervisedPart{{Part: "arbiter", State: "failed"}}}},
+			Guests: []api.OverviewGuest{{Primary: "a", Status: other}},
+		},
+	}, &api.Cluster{})
+	if vm, witness := o.Guests[0].Status.Verdict.Word, o.WitnessVerdict.Word; vm != "at risk, backup failed" || witness != "unusable from b" {
+		t.Errorf("the VM is %q, and the witness %q", vm, witness)
+	}
+}

@@ -60,6 +60,14 @@ func JudgeHost(now time.Time, st *api.NodeStatus, sample *metrics.Snapshot, tren
 	return v
 }
 
+// MarkDrained adds to the verdict of JudgeHost that the host was emptied for maintenance.
+func MarkDrained(h *api.OverviewHost) {
+	h.Verdict.Issues = append(h.Verdict.Issues, verdict.Issue{
+		Code: "drained", Level: verdict.Notice, Host: h.Name,
+		Why: "It is drained, so it takes no VM and no secondary.", Advice: "After the maintenance, run colod host resume on host " + h.Name + ".",
+	})
+}
+
 // ListPeers returns the other hosts of some VMs, each once.
 func ListPeers(pairs []api.PairStatus) (all []api.Peer) {
 	for i := range pairs {
@@ -177,7 +185,7 @@ var labels = map[string]string{
 	verdict.Copying: "copying", verdict.Damaged: "damaged disks", verdict.AtRisk: "at risk", verdict.Maintenance: "maintenance",
 	alertTwoPrimary: "two primaries", alertParted: "parted disks", "ColodBackupFailed": "backup failed", "ColodBackupOverdue": "backup overdue",
 	"ColodGuestCrashed": "crashed", "ColodStorageLow": "low on space",
-	"one_copy": "one copy", "pending": "settings pending", "undone": "settings undone", "no_details": "no details",
+	"one_copy": "one copy", "pending": "settings pending", "undone": "settings undone", "no_details": "no details", "drained": "drained",
 }
 
 // summarize orders the issues and removes repetitions. The worst issue with a label shows in the
