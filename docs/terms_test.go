@@ -48,6 +48,10 @@ var keptTerms = []struct{ path, text, why string }{
 	{"internal/cli/hints.go", "hosts node nodeinfo", "these are words that people may type"},
 	{"internal/cli/trial.go", "  colod trial", "guest is the name of a directory in the examples"},
 	{"internal/lab/own.go", ", guest %s, ", "released scripts look for it"},
+	{"coordinator/metrics/families.go", "a supervised part failed, by its kind", "it lists the values of a label"},
+	{"internal/health/alerts/table.go", "hostname, node", "it is a list of labels"},
+	{"internal/health/alerts/table.go", `up{job="colod"}`, "it is PromQL"},
+	{"internal/health/alerts/table.go", "colod_pair_speaker", "it is PromQL"},
 	{"internal/guard/", "name nodes ", "it is a list of keys"},
 	{"internal/workload/image/etc.go", "", "these are files inside the lab's VM, whose name is guest"},
 	{"internal/workload/image/keys.go", "colod lab guest", "it is the comment of a key"},
@@ -58,9 +62,6 @@ var keptTerms = []struct{ path, text, why string }{
 
 // notInstalled matches the directories whose texts no administrator reads.
 var notInstalled = regexp.MustCompile(`^(bench|docs|tools|internal/test|internal/workload/guest|\..+)$|test(data)?$`)
-
-// notYet matches the files whose texts are still to be rewritten.
-var notYet = regexp.MustCompile(`^(coordinator/metrics|internal/health/alerts|internal/cli/(display|status|top))`)
 
 // TestTermsOfProgram: help, output, errors and log say VM, host and witness.
 func TestTermsOfProgram(t *testing.T) {
@@ -85,7 +86,7 @@ func TestTermsOfProgram(t *testing.T) {
 			return nil
 		}
 		return visitTexts(file, func(line int, text string) {
-			if term := findOldTerm(text); term != "" && !isKept(path, text) && !notYet.MatchString(path) {
+			if term := findOldTerm(text); term != "" && !isKept(path, text) {
 				t.Errorf("%s:%d: %q: write VM, host, witness, primary or secondary: %.200q", path, line, term, text)
 			}
 		})

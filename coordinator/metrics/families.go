@@ -63,7 +63,7 @@ var families = []Family{
 	{"colod_path_rtt_seconds", Gauge, "seconds", []string{"peer", "path"}, "Median round trip of the last heartbeats over the path.", paths(func(s sink, p *api.PeerPath) { s.micros(p.RTTP50US) })},
 	{"colod_path_heartbeats_lost_total", Counter, "", []string{"peer", "path"}, "Heartbeats over the path that were not answered.", paths(func(s sink, p *api.PeerPath) { s.count(p.Lost) })},
 
-	{"colod_pair_state", Gauge, "", []string{"pair", "state"}, "1 for the state in which the pair is on this node, 0 for all others.", pairs(func(s sink, p *Pair) {
+	{"colod_pair_state", Gauge, "", []string{"pair", "state"}, "1 for the state in which the VM is on this host, 0 for all others.", pairs(func(s sink, p *Pair) {
 		for _, st := range s.c.states {
 			s.flag(st == p.Status.State, st)
 		}
@@ -73,7 +73,7 @@ var families = []Family{
 			s.gauge(1, v.Code, string(v.Level))
 		}
 	})},
-	{"colod_pair_state_since_time_seconds", Gauge, "seconds", []string{"pair"}, "When the pair's state began, in Unix time.", pairs(func(s sink, p *Pair) { s.at(p.Status.Since) })},
+	{"colod_pair_state_since_time_seconds", Gauge, "seconds", []string{"pair"}, "When the VM's state began, in Unix time.", pairs(func(s sink, p *Pair) { s.at(p.Status.Since) })},
 	{"colod_pair_speaker", Gauge, "", []string{"pair"}, "1 if this host is the primary: its copy's output reaches clients.", pairs(func(s sink, p *Pair) { s.flag(p.Status.Role == "speaker") })},
 	{"colod_pair_protected", Gauge, "", []string{"pair"}, "1 while either side may be lost without loss of service.", pairs(func(s sink, p *Pair) { s.flag(p.Status.Protected()) })},
 	{"colod_pair_paused", Gauge, "", []string{"pair"}, "1 while an operator has paused the VM.", pairs(func(s sink, p *Pair) { s.flag(p.Status.Paused && p.Status.Halted == "") })},
