@@ -230,7 +230,7 @@ func TestPausedGuestIsNotDisturbed(t *testing.T) {
 	p := newProtectedPair(t)
 	_, err := p.nodes["a"].client.Do(t.Context(), "g", pair.OpPause, api.OpRequest{})
 	must.OK(t, err)
-	if _, err := p.set("b", "g", "mode", "epoch"); err == nil || !strings.Contains(err.Error(), "colod vm resume g") {
+	if _, err := p.set("b", "g", "mode", "epoch"); err == nil || !strings.Contains(err.Error(), "colod resume g") {
 		t.Errorf("a change of a paused guest: %v", err)
 	}
 	p.mustSet("b", "g", "memory", "128M")

@@ -113,7 +113,7 @@ func (c *Client) ReadSnapshot(ctx context.Context, pair, name string, d Snapshot
 // MostImage is the longest file of an image with so much content: a qcow2 image has tables besides the data.
 func MostImage(size int64) int64 { return size + size>>3 + 64<<20 }
 
-var errSnapshotCut = errors.New("colod no longer answers: colod snapshots lists the snapshots, and colod status shows the VM's state")
+var errSnapshotCut = errors.New("colod no longer answers: colod snapshot list shows the snapshots, and colod status shows the VM's state")
 
 func (c *Client) longSnapshot(ctx context.Context, path string, req any, progress func(SnapshotProgress)) (*Snapshot, error) {
 	return long(ctx, c, path, req, errSnapshotCut, snapshotParts, progress)

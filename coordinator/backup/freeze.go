@@ -101,7 +101,7 @@ func (k *Backups) Frozen() error {
 	if a := k.frozen.Load(); a == nil || a != k.Agent() {
 		return nil
 	}
-	return errors.New("the VM's file systems are frozen for a backup, and the guest agent does not thaw them: restart qemu-guest-agent in the VM, or reset it with colod vm reboot")
+	return errors.New("the VM's file systems are frozen for a backup, and the guest agent does not thaw them: restart qemu-guest-agent in the VM, or reset it with colod reset")
 }
 
 // Release lets a guest write again that was frozen for a backup by a node or a colod that has failed since. Right after a takeover its agent may

@@ -81,7 +81,7 @@ func TestKeysTogether(t *testing.T) {
 		{"listen on another port", `listen: "198.51.100.1:7421" is not the address`, []string{"listen: 198.51.100.1:7420", "listen: 198.51.100.1:7421"}},
 		{"listen everywhere", "", []string{"listen: 198.51.100.1", "listen: 0.0.0.0"}},
 		{"listen everywhere, by a colon", "", []string{"listen: 198.51.100.1:7420", `listen: ":7420"`}},
-		{"a node named as an address", `pairs[0].nodes[1].name: "198.51.100.2" is an address, and colod cert node makes certificates for names only; use a name such as a or host1.example.org`, []string{"name: b", `name: "198.51.100.2"`}},
+		{"a node named as an address", `pairs[0].nodes[1].name: "198.51.100.2" is an address, and colod cert host makes certificates for names only; use a name such as a or host1.example.org`, []string{"name: b", `name: "198.51.100.2"`}},
 		{"names", "", []string{a, "host1:7420", b, "host2:7420"}},
 		{"IPv6 in two spellings", "", []string{"listen: 198.51.100.1:7420", `listen: "[2001:db8:0::1]:7420"`, a, `"[2001:db8::1]:7420"`, b, `"[2001:db8::2]:7420"`}},
 		{"a loopback address for one", `pairs[0].nodes[1].address: "127.0.0.1:7420" leads every host to itself; write the IP address at which other hosts reach host "b"`, []string{b, `"127.0.0.1:7420"`}},

@@ -117,7 +117,7 @@ func (ck checker) node(key, name string) {
 	case !ValidNodeName(name):
 		ck.bad(key, fmt.Sprintf("%q is not a host name", name), "use a DNS name such as a or host1.example.org: it stands in the host's certificate")
 	case net.ParseIP(name) != nil: // certificates of another authority may be good for it
-		ck.warn(key, fmt.Sprintf("%q is an address, and colod cert node makes certificates for names only", name), "use a name such as a or host1.example.org")
+		ck.warn(key, fmt.Sprintf("%q is an address, and colod cert host makes certificates for names only", name), "use a name such as a or host1.example.org")
 	}
 }
 

@@ -145,7 +145,7 @@ func (d *Driver) close(open bool, before func() error) error {
 		errs = append(errs, d.data.Solo(ctx))
 		if n := d.data.Stats().Rewritten; n > 0 && !open {
 			alone = false
-			d.log.Warn().Int("connections", n).Msg("connections that survived a takeover are kept, so the VM is unreachable until colod runs again; with colod stop it would stay reachable, and only these connections would pause")
+			d.log.Warn().Int("connections", n).Msg("connections that survived a takeover are kept, so the VM is unreachable until colod runs again; with colod host stop it would stay reachable, and only these connections would pause")
 		}
 	}
 	errs = append(errs, d.data.Close())

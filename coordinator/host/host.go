@@ -224,7 +224,7 @@ func loadState(ctx context.Context, vm *qmp.VM, path string) error {
 		return nil
 	}
 	if errors.Is(err, qmp.ErrVMDied) {
-		err = fmt.Errorf("the file %s is damaged: %w; the disks of the snapshot are not affected, and colod rollback --boot uses only them", path, err)
+		err = fmt.Errorf("the file %s is damaged: %w; the disks of the snapshot are not affected, and colod snapshot rollback --boot uses only them", path, err)
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), platform.StepTimeout)
 	defer cancel()

@@ -67,11 +67,11 @@ func (m *Machine) askFailover(a Ask) string {
 	case !m.peers.isUp(m.Partner()):
 		return m.Partner() + " does not answer"
 	case m.role == Speaker:
-		if why := m.unreached(m.with, "colod switchover --force"); why != "" {
+		if why := m.unreached(m.with, "colod migrate VM --force"); why != "" {
 			return why
 		}
 		if why := m.damaged(m.with); why != "" {
-			return why + "; colod switchover --force moves the VM anyway"
+			return why + "; colod migrate VM --force moves the VM anyway"
 		}
 		return m.planner.beginFailover(a)
 	default:

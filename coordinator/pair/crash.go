@@ -189,7 +189,7 @@ func (m *Machine) heardOfCrash(from string, kind CrashKind, reboots int) {
 // why is what a person is told of a crashed guest.
 func (c *crash) why() string {
 	if c.stays {
-		return fmt.Sprintf("%s, and was rebooted %d times within an hour before; colod vm reboot restarts it", c.kind, len(c.reboots))
+		return fmt.Sprintf("%s, and was rebooted %d times within an hour before; colod reset restarts it", c.kind, len(c.reboots))
 	}
 	return c.kind.String()
 }

@@ -55,9 +55,9 @@ func (m *Machine) ranState(ev VMChecked) {
 		m.clock.set(timerHalt, haltAgain) // something may stand against what is done now
 		m.vmLost(m.vm.halt.why)
 	case ev.State == statePanicked:
-		m.halted("the VM's operating system has crashed and QEMU has paused it (" + ev.State + "); colod vm reboot restarts the VM")
+		m.halted("the VM's operating system has crashed and QEMU has paused it (" + ev.State + "); colod reset restarts the VM")
 	case ev.State == stateWatchdog:
-		m.halted("the watchdog device has paused the VM; colod vm reboot restarts it")
+		m.halted("the watchdog device has paused the VM; colod reset restarts it")
 	case ev.State == statePaused:
 		m.vm.halt.paused = true
 	}

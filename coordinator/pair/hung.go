@@ -37,7 +37,7 @@ func (m *Machine) vmSlow(reason string) {
 	case m.state == Syncing && m.syncing.step != syncRecording: // the record is written soon, and names who can take over
 		m.syncing.abort(reason)
 	case m.state == Solo:
-		m.vm.warnSlow(reason + "; it is the only copy of the VM, so colod does not end it. To start it from its disks, run colod stop and then colod start")
+		m.vm.warnSlow(reason + "; it is the only copy of the VM, so colod does not end it. To start it from its disks, run colod shutdown VM and then colod start VM")
 	}
 }
 

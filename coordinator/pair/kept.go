@@ -80,7 +80,7 @@ func (st *idleState) explainWait() (why string, needsOperator bool) {
 	other := m.owner.OtherCopy()
 	if s := m.peers.lastStatus(other); m.owner.Record.Standby == "" && s != nil && s.HasVM {
 		return other + " has the VM, paused as it was handed over. To resume it: colod failover " + m.cfg.Pair + " --force on " + other +
-			". To start it from the disks of " + m.cfg.Self + " instead: colod vm start " + m.cfg.Pair + " --force", true
+			". To start it from the disks of " + m.cfg.Self + " instead: colod start " + m.cfg.Pair + " --force", true
 	}
 	return "the VM is not here; waiting for " + other + " to take over", false
 }

@@ -110,7 +110,7 @@ func init() {
 			text:  "a host that cannot reach the witness becomes the primary anyway",
 			fault: "if the record names another host once it can be read, the VM here is ended"},
 		{op: OpAlone, ask: (*Machine).askAlone, done: []State{Solo}, lost: []State{Standby, Fenced, Idle},
-			text:  "the secondary is given up, and the VM runs unprotected: the first step of `colod disk repair` and of `colod snapshot --memory`",
+			text:  "the secondary is given up, and the VM runs unprotected: the first step of `colod disk repair` and of `colod snapshot create --memory`",
 			fault: "as for a lost secondary: the record decides"},
 		{op: OpRelease, ask: (*Machine).askRelease, step: (*planner).handleReleaseEvent, settles: true,
 			text:  "the record is written without the secondary. The VM's network is made ready to work without colod, and the record says that this host has released the VM. Then QEMU gets its tap back, and keeps running without colod",

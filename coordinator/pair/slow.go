@@ -21,7 +21,7 @@ func (m *Machine) notFreed(why string) {
 	}
 	first := m.vm.slow.why == ""
 	m.vm.slow.why = "QEMU on this host does not answer, and colod keeps asking it: " + why +
-		"; it may be the only copy of the VM, so colod does not end it (to start the VM from its disks, run colod stop and then colod start)"
+		"; it may be the only copy of the VM, so colod does not end it (to start the VM from its disks, run colod shutdown VM and then colod start VM)"
 	m.clock.set(timerFree, doubled(m.cfg.RetryMin/4, freeAgain, m.vm.slow.tries))
 	m.vm.slow.tries++
 	if first {

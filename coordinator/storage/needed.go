@@ -20,7 +20,7 @@ func (k *Disks) findNeeded(s disk.Saved) (rest disk.Saved, first, err error) {
 		}
 		why := files.Explain(paths[0])
 		if why != "" && first == nil {
-			first = fmt.Errorf("%s must stay, because %s: give that VM a copy of its own first (colod clone)", paths[0], why)
+			first = fmt.Errorf("%s must stay, because %s: give that VM a copy of its own first (colod snapshot clone)", paths[0], why)
 		}
 		return why != ""
 	})

@@ -28,7 +28,7 @@ func (r *Requests) CheckRestore(req api.RestoreRequest) error {
 		return r.Ctx.Err()
 	case yes := <-deleted:
 		if yes {
-			return fmt.Errorf("the VM was deleted: run colod vm delete %s --remove, then restore it", r.Pair.Name)
+			return fmt.Errorf("the VM was deleted: run colod delete %s, then restore it", r.Pair.Name)
 		}
 	}
 	return r.layout.FitRestore(restoreDisks(req))

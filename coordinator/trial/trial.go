@@ -117,7 +117,7 @@ func (r renewing) Read(b []byte) (int, error) {
 var (
 	errRuns  = errors.New("a trial is under way on this host already; colod trial --remove ends it")
 	errNone  = errors.New("there is no trial on this host")
-	ErrAlone = errors.New("is not connected to any other host; colod must run on both, and a VM in colod.yaml must list both, or both must have the key spare (colod nodes lists the known hosts)")
+	ErrAlone = errors.New("is not connected to any other host; colod must run on both, and a VM in colod.yaml must list both, or both must have the key spare (colod host list shows the known hosts)")
 )
 
 func (n *Node) file(name string) string { return filepath.Join(n.Config.StateDir, "trial", name) }

@@ -77,7 +77,7 @@ func parseTokens(path string, data []byte) ([]token, error) {
 		}
 		f := strings.Fields(line)
 		if len(f) != 3 {
-			return nil, fmt.Errorf("%s:%d: %d words, want NAME ROLE HASH as colod token prints them", path, n, len(f))
+			return nil, fmt.Errorf("%s:%d: %d words, want NAME ROLE HASH as colod access create --print-only prints them", path, n, len(f))
 		}
 		role, err := ParseRole(f[1])
 		if err == nil {
@@ -88,7 +88,7 @@ func parseTokens(path string, data []byte) ([]token, error) {
 		}
 		t := token{id: Identity{Name: f[0], Role: role}}
 		if b, err := hex.DecodeString(f[2]); err != nil || len(b) != len(t.hash) {
-			return nil, fmt.Errorf("%s:%d: the hash is not %d hexadecimal digits; colod token prints the whole line", path, n, 2*len(t.hash))
+			return nil, fmt.Errorf("%s:%d: the hash is not %d hexadecimal digits; colod access create --print-only prints the whole line", path, n, 2*len(t.hash))
 		} else {
 			copy(t.hash[:], b)
 		}

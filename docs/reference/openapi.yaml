@@ -1410,7 +1410,7 @@ paths:
       summary: Read the image of a disk of a snapshot
       description: >-
         The image is sent without its holes. 8 bytes are the length of the file. Each piece of data follows with its place in the file (8 bytes), its
-        length (4 bytes) and its content. Numbers are unsigned and big endian. A piece of length 0 ends the image. colod clone reads it.
+        length (4 bytes) and its content. Numbers are unsigned and big endian. A piece of length 0 ends the image. colod snapshot clone reads it.
       responses:
         "200":
           description: The image.
@@ -2619,7 +2619,7 @@ components:
   parameters:
     name: {name: name, in: path, required: true, description: Name of the pair or node., schema: {type: string}}
   securitySchemes:
-    token: {type: http, scheme: bearer, description: Made by colod token. A session's cookie stands for it in browsers.}
+    token: {type: http, scheme: bearer, description: Made by colod access create. A session's cookie stands for it in browsers.}
     certificate: {type: mutualTLS, description: Made by colod cert client.}
   # What follows is made from the code: go test ./coordinator -run TestOpenAPI -update
   schemas:

@@ -116,7 +116,7 @@ func TestLoadRefuses(t *testing.T) {
 	for _, c := range []struct{ name, ca, cert, key, node, want string }{
 		{"no authority", at(dir, "none.pem"), at(dir, "a.pem"), at(dir, "a.key"), "a", "colod cert ca makes one"},
 		{"junk authority", at(dir, "junk.pem"), at(dir, "a.pem"), at(dir, "a.key"), "a", "no certificate in"},
-		{"no certificate", at(dir, "ca.pem"), at(dir, "none.pem"), at(dir, "a.key"), "a", "colod cert node makes them"},
+		{"no certificate", at(dir, "ca.pem"), at(dir, "none.pem"), at(dir, "a.key"), "a", "colod cert host makes them"},
 		{"other key", at(dir, "ca.pem"), at(dir, "a.pem"), at(dir, "b.key"), "a", "private key does not match"},
 		{"other node", at(dir, "ca.pem"), at(dir, "b.pem"), at(dir, "b.key"), "a", `it is for "b", not for host "a"`},
 		{"other authority", at(other, "ca.pem"), at(dir, "a.pem"), at(dir, "a.key"), "a", "unknown authority"},

@@ -72,8 +72,8 @@ func (f *Files) Reload() (changed bool, err error) {
 	var held [3][]byte
 	for i, r := range []struct{ path, what, cure string }{
 		{f.ca, "authority certificate", "colod cert ca makes one"},
-		{f.cert, "certificate", "colod cert node makes them"},
-		{f.key, "key", "colod cert node makes them"},
+		{f.cert, "certificate", "colod cert host makes them"},
+		{f.key, "key", "colod cert host makes them"},
 	} {
 		if held[i], err = readPEM(r.path); err != nil {
 			return false, fmt.Errorf("read %s: %w; %s", r.what, err, r.cure)
@@ -153,7 +153,7 @@ func (f *Files) use(ca, cert, key []byte) (*Material, error) {
 	}
 	var err error
 	if m.Cert, err = tls.X509KeyPair(cert, key); err != nil {
-		return nil, fmt.Errorf("read certificate %s with key %s: %w; colod cert node makes them", f.cert, f.key, err)
+		return nil, fmt.Errorf("read certificate %s with key %s: %w; colod cert host makes them", f.cert, f.key, err)
 	}
 	if f.check != nil {
 		if err := f.check(m); err != nil {

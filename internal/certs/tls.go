@@ -57,7 +57,7 @@ func nearest(c *x509.Certificate, t time.Time) time.Time {
 
 func verify(leaf *x509.Certificate, pool *x509.CertPool, node string, at time.Time) error {
 	if !slices.Contains(leaf.DNSNames, node) {
-		return fmt.Errorf("it is for %s, not for host %q; make one with colod cert node %s", termsafe.List(leaf.DNSNames), node, node)
+		return fmt.Errorf("it is for %s, not for host %q; make one with colod cert host %s", termsafe.List(leaf.DNSNames), node, node)
 	}
 	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
 		if _, err := leaf.Verify(x509.VerifyOptions{Roots: pool, CurrentTime: at, KeyUsages: []x509.ExtKeyUsage{usage}}); err != nil {

@@ -25,23 +25,23 @@ func (c *cli) backupCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "backup VM FILE",
 		Short: "Back up a running VM into a file",
-		Long: `Backup writes what the VM's disks hold at one moment into qcow2 images, with its description, its UEFI variables
-and checksums. colod restore brings it back. The VM keeps running and stays protected.
-With the guest agent, its file systems are frozen for that moment. Without it, the backup is like a disk after a power failure.
+		Long: `Backup writes the VM's disks, as they are at one moment, into qcow2 images. It adds the VM's settings,
+its UEFI variables and checksums. The VM keeps running and stays protected. colod restore brings it back.
+With the guest agent, its file systems are frozen for that moment. Without it, the backup is like a
+disk after a power failure.
 
-FILE is written on the host where the command runs, with your rights. Any host of the VM will do. If the VM has several disks, FILE is a
-directory, and the images are VM-disk0.qcow2, VM-disk1.qcow2 and so on.
+FILE is written on the host where the command runs, with your rights. Either host will do. If the VM
+has several disks, FILE is a directory, and the images are VM-disk0.qcow2, VM-disk1.qcow2 and so on.
+Each image is compared with the disk before it gets its name, so a failed backup leaves nothing.
 
-With --base, the images hold only what differs from an earlier backup, and name it as their backing file. Name the file of the earlier
-backup, or its directory if the VM has several disks.
+With --base, the images hold only what differs from an earlier backup, and need it as their backing
+file. Name the earlier backup's file, or its directory if the VM has several disks.
 
-Each image is compared with the disk before it gets its name. If the backup fails or is interrupted, nothing is left under that name.
+With --keep, FILE is a directory that exists. Each backup goes into FILE/VM/TIME, and the oldest ones
+are deleted when it is complete. If it fails, colod sends a message. --all does this for each VM.
 
-With --keep, FILE is a directory that exists. Each backup goes into FILE/VM/TIME, and the oldest ones are deleted when it is complete.
-If it fails, colod sends a message. --all does this for each VM of the host.
-
---nightly takes the directory and the number to keep from the section backup of the configuration, and does nothing if backup.to is empty.
-It backs up the VMs that run on this host and have no backup of today yet. colod-nightly.timer runs it on every host.`,
+For nightly backups, run colod set backup.to=DIRECTORY backup.keep=14. colod-nightly.timer then runs
+--nightly on every host, which backs up the VMs that run there and have no backup of today yet.`,
 		Example: `  colod backup web1 /backup/web1.qcow2
   colod backup web1 /backup/web1.qcow2 --replace --rate 50M
   colod backup web1 /backup/tuesday.qcow2 --base /backup/monday.qcow2

@@ -20,14 +20,14 @@ func (c snapshotCommands) cloneCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "clone VM NAME FILE",
 		Short: "Copy a snapshot of a VM's disks into a file",
-		Long: `Clone writes the disks of a snapshot into images that can be used by other VMs, such as colod lab up --image. The
-VM is not touched.
+		Long: `Clone writes the disks of a snapshot into images that other VMs can use, for example with
+colod lab up --image. The VM is not touched.
 
-FILE is written on the host where the command runs, with your rights. Any host of the VM will do. If the VM has several disks,
-FILE is a directory, and the images are VM-disk0, VM-disk1 and so on.
+FILE is written on the host where the command runs, with your rights. Either host will do. If the VM
+has several disks, FILE is a directory, and the images are VM-disk0, VM-disk1 and so on.
 
-The format of an image is qcow2. Disks that a rollback has replaced have the format of the VM's disk. Ctrl-C ends the
-command, and leaves nothing.`,
+The images are qcow2 files. Disks that a rollback has replaced have the format of the VM's disk.
+Ctrl-C ends the command, and leaves nothing behind.`,
 		Example: "  colod snapshot clone web1 before-update web1.qcow2\n  colod lab up --image web1.qcow2 --memory 2G",
 		Args:    rangeArgs(3, 3),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -34,15 +33,11 @@ func (c *cli) diskListCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			var all api.Overview
-			if err := c.daemon().Call(cmd.Context(), http.MethodGet, "/v1/overview", nil, &all); err != nil {
+			vm, err := c.fetchOverview(cmd.Context(), name)
+			if err != nil {
 				return err
 			}
-			i := slices.IndexFunc(all.Guests, func(g api.OverviewGuest) bool { return g.Status.Pair == name })
-			if i < 0 || all.Guests[i].Machine == nil {
-				return fmt.Errorf("no host that answers has a VM %q; see colod status", name)
-			}
-			disks := append([]api.MachineDisk{}, all.Guests[i].Machine.Disks...)
+			disks := append([]api.MachineDisk{}, vm.Machine.Disks...)
 			if c.json {
 				c.printJSON(disks)
 				return nil

@@ -16,11 +16,12 @@ func (c *cli) diskChooseCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "choose VM HOST",
 		Short: "Continue with the disks of one host, after the hosts' disks have parted",
-		Long: `Choose decides with whose disks a VM continues, when colod status says that they have parted. That happens if the VM has run on
-two hosts from the same older state, for example after the witness or a host was restored from a backup.
+		Long: `Choose decides whose disks a VM continues with, when colod status says that they have parted. That
+happens if the VM has run on two hosts from the same older state, for example after the witness or a
+host was restored from a backup.
 
-If the VM runs on HOST, it keeps running. Otherwise it is shut down, and started on HOST. The disks of the other hosts are then overwritten.
-To save files from them, first copy their images.`,
+If the VM runs on HOST, it keeps running. Otherwise it is shut down, and started on HOST. The disks of
+the other hosts are then overwritten. To save files from them, first copy their images.`,
 		Example: "  colod disk choose web1 b",
 		Args:    rangeArgs(2, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -20,13 +20,11 @@ func (c *cli) diskVerifyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "verify [VM]",
 		Short: "Compare the disks of both hosts while the VM runs",
-		Long: `Verify reads the disks of a protected VM on both hosts and compares them. Nothing is written to them, and the VM keeps running.
-Writes during the comparison do not count as differences.
+		Long: `Verify reads the disks of a protected VM on both hosts and compares them. It writes nothing, and the VM
+keeps running. Writes during the comparison do not count as differences. Ctrl-C ends it.
 
-If the disks differ, the exit code is 1. colod then refuses to move the VM to the host with the damaged disks. colod disk repair
-copies them again.
-
-Ctrl-C ends the comparison.`,
+If the disks differ, the exit status is 1. colod then refuses to move the VM to the host with the
+damaged disks. colod disk repair copies them again.`,
 		Example: "  colod disk verify web1\n  colod disk verify web1 --rate 200M\n  colod disk verify web1 --json",
 		Args:    rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -112,12 +110,12 @@ func (c *cli) diskRepairCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "repair [VM]",
 		Short: "Copy the damaged disks of the secondary's host again",
-		Long: `Repair copies the disks of the VM to the secondary's host again, after colod disk verify has found that they differ there. The VM keeps
-running, and is unprotected until the copy is complete.
+		Long: `Repair copies the VM's disks to the secondary's host again, after colod disk verify has found that they
+differ there. The VM keeps running, and is unprotected until the copy is complete. Until then, colod
+keeps the damaged images as PATH.former. If there is no room for both, it overwrites what differs.
 
-colod keeps the damaged images as PATH.former until then. If there is no room for both, it overwrites what differs.
-
-After a power failure the other host keeps its images, and the VM stays unprotected if there is no room for that. Repair then copies the disks over them.`,
+After a power failure the other host keeps its images too, and the VM stays unprotected if there is no
+room for that. Repair then copies the disks over them.`,
 		Example: "  colod disk repair web1",
 		Args:    rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -89,6 +89,7 @@ func TestRebootNeverKills(t *testing.T) {
 	}
 	s.expect("a", "pause g", exitOK, "paused")
 	s.expect("a", "reboot g", exitFailed, "colod resume g")
+	s.expect("b", "start g", exitOK, "g is paused on a")
 	s.expect("a", "shutdown g --now", exitOK, "stopped")
 	s.expect("a", "reboot g", exitFailed, "colod start g")
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"time"
 
@@ -34,6 +35,20 @@ func (c *cli) fetchStatus(ctx context.Context, args []string) (*api.NodeStatus, 
 		return c.daemon().FetchPairStatus(ctx, args[0])
 	}
 	return c.daemon().FetchStatus(ctx)
+}
+
+// fetchOverview returns a VM with its hardware, as the host of its primary sees it.
+func (c *cli) fetchOverview(ctx context.Context, name string) (*api.OverviewGuest, error) {
+	var all api.Overview
+	if err := c.daemon().Call(ctx, http.MethodGet, "/v1/overview", nil, &all); err != nil {
+		return nil, err
+	}
+	for i, vm := range all.Guests {
+		if vm.Status.Pair == name && vm.Machine != nil {
+			return &all.Guests[i], nil
+		}
+	}
+	return nil, fmt.Errorf("no host that answers has a VM %q; see colod status", name)
 }
 
 // unfinished gives an error of an operation its exit code. The daemon carries on with most for which nobody waits any longer.

@@ -324,6 +324,9 @@ func TestProtectAppliance(t *testing.T) {
 	if code != exitOK || !strings.Contains(said, "appliance ./shop.ova becomes VM shop") || !strings.Contains(said, "shop runs on a, protected by b") {
 		t.Errorf("exit status %d, %s", code, said)
 	}
+	if code, said := s.protect(t.Context(), "./shop.ova", "--check"); code != exitFailed || !strings.Contains(said, "colod already has a VM shop") {
+		t.Errorf("the name of a VM that runs: exit status %d, %s", code, said)
+	}
 	for _, copied := range []string{"images/shop.qcow2", "images/shop-vdb.qcow2"} {
 		if out, err := exec.Command("qemu-img", "compare", "-f", "raw", "-F", "qcow2", "web1.img", copied).CombinedOutput(); err != nil {
 			t.Errorf("the copy %s differs: %s", copied, out)

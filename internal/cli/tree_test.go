@@ -53,6 +53,23 @@ func TestFirstHelpIsShort(t *testing.T) {
 	}
 }
 
+// TestWordsOfHelp: every help, also that of an older spelling, says VM, host and witness.
+func TestWordsOfHelp(t *testing.T) {
+	// Released names of flags, keys, faults, directories and commands.
+	names := regexp.MustCompile(`guest (agent|operating system)|--guest guest|image guest|-r guest|/root/guest|colod-ca/nodes|'pairs'|` +
+		`colod (nodes|lab guest)|help for (nodes|guest)|host, node|\w*-+(with-)?(guests?|nodes?|arbiter)\b|arbiter\.\w+|qemu-guest-agent`)
+	old := regexp.MustCompile(`(?i).*\b(guests?|nodes?|pairs?|arbiters?|speakers?)\b.*`)
+	walkCommands((&cli{}).rootCommand(), func(cmd *cobra.Command) {
+		_, help, _ := runAlone(t, strings.TrimPrefix(cmd.CommandPath(), "colod")+" --help")
+		if !strings.Contains(help, "Usage:") {
+			t.Errorf("%s has no help: %q", cmd.CommandPath(), help)
+		}
+		for _, line := range old.FindAllString(names.ReplaceAllString(help, ""), -1) {
+			t.Errorf("%s: write VM, host or witness: %q", cmd.CommandPath(), line)
+		}
+	})
+}
+
 // recordRequests returns a daemon with these VMs, and a function that takes the changes it was asked for.
 func recordRequests(t *testing.T, vms ...string) (socket string, take func() string) {
 	var mu sync.Mutex

@@ -143,7 +143,6 @@ it says so, and changes nothing.
 that loses, and asks for confirmation. A VM that another host has released needs --force too:
 first make sure that its QEMU has ended there. A VM that was deleted needs --create.`,
 		"  colod start web1\n  colod start web1 --create\n  colod start web1 --force")
-	start := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if req.Force {
 			name, err := c.onePair(cmd.Context(), args)
@@ -157,7 +156,17 @@ first make sure that its QEMU has ended there. A VM that was deleted needs --cre
 			}
 			args = []string{name}
 		}
-		return start(cmd, args)
+		timeout, _ := cmd.Flags().GetDuration("timeout") // opCommand has made it
+		st, err := c.runOperation(cmd.Context(), args, pair.OpStart, req, timeout)
+		if err != nil {
+			return err
+		}
+		if st.Role == pair.Secondary.String() && !c.json { // only the primary's host knows of a pause
+			if vm, err := c.fetchOverview(cmd.Context(), st.Pair); err == nil {
+				st.Paused = vm.Status.Paused
+			}
+		}
+		return c.showOutcome(pair.OpStart, st)
 	}
 	cmd.Flags().BoolVar(&req.On, "create", false, "start a VM that was deleted, but is still in the list")
 	cmd.Flags().BoolVar(&req.Force, "force", false, "start from older disks, or start a VM that another host has released")

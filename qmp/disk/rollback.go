@@ -114,7 +114,7 @@ func (l *Layout) prepareCopies(ctx context.Context, r *Rollback, to *Saved, from
 			continue
 		case d.Device:
 			return nil, fmt.Errorf("disk %d is the block device %s: only image files can be rolled back; "+
-				"colod clone copies the snapshot into a file", i, d.Path)
+				"colod snapshot clone copies the snapshot into a file", i, d.Path)
 		case to.Disks[n].Size > d.Size:
 			return nil, fmt.Errorf("disk %d has %d bytes in snapshot %s, the configuration says %d: correct its size on all hosts",
 				i, to.Disks[n].Size, to.Name, d.Size)
@@ -133,7 +133,7 @@ func (l *Layout) prepareCopies(ctx context.Context, r *Rollback, to *Saved, from
 		})
 	}
 	if len(jobs) == 0 {
-		return nil, fmt.Errorf("the VM has none of the disks of snapshot %s: colod clone copies it into files", to.Name)
+		return nil, fmt.Errorf("the VM has none of the disks of snapshot %s: colod snapshot clone copies it into files", to.Name)
 	}
 	begun := r
 	defer func() {

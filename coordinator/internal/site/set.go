@@ -167,7 +167,7 @@ func (h *Host) normalize(d Description, pair, key, text string) (string, error) 
 		return text, nil
 	case pair == "" && strings.HasPrefix(key, tokenPrefix):
 		if !tokenLine().MatchString(strings.TrimPrefix(key, tokenPrefix) + " " + text) {
-			return "", errors.New("this is no token: make one with colod token NAME --add")
+			return "", errors.New("this is no token: make one with colod access create NAME")
 		}
 		return text, nil
 	case pair == "":

@@ -419,7 +419,7 @@ func certificate(add adder, c *config.Config) {
 	const what = "certificate"
 	id, err := certs.Load(c.TLS.CA, c.TLS.Cert, c.TLS.Key, c.Node)
 	if err != nil {
-		add(what, Bad, "make the files with colod cert ca and colod cert node", "%v", err)
+		add(what, Bad, "make the files with colod cert ca and colod cert host", "%v", err)
 		return
 	}
 	end := id.Expires().Format(time.DateOnly)

@@ -37,7 +37,7 @@ func machines(ctx context.Context, add adder, c *config.Config) {
 }
 
 func machine(add adder, p *config.Pair, a *qmp.Abilities, kvm bool) {
-	const all = "colod nodes --json lists what each host has"
+	const all = "colod host list --json shows what each host has"
 	if p.VM.Machine != "" && !a.HasMachine(p.VM.Machine) {
 		add("machine", Bad, "set vm.machine to a type that QEMU has on all hosts; "+all, "VM %s: QEMU here has no machine type %q", p.Name, p.VM.Machine)
 	}

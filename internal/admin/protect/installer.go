@@ -80,9 +80,9 @@ func (in *Installer) FindNodes(ctx context.Context) (self, other *api.ClusterNod
 	case len(names) > 1:
 		return nil, nil, exitcode.UsageError(fmt.Errorf("which host gets the secondary? Name it: --with %s", strings.Join(names, ", or --with ")))
 	case other == nil && in.Options.With != "":
-		return nil, nil, exitcode.UsageError(fmt.Errorf("there is no host %s: see colod nodes", in.Options.With))
+		return nil, nil, exitcode.UsageError(fmt.Errorf("there is no host %s: see colod host list", in.Options.With))
 	case other == nil || !other.Up:
-		return nil, nil, fmt.Errorf("host %s is not connected to the other host: see colod nodes", cl.Node)
+		return nil, nil, fmt.Errorf("host %s is not connected to the other host: see colod host list", cl.Node)
 	}
 	return self, other, nil
 }

@@ -212,7 +212,7 @@ func (r *Job) restoreExisting(ctx context.Context, path string, identity *vmid.V
 	case err != nil:
 		return err
 	}
-	return r.finish(fmt.Sprintf("the disks are those of the backup; to undo this: colod rollback %s %s", r.Pair, termsafe.Line(r.Replaced.Name)))
+	return r.finish(fmt.Sprintf("the disks are those of the backup; to undo this: colod snapshot rollback %s %s", r.Pair, termsafe.Line(r.Replaced.Name)))
 }
 
 // describeVM returns the VM's present description; nil if its host refuses. The refusal comes again

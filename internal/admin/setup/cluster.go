@@ -69,7 +69,7 @@ func (c *Cluster) Authorities() *Grant {
 func (c *Cluster) Give(ctx context.Context, role Role, r Request, wait func(what string)) (*Grant, error) {
 	if role == Share {
 		if c.Connected == nil || !slices.Contains(c.Connected(), r.Name) {
-			return nil, fmt.Errorf("host %q is not connected to %s: see colod nodes", r.Name, c.First)
+			return nil, fmt.Errorf("host %q is not connected to %s: see colod host list", r.Name, c.First)
 		}
 		return &Grant{First: c.First, Keys: c.Keys()}, nil
 	}

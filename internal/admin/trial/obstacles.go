@@ -34,7 +34,7 @@ func onHosts(nodes []api.TrialNode) []Obstacle {
 	for i, n := range nodes {
 		with := nodes[(i+1)%len(nodes)].Node
 		if unreachable(n) {
-			add("node", true, "Find out why that host or its colod has ended (systemctl status colod; colod nodes), and repeat the trial.", "Host %s does not answer: %s.", n.Node, n.Pair.Problem)
+			add("node", true, "Find out why that host or its colod has ended (systemctl status colod; colod host list), and repeat the trial.", "Host %s does not answer: %s.", n.Node, n.Pair.Problem)
 			continue
 		}
 		switch {

@@ -37,8 +37,8 @@ func TestPowerFailure(t *testing.T) {
 		{what: "only the secondary's host is back, and nobody waits", back: []int{secondary}, types: "start guest", runs: secondary},
 		{what: "only the primary's host is back, with a new disk", newDisk: true, back: []int{primary}, says: "does not exist", runs: secondary},
 		{what: "unprotected, its host is back", alone: true, back: []int{primary}, runs: primary},
-		{what: "unprotected, only the other host is back", alone: true, back: []int{secondary}, says: "colod vm start guest --force", types: force, runs: secondary},
-		{what: "unprotected, both, its host with a new disk", alone: true, newDisk: true, back: []int{primary, secondary}, says: "colod vm start guest --force", types: force, runs: secondary},
+		{what: "unprotected, only the other host is back", alone: true, back: []int{secondary}, says: "colod start guest --force", types: force, runs: secondary},
+		{what: "unprotected, both, its host with a new disk", alone: true, newDisk: true, back: []int{primary, secondary}, says: "colod start guest --force", types: force, runs: secondary},
 	} {
 		st := awaitRoles(t, l, "", "")
 		hosts := []string{st.Speaker, st.Standby}

@@ -42,10 +42,10 @@ var (
 		"shut the VM down and start it again; a reboot inside the VM is not enough")
 	NotConfined = define("not-confined",
 		"QEMU is not fully confined, so an intruder in the VM who breaks out of it can reach more of the host",
-		"remove the cause, then run colod switchover, which starts a new QEMU here")
+		"remove the cause, then run colod migrate VM, which starts a new QEMU here")
 	NoJemalloc = define("no-jemalloc",
 		"checkpoints take longer, because QEMU runs without jemalloc",
-		"install it (Debian: apt install --no-remove libjemalloc2); each QEMU uses it from its next start, such as after colod switchover")
+		"install it (Debian: apt install --no-remove libjemalloc2); each QEMU uses it from its next start, such as after colod migrate VM")
 	FullDirtyLog = define("full-dirty-log",
 		"the first checkpoint of a new secondary takes as long as a copy of the VM's whole memory",
 		"allow the service the system call seccomp, as colod.service does")
@@ -70,7 +70,7 @@ var (
 		"install the same QEMU on both hosts, then stop and start the VM; until then, do not restart colod or reboot a host")
 	PrimaryMemory = define("primary-memory",
 		"the primary's memory cannot be read, so a sudden load can cause a pause longer than checkpoint.max_pause, and no pages are sent ahead",
-		"run colod switchover, so that a QEMU that colod has started becomes the primary; if this returns, give the service CAP_SYS_PTRACE")
+		"run colod migrate VM, so that a QEMU that colod has started becomes the primary; if this returns, give the service CAP_SYS_PTRACE")
 	SecondaryMemory = define("secondary-memory",
 		"the secondary's memory cannot be read, so checkpoints also carry the pages that it has already",
 		"set kernel.yama.ptrace_scope to 0 or 1, or give the service CAP_SYS_PTRACE, then restart colod on that host")

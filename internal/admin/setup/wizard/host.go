@@ -165,7 +165,7 @@ func (w *Wizard) finish(ctx context.Context, name, other string) error {
 		return exitcode.ErrInterrupted
 	}
 	if err != nil {
-		return addWitnessAdvice(fmt.Errorf("colod runs here, but is not connected: %w. See colod nodes, and journalctl -u colod on both hosts", err))
+		return addWitnessAdvice(fmt.Errorf("colod runs here, but is not connected: %w. See colod host list, and journalctl -u colod on both hosts", err))
 	}
 	return w.reportConnected(name, up)
 }
