@@ -71,7 +71,7 @@ func (n *Node) trialPartner(name string) (config.PairNode, error) {
 	}
 	o := n.otherNode(name)
 	if o == nil || !n.Connected(name) {
-		return config.PairNode{}, fmt.Errorf("host %s is not connected to host %q; colod nodes shows which hosts are known", n.cfg.Node, name)
+		return config.PairNode{}, fmt.Errorf("host %s is not connected to host %q; colod host list shows which hosts are known", n.cfg.Node, name)
 	}
 	n.mu.RLock()
 	defer n.mu.RUnlock()
