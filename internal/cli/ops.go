@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"time"
 
@@ -39,8 +38,8 @@ func (c *cli) fetchStatus(ctx context.Context, args []string) (*api.NodeStatus, 
 
 // fetchOverview returns a VM with its hardware, as the host of its primary sees it.
 func (c *cli) fetchOverview(ctx context.Context, name string) (*api.OverviewGuest, error) {
-	var all api.Overview
-	if err := c.daemon().Call(ctx, http.MethodGet, "/v1/overview", nil, &all); err != nil {
+	all, err := c.daemon().FetchOverview(ctx)
+	if err != nil {
 		return nil, err
 	}
 	for i, vm := range all.Guests {

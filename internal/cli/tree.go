@@ -35,9 +35,7 @@ func (c *cli) listSections() []section {
 	labs.Args, labs.RunE = noArgs, func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 	return []section{
 		{"Commands for a VM:", true, []*cobra.Command{
-			c.statusCommand(),
-			c.showCommand(),
-			c.eventsCommand(), c.protectCommand(), vm.startCommand(), requireVM(vm.shutdownCommand()), vm.rebootCommand(),
+			c.statusCommand(), c.showCommand(), c.eventsCommand(), c.protectCommand(), vm.startCommand(), requireVM(vm.shutdownCommand()), vm.rebootCommand(),
 			requireVM(vm.pauseCommand()), vm.resumeCommand(), c.setCommand(), vm.migrateCommand(), c.consoleCommand(),
 			c.backupCommand(), c.restoreCommand(), vm.deleteCommand(true),
 		}},
