@@ -191,7 +191,7 @@ func TestStartColoBrokenIsFoundAndGuestContinued(t *testing.T) {
 		t.Fatalf("got %v", err)
 	}
 	want := "start COLO: QEMU 7.2.22 cannot run COLO (its COLO migration ended as an ordinary one); " +
-		"the VM keeps running unprotected: use QEMU 7.2, 10.0.13, 10.2.2 or 11.1 on both nodes"
+		"the VM keeps running unprotected: use QEMU 7.2, 10.0.13, 10.2.2 or 11.1 on both hosts"
 	if err.Error() != want {
 		t.Errorf("message %q", err)
 	}

@@ -1,0 +1,19 @@
+package pair
+
+import (
+	"testing"
+
+	"colod/internal/util/wiretext"
+)
+
+// TestRefusalSaysUnprotectedOnce: the state and the reason's prefix mean the same.
+func TestRefusalSaysUnprotectedOnce(t *testing.T) {
+	for reason, want := range map[string]string{
+		wiretext.NotProtected + "no host can run a secondary": "the VM is unprotected, because no host can run a secondary",
+		"b is lost": "the VM is unprotected: b is lost",
+	} {
+		if got := describeState(Solo, reason); got != want {
+			t.Errorf("%q: got %q, want %q", reason, got, want)
+		}
+	}
+}
