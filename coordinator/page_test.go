@@ -72,15 +72,18 @@ func TestPage(t *testing.T) {
 	address := platformtest.FreeAddr(t)
 	p.PairYAML = fmt.Sprintf("api: {listen: %q, tokens: %q}\n", address, tokens)
 	a := p.start("a")
-	p.PairYAML = ""
+	otherAddress := platformtest.FreeAddr(t)
+	p.PairYAML = fmt.Sprintf("api: {listen: %q, tokens: %q}\n", otherAddress, tokens)
 	p.start("b")
 	p.protected("a", "b")
 	busy(a.plat.DataPath())
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
+	overviews, err := filepath.Abs("../internal/health/testdata/overviews.json")
+	must.OK(t, err)
 	err = browser.Run(ctx, browser.Script{
 		Name: "page.mjs", Log: func(s string) { t.Log(s) },
-		Env: []string{"COLOD_URL=https://" + address + "/", "COLOD_READ=" + readToken, "COLOD_OPERATE=" + opToken},
+		Env: []string{"COLOD_URL=https://" + address + "/", "COLOD_OTHER_URL=https://" + otherAddress + "/", "COLOD_OVERVIEWS=" + overviews, "COLOD_READ=" + readToken, "COLOD_OPERATE=" + opToken},
 		Answers: browser.Answers{
 			"diverge": func(n string) (string, error) {
 				last, err := strconv.ParseUint(n, 10, 32)

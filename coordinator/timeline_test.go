@@ -74,7 +74,7 @@ func TestTimelineOfOperations(t *testing.T) {
 	s.expect("ab", "g was reset on request.")
 	_, err := s.nodes["b"].client.Restart(t.Context(), "g")
 	must.OK(t, err)
-	s.expect("ab", "g was restarted on a on request.", "g is protected by b.")
+	s.expect("ab", "g was restarted on request.", "g is protected by b.")
 	s.protected("a", "b")
 	s.VM("a").PowerOff()
 	s.expect("ab", "g was shut down by its own operating system.")

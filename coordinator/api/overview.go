@@ -33,6 +33,8 @@ type OverviewHost struct {
 	Storage     []FileSystem     `json:"storage,omitempty"`   // of the images and of state_dir
 	Supervision []SupervisedPart `json:"supervision,omitempty"`
 	Warnings    []config.Problem `json:"warnings,omitempty"`
+	// Page is the URL of the host's web page; absent without api.listen.
+	Page string `json:"page,omitempty"`
 	// Verdict says how the host is. What concerns a VM or the witness is in their verdicts.
 	Verdict *verdict.Verdict `json:"verdict,omitempty"`
 }
@@ -92,6 +94,8 @@ type Cost struct {
 	Waiting     float64 `json:"waiting"`     // share of the time from the request of a checkpoint to the release of the output; includes the pause
 	Checkpoints float64 `json:"checkpoints"` // per second
 	Wire        float64 `json:"wire"`        // bytes per second between the hosts: memory, disk writes, input and comparison
+	// Memory is what the secondary may need on its host, in bytes: its own, and that of a checkpoint on its way.
+	Memory uint64 `json:"memory,omitempty"`
 }
 
 // GuestDetails is what one node keeps on disk about a guest.

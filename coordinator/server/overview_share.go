@@ -10,6 +10,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
+	"colod/coordinator/placement"
 	"colod/internal/divergence/report"
 	"colod/internal/sys/diskspace"
 )
@@ -19,6 +20,7 @@ func (s *Server) makeShare() api.Overview {
 	st := s.node.Status()
 	o := s.shareStatus(&st)
 	o.Hosts[0].Storage = s.cache.storage.get(overviewAge, overviewWait, s.listStorage)
+	o.Hosts[0].Page = s.remote.describeURL(s.cfg)
 	if e := s.cfg.Arbiter.Etcd; e != nil {
 		o.Witness = e.Endpoints
 	}
@@ -27,6 +29,9 @@ func (s *Server) makeShare() api.Overview {
 		g.Cost = s.series.Cost(g.Status.Pair)
 		if d := s.node.Driver(g.Status.Pair); d != nil {
 			g.Machine = s.describeMachine(d, &g.Status)
+			if g.Cost != nil {
+				g.Cost.Memory = placement.SecondaryMemory(g.Machine.Memory)
+			}
 			if g.Primary == "" {
 				g.Primary = d.LastRecord().Speaker
 			}

@@ -3,11 +3,14 @@ package server
 import (
 	"context"
 	"fmt"
+	"net"
 	"net/http"
+	"net/url"
 	"path/filepath"
 	"sync"
 	"time"
 
+	"colod/coordinator/config"
 	"colod/coordinator/supervise"
 	"colod/coordinator/web"
 )
@@ -48,6 +51,27 @@ func (s *Server) SetListen(listen string) {
 	if s.remote != nil {
 		s.remote.move(listen)
 	}
+}
+
+// describeURL returns where a browser finds the page, or "". For a wildcard it names the address at
+// which the other hosts reach this one, or else the host's name.
+func (r *remote) describeURL(cfg *config.Config) string {
+	if r == nil {
+		return ""
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	_, port, err := net.SplitHostPort(r.opt.Listen)
+	if err != nil || r.web == nil {
+		return ""
+	}
+	name := cfg.Node
+	for _, address := range []string{cfg.Listen, r.opt.Listen} {
+		if host, _, _ := net.SplitHostPort(address); host != "" && !net.ParseIP(host).IsUnspecified() {
+			name = host
+		}
+	}
+	return (&url.URL{Scheme: "https", Host: net.JoinHostPort(name, port), Path: "/"}).String()
 }
 
 func (r *remote) move(listen string) {

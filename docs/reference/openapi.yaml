@@ -2892,6 +2892,7 @@ components:
         waiting: {type: number, description: "share of the time from the request of a checkpoint to the release of the output; includes the pause"}
         checkpoints: {type: number, description: "per second"}
         wire: {type: number, description: "bytes per second between the hosts: memory, disk writes, input and comparison"}
+        memory: {type: integer, minimum: 0, description: "Memory is what the secondary may need on its host, in bytes: its own, and that of a checkpoint on its way."}
     Crash:
       type: object
       description: "Crash is a crash of a guest, of which a node keeps the end of the console's log and, for a guest with a screen, a picture of that."
@@ -3284,6 +3285,7 @@ components:
         storage: {type: array, items: {$ref: "#/components/schemas/FileSystem"}, description: "of the images and of state_dir"}
         supervision: {type: array, items: {$ref: "#/components/schemas/SupervisedPart"}}
         warnings: {type: array, items: {$ref: "#/components/schemas/Problem"}}
+        page: {type: string, description: "Page is the URL of the host's web page; absent without api.listen."}
         verdict: {$ref: "#/components/schemas/Verdict", description: "Verdict says how the host is. What concerns a VM or the witness is in their verdicts."}
     Pair:
       type: object
@@ -3696,6 +3698,7 @@ components:
         digest: {type: string, description: "changes with every new entry"}
         entries: {type: [array, "null"], items: {$ref: "#/components/schemas/Entry"}, description: "oldest first"}
         last_takeover: {$ref: "#/components/schemas/Entry", description: "LastTakeover is the newest entry in which a VM went to another host because of a fault, however old it is."}
+        moved_along: {type: array, items: {$ref: "#/components/schemas/Entry"}, description: "MovedAlong are the takeovers of other VMs by the same host in the minute before that, oldest first."}
     Timing:
       type: object
       description: "Timing says when the two sides spoke, each by its own host's clock."

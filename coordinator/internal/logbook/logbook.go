@@ -170,6 +170,13 @@ func (b *Book) Select(vm string, since time.Time) timeline.List {
 			list.LastTakeover = &e
 		}
 	}
+	if last := list.LastTakeover; last != nil && vm == "" {
+		for _, e := range list.Entries {
+			if e.IsTakeover() && e.VM != last.VM && e.Host == last.Host && last.Time.Sub(e.Time).Abs() < time.Minute {
+				list.MovedAlong = append(list.MovedAlong, e)
+			}
+		}
+	}
 	list.Entries = slices.DeleteFunc(list.Entries, func(e timeline.Entry) bool {
 		return replaced[e.ID] || vm != "" && e.VM != vm || e.Time.Before(since)
 	})

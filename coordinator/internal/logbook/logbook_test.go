@@ -47,6 +47,20 @@ func TestEffectFollowsCauseWithWrongClock(t *testing.T) {
 	}
 }
 
+func TestLastTakeover(t *testing.T) {
+	b := open(t, t.TempDir(), "b")
+	for i, vm := range []string{"earlier", "along", "last"} {
+		b.Record(time.Unix([]int64{100, 1000, 1001}[i], 0), timeline.Fact{Kind: timeline.Moved, VM: vm, Cause: timeline.HostLost})
+	}
+	b.Record(time.Unix(1002, 0), timeline.Fact{Kind: timeline.Moved, VM: "planned", Cause: timeline.Request})
+	if got := b.Select("", time.Unix(2000, 0)); len(got.Entries) > 0 || got.LastTakeover.VM != "last" || len(got.MovedAlong) != 1 || got.MovedAlong[0].VM != "along" {
+		t.Errorf("of all VMs: %+v", got)
+	}
+	if got := b.Select("along", time.Time{}); len(got.Entries) != 1 || got.LastTakeover.VM != "along" || got.MovedAlong != nil {
+		t.Errorf("of one VM: %+v", got)
+	}
+}
+
 // FuzzDecode: what a host accepts, it can pass on.
 func FuzzDecode(f *testing.F) {
 	f.Add([]byte(`{"id":"x","order":1,"time":"2026-01-01T00:00:00Z","what":"web1 moved to b","replaces":["y"]}`))

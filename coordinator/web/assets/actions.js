@@ -1,6 +1,6 @@
 // Operations on a VM, for those who may operate. Each asks first.
 
-import { $, bytes, clean, make, post, readLines, set } from "/common.js";
+import { $, bytes, clean, make, moment, post, readLines, set } from "/common.js";
 
 const SUCCESS_SHOWN = 30_000; // milliseconds; a failure stays
 
@@ -17,7 +17,7 @@ const operations = [
     done: (p, here, { result }) => `Its name is ${result.name}` + (result.missing ? `. The other host does not have it yet: ${result.missing}` : ""),
   },
   {
-    name: "Switch over", op: "switchover", when: isProtected, done: (p) => `${p.pair} now runs on host ${p.standby}`,
+    name: "Migrate", op: "switchover", when: isProtected, done: (p) => `${p.pair} now runs on host ${p.standby}`,
     ask: (p) => `Move the VM to host ${p.standby}. Connections stay open. The VM is unprotected until it has been copied back.`,
   },
   {
@@ -26,10 +26,47 @@ const operations = [
   },
   { name: "End maintenance", op: "maintenance", when: (p) => p.maintenance, body: () => ({ on: false }), ask: () => "Automatic actions resume. A takeover or start that was held happens now." },
   { name: "Checkpoint", op: "checkpoint", when: isProtected, ask: () => "Copy the primary to the secondary now. The VM is paused for some milliseconds." },
-  { name: "Reboot", op: "reboot", danger: true, when: runs, ask: () => "Reset the VM, as the reset button of a computer does. Its system does not shut down first, so unsaved data is lost." },
-  { name: "Fail over", op: "failover", danger: true, when: isProtected, ask: (p) => `End the VM on host ${p.speaker}, so that host ${p.standby} takes over as after a fault. For planned work, use Switch over.` },
+  {
+    name: "Reboot", op: "restart", danger: true, when: runs, body: () => ({ orderly: true }), done: (p) => `${p.pair} is booting`,
+    ask: () => "The VM's operating system shuts down properly, and the VM starts again with its pending settings. Clients lose their connections. If it does not shut down, it is not killed.",
+  },
+  { name: "Hard reset", op: "reboot", danger: true, when: runs, ask: () => "Reset the VM, as the reset button of a computer does. Its operating system does not shut down first, so unsaved data is lost." },
+  { name: "Fail over", op: "failover", danger: true, when: isProtected, ask: (p) => `End the VM on host ${p.speaker}, so that host ${p.standby} takes over as after a fault. For planned work, use Migrate.` },
   { name: "Shut down", op: "stop", danger: true, when: runs, ask: () => "Shut the VM down. No host takes over, and clients are no longer served." },
 ];
+
+// Operations on one snapshot.
+const snapshotOperations = {
+  rollback: (s) => ({
+    name: "Roll back", op: `snapshots/${encodeURIComponent(s.name)}/rollback`, danger: true, title: (p) => `Roll ${p.pair} back to snapshot ${s.name}?`,
+    ask: (p) => `${p.pair} returns to its state of ${moment(s.time)}, and loses everything that it has written since. ` +
+      `If it runs, it is shut down first, and clients lose their connections. It then ${s.memory ? "resumes from the snapshot's memory" : "boots from the snapshot's disks"}. ` +
+      "The present disks are kept as a new snapshot, so you can return to them.",
+    done: (p, here, { result }) => `${p.pair} has the disks of ${s.name}. The replaced disks are snapshot ${result.name}` +
+      (result.killed ? `. The VM was killed, because ${result.killed}` : "") + (result.booted ? `. It has booted instead of resuming: ${result.booted}` : ""),
+  }),
+  remove: (s) => ({
+    name: "Delete", op: `snapshots/${encodeURIComponent(s.name)}`, method: "DELETE", danger: true, title: (p) => `Delete snapshot ${s.name} of ${p.pair}?`,
+    ask: () => `The snapshot of ${moment(s.time)} is deleted from all hosts. This cannot be undone. The VM and its present disks are not changed.`,
+    done: () => `Snapshot ${s.name} is deleted`,
+  }),
+};
+
+export function makeSnapshotButtons(s) {
+  if (!shown?.mayOperate) return [];
+  // Only the command line gives a VM the disks of a deleted one, with --force.
+  return (s.foreign ? ["remove"] : ["rollback", "remove"]).map((operation) => {
+    const button = make("button", "plain small", snapshotOperations[operation](s).name);
+    Object.assign(button.dataset, { operation, snapshot: s.name });
+    return button;
+  });
+}
+
+// The table's rows are replaced, so the listener is the table's.
+$("snapshots").addEventListener("click", ({ target: { dataset } }) => {
+  const s = shown.listSnapshots().find((s) => s.name === dataset.snapshot);
+  if (s) operate(snapshotOperations[dataset.operation](s), "snapshot-outcome");
+});
 
 const viewers = [{ name: "Console", page: "console", when: (p, vm) => runs(p) && !vm.note }, { name: "Screen", page: "screen", when: (p) => runs(p) && p.screen }];
 
@@ -50,9 +87,9 @@ $("actions").append(elsewhere);
 $("confirm-no").addEventListener("click", () => $("confirm").close("no"));
 
 // drawActions offers what fits the VM's state. changed is called after an operation.
-export function drawActions(site, vm, role, changed) {
+export function drawActions(site, vm, role, listSnapshots, changed) {
   const p = vm.status;
-  shown = { p, here: site.node, changed };
+  shown = { p, here: site.node, mayOperate: role === "operate" && vm.here, listSnapshots, changed };
   $("actions").hidden = role !== "operate";
   for (const o of operations) o.button.hidden = !vm.here || !o.when(p, vm);
   for (const v of viewers) {
@@ -65,7 +102,7 @@ export function drawActions(site, vm, role, changed) {
 }
 
 async function askFirst(o, p, here) {
-  set("confirm-title", `${o.name}: ${p.pair}`);
+  set("confirm-title", o.title?.(p) ?? `${o.name}: ${p.pair}`);
   set("confirm-text", o.ask(p, here));
   set("confirm-yes", o.name, o.danger ? "danger" : "");
   set("confirm-label", o.field || "");
@@ -78,15 +115,15 @@ async function askFirst(o, p, here) {
   return dialog.returnValue === "yes";
 }
 
-async function operate(o) {
+async function operate(o, outcome = "action-outcome") {
   const { p, here, changed } = shown;
   if (!await askFirst(o, p, here)) return;
   // The answer may come when another VM is shown.
-  const show = (text, mood) => set("action-outcome", `${o.name}${shown.p.pair === p.pair ? "" : ` (${p.pair})`}: ${text}`, mood);
+  const show = (text, mood) => set(outcome, `${o.name}${shown.p.pair === p.pair ? "" : ` (${p.pair})`}: ${text}`, mood);
   show("in progress ...", "quiet");
   try {
     let last = null;
-    for await (last of readLines(await post(`/v1/pairs/${encodeURIComponent(p.pair)}/${o.op}`, o.body?.($("confirm-input").value.trim()) ?? {}))) {
+    for await (last of readLines(await post(`/v1/pairs/${encodeURIComponent(p.pair)}/${o.op}`, o.body?.($("confirm-input").value.trim()) ?? {}, o.method))) {
       if (last.error) throw new Error(last.error);
       const far = last.progress;
       if (far) show(far.what + (far.total ? `, ${bytes(far.done)} of ${bytes(far.total)}` : ""), "quiet");
@@ -94,8 +131,8 @@ async function operate(o) {
     if (!last || last.progress) throw new Error("the answer broke off, so the outcome is not known");
     if (last.killed && o.op === "stop") throw new Error(`the VM was killed, because ${last.killed}`);
     show(o.done ? `done. ${o.done(p, here, last)}.` : "done.", "good");
-    const { textContent } = $("action-outcome");
-    setTimeout(() => $("action-outcome").textContent === textContent && set("action-outcome", ""), SUCCESS_SHOWN);
+    const { textContent } = $(outcome);
+    setTimeout(() => $(outcome).textContent === textContent && set(outcome, ""), SUCCESS_SHOWN);
   } catch (e) {
     show(e.message, "problem");
   }

@@ -1,11 +1,12 @@
 // The page of the site: signing in, and the requests that keep it current. site.js draws all VMs and
-// hosts, vm.js one VM.
+// hosts, vm.js one VM, and events.js what happened.
 
-import { $, call, getJSON, post, readLines, Refused, set } from "/common.js";
-import { drawEvents, drawSite, drawTroubles } from "/site.js";
+import { $, call, fill, getJSON, link, make, moment, post, readLines, Refused, set } from "/common.js";
+import { drawRawEvents, drawTimeline } from "/events.js";
+import { drawSite, drawTroubles } from "/site.js";
 import { drawVM, refreshFigures } from "/vm.js";
 
-const state = { role: "none", site: null, events: [], eventsFrom: null, stop: null };
+const state = { role: "none", site: null, timeline: null, pages: new Map(), events: [], eventsFrom: null, stop: null };
 const MAX_EVENTS = 300;
 
 // selected is the VM that the address names; null is the whole site.
@@ -26,7 +27,15 @@ function draw() {
   drawTroubles(site);
   if (name === null) drawSite(site);
   if (vm) drawVM(site, vm, state.role);
-  drawEvents(site, state.events.filter((e) => name === null || e.pair === name));
+  drawTimeline(state.timeline?.vm === name ? state.timeline : null);
+  drawRawEvents(site, state.events.filter((e) => name === null || e.pair === name));
+}
+
+// fetchTimeline gets the entries only if they have changed.
+async function fetchTimeline(vm) {
+  const known = state.timeline?.vm === vm ? state.timeline.digest : "";
+  const list = await getJSON(`/v1/timeline?${new URLSearchParams({ pair: vm ?? "", limit: MAX_EVENTS, known })}`);
+  if (list.digest !== known) state.timeline = { ...list, vm };
 }
 
 let looking = false, seen = null;
@@ -34,7 +43,8 @@ async function look() {
   if (looking || state.role === "none") return;
   looking = true;
   try {
-    state.site = await getJSON("/v1/overview");
+    [state.site] = await Promise.all([getJSON("/v1/overview"), fetchTimeline(selected())]);
+    for (const h of state.site.hosts) if (h.up) state.pages.set(h.name, h.page);
     seen = Date.now();
     set("live", "live", "pill good");
     $("away").hidden = true;
@@ -48,13 +58,25 @@ async function look() {
   }
 }
 
+// pointToHost leads to another host's page. Without api.listen there, only a tunnel does.
+function pointToHost(name) {
+  const page = state.pages.get(name), here = state.site.node;
+  const url = page?.startsWith("https://") && URL.canParse(page) ? new URL(page) : null;
+  if (!url) return make("p", "", `The page of host ${name} shows the same site. Open a tunnel to it: `, make("code", "", `ssh -N -L 8080:/run/colod/api.sock root@${name}`));
+  // If this host was reached by its name, the other one's address may be on a network that only the hosts share.
+  if ((location.hostname + ".").startsWith(here + ".")) url.hostname = name + location.hostname.slice(here.length);
+  url.hash = location.hash;
+  return make("p", "", link(url.href, `The page of host ${name}`), " shows the same site.");
+}
+
 function showAway(e) {
   if (e instanceof Refused && e.status === 401) { begin(); return; }
   set("live", e instanceof Refused ? "refused" : "not answering", "pill bad");
   if (!state.site) return;
-  const others = state.site.hosts.map((h) => h.name).filter((n) => n !== state.site.node);
-  set("away", `Host ${state.site.node} has not answered since ${new Date(seen).toLocaleTimeString()}. Everything below is from that time.` +
-    (others.length ? ` The page of host ${others.join(" or ")} shows the same site.` : ""));
+  const all = state.site.hosts.filter((h) => h.name !== state.site.node);
+  const others = (all.some((h) => h.up) ? all.filter((h) => h.up) : all).map((h) => h.name);
+  fill($("away"), make("p", "problem", `Host ${state.site.node} has not answered since ${moment(seen)}. Everything below is from that time.`),
+    ...others.map(pointToHost));
   $("away").hidden = false;
   $("content").classList.add("stale");
 }
@@ -121,6 +143,7 @@ $("leave").addEventListener("click", async () => {
   try { await post("/v1/session", undefined, "DELETE"); } finally { location.reload(); }
 });
 
+$("raw").addEventListener("toggle", draw);
 addEventListener("hashchange", () => { draw(); look(); scrollTo(0, 0); });
 setInterval(() => document.hidden || look(), 1000);
 begin();

@@ -30,8 +30,8 @@ async function problem() {
     const r = await get(path);
     const answer = await r.json();
     if (!r.ok) return answer.error;
-    if (!answer.screen) return "This guest has no screen. Shut it down, set vm.screen to true on all nodes, and start it again.";
-    return answer.speaker ? `The primary is on node ${answer.speaker}: ${answer.reason}` : "The guest is shut down.";
+    if (!answer.screen) return "This VM has no screen. To add one, set vm.screen=true with colod set, and reboot the VM with colod reboot.";
+    return answer.speaker ? `The primary is on host ${answer.speaker}: ${answer.reason}` : "The VM is shut down.";
   } catch {
     return "colod does not answer.";
   }

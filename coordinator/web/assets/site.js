@@ -1,45 +1,26 @@
-// The whole site: VMs, hosts, the witness, what is wrong, and events.
+// The whole site: VMs, hosts, the witness, and what is wrong.
 
-import { $, age, bytes, count, fill, fillTable, link, make, moment, sentence, set } from "/common.js";
-import { describeBackup, judge, moodOf, word } from "/words.js";
+import { $, age, bytes, count, fill, fillTable, link, make, set } from "/common.js";
+import { describeBackup, isUrgent, makeFinding, makePill } from "/words.js";
 
-const failedParts = (host) => (host.supervision || []).filter((p) => p.state === "failed");
+// listFindings returns what a verdict says beyond "all is well". A verdict without advice only sums up its issues.
+const listFindings = (v) => [...(v.advice || (isUrgent(v) && !v.issues) ? [v] : []), ...(v.issues ?? [])];
 
-// findLink is this host's check of its link to another one. Hosts that share no VM have none.
-const findLink = (site, name) => site.hosts.find((h) => h.name === site.node).supervision?.find((p) => p.part === "node/" + name);
-
-// explainAbsence adds the link's own cause, such as a certificate that does not fit.
-function explainAbsence(site, h) {
-  const cause = findLink(site, h.name)?.reason?.replace(/^it does not answer:? ?/, "");
-  return sentence(h.problem + (cause ? ": " + cause : ""));
-}
-
-// listTroubles is what is wrong with the hosts, as colod status has it on each of them.
-function listTroubles(site) {
-  const down = site.hosts.filter((h) => !h.up).map((h) => h.name);
-  const noWitness = site.hosts.some((h) => failedParts(h).some((p) => p.part === "arbiter"));
-  const toldAlready = (part) => (part.startsWith("node/") && down.includes(part.split("/")[1])) || (part.startsWith("arbiter/") && noWitness);
-  return site.hosts.flatMap((h) => [
-    ...(h.up || !findLink(site, h.name) ? [] : [explainAbsence(site, h)]),
-    ...(h.warnings || []).map((w) => `Host ${h.name}: ${w.file}${w.line ? ":" + w.line : ""}: ${w.key}: ${w.what}; ${w.cure}`),
-    ...failedParts(h).filter((p) => !toldAlready(p.part))
-      .map((p) => (p.part === "arbiter" ? `Host ${h.name} cannot take over now: ` : `Host ${h.name}, ${p.part}: `) + p.reason),
-  ]);
-}
-
+// drawTroubles shows what is wrong with the hosts and the witness. What is wrong with a VM stands at the VM.
 export function drawTroubles(site) {
-  const list = listTroubles(site);
+  const list = [...site.hosts.map((h) => h.verdict), site.witness_verdict].flatMap(listFindings).filter(isUrgent);
   $("troubles").hidden = list.length === 0;
-  fill($("troubles"), ...list.map((t) => make("p", "problem", t)));
+  fill($("troubles"), ...list.map(makeFinding));
 }
 
-function makeRow(site, vm) {
-  const p = vm.status, m = vm.machine, verdict = judge(site, vm);
+function makeRow(vm) {
+  const p = vm.status, m = vm.machine, { verdict } = p;
   const ips = (m?.cards || []).flatMap((c) => c.ips || []).filter((ip) => !ip.startsWith("fe80:"));
   const disks = (m?.disks || []).reduce((sum, d) => sum + d.size, 0);
   return [
     link("#" + new URLSearchParams({ vm: p.pair }), p.pair),
-    [make("span", "pill " + verdict.mood, verdict.label), p.pending?.length ? make("div", "quiet", count(p.pending.length, "pending setting")) : null],
+    [makePill(verdict), ...[verdict, ...(verdict.issues ?? [])].filter(isUrgent).map((f) => make("div", "why", f.why)),
+      p.pending?.length ? make("div", "quiet", count(p.pending.length, "pending setting")) : null],
     p.speaker && !vm.stale ? [p.speaker, make("span", "quiet", p.standby ? `, copy on ${p.standby}` : ", no copy")] : "-",
     m ? `${bytes(m.memory)}, ${count(m.smp, "processor")}${disks ? `, ${bytes(disks)} disk` : ""}` : "-",
     ips.length ? ips.slice(0, 2).map((ip) => make("div", "", ip)) : make("span", "quiet", m?.cards[0]?.mac ?? "-"),
@@ -56,47 +37,34 @@ function makeGauge(name, free, size) {
   return makeFact(name, `${bytes(free)} free of ${bytes(size)}`, bar);
 }
 
-function makeCard(title, state, mood, ...facts) {
-  return make("div", "panel", make("div", "line", make("h3", "", title), make("span", "pill " + mood, state)), make("dl", "", ...facts));
+// makeCard leaves the urgent findings to drawTroubles.
+function makeCard(title, verdict, ...facts) {
+  return make("div", "panel", make("div", "line", make("h3", "", title), makePill(verdict)), make("dl", "", ...facts),
+    ...listFindings(verdict).filter((f) => !isUrgent(f)).map(makeFinding));
 }
 
 function makeHost(site, h) {
-  const title = `Host ${h.name}`;
-  if (!h.up && !findLink(site, h.name)) return makeCard(title, "no link", "idle", makeFact("Known from the witness", `It shares no VM with host ${site.node}.`));
-  if (!h.up) return makeCard(title, "unreachable", "bad", makeFact("Problem", explainAbsence(site, h)));
+  const title = `Host ${h.name}`, { verdict } = h;
+  if (!h.up) return makeCard(title, verdict, verdict.since ? makeFact("No answer for", age(verdict.since)) : null, h.version ? makeFact("colod", h.version) : null);
   const known = site.guests.filter((g) => !g.stale).map((g) => g.status);
   const runs = known.filter((p) => p.speaker === h.name).length, copies = known.filter((p) => p.speaker && p.standby === h.name).length;
-  const well = !h.problem && !failedParts(h).some((p) => !/^(node|arbiter)\b/.test(p.part)); // those have their own cards
-  return makeCard(title, well ? "up" : "needs attention", well ? "good" : "warn",
-    makeFact("Runs", [runs && count(runs, "VM"), copies && `the copy of ${count(copies, "VM")}`].filter(Boolean).join(", and ") || "no VM"),
+  return makeCard(title, verdict,
+    makeFact("Runs", [runs && count(runs, "VM"), copies && `the secondary of ${count(copies, "VM")}`].filter(Boolean).join(", and ") || "no VM"),
     h.mem_total ? makeGauge("Memory for VMs", h.mem_free || 0, h.mem_total) : null,
     ...(h.storage || []).filter((f) => f.size > 0).map((f) => makeGauge(`Disk space at ${f.path}`, f.free, f.size)),
-    makeFact("colod", [h.version, h.since && `up ${age(h.since)}`, h.cpus && count(h.cpus, "processor")].filter(Boolean).join(", ")),
-    h.problem ? makeFact("Problem", sentence(h.problem)) : null);
+    makeFact("colod", [h.version, h.since && `up ${age(h.since)}`, h.cpus && count(h.cpus, "processor")].filter(Boolean).join(", ")));
 }
 
 function makeWitness(site) {
-  const checks = site.hosts.flatMap((h) => (h.supervision || []).filter((p) => p.part === "arbiter").map((p) => ({ host: h.name, ...p })));
-  const all = (state) => checks.every((c) => c.state === state);
-  const [state, mood] = checks.some((c) => c.state === "failed") ? ["not ready", "bad"] : all("ok") ? ["ready", "good"] : ["checking", "warn"];
-  return makeCard("Witness", state, mood,
-    makeFact("Address", ...(site.witness.length ? site.witness.map((w) => make("div", "", w)) : ["none: a directory decides (arbiter.file)"])),
-    ...checks.map((c) => makeFact(`Seen from host ${c.host}`, c.reason || (c.state === "ok" ? "ready for a takeover" : "not checked yet"))));
+  const verdict = site.witness_verdict;
+  return makeCard("Witness", verdict, isUrgent(verdict) ? null : makeFact("State", verdict.why),
+    makeFact("Address", ...(site.witness.length ? site.witness.map((w) => make("div", "", w)) : ["none: a directory decides (arbiter.file)"])));
 }
 
 export function drawSite(site) {
   const states = new Map();
-  for (const { state } of site.guests.map((vm) => judge(site, vm))) states.set(state, (states.get(state) || 0) + 1);
-  set("summary", [...states].map(([state, n]) => `${n} ${state}`).join(", ") || "None yet. colod protect adds one.");
-  fillTable("vms", site.guests.map((vm) => makeRow(site, vm)));
+  for (const { word } of site.guests.map((vm) => vm.status.verdict)) states.set(word, (states.get(word) || 0) + 1);
+  set("summary", [...states].map(([word, n]) => `${n} ${word}`).join(" · ") || "None yet. colod protect adds one.");
+  fillTable("vms", site.guests.map(makeRow));
   fill($("hosts"), ...site.hosts.map((h) => makeHost(site, h)), makeWitness(site));
-}
-
-export function drawEvents(site, events) {
-  set("events-note", events.length ? `as host ${site.node} saw them, newest first` : `none on host ${site.node} in the last week`);
-  fillTable("events", events.map((e) => [
-    make("span", "tight", moment(e.time, true)), make("span", "tight", e.pair),
-    [make("span", "tight", make("span", "quiet", `${word(e.from)} → `), make("span", moodOf(e.state), word(e.state))), make("span", "quiet", e.role === "none" ? "" : ` (${word(e.role)})`)],
-    e.reason,
-  ]));
 }

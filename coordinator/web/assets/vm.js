@@ -1,9 +1,9 @@
 // One VM: first the VM itself, then the instruments of its protection.
 
-import { drawActions } from "/actions.js";
+import { drawActions, makeSnapshotButtons } from "/actions.js";
 import { Chart } from "/chart.js";
 import { $, age, amount, bytes, count, duration, fill, fillFacts, fillTable, getJSON, link, make, micros, moment, percent, sentence, set } from "/common.js";
-import { describeBackup, judge } from "/words.js";
+import { describeBackup, makeFinding, moodOf } from "/words.js";
 
 const KEEP = 900; // points, one a second
 const DETAILS_EVERY = 5000; // milliseconds
@@ -15,37 +15,24 @@ const measured = (v) => (v > 0 ? v : null);
 const charts = [
   new Chart("Frames sent to clients", [{ name: "frames/s", value: (p) => p.frames }], (v) => amount(v) + "/s"),
   new Chart("Delay that clients see", [{ name: "p50", value: (p) => (p.delay_p99_us ? p.delay_p50_us : null) }, { name: "p99", value: (p) => measured(p.delay_p99_us) }], micros),
-  new Chart("Wait for the copy", [{ name: "p50", value: (p) => (p.hold_p99_us ? p.hold_p50_us : null) }, { name: "p99", value: (p) => measured(p.hold_p99_us) }], micros),
+  new Chart("Wait for the secondary", [{ name: "p50", value: (p) => (p.hold_p99_us ? p.hold_p50_us : null) }, { name: "p99", value: (p) => measured(p.hold_p99_us) }], micros),
   new Chart("Pauses for checkpoints", [{ name: "p50", value: (p) => measured(p.stop_p50_ms * 1000) }, { name: "longest", value: (p) => measured(p.stop_max_ms * 1000) }], micros),
   new Chart("Checkpoints and divergences", [{ name: "checkpoints", value: (p) => p.checkpoints }, { name: "divergences", value: (p) => p.divergences }], (v) => amount(v) + "/s"),
-  new Chart("Between the hosts", [{ name: "checkpoints", value: (p) => p.state_bytes }, { name: "frames", value: (p) => p.link_out + p.link_in }], (v) => bytes(v) + "/s"),
+  new Chart("Between the hosts", [{ name: "checkpoints", value: (p) => p.state_bytes }, { name: "frames", value: (p) => p.link_out + p.link_in }], (v) => bytes(v) + "/s", 1024),
 ];
 $("charts").append(...charts.map((c) => c.root));
 
 const quiet = (text) => make("span", "quiet", text);
 
-// listNotes is what needs attention, as [colour, sentence].
-function listNotes(vm) {
-  const p = vm.status;
+// listProgress tells how far the work under way is.
+function listProgress(p) {
   const far = (c) => `${Math.round(100 * c.done / Math.max(c.total, 1))} % of ${bytes(c.total)}` + (c.rate && c.left_s ? `, ${bytes(c.rate)}/s, ${duration(c.left_s)} left` : "");
-  const disk = p.disks?.copying, memory = p.memory?.copying, pauses = p.checkpoints ?? {};
+  const disk = p.disks?.copying, memory = p.memory?.copying;
   return [
-    vm.note && ["warn", `The primary's figures are missing, because ${vm.note}`],
-    p.halted && ["bad", `The VM is paused: ${p.halted}`],
-    p.paused && ["warn", "The VM is paused, and clients get no answer"],
-    p.unreachable && ["bad", `Clients cannot reach the VM on host ${p.node}: ${p.unreachable}`],
-    p.undone && ["warn", `Undone: ${p.undone}`],
-    p.disks?.damaged && ["bad", `Damaged disks: ${p.disks.damaged}`],
-    p.last_backup?.error && ["bad", `The last backup failed: ${p.last_backup.error}`],
-    p.maintenance && ["warn", `In maintenance for ${age(p.maintenance.since)}${p.maintenance.why ? ": " + p.maintenance.why : ""}`],
-    ...(p.fallbacks ?? []).filter((f) => f.name !== "no-kvm") // the row of the processors has that one
-      .map((f) => ["warn", `Fallback ${f.name}${f.node ? " on host " + f.node : ""}: ${f.effect}: ${f.cause}. Fix: ${f.fix}`]),
-    pauses.missed && ["warn", `${pauses.missed} of the last ${pauses.recent} pauses took longer than checkpoint.max_pause (${pauses.max_pause_ms} ms), up to ${Math.ceil(pauses.missed_longest_ms)} ms. ${pauses.missed_advice}`],
-    pauses.slowed_percent && ["", `The VM changes memory fast and is slowed by ${pauses.slowed_percent} %, because colod shortens its pauses with more checkpoints`],
-    disk && ["", `${disk.comparing ? "Comparing" : "Copying"} disk ${disk.disk}: ${far(disk)}`],
-    p.disks?.verifying && ["", `Comparing disk ${p.disks.verifying.disk}: ${far(p.disks.verifying)}`],
-    memory && ["", `Copying the memory: ${far(memory)}` + (memory.slowed_percent ? `. The VM runs ${memory.slowed_percent} % slower until the copy ends` : "")],
-    p.backup && ["", p.backup.total ? `Backup, ${p.backup.phase} disk ${p.backup.disk}: ${far(p.backup)}` : "A backup has begun"],
+    disk && `${disk.comparing ? "Comparing" : "Copying"} disk ${disk.disk}: ${far(disk)}`,
+    p.disks?.verifying && `Comparing disk ${p.disks.verifying.disk}: ${far(p.disks.verifying)}`,
+    memory && `Copying the memory: ${far(memory)}` + (memory.slowed_percent ? `. The VM runs ${memory.slowed_percent} % slower until the copy ends` : ""),
+    p.backup && (p.backup.total ? `Backup, ${p.backup.phase} disk ${p.backup.disk}: ${far(p.backup)}` : "A backup has begun"),
   ].filter(Boolean);
 }
 
@@ -96,7 +83,7 @@ function drawCost(vm) {
     ["Checkpoints", c.checkpoints >= 1 ? `${amount(c.checkpoints)} per s` : `${amount(c.checkpoints * 60)} per min`,
       ...(p.checkpoints.count ? [quiet(`a typical pause is ${micros(p.checkpoints.pause_ms.p50 * 1000)}`)] : [])],
     ["Between the hosts", bytes(c.wire) + "/s", quiet("memory, disks and frames")],
-    ["Second copy", bytes(vm.machine.memory), quiet(`of memory on host ${p.standby}`)],
+    ["Memory for the secondary", ...(c.memory ? [bytes(c.memory), quiet(`needed on host ${p.standby}`)] : [])],
   ]);
 }
 
@@ -120,7 +107,7 @@ function drawProxy(p) {
   }
   drawBars("checkpoints", reasons);
   fillFacts("facts", [
-    ["Mode", p.mode], ["Released", `${amount(p.released.frames)} frames, ${bytes(p.released.bytes)}`],
+    ["Mode", p.mode], ["Released", `${amount(p.released.frames)} ${p.released.frames === 1 ? "frame" : "frames"}, ${bytes(p.released.bytes)}`],
     ["Equal / after a checkpoint / unprotected", `${amount(p.released.agreed)} / ${amount(p.released.covered)} / ${amount(p.released.alone)}`],
     ["Checkpoints", amount(p.checkpoints.count)], ["Pause p50 / p99", `${micros(p.checkpoints.pause_ms.p50 * 1000)} / ${micros(p.checkpoints.pause_ms.p99 * 1000)}`],
     ["Divergences", amount(p.divergences.count)], ["Delay p50 / p99", `${micros(p.hold_us.p50)} / ${micros(p.hold_us.p99)}`],
@@ -146,29 +133,38 @@ function drawDetails() {
     [make("div", "tight", r.checkpoint ? `${r.checkpoint.stop_ms.toFixed(1)} ms` : "-"),
       make("div", "tight quiet", `waited ${((r.timing?.held_us || 0) / 1000 + (r.checkpoint?.delay_ms || 0)).toFixed(1)} ms`)],
   ]));
-  set("report-note", figures.problem || (!d ? "" : d.reports ? `On host ${d.node}, "colod report show NUMBER ${figures.name}" prints the bytes of both copies.` : `Host ${d.node} has recorded no divergence.`));
+  set("report-note", figures.problem || (!d ? "" : d.reports ? `On host ${d.node}, "colod report show ${figures.name} NUMBER" prints the bytes of both copies.` : `Host ${d.node} has recorded no divergence.`));
+  drawSnapshots();
+}
+
+function drawSnapshots() {
+  const d = figures.details;
   fillTable("snapshots", (d?.snapshots || []).toReversed().map((s) => [
-    s.name, make("span", "tight", moment(s.time)), s.memory ? "disks and memory" : s.frozen ? "disks, frozen" : "disks, as after a power cut", bytes(s.bytes), (s.nodes || []).join(", "),
+    [s.name, s.foreign ? make("div", "quiet", "of a deleted VM with this name") : null], make("span", "tight", moment(s.time)), s.memory ? "disks and memory" : s.frozen ? "disks, frozen" : "disks, as after a power cut", bytes(s.bytes), (s.nodes || []).join(", "),
+    makeSnapshotButtons(s),
   ]));
   set("snapshot-note", figures.problem || sentence(d?.no_snapshots || (d?.snapshots?.length === 0 ? "none" : "")));
 }
 
 export function drawVM(site, vm, role) {
-  const p = vm.status, verdict = judge(site, vm);
+  const p = vm.status, { verdict } = p;
   if (figures.name !== p.pair) {
     figures = { name: p.pair, series: new Map(), details: null, due: 0, problem: "", busy: false };
     set("action-outcome", "");
+    set("snapshot-outcome", "");
     drawCharts();
     drawDetails();
   }
   set("pair-name", p.pair);
-  set("pair-state", verdict.label, "pill " + verdict.mood);
-  set("pair-since", ["unknown", "at risk"].includes(verdict.state) ? "" : "for " + age(p.since));
+  set("pair-state", verdict.word, "pill " + moodOf(verdict.level));
+  set("pair-since", verdict.since ? "for " + age(verdict.since) : "");
   set("pair-reason", verdict.why);
-  fill($("notes"), ...listNotes(vm).map(([mood, text]) => make("p", mood, sentence(text))));
+  set("pair-advice", verdict.advice);
+  fill($("notes"), ...(verdict.issues ?? []).map(makeFinding), ...listProgress(p).map((text) => make("p", "", sentence(text))));
   drawRoles(site, vm);
   drawMachine(site, vm, role);
-  drawActions(site, vm, role, () => { figures.due = 0; });
+  drawActions(site, vm, role, () => figures.details?.snapshots ?? [], () => { figures.due = 0; });
+  drawSnapshots();
   drawCost(vm);
   // Another host's zeros and old reports would mislead.
   $("instruments").hidden = !!vm.note;

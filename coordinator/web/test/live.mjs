@@ -11,7 +11,7 @@ await inBrowser(async (open) => {
   const there = await open(`${other}#vm=${pair}`);
   for (const tab of [here, there]) {
     await tab.until(`${text("live")} === "live"`);
-    await tab.until(`["protected", "checkpointing"].includes(${text("pair-state")})`);
+    await tab.until(`${text("pair-state")}.startsWith("protected")`);
   }
 
   await here.page.click("#instruments summary");
@@ -46,13 +46,13 @@ await inBrowser(async (open) => {
     await tab.until(`[...document.querySelectorAll("#roles .node")].some((n) => n.textContent.startsWith("${otherNode}") && n.textContent.includes("primary"))`, LATER);
   }
   await there.picture("takeover");
-  await there.until(`["protected", "checkpointing"].includes(${text("pair-state")}) && /promoting|unprotected/.test(${text("events")})`, LATER);
+  await there.until(`${text("pair-state")}.startsWith("protected") && ${text("takeover")}.includes("${pair} moved to ${otherNode}")`, LATER);
   await there.picture("afterwards");
   const states = await there.page.evaluate("window.states");
   await note(`the page showed ${states.join(", ")}`);
-  check(states.some((s) => !["protected", "checkpointing"].includes(s)), `the page showed nothing of the failover: ${states}`);
-  const events = await there.page.locator("#events tbody").innerText();
-  check(events.includes("unprotected"), `no takeover among the events: ${events}`);
+  check(states.some((s) => !s.startsWith("protected")), `the page showed nothing of the failover: ${states}`);
+  const events = await there.page.locator("#events").innerText();
+  check(events.includes("ended unexpectedly"), `no takeover among the events: ${events}`);
 
   here.clean(speaker, 10);
   there.clean(other, 10);

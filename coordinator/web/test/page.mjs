@@ -1,9 +1,10 @@
 // The page of a node over TLS: signing in, roles, values that change, divergences, an operation, a failover as it happens,
 // and hostile words. COLOD_URL is the page; the tokens are in COLOD_READ and COLOD_OPERATE.
 
+import { readFileSync } from "node:fs";
 import { ask, check, inBrowser } from "./browser.mjs";
 
-const { COLOD_URL: url, COLOD_READ: readToken, COLOD_OPERATE: operateToken } = process.env;
+const { COLOD_URL: url, COLOD_OTHER_URL: otherURL, COLOD_READ: readToken, COLOD_OPERATE: operateToken } = process.env;
 
 await inBrowser(async (open) => {
   const tab = await open(`${url}#vm=g`);
@@ -23,7 +24,7 @@ await inBrowser(async (open) => {
   await tab.until(`${text("who")} === "viewer, may read"`);
   await tab.until(`${text("pair-state")} === "protected"`);
   check(await page.locator("main button:visible, #actions a:visible").count() === 0, "the role read sees buttons");
-  await tab.until(`document.querySelectorAll("#events tbody tr").length > 0`);
+  await tab.until(`document.querySelectorAll("#events li").length > 0`);
 
   // A screen says who may see it.
   const viewer = await open(`${url}screen.html?pair=g`);
@@ -38,6 +39,7 @@ await inBrowser(async (open) => {
   const first = await page.textContent("#facts");
   await tab.until(`${text("facts")} !== ${JSON.stringify(first)}`);
   await tab.until(`document.querySelector(".chart .line0").getAttribute("d").length > 20`);
+  await tab.until(`/^([\\d.]+[kM]?\\/s){2}0\\/s$/.test(document.querySelector(".chart .values").textContent) && /^(\\d\\d:\\d\\d:\\d\\d){3}$/.test(document.querySelector(".chart .times").textContent)`);
 
   // Ages are right when the browser's clock is not.
   const clock = text("pair-since");
@@ -100,15 +102,19 @@ await inBrowser(async (open) => {
   // A failover, with a reason that is not to become markup or more.
   await ask("fail", "<img src=x onerror=alert(1)>\x1b[31m\u202e<script>alert(2)</script>");
   await tab.until(`[...document.querySelectorAll("#roles .node")].some((n) => n.textContent.startsWith("b") && n.textContent.includes("primary"))`);
-  await tab.until(`${text("events")}.includes("<img src=x")`);
+  await tab.until(`/^g moved to b at \\d\\d:\\d\\d, because its QEMU on a ended unexpectedly\\. Clients waited/.test(${text("takeover-text")})`);
+  check(await page.locator("#content > :visible").first().getAttribute("id") === "takeover", "the last takeover does not come first");
+  check(!await page.locator("#raw-events").isVisible(), "the raw events are not folded away");
+  await page.click("#raw summary");
+  await tab.until(`${text("raw-events")}.includes("<img src=x")`);
   await ask("protected again");
   await tab.until(`${text("pair-state")} === "protected"`);
   await tab.picture("failover");
   check(await page.locator("main img, main script, table img").count() === 0, "a reason became markup");
   check(!(await page.textContent("body")).includes("\u202e"), "a reason turns the text around");
-  await page.click("#actions button:text-is('Switch over')");
+  await page.click("#actions button:text-is('Migrate')");
   await page.click("#confirm-yes");
-  await tab.until(`${text("action-outcome")} === "Switch over: done. g now runs on host a." && ${text("roles")}.startsWith("aprimary")`);
+  await tab.until(`${text("action-outcome")} === "Migrate: done. g now runs on host a." && ${text("roles")}.startsWith("aprimary")`);
   tab.clean(url, 10);
 
   // The console's terminal follows a line editor and a full-screen program, and drops the rest.
@@ -127,7 +133,41 @@ await inBrowser(async (open) => {
     check(got === want, `the terminal shows ${JSON.stringify(got)}, want ${JSON.stringify(want)}`);
   }
 
+  // Every state and alert is shown as the daemon has judged it, in the list and at the VM.
+  const cases = JSON.parse(readFileSync(process.env.COLOD_OVERVIEWS, "utf8"));
+  check(cases.length > 20, `only ${cases.length} overviews`);
+  const colours = { ok: "good", off: "idle", notice: "notice", warning: "warn", critical: "bad" };
+  const judged = await open(url);
+  let served;
+  await judged.page.route("**/v1/overview", (route) => route.fulfill({ json: served }));
+  await judged.page.route("**/v1/overview/**", (route) => route.fulfill({ json: { points: [] } }));
+  await judged.page.request.post(`${url}v1/session`, { data: { token: readToken }, headers: { Origin: new URL(url).origin } });
+  for (const [i, { name, host, overview }] of cases.entries()) {
+    served = { ...overview, witness: [`case ${i}.`] };
+    if (i === 0) await judged.page.reload();
+    const { pair, verdict } = overview.guests[0].status;
+    const expect = async (selector, verdicts, texts) => {
+      const pills = await judged.page.locator(`${selector} .pill`).evaluateAll((all) => all.map((e) => `${e.className}: ${e.textContent}`));
+      const want = verdicts.map((v) => `pill ${colours[v.level]}: ${v.word}`);
+      check(String(pills) === String(want), `${name} on ${host}: the page shows ${pills}, want ${want}`);
+      const all = await judged.page.innerText("#content");
+      for (const t of texts) check(!t || all.includes(t), `${name} on ${host}: the page lacks "${t}"`);
+    };
+    await judged.page.evaluate(`location.hash = "case=${i}"`);
+    await judged.until(`${text("hosts")}.includes("case ${i}.")`);
+    const others = [...overview.hosts.map((h) => h.verdict), overview.witness_verdict];
+    await expect("#site", [...overview.guests.map((g) => g.status.verdict), ...others], others.flatMap((v) => [v.advice, ...(v.issues ?? []).flatMap((f) => [f.why, f.advice])]));
+    await judged.page.evaluate(`location.hash = "vm=${pair}"`);
+    await judged.until(`!document.getElementById("detail").hidden`);
+    await expect("#detail", [verdict], [verdict, ...(verdict.issues ?? [])].flatMap((f) => [f.why, f.advice]));
+    if (verdict.code === "damaged") await judged.picture("damaged");
+  }
+  judged.clean(url, cases.length);
+  await judged.page.close();
+
   // The node goes away, and the page says so.
   await ask("stop");
   await tab.until(`${text("live")} === "not answering" && ${text("away")}.includes("The page of host b")`);
+  const link = await page.getAttribute("#away a", "href");
+  check(link === `${otherURL}#vm=g`, `the link to the other host is ${link}`);
 });

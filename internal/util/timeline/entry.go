@@ -36,6 +36,8 @@ type List struct {
 	Entries []Entry `json:"entries"` // oldest first
 	// LastTakeover is the newest entry in which a VM went to another host because of a fault, however old it is.
 	LastTakeover *Entry `json:"last_takeover,omitempty"`
+	// MovedAlong are the takeovers of other VMs by the same host in the minute before that, oldest first.
+	MovedAlong []Entry `json:"moved_along,omitempty"`
 }
 
 // Sentence returns the entry's text. That of a move has the time of day in the given zone.

@@ -169,6 +169,9 @@ func formatWait(d time.Duration) string {
 // sumUpWithin is the longest time between two steps of one operation.
 const sumUpWithin = time.Minute
 
+// isOrderly includes PoweredOff, which is how the state machine sees the first half of colod reboot.
+func isOrderly(c Cause) bool { return c == Request || c == PoweredOff }
+
 // SumUp makes e stand for the steps that led to it, if it ends a restart, a rollback or a deletion.
 // before are the earlier entries of its VM, newest first. A forced shutdown stays an entry of its own.
 func SumUp(e Entry, before []Entry) Entry {
@@ -179,7 +182,7 @@ func SumUp(e Entry, before []Entry) Entry {
 				return false
 			}
 			b := before[i]
-			if b.Kind != kind || b.Host != e.Host || next.Sub(b.Time).Abs() > sumUpWithin || kind == Stopped && b.Cause != Request {
+			if b.Kind != kind || b.Host != e.Host || next.Sub(b.Time).Abs() > sumUpWithin || kind == Stopped && !isOrderly(b.Cause) {
 				return false
 			}
 			next = b.Time
@@ -194,8 +197,7 @@ func SumUp(e Entry, before []Entry) Entry {
 		follows(Stopped)
 	case e.Kind != Started:
 	case follows(Stopped):
-		d := Describe(Fact{Kind: Restarted, VM: e.VM, Host: e.Host, Cause: Request})
-		e.Kind, e.Cause, e.What, e.Rest = d.Kind, d.Cause, d.What, d.Rest
+		e.Kind, e.Cause, e.What = Restarted, Request, e.VM+" was restarted on request"
 	case follows(RolledBack, Stopped):
 		e.Kind, e.What = RolledBack, before[0].What+", and was started on "+e.Host
 	}
