@@ -123,3 +123,24 @@ func TestTimelineOfFaults(t *testing.T) {
 	s.start("b")
 	s.expect("b")
 }
+
+func TestTimelineOfOtherCauses(t *testing.T) {
+	s := &story{testPair: newTestPair(t)}
+	s.bare = true
+	s.start("a")
+	s.start("b")
+	s.protected("a", "b")
+	s.expect("ab", "g started on a.", "g is protected by b.")
+	s.crash("b")
+	s.expect("a", "g lost its protection, because b stopped answering. Clients waited N s.")
+	s.start("b")
+	s.expect("ab", "g is protected by b.")
+	s.protected("a", "b")
+	s.VM("a").Halt("internal-error")
+	s.expect("ab", "g moved to b, because its copy on a stopped responding.", "g is protected by a.")
+	s.protected("b", "a")
+	must.OK(t, s.nodes["b"].node.HandOver(t.Context(), patience))
+	s.expect("ab", "g moved to a, because b was being shut down or drained. Clients waited N s.")
+	s.ask("a", pair.OpDelete)
+	s.expect("ab", "g was deleted.")
+}
