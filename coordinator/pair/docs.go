@@ -31,7 +31,7 @@ func StatesDocument() string {
 	var b strings.Builder
 	b.WriteString(`# States of a VM
 
-Each host has its own state for each VM. ` + "`colod status`" + ` shows it with the reason. JSON and metrics use the names in the last column.
+Each host has its own state for each VM. ` + "`colod status --all`" + ` shows it. ` + "`colod status`" + ` shows [the verdict](verdicts.md), which is made of the states of all hosts. JSON and metrics use the names in the last column.
 
 | state | meaning | in JSON |
 |---|---|---|
