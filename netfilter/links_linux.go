@@ -91,7 +91,7 @@ func usable(br netlink.Link) error {
 		return nil
 	case openVSwitch:
 		return &Error{Op: "use bridge", Device: name, Err: errors.New("it is a bridge of Open vSwitch, and colod needs one of the kernel"),
-			Cure: "make a Linux bridge, join it to Open vSwitch with a veth VM, and name it in network.bridge"}
+			Cure: "make a Linux bridge, join it to Open vSwitch with a veth pair, and name it in network.bridge"}
 	}
 	return &Error{Op: "use bridge", Device: name, Err: fmt.Errorf("it is a %s, not a bridge", br.Type()), Cure: "correct network.bridge"}
 }

@@ -37,7 +37,7 @@ const stpDelay = 2 * time.Second // the least that the kernel takes
 
 var settings = []setting{
 	{
-		name: "VLAN-aware, the guest in one VLAN", key: "network.vlan",
+		name: "VLAN-aware, the VM in one VLAN", key: "network.vlan",
 		set: func(t testing.TB, s *site) {
 			s.enableVLANs(t)
 			if s.host.Exists("vm0") {
@@ -53,7 +53,7 @@ var settings = []setting{
 		},
 	},
 	{
-		name: "VLAN-aware, the guest's port a trunk", key: "network.vlan",
+		name: "VLAN-aware, the VM's port a trunk", key: "network.vlan",
 		set: func(t testing.TB, s *site) {
 			s.enableVLANs(t)
 			if s.host.Exists("vm0") {
@@ -117,7 +117,7 @@ var settings = []setting{
 		},
 	},
 	{
-		name: "a static entry for the guest's address", no: "learned instead",
+		name: "a static entry for the VM's address", no: "learned instead",
 		set: func(t testing.TB, s *site) {
 			if s.host.Exists("vm0") {
 				s.ip(t, "bridge", "fdb", "replace", guestMAC, "dev", "vm0", "master", "static")
