@@ -231,7 +231,7 @@ func (c *protectionCost) write(w io.Writer) {
 		line("memory", "%d MiB on each of the two hosts", c.Memory>>20)
 	}
 	if c.Emulated {
-		line("note", "this VM runs without KVM: with KVM pauses and delays are many times shorter")
+		line("note", "this VM runs without KVM. With KVM, delays are shorter, but a faster VM changes more memory, so its pauses can be longer")
 	}
 }
 
