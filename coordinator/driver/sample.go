@@ -8,7 +8,7 @@ import (
 // Sample adds to a status what the status does not tell.
 func (d *Driver) Sample(st *api.PairStatus) metrics.Pair {
 	p, _ := d.views.traffic.ask()
-	s := metrics.Pair{Status: st, Traffic: p.Stats, Took: d.stats.Hists(), Reports: d.Reports.Stats()}
+	s := metrics.Pair{Status: st, Traffic: p.Stats, Took: d.stats.Hists(), Reports: d.Reports.Stats(), Faults: d.teller.faults.Load()}
 	if d.cfg.VM.RebootCrashed() { // else it has no devices that tell of crashes
 		s.Crashes = d.Crashes.Count()
 	}

@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"sync/atomic"
 	"time"
 
 	"colod/coordinator/api"
@@ -22,6 +23,15 @@ type teller struct {
 	d        *Driver
 	keeper   timelineKeeper // may be nil
 	narrator narrator.Narrator
+	faults   atomic.Uint64 // the narrator's facts that nobody asked for; read by any goroutine
+}
+
+// record keeps a fact of the narrator.
+func (t *teller) record(at time.Time, f timeline.Fact) {
+	if timeline.Describe(f).Level == timeline.Warning {
+		t.faults.Add(1)
+	}
+	t.keeper.Record(at, f)
 }
 
 // say makes an event of something that is no change of the pair's state, on the loop.
@@ -62,7 +72,7 @@ func (t *teller) narrate(ev pair.Event, actions []pair.Action) {
 	}
 	now, m := time.Now(), d.loop.machine
 	for _, f := range t.narrator.Step(now, m, ev, actions) {
-		t.keeper.Record(now, f)
+		t.record(now, f)
 	}
 	for _, a := range actions {
 		if send, ok := a.(pair.Send); ok {
@@ -76,7 +86,7 @@ func (t *teller) narrate(ev pair.Event, actions []pair.Action) {
 			last := t.keeper.FindLastHeartbeat(down.Peer)
 			d.loop.box.post(func() {
 				if f, at, ok := t.narrator.TakeSilence(down.Peer, last); ok {
-					t.keeper.Record(at, f)
+					t.record(at, f)
 				}
 			})
 		})

@@ -79,6 +79,7 @@ var families = []Family{
 	{"colod_pair_paused", Gauge, "", []string{"pair"}, "1 while an operator has paused the VM.", pairs(func(s sink, p *Pair) { s.flag(p.Status.Paused && p.Status.Halted == "") })},
 	{"colod_pair_halted", Gauge, "", []string{"pair"}, "1 while the VM does not run, although no operator paused it. Its system crashed, hangs or suspended itself, KVM cannot run it, or a disk is full or fails.", pairs(func(s sink, p *Pair) { s.flag(p.Status.Halted != "") })},
 	{"colod_guest_crashes_total", Counter, "", []string{"pair", "kind"}, "Crashes of the VM's copy on this host, by kind: panic, dump (a panic with a dump of the VM's memory), or hang. Only for VMs with `vm.on_crash: reboot`.", pairs(func(s sink, p *Pair) { s.reasons(p.Crashes) })},
+	{"colod_pair_faults_total", Counter, "", []string{"pair"}, "Faults that this host has told in `colod events`, such as a takeover, a lost secondary or a failed start. Requested moves and restarts do not count.", pairs(func(s sink, p *Pair) { s.count(p.Faults) })},
 	{"colod_pair_unreachable", Gauge, "", []string{"pair"}, "1 while clients cannot reach the VM on this host: its bridge does not exist or has no carrier. colod status shows which.", pairs(func(s sink, p *Pair) { s.flag(p.Status.Unreachable != "") })},
 	{"colod_backup_failed", Gauge, "", []string{"pair"}, "1 if the last regular backup (`colod backup --keep`) on this host has failed.", pairs(func(s sink, p *Pair) {
 		if b := p.Status.LastBackup; b != nil {

@@ -50,6 +50,7 @@ type Pair struct {
 	Took    tally.Hists // by checkpoints
 	Reports api.ReportStats
 	Crashes map[string]uint64 // of the guest here, by kind
+	Faults  uint64            // takeovers, lost secondaries and failed starts that this host has seen
 }
 
 // Card is one of several network cards of a guest.

@@ -136,7 +136,8 @@ groups:
           summary: "path {{ $labels.path }} from {{ $labels.instance }} to {{ $labels.peer }} is silent"
           description: "Another path still works. If that fails too, the host counts as lost."
       - alert: ColodRolesChanged
-        expr: changes(colod_pair_generation[10m]) > 4
+        # Not if all changes were requested. An earlier release has no count of faults, so there these count too.
+        expr: changes(colod_pair_generation[10m]) > 4 unless increase(colod_pair_faults_total[10m]) == 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.pair }} changes its roles again and again"

@@ -72,8 +72,9 @@ func TestFind(t *testing.T) {
 		{"a cannot reach host b", func(s *S, _ *P) { s.Peers[0].Up, s.Peers[0].Paths[0].Up = false, false }},
 		{"", func(s *S, p *P) { s.Peers[0].Up, p.Status.State = false, "solo" }}, // it is unprotected
 		{"path 1 from a to b is silent", func(s *S, _ *P) { s.Peers[0].Paths[1].Up = false }},
-		{"g changes its roles again and again", func(_ *S, p *P) { p.Status.Generation++ }},
-		{"", func(_ *S, p *P) { p.Status.Generation = min(p.Status.Generation+1, 14) }},
+		{"g changes its roles again and again", func(_ *S, p *P) { p.Status.Generation++; p.Faults++ }},
+		{"", func(_ *S, p *P) { p.Status.Generation++ }}, // on request
+		{"", func(_ *S, p *P) { p.Status.Generation = min(p.Status.Generation+1, 14); p.Faults++ }},
 		{"g needs 6 checkpoints per second", func(_ *S, p *P) { p.Status.Checkpoints.Count += 60 }},
 		{"", func(_ *S, p *P) { p.Status.Checkpoints.Count += 400; p.Status.Checkpoints.Reasons["timer"] += 400 }},
 		{"checkpoints pause g for more than 250ms", func(_ *S, p *P) { slowAmong(&p.Took.Stop, 20) }},
