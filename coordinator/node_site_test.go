@@ -230,9 +230,10 @@ func TestPausedGuestIsNotDisturbed(t *testing.T) {
 	p := newProtectedPair(t)
 	_, err := p.nodes["a"].client.Do(t.Context(), "g", pair.OpPause, api.OpRequest{})
 	must.OK(t, err)
-	if _, err := p.set("b", "g", "mode", "epoch"); err == nil || !strings.Contains(err.Error(), "colod resume g") {
-		t.Errorf("a change of a paused guest: %v", err)
+	if _, err := p.set("b", "g", "state.encryption", "plain"); err == nil || !strings.Contains(err.Error(), "colod resume g") {
+		t.Errorf("a change that needs a new secondary of a paused VM: %v", err)
 	}
+	p.mustSet("b", "g", "mode", "epoch")
 	p.mustSet("b", "g", "memory", "128M")
 }
 

@@ -16,7 +16,12 @@ func (m *Machine) observe(ev Event) bool {
 		m.cfg.Identity.NoteHeir(ev.Heir)
 		m.owner.Restore(ev.Last.Record, ev.Last.Arbiter, ev.Last.Named)
 	case Reconfigured:
-		ev.applyTo(m)
+		ev.applyTo(&m.cfg)
+		if m.role == Speaker && (m.state == Protected || m.state == Checkpointing) {
+			m.request(reasonManual) // the data path changes its mode and tolerances only between two epochs
+		} else if m.state == Solo && !m.clock.isSet(timerRetry) {
+			m.protectAgain()
+		}
 		return false
 	case Quit:
 		m.quit, m.owner.ArbiterDown = true, false
