@@ -17,8 +17,8 @@ import (
 func TestAnswers(t *testing.T) {
 	s := newConsoleSite(t)
 	for _, c := range []struct{ line, out, err string }{
-		{"maintenance on g", "g: maintenance on; protected: ", "note: automatic takeovers are OFF"},
-		{"maintenance off g", "g: maintenance off; protected: ", ""},
+		{"maintenance on g", "g: maintenance on; automatic takeovers are off", "note: automatic takeovers are OFF"},
+		{"maintenance off g", "g: maintenance off; automatic takeovers are on", ""},
 		{"events gg", "", ""}, // a script sees that there are none
 		{"events g", "  g started on a.\n", ""},
 		{"events g --raw", "  g  idle -> ", ""},

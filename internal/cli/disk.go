@@ -102,12 +102,12 @@ func (c *cli) diskResizeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "resize [VM [SIZE]]",
 		Short: "Enlarge a disk while the VM runs",
-		Long: `Resize gives a disk a larger size on all hosts, also while one of them is off. The VM is paused for
-about a tenth of a second, and is unprotected until its secondary has a new copy. Enlarge the file
-system in the VM afterwards.
+		Long: `Resize gives a disk a larger size on all hosts, also while one of them is off. SIZE is the new size,
+such as 40G, or what to add, such as +10G. The VM is paused for about a tenth of a second, and is
+unprotected until its secondary has a new copy. Enlarge the file system in the VM afterwards.
 
-A disk cannot be made smaller, so a size beyond the free space of a host needs --thin. A size that no
-image has yet can be taken back by a smaller one.
+A disk cannot be made smaller, so a size beyond the free space of a host needs --thin. If the
+resize has failed on every host, you can still set a smaller size.
 
 Without a size, the disks of an unprotected VM get the sizes of this host's configuration at once.`,
 		Example: "  colod disk resize web1 4G\n  colod disk resize web1 2G --disk 1",

@@ -24,7 +24,9 @@ func (c *cli) diskVerifyCommand() *cobra.Command {
 keeps running. Writes during the comparison do not count as differences. Ctrl-C ends it.
 
 If the disks differ, the exit status is 1. colod then refuses to move the VM to the host with the
-damaged disks. colod disk repair copies them again.`,
+damaged disks. colod disk repair copies them again.
+
+To compare them every week, run colod set VM verify.every=7d.`,
 		Example: "  colod disk verify web1\n  colod disk verify web1 --rate 200M\n  colod disk verify web1 --json",
 		Args:    rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {

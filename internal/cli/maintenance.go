@@ -42,7 +42,7 @@ Without a name it applies to all VMs of this host. It affects all hosts of a VM.
 				}
 			}
 			say := func(p *api.PairStatus) {
-				fmt.Fprintf(c.out, "%s: maintenance %s; %s: %s\n", p.Pair, args[0], safe(pair.Word(p.State)), termsafe.Line(p.Reason))
+				fmt.Fprintf(c.out, "%s: maintenance %s; automatic takeovers are %s\n", termsafe.Line(p.Pair), args[0], map[bool]string{true: "off", false: "on"}[on])
 			}
 			if len(args) == 2 {
 				st, err := c.client().Do(ctx, args[1], pair.OpMaintenance, api.OpRequest{On: on, Why: reason})

@@ -23,7 +23,8 @@ func (c vmCommands) migrateCommand() *cobra.Command {
 continue. The VM is unprotected until it has been copied again. If the move fails, the VM keeps
 running where it was.
 
---to HOST moves only the secondary, unless HOST already has it. Then the VM moves there.
+With more than two hosts, "--to HOST --role secondary" moves only the secondary. --to without
+--role does that too, unless HOST has the secondary already. In that case it moves the VM.
 
 The move is refused if clients could not reach the VM on that host, or if its disks there are damaged.
 --force moves it anyway. colod moves a VM that clients cannot reach back as soon as it is protected

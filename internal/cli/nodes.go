@@ -70,7 +70,7 @@ func (c hostCommands) hostRemoveCommand() *cobra.Command {
 
 func printNodes(w io.Writer, cl *api.Cluster) {
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(tw, "HOST\tLINK\tADDRESS\tDOMAIN\tQEMU\tACCEL\tCPUS\tMEMORY free/total\tRUNNING\tVMS\tAGE")
+	fmt.Fprintln(tw, "HOST\tLINK\tADDRESS\tFAILURE DOMAIN\tQEMU\tACCEL\tCPUS\tMEMORY free/total\tCOPIES\tVMS\tAGE")
 	for _, n := range cl.Nodes {
 		link := "down"
 		switch {

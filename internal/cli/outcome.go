@@ -13,6 +13,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/siteconfig"
 	"colod/internal/util/termsafe"
+	"colod/internal/util/verdict"
 )
 
 // showOutcome reports an operation that has succeeded.
@@ -40,6 +41,8 @@ func formatOutcome(op pair.Op, st *api.PairStatus) string {
 		return st.Pair + ": " + st.Problem
 	case op == pair.OpRelease: // the pair is stopped, but its guest is not
 		return st.Pair + ": " + st.Reason
+	case op == pair.OpStop && st.Ended == verdict.Stopped && st.Killed == "":
+		return st.Pair + " is stopped"
 	case st.Speaker == "" || st.State == pair.Stopped.String() || st.State == pair.Idle.String():
 		return fmt.Sprintf("%s is %s: %s", st.Pair, pair.Word(st.State), st.Reason)
 	case op == pair.OpStop: // the primary has answered before this node has seen the end
@@ -112,11 +115,11 @@ func (c vmCommands) removeGuest(ctx context.Context, st *api.PairStatus, file st
 		}{st, answer.Hosts})
 		return nil
 	}
-	stay := " Its disk images stay."
+	stay := " Its disk images and snapshots stay."
 	if images {
 		stay = ""
 	}
-	fmt.Fprintf(c.out, "%s is deleted and removed from the site.%s\n", termsafe.Line(st.Pair), stay)
+	fmt.Fprintf(c.out, "%s is deleted and removed from all hosts.%s\n", termsafe.Line(st.Pair), stay)
 	for _, d := range disks {
 		if _, err := os.Stat(d.Path); err == nil && !slices.ContainsFunc(answer.Hosts, func(h api.SiteHost) bool { return h.Kept[d.Path] != "" }) {
 			fmt.Fprintln(c.out, termsafe.Line("host "+st.Node+" keeps "+d.Path))

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"os/signal"
 	"slices"
@@ -16,7 +15,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/internal/admin/exitcode"
 	"colod/internal/util/termsafe"
@@ -113,11 +111,6 @@ func (c *cli) report(err error) int {
 		fmt.Fprintln(c.err, termsafe.Text(err.Error()))
 	} else {
 		fmt.Fprintf(c.err, "colod: %s\n", termsafe.Text(err.Error()))
-	}
-	if errors.Is(err, api.ErrUnreachable) && c.socket == defaultSocket {
-		if _, err := os.Stat(defaultConfig); errors.Is(err, fs.ErrNotExist) {
-			c.note("this host is not set up, because %s does not exist: run colod setup", defaultConfig)
-		}
 	}
 	return code
 }

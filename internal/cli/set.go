@@ -22,7 +22,7 @@ func (c *cli) setCommand() *cobra.Command {
 	var restart bool
 	cmd := &cobra.Command{
 		Use:   "set [VM] KEY=VALUE...",
-		Short: "Change a VM, the messages or the backups on all hosts",
+		Short: "Change the settings of a VM, or those for mail and nightly backups",
 		Long: `Set changes the configuration on all hosts, without a restart of colod. A host that is off catches
 up. The witness must answer. With a VM's name, the keys are those of that VM. Without a name, they
 are those below notify and backup, and api.listen. The end of a key is enough if it is unique, such
@@ -109,7 +109,8 @@ func (c *cli) changeSite(ctx context.Context, change api.SiteChange, restart boo
 		return err
 	}
 	done := siteChanged{SiteAnswer: answer}
-	waits, runs := slices.ContainsFunc(answer.Changed, func(s api.Setting) bool { return s.Pending }), false
+	isPending := slices.ContainsFunc(answer.Changed, func(s api.Setting) bool { return s.Pending })
+	waits, runs := isPending, false
 	var grace time.Duration
 	if change.Pair != "" {
 		if st, err := c.fetchStatus(ctx, []string{change.Pair}); err == nil {
@@ -141,8 +142,10 @@ func (c *cli) changeSite(ctx context.Context, change api.SiteChange, restart boo
 		}
 		return nil
 	case c.json || !waits:
+	case runs && !isPending && len(answer.Changed) > 0:
+		fmt.Fprintf(c.err, "note: earlier changes still wait for the next start, and colod show %s lists them\n", name)
 	case runs:
-		fmt.Fprintf(c.err, "next: colod set %s --restart, when the VM may be shut down\n", name)
+		fmt.Fprintf(c.err, "next: colod reboot %s, when the VM may be shut down\n", name)
 	default:
 		fmt.Fprintf(c.err, "next: colod start %s\n", name)
 	}

@@ -50,7 +50,7 @@ func TestShowHasTheDetails(t *testing.T) {
 	var b strings.Builder
 	printVM(&b, &vm)
 	for _, want := range []string{
-		"g: protected, settings pending for 1m", " 8G\n", "replicated, /g.qcow2", "192.0.2.7", " 8G of memory", " adaptive (epoch)\n", "paused for 1.5 %", "42 (40 payload, 2 timer)",
+		"g: protected, settings pending\n", " 8G\n", "replicated, /g.qcow2", "192.0.2.7", " 8G of memory", " adaptive (epoch)\n", "paused for 1.5 %", "42 (40 payload, 2 timer)",
 		"(vm1 on br1): released 3072 KiB in 7 frames, 2 divergences", "a date (report 17 on host a)", "before, ", "/backups/g on host b", "next start)\n  vm.smp=2\n", "Settings\n  vm.smp=1\n",
 	} {
 		if !strings.Contains(b.String(), want) {

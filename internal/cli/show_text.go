@@ -49,7 +49,7 @@ func printVM(w io.Writer, vm *shownVM) {
 	s, p := &sheet{w: w}, &vm.Status
 	v := p.Verdict
 	title := p.Pair + ": " + v.Word
-	if !v.Since.IsZero() {
+	if !v.Since.IsZero() && !strings.Contains(v.Word, ",") { // Since is that of the state, not of what follows it
 		title += " for " + display.FormatAge(v.Since)
 	}
 	fmt.Fprintln(w, termsafe.Line(title))

@@ -77,7 +77,7 @@ func (c *cli) showShutdownWait(name string, grace time.Duration) (end func()) {
 func formatShutdownWait(name string, waited, grace time.Duration) string {
 	line := fmt.Sprintf("waiting for %s: %s", termsafe.Line(name), waited)
 	if waited < grace {
-		line += fmt.Sprintf("; it is killed unless it shuts down within %s", grace)
+		line += fmt.Sprintf("; it is powered off unless it shuts down within %s", grace)
 	}
 	return line
 }

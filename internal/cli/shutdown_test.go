@@ -47,5 +47,5 @@ func TestStopShowsItsWait(t *testing.T) {
 	release := make(chan struct{})
 	defer close(release)
 	o := startOnTerminal(t, 120, 24, nil, "stop", "web1", "--socket", serveShutdown(t, release))
-	o.await("it is killed unless it shuts down within 3m0s")
+	o.await("it is powered off unless it shuts down within 3m0s")
 }

@@ -29,6 +29,9 @@ const (
 	alertParted      = "ColodDisksParted"
 )
 
+// codeDrained is the issue of a host that was emptied for maintenance.
+const codeDrained = "drained"
+
 // JudgeHost returns what a host finds wrong with itself and its VMs. The sample is its latest, for
 // the certificates, and may be nil. trends are the findings of its alerts.Evaluator.
 func JudgeHost(now time.Time, st *api.NodeStatus, sample *metrics.Snapshot, trends []alerts.Finding) *verdict.Verdict {
@@ -63,7 +66,7 @@ func JudgeHost(now time.Time, st *api.NodeStatus, sample *metrics.Snapshot, tren
 // MarkDrained adds to the verdict of JudgeHost that the host was emptied for maintenance.
 func MarkDrained(h *api.OverviewHost) {
 	h.Verdict.Issues = append(h.Verdict.Issues, verdict.Issue{
-		Code: "drained", Level: verdict.Notice, Host: h.Name,
+		Code: codeDrained, Level: verdict.Notice, Host: h.Name,
 		Why: "It is drained, so it takes no VM and no secondary.", Advice: "After the maintenance, run colod host resume on host " + h.Name + ".",
 	})
 }

@@ -213,9 +213,17 @@ func (m *vm) judgeUnprotected(reason string) verdict.Issue {
 			lost = append(lost, "host "+p.Node+" does not answer")
 		}
 	}
+	var drained []string
+	for _, h := range m.hosts {
+		if h.Name != m.primary && h.Up && h.Verdict != nil && h.Verdict.Has(codeDrained) {
+			drained = append(drained, h.Name)
+		}
+	}
 	switch isAlone := !slices.ContainsFunc(m.hosts, func(h api.OverviewHost) bool { return h.Up && h.Name != m.primary }); {
 	case isAlone && len(lost) > 0:
 		reason, advice = strings.Join(lost, ", and "), "Bring another host back, and colod protects the VM again."
+	case len(drained) > 0 && len(drained)+len(lost) >= len(m.lead.Status.Peers):
+		reason, advice = "host "+drained[0]+" is drained", "After the maintenance, run colod host resume on host "+drained[0]+"."
 	case len(m.judgeMaintenance()) > 0:
 		advice = "colod protects the VM again after the maintenance."
 	}

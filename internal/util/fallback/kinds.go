@@ -36,7 +36,7 @@ var (
 var (
 	NoKVM = define("no-kvm",
 		"the VM runs without KVM, which is slow",
-		"run colod doctor --kvm, which names the obstacle, then stop and start the VM")
+		"run colod doctor --kvm, which names the obstacle, then run colod reboot for the VM")
 	LateTimers = define("late-timers",
 		"after a takeover, timers of the VM may be late by as much as the hosts' clocks have drifted apart",
 		"shut the VM down and start it again; a reboot inside the VM is not enough")
@@ -51,7 +51,7 @@ var (
 		"allow the service the system call seccomp, as colod.service does")
 	NoAgentPort = define("no-agent-port",
 		"colod can neither set the VM's clock nor freeze its file systems for a backup",
-		"stop and start the VM")
+		"run colod reboot for the VM")
 	GuestClock = define("guest-clock",
 		"the VM's clock is not kept accurate",
 		"install and start qemu-guest-agent in the VM, or set vm.agent to false")
@@ -67,7 +67,7 @@ var (
 		"upgrade colod on the other host")
 	NeedsShutdown = define("needs-shutdown",
 		"the VM needs a shutdown, because the installed QEMU cannot run a new secondary for it",
-		"install the same QEMU on both hosts, then stop and start the VM; until then, do not restart colod or reboot a host")
+		"install the same QEMU on both hosts, then run colod reboot for the VM; until then, do not restart colod or reboot a host")
 	PrimaryMemory = define("primary-memory",
 		"the primary's memory cannot be read, so a sudden load can cause a pause longer than checkpoint.max_pause, and no pages are sent ahead",
 		"run colod migrate VM, so that a QEMU that colod has started becomes the primary; if this returns, give the service CAP_SYS_PTRACE")

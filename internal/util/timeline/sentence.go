@@ -116,7 +116,7 @@ var causePhrases = map[Cause]phrase{
 	HostLeaves:      {text: ", because {host} was being shut down or drained"},
 	DaemonStopped:   {text: ", because colod was stopped on {host}"},
 	DaemonRestarted: {", because colod was restarted on {host}", true},
-	NewSettings:     {text: ", because its settings changed on {host}"},
+	NewSettings:     {text: ", because a changed setting needs a new secondary"},
 	QEMUEnded:       {", because its QEMU on {host} ended unexpectedly", true},
 	QEMUKeepsEnding: {", because its QEMU on {host} failed repeatedly", true},
 	CopyEnded:       {", because its copy on {host} ended", true},
