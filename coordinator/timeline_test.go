@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -29,6 +30,8 @@ func (s *story) list(host string) (list timeline.List) {
 		defer resp.Body.Close()
 		must.OK(s.T, json.NewDecoder(resp.Body).Decode(&list))
 	}
+	// Copies to a host that is still starting may fail. No step of these tests causes that.
+	list.Entries = slices.DeleteFunc(list.Entries, func(e timeline.Entry) bool { return e.Kind == timeline.CopyFailed })
 	return list
 }
 

@@ -1904,7 +1904,14 @@ paths:
     get:
       operationId: wordsScript
       tags: [page]
-      summary: Its words for states
+      summary: Its display of verdicts
+      responses:
+        "200": {description: The file., content: {text/javascript: {schema: {type: string}}}}
+  /events.js:
+    get:
+      operationId: eventsScript
+      tags: [page]
+      summary: Its list of events
       responses:
         "200": {description: The file., content: {text/javascript: {schema: {type: string}}}}
   /site.js:

@@ -30,16 +30,16 @@ type Narrator struct {
 	protection
 	change
 
-	given       timeline.Cause // why this host gave its copy up last
-	quitting    bool
-	copyingTo   string // the secondary's host, during a copy
-	copyFailed  bool   // told once until a copy succeeds
-	startFailed bool   // likewise
-	stopping    bool   // the power button was pressed
-	paused      bool
-	resetAt     time.Time
-	resetKind   timeline.Kind // of the reset that colod has ordered; Note if a note has told of it
-	facts       []timeline.Fact
+	given        timeline.Cause // why this host gave its copy up last
+	quitting     bool
+	copyingTo    string // the secondary's host, during a copy
+	failedCopies int    // in a row
+	startFailed  bool   // told once until a start succeeds
+	stopping     bool   // the power button was pressed
+	paused       bool
+	resetAt      time.Time
+	resetKind    timeline.Kind // of the reset that colod has ordered; Note if a note has told of it
+	facts        []timeline.Fact
 
 	// A sentence waits for TakeSilence, so that it has the clients' wait.
 	awaitsSilence bool
@@ -143,7 +143,7 @@ func (n *Narrator) follow(now time.Time, m *pair.Machine, ev pair.Event, a pair.
 		if a.From != pair.Syncing {
 			return
 		}
-		n.protection, n.change, n.copyFailed, n.given = protection{m.Session(), m.Partner()}, change{}, false, ""
+		n.protection, n.change, n.failedCopies, n.given = protection{m.Session(), m.Partner()}, change{}, 0, ""
 		if a.Role == pair.Speaker {
 			n.tell(timeline.Fact{Kind: timeline.Protected, Host: n.partner})
 		}
@@ -176,8 +176,11 @@ func (n *Narrator) forget() {
 // endCopy tells of a copy that has failed. One that was given up on purpose is no failure.
 func (n *Narrator) endCopy(m *pair.Machine, ev pair.Event) {
 	_, died := ev.(pair.VMDied)
-	if !n.copyFailed && !n.quitting && !died && !isRequest(ev) && !m.HostEnds() {
-		n.copyFailed = true
+	if n.quitting || died || isRequest(ev) || m.HostEnds() {
+		return
+	}
+	// Once for a series. A single failure is common while the other host is still starting.
+	if n.failedCopies++; n.failedCopies == 2 {
 		n.tell(timeline.Fact{Kind: timeline.CopyFailed, Host: n.copyingTo})
 	}
 }
