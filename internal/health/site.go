@@ -95,7 +95,7 @@ func convertFinding(f *alerts.Finding, host string) verdict.Issue {
 func convertFallback(f fallback.Fallback, host string) verdict.Issue {
 	return verdict.Issue{
 		Code: "fallback", Level: verdict.Notice, Host: cmp.Or(f.Node, host), Key: f.Name,
-		Why: fmt.Sprintf("On host %s, %s: %s (fallback %s).", cmp.Or(f.Node, host), f.Effect, f.Cause, f.Name), Advice: sentence(f.Fix),
+		Why: fmt.Sprintf("On host %s, %s: %s (fallback %s).", cmp.Or(f.Node, host), f.Effect, f.Cause, f.Name), Advice: sentence(capitalize(f.Fix)),
 	}
 }
 
@@ -227,4 +227,12 @@ func sentence(text string) string {
 		return text
 	}
 	return text + "."
+}
+
+// capitalize is for a text that begins with an ordinary word.
+func capitalize(text string) string {
+	if text == "" {
+		return ""
+	}
+	return strings.ToUpper(text[:1]) + text[1:]
 }

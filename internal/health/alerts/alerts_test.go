@@ -65,8 +65,8 @@ func TestFind(t *testing.T) {
 		{"a has no network to the clients of g", func(_ *S, p *P) { p.Status.Role, p.Status.Unreachable = "secondary", "br0" }},
 		{"", func(_ *S, p *P) { p.Status.Unreachable = "br0" }}, // it does not serve clients
 		{"no host can take over the VMs of a", failParts("arbiter", "arbiter/w:2379")},
-		{"arbiter/w:2379 on a does not work", failParts("arbiter/w:2379")},
-		{"state_dir on a does not work; pair/g/setup on a does not work", failParts("state_dir", "node/b", "pair/g/setup")},
+		{"the check of the witness (w:2379) on a does not work", failParts("arbiter/w:2379")},
+		{"state_dir on a does not work; the setup of g on a does not work", failParts("state_dir", "node/b", "pair/g/setup")},
 		{"the disks of g have parted", func(_ *S, p *P) { p.Status.Disks = &api.DiskStatus{Parted: "a and b"} }},
 		{"the storage of a is nearly full", failParts("storage")},
 		{"a cannot reach host b", func(s *S, _ *P) { s.Peers[0].Up, s.Peers[0].Paths[0].Up = false, false }},

@@ -1,6 +1,7 @@
 package alerts
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -145,7 +146,7 @@ func findFailedParts(v *view) (all []match) {
 		if p.State != stateFailed {
 			continue
 		}
-		m := match{labels: labels{"part": p.Part}, reason: p.Reason}
+		m := match{labels: labels{"part": p.Part, "what": describePart(p.Part)}, reason: p.Reason}
 		switch kind, rest, _ := strings.Cut(p.Part, "/"); kind {
 		case "node", partStorage:
 			continue
@@ -163,6 +164,24 @@ func findFailedParts(v *view) (all []match) {
 		all = append(all, m)
 	}
 	return all
+}
+
+// partsOfVM has the words for the supervised parts pair/VM/NAME.
+var partsOfVM = map[string]string{
+	"loop": "colod's control", "proxy": "the data path", "guest": "the health check", "network": "the network",
+	"output": "the secondary's output", "vm": "the QEMU", "setup": "the setup",
+}
+
+// describePart returns the name of a supervised part as people read it.
+func describePart(part string) string {
+	switch kind, rest, _ := strings.Cut(part, "/"); {
+	case kind == "pair":
+		vm, name, _ := strings.Cut(rest, "/")
+		return cmp.Or(partsOfVM[name], name) + " of " + vm
+	case kind == partArbiter && rest != "":
+		return "the check of the witness (" + rest + ")"
+	}
+	return part
 }
 
 func findHidingTolerances(v *view, p *metrics.Pair) (all []match) {

@@ -273,7 +273,7 @@ Second: no host that had the VM until it went down can be scraped, for up to a w
 		Expr:        `max without (job, state) (colod_supervised_parts{state="failed"}) > 0`,
 		Summary:     "{{ $value }} supervised part(s) of colod on {{ $labels.instance }} do not work",
 		Description: "colod status names them, with reasons. An unreachable host or path counts too.",
-		Title:       "{{ $labels.part }} on {{ $labels.instance }} does not work",
+		Title:       "{{ $labels.what }} on {{ $labels.instance }} does not work",
 		Advice:      "Fix that cause. colod doctor on {{ $labels.instance }} checks the host.",
 		Find:        findFailedParts,
 	},
