@@ -69,6 +69,8 @@ const (
 	dialTimeout  = 2 * time.Second
 	redialMin    = 50 * time.Millisecond
 	redialMax    = time.Second
+	// reconnectTime is left for a connection over another path, after Timeout has shown that one is dead.
+	reconnectTime = time.Second
 )
 
 // lastWords is how long the end of a link waits for the peer to take what was sent. Tests on a busy machine wait longer.
@@ -310,7 +312,7 @@ func (l *Link) Addrs() (local, remote net.Addr) {
 // limit is the silence after which the peer counts as lost.
 func (l *Link) limit() time.Duration {
 	if l.o.Steady != nil && l.o.Steady() {
-		return max(l.o.Timeout, SteadyTimeout)
+		return max(l.o.Timeout+reconnectTime, SteadyTimeout)
 	}
 	return l.o.Timeout
 }

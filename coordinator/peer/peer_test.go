@@ -536,3 +536,14 @@ func TestSlowReaders(t *testing.T) {
 		}
 	}
 }
+
+// TestTimeToChangePaths: a dead path is noticed after Timeout. Were the peer lost at that moment too,
+// the loss of one path of several would cause a takeover.
+func TestTimeToChangePaths(t *testing.T) {
+	for timeout, want := range map[time.Duration]time.Duration{250 * time.Millisecond: 2 * time.Second, 2 * time.Second: 3 * time.Second, 5 * time.Second: 6 * time.Second} {
+		l := Link{o: LinkOptions{Timeout: timeout, Steady: func() bool { return true }}}
+		if got := l.limit(); got != want {
+			t.Errorf("with a timeout of %v the peer is lost after %v, want %v", timeout, got, want)
+		}
+	}
+}
