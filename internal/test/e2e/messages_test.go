@@ -81,7 +81,10 @@ func TestMessages(t *testing.T) {
 			t.Fatalf("message %d has %d events: %+v", i, len(m.Events), m.Events)
 		}
 		e := m.Events[0]
-		e.Reason, e.Since = "", time.Time{}
+		if e.Verdict == nil || !strings.Contains(m.Text, "State: "+e.Verdict.Word) {
+			t.Errorf("message %d does not show its verdict %+v", i, e.Verdict)
+		}
+		e.Reason, e.Since, e.Verdict = "", time.Time{}, nil
 		if e != want[i].event {
 			t.Errorf("message %d is about %+v, want %+v", i, e, want[i].event)
 		}
