@@ -49,3 +49,9 @@ func TestCheck(t *testing.T) {
 		t.Errorf("state_dir alone: %v", err)
 	}
 }
+
+func TestFileSystemWithoutASizeIsNotFull(t *testing.T) {
+	if free, err := Free("/proc/version"); err == nil {
+		t.Errorf("%d bytes are free in a file system that reports no size", free)
+	}
+}

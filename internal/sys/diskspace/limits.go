@@ -10,10 +10,14 @@ import (
 )
 
 // Free returns the bytes that a user can still write to the file at path, which need not exist yet.
+// A file system that reports no size is an error, and not full.
 func Free(path string) (int64, error) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(findExisting(path), &st); err != nil {
 		return 0, &os.PathError{Op: "statfs", Path: path, Err: err}
+	}
+	if st.Blocks == 0 { // such as an image that QEMU exports through FUSE
+		return 0, &os.PathError{Op: "statfs", Path: path, Err: errors.ErrUnsupported}
 	}
 	return int64(st.Bavail) * int64(st.Frsize), nil
 }
