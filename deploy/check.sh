@@ -79,12 +79,13 @@ manuals() {
 
 # shellcheck disable=SC2317 # called by check
 pages() { # WORD...: the command of these words, and every one below it that is not hidden, has its page
-	local name sub
+	local name sub help=("${@:2}" --help)
+	(($# > 1)) || help=(help all)
 	name=$(IFS=-; echo "$*")
 	[[ -f $tmp/x/usr/share/man/man1/$name.1.gz ]] || { echo "no page $name(1)"; return 1; }
 	while read -r sub; do
 		pages "$@" "$sub" || return 1
-	done < <("$binary" "${@:2}" --help | sed -n '/^Usage:/,/^Flags:/s/^  \([a-z-]*\)  *[A-Z].*/\1/p' | grep -v -x -e help -e completion)
+	done < <("$binary" "${help[@]}" | sed -n '/^Usage:/,/^Flags:/s/^  \([a-z-]*\)  *[A-Z].*/\1/p' | grep -v -x -e colod -e help -e completion)
 }
 
 # shellcheck disable=SC2317 # called by check

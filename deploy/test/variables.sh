@@ -182,8 +182,8 @@ limited() { # WORDS PLAYBOOK ARGS...: the playbook refuses --limit a
 	! (cd "$top/deploy/ansible" && ansible-playbook -i "$tmp/hosts.yml" "playbooks/$2" --check --limit a "${@:3}") >"$tmp/log" 2>&1 || { fail "accepted: $2 --limit a"; return; }
 	tr -s " \n" ' ' <"$tmp/log" | grep -F -e "$1" >/dev/null || fail "the message about $2 --limit a does not say: $1"
 }
-limited "--limit must name b and the other nodes" evacuate.yml -e colod_host=b
-limited "--limit must name a and the other nodes" return.yml -e colod_host=a
+limited "--limit must name b and the other hosts" evacuate.yml -e colod_host=b
+limited "--limit must name a and the other hosts" return.yml -e colod_host=a
 limited "--limit leaves out b, c" rotate-authority.yml
 
 # A playbook of one's own, for hosts of a group of one's own.

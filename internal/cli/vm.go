@@ -103,6 +103,9 @@ func (c vmCommands) vmCommand() *cobra.Command {
 		respell(c.resumeCommand(), "resume [VM]", "resume", "cont"), respell(c.deleteCommand(false), "delete VM", "delete"),
 		respell(c.releaseCommand(), "release [VM]", "release", "unprotect"), respell(c.migrateCommand(), "migrate [VM] [HOST]", "migrate"),
 		respell(c.crashesCommand(), "crashes [VM]", "crashes"))
+	for _, verb := range cmd.Commands() {
+		verb.Hidden = false // the shell still completes them for somebody who has typed vm
+	}
 	return cmd
 }
 
