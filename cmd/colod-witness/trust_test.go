@@ -76,8 +76,8 @@ func TestSitesStayApart(t *testing.T) {
 		"the same, in its chain":       {appended, 0, "contains the authority of berlin"},
 		"the same, alone":              {onlyPublic, 0, "not signed by"},
 		"the same, in a renewal":       {grantOf(t, "paris", paris, berlin), 0, "contains the authority of berlin"},
-		"a path":                       {grantOf(t, "./berlin", other), 0, "not a node name"},
-		"a path outside":               {grantOf(t, "../outside", other), 0, "not a node name"},
+		"a path":                       {grantOf(t, "./berlin", other), 0, "not a valid host name"},
+		"a path outside":               {grantOf(t, "../outside", other), 0, "not a valid host name"},
 	} {
 		r := here
 		r.Port = c.port

@@ -244,7 +244,7 @@ func TestRefuses(t *testing.T) {
 	for want, args := range map[string][]string{
 		"not a whole code":    {"setup", "witness@198.51.100.1/abc"},
 		"for the second host": {"setup", line.String()},
-		"not a node name":     {"setup", "witness" + strings.TrimPrefix(line.String(), "host"), "--name", "x y"},
+		"not a valid host name":     {"setup", "witness" + strings.TrimPrefix(line.String(), "host"), "--name", "x y"},
 		"no hosts use":        {"status"},
 		"type the line":       {"run"},
 		"is empty":            {"restore", "a"},
