@@ -242,13 +242,13 @@ func TestRefuses(t *testing.T) {
 	must.OK(t, err)
 	dir := t.TempDir()
 	for want, args := range map[string][]string{
-		"not a whole code":    {"setup", "witness@198.51.100.1/abc"},
-		"for the second host": {"setup", line.String()},
-		"not a valid host name":     {"setup", "witness" + strings.TrimPrefix(line.String(), "host"), "--name", "x y"},
-		"no hosts use":        {"status"},
-		"type the line":       {"run"},
-		"is empty":            {"restore", "a"},
-		"refused the code":    {"setup", "witness" + strings.TrimPrefix(line.String(), "host"), "--name", "m"},
+		"not a whole code":      {"setup", "witness@198.51.100.1/abc"},
+		"for the second host":   {"setup", line.String()},
+		"not a valid host name": {"setup", "witness" + strings.TrimPrefix(line.String(), "host"), "--name", "x y"},
+		"no hosts use":          {"status"},
+		"type the line":         {"run"},
+		"is empty":              {"restore", "a"},
+		"refused the code":      {"setup", "witness" + strings.TrimPrefix(line.String(), "host"), "--name", "m"},
 	} {
 		if _, err := run(t.Context(), append(args, "--dir", dir)...); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v: %v, want %q", args, err, want)
