@@ -150,9 +150,10 @@ func (n *names) all() []string {
 // used are the names of all labs of this run.
 var used names
 
-// labName returns a name that no other run uses.
+// labName returns a name that no other run uses. A name has at most 15 characters, and the largest
+// process number takes five, so only the first eight of what count.
 func labName(what string) string {
-	name := fmt.Sprintf("t%s-%s", strconv.FormatInt(int64(os.Getpid()), 36), what)
+	name := fmt.Sprintf("t%s-%.8s", strconv.FormatInt(int64(os.Getpid()), 36), what)
 	used.add(name)
 	return name
 }

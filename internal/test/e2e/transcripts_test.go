@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"colod/internal/lab"
 	"colod/internal/test/transcript"
 )
 
@@ -19,20 +20,20 @@ func otherNode(s string) string { return map[string]string{"a": "b", "b": "a"}[s
 
 var nodeName = regexp.MustCompile(`\b[ab]\b`)
 
-// leftOver is what a verdict adds for the faults of earlier tests in the shared lab, or for the disk
-// of this machine.
-var leftOver = regexp.MustCompile(`, (needs attention|low on space)`)
+// lowOnSpace is what a host's verdict adds if the disk of this machine is nearly full.
+const lowOnSpace = ", low on space"
 
 // TestTranscripts runs the transcripts of all pages that need a protected guest. The
 // pages name it web1 and its primary's node a; names are put in accordingly.
+//
+// It has a lab of its own, because a verdict remembers the faults of other tests for minutes.
 func TestTranscripts(t *testing.T) {
-	sharing(t)
+	beside(t)
 	pages, err := transcript.Pages("../../../docs")
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := protected(t)
-	giveUpIfFailed(t, l)
+	l := up(t, "pages", lab.Options{Arbiter: "etcd", Members: 1})
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	// The pages show a guest that is used: a recording of an idle one may have a single frame, or none.
@@ -56,7 +57,7 @@ func TestTranscripts(t *testing.T) {
 		if speaker != "a" {
 			out = nodeName.ReplaceAllStringFunc(out, otherNode)
 		}
-		out = leftOver.ReplaceAllString(out, "")
+		out = strings.ReplaceAll(out, lowOnSpace, "")
 		var exit *exec.ExitError
 		if errors.As(err, &exit) {
 			return out, exit.ExitCode(), nil
