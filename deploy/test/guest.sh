@@ -33,11 +33,12 @@ guest_find() {
 	fi
 }
 
-# guest_emulated HOST... lets colod protect guests there without KVM, with the repairs of colod lab. It does nothing on hosts with KVM.
+# guest_emulated HOST... lets colod protect guests there without KVM, with the repairs of colod lab. It does nothing on hosts
+# whose KVM works. A /dev/kvm that opens does not show that.
 guest_emulated() {
 	local n
-	[[ ! -w /dev/kvm ]] || return 0
 	guest_find
+	[[ $guest_accel == tcg ]] || return 0
 	for n in "$@"; do
 		on "$n" sh -c 'cat >/usr/lib/tcg-shim.so' <"$HOSTS_DIR/tcg-shim.so"
 		on "$n" sh -c 'sed -i "s|^spare: {|&env: {LD_PRELOAD: /usr/lib/tcg-shim.so}, |" /etc/colod/colod.yaml && systemctl restart colod'

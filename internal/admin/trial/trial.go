@@ -271,7 +271,7 @@ func (r *run) protected(ctx context.Context, active string) (*api.Trial, error) 
 			}
 		}
 		if strings.Contains(why, wiretext.NoKVM) { // it will not be protected by waiting
-			r.found([]Obstacle{{Name: "kvm", Bad: true, What: "The VM is not protected: " + why,
+			r.found([]Obstacle{{Name: "kvm", Bad: true, What: "The VM is not protected: " + strings.TrimPrefix(why, wiretext.NotProtected),
 				Cure: "Enable virtualisation in the firmware of both hosts, or nested virtualisation if they are virtual machines. colod doctor --kvm shows more."}})
 			return nil, errFound
 		}
