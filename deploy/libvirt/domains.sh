@@ -14,6 +14,12 @@ if [[ ${1-} != --inside ]]; then
 	binary=$(realpath "${1:?usage: domains.sh BINARY [DOMAIN]...}")
 	libvirt_needs virsh:libvirt-clients virt-install:virtinst genisoimage:genisoimage
 	disk=$(deploy/test/disk.sh)/disk.qcow2
+	# A /dev/kvm that opens says little. colod lab has started a kernel with it.
+	# shellcheck source-path=SCRIPTDIR source=../test/guest.sh
+	source deploy/test/guest.sh
+	guest_make
+	export VIRT_TYPE=qemu
+	! grep -q '"accel":"kvm"' "${XDG_CACHE_HOME:-$HOME/.cache}/colod/accel.json" || VIRT_TYPE=kvm
 	tmp=$(mktemp -d --tmpdir=/var/tmp)
 	trap 'rm -rf "$tmp"' EXIT
 	unshare --mount --propagation private --net --pid --fork --kill-child --mount-proc "$PWD/deploy/libvirt/domains.sh" --inside "$binary" "$disk" "$tmp" "${@:2}"
@@ -43,7 +49,7 @@ cp "$tmp/ca/ca.pem" "$tmp"
 
 # define NAME ARGUMENT...: a domain as virt-install makes it.
 define() {
-	virt-install --virt-type "$([[ -w /dev/kvm ]] && echo kvm || echo qemu)" --name "$1" --memory 512 --vcpus 1 \
+	virt-install --virt-type "$VIRT_TYPE" --name "$1" --memory 512 --vcpus 1 \
 		--import --check path_in_use=off --osinfo debian11 --print-xml 1 "${@:2}" >"$tmp/$1.new"
 	virsh define "$tmp/$1.new" >/dev/null
 }
@@ -108,7 +114,7 @@ for name; do
 	"$binary" export "$name" --config "$tmp/colod.yaml" --to "$tmp/back"
 	virsh undefine "$name" >/dev/null
 	sed -i "s|<serial type=.pty.>|<serial type='file'><source path='$tmp/serial'/>|" "$tmp/back/$name.xml"
-	[[ -w /dev/kvm ]] || sed -i "s/<domain type=.kvm./<domain type='qemu'/" "$tmp/back/$name.xml"
+	[[ $VIRT_TYPE == kvm ]] || sed -i "s/<domain type=.kvm./<domain type='qemu'/" "$tmp/back/$name.xml"
 	virsh define "$tmp/back/$name.xml" >/dev/null
 	virsh start "$name" >/dev/null
 	login "$tmp/serial"
