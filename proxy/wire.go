@@ -214,42 +214,52 @@ type reader struct {
 	err error
 }
 
-func (r *reader) readBytes(n int) []byte {
-	if r.err != nil || len(r.b) < n {
-		r.err = errShort
+// fail notes a missing field. It drops the rest, so that each read needs to check only the length.
+func (r *reader) fail() { r.b, r.err = nil, errShort }
+
+func (r *reader) readBytes(n int) (v []byte) {
+	if len(r.b) < n {
+		r.fail()
 		return nil
 	}
-	v := r.b[:n]
-	r.b = r.b[n:]
+	v, r.b = r.b[:n], r.b[n:]
 	return v
 }
 
-func (r *reader) readUint8() uint8 {
-	if b := r.readBytes(1); b != nil {
-		return b[0]
+func (r *reader) readUint8() (v uint8) {
+	if len(r.b) < 1 {
+		r.fail()
+		return 0
 	}
-	return 0
+	v, r.b = r.b[0], r.b[1:]
+	return v
 }
 
-func (r *reader) readUint16() uint16 {
-	if b := r.readBytes(2); b != nil {
-		return binary.BigEndian.Uint16(b)
+func (r *reader) readUint16() (v uint16) {
+	if len(r.b) < 2 {
+		r.fail()
+		return 0
 	}
-	return 0
+	v, r.b = binary.BigEndian.Uint16(r.b), r.b[2:]
+	return v
 }
 
-func (r *reader) readUint32() uint32 {
-	if b := r.readBytes(4); b != nil {
-		return binary.BigEndian.Uint32(b)
+func (r *reader) readUint32() (v uint32) {
+	if len(r.b) < 4 {
+		r.fail()
+		return 0
 	}
-	return 0
+	v, r.b = binary.BigEndian.Uint32(r.b), r.b[4:]
+	return v
 }
 
-func (r *reader) readUint64() uint64 {
-	if b := r.readBytes(8); b != nil {
-		return binary.BigEndian.Uint64(b)
+func (r *reader) readUint64() (v uint64) {
+	if len(r.b) < 8 {
+		r.fail()
+		return 0
 	}
-	return 0
+	v, r.b = binary.BigEndian.Uint64(r.b), r.b[8:]
+	return v
 }
 
 // checkEnd returns an error if a field was missing or if bytes are left.

@@ -7,7 +7,12 @@ const (
 	ip6Len   = 40
 )
 
-var v4Mapped = [12]byte{10: 0xff, 11: 0xff}
+// putMapped writes an IPv4 address as ::ffff:a.b.c.d. Two whole words are quicker to write than
+// pieces, and quicker for the flow's lookup to read back.
+func putMapped(to *[16]byte, v4 []byte) {
+	binary.BigEndian.PutUint64(to[:], 0)
+	binary.BigEndian.PutUint64(to[8:], 0xffff<<32|uint64(binary.BigEndian.Uint32(v4)))
+}
 
 // Parse fills p with what buf holds: a virtio-net header and an Ethernet frame. It never fails: what is
 // malformed, cut short or unknown is KindOther or KindIP. p needs no preparation and keeps no reference to
@@ -71,10 +76,8 @@ func (p *Parsed) ipv4(buf []byte) bool {
 	p.TOS, p.TTL, p.Proto = h[1], h[8], h[9]
 	p.L4, p.End = p.L3+ihl, p.L3+total
 	p.Payload = p.L4
-	copy(p.Src[:12], v4Mapped[:])
-	copy(p.Src[12:], h[12:16])
-	copy(p.Dst[:12], v4Mapped[:])
-	copy(p.Dst[12:], h[16:20])
+	putMapped(&p.Src, h[12:16])
+	putMapped(&p.Dst, h[16:20])
 	if w := binary.BigEndian.Uint16(h[6:]); w&0x3fff != 0 { // MF or an offset
 		p.Frag, p.Kind = w, KindFragment
 		return true
@@ -241,10 +244,8 @@ func (p *Parsed) arp(buf []byte) bool {
 	}
 	p.Kind, p.L4, p.Payload, p.End = KindARP, p.L3, p.L3, p.L3+28
 	p.SrcPort = binary.BigEndian.Uint16(h[6:])
-	copy(p.Src[:12], v4Mapped[:])
-	copy(p.Src[12:], h[14:18])
-	copy(p.Dst[:12], v4Mapped[:])
-	copy(p.Dst[12:], h[24:28])
+	putMapped(&p.Src, h[14:18])
+	putMapped(&p.Dst, h[24:28])
 	return true
 }
 

@@ -23,10 +23,8 @@ func (p *Parsed) Quoted(buf []byte, q *Parsed) bool {
 		copy(q.Dst[:], h[24:40])
 		q.extensions(buf, h[6], q.L3+ip6Len)
 	case !p.IPv6 && len(h) >= 20 && h[0]>>4 == 4 && h[0]&15 >= 5 && len(h) >= int(h[0]&15)*4 && binary.BigEndian.Uint16(h[6:])&0x1fff == 0:
-		copy(q.Src[:12], v4Mapped[:])
-		copy(q.Src[12:], h[12:16])
-		copy(q.Dst[:12], v4Mapped[:])
-		copy(q.Dst[12:], h[16:20])
+		putMapped(&q.Src, h[12:16])
+		putMapped(&q.Dst, h[16:20])
 		q.Proto, q.L4 = h[9], q.L3+int(h[0]&15)*4
 		q.transport(buf)
 	}
