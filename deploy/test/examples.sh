@@ -39,7 +39,7 @@ finish() {
 	cp "$HOSTS_DIR/begun.log" "$out"
 }
 line() { shows "colod setup $1@" && grep -ao -m 1 "colod setup $1@[^[:space:]]*" "$HOSTS_DIR/begun.log"; } # ROLE: what setup shows to type there
-is_json() { python3 -m json.tool "$out" >/dev/null || die "the output is not JSON"; }
+gives_json() { passes "$1" "$2 >/run/json; python3 -m json.tool /run/json >/dev/null"; } # on standard output: warnings go to the other
 exists() { on "$1" env -C /root test -s "$2" || die "$1 has no $2"; }
 undo() { for n in "$@"; do passes "$n" 'colod setup --undo; rm -rf colod-ca'; done; }
 # patient HOST... prepares hosts for emulated guests on a machine that has other work.
@@ -132,8 +132,7 @@ hosts_install a tcpdump libvirt-daemon-system libvirt-clients
 hosts_install b tcpdump
 
 step "a host that is not set up"
-passes a 'colod version --json'
-is_json
+gives_json a 'colod version --json'
 passes a 'colod doctor'
 passes a 'colod config schema > colod.schema.json'
 passes a 'python3 -m json.tool colod.schema.json >/dev/null'
@@ -182,8 +181,7 @@ step "setup over ssh, and the daemon without systemd"
 passes a 'colod setup --ssh b --witness-ssh m --yes'
 passes a 'systemctl stop colod; cp /etc/colod/*.{yaml,pem,key} .'
 passes a 'colod config check /etc/colod/colod.yaml'
-passes a 'colod config check colod.yaml --json'
-is_json
+gives_json a 'colod config check colod.yaml --json'
 for example in 'colod run' 'colod run --config ./colod.yaml'; do
 	begin a "$example"
 	hosts_wait 60 "the hosts are not connected" guest_linked a
@@ -198,15 +196,12 @@ on m systemctl disable --now etcd
 passes a 'colod setup --ssh b --witness-ssh m --witness-program colod-witness-1.0.0-linux-amd64'
 passes a 'colod setup --witness --witness-ssh m --witness-program colod-witness-1.0.0-linux-amd64'
 patient a b
-passes a 'colod doctor --config /etc/colod/colod.yaml --kvm --json'
-is_json
+gives_json a 'colod doctor --config /etc/colod/colod.yaml --kvm --json'
 passes a 'colod site'
-passes a 'colod site --json'
-is_json
+gives_json a 'colod site --json'
 passes a 'colod host list'
 says '^b  *up'
-passes a 'colod host list --json'
-is_json
+gives_json a 'colod host list --json'
 
 step "certificates, tokens and mail"
 passes a 'colod cert client prometheus --role read --ca-dir /root/colod-ca/nodes'
@@ -214,15 +209,13 @@ passes a 'colod cert client alice --role operate --ca-dir /root/colod-ca/nodes -
 passes a 'colod cert host c --ca-dir /root/colod-ca/nodes'
 passes a 'colod cert host member1 --address 198.51.100.11 --ca-dir /root/colod-ca/etcd'
 passes a 'openssl verify -CAfile colod-ca/nodes/ca.pem prometheus.pem alice.pem c.pem; openssl verify -CAfile colod-ca/etcd/ca.pem member1.pem'
-passes a 'colod cert renew --json'
-is_json
+gives_json a 'colod cert renew --json'
 passes a 'colod access create alice --role operate'
 says colod_
 passes a 'colod access list'
 says 'alice  *operate'
 passes a 'colod access delete alice'
-passes a 'colod access create grafana --print-only --json'
-is_json
+gives_json a 'colod access create grafana --print-only --json'
 mail_server
 for n in a b; do echo '198.51.100.254 mail.example.org' >>"$HOSTS_DIR/$n/root/etc/hosts"; done
 passes a 'colod set mail.to=admin@example.org mail.server=mail.example.org:587'
@@ -297,15 +290,13 @@ passes a 'colod protect web1 --timeout 10m'
 step "look at it"
 passes a 'colod status'
 says web1
-passes a 'colod status web1 --json'
-is_json
+gives_json a 'colod status web1 --json'
 passes a 'colod status --all'
 says web1
 interrupted a 'colod status --watch' web1
 passes b 'colod show web1'
 says vm.memory=
-passes b 'colod show web1 --json'
-is_json
+gives_json b 'colod show web1 --json'
 interrupted a 'colod top' web1
 interrupted a 'colod top web1 --interval 500ms' web1
 passes a 'colod top --once'
@@ -316,8 +307,7 @@ passes a 'colod events web1 --since 7d'
 says protected
 passes a 'colod events --since 2026-01-31T12:00:00Z'
 interrupted a 'colod events --follow --json' web1
-passes a 'colod checkpoint web1 --json'
-is_json
+gives_json a 'colod checkpoint web1 --json'
 passes a 'colod audit'
 says checkpoint
 passes a 'colod audit web1 --limit 20 --json'
@@ -374,8 +364,7 @@ await web1
 ANSWER=web1 passes a 'colod delete web1 --keep-entry'
 passes a 'colod start web1 --create'
 await web1
-passes a 'colod delete web1 --keep-entry --yes --json'
-is_json
+gives_json a 'colod delete web1 --keep-entry --yes --json'
 passes a 'colod start web1 --create'
 
 step "release and adopt"
@@ -383,8 +372,7 @@ on_a
 passes a 'colod release web1'
 passes a 'colod adopt web1'
 on_a
-passes a 'colod release web1 --force --json'
-is_json
+gives_json a 'colod release web1 --force --json'
 kill_qemu a
 ANSWER=web1 passes a 'colod start web1 --force'
 on_a
@@ -414,8 +402,7 @@ passes a 'colod snapshot create web1'
 passes a 'colod snapshot create web1 before-update'
 passes a 'colod snapshot list web1'
 says before-update
-passes a 'colod snapshot list web1 --json'
-is_json
+gives_json a 'colod snapshot list web1 --json'
 passes a 'rm web1.qcow2'
 passes a 'colod snapshot clone web1 before-update web1.qcow2'
 qemu-img compare web1.img "$home/web1.qcow2"
@@ -448,8 +435,7 @@ step "disks"
 on_a
 passes a 'colod disk verify web1'
 passes a 'colod disk verify web1 --rate 200M'
-passes a 'colod disk verify web1 --json'
-is_json
+gives_json a 'colod disk verify web1 --json'
 image=$HOSTS_DIR/b/root$images/web1.qcow2
 offset=$(qemu-img map -U --output=json "$image" | python3 -c 'import json, sys; print(json.load(sys.stdin)[0]["offset"])')
 echo damage | dd of="$image" bs=1 seek=$((offset + 100)) conv=notrunc status=none
@@ -534,8 +520,7 @@ passes a 'colod report list --last 20'
 passes a 'colod report list web1 --last 20'
 passes a 'colod report list --since 2h --json'
 passes a 'colod report show 1'
-passes a 'colod report stats web1 --json'
-is_json
+gives_json a 'colod report stats web1 --json'
 passes a 'colod report summary --since 24h'
 passes a 'colod report export --format html -o divergences.html'
 exists a divergences.html
