@@ -240,7 +240,7 @@ func (d *Driver) step(ev pair.Event) {
 	d.saveHistory()
 	d.teller.narrate(ev, actions)
 	for _, a := range actions {
-		d.act(correctReason(a, d.teller.narrator.Reconfigured))
+		d.act(a)
 	}
 	d.notes.Keep(d.loop.machine.Record(), d.loop.machine.Arbiter())
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"reflect"
-	"strings"
 
 	"colod/coordinator/config"
 	"colod/coordinator/internal/live"
@@ -38,29 +37,4 @@ func fillSettings(c pair.Config, p *config.Pair) pair.Config {
 	c.AutoProtect, c.Fencing, c.FencingRequired = p.AutoProtect, p.Fencing.Used(), p.Fencing.Required
 	c.CheckpointTimeout, c.Retrigger, c.SyncTimeout = p.Checkpoint.Timeout.D(), p.Checkpoint.Retrigger.D(), p.Checkpoint.SyncTimeout.D()
 	return c
-}
-
-// correctReason keeps an action from saying that colod is being stopped when only this driver ends.
-// The machine does the same for both.
-func correctReason(a pair.Action, isReplaced bool) pair.Action {
-	if !isReplaced {
-		return a
-	}
-	correct := strings.NewReplacer("colod is being stopped", "the VM's configuration has changed").Replace
-	switch a := a.(type) {
-	case pair.Moved:
-		a.Reason = correct(a.Reason)
-		return a
-	case pair.Send:
-		switch msg := a.Msg.(type) {
-		case pair.PeerVMDied:
-			msg.Reason = correct(msg.Reason)
-			a.Msg = msg
-		case pair.Abort:
-			msg.Reason = correct(msg.Reason)
-			a.Msg = msg
-		}
-		return a
-	}
-	return a
 }

@@ -60,8 +60,7 @@ func (d *Driver) RestIf(ctx context.Context, allow func(pair.Role) error) error 
 			err = allow(role)
 		}
 		if err == nil {
-			d.teller.narrator.Reconfigured = true
-			d.step(pair.Quit{})
+			d.step(pair.Quit{Reconfigured: true})
 		}
 		refusal <- err
 	}); err != nil {

@@ -92,7 +92,7 @@ func (m *Machine) askStart(a Ask) string {
 		return hostEnds
 	}
 	if m.drain.on && (m.state == Stopped || m.state == Standby) {
-		return explainDrained(m.cfg.Self)
+		return wiretext.ExplainDrained(m.cfg.Self)
 	}
 	if m.clock.isSet(timerGrace) {
 		return beingShutDown + "; start it when it has stopped"

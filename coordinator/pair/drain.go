@@ -45,7 +45,3 @@ func (d *draining) explainNeededSecondary() string {
 	}
 	return ""
 }
-
-func explainDrained(host string) string {
-	return "host " + host + " is drained; run colod host resume there"
-}

@@ -42,7 +42,9 @@ type (
 	// clock. It comes at the time Deadline names, and before other events.
 	Tick struct{ Now time.Duration }
 	// Quit asks for an orderly end of colod; the guest stays.
-	Quit struct{}
+	Quit struct {
+		Reconfigured bool // only this machine ends, because another with new settings follows
+	}
 	// Ask is an operator's wish. It is answered by an Answer with its ID
 	// once it is fulfilled or refused.
 	Ask struct {

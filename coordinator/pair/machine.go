@@ -83,7 +83,8 @@ type Machine struct {
 	soloAt         time.Duration // when Solo was last entered
 
 	quit, exited bool
-	letGo        bool // (quitting) the secondary was asked to end
+	quitWhy      string // set with quit
+	letGo        bool   // (quitting) the secondary was asked to end
 }
 
 // New makes a machine; the first event must be Start.
@@ -253,7 +254,7 @@ func (m *Machine) settle() {
 		return
 	}
 	m.exited = true
-	m.requests.refuseAll("colod is being stopped")
+	m.requests.refuseAll(m.quitWhy)
 	m.out.emit(Exit{})
 }
 

@@ -17,7 +17,7 @@ func (m *Machine) observe(ev Event) bool {
 		m.owner.Restore(ev.Last.Record, ev.Last.Arbiter, ev.Last.Named)
 	case Reconfigured:
 		ev.applyTo(&m.cfg)
-		if m.role == Speaker && (m.state == Protected || m.state == Checkpointing) {
+		if m.role == Speaker && (m.state == Syncing || m.state == Protected || m.state == Checkpointing) {
 			m.request(reasonManual) // the data path changes its mode and tolerances only between two epochs
 		} else if m.state == Solo && !m.clock.isSet(timerRetry) {
 			m.protectAgain()
@@ -25,6 +25,9 @@ func (m *Machine) observe(ev Event) bool {
 		return false
 	case Quit:
 		m.quit, m.owner.ArbiterDown = true, false
+		if m.quitWhy = "colod is being stopped"; ev.Reconfigured {
+			m.quitWhy = "the VM's configuration has changed"
+		}
 		m.clock.set(timerQuit, m.cfg.QuitWait)
 	case Ask:
 		return !m.namesakes.refuseIfReplaced(ev) && !m.selection.forwardStart(ev) && m.admit(ev)

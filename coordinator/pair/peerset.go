@@ -250,7 +250,7 @@ func (ps *peerSet) explainNotReady(name string) string {
 	case ps.cfg.Identity.CheckTarget(name) != "":
 		return ps.cfg.Identity.CheckTarget(name)
 	case strings.HasSuffix(p.status.Reason, wiretext.Drained):
-		return explainDrained(name)
+		return wiretext.ExplainDrained(name)
 	case p.status.State == Standby:
 		return name + " is not ready: it is getting ready"
 	default:

@@ -87,7 +87,7 @@ func (p *planner) beginFailover(a Ask) string {
 	case p.step != planNone:
 		return "a switchover is under way"
 	case m.quit:
-		return "colod is being stopped"
+		return m.quitWhy
 	case m.clock.isSet(timerGrace):
 		return "the VM is being stopped"
 	case m.unusable != "":
@@ -174,7 +174,7 @@ func (p *planner) explainObstacle() string {
 	case p.step != planNone:
 		return "a switchover is under way"
 	case m.quit:
-		return "colod is being stopped"
+		return m.quitWhy
 	case m.vm.paused || m.vm.keepPaused:
 		return m.whyPaused() + "; resume it first"
 	case m.saving:

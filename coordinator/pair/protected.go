@@ -127,13 +127,13 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 // says so it stays protected, for as long as this colod is left alive.
 func (m *Machine) quitSpeaker() {
 	if m.planner.step == planPause {
-		m.planner.abortAndResume("colod is being stopped")
+		m.planner.abortAndResume(m.quitWhy)
 	}
-	m.planner.abort("colod is being stopped")
+	m.planner.abort(m.quitWhy)
 	m.quitSwap()
 }
 
-const reasonQuit = "colod is being stopped: the VM continues unprotected"
+const continuesAlone = ": the VM continues unprotected"
 
 // quitSwap writes the record without the secondary. If the host ends too, the secondary is to have the guest.
 func (m *Machine) quitSwap() {
@@ -142,7 +142,7 @@ func (m *Machine) quitSwap() {
 	case m.handover.on:
 		m.failover()
 	case m.owner.SwapOp == 0:
-		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, reasonQuit)
+		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, m.quitWhy+continuesAlone)
 	}
 }
 
@@ -151,11 +151,11 @@ func (m *Machine) quitSwapped(ev Swapped) {
 	switch ev.Outcome {
 	case SwapWon:
 		m.cut()
-		m.toPromoting(promoteFree, Released, reasonQuit)
+		m.toPromoting(promoteFree, Released, m.quitWhy+continuesAlone)
 	case SwapLost:
 		m.protectedRecord()
 	case SwapUnknown:
-		m.toClaiming(claim{how: Released}, reasonQuit)
+		m.toClaiming(claim{how: Released}, m.quitWhy+continuesAlone)
 	default:
 		m.clock.set(timerRetry, m.cfg.RecordPoll)
 	}

@@ -30,7 +30,7 @@ func (m *Machine) askRelease(a Ask) string {
 	case m.planner.step != planNone:
 		return "a switchover is under way"
 	case m.quit:
-		return "colod is being stopped"
+		return m.quitWhy
 	case m.handover.on:
 		return hostEnds
 	case m.clock.isSet(timerGrace) || m.vm.ending != 0:

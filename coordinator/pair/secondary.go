@@ -1,6 +1,9 @@
 package pair
 
-import "colod/coordinator/pair/internal/ownership"
+import (
+	"colod/coordinator/pair/internal/ownership"
+	"colod/internal/util/wiretext"
+)
 
 // secondaryState handles Protected and Checkpointing on the secondary.
 type secondaryState struct {
@@ -46,7 +49,7 @@ func (st *secondaryState) handleEvent(ev Event) {
 			case msg.Check && m.handover.on:
 				m.peers.refuse(m.with, msg.Session, "the host of "+m.cfg.Self+" is being shut down")
 			case msg.Check && m.drain.on:
-				m.peers.refuse(m.with, msg.Session, explainDrained(m.cfg.Self))
+				m.peers.refuse(m.with, msg.Session, wiretext.ExplainDrained(m.cfg.Self))
 			case msg.Check:
 				st.mustConfirm = true
 				m.rereadRecord()
@@ -88,8 +91,8 @@ func (st *secondaryState) handleEvent(ev Event) {
 	case VMShutdown:
 		m.out.warn("the secondary shut down: " + ev.Reason)
 	case Quit:
-		m.peers.send(m.with, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: "colod is being stopped"})
-		m.toFenced("colod is being stopped")
+		m.peers.send(m.with, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: m.quitWhy})
+		m.toFenced(m.quitWhy)
 	case expired:
 		if ev.t == timerSuspect && st.suspicion != "" {
 			m.peers.send(m.with, COLOBroken{Session: m.session, Reason: clip(st.suspicion)})

@@ -93,7 +93,7 @@ func (m *Machine) autoProtects() bool {
 func (m *Machine) cannotProtect() string {
 	switch {
 	case m.quit:
-		return "colod is being stopped"
+		return m.quitWhy
 	case m.clock.isSet(timerGrace):
 		return "the VM is being stopped"
 	case m.planner.op == OpRelease:

@@ -1,6 +1,9 @@
 package pair
 
-import "colod/coordinator/pair/internal/coldstart"
+import (
+	"colod/coordinator/pair/internal/coldstart"
+	"colod/internal/util/wiretext"
+)
 
 // standbyState handles Standby, and requests for a secondary in any state.
 type standbyState struct {
@@ -140,7 +143,7 @@ func (st *standbyState) answerOffer() {
 	case m.handover.on:
 		refuse("the host of " + m.cfg.Self + " is being shut down")
 	case m.drain.on:
-		refuse(explainDrained(m.cfg.Self))
+		refuse(wiretext.ExplainDrained(m.cfg.Self))
 	case m.state != Idle && m.state != Standby:
 		refuse(m.cfg.Self + " is " + m.state.Word() + ": " + m.reason)
 	case m.peers.isStranger(from):

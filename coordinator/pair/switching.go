@@ -47,7 +47,7 @@ func (st *switchingState) handleEvent(ev Event) {
 		m.speakerShutdown(ev)
 	case Quit:
 		if !m.handover.on {
-			st.takeBack("colod is being stopped")
+			st.takeBack(m.quitWhy)
 		}
 	case expired:
 		switch ev.t {

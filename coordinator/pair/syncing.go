@@ -161,7 +161,7 @@ func (st *syncingState) handleAsPrimary(ev Event) {
 	case VMShutdown:
 		m.speakerShutdown(ev)
 	case Quit:
-		st.abort("colod is being stopped")
+		st.abort(m.quitWhy)
 	case Diverged:
 		m.ckpt.pending.add(ev.Reason)
 	case expired:
@@ -353,8 +353,8 @@ func (st *syncingState) handleAsSecondary(ev Event) {
 	case VMShutdown:
 		m.out.warn("the secondary shut down: " + ev.Reason)
 	case Quit:
-		m.peers.send(m.with, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: "colod is being stopped"})
-		m.toFenced("colod is being stopped")
+		m.peers.send(m.with, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: m.quitWhy})
+		m.toFenced(m.quitWhy)
 	case expired:
 		switch ev.t {
 		case timerPhase:

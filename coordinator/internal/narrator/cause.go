@@ -62,7 +62,7 @@ func (n *Narrator) findLocalCause(m *pair.Machine, ev pair.Event) timeline.Cause
 	switch {
 	case m.HostEnds():
 		return timeline.HostLeaves
-	case n.Reconfigured:
+	case n.reconfigured:
 		return timeline.NewSettings
 	case n.quitting:
 		return timeline.DaemonStopped

@@ -20,8 +20,6 @@ type Narrator struct {
 	VM, Self string
 	// IsSilent reports whether a host runs a release without a timeline. This host then writes for it.
 	IsSilent func(host string) bool
-	// Reconfigured says that the driver is about to end because the VM's settings have changed.
-	Reconfigured bool
 
 	role    pair.Role      // before the present step
 	record  arbiter.Record // likewise
@@ -32,6 +30,7 @@ type Narrator struct {
 
 	given        timeline.Cause // why this host gave its copy up last
 	quitting     bool
+	reconfigured bool   // it quits because the VM's settings have changed
 	copyingTo    string // the secondary's host, during a copy
 	failedCopies int    // in a row
 	startFailed  bool   // told once until a start succeeds
@@ -108,7 +107,7 @@ func (n *Narrator) tell(f timeline.Fact) {
 func (n *Narrator) observe(now time.Time, m *pair.Machine, ev pair.Event) {
 	switch ev := ev.(type) {
 	case pair.Quit:
-		n.quitting = true
+		n.quitting, n.reconfigured = true, n.reconfigured || ev.Reconfigured
 	case pair.PeerDown: // maintenance may hold the takeover back
 		if ev.Peer == n.partner && n.cause == "" {
 			n.cause, n.causeHost, n.awaitsSilence = timeline.HostLost, ev.Peer, true

@@ -8,3 +8,8 @@ const OpDrain = "drain"
 
 // Drained ends the reason of a VM's state on a drained host. The other hosts recognise it.
 const Drained = "this host is drained, and colod host resume ends that"
+
+// ExplainDrained is the refusal of a request that needs a drained host.
+func ExplainDrained(host string) string {
+	return "host " + host + " is drained; run colod host resume there"
+}
