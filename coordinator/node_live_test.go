@@ -9,9 +9,12 @@ import (
 	"testing"
 
 	"colod/coordinator/api"
+	"colod/coordinator/internal/drainfile"
+	"colod/coordinator/internal/live"
 	"colod/coordinator/pair"
 	"colod/internal/guard"
 	"colod/internal/test/must"
+	"colod/internal/util/drain"
 )
 
 // liveValues has a value other than the default for each key of colod set that keeps the protection
@@ -101,5 +104,35 @@ func TestNewSecondaryIsAnnounced(t *testing.T) {
 		if log := fmt.Sprint(n.log); strings.Contains(log, "colod is being stopped") {
 			t.Errorf("the log of %s:\n%s", name, log)
 		}
+	}
+}
+
+// TestThirdHostAnnouncesNewSecondary: the command may run on a host that has no part in the VM.
+func TestThirdHostAnnouncesNewSecondary(t *testing.T) {
+	p := newTestPair(t)
+	p.bare = true
+	p.startEtcd()
+	p.start("a")
+	p.start("b")
+	p.protected("a", "b")
+	p.mustSet("a", "g", "mode", "epoch")
+	c := p.start("c").node
+	must.Come(t, "c is connected", func() bool { return c.Offers("a", live.Offer) && c.Connected("a") && c.Connected("b") })
+	answer, err := p.set("c", "g", "encryption", "plain")
+	if must.OK(t, err); !strings.HasPrefix(answer.NewSecondary, "state.encryption has changed") {
+		t.Errorf("colod set: %+v", answer)
+	}
+}
+
+// TestDrainedHostKeepsItsVMRunning: it would not start the VM again. A takeover can bring one there.
+func TestDrainedHostKeepsItsVMRunning(t *testing.T) {
+	p := newProtectedPair(t)
+	a, vm := p.nodes["a"], p.VM("a")
+	must.OK(t, drainfile.Write(a.cfg.StateDir, drain.State{Drained: true}))
+	if _, err := a.client.Restart(t.Context(), "g"); err == nil || !strings.Contains(err.Error(), "keeps running, because it would not be started again: host a is drained") {
+		t.Errorf("a restart: %v", err)
+	}
+	if p.protected("a", "b"); p.VM("a") != vm {
+		t.Error("the VM was shut down")
 	}
 }

@@ -53,6 +53,8 @@ type SiteHost struct {
 	Open []ConfigChange `json:"open,omitempty"`
 	// Warnings are what the host has found in its trial of this change, and is no reason to refuse it.
 	Warnings []string `json:"warnings,omitempty"`
+	// NewSecondary says, in the answer to a trial, why the change would cost the VM its secondary.
+	NewSecondary string `json:"new_secondary,omitempty"`
 	// Deleted are the files that the host has deleted for this change.
 	Deleted []string `json:"deleted,omitempty"`
 	// Kept are the files of a removed VM that stay on the host, each with the reason.

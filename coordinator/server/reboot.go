@@ -50,12 +50,12 @@ func shutDownOrderly(ctx context.Context, d *driver.Driver, grace time.Duration)
 		case st.State == pair.Stopped.String():
 			return nil
 		case st.Speaker != st.Node && st.Speaker != "":
-			return fmt.Errorf("the VM has moved to host %s meanwhile; see colod status", st.Speaker)
+			return fmt.Errorf("the VM has moved to host %s meanwhile. If it shuts down there, run colod start %s", st.Speaker, d.Name())
 		case errors.Is(ctx.Err(), context.DeadlineExceeded):
 			return fmt.Errorf("the VM has not shut down within %s, and was not powered off. If it shuts down later, run colod start %s. "+
 				"--grace gives it more time, and colod reset %[2]s resets it", grace, d.Name())
 		case ctx.Err() != nil:
-			return errors.New("colod is being stopped")
+			return fmt.Errorf("colod is being stopped. If the VM shuts down, run colod start %s", d.Name())
 		case vm != nil && time.Now().After(nextPress):
 			nextPress, repeat = time.Now().Add(repeat), min(2*repeat, lastPressRepeat)
 			// Either way may fail or be ignored. Only the VM's state shows whether one has worked.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/coordinator/internal/drainfile"
 	"colod/coordinator/internal/live"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
@@ -72,7 +73,7 @@ func (r *Requests) replaceDisks(ctx context.Context, tell func(api.SnapshotProgr
 	default:
 		return nil, fmt.Errorf("the VM is %s: %s; try again when it runs", state.Word(), why)
 	}
-	if err := r.Arbiter(ctx); err != nil {
+	if err := r.checkStart(ctx); err != nil {
 		return nil, keepsDisks(err)
 	}
 	if err := r.refuseReplacing(); err != nil {
@@ -121,6 +122,14 @@ func (r *Requests) replaceDisks(ctx context.Context, tell func(api.SnapshotProgr
 	return &a, nil
 }
 
+// checkStart returns why a guest that is ended now could not be started again.
+func (r *Requests) checkStart(ctx context.Context) error {
+	if err := drainfile.CheckStart(r.StateDir, r.Node); err != nil {
+		return err
+	}
+	return r.Arbiter(ctx)
+}
+
 // canShutDown reports whether a primary in this state can end its guest for a rollback.
 func canShutDown(state pair.State) bool {
 	return slices.Contains([]pair.State{pair.Stopped, pair.Promoting, pair.Solo, pair.Syncing, pair.Protected, pair.Checkpointing}, state)
@@ -135,8 +144,8 @@ func (r *Requests) setBack(ctx context.Context, back *disk.Rollback, tell func(a
 		return "", r.finishRollback(back, false, tell)
 	}
 	tell(api.SnapshotProgress{What: "shutting the VM down, which may take up to " + live.Read(r.Ctx, r.Pair).VM.Grace.String()})
-	// Much may have changed while the snapshot was copied. Without the arbiter, a guest that was ended cannot be started again.
-	err = r.Arbiter(ctx)
+	// Much may have changed while the snapshot was copied.
+	err = r.checkStart(ctx)
 	asked, ran := false, false
 	if err == nil {
 		r.announceEnd(ctx)

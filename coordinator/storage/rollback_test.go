@@ -3,6 +3,7 @@ package storage
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,7 +11,10 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
+	"colod/coordinator/internal/drainfile"
 	"colod/coordinator/pair"
+	"colod/internal/test/must"
+	"colod/internal/util/drain"
 )
 
 // TestStartAgain: a guest that was ended for a rollback is started however long the arbiter was away, unless somebody decides otherwise.
@@ -65,5 +69,15 @@ func TestRestartOnOtherNode(t *testing.T) {
 	}
 	if starts != 1 {
 		t.Errorf("started %d times", starts)
+	}
+}
+
+// TestNoRollbackOnADrainedHost: the host would not start the guest again.
+func TestNoRollbackOnADrainedHost(t *testing.T) {
+	r := &Requests{Disks: &Disks{Options: Options{Node: "a", StateDir: t.TempDir()}}}
+	r.Where = func() (pair.State, pair.Role, string) { return pair.Solo, pair.Speaker, "" }
+	must.OK(t, drainfile.Write(r.StateDir, drain.State{Drained: true}))
+	if _, err := r.replaceDisks(t.Context(), nil, nil); err == nil || !strings.Contains(err.Error(), "keeps its disks: host a is drained") {
+		t.Error(err)
 	}
 }

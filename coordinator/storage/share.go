@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/coordinator/internal/live"
 	"colod/internal/util/sparse"
 	"colod/internal/util/termsafe"
 	"colod/qmp/disk"
@@ -210,7 +211,7 @@ func (k *Disks) answerSaved(ctx context.Context, conn net.Conn, s *Session) erro
 	case "same":
 		return answer(nil, k.layout.DropFormer())
 	case "restart":
-		k.restart.Store(time.Now().Add(k.Pair.VM.Grace.D() + readyWait).UnixNano()) // with the takeover
+		k.restart.Store(time.Now().Add(live.Read(k.Ctx, k.Pair).VM.Grace.D() + readyWait).UnixNano()) // with the takeover
 		return answer(nil, nil)
 	}
 	if req.Saved == nil {

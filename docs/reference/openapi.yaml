@@ -3619,6 +3619,7 @@ components:
         unreached: {type: string, description: "Unreached says why the host was not reached. It catches up when it is back."}
         open: {type: array, items: {$ref: "#/components/schemas/ConfigChange"}, description: "Open are conflicts, and changes that the host has not applied. It keeps trying the latter."}
         warnings: {type: array, items: {type: string}, description: "Warnings are what the host has found in its trial of this change, and is no reason to refuse it."}
+        new_secondary: {type: string, description: "NewSecondary says, in the answer to a trial, why the change would cost the VM its secondary."}
         deleted: {type: array, items: {type: string}, description: "Deleted are the files that the host has deleted for this change."}
         kept: {type: object, additionalProperties: {type: string}, description: "Kept are the files of a removed VM that stay on the host, each with the reason."}
     Snapshot:

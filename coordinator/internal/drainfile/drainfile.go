@@ -8,6 +8,7 @@ import (
 
 	"colod/coordinator/statefile"
 	"colod/internal/util/drain"
+	"colod/internal/util/wiretext"
 )
 
 const (
@@ -22,6 +23,14 @@ func Read(stateDir string) (drain.State, error) {
 		return drain.State{}, err
 	}
 	return s, nil
+}
+
+// CheckStart returns why this host would not start a VM again that is shut down now.
+func CheckStart(stateDir, host string) error {
+	if s, _ := Read(stateDir); s.Drained { // with an error it is not drained
+		return errors.New(wiretext.ExplainDrained(host))
+	}
+	return nil
 }
 
 // Write stores the state. An empty one removes the file.

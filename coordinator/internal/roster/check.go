@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"colod/coordinator/config"
-	"colod/coordinator/internal/live"
+	"colod/coordinator/internal/drainfile"
 	"colod/coordinator/internal/site"
 	"colod/coordinator/pair"
 	"colod/coordinator/placement"
@@ -19,28 +19,27 @@ import (
 )
 
 // trySite says why this host could not run a pair, or the site's keys for "", by a description that
-// is not confirmed yet. A slip is refused while the VM still runs.
-func (r *Roster) trySite(ctx context.Context, q site.Exchange) (warnings []string, err error) {
+// is not confirmed yet. A slip is refused while the VM still runs. loss is that of explainLoss.
+func (r *Roster) trySite(ctx context.Context, q site.Exchange) (warnings []string, loss string, err error) {
 	h, own := r.site.Look()
 	if q.Pair == "" {
 		after := h.Resolve(q.Try)
 		if err := after.Problems[""]; err != nil {
-			return nil, err
+			return nil, "", err
 		}
-		return splitProblems(fit.CheckSite(h.Resolve(own.Description).Config, after.Config))
+		warnings, err = splitProblems(fit.CheckSite(h.Resolve(own.Description).Config, after.Config))
+		return warnings, "", err
 	}
 	running, was, _ := r.resolvePair(h, own.Description, q.Pair)
 	now, next, err := r.resolvePair(h, q.Try, q.Pair)
 	if err != nil || was == nil || next == nil {
-		return nil, err
+		return nil, "", err
 	}
-	if live.ExplainNewSecondary(running, now) != "" {
-		if err := r.checkUndisturbed(q.Pair); err != nil {
-			return nil, err
-		}
+	if loss, err = r.checkLoss(running, now); err != nil {
+		return nil, "", err
 	}
 	if err := r.checkOthers(next); err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	warnings, err = splitProblems(r.checkEntry(ctx, was, next, q.Thin))
 	for _, d := range was.Disks[min(len(next.Disks), len(was.Disks)):] {
@@ -48,7 +47,7 @@ func (r *Roster) trySite(ctx context.Context, q site.Exchange) (warnings []strin
 			warnings = append(warnings, "the image stays, and takes space until you delete it: "+d.Path)
 		}
 	}
-	return warnings, err
+	return warnings, loss, err
 }
 
 // tryFile is trySite for this host's own file. A new entry is not refused, because it harms no VM,
@@ -75,6 +74,9 @@ func (r *Roster) CheckRestart(ctx context.Context, name string) error {
 	d := r.Driver(name)
 	if d == nil || d.VM() == nil || d.Role() != pair.Speaker {
 		return nil
+	}
+	if err := drainfile.CheckStart(r.cfg.StateDir, r.cfg.Node); err != nil {
+		return fmt.Errorf("the VM keeps running, because it would not be started again: %w", err)
 	}
 	r.askHosts(ctx, r.daemon.ListDifferingPeers(r.site.Digest()), site.Exchange{})
 	if err := r.commitSite(ctx, site.Edit{}); err != nil && !errors.Is(err, errNoSite) {

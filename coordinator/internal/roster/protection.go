@@ -31,3 +31,13 @@ func (r *Roster) explainLoss(old, next *config.Pair, shared bool) string {
 	}
 	return ""
 }
+
+// checkLoss is explainLoss for a change of the site. It refuses the change if any host would replace
+// its driver while that disturbs the VM. A host of an earlier release cannot know that as a secondary.
+func (r *Roster) checkLoss(old, next *config.Pair) (string, error) {
+	loss := r.explainLoss(old, next, true)
+	if loss == "" && live.ExplainNewSecondary(old, next) == "" {
+		return "", nil
+	}
+	return loss, r.checkUndisturbed(old.Name)
+}

@@ -161,7 +161,7 @@ func (r *Roster) answerAsHost(q site.Exchange) api.SiteHost {
 	host := api.SiteHost{Node: r.cfg.Node}
 	if q.Try != nil {
 		var err error
-		if host.Warnings, err = r.trySite(r.ctx, q); err != nil {
+		if host.Warnings, host.NewSecondary, err = r.trySite(r.ctx, q); err != nil {
 			host.Open = []api.ConfigChange{{Pair: q.Pair, Kind: api.ConfigChanged, Reason: err.Error()}}
 		}
 		return host
@@ -242,10 +242,9 @@ func (r *Roster) ChangeSite(ctx context.Context, q *api.SiteChange, by string, a
 	if err := findRefusal(tried); err != nil {
 		return nil, err
 	}
-	h, _ := r.site.Look()
-	running, _, _ := r.resolvePair(h, own.Description, q.Pair)
-	next, _, _ := r.resolvePair(h, draft.Description, q.Pair)
-	answer.NewSecondary = r.explainLoss(running, next, true)
+	for _, host := range tried { // this host may have no part in the VM
+		answer.NewSecondary = cmp.Or(answer.NewSecondary, host.NewSecondary)
+	}
 	if err := r.commitSite(ctx, edit); err != nil {
 		return nil, err
 	}
