@@ -1,6 +1,8 @@
 package config
 
 import (
+	"cmp"
+	"reflect"
 	"slices"
 	"strings"
 )
@@ -33,6 +35,10 @@ var usualTasks = map[string]string{
 	"balloon": "a protected VM has no balloon, and its key memory is fixed while it runs",
 }
 
+func isKeyOfVM(name string) bool {
+	return slices.ContainsFunc(fieldsOf(reflect.TypeFor[VM]()), func(f field) bool { return f.name == name })
+}
+
 // suggestKey returns what to write in place of an unknown key, or "". names are the keys at its place.
 func suggestKey(word string, names []string) string {
 	word = strings.ReplaceAll(strings.ToLower(word), "-", "_")
@@ -42,6 +48,8 @@ func suggestKey(word string, names []string) string {
 		return "did you mean " + word + "?"
 	case slices.Contains(names, usualNames[stem]):
 		return "did you mean " + usualNames[stem] + "?"
+	case slices.Contains(names, "vm") && isKeyOfVM(cmp.Or(usualNames[stem], word)):
+		return "write " + cmp.Or(usualNames[stem], word) + " below vm"
 	case usualTasks[stem] != "" && !slices.Contains(names, word+"s"):
 		return usualTasks[stem]
 	case nearest(word, names) != "":

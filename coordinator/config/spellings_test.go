@@ -98,6 +98,11 @@ func TestHints(t *testing.T) {
 	if d := decode("", []byte("cores: 2\nmemory: 1G\n"), &VM{}); len(d.problems) != 1 || d.problems[0].Cure != "did you mean smp?" {
 		t.Errorf("in a file: %v", d.problems)
 	}
+	for word, key := range map[string]string{"cores": "smp", "ram": "memory", "memory": "memory", "bios": "firmware"} {
+		if d := decode("", []byte(word+": 2\n"), &Pair{}); len(d.problems) == 0 || d.problems[0].Cure != "write "+key+" below vm" {
+			t.Errorf("%s in a VM's entry: %v", word, d.problems)
+		}
+	}
 	known := map[string]bool{}
 	walkKeys(reflect.TypeFor[Config](), "", func(_ string, sf reflect.StructField) { known[sf.Tag.Get("yaml")] = true })
 	for word, key := range usualNames {

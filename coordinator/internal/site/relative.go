@@ -7,23 +7,27 @@ import (
 	"colod/coordinator/config"
 )
 
-// hasSize reports whether a key of a VM holds a size, by what it makes of a spelling of one.
-func hasSize(key string) bool {
+// accepts reports whether a key of a VM reads a spelling as a size of 1M.
+func accepts(key, spelling string) bool {
 	p := config.Pair{Disks: make([]config.Disk, 1)}
 	if strings.HasPrefix(key, "disks[") {
 		key = indexed().ReplaceAllString(key, "disks[0].")
 	}
-	return p.SetValue(key, "1024K") == nil && p.ListValues()[key] == "1M"
+	return p.SetValue(key, spelling) == nil && p.ListValues()[key] == "1M"
 }
 
 // resolveRelative returns the size that +10G or -1G stands for, and any other text as it is. hosts
 // have the values that the VM gets at its next start.
 func resolveRelative(key, text string, hosts []values) (string, error) {
 	trimmed := strings.TrimSpace(text)
-	if trimmed == "" || trimmed[0] != '+' && trimmed[0] != '-' || !hasSize(key) {
+	if trimmed == "" || trimmed[0] != '+' && trimmed[0] != '-' || !accepts(key, "1024K") {
 		return text, nil
 	}
-	change, err := config.ParseSize(trimmed[1:])
+	amount := trimmed[1:]
+	if accepts(key, "1024K/s") {
+		amount = strings.TrimSpace(strings.TrimSuffix(amount, "/s"))
+	}
+	change, err := config.ParseSize(amount)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", key, err)
 	}

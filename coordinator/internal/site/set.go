@@ -83,7 +83,7 @@ func (h *Host) Apply(c *Change, q *api.SiteChange, atSocket bool) (keys []string
 			}
 			value := words[word]
 			_, appends := q.Append[word]
-			if appends && hasSize(key) { // size+=10G
+			if appends && accepts(key, "1024K") { // size+=10G
 				value, appends = "+"+strings.TrimPrefix(value, "+"), false
 			}
 			if value, err = resolveRelative(key, value, before); err == nil {

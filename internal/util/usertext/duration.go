@@ -60,7 +60,7 @@ func ParseDuration(text string) (time.Duration, error) {
 		case number == s && decimal().MatchString(number):
 			return 0, fmt.Errorf("%q is not a duration without its unit; write for example %[2]sms, %[2]ss or %[2]smin", text, number)
 		case m[2] == "M": // as in systemd.time(7)
-			return 0, fmt.Errorf("%q can mean minutes or months; write %smin for minutes, or the number of days, such as 30d", text, number)
+			return 0, fmt.Errorf("%q can mean minutes or months; write %smin for minutes, or the number of days, such as 30d", text, s[:len(s)-len(rest)]+number)
 		case unit == "":
 			return 0, bad
 		case strings.Contains(number, ","):

@@ -52,7 +52,7 @@ func TestParseDuration(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		"30": "30ms, 30s or 30min", "5M": "minutes or months", "1:30": "1h30m or 1m30s", "1,5h": "1.5h for the fraction, or 15h",
+		"30": "30ms, 30s or 30min", "5M": "minutes or months", "1H30M": "write 1H30min", "1:30": "1h30m or 1m30s", "1,5h": "1.5h for the fraction, or 15h",
 		"": "not a duration", "1h30": "not a duration", "1 month": "not a duration", "999999w": "not a duration", "d": "not a duration",
 		"-7d": "not a duration", "1.2.3d": "not a duration", "15000w 15000d": "not a duration",
 	} {
