@@ -197,7 +197,7 @@ func (s *Server) forgetNode(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), s.cfg.Arbiter.Limit())
 	defer cancel()
-	e := api.AuditEntry{What: "forget host", Who: caller(r), Args: map[string]any{"node": name}}
+	e := api.AuditEntry{What: "forget node", Who: caller(r), Args: map[string]any{"node": name}}
 	if err := s.audited(e, func(*api.AuditEntry) error { return reg.ForgetNode(ctx, name) }); err != nil {
 		refuse(w, http.StatusBadGateway, err.Error())
 		return

@@ -134,7 +134,7 @@ says "give this machine the address 198.51.100.2"
 step "a host with another name and address"
 on b hostname c
 passes a 'colod setup --ssh b'
-says "colod nodes forget b"
+says "colod host remove b"
 has_authorities b
 wipe b a
 on b sh -c 'ip route del 198.51.100.1; ip addr del 198.51.100.9/24 dev repl0'
@@ -144,7 +144,7 @@ if [[ -n $earlier ]]; then
 	install -m 755 "$earlier" "$HOSTS_DIR/b/root/usr/bin/colod"
 	passes a 'colod setup --ssh b'
 	says "runs an earlier colod"
-	passes a 'colod nodes forget c'
+	passes a 'colod host remove c'
 	fails a 'colod cert renew --wait 12s'
 	says "upgrade colod there"
 	install -m 755 "$binary" "$HOSTS_DIR/b/root/usr/bin/colod"

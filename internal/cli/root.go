@@ -18,6 +18,7 @@ import (
 	"colod/coordinator/config"
 	"colod/internal/admin/exitcode"
 	"colod/internal/util/termsafe"
+	"colod/internal/util/wiretext"
 )
 
 // Short names of the exit codes.
@@ -138,11 +139,11 @@ func noArgs(cmd *cobra.Command, args []string) error {
 		if near := suggestCommands(cmd, args[0]); len(near) > 0 {
 			meant = fmt.Sprintf("did you mean %s? Or ", strings.Join(near, " or "))
 		}
-		kind := "argument"
+		kind := wiretext.UnknownArgument
 		if cmd.HasSubCommands() {
-			kind = "command"
+			kind = wiretext.UnknownCommand
 		}
-		return usageError(fmt.Errorf("unknown %s %q; %ssee %s --help", kind, args[0], meant, cmd.CommandPath()))
+		return usageError(fmt.Errorf("%s %q; %ssee %s --help", kind, args[0], meant, cmd.CommandPath()))
 	}
 	return nil
 }

@@ -64,7 +64,7 @@ func (h *Host) ChangeConfig(ctx context.Context, entry, command string) (*config
 		} `json:"error"`
 	}
 	switch bad := json.Unmarshal(out, &answer); {
-	case bad == nil && answer.Error != nil && strings.Contains(answer.Error.Message, wiretext.UnknownCommand):
+	case bad == nil && answer.Error != nil && (strings.Contains(answer.Error.Message, wiretext.UnknownCommand) || strings.Contains(answer.Error.Message, wiretext.UnknownArgument)):
 		return nil, fmt.Errorf("colod on host %s is too old for this: install the release of this host there", h.Node)
 	case bad == nil && answer.Error != nil:
 		return nil, fmt.Errorf("host %s: %s", h.Node, answer.Error.Message)

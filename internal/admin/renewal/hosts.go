@@ -84,7 +84,7 @@ func (s *site) awaitAnswers(ctx context.Context, hosts []string) (results []Resu
 		}
 		reason := "no answer. If it is off, it renews its certificates when it is back. Otherwise upgrade colod there, or see journalctl -u colod-cert-renew there"
 		if off {
-			reason = fmt.Sprintf("it is off, and renews its certificates when it is back. If it is gone for good: colod nodes forget %s", host)
+			reason = fmt.Sprintf("it is off, and renews its certificates when it is back. If it is gone for good: colod host remove %s", host)
 		}
 		results = append(results, Result{Machine: host, State: Pending, Reason: reason})
 	}

@@ -43,8 +43,9 @@ func FindKill(reason string) string {
 
 // Parts of what another host's colod prints over ssh.
 const (
-	// UnknownCommand is in the error of a release that lacks the command.
-	UnknownCommand = "unknown argument"
+	// UnknownCommand is in the error of a release that lacks the command. Earlier releases say UnknownArgument.
+	UnknownCommand  = "unknown command"
+	UnknownArgument = "unknown argument"
 	// CodeOnStdin is in the help of colod setup if that reads the code from standard input.
 	CodeOnStdin = "- in place of CODE"
 )
