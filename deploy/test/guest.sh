@@ -25,7 +25,7 @@ guest_find() {
 	# Copies: another colod may drop them from the cache.
 	cp "${newest%/*}/vmlinuz" "$HOSTS_DIR/vmlinuz"
 	cp "$newest" "$HOSTS_DIR/initrd.img"
-	guest_accel=$(sed -n 's/.*"accel":"\([a-z]*\)".*/\1/p' "$cache/accel.json")
+	guest_accel=$(hosts_accel)
 	[[ -z ${HOSTS_KVM:-} ]] || guest_accel=kvm
 	if [[ $guest_accel == tcg ]]; then
 		# shellcheck disable=SC2012

@@ -107,7 +107,11 @@ hosts_sources() {
 	END
 }
 
-# boot.sh is the first process of a host, in its namespaces.
+# hosts_accel prints what colod lab has found to work on this machine, kvm or tcg; nothing if it has not run yet.
+hosts_accel() { sed -n 's/.*"accel":"\([a-z]*\)".*/\1/p' "${XDG_CACHE_HOME:-$HOME/.cache}/colod/accel.json" 2>/dev/null || true; }
+
+# boot.sh is the first process of a host, in its namespaces. A host gets no KVM that is known not to work: one that only crawls would
+# pass colod's trial on one host and fail it on the other.
 hosts_boot_script() {
 	cat >"$HOSTS_DIR/boot.sh" <<'END'
 set -e
@@ -134,6 +138,7 @@ tty 5 0
 net/tun 10 200
 kvm 10 232
 NODES
+[ "$4" != tcg ] || rm "$root/dev/kvm"
 mkdir -p "$root/srv/shared"
 mount --rbind "$3" "$root/srv/shared"
 cd "$root"
@@ -149,6 +154,7 @@ END
 # hosts_up boots the named hosts and makes the networks; the first gets the address .1, the second .2, ...
 hosts_up() {
 	hosts_base || return 1
+	! declare -F guest_make >/dev/null || guest_make # for hosts_accel
 	hosts_guard &
 	disown $!
 	hosts_boot_script
@@ -239,7 +245,7 @@ hosts_start() {
 	# shellcheck disable=SC2016 # expanded by that shell
 	setsid sh -c 'echo $$ >"$1/cgroup.procs"; shift; exec "$@"' - "$cg" \
 		ip netns exec "$HOSTS_ID-$n" unshare --mount --pid --uts --ipc --cgroup --fork --kill-child \
-		bash "$HOSTS_DIR/boot.sh" "$d/root" "$n" "$HOSTS_DIR/shared" >"$d/console" 2>&1 </dev/null &
+		bash "$HOSTS_DIR/boot.sh" "$d/root" "$n" "$HOSTS_DIR/shared" "$(hosts_accel)" >"$d/console" 2>&1 </dev/null &
 	echo $! >"$d/pid"
 	hosts_wait 20 "host $n has not started" hosts_pid "$n" >/dev/null
 }

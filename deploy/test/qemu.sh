@@ -6,6 +6,7 @@
 # This is a tool, not a test.
 set -euo pipefail
 suite=${1:?usage: qemu.sh SUITE}
+HOSTS_DIR=/nonexistent # no hosts are made, so none is needed
 # shellcheck source-path=SCRIPTDIR source=hosts.sh
 source "$(dirname "$0")/hosts.sh"
 cache=$HOSTS_CACHE/qemu-$suite
