@@ -364,6 +364,40 @@ var pages = []page{
 			{"swap-before-notes", "TestNoSecondaryIsNamedBeforeTheNotes", "a record that names a secondary waits for the notes",
 				"case <-kept:", "case <-kept:\n\t\tdefault:"},
 		}},
+		{"coordinator/pair/release.go", []fault{
+			{"release-unrecorded", "TestScenarios", "a VM is let go only after the record says so",
+				"case m.owner.IsReleasedHere():", "case true:"},
+		}},
+		{"coordinator/pair/stopped.go", []fault{
+			{"released-vm-ended", "TestScenarios", "a VM that is found under the record of its release is never ended",
+				"letGo: mode != stopRecord && m.owner.IsReleasedHere()", "letGo: m.planner.op == OpRelease && mode != stopRecord && m.owner.IsReleasedHere()"},
+			{"released-starts-elsewhere", "TestStartOfReleased", "another host starts a released VM only with `--force`",
+				"&& !m.owner.IsReleasedHere() && !a.Force:", "&& false:"},
+		}},
+		{"coordinator/pair/promoting.go", []fault{
+			{"failed-adoption-not-released", "TestScenarios", "after a failed adoption the record says that the VM is released",
+				"ReleasedOn(m.cfg.Self)+", ""},
+		}},
+		{"coordinator/custody/release.go", []fault{
+			{"release-without-note", "TestReleasedVMIsNotedFirst", "a VM is let go only after its process is noted",
+				"letGoKind, &l); err != nil", "letGoKind, &l); false"},
+		}},
+		{"coordinator/custody/custody.go", []fault{
+			{"launch-beside-released", "TestNoLaunchWhileTheReleasedVMLives", "no VM is launched while the released process lives",
+				"!l.Process.Alive()", "true"},
+		}},
+		{"coordinator/custody/adopt.go", []fault{
+			{"adoption-without-note", "TestAdoptionIsNotedBeforeTheRecord", "an adoption notes the process before it writes the record",
+				"statefile.Write(c.file(), letGoKind, l)", "error(nil)"},
+			{"adopt-beside-released", "TestNoAdoptionBesideTheReleasedVM", "no other VM is adopted while the released process lives",
+				"was.Process.PID != p.PID", "false"},
+		}},
+		{"coordinator/custody/launch.go", []fault{
+			{"failed-claim-forgets", "TestFailedClaimKeepsTheNote", "the note stays until the VM is taken",
+				"vm, err := c.Host.ClaimVM(", "c.forget()\n\tvm, err := c.Host.ClaimVM("},
+			{"launch-for-other-program", "TestVMOfAnotherProgramIsNotLaunched", "a VM that another program starts is launched only on request",
+				"c.launches.Load() || !c.Pair.VM.Adopt", "true"},
+		}},
 	}},
 	{"Identities", "dev/identity.md", []file{
 		{"internal/identity/history.go", []fault{
@@ -517,6 +551,42 @@ var pages = []page{
 		{"coordinator/internal/roster/start.go", []fault{
 			{"pending-under-running-vm", "TestVMIsOffOnlyIfNoOtherHostCanRunIt", "pending settings apply only while no other host can run the VM",
 				`&& (!record.Exists() || record.Ended || record.Speaker == r.cfg.Node && record.Standby == "")`, "&& (true || record.Ended)"},
+		}},
+		{"internal/fit/qemu.go", []fault{
+			{"trial-opens-host-resources", "TestTrialGetsNothingOfTheRunningVM", "the trial opens no socket or log of the running VM",
+				"omitHostResources(c.Args)", "c.Args"},
+			{"trial-opens-images", "TestTrialGetsNothingOfTheRunningVM", "the trial opens no image",
+				"emptyDisks(guest.Disks(p, h.StateDir))", "guest.Disks(p, h.StateDir).Args(false)"},
+		}},
+		{"coordinator/internal/roster/undo.go", []fault{
+			{"undo-under-running-vm", "TestNoUndoUnderARunningVM", "settings are undone only after a failed start",
+				`case why == "" || r.Driver(name) != d:`, "case r.Driver(name) != d:"},
+			{"undo-drops-used-disk", "TestUndoKeepsAnAddedDiskWithData", "an undo takes an added disk away only while it is empty",
+				"Blank(); !blank {", "Blank(); false && !blank {"},
+		}},
+		{"coordinator/internal/working/working.go", []fault{
+			{"undo-changes-image", "TestUndoLeavesDataAndLimitsAlone", "an undo changes no key that names the VM's data",
+				`key != "cdroms" &&`, `key != "cdroms" && !strings.HasPrefix(key, "disks") &&`},
+		}},
+		{"coordinator/internal/roster/check.go", []fault{
+			{"restart-on-drained-host", "TestNoRestartOfAVMThatWouldStayOff", "no restart on a drained host",
+				"r.cfg.Node); err != nil", "r.cfg.Node); false"},
+			{"restart-without-witness", "TestNoRestartOfAVMThatWouldStayOff", "no restart without the witness",
+				"err != nil && !errors.Is(err, errNoSite)", "false && !errors.Is(err, errNoSite)"},
+			{"restart-untried", "TestNoRestartOfAVMThatWouldStayOff", "the machine is tried before a restart",
+				"err = fit.FindFault(r.checkMachine(ctx, next))", ""},
+			{"restart-without-image", "TestNoRestartOfAVMThatWouldStayOff", "no restart of a VM whose image was deleted",
+				"err = gone", "_ = gone"},
+		}},
+		{"coordinator/internal/roster/protection.go", []fault{
+			{"change-drops-paused-copy", "TestOldSecondaryKeepsItsCopyOfAPausedVM", "no setting costs a paused VM its secondary",
+				"r.checkUndisturbed(old.Name)", "nil"},
+		}},
+		{"coordinator/storage/rollback.go", []fault{
+			{"rollback-without-witness", "TestNoShutdownForARollbackWithoutTheWitness", "no shutdown for a rollback without the witness",
+				"return r.Arbiter(ctx)", "return nil"},
+			{"rollback-checked-once", "TestNoShutdownForARollbackWithoutTheWitness", "a rollback checks the start again after its copy",
+				"err = r.checkStart(ctx)", ""},
 		}},
 	}},
 	{"Backup and restore", "reference/backups.md", []file{
