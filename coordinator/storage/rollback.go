@@ -14,6 +14,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/internal/util/timeline"
+	"colod/internal/fit"
 	"colod/internal/util/wiretext"
 	"colod/qmp"
 	"colod/qmp/disk"
@@ -126,6 +127,9 @@ func (r *Requests) replaceDisks(ctx context.Context, tell func(api.SnapshotProgr
 func (r *Requests) checkStart(ctx context.Context) error {
 	if err := drainfile.CheckStart(r.StateDir, r.Node); err != nil {
 		return err
+	}
+	if _, missing := fit.CheckFiles(r.Pair); len(missing) > 0 && r.VM() != nil { // one that is off loses nothing
+		return fmt.Errorf("it would not start again: %w", missing[0])
 	}
 	return r.Arbiter(ctx)
 }

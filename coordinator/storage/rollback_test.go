@@ -3,6 +3,7 @@ package storage
 import (
 	"context"
 	"errors"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -13,6 +14,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/internal/drainfile"
 	"colod/coordinator/pair"
+	"colod/coordinator/platform"
 	"colod/internal/test/must"
 	"colod/internal/util/drain"
 )
@@ -78,6 +80,16 @@ func TestNoRollbackOnADrainedHost(t *testing.T) {
 	r.Where = func() (pair.State, pair.Role, string) { return pair.Solo, pair.Speaker, "" }
 	must.OK(t, drainfile.Write(r.StateDir, drain.State{Drained: true}))
 	if _, err := r.replaceDisks(t.Context(), nil, nil); err == nil || !strings.Contains(err.Error(), "keeps its disks: host a is drained") {
+		t.Error(err)
+	}
+}
+
+// TestNoRollbackWithoutTheKernel: the running guest needs the file no more, but its next start does.
+func TestNoRollbackWithoutTheKernel(t *testing.T) {
+	p := &config.Pair{VM: config.VM{Kernel: filepath.Join(t.TempDir(), "deleted")}}
+	r := &Requests{Disks: &Disks{Options: Options{Pair: p, StateDir: t.TempDir(), VM: func() *platform.Running { return &platform.Running{} }}}}
+	r.Where = func() (pair.State, pair.Role, string) { return pair.Solo, pair.Speaker, "" }
+	if _, err := r.replaceDisks(t.Context(), nil, nil); err == nil || !strings.Contains(err.Error(), "keeps its disks: it would not start again: vm.kernel") {
 		t.Error(err)
 	}
 }

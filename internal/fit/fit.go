@@ -96,21 +96,7 @@ func (h Host) CheckMachine(ctx context.Context, p *config.Pair) (all []Problem) 
 		return nil // another program starts it
 	}
 	// The trial goes on without the files that are missing, so that all mistakes are named at once.
-	rest := *p
-	rest.CDROMs = nil
-	for i, path := range p.CDROMs {
-		if what, cure := CheckCD(path); what != "" {
-			all = append(all, Problem{Key: fmt.Sprintf("cdroms[%d]", i), What: what, Cure: cure})
-		} else {
-			rest.CDROMs = append(rest.CDROMs, path)
-		}
-	}
-	for _, f := range []struct{ key, path string }{{"vm.kernel", p.VM.Kernel}, {"vm.initrd", p.VM.Initrd}} {
-		if err := checkReadable(f.path); f.path != "" && err != nil {
-			all = append(all, Problem{Key: f.key, What: err.Error(), Cure: "copy the file to each host, and let the user colod read it"})
-			rest.VM.Kernel, rest.VM.Initrd, rest.VM.Append = "", "", ""
-		}
-	}
+	rest, all := CheckFiles(p)
 	firmware, err := guest.FindFirmware(p, h.StateDir)
 	if err != nil {
 		e := &qmp.HostFileError{What: err.Error()}
@@ -125,6 +111,27 @@ func (h Host) CheckMachine(ctx context.Context, p *config.Pair) (all []Problem) 
 		return append(all, Problem{Key: "vm.accel", What: "KVM does not work on this host", Cure: "find the cause with colod doctor --kvm, or use accel auto"})
 	}
 	return append(all, h.tryQEMU(ctx, &rest, accel, firmware)...)
+}
+
+// CheckFiles looks for the CD images, kernel and initrd of an entry. rest is the entry without those
+// that are missing.
+func CheckFiles(p *config.Pair) (rest config.Pair, all []Problem) {
+	rest = *p
+	rest.CDROMs = nil
+	for i, path := range p.CDROMs {
+		if what, cure := CheckCD(path); what != "" {
+			all = append(all, Problem{Key: fmt.Sprintf("cdroms[%d]", i), What: what, Cure: cure})
+		} else {
+			rest.CDROMs = append(rest.CDROMs, path)
+		}
+	}
+	for _, f := range []struct{ key, path string }{{"vm.kernel", p.VM.Kernel}, {"vm.initrd", p.VM.Initrd}} {
+		if err := checkReadable(f.path); f.path != "" && err != nil {
+			all = append(all, Problem{Key: f.key, What: err.Error(), Cure: "copy the file to each host, and let the user colod read it"})
+			rest.VM.Kernel, rest.VM.Initrd, rest.VM.Append = "", "", ""
+		}
+	}
+	return rest, all
 }
 
 func checkReadable(path string) error {
