@@ -35,6 +35,7 @@ var (
 var keptTerms = []struct{ path, text, why string }{
 	{"compare/", "the secondary's node", "reports store it"},
 	{"coordinator/supervise/part.go", "tell the pair", "it is a value in JSON and in the log"},
+	{"coordinator/server/operations.go", "forget node", "it is a value in the JSON of the audit log"},
 	{"coordinator/guest/fingerprint.go", "colod guest 1", "it is hashed"},
 	{"coordinator/pair/internal/ownership/reason.go", "the guest is to go on", "the witness stores it"},
 	{"internal/admin/hypervisor/hypervisor.go", "a VM whose guest colod runs", "colod knows its hook by the content"},
