@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"colod/internal/sys/netconn"
 )
 
 // Adopt takes over a running VM after colod was restarted. at is the VM's run directory, or the QMP
@@ -137,29 +139,6 @@ func listenerPID(path string) (int, error) {
 		return 0, err
 	}
 	defer c.Close()
-	return peerPID(c)
+	return netconn.FindPeerPID(c)
 }
 
-// peerPID returns the process that was listening when c was made.
-func peerPID(c net.Conn) (int, error) {
-	u, ok := c.(*net.UnixConn)
-	if !ok {
-		return 0, errors.New("not a unix socket")
-	}
-	rc, err := u.SyscallConn()
-	if err != nil {
-		return 0, err
-	}
-	var cred *unix.Ucred
-	var cerr error
-	if err := rc.Control(func(fd uintptr) { cred, cerr = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) }); err != nil {
-		return 0, err
-	}
-	if cerr != nil {
-		return 0, cerr
-	}
-	if cred.Pid <= 0 {
-		return 0, errors.New("the listener is outside this pid namespace")
-	}
-	return int(cred.Pid), nil
-}

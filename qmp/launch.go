@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"time"
 
+	"colod/internal/sys/nbd"
+	"colod/internal/sys/netconn"
 	"colod/internal/sys/procstat"
 	"colod/internal/sys/sandbox"
 	"colod/internal/util/lazyre"
@@ -386,7 +388,7 @@ func attach(ctx context.Context, cfg VMConfig, reg registry, proc *process, star
 		return nil, err
 	}
 	if v.proc == nil {
-		pid, err := peerPID(main)
+		pid, err := netconn.FindPeerPID(main)
 		if err == nil && reg.PID != 0 && pid != reg.PID {
 			err = fmt.Errorf("%w: the monitor belongs to process %d, the registry says %d", ErrNoVM, pid, reg.PID)
 		}
@@ -438,6 +440,9 @@ func attach(ctx context.Context, cfg VMConfig, reg registry, proc *process, star
 	}
 	if err := v.keepMonitor(); err != nil {
 		return nil, err
+	}
+	if !v.Version().Less(8, 2, 0) {
+		v.unguard = nbd.Guard(v.proc.pid, func(ctx context.Context) error { return v.mon.Run(ctx, "query-status", nil, nil) })
 	}
 	go boundLogs(v.mon.Done(), logInterval, maxLog, v.logFiles()...)
 	return v, nil

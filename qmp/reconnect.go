@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"net"
 	"time"
+
+	"colod/internal/sys/netconn"
 )
 
 // reconnectWait is how long a lost connection is left alone before the next attempt.
@@ -27,7 +29,7 @@ func (v *VM) keepMonitor() error {
 		if err != nil {
 			return nil, err
 		}
-		if p, err := peerPID(c); err != nil || p != pid {
+		if p, err := netconn.FindPeerPID(c); err != nil || p != pid {
 			c.Close()
 			return nil, fmt.Errorf("%w: the monitor belongs to process %d: %w", ErrNoVM, p, err)
 		}

@@ -109,6 +109,8 @@ type VM struct {
 	proc *process
 	mon  *Monitor
 
+	unguard func() // ends nbd.Guard; nil for a QEMU that needs none
+
 	oobMu sync.Mutex
 	oob   *Monitor // nil while there is none; see emergency
 
@@ -190,6 +192,9 @@ func (v *VM) Kill(ctx context.Context) error {
 // Close lets go of the VM without touching it: connections and handles only. It goes on running and
 // can be adopted again.
 func (v *VM) Close() error {
+	if v.unguard != nil {
+		v.unguard()
+	}
 	v.proc.release()
 	return v.closeMonitors()
 }

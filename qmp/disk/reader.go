@@ -5,8 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"sync"
+
+	"colod/internal/sys/nbd"
 )
 
 // maxBacklog bounds what one reader of a snapshot has asked for and not taken. qemu-img asks for 16 MiB at a time.
@@ -22,8 +23,11 @@ var errBacklog = errors.New("the reader has asked for much and takes nothing")
 // checkpoint nor let the guest go on alone.
 func ServeSnapshot(ctx context.Context, client io.ReadWriteCloser, sock string) error {
 	defer client.Close()
-	server, err := (&net.Dialer{}).DialContext(ctx, "unix", sock)
-	if err != nil {
+	defer context.AfterFunc(ctx, func() { client.Close() })()
+	server, err := nbd.ConnectFor(ctx, sock, client)
+	if errors.Is(err, io.EOF) { // an end is an end, also in the handshake
+		return nil
+	} else if err != nil {
 		return fmt.Errorf("reach the snapshot: %w", err)
 	}
 	defer server.Close()

@@ -113,18 +113,11 @@ func DialBitmap(ctx context.Context, sock, export, bitmap string) (*Client, erro
 }
 
 func dial(ctx context.Context, sock, export, bitmap string) (*Client, error) {
-	conn, err := (&net.Dialer{}).DialContext(ctx, "unix", sock)
-	if err != nil {
-		return nil, fmt.Errorf("open export %s: %w", export, err)
-	}
-	c := &Client{conn: conn, bitmap: bitmap}
-	stop := context.AfterFunc(ctx, func() { conn.Close() })
-	err = c.shake(export)
-	if !stop() {
-		err = errors.Join(ctx.Err(), err)
-	}
-	if err != nil {
-		conn.Close()
+	var c *Client
+	if _, err := Connect(ctx, sock, func(conn net.Conn, _ bool) error {
+		c = &Client{conn: conn, bitmap: bitmap}
+		return c.shake(export)
+	}); err != nil {
 		return nil, fmt.Errorf("open export %s: %w", export, err)
 	}
 	return c, nil

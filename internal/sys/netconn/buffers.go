@@ -1,7 +1,6 @@
 package netconn
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -48,26 +47,17 @@ func CheckBuffers() error {
 // WidenPeer is Widen for the other end of a connection that was accepted on a socket of its own, where another process writes. The buffer
 // belongs to the sender, so its descriptor is borrowed for that.
 func WidenPeer(c net.Conn) error {
-	u, ok := c.(*net.UnixConn)
-	if !ok {
-		return fmt.Errorf("widen the other end of %T: it is no unix socket", c)
-	}
 	fail := func(err error) error { return fmt.Errorf("widen the other end of %s: %w", c.LocalAddr(), err) }
-	rc, err := u.SyscallConn()
+	pid, err := FindPeerPID(c)
 	if err != nil {
 		return fail(err)
 	}
-	var peer *unix.Ucred
-	cerr := rc.Control(func(fd uintptr) { peer, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
-	if err := errors.Join(cerr, err); err != nil {
-		return fail(err)
-	}
-	process, err := unix.PidfdOpen(int(peer.Pid), 0)
+	process, err := unix.PidfdOpen(pid, 0)
 	if err != nil {
 		return fail(err)
 	}
 	defer unix.Close(process)
-	dir := fmt.Sprintf("/proc/%d/fd", peer.Pid)
+	dir := fmt.Sprintf("/proc/%d/fd", pid)
 	all, err := os.ReadDir(dir)
 	if err != nil {
 		return fail(err)
@@ -93,5 +83,5 @@ func WidenPeer(c net.Conn) error {
 		}
 		unix.Close(fd)
 	}
-	return fail(fmt.Errorf("process %d has no such socket that we may use", peer.Pid))
+	return fail(fmt.Errorf("process %d has no such socket that we may use", pid))
 }
