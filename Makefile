@@ -185,13 +185,15 @@ test-guests: setup ## Other VMs, clients, releases, and all other end-to-end tes
 test-lab: setup ## test-faults, test-disks and test-guests in one run, which keeps the processors busier
 	$(E2E) -skip '$(E2E_MAIN)|$(E2E_WEB)|$(E2E_ADVICE)'
 
-.PHONY: test-debian13 test-newest qemu-11 test-playbooks
+.PHONY: test-debian13 test-newest qemu-11 e2e-readers test-playbooks
 test-debian13: setup-root ## The demo and e2e-main in a new Debian 13, with its QEMU and a VM made there
 	COLOD_SEED=$(SEED) deploy/test/root.sh make demo setup-test e2e-main
 test-newest: setup-root ## The same with QEMU 11 from the backports, and the playbooks with Debian 13's Ansible
-	deploy/test/root.sh --backports make setup-test qemu-11 demo e2e-main check-deploy test-playbooks
+	deploy/test/root.sh --backports make setup-test qemu-11 demo e2e-main e2e-readers check-deploy test-playbooks
 qemu-11:
 	@qemu-system-x86_64 --version | grep -E '^QEMU emulator version (1[1-9]|[2-9][0-9])\.' || { echo "this QEMU is older than 11" >&2; exit 1; }
+e2e-readers: ## Snapshots, backups and comparisons, which read from QEMU's NBD server: a part of test-disks
+	$(E2E) -run '^Test(Care|DiskVerify|Restore)$$'
 test-playbooks: setup-hosts build ## The playbooks on booted hosts, from nothing to their uninstall: a part of test-deploy (root)
 	deploy/test/playbooks.sh $(BIN)
 

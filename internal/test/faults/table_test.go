@@ -146,6 +146,10 @@ var pages = []page{
 		}},
 	}},
 	{"Disks and notes", "dev/disks.md", []file{
+		{"internal/sys/nbd/connect.go", []fault{
+			{"nbd-unasked", "TestConnectionInADrainIsMadeAgain", "a connection to QEMU's NBD server counts only after its monitor has answered",
+				"err == nil && ping != nil", "false"},
+		}},
 		{"qmp/disk/takeover.go", []fault{
 			{"takeover-overlays-unsynced", "TestTakeoverSyncsInOrder", "a takeover writes the overlays to the disk",
 				"atomicfile.SyncFiles(files...)", "nil"},
