@@ -192,8 +192,8 @@ test-newest: setup-root ## The same with QEMU 11 from the backports, and the pla
 	deploy/test/root.sh --backports make setup-test qemu-11 demo e2e-main e2e-readers check-deploy test-playbooks
 qemu-11:
 	@qemu-system-x86_64 --version | grep -E '^QEMU emulator version (1[1-9]|[2-9][0-9])\.' || { echo "this QEMU is older than 11" >&2; exit 1; }
-e2e-readers: ## Snapshots, backups and comparisons, which read from QEMU's NBD server: a part of test-disks
-	$(E2E) -run '^Test(Care|DiskVerify|Restore)$$'
+e2e-readers: ## Backups and comparisons, which read from QEMU's NBD server: a part of test-disks
+	$(E2E) -run '^Test(DiskVerify|Restore)$$'
 test-playbooks: setup-hosts build ## The playbooks on booted hosts, from nothing to their uninstall: a part of test-deploy (root)
 	deploy/test/playbooks.sh $(BIN)
 
