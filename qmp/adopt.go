@@ -141,4 +141,3 @@ func listenerPID(path string) (int, error) {
 	defer c.Close()
 	return netconn.FindPeerPID(c)
 }
-
