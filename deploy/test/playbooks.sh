@@ -231,6 +231,8 @@ two() {
 }
 
 three() {
+	# A spare takes no environment from other hosts, and an emulated guest needs the lab's library.
+	[[ $guest_accel != tcg ]] || sed -i 's|colod_spare: {bridge: br0|&, env: {LD_PRELOAD: /var/lib/colod-images/tcg-shim.so}|' "$HOSTS_DIR/inv/hosts.yml"
 	step "a wrong variable is refused, by name" # variables.sh has more of them
 	refused colod_firewall_api_from site.yml --check -e '{"colod_firewall_api_from": ["office"]}'
 	site
