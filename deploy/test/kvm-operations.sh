@@ -53,7 +53,7 @@ ready() { hosts_wait 600 "the guest is not protected" either || die "$(status "$
 # try STEP COMMAND...: the command succeeds, the guest is protected after it, and no byte is lost, repeated or changed.
 try() {
 	local began ended
-	load_ask mark >/dev/null
+	load_ask mark >/dev/null || die "the load has failed before $1: $(tail -n 1 "$HOSTS_DIR/load.out")"
 	began=$(now)
 	"${@:2}" >"$HOSTS_DIR/said" 2>&1 || { cat "$HOSTS_DIR/said" >&2; die "$1"; }
 	ended=$(now)

@@ -37,7 +37,7 @@ pressed() { # the guest has shut itself down, as its power button asked for
 down() {
 	local n=$1 o
 	step "${*:2} on $n, where the guest runs"
-	load_ask mark >/dev/null
+	load_ask mark >/dev/null || die "the load has failed: $(tail -n 1 "$HOSTS_DIR/load.out")"
 	on "$n" "${@:2}" || true # its own end may be quicker than its answer
 	hosts_wait 120 "no other host takes over" moved "$n"
 	hosts_ended "$n"
