@@ -67,11 +67,7 @@ guest_pair() {
     nodes: [a, b]
     network: {bridge: br0, tap: $4, mac: "$5"}
 END
-	if [[ -n ${HOSTS_KVM:-} ]]; then
-		echo "    hold: {min: 5s, max: 10s}" # docs/dev/kvm.md has the reason
-	elif [[ $guest_accel != kvm ]]; then
-		echo "    hold: {min: 200ms, max: 1s}" # an emulated guest is slow
-	fi
+	[[ $guest_accel == kvm && -z ${HOSTS_KVM:-} ]] || echo "    hold: {min: 200ms, max: 1s}" # an emulated guest or host is slow
 	[[ -z ${GUEST_DISK:-} ]] || echo "    disks: [{path: /var/lib/colod-images/$1.img, format: raw, size: $GUEST_DISK}]"
 	cat <<END
     vm:
