@@ -67,25 +67,38 @@ const letGoKind = "colod-released-1"
 
 func (c *Custody) file() string { return filepath.Join(c.Dir, "released") }
 
-// released is the VM that was let go here and still runs, or nil. One that is registered is colod's as yet, or again: a colod that
-// died in between has left the file.
-func (c *Custody) released() *letGo {
+// findReleased returns the VM that was let go here and still runs, or nil. One that is registered is colod's as yet, or again: a colod that
+// died in between has left the file. After an error, such a VM may run.
+func (c *Custody) findReleased() (*letGo, error) {
 	l := new(letGo)
-	if err := statefile.Read(c.file(), letGoKind, l); err != nil || !l.Process.Alive() {
-		return nil
+	err := statefile.Read(c.file(), letGoKind, l)
+	if errors.Is(err, fs.ErrNotExist) || err == nil && !l.Process.Alive() {
+		return nil, nil
 	}
 	if _, err := qmp.Identity(c.VMDir); err == nil {
-		return nil
+		return nil, nil
 	}
+	if err != nil {
+		return nil, err
+	}
+	return l, nil
+}
+
+// released is findReleased for those who launch nothing.
+func (c *Custody) released() *letGo {
+	l, _ := c.findReleased()
 	return l
 }
 
 // Outside reports whether a VM runs the guest here without colod.
 func (c *Custody) Outside() bool { return c.released() != nil }
 
-// Free is the reason why no VM may be launched here: one that was let go still runs the guest.
+// Free is the reason why no VM may be launched here: one that was let go still runs the guest, or may do so.
 func (c *Custody) Free() error {
-	l := c.released()
+	l, err := c.findReleased()
+	if err != nil {
+		return fmt.Errorf("a released QEMU may still run the VM here (%w): adopt it (colod adopt %s --monitor SOCKET), or, if none runs, remove %s", err, c.Pair.Name, c.file())
+	}
 	if l == nil {
 		return nil
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/rs/zerolog"
@@ -92,6 +93,34 @@ func TestNoLaunchWhileTheReleasedVMLives(t *testing.T) {
 		if err := New(c.Options).Free(); (err != nil) != lives {
 			t.Errorf("the process lives: %v; a launch: %v", lives, err)
 		}
+	}
+}
+
+// A note that cannot be read may name a VM that still runs.
+func TestNoLaunchWhileTheNoteIsUnreadable(t *testing.T) {
+	for name, damage := range map[string]func(file string) error{
+		"empty":      func(file string) error { return os.Truncate(file, 0) },
+		"torn":       func(file string) error { return os.Truncate(file, 40) },
+		"read error": func(file string) error { return errors.Join(os.Remove(file), os.Mkdir(file, 0o700)) },
+	} {
+		vm := newOutsider(t, os.Getpid())
+		c := newCustody(t, vm)
+		must.OK(t, c.LetGo(vm.turn()))
+		must.OK(t, damage(c.file()))
+		if err := c.Free(); err == nil || !strings.Contains(err.Error(), "remove "+c.file()) {
+			t.Errorf("%s: a launch: %v", name, err)
+		}
+		must.OK(t, os.Remove(c.file()))
+		must.OK(t, c.Free())
+	}
+}
+
+func TestAdoptionReplacesAnUnreadableNote(t *testing.T) {
+	c := newCustody(t, newOutsider(t, os.Getpid()))
+	must.OK(t, os.WriteFile(c.file(), nil, 0o600))
+	c.Ask = func(context.Context, pair.Ask) error { return errClaim }
+	if _, err := c.Adopt(t.Context(), api.AdoptRequest{Monitor: "/monitor"}); !errors.Is(err, errClaim) || !c.Outside() {
+		t.Errorf("%v; the note names the VM: %v", err, c.Outside())
 	}
 }
 

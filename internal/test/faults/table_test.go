@@ -389,6 +389,8 @@ var pages = []page{
 		{"coordinator/custody/custody.go", []fault{
 			{"launch-beside-released", "TestNoLaunchWhileTheReleasedVMLives", "no VM is launched while the released process lives",
 				"!l.Process.Alive()", "true"},
+			{"unreadable-note-is-none", "TestNoLaunchWhileTheNoteIsUnreadable", "no VM is launched while the note of a release cannot be read",
+				"if err != nil {\n\t\treturn nil, err", "if err != nil {\n\t\treturn nil, nil"},
 		}},
 		{"coordinator/custody/adopt.go", []fault{
 			{"adoption-without-note", "TestAdoptionIsNotedBeforeTheRecord", "an adoption notes the process before it writes the record",
