@@ -44,7 +44,7 @@ func HTML(w io.Writer, results []*Result) error {
 		writeElements(&b, "p", r.where())
 		writeElements(&b, "p", r.How...)
 		for _, g := range r.Goals {
-			got := number(g.Got) + " " + g.Unit
+			got := g.formatGot()
 			if g.Unknown {
 				got = "nothing"
 			}

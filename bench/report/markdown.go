@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -45,7 +46,7 @@ func markdown(results []*Result, dir string, plots map[*Result][]Plot) string {
 				b.WriteString("\n| benchmark | figure | wanted | measured | |\n|---|---|---|---|---|\n")
 				goals = true
 			}
-			bound, got := g.Bound(), number(g.Got)+" "+g.Unit
+			bound, got := g.Bound(), g.formatGot()
 			switch {
 			case g.Unknown && g.Want == 0: // its benchmark has failed, and has not said what it wants
 				bound, got = "", "nothing"
@@ -89,13 +90,34 @@ func (g Goal) Bound() string {
 	if g.Most {
 		sign = "at most "
 	}
-	return strings.TrimSpace(sign + number(g.Want) + " " + g.Unit)
+	return strings.TrimSpace(sign + number(g.Want) + " " + formatUnit(g.Unit))
+}
+
+// formatGot returns the measured figure. A miss gets more digits if it would be rounded to its bound.
+func (g Goal) formatGot() string {
+	text := formatDigits(g.Got)
+	for !g.Reached && g.Got != g.Want {
+		if shown, err := strconv.ParseFloat(text, 64); err != nil || shown != g.Want {
+			break
+		}
+		_, decimals, _ := strings.Cut(text, ".")
+		text = strconv.FormatFloat(g.Got, 'f', len(decimals)+1, 64)
+	}
+	return groupThousands(text) + " " + formatUnit(g.Unit)
+}
+
+// formatUnit returns a unit as the report spells it. Some results store microseconds as "us".
+func formatUnit(unit string) string {
+	if unit == "us" {
+		return "µs"
+	}
+	return unit
 }
 
 // where says when and on what the result was measured.
 func (r *Result) where() string {
-	return fmt.Sprintf("%s, %.0f s; %s; load %.1f before, %.1f after.",
-		r.Start.UTC().Format("2006-01-02 15:04 UTC"), r.Seconds, r.Machine.describe(), r.Machine.LoadFrom, r.Machine.LoadTo)
+	return fmt.Sprintf("%s, %s s; %s; load %.1f before, %.1f after.",
+		r.Start.UTC().Format("2006-01-02 15:04 UTC"), number(math.Round(r.Seconds)), r.Machine.describe(), r.Machine.LoadFrom, r.Machine.LoadTo)
 }
 
 // describe names the machine and the programs.
@@ -150,7 +172,7 @@ func (c *Case) rows() [][]string {
 		for _, f := range s.Values {
 			if _, ok := units[f.Name]; !ok {
 				names = append(names, f.Name)
-				units[f.Name] = f.Unit
+				units[f.Name] = formatUnit(f.Unit)
 			}
 		}
 	}
@@ -189,18 +211,27 @@ func (s *System) cell(name string) string {
 	return ""
 }
 
-// number writes three significant digits.
-func number(v float64) string {
+// number writes a figure as the report shows it.
+func number(v float64) string { return groupThousands(formatDigits(v)) }
+
+// groupThousands puts commas into the whole part of a number.
+func groupThousands(text string) string {
+	whole, _, _ := strings.Cut(text, ".")
+	if strings.Contains(whole, "e") { // such as 1e-05
+		return text
+	}
+	for i := len(whole) - 3; i > 0 && text[i-1] != '-' && text[i-1] != '+'; i -= 3 {
+		text = text[:i] + "," + text[i:]
+	}
+	return text
+}
+
+// formatDigits writes three significant digits, or all digits before the point.
+func formatDigits(v float64) string {
 	a := math.Abs(v)
 	switch {
 	case a == 0:
 		return "0"
-	case a >= 1e5:
-		s := fmt.Sprintf("%.0f", v)
-		for i := len(s) - 3; i > 0; i -= 3 {
-			s = s[:i] + " " + s[i:]
-		}
-		return s
 	case a >= 100 || a == math.Trunc(a):
 		return fmt.Sprintf("%.0f", v)
 	case a >= 10:

@@ -30,7 +30,7 @@ func (r *Result) writeTable(b *strings.Builder) {
 	}
 	b.WriteString("| | system | rounds |")
 	for _, f := range columns {
-		fmt.Fprintf(b, " %s |", strings.TrimSuffix(f.Name+", "+f.Unit, ", "))
+		fmt.Fprintf(b, " %s |", strings.TrimSuffix(f.Name+", "+formatUnit(f.Unit), ", "))
 	}
 	b.WriteString("\n|---|---|---|" + strings.Repeat("---|", len(columns)) + "\n")
 	var failures []string // each message once
