@@ -97,6 +97,9 @@ func (r *runner) summarize() *report.Result {
 		}
 	}
 	for _, s := range services {
+		if f, ok := res.Find(s.title, current, differenceCount.name); ok {
+			res.AtMost(s.title+": "+f.Name+" (stored count)", s.mostDifferences, f.Median, f.Unit)
+		}
 		if f, ok := res.Find(s.title, current, throughputShare.name); ok {
 			res.AtLeast(s.title+": "+f.Name+" (modelled)", s.wanted, f.Median, f.Unit)
 			ratio.MarkLast(res, len(f.Rounds))

@@ -118,10 +118,18 @@ func makePriceRow(title, load string) row {
 var throughputTable = table{
 	place: 4, name: "throughput", title: "Databases at native speed (modelled)",
 	how: "Eight clients share one counter, or four rows, so the copies differ. Only the modelled pauses count. " +
-		"The differences are not measured in this run: they are stored counts of earlier revisions with emulated VMs.",
+		"The *differences* are checkpoints per 100 operations, and are not measured in this run. " +
+		"They are stored counts of earlier revisions with emulated VMs (`bench/results/differences.tsv`). " +
+		"The count for redis is from `redis-benchmark`, with runs of 4.1 to 5.0. " +
+		"The count for PostgreSQL is from [decision 18](../docs/decisions/0018-evidence-before-the-timeout.md), on a busy machine, with runs of 16 to 31.",
 	systems: []system{colod},
 	rows:    []row{makeThroughputRow("redis"), makeThroughputRow("PostgreSQL")},
-	goals:   []goal{{"redis, of unprotected, modelled", []string{"redis"}}, {"PostgreSQL, of unprotected, modelled", []string{"PostgreSQL"}}},
+	goals: []goal{
+		{"redis: checkpoints per 100 operations, stored count", []string{"redis", "differences"}},
+		{"PostgreSQL: checkpoints per 100 operations, stored count", []string{"PostgreSQL", "differences"}},
+		{"redis, of unprotected, modelled", []string{"redis", "throughput"}},
+		{"PostgreSQL, of unprotected, modelled", []string{"PostgreSQL", "throughput"}},
+	},
 }
 
 func makeThroughputRow(server string) row {
@@ -168,10 +176,10 @@ func makeComparatorRow(title, trace string) row {
 
 var bytesTable = table{
 	place: 7, name: "data-path", title: "Bulk traffic through the data path",
-	how: "Network namespaces stand in for the VMs, and the wire has no limit. *Kernel* forwards without colod. " +
+	how: "Network namespaces stand in for the VMs, and the wire has no limit. *At 1 Gbit/s* limits the client's link. *Kernel* forwards without colod. " +
 		"*Per core* divides by the processor time of the busier host's data path. The plain rates are bounded by this machine, which runs everything.",
 	systems: pathSystems,
-	rows:    []row{makeBytesRow("download", "down:"), makeBytesRow("upload", "up:")},
+	rows:    []row{makeBytesRow("download", "down:"), makeBytesRow("upload", "up:"), makeBytesRow("download at 1 Gbit/s", "down-1g:")},
 	goals: []goal{
 		{"download, of kernel", []string{"download, 1 connection:"}}, {"upload, of kernel", []string{"upload, 1 connection:"}},
 		{"download at 1 Gbit/s, of kernel", []string{"download", "line of 1 Gbit/s"}},
@@ -191,5 +199,5 @@ var requestsTable = table{
 }
 
 func makeRequestsRow(title, load string) row {
-	return row{title, []cell{{"requests", load, "operations"}, {"per core", load, "operations per core"}, {"median", load, "p50"}}}
+	return row{title, []cell{{"requests", load, "operations"}, {"per core", load, "operations per core"}, {"median", load, "p50"}, {"p99", load, "p99"}}}
 }
