@@ -144,6 +144,17 @@ func TestExtraLinesRunOnRequest(t *testing.T) {
 	}
 }
 
+// TestPausesTextFitsItsLines: the text mentions a busy VM only if the table has one.
+func TestPausesTextFitsItsLines(t *testing.T) {
+	for name, want := range map[string]bool{"pauses": false, "postgresql/1": true} {
+		sessions, err := selectSessions(rig.Options{Case: name})
+		must.OK(t, err)
+		if text := report.Markdown(newResults(sessions, programs{}).tables()); strings.Contains(text, "busy") != want {
+			t.Errorf("case %s: want a busy VM in the text: %t\n%s", name, want, text)
+		}
+	}
+}
+
 func TestReadSince(t *testing.T) {
 	// 2 and 5 end. The daemon 1 collects 2, which has read 5 more. Nobody here collects 5.
 	before := map[int]usage{1: {0, 100}, 2: {1, 1000}, 3: {1, 10}, 5: {99, 7000}}

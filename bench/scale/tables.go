@@ -44,7 +44,8 @@ func preface(p programs, accel string) []string {
 	if accel == "kvm" {
 		vms = "The VMs run with KVM. "
 	}
-	disks := fmt.Sprintf("Each VM has a thin disk of %s. Wanted figures beside an earlier release, and most with two vCPUs, are not measured here. ", sizeWords(largeDisk))
+	disks := fmt.Sprintf("Each VM has a thin disk of %s. Wanted figures beside an earlier release, and most with two vCPUs, are not measured here. ", sizeWords(largeDisk)) +
+		"Neither is the time paused of a real VM that rewrites its heap. "
 	if p.base != "" {
 		disks = fmt.Sprintf("*%s* is an earlier release. In the tables that have it, no VM has a large thin disk. ", p.baseName)
 	}
@@ -122,10 +123,13 @@ var disksTable = &table{
 	},
 }
 
+// busyPausesHow is added to pausesTable if it has lines of a busy VM, which run only on request.
+const busyPausesHow = "A checkpoint of a busy VM is requested every 250 ms, unless the VM is *left alone*."
+
 var pausesTable = &table{
 	name: "pauses", title: "Pauses of requested checkpoints",
 	how: []string{
-		"A checkpoint is requested every 50 ms of an idle VM, or every 250 ms of a busy one, so QEMU's own interval does not matter. The range is that of single pauses.",
+		"A checkpoint of the idle VM is requested every 50 ms, so QEMU's own interval does not matter. The range is that of single pauses.",
 	},
 	columns: []figure{pauseMS, pausedShare},
 	goals: func(g goalSetter) {
