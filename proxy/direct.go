@@ -179,7 +179,7 @@ func (d *Direct) Armed() bool { return d.pri != nil && d.pri.armed }
 
 // WireInput reports whether a message of this kind carries a client's frame, after an 8-byte
 // timestamp.
-func WireInput(kind byte) bool { return kind == msgInput || kind == msgInputTold }
+func WireInput(kind byte) bool { return kind == msgInput || kind == msgInputTracked }
 
 // WireWatermark reports whether a message of this kind is a watermark: the flow's number (4 bytes),
 // its kind (1 byte), and how far it was released.

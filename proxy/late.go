@@ -18,8 +18,8 @@ import (
 // again, because the guest might respond twice.
 func (p *Proxy) Deaf(from, to time.Time) {
 	if !from.IsZero() {
-		p.deafFrom.Store(from.UnixNano())
-		p.deafTo.Store(to.UnixNano())
+		p.missedFrom.Store(from.UnixNano())
+		p.missedTo.Store(to.UnixNano())
 	}
 }
 
@@ -66,7 +66,7 @@ func (l *lateInput) dropAcknowledged(pd *frame.Parsed) {
 
 // replayMissed injects into the resumed guest the segments that QEMU may have dropped.
 func (l *lateInput) replayMissed(p *Proxy) {
-	from, to := p.deafFrom.Swap(0), p.deafTo.Load()
+	from, to := p.missedFrom.Swap(0), p.missedTo.Load()
 	if from == 0 || len(l.frames) == 0 {
 		return
 	}

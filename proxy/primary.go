@@ -65,12 +65,12 @@ type primary struct {
 	// next is set if the epoch after the running checkpoint is buffered. It takes the value of
 	// wantBuffer when a checkpoint is announced.
 	next bool
-	// nextTold is the last value of next that was sent to the peer.
-	nextTold bool
+	// nextSent is the last value of next that was sent to the peer.
+	nextSent bool
 	// wantBuffer is the value that the coordinator last passed to SetBuffered.
 	wantBuffer bool
-	// talking records which traffic was already reported in a buffered epoch.
-	talking talking
+	// activity records which traffic was already reported in a buffered epoch.
+	activity activity
 
 	// asked tracks which clients wait for a response.
 	asked asked
@@ -197,7 +197,7 @@ func (r *primary) mirrorInput(p *Proxy, ktime int64, buf []byte, pd *frame.Parse
 	}
 	kind := msgInput
 	if pd.Kind == frame.KindTCP && pd.SegEnd() != pd.Seq {
-		kind = msgInputTold
+		kind = msgInputTracked
 		r.log.noteSent(pd)
 	}
 	p.link.sendInput(kind, ktime, buf)
@@ -438,9 +438,9 @@ func (r *primary) announceCheckpoint(p *Proxy, n uint64) {
 	r.epoch, r.peerDone, r.waiting, r.begun = n, false, 0, p.nowMono
 	r.next = r.wantBuffer
 	r.engine.SetBuffer(r.next)
-	if r.next != r.nextTold {
+	if r.next != r.nextSent {
 		p.link.sendBufferMode(r.next)
-		r.nextTold = r.next
+		r.nextSent = r.next
 	}
 	p.link.sendMark(msgCkptBegin, n)
 	if ready := r.ready; ready != nil && n == r.early.n {

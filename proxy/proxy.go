@@ -242,11 +242,11 @@ type Proxy struct {
 	// silent is set if the newest checkpoint lies between two buffered epochs, and so is not
 	// announced to the peer.
 	silent atomic.Bool
-	// deafFrom is the start of the period in which QEMU may have dropped input, by the wall clock.
+	// missedFrom is the start of the period in which QEMU may have dropped input, by the wall clock.
 	// It is 0 if no such period is pending; see Deaf.
-	deafFrom atomic.Int64
-	// deafTo is the end of that period.
-	deafTo atomic.Int64
+	missedFrom atomic.Int64
+	// missedTo is the end of that period.
+	missedTo atomic.Int64
 	// waits counts the released frames that carry data.
 	waits atomic.Uint64
 	// waited is the total wait of these frames.
@@ -362,8 +362,8 @@ func (p *Proxy) findDeadline() int64 {
 		if d := p.link.findDeadline(); d != 0 && d < at {
 			at = d
 		}
-		if p.sec != nil && p.sec.tellAt != 0 {
-			at = min(at, p.sec.tellAt)
+		if p.sec != nil && p.sec.confirmAt != 0 {
+			at = min(at, p.sec.confirmAt)
 		}
 	}
 	return at

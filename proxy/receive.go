@@ -87,7 +87,7 @@ func (r *primary) handleMessage(p *Proxy, kind byte, body []byte) error {
 		if err := rd.checkEnd(); err != nil {
 			return err
 		}
-		return r.log.confirmUpTo(n, func(in *toldInput) {
+		return r.log.confirmUpTo(n, func(in *trackedInput) {
 			if !void {
 				r.engine.Logged(p.nowMono, in.key, in.seq, in.end)
 			}
@@ -136,7 +136,7 @@ func (r *primary) handleMessage(p *Proxy, kind byte, body []byte) error {
 func (s *secondary) handleMessage(p *Proxy, kind byte, body []byte) error {
 	rd := reader{b: body}
 	switch kind {
-	case msgInput, msgInputTold:
+	case msgInput, msgInputTracked:
 		ktime := int64(rd.readUint64())
 		if rd.err != nil {
 			return rd.err
@@ -144,11 +144,11 @@ func (s *secondary) handleMessage(p *Proxy, kind byte, body []byte) error {
 		if len(rd.b) < frame.VnetLen+14 {
 			return fmt.Errorf("frame of %d bytes: an Ethernet header and a virtio-net header need %d", len(rd.b), frame.VnetLen+14)
 		}
-		if kind == msgInputTold {
-			s.toTell++
-			s.untold += len(rd.b)
+		if kind == msgInputTracked {
+			s.tracked++
+			s.unconfirmedBytes += len(rd.b)
 		}
-		if logged := s.handleInput(p, ktime, rd.b); kind == msgInputTold {
+		if logged := s.handleInput(p, ktime, rd.b); kind == msgInputTracked {
 			s.noteLogResult(p, logged)
 		}
 	case msgAnnounce:

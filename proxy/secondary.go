@@ -60,16 +60,16 @@ type secondary struct {
 	// heldBytes is the size of held. Always heldBytes <= maxHeldInput.
 	heldBytes int
 
-	// toTell counts the msgInputTold received on this link.
-	toTell uint64
-	// told counts those that msgLogged has answered. Always told <= toTell.
-	told uint64
+	// tracked counts the msgInputTracked received on this link.
+	tracked uint64
+	// confirmed counts those that msgLogged has answered. Always confirmed <= tracked.
+	confirmed uint64
 	// void is set if some of the unanswered input is not in the log.
 	void bool
-	// untold is the size of the input received since confirmLogged last answered, in bytes.
-	untold int
-	// tellAt is when the next msgLogged is due, or 0 if none is pending.
-	tellAt int64
+	// unconfirmedBytes is the size of the input received since confirmLogged last answered, in bytes.
+	unconfirmedBytes int
+	// confirmAt is when the next msgLogged is due, or 0 if none is pending.
+	confirmAt int64
 
 	// quiet is set in a buffered epoch. The guest's output is kept for a promotion, but not
 	// described to the peer. The guest gets no input, because the next checkpoint includes its
@@ -222,40 +222,40 @@ func (s *secondary) handleWatermark(p *Proxy, w compare.Watermark) {
 	}
 }
 
-// noteLogResult records whether the newest msgInputTold is in the log. Each run of inputs with the
-// same result gets its own msgLogged. So an input that is not logged delays only its own client's
+// noteLogResult records whether the newest msgInputTracked is in the log. Each run of inputs with
+// the same result gets its own msgLogged. So an input that is not logged delays only its own client's
 // acknowledgement.
 func (s *secondary) noteLogResult(p *Proxy, logged bool) {
 	if s.inputHeld {
 		return // all held input is answered together
 	}
-	if before := s.toTell - 1; s.void == logged && s.told != before && p.link != nil {
+	if before := s.tracked - 1; s.void == logged && s.confirmed != before && p.link != nil {
 		p.link.sendLogged(before, s.void)
-		s.told = before
+		s.confirmed = before
 	}
 	s.void = !logged
 }
 
 // A guest usually responds to a request at once, and the response acknowledges the request. So
-// msgLogged waits up to tellLater (ns) for the response's descriptor. A record of its own would
+// msgLogged waits up to confirmDelay (ns) for the response's descriptor. A record of its own would
 // wake the primary host, which would send the client an unnecessary acknowledgement. Input of
-// tellBytes or more is an upload. Its speed depends on the acknowledgements, so it is confirmed at
+// confirmBytes or more is an upload. Its speed depends on the acknowledgements, so it is confirmed at
 // once.
 const (
-	tellLater = int64(5e6)
-	tellBytes = 2 << 10
+	confirmDelay = int64(5e6)
+	confirmBytes = 2 << 10
 )
 
 // confirmLogged sends msgLogged for the unanswered input if now is set, or if the message cannot
 // wait any longer.
 func (s *secondary) confirmLogged(p *Proxy, now bool) {
-	if s.toTell == s.told || s.inputHeld {
+	if s.tracked == s.confirmed || s.inputHeld {
 		return
 	}
-	s.tellAt = cmp.Or(s.tellAt, p.nowMono+tellLater)
-	if now || s.void || s.untold >= tellBytes || p.nowMono >= s.tellAt {
-		p.link.sendLogged(s.toTell, s.void)
-		s.told, s.void, s.untold, s.tellAt = s.toTell, false, 0, 0
+	s.confirmAt = cmp.Or(s.confirmAt, p.nowMono+confirmDelay)
+	if now || s.void || s.unconfirmedBytes >= confirmBytes || p.nowMono >= s.confirmAt {
+		p.link.sendLogged(s.tracked, s.void)
+		s.confirmed, s.void, s.unconfirmedBytes, s.confirmAt = s.tracked, false, 0, 0
 	}
 }
 
@@ -385,8 +385,8 @@ func (s *secondary) releaseInput(p *Proxy, since int64) {
 // endCheckpoint begins a new epoch. The guest has loaded a checkpoint and has resumed at the given
 // time, as a copy of the primary.
 func (s *secondary) endCheckpoint(p *Proxy, at int64) {
-	told := s.inCkpt
-	if !told {
+	announced := s.inCkpt
+	if !announced {
 		s.inCkpt = true // so that drainTap queues the frames
 		s.epoch++
 	}
@@ -401,7 +401,7 @@ func (s *secondary) endCheckpoint(p *Proxy, at int64) {
 	s.desc.Reset(p.nowMono)
 	s.log.Checkpoint(p.nowMono)
 	s.oldKeys, s.keys = s.keys, make(map[uint32]frame.FlowKey)
-	if p.link != nil && told {
+	if p.link != nil && announced {
 		p.link.sendMark(msgCkptDone, s.epoch)
 	}
 	// If the wall clock was set back during the checkpoint, timestamps cannot separate old frames

@@ -25,7 +25,7 @@ const (
 	msgAdjusted     byte = 10 // key, seqOff, tsOff: from the primary's space to the client's
 	msgAdjustedGone byte = 11 // key: that connection has ended
 	msgBuffer       byte = 13 // 0 or 1: whether the next epochs are buffered
-	msgInputTold    byte = 12 // as msgInput, and to be answered by msgLogged
+	msgInputTracked byte = 12 // as msgInput, and to be answered by msgLogged
 	msgAddress      byte = 14 // MAC, tags, IP, flags: see addressChange and offersAddresses
 	// From the secondary.
 	msgFlowDef    byte = 32 // id, key
@@ -58,7 +58,7 @@ func (l *Link) sendTimedMark(kind byte, n uint64, t int64) {
 	l.endMessage(at)
 }
 
-// sendLogged answers the msgInputTold of this link up to number n. The newly answered ones are in
+// sendLogged answers the msgInputTracked of this link up to number n. The newly answered ones are in
 // the input log, unless void is set: then some are missing, and none of them counts as logged.
 func (l *Link) sendLogged(n uint64, void bool) {
 	at := l.beginMessage(msgLogged)

@@ -149,7 +149,7 @@ func FuzzMessages(f *testing.F) {
 	l.sendTimedMark(msgCkptStopped, 1, 2)
 	l.sendAdjusted(key, 1, 2)
 	l.sendInput(msgInput, 5, make([]byte, 80))
-	l.sendInput(msgInputTold, 6, make([]byte, 80))
+	l.sendInput(msgInputTracked, 6, make([]byte, 80))
 	l.sendLogged(1, false)
 	l.sendEngineMessage(&compare.Message{Kind: compare.MessageAnnounce, Announce: compare.Announce{Key: key}})
 	l.sendEngineMessage(&compare.Message{Kind: compare.MessageAsk, Ask: compare.Ask{Flow: 1, Len: 2}})

@@ -134,19 +134,19 @@ func roundDuration(d time.Duration) time.Duration { return d.Round(100 * time.Mi
 
 // Limits of DeafJudge.
 const (
-	deafCheckpoints = 5
-	deafTime        = 3 * time.Second
+	silenceCheckpoints = 5
+	silenceTime        = 3 * time.Second
 
 	// If checkpoint.max_pause makes the interval shorter than the comparison timeout, no checkpoint
 	// is caused by a timeout. The secondary then had less time for each response, so it gets more
 	// chances.
-	deafUnanswered     = 10
-	deafUnansweredTime = 10 * time.Second
+	silenceUnanswered     = 10
+	silenceUnansweredTime = 10 * time.Second
 
-	// deafBoot is how long a guest counts as booting after its start. It then sends a few frames,
+	// bootTime is how long a guest counts as booting after its start. It then sends a few frames,
 	// at times that depend on its speed. The secondary may be late with each of them, and every
 	// resulting checkpoint delays it again.
-	deafBoot = time.Minute
+	bootTime = time.Minute
 )
 
 // Outputs holds the counters of a protected primary's data path at one check. They count from an
@@ -168,21 +168,21 @@ type Outputs struct {
 // primary kept sending. Checkpoints of other causes also count if output had waited before them,
 // but more of them are needed. Nothing is decided while the guest boots. The judge is pure.
 type DeafJudge struct {
-	last   Outputs       // the counters at the last call of Look
-	row    uint64        // growth of Silences since the secondary last sent a frame
-	waits  uint64        // growth of Unanswered since then
-	since  time.Duration // when the first of these checkpoints was seen
-	said   uint64        // Outputs.Said just before that
-	booted time.Duration // the time until which the guest counts as booting
+	last     Outputs       // the counters at the last call of Look
+	row      uint64        // growth of Silences since the secondary last sent a frame
+	waits    uint64        // growth of Unanswered since then
+	since    time.Duration // when the first of these checkpoints was seen
+	released uint64        // Outputs.Said just before that
+	booted   time.Duration // the time until which the guest counts as booting
 }
 
 // Look takes the counters at a check, and reports whether the secondary has stopped sending.
 // Otherwise, a reason that is not empty describes a suspicion.
-func (j *DeafJudge) Look(now time.Duration, o Outputs) (reason string, deaf bool) {
+func (j *DeafJudge) Look(now time.Duration, o Outputs) (reason string, isSilent bool) {
 	last := j.last
 	j.last = o
 	if o.Boots != last.Boots {
-		j.booted = now + deafBoot
+		j.booted = now + bootTime
 	}
 	restarted := o.Session != last.Session || o.Silences < last.Silences || o.Unanswered < last.Unanswered
 	if now < j.booted || o.Session == "" || restarted || o.Heard != last.Heard {
@@ -190,17 +190,17 @@ func (j *DeafJudge) Look(now time.Duration, o Outputs) (reason string, deaf bool
 		return "", false
 	}
 	if j.row+j.waits == 0 {
-		j.since, j.said = now, last.Said
+		j.since, j.released = now, last.Said
 	}
 	j.row += o.Silences - last.Silences
 	j.waits += o.Unanswered - last.Unanswered
 	silent := now - j.since
-	if j.waits >= deafUnanswered && silent >= deafUnansweredTime {
+	if j.waits >= silenceUnanswered && silent >= silenceUnansweredTime {
 		return fmt.Sprintf("it has sent nothing for %s, in which output waited for it before %d checkpoints", roundDuration(silent), j.waits), true
 	}
 	if j.row == 0 {
 		return "", false
 	}
 	reason = fmt.Sprintf("it has sent nothing for %s, which caused %d checkpoints", roundDuration(silent), j.row)
-	return reason, j.row >= deafCheckpoints && silent >= deafTime && o.Said > j.said
+	return reason, j.row >= silenceCheckpoints && silent >= silenceTime && o.Said > j.released
 }

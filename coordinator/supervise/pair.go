@@ -145,9 +145,9 @@ func (p *Pair) checkOutputs(context.Context) error {
 		if c.Card != "" {
 			on = "on network card " + c.Card + " "
 		}
-		reason, deaf := p.judges[i].Look(time.Since(p.start), c.Outputs)
+		reason, isSilent := p.judges[i].Look(time.Since(p.start), c.Outputs)
 		switch {
-		case deaf:
+		case isSilent:
 			return Certain(&silenceError{on + reason})
 		case reason != "":
 			doubt = &silenceError{on + reason}

@@ -61,7 +61,7 @@ type part struct {
 	bad      int       // failed checks in a row
 	failed   time.Time // when it last entered the state Failed; zero if never
 	due      time.Time // when the failure must be reported next
-	told     bool      // the report of the current failure is logged
+	logged   bool      // the report of the current failure is logged
 	actions  uint64    // how often a failure was reported
 }
 
@@ -168,15 +168,15 @@ func (s *Supervisor) updatePart(p *part, now time.Time, err error) bool {
 	p.due = now.Add(p.Again)
 	p.actions++
 	s.actions[classifyPart(p.Name)]++
-	if !p.told { // log it once; the state machine logs the effects of later reports
-		p.told = true
-		s.log.Info().Str("part", p.Name).Str("action", tellPair).Msg("supervision acts: " + p.reason)
+	if !p.logged { // log it once; the state machine logs the effects of later reports
+		p.logged = true
+		s.log.Info().Str("part", p.Name).Str("action", reportAction).Msg("supervision acts: " + p.reason)
 	}
 	return true
 }
 
-// tellPair is how the status and the log name the report of a failure.
-const tellPair = "tell the pair"
+// reportAction is how the status and the log name the report of a failure.
+const reportAction = "tell the pair"
 
 // setState changes the state of p and logs the change. Suspect is logged only at debug level,
 // because it is often over before anyone reads it.
@@ -186,7 +186,7 @@ func (s *Supervisor) setState(p *part, now time.Time, to State, reason string) {
 	if from == to {
 		return
 	}
-	p.state, p.since, p.told = to, now, false
+	p.state, p.since, p.logged = to, now, false
 	if from == New && to == OK {
 		return // the normal start needs no log line
 	}

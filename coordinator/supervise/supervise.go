@@ -65,7 +65,7 @@ func (s *Supervisor) Status() []api.SupervisedPart {
 	for _, p := range s.parts {
 		st := api.SupervisedPart{Part: p.Name, State: string(p.state), Since: p.since, Reason: p.reason, Expiring: p.expiring, Actions: p.actions}
 		if p.actions > 0 {
-			st.Last = tellPair + ": done"
+			st.Last = reportAction + ": done"
 		}
 		out = append(out, st)
 	}

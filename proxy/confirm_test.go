@@ -44,7 +44,7 @@ func TestLoggedWaitsForTheAnswer(t *testing.T) {
 	}{
 		{"no answer yet", 1, func(p *Proxy) { p.nowMono = p.findDeadline() - 1 }, false},
 		{"no answer in time", 1, func(p *Proxy) { p.nowMono = p.findDeadline() }, true},
-		{"an upload", tellBytes, func(*Proxy) {}, true},
+		{"an upload", confirmBytes, func(*Proxy) {}, true},
 		{"the answer", 1, func(p *Proxy) {
 			f := &compare.Frame{Buf: frametest.TCP{Src: guest, Dst: client, Seq: 1, Ack: 2, Flags: frame.ACK, Payload: []byte("a")}.Bytes()}
 			frame.Parse(f.Buf, &f.P)
@@ -55,14 +55,14 @@ func TestLoggedWaitsForTheAnswer(t *testing.T) {
 		p := bareProxy(roleSecondary)
 		p.nowMono, p.houseKeep = 1e12, 1e12+housekeepingEvery
 		request := frametest.TCP{Src: client, Dst: guest, Seq: 1, Ack: 1, Flags: frame.ACK, Payload: make([]byte, c.size)}.Bytes()
-		must.OK(t, p.handleMessage(append([]byte{msgInputTold, 0, 0, 0, 0, 0, 0, 0, 1}, request...)))
+		must.OK(t, p.handleMessage(append([]byte{msgInputTracked, 0, 0, 0, 0, 0, 0, 0, 1}, request...)))
 		p.sec.sendDescriptions(p)
 		c.then(p)
 		p.sec.sendDescriptions(p)
 		if got := toldOf(t, p); slices.Equal(got, []answer{{1, false}}) != c.told || !c.told && got != nil {
 			t.Errorf("%s: answers %v", c.name, got)
 		}
-		if waits := p.findDeadline() == 1e12+tellLater; waits == c.told {
+		if waits := p.findDeadline() == 1e12+confirmDelay; waits == c.told {
 			t.Errorf("%s: the next turn is due after %d ns", c.name, p.findDeadline()-1e12)
 		}
 	}
@@ -76,7 +76,7 @@ func TestFullLogIsTold(t *testing.T) {
 		t.Helper()
 		b := frametest.TCP{Src: frametest.A("198.51.100.1:40000"), Dst: frametest.A("192.0.2.10:80"), Seq: 1, Ack: 1, Flags: flags, Payload: payload}.Bytes()
 		binary.BigEndian.PutUint32(b[frame.VnetLen+14+12:], 0x0a000000+uint32(i)) // the client's address
-		must.OK(t, p.handleMessage(append([]byte{msgInputTold, 0, 0, 0, 0, 0, 0, 0, 1}, b...)))
+		must.OK(t, p.handleMessage(append([]byte{msgInputTracked, 0, 0, 0, 0, 0, 0, 0, 1}, b...)))
 		p.tapTX.flush(p)
 	}
 	client(0, frame.ACK, []byte("known"))

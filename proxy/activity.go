@@ -2,11 +2,11 @@ package proxy
 
 import "colod/internal/frame"
 
-// talking records the guest's traffic in a buffered epoch. The scheduler of checkpoints gets one
+// activity records the guest's traffic in a buffered epoch. The scheduler of checkpoints gets one
 // Talks event per epoch for each direction.
-type talking struct {
-	// told is the traffic that was already reported in this epoch.
-	told Talks
+type activity struct {
+	// reported is the traffic that was already reported in this epoch.
+	reported Talks
 	// later is the traffic seen during the running checkpoint. It is reported in the next epoch:
 	// either it belongs there, or the extra report is harmless.
 	later Talks
@@ -14,21 +14,21 @@ type talking struct {
 
 // noteOutput records that the guest has sent a frame.
 func (r *primary) noteOutput(p *Proxy) {
-	if !r.talking.told.Sent {
+	if !r.activity.reported.Sent {
 		r.reportActivity(p, Talks{Sent: true})
 	}
 }
 
 // noteInput records that the guest has received a frame. Broadcast and multicast do not count.
 func (r *primary) noteInput(p *Proxy, buf []byte) {
-	if !r.talking.told.Heard && len(buf) > frame.VnetLen && buf[frame.VnetLen]&1 == 0 {
+	if !r.activity.reported.Heard && len(buf) > frame.VnetLen && buf[frame.VnetLen]&1 == 0 {
 		r.reportActivity(p, Talks{Heard: true})
 	}
 }
 
 // reportActivity emits a Talks event in a buffered epoch, or defers it during a checkpoint.
 func (r *primary) reportActivity(p *Proxy, now Talks) {
-	t := &r.talking
+	t := &r.activity
 	if r.holding {
 		t.later.Sent, t.later.Heard = t.later.Sent || now.Sent, t.later.Heard || now.Heard
 		return
@@ -36,14 +36,14 @@ func (r *primary) reportActivity(p *Proxy, now Talks) {
 	if !r.buffered {
 		return
 	}
-	t.told.Sent, t.told.Heard = t.told.Sent || now.Sent, t.told.Heard || now.Heard
+	t.reported.Sent, t.reported.Heard = t.reported.Sent || now.Sent, t.reported.Heard || now.Heard
 	p.opt.Events(now)
 }
 
 // resetActivity starts a new epoch's record, and reports the traffic seen during the checkpoint.
 func (r *primary) resetActivity(p *Proxy) {
-	later := r.talking.later
-	r.talking = talking{}
+	later := r.activity.later
+	r.activity = activity{}
 	if later.Sent || later.Heard {
 		r.reportActivity(p, later)
 	}

@@ -10,33 +10,33 @@ import (
 // toLog tracks, on the primary, the client data that is in flight to the secondary's input log. The
 // data may be acknowledged to the client once that log has it.
 type toLog struct {
-	q    []toldInput // one entry per msgInputTold, in order
-	head int         // index of the first unanswered entry; head <= len(q)
-	done uint64      // entries that the peer has answered since the link began
+	q    []trackedInput // one entry per msgInputTracked, in order
+	head int            // index of the first unanswered entry; head <= len(q)
+	done uint64         // entries that the peer has answered since the link began
 }
 
-// toldInput is the range [seq, end) of a client's stream.
-type toldInput struct {
+// trackedInput is the range [seq, end) of a client's stream.
+type trackedInput struct {
 	key      frame.FlowKey
 	seq, end frame.Num
 }
 
-// noteSent records a segment that was sent as msgInputTold.
+// noteSent records a segment that was sent as msgInputTracked.
 func (t *toLog) noteSent(p *frame.Parsed) {
 	if t.head > 1024 && t.head > len(t.q)/2 {
 		t.q = t.q[:copy(t.q, t.q[t.head:])]
 		t.head = 0
 	}
-	t.q = append(t.q, toldInput{p.Key(false), p.Seq, p.SegEnd()})
+	t.q = append(t.q, trackedInput{p.Key(false), p.Seq, p.SegEnd()})
 }
 
 // confirmUpTo handles the peer's answer for the first n inputs. It calls give for those that were
 // not answered before, and merges adjacent ranges.
-func (t *toLog) confirmUpTo(n uint64, give func(*toldInput)) error {
+func (t *toLog) confirmUpTo(n uint64, give func(*trackedInput)) error {
 	if n < t.done || n-t.done > uint64(len(t.q)-t.head) {
 		return fmt.Errorf("the secondary confirms %d frames as logged, of %d sent", n, t.done+uint64(len(t.q)-t.head))
 	}
-	var in *toldInput
+	var in *trackedInput
 	for ; t.done < n; t.done++ {
 		next := &t.q[t.head]
 		t.head++
