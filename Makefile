@@ -28,14 +28,17 @@ PACKAGES_AT_ONCE := $(shell echo $$(($$(nproc) + 1)))
 # All others but the end-to-end tests, which run alone.
 UNIT = $(filter-out $(RACE),$(TESTED))
 
+# The packages with a test whose name begins with this pattern.
+packages_with = $(sort $(shell grep -rlE --include='*_test.go' '^func $(1)' . | xargs dirname))
+
 # The tests have two tiers: 'make test', and the groups of 'make test-full'. A test that no list below names is in the first tier, or
 # in test-guests if it is an end-to-end test. So none can be left out.
 QEMU_TESTS    := ^TestReal
-WEB_TESTS     := ^Test(Page|HTMLInChromium)$$
+WEB_TESTS     := InChromium$$
 E2E_MAIN      := ^Test(Status|StaticAgrees|RandomDiverges|Transcripts|LossOf(Primary|Secondary|Node)|OtherFaults|Demo|Disk|RandomCommands|EachAdviceIsFollowed)$$
 E2E_SAMPLES   := ^TestPartitions$$/^both-ways$$|^TestPlannedOperations$$/^switchover$$
 E2E_FAULTS    := ^Test(Torture.*|SlowCopy|HungVM|Power.*|Lives|Partitions|Blips|PlannedOperations|ArbiterNotReady|.*Spare|FailoversInARow|MuteSecondary|FrozenColod|ClientsNetwork)$$
-E2E_DISKS     := ^Test(Disk.+|Large|Care|Restore.*|Backup.*)$$
+E2E_DISKS     := ^Test(Disk.+|Large|Care|Resync|Restore|RestoreAfterChanges|NBDClientDuringADrain)$$
 E2E_WEB       := ^Test(Reports|SitePage)$$
 E2E_ADVICE    := ^TestAdvice$$
 # VERBOSE= prints only the output of the end-to-end tests that fail.
@@ -129,6 +132,7 @@ lint: ## Check format, go vet and staticcheck
 	@unformatted=$$(gofmt -l $$($(GO) list -f '{{.Dir}}' ./...) cmd/colod-witness); \
 	if [[ -n "$$unformatted" ]]; then echo "not formatted (gofmt -w):"; echo "$$unformatted"; exit 1; fi
 	$(GO) vet ./...
+	$(GO) vet -tags kvm ./qmp
 	$(GO) tool -modfile=tools/go.mod staticcheck ./...
 	$(WITNESS) vet .
 	$(WITNESS) tool -modfile=../../tools/go.mod staticcheck .
@@ -160,7 +164,7 @@ test-groups: ## Run the groups that need neither another Debian nor booted hosts
 
 .PHONY: test-qemu
 test-qemu: setup-test ## Packages that drive real QEMUs and disks, under the race detector
-	CGO_ENABLED=1 $(GO) test -race -vet=off -p $(PACKAGES_AT_ONCE) -timeout 20m -run '$(QEMU_TESTS)' $$(grep -rl --include='*_test.go' '^func TestReal' $(RACE) | xargs dirname | sort -u)
+	CGO_ENABLED=1 $(GO) test -race -vet=off -p $(PACKAGES_AT_ONCE) -timeout 20m -run '$(QEMU_TESTS)' $(filter $(RACE),$(call packages_with,TestReal))
 
 .PHONY: test-injected
 test-injected: setup-test ## Remove one safety step after the other, and see a test fail for each
@@ -168,7 +172,7 @@ test-injected: setup-test ## Remove one safety step after the other, and see a t
 
 .PHONY: test-web
 test-web: setup ## The pages in Chromium, those of a real pair too (PICTURES=DIR leaves pictures)
-	COLOD_PICTURES=$(PICTURES) CGO_ENABLED=1 $(GO) test -race -vet=off -count=1 -timeout 10m -run '$(WEB_TESTS)' ./coordinator ./internal/divergence/report
+	COLOD_PICTURES=$(PICTURES) CGO_ENABLED=1 $(GO) test -race -vet=off -count=1 -timeout 10m -run '$(WEB_TESTS)' $(call packages_with,Test\w+InChromium)
 	COLOD_PICTURES=$(PICTURES) $(E2E) -run '$(E2E_WEB)'
 
 .PHONY: check-deploy
@@ -227,6 +231,8 @@ test-manual: setup setup-hosts setup-check build ## Type the manual's recipes an
 
 .PHONY: test-kvm
 test-kvm: setup build ## Lose VMs and hosts that run with KVM, and try colod trial there (root; KEEP=DIR keeps the logs)
+	$(GO) test -vet=off -c -tags kvm -o bin/qmp.test ./qmp
+	$(if $(KEEP),KEEP=$(KEEP)/qmp) deploy/test/kvm-qmp.sh $(BIN) bin/qmp.test
 	$(if $(KEEP),KEEP=$(KEEP)/one) deploy/test/kvm.sh $(BIN) 1 vm 3
 	$(if $(KEEP),KEEP=$(KEEP)/two) GUEST_CPU=host GUEST_SMP=2 GUEST_DISK=64M deploy/test/kvm.sh $(BIN) 2 both 4
 	$(if $(KEEP),KEEP=$(KEEP)/operations) deploy/test/kvm-operations.sh $(BIN)

@@ -58,10 +58,10 @@ func diverge(d *platformtest.DataPath, id uint32) {
 	}})
 }
 
-// TestPage drives the page in Chromium: sign in, live values, a failover as
+// TestPageInChromium drives the page: sign in, live values, a failover as
 // it happens, an operation, and hostile words; no error, no foreign host.
 // With COLOD_PICTURES it leaves pictures in that directory.
-func TestPage(t *testing.T) {
+func TestPageInChromium(t *testing.T) {
 	p := newTestPair(t)
 	readToken, readLine, err := web.NewToken("viewer", web.Read)
 	must.OK(t, err)

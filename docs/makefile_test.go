@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -30,8 +31,9 @@ var otherCuts = []string{
 	"test-full", "test-groups", "test-faults", "test-disks", "test-guests", "test-vm", "test-playbooks", "test-kvm-quick", "test-long",
 }
 
-// TestReleaseRunsEverything: make release runs each group of tests, and each script that is no tool.
-func TestReleaseRunsEverything(t *testing.T) {
+// listReleaseStages returns the targets that make release runs.
+func listReleaseStages(t *testing.T) []string {
+	t.Helper()
 	var stages []string
 	for _, m := range regexp.MustCompile(`'make ([\w-]+)'`).FindAllStringSubmatch(runMake(t, "-n", "release"), -1) {
 		stages = append(stages, m[1])
@@ -39,6 +41,12 @@ func TestReleaseRunsEverything(t *testing.T) {
 	if len(stages) == 0 {
 		t.Fatal("make release runs no tests")
 	}
+	return stages
+}
+
+// TestReleaseRunsEverything: make release runs each group of tests, and each script that is no tool.
+func TestReleaseRunsEverything(t *testing.T) {
+	stages := listReleaseStages(t)
 	files := readFiles(t, "../Makefile", "../deploy/check.sh")
 	for _, m := range regexp.MustCompile(`(?m)^((?:test|check)[\w-]*):`).FindAllStringSubmatch(files["../Makefile"], -1) {
 		if !slices.Contains(stages, m[1]) && !slices.Contains(otherCuts, m[1]) {
@@ -72,6 +80,72 @@ func TestReleaseRunsEverything(t *testing.T) {
 	}))
 	if scripts < 30 {
 		t.Errorf("only %d scripts were found", scripts)
+	}
+}
+
+// goTest is a command "go test" of the Makefile.
+type goTest struct {
+	dirs      []string // of its packages
+	tag       string
+	run, skip *regexp.Regexp // nil: not given
+}
+
+// parseGoTests finds those commands in the output of make -n.
+func parseGoTests(commands string) []goTest {
+	var all []goTest
+	for _, m := range regexp.MustCompile(`(?m)\bgo (?:-C (\S+) )?test (.*)$`).FindAllStringSubmatch(commands, -1) {
+		var c goTest
+		words := strings.Fields(strings.ReplaceAll(m[2], "'", ""))
+		for i, word := range words {
+			switch {
+			case word == "-run":
+				c.run = regexp.MustCompile(words[i+1])
+			case word == "-skip":
+				c.skip = regexp.MustCompile(words[i+1])
+			case word == "-tags":
+				c.tag = words[i+1]
+			case strings.HasPrefix(word, "."):
+				c.dirs = append(c.dirs, filepath.Join(m[1], word))
+			}
+		}
+		all = append(all, c)
+	}
+	return all
+}
+
+// runsTest reports whether the command runs the whole of a test, whose file needs that build tag.
+func (c goTest) runsTest(dir, tag, name string) bool {
+	return slices.Contains(c.dirs, dir) && (tag == "" || tag == c.tag) &&
+		(c.run == nil || c.run.MatchString(name)) && (c.skip == nil || !c.skip.MatchString(name))
+}
+
+// TestReleaseRunsEachGoTest: no pattern, list of packages or build tag keeps a test from all groups.
+func TestReleaseRunsEachGoTest(t *testing.T) {
+	commands := parseGoTests(runMake(t, append([]string{"-n", "GO=go"}, listReleaseStages(t)...)...))
+	function, constraint := regexp.MustCompile(`(?m)^func ((?:Test|Fuzz)\w+)\(\w+ \*testing\.[TF]\)`), regexp.MustCompile(`(?m)^//go:build (\w+)$`)
+	tests := 0
+	must.OK(t, fs.WalkDir(os.DirFS(".."), ".", func(path string, e fs.DirEntry, err error) error {
+		if err == nil && path != "." && e.IsDir() && (e.Name() == "testdata" || strings.HasPrefix(e.Name(), ".")) {
+			return fs.SkipDir
+		}
+		if err != nil || !strings.HasSuffix(path, "_test.go") {
+			return err
+		}
+		text, err := os.ReadFile(filepath.Join("..", path))
+		tag := ""
+		if m := constraint.FindSubmatch(text); m != nil && string(m[1]) != runtime.GOOS && string(m[1]) != runtime.GOARCH {
+			tag = string(m[1])
+		}
+		for _, m := range function.FindAllSubmatch(text, -1) {
+			tests++
+			if !slices.ContainsFunc(commands, func(c goTest) bool { return c.runsTest(filepath.Dir(path), tag, string(m[1])) }) {
+				t.Errorf("make release does not run %s of %s", m[1], path)
+			}
+		}
+		return err
+	}))
+	if tests < 1000 {
+		t.Errorf("only %d tests were found", tests)
 	}
 }
 
