@@ -13,9 +13,12 @@ source "$here/hosts.sh"
 source "$here/guest.sh"
 # shellcheck source-path=SCRIPTDIR source=typing.sh
 source "$here/typing.sh"
+trap hosts_finish EXIT
 lab=/run/colod-lab/lab
 [[ ! -e $lab ]] || die "the recipes use the lab of the default name, which is up: colod lab down"
-trap 'rm -rf "$HOSTS_DIR"; [[ ! -e $lab ]] || "$binary" lab down' EXIT
+hosts_down() { [[ ! -e $lab ]] || "$binary" lab down; rm -rf "$HOSTS_DIR"; }
+hosts_guard &
+disown $!
 git clone -q "$top" "$HOSTS_DIR/colod"
 
 if [[ ${2:-lab} == lab ]]; then
