@@ -31,7 +31,10 @@ func (c *Custody) Adopt(ctx context.Context, req api.AdoptRequest) (*api.AdoptAn
 		return nil, fmt.Errorf("colod already runs this VM here, as process %d", vm.PID())
 	}
 	if req.Monitor == "" {
-		l := c.released()
+		l, err := c.findReleased()
+		if err != nil {
+			return nil, fmt.Errorf("it is not known which QEMU was released here (%w); name the VM's QMP socket with --monitor", err)
+		}
 		if l == nil {
 			return nil, errors.New("no released VM still runs here; name the VM's QMP socket with --monitor")
 		}

@@ -15,6 +15,7 @@ import (
 	"colod/coordinator/guest"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
+	"colod/coordinator/statefile"
 	"colod/internal/sys/procstat"
 	"colod/internal/test/must"
 	"colod/qmp"
@@ -119,6 +120,9 @@ func TestAdoptionReplacesAnUnreadableNote(t *testing.T) {
 	c := newCustody(t, newOutsider(t, os.Getpid()))
 	must.OK(t, os.WriteFile(c.file(), nil, 0o600))
 	c.Ask = func(context.Context, pair.Ask) error { return errClaim }
+	if _, err := c.Adopt(t.Context(), api.AdoptRequest{}); !errors.Is(err, statefile.ErrUnusable) {
+		t.Errorf("without a monitor: %v", err)
+	}
 	if _, err := c.Adopt(t.Context(), api.AdoptRequest{Monitor: "/monitor"}); !errors.Is(err, errClaim) || !c.Outside() {
 		t.Errorf("%v; the note names the VM: %v", err, c.Outside())
 	}
