@@ -84,7 +84,7 @@ func (c *Custody) findReleased() (*letGo, error) {
 	return l, nil
 }
 
-// released is findReleased for those who launch nothing.
+// released is findReleased for those who launch nothing and leave the network alone.
 func (c *Custody) released() *letGo {
 	l, _ := c.findReleased()
 	return l
@@ -124,10 +124,15 @@ func (c *Custody) forget() {
 }
 
 // OpenNetwork opens the guest's path to the network as this node needs it: that of the VM that runs, or none while a VM that was let go
-// has it.
+// has it, or may have it. A launch or an adoption opens it then.
 func (c *Custody) OpenNetwork() error {
+	l, unknown := c.findReleased()
+	if unknown != nil {
+		c.Log.Warn().Err(unknown).Msg("a released QEMU may still run the VM here, so its network is left as it is")
+		return nil
+	}
 	var released []string
-	if l := c.released(); l != nil {
+	if l != nil {
 		released = l.Foreign.Taps()
 	}
 	registered, alive := qmp.RegisteredTaps(c.VMDir)

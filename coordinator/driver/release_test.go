@@ -1,6 +1,8 @@
 package driver
 
 import (
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -8,6 +10,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/arbiter"
 	"colod/coordinator/pair"
+	"colod/internal/test/must"
 )
 
 // A guest that is released keeps its VM, and gets its network. No other VM is launched beside it, and the next colod leaves it alone as well.
@@ -38,8 +41,8 @@ func TestReleaseAndAdopt(t *testing.T) {
 	left()
 	a = a.restart()
 	left()
-	if calls := a.plat.PathCalls(); len(calls) > 0 {
-		t.Errorf("the next colod changes the guest's network: %v", calls)
+	if calls := a.plat.PathCalls(); len(calls) > 0 || a.plat.DataPath() != nil {
+		t.Errorf("the next colod opens or changes the guest's network: %v", calls)
 	}
 	if st, _ := a.Status(); st.Maintenance != nil {
 		t.Errorf("the pair is in maintenance: %+v", st.Maintenance)
@@ -54,6 +57,30 @@ func TestReleaseAndAdopt(t *testing.T) {
 	if a.Custody.Outside() {
 		t.Error("the VM counts as released")
 	}
+}
+
+// A note that cannot be read may name a VM that has the guest's tap. The next colod leaves the network alone, until the operator
+// has removed the note and starts the guest.
+func TestUnreadableNoteLeavesTheNetwork(t *testing.T) {
+	p := newTestPair(t)
+	a, _ := p.protected()
+	vm, note := p.Hosts.VM(a.dir), filepath.Join(a.state, "released")
+	must.OK(t, a.Custody.Release(t.Context(), api.ReleaseRequest{}))
+	a.awaitState("stopped", "none")
+	must.OK(t, os.Truncate(note, 40))
+	a = a.restart()
+	a.awaitState("stopped", "none")
+	if err := a.Ask(t.Context(), pair.Ask{Op: pair.OpStart}); err == nil || !strings.Contains(err.Error(), "may still run the VM") {
+		t.Errorf("a start was answered with: %v", err)
+	}
+	if a.plat.DataPath() != nil {
+		t.Error("the next colod has taken the guest's tap")
+	}
+
+	must.OK(t, vm.Kill(t.Context()))
+	must.OK(t, os.Remove(note))
+	must.OK(t, a.Ask(t.Context(), pair.Ask{Op: pair.OpStart}))
+	a.awaitState("protected", "speaker")
 }
 
 // colod died in an adoption when the record named its node already, and the VM was not taken: the next one takes it.
