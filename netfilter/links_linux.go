@@ -122,6 +122,9 @@ func (l *links) checkTap(tap netlink.Link, running bool, from int) error {
 		return refuse(fmt.Errorf("it %w: its alias is %q", ErrForeign, a.Alias),
 			"stop that VM first, or choose another name in network.tap")
 	}
+	if !running && a.RawFlags&unix.IFF_LOWER_UP != 0 { // it has a reader, which the cures below would cut off
+		return refuseBusyTap(a.Name)
+	}
 	if a.MasterIndex != 0 && a.MasterIndex != from {
 		master := fmt.Sprintf("device %d", a.MasterIndex)
 		if m, err := l.nl.LinkByIndex(a.MasterIndex); err == nil {
@@ -169,13 +172,19 @@ func (l *links) idle(name string) error {
 	req.SetUint16(unix.IFF_TAP | unix.IFF_NO_PI | unix.IFF_VNET_HDR)
 	err = unix.IoctlIfreq(fd, unix.TUNSETIFF, req)
 	if errors.Is(err, unix.EBUSY) {
-		return &Error{Op: "adopt tap", Device: name, Err: fmt.Errorf("it %w by %s: %w", ErrBusy, reader(name), err),
-			Cure: "end that process, or choose another name in network.tap"}
+		return refuseBusyTap(name)
 	}
 	if err != nil {
 		return &Error{Op: "adopt tap", Device: name, Err: err}
 	}
 	return nil
+}
+
+// refuseBusyTap is the error for a tap that a process reads. That may be the only copy of the guest.
+func refuseBusyTap(name string) error {
+	return &Error{Op: "adopt tap", Device: name, Err: fmt.Errorf("it %w by %s: %w", ErrBusy, reader(name), unix.EBUSY),
+		Cure: "choose another name in network.tap, or end that process if you do not need it. " +
+			"If it runs this VM, choose another name, and then run colod adopt with --monitor"}
 }
 
 // reader names the process that reads a tap, as far as it can be found.

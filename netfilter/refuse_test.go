@@ -72,6 +72,19 @@ func TestRefusals(t *testing.T) {
 				return err
 			})
 		}, netfilter.ErrBusy, []string{"vm0", fmt.Sprintf("process %d (netfilter.test)", os.Getpid()), "network.tap"}},
+		{"tap is a busy port", func(t *testing.T, s *site) { // to take it out would cut its VM off
+			s.addTap(t)
+			s.ip(t, "ip", "link", "set", "vm0", "master", "br0", "up")
+			s.host.Must(func() error {
+				f, err := afpacket.OpenTap("vm0", 0)
+				t.Cleanup(func() { f.Close() })
+				return err
+			})
+		}, netfilter.ErrBusy, []string{"vm0", fmt.Sprintf("process %d (netfilter.test)", os.Getpid()), "network.tap", "colod adopt"}},
+		{"tap is an idle port that is up", func(t *testing.T, s *site) {
+			s.addTap(t)
+			s.ip(t, "ip", "link", "set", "vm0", "master", "br0", "up")
+		}, nil, []string{"vm0", "port of br0", "nomaster"}},
 		{"tap is no tap", func(t *testing.T, s *site) { s.ip(t, "ip", "link", "add", "vm0", "type", "veth") }, netfilter.ErrForeign, []string{"vm0", "veth"}},
 		{"tap is of another owner", func(t *testing.T, s *site) {
 			l := s.addTap(t)
