@@ -195,7 +195,7 @@ func (n *Node) open() error {
 		n.log.Error().Str("key", w.Key).Msg("colod runs, but its configuration is not safe: " + w.String())
 	}
 	if n.arb = n.opt.Arbiter; n.arb == nil {
-		if n.arb, err = openArbiter(n.ctx, n.cfg); err != nil {
+		if n.arb, err = openArbiter(n.ctx, n.cfg, n.log); err != nil {
 			return err
 		}
 	}

@@ -1,16 +1,23 @@
 package coordinator
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"colod/coordinator/arbiter"
 	"colod/coordinator/arbiter/etcd"
 	"colod/coordinator/config"
+	"colod/coordinator/driver"
+	"colod/coordinator/internal/lineage"
 	"colod/coordinator/supervise"
 )
 
@@ -20,8 +27,8 @@ const keptArbiter = "arbiter.id"
 // openArbiter opens the arbiter of the configuration. An etcd that is away is
 // no error: guests that run here are adopted meanwhile, and who may speak is
 // read as soon as it is back.
-func openArbiter(ctx context.Context, cfg *config.Config) (arbiter.Arbiter, error) {
-	kept := arbiter.Kept(filepath.Join(cfg.StateDir, keptArbiter))
+func openArbiter(ctx context.Context, cfg *config.Config, log zerolog.Logger) (arbiter.Arbiter, error) {
+	kept := repairKept(cfg, log)
 	if f := cfg.Arbiter.File; f != nil {
 		a, err := arbiter.OpenFile(f.Path)
 		if err != nil {
@@ -36,6 +43,42 @@ func openArbiter(ctx context.Context, cfg *config.Config) (arbiter.Arbiter, erro
 		})
 	}
 	return nil, errors.New("the configuration names no witness (arbiter section)")
+}
+
+// repairKept returns the file with the arbiter's identity. The saved ownership records name their
+// arbiter too, so they replace a file that is damaged, or from before colod witness accept. A missing
+// file stays so, because removing it is the way to another arbiter.
+func repairKept(cfg *config.Config, log zerolog.Logger) arbiter.Kept {
+	path := filepath.Join(cfg.StateDir, keptArbiter)
+	kept := arbiter.Kept(path)
+	text, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return kept
+	}
+	was, _ := kept.Read() // "" if it is damaged
+	if !bytes.HasSuffix(text, []byte("\n")) {
+		was = ""
+	}
+	id := was
+	notes, _ := driver.ListSavedRecords(cfg.StateDir) // without any, the hosts still compare their arbiters
+	for _, note := range notes {
+		isHeir := lineage.Same(id, note.Arbiter) && lineage.Rank(note.Arbiter) > lineage.Rank(id)
+		if isHeir || id == "" && slices.ContainsFunc(cfg.Pairs, func(p config.Pair) bool { return p.Name == note.Record.Pair }) {
+			id = note.Arbiter
+		}
+	}
+	if id == was && id != "" {
+		return kept
+	}
+	if was == "" {
+		_ = os.Remove(path) // Write reports what is in the way
+	}
+	err = kept.Write(id)
+	log.Warn().AnErr("write", err).Str("witness", id).Msg(path + " is damaged or old; colod uses the witness of its last ownership records")
+	if err != nil && was == "" {
+		return ""
+	}
+	return kept
 }
 
 // superviseArbiter watches whether a takeover would find the arbiter ready, and those of its parts that can fail unseen.

@@ -8,6 +8,7 @@ import (
 	"colod/coordinator/driver"
 	"colod/coordinator/internal/site"
 	"colod/coordinator/registry"
+	"colod/coordinator/trial"
 )
 
 // Drivers are the drivers, in the order of the configuration; those of pairs that do not list this
@@ -114,4 +115,11 @@ func (n rosterDaemon) Exchange(ctx context.Context, host string, q site.Exchange
 
 func (n rosterDaemon) FetchSpec(ctx context.Context, host, pair string) (registry.Spec, error) {
 	return n.server.Described(ctx, host, pair)
+}
+
+func (n driverNetwork) ExplainUnknownSettings(ctx context.Context, p *config.Pair, hasVM bool) string {
+	if trial.Is(p.Name) { // it has no settings
+		return ""
+	}
+	return n.roster.ExplainUnknownSettings(ctx, p, hasVM)
 }

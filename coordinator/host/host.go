@@ -71,7 +71,7 @@ func privateFiles(cfg *config.Config) []string {
 	if e := cfg.Arbiter.Etcd; e != nil {
 		all = append(all, e.Key)
 	}
-	for _, dir := range []string{"backing", "certificates", "disks", "events", "guests", "nvram", "pairs", "reports", "site", "site-files", "trial"} {
+	for _, dir := range []string{"backing", "certificates", "disks", "events", "guests", "nvram", "pairs", "reports", "site", "site-files", "site-keys", "trial"} {
 		all = append(all, filepath.Join(cfg.StateDir, dir))
 	}
 	for _, p := range cfg.Pairs {

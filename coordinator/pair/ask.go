@@ -100,6 +100,11 @@ func (m *Machine) askStart(a Ask) string {
 	if why := m.peers.explainRival(); why != "" && (m.state == Idle || m.state == Stopped) {
 		return why
 	}
+	if m.vm.id == 0 && m.peers.explainRunningGuest() == "" {
+		if why := m.hold.admit(a); why != "" {
+			return why
+		}
+	}
 	switch m.state {
 	case Idle:
 		if m.owner.Known && m.vm.id == 0 && m.vm.ending == 0 && m.owner.OtherCopy() != "" && (m.idle.wait == waitHeld || m.idle.wait == waitTakeover) {

@@ -207,7 +207,7 @@ func (st *idleState) chooseAsPrimary(have bool) {
 		// the VM stands still, that may have been for a switchover.
 		m.vm.keepPaused, m.vm.resumeWhenFreed = false, m.vm.paused
 		m.toClaiming(claim{how: Alone}, "the VM already runs here; its protection ended when colod stopped")
-	case m.disks.BlockStart():
+	case m.disks.BlockStart(), m.hold.explain() != "" && m.peers.hasNoVM(m.owner.OtherCopy()):
 		if st.wait != waitHeld {
 			m.toHeld("the VM does not run")
 		}

@@ -49,6 +49,7 @@ type Machine struct {
 	crash    crash
 	net      network
 	maint    maintenance
+	hold     startHold
 	damage   Damaged
 
 	// Handlers. Each keeps the data of one state, or of an operation that spans several states, and

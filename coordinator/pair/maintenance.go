@@ -71,6 +71,8 @@ func (m *Machine) startHeld() string {
 		return m.peers.explainRival()
 	case m.maint.on && !m.startRequested:
 		return "maintenance holds its start back"
+	case m.hold.explain() != "":
+		return m.hold.explain()
 	case m.disks.BlockStart():
 		return m.disks.Judge().Lost
 	}

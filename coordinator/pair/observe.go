@@ -1,6 +1,9 @@
 package pair
 
-import "colod/coordinator/pair/internal/coldstart"
+import (
+	"colod/coordinator/pair/internal/coldstart"
+	"colod/internal/util/wiretext"
+)
 
 // observe applies the rules that hold in every state. It updates what the machine knows, and drops
 // events that belong to an earlier operation, VM or session. It reports whether the handler of the
@@ -30,6 +33,10 @@ func (m *Machine) observe(ev Event) bool {
 		}
 		m.clock.set(timerQuit, m.cfg.QuitWait)
 	case Ask:
+		if ev.Op == wiretext.OpHoldStart {
+			m.idle.changeHold(ev)
+			return false
+		}
 		return !m.namesakes.refuseIfReplaced(ev) && !m.selection.forwardStart(ev) && m.admit(ev)
 	case expired:
 		return m.observeTimer(ev.t)

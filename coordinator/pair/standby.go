@@ -174,12 +174,17 @@ func (st *standbyState) answerOffer() {
 // watchPrimary starts the guest here if the primary will not, and the local disks allow it.
 func (st *standbyState) watchPrimary() {
 	m := st.m
-	if m.quit || !m.owner.Record.Exists() || m.vm.id != 0 || m.startHeld() != "" && m.disks.Judge().Lost == "" {
+	if m.quit || !m.owner.Record.Exists() || m.vm.id != 0 || m.startHeld() != "" && m.startHeld() != m.hold.explain() && m.disks.Judge().Lost == "" {
 		return
 	}
 	speaker, s := m.owner.Record.Speaker, m.peers.lastStatus(m.owner.Record.Speaker)
 	diskless := s != nil && s.Images != "" && !s.HasVM
-	switch m.disks.WatchPrimary(m.clock.now, m.peers.isUp(speaker), diskless) {
+	verdict := m.disks.WatchPrimary(m.clock.now, m.peers.isUp(speaker), diskless)
+	if why := m.hold.explain(); why != "" && (verdict == coldstart.StartNow || verdict == coldstart.StartOverdue) {
+		m.setReason(speaker + " does not start the VM, and neither does this host; " + why)
+		return
+	}
+	switch verdict {
 	case coldstart.PrimaryReturned:
 		m.setReason("the VM runs on " + speaker)
 	case coldstart.StartScheduled:

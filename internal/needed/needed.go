@@ -64,14 +64,15 @@ func Save(stateDir string, vms []VM) error {
 	return atomicfile.Replace(filepath.Join(stateDir, FileName), text)
 }
 
-// Load is [Find] for the list that the daemon has saved. Without a list nothing is needed.
+// Load is [Find] for the list that the daemon has saved. Nothing is needed on a machine where no daemon has
+// run, and so has left no description of the site.
 func Load(stateDir, except string) (Files, error) {
 	var vms []VM
 	text, err := os.ReadFile(filepath.Join(stateDir, FileName))
 	if err == nil {
 		err = json.Unmarshal(text, &vms)
 	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if _, noSite := os.Lstat(filepath.Join(stateDir, "site")); err != nil && (!errors.Is(err, fs.ErrNotExist) || noSite == nil) {
 		return nil, fmt.Errorf("read which files the VMs need: %w; colod reload writes the list again", err)
 	}
 	return Find(stateDir, vms, except), nil

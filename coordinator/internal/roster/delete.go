@@ -23,7 +23,8 @@ import (
 // cleanRemoved deletes the images of the guests that were removed with them. The caller holds r.changing.
 func (r *Roster) cleanRemoved(h *site.Host, d site.Description, v *site.View) (open []api.ConfigChange) {
 	vms := r.listNeeds(h, d, v)
-	if err := needed.Save(r.cfg.StateDir, vms); err != nil {
+	r.site.needs.Store(&vms)
+	if err := r.saveNeeds(); err != nil {
 		r.log.Warn().Err(err).Msg("the list of the files that VMs need is not up to date")
 	}
 	removals := d.ListRemovals(r.cfg.Node)
@@ -40,7 +41,7 @@ func (r *Roster) cleanRemoved(h *site.Host, d site.Description, v *site.View) (o
 		}
 		var err error
 		if due, done := r.site.BeginCleaning(name, removal); due {
-			if p != nil {
+			if err = r.confirmRemoval(name, removal); err == nil && p != nil {
 				r.site.deleted[name], err = r.deleteImages(h.AddDisks(p, removal), vms)
 			}
 			if err == nil {
@@ -58,6 +59,27 @@ func (r *Roster) cleanRemoved(h *site.Host, d site.Description, v *site.View) (o
 		}
 	}
 	return open
+}
+
+// confirmRemoval fails unless the witness's description has this removal too. In an old copy of the
+// description, it may be that of an earlier VM with the same name.
+func (r *Roster) confirmRemoval(name string, removal site.Removal) error {
+	if err := r.catchUp(r.ctx); err != nil {
+		return fmt.Errorf("images are deleted only while the witness answers: %w", err)
+	}
+	if r.site.Description().ListRemovals(r.cfg.Node)[name].Revision != removal.Revision {
+		return errors.New("the removal is out of date, and deletes nothing")
+	}
+	return nil
+}
+
+// saveNeeds writes the list of needed files if the disk has another one. Without the site's settings
+// it would lack the added disks.
+func (r *Roster) saveNeeds() error {
+	if vms := r.site.needs.Load(); vms != nil && !r.site.IsLost() {
+		return needed.Save(r.cfg.StateDir, *vms)
+	}
+	return nil
 }
 
 // listNeeds returns the files of all VMs that this host knows of: those that run, that are stopped,

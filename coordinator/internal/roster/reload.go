@@ -19,7 +19,6 @@ import (
 	"colod/coordinator/internal/site"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
-	"colod/coordinator/statefile"
 	"colod/qmp"
 )
 
@@ -298,7 +297,7 @@ func (r *Roster) addPair(p *config.Pair) error {
 		if idle, err = r.closePair(p, refusePrimary("it runs here by another host's description: run colod migrate "+p.Name)); err != nil {
 			return err
 		}
-		if err := statefile.Remove(r.takenFile(p.Name)); err != nil {
+		if err := r.removeTaken(p.Name); err != nil {
 			r.log.Warn().Err(err).Str("pair", p.Name).Msg("the other host's description of the VM stays on disk until the next start")
 		}
 	}

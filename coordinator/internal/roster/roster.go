@@ -92,6 +92,8 @@ type Roster struct {
 	starting sync.Map   // a mutex by pair, see lockStart; taken before changing
 	trying   sync.Mutex // held while QEMU is tried
 
+	confirmed sync.Map // the pairs whose entries were compared with the witness's description
+
 	mu      sync.RWMutex
 	drivers map[string]*driver.Driver // by pair name
 	order   []string                  // of the pairs: the configuration's first
@@ -115,6 +117,7 @@ func (r *Roster) OpenPairs(host platform.Platform, arb arbiter.Arbiter, sup *sup
 	if err := fit.EndTrial(r.ctx, r.trialDir()); err != nil {
 		r.log.Warn().Err(err).Msg("a QEMU with which an earlier colod has tried a machine does not end")
 	}
+	r.recoverSite()
 	r.openConfigured()
 	r.resumeTaken()
 }

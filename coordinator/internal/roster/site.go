@@ -16,6 +16,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/internal/site"
 	"colod/coordinator/pair"
+	"colod/internal/needed"
 )
 
 // siteCopy is this node's part in the description of the site.
@@ -23,6 +24,7 @@ type siteCopy struct {
 	*site.Keeper
 	wake    chan struct{}
 	outcome atomic.Pointer[siteOutcome]
+	needs   atomic.Pointer[[]needed.VM] // see saveNeeds
 
 	// Guarded by Roster.changing.
 	failed  map[string]failedEntry // by pair
@@ -44,13 +46,17 @@ var siteEvery = 10 * time.Second
 func (r *Roster) openSite(file *config.Config) *config.Config {
 	keeper, err := site.Open(file)
 	if err != nil {
-		r.log.Error().Err(err).Msg("colod starts with its file alone, and gets the site's settings from another host")
+		r.log.Error().Err(err).Msg("no VM starts here until colod has the site's settings from the witness or another host")
 	}
 	r.site = siteCopy{Keeper: keeper, wake: make(chan struct{}, 1), failed: map[string]failedEntry{}, deleted: map[string]cleaning{}}
-	h, own := keeper.Look()
+	return r.resolveAtStart()
+}
+
+func (r *Roster) resolveAtStart() *config.Config {
+	h, own := r.site.Look()
 	v, _ := r.resolve(h, own.Description)
 	for i := range v.Config.Pairs {
-		keepSizes(&v.Config.Pairs[i], file.StateDir)
+		keepSizes(&v.Config.Pairs[i], h.File.StateDir)
 	}
 	// As a spare, the node may run such a guest with other devices. Apply takes care of that.
 	v.Config.Pairs = slices.DeleteFunc(v.Config.Pairs, func(p config.Pair) bool {
@@ -84,6 +90,7 @@ func (r *Roster) keepSite() {
 		if o := r.site.outcome.Load(); o.digest != r.site.Digest() || len(o.open) > 0 {
 			r.Apply(0)
 		}
+		_ = r.saveNeeds() // Apply has logged why it cannot
 		select {
 		case <-r.ctx.Done():
 			return
@@ -129,7 +136,7 @@ func (r *Roster) askHosts(ctx context.Context, names []string, q site.Exchange) 
 				err = fmt.Errorf("its colod %s knows no description of the site", peer.Colod)
 			default:
 				if answer, err = r.daemon.Exchange(ctx, name, q); err == nil {
-					err = r.site.Learn(answer.Shared)
+					r.site.Learn(answer.Shared)
 				}
 			}
 			if hosts[i] = answer.Host; err != nil {
@@ -145,9 +152,7 @@ func (r *Roster) askHosts(ctx context.Context, names []string, q site.Exchange) 
 // ExchangeSite answers askHosts of another node.
 func (r *Roster) ExchangeSite(q site.Exchange) (site.Exchanged, error) {
 	before := r.site.Digest()
-	if err := r.site.Learn(q.Shared); err != nil {
-		return site.Exchanged{}, err
-	}
+	r.site.Learn(q.Shared)
 	host := r.answerAsHost(q)
 	_, own := r.site.Look()
 	if r.site.Digest() != before {

@@ -34,6 +34,34 @@ func (r *Roster) takenDir() string { return filepath.Join(r.cfg.StateDir, "guest
 
 func (r *Roster) takenFile(name string) string { return filepath.Join(r.takenDir(), name) }
 
+// takenCopy is a second file with the same content. Without either, nobody here could serve the VM,
+// and no other host may.
+func (r *Roster) takenCopy(name string) string {
+	return filepath.Join(r.cfg.StateDir, "pairs", name, "guest")
+}
+
+func (r *Roster) writeTaken(g *takenPair) error {
+	return errors.Join(statefile.Write(r.takenFile(g.Spec.Pair), takenKind, g), statefile.Write(r.takenCopy(g.Spec.Pair), takenKind, g))
+}
+
+func (r *Roster) removeTaken(name string) error {
+	return errors.Join(statefile.Remove(r.takenCopy(name)), statefile.Remove(r.takenFile(name)))
+}
+
+// repairTaken makes both files of each pair equal to the newer one that can be read.
+func (r *Roster) repairTaken() {
+	pairs, _ := os.ReadDir(filepath.Join(r.cfg.StateDir, "pairs")) // none on a new host
+	for _, e := range pairs {
+		var first, second takenPair
+		errFirst, errSecond := statefile.Read(r.takenFile(e.Name()), takenKind, &first), statefile.Read(r.takenCopy(e.Name()), takenKind, &second)
+		if errSecond == nil && (errFirst != nil || second.Spec.Updated.After(first.Spec.Updated)) {
+			r.log.Warn().AnErr("read", errFirst).AnErr("write", r.writeTaken(&second)).Str("pair", e.Name()).Msg("the VM's description is restored from its second file")
+		} else if errFirst == nil && errSecond != nil {
+			_ = r.writeTaken(&first) // the next start tries again
+		}
+	}
+}
+
 // maxTaken is how many such pairs a node takes: their taps' names end in two digits.
 const maxTaken = 100
 
@@ -118,11 +146,11 @@ func (r *Roster) joinPair(from, name string) (*driver.Driver, error) {
 	}
 	// On disk before anything is made of it: after a crash the devices and the
 	// VM are found again.
-	if err := statefile.Write(r.takenFile(name), takenKind, g); err != nil {
+	if err := r.writeTaken(g); err != nil {
 		return nil, err
 	}
 	if err := r.openTaken(p); err != nil {
-		return nil, errors.Join(err, statefile.Remove(r.takenFile(name)))
+		return nil, errors.Join(err, r.removeTaken(name))
 	}
 	r.log.Info().Str("pair", name).Str("described_by", spec.Node).Str("tap", tap).Msg("this spare host takes the VM")
 	return r.Driver(name), nil
@@ -199,6 +227,7 @@ func (r *Roster) freeTap() (string, error) {
 // resumeTaken makes the drivers of the pairs that this node took part in when
 // it was ended. It runs before the links are started.
 func (r *Roster) resumeTaken() {
+	r.repairTaken()
 	entries, err := os.ReadDir(r.takenDir())
 	if err != nil {
 		if !errors.Is(err, fs.ErrNotExist) {
@@ -213,7 +242,7 @@ func (r *Roster) resumeTaken() {
 		g := &takenPair{}
 		err := statefile.Read(r.takenFile(e.Name()), takenKind, g)
 		if err == nil && r.Driver(g.Spec.Pair) != nil {
-			err = statefile.Remove(r.takenFile(e.Name())) // the configuration has it meanwhile
+			err = r.removeTaken(e.Name()) // the configuration has it meanwhile
 			if err == nil {
 				continue
 			}
@@ -293,7 +322,7 @@ func (r *Roster) keepTaken(p *config.Pair, from string) error {
 		return err
 	}
 	spec := registry.Spec{Pair: p.Name, Node: from, Config: text, Updated: time.Now()}
-	return statefile.Write(r.takenFile(p.Name), takenKind, takenPair{Spec: spec, Tap: p.Network.Tap})
+	return r.writeTaken(&takenPair{Spec: spec, Tap: p.Network.Tap})
 }
 
 // retireLocked is Retire for a caller that holds r.changing.
@@ -312,7 +341,7 @@ func (r *Roster) retireLocked(d *driver.Driver) {
 	r.takeOut(d.Name())
 	r.mu.Unlock()
 	d.Rest(false)
-	err := errors.Join(d.Close(false), statefile.Remove(r.takenFile(d.Name())))
+	err := errors.Join(d.Close(false), r.removeTaken(d.Name()))
 	if board := r.daemon.Registry(); board != nil {
 		ctx, cancel := context.WithTimeout(r.ctx, r.cfg.Arbiter.Limit())
 		defer cancel()

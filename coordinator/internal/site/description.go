@@ -2,7 +2,7 @@
 // command, and what each host's configuration file says. A host runs its file with the settings laid
 // over it.
 //
-// Only keeper.go and state.go have I/O. docs/dev/site.md gives the reasons.
+// Only keeper.go, lost.go and state.go have I/O. docs/dev/site.md gives the reasons.
 package site
 
 import (

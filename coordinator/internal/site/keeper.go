@@ -30,6 +30,10 @@ type Keeper struct {
 	state  state // its maps are replaced, never changed
 	digest atomic.Pointer[string]
 
+	unread  bool // see WasUnread
+	unsaved bool // the disk lacks something that was learned; guarded by mu
+	copied  int  // how many keys their second file has; guarded by mu
+
 	identities atomic.Pointer[map[string]*vmid.VMIdentity] // of state, by pair
 }
 
@@ -44,10 +48,7 @@ type settled struct {
 // and catches up like a new host.
 func Open(file *config.Config) (*Keeper, error) {
 	s, err := readState(file)
-	if len(s.Keys) == 0 {
-		s.Keys = makeKey(time.Now())
-	}
-	k := &Keeper{file: file}
+	k := &Keeper{file: file, unread: s.recoverKeys(file, err)}
 	k.take(s)
 	return k, err
 }
@@ -73,25 +74,42 @@ func (k *Keeper) Look() (*Host, Shared) {
 	return newHost(file, s.Sources, s.Accepted), s.Shared
 }
 
+// Description is that of Look.
+func (k *Keeper) Description() Description {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.state.Description
+}
+
 // update writes the state to the disk if edit changes it, and only then uses it.
-func (k *Keeper) update(edit func(*state)) error {
+func (k *Keeper) update(edit func(*state)) error { return k.change(edit, true) }
+
+// remember is update for what the arbiter or another host has too. A full disk must not keep a VM
+// from its settings, so it is used anyway, and written when that is possible again.
+func (k *Keeper) remember(edit func(*state)) { _ = k.change(edit, false) }
+
+func (k *Keeper) change(edit func(*state), mustSave bool) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	s := k.state
 	s.Keys, s.Sources, s.Cleaned = cloneMap(s.Keys), cloneMap(s.Sources), cloneMap(s.Cleaned)
 	edit(&s)
 	was := &k.state
-	if Equal(s.Description, was.Description) && len(s.Keys) == len(was.Keys) && maps.Equal(s.Sources, was.Sources) && maps.Equal(s.Cleaned, was.Cleaned) {
+	same := Equal(s.Description, was.Description) && len(s.Keys) == len(was.Keys) && maps.Equal(s.Sources, was.Sources) && maps.Equal(s.Cleaned, was.Cleaned) && s.Lost == was.Lost
+	if same && !k.unsaved {
+		k.copyKeys()
 		return nil
 	}
 	packed, err := pack(s)
 	if err == nil {
 		err = statefile.Write(StateFile(k.file), stateKind, packed)
 	}
-	if err != nil {
+	if err != nil && mustSave && !same {
 		return fmt.Errorf("keep the description of the site: %w", err)
 	}
+	k.unsaved = err != nil
 	k.take(s)
+	k.copyKeys()
 	return nil
 }
 
@@ -102,8 +120,8 @@ func cloneMap[V any](m map[string]V) map[string]V {
 }
 
 // Learn takes in what another host has.
-func (k *Keeper) Learn(other Shared) error {
-	return k.update(func(s *state) {
+func (k *Keeper) Learn(other Shared) {
+	k.remember(func(s *state) {
 		for name, key := range other.Keys {
 			if s.Keys[name] == nil && len(key) == keySize {
 				s.Keys[name] = key
@@ -217,12 +235,9 @@ func (k *Keeper) Commit(ctx context.Context, a arbiter.SiteKeeper, limit time.Du
 		before, own := k.Look()
 		now := settled{string(data), digest, before.File}
 		if e.Do == nil && e.File == nil && now == k.settled {
-			return nil
+			return k.update(func(*state) {}) // what could not be written may be by now
 		}
-		held, rest := openEnvelope(data, own.Keys)
-		if err := k.Learn(Shared{Description: held}); err != nil {
-			return err
-		}
+		held, rest := k.learnEnvelope(data, own.Keys)
 		h, c, err := k.Draft(e, Merge(own.Description, held), rest.Revision)
 		if err != nil {
 			return err

@@ -106,7 +106,8 @@ func (h *testHost) view() *View {
 func meet(a, b *testHost) {
 	_, x := a.Look()
 	_, y := b.Look()
-	must.OK(a.t, errors.Join(a.Learn(y), b.Learn(x)))
+	a.Learn(y)
+	b.Learn(x)
 }
 
 // testSite is two hosts that have met.
@@ -367,7 +368,7 @@ func TestOtherHostsChooseNoProgram(t *testing.T) {
 	} {
 		h := newSite(t).a
 		before := h.view().Config
-		must.OK(t, h.Learn(Shared{Description: Description{active + "/" + key: {Value: value, Revision: 99}}}))
+		h.Learn(Shared{Description: Description{active + "/" + key: {Value: value, Revision: 99}}})
 		if v := h.view(); len(v.Problems) != 1 || !maps.Equal(v.Config.ListValues(), before.ListValues()) || !maps.Equal(v.Config.Pairs[0].ListValues(), before.Pairs[0].ListValues()) {
 			t.Errorf("%s=%s: problems %v, runs %+v", key, value, v.Problems, v.Config)
 		}

@@ -44,6 +44,7 @@ type state struct {
 	// Guarded is false in the state of an earlier release. Accepted is what that release had taken.
 	Guarded  bool     `json:"guarded"`
 	Accepted []string `json:"accepted,omitempty"`
+	Lost     bool     `json:"lost,omitempty"` // see Keeper.IsLost
 }
 
 const stateKind = "colod-site-1"

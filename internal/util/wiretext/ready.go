@@ -13,3 +13,7 @@ const Drained = "this host is drained, and colod host resume ends that"
 func ExplainDrained(host string) string {
 	return "host " + host + " is drained; run colod host resume there"
 }
+
+// OpHoldStart is how the driver of a VM tells its state machine why the VM must not start now. It is
+// no operation of operators or of other hosts.
+const OpHoldStart = "hold-start"

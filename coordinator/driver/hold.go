@@ -1,0 +1,21 @@
+package driver
+
+import (
+	"context"
+
+	"colod/coordinator/config"
+	"colod/coordinator/pair"
+	"colod/internal/util/wiretext"
+)
+
+// startJudge is a Network that knows what speaks against a start of a VM.
+type startJudge interface {
+	ExplainUnknownSettings(ctx context.Context, p *config.Pair, hasVM bool) string
+}
+
+// renewHold tells the machine whether the VM may be started. It runs on the arbiter's worker.
+func renewHold(ctx context.Context, d *Driver) {
+	if judge, is := d.network.(startJudge); is {
+		d.post(pair.Ask{Op: wiretext.OpHoldStart, Why: judge.ExplainUnknownSettings(ctx, d.Config(), d.VM() != nil)})
+	}
+}

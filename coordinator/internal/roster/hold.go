@@ -1,0 +1,77 @@
+package roster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"colod/coordinator/arbiter"
+	"colod/coordinator/config"
+	"colod/coordinator/internal/live"
+	"colod/coordinator/internal/site"
+)
+
+// catchUp takes in the witness's description. It writes nothing to the witness.
+func (r *Roster) catchUp(ctx context.Context) error {
+	keeper, ok := r.arb.(arbiter.SiteKeeper)
+	if !ok {
+		return errNoSite
+	}
+	ctx, cancel := context.WithTimeout(ctx, r.cfg.Arbiter.Limit())
+	defer cancel()
+	return r.site.CatchUp(ctx, keeper)
+}
+
+// recoverSite gives the VMs their settings before their drivers are made, if this host's copy was
+// lost. A driver that has adopted a running VM cannot take other disks or network cards.
+func (r *Roster) recoverSite() {
+	if r.site.WasUnread() && r.catchUp(r.ctx) == nil {
+		r.cfg.Pairs = r.resolveAtStart().Pairs
+	}
+}
+
+// ExplainUnknownSettings says why a VM must not start with the entry of its driver, or returns "".
+// This host's copy of the description may be lost or old, so the first start after that of colod
+// needs the witness's. With hasVM it never waits.
+func (r *Roster) ExplainUnknownSettings(ctx context.Context, p *config.Pair, hasVM bool) string {
+	_, confirmed := r.confirmed.Load(p.Name)
+	checks := !confirmed && !hasVM
+	if checks {
+		if err := r.catchUp(ctx); errors.Is(err, errNoSite) {
+			return ""
+		} else if err != nil {
+			return "it waits for its settings from the witness: " + err.Error()
+		}
+	}
+	anyway := fmt.Sprintf("To start it anyway, perhaps without one of its disks: colod start %s --force", p.Name)
+	if r.site.IsLost() {
+		return fmt.Sprintf("host %s has lost the VM's settings (%s), and the key to the witness's copy. "+
+			"Turn on another host of the VM, and it starts automatically. %s", r.cfg.Node, site.StateFile(r.cfg), anyway)
+	}
+	if checks {
+		if r.awaitsApply(p) {
+			r.Wake()
+			return "it waits until this host has applied its present settings; see colod site"
+		}
+		r.confirmed.Store(p.Name, true)
+	}
+	if site.LacksAddedDisk(r.site.Description(), p) {
+		return "its entry on this host lacks a disk that was added; see colod site. " + anyway
+	}
+	return ""
+}
+
+// awaitsApply reports whether the description needs another driver than that of p.
+func (r *Roster) awaitsApply(p *config.Pair) bool {
+	if o := r.site.outcome.Load(); o.digest == r.site.Digest() && len(o.open) == 0 {
+		return false
+	}
+	h, own := r.site.Look()
+	now, _, _ := r.resolvePair(h, own.Description, p.Name)
+	if now == nil {
+		return false
+	}
+	entry := *now
+	keepSizes(&entry, r.cfg.StateDir)
+	return live.ExplainNewSecondary(p, &entry) != ""
+}

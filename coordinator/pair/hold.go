@@ -1,0 +1,38 @@
+package pair
+
+// startHold is what the rest of colod has against a start of the guest from its disks. The driver
+// renews it before each result of a read of the record. A takeover by a running copy ignores it.
+type startHold struct {
+	settings  string // why the guest's settings may be wrong; only --force overrules it
+	overruled bool
+}
+
+// explain returns why the guest is not started now, or "".
+func (h *startHold) explain() string {
+	if h.overruled {
+		return ""
+	}
+	return h.settings
+}
+
+// admit returns why an operator's start is refused, or "".
+func (h *startHold) admit(a Ask) string {
+	if h.settings == "" || h.overruled || a.Op == OpAdopt {
+		return ""
+	}
+	if !a.Force {
+		return "the VM is not started: " + h.settings
+	}
+	h.overruled = true
+	return ""
+}
+
+// changeHold stores a new hold. A guest that is held already gets its reason anew.
+func (st *idleState) changeHold(a Ask) {
+	m := st.m
+	was := m.hold.explain()
+	m.hold.settings = a.Why
+	if m.state == Idle && st.wait == waitHeld && m.hold.explain() != was {
+		st.wait = waitFacts
+	}
+}
