@@ -11,7 +11,6 @@ var largeTypes = map[string]int{
 	"compare.Engine":            158,
 	"coordinator/driver.Driver": 132,
 	"coordinator/pair.Machine":  184,
-	"coordinator/storage.Disks": 126,
 	"internal/lab.Lab":          126,
 	"qmp/disk.Layout":           183,
 }

@@ -21,6 +21,19 @@ type DiskStatus struct {
 	Parted string `json:"parted,omitempty"`
 	// OneCopy says that only one host has the disks of a VM that is shut down.
 	OneCopy string `json:"one_copy,omitempty"`
+	// Kept are the images that this node has renamed, because a copy would have overwritten them.
+	Kept []KeptImage `json:"kept,omitempty"`
+}
+
+// KeptImage is an image that may hold data which the VM's present disk lacks. colod never deletes it.
+type KeptImage struct {
+	Host    string    `json:"host"`
+	Disk    int       `json:"disk"`
+	Path    string    `json:"path"`
+	Image   string    `json:"image"` // the path that it had
+	Reason  string    `json:"reason"`
+	Written time.Time `json:"written"`        // when it was changed last
+	Since   time.Time `json:"since,omitzero"` // when it was renamed, if that is known
 }
 
 // DiskCopied is what it took to make the other node's disks equal.

@@ -62,6 +62,8 @@ type OverviewGuest struct {
 	// Crash is the newest that any host keeps, and CrashNode is that host.
 	Crash     *Crash `json:"crash,omitempty"`
 	CrashNode string `json:"crash_node,omitempty"`
+	// Kept are the kept images of all hosts that answer.
+	Kept []KeptImage `json:"kept,omitempty"`
 }
 
 // GuestMachine is the virtual hardware of a guest.

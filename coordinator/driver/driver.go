@@ -174,7 +174,8 @@ func New(o Options) (*Driver, error) {
 	d.cards = guestnet.NewCards(plat, cfg, d.log, d.onProxy)
 	d.data = d.cards.Data()
 	d.Peers = Peers{post: d.post, ifUp: o.Network.IfUp, announce: d.data.Announce, names: cfg.Peers(d.node)}
-	d.openDisks()
+	saved := readHistory(d.historyPath(), d.log)
+	d.openDisks(saved)
 	start := d.openParts(o)
 	if err := d.Custody.OpenNetwork(); err != nil {
 		d.cancel()
@@ -183,7 +184,7 @@ func New(o Options) (*Driver, error) {
 	d.Reports.Open(reports.Options{Node: self, Pair: cfg, Cards: d.cards, Log: d.log})
 	d.loop.machine = pair.New(fillSettings(pair.Config{
 		Pair: cfg.Name, Self: d.node, Peers: cfg.Peers(d.node), First: cfg.First(d.node), Outside: o.Outside,
-		Guest: d.sizes.Fingerprint(), Cards: len(cfg.Cards()), Identity: d.openHistory(),
+		Guest: d.sizes.Fingerprint(), Cards: len(cfg.Cards()), Identity: d.openHistory(saved),
 		RebootCrashed: cfg.VM.RebootCrashed(), IdleInterval: cfg.Checkpoint.IdleInterval.D(),
 	}, cfg))
 	d.workers = newWorkers()
@@ -226,6 +227,10 @@ func (d *Driver) step(ev pair.Event) {
 				return
 			}
 			ev = pair.Received{From: r.From, Msg: msg}
+		case pair.Prepared:
+			d.disks.NoteAnswer(r.From, "")
+		case pair.Refused:
+			d.disks.NoteAnswer(r.From, msg.Reason)
 		case pair.HandOver:
 			if s := d.Sessions.named(msg.Session); s != nil && msg.Paused {
 				s.disks.Given.Store(true)
@@ -439,10 +444,15 @@ func (d *Driver) send(a pair.Send) {
 		now.disks.Dial = func(ctx context.Context) (net.Conn, error) { return d.Sessions.streams.Dial(ctx, s, peer.ClassDisk) }
 		d.Sessions.set(now)
 		p.Secret = s.Secret()
+		if d.disks.Replicates() { // the other host judges by the newest records
+			d.history.NoteImages(d.disks.Book.Report())
+			p.Identity = d.history.Report()
+		}
 		p.KeepFormer, p.Doubtful = d.disks.Keeps(a.To)
 		if d.history.MayBeBetter(a.To) {
 			p.KeepFormer, p.Doubtful = true, true
 		}
+		p.Overwrite = d.disks.MayOverwrite(a.To)
 		d.describe(&p, h)
 		msg = p
 	}
@@ -494,6 +504,7 @@ func (d *Driver) offer(from string, p pair.Prepare, disks []int64) bool {
 	made.Ctx = d.entry.Attach(d.fallbacks.Attach(made.Ctx))
 	s := protect(made)
 	s.asked, s.size, s.sizes, s.disks.KeepFormer = p, size, disks, p.KeepFormer
+	s.disks.Source, s.disks.Overwrite = p.Identity, p.Overwrite
 	d.Sessions.offer(s)
 	return true
 }

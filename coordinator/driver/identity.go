@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"colod/coordinator/api"
 	"colod/coordinator/internal/installation"
 	"colod/coordinator/pair"
@@ -28,26 +30,34 @@ const (
 // history is the tracker that the pair's machine feeds, and what was saved of it. For the loop only.
 type history struct {
 	*identity.Tracker
-	queued *identity.Report // the last one that was given to the disk's worker
+	queued  *identity.Report // the last one that was given to the disk's worker
+	isAhead bool             // of the records of the images
 }
 
 func (d *Driver) historyPath() string { return filepath.Join(d.state, "history") }
 
-// openHistory loads this host's identity and the history of the VM's disks.
-func (d *Driver) openHistory() *identity.Tracker {
+// readHistory returns the saved history of the VM's disks, which is empty if it is not known.
+func readHistory(path string, log zerolog.Logger) (saved identity.History) {
+	if err := statefile.Read(path, historyKind, &saved); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		log.Warn().Err(err).Msg("the history of the disks here is not known, so the VM may need --force to start from them, and a copy keeps them")
+		return identity.History{}
+	}
+	return saved
+}
+
+// openHistory loads this host's identity.
+func (d *Driver) openHistory(saved identity.History) *identity.Tracker {
 	id, err := installation.Load(d.stateDir)
 	if err != nil {
 		d.log.Error().Err(err).Msg("until colod is restarted, it cannot tell this host from another machine of its name, or notice disks that have parted")
-	}
-	var saved identity.History
-	if err := statefile.Read(d.historyPath(), historyKind, &saved); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		d.log.Warn().Err(err).Msg("the history of the disks here is not known, so the VM may need --force to start from them")
-		saved = identity.History{}
 	}
 	t := identity.New(identity.Options{
 		Pair: d.cfg.Name, Self: identity.Machine{Name: d.node, Installation: id}, Run: rand.Uint64()>>16 | 1,
 		HasDisks: d.disks.Replicates(), Saved: saved, IDFile: installation.Path(d.stateDir),
 	})
+	if d.disks.Replicates() {
+		t.NoteImages(d.disks.Book.Report())
+	}
 	d.history = history{Tracker: t, queued: t.Report()}
 	t.NoteReplaced(installation.ListReplaced(d.stateDir)...)
 	return t
@@ -58,10 +68,20 @@ func (d *Driver) openHistory() *identity.Tracker {
 func (d *Driver) saveHistory() {
 	h := &d.history
 	r := h.Report()
-	if r == h.queued {
+	defer func() {
+		// Not during a takeover, which waits for the same disk.
+		if state := d.loop.machine.State(); h.isAhead && state != pair.Claiming && state != pair.Promoting {
+			h.isAhead = false
+			d.workers.disk.do(d.disks.Book.Save)
+		}
+	}()
+	if r == h.queued || h.queued != nil && r.Equals(&h.queued.History) {
 		return
 	}
 	h.queued = r
+	if h.isAhead = d.disks.Replicates(); h.isAhead {
+		d.disks.Book.NoteOwn(r)
+	}
 	d.workers.disk.do(func() {
 		if d.writeHistory(r) {
 			d.loop.box.post(func() { h.NoteSaved(r) })

@@ -10,11 +10,12 @@ import (
 	"colod/coordinator/internal/installation"
 	"colod/coordinator/pair"
 	"colod/coordinator/storage"
+	"colod/internal/identity"
 	"colod/internal/util/vmid"
 )
 
 // openDisks gives those who keep the guest's disks what they need of the pair.
-func (d *Driver) openDisks() {
+func (d *Driver) openDisks(history identity.History) {
 	d.disks.Disks = storage.New(storage.Options{
 		Pair: d.cfg, Node: d.node, StateDir: d.stateDir, VMDir: d.dir, Log: d.log,
 		Ctx: d.ctx, Go: d.watchers.Go, Save: func(job func()) { d.workers.disk.do(job) },
@@ -22,6 +23,7 @@ func (d *Driver) openDisks() {
 		Post: d.post, Say: func(text string) { d.loop.box.post(func() { d.say(text) }) },
 		Loop:      func(fn func(*pair.Machine)) { d.loop.box.post(func() { fn(d.loop.machine) }) },
 		Enlarging: d.backups.Enlarged, Identity: d.identifyVM, IsPauseLong: d.isPauseLongAnyway,
+		History: history, Publish: func(*identity.Images) { d.loop.box.post(func() { d.history.NoteImages(d.disks.Book.Report()) }) },
 	})
 	d.disks.RequestOptions = storage.RequestOptions{
 		Where: d.where, Record: d.LastRecord, Released: func() error { return d.Custody.Free() }, Ask: d.Ask, Backups: &d.backups,
@@ -68,6 +70,9 @@ func (d *Driver) tellWorth(r arbiter.Record) {
 	if d.VM() == nil {
 		replaced := installation.ListReplaced(d.stateDir) // the record of another VM may have named them
 		d.loop.box.post(func() { d.history.NoteReplaced(replaced...) })
+		if r.Ended && d.disks.Replicates() {
+			d.disks.Book.NoteShutdown()
+		}
 		d.post(d.disks.Worth(r.Generation > 1))
 	}
 }

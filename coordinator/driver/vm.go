@@ -289,6 +289,9 @@ func (d *Driver) launchVM(a pair.LaunchVM, s *protection) error {
 		defer cancel()
 	}
 	vm, err := d.startVM(ctx, cfg, a.Incoming)
+	if err != nil {
+		d.disks.NotOpened()
+	}
 	if err != nil && loads {
 		d.disks.Boots(err)
 		return d.launchVM(a, s)

@@ -50,6 +50,9 @@ func (m *Machine) toClaiming(c claim, reason string) {
 		m.out.emit(HoldAll{})
 	}
 	m.cut()
+	if role == Speaker && m.vm.id != 0 {
+		m.cfg.Identity.Cut()
+	}
 	m.become(Claiming, role, reason)
 	if m.vm.id != 0 && !c.still {
 		m.vm.free()
@@ -139,6 +142,9 @@ func (st *claimingState) handleEvent(ev Event) {
 			case st.waived && !st.won && m.vm.isActive():
 				st.continueOnWaiver()
 			default:
+				if m.vm.id != 0 {
+					m.cfg.Identity.Cut() // a secondary's copy has become more than a shadow of the VM
+				}
 				m.rereadRecord()
 			}
 		case timerGrace:

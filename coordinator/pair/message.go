@@ -87,7 +87,8 @@ type (
 	// Doubtful says that an operator had the guest started from disks that may not
 	// be the newest, or that those of the standby are damaged: they are kept until the
 	// copy is whole. KeepFormer says that the speaker's disks are the damaged ones: those
-	// of the standby are kept for good.
+	// of the standby are kept for good. Overwrite is an operator's word that they are overwritten
+	// if they cannot be kept.
 	Prepare struct {
 		Session    string  `json:"session"`
 		Generation uint64  `json:"generation"`
@@ -102,6 +103,7 @@ type (
 		GuestNow   string  `json:"guest_now,omitempty"`
 		Doubtful   bool    `json:"doubtful,omitempty"`
 		KeepFormer bool    `json:"keep_former,omitempty"`
+		Overwrite  bool    `json:"overwrite,omitempty"`
 		Memory     int64   `json:"memory,omitempty"`
 		SMP        int     `json:"smp,omitempty"`
 		CPU        string  `json:"cpu,omitempty"`

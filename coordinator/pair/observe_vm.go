@@ -88,6 +88,9 @@ func (m *Machine) observeVMResult(ev Event) bool {
 			m.notCrashed("")
 			m.vm.id, m.vm.paused, m.vm.keepPaused = ev.Op, ev.Paused, ev.Paused
 			m.vm.migratedAway, m.vm.foundAsSecondary, m.vm.coldStartAt = ev.Left, ev.Copy, 0
+			if !ev.Copy {
+				m.cfg.Identity.Cut() // replication has ended with the earlier colod
+			}
 		}
 		m.sendStatus() // until now this node reported that it may have a VM
 	case VMLaunched:

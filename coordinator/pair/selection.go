@@ -117,15 +117,15 @@ func (s *selection) finish(err string) {
 	}
 }
 
-// forwardStart passes the start of a stopped VM on to a host that has its disks, if this one has
-// never had them. It reports whether it did.
+// forwardStart passes the start of a stopped VM on to a host that has its present disks, if this one
+// lacks them or is drained. It reports whether it did.
 func (s *selection) forwardStart(a Ask) bool {
 	m := s.m
 	if a.Op != OpStart || a.Force || a.from != "" || m.state != Stopped || m.owner.ReleasedBy() != "" || m.owner.IsDeleted() {
 		return false
 	}
-	images, own, hosts := m.disks.Judge(), m.cfg.Identity.Report(), m.peers.listOtherCopies()
-	if images.Lost == "" || images.Restored || own == nil || own.Head() != "" || len(hosts) == 0 {
+	images, hosts := m.disks.Judge(), m.peers.listOtherCopies()
+	if (images.Lost == "" || images.Restored) && !m.drain.on || m.cfg.Identity.Report() == nil || len(hosts) == 0 {
 		return false
 	}
 	m.requests.passOn(hosts[0], a)

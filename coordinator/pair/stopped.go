@@ -42,6 +42,12 @@ func (st *stoppedState) isReleasingVM() bool {
 // toStopped: the guest is not to run here, or not by colod.
 func (m *Machine) toStopped(reason string, mode stopMode) {
 	m.clock.clear(timerGrace)
+	if mode == stopRecord && m.vm.id != 0 {
+		if m.state == Claiming {
+			m.cfg.Identity.Cut()
+		}
+		m.cfg.Identity.End()
+	}
 	m.cut()
 	if m.stopped.deleting {
 		reason, mode = ownership.FormatDeleted(reason), stopRecord

@@ -105,6 +105,7 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 		k.damagedHere(s.With, damage)
 	} else if errors.Is(err, disk.ErrUnexplained) {
 		talk.spare()
+		k.Book.Distrust()
 		err = errors.Join(err, k.noteUnchecked())
 	} else if done.Whole != nil {
 		k.reportFullResync(done.Whole)
@@ -125,7 +126,7 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 		k.Log.Warn().Err(err).Msg("cannot save that the disks are complete")
 	}
 	k.limitPrimaryWrites(s, t.VM, talk.rounds)
-	k.Go(k.measureAgain)
+	k.Go(k.Book.Measure)
 	k.learn(func(f *findings) { f.Origin = talk.origin })
 	if done.Partly {
 		k.copiedChanges(s.With, changes.Moved())

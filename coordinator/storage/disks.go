@@ -14,9 +14,11 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/guest"
+	"colod/coordinator/internal/images"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/coordinator/tally"
+	"colod/internal/identity"
 	"colod/internal/util/vmid"
 	"colod/qmp/disk"
 )
@@ -43,6 +45,9 @@ type Options struct {
 
 	Identity func() *vmid.VMIdentity // of the VM; it may be nil, or return nil
 
+	History identity.History       // of the disks here, as it was saved
+	Publish func(*identity.Images) // is given the records of the images when they change; it may be nil
+
 	Enlarging func() // is called before the disks of a running guest grow
 
 	IsPauseLong func() bool // reports whether pauses are beyond checkpoint.max_pause anyway; it may be nil
@@ -51,6 +56,9 @@ type Options struct {
 // Disks are those of a guest on this node; nil for a guest without.
 type Disks struct {
 	Options
+	Book      *images.Book // has the records of the images
+	launching *bool        // whether the launch under way is for a copy; nil: there is none. For turns at the VM
+
 	layout   *disk.Layout
 	progress atomic.Pointer[disk.Progress]  // of the copy under way; nil if there is none
 	rate     tally.Rate                     // of that copy
@@ -91,9 +99,9 @@ func New(o Options) *Disks {
 	k := &Disks{Options: o, layout: l}
 	k.writeOut = k.flush
 	l.IsForeign = k.isForeign
-	k.completeRollback()
-	k.first()
 	k.loadTrail()
+	k.openBook()
+	k.completeRollback()
 	return k
 }
 
@@ -177,6 +185,7 @@ func (k *Disks) Status() *api.DiskStatus {
 	}
 	known, stream := k.known(), k.Session().Stream()
 	d := &api.DiskStatus{Copied: k.copied.Load(), Verifying: k.verifying.Load().status(), Verified: known.Last, Damaged: known.text(k.Pair.Name)}
+	d.Kept = k.Book.PeekKept(k.Go)
 	if f := k.last.Load(); f != nil {
 		d.Fault = &f.DiskFault
 	}
@@ -184,7 +193,7 @@ func (k *Disks) Status() *api.DiskStatus {
 		st := stream.Stats()
 		d.Out, d.In = st.Out, st.In
 	}
-	if stream == nil && d.Fault == nil && d.Copied == nil && d.Verified == nil && d.Damaged == "" {
+	if stream == nil && d.Fault == nil && d.Copied == nil && d.Verified == nil && d.Damaged == "" && d.Kept == nil {
 		return nil
 	}
 	if p := k.progress.Load(); p != nil {

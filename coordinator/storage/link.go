@@ -9,6 +9,7 @@ import (
 	"net"
 	"time"
 
+	"colod/internal/identity"
 	"colod/internal/util/termsafe"
 	"colod/qmp/disk"
 )
@@ -261,6 +262,7 @@ func (k *Disks) answer(ctx context.Context, conn net.Conn, s *Session) error {
 	if err := k.layout.BeginCopy(s.Name, s.With); err != nil {
 		return fail(err)
 	}
+	spare := k.Book.BeginCopy()
 	k.forgetOrigin()
 	reply := word{Done: true}
 	if w.WantsLog {
@@ -279,6 +281,7 @@ func (k *Disks) answer(ctx context.Context, conn net.Conn, s *Session) error {
 	}
 	if w.Spare {
 		_ = flushed()
+		spare()
 		if err := k.layout.Spared(s.Name); err != nil {
 			return fail(err)
 		}
@@ -290,23 +293,15 @@ func (k *Disks) answer(ctx context.Context, conn net.Conn, s *Session) error {
 	if err := flushed(); err != nil {
 		return fail(err)
 	}
-	if s.KeepFormer {
-		kept, err := k.layout.KeepAside()
-		if err != nil {
-			return fail(err)
-		}
-		for _, path := range kept {
-			k.Say("the VM's disks are damaged, or may be; its former disk on this host is kept as " + path + ": delete it when you know that the VM's data is intact")
-		}
+	if err := k.Book.EndCopy(identity.Side{Host: s.With, Report: s.Source}); err != nil {
+		return fail(err)
 	}
 	k.limitWrites(s, nil)
-	k.measureAgain()
 	k.learn(func(f *findings) { f.Origin = w.Origin })
-	end := k.layout.EndCopy
-	if w.Keep {
-		end = k.layout.Follow
+	if err = k.layout.Follow(s.Name); err == nil && !w.Keep {
+		err = k.Book.DropFormer()
 	}
-	if err := end(s.Name); err != nil {
+	if err != nil {
 		return fail(err)
 	}
 	return t.say(word{Done: true})

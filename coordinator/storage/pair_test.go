@@ -54,10 +54,14 @@ func (p *testPair) options(t *testing.T, cfg *config.Pair, stateDir string) Opti
 
 // disks are those of a guest whose disks are described by l.
 func (p *testPair) disks(t *testing.T, l *disk.Layout) *Disks {
-	return &Disks{
+	k := &Disks{
 		Options: p.options(t, &config.Pair{Name: "g"}, ""), layout: l,
 		writeOut: func(context.Context, *Session) error { return nil },
 	}
+	if l != nil {
+		k.openBook()
+	}
+	return k
 }
 
 func newSession(name, with string) (s *Session, end func()) {

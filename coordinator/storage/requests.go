@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
+	"colod/internal/util/wiretext"
 	"colod/qmp"
 )
 
@@ -26,6 +28,9 @@ type Requests struct {
 	saving  sync.Mutex                         // held while something is done with the guest's snapshots
 	sharing atomic.Pointer[context.CancelFunc] // ends what nobody waits for of that
 	giveUp  atomic.Pointer[context.CancelFunc] // ends the saving of the guest's memory; nil: it is not being saved
+
+	blocked   atomic.Pointer[string] // the node whose last refusal was for an image that it cannot keep
+	overwrite atomic.Pointer[string] // the node whose images an operator lets be overwritten; nil: none
 }
 
 // RequestOptions are what they need of the pair besides.
@@ -94,6 +99,12 @@ func (r *Requests) Repair(ctx context.Context) error {
 		return errors.New("the VM has no replicated disks")
 	}
 	state, role, why := r.Where()
+	blocked := r.blocked.Load()
+	if state == pair.Protected || state == pair.Checkpointing {
+		blocked = nil
+	}
+	r.overwrite.Store(blocked)
+	defer r.overwrite.Store(nil)
 	switch {
 	case role != pair.Speaker:
 		return fmt.Errorf("the VM does not run on host %s; it is %s: %s", r.Node, state.Word(), why)
@@ -107,6 +118,8 @@ func (r *Requests) Repair(ctx context.Context) error {
 		if err := r.layout.NoteChecked(); err != nil {
 			return err
 		}
+		return r.soon(ctx, pair.OpProtect, always)
+	case blocked != nil:
 		return r.soon(ctx, pair.OpProtect, always)
 	case r.known().Node == "":
 		return fmt.Errorf("no damage of the disks is known; colod disk verify %s looks for it", r.Pair.Name)
@@ -122,6 +135,21 @@ func (r *Requests) Repair(ctx context.Context) error {
 	}
 	r.Say("the damaged disks are repaired in place, because they cannot be kept: " + sentence(err))
 	return r.soon(ctx, pair.OpProtect, always)
+}
+
+// NoteAnswer takes a node's answer to a request for a secondary; refusal is "" if it has agreed.
+func (r *Requests) NoteAnswer(node, refusal string) {
+	if strings.Contains(refusal, wiretext.CannotKeep) {
+		r.blocked.Store(&node)
+	} else if refusal == "" {
+		r.blocked.Store(nil)
+	}
+}
+
+// MayOverwrite reports whether an operator lets the images of a node be overwritten that cannot be kept.
+func (r *Requests) MayOverwrite(node string) bool {
+	named := r.overwrite.Load()
+	return named != nil && *named == node
 }
 
 // readyWait is how long a node that was let go may take until it can run a secondary again.

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"colod/internal/identity"
 	"colod/internal/sys/diskflow"
 	"colod/internal/sys/netconn"
 	"colod/qmp/disk"
@@ -24,7 +25,11 @@ type Session struct {
 	Dial func(ctx context.Context) (net.Conn, error) // makes a connection for the disks; for the primary's node only
 	// KeepFormer: the primary's disks are damaged, and those here were not.
 	KeepFormer bool
-	Given      atomic.Bool // the guest moves as planned: the primary's is paused
+	// Source is the report of the primary's node, and Overwrite a person's word for images that
+	// cannot be kept. Both are for the secondary's node.
+	Source    *identity.Report
+	Overwrite bool
+	Given     atomic.Bool // the guest moves as planned: the primary's is paused
 
 	replicas atomic.Bool // the other node's images take part in every write of this session
 	digests  atomic.Bool // the other node can compare its images with others

@@ -209,7 +209,7 @@ func (k *Disks) answerSaved(ctx context.Context, conn net.Conn, s *Session) erro
 	case "list":
 		return answer(k.savedHere())
 	case "same":
-		return answer(nil, k.layout.DropFormer())
+		return answer(nil, k.Book.DropFormer())
 	case "restart":
 		k.restart.Store(time.Now().Add(live.Read(k.Ctx, k.Pair).VM.Grace.D() + readyWait).UnixNano()) // with the takeover
 		return answer(nil, nil)
@@ -224,7 +224,7 @@ func (k *Disks) answerSaved(ctx context.Context, conn net.Conn, s *Session) erro
 	case "put":
 		err := k.layout.MayReceive(req.Saved)
 		if errors.As(err, new(disk.RoomError)) && k.layout.HasFormer() { // these make room
-			if err = k.layout.DropFormer(); err == nil {
+			if err = k.Book.DropFormer(); err == nil {
 				err = k.layout.MayReceive(req.Saved)
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/coordinator/platform"
 	"colod/qmp/disk"
 )
 
@@ -47,7 +48,9 @@ func askNode(t *testing.T, from, to *Disks, req savedRequest) (*savedAnswer, err
 func TestReplacedDisksStay(t *testing.T) {
 	b := savedNode(t, "b")
 	image := b.layout.Disks[0].Path
-	if err := errors.Join(b.layout.SetAside([]bool{false}, true), os.WriteFile(image, []byte("a copy"), 0o600)); err != nil {
+	b.Opened()
+	b.Left()
+	if err := errors.Join(b.BeforeLaunch(platform.Turn{}, true, true, false), os.WriteFile(image, []byte("a copy"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	err := talkWith(t, b, "s", func(a *talker) {

@@ -192,7 +192,7 @@ func TestWorthOfAnAddedDisk(t *testing.T) {
 	expect("", "system") // the last disk is removed
 	expect("data is not the file that the VM used here last", "data")
 	for _, names := range [][]string{{"system"}, {"system", "data", "more"}} {
-		if strange := colod(names...).strange(); strange[0] {
+		if strange := colod(names...).Book.ListStrange(); strange[0] {
 			t.Errorf("with the disks %q a secondary does not know its first image", names)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"colod/coordinator/internal/images"
 	"colod/coordinator/platform"
 	"colod/coordinator/statefile"
 	"colod/internal/sys/procstat"
@@ -26,9 +27,9 @@ import (
 // trail is a [disk.Trail] with what shows that nobody else has written the images.
 type trail struct {
 	disk.Trail
-	With  string      `json:"with,omitempty"` // the session's other node
-	Sizes []int64     `json:"sizes"`
-	Files []imageFile `json:"files"` // as they were synced in the round
+	With  string        `json:"with,omitempty"` // the session's other node
+	Sizes []int64       `json:"sizes"`
+	Files []images.File `json:"files"` // as they were synced in the round
 	// Until is the latest time at which the VM may have changed an image, in ns since 1970. It is a
 	// lease while the VM runs, and exact once it has Ended.
 	Until int64  `json:"until_ns"`
@@ -107,7 +108,7 @@ func (k *Disks) distrustImages() {
 }
 
 // saveRound notes a round of a session. files are the images as they were before their flush.
-func (k *Disks) saveRound(s *Session, round uint64, primary bool, files []imageFile) error {
+func (k *Disks) saveRound(s *Session, round uint64, primary bool, files []images.File) error {
 	for _, d := range k.layout.Disks {
 		if d.Kind != disk.Replicated {
 			continue
@@ -215,15 +216,27 @@ func (k *Disks) doubtTrail(t *trail, incoming bool) error {
 	if !incoming && !t.Ended && boot == t.Boot { // the lease alone is too little to let the other images be overwritten
 		return errors.New("colod did not see the VM's QEMU end")
 	}
-	last := k.lastChange()
-	if last > t.Until || boot != t.Boot && last >= procstat.SinceBoot().UnixNano() {
-		return fmt.Errorf("an image was changed at %s, after its QEMU had ended", time.Unix(0, last).Format(time.DateTime))
+	if err := k.checkLease(t); err != nil {
+		return err
 	}
 	for i, d := range k.layout.Disks {
 		// A device has no times. It is trusted only from the end of a VM to the next secondary.
 		if d.Kind == disk.Replicated && t.Files[i].Modified == 0 && (!incoming || !t.Ended || boot != t.Boot) {
 			return fmt.Errorf("it is not known whether the device %s was written", d.Path)
 		}
+	}
+	return nil
+}
+
+// checkLease fails if an image has changed after the trail's QEMU may have written it.
+func (k *Disks) checkLease(t *trail) error {
+	boot, err := procstat.Boot()
+	if err != nil {
+		return err
+	}
+	last := k.lastChange()
+	if last > t.Until || boot != t.Boot && last >= procstat.SinceBoot().UnixNano() {
+		return fmt.Errorf("an image was changed at %s, after its QEMU had ended", time.Unix(0, last).Format(time.DateTime))
 	}
 	return nil
 }
@@ -236,7 +249,7 @@ func (k *Disks) doubtFiles(t *trail) error {
 		return errors.New("a takeover or a copy of the disks was not finished")
 	}
 	for i, now := range k.images() {
-		if d := &k.layout.Disks[i]; d.Kind == disk.Replicated && (!t.Files[i].is(now) || now.Modified < t.Files[i].Modified) {
+		if d := &k.layout.Disks[i]; d.Kind == disk.Replicated && (!t.Files[i].Is(now) || now.Modified < t.Files[i].Modified) {
 			return fmt.Errorf("%s was replaced, or set back to an older state", d.Path)
 		}
 	}

@@ -73,6 +73,8 @@ func (k *Disks) Restore() {
 		f = findings{Unknown: sentence(err)}
 	}
 	k.findings.Store(&f)
+	k.Book.NoteDamage(f.Node)
+	k.Book.Save()
 	k.Post(pair.Damaged{Node: f.Node, How: f.How})
 }
 
@@ -86,8 +88,10 @@ func (k *Disks) learn(change func(*findings)) {
 		return
 	}
 	k.findings.Store(&f)
+	k.Book.NoteDamage(f.Node)
 	k.Post(pair.Damaged{Node: f.Node, How: f.How})
 	k.Save(func() {
+		defer k.Book.Save()
 		if err := statefile.Write(k.findingsPath(), findingsKind, f); err != nil {
 			k.Log.Warn().Err(err).Msg("cannot save what the comparison of the disks has found")
 		}

@@ -2983,6 +2983,7 @@ components:
         damaged: {type: string, description: "Damaged says which node's disks are damaged, and how; \"\" if nothing is known of it."}
         parted: {type: string, description: "Parted says which hosts have disks with writes that the others lack, and how to choose between them."}
         one_copy: {type: string, description: "OneCopy says that only one host has the disks of a VM that is shut down."}
+        kept: {type: array, items: {$ref: "#/components/schemas/KeptImage"}, description: "Kept are the images that this node has renamed, because a copy would have overwritten them."}
     DisksVerified:
       type: object
       description: "DisksVerified is what a comparison of both nodes' disks has found while the guest was protected. Sizes and places are in bytes."
@@ -3159,6 +3160,18 @@ components:
         vm: {type: string, description: "that it concerns"}
         host: {type: string, description: "that has found it"}
         key: {type: string, description: "tells issues with the same code apart"}
+    KeptImage:
+      type: object
+      description: "KeptImage is an image that may hold data which the VM's present disk lacks. colod never deletes it."
+      required: [host, disk, path, image, reason, written]
+      properties:
+        host: {type: string}
+        disk: {type: integer}
+        path: {type: string}
+        image: {type: string, description: "the path that it had"}
+        reason: {type: string}
+        written: {type: string, format: date-time, description: "when it was changed last"}
+        since: {type: string, format: date-time, description: "when it was renamed, if that is known"}
     MachineCard:
       type: object
       description: "MachineCard is a network card of a guest."
@@ -3276,6 +3289,7 @@ components:
         cost: {$ref: "#/components/schemas/Cost"}
         crash: {$ref: "#/components/schemas/Crash", description: "Crash is the newest that any host keeps, and CrashNode is that host."}
         crash_node: {type: string}
+        kept: {type: array, items: {$ref: "#/components/schemas/KeptImage"}, description: "Kept are the kept images of all hosts that answer."}
     OverviewHost:
       type: object
       description: "OverviewHost is one host of the site."

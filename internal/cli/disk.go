@@ -27,7 +27,7 @@ func (c *cli) diskCommand() *cobra.Command {
 
 func (c *cli) diskListCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "list [VM]", Short: "List the disks of a VM", Example: "  colod disk list web1", Args: rangeArgs(0, 1),
+		Use: "list [VM]", Short: "List the disks of a VM, and the images that colod keeps for you to decide on", Example: "  colod disk list web1", Args: rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name, err := c.onePair(cmd.Context(), args)
 			if err != nil {
@@ -37,7 +37,7 @@ func (c *cli) diskListCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			disks := append([]api.MachineDisk{}, vm.Machine.Disks...)
+			disks := listDisks(vm)
 			if c.json {
 				c.printJSON(disks)
 				return nil
@@ -47,6 +47,7 @@ func (c *cli) diskListCommand() *cobra.Command {
 			for n, d := range disks {
 				fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", n, config.Size(d.Size), safe(d.Kind), safe(d.Path))
 			}
+			defer printKept(c.out, name, vm.Kept)
 			return w.Flush()
 		},
 	}

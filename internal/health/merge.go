@@ -101,6 +101,7 @@ func mergeGuest(all []api.OverviewGuest, self string, hosts map[string]api.Overv
 	if g.Primary != "" && g.Primary != g.Status.Node {
 		g.Cost, g.Note = nil, cmp.Or(hosts[g.Primary].Problem, fmt.Sprintf("host %s does not report this VM", g.Primary))
 	}
+	g.Kept = nil
 	for _, o := range all {
 		st := &o.Status
 		g.Here = g.Here || st.Node == self
@@ -110,6 +111,9 @@ func mergeGuest(all []api.OverviewGuest, self string, hosts map[string]api.Overv
 		}
 		if b := st.LastBackup; b != nil && (g.Status.LastBackup == nil || b.Time.After(g.Status.LastBackup.Time)) {
 			g.Status.LastBackup = b
+		}
+		if st.Disks != nil {
+			g.Kept = append(g.Kept, st.Disks.Kept...)
 		}
 		if len(st.Crashes) > 0 && (g.Crash == nil || st.Crashes[0].Time.After(g.Crash.Time)) {
 			g.Crash, g.CrashNode = &st.Crashes[0], st.Node

@@ -188,7 +188,7 @@ var labels = map[string]string{
 	verdict.Copying: "copying", verdict.Damaged: "damaged disks", verdict.AtRisk: "at risk", verdict.Maintenance: "maintenance",
 	alertTwoPrimary: "two primaries", alertParted: "parted disks", "ColodBackupFailed": "backup failed", "ColodBackupOverdue": "backup overdue",
 	"ColodGuestCrashed": "crashed", "ColodStorageLow": "low on space",
-	"one_copy": "one copy", "pending": "settings pending", "undone": "settings undone", "no_details": "no details", "drained": "drained",
+	"one_copy": "one copy", "kept_images": "kept images", "pending": "settings pending", "undone": "settings undone", "no_details": "no details", "drained": "drained",
 }
 
 // summarize orders the issues and removes repetitions. The worst issue with a label shows in the

@@ -316,6 +316,14 @@ func (m *vm) listNotes(now time.Time) (all []verdict.Issue) {
 		if st.Disks != nil && st.Disks.OneCopy != "" {
 			add("one_copy", verdict.Warning, "It is lost if one disk fails", st.Disks.OneCopy, "Start it, and wait until it is protected.")
 		}
+		if st.Disks != nil && len(st.Disks.Kept) > 0 {
+			var paths []string
+			for _, k := range st.Disks.Kept {
+				paths = append(paths, k.Path)
+			}
+			add("kept_images", verdict.Notice, "Host "+st.Node+" keeps images that may hold data which the VM lacks", strings.Join(paths, ", "),
+				"colod disk list {vm} says why, and how to use or delete them.")
+		}
 		if st.Undone != "" {
 			add("undone", verdict.Warning, "A change was undone", st.Undone, "Correct the settings with colod set {vm}.")
 		}

@@ -16,7 +16,8 @@ import (
 // secondary. It is the generation of the record in which it began, a dot, and a random part.
 type Epoch string
 
-func (e Epoch) generation() uint64 {
+// Generation grows along a history. It is 0 for "".
+func (e Epoch) Generation() uint64 {
 	text, _, _ := strings.Cut(string(e), ".")
 	gen, _ := strconv.ParseUint(text, 10, 64)
 	return gen
@@ -39,7 +40,10 @@ type Holder struct {
 type History struct {
 	VM      string  `json:"vm,omitempty"`      // its ID, if that was known
 	Epochs  []Epoch `json:"epochs,omitempty"`  // oldest first
-	Dropped []Epoch `json:"dropped,omitempty"` // of other histories, which a person has given up
+	Dropped []Epoch `json:"dropped,omitempty"` // of other histories, which a person has overruled
+	// GivenUp are the dropped epochs whose disks a person has named, so that they may be overwritten.
+	GivenUp []Epoch `json:"given_up,omitempty"`
+	Unheard Unheard `json:"unheard,omitempty"` // what the disks got after the newest epoch
 	// Floor is the last generation in which an earlier release had the disks. Nothing is known of
 	// the epochs until then, so they count as ancestors.
 	Floor uint64 `json:"floor,omitempty"`
@@ -67,17 +71,22 @@ func (h *History) Head() Epoch {
 	return h.Epochs[len(h.Epochs)-1]
 }
 
-// contains reports whether e is known to be an ancestor, or was given up.
-func (h *History) contains(e Epoch) bool {
-	return e != "" && (slices.Contains(h.Epochs, e) || slices.Contains(h.Dropped, e) ||
-		slices.ContainsFunc(h.Holders, func(o Holder) bool { return o.Epoch == e }))
+// descendsFrom reports whether e is known to be an ancestor.
+func (h *History) descendsFrom(e Epoch) bool {
+	return e != "" && (slices.Contains(h.Epochs, e) || slices.ContainsFunc(h.Holders, func(o Holder) bool { return o.Epoch == e }))
 }
 
-// covers reports whether these disks may be copied over those with the other history. The floor
-// says nothing about the disks of another VM that had the same name.
+// contains reports whether e is known to be an ancestor, or was overruled.
+func (h *History) contains(e Epoch) bool { return h.descendsFrom(e) || slices.Contains(h.Dropped, e) }
+
+func (h *History) isOfSameVM(o *History) bool { return h.VM == o.VM || h.VM == "" || o.VM == "" }
+
+// covers reports whether these disks may take the place of those with the other history. That is no
+// proof that the others are worthless: see [Judge]. The floor says nothing about the disks of another
+// VM that had the same name.
 func (h *History) covers(o *History) bool {
-	sameVM := h.VM == o.VM || h.VM == "" || o.VM == ""
-	return o.Head() == "" || h.contains(o.Head()) || sameVM && o.Head().generation() <= h.Floor
+	sameVM := h.isOfSameVM(o)
+	return o.Head() == "" || h.contains(o.Head()) || sameVM && o.Head().Generation() <= h.Floor
 }
 
 func (h *History) findHolder(name string) Holder {
@@ -94,9 +103,10 @@ func (h *History) setHolder(o Holder) {
 	}
 }
 
-func (h *History) equals(o *History) bool {
-	return h.VM == o.VM && h.Floor == o.Floor && h.Doubted == o.Doubted && slices.Equal(h.Epochs, o.Epochs) && slices.Equal(h.Dropped, o.Dropped) &&
-		slices.Equal(h.Holders, o.Holders) && slices.Equal(h.Replaced, o.Replaced)
+// Equals reports whether two histories say the same.
+func (h *History) Equals(o *History) bool {
+	return h.VM == o.VM && h.Floor == o.Floor && h.Doubted == o.Doubted && h.Unheard == o.Unheard && slices.Equal(h.Epochs, o.Epochs) &&
+		slices.Equal(h.Dropped, o.Dropped) && slices.Equal(h.GivenUp, o.GivenUp) && slices.Equal(h.Holders, o.Holders) && slices.Equal(h.Replaced, o.Replaced)
 }
 
 // addMissing returns the last limit entries of list and of those in more that are new and not zero.
@@ -114,6 +124,7 @@ func addMissing[T comparable](list []T, limit int, more ...T) []T {
 type Report struct {
 	Installation string `json:"installation"`
 	History
+	Images *Images `json:"images,omitempty"` // nil with 0011e8a6, and without disks
 }
 
 // Check reports why r cannot have come from colod. A nil report is that of an earlier release.
@@ -121,18 +132,18 @@ func (r *Report) Check() error {
 	if r == nil {
 		return nil
 	}
-	return errors.Join(checkToken(r.Installation), r.History.Check())
+	return errors.Join(checkToken(r.Installation), r.History.Check(), r.Images.check())
 }
 
 // Check reports why h cannot have come from colod.
 func (h *History) Check() error {
-	if len(h.Epochs) > maxEpochs || len(h.Dropped) > maxDropped || len(h.Holders) > maxHolders || len(h.Replaced) > maxReplaced {
+	if len(h.Epochs) > maxEpochs || max(len(h.Dropped), len(h.GivenUp)) > maxDropped || len(h.Holders) > maxHolders || len(h.Replaced) > maxReplaced {
 		return errors.New("the history of the disks is too long")
 	}
-	if err := checkToken(h.VM); err != nil {
+	if err := errors.Join(checkToken(h.VM), checkToken(string(h.Unheard))); err != nil {
 		return err
 	}
-	epochs, machines := slices.Concat(h.Epochs, h.Dropped), slices.Clone(h.Replaced)
+	epochs, machines := slices.Concat(h.Epochs, h.Dropped, h.GivenUp), slices.Clone(h.Replaced)
 	for _, o := range h.Holders {
 		epochs, machines = append(epochs, o.Epoch), append(machines, o.Machine)
 	}

@@ -3,6 +3,7 @@ package identity
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 
@@ -27,7 +28,8 @@ type Options struct {
 type Tracker struct {
 	Options
 	history History
-	report  *Report            // of history, as it was last asked for
+	images  *Images            // of this host; nil while they are not known
+	report  *Report            // of both, as it was last asked for
 	saved   Epoch              // the head that is safely on the disk
 	peers   map[string]*Report // the last one of each host, also of one that is lost since
 
@@ -55,14 +57,17 @@ func (t *Tracker) isOff() bool { return t.Self.Installation == "" }
 
 // Report returns what is sent to the other hosts, and saved. The pointer changes with the content.
 func (t *Tracker) Report() *Report {
-	if !t.isOff() && (t.report == nil || !t.report.equals(&t.history)) {
-		t.report = &Report{Installation: t.Self.Installation, History: t.history}
+	if !t.isOff() && (t.report == nil || t.report.Images != t.images || !t.report.Equals(&t.history)) {
+		t.report = &Report{Installation: t.Self.Installation, History: t.history, Images: t.images}
 	}
 	return t.report
 }
 
 // NoteSaved registers that r will survive a power cut.
 func (t *Tracker) NoteSaved(r *Report) { t.saved = r.Head() }
+
+// NoteImages registers the records of the images here, which are not changed afterwards.
+func (t *Tracker) NoteImages(images *Images) { t.images = images }
 
 // NoteVM registers the VM's identity, which can come late, and can change.
 func (t *Tracker) NoteVM(vm *vmid.VMIdentity) { t.vm = vm }
@@ -94,13 +99,16 @@ func (t *Tracker) Observe(r Record) {
 		t.over = 0
 	}
 	if t.mark == nil {
-		t.history.Floor = max(t.history.Floor, r.Generation, t.history.Head().generation())
+		t.history.Floor = max(t.history.Floor, r.Generation, t.history.Head().Generation())
 		return
 	}
 	t.NoteReplaced(t.mark.Replaced...)
 	if t.mark.Run == t.Run { // a person's decision counts once the record has it
 		t.named = r.Generation
 		t.history.Dropped = addMissing(t.history.Dropped, maxDropped, t.mark.Dropped...)
+		if r.Ended && t.pending != "" && t.pending == t.mark.Head() {
+			t.beginPending()
+		}
 	}
 }
 
@@ -127,7 +135,8 @@ func (t *Tracker) Stamp(next Record, w Write) string {
 	if shares {
 		t.history.Epochs = addMissing(t.history.Epochs, maxEpochs, t.makeEpoch(next.Generation))
 	}
-	if next.Standby != "" || next.Ended {
+	// The record of an end has the writes since a cut as an epoch, so no other host has the last state.
+	if next.Standby != "" || next.Ended && t.history.Unheard == "" {
 		t.open, t.pending = false, ""
 	} else if !t.open && t.pending == "" {
 		t.pending = t.makeEpoch(next.Generation)
@@ -138,10 +147,11 @@ func (t *Tracker) Stamp(next Record, w Write) string {
 		t.enroll(Holder{Machine{next.Standby, r.Installation}, t.history.Head()})
 	} else if next.Standby != "" { // an earlier release, which keeps no history
 		t.history.setHolder(Holder{Machine: Machine{next.Standby, t.history.findHolder(next.Standby).Installation}})
-		t.history.Floor = max(t.history.Floor, next.Generation, t.history.Head().generation())
+		t.history.Floor = max(t.history.Floor, next.Generation, t.history.Head().Generation())
 	}
 
 	m := &mark{Generation: next.Generation, Run: t.Run, Over: t.over, History: t.history}
+	m.GivenUp, m.Unheard = nil, "" // the record has no need for them
 	if m.Epochs = t.listTail(); shares && savesWork {
 		m.Parent, m.Epochs = m.Epochs[0], m.Epochs[1:]
 	}
@@ -154,7 +164,7 @@ func (t *Tracker) Stamp(next Record, w Write) string {
 func (t *Tracker) makeEpoch(generation uint64) Epoch {
 	t.made++
 	// The numbers keep growing if a new witness begins again with generation 1.
-	generation = max(generation, t.history.Head().generation()+1, t.history.Floor+1)
+	generation = max(generation, t.history.Head().Generation()+1, t.history.Floor+1)
 	const spread = 0x9e3779b97f4a7c15 // odd, so the epochs of one run all differ
 	return Epoch(fmt.Sprintf("%d.%s", generation, strconv.FormatUint(t.Run+t.made*spread, 36)))
 }
@@ -220,7 +230,7 @@ func (t *Tracker) catchUp() {
 	}
 	h.Epochs = addMissing(addMissing(h.Epochs, maxEpochs, m.Parent), maxEpochs, m.Epochs...)
 	h.Dropped = addMissing(h.Dropped, maxDropped, m.Dropped...)
-	h.Floor, h.Doubted = max(h.Floor, m.Floor), max(h.Doubted, m.Doubted)
+	h.Floor, h.Doubted, h.Unheard = max(h.Floor, m.Floor), max(h.Doubted, m.Doubted), ""
 	for _, o := range m.Holders {
 		h.setHolder(o)
 	}
@@ -235,6 +245,7 @@ func (t *Tracker) Follow() {
 	if r := t.peers[t.record.Speaker]; r != nil && t.mark != nil && r.Head() == t.mark.Head() {
 		replaced := t.history.Replaced
 		t.history = r.History
+		t.history.Unheard = "" // those writes are the primary's
 		t.NoteReplaced(replaced...)
 	}
 }
@@ -248,20 +259,43 @@ func (t *Tracker) BeginAlone() {
 	if t.pending == "" {
 		t.pending = t.makeEpoch(t.record.Generation + 1)
 	}
+	t.beginPending()
+	t.open = true
+}
+
+func (t *Tracker) beginPending() {
 	t.history.Epochs = addMissing(t.history.Epochs, maxEpochs, t.pending)
-	t.open, t.pending = true, ""
+	t.pending, t.history.Unheard = "", ""
+}
+
+// Cut is called when replication ends under a running VM whose output stays blocked.
+func (t *Tracker) Cut() {
+	if t.HasDisks && !t.open && !t.isOff() && t.history.Head() != "" {
+		t.history.Unheard = max(t.history.Unheard, Cut)
+	}
+}
+
+// End is called when this host ends the VM for good.
+func (t *Tracker) End() {
+	if t.history.Unheard != "" {
+		t.history.Unheard = Ended
+	}
 }
 
 // Doubt registers that the images here may have been set back before the present epoch.
-func (t *Tracker) Doubt() { t.history.Doubted = t.history.Head().generation() }
+func (t *Tracker) Doubt() { t.history.Doubted = t.history.Head().Generation() }
 
 // Leave is called when this host no longer has the VM, and is not about to start it.
 func (t *Tracker) Leave() { t.open, t.pending, t.named = false, "", 0 }
 
 // Prevail gives up the writes that only other hosts have, as a person has decided.
 func (t *Tracker) Prevail() {
-	for _, host := range t.listAhead() {
-		t.history.Dropped = addMissing(t.history.Dropped, maxDropped, t.peers[host].Head())
+	ahead := t.listAhead()
+	for _, host := range slices.Sorted(maps.Keys(t.peers)) {
+		if head := t.peers[host].Head(); slices.Contains(ahead, host) || slices.Contains(t.history.Dropped, head) {
+			t.history.Dropped = addMissing(t.history.Dropped, maxDropped, head)
+			t.history.GivenUp = addMissing(t.history.GivenUp, maxDropped, head)
+		}
 	}
 }
 

@@ -39,12 +39,35 @@ func (t *Tracker) ObjectToStart() string {
 	case (r.Standby == t.Self.Name || r.Ended) && !t.wasOldSecondary() && !slices.Contains(t.history.Epochs, m.Head()):
 		return "the disks here are older than those of host " + r.Speaker
 	}
-	for _, host := range t.listAhead() {
-		if t.peers[host].contains(t.history.Head()) {
-			return fmt.Sprintf("host %s has newer disks. To start the VM from them: colod disk choose %s %s", host, t.Pair, host)
+	if !t.HasDisks || t.isOff() {
+		return ""
+	}
+	for _, host := range t.listPeers() {
+		switch why := Judge(t.own(), t.side(host), r.Ended).Behind; {
+		case why == "":
+		case Judge(t.side(host), t.own(), false).Ahead:
+			return fmt.Sprintf("%s. To start the VM from them: colod disk choose %s %s", why, t.Pair, host)
+		default:
+			return why
+		}
+	}
+	for _, o := range t.history.Holders {
+		if r.Ended && o.Name != t.Self.Name && t.peers[o.Name] == nil && mayBeBehind(t.own(), o) {
+			return "the images here were replaced, changed, damaged or out of use, and host " + o.Name + ", which may have better ones, does not answer"
 		}
 	}
 	return ""
+}
+
+func (t *Tracker) own() Side { return Side{t.Self.Name, t.Report()} }
+
+func (t *Tracker) side(host string) Side { return Side{host, t.peers[host]} }
+
+// listPeers returns the hosts that have reported, without machines that were replaced.
+func (t *Tracker) listPeers() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(t.peers)), func(host string) bool {
+		return slices.Contains(t.history.Replaced, Machine{host, t.peers[host].Installation})
+	})
 }
 
 // fitsAsPrimary reports whether the writer of the newest record had the disks that are here. An
@@ -52,7 +75,7 @@ func (t *Tracker) ObjectToStart() string {
 func (t *Tracker) fitsAsPrimary() bool {
 	head := t.history.Head()
 	return slices.Contains(t.mark.Epochs, head) ||
-		slices.Contains(t.history.Epochs, t.mark.Head()) && head.generation() > t.record.Generation
+		slices.Contains(t.history.Epochs, t.mark.Head()) && head.Generation() > t.record.Generation
 }
 
 // wasOldSecondary reports whether this host may have been the secondary while it kept no history.
@@ -115,10 +138,10 @@ func (t *Tracker) NamesAnotherMachine(hasVM bool) bool {
 
 // CheckSource returns why the disks of a host must not be copied over those here, or "".
 func (t *Tracker) CheckSource(host string) string {
-	switch r := t.peers[host]; {
+	switch {
 	case t.IsReplaced():
 		return t.Self.Name + ": " + t.ExplainReplaced()
-	case r != nil && t.HasDisks && !r.covers(&t.history):
+	case t.HasDisks && Judge(t.own(), t.side(host), false).Ahead:
 		return t.explainParted([]string{host})
 	}
 	return ""
@@ -130,26 +153,38 @@ func (t *Tracker) CheckTarget(host string) string {
 	case r == nil:
 	case slices.Contains(t.history.Replaced, Machine{host, r.Installation}):
 		return host + " is a machine that was replaced; colod status there shows what to do"
-	case t.HasDisks && !t.history.covers(&r.History):
+	case t.isAhead(host):
 		return t.explainParted([]string{host})
 	}
 	return ""
 }
 
-// MayBeBetter reports whether a host is to keep its images when it gets a copy: see History.Doubted.
+// MayBeBetter reports whether a host with 0011e8a6 has to be told to keep its images. That release
+// has no records of them, and does not ask for a proof itself.
 func (t *Tracker) MayBeBetter(host string) bool {
 	r := t.peers[host]
-	return r != nil && r.Head() != "" && r.Head().generation() < t.history.Doubted
-}
-
-// listAhead returns the hosts that have writes which the disks here lack.
-func (t *Tracker) listAhead() (hosts []string) {
-	for _, host := range slices.Sorted(maps.Keys(t.peers)) {
-		if r := t.peers[host]; t.HasDisks && !t.history.covers(&r.History) && !slices.Contains(t.history.Replaced, Machine{host, r.Installation}) {
-			hosts = append(hosts, host)
+	if r == nil || r.Images != nil || !t.HasDisks || r.Head() == "" && t.history.findHolder(host).Epoch == "" {
+		return false
+	}
+	assumed := &Report{History: r.History, Images: &Images{List: []Image{{Epoch: r.Head()}}}}
+	if t.images != nil {
+		assumed.Images.List = nil
+		for _, own := range t.images.List {
+			if own.Use != Removed {
+				assumed.Images.List = append(assumed.Images.List, Image{Disk: own.Disk, Epoch: r.Head()})
+			}
 		}
 	}
-	return hosts
+	return Judge(Side{host, assumed}, t.own(), false).Unproven != nil
+}
+
+// isAhead reports whether a host has writes which the disks here lack.
+func (t *Tracker) isAhead(host string) bool {
+	return t.HasDisks && Judge(t.side(host), t.own(), false).Ahead
+}
+
+func (t *Tracker) listAhead() []string {
+	return slices.DeleteFunc(t.listPeers(), func(host string) bool { return !t.isAhead(host) })
 }
 
 // ExplainParted names the hosts whose history has parted from the one here, and says how to

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/internal/util/atomicfile"
+	"colod/internal/util/sparse"
 )
 
 // aside is where the former image is kept while another node's is copied to the disk's path.
@@ -31,6 +32,30 @@ func (d *Disk) Blank() (bool, error) {
 		return blankQCOW2(f)
 	}
 	return empty(f, 0, 64<<10+4096)
+}
+
+// IsEmpty reports whether the image is absent, or known to hold no data. A block device is if it is
+// [Disk.Blank], because that is how a person clears one.
+func (d *Disk) IsEmpty() bool {
+	if blank, err := d.Blank(); err != nil || !blank {
+		return errors.Is(err, fs.ErrNotExist)
+	}
+	f, err := os.Open(d.Path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	st, err := f.Stat()
+	switch {
+	case err != nil:
+		return false
+	case !st.Mode().IsRegular():
+		return true
+	case d.Format == QCOW2: // bytes 60 to 63 count its internal snapshots
+		none, _ := empty(f, 60, 4)
+		return none
+	}
+	return sparse.IsZero(f)
 }
 
 // blankQCOW2 reports whether no cluster of the guest's is allocated: the entries of the first table are all 0 (QEMU docs/interop/qcow2.txt:
@@ -83,13 +108,13 @@ func (l *Layout) SetAside(strange []bool, doubtful bool) error {
 			return err
 		}
 		if lacks := need[d.fileSystem()] - free; lacks > 0 {
-			return fmt.Errorf("disk %d: %w: %s: %sto keep the VM's disks here until the copy is complete, their file system needs %d bytes more: "+
-				"make room, or delete them if nobody needs them", i, ErrImage, d.Path, overwritten, lacks)
+			return fmt.Errorf("disk %d: %w: %s: %w: to keep the VM's disks here, their file system needs %d bytes more: "+
+				"make room, or delete them if nobody needs them", i, ErrImage, d.Path, ErrCannotKeep, lacks)
 		}
 	}
 	for _, i := range moves { // a crash at the end of an earlier copy may have left older ones
-		if err := os.Remove(l.Disks[i].aside()); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("disk %d: remove a former image: %w", i, err)
+		if err := atomicfile.Rename(l.Disks[i].aside(), l.Disks[i].keptName()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("disk %d: keep a former image: %w", i, err)
 		}
 	}
 	if err := l.update(true, func(g *Ledger) { g.Given, g.Base, g.Aside = "", "", whole }); err != nil {
@@ -110,7 +135,8 @@ func (l *Layout) SetAside(strange []bool, doubtful bool) error {
 	return nil
 }
 
-const overwritten = "it may hold something that exists nowhere else, and the VM's disk would be copied over it: "
+// ErrCannotKeep says that there is no room for an image beside its successor, or that it is a device.
+var ErrCannotKeep = errors.New("it may hold something that exists nowhere else, and the VM's disk would be copied over it")
 
 // toSetAside returns the images that are to be renamed. whole says that they are, with those that are kept already, all disks of the guest.
 func (l *Layout) toSetAside(strange []bool, doubtful bool) (moves []int, whole bool, err error) {
@@ -122,13 +148,10 @@ func (l *Layout) toSetAside(strange []bool, doubtful bool) (moves []int, whole b
 	for _, i := range l.replicated() {
 		d := &l.Disks[i]
 		st, err := os.Stat(d.Path)
-		blank := errors.Is(err, fs.ErrNotExist)
-		if err == nil {
-			blank, err = d.Blank()
-		}
-		if err != nil && !blank {
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, false, err
 		}
+		blank := d.IsEmpty()
 		if _, err := os.Lstat(d.aside()); err == nil && (g.Aside || g.Copying != "" || blank) {
 			kept++
 			continue
@@ -140,7 +163,7 @@ func (l *Layout) toSetAside(strange []bool, doubtful bool) (moves []int, whole b
 		if st.Mode().IsRegular() {
 			moves, needed = append(moves, i), needed || better
 		} else if better {
-			return nil, false, fmt.Errorf("disk %d: %w: %s: %sif nobody needs it, clear it (blkdiscard -z -l 1M %s)", i, ErrImage, d.Path, overwritten, d.Path)
+			return nil, false, fmt.Errorf("disk %d: %w: %s: %w: if nobody needs it, clear it (blkdiscard -z -l 1M %s)", i, ErrImage, d.Path, ErrCannotKeep, d.Path)
 		}
 	}
 	if !needed {

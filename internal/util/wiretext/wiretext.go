@@ -17,6 +17,8 @@ const (
 	CannotStart = "the VM cannot be started"
 	// NotProtected begins most reasons of a VM that has no secondary.
 	NotProtected = "not protected: "
+	// CannotKeep is in the refusal of a host that may neither overwrite an image nor can keep it.
+	CannotKeep = "an image has to be kept, and cannot be"
 )
 
 // IsStartFailure reports whether a reason, which an earlier release may have written, says that the

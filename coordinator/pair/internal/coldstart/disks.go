@@ -21,7 +21,7 @@ import (
 // Images is the state of the guest's disk images on this node.
 type Images struct {
 	Lost     string // why the guest did not last run on these images; "" = it did, as far as is known
-	Restored bool   // a person has put them there
+	Restored bool   // they are other files, but no host is known to have better ones
 	Useless  bool   // nothing can be started from them
 }
 
@@ -43,16 +43,19 @@ func New(pair, self string, wait time.Duration, owner *ownership.Tracker) Disks 
 	return Disks{pair: pair, self: self, wait: wait, owner: owner}
 }
 
-// Judge returns the state of the images. Files that look right may still be outdated by their history.
+// Judge returns the state of the images. Whatever the files look like, another host may have better ones.
 func (d *Disks) Judge() Images {
-	switch id := d.owner.Identity; {
+	id := d.owner.Identity
+	switch {
 	case id.IsReplaced():
 		return Images{Lost: id.ExplainReplaced(), Useless: true}
-	case d.Files.Lost != "" || d.owner.IsDeleted():
+	case d.Files.Lost != "" && !d.Files.Restored || d.owner.IsDeleted():
 		return d.Files
-	default:
-		return Images{Lost: id.ObjectToStart()}
 	}
+	if why := id.ObjectToStart(); why != "" {
+		return Images{Lost: why}
+	}
+	return d.Files
 }
 
 // BeginSave registers the operation that saves the note for a generation; 0 withdraws the note.

@@ -1,0 +1,236 @@
+// Package images keeps the record of each image that a host has of a VM, and is the only way by
+// which a copy from another host overwrites or deletes one.
+//
+// A record says which disk an image is, from which epochs it descends, and how the file was left.
+// [identity.Judge] compares the records of two hosts. docs/dev/identity.md has the rules.
+package images
+
+import (
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/rs/zerolog"
+
+	"colod/coordinator/statefile"
+	"colod/internal/identity"
+	"colod/qmp/disk"
+)
+
+// record is the record of one image. Its Doubt is one that the file itself no longer shows.
+type record struct {
+	File
+	identity.Image
+	Path string `json:"path,omitempty"` // "" if an earlier release wrote the record
+	// Partial says that a copy is about to fill the file, or has begun to, so it holds nothing of its own.
+	Partial bool `json:"partial,omitempty"`
+}
+
+// note has all records of a VM. STORED FORMAT: earlier releases read Files and Ended, and drop the
+// rest when they write the note.
+type note struct {
+	Files   []record `json:"files"` // by disk; nil if this host has never had the VM
+	Ended   bool     `json:"ended"`
+	Removed []record `json:"removed,omitempty"` // of images that the VM no longer has, the newest first
+	// Overlaid says that the VM has taken over here, as the ledger does: see [Book.restoreTakeover].
+	Overlaid bool       `json:"overlaid,omitempty"`
+	Kept     []keptNote `json:"kept,omitempty"`
+}
+
+const (
+	noteKind   = "colod-images-1"
+	maxRemoved = 32
+)
+
+// Options are what the records need of their pair.
+type Options struct {
+	Layout  *disk.Layout
+	VM      string
+	Host    string
+	History identity.History // of this host, as it was saved
+	// HadVM says that a release without any note of the images has served the VM here.
+	HadVM bool
+	Log   zerolog.Logger
+
+	Say     func(string)           // makes an event
+	Publish func(*identity.Images) // is given each new report
+	// WasChanged reports whether an image has changed after the last moment at which a QEMU that colod
+	// did not see end may have written it.
+	WasChanged func() bool
+}
+
+// Book has the records of a VM's images on this host. Its methods may be called on any goroutine,
+// and may wait for the disk unless they say otherwise.
+type Book struct {
+	Options
+	own      atomic.Pointer[identity.Report] // of this host
+	report   atomic.Pointer[identity.Images] // as published last
+	damaged  atomic.Pointer[string]          // the host whose images are
+	shutDown atomic.Bool                     // the VM was shut down since a QEMU had the images
+	kept     keptList
+
+	mu      sync.Mutex
+	note    note
+	saved   *note            // what the file has; nil if that is not known
+	inUse   bool             // a QEMU of this colod has the images
+	labeled identity.History // the last one that the records have followed
+	sound   []File           // the images that were as recorded when the present launch began
+	spare   []File           // the former images that are proven to be ancestors
+}
+
+func locateNote(l *disk.Layout) string { return filepath.Join(l.Dir, "files.json") }
+
+// Open reads the records. Without any that can be read, nothing is known of the images.
+func Open(o Options) *Book {
+	b := &Book{Options: o, labeled: o.History}
+	b.own.Store(&identity.Report{History: o.History})
+	b.damaged.Store(new(string))
+	head := o.History.Head()
+	switch err := statefile.Read(locateNote(o.Layout), noteKind, &b.note); {
+	case err == nil:
+		for i := range b.note.Files {
+			if r := &b.note.Files[i]; r.Path == "" {
+				r.Image = identity.Image{Disk: i, Epoch: head, Open: !b.note.Ended}
+			}
+		}
+		b.saved = b.note.clone()
+	case head != "" && o.Layout.Replicates():
+		b.Log.Warn().Err(err).Msg("the record of the images here is lost, so the next copy keeps the images that it replaces")
+		b.note = note{}
+		for i, d := range o.Layout.Disks {
+			b.note.Files = append(b.note.Files, record{Path: d.Path, Image: identity.Image{Disk: i, Epoch: head, Open: true}})
+		}
+	case errors.Is(err, fs.ErrNotExist) && o.HadVM:
+		for i, f := range measureFiles(o.Layout) {
+			b.note.Files = append(b.note.Files, record{File: f, Image: identity.Image{Disk: i, Open: true}})
+		}
+	default:
+		b.note = note{}
+	}
+	b.restoreTakeover()
+	b.Save()
+	return b
+}
+
+// restoreTakeover gives a ledger that was lost or set back its note of a takeover again. Without
+// that, a launch would drop the overlays, which have confirmed writes until they are committed.
+func (b *Book) restoreTakeover() {
+	if g, err := b.Layout.Ledger(); err != nil && !errors.Is(err, disk.ErrLedger) || g.Promoted || !b.note.Overlaid {
+		return
+	}
+	if busy, _ := b.Layout.Uncommitted(); busy {
+		if err := b.Layout.Promoting(); err != nil {
+			b.Log.Error().Err(err).Msg("cannot save that the overlays are not in the images yet")
+		}
+	}
+}
+
+func (n *note) clone() *note {
+	c := *n
+	c.Files, c.Removed, c.Kept = slices.Clone(n.Files), slices.Clone(n.Removed), slices.Clone(n.Kept)
+	return &c
+}
+
+// NoteOwn registers this host's report, and never waits. The next change or [Book.Save] has the
+// records follow its history.
+func (b *Book) NoteOwn(r *identity.Report) { b.own.Store(r) }
+
+// NoteDamage registers the host whose images are damaged, or "". It never waits.
+func (b *Book) NoteDamage(host string) { b.damaged.Store(&host) }
+
+// NoteShutdown registers that the ownership record has the VM's orderly end. It never waits.
+func (b *Book) NoteShutdown() { b.shutDown.Store(true) }
+
+// Report returns the records as they were published last, and never waits.
+func (b *Book) Report() *identity.Images { return b.report.Load() }
+
+// Save has the records follow the host's history.
+func (b *Book) Save() { b.change(func() {}) }
+
+// change calls do, and saves and publishes the result. What cannot be saved still counts for as
+// long as this colod runs. The file on the disk then describes older images, which is safe.
+func (b *Book) change(do func()) {
+	if !b.Layout.Replicates() {
+		return
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.followHistory()
+	do()
+	b.note.Ended = b.note.Files != nil && !slices.ContainsFunc(b.note.Files, func(r record) bool { return r.Open })
+	if b.saved == nil || !reflect.DeepEqual(*b.saved, b.note) {
+		b.saved = b.note.clone()
+		if err := statefile.Write(locateNote(b.Layout), noteKind, b.note); err != nil {
+			b.saved = nil
+			b.Log.Warn().Err(err).Msg("cannot save the record of the images: the next copy may keep the images that it replaces")
+		}
+	}
+	b.publish(b.examine())
+}
+
+// followHistory gives the images that a QEMU has the host's newest epoch.
+func (b *Book) followHistory() {
+	h := &b.own.Load().History
+	for i := range b.note.Files {
+		r := &b.note.Files[i]
+		if b.inUse && h.Head() != "" && h.Head() != b.labeled.Head() {
+			r.Epoch, r.Unheard, r.Copied, r.Over = h.Head(), h.Unheard, false, ""
+		}
+		if r.Epoch == h.Head() && h.Unheard != b.labeled.Unheard { // the machine may learn of the VM's end last
+			r.Unheard = h.Unheard
+		}
+		if b.inUse && *b.damaged.Load() == b.Host {
+			r.AddGap(identity.Gap{Before: r.Epoch.Generation()})
+		}
+	}
+	if b.inUse && h.Head() != b.labeled.Head() {
+		g, _ := b.Layout.Ledger() // one that cannot be read stops each start
+		b.note.Overlaid = b.note.Overlaid || g.Promoted
+	}
+	b.labeled = *h
+}
+
+func (b *Book) publish(all []finding) {
+	report := &identity.Images{Damaged: *b.damaged.Load(), Unusable: b.findWorth(all).Lost != ""}
+	for _, f := range all {
+		if f.disk.Kind == disk.Replicated {
+			report.List = append(report.List, f.describe())
+		}
+	}
+	for _, r := range b.listRemoved(all) {
+		r.Use = identity.Removed
+		report.List = append(report.List, r.Image)
+	}
+	if !reflect.DeepEqual(report, b.report.Load()) {
+		b.report.Store(report)
+		b.Publish(report)
+	}
+}
+
+// listRemoved returns the records that belong to none of the VM's present disks.
+func (b *Book) listRemoved(all []finding) (removed []record) {
+	for _, r := range slices.Concat(b.note.Files, b.note.Removed) {
+		isPresent := func(f finding) bool { return f.disk.Path == r.Path || r.Is(f.now) || f.record.File == r.File }
+		if r.Inode != 0 && !slices.ContainsFunc(all, isPresent) && len(removed) < maxRemoved {
+			removed = append(removed, r)
+		}
+	}
+	return removed
+}
+
+// CutDisks records that the VM has only its first n disks so far. Those behind them then count as
+// added, and may be empty, also if the VM had no disk before, or once had others in their places.
+func (b *Book) CutDisks(n int) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if n > 0 && len(b.note.Files) <= n {
+		return nil
+	}
+	b.note.Removed = slices.Concat(b.note.Files[n:], b.note.Removed)
+	b.note.Files, b.saved = append([]record{}, b.note.Files[:n]...), nil
+	return statefile.Write(locateNote(b.Layout), noteKind, b.note)
+}

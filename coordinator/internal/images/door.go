@@ -1,0 +1,191 @@
+package images
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"colod/internal/identity"
+	"colod/internal/util/wiretext"
+	"colod/qmp/disk"
+)
+
+// This file is the door to destruction. A copy from another host passes it before it overwrites an
+// image, and before the former image is deleted. Both need a proof, or a person's word. The proof
+// that a former image is worthless is only in memory, so no note can fake it.
+
+// Copy describes a copy that is about to be made to this host.
+type Copy struct {
+	From identity.Side
+	// Keep says that the source itself doubts its images. Hold asks to keep the images here at least
+	// until the copy is whole.
+	Keep, Hold bool
+	// Overwrite is a person's word that the images here may be overwritten if they cannot be kept.
+	Overwrite bool
+}
+
+// Judge returns why the image of each disk has to outlast a copy; nil if none has to.
+func (b *Book) Judge(c Copy) map[int]string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	all := b.examine()
+	b.publish(all)
+	own := *b.own.Load()
+	own.Images = b.report.Load()
+	unproven := identity.Judge(identity.Side{Host: b.Host, Report: &own}, c.From, false).Unproven
+	g, _ := b.Layout.Ledger() // one that cannot be read proves nothing
+	var precious map[int]string
+	for i, f := range all {
+		why := unproven[i]
+		if why == "" && c.Keep && !(f.record.Copied && f.record.Over == own.Head()) {
+			why = "the VM's disks on host " + c.From.Host + " are damaged, or may be"
+		}
+		isPartial := f.record.Partial && f.record.mayBe(f.now) && (g.Copying != "" || g.Aside)
+		if why == "" || f.disk.Kind != disk.Replicated || isPartial || f.disk.IsEmpty() {
+			continue
+		}
+		if precious == nil {
+			precious = map[int]string{}
+		}
+		precious[i] = why
+	}
+	return precious
+}
+
+// MakeWay renames the images before a copy, if [Book.Judge] has found one precious. All go together,
+// because the disks of a VM belong together.
+func (b *Book) MakeWay(c Copy, precious map[int]string) error {
+	if c.Keep {
+		b.mu.Lock()
+		b.spare = nil
+		b.mu.Unlock()
+	}
+	if precious == nil && !c.Hold {
+		return nil
+	}
+	g, _ := b.Layout.Ledger() // SetAside reports an error
+	// The ledger alone cannot make a precious image half a copy, whose former image would do for it.
+	isUnfinished := g.Copying != "" || g.Aside
+	strange, before := b.ListStrange(), Stat(b.Layout)
+	for i := range strange {
+		strange[i] = precious[i] != "" && (strange[i] || isUnfinished)
+	}
+	err := b.DropFormer()
+	if err == nil && precious != nil && isUnfinished {
+		_, err = b.Layout.KeepAside()
+	}
+	if err == nil {
+		err = b.Layout.SetAside(strange, true)
+	}
+	b.noteAside(before, precious)
+	switch {
+	case err == nil, precious == nil, !errors.Is(err, disk.ErrCannotKeep):
+		return err
+	case c.Overwrite:
+		b.Say("the disks here cannot be kept, and are overwritten as an operator has decided")
+		return nil
+	}
+	first := slices.Min(slices.Collect(maps.Keys(precious)))
+	return fmt.Errorf("%s, because %s. To overwrite it anyway, run colod disk repair %s: %w", wiretext.CannotKeep, precious[first], b.VM, err)
+}
+
+// noteAside registers the images that have been renamed, and what has taken their place.
+func (b *Book) noteAside(before []File, precious map[int]string) {
+	b.change(func() {
+		all, moved := b.examine(), false
+		for i, f := range all {
+			if before[i].Inode == 0 || before[i].Is(f.now) {
+				continue
+			}
+			moved, all[i].record = true, record{File: f.now, Image: identity.Image{Disk: i, Doubt: doubtEmpty}, Partial: true}
+			if precious == nil {
+				b.spare = append(b.spare, before[i])
+				continue
+			}
+			why := cmp.Or(precious[i], "it belongs with another disk's image that is kept")
+			b.note.Kept = append([]keptNote{{File: before[i], Reason: why, Time: time.Now()}}, b.note.Kept[:min(len(b.note.Kept), maxKeptNotes-1)]...)
+		}
+		if moved {
+			b.rewrite(all, func(*record, *finding) {})
+		}
+	})
+	b.ListKept()
+}
+
+// BeginCopy registers that a copy begins to write the images. undo is for one that has written nothing.
+func (b *Book) BeginCopy() (undo func()) {
+	var was []record
+	b.change(func() {
+		was = slices.Clone(b.note.Files)
+		for i := range b.note.Files {
+			b.note.Files[i].Partial = true
+		}
+	})
+	return func() {
+		b.change(func() {
+			for i := range min(len(was), len(b.note.Files)) {
+				b.note.Files[i].Partial = was[i].Partial
+			}
+		})
+	}
+}
+
+// EndCopy registers that the images are equal to the source's. Former images that are not proven to
+// be ancestors get their lasting names.
+func (b *Book) EndCopy(from identity.Side) error {
+	if err := b.keepUnproven(); err != nil {
+		return err
+	}
+	b.change(func() {
+		own := b.own.Load().Head()
+		for i := range b.note.Files {
+			r := &b.note.Files[i]
+			r.Image, r.Partial = identity.Image{Disk: i, Epoch: own, Copied: true, Over: own, Open: r.Open}, false
+			if from.Report == nil {
+				continue
+			}
+			r.Epoch = from.Head()
+			if source := from.Images.Find(i); source != nil {
+				r.Gaps, r.Booted = source.Gaps, source.Booted
+			}
+		}
+	})
+	b.Measure()
+	return nil
+}
+
+// keepUnproven gives the former images their lasting names, unless each one is proven to be an ancestor.
+func (b *Book) keepUnproven() error {
+	b.mu.Lock()
+	spare := b.spare
+	b.mu.Unlock()
+	isUnproven := func(k Kept) bool { return k.isFormer && !slices.ContainsFunc(spare, k.file.Is) }
+	all, err := b.findKept()
+	if err != nil || !slices.ContainsFunc(all, isUnproven) {
+		return err
+	}
+	paths, err := b.Layout.KeepAside()
+	for _, k := range b.ListKept() {
+		if slices.Contains(paths, k.Path) {
+			b.Say(fmt.Sprintf("the former image of disk %d is kept as %s on host %s, because %s; colod disk list %s says how to use or delete it",
+				k.Disk, k.Path, b.Host, k.Reason, b.VM))
+		}
+	}
+	return err
+}
+
+// DropFormer deletes the former images once those in their place are whole, if they are proven to be
+// ancestors. Others are kept.
+func (b *Book) DropFormer() error {
+	if !b.Layout.HasFormer() {
+		return nil
+	}
+	defer b.ListKept()
+	if err := b.keepUnproven(); err != nil {
+		return err
+	}
+	return b.Layout.DropFormer()
+}

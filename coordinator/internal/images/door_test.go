@@ -1,0 +1,354 @@
+package images
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/coordinator/statefile"
+	"colod/internal/identity"
+	"colod/internal/test/must"
+	"colod/internal/util/wiretext"
+	"colod/qmp/disk"
+)
+
+const imageSize = 1 << 20
+
+// host has real notes and image files, and goes through the steps of the daemon.
+type host struct {
+	*Book
+	t       *testing.T
+	name    string
+	dir     string
+	history identity.History
+	disks   []string
+	events  []string
+	writes  int
+}
+
+func newHost(t *testing.T, name string, disks ...string) *host {
+	h := &host{t: t, name: name, dir: t.TempDir(), disks: disks}
+	h.restart()
+	return h
+}
+
+func (h *host) path(name string) string { return filepath.Join(h.dir, name) }
+
+func (h *host) restart() {
+	l := &disk.Layout{Dir: h.path("state")}
+	for _, name := range h.disks {
+		l.Disks = append(l.Disks, disk.Disk{Path: h.path(name), Format: disk.Raw, Size: imageSize, Kind: disk.Replicated})
+	}
+	h.Book = Open(Options{
+		Layout: l, VM: "g", Host: h.name, History: h.history, Say: func(text string) { h.events = append(h.events, text) },
+		Publish: func(*identity.Images) {}, WasChanged: func() bool { return false },
+	})
+}
+
+func (h *host) side() identity.Side {
+	h.Examine(true)
+	return identity.Side{Host: h.name, Report: &identity.Report{History: h.history, Images: h.Report()}}
+}
+
+func (h *host) begin(e identity.Epoch) {
+	h.history.Epochs = append(slices.Clone(h.history.Epochs), e)
+	h.NoteOwn(&identity.Report{History: h.history})
+	h.Save()
+}
+
+// fill writes an image in place, at a time that differs from that of each earlier write.
+func (h *host) fill(name string, data []byte) {
+	h.writes++
+	at := time.Now().Add(time.Duration(h.writes) * time.Second)
+	must.OK(h.t, errors.Join(os.WriteFile(h.path(name), data, 0o600), os.Chtimes(h.path(name), at, at)))
+}
+
+func (h *host) write(name, marker string) {
+	h.fill(name, append([]byte(marker), make([]byte, imageSize-len(marker))...))
+}
+
+func (h *host) read(name string) []byte {
+	data, err := os.ReadFile(h.path(name))
+	must.OK(h.t, err)
+	return data
+}
+
+func (h *host) boot(e identity.Epoch) {
+	h.begin(e)
+	h.BeginLaunch()
+	h.Boot(false)
+	h.NoteOpened(false, true)
+}
+
+// launchSecondary passes the door, and makes the images that are missing.
+func (h *host) launchSecondary(c Copy) error {
+	h.BeginLaunch()
+	if err := h.MakeWay(c, h.Judge(c)); err != nil {
+		return err
+	}
+	for _, name := range h.disks {
+		if _, err := os.Stat(h.path(name)); err != nil {
+			h.write(name, "")
+		}
+	}
+	h.NoteOpened(true, true)
+	return nil
+}
+
+// copyFrom makes the images equal to the source's, unless it is interrupted.
+func (h *host) copyFrom(source *host, interrupted bool) {
+	c := Copy{From: source.side()}
+	must.OK(h.t, errors.Join(h.launchSecondary(c), h.Layout.BeginCopy("s", source.name)))
+	h.BeginCopy()
+	for _, name := range h.disks {
+		h.fill(name, source.read(name))
+	}
+	if interrupted {
+		h.NoteLeft()
+		return
+	}
+	must.OK(h.t, errors.Join(h.EndCopy(c.From), h.Layout.Follow("s"), h.DropFormer()))
+}
+
+// protect has both hosts write a new epoch together.
+func (h *host) protect(secondary *host, e identity.Epoch) {
+	secondary.copyFrom(h, false)
+	h.history.Holders = []identity.Holder{{Machine: identity.Machine{Name: "a"}, Epoch: e}, {Machine: identity.Machine{Name: "b"}, Epoch: e}}
+	secondary.history = h.history
+	h.begin(e)
+	secondary.begin(e)
+}
+
+// expectKept fails unless these markers are at the beginning of the kept images, and nothing else is left.
+func (h *host) expectKept(markers ...string) {
+	h.t.Helper()
+	var got []string
+	for _, k := range h.ListKept() {
+		got = append(got, string(bytes.Trim(h.read(filepath.Base(k.Path)), "\x00")))
+	}
+	files, _ := filepath.Glob(h.path("*.*"))
+	if slices.Sort(got); !slices.Equal(got, markers) || len(files) != len(markers) {
+		h.t.Errorf("host %s keeps %q in %q, want %q", h.name, got, files, markers)
+	}
+}
+
+func newPair(t *testing.T, disks ...string) (a, b *host) {
+	a, b = newHost(t, "a", disks...), newHost(t, "b", disks...)
+	for _, name := range disks {
+		a.write(name, "shared "+name)
+	}
+	a.boot("1.a")
+	a.protect(b, "2.ab")
+	return a, b
+}
+
+func TestAncestorIsOverwritten(t *testing.T) {
+	a, b := newPair(t, "system")
+	b.NoteLeft()
+	a.begin("3.a")
+	b.copyFrom(a, true)
+	b.restart()
+	b.copyFrom(a, false)
+	b.restart() // a power cut before the memory was copied
+	a.protect(b, "4.ab")
+	a.NoteLeft()
+	b.NoteLeft()
+	b.boot("5.b")
+	b.protect(a, "6.ab")
+	a.expectKept()
+	b.expectKept()
+}
+
+// TestNoNoteCostsData: b has run the VM alone, and a is started from its older disk by force. Each
+// note of b is lost or old, at each moment of the copy.
+func TestNoNoteCostsData(t *testing.T) {
+	for _, file := range []string{"files.json", "ledger.json", "history"} {
+		for _, damage := range []string{"absent", "empty", "old", "of a copy"} {
+			for _, end := range []string{"shutdown", "power cut", "interrupted copy"} {
+				t.Run(file+" "+damage+" "+end, func(t *testing.T) {
+					a, b := newPair(t, "system")
+					if damage == "of a copy" {
+						b.NoteLeft()
+						b.copyFrom(a, true)
+					}
+					path, oldHistory := b.path("state/"+file), b.history
+					old, _ := os.ReadFile(path) // the history is no file here
+					a.protect(b, "3.ab")
+					b.begin("4.b")
+					b.write("system", "precious")
+					if a.NoteLeft(); end != "power cut" {
+						b.NoteLeft()
+					}
+					a.history.Dropped = []identity.Epoch{"4.b"}
+					if a.boot("5.a"); end == "interrupted copy" {
+						b.copyFrom(a, true)
+					}
+					switch {
+					case file == "history" && (damage == "absent" || damage == "empty"):
+						b.history = identity.History{}
+					case file == "history":
+						b.history = oldHistory
+					case damage == "absent":
+						must.OK(t, os.Remove(path))
+					case damage == "empty":
+						must.OK(t, os.Truncate(path, 0))
+					default:
+						must.OK(t, os.WriteFile(path, old, 0o600))
+					}
+					b.restart()
+					a.protect(b, "6.ab")
+					isPrecious := func(k api.KeptImage) bool { return bytes.HasPrefix(b.read(filepath.Base(k.Path)), []byte("precious")) }
+					i := slices.IndexFunc(b.ListKept(), isPrecious)
+					if i < 0 {
+						t.Fatalf("the newer disk is not among %+v", b.ListKept())
+					}
+					if kept := b.ListKept()[i].Path; !strings.Contains(kept, ".undamaged") || !strings.Contains(strings.Join(b.events, "\n"), kept) {
+						t.Errorf("it is kept as %s, and the events are %q", kept, b.events)
+					}
+				})
+			}
+		}
+	}
+}
+
+// TestSourceIsNotWhatItWas: the VM boots on a from an image that something has changed.
+func TestSourceIsNotWhatItWas(t *testing.T) {
+	for name, change := range map[string]func(a *host){
+		"restored by tar": func(a *host) { a.write("new", "old"); must.OK(t, os.Rename(a.path("new"), a.path("system"))) },
+		"restored by cp":  func(a *host) { a.write("system", "old") },
+		"its record lost": func(a *host) { must.OK(t, os.Remove(a.path("state/files.json"))) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			a, b := newPair(t, "system")
+			a.NoteLeft()
+			b.NoteLeft()
+			change(a)
+			if a.restart(); identity.Judge(a.side(), b.side(), true).Behind == "" {
+				t.Error("a's image counts as one of the best")
+			}
+			a.boot("3.a")
+			a.NoteLeft()
+			a.restart()
+			a.boot("4.a")
+			third := newHost(t, "c", "system") // it inherits the doubt
+			a.protect(third, "5.ac")
+			third.begin("6.c")
+			third.protect(b, "7.bc")
+			b.expectKept("shared system")
+			b.NoteLeft()
+			third.protect(b, "8.bc")
+			b.expectKept("shared system")
+		})
+	}
+}
+
+func TestRemovedDiskKeepsItsOwnEpochs(t *testing.T) {
+	for _, first := range []string{"a", "b"} {
+		a, b := newPair(t, "system", "data")
+		b.NoteLeft()
+		a.begin("3.a")
+		a.write("data", "newer")
+		configure := func(disks ...string) {
+			for _, h := range []*host{a, b} {
+				h.NoteLeft()
+				h.disks = disks
+				h.restart()
+			}
+		}
+		configure("system")
+		a.boot("4.a")
+		a.protect(b, "5.ab")
+		configure("system", "data")
+		if identity.Judge(b.side(), a.side(), true).Behind == "" || identity.Judge(a.side(), b.side(), true).Behind != "" {
+			t.Error("the start does not go to the newer image")
+		}
+		if first == "a" {
+			a.boot("6.a")
+			a.protect(b, "7.ab")
+			b.expectKept()
+		} else {
+			b.boot("6.b")
+			b.protect(a, "7.ab")
+			a.expectKept("newer", "shared system")
+		}
+	}
+}
+
+// A disk without a partition table may have its data anywhere.
+func TestUnknownImageWithABlankBeginningIsKept(t *testing.T) {
+	a, b := newHost(t, "a", "system"), newHost(t, "b", "system")
+	a.write("system", "new")
+	b.fill("system", append(make([]byte, imageSize-4), "late"...))
+	a.boot("1.a")
+	a.protect(b, "2.ab")
+	b.expectKept("late")
+}
+
+func TestNoRoomAsksAPerson(t *testing.T) {
+	a, b := newHost(t, "a", "system"), newHost(t, "b", "system")
+	a.write("system", "new")
+	b.write("system", "unknown")
+	a.boot("1.a")
+	must.OK(t, errors.Join(os.Remove(b.path("system")), os.Symlink("/dev/urandom", b.path("system")))) // no file, as a block device
+	c := Copy{From: a.side()}
+	if err := b.MakeWay(c, b.Judge(c)); err == nil || !strings.Contains(err.Error(), wiretext.CannotKeep) || !strings.Contains(err.Error(), "colod disk repair g") {
+		t.Errorf("without a person's word: %v", err)
+	}
+	c.Overwrite = true
+	must.OK(t, b.MakeWay(c, b.Judge(c)))
+}
+
+func TestLostLedgerKeepsTheOverlaysOfATakeover(t *testing.T) {
+	_, b := newPair(t, "system")
+	header := append([]byte("QFI\xfb\x00\x00\x00\x03"), make([]byte, 96)...)
+	header[79] = 1 // QEMU has not closed it
+	for _, name := range []string{"disk0-active.qcow2", "disk0-hidden.qcow2"} {
+		must.OK(t, os.WriteFile(b.path("state/"+name), header, 0o600))
+	}
+	for _, tookOver := range []bool{false, true} {
+		if tookOver {
+			must.OK(t, b.Layout.Promoting())
+			b.begin("3.b")
+		}
+		must.OK(t, os.Remove(b.path("state/ledger.json")))
+		again := *b
+		again.restart()
+		if g, err := again.Layout.Ledger(); err != nil || g.Promoted != tookOver {
+			t.Errorf("after a takeover %v: %+v, %v", tookOver, g, err)
+		}
+	}
+}
+
+// What 0011e8a6 has noted opens, and its images count as those of the history's newest epoch.
+func TestNoteOfTheLastRelease(t *testing.T) {
+	a, b := newPair(t, "system")
+	b.NoteLeft()
+	type released struct {
+		Files []File `json:"files"`
+		Ended bool   `json:"ended"`
+	}
+	var old released
+	must.OK(t, statefile.Read(b.path("state/files.json"), noteKind, &old))
+	if !old.Ended || len(old.Files) != 1 || !old.Files[0].Is(statFile(b.path("system"))) {
+		t.Errorf("that release reads %+v", old)
+	}
+	must.OK(t, statefile.Write(b.path("state/files.json"), noteKind, old))
+	b.restart()
+	a.begin("3.a")
+	a.protect(b, "4.ab")
+	b.expectKept()
+}
+
+func TestSpoiledImageStartsNothing(t *testing.T) {
+	a, _ := newPair(t, "system")
+	must.OK(t, os.Truncate(a.path("system"), imageSize/2))
+	if a.restart(); !strings.Contains(a.Examine(true).Lost, "and had 1048576") {
+		t.Errorf("%+v", a.Examine(true))
+	}
+}

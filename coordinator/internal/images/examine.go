@@ -1,0 +1,192 @@
+package images
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"colod/internal/identity"
+	"colod/qmp/disk"
+)
+
+// finding is the image of one disk beside its record.
+type finding struct {
+	disk   *disk.Disk
+	record record // with Disk and Use as they are now
+	now    File
+	doubt  string // why the file may not be what the record describes
+	// strange says why the VM must not start from it unasked: it is another file, or plainly spoiled.
+	strange string
+}
+
+// Why an image may not be what its record describes. They travel to other hosts, so they name no path.
+const (
+	doubtUnknown  = "colod has no record of it"
+	doubtMissing  = "it does not exist"
+	doubtReplaced = "it is not the file that the VM used there last"
+	doubtChanged  = "it was changed while the VM did not have it"
+	doubtEmpty    = "no copy has filled it"
+)
+
+func (f *finding) describe() identity.Image {
+	image := f.record.Image
+	image.Doubt = f.doubt
+	return image
+}
+
+// examine compares the images with their records. The caller holds mu.
+func (b *Book) examine() []finding {
+	all := make([]finding, len(b.Layout.Disks))
+	for i, now := range Stat(b.Layout) {
+		f := finding{disk: &b.Layout.Disks[i], now: now}
+		f.record = b.findRecord(i, now)
+		if f.doubt = f.record.Doubt; f.disk.Kind == disk.Replicated && !b.inUse {
+			b.compareFile(&f)
+		}
+		all[i] = f
+	}
+	return all
+}
+
+// findRecord returns the record of the image that is disk i now. An image keeps it under another
+// path, and while it is not among the VM's disks.
+func (b *Book) findRecord(i int, now File) record {
+	path, files := b.Layout.Disks[i].Path, b.note.Files
+	isOf := func(r record) bool { return r.Path == path || r.Is(now) }
+	others := slices.Concat(files, b.note.Removed)
+	at := slices.IndexFunc(others, isOf)
+	switch {
+	case i < len(files) && (isOf(files[i]) || at < 0):
+		r := files[i]
+		if r.Path != "" && !isOf(r) && r.isDevice() {
+			r.File = File{Inode: r.Inode, Modified: 1} // so that no other device passes for it
+		}
+		return r
+	case i >= len(files) && at >= 0 && others[at].Disk == i:
+		r := others[at]
+		r.Use = identity.Returned
+		return r
+	case files != nil && i >= len(files):
+		return record{Image: identity.Image{Disk: i, Use: identity.Added}}
+	}
+	return record{Image: identity.Image{Disk: i}}
+}
+
+func (b *Book) compareFile(f *finding) {
+	r, now, path := &f.record, f.now, f.disk.Path
+	replaced := path + " is not the file that the VM used here last"
+	switch {
+	case now.Inode == 0:
+		if f.strange = path + " does not exist"; r.Use != identity.Added {
+			f.doubt = doubtMissing
+		}
+	case r.Use == identity.Added:
+	case r.Inode == 0:
+		// If only the record is lost, the history still speaks for the image.
+		if f.doubt = doubtUnknown; r.Epoch == "" || isBlank(f.disk) {
+			f.strange = replaced
+		}
+	case !r.mayBe(now):
+		f.doubt, f.strange = doubtReplaced, replaced
+	case r.Doubt == doubtEmpty:
+		f.strange = replaced
+	case !r.Open && !now.isDevice() && now.Modified == r.Modified && now.Length >= r.Length:
+	default:
+		f.strange = findSpoil(f)
+		changed := !now.isDevice() && (!r.Open || now.Modified < r.Modified || b.WasChanged())
+		if f.strange != "" || changed && !(r.Open && b.Layout.InUse()) {
+			f.doubt = doubtChanged
+		}
+	}
+}
+
+func isBlank(d *disk.Disk) bool {
+	blank, _ := d.Blank() // what cannot be read is not
+	return blank
+}
+
+// findSpoil says what is plainly wrong with an image that is still the same file; "" if nothing is.
+func findSpoil(f *finding) string {
+	switch d := f.disk; {
+	case f.record.Used && isBlank(d):
+		return d.Path + " is empty"
+	case f.record.Used && d.Headless():
+		return d.Path + " is no longer a qcow2 image"
+	case f.now.Length < f.record.Length:
+		return fmt.Sprintf("%s has %d bytes, and had %d when the VM used it", d.Path, f.now.Length, f.record.Length)
+	}
+	return ""
+}
+
+// Worth is what the files alone say against a start from the images. It converts to pair.Images.
+type Worth struct {
+	Lost     string
+	Restored bool
+	Useless  bool
+}
+
+// Examine looks at the images again, and publishes what it finds. ran says that the VM has run
+// before: a new VM may begin with any image.
+func (b *Book) Examine(ran bool) Worth {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	all := b.examine()
+	if slices.ContainsFunc(all, func(f finding) bool { return f.doubt == doubtChanged }) && b.Layout.InUse() {
+		for i := range all { // a QEMU that runs without colod is to be adopted, whatever other hosts have
+			all[i].doubt = ""
+		}
+	}
+	if b.publish(all); !ran {
+		all = nil
+	}
+	return b.findWorth(all)
+}
+
+func (b *Book) findWorth(all []finding) (w Worth) {
+	if err := b.Layout.Usable(); err != nil {
+		return Worth{Lost: toSentence(err), Useless: errors.Is(err, disk.ErrUnfinished) && !b.Layout.KeepsFormer()}
+	}
+	for _, f := range all {
+		if f.strange == "" {
+			continue
+		}
+		switch blank, err := f.disk.Blank(); {
+		case errors.Is(err, fs.ErrNotExist):
+			return Worth{Lost: f.disk.Path + " does not exist", Useless: true}
+		case err != nil:
+			return Worth{Lost: toSentence(err)}
+		case blank:
+			return Worth{Lost: f.disk.Path + " is empty"}
+		}
+		w = Worth{Lost: f.strange, Restored: true}
+	}
+	return w
+}
+
+func toSentence(err error) string { return strings.ReplaceAll(err.Error(), "\n", "; ") }
+
+// ListStrange says of each disk whether its image is absent, unknown, another file or spoiled.
+func (b *Book) ListStrange() []bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return listStrange(b.examine())
+}
+
+func listStrange(all []finding) []bool {
+	strange := make([]bool, len(all))
+	for i, f := range all {
+		strange[i] = f.strange != "" || f.disk.Kind == disk.Replicated && f.record.Use == identity.Added
+	}
+	return strange
+}
+
+// AreAsLeft reports whether colod saw the last QEMU end, and no image was written since.
+func (b *Book) AreAsLeft() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return !slices.ContainsFunc(b.examine(), func(f finding) bool {
+		return f.record.Open || f.doubt != "" || f.record.Use != identity.InUse || !f.record.Is(f.now) || f.record.Device != f.now.Device
+	})
+}

@@ -1,0 +1,123 @@
+package images
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/internal/util/realpath"
+	"colod/qmp/disk"
+)
+
+// keptNote says why a file is kept. The file's name alone keeps it, so this may be lost.
+type keptNote struct {
+	File
+	Reason string    `json:"reason"`
+	Time   time.Time `json:"time"`
+}
+
+const maxKeptNotes = 64
+
+// Kept is an image that was renamed to make way for a copy.
+type Kept struct {
+	api.KeptImage
+	file     File
+	isFormer bool // it has not got its lasting name yet
+}
+
+// keptList is the last list of kept images.
+type keptList struct {
+	all  atomic.Pointer[[]api.KeptImage]
+	made atomic.Int64 // when it was last made or begun, in ns since 1970
+
+	isListing atomic.Bool // a status has asked for a new one
+}
+
+// keptAge is how long the list may show a file that somebody has deleted.
+const keptAge = time.Second
+
+// findKept looks for renamed images beside those of the VM, also beside those of removed disks.
+func (b *Book) findKept() (all []Kept, err error) {
+	b.mu.Lock()
+	places, notes := slices.Concat(b.note.Files, b.note.Removed), slices.Clone(b.note.Kept)
+	b.mu.Unlock()
+	for i, d := range slices.Backward(b.Layout.Disks) {
+		if d.Kind == disk.Replicated {
+			places = slices.Insert(places, 0, record{Path: d.Path})
+			places[0].Disk = i
+		}
+	}
+	seen := map[string]bool{"": true}
+	for _, r := range places {
+		if seen[r.Path] {
+			continue
+		}
+		seen[r.Path] = true
+		image := realpath.Resolve(r.Path)
+		entries, unread := os.ReadDir(filepath.Dir(image))
+		if !errors.Is(unread, fs.ErrNotExist) && r.Inode == 0 { // those of the present disks count
+			err = errors.Join(err, unread)
+		}
+		for _, e := range entries {
+			suffix, isBeside := strings.CutPrefix(e.Name(), filepath.Base(image)+".")
+			if kind, _, _ := strings.Cut(suffix, "."); !isBeside || suffix != "former" && kind != "undamaged" {
+				continue
+			}
+			k := Kept{file: statFile(image + "." + suffix), isFormer: suffix == "former"}
+			k.KeptImage = api.KeptImage{
+				Host: b.Host, Disk: r.Disk, Path: image + "." + suffix, Image: image,
+				Reason: "it may hold writes that exist nowhere else", Written: time.Unix(0, k.file.Modified),
+			}
+			if i := slices.IndexFunc(notes, func(n keptNote) bool { return n.Is(k.file) }); i >= 0 {
+				k.Reason, k.Since = notes[i].Reason, notes[i].Time
+			}
+			all = append(all, k)
+		}
+	}
+	return all, err
+}
+
+// ListKept returns the images that are kept for a person to decide on.
+func (b *Book) ListKept() (all []api.KeptImage) {
+	b.kept.made.Store(time.Now().UnixNano())
+	found, _ := b.findKept() // the list has what could be read
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, k := range found {
+		if !k.isFormer || !slices.ContainsFunc(b.spare, k.file.Is) {
+			all = append(all, k.KeptImage)
+		}
+	}
+	b.kept.all.Store(&all)
+	return all
+}
+
+// keptWait bounds how long a status waits for storage that may hang.
+const keptWait = 100 * time.Millisecond
+
+// PeekKept is ListKept for a status, which gets the last list if the storage is slow. start runs a
+// function on a goroutine of its own.
+func (b *Book) PeekKept(start func(func())) []api.KeptImage {
+	if made := b.kept.made.Load(); time.Since(time.Unix(0, made)).Abs() > keptAge && b.kept.isListing.CompareAndSwap(false, true) {
+		done := make(chan struct{})
+		start(func() {
+			defer close(done)
+			defer b.kept.isListing.Store(false)
+			b.ListKept()
+		})
+		select {
+		case <-done:
+		case <-time.After(keptWait):
+		}
+	}
+	if all := b.kept.all.Load(); all != nil {
+		return *all
+	}
+	return nil
+}

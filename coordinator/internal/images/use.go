@@ -1,0 +1,166 @@
+package images
+
+import (
+	"slices"
+
+	"colod/internal/identity"
+	"colod/internal/util/atomicfile"
+	"colod/qmp/disk"
+)
+
+// rewrite makes the records those of the VM's present disks, after edit has changed each one.
+func (b *Book) rewrite(all []finding, edit func(r *record, f *finding)) {
+	files := make([]record, len(all))
+	for i := range all {
+		files[i] = all[i].record
+		files[i].Path = all[i].disk.Path
+		edit(&files[i], &all[i])
+	}
+	b.note.Files, b.note.Removed = files, b.listRemoved(all)
+}
+
+// BeginLaunch is called first of all, because a launch changes the files, and removes the trail
+// that tells whether something else has.
+func (b *Book) BeginLaunch() {
+	b.change(func() {
+		all := b.examine()
+		b.sound = nil
+		for i, f := range all {
+			switch {
+			case f.doubt == "":
+				b.sound = append(b.sound, f.now)
+			case f.doubt == doubtChanged && f.record.Open && f.record.Use == identity.InUse:
+				b.note.Files[i].Doubt = f.doubt
+			}
+		}
+	})
+}
+
+// NoteOwnWrites registers what colod itself has written to the images since [Book.BeginLaunch],
+// such as a commit of overlays, if no QEMU gets them.
+func (b *Book) NoteOwnWrites() {
+	b.change(func() {
+		for i, f := range b.examine() {
+			if i < len(b.note.Files) && !f.record.Open && f.record.Is(f.now) && slices.ContainsFunc(b.sound, f.now.Is) {
+				b.note.Files[i].Modified = f.now.Modified
+			}
+		}
+	})
+}
+
+// Boot registers that the VM is about to start from the images, in the host's newest epoch.
+// isVouched says that a trail speaks for images whose QEMU colod has not seen end. It reports whether
+// images that the VM has had may have changed.
+func (b *Book) Boot(isVouched bool) (changed bool) {
+	return b.noteGaps(b.own.Load().Head().Generation(), isVouched)
+}
+
+// Replace registers that the images are about to become a snapshot, as in a rollback. Their
+// successors have their gaps. It reports the same as [Book.Boot].
+func (b *Book) Replace() (changed bool) {
+	return b.noteGaps(b.own.Load().Head().Generation()+1, false)
+}
+
+// noteGaps registers what the images may lack when the VM begins to use them in a generation.
+func (b *Book) noteGaps(generation uint64, isVouched bool) (changed bool) {
+	b.change(func() {
+		// After an orderly end, only a host that was set back can have images that are still open.
+		isVouched = isVouched && !b.shutDown.Load() || b.Layout.InUse()
+		all := b.examine()
+		for i, f := range all {
+			r := &all[i].record
+			isUnsure := f.disk.Kind == disk.Replicated && (f.doubt != "" || r.Open && !isVouched)
+			if isUnsure || r.Use == identity.Added {
+				r.AddGap(identity.Gap{Before: generation})
+			}
+			r.Rejoin(&b.own.Load().History, generation)
+			r.Booted = generation
+			changed = changed || isUnsure && b.note.Files != nil
+		}
+		b.rewrite(all, func(*record, *finding) {})
+	})
+	return changed
+}
+
+// Distrust registers that the running VM's images may lack writes of any earlier epoch.
+func (b *Book) Distrust() {
+	b.change(func() {
+		for i := range b.note.Files {
+			r := &b.note.Files[i]
+			r.AddGap(identity.Gap{Before: r.Epoch.Generation()})
+		}
+	})
+}
+
+// NoteOpened registers which files a QEMU has opened; its launch may have made them. The VM runs on
+// them, unless they are to get a copy. Those that a rollback has put there are not open yet.
+func (b *Book) NoteOpened(incoming, isOpen bool) {
+	files := measureFiles(b.Layout)
+	b.change(func() {
+		head := b.own.Load().Head()
+		b.rewrite(b.examine(), func(r *record, f *finding) {
+			switch now := files[r.Disk]; {
+			case !incoming:
+				*r = record{Path: r.Path, Image: identity.Image{Disk: r.Disk, Epoch: head, Gaps: r.Gaps, Booted: r.Booted}}
+			case !slices.ContainsFunc(b.sound, now.Is) || r.Use == identity.Added:
+				r.Image = identity.Image{Disk: r.Disk, Doubt: doubtEmpty}
+			}
+			r.File, r.Open = files[r.Disk], isOpen
+		})
+		b.inUse, b.note.Overlaid = isOpen, false
+		b.shutDown.Store(false)
+	})
+}
+
+// NoteAdopted registers a QEMU that an earlier colod has launched.
+func (b *Book) NoteAdopted() {
+	files := measureFiles(b.Layout)
+	b.change(func() {
+		b.rewrite(b.examine(), func(r *record, f *finding) {
+			if !r.Open || r.Inode == 0 { // the record of this launch is lost
+				r.File, r.Open, r.Use = files[r.Disk], true, identity.InUse
+				r.AddGap(identity.Gap{Before: b.own.Load().Head().Generation() + 1})
+			}
+		})
+		b.inUse = true
+	})
+}
+
+// Measure is for images that a copy has filled, or the VM since its start.
+func (b *Book) Measure() {
+	files := measureFiles(b.Layout)
+	b.change(func() {
+		for i := range min(len(files), len(b.note.Files)) {
+			if r := &b.note.Files[i]; r.Open && r.Is(files[i]) {
+				r.File = files[i]
+			}
+		}
+	})
+}
+
+// NoteLeft registers how a QEMU that has ended has left the images, and reports whether they are
+// the ones that it had. Files that have taken their place are not noted as its own.
+func (b *Book) NoteLeft() (areSame bool) {
+	b.change(func() {
+		files := Stat(b.Layout)
+		b.inUse = false
+		areSame = slices.EqualFunc(b.note.Files, files, func(r record, now File) bool { return r.Open && r.Is(now) && r.Device == now.Device })
+		if !areSame {
+			return
+		}
+		for i := range files { // not the length: what the VM has added may not be on the disk
+			b.note.Files[i].Modified, b.note.Files[i].Open = files[i].Modified, false
+		}
+	})
+	return areSame
+}
+
+// SyncTimes writes the images' times to the disk, which QEMU's flushes leave out. After a power cut
+// the images would else look as if they had been set back.
+func (b *Book) SyncTimes() {
+	for _, d := range b.Layout.Disks {
+		if d.Kind == disk.Replicated {
+			_ = atomicfile.SyncFiles(d.Path) // a failure costs space at worst
+		}
+	}
+}

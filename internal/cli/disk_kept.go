@@ -1,0 +1,45 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/internal/admin/remote"
+)
+
+// listedDisk is a disk in the output of colod disk list.
+type listedDisk struct {
+	api.MachineDisk
+	Kept []api.KeptImage `json:"kept,omitempty"`
+}
+
+// listDisks returns the disks of a VM with their kept images. Scripts count the disks, so images of
+// a disk that was removed stand with the last one.
+func listDisks(vm *api.OverviewGuest) []listedDisk {
+	disks := []listedDisk{}
+	for _, d := range vm.Machine.Disks {
+		disks = append(disks, listedDisk{MachineDisk: d})
+	}
+	for _, k := range vm.Kept {
+		if n := min(k.Disk, len(disks)-1); n >= 0 {
+			disks[n].Kept = append(disks[n].Kept, k)
+		}
+	}
+	return disks
+}
+
+func printKept(w io.Writer, name string, all []api.KeptImage) {
+	for _, k := range all {
+		path := remote.QuoteWord(safe(k.Path))
+		fmt.Fprintf(w, "\nHost %s keeps an image of disk %d, last written on %s, because %s.\n",
+			safe(k.Host), k.Disk, k.Written.Local().Format(time.DateTime), safe(k.Reason))
+		fmt.Fprintf(w, "  To delete it, run there:  rm %s\n", path)
+		fmt.Fprintf(w, "  To use it, run there:     colod shutdown %[1]s && mv --backup=numbered %[2]s %[3]s && colod start %[1]s --force\n",
+			safe(name), path, remote.QuoteWord(safe(k.Image)))
+	}
+	if len(all) > 0 {
+		fmt.Fprintln(w, "\ncolod never deletes a kept image. If you use one, the other host keeps the VM's present disks in the same way.")
+	}
+}
