@@ -38,8 +38,8 @@ func (s *Server) changeDrain(w http.ResponseWriter, r *http.Request) {
 	defer draining.Unlock()
 	e := api.AuditEntry{What: wiretext.OpDrain, Who: caller(r), Args: map[string]any{"drained": state.Drained}}
 	err := s.audited(e, func(*api.AuditEntry) error {
-		if err := drainfile.Write(s.cfg.StateDir, state); err != nil {
-			return err
+		if state = drainfile.Set(s.cfg.StateDir, state); state.Unsaved != "" {
+			s.log.Warn().Bool("drained", state.Drained).Str("error", state.Unsaved).Msg("this will not survive a restart of colod")
 		}
 		drivers := s.node.Drivers()
 		runsVM := slices.ContainsFunc(drivers, func(d *driver.Driver) bool {

@@ -855,7 +855,7 @@ paths:
             application/json:
               schema: {$ref: "#/components/schemas/Error"}
         "409":
-          description: The state cannot be stored, or a secondary must not end now; the sentence says why.
+          description: A secondary must not end now; the sentence says why.
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Error"}
@@ -3030,6 +3030,7 @@ components:
         drained: {type: boolean, description: "Drained says that the host takes no VM and no secondary."}
         primaries: {type: array, items: {type: string}, description: "Primaries are the VMs that ran on the host, and that are to return."}
         secondaries: {type: array, items: {type: string}, description: "Secondaries are the VMs whose secondary was on the host."}
+        unsaved: {type: string, description: "Unsaved says why the state is not on the host's disk, so that a restart would lose it. Requests need not have it."}
     Entry:
       type: object
       description: "Entry is one thing that happened. Its sentence is what, followed by rest."

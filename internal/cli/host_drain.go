@@ -74,6 +74,9 @@ func (c hostCommands) evacuationCommand(cmd *cobra.Command, run func(*evacuation
 		} else {
 			show(&job.Result)
 		}
+		if job.Unsaved != "" {
+			fmt.Fprintf(c.err, "warning: this will not survive a restart of colod or of this host, until it can be saved: %s\n", termsafe.Line(job.Unsaved))
+		}
 		return nil
 	}
 	return cmd

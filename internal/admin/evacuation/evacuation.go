@@ -29,7 +29,8 @@ type Result struct {
 	Drained     bool     `json:"drained"`
 	Moved       []string `json:"moved"`
 	Unprotected []string `json:"unprotected"`
-	Off         []string `json:"off"` // VMs that are shut down
+	Off         []string `json:"off"`               // VMs that are shut down
+	Unsaved     string   `json:"unsaved,omitempty"` // see drain.State
 }
 
 // Job is one drain or one resume of the daemon's own host.
@@ -47,9 +48,11 @@ func NewJob(d daemon.Socket, host string, show func(step string)) *Job {
 
 // Drain moves the VMs away and ends the secondaries. If it fails, the host takes VMs as it did before.
 func (j *Job) Drain(ctx context.Context) error {
-	if err := j.load(ctx); err != nil {
+	end, err := j.begin(ctx)
+	if err != nil {
 		return err
 	}
+	defer end()
 	wasDrained := j.state.Drained
 	primaries, err := j.prepare(ctx)
 	if err != nil {
@@ -129,9 +132,11 @@ func (j *Job) empty(ctx context.Context, primaries []string) error {
 // Resume lets the host take VMs again, moves its VMs back, and waits for their protection. The host
 // remembers each VM until that is done, so a second run continues the first.
 func (j *Job) Resume(ctx context.Context) error {
-	if err := j.load(ctx); err != nil {
+	end, err := j.begin(ctx)
+	if err != nil {
 		return err
 	}
+	defer end()
 	j.state.Drained = false
 	if err := j.store(ctx); err != nil {
 		return err
@@ -230,12 +235,22 @@ func (j *Job) summarize(ctx context.Context) error {
 	return nil
 }
 
-func (j *Job) load(ctx context.Context) error {
-	return j.daemon.Call(ctx, http.MethodGet, drain.Path, nil, &j.state)
+// begin waits for the job's turn, and loads the host's state.
+func (j *Job) begin(ctx context.Context) (end func(), err error) {
+	if end, err = j.awaitTurn(ctx); err != nil {
+		return nil, err
+	}
+	if err = j.daemon.Call(ctx, http.MethodGet, drain.Path, nil, &j.state); err != nil {
+		end()
+	}
+	return end, err
 }
 
 func (j *Job) store(ctx context.Context) error {
-	return j.daemon.Call(ctx, http.MethodPost, drain.Path, j.state, new(drain.State))
+	var answer drain.State
+	err := j.daemon.Call(ctx, http.MethodPost, drain.Path, j.state, &answer)
+	j.Unsaved = answer.Unsaved
+	return err
 }
 
 // retry repeats step until it succeeds. patience counts from its first failure.

@@ -12,4 +12,6 @@ type State struct {
 	Primaries []string `json:"primaries,omitempty"`
 	// Secondaries are the VMs whose secondary was on the host.
 	Secondaries []string `json:"secondaries,omitempty"`
+	// Unsaved says why the state is not on the host's disk, so that a restart would lose it. Requests need not have it.
+	Unsaved string `json:"unsaved,omitempty"`
 }
