@@ -87,7 +87,9 @@ type Disks struct {
 
 	writeOut func(context.Context, *Session) error // has all that was written to the images here reach the disk
 
-	lacking lacking // for the machine's goroutine
+	// For the machine's goroutine.
+	lacking  lacking
+	endLease context.CancelFunc // of a VM that runs alone; nil: there is none
 }
 
 // New completes what an earlier colod has begun with the disks.
@@ -133,6 +135,14 @@ func (k *Disks) Moved(m *pair.Machine, to pair.State) {
 	}
 	if s := k.Session(); s != nil && to == pair.Protected { // as after each checkpoint
 		s.flow.EmptyOverlays()
+	}
+	if k.endLease != nil && to != pair.Syncing && to != pair.Solo {
+		k.endLease()
+		k.endLease = nil
+	} else if k.endLease == nil && to == pair.Solo {
+		var ctx context.Context
+		ctx, k.endLease = context.WithCancel(k.Ctx)
+		k.Go(func() { k.Book.KeepLease(ctx) })
 	}
 	rec := m.Record()
 	if vm := k.VM(); vm != nil && vm.ID == k.lacking.vm && m.Role() == pair.Speaker {

@@ -248,6 +248,7 @@ func TestGoesOnWithoutAWrite(t *testing.T) {
 	if got := p.posted; len(got) != 1 || got[0] != (pair.VMHung{VM: p.vm.ID, Reason: why}) {
 		t.Fatalf("posted %+v", got)
 	}
+	k.Go = func(func()) {} // no lease
 	k.Moved(p.machine, pair.Solo)
 	if former, _ := k.Keeps("b"); !former {
 		t.Error("the images of the other node would be overwritten")

@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"colod/coordinator/internal/images"
 	"colod/coordinator/platform"
 	"colod/coordinator/statefile"
 	"colod/internal/test/must"
@@ -228,7 +229,7 @@ func TestLeaseFollowsTheWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // its clock runs when all wait
 		n.Ctx = t.Context()
 		go n.renewLease(&Session{Name: "s", Ctx: t.Context()})
-		time.Sleep(leaseTime / 3)
+		time.Sleep(images.LeaseTime / 3)
 	})
 	if n.trail.Load().Until <= n.lastChange() {
 		t.Error("the lease is behind the last write")

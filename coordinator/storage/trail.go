@@ -10,8 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"colod/coordinator/internal/images"
 	"colod/coordinator/platform"
 	"colod/coordinator/statefile"
@@ -30,20 +28,12 @@ type trail struct {
 	With  string        `json:"with,omitempty"` // the session's other node
 	Sizes []int64       `json:"sizes"`
 	Files []images.File `json:"files"` // as they were synced in the round
-	// Until is the latest time at which the VM may have changed an image, in ns since 1970. It is a
-	// lease while the VM runs, and exact once it has Ended.
-	Until int64  `json:"until_ns"`
-	Ended bool   `json:"ended,omitempty"`
-	Boot  string `json:"boot"`
+	// The lease is exact once the VM has Ended.
+	images.Lease
+	Ended bool `json:"ended,omitempty"`
 }
 
-const (
-	trailKind = "colod-trail-1"
-
-	// leaseTime is too short to start another system on a host that has lost power.
-	leaseTime = 3 * time.Second
-	leasePoll = 200 * time.Millisecond
-)
+const trailKind = "colod-trail-1"
 
 func (k *Disks) trailPath() string { return filepath.Join(k.layout.Dir, "trail.json") }
 
@@ -123,7 +113,7 @@ func (k *Disks) saveRound(s *Session, round uint64, primary bool, files []images
 		if saved = s.Replicates() && !s.faulted.Load(); saved {
 			*t = trail{
 				Trail: disk.Trail{Session: s.Name, Round: round, Primary: primary}, With: s.With,
-				Sizes: k.layout.Sizes(), Files: files, Until: time.Now().Add(leaseTime).UnixNano(),
+				Sizes: k.layout.Sizes(), Files: files, Lease: images.Lease{Until: time.Now().Add(images.LeaseTime).UnixNano()},
 			}
 		}
 		return saved
@@ -135,21 +125,11 @@ func (k *Disks) saveRound(s *Session, round uint64, primary bool, files []images
 	return err
 }
 
-// lastChange is the latest ctime of the replicated image files, in ns since 1970. Unlike the mtime,
-// no program can set it back.
-func (k *Disks) lastChange() (last int64) {
-	for i := range k.layout.Disks {
-		var st unix.Stat_t
-		if d := &k.layout.Disks[i]; d.Kind == disk.Replicated && unix.Stat(d.Path, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFREG {
-			last = max(last, st.Ctim.Nano())
-		}
-	}
-	return last
-}
+func (k *Disks) lastChange() int64 { return images.FindLastChange(k.layout) }
 
 // renewLease keeps the trail's lease ahead of the guest's writes. An idle guest costs no write.
 func (k *Disks) renewLease(s *Session) {
-	tick := time.NewTicker(leasePoll)
+	tick := time.NewTicker(images.LeasePoll)
 	defer tick.Stop()
 	for {
 		select {
@@ -160,11 +140,7 @@ func (k *Disks) renewLease(s *Session) {
 		case <-tick.C:
 		}
 		last := k.lastChange()
-		err := k.changeTrail(func(t *trail) bool {
-			due := t.Session == s.Name && !t.Ended && time.Duration(t.Until-last) < leaseTime*2/3
-			t.Until = max(last, time.Now().UnixNano()) + int64(leaseTime)
-			return due
-		})
+		err := k.changeTrail(func(t *trail) bool { return t.Session == s.Name && !t.Ended && t.Renew(last) })
 		if err != nil {
 			k.Log.Debug().Err(err).Msg("cannot renew the note of when the disks were written")
 		}
@@ -234,8 +210,7 @@ func (k *Disks) checkLease(t *trail) error {
 	if err != nil {
 		return err
 	}
-	last := k.lastChange()
-	if last > t.Until || boot != t.Boot && last >= procstat.SinceBoot().UnixNano() {
+	if last := k.lastChange(); !t.Covers(last, boot) {
 		return fmt.Errorf("an image was changed at %s, after its QEMU had ended", time.Unix(0, last).Format(time.DateTime))
 	}
 	return nil

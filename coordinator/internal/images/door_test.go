@@ -2,12 +2,14 @@ package images
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"colod/coordinator/api"
@@ -350,5 +352,41 @@ func TestSpoiledImageStartsNothing(t *testing.T) {
 	must.OK(t, os.Truncate(a.path("system"), imageSize/2))
 	if a.restart(); !strings.Contains(a.Examine(true).Lost, "and had 1048576") {
 		t.Errorf("%+v", a.Examine(true))
+	}
+}
+
+// TestPowerCutOfTheOnlyHost: b has run the VM alone. Its lease tells whether a has to keep its image.
+func TestPowerCutOfTheOnlyHost(t *testing.T) {
+	was := sinceBoot
+	t.Cleanup(func() { sinceBoot = was })
+	sinceBoot = time.Now
+	for name, c := range map[string]struct {
+		change func(*aloneLease)
+		kept   []string
+	}{
+		"nothing else has written":  {func(l *aloneLease) { l.Boot = "earlier" }, nil},
+		"written after the lease":   {func(l *aloneLease) { l.Boot, l.Until = "earlier", 1 }, []string{"shared system"}},
+		"the lease of another time": {func(l *aloneLease) { l.Boot, l.Epoch = "earlier", "2.ab" }, []string{"shared system"}},
+		"no power cut":              {func(*aloneLease) {}, []string{"shared system"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a, b := newPair(t, "system")
+			a.NoteLeft()
+			b.begin("3.b")
+			b.write("system", "newer")
+			synctest.Test(t, func(t *testing.T) { // its clock runs when all wait
+				ctx, cancel := context.WithTimeout(t.Context(), LeasePoll/2)
+				defer cancel()
+				b.KeepLease(ctx)
+			})
+			var lease aloneLease
+			must.OK(t, statefile.Read(b.locateLease(), leaseKind, &lease))
+			c.change(&lease)
+			must.OK(t, statefile.Write(b.locateLease(), leaseKind, lease))
+			b.restart()
+			b.boot("4.b")
+			b.protect(a, "5.ab")
+			a.expectKept(c.kept...)
+		})
 	}
 }

@@ -69,7 +69,7 @@ func (b *Book) noteGaps(generation uint64, isVouched bool) (changed bool) {
 		all := b.examine()
 		for i, f := range all {
 			r := &all[i].record
-			isUnsure := f.disk.Kind == disk.Replicated && (f.doubt != "" || r.Open && !isVouched)
+			isUnsure := f.disk.Kind == disk.Replicated && (f.doubt != "" || r.Open && !isVouched && !b.isLeased(&f))
 			if isUnsure || r.Use == identity.Added {
 				r.AddGap(identity.Gap{Before: generation})
 			}

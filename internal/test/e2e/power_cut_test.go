@@ -60,11 +60,11 @@ func spoilImages(t *testing.T, l *lab.Lab, w *writer) {
 	cases := []struct {
 		name  string
 		spoil func(path string) error
-		plain bool // the other host starts the guest
+		empty bool // nothing is left of the image
 	}{
 		{"emptied", func(p string) error { return os.Truncate(p, 0) }, true},
 		{"changed in part", overwrite(31<<20, "damage"), false},
-		{"shortened", func(p string) error { return os.Truncate(p, 16<<20) }, true},
+		{"shortened", func(p string) error { return os.Truncate(p, 16<<20) }, false},
 		{"missing", os.Remove, true},
 		{"an older copy", func(p string) error { return overwrite(0, older)(p) }, false},
 	}
@@ -72,16 +72,14 @@ func spoilImages(t *testing.T, l *lab.Lab, w *writer) {
 		st := awaitRoles(t, l, "", "")
 		must.OK(t, w.await(t, 3*time.Minute))
 		cutPower(t, l, nil, st.Speaker, st.Standby)
-		good := readFile(l.DiskImage(st.Standby))
-		older = cmp.Or(older, good)
+		older = cmp.Or(older, readFile(l.DiskImage(st.Standby)))
 		must.OK(t, c.spoil(l.DiskImage(st.Speaker)))
-		w.reconnect(c.name == "an older copy")
+		spoiled := readFile(l.DiskImage(st.Speaker))
+		w.reconnect(false)
 		fault(t, l, lab.Heal, "")
-		if c.plain {
-			awaitRoles(t, l, st.Standby, st.Speaker)
-		} else {
-			awaitRoles(t, l, "", "")
-			wantKept(t, l, c.name, st.Standby, good)
+		awaitRoles(t, l, st.Standby, st.Speaker) // the other host has the better image
+		if !c.empty {
+			wantKept(t, l, c.name, st.Speaker, spoiled)
 		}
 		must.OK(t, w.await(t, 3*time.Minute))
 	}

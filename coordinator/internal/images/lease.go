@@ -1,0 +1,95 @@
+package images
+
+import (
+	"context"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"colod/coordinator/statefile"
+	"colod/internal/identity"
+	"colod/internal/sys/procstat"
+	"colod/qmp/disk"
+)
+
+// Lease shows after a power cut that nothing but the VM has written the images.
+type Lease struct {
+	// Until is the latest time at which the VM may have changed an image, in ns since 1970.
+	Until int64  `json:"until_ns"`
+	Boot  string `json:"boot"`
+}
+
+const (
+	// LeaseTime is too short to start another system on a host that has lost power.
+	LeaseTime = 3 * time.Second
+	LeasePoll = 200 * time.Millisecond
+)
+
+// FindLastChange returns the latest ctime of the replicated image files, in ns since 1970. Unlike the
+// mtime, no program can set it back.
+func FindLastChange(l *disk.Layout) (last int64) {
+	for i := range l.Disks {
+		var st unix.Stat_t
+		if d := &l.Disks[i]; d.Kind == disk.Replicated && unix.Stat(d.Path, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFREG {
+			last = max(last, st.Ctim.Nano())
+		}
+	}
+	return last
+}
+
+// Renew moves the lease ahead of the last change, if that is due. So an idle VM costs no write.
+func (l *Lease) Renew(last int64) (isDue bool) {
+	isDue = time.Duration(l.Until-last) < LeaseTime*2/3
+	l.Until = max(last, time.Now().UnixNano()) + int64(LeaseTime)
+	return isDue
+}
+
+var sinceBoot = procstat.SinceBoot // tests boot no host
+
+// Covers reports whether the VM may have made the last change. boot is the host's present one.
+func (l *Lease) Covers(last int64, boot string) bool {
+	return last <= l.Until && (boot == l.Boot || last < sinceBoot().UnixNano())
+}
+
+// aloneLease is the lease of a VM that runs without a secondary. A protected one has it in its trail.
+type aloneLease struct {
+	Lease
+	Epoch identity.Epoch `json:"epoch"`
+}
+
+const leaseKind = "colod-lease-1"
+
+func (b *Book) locateLease() string { return filepath.Join(b.Layout.Dir, "lease.json") }
+
+// KeepLease renews the lease of a VM that runs alone, until ctx ends.
+func (b *Book) KeepLease(ctx context.Context) {
+	tick := time.NewTicker(LeasePoll)
+	defer tick.Stop()
+	saved := aloneLease{Epoch: b.own.Load().Head()}
+	saved.Boot, _ = procstat.Boot() // without it, the lease vouches for nothing
+	for ctx.Err() == nil {
+		if next := saved; next.Renew(FindLastChange(b.Layout)) && statefile.Write(b.locateLease(), leaseKind, next) == nil {
+			saved = next
+		}
+		select {
+		case <-ctx.Done():
+		case <-tick.C:
+		}
+	}
+}
+
+// isLeased reports whether the host has lost power while the VM ran alone on an image, and nothing
+// has written it since. In the same boot, somebody may have started the VM by hand.
+func (b *Book) isLeased(f *finding) bool {
+	var lease aloneLease
+	boot, err := procstat.Boot()
+	if err != nil || statefile.Read(b.locateLease(), leaseKind, &lease) != nil || lease.Boot == "" || lease.Boot == boot {
+		return false
+	}
+	h := b.own.Load()
+	isShared := slices.ContainsFunc(h.Holders, func(o identity.Holder) bool { return o.Name != b.Host && o.Epoch == lease.Epoch })
+	return lease.Epoch == f.record.Epoch && slices.Contains(h.Epochs, lease.Epoch) && !isShared && !f.now.isDevice() &&
+		lease.Covers(FindLastChange(b.Layout), boot)
+}
