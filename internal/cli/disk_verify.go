@@ -116,8 +116,8 @@ func (c *cli) diskRepairCommand() *cobra.Command {
 differ there. The VM keeps running, and is unprotected until the copy is complete. Until then, colod
 keeps the damaged images as PATH.former. If there is no room for both, it overwrites what differs.
 
-After a power failure the other host keeps its images too, and the VM stays unprotected if there is no
-room for that. Repair then copies the disks over them.`,
+The other host also keeps images that may hold data which the VM lacks. If it has no room for that, or
+they are block devices, colod status says so, and the VM stays unprotected. Repair then overwrites them.`,
 		Example: "  colod disk repair web1",
 		Args:    rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {

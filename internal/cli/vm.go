@@ -138,11 +138,11 @@ func (c vmCommands) startCommand() *cobra.Command {
 	var req api.OpRequest
 	var yes bool
 	cmd := c.opCommand("start", pair.OpStart, &req, "Start a VM that was shut down",
-		`Start starts the VM on this host and waits until it runs. After a power failure it does not
-wait for the other host, if the disks here hold all that the VM had saved. If they may not,
-it says so, and changes nothing.
+		`Start starts the VM and waits until it runs: on this host, or on the other one if that has better
+disks. After a power failure it does not wait for the other host, if the disks here hold all that
+the VM had saved. If they may not, it says so, and changes nothing.
 
---force starts the VM from older disks, if those of the other host are lost. colod says what
+--force starts the VM from the disks here, even if they are older or were edited. colod says what
 that loses, and asks for confirmation. A VM that another host has released needs --force too:
 first make sure that its QEMU has ended there. A VM that was deleted needs --create.`,
 		"  colod start web1\n  colod start web1 --create\n  colod start web1 --force")
