@@ -243,6 +243,7 @@ func (n *Node) newDriver(p *config.Pair, boot uint64) (*driver.Driver, error) {
 	return driver.New(driver.Options{
 		Pair: p, Node: n.cfg, Platform: n.opt.Platform, Arbiter: n.arb, Identity: n.id, Network: driverNetwork{n}, Boot: boot,
 		IsNightly:  func() bool { return n.roster.Applied().Backup.To != "" },
+		StartVM:    func(ctx context.Context) error { return server.StartWished(ctx, n.server, p.Name) },
 		VMIdentity: func() *vmid.VMIdentity { return n.roster.VMIdentity(p.Name) },
 		Log:        n.log, Publish: n.publish, Audit: n.audit, Supervision: n.sup, Outside: n.Registry() != nil && !trial.Is(p.Name),
 	})

@@ -93,6 +93,8 @@ type PairStatus struct {
 	BackupOverdue string `json:"backup_overdue,omitempty"`
 	// StoppedOn is the host that ran the guest last, if it is shut down and neither deleted nor released.
 	StoppedOn string `json:"stopped_on,omitempty"`
+	// StartsAfter says why a guest that is off is to run again, such as "a reboot". colod starts it as soon as it can.
+	StartsAfter string `json:"starts_after,omitempty"`
 	// Cards are the guest's network cards if it has several; path and released are of all of them.
 	Cards  []CardStatus `json:"cards,omitempty"`
 	Reason string       `json:"reason"` // why it is in this state

@@ -110,6 +110,7 @@ type Driver struct {
 	supervision *supervise.Pair
 	versions    versions.Judge // loop only
 	teller      teller
+	wisher      wisher
 
 	// Parts that the node uses as well. They are set before New returns.
 	Peers    Peers
@@ -152,6 +153,8 @@ type Options struct {
 	VMIdentity func() *vmid.VMIdentity
 	// IsNightly reports whether the site makes nightly backups now; nil: it never does.
 	IsNightly func() bool
+	// StartVM starts the VM after a restart, with its pending settings; nil: the driver starts it as it is.
+	StartVM func(context.Context) error
 }
 
 // New opens the guest's devices and starts the driver; the machine
@@ -195,12 +198,14 @@ func New(o Options) (*Driver, error) {
 	d.post(start)
 	d.disks.Restore()
 	d.notes.Restore()
+	d.wisher.open(d, o.StartVM)
 	restoreDrain(d)
 	d.openViews()
 	go d.loop.run(d.step)
 	d.supervision.Begin()
 	d.watchers.Go(func() { d.clients.Run(d.ctx) })
 	d.disks.Start()
+	d.watchers.Go(d.wisher.run) // after Start, which finds an unfinished rollback
 	d.watchers.Go(func() { d.backups.Age.Run(d.ctx) })
 	if cfg.VM.OwnAgent() {
 		d.watchers.Go(func() { d.clock.Keep(d.ctx, d.Agent, func() bool { return d.standsStill() != "" }) })
@@ -239,6 +244,9 @@ func (d *Driver) step(ev pair.Event) {
 			d.sizes.Heard(d.loop.machine, msg)
 			d.disks.Heard(d.loop.machine, msg)
 		}
+	}
+	if _, ok := ev.(pair.Tick); ok {
+		d.wisher.age()
 	}
 	d.judgeVersions(ev)
 	actions := d.loop.machine.Step(ev)
@@ -306,6 +314,8 @@ func (d *Driver) act(a pair.Action) {
 		d.watchers.Go(func() { d.post(pair.FencedNode{Op: a.Op, Err: fence(d.ctx, d.Config(), a.Node, d.log, d.audit)}) })
 	case pair.Maintained:
 		d.notes.Maintain(a)
+	case pair.Wished:
+		d.wisher.follow(a.View)
 	case pair.Inherit:
 		d.notes.Inherit(a)
 	case pair.CheckVM:

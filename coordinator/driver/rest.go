@@ -132,6 +132,9 @@ func (d *Driver) close(open bool, before func() error) error {
 	<-d.loop.ended
 	d.watchers.Wait() // those that the loop has started meanwhile
 	d.notes.Close()
+	if d.wisher.kept.Wish.Stage != 0 {
+		d.wisher.write(d.wisher.kept) // the worker may have dropped it
+	}
 	d.writeHistory(d.history.Report()) // the worker may have dropped it
 	if h == nil {
 		return errors.Join(ended, d.data.Close(), d.cards.Remove())

@@ -137,6 +137,7 @@ func TestRollbackToMemory(t *testing.T) {
 		if c.cut {
 			back, err := l.PrepareRollback(t.Context(), s, disk.Saved{Format: 1, ID: "2", Name: "kept"}, func(int, int64, int64) {})
 			if err == nil {
+				back.Wished = false // as an earlier release writes it
 				err = a.Ask(t.Context(), pair.Ask{Op: pair.OpStop})
 			}
 			if err == nil {
@@ -164,8 +165,8 @@ func TestRollbackToMemory(t *testing.T) {
 	}
 }
 
-// TestRollbackAfterRestart: the host loses power in the middle of a rollback. If the guest was ended for it, it is started with the disks
-// of the snapshot. If not, it keeps its own. Nothing is left of the rollback.
+// TestRollbackAfterRestart: the host loses power in the middle of a rollback of an earlier release. If the guest was ended for it, it is started
+// with the disks of the snapshot. If not, it keeps its own. Nothing is left of the rollback.
 func TestRollbackAfterRestart(t *testing.T) {
 	for _, ended := range []bool{true, false} {
 		a, has := rollable(t)
@@ -176,6 +177,14 @@ func TestRollbackAfterRestart(t *testing.T) {
 		}
 		kept := disk.Saved{Format: 1, ID: "2", Name: "kept", Time: time.Now()}
 		if _, err := l.PrepareRollback(t.Context(), to, kept, func(int, int64, int64) {}); err != nil {
+			t.Fatal(err)
+		}
+		note := filepath.Join(l.Dir, "rollback.json")
+		text, err := os.ReadFile(note)
+		if err == nil {
+			err = os.WriteFile(note, bytes.Replace(text, []byte(`"wished"`), []byte(`"unknown"`), 1), 0o600)
+		}
+		if err != nil {
 			t.Fatal(err)
 		}
 		want := "n"

@@ -12,6 +12,7 @@ import (
 	"colod/coordinator/storage"
 	"colod/internal/identity"
 	"colod/internal/util/vmid"
+	"colod/internal/util/wish"
 )
 
 // openDisks gives those who keep the guest's disks what they need of the pair.
@@ -32,6 +33,10 @@ func (d *Driver) openDisks(history identity.History) {
 			ctx, cancel := context.WithTimeout(ctx, d.arbiterLimit)
 			defer cancel()
 			return d.arbiter.Ready(ctx, d.cfg.Name)
+		},
+		ReadWish: func() wish.Progress { return ReadWish(d) },
+		StoreWish: func(ctx context.Context, w wish.Wish, may func(*pair.Machine) error) error {
+			return StoreWish(ctx, d, w, may)
 		},
 		AskIf: func(ctx context.Context, a pair.Ask, may func(*pair.Machine) error) error {
 			return d.askIf(ctx, a, func() error { return may(d.loop.machine) })

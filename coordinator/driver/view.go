@@ -16,6 +16,7 @@ import (
 	"colod/coordinator/tally"
 	"colod/internal/util/verdict"
 	"colod/internal/util/wiretext"
+	"colod/internal/util/wish"
 	"colod/proxy"
 )
 
@@ -207,6 +208,11 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 		st.Ended = verdict.Released
 	default:
 		st.Ended, st.StoppedOn = verdict.Stopped, r.Speaker
+	}
+	if p := ReadWish(d); p.Phase == wish.Off || p.Phase == wish.Due {
+		if st.StartsAfter = p.Why; p.Failure != "" {
+			st.Reason += "; its start has failed: " + p.Failure
+		}
 	}
 	if st.Speaker == d.node || st.StoppedOn == d.node {
 		st.BackupOverdue = d.backups.Age.ExplainOverdue()

@@ -18,6 +18,7 @@ import (
 	"colod/coordinator/platform"
 	"colod/coordinator/storage"
 	"colod/coordinator/supervise"
+	"colod/internal/util/wish"
 	"colod/qmp"
 	"colod/qmp/relay"
 )
@@ -459,7 +460,9 @@ func (d *Driver) powerDown() {
 	}
 	if a := d.Agent(); a != nil {
 		d.watchers.Go(func() {
-			if err := a.ShutDownWindows(d.ctx); err != nil { // the button may have been enough
+			if p := ReadWish(d); p.Phase == wish.Ending && p.Wish.Orderly {
+				_ = a.Shutdown(d.ctx, "powerdown") // only the VM's state shows whether this or the button has worked
+			} else if err := a.ShutDownWindows(d.ctx); err != nil { // the button may have been enough
 				d.log.Debug().Err(err).Msg("the guest agent does not shut the VM down")
 			}
 		})

@@ -92,6 +92,7 @@ var families = []Family{
 			s.at(b.Time)
 		}
 	})},
+	{"colod_pair_awaits_start", Gauge, "", []string{"pair"}, "1 while the VM is off in a reboot, a restart or a rollback, and is to run again.", pairs(func(s sink, p *Pair) { s.flag(p.Status.StartsAfter != "") })},
 	{"colod_pair_disks_parted", Gauge, "", []string{"pair"}, "1 while the disks of two hosts have parted, and a person has to choose between them.", pairs(func(s sink, p *Pair) { s.flag(p.Status.Disks != nil && p.Status.Disks.Parted != "") })},
 	{"colod_pair_disks_damaged", Gauge, "", []string{"pair"}, "1 while the disks of one host are known to differ from those of the other one. colod status shows which.", pairs(func(s sink, p *Pair) { s.flag(p.Status.Disks != nil && p.Status.Disks.Damaged != "") })},
 	{"colod_pair_disks_verified_time_seconds", Gauge, "seconds", []string{"pair"}, "When the disks of both hosts were last compared from this host while the VM was protected, in Unix time.", pairs(func(s sink, p *Pair) {

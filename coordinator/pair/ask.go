@@ -9,6 +9,7 @@ import (
 // admit takes an operator's wish. A wish that only the speaker can fulfil is
 // passed on to it. It reports whether the state is to see the event: never.
 func (m *Machine) admit(a Ask) bool {
+	m.wish.override(a)
 	refusal := "this operation is not known"
 	if o := operationOf(a.Op); o != nil {
 		refusal = o.ask(m, a)
@@ -91,7 +92,10 @@ func (m *Machine) askStart(a Ask) string {
 	if m.handover.on {
 		return hostEnds
 	}
-	if m.drain.on && (m.state == Stopped || m.state == Standby) {
+	if why := m.wish.refuseStart(a); why != "" && m.vm.isGone() && m.role == NoRole {
+		return why
+	}
+	if m.drain.on && !a.Wished && (m.state == Stopped || m.state == Standby) {
 		return wiretext.ExplainDrained(m.cfg.Self)
 	}
 	if m.clock.isSet(timerGrace) {

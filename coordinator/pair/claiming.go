@@ -180,7 +180,7 @@ func (st *claimingState) handleEvent(ev Event) {
 			if ev.From == st.node && m.role == Speaker && msg.Waived != "" && msg.Waived == st.session {
 				st.waived, st.gaveUp = true, true
 				switch {
-				case m.letGo && !st.won && m.vm.isActive():
+				case m.peers.askedToEnd && !st.won && m.vm.isActive():
 					st.continueOnWaiver()
 					return
 				case !m.clock.isSet(timerRetry):

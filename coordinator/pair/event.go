@@ -74,6 +74,8 @@ type (
 		// Rev is for OpMaintenance: 0 for an operator's wish, and the one of
 		// Maintained when the driver gives back what it kept over a restart.
 		Rev uint64
+		// Wished is for OpStop and OpStart: it is a step of a restart, and no operator's word.
+		Wished bool
 
 		from string // node whose operator asks; "" = this one's
 		to   string // node that it was passed on to; "" = none

@@ -68,6 +68,7 @@ type Machine struct {
 	namesakes namesakes
 	selection selection
 	drain     draining
+	wish      wishing
 
 	// A session is one synchronisation and the protection that follows from it.
 	session  string
@@ -85,7 +86,6 @@ type Machine struct {
 
 	quit, exited bool
 	quitWhy      string // set with quit
-	letGo        bool   // (quitting) the secondary was asked to end
 }
 
 // New makes a machine; the first event must be Start.
@@ -107,7 +107,7 @@ func New(cfg Config) *Machine {
 
 	m.idle.m, m.standby.m, m.syncing.m, m.secondary.m, m.claiming.m = m, m, m, m, m
 	m.promoting.m, m.stopped.m, m.switching.m, m.planner.m, m.handover.m, m.shutdown.m = m, m, m, m, m, m
-	m.namesakes.m, m.selection.m, m.drain.m = m, m, m
+	m.namesakes.m, m.selection.m, m.drain.m, m.wish.m = m, m, m, m
 	return m
 }
 
@@ -218,6 +218,7 @@ func (m *Machine) dispatch(ev Event) {
 // only waits for an arbiter which does not answer.
 func (m *Machine) settle() {
 	m.giveWay()
+	m.wish.advance()
 	m.shutdown.advance()
 	m.handover.advance()
 	m.networkNext()
@@ -270,7 +271,7 @@ func (m *Machine) become(s State, r Role, reason string) {
 	}
 	from := m.state
 	routine := routine(from, s)
-	reason = identity.StripMark(reason) // it may be that of a record
+	reason = ownership.FormatRestart("", identity.StripMark(reason)) // it may be that of a record
 	m.state, m.role, m.reason = s, r, reason
 	if r == Secondary && routine {
 		// A checkpoint that begins or ends here says nothing of what the secondary waits for.
@@ -319,6 +320,7 @@ func (m *Machine) launch(incoming bool) {
 		a.Session, m.vm.coldStartAt = m.session, 0
 	} else {
 		m.vm.coldStartAt = max(m.clock.now, 1)
+		m.wish.noteBoot()
 	}
 	m.out.emit(a)
 }

@@ -11,6 +11,7 @@ import (
 
 	"colod/coordinator/arbiter"
 	"colod/internal/identity"
+	"colod/internal/util/wish"
 )
 
 // Message is what the machines of the two nodes say to each other. A
@@ -74,6 +75,9 @@ type (
 		Images string `json:"images,omitempty"`
 		// Identity is the sender's installation, and the history of its disks. Older releases do not say.
 		Identity *identity.Report `json:"identity,omitempty"`
+		// Wish is the restart that is under way, and Restarts says that the sender is about to start the guest for it. Older releases do not say.
+		Wish     *wish.Wish `json:"wish,omitempty"`
+		Restarts bool       `json:"restarts,omitempty"`
 	}
 	// Prepare asks a standby for a secondary. Guest is a fingerprint of what
 	// the guest sees; Secret is the session's, made by the speaker's driver,
@@ -173,6 +177,7 @@ type (
 		Role    Role   `json:"role,omitempty"`   // for OpMigrate
 		On      bool   `json:"on,omitempty"`     // see Ask
 		Force   bool   `json:"force,omitempty"`  // see Ask
+		Wished  bool   `json:"wished,omitempty"` // see Ask
 	}
 )
 
@@ -260,7 +265,7 @@ func (m Status) check() error {
 		return fmt.Errorf("%d network cards that no client reaches are out of range", m.NetworkLost)
 	}
 	return errors.Join(checkReason(m.Reason), checkReason(m.MaintenanceWhy), checkReason(m.NetworkWhy), checkReason(m.Images), checkReason(m.Damage),
-		checkSize(m.Memory, m.SMP), m.Identity.Check())
+		checkSize(m.Memory, m.SMP), m.Identity.Check(), m.Wish.Check())
 }
 
 func (m Prepare) check() error {

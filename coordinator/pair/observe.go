@@ -3,6 +3,7 @@ package pair
 import (
 	"colod/coordinator/pair/internal/coldstart"
 	"colod/internal/util/wiretext"
+	"colod/internal/util/wish"
 )
 
 // observe applies the rules that hold in every state. It updates what the machine knows, and drops
@@ -65,6 +66,10 @@ func (m *Machine) observe(ev Event) bool {
 	case Network:
 		m.networkSaid(ev)
 		return false
+	case Wished:
+		m.wish.told.Phase = wish.Unknown // the driver waits for a view
+		m.wish.learn(&ev.View.Wish)
+		return false
 	case Saving:
 		m.savesMemory(ev.On)
 		return false
@@ -115,7 +120,7 @@ func (m *Machine) observeTimer(t timer) bool {
 		m.switchedOff()
 	case timerNetwork:
 		m.networkSettled()
-	case timerQuit, timerNetTry, timerPress, timerHeld: // settle checks them after every event
+	case timerQuit, timerNetTry, timerPress, timerHeld, timerWish: // settle checks them after every event
 	default:
 		return true
 	}

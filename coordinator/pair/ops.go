@@ -118,7 +118,7 @@ func init() {
 		{op: identity.OpChoose, ask: func(m *Machine, a Ask) string { return m.selection.begin(a) }, settles: true,
 			api:   "Continue with the disks of the host target, after the disks of the hosts have parted. The other hosts' disks are overwritten. A VM that runs on another host is shut down first.",
 			text:  "a VM that runs on another host is shut down, and is started from the disks of the chosen host. Those of the other hosts may then be overwritten",
-			fault: "no disk is overwritten before the VM runs on the chosen host. The VM may be off: repeat the command"},
+			fault: "no disk is overwritten before the VM runs on the chosen host. If the command is interrupted, the VM is started again where it ran: repeat the command"},
 		{op: OpAdopt, ask: (*Machine).askStart, done: []State{Protected, Solo}, lost: []State{Standby},
 			text:  "QEMU that runs the VM on this host without colod is adopted. The record names this host first",
 			fault: "colod continues with it after a restart. No QEMU is launched beside it. If QEMU cannot be adopted, it keeps running, and the record says that the VM is released"},

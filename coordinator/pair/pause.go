@@ -169,6 +169,7 @@ func (m *Machine) migrating(ev VMMigration) {
 			return
 		}
 		m.vm.migrating = true
+		m.wish.cancel()
 		m.out.warn(away + "; it is not protected meanwhile")
 		if m.state == Syncing && m.role == Speaker && m.syncing.step < syncRecording {
 			m.syncing.abort(away)
@@ -179,6 +180,7 @@ func (m *Machine) migrating(ev VMMigration) {
 // guestLeft: the guest runs elsewhere, out of colod's hands.
 func (m *Machine) guestLeft() {
 	m.vm.migratedAway = false
+	m.wish.cancel()
 	const reason = "another program has migrated the VM"
 	switch m.state {
 	case Solo, Promoting, Idle, Syncing, Protected, Checkpointing, Claiming, Switching:

@@ -43,7 +43,7 @@ func (m *Machine) observeMessage(ev Received) bool {
 		// Another node's operator: as if asked here, with nobody to answer.
 		m.dispatch(Ask{
 			from: ev.From, Op: msg.Op, Grace: time.Duration(msg.GraceMS) * time.Millisecond,
-			Target: msg.Target, Role: msg.Role, On: msg.On, Force: msg.Force,
+			Target: msg.Target, Role: msg.Role, On: msg.On, Force: msg.Force, Wished: msg.Wished,
 		})
 		return false
 	case Reply:
@@ -87,6 +87,7 @@ func (m *Machine) observeStatus(from string, msg Status) {
 		m.nowReady(from)
 	}
 	m.maintain(maintenance{on: msg.Maintenance, why: msg.MaintenanceWhy, rev: msg.MaintenanceRev})
+	m.wish.learn(msg.Wish)
 	if change.restartedWhileUp {
 		m.dispatch(restarted{from})
 	}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"colod/internal/identity"
+	"colod/internal/util/wish"
 )
 
 // selection decides on which host's disks the VM continues: as a person says after their histories
@@ -56,7 +57,10 @@ func (s *selection) begin(a Ask) string {
 		return "the witness does not answer, so the VM cannot be started on host " + m.cfg.Self
 	case m.peers.findPrimary() != "":
 		s.step, m.requests.stepAnswer = selectStopping, nil
-		m.requests.passOn(m.peers.findPrimary(), Ask{Op: OpStop, Grace: a.Grace, step: true})
+		// If this host does not get as far as the start, the VM runs again where it ran.
+		m.wish.learn(&wish.Wish{Rev: m.wish.Rev + 1, Stage: wish.Await, Generation: m.owner.Record.Generation, Why: wish.Choice, Host: m.cfg.Self, Grace: a.Grace})
+		m.wish.tell()
+		m.requests.passOn(m.peers.findPrimary(), Ask{Op: OpStop, Grace: a.Grace, Wished: true, step: true})
 	default:
 		s.startHere()
 	}
@@ -84,6 +88,8 @@ func (s *selection) advance() {
 	case s.step == selectNone || answer == nil:
 	case *answer != "" || s.step == selectStarting:
 		s.finish(*answer)
+	case m.wish.Stage == wish.Cancelled:
+		s.finish("the VM was shut down on purpose meanwhile, and stays off")
 	case s.step == selectStopping:
 		s.step, s.deadline = selectStopped, m.clock.now+m.cfg.StepTimeout
 		m.rereadRecord()
@@ -98,6 +104,9 @@ func (s *selection) advance() {
 func (s *selection) finish(err string) {
 	m := s.m
 	s.step = selectNone
+	if m.wish.Why == wish.Choice && m.peers.findPrimary() != "" { // it has refused to end the VM
+		m.wish.finish()
+	}
 	if err == "" && (m.role != Speaker || m.vm.id == 0) {
 		err = "the VM does not run on host " + m.cfg.Self + ": " + m.reason
 	}

@@ -1,6 +1,7 @@
 package pair
 
 import (
+	"cmp"
 	"time"
 
 	"colod/internal/util/wiretext"
@@ -30,21 +31,14 @@ const (
 func (m *Machine) askStop(a Ask) string {
 	s := &m.shutdown
 	switch {
-	case m.state == Stopped:
+	case m.state == Stopped && !s.areRolesChanging():
 		m.requests.add(a)
 		m.stopped.answerIfSettled()
 	case s.isPrimary():
 		m.requests.add(a)
 		m.stopped.deleting = m.stopped.deleting || a.Op == OpDelete
 		m.handover.down = false // the guest is not to start again with its host
-		switch {
-		case a.Grace > 0 && (m.vm.isActive() || m.vm.launching != 0):
-			s.begin(a.Grace)
-		case a.Why != "":
-			m.endGuest(a.Why)
-		default:
-			m.endGuest(endedByOperator)
-		}
+		s.end(a.Grace, cmp.Or(a.Why, endedByOperator))
 	case s.areRolesChanging():
 		if len(s.held) == 0 {
 			s.heldUntil = m.clock.now + m.cfg.TakeoverWait
@@ -59,6 +53,15 @@ func (m *Machine) askStop(a Ask) string {
 }
 
 const endedByOperator = "ended by an operator"
+
+// end shuts the guest down, or ends it at once for that reason if it has no grace period or no VM.
+func (s *shutdown) end(grace time.Duration, reason string) {
+	if m := s.m; grace > 0 && (m.vm.isActive() || m.vm.launching != 0) {
+		s.begin(grace)
+	} else {
+		m.endGuest(reason)
+	}
+}
 
 // isPrimary reports whether this node may end the guest. A secondary that claims the record may
 // not: the guest may still run on the other node.
@@ -79,6 +82,8 @@ func (s *shutdown) areRolesChanging() bool {
 	switch m.state {
 	case Claiming, Switching, Fenced:
 		return !m.owner.ArbiterDown
+	case Stopped:
+		return m.stopped.starting || m.wish.isUndecided()
 	case Idle:
 		return !m.owner.ArbiterDown && (m.idle.wait == waitTakeover || m.idle.wait == waitSpeaker || m.idle.wait == waitFacts || m.idle.wait == waitCreate)
 	}

@@ -21,6 +21,7 @@ func (m *Machine) buildStatus() Status {
 		MaintenanceRev: m.maint.rev, Maintenance: m.maint.on, MaintenanceWhy: m.maint.why,
 		Images: clip(m.peers.toldLost), Identity: m.peers.toldIdentity, Damage: m.damageThere(),
 		CopyCrashed: string(m.crashThere()), Reboots: len(m.crash.reboots),
+		Wish: m.wish.report(), Restarts: m.wish.claims,
 	}
 }
 

@@ -31,6 +31,8 @@ type stopping struct {
 	settled  bool   // nothing is under way
 	asked    *Ask   // an operator's start that waits for a look at the record
 	letGo    bool   // the VM here is not ended: it gets its network, and then runs on without colod
+	restart  string // why a start is to follow this end; "" = none does
+	wished   bool   // the start that is being recorded is for a restart
 	gen      uint64 // of the record when the guest was ended, or that said so last
 }
 
@@ -41,6 +43,7 @@ func (st *stoppedState) isReleasingVM() bool {
 
 // toStopped: the guest is not to run here, or not by colod.
 func (m *Machine) toStopped(reason string, mode stopMode) {
+	restart := m.wish.look().Why
 	m.clock.clear(timerGrace)
 	if mode == stopRecord && m.vm.id != 0 {
 		if m.state == Claiming {
@@ -53,6 +56,9 @@ func (m *Machine) toStopped(reason string, mode stopMode) {
 		reason, mode = ownership.FormatDeleted(reason), stopRecord
 	}
 	m.stopped.stopping = stopping{record: mode == stopRecord, await: mode == stopEnd && !m.owner.Record.Ended, letGo: mode != stopRecord && m.owner.IsReleasedHere(), gen: m.owner.Record.Generation}
+	if mode != stopKeep {
+		m.stopped.restart = restart
+	}
 	m.become(Stopped, NoRole, reason)
 	if !m.path.muted || m.stopped.isReleasingVM() {
 		m.mute()
@@ -74,7 +80,7 @@ func (st *stoppedState) recordEnd() {
 		return // the guest went to another node meanwhile, and is not ended there: see reconcileRecord
 	}
 	if st.record && m.owner.SwapOp == 0 && !m.owner.MustReread && (m.path.muted && m.vm.launching == 0 || m.vm.isGone()) {
-		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self, Ended: true}, m.reason)
+		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self, Ended: true}, m.wish.markEnd(m.reason))
 	}
 }
 
@@ -144,6 +150,10 @@ func (st *stoppedState) handleSwap(ev Swapped) {
 		// The next poll reads the record.
 	case !st.starting:
 		st.reconcileRecord()
+	case m.owner.Record.Ended && st.wished: // a shutdown on another host may have come first
+		st.starting = false
+		m.requests.answerStart("the ownership record has changed meanwhile")
+		st.reconcileRecord()
 	case m.owner.Record.Ended:
 		// The end was recorded meanwhile, by the other node: it is what is to be undone.
 		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, "started by an operator")
@@ -184,7 +194,7 @@ func (st *stoppedState) reconcileRecord() {
 	case m.owner.Record.Ended && m.owner.Record.Generation > st.gen+1 && m.owner.Record.Speaker != m.cfg.Self && m.vm.id == 0 && m.vm.ending == 0:
 		m.toStandby("the VM has run on " + m.owner.Record.Speaker + " since it was stopped here") // the disks here are older: a move has that noted
 	case m.owner.Record.Ended:
-		st.record, st.deleting, st.gen = false, false, m.owner.Record.Generation
+		st.record, st.deleting, st.gen, st.restart = false, false, m.owner.Record.Generation, ""
 	case m.owner.Record.Speaker != m.cfg.Self && m.owner.Record.Exists():
 		st.record = false
 		if m.vm.id == 0 && m.vm.ending == 0 {
@@ -235,6 +245,8 @@ func (st *stoppedState) startGuest(a Ask) string {
 	case m.owner.ReleasedBy() != "" && !m.owner.IsReleasedHere() && !a.Force:
 		return m.owner.Record.Speaker + " has released the VM, which may still run there without colod. A start here would make a second one; " +
 			"take it back there (colod adopt), or, if it has ended, start the VM there, or here with --force"
+	case m.wish.refuseStart(a) != "":
+		return m.wish.refuseStart(a)
 	case !st.settled:
 		return "the VM is still being stopped; try again"
 	case m.checkLocalImages(a) != "":
@@ -246,7 +258,7 @@ func (st *stoppedState) startGuest(a Ask) string {
 		return "the ownership record does not say that the VM was shut down: " + m.owner.Record.String()
 	default:
 		m.restarts = 0
-		st.starting, st.settled = true, false
+		st.starting, st.settled, st.wished, st.restart = true, false, a.Wished, ""
 		st.forgot, st.deleting = false, false
 		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, "started by an operator")
 	}

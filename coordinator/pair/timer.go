@@ -31,6 +31,7 @@ const (
 	timerPress                  // press the power button again
 	timerHeld                   // refuse a shutdown that has waited for a change of roles
 	timerOwner                  // a protected primary looks whether the record is still its own
+	timerWish                   // the next step of an orderly restart; set anew after every event
 	numTimers
 )
 

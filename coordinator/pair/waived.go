@@ -28,7 +28,7 @@ func (m *Machine) waiver() string {
 // can go on alone, also without colod. It reports whether that was begun now.
 func (m *Machine) letSecondaryGo() bool {
 	speaker := m.role == Speaker && (m.state == Protected || m.state == Checkpointing || m.state == Claiming && m.claiming.session != "")
-	if m.letGo || !speaker || m.handover.on || !m.vm.isActive() {
+	if m.peers.askedToEnd || !speaker || m.handover.on || !m.vm.isActive() {
 		return false
 	}
 	to := m.Partner()
@@ -38,7 +38,7 @@ func (m *Machine) letSecondaryGo() bool {
 	if s := m.peers.lastStatus(to); s == nil || !s.Waives {
 		return false
 	}
-	m.letGo = true
+	m.peers.askedToEnd = true
 	if m.state != Claiming {
 		m.toClaiming(claim{how: Released}, m.quitWhy+continuesAlone)
 	}

@@ -20,7 +20,7 @@ func (s *Server) backupRoutes(register func(pattern string, h func(http.Response
 	register("POST /v1/pairs/{name}/backup/{id}/progress", s.atPrimary("backup", s.backupProgress))
 	register("POST /v1/pairs/{name}/backup/{id}/machine", s.atPrimary("backup", s.backupMachine))
 	register("POST /v1/pairs/{name}/restore/check", s.atPrimary("restore", s.checkRestore))
-	register("POST /v1/pairs/{name}/restore", s.atPrimary("restore", s.restore))
+	register("POST /v1/pairs/{name}/restore", s.inTurn(s.atPrimary("restore", s.restore)))
 }
 
 // backup takes a snapshot and tells of it; the snapshot ends with the answer.

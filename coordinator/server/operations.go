@@ -34,8 +34,8 @@ func (s *Server) pair(w http.ResponseWriter, r *http.Request) {
 // maxWhy bounds an operator's sentence.
 const maxWhy = 500
 
-// wish checks a request and makes the machine's event of it.
-func wish(q *api.OpRequest, op pair.Op, cfg *config.Pair, who api.AuditWho) (pair.Ask, error) {
+// makeAsk checks a request and makes the machine's event of it.
+func makeAsk(q *api.OpRequest, op pair.Op, cfg *config.Pair, who api.AuditWho) (pair.Ask, error) {
 	a := pair.Ask{Op: op, Grace: cfg.VM.Grace.D(), Target: q.Target, On: q.On, Force: q.Force, Why: q.Why}
 	if q.Grace != "" {
 		g, err := config.ParseDuration(q.Grace)
@@ -120,7 +120,7 @@ func (s *Server) ask(w http.ResponseWriter, r *http.Request, op pair.Op) {
 	var req api.OpRequest
 	s.onPair(w, r, &req, func(ctx context.Context, d *driver.Driver) (any, error) {
 		who := caller(r)
-		a, err := wish(&req, op, d.Config(), who)
+		a, err := makeAsk(&req, op, d.Config(), who)
 		if err != nil {
 			return nil, badRequest{err}
 		}
@@ -158,7 +158,7 @@ func (s *Server) maintenance(w http.ResponseWriter, r *http.Request) {
 	asks := make([]pair.Ask, len(all))
 	for i, d := range all {
 		var err error
-		if asks[i], err = wish(&req, pair.OpMaintenance, d.Config(), who); err != nil {
+		if asks[i], err = makeAsk(&req, pair.OpMaintenance, d.Config(), who); err != nil {
 			refuse(w, http.StatusBadRequest, err.Error())
 			return
 		}

@@ -23,7 +23,7 @@ import (
 // node that was asked has decided who may ask, and says who it is.
 
 // PassedOn are the kinds of requests that this colod answers for other nodes.
-var PassedOn = []string{"console", "screen", "backup", "disks", "verify", "snapshots", "restore", overview, movesWitness, AnswersSite, description}
+var PassedOn = []string{"console", "screen", "backup", "disks", "verify", "snapshots", "restore", overview, movesWitness, AnswersSite, description, keepsTurns}
 
 // headerCaller names the caller to the other node.
 const headerCaller = "Colod-Caller"
@@ -38,10 +38,10 @@ func (s *Server) primaryRoutes(register func(pattern string, h func(http.Respons
 	s.backupRoutes(register)
 	s.snapshotRoutes(register)
 	register("GET /v1/pairs/{name}/reports/primary", s.atPrimary(AnswersSite, s.reports))
-	register("POST /v1/pairs/{name}/restart", s.atPrimary(AnswersSite, s.restart))
-	register("POST /v1/pairs/{name}/disks/resize", s.atPrimary("disks", s.resizeDisks))
+	register("POST /v1/pairs/{name}/restart", s.inTurn(s.atPrimary(AnswersSite, s.restart)))
+	register("POST /v1/pairs/{name}/disks/resize", s.inTurn(s.atPrimary("disks", s.resizeDisks)))
 	register("POST /v1/pairs/{name}/disks/verify", s.atPrimary("verify", s.verifyDisks))
-	register("POST /v1/pairs/{name}/disks/repair", s.atPrimary("verify", s.repairDisks))
+	register("POST /v1/pairs/{name}/disks/repair", s.inTurn(s.atPrimary("verify", s.repairDisks)))
 }
 
 // atPrimary answers a request for something of a guest where its primary runs.
@@ -176,6 +176,7 @@ func (s *Server) newNodes() *nodes {
 	mux.HandleFunc("POST /v1/pairs/{name}/backup/outcome", s.ofPair(s.noteOtherBackup))
 	s.overviewRoutes(mux.HandleFunc)
 	mux.HandleFunc("GET /v1/timeline", s.serveTimeline)
+	mux.HandleFunc("GET /v1/pairs/{name}/turn", s.ofPair(s.lendTurn))
 	mux.HandleFunc("POST /v1/witness", s.answerWitness)
 	mux.HandleFunc("POST /v1/site/exchange", s.exchangeSite)
 	mux.HandleFunc("GET /v1/pairs/{name}/description", s.ofPair(s.describe))

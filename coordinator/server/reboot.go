@@ -1,69 +1,156 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"slices"
 	"time"
 
 	"colod/coordinator/api"
 	"colod/coordinator/driver"
 	"colod/coordinator/pair"
+	"colod/internal/util/wiretext"
+	"colod/internal/util/wish"
 )
 
-// The power button is pressed again and again, because a VM that is still booting does not notice it.
-const (
-	firstPressRepeat = 2 * time.Second
-	lastPressRepeat  = 15 * time.Second
-)
+// startWait is how long a request waits for the start of a VM that is off.
+const startWait = time.Minute
 
-// shutDownForReboot ends a VM without ever killing it, and waits until its end is recorded.
-func (s *Server) shutDownForReboot(d *driver.Driver, stop pair.Ask, who api.AuditWho) error {
-	e := api.AuditEntry{Pair: d.Name(), What: string(stop.Op), Who: who, Args: map[string]any{"orderly": true}}
-	return s.audited(e, func(*api.AuditEntry) error {
-		if err := shutDownOrderly(s.ctx, d, stop.Grace); err != nil {
-			return err
+// restart stores the wish on the primary's node, and then only watches: the VM's hosts complete it.
+func (s *Server) restart(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
+	var req api.OpRequest
+	if err := body(r, &req); err != nil {
+		refuse(w, http.StatusBadRequest, err.Error())
+		return
+	}
+	who, name, killed := caller(r), d.Name(), ""
+	start, err := makeAsk(&api.OpRequest{Grace: req.Grace}, pair.OpStart, d.Config(), who)
+	switch err = cmp.Or(err, s.checkRestart(s.ctx, name)); {
+	case err != nil:
+	case !req.Orderly && d.LastRecord().Ended:
+		err = s.startVM(s.ctx, d, start, &req, who)
+	default:
+		x := wish.Wish{Stage: wish.ShutDown, Why: wish.Restart, Grace: start.Grace, Orderly: req.Orderly}
+		if req.Orderly {
+			x.Why = wish.Reboot
 		}
-		return d.Ask(s.ctx, stop)
-	})
+		err = s.audited(api.AuditEntry{Pair: name, What: "restart", Who: who, Args: map[string]any{"orderly": req.Orderly}}, func(*api.AuditEntry) (err error) {
+			killed, err = s.restartVM(r.Context(), cmp.Or(s.node.Driver(name), d), x, who)
+			return err
+		})
+	}
+	if err != nil {
+		verb := "restart"
+		if req.Orderly {
+			verb = "reboot"
+		}
+		refuse(w, http.StatusConflict, fmt.Sprintf("%s %s: %v", verb, name, err))
+		return
+	}
+	st, _ := s.node.PairStatus(name)
+	st.Killed = killed
+	reply(w, http.StatusOK, st)
 }
 
-// shutDownOrderly asks a VM to shut down, and waits for that for at most grace. To the state machine
-// this is a shutdown inside the VM, so nothing kills a VM that ignores it, and its protection stays.
-func shutDownOrderly(ctx context.Context, d *driver.Driver, grace time.Duration) error {
-	switch st, _ := d.Status(); {
-	case st.State == pair.Stopped.String():
-		return fmt.Errorf("the VM is off; colod start %s starts it", d.Name())
-	case st.Paused:
-		return fmt.Errorf("the VM is paused; run colod resume %s first", d.Name())
-	case st.Halted != "":
-		return fmt.Errorf("%s, so it cannot shut down; colod reset %s resets it", st.Halted, d.Name())
-	case st.Role != pair.Speaker.String() || d.VM() == nil:
-		return fmt.Errorf("the VM does not run: %s", st.Reason)
+// checkShutdown returns why the VM cannot be shut down here, or would not react to an orderly request.
+func checkShutdown(m *pair.Machine, name string, orderly bool) error {
+	switch {
+	case !orderly && (m.Role() == pair.Speaker || m.State() == pair.Stopped):
+	case m.State() == pair.Stopped:
+		return fmt.Errorf("the VM is off; colod start %s starts it", name)
+	case m.Halted() != "":
+		return fmt.Errorf("%s, so it cannot shut down; colod reset %s resets it", m.Halted(), name)
+	case m.Paused():
+		return fmt.Errorf("the VM is paused; run colod resume %s first", name)
+	case m.Role() != pair.Speaker || !m.HasVM():
+		return fmt.Errorf("the VM does not run: %s", m.Reason())
 	}
-	ctx, cancel := context.WithTimeout(ctx, grace)
-	defer cancel()
-	var nextPress time.Time
-	for repeat := firstPressRepeat; ; {
-		st, _ := d.Status()
-		switch vm := d.VM(); {
-		case st.State == pair.Stopped.String():
-			return nil
-		case st.Speaker != st.Node && st.Speaker != "":
-			return fmt.Errorf("the VM has moved to host %s meanwhile. If it shuts down there, run colod start %s", st.Speaker, d.Name())
-		case errors.Is(ctx.Err(), context.DeadlineExceeded):
-			return fmt.Errorf("the VM has not shut down within %s, and was not powered off. If it shuts down later, run colod start %s. "+
-				"--grace gives it more time, and colod reset %[2]s resets it", grace, d.Name())
-		case ctx.Err() != nil:
-			return fmt.Errorf("colod is being stopped. If the VM shuts down, run colod start %s", d.Name())
-		case vm != nil && time.Now().After(nextPress):
-			nextPress, repeat = time.Now().Add(repeat), min(2*repeat, lastPressRepeat)
-			// Either way may fail or be ignored. Only the VM's state shows whether one has worked.
-			_ = vm.SystemPowerdown(ctx)
-			if agent := d.Agent(); agent != nil {
-				go func() { _ = agent.Shutdown(ctx, "powerdown") }()
+	return nil
+}
+
+// restartVM stores a wish, and waits for its outcome. killed says why the VM did not shut itself down.
+func (s *Server) restartVM(ctx context.Context, d *driver.Driver, x wish.Wish, who api.AuditWho) (killed string, err error) {
+	name, o := d.Name(), s.findOperations(d.Name())
+	st, _ := s.node.PairStatus(name)
+	x.Changes = len(st.Pending) > 0
+	o.asker.Store(&who)
+	defer o.asker.Store(nil)
+	earlier := o.attempt.Load()
+	if err := driver.StoreWish(s.ctx, d, x, func(m *pair.Machine) error { return checkShutdown(m, name, x.Orderly) }); err != nil {
+		return "", err
+	}
+	for ran := time.Now(); ; time.Sleep(lookEvery / 5) {
+		d = cmp.Or(s.node.Driver(name), d)
+		p, record := driver.ReadWish(d), d.LastRecord()
+		switch a, peer := o.attempt.Load(), s.node.Peer(record.Speaker); {
+		case s.ctx.Err() != nil || ctx.Err() != nil:
+			return "", errors.New("the wait has ended, but the restart continues; see colod status")
+		case a != earlier && a.isRunning():
+		case p.Wish.Stage == wish.Cancelled, p.Phase == wish.None && record.Ended && driver.ReadWish(d) == p:
+			return "", errors.New("the VM was shut down on purpose meanwhile, and stays off")
+		case a != earlier && (a.err == nil || record.Speaker == s.cfg.Node):
+			if a.err != nil && record.Ended {
+				return "", fmt.Errorf("the VM is off, and colod keeps trying to start it: %w", a.err)
 			}
+			return a.killed, a.err
+		case peer != nil && !slices.Contains(peer.Answers, keepsTurns):
+			return "", fmt.Errorf("the VM has moved to host %s meanwhile. If it shuts down there, run colod start %s", record.Speaker, name)
+		case p.Phase == wish.None && !record.Ended: // another host has started it
+			return "", nil
+		case p.Phase == wish.Late:
+			return "", fmt.Errorf("the VM has not shut down within %s, and was not powered off. If it shuts down in the next %.0f minutes, colod starts it again. "+
+				"--grace gives it more time, and colod reset %s resets it", x.Grace, wish.Patience.Minutes(), name)
+		case p.Phase == wish.Ending:
+			ran = time.Now()
+		case time.Since(ran) > startWait:
+			return "", errors.New("the VM is off, and colod starts it as soon as it can; colod status shows the obstacle")
 		}
-		time.Sleep(lookEvery)
+	}
+}
+
+// startAttempt is one start of a VM for a wish.
+type startAttempt struct {
+	killed string
+	done   chan struct{}
+	err    error // set before done is closed
+}
+
+func (a *startAttempt) isRunning() bool {
+	if a == nil {
+		return false
+	}
+	select {
+	case <-a.done:
+		return false
+	default:
+		return true
+	}
+}
+
+// StartWished starts a VM with its pending settings, because its driver says that this is due. The
+// settings may replace that driver. So ctx ends only the wait, and the next driver joins the attempt.
+func StartWished(ctx context.Context, s *Server, name string) error {
+	o, d := s.findOperations(name), s.node.Driver(name)
+	if d == nil {
+		return errors.New("the VM's settings are being changed")
+	}
+	a := o.attempt.Load()
+	if !a.isRunning() {
+		a = &startAttempt{killed: wiretext.FindKill(d.LastRecord().Reason), done: make(chan struct{})}
+		who := *cmp.Or(o.asker.Load(), &api.AuditWho{Name: "colod"})
+		o.attempt.Store(a)
+		go func() {
+			defer close(a.done)
+			a.err = s.startVM(s.ctx, d, pair.Ask{Op: pair.OpStart, Wished: true}, &api.OpRequest{}, who)
+		}()
+	}
+	select {
+	case <-a.done:
+		return a.err
+	case <-ctx.Done():
+		return ctx.Err()
 	}
 }

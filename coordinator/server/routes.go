@@ -17,6 +17,7 @@ import (
 	"colod/coordinator/metrics"
 	"colod/coordinator/pair"
 	"colod/coordinator/web"
+	"colod/internal/identity"
 	"colod/internal/util/termsafe"
 	"colod/internal/util/usertext"
 	"colod/internal/util/wiretext"
@@ -26,8 +27,12 @@ import (
 func (s *Server) Routes() *routes {
 	mux := new(routes)
 	for _, op := range pair.Ops {
+		ask := func(w http.ResponseWriter, r *http.Request) { s.ask(w, r, op) }
+		if op == pair.OpStart || op == identity.OpChoose {
+			ask = s.inTurn(ask)
+		}
 		if op.API() != "" {
-			mux.HandleFunc("POST /v1/pairs/{name}/"+string(op), func(w http.ResponseWriter, r *http.Request) { s.ask(w, r, op) })
+			mux.HandleFunc("POST /v1/pairs/{name}/"+string(op), ask)
 		}
 	}
 	mux.HandleFunc("GET /v1/status", s.status)
@@ -40,7 +45,7 @@ func (s *Server) Routes() *routes {
 	mux.HandleFunc("POST /v1/reload", s.reload)
 	mux.HandleFunc("POST /v1/witness/accept", s.acceptWitness)
 	mux.HandleFunc("GET /v1/site", s.site)
-	mux.HandleFunc("POST /v1/site", s.changeSite)
+	mux.HandleFunc("POST /v1/site", s.inTurn(s.changeSite))
 	mux.HandleFunc("POST /v1/handover", s.handOver)
 	mux.HandleFunc("GET /v1/drain", s.serveDrain)
 	mux.HandleFunc("POST /v1/drain", s.changeDrain)

@@ -83,6 +83,8 @@ type Server struct {
 	trends atomic.Pointer[[]alerts.Finding] // that have lasted until the latest sample
 	cache  overviewCache
 
+	operations sync.Map // of each VM, by its name
+
 	local  *socket
 	remote *remote // nil before Open
 	nodes  *nodes

@@ -5,16 +5,13 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"maps"
 	"net/http"
 	"slices"
 
 	"colod/coordinator/api"
-	"colod/coordinator/driver"
 	"colod/coordinator/internal/site"
-	"colod/coordinator/pair"
 )
 
 // AnswersSite is what a node answers that shares the description of the site.
@@ -61,46 +58,6 @@ func (s *Server) changeSite(w http.ResponseWriter, r *http.Request) {
 	default:
 		reply(w, http.StatusOK, answer)
 	}
-}
-
-// restart runs on the primary's node, which has the newest disks also if the guest is unprotected. It
-// does not end with the request: a client that leaves must not leave the guest shut down.
-func (s *Server) restart(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
-	var req api.OpRequest
-	if err := body(r, &req); err != nil {
-		refuse(w, http.StatusBadRequest, err.Error())
-		return
-	}
-	who, name, killed := caller(r), d.Name(), ""
-	if err := s.checkRestart(s.ctx, name); err != nil {
-		refuse(w, http.StatusConflict, fmt.Sprintf("restart %s: %v", name, err))
-		return
-	}
-	for _, op := range []pair.Op{pair.OpStop, pair.OpStart} {
-		if d = s.node.Driver(name); d == nil {
-			s.noPair(w, r)
-			return
-		}
-		a, err := wish(&api.OpRequest{Grace: req.Grace}, op, d.Config(), who)
-		switch {
-		case err != nil:
-		case op == pair.OpStart:
-			err = s.startVM(s.ctx, d, a, &req, who)
-		case req.Orderly:
-			op, err = "reboot", s.shutDownForReboot(d, a, who)
-		case !d.LastRecord().Ended:
-			err = s.carry(s.ctx, d, a, &req, who)
-			st, _ := d.Status()
-			killed = st.Killed
-		}
-		if err != nil {
-			refuse(w, http.StatusConflict, fmt.Sprintf("%s %s: %v", op, name, err))
-			return
-		}
-	}
-	st, _ := s.node.PairStatus(name)
-	st.Killed = killed
-	reply(w, http.StatusOK, st)
 }
 
 // exchangeSite answers another node.

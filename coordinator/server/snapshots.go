@@ -17,9 +17,9 @@ import (
 func (s *Server) snapshotRoutes(register func(pattern string, h func(http.ResponseWriter, *http.Request))) {
 	const path = "/v1/pairs/{name}/snapshots"
 	register("GET "+path, s.atPrimary("snapshots", s.snapshots))
-	register("POST "+path, s.atPrimary("snapshots", s.takeSnapshot))
-	register("DELETE "+path+"/{snapshot}", s.atPrimary("snapshots", s.deleteSnapshot))
-	register("POST "+path+"/{snapshot}/rollback", s.atPrimary("snapshots", s.rollback))
+	register("POST "+path, s.inTurn(s.atPrimary("snapshots", s.takeSnapshot)))
+	register("DELETE "+path+"/{snapshot}", s.inTurn(s.atPrimary("snapshots", s.deleteSnapshot)))
+	register("POST "+path+"/{snapshot}/rollback", s.inTurn(s.atPrimary("snapshots", s.rollback)))
 	register("POST "+path+"/{snapshot}/disks/{disk}", s.atPrimary("snapshots", s.readSnapshot))
 }
 

@@ -80,8 +80,6 @@ type Disks struct {
 
 	keepOther atomic.Bool // by a rollback: the other node is to keep its images until it has these
 	ranOn     bool        // a VM ran here when colod started
-	// restart is until when a guest that shuts down here is started again, in ns since 1970: another node was about to end it for a rollback.
-	restart atomic.Int64
 
 	booted atomic.Pointer[string] // why the last rollback has not gone on with the memory of its snapshot; nil: it has, or there was none
 

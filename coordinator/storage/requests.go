@@ -17,6 +17,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/internal/util/wiretext"
+	"colod/internal/util/wish"
 	"colod/qmp"
 )
 
@@ -24,6 +25,8 @@ import (
 type Requests struct {
 	*Disks
 	RequestOptions
+
+	rollback rollbackState
 
 	saving  sync.Mutex                         // held while something is done with the guest's snapshots
 	sharing atomic.Pointer[context.CancelFunc] // ends what nobody waits for of that
@@ -41,8 +44,11 @@ type RequestOptions struct {
 	Released func() error                          // says whether a VM that was let go still runs the guest here
 	Ask      func(context.Context, pair.Ask) error // has the pair's machine do something, and waits for it
 	// AskIf is Ask, if may allows it, which is called on the machine's goroutine right before.
-	AskIf   func(ctx context.Context, a pair.Ask, may func(*pair.Machine) error) error
-	Backups Backups
+	AskIf func(ctx context.Context, a pair.Ask, may func(*pair.Machine) error) error
+	// StoreWish has the guest restarted, if may allows it as for AskIf. ReadWish says how far that is.
+	StoreWish func(ctx context.Context, w wish.Wish, may func(*pair.Machine) error) error
+	ReadWish  func() wish.Progress
+	Backups   Backups
 	// Guest describes the VM that runs here, for another one that is to go on with its memory. Fits says why none can do that on this node.
 	Guest func() (json.RawMessage, error)
 	Fits  func(guest json.RawMessage) error
@@ -61,7 +67,7 @@ func (r *Requests) Start() {
 		return
 	}
 	r.Go(r.keepVerified)
-	r.Go(r.resumeRollback)
+	r.resumeRollback()
 }
 
 // Resize gives the disks of a guest that is not protected the sizes that the configuration here has. The guest runs.

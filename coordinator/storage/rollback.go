@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"colod/coordinator/api"
@@ -16,6 +18,7 @@ import (
 	"colod/internal/fit"
 	"colod/internal/util/timeline"
 	"colod/internal/util/wiretext"
+	"colod/internal/util/wish"
 	"colod/qmp"
 	"colod/qmp/disk"
 )
@@ -23,8 +26,8 @@ import (
 // A rollback happens on the primary's node: the guest is shut down, its images change places with copies of the snapshot, and it is
 // started from them. The other node then gets the disks as after any start, and the snapshot of the replaced disks like any other. So the
 // record, and not the rollback, decides whose disks count. The other node keeps its images until the copy is whole, if it has room for
-// both: should the primary's host be lost before, they are what is left of the replaced disks. If colod or the host fails in between, the
-// next colod completes the exchange of the images, and starts the guest.
+// both: should the primary's host be lost before, they are what is left of the replaced disks. The shutdown and the start are those of any
+// restart (package wish), so they outlive this colod. Only the exchange between them is done here.
 
 // Rollback gives the guest the disks of a snapshot. If the snapshot has its memory, the guest goes on with that, unless it is to boot. The result is the
 // snapshot that its present disks have become.
@@ -68,6 +71,8 @@ func (r *Requests) Rollback(ctx context.Context, name string, req api.RollbackRe
 // replaceDisks gives the guest the copies that prepare makes. The caller has locked saving.
 func (r *Requests) replaceDisks(ctx context.Context, tell func(api.SnapshotProgress), prepare func(kept disk.Saved) (*disk.Rollback, error),
 ) (*api.Snapshot, error) {
+	r.rollback.busy.Store(true)
+	defer r.rollback.busy.Store(false)
 	state, _, why := r.Where()
 	switch {
 	case canShutDown(state), r.waitsForImages(state):
@@ -141,37 +146,62 @@ func canShutDown(state pair.State) bool {
 
 func keepsDisks(err error) error { return fmt.Errorf("the VM keeps its disks: %w", err) }
 
-// setBack ends the guest, exchanges its images and starts it. One that was shut down is started as well: else the other node, which has
-// the replaced disks, could start it. killed says why the guest did not shut itself down, if so.
-func (r *Requests) setBack(ctx context.Context, back *disk.Rollback, tell func(api.SnapshotProgress)) (killed string, err error) {
-	if state, _, _ := r.Where(); r.waitsForImages(state) {
-		return "", r.finishRollback(back, false, tell)
-	}
-	tell(api.SnapshotProgress{What: "shutting the VM down, which may take up to " + live.Read(r.Ctx, r.Pair).VM.Grace.String()})
-	// Much may have changed while the snapshot was copied.
-	err = r.checkStart(ctx)
-	asked, ran := false, false
-	if err == nil {
-		r.announceEnd(ctx)
-		err = r.AskIf(ctx, pair.Ask{Op: pair.OpStop, Grace: live.Read(r.Ctx, r.Pair).VM.Grace.D(), Why: "ended for a rollback to " + back.Origin()}, func(m *pair.Machine) error {
-			err := r.mayEnd(m)
-			asked, ran = err == nil, m.HasVM()
-			return err
-		})
-	}
-	if !asked {
-		return "", errors.Join(keepsDisks(err), r.layout.EndRollback())
-	}
-	if err != nil { // it may end all the same
-		err = fmt.Errorf("shut the VM down: %w", err)
-	} else if ran {
-		killed = wiretext.FindKill(r.Record().Reason)
-	}
-	return killed, errors.Join(err, r.finishRollback(back, true, tell))
+// lookEvery is how often a rollback looks how far its restart is.
+const lookEvery = 20 * time.Millisecond
+
+// rollbackState is the rollback under way on this host.
+type rollbackState struct {
+	busy atomic.Bool
+
+	mu     sync.Mutex
+	back   *disk.Rollback // waits for the guest's end; nil: none does
+	killed string         // why the guest did not shut itself down
+	err    error          // of the exchange
 }
 
-// announceEnd tells the other node of a protected guest that a start follows. If this host fails before, the guest may go on with shutting down
-// there.
+func (s *rollbackState) begin(back *disk.Rollback) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.back, s.killed, s.err = back, "", nil
+}
+
+// IsRollingBack reports whether a rollback or a restore is under way, which a new driver would interrupt.
+func IsRollingBack(r *Requests) bool { return r.rollback.busy.Load() }
+
+// wishFor returns the wish that completes a rollback.
+func (r *Requests) wishFor(back *disk.Rollback) wish.Wish {
+	return wish.Wish{Stage: wish.ShutDown, Why: wish.Rollback + back.Origin(), Grace: live.Read(r.Ctx, r.Pair).VM.Grace.D(), Changes: true}
+}
+
+// setBack has the guest restarted with the copies, and waits for that. One that was shut down is started as well: else the other node, which has
+// the replaced disks, could start it. killed says why the guest did not shut itself down, if so.
+func (r *Requests) setBack(ctx context.Context, back *disk.Rollback, tell func(api.SnapshotProgress)) (killed string, err error) {
+	state, _, _ := r.Where()
+	lost, ran, w := r.waitsForImages(state), false, r.wishFor(back)
+	if !lost {
+		tell(api.SnapshotProgress{What: "shutting the VM down, which may take up to " + w.Grace.String()})
+	}
+	// Much may have changed while the snapshot was copied.
+	err = r.checkStart(ctx)
+	if err == nil {
+		r.announceEnd(ctx)
+		r.rollback.begin(back)
+		err = r.StoreWish(ctx, w, func(m *pair.Machine) error {
+			ran = m.HasVM()
+			return r.mayEnd(m, lost)
+		})
+	}
+	if err != nil {
+		r.rollback.begin(nil)
+		return "", errors.Join(keepsDisks(err), r.layout.EndRollback())
+	}
+	if killed, err = r.awaitRollback(back, tell); !ran {
+		killed = ""
+	}
+	return killed, err
+}
+
+// announceEnd tells the other node of a protected guest that a start follows, in the way of the releases that do not know wishes.
 func (r *Requests) announceEnd(ctx context.Context) {
 	s := r.protected()
 	if s == nil || !s.saves.Load() {
@@ -184,109 +214,73 @@ func (r *Requests) announceEnd(ctx context.Context) {
 	}
 }
 
-// Moved is that of the disks. A guest that has shut down here for a rollback on a host that failed is started again.
-func (r *Requests) Moved(m *pair.Machine, to pair.State) {
-	r.Disks.Moved(m, to)
-	if !r.Replicates() || to != pair.Stopped || time.Now().UnixNano() > r.restart.Swap(0) || m.Record().Speaker != r.Node {
-		return
-	}
-	r.Go(func() {
-		r.Say("the VM was being shut down for a rollback when the host that ran it failed: it is started again, with the disks that were to be replaced")
-		if err := r.startAgain(false, func(api.SnapshotProgress) {}); err != nil {
-			r.Say("the VM is off: " + sentence(err) + "; colod start " + r.Pair.Name + " starts it")
-		}
-	})
-}
-
-// mayEnd says why the guest must not be ended for a rollback on this node. Another node would not start it again.
-func (r *Requests) mayEnd(m *pair.Machine) error {
+// mayEnd says why the guest must not be ended for a rollback on this node. Another node does not have the copies. lost says that it waits for images.
+func (r *Requests) mayEnd(m *pair.Machine, lost bool) error {
 	at := m.Record().Speaker
 	switch state := m.State(); {
 	case at != r.Node:
 		return fmt.Errorf("it moved to host %s meanwhile: try again there", at)
 	case m.Deleted():
 		return errors.New("it was deleted meanwhile")
-	case canShutDown(state):
+	case canShutDown(state), lost && state == pair.Idle:
 		return nil
 	default:
 		return fmt.Errorf("it is %s: %s; try again when it runs", state.Word(), m.Reason())
 	}
 }
 
-// finishRollback exchanges the images of a guest that has ended, and starts it. If the guest runs or is elsewhere, it keeps its disks.
-// ends says that it may be about to end. If colod is stopped meanwhile, the next one goes on.
-func (r *Requests) finishRollback(back *disk.Rollback, ends bool, tell func(api.SnapshotProgress)) (err error) {
-	limit := time.Now()
-	if ends {
-		limit = limit.Add(live.Read(r.Ctx, r.Pair).VM.Grace.D() + readyWait)
+// ExchangeImages is called before the guest is started for a restart. If that is for the rollback under way, the guest gets its images.
+// chosen says that it has them: a person has named them, so their history does not count. Otherwise it starts with its present disks.
+func ExchangeImages(r *Requests, why string) (chosen bool) {
+	s := &r.rollback
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.back == nil || why != wish.Rollback+s.back.Origin() {
+		return false
 	}
-	t := time.NewTicker(100 * time.Millisecond)
-	defer t.Stop()
-	for {
-		state, _, _ := r.Where()
-		rec := r.Record()
-		here := rec.Speaker == r.Node
-		if here && (state == pair.Stopped || r.waitsForImages(state)) {
-			if back.Stage == disk.RollbackReady {
-				err = r.exchange(r.Ctx, back)
-			}
-			err = errors.Join(err, r.startAgain(back.Stage == disk.RollbackDone, tell)) // with its present disks, if they were not exchanged
-			break
-		}
-		decided := rec.Exists() && !(here && state == pair.Idle)
-		if decided && (!here || back.Stage != disk.RollbackReady || time.Now().After(limit)) {
-			break
-		}
-		select {
-		case <-r.Ctx.Done():
-			return errors.New("colod is being stopped; the next one completes the rollback")
-		case <-t.C:
-		}
+	if s.back.Stage == disk.RollbackReady {
+		s.killed, s.err = wiretext.FindKill(r.Record().Reason), r.exchange(r.Ctx, s.back)
 	}
-	if r.Ctx.Err() != nil {
-		return err
-	}
-	if err == nil && back.Stage == disk.RollbackReady {
-		err = errors.New("the VM has not shut down, or was started meanwhile, and keeps its disks: see colod status")
-	}
-	return errors.Join(err, r.layout.EndRollback())
+	return s.back.Stage == disk.RollbackDone
 }
 
-// startAgain starts a guest that was ended for a rollback. It tries again as long as that takes, such as until the arbiter is back, unless
-// somebody has decided otherwise. chosen says that a person has put the images there, so their history does not count.
-func (r *Requests) startAgain(chosen bool, tell func(api.SnapshotProgress)) error {
-	tell(api.SnapshotProgress{What: "starting the VM"})
-	began, told := time.Now(), false
-	for {
-		decided := false
-		err := r.AskIf(r.Ctx, pair.Ask{Op: pair.OpStart, Force: chosen}, func(m *pair.Machine) error {
-			if decided = m.Deleted() || m.Record().Speaker != r.Node; decided {
-				return errors.New("somebody has decided otherwise: " + m.Reason())
-			}
-			return nil
-		})
-		if err == nil {
-			return nil
-		}
-		err = fmt.Errorf("start the VM: %w", err)
-		if decided || r.Released() != nil || r.Ctx.Err() != nil {
-			return err
-		}
-		wait := 200 * time.Millisecond
-		if time.Since(began) > readyWait {
-			wait = 5 * time.Second
-			tell(api.SnapshotProgress{What: "the VM is off, and colod tries again: " + sentence(err)})
-			if !told {
-				told = true
-				r.Say("the VM is off after a rollback, and colod keeps trying: " + sentence(err))
-			}
-		}
+// awaitRollback waits until the restart for a rollback is over or has left this host, and then removes what is left of the rollback.
+func (r *Requests) awaitRollback(back *disk.Rollback, tell func(api.SnapshotProgress)) (killed string, err error) {
+	why, told := wish.Rollback+back.Origin(), ""
+	var p wish.Progress
+	for over := false; !over; {
 		select {
 		case <-r.Ctx.Done():
-			return err
-		case <-time.After(wait):
+			return "", errors.New("colod is being stopped; the next one completes the rollback")
+		case <-time.After(lookEvery):
+		}
+		p = r.ReadWish()
+		over = p.Phase != wish.Unknown && !p.Starting && (p.Why != why || p.Phase == wish.Late || r.Record().Speaker != r.Node)
+		step := "starting the VM"
+		if p.Failure != "" && !over {
+			step = "the VM is off, and colod tries again: " + p.Failure
+		}
+		if step != told && p.Phase != wish.Ending && (!over || told == "" && r.VM() != nil) {
+			told = step
+			tell(api.SnapshotProgress{What: step})
 		}
 	}
+	s, rec := &r.rollback, r.Record()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch s.back = nil; {
+	case s.err != nil:
+		err = s.err
+	case rec.Speaker != r.Node:
+		err = keepsDisks(fmt.Errorf("it moved to host %s meanwhile: try again there", rec.Speaker))
+	case back.Stage == disk.RollbackReady:
+		err = keepsDisks(errors.New("it was shut down on purpose or started meanwhile: see colod status"))
+	case rec.Ended:
+		err = fmt.Errorf("the VM has the disks of %s on host %s, but was shut down on purpose meanwhile", back.Origin(), r.Node)
+	case p.Failure != "":
+		err = errors.New("start the VM: " + p.Failure)
+	}
+	return s.killed, errors.Join(err, r.layout.EndRollback())
 }
 
 // exchange exchanges the images, if no VM has them.
@@ -339,18 +333,34 @@ func (k *Disks) completeRollback() {
 	}
 }
 
-// resumeRollback goes on with a rollback that ended with an earlier colod: if it had shut the guest down, the guest is started again.
+// resumeRollback takes up a rollback that ended with an earlier colod. It is completed only if the wish or the record still asks for it.
 func (r *Requests) resumeRollback() {
+	report := func(err error) {
+		if err != nil && r.Ctx.Err() == nil {
+			r.Log.Error().Err(err).Msg("a rollback was interrupted")
+			r.Say("a rollback was interrupted: " + sentence(err))
+		}
+	}
 	back, err := r.layout.Unfinished()
-	if err == nil && (back == nil || r.beginSaving() != nil) {
+	if report(err); back == nil || r.beginSaving() != nil {
 		return
 	}
-	if err == nil {
+	r.rollback.busy.Store(true)
+	isOld, isDone, loads := !back.Wished, back.Stage == disk.RollbackDone, back.Loads
+	r.rollback.begin(back)
+	r.Go(func() {
 		defer r.saving.Unlock()
-		err = r.finishRollback(back, r.ranOn, func(api.SnapshotProgress) {})
-	}
-	if err != nil {
-		r.Log.Error().Err(err).Msg("a rollback was interrupted")
-		r.Say("a rollback was interrupted: " + sentence(err) + "; if the VM is off, colod start " + r.Pair.Name + " starts it")
-	}
+		defer r.rollback.busy.Store(false)
+		// The launch must still find the note of the saved memory.
+		for end := time.Now().Add(readyWait); r.Ctx.Err() == nil; time.Sleep(lookEvery) {
+			if r.ReadWish().Phase != wish.Unknown && (!isDone || !loads || r.Record().Ended || r.VM() != nil || time.Now().After(end)) {
+				break
+			}
+		}
+		if rec := r.Record(); isOld && rec.Speaker == r.Node && (rec.Ended || r.ranOn && !isDone) { // the file is all that an earlier release has kept
+			report(r.StoreWish(r.Ctx, r.wishFor(back), func(*pair.Machine) error { return nil }))
+		}
+		_, err := r.awaitRollback(back, func(api.SnapshotProgress) {})
+		report(err)
+	})
 }

@@ -41,6 +41,13 @@ groups:
         annotations:
           summary: "{{ $labels.pair }} does not serve clients"
           description: "No host is the primary. If no host of the VM can be scraped, check the hosts. Otherwise colod status shows why. The witness may be unreachable."
+      - alert: ColodRestartStuck
+        expr: max without (instance, job, host, hostname, node) (colod_pair_awaits_start) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.pair }} was shut down for a restart, and has not started again"
+          description: "colod keeps trying. It needs the witness, and a host with the VM's newest disks. colod start {{ $labels.pair }} shows the obstacle."
       - alert: ColodGuestHalted
         expr: max without (instance, job, host, hostname, node) (colod_pair_halted) == 1
         for: 10s

@@ -762,7 +762,7 @@ paths:
       operationId: restart
       tags: [operate]
       summary: Shut the guest down and start it on the same node, with its pending settings
-      description: Any node of the pair can be asked. Of the request, only grace and orderly count. It continues if the caller leaves.
+      description: Any node of the pair can be asked. Of the request, only grace and orderly count. It is stored first, and continues if the caller leaves or a node fails.
       requestBody:
         content:
           application/json:
@@ -3362,6 +3362,7 @@ components:
         last_backup: {$ref: "#/components/schemas/BackupOutcome", description: "LastBackup is the last regular backup that has failed on this node, or succeeded on any."}
         backup_overdue: {type: string, description: "BackupOverdue says, on the host that is to make them, that two nightly backups are missing."}
         stopped_on: {type: string, description: "StoppedOn is the host that ran the guest last, if it is shut down and neither deleted nor released."}
+        starts_after: {type: string, description: "StartsAfter says why a guest that is off is to run again, such as \"a reboot\". colod starts it as soon as it can."}
         cards: {type: array, items: {$ref: "#/components/schemas/CardStatus"}, description: "Cards are the guest's network cards if it has several; path and released are of all of them."}
         reason: {type: string, description: "why it is in this state"}
         since: {type: string, format: date-time, description: "of this state; a checkpoint does not count as a change"}

@@ -23,7 +23,9 @@ starts the VM again on the same host, with any pending settings. The VM is unpro
 been copied to the other host again. A reboot inside the VM keeps it protected.
 
 Reboot never powers the VM off. If the VM has not shut down within its grace period, the command
-fails. For a hard reset, use colod reset.`,
+fails, but a VM that shuts down in the next 30 minutes is still started again. The reboot also
+survives a restart of colod or the loss of a host. colod shutdown cancels it. For a hard reset,
+use colod reset.`,
 		Example: "  colod reboot web1",
 		Args:    rangeArgs(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {

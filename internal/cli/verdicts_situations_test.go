@@ -130,6 +130,10 @@ var situations = []struct {
 		a.Fallbacks = []fallback.Fallback{{Name: "no-kvm", Effect: "the VM is emulated", Cause: "there is no /dev/kvm", Fix: "Enable it"}}
 	}},
 	{"the VM is shut down", "", end("stopped")},
+	{"the VM stays off after a reboot", "ColodRestartStuck", func(a, b *simHost) {
+		end("stopped")(a, b)
+		a.StartsAfter, b.StartsAfter = "a reboot", "a reboot"
+	}},
 	{"shut down, with one copy left", "", func(a, b *simHost) {
 		end("stopped")(a, b)
 		b.Disks = &api.DiskStatus{OneCopy: "only host b has its disks"}

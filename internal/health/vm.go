@@ -26,12 +26,14 @@ type vm struct {
 	lead    *api.OverviewGuest  // the report that knows its state best
 	live    []api.OverviewGuest // of the hosts that answer: the lead, then by name
 	hosts   []api.OverviewHost
+	now     time.Time
 }
 
 // JudgeVM returns the verdict of a VM, of which there must be at least one report. A report with a
 // note has only the state, and a stale one is the last of a host that does not answer.
 func JudgeVM(now time.Time, reports []api.OverviewGuest, hosts []api.OverviewHost) *verdict.Verdict {
 	m := newVM(reports, hosts)
+	m.now = now
 	states := m.listStates()
 	first := states[0]
 	v := &verdict.Verdict{Code: first.Code, Level: first.Level, Word: cmp.Or(words[first.Code], first.Code), Why: first.Why, Advice: first.Advice}
@@ -171,12 +173,20 @@ func (m *vm) listReasons() (text string) {
 	return text
 }
 
+// startPatience is how long a VM may be off in a restart. Another host starts it within this time.
+const startPatience = 15 * time.Second
+
 func (m *vm) judgeStopped() verdict.Issue {
 	switch st := &m.lead.Status; {
 	case st.Ended == verdict.Deleted:
 		return m.newState(verdict.Deleted, verdict.Off, "It was deleted, but is still listed", "", "colod delete {vm} takes it off the list.")
 	case st.Ended == verdict.Released:
 		return m.newState(verdict.Released, verdict.Off, "colod does not manage it", st.Reason, "colod adopt takes it back, and colod delete {vm} takes it off the list.")
+	case st.StartsAfter != "" && m.now.Sub(st.Since) < startPatience:
+		return m.newState(verdict.Starting, verdict.Warning, "It was shut down for "+st.StartsAfter+", and is about to start again", "", "If this lasts, see colod events {vm}.")
+	case st.StartsAfter != "":
+		return m.newState(verdict.Down, verdict.Critical, "It was shut down for "+st.StartsAfter+", and has not started again"+m.listReasons(), "",
+			"colod starts it as soon as a host has its disks and reaches the witness. colod start {vm} shows the obstacle, and colod shutdown {vm} leaves it off.")
 	case st.Killed != "":
 		return m.newState(verdict.Stopped, verdict.Off, "It was powered off", st.Killed, "colod start {vm} starts it.")
 	case st.Ended != "":

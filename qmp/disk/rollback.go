@@ -27,6 +27,8 @@ type Rollback struct {
 	Moves  []ImageMoves `json:"moves"`
 	// Loads: the guest is to go on with the memory of the snapshot when it is started.
 	Loads bool `json:"loads,omitempty"`
+	// Wished: a stored wish says whether it is still wanted. That of an earlier release is wanted until it is finished.
+	Wished bool `json:"wished,omitempty"`
 	// Restores: the content is that of a backup, which To names.
 	Restores  bool       `json:"restores,omitempty"`
 	Variables *Variables `json:"variables,omitempty"` // nil: the guest keeps its own
@@ -149,6 +151,7 @@ func (l *Layout) prepareCopies(ctx context.Context, r *Rollback, to *Saved, from
 			return nil, err
 		}
 	}
+	r.Wished = true
 	return r, l.noteRollback(r)
 }
 

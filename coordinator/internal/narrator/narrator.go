@@ -13,6 +13,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/internal/util/timeline"
 	"colod/internal/util/wiretext"
+	"colod/internal/util/wish"
 )
 
 // Narrator follows one VM on one host.
@@ -35,6 +36,7 @@ type Narrator struct {
 	failedCopies int    // in a row
 	startFailed  bool   // told once until a start succeeds
 	stopping     bool   // the power button was pressed
+	restart      string // why the VM is being restarted; "" if it is not
 	paused       bool
 	resetAt      time.Time
 	resetKind    timeline.Kind // of the reset that colod has ordered; Note if a note has told of it
@@ -78,6 +80,9 @@ func (n *Narrator) Step(now time.Time, m *pair.Machine, ev pair.Event, actions [
 			n.booted = !a.Incoming
 		case pair.PowerDown:
 			n.stopping = true
+		case pair.Wished:
+			// The VM may have ignored the button. A shutdown after the wish is the VM's own.
+			n.stopping, n.restart = n.stopping && (n.restart == "" || a.View.Wish.Stage == wish.Cancelled), a.View.Why
 		case pair.Note:
 			noted = true
 		case pair.ResetVM:
@@ -247,7 +252,9 @@ func (n *Narrator) describeStop(ev pair.Event, reason string) timeline.Fact {
 		f.Cause = timeline.KilledLate
 	case kill == wiretext.KilledCrashed:
 		f.Cause = timeline.KilledCrashed
-	case n.stopping || isRequest(ev):
+	case n.restart == wish.Reboot || n.restart == wish.Restart:
+		f.Cause = timeline.Reboot
+	case n.stopping || isRequest(ev) || n.restart != "":
 		f.Cause = timeline.Request
 	case migrated:
 		f.Kind, f.Cause = timeline.Down, timeline.MigratedAway

@@ -356,9 +356,12 @@ func (r *Roster) changePair(old, p *config.Pair) error {
 	return err
 }
 
-// checkUndisturbed refuses a new driver for a guest that it would resume, or whose backup it would end.
+// checkUndisturbed refuses a new driver for a guest that it would resume, or whose backup or rollback it would end.
 func (r *Roster) checkUndisturbed(name string) error {
+	d := r.Driver(name)
 	switch st, _ := r.daemon.PairStatus(name); {
+	case d != nil && driver.ReadWish(d).RollsBack && findStartFailure(d) == "":
+		return errors.New("the VM is being rolled back or restored, and gets the change after that")
 	case st.Paused && st.VM != nil && st.Role == pair.Speaker.String():
 		return fmt.Errorf("the VM is paused: run colod resume %s first", name)
 	case st.Backup != nil && st.Backup.Phase != api.BackupComplete && st.Backup.Phase != api.BackupFailed:

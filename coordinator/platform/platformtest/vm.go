@@ -22,13 +22,14 @@ import (
 
 // VM is a QEMU without a guest.
 type VM struct {
-	hosts  *Hosts
-	serial *serial
-	screen *screen // nil: the guest has none
-	dir    string
-	id     int
-	taps   []string
-	locked atomic.Bool
+	hosts   *Hosts
+	serial  *serial
+	screen  *screen // nil: the guest has none
+	dir     string
+	id      int
+	taps    []string
+	locked  atomic.Bool
+	presses atomic.Int32
 
 	mu        sync.Mutex
 	alive     bool
@@ -425,11 +426,15 @@ func (v *VM) Halt(state string) {
 func (v *VM) Crash() { v.emit(qmp.EventPanicked, map[string]any{"action": "run"}) }
 
 func (v *VM) SystemPowerdown(context.Context) error {
+	v.presses.Add(1)
 	if !v.locked.Load() {
 		v.PowerOff()
 	}
 	return nil
 }
+
+// Presses is how often the power button was pressed.
+func (v *VM) Presses() int { return int(v.presses.Load()) }
 
 // Lock has the guest ignore its power button, as Windows does while nobody is logged in.
 func (v *VM) Lock() { v.locked.Store(true) }

@@ -48,6 +48,13 @@ Second: no host that had the VM until it went down can be scraped, for up to a w
 		SentAs:      "not_served",
 	},
 	{
+		Name: "ColodRestartStuck", Severity: Critical, For: time.Minute,
+		Expr:        `max without (` + perHost + `) (colod_pair_awaits_start) == 1`,
+		Summary:     "{{ $labels.pair }} was shut down for a restart, and has not started again",
+		Description: "colod keeps trying. It needs the witness, and a host with the VM's newest disks. colod start {{ $labels.pair }} shows the obstacle.",
+		SentAs:      "not_served",
+	},
+	{
 		Name: "ColodGuestHalted", Severity: Critical, For: 10 * time.Second,
 		Expr:        `max without (` + perHost + `) (colod_pair_halted) == 1`,
 		Summary:     "{{ $labels.pair }} has stopped",

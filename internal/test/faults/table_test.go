@@ -647,6 +647,34 @@ var pages = []page{
 				"err = r.checkStart(ctx)", ""},
 		}},
 	}},
+	{"Restarts", "dev/architecture.md", []file{
+		{"coordinator/pair/wish.go", []fault{
+			{"wish-of-earlier-run", "TestWishOfAnotherRun", "a wish is void after an end and a start",
+				"x.Generation+1 < m.owner.Record.Generation ||", ""},
+			{"wish-outlives-boot", "TestWishOfAnotherRun", "any boot fulfils a reboot",
+				"!w.Changes || w.Stage == wish.Await", "false"},
+			{"wish-beats-shutdown", "TestShutdownCancelsWish", "a shutdown cancels the wish",
+				"a.Op == OpStop ||", ""},
+			{"late-wish-beats-shutdown", "TestShutdownCancelsWish", "a shutdown cancels a wish that arrives during it",
+				"w.override(a)", "_ = a"},
+			{"mark-stays", "TestShutdownRemovesTheMark", "a shutdown removes the mark from the record",
+				"w.amendRecord()", ""},
+			{"wished-start-unchecked", "TestWishedStartYieldsToShutdown", "the start checks the mark again",
+				`case w.findStart() == "":`, "case false:"},
+			{"wish-takes-any-images", "TestWishNeedsTheBestImages", "a wish starts only from the best images",
+				"case !w.hasImages() &&", "case false &&"},
+			{"wish-hears-nobody", "TestWishWaitsForReports", "a colod that starts waits for the other hosts",
+				"case claims && m.peers.haveAllReported():", "case claims:\n\t\tat = 0\n\tcase false:"},
+		}},
+		{"coordinator/pair/stopped.go", []fault{
+			{"wished-start-insists", "TestWishedStartYieldsToShutdown", "a start for a wish does not overrule a changed record",
+				"&& st.wished", "&& false"},
+		}},
+		{"internal/util/wish/wish.go", []fault{
+			{"wish-never-expires", "TestAge", "a wish expires",
+				"return w.Reach(Over)", "return w"},
+		}},
+	}},
 	{"Backup and restore", "reference/backups.md", []file{
 		{"internal/admin/backup/open.go", []fault{
 			{"restore-changed", "TestDamage", "only the content that was checked is sent",

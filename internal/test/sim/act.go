@@ -7,6 +7,7 @@ import (
 
 	"colod/coordinator/pair"
 	"colod/internal/frame"
+	"colod/internal/util/wish"
 	"colod/proxy"
 )
 
@@ -55,6 +56,10 @@ func (n *node) act(a pair.Action) {
 		n.answers[a.ID] = a.Err
 	case pair.Maintained:
 		n.kept.on, n.kept.why, n.kept.rev = a.On, a.Why, a.Rev
+	case pair.Wished:
+		if n.kept.wish = a.View.Wish; a.View.Phase == wish.Due {
+			n.post(pair.Ask{Op: pair.OpStart, Wished: true})
+		}
 	case pair.Inherit:
 		n.inherit(a)
 	case pair.Fault:

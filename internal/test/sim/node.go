@@ -7,6 +7,7 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/pair"
 	"colod/internal/identity"
+	"colod/internal/util/wish"
 	"colod/proxy"
 )
 
@@ -42,10 +43,11 @@ type node struct {
 	started int64 // mono
 	tickAt  time.Duration
 	kept    struct {
-		on  bool
-		why string
-		rev uint64
-	} // maintenance, over a restart
+		on   bool
+		why  string
+		rev  uint64
+		wish wish.Wish
+	} // maintenance and the wish, over a restart
 	px           *proxy.Direct
 	dev          *devices
 	turning      bool
@@ -224,6 +226,9 @@ func (n *node) start() {
 	n.step(pair.Start{Boot: uint64(n.i+1)<<32 | n.boots, Heir: n.image.heir, Last: last})
 	if w.opt.Cables {
 		n.tellNetwork()
+	}
+	if n.kept.wish.Stage != 0 {
+		n.step(pair.Wished{View: wish.View{Wish: n.kept.wish}})
 	}
 	if n.kept.on {
 		n.step(pair.Ask{Op: pair.OpMaintenance, On: true, Why: n.kept.why, Rev: n.kept.rev})

@@ -46,6 +46,7 @@ type Cause string
 // The causes.
 const (
 	Request         Cause = "request"
+	Reboot          Cause = "reboot" // colod reboot, or --restart
 	HostLost        Cause = "host-lost"
 	HostLeaves      Cause = "host-leaves"
 	DaemonStopped   Cause = "daemon-stopped"
@@ -112,6 +113,7 @@ var kindPhrases = map[Kind]phrase{
 
 var causePhrases = map[Cause]phrase{
 	Request:         {text: " on request"},
+	Reboot:          {text: " for a reboot"},
 	HostLost:        {", because {host} stopped answering", true},
 	HostLeaves:      {text: ", because {host} was being shut down or drained"},
 	DaemonStopped:   {text: ", because colod was stopped on {host}"},
@@ -169,8 +171,7 @@ func formatWait(d time.Duration) string {
 // sumUpWithin is the longest time between two steps of one operation.
 const sumUpWithin = time.Minute
 
-// isOrderly includes PoweredOff, which is how the state machine sees the first half of colod reboot.
-func isOrderly(c Cause) bool { return c == Request || c == PoweredOff }
+func isOrderly(c Cause) bool { return c == Request || c == Reboot }
 
 // SumUp makes e stand for the steps that led to it, if it ends a restart, a rollback or a deletion.
 // before are the earlier entries of its VM, newest first. A forced shutdown stays an entry of its own.

@@ -44,7 +44,8 @@ func TestSumUp(t *testing.T) {
 		replaces []string
 	}{
 		{start, []Entry{stop}, "web1 was restarted on request.", []string{"stopped"}},
-		{start, []Entry{entry(Stopped, PoweredOff, "a", 100)}, "web1 was restarted on request.", []string{"stopped"}},
+		{start, []Entry{entry(Stopped, Reboot, "a", 100)}, "web1 was restarted on request.", []string{"stopped"}},
+		{start, []Entry{entry(Stopped, PoweredOff, "a", 100)}, "web1 started on a.", nil},
 		{start, []Entry{entry(RolledBack, "", "a", 105), stop}, "web1 was rolled back to snapshot s, and was started on a.", []string{"rolled-back", "stopped"}},
 		{entry(Deleted, "", "a", 101), []Entry{stop}, "web1 was deleted.", []string{"stopped"}},
 		{start, nil, "web1 started on a.", nil},

@@ -12,7 +12,8 @@ const (
 	resumePrefix   = "the guest is to go on: "
 	releasedPrefix = "released on "
 	deletedPrefix  = "deleted"
-	handoverInfix  = " hands over: " // follows the name of a node
+	restartPrefix  = "to start again after " // why, "; " and the cause of the end follow
+	handoverInfix  = " hands over: "         // follows the name of a node
 )
 
 // Reason is the decoded reason of a record.
@@ -51,3 +52,23 @@ func FormatDeleted(text string) string { return deletedPrefix + " by an operator
 
 // FormatHandover returns a reason that decodes with HandedOverBy set to node.
 func FormatHandover(node, text string) string { return node + handoverInfix + text }
+
+// FormatRestart returns the reason of an end that a start is to follow; with why "", that none is.
+func FormatRestart(why, text string) string {
+	if strings.HasPrefix(text, restartPrefix) {
+		_, text, _ = strings.Cut(text, "; ")
+	}
+	if why == "" {
+		return text
+	}
+	return restartPrefix + why + "; " + text
+}
+
+// RestartsAfter returns why the guest, which has ended, is to be started again, or "".
+func (t *Tracker) RestartsAfter() string {
+	rest, marked := strings.CutPrefix(t.Record.Reason, restartPrefix)
+	if why, _, _ := strings.Cut(rest, "; "); marked && t.Record.Ended {
+		return why
+	}
+	return ""
+}

@@ -1,0 +1,285 @@
+package pair
+
+import (
+	"slices"
+	"time"
+
+	"colod/coordinator/pair/internal/ownership"
+	"colod/internal/identity"
+	"colod/internal/util/wish"
+)
+
+// Wished is an event and an action. As an event, it brings a wish that an operator has made, or
+// that the driver has kept or aged. As an action, it says that the view has changed: the driver
+// stores the wish, and asks for the start when that is due.
+type Wished struct{ View wish.View }
+
+func (Wished) isEvent()  {}
+func (Wished) isAction() {}
+
+// wishing completes a restart on whichever host lives. The hosts share the wish by their statuses.
+// The primary's host shuts the guest down, and records the end with a mark. From then on only the
+// record counts: a host with the best images starts the guest, and a shutdown removes the mark.
+type wishing struct {
+	m *Machine
+	wish.Wish
+
+	told   wish.View // to the driver
+	claims bool      // this host is the one to start the guest; told to the others
+
+	begun         uint64        // revision of the wish for which this host has begun the shutdown
+	until         time.Duration // end of the grace period of an orderly shutdown
+	press, repeat time.Duration // when the power button is pressed next, and the wait before that
+	unclaimed     time.Duration // since when no host is about to start the guest
+}
+
+// report returns the wish for a status.
+func (w *wishing) report() *wish.Wish {
+	if w.Stage == 0 {
+		return nil
+	}
+	return new(w.Wish)
+}
+
+// dropVoid returns no wish for one that belongs to another run of the guest.
+func (w *wishing) dropVoid(x wish.Wish) wish.Wish {
+	if m := w.m; m.owner.Known && (x.Generation+1 < m.owner.Record.Generation || x.Generation > m.peers.newestGeneration()+1) {
+		return wish.Wish{}
+	}
+	return x
+}
+
+// learn takes in a wish of the driver or of another host. A shutdown that is under way overrides it.
+func (w *wishing) learn(x *wish.Wish) {
+	if x == nil {
+		return
+	}
+	w.Wish = wish.Merge(w.Wish, w.dropVoid(*x))
+	for _, a := range slices.Concat(w.m.requests.pending, w.m.shutdown.held) {
+		w.override(a)
+	}
+}
+
+// override cancels the restart if an operator asks to end the guest, even if that is then refused.
+func (w *wishing) override(a Ask) {
+	if !a.Wished && (a.Op == OpStop || a.Op == OpDelete || a.Op == OpRelease) {
+		w.cancel()
+	}
+}
+
+func (w *wishing) cancel() {
+	if w.IsOpen() || w.look().Why != "" {
+		w.Stage, w.Generation = wish.Cancelled, max(w.Generation, w.m.owner.Record.Generation)
+	}
+}
+
+// finish ends an open wish.
+func (w *wishing) finish() {
+	if w.IsOpen() {
+		w.Stage = wish.Over
+	}
+}
+
+// noteBoot ends a wish that a boot for any other reason fulfils too.
+func (w *wishing) noteBoot() {
+	if !w.Changes || w.Stage == wish.Await {
+		w.finish()
+	}
+}
+
+// isActive reports whether the wish is open, and no end of the guest has been recorded since it.
+func (w *wishing) isActive() bool {
+	r := &w.m.owner.Record
+	return w.IsOpen() && (!r.Ended || r.Generation <= w.Generation)
+}
+
+// isOwn reports whether this host has taken the request, and has to bring the end about.
+func (w *wishing) isOwn() bool {
+	m := w.m
+	return w.isActive() && w.Stage == wish.ShutDown && w.Host == m.cfg.Self && m.owner.Record.Speaker == m.cfg.Self
+}
+
+// markEnd returns the reason with which the guest's end is recorded.
+func (w *wishing) markEnd(reason string) string {
+	if r := ownership.ParseReason(reason); w.Stage == wish.Cancelled || r.Deleted || r.Released {
+		return reason
+	}
+	return ownership.FormatRestart(w.m.stopped.restart, reason)
+}
+
+// findStart returns why the guest, which is off, is to be started, or "".
+func (w *wishing) findStart() string {
+	switch m := w.m; {
+	case w.Stage == wish.Cancelled || !m.owner.Known || m.owner.IsDeleted() || m.owner.ReleasedBy() != "":
+	case w.isOwn() && (m.owner.Record.Ended || m.state == Stopped && m.stopped.settled), // the latter has kept dying
+		w.isOwn() && m.state == Idle && m.idle.wait == waitHeld && m.vm.isGone() && wish.IsRollback(w.Why):
+		return w.Why
+	default:
+		return m.owner.RestartsAfter()
+	}
+	return ""
+}
+
+// hasImages reports whether a start from the images here loses nothing.
+func (w *wishing) hasImages() bool {
+	m := w.m
+	return m.disks.Judge().Lost == "" && (!m.owner.Record.Ended || m.Loses() == "")
+}
+
+// refuseStart returns why a start for the wish may not go ahead any more, or "". Only a rollback
+// comes with force, because a person has named its images.
+func (w *wishing) refuseStart(a Ask) string {
+	switch {
+	case !a.Wished:
+	case w.findStart() == "":
+		return "the VM is no longer to be started"
+	case !w.hasImages() && (!a.Force || w.m.owner.Record.Speaker != w.m.cfg.Self):
+		return w.m.forceStartHint()
+	}
+	return ""
+}
+
+// isUndecided reports whether another host may still start the guest against a shutdown.
+func (w *wishing) isUndecided() bool {
+	m := w.m
+	return w.Stage == wish.Cancelled && !m.owner.ArbiterDown && (m.owner.RestartsAfter() != "" || m.stopped.await)
+}
+
+// advance runs after every event.
+func (w *wishing) advance() {
+	m, r := w.m, &w.m.owner.Record
+	if w.Stage == 0 && w.told == (wish.View{}) && m.owner.RestartsAfter() == "" {
+		return
+	}
+	m.clock.clear(timerWish)
+	w.Wish = w.dropVoid(w.Wish)
+	if w.IsOpen() && m.owner.Known && !r.Ended && (r.Speaker == m.cfg.Self || r.Standby == m.cfg.Self) {
+		w.Generation = max(w.Generation, r.Generation)
+	}
+	if w.told.Phase == wish.Due && !r.Ended && w.findStart() == "" && w.Rev == w.told.Wish.Rev {
+		w.finish() // a start that needed no new record
+	}
+	w.amendRecord()
+	w.tell()
+	if w.isActive() && w.Stage == wish.ShutDown && m.shutdown.isPrimary() && !m.quit && !m.handover.on && !m.clock.isSet(timerGrace) {
+		w.endGuest()
+		w.tell()
+	}
+}
+
+// endGuest takes the next step of the shutdown. A host that takes over begins it again, because its
+// copy may be from before the press of the button.
+func (w *wishing) endGuest() {
+	m, now := w.m, w.m.clock.now
+	if w.begun != w.Rev {
+		w.begun, w.until, w.press, w.repeat = w.Rev, now+w.Grace, now, 0
+	}
+	switch {
+	case wish.IsRollback(w.Why) && w.Host != m.cfg.Self:
+		w.Stage = wish.Await
+		m.out.emit(Note{Text: "the VM has left host " + w.Host + " during " + w.Why + ", and keeps its present disks"})
+		return
+	case !w.Orderly:
+		m.shutdown.end(w.Grace, "ended for "+w.Why)
+		return
+	case now >= w.press && m.vm.isActive() && !m.vm.isBeingFreed():
+		w.repeat = min(max(2*w.repeat, firstPressRepeat), lastPressRepeat)
+		w.press = now + w.repeat
+		m.out.emit(PowerDown{})
+	}
+	switch {
+	case now >= w.until:
+		w.Stage = wish.Await
+		m.out.emit(Note{Text: "the VM has not shut down for " + w.Why + " within " + w.Grace.String() + "; if it does so soon, it is started again"})
+	case w.press > now:
+		m.clock.set(timerWish, min(w.press, w.until)-now)
+	default:
+		m.clock.set(timerWish, w.until-now)
+	}
+}
+
+// amendRecord adds or removes the mark of an end that is recorded already.
+func (w *wishing) amendRecord() {
+	m, r := w.m, w.m.owner.Record
+	if m.state != Stopped || !m.stopped.settled || !r.Ended || m.owner.ArbiterDown || m.owner.MustReread {
+		return
+	}
+	if why := w.findStart(); why != m.owner.RestartsAfter() {
+		next, a := r, Swap{Op: m.out.newOp()}
+		next.Reason = clip(ownership.FormatRestart(why, identity.StripMark(r.Reason))) + identity.CarryMark(identity.Record(r))
+		a.Prev, a.Next = m.owner.BeginSwap(a.Op, next)
+		m.out.emit(a)
+		m.stopped.settled = false
+	}
+}
+
+// look returns the view, with Off in place of Due.
+func (w *wishing) look() wish.View {
+	m, why := w.m, w.findStart()
+	v := wish.View{Wish: w.Wish, Why: w.Why}
+	switch {
+	case !m.owner.Known:
+		v.Phase, v.Why = wish.Unknown, m.owner.RestartsAfter()
+	case why != "":
+		v.Phase, v.Why = wish.Off, why
+	case w.Stage == wish.Cancelled:
+		v.Why = ""
+	case m.state == Stopped && m.stopped.restart != "" && !m.owner.Record.Ended: // the end is not recorded yet
+		v.Phase, v.Why = wish.Off, m.stopped.restart
+	case w.isActive() && w.Stage == wish.ShutDown, w.Stage != 0 && w.begun == w.Rev && m.clock.isSet(timerGrace):
+		v.Phase = wish.Ending
+	case w.isActive():
+		v.Phase = wish.Late
+	default:
+		v.Why = ""
+	}
+	return v
+}
+
+// tell reports what has changed to the driver and to the other hosts.
+func (w *wishing) tell() {
+	m, v := w.m, w.look()
+	claims, due := w.chooseHost()
+	if due {
+		v.Phase = wish.Due
+	}
+	if claims != w.claims || v.Wish != w.told.Wish {
+		w.claims = claims
+		m.sendStatus()
+	}
+	if v != w.told {
+		w.told = v
+		m.out.emit(Wished{v})
+	}
+}
+
+// chooseHost reports whether this host is the first to start the guest, and whether it is to do so
+// now. The first is the one that ran it last. Any other waits until no host has claimed the start
+// for a while. The swap of the record decides between two that try.
+func (w *wishing) chooseHost() (claims, due bool) {
+	m, now, why := w.m, w.m.clock.now, w.findStart()
+	if why == "" || m.selection.step != selectNone {
+		w.unclaimed = 0
+		return w.Stage != 0 && m.selection.step != selectNone, false
+	}
+	last := m.owner.Record.Speaker == m.cfg.Self
+	exchanges := last && wish.IsRollback(why)
+	able := !m.quit && !m.handover.on && !m.owner.ArbiterDown && (last || !m.maint.on) && (exchanges || w.hasImages())
+	claims = able && (exchanges || last && !m.drain.on && why != wish.Choice)
+	if w.unclaimed == 0 || slices.ContainsFunc(m.peers.order, func(name string) bool { s := m.peers.lastStatus(name); return s != nil && s.Restarts }) {
+		w.unclaimed = max(now, 1)
+	}
+	at := w.unclaimed + m.cfg.SwitchWait
+	switch {
+	case claims && m.peers.haveAllReported():
+		at = 0
+	case claims: // another host may know of a shutdown, or have better images
+		at = m.idle.startedAt + m.cfg.AdoptWait
+	case wish.IsRollback(why): // a start here undoes it, so a restart of colod there is waited for
+		at = w.unclaimed + m.cfg.TakeoverWait
+	case m.drain.on:
+		at += m.cfg.SwitchWait
+	}
+	// The polls of the record bring the time.
+	return claims, able && now >= at && (m.state == Stopped && m.stopped.settled || !m.owner.Record.Ended)
+}

@@ -1,0 +1,193 @@
+package pair
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"colod/coordinator/arbiter"
+	"colod/internal/util/wish"
+)
+
+// wishHost is the machine of host a, with a witness and a VM that do what they are asked.
+type wishHost struct {
+	*Machine
+	record   arbiter.Record
+	view     wish.View
+	now      time.Duration
+	launches int
+	presses  int
+	answer   string
+	race     func() // happens before the next swap
+}
+
+const markedReason = "to start again after a reboot; the VM was stopped"
+
+func newWishHost(record arbiter.Record, first ...Event) *wishHost {
+	record.Pair = "g"
+	h := &wishHost{Machine: New(Config{Pair: "g", Self: "a", Peers: []string{"b"}, Strict: true}), record: record}
+	h.take(append([]Event{Start{Boot: 1}}, first...)...)
+	return h
+}
+
+// newRunningHost runs the guest alone by generation 5.
+func newRunningHost() *wishHost { return newWishHost(arbiter.Record{Generation: 5, Speaker: "a"}) }
+
+func newMarkedHost(speaker string, first ...Event) *wishHost {
+	return newWishHost(arbiter.Record{Generation: 6, Speaker: speaker, Ended: true, Reason: markedReason}, first...)
+}
+
+func (h *wishHost) take(events ...Event) {
+	for ; len(events) > 0; events = events[1:] {
+		for _, a := range h.Step(events[0]) {
+			switch a := a.(type) {
+			case ReadRecord:
+				events = append(events, RecordRead{Op: a.Op, Record: h.record})
+			case Swap:
+				if h.race != nil {
+					h.race()
+					h.race = nil
+				}
+				outcome := SwapLost
+				if a.Prev == h.record {
+					outcome, h.record = SwapWon, a.Next
+				}
+				events = append(events, Swapped{Op: a.Op, Outcome: outcome, Record: h.record})
+			case FindVM:
+				events = append(events, VMFound{Op: a.Op})
+			case LaunchVM:
+				h.launches++
+				events = append(events, VMLaunched{Op: a.Op})
+			case EndVM:
+				events = append(events, VMGone{Op: a.Op})
+			case Speak:
+				events = append(events, Speaking{Op: a.Op})
+			case Mute:
+				events = append(events, Muted{Op: a.Op})
+			case PowerDown:
+				h.presses++
+			case Answer:
+				h.answer = a.Err
+			case Wished:
+				h.view = a.View
+			}
+		}
+	}
+}
+
+func (h *wishHost) pass(d time.Duration) {
+	for end := h.now + d; h.now < end; {
+		h.now += 500 * time.Millisecond
+		h.take(Tick{Now: h.now})
+	}
+}
+
+func (h *wishHost) powerOff()      { h.take(VMShutdown{VM: h.vm.id, Planned: true}) }
+func (h *wishHost) isMarked() bool { return strings.HasPrefix(h.record.Reason, "to start again") }
+
+func makeReboot(generation uint64) Wished {
+	return Wished{wish.View{Wish: wish.Wish{Rev: 7, Stage: wish.ShutDown, Generation: generation, Why: wish.Reboot, Host: "a", Grace: time.Minute, Orderly: true}}}
+}
+
+func TestWishMarksTheEnd(t *testing.T) {
+	h := newRunningHost()
+	h.take(makeReboot(5))
+	if h.pass(2 * time.Minute); h.presses < 4 || !h.HasVM() || h.view.Phase != wish.Late {
+		t.Fatalf("%d presses, and then %+v", h.presses, h.view)
+	}
+	if h.powerOff(); !h.isMarked() || h.view.Phase != wish.Due {
+		t.Fatalf("%q, %+v", h.record.Reason, h.view)
+	}
+	if h.take(Ask{ID: 1, Op: OpStart, Wished: true}); h.launches != 2 || h.view != (wish.View{}) {
+		t.Errorf("%d launches, and %+v is left", h.launches, h.view)
+	}
+}
+
+// TestWishOfAnotherRun: the VM's own shutdown stays one after a wish that is old, expired or fulfilled.
+func TestWishOfAnotherRun(t *testing.T) {
+	expired := makeReboot(5)
+	expired.View.Wish = expired.View.Wish.Age(time.Hour)
+	for name, before := range map[string]func(*wishHost){
+		"ended and started since": func(h *wishHost) { h.take(makeReboot(3)) },
+		"of another witness":      func(h *wishHost) { h.take(makeReboot(50)) },
+		"expired":                 func(h *wishHost) { h.take(makeReboot(5), expired) },
+		"booted since":            func(h *wishHost) { h.take(makeReboot(5), VMDied{VM: h.vm.id}) },
+	} {
+		h := newRunningHost()
+		before(h)
+		if h.powerOff(); !h.record.Ended || h.isMarked() || h.view.Phase != wish.None {
+			t.Errorf("%s: %q, %+v", name, h.record.Reason, h.view)
+		}
+	}
+}
+
+// TestShutdownCancelsWish, also one that arrives during the shutdown.
+func TestShutdownCancelsWish(t *testing.T) {
+	stop := Ask{ID: 1, Op: OpStop, Grace: time.Minute}
+	for _, events := range [][]Event{{makeReboot(5), stop}, {stop, makeReboot(5)}} {
+		h := newRunningHost()
+		h.take(events...)
+		if h.powerOff(); !h.record.Ended || h.isMarked() {
+			t.Errorf("after %v: %q", events, h.record.Reason)
+		}
+	}
+}
+
+// TestShutdownRemovesTheMark, on a host that knows the restart only from the record.
+func TestShutdownRemovesTheMark(t *testing.T) {
+	h := newMarkedHost("b")
+	if h.take(Ask{ID: 1, Op: OpStop}); h.isMarked() || !h.record.Ended || h.record.Speaker != "b" || h.answer != "" {
+		t.Errorf("%+v: %q", h.record, h.answer)
+	}
+}
+
+// TestWishedStartYieldsToShutdown: another host removes the mark before the start, or during it.
+func TestWishedStartYieldsToShutdown(t *testing.T) {
+	for _, during := range []bool{false, true} {
+		h := newMarkedHost("a")
+		if h.race = func() { h.record.Generation, h.record.Reason = 7, "ended" }; !during {
+			h.race()
+			h.pass(time.Second)
+		}
+		if h.take(Ask{ID: 1, Op: OpStart, Wished: true}); h.launches > 0 || h.answer == "" {
+			t.Errorf("during %v: %d launches, answer %q", during, h.launches, h.answer)
+		}
+	}
+}
+
+// TestWishNeedsTheBestImages: an operator's start would take a restored file.
+func TestWishNeedsTheBestImages(t *testing.T) {
+	for speaker, force := range map[string]bool{"a": false, "b": true} {
+		h := newMarkedHost(speaker, Images{Lost: "another file", Restored: true})
+		if h.pass(time.Minute); h.view.Phase != wish.Off {
+			t.Errorf("after %s: %+v", speaker, h.view)
+		}
+		if h.take(Ask{ID: 1, Op: OpStart, Wished: true, Force: force}); h.launches > 0 {
+			t.Errorf("after %s: it was started", speaker)
+		}
+	}
+}
+
+// TestOtherHostWaitsForTheLast: it starts the VM only when that one no longer says that it will.
+func TestOtherHostWaitsForTheLast(t *testing.T) {
+	h := newMarkedHost("b", PeerUp{Peer: "b"}, Received{From: "b", Msg: Status{Boot: 1, State: Stopped, Generation: 6, Restarts: true}})
+	if h.pass(time.Minute); h.view.Phase != wish.Off {
+		t.Errorf("while b is about to start it: %+v", h.view)
+	}
+	h.take(PeerDown{Peer: "b"})
+	if h.pass(6 * time.Second); h.view.Phase != wish.Due {
+		t.Errorf("without b: %+v", h.view)
+	}
+}
+
+// TestWishWaitsForReports: a colod that starts hears the other hosts first, which may know of a shutdown.
+func TestWishWaitsForReports(t *testing.T) {
+	h := newMarkedHost("a")
+	if h.view.Phase != wish.Off {
+		t.Errorf("at once: %+v", h.view)
+	}
+	h.take(PeerUp{Peer: "b"}, Received{From: "b", Msg: Status{Boot: 1, State: Stopped, Generation: 6, Wish: &wish.Wish{Stage: wish.Cancelled, Generation: 6}}})
+	if h.isMarked() || h.view.Phase != wish.None {
+		t.Errorf("%q, %+v", h.record.Reason, h.view)
+	}
+}
