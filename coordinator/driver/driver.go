@@ -45,6 +45,7 @@ import (
 	"colod/internal/util/fallback"
 	"colod/internal/util/termsafe"
 	"colod/internal/util/vmid"
+	"colod/internal/util/wiretext"
 	"colod/proxy"
 	"colod/qmp"
 )
@@ -251,6 +252,7 @@ func (d *Driver) step(ev pair.Event) {
 	d.judgeVersions(ev)
 	actions := d.loop.machine.Step(ev)
 	d.saveHistory()
+	takeYield(d)
 	d.teller.narrate(ev, actions)
 	for _, a := range actions {
 		d.act(a)
@@ -352,8 +354,8 @@ func (d *Driver) act(a pair.Action) {
 				if !d.workers.vm.await(freed.done) {
 					return
 				}
-				if h := d.vm.Load(); freed.err != nil && h != nil && h.id == freed.id { // another one was launched since, if not
-					d.post(pair.Speaking{Op: a.Op, Err: "QEMU on this host has not left COLO: " + pair.Why(freed.err)})
+				if h := d.vm.Load(); freed.err != nil && (h == nil || h.id == freed.id) { // another one was launched since, if not
+					d.post(pair.Speaking{Op: a.Op, Err: wiretext.NotFreed + ": " + pair.Why(freed.err)})
 					return
 				}
 			}

@@ -31,6 +31,7 @@ const (
 type history struct {
 	*identity.Tracker
 	queued  *identity.Report // the last one that was given to the disk's worker
+	yielded uint64           // see takeYield
 	isAhead bool             // of the records of the images
 }
 

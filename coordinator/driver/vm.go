@@ -528,7 +528,9 @@ func (d *Driver) freeVM(s *protection, secondary bool, saved func()) error {
 	if err := d.disks.BeforeFree(ctx, d.turn(), disks); err != nil {
 		return err
 	}
-	saved()
+	if !secondary || areOverlaysSaved(d) {
+		saved()
+	}
 	ran := d.stats.LastResume()
 	began := time.Now()
 	resumed, err := h.LostHeartbeat(ctx)

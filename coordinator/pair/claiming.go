@@ -29,6 +29,7 @@ type claim struct {
 	fencing uint64 // of the Fence under way; 0 = none
 	failed  int    // fencings in a row that failed
 	tries   int    // swaps and reads that did not help
+	rival   rival
 }
 
 // toClaiming swaps the record to speak alone. The VM is freed from its peer
@@ -46,6 +47,7 @@ func (m *Machine) toClaiming(c claim, reason string) {
 	}
 	c.reason, c.node, c.session = reason, m.Partner(), m.session
 	m.claiming.claim = c
+	m.claiming.rival = m.claiming.findRival()
 	if role == Speaker && m.session != "" {
 		m.out.emit(HoldAll{})
 	}
@@ -242,6 +244,9 @@ func (st *claimingState) finish() {
 			reason += "; QEMU on this host is gone too, so the VM is started again"
 		}
 		m.toPromoting(promoteLaunch, Alone, reason)
+	}
+	if m.state == Promoting {
+		m.promoting.rival = st.rival
 	}
 }
 

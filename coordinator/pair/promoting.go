@@ -1,6 +1,10 @@
 package pair
 
-import "colod/internal/util/wiretext"
+import (
+	"strings"
+
+	"colod/internal/util/wiretext"
+)
 
 // promoteStage is what Promoting begins with.
 type promoteStage uint8
@@ -24,6 +28,7 @@ type promotion struct {
 	launching bool   // the VM is being launched, or will be once the former one is gone
 	spoken    bool   // the data path is open
 	failed    int    // launches in a row that failed
+	rival     rival  // to which it may still yield
 }
 
 // toPromoting: the record names this node and no standby. A VM that runs is
@@ -90,7 +95,7 @@ func (st *promotingState) handleEvent(ev Event) {
 			st.retryLaunch(ev.Err)
 			return
 		}
-		st.launching = false
+		st.launching, st.rival = false, rival{}
 		st.openDataPath()
 		st.finishIfReady()
 	case VMFreed:
@@ -130,6 +135,9 @@ func (st *promotingState) handleEvent(ev Event) {
 	case VMShutdown:
 		m.speakerShutdown(ev)
 	case Speaking:
+		if !strings.HasPrefix(ev.Err, wiretext.NotFreed) { // after any other error, some output may have left
+			st.rival = rival{}
+		}
 		if ev.Err != "" {
 			m.path.linked = st.how != Alone
 			if m.vm.isBeingFreed() {
@@ -165,6 +173,9 @@ func (st *promotingState) retryLaunch(why string) {
 	m.reason = wiretext.CannotStart + ": " + why
 	m.out.warn(m.reason + "; tried again in " + wait.String())
 	m.requests.answerStart(m.reason)
+	if st.yield(why) {
+		return
+	}
 	m.clock.set(timerRetry, wait)
 	m.sendStatus()
 }

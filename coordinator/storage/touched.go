@@ -82,7 +82,8 @@ func (k *Disks) makeWay(hold bool) error {
 // next VM may end before anything is copied. The bitmaps of the other node's QEMU know nothing of such a change, so only a comparison
 // finds it. doubted is the verdict of the trail, which also sees a write that has kept the mtime.
 func (k *Disks) inspect(doubted bool) error {
-	if !doubted && k.Book.AreAsLeft() {
+	// The launch reads the ledger from the disk, so a takeover that could not be saved has to be now.
+	if g, _ := k.layout.Ledger(); !doubted && !g.Promoted && k.Book.AreAsLeft() {
 		return nil
 	}
 	return k.layout.Touched()

@@ -30,7 +30,8 @@ type mark struct {
 	Over       uint64 `json:"over,omitempty"` // the run of that name from which it took the VM unasked
 	// Parent is the epoch before those of History, if that begins with a new one. A secondary that
 	// has missed the primary's last report still knows the primary by it.
-	Parent Epoch `json:"parent,omitempty"`
+	Parent Epoch  `json:"parent,omitempty"`
+	Yield  *Yield `json:"yield,omitempty"` // of the host that has written the record, to its primary
 
 	// History is the primary's. Its Epochs begin with the newest one that was safely on its disk,
 	// or with "" if none was.

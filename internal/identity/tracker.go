@@ -103,6 +103,9 @@ func (t *Tracker) Observe(r Record) {
 		return
 	}
 	t.NoteReplaced(t.mark.Replaced...)
+	if t.TakesYield() && checkToken(string(t.mark.Yield.Void)) == nil {
+		t.history.Dropped = addMissing(t.history.Dropped, maxDropped, t.mark.Yield.Void)
+	}
 	if t.mark.Run == t.Run { // a person's decision counts once the record has it
 		t.named = r.Generation
 		t.history.Dropped = addMissing(t.history.Dropped, maxDropped, t.mark.Dropped...)
@@ -116,6 +119,7 @@ func (t *Tracker) Observe(r Record) {
 type Write struct {
 	Overrules bool // a person has chosen the disks here, or a new VM, against the present record
 	HasVM     bool
+	Yield     *Yield // for a record that names another host
 }
 
 // Stamp returns the mark for next, which is to replace the newest record.
@@ -124,7 +128,7 @@ func (t *Tracker) Stamp(next Record, w Write) string {
 	case t.isOff():
 		return ""
 	case next.Speaker != t.Self.Name: // the VM is given back, and its host knows its own history
-		return formatMark(&mark{Generation: next.Generation, History: History{Replaced: t.history.Replaced}})
+		return formatMark(&mark{Generation: next.Generation, Yield: w.Yield, History: History{Replaced: t.history.Replaced}})
 	case !w.Overrules:
 		t.catchUp()
 		t.notePredecessor(w.HasVM)

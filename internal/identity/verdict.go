@@ -27,6 +27,8 @@ func ExplainReplaced(host, idFile string) string {
 func (t *Tracker) ObjectToStart() string {
 	r, m := &t.record, t.mark
 	switch {
+	case t.isYieldedTo() && t.HasDisks && !t.TakesYield():
+		return "the other host has given way, but the disks here may lack what the VM has saved there"
 	case m == nil || m.Run == 0:
 	case m.VM != "" && m.VM != t.history.VM && t.vm != nil && !t.vm.Has(m.VM) && (t.HasDisks || !r.Ended):
 		return "the ownership record is that of another VM named " + t.Pair + ": check that no other site uses this witness with the same prefix"
@@ -102,7 +104,7 @@ func (t *Tracker) HasLastState() bool {
 // IsOfAnotherRun reports whether another run of colod has made this host's name the primary in the
 // newest record. That run may be alive, so this one must write the record before it runs the VM.
 func (t *Tracker) IsOfAnotherRun() bool {
-	return t.mark != nil && t.mark.Run != 0 && t.mark.Run != t.Run && t.record.Speaker == t.Self.Name
+	return t.isYieldedTo() || t.mark != nil && t.mark.Run != 0 && t.mark.Run != t.Run && t.record.Speaker == t.Self.Name
 }
 
 // IsUsurped reports whether another machine of this name has written r directly over this run's

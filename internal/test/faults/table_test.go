@@ -375,6 +375,20 @@ var pages = []page{
 		{"coordinator/pair/promoting.go", []fault{
 			{"failed-adoption-not-released", "TestScenarios", "after a failed adoption the record says that the VM is released",
 				"ReleasedOn(m.cfg.Self)+", ""},
+			{"yield-after-output", "TestScenarios", "a winner that may have released output does not give way",
+				"!strings.HasPrefix(ev.Err, wiretext.NotFreed)", "strings.HasPrefix(ev.Err, wiretext.NotFreed)"},
+		}},
+		{"internal/identity/yield.go", []fault{
+			{"yield-to-old-disks", "TestYieldNeedsTheCommonEpoch", "a winner gives way only to a host with their common epoch",
+				"|| r.Head() != epochs[len(epochs)-2]", ""},
+			{"yield-taken-with-old-disks", "TestYieldNeedsTheCommonEpoch", "a host takes the VM back only with that epoch",
+				"&& y.Parent == t.history.Head()", ""},
+			{"yield-to-no-heir", "TestYieldToASecondaryNeedsItsNote", "a former secondary takes it only as the heir",
+				"&& (y.Heir == 0 || y.Heir == t.heir)", ""},
+		}},
+		{"coordinator/storage/touched.go", []fault{
+			{"boot-after-unsaved-takeover", "TestNoLaunchAfterAnUnsavedTakeover", "no VM boots while the ledger on the disk lacks a takeover",
+				"&& !g.Promoted &&", "&& (true || g.Promoted) &&"},
 		}},
 		{"coordinator/custody/release.go", []fault{
 			{"release-without-note", "TestReleasedVMIsNotedFirst", "a VM is let go only after its process is noted",

@@ -2,11 +2,13 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
 	"colod/coordinator/pair"
 	"colod/internal/frame"
+	"colod/internal/util/wiretext"
 	"colod/internal/util/wish"
 	"colod/proxy"
 )
@@ -295,7 +297,7 @@ func (n *node) launch(a pair.LaunchVM) {
 			w.fail("twice", "%s starts the guest, which runs on %s without colod", n.name, l.name)
 		case a.Incoming && (s == nil || s.cut || s.name != a.Session):
 			return pair.VMLaunched{Op: a.Op, Err: "the session is over"}
-		case w.chance(20):
+		case w.chance(20), w.opt.BadDisks && w.faults && !a.Incoming && w.rnd(3) != 0:
 			return pair.VMLaunched{Op: a.Op, Err: "no room"}
 		case a.Incoming && (n.role() == "solo" || n.role() == "primary"):
 			w.fail("model", "%s launches a secondary, and its path is %s", n.name, n.role())
@@ -358,8 +360,12 @@ func (n *node) free(a pair.FreeVM) {
 	w := n.w
 	s := n.sess
 	n.freed, n.freeing = false, true
+	n.unsynced = w.opt.BadDisks && w.faults && n.m.Role() == pair.Secondary && w.rnd(2) == 0
 	n.onVM(3*ms, 40*ms, func() pair.Event {
 		v := n.vm
+		if n.unsynced && v != nil && w.rnd(4) != 0 { // QEMU aborts when it cannot open its overlays
+			v.kill(true)
+		}
 		bad := v == nil || !v.alive || v.frozen || !v.loaded
 		if !bad {
 			at := n.wallTime()
@@ -393,6 +399,10 @@ func (n *node) speak(a pair.Speak) {
 	s := n.sess
 	n.onPath(func(reply func(error)) {
 		try := func() {
+			if a.How == pair.TakeOver && n.unsynced && !n.freed {
+				reply(errors.New(wiretext.NotFreed))
+				return
+			}
 			if w.chance(30) || a.How == pair.TakeOver && s != nil && !n.freed && n.vm != nil && !n.quietCOLO(s) {
 				reply(errSim)
 				return
@@ -421,7 +431,7 @@ func (n *node) speak(a pair.Speak) {
 			n.speaking, n.emitting = false, false
 			reply(err)
 		}
-		if a.How == pair.TakeOver && s != nil && n.freeing && !n.quietCOLO(s) {
+		if a.How == pair.TakeOver && s != nil && n.freeing && (n.unsynced || !n.quietCOLO(s)) {
 			n.onFreed = append(n.onFreed, try)
 			return
 		}

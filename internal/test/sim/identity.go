@@ -39,6 +39,10 @@ func (n *node) openIdentity() *identity.Tracker {
 // saveHistory writes a changed history to the disk, in one queue with the other notes.
 func (n *node) saveHistory() {
 	r, i := n.identity.Report(), &n.image
+	if n.identity.TakesYield() && i.behind {
+		i.behind = false
+		n.w.stats.Yielded++
+	}
 	if r == n.queued {
 		return
 	}

@@ -79,6 +79,7 @@ type node struct {
 	asked        string            // the one that the present, or the last, run of colod asks
 	freed        bool              // the VM has left COLO, as far as it was asked to
 	freeing      bool              // it is being asked to
+	unsynced     bool              // its overlays could not be written then
 	onFreed      []func()
 
 	peers [maxNodes]peerView

@@ -129,3 +129,12 @@ func TestSetBackNeedsIdentities(t *testing.T) {
 func TestReleases(t *testing.T) {
 	stories(t, "COLOD_SIM_RELEASES", 300, Options{Power: true, Releases: true})
 }
+
+// TestYields: a winner that cannot run the guest gives way, and no write that a client has seen is lost by that.
+func TestYields(t *testing.T) {
+	for _, opt := range []Options{{BadDisks: true}, {BadDisks: true, Power: true}} {
+		if sum := stories(t, "COLOD_SIM_YIELDS", 300, opt); *seedFlag == 0 && sum.Yielded == 0 {
+			t.Errorf("the stories miss their subject: %+v", sum)
+		}
+	}
+}

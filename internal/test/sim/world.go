@@ -38,6 +38,8 @@ type Options struct {
 	SetBack bool
 	// Releases has each run of colod be of this release, or of one without identities, by chance.
 	Releases bool
+	// BadDisks lets the QEMU of a takeover die of its disks, and most starts fail.
+	BadDisks bool
 	// Trace keeps the story; Verbose, beside it, the frames too.
 	Trace, Verbose bool
 	// Skip leaves out the faults whose bit is set (the first fault is bit 0): for finding those that matter.
@@ -65,6 +67,8 @@ type Stats struct {
 	Released, Adopted uint64
 	// Decided is how often an operator had to say from which disk the guest is to be started.
 	Decided uint64
+	// Yielded is how often a host got the guest back from a winner that could not run it.
+	Yielded uint64
 	// Continued is how often an operator continued a guest that was handed over to a node which was lost.
 	Continued uint64
 	// Rebooted is how often an operator had to reboot a guest of whose crash colod did not know.

@@ -17,3 +17,6 @@ func ExplainDrained(host string) string {
 // OpHoldStart is how the driver of a VM tells its state machine why the VM must not start now. It is
 // no operation of operators or of other hosts.
 const OpHoldStart = "hold-start"
+
+// NotFreed begins the error of a takeover's attempt to release output that has not touched the data path.
+const NotFreed = "QEMU on this host has not left COLO"

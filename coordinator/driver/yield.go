@@ -1,0 +1,27 @@
+package driver
+
+// areOverlaysSaved reports whether a takeover's overlays are on the disk. If they are not, QEMU is
+// likely to die when it commits them. Output then waits for that commit to begin, so that the other
+// host can still have the VM back.
+func areOverlaysSaved(d *Driver) bool {
+	if !d.disks.Replicates() {
+		return true
+	}
+	g, err := d.disks.Layout().Ledger()
+	return err == nil && (!g.Promoted || g.Synced)
+}
+
+// takeYield withdraws the ledger's note that the VM has continued on another host, once that host has
+// given way. It is called on the loop, and the disk's worker has written that note before.
+func takeYield(d *Driver) {
+	generation := d.loop.machine.Record().Generation
+	if !d.history.TakesYield() || d.history.yielded == generation {
+		return
+	}
+	d.history.yielded = generation
+	d.workers.disk.do(func() {
+		if err := d.disks.Layout().LeftBehind(""); err != nil {
+			d.log.Warn().Err(err).Msg("cannot save that the disks here are current again")
+		}
+	})
+}
