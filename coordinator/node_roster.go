@@ -123,3 +123,10 @@ func (n driverNetwork) ExplainUnknownSettings(ctx context.Context, p *config.Pai
 	}
 	return n.roster.ExplainUnknownSettings(ctx, p, hasVM)
 }
+
+func (n driverNetwork) ExplainStartOrder(p *config.Pair) string {
+	if trial.Is(p.Name) {
+		return ""
+	}
+	return n.roster.ExplainStartOrder(p)
+}

@@ -134,6 +134,7 @@ type Pair struct {
 	State       State       `yaml:"state" doc:"How the VM's memory and devices are copied between the hosts."`
 	Tolerances  []Tolerance `yaml:"tolerances" other:"true" doc:"Differences between the copies that are harmless and cost no checkpoint. Lengths must be equal, and clients get the primary's bytes. The same on all hosts."`
 	AutoProtect bool        `yaml:"auto_protect" default:"true" doc:"Protect the VM automatically when another host is ready."`
+	Start       Start       `yaml:"start" doc:"The order in which VMs start again after a power cut."`
 	Fencing     Fencing     `yaml:"fencing" doc:"Fencing for this VM. Without a command, the general one applies."`
 }
 
@@ -226,6 +227,12 @@ type Checkpoint struct {
 	Timeout            Duration `yaml:"timeout" default:"10s" doc:"If a checkpoint takes longer, the other side counts as lost. A large one may take as long as it carries at least 8 MiB of memory per second."`
 	Retrigger          Duration `yaml:"retrigger" default:"1s" doc:"Time after which colod repeats a request for a checkpoint that QEMU has not begun."`
 	SyncTimeout        Duration `yaml:"sync_timeout" default:"10m" doc:"Longest time in which the first copy of the VM to the other host makes no progress. The copy itself may take as long as it needs."`
+}
+
+// Start configures when a VM starts again after a power cut.
+type Start struct {
+	Order int      `yaml:"order" default:"0" min:"0" max:"1000000" doc:"VMs with a lower number start first, and those with the same number together. 0 means after all VMs that have a number."`
+	Delay Duration `yaml:"delay" default:"0s" doc:"How long later VMs wait after this one has started."`
 }
 
 // Verify configures the comparison of the disks of both nodes.

@@ -29,7 +29,7 @@ const (
 )
 
 var usualTasks = map[string]string{
-	"onboot": hintStart, "autostart": hintStart, "startup": hintStart,
+	"onboot": hintStart, "autostart": hintStart, "startup": "start.order and start.delay decide in which order VMs start after a power cut",
 	"disk": hintDisk, "scsi": hintDisk, "virtio": hintDisk, "sata": hintDisk, "ide": hintDisk + "; the key for CD images is cdroms",
 	"net": hintCard, "nic": hintCard, "interface": hintCard,
 	"balloon": "a protected VM has no balloon, and its key memory is fixed while it runs",

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"colod/internal/guard"
 	"colod/internal/test/must"
 	"colod/internal/test/released"
 )
@@ -49,4 +50,16 @@ func TestReleasedNodesReadPairs(t *testing.T) {
 		}
 	}
 	read("/properties/pairs/items", sent)
+}
+
+// TestNewKeysAreKnownAsSuch: the previous release would refuse its file, or drop a VM's settings.
+func TestNewKeysAreKnownAsSuch(t *testing.T) {
+	known, err := os.ReadFile("testdata/released.txt")
+	must.OK(t, err)
+	for key := range new(Pair).ListValues() {
+		path := "\n/properties/pairs/items/properties/" + strings.ReplaceAll(key, ".", "/properties/") + "/"
+		if !strings.Contains(string(known), path) && !guard.IsNewer(key) {
+			t.Errorf("no release has %s, and guard.IsNewer does not say so", key)
+		}
+	}
 }

@@ -5,18 +5,24 @@ package pair
 type startHold struct {
 	settings  string // why the guest's settings may be wrong; only --force overrules it
 	overruled bool
+	order     string // for which VM it waits after a power cut
+	isPast    bool   // its turn no longer matters: a VM has been here, or an operator starts it
 }
 
 // explain returns why the guest is not started now, or "".
 func (h *startHold) explain() string {
-	if h.overruled {
-		return ""
+	switch {
+	case h.settings != "" && !h.overruled:
+		return h.settings
+	case !h.isPast:
+		return h.order
 	}
-	return h.settings
+	return ""
 }
 
 // admit returns why an operator's start is refused, or "".
 func (h *startHold) admit(a Ask) string {
+	h.isPast = true
 	if h.settings == "" || h.overruled || a.Op == OpAdopt {
 		return ""
 	}
@@ -31,7 +37,9 @@ func (h *startHold) admit(a Ask) string {
 func (st *idleState) changeHold(a Ask) {
 	m := st.m
 	was := m.hold.explain()
-	m.hold.settings = a.Why
+	if m.hold.settings, m.hold.order = a.Why, ""; a.On {
+		m.hold.settings, m.hold.order = "", a.Why
+	}
 	if m.state == Idle && st.wait == waitHeld && m.hold.explain() != was {
 		st.wait = waitFacts
 	}

@@ -217,6 +217,7 @@ func (m *Machine) dispatch(ev Event) {
 // settle is done after every event: it goes on with a handover, and ends a quitting machine that has come to rest, or that
 // only waits for an arbiter which does not answer.
 func (m *Machine) settle() {
+	m.hold.isPast = m.hold.isPast || m.vm.id != 0
 	m.giveWay()
 	m.wish.advance()
 	m.shutdown.advance()

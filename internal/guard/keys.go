@@ -44,7 +44,7 @@ var rules = splitGroups(map[string]rule{
 	"vm.accel vm.smp vm.memory vm.firmware vm.allocator vm.screen vm.disk_bus vm.on_crash vm.grace":                 {ways: byAnyone},
 	"network.bridge network.mac network.pci network.model network.mtu network.vlan network.isolated":                {ways: byAnyone},
 	"disks.size disks.zeros disks.serial disks.wwn mode auto_protect tolerances epoch.interval epoch.latency_bound": {ways: byAnyone},
-	"hold.min hold.max verify.every verify.rate state.transport state.differences":                                  {ways: byAnyone},
+	"hold.min hold.max verify.every verify.rate state.transport state.differences start.order start.delay":          {ways: byAnyone},
 	"checkpoint.idle_interval checkpoint.dirty_limit checkpoint.max_pause checkpoint.max_slowdown_percent":          {ways: byAnyone},
 	"checkpoint.timeout checkpoint.retrigger checkpoint.sync_timeout":                                               {ways: byAnyone},
 	"notify.after notify.ignore notify.webhook.url notify.webhook.service backup.keep backup.compress":              {ways: Setting | Operator},
@@ -108,3 +108,6 @@ func (c *check) checkAgent(_, value string) *Refusal {
 	}
 	return &Refusal{Why: "is no socket that vm.args define (true gives the VM a port for its agent)"}
 }
+
+// IsNewer reports whether release 0011e8a6 does not know a key of a VM.
+func IsNewer(key string) bool { return strings.HasPrefix(key, "start.") }

@@ -92,7 +92,8 @@ type Roster struct {
 	starting sync.Map   // a mutex by pair, see lockStart; taken before changing
 	trying   sync.Mutex // held while QEMU is tried
 
-	confirmed sync.Map // the pairs whose entries were compared with the witness's description
+	startOrder startOrder
+	confirmed  sync.Map // the pairs whose entries were compared with the witness's description
 
 	mu      sync.RWMutex
 	drivers map[string]*driver.Driver // by pair name

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"colod/internal/guard"
 )
 
 // Entry is one value of the description. An entry that was dropped stays as Gone, so that a host
@@ -50,7 +52,12 @@ const (
 	undone  = "undone"  // undone/PAIR/: which settings were taken back after a failed start, and why
 )
 
-func joinPath(kind, owner, name string) string { return kind + "/" + owner + "/" + name }
+func joinPath(kind, owner, name string) string {
+	if kind == active && guard.IsNewer(name) {
+		kind = activeNewer
+	}
+	return kind + "/" + owner + "/" + name
+}
 
 func (d Description) get(kind, owner, name string) (Entry, bool) {
 	e, ok := d[joinPath(kind, owner, name)]
@@ -60,6 +67,10 @@ func (d Description) get(kind, owner, name string) (Entry, bool) {
 // list returns the values of one owner by name.
 func (d Description) list(kind, owner string) map[string]string {
 	values := map[string]string{}
+	if kind == active {
+		values = d.list(activeNewer, owner)
+		maps.DeleteFunc(values, func(key, _ string) bool { return !guard.IsNewer(key) }) // of a later release
+	}
 	for path, e := range d {
 		if name, ok := strings.CutPrefix(path, joinPath(kind, owner, "")); ok && !e.Gone {
 			values[name] = e.Value
@@ -74,6 +85,9 @@ func (d Description) listOwners(name *string, kinds ...string) []string {
 	for path, e := range d {
 		kind, rest, _ := strings.Cut(path, "/")
 		owner, is, _ := strings.Cut(rest, "/")
+		if kind == activeNewer {
+			kind = active
+		}
 		if !e.Gone && slices.Contains(kinds, kind) && (name == nil || *name == is) {
 			owners[owner] = true
 		}

@@ -146,7 +146,8 @@ func (h *Host) Record(c *Change, share bool) error {
 			c.drop(removed, node, p.Name)
 		}
 		e := h.findEdits(c.Description, p.Name, listShared(p))
-		text, err := config.EncodePair(h.undoConflicts(c.Description, p, e.conflicts))
+		used := h.undoConflicts(c.Description, p, e.conflicts)
+		text, err := config.EncodePair(used)
 		if err != nil {
 			return err
 		}
@@ -155,10 +156,12 @@ func (h *Host) Record(c *Change, share bool) error {
 			c.NoteUndone(p.Name, "") // the edit may be the correction
 		}
 		c.put(filed, node, p.Name, string(text))
+		c.fileNewerKeys(node, used)
 	}
 	for _, pair := range append(sortKeys(c.list(filed, node)), sortKeys(c.list(removed, node))...) {
 		if _, gone := c.get(removed, node, pair); pair != "" && findPair(h.File, pair) == nil && (h.Sources[pair] == FromFile || gone) && !c.awaitsCleaning(node, pair) {
 			c.drop(filed, node, pair)
+			c.drop(filedNewer, node, pair)
 			c.drop(removed, node, pair)
 		}
 	}

@@ -39,6 +39,7 @@ func (d Description) readPair(node, pair string) *config.Pair {
 	if err != nil || p.Name != pair {
 		return nil
 	}
+	d.addNewerKeys(node, p)
 	return p
 }
 

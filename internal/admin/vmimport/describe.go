@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"colod/coordinator/config"
 	"colod/coordinator/placement"
@@ -110,6 +111,9 @@ func (m *Machine) Describe(at Place) (string, error) {
 	line("  on_crash: reboot")
 	if args := m.listArgs(); len(args) > 0 {
 		line("  args: %s", list(args))
+	}
+	if m.start != (config.Start{}) {
+		line("start: {order: %d, delay: %ds}", m.start.Order, m.start.Delay.D()/time.Second)
 	}
 	if len(m.Disks) > 0 {
 		line("disks:")

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/text/transform"
 	"golang.org/x/text/unicode/norm"
 
+	"colod/coordinator/config"
 	"colod/internal/util/lazyre"
 	"colod/qmp/disk"
 )
@@ -47,7 +48,8 @@ type Machine struct {
 
 	smbios     []string // values of QEMU's option -smbios
 	generation string   // the VM generation ID; "" for none
-	topology   string   // sockets and threads, as QEMU's option -smp has them; "" for its default
+	start      config.Start
+	topology   string // sockets and threads, as QEMU's option -smp has them; "" for its default
 
 	domain    string   // its name in libvirt; "" for another source
 	foreign   bool     // of another hypervisor than KVM

@@ -9,7 +9,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
+	"colod/coordinator/config"
 	"colod/internal/util/lazyre"
 	"colod/internal/util/usertext"
 	"colod/qmp/disk"
@@ -112,7 +114,7 @@ func fromProxmox(text, storages []byte, id string, backup func(drive string) *Di
 		return nil, fmt.Errorf("VM %s of Proxmox VE is hibernated, so its disks lack what is still in its memory: resume it, and shut it down", cmp.Or(name, id))
 	}
 	p.call(cmp.Or(name, "vm"+id))
-	for _, step := range []func() error{p.system, p.readIdentity, p.processor, p.disks, p.cards} {
+	for _, step := range []func() error{p.system, p.readIdentity, p.processor, p.disks, p.cards, p.readStartOrder} {
 		if err := step(); err != nil {
 			return nil, fmt.Errorf("VM %s of Proxmox VE: %w", cmp.Or(name, id), err)
 		}
@@ -148,6 +150,26 @@ func (p *proxmox) number(key string, otherwise int) (int, error) {
 		return 0, fmt.Errorf("%s: %q is no number", key, text)
 	}
 	return n, nil
+}
+
+// readStartOrder takes the order, and up as the time that later VMs wait.
+func (p *proxmox) readStartOrder() error {
+	o := optionsOf(p.left.take("startup"), "order")
+	text := o.take("order")
+	order, err1 := strconv.ParseUint(cmp.Or(text, "0"), 10, 19)
+	up, err2 := strconv.ParseUint(cmp.Or(o.take("up"), "0"), 10, 31)
+	if err := errors.Join(err1, err2); err != nil {
+		return fmt.Errorf("startup: order and up have to be numbers: %w", err)
+	}
+	if text != "" && order == 0 {
+		order = 1
+		p.differs("the start order 0 becomes 1, because 0 means none in colod")
+	}
+	p.start = config.Start{Order: int(order), Delay: config.Duration(time.Duration(up) * time.Second)}
+	if len(o) > 0 {
+		p.differs("not carried over: startup: %s", o)
+	}
+	return nil
 }
 
 // system is machine type, firmware and clock.

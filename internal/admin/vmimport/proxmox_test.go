@@ -30,7 +30,7 @@ scsi1: store:100/vm-100-disk-1.qcow2,iops=500,size=8G
 scsihw: virtio-scsi-single
 smbios1: uuid=4dea22b3-1d52-d8f3-2516-782e98ab3fa0
 sockets: 1
-startup: order=2
+startup: order=2,up=60,down=30
 
 [before]
 cores: 16
@@ -77,7 +77,7 @@ func TestProxmox(t *testing.T) {
 	}
 	said := strings.Join(m.Differs, "\n")
 	for _, want := range []string{"cpu host", "cpu: flags=+aes", "net0: firewall=1", "network card net1, of model e1000", "cable of network card net1 is pulled", "qm set 100 --onboot 0", "the screen is not carried over", "scsi0: discard=on,iothread=1",
-		"scsi1: iops=500", "disk scsi1 becomes /dev/sda", "startup: order=2", "snapshots of the VM are not carried over: before"} {
+		"scsi1: iops=500", "disk scsi1 becomes /dev/sda", "startup: down=30", "snapshots of the VM are not carried over: before"} {
 		if !strings.Contains(said, want) {
 			t.Errorf("what differs does not say %q:\n%s", want, said)
 		}
@@ -92,7 +92,8 @@ func TestProxmox(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if c, err := config.Parse("/etc/colod/colod.yaml", []byte(node+text)); err != nil || c.Pairs[0].VM.DiskBus != "scsi" {
+	if c, err := config.Parse("/etc/colod/colod.yaml", []byte(node+text)); err != nil || c.Pairs[0].VM.DiskBus != "scsi" ||
+		c.Pairs[0].Start.Order != 2 || c.Pairs[0].Start.Delay.D().Seconds() != 60 {
 		t.Errorf("%v\n%s", err, text)
 	}
 }

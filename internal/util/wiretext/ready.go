@@ -14,8 +14,8 @@ func ExplainDrained(host string) string {
 	return "host " + host + " is drained; run colod host resume there"
 }
 
-// OpHoldStart is how the driver of a VM tells its state machine why the VM must not start now. It is
-// no operation of operators or of other hosts.
+// OpHoldStart is how the driver of a VM tells its state machine why the VM must not start now. With
+// On it only waits for its turn. It is no operation of operators or of other hosts.
 const OpHoldStart = "hold-start"
 
 // NotFreed begins the error of a takeover's attempt to release output that has not touched the data path.

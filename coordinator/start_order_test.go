@@ -1,0 +1,127 @@
+package coordinator
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/coordinator/config"
+	"colod/coordinator/internal/roster"
+	"colod/coordinator/pair"
+	"colod/coordinator/platform"
+	"colod/internal/test/must"
+)
+
+// newOrderedSite has the protected VMs g and h, of which h comes first.
+func newOrderedSite(t *testing.T, delay string) *testPair {
+	p := newTestPair(t)
+	p.bare = true
+	p.PairYAML = p.describeSecondPair("br0", "")
+	p.start("a")
+	p.start("b")
+	p.awaitProtection("g", 0)
+	p.awaitProtection("h", 0)
+	p.mustSet("b", "h", "start.order", "1", "start.delay", delay)
+	return p
+}
+
+// cutPower ends hosts with all their VMs.
+func (p *testPair) cutPower(names ...string) {
+	for _, name := range names {
+		p.nodes[name].crashed.Store(true)
+		p.nodes[name].cancel()
+	}
+	for _, name := range names {
+		n := p.nodes[name]
+		n.stop(p.T)
+		for _, vm := range []string{"g", "h"} {
+			if v := p.Hosts.VM(platform.VMDir(n.cfg.RunDir, vm)); v != nil {
+				v.Die("host lost")
+			}
+		}
+	}
+}
+
+func (p *testPair) awaitRunning(name string) time.Time {
+	p.T.Helper()
+	must.Come(p.T, "the start of "+name, func() bool {
+		for _, n := range p.nodes {
+			if st, _ := n.node.PairStatus(name); st.Role == "speaker" && st.VM != nil {
+				return true
+			}
+		}
+		return false
+	})
+	return time.Now()
+}
+
+// awaitWaiting returns the host on which g waits for h.
+func (p *testPair) awaitWaiting() (host string) {
+	p.T.Helper()
+	must.Come(p.T, "the wait of g", func() bool {
+		for name, n := range p.nodes {
+			if st, _ := n.node.PairStatus("g"); strings.Contains(st.Reason, "it starts after h") {
+				host = name
+			}
+		}
+		return host != ""
+	})
+	return host
+}
+
+func TestStartOrderAfterAPowerCut(t *testing.T) {
+	p := newOrderedSite(t, "2s")
+	_, err := p.nodes["a"].client.Do(t.Context(), "h", pair.OpSwitchover, api.OpRequest{}) // the order holds across hosts
+	must.OK(t, err)
+	p.awaitProtection("h", 3)
+	p.cutPower("a", "b")
+	began := time.Now()
+	p.start("a")
+	p.start("b")
+	p.awaitWaiting()
+	p.awaitRunning("h")
+	if took := p.awaitRunning("g").Sub(began); took < 2*time.Second {
+		t.Errorf("g has started after %s", took)
+	}
+}
+
+func TestStartOrderDelaysOnlyAnAutomaticBoot(t *testing.T) {
+	p := newOrderedSite(t, "1h")
+	p.cutPower("a", "b")
+	p.start("a")
+	p.start("b")
+	host := p.awaitWaiting()
+	_, err := p.do(host, pair.OpStart)
+	must.OK(t, err)
+	st := p.awaitProtection("g", 0)
+	p.cutPower(st.Speaker)
+	p.awaitPair(st.Standby, "g", "the takeover", func(s api.PairStatus) bool { return s.State == "solo" })
+	first := p.VM(st.Standby)
+	first.Die("crashed")
+	must.Come(t, "the restart", func() bool { return p.VM(st.Standby) != first })
+}
+
+// brokenVM fails the launches of one VM.
+type brokenVM struct {
+	error
+	name string
+}
+
+func (b brokenVM) Spares(p *config.Pair) bool { return p.Name != b.name }
+
+func TestVMThatCannotStartBlocksNoOther(t *testing.T) {
+	was := roster.OrderPatience
+	t.Cleanup(func() { roster.OrderPatience = was })
+	roster.OrderPatience = 3 * time.Second
+	p := newOrderedSite(t, "0s")
+	p.cutPower("a", "b")
+	for _, name := range []string{"a", "b"} {
+		n := p.prepare(name)
+		n.plat.FailLaunches(brokenVM{errors.New("no such image"), "h"})
+		p.launch(n)
+	}
+	p.awaitWaiting()
+	p.awaitRunning("g")
+}
