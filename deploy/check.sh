@@ -212,7 +212,7 @@ check "unit: exposure at most 4.0" systemd-analyze security --offline=true --thr
 mkdir -p "$root/etc"
 check "users: systemd-sysusers" systemd-sysusers --dry-run --root="$root" "$PWD/deploy/systemd/colod.sysusers"
 mapfile -t scripts < <(find deploy -name '*.sh')
-check_beside "scripts: shellcheck" shellcheck -x "${scripts[@]}" deploy/deb/{postinst,prerm,postrm} deploy/ocf/colod
+check_beside "scripts: shellcheck" shellcheck -x "${scripts[@]}" deploy/deb/{postinst,prerm,postrm,check-downgrade} deploy/ocf/colod
 
 check "pacemaker: metadata of the agent" sh -c "OCF_ROOT=/usr/lib/ocf sh deploy/ocf/colod meta-data | (cd /usr/share/resource-agents && xmllint --noout --valid -)"
 check "pacemaker: stop succeeds only if the guest has ended" stopping

@@ -70,6 +70,8 @@ for page in $(cd "$top/docs" && find . -name '*.md' -o -name '*.json' -o -name '
 	install -D -m 644 "$top/docs/$page" "$doc/docs/$page"
 done
 install -D -m 755 "$top/deploy/libvirt/hook" "$root/etc/libvirt/hooks/qemu.d/colod"
+install -m 755 "$here/check-downgrade" "$root/usr/lib/colod/"
+install -D -m 644 "$here/apt.conf" "$root/etc/apt/apt.conf.d/80colod"
 install -D -m 755 "$top/deploy/ocf/colod" "$root/usr/lib/ocf/resource.d/colod/colod"
 
 install -d "$root/usr/share/bash-completion/completions" "$root/usr/share/zsh/vendor-completions" \
@@ -95,7 +97,7 @@ chmod 644 "$doc"/examples/* "$doc/changelog.gz"
 install -d "$root/DEBIAN"
 sed -e "s/@VERSION@/$epoch:$version/" -e "s/@ARCH@/$arch/" \
 	-e "s/@SIZE@/$(du -k --apparent-size -s "$root" | cut -f1)/" "$here/control.in" >"$root/DEBIAN/control"
-printf '%s\n' /etc/libvirt/hooks/qemu.d/colod /etc/logrotate.d/colod >"$root/DEBIAN/conffiles"
+printf '%s\n' /etc/apt/apt.conf.d/80colod /etc/libvirt/hooks/qemu.d/colod /etc/logrotate.d/colod >"$root/DEBIAN/conffiles"
 install -m 755 "$here/postinst" "$here/prerm" "$here/postrm" "$root/DEBIAN/"
 (cd "$root" && find usr lib -type f -print0 | sort -z | xargs -0 md5sum >DEBIAN/md5sums)
 find "$root" -exec touch -h -d "@$SOURCE_DATE_EPOCH" {} +

@@ -32,6 +32,13 @@
     mode: "0644"
   register: colod_package
 
+- name: Refuse a release that is older than the previous one
+  ansible.builtin.command:
+    cmd: /usr/lib/colod/check-downgrade # the next task does not run apt's hooks
+    stdin: /var/cache/colod.deb
+    removes: /usr/lib/colod/check-downgrade
+  changed_when: false
+
 - name: Install colod
   ansible.builtin.apt:
     deb: /var/cache/colod.deb

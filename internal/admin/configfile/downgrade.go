@@ -1,0 +1,49 @@
+package configfile
+
+import (
+	"fmt"
+	"os"
+
+	"github.com/goccy/go-yaml"
+
+	"colod/coordinator/config"
+	"colod/internal/util/atomicfile"
+	"colod/internal/util/usertext"
+)
+
+// DropNewerKeys takes the keys that the previous release refuses out of a file, and returns the VMs
+// whose entries had some.
+func DropNewerKeys(file string) (change *Change, changed []string, err error) {
+	unlock, err := atomicfile.Lock(file)
+	if err != nil {
+		return nil, nil, fmt.Errorf("read configuration: %w", err)
+	}
+	defer unlock()
+	c, err := config.LoadToExtend(file)
+	if err != nil {
+		return nil, nil, err
+	}
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return nil, nil, fmt.Errorf("read configuration: %w", err)
+	}
+	var written struct { // also with the defaults for their values
+		Pairs []map[string]any `yaml:"pairs"`
+	}
+	if plain, err := usertext.Decode(text); err != nil || yaml.Unmarshal(plain, &written) != nil || len(written.Pairs) != len(c.Pairs) {
+		return nil, nil, fmt.Errorf("cannot tell the keys of the VMs in %s: take out each key start by hand", file)
+	}
+	for i, p := range c.Pairs {
+		if _, has := written.Pairs[i]["start"]; !has {
+			continue
+		}
+		p.Start, changed = config.Start{}, append(changed, p.Name)
+		if text, err = config.ReplacePair(file, text, p.Name, config.FormatEntry(c.OmitDerived(p))); err != nil {
+			return nil, nil, err
+		}
+	}
+	if change = (&Change{File: file, Changed: len(changed) > 0}); change.Changed {
+		change.Backup, err = replaceFile(file, text)
+	}
+	return change, changed, err
+}
