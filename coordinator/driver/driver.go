@@ -461,10 +461,9 @@ func (d *Driver) send(a pair.Send) {
 			p.Identity = d.history.Report()
 		}
 		p.KeepFormer, p.Doubtful = d.disks.Keeps(a.To)
-		if d.history.MayBeBetter(a.To) {
+		if p.Overwrite = d.disks.MayOverwrite(a.To); !p.Overwrite && d.history.MayBeBetter(a.To) {
 			p.KeepFormer, p.Doubtful = true, true
 		}
-		p.Overwrite = d.disks.MayOverwrite(a.To)
 		d.describe(&p, h)
 		msg = p
 	}

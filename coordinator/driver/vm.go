@@ -443,6 +443,9 @@ func (d *Driver) letVMGo(ctx context.Context) error {
 	if err := d.Custody.LetGo(d.turn()); err != nil {
 		return err
 	}
+	if d.disks.Replicates() {
+		d.disks.Book.NoteReleased()
+	}
 	d.vm.Store(nil)
 	h.letGo()
 	return nil

@@ -19,6 +19,7 @@ import (
 	"colod/internal/util/wiretext"
 	"colod/internal/util/wish"
 	"colod/qmp"
+	"colod/qmp/disk"
 )
 
 // Requests are what operators ask of a guest's disks. A guest without disks refuses all of them.
@@ -145,7 +146,7 @@ func (r *Requests) Repair(ctx context.Context) error {
 
 // NoteAnswer takes a node's answer to a request for a secondary; refusal is "" if it has agreed.
 func (r *Requests) NoteAnswer(node, refusal string) {
-	if strings.Contains(refusal, wiretext.CannotKeep) {
+	if strings.Contains(refusal, wiretext.CannotKeep) || strings.Contains(refusal, disk.ErrCannotKeep.Error()) { // the last: as 0011e8a6 says
 		r.blocked.Store(&node)
 	} else if refusal == "" {
 		r.blocked.Store(nil)

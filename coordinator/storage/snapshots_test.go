@@ -13,6 +13,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/platform"
+	"colod/internal/identity"
 	"colod/qmp/disk"
 )
 
@@ -50,6 +51,9 @@ func TestReplacedDisksStay(t *testing.T) {
 	image := b.layout.Disks[0].Path
 	b.Opened()
 	b.Left()
+	b.Session = func() *Session {
+		return &Session{With: "a", Source: &identity.Report{History: identity.History{Floor: 1}, Images: new(identity.Images)}}
+	}
 	if err := errors.Join(b.BeforeLaunch(platform.Turn{}, true, true, false), os.WriteFile(image, []byte("a copy"), 0o600)); err != nil {
 		t.Fatal(err)
 	}

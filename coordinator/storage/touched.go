@@ -51,7 +51,11 @@ func (k *Disks) BeforeLaunch(_ platform.Turn, incoming, doubtful, chosen bool) e
 		if err := k.choose(); err != nil {
 			return err
 		}
-		k.Book.Boot(false)
+		if k.Book.Boot(false) {
+			if err := k.noteUnchecked(); err != nil {
+				return err
+			}
+		}
 		return k.finishTakeover()
 	case !incoming && err == nil && k.Book.Boot(k.bootTrail.Load() != nil):
 		return k.noteUnchecked()

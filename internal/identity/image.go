@@ -11,7 +11,8 @@ type Image struct {
 	Disk  int   `json:"disk"`            // its place among the VM's disks
 	Epoch Epoch `json:"epoch,omitempty"` // in which it was written last; "" with an earlier release
 	// Gaps are the epochs whose writes it may lack, because it was replaced, damaged or out of use.
-	Gaps []Gap `json:"gaps,omitempty"`
+	Gaps []Gap  `json:"gaps,omitempty"`
+	Made uint64 `json:"made,omitempty"` // the generation in which it began as an empty disk, if that is known
 	// Booted is the generation of the last epoch that began with a boot, and not with a running VM.
 	Booted  uint64  `json:"booted,omitempty"`
 	Unheard Unheard `json:"unheard,omitempty"` // what it got after Epoch
@@ -81,10 +82,19 @@ func (i *Image) AddGap(g Gap) {
 // Rejoin registers that the VM uses the image again from a generation on. It lacks the epochs of h
 // that it has missed until then.
 func (i *Image) Rejoin(h *History, generation uint64) {
-	gap := Gap{i.Epoch.Generation(), generation}
-	if slices.ContainsFunc(h.Epochs, gap.has) {
+	gap := Gap{i.findWhole(), generation}
+	if i.Copied || slices.ContainsFunc(h.Epochs, gap.has) {
 		i.AddGap(gap)
 	}
+}
+
+// findWhole returns the generation up to which the image has all writes. The source of a copy has
+// continued its epoch alone.
+func (i *Image) findWhole() uint64 {
+	if i.Copied {
+		return max(i.Epoch.Generation(), 1) - 1
+	}
+	return i.Epoch.Generation()
 }
 
 func (g Gap) has(e Epoch) bool { return g.After < e.Generation() && e.Generation() < g.Before }

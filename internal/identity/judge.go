@@ -124,7 +124,7 @@ func explainBehind(own, other Side, shutDown bool) string {
 		case image.Doubt != "" || theirs == nil || theirs.Doubt != "":
 		case image.Open && isSound && shutDown && !theirs.Open:
 			return "host " + other.Host + " has the disks as the VM left them at its shutdown, and this host may not"
-		case !image.Open && theirs.Epoch.Generation() > image.Epoch.Generation() && own.descendsFrom(theirs.Epoch) && !theirs.lacks(image.Epoch):
+		case !image.Open && theirs.findWhole() > image.findWhole() && own.descendsFrom(theirs.Epoch) && !theirs.lacks(image.Epoch):
 			return fmt.Sprintf("host %s has a newer image of disk %d", other.Host, image.Disk)
 		}
 	}
@@ -140,7 +140,7 @@ func mayBeBehind(own Side, absent Holder) bool {
 		return false
 	}
 	return slices.ContainsFunc(own.Images.List, func(i Image) bool {
-		return i.Use == Returned && absent.Epoch.Generation() > i.Epoch.Generation() ||
+		return i.Use == Returned && absent.Epoch.Generation() > i.findWhole() ||
 			absent.Epoch == own.Head() && (isDoubted(i) || own.Images.Damaged == own.Host)
 	})
 }

@@ -159,3 +159,16 @@ func TestGapsOnlyGrow(t *testing.T) {
 		}
 	}
 }
+
+func TestEarlierReleaseKeepsNothingForANewDisk(t *testing.T) {
+	s, a, b := newProtected()
+	s.claim(a, Write{})
+	now := a.Report().Head()
+	added := Image{Disk: 1, Epoch: now, Gaps: []Gap{{Before: now.Generation()}}}
+	for _, added.Made = range []uint64{now.Generation(), 0} { // the second is an image that was given back
+		a.NoteImages(&Images{List: []Image{{Epoch: now}, added}})
+		if meet(a, b); a.MayBeBetter("b") != (added.Made == 0) {
+			t.Errorf("made in %d: b keeps its images: %v", added.Made, a.MayBeBetter("b"))
+		}
+	}
+}

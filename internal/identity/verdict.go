@@ -172,7 +172,7 @@ func (t *Tracker) MayBeBetter(host string) bool {
 	if t.images != nil {
 		assumed.Images.List = nil
 		for _, own := range t.images.List {
-			if own.Use != Removed {
+			if own.Use != Removed && own.Made <= r.Head().Generation() {
 				assumed.Images.List = append(assumed.Images.List, Image{Disk: own.Disk, Epoch: r.Head()})
 			}
 		}

@@ -94,6 +94,27 @@ func (l *Layout) SetAside(strange []bool, doubtful bool) error {
 	if err != nil || len(moves) == 0 {
 		return err
 	}
+	return moveAside(l, moves, whole, strange)
+}
+
+// SetAsideOne is [Layout.SetAside] for the image of one disk, if not all can be kept.
+func SetAsideOne(l *Layout, i int) error {
+	if d := &l.Disks[i]; !d.isFile() {
+		return d.refuseDevice(i)
+	}
+	return moveAside(l, []int{i}, false, nil)
+}
+
+func (d *Disk) isFile() bool {
+	st, err := os.Stat(d.Path)
+	return err == nil && st.Mode().IsRegular()
+}
+
+func (d *Disk) refuseDevice(i int) error {
+	return fmt.Errorf("disk %d: %w: %s: %w: if nobody needs it, clear it (blkdiscard -z -l 1M %s)", i, ErrImage, d.Path, ErrCannotKeep, d.Path)
+}
+
+func moveAside(l *Layout, moves []int, whole bool, strange []bool) error {
 	need := map[uint64]int64{} // by file system
 	for _, i := range moves {
 		if err := l.Disks[i].checkLocks(); err != nil {
@@ -163,7 +184,7 @@ func (l *Layout) toSetAside(strange []bool, doubtful bool) (moves []int, whole b
 		if st.Mode().IsRegular() {
 			moves, needed = append(moves, i), needed || better
 		} else if better {
-			return nil, false, fmt.Errorf("disk %d: %w: %s: %w: if nobody needs it, clear it (blkdiscard -z -l 1M %s)", i, ErrImage, d.Path, ErrCannotKeep, d.Path)
+			return nil, false, d.refuseDevice(i)
 		}
 	}
 	if !needed {

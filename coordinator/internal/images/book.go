@@ -25,7 +25,7 @@ import (
 type record struct {
 	File
 	identity.Image
-	Path string `json:"path,omitempty"` // "" if an earlier release wrote the record
+	Path string `json:"path,omitempty"`
 	// Partial says that a copy is about to fill the file, or has begun to, so it holds nothing of its own.
 	Partial bool `json:"partial,omitempty"`
 }
@@ -92,12 +92,13 @@ func Open(o Options) *Book {
 	head := o.History.Head()
 	switch err := statefile.Read(locateNote(o.Layout), noteKind, &b.note); {
 	case err == nil:
-		for i := range b.note.Files {
-			if r := &b.note.Files[i]; r.Path == "" {
-				r.Image = identity.Image{Disk: i, Epoch: head, Open: !b.note.Ended}
+		b.saved = b.note.clone()
+		if len(b.note.Files) > 0 && b.note.Files[0].Path == "" { // of an earlier release
+			b.note.Files = b.note.Files[:min(len(b.note.Files), len(o.Layout.Disks))]
+			for i := range b.note.Files {
+				b.note.Files[i].Path, b.note.Files[i].Image = o.Layout.Disks[i].Path, identity.Image{Disk: i, Epoch: head, Open: !b.note.Ended}
 			}
 		}
-		b.saved = b.note.clone()
 	case head != "" && o.Layout.Replicates():
 		b.Log.Warn().Err(err).Msg("the record of the images here is lost, so the next copy keeps the images that it replaces")
 		b.note = note{}
@@ -106,7 +107,7 @@ func Open(o Options) *Book {
 		}
 	case errors.Is(err, fs.ErrNotExist) && o.HadVM:
 		for i, f := range measureFiles(o.Layout) {
-			b.note.Files = append(b.note.Files, record{File: f, Image: identity.Image{Disk: i, Open: true}})
+			b.note.Files = append(b.note.Files, record{File: f, Path: o.Layout.Disks[i].Path, Image: identity.Image{Disk: i, Open: true}})
 		}
 	default:
 		b.note = note{}

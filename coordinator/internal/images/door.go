@@ -27,6 +27,12 @@ type Copy struct {
 	Overwrite bool
 }
 
+// isDoubted reports whether the source says that its images may be the worse ones. An earlier release
+// has no gaps, and only asks to hold the images after a start from a replaced or outdated one.
+func (c Copy) isDoubted() bool {
+	return c.Keep || c.Hold && (c.From.Report == nil || c.From.Images == nil)
+}
+
 // Judge returns why the image of each disk has to outlast a copy; nil if none has to.
 func (b *Book) Judge(c Copy) map[int]string {
 	b.mu.Lock()
@@ -40,7 +46,7 @@ func (b *Book) Judge(c Copy) map[int]string {
 	var precious map[int]string
 	for i, f := range all {
 		why := unproven[i]
-		if why == "" && c.Keep && !(f.record.Copied && f.record.Over == own.Head()) {
+		if why == "" && c.isDoubted() && !(f.record.Copied && f.record.Over == own.Head()) {
 			why = "the VM's disks on host " + c.From.Host + " are damaged, or may be"
 		}
 		isPartial := f.record.Partial && f.record.mayBe(f.now) && (g.Copying != "" || g.Aside)
@@ -55,10 +61,10 @@ func (b *Book) Judge(c Copy) map[int]string {
 	return precious
 }
 
-// MakeWay renames the images before a copy, if [Book.Judge] has found one precious. All go together,
-// because the disks of a VM belong together.
+// MakeWay renames the images before a copy, if [Book.Judge] has found one precious. All go together if
+// they can, because the disks of a VM belong together.
 func (b *Book) MakeWay(c Copy, precious map[int]string) error {
-	if c.Keep {
+	if c.isDoubted() {
 		b.mu.Lock()
 		b.spare = nil
 		b.mu.Unlock()
@@ -80,15 +86,21 @@ func (b *Book) MakeWay(c Copy, precious map[int]string) error {
 	if err == nil {
 		err = b.Layout.SetAside(strange, true)
 	}
+	if precious != nil && errors.Is(err, disk.ErrCannotKeep) {
+		err = nil
+		for _, i := range slices.Sorted(maps.Keys(precious)) { // the others are proven, and may be overwritten
+			err = cmp.Or(err, disk.SetAsideOne(b.Layout, i))
+		}
+	}
 	b.noteAside(before, precious)
 	switch {
 	case err == nil, precious == nil, !errors.Is(err, disk.ErrCannotKeep):
 		return err
 	case c.Overwrite:
-		b.Say("the disks here cannot be kept, and are overwritten as an operator has decided")
+		b.Say("the images here that cannot be kept are overwritten, as an operator has decided")
 		return nil
 	}
-	first := slices.Min(slices.Collect(maps.Keys(precious)))
+	first := slices.Min(slices.Collect(maps.Keys(precious))) // the reasons are mostly the same
 	return fmt.Errorf("%s, because %s. To overwrite it anyway, run colod disk repair %s: %w", wiretext.CannotKeep, precious[first], b.VM, err)
 }
 
@@ -149,7 +161,7 @@ func (b *Book) EndCopy(from identity.Side) error {
 			}
 			r.Epoch = from.Head()
 			if source := from.Images.Find(i); source != nil {
-				r.Gaps, r.Booted = source.Gaps, source.Booted
+				r.Gaps, r.Made, r.Booted = source.Gaps, source.Made, source.Booted
 			}
 		}
 	})

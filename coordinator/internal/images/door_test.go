@@ -150,6 +150,15 @@ func newPair(t *testing.T, disks ...string) (a, b *host) {
 	return a, b
 }
 
+// configure gives the VM other disks while it is shut down.
+func configure(a, b *host, disks ...string) {
+	for _, h := range []*host{a, b} {
+		h.NoteLeft()
+		h.disks = disks
+		h.restart()
+	}
+}
+
 func TestAncestorIsOverwritten(t *testing.T) {
 	a, b := newPair(t, "system")
 	b.NoteLeft()
@@ -256,17 +265,10 @@ func TestRemovedDiskKeepsItsOwnEpochs(t *testing.T) {
 		b.NoteLeft()
 		a.begin("3.a")
 		a.write("data", "newer")
-		configure := func(disks ...string) {
-			for _, h := range []*host{a, b} {
-				h.NoteLeft()
-				h.disks = disks
-				h.restart()
-			}
-		}
-		configure("system")
+		configure(a, b, "system")
 		a.boot("4.a")
 		a.protect(b, "5.ab")
-		configure("system", "data")
+		configure(a, b, "system", "data")
 		if identity.Judge(b.side(), a.side(), true).Behind == "" || identity.Judge(a.side(), b.side(), true).Behind != "" {
 			t.Error("the start does not go to the newer image")
 		}
@@ -342,6 +344,13 @@ func TestNoteOfTheLastRelease(t *testing.T) {
 	}
 	must.OK(t, statefile.Write(b.path("state/files.json"), noteKind, old))
 	b.restart()
+	history := b.history
+	b.history.Epochs = b.history.Epochs[:1]
+	if b.restart(); b.Report().List[0].Epoch != "2.ab" {
+		t.Error("the record follows a history that was set back after the upgrade")
+	}
+	b.history = history
+	b.restart()
 	a.begin("3.a")
 	a.protect(b, "4.ab")
 	b.expectKept()
@@ -388,5 +397,74 @@ func TestPowerCutOfTheOnlyHost(t *testing.T) {
 			b.protect(a, "5.ab")
 			a.expectKept(c.kept...)
 		})
+	}
+}
+
+// A copy that leads to no protection has only a part of its source's epoch.
+func TestCopyLacksTheRestOfItsEpoch(t *testing.T) {
+	a, b := newPair(t, "system", "data")
+	b.NoteLeft()
+	a.begin("3.a")
+	b.copyFrom(a, false)
+	b.NoteLeft()
+	a.write("data", "newer")
+	configure(a, b, "system")
+	a.boot("4.a")
+	a.protect(b, "5.ab")
+	configure(a, b, "system", "data")
+	if identity.Judge(b.side(), a.side(), true).Behind == "" {
+		t.Error("the start does not go to the newer image")
+	}
+	b.boot("6.b")
+	b.protect(a, "7.ab")
+	a.expectKept("newer", "shared system")
+}
+
+// 0011e8a6 only asks to hold the images after it has started the VM from a restored file.
+func TestEarlierSourceThatDoubts(t *testing.T) {
+	a, b := newPair(t, "system")
+	b.NoteLeft()
+	a.begin("3.a")
+	c := Copy{From: a.side(), Hold: true}
+	if c.From.Images = nil; b.Judge(c) == nil {
+		t.Error("the image would be deleted after the copy")
+	}
+}
+
+func TestOldRecordOfARunningVM(t *testing.T) {
+	a, b := newPair(t, "system")
+	old := a.read("state/files.json")
+	a.NoteLeft()
+	b.NoteLeft()
+	a.write("new", "old")
+	must.OK(t, os.Rename(a.path("new"), a.path("system")))
+	a.boot("3.a")
+	a.fill("state/files.json", old)
+	a.restart()
+	a.NoteAdopted()
+	a.begin("4.a")
+	a.protect(b, "5.ab")
+	b.expectKept("shared system")
+}
+
+func TestPreciousImageIsKeptBesideADevice(t *testing.T) {
+	for _, overwrite := range []bool{false, true} {
+		b := newHost(t, "b", "device", "data")
+		b.write("data", "unknown")
+		must.OK(t, os.Symlink("/dev/urandom", b.path("device")))
+		precious := map[int]string{1: "why"}
+		if overwrite {
+			precious[0] = "why"
+		}
+		must.OK(t, b.MakeWay(Copy{Overwrite: overwrite}, precious))
+		b.expectKept("unknown")
+	}
+}
+
+func TestReleasedImagesAreExamined(t *testing.T) {
+	a, _ := newPair(t, "system")
+	a.NoteReleased()
+	if a.write("system", ""); a.Examine(true).Lost == "" {
+		t.Error("the VM would start from an empty image")
 	}
 }

@@ -60,7 +60,7 @@ func (b *Book) findRecord(i int, now File) record {
 	switch {
 	case i < len(files) && (isOf(files[i]) || at < 0):
 		r := files[i]
-		if r.Path != "" && !isOf(r) && r.isDevice() {
+		if !isOf(r) && r.isDevice() {
 			r.File = File{Inode: r.Inode, Modified: 1} // so that no other device passes for it
 		}
 		return r

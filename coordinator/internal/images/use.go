@@ -73,6 +73,9 @@ func (b *Book) noteGaps(generation uint64, isVouched bool) (changed bool) {
 			if isUnsure || r.Use == identity.Added {
 				r.AddGap(identity.Gap{Before: generation})
 			}
+			if r.Use == identity.Added && f.disk.IsEmpty() {
+				r.Made = generation
+			}
 			r.Rejoin(&b.own.Load().History, generation)
 			r.Booted = generation
 			changed = changed || isUnsure && b.note.Files != nil
@@ -101,7 +104,7 @@ func (b *Book) NoteOpened(incoming, isOpen bool) {
 		b.rewrite(b.examine(), func(r *record, f *finding) {
 			switch now := files[r.Disk]; {
 			case !incoming:
-				*r = record{Path: r.Path, Image: identity.Image{Disk: r.Disk, Epoch: head, Gaps: r.Gaps, Booted: r.Booted}}
+				*r = record{Path: r.Path, Image: identity.Image{Disk: r.Disk, Epoch: head, Gaps: r.Gaps, Made: r.Made, Booted: r.Booted}}
 			case !slices.ContainsFunc(b.sound, now.Is) || r.Use == identity.Added:
 				r.Image = identity.Image{Disk: r.Disk, Doubt: doubtEmpty}
 			}
@@ -117,7 +120,7 @@ func (b *Book) NoteAdopted() {
 	files := measureFiles(b.Layout)
 	b.change(func() {
 		b.rewrite(b.examine(), func(r *record, f *finding) {
-			if !r.Open || r.Inode == 0 { // the record of this launch is lost
+			if !r.Open || !r.mayBe(files[r.Disk]) { // the record of this launch is lost
 				r.File, r.Open, r.Use = files[r.Disk], true, identity.InUse
 				r.AddGap(identity.Gap{Before: b.own.Load().Head().Generation() + 1})
 			}
@@ -154,6 +157,9 @@ func (b *Book) NoteLeft() (areSame bool) {
 	})
 	return areSame
 }
+
+// NoteReleased registers that the QEMU which has the images runs on without colod.
+func (b *Book) NoteReleased() { b.change(func() { b.inUse = false }) }
 
 // SyncTimes writes the images' times to the disk, which QEMU's flushes leave out. After a power cut
 // the images would else look as if they had been set back.

@@ -464,7 +464,7 @@ var pages = []page{
 			{"partial-by-record-alone", "TestNoNoteCostsData", "half a copy needs both the ledger and the record",
 				`&& (g.Copying != "" || g.Aside)`, `&& g.Format >= 0`},
 			{"gaps-not-inherited", "TestSourceIsNotWhatItWas", "a copy inherits the gaps of its source",
-				`source.Gaps, source.Booted`, `nil, source.Booted`},
+				`source.Gaps, source.Made`, `nil, source.Made`},
 		}},
 		{"coordinator/internal/images/use.go", []fault{
 			{"changed-images-unnoticed", "TestSourceIsNotWhatItWas", "a boot from a changed image leaves a gap",
