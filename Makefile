@@ -154,7 +154,7 @@ e2e-main: ## Run the end-to-end tests of the main job: equal and different outpu
 
 # The second tier, short groups first. TestReleaseRunsEverything in docs fails for a target or a script that is missing here.
 GROUPS := test-qemu test-injected test-web check-deploy test-lab
-FULL   := $(GROUPS) test-debian13 test-advice test-upgrade test-ocf test-libvirt model bench-quick test-newest test-deploy test-manual test-kvm
+FULL   := $(GROUPS) test-stories test-debian13 test-advice test-upgrade test-ocf test-libvirt model bench-quick test-newest test-deploy test-manual test-kvm
 
 .PHONY: test-groups test-full
 test-full: ## Run all of the second tier (hours; root)
@@ -200,6 +200,11 @@ e2e-readers: ## Backups and comparisons, which read from QEMU's NBD server: a pa
 	$(E2E) -run '^Test(DiskVerify|Restore)$$'
 test-playbooks: setup-hosts build ## The playbooks on booted hosts, from nothing to their uninstall: a part of test-deploy (root)
 	deploy/test/playbooks.sh $(BIN)
+
+.PHONY: test-stories
+test-stories: ## 2,000 stories of faults and commands, and 1,000 damaged notes: no marker may be lost
+	COLOD_LONG=1 COLOD_STORIES=2000 $(GO) test -vet=off -count=1 -timeout 4h -run '^TestStories$$' ./internal/test/stories
+	COLOD_LONG=1 COLOD_STORIES=1000 $(GO) test -vet=off -count=1 -timeout 4h -run '^TestNotes$$' ./internal/test/stories
 
 .PHONY: test-advice
 test-advice: setup ## Provoke each kind of divergence, follow the report's advice, and count again

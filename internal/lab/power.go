@@ -24,20 +24,25 @@ func (l *Lab) volume(node string) volume.Volume {
 	return volume.Volume{File: filepath.Join(l.layers(node), "volume"), Dir: filepath.Join(l.nodeDir(node), "fs")}
 }
 
-// CopyStorage copies a node's whole file system to a file, or back from it. The node's power must be cut.
+// CopyStorage copies a node's whole file system to a file, as a snapshot of LVM would. With back it
+// copies the file to the node, whose power must be cut.
 func (l *Lab) CopyStorage(ctx context.Context, node, file string, back bool) error {
 	v := l.volume(node)
-	if err := v.Unmount(ctx); err != nil {
-		return err
-	}
-	from, to := v.File, file
+	const whileFrozen = `fsfreeze -f "$0" || exit; cp --sparse=always "$1" "$2"; copied=$?; fsfreeze -u "$0" && exit $copied`
+	cmd := exec.Command("sh", "-c", whileFrozen, v.Dir, v.File, file) // the end of ctx would leave it frozen
 	if back {
-		from, to = to, from
+		if err := v.Unmount(ctx); err != nil {
+			return err
+		}
+		cmd = exec.CommandContext(ctx, "cp", "--sparse=always", file, v.File)
 	}
-	if out, err := exec.CommandContext(ctx, "cp", "--sparse=always", from, to).CombinedOutput(); err != nil {
+	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("copy the file system of host %s: %w: %s", node, err, out)
 	}
-	return v.Remount(ctx)
+	if back {
+		return v.Remount(ctx)
+	}
+	return nil
 }
 
 func (l *Lab) hasVolumes() bool { return len(l.state.FileSystems) > 0 }

@@ -1,0 +1,35 @@
+package stories
+
+import (
+	"testing"
+
+	"colod/internal/test/testlen"
+)
+
+// TestStories plays COLOD_STORIES seeded stories, or the one in COLOD_STORY.
+func TestStories(t *testing.T) {
+	t.Parallel()
+	playAll(t, Choose(seed, readNumber("COLOD_STORIES", testlen.Or(3, 2000)), 3))
+}
+
+// TestKnownLosses plays the stories in which earlier releases have lost data.
+func TestKnownLosses(t *testing.T) {
+	t.Parallel()
+	playAll(t, map[string]Story{
+		"restored-by-tar": {Expect: Current, Steps: "write; backup a; reboot a; await a protected; write; shutdown a; restore a tar all; on a; await a stopped; start a"},
+		"disk-given-back": {Steps: situations["removed-disk"] + "; give-back; heal; start b"},
+		"last-words":      {Expect: Current, Steps: situations["shut-down-without-witness"] + "; heal; start b"},
+		"history-emptied": {Steps: situations["parted"] + "; cut a; damage a pairs/g/history empty; on a"},
+		"site-emptied":    {Steps: "add a; reboot a; await a protected; write; cut b; await a solo; cut a; damage a site empty; on a; write"},
+		"damaged-start":   {Expect: Current, Steps: situations["damage-found"] + "; shutdown a; await b stopped; start b"},
+	})
+}
+
+// TestOrdinaryLosses: after each usual kind of loss the VM is protected again, nobody is asked and nothing is kept.
+func TestOrdinaryLosses(t *testing.T) {
+	t.Parallel()
+	playAll(t, map[string]Story{
+		"one-host":   {Expect: Ordinary, Steps: "write; cut a; await b solo; write; on a; migrate a; write; cut b; await a solo; write; on b; halt a; write"},
+		"both-hosts": {Expect: Ordinary, Steps: "write; cut all; heal; write; cut a; await b solo; write; cut b; heal; write; shutdown b; halt a; halt b; heal; start a; write"},
+	})
+}
