@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -14,8 +15,12 @@ import (
 // Ready locks and reads each pair's record, and writes a file beside them as a swap does, which it removes again.
 func (f *File) Ready(ctx context.Context, pairs ...string) error {
 	// A file system that does not answer holds whoever asks, whatever the context says: only one waits there at a time.
-	if !f.trying.CompareAndSwap(false, true) {
-		return f.notReady(context.DeadlineExceeded)
+	for !f.trying.CompareAndSwap(false, true) {
+		select {
+		case <-ctx.Done():
+			return f.notReady(ctx.Err())
+		case <-time.After(5 * time.Millisecond):
+		}
 	}
 	done := make(chan error, 1)
 	go func() {
