@@ -169,7 +169,10 @@ func (r *restarting) holdAfter(step string, command func()) {
 		reached = func() bool { return strings.Contains(r.nodes["a"].log.String(), "not yet") }
 	}
 	command()
-	must.Come(r.T, "the step "+step, reached)
+	must.Come(r.T, "the step "+step, func() bool { return reached() || len(r.done) > 0 && step != claimed })
+	if !reached() {
+		r.T.Fatalf("the command has ended before the step %s: %v\n%s", step, <-r.done, r.nodes["a"].log)
+	}
 }
 
 // release lets the restart go on.
@@ -266,7 +269,8 @@ func TestInterruptedRestart(t *testing.T) {
 func TestSlowReboot(t *testing.T) {
 	r := newRestarting(t, protectedVM)
 	copied := r.VM("b")
-	r.holdAfter(pressed, func() { r.restart("b", api.OpRequest{Orderly: true, Grace: "20ms"}) })
+	r.first.Lock()
+	r.restart("b", api.OpRequest{Orderly: true, Grace: "20ms"})
 	if err := <-r.done; err == nil || !strings.Contains(err.Error(), "has not shut down within 20ms") || !r.first.Lives() {
 		t.Fatalf("reboot: %v", err)
 	}
@@ -485,6 +489,9 @@ func TestOperationsTakeTurns(t *testing.T) {
 				r.release()
 				must.OK(t, <-r.done)
 				must.OK(t, <-second)
+				if st, _ := r.nodes["a"].node.PairStatus("g"); name == "reboot" && st.Generation != 5 {
+					t.Errorf("generation %d is not that of two ends and two starts", st.Generation)
+				}
 				if r.readDisk() != "o" || !r.VM("a").Lives() {
 					t.Errorf("the VM does not run with the restored disk, but has %q", r.readDisk())
 				}

@@ -179,6 +179,9 @@ func (w *wishing) endGuest() {
 		w.Stage = wish.Await
 		m.out.emit(Note{Text: "the VM has left host " + w.Host + " during " + w.Why + ", and keeps its present disks"})
 		return
+	case !w.Orderly && m.vm.id == 0: // as after a power cut: it need not boot only to shut down
+		m.endGuest("ended for " + w.Why)
+		return
 	case !w.Orderly:
 		m.shutdown.end(w.Grace, "ended for "+w.Why)
 		return

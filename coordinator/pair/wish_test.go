@@ -103,6 +103,16 @@ func TestWishMarksTheEnd(t *testing.T) {
 	}
 }
 
+// TestWishAfterPowerCut: the VM does not serve clients with the settings or disks that were to be replaced.
+func TestWishAfterPowerCut(t *testing.T) {
+	restart := makeReboot(5)
+	restart.View.Wish.Orderly, restart.View.Wish.Changes = false, true
+	h := newWishHost(arbiter.Record{Generation: 5, Speaker: "a"}, restart)
+	if !h.isMarked() || h.presses > 0 {
+		t.Errorf("%q after %d presses", h.record.Reason, h.presses)
+	}
+}
+
 // TestWishOfAnotherRun: the VM's own shutdown stays one after a wish that is old, expired or fulfilled.
 func TestWishOfAnotherRun(t *testing.T) {
 	expired := makeReboot(5)

@@ -126,7 +126,11 @@ func (s *Server) passOn(w http.ResponseWriter, r *http.Request, d *driver.Driver
 			return nil
 		},
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
-			refuse(w, http.StatusServiceUnavailable, fmt.Sprintf("the primary of %s runs on host %s, which does not answer: %v", d.Name(), to, err))
+			text := fmt.Sprintf("the primary of %s runs on host %s, which does not answer: %v", d.Name(), to, err)
+			if now := d.LastRecord().Speaker; now != to {
+				text = fmt.Sprintf("%s has moved from host %s to %s during the request; colod events %[1]s shows the outcome", d.Name(), to, now)
+			}
+			refuse(w, http.StatusServiceUnavailable, text)
 		},
 		ErrorLog: stdlog.New(debugLog{s.log}, "", 0),
 	}

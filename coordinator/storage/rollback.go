@@ -246,7 +246,7 @@ func ExchangeImages(r *Requests, why string) (chosen bool) {
 
 // awaitRollback waits until the restart for a rollback is over or has left this host, and then removes what is left of the rollback.
 func (r *Requests) awaitRollback(back *disk.Rollback, tell func(api.SnapshotProgress)) (killed string, err error) {
-	why, told := wish.Rollback+back.Origin(), ""
+	s, why, told := &r.rollback, wish.Rollback+back.Origin(), ""
 	var p wish.Progress
 	for over := false; !over; {
 		select {
@@ -256,16 +256,20 @@ func (r *Requests) awaitRollback(back *disk.Rollback, tell func(api.SnapshotProg
 		}
 		p = r.ReadWish()
 		over = p.Phase != wish.Unknown && !p.Starting && (p.Why != why || p.Phase == wish.Late || r.Record().Speaker != r.Node)
-		step := "starting the VM"
+		s.mu.Lock()
+		step := told
 		if p.Failure != "" && !over {
 			step = "the VM is off, and colod tries again: " + p.Failure
+		} else if told == "" && back.Stage == disk.RollbackDone {
+			step = "starting the VM"
 		}
-		if step != told && p.Phase != wish.Ending && (!over || told == "" && r.VM() != nil) {
+		s.mu.Unlock()
+		if step != told {
 			told = step
 			tell(api.SnapshotProgress{What: step})
 		}
 	}
-	s, rec := &r.rollback, r.Record()
+	rec := r.Record()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch s.back = nil; {
