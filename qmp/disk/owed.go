@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"io"
 	"sync"
 
 	"colod/internal/sys/nbd"
@@ -12,12 +13,25 @@ type owed struct {
 	open    map[uint64]uint64 // their numbers in the stream, by cookie
 	asks    nbd.Follower
 	answers replies
+
+	// isClean says that the server has confirmed a flush, and was asked nothing else since before it.
+	isClean    bool
+	flush      uint64 // the cookie of a flush that will make it so, if isFlushing
+	isFlushing bool
+	hasFailed  bool // the server has refused a request
 }
 
 func newOwed(number func() uint64) *owed {
 	o := &owed{open: map[uint64]uint64{}}
-	o.asks.Asked = func(r nbd.Request) { o.open[r.Cookie] = number() }
-	o.answers.answered = func(cookie uint64) { delete(o.open, cookie) }
+	o.asks.Asked = func(r nbd.Request) {
+		// A flush does not cover a write that is still under way.
+		o.isClean, o.flush, o.isFlushing = false, r.Cookie, r.IsFlush() && len(o.open) == 0
+		o.open[r.Cookie] = number()
+	}
+	o.answers.answered = func(cookie uint64, isGood bool) {
+		o.isClean = o.isFlushing && cookie == o.flush && isGood
+		delete(o.open, cookie)
+	}
 	return o
 }
 
@@ -30,7 +44,51 @@ func (o *owed) sent(b []byte) {
 func (o *owed) received(b []byte) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	_ = o.answers.saw(b) // QEMU reports what was refused
+	if o.answers.saw(b) != nil { // QEMU reports what was refused
+		o.hasFailed = true
+	}
+}
+
+// answerFlush returns the reply to b, if b is a flush that has nothing to make durable. Otherwise it returns nil.
+func (o *owed) answerFlush(b []byte) []byte {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if !o.isClean || o.hasFailed || !o.answers.isBetween() {
+		return nil
+	}
+	return o.asks.AnswerFlush(b)
+}
+
+// flushAnswerer is the primary's QEMU as its stream sees it: without the flushes that need not cross
+// the wire. At each stop, QEMU flushes each named block node of a disk (bdrv_flush_all), and its NBD
+// client passes every one on, although nothing was written. Each would cost the pause a round trip.
+type flushAnswerer struct {
+	qemu    io.ReadWriter
+	owed    *owed
+	writing sync.Mutex // keeps a reply of ours behind the server's last one
+}
+
+func (a *flushAnswerer) Read(b []byte) (int, error) {
+	for {
+		n, err := a.qemu.Read(b)
+		reply := a.owed.answerFlush(b[:n])
+		if reply == nil || err != nil {
+			return n, err
+		}
+		a.writing.Lock()
+		_, err = a.qemu.Write(reply)
+		a.writing.Unlock()
+		if err != nil {
+			return 0, err
+		}
+	}
+}
+
+func (a *flushAnswerer) Write(b []byte) (int, error) {
+	a.writing.Lock()
+	defer a.writing.Unlock()
+	a.owed.received(b)
+	return a.qemu.Write(b)
 }
 
 // left reports whether the client has said that it gives the connection up.

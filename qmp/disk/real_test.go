@@ -446,6 +446,7 @@ func (x *protection) goOn() {
 
 func TestRealTakeOver(t *testing.T) {
 	a, b := newHost(t, "a", QCOW2, Raw), newHost(t, "b", QCOW2, Raw)
+	a.layout.Bus, b.layout.Bus = SCSI, SCSI // with virtio, each write would be flushed
 	a.makeImages()
 	a.launch(false)
 	a.write(0, 1, "0", "1M")
@@ -453,6 +454,7 @@ func TestRealTakeOver(t *testing.T) {
 	x := protect(t, a, b)
 	// Before a checkpoint each guest sees its own writes.
 	a.write(0, 3, "2M", "64k")
+	a.write(1, 2, "5M", "64k")
 	b.reads(0, 0, "2M", "64k")
 	b.reads(0, 1, "0", "1M")
 	// Both nodes may lose their power behind it.

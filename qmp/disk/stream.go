@@ -106,9 +106,10 @@ func (s *Stream) servePrimary(u net.Conn, dial func(context.Context) (net.Conn, 
 		delete(s.owed, open)
 	}()
 	quit := make(chan struct{}) // closed when QEMU closes its side
+	qemu := &flushAnswerer{qemu: u, owed: open}
 	var up sync.WaitGroup
 	up.Go(func() {
-		err := move(c, u, &s.out, open.sent)
+		err := move(c, qemu, &s.out, open.sent)
 		close(quit)
 		if err != nil && !errors.Is(err, errRead) {
 			s.group.End(fmt.Errorf("send to the other host: %w", err))
@@ -116,7 +117,7 @@ func (s *Stream) servePrimary(u net.Conn, dial func(context.Context) (net.Conn, 
 		}
 		_ = netconn.CloseWrite(c) // QEMU closed it, or is gone: the other side may close by itself
 	})
-	err = move(u, c, &s.in, open.received)
+	err = move(qemu, c, &s.in, nil)
 	// After QEMU's goodbye the other node may answer, or close, before QEMU's own close is seen here.
 	if !open.left() {
 		if err := s.lost(err, quit); err != nil {

@@ -16,7 +16,7 @@ type replies struct {
 	skip  uint64 // bytes of payload that do not count
 	code  []byte // collected error of a structured reply
 
-	answered func(cookie uint64) // is told of each request that has its whole answer; nil: nobody is
+	answered func(cookie uint64, isGood bool) // is told of each request that has its whole answer; nil: nobody is
 }
 
 type replyStage uint8
@@ -131,8 +131,8 @@ func (r *replies) header() error {
 		}
 		switch binary.BigEndian.Uint32(h) {
 		case nbdSimple:
-			r.end(h)
 			code := binary.BigEndian.Uint32(h[4:])
+			r.end(h, code == 0)
 			r.buf = r.buf[:0]
 			return refusal(code) // one of a read has a payload only where chunks are not agreed on; QEMU agrees
 		case nbdStructured:
@@ -148,17 +148,20 @@ func (r *replies) header() error {
 }
 
 // end takes the header of a request's last reply.
-func (r *replies) end(h []byte) {
+func (r *replies) end(h []byte, isGood bool) {
 	if r.answered != nil {
-		r.answered(binary.BigEndian.Uint64(h[8:]))
+		r.answered(binary.BigEndian.Uint64(h[8:]), isGood)
 	}
 }
+
+// isBetween reports whether the last reply is complete, and no other has begun.
+func (r *replies) isBetween() bool { return r.stage == replyData && r.skip == 0 && len(r.buf) == 0 }
 
 // chunk takes the header of a structured reply.
 func (r *replies) chunk(h []byte) {
 	kind := binary.BigEndian.Uint16(h[6:])
 	if binary.BigEndian.Uint16(h[4:])&nbdDone != 0 {
-		r.end(h)
+		r.end(h, kind&nbdErrorBit == 0)
 	}
 	if kind&nbdErrorBit != 0 && r.skip >= 4 {
 		r.code = make([]byte, 0, 4)

@@ -32,6 +32,7 @@ type Follower struct {
 
 const (
 	magicLongRequest = 0x21e41c71
+	magicLongReply   = 0x6e8a278c
 	flagPayload      = 1 << 5 // of a long request
 
 	// Lengths of headers.
@@ -43,6 +44,24 @@ func (f *Follower) HasLeft() bool { return f.left }
 
 // IsLost reports whether the client has sent something that was not understood.
 func (f *Follower) IsLost() bool { return f.lost }
+
+// AnswerFlush returns the reply that confirms b, if b is one whole flush and comes next. Otherwise it
+// returns nil. A client that sends long requests takes only long replies.
+func (f *Follower) AnswerFlush(b []byte) []byte {
+	be := binary.BigEndian
+	if !f.began || f.lost || f.skip > 0 || len(f.head) > 0 || len(b) < requestLen || be.Uint32(b[4:]) != cmdFlush { // with no flags
+		return nil
+	}
+	cookie := b[8:16]
+	switch magic := be.Uint32(b); {
+	case magic == magicRequest && len(b) == requestLen:
+		return append(be.AppendUint64(nil, magicSimple<<32), cookie...)
+	case magic == magicLongRequest && len(b) == longRequestLen:
+		const lastEmptyChunk = 1 << 16 // the flag DONE, and the type NONE
+		return append(append(be.AppendUint64(nil, magicLongReply<<32|lastEmptyChunk), cookie...), make([]byte, 16)...)
+	}
+	return nil
+}
 
 // Follow takes the client's bytes in any pieces.
 func (f *Follower) Follow(b []byte) {

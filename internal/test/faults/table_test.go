@@ -100,6 +100,14 @@ var pages = []page{
 			{"origin-ignores-round", "TestHostSetBack", "doubt: the other host keeps images that may be newer",
 				"&& other.Round <= newest", "&& newest >= 0"},
 		}},
+		{"qmp/disk/owed.go", []fault{
+			{"flush-answered-after-write", "TestOnlyRepeatedFlushesAreAnswered", "a flush after a write reaches the other host",
+				"o.isFlushing && cookie == o.flush && isGood", "isGood"},
+			{"flush-answered-beside-write", "TestOnlyRepeatedFlushesAreAnswered", "a flush does not cover a write that is under way",
+				"r.IsFlush() && len(o.open) == 0", "r.IsFlush()"},
+			{"failed-flush-answered", "TestOnlyRepeatedFlushesAreAnswered", "after a refusal, every flush reaches the other host",
+				"|| o.hasFailed", ""},
+		}},
 		{"qmp/disk/blocks.go", []fault{
 			{"disk-digest-short", "TestDigestCoversTheWholeBlock", "the digest of a disk's block covers all of it",
 				"nonce[:], nil, b)", "nonce[:], nil, b[:len(b)-1])"},
