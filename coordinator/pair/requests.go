@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"colod/coordinator/pair/internal/ownership"
+	"colod/internal/util/wiretext"
 )
 
 // requestQueue holds operators' requests until they are answered.
@@ -137,7 +138,7 @@ func (q *requestQueue) failForwarded(node string, role Role) {
 	kept := q.pending[:0]
 	for _, a := range q.pending {
 		if a.to == node && (role != Secondary || a.Op != OpFailover && a.Op != OpSwitchover) {
-			q.reply(a, node+" is lost; the result of the request is not known")
+			q.reply(a, node+" is lost; "+wiretext.ResultUnknown)
 		} else {
 			kept = append(kept, a)
 		}

@@ -3,10 +3,12 @@ package server
 import (
 	"cmp"
 	"context"
+	"strings"
 
 	"colod/coordinator/api"
 	"colod/coordinator/driver"
 	"colod/coordinator/pair"
+	"colod/internal/util/wiretext"
 )
 
 // guardedNode is a node that tries a VM's settings before a restart, and undoes them after a failed
@@ -26,11 +28,21 @@ func (s *Server) checkRestart(ctx context.Context, name string) error {
 
 // startVM starts a VM with its pending settings, or else with its last working ones.
 func (s *Server) startVM(ctx context.Context, d *driver.Driver, a pair.Ask, req *api.OpRequest, who api.AuditWho) error {
-	if err := s.node.PrepareStart(ctx, d.Name(), who.Name); err != nil {
+	start := func() (carried bool, err error) {
+		if err := s.node.PrepareStart(ctx, d.Name(), who.Name); err != nil {
+			return false, err
+		}
+		d = cmp.Or(s.node.Driver(d.Name()), d)
+		return true, s.carry(ctx, d, a, req, who)
+	}
+	carried, err := start()
+	if err != nil && strings.HasSuffix(err.Error(), wiretext.ResultUnknown) {
+		// The settings have also replaced the driver of the host to which the start was passed on.
+		carried, err = start()
+	}
+	if !carried {
 		return err
 	}
-	d = cmp.Or(s.node.Driver(d.Name()), d)
-	err := s.carry(ctx, d, a, req, who)
 	if node, is := s.node.(guardedNode); is && err != nil && ctx.Err() == nil {
 		if d = node.RecoverStart(ctx, d); d != nil {
 			return s.carry(ctx, d, a, req, who)

@@ -153,6 +153,9 @@ func (r *Roster) askHosts(ctx context.Context, names []string, q site.Exchange) 
 func (r *Roster) ExchangeSite(q site.Exchange) (site.Exchanged, error) {
 	before := r.site.Digest()
 	r.site.Learn(q.Shared)
+	if q.Starts != "" {
+		r.prepareImages(q.Starts)
+	}
 	host := r.answerAsHost(q)
 	_, own := r.site.Look()
 	if r.site.Digest() != before {

@@ -61,13 +61,25 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 	if o := r.site.outcome.Load(); err != nil || o.digest == r.site.Digest() && len(o.open) == 0 {
 		return err
 	}
-	for _, c := range r.askAllHosts(ctx, site.Exchange{Apply: true})[0].Open {
+	for _, c := range r.askAllHosts(ctx, site.Exchange{Apply: true, Starts: name})[0].Open {
 		if depends && c.Pair == name && c.Kind == api.ConfigChanged && !r.undoUnserved(ctx, name, c.Reason) {
 			return fmt.Errorf("the VM is not started, because its settings cannot be applied: %s", c.Reason)
 		}
 	}
 	r.awaitDriver(ctx, name)
 	return nil
+}
+
+// prepareImages makes the images of a VM's added disks, because its start is passed on to this host if
+// that has the best ones of the other disks.
+func (r *Roster) prepareImages(name string) {
+	h, own := r.site.Look()
+	d := r.Driver(name)
+	if p, _, _ := r.resolvePair(h, own.Description, name); p != nil && d != nil && d.VM() == nil {
+		if err := r.makeAddedImages(r.ctx, own.Description, p); err != nil {
+			r.log.Warn().Err(err).Str("pair", name).Msg("the VM cannot be started on this host")
+		}
+	}
 }
 
 // undoUnserved undoes the settings of a VM that is off, if no driver can be made with them. It

@@ -18,6 +18,8 @@ type Exchange struct {
 	Thin bool `json:"thin,omitempty"`
 	// Apply asks for an answer only when the host has applied what it can.
 	Apply bool `json:"apply,omitempty"`
+	// Starts names a VM that is about to be started with what is applied, perhaps on this host.
+	Starts string `json:"starts,omitempty"`
 }
 
 // Exchanged is the answer.

@@ -17,6 +17,8 @@ const (
 	CannotStart = "the VM cannot be started"
 	// NotProtected begins most reasons of a VM that has no secondary.
 	NotProtected = "not protected: "
+	// ResultUnknown ends the answer to a request that was passed on to a host whose driver then ended.
+	ResultUnknown = "the result of the request is not known"
 	// CannotKeep is in the refusal of a host that may neither overwrite an image nor can keep it.
 	CannotKeep = "an image has to be kept, and cannot be"
 )

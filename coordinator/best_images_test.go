@@ -1,0 +1,24 @@
+package coordinator
+
+import (
+	"testing"
+
+	"colod/coordinator/api"
+	"colod/coordinator/pair"
+	"colod/internal/test/must"
+)
+
+// TestStartGoesToTheImages: only a has the VM's disk. The start is typed on b, with a new disk pending.
+func TestStartGoesToTheImages(t *testing.T) {
+	p := newRestarting(t, diskVM)
+	_, err := p.nodes["a"].client.Do(t.Context(), "g", pair.OpStop, api.OpRequest{Grace: "0s"})
+	must.OK(t, err)
+	p.awaitState("b", "stopped", "none")
+	_, err = p.nodes["b"].client.ChangeSite(t.Context(), api.SiteChange{Pair: "g", AddDisk: "1M"})
+	must.OK(t, err)
+	_, err = p.do("b", pair.OpStart)
+	must.OK(t, err)
+	if a := p.nodes["a"].node.Driver("g"); a.VM() == nil || len(a.Config().Disks) != 2 {
+		t.Errorf("the VM does not run on a with both disks: %+v", a.Config().Disks)
+	}
+}
