@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -50,7 +51,10 @@ func readHistory(path string, log zerolog.Logger) (saved identity.History) {
 func (d *Driver) openHistory(saved identity.History) *identity.Tracker {
 	id, err := installation.Load(d.stateDir)
 	if err != nil {
-		d.log.Error().Err(err).Msg("until colod is restarted, it cannot tell this host from another machine of its name, or notice disks that have parted")
+		d.log.Error().Err(err).Msg("until colod is restarted, it may not tell this host from another machine of its name")
+	}
+	if id == "" { // without one, the host would keep no history
+		id = cmp.Or(saved.FindInstallation(d.node), strconv.FormatUint(rand.Uint64(), 36))
 	}
 	t := identity.New(identity.Options{
 		Pair: d.cfg.Name, Self: identity.Machine{Name: d.node, Installation: id}, Run: rand.Uint64()>>16 | 1,

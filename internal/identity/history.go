@@ -96,6 +96,9 @@ func (h *History) findHolder(name string) Holder {
 	return Holder{}
 }
 
+// FindInstallation returns that of the machine which has had the disks under a name, or "".
+func (h *History) FindInstallation(name string) string { return h.findHolder(name).Installation }
+
 func (h *History) setHolder(o Holder) {
 	if h.findHolder(o.Name) != o {
 		others := slices.DeleteFunc(slices.Clone(h.Holders), func(was Holder) bool { return was.Name == o.Name })

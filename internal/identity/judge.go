@@ -58,6 +58,8 @@ func explainUnproven(image Image, own, source Side) string {
 		return "colod has no record of it"
 	case image.Use == Returned && (source.Report == nil || source.Images == nil):
 		return "it was removed from the VM for a time"
+	case source.Report == nil && own.findHolder(source.Host).Epoch != "":
+		return "host " + source.Host + " no longer reports a history of its disks"
 	case source.Report == nil:
 		return "" // there is nothing to compare with but the ownership record
 	}

@@ -23,11 +23,12 @@ func TestProof(t *testing.T) {
 		change func(a, b *Side)
 		kept   string // a part of the reason; "": the image is overwritten
 	}{
-		"an ancestor":                    {func(_, _ *Side) {}, ""},
-		"after a power cut":              {func(_, b *Side) { b.image().Open = true }, ""},
-		"a source of 0011e8a6":           {func(a, _ *Side) { a.Images = nil }, ""},
-		"an older source":                {func(a, _ *Side) { a.Report = nil }, ""},
-		"hosts that never had histories": {func(a, b *Side) { a.Floor, a.Holders, b.History, b.image().Epoch = 2, nil, History{}, "" }, ""},
+		"an ancestor":                       {func(_, _ *Side) {}, ""},
+		"after a power cut":                 {func(_, b *Side) { b.image().Open = true }, ""},
+		"a source of 0011e8a6":              {func(a, _ *Side) { a.Images = nil }, ""},
+		"an older source":                   {func(a, b *Side) { a.Report, b.Holders = nil, nil }, ""},
+		"a source that has lost its report": {func(a, _ *Side) { a.Report = nil }, "no longer"},
+		"hosts that never had histories":    {func(a, b *Side) { a.Floor, a.Holders, b.History, b.image().Epoch = 2, nil, History{}, "" }, ""},
 
 		"another file":                     {func(_, b *Side) { b.image().Doubt = "replaced" }, "replaced"},
 		"another file and an older source": {func(a, b *Side) { a.Report, b.image().Doubt = nil, "replaced" }, "replaced"},

@@ -64,6 +64,8 @@ func (l *Layout) Ledger() (Ledger, error) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return g, nil
+	case errors.Is(err, fs.ErrPermission), errors.Is(err, unix.ELOOP): // that will not pass
+		return g, fmt.Errorf("%w: %w", ErrLedger, err)
 	case err != nil:
 		return g, fmt.Errorf("read ledger of disks: %w", err)
 	}

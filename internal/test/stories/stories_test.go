@@ -20,6 +20,7 @@ func TestKnownLosses(t *testing.T) {
 		"disk-given-back": {Steps: situations["removed-disk"] + "; give-back; heal; start b"},
 		"last-words":      {Expect: Current, Steps: situations["shut-down-without-witness"] + "; heal; start b"},
 		"history-emptied": {Steps: situations["parted"] + "; cut a; damage a pairs/g/history empty; on a"},
+		"id-unreadable":   {Steps: "write; cut w; cut b; await a claiming; shutdown a; cut all; damage b installation.id unreadable; on w; on b; start b; write; on a"},
 		"site-emptied":    {Steps: "add a; reboot a; await a protected; write; cut b; await a solo; cut a; damage a site empty; on a; write"},
 		"damaged-start":   {Expect: Current, Steps: situations["damage-found"] + "; shutdown a; await b stopped; start b"},
 	})
