@@ -37,7 +37,7 @@ func (st *claimingState) findRival() rival {
 // of the last failed launch.
 func (st *promotingState) yield(why string) bool {
 	m, to := st.m, st.rival
-	if to.node == "" || st.failed < yieldAfter || m.path.opening != 0 || !m.vm.isGone() || m.forced ||
+	if to.node == "" || st.failed < yieldAfter || m.path.opening != 0 || !m.vm.isGone() || m.forced || m.maint.on ||
 		m.owner.Record.Generation != to.generation+1 || !m.owner.MayRunAlone() || m.owner.MayChange() {
 		return false
 	}

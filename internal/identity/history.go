@@ -128,6 +128,7 @@ type Report struct {
 	Installation string `json:"installation"`
 	History
 	Images *Images `json:"images,omitempty"` // nil with 0011e8a6, and without disks
+	Heir   uint64  `json:"heir,omitempty"`   // see [Tracker.NoteHeir]
 }
 
 // Check reports why r cannot have come from colod. A nil report is that of an earlier release.

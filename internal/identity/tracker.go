@@ -57,8 +57,8 @@ func (t *Tracker) isOff() bool { return t.Self.Installation == "" }
 
 // Report returns what is sent to the other hosts, and saved. The pointer changes with the content.
 func (t *Tracker) Report() *Report {
-	if !t.isOff() && (t.report == nil || t.report.Images != t.images || !t.report.Equals(&t.history)) {
-		t.report = &Report{Installation: t.Self.Installation, History: t.history, Images: t.images}
+	if !t.isOff() && (t.report == nil || t.report.Images != t.images || t.report.Heir != t.heir || !t.report.Equals(&t.history)) {
+		t.report = &Report{Installation: t.Self.Installation, History: t.history, Images: t.images, Heir: t.heir}
 	}
 	return t.report
 }

@@ -49,6 +49,8 @@ func (t *Tracker) ObjectToStart() string {
 		case why == "":
 		case Judge(t.side(host), t.own(), false).Ahead:
 			return fmt.Sprintf("%s. To start the VM from them: colod disk choose %s %s", why, t.Pair, host)
+		case !r.Ended:
+			return fmt.Sprintf("%s. If host %s does not start the VM, run colod start %s --force there", why, host, t.Pair)
 		default:
 			return why
 		}

@@ -24,7 +24,7 @@ func (t *Tracker) OfferYield(host string, heir uint64) *Yield {
 		return &Yield{}
 	}
 	r, epochs := t.peers[host], t.history.Epochs
-	if r == nil || !t.open || len(epochs) < 2 || r.Head() != epochs[len(epochs)-2] {
+	if r == nil || !t.open || len(epochs) < 2 || r.Head() != epochs[len(epochs)-2] || heir != 0 && r.Heir != heir {
 		return nil
 	}
 	// A host with 0011e8a6 reports no images, and knows no yield.

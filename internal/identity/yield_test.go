@@ -48,12 +48,17 @@ func TestYieldToASecondaryNeedsItsNote(t *testing.T) {
 	for _, isHeir := range []bool{false, true} {
 		s, a, b := newProtected()
 		generation := s.record.Generation
-		if isHeir {
-			b.NoteHeir(generation)
-		}
+		b.NoteHeir(generation)
 		s.claim(a, Write{})
 		meet(a, b)
-		if s.yield(a, b, a.OfferYield("b", generation)); (b.ObjectToStart() == "") != isHeir {
+		offer := a.OfferYield("b", generation)
+		if !isHeir {
+			b.NoteHeir(0)
+			if meet(a, b); a.OfferYield("b", generation) != nil {
+				t.Error("a gives way to a host that would refuse, so nobody would try any more")
+			}
+		}
+		if s.yield(a, b, offer); (b.ObjectToStart() == "") != isHeir {
 			t.Errorf("with the note: %v; objection: %q", isHeir, b.ObjectToStart())
 		}
 	}

@@ -35,6 +35,8 @@ type Keeper struct {
 	copied  int  // how many keys their second file has; guarded by mu
 
 	identities atomic.Pointer[map[string]*vmid.VMIdentity] // of state, by pair
+	// published is state for those that must not wait for its write, such as the worker of a takeover.
+	published atomic.Pointer[state]
 }
 
 // settled is a moment at which the arbiter, the description and the file agreed. While they are the
@@ -58,6 +60,7 @@ func (k *Keeper) take(s state) {
 	sum := sha256.Sum256(text)
 	digest := hex.EncodeToString(sum[:12])
 	k.state = s
+	k.published.Store(&s)
 	identities := s.Description.listIdentities()
 	k.identities.Store(&identities)
 	k.digest.Store(&digest)
@@ -74,12 +77,8 @@ func (k *Keeper) Look() (*Host, Shared) {
 	return newHost(file, s.Sources, s.Accepted), s.Shared
 }
 
-// Description is that of Look.
-func (k *Keeper) Description() Description {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.state.Description
-}
+// Description is that of Look. It never waits.
+func (k *Keeper) Description() Description { return k.published.Load().Description }
 
 // update writes the state to the disk if edit changes it, and only then uses it.
 func (k *Keeper) update(edit func(*state)) error { return k.change(edit, true) }

@@ -46,12 +46,8 @@ func (k *Keeper) copyKeys() {
 // WasUnread reports whether Open found the host's description missing or damaged.
 func (k *Keeper) WasUnread() bool { return k.unread }
 
-// IsLost reports whether the arbiter may hold settings of this host that it has no key for.
-func (k *Keeper) IsLost() bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.state.Lost
-}
+// IsLost reports whether the arbiter may hold settings of this host that it has no key for. It never waits.
+func (k *Keeper) IsLost() bool { return k.published.Load().Lost }
 
 // CatchUp takes in what the arbiter has. Unlike Commit it waits for no change, and needs no disk.
 func (k *Keeper) CatchUp(ctx context.Context, a arbiter.SiteKeeper) error {
