@@ -343,6 +343,10 @@ func TestShutdownOverridesRestart(t *testing.T) {
 					r.release()
 					must.OK(t, <-stopped)
 					r.expectOff("ab")
+					if entries := (&story{testPair: r.testPair}).list("a").Entries; step == pressed &&
+						slices.ContainsFunc(entries, func(e timeline.Entry) bool { return e.Cause == timeline.Reboot }) {
+						t.Errorf("the events name a reboot: %+v", entries)
+					}
 					if err := <-r.done; err == nil || r.VM("a") != r.first {
 						t.Errorf("the reboot ends with %v", err)
 					}

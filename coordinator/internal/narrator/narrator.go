@@ -252,7 +252,7 @@ func (n *Narrator) describeStop(ev pair.Event, reason string) timeline.Fact {
 		f.Cause = timeline.KilledLate
 	case kill == wiretext.KilledCrashed:
 		f.Cause = timeline.KilledCrashed
-	case n.restart == wish.Reboot || n.restart == wish.Restart:
+	case (n.restart == wish.Reboot || n.restart == wish.Restart) && !isRequest(ev): // a request cancels it in this very step
 		f.Cause = timeline.Reboot
 	case n.stopping || isRequest(ev) || n.restart != "":
 		f.Cause = timeline.Request
