@@ -123,3 +123,17 @@ func TestRestoreOfLostImage(t *testing.T) {
 		}
 	}
 }
+
+// TestFailedRestoreOfLostImageEnds: the VM neither gets the backup nor starts without it. The command says why.
+func TestFailedRestoreOfLostImageEnds(t *testing.T) {
+	a, _ := rollable(t)
+	for _, op := range []pair.Op{pair.OpStop, pair.OpStart, pair.OpStop} { // a new guest may begin with any image
+		must.OK(t, a.Ask(t.Context(), pair.Ask{Op: op}))
+	}
+	l := a.Disks().Layout()
+	must.OK(t, l.BeginCopy("s", "b")) // so the exchange is refused too
+	req, content := backupOf(t, "b")
+	if _, err := a.Disks().RestoreBackup(t.Context(), req, bytes.NewReader(content), quiet); err == nil || !strings.Contains(err.Error(), "unfinished") {
+		t.Errorf("restore: %v", err)
+	}
+}

@@ -140,6 +140,7 @@ func (w *wisher) run() {
 			w.update(func(p *wish.Progress) { p.Starting, p.Failure = false, failure })
 			if failure != "" && d.ctx.Err() == nil {
 				wake, retry = nil, time.After(startRetry)
+				d.post(pair.Wished{View: wish.View{HasFailed: true}})
 			}
 			if retry != nil && failure != before.Failure && ReadWish(d).Phase != wish.None {
 				d.loop.box.post(func() { d.say("the VM is off after " + before.Why + ", and colod keeps trying: " + failure) })

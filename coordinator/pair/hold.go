@@ -26,7 +26,7 @@ func (h *startHold) admit(a Ask) string {
 	if h.settings == "" || h.overruled || a.Op == OpAdopt {
 		return ""
 	}
-	if !a.Force || a.Wished { // the force of a stored wish is for its images
+	if !a.Force || a.Wished || a.step { // the force of a stored wish or a choice is for the images
 		return "the VM is not started: " + h.settings
 	}
 	h.overruled = true

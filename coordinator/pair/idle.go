@@ -184,6 +184,8 @@ func (st *idleState) schedulePoll() {
 func (st *idleState) chooseAsPrimary(have bool) {
 	m := st.m
 	switch {
+	case m.wish.isOff() && !have && !m.vm.unmanaged && !m.startRequested && m.peers.findVMHolder() == "":
+		m.toStopped(unrecordedEnd, stopRecord)
 	case m.owner.Record.Standby == "" && have:
 		if m.vm.paused && ownership.ParseReason(m.owner.Record.Reason).Resume {
 			m.vm.keepPaused, m.vm.resumeWhenFreed = false, true

@@ -73,6 +73,8 @@ func (m *Machine) startHeld() string {
 		return "maintenance holds its start back"
 	case m.hold.explain() != "":
 		return m.hold.explain()
+	case m.wish.isOff() && !m.startRequested:
+		return unrecordedEnd
 	case m.disks.BlockStart():
 		return m.disks.Judge().Lost
 	}

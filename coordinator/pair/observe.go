@@ -69,6 +69,9 @@ func (m *Machine) observe(ev Event) bool {
 	case Wished:
 		m.wish.told.Phase = wish.Unknown // the driver waits for a view
 		m.wish.learn(&ev.View.Wish)
+		if ev.View.HasFailed {
+			m.wish.failures++
+		}
 		return false
 	case Saving:
 		m.savesMemory(ev.On)

@@ -53,6 +53,8 @@ func (s *selection) begin(a Ask) string {
 		return "host " + m.cfg.Self + " has the same disks as " + m.owner.Record.Speaker + ", which runs the VM: choose that host"
 	case m.disks.Judge().Useless: // before the VM is shut down for them
 		return "the VM cannot be started on host " + m.cfg.Self + ": " + m.disks.Judge().Lost
+	case m.hold.settings != "" && !m.hold.overruled:
+		return "the VM cannot be started on host " + m.cfg.Self + ": " + m.hold.settings
 	case m.owner.ArbiterDown && !m.owner.IsStale():
 		return "the witness does not answer, so the VM cannot be started on host " + m.cfg.Self
 	case m.peers.findPrimary() != "":

@@ -31,6 +31,7 @@ type wishing struct {
 	until         time.Duration // end of the grace period of an orderly shutdown
 	press, repeat time.Duration // when the power button is pressed next, and the wait before that
 	unclaimed     time.Duration // since when no host is about to start the guest
+	failures      int           // of this host's attempts to start it
 }
 
 // report returns the wish for a status.
@@ -145,9 +146,22 @@ func (w *wishing) isUndecided() bool {
 	return w.Stage == wish.Cancelled && !m.owner.ArbiterDown && (m.owner.RestartsAfter() != "" || m.stopped.await)
 }
 
+// isOff reports whether the guest was shut down under the present record, which does not say so yet.
+// This host's claim of the record may have arrived since.
+func (w *wishing) isOff() bool {
+	r := &w.m.owner.Record
+	isOwnClaim := w.Host == w.m.cfg.Self && r.Speaker == w.Host && r.Generation == w.Generation+1
+	return w.Stage == wish.Cancelled && w.Why == wish.Shutdown && !r.Ended && (r.Generation == w.Generation || isOwnClaim)
+}
+
+const unrecordedEnd = "the VM was shut down while the witness did not answer"
+
 // advance runs after every event.
 func (w *wishing) advance() {
 	m, r := w.m, &w.m.owner.Record
+	if m.state == Stopped && m.stopped.record && m.owner.ArbiterDown && m.stopped.restart == "" && !r.Ended && !w.isOff() {
+		w.Wish = wish.Wish{Rev: w.Rev + 1, Stage: wish.Cancelled, Generation: r.Generation, Why: wish.Shutdown, Host: m.cfg.Self}
+	}
 	if w.Stage == 0 && w.told == (wish.View{}) && m.owner.RestartsAfter() == "" {
 		return
 	}
@@ -262,7 +276,7 @@ func (w *wishing) tell() {
 func (w *wishing) chooseHost() (claims, due bool) {
 	m, now, why := w.m, w.m.clock.now, w.findStart()
 	if why == "" || m.selection.step != selectNone {
-		w.unclaimed = 0
+		w.unclaimed, w.failures = 0, 0
 		return w.Stage != 0 && m.selection.step != selectNone, false
 	}
 	last := m.owner.Record.Speaker == m.cfg.Self
@@ -283,6 +297,6 @@ func (w *wishing) chooseHost() (claims, due bool) {
 	case m.drain.on:
 		at += m.cfg.SwitchWait
 	}
-	// The polls of the record bring the time.
-	return claims, able && now >= at && (m.state == Stopped && m.stopped.settled || !m.owner.Record.Ended)
+	// The polls of the record bring the time. A host that keeps failing no longer holds the others back.
+	return claims && w.failures < yieldAfter, able && now >= at && (m.state == Stopped && m.stopped.settled || !m.owner.Record.Ended)
 }

@@ -18,6 +18,7 @@ type wishHost struct {
 	launches int
 	presses  int
 	answer   string
+	isAway   bool   // the witness takes no swap
 	race     func() // happens before the next swap
 }
 
@@ -44,6 +45,10 @@ func (h *wishHost) take(events ...Event) {
 			case ReadRecord:
 				events = append(events, RecordRead{Op: a.Op, Record: h.record})
 			case Swap:
+				if h.isAway {
+					events = append(events, Swapped{Op: a.Op, Outcome: SwapFailed, Err: "away"})
+					break
+				}
 				if h.race != nil {
 					h.race()
 					h.race = nil
@@ -199,5 +204,30 @@ func TestWishWaitsForReports(t *testing.T) {
 	h.take(PeerUp{Peer: "b"}, Received{From: "b", Msg: Status{Boot: 1, State: Stopped, Generation: 6, Wish: &wish.Wish{Stage: wish.Cancelled, Generation: 6}}})
 	if h.isMarked() || h.view.Phase != wish.None {
 		t.Errorf("%q, %+v", h.record.Reason, h.view)
+	}
+}
+
+func TestFailingHostLetsOthersStart(t *testing.T) {
+	h := newMarkedHost("a")
+	if h.pass(5 * time.Second); !h.buildStatus().Restarts {
+		t.Fatal("the last host does not claim the start")
+	}
+	failed := Wished{wish.View{HasFailed: true}}
+	if h.take(failed, failed); h.buildStatus().Restarts || h.view.Phase != wish.Due {
+		t.Errorf("after two failures it claims the start: %v, and its view is %+v", h.buildStatus().Restarts, h.view)
+	}
+}
+
+// TestShutdownWithoutTheWitnessIsStored: colod ends before the witness is back, and the next one finds no VM.
+func TestShutdownWithoutTheWitnessIsStored(t *testing.T) {
+	h := newRunningHost()
+	h.isAway = true
+	h.powerOff()
+	stored := Wished{wish.View{Wish: h.view.Wish}}
+	if h = newWishHost(h.record, stored); h.launches != 0 || !h.record.Ended {
+		t.Errorf("%d launches under the record %v", h.launches, h.record)
+	}
+	if h = newWishHost(arbiter.Record{Generation: h.record.Generation + 1, Speaker: "a"}, stored); h.launches != 1 {
+		t.Error("an old wish keeps a VM off that was started since")
 	}
 }

@@ -89,10 +89,19 @@ func (s *Server) takeTurn(ctx context.Context, name string) (release func()) {
 // takeLocalTurn also waits for a restart that no request waits for, unless that has got stuck.
 func (s *Server) takeLocalTurn(ctx context.Context, name string) (release func()) {
 	o := s.findOperations(name)
-	select {
-	case o.turn <- struct{}{}:
-	case <-ctx.Done():
-		return func() {}
+	for isTaken := false; !isTaken; {
+		select {
+		case o.turn <- struct{}{}:
+			isTaken = true
+		case <-ctx.Done():
+			return func() {}
+		case <-time.After(lookEvery):
+			if d := s.node.Driver(name); d != nil {
+				if p := driver.ReadWish(d); p.Failure != "" && p.Phase == wish.Due { // this request may be the cure
+					return func() {}
+				}
+			}
+		}
 	}
 	for ; ctx.Err() == nil; time.Sleep(lookEvery) {
 		busy := o.attempt.Load().isRunning()

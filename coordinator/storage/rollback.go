@@ -257,6 +257,8 @@ func (r *Requests) awaitRollback(back *disk.Rollback, tell func(api.SnapshotProg
 		p = r.ReadWish()
 		over = p.Phase != wish.Unknown && !p.Starting && (p.Why != why || p.Phase == wish.Late || r.Record().Speaker != r.Node)
 		s.mu.Lock()
+		// The VM has not got its images, and does not start with the present ones. A person has to act.
+		over = over || s.err != nil && p.Failure != "" && !p.Starting
 		step := told
 		if p.Failure != "" && !over {
 			step = "the VM is off, and colod tries again: " + p.Failure

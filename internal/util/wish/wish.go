@@ -19,6 +19,10 @@ const (
 	Rollback = "a rollback to " // the snapshot or the backup follows
 )
 
+// Shutdown is the cause of a cancelled wish that stands in for the record of the VM's end, while the
+// witness does not answer.
+const Shutdown = "a shutdown"
+
 // IsRollback reports whether the VM is to get other disks, which only one host has.
 func IsRollback(why string) bool { return strings.HasPrefix(why, Rollback) }
 
@@ -117,6 +121,8 @@ type View struct {
 	Wish  Wish
 	Phase Phase
 	Why   string // of the restart; the record knows it also without a wish
+	// HasFailed is for the machine: an attempt of this host to start the VM has failed.
+	HasFailed bool
 }
 
 // Progress is a View, and what the host does about it.
