@@ -25,7 +25,7 @@ var situations = map[string]string{
 	"shut-down-without-witness": lastWeek + "cut w; cut b; await a claiming; shutdown a; await a stopped",
 	"interrupted-copy":          lastWeek + "cut b; await a solo; write; on b!; cut b; await a solo; write",
 	"damage-found":              lastWeek + "write; rot; await a damaged",
-	"parted": "migrate a; await b protected; " + lastWeek + "cut b; await a solo; write; cut a; restore w; on b; await b solo; write; " +
+	"parted": "migrate a; await b protected; " + lastWeek + "cut b; await a solo; write; cut a; restore w; on b; start b; await b solo; write; " +
 		"shutdown b; start b; await b solo; on a; await a parted",
 	"removed-disk": "add a; reboot a; await a protected; " + lastWeek + "cut b; await a solo; write; remove a; shutdown a; on b; start a; " +
 		"await a protected; migrate a; await b protected; shutdown b; await a stopped",
