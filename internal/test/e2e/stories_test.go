@@ -32,7 +32,7 @@ func TestDiskStories(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			beside(t)
 			t.Logf("to play it again: %s", s.FormatCommand("TestDiskStories ./internal/test/e2e"))
-			l := up(t, "story"+name[:4], lab.Options{Arbiter: "etcd", Members: 1, Disk: "32M", FileSystems: []string{"ext4"}})
+			l := up(t, "sto"+name[:4], lab.Options{Arbiter: "etcd", Members: 1, Disk: "32M", FileSystems: []string{"ext4"}})
 			t.Logf("it ends as %q", stories.Play(t, &storyLab{l, t, t.TempDir()}, s))
 			if t.Failed() {
 				t.Log(l.Logs(60))
