@@ -98,6 +98,9 @@ func (p *player) restore(machine string, how []string) bool {
 		v.CopyStorage(machine, true)
 		return true
 	}
+	if how[0] == "cp" { // nobody restores a host within the 3 s of colod's lease on the images
+		time.Sleep(3500 * time.Millisecond)
+	}
 	dir, backup := storage(p.site, machine), p.backups[machine]
 	isMeant := func(path string) bool {
 		return how[1] == "all" || strings.HasPrefix(path, "state/") == (how[1] == "notes")
