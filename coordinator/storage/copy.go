@@ -61,7 +61,7 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	if err := talk.listen(); err != nil {
 		return fmt.Errorf("exchange the state of the disks: %w", err)
 	}
-	if err := k.checkOrigin(s.With, talk.trail); err != nil {
+	if err := k.checkOrigin(s.With, talk.trail, talk.written); err != nil {
 		return err
 	}
 	if _, err := k.enlarge(ctx, t.VM, q, talk.offer.Sizes); err != nil {

@@ -48,7 +48,8 @@ func (k *Disks) noteUnchecked() error {
 // origin is the trail from which the guest was started, and the other node of its session.
 type origin struct {
 	disk.Trail
-	With string `json:"with"`
+	With  string `json:"with"`
+	Until int64  `json:"until_ns,omitempty"` // the end of its lease, if the VM had not ended
 }
 
 func (k *Disks) forgetOrigin() { k.learn(func(f *findings) { f.Origin = origin{} }) }
@@ -64,8 +65,8 @@ func (k *Disks) findUncheckedOrigin(node string) origin {
 
 // checkOrigin refuses a copy to a node whose trail does not fit the one that the guest was started
 // from. This host may then have been set back together with its notes, as by a snapshot of its file
-// system. In the next attempt the other node keeps its images.
-func (k *Disks) checkOrigin(node string, other *disk.Trail) error {
+// system. In the next attempt the other node keeps its images. written is that of its trail.
+func (k *Disks) checkOrigin(node string, other *disk.Trail, written int64) error {
 	own := k.known().Origin
 	if other == nil || own == (origin{}) || own.With != node {
 		return nil
@@ -74,7 +75,8 @@ func (k *Disks) checkOrigin(node string, other *disk.Trail) error {
 	if own.Primary { // the secondary notes a round first
 		newest++
 	}
-	if other.Session == own.Session && other.Round <= newest {
+	// A write that both hosts got is within the lease here, unless this host was set back to before it.
+	if other.Session == own.Session && other.Round <= newest && (own.Until == 0 || written <= own.Until) {
 		return nil
 	}
 	k.Book.Distrust()

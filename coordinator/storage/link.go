@@ -72,6 +72,9 @@ type word struct {
 	Round    uint64      `json:"round,omitempty"`     // speaker, on forRound
 	Unlogged bool        `json:"unlogged,omitempty"`  // speaker, on forRound: its activity log has failed
 	Origin   origin      `json:"origin,omitzero"`     // speaker, with Equal: see findUncheckedOrigin
+
+	Clock   int64 `json:"clock_ns,omitempty"`   // both, on forRound: the sender's wall clock
+	Written int64 `json:"written_ns,omitempty"` // secondary, with Trail: see trail.Written
 }
 
 // maxTalk bounds what one side reads of the other, in bytes.
@@ -93,6 +96,7 @@ type talker struct {
 
 	rounds   bool        // it knows rounds; set by listen
 	trail    *disk.Trail // of its images; set by listen
+	written  int64       // that trail's; set by listen
 	activity []byte      // its activity log; set by begin
 }
 
@@ -152,7 +156,7 @@ func (t *talker) listen() error {
 	if w.Offer == nil {
 		return errors.New("the other host did not describe its images")
 	}
-	t.offer, t.rounds, t.trail = *w.Offer, w.Rounds, w.Trail
+	t.offer, t.rounds, t.trail, t.written = *w.Offer, w.Rounds, w.Trail, w.Written
 	return nil
 }
 
@@ -248,7 +252,11 @@ func (k *Disks) answer(ctx context.Context, conn net.Conn, s *Session) error {
 	if err != nil {
 		return fail(err)
 	}
-	if err := t.say(word{Offer: &o, Rounds: true, Trail: k.offerTrail()}); err != nil {
+	offer := word{Offer: &o, Rounds: true, Trail: k.offerTrail()}
+	if own := k.trail.Load(); own != nil && offer.Trail != nil {
+		offer.Written = own.Written
+	}
+	if err := t.say(offer); err != nil {
 		return err
 	}
 	w, err := t.hear(noteTimeout)

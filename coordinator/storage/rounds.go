@@ -167,14 +167,22 @@ func (s *Session) askSecondary(ctx context.Context, request word) error {
 	t := newTalker(conn, s)
 	defer t.close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	request.Clock = time.Now().UnixNano()
 	if err := t.say(request); err != nil {
 		return err
 	}
 	w, err := t.hear(2 * noteTimeout)
-	if err == nil && !w.Done {
+	if s.noteClock(w.Clock); err == nil && !w.Done {
 		err = errors.New("the other host did not agree")
 	}
 	return err
+}
+
+// noteClock takes the time at which the other node has sent a word; 0 is that of an earlier release.
+func (s *Session) noteClock(sent int64) {
+	if sent != 0 {
+		s.lead.Store(new(time.Now().UnixNano() - sent))
+	}
 }
 
 // answerRound is the secondary's side of askSecondary.
@@ -186,7 +194,7 @@ func (k *Disks) answerRound(ctx context.Context, conn net.Conn, s *Session) erro
 	if err != nil {
 		return err
 	}
-	if w.Unlogged {
+	if s.noteClock(w.Clock); w.Unlogged {
 		s.faulted.Store(true)
 		k.removeTrail()
 		return t.say(word{Done: true})
@@ -198,5 +206,5 @@ func (k *Disks) answerRound(ctx context.Context, conn net.Conn, s *Session) erro
 	if err != nil {
 		return t.say(word{Error: termsafe.Foreign(sentence(err))})
 	}
-	return t.say(word{Done: true})
+	return t.say(word{Done: true, Clock: time.Now().UnixNano()})
 }

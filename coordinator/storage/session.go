@@ -39,6 +39,7 @@ type Session struct {
 	leasing  sync.Once   // starts renewLease
 
 	attached atomic.Pointer[time.Time] // just before replicas became true
+	lead     atomic.Pointer[int64]     // see trail.Lead
 
 	flow diskflow.Meter // of the writes that pass the stream
 

@@ -31,6 +31,17 @@ type trail struct {
 	// The lease is exact once the VM has Ended.
 	images.Lease
 	Ended bool `json:"ended,omitempty"`
+	// Lead is at least by how many ns this host's clock is ahead of the other one's; nil if that is not known.
+	Lead *int64 `json:"lead_ns,omitempty"`
+	// Written is a time of the other host's clock at or after which the session has written an image here.
+	Written int64 `json:"written_ns,omitempty"`
+}
+
+// noteWrite registers a change that the session has made to an image, by this host's clock.
+func (t *trail) noteWrite(at int64) {
+	if t.Lead != nil {
+		t.Written = max(t.Written, at-*t.Lead)
+	}
 }
 
 const trailKind = "colod-trail-1"
@@ -46,6 +57,9 @@ func (k *Disks) loadTrail() {
 	err := statefile.Read(k.trailPath(), trailKind, t)
 	if errors.Is(err, fs.ErrNotExist) {
 		return
+	}
+	if last := k.lastChange(); !t.Ended && last <= t.Until { // the lease is renewed only after a write
+		t.noteWrite(last)
 	}
 	if k.trail.Store(t); err != nil || len(t.Files) != len(k.layout.Disks) {
 		k.removeTrail()
@@ -113,7 +127,7 @@ func (k *Disks) saveRound(s *Session, round uint64, primary bool, files []images
 		if saved = s.Replicates() && !s.faulted.Load(); saved {
 			*t = trail{
 				Trail: disk.Trail{Session: s.Name, Round: round, Primary: primary}, With: s.With,
-				Sizes: k.layout.Sizes(), Files: files, Lease: images.Lease{Until: time.Now().Add(images.LeaseTime).UnixNano()},
+				Sizes: k.layout.Sizes(), Files: files, Lead: s.lead.Load(), Lease: images.Lease{Until: time.Now().Add(images.LeaseTime).UnixNano()},
 			}
 		}
 		return saved
@@ -140,7 +154,10 @@ func (k *Disks) renewLease(s *Session) {
 		case <-tick.C:
 		}
 		last := k.lastChange()
-		err := k.changeTrail(func(t *trail) bool { return t.Session == s.Name && !t.Ended && t.Renew(last) })
+		err := k.changeTrail(func(t *trail) bool {
+			t.noteWrite(last)
+			return t.Session == s.Name && !t.Ended && t.Renew(last)
+		})
 		if err != nil {
 			k.Log.Debug().Err(err).Msg("cannot renew the note of when the disks were written")
 		}
@@ -243,7 +260,11 @@ func (k *Disks) followTrail(ctx context.Context, q disk.QMP) {
 	if t == nil {
 		return
 	}
-	k.learn(func(f *findings) { f.Origin = origin{t.Trail, t.With} })
+	from := origin{Trail: t.Trail, With: t.With}
+	if !t.Ended {
+		from.Until = t.Until
+	}
+	k.learn(func(f *findings) { f.Origin = from })
 	if slices.Equal(t.Sizes, k.layout.Sizes()) {
 		if err := k.layout.RecordBoot(ctx, q, t.Trail); err != nil {
 			k.reportFullResync(err)

@@ -12,6 +12,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
+	"colod/coordinator/internal/images"
 	"colod/coordinator/platform"
 	"colod/coordinator/statefile"
 	"colod/internal/test/must"
@@ -180,12 +181,31 @@ func TestHostSetBack(t *testing.T) {
 			n.followTrail(t.Context(), emptyQEMU{})
 			n.Disks = New(n.Options) // colod is restarted before the other host is back
 			n.Restore()
-			err := n.checkOrigin(c.node, c.other)
+			err := n.checkOrigin(c.node, c.other, 0)
 			if keeps, _ := n.Keeps(c.node); keeps != c.keeps || (err != nil) != c.keeps {
 				t.Errorf("the other node keeps its images: %v; the copy: %v", keeps, err)
 			}
-			must.OK(t, n.checkOrigin(c.node, c.other)) // the next attempt
+			must.OK(t, n.checkOrigin(c.node, c.other, 0)) // the next attempt
 		})
+	}
+}
+
+// TestHostSetBackWithinARound: both hosts have lost power. The other one's clock is an hour behind.
+func TestHostSetBackWithinARound(t *testing.T) {
+	for lastWrite, keeps := range map[time.Duration]bool{0: false, 2 * time.Second: false, time.Minute: true} {
+		a, b := newTrailNode(t), newTrailNode(t)
+		a.connect(t, b)
+		b.writeOut = func(context.Context, *Session) error { return nil }
+		must.OK(t, a.session.sendRound(t.Context(), 2))
+		other := *b.trail.Load()
+		*other.Lead -= int64(time.Hour)
+		own := *a.trail.Load()
+		other.noteWrite(own.Until - int64(images.LeaseTime+time.Hour-lastWrite))
+		a.bootTrail.Store(&own)
+		a.followTrail(t.Context(), emptyQEMU{})
+		if err := a.checkOrigin("b", &other.Trail, other.Written); (err != nil) != keeps {
+			t.Errorf("b was written %v after a's last note: %v", lastWrite, err)
+		}
 	}
 }
 

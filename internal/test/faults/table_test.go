@@ -97,6 +97,8 @@ var pages = []page{
 				"if err := flushed(); err != nil {", "if err := flushed(); false {"},
 		}},
 		{"coordinator/storage/doubt.go", []fault{
+			{"origin-ignores-lease", "TestHostSetBackWithinARound", "doubt: the other host has a write from after the lease",
+				"written <= own.Until", "written >= 0"},
 			{"origin-ignores-round", "TestHostSetBack", "doubt: the other host keeps images that may be newer",
 				"&& other.Round <= newest", "&& newest >= 0"},
 		}},

@@ -76,6 +76,10 @@ func (p *player) backUp(machine string) {
 	if v, ok := p.site.(Volumes); ok && machine != Witness {
 		v.CopyStorage(machine, false)
 	}
+	// A host that loses only the writes within colod's lease looks like one after a power cut: see docs/dev/resync.md.
+	if strings.Contains(p.steps, "restore "+machine+" fs") && !p.off[machine] {
+		time.Sleep(4 * time.Second)
+	}
 }
 
 // restore sets a machine back to its backup. A host stays off. How is tar, cp or fs, and then all, images or notes.

@@ -23,6 +23,7 @@ const (
 type player struct {
 	t       *testing.T
 	site    Site
+	steps   string
 	expect  Expectation
 	began   time.Time
 	trace   []string
@@ -37,7 +38,7 @@ type player struct {
 // Play plays a story, heals the site and judges its images. It returns a word for how the story has ended.
 func Play(t *testing.T, site Site, s Story) string {
 	p := newPlayer(t, site)
-	p.expect = s.Expect
+	p.steps, p.expect = s.Steps, s.Expect
 	p.playSteps(s.Steps)
 	end := p.finish()
 	p.judge(end)
