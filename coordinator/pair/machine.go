@@ -243,7 +243,7 @@ func (m *Machine) settle() {
 		switch {
 		case m.stopped.settled:
 		case away && m.vm.isGone():
-			m.out.warn("colod is stopping and the witness does not answer, so the VM's shutdown is not recorded. The next colod here records it. Until then, another host that has not heard of it may start the VM again")
+			m.out.warn("colod is stopping and the witness does not answer, so the VM's shutdown is not recorded. The next colod here records it. Until then, another host that does not know of it may start the VM again")
 		default:
 			return
 		}

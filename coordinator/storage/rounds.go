@@ -194,7 +194,8 @@ func (k *Disks) answerRound(ctx context.Context, conn net.Conn, s *Session) erro
 	if err != nil {
 		return err
 	}
-	if s.noteClock(w.Clock); w.Unlogged {
+	s.noteClock(w.Clock)
+	if w.Unlogged {
 		s.faulted.Store(true)
 		k.removeTrail()
 		return t.say(word{Done: true})
