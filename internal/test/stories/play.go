@@ -132,8 +132,9 @@ func (p *player) switchOff(machine string, how func(string)) bool {
 
 // cutPower takes a machine or "all", and notes whether that may have come in the middle of a change of roles.
 func (p *player) cutPower(machine string) (changed bool) {
-	// colod renews its lease on the images every 200 ms. A cut between a write and that is no ordinary one.
-	for i := 0; i < 4 && p.expect == Ordinary && !p.hurried; i++ {
+	// colod renews its lease on the images every 200 ms. A cut between a write and that is no ordinary one,
+	// and leaves no note by which the other host could be found to be set back.
+	for i := 0; i < 4 && (p.expect == Ordinary && !p.hurried || strings.Contains(p.steps, " fs ")); i++ {
 		time.Sleep(150 * time.Millisecond)
 		p.look()
 	}
