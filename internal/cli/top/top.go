@@ -50,7 +50,9 @@ func Run(ctx context.Context, socket daemon.Socket, out io.Writer, o Options) er
 		return exitcode.UsageError(errors.New("top needs a terminal; for a script there are colod top --once and colod status --json"))
 	}
 	m.poll = func() update { return src.poll(ctx) }
-	p := tea.NewProgram(m, tea.WithContext(ctx), tea.WithOutput(out), tea.WithoutSignalHandler())
+	p := tea.NewProgram(m, tea.WithOutput(out), tea.WithoutSignalHandler())
+	// Not tea.WithContext, which closes the terminal's reader while its goroutine still uses it.
+	defer context.AfterFunc(ctx, p.Quit)()
 	_, err := p.Run()
 	if ctx.Err() != nil || errors.Is(err, tea.ErrInterrupted) {
 		return nil // an interruption is the normal end
