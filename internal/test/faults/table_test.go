@@ -437,7 +437,7 @@ var pages = []page{
 				`next.Ended && t.history.Unheard == ""`, "next.Ended"},
 			{"no-epoch-with-secondary", "TestDoubtReachesThirdHost", "rule 2: a new epoch when a secondary is named",
 				"t.history.Epochs = addMissing(t.history.Epochs, maxEpochs, t.makeEpoch(next.Generation))", ""},
-			{"secondary-keeps-history", "TestDoubtReachesThirdHost", "rule 3: the secondary takes the primary's history",
+			{"secondary-keeps-history", "TestSecondaryTakesOnlyTheHistoryOfTheRecord", "rule 3: the secondary takes the primary's history",
 				"t.history = r.History", ""},
 			{"secondary-takes-any-history", "TestSecondaryTakesOnlyTheHistoryOfTheRecord", "rule 3: it takes only the history that the record names",
 				"&& r.Head() == t.mark.Head()", ""},
