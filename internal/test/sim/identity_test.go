@@ -148,6 +148,7 @@ func TestPrimarySetBack(t *testing.T) {
 		old := a.takeBackup()
 		w.carryOut(a, pair.Ask{Op: pair.OpStart})
 		w.protected("the start", 60*sec)
+		w.await("the notes of b on its disk", func() bool { return w.now > b.image.noting })
 		w.serves(a)
 		newest := w.answer
 		b.crash()
