@@ -172,6 +172,10 @@ func (n *node) act(a pair.Action) {
 		n.px.Do(nil, func(_ context.Context, p *proxy.Proxy) error { p.Stopped(a.N, a.At); return nil })
 		n.turnSoon()
 	case pair.Cover:
+		if s := n.sess; s != nil && s.transfer != nil {
+			n.coverAhead(a, s)
+			return
+		}
 		n.onPath(func(reply func(error)) {
 			if n.sess == nil || n.sess.cut {
 				reply(errSim)
@@ -320,6 +324,7 @@ func (n *node) launch(a pair.LaunchVM) {
 				w.stats.Lost++
 				w.guestLost()
 			}
+			v.formatDisk()
 			v.boot()
 		}
 		return pair.VMLaunched{Op: a.Op}
@@ -329,7 +334,7 @@ func (n *node) launch(a pair.LaunchVM) {
 // boot lets a new guest run.
 func (v *vm) boot() {
 	w := v.n.w
-	v.g = guest{incarnation: w.incarnation, tsBase: uint32(w.rng.Uint64()), tsAt: w.now}
+	v.g = guest{incarnation: w.incarnation, tsBase: uint32(w.rng.Uint64()), tsAt: w.now, written: v.g.written}
 	v.loaded = true
 	for d := 200 * ms; d < 4*sec; d *= 2 { // it makes itself known, as guests do
 		v.n.kernel(d, func() {
@@ -361,12 +366,16 @@ func (n *node) free(a pair.FreeVM) {
 	s := n.sess
 	n.freed, n.freeing = false, true
 	n.unsynced = w.opt.BadDisks && w.faults && n.m.Role() == pair.Secondary && w.rnd(2) == 0
+	if n.mustAwaitLoad() {
+		w.stats.AwaitedLoads++
+	}
+	n.vmLane.do(n.awaitLoad)
 	n.onVM(3*ms, 40*ms, func() pair.Event {
 		v := n.vm
 		if n.unsynced && v != nil && w.rnd(4) != 0 { // QEMU aborts when it cannot open its overlays
 			v.kill(true)
 		}
-		bad := v == nil || !v.alive || v.frozen || !v.loaded
+		bad := v == nil || !v.alive || v.frozen || !v.loaded || n.mustAwaitLoad()
 		if !bad {
 			at := n.wallTime()
 			secondary := v.peer != nil && !v.primary
@@ -517,8 +526,7 @@ func (n *node) hold(a pair.Hold) {
 		}
 		s.onCut = append(s.onCut, func() { reply(errSim) })
 		n.colod(3*sec, func() { reply(errSim) })
-		if s.early = 0; slices.ContainsFunc(a.Reasons, proxy.IsDifference) {
-			s.early = a.N
+		if s.relay, s.transfer = n.planCheckpoint(a), nil; s.relay.await != 0 {
 			n.px.BeginEarly(a.N)
 			if w := n.w; n.pipe != nil && w.chance(4) { // a segment of the link is lost, so the state overtakes a mark
 				n.pipe.p.end[w.rnd(2)].out.put(w.between(ms, 80*ms), func() {})
@@ -593,8 +601,8 @@ func (n *node) trigger(a pair.Trigger) {
 		case v.frozen || w.chance(40): // swallowed
 		case v.peer == nil || v.broken:
 			v.coloError()
-		case n.sess != nil && n.sess.early == a.N:
-			v.checkpointEarly(a.N)
+		case n.sess != nil && n.sess.relay.early:
+			v.checkpointEarly(n.sess.relay)
 		default:
 			v.checkpoint()
 		}

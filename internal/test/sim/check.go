@@ -108,7 +108,7 @@ func (w *world) standby(n *node) *node {
 	if s == nil || s.vm == nil || !s.vm.alive || !s.vm.loaded || s.vm.peer == nil && s.vm.broken {
 		return nil
 	}
-	if n.vm == nil || s.vm.g.incarnation != n.vm.g.incarnation {
+	if n.vm == nil || s.vm.findSuccessor().incarnation != n.vm.g.incarnation {
 		return nil
 	}
 	return s
@@ -155,7 +155,7 @@ func (w *world) checkSegment(n *node, b []byte, p *frame.Parsed, alone bool) {
 	if s == nil || alone {
 		return
 	}
-	c := s.vm.find(f.c.i, f.port)
+	c := s.vm.findSuccessor().find(f.c.i, f.port)
 	if c == nil && f.c.flow != f {
 		return // it is over, and the guest there has forgotten it
 	}

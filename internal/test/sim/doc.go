@@ -8,10 +8,11 @@
 //   - output alone leaves a node only while the arbiter's record names it as speaker, and nobody as standby but a node that
 //     has ended its copy and said that it will not take over; or while the record says that the guest runs there without colod;
 //   - no node starts the guest while it runs without colod;
-//   - what leaves a protected speaker has been said by the secondary's guest too, or is covered by a checkpoint;
+//   - what leaves a protected speaker has been said by the secondary's guest too, or is covered by a checkpoint that the secondary has received;
 //   - no acknowledgement of client bytes leaves while the secondary's node has not got them;
 //   - each byte of a stream, its beginning and its end are decided once, whoever says them and however often;
 //   - a datagram is not sent again by a node that was told of its release;
+//   - a guest reads from its disk what it has written, also after a checkpoint or a takeover;
 //   - guests get the bytes that clients sent, and no living connection is reset;
 //   - histories of the disks do not part unless something was forced or set back, and then no copy overwrites the only disk with a confirmed write;
 //   - once faults have stopped, the pair is protected again within bounded time and every client is served.

@@ -16,6 +16,7 @@ const (
 type guest struct {
 	incarnation int // which guest: a cold start or a reset makes a new one
 	crashed     bool
+	written     blocks // what it expects on its disk
 	conns       [maxConns]conn
 	udp         [maxClients]uint32 // datagrams answered
 	echo        [maxClients]uint32
@@ -125,9 +126,9 @@ func (v *vm) answerDatagram(proto uint8, client int, port uint16, q []byte, coun
 // ether is a byte of the Ethernet frame in buf.
 func ether(buf []byte, at int) byte { return buf[frame.VnetLen+at] }
 
-func (v *vm) find(client int, port uint16) *conn {
-	for i := range v.g.conns {
-		if c := &v.g.conns[i]; c.used && c.port == port && int(c.peer) == client {
+func (g *guest) find(client int, port uint16) *conn {
+	for i := range g.conns {
+		if c := &g.conns[i]; c.used && c.port == port && int(c.peer) == client {
 			return c
 		}
 	}
@@ -136,7 +137,7 @@ func (v *vm) find(client int, port uint16) *conn {
 
 func (v *vm) segment(client int, buf []byte, p *frame.Parsed) {
 	w := v.n.w
-	c := v.find(client, p.SrcPort)
+	c := v.g.find(client, p.SrcPort)
 	syn := p.Flags&(frame.SYN|frame.ACK) == frame.SYN
 	switch {
 	case p.Flags&frame.RST != 0:
@@ -238,6 +239,7 @@ func (v *vm) application(c *conn) {
 		}
 		c.appAt = 0
 		k := int(c.served)
+		v.writeBlock(k % len(v.g.written))
 		n := respLen(c.port, k)
 		at := uint16(mix(uint32(c.port), uint32(k)+777))
 		if w.plan.volatile && mix(uint32(c.port), uint32(k))&7 == 0 {

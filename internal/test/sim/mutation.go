@@ -30,11 +30,26 @@ const (
 	RequestUnguarded
 	// NamesOnly: hosts have no identities and disks no histories, as with an earlier release.
 	NamesOnly
+	// NoGate: the disk writes of a primary that runs ahead reach the secondary at once.
+	NoGate
+	// GateOpensEarly: they wait only for RECEIVED.
+	GateOpensEarly
+	// GateOpensAtCut: they are sent when the session is cut.
+	GateOpensAtCut
+	// CoverAtResume: a primary that runs ahead releases covered output before RECEIVED.
+	CoverAtResume
+	// CoverUntilReceived: its output between RESUME and RECEIVED counts as covered.
+	CoverUntilReceived
+	// OldOverlays: a takeover commits the overlays before the received checkpoint is loaded.
+	OldOverlays
+	// OldState: a takeover discards the received checkpoint.
+	OldState
 	numMutations
 )
 
 var mutationNames = [numMutations]string{"none", "ack before log", "promotion without the record", "watermark ignored", "output unchecked",
-	"swap without compare", "deaf mute", "cover early", "cover late", "load untold", "input dropped", "request unguarded", "names only"}
+	"swap without compare", "deaf mute", "cover early", "cover late", "load untold", "input dropped", "request unguarded", "names only",
+	"no gate", "gate opens early", "gate opens at cut", "cover at resume", "cover until received", "old overlays", "old state"}
 
 func (m Mutation) String() string {
 	if m < numMutations {

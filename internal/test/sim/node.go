@@ -50,6 +50,7 @@ type node struct {
 	} // maintenance and the wish, over a restart
 	px           *proxy.Direct
 	dev          *devices
+	buffers      bool // the driver has asked for buffered epochs
 	turning      bool
 	pathAt       int64
 	adjustedTurn int
@@ -93,12 +94,13 @@ type deferred struct {
 
 // session is what colod's driver holds of one synchronisation.
 type session struct {
-	name  string
-	with  *node
-	cut   bool
-	told  uint64 // checkpoints of whose end the data path was told
-	early uint64 // the checkpoint that the primary's relay replies to itself; 0: none
-	onCut []func()
+	name     string
+	with     *node
+	cut      bool
+	told     uint64 // checkpoints of whose end the data path was told
+	relay    relayPlan
+	transfer *transfer // of the newest checkpoint, if the primary runs ahead of it
+	onCut    []func()
 }
 
 // mono is the node's monotonic clock, local brings a duration of the world into it and global one of it into the world.
@@ -218,7 +220,7 @@ func (n *node) start() {
 	cfg.Identity = n.openIdentity()
 	n.asked = n.arbiter
 	n.m = pair.New(cfg)
-	if w.plan.buffered {
+	if n.buffers = w.plan.buffered; n.buffers {
 		n.m.SetIntervals(cfg.IdleInterval, cfg.IdleInterval/4)
 		n.px.SetBuffered(true)
 		n.toggle()
@@ -260,7 +262,8 @@ func (n *node) die() {
 // toggle changes between compared and buffered epochs now and then.
 func (n *node) toggle() {
 	n.colod(n.w.between(100*ms, 3*sec), func() {
-		n.px.SetBuffered(n.w.rnd(2) == 0)
+		n.buffers = n.w.rnd(2) == 0
+		n.px.SetBuffered(n.buffers)
 		n.toggle()
 	})
 }

@@ -18,11 +18,13 @@ type plan struct {
 	partial    bool // checksums are left to devices
 	lossy      bool // the clients' network loses, repeats and reorders
 	grams      bool
-	pingPong   bool // a heartbeat counts only if its answer comes
-	cutsPipe   bool // a lost peer's net connection is cut
-	fencing    int  // none, wanted, required
-	buffered   bool // epochs in which only checkpoints release come and go
-	steps      bool // wall clocks are set now and then
+	pingPong   bool  // a heartbeat counts only if its answer comes
+	cutsPipe   bool  // a lost peer's net connection is cut
+	fencing    int   // none, wanted, required
+	buffered   bool  // epochs in which only checkpoints release come and go
+	steps      bool  // wall clocks are set now and then
+	oldRelay   bool  // a relay is of an earlier release, so the primary never runs ahead
+	load       int64 // longest time that a secondary takes to load a checkpoint
 	lan        int64
 	wire       int64
 	lag        int64
@@ -35,7 +37,8 @@ func makePlan(r *rand.Rand, busy bool) plan {
 	b := r.Uint64()
 	bit := func() bool { b >>= 1; return b&1 != 0 }
 	p := plan{nodes: 2, clients: 1 + r.IntN(2)*r.IntN(3), volatile: bit(), cuts: bit(), timestamps: bit(), partial: bit(), lossy: bit(), grams: bit(),
-		pingPong: bit(), cutsPipe: bit(), steps: bit()}
+		pingPong: bit(), cutsPipe: bit(), steps: bit(), load: 20 * ms}
+	p.oldRelay = b>>1%6 == 0
 	if r.IntN(3) == 0 {
 		p.nodes = 3
 	}
@@ -111,6 +114,10 @@ func (w *world) tell() {
 			gap = 60 * ms // in the middle of what the fault has begun
 		}
 		w.run(w.now+w.between(0, gap), nil)
+	}
+	if n := w.byName(w.arb.rec.Speaker); w.opt.BadDisks && !w.opt.Power && n != nil {
+		w.strike("kill vm", n, 0) // a winner gives way only after several starts, which take time
+		w.run(w.now+5*sec, nil)
 	}
 	w.peace()
 }

@@ -20,6 +20,7 @@ type vm struct {
 	frozen bool // hangs: neither guest nor monitor does anything
 	loaded bool // has a guest, not only a place for one
 	g      guest
+	disk   disk
 
 	lag     int64 // largest delay of its guest, ns
 	readAt  int64 // when the guest reads the newest frame that waits
@@ -31,6 +32,7 @@ type vm struct {
 	primary  bool
 	broken   bool // its COLO stream is cut
 	ckpt     *ckpt
+	sending  *ckpt  // of which it runs ahead, until its relay has the true LOADED
 	stopsAt  int64  // when (wall clock, ns) its QEMU last began to stop the primary's guest
 	came     int    // frames for the guest since then
 	loads    uint64 // checkpoints that it has taken
@@ -46,6 +48,8 @@ type ckpt struct {
 	stopped  bool // the primary stands still; state is set
 	received bool // the secondary has all of it
 	done     bool
+	corrupt  bool      // the secondary cannot load it
+	transfer *transfer // nil unless the primary runs ahead
 }
 
 func (v *vm) running() bool {
@@ -81,7 +85,9 @@ func (v *vm) kill(tell bool) {
 		return
 	}
 	n := v.n
-	v.breakColo()
+	if v.sending == nil || v.ckpt != nil { // else the relay sends its buffer until the session is cut
+		v.breakColo()
+	}
 	v.alive = false
 	n.tapq = n.tapq[:0]
 	if tell {
@@ -96,12 +102,10 @@ func (v *vm) breakColo() {
 	if s == nil || v.broken {
 		return
 	}
-	v.broken = true
-	v.coloError()
+	v.breakRelay()
 	s.n.kernel(s.n.w.between(50*us, ms), func() {
 		if s.peer == v && !s.broken && s.n.hears(v.n) {
-			s.broken = true
-			s.coloError()
+			s.breakRelay()
 		}
 	})
 }
@@ -189,6 +193,8 @@ func join(p, s *vm) {
 	p.broken, s.broken = false, false
 	p.ckpt, s.ckpt = nil, nil
 	s.loads = 0
+	p.disk = disk{base: p.disk.readBlocks()}
+	s.disk = p.disk
 }
 
 // checkpoint is QEMU's COLO checkpoint, once it was asked for. The secondary stops first; when it has received all
@@ -209,9 +215,9 @@ func (v *vm) checkpoint() {
 	})
 }
 
-// checkpointEarly is checkpoint n, to whose request the primary's relay replies. The primary stops
+// checkpointEarly is a checkpoint to whose request the primary's relay replies. The primary stops
 // first. The secondary's relay keeps the request until its data path has begun the checkpoint.
-func (v *vm) checkpointEarly(n uint64) {
+func (v *vm) checkpointEarly(plan relayPlan) {
 	w, s := v.n.w, v.peer
 	c, after := v.beginCheckpoint()
 	if c == nil {
@@ -230,12 +236,19 @@ func (v *vm) checkpointEarly(n uint64) {
 			return
 		}
 		v.stopPrimary(c)
+		if plan.ahead && v.disk.unsent == (blocks{}) {
+			v.runAhead(c)
+		}
 		after(w.between(20*us, ms), func() {
+			v.sendWrites()
+			if plan.ahead && c.transfer == nil { // the flush had to wait for the wire
+				v.runAhead(c)
+			}
 			switch {
-			case w.opt.Mutation == RequestUnguarded:
+			case plan.await == 0 || w.opt.Mutation == RequestUnguarded:
 				passRequest()
 			case s.n.px != nil:
-				s.n.px.AwaitBegin(n, passRequest)
+				s.n.px.AwaitBegin(plan.await, passRequest)
 			}
 		})
 	})
@@ -247,17 +260,24 @@ func (v *vm) beginCheckpoint() (c *ckpt, after func(d int64, next func())) {
 	if v.ckpt != nil {
 		return nil, nil
 	}
-	s, c := v.peer, &ckpt{}
-	v.ckpt, s.ckpt = c, c
-	valid := func() bool { return v.ckpt == c && v.alive && !v.broken && v.peer == s }
-	reach := func() bool {
-		return s.alive && !s.broken && s.peer == v && s.ckpt == c && v.n.hears(s.n) && s.n.hears(v.n)
+	if v.sending != nil {
+		v.n.w.fail("overlap", "%s begins a checkpoint before the last one is loaded", v.n.name)
 	}
+	s, c := v.peer, &ckpt{corrupt: v.n.w.chance(300)}
+	v.ckpt, s.ckpt = c, c
+	valid := func() bool { return (v.ckpt == c && v.alive || v.sending == c) && !v.broken && v.peer == s }
+	reach := func() bool { return s.ckpt == c && v.reaches(s) }
 	return c, func(d int64, next func()) { v.n.w.after(d, func() { v.step(s, valid, reach, next) }) }
+}
+
+// reaches reports whether the streams of v get through to its secondary s now.
+func (v *vm) reaches(s *vm) bool {
+	return s.alive && !s.broken && s.peer == v && v.n.hears(s.n) && s.n.hears(v.n)
 }
 
 func (v *vm) stopPrimary(c *ckpt) {
 	v.halt()
+	v.sendWrites()
 	if v.n.w.opt.Deaf {
 		v.throwAway()
 	}
@@ -266,8 +286,12 @@ func (v *vm) stopPrimary(c *ckpt) {
 
 // receive gives the secondary the whole checkpoint of its primary p.
 func (v *vm) receive(p *vm, c *ckpt) {
+	w := v.n.w
 	c.received = true
-	v.n.kernel(v.n.w.between(100*us, 20*ms), func() { v.load(p, c) })
+	if c.transfer != nil {
+		p.answerRelay(c, false, w.between(20*us, 2*ms))
+	}
+	v.n.kernel(w.between(100*us, w.plan.load), func() { v.load(p, c) })
 }
 
 // throwAway is what QEMU does with frames that it reads from the tap while it stops the guest.
@@ -290,7 +314,7 @@ func (v *vm) step(s *vm, valid, reach func() bool, next func()) {
 	w := v.n.w
 	switch {
 	case !valid():
-	case v.frozen || v.n.paused || s.frozen || s.n.paused || !s.alive || !s.n.powered || !reach():
+	case v.frozen && v.ckpt != nil || v.n.paused || s.frozen || s.n.paused || !s.alive || !s.n.powered || !reach():
 		// The stream stands still until it is cut, or what hinders it is over.
 		w.after(20*ms, func() { v.step(s, valid, reach, next) })
 	default:
@@ -307,13 +331,31 @@ func (v *vm) load(p *vm, c *ckpt) {
 		v.n.kernel(20*ms, func() { v.load(p, c) })
 		return
 	}
+	w := v.n.w
+	if c.corrupt { // the old guest is overwritten, and there is no new one
+		w.logf("%s: the checkpoint cannot be loaded", v.n.name)
+		w.stats.FailedLoads++
+		c.done, v.loaded = true, false
+		v.breakColo()
+		return
+	}
+	v.applyCheckpoint(c)
+	v.ckpt = nil
+	v.resume()
+	if c.transfer != nil {
+		p.answerRelay(c, true, w.between(100*us, 2*ms))
+		return
+	}
+	w.after(w.between(100*us, 2*ms), func() { p.peerLoaded(v, c) })
+}
+
+// applyCheckpoint replaces the secondary's memory and empties its overlays.
+func (v *vm) applyCheckpoint(c *ckpt) {
 	c.done = true
 	v.take(&c.state)
 	v.loads++
-	v.ckpt = nil
-	v.resume()
-	w := v.n.w
-	w.after(w.between(100*us, 2*ms), func() { p.peerLoaded(v, c) })
+	v.disk = disk{base: v.disk.base}
+	v.checkDisk()
 }
 
 // peerLoaded lets the primary go on when it hears that the secondary has loaded.
@@ -329,13 +371,13 @@ func (v *vm) peerLoaded(s *vm, c *ckpt) {
 	v.resume()
 }
 
-// free ends COLO on this side: the guest goes on from its own state, or from a checkpoint that it has received whole.
+// free ends COLO on this side, and commits the overlays.
 func (v *vm) free() {
-	if c := v.ckpt; c != nil && !v.primary && c.received && !c.done {
-		c.done = true
-		v.take(&c.state)
-		v.loads++
+	v.disk = disk{base: v.disk.readBlocks()}
+	if v.isLoading() && v.n.w.opt.Mutation == OldOverlays {
+		v.applyCheckpoint(v.ckpt)
 	}
+	v.checkDisk()
 	v.ckpt = nil
 	if v.peer != nil {
 		v.breakColo()

@@ -61,6 +61,12 @@ type Stats struct {
 	Steps, Events, Frames, Answers, Flows, Divergences, Checkpoints, Takeovers, Torn, PAWS, Faults uint64
 	// Early are the checkpoints that began early.
 	Early uint64
+	// Ahead are those of which the primary ran ahead.
+	Ahead uint64
+	// Writes are the guests' disk writes, and Gated those that found the gate shut.
+	Writes, Gated uint64
+	// AwaitedLoads is how often FreeVM had to wait for a load, and FailedLoads how often a load failed.
+	AwaitedLoads, FailedLoads uint64
 	// Lost is how often the guest was started from nothing, but for the first time.
 	Lost uint64
 	// Released is how often a VM was let go, and Adopted how often one was taken back.

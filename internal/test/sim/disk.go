@@ -1,0 +1,76 @@
+package sim
+
+// blocks is the content of a small disk: the number of the last write to each block, or 0.
+type blocks [4]uint64
+
+// overlay returns b with the written blocks of top laid over it.
+func (b blocks) overlay(top blocks) blocks {
+	for i, x := range top {
+		if x != 0 {
+			b[i] = x
+		}
+	}
+	return b
+}
+
+// disk is QEMU's block replication, for the life of one VM. What outlives the VM is in [image].
+type disk struct {
+	base   blocks
+	hidden blocks // secondary: what the primary has overwritten since the last checkpoint
+	active blocks // secondary: what its guest has written since then
+	unsent blocks // primary: writes that wait for the wire or at the gate
+	gated  bool   // primary: the gate is shut
+}
+
+func (d *disk) readBlocks() blocks { return d.base.overlay(d.hidden).overlay(d.active) }
+
+// checkDisk fails unless the guest reads what it remembers having written.
+func (v *vm) checkDisk() {
+	if got := v.disk.readBlocks(); got != v.g.written {
+		v.n.w.fail("disk", "%s: the guest reads %v, and has written %v", v.n.name, got, v.g.written)
+	}
+}
+
+// writeBlock is a write of the guest. No two writes are equal, so each misplaced one shows.
+func (v *vm) writeBlock(i int) {
+	v.checkDisk()
+	v.n.w.stats.Writes++
+	x := v.n.w.stats.Writes
+	v.g.written[i] = x
+	if v.peer != nil && !v.primary {
+		v.disk.active[i] = x
+		return
+	}
+	v.disk.base[i], v.disk.unsent[i] = x, x
+	if v.disk.gated {
+		v.n.w.stats.Gated++
+	}
+	v.sendWrites()
+}
+
+// sendWrites passes the primary's writes on, if they can reach the secondary. They take no time,
+// which is the worst case for a checkpoint under way.
+func (v *vm) sendWrites() {
+	s := v.peer
+	if s == nil || v.disk.gated || v.broken || !v.reaches(s) {
+		return
+	}
+	for i, x := range v.disk.unsent {
+		if x != 0 && s.disk.hidden[i] == 0 {
+			s.disk.hidden[i] = s.disk.base[i]
+		}
+	}
+	s.disk.base, v.disk.unsent = s.disk.base.overlay(v.disk.unsent), blocks{}
+}
+
+func (v *vm) openGate() {
+	v.disk.gated = false
+	v.sendWrites()
+}
+
+// formatDisk writes every block, so that a hidden overlay never has to keep an unwritten one.
+func (v *vm) formatDisk() {
+	for i := range v.g.written {
+		v.writeBlock(i)
+	}
+}
