@@ -6,7 +6,7 @@
 #   check.sh -k DIR     the same, keeping what spin makes (verifiers, trails) in DIR
 set -euo pipefail
 cd "$(dirname "$0")"
-pair=$PWD/pair.pml spare=$PWD/spare.pml identity=$PWD/identity.pml
+pair=$PWD/pair.pml spare=$PWD/spare.pml identity=$PWD/identity.pml ahead=$PWD/ahead.pml
 model=$pair
 if [[ ${1:-} == -k ]]; then
 	dir=$2
@@ -72,6 +72,11 @@ model=$identity
 one identity holds "" "$safe" "$big" || bad=1
 for m in NEWER NAME SHARED FOLLOW; do
 	one "id-${m,,}" found "-DBAD_$m" "$safe" "$big" || bad=1
+done
+model=$ahead
+one ahead holds "" "$safe" "$small" || bad=1
+for m in GATE OPEN CUT RESUME BORDER OVERLAYS STATE FAILED COMPARE; do
+	one "run-${m,,}" found "-DBAD_$m" "$safe" "$small" || bad=1
 done
 wait $first || bad=1
 if ((bad)); then
