@@ -176,6 +176,7 @@ func (m *Machine) peerUnusable(reason string) {
 		return
 	}
 	m.unusable = reason
+	m.out.emit(HoldAll{}) // the cut drops disk writes, and both guests may still agree that they are saved
 	m.out.emit(CutSession{Session: m.session})
 	m.vm.check()
 }
