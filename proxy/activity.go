@@ -14,14 +14,14 @@ type activity struct {
 
 // noteOutput records that the guest has sent a frame.
 func (r *primary) noteOutput(p *Proxy) {
-	if !r.activity.reported.Sent {
+	if r.holding || !r.activity.reported.Sent {
 		r.reportActivity(p, Talks{Sent: true})
 	}
 }
 
 // noteInput records that the guest has received a frame. Broadcast and multicast do not count.
 func (r *primary) noteInput(p *Proxy, buf []byte) {
-	if !r.activity.reported.Heard && len(buf) > frame.VnetLen && buf[frame.VnetLen]&1 == 0 {
+	if (r.holding || !r.activity.reported.Heard) && len(buf) > frame.VnetLen && buf[frame.VnetLen]&1 == 0 {
 		r.reportActivity(p, Talks{Heard: true})
 	}
 }

@@ -83,3 +83,15 @@ func TestEarlyCheckpointLosesItsPeer(t *testing.T) {
 		t.Errorf("a later attempt: %v", err)
 	}
 }
+
+// TestHoldOutlastsAnEarlyCheckpoint: the peer's late mark does not let output flow again.
+func TestHoldOutlastsAnEarlyCheckpoint(t *testing.T) {
+	p := newPair(t)
+	p.serve(7, echo)
+	p.protect(0, 1)
+	covered, freePeer := p.beginWithoutPeer()
+	p.must(p.proxy[0].BeginCheckpoint(p.ctx(), 0))
+	if freePeer(); <-covered == nil {
+		t.Error("the checkpoint has ended the hold")
+	}
+}

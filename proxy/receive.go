@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"fmt"
+	"time"
 
 	"colod/compare"
 	"colod/internal/frame"
@@ -125,6 +126,8 @@ func (r *primary) handleMessage(p *Proxy, kind byte, body []byte) error {
 		if r.holding {
 			// The next messages belong to the new epoch, which begins here only with EndCheckpoint.
 			p.linkPaused = true
+		} else {
+			r.setLag(time.Duration(p.nowMono - r.resumed))
 		}
 	default:
 		return errKind
