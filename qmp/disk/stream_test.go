@@ -352,3 +352,31 @@ func TestStreamUnanswered(t *testing.T) {
 	p.Cut()
 	is(0)
 }
+
+// TestHeldRequests: they pass when the hold ends, and never if the stream ends first.
+func TestHeldRequests(t *testing.T) {
+	for _, opens := range []bool{true, false} {
+		p, _, sock, _ := streams(t, func(c net.Conn) { io.Copy(c, c) })
+		c, err := net.Dial("unix", sock)
+		must.OK(t, err)
+		defer c.Close()
+		echo := func(patience time.Duration) error {
+			must.OK(t, c.SetReadDeadline(time.Now().Add(patience)))
+			_, err := c.Read(make([]byte, 1))
+			return err
+		}
+		c.Write([]byte{0})
+		must.OK(t, echo(time.Minute)) // so the stream waits in its next read
+		open := make(chan struct{})
+		p.HoldUntil(open)
+		if c.Write([]byte{0}); echo(200*time.Millisecond) == nil {
+			t.Fatal("a request has passed the hold")
+		}
+		if opens {
+			close(open)
+			must.OK(t, echo(time.Minute))
+		} else if p.Cut(); p.Stats().Out != 1 || !errors.Is(p.Err(), ErrCut) {
+			t.Errorf("after the cut: %+v, %v", p.Stats(), p.Err())
+		}
+	}
+}

@@ -144,8 +144,7 @@ func (s *sender) piece() error {
 	}
 	b, now := s.buf[:differ.BlockHead+n], time.Now()
 	s.ahead.heard(now)
-	s.forward.Add(uint64(n))
-	s.track.sawForward(now)
+	s.countForward(n, now)
 	s.track.countZeros(b[differ.BlockHead:])
 	if err := s.sendPiece(b, plain); err != nil {
 		return err
@@ -212,9 +211,8 @@ func (s *sender) splice() error {
 	}
 	s.spliced.Store(true)
 	s.e.Lose()
-	s.forward.Add(uint64(n))
 	s.wire.Add(uint64(differ.BlockHead + n))
-	s.track.sawForward(time.Now())
+	s.countForward(n, time.Now())
 	s.writing.Add(1)
 	defer s.writing.Add(-1)
 	differ.AsIs(s.buf, n)
@@ -237,8 +235,7 @@ func (r *Relay) decode(to, from net.Conn) error {
 		have += n
 		ours := have <= len(differ.Magic) && string(head[:have]) == string(differ.Magic[:have]) || have > len(differ.Magic)
 		if have > 0 && (!ours || err != nil) {
-			r.forward.Add(uint64(have))
-			r.track.sawForward(time.Now())
+			r.countForward(have, time.Now())
 			if werr := r.deliver(to, head[:have]); werr != nil {
 				return werr
 			}
@@ -338,8 +335,7 @@ func (r *receiver) decodeBlock(block []byte) (err error) {
 		return err
 	}
 	r.spliced.Store(false)
-	r.forward.Add(uint64(len(r.raw) - differ.BlockHead))
-	r.track.sawForward(time.Now())
+	r.countForward(len(r.raw)-differ.BlockHead, time.Now())
 	r.raw, err = r.delivering.Pass(r.raw, r.track.isLarge())
 	return err
 }
@@ -406,8 +402,7 @@ func (m *mover) some(most int) (n int, err error) {
 		return 0, cmp.Or(err, io.EOF)
 	}
 	m.spliced.Store(splicing)
-	m.forward.Add(uint64(n))
-	m.track.sawForward(time.Now())
+	m.countForward(n, time.Now())
 	if !splicing {
 		differ.AsIs(m.buf, n)
 		next, deliverErr := m.delivering.Pass(m.buf[:differ.BlockHead+n], m.track.isLarge())

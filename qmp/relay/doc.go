@@ -12,6 +12,8 @@
 // With [Options].Key, the relays also exchange digests of new pages, and the secondary's relay takes those that its guest has already from
 // that guest's memory. With [Options].CopyMemory, it leaves untouched memory out of the first copy. With [Options].QEMUMajor, it translates the beginning of an older QEMU's stream for QEMU 11.
 //
+// With [Options].Lead, the primary's relay answers QEMU itself, and sends the state while the guest runs.
+//
 // Beyond the first MiB of a checkpoint, further goroutines share the work. A smaller checkpoint waits for no other goroutine.
 //
 // The invariants it keeps: it never delays a byte that QEMU waits for because of one that has not been read yet, except for at most

@@ -101,8 +101,7 @@ func (l *roundLink) Read(room []byte) (n int, more bool) {
 	}
 	now := time.Now()
 	l.ahead.heard(now)
-	l.forward.Add(uint64(n))
-	l.track.sawForward(now)
+	l.countForward(n, now)
 	l.track.countZeros(room[:n])
 	return n, err == nil
 }

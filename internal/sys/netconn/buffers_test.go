@@ -31,7 +31,7 @@ func TestWiden(t *testing.T) {
 		return n
 	}
 	before := room(ends[0])
-	must.OK(t, WidenPeer(ends[1]))
+	must.OK(t, WidenPeer(ends[1], 0))
 	if now := room(ends[0]); now <= before || room(ends[1]) != before {
 		t.Errorf("the writer has %d bytes after %d, the other end %d", now, before, room(ends[1]))
 	}
