@@ -13,11 +13,13 @@ type CheckpointRecord struct {
 	BufferMS   float64 `json:"buffer_ms"`   // wait of the oldest output before the request
 	RequestMS  float64 `json:"request_ms"`  // from the request until the guest stands still
 	TransferMS float64 `json:"transfer_ms"` // from there until the other side has all of the state
-	LoadMS     float64 `json:"load_ms"`     // from there until the guest runs again
+	LoadMS     float64 `json:"load_ms"`     // from there until the guest runs again; 0 if it runs already
 	ReleaseMS  float64 `json:"release_ms"`  // from there until the output is sent
-	StopMS     float64 `json:"stop_ms"`     // the guest stood still: transfer and load
+	StopMS     float64 `json:"stop_ms"`     // the guest stood still: transfer and load, unless it ran ahead
 	DelayMS    float64 `json:"delay_ms"`    // all five: the wait of output that was there at the request
 	LongestMS  float64 `json:"longest_ms"`  // wait of the frame that waited longest; 0: no frame waited
+	// AheadMS is for how long the guest ran before the secondary had loaded the state. Its new output and its disk writes waited meanwhile.
+	AheadMS float64 `json:"ahead_ms,omitempty"`
 
 	Frames uint64 `json:"frames"` // of the guest, that it let out
 	Output uint64 `json:"output"` // bytes, of the same

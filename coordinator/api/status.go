@@ -157,6 +157,8 @@ type Checkpoints struct {
 	PauseMS Quantiles         `json:"pause_ms"` // as clients notice it: from the request to the release of output, of the last 4096
 	CostMS  float64           `json:"cost_ms"`  // moving average from the request to the release
 	Bytes   uint64            `json:"bytes"`    // state sent, without the first copy
+	// StopMS is for how long the VM itself was paused, since colod started.
+	StopMS *Quantiles `json:"stop_ms,omitempty"`
 	// PhasesMS are buffer, request, transfer, load and release, which follow each other, and delay, their sum; since colod started.
 	PhasesMS map[string]Quantiles `json:"phases_ms,omitempty"`
 	Last     *CheckpointRecord    `json:"last,omitempty"`
@@ -166,7 +168,7 @@ type Checkpoints struct {
 	SlowedPercent int     `json:"slowed_percent,omitempty"`
 	// Recent is the number of checkpoints in the last minute: at least the newest one, and at most 1024. It is absent unless the VM is protected.
 	Recent int `json:"recent,omitempty"`
-	// Missed is how many of the recent checkpoints took longer than checkpoint.max_pause, from the request to the release.
+	// Missed is how many of the recent checkpoints took longer than checkpoint.max_pause, from the request until output flows again.
 	Missed int `json:"missed,omitempty"`
 	// MissedLongestMS is the longest of these pauses.
 	MissedLongestMS float64 `json:"missed_longest_ms,omitempty"`

@@ -26,18 +26,21 @@ type Cadence struct {
 	// asks for. Any goroutine may read it.
 	Relaxed atomic.Bool
 
-	pair   atomic.Pointer[config.Pair]
-	data   platform.GuestPath
-	log    zerolog.Logger
-	mode   *mode.Controller
-	pace   *pace.Controller
-	waits  uint64 // of the data path at the last checkpoint
-	waited time.Duration
+	pair          atomic.Pointer[config.Pair]
+	data          platform.GuestPath
+	log           zerolog.Logger
+	mode          *mode.Controller
+	pace          *pace.Controller
+	waits         uint64 // of the data path at the last checkpoint
+	waited        time.Duration
+	sent, written uint64 // bytes to the other node's disks: in the session, and in the last epoch
 
 	details  pace.Details  // of the checkpoint that comes next
 	decision mode.Decision // for the present epoch
 	talked   [2]bool       // in it, and in the one before: what is sent during a checkpoint belongs to either
 	last     time.Duration // when it began
+	took     time.Duration // by the checkpoint that began it
+	ahead    time.Duration // the part of that in which the guest ran
 	leaving  bool          // a setting has ended the epochs, and no checkpoint has ended since
 
 	epochs atomic.Bool  // the same or a trial of lock-step, for other goroutines
@@ -89,9 +92,23 @@ func (c *Cadence) Talked() {
 // Begin makes the first decision the present one; see Checkpoint for what it returns.
 func (c *Cadence) Begin() (interval, talking time.Duration) { return c.set(c.mode.Decision()) }
 
+// boundPart: output of a guest that runs ahead can wait for two checkpoints and the time between them. So
+// each may take this part of epoch.latency_bound.
+const boundPart = 3
+
+// PlanCheckpoint reports whether the guest may run ahead in the checkpoint that begins now, and whether
+// the epoch after it is buffered. It may unless that would break a bound on the clients' wait.
+func (c *Cadence) PlanCheckpoint() (runsAhead, isBuffered bool) {
+	e, bound := c.watch.epoch.Load(), c.pair.Load().Epoch.LatencyBound.D()
+	surges := e != nil && c.watch.surge.Load() == e.number
+	isTight := c.decision.Buffered && bound != 0 && c.took > bound/boundPart
+	return !c.pace.Brakes && !surges && !isTight, c.decision.Buffered
+}
+
 // SetDetails takes the record of the checkpoint that Checkpoint is told of next.
 func (c *Cadence) SetDetails(r api.CheckpointRecord) {
 	c.details = pace.Details{Request: time.Duration(r.RequestMS * float64(time.Millisecond)), Wire: r.WireBytes, Zeros: r.ZeroPages}
+	c.details.Ahead = time.Duration(r.AheadMS * float64(time.Millisecond))
 	c.details.Forced = slices.ContainsFunc(r.Reasons, func(reason string) bool { return reason != "timer" })
 }
 
@@ -100,8 +117,11 @@ func (c *Cadence) SetDetails(r api.CheckpointRecord) {
 func (c *Cadence) Checkpoint(now, took time.Duration, diverged bool, state uint64) (interval, talking time.Duration) {
 	c.mode.Checkpoint(took, diverged)
 	c.details.Forced = c.details.Forced || diverged
-	c.updatePace(now, took, state)
 	frames, waited := c.data.Waits()
+	if c.took, c.ahead = took, c.details.Ahead; isServing(frames-min(c.waits, frames), c.written, now-c.last-took) {
+		c.details.Ahead = 0
+	}
+	c.updatePace(now, took, state)
 	if n := frames - c.waits; n < 1<<31 { // a data path that was opened anew counts from 0
 		c.mode.Waited(int(n), waited-c.waited)
 	}
@@ -123,6 +143,17 @@ func (c *Cadence) Checkpoint(now, took time.Duration, diverged bool, state uint6
 	return interval, talking
 }
 
+// SetDiskBytes takes what the session has sent to the other node's disks so far. It comes before Checkpoint.
+func (c *Cadence) SetDiskBytes(sent uint64) { c.sent, c.written = sent, sent-min(c.sent, sent) }
+
+// isServing reports whether a guest has worked for its clients or its disks, at a rate at which it runs
+// out of work within one checkpoint. It loses the time in which they wait, although it is not paused.
+// Without that price, a database would get so many checkpoints that its clients wait half of the time.
+func isServing(frames, written uint64, ran time.Duration) bool {
+	const frameRate, writeRate = 200, 100 << 10 // per second
+	return float64(frames) > frameRate*ran.Seconds() || float64(written) > writeRate*ran.Seconds()
+}
+
 // usualInterval is the interval without a bound if checkpoint.idle_interval sets none.
 const usualInterval = 10 * time.Second
 
@@ -135,11 +166,11 @@ func (c *Cadence) updatePace(now, took time.Duration, state uint64) {
 	c.slowed.Store(int32(100 * c.pace.Slowed()))
 	c.Relaxed.Store(c.pace.Relaxed)
 	next := epoch{
-		number: 1, allowed: c.pace.Allowed(), carried: state + c.details.Zeros*pageSize,
+		number: 1, allowed: c.pace.Allowed(), carried: state + c.details.Zeros*pageSize, ahead: c.ahead,
 		horizon: cmp.Or(c.details.Usual, c.pair.Load().Checkpoint.IdleInterval.D(), usualInterval),
 	}
 	if e := c.watch.epoch.Load(); e != nil {
-		next.number, next.began, next.forced = e.number+1, e.began+max(now-c.last-took, 0), e.forced
+		next.number, next.began, next.forced = e.number+1, e.began+max(now-c.last-took+c.details.Ahead, 0), e.forced
 		if c.details.Forced {
 			next.forced = e.number
 		}
@@ -169,6 +200,9 @@ func (c *Cadence) set(dec mode.Decision) (interval, talking time.Duration) {
 	interval = c.pace.Interval()
 	switch {
 	case dec.Buffered:
+		if c.pair.Load().Epoch.LatencyBound != 0 { // output has waited since the guest resumed
+			dec.Interval = max(dec.Interval-c.ahead, dec.Interval/boundPart)
+		}
 		return c.pace.Bound(dec.Quiet), c.pace.Bound(dec.Interval)
 	case dec.Trial && (interval == 0 || dec.Interval < interval):
 		return dec.Interval, 0

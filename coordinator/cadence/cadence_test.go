@@ -6,6 +6,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/platform"
 )
@@ -38,5 +39,40 @@ func TestChangeOfMode(t *testing.T) {
 	second, _ := c.Checkpoint(4*time.Second, time.Millisecond, false, 0)
 	if first > 100*time.Millisecond || second != time.Hour {
 		t.Errorf("the intervals after the return to lockstep are %v and %v", first, second)
+	}
+}
+
+// TestRunsAheadWithinTheBounds: only a sudden load or a tight latency bound keeps a calm VM paused.
+func TestRunsAheadWithinTheBounds(t *testing.T) {
+	for _, c := range []struct {
+		bound        time.Duration
+		surges, want bool
+	}{{0, false, true}, {0, true, false}, {time.Second, false, true}, {20 * time.Millisecond, false, false}} {
+		p := &config.Pair{Mode: "epoch"}
+		p.Epoch.LatencyBound = config.Duration(c.bound)
+		cad := New(p, &bufferedPath{}, zerolog.Nop())
+		if cad.Checkpoint(time.Second, 10*time.Millisecond, false, 0); c.surges {
+			cad.watch.surge.Store(cad.watch.epoch.Load().number)
+		}
+		if runsAhead, isBuffered := cad.PlanCheckpoint(); runsAhead != c.want || !isBuffered {
+			t.Errorf("%+v: runs ahead: %t, buffered: %t", c, runsAhead, isBuffered)
+		}
+	}
+}
+
+// TestPriceOfRunningAhead: a VM loses only its pause, unless its disk writes wait for the rest.
+func TestPriceOfRunningAhead(t *testing.T) {
+	for written, isRelaxed := range map[uint64]bool{0: false, 1 << 20: true} {
+		p := &config.Pair{Checkpoint: config.Checkpoint{MaxPause: config.Duration(100 * time.Millisecond)}}
+		c, now := New(p, &bufferedPath{}, zerolog.Nop()), time.Duration(0)
+		for n := uint64(0); n < 500 && !c.Relaxed.Load(); n++ {
+			now += 200 * time.Millisecond
+			c.SetDiskBytes(n * written)
+			c.SetDetails(api.CheckpointRecord{AheadMS: 65})
+			c.Checkpoint(now, 70*time.Millisecond, false, 8<<20)
+		}
+		if c.Relaxed.Load() != isRelaxed {
+			t.Errorf("%d bytes per epoch: relaxed: %t", written, !isRelaxed)
+		}
 	}
 }

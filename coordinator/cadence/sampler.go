@@ -51,6 +51,7 @@ type epoch struct {
 	carried uint64 // by the checkpoint that began it
 
 	began   time.Duration // for how long the guest had run before it, in all
+	ahead   time.Duration // for how long it had run in it when the secondary had loaded that checkpoint
 	horizon time.Duration // for how long it would run without a bound
 	forced  uint32        // number of the newest epoch whose checkpoint would have come without a bound too
 }
@@ -76,8 +77,9 @@ type sampler struct {
 	buffer  [batchPages * pageSize]byte
 
 	epoch   epoch
-	changed int // samples in this epoch
-	calm    int // samples in a row that were read again in this epoch, without their first change in it
+	changed int     // samples in this epoch
+	before  [16]int // the same before each of the last looks, the newest first
+	calm    int     // samples in a row that were read again in this epoch, without their first change in it
 	// excess is how many more samples changed lately than the checkpoints justified. The sampled pages
 	// stay the same, so some guests hit more of them than their share.
 	excess    int
@@ -93,11 +95,19 @@ func newSampler(m Memory, random *rand.Rand) *sampler {
 	return s
 }
 
+// beginEpoch is called before each look.
 func (s *sampler) beginEpoch(e epoch) {
 	if e.number != s.epoch.number {
-		s.excess = max(s.excess*7/8, s.changed-int(e.carried/stratum))
-		s.epoch, s.changed = e, 0
+		old := s.changed // what the guest has changed since it resumed is for the next checkpoint
+		if looks := min(int(e.ahead/sampleEvery), len(s.before)); looks > 0 {
+			old = s.before[looks-1]
+		}
+		s.excess = max(s.excess*7/8, old-int(e.carried/stratum))
+		s.epoch, s.changed = e, s.changed-old
+		clear(s.before[:])
 	}
+	copy(s.before[1:], s.before[:])
+	s.before[0] = s.changed
 }
 
 // readBatch reads the next samples, and returns how many.
@@ -157,9 +167,13 @@ func (s *sampler) isCheckpointDue() bool {
 	return s.changed >= max(int(s.epoch.allowed/stratum), leastSamples)+s.excess
 }
 
+// isSurging reports whether half of the epoch's changes came in about the time of one checkpoint.
+func (s *sampler) isSurging() bool { return s.changed >= 2*s.before[1] }
+
 // memoryWatch is what the pair's loop and the sampler's goroutine share.
 type memoryWatch struct {
 	epoch     atomic.Pointer[epoch] // nil before the first checkpoint
+	surge     atomic.Uint32         // the newest epoch that a sudden load has ended
 	rewritten atomic.Int32          // percent
 	fresh     atomic.Uint64         // see pace.Details.Fresh; the pair's loop takes it at each checkpoint
 }
@@ -201,7 +215,9 @@ func (w *memoryWatch) run(ctx context.Context, m Memory, due func(number uint32)
 		w.fresh.Add(uint64(s.unsent))
 		s.unsent = 0
 		if reported != e.number && s.isCheckpointDue() {
-			reported = e.number
+			if reported = e.number; s.isSurging() {
+				w.surge.Store(e.number)
+			}
 			due(e.number)
 		}
 	}

@@ -246,3 +246,16 @@ func TestCalmGuestIsReadLess(t *testing.T) {
 		}
 	})
 }
+
+// TestChangesWhileAheadCount: a burst between the guest's RESUME and the secondary's load is for the next checkpoint.
+func TestChangesWhileAheadCount(t *testing.T) {
+	s := &sampler{}
+	for _, found := range []int{3, 0, 20} {
+		s.beginEpoch(epoch{number: 1})
+		s.changed += found
+	}
+	s.beginEpoch(epoch{number: 2, allowed: 8 * stratum, carried: 3 * stratum, ahead: 2 * sampleEvery})
+	if s.changed != 20 || s.excess != 0 || !s.isCheckpointDue() || !s.isSurging() {
+		t.Errorf("%d changed, %d in excess, surging: %t", s.changed, s.excess, s.isSurging())
+	}
+}

@@ -147,7 +147,7 @@ var families = []Family{
 	{"colod_checkpoint_state_bytes_total", Counter, "bytes", []string{"pair"}, "State sent by checkpoints, without the first copy.", pairs(func(s sink, p *Pair) { s.count(p.Status.Checkpoints.Bytes) })},
 	{"colod_checkpoint_stop_seconds", Histogram, "seconds", []string{"pair"}, "How long a checkpoint paused the VM.", pairs(func(s sink, p *Pair) { s.hist(&p.Took.Stop) })},
 	{"colod_checkpoint_transfer_seconds", Histogram, "seconds", []string{"pair"}, "How long it took to send the state of a checkpoint.", pairs(func(s sink, p *Pair) { s.hist(&p.Took.Transfer) })},
-	{"colod_checkpoint_phase_seconds", Histogram, "seconds", []string{"pair", "phase"}, "Duration of each phase of a checkpoint: buffer (output waited before the request), request (until the VM was paused), transfer (until the other side had the whole state), load (until the VM ran again), release (until the output was sent).", pairs(func(s sink, p *Pair) {
+	{"colod_checkpoint_phase_seconds", Histogram, "seconds", []string{"pair", "phase"}, "Duration of each phase of a checkpoint: buffer (output waited before the request), request (until the VM was paused), transfer (until the other side had the whole state), load (until the VM ran again, if it had not yet), release (until the output was sent).", pairs(func(s sink, p *Pair) {
 		for i := range p.Took.Phases {
 			s.hist(&p.Took.Phases[i], tally.PhaseNames[i])
 		}

@@ -1,5 +1,5 @@
 // Package pace decides how long a guest in lock-step may run before a checkpoint is taken in the background, so that changed memory
-// does not pile up: the checkpoint that a divergence asks for stops the guest for as long as it takes to send what has changed. It
+// does not pile up: the checkpoint that a divergence asks for holds output for as long as it takes to send what has changed. It
 // also keeps each checkpoint within a longest pause, as far as the guest can afford that. It is pure: times and measurements come in.
 package pace
 
@@ -35,15 +35,23 @@ const (
 	// zeroWeight is for how many bytes a page of zeros counts. It never crosses the network, and both
 	// QEMUs together need a quarter of the time that they need for another page.
 	zeroWeight = 1024
+	// mostAhead is the part of its planned run that a guest may spend ahead of the secondary. Output flows only in the rest.
+	mostAhead = 0.6
+	// However far the guest has run ahead, the secondary gets this part of the longest pause to respond.
+	catchUpPart = 5
 )
 
 // Controller decides for one pair; its zero value has no bounds. See New.
 type Controller struct {
 	// Relaxed says that the interval is longer than MaxPause asks for, because of MaxSlowdown. Only the controller sets it.
 	Relaxed bool
+	// Brakes says that the guest must stay paused until the next checkpoint is loaded. It would change
+	// more meanwhile than the one after that may carry. Only the controller sets it.
+	Brakes bool
 
 	cfg   Config
 	last  time.Duration // end of the newest checkpoint
+	ahead time.Duration // for how long the guest had run by then
 	known bool          // last and base are
 	base  uint64        // least state of a checkpoint so far: what one carries however little has changed
 	after time.Duration // what output waited for the secondary after checkpoints, lately
@@ -65,13 +73,13 @@ func New(cfg Config) *Controller {
 }
 
 // Checkpoint tells of a checkpoint that ended at now and carried so many bytes of state; cost is what checkpoints cost at present,
-// from the request to the release, and after how long output waited for the secondary after the one before: an emulated guest
+// from the request to their end, and after how long output waited for the secondary after the one before: an emulated guest
 // translates all its code anew when it was loaded, which costs its client more than the stop does.
 func (c *Controller) Checkpoint(now time.Duration, bytes uint64, cost, after time.Duration) {
 	c.after = max(after, c.after*3/4)
-	ran := now - c.last - cost
+	ran := now - c.last - cost + c.ahead
 	first := !c.known
-	c.last, c.known = now, true
+	c.last, c.known, c.ahead = now, true, min(c.details.Ahead, cost)
 	if first || bytes < c.base {
 		c.base = bytes
 	}
@@ -84,13 +92,14 @@ func (c *Controller) Checkpoint(now time.Duration, bytes uint64, cost, after tim
 	t := c.describeTurn(max(ran, 0)+late, cost-late, float64(bytes-min(c.base, mostBase)+zeros))
 	c.bound.observe(t.ran, t.changed, t.cost)
 	c.bound.learnWire(float64(cmp.Or(c.details.Wire, bytes)), t.cost)
-	c.paused += (divide(t.cost, t.ran+t.cost) - c.paused) / 4
+	c.paused += (divide(t.lost, t.ran+t.lost) - c.paused) / 4
 	if c.cfg.Limit != 0 {
 		c.next = c.computeUsual(ran, bytes-c.base+zeros, cost)
 	}
 	if c.cfg.MaxPause != 0 {
 		c.price.observe(t, &c.bound, cmp.Or(c.details.Usual, c.next, most))
 		c.Relaxed = c.price.least != 0
+		c.Brakes = t.cost > scale(c.boundRun(most), mostAhead)
 	}
 }
 
@@ -98,11 +107,11 @@ func (c *Controller) Checkpoint(now time.Duration, bytes uint64, cost, after tim
 func (c *Controller) describeTurn(ran, cost time.Duration, changed float64) turn {
 	usual := cmp.Or(c.details.Usual, c.next, most)
 	t := turn{
-		ran: ran, cost: cost, changed: changed, fresh: float64(c.details.Fresh),
+		ran: ran, cost: cost, lost: max(cost-c.ahead, 0), changed: changed, fresh: float64(c.details.Fresh),
 		horizon: cmp.Or(c.details.Usual, c.cfg.Idle, saveFor), full: ran >= scale(usual, onTime),
 	}
 	// The sampler's count is an estimate, so it may have asked at half of what is allowed.
-	t.cut = !t.full && !c.details.Forced && (ran >= scale(c.Bound(usual), onTime) || changed >= float64(c.Allowed())/2)
+	t.cut = !t.full && !c.details.Forced && (ran >= scale(c.boundRun(usual), onTime) || changed >= float64(c.Allowed())/2)
 	return t
 }
 
@@ -127,6 +136,7 @@ func (c *Controller) computeUsual(ran time.Duration, changed uint64, cost time.D
 // Details are what may be known of a checkpoint besides its size and cost.
 type Details struct {
 	Request time.Duration // the part of the cost that passed before the guest was paused
+	Ahead   time.Duration // the part of the cost that passed after it had resumed
 	Wire    uint64        // bytes that crossed the network; 0: all of the state
 	Zeros   uint64        // pages of zeros, which take only nine bytes of the state each
 	Forced  bool          // it would have come without a bound too, such as for a divergence
@@ -145,11 +155,20 @@ func (c *Controller) SetDetails(d Details) { c.details = d }
 // SetRewritten tells which share of the memory that the guest changes it had changed shortly before, too: 0 to 1.
 func (c *Controller) SetRewritten(share float64) { c.bound.rewritten = share }
 
-// Interval is how long the guest may run from the newest checkpoint on; 0: without bound.
+// Interval is how long the guest may run from the end of the newest checkpoint on; 0: without bound.
 func (c *Controller) Interval() time.Duration { return c.Bound(c.next) }
 
 // Bound shortens an interval to what the longest pause allows and the guest can afford. 0 stands for an interval without end.
 func (c *Controller) Bound(interval time.Duration) time.Duration {
+	run := c.boundRun(most)
+	if left := max(run-c.ahead, min(run, c.cfg.MaxPause/catchUpPart)); run < most && left < cmp.Or(interval, most) {
+		return left
+	}
+	return interval
+}
+
+// boundRun is Bound for the guest's whole run, which begins when it resumes.
+func (c *Controller) boundRun(interval time.Duration) time.Duration {
 	if b := max(c.bound.interval, c.price.least); c.bound.interval != 0 && b < cmp.Or(interval, most) {
 		return b
 	}
@@ -168,7 +187,7 @@ func (c *Controller) Allowed() uint64 {
 	return uint64(allowed)
 }
 
-// Slowed is the share of time that checkpoints took lately, if the longest pause makes that more than twice their usual share. Otherwise it is 0.
+// Slowed is the share of time that the guest was paused lately, if the longest pause makes that more than twice their usual share. Otherwise it is 0.
 func (c *Controller) Slowed() float64 {
 	if c.Interval() == c.next || c.paused < 2.0/share {
 		return 0

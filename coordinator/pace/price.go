@@ -23,8 +23,9 @@ const (
 // turn is a time in which the VM ran, and the checkpoint at its end.
 type turn struct {
 	ran, cost time.Duration
-	changed   float64 // bytes
-	fresh     float64 // see Details.Fresh
+	lost      time.Duration // the part of the cost before the VM resumed
+	changed   float64       // bytes
+	fresh     float64       // see Details.Fresh
 	// horizon is how long the VM would run without a bound, if its pauses were beyond it.
 	horizon time.Duration
 	// full: the turn lasted as long as it would without a bound. cut: the bound ended it earlier.
@@ -32,7 +33,7 @@ type turn struct {
 	full, cut bool
 }
 
-// priceLimit limits the share of time that the bound takes, beyond the share that checkpoints would
+// priceLimit limits the share of the VM's time that the bound takes, beyond the share that checkpoints would
 // take without it. Fresh memory is sent once either way. The price is the rest: the fixed cost of
 // each additional checkpoint, and the memory that it sends again.
 type priceLimit struct {
@@ -56,8 +57,10 @@ func (p *priceLimit) computeSavings() time.Duration { return scale(saveFor, p.li
 // observe takes a turn, of which b knows already. usual is the next interval without a bound.
 func (p *priceLimit) observe(t turn, b *pauseBound, usual time.Duration) {
 	p.learnFresh(t)
-	fixed := min(b.fixed, t.cost)
-	needed := scale(t.cost-fixed, min(p.fresh, 1))
+	// The bound is on the whole cost, and the price is only its lost part.
+	lostPart := divide(t.lost, t.cost)
+	fixed := scale(min(b.fixed, t.cost), lostPart)
+	needed := scale(t.lost-fixed, min(p.fresh, 1))
 	// Without a bound, the VM would be paused so long for each unit of time that it runs.
 	perRun := divide(needed, t.ran) + divide(fixed, t.horizon)
 	usualShare := perRun / (1 + perRun)
@@ -68,7 +71,7 @@ func (p *priceLimit) observe(t turn, b *pauseBound, usual time.Duration) {
 	switch {
 	case p.least == 0 && (p.balance > 0 || !t.cut):
 	case t.full || t.cut || t.cost > b.longest:
-		p.least = chooseInterval(t, needed, usualShare+partOfLimit*p.limit, b.longest)
+		p.least = chooseInterval(t, needed, usualShare+partOfLimit*p.limit, scale(b.longest, lostPart))
 		// Twice as much as is expected is another load, which may be one that can afford the bound.
 		p.allowed = 2 * t.changed * max(divide(min(p.least, t.horizon), t.ran), 1)
 		if b.interval == 0 || b.interval >= min(p.least, max(min(t.horizon, usual), t.ran)) {
@@ -90,10 +93,10 @@ func (p *priceLimit) learnFresh(t turn) {
 
 // charge books a turn. Without a bound, checkpoints would take usualShare of the time.
 func (p *priceLimit) charge(t turn, usualShare float64) {
-	whole := t.ran + t.cost
+	whole := t.ran + t.lost
 	p.balance += scale(whole, p.limit)
 	if t.cut {
-		p.balance -= t.cost - scale(whole, usualShare)
+		p.balance -= t.lost - scale(whole, usualShare)
 	}
 	p.balance = min(max(p.balance, -mostDebt*p.computeSavings()), p.computeSavings())
 }
@@ -105,7 +108,7 @@ func chooseInterval(t turn, needed time.Duration, affordable float64, longest ti
 	if affordable >= 1 {
 		return 0
 	}
-	rate, again := divide(needed, t.ran), t.cost-needed
+	rate, again := divide(needed, t.ran), t.lost-needed
 	interval := scale(again, 1/(affordable/(1-affordable)-rate))
 	pause, unbounded := again+scale(interval, rate), again+scale(t.horizon, rate)
 	if interval >= t.horizon || unbounded <= longest || pause > longest && unbounded <= leastGain*pause {

@@ -27,6 +27,9 @@ type machine struct {
 	lag    time.Duration
 	unseen float64
 	random *rand.Rand
+	// runsAhead lets the VM resume when QEMU has written its state. ahead is for how long it last did.
+	runsAhead bool
+	ahead     time.Duration
 
 	now, ran time.Duration
 	turns    int
@@ -49,6 +52,7 @@ func newMachine(cfg Config, fixed time.Duration, wire float64) *machine {
 
 const (
 	deviceState = 200 << 10
+	writeRate   = 1600 // MiB per second at which QEMU writes its state
 	zeroRate    = 3600 // MiB per second at which checkpoints handle zeros
 )
 
@@ -57,7 +61,7 @@ func (m *machine) run(l load, length time.Duration) (o outcome) {
 	begin := m.now
 	for ; m.now < begin+length; o.count++ {
 		cost := m.takeTurn(l, m.planTurn(l))
-		o.longest, o.paused = max(o.longest, cost), o.paused+float64(cost)
+		o.longest, o.paused = max(o.longest, cost), o.paused+float64(cost-m.ahead)
 	}
 	o.paused /= float64(m.now - begin)
 	return o
@@ -68,13 +72,13 @@ func (m *machine) planTurn(l load) time.Duration {
 	if m.epoch != 0 {
 		ran = m.c.Bound(m.epoch)
 	}
-	if m.diverges != 0 {
+	if ran += m.ahead; m.diverges != 0 {
 		ran = min(ran, m.diverges-m.ran%m.diverges)
 	}
 	if l.zeros {
 		l.heap = 0
 	}
-	for d := 40 * ms; d < ran && m.c.Allowed() != 0; d += 40 * ms {
+	for d := m.ahead + 40*ms; d < ran && m.c.Allowed() != 0; d += 40 * ms {
 		if (min(l.heapRate*d.Seconds(), l.heap)+l.newRate*d.Seconds())*mib >= float64(m.c.Allowed()) {
 			return d
 		}
@@ -96,7 +100,10 @@ func (m *machine) takeTurn(l load, ran time.Duration) (cost time.Duration) {
 	}
 	m.at += l.heapRate * ran.Seconds()
 	cost += m.fixed + time.Duration(data/m.wire*1e9)
-	m.now, m.ran = m.now+ran+cost, m.ran+ran
+	if m.runsAhead && !m.c.Brakes {
+		d.Ahead = max(cost-m.fixed/3-time.Duration(max(data/writeRate, (data-256)/m.wire)*1e9), 0)
+	}
+	m.now, m.ran, m.ahead = m.now+ran+cost-m.ahead, m.ran+ran, d.Ahead
 	// The sampler finds whole MiB, some by chance and some late.
 	m.unseen += fresh
 	found := min(math.Floor(m.unseen*min(divide(ran+cost, m.lag), 1)+3*m.random.Float64()-1), m.unseen+2)
@@ -307,6 +314,31 @@ func TestLoadsThatChange(t *testing.T) {
 		m.run(filling, 30*time.Second)
 		if o := m.run(filling, 10*time.Second); o.longest > maxPause {
 			t.Errorf("%+v: new memory afterwards: %+v", loads, o)
+		}
+	}
+}
+
+// TestRunningAhead: the VM loses no more than the limit, or than one that waits for each checkpoint. Its
+// clients wait no longer, also if it changes memory faster than the wire carries it.
+func TestRunningAhead(t *testing.T) {
+	for _, h := range hosts {
+		for _, heap := range []float64{0, 8, 64, 256} {
+			for _, rate := range []float64{2, 20, 50, 120, 500} {
+				l := load{heap: heap, heapRate: rate}
+				if heap == 0 {
+					l = load{newRate: rate}
+				}
+				measure := func(runsAhead bool) outcome {
+					m := newMachine(defaults, h.fixed, h.wire)
+					m.runsAhead = runsAhead
+					m.run(l, time.Minute)
+					return m.run(l, time.Minute)
+				}
+				waiting, ahead := measure(false), measure(true)
+				if ahead.longest > max(maxPause, waiting.longest*11/10) || ahead.paused > max(waiting.paused+0.02, 0.12) || rate == 20 && heap == 0 && ahead.paused > waiting.paused*0.6 {
+					t.Errorf("%+v, %+v: %+v; without running ahead %+v", h, l, ahead, waiting)
+				}
+			}
 		}
 	}
 }

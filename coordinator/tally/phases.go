@@ -14,12 +14,13 @@ import (
 // each other without a gap:
 //
 //	buffer    output waited before the checkpoint was asked for
-//	request   from there until the guest is paused: the other node holds, QEMU is asked, the secondary has stopped
+//	request   from there until the guest is paused: output is held, and QEMU is asked
 //	transfer  until the secondary has said that it has all of the state
-//	load      until the guest runs again: the secondary has loaded the state and runs
+//	load      until the guest runs again, if it waits for the secondary to load the state
 //	release   until the output has been sent
 //
-// So their sum is the wait of the oldest output, the longest that a client sees; transfer and load are the guest's standstill.
+// So their sum is the wait of the oldest output, the longest that a client sees. Transfer and load are the guest's standstill,
+// unless it runs ahead. Then it resumes within the transfer.
 
 // Phases is how many phases a checkpoint has.
 const Phases = 5
@@ -84,6 +85,11 @@ func (r *records) add(n uint64, reasons []string, began, stopped, resumed time.T
 		received = r.state.Begin.Add(r.state.Stop + r.state.Transfer)
 	}
 	p := cut(began, stopped, received, resumed, took, r.covered.Longest)
+	stop, ahead := p.transfer+p.load, time.Duration(0)
+	if !received.IsZero() && !stopped.IsZero() && !resumed.Before(stopped) {
+		stop = min(stop, resumed.Sub(stopped))
+		ahead = max(received.Add(r.state.Load).Sub(began)-p.request-stop, 0)
+	}
 	for i, d := range p.list() {
 		r.hist[i].Add(d)
 	}
@@ -91,7 +97,7 @@ func (r *records) add(n uint64, reasons []string, began, stopped, resumed time.T
 	r.last[r.n%len(r.last)] = api.CheckpointRecord{
 		N: n, Time: began, Reasons: slices.Clone(reasons),
 		BufferMS: fineMS(p.buffer), RequestMS: fineMS(p.request), TransferMS: fineMS(p.transfer), LoadMS: fineMS(p.load),
-		ReleaseMS: fineMS(p.release), StopMS: fineMS(p.transfer + p.load), DelayMS: fineMS(p.sum()), LongestMS: fineMS(r.covered.Longest),
+		ReleaseMS: fineMS(p.release), StopMS: fineMS(stop), AheadMS: fineMS(ahead), DelayMS: fineMS(p.sum()), LongestMS: fineMS(r.covered.Longest),
 		Frames: r.covered.Frames, Output: r.covered.Bytes, Bytes: r.state.Bytes, WireBytes: r.state.Wire, EqualBytes: r.state.Equal,
 		ZeroPages: r.state.Zeros, Slowed: r.slowed, Relaxed: r.relaxed,
 	}
@@ -113,14 +119,15 @@ func (r *records) status() map[string]api.Quantiles {
 	if r.n == 0 {
 		return nil
 	}
-	q := func(h *loghist.Hist) api.Quantiles {
-		return api.Quantiles{P50: MS(h.Quantile(0.5)), P99: MS(h.Quantile(0.99)), Max: MS(h.Max)}
-	}
-	out := map[string]api.Quantiles{"delay": q(&r.All)}
+	out := map[string]api.Quantiles{"delay": readQuantiles(&r.All)}
 	for i, name := range PhaseNames {
-		out[name] = q(&r.hist[i])
+		out[name] = readQuantiles(&r.hist[i])
 	}
 	return out
+}
+
+func readQuantiles(h *loghist.Hist) api.Quantiles {
+	return api.Quantiles{P50: MS(h.Quantile(0.5)), P99: MS(h.Quantile(0.99)), Max: MS(h.Max)}
 }
 
 // fineMS is d in milliseconds, to the nanosecond.

@@ -75,3 +75,14 @@ func TestRecordsHoldTheLast(t *testing.T) {
 		t.Errorf("status %+v", st)
 	}
 }
+
+// TestRecordOfAVMThatRanAhead: the pause is the VM's own, and the phases still add up to the output's wait.
+func TestRecordOfAVMThatRanAhead(t *testing.T) {
+	const ms = time.Millisecond
+	began := time.Now()
+	r := records{state: relay.Checkpoint{Begin: began, Transfer: 30 * ms, Load: 10 * ms}}
+	r.add(1, nil, began, began.Add(ms).Round(0), began.Add(5*ms).Round(0), 32*ms)
+	if c := r.last[0]; c.StopMS != 4 || c.AheadMS != 35 || c.TransferMS != 29 || c.LoadMS != 0 || c.ReleaseMS != 2 || c.DelayMS != 32 {
+		t.Errorf("%+v", c)
+	}
+}

@@ -36,14 +36,16 @@ type Tally struct {
 	longest        time.Duration
 	stop, transfer loghist.Hist  // the same since colod started, and the transfer of the state
 	cost           time.Duration // moving average of begin to end
+	meanHeld       time.Duration // the same up to the release
 	records        records
 
 	// The one under way.
 	n       uint64
 	now     []string
 	began   time.Time
-	stopAt  time.Time // QEMU's clock
-	resumeT time.Time // of the last RESUME
+	held    time.Duration // from then until the release; 0 before it
+	stopAt  time.Time     // QEMU's clock
+	resumeT time.Time     // of the last RESUME
 
 	divergences uint64
 	byReason    map[string]uint64
@@ -59,7 +61,7 @@ func (s *Tally) Init() {
 func (s *Tally) Begin(n uint64, reasons []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.n, s.now, s.began, s.stopAt = n, reasons, time.Now(), time.Time{}
+	s.n, s.now, s.began, s.held, s.stopAt = n, reasons, time.Now(), 0, time.Time{}
 	s.records.begin()
 	s.records.relaxed = s.IsRelaxed != nil && s.IsRelaxed()
 }
@@ -107,7 +109,7 @@ func (s *Tally) standstill() (d time.Duration, ok bool) {
 }
 
 // Done counts checkpoint n and returns what a checkpoint costs at present:
-// the time from its request to the release of what it covers; and for this one
+// the time from its request until it is both released and loaded; and for this one
 // alone the same, and whether divergence had asked for it.
 func (s *Tally) Done(n uint64) (cost, took time.Duration, diverged bool) {
 	s.mu.Lock()
@@ -125,11 +127,13 @@ func (s *Tally) Done(n uint64) (cost, took time.Duration, diverged bool) {
 	}
 	// Output is held from the request on, so that is the pause which a client notices.
 	took = time.Since(s.began)
-	s.pauses[s.paused%len(s.pauses)] = took
+	held := cmp.Or(s.held, took)
+	s.pauses[s.paused%len(s.pauses)] = held
 	s.paused++
-	s.longest = max(s.longest, took)
-	s.records.add(n, s.now, s.began, s.stopAt, s.resumeT, took)
-	s.cost = cmp.Or(s.cost, took)
+	s.longest = max(s.longest, held)
+	s.records.add(n, s.now, s.began, s.stopAt, s.resumeT, held)
+	s.cost, s.meanHeld = cmp.Or(s.cost, took), cmp.Or(s.meanHeld, held)
+	s.meanHeld += (held - s.meanHeld) / 8
 	s.cost += (took - s.cost) / 8
 	return s.cost, took, diverged
 }
@@ -148,7 +152,7 @@ func (s *Tally) Covered(c proxy.Covered) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if c.N == s.n {
-		s.records.covered = c
+		s.records.covered, s.held = c, time.Since(s.began)
 	}
 }
 
@@ -190,10 +194,10 @@ func (s *Tally) Fill(st *api.PairStatus) {
 	st.Checkpoints.Count = s.count
 	st.Checkpoints.Reasons = maps.Clone(s.reasons)
 	st.Checkpoints.Bytes = s.bytes
-	st.Checkpoints.CostMS = MS(s.cost)
+	st.Checkpoints.CostMS = MS(s.meanHeld)
 	st.Checkpoints.PhasesMS = s.records.status()
 	if all, _ := s.records.after(s.records.n - 1); len(all) > 0 {
-		st.Checkpoints.Last = &all[0]
+		st.Checkpoints.Last, st.Checkpoints.StopMS = &all[0], new(readQuantiles(&s.stop))
 	}
 	all := slices.Clone(s.pauses[:min(s.paused, len(s.pauses))])
 	slices.Sort(all)
@@ -205,13 +209,13 @@ func (s *Tally) Fill(st *api.PairStatus) {
 	}
 }
 
-// Spent is what the checkpoint under way has cost until now: the guest's standstill, the time since its request and all state
+// Spent is what the checkpoint under way has cost until now: the guest's standstill, the time for which output was held, and all state
 // sent since colod started.
 func (s *Tally) Spent() (stop, took time.Duration, state uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	stop, _ = s.standstill()
-	return stop, time.Since(s.began), s.bytes
+	return stop, cmp.Or(s.held, time.Since(s.began)), s.bytes
 }
 
 // Hists are the distributions since colod started.

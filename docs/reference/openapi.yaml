@@ -2805,11 +2805,12 @@ components:
         buffer_ms: {type: number, description: "wait of the oldest output before the request"}
         request_ms: {type: number, description: "from the request until the guest stands still"}
         transfer_ms: {type: number, description: "from there until the other side has all of the state"}
-        load_ms: {type: number, description: "from there until the guest runs again"}
+        load_ms: {type: number, description: "from there until the guest runs again; 0 if it runs already"}
         release_ms: {type: number, description: "from there until the output is sent"}
-        stop_ms: {type: number, description: "the guest stood still: transfer and load"}
+        stop_ms: {type: number, description: "the guest stood still: transfer and load, unless it ran ahead"}
         delay_ms: {type: number, description: "all five: the wait of output that was there at the request"}
         longest_ms: {type: number, description: "wait of the frame that waited longest; 0: no frame waited"}
+        ahead_ms: {type: number, description: "AheadMS is for how long the guest ran before the secondary had loaded the state. Its new output and its disk writes waited meanwhile."}
         frames: {type: integer, minimum: 0, description: "of the guest, that it let out"}
         output: {type: integer, minimum: 0, description: "bytes, of the same"}
         bytes: {type: integer, minimum: 0, description: "state sent"}
@@ -2828,12 +2829,13 @@ components:
         pause_ms: {$ref: "#/components/schemas/Quantiles", description: "as clients notice it: from the request to the release of output, of the last 4096"}
         cost_ms: {type: number, description: "moving average from the request to the release"}
         bytes: {type: integer, minimum: 0, description: "state sent, without the first copy"}
+        stop_ms: {$ref: "#/components/schemas/Quantiles", description: "StopMS is for how long the VM itself was paused, since colod started."}
         phases_ms: {type: object, additionalProperties: {$ref: "#/components/schemas/Quantiles"}, description: "PhasesMS are buffer, request, transfer, load and release, which follow each other, and delay, their sum; since colod started."}
         last: {$ref: "#/components/schemas/CheckpointRecord"}
         max_pause_ms: {type: number, description: "MaxPauseMS is checkpoint.max_pause. SlowedPercent is the share of time that checkpoints take at present, if the guest changes memory so fast that this bound decides their interval."}
         slowed_percent: {type: integer}
         recent: {type: integer, description: "Recent is the number of checkpoints in the last minute: at least the newest one, and at most 1024. It is absent unless the VM is protected."}
-        missed: {type: integer, description: "Missed is how many of the recent checkpoints took longer than checkpoint.max_pause, from the request to the release."}
+        missed: {type: integer, description: "Missed is how many of the recent checkpoints took longer than checkpoint.max_pause, from the request until output flows again."}
         missed_longest_ms: {type: number, description: "MissedLongestMS is the longest of these pauses."}
         missed_advice: {type: string, description: "MissedAdvice names its cause, and what would help. It is a text for people."}
     Cluster:

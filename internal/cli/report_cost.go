@@ -24,8 +24,9 @@ type protectionCost struct {
 	Hours       float64            `json:"hours"` // that the figures are of
 	Checkpoints map[string]float64 `json:"checkpoints_per_hour"`
 	All         float64            `json:"all_checkpoints_per_hour"`
-	StopShare   float64            `json:"stop_share"` // of the time in which the guest was paused, 0 to 1
-	WaitShare   float64            `json:"wait_share"` // of the time in which output waited for a checkpoint to be requested, 0 to 1
+	StopShare   float64            `json:"stop_share"`            // of the time in which the guest was paused, 0 to 1
+	WaitShare   float64            `json:"wait_share"`            // of the time in which output waited for a checkpoint to be requested, 0 to 1
+	AheadShare  float64            `json:"ahead_share,omitempty"` // of the rest, in which the VM ran and its output waited for the secondary to load one
 	DelayP50US  float64            `json:"delay_p50_us"`
 	DelayP99US  float64            `json:"delay_p99_us"`
 	// RecentSeconds is the latest part of Hours that Wire is of, and with --since the delays too.
@@ -74,8 +75,14 @@ func costOf(records []api.CheckpointRecord, points []api.Point, st *api.PairStat
 		watched = max(watched, now.Sub(begin))
 	}
 	c.Hours = max(watched, time.Millisecond).Hours()
-	stop, wait := 0.0, 0.0
-	for _, r := range records {
+	stop, wait, ahead := 0.0, 0.0, 0.0
+	for i, r := range records {
+		ahead += r.AheadMS
+		if i > 0 { // output that has waited since the checkpoint before counts once
+			last := &records[i-1]
+			gap := r.Time.Sub(last.Time).Seconds()*1000 - pausereport.MeasurePause(last)
+			ahead -= min(max(r.BufferMS-gap, 0), last.AheadMS)
+		}
 		stop += r.StopMS
 		wait += r.BufferMS
 		for _, why := range r.Reasons {
@@ -86,6 +93,7 @@ func costOf(records []api.CheckpointRecord, points []api.Point, st *api.PairStat
 	c.All = float64(len(records)) / c.Hours
 	c.StopShare = min(stop/1000/3600/c.Hours, 1)
 	c.WaitShare = min(wait/1000/3600/c.Hours, 1-c.StopShare)
+	c.AheadShare = min(ahead/1000/3600/c.Hours, 1-c.StopShare-c.WaitShare)
 	c.addIntervals(points, from, now)
 	if vm := st.VM; vm != nil {
 		c.Emulated = vm.Accel == "tcg"
@@ -94,9 +102,9 @@ func costOf(records []api.CheckpointRecord, points []api.Point, st *api.PairStat
 		}
 	}
 	switch {
-	case c.StopShare+c.WaitShare <= goodShare && c.DelayP50US <= goodDelayUS:
+	case c.StopShare+c.WaitShare+c.AheadShare <= goodShare && c.DelayP50US <= goodDelayUS:
 		c.Fit = "good"
-	case c.StopShare+c.WaitShare <= fairShare && c.DelayP50US <= fairDelay:
+	case c.StopShare+c.WaitShare+c.AheadShare <= fairShare && c.DelayP50US <= fairDelay:
 		c.Fit = "fair"
 	default:
 		c.Fit = "poor"
@@ -212,7 +220,7 @@ func (c *protectionCost) write(w io.Writer) {
 		bound, delayTime = "about", recent
 	}
 	line("fit", "%s: the VM is paused for %s %% of the time, its output waits for a checkpoint for %s %%, and half of its packets wait for %s %.1f ms",
-		c.Fit, percentOf(c.StopShare), percentOf(c.WaitShare), bound, c.DelayP50US/1000)
+		c.Fit, percentOf(c.StopShare), percentOf(c.WaitShare+c.AheadShare), bound, c.DelayP50US/1000)
 	if c.Hours < report.RateAfter.Hours() {
 		line("checkpoints", "%.0f in this time (%s); after %.0f minutes of load this is a rate per hour", c.All*c.Hours, scaled(c.Checkpoints, c.Hours), report.RateAfter.Minutes())
 	} else {

@@ -139,7 +139,10 @@ func (s *sheet) addProtection(vm *shownVM) {
 	}
 	if c := &p.Checkpoints; c.Count > 0 {
 		s.addf("Checkpoints", "%d (%s)", c.Count, display.FormatCounts(c.Reasons))
-		s.addf("Pauses", "median %s ms, 99 %% within %s ms", figure(c.PauseMS.P50), figure(c.PauseMS.P99))
+		s.addf("Pauses", "median %s ms, 99 %% within %s ms, for clients", figure(c.PauseMS.P50), figure(c.PauseMS.P99))
+		if own := c.StopMS; own != nil {
+			s.addf("VM paused", "median %s ms, 99 %% within %s ms", figure(own.P50), figure(own.P99))
+		}
 	}
 	if r := &p.Released; r.Frames > 0 {
 		s.addf("Output", "%s in %d frames (%d equal, %d after a checkpoint, %d unprotected)", bytesize.Format(r.Bytes), r.Frames, r.Agreed, r.Covered, r.Alone)

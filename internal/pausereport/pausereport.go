@@ -23,8 +23,11 @@ type Misses struct {
 	Advice    string // the cause of the longest one, and what would help
 }
 
-// MeasurePause returns the pause that a client notices, in milliseconds: from the request to the release.
-func MeasurePause(r *api.CheckpointRecord) float64 { return r.RequestMS + r.StopMS + r.ReleaseMS }
+// MeasurePause returns the pause that a client notices, in milliseconds: from the request to the release,
+// or until the secondary has loaded the state if that is later.
+func MeasurePause(r *api.CheckpointRecord) float64 {
+	return r.RequestMS + max(r.StopMS+r.AheadMS, max(r.StopMS, r.TransferMS)+r.ReleaseMS)
+}
 
 // FindMisses looks at records of checkpoints. A bound of 0 is never missed.
 func FindMisses(records []api.CheckpointRecord, boundMS float64) (m Misses) {
@@ -49,7 +52,7 @@ func advise(r *api.CheckpointRecord) string {
 		hardware = "a faster network"
 	}
 	switch {
-	case r.StopMS < r.RequestMS+r.ReleaseMS:
+	case r.StopMS+r.AheadMS < r.RequestMS+r.ReleaseMS:
 		return "The VM ran for most of that time, while colod waited for the disks or the other host. Check both hosts for a slow disk or busy processors"
 	case changed <= mostSmall:
 		return "Little memory had changed, so more checkpoints would not help. Give both hosts free processors, or raise checkpoint.max_pause"

@@ -81,7 +81,7 @@ function drawCost(vm) {
     ["Paused", percent(c.paused), quiet("of the time, by checkpoints")],
     ["Output waits", percent(c.waiting), quiet("of the time, for checkpoints")],
     ["Checkpoints", c.checkpoints >= 1 ? `${amount(c.checkpoints)} per s` : `${amount(c.checkpoints * 60)} per min`,
-      ...(p.checkpoints.count ? [quiet(`a typical pause is ${micros(p.checkpoints.pause_ms.p50 * 1000)}`)] : [])],
+      ...(p.checkpoints.count ? [quiet(`a typical pause for clients is ${micros(p.checkpoints.pause_ms.p50 * 1000)}`)] : [])],
     ["Between the hosts", bytes(c.wire) + "/s", quiet("memory, disks and frames")],
     ["Memory for the secondary", ...(c.memory ? [bytes(c.memory), quiet(`needed on host ${p.standby}`)] : [])],
   ]);

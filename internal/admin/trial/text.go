@@ -34,7 +34,7 @@ func (r *Report) Write(w io.Writer) {
 		row("start to protected", "%.1f s", f.ProtectS)
 	}
 	if f.RecordMS > 0 {
-		row("pause of the VM", "%s, for each of %d checkpoints", quantiles(f.PauseMS), f.Checkpoints)
+		row("pause for clients", "%s, for each of %d checkpoints", quantiles(f.PauseMS), f.Checkpoints)
 		row("delay added to answers", "%s", quantiles(f.DelayMS))
 		row("traffic between the hosts", "%.2f MB/s under this load", f.WireBps/1e6)
 		row("round trip between the hosts", "%.2f ms", f.RoundTripMS)

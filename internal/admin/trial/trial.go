@@ -58,7 +58,7 @@ type Step struct {
 type Figures struct {
 	ProtectS    float64       `json:"protect_s,omitempty"`     // from the guest's start until it was protected
 	Checkpoints uint64        `json:"checkpoints,omitempty"`   // since the guest was protected
-	PauseMS     api.Quantiles `json:"pause_ms"`                // of the guest per checkpoint
+	PauseMS     api.Quantiles `json:"pause_ms"`                // for clients, per checkpoint
 	DelayMS     api.Quantiles `json:"delay_ms"`                // that protection adds to an answer
 	WireBps     float64       `json:"wire_bps,omitempty"`      // between the hosts under load, bytes per second
 	RoundTripMS float64       `json:"round_trip_ms"`           // between the hosts, median

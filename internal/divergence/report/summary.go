@@ -190,8 +190,8 @@ func (c *Cost) addWait(r *Report) {
 	}
 }
 
-// lostMS is the time in which clients got no response: a pause and waiting are the same to them.
-func (c *Cost) lostMS() float64 { return c.StopMS + c.WaitMS }
+// lostMS is the time in which clients got no response: a checkpoint and waiting for it are the same to them.
+func (c *Cost) lostMS() float64 { return max(c.StopMS, c.CostMS) + c.WaitMS }
 
 func (c *Cost) rate(hours float64) {
 	if hours > 0 {
