@@ -42,6 +42,8 @@ type vmHandle struct {
 	resetter  devices.Resetter  // of a secondary
 	run       *platform.Running // it, for those who do not know the driver
 
+	hasLeftCOLO atomic.Bool // QEMU has sent COLO_EXIT
+
 	confined, confinedWhy string // see api.VMStatus
 }
 

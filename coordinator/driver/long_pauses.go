@@ -52,7 +52,8 @@ func reportProgress(ctx context.Context, every time.Duration, stats func() relay
 // isPauseLongAnyway reports whether the VM's memory keeps its pauses beyond checkpoint.max_pause. Early
 // checkpoints for its disks would then only send that memory again.
 func (d *Driver) isPauseLongAnyway() bool {
-	return d.cadence.Relaxed.Load() && d.stats.LastRecord().StopMS > tally.MS(d.Config().Checkpoint.MaxPause.D())
+	last := d.stats.LastRecord()
+	return d.cadence.Relaxed.Load() && last.StopMS+last.AheadMS > tally.MS(d.Config().Checkpoint.MaxPause.D())
 }
 
 // fillMisses writes the recent pauses beyond checkpoint.max_pause into a status. The newest checkpoint

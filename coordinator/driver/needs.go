@@ -77,10 +77,14 @@ func (r *reservation) kept(h *vmHandle) uint64 {
 	return need - min(need, has)
 }
 
-// Unreserved is what is left of a node's free memory (bytes) without what secondaries of these pairs will still take.
+// Unreserved is what is left of a node's free memory (bytes) without what secondaries of these pairs will still take, and
+// without the buffers for their primaries' checkpoints.
 func Unreserved(free uint64, pairs []*Driver) uint64 {
 	for _, d := range pairs {
 		free -= min(free, d.reserved.kept(d.vm.Load()))
+		if s := d.Sessions.shared.Load(); s.findLead() != nil && s.Ctx.Err() == nil {
+			free -= min(free, uint64(s.findLead().Buffer))
+		}
 	}
 	return free
 }

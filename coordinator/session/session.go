@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"colod/coordinator/platform"
+	"colod/internal/runahead"
 	"colod/qmp"
 	"colod/qmp/relay"
 )
@@ -27,6 +28,9 @@ type Session struct {
 	Ctx    context.Context // ends with the session
 	cancel context.CancelFunc
 	secret [32]byte
+
+	// Lead is the primary's, if the other node lets it run ahead. It is set before the state connection is made.
+	Lead atomic.Pointer[runahead.Lead]
 
 	copyMemory atomic.Pointer[qmp.RAM] // the secondary's; nil if it cannot be read
 
@@ -138,7 +142,7 @@ func (s *Session) SetRelay(r platform.Relay) {
 // SetCopyMemory gives the secondary's side the memory of its VM, before the state connection is accepted.
 func (s *Session) SetCopyMemory(m *qmp.RAM) { s.copyMemory.Store(m) }
 
-// Checkpointing reports whether the guests are paused for a checkpoint.
+// Checkpointing reports whether a checkpoint's state is being sent or loaded.
 func (s *Session) Checkpointing() bool {
 	r := s.Relay()
 	return r != nil && r.Stats().Phase > relay.Idle
@@ -301,7 +305,7 @@ func (s *Session) taken() uint64 {
 // Waits reports whether the VM here may be waiting for the other node on the state stream, with its
 // monitor silent. A secondary before QEMU 11.1 holds its main lock while it reads a checkpoint
 // (migration/colo.c). A primary holds it while it sends the end of the first copy, and since 11.1
-// while it sends a checkpoint.
+// while it sends a checkpoint. One that runs ahead may hold it for a disk request that waits for the load.
 func (s *Session) Waits() bool {
 	r := s.Relay()
 	if r == nil || s.Ctx.Err() != nil {
@@ -309,7 +313,7 @@ func (s *Session) Waits() bool {
 	}
 	st := r.Stats()
 	// Bytes that are not taken keep a primary waiting. A secondary waits if it has taken all.
-	return (st.Phase == relay.Copying || st.Phase == relay.Transferring) && st.Unread == st.Primary
+	return s.Lead.Load().IsAhead() || (st.Phase == relay.Copying || st.Phase == relay.Transferring) && st.Unread == st.Primary
 }
 
 // Copying reports whether the guest's memory is still being copied.

@@ -102,7 +102,7 @@ func (o *Streams) pages(s *Session, memory int64) int {
 // guest's, and ram that memory, or nil.
 func (o *Streams) Connect(s *Session, memory int64, ram relay.Memory) (platform.Relay, error) {
 	opt := o.options(s)
-	opt.OnCheckpoint = o.Relayed
+	opt.OnCheckpoint, opt.Lead = o.Relayed, s.Lead.Load()
 	opt.Pages = o.pages(s, memory)
 	opt.Reads = func() bool { return o.Network.Offers(s.With, OffersDifferences) }
 	opt.Memory = ram

@@ -775,6 +775,36 @@ var pages = []page{
 				"atomicfile.SyncFiles(m.Image)", "error(nil)"},
 		}},
 	}},
+	{"Running ahead", "decisions/0019-early-checkpoints.md", []file{
+		{"qmp/relay/lead.go", []fault{
+			{"ahead-before-the-drain", "TestRunAhead", "the disks are held only after QEMU has drained them",
+				"beginsState && r.opt", "(beginsState || n > 0) && r.opt"},
+			{"ahead-opens-at-receipt", "TestRunAhead", "the disks stay held until the load",
+				"err = f.lead.Confirm(runahead.Received)", "_, err = f.lead.Confirm(runahead.Received), f.lead.Confirm(runahead.Loaded)"},
+		}},
+		{"qmp/disk/stream.go", []fault{
+			{"ahead-writes-pass", "TestHeldRequests", "held requests do not reach the other host",
+				"open != nil && n > 0", "open != nil && false"},
+			{"ahead-writes-pass-at-cut", "TestHeldRequests", "a cut drops the held requests",
+				"return 0, net.ErrClosed", ""},
+		}},
+		{"coordinator/driver/path.go", []fault{
+			{"ahead-releases-at-resume", "TestOutputWaitsForTheSecondary", "output waits until the secondary has the state",
+				"after(runahead.Received, func() {", "d.loop.box.post(func() {"},
+			{"ahead-ends-at-receipt", "TestOutputWaitsForTheSecondary", "the next checkpoint waits for the load",
+				"after(runahead.Loaded,", "after(runahead.Received,"},
+			{"ahead-releases-after-break", "TestBrokenTransferCoversNothing", "a transfer that breaks releases nothing",
+				"fail(pair.Why(err))\n\t\t\t\treturn", ""},
+		}},
+		{"coordinator/driver/lead.go", []fault{
+			{"ahead-without-gate", "TestLeadHoldsTheDisks", "a primary that runs ahead holds its disk requests",
+				"stream.HoldUntil(loaded)", ""},
+			{"takeover-before-load", "TestTakeoverWaitsForTheLoad", "a takeover waits for the load of a received checkpoint",
+				"for !p.hasLoaded {", "for false {"},
+			{"takeover-after-failed-load", "TestTakeoverWaitsForTheLoad", "a copy whose load has failed does not take over",
+				`st.Status != "prelaunch"`, `st.Status != "prelaunch" || hasLeft`},
+		}},
+	}},
 	{"Digests of memory", "dev/architecture.md", []file{
 		{"internal/util/differ/offer.go", []fault{
 			{"digest-short", "TestDigestCoversEachByte", "a digest covers the whole page",

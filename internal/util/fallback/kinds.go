@@ -71,6 +71,9 @@ var (
 	PrimaryMemory = define("primary-memory",
 		"the primary's memory cannot be read, so a sudden load can cause a pause longer than checkpoint.max_pause, and no pages are sent ahead",
 		"run colod migrate VM, so that a QEMU that colod has started becomes the primary; if this returns, give the service CAP_SYS_PTRACE")
+	NoCheckpointBuffer = define("no-checkpoint-buffer",
+		"colod cannot enlarge QEMU's send buffer, so the VM stays paused while its checkpoints cross the network",
+		"run colod migrate VM, so that a QEMU that colod has started becomes the primary; if this returns, give the service CAP_SYS_PTRACE and CAP_NET_ADMIN")
 	SecondaryMemory = define("secondary-memory",
 		"the secondary's memory cannot be read, so checkpoints also carry the pages that it has already",
 		"set kernel.yama.ptrace_scope to 0 or 1, or give the service CAP_SYS_PTRACE, then restart colod on that host")

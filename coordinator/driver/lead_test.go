@@ -1,0 +1,176 @@
+package driver
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/coordinator/pair"
+	"colod/coordinator/platform"
+	"colod/coordinator/platform/platformtest"
+	"colod/coordinator/session"
+	"colod/internal/runahead"
+	"colod/internal/test/must"
+	"colod/qmp"
+	"colod/qmp/disk"
+	"colod/qmp/relay"
+)
+
+// countedPath counts the checkpoints whose output was released.
+type countedPath struct {
+	platform.GuestPath
+	covers atomic.Int32
+}
+
+func (p *countedPath) Cover(n uint64, at time.Time, done func(error)) {
+	p.covers.Add(1)
+	p.GuestPath.Cover(n, at, done)
+}
+
+// runAhead returns when a's VM has resumed from a checkpoint that the secondary has not answered.
+func runAhead(t *testing.T, a *testSide) (*runahead.Lead, *countedPath) {
+	lead, path := a.Sessions.shared.Load().findLead(), &countedPath{}
+	a.loop.call(func() { path.GuestPath, a.data = a.data, path })
+	if lead.Allow(true); !lead.Begin() { // as the relay would: these VMs send no state
+		t.Fatal("the primary does not run ahead")
+	}
+	ran := a.vm.Load().ran.Load()
+	a.post(pair.MemoryChanged{})
+	a.await("the RESUME", func(api.PairStatus) bool { return a.vm.Load().ran.Load() != ran })
+	return lead, path
+}
+
+// settle returns the machine's state when the loop has done what was posted, and what follows from that.
+func settle(a *testSide) (state pair.State) {
+	for range 4 {
+		a.loop.call(func() { state = a.loop.machine.State() })
+		_ = a.workers.path.queue(func() {}).await(patience)
+	}
+	return state
+}
+
+// TestOutputWaitsForTheSecondary: it leaves at the receipt. Turns and the next checkpoint wait for the load.
+func TestOutputWaitsForTheSecondary(t *testing.T) {
+	a, _ := newTestPair(t).protected()
+	lead, path := runAhead(t, a)
+	check := func(when string, covers int32, want pair.State) {
+		t.Helper()
+		state, postpones := settle(a), a.checkpoint.postpone(func() {})
+		if state != want || path.covers.Load() != covers || postpones != (want == pair.Checkpointing) {
+			t.Fatalf("%s: %s, %d releases, turns wait: %t", when, state, path.covers.Load(), postpones)
+		}
+	}
+	check("resumed", 0, pair.Checkpointing)
+	must.OK(t, lead.Confirm(runahead.Received))
+	check("received", 1, pair.Checkpointing)
+	must.OK(t, lead.Confirm(runahead.Loaded))
+	check("loaded", 1, pair.Protected)
+}
+
+// TestBrokenTransferCoversNothing: QEMU does not notice it, so the driver has to give the secondary up.
+func TestBrokenTransferCoversNothing(t *testing.T) {
+	a, _ := newTestPair(t).protected()
+	s := a.Sessions.shared.Load()
+	lead, path := runAhead(t, a)
+	settle(a)
+	hold := make(chan struct{})
+	defer close(hold)
+	a.workers.vm.do(func() { <-hold }) // so that no new session begins
+	lead.End(io.ErrUnexpectedEOF)
+	if settle(a); s.Ctx.Err() == nil || path.covers.Load() != 0 {
+		t.Errorf("session: %v, %d releases", s.Ctx.Err(), path.covers.Load())
+	}
+}
+
+// TestLeadHoldsTheDisks: the session's lead is wired to its disk stream.
+func TestLeadHoldsTheDisks(t *testing.T) {
+	made, err := session.New("s", "b")
+	must.OK(t, err)
+	s, sock := protect(made), filepath.Join(t.TempDir(), "d")
+	defer s.end()
+	near, far := net.Pipe()
+	stream, err := disk.NewPrimaryStream(sock, func(context.Context) (net.Conn, error) { return near, nil }, nil)
+	must.OK(t, err)
+	s.disks.Carry(stream)
+	s.openLead(1 << 30)
+	s.findLead().Allow(true)
+	s.findLead().Begin()
+	qemu, err := net.Dial("unix", sock)
+	must.OK(t, err)
+	defer qemu.Close()
+	qemu.Write([]byte{0})
+	far.SetReadDeadline(time.Now().Add(300 * time.Millisecond))
+	if _, err := far.Read(make([]byte, 1)); err == nil {
+		t.Error("a write has overtaken the checkpoint")
+	}
+}
+
+// loadingVM answers with one run state after the other, and notes those that were left at the takeover.
+type loadingVM struct {
+	platform.VM
+	states []string
+	left   []string
+}
+
+func (v *loadingVM) QueryStatus(context.Context) (qmp.Status, error) {
+	st := qmp.Status{Status: v.states[0]}
+	v.states = v.states[1:]
+	return st, nil
+}
+
+func (v *loadingVM) LostHeartbeat(context.Context) (time.Time, error) {
+	v.left = slices.Clone(v.states)
+	return time.Time{}, qmp.ErrNoReply
+}
+
+// TestTakeoverWaitsForTheLoad: only a checkpoint that was received is waited for, and only a load that
+// has certainly failed costs the copy.
+func TestTakeoverWaitsForTheLoad(t *testing.T) {
+	for name, c := range map[string]struct {
+		phase   relay.Phase
+		states  []string
+		hasLeft bool
+		want    error
+	}{
+		"half received":   {relay.Transferring, nil, true, qmp.ErrNoReply},
+		"about to load":   {relay.Loading, []string{"colo", "colo", "running"}, false, qmp.ErrNoReply},
+		"after a reset":   {relay.Loading, []string{"prelaunch", "running"}, false, qmp.ErrNoReply},
+		"loaded":          {relay.Loading, []string{"running"}, true, qmp.ErrNoReply},
+		"paused in epoch": {relay.Loading, []string{"paused"}, true, qmp.ErrNoReply},
+		"failed":          {relay.Loading, []string{"colo", "colo"}, true, qmp.ErrGuestEnded},
+	} {
+		made, err := session.New("s", "a")
+		must.OK(t, err)
+		made.SetRelay(&platformtest.Relay{Now: relay.Stats{Phase: c.phase}})
+		d, s, vm := &Driver{}, protect(made), &loadingVM{states: c.states}
+		d.vm.Store(&vmHandle{VM: vm})
+		d.vm.Load().hasLeftCOLO.Store(c.hasLeft)
+		for range 2 { // the machine tries again, when the first takeover may have stopped the VM
+			if err := d.freeVM(s, true, func() {}); !errors.Is(err, c.want) || len(vm.left) > 0 {
+				t.Errorf("%s: %v, and COLO was left before %v", name, err, vm.left)
+			}
+		}
+	}
+}
+
+// TestRepeatedTrigger: it is left out if the checkpoint has begun. Either way the primary does not run ahead.
+func TestRepeatedTrigger(t *testing.T) {
+	for phase, want := range map[relay.Phase]bool{relay.Idle: true, relay.Transferring: false} {
+		made, err := session.New("s", "b")
+		must.OK(t, err)
+		made.SetRelay(&platformtest.Relay{Now: relay.Stats{Phase: phase}})
+		s := protect(made)
+		s.openLead(1 << 30)
+		s.findLead().Allow(true)
+		if first, second := s.admitTrigger(1), s.admitTrigger(1); !first || second != want || s.findLead().Begin() {
+			t.Errorf("%s: first: %t, second: %t, ahead: %t", phase, first, second, s.findLead().IsAhead())
+		}
+	}
+}
