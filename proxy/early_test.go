@@ -3,9 +3,12 @@ package proxy
 import (
 	"errors"
 	"io"
+	"net"
 	"sync"
 	"testing"
 	"time"
+
+	"colod/internal/test/must"
 )
 
 // beginWithoutPeer begins an early checkpoint while the secondary's thread is held, and lets the
@@ -93,5 +96,34 @@ func TestHoldOutlastsAnEarlyCheckpoint(t *testing.T) {
 	p.must(p.proxy[0].BeginCheckpoint(p.ctx(), 0))
 	if freePeer(); <-covered == nil {
 		t.Error("the checkpoint has ended the hold")
+	}
+}
+
+// TestTimeoutCountsFromTheLoad: output of a primary that runs ahead is no divergence while the secondary
+// still loads. Afterwards the secondary has the whole timeout.
+func TestTimeoutCountsFromTheLoad(t *testing.T) {
+	const timeout = 100 * time.Millisecond
+	p := newPair(t)
+	p.protect(0, 1)
+	p.proxy[0].Reconfigure(timeout, timeout, nil)
+	p.epoch++
+	p.must(p.proxy[0].BeginCheckpoint(p.ctx(), p.epoch))
+	p.proxy[1].SecondaryStopped(time.Now())
+	p.must(p.proxy[0].EndCheckpoint(p.ctx(), p.epoch, time.Now()))
+	before := p.proxy[0].Stats().Divergences
+	p.guest[0].Must(func() error {
+		c, err := net.Dial("udp", "192.0.2.1:9")
+		if err == nil {
+			defer c.Close()
+			_, err = c.Write([]byte("only the primary"))
+		}
+		return err
+	})
+	time.Sleep(2 * timeout)
+	loaded := time.Now()
+	p.proxy[1].SecondaryResumed(loaded)
+	must.Come(t, "the timeout", func() bool { return p.proxy[0].Stats().Divergences > before })
+	if had := time.Since(loaded); had < timeout {
+		t.Errorf("the secondary had %v", had)
 	}
 }

@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"fmt"
-	"time"
 
 	"colod/compare"
 	"colod/internal/frame"
@@ -127,7 +126,7 @@ func (r *primary) handleMessage(p *Proxy, kind byte, body []byte) error {
 			// The next messages belong to the new epoch, which begins here only with EndCheckpoint.
 			p.linkPaused = true
 		} else {
-			r.setLag(time.Duration(p.nowMono - r.resumed))
+			r.restartTimeouts(p)
 		}
 	default:
 		return errKind
