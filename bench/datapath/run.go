@@ -210,21 +210,30 @@ func (s *Sample) note(sh *report.Sheet, k load.Kind, m Mode, kernel *Sample) {
 	}
 }
 
+const (
+	// fastestLine is that of the loads, in Gbit/s. One core should carry it.
+	fastestLine = 2.5
+	// wakeUpRatio is the floor of a request: six wake-ups in a row in lockstep, and two with the kernel.
+	wakeUpRatio = 3
+)
+
 func goals(r *report.Result) {
 	for _, k := range load.Kinds {
 		c := k.Name + ": " + k.About
-		if f, ok := r.Find(c, LockStep.String(), throughput); ok {
+		if f, ok := r.Find(c, LockStep.String(), throughput+perCore); ok && k.Line == 0 {
+			r.AtLeast(k.About+": "+f.Name, fastestLine, f.Median, f.Unit)
+		} else if f, ok := r.Find(c, LockStep.String(), throughput); ok {
 			r.AtLeast(k.About+": throughput in lockstep to kernel forwarding (where a core is free for the proxy)", 0.8, f.Ratio, "x")
 			ratio.MarkLast(r, len(f.RatioRounds))
 		}
 		if !k.Single() {
 			continue
 		}
-		if f, ok := r.Find(c, LockStep.String(), added50); ok {
-			r.AtMost(k.About+": p50 added", 60, f.Median, "us")
-		}
-		if f, ok := r.Find(c, LockStep.String(), p99); ok {
-			r.AtMost(k.About+": p99", 200, f.Median, "us")
+		for _, figure := range []string{p50, p99} {
+			if f, ok := r.Find(c, LockStep.String(), figure); ok {
+				r.AtMost(k.About+": "+figure+" in lockstep to kernel forwarding", wakeUpRatio, f.Ratio, "x")
+				ratio.MarkLast(r, len(f.RatioRounds))
+			}
 		}
 	}
 }
