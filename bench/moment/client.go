@@ -80,7 +80,7 @@ func open(all []request, c api.CheckpointRecord) (n int) {
 	return n
 }
 
-// end is when the guest ran again.
+// end is when output could leave again.
 func end(c api.CheckpointRecord) time.Time {
 	return c.Time.Add(time.Duration((c.RequestMS + c.TransferMS + c.LoadMS) * float64(time.Millisecond)))
 }

@@ -22,9 +22,11 @@ import (
 )
 
 const (
-	equalPath     = "/static/16"
-	differingPath = "/random?bytes=16"
-	answerLimit   = time.Minute
+	equalPath      = "/static/16"
+	differingPath  = "/random?bytes=16"
+	differingTitle = "differing"
+	fourDisksTitle = "differing, 4 disks"
+	answerLimit    = time.Minute
 	// The round trips that the wire is given, to count how many of them an answer needs.
 	nearTrip, farTrip = 2 * time.Millisecond, 12 * time.Millisecond
 )
@@ -71,7 +73,7 @@ func answerRows(z sizes) []row {
 		{"equal", answersTable, "equal", answerLimit, func(t *rig.TB, s *subject, add addFunc) {
 			s.measureAnswers(t, add, equalPath, z.requests)
 		}},
-		{"differing", answersTable, "differing", answerLimit, func(t *rig.TB, s *subject, add addFunc) {
+		{"differing", answersTable, differingTitle, answerLimit, func(t *rig.TB, s *subject, add addFunc) {
 			s.measureAnswers(t, add, differingPath, z.requests)
 		}},
 	}
@@ -103,15 +105,19 @@ func (s *subject) measureAnswers(t *rig.TB, add addFunc, path string, n int) {
 // watchAnswers returns a function that records what so many answers have cost since the call.
 func (s *subject) watchAnswers(t *rig.TB, add addFunc) (finish func(answers int)) {
 	w := s.openWindow(t)
+	began := time.Now()
 	primary, both := s.readDaemonCPU(t)
 	return func(answers int) {
-		n := float64(answers)
+		n, took := float64(answers), time.Since(began)
 		if primaryNow, bothNow := s.readDaemonCPU(t); s.system.isColod() {
 			add(daemonMicros, float64((bothNow-both).Microseconds())/n)
 			add(primaryMicros, float64((primaryNow-primary).Microseconds())/n)
 		}
 		if s.system != native {
-			add(checkpointsPer100, float64(100*len(w.close()))/n)
+			pauses := w.close()
+			add(checkpointsPer100, float64(100*len(pauses))/n)
+			add(pausedShare, computeShare(pauses, took))
+			add(answerRate, n/took.Seconds())
 		}
 	}
 }
@@ -137,13 +143,19 @@ func (s *subject) readDaemonCPU(t *rig.TB) (primary, both time.Duration) {
 
 const (
 	redisTitle   = "redis"
+	counterTitle = "one counter"
 	redisPort    = 6379
 	redisClients = 8
 )
 
-// redisRow keeps the daemons busy with equal answers, so that their idle work counts little.
-func redisRow(z sizes) row {
-	return row{"redis-answers", answersTable, redisTitle, answerLimit, func(t *rig.TB, s *subject, add addFunc) {
+// redisRows keep the daemons busy, so that their idle work counts little. With a key for each client
+// the answers are equal. With one for all, they depend on the order in which a copy serves the clients.
+func redisRows(z sizes) []row {
+	return []row{redisRow("redis-answers", redisTitle, redisClients, z), redisRow("one-counter", counterTitle, 1, z)}
+}
+
+func redisRow(name, title string, keys int, z sizes) row {
+	return row{name, answersTable, title, answerLimit, func(t *rig.TB, s *subject, add addFunc) {
 		conns := make([]net.Conn, redisClients)
 		for i := range conns {
 			conn, err := s.lab.DialGuest(t.Context(), redisPort)
@@ -153,7 +165,7 @@ func redisRow(z sizes) row {
 			conns[i] = conn
 		}
 		ask := func(n int) []float64 {
-			return askAtOnce(t, len(conns), func(i int) ([]float64, error) { return increment(conns[i], i, n) })
+			return askAtOnce(t, len(conns), func(i int) ([]float64, error) { return increment(conns[i], i%keys, n) })
 		}
 		ask(z.requests) // an emulated VM is slow until its code is translated
 		finish := s.watchAnswers(t, add)
@@ -163,9 +175,9 @@ func redisRow(z sizes) row {
 	}}
 }
 
-// increment counts one client's own key up n times, and returns how long each request took, in ms.
-func increment(conn net.Conn, client, n int) (all []float64, err error) {
-	request, answers := fmt.Appendf(nil, "INCR k%d\r\n", client), bufio.NewReader(conn)
+// increment counts a key up n times, and returns how long each request took, in ms.
+func increment(conn net.Conn, key, n int) (all []float64, err error) {
+	request, answers := fmt.Appendf(nil, "INCR k%d\r\n", key), bufio.NewReader(conn)
 	for range n {
 		began := time.Now()
 		if _, err := conn.Write(request); err != nil {

@@ -75,9 +75,12 @@ func addPauses(add addFunc, pauses []float64, within time.Duration) {
 
 // computeShare returns how much of a time the pauses have taken, in percent.
 func computeShare(pauses []float64, within time.Duration) float64 {
-	sum := 0.0
-	for _, ms := range pauses {
-		sum += ms
+	return 100 * sum(pauses) / milliseconds(within)
+}
+
+func sum(values []float64) (total float64) {
+	for _, v := range values {
+		total += v
 	}
-	return 100 * sum / milliseconds(within)
+	return total
 }

@@ -30,6 +30,13 @@ var (
 // largeDisk is the thin disk that each VM has. Some costs grow with a disk's size, even if it is empty.
 const largeDisk = 64 * gib
 
+// writtenSet is the part of that disk that gets synced writes.
+const writtenSet = gib
+
+func makeDisks(n int, size int64) []lab.Disk {
+	return slices.Repeat([]lab.Disk{{Size: sizeText(size), Kind: "replicated", Unformatted: true}}, n)
+}
+
 // usualRounds is the least that a ratio needs.
 const usualRounds = 3
 
@@ -55,8 +62,7 @@ func plan(quick bool) (all []session) {
 		}
 	}
 	vm := func(memory int64, rows ...row) session {
-		disk := lab.Disk{Size: sizeText(largeDisk), Kind: "replicated", Unformatted: true}
-		return session{lab: lab.Options{Memory: sizeText(memory), MoreDisks: []lab.Disk{disk}}, rows: rows}
+		return session{lab: lab.Options{Memory: sizeText(memory), MoreDisks: makeDisks(1, largeDisk)}, rows: rows}
 	}
 	first := func(s session, n int) session {
 		s.rows = s.rows[:n]
@@ -67,7 +73,10 @@ func plan(quick bool) (all []session) {
 	equalLoads := loads // for an unprotected VM, which has no second copy to differ from
 	equalLoads.rows = slices.DeleteFunc(slices.Clone(loads.rows), func(r row) bool { return r.title == differingWrites })
 	plain := vm(smallMemory, answerRows(z)...)
-	answers := vm(smallMemory, slices.Concat(plain.rows, []row{redisRow(z)}, tlsRows(z), []row{idleRow(z)})...)
+	answers := vm(smallMemory, slices.Concat(plain.rows, redisRows(z), tlsRows(z), []row{idleRow(z)})...)
+	fourDisks := vm(smallMemory, plain.rows[1])
+	fourDisks.rows[0].name, fourDisks.rows[0].title, fourDisks.lab.MoreDisks = "differing-4-disks", fourDisksTitle, makeDisks(4, largeDisk)
+	single, sudden, synced := vm(gib, singleRows(z)...), vm(gib, suddenRow()), vm(gib, syncedRow(z))
 	small := vm(smallMemory, lossRow(smallMemory, 0, lab.KillVM), lossRow(smallMemory, 0, lab.KillNode))
 	large, firstCopy := vm(z.largeMemory, lossRow(z.largeMemory, 0, lab.KillVM)), vm(z.largeMemory, firstCopyRow(z.largeMemory))
 	used := vm(2*gib, lossRow(2*gib, z.usedMemory, lab.KillVM))
@@ -83,15 +92,25 @@ func plan(quick bool) (all []session) {
 	add(used, 1, 1, current)
 	add(firstCopy, 1, 1, qemu)
 	add(answers, 1, usualRounds, current)
+	add(fourDisks, 1, usualRounds, current)
 	add(plain, 1, usualRounds, native, careful)
 	add(vm(smallMemory, append(answerRows(z), idleRow(z))...), 1, usualRounds, qemu)
+	addLarge := func(s system) {
+		add(single, 1, usualRounds, s)
+		add(sudden, 1, 5, s) // its wait depends on when the sampler looks
+		add(synced, 1, usualRounds, s)
+	}
+	addLarge(current)
 
 	extra = true
+	addLarge(base)
+	add(fourDisks, 1, usualRounds, base)
 	for smp := 1; smp <= 2; smp++ {
+		add(answers, smp, usualRounds, current, base) // first, so that both releases have the idle line in this boot
 		for _, s := range []session{loads, vm(smallMemory, idleRow(z)), redis, postgres} {
 			add(s, smp, usualRounds, current, base, qemu)
 		}
-		for _, s := range []session{answers, small, large, disk} {
+		for _, s := range []session{small, large, disk} {
 			add(s, smp, usualRounds, current, base)
 		}
 	}

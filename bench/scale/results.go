@@ -1,6 +1,7 @@
 package scale
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -10,7 +11,7 @@ import (
 	"colod/bench/report"
 )
 
-// figure is a column of a table. Of all of them but the rate, less is better.
+// figure is a column of a table. Of all of them but the rates, less is better.
 type figure struct{ name, unit string }
 
 // sample is what one round has measured of a figure.
@@ -87,7 +88,7 @@ func (r *results) add(s session, row row, round []sample) {
 	o.rounds++
 	for _, m := range round {
 		better := "less"
-		if m.figure == achievedRate {
+		if strings.HasSuffix(m.figure.unit, "/s") {
 			better = "more"
 		}
 		for _, v := range m.values {
@@ -159,6 +160,7 @@ func (g goalSetter) value(title string, s system, f figure, of func(report.Figur
 	return 0, false
 }
 
+func least(f report.Figure) float64   { return f.Min }
 func worst(f report.Figure) float64   { return f.Max }
 func typical(f report.Figure) float64 { return f.Median }
 
@@ -170,6 +172,37 @@ func (g goalSetter) atMost(title string, f figure, want float64) {
 			ratio.MarkLast(g.res, g.countRounds(title, current))
 		}
 	}
+}
+
+// yardstick is the last release whose primary waits for the secondary in each checkpoint.
+const yardstick = "0011e8a6"
+
+// wantGain wants that a figure falls from was, which is the yardstick's on slow processors, to want.
+// Beside that release the ratio counts, so that a faster machine reaches no goal.
+func (g goalSetter) wantGain(title, what string, f figure, of func(report.Figure) float64, was, want float64) {
+	title = rowTitle(title, 1)
+	ours, planned := g.value(title, current, f, of)
+	if theirs, beside := g.value(title, base, f, of); planned && beside && g.programs.baseName == yardstick {
+		g.add(title+": "+what+", of "+yardstick, want/was, ours/theirs, "times")
+		ratio.MarkLast(g.res, min(g.countRounds(title, current), g.countRounds(title, base)))
+	} else if planned {
+		g.add(title+": "+what, want, ours, f.unit)
+	}
+}
+
+// wantNoWorse wants that colod's median is at most that of the earlier release, if the run has one.
+func (g goalSetter) wantNoWorse(title string, f figure) {
+	g.ratioAtMost(title+": "+f.name+", of "+g.programs.baseName, title, f, title, base, 1)
+}
+
+// findWorstCase returns the title whose median is highest in relation to the earlier release's, or one that has failed.
+func (g goalSetter) findWorstCase(f figure) string {
+	computeGain := func(c report.Case) float64 {
+		ours, _ := g.value(c.Name, current, f, typical)
+		theirs, _ := g.value(c.Name, base, f, typical)
+		return theirs / ours
+	}
+	return slices.MinFunc(g.res.Cases, func(a, b report.Case) int { return cmp.Compare(computeGain(a), computeGain(b)) }).Name // NaN is the least
 }
 
 // ratioAtMost wants that colod's median is at most so many times that of another line.

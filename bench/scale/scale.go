@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"colod/bench/internal/release"
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/bench/vmlab"
@@ -110,10 +111,10 @@ func selectSessions(o rig.Options) (all []session, err error) {
 			all = append(all, s)
 		}
 	}
-	// An earlier release refuses a disk that its file system could not hold in full. Beside it no VM has one.
-	if slices.ContainsFunc(all, func(s session) bool { return s.system == base }) {
+	// All systems get the same disks.
+	if release.RefusesThinDisks(o.Base) && slices.ContainsFunc(all, func(s session) bool { return s.system == base }) {
 		for i := range all {
-			all[i].lab.MoreDisks = nil
+			all[i].lab.MoreDisks = makeDisks(len(all[i].lab.MoreDisks), writtenSet)
 		}
 	}
 	if len(all) == 0 {

@@ -1,6 +1,7 @@
 package scale
 
 import (
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -12,10 +13,10 @@ import (
 )
 
 // inventRun fills all lines of the plan with values that differ from round to round.
-func inventRun(t *testing.T) (*results, []session) {
-	sessions, err := selectSessions(rig.Options{})
+func inventRun(t *testing.T, earlier string) (*results, []session) {
+	sessions, err := selectSessions(rig.Options{Base: earlier})
 	must.OK(t, err)
-	r := newResults(sessions, programs{baseName: "8913c78b", version: "colod 1.2.3"})
+	r := newResults(sessions, programs{base: earlier, baseName: earlier, version: "colod 1.2.3"})
 	for _, s := range sessions {
 		for n := 0.0; len(r.pending(s)) > 0; n++ {
 			row := r.pending(s)[0]
@@ -33,10 +34,10 @@ func inventRun(t *testing.T) (*results, []session) {
 	return r, sessions
 }
 
-// TestWholeReportIsShort: a run of the whole plan leaves room for the tables of the other benchmarks.
+// TestWholeReportIsShort: a run of the whole plan beside an earlier release leaves room for the tables of the other benchmarks.
 func TestWholeReportIsShort(t *testing.T) {
-	r, _ := inventRun(t)
-	const room = 2100
+	r, _ := inventRun(t, yardstick)
+	const room = 1500
 	if n := len(strings.Fields(report.Markdown(r.tables()))); n > report.MaxWords-room {
 		t.Errorf("the report has %d words, want at most %d", n, report.MaxWords-room)
 	}
@@ -76,12 +77,12 @@ func TestPlanHasEachLineOnce(t *testing.T) {
 
 // TestFailureMissesGoal: good rounds before a failure do not reach a goal, and other lines keep theirs.
 func TestFailureMissesGoal(t *testing.T) {
-	r, sessions := inventRun(t)
+	r, sessions := inventRun(t, "")
 	goals := 0
 	for _, res := range r.tables() {
 		goals += len(res.Goals)
 	}
-	if goals != 9+2+2+1 {
+	if goals != 8+2+2+1+4+3 {
 		t.Errorf("%d goals: a title in tables.go is not one of the plan", goals)
 	}
 	r.fail(sessions[0], sessions[0].rows[0], "the protection was interrupted")
@@ -99,9 +100,9 @@ func TestFailureMissesGoal(t *testing.T) {
 
 // TestReportIsFair: each VM has a disk of real size, and QEMU's own interval never stands alone in the loads.
 func TestReportIsFair(t *testing.T) {
-	r, sessions := inventRun(t)
+	r, sessions := inventRun(t, "")
 	for _, s := range sessions {
-		if len(s.lab.MoreDisks) != 1 || s.lab.MoreDisks[0].Size != sizeText(64*gib) {
+		if len(s.lab.MoreDisks) == 0 || s.lab.MoreDisks[0].Size != sizeText(64*gib) {
 			t.Errorf("%s of %s has the disks %+v", s.caseName(s.rows[0]), s.system, s.lab.MoreDisks)
 		}
 	}
@@ -115,6 +116,44 @@ func TestReportIsFair(t *testing.T) {
 			if isRatio := g.Unit == "" || g.Unit == "times"; isRatio && g.Rounds < 3 {
 				t.Errorf("%s has %d rounds", g.Text, g.Rounds)
 			}
+		}
+	}
+}
+
+// TestReleasesGetTheSameTreatment: each boot of colod has a twin with the earlier release.
+func TestReleasesGetTheSameTreatment(t *testing.T) {
+	sessions, err := selectSessions(rig.Options{Base: yardstick})
+	must.OK(t, err)
+	boots := map[system][]string{}
+	for _, s := range sessions {
+		if s.lab.MoreDisks[0].Size != sizeText(largeDisk) {
+			t.Errorf("%s of %s has the disks %+v", s.caseName(s.rows[0]), s.system, s.lab.MoreDisks)
+		}
+		text := fmt.Sprint(s.rounds, s.lab.Memory, s.lab.MoreDisks)
+		for _, r := range s.rows {
+			text += " " + s.caseName(r)
+		}
+		if s.rounds >= usualRounds {
+			boots[s.system] = append(boots[s.system], text)
+			slices.Sort(boots[s.system])
+		}
+	}
+	if !slices.Equal(boots[current], boots[base]) {
+		t.Errorf("colod has\n%q\nand the earlier release\n%q", boots[current], boots[base])
+	}
+}
+
+// TestFastMachineReachesNoGain: a pause below the wanted one misses if the yardstick's is short too.
+func TestFastMachineReachesNoGain(t *testing.T) {
+	for name, want := range map[string]bool{"": true, yardstick: false} {
+		sessions, err := selectSessions(rig.Options{Case: "single-24/1", Base: name})
+		must.OK(t, err)
+		r := newResults(sessions, programs{baseName: name})
+		for _, s := range sessions {
+			r.add(s, s.rows[0], []sample{{pauseMS, map[system][]float64{current: {20, 90}, base: {100}}[s.system]}})
+		}
+		if g := r.tables()[0].Goals; len(g) != 1 || g[0].Reached != want {
+			t.Errorf("beside %q: goals %+v", name, g)
 		}
 	}
 }

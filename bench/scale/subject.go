@@ -181,13 +181,19 @@ func (s *subject) records(t *rig.TB) (all []api.CheckpointRecord) {
 	return all
 }
 
+// computeHold returns for how many ms a checkpoint has held output.
+func computeHold(c api.CheckpointRecord) float64 {
+	return c.RequestMS + c.TransferMS + c.LoadMS + c.ReleaseMS
+}
+
 // pausedDuring logs the checkpoints that an exchange has met, and returns for how many ms of it they paused
 // the guest, and how many MiB they sent.
 func (s *subject) pausedDuring(t *rig.TB, e probe.Exchange) (paused, sent float64) {
 	length := milliseconds(e.Answered.Sub(e.Sent))
 	for _, c := range s.records(t) {
 		stop := milliseconds(c.Time.Sub(e.Sent)) + c.RequestMS
-		if overlap := min(stop+c.StopMS, length) - max(stop, 0); overlap > 0 {
+		if stop < length && stop+c.TransferMS+c.LoadMS > 0 { // output is held for longer than the VM is paused
+			overlap := max(min(stop+c.StopMS, length)-max(stop, 0), 0)
 			paused, sent = paused+overlap, sent+float64(cmp.Or(c.WireBytes, c.Bytes))/mib
 			t.Logf("  a checkpoint %v in the longest wait, %.1f ms after its start: buffer %.1f, request %.1f, transfer %.1f, load %.1f ms; %d KiB of state, %d on the wire",
 				c.Reasons, stop-c.RequestMS, c.BufferMS, c.RequestMS, c.TransferMS, c.LoadMS, c.Bytes>>10, cmp.Or(c.WireBytes, c.Bytes)>>10)

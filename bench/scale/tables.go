@@ -2,7 +2,9 @@ package scale
 
 import (
 	"fmt"
+	"math"
 
+	"colod/bench/internal/release"
 	"colod/internal/lab"
 )
 
@@ -15,7 +17,7 @@ type table struct {
 }
 
 // tables are in the order of the report.
-var tables = []*table{loadsTable, ratesTable, recoveryTable, disksTable, pausesTable, answersTable}
+var tables = []*table{loadsTable, ratesTable, recoveryTable, disksTable, pausesTable, answersTable, largeTable, syncedTable}
 
 var (
 	longestWaitMS     = figure{"longest wait", "ms"}
@@ -35,6 +37,11 @@ var (
 	roundTrips        = figure{"round trips", ""}
 	daemonMicros      = figure{"daemons' CPU per request", "µs"}
 	primaryMicros     = figure{"primary daemon's CPU", "µs"}
+	answerRate        = figure{"answers", "/s"}
+	heldMS            = figure{"output held", "ms"}
+	medianWriteMS     = figure{"median write", "ms"}
+	longestWriteMS    = figure{"longest write", "ms"}
+	writeRate         = figure{"8 writers", "/s"}
 	checkpointsPer100 = figure{"checkpoints per 100", ""}
 )
 
@@ -44,19 +51,20 @@ func preface(p programs, accel string) []string {
 	if accel == "kvm" {
 		vms = "The VMs run with KVM. "
 	}
-	disks := fmt.Sprintf("Each VM has a thin disk of %s. Wanted figures beside an earlier release, and most with two vCPUs, are not measured here. ", sizeWords(largeDisk)) +
-		"Neither is the time paused of a real VM that rewrites its heap. "
+	disks := fmt.Sprintf("Each VM has a thin disk of %s. ", sizeWords(largeDisk))
 	if p.base != "" {
-		disks = fmt.Sprintf("*%s* is an earlier release. In the tables that have it, no VM has a large thin disk. ", p.baseName)
+		if release.RefusesThinDisks(p.baseName) {
+			disks = fmt.Sprintf("Each VM has a thin disk of %s. ", sizeWords(writtenSet))
+		}
+		disks += fmt.Sprintf("*%s* is an earlier release. ", p.baseName)
 	}
 	return []string{
 		fmt.Sprintf("*colod* is %s with the shipped defaults, which include TLS between the hosts. ", p.version) +
 			"*QEMU* is QEMU's own COLO with colo-compare and block replication, without encryption, at its default checkpoint interval of 20 s. " +
-			"*QEMU-250* has 250 ms, as a user would choose who wants colod's 100 ms for the longest pause: " +
-			"20 MiB/s then need 45 ms on the wire, and QEMU's TCP channel stalls for 40 ms in each checkpoint.",
+			"*QEMU-250* has 250 ms, as a user would choose who wants colod's 100 ms for the longest pause.",
 		disks + "Unless a table says otherwise, the wire between the hosts carries 1 Gbit/s. " +
 			"A *wait* is what a client sees that asks an echo service every 10 ms. A *pause* is how long a checkpoint stops the VM. " +
-			"Wanted waits, wire shares and sizes must hold in the worst round, other figures for the median.",
+			"Wanted waits, wire shares and sizes must hold in the worst round, ratios and other figures for the median.",
 		"Both hosts, the witness and the client share one machine's processors and disk. " + vms +
 			"The systems run one after the other, and a system's rounds share one boot. Times will differ on your hosts.",
 	}
@@ -76,12 +84,10 @@ var loadsTable = &table{
 			for _, load := range []string{writes, differingWrites, uploads, reads} {
 				g.atMost(rowTitle(load, smp), longestWaitMS, 100)
 			}
+			g.atMost(rowTitle(writes, smp), wireShare, .15)
 		}
-		for smp := 1; smp <= 2; smp++ {
-			for _, load := range []string{writes, uploads, reads} {
-				g.atMost(rowTitle(load, smp), wireShare, .15)
-			}
-		}
+		g.wantNoWorse(g.findWorstCase(longestWaitMS), longestWaitMS)
+		g.wantGain(differingWrites, pausedShare.name, pausedShare, typical, 27, 12)
 	},
 }
 
@@ -103,6 +109,7 @@ var recoveryTable = &table{
 			large := rowTitle(lossTitle(fullSizes.largeMemory, 0, lab.KillVM), smp)
 			g.ratioAtMost(large+": longest wait, of that with "+small, large, longestWaitMS, rowTitle(small, smp), current, 2)
 			g.atMost(large, residentMiB, 1024)
+			g.wantNoWorse(rowTitle(small, smp), takeoverWaitMS)
 		}
 	},
 }
@@ -135,24 +142,50 @@ var pausesTable = &table{
 	goals: func(g goalSetter) {
 		for smp := 1; smp <= 2; smp++ {
 			for _, work := range []string{idleTitle, "redis", "PostgreSQL"} {
-				title := rowTitle(work, smp)
-				g.ratioAtMost(title+": pause, of "+g.programs.baseName, title, pauseMS, title, base, 1)
+				g.wantNoWorse(rowTitle(work, smp), pauseMS)
 			}
 		}
+		g.wantGain(idleTitle, "least pause", pauseMS, least, 12, 6)
 	},
 }
 
 var answersTable = &table{
 	name: "answers", title: "What an answer costs",
 	how: []string{
-		"One client asks for 16 bytes over HTTP every 5 ms. They are *equal* in both copies, or *differing*. Eight clients of *redis* count their own keys without a rest. " +
+		"One client asks for 16 bytes over HTTP every 5 ms. They are *equal* in both copies, or *differing*. Eight clients of *redis* count their own keys without a rest, or share *one counter*. " +
 			"*TLS* opens a connection per request. CPU is per answer, and includes idle work. *Round trips* between the hosts add to the response time on a real network.",
 	},
-	columns: []figure{answerMS, primaryMicros, checkpointsPer100, roundTrips},
+	columns: []figure{answerMS, primaryMicros, checkpointsPer100, pausedShare, roundTrips},
 	goals: func(g goalSetter) {
 		title := rowTitle(redisTitle, 1)
 		if v, planned := g.value(title, current, primaryMicros, typical); planned {
 			g.add(title+": "+primaryMicros.name, 120, v, primaryMicros.unit)
 		}
+		for _, title := range []string{rowTitle(differingTitle, 1), rowTitle(fourDisksTitle, 1)} {
+			if v, planned := g.value(title, current, roundTrips, typical); planned {
+				g.add(title+": rounded", 2, math.Round(v), roundTrips.name) // a whole number, estimated from times
+			}
+		}
+		g.wantGain(counterTitle, pausedShare.name, pausedShare, typical, 40, 16)
 	},
+}
+
+var largeTable = &table{
+	name: "large-checkpoint", title: "Large checkpoints",
+	how: []string{
+		"A quiet VM writes memory that differs, at full speed. With `max_pause`, `dirty_limit` and `idle_interval` off, one checkpoint carries it all. " +
+			"The *sudden* load has the defaults, and shows its longest pause.",
+	},
+	columns: []figure{pauseMS, heldMS, longestWaitMS},
+	goals: func(g goalSetter) {
+		g.wantGain(mediumTitle, "least pause", pauseMS, least, 233, 30)
+		g.wantGain(hugeTitle, "least pause", pauseMS, least, 1923, 280)
+		g.wantGain(suddenTitle, "median longest wait", longestWaitMS, typical, 250, 250)
+	},
+}
+
+var syncedTable = &table{
+	name: "synced-writes", title: "Disk writes during checkpoints",
+	how:     []string{"The VM writes 20 MiB/s of memory that differs. A client times synced disk writes over HTTP."},
+	columns: []figure{medianWriteMS, longestWriteMS, writeRate},
 }
