@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"colod/bench/internal/probe"
+	"colod/bench/internal/release"
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/internal/lab"
@@ -199,7 +200,7 @@ var idleDisks = []struct {
 func (r *runner) measurePauses(ctx context.Context, system string, st storage) {
 	var reference []float64 // by round
 	for i, disks := range idleDisks[:r.choose(int64(len(idleDisks)), 2)] {
-		if system == base && disks.name == hugeDisk { // 14457e66 refuses a disk that its file system could not hold in full
+		if system == base && disks.name == hugeDisk && release.RefusesThinDisks(r.baseName) {
 			continue
 		}
 		r.runLab(ctx, system, st.String()+", "+disks.name, func(t *rig.TB) {

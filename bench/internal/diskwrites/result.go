@@ -75,6 +75,13 @@ func (r *runner) summarize() *report.Result {
 			}
 		}
 	}
+	compare := func(bound func(string, float64, float64, string), title string, f figure, peer string, want float64) {
+		ours, _ := res.Find(title, current, f.name)
+		if theirs, _ := res.Find(title, peer, f.name); ours.Median > 0 && theirs.Median > 0 {
+			bound(title+": "+f.name+", of "+peer, want, ours.Median/theirs.Median, "")
+			ratio.MarkLast(res, min(len(ours.Rounds), len(theirs.Rounds)))
+		}
+	}
 	median, worst := func(f report.Figure) float64 { return f.Median }, func(f report.Figure) float64 { return f.Max }
 	for _, st := range r.pauses {
 		for _, disks := range idleDisks[1:] {
@@ -84,13 +91,11 @@ func (r *runner) summarize() *report.Result {
 	for _, st := range r.writes {
 		for _, title := range []string{nameCase(directTitle, st), nameCase(cachedTitle, st)} {
 			atMost(title, longestWait, 100, worst)
-			if got, ok := res.Find(title, current, byteRate.name); ok && got.RatioTo == native {
-				res.AtLeast(title+": rate, of the unprotected VM's", 0.8, got.Ratio, "")
-				ratio.MarkLast(res, len(got.RatioRounds))
-			}
+			compare(res.AtLeast, title, byteRate, qemu, 0.8)
 		}
 		atMost(nameCase(warmTitle, st), syncsPerWrite, 2.05, median)
-		atMost(nameCase(warmTitle, st), busiestThread, 150, median)
+		compare(res.AtMost, nameCase(warmTitle, st), busiestThread, qemu, 1)
+		compare(res.AtLeast, nameCase(atOnceTitle, st), writeRate, base, 1)
 	}
 	return res
 }

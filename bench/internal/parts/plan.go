@@ -8,29 +8,34 @@ import (
 	"colod/bench/datapath"
 	"colod/bench/internal/diskwrites"
 	"colod/bench/internal/nativespeed"
+	"colod/bench/internal/services"
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/bench/scale"
 )
 
-// plan has the most important parts first. The models come last, because they depend least on a quiet machine.
+// plan has the most important parts first. The model comes last, because it depends least on a quiet machine.
 var plan = []part{
+	{"large-checkpoint", 130 * time.Second, choose(scale.Benchmark, "large-checkpoint,synced-writes", ""), nil},
+	{"answers", 200 * time.Second, choose(scale.Benchmark, "answers,pauses", ""), nil},
+	{"disk-sizes", 100 * time.Second, choose(diskwrites.Benchmark, "idle-pause,raw,ext4", "qemu,colod"), []table{sizesTable}},
 	{"loads", 620 * time.Second, choose(scale.Benchmark, "loads", ""), nil},
 	{"recovery", 250 * time.Second, choose(scale.Benchmark, "recovery,disks", ""), nil},
-	{"answers", 160 * time.Second, choose(scale.Benchmark, "answers,pauses", ""), nil},
 	{"disk-writes", 500 * time.Second, choose(diskwrites.Benchmark, "scattered,bulk-direct,bulk-cached,reprotect,raw,ext4", "native,qemu,qemu-250,colod"), []table{bulkTable, scatteredTable}},
-	{"disk-sizes", 100 * time.Second, choose(diskwrites.Benchmark, "idle-pause,raw,ext4", "qemu,colod"), []table{sizesTable}},
+	{"throughput", 400 * time.Second, services.MeasureLockstep, []table{throughputTable}},
 	{"comparator", 90 * time.Second, measureComparator, []table{comparatorTable}},
 	{"data-path", 60 * time.Second, measureDataPath, []table{bytesTable, requestsTable}},
-	{"large-checkpoint", 40 * time.Second, choose(nativespeed.Benchmark, "replay", ""), []table{largeTable}},
-	{"native-speed", 230 * time.Second, choose(nativespeed.Benchmark, "java,xz,redis-counter,postgresql-rows", ""), []table{priceTable, throughputTable}},
+	{"native-speed", 200 * time.Second, choose(nativespeed.Benchmark, "java,xz", ""), []table{priceTable}},
 }
 
 // choose runs some cases and systems of a benchmark.
 func choose(b rig.Benchmark, cases, systems string) func(context.Context, rig.Options) ([]*report.Result, error) {
 	return func(ctx context.Context, o rig.Options) ([]*report.Result, error) {
-		if o.Case, o.System = cases, systems; b.Name != scale.Benchmark.Name {
-			o.Base = "" // only its tables have a line for an earlier release
+		switch o.Case, o.System = cases, systems; {
+		case b.Name == nativespeed.Benchmark.Name:
+			o.Base = "" // its table has no line for an earlier release
+		case b.Name == diskwrites.Benchmark.Name && o.Base != "":
+			o.System += "," + earlier.name
 		}
 		return b.Run(ctx, o)
 	}
@@ -48,8 +53,9 @@ func measureDataPath(ctx context.Context, o rig.Options) ([]*report.Result, erro
 
 var (
 	colod       = system{"colod", "colod"}
+	earlier     = system{"base", "earlier release"} // has a line only if it was measured
 	qemu        = system{"qemu", "QEMU"}
-	diskSystems = []system{colod, qemu, {"qemu-250", "QEMU-250"}, {"native", "unprotected"}}
+	diskSystems = []system{colod, earlier, qemu, {"qemu-250", "QEMU-250"}, {"native", "unprotected"}}
 	pathSystems = []system{{"lockstep", "colod"}, {"kernel", "kernel"}}
 )
 
@@ -63,7 +69,7 @@ var sizesTable = table{
 	place: 0, name: "disk-sizes", title: "Least pause by the size of the disks",
 	how: "The VM is idle. Each round requests 12 checkpoints. In this and the next two tables, " +
 		"images are raw on ext4, the wire has no limit, and colod's heartbeat timeout is 3 s. QEMU's state takes a unix socket, which does not stall.",
-	systems: []system{colod, qemu},
+	systems: []system{colod, earlier, qemu},
 	rows: []row{{"idle", []cell{
 		{"64 MiB", "Idle", "least pause with 64 MiB"}, {"64 GiB", "Idle", "least pause with 64 GiB"},
 		{"2 TiB", "Idle", "least pause with 2 TiB"}, {"four of 100 GiB", "Idle", "least pause with four disks of 100 GiB"},
@@ -85,7 +91,7 @@ var bulkTable = table{
 	}}},
 	goals: []goal{
 		{"direct: longest wait", []string{direct, "longest wait"}}, {"cached: longest wait", []string{cached, "longest wait"}},
-		{"direct: rate, of unprotected", []string{direct, ": rate"}}, {"cached: rate, of unprotected", []string{cached, ": rate"}},
+		{"direct: rate, of QEMU", []string{direct, ": rate"}}, {"cached: rate, of QEMU", []string{cached, ": rate"}},
 	},
 }
 
@@ -98,7 +104,7 @@ var scatteredTable = table{
 		{"latency", single, "mean latency"}, {"syncs", single, "syncs on both hosts per write"}, {"busiest thread", single, "busiest thread per write"},
 		{"8 writers", "Scattered synced writes, 8", "writes"}, {"until protected", "Takeover", "until protected"},
 	}}},
-	goals: []goal{{"syncs per write", []string{single, "syncs on"}}, {"busiest thread", []string{single, "busiest"}}},
+	goals: []goal{{"syncs per write", []string{single, "syncs on"}}, {"busiest thread, of QEMU", []string{single, "busiest"}}},
 }
 
 var priceTable = table{
@@ -116,48 +122,20 @@ func makePriceRow(title, load string) row {
 }
 
 var throughputTable = table{
-	place: 4, name: "throughput", title: "Databases at native speed (modelled)",
-	how: "Eight clients share one counter, or four rows, so the copies differ. Only the modelled pauses count. " +
-		"The *differences* are checkpoints per 100 operations, and are not measured in this run. " +
-		"They are stored counts of earlier revisions with emulated VMs (`bench/results/differences.tsv`). " +
-		"The count for redis is from `redis-benchmark`, with runs of 4.1 to 5.0. " +
-		"The count for PostgreSQL is from [decision 18](../docs/decisions/0018-evidence-before-the-timeout.md), on a busy machine, with runs of 16 to 31.",
-	systems: []system{colod},
-	rows:    []row{makeThroughputRow("redis"), makeThroughputRow("PostgreSQL")},
-	goals: []goal{
-		{"redis: checkpoints per 100 operations, stored count", []string{"redis", "differences"}},
-		{"PostgreSQL: checkpoints per 100 operations, stored count", []string{"PostgreSQL", "differences"}},
-		{"redis, of unprotected, modelled", []string{"redis", "throughput"}},
-		{"PostgreSQL, of unprotected, modelled", []string{"PostgreSQL", "throughput"}},
-	},
+	place: 4, name: "throughput", title: "Debian's services",
+	how: "Real clients use an emulated Debian, on a wire without a limit. A checkpoint's *length* runs from the pause until the secondary has loaded it. " +
+		"[Will it fit?](../docs/sizing.md#which-services-fit) describes the loads, and computes their ceilings from these figures.",
+	systems: []system{{"lockstep", "colod"}},
+	rows:    makeServiceRows(),
 }
 
-func makeThroughputRow(server string) row {
-	return row{server, []cell{
-		{"differences per 100", server, "differences per 100 operations, on a real pair"},
-		{"modelled operations", server, "operations"}, {"of unprotected", server, "throughput, of unprotected"},
-	}}
-}
-
-var largeTable = table{
-	place: 5, name: "large-checkpoint", title: "The pause for 24 MiB (modelled)",
-	how: "The secondary *has* the new pages, or *lacks* them. They go through the real coder, on a simulated clock with a core for each thread. " +
-		"The costs of sockets, TLS and QEMU are constants. No real pair has confirmed this model above 1 Gbit/s.",
-	systems: []system{colod, {"QEMU, no TLS", "QEMU"}, {"QEMU, TLS", "QEMU, TLS"}},
-	rows:    []row{makeLargeRow("has", "new pages that the secondary has"), makeLargeRow("lacks", "new pages that it lacks")},
-	goals: []goal{
-		{"has, 10 Gbit/s, modelled", []string{"pause, new pages that the"}}, {"lacks, 10 Gbit/s, modelled", []string{"pause, new pages that it"}},
-		{"lacks, 1 Gbit/s, of QEMU with TLS, modelled", []string{"beside", " 1 Gbit/s"}},
-		{"the same, 10 Gbit/s, modelled", []string{"beside", " 10 Gbit/s"}}, {"the same, 25 Gbit/s, modelled", []string{"beside", " 25 Gbit/s"}},
-	},
-}
-
-func makeLargeRow(title, load string) row {
-	r := row{title: title}
-	for _, rate := range []string{"1 Gbit/s", "10 Gbit/s", "25 Gbit/s"} {
-		r.cells = append(r.cells, cell{rate, load + ", " + rate, "pause"})
+func makeServiceRows() (rows []row) {
+	for name, title := range services.ListLoads {
+		rows = append(rows, row{name, []cell{
+			{"divergences per 100 operations", title, "of them for a difference"}, {"pause", title, "mean pause"}, {"length", title, "mean length of a checkpoint"},
+		}})
 	}
-	return r
+	return rows
 }
 
 var comparatorTable = table{
@@ -181,7 +159,7 @@ var bytesTable = table{
 	systems: pathSystems,
 	rows:    []row{makeBytesRow("download", "down:"), makeBytesRow("upload", "up:"), makeBytesRow("download at 1 Gbit/s", "down-1g:")},
 	goals: []goal{
-		{"download, of kernel", []string{"download, 1 connection:"}}, {"upload, of kernel", []string{"upload, 1 connection:"}},
+		{"download, per core", []string{"download, 1 connection:"}}, {"upload, per core", []string{"upload, 1 connection:"}},
 		{"download at 1 Gbit/s, of kernel", []string{"download", "line of 1 Gbit/s"}},
 	},
 }
@@ -195,7 +173,7 @@ var requestsTable = table{
 	how:     "One client exchanges a byte over TCP, or 16 clients fetch 10 KiB over HTTP.",
 	systems: pathSystems,
 	rows:    []row{makeRequestsRow("TCP", "tcp-rr:"), makeRequestsRow("HTTP", "http:")},
-	goals:   []goal{{"TCP: added to the median", []string{"TCP request", "p50 added"}}, {"TCP: p99", []string{"TCP request", "p99"}}},
+	goals:   []goal{{"TCP: median, of kernel", []string{"TCP request", "p50"}}, {"TCP: p99, of kernel", []string{"TCP request", "p99"}}},
 }
 
 func makeRequestsRow(title, load string) row {

@@ -1,14 +1,11 @@
 package parts
 
 import (
-	"os"
-	"regexp"
 	"strings"
 	"testing"
 
 	"colod/bench/load"
 	"colod/bench/report"
-	"colod/internal/test/must"
 )
 
 func checkReport(t *testing.T, table *report.Result, lines ...string) {
@@ -21,32 +18,14 @@ func checkReport(t *testing.T, table *report.Result, lines ...string) {
 	}
 }
 
-// TestDatabaseGoalsAreNotConfused: each server has two goals, and both texts begin with its name.
-func TestDatabaseGoalsAreNotConfused(t *testing.T) {
-	const count, share = ": differences per 100 operations, on a real pair (stored count)", ": throughput, of unprotected (modelled)"
-	r := &report.Result{}
-	r.AtMost("redis"+count, 0.5, 4.5, "")
-	r.AtLeast("redis"+share, 30, 4, "%")
-	r.AtMost("PostgreSQL"+count, 7, 24, "")
-	r.AtLeast("PostgreSQL"+share, 60, 23, "%")
-	checkReport(t, throughputTable.fill([]*report.Result{r}),
-		"| redis: checkpoints per 100 operations, stored count | at most 0.5 | 4.50  | **missed** |",
-		"| PostgreSQL: checkpoints per 100 operations, stored count | at most 7 | 24  | **missed** |",
-		"| redis, of unprotected, modelled | at least 30 % | 4 % |",
-		"| PostgreSQL, of unprotected, modelled | at least 60 % | 23 % |")
-}
-
-// TestRangesAreThoseOfTheStoredCounts: the table's text repeats them by hand.
-func TestRangesAreThoseOfTheStoredCounts(t *testing.T) {
-	text, err := os.ReadFile("../../results/differences.tsv")
-	must.OK(t, err)
-	ranges := regexp.MustCompile(`\tcolod\t.*runs give (.*)`).FindAllStringSubmatch(string(text), -1)
-	if len(ranges) != len(throughputTable.rows) {
-		t.Fatalf("ranges %q, want one for each row", ranges)
+// TestEarlierReleaseHasALineOnlyIfMeasured: without -base it is not missing.
+func TestEarlierReleaseHasALineOnlyIfMeasured(t *testing.T) {
+	if text := report.Markdown([]*report.Result{sizesTable.fill(nil)}); strings.Contains(text, earlier.label) {
+		t.Errorf("a line too many:\n%s", text)
 	}
-	for _, r := range ranges {
-		checkReport(t, throughputTable.fill(nil), "runs of "+r[1]+".")
-	}
+	sheet := report.NewSheet("Idle VM", earlier.name)
+	sheet.Add(earlier.name, "least pause with 2 TiB", "ms", "less", 24)
+	checkReport(t, sizesTable.fill([]*report.Result{{Cases: []report.Case{sheet.Case()}}}), "| earlier release | 1 | 24 |")
 }
 
 // TestDataPathTablesShowTheirGoals: a line of the summary links to a table that has its figure.

@@ -44,7 +44,9 @@ func (t table) fill(results []*report.Result) *report.Result {
 	for _, r := range t.rows {
 		c := report.Case{Name: r.title}
 		for _, s := range t.systems {
-			c.Systems = append(c.Systems, r.fillLine(results, s))
+			if line := r.fillLine(results, s); s != earlier || line.Rounds > 0 {
+				c.Systems = append(c.Systems, line)
+			}
 		}
 		out.Cases = append(out.Cases, c)
 	}

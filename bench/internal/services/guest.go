@@ -97,7 +97,7 @@ func (g *guest) findProcessor(t *rig.TB) processor {
 // cost is what some checkpoints have cost.
 type cost struct {
 	checkpoints, differences int
-	paused                   time.Duration
+	paused, ahead            time.Duration
 }
 
 // costSince adds up the checkpoints since a time. It fails if the protection was interrupted.

@@ -7,12 +7,12 @@ import (
 )
 
 // summarize makes the result, with the figures that are wanted.
-func (r *runner) summarize(baseName string) *report.Result {
+func (r *runner) summarize() *report.Result {
 	res := &report.Result{
 		Name: "services", Title: "Debian's services", Rounds: r.RoundsOr(rounds, 1),
 		How: []string{
 			"One Debian 12 with 1 processor and 768 MiB runs all servers with Debian's settings. The daemons have the shipped defaults, with TLS and etcd. " +
-				"The system base is " + baseName + " in lockstep. Each load runs for 2 s before it is measured.",
+				"The system base is " + r.baseName + " in lockstep. Each load runs for 2 s before it is measured.",
 			fmt.Sprintf("In a takeover the clients run for %s, and the primary's VM is killed after %s.", takeoverLength, lossAfter),
 		},
 		Limits: []string{
@@ -30,9 +30,6 @@ func (r *runner) summarize(baseName string) *report.Result {
 		}
 	}
 	for _, l := range loads {
-		if f, ok := res.Find(l.title, lockstep, differences); ok && l.name == "postgresql" {
-			res.AtMost(l.title+": checkpoints for a difference per 100 operations", 7, f.Median, "")
-		}
 		if f, ok := res.Find(l.title, lockstep, medianWait); ok && f.Ratio > 0 && l.name == "wireguard" {
 			res.AtMost(l.title+": median, of the unprotected guest's", 3, f.Ratio, "")
 		}

@@ -46,21 +46,36 @@ func caseNames() (names []string) {
 	return append(names, takeoverCase)
 }
 
+// ListLoads yields the name and the title of each load.
+func ListLoads(yield func(name, title string) bool) {
+	for _, l := range loads {
+		if !yield(l.name, l.title) {
+			return
+		}
+	}
+}
+
+// MeasureLockstep is the report's part: short rounds of all loads in the default mode.
+func MeasureLockstep(ctx context.Context, o rig.Options) ([]*report.Result, error) {
+	o.Case, o.System, o.Each = strings.Join(caseNames()[:len(loads)], ","), lockstep, o.EachOr(6*time.Second, 3*time.Second)
+	return run(ctx, o)
+}
+
 // runner measures one system after the other: two processors carry only one pair.
 type runner struct {
 	rig.Options
-	disk   string // the directory that deploy/test/disk.sh has made
-	loads  []load
-	sheets map[string]*report.Sheet // by title
+	disk     string // the directory that deploy/test/disk.sh has made
+	baseName string
+	loads    []load
+	sheets   map[string]*report.Sheet // by title
 }
 
 func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 	if o.System != "" && !slices.Contains(systems, o.System) {
 		return nil, fmt.Errorf("no system %q: want one of %v", o.System, systems)
 	}
-	r := &runner{Options: o, sheets: map[string]*report.Sheet{}}
+	r := &runner{Options: o, baseName: base, sheets: map[string]*report.Sheet{}}
 	r.loads = slices.DeleteFunc(slices.Clone(loads), func(l load) bool { return !o.Wants(l.name) })
-	baseName := base
 	err := rig.Run(ctx, "services", o.Log, func(t *rig.TB) {
 		t.Must(vmlab.Sweep(ctx, o.Log))
 		r.disk = makeDisk(t)
@@ -68,7 +83,7 @@ func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 		r.measureSystems(t, opt, native)
 		if r.wants(base) {
 			var program string
-			program, baseName = release.Find(t, o.Base)
+			program, r.baseName = release.Find(t, o.Base)
 			old := opt
 			old.Releases = map[string]string{lab.NodeA: program, lab.NodeB: program}
 			r.measureSystems(t, old, base)
@@ -78,7 +93,7 @@ func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	return []*report.Result{r.summarize(baseName)}, nil
+	return []*report.Result{r.summarize()}, nil
 }
 
 // wants reports whether a system is measured. A quick run has only lockstep, unless another is named.
@@ -125,6 +140,9 @@ func (r *runner) measureSystems(t *rig.TB, opt lab.Options, group ...string) {
 				r.measureLoad(t, g, system, l)
 			}
 		}
+		if r.Save != nil {
+			t.Must(r.Save([]*report.Result{r.summarize()}))
+		}
 	}
 	for _, system := range group {
 		if (system == base || system == lockstep) && r.Wants(takeoverCase) {
@@ -146,6 +164,8 @@ const (
 	differences = "of them for a difference"
 	paused      = "guest is paused"
 	pausedEach  = "paused per operation"
+	meanPause   = "mean pause"
+	meanLength  = "mean length of a checkpoint"
 	lostEach    = "lost per operation: paused or without work"
 )
 
@@ -186,6 +206,10 @@ func (r *runner) measureLoad(t *rig.TB, g *guest, system string, l load) {
 		add(differences, "", "less", 100*float64(c.differences)/n)
 		add(paused, "%", "less", 100*c.paused.Seconds()/took.Seconds())
 		add(pausedEach, "ms", "less", 1000*c.paused.Seconds()/n)
+	}
+	if c.checkpoints > 0 {
+		add(meanPause, "ms", "less", 1000*c.paused.Seconds()/float64(c.checkpoints))
+		add(meanLength, "ms", "less", 1000*(c.paused+c.ahead).Seconds()/float64(c.checkpoints))
 	}
 	if !l.paced { // else the guest waits for its clients by design
 		add(lostEach, "ms", "less", 1000*lost.Seconds()/n)
