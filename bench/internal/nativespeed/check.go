@@ -59,7 +59,11 @@ func (r *runner) checkModel(t *rig.TB) {
 		var paused, bytes float64
 		for _, c := range records {
 			changed := max(int(c.Bytes)-idleBytes, 0)
-			predicted, _ := state{pages: changed / pageSize, bytes: changed}.computePause(gbit)
+			st := state{pages: changed / pageSize, bytes: changed}
+			predicted, _ := st.computePause(gbit)
+			if c.AheadMS > 0 {
+				predicted -= st.computeAhead(predicted)
+			}
 			pauses, misses = append(pauses, c.StopMS), append(misses, 100*(milliseconds(predicted)/c.StopMS-1))
 			paused, bytes = paused+c.StopMS, bytes+float64(changed)
 		}

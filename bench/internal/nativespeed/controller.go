@@ -17,6 +17,7 @@ import (
 // checkpoint is what a controller learns of one.
 type checkpoint struct {
 	Now, Cost    time.Duration
+	Ahead        time.Duration // the part of Cost in which the VM ran
 	Bytes, Wire  uint64
 	Zeros, Fresh uint64  // see pace.Details
 	Rewritten    float64 // share of the pages that one of the last checkpoints had too
@@ -24,8 +25,9 @@ type checkpoint struct {
 
 // plan says when the next checkpoint is due: after a time, or after so many changed bytes. 0 is never.
 type plan struct {
-	Interval time.Duration
-	Allowed  uint64
+	Interval  time.Duration
+	Allowed   uint64
+	RunsAhead bool // the VM does not wait for the secondary in it
 }
 
 // controller chooses a VM's turns.
@@ -36,9 +38,9 @@ type ownController struct{ *pace.Controller }
 
 func (c ownController) decide(k checkpoint) plan {
 	c.SetRewritten(k.Rewritten)
-	c.SetDetails(pace.Details{Wire: k.Wire, Zeros: k.Zeros, Fresh: k.Fresh})
+	c.SetDetails(pace.Details{Ahead: k.Ahead, Wire: k.Wire, Zeros: k.Zeros, Fresh: k.Fresh})
 	c.Checkpoint(k.Now, k.Bytes, k.Cost, 0)
-	return plan{c.Interval(), c.Allowed()}
+	return plan{c.Interval(), c.Allowed(), !c.Brakes}
 }
 
 // readDefaults returns the settings that colod ships with.
@@ -53,7 +55,8 @@ func readDefaults(t *rig.TB) pace.Config {
 	}
 }
 
-// fixedTurns stands for clients whose responses differ at an even pace.
+// fixedTurns stands for clients whose responses differ at an even pace. They wait for each whole
+// checkpoint, so the server gains nothing by running ahead.
 type fixedTurns time.Duration
 
 func (d fixedTurns) decide(checkpoint) plan { return plan{Interval: time.Duration(d)} }

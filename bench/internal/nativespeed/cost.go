@@ -18,6 +18,8 @@ const (
 	// An idle VM has this pause, and this much state of its devices and its kernel.
 	idlePause = time.Duration(replay.Fixed * float64(time.Millisecond))
 	idleBytes = 400 << 10
+	// bufferBytes is how much state waits for the wire while a VM of 512 MiB or more runs ahead.
+	bufferBytes = 256 * mib
 	// cachePages is state.differences of a VM with 4 GiB or more.
 	cachePages = 256 * pagesPerMiB
 )
@@ -29,10 +31,11 @@ type state struct {
 	coding       time.Duration // processor time
 }
 
-// computePause returns how long a checkpoint pauses the VM, and how many bytes cross the wire. Each
-// process has a core, so the slowest stage decides. The relay sends whole pages where that is faster.
+// computePause returns how long a checkpoint pauses a VM that waits for it, and how many bytes cross the
+// wire. Each process has a core, so the slowest stage decides.
+// The relay sends whole pages where that is faster.
 func (s state) computePause(gbit float64) (pause time.Duration, wire int) {
-	memory := (float64(s.pages-s.zeros) + zeroPart*float64(s.zeros)) / pagesPerMiB
+	memory := s.weighMemory()
 	transfer := func(wire int, coding time.Duration) float64 {
 		sent := float64(wire) / mib
 		relay := float64(s.bytes)/mib*replay.RelayReads + milliseconds(coding) + sent*replay.TLSSends
@@ -43,6 +46,19 @@ func (s state) computePause(gbit float64) (pause time.Duration, wire int) {
 		ms, wire = coded, s.coded
 	}
 	return idlePause + time.Duration((ms+memory*replay.QEMUFlushes)*float64(time.Millisecond)), wire
+}
+
+// computeAhead returns for how much of a checkpoint's length the VM can run: from when QEMU has written
+// the last page into the buffer. All of the fixed cost counts as paused.
+func (s state) computeAhead(length time.Duration) time.Duration {
+	writing := time.Duration(s.weighMemory() * replay.QEMUWrites * float64(time.Millisecond))
+	buffered := min(bufferBytes/float64(s.bytes), 1)
+	return min(length-idlePause-writing, time.Duration(buffered*float64(length-idlePause)))
+}
+
+// weighMemory returns for how many MiB QEMU works.
+func (s state) weighMemory() float64 {
+	return (float64(s.pages-s.zeros) + zeroPart*float64(s.zeros)) / pagesPerMiB
 }
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }

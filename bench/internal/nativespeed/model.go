@@ -38,13 +38,16 @@ type pair struct {
 
 	plan    plan
 	began   time.Duration // the present turn, by the program's clock
+	ahead   time.Duration // its part before the last checkpoint was loaded
+	looks   [2]int        // changed samples at its last two looks, the newer one first
 	scan    uint32        // of the last checkpoint
 	now     time.Duration // the simulated clock, which counts the pauses
 	carried []lastTurn    // by frame
 
-	ran    time.Duration // in the turns that a checkpoint has ended
-	pauses []time.Duration
-	bytes  int
+	ran     time.Duration // in the turns that a checkpoint has ended
+	pauses  []time.Duration
+	bytes   int
+	longest time.Duration // of the whole checkpoints, for which output is held
 }
 
 // lastTurn is the last one in which a frame has changed.
@@ -63,11 +66,21 @@ func (p *pair) begin(m *memory, clock time.Duration) {
 	p.began, p.scan = clock, m.scans
 }
 
-func (p *pair) isDue(m *memory, clock time.Duration, sampled bool) bool {
-	if p.plan.Interval > 0 && clock >= p.began+p.plan.Interval-nearEnough {
+// checkDue reports whether a checkpoint is due, and takes the sampler's look if there is one.
+func (p *pair) checkDue(m *memory, clock time.Duration, sampled bool) bool {
+	if p.plan.Interval > 0 && clock >= p.began+p.ahead+p.plan.Interval-nearEnough {
 		return true
 	}
-	return sampled && p.plan.Allowed > 0 && m.countChangedSamples(p.scan) >= max(int(p.plan.Allowed/mib), leastSamples)
+	if !sampled || p.plan.Allowed == 0 || clock < p.began+p.ahead {
+		return false
+	}
+	changed := m.countChangedSamples(p.scan)
+	due := changed >= max(int(p.plan.Allowed/mib), leastSamples)
+	if due && changed >= 2*p.looks[1] { // a sudden load
+		p.plan.RunsAhead = false
+	}
+	p.looks = [2]int{changed, p.looks[0]}
+	return due
 }
 
 // takeCheckpoint needs a memory that was scanned just now.
@@ -75,11 +88,15 @@ func (p *pair) takeCheckpoint(m *memory, clock time.Duration) {
 	changed := m.listChanged(p.scan)
 	rewritten, fresh := p.weighChanges(m, changed)
 	st := p.stream.write(m, changed)
-	pause, wire := st.computePause(p.gbit)
-	ran := clock - p.began
+	length, wire := st.computePause(p.gbit)
+	if p.ahead, p.looks = 0, [2]int{}; p.plan.RunsAhead {
+		p.ahead = st.computeAhead(length)
+	}
+	ran, pause := clock-p.began, length-p.ahead
+	p.longest = max(p.longest, length)
 	p.now += ran + pause
 	p.plan = p.controller.decide(checkpoint{
-		Now: p.now, Cost: pause, Bytes: uint64(idleBytes + st.bytes), Wire: uint64(wire),
+		Now: p.now + p.ahead, Cost: length, Ahead: p.ahead, Bytes: uint64(idleBytes + st.bytes), Wire: uint64(wire),
 		Zeros: uint64(st.zeros), Fresh: uint64(fresh), Rewritten: rewritten,
 	})
 	p.began, p.scan = clock, m.scans
@@ -134,7 +151,7 @@ func protect(prog program, length time.Duration, pairs ...*pair) {
 		next := sampled + sampleEvery
 		for _, p := range pairs {
 			if p.plan.Interval > 0 {
-				next = min(next, p.began+p.plan.Interval)
+				next = min(next, p.began+p.ahead+p.plan.Interval)
 			}
 		}
 		clock = prog.runUntil(next)
@@ -144,7 +161,7 @@ func protect(prog program, length time.Duration, pairs ...*pair) {
 			sampled = clock
 		}
 		due := slices.DeleteFunc(slices.Clone(pairs), func(p *pair) bool {
-			return !p.isDue(m, clock, samples) && (clock < end || len(p.pauses) > 0)
+			return !p.checkDue(m, clock, samples) && (clock < end || len(p.pauses) > 0)
 		})
 		if len(due) > 0 || clock >= scanned+scanEvery {
 			m.scan(prog, false)

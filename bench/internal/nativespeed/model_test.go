@@ -39,6 +39,17 @@ func TestPauseIsThatOfTheSlowestStage(t *testing.T) {
 	}
 }
 
+// TestRunningAheadLeavesQEMUsWriting: the wire counts in the pause only beyond the buffer.
+func TestRunningAheadLeavesQEMUsWriting(t *testing.T) {
+	for size, want := range map[int]float64{0: 0, 24: 24 * replay.QEMUWrites, 356: 100 * (replay.WireAtGbit + replay.QEMUFlushes)} {
+		st := state{pages: size * pagesPerMiB, bytes: size * mib}
+		length, _ := st.computePause(1)
+		if got := milliseconds(length - st.computeAhead(length) - idlePause); math.Abs(got-want) > 0.01 {
+			t.Errorf("%d MiB add %.2f ms, want %.2f", size, got, want)
+		}
+	}
+}
+
 // TestPairsShareOneRun: each gets all changed memory once, in its own turns, and the sampler ends a turn early.
 func TestPairsShareOneRun(t *testing.T) {
 	newWholePair := func(c controller) *pair { return &pair{gbit: 1, controller: c, stream: &stream{}, most: math.MaxInt} }

@@ -135,6 +135,7 @@ func (r *runner) measureLoad(t *rig.TB, l load) {
 	protect(g, length, pairs...)
 	for _, p := range pairs {
 		r.addPauses(nameCase(l, p.gbit), p.system, listMilliseconds(p.pauses), p.computePausedShare(), float64(p.bytes))
+		r.add(nameCase(l, p.gbit), p.system, longestLength, milliseconds(p.longest))
 	}
 }
 

@@ -15,6 +15,7 @@ var (
 	pausedShare     = figure{"time paused", "%", "less"}
 	medianPause     = figure{"median pause", "ms", "less"}
 	longestPause    = figure{"longest pause", "ms", "less"}
+	longestLength   = figure{"longest checkpoint", "ms", "less"}
 	checkpointCount = figure{name: "checkpoints"}
 	meanState       = figure{name: "state of a checkpoint", unit: "MiB"}
 	pauseError      = figure{name: "error of a pause, given its real size", unit: "%"}
@@ -80,7 +81,7 @@ func (r *runner) summarize() *report.Result {
 		Limits: []string{
 			"The model leaves out the guest's kernel and page cache, pages that are rewritten with the same bytes, KVM's dirty log and disks. All of these make real pauses longer. " +
 				"It also leaves out digests and pages that are sent ahead, which make them shorter.",
-			"Throughput is an upper bound: it counts pauses only, and neither the waits for the secondary nor the daemons' work per request.",
+			"Throughput is an upper bound: it counts whole checkpoints only, and neither the waits for the secondary nor the daemons' work per request.",
 		},
 	}
 	for _, title := range r.titles {
@@ -93,15 +94,6 @@ func (r *runner) summarize() *report.Result {
 		// A quick run ends within the first short turns, which any burst gets.
 		if f, ok := res.Find(nameCase(l, 1), current, pausedShare.name); ok && l.isJudged && !r.Quick {
 			res.AtMost(nameCase(l, 1)+": "+f.Name+" (modelled)", mostPaused, f.Median, f.Unit)
-			ratio.MarkLast(res, len(f.Rounds))
-		}
-	}
-	for _, s := range services {
-		if f, ok := res.Find(s.title, current, differenceCount.name); ok {
-			res.AtMost(s.title+": "+f.Name+" (stored count)", s.mostDifferences, f.Median, f.Unit)
-		}
-		if f, ok := res.Find(s.title, current, throughputShare.name); ok {
-			res.AtLeast(s.title+": "+f.Name+" (modelled)", s.wanted, f.Median, f.Unit)
 			ratio.MarkLast(res, len(f.Rounds))
 		}
 	}

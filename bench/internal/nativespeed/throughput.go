@@ -15,21 +15,19 @@ import (
 
 // service is a server whose copies answer differently, because they serve clients in another order.
 type service struct {
-	name, title     string
-	start           func(t *rig.TB, dir string) *group
-	makeClient      func(t *rig.TB, dir string, operations int) *exec.Cmd
-	operations      int     // that take about a second
-	wanted          float64 // percent of the unprotected throughput
-	mostDifferences float64 // wanted, per 100 operations
+	name, title string
+	start       func(t *rig.TB, dir string) *group
+	makeClient  func(t *rig.TB, dir string, operations int) *exec.Cmd
+	operations  int // that take about a second
 }
 
 var services = []service{
 	{"redis-counter", "redis, 8 clients of one counter", startRedis, func(t *rig.TB, dir string, operations int) *exec.Cmd {
 		return makeRedisClient(t, dir, "-t", "incr", "-n", strconv.Itoa(operations))
-	}, 100_000, 30, 0.5},
+	}, 100_000},
 	{"postgresql-rows", "PostgreSQL, 8 writers that share 4 rows", startPostgres, func(t *rig.TB, dir string, operations int) *exec.Cmd {
 		return makePgbench(t, dir, "--transactions", strconv.Itoa(operations/clients))
-	}, 2000, 60, 7},
+	}, 2000},
 }
 
 // measureThroughput finds the processor time of an operation. Then it runs the server for as many

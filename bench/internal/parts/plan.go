@@ -118,7 +118,7 @@ var priceTable = table{
 
 func makePriceRow(title, load string) row {
 	load += ", 1 Gbit/s"
-	return row{title, []cell{{"modelled time paused", load, "time paused"}, {"modelled longest pause", load, "longest pause"}}}
+	return row{title, []cell{{"modelled time paused", load, "time paused"}, {"modelled longest pause", load, "longest pause"}, {"longest checkpoint", load, "longest checkpoint"}}}
 }
 
 var throughputTable = table{

@@ -69,7 +69,8 @@ func Run(ctx context.Context, opt rig.Options) ([]*report.Result, error) {
 		Name: "replay", Title: "Pause for 24 MiB (modelled)", Rounds: rounds,
 		How: []string{fmt.Sprintf("Checkpoints go through the relays' coder. Each call's processor time is put on a simulated clock, with a core "+
 			"for each goroutine and each QEMU. Sockets, TLS and QEMU cost constants from profiles. A round's figure is the shortest of %d checkpoints. "+
-			"The pause is that of the manner that the relay settles on: coded or whole pages.", tries)},
+			"The pause is that of the manner that the relay settles on: coded or whole pages. "+
+			"The VM waits for the whole checkpoint here. If it runs ahead, only its output waits that long.", tries)},
 		Limits: []string{"The load is steady, its pages do not compress, and equal pages are at equal addresses. " +
 			"Hosts with fewer than three free cores for a relay take longer."},
 	}

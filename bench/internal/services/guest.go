@@ -117,6 +117,7 @@ func (g *guest) costSince(t *rig.TB, since time.Time) (c cost) {
 		if slices.ContainsFunc(r.Reasons, func(reason string) bool { return !pair.Planned(reason) }) {
 			c.differences++
 		}
+		c.ahead += time.Duration(r.AheadMS * float64(time.Millisecond))
 		c.paused += time.Duration(r.StopMS * float64(time.Millisecond))
 		return nil
 	}))

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"log"
 	"os"
+	"reflect"
 	"time"
 
 	"colod/coordinator/pace"
@@ -33,7 +34,8 @@ func main() {
 		c.SetRewritten(k.Rewritten)
 		c.SetDetails(k.Details)
 		c.Checkpoint(k.Now, k.Bytes, k.Cost, 0)
-		if err := out.Encode(map[string]any{"Interval": c.Interval(), "Allowed": c.Allowed()}); err != nil {
+		brakes := reflect.ValueOf(*c).FieldByName("Brakes") // a revision without it never runs ahead
+		if err := out.Encode(map[string]any{"Interval": c.Interval(), "Allowed": c.Allowed(), "RunsAhead": brakes.IsValid() && !brakes.Bool()}); err != nil {
 			log.Fatal(err)
 		}
 	}
