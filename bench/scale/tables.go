@@ -163,6 +163,9 @@ var answersTable = &table{
 		}
 		for _, title := range []string{rowTitle(differingTitle, 1), rowTitle(fourDisksTitle, 1)} {
 			if v, planned := g.value(title, current, roundTrips, typical); planned {
+				if v < 1 { // impossible, so the machine was too busy for the estimate
+					v = math.NaN()
+				}
 				g.add(title+": rounded", 2, math.Round(v), roundTrips.name) // a whole number, estimated from times
 			}
 		}
