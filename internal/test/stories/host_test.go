@@ -14,7 +14,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/coordinator"
-	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
 	"colod/coordinator/guest"
 	"colod/coordinator/platform"
@@ -94,20 +93,6 @@ func (h *hostPlatform) obey(o order) (answer []string) {
 	return answer
 }
 
-// openWitness reaches the witness by a link that leads nowhere while it is off. colod starts without
-// etcd, but not without its directory of records, so the link leads elsewhere at first.
-func openWitness(cfg *config.Config) (arbiter.Arbiter, error) {
-	link := filepath.Join(cfg.RunDir, "witness")
-	if err := os.Symlink(cfg.RunDir, link); err != nil {
-		return nil, err
-	}
-	witness, err := arbiter.OpenFile(link)
-	if err != nil {
-		return nil, err
-	}
-	return witness, errors.Join(os.Remove(link), os.Symlink(cfg.Arbiter.File.Path, link), witness.Keep(arbiter.Kept(filepath.Join(cfg.StateDir, "arbiter.id"))))
-}
-
 // runHost boots a host, and returns when it has shut down.
 func runHost(dir string) error {
 	if err := unix.Mount(filepath.Join(dir, "r", "boot_id"), "/proc/sys/kernel/random/boot_id", "", unix.MS_BIND, ""); err != nil {
@@ -123,16 +108,12 @@ func runHost(dir string) error {
 	if err != nil {
 		return err
 	}
-	witness, err := openWitness(cfg)
-	if err != nil {
-		return err
-	}
 	h := &hostPlatform{Platform: platformtest.NewPlatform(cfg, platformtest.NewHosts()), stateDir: cfg.StateDir}
 	ctx, halt := context.WithCancel(context.Background())
 	defer halt()
 	zerolog.TimeFieldFormat = "15:04:05.000"
 	node, err := coordinator.NewNode(coordinator.Options{
-		Config: cfg, Version: "story", Platform: h, Arbiter: witness, Log: zerolog.New(os.Stderr).Level(zerolog.InfoLevel).With().Timestamp().Logger(),
+		Config: cfg, Version: "story", Platform: h, Log: zerolog.New(os.Stderr).Level(zerolog.InfoLevel).With().Timestamp().Logger(),
 		HostEnds: func(context.Context) bool { return true },
 		Notify: func(state string) {
 			if state == "READY=1" {

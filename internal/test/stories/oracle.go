@@ -198,6 +198,9 @@ func (p *player) judge(end string) {
 	if kept := p.listKept(); p.expect == Ordinary && (end != endProtected || p.isParted() || kept != nil && !p.wasCutMidway) {
 		faults = append(faults, fmt.Sprintf("NOT ORDINARY: the VM is %s, and these images are kept: %q", end, kept))
 	}
+	if end == endNoDaemon || end == endBusy {
+		faults = append(faults, "STUCK: colod neither protects the VM nor tells a person what to do")
+	}
 	if faults != nil {
 		p.t.Errorf("%s\nthe story ends as %q\na: %+v\nb: %+v", strings.Join(faults, "\n"), end, p.seen["a"], p.seen["b"])
 	}
@@ -212,7 +215,7 @@ func (p *player) findFaults(end string) (faults []string) {
 		needed, known := p.disks[filepath.Base(path)]
 		isRemoved := known && !needed && !slices.Contains(images, filepath.Join(storage(p.site, primary), filepath.Base(path)))
 		return slices.Contains(images, path) || slices.Contains(kept, path) || isReplaced(path) ||
-			isOrdinary(path) && (waits || isRemoved) || end == endBusy || end == endNoDaemon
+			isOrdinary(path) && (waits || isRemoved)
 	}
 	for _, marker := range slices.Sorted(maps.Keys(p.owed)) {
 		at := places[marker]

@@ -41,7 +41,9 @@ func Play(t *testing.T, site Site, s Story) string {
 	p.steps, p.expect = s.Steps, s.Expect
 	p.playSteps(s.Steps)
 	end := p.finish()
-	p.judge(end)
+	if p.judge(end); end != endProtected {
+		t.Logf("a is %s: %s\nb is %s: %s", p.seen["a"].State, p.seen["a"].Reason, p.seen["b"].State, p.seen["b"].Reason)
+	}
 	return end
 }
 

@@ -58,6 +58,7 @@ func newStandInSite(t *testing.T) *standInSite {
 	ca, err := certs.NewAuthority("stories", 1000*24*time.Hour)
 	must.OK(t, err)
 	must.OK(t, errors.Join(ca.Save(dir+"/ca.pem", dir+"/ca.key"), os.Mkdir(s.Dir(Witness), 0o700)))
+	must.OK(t, os.MkdirAll(filepath.Join(dir, deadWitness, "identity"), 0o700))
 	s.SwitchOn(Witness)
 	ip := fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(250), rand.IntN(256), 1+rand.IntN(250)) // of its own, so the ports are free
 	address := map[string]string{"a": ip + ":9701", "b": ip + ":9702"}
@@ -93,7 +94,10 @@ func (s *standInSite) close() {
 func (s *standInSite) VM() string                { return "g" }
 func (s *standInSite) Dir(machine string) string { return filepath.Join(s.dir, machine) }
 
-// plugWitness makes the link by which the hosts reach the witness lead to a directory, or to itself.
+// deadWitness is a directory that colod can open. Every request fails there, because its identity cannot be read.
+const deadWitness = "dead"
+
+// plugWitness makes the link by which the hosts reach the witness lead to a directory.
 func (s *standInSite) plugWitness(to string) {
 	must.OK(s.t, errors.Join(os.Symlink(to, s.dir+"/new"), os.Rename(s.dir+"/new", s.dir+"/cable")))
 }
@@ -127,7 +131,7 @@ func (s *standInSite) SwitchOn(machine string) {
 
 func (s *standInSite) CutPower(machine string) {
 	if machine == Witness {
-		s.plugWitness("cable")
+		s.plugWitness(deadWitness)
 	} else if p := s.hosts[machine]; p != nil {
 		p.cmd.Process.Kill()
 		p.cmd.Wait()
