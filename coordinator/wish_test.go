@@ -25,18 +25,21 @@ import (
 	"colod/internal/util/timeline"
 )
 
-// gatedArbiter is host a's way to the witness. It can hold a restart before one of its swaps.
+// gatedArbiter is a host's way to the witness. It can hold a restart before one of its swaps.
 type gatedArbiter struct {
 	*arbiter.File
-	away    *atomic.Bool // for all hosts
-	refuses atomic.Pointer[func(prev, next arbiter.Record) bool]
-	refused atomic.Bool
+	away     *atomic.Bool // for all hosts
+	refuses  atomic.Pointer[func(prev, next arbiter.Record) bool]
+	refused  atomic.Bool
+	swallows atomic.Bool  // a refused swap is carried out, and no answer arrives from then on
+	missed   atomic.Int32 // reads while the witness was away
 }
 
 var errGated = errors.New("no route to the witness")
 
 func (g *gatedArbiter) Get(ctx context.Context, name string) (arbiter.Record, error) {
-	if g.away.Load() {
+	if g.away.Load() || g.swallows.Load() && g.refused.Load() {
+		g.missed.Add(1)
 		return arbiter.Record{}, errGated
 	}
 	return g.File.Get(ctx, name)
@@ -44,6 +47,9 @@ func (g *gatedArbiter) Get(ctx context.Context, name string) (arbiter.Record, er
 
 func (g *gatedArbiter) Swap(ctx context.Context, prev, next arbiter.Record) (arbiter.Record, error) {
 	if refuses := g.refuses.Load(); g.away.Load() || refuses != nil && (*refuses)(prev, next) {
+		if g.swallows.Load() && !g.away.Load() {
+			_, _ = g.File.Swap(ctx, prev, next)
+		}
 		g.refused.Store(true)
 		return arbiter.Record{}, errGated
 	}
@@ -57,6 +63,8 @@ type restarting struct {
 	away  atomic.Bool
 	first *platformtest.VM
 	done  chan error // the outcome of the command
+
+	starter string // the host that is to start the VM again
 }
 
 const imageSize = 1 << 20
@@ -70,7 +78,7 @@ const (
 
 func newRestarting(t *testing.T, kind string) *restarting {
 	t.Helper()
-	r := &restarting{testPair: newTestPair(t), gates: map[string]*gatedArbiter{}, done: make(chan error, 1)}
+	r := &restarting{testPair: newTestPair(t), gates: map[string]*gatedArbiter{}, done: make(chan error, 1), starter: "a"}
 	r.bare, r.PairYAML = true, kind
 	if kind == diskVM {
 		must.OK(t, os.WriteFile(r.image(), bytes.Repeat([]byte("n"), imageSize), 0o600))
@@ -148,6 +156,7 @@ const (
 	pressed  = "pressed"  // the VM has not reacted to its power button yet
 	ended    = "ended"    // it is off, and that is not recorded
 	recorded = "recorded" // the start is not recorded
+	won      = "won"      // it is, but the host does not know that
 	claimed  = "claimed"  // QEMU is not launched
 )
 
@@ -155,6 +164,9 @@ const (
 func (r *restarting) holdAfter(step string, command func()) {
 	r.T.Helper()
 	gate := r.gates["a"]
+	if step == recorded || step == won {
+		gate = r.gates[r.starter]
+	}
 	reached := gate.refused.Load
 	switch step {
 	case pressed:
@@ -162,11 +174,12 @@ func (r *restarting) holdAfter(step string, command func()) {
 		reached = func() bool { return r.first.Presses() > 0 }
 	case ended:
 		gate.refuses.Store(new(func(_, next arbiter.Record) bool { return next.Ended }))
-	case recorded:
+	case recorded, won:
+		gate.swallows.Store(step == won)
 		gate.refuses.Store(new(func(prev, next arbiter.Record) bool { return prev.Ended && !next.Ended }))
 	case claimed:
-		r.nodes["a"].plat.FailLaunches(errors.New("not yet"))
-		reached = func() bool { return strings.Contains(r.nodes["a"].log.String(), "not yet") }
+		r.nodes[r.starter].plat.FailLaunches(errors.New("not yet"))
+		reached = func() bool { return strings.Contains(r.nodes[r.starter].log.String(), "not yet") }
 	}
 	command()
 	must.Come(r.T, "the step "+step, func() bool { return reached() || len(r.done) > 0 && step != claimed })

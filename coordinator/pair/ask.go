@@ -10,11 +10,15 @@ import (
 // passed on to it. It reports whether the state is to see the event: never.
 func (m *Machine) admit(a Ask) bool {
 	m.wish.override(a)
+	a.Force = a.Force || a.Op == OpStart && a.Wished && m.wish.isChosen()
 	refusal := "this operation is not known"
 	if o := operationOf(a.Op); o != nil {
 		refusal = o.ask(m, a)
 	}
 	if refusal != "" {
+		if a.Op == OpStop && a.Wished { // only this host knows that no shutdown has begun for a choice
+			m.wish.finish()
+		}
 		m.requests.reply(a, refusal)
 	}
 	return false

@@ -183,6 +183,9 @@ func (st *idleState) schedulePoll() {
 // chooseAsPrimary is chooseState for a node that the record names as primary.
 func (st *idleState) chooseAsPrimary(have bool) {
 	m := st.m
+	if !have && m.wish.isChoiceRecorded(m.wish.dropVoid(m.wish.Wish)) && m.cfg.Identity.ObjectToStart() == "" {
+		m.disks.AcceptImages(true)
+	}
 	switch {
 	case m.wish.isOff() && !have && !m.vm.unmanaged && !m.startRequested && m.peers.findVMHolder() == "":
 		m.toStopped(unrecordedEnd, stopRecord)

@@ -59,7 +59,7 @@ func (s *selection) begin(a Ask) string {
 		return "the witness does not answer, so the VM cannot be started on host " + m.cfg.Self
 	case m.peers.findPrimary() != "":
 		s.step, m.requests.stepAnswer = selectStopping, nil
-		// If this host does not get as far as the start, the VM runs again where it ran.
+		// The wish outlives this request. If this host cannot complete it, the VM runs again where it ran.
 		m.wish.learn(&wish.Wish{Rev: m.wish.Rev + 1, Stage: wish.Await, Generation: m.owner.Record.Generation, Why: wish.Choice, Host: m.cfg.Self, Grace: a.Grace})
 		m.wish.tell()
 		m.requests.passOn(m.peers.findPrimary(), Ask{Op: OpStop, Grace: a.Grace, Wished: true, step: true})
@@ -106,8 +106,8 @@ func (s *selection) advance() {
 func (s *selection) finish(err string) {
 	m := s.m
 	s.step = selectNone
-	if m.wish.Why == wish.Choice && m.peers.findPrimary() != "" { // it has refused to end the VM
-		m.wish.finish()
+	if err != "" && m.wish.isChosen() {
+		err += "; colod keeps trying, and starts the VM from its present disks if that fails: see colod status"
 	}
 	if err == "" && (m.role != Speaker || m.vm.id == 0) {
 		err = "the VM does not run on host " + m.cfg.Self + ": " + m.reason
@@ -115,6 +115,9 @@ func (s *selection) finish(err string) {
 	m.requests.answer(identity.OpChoose, err)
 	if err != "" {
 		return
+	}
+	if m.wish.Why == wish.Choice { // an earlier choice of another host may still be open
+		m.wish.finish()
 	}
 	m.cfg.Identity.Prevail()
 	m.out.emit(Note{Text: "an operator has chosen the disks of host " + m.cfg.Self + "; those of the other hosts will be overwritten"})

@@ -44,6 +44,9 @@ func (w *wishing) report() *wish.Wish {
 
 // dropVoid returns no wish for one that belongs to another run of the guest.
 func (w *wishing) dropVoid(x wish.Wish) wish.Wish {
+	if w.isChoiceRecorded(x) && x.Generation+2 == w.m.owner.Record.Generation {
+		return x
+	}
 	if m := w.m; m.owner.Known && (x.Generation+1 < m.owner.Record.Generation || x.Generation > m.peers.newestGeneration()+1) {
 		return wish.Wish{}
 	}
@@ -83,7 +86,7 @@ func (w *wishing) finish() {
 
 // noteBoot ends a wish that a boot for any other reason fulfils too.
 func (w *wishing) noteBoot() {
-	if !w.Changes || w.Stage == wish.Await {
+	if (!w.Changes || w.Stage == wish.Await) && !w.isChoiceRecorded(w.Wish) {
 		w.finish()
 	}
 }
@@ -127,11 +130,24 @@ func (w *wishing) hasImages() bool {
 	return m.disks.Judge().Lost == "" && (!m.owner.Record.Ended || m.Loses() == "")
 }
 
-// refuseStart returns why a start for the wish may not go ahead any more, or "". Only a rollback
-// comes with force, because a person has named its images.
+// isChosen reports whether the guest was shut down because a person has chosen the images here. A
+// start for that wish gives up no other images: only the request itself does, so they are kept.
+func (w *wishing) isChosen() bool {
+	return w.IsOpen() && w.Why == wish.Choice && w.Host == w.m.cfg.Self && w.findStart() == wish.Choice
+}
+
+// isChoiceRecorded reports whether the record has the start for a choice of the images here, and the
+// guest has not booted yet. Until then only the wish overrules the note that they are outdated.
+func (w *wishing) isChoiceRecorded(x wish.Wish) bool {
+	r := &w.m.owner.Record
+	return x.IsOpen() && x.Why == wish.Choice && x.Host == w.m.cfg.Self && r.Speaker == x.Host && r.Standby == "" && !r.Ended
+}
+
+// refuseStart returns why a start for the wish may not go ahead any more, or "". Only a rollback and
+// a choice come with force, because a person has named its images.
 func (w *wishing) refuseStart(a Ask) string {
 	switch {
-	case !a.Wished:
+	case !a.Wished, w.isChosen():
 	case w.findStart() == "":
 		return "the VM is no longer to be started"
 	case !w.hasImages() && (!a.Force || w.m.owner.Record.Speaker != w.m.cfg.Self):
@@ -170,7 +186,11 @@ func (w *wishing) advance() {
 	if w.IsOpen() && m.owner.Known && !r.Ended && (r.Speaker == m.cfg.Self || r.Standby == m.cfg.Self) {
 		w.Generation = max(w.Generation, r.Generation)
 	}
-	if w.told.Phase == wish.Due && !r.Ended && w.findStart() == "" && w.Rev == w.told.Wish.Rev {
+	if w.isChoiceRecorded(w.Wish) {
+		if m.vm.id != 0 { // the launch has saved the choice in the ledger
+			w.finish()
+		}
+	} else if w.told.Phase == wish.Due && !r.Ended && w.findStart() == "" && w.Rev == w.told.Wish.Rev {
 		w.finish() // a start that needed no new record
 	}
 	w.amendRecord()
@@ -280,7 +300,7 @@ func (w *wishing) chooseHost() (claims, due bool) {
 		return w.Stage != 0 && m.selection.step != selectNone, false
 	}
 	last := m.owner.Record.Speaker == m.cfg.Self
-	exchanges := last && wish.IsRollback(why)
+	exchanges := last && wish.IsRollback(why) || w.isChosen()
 	able := !m.quit && !m.handover.on && !m.owner.ArbiterDown && (last || !m.maint.on) && (exchanges || w.hasImages())
 	claims = able && (exchanges || last && !m.drain.on && why != wish.Choice)
 	if w.unclaimed == 0 || slices.ContainsFunc(m.peers.order, func(name string) bool { s := m.peers.lastStatus(name); return s != nil && s.Restarts }) {

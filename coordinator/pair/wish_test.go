@@ -231,3 +231,28 @@ func TestShutdownWithoutTheWitnessIsStored(t *testing.T) {
 		t.Error("an old wish keeps a VM off that was started since")
 	}
 }
+
+// TestChoiceOutlivesColod: only an open choice of this host, for the present record, overrules outdated images.
+func TestChoiceOutlivesColod(t *testing.T) {
+	for name, record := range map[string]arbiter.Record{
+		"end recorded":   {Generation: 6, Speaker: "b", Ended: true, Reason: "to start again after " + wish.Choice + "; stopped"},
+		"start recorded": {Generation: 7, Speaker: "a"},
+	} {
+		for x, want := range map[wish.Wish]int{
+			{Stage: wish.Await, Generation: 5, Why: wish.Choice, Host: "a"}:     1,
+			{Stage: wish.Await, Generation: 4, Why: wish.Choice, Host: "a"}:     0,
+			{Stage: wish.Await, Generation: 5, Why: wish.Choice, Host: "c"}:     0,
+			{Stage: wish.Await, Generation: 5, Why: wish.Reboot, Host: "a"}:     0,
+			{Stage: wish.Over, Generation: 5, Why: wish.Choice, Host: "a"}:      0,
+			{Stage: wish.Cancelled, Generation: 5, Why: wish.Choice, Host: "a"}: 0,
+		} {
+			h := newWishHost(record, Wished{wish.View{Wish: x}}, Images{Lost: "outdated"})
+			if h.pass(3 * time.Second); h.view.Phase == wish.Due {
+				h.take(Ask{ID: 1, Op: OpStart, Wished: true})
+			}
+			if h.launches != want || want == 1 && h.wish.IsOpen() {
+				t.Errorf("%s, %+v: %d launches, and %+v is left", name, x, h.launches, h.view)
+			}
+		}
+	}
+}
