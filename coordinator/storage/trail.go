@@ -31,7 +31,7 @@ type trail struct {
 	// The lease is exact once the VM has Ended.
 	images.Lease
 	Ended bool `json:"ended,omitempty"`
-	// Lead is at least by how many ns this host's clock is ahead of the other one's; nil if that is not known.
+	// Lead is at most by how many ns this host's clock is ahead of the other one's; nil if that is not known.
 	Lead *int64 `json:"lead_ns,omitempty"`
 	// Written is a time of the other host's clock at or after which the session has written an image here.
 	Written int64 `json:"written_ns,omitempty"`
