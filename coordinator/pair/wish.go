@@ -84,8 +84,12 @@ func (w *wishing) finish() {
 	}
 }
 
-// noteBoot ends a wish that a boot for any other reason fulfils too.
+// noteBoot ends a wish that a boot for any other reason fulfils too. It also ends a stored shutdown,
+// because a start without the witness does not make that void by its generation.
 func (w *wishing) noteBoot() {
+	if w.Stage == wish.Cancelled && w.Why == wish.Shutdown {
+		w.Rev, w.Stage = w.Rev+1, wish.Over
+	}
 	if (!w.Changes || w.Stage == wish.Await) && !w.isChoiceRecorded(w.Wish) {
 		w.finish()
 	}

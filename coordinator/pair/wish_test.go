@@ -19,6 +19,7 @@ type wishHost struct {
 	presses  int
 	answer   string
 	isAway   bool   // the witness takes no swap
+	isUnread bool   // ... and answers no read
 	race     func() // happens before the next swap
 }
 
@@ -43,6 +44,10 @@ func (h *wishHost) take(events ...Event) {
 		for _, a := range h.Step(events[0]) {
 			switch a := a.(type) {
 			case ReadRecord:
+				if h.isUnread {
+					events = append(events, RecordRead{Op: a.Op, Err: "away"})
+					break
+				}
 				events = append(events, RecordRead{Op: a.Op, Record: h.record})
 			case Swap:
 				if h.isAway {
@@ -229,6 +234,26 @@ func TestShutdownWithoutTheWitnessIsStored(t *testing.T) {
 	}
 	if h = newWishHost(arbiter.Record{Generation: h.record.Generation + 1, Speaker: "a"}, stored); h.launches != 1 {
 		t.Error("an old wish keeps a VM off that was started since")
+	}
+}
+
+// TestForcedStartEndsAStoredShutdown: the witness is still away when colod is restarted, and a person starts the VM.
+func TestForcedStartEndsAStoredShutdown(t *testing.T) {
+	h := newRunningHost()
+	h.isAway = true
+	h.powerOff()
+	stored, start := h.view.Wish, Start{Boot: 2}
+	start.Last.Record = h.record
+	h = &wishHost{Machine: New(h.cfg), record: h.record, isAway: true, isUnread: true}
+	h.take(start, Wished{wish.View{Wish: stored}})
+	if h.take(Ask{ID: 1, Op: OpForce}); h.launches != 1 {
+		t.Fatalf("%d launches: %s", h.launches, h.answer)
+	}
+	h.isAway, h.isUnread = false, false
+	h.pass(time.Minute)
+	h.take(Wished{wish.View{Wish: stored}}) // as another host still has it
+	if h.take(VMDied{VM: h.vm.id}); h.launches != 2 {
+		t.Errorf("after a crash the VM is %s: %s", h.state, h.reason)
 	}
 }
 
