@@ -79,6 +79,16 @@ func TestNotesLostInPowerCut(t *testing.T) {
 	}
 }
 
+// TestLostHistory: the only current host names the cause and the way out, so nobody forces the other one.
+func TestLostHistory(t *testing.T) {
+	s, a, _ := newProtected()
+	a.NoteSaved(a.Report())
+	s.claim(a, Write{HasVM: true})
+	if why := s.start("a", "A", History{}).ObjectToStart(); !strings.Contains(why, "no history") || !strings.Contains(why, "--force") {
+		t.Errorf("the objection is %q", why)
+	}
+}
+
 // TestLongAbsence: a third host is not taken for parted because the others have had many epochs.
 func TestLongAbsence(t *testing.T) {
 	s, a, b := newProtected()

@@ -33,6 +33,8 @@ func (t *Tracker) ObjectToStart() string {
 	case m.VM != "" && m.VM != t.history.VM && t.vm != nil && !t.vm.Has(m.VM) && (t.HasDisks || !r.Ended):
 		return "the ownership record is that of another VM named " + t.Pair + ": check that no other site uses this witness with the same prefix"
 	case !t.HasDisks:
+	case r.Speaker == t.Self.Name && t.history.Head() == "" && !t.fitsAsPrimary():
+		return "the VM ran last on a host of this name, but colod has no history of the disks here. If only files in state_dir were lost, a start here with --force loses nothing"
 	case r.Speaker == t.Self.Name:
 		if !t.fitsAsPrimary() {
 			return fmt.Sprintf("the VM ran on a host named %s since it used the disks here: "+
