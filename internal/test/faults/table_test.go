@@ -673,6 +673,8 @@ var pages = []page{
 	}},
 	{"Restarts", "dev/architecture.md", []file{
 		{"coordinator/pair/wish.go", []fault{
+			{"choice-of-other-host", "TestChoiceOutlivesColod", "only the chosen host starts the VM from outdated images",
+				"w.Why == wish.Choice && w.Host == w.m.cfg.Self", "w.Why == wish.Choice"},
 			{"wish-of-earlier-run", "TestWishOfAnotherRun", "a wish is void after an end and a start",
 				"x.Generation+1 < m.owner.Record.Generation ||", ""},
 			{"wish-outlives-boot", "TestWishOfAnotherRun", "any boot fulfils a reboot",
