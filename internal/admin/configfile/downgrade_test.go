@@ -45,7 +45,8 @@ func TestPackageGoesBackOneRelease(t *testing.T) {
 		return string(text)
 	}
 	for version, want := range map[string]string{
-		"1:0.4.0": "installed", "1:0.3.0~pre1972.0011e8a6": "saved", "1:0~20261230.0600+0011e8a6": "saved", "1:0.3.0~pre1727.14457e66": "refused",
+		"1:0.4.0": "installed", "1:0.3.0~pre1990.656376cf": "installed",
+		"1:0.3.0~pre1972.0011e8a6": "saved", "1:0~20261230.0600+0011e8a6": "saved", "1:0.3.0~pre1727.14457e66": "refused",
 	} {
 		dir := t.TempDir()
 		root := filepath.Join(dir, "root")
