@@ -41,5 +41,6 @@ func printKept(w io.Writer, name string, all []api.KeptImage) {
 	}
 	if len(all) > 0 {
 		fmt.Fprintln(w, "\ncolod never deletes a kept image. If you use one, the other host keeps the VM's present disks in the same way.")
+		fmt.Fprintln(w, "The image that it replaces stays as IMAGE.~1~, or with a higher number, until you delete it.")
 	}
 }

@@ -31,6 +31,7 @@ Host b keeps an image of disk 0, last written on 2026-03-04 05:06:07, because co
   To use it, run there:     colod shutdown g && mv --backup=numbered '/my disk.undamaged' '/my disk' && colod start g --force
 
 colod never deletes a kept image. If you use one, the other host keeps the VM's present disks in the same way.
+The image that it replaces stays as IMAGE.~1~, or with a higher number, until you delete it.
 `
 	if code != exitOK || strings.ReplaceAll(out, dir, "") != want {
 		t.Fatalf("exit status %d:\n%s%s", code, out, errs)
