@@ -441,9 +441,13 @@ func attach(ctx context.Context, cfg VMConfig, reg registry, proc *process, star
 	if err := v.keepMonitor(); err != nil {
 		return nil, err
 	}
-	if !v.Version().Less(8, 2, 0) {
-		v.unguard = nbd.Guard(v.proc.pid, func(ctx context.Context) error { return v.mon.Run(ctx, "query-status", nil, nil) })
-	}
+	v.mon.pid.Store(int32(v.proc.pid))
+	v.unguard = nbd.Guard(v.proc.pid, func(ctx context.Context) error {
+		if v.Version().Less(8, 2, 0) { // it accepts no client in a drain, but its handshakes must be followed too
+			return nil
+		}
+		return v.mon.Run(ctx, "query-status", nil, nil)
+	})
 	go boundLogs(v.mon.Done(), logInterval, maxLog, v.logFiles()...)
 	return v, nil
 }

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"colod/internal/sys/nbd"
 )
 
 // Options of a monitor connection; nil means all defaults.
@@ -34,6 +36,7 @@ type Monitor struct {
 	events  fanout
 	turn    chan struct{} // holds one token: the right to run an ordinary command
 	unans   atomic.Int32  // commands given up, reply still due
+	pid     atomic.Int32  // of QEMU, if this is the monitor of a VM
 
 	mu   sync.Mutex
 	busy string // command that has the turn
@@ -117,6 +120,9 @@ func (m *Monitor) Run(ctx context.Context, command string, args, result any) err
 	m.mu.Lock()
 	m.busy, m.from = command, start
 	m.mu.Unlock()
+	if command == "nbd-server-stop" { // here, so that no caller can forget it
+		defer nbd.EndHandshakes(int(m.pid.Load()))()
+	}
 	return m.roundTrip(ctx, command, args, result, false, start)
 }
 

@@ -7,8 +7,6 @@ import (
 	"net"
 	"sync"
 	"time"
-
-	"colod/internal/sys/netconn"
 )
 
 // QEMU waits for all disk requests to end in each checkpoint, and in each change of its block graph.
@@ -37,8 +35,7 @@ func Guard(pid int, ping Ping) (stop func()) {
 	return func() { pings.CompareAndDelete(pid, &ping) }
 }
 
-func findPing(conn net.Conn) Ping {
-	pid, _ := netconn.FindPeerPID(conn) // with an error it is 0, which nobody guards
+func findPing(pid int) Ping {
 	if ping, ok := pings.Load(pid); ok {
 		return *ping.(*Ping)
 	}
@@ -49,15 +46,16 @@ func findPing(conn net.Conn) Ping {
 // handshake. For a guarded server, it may call shake again with another connection.
 func Connect(ctx context.Context, sock string, shake func(conn net.Conn, isGuarded bool) error) (net.Conn, error) {
 	for patience := firstPatience; ; patience *= 2 {
-		conn, err := (&net.Dialer{}).DialContext(ctx, "unix", sock)
+		conn, pid, err := beginHandshake(ctx, sock)
 		if err != nil {
 			return nil, err
 		}
-		ping := findPing(conn)
+		ping := findPing(pid)
 		stop := context.AfterFunc(ctx, func() { conn.Close() })
 		if err = shake(conn, ping != nil); !stop() {
 			err = errors.Join(ctx.Err(), err)
 		}
+		finishHandshake(conn)
 		if err == nil && ping != nil {
 			late := time.AfterFunc(patience, func() { conn.Close() })
 			if err = ping(ctx); !late.Stop() {
