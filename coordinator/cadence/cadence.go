@@ -108,7 +108,7 @@ func (c *Cadence) PlanCheckpoint() (runsAhead, isBuffered bool) {
 // SetDetails takes the record of the checkpoint that Checkpoint is told of next.
 func (c *Cadence) SetDetails(r api.CheckpointRecord) {
 	c.details = pace.Details{Request: time.Duration(r.RequestMS * float64(time.Millisecond)), Wire: r.WireBytes, Zeros: r.ZeroPages}
-	c.details.Ahead = time.Duration(r.AheadMS * float64(time.Millisecond))
+	c.details.Ahead, c.details.Equal = time.Duration(r.AheadMS*float64(time.Millisecond)), r.EqualBytes
 	c.details.Forced = slices.ContainsFunc(r.Reasons, func(reason string) bool { return reason != "timer" })
 }
 

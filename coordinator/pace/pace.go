@@ -37,6 +37,8 @@ const (
 	zeroWeight = 1024
 	// mostAhead is the part of its planned run that a guest may spend ahead of the secondary. Output flows only in the rest.
 	mostAhead = 0.6
+	// The secondary lacks the pages of that part. So it is smaller while digests find one page in equalPart.
+	mostAheadEqual, equalPart = 0.15, 4
 	// However far the guest has run ahead, the secondary gets this part of the longest pause to respond.
 	catchUpPart = 5
 )
@@ -99,7 +101,11 @@ func (c *Controller) Checkpoint(now time.Duration, bytes uint64, cost, after tim
 	if c.cfg.MaxPause != 0 {
 		c.price.observe(t, &c.bound, cmp.Or(c.details.Usual, c.next, most))
 		c.Relaxed = c.price.least != 0
-		c.Brakes = t.cost > scale(c.boundRun(most), mostAhead)
+		part := mostAhead
+		if c.details.Equal > bytes/equalPart {
+			part = mostAheadEqual
+		}
+		c.Brakes = t.cost > scale(c.boundRun(most), part)
 	}
 }
 
@@ -138,6 +144,7 @@ type Details struct {
 	Request time.Duration // the part of the cost that passed before the guest was paused
 	Ahead   time.Duration // the part of the cost that passed after it had resumed
 	Wire    uint64        // bytes that crossed the network; 0: all of the state
+	Equal   uint64        // bytes that the secondary had already
 	Zeros   uint64        // pages of zeros, which take only nine bytes of the state each
 	Forced  bool          // it would have come without a bound too, such as for a divergence
 	// Usual is the interval that the checkpoint would have had without a bound, if that is not the controller's: the one of epochs.

@@ -342,3 +342,17 @@ func TestRunningAhead(t *testing.T) {
 		}
 	}
 }
+
+// TestEqualPagesKeepTheCopiesInStep: a secondary that began each short run late would lack many of them.
+func TestEqualPagesKeepTheCopiesInStep(t *testing.T) {
+	for equal, brakes := range map[uint64]bool{0: false, 3 << 20: true} {
+		c := New(defaults)
+		for n := range time.Duration(10) {
+			c.SetDetails(Details{Equal: equal, Fresh: 5 << 20})
+			c.Checkpoint(n*160*ms, 6<<20, 40*ms, 0)
+		}
+		if c.Brakes != brakes {
+			t.Errorf("%d equal bytes: brakes: %t", equal, c.Brakes)
+		}
+	}
+}
