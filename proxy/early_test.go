@@ -111,14 +111,7 @@ func TestTimeoutCountsFromTheLoad(t *testing.T) {
 	p.proxy[1].SecondaryStopped(time.Now())
 	p.must(p.proxy[0].EndCheckpoint(p.ctx(), p.epoch, time.Now()))
 	before := p.proxy[0].Stats().Divergences
-	p.guest[0].Must(func() error {
-		c, err := net.Dial("udp", "192.0.2.1:9")
-		if err == nil {
-			defer c.Close()
-			_, err = c.Write([]byte("only the primary"))
-		}
-		return err
-	})
+	p.guest[0].Must(sendDatagram)
 	time.Sleep(2 * timeout)
 	loaded := time.Now()
 	p.proxy[1].SecondaryResumed(loaded)
@@ -126,4 +119,35 @@ func TestTimeoutCountsFromTheLoad(t *testing.T) {
 	if had := time.Since(loaded); had < timeout {
 		t.Errorf("the secondary had %v", had)
 	}
+}
+
+// TestHoldCountsAtOnce: equal output after the call stays held, although the proxy's thread reads it first.
+func TestHoldCountsAtOnce(t *testing.T) {
+	p := newPair(t)
+	p.protect(0, 1)
+	a := p.proxy[0]
+	before := a.Stats()
+	p.must(a.callAndWait(p.ctx(), func(reply func(error)) {
+		a.Hold(0, func(error) {})
+		for _, guest := range p.guest {
+			guest.Must(sendDatagram)
+		}
+		for held := a.pri.engine.Stats().HeldFrames; a.pri.engine.Stats().HeldFrames == held; {
+			a.drainTap()
+		}
+		reply(nil)
+	}))
+	must.Come(t, "the twin", func() bool { return a.Stats().Described > before.Described })
+	if agreed := a.Stats().Agreed - before.Agreed; agreed != 0 {
+		t.Errorf("%d frames were released", agreed)
+	}
+}
+
+func sendDatagram() error {
+	c, err := net.DialUDP("udp", &net.UDPAddr{Port: 9}, &net.UDPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 9})
+	if err == nil {
+		defer c.Close()
+		_, err = c.Write([]byte("saved"))
+	}
+	return err
 }

@@ -242,6 +242,9 @@ type Proxy struct {
 	// silent is set if the newest checkpoint lies between two buffered epochs, and so is not
 	// announced to the peer.
 	silent atomic.Bool
+	// heldForGood is set by Hold(0) at once, and lasts until the next StartPrimary. The caller may drop
+	// disk writes right afterwards, so no later frame may be compared.
+	heldForGood atomic.Bool
 	// missedFrom is the start of the period in which QEMU may have dropped input, by the wall clock.
 	// It is 0 if no such period is pending; see Deaf.
 	missedFrom atomic.Int64
