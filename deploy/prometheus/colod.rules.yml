@@ -158,7 +158,7 @@ groups:
           summary: "{{ $labels.pair }} needs {{ $value | humanize }} checkpoints per second"
           description: "The two copies rarely agree. colod report summary shows what differs, and colod report suggest what helps."
       - alert: ColodStandsStill
-        expr: histogram_quantile(0.99, sum without (instance, job, host, hostname, node) (rate(colod_checkpoint_stop_seconds_bucket[5m]))) > 0.25
+        expr: histogram_quantile(0.99, sum without (instance, job, host, hostname, node) (rate(colod_checkpoint_stop_seconds_bucket[5m]))) > 0.25 or histogram_quantile(0.99, sum without (instance, job, host, hostname, node) (rate(colod_checkpoint_transfer_seconds_bucket[5m]))) > 0.25
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -78,6 +78,7 @@ func TestFind(t *testing.T) {
 		{"g needs 6 checkpoints per second", func(_ *S, p *P) { p.Status.Checkpoints.Count += 60 }},
 		{"", func(_ *S, p *P) { p.Status.Checkpoints.Count += 400; p.Status.Checkpoints.Reasons["timer"] += 400 }},
 		{"checkpoints pause g for more than 250ms", func(_ *S, p *P) { slowAmong(&p.Took.Stop, 20) }},
+		{"checkpoints pause g for more than 250ms", func(_ *S, p *P) { slowAmong(&p.Took.Transfer, 20) }},
 		{"clients of g wait more than 500ms for colod", func(_ *S, p *P) { slowAmong(p.Traffic.Delay, 20) }},
 		{"", func(_ *S, p *P) { slowAmong(p.Traffic.Delay, 5); slowAmong(&p.Took.Stop, 5) }},
 		{"colod on a is too slow for g", func(_ *S, p *P) { p.Traffic.InputLost++ }},

@@ -199,12 +199,16 @@ Second: no host that had the VM until it went down can be scraped, for up to a w
 	},
 	{
 		Name: "ColodStandsStill", Severity: Warning, For: 10 * time.Minute,
-		Expr:        `histogram_quantile(0.99, sum without (` + perHost + `) (rate(colod_checkpoint_stop_seconds_bucket[5m]))) > 0.25`,
+		Expr: `histogram_quantile(0.99, sum without (` + perHost + `) (rate(colod_checkpoint_stop_seconds_bucket[5m]))) > 0.25` +
+			` or histogram_quantile(0.99, sum without (` + perHost + `) (rate(colod_checkpoint_transfer_seconds_bucket[5m]))) > 0.25`,
 		Summary:     "checkpoints pause {{ $labels.pair }} for {{ $value | humanizeDuration }}",
 		Description: "The VM changes much memory between checkpoints, or the network between the hosts is slow.",
 		Once:        true,
 		Find: eachPair(func(v *view, p *metrics.Pair) []match {
-			return v.findSlow("pauses "+p.Status.Pair, &p.Took.Stop, 250*time.Millisecond)
+			// To its clients, a VM that runs ahead is paused for the transfer.
+			found := append(v.findSlow("pauses "+p.Status.Pair, &p.Took.Stop, 250*time.Millisecond),
+				v.findSlow("transfers "+p.Status.Pair, &p.Took.Transfer, 250*time.Millisecond)...)
+			return found[:min(len(found), 1)]
 		}),
 	},
 	{
