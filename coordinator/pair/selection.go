@@ -142,6 +142,10 @@ func (s *selection) forwardStart(a Ask) bool {
 	if (images.Lost == "" || images.Restored) && !m.drain.on || m.cfg.Identity.Report() == nil || len(hosts) == 0 {
 		return false
 	}
+	// A host's status may come before its connection counts as up, and a request to it would be dropped.
+	if a.Wished && m.wish.isChosen() || !m.peers.isUp(hosts[0]) {
+		return false
+	}
 	m.requests.passOn(hosts[0], a)
 	return true
 }

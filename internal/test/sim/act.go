@@ -55,13 +55,15 @@ func (n *node) act(a pair.Action) {
 	case pair.StopSaving:
 		n.colod(int64(w.rnd(int(sec))), func() { n.step(pair.Saving{}) })
 	case pair.Answer:
-		n.answers[a.ID] = a.Err
+		if n.answers[a.ID] = a.Err; a.ID == wishedStart && a.Err != "" { // as the driver does
+			n.post(pair.Wished{View: wish.View{HasFailed: true}})
+			n.colod(2*sec, n.startWished)
+		}
 	case pair.Maintained:
 		n.kept.on, n.kept.why, n.kept.rev = a.On, a.Why, a.Rev
 	case pair.Wished:
-		if n.kept.wish = a.View.Wish; a.View.Phase == wish.Due {
-			n.post(pair.Ask{Op: pair.OpStart, Wished: true})
-		}
+		n.kept.wish, n.isStartDue = a.View.Wish, a.View.Phase == wish.Due
+		n.startWished()
 	case pair.Inherit:
 		n.inherit(a)
 	case pair.Fault:
@@ -699,4 +701,13 @@ func (w *world) guestLost() {
 		})
 	}
 	w.logf("a new guest: number %d", w.incarnation)
+}
+
+// wishedStart is the ID of the request that completes a stored wish.
+const wishedStart = 1 << 60
+
+func (n *node) startWished() {
+	if n.isStartDue {
+		n.post(pair.Ask{ID: wishedStart, Op: pair.OpStart, Wished: true})
+	}
 }

@@ -75,6 +75,7 @@ type node struct {
 	emitting     bool              // Promote is sending what was not released
 	own          bool              // the guest has its network without colod
 	forgot       bool              // pair.Forget has come
+	isStartDue   bool              // by the stored wish
 	answers      map[uint64]string // to what operators have asked this run of colod for
 	arbiter      string            // identity of the one that it asks, where there are two
 	asked        string            // the one that the present, or the last, run of colod asks

@@ -8,8 +8,8 @@ import (
 	"colod/internal/identity"
 )
 
-// TestInterruptedChoice: the chosen host fails while the guest is shut down for its disks. The guest
-// runs again where it ran, and both disks stay.
+// TestInterruptedChoice: the chosen host fails while the guest is shut down for its disks. A restarted
+// colod completes the choice. Without that host, the guest runs again where it ran. The chosen disks stay.
 func TestInterruptedChoice(t *testing.T) {
 	eachKind(t, []string{"asked, colod", "asked, host", "ended, colod", "ended, host"}, func(w *world, kind string) {
 		a, b := w.guideSetBack(2)
@@ -33,11 +33,13 @@ func TestInterruptedChoice(t *testing.T) {
 		})
 		if strings.HasSuffix(kind, "host") {
 			b.crash()
+			w.serves(a)
 		} else {
+			w.past.decided = true // a person has chosen them
 			b.die()
 			b.start()
+			w.serves(b)
 		}
-		w.serves(a)
 		if !w.past.descends(b.image.has, newer) {
 			w.fail("parted", "the disks of b are not kept: %s", w.states())
 		}
