@@ -121,6 +121,7 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 		stream.Cut()
 		return errors.Join(err, k.leave(t))
 	}
+	stream.HideBreak(5 * time.Second) // the state machine cuts it at once, see streamEnded
 	// AwaitCommit is a part of Start: what a takeover had left is in the images.
 	if err := errors.Join(k.layout.Committed(), k.layout.Copied()); err != nil {
 		k.Log.Warn().Err(err).Msg("cannot save that the disks are complete")

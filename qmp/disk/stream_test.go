@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -100,6 +101,30 @@ func TestStreamOrderly(t *testing.T) {
 	}
 	if _, err := net.Dial("unix", sock); err == nil {
 		t.Error("it still listens")
+	}
+}
+
+// TestBreakIsHiddenUntilTheCut: QEMU must not complete a write alone before the stream's owner knows
+// of the break. An owner that does nothing does not block it for ever.
+func TestBreakIsHiddenUntilTheCut(t *testing.T) {
+	for _, isCut := range []bool{true, false} {
+		p, _, sock, _ := streams(t, func(net.Conn) {})
+		if p.HideBreak(time.Millisecond); isCut {
+			p.HideBreak(time.Hour)
+		}
+		qemu, err := net.Dial("unix", sock)
+		must.OK(t, err)
+		defer qemu.Close()
+		if ended(t, p); isCut {
+			if _, err := qemu.Write([]byte{0}); err != nil {
+				t.Errorf("QEMU sees the break before the cut: %v", err)
+			}
+			p.Cut()
+		}
+		must.OK(t, qemu.SetDeadline(time.Now().Add(time.Minute)))
+		if _, err := qemu.Read([]byte{0}); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Errorf("cut %t: QEMU's connection has not ended: %v", isCut, err)
+		}
 	}
 }
 
