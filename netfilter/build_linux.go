@@ -27,7 +27,7 @@ func (p *Path) build() error {
 	if err != nil {
 		return err
 	}
-	c.MTU = cmp.Or(c.MTU, portMTU)
+	c.MTU, p.followsMTU = cmp.Or(c.MTU, min(portMTU, maxMTU)), c.MTU == 0
 	h := header{Owner: c.Owner, Tap: c.Tap, Uplink: c.Uplink}
 	if p.record.head != (header{}) && p.record.head != h {
 		return &Error{Op: "open path of", Device: c.Tap,

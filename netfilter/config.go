@@ -71,7 +71,7 @@ func (c Config) Check() error {
 			}
 		}
 	}
-	if c.MTU != 0 && (c.MTU < 576 || c.MTU > 65521) {
+	if c.MTU != 0 && (c.MTU < 576 || c.MTU > maxMTU) {
 		errs = append(errs, fmt.Errorf("MTU %d is not between 576 and 65521", c.MTU))
 	}
 	if c.Owner == "" || len(c.Owner) > 200 || strings.ContainsFunc(c.Owner, func(r rune) bool { return r <= ' ' || r == ':' || r == 0x7f }) {
@@ -82,3 +82,6 @@ func (c Config) Check() error {
 	}
 	return nil
 }
+
+// maxMTU is the largest that a tap takes.
+const maxMTU = 65521

@@ -28,6 +28,8 @@ type Path struct {
 	mode   Mode  // 0 after a change that failed half way
 	joined *port // the tap is a port of the bridge, and waits for HandOver, which gives it these settings; else nil
 	closed bool
+
+	followsMTU bool // none is configured, so cfg.MTU is the largest that the bridge has had
 }
 
 var errClosed = errors.New("the path was detached or removed")

@@ -9,7 +9,7 @@ import (
 )
 
 // Repair puts back what others have taken of the path: its port on the bridge, with the settings that it had at the start,
-// the uplink, and the filters. It changes nothing of a path that is whole. fresh says that the uplink is a new device, so that
+// the uplink, and the filters. Of a path that is whole it only raises the MTU. fresh says that the uplink is a new device, so that
 // sockets on it have to be opened again. did says in words what was done, "" if nothing was.
 //
 // A tap that was deleted cannot come back, as its guest has lost it (ErrGone). Without the bridge there is nothing to be a port
@@ -67,7 +67,26 @@ func (p *Path) Repair() (did string, fresh bool, err error) {
 	if refilled && did == "" {
 		did = "the filters of " + p.cfg.Tap + " and " + p.cfg.Uplink + " were made again"
 	}
+	if err == nil {
+		err = p.raiseMTU(br, port, uplink, tap)
+	}
 	return did, fresh, err
+}
+
+// raiseMTU lets the devices follow a bridge whose MTU, or that of its other ports, was raised. They
+// never follow it down: a larger MTU does no harm, and a bridge that is being rebuilt has a small one.
+func (p *Path) raiseMTU(br, port, uplink, tap netlink.Link) error {
+	mtu, err := p.portMTU(br)
+	if err != nil {
+		return err
+	}
+	if own := min(mtu, maxMTU); p.followsMTU && own > p.cfg.MTU {
+		if err := errors.Join(p.links.setMTU(tap, own), p.links.setMTU(uplink, own)); err != nil {
+			return err
+		}
+		p.cfg.MTU = own
+	}
+	return p.links.setMTU(port, max(mtu, port.Attrs().MTU))
 }
 
 // replug makes the uplink's port one of the bridge, as build does it. With fresh both devices are made first.

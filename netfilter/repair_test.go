@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -101,7 +102,7 @@ func testRepairKeepsSettings(t *testing.T, aware bool) {
 	s.ip(t, "ip", "link", "del", "br0")
 	s.ip(t, "ip", "link", "add", "br0", "type", "bridge", "forward_delay", "0")
 	if aware {
-		s.enableVLANs(t)
+		s.ip(t, "ip", "link", "set", "br0", "type", "bridge", "vlan_filtering", "1")
 	}
 	s.ip(t, "ip", "link", "set", "br0", "up")
 	if _, _, err := p.Repair(); err != nil {
@@ -116,6 +117,22 @@ func testRepairKeepsSettings(t *testing.T, aware bool) {
 	}
 	if got := mtus(s, "br0"); got[0] != 9000 {
 		t.Errorf("the bridge's MTU is %d", got[0])
+	}
+}
+
+// TestDevicesFollowTheBridgesMTU: jumbo frames that are turned on later reach the tap, unless an MTU
+// is configured. colod's own port must not keep the bridge small.
+func TestDevicesFollowTheBridgesMTU(t *testing.T) {
+	for configured, want := range map[int]int{0: 9000, 1400: 1400} {
+		s := newSite(t)
+		s.config.MTU = configured
+		p := s.open(t)
+		s.host.MTU("port0", 9000)
+		_, _, err := p.Repair()
+		must.OK(t, err)
+		if got := mtus(s, "br0", "vm0up", "vm0"); !slices.Equal(got, []int{9000, want, want}) {
+			t.Errorf("with MTU %d configured, bridge, uplink and tap have %v", configured, got)
+		}
 	}
 }
 
