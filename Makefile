@@ -236,8 +236,9 @@ test-manual: setup setup-hosts setup-check build ## Type the manual's recipes an
 
 .PHONY: test-kvm
 test-kvm: setup build ## Lose VMs and hosts that run with KVM, and try colod trial there (root; KEEP=DIR keeps the logs)
-	$(GO) test -vet=off -c -tags kvm -o bin/qmp.test ./qmp
-	$(if $(KEEP),KEEP=$(KEEP)/qmp) deploy/test/kvm-qmp.sh $(BIN) bin/qmp.test
+	$(if $(KEEP),KEEP=$(KEEP)/netfilter) HOSTS_KVM=yes deploy/test/kvm-go.sh $(BIN) netfilter
+	$(if $(KEEP),KEEP=$(KEEP)/qmp) deploy/test/kvm-go.sh $(BIN) qmp
+	$(if $(KEEP),KEEP=$(KEEP)/counts) deploy/test/kvm-counts.sh $(BIN)
 	$(if $(KEEP),KEEP=$(KEEP)/one) deploy/test/kvm.sh $(BIN) 1 vm 3
 	$(if $(KEEP),KEEP=$(KEEP)/two) GUEST_CPU=host GUEST_SMP=2 GUEST_DISK=64M deploy/test/kvm.sh $(BIN) 2 both 4
 	$(if $(KEEP),KEEP=$(KEEP)/operations) deploy/test/kvm-operations.sh $(BIN)

@@ -86,7 +86,8 @@ END
 
 # guest_answers says whether the guest's services are there: they do not all start in one moment. It leaves /counter to the load, which counts.
 guest_answers() {
-	client timeout 10 curl -sf -o /dev/null http://192.0.2.10/static/1 && client timeout 10 bash -c '</dev/tcp/192.0.2.10/7'
+	local limit=$((10 * ${HOSTS_PATIENCE:-1}))
+	client timeout "$limit" curl -sf -o /dev/null http://192.0.2.10/static/1 && client timeout "$limit" bash -c '</dev/tcp/192.0.2.10/7'
 }
 
 # load_start begins, with the program $binary, connections that stay open until load_stop: those of $loads, which internal/workload/client
@@ -108,7 +109,7 @@ load_start() {
 # load_check WHAT fails if a byte was lost, repeated or changed, or a connection broke, and
 # waits until both have gone on since the last check.
 load_check() {
-	local end=$((SECONDS + 120)) now
+	local end=$((SECONDS + 120 * ${HOSTS_PATIENCE:-1})) now
 	while :; do
 		now=$(load_ask report) || { echo "the load did not survive $1:" >&2; tail -1 "$HOSTS_DIR/load.out" >&2; return 1; }
 		read -r load_echo load_count _ <<<"$now"

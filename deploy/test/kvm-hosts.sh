@@ -143,12 +143,23 @@ hosts_start() {
 	echo $! >"$d/pid"
 }
 hosts_booted() {
-	hosts_wait 600 "host $1 has not booted" kvm_answers "$1" && on "$1" true && return
+	hosts_wait 600 "host $1 has not booted" kvm_answers "$1" && kvm_measure "$1" && return
 	echo "the end of its console, and of what QEMU said:" >&2
 	tail -n 20 "$HOSTS_DIR/$1/console" "$HOSTS_DIR/$1/qemu" >&2
 	return 1
 }
 kvm_answers() { ! kill -0 "$(hosts_pid "$1")" || on "$1" true; } # or has ended
+
+# kvm_measure HOST sets HOSTS_PATIENCE, the factor of the tests' time limits, by how long the host takes to start 100 processes. Like
+# KVM's work, that is mostly page faults and switches of address spaces. The limits are written for a host that takes one second.
+kvm_measure() {
+	local ms
+	# shellcheck disable=SC2016 # expanded on the host
+	ms=$(on "$1" bash -c 'began=$(date +%s%3N); for i in {1..100}; do /bin/true; done; echo $(($(date +%s%3N) - began))') || return 1
+	((ms / 1000 < ${HOSTS_PATIENCE:-1})) || HOSTS_PATIENCE=$((ms / 1000 + 1))
+	echo "host $1 starts 100 processes in $ms ms: time limits are multiplied by ${HOSTS_PATIENCE:-1}" >&2
+	export COLOD_LAB_PATIENCE=${HOSTS_PATIENCE:-1}
+}
 
 hosts_pid() { cat "$HOSTS_DIR/$1/pid"; }
 
@@ -173,7 +184,7 @@ kvm_ssh() {
 	controller ssh -F none -i "$HOSTS_DIR/key" -o UserKnownHostsFile="$HOSTS_DIR/known_hosts" -o LogLevel=ERROR -o ConnectTimeout=20 \
 		-o ControlMaster=auto -o ControlPersist=yes -o ControlPath="$HOSTS_DIR/$1/ssh" -o ServerAliveInterval=20 -o ServerAliveCountMax=6 "${@:2}"
 }
-on() { kvm_ssh "$1" "root@$(cat "$HOSTS_DIR/$1/address")" "$(printf '%q ' env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root "${@:2}")"; }
+on() { kvm_ssh "$1" "root@$(cat "$HOSTS_DIR/$1/address")" "$(printf '%q ' env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root "COLOD_LAB_PATIENCE=${HOSTS_PATIENCE:-1}" "${@:2}")"; }
 
 hosts_journal() { if [[ $2 == all ]]; then cat "$HOSTS_DIR/$1/console"; else tail -n "$2" "$HOSTS_DIR/$1/console"; fi; }
 

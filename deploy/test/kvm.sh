@@ -121,7 +121,7 @@ lab_host() {
 
 # load begins the checked connections and returns when all of them work. The guest counts from its start: a lower number is a new guest.
 load() {
-	counted=$(client curl -sf -m 60 http://192.0.2.10/counter)
+	counted=$(client curl -sf -m "$((60 * ${HOSTS_PATIENCE:-1}))" http://192.0.2.10/counter)
 	load_start >&2
 	hosts_wait 120 "the clients' connections do not work" load_works
 	load_say mark
@@ -210,7 +210,7 @@ lose_one() {
 		trouble="${trouble:+$trouble, }the files are not checked"
 	load_say report || trouble="${trouble:+$trouble, }the clients do not answer"
 	if tail -n 1 "$HOSTS_DIR/load.out" | grep '"error"' >/dev/null; then
-		(($(client curl -s -m 60 http://192.0.2.10/counter || echo 0) > counted)) || anew=1
+		(($(client curl -s -m "$((60 * ${HOSTS_PATIENCE:-1}))" http://192.0.2.10/counter || echo 0) > counted)) || anew=1
 	fi
 	[[ -z $trouble && $anew == 0 ]] || ! processor_failed || exit 75
 	judge "$before" "$1" "$2" "$primary" "$takeover" "$protected" "$trouble" "$anew" "$unprovoked" | tee -a "$HOSTS_DIR/rounds"
@@ -228,7 +228,7 @@ for host in "${HOSTS_UP[@]}"; do processor_watch "$host"; done
 ip -n "$clients" -6 addr replace 2001:db8::1/64 dev lan0 nodad
 echo "protected after $SECONDS s" >&2
 for address in 192.0.2.10 '[2001:db8::10]'; do # a client's kernel looks for a neighbour for 3 s, and a new secondary is slow at first
-	hosts_wait 60 "the guest does not answer at $address" client curl -gsf -m 60 -o /dev/null "http://$address/counter"
+	hosts_wait 60 "the guest does not answer at $address" client curl -gsf -m "$((60 * ${HOSTS_PATIENCE:-1}))" -o /dev/null "http://$address/counter"
 done
 load
 for ((round = 1 + $(wc -l <"$HOSTS_DIR/rounds"); round <= rounds; round++)); do

@@ -44,6 +44,11 @@ nodes_up() {
 		mkfs.ext4 -q "$shared/guest1.img"
 		on "$1" sh -c 'cp --sparse=always /srv/shared/guest1.img /var/lib/colod-images/ && chown colod: /var/lib/colod-images/guest1.img'
 	fi
+	if [[ -n ${HOSTS_KVM:-} ]]; then # checkpoints of a booting guest take an emulated host minutes
+		on "$1" systemctl start colod
+		hosts_wait "${GUEST_WAIT:-120}" "the guest does not boot" guest_answers || { status "$1" >&2; return 1; }
+		! declare -F nodes_unprotected >/dev/null || nodes_unprotected
+	fi
 	for n in "$@"; do on "$n" systemctl start colod; done
 	hosts_wait 300 "not protected" protected_by "$1" "$2" || { status "$1" >&2; return 1; }
 	hosts_wait "${GUEST_WAIT:-120}" "the guest does not answer" guest_answers

@@ -26,6 +26,7 @@ import (
 	"colod/internal/lab/volume"
 	"colod/internal/sys/procstat"
 	"colod/internal/util/lazyre"
+	"colod/internal/workload/client"
 	"colod/internal/workload/guest"
 	"colod/internal/workload/image"
 )
@@ -527,7 +528,7 @@ func (l *Lab) awaitGuest(ctx context.Context) error {
 	if l.state.Own != nil {
 		return l.awaitOwn(ctx)
 	}
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
+	ctx, cancel := context.WithTimeout(ctx, client.Stretch(3*time.Minute))
 	defer cancel()
 	start := time.Now()
 	for {
@@ -557,7 +558,7 @@ func (l *Lab) echoOnce() error {
 			return err
 		}
 		defer c.Close()
-		c.SetDeadline(time.Now().Add(5 * time.Second))
+		c.SetDeadline(time.Now().Add(client.Stretch(5 * time.Second)))
 		if _, err := c.Write([]byte("colod")); err != nil {
 			return err
 		}

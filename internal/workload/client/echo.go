@@ -21,7 +21,14 @@ import (
 // patience is how long a client waits for anything before it calls it broken.
 // It is far over any pause that a takeover may cause, so that a pause is
 // measured and not turned into an error.
-const patience = 60 * time.Second
+var patience = Stretch(60 * time.Second)
+
+// Stretch multiplies a time limit by COLOD_LAB_PATIENCE. The tests on emulated hosts set that by
+// the hosts' measured speed.
+func Stretch(limit time.Duration) time.Duration {
+	factor, _ := strconv.Atoi(os.Getenv("COLOD_LAB_PATIENCE"))
+	return limit * time.Duration(max(factor, 1))
+}
 
 // window bounds the bytes on their way through an echo connection.
 const window = 128 << 10
