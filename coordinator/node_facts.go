@@ -17,6 +17,7 @@ import (
 	"colod/coordinator/registry"
 	"colod/coordinator/server"
 	"colod/coordinator/session"
+	"colod/internal/hardware"
 	"colod/internal/runahead"
 	"colod/internal/sys/procstat"
 	"colod/qmp/relay"
@@ -41,7 +42,7 @@ func (n *Node) entry() registry.Node {
 		QEMU: f.QEMU, Accel: f.Accel, CPU: f.CPU, CPUs: runtime.NumCPU(), CPUFlags: f.Flags, Machines: f.Machines, Models: f.Models, Guests: f.Guests,
 		Spare: n.cfg.Spare.Bridge != "", Answers: append(slices.Clone(server.PassedOn), session.OffersDifferences, session.OffersAhead, session.OffersEqualPages, session.OffersEarly, notice.Offer),
 	}
-	e.Answers = append(e.Answers, site.OfferDiskRemoval, logbook.Offer, live.Offer, runahead.Offer)
+	e.Answers = append(e.Answers, site.OfferDiskRemoval, logbook.Offer, live.Offer, runahead.Offer, hardware.Offer)
 	if e.Spare {
 		e.Env = slices.Sorted(maps.Keys(n.roster.Applied().OwnEnv()))
 	}

@@ -123,6 +123,7 @@ func (c *VMConfig) args(incoming bool) []string {
 	}
 	a = append(a, c.Firmware.Args(incoming)...)
 	a = append(a, SleepArgs(c.Machine)...)
+	a = append(a, c.Traits.FormatGlobals(c.Args)...)
 	a = append(a, c.NICArgs()...)
 	if c.Agent {
 		a = append(a, AgentArgs(c.socket(FileAgent))...)

@@ -46,6 +46,7 @@ var passing = map[string]bool{
 	"acpi_index": true, "acpi-index": true, "failover_pair_id": true, "x-pcie-lnksta-dllla": true,
 	"host_tunnel": true, "host_tunnel_csum": true, "guest_tunnel": true, "guest_tunnel_csum": true, // the copy's NIC follows
 	"disable_s3": true, "disable_s4": true, // not in the state stream, see SleepArgs
+	"ioeventfd":    true,                 // not in the state stream either
 	"tsc-deadline": true, "invtsc": true, // the copy has those of the VM, see Processor
 	"cyls": true, "heads": true, "secs": true, "bios-chs-trans": true, // guessed from the disk, which the copy gets
 }

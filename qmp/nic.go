@@ -65,7 +65,7 @@ func (c *VMConfig) nicArgs(i int, n NIC, place string) []string {
 			device += "," + p + "=off"
 		}
 	}
-	return []string{"-netdev", tapOption(i, n), "-device", device + place}
+	return []string{"-netdev", tapOption(i, n), "-device", device + c.Traits.FormatCard(n.MAC) + place}
 }
 
 func tapOption(i int, n NIC) string {

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"colod/internal/hardware"
 )
 
 // Accel chooses how guest instructions run. The zero value is invalid: a pair's two nodes must run
@@ -61,6 +63,8 @@ type VMConfig struct {
 	Screen   bool      // a screen and a keyboard, at [FileScreen]
 	Crashes  bool      // crashes of the guest are reported, see [CrashArgs]
 	Env      []string  // KEY=VALUE added to the environment, such as LD_PRELOAD
+
+	Traits hardware.Traits // chosen at the guest's boot
 
 	// Allocator is a library that QEMU has its memory from, such as [Jemalloc]; empty: the C library's.
 	Allocator string
@@ -138,6 +142,9 @@ func (v *VM) Version() Version { return v.mon.Version() }
 
 // Accel is "kvm" or "tcg"; empty for a VM that colod did not start.
 func (v *VM) Accel() string { return v.reg.Accel }
+
+// Traits are those that every copy of the VM must have.
+func (v *VM) Traits() hardware.Traits { return hardware.ReadTraits(v.reg.Args) }
 
 // Stays reports whether QEMU is there, paused, after its guest has switched itself off, as libvirt wants it: it may be reset then.
 func (v *VM) Stays() bool {

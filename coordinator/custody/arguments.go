@@ -25,6 +25,8 @@ func (c *Custody) arguments() []string {
 	a = append(a, firmware.Args(false)...)
 	a = append(a, qmp.SleepArgs(vm.Machine)...)
 	nics := *c.Pair
+	nics.VM.Traits = guest.ChooseTraits(c.Pair)
+	a = append(a, nics.VM.Traits.FormatGlobals(vm.Args)...)
 	nics.Network.Tap = "TAP"
 	nics.Networks = slices.Clone(nics.Networks)
 	for i := range nics.Networks {

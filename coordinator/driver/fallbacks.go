@@ -29,6 +29,7 @@ func (d *Driver) reportVMFallbacks(h *vmHandle) (end func()) {
 	if h.processor.Counter {
 		fallback.LateTimers.Report(ctx, "its timers run by the processor's time stamp counter, because this release of colod did not start it")
 	}
+	reportTraits(ctx, d.cfg, h)
 	if h.confinedWhy != "" {
 		fallback.NotConfined.Report(ctx, h.confinedWhy)
 	}

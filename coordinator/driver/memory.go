@@ -26,7 +26,7 @@ type savedGuest struct {
 // describe says what the copy of a running guest has to be like.
 func (d *Driver) describe(p *pair.Prepare, h *vmHandle) {
 	if h != nil {
-		p.NoTunnels = !h.Tunnels()
+		p.NoTunnels, p.Traits = !h.Tunnels(), readTraits(h)
 		p.Machine, p.CPU, p.Accel = h.machine, h.processor.CPU, h.processor.Accel
 	}
 	p.CDROMs, p.Data = guest.CDROMSizes(d.cfg), fit.MeasureData(d.cfg, d.stateDir)
@@ -59,7 +59,7 @@ type model struct {
 // pair is the pair's configuration with the model's machine.
 func (m *model) pair(cfg *config.Pair) *config.Pair {
 	p := guest.WithSize(cfg, m.size)
-	p.VM.Tunnels = !m.asked.NoTunnels
+	p.VM.Tunnels, p.VM.Traits = !m.asked.NoTunnels, m.asked.Traits
 	if m.asked.Machine != "" {
 		kind, _, _ := strings.Cut(p.VM.Machine, ",")
 		p.VM.Machine = m.asked.Machine + strings.TrimPrefix(p.VM.Machine, kind)

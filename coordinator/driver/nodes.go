@@ -35,6 +35,7 @@ func (d *Driver) choose(a pair.Choose, latest time.Duration) {
 		all[i].Unreached = slices.Contains(a.Unreached, all[i].Name)
 	}
 	all, otherVersions := d.dropOtherVersions(needs.QEMU, all)
+	all = dropOlderHosts(readTraits(h), all, d.network, otherVersions)
 	node, reason, refused := placement.Choose(needs, all)
 	maps.Copy(refused, otherVersions)
 	if d.loop.now() < latest && slices.ContainsFunc(all, func(f placement.Facts) bool { return f.Name == node && f.Starting }) {

@@ -30,6 +30,7 @@ func VMConfig(p *config.Pair, dir string, accel qmp.Accel) qmp.VMConfig {
 
 func setNICs(c *qmp.VMConfig, p *config.Pair) {
 	c.Tap, c.MAC, c.NICPlace, c.NICModel = p.Network.Tap, p.Network.HardwareAddr().String(), p.Network.PCI, p.Network.Model
+	c.Traits = p.VM.Traits
 	for _, n := range p.Cards()[1:] {
 		c.MoreNICs = append(c.MoreNICs, qmp.NIC{Tap: n.Tap, MAC: n.HardwareAddr().String(), Place: n.PCI, Model: n.Model})
 	}

@@ -9,6 +9,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/guest"
 	"colod/coordinator/platform"
+	"colod/internal/hardware"
 	"colod/netfilter"
 	"colod/qmp"
 )
@@ -74,6 +75,8 @@ func (h *Host) InspectVM(ctx context.Context, p *config.Pair, monitor string) (*
 		return nil, nil, err
 	}
 	got.Variables = guest.Variables(p, h.stateDir)
+	p = new(*p)
+	p.VM.Traits = hardware.ReadTraits(got.Process.Args) // as its copy will have them
 	cfg := guest.VMConfig(p, os.TempDir(), accel)
 	if cfg.Firmware, err = guest.FindFirmware(p, h.stateDir); err != nil {
 		return nil, nil, err

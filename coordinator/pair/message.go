@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"colod/coordinator/arbiter"
+	"colod/internal/hardware"
 	"colod/internal/identity"
 	"colod/internal/util/wish"
 )
@@ -113,6 +114,7 @@ type (
 		CPU        string  `json:"cpu,omitempty"`
 		Accel      string  `json:"accel,omitempty"`
 
+		Traits   hardware.Traits  `json:"traits,omitzero"`    // of the primary's machine
 		Identity *identity.Report `json:"identity,omitempty"` // as in Status, which a spare has not got yet
 	}
 	// Prepared says that the secondary waits for the state.

@@ -39,7 +39,7 @@ const deviceKinds = `virtio-rng virtio-rng-pci virtio-rng-pci-transitional virti
 const deviceWords = `id bus addr multifunction port nr name chardev rng drive audiodev index unit channel scsi-id lun bootindex
 	chassis chassis_nr slot hotplug vectors rombar disable-legacy disable-modern ioeventfd event_idx max_ports max-bytes period
 	deflate-on-oom free-page-reporting vgamem_mb vram_size ram_size xres yres edid max_outputs p2 p3 masterbus firstport
-	guid serial wwn ioport events lost_tick_policy disable_s3 disable_s4 noreboot acpi-pci-hotplug-with-bridge-support`
+	guid serial wwn ioport events lost_tick_policy disable_s3 disable_s4 noreboot vapic acpi-pci-hotplug-with-bridge-support`
 
 var options = map[string]option{
 	"-uuid":            {first: "uuid"},

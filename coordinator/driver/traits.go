@@ -1,0 +1,66 @@
+package driver
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"colod/coordinator/config"
+	"colod/coordinator/guest"
+	"colod/coordinator/placement"
+	"colod/coordinator/session"
+	"colod/internal/hardware"
+	"colod/internal/util/fallback"
+)
+
+// readTraits returns those of a running VM; h may be nil.
+func readTraits(h *vmHandle) hardware.Traits {
+	if h != nil {
+		if vm, ok := h.VM.(interface{ Traits() hardware.Traits }); ok {
+			return vm.Traits()
+		}
+	}
+	return hardware.Traits{}
+}
+
+// chooseTraits returns those of a VM that boots now. Beside a host of an earlier release, it gets
+// the machine that this host can copy.
+func chooseTraits(cfg *config.Pair, network Network) hardware.Traits {
+	for _, n := range cfg.Nodes {
+		// A host that has not described itself yet offers nothing.
+		if network.Offers(n.Name, session.OffersDifferences) && !network.Offers(n.Name, hardware.Offer) {
+			return hardware.Traits{}
+		}
+	}
+	return guest.ChooseTraits(cfg)
+}
+
+// dropOlderHosts moves those hosts into refused whose secondary could not load the VM's state. One
+// with kvmvapic loads a state without it, but a card must have the features that the guest uses.
+func dropOlderHosts(t hardware.Traits, all []placement.Facts, network Network, refused map[string]string) []placement.Facts {
+	return slices.DeleteFunc(all, func(f placement.Facts) bool {
+		if len(t.MTUs) == 0 || f.Starting || network.Offers(f.Name, hardware.Offer) {
+			return false
+		}
+		refused[f.Name] = "its colod cannot copy a VM that was told its MTU: upgrade colod there, or run colod reboot for the VM"
+		return true
+	})
+}
+
+// reportTraits reports what a running VM's machine lacks.
+func reportTraits(ctx context.Context, cfg *config.Pair, h *vmHandle) {
+	traits := readTraits(h)
+	switch {
+	case h.processor.Accel != "kvm":
+	case !traits.NoVAPIC && !cfg.VM.UEFI(): // only a BIOS runs its ROM
+		fallback.DroppedMappings.Report(ctx, "it has the device kvmvapic")
+	case cfg.VM.Screen && !h.Version().Less(11, 0, 0):
+		fallback.DroppedMappings.Report(ctx, "QEMU 11 resets its screen before each load")
+	}
+	for _, card := range cfg.Cards() {
+		mac := card.HardwareAddr().String()
+		if mtu := guest.FindMTU(card); mtu < hardware.UsualMTU && traits.MTUs[mac] == 0 {
+			fallback.UntoldMTU.Report(ctx, fmt.Sprintf("its card %s needs an MTU of %d", mac, mtu))
+		}
+	}
+}

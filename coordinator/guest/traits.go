@@ -1,0 +1,30 @@
+package guest
+
+import (
+	"cmp"
+	"net"
+
+	"colod/coordinator/config"
+	"colod/internal/hardware"
+)
+
+// ChooseTraits returns those of a VM that boots on this host now. The usual MTU is not told, because
+// Linux would refuse to raise it later.
+func ChooseTraits(p *config.Pair) hardware.Traits {
+	t := hardware.Traits{NoVAPIC: true}
+	for _, card := range p.Cards() {
+		if mtu := FindMTU(card); mtu != hardware.UsualMTU && card.Model != "e1000e" {
+			t.TellMTU(card.HardwareAddr().String(), uint16(mtu))
+		}
+	}
+	return t
+}
+
+// FindMTU returns the MTU of a card on this host: that of its bridge, unless a smaller one is configured.
+func FindMTU(card config.Network) int {
+	most := cmp.Or(card.MTU, hardware.UsualMTU)
+	if bridge, err := net.InterfaceByName(card.Bridge); err == nil {
+		most = bridge.MTU
+	}
+	return min(cmp.Or(card.MTU, most), most, config.MaxMTU)
+}

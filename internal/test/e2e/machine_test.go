@@ -1,0 +1,58 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"colod/internal/hardware"
+	"colod/internal/lab"
+	"colod/internal/test/must"
+	"colod/internal/workload/image"
+)
+
+// TestMachineIsChosenAtBoot: a VM on a narrow bridge is told its MTU, so its large responses arrive.
+// Its later copies get the same machine, although the bridges have changed by then.
+func TestMachineIsChosenAtBoot(t *testing.T) {
+	beside(t)
+	l := up(t, "machine", lab.Options{})
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	defer cancel()
+	run := func(host string, argv ...string) {
+		t.Helper()
+		if out, err := l.Command(ctx, host, argv...).CombinedOutput(); err != nil {
+			t.Fatalf("%q: %v: %s\n%s", argv, err, out, l.Logs(20))
+		}
+	}
+	setMTU := func(mtu string) {
+		for _, node := range l.Nodes() {
+			run(node, "ip", "link", "set", "lan0", "mtu", mtu)
+		}
+	}
+	check := func(when string) {
+		t.Helper()
+		must.OK(t, l.AwaitGuest(ctx))
+		must.OK(t, l.AwaitState(ctx, "protected"))
+		run(lab.Client, "curl", "-sSf", "-m", "60", "-o", "/dev/null", "http://"+image.GuestIPv4+"/static/100000")
+		for _, node := range l.Nodes() {
+			pid, err := l.VM(node)
+			must.OK(t, err)
+			got := hardware.ReadTraits(strings.Split(readFile(fmt.Sprintf("/proc/%d/cmdline", pid)), "\x00"))
+			if !got.NoVAPIC || !slices.Equal(slices.Collect(maps.Values(got.MTUs)), []uint16{1400}) {
+				t.Errorf("%s, the copy on %s has %+v", when, node, got)
+			}
+		}
+	}
+	st, err := l.Status(ctx)
+	must.OK(t, err)
+	setMTU("1400")
+	must.OK(t, l.Operate(ctx, st.Speaker, "reboot", st.Pair))
+	check("after its start")
+	setMTU("1500")
+	must.OK(t, l.Operate(ctx, st.Speaker, "switchover", st.Pair))
+	check("after a move")
+}
