@@ -18,6 +18,8 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/guest"
 	"colod/coordinator/platform"
+	"colod/internal/sys/conntrack"
+	"colod/internal/util/fallback"
 	"colod/netfilter"
 	"colod/proxy"
 	"colod/qmp"
@@ -146,6 +148,11 @@ func (d hostDataPath) StartPrimary(ctx context.Context, l platform.NetLink, s pr
 }
 
 func (d hostDataPath) StartSecondary(ctx context.Context, l platform.NetLink, s proxy.Session) error {
+	go func() { // now, so that no takeover waits for it
+		if err := conntrack.ForgetSequences(); err != nil {
+			fallback.StaleConnections.ReportFor(context.WithoutCancel(ctx), 24*time.Hour, err.Error())
+		}
+	}()
 	return d.Proxy.StartSecondary(ctx, l.(hostLink).Link, s)
 }
 

@@ -4,7 +4,7 @@
 // meet the host's rules for forwarded packets (hook forward), as if they came in by the bridge and went out by it. Docker's
 // policy there is to drop. Rules that let only known connections pass drop those that a takeover has brought to this host.
 //
-// The rules are followed for the first packet of a connection that is new to the host. Of a condition that is not
+// The rules are followed for the first packet of a connection that is new to the host, and for an invalid one. Of a condition that is not
 // understood, such as a port, it stays open whether the packet meets it.
 package firewall
 
@@ -75,28 +75,51 @@ func Look(bridge string, of Families) ([]Finding, error) {
 		if ch.Hooknum == nil || *ch.Hooknum != *nftables.ChainHookForward || !concerns(ch.Table.Family, of) {
 			continue
 		}
-		end, why, err := w.chain(ch, 0)
+		end, why, err := w.follow(ch, stateNew)
+		passesNew := end == passed
+		if err == nil && passesNew {
+			end, why, err = w.follow(ch, stateInvalid)
+		}
 		if err != nil {
 			return nil, err
 		}
-		if end == open {
-			end = passed
-			if ch.Policy != nil && *ch.Policy == nftables.ChainPolicyDrop {
-				end, why = w.dropped("the policy drop")
-			}
-		}
-		if end == passed && w.doubt != "" {
-			end, why = doubtful, w.doubt
-		}
-		w.doubt, w.hope = "", false
 		if end == passed {
 			continue
 		}
 		f := Finding{Family: family(ch.Table.Family), Table: ch.Table.Name, Chain: ch.Name, Certain: end == lost, Why: why}
-		f.Cure = cure(f, bridge)
+		if f.Cure = cure(f, bridge); passesNew {
+			f.explainInvalid()
+		}
 		out = append(out, f)
 	}
 	return append(out, legacy(of)...), nil
+}
+
+// explainInvalid completes the finding of a chain that drops only invalid packets.
+func (f *Finding) explainInvalid() {
+	f.Why += ", if connection tracking calls them invalid"
+	if text, _ := os.ReadFile("/proc/sys/net/netfilter/nf_conntrack_tcp_loose"); strings.TrimSpace(string(text)) == "0" {
+		f.Why += ", as it does after a takeover"
+		f.Cure = "set the sysctl net.netfilter.nf_conntrack_tcp_loose to 1, or " + f.Cure
+		return
+	}
+	f.Certain, f.Cure = false, "nothing, because colod keeps the connections of a returning VM valid; if one still hangs, "+f.Cure
+}
+
+// follow returns what a base chain does with a packet in this state.
+func (w *walk) follow(ch *nftables.Chain, state uint16) (outcome, string, error) {
+	w.state, w.doubt, w.hope = state, "", false
+	end, why, err := w.chain(ch, 0)
+	if end == open {
+		end = passed
+		if ch.Policy != nil && *ch.Policy == nftables.ChainPolicyDrop {
+			end, why = w.dropped("the policy drop")
+		}
+	}
+	if end == passed && w.doubt != "" {
+		end, why = doubtful, w.doubt
+	}
+	return end, why, err
 }
 
 func concerns(f nftables.TableFamily, of Families) bool {
@@ -146,6 +169,7 @@ type walk struct {
 	conn   *nftables.Conn
 	chains []*nftables.Chain
 	bridge string
+	state  uint16 // of the packet's connection
 	doubt  string // a rule that may have dropped the packet before
 	hope   bool   // a rule may have accepted it before
 }
@@ -227,8 +251,8 @@ const (
 	unknown
 )
 
-// stateNew is a connection's state, as rules of nftables and of iptables have it (NF_CT_STATE_BIT, XT_CONNTRACK_STATE_BIT).
-const stateNew = 8
+// States of a connection, as rules of nftables and of iptables have them (NF_CT_STATE_BIT, XT_CONNTRACK_STATE_BIT).
+const stateInvalid, stateNew = 1, 8
 
 // meets says whether the packet meets all conditions of a rule, and what the rule does then; nil if it decides nothing.
 func (w *walk) meets(exprs []expr.Any) (met answer, end *expr.Verdict) {
@@ -246,7 +270,7 @@ func (w *walk) meets(exprs []expr.Any) (met answer, end *expr.Verdict) {
 			}
 		case *expr.Ct:
 			if delete(registers, e.Register); !e.SourceRegister && e.Key == expr.CtKeySTATE {
-				registers[e.Register] = binary.NativeEndian.AppendUint32(nil, stateNew)
+				registers[e.Register] = binary.NativeEndian.AppendUint32(nil, uint32(w.state))
 			}
 		case *expr.Bitwise:
 			v := slices.Clone(registers[e.SourceRegister])
@@ -266,7 +290,7 @@ func (w *walk) meets(exprs []expr.Any) (met answer, end *expr.Verdict) {
 				also(no)
 			}
 		case *expr.Match:
-			also(match(e))
+			also(match(e, w.state))
 		case *expr.Reject:
 			end = &expr.Verdict{Kind: expr.VerdictDrop}
 		case *expr.Target:
@@ -284,12 +308,12 @@ func (w *walk) meets(exprs []expr.Any) (met answer, end *expr.Verdict) {
 }
 
 // match understands some of iptables' conditions.
-func match(m *expr.Match) answer {
+func match(m *expr.Match, state uint16) answer {
 	states := func(match, invert uint16, mask uint16) answer {
 		switch {
 		case match&^uint16(xt.ConntrackState|xt.ConntrackStateAlias) != 0:
 			return unknown
-		case (mask&stateNew != 0) == (invert&uint16(xt.ConntrackState|xt.ConntrackStateAlias) != 0):
+		case (mask&state != 0) == (invert&uint16(xt.ConntrackState|xt.ConntrackStateAlias) != 0):
 			return no
 		}
 		return yes

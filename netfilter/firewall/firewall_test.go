@@ -164,7 +164,7 @@ func TestMatch(t *testing.T) {
 		{"conntrack", ct(2|4, 0), no}, {"conntrack", ct(8, 0), yes}, {"conntrack", ct(2, uint16(xt.ConntrackState)), yes},
 		{"tcp", &xt.Tcp{}, unknown},
 	} {
-		if got := match(&expr.Match{Name: c.name, Info: c.info}); got != c.want {
+		if got := match(&expr.Match{Name: c.name, Info: c.info}, stateNew); got != c.want {
 			t.Errorf("%s %+v: %v, want %v", c.name, c.info, got, c.want)
 		}
 	}

@@ -71,6 +71,9 @@ var (
 	OlderHost = define("older-host",
 		"checkpoints carry more and take longer",
 		"upgrade colod on the other host")
+	StaleConnections = define("stale-connections",
+		"after a takeover, the host's firewall may drop connections that it knows from an earlier stay of the VM",
+		"load the kernel module nf_conntrack_netlink, or set the sysctl net.netfilter.nf_conntrack_tcp_be_liberal to 1")
 	NeedsShutdown = define("needs-shutdown",
 		"the VM needs a shutdown, because the installed QEMU cannot run a new secondary for it",
 		"install the same QEMU on both hosts, then run colod reboot for the VM; until then, do not restart colod or reboot a host")
