@@ -48,7 +48,8 @@ type address struct {
 	vlan tags
 }
 
-// addresses holds the guest's addresses, which a takeover must announce.
+// addresses holds the guest's MAC addresses, which a takeover must announce, and its IP addresses,
+// which are only shown to people.
 //
 // Every MAC address that the guest sends from is behind its port, including those of containers,
 // nested VMs and VRRP. An IP address counts only if the guest claims it by ARP or a neighbour
@@ -62,6 +63,10 @@ type addresses struct {
 	stations recent[station, struct{}]
 	// own maps each IP address that the guest has claimed to its MAC address.
 	own recent[address, [6]byte]
+	// inUse holds those of own that the guest has claimed or sent from lately.
+	inUse recent[address, struct{}]
+	// expiresAt is when (ns) the next generation of stations and inUse begins.
+	expiresAt int64
 	// changes holds the changes that shareAddresses has not handled yet.
 	changes []addressChange
 	// follows is set on a secondary whose primary sends its changes. The local guest's claims are
@@ -73,6 +78,8 @@ type addresses struct {
 	lastOut source
 	// lastIn is the same for frames to the guest.
 	lastIn source
+	// lastIP is the IP source of the last frame from the guest.
+	lastIP [16]byte
 }
 
 // source is a frame's source address and VLAN, in the form that is cheapest to compare.
@@ -91,6 +98,30 @@ type addressChange struct {
 
 func (a *addresses) init() {
 	*a = addresses{stations: newRecent[station, struct{}](), own: newRecent[address, [6]byte]()}
+	a.forgetUse()
+}
+
+// forgetUse hides each IP address until the guest uses it again.
+func (a *addresses) forgetUse() { a.inUse, a.lastIP = newRecent[address, struct{}](), [16]byte{} }
+
+// addressLife is how long (ns) an unused address is kept at least, and half as long as at most.
+// Switches forget it after this time too (IEEE 802.1Q).
+const addressLife = int64(300e9)
+
+// expireUnused forgets addresses that the guest no longer sends from, except the card's own.
+func (a *addresses) expireUnused(now int64, card net.HardwareAddr) {
+	if now < a.expiresAt {
+		return
+	}
+	a.expiresAt, a.lastOut, a.lastIP = now+addressLife, source{}, [16]byte{}
+	a.inUse.age()
+	if a.follows {
+		return
+	}
+	for s := range a.stations.before {
+		a.recordChange(addressChange{station: s, gone: !bytes.Equal(s.mac[:], card)})
+	}
+	a.stations.age()
 }
 
 // learnFromOutput records the addresses that a frame of the guest uses or claims.
@@ -103,6 +134,13 @@ func (a *addresses) learnFromOutput(buf []byte, p *frame.Parsed) {
 			a.recordChange(addressChange{station: station{from.mac, readTags(buf, p)}})
 		}
 		a.lastOut = from
+	}
+	if p.Src != a.lastIP {
+		at := address{p.Src, readTags(buf, p)}
+		if mac, isOwn := a.own.get(at); isOwn {
+			a.recordChange(addressChange{station: station{mac, at.vlan}, ip: at.ip, claimed: true})
+		}
+		a.lastIP = p.Src
 	}
 	if (p.Kind == frame.KindARP || p.Kind == frame.KindND) && !a.follows {
 		if ip, mac, ok := parseClaim(buf, p); ok {
@@ -138,13 +176,21 @@ const maxListed = 16
 
 // listIPs returns the lowest IP addresses of the guest, in order.
 func (a *addresses) listIPs() (ips []netip.Addr) {
-	a.own.each(func(at address, _ [6]byte) {
+	a.eachInUse(func(at address, _ [6]byte) {
 		ip := netip.AddrFrom16(at.ip).Unmap()
 		if i, known := slices.BinarySearchFunc(ips, ip, netip.Addr.Compare); !known && i < maxListed {
 			ips = slices.Insert(ips[:min(len(ips), maxListed-1)], i, ip)
 		}
 	})
 	return ips
+}
+
+func (a *addresses) eachInUse(visit func(address, [6]byte)) {
+	a.inUse.each(func(at address, _ struct{}) {
+		if mac, isOwn := a.own.get(at); isOwn {
+			visit(at, mac)
+		}
+	})
 }
 
 // recordChange applies c. If that changed anything, it queues c for the secondary.
@@ -160,11 +206,11 @@ func (a *addresses) applyChange(c addressChange) (changed bool) {
 		a.own.remove(address{c.ip, c.vlan})
 		return true
 	case c.claimed:
-		return a.own.put(address{c.ip, c.vlan}, c.mac)
+		changed = a.inUse.put(address{c.ip, c.vlan}, struct{}{})
+		return a.own.put(address{c.ip, c.vlan}, c.mac) || changed
 	case c.gone:
 		if _, changed = a.stations.get(c.station); changed {
 			a.stations.remove(c.station)
-			// Announcing its IP addresses would attract the station's traffic again.
 			a.own.removeFunc(func(at address, mac [6]byte) bool { return station{mac, at.vlan} == c.station })
 		}
 	default:
@@ -248,7 +294,7 @@ func (p *Proxy) shareAllAddresses() {
 		a.applyChange(addressChange{station: station{mac: [6]byte(p.opt.MAC)}})
 	}
 	a.stations.each(func(s station, _ struct{}) { a.changes = append(a.changes, addressChange{station: s}) })
-	a.own.each(func(at address, mac [6]byte) {
+	a.eachInUse(func(at address, mac [6]byte) {
 		a.changes = append(a.changes, addressChange{station: station{mac, at.vlan}, ip: at.ip, claimed: true})
 	})
 	p.shareAddresses()

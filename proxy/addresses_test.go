@@ -75,7 +75,7 @@ func (x *addressPair) deliver() {
 	}
 }
 
-// takeOver returns what the secondary announces beside the guest's card.
+// takeOver returns what the secondary announces beside the guest's card, and the IP addresses that it shows.
 func (x *addressPair) takeOver() (all []string) {
 	x.deliver()
 	x.b.announceAddresses()
@@ -83,12 +83,12 @@ func (x *addressPair) takeOver() (all []string) {
 	for _, f := range x.b.upTX.tx.(*sink).frames {
 		frame.Parse(f, &pd)
 		s := fmt.Sprintf("%x vlan %x", f[sourceAt+4:tagsAt], pd.VLAN&0xfff0fff)
-		if pd.Kind == frame.KindARP {
-			s += " " + netip.AddrFrom16(pd.Src).Unmap().String()
-		}
 		if !bytes.Equal(f[sourceAt:tagsAt], testCard) {
 			all = append(all, s)
 		}
+	}
+	for _, ip := range x.b.addrs.listIPs() {
+		all = append(all, ip.String())
 	}
 	slices.Sort(all)
 	return slices.Compact(all)
@@ -103,7 +103,7 @@ func TestSecondaryKnowsAllAddresses(t *testing.T) {
 		"before the session": {func(x *addressPair) {
 			guestSends(x.a, containerData(1), containerARP(2, "192.0.2.22"))
 			x.connect()
-		}, []string{"0001 vlan 0", "0002 vlan 0", "0002 vlan 0 192.0.2.22"}},
+		}, []string{"0001 vlan 0", "0002 vlan 0", "192.0.2.22"}},
 		"while the secondary is paused, in VLANs": {func(x *addressPair) {
 			x.connect()
 			guestSends(x.a, containerData(1, 0x30), containerData(1, 0xa031), containerData(2, 7, 8))
@@ -130,7 +130,23 @@ func TestSecondaryKnowsAllAddresses(t *testing.T) {
 			guestSends(x.a, containerARP(1, "192.0.2.21"))
 			x.deliver()
 			guestSends(x.b, containerARP(2, "192.0.2.21"))
-		}, []string{"0001 vlan 0", "0001 vlan 0 192.0.2.21", "0002 vlan 0"}},
+		}, []string{"0001 vlan 0", "0002 vlan 0", "192.0.2.21"}},
+		"addresses that are no longer used": {func(x *addressPair) {
+			x.connect()
+			guestSends(x.a, containerARP(2, "192.0.2.22"), containerARP(1, "192.0.2.21"), containerARP(1, "192.0.2.20"))
+			for i := range int64(3) {
+				x.a.addrs.expireUnused(i*addressLife, testCard)
+				guestSends(x.a, containerData(1))
+				x.deliver()
+				x.b.addrs.expireUnused(i*addressLife, testCard)
+			}
+		}, []string{"0001 vlan 0", "192.0.2.20"}},
+		"after a time without protection": {func(x *addressPair) {
+			guestSends(x.a, containerARP(1, "192.0.2.21"), containerARP(1, "192.0.2.20"))
+			x.a.addrs.forgetUse()
+			x.connect()
+			guestSends(x.a, containerData(1))
+		}, []string{"0001 vlan 0", "192.0.2.20"}},
 		"known to the bridge only": {func(x *addressPair) {
 			guestSends(x.a, containerData(3))
 			x.connect()

@@ -2,22 +2,15 @@ package proxy
 
 import "colod/internal/frame"
 
-// announceAddresses announces the guest's new location to switches and neighbours, and schedules
-// the repetitions.
+// announceAddresses announces the guest's new location to switches, and schedules the repetitions.
+//
+// Neighbours need nothing, because no MAC address has changed. A claim of an IP address in the
+// guest's name could be out of date, or contradict it, as in the router flag of RFC 4861.
 func (p *Proxy) announceAddresses() {
 	if len(p.opt.MAC) != 6 {
 		return
 	}
 	p.scheduleAnnouncements()
-	p.addrs.own.each(func(a address, mac [6]byte) {
-		if v4 := [12]byte(a.ip[:12]); v4 == [12]byte{10: 0xff, 11: 0xff} {
-			ip := [4]byte(a.ip[12:])
-			p.upTX.add(nil, a.vlan.insertInto(frame.GratuitousARP(mac[:], ip)), nil)
-			p.upTX.add(nil, a.vlan.insertInto(frame.GratuitousARPReply(mac[:], ip)), nil)
-		} else {
-			p.upTX.add(nil, a.vlan.insertInto(frame.UnsolicitedNA(mac[:], a.ip)), nil)
-		}
-	})
 	p.announceMACs()
 }
 
@@ -62,9 +55,8 @@ func (p *Proxy) repeatAnnouncement() {
 	p.announceMACs()
 }
 
-// announceMACs sends the announcements that need no IP address, which a guest without traffic has
-// not revealed. It works in any mode of the path. Switches learn the port of each of the guest's
-// MAC addresses, and of the card's address in each VLAN.
+// announceMACs works in any mode of the path. Switches learn the port of each of the guest's MAC
+// addresses, and of the card's address in each VLAN.
 //
 // It also queries the guest for its multicast groups, so that the guest's reports open the new port
 // for them. Otherwise switches keep it closed until the next query, for up to two minutes (RFC

@@ -11,8 +11,8 @@ import (
 	"colod/internal/frame/frametest"
 )
 
-// announced are the addresses that a takeover announces, each with its VLAN and MAC address, and the VLANs in which switches are
-// told of the guest, after the guest has sent some frames and got others.
+// announced are the frames of a takeover, each with its VLAN, its MAC address and the IP address that it claims, after the guest has
+// sent some frames and got others. The IP addresses that are shown to people follow.
 func announced(sent, got [][]byte) (all []string) {
 	p := bareProxy(roleSecondary)
 	p.opt.MAC = net.HardwareAddr{0x52, 0x54, 0, 0x12, 0x34, 0x56}
@@ -34,12 +34,15 @@ func announced(sent, got [][]byte) (all []string) {
 		all = append(all, s)
 	}
 	slices.Sort(all)
-	return slices.Compact(all) // ARP announces each address in two ways
+	for _, ip := range p.addrs.listIPs() {
+		all = append(all, "shown to people only: "+ip.String())
+	}
+	return all
 }
 
-// TestOnlyOwnAddressesAreAnnounced: what the guest answers for by ARP and neighbour advertisements, in the VLAN where it does,
-// and until another host does. What it merely sends from may be of others: a balancer's, a routed network's.
-func TestOnlyOwnAddressesAreAnnounced(t *testing.T) {
+// TestOnlyMACAddressesAreAnnounced: colod claims no IP address for the guest. It shows those that the guest answers for by ARP and
+// neighbour advertisements, until another host does. What the guest merely sends from may be a balancer's, or a routed network's.
+func TestOnlyMACAddressesAreAnnounced(t *testing.T) {
 	ip := netip.MustParseAddr
 	link := func(mac byte, vlan ...uint16) frametest.Link {
 		l := frametest.DefaultLink
@@ -54,7 +57,7 @@ func TestOnlyOwnAddressesAreAnnounced(t *testing.T) {
 	from := func(l frametest.Link, src string) []byte {
 		return frametest.TCP{Link: l, Src: frametest.A(src), Dst: frametest.A("198.51.100.7:40000"), Flags: frame.ACK}.Bytes()
 	}
-	const base = "vlan 0 525400123456"
+	const base, shown = "vlan 0 525400123456", "shown to people only: "
 	for _, c := range []struct {
 		name      string
 		sent, got [][]byte
@@ -62,16 +65,17 @@ func TestOnlyOwnAddressesAreAnnounced(t *testing.T) {
 	}{
 		{"a silent guest", nil, nil, []string{base}},
 		{"a balancer's address", [][]byte{from(link(0x56), "192.0.2.100:80")}, nil, []string{base}},
-		{"the answer to a question", [][]byte{frametest.ARP(link(0x56), 2, ip("192.0.2.10"), ip("192.0.2.1"))}, nil, []string{base, base + " 192.0.2.10"}},
+		{"the answer to a question", [][]byte{frametest.ARP(link(0x56), 2, ip("192.0.2.10"), ip("192.0.2.1"))}, nil, []string{base, shown + "192.0.2.10"}},
 		{"a question whether an address is free", [][]byte{frametest.ARP(link(0x56), 1, ip("0.0.0.0"), ip("192.0.2.10"))}, nil, []string{base}},
 		{"a tagged address, with priority", [][]byte{frametest.ARP(link(0x56, 0xa01e), 1, ip("10.30.0.2"), ip("10.30.0.1"))}, nil,
-			[]string{base, "vlan 30 525400123456", "vlan 30 525400123456 10.30.0.2"}},
+			[]string{base, "vlan 30 525400123456", shown + "10.30.0.2"}},
 		{"a container with a MAC address of its own", [][]byte{frametest.ARP(link(0x77), 2, ip("192.0.2.11"), ip("192.0.2.1"))}, nil,
-			[]string{base, "vlan 0 525400123477", "vlan 0 525400123477 192.0.2.11"}},
-		{"IPv6", [][]byte{advertise("2001:db8::10", 0x60)}, nil, []string{base, base + " 2001:db8::10"}},
+			[]string{base, "vlan 0 525400123477", shown + "192.0.2.11"}},
+		{"IPv6", [][]byte{advertise("2001:db8::10", 0x60)}, nil, []string{base, shown + "2001:db8::10"}},
+		{"an IPv6 router", [][]byte{advertise("fe80::1", 0xe0)}, nil, []string{base, shown + "fe80::1"}},
 		{"IPv6 on behalf of another", [][]byte{advertise("2001:db8::11", 0x40)}, nil, []string{base}},
 		{"an address that has moved away", [][]byte{frametest.ARP(link(0x56), 1, ip("192.0.2.10"), ip("192.0.2.1")), frametest.ARP(link(0x56), 1, ip("192.0.2.50"), ip("192.0.2.50"))},
-			[][]byte{frametest.ARP(link(1), 1, ip("192.0.2.50"), ip("192.0.2.50"))}, []string{base, base + " 192.0.2.10"}},
+			[][]byte{frametest.ARP(link(1), 1, ip("192.0.2.50"), ip("192.0.2.50"))}, []string{base, shown + "192.0.2.10"}},
 	} {
 		if got := announced(c.sent, c.got); !slices.Equal(got, c.want) {
 			t.Errorf("%s: announced %q, want %q", c.name, got, c.want)

@@ -435,6 +435,8 @@ func (p *Proxy) runHousekeeping() {
 		}
 	}
 	p.retransmitInput()
+	p.addrs.expireUnused(p.nowMono, p.opt.MAC)
+	p.shareAddresses()
 	p.repeatAnnouncement()
 	if p.pri != nil && p.link != nil {
 		p.pri.engine.Notify(p.nowMono)

@@ -22,11 +22,16 @@ func (r *recent[K, V]) put(key K, value V) bool {
 	}
 	delete(r.before, key)
 	if !known && len(r.now) == recentLimit {
-		clear(r.before)
-		r.now, r.before = r.before, r.now
+		r.age()
 	}
 	r.now[key] = value
 	return true
+}
+
+// age drops the keys that were not put since its last call.
+func (r *recent[K, V]) age() {
+	clear(r.before)
+	r.now, r.before = r.before, r.now
 }
 
 func (r *recent[K, V]) get(key K) (V, bool) {

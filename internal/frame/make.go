@@ -96,9 +96,6 @@ func (t *Template) Make(dst []byte, a *Pure) int {
 // sender's own address, behind an empty virtio-net header. mac has 6 bytes.
 func GratuitousARP(mac []byte, ip [4]byte) []byte { return arpFrame(mac, ip, 1) }
 
-// GratuitousARPReply is the same as a broadcast reply, for hosts that listen only to those.
-func GratuitousARPReply(mac []byte, ip [4]byte) []byte { return arpFrame(mac, ip, 2) }
-
 func arpFrame(mac []byte, ip [4]byte, op byte) []byte {
 	b := make([]byte, VnetLen+60)
 	e := b[VnetLen:]
@@ -109,9 +106,6 @@ func arpFrame(mac []byte, ip [4]byte, op byte) []byte {
 	copy(a, []byte{0, 1, 8, 0, 6, 4, 0, op})
 	copy(a[8:14], mac)
 	copy(a[14:], ip[:])
-	if op == 2 {
-		copy(a[18:24], mac)
-	}
 	copy(a[24:], ip[:])
 	return b
 }
@@ -123,28 +117,5 @@ func ReverseARP(mac []byte) []byte {
 	e := b[VnetLen:]
 	binary.BigEndian.PutUint16(e[12:], EtherRARP)
 	copy(e[etherLen+18:etherLen+24], mac)
-	return b
-}
-
-// UnsolicitedNA is the neighbour advertisement (RFC 4861 section 7.2.6) that ip is at mac, to all nodes,
-// with the override flag, behind an empty virtio-net header. mac has 6 bytes.
-func UnsolicitedNA(mac []byte, ip [16]byte) []byte {
-	const icmp = 32
-	b := make([]byte, VnetLen+etherLen+ip6Len+icmp)
-	e := b[VnetLen:]
-	copy(e, "\x33\x33\x00\x00\x00\x01")
-	copy(e[6:12], mac)
-	binary.BigEndian.PutUint16(e[12:], EtherIPv6)
-	h := e[etherLen:]
-	h[0], h[5], h[6], h[7] = 0x60, icmp, ProtoICMPv6, 255
-	copy(h[8:24], ip[:])
-	copy(h[24:40], "\xff\x02\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x01")
-	m := h[ip6Len:]
-	m[0], m[4] = 136, 0x20 // neighbour advertisement, override
-	copy(m[8:24], ip[:])
-	m[24], m[25] = 2, 1 // target link-layer address, 8 bytes
-	copy(m[26:32], mac)
-	s := uint64(ProtoICMPv6) + icmp + sum(h[8:40]) + sum(m)
-	binary.BigEndian.PutUint16(m[2:], ^fold(s))
 	return b
 }

@@ -287,16 +287,9 @@ func TestComplete(t *testing.T) {
 
 func TestAnnouncements(t *testing.T) {
 	mac := []byte{0x52, 0x54, 0, 0x12, 0x34, 0x56}
-	for i, buf := range [][]byte{frame.GratuitousARP(mac, [4]byte{192, 0, 2, 10}), frame.GratuitousARPReply(mac, [4]byte{192, 0, 2, 10})} {
-		p := parsed(buf)
-		if p.Kind != frame.KindARP || p.SrcPort != uint16(i+1) || p.Src != p.Dst || len(buf) != frame.VnetLen+60 {
-			t.Errorf("arp %d: %+v", i, p)
-		}
-	}
-	buf := frame.UnsolicitedNA(mac, g6.IP.As16())
-	p := parsed(buf)
-	if p.Kind != frame.KindND || p.ICMPType != 136 || p.TTL != 255 || !p.Verify(buf) {
-		t.Errorf("neighbour advertisement: %+v, checksum right %t", p, p.Verify(buf))
+	buf := frame.GratuitousARP(mac, [4]byte{192, 0, 2, 10})
+	if p := parsed(buf); p.Kind != frame.KindARP || p.SrcPort != 1 || p.Src != p.Dst || len(buf) != frame.VnetLen+60 {
+		t.Errorf("%+v", p)
 	}
 }
 
