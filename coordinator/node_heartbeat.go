@@ -36,7 +36,11 @@ func (n *Node) openHeartbeats() {
 		fallback.NoHeartbeats.Report(n.ctx, err.Error())
 		return
 	}
-	if how := hb.Scheduling(); len(opt.Command) > 0 && !strings.HasPrefix(how, "SCHED_RR") {
+	how, unlocked, _ := strings.Cut(hb.Scheduling(), "; ")
+	if unlocked != "" {
+		fallback.HeartbeatMemory.Report(n.ctx, unlocked)
+	}
+	if len(opt.Command) > 0 && !strings.HasPrefix(how, "SCHED_RR") {
 		fallback.HeartbeatPriority.Report(n.ctx, "real-time priority is refused, so they run with "+how)
 	}
 	n.log.Debug().Strs("local", hb.Local()).Str("scheduling", hb.Scheduling()).Msg("heartbeats")

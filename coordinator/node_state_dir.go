@@ -14,9 +14,12 @@ import (
 	"colod/internal/sys/diskspace"
 )
 
-// checkStateDir says why nothing can be kept in state_dir. Guests run on without it, so nobody would notice before it is needed.
+// checkStateDir says why nothing can be kept in state_dir or run_dir. Guests run on without them, so nobody would notice before it is needed.
 func (n *Node) checkStateDir(context.Context) error {
-	err := tryWriting(filepath.Join(n.cfg.StateDir, ".writable"))
+	loss, err := "save events, maintenance and the state of disks", tryWriting(filepath.Join(n.cfg.StateDir, ".writable"))
+	if err == nil {
+		loss, err = "start a VM or a secondary without run_dir", tryWriting(filepath.Join(n.cfg.RunDir, ".writable"))
+	}
 	if err == nil {
 		return nil
 	}
@@ -29,7 +32,7 @@ func (n *Node) checkStateDir(context.Context) error {
 	case errors.Is(err, unix.EACCES):
 		cure = "give the directory back to colod's user"
 	}
-	return supervise.Certain(fmt.Errorf("colod cannot save events, maintenance and the state of disks: %w: %s", err, cure))
+	return supervise.Certain(fmt.Errorf("colod cannot %s: %w: %s", loss, err, cure))
 }
 
 // tryWriting writes a block to a file, which is removed again.

@@ -54,6 +54,8 @@ type Processor struct {
 	CPU   string // model with its flags, as QEMU was given it; "" if it was given none
 	// Counter says that the guest may run its timers by the time stamp counter, see counterFlags.
 	Counter bool
+	Vendor  string // such as GenuineIntel
+	Lacks   string // features of the model that the host cannot give, as in "avx2, bmi1"
 }
 
 // Processor asks a VM for its processor.
@@ -64,10 +66,6 @@ func (v *VM) Processor(ctx context.Context) (Processor, error) {
 	if err := v.mon.Run(ctx, "query-kvm", nil, &kvm); err != nil {
 		return fail(err)
 	}
-	if !kvm.Enabled {
-		return p, nil
-	}
-	p.Accel = KVM.String()
 	var cpus []struct {
 		Path string `json:"qom-path"`
 	}
@@ -77,6 +75,18 @@ func (v *VM) Processor(ctx context.Context) (Processor, error) {
 	if len(cpus) == 0 {
 		return fail(errors.New("QEMU names none"))
 	}
+	var lacks []string
+	for name, to := range map[string]any{"vendor": &p.Vendor, "unavailable-features": &lacks} {
+		if err := v.mon.Run(ctx, "qom-get", map[string]string{"path": cpus[0].Path, "property": name}, to); err != nil {
+			return fail(err)
+		}
+	}
+	// qemu64 has AMD's virtualisation, which no protected guest can use.
+	lacks = slices.DeleteFunc(lacks, func(f string) bool { return f == "" || f == "svm" || strings.HasPrefix(f, "vmx") })
+	if p.Lacks = strings.Join(lacks, ", "); !kvm.Enabled {
+		return p, nil
+	}
+	p.Accel = KVM.String()
 	for _, f := range counterFlags {
 		var on bool
 		if err := v.mon.Run(ctx, "qom-get", map[string]string{"path": cpus[0].Path, "property": f}, &on); err != nil {

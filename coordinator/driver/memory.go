@@ -27,7 +27,8 @@ type savedGuest struct {
 func (d *Driver) describe(p *pair.Prepare, h *vmHandle) {
 	if h != nil {
 		p.NoTunnels, p.Traits = !h.Tunnels(), readTraits(h)
-		p.Machine, p.CPU, p.Accel = h.machine, h.processor.CPU, h.processor.Accel
+		p.Machine, p.CPU, p.Accel = h.machine, describeCPU(h.processor), h.processor.Accel
+		p.Vendor, p.MTUs = h.processor.Vendor, listMTUs(d.cfg, p.Traits)
 	}
 	p.CDROMs, p.Data = guest.CDROMSizes(d.cfg), fit.MeasureData(d.cfg, d.stateDir)
 	p.Variables = guest.VariablesSize(d.cfg, d.stateDir)

@@ -17,8 +17,9 @@ import (
 type Watch struct {
 	Cards *Cards
 	HasVM func() bool
-	Alone func(func())       // runs something where no VM is launched meanwhile
-	Tell  func(pair.Network) // is told of each change
+	Alone func(func())         // runs something where no VM is launched meanwhile
+	Tell  func(pair.Network)   // is told of each change
+	Check func(card int) error // says why a path that is whole cannot carry the guest; may be nil
 	Log   zerolog.Logger
 
 	lost atomic.Pointer[string] // why no client reaches the guest here; nil: they do
@@ -91,6 +92,9 @@ func (w *Watch) look() (now pair.Network, err error) {
 	var why []string
 	for i, card := range w.Cards.all {
 		gone, err := card.Keep()
+		if err == nil && w.Check != nil {
+			err = w.Check(i)
+		}
 		switch {
 		case err == nil:
 			continue

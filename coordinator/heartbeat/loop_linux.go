@@ -148,13 +148,12 @@ func (so *socket) open() (err error) {
 	// Before bulk, in our own queues and, where it is obeyed, in the network's:
 	// TC_PRIO_CONTROL (linux/pkt_sched.h), class selector 6 (RFC 2474). Harmless
 	// where it fails.
-	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PRIORITY, 6)
 	const cs6 = 48 << 2
+	_ = unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_TOS, cs6) // first, because it also sets the priority (__ip_sock_set_tos)
+	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PRIORITY, 6)
 	if so.v6 {
 		_ = unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_TCLASS, cs6)
 		_ = unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_V6ONLY, 0)
-	} else {
-		_ = unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_TOS, cs6)
 	}
 	if err := unix.Bind(fd, sockaddr(so.local, so.v6)); err != nil {
 		unix.Close(fd)

@@ -33,14 +33,17 @@ func realtime(tid int, flags uint64) error {
 
 // raiseProcess gives all threads of this process the real-time policy, and those
 // that they will make, and keeps their memory from being swapped out. It says what
-// came of it; otherwise is what it was before.
+// came of it, with a failure of the latter after a semicolon; otherwise is what it was before.
 func raiseProcess(otherwise string) string {
 	// Only what is touched: the runtime reserves far more than it uses.
-	_ = unix.Mlockall(unix.MCL_CURRENT | unix.MCL_FUTURE | unix.MCL_ONFAULT) // without the right to, it is as others are
-	for range 3 {                                                            // threads may be made meanwhile
+	unlocked := ""
+	if err := unix.Mlockall(unix.MCL_CURRENT | unix.MCL_FUTURE | unix.MCL_ONFAULT); err != nil {
+		unlocked = "; their memory cannot be locked: " + err.Error()
+	}
+	for range 3 { // threads may be made meanwhile
 		tasks, err := os.ReadDir("/proc/self/task")
 		if err != nil {
-			return otherwise
+			return otherwise + unlocked
 		}
 		for _, t := range tasks {
 			tid, err := strconv.Atoi(t.Name())
@@ -48,9 +51,9 @@ func raiseProcess(otherwise string) string {
 				continue
 			}
 			if err := realtime(tid, 0); err != nil && err != unix.ESRCH {
-				return otherwise
+				return otherwise + unlocked
 			}
 		}
 	}
-	return fmt.Sprintf("SCHED_RR, priority %d, in a process of its own", rtPriority)
+	return fmt.Sprintf("SCHED_RR, priority %d, in a process of its own", rtPriority) + unlocked
 }

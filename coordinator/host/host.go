@@ -19,6 +19,7 @@ import (
 	"colod/coordinator/guest"
 	"colod/coordinator/platform"
 	"colod/internal/sys/conntrack"
+	"colod/internal/sys/priority"
 	"colod/internal/util/fallback"
 	"colod/netfilter"
 	"colod/proxy"
@@ -284,6 +285,14 @@ func (v hostVM) Disown() error {
 	}
 	v.threads.leave()
 	return nil
+}
+
+// MarkExpendable makes the VM the first choice of the OOM killer, or takes that back.
+func (v hostVM) MarkExpendable(on bool) error {
+	if on {
+		return priority.MarkExpendable(v.PID())
+	}
+	return priority.UnmarkExpendable(v.PID())
 }
 
 // Unanswered is how many commands the monitor has not answered yet.

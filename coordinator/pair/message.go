@@ -114,6 +114,8 @@ type (
 		CPU        string  `json:"cpu,omitempty"`
 		Accel      string  `json:"accel,omitempty"`
 
+		Vendor   string           `json:"vendor,omitempty"`   // of the primary's processor
+		MTUs     []int            `json:"mtus,omitempty"`     // that its cards need
 		Traits   hardware.Traits  `json:"traits,omitzero"`    // of the primary's machine
 		Identity *identity.Report `json:"identity,omitempty"` // as in Status, which a spare has not got yet
 	}

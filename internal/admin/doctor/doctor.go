@@ -248,6 +248,7 @@ func configured(add adder, c *config.Config) {
 		add("configuration", Note, cure, "arbiter.etcd.ca: %s", what)
 	}
 	listen(add, c)
+	checkBond(add, c)
 	certificate(add, c)
 	sharedAuthorities(add, c)
 	freeSpace(add, c)

@@ -20,11 +20,12 @@ import (
 
 // Cluster is what the first host knows of all hosts, and signs for them.
 type Cluster struct {
-	First   string     // name of the host that invites the others
-	Group   string     // name of all hosts on the witness: that of the host that was set up first; "" = not known
-	Nodes   *Authority // of the nodes
-	Members *Authority // of etcd and its clients; nil for an etcd of others
-	Client  *Identity  // towards an etcd of others
+	First   string        // name of the host that invites the others
+	Group   string        // name of all hosts on the witness: that of the host that was set up first; "" = not known
+	Nodes   *Authority    // of the nodes
+	Members *Authority    // of etcd and its clients; nil for an etcd of others
+	Client  *Identity     // towards an etcd of others
+	Timeout time.Duration // see Grant
 	// Connected are the names of hosts that run; nil if there is none yet.
 	Connected func() []string
 	// Lost are the IP addresses of known hosts that do not answer, by name; nil if there is none yet.
@@ -91,6 +92,9 @@ func (c *Cluster) Give(ctx context.Context, role Role, r Request, wait func(what
 		}
 	}
 	g, err := c.host(r.Name)
+	if err == nil {
+		g.Timeout = c.Timeout
+	}
 	if err == nil && r.Keeps {
 		g.Keys = c.Keys()
 	}

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 
 	"colod/internal/util/atomicfile"
 )
@@ -33,6 +34,7 @@ type File struct {
 // Node is what is a host's own in the configuration.
 type Node struct {
 	Name, Address, Bridge string
+	Timeout               time.Duration // that its bond needs of heartbeats; 0 without one
 }
 
 // HostFiles are the files of a host that runs guests. The configuration is the last one: without it nothing uses the others.
@@ -40,6 +42,10 @@ func HostFiles(n Node, g *Grant) []File {
 	var endpoints []string
 	for _, e := range g.Endpoints {
 		endpoints = append(endpoints, "'"+e+"'")
+	}
+	heartbeat := ""
+	if timeout := max(n.Timeout, g.Timeout); timeout > 0 {
+		heartbeat = fmt.Sprintf("heartbeat: {timeout: %s} # outlasts a pulled cable of a bond\n", timeout)
 	}
 	config := fmt.Sprintf(`node: %s
 listen: %s
@@ -50,9 +56,9 @@ arbiter:
     ca: etcd-ca.pem
     cert: etcd.pem
     key: etcd.key
-spare: {bridge: %s}
+%sspare: {bridge: %s}
 pairs: []
-`, n.Name, listen(n.Address), strings.Join(endpoints, ", "), n.Bridge)
+`, n.Name, listen(n.Address), strings.Join(endpoints, ", "), heartbeat, n.Bridge)
 	file := func(name string, data []byte, renewed bool) File {
 		return File{filepath.Join(filepath.Dir(Config), name), data, 0o640, "root", "colod", renewed}
 	}

@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"time"
 
 	"colod/internal/certs"
 )
@@ -30,6 +31,8 @@ type Grant struct {
 	// Port is where a witness runs etcd. It may choose another one, and the first host learns that. With 0, as of earlier releases, it
 	// may not.
 	Port int `json:"port,omitempty"`
+	// Timeout is the first host's heartbeat.timeout, if it was chosen for a bond.
+	Timeout time.Duration `json:"heartbeat_timeout,omitempty"`
 	// Keys are the authorities. A witness never gets them.
 	Keys *Keys `json:"keys,omitempty"`
 }

@@ -55,4 +55,18 @@ func TestMachineIsChosenAtBoot(t *testing.T) {
 	setMTU("1500")
 	must.OK(t, l.Operate(ctx, st.Speaker, "switchover", st.Pair))
 	check("after a move")
+
+	// The former primary's host has the secondary now.
+	for _, node := range l.Nodes() {
+		pid, err := l.VM(node)
+		must.OK(t, err)
+		if score := readFile(fmt.Sprintf("/proc/%d/oom_score_adj", pid)); strings.HasPrefix(score, "1000") != (node == st.Speaker) {
+			t.Errorf("the OOM score on %s is %s", node, score)
+		}
+	}
+	run(st.Speaker, "ip", "link", "set", "lan0", "mtu", "1300")
+	must.Come(t, "a word of the small MTU", func() bool {
+		now, err := l.NodeStatus(ctx, st.Speaker)
+		return err == nil && strings.Contains(now.Unreachable, "is 1300, and the VM uses 1400")
+	})
 }

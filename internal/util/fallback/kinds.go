@@ -24,6 +24,9 @@ var (
 	HeartbeatPriority = define("heartbeat-priority",
 		"heartbeats can be late on a busy host, which can cause a needless takeover",
 		"give the service LimitRTPRIO=10 as colod.service does, and real-time processor time if its cgroup limits that, then restart colod")
+	HeartbeatMemory = define("heartbeat-memory",
+		"heartbeats can be late on a host that is short of memory, which can cause a needless takeover",
+		"give the service LimitMEMLOCK=infinity as colod.service does, then restart colod")
 	OrdinaryPriority = define("ordinary-priority",
 		"colod has no priority over the VMs, so clients wait longer on a busy host",
 		"give the service LimitNICE=-15 as colod.service does, then restart colod")
@@ -74,6 +77,12 @@ var (
 	StaleConnections = define("stale-connections",
 		"after a takeover, the host's firewall may drop connections that it knows from an earlier stay of the VM",
 		"load the kernel module nf_conntrack_netlink, or set the sysctl net.netfilter.nf_conntrack_tcp_be_liberal to 1")
+	TwoVendors = define("two-vendors",
+		"the VM can crash after a takeover, because the hosts' processors are of two vendors",
+		"use hosts of one vendor, or try the VM's programs after colod migrate in both directions")
+	OOMScore = define("oom-score",
+		"a host without memory may end an unprotected VM before this secondary",
+		"run QEMU as colod's user, and do not mount /proc read-only for the service")
 	NeedsShutdown = define("needs-shutdown",
 		"the VM needs a shutdown, because the installed QEMU cannot run a new secondary for it",
 		"install the same QEMU on both hosts, then run colod reboot for the VM; until then, do not restart colod or reboot a host")

@@ -15,6 +15,7 @@ import (
 	"colod/internal/admin/daemon"
 	"colod/internal/admin/exitcode"
 	"colod/internal/admin/setup"
+	"colod/internal/sys/bond"
 )
 
 // SetUpFirstHost sets up the host that issues the certificates, and waits for the other machines.
@@ -44,6 +45,7 @@ func (w *Wizard) SetUpFirstHost(ctx context.Context) error {
 		return err
 	}
 	cluster := setup.NewCluster(n.Name)
+	cluster.Timeout = n.Timeout
 	dir, err := w.findCADir()
 	if err != nil {
 		return err
@@ -133,6 +135,9 @@ func (w *Wizard) resumeFirstHost(ctx context.Context) error {
 	}
 	cluster := setup.NewCluster(cfg.Node)
 	cluster.Group = w.findGroup(cfg.Node)
+	if cfg.Heartbeat.Timeout.D() >= bond.Timeout {
+		cluster.Timeout = cfg.Heartbeat.Timeout.D()
+	}
 	if cluster.Nodes, err = setup.OpenTrusted(filepath.Join(dir, "nodes"), cfg.TLS.CA); err != nil {
 		return fmt.Errorf("this host (%s) does not hold the authorities: %w. If another host has them, run colod setup --share there. "+
 			"If you have a copy of its directory colod-ca, name it with --ca-dir. Otherwise see \"Replacing a host\" in docs/reference/hosts.md", cfg.Node, err)

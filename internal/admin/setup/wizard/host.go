@@ -16,6 +16,8 @@ import (
 	"colod/internal/admin/doctor"
 	"colod/internal/admin/exitcode"
 	"colod/internal/admin/setup"
+	"colod/internal/hardware"
+	"colod/internal/sys/bond"
 	"colod/netfilter"
 )
 
@@ -45,6 +47,10 @@ func (w *Wizard) checkHost(ctx context.Context) error {
 func (w *Wizard) askHost(ctx context.Context, reached string) (n setup.Node, err error) {
 	if n, err = w.askNameAndAddress(ctx, reached); err != nil {
 		return n, err
+	}
+	if name := bond.Find(n.Address); name != "" {
+		n.Timeout = bond.Timeout
+		w.printf("%s is on the bond %s. heartbeat.timeout will be %s, so that a pulled cable does not count as a lost host.", n.Address, name, n.Timeout)
 	}
 	bridges, err := setup.Bridges("/sys")
 	if err != nil {
@@ -132,7 +138,8 @@ func (w *Wizard) awaitConnection(ctx context.Context, other string) ([]string, e
 		case err != nil:
 			last = err
 		default:
-			if up := listPeersUp(cl); slices.Contains(up, other) {
+			if up := listPeersUp(cl); slices.Contains(up, other) && !slices.ContainsFunc(cl.Nodes, isStarting) {
+				w.warnOfVendors(cl)
 				return up, nil
 			}
 			last = errors.New(other + " does not answer; colod needs port 7420, TCP and UDP, between the hosts")
@@ -141,6 +148,19 @@ func (w *Wizard) awaitConnection(ctx context.Context, other string) ([]string, e
 		case <-ctx.Done():
 			return nil, last
 		case <-time.After(500 * time.Millisecond):
+		}
+	}
+}
+
+// isStarting reports whether a host has not described its processor yet.
+func isStarting(n api.ClusterNode) bool { return n.Up && n.Colod != "" && len(n.Accel) == 0 }
+
+func (w *Wizard) warnOfVendors(cl *api.Cluster) {
+	for i, a := range cl.Nodes {
+		for _, b := range cl.Nodes[:i] {
+			if hardware.VendorsDiffer(a.CPU, b.CPU) {
+				w.printf("Warning: %s, as of hosts %s and %s. Try each VM with colod migrate before you rely on it.", hardware.VendorRisk, b.Name, a.Name)
+			}
 		}
 	}
 }

@@ -45,7 +45,9 @@ func (w *Wizard) joinHost(ctx context.Context, code setup.Code) error {
 	}
 	first := ""
 	err = w.fetchGrant(ctx, code, n, func(g *setup.Grant) error {
-		first = g.First
+		if first = g.First; n.Timeout > g.Timeout {
+			w.printf("Warning: %s does not know of this bond. Set heartbeat.timeout to %s in %s there too, and restart colod.", first, n.Timeout, setup.Config)
+		}
 		if err := setup.Conflict("/", setup.HostFiles(n, g)); err != nil {
 			return err
 		}

@@ -1,0 +1,37 @@
+package driver
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/rs/zerolog"
+
+	"colod/coordinator/session"
+	"colod/internal/util/fallback"
+	"colod/qmp"
+)
+
+func TestCheckProcessor(t *testing.T) {
+	if got := describeCPU(qmp.Processor{CPU: "Haswell", Lacks: "hle, rtm"}); got != "Haswell,-hle,-rtm" {
+		t.Errorf("the copy gets %s", got)
+	}
+	for name, c := range map[string]struct {
+		own      qmp.Processor
+		primary  offering
+		refusal  string
+		warnings int
+	}{
+		"alike":           {qmp.Processor{Vendor: "GenuineIntel"}, newerHost, "", 0},
+		"older processor": {qmp.Processor{Lacks: "avx2"}, newerHost, "lacks avx2", 0},
+		"earlier release": {qmp.Processor{Lacks: "hle"}, olderHost, "", 0},
+		"other vendor":    {qmp.Processor{Vendor: "AuthenticAMD"}, newerHost, "", 1},
+	} {
+		set := fallback.NewSet(zerolog.Nop())
+		s := &protection{Session: &session.Session{Ctx: set.Attach(t.Context())}}
+		s.asked.CPU, s.asked.Vendor = "Haswell", "GenuineIntel"
+		got := checkProcessor(c.own, s, c.primary)
+		if !strings.Contains(got, c.refusal) || (got == "") != (c.refusal == "") || len(set.List()) != c.warnings {
+			t.Errorf("%s: %q, %v", name, got, set.List())
+		}
+	}
+}
