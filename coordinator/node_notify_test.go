@@ -112,6 +112,8 @@ func TestAlertMessages(t *testing.T) {
 	await("state_dir on a does not work")
 	must.OK(t, os.RemoveAll(obstacle))
 	await("resolved: state_dir on a does not work")
+	must.OK(t, os.MkdirAll(filepath.Join(p.nodes["a"].node.cfg.RunDir, ".writable", "x"), 0o700))
+	await("run_dir on a does not work")
 }
 
 // TestTimeLost: the time that a guest without an agent has lost is known, also after a takeover.

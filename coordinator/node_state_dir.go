@@ -14,12 +14,14 @@ import (
 	"colod/internal/sys/diskspace"
 )
 
-// checkStateDir says why nothing can be kept in state_dir or run_dir. Guests run on without them, so nobody would notice before it is needed.
+// checkStateDir says why nothing can be kept in state_dir. Guests run on without it, so nobody would notice before it is needed.
 func (n *Node) checkStateDir(context.Context) error {
-	loss, err := "save events, maintenance and the state of disks", tryWriting(filepath.Join(n.cfg.StateDir, ".writable"))
-	if err == nil {
-		loss, err = "start a VM or a secondary without run_dir", tryWriting(filepath.Join(n.cfg.RunDir, ".writable"))
-	}
+	return checkWritable(n.cfg.StateDir, "save events, maintenance and the state of disks")
+}
+
+// checkWritable says why dir cannot be written, and what colod cannot do then.
+func checkWritable(dir, loss string) error {
+	err := tryWriting(filepath.Join(dir, ".writable"))
 	if err == nil {
 		return nil
 	}

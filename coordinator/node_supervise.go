@@ -27,6 +27,7 @@ func (n *Node) superviseNode() {
 	n.superviseArbiter()
 	n.sup.Check(supervise.PartListen, lookEvery, 5*time.Second, 2, n.checkListen)
 	n.sup.Check(supervise.PartStateDir, lookEvery, 5*time.Second, 2, n.checkStateDir)
+	n.sup.Check("run_dir", lookEvery, 5*time.Second, 2, func(context.Context) error { return checkWritable(n.cfg.RunDir, "start a VM or a secondary") })
 	n.sup.Check(supervise.PartStorage, lookEvery, 5*time.Second, 0, n.checkStorage)
 	n.sup.Check(supervise.PartCertificate, time.Second, 5*time.Second, 2, n.checkCertificate)
 	n.work.Go(n.superviseNodes)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 // written is the text that docs/reference/installation.md writes into a file by hand.
@@ -33,7 +34,7 @@ func TestAsByHand(t *testing.T) {
 		files []File
 		last  string
 	}{
-		{HostFiles(Node{"a", "198.51.100.1", "br0"}, g), Config},
+		{HostFiles(Node{"a", "198.51.100.1", "br0", 0}, g), Config},
 		{WitnessFiles(Request{Name: "m", Address: "198.51.100.3"}, g), "/etc/default/etcd"},
 	} {
 		f := c.files[len(c.files)-1]
@@ -54,7 +55,7 @@ func TestWrite(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		all := HostFiles(Node{"b", "198.51.100.2", "br0"}, &Grant{Node: id, Etcd: id})
+		all := HostFiles(Node{"b", "198.51.100.2", "br0", 0}, &Grant{Node: id, Etcd: id})
 		for i := range all {
 			all[i].User, all[i].Group = "root", "root"
 		}
@@ -186,7 +187,7 @@ br0	00000000	010200C0	0003	0	0	0	00000000	0	0	0
 
 // TestUndo removes what setup has written, and nothing else. A configuration of somebody else is kept with its keys.
 func TestUndo(t *testing.T) {
-	n, at := Node{"b", "198.51.100.2", "br0"}, []string{"https://198.51.100.3:2379"}
+	n, at := Node{"b", "198.51.100.2", "br0", 0}, []string{"https://198.51.100.3:2379"}
 	for _, changed := range []bool{false, true} {
 		root := t.TempDir()
 		all := append(HostFiles(n, &Grant{Endpoints: at}), WitnessFiles(Request{Name: "m", Address: "198.51.100.3"}, &Grant{})...)
@@ -226,6 +227,15 @@ func TestUndo(t *testing.T) {
 		}
 		if err != nil || !slices.Equal(left, want) {
 			t.Errorf("%v, %v is left, want %v", left, err, want)
+		}
+	}
+}
+
+// TestTimeoutForABond: a bond of this host, or of the first one, needs the longer timeout here.
+func TestTimeoutForABond(t *testing.T) {
+	for _, files := range [][]File{HostFiles(Node{Timeout: 2 * time.Second}, &Grant{}), HostFiles(Node{}, &Grant{Timeout: 2 * time.Second})} {
+		if text := string(files[len(files)-1].Data); !strings.Contains(text, "\nheartbeat: {timeout: 2s}") {
+			t.Error(text)
 		}
 	}
 }
