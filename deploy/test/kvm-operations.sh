@@ -1,10 +1,11 @@
 #!/bin/bash
 # Does what operators do with a guest on two hosts with KVM, while connections to it check each byte.
 #
-#   deploy/test/kvm-operations.sh BINARY [PART...]      (without: modes planned)
+#   deploy/test/kvm-operations.sh BINARY [PART...]      (without: modes planned, and bond on emulated hosts)
 #
 #   modes    lockstep, epoch and adaptive, each with a restart of both daemons and the loss of the primary's VM
 #   planned  a pause, a switchover, a snapshot, a backup, a comparison of the disks, and a reboot of the primary's host
+#   bond     both hosts reach their clients and each other by a bond, which loses a cable before a takeover, a move and the way back
 #   clock    the guest's clock and timers after MINUTES (60) of protection, and after a takeover by a host whose clock is 100 ppm slow and
 #            whose time stamp counter is behind
 #   hyperv   a guest that takes KVM for Hyper-V, as Windows does, for its clock and timers: they are right after each of three takeovers. All
@@ -33,6 +34,7 @@ source "$here/hosts.sh"
 source "$here/guest.sh"
 # shellcheck source-path=SCRIPTDIR source=nodes.sh
 source "$here/nodes.sh"
+[[ $# != 1 || -z $HOSTS_KVM ]] || parts+=(bond)
 trap finish EXIT
 finish() {
 	local rc=$? host
@@ -90,6 +92,50 @@ reboot() {
 	on "$1" systemctl reboot || true # it hangs up
 	hosts_ended "$1"
 	hosts_boot "$1" && processor_watch "$1"
+}
+
+# bond_up HOST NETWORK puts a bond with two cables, and a switch for them, in the place of the host's card.
+bond_up() {
+	local own="ip link set $2-bond master br0" address
+	address=$(<"$HOSTS_DIR/$1/address")
+	[[ $2 == lan ]] || own="ip addr flush repl0; ip addr add $address/24 dev $2-bond"
+	on "$1" sh -ec "ip link add $2-switch up type bridge mcast_snooping 0
+		ip link add $2-bond address \$(cat /sys/class/net/${2}0/address) type bond mode active-backup miimon 100
+		for c in 1 2; do
+			ip link add $2-card\$c type veth peer name $2-port\$c
+			ip link set $2-port\$c master $2-switch up
+			ip link set $2-card\$c master $2-bond
+		done
+		sysctl -q net.ipv4.conf.all.arp_ignore=1
+		ip link set $2-bond up
+		ip link set ${2}0 address \$(cat /sys/class/net/$2-port1/address) master $2-switch
+		$own"
+}
+
+# pull_cables lets the active cable of each bond lose all frames, and report that 750 ms later, as copper may. Then it is plugged in again.
+pull_cables() {
+	local before host
+	before=$(generation a)
+	# shellcheck disable=SC2016 # expanded on the host
+	for host in a b; do on $host timeout 60 sh -ec 'for net in lan repl; do
+		active=/sys/class/net/$net-bond/bonding/active_slave; card=$(cat $active); port=$net-port${card#*card}
+		ip link set $port nomaster; sleep 0.75; ip link set $port down
+		while [ "$(cat $active)" = $card ]; do sleep 0.1; done
+		ip link set $port master $net-switch up
+	done' || return; done
+	load_check "the pulled cables" && [[ $(generation a) == "$before" ]]
+}
+
+bond() {
+	local host
+	for host in a b; do bond_up $host lan; bond_up $host repl; done
+	on a sh -c 'grep -v ^heartbeat /etc/colod/colod.yaml >/etc/colod/default.yaml; colod doctor --config /etc/colod/default.yaml; true' |
+		grep 'pulled cable of repl-bond' >&2 || die "colod doctor does not name the bond"
+	try "bond: pulled cables" pull_cables
+	try "bond: loss of the primary's VM" lose_vm
+	try "bond: switchover" on "$(primary)" colod switchover guest1
+	try "bond: the other cables" pull_cables
+	try "bond: the way back" on "$(primary)" colod switchover guest1
 }
 
 clock() {

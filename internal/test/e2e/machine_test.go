@@ -11,6 +11,7 @@ import (
 
 	"colod/internal/hardware"
 	"colod/internal/lab"
+	"colod/internal/sys/bond"
 	"colod/internal/test/must"
 	"colod/internal/workload/image"
 )
@@ -69,4 +70,21 @@ func TestMachineIsChosenAtBoot(t *testing.T) {
 		now, err := l.NodeStatus(ctx, st.Speaker)
 		return err == nil && strings.Contains(now.Unreachable, "is 1300, and the VM uses 1400")
 	})
+}
+
+// TestTimeoutOutlastsAPulledCable: with the timeout that setup chooses for a bond, the longest
+// interruption of one costs no secondary.
+func TestTimeoutOutlastsAPulledCable(t *testing.T) {
+	beside(t)
+	l := up(t, "cable", lab.Options{Timeout: bond.Timeout})
+	before := status(t, l)
+	for range 5 {
+		watched(t, l, load(), 2*time.Second, func(mark func()) {
+			mark()
+			breakLab(t, l, lab.Fault{Kind: lab.Blip, Path: lab.AllPaths, For: 850 * time.Millisecond})
+		})
+		if now := status(t, l); now.Generation != before.Generation {
+			t.Fatalf("the protection was lost\n%s", l.Logs(30))
+		}
+	}
 }
