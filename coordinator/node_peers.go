@@ -19,6 +19,7 @@ import (
 	"colod/coordinator/peer"
 	"colod/coordinator/placement"
 	"colod/coordinator/registry"
+	"colod/coordinator/trial"
 )
 
 // other is another node as this one knows it. Its fields are guarded by
@@ -284,7 +285,7 @@ func (n *Node) tellFacts() {
 }
 
 func (n *Node) Send(to, name, kind string, body any) {
-	if o := n.otherNode(to); o != nil {
+	if o := n.otherNode(to); o != nil && !(trial.Is(name) && n.trial.IsSilent()) {
 		o.link.Send(name, kind, body)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"net"
+	"runtime"
 	"strings"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"colod/coordinator/platform"
 	"colod/coordinator/supervise"
 	"colod/coordinator/trial"
+	"colod/internal/hardware"
 	"colod/internal/sys/netconn"
 )
 
@@ -38,6 +40,23 @@ func (n *Node) newTrial() *trial.Node {
 			if d := n.Driver(pair); d != nil {
 				d.Peers.Tell(node)
 			}
+		},
+		Lose: func(name, node string) {
+			if d := n.Driver(name); d != nil {
+				d.Peers.Down(node, "the trial has silenced it")
+			}
+		},
+		Ask: func(ctx context.Context, name string, op pair.Op) error {
+			if d := n.Driver(name); d != nil {
+				return d.Ask(ctx, pair.Ask{Op: op})
+			}
+			return fmt.Errorf("host %s no longer has the trial's VM", n.cfg.Node)
+		},
+		Processors: func(with string) int {
+			if e := n.Peer(with); e != nil && n.Offers(with, hardware.Offer) { // of the same release
+				return min(e.CPUs, runtime.NumCPU())
+			}
+			return 0
 		},
 		VM: func(name string) (*platform.Running, bool) {
 			if d := n.Driver(name); d != nil {

@@ -14,6 +14,7 @@ type TrialRequest struct {
 	With    string `json:"with,omitempty"`    // the other node; default: the only one that is connected
 	Bridge  string `json:"bridge,omitempty"`  // that the guest is on, on both nodes; default: that of the node's own guests
 	Address string `json:"address,omitempty"` // free IPv4 address with prefix length for the guest; default: link-local ones
+	Full    bool   `json:"full,omitempty"`    // the guest has several processors and a disk, and is protected only by a step
 	Kernel  int64  `json:"kernel"`            // bytes
 	Initrd  int64  `json:"initrd"`            // bytes
 }
@@ -21,6 +22,11 @@ type TrialRequest struct {
 // TrialLook asks how the guest of a trial is, which also lets it run for another minute.
 type TrialLook struct {
 	Sight bool `json:"sight,omitempty"` // find out whether the guest answers both nodes; takes some seconds if it does not
+	// Step is protect, move or silence. The node On, which runs the primary of a full trial, does that first.
+	Step string `json:"step,omitempty"`
+	On   string `json:"on,omitempty"`
+	// Client lets the other node keep a connection to the guest.
+	Client bool `json:"client,omitempty"`
 }
 
 // Trial is the guest of a trial.
@@ -29,8 +35,9 @@ type Trial struct {
 	MAC    string      `json:"mac"`
 	IPv4   string      `json:"ipv4"`
 	IPv6   string      `json:"ipv6"`
-	Target string      `json:"target"` // address for clients on this host
-	Nodes  []TrialNode `json:"nodes"`  // the asked one first
+	Target string      `json:"target"`         // address for clients on this host
+	Full   bool        `json:"full,omitempty"` // as requested, unless the other node has an earlier release
+	Nodes  []TrialNode `json:"nodes"`          // the asked one first
 }
 
 // TrialNode is one of the two nodes of a trial, with what its host can do.
@@ -53,6 +60,17 @@ type TrialNode struct {
 	Faults        []SupervisedPart `json:"faults,omitempty"`
 	Sight         *TrialSight      `json:"sight,omitempty"`
 	Pair          PairStatus       `json:"pair"`
+
+	MTU       int    `json:"mtu,omitempty"`        // of the bridge
+	Bond      string `json:"bond,omitempty"`       // that carries its first path
+	TimeoutMS int64  `json:"timeout_ms,omitempty"` // heartbeat.timeout
+	// Firewall is the worst that its firewall may do to the guest's packets, and FirewallCure what helps.
+	Firewall      string `json:"firewall,omitempty"`
+	FirewallCure  string `json:"firewall_cure,omitempty"`
+	FirewallDrops bool   `json:"firewall_drops,omitempty"` // it is certain
+	// Echoes counts the answers to its own client, and ClientProblem says why that has ended.
+	Echoes        int64  `json:"echoes,omitempty"`
+	ClientProblem string `json:"client_problem,omitempty"`
 }
 
 // TrialSight is what of the guest can be seen from a host. Times below 0 mean that no answer came.

@@ -22,8 +22,10 @@ import (
 	"colod/coordinator/reach"
 	"colod/coordinator/tally"
 	"colod/internal/certs"
+	"colod/internal/sys/bond"
 	"colod/internal/sys/netconn"
 	"colod/internal/util/termsafe"
+	"colod/netfilter"
 )
 
 // What one node of a trial asks of the other. Each question has a connection of its own.
@@ -32,6 +34,7 @@ const (
 	doMeet  = "meet"  // the asking node has begun with the guest: what the other one said of it before was lost
 	doLook  = "look"
 	doKill  = "kill"
+	doLose  = "lose" // the asking node counts as lost
 	doEnd   = "end"
 )
 
@@ -42,6 +45,8 @@ type question struct {
 	Initrd int64  `json:"initrd,omitempty"`
 	Sight  bool   `json:"sight,omitempty"`
 	Host   string `json:"host,omitempty"` // address of the asking node's bridge
+	Step   string `json:"step,omitempty"`
+	Client bool   `json:"client,omitempty"`
 }
 
 type reply struct {
@@ -158,7 +163,8 @@ func (n *Node) answer(ctx context.Context, from string, r *bufio.Reader) (*api.T
 		g.With = from
 		return &api.TrialNode{}, n.join(g, ask.Kernel, ask.Initrd, r)
 	}
-	if own := n.guest.Load(); own == nil || own.Pair != g.Pair || own.With != from {
+	own := n.guest.Load()
+	if own == nil || own.Pair != g.Pair || own.With != from {
 		if ask.Do == doEnd {
 			return &api.TrialNode{}, nil
 		}
@@ -170,7 +176,14 @@ func (n *Node) answer(ctx context.Context, from string, r *bufio.Reader) (*api.T
 		return &api.TrialNode{}, nil
 	case doLook:
 		n.renew()
-		return n.lookHere(ctx, n.guest.Load(), ask.Sight, ask.Host), nil
+		err := n.runStep(ctx, own, ask.Step)
+		t := n.lookHere(ctx, own, ask.Sight, ask.Host)
+		if ask.Client {
+			t.Echoes, t.ClientProblem = n.keepClient(own.target(n.bridge(own)))
+		}
+		return t, err
+	case doLose:
+		return &api.TrialNode{}, n.loseOther(ctx, g.Pair, from)
 	case doKill:
 		return &api.TrialNode{}, n.killHere(ctx, g.Pair)
 	case doEnd:
@@ -210,9 +223,18 @@ func (n *Node) Look(ctx context.Context, req api.TrialLook) (*api.Trial, error) 
 		return nil, errNone
 	}
 	n.renew()
-	t := &api.Trial{Pair: g.Pair, MAC: g.MAC, IPv4: g.IPv4, IPv6: g.IPv6, Target: g.target(n.bridge(g)).String()}
+	t := &api.Trial{Full: g.Full, Pair: g.Pair, MAC: g.MAC, IPv4: g.IPv4, IPv6: g.IPv6, Target: g.target(n.bridge(g)).String()}
 	host, _ := reach.LinkLocal(n.bridge(g))
-	there, err := n.ask(ctx, g.With, question{Do: doLook, Guest: &guest{Pair: g.Pair}, Sight: req.Sight, Host: host.WithZone("").String()})
+	ask := question{Do: doLook, Guest: &guest{Pair: g.Pair}, Sight: req.Sight, Host: host.WithZone("").String(), Client: req.Client}
+	if req.On == g.With {
+		ask.Step = req.Step
+	} else if err := n.runStep(ctx, g, req.Step); err != nil {
+		return nil, err
+	}
+	there, err := n.ask(ctx, g.With, ask)
+	if err != nil && ask.Step != "" {
+		return nil, err
+	}
 	if err != nil {
 		there = &api.TrialNode{Node: g.With, Pair: api.PairStatus{Problem: err.Error()}}
 	}
@@ -237,7 +259,19 @@ func parseAddr(s string) netip.Addr {
 // lookHere says how the guest is on this node. host is the address of the other node's bridge.
 func (n *Node) lookHere(ctx context.Context, g *guest, sight bool, host string) *api.TrialNode {
 	t, bridge := n.Here(g.Pair, g.With), n.bridge(g)
-	t.Bridge = bridge
+	t.Bridge, t.TimeoutMS = bridge, n.Config.Heartbeat.Timeout.D().Milliseconds()
+	if dev, err := net.InterfaceByName(bridge); err == nil {
+		t.MTU = dev.MTU
+	}
+	if sight { // these take longer
+		t.Bond = bond.Find(n.Self().Address)
+		found, _ := netfilter.Firewall(bridge) // the clients try it in any case
+		for _, f := range found {
+			if !t.FirewallDrops {
+				t.Firewall, t.FirewallCure, t.FirewallDrops = f.String(), f.Cure, f.Certain
+			}
+		}
+	}
 	var u unix.Utsname
 	if unix.Uname(&u) == nil {
 		t.Linux = unix.ByteSliceToString(u.Release[:])

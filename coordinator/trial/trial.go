@@ -27,6 +27,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
+	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/coordinator/reach"
 	"colod/coordinator/registry"
@@ -42,10 +43,12 @@ import (
 const lease = time.Minute
 
 const (
-	prefix  = "colod-trial-" // of the pair's name, which is never used twice
-	tapName = "colodtry"
-	memory  = "256M"
-	kind    = "colod-trial-1"
+	prefix   = "colod-trial-" // of the pair's name, which is never used twice
+	tapName  = "colodtry"
+	memory   = "256M"
+	diskSize = 16 << 20
+	maxSMP   = 4
+	kind     = "colod-trial-1"
 	// maxFile bounds the guest's kernel and its initial file system, in bytes.
 	maxFile = 1 << 30
 )
@@ -62,8 +65,9 @@ type guest struct {
 	MAC    string          `json:"mac"`
 	IPv4   string          `json:"ipv4"`
 	IPv6   string          `json:"ipv6"`
-	Routed bool            `json:"routed"` // the IPv4 address was given by the operator, for clients to use
-	Boot   string          `json:"boot"`   // of the host that has the file
+	Routed bool            `json:"routed"`         // the IPv4 address was given by the operator, for clients to use
+	Full   bool            `json:"full,omitempty"` // see api.TrialRequest
+	Boot   string          `json:"boot"`           // of the host that has the file
 }
 
 // Options are what a trial needs of the node.
@@ -85,6 +89,11 @@ type Options struct {
 	Meet    func(pair, node string)                                // tells it that the other node is up, if it is
 	VM      func(pair string) (vm *platform.Running, primary bool) // that runs here; nil: none
 	Here    func(pair, with string) *api.TrialNode                 // says how the node and the pair are
+
+	// These are for a full trial.
+	Processors func(with string) int // that both nodes have; 0 if the other one cannot take part
+	Ask        func(ctx context.Context, name string, op pair.Op) error
+	Lose       func(name, node string) // tells the pair that the other node is lost
 }
 
 // Node is a node that can take part in one trial.
@@ -93,6 +102,8 @@ type Node struct {
 	changing sync.Mutex            // held while the guest is made or removed
 	guest    atomic.Pointer[guest] // nil: none
 	until    atomic.Int64          // when the guest is removed, ns since 1970
+	silent   atomic.Bool           // see fallSilent
+	client   atomic.Pointer[echoClient]
 }
 
 func New(o Options) *Node { return &Node{Options: o} }
@@ -122,6 +133,14 @@ var (
 
 func (n *Node) file(name string) string { return filepath.Join(n.Config.StateDir, "trial", name) }
 
+// diskPath is the guest's image, in a directory of its own. It is on the storage of the host's other images.
+func (n *Node) diskPath() string {
+	if n.Config.StateDir == "/var/lib/colod" {
+		return "/var/lib/colod-images/.colod-trial/disk.raw"
+	}
+	return n.file("images/disk.raw")
+}
+
 // Begin makes the guest of a trial on this node and another one. files are its kernel and its initial file system.
 func (n *Node) Begin(ctx context.Context, req api.TrialRequest, files io.Reader) (*api.Trial, error) {
 	g, err := n.describe(ctx, req)
@@ -131,6 +150,11 @@ func (n *Node) Begin(ctx context.Context, req api.TrialRequest, files io.Reader)
 	begun := func() error {
 		if err := n.take(g, req.Kernel, req.Initrd, files); err != nil {
 			return err
+		}
+		if g.Full { // the other node gets a copy
+			if err := os.WriteFile(n.diskPath(), make([]byte, diskSize), 0o600); err != nil {
+				return fmt.Errorf("host %s cannot make the VM's disk: %w", n.Config.Node, err)
+			}
 		}
 		if err := n.offer(ctx, g); err != nil {
 			return err
@@ -193,6 +217,9 @@ func (n *Node) describe(ctx context.Context, req api.TrialRequest) (*guest, erro
 		"console=ttyS0 quiet loglevel=4 nokaslr panic=-1 tsc=reliable no_timer_check mitigations=off audit=0 selinux=0 apparmor=0 nowatchdog ipv6.autoconf=0 net.ifnames=0",
 		"rootfstype=ramfs", "colod.ip4=" + g.IPv4 + prefix, "colod.ip6=" + g.IPv6 + "/64", "colod.seed=" + hex.EncodeToString(seed[:]),
 	}, " ")}
+	if g.Full = req.Full && n.Processors != nil && n.Processors(with) > 0; g.Full {
+		vm["smp"], vm["append"] = min(max(n.Processors(with), 2), maxSMP), fmt.Sprint(vm["append"], " colod.blocks=1")
+	}
 	pair := map[string]any{"name": g.Pair, "nodes": list, "vm": vm, "network": map[string]any{"bridge": "br0", "tap": tapName, "mac": g.MAC}}
 	if own := n.findModel(); own != nil {
 		vm["machine"], vm["cpu"], vm["accel"] = own.VM.Machine, qmp.WithoutHyperV(own.VM.CPU), own.VM.Accel
@@ -219,14 +246,17 @@ func (n *Node) pair(g *guest) (*config.Pair, error) {
 	}
 	vm := config.VM{
 		QEMU: "qemu-system-x86_64", Allocator: "auto", Kernel: n.file("kernel"), Initrd: n.file("initrd"),
-		Accel: p.VM.Accel, Machine: p.VM.Machine, CPU: p.VM.CPU, SMP: 1, Memory: p.VM.Memory, Append: p.VM.Append,
+		Accel: p.VM.Accel, Machine: p.VM.Machine, CPU: p.VM.CPU, SMP: min(p.VM.SMP, maxSMP), DiskBus: "virtio", Memory: p.VM.Memory, Append: p.VM.Append,
 	}
 	if own := n.findModel(); own != nil {
 		vm.QEMU, vm.Env, vm.Allocator = own.VM.QEMU, own.VM.Env, own.VM.Allocator
 	} else { // as after colod setup: the host runs other nodes' guests like this
 		vm.QEMU, vm.Env = cmp.Or(n.Config.Spare.QEMU, vm.QEMU), n.Config.Spare.Env
 	}
-	p.VM, p.Disks, p.Tolerances, p.AutoProtect = vm, nil, nil, true
+	p.VM, p.Disks, p.Tolerances, p.AutoProtect = vm, nil, nil, !g.Full
+	if g.Full {
+		p.Disks = []config.Disk{{Path: n.diskPath(), Format: "raw", Size: diskSize, Kind: "replicated", Zeros: "keep"}}
+	}
 	p.Fencing = config.Fencing{} // the death of its VM is no reason to turn a host off
 	return p, nil
 }
@@ -279,6 +309,9 @@ func (n *Node) take(g *guest, kernel, initrd int64, files io.Reader) error {
 		}
 	}
 	_, err := n.pair(g)
+	if err == nil && g.Full {
+		err = os.MkdirAll(filepath.Dir(n.diskPath()), 0o700)
+	}
 	return err
 }
 
@@ -352,7 +385,16 @@ func (n *Node) drop(pair string, last bool) error {
 
 // remove is called with changing held.
 func (n *Node) remove(pair string, last bool) error {
-	err := n.Discard(pair)
+	if c := n.client.Swap(nil); c != nil {
+		c.stop()
+	}
+	err := errors.Join(n.Discard(pair), os.RemoveAll(filepath.Dir(n.diskPath())))
+	if Is(pair) && pair == filepath.Base(pair) { // after a crash of the host, there is no pair to discard
+		for _, dir := range []string{"disks", "pairs", "reports"} {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(n.Config.StateDir, dir, pair)))
+		}
+		_ = os.Remove(filepath.Join(n.Config.StateDir, "disks")) // if it is empty
+	}
 	if last {
 		err = errors.Join(err, n.forget(pair))
 	}

@@ -8,6 +8,9 @@
 #   security  the switch port of host b accepts only the addresses that it knows
 #   sticky    the switch keeps the guest's address at the port of host a
 #   udp       a firewall on host b drops UDP
+#   mtu       the bridge of host b has a smaller MTU
+#   invalid   both firewalls drop invalid packets, as Proxmox VE's does: a note, and the connections survive
+#   processor QEMU on host b cannot give the VM a feature
 #   full      the directory of the ownership records is full
 #
 # Host a makes the trial's guest from its own Debian's packages, unless it is emulated (HOSTS_KVM).
@@ -17,7 +20,7 @@ set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 binary=$(realpath "${1:?usage: trial.sh BINARY [CASE...]}")
 cases=("${@:2}")
-[[ ${#cases[@]} != 0 ]] || cases=(clean security sticky udp full)
+[[ ${#cases[@]} != 0 ]] || cases=(clean security sticky udp mtu invalid processor full)
 export HOSTS_RECORDS=256k
 # shellcheck source-path=SCRIPTDIR source=hosts.sh
 source "$here/hosts.sh"
@@ -32,7 +35,7 @@ switch() { nsenter --mount="/proc/$(hosts_pid a)/ns/mnt" --net="/run/netns/$HOST
 contents() {
 	local n
 	for n in a b; do
-		on "$n" sh -c 'find /var/lib/colod /run/colod /srv/shared/arbiter /tmp /dev/shm; ip -o link show | sed "s/^[0-9]*: //; s/[@:].*//"; pgrep -x colod; pgrep -f "[q]emu-system"' |
+		on "$n" sh -c 'find /var/lib/colod /var/lib/colod-images /run/colod /srv/shared/arbiter /tmp /dev/shm; ip -o link show | sed "s/^[0-9]*: //; s/[@:].*//"; pgrep -x colod; pgrep -f "[q]emu-system"' |
 			sed "s/^/$n: /" | grep -Ev '/(audit.log|[0-9]+\.jsonl)$' | sort
 	done
 }
@@ -48,8 +51,11 @@ import json, sys
 r = json.load(sys.stdin)
 bad = sorted({o["name"] for o in r["obstacles"] if o["bad"]})
 want = [w for w in sys.argv[1:2] if w]
+notes = [o["name"] for o in r["obstacles"] if not o["bad"] and o["name"] in ("firewall", "bond", "vendors", "release")]
+if notes != sys.argv[2].split():
+    sys.exit(f"the notes are {notes}")
 if bad != want or r["ok"] != (not want) or r.get("error") or not all(o["cure"] for o in r["obstacles"]):
-    sys.exit(f"found {bad}, not {want}; {r.get('"'error'"')}")' "$2" || die "$1"
+    sys.exit(f"found {bad}, not {want}; {r.get('"'error'"')}")' "$2" "${notes:-}" || die "$1"
 	((rc == (${#2} > 0))) || die "$1: the exit code is $rc"
 	contents | comm -13 "$HOSTS_DIR/before" - >"$HOSTS_DIR/left"
 	[[ ! -s $HOSTS_DIR/left ]] || { cat "$HOSTS_DIR/left" >&2; die "$1: something is left of the trial"; }
@@ -100,6 +106,29 @@ udp() {
 	ready
 	try udp udp
 	on b nft delete table inet test
+}
+
+mtu() {
+	on b ip link set lan0 mtu 1400
+	try mtu mtu
+	on b ip link set lan0 mtu 1500
+}
+
+invalid() {
+	local n
+	for n in a b; do
+		on $n sysctl -q net.bridge.bridge-nf-call-iptables=1 net.bridge.bridge-nf-call-ip6tables=1
+		on $n nft 'table inet test { chain through { type filter hook forward priority 0; ct state invalid drop; }; }'
+	done
+	notes=firewall try invalid ''
+	for n in a b; do on $n nft delete table inet test; done
+}
+
+# Both hosts have one processor, so the QEMU of b asks for a feature that it does not get: only Xeon Phi had this one.
+processor() {
+	printf '#!/bin/sh\nexec /usr/bin/qemu-system-x86_64 -global x86_64-cpu.avx512er=on "$@"\n' | on b install /dev/stdin /usr/local/bin/qemu-system-x86_64
+	try processor processor
+	on b rm /usr/local/bin/qemu-system-x86_64
 }
 
 full() {

@@ -1,11 +1,14 @@
 package trial
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"slices"
 
 	"colod/coordinator/api"
+	"colod/internal/hardware"
+	"colod/internal/sys/bond"
 )
 
 // Obstacle is something that keeps a site from what it could do.
@@ -64,6 +67,28 @@ func onHosts(nodes []api.TrialNode) []Obstacle {
 		}
 		for _, f := range n.Faults {
 			add("fault", true, "See the log of colod on that host (journalctl -u colod).", "Host %s: %s.", n.Node, f.Reason)
+		}
+	}
+	return all
+}
+
+// onHardware are the obstacles in the two hosts' processors, bridges, bonds and firewalls.
+func onHardware(nodes []api.TrialNode) (all []Obstacle) {
+	for i, n := range nodes {
+		other := nodes[(i+1)%len(nodes)]
+		if n.MTU > 0 && n.MTU < other.MTU {
+			all = append(all, Obstacle{"mtu", true, fmt.Sprintf("Bridge %s of host %s has an MTU of %d, and that of host %s has %d. A VM would lose its large packets.",
+				n.Bridge, n.Node, n.MTU, other.Node, other.MTU), "Give both bridges and their network cards the same MTU."})
+		}
+		if i == 0 && hardware.VendorsDiffer(n.CPU, other.CPU) {
+			all = append(all, Obstacle{"vendors", false, "The hosts differ, and " + hardware.VendorRisk + ".", "Try each VM's programs after colod migrate, in both directions."})
+		}
+		if least := min(n.TimeoutMS, cmp.Or(other.TimeoutMS, n.TimeoutMS)); n.Bond != "" && len(n.Paths) < 2 && least < bond.Timeout.Milliseconds() {
+			all = append(all, Obstacle{"bond", false, fmt.Sprintf("A pulled cable of %s on host %s can outlast the heartbeat timeout of %d ms, which costs the protection.",
+				n.Bond, n.Node, least), bond.Cure})
+		}
+		if n.Firewall != "" {
+			all = append(all, Obstacle{"firewall", n.FirewallDrops, fmt.Sprintf("Host %s: %s.", n.Node, n.Firewall), n.FirewallCure})
 		}
 	}
 	return all

@@ -93,3 +93,28 @@ func TestCountFrom(t *testing.T) {
 		}
 	}
 }
+
+func TestOnHardware(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(b *api.TrialNode)
+		want   string
+	}{
+		"alike":                        {func(*api.TrialNode) {}, ""},
+		"an earlier release":           {func(b *api.TrialNode) { b.MTU, b.TimeoutMS = 0, 0 }, ""},
+		"jumbo frames on one":          {func(b *api.TrialNode) { b.MTU = 9000 }, "mtu"},
+		"two vendors":                  {func(b *api.TrialNode) { b.CPU = "Intel(R) Xeon(R)" }, "vendors"},
+		"a bond":                       {func(b *api.TrialNode) { b.Bond = "bond0" }, "bond"},
+		"a bond, and one long timeout": {func(b *api.TrialNode) { b.Bond, b.TimeoutMS = "bond0", 1500 }, "bond"},
+		"a bond, and two paths":        {func(b *api.TrialNode) { b.Bond, b.Paths = "bond0", make([]api.PeerPath, 2) }, ""},
+	} {
+		a := api.TrialNode{CPU: "AMD EPYC", MTU: 1500, TimeoutMS: 250}
+		b, got := a, ""
+		c.change(&b)
+		for _, o := range onHardware([]api.TrialNode{a, b}) {
+			got += o.Name
+		}
+		if got != c.want {
+			t.Errorf("%s: %q, want %q", name, got, c.want)
+		}
+	}
+}

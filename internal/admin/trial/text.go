@@ -17,6 +17,7 @@ import (
 
 // Write shows a report to people.
 func (r *Report) Write(w io.Writer) {
+	defer fmt.Fprintf(w, "\n%s\n", r.Verdict)
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	row := func(what, format string, args ...any) {
 		fmt.Fprintf(tw, "  %s\t%s\n", what, termsafe.Line(fmt.Sprintf(format, args...)))
@@ -31,7 +32,7 @@ func (r *Report) Write(w io.Writer) {
 	}
 	f := &r.Figures
 	if f.ProtectS > 0 {
-		row("start to protected", "%.1f s", f.ProtectS)
+		row("until it was protected", "%.1f s", f.ProtectS)
 	}
 	if f.RecordMS > 0 {
 		row("pause for clients", "%s, for each of %d checkpoints", quantiles(f.PauseMS), f.Checkpoints)
@@ -40,8 +41,17 @@ func (r *Report) Write(w io.Writer) {
 		row("round trip between the hosts", "%.2f ms", f.RoundTripMS)
 		row("write of an ownership record", "%.0f ms", f.RecordMS)
 	}
+	for _, c := range f.Costs {
+		row(c.What, "%.1f ms, and %.1f ms unprotected", c.ProtectedMS, c.UnprotectedMS)
+	}
 	for i, ms := range f.TakeoverMS {
 		row(fmt.Sprintf("loss of the primary (%d)", i+1), "clients waited %.0f ms at most", ms)
+	}
+	for i, ms := range f.MoveMS {
+		row(fmt.Sprintf("planned move (%d)", i+1), "clients waited %.0f ms at most", ms)
+	}
+	if f.SilenceMS > 0 {
+		row("loss of a host, with heartbeat.timeout", "clients wait %.0f ms", f.SilenceMS)
 	}
 	if f.RestartMS > 0 {
 		row("restart of colod", "clients waited %.0f ms at most", f.RestartMS)

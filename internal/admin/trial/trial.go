@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/internal/hardware"
 	"colod/internal/util/wiretext"
 	"colod/internal/workload/client"
 	"colod/internal/workload/guest"
@@ -41,6 +42,7 @@ type Report struct {
 	Colod     string          `json:"colod"`
 	OK        bool            `json:"ok"` // nothing bad stands in the way, and no client noticed more than a pause
 	Error     string          `json:"error,omitempty"`
+	Verdict   string          `json:"verdict"`
 	Figures   Figures         `json:"figures"`
 	Obstacles []Obstacle      `json:"obstacles"`
 	Steps     []Step          `json:"steps"`
@@ -56,7 +58,7 @@ type Step struct {
 
 // Figures are what the site does. Those that were not reached are absent.
 type Figures struct {
-	ProtectS    float64       `json:"protect_s,omitempty"`     // from the guest's start until it was protected
+	ProtectS    float64       `json:"protect_s,omitempty"`     // from the guest's start, or the end of its unprotected run, until it was protected
 	Checkpoints uint64        `json:"checkpoints,omitempty"`   // since the guest was protected
 	PauseMS     api.Quantiles `json:"pause_ms"`                // for clients, per checkpoint
 	DelayMS     api.Quantiles `json:"delay_ms"`                // that protection adds to an answer
@@ -66,15 +68,22 @@ type Figures struct {
 	TakeoverMS  []float64     `json:"takeover_ms"`             // longest wait of a client, for each VM that was killed
 	RestartMS   float64       `json:"restart_ms,omitempty"`    // the same, for the restart of colod
 	Bytes       int64         `json:"bytes_checked,omitempty"` // by the clients
+
+	MoveMS    []float64 `json:"move_ms,omitempty"`    // longest wait of a client, for each planned move
+	SilenceMS float64   `json:"silence_ms,omitempty"` // the same, for the host that fell silent
+	Costs     []Cost    `json:"costs,omitempty"`
 }
 
 // Limits of what is waited for.
+var (
+	protectLimit = client.Stretch(6 * time.Minute)
+	bootLimit    = client.Stretch(3 * time.Minute)
+	moveLimit    = client.Stretch(25 * time.Second) // below the clients' own patience
+)
+
 const (
-	protectLimit = 6 * time.Minute
-	bootLimit    = 3 * time.Minute
-	moveLimit    = 25 * time.Second // below the clients' own patience
-	endLimit     = 2 * time.Minute
-	pollEvery    = time.Second
+	endLimit  = 2 * time.Minute
+	pollEvery = time.Second
 )
 
 // errFound ends a trial early: the obstacles say why.
@@ -87,6 +96,8 @@ type run struct {
 	clients *client.Session
 	begun   bool            // the nodes have the guest
 	before  []api.TrialNode // as they were then
+	looked  time.Time       // when their lease was renewed last
+	isFull  bool            // see api.Trial
 }
 
 // Run makes the trial, and removes all that it has made, also when ctx ends.
@@ -112,6 +123,7 @@ func Run(ctx context.Context, o Options) *Report {
 		r.report.Error = err.Error()
 	}
 	r.report.OK = err == nil && !bad(r.report.Obstacles)
+	r.report.Verdict = formatVerdict(r.report)
 	return r.report
 }
 
@@ -141,6 +153,14 @@ func (r *run) run(ctx context.Context) error {
 	}
 	first, second := t.Nodes[0].Node, t.Nodes[1].Node
 	r.step("VM %s starts on host %s; host %s will run its secondary", t.Pair, first, second)
+	var unprotected []float64
+	if r.isFull {
+		if unprotected, err = r.runUnprotected(ctx, t); err != nil {
+			return err
+		}
+	} else {
+		r.found([]Obstacle{{Name: "release", What: "Host " + second + " has an earlier release, so the trial only kills a small VM.", Cure: "Upgrade colod there."}})
+	}
 	started := time.Now()
 	if _, err = r.protected(ctx, first); err != nil {
 		return err
@@ -149,14 +169,19 @@ func (r *run) run(ctx context.Context) error {
 	if err := r.answers(ctx, first, bootLimit); err != nil {
 		return err
 	}
+	if r.isFull {
+		r.step("measuring the protected VM")
+		protected, err := r.timeProbes(ctx, t.Target)
+		if err != nil {
+			return err
+		}
+		r.report.Figures.Costs = listCosts(unprotected, protected)
+	}
 	if err := r.load(ctx, t.Target); err != nil {
 		return err
 	}
-	// There and back: the guest's address moves to the switch port of either host.
-	for _, to := range []string{second, first} {
-		if err := r.kill(ctx, to); err != nil {
-			return err
-		}
+	if err := r.travel(ctx, t.Nodes[0], second); err != nil {
+		return err
 	}
 	if r.Restart != nil {
 		if err := r.restart(ctx); err != nil {
@@ -169,6 +194,50 @@ func (r *run) run(ctx context.Context) error {
 		return err
 	}
 	return r.checked()
+}
+
+// runUnprotected waits for the guest's boot, and measures it alone.
+func (r *run) runUnprotected(ctx context.Context, t *api.Trial) ([]float64, error) {
+	if err := r.answers(ctx, t.Nodes[0].Node, bootLimit); err != nil {
+		return nil, err
+	}
+	if err := services(ctx, t.Target); err != nil {
+		return nil, err
+	}
+	r.step("measuring the VM without protection")
+	return r.timeProbes(ctx, t.Target)
+}
+
+// travel takes the guest there and back, so that its address moves to the switch port of either host.
+func (r *run) travel(ctx context.Context, first api.TrialNode, second string) error {
+	f, hosts := &r.report.Figures, []string{first.Node, second}
+	steps := []string{"", ""}
+	if r.isFull {
+		steps = append(steps, wiretext.TrialMove, wiretext.TrialMove, wiretext.TrialSilence)
+	}
+	for i, step := range steps {
+		to := hosts[1-i%2]
+		wait, err := r.leave(ctx, api.TrialLook{Step: step, On: hosts[i%2]}, to)
+		if err != nil {
+			return err
+		}
+		switch step {
+		case wiretext.TrialMove:
+			f.MoveMS = append(f.MoveMS, wait)
+		case wiretext.TrialSilence:
+			f.SilenceMS = wait + float64(max(0, first.TimeoutMS-wiretext.LongestTrialSilence.Milliseconds()))
+		default:
+			f.TakeoverMS = append(f.TakeoverMS, wait)
+		}
+		r.step("all clients continue on the same connections; the longest wait was %.0f ms", wait)
+		if err := r.answers(ctx, to, moveLimit); err != nil {
+			return err
+		}
+		if _, err = r.protected(ctx, to); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // begin gives the guest to the nodes.
@@ -191,11 +260,12 @@ func (r *run) begin(ctx context.Context) (*api.Trial, error) {
 		*size = st.Size()
 	}
 	r.step("sending the VM to both hosts (%d MB)", (r.Request.Kernel+r.Request.Initrd)/1e6)
+	r.Request.Full = true
 	t, err := r.Client.BeginTrial(ctx, r.Request, kernel, initrd)
 	if err != nil {
 		return nil, err
 	}
-	r.begun, r.before = true, t.Nodes
+	r.begun, r.before, r.isFull = true, t.Nodes, t.Full
 	r.report.Nodes, r.report.Colod = t.Nodes, t.Nodes[0].Colod
 	return t, nil
 }
@@ -203,8 +273,9 @@ func (r *run) begin(ctx context.Context) (*api.Trial, error) {
 // look asks how the guest is; a restarted colod may take a moment to answer.
 func (r *run) look(ctx context.Context, sight bool) (*api.Trial, error) {
 	for end := time.Now().Add(moveLimit); ; {
-		t, err := r.Client.LookAtTrial(ctx, api.TrialLook{Sight: sight})
+		t, err := r.Client.LookAtTrial(ctx, api.TrialLook{Sight: sight, Client: r.isFull && r.clients != nil})
 		if err == nil {
+			r.looked = time.Now()
 			countFrom(r.before, t.Nodes)
 			return t, nil
 		}
@@ -269,6 +340,16 @@ func (r *run) protected(ctx context.Context, active string) (*api.Trial, error) 
 			if n.Pair.Role == "speaker" && n.Pair.Reason != "" {
 				why = n.Pair.Reason
 			}
+			if r.isFull && n.Pair.State == "solo" {
+				if _, err := r.Client.LookAtTrial(ctx, api.TrialLook{Step: wiretext.TrialProtect, On: n.Node}); err != nil {
+					return nil, err
+				}
+			}
+		}
+		if strings.Contains(why, hardware.LacksFeatures) {
+			r.found([]Obstacle{{Name: "processor", Bad: true, What: "The VM is not protected: " + strings.TrimPrefix(why, wiretext.NotProtected),
+				Cure: "The trial has the processor of this host's first VM. Set vm.cpu of that VM to a model that both hosts have."}})
+			return nil, errFound
 		}
 		if strings.Contains(why, wiretext.NoKVM) { // it will not be protected by waiting
 			r.found([]Obstacle{{Name: "kvm", Bad: true, What: "The VM is not protected: " + strings.TrimPrefix(why, wiretext.NotProtected),
@@ -303,6 +384,10 @@ func (r *run) answers(ctx context.Context, active string, limit time.Duration) e
 		t, err := r.look(ctx, true)
 		if err != nil {
 			return err
+		}
+		if r.found(onHardware(t.Nodes)) || slices.ContainsFunc(t.Nodes, func(n api.TrialNode) bool { return n.RecordProblem != "" }) {
+			r.found(onHosts(t.Nodes))
+			return errFound
 		}
 		all := onNetwork(t, active)
 		if len(all) == 0 {
@@ -347,7 +432,7 @@ func (r *run) load(ctx context.Context, target string) error {
 	if err := services(ctx, target); err != nil {
 		return err
 	}
-	r.step("clients on this host check each byte of the VM's answers for %s", r.Load)
+	r.step("clients check each byte of the VM's answers for %s", r.Load)
 	cmd := exec.CommandContext(ctx, r.Program, "lab", "client")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C is for this process to answer
 	var err error
@@ -401,35 +486,38 @@ func (r *run) measure(before, after *api.Trial, took time.Duration) {
 	f.RecordMS = after.Nodes[0].RecordMS
 }
 
-// kill ends the primary, and waits until the clients go on with the other one.
-func (r *run) kill(ctx context.Context, to string) error {
-	if _, err := r.clients.Mark(); err != nil {
-		return err
+// leave takes the primary from its host by a step, or else kills it. It returns the clients' longest wait.
+func (r *run) leave(ctx context.Context, how api.TrialLook, to string) (float64, error) {
+	_, err := r.clients.Mark()
+	switch {
+	case err != nil:
+	case how.Step == "":
+		err = r.Client.KillTrial(ctx)
+	default:
+		_, err = r.Client.LookAtTrial(ctx, how)
 	}
-	if err := r.Client.KillTrial(ctx); err != nil {
-		return err
-	}
-	r.step("the primary was killed; host %s takes over", to)
-	wait, err := r.goOn(ctx, to)
 	if err != nil {
-		return err
+		return 0, err
 	}
-	r.report.Figures.TakeoverMS = append(r.report.Figures.TakeoverMS, wait)
-	r.step("all clients continue on the same connections; the longest wait was %.0f ms", wait)
-	if err := r.answers(ctx, to, moveLimit); err != nil {
-		return err
-	}
-	_, err = r.protected(ctx, to)
-	return err
+	what := map[string]string{"": "the primary was killed", wiretext.TrialMove: "the VM was moved", wiretext.TrialSilence: "host " + how.On + " fell silent for this VM"}
+	r.step("%s; host %s takes over", what[how.Step], to)
+	return r.goOn(ctx, to)
 }
 
 // goOn waits until the guest is active on a node and each client has got more from it there. It returns the longest time that one waited.
 func (r *run) goOn(ctx context.Context, active string) (float64, error) {
 	var before []client.Report // when the guest was active there
 	for end := time.Now().Add(moveLimit); ; {
+		t, err := r.look(ctx, false)
+		if err != nil {
+			return 0, err
+		}
 		now, err := r.clients.Report()
 		if err != nil {
 			return 0, err
+		}
+		if far := t.Nodes[1]; r.isFull {
+			now = append(now, client.Report{Name: "on " + far.Node, Kind: client.Echo, Rounds: far.Echoes, Error: far.ClientProblem})
 		}
 		r.report.Clients = now
 		wait, all := 0.0, before != nil
@@ -442,10 +530,6 @@ func (r *run) goOn(ctx context.Context, active string) (float64, error) {
 		if all {
 			return wait, nil
 		}
-		t, err := r.look(ctx, false)
-		if err != nil {
-			return 0, err
-		}
 		if before == nil && slices.ContainsFunc(t.Nodes, func(n api.TrialNode) bool { return n.Node == active && n.Pair.Role == "speaker" }) {
 			before = now
 		}
@@ -455,8 +539,8 @@ func (r *run) goOn(ctx context.Context, active string) (float64, error) {
 			}
 			r.report.Nodes = t.Nodes
 			if !r.found(append(onNetwork(t, active), onHosts(t.Nodes)...)) {
-				r.found([]Obstacle{{Name: "takeover", Bad: true, What: fmt.Sprintf("The clients got no further answers within %s after the primary was killed.", moveLimit),
-					Cure: "Please send this report to the developers of colod."}})
+				r.found([]Obstacle{{Name: "takeover", Bad: true, What: fmt.Sprintf("A client got no further answers within %s after the VM went to host %s.", moveLimit, active),
+					Cure: "Check the hosts' firewalls, and that the switches carry the bridges' MTU. Otherwise, please send this report to the developers of colod."}})
 			}
 			return 0, errFound
 		}

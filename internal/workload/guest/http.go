@@ -93,6 +93,7 @@ func handler() http.Handler {
 	mux.HandleFunc("GET /json", func(w http.ResponseWriter, _ *http.Request) {
 		text(w, fmt.Sprintf(`{"service": "lab", "id": "%s", "ok": true}`, rand.Text()))
 	})
+	mux.HandleFunc("GET /touch", touch)
 	mux.HandleFunc("GET /fetch", fetch)
 	mux.HandleFunc("GET /ask-time", askTime)
 	mux.HandleFunc("GET /job/{name}", job)
@@ -102,7 +103,7 @@ func handler() http.Handler {
 	mux.HandleFunc("POST /reseed", reseed)
 	mux.HandleFunc("POST /agent", func(http.ResponseWriter, *http.Request) { askAgent() })
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
-		text(w, "colod lab guest\n/static/SIZE /random?bytes=N /time /sleep/DURATION /upload /counter /date /cookie /json /fetch?url=URL /ask-time?n=N&server=ADDRESS:PORT /job/NAME?n=N /files /blocks /watchdog /reseed /agent")
+		text(w, "colod lab guest\n/static/SIZE /random?bytes=N /time /sleep/DURATION /upload /counter /date /cookie /json /touch /fetch?url=URL /ask-time?n=N&server=ADDRESS:PORT /job/NAME?n=N /files /blocks /watchdog /reseed /agent")
 	})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// The clock would make every answer differ between the two guests.

@@ -1,0 +1,62 @@
+package trial
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"io"
+	"net"
+	"net/netip"
+	"sync/atomic"
+	"time"
+)
+
+// echoClient keeps one connection to the trial's VM from the host on which colod trial does not run.
+// Only such a connection bypasses the first host while the VM is away from it.
+type echoClient struct {
+	stop    context.CancelFunc
+	echoes  atomic.Int64
+	failure atomic.Pointer[error]
+}
+
+// keepClient starts the client if there is none, and returns what it has seen.
+func (n *Node) keepClient(target netip.Addr) (echoes int64, problem string) {
+	ctx, stop := context.WithCancel(context.Background())
+	if c := (&echoClient{stop: stop}); n.client.CompareAndSwap(nil, c) {
+		go func() { c.failure.Store(new(c.run(ctx, target))) }()
+	}
+	c := n.client.Load()
+	if c == nil { // the trial has ended meanwhile
+		return 0, ""
+	}
+	if err := c.failure.Load(); err != nil {
+		problem = (*err).Error()
+	}
+	return c.echoes.Load(), problem
+}
+
+// run returns only with an error.
+func (c *echoClient) run(ctx context.Context, target netip.Addr) error {
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", netip.AddrPortFrom(target, 7).String())
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	// A jumbo frame, if the hosts have those, so that a switch without them shows.
+	sent, got := make([]byte, 9000), make([]byte, 9000)
+	for ; ; time.Sleep(250 * time.Millisecond) {
+		rand.Read(sent)
+		if _, err := conn.Write(sent); err != nil {
+			return err
+		}
+		if _, err := io.ReadFull(conn, got); err != nil {
+			return err
+		}
+		if !bytes.Equal(sent, got) {
+			return errors.New("its bytes came back changed")
+		}
+		c.echoes.Add(1)
+	}
+}

@@ -1,0 +1,65 @@
+package trial
+
+import (
+	"context"
+	"fmt"
+	"syscall"
+	"time"
+
+	"colod/coordinator/pair"
+	"colod/internal/util/wiretext"
+)
+
+// runStep carries out a step of a full trial on the host of its primary.
+func (n *Node) runStep(ctx context.Context, g *guest, step string) error {
+	switch step {
+	case "":
+		return nil
+	case wiretext.TrialProtect:
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		_ = n.Ask(ctx, g.Pair, pair.OpProtect) // the copy goes on, and the status tells of a failure
+		return nil
+	case wiretext.TrialMove:
+		return n.Ask(ctx, g.Pair, pair.OpSwitchover)
+	case wiretext.TrialSilence:
+		return n.fallSilent(ctx, g)
+	}
+	return fmt.Errorf("a trial has no step %q", step)
+}
+
+// IsSilent reports whether this host is to send no message about the trial's VM. n may be nil.
+func (n *Node) IsSilent() bool { return n != nil && n.silent.Load() }
+
+// fallSilent loses this host for the trial's VM alone: its QEMU freezes, and the other host is told
+// nothing. The heartbeats must go on for the other VMs, so their timeout is waited for in their place.
+func (n *Node) fallSilent(ctx context.Context, g *guest) error {
+	vm, primary := n.VM(g.Pair)
+	if vm == nil || !primary {
+		return fmt.Errorf("host %s does not run the trial's primary", n.Config.Node)
+	}
+	if err := syscall.Kill(vm.PID(), syscall.SIGSTOP); err != nil {
+		return err
+	}
+	n.silent.Store(true)
+	time.Sleep(min(n.Config.Heartbeat.Timeout.D(), wiretext.LongestTrialSilence))
+	_ = syscall.Kill(vm.PID(), syscall.SIGKILL) // or this host would compete for the record
+	_, err := n.ask(ctx, g.With, question{Do: doLose, Guest: &guest{Pair: g.Pair}})
+	n.silent.Store(false)
+	if err == nil {
+		_, err = n.ask(ctx, g.With, question{Do: doMeet, Guest: &guest{Pair: g.Pair}})
+	}
+	n.Meet(g.Pair, g.With)
+	return err
+}
+
+// loseOther tells the trial's pair that its other host is lost, and waits for the takeover.
+func (n *Node) loseOther(ctx context.Context, name, other string) error {
+	n.Lose(name, other)
+	for end := time.Now().Add(lease / 2); time.Now().Before(end) && ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
+		if _, primary := n.VM(name); primary {
+			return nil
+		}
+	}
+	return fmt.Errorf("host %s has not taken the trial's VM over", n.Config.Node)
+}
