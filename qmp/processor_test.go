@@ -2,6 +2,7 @@ package qmp
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"colod/internal/test/must"
@@ -47,7 +48,12 @@ func TestRealProcessor(t *testing.T) {
 	v := launch(t, cfg, false)
 	p, err := v.Processor(t.Context())
 	must.OK(t, err)
-	if want := (Processor{Accel: "tcg", CPU: cfg.CPU}); p != want {
-		t.Errorf("got %+v, want %+v", p, want)
+	if want := (Processor{Accel: "tcg", CPU: cfg.CPU, Vendor: "GenuineIntel", Lacks: p.Lacks}); p != want || !strings.Contains(p.Lacks, "rtm") {
+		t.Errorf("got %+v, want %+v without rtm", p, want)
+	}
+	cfg = testConfig(t, "s")
+	cfg.CPU = p.CPU + ",-" + strings.ReplaceAll(p.Lacks, ", ", ",-")
+	if p, err = launch(t, cfg, false).Processor(t.Context()); err != nil || p.Lacks != "" {
+		t.Errorf("without those features: %+v, %v", p, err)
 	}
 }

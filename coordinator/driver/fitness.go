@@ -66,7 +66,7 @@ func offerToOOMKiller(d *Driver, h *vmHandle, s *protection) {
 
 func markExpendable(ctx context.Context, h *vmHandle, on bool) {
 	if vm, ok := h.VM.(interface{ MarkExpendable(bool) error }); ok {
-		if err := vm.MarkExpendable(on); err != nil && on {
+		if err := vm.MarkExpendable(on); err != nil {
 			fallback.OOMScore.Report(ctx, err.Error())
 		}
 	}

@@ -23,5 +23,9 @@ func UnmarkExpendable(pid int) error {
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(scorePath(pid), own, 0)
+	err = os.WriteFile(scorePath(pid), own, 0)
+	if line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)); len(line) == 0 {
+		return nil // it is ending, and its files belong to root
+	}
+	return err
 }

@@ -81,7 +81,7 @@ var (
 		"the VM can crash after a takeover, because the hosts' processors are of two vendors",
 		"use hosts of one vendor, or try the VM's programs after colod migrate in both directions")
 	OOMScore = define("oom-score",
-		"a host without memory may end an unprotected VM before this secondary",
+		"a host without memory may end an unprotected VM before a secondary",
 		"run QEMU as colod's user, and do not mount /proc read-only for the service")
 	NeedsShutdown = define("needs-shutdown",
 		"the VM needs a shutdown, because the installed QEMU cannot run a new secondary for it",
