@@ -3,6 +3,7 @@ package trial
 import (
 	"context"
 	"fmt"
+	"os"
 	"syscall"
 	"time"
 
@@ -38,12 +39,14 @@ func (n *Node) fallSilent(ctx context.Context, g *guest) error {
 	if vm == nil || !primary {
 		return fmt.Errorf("host %s does not run the trial's primary", n.Config.Node)
 	}
-	if err := syscall.Kill(vm.PID(), syscall.SIGSTOP); err != nil {
+	qemu, _ := os.FindProcess(vm.PID()) // never fails on Linux, and holds on to the process
+	defer qemu.Release()
+	if err := qemu.Signal(syscall.SIGSTOP); err != nil {
 		return err
 	}
 	n.silent.Store(true)
 	time.Sleep(min(n.Config.Heartbeat.Timeout.D(), wiretext.LongestTrialSilence))
-	_ = syscall.Kill(vm.PID(), syscall.SIGKILL) // or this host would compete for the record
+	_ = qemu.Kill() // or this host would compete for the record
 	_, err := n.ask(ctx, g.With, question{Do: doLose, Guest: &guest{Pair: g.Pair}})
 	n.silent.Store(false)
 	if err == nil {

@@ -393,7 +393,6 @@ func (n *Node) remove(pair string, last bool) error {
 		for _, dir := range []string{"disks", "pairs", "reports"} {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(n.Config.StateDir, dir, pair)))
 		}
-		_ = os.Remove(filepath.Join(n.Config.StateDir, "disks")) // if it is empty
 	}
 	if last {
 		err = errors.Join(err, n.forget(pair))
