@@ -41,6 +41,7 @@ type Cadence struct {
 	last     time.Duration // when it began
 	took     time.Duration // by the checkpoint that began it
 	ahead    time.Duration // the part of that in which the guest ran
+	probing  bool          // a sudden load has ended the epoch before, so this one is short and measures its rate
 	leaving  bool          // a setting has ended the epochs, and no checkpoint has ended since
 
 	epochs atomic.Bool  // the same or a trial of lock-step, for other goroutines
@@ -96,13 +97,16 @@ func (c *Cadence) Begin() (interval, talking time.Duration) { return c.set(c.mod
 // each may take this part of epoch.latency_bound.
 const boundPart = 3
 
+// probePart is the part of checkpoint.max_pause for which the guest runs after a sudden load.
+const probePart = 3
+
 // PlanCheckpoint reports whether the guest may run ahead in the checkpoint that begins now, and whether
 // the epoch after it is buffered. It may unless that would break a bound on the clients' wait.
 func (c *Cadence) PlanCheckpoint() (runsAhead, isBuffered bool) {
 	e, bound := c.watch.epoch.Load(), c.pair.Load().Epoch.LatencyBound.D()
 	surges := e != nil && c.watch.surge.Load() == e.number
 	isTight := c.decision.Buffered && bound != 0 && c.took > bound/boundPart
-	return !c.pace.Brakes && !surges && !isTight, c.decision.Buffered
+	return !c.pace.Brakes && !surges && !c.probing && !isTight, c.decision.Buffered
 }
 
 // SetDetails takes the record of the checkpoint that Checkpoint is told of next.
@@ -171,6 +175,8 @@ func (c *Cadence) updatePace(now, took time.Duration, state uint64) {
 	}
 	if e := c.watch.epoch.Load(); e != nil {
 		next.number, next.began, next.forced = e.number+1, e.began+max(now-c.last-took+c.details.Ahead, 0), e.forced
+		// The controller spreads that load over the quiet time before it, and the sampler's first look counts nothing.
+		c.probing = c.watch.surge.Load() == e.number && state > e.allowed && next.allowed != 0 && !c.pace.Relaxed
 		if c.details.Forced {
 			next.forced = e.number
 		}
@@ -198,6 +204,9 @@ func (c *Cadence) set(dec mode.Decision) (interval, talking time.Duration) {
 	c.decision = dec
 	c.epochs.Store(dec.Buffered || dec.Trial)
 	interval = c.pace.Interval()
+	if probe := c.pair.Load().Checkpoint.MaxPause.D() / probePart; c.probing && probe > 0 {
+		interval = min(cmp.Or(interval, probe), probe)
+	}
 	switch {
 	case dec.Buffered:
 		if c.pair.Load().Epoch.LatencyBound != 0 { // output has waited since the guest resumed

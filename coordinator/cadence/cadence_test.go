@@ -76,3 +76,18 @@ func TestPriceOfRunningAhead(t *testing.T) {
 		}
 	}
 }
+
+// TestShortEpochAfterASuddenLoad: its first checkpoint does not show how fast the load is.
+func TestShortEpochAfterASuddenLoad(t *testing.T) {
+	for _, surges := range []bool{false, true} {
+		p := &config.Pair{Checkpoint: config.Checkpoint{MaxPause: config.Duration(100 * time.Millisecond)}}
+		c := New(p, &bufferedPath{}, zerolog.Nop())
+		if c.Checkpoint(time.Second, 10*time.Millisecond, false, 0); surges {
+			c.watch.surge.Store(c.watch.epoch.Load().number)
+		}
+		interval, _ := c.Checkpoint(5*time.Second, 110*time.Millisecond, false, 12<<20)
+		if runsAhead, _ := c.PlanCheckpoint(); runsAhead == surges || (interval < 50*time.Millisecond) != surges {
+			t.Errorf("sudden %t: the next epoch lasts %v, and runs ahead: %t", surges, interval, runsAhead)
+		}
+	}
+}
