@@ -51,6 +51,9 @@ func (m *Machine) toStopped(reason string, mode stopMode) {
 		}
 		m.cfg.Identity.End()
 	}
+	if m.role == Speaker && m.session != "" && m.vm.id != 0 {
+		m.out.emit(HoldAll{}) // after the cut, the guest confirms writes that the other host lacks
+	}
 	m.cut()
 	if m.stopped.deleting {
 		reason, mode = ownership.FormatDeleted(reason), stopRecord
