@@ -55,7 +55,6 @@ type runner struct {
 	rig.Options
 	base, earlier string // the revision, and the program around its controller; "" for none
 	defaults      pace.Config
-	observations  []observation
 
 	values   map[string][]value // by title
 	titles   []string           // in the order of their first figures
@@ -69,7 +68,7 @@ func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 	r := &runner{Options: o, base: o.Base, values: map[string][]value{}}
 	var results []*report.Result
 	err := rig.Run(ctx, "native-speed", o.Log, func(t *rig.TB) {
-		r.defaults, r.observations = readDefaults(t), readObservations(t)
+		r.defaults = readDefaults(t)
 		if r.base != "" && slices.ContainsFunc(loads, func(l load) bool { return o.Wants(l.name) }) {
 			r.earlier = buildEarlier(t, r.base)
 		}

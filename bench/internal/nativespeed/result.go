@@ -75,7 +75,7 @@ func (r *runner) summarize() *report.Result {
 		How: []string{
 			"All figures are modelled, except for the columns " + measured + " and " + unprotected + ". Each program runs natively on one processor, in the turns that the controller chooses. " +
 				"Its changed pages go through this tree's coder. A pause is computed from the pages, the coder's processor time and the bytes on the wire, with a core for each process.",
-			"Throughput is at 1 Gbit/s. It follows from the server's processor time per operation, the differences in " + observationsFile + ", and the modelled pause.",
+			"Throughput is at 1 Gbit/s. It follows from the server's processor time per operation, the differences in " + resultsDir + ", and the modelled pause.",
 			"The real pair has the shipped defaults, but state.differences: 0M and a heartbeat timeout of 3 s.",
 		},
 		Limits: []string{

@@ -1,12 +1,9 @@
 package nativespeed
 
 import (
-	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"time"
 
 	"colod/bench/report"
@@ -18,16 +15,17 @@ type service struct {
 	name, title string
 	start       func(t *rig.TB, dir string) *group
 	makeClient  func(t *rig.TB, dir string, operations int) *exec.Cmd
-	operations  int // that take about a second
+	counted     [3]string // the table, line and figure of the report that has its differences
+	operations  int       // that take about a second
 }
 
 var services = []service{
 	{"redis-counter", "redis, 8 clients of one counter", startRedis, func(t *rig.TB, dir string, operations int) *exec.Cmd {
 		return makeRedisClient(t, dir, "-t", "incr", "-n", strconv.Itoa(operations))
-	}, 100_000},
+	}, [3]string{"answers", "one counter, 1 vCPU", "checkpoints per 100"}, 100_000},
 	{"postgresql-rows", "PostgreSQL, 8 writers that share 4 rows", startPostgres, func(t *rig.TB, dir string, operations int) *exec.Cmd {
 		return makePgbench(t, dir, "--transactions", strconv.Itoa(operations/clients))
-	}, 2000},
+	}, [3]string{"throughput", "postgresql", "divergences per 100 operations"}, 2000},
 }
 
 // measureThroughput finds the processor time of an operation. Then it runs the server for as many
@@ -45,46 +43,33 @@ func (r *runner) measureThroughput(t *rig.TB, s service) {
 	g.runUntil(g.ran + 100*time.Millisecond) // the clients log in
 	r.add(s.title, unprotected, operationTime, float64(each)/float64(time.Microsecond))
 	r.add(s.title, unprotected, operationRate, 1/each.Seconds())
-	for _, o := range r.observations {
-		if o.service != s.name {
-			continue
-		}
-		between := 100 / o.differences // operations
-		p := newPair(t, o.system, 1, fixedTurns(max(time.Duration(between*float64(each)), 2*nearEnough)), turns)
-		protect(g, 10*time.Second, p)
-		pause := report.Median(listMilliseconds(p.pauses))
-		perSecond := 1000 * between / (between*milliseconds(each) + pause)
-		r.add(s.title, o.system, differenceCount, o.differences)
-		r.add(s.title, o.system, medianPause, pause)
-		r.add(s.title, o.system, operationRate, perSecond)
-		r.add(s.title, o.system, throughputShare, 100*perSecond*each.Seconds())
-	}
+	differences := s.readDifferences(t)
+	between := 100 / differences // operations
+	p := newPair(t, current, 1, fixedTurns(max(time.Duration(between*float64(each)), 2*nearEnough)), turns)
+	protect(g, 10*time.Second, p)
+	pause := report.Median(listMilliseconds(p.pauses))
+	perSecond := 1000 * between / (between*milliseconds(each) + pause)
+	r.add(s.title, current, differenceCount, differences)
+	r.add(s.title, current, medianPause, pause)
+	r.add(s.title, current, operationRate, perSecond)
+	r.add(s.title, current, throughputShare, 100*perSecond*each.Seconds())
 }
 
-// observationsFile has what was measured of the services on real pairs, and how.
-const observationsFile = "bench/results/differences.tsv"
+// resultsDir has the report's results.
+const resultsDir = "bench/results"
 
-// observation is a line of that file.
-type observation struct {
-	service, system string
-	differences     float64 // checkpoints for them, per 100 operations
-}
-
-func readObservations(t *rig.TB) (all []observation) {
+// readDifferences returns the checkpoints per 100 operations that the report has counted on a real pair.
+func (s service) readDifferences(t *rig.TB) float64 {
 	top := runCommand(t, exec.CommandContext(t.Context(), "git", "rev-parse", "--show-toplevel"))
-	text, err := os.ReadFile(filepath.Join(top, observationsFile))
+	results, err := report.Read(filepath.Join(top, resultsDir))
 	t.Must(err)
-	for line := range strings.Lines(string(text)) {
-		if strings.HasPrefix(line, "#") {
-			continue
+	for _, r := range results {
+		if f, _ := r.Find(s.counted[1], current, s.counted[2]); r.Name == s.counted[0] && f.Median > 0 {
+			return f.Median
 		}
-		var o observation
-		if _, err := fmt.Sscan(line, &o.service, &o.system, &o.differences); err != nil || !(o.differences > 0) {
-			t.Fatalf("%s: %q: want a service, a system and a number above 0", observationsFile, line)
-		}
-		all = append(all, o)
 	}
-	return all
+	t.Fatalf("%s has no count above 0 for %q: run make bench", resultsDir, s.counted)
+	return 0
 }
 
 // serve returns the processor time that the server uses for a client.

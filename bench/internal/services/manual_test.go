@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -15,7 +16,7 @@ import (
 var update = flag.Bool("update", false, "write the table of services in docs/sizing.md from the results")
 
 const (
-	resultsDir = "../../results/services"
+	resultsDir = "../../results"
 	manualPage = "../../../docs/sizing.md"
 	tableBegin = "<!-- services: go test ./bench/internal/services -update -->\n"
 	tableEnd   = "<!-- end of services -->\n"
@@ -39,22 +40,23 @@ var remedies = map[string]string{
 // formatTable returns the manual's table of services.
 func formatTable(t *testing.T, res *report.Result) string {
 	var b strings.Builder
-	b.WriteString("| service and clients | divergences per 100 operations | pause | ceiling, operations per second | why, and what helps |\n|---|---|---|---|---|\n")
+	b.WriteString("| service and clients | divergences per 100 operations | pause | whole checkpoint | ceiling, operations per second | why, and what helps |\n|---|---|---|---|---|---|\n")
 	for _, l := range loads {
-		find := func(figure string) float64 {
-			f, ok := res.Find(l.title, lockstep, figure)
-			if !ok || remedies[l.name] == "" {
-				t.Fatalf("%s has no remedy, or no figure %q", l.name, figure)
-			}
-			return f.Median
+		count, ok := res.Find(l.name, "colod", "divergences per 100 operations")
+		if !ok || remedies[l.name] == "" {
+			t.Fatalf("%s has no remedy, or was not measured", l.name)
 		}
-		// Both are per checkpoint or per operation, so the emulator's speed is in neither.
-		pause := find(paused) / find(rate) / find(checkpoints) // in seconds: the percents cancel
-		ceiling := "none"
-		if find(differences) >= 0.5 {
-			ceiling = fmt.Sprintf("%.0f", roundToTwoDigits(100/find(differences)/pause))
+		// All are per checkpoint or per operation, so the emulator's speed is in none.
+		pause, _ := res.Find(l.name, "colod", "pause")
+		length, hasCheckpoints := res.Find(l.name, "colod", "length")
+		times, ceiling := "|", "none"
+		if hasCheckpoints {
+			times = fmt.Sprintf("%.0f ms | %.0f ms", pause.Median, length.Median)
 		}
-		fmt.Fprintf(&b, "| %s | %.0f | %.0f ms | %s | %s |\n", l.title, find(differences), 1000*pause, ceiling, remedies[l.name])
+		if count.Median >= 0.5 {
+			ceiling = fmt.Sprintf("%.0f", roundToTwoDigits(100/count.Median*1000/length.Median))
+		}
+		fmt.Fprintf(&b, "| %s | %.0f | %s | %s | %s |\n", l.title, count.Median, times, ceiling, remedies[l.name])
 	}
 	return b.String()
 }
@@ -64,10 +66,11 @@ func roundToTwoDigits(x float64) float64 {
 	return unit * math.Round(x/unit)
 }
 
-// TestManualHasTheResults: the table of services in the manual is that of a whole run of the benchmark.
+// TestManualHasTheResults: the table of services in the manual has the figures of the report.
 func TestManualHasTheResults(t *testing.T) {
 	results, err := report.Read(resultsDir)
 	must.OK(t, err)
+	results = slices.DeleteFunc(results, func(r *report.Result) bool { return r.Name != "throughput" })
 	if len(results) != 1 || results[0].Quick {
 		t.Fatalf("%s must hold the result of one whole run", resultsDir)
 	}
