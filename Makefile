@@ -236,6 +236,7 @@ test-manual: setup setup-hosts setup-check build ## Type the manual's recipes an
 
 .PHONY: test-kvm
 test-kvm: setup build ## Lose VMs and hosts that run with KVM, and try colod trial there (root; KEEP=DIR keeps the logs)
+	$(GO) test -vet=off -c -tags kvm -o bin/ ./qmp ./netfilter ./netfilter/firewall
 	$(if $(KEEP),KEEP=$(KEEP)/netfilter) HOSTS_KVM=yes deploy/test/kvm-go.sh $(BIN) netfilter
 	$(if $(KEEP),KEEP=$(KEEP)/qmp) deploy/test/kvm-go.sh $(BIN) qmp
 	$(if $(KEEP),KEEP=$(KEEP)/counts) deploy/test/kvm-counts.sh $(BIN)

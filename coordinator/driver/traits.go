@@ -42,7 +42,7 @@ func dropOlderHosts(t hardware.Traits, all []placement.Facts, network Network, r
 		if len(t.MTUs) == 0 || f.Starting || network.Offers(f.Name, hardware.Offer) {
 			return false
 		}
-		refused[f.Name] = "its colod cannot copy a VM that was told its MTU: upgrade colod there, or run colod reboot for the VM"
+		refused[f.Name] = "its colod cannot copy a VM whose card has an MTU: upgrade colod there, or run colod reboot for the VM"
 		return true
 	})
 }

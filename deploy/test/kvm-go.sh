@@ -4,7 +4,7 @@
 #
 #   deploy/test/kvm-go.sh BINARY [qmp|netfilter [FLAG...]]
 #
-# Needs root and Go.
+# Needs root, and beside BINARY the programs of "go test -c", as make test-kvm builds them.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 binary=$(realpath "${1:?usage: kvm-go.sh BINARY [qmp|netfilter [FLAG...]]}")
@@ -22,7 +22,7 @@ files=$HOSTS_DIR/shared/go
 mkdir -p "$files/docs" "$files/tests"
 cp "$guest/vmlinuz" "$guest/base.cpio" "$files/"
 cp -r "$here/../../docs/reference" "$files/docs/" # netfilter checks a table there
-go -C "$here/../.." test -vet=off -c -tags kvm -o "$files/tests/" ./qmp ./netfilter/...
+cp "${binary%/*}"/{qmp,netfilter,firewall}.test "$files/tests/"
 if [[ -z $HOSTS_KVM ]]; then
 	on() { env "${@:2}"; }
 else

@@ -69,7 +69,7 @@ start_keepalived 11 100 200
 await 60 "the partner does not take the IPv6 address" is_at '[2001:db8::50]' "$partner"
 await 60 "the client gets no route" serves '[2001:db8:99::1]'
 await 60 "the VM gets no multicast" hears_group
-client ip -6 monitor route neigh >"$tmp/changes" &
+client ip -6 monitor route neigh >"$tmp/changes" 2>&1 &
 
 move() { # WHAT TO COMMAND...
 	switch bridge mdb del dev brc port "lan-$2" grp 239.1.1.1 2>/dev/null || true # as after a long absence

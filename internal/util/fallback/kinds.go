@@ -47,7 +47,7 @@ var (
 		"responses are slow after each checkpoint, because KVM drops the secondary's page mappings",
 		"run colod reboot for the VM; with QEMU 11, first turn vm.screen off if the VM needs no screen")
 	UntoldMTU = define("untold-mtu",
-		"the VM was not told its MTU, so its large packets may be lost",
+		"the VM does not get its MTU from its card, so its large packets may be lost",
 		"run colod reboot for the VM; with network.model e1000e, set the MTU inside the VM instead")
 	NotConfined = define("not-confined",
 		"QEMU is not fully confined, so an intruder in the VM who breaks out of it can reach more of the host",
