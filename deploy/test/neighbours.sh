@@ -73,6 +73,8 @@ client ip -6 monitor route neigh >"$tmp/changes" 2>&1 &
 
 move() { # WHAT TO COMMAND...
 	switch bridge mdb del dev brc port "lan-$2" grp 239.1.1.1 2>/dev/null || true # as after a long absence
+	client ip -6 neigh flush to fe80::/64 # so the VM advertises itself, as for each new client
+	serves '[2001:db8:99::1]'
 	"${@:3}" >/dev/null
 	await 120 "$1: not protected on $2" is_protected "$2"
 	! grep -E "^Deleted default|^2001:db8::50 .*$own" "$tmp/changes" || die "$1: the client was told something wrong"

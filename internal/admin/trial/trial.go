@@ -360,7 +360,7 @@ func (r *run) protected(ctx context.Context, active string) (*api.Trial, error) 
 			r.step("protected: host %s runs the primary, host %s the secondary", t.Nodes[0].Pair.Speaker, t.Nodes[0].Pair.Standby)
 			return t, nil
 		}
-		if why != last {
+		if why != last && (!r.isFull || strings.HasPrefix(why, wiretext.NotProtected)) { // the others repeat its own steps
 			r.Say(why)
 			last = why
 		}
