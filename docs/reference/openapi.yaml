@@ -3752,12 +3752,16 @@ components:
         ipv4: {type: string}
         ipv6: {type: string}
         target: {type: string, description: "address for clients on this host"}
+        full: {type: boolean, description: "as requested, unless the other node has an earlier release"}
         nodes: {type: [array, "null"], items: {$ref: "#/components/schemas/TrialNode"}, description: "the asked one first"}
     TrialLook:
       type: object
       description: "TrialLook asks how the guest of a trial is, which also lets it run for another minute."
       properties:
         sight: {type: boolean, description: "find out whether the guest answers both nodes; takes some seconds if it does not"}
+        step: {type: string, description: "Step is protect, move or silence. The node On, which runs the primary of a full trial, does that first."}
+        on: {type: string}
+        client: {type: boolean, description: "Client lets the other node keep a connection to the guest."}
     TrialNode:
       type: object
       description: "TrialNode is one of the two nodes of a trial, with what its host can do."
@@ -3780,6 +3784,14 @@ components:
         faults: {type: array, items: {$ref: "#/components/schemas/SupervisedPart"}}
         sight: {$ref: "#/components/schemas/TrialSight"}
         pair: {$ref: "#/components/schemas/PairStatus"}
+        mtu: {type: integer, description: "of the bridge"}
+        bond: {type: string, description: "that carries its first path"}
+        timeout_ms: {type: integer, description: "heartbeat.timeout"}
+        firewall: {type: string, description: "Firewall is the worst that its firewall may do to the guest's packets, and FirewallCure what helps."}
+        firewall_cure: {type: string}
+        firewall_drops: {type: boolean, description: "it is certain"}
+        echoes: {type: integer, description: "Echoes counts the answers to its own client, and ClientProblem says why that has ended."}
+        client_problem: {type: string}
     TrialRequest:
       type: object
       description: "TrialRequest begins a trial: a guest that belongs to no configuration runs on this node and another one for as long as somebody asks for it. The request is one line; the guest's kernel and its initial file system follow it in the body."
@@ -3787,6 +3799,7 @@ components:
         with: {type: string, description: "the other node; default: the only one that is connected"}
         bridge: {type: string, description: "that the guest is on, on both nodes; default: that of the node's own guests"}
         address: {type: string, description: "free IPv4 address with prefix length for the guest; default: link-local ones"}
+        full: {type: boolean, description: "the guest has several processors and a disk, and is protected only by a step"}
         kernel: {type: integer, description: "bytes"}
         initrd: {type: integer, description: "bytes"}
     TrialSight:
