@@ -19,9 +19,9 @@ trap hosts_finish EXIT
 guest_make
 guest=$(compgen -G "$(guest_cache)" | sort -V | tail -n 1)
 files=$HOSTS_DIR/shared/go
-mkdir -p "$files/docs" "$files/tests"
+mkdir -p "$files/tests"
 cp "$guest/vmlinuz" "$guest/base.cpio" "$files/"
-cp -r "$here/../../docs/reference" "$files/docs/" # netfilter checks a table there
+(cd "$here/../.." && cp -r --parents docs/reference deploy/udev "$files/") # which tests of netfilter read
 cp "${binary%/*}"/{qmp,netfilter,firewall}.test "$files/tests/"
 if [[ -z $HOSTS_KVM ]]; then
 	on() { env "${@:2}"; }
