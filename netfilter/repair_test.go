@@ -143,7 +143,10 @@ func TestNotRepaired(t *testing.T) {
 	s.vm(t)
 	setMode(t, p, netfilter.Pass)
 	conn := connected(t, s.client, s.guest, "192.0.2.2")
-	s.ip(t, "ip", "link", "set", "br0", "name", "br1")
+	s.ip(t, "ip", "link", "set", "br0", "down") // Linux 6.1 renames no device that is up
+	s.ip(t, "ip", "link", "set", "br0", "name", "br1", "up")
+	s.forwards(t, "port0")
+	s.forwards(t, "vm0upbr")
 	if did, _, err := p.Repair(); did != "" || err != nil || p.Carrier() != nil {
 		t.Errorf("renamed bridge: %q %v, carrier: %v", did, err, p.Carrier())
 	}
