@@ -28,6 +28,7 @@ func TestDrainAndResume(t *testing.T) {
 	s := newConsoleSite(t)
 	s.expect("a", "host drain a", exitOK, "Moved away: g\nUNPROTECTED")
 	s.stop["a"]()
+	s.await("b", func(p api.PairStatus) bool { return !p.Peer.Up }) // or the next wait sees the former daemon
 	s.start("a")
 	s.await("b", func(p api.PairStatus) bool { return p.Peer.Up && p.Peer.State == "standby" })
 	s.expect("b", "protect g", exitFailed, "host a is drained")
