@@ -126,6 +126,10 @@ func TestHoldCountsAtOnce(t *testing.T) {
 	p := newPair(t)
 	p.protect(0, 1)
 	a := p.proxy[0]
+	must.Come(t, "the end of the secondary's checkpoint", func() (isDone bool) { // a hold before it stops the link
+		p.must(a.callAndWait(p.ctx(), func(reply func(error)) { isDone = a.pri.peerDone; reply(nil) }))
+		return isDone
+	})
 	before := a.Stats()
 	p.must(a.callAndWait(p.ctx(), func(reply func(error)) {
 		a.Hold(0, func(error) {})
