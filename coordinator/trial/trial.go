@@ -393,6 +393,7 @@ func (n *Node) remove(pair string, last bool) error {
 		for _, dir := range []string{"disks", "pairs", "reports"} {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(n.Config.StateDir, dir, pair)))
 		}
+		_ = unix.Rmdir(filepath.Join(n.Config.StateDir, "disks")) // only if it is empty, and never a link
 	}
 	if last {
 		err = errors.Join(err, n.forget(pair))

@@ -36,7 +36,7 @@ contents() {
 	local n
 	for n in a b; do
 		on "$n" sh -c 'find /var/lib/colod /var/lib/colod-images /run/colod /srv/shared/arbiter /tmp /dev/shm; ip -o link show | sed "s/^[0-9]*: //; s/[@:].*//"; pgrep -x colod; pgrep -f "[q]emu-system"' |
-			sed "s/^/$n: /" | grep -Ev '/(audit.log|disks|[0-9]+\.jsonl)$' | sort
+			sed "s/^/$n: /" | grep -Ev '/(audit.log|[0-9]+\.jsonl)$' | sort
 	done
 }
 
