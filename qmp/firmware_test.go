@@ -44,7 +44,7 @@ func TestFindFirmware(t *testing.T) {
 func TestMachineArgs(t *testing.T) {
 	plain := VMConfig{Name: "x", Accel: TCG, Machine: "pc", CPU: "qemu64", Memory: 64 << 20, SMP: 1, RunDir: "/run/x", Screen: true, Args: []string{"-device", "virtio-rng-pci"}}
 	was := plain.args(false)
-	if text := strings.Join(was, " "); strings.Contains(text, "pflash") || strings.Contains(text, "-device virtio-scsi") || strings.Contains(text, "scsi-cd") {
+	if text := strings.Join(was, " "); strings.Contains(text, "pflash") || strings.Contains(strings.Replace(text, "-global virtio-scsi-pci.ioeventfd=off", "", 1), "scsi") {
 		t.Errorf("a guest without has %s", text)
 	}
 	full := plain
