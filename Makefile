@@ -143,7 +143,7 @@ unit: ## Run the tests of packages without goroutines
 
 .PHONY: race
 race: ## Run the tests of all other packages and of colod-witness, under the race detector
-	CGO_ENABLED=1 $(GO) test -race -vet=off -p $(PACKAGES_AT_ONCE) -timeout 45m -skip '$(WEB_TESTS)|$(QEMU_TESTS)' $(SLOW_RACE) $(RACE)
+	CGO_ENABLED=1 $(GO) test -race -vet=off -p $(PACKAGES_AT_ONCE) -timeout 30m -skip '$(WEB_TESTS)|$(QEMU_TESTS)' $(SLOW_RACE) $(RACE)
 	CGO_ENABLED=1 $(WITNESS) test -race -vet=off -timeout 10m .
 
 .PHONY: e2e-main
