@@ -1,6 +1,7 @@
 package qmp
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -130,22 +131,22 @@ func join(t *testing.T, p, s *VM, rate float64) (out string, cut func()) {
 	return out, rp.Cut
 }
 
-// sleeps is the share of a second in which the guest's virtual CPU neither runs nor waits for a processor. The guest never rests.
+// sleeps is the share of 1,000 samples, a millisecond apart, in which the guest's virtual CPU neither runs nor waits for a processor. The
+// guest never rests. The scheduler's sums would not do: they lack the time that a hypervisor takes from this machine.
 func sleeps(t *testing.T, v *VM) float64 {
 	tids, err := v.CPUThreads(testContext(t, 10*time.Second))
 	must.OK(t, err)
-	look := func() (busy time.Duration, at time.Time) {
-		b, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/schedstat", v.PID(), tids[0]))
-		var ran, waited int64
-		if _, serr := fmt.Sscan(string(b), &ran, &waited); err != nil || serr != nil {
-			t.Fatal(err, serr)
+	const samples = 1000
+	asleep := 0
+	for range samples {
+		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/stat", v.PID(), tids[0]))
+		must.OK(t, err)
+		if !bytes.Contains(stat, []byte(") R ")) {
+			asleep++
 		}
-		return time.Duration(ran + waited), time.Now()
+		time.Sleep(time.Millisecond)
 	}
-	busy, at := look()
-	time.Sleep(time.Second)
-	then, end := look()
-	return 1 - float64(then-busy)/float64(end.Sub(at))
+	return float64(asleep) / samples
 }
 
 // TestRealCopyOfBusyGuest: a guest that changes memory faster than the wire carries is protected, by taking processor time from it. It has
