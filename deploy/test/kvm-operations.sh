@@ -94,24 +94,6 @@ reboot() {
 	hosts_boot "$1" && processor_watch "$1"
 }
 
-# bond_up HOST NETWORK puts a bond with two cables, and a switch for them, in the place of the host's card.
-bond_up() {
-	local own="ip link set $2-bond master br0" address
-	address=$(<"$HOSTS_DIR/$1/address")
-	[[ $2 == lan ]] || own="ip addr flush repl0; ip addr add $address/24 dev $2-bond"
-	on "$1" sh -ec "ip link add $2-switch up type bridge mcast_snooping 0
-		ip link add $2-bond address \$(cat /sys/class/net/${2}0/address) type bond mode active-backup miimon 100
-		for c in 1 2; do
-			ip link add $2-card\$c type veth peer name $2-port\$c
-			ip link set $2-port\$c master $2-switch up
-			ip link set $2-card\$c master $2-bond
-		done
-		sysctl -q net.ipv4.conf.all.arp_ignore=1
-		ip link set $2-bond up
-		ip link set ${2}0 address \$(cat /sys/class/net/$2-port1/address) master $2-switch
-		$own"
-}
-
 # pull_cables lets the active cable of each bond lose all frames, and report that 750 ms later, as copper may. Then it is plugged in again.
 pull_cables() {
 	local before host

@@ -12,6 +12,7 @@
 #   invalid   both firewalls drop invalid packets, as Proxmox VE's does: a note, and the connections survive
 #   processor QEMU on host b cannot give the VM a feature
 #   full      the directory of the ownership records is full
+#   bond      only by name, and last: the heartbeats use a bond, and have a short timeout. It needs HOSTS_KVM=yes, for the kernel
 #
 # Host a makes the trial's guest from its own Debian's packages, unless it is emulated (HOSTS_KVM).
 # Needs root; the other guest is taken from the cache of colod lab. KEEP=DIR keeps the reports and logs; COLOD_DEB=PATH is taken
@@ -35,7 +36,7 @@ switch() { nsenter --mount="/proc/$(hosts_pid a)/ns/mnt" --net="/run/netns/$HOST
 contents() {
 	local n
 	for n in a b; do
-		on "$n" sh -c 'find /var/lib/colod /var/lib/colod-images /run/colod /srv/shared/arbiter /tmp /dev/shm; ip -o link show | sed "s/^[0-9]*: //; s/[@:].*//"; pgrep -x colod; pgrep -f "[q]emu-system"' |
+		on "$n" sh -c 'find /var/lib/colod /var/lib/colod-images /run/colod /srv/shared/arbiter /tmp /dev/shm; ip -o link show | sed "s/^[0-9]*: //; s/[@:].*//"; pgrep -x colod; pgrep -f "[q]emu-system" || true' |
 			sed "s/^/$n: /" | grep -Ev '/(audit.log|[0-9]+\.jsonl)$' | sort
 	done
 }
@@ -135,6 +136,19 @@ full() {
 	head -c 1M /dev/zero >"$HOSTS_DIR/shared/arbiter/large" 2>/dev/null && die "the directory is not full"
 	try full record
 	rm "$HOSTS_DIR/shared/arbiter/large"
+}
+
+# Emulated hosts cannot keep so short a timeout under load. So the other guest is off, and a smaller MTU ends the trial early.
+bond() {
+	local n
+	on a colod shutdown guest1 --now
+	bond_up b repl
+	on b ip link set lan0 mtu 1400
+	for n in a b; do on $n sh -c 'sed -i "s/^heartbeat.*/heartbeat: {interval: 100ms, timeout: 1400ms}/" /etc/colod/colod.yaml; systemctl restart colod'; done
+	hosts_wait 60 "the hosts do not meet" on a sh -c 'colod host list | grep -q "^b path 0: up"'
+	notes=bond try bond mtu
+	step "done"
+	exit
 }
 
 for c in "${cases[@]}"; do
