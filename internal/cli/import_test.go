@@ -256,6 +256,8 @@ func TestImportRefused(t *testing.T) {
 		"base elsewhere, behind a base beside it": {`mkdir vm; qemu-img create -q -f qcow2 -b ../data.raw -F raw vm/base.qcow2
 			qemu-img create -q -f qcow2 -b base.qcow2 -F qcow2 vm/web1.qcow2; import vm/web1.qcow2`, "data.raw; if that is right"},
 		"CD with a backing file": {`qemu-img create -q -f qcow2 -b data.raw -F raw seed.iso; import domain.xml --cdrom seed.iso`, "would get to the VM's disk"},
+		"text as a CD":           {`printf '#cloud-config\r\n' >user-data; import domain.xml --cdrom user-data`, "cloud-localds"},
+		"container":              {`printf 'arch: amd64\nmemory: 512\nostype: debian\nrootfs: local:1\n' >100.conf; import 100.conf`, "this is a container"},
 		"compressed CD":          {seed + `gzip seed.iso; import domain.xml --cdrom seed.iso.gz`, "unpack it first (gunzip"},
 		"larger than declared": {`head -c 40M /dev/zero | gzip -1 >web1.vmdk; sed -i 's/href=/compression="gzip" &/' web1.ovf; import web1.ovf`,
 			"more than 37 MiB, which is too much for the capacity"},

@@ -135,7 +135,14 @@ func fromProxmox(text, storages []byte, id string, backup func(drive string) *Di
 		delete(p.left, "numa")
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.left)) {
-		p.differs("not carried over: %s: %s", name, p.left[name])
+		switch isSeeded := cloudInitKey().MatchString(name); {
+		case isSeeded && slices.ContainsFunc(p.CDROMs, func(d Disk) bool { return strings.Contains(d.Source, "cloudinit") }):
+			p.differs("%s stays as it is on the cloud-init drive, which colod does not write again", name)
+		case strings.Contains(strings.ToLower(name), "password"):
+			p.differs("not carried over: %s", name)
+		default:
+			p.differs("not carried over: %s: %s", name, p.left[name])
+		}
 	}
 	return p.Machine, nil
 }
@@ -172,8 +179,13 @@ func (p *proxmox) readStartOrder() error {
 	return nil
 }
 
+var cloudInitKey = lazyre.New(`^(ci[a-z]+|ipconfig\d+|sshkeys|nameserver|searchdomain)$`)
+
 // system is machine type, firmware and clock.
 func (p *proxmox) system() error {
+	if p.left["rootfs"] != "" {
+		return errors.New("this is a container, and colod protects only virtual machines")
+	}
 	if arch := p.left.take("arch"); arch != "" && arch != "x86_64" {
 		return fmt.Errorf("arch %s: colod runs x86_64 VMs only", arch)
 	}
@@ -185,13 +197,17 @@ func (p *proxmox) system() error {
 		p.differs("not carried over: machine: %s", machine)
 	}
 	system := p.left.take("ostype")
-	p.Windows = strings.HasPrefix(system, "w")
+	p.Windows = strings.HasPrefix(strings.ToLower(system), "w")
 	p.Local = p.Windows
 	if local := p.left.take("localtime"); local != "" {
-		p.Local = local == "1"
+		p.Local = slices.Contains([]string{"1", "on", "yes", "true"}, strings.ToLower(local))
 	}
-	if bios := p.left.take("bios"); bios != "ovmf" {
+	switch bios := p.left.take("bios"); strings.ToLower(bios) {
+	case "", "seabios":
 		return nil
+	case "ovmf":
+	default:
+		return fmt.Errorf("bios: %s is neither seabios nor ovmf", bios)
 	}
 	p.UEFI = true
 	vars := optionsOf(p.left.take("efidisk0"), "file")

@@ -224,3 +224,13 @@ func FuzzFromProxmox(f *testing.F) {
 		}
 	})
 }
+
+func TestProxmoxValuesAreNeitherGuessedNorLeaked(t *testing.T) {
+	m, err := FromProxmox([]byte("bios: OVMF\ncipassword: $5$hash\n"+proxmoxVM), []byte(proxmoxStores), "100")
+	if err != nil || !m.UEFI || strings.Contains(strings.Join(m.Differs, " "), "$5$") {
+		t.Errorf("%+v, %v", m, err)
+	}
+	if _, err := FromProxmox([]byte("bios: efi\n"+proxmoxVM), []byte(proxmoxStores), "100"); err == nil {
+		t.Error("an unknown firmware is taken")
+	}
+}
