@@ -185,6 +185,9 @@ func (e *Engine) locateDifference(raw *Raw, first int) {
 			d.Around = at - from
 			d.PrimaryAround = append([]byte(nil), r.mine[from:min(to, len(r.mine))]...)
 			d.SecondaryAround = append([]byte(nil), raw.Data[from:min(to, len(raw.Data))]...)
+			if fl := e.flows[d.Key]; fl != nil && d.Epoch == e.epoch && len(r.mine) == len(raw.Data) {
+				addLaterPieces(e, &fl.t, &d, to-len(r.mine))
+			}
 		case len(raw.Data) < len(r.mine):
 			d.Detail = fmt.Sprintf("the secondary's node keeps %d of %d bytes, and those agree", len(raw.Data), len(r.mine))
 		default:
@@ -193,6 +196,28 @@ func (e *Engine) locateDifference(raw *Raw, first int) {
 		e.reports = append(e.reports[:i], e.reports[i+1:]...)
 		e.out.Divergences = append(e.out.Divergences, d)
 		return
+	}
+}
+
+// addLaterPieces continues the bytes of d, within room, with the held pieces behind its range that the
+// digests show to be equal. A report can then judge a response of several segments. It changes no state.
+func addLaterPieces(e *Engine, t *tcpState, d *Divergence, room int) {
+	next := d.Seq.Add(d.Len)
+	const mostPieces = 128 // each one searches the held frames
+	for i := 0; i < min(t.pieces.len(), mostPieces) && t.known && t.v == d.Seq; i++ {
+		pc := t.pieces.at(i)
+		if pc.end().AtMost(next) {
+			continue
+		}
+		if room -= int(pc.n); room < 0 || pc.seq != next || pc.twin != nil || t.findHeldEndUpTo(pc.end()).Before(pc.end()) {
+			return
+		}
+		b := e.collectHeld(t, pc.seq, pc.n)
+		if !e.matchesPiece(pc, b) {
+			d.Detail = wiretext.LaterDiffers
+			return
+		}
+		d.PrimaryAround, d.SecondaryAround, next = append(d.PrimaryAround, b...), append(d.SecondaryAround, b...), pc.end()
 	}
 }
 

@@ -152,6 +152,29 @@ func coverDifferences(all []Tolerance, rules []int, w *window) (by []int, first 
 	return nil, left[0].from - w.from, false
 }
 
+// FindUntolerated returns the offset of the first difference that the rules would not hide in a flow,
+// or -1 if there is none. Both sides must begin with a segment.
+func FindUntolerated(all []Tolerance, key frame.FlowKey, mine, theirs []byte) int {
+	var rules []int
+	for i := range all {
+		if all[i].appliesTo(&key) {
+			rules = append(rules, i)
+		}
+	}
+	n := min(len(mine), len(theirs))
+	_, first, ok := coverDifferences(all, rules, &window{mine: mine[:n], theirs: theirs[:n], to: n, starts: []int{0}})
+	switch {
+	case !ok:
+		for first < n && mine[first] == theirs[first] { // there were too many differences, or none
+			first++
+		}
+		return first
+	case len(mine) != len(theirs):
+		return n
+	}
+	return -1
+}
+
 func (t *Tolerance) coversRun(w *window, d run) bool {
 	switch {
 	case t.Header != "":

@@ -53,6 +53,8 @@ type Options struct {
 	// Heartbeats is the command of a process that exchanges the heartbeats (see
 	// heartbeat.ProcessMain); empty: a thread of this process does.
 	Heartbeats []string
+	// Program is colod's own file, with which the node runs commands for the page and for other hosts; "": it runs none.
+	Program string
 	// HostEnds is asked when the node is stopped by a signal: does the host end with it? nil: never.
 	HostEnds func(context.Context) bool
 	// Notify is told of the service's state in systemd's words; may be nil.
@@ -194,16 +196,16 @@ func (n *Node) open() error {
 	for _, w := range n.cfg.Warnings {
 		n.log.Error().Str("key", w.Key).Msg("colod runs, but its configuration is not safe: " + w.String())
 	}
+	n.sup = supervise.Start(n.log)
 	if n.arb = n.opt.Arbiter; n.arb == nil {
-		if n.arb, err = openArbiter(n.ctx, n.cfg, n.log); err != nil {
+		if n.arb, err = openArbiter(n.ctx, n.cfg, n.log, n.doubtArbiter); err != nil {
 			return err
 		}
 	}
 	n.audit = audit.Open(filepath.Join(n.cfg.StateDir, "audit.log"), n.cfg.Node, n.log)
 	n.timeline = openTimeline(n)
-	n.sup = supervise.Start(n.log)
 	n.server, err = server.Open(server.Options{
-		Node: guardedNode{n}, Config: n.cfg, Version: n.opt.Version, Since: n.start, Identity: n.id, Audit: n.audit, Supervision: n.sup, Log: n.log,
+		Node: guardedNode{n}, Config: n.cfg, Version: n.opt.Version, Program: n.opt.Program, Since: n.start, Identity: n.id, Audit: n.audit, Supervision: n.sup, Log: n.log,
 	})
 	if err != nil {
 		return err
@@ -211,6 +213,7 @@ func (n *Node) open() error {
 	if n.listener, err = peer.Listen(n.listenAddrs(), n.log); err != nil {
 		return err
 	}
+	n.timeline.recordStart()
 	n.listener.Nodes(n.isNode)
 	n.listener.Handle(peer.ClassCtl, n.handleCtl)
 	n.listener.Handle(peer.ClassNet, n.handleNet)
@@ -233,6 +236,7 @@ func (n *Node) open() error {
 	n.listener.Serve()
 	n.server.Serve()
 	n.roster.Start()
+	go n.timeline.keepAlive() // not waited for: it may hang with the disk
 	for _, job := range []func(){n.tellFacts, n.timeline.catchUp, n.keepRegistry, n.watchCertificates, func() { n.trial.Keep(n.ctx) }} {
 		n.work.Go(job)
 	}
@@ -280,6 +284,7 @@ func (n *Node) wakeRegistry() {
 
 // rest brings all pairs to rest. withGuests ends the guests that speak here, too.
 func (n *Node) rest(withGuests bool) {
+	n.timeline.recordStop()
 	n.roster.EndChanges()
 	var wg sync.WaitGroup
 	for _, d := range n.Drivers() {
@@ -377,7 +382,7 @@ func (n *Node) PairStatus(name string) (api.PairStatus, bool) {
 
 func (n *Node) statusOf(d *driver.Driver) (api.PairStatus, bool) {
 	st, ok := d.Status()
-	st.Identity = n.roster.VMIdentity(st.Pair)
+	st.Identity, st.NewestBackup = n.roster.VMIdentity(st.Pair), n.timeline.findNewestBackup(&st)
 	if st.Halted == "" {
 		st.Halted = pausedByDisk(&st)
 	}

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -27,7 +28,7 @@ const keptArbiter = "arbiter.id"
 // openArbiter opens the arbiter of the configuration. An etcd that is away is
 // no error: guests that run here are adopted meanwhile, and who may speak is
 // read as soon as it is back.
-func openArbiter(ctx context.Context, cfg *config.Config, log zerolog.Logger) (arbiter.Arbiter, error) {
+func openArbiter(ctx context.Context, cfg *config.Config, log zerolog.Logger, doubt func(error)) (arbiter.Arbiter, error) {
 	kept := repairKept(cfg, log)
 	if f := cfg.Arbiter.File; f != nil {
 		a, err := arbiter.OpenFile(f.Path)
@@ -38,7 +39,7 @@ func openArbiter(ctx context.Context, cfg *config.Config, log zerolog.Logger) (a
 	}
 	if e := cfg.Arbiter.Etcd; e != nil {
 		return etcd.Open(ctx, etcd.Config{
-			Endpoints: e.Endpoints, Prefix: strings.TrimSuffix(e.Prefix, "/"), Timeout: e.Timeout.D(), Kept: kept,
+			Endpoints: e.Endpoints, Prefix: strings.TrimSuffix(e.Prefix, "/"), Timeout: e.Timeout.D(), Kept: kept, Doubt: doubt,
 			TLS: etcd.TLS{CA: e.CA, Cert: e.Cert, Key: e.Key, ServerName: e.ServerName, Kept: cfg.KeptCertificate("arbiter")},
 		})
 	}
@@ -81,20 +82,46 @@ func repairKept(cfg *config.Config, log zerolog.Logger) arbiter.Kept {
 	return kept
 }
 
+// arbiterRetry is the pause between two checks of a witness that has failed.
+const arbiterRetry = 500 * time.Millisecond
+
+// CheckWitness returns why the witness would not accept a takeover by this host now.
+func (n guardedNode) CheckWitness(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, n.cfg.Arbiter.Limit())
+	defer cancel()
+	if err := n.arb.Ready(ctx, n.PairNames()...); err != nil {
+		return err
+	}
+	return n.strangers()
+}
+
+// doubtArbiter lets any request that has failed count for the witness's verdict, until a check succeeds.
+func (n *Node) doubtArbiter(err error) { n.sup.Recheck(supervise.PartArbiter, err) }
+
 // superviseArbiter watches whether a takeover would find the arbiter ready, and those of its parts that can fail unseen.
 func (n *Node) superviseArbiter() {
 	limit := n.cfg.Arbiter.Limit()
-	n.sup.Check(supervise.PartArbiter, lookEvery, limit+time.Second, 2, func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, limit)
-		defer cancel()
-		err := n.arb.Ready(ctx, n.PairNames()...)
-		if err == nil {
-			err = n.strangers()
-		}
-		if why := new(arbiter.NotReadyError); errors.As(err, &why) && why.Refused {
-			return supervise.Certain(err)
-		}
-		return err
+	var firstFailure time.Time // of the checks that have failed in a row
+	n.sup.Add(supervise.Part{
+		Name: supervise.PartArbiter, Every: lookEvery, Retry: min(lookEvery, arbiterRetry), Limit: limit + time.Second, FailAfter: 2,
+		Check: func(ctx context.Context) error {
+			began := time.Now()
+			err := guardedNode{n}.CheckWitness(ctx)
+			if err == nil {
+				firstFailure = time.Time{}
+				n.timeline.recordWitness(time.Now(), "")
+				return nil
+			}
+			why := &arbiter.NotReadyError{Problem: err.Error()}
+			if errors.As(err, &why) && why.Refused {
+				err = supervise.Certain(err)
+			}
+			if why.Refused || !firstFailure.IsZero() || time.Since(began) >= limit {
+				n.timeline.recordWitness(cmp.Or(firstFailure, began), why.Problem)
+			}
+			firstFailure = cmp.Or(firstFailure, began)
+			return err
+		},
 	})
 	if a, ok := n.arb.(arbiter.Parted); ok {
 		for _, p := range a.Parts() {

@@ -116,6 +116,7 @@ func (n *Node) newLink(p config.PairNode) *peer.Link {
 func (n *Node) peerUp(name string) {
 	n.log.Info().Str("peer", name).Msg("connected to the other host")
 	n.setUp(name, true)
+	go n.timeline.recordReturn(name, time.Now())
 	// The views come a moment later: they wait for the pairs' loops, and the word that this node is lost must not wait for those.
 	n.Send(name, peer.NodeItself, factsKind, facts{Node: n.entry(), Tries: true, Site: n.roster.Digest(), Timeline: n.timeline.book.Digest()})
 	select {
@@ -133,6 +134,7 @@ func (n *Node) peerDown(name, reason string) {
 	for _, d := range n.Drivers() {
 		d.Peers.Down(name, reason)
 	}
+	go n.timeline.recordLoss(name, time.Now())
 }
 
 func (n *Node) setUp(name string, up bool) {

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"fmt"
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
@@ -36,6 +37,9 @@ func (n *Node) Site(ctx context.Context) api.Site { return n.roster.Site(ctx) }
 func (n *Node) ChangeSite(ctx context.Context, q *api.SiteChange, by string, atSocket bool) (*api.SiteAnswer, error) {
 	a, err := n.roster.ChangeSite(ctx, q, by, atSocket)
 	if err == nil {
+		if q.RemoveDisk != nil && len(a.Changed) == 0 { // it was still pending, so no setting is left of it
+			a.Changed = []api.Setting{{Pair: q.Pair, Key: fmt.Sprintf("disks[%d]", *q.RemoveDisk), Value: "(removed)"}}
+		}
 		n.timeline.recordChange(q.Pair, a.Changed)
 	}
 	return a, err
@@ -130,3 +134,6 @@ func (n driverNetwork) ExplainStartOrder(p *config.Pair) string {
 	}
 	return n.roster.ExplainStartOrder(p)
 }
+
+// HasBackupDirectory reports whether backup.to is set.
+func (n guardedNode) HasBackupDirectory() bool { return n.roster.Applied().Backup.To != "" }

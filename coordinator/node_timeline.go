@@ -98,6 +98,20 @@ func (t *sharedTimeline) recordReload(changes []api.ConfigChange) {
 	}
 }
 
+// findNewestBackup also knows the regular backups that an earlier release has made.
+func (t *sharedTimeline) findNewestBackup(st *api.PairStatus) *api.BackupOutcome {
+	e := t.book.FindLast(func(e *timeline.Entry) bool {
+		return e.VM == st.Pair && (e.Kind == timeline.BackedUp || e.Kind == timeline.Deleted)
+	})
+	if b := st.LastBackup; b != nil && b.Error == "" && b.Time.After(e.Time) {
+		return b
+	}
+	if e.Kind != timeline.BackedUp {
+		return nil
+	}
+	return &api.BackupOutcome{Time: e.Time, Node: e.Host, Path: e.Path}
+}
+
 // Timeline is for the server.
 func (n guardedNode) Timeline() *logbook.Book { return n.timeline.book }
 
@@ -105,6 +119,10 @@ func (n guardedNode) Timeline() *logbook.Book { return n.timeline.book }
 type driverNetwork struct{ *Node }
 
 func (n driverNetwork) Record(now time.Time, f timeline.Fact) { n.timeline.book.Record(now, f) }
+
+func (n driverNetwork) HasLeft(host string) bool {
+	return n.timeline.findPresence(host).Kind == timeline.HostStopped
+}
 
 func (n driverNetwork) IsSilent(host string) bool {
 	e := n.Peer(host)

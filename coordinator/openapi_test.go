@@ -31,6 +31,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/platform/platformtest"
 	"colod/coordinator/server"
+	"colod/internal/anyhost"
 	"colod/internal/divergence/report"
 	"colod/internal/test/must"
 	"colod/internal/util/drain"
@@ -59,6 +60,7 @@ var apiTypes = map[string]any{
 	"Snapshot": api.Snapshot{}, "SnapshotRequest": api.SnapshotRequest{}, "RollbackRequest": api.RollbackRequest{}, "SnapshotAnswer": api.SnapshotAnswer{},
 	"DiskResized": api.DiskResized{}, "VerifyRequest": api.VerifyRequest{}, "VerifyAnswer": api.VerifyAnswer{},
 	"Timeline": timeline.List{}, "TimelineEntry": timeline.Entry{},
+	"WaitRequest": anyhost.WaitRequest{}, "WaitAnswer": anyhost.WaitAnswer{}, "JobAnswer": anyhost.JobAnswer{}, "BackupNote": timeline.BackupNote{},
 	"Drain":    drain.State{},
 	"Overview": api.Overview{}, "GuestDetails": api.GuestDetails{},
 	"TrialRequest": api.TrialRequest{}, "TrialLook": api.TrialLook{}, "Trial": api.Trial{},
@@ -88,7 +90,7 @@ type schemas struct {
 func newSchemas(t *testing.T) *schemas {
 	t.Helper()
 	s := &schemas{names: map[reflect.Type]string{}, done: map[string]string{}, docs: map[string]string{}}
-	for _, dir := range []string{"api", "config", "metrics", "registry", "placement", "heartbeat", "../internal/util/fallback", "../internal/divergence/report", "../internal/util/vmid", "../internal/util/drain", "../internal/util/timeline", "../internal/util/verdict"} {
+	for _, dir := range []string{"api", "config", "metrics", "registry", "placement", "heartbeat", "../internal/util/fallback", "../internal/divergence/report", "../internal/util/vmid", "../internal/util/drain", "../internal/anyhost", "../internal/util/timeline", "../internal/util/verdict"} {
 		files, err := filepath.Glob(filepath.Join(dir, "*.go"))
 		must.OK(t, err)
 		for _, f := range files {
@@ -523,7 +525,7 @@ func TestOpenAPIAnswers(t *testing.T) {
 	get("/v1/timeline?since=1d&limit=5", "/v1/timeline", 200)
 	get("/v1/timeline?limit=0", "/v1/timeline", 400)
 	get("/v1/events?follow=perhaps", "/v1/events", 400)
-	get("/v1/events?since=yesterday", "/v1/events", 400)
+	get("/v1/events?since=lately", "/v1/events", 400)
 	get("/metrics", "/metrics", 200)
 	get("/v1/session", "/v1/session", 200)
 	for _, f := range []string{"/", "/app.js", "/chart.js", "/style.css", "/icon.svg"} {
@@ -551,13 +553,21 @@ func TestOpenAPIAnswers(t *testing.T) {
 		get("/v1/pairs/g/checkpoints?since="+past, "/v1/pairs/{name}/checkpoints", 200)
 		get("/v1/pairs/g/reports?until="+past+"&since="+past, "/v1/pairs/{name}/reports", 200)
 	}
-	get("/v1/pairs/g/checkpoints?since=yesterday", "/v1/pairs/{name}/checkpoints", 400)
-	get("/v1/pairs/g/reports?since=yesterday", "/v1/pairs/{name}/reports", 400)
+	get("/v1/pairs/g/checkpoints?since=lately", "/v1/pairs/{name}/checkpoints", 400)
+	get("/v1/pairs/g/reports?since=lately", "/v1/pairs/{name}/reports", 400)
 	get("/v1/pairs/nobody/reports", "/v1/pairs/{name}/reports", 404)
 	get("/v1/pairs/g/reports/stats", "/v1/pairs/{name}/reports/stats", 200)
 	get("/v1/pairs/g/crashes/20260131T120000Z-panic/console.log", "/v1/pairs/{name}/crashes/{id}/{file}", 404)
 	get("/v1/pairs/nobody/reports/stats", "/v1/pairs/{name}/reports/stats", 404)
 	post("/v1/pairs/g/record", `{"for":"never"}`, "/v1/pairs/{name}/record", 400)
+	post("/v1/pairs/g/wait", `{"for":["copy"]}`, "/v1/pairs/{name}/wait", 200)
+	post("/v1/pairs/g/backup/note", `{"path":"/backup/g.qcow2"}`, "/v1/pairs/{name}/backup/note", 200)
+	post("/v1/pairs/g/backup/note", `{}`, "/v1/pairs/{name}/backup/note", 400)
+	get("/v1/hosts/b/audit", "/v1/hosts/{host}/audit", 200)
+	get("/v1/hosts/nobody/audit", "/v1/hosts/{host}/audit", 503)
+	get("/v1/hosts/b/pairs/g/reports", "/v1/hosts/{host}/pairs/{name}/reports", 200)
+	get("/v1/hosts/b/pairs/nobody/reports", "/v1/hosts/{host}/pairs/{name}/reports", 403)
+	post("/v1/hosts/b/pairs/g/backup", "", "/v1/hosts/{host}/pairs/{name}/backup", 409)
 	post("/v1/reload", "{}", "/v1/reload", 200)
 	post("/v1/witness/accept", `{"with":1}`, "/v1/witness/accept", 400)
 	post("/v1/witness/accept", "{}", "/v1/witness/accept", 409)

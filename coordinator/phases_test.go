@@ -42,7 +42,7 @@ func TestCheckpointsAreRecorded(t *testing.T) {
 			}
 		}
 	}
-	if err := client.Checkpoints(ctx, "g", "yesterday", nil); err == nil {
+	if err := client.Checkpoints(ctx, "g", "lately", nil); err == nil {
 		t.Error("a time that is none was taken")
 	}
 }

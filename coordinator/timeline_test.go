@@ -35,7 +35,7 @@ func (s *story) list(host string) (list timeline.List) {
 	return list
 }
 
-var measuredWait = regexp.MustCompile(`waited (less than )?[0-9.]+ s`)
+var measuredWait = regexp.MustCompile(`(less than )?[0-9.]+ s\b`)
 
 // expect waits until the hosts have the same list, and exactly these sentences are new in it.
 func (s *story) expect(hosts string, want ...string) {
@@ -45,7 +45,7 @@ func (s *story) expect(hosts string, want ...string) {
 		first, last := s.list(hosts[:1]), s.list(hosts[len(hosts)-1:])
 		got = nil
 		for _, e := range first.Entries[min(s.told, len(first.Entries)):] {
-			got = append(got, measuredWait.ReplaceAllString(e.What+e.Rest, "waited N s"))
+			got = append(got, measuredWait.ReplaceAllString(e.What+e.Rest, "N s"))
 		}
 		if reflect.DeepEqual(got, want) && len(first.Entries) >= s.told && reflect.DeepEqual(first, last) {
 			s.told += len(want)
@@ -65,10 +65,10 @@ func TestTimelineOfOperations(t *testing.T) {
 	s := &story{testPair: newProtectedPair(t)}
 	s.expect("ab", "g started on a.", "g is protected by b.")
 	s.ask("b", pair.OpSwitchover)
-	s.expect("ab", "g moved to b on request. Clients waited N s.", "g is protected by a.")
+	s.expect("ab", "g moved to b on request. Clients waited N s. Connections stayed open.", "g is protected by a.")
 	s.protected("b", "a")
 	s.ask("b", pair.OpFailover)
-	s.expect("ab", "g moved to a on request. Clients waited N s.", "g is protected by b.")
+	s.expect("ab", "g moved to a on request. Clients waited N s. Connections stayed open.", "g is protected by b.")
 	s.protected("a", "b")
 	s.ask("b", pair.OpPause)
 	s.ask("a", pair.OpCont)
@@ -77,7 +77,7 @@ func TestTimelineOfOperations(t *testing.T) {
 	s.expect("ab", "g was reset on request.")
 	_, err := s.nodes["b"].client.Restart(t.Context(), "g")
 	must.OK(t, err)
-	s.expect("ab", "g was restarted on request.", "g is protected by b.")
+	s.expect("ab", "g was restarted on request. It was down for N s.", "g is protected by b.")
 	s.protected("a", "b")
 	s.VM("a").PowerOff()
 	s.expect("ab", "g was shut down by its own operating system.")
@@ -98,16 +98,16 @@ func TestTimelineOfFaults(t *testing.T) {
 	s.protected("a", "b")
 	s.expect("ab", "g started on a.", "g is protected by b.")
 	s.VM("a").Die("signal: killed")
-	s.expect("ab", "g moved to b, because its QEMU on a ended unexpectedly. Clients waited N s.", "g is protected by a.")
+	s.expect("ab", "g moved to b, because its QEMU on a ended unexpectedly. Clients waited N s. Connections stayed open.", "g is protected by a.")
 	s.protected("b", "a")
 
 	// The survivor tells of the takeover, and the host that returns gets that sentence.
 	s.crash("b")
-	s.expect("a", "g moved to a, because b stopped answering. Clients waited N s.")
+	s.expect("a", "Host b stopped answering.", "g moved to a, because b stopped answering. Clients waited N s. Connections stayed open.")
 	s.VM("a").Die("signal: killed")
 	s.expect("a", "g was restarted on a, because its QEMU on a ended unexpectedly.")
 	s.start("b")
-	s.expect("ab", "g is protected by b.")
+	s.expect("ab", "Host b is back. It was away for N s.", "g is protected by b.")
 	s.protected("a", "b")
 	if got := s.list("b").LastTakeover; got == nil || got.Cause != timeline.HostLost || got.WaitedMS == 0 {
 		t.Errorf("the last takeover is %+v", got)
@@ -115,16 +115,16 @@ func TestTimelineOfFaults(t *testing.T) {
 
 	// A host that has lost its list gets all of it, and keeps it without the other host.
 	s.nodes["b"].stop(t)
-	s.expect("a", "g lost its protection, because colod was stopped on b.")
+	s.expect("a", "colod was stopped on host b on request.", "g runs unprotected, because colod was stopped on b.")
 	must.OK(t, os.RemoveAll(filepath.Join(s.nodes["b"].cfg.StateDir, "events")))
 	s.start("b")
-	s.expect("ab", "g is protected by b.")
+	s.expect("ab", "Host b is back. It was away for N s.", "g is protected by b.")
 	s.protected("a", "b")
 	s.nodes["a"].stop(t)
-	s.expect("b", "g lost its protection, because colod was stopped on a.")
+	s.expect("b", "colod was stopped on host a on request.", "g runs unprotected, because colod was stopped on a.")
 	s.nodes["b"].stop(t)
 	s.start("b")
-	s.expect("b")
+	s.expect("b", "colod was stopped on host b on request.", "Host b is back. It was away for N s.")
 }
 
 func TestTimelineOfOtherCauses(t *testing.T) {
@@ -135,15 +135,15 @@ func TestTimelineOfOtherCauses(t *testing.T) {
 	s.protected("a", "b")
 	s.expect("ab", "g started on a.", "g is protected by b.")
 	s.crash("b")
-	s.expect("a", "g lost its protection, because b stopped answering. Clients waited N s.")
+	s.expect("a", "Host b stopped answering.", "g lost its protection, because b stopped answering. Clients waited N s.")
 	s.start("b")
-	s.expect("ab", "g is protected by b.")
+	s.expect("ab", "Host b is back. It was away for N s.", "g is protected by b.")
 	s.protected("a", "b")
 	s.VM("a").Halt("internal-error")
-	s.expect("ab", "g moved to b, because its copy on a stopped responding.", "g is protected by a.")
+	s.expect("ab", "g moved to b, because its copy on a stopped responding. Connections stayed open.", "g is protected by a.")
 	s.protected("b", "a")
 	must.OK(t, s.nodes["b"].node.HandOver(t.Context(), patience))
-	s.expect("ab", "g moved to a, because b was being shut down or drained. Clients waited N s.")
+	s.expect("ab", "g moved to a, because b was being shut down. Clients waited N s. Connections stayed open.")
 	s.ask("a", pair.OpDelete)
 	s.expect("ab", "g was deleted.")
 }

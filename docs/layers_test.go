@@ -9,7 +9,7 @@ import (
 // folders orders the project from the bottom up. A package imports only from its own folder and
 // from those before it.
 var folders = []string{
-	"internal/util", "internal/sys", "internal/frame", "internal/certs", "internal/guard", "internal/identity", "internal/runahead", "internal/hardware", "internal/workload",
+	"internal/util", "internal/sys", "internal/frame", "internal/certs", "internal/guard", "internal/identity", "internal/runahead", "internal/hardware", "internal/anyhost", "internal/workload",
 	"compare", "netfilter", "proxy", "qmp", "internal/needed", "internal/divergence", "coordinator",
 	"internal/admin", "internal/lab", "internal/cli", "cmd", "deploy", "bench",
 }

@@ -98,6 +98,8 @@ type Event interface{ event() }
 type Diverged struct {
 	compare.Divergence
 	Again bool // this adds details to an earlier report with the same ID
+	// Request names what the client has asked for last, such as "GET /login"; "" if that is not known.
+	Request string
 }
 
 // Tolerated reports that a rule of Options.Tolerances has hidden a difference.

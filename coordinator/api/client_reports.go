@@ -5,7 +5,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"strconv"
 	"time"
 
 	"colod/internal/divergence/report"
@@ -22,20 +21,7 @@ func (c *Client) PrimaryReports(ctx context.Context, pair string, f report.Filte
 }
 
 func (c *Client) readReports(ctx context.Context, pair, route string, f report.Filter, fn func(*report.Report) error) error {
-	q := url.Values{}
-	if !f.Since.IsZero() {
-		q.Set("since", f.Since.Format(time.RFC3339Nano))
-	}
-	if !f.Until.IsZero() {
-		q.Set("until", f.Until.Format(time.RFC3339Nano))
-	}
-	if f.Number > 0 {
-		q.Set("number", strconv.FormatUint(f.Number, 10))
-	}
-	if f.Last > 0 {
-		q.Set("last", strconv.Itoa(f.Last))
-	}
-	return stream(ctx, c, "/v1/pairs/"+url.PathEscape(pair)+route+q.Encode(), report.MaxRecord+1, "reports", func(r report.Report) error { return fn(&r) })
+	return stream(ctx, c, "/v1/pairs/"+url.PathEscape(pair)+route+f.FormatQuery(), report.MaxRecord+1, "reports", func(r report.Report) error { return fn(&r) })
 }
 
 // ReportStats asks for the counters of a pair's reports and tolerances.

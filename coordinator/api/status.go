@@ -89,6 +89,8 @@ type PairStatus struct {
 	Path   PathInfo      `json:"path"`
 	// LastBackup is the last regular backup that has failed on this node, or succeeded on any.
 	LastBackup *BackupOutcome `json:"last_backup,omitempty"`
+	// NewestBackup is the newest backup that has succeeded on any host, whoever made it.
+	NewestBackup *BackupOutcome `json:"newest_backup,omitempty"`
 	// BackupOverdue says, on the host that is to make them, that two nightly backups are missing.
 	BackupOverdue string `json:"backup_overdue,omitempty"`
 	// StoppedOn is the host that ran the guest last, if it is shut down and neither deleted nor released.

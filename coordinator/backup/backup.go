@@ -115,9 +115,9 @@ func (k *Backups) Backup(ctx context.Context, req api.BackupRequest, at platform
 		return api.WithCode(api.CodeNoDisks, errors.New("colod manages no disks of this VM: only the disks that its configuration lists under disks can be backed up"))
 	case stop != 0:
 	case role != pair.Speaker || vm == nil:
-		return api.WithCode(api.CodeTemporary, fmt.Errorf("the VM does not run on host %s; it is %s: %s", k.Node, state, why))
+		return api.WithCode(api.CodeTemporary, fmt.Errorf("the VM does not run on host %s; %s", k.Node, state.Describe(why)))
 	case state == pair.Syncing:
-		return api.WithCode(api.CodeTemporary, fmt.Errorf("the VM is being copied to the other host; a backup can begin when the VM is protected, see colod status: %s", why))
+		return api.WithCode(api.CodeTemporary, errors.New("the VM is being copied to the other host; a backup can begin when the VM is protected, see colod status"))
 	}
 	b := &backup{BackupSnapshot: api.BackupSnapshot{ID: rand.Text(), Pair: k.Pair, Node: k.Node, Machine: true}, began: time.Now(), vm: vm, stop: stop}
 	b.ctx, b.cancel = context.WithCancelCause(ctx)

@@ -38,6 +38,14 @@ func (c *Config) ListValues() map[string]string {
 	return values
 }
 
+// ListDefaults returns the default of each key of a pair with one disk and one network card.
+func ListDefaults() map[string]string {
+	p := Pair{Disks: make([]Disk, 1)}
+	setDefaults(reflect.ValueOf(&p).Elem())
+	setDefaults(reflect.ValueOf(&p.Disks[0]).Elem())
+	return p.ListValues()
+}
+
 func listValues(v reflect.Value, key string, values map[string]string) {
 	switch {
 	case v.Kind() == reflect.Pointer, v.Type() == reflect.TypeFor[[]Network](), v.Type() == reflect.TypeFor[[]Pair]():

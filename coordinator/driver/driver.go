@@ -185,7 +185,7 @@ func New(o Options) (*Driver, error) {
 		d.cancel()
 		return nil, err
 	}
-	d.Reports.Open(reports.Options{Node: self, Pair: cfg, Cards: d.cards, Log: d.log})
+	d.Reports.Open(reports.Options{Node: self, Pair: cfg, Cards: d.cards, Log: d.log, Present: d.Config})
 	d.loop.machine = pair.New(fillSettings(pair.Config{
 		Pair: cfg.Name, Self: d.node, Peers: cfg.Peers(d.node), First: cfg.First(d.node), Outside: o.Outside,
 		Guest: d.sizes.Fingerprint(), Cards: len(cfg.Cards()), Identity: d.openHistory(saved),
@@ -554,7 +554,7 @@ func plain(msg pair.Message) pair.Message {
 func (d *Driver) onProxy(card int, ev proxy.Event) {
 	switch ev := ev.(type) {
 	case proxy.Diverged:
-		d.Reports.Diverged(ev.Divergence, d.cards.Name(card))
+		d.Reports.TakeDivergence(ev, d.cards.Name(card))
 		ev.Divergence = d.Reports.Payload.Divergence(ev.Divergence) // whatever follows is told to others
 		if d.stats.Diverged(ev.Divergence) {
 			d.Reports.Tolerances.Blamed(ev.Rule)

@@ -15,6 +15,7 @@ import (
 type timelineKeeper interface {
 	Record(time.Time, timeline.Fact)
 	IsSilent(host string) bool
+	HasLeft(host string) bool
 	FindLastHeartbeat(host string) time.Time
 }
 
@@ -28,7 +29,7 @@ type teller struct {
 
 // record keeps a fact of the narrator.
 func (t *teller) record(at time.Time, f timeline.Fact) {
-	if timeline.Describe(f).Level == timeline.Warning {
+	if timeline.Describe(f).Level == timeline.Warning && f.Kind != timeline.Blocked { // which is a part of another fault
 		t.faults.Add(1)
 	}
 	t.keeper.Record(at, f)
@@ -59,7 +60,7 @@ func (t *teller) open(d *Driver) {
 	t.d = d
 	d.ctx = timeline.Attach(d.ctx, func(f timeline.Fact, raw string) { d.loop.box.post(func() { t.tell(f, raw) }) })
 	if t.keeper, _ = d.network.(timelineKeeper); t.keeper != nil {
-		t.narrator.VM, t.narrator.Self, t.narrator.IsSilent = d.cfg.Name, d.node, t.keeper.IsSilent
+		t.narrator.VM, t.narrator.Self, t.narrator.IsSilent, t.narrator.HasLeft = d.cfg.Name, d.node, t.keeper.IsSilent, t.keeper.HasLeft
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/coordinator/tally"
+	"colod/internal/pausereport"
 	"colod/internal/util/verdict"
 	"colod/internal/util/wiretext"
 	"colod/internal/util/wish"
@@ -37,6 +38,8 @@ type view struct {
 
 	parted, oneCopy string // see api.DiskStatus
 
+	changes, copies bool // see FindWork
+
 	strangers []string // connected nodes that use another arbiter
 }
 
@@ -47,6 +50,7 @@ const viewLimit = 2 * time.Second
 type views struct {
 	pair    probe[view]    // the loop
 	traffic probe[traffic] // the data paths
+	settled time.Time      // when a view last found no change of roles; loop only
 }
 
 // traffic is what the data paths of the guest's network cards have counted.
@@ -85,6 +89,11 @@ func (d *Driver) look() view {
 		paused: m.Paused() && m.Halted() == "", halted: m.Halted(), hasVM: m.HasVM(),
 		strangers: m.Strangers(), loses: m.Loses(), killed: findKill(m),
 		parted: d.history.ExplainParted(), oneCopy: d.explainOneCopy(),
+	}
+	if v.changes, v.copies = m.FindWork(); !v.changes {
+		d.views.settled = time.Now()
+	} else {
+		v.changes = min(time.Since(d.views.settled), time.Since(v.since)) < changeLimit
 	}
 	partner := m.Partner()
 	for i, name := range m.Peers() {
@@ -135,6 +144,15 @@ func (d *Driver) LastRecord() arbiter.Record {
 	return v.record
 }
 
+// changeLimit is the time after which a change of roles counts as stuck.
+const changeLimit = 30 * time.Second
+
+// FindWork reports what ends by itself on this host: a change of roles, or a copy of the VM.
+func FindWork(d *Driver) (changes, copies bool) {
+	v, silent := d.views.pair.ask()
+	return silent.IsZero() && v.changes, silent.IsZero() && v.copies
+}
+
 // HasPart reports whether another node has a part in the pair: it is in the list, or has the guest or its copy, or gets that.
 func (d *Driver) HasPart(node string) bool {
 	v, _ := d.views.pair.ask()
@@ -167,6 +185,9 @@ func (d *Driver) Role() pair.Role {
 	}
 	return v.role
 }
+
+// recentCheckpoints is how many of the newest checkpoints say why the VM is paused at present.
+const recentCheckpoints = 8
 
 // Status is the present status of the pair, or what was known last of a part that does not answer.
 func (d *Driver) Status() (api.PairStatus, bool) {
@@ -220,8 +241,10 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 	d.stats.Fill(&st)
 	st.Checkpoints.MaxPauseMS = tally.MS(d.Config().Checkpoint.MaxPause.D())
 	if v.role == pair.Speaker && (v.state == pair.Protected || v.state == pair.Checkpointing) {
-		st.Checkpoints.SlowedPercent = d.cadence.SlowedPercent()
 		records, _ := d.stats.CheckpointsAfter(0)
+		if slices.ContainsFunc(records[max(len(records)-recentCheckpoints, 0):], pausereport.IsSlowed) {
+			st.Checkpoints.SlowedPercent = d.cadence.SlowedPercent()
+		}
 		fillMisses(&st.Checkpoints, records, time.Now())
 	}
 	p, still := d.views.traffic.ask()

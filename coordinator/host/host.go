@@ -18,6 +18,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/guest"
 	"colod/coordinator/platform"
+	"colod/internal/divergence/report"
 	"colod/internal/sys/conntrack"
 	"colod/internal/sys/priority"
 	"colod/internal/util/fallback"
@@ -30,7 +31,6 @@ import (
 // Host is the Platform of a real host.
 type Host struct {
 	runDir   string
-	context  int // bytes around a difference in reports
 	stateDir string
 	private  struct { // what no guest's image may refer to
 		sync.Mutex
@@ -46,7 +46,7 @@ type Host struct {
 
 // NewHost prepares the platform of the node with this configuration.
 func NewHost(cfg *config.Config) *Host {
-	h := &Host{runDir: cfg.RunDir, context: cfg.Reports.ContextBytes, stateDir: cfg.StateDir, accel: newAccelChoice(cfg.RunDir)}
+	h := &Host{runDir: cfg.RunDir, stateDir: cfg.StateDir, accel: newAccelChoice(cfg.RunDir)}
 	h.AddPrivateFiles(cfg)
 	return h
 }
@@ -164,7 +164,7 @@ func (h *Host) OpenDataPath(p *config.Pair, path platform.Path, log zerolog.Logg
 		SaveAdjusted: conns.save,
 		Pair:         p.Name, Tap: p.Network.Tap, Uplink: p.Network.Uplink, MAC: p.Network.HardwareAddr(), Path: path,
 		HoldMin: p.Hold.Min.D(), HoldMax: p.Hold.Max.D(), Log: log, Events: events,
-		Tolerances: p.Compared(), Context: h.context, Bridge: bridgeOf(path),
+		Tolerances: p.Compared(), Context: report.CheckedContext, Bridge: bridgeOf(path),
 	})
 	if err != nil {
 		return nil, err

@@ -65,7 +65,7 @@ func (m *Machine) askCheckpoint(a Ask) string {
 func (m *Machine) askFailover(a Ask) string {
 	switch {
 	case m.state != Protected && m.state != Checkpointing:
-		return "there is no secondary that could take over; " + describeState(m.state, m.reason)
+		return "there is no secondary that could take over; " + m.state.Describe(m.reason)
 	case m.secondary.heldTakeover != "":
 		m.requests.add(a)
 		m.toClaiming(claim{how: TakeOver}, "takeover asked for by an operator: "+m.secondary.heldTakeover)
@@ -186,13 +186,21 @@ func (m *Machine) askAlone(a Ask) string {
 }
 
 func (m *Machine) busy() string {
-	return "not possible now; " + describeState(m.state, m.reason)
+	return "not possible now; " + m.state.Describe(m.reason)
 }
 
-// describeState returns the state and its reason as the end of a refusal.
-func describeState(state State, reason string) string {
-	if cause, ok := strings.CutPrefix(reason, wiretext.NotProtected); ok && state == Solo {
+// Describe returns the state and its reason as the end of a refusal.
+func (s State) Describe(reason string) string {
+	if cause, ok := strings.CutPrefix(reason, wiretext.NotProtected); ok && s == Solo {
 		return "the VM is unprotected, because " + cause
 	}
-	return "the VM is " + state.Word() + ": " + reason
+	switch s {
+	case Syncing:
+		return "the VM is being copied to the other host"
+	case Standby, Fenced, Idle:
+		return "this host has no copy of the VM: " + reason
+	case Claiming, Promoting, Switching:
+		return "the VM is moving or starting: " + reason
+	}
+	return "the VM is " + s.Word() + ": " + reason
 }

@@ -12,7 +12,7 @@ func TestRefusalSaysUnprotectedOnce(t *testing.T) {
 		wiretext.NotProtected + "no host can run a secondary": "the VM is unprotected, because no host can run a secondary",
 		"b is lost": "the VM is unprotected: b is lost",
 	} {
-		if got := describeState(Solo, reason); got != want {
+		if got := Solo.Describe(reason); got != want {
 			t.Errorf("%q: got %q, want %q", reason, got, want)
 		}
 	}

@@ -53,9 +53,9 @@ func (m *Machine) askForce(a Ask) string {
 		m.rereadRecord()
 		return ""
 	case m.state == Solo || m.state == Protected || m.state == Checkpointing || m.state == Syncing:
-		return "there is nothing to force; " + describeState(m.state, m.reason)
+		return "there is nothing to force; " + m.state.Describe(m.reason)
 	}
-	return "this host has no copy that can become the primary; " + describeState(m.state, m.reason)
+	return "this host has no copy that can become the primary; " + m.state.Describe(m.reason)
 }
 
 func (m *Machine) force(stage promoteStage, how How, reason string) {

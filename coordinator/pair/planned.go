@@ -55,7 +55,7 @@ func (m *Machine) askSwitchover(a Ask) string {
 		m.requests.addForwarded(a)
 		return ""
 	}
-	return "there is no secondary that could take over; " + describeState(m.state, m.reason)
+	return "there is no secondary that could take over; " + m.state.Describe(m.reason)
 }
 
 // beginSwitchover starts to exchange roles with the secondary. It returns why it cannot, or "".
@@ -104,7 +104,7 @@ func (m *Machine) failover() {
 	m.planner.plan = plan{}
 	m.clock.clear(timerSwitch)
 	m.endVM()
-	m.peers.send(m.with, HandOver{Session: m.session, Generation: m.owner.Record.Generation, Reason: m.whyGiven("failover")})
+	m.peers.send(m.with, HandOver{Session: m.session, Generation: m.owner.Record.Generation, Reason: m.planner.whyGiven("failover")})
 	m.idle.givenSession = m.session
 	reason := "failover to " + m.with + " asked for by an operator"
 	if m.handover.on {
@@ -114,7 +114,8 @@ func (m *Machine) failover() {
 }
 
 // whyGiven tells the other node why it is to take over.
-func (m *Machine) whyGiven(how string) string {
+func (p *planner) whyGiven(how string) string {
+	m := p.m
 	switch {
 	case m.handover.on:
 		return itsHostEnds
@@ -201,7 +202,7 @@ func (m *Machine) askMigrate(a Ask) string {
 		m.requests.reply(a, "") // it is there
 		return ""
 	case a.Target == m.cfg.Self && m.state == Solo:
-		return "there is no secondary that could take over; " + describeState(m.state, m.reason)
+		return "there is no secondary that could take over; " + m.state.Describe(m.reason)
 	case a.Target == m.cfg.Self:
 		return m.planner.beginSwitchover(a, m.with)
 	case m.state != Solo && a.Target == m.with && a.Role == Secondary:
@@ -452,5 +453,5 @@ func (p *planner) followTransition(s State) {
 	if p.step == planPause && p.pausing != 0 {
 		m.vm.resumeWhenFreed = true // the VM may stand still, or will
 	}
-	p.abort(s.String() + ": " + m.reason)
+	p.abort(s.Describe(m.reason))
 }

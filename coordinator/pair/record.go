@@ -173,7 +173,7 @@ func (m *Machine) rewriteStaleRecord() {
 		}
 		m.swapRecord(arbiter.Record{Speaker: m.owner.Record.Speaker, Standby: m.owner.Record.Standby}, "written again: the witness had an older record")
 	case m.owner.RewriteRequested:
-		m.answerRewrite("there is nothing to force; " + describeState(m.state, m.reason))
+		m.answerRewrite("there is nothing to force; " + m.state.Describe(m.reason))
 	}
 }
 

@@ -110,7 +110,7 @@ func (q *requestQueue) answerTransition(s State, reason string, how How) {
 	if len(q.pending) == 0 {
 		return
 	}
-	why := s.String() + ": " + reason
+	why := s.Describe(reason)
 	for _, o := range operations {
 		switch {
 		case o.op == OpStart && s == Standby && slices.ContainsFunc(q.pending, func(a Ask) bool { return a.Op == OpStart && a.to != "" }):

@@ -69,7 +69,7 @@ func (st *switchingState) requestTakeover() {
 	m := st.m
 	why := st.fault
 	if why == "" {
-		why = m.whyGiven("switchover")
+		why = m.planner.whyGiven("switchover")
 	}
 	m.peers.send(m.with, HandOver{Session: m.session, Generation: m.owner.Record.Generation, Reason: why, Paused: st.fault == ""})
 	m.clock.set(timerPhase, m.cfg.SwitchWait)

@@ -24,6 +24,8 @@ type Options struct {
 	Pair  *config.Pair
 	Cards *guestnet.Cards // of the guest
 	Log   zerolog.Logger
+	// Present returns the pair with the settings that have changed since; nil: none do.
+	Present func() *config.Pair
 }
 
 // Reports are those of one pair. Nil collectors take nothing: reports never keep a guest from running.
@@ -51,6 +53,12 @@ func (r *Reports) Open(o Options) {
 	r.collector, err = report.NewCollector(report.Options{
 		Dir: r.Dir, Node: o.Node.Node, Pair: o.Pair.Name, Payload: r.Payload,
 		Limits: report.Limits{MaxSize: c.MaxSize.Bytes(), MaxAge: c.MaxAge.D()}, Rate: float64(c.Rate),
+		Context: c.ContextBytes, Tolerances: func() []compare.Tolerance {
+			if o.Present != nil {
+				return o.Present().Compared()
+			}
+			return o.Pair.Compared()
+		},
 		Failed: func(err error) { o.Log.Warn().Err(err).Msg("write a report") },
 	})
 	if err != nil {
@@ -65,10 +73,15 @@ func (r *Reports) Close() {
 	}
 }
 
-// Diverged is called on the data path's thread.
+// Diverged is TakeDivergence without a request.
 func (r *Reports) Diverged(v compare.Divergence, card string) {
+	r.TakeDivergence(proxy.Diverged{Divergence: v}, card)
+}
+
+// TakeDivergence is called on the data path's thread.
+func (r *Reports) TakeDivergence(ev proxy.Diverged, card string) {
 	if r.collector != nil {
-		r.collector.Diverged(&v, r.Generation.Load(), card)
+		r.collector.Diverged(&ev.Divergence, r.Generation.Load(), card, ev.Request)
 	}
 }
 

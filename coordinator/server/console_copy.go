@@ -56,7 +56,7 @@ func (s *Server) copyLog(d *driver.Driver) error {
 	defer cancel()
 	go func() {
 		defer cancel()
-		s.whileSpeaker(ctx, d, from)
+		s.whileConnected(ctx, from, func() bool { return d.LastRecord().Speaker == from })
 	}()
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://colod/v1/pairs/"+url.PathEscape(d.Name())+"/console?follow=true", nil)
 	if err != nil {

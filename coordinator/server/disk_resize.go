@@ -2,6 +2,7 @@ package server
 
 import (
 	"net/http"
+	"time"
 
 	"colod/coordinator/api"
 	"colod/coordinator/driver"
@@ -9,11 +10,11 @@ import (
 
 // resizeDisks gives the disks of an unprotected guest their configured sizes.
 func (s *Server) resizeDisks(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
-	var all []api.DiskResized
-	err := s.audited(api.AuditEntry{Pair: d.Name(), What: "disk resize", Who: caller(r)}, func(*api.AuditEntry) (err error) {
-		all, err = d.Disks().Resize(r.Context())
-		return err
-	})
+	began := time.Now()
+	all, err := d.Disks().Resize(r.Context())
+	if err == nil || r.URL.Query().Get("poll") != "true" { // a command asks until the new size has reached the VM
+		s.writeAudit(api.AuditEntry{Pair: d.Name(), What: "disk resize", Who: caller(r), Outcome: "done"}, began, err)
+	}
 	if err != nil {
 		refuse(w, http.StatusConflict, err.Error())
 		return

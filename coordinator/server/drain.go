@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -11,7 +12,9 @@ import (
 	"colod/coordinator/driver"
 	"colod/coordinator/internal/drainfile"
 	"colod/coordinator/pair"
+	"colod/coordinator/supervise"
 	"colod/internal/util/drain"
+	"colod/internal/util/timeline"
 	"colod/internal/util/wiretext"
 )
 
@@ -38,6 +41,14 @@ func (s *Server) changeDrain(w http.ResponseWriter, r *http.Request) {
 	defer draining.Unlock()
 	e := api.AuditEntry{What: wiretext.OpDrain, Who: caller(r), Args: map[string]any{"drained": state.Drained}}
 	err := s.audited(e, func(*api.AuditEntry) error {
+		if state.Drained {
+			if err := s.checkDrain(r.Context()); err != nil {
+				return err
+			}
+		}
+		if was, _ := drainfile.Read(s.cfg.StateDir); was.Drained != state.Drained {
+			s.recordFact(timeline.Fact{Kind: map[bool]timeline.Kind{true: timeline.HostDrained, false: timeline.HostResumed}[state.Drained]})
+		}
 		if state = drainfile.Set(s.cfg.StateDir, state); state.Unsaved != "" {
 			s.log.Warn().Bool("drained", state.Drained).Str("error", state.Unsaved).Msg("this will not survive a restart of colod")
 		}
@@ -59,4 +70,29 @@ func (s *Server) changeDrain(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	reply(w, http.StatusOK, state)
+}
+
+// checkDrain asks the witness now, because each VM here needs it to continue on one host. The other
+// host says what its last request has found.
+func (s *Server) checkDrain(ctx context.Context) error {
+	const text = "host %s cannot use the witness, which a VM needs to continue on one host: %v"
+	others := map[string]bool{}
+	for _, p := range s.node.Status().Pairs {
+		if p.Role != pair.NoRole.String() {
+			others[p.Peer.Node] = true
+		}
+	}
+	if node, ok := s.node.(interface{ CheckWitness(context.Context) error }); ok && len(others) > 0 {
+		if err := node.CheckWitness(ctx); err != nil {
+			return fmt.Errorf(text, s.cfg.Node, err)
+		}
+	}
+	for host := range others {
+		for _, p := range s.fetchShare(ctx, host).Hosts[0].Supervision {
+			if p.Part == supervise.PartArbiter && p.State == string(supervise.Failed) {
+				return fmt.Errorf(text, host, p.Reason)
+			}
+		}
+	}
+	return nil
 }

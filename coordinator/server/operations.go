@@ -108,12 +108,16 @@ func (s *Server) audited(e api.AuditEntry, do func(*api.AuditEntry) error) error
 	e.Outcome = "done"
 	began := time.Now()
 	err := do(&e)
+	s.writeAudit(e, began, err)
+	return err
+}
+
+func (s *Server) writeAudit(e api.AuditEntry, began time.Time, err error) {
 	e.TookMS = time.Since(began).Milliseconds()
 	if err != nil {
 		e.Outcome, e.Error = "failed", err.Error()
 	}
 	s.audit.Write(e)
-	return err
 }
 
 func (s *Server) ask(w http.ResponseWriter, r *http.Request, op pair.Op) {

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -56,7 +57,7 @@ func (s *Server) atNode(here http.HandlerFunc) http.HandlerFunc {
 			return
 		}
 		var answer json.RawMessage
-		code, err := s.askNode(r.Context(), node, r.URL.RequestURI(), &answer)
+		code, err := s.askNode(r.Context(), node, r.URL.RequestURI(), nil, &answer)
 		if err != nil {
 			refuse(w, http.StatusServiceUnavailable, err.Error())
 			return
@@ -65,8 +66,8 @@ func (s *Server) atNode(here http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// askNode reads another node's answer to a route of the overview. Its errors are sentences for the page.
-func (s *Server) askNode(ctx context.Context, node, path string, answer any) (code int, err error) {
+// askNode reads another node's answer to a GET, or with a request to a POST. Its errors are sentences for the page.
+func (s *Server) askNode(ctx context.Context, node, path string, request, answer any) (code int, err error) {
 	peer := s.node.Peer(node)
 	if peer == nil {
 		return 0, fmt.Errorf("host %s cannot be reached from host %s", node, s.cfg.Node)
@@ -82,7 +83,14 @@ func (s *Server) askNode(ctx context.Context, node, path string, answer any) (co
 			time.Sleep(lookEvery)
 		}
 	}()
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://colod"+path, nil)
+	method, text := http.MethodGet, []byte(nil)
+	if request != nil {
+		method = http.MethodPost
+		if text, err = json.Marshal(request); err != nil {
+			return 0, err
+		}
+	}
+	r, err := http.NewRequestWithContext(ctx, method, "http://colod"+path, bytes.NewReader(text))
 	if err != nil {
 		return 0, err
 	}
@@ -139,7 +147,7 @@ func listOtherNodes(own *api.Overview, cluster *api.Cluster) []string {
 
 // fetchShare returns a share with exactly one host, which has a problem if the node did not answer.
 func (s *Server) fetchShare(ctx context.Context, node string) (share api.Overview) {
-	code, err := s.askNode(ctx, node, "/v1/overview", &share)
+	code, err := s.askNode(ctx, node, "/v1/overview", nil, &share)
 	if err == nil && (code != http.StatusOK || len(share.Hosts) != 1 || share.Hosts[0].Name != node) {
 		err = errors.New("the answer of host " + node + " cannot be read")
 	}

@@ -126,11 +126,15 @@ func listSettings(p *config.Pair) map[string]string {
 // detailReports is how many reports the details have.
 const detailReports = 50
 
-func (s *Server) serveDetails(w http.ResponseWriter, _ *http.Request, d *driver.Driver) {
+func (s *Server) serveDetails(w http.ResponseWriter, q *http.Request, d *driver.Driver) {
+	from, passed := q.Context().Value(fromNode{}).(string)
+	isStranger := passed && !d.HasPart(from)
 	a := api.GuestDetails{Node: s.cfg.Node, Causes: d.Reports.Stats().Reports.ByCause, Settings: listSettings(d.Config())}
 	err := d.Reports.Read(report.Filter{Last: detailReports}, func(r *report.Report) error {
+		if r.Bytes, r.Remedy = nil, nil; isStranger {
+			r.Request = ""
+		}
 		a.Reports = append(a.Reports, *r)
-		a.Reports[len(a.Reports)-1].Bytes = nil
 		return nil
 	})
 	if err != nil {

@@ -17,13 +17,14 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/driver"
 	"colod/coordinator/internal/cdcopy"
+	"colod/internal/anyhost"
 )
 
 // What only the node of a guest's primary can answer is passed on to it, over a connection of class api between the nodes. The
 // node that was asked has decided who may ask, and says who it is.
 
 // PassedOn are the kinds of requests that this colod answers for other nodes.
-var PassedOn = []string{"console", "screen", "backup", "disks", "verify", "snapshots", "restore", overview, movesWitness, AnswersSite, description, keepsTurns}
+var PassedOn = []string{"console", "screen", "backup", "disks", "verify", "snapshots", "restore", overview, movesWitness, AnswersSite, description, keepsTurns, anyhost.Offer}
 
 // headerCaller names the caller to the other node.
 const headerCaller = "Colod-Caller"
@@ -35,6 +36,10 @@ type fromNode struct{}
 func (s *Server) primaryRoutes(register func(pattern string, h func(http.ResponseWriter, *http.Request))) {
 	register("GET /v1/pairs/{name}/console", s.atPrimary("console", s.console))
 	register("GET /v1/pairs/{name}/screen", s.atPrimary("screen", s.screen))
+	register("POST /v1/pairs/{name}/wait", s.serveWait)
+	register("POST /v1/pairs/{name}/record", s.preferPrimary(s.ofPair(s.record)))
+	register("POST /v1/pairs/{name}/release", s.preferPrimary(s.release))
+	s.hostRoutes(register)
 	s.backupRoutes(register)
 	s.snapshotRoutes(register)
 	register("GET /v1/pairs/{name}/reports/primary", s.atPrimary(AnswersSite, s.reports))
@@ -66,6 +71,18 @@ func (s *Server) atPrimary(what string, here func(http.ResponseWriter, *http.Req
 	})
 }
 
+// preferPrimary is atPrimary for a request that this host can also answer, if only with a refusal.
+func (s *Server) preferPrimary(here http.HandlerFunc) http.HandlerFunc {
+	there := s.atPrimary(anyhost.Offer, func(w http.ResponseWriter, r *http.Request, _ *driver.Driver) { here(w, r) })
+	return s.ofPair(func(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
+		if peer := s.node.Peer(d.LastRecord().Speaker); isFromNode(r) || peer != nil && slices.Contains(peer.Answers, anyhost.Offer) {
+			there(w, r)
+		} else {
+			here(w, r)
+		}
+	})
+}
+
 // toNode carries requests to another node.
 func (s *Server) toNode(name string) http.RoundTripper {
 	return &http.Transport{
@@ -74,11 +91,11 @@ func (s *Server) toNode(name string) http.RoundTripper {
 	}
 }
 
-// whileSpeaker returns when the guest's primary is no longer on a node, or that cannot be reached, or with ctx.
-func (s *Server) whileSpeaker(ctx context.Context, d *driver.Driver, node string) {
+// whileConnected returns when a node cannot be reached, when isRight says no, or with ctx.
+func (s *Server) whileConnected(ctx context.Context, node string, isRight func() bool) {
 	t := time.NewTicker(lookEvery)
 	defer t.Stop()
-	for s.node.Connected(node) && d.LastRecord().Speaker == node {
+	for s.node.Connected(node) && isRight() {
 		select {
 		case <-ctx.Done():
 			return
@@ -101,15 +118,30 @@ func (s *Server) passOn(w http.ResponseWriter, r *http.Request, d *driver.Driver
 		refuse(w, http.StatusNotImplemented, fmt.Sprintf("the primary of %s runs on host %s, whose colod %s has no %s: upgrade colod there", d.Name(), to, peer.Colod, what))
 		return
 	}
+	end := func() {}
+	defer func() { end() }()
+	s.forward(w, r, to, func() bool { return d.LastRecord().Speaker == to }, func(a *http.Response) error {
+		if a.StatusCode == http.StatusSwitchingProtocols && what != "backup" { // which has one entry, not one for each reader
+			end = s.attended(r, d, what)
+		}
+		return nil
+	}, func(err error) string {
+		if now := d.LastRecord().Speaker; now != to {
+			return fmt.Sprintf("%s has moved from host %s to %s during the request; colod events %[1]s shows the outcome", d.Name(), to, now)
+		}
+		return fmt.Sprintf("the primary of %s runs on host %s, which does not answer: %v", d.Name(), to, err)
+	})
+}
+
+// forward has another node answer, while it is connected and isRight holds. answered may be nil.
+func (s *Server) forward(w http.ResponseWriter, r *http.Request, to string, isRight func() bool, answered func(*http.Response) error, explain func(error) string) {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	defer context.AfterFunc(s.ctx, cancel)()
 	go func() {
 		defer cancel()
-		s.whileSpeaker(ctx, d, to)
+		s.whileConnected(ctx, to, isRight)
 	}()
-	end := func() {}
-	defer func() { end() }()
 	p := httputil.ReverseProxy{
 		Rewrite: func(q *httputil.ProxyRequest) {
 			q.Out.URL.Scheme, q.Out.URL.Host = "http", "colod"
@@ -118,19 +150,10 @@ func (s *Server) passOn(w http.ResponseWriter, r *http.Request, d *driver.Driver
 			}
 			q.Out.Header.Set(headerCaller, caller(r).Name)
 		},
-		Transport: s.toNode(to),
-		ModifyResponse: func(a *http.Response) error {
-			if a.StatusCode == http.StatusSwitchingProtocols && what != "backup" { // which has one entry, not one for each reader
-				end = s.attended(r, d, what)
-			}
-			return nil
-		},
+		Transport:      s.toNode(to),
+		ModifyResponse: answered,
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
-			text := fmt.Sprintf("the primary of %s runs on host %s, which does not answer: %v", d.Name(), to, err)
-			if now := d.LastRecord().Speaker; now != to {
-				text = fmt.Sprintf("%s has moved from host %s to %s during the request; colod events %[1]s shows the outcome", d.Name(), to, now)
-			}
-			refuse(w, http.StatusServiceUnavailable, text)
+			refuse(w, http.StatusServiceUnavailable, explain(err))
 		},
 		ErrorLog: stdlog.New(debugLog{s.log}, "", 0),
 	}

@@ -24,7 +24,12 @@ func (s *Server) reports(w http.ResponseWriter, r *http.Request, d *driver.Drive
 	}
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	enc := json.NewEncoder(w)
-	if err := d.Reports.Read(f, func(x *report.Report) error { return enc.Encode(x) }); err != nil {
+	if err := d.Reports.Read(f, func(x *report.Report) error {
+		if r.URL.Query().Get("secrets") == "hide" {
+			x.Bytes = x.Bytes.HideSecrets()
+		}
+		return enc.Encode(x)
+	}); err != nil {
 		s.log.Warn().Err(err).Msg("read reports")
 	}
 }

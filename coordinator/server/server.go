@@ -56,6 +56,7 @@ type Options struct {
 	Node        servedNode
 	Config      *config.Config
 	Version     string
+	Program     string    // colod's own file; "": the server runs no commands
 	Since       time.Time // start of this colod
 	Identity    *certs.Identity
 	Audit       *audit.Log
@@ -69,6 +70,7 @@ type Server struct {
 	node    servedNode
 	cfg     *config.Config
 	version string
+	program string
 	since   time.Time
 	id      *certs.Identity
 	audit   *audit.Log
@@ -83,7 +85,8 @@ type Server struct {
 	trends atomic.Pointer[[]alerts.Finding] // that have lasted until the latest sample
 	cache  overviewCache
 
-	operations sync.Map // of each VM, by its name
+	operations sync.Map   // of each VM, by its name
+	exporting  sync.Mutex // held while a report is exported
 
 	local  *socket
 	remote *remote // nil before Open
@@ -101,7 +104,7 @@ const sampleEvery = time.Second
 
 func New(o Options) *Server {
 	s := &Server{
-		node: o.Node, cfg: o.Config, version: o.Version, since: o.Since, id: o.Identity, audit: o.Audit, sup: o.Supervision, log: o.Log,
+		node: o.Node, cfg: o.Config, version: o.Version, program: o.Program, since: o.Since, id: o.Identity, audit: o.Audit, sup: o.Supervision, log: o.Log,
 		hub: newHub(), series: metrics.NewSeries(), quit: make(chan struct{}),
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())

@@ -1,10 +1,13 @@
 package server
 
 import (
+	"context"
+	"errors"
 	"net/http"
 	"strconv"
 	"time"
 
+	"colod/coordinator/driver"
 	"colod/coordinator/internal/logbook"
 	"colod/internal/util/timeline"
 )
@@ -41,4 +44,26 @@ func (s *Server) serveTimeline(w http.ResponseWriter, r *http.Request) {
 		list.Entries = list.Entries[:0]
 	}
 	reply(w, http.StatusOK, list)
+}
+
+func (s *Server) recordFact(f timeline.Fact) {
+	if node, ok := s.node.(timelineNode); ok {
+		f.Host = s.cfg.Node
+		node.Timeline().Record(time.Now(), f)
+	}
+}
+
+// noteBackup takes the end of any backup. Only its command knows the files.
+func (s *Server) noteBackup(w http.ResponseWriter, r *http.Request) {
+	var note timeline.BackupNote
+	s.onPair(w, r, &note, func(_ context.Context, d *driver.Driver) (any, error) {
+		f := timeline.Fact{Kind: timeline.BackedUp, VM: d.Name(), Detail: note.Path, Backup: note}
+		if note.Error != "" {
+			f.Kind, f.Detail = timeline.BackupFailed, note.Error
+		} else if note.Path == "" {
+			return nil, badRequest{errors.New("path is missing")}
+		}
+		s.recordFact(f)
+		return struct{}{}, nil
+	})
 }

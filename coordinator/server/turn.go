@@ -31,6 +31,7 @@ type operations struct {
 	turn    chan struct{} // full while an operation is under way
 	asker   atomic.Pointer[api.AuditWho]
 	attempt atomic.Pointer[startAttempt] // the last one
+	letGo   atomic.Pointer[time.Time]    // when a waiting command was last told to begin
 }
 
 func (s *Server) findOperations(name string) *operations {
@@ -106,8 +107,7 @@ func (s *Server) takeLocalTurn(ctx context.Context, name string) (release func()
 	for ; ctx.Err() == nil; time.Sleep(lookEvery) {
 		busy := o.attempt.Load().isRunning()
 		if d := s.node.Driver(name); d != nil && !busy {
-			p := driver.ReadWish(d)
-			busy = p.Failure == "" && p.Phase != wish.Unknown && (p.Phase == wish.Ending || p.Phase == wish.Due || p.Starting || p.RollsBack)
+			busy = isRestarting(driver.ReadWish(d))
 		}
 		if !busy {
 			break
@@ -116,13 +116,17 @@ func (s *Server) takeLocalTurn(ctx context.Context, name string) (release func()
 	return func() { <-o.turn }
 }
 
+func isRestarting(p wish.Progress) bool {
+	return p.Failure == "" && p.Phase != wish.Unknown && (p.Phase == wish.Ending || p.Phase == wish.Due || p.Starting || p.RollsBack)
+}
+
 // takeRemoteTurn does not wait for a host that is lost, or has an earlier release.
 func (s *Server) takeRemoteTurn(ctx context.Context, d *driver.Driver, host string) (release func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	waiting, stopWatch := context.WithCancel(ctx)
 	var watch sync.WaitGroup
 	watch.Go(func() {
-		if s.whileSpeaker(waiting, d, host); waiting.Err() == nil {
+		if s.whileConnected(waiting, host, func() bool { return d.LastRecord().Speaker == host }); waiting.Err() == nil {
 			cancel()
 		}
 	})

@@ -40,7 +40,7 @@ func (k *Disks) noteUnchecked() error {
 	if err := k.layout.NoteUnchecked(); err != nil {
 		return err
 	}
-	k.Say("the VM's disks may have changed while it was off, so the other host keeps its own as PATH.undamaged; " +
+	k.Say("the VM's disks may have changed while it was off, so the other host keeps its own, with the ending .undamaged; " +
 		"if it has no room for that and the VM's data is intact, run colod disk repair " + k.Pair.Name)
 	return nil
 }

@@ -80,7 +80,7 @@ func (r *Requests) Resize(ctx context.Context) ([]api.DiskResized, error) {
 	vm := r.VM()
 	switch {
 	case role != pair.Speaker || vm == nil:
-		return nil, fmt.Errorf("the VM does not run on host %s; it is %s: %s", r.Node, state, why)
+		return nil, fmt.Errorf("the VM does not run on host %s; %s", r.Node, state.Describe(why))
 	case slices.Equal(r.layout.Sizes(), r.layout.Configured()):
 		return []api.DiskResized{}, nil
 	case state == pair.Syncing:
@@ -114,7 +114,7 @@ func (r *Requests) Repair(ctx context.Context) error {
 	defer r.overwrite.Store(nil)
 	switch {
 	case role != pair.Speaker:
-		return fmt.Errorf("the VM does not run on host %s; it is %s: %s", r.Node, state.Word(), why)
+		return fmt.Errorf("the VM does not run on host %s; %s", r.Node, state.Describe(why))
 	case r.known().Node == r.Node:
 		return errors.New("the VM runs on the damaged disks, so there are no better ones to copy; the other host keeps its undamaged ones: see colod events there")
 	case r.known().Unknown != "":

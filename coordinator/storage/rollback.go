@@ -77,7 +77,7 @@ func (r *Requests) replaceDisks(ctx context.Context, tell func(api.SnapshotProgr
 	switch {
 	case canShutDown(state), r.waitsForImages(state):
 	default:
-		return nil, fmt.Errorf("the VM is %s: %s; try again when it runs", state.Word(), why)
+		return nil, fmt.Errorf("%s; try again when it runs", state.Describe(why))
 	}
 	if err := r.checkStart(ctx); err != nil {
 		return nil, keepsDisks(err)
@@ -225,7 +225,7 @@ func (r *Requests) mayEnd(m *pair.Machine, lost bool) error {
 	case canShutDown(state), lost && state == pair.Idle:
 		return nil
 	default:
-		return fmt.Errorf("it is %s: %s; try again when it runs", state.Word(), m.Reason())
+		return fmt.Errorf("%s; try again when it runs", state.Describe(m.Reason()))
 	}
 }
 
@@ -294,7 +294,7 @@ func (r *Requests) exchange(ctx context.Context, back *disk.Rollback) (err error
 	stopped := r.Turns(0, func(t platform.Turn) {
 		rec := r.Record()
 		if state, _, why := r.Where(); t.VM != nil || rec.Speaker != r.Node || state != pair.Stopped && !r.waitsForImages(state) {
-			err = fmt.Errorf("the VM keeps its disks: somebody has started it meanwhile; it is %s: %s", state.Word(), why)
+			err = fmt.Errorf("the VM keeps its disks: somebody has started it meanwhile; %s", state.Describe(why))
 			return
 		}
 		if err = r.Released(); err != nil {

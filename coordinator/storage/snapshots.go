@@ -116,8 +116,8 @@ func (r *Requests) Take(ctx context.Context, req api.SnapshotRequest, tell func(
 	if err := r.layout.MayBeNamed(s.Name); err != nil {
 		return nil, err
 	}
-	if r.VM() == nil {
-		return nil, errors.New("the VM does not run: start it, or copy its images")
+	if r.VM() == nil && req.Memory {
+		return nil, errors.New("the VM does not run, so it has no memory to save: leave --memory out")
 	}
 	was := r.protected()
 	err := r.take(ctx, &s, req, tell)
@@ -218,14 +218,17 @@ func (r *Requests) copySnapshot(ctx context.Context, s *disk.Saved, b *api.Backu
 		return err
 	}
 	defer stop()
-	source := func(i int) string {
-		at := slices.IndexFunc(b.Disks, func(d api.BackupDisk) bool { return d.Disk == i })
-		return fmt.Sprintf("nbd+unix:///%s?socket=%s", b.Disks[at].Export, sock)
+	find := func(i int) api.BackupDisk {
+		return b.Disks[slices.IndexFunc(b.Disks, func(d api.BackupDisk) bool { return d.Disk == i })]
 	}
+	source := func(i int) string { return fmt.Sprintf("nbd+unix:///%s?socket=%s", find(i).Export, sock) }
 	err = r.layout.Save(ctx, s, source, func(i int, done, total int64) {
 		tell(api.SnapshotProgress{What: fmt.Sprintf("copying disk %d", i), Done: done, Total: total})
 		_ = r.Backups.Progress(b.ID, api.BackupProgress{Disk: i, Phase: api.BackupCopying, Done: done, Total: total}) // for the status
 	})
+	for n, d := range s.Disks { // the images of a VM that is off grow only at its next start
+		s.Disks[n].Size = find(d.Disk).Size
+	}
 	if err != nil && r.layout.SnapshotFull() {
 		err = fmt.Errorf("%w: make room in %s, or take the snapshot at a quieter time", disk.ErrNoSnapshotRoom, r.layout.Dir)
 	}

@@ -162,9 +162,9 @@ func (r *Requests) verify(ctx context.Context, req api.VerifyRequest, progress *
 	vm, s := r.VM(), r.Session()
 	switch {
 	case role != pair.Speaker || vm == nil:
-		return nil, fmt.Errorf("the VM does not run on host %s; it is %s: %s", r.Node, state.Word(), why)
+		return nil, fmt.Errorf("the VM does not run on host %s; %s", r.Node, state.Describe(why))
 	case state != pair.Protected && state != pair.Checkpointing || s == nil:
-		return nil, fmt.Errorf("the disks of both hosts can only be compared while the VM is protected; it is %s: %s", state.Word(), why)
+		return nil, fmt.Errorf("the disks of both hosts can only be compared while the VM is protected; %s", state.Describe(why))
 	case !s.digests.Load():
 		return nil, fmt.Errorf("colod on host %s cannot compare disks: upgrade it", s.With)
 	}

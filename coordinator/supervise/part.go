@@ -1,6 +1,7 @@
 package supervise
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,6 +30,8 @@ type Part struct {
 	Check func(ctx context.Context) error
 	// Every is the pause between two checks.
 	Every time.Duration
+	// Retry, if set, replaces Every after a check that has failed.
+	Retry time.Duration
 	// Limit is the timeout of one check.
 	Limit time.Duration
 	// FailAfter is how many checks in a row must fail before the part is Failed. One [Certain]
@@ -54,15 +57,16 @@ func (c certain) Unwrap() error { return c.error }
 // part is a Part with its state, which Supervisor.mu guards.
 type part struct {
 	Part
-	state    State     // the current state
-	since    time.Time // when it entered that state
-	reason   string    // the last error's text; "" in the states New and OK
-	expiring bool      // the last error was a certs.ExpiryError
-	bad      int       // failed checks in a row
-	failed   time.Time // when it last entered the state Failed; zero if never
-	due      time.Time // when the failure must be reported next
-	logged   bool      // the report of the current failure is logged
-	actions  uint64    // how often a failure was reported
+	wake     chan struct{} // ends the pause between two checks
+	state    State         // the current state
+	since    time.Time     // when it entered that state
+	reason   string        // the last error's text; "" in the states New and OK
+	expiring bool          // the last error was a certs.ExpiryError
+	bad      int           // failed checks in a row
+	failed   time.Time     // when it last entered the state Failed; zero if never
+	due      time.Time     // when the failure must be reported next
+	logged   bool          // the report of the current failure is logged
+	actions  uint64        // how often a failure was reported
 }
 
 // memory is how long a failure is remembered. A new failure within this time is reported only after
@@ -82,7 +86,7 @@ func (s *Supervisor) Add(p Part) (end func()) {
 	if p.Tell != nil {
 		p.onFailure = func(err error) { p.Tell(err.Error()) }
 	}
-	w := &part{Part: p, state: New, since: time.Now()}
+	w := &part{Part: p, state: New, since: time.Now(), wake: make(chan struct{}, 1)}
 	s.parts[p.Name] = w
 	s.work.Go(func() { s.watchPart(ctx, w) })
 	return func() {
@@ -100,12 +104,32 @@ func (s *Supervisor) Check(name string, every, limit time.Duration, failAfter in
 	return s.Add(Part{Name: name, Every: every, Limit: limit, FailAfter: failAfter, Check: fn})
 }
 
+// Recheck has a part checked now. With an error, which a use of the part has met, it is Failed until
+// a check succeeds.
+func (s *Supervisor) Recheck(name string, err error) {
+	s.mu.Lock()
+	p := s.parts[name]
+	s.mu.Unlock()
+	if p == nil {
+		return
+	}
+	if err != nil {
+		s.handleResult(p, Certain(err))
+	}
+	select {
+	case p.wake <- struct{}{}:
+	default:
+	}
+}
+
 // watchPart checks p periodically until ctx ends.
 func (s *Supervisor) watchPart(ctx context.Context, p *part) {
-	for wait := time.Duration(0); ; wait = p.Every {
+	wake := p.wake
+	for wait := time.Duration(0); ; {
 		select {
 		case <-ctx.Done():
 			return
+		case <-wake:
 		case <-time.After(wait):
 		}
 		limit, cancel := context.WithTimeout(s.ctx, p.Limit)
@@ -121,7 +145,9 @@ func (s *Supervisor) watchPart(ctx context.Context, p *part) {
 				return
 			case err := <-result:
 				s.handleResult(p, err)
-				waiting = false
+				if waiting, wait, wake = false, p.Every, p.wake; err != nil {
+					wait, wake = cmp.Or(p.Retry, p.Every), nil // its own failure must not wake it
+				}
 			case <-time.After(late):
 				s.handleResult(p, fmt.Errorf("its check has not returned for %s", p.Limit))
 			}

@@ -50,7 +50,8 @@ install -D -m 755 "$binary" "$root/usr/bin/colod"
 (cd "$top" && CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags '-s -w' -o "$root/usr/lib/colod/colod-capture" ./cmd/colod-capture)
 install -D -m 644 "$top/deploy/systemd/colod.service" "$root/lib/systemd/system/colod.service"
 install -D -m 644 "$top/deploy/systemd/colod-handover.service" "$root/lib/systemd/system/colod-handover.service"
-install -m 644 "$top"/deploy/systemd/colod-{backup@,nightly}.{service,timer} "$top"/deploy/systemd/colod-cert-renew.{service,timer,path} "$root/lib/systemd/system/"
+install -m 644 "$top"/deploy/systemd/colod-{backup@,nightly}.{service,timer} "$top"/deploy/systemd/colod-cert-renew.{service,timer,path} \
+	"$top"/deploy/systemd/colod-backup-wanted.{service,path} "$root/lib/systemd/system/"
 install -D -m 644 "$top/deploy/systemd/colod.sysusers" "$root/usr/lib/sysusers.d/colod.conf"
 install -D -m 644 "$top/deploy/systemd/colod.tmpfiles" "$root/usr/lib/tmpfiles.d/colod.conf"
 install -D -m 644 "$top/deploy/systemd/colod.logrotate" "$root/etc/logrotate.d/colod"

@@ -143,12 +143,12 @@ groups:
           summary: "path {{ $labels.path }} from {{ $labels.instance }} to {{ $labels.peer }} is silent"
           description: "Another path still works. If that fails too, the host counts as lost."
       - alert: ColodRolesChanged
-        # Not if all changes were requested. An earlier release has no count of faults, so there these count too.
-        expr: changes(colod_pair_generation[10m]) > 4 unless increase(colod_pair_faults_total[10m]) == 0
+        # Not unless this host has seen two faults, because requested changes count as generations too. An earlier release has no count of faults, so there any changes count.
+        expr: changes(colod_pair_generation[10m]) > 4 unless increase(colod_pair_faults_total[10m]) < 2
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.pair }} changes its roles again and again"
-          description: "The roles changed {{ $value }} times in ten minutes. colod events {{ $labels.pair }} shows why."
+          description: "It lost its primary or its secondary several times in ten minutes. colod events {{ $labels.pair }} shows why."
       - alert: ColodManyCheckpoints
         # Without those of the timer: in epoch mode there are 40 a second, whether or not the copies agree.
         expr: rate(colod_checkpoints_total[5m]) - (sum without (reason) (rate(colod_checkpoint_reasons_total{reason="timer"}[5m])) or rate(colod_checkpoints_total[5m]) * 0) > 5

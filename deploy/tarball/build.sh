@@ -40,7 +40,7 @@ install -D -m 644 -t "$root/bench" "$top"/bench/{README,REPORT}.md
 for page in $(cd "$top/docs" && find . -name '*.md' -o -name '*.json' -o -name '*.yaml' -o -name '*.svg'); do
 	install -D -m 644 "$top/docs/$page" "$root/docs/$page"
 done
-install -m 644 "$top"/deploy/systemd/{colod.service,colod-handover.service,colod-backup@.service,colod-backup@.timer,colod-nightly.service,colod-nightly.timer,colod-cert-renew.{service,timer,path},colod.sysusers,colod.tmpfiles,colod.logrotate} "$root/systemd/"
+install -m 644 "$top"/deploy/systemd/{colod.service,colod-handover.service,colod-backup@.service,colod-backup@.timer,colod-nightly.service,colod-nightly.timer,colod-cert-renew.{service,timer,path},colod-backup-wanted.{service,path},colod.sysusers,colod.tmpfiles,colod.logrotate} "$root/systemd/"
 install -d "$root/udev"
 install -m 644 "$top"/deploy/udev/* "$root/udev/"
 install -D -m 644 -t "$root/prometheus" "$top/deploy/prometheus/colod.rules.yml"

@@ -427,6 +427,8 @@ passes a 'colod restore web1 /backup/web1.qcow2 --check'
 ANSWER=web1 passes a 'colod restore web1 /backup/web1.qcow2'
 await web1
 passes a 'colod backup --all /backup --keep 7'
+passes a 'colod backup list web1'
+gives_json a 'colod backup list web1 /backup --json'
 passes a 'colod restore web1 /backup/web1 --yes'
 for n in a b; do on "$n" mkdir -p /mnt/nas/colod; done
 passes a 'colod set backup.to=/mnt/nas/colod backup.keep=14'
@@ -524,6 +526,8 @@ gives_json a 'colod report stats web1 --json'
 passes a 'colod report summary --since 24h'
 passes a 'colod report export --format html -o divergences.html'
 exists a divergences.html
+on a rm /root/divergences.html
+passes a 'colod report export -o divergences.html'
 passes a 'colod report export --format pcapng -o divergences.pcapng --since 1h'
 passes a 'tcpdump -n -c 1 -r - <divergences.pcapng'
 passes a 'colod report suggest'

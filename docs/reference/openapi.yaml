@@ -803,6 +803,154 @@ paths:
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Error"}
+  /v1/pairs/{name}/wait:
+    parameters:
+      - {$ref: "#/components/parameters/name"}
+    post:
+      operationId: wait
+      tags: [operate]
+      summary: Whether a copy or another operation is in the way
+      description: It answers at once, on any host of the VM. Commands repeat it until busy is absent.
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/WaitRequest"}}}}
+      responses:
+        "200": {description: The answer., content: {application/json: {schema: {$ref: "#/components/schemas/WaitAnswer"}}}}
+        "400": {description: The request is wrong., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "401": {description: Nobody known calls (over TLS)., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "403": {description: The caller may not do this., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "404": {description: There is no such VM., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "409": {description: It has failed., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+  /v1/pairs/{name}/backup/note:
+    parameters:
+      - {$ref: "#/components/parameters/name"}
+    post:
+      operationId: noteBackup
+      tags: [disks]
+      summary: Put the end of a backup into the events
+      description: colod backup list and newest_backup in the status show it too.
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/BackupNote"}}}}
+      responses:
+        "200": {description: The answer., content: {application/json: {schema: {type: object}}}}
+        "400": {description: The request is wrong., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "401": {description: Nobody known calls (over TLS)., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "403": {description: The caller may not do this., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "404": {description: There is no such VM., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "409": {description: It has failed., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+  /v1/pairs/{name}/reports/export:
+    parameters:
+      - {$ref: "#/components/parameters/name"}
+    get:
+      operationId: exportReport
+      tags: [reports]
+      summary: The divergences on all hosts, as one page
+      description: The same as colod report export --format html.
+      responses:
+        "200": {description: The answer., content: {text/html: {schema: {type: string}}}}
+        "400": {description: The request is wrong., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "401": {description: Nobody known calls (over TLS)., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "403": {description: The caller may not do this., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "404": {description: There is no such VM., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "409": {description: It has failed., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+  /v1/hosts/{host}/audit:
+    parameters:
+      - {$ref: "#/components/parameters/host"}
+    get:
+      operationId: hostAudit
+      tags: [look]
+      summary: The audit log of any host
+      description: It takes the parameters of /v1/audit.
+      responses:
+        "200": {description: The answer., content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/AuditEntry"}}}}}
+        "400": {description: The request is wrong., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "401": {description: Nobody known calls (over TLS)., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "403": {description: The caller may not do this., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "501": {description: That host has an older colod., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "503": {description: That host does not answer., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+  /v1/hosts/{host}/drain:
+    parameters:
+      - {$ref: "#/components/parameters/host"}
+    post:
+      operationId: drainHost
+      tags: [operate]
+      summary: Run colod host drain on any host
+      description: The end of the request interrupts it. With ?json=true, the result is that of --json.
+      responses:
+        "200": {description: The answer., content: {application/x-ndjson: {schema: {$ref: "#/components/schemas/JobAnswer"}}}}
+        "400": {description: The request is wrong., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "401": {description: Nobody known calls (over TLS)., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "403": {description: The caller may not do this., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "409": {description: It has failed., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "501": {description: That host has an older colod., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "503": {description: That host does not answer., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+  /v1/hosts/{host}/resume:
+    parameters:
+      - {$ref: "#/components/parameters/host"}
+    post:
+      operationId: resumeHost
+      tags: [operate]
+      summary: Run colod host resume on any host
+      description: The end of the request interrupts it. With ?json=true, the result is that of --json.
+      responses:
+        "200": {description: The answer., content: {application/x-ndjson: {schema: {$ref: "#/components/schemas/JobAnswer"}}}}
+        "400": {description: The request is wrong., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "401": {description: Nobody known calls (over TLS)., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "403": {description: The caller may not do this., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "409": {description: It has failed., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "501": {description: That host has an older colod., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "503": {description: That host does not answer., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+  /v1/hosts/{host}/pairs/{name}/reports:
+    parameters:
+      - {$ref: "#/components/parameters/host"}
+      - {$ref: "#/components/parameters/name"}
+    get:
+      operationId: hostReports
+      tags: [reports]
+      summary: The reports that any host has written
+      description: It takes the parameters of the route without a host. With secrets=hide, cookies, queries and passwords are stars.
+      responses:
+        "200": {description: The answer., content: {application/x-ndjson: {schema: {$ref: "#/components/schemas/Report"}}}}
+        "400": {description: The request is wrong., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "401": {description: Nobody known calls (over TLS)., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "403": {description: The caller may not do this., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "404": {description: There is no such VM., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "409": {description: It has failed., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "501": {description: That host has an older colod., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "503": {description: That host does not answer., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+  /v1/hosts/{host}/pairs/{name}/checkpoints:
+    parameters:
+      - {$ref: "#/components/parameters/host"}
+      - {$ref: "#/components/parameters/name"}
+    get:
+      operationId: hostCheckpoints
+      tags: [look]
+      summary: The checkpoints that any host has taken
+      description: It takes the parameters of the route without a host.
+      responses:
+        "200": {description: The answer., content: {application/x-ndjson: {schema: {$ref: "#/components/schemas/CheckpointRecord"}}}}
+        "400": {description: The request is wrong., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "401": {description: Nobody known calls (over TLS)., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "403": {description: The caller may not do this., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "404": {description: There is no such VM., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "409": {description: It has failed., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "501": {description: That host has an older colod., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "503": {description: That host does not answer., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+  /v1/hosts/{host}/pairs/{name}/backup:
+    parameters:
+      - {$ref: "#/components/parameters/host"}
+      - {$ref: "#/components/parameters/name"}
+    post:
+      operationId: requestBackup
+      tags: [disks]
+      summary: Have a host write a backup into backup.to
+      description: Under systemd it answers at once, and the events show the result.
+      responses:
+        "200": {description: The answer., content: {application/x-ndjson: {schema: {$ref: "#/components/schemas/JobAnswer"}}}}
+        "400": {description: The request is wrong., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "401": {description: Nobody known calls (over TLS)., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "403": {description: The caller may not do this., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "404": {description: There is no such VM., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "409": {description: It has failed., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "501": {description: That host has an older colod., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "503": {description: That host does not answer., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
   /v1/drain:
     get:
       operationId: drain
@@ -1181,7 +1329,7 @@ paths:
       summary: Give the disks of a running, unprotected guest their configured sizes
       description: >-
         The sizes are those in the configuration of the node that runs the guest. Any node of the pair can be asked. The answer lists the disks
-        that were enlarged. Disks of a protected guest grow as soon as both nodes have the new size.
+        that were enlarged. Disks of a protected guest grow as soon as both nodes have the new size. With ?poll=true, a refusal is not audited.
       responses:
         "200":
           description: The disks have their configured sizes.
@@ -1914,6 +2062,13 @@ paths:
       summary: Its list of events
       responses:
         "200": {description: The file., content: {text/javascript: {schema: {type: string}}}}
+  /divergence.js:
+    get:
+      operationId: divergenceScript
+      tags: [page]
+      summary: The script that shows one divergence
+      responses:
+        "200": {description: The file., content: {text/javascript: {schema: {type: string}}}}
   /site.js:
     get:
       operationId: siteScript
@@ -2625,6 +2780,7 @@ paths:
 components:
   parameters:
     name: {name: name, in: path, required: true, description: Name of the pair or node., schema: {type: string}}
+    host: {name: host, in: path, required: true, description: Name of the host that is to answer., schema: {type: string}}
   securitySchemes:
     token: {type: http, scheme: bearer, description: Made by colod access create. A session's cookie stands for it in browsers.}
     certificate: {type: mutualTLS, description: Made by colod cert client.}
@@ -2700,6 +2856,14 @@ components:
         config: {type: string, description: "the pair's description: JSON with the keys of colod.yaml"}
         variables: {type: string, contentEncoding: base64, description: "the guest's UEFI variables"}
         no_images: {type: boolean, description: "NoImages says, in the answer to a check, that the guest does not run and its images are missing or empty."}
+    BackupNote:
+      type: object
+      description: "BackupNote is how a backup has ended, as its command reports it for the timeline."
+      required: [path]
+      properties:
+        path: {type: string, description: "of its first image, or where it was to go"}
+        error: {type: string, description: "why it has failed"}
+        pruned: {type: array, items: {type: string}, description: "see Entry"}
     BackupOutcome:
       type: object
       description: "BackupOutcome is how a regular backup of a guest has ended."
@@ -2761,6 +2925,7 @@ components:
         primary: {type: string}
         secondary: {type: string}
         different: {type: array, items: {type: array, minItems: 2, maxItems: 2, items: {type: integer}}, description: "Different are the ranges [from, to) that differ; computed before anything was redacted. The last one goes on to the end when there were too many."}
+        secrets: {type: array, items: {type: array, minItems: 2, maxItems: 2, items: {type: integer}}, description: "Secrets are the ranges with cookies, queries and passwords, which views for people hide."}
     CardStatus:
       type: object
       description: "CardStatus is one of several network cards of a guest."
@@ -3042,11 +3207,15 @@ components:
         order: {type: integer, description: "sorts the entries; an effect follows its cause even if the hosts' clocks differ"}
         time: {type: string, format: date-time}
         host: {type: string, description: "that wrote the entry"}
-        vm: {type: string, description: "absent for settings of the whole site"}
+        vm: {type: string, description: "absent for hosts, the witness, and settings of the whole site"}
+        about: {type: string, description: "About is the host that has gone or returned, or \"the witness\". For a start, it is the host on which the VM was lost."}
         kind: {type: string, description: "Kind is moved, recovered, started, restarted, protected, unprotected, stopped, note, and so on. More may be added."}
         cause: {type: string, description: "such as request, host-lost or qemu-ended; absent if it is not known"}
         level: {type: string, description: "info, or warning for what a fault has caused"}
         waited_ms: {type: integer, description: "for how long no output left the VM; absent if that was not measured"}
+        down_ms: {type: integer, description: "for how long the VM, the host or the witness was gone; a VM's boot comes on top"}
+        path: {type: string, description: "of a backup, on the host that wrote the entry"}
+        pruned: {type: array, items: {type: string}, description: "directories of older backups that were deleted for it"}
         what: {type: string, description: "such as \"web1 moved to b\"; a reader may add the time, in its own zone"}
         rest: {type: string, description: "such as \", because a stopped answering. Clients waited 0.4 s.\""}
         replaces: {type: array, items: {type: string}, description: "IDs of the steps that this entry sums up; they are not listed any more"}
@@ -3163,6 +3332,19 @@ components:
         vm: {type: string, description: "that it concerns"}
         host: {type: string, description: "that has found it"}
         key: {type: string, description: "tells issues with the same code apart"}
+    JobAnswer:
+      type: object
+      description: "JobAnswer is one line of the answer of a host that runs a command. The last one has the result or the error."
+      properties:
+        progress: {$ref: "#/components/schemas/JobStep"}
+        result: {type: string, description: "what the command has printed"}
+        error: {type: string}
+    JobStep:
+      type: object
+      description: "JobStep is a line of a command's progress."
+      required: [what]
+      properties:
+        what: {type: string}
     KeptImage:
       type: object
       description: "KeptImage is an image that may hold data which the VM's present disk lacks. colod never deletes it."
@@ -3362,6 +3544,7 @@ components:
         backup: {$ref: "#/components/schemas/BackupStatus", description: "of the disks, under way on this node"}
         path: {$ref: "#/components/schemas/PathInfo"}
         last_backup: {$ref: "#/components/schemas/BackupOutcome", description: "LastBackup is the last regular backup that has failed on this node, or succeeded on any."}
+        newest_backup: {$ref: "#/components/schemas/BackupOutcome", description: "NewestBackup is the newest backup that has succeeded on any host, whoever made it."}
         backup_overdue: {type: string, description: "BackupOverdue says, on the host that is to make them, that two nightly backups are missing."}
         stopped_on: {type: string, description: "StoppedOn is the host that ran the guest last, if it is shut down and neither deleted nor released."}
         starts_after: {type: string, description: "StartsAfter says why a guest that is off is to run again, such as \"a reboot\". colod starts it as soon as it can."}
@@ -3506,6 +3689,13 @@ components:
         file: {type: string, description: "that was read"}
         changes: {type: [array, "null"], items: {$ref: "#/components/schemas/ConfigChange"}, description: "empty if the daemon already runs with all of the file"}
         warnings: {type: array, items: {type: string}, description: "Warnings are what the hosts have found in their trials of the changes, and is no reason to refuse them."}
+    Remedy:
+      type: object
+      description: "Remedy is the result of trying tolerances on a response, with the code that would apply them."
+      properties:
+        rules: {type: array, items: {$ref: "#/components/schemas/Rule"}, description: "that together hide all differences that were seen"}
+        whole: {type: boolean, description: "the response was seen to its end"}
+        obstacle: {type: string, description: "what else differs, so that a rule for the first difference would not help"}
     Report:
       type: object
       description: "Report is one divergence. Its JSON form is documented in docs/reference/report-schema.json."
@@ -3528,6 +3718,8 @@ components:
         position: {$ref: "#/components/schemas/Position"}
         bytes: {$ref: "#/components/schemas/Bytes"}
         timing: {$ref: "#/components/schemas/Timing"}
+        request: {type: string, description: "Request is the client's last one, without parameters, such as GET /login; absent if it is not known."}
+        remedy: {$ref: "#/components/schemas/Remedy", description: "Remedy says whether tolerances would have hidden the divergence; absent if they were not tried."}
         checkpoint: {$ref: "#/components/schemas/Checkpoint", description: "Checkpoint is the one that healed the divergence; absent when none had completed when the report was written."}
         rule: {type: string, description: "Rule is the tolerance that had hidden a difference in the same connection since the last checkpoint."}
         left_out: {type: object, additionalProperties: {type: integer, minimum: 0}, description: "LeftOut counts the divergences between the report before and this one of which there is no report, by the reason for that: rate, queue, disk."}
@@ -3559,6 +3751,14 @@ components:
       properties:
         boot: {type: boolean, description: "Boot starts the guest from the disks of the snapshot, also if the snapshot has its memory."}
         force: {type: boolean, description: "Force accepts a foreign snapshot."}
+    Rule:
+      type: object
+      description: "Rule is a proposed tolerance."
+      required: [name, entry]
+      properties:
+        name: {type: string}
+        entry: {type: string, description: "for the list tolerances, as YAML"}
+        warning: {type: string, description: "what it risks"}
     SeriesAnswer:
       type: object
       description: "SeriesAnswer is what a pair did lately."
@@ -3872,6 +4072,17 @@ components:
         reason: {type: string}
         since: {type: string, format: date-time, description: "of State"}
         updated: {type: string, format: date-time}
+    WaitAnswer:
+      type: object
+      description: "WaitAnswer is the answer to a WaitRequest."
+      properties:
+        busy: {type: string, description: "what is under way and ends by itself, for people; absent if the command can begin"}
+    WaitRequest:
+      type: object
+      description: "WaitRequest asks whether a command can begin now."
+      properties:
+        for: {type: array, items: {type: string}, description: "For lists what would be in its way, beside a change of roles: operation, copy, backup, verify."}
+        done: {type: boolean, description: "Done says that no command follows. Otherwise other commands wait for the 2 s in which it begins, or until done is sent."}
     WitnessAnswer:
       type: object
       description: "WitnessAnswer is the result of a WitnessRequest."

@@ -19,7 +19,7 @@ func TestAnswers(t *testing.T) {
 	for _, c := range []struct{ line, out, err string }{
 		{"maintenance on g", "g: maintenance on; automatic takeovers are off", "note: automatic takeovers are OFF"},
 		{"maintenance off g", "g: maintenance off; automatic takeovers are on", ""},
-		{"events gg", "", ""}, // a script sees that there are none
+		{"events g --since 0s", "", ""}, // a script sees that there are none
 		{"events g", "  g started on a.\n", ""},
 		{"events g --raw", "  g  idle -> ", ""},
 		{"events g --json", `"from":"idle"`, ""},
@@ -31,7 +31,7 @@ func TestAnswers(t *testing.T) {
 			t.Errorf("%s: exit status %d, %q, %q", c.line, got, out.String(), said.String())
 		}
 	}
-	startOnTerminal(t, 120, 24, nil, "events", "gg", "--socket", s.socket["a"]).await("no events in this time")
+	startOnTerminal(t, 120, 24, nil, "events", "g", "--since", "0s", "--socket", s.socket["a"]).await("no events in this time")
 }
 
 // TestSilentDaemon: a daemon that hangs accepts connections and answers nothing. Commands say so, and none waits longer than it was told.
@@ -79,7 +79,10 @@ func TestSilentDaemon(t *testing.T) {
 	interrupted, interrupt := context.WithCancel(t.Context())
 	interrupt()
 	var said bytes.Buffer
-	if got := execute(interrupted, "", []string{"switchover", "g", "--socket", sock}, &said, &said); got != exitFailed || !strings.Contains(said.String(), "interrupted; colod may carry on with it, see colod status") {
+	if got := execute(interrupted, "", []string{"switchover", "g", "--socket", sock}, &said, &said); got != exitFailed || !strings.Contains(said.String(), "interrupted; nothing was done") {
+		t.Errorf("Ctrl-C before the request: exit status %d, %q", got, said.String())
+	}
+	if got := execute(interrupted, "", []string{"switchover", "g", "--force", "--socket", sock}, &said, &said); got != exitFailed || !strings.Contains(said.String(), "interrupted; colod may carry on with it, see colod status") {
 		t.Errorf("Ctrl-C: exit status %d, %q", got, said.String())
 	}
 }

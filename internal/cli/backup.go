@@ -20,11 +20,11 @@ import (
 
 func (c *cli) backupCommand() *cobra.Command {
 	var o backup.Options
-	var rate, file string
+	var rate, file, wanted string
 	var all, nightly bool
 	cmd := &cobra.Command{
 		Use:   "backup VM FILE",
-		Short: "Back up a running VM into a file",
+		Short: "Back up a VM into a file, or list its backups",
 		Long: `Backup writes the VM's disks, as they are at one moment, into qcow2 images. It adds the VM's settings,
 its UEFI variables and checksums. The VM keeps running and stays protected. colod restore brings it back.
 With the guest agent, its file systems are frozen for that moment. Without it, the backup is like a
@@ -63,6 +63,9 @@ For nightly backups, run colod set backup.to=DIRECTORY backup.keep=14. colod-nig
 				if all || rate != "" || !reflect.ValueOf(o).IsZero() {
 					return usageError(errors.New("--nightly takes its settings from the section backup of the configuration: leave out the other flags"))
 				}
+				if wanted != "" {
+					return c.finishBackups(c.backupRunner().TakeWanted(ctx, file, wanted))
+				}
 				return c.finishBackups(c.backupRunner().TakeNightly(ctx, file))
 			}
 			if rate != "" {
@@ -99,6 +102,9 @@ For nightly backups, run colod set backup.to=DIRECTORY backup.keep=14. colod-nig
 	f.StringVar(&rate, "rate", "", "read no faster than this, in bytes per second, such as 50M")
 	f.BoolVar(&o.NoCheck, "no-check", false, "do not compare the images with the VM's disks")
 	f.BoolVar(&o.NoFreeze, "no-freeze", false, "do not freeze the VM's file systems")
+	f.StringVar(&wanted, "wanted", "", "with --nightly: only the backups that the page has requested in this run_dir")
+	f.Lookup("wanted").Hidden = true
+	addVerbs(cmd, backupListCommand(c))
 	return cmd
 }
 

@@ -97,3 +97,23 @@ func TestNightly(t *testing.T) {
 		}
 	}
 }
+
+// TestRequestedBackupsLeaveTheNights: the page's backups replace only each other, and silence no alert.
+func TestRequestedBackupsLeaveTheNights(t *testing.T) {
+	dir, to, here := t.TempDir(), t.TempDir(), api.PairStatus{Speaker: "a"}
+	must.OK(t, os.WriteFile(dir+"/raw", make([]byte, 1<<20), 0o600))
+	must.OK(t, os.WriteFile(dir+"/colod.yaml", []byte("backup: {keep: 1, to: "+to+"}\n"+rightConfig), 0o600))
+	for i, flags := range []string{"", " --wanted " + dir, " --wanted " + dir} {
+		must.OK(t, os.WriteFile(dir+"/backup-wanted.web1", nil, 0o600))
+		socket, reported := offerNight(t, offerGuest(t, dir+"/raw", time.Now().Add(time.Duration(i)*time.Minute)), here, here)
+		code, out, said := runLine(t, socket, "backup --nightly --config "+dir+"/colod.yaml"+flags)
+		if code != exitOK || strings.Contains(out, ": deleted") != (i == 2) || (len(reported) > 0) != (i == 0) {
+			t.Errorf("backup %d: exit status %d, %d reported, %s%s", i, code, len(reported), out, said)
+		}
+	}
+	for _, series := range []string{"/web1", "/_requested/web1"} {
+		if kept, _ := filepath.Glob(to + series + "/2*"); len(kept) != 1 {
+			t.Errorf("%s has %q", series, kept)
+		}
+	}
+}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -47,12 +49,30 @@ func (c *cli) diskListCommand() *cobra.Command {
 			for n, d := range disks {
 				fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", n, config.Size(d.Size), safe(d.Kind), safe(d.Path))
 			}
+			for n := range len(disks) + len(vm.Status.Pending) {
+				path, size := findPending(vm, n, "path"), findPending(vm, n, "size")
+				if path != "" && n >= len(disks) {
+					fmt.Fprintf(w, "%d\t%s\tpending\t%s (from the VM's next start)\n", n, safe(size), safe(path))
+				} else if path != "" {
+					defer fmt.Fprintf(c.out, "Disk %d changes at the VM's next start: %s\n", n, safe(path))
+				}
+			}
 			defer printKept(c.out, name, vm.Kept)
 			return w.Flush()
 		},
 	}
 	c.socketFlag(cmd)
 	return cmd
+}
+
+// findPending returns the value that a key of a disk gets at the VM's next start, or "".
+func findPending(vm *api.OverviewGuest, disk int, key string) string {
+	for _, setting := range vm.Status.Pending {
+		if value, is := strings.CutPrefix(setting, fmt.Sprintf("disks[%d].%s=", disk, key)); is {
+			return value
+		}
+	}
+	return ""
 }
 
 func (c *cli) diskAddCommand() *cobra.Command {
@@ -62,8 +82,8 @@ func (c *cli) diskAddCommand() *cobra.Command {
 		Short: "Give a VM another disk",
 		Long: `Add gives a VM an empty disk after its others, on all hosts. The VM gets it at its next start.
 --restart shuts it down and starts it now. The image is a qcow2 file next to the first one, and
-takes space only as it is written, so it may be larger than the free space. The VM can then no
-longer be rolled back to earlier snapshots.`,
+takes space only as it is written, so it may be larger than the free space. A rollback to an
+earlier snapshot leaves the new disk as it is.`,
 		Example: "  colod disk add web1 1G --restart",
 		Args:    rangeArgs(2, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -149,7 +169,7 @@ func (c *cli) enlargeDisk(ctx context.Context, change api.SiteChange, timeout ti
 			break
 		}
 		// This succeeds while no other host gets a copy, and once the copy has enlarged the disks.
-		if _, err = c.client().ResizeDisks(ctx, name); ctx.Err() == nil {
+		if err = c.daemon().Call(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(name)+"/disks/resize?poll=true", nil, new(any)); ctx.Err() == nil {
 			enlarged, last = err == nil, err
 		}
 		if !enlarged && protect.WaitForPoll(ctx) != nil {

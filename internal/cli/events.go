@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -24,7 +25,7 @@ func (c *cli) eventsCommand() *cobra.Command {
 	var follow, routine, raw, sentences bool
 	cmd := &cobra.Command{
 		Use:   "events [VM]",
-		Short: "Show what happened to the VMs, and why",
+		Short: "Show what happened to the VMs, the hosts and the witness, and why",
 		Long: `Events shows one sentence for each thing that happened, oldest first. The list is
 the same on all hosts, and survives restarts.
 
@@ -52,14 +53,14 @@ events, one object per line; add --sentences to get the sentences as JSON.`,
 				show = eventPrinter{c}.showRawEvents
 			}
 			ctx, shown := cmd.Context(), 0
-			if _, err = c.fetchStatus(ctx, nil); err == nil {
+			if err = (eventPrinter{c}).checkName(ctx, q.Pair); err == nil {
 				shown, err = show(ctx, q)
 			}
 			if ctx.Err() != nil {
 				return nil // interrupted: that is how it ends
 			}
 			if err == nil && shown == 0 && !c.json && isTerminal(c.err) { // cron would send it by mail
-				fmt.Fprintln(c.err, "no events in this time (--since all shows older ones, colod status the names of the VMs)")
+				fmt.Fprintln(c.err, "no events in this time (--since all shows older ones)")
 			}
 			return daemon.MarkUnreachable(err)
 		},
@@ -75,6 +76,26 @@ events, one object per line; add --sentences to get the sentences as JSON.`,
 
 // eventPrinter prints either kind of events.
 type eventPrinter struct{ *cli }
+
+// checkName refuses a VM that neither exists nor has had any event. "" stands for all.
+func (c eventPrinter) checkName(ctx context.Context, name string) error {
+	st, err := c.fetchStatus(ctx, nil)
+	if err != nil {
+		return err
+	}
+	var names []string
+	for _, p := range st.Pairs {
+		names = append(names, p.Pair)
+	}
+	if name == "" || slices.Contains(names, name) {
+		return nil
+	}
+	list, _ := fetchTimeline(ctx, c.client(), name, "") // an earlier release has none
+	if len(list.Entries) > 0 || c.client().Select(ctx, api.EventQuery{Pair: name, All: true, NoFollow: true}, func(api.Event) error { return errLeft }) != nil {
+		return nil
+	}
+	return fmt.Errorf("host %s knows no VM %q; it has %s", st.Node, name, termsafe.List(names))
+}
 
 func (c eventPrinter) showRawEvents(ctx context.Context, q api.EventQuery) (shown int, err error) {
 	err = c.client().Select(ctx, q, func(e api.Event) error {

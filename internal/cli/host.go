@@ -17,7 +17,7 @@ func (c hostCommands) hostCommand() *cobra.Command {
 	return group(&cobra.Command{
 		Use:   "host",
 		Short: "List the hosts, empty one for maintenance, or bring its VMs back",
-		Long:  "Host lists the hosts, and acts on the one where you run it. colod setup adds or replaces a host.",
+		Long:  "Host lists the hosts, and acts on the one where you run it, unless you name another. colod setup adds or replaces a host.",
 	}, c.hostListCommand(), c.hostDrainCommand(), c.hostResumeCommand(), c.hostRemoveCommand(), c.handoverCommand(), c.hostStopCommand())
 }
 

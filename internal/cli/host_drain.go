@@ -2,21 +2,26 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net/http"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"colod/coordinator/api"
 	"colod/internal/admin/daemon"
 	"colod/internal/admin/evacuation"
+	"colod/internal/anyhost"
 	"colod/internal/util/termsafe"
 )
 
 func (c hostCommands) hostDrainCommand() *cobra.Command {
 	return c.evacuationCommand(&cobra.Command{
 		Use:   "drain [HOST]",
-		Short: "Empty this host for maintenance: move its VMs to the other host",
+		Short: "Empty a host for maintenance: move its VMs to the other host",
 		Long: `Drain moves each VM that runs on this host to the host of its secondary. Connections continue. Then it
 ends the secondaries here. This host takes no VM until you run colod host resume, also after a reboot.
 With two hosts, the VMs are unprotected meanwhile.
@@ -25,7 +30,7 @@ Drain is refused if a VM cannot be moved, for example because it is unprotected.
 After a failure or Ctrl-C, this host takes VMs again, and colod host resume brings back those that
 have moved.
 
-Run it on the host that you want to empty. If you name a HOST, it must be this one.`,
+With HOST, it empties that host instead of this one.`,
 		Example: "  colod host drain",
 	}, (*evacuation.Job).Drain, c.showDrained)
 }
@@ -34,12 +39,12 @@ func (c hostCommands) hostResumeCommand() *cobra.Command {
 	return c.evacuationCommand(&cobra.Command{
 		Use:     "resume [HOST]",
 		Aliases: []string{"undrain"},
-		Short:   "End the maintenance of this host: bring its VMs back",
+		Short:   "End the maintenance of a host: bring its VMs back",
 		Long: `Resume lets this host take VMs again, and moves back those that colod host drain has moved away.
 Connections continue. It waits until the VMs are protected again. If it fails or is interrupted,
 run it again.
 
-Run it on the drained host. If you name a HOST, it must be this one.`,
+With HOST, it resumes that host instead of this one.`,
 		Example: "  colod host resume",
 	}, (*evacuation.Job).Resume, c.showResumed)
 }
@@ -59,7 +64,7 @@ func (c hostCommands) evacuationCommand(cmd *cobra.Command, run func(*evacuation
 			return err
 		}
 		if len(args) == 1 && args[0] != st.Node {
-			return usageError(fmt.Errorf("this is host %s: run %s on host %s", st.Node, cmd.CommandPath(), args[0]))
+			return c.runOnHost(ctx, args[0], cmd.Name())
 		}
 		job := evacuation.NewJob(c.daemon(), st.Node, func(step string) {
 			if !c.json {
@@ -82,12 +87,34 @@ func (c hostCommands) evacuationCommand(cmd *cobra.Command, run func(*evacuation
 	return cmd
 }
 
+// runOnHost has another host drain or resume itself, and shows what its command prints.
+func (c hostCommands) runOnHost(ctx context.Context, host, verb string) error {
+	if site, err := c.daemon().FetchOverview(ctx); err == nil && !slices.ContainsFunc(site.Hosts, func(h api.OverviewHost) bool { return h.Name == host }) {
+		return usageError(fmt.Errorf("this is host %s, and it knows no host %q; see colod host list", site.Node, host))
+	}
+	for line, err := range readLines[anyhost.JobAnswer](ctx, c.client(), http.MethodPost, fmt.Sprint(anyhost.Route(host), "/", verb, "?json=", c.json)) {
+		switch {
+		case ctx.Err() != nil:
+		case err != nil:
+			return daemon.MarkUnreachable(err)
+		case line.Error != "":
+			return errors.New(line.Error)
+		case line.Result != nil:
+			fmt.Fprint(c.out, termsafe.Text(*line.Result))
+			return nil
+		case line.Progress != nil:
+			fmt.Fprintln(c.err, termsafe.Line(line.Progress.What))
+		}
+	}
+	return fmt.Errorf("%s host %s: it was interrupted, or has not finished within --timeout; see colod status", verb, host)
+}
+
 func (c hostCommands) showDrained(r *evacuation.Result) {
-	fmt.Fprintf(c.out, "Host %s is drained: colod runs no VM here, and you can reboot it or turn it off.\n", safe(r.Host))
+	fmt.Fprintf(c.out, "Host %s is drained: colod runs no VM on it, and you can reboot it or turn it off.\n", safe(r.Host))
 	c.showNames("Moved away", r.Moved)
-	c.showNames("UNPROTECTED until this host is resumed, unless a third host takes the copy", r.Unprotected)
+	c.showNames("UNPROTECTED until it is resumed, unless a third host takes the copy", r.Unprotected)
 	c.showNames("Shut down, and not moved", r.Off)
-	fmt.Fprintln(c.err, "next: colod host resume, when the work is done")
+	fmt.Fprintf(c.err, "next: colod host resume %s, when the work is done\n", safe(r.Host))
 }
 
 func (c hostCommands) showResumed(r *evacuation.Result) {

@@ -23,7 +23,7 @@ func (c hostCommands) hostListCommand() *cobra.Command {
 		Use:   "list",
 		Short: "Show the hosts, what they can run, and the network paths to them",
 		Long: `List shows how each host describes itself. With a witness these are all hosts that ever registered
-there, and otherwise those connected to this one. AGE is the age of the description.`,
+there, and otherwise those connected to this one. VMS are those that it runs now.`,
 		Example: "  colod host list\n  colod host list --json",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -70,7 +70,7 @@ func (c hostCommands) hostRemoveCommand() *cobra.Command {
 
 func printNodes(w io.Writer, cl *api.Cluster) {
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(tw, "HOST\tLINK\tADDRESS\tFAILURE DOMAIN\tQEMU\tACCEL\tCPUS\tMEMORY free/total\tCOPIES\tVMS\tAGE")
+	fmt.Fprintln(tw, "HOST\tLINK\tADDRESS\tQEMU\tACCEL\tCPUS\tMEMORY free/total\tVMS")
 	for _, n := range cl.Nodes {
 		link := "down"
 		switch {
@@ -81,12 +81,23 @@ func printNodes(w io.Writer, cl *api.Cluster) {
 		case !n.Linked:
 			link = "-"
 		}
-		pairs := strings.Join(n.Pairs, ",")
+		var runs []string
+		for _, p := range cl.Pairs {
+			if r := p.Record; !r.Ended && r.Speaker == n.Name && link != "down" {
+				runs = append(runs, p.Name)
+			} else if !r.Ended && r.Standby == n.Name && link != "down" {
+				runs = append(runs, p.Name+"(secondary)")
+			}
+		}
+		pairs := strings.Join(runs, ",")
+		if cl.Problem != "" {
+			pairs = "unknown"
+		}
 		if n.Spare {
 			pairs = strings.TrimPrefix(pairs+",(spare)", ",")
 		}
-		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%s/%s\t%d\t%s\t%s\n", safe(n.Name), link, safe(n.Address), safe(n.Domain), safe(n.QEMU),
-			safe(strings.Join(n.Accel, ",")), n.CPUs, bytesize.Format(n.MemFree), bytesize.Format(n.MemTotal), n.Running, safe(pairs), display.FormatAge(n.Updated))
+		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%d\t%s/%s\t%s\n", safe(n.Name), link, safe(n.Address), safe(n.QEMU),
+			safe(strings.Join(n.Accel, ",")), n.CPUs, bytesize.Format(n.MemFree), bytesize.Format(n.MemTotal), safe(pairs))
 	}
 	tw.Flush()
 	for _, n := range cl.Nodes {

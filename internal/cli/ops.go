@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"os"
 	"time"
 
@@ -13,6 +14,8 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/internal/admin/daemon"
+	"colod/internal/divergence/report"
+	"colod/internal/util/jsonl"
 )
 
 // defaultSocket is the API socket of a default configuration.
@@ -48,6 +51,19 @@ func (c *cli) fetchOverview(ctx context.Context, name string) (*api.OverviewGues
 		}
 	}
 	return nil, fmt.Errorf("no host that answers has a VM %q; see colod status", name)
+}
+
+// readLines yields the objects of an answer that has one per line. An error is the last thing that it yields.
+func readLines[T any](ctx context.Context, client *api.Client, method, path string) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		resp, err := client.Open(ctx, method, path, nil)
+		if err != nil {
+			yield(*new(T), err)
+			return
+		}
+		defer resp.Body.Close()
+		jsonl.Read[T](resp.Body, report.MaxRecord+1)(yield)
+	}
 }
 
 // unfinished gives an error of an operation its exit code. The daemon carries on with most for which nobody waits any longer.

@@ -2,15 +2,16 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"iter"
 	"os"
-	"slices"
+	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -28,14 +29,16 @@ import (
 
 // reportFlags choose reports and where they come from.
 type reportFlags struct {
-	dir          string
+	dir, host    string
 	since, until string
 	last         int
+	gaps         []string // about the hosts that could not be asked
 }
 
 func (f *reportFlags) add(c *cli, cmd *cobra.Command) {
 	c.socketFlag(cmd)
 	cmd.Flags().StringVar(&f.dir, "dir", "", "read this directory of reports instead of asking the daemon")
+	cmd.Flags().StringVar(&f.host, "host", "", "only the reports that this host has written")
 	cmd.Flags().StringVar(&f.since, "since", "", "how far back: "+timearg.Forms)
 	cmd.Flags().StringVar(&f.until, "until", "", "only those before this time, in the same form")
 	cmd.Flags().IntVar(&f.last, "last", 0, "only this many of the newest")
@@ -89,7 +92,7 @@ func (f *reportFlags) read(ctx context.Context, c *cli, args []string, filter re
 	if err != nil {
 		return err
 	}
-	return daemon.MarkUnreachable(c.client().Reports(ctx, name, filter, fn))
+	return daemon.MarkUnreachable(f.readHosts(ctx, c, name, filter, fn))
 }
 
 func (f *reportFlags) all(ctx context.Context, c *cli, args []string) ([]*report.Report, report.Filter, error) {
@@ -103,21 +106,6 @@ func (f *reportFlags) all(ctx context.Context, c *cli, args []string) ([]*report
 		return nil
 	})
 	return all, filter, err
-}
-
-// each is read for those who go through the reports once and keep none. What the reader returns is in err when the loop has ended.
-func (f *reportFlags) each(ctx context.Context, c *cli, args []string, filter report.Filter, err *error) iter.Seq[*report.Report] {
-	return func(yield func(*report.Report) bool) {
-		*err = f.read(ctx, c, args, filter, func(r *report.Report) error {
-			if !yield(r) {
-				return errLeft
-			}
-			return nil
-		})
-		if errors.Is(*err, errLeft) {
-			*err = nil
-		}
-	}
 }
 
 // covered is the time from which on there are reports of all divergences, for rates per hour: older reports than the first one may have
@@ -156,14 +144,14 @@ func (c *cli) reportCommand() *cobra.Command {
 		Use:   "report",
 		Short: "Show what protection costs, and why the two copies of a VM diverged",
 		Long: `Report shows the divergences of a VM: where its two copies sent different
-bytes, why, which checkpoint that caused and what it cost. The primary's host stores the
-reports in state_dir/reports. The configuration's key reports limits their number and size.`,
-		Example: `  colod report list --last 20
+bytes, why, which checkpoint that caused and what it cost. Each host stores those of its time as the
+primary in state_dir/reports, and these commands read them from all hosts.
+The configuration's key reports limits their number and size.`,
+		Example: `  colod report summary --since 24h
+  colod report list --last 20
   colod report show 1
-  colod report summary --since 24h
-  colod report suggest
-  colod report export --format html -o divergences.html`,
-	}, c.reportList(), c.reportShow(), c.reportExport(), c.reportSummary(), c.reportSuggest(), c.reportStats())
+  colod report export -o divergences.html`,
+	}, c.reportSummary(), c.reportSuggest(), c.reportList(), c.reportShow(), c.reportExport(), c.reportStats())
 }
 
 func (c *cli) reportList() *cobra.Command {
@@ -197,12 +185,15 @@ func (c *cli) reportList() *cobra.Command {
 func (c *cli) reportShow() *cobra.Command {
 	var f reportFlags
 	cmd := &cobra.Command{
-		Use:     "show [VM] NUMBER",
+		Use:     "show [VM] [HOST/]NUMBER",
+		Long:    "Show prints one divergence. Each host counts its own, and without HOST this host's report comes first.",
 		Short:   "Show one divergence in full, with both sides' bytes",
 		Example: `  colod report show 1`,
 		Args:    rangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 2 && c.isVMFirst(cmd.Context(), args) {
+			if host, number, ok := strings.Cut(args[len(args)-1], "/"); ok {
+				f.host, args = host, append([]string{number}, args[:len(args)-1]...)
+			} else if len(args) == 2 && c.isVMFirst(cmd.Context(), args) {
 				args = []string{args[1], args[0]}
 			}
 			n, err := strconv.ParseUint(args[0], 10, 64)
@@ -259,24 +250,24 @@ func (c *cli) reportExport() *cobra.Command {
   colod report export --format pcapng -o divergences.pcapng --since 1h`,
 		Args: rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			write := map[string]func(io.Writer, []*report.Report, report.Filter) error{"text": exportText, "json": exportJSON, "html": exportHTML,
-				"pcapng": func(w io.Writer, all []*report.Report, _ report.Filter) error { return report.WritePcapng(w, all) }}[format]
+			if !cmd.Flags().Changed("format") {
+				format = cmp.Or(formatsByEnding[strings.ToLower(filepath.Ext(path))], format)
+			}
+			write := map[string]func(io.Writer, []*report.Report, *report.Summary) error{"text": exportText, "json": exportJSON, "html": report.WriteHTML,
+				"pcapng": func(w io.Writer, all []*report.Report, _ *report.Summary) error { return report.WritePcapng(w, all) }}[format]
 			if write == nil {
 				return usageError(fmt.Errorf("--format %q is not known; use text, json, html or pcapng", format))
 			}
-			all, filter, err := f.all(cmd.Context(), c, args)
-			if err == nil {
-				filter.Since, err = f.covered(cmd.Context(), c, args, filter)
-				filter.Until = f.end(filter, time.Now())
-			}
+			var all []*report.Report
+			s, err := f.summarize(cmd.Context(), c, args, format == "html", func(r *report.Report) { all = append(all, r) })
 			if err != nil {
 				return err
 			}
 			if path == "" || path == "-" {
-				return write(c.out, all, filter)
+				return write(c.out, all, s.Summary)
 			}
 			var text bytes.Buffer
-			if err := write(&text, all, filter); err != nil {
+			if err := write(&text, all, s.Summary); err != nil {
 				return fmt.Errorf("export reports: %w", err)
 			}
 			if err := atomicfile.Write(path, text.Bytes(), 0o600); err != nil {
@@ -291,12 +282,12 @@ func (c *cli) reportExport() *cobra.Command {
 		},
 	}
 	f.add(c, cmd)
-	cmd.Flags().StringVar(&format, "format", "text", "text, json, html or pcapng")
+	cmd.Flags().StringVar(&format, "format", "text", "text, json, html or pcapng; the ending of --output chooses it too")
 	cmd.Flags().StringVarP(&path, "output", "o", "", "file to write, readable by its owner only; without it standard output")
 	return cmd
 }
 
-func exportText(w io.Writer, all []*report.Report, _ report.Filter) error {
+func exportText(w io.Writer, all []*report.Report, _ *report.Summary) error {
 	for i, r := range all {
 		if i > 0 {
 			if _, err := fmt.Fprintln(w); err != nil {
@@ -310,7 +301,7 @@ func exportText(w io.Writer, all []*report.Report, _ report.Filter) error {
 	return nil
 }
 
-func exportJSON(w io.Writer, all []*report.Report, _ report.Filter) error {
+func exportJSON(w io.Writer, all []*report.Report, _ *report.Summary) error {
 	enc := json.NewEncoder(w)
 	for _, r := range all {
 		if err := enc.Encode(r); err != nil {
@@ -320,43 +311,62 @@ func exportJSON(w io.Writer, all []*report.Report, _ report.Filter) error {
 	return nil
 }
 
-func exportHTML(w io.Writer, all []*report.Report, f report.Filter) error {
-	return report.WriteHTML(w, all, report.Summarize(slices.Values(all), f.Since, f.Until))
+var formatsByEnding = map[string]string{".html": "html", ".htm": "html", ".json": "json", ".jsonl": "json", ".pcapng": "pcapng", ".pcap": "pcapng"}
+
+// summarize adds the chosen reports up, and passes each to keep. withCost adds what protection costs in all.
+func (f *reportFlags) summarize(ctx context.Context, c *cli, args []string, withCost bool, keep func(*report.Report)) (s summary, err error) {
+	filter, err := f.filter(time.Now())
+	if err != nil {
+		return s, err
+	}
+	from, err := f.covered(ctx, c, args, filter)
+	if err != nil {
+		return s, err
+	}
+	s.Summary = report.Summarize(func(yield func(*report.Report) bool) {
+		err = f.read(ctx, c, args, filter, func(r *report.Report) error {
+			keep(r)
+			yield(r) // Summarize reads them all
+			return nil
+		})
+	}, from, f.end(filter, time.Now()))
+	if err != nil || f.dir != "" {
+		return s, err
+	}
+	if s.Pair, err = c.onePair(ctx, args); err != nil {
+		return s, err
+	}
+	if st, err := c.client().ReportStats(ctx, s.Pair); err == nil {
+		var names []string
+		for _, t := range st.Tolerances {
+			names = append(names, t.Name)
+		}
+		s.MarkInForce(names)
+	}
+	if s.Gaps = f.gaps; withCost && f.until == "" && f.last == 0 {
+		s.Protection, err = c.protectionCost(ctx, s.Pair, f.since, filter.Since)
+		s.Verdict = s.Protection.judge(s.Pair)
+	}
+	return s, err
 }
 
 func (c *cli) reportSummary() *cobra.Command {
 	var f reportFlags
 	cmd := &cobra.Command{
 		Use:     "summary [VM]",
-		Short:   "Show what protection costs, in total and by cause",
+		Short:   "Show what protection costs, and what would help",
 		Example: `  colod report summary --since 24h`,
 		Args:    rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			filter, err := f.filter(time.Now())
+			s, err := f.summarize(cmd.Context(), c, args, true, func(*report.Report) {})
 			if err != nil {
 				return err
-			}
-			from, err := f.covered(cmd.Context(), c, args, filter)
-			if err != nil {
-				return err
-			}
-			s := summary{Summary: report.Summarize(f.each(cmd.Context(), c, args, filter, &err), from, f.end(filter, time.Now()))}
-			if err != nil {
-				return err
-			}
-			if f.dir == "" && f.until == "" && f.last == 0 {
-				name, err := c.onePair(cmd.Context(), args)
-				if err != nil {
-					return err
-				}
-				if s.Protection, err = c.protectionCost(cmd.Context(), name, f.since, filter.Since); err != nil {
-					return err
-				}
 			}
 			if c.json {
 				c.printJSON(s)
 				return nil
 			}
+			report.WriteVerdict(c.out, s.Summary)
 			if s.Protection != nil {
 				s.Protection.write(c.out)
 				fmt.Fprintln(c.out)
@@ -375,7 +385,8 @@ func (c *cli) reportSuggest() *cobra.Command {
 		Use:   "suggest [VM]",
 		Short: "Propose tolerances, with what each would have saved",
 		Long: `Suggest reads the divergences and prints tolerances for the configuration, with what each would
-have saved and what it risks. A tolerance hides a difference from colod, not from the VM: what
+have saved and what it risks. A saving counts only if the whole response would have agreed.
+A tolerance hides a difference from colod, not from the VM: what
 the two copies think differently stays different until the next checkpoint.
 
 --apply gives the VM those tolerances that are sure and risk nothing, on all hosts. For each of the
@@ -384,22 +395,21 @@ others it prints the command that adds it.`,
   colod report suggest web1 --apply`,
 		Args: rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			filter, err := f.filter(time.Now())
+			if apply && f.dir != "" {
+				return usageError(errors.New("--apply changes a VM of the running daemon: leave --dir out"))
+			}
+			s, err := f.summarize(cmd.Context(), c, args, false, func(*report.Report) {})
 			if err != nil {
 				return err
 			}
 			if apply {
-				return c.applySuggestions(cmd.Context(), &f, args, filter)
-			}
-			s := report.Suggest(f.each(cmd.Context(), c, args, filter, &err))
-			if err != nil {
-				return err
+				return c.applySuggestions(cmd.Context(), s.Pair, s.Suggestions)
 			}
 			if c.json {
-				c.printJSON(map[string]any{"version": report.Version, "suggestions": s})
+				c.printJSON(map[string]any{"version": report.Version, "suggestions": s.Suggestions})
 				return nil
 			}
-			return report.WriteSuggestions(c.out, s)
+			return report.WriteSuggestions(c.out, s.Suggestions)
 		},
 	}
 	cmd.Flags().BoolVar(&apply, "apply", false, "add the tolerances that are sure and risk nothing")
@@ -410,7 +420,8 @@ others it prints the command that adds it.`,
 func (c *cli) reportStats() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "stats [VM]",
-		Short:   "Count reports written and left out, and uses of tolerances",
+		Short:   "Count this host's reports written and left out, and its uses of tolerances",
+		Hidden:  true,
 		Example: `  colod report stats web1 --json`,
 		Args:    rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -2,35 +2,16 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 
 	"colod/coordinator/api"
-	"colod/internal/admin/daemon"
-	"colod/internal/admin/remote"
 	"colod/internal/divergence/report"
 	"colod/internal/util/termsafe"
 )
 
-// applySuggestions adds the harmless tolerances that the reports of the primary's host suggest.
-func (c *cli) applySuggestions(ctx context.Context, f *reportFlags, args []string, filter report.Filter) error {
-	if f.dir != "" {
-		return usageError(errors.New("--apply changes a VM of the running daemon: leave --dir out"))
-	}
-	name, err := c.answeringPair(ctx, args)
-	if err != nil {
-		return err
-	}
-	all := report.Suggest(func(yield func(*report.Report) bool) {
-		err = c.client().PrimaryReports(ctx, name, filter, func(r *report.Report) error {
-			yield(r) // Suggest reads them all
-			return nil
-		})
-	})
-	if err != nil {
-		return daemon.MarkUnreachable(err)
-	}
+// applySuggestions adds the harmless tolerances.
+func (c *cli) applySuggestions(ctx context.Context, name string, all []report.Suggestion) (err error) {
 	applied, rules := []string{}, []string{}
 	for _, s := range all {
 		rule := strings.TrimPrefix(s.Rule, "- ")
@@ -41,7 +22,7 @@ func (c *cli) applySuggestions(ctx context.Context, f *reportFlags, args []strin
 			if s.Warning != "" {
 				why = "beware: " + s.Warning
 			}
-			fmt.Fprintf(c.out, "not added: %s; %s\n  colod set %s %s\n", termsafe.Line(s.Name), why, termsafe.Line(name), termsafe.Line(remote.QuoteWord("tolerances+="+rule)))
+			fmt.Fprintf(c.out, "not added: %s; %s\n  %s\n", termsafe.Line(s.Name), termsafe.Line(why), termsafe.Line(s.Command))
 		}
 	}
 	answer := &api.SiteAnswer{Hosts: []api.SiteHost{}}

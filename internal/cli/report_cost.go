@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -162,7 +161,7 @@ func (c *protectionCost) addPauses(records []api.CheckpointRecord, maxPauseMS fl
 	for i, r := range records {
 		c.LongestPauseMS = max(c.LongestPauseMS, pausereport.MeasurePause(&r))
 		// Only a checkpoint of the same run of colod tells when the interval began.
-		if r.Slowed && i > 0 && records[i-1].N+1 == r.N && r.Time.After(records[i-1].Time) {
+		if pausereport.IsSlowed(r) && i > 0 && records[i-1].N+1 == r.N && r.Time.After(records[i-1].Time) {
 			c.SlowedSeconds += r.Time.Sub(records[i-1].Time).Seconds()
 			pausedMS += records[i-1].StopMS
 		}
@@ -172,38 +171,41 @@ func (c *protectionCost) addPauses(records []api.CheckpointRecord, maxPauseMS fl
 	}
 }
 
-// protectionCost asks the daemon what the pair has cost since then; nil without a checkpoint.
+// protectionCost asks the hosts what the pair has cost since then; nil without a checkpoint.
 func (c *cli) protectionCost(ctx context.Context, name, since string, from time.Time) (*protectionCost, error) {
-	node, err := c.fetchStatus(ctx, nil)
+	node, err := c.fetchStatus(ctx, []string{name})
 	if err != nil {
 		return nil, err
 	}
-	i := slices.IndexFunc(node.Pairs, func(p api.PairStatus) bool { return p.Pair == name })
-	if i < 0 {
-		return nil, fmt.Errorf("VM %s is not on this host", name)
-	}
-	var records []api.CheckpointRecord
-	if err := c.client().Checkpoints(ctx, name, since, func(r api.CheckpointRecord) error {
-		records = append(records, r)
-		return nil
-	}); err != nil {
+	st := &node.Pairs[0]
+	records, from, err := fetchCheckpoints(ctx, c, st, since, from)
+	if err != nil {
 		return nil, daemon.MarkUnreachable(err)
 	}
 	series, err := c.client().Series(ctx, name, 0)
 	if err != nil {
 		return nil, daemon.MarkUnreachable(err)
 	}
-	// Old records are deleted, and the time before the oldest one must not count as free of checkpoints.
-	err = c.client().Checkpoints(ctx, name, "", func(oldest api.CheckpointRecord) error {
-		if oldest.N > 1 && oldest.Time.After(from) {
-			from = oldest.Time
+	for _, host := range listHosts(st)[1:] {
+		if more, err := c.daemon().FetchSeries(ctx, name, host, 0); err == nil {
+			series.Points = append(series.Points, more.Points...)
+			slices.SortStableFunc(series.Points, func(a, b api.Point) int { return a.Time.Compare(b.Time) })
 		}
-		return errLeft
-	})
-	if err != nil && !errors.Is(err, errLeft) {
-		return nil, daemon.MarkUnreachable(err)
 	}
-	return costOf(records, series.Points, &node.Pairs[i], from, time.Now()), nil
+	if vm, err := c.fetchOverview(ctx, name); err == nil { // only the primary's host knows the delays
+		st = &vm.Status
+	}
+	return costOf(records, series.Points, st, from, time.Now()), nil
+}
+
+// judge returns the cost in one sentence, or "" if it is not known.
+func (c *protectionCost) judge(vm string) string {
+	if c == nil {
+		return ""
+	}
+	return fmt.Sprintf("Protection costs %s %s: in the last %s it was paused for %s %% of the time, and its clients waited for another %s %%.", vm,
+		map[string]string{"good": "little", "fair": "some speed", "poor": "much"}[c.Fit], time.Duration(c.Hours*float64(time.Hour)).Round(time.Second),
+		percentOf(c.StopShare), percentOf(c.WaitShare+c.AheadShare))
 }
 
 func (c *protectionCost) write(w io.Writer) {

@@ -107,7 +107,7 @@ func TestCostOfWaiting(t *testing.T) {
 // TestEndOfReports: the quiet time after the last report belongs to the time that was asked for.
 func TestEndOfReports(t *testing.T) {
 	now := time.Now()
-	for f, want := range map[reportFlags]time.Time{{since: "1h"}: now, {since: "1h", dir: "old"}: {}, {}: {}, {since: "2h", until: "1h"}: now.Add(-time.Hour)} {
+	for f, want := range map[*reportFlags]time.Time{{since: "1h"}: now, {since: "1h", dir: "old"}: {}, {}: {}, {since: "2h", until: "1h"}: now.Add(-time.Hour)} {
 		filter, err := f.filter(now)
 		if got := f.end(filter, now); err != nil || !got.Equal(want) {
 			t.Errorf("%+v: %v, %v", f, got, err)

@@ -34,8 +34,8 @@ func madeReports(t *testing.T) string {
 		Guest: [16]byte{10: 0xff, 11: 0xff, 12: 192, 14: 2, 15: 10}, Peer: [16]byte{10: 0xff, 11: 0xff, 12: 198, 13: 51, 14: 100, 15: 7}}
 	for i := range 3 {
 		v := &compare.Divergence{ID: uint32(i + 1), Reason: compare.ReasonPayload, Key: key, Final: true, Exact: true, Absolute: true, Position: 47, FrameOffset: 113, Offset: 47, Around: 47,
-			PrimaryAround:   []byte("HTTP/1.1 200 OK\r\nDate: Sat, 21 Nov 2026 15:09:25 GMT\r\n\r\n"),
-			SecondaryAround: []byte("HTTP/1.1 200 OK\r\nDate: Sat, 21 Nov 2026 15:09:26 GMT\r\n\r\n")}
+			PrimaryAround:   []byte("HTTP/1.1 200 OK\r\nDate: Sat, 21 Nov 2026 15:09:25 GMT\r\nContent-Length: 0\r\n\r\n"),
+			SecondaryAround: []byte("HTTP/1.1 200 OK\r\nDate: Sat, 21 Nov 2026 15:09:26 GMT\r\nContent-Length: 0\r\n\r\n")}
 		r := report.Of(v, time.Date(2026, 11, 21, 15, 9, 26+i, 0, time.UTC))
 		r.Node, r.Pair, r.Checkpoint = "a", "web1", &report.Checkpoint{Number: uint64(i), StopMS: 7, Reasons: []string{"payload"}, SharedBy: 1}
 		must.OK(t, s.Append(r))
@@ -92,7 +92,7 @@ func TestReportCommands(t *testing.T) {
 		{[]string{"show", "x", "--dir", dir}, exitUsage},
 		{[]string{"show"}, exitUsage},
 		{[]string{"list", "guest1", "--dir", dir}, exitUsage},
-		{[]string{"list", "--since", "yesterday", "--dir", dir}, exitUsage},
+		{[]string{"list", "--since", "lately", "--dir", dir}, exitUsage},
 		{[]string{"export", "--format", "pdf", "--dir", dir}, exitUsage},
 		{[]string{"list", "--dir", filepath.Join(dir, "absent")}, exitFailed},
 		{[]string{"list", "guest1", "--socket", filepath.Join(dir, "absent.sock")}, exitUnreachable},

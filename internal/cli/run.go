@@ -50,7 +50,7 @@ restart it then (systemd: RestartPreventExitStatus=78).`,
 			}
 			n, err := coordinator.NewNode(coordinator.Options{
 				Config: cfg, Version: c.buildVersion(), Log: log, WithGuests: withGuests, Notify: coordinator.SystemdNotify,
-				HostEnds: coordinator.HostEnds, Heartbeats: []string{self, heartbeatProcess},
+				HostEnds: coordinator.HostEnds, Heartbeats: []string{self, heartbeatProcess}, Program: self,
 			})
 			if err != nil {
 				return err

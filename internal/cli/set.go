@@ -56,7 +56,7 @@ hosts get the content of the file that you name.`,
 			case restart && change.Pair == "":
 				return usageError(errors.New("--restart needs the name of a VM"))
 			case len(change.Set)+len(change.Append)+len(unset) == 0 && !restart:
-				return usageError(errors.New("name what to change, such as colod set web1 memory=4G; colod site shows the settings"))
+				return usageError(errors.New("name what to change, such as colod set web1 memory=4G; colod show --all lists the settings"))
 			}
 			return c.changeSite(cmd.Context(), change, restart)
 		},

@@ -3,13 +3,17 @@ package cli
 import (
 	"context"
 	"fmt"
+	"maps"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
+	"colod/coordinator/config"
 	"colod/internal/admin/daemon"
 	"colod/internal/cli/display"
 	"colod/internal/divergence/report"
+	"colod/internal/util/lazyre"
 	"colod/internal/util/timeline"
 )
 
@@ -26,12 +30,14 @@ type shownVM struct {
 }
 
 func (c *cli) showCommand() *cobra.Command {
+	var all bool
 	cmd := &cobra.Command{
 		Use:   "show [VM]",
-		Short: "Show a VM in detail, with all its settings",
+		Short: "Show a VM in detail, with its settings",
 		Long: `Show prints the state of a VM, its memory, processors, disks and addresses, its snapshots and its last
-backup, what protection costs, and all settings, in force and pending. The values come from the VM's
-primary, so they are the same on every host. You can leave out the name if there is only one VM.`,
+backup, what protection costs, and the settings that are pending or differ from the defaults.
+--all and --json list all settings. The values come from the VM's primary,
+so they are the same on every host. You can leave out the name if there is only one VM.`,
 		Example: "  colod show web1\n  colod show web1 --json",
 		Args:    rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -42,14 +48,24 @@ primary, so they are the same on every host. You can leave out the name if there
 			case c.json:
 				c.printJSON(vm)
 			default:
-				printVM(c.out, vm)
+				count, defaults := len(vm.Settings), config.ListDefaults()
+				maps.DeleteFunc(vm.Settings, func(key, value string) bool {
+					first := strings.Replace(itemNumber().ReplaceAllString(key, "[0]"), "networks[0]", "network", 1)
+					return !all && value == defaults[first]
+				})
+				if printVM(c.out, vm); count > len(vm.Settings) {
+					fmt.Fprintf(c.out, "  %d more have their defaults: --all lists them.\n", count-len(vm.Settings))
+				}
 			}
 			return nil
 		},
 	}
 	c.socketFlag(cmd)
+	cmd.Flags().BoolVar(&all, "all", false, "also list the settings that have their defaults")
 	return cmd
 }
+
+var itemNumber = lazyre.New(`\[\d+\]`)
 
 func fetchShown(ctx context.Context, socket daemon.Socket, args []string) (*shownVM, error) {
 	site, err := socket.FetchOverview(ctx)

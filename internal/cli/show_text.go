@@ -169,13 +169,13 @@ func (s *sheet) addSaved(vm *shownVM) {
 	} else if len(vm.Snapshots) == 0 {
 		s.add("Snapshots", "none")
 	}
-	switch b := vm.Status.LastBackup; {
-	case b == nil:
+	if b := cmp.Or(vm.Status.NewestBackup, vm.Status.LastBackup); b == nil {
 		s.add("Last backup", "none recorded")
-	case b.Error != "":
-		s.addf("Last backup", "failed %s ago: %s", display.FormatAge(b.Time), b.Error)
-	default:
+	} else if b.Error == "" {
 		s.addf("Last backup", "%s ago, %s on host %s", display.FormatAge(b.Time), b.Path, cmp.Or(b.Node, vm.Status.Node))
+	}
+	if b := vm.Status.LastBackup; b != nil && b.Error != "" {
+		s.addf("Last backup", "failed %s ago: %s", display.FormatAge(b.Time), b.Error)
 	}
 }
 

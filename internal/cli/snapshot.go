@@ -40,15 +40,15 @@ func (c snapshotCommands) snapshotCommand() *cobra.Command {
 	return cmd
 }
 
-// keepReleasedSnapshot takes the verbs from colod snapshot if args are its older form for a VM that
+// keepReleasedSnapshot takes the verbs from colod snapshot or backup if args are its older form for a VM that
 // has the name of a verb: "colod snapshot list monday" makes a snapshot of a VM called list.
 func keepReleasedSnapshot(ctx context.Context, root *cobra.Command, args []string) {
 	verb, _, err := root.Find(args)
-	if err != nil || !verb.HasParent() || verb.Parent().CommandPath() != "colod snapshot" {
+	if err != nil || !verb.HasParent() || verb.Parent().CommandPath() != "colod snapshot" && verb.Parent().CommandPath() != "colod backup" {
 		return
 	}
 	probe := &cli{} // parsing sets flags, so it needs commands of its own
-	older, _, _ := probe.rootCommand().Find([]string{"snapshot"})
+	older, _, _ := probe.rootCommand().Find([]string{verb.Parent().Name()})
 	if older.ParseFlags(args) != nil || older.Flags().NArg() > 3 {
 		return
 	}
@@ -62,7 +62,7 @@ func (c snapshotCommands) snapshotCreateCommand() *cobra.Command {
 	var req api.SnapshotRequest
 	cmd := &cobra.Command{
 		Use:   "create VM [NAME]",
-		Short: "Take a snapshot while the VM runs",
+		Short: "Take a snapshot, also while the VM runs",
 		Long: `Create saves the VM's disks as they are at one moment, on both hosts. The VM keeps running and stays
 protected. With the guest agent, its file systems are frozen for that moment. Without it, the snapshot
 is like a disk after a power failure.

@@ -77,6 +77,7 @@ func recordRequests(t *testing.T, vms ...string) (socket string, take func() str
 	socket = serveSocket(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var answer any = clitest.NewStatus(vms...)
 		switch {
+		case strings.HasSuffix(r.URL.Path, "/wait"): // a question, which changes nothing
 		case r.Method != http.MethodGet:
 			var body map[string]any
 			_ = json.NewDecoder(r.Body).Decode(&body)
@@ -161,7 +162,7 @@ func TestNotesOfSurprisingVerbs(t *testing.T) {
 // TestNoVMIsGuessed: without a name, the only VM of a host is not interrupted by a new spelling.
 func TestNoVMIsGuessed(t *testing.T) {
 	socket, take := recordRequests(t, "web1")
-	for _, line := range []string{"shutdown", "reboot", "reset", "pause", "delete -y", "release", "migrate", "snapshot", "host drain b", "delete web1 -y --keep-entry --disks"} {
+	for _, line := range []string{"shutdown", "reboot", "reset", "pause", "delete -y", "release", "migrate", "snapshot", "host drain c", "delete web1 -y --keep-entry --disks"} {
 		if code, _, _ := runLine(t, socket, line); code != exitUsage || take() != "" {
 			t.Errorf("%s: exit status %d, or a request", line, code)
 		}

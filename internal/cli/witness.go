@@ -20,13 +20,11 @@ On a host that has returned, this gives up the record that it alone knows. If it
 data, they are kept until colod disk choose decides, or overwritten if a host has an earlier release.`
 
 func (c *cli) witnessCommand() *cobra.Command {
-	cmd := &cobra.Command{
+	return group(&cobra.Command{
 		Use:   "witness",
 		Short: "Use a new witness",
-		Long:  "The witness is the etcd that decides which host continues. colod setup --witness installs a new one.",
-	}
-	cmd.AddCommand(c.acceptWitnessCommand())
-	return cmd
+		Long:  "The witness is the etcd that decides which host continues. colod setup --witness installs a new one, and colod status shows its state.",
+	}, c.acceptWitnessCommand())
 }
 
 func (c *cli) acceptWitnessCommand() *cobra.Command {

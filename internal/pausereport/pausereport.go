@@ -4,6 +4,7 @@ package pausereport
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"colod/coordinator/api"
 )
@@ -55,10 +56,14 @@ func advise(r *api.CheckpointRecord) string {
 	case r.StopMS+r.AheadMS < r.RequestMS+r.ReleaseMS:
 		return "The VM ran for most of that time, while colod waited for the disks or the other host. Check both hosts for a slow disk or busy processors"
 	case changed <= mostSmall:
-		return "Little memory had changed, so more checkpoints would not help. Give both hosts free processors, or raise checkpoint.max_pause"
+		return "Little memory had changed before the longest pause, so more checkpoints would not shorten it. Give both hosts free processors, or raise checkpoint.max_pause"
 	case r.Relaxed:
 		return fmt.Sprintf("The VM had changed %d MiB, and shorter pauses would cost it more time than checkpoint.max_slowdown_percent allows. "+
 			"Raise that, let the VM rewrite less memory (such as with a smaller heap), or give the hosts %s", changed>>20, hardware)
 	}
 	return fmt.Sprintf("The VM had changed %d MiB, faster or at a higher cost than colod had planned for. If that repeats, give the hosts %s", changed>>20, hardware)
 }
+
+// IsSlowed reports whether a checkpoint was taken because the VM changes memory fast. One for a
+// divergence would have been taken anyway.
+func IsSlowed(r api.CheckpointRecord) bool { return r.Slowed && slices.Contains(r.Reasons, "timer") }

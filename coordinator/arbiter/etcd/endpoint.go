@@ -79,7 +79,7 @@ func newEndpoint(ctx context.Context, index int, url string, cfg Config, files *
 			Backoff:           backoff.Config{BaseDelay: backoffMin, Multiplier: 1.6, Jitter: 0.2, MaxDelay: backoffMax},
 			MinConnectTimeout: connectMin,
 		}),
-		grpc.WithStatsHandler(departures{}),
+		grpc.WithStatsHandler(departures{cfg.Doubt}),
 		grpc.WithChainUnaryInterceptor(cluster.intercept),
 		// The connection goes where the configuration says, whatever the environment's proxies are.
 		grpc.WithNoProxy(),
@@ -166,7 +166,7 @@ func (e *endpoint) close() error {
 }
 
 // departures notes when a request has left: one that has not cannot have changed anything.
-type departures struct{}
+type departures struct{ doubt func(error) }
 
 type departureKey struct{}
 
@@ -189,4 +189,8 @@ func (departures) HandleRPC(ctx context.Context, s stats.RPCStats) {
 
 func (departures) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context { return ctx }
 
-func (departures) HandleConn(context.Context, stats.ConnStats) {}
+func (d departures) HandleConn(_ context.Context, s stats.ConnStats) {
+	if _, ended := s.(*stats.ConnEnd); ended && d.doubt != nil {
+		d.doubt(nil)
+	}
+}

@@ -59,6 +59,9 @@ type Config struct {
 	// Attempt bounds one question to one endpoint; default 1 s.
 	Attempt time.Duration
 
+	// Doubt is called when a request has had no answer in time, and with nil when a connection has ended. It must not block.
+	Doubt func(error)
+
 	// Dial connects to addr, host:port; nil uses net.Dialer.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 }

@@ -2,6 +2,7 @@ package etcd
 
 import (
 	"context"
+	"errors"
 	"time"
 )
 
@@ -30,7 +31,7 @@ func ask[T any](ctx context.Context, a *Arbiter, question func(context.Context, 
 	defer a.work.Done()
 	ctx, cancel := a.bounded(ctx)
 	results := make(chan outcome[T])
-	running := 0
+	running, began := 0, time.Now()
 	failures := make([]error, len(a.endpoints))
 	take := func(o outcome[T]) {
 		running--
@@ -49,7 +50,11 @@ func ask[T any](ctx context.Context, a *Arbiter, question func(context.Context, 
 			}
 		}
 		if err != nil {
-			err = a.failure(failures, err)
+			// A request that had only the rest of its caller's time proves nothing.
+			isSilent := errors.Is(err, context.DeadlineExceeded) && time.Since(began) >= a.cfg.Timeout/2
+			if err = a.failure(failures, err); isSilent && a.cfg.Doubt != nil {
+				a.cfg.Doubt(a.notReady(err))
+			}
 		}
 	}()
 

@@ -71,8 +71,8 @@ func hash(e timeline.Entry) uint64 {
 }
 
 func check(e timeline.Entry) error {
-	size := len(e.ID) + len(e.Host) + len(e.VM) + len(e.Kind) + len(e.Cause) + len(e.Level) + len(e.What) + len(e.Rest)
-	for _, id := range e.Replaces {
+	size := len(e.ID) + len(e.Host) + len(e.VM) + len(e.Kind) + len(e.Cause) + len(e.Level) + len(e.What) + len(e.Rest) + len(e.About) + len(e.Path)
+	for _, id := range slices.Concat(e.Replaces, e.Pruned) {
 		size += len(id) + 1
 	}
 	if e.ID == "" || e.What == "" || e.Order <= 0 || e.Order > maxOrder || e.Time.Year() < 0 || e.Time.Year() > 9999 || size > maxText {
@@ -111,15 +111,24 @@ func (b *Book) Record(now time.Time, f timeline.Fact) {
 	e := timeline.Describe(f)
 	e.ID, e.Host, e.Time, e.Order = rand.Text()[:16], b.host, now.UTC(), max(now.UnixMicro(), 1)
 	e.What = termsafe.Line(e.What)
+	e.Path = termsafe.Cut(e.Path, maxText/3)
+	for check(e) != nil && len(e.Pruned) > 0 {
+		e.Pruned = e.Pruned[1:]
+	}
 	b.mu.Lock()
 	var before []timeline.Entry
 	for i := len(b.entries) - 1; i >= 0 && len(before) < 2; i-- {
-		if b.entries[i].VM == e.VM {
+		if b.entries[i].VM == e.VM && b.entries[i].Kind != timeline.Note {
 			before = append(before, b.entries[i])
 		}
 	}
-	if n := len(b.entries); n > 0 {
-		e.Order = min(max(e.Order, b.entries[n-1].Order+1), maxOrder)
+	// A host or the witness is missed only some time after its end, and the entry belongs at that end.
+	isLate := e.VM == "" && e.About != "" && e.Kind != timeline.HostStopped
+	for _, last := range slices.Backward(b.entries) {
+		if !isLate || last.About == e.About && last.VM == "" || last.Time.After(time.Now()) {
+			e.Order = min(max(e.Order, last.Order+1), maxOrder)
+			break
+		}
 	}
 	e = timeline.SumUp(e, before)
 	b.insert(e)
@@ -151,6 +160,18 @@ func (b *Book) Digest() string {
 	return fmt.Sprintf("%016x", b.digest)
 }
 
+// FindLast returns the newest entry that matches, or an empty one.
+func (b *Book) FindLast(matches func(*timeline.Entry) bool) timeline.Entry {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for i := len(b.entries) - 1; i >= 0; i-- {
+		if matches(&b.entries[i]) {
+			return b.entries[i]
+		}
+	}
+	return timeline.Entry{}
+}
+
 // All returns every entry, also the replaced ones.
 func (b *Book) All() timeline.List {
 	b.mu.Lock()
@@ -161,11 +182,8 @@ func (b *Book) All() timeline.List {
 // Select returns the entries for people: those since a time, of one VM if it is named.
 func (b *Book) Select(vm string, since time.Time) timeline.List {
 	list := b.All()
-	replaced := map[string]bool{}
+	list.Entries = append(list.Entries[:0], timeline.Complete(list.Entries)...)
 	for _, e := range list.Entries {
-		for _, id := range e.Replaces {
-			replaced[id] = true
-		}
 		if e.IsTakeover() && (vm == "" || e.VM == vm) {
 			list.LastTakeover = &e
 		}
@@ -178,7 +196,7 @@ func (b *Book) Select(vm string, since time.Time) timeline.List {
 		}
 	}
 	list.Entries = slices.DeleteFunc(list.Entries, func(e timeline.Entry) bool {
-		return replaced[e.ID] || vm != "" && e.VM != vm || e.Time.Before(since)
+		return vm != "" && e.VM != vm || e.Time.Before(since)
 	})
 	return list
 }

@@ -1,6 +1,7 @@
 package narrator
 
 import (
+	"cmp"
 	"time"
 
 	"colod/coordinator/pair"
@@ -24,6 +25,9 @@ func (n *Narrator) ExplainLoss(m *pair.Machine, ev pair.Event, msg pair.Message)
 	switch msg := msg.(type) {
 	case pair.PeerVMDied:
 		session, cause = msg.Session, n.findLocalCause(m, ev)
+		if n.drained && isRequest(ev) {
+			cause = timeline.Drained
+		}
 	case pair.HandOver:
 		if msg.Check {
 			return "", ""
@@ -35,6 +39,8 @@ func (n *Narrator) ExplainLoss(m *pair.Machine, ev pair.Event, msg pair.Message)
 			cause = timeline.Crashed // the only fault that a timer or a status decides
 		case m.Unreachable() != "":
 			cause = timeline.NetworkLost
+		case n.drained:
+			cause = timeline.Drained
 		default:
 			cause = timeline.Request
 		}
@@ -75,8 +81,8 @@ func (n *Narrator) findCause(m *pair.Machine, ev pair.Event, a pair.Moved) (time
 	if _, died := ev.(pair.VMDied); died {
 		return timeline.QEMUEnded, n.Self
 	}
-	if isRequest(ev) {
-		return timeline.Request, n.Self
+	if isRequest(ev) || n.asked != "" {
+		return cmp.Or(n.asked, timeline.Request), n.Self
 	}
 	if n.partner == "" {
 		return "", ""
@@ -86,7 +92,7 @@ func (n *Narrator) findCause(m *pair.Machine, ev pair.Event, a pair.Moved) (time
 		return timeline.DiskFailed, n.partner
 	case pair.SecondaryDeaf:
 		return timeline.Hung, n.partner
-	case pair.VMChecked:
+	case pair.VMChecked: // it follows a broken stream
 		return timeline.ReplicationLost, n.partner
 	case pair.Received:
 		switch msg := ev.Msg.(type) {
@@ -118,17 +124,17 @@ func (n *Narrator) findCause(m *pair.Machine, ev pair.Event, a pair.Moved) (time
 	case swapped:
 		return timeline.Request, n.Self
 	}
-	return timeline.ReplicationLost, n.partner
+	return "", ""
 }
 
 // TakeCause takes the result of the other host's ExplainLoss.
 func (n *Narrator) TakeCause(now time.Time, from, session string, cause timeline.Cause) {
-	if from != n.partner || session != n.session || n.isTold {
+	if from != n.partner || session != n.session || n.isTold || n.asked != "" {
 		return
 	}
 	n.cause, n.causeHost, n.isTold = cause, from, true
 	// With these causes the primary served clients until just now. A hang began at an unknown time.
-	if n.role == pair.Secondary && (cause == timeline.Request || cause == timeline.HostLeaves || cause == timeline.QEMUEnded) {
+	if n.role == pair.Secondary && (cause == timeline.Request || cause == timeline.HostLeaves || cause == timeline.Drained || cause == timeline.QEMUEnded) {
 		n.since = now
 	}
 }

@@ -21,6 +21,8 @@ type Narrator struct {
 	VM, Self string
 	// IsSilent reports whether a host runs a release without a timeline. This host then writes for it.
 	IsSilent func(host string) bool
+	// HasLeft reports whether colod on a host was stopped on purpose, which leaves its VMs running.
+	HasLeft func(host string) bool
 
 	role    pair.Role      // before the present step
 	record  arbiter.Record // likewise
@@ -31,6 +33,9 @@ type Narrator struct {
 
 	given        timeline.Cause // why this host gave its copy up last
 	quitting     bool
+	drained      bool
+	saving       bool   // the VM's memory, for a snapshot
+	lostOn       string // the host that was to run the VM when this colod began, until it is seen to run or to be off
 	reconfigured bool   // it quits because the VM's settings have changed
 	copyingTo    string // the secondary's host, during a copy
 	failedCopies int    // in a row
@@ -38,6 +43,7 @@ type Narrator struct {
 	stopping     bool   // the power button was pressed
 	restart      string // why the VM is being restarted; "" if it is not
 	paused       bool
+	pressedAt    time.Time
 	resetAt      time.Time
 	resetKind    timeline.Kind // of the reset that colod has ordered; Note if a note has told of it
 	facts        []timeline.Fact
@@ -60,6 +66,8 @@ type change struct {
 	from      string    // the former primary's host, if it is another one
 	booted    bool
 	adopted   bool
+	asked     timeline.Cause // of the operation that has asked to give the secondary up
+	blocked   bool           // it was told that the change waits for the witness
 }
 
 // sameReset is the time within which resets count as one: the firmware answers the first with a second.
@@ -79,7 +87,9 @@ func (n *Narrator) Step(now time.Time, m *pair.Machine, ev pair.Event, actions [
 		case pair.LaunchVM:
 			n.booted = !a.Incoming
 		case pair.PowerDown:
-			n.stopping = true
+			if !n.stopping {
+				n.stopping, n.pressedAt = true, now
+			}
 		case pair.Wished:
 			// The VM may have ignored the button. A shutdown after the wish is the VM's own.
 			n.stopping, n.restart = n.stopping && (n.restart == "" || a.View.Wish.Stage == wish.Cancelled), a.View.Why
@@ -117,6 +127,26 @@ func (n *Narrator) observe(now time.Time, m *pair.Machine, ev pair.Event) {
 		if ev.Peer == n.partner && n.cause == "" {
 			n.cause, n.causeHost, n.awaitsSilence = timeline.HostLost, ev.Peer, true
 		}
+		if r := m.Record(); r.Speaker == ev.Peer && !r.Ended && r.Standby == "" && !n.quitting && !n.HasLeft(ev.Peer) {
+			n.tell(timeline.Fact{Kind: timeline.Missing, Cause: timeline.HostLost, CauseHost: ev.Peer})
+		}
+	case pair.Swapped:
+		if m.State() == pair.Claiming && n.session != "" && !n.blocked && (ev.Outcome == pair.SwapFailed || ev.Outcome == pair.SwapUnknown) {
+			n.blocked = true
+			n.tell(timeline.Fact{Kind: timeline.Blocked, Cause: n.cause, CauseHost: n.causeHost})
+		}
+	case pair.Saving:
+		n.saving = ev.On
+	case pair.Ask:
+		switch {
+		case ev.Op == wiretext.OpDrain:
+			n.drained = ev.On
+		case ev.Op != pair.OpAlone || n.session == "" || n.role != pair.Speaker:
+		case n.saving:
+			n.asked = timeline.Snapshot
+		default:
+			n.asked = timeline.Repair
+		}
 	case pair.VMLaunched:
 		n.adopted = ev.Outside
 		if ev.Err != "" && n.role == pair.Speaker && !n.startFailed {
@@ -142,7 +172,7 @@ func (n *Narrator) follow(now time.Time, m *pair.Machine, ev pair.Event, a pair.
 	}
 	switch a.To {
 	case pair.Syncing:
-		n.copyingTo = m.Partner()
+		n.copyingTo, n.lostOn = m.Partner(), ""
 	case pair.Protected:
 		if a.From != pair.Syncing {
 			return
@@ -159,7 +189,11 @@ func (n *Narrator) follow(now time.Time, m *pair.Machine, ev pair.Event, a pair.
 		}
 	case pair.Stopped:
 		if n.role == pair.Speaker {
-			n.tell(n.describeStop(ev, a.Reason))
+			f := n.describeStop(ev, a.Reason)
+			if n.stopping && f.Cause != timeline.KilledLate { // one that ignores the button keeps serving
+				f.Ending = now.Sub(n.pressedAt)
+			}
+			n.tell(f)
 		}
 		n.forget()
 	case pair.Idle:
@@ -180,7 +214,7 @@ func (n *Narrator) forget() {
 // endCopy tells of a copy that has failed. One that was given up on purpose is no failure.
 func (n *Narrator) endCopy(m *pair.Machine, ev pair.Event) {
 	_, died := ev.(pair.VMDied)
-	if n.quitting || died || isRequest(ev) || m.HostEnds() {
+	if n.quitting || n.stopping || died || isRequest(ev) || m.HostEnds() {
 		return
 	}
 	// Once for a series. A single failure is common while the other host is still starting.
@@ -224,9 +258,15 @@ func (n *Narrator) endChange(now time.Time, m *pair.Machine) {
 		f = timeline.Fact{Kind: timeline.Started}
 	case n.from != "":
 		f.Kind = timeline.Moved
+	case n.stopping && (n.cause == timeline.QEMUEnded || n.cause == timeline.ReplicationLost):
+		// Both copies shut down, and the secondary may be the first.
 	case n.partner != "":
 		f.Kind = timeline.Unprotected
 	}
+	if n.booted && (n.cause == "" || n.cause == timeline.HostLost || n.cause == timeline.Request) {
+		f.About = cmp.Or(n.from, n.lostOn)
+	}
+	n.lostOn = ""
 	if f.Kind != "" && n.awaitsSilence && f.Cause == timeline.HostLost && !n.booted && !m.HeldStill() {
 		f.VM, f.Host = n.VM, n.Self
 		n.held, n.heldAt = f, now
@@ -290,6 +330,11 @@ func (n *Narrator) followRecord(m *pair.Machine, ev pair.Event) {
 		return
 	}
 	_, swapped := ev.(pair.Swapped)
+	if r.Ended {
+		n.lostOn = ""
+	} else if !old.Exists() && !swapped {
+		n.lostOn = r.Speaker
+	}
 	silent := old.Exists() && r.Exists() && r.Speaker != n.Self && n.IsSilent(r.Speaker)
 	switch {
 	case m.Deleted() && !n.deleted && (silent || swapped && r.Speaker == n.Self):

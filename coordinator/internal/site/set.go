@@ -45,6 +45,8 @@ func (h *Host) Apply(c *Change, q *api.SiteChange, atSocket bool) (keys []string
 			}
 		}
 		switch r := ruleOf(q.Pair, key); {
+		case key == "name" || key == "node":
+			return "", refusef("a VM or a host cannot be renamed, because the witness, snapshots and backups know it by its name")
 		case r&local != 0:
 			return "", refusef("%s is each host's own: change it in colod.yaml there, and run colod reload", key)
 		case r&socketOnly != 0 && !atSocket:

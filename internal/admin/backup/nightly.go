@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/siteconfig"
+	"colod/internal/anyhost"
 )
 
 // Every host runs the nightly backup several times a night. A run takes the guests whose primary is
@@ -38,6 +40,39 @@ func (r *Runner) TakeNightly(ctx context.Context, file string) ([]Outcome, error
 		}
 	}
 	return r.takeEach(ctx, st.Pairs, Options{To: n.to, Keep: cfg.Backup.Keep, Compress: cfg.Backup.Compress, stateDir: cfg.StateDir}, n.explainSkip), nil
+}
+
+// requestedDir, in backup.to, has the series of requested backups, so that they push out no nightly
+// one. No VM can have this name.
+const requestedDir = "_requested"
+
+// TakeWanted backs up each VM that has a request in runDir. The requests are removed first,
+// because systemd starts this again for as long as there is one.
+func (r *Runner) TakeWanted(ctx context.Context, file, runDir string) ([]Outcome, error) {
+	wanted := map[string]bool{}
+	files, _ := os.ReadDir(runDir) // without it, nothing is wanted
+	for _, f := range files {
+		if name, is := strings.CutPrefix(f.Name(), anyhost.BackupWanted); is {
+			wanted[name] = os.Remove(filepath.Join(runDir, f.Name())) == nil
+		}
+	}
+	cfg, err := siteconfig.Load(file)
+	if err != nil {
+		for name := range wanted {
+			r.note(ctx, Options{Pair: name}, nil, err)
+		}
+		return nil, err
+	}
+	st, err := r.Daemon.FetchStatus(ctx)
+	if err != nil {
+		return nil, err
+	}
+	st.Pairs = slices.DeleteFunc(st.Pairs, func(p api.PairStatus) bool { return !wanted[p.Pair] || cfg.Backup.To == "" })
+	o := Options{To: filepath.Join(cfg.Backup.To, requestedDir), Keep: cfg.Backup.Keep, Compress: cfg.Backup.Compress, stateDir: cfg.StateDir}
+	if len(st.Pairs) > 0 {
+		_ = os.Mkdir(o.To, 0o700) // each backup reports a missing directory
+	}
+	return r.takeEach(ctx, st.Pairs, o, func(api.PairStatus) string { return "" }), nil
 }
 
 // reportUnreadSettings keeps a mistake in the file from ending the backups without a message. Only

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"net/url"
 	"path/filepath"
 	"time"
 
@@ -11,6 +13,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/internal/admin/daemon"
 	"colod/internal/util/termsafe"
+	"colod/internal/util/timeline"
 	"colod/internal/util/wiretext"
 )
 
@@ -54,6 +57,8 @@ func (r *Runner) TakeOne(ctx context.Context, o Options) (*Result, error) {
 	res, err := r.take(ctx, o)
 	if o.Keep > 0 {
 		r.report(ctx, o, res, err)
+	} else if err == nil { // whoever typed the command has seen a failure
+		r.note(ctx, o, res, nil)
 	}
 	return res, err
 }
@@ -170,6 +175,10 @@ func classifyRefusal(err error) string {
 func (r *Runner) report(ctx context.Context, o Options, res *Result, failure error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), daemon.AnswerTimeout)
 	defer cancel()
+	defer r.note(ctx, o, res, failure)
+	if filepath.Base(o.To) == requestedDir { // the alerts are about the nightly backups
+		return
+	}
 	outcome := api.BackupOutcome{Time: time.Now(), Path: o.To}
 	if failure != nil {
 		outcome.Error = termsafe.Cut(failure.Error(), 2000)
@@ -179,4 +188,21 @@ func (r *Runner) report(ctx context.Context, o Options, res *Result, failure err
 	if err := r.Daemon.NewClient().ReportBackup(ctx, o.Pair, outcome); err != nil && failure != nil {
 		r.Reporter.Warn("no message is sent about this failure: " + err.Error())
 	}
+}
+
+// note puts the end of a backup into the events. A daemon of an earlier release refuses that.
+func (r *Runner) note(ctx context.Context, o Options, res *Result, failure error) {
+	n := timeline.BackupNote{Path: o.To}
+	switch {
+	case failure != nil:
+		n.Error = termsafe.Cut(failure.Error(), 2000)
+	case res.unchanged:
+		return
+	default:
+		n.Path = makeAbsolute(res.Files[0].Path)
+		for _, dir := range res.Deleted[:min(len(res.Deleted), 50)] {
+			n.Pruned = append(n.Pruned, makeAbsolute(dir))
+		}
+	}
+	_ = r.Daemon.Call(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(o.Pair)+"/backup/note", n, &struct{}{})
 }

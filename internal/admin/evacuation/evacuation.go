@@ -72,7 +72,7 @@ func (j *Job) Drain(ctx context.Context) error {
 
 // prepare notes what runs here, and makes sure that all of it can leave. It returns the VMs to move.
 func (j *Job) prepare(ctx context.Context) (primaries []string, err error) {
-	st, err := j.daemon.FetchStatus(ctx)
+	st, err := j.awaitVMs(ctx, false)
 	if err != nil {
 		return nil, err
 	}
@@ -221,9 +221,9 @@ func isProtected(p *api.PairStatus) bool {
 }
 
 func (j *Job) summarize(ctx context.Context) error {
-	st, err := j.daemon.FetchStatus(ctx)
+	st, err := j.awaitVMs(ctx, !j.Drained)
 	if err != nil {
-		return err
+		return explainEnd(ctx, err)
 	}
 	for _, p := range st.Pairs {
 		if p.StoppedOn != "" {

@@ -3,9 +3,13 @@ package evacuation
 import (
 	"context"
 	"errors"
+	"net/http"
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	"colod/coordinator/api"
+	"colod/internal/anyhost"
 )
 
 // awaitTurn waits until no other drain or resume of this host runs, and keeps them waiting until end.
@@ -29,6 +33,36 @@ func (j *Job) awaitTurn(ctx context.Context) (end func(), err error) {
 		if err := sleep(ctx); err != nil {
 			f.Close()
 			return nil, explainEnd(ctx, err)
+		}
+	}
+}
+
+// awaitVMs returns the status once no VM is about to come here, or has a copy or an operation under way
+// from here. toHere waits for the other copies too.
+// A backup holds no drain back: a host must be able to get rid of its VMs.
+func (j *Job) awaitVMs(ctx context.Context, toHere bool) (*api.NodeStatus, error) {
+	for shown := ""; ; {
+		st, err := j.daemon.FetchStatus(ctx)
+		if err != nil {
+			return nil, err
+		}
+		step := ""
+		for _, p := range st.Pairs {
+			q, a := anyhost.WaitRequest{For: []string{anyhost.Operation}, Done: true}, anyhost.WaitAnswer{}
+			if p.Speaker == j.Host || toHere {
+				q.For = append(q.For, anyhost.Copy)
+			}
+			if j.daemon.Call(ctx, http.MethodPost, "/v1/pairs/"+p.Pair+"/wait", q, &a) == nil && a.Busy != "" {
+				step = "waiting for " + p.Pair + ": " + a.Busy
+			}
+		}
+		if step == "" {
+			return j.daemon.FetchStatus(ctx)
+		} else if step != shown {
+			j.show(step)
+		}
+		if shown = step; sleep(ctx) != nil {
+			return nil, ctx.Err()
 		}
 	}
 }

@@ -238,7 +238,13 @@ func (s *screen) renderDetail(p *api.PairStatus, width int) []string {
 	}
 	lines := []string{s.paint(bold, fitText(title, width))}
 	for _, issue := range append([]verdict.Issue{{Level: v.Level, Why: v.Why}}, v.Issues[:min(len(v.Issues), maxIssues)]...) {
-		lines = append(lines, s.paint(chooseColor(issue.Level), fitText(issue.Why, width)))
+		first, rest := issue.Why, ""
+		if cut := strings.LastIndexByte(first[:min(width, len(first))], ' '); len(first) > width && cut > 0 {
+			first, rest = first[:cut], first[cut+1:]
+		}
+		if lines = append(lines, s.paint(chooseColor(issue.Level), fitText(first, width))); rest != "" {
+			lines = append(lines, s.paint(chooseColor(issue.Level), fitText(rest, width)))
+		}
 	}
 	for _, line := range display.FormatCopies(p) {
 		lines = append(lines, s.paint(cyan, fitText(line, width)))
@@ -263,8 +269,7 @@ func (s *screen) renderDetail(p *api.PairStatus, width int) []string {
 		}
 		return formatMicros(v)
 	}
-	graph("released/s", func(p api.Point) float64 { return p.Frames }, formatAmount)
-	graph("compare p99", func(p api.Point) float64 { return p.HoldP99 }, us)
+	graph("frames/s", func(p api.Point) float64 { return p.Frames }, formatAmount)
 	graph("delay p99", func(p api.Point) float64 { return p.DelayP99 }, us)
 	graph("pause", func(p api.Point) float64 { return p.StopMax * 1000 }, us)
 	graph("checkpoints", func(p api.Point) float64 { return float64(p.Checkpoints) }, formatAmount)

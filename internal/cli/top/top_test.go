@@ -71,7 +71,7 @@ func TestTopShows(t *testing.T) {
 	for _, want := range []string{
 		"a: up  b: up  witness: ", "guest1      protected     a         lockstep      990", "199 us",
 		"guest1: primary a, secondary b, generation 4", "If host a fails, host b takes over",
-		"released/s", "▇█", "divergences  payload", "█████", "2 more", "checkpoints: 40 payload, 2 timer", "q quit",
+		"frames/s", "▇█", "divergences  payload", "█████", "2 more", "checkpoints: 40 payload, 2 timer", "q quit",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is not shown", want)

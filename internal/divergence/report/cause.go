@@ -91,7 +91,7 @@ var advice = map[string]struct{ title, advice string }{
 	KindCounter: {"counter",
 		"The copies have counted differently. Numbers that are close come from serving the same requests in another order. Leave the number out of the response, or let fewer clients ask at once."},
 	KindClock: {"time of day in the data",
-		"The copies wrote different times. A tolerance with a pattern of equal length removes it."},
+		"The copies wrote different times. A tolerance hides that if both are equally long. Otherwise give the time a fixed number of digits, or leave it out."},
 	KindPlainData: {"data",
 		"The bytes show no known pattern. Look at them; if they follow from random numbers or from the order of threads, each such answer costs a checkpoint."},
 	KindUnknownData: {"data, bytes not known",

@@ -20,6 +20,10 @@ type Options struct {
 	// Rate bounds the reports written, per second, with bursts of ten times as many; default 20. What is above is
 	// counted, not written.
 	Rate float64
+	// Context is how many bytes of each side are kept before and after the first difference; default MaxContext.
+	Context int
+	// Tolerances returns those that are in force. May be nil.
+	Tolerances func() []compare.Tolerance
 	// Failed is told, at most once a minute, that reports cannot be written. May be nil.
 	Failed func(error)
 }
@@ -78,13 +82,19 @@ type Collector struct {
 	leftOut  map[string]uint64
 	expired  time.Time
 	warned   time.Time
+	// triedUntil is when the time that findRemedy has taken is paid off.
+	triedUntil time.Time
 }
+
+// Trying tolerances takes one part in remedyPart of the time at most, counted over remedyBurst.
+const remedyPart, remedyBurst = 20, 10 * time.Second
 
 // waiting is a divergence that waits to be written.
 type waiting struct {
 	v          compare.Divergence
 	generation uint64
 	card       string
+	request    string
 	found      time.Time
 	healed     *Checkpoint
 	healedAt   time.Time
@@ -103,6 +113,7 @@ type item struct {
 	v          compare.Divergence
 	generation uint64
 	card       string
+	request    string
 	n          uint64
 	reasons    []string
 	stop, cost time.Duration
@@ -178,8 +189,8 @@ func (c *Collector) pass() {
 
 // Diverged takes a divergence; the exact one of the same number may follow. v is copied; its bytes are kept. card names the network
 // card of a guest that has several.
-func (c *Collector) Diverged(v *compare.Divergence, generation uint64, card string) {
-	c.tell(item{kind: itemDiverged, v: *v, generation: generation, card: card})
+func (c *Collector) Diverged(v *compare.Divergence, generation uint64, card, request string) {
+	c.tell(item{kind: itemDiverged, v: *v, generation: generation, card: card, request: request})
 }
 
 // Session says that a protection begins: divergences and epochs are counted anew.
@@ -295,7 +306,7 @@ func (c *Collector) diverged(it item) {
 		c.leave("rate")
 		return
 	}
-	c.pending[it.v.ID] = &waiting{v: it.v, generation: it.generation, card: it.card, found: it.at}
+	c.pending[it.v.ID] = &waiting{v: it.v, generation: it.generation, card: it.card, request: it.request, found: it.at}
 	c.order = append(c.order, it.v.ID)
 }
 
@@ -379,9 +390,18 @@ func (c *Collector) writeAll(now time.Time) {
 func (c *Collector) write(id uint32) {
 	w := c.pending[id]
 	delete(c.pending, id)
-	r := fromDivergence(&w.v)
+	r := fromDivergence(&w.v, cmp.Or(c.opt.Context, MaxContext))
 	r.Time, r.Node, r.Pair, r.Generation, r.Checkpoint = w.found.UTC(), c.opt.Node, c.opt.Pair, w.generation, w.healed
 	r.Card, r.Cause = w.card, Classify(r.evidence())
+	var inForce []compare.Tolerance
+	if c.opt.Tolerances != nil {
+		inForce = c.opt.Tolerances()
+	}
+	r.Request = w.request
+	if began := time.Now(); c.triedUntil.Sub(began) < remedyBurst {
+		r.Remedy = findRemedy(r, &w.v, inForce)
+		c.triedUntil = began.Add(max(c.triedUntil.Sub(began), 0) + remedyPart*time.Since(began))
+	}
 	c.opt.Payload.Report(r)
 	c.takeDrops()
 	if len(c.leftOut) > 0 {

@@ -45,13 +45,13 @@ func TestReportIsWhole(t *testing.T) {
 	c.Session()
 	c.CheckpointBegun(1, []string{"arming"})
 	c.CheckpointDone(1, time.Millisecond, time.Millisecond, 5)
-	c.Diverged(diverged(1, 1, false), 7, "")
-	c.Diverged(diverged(2, 1, false), 7, "")
+	c.Diverged(diverged(1, 1, false), 7, "", "")
+	c.Diverged(diverged(2, 1, false), 7, "", "")
 	c.CheckpointBegun(2, []string{"payload"})
-	c.Diverged(diverged(1, 1, true), 7, "")
+	c.Diverged(diverged(1, 1, true), 7, "", "")
 	c.CheckpointDone(2, 8*time.Millisecond, 30*time.Millisecond, 4096)
-	c.Diverged(diverged(2, 1, true), 7, "") // its bytes come late
-	c.Diverged(diverged(3, 2, true), 7, "") // of the next epoch
+	c.Diverged(diverged(2, 1, true), 7, "", "") // its bytes come late
+	c.Diverged(diverged(3, 2, true), 7, "", "") // of the next epoch
 	must.OK(t, c.Close())
 	all := readAll(t, c.opt.Dir, Filter{})
 	if len(all) != 3 {
@@ -86,7 +86,7 @@ func TestFlood(t *testing.T) {
 	c := collector(t, Options{Dir: dir, Rate: rate, Limits: Limits{MaxSize: leastMaxSize}})
 	const n = 100_000
 	for i := range uint32(n) {
-		c.Diverged(diverged(i+1, 0, true), 1, "")
+		c.Diverged(diverged(i+1, 0, true), 1, "", "")
 	}
 	c.CheckpointDone(1, 0, 0, 0)
 	must.OK(t, c.Close())
@@ -117,11 +117,11 @@ func TestLeftOutIsTold(t *testing.T) {
 	c.now = func() time.Time { return day.Add(time.Duration(minutes.Load()) * time.Minute) }
 	go c.run()
 	for i := range uint32(20) {
-		c.Diverged(diverged(i+1, 0, true), 1, "")
+		c.Diverged(diverged(i+1, 0, true), 1, "", "")
 	}
 	c.Flush()
 	minutes.Add(1)
-	c.Diverged(diverged(21, 0, true), 1, "")
+	c.Diverged(diverged(21, 0, true), 1, "", "")
 	must.OK(t, c.Close())
 	all := readAll(t, c.opt.Dir, Filter{})
 	told := uint64(0)
@@ -137,7 +137,7 @@ func TestLeftOutIsTold(t *testing.T) {
 func TestPayloadModes(t *testing.T) {
 	for mode, want := range map[Payload]string{PayloadFull: "HTTP/1.1 200 OK", PayloadRedact: "AAAA/0.0 000 AA", PayloadNone: ""} {
 		c := collector(t, Options{Payload: mode})
-		c.Diverged(diverged(1, 0, true), 1, "")
+		c.Diverged(diverged(1, 0, true), 1, "", "")
 		must.OK(t, c.Close())
 		r := readAll(t, c.opt.Dir, Filter{})[0]
 		if got := string(r.Bytes.Primary[:min(15, len(r.Bytes.Primary))]); got != want || r.Cause.Kind != KindHTTPDate || r.Bytes.Payload != string(mode) {
@@ -161,7 +161,7 @@ func TestSessions(t *testing.T) {
 	for range 3 {
 		c.Session()
 		for i := range uint32(4) {
-			c.Diverged(diverged(i+1, 0, true), 1, "")
+			c.Diverged(diverged(i+1, 0, true), 1, "", "")
 		}
 	}
 	must.OK(t, c.Close())
@@ -174,7 +174,7 @@ func TestSessions(t *testing.T) {
 func TestSuggest(t *testing.T) {
 	var all []*Report
 	for i := range 10 {
-		all = append(all, sample(i))
+		all = append(all, addDateRemedy(sample(i)))
 	}
 	j := sample(11)
 	j.Cause = cause(KindJSONField, "id", true)
@@ -248,7 +248,7 @@ func TestDirectoryThatIsRepaired(t *testing.T) {
 	if err == nil || c == nil {
 		t.Fatalf("collector %v, %v", c, err)
 	}
-	c.Diverged(diverged(1, 0, true), 1, "")
+	c.Diverged(diverged(1, 0, true), 1, "", "")
 	c.CheckpointDone(1, 0, 0, 0)
 	c.Flush()
 	time.Sleep(2 * housekeeping) // a look at the limits
@@ -256,7 +256,7 @@ func TestDirectoryThatIsRepaired(t *testing.T) {
 		t.Errorf("without a directory: %+v", st)
 	}
 	must.OK(t, os.Remove(state))
-	c.Diverged(diverged(2, 1, true), 1, "")
+	c.Diverged(diverged(2, 1, true), 1, "", "")
 	must.OK(t, c.Close())
 	if st := c.Stats(); st.Written != 1 || st.Full {
 		t.Errorf("with its directory again: %+v", st)

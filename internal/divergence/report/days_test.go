@@ -46,7 +46,7 @@ func TestPageOfManyCauses(t *testing.T) {
 	if took := processorTime(t) - before; took > 10*time.Second {
 		t.Errorf("%d reports take %v", len(all), took)
 	}
-	if first := strings.Index(page.String(), "<details"); !strings.HasPrefix(page.String()[first:], `<details id="r1" open>`) {
+	if first := strings.Index(page.String(), "<details"); !strings.HasPrefix(page.String()[first:], `<details open><summary><b>http (tcp 80)</b> <span>report a/1,`) {
 		t.Errorf("the dearest one of those in full is not first: %.60s", page.String()[first:])
 	}
 }
@@ -54,7 +54,7 @@ func TestPageOfManyCauses(t *testing.T) {
 // TestDearestFirst: people get what costs most, and what is left out is counted.
 func TestDearestFirst(t *testing.T) {
 	all := days(100)
-	all = append(all, sample(1000))
+	all = append(all, addDateRemedy(sample(1000)))
 	all[100].Checkpoint.StopMS = 2 * 3600e3
 	var b strings.Builder
 	must.OK(t, WriteSummary(&b, Summarize(slices.Values(all), time.Time{}, time.Time{})))

@@ -206,7 +206,7 @@ func TestHTMLStaysSmall(t *testing.T) {
 		}
 		if n == 10_000 {
 			t.Logf("%d divergences: %d bytes", n, page.Len())
-			if !strings.Contains(page.String(), "more are in the table only") {
+			if !strings.Contains(page.String(), "colod report list has every divergence") {
 				t.Error("nothing says what is left out")
 			}
 		}

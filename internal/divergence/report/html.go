@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	_ "embed"
 	"fmt"
 	"html"
@@ -12,18 +13,17 @@ import (
 //go:embed report.css
 var styleSheet string
 
-// Budget of the HTML page, in bytes. Together with what is fixed it stays well below 5 MiB.
+// Bounds of the HTML page. With them it stays well below 5 MiB.
 const (
-	rowBudget    = 2 << 20
-	detailBudget = 2 << 20
-	mostDetails  = 400 // reports in full
+	detailBudget = 2 << 20 // bytes
+	mostCauses   = 50
+	mostDetails  = 10 // reports of each cause
 	dumpLines    = 16
 	buckets      = 96 // of the timeline
 )
 
-// WriteHTML writes reports as one page that needs nothing else: no script, no other file, no network. What does not
-// fit the page's budget is counted in it: the newest reports are in the table, and for each cause the newest ones are
-// shown with their bytes.
+// WriteHTML writes reports as one page that needs nothing else: no script, no other file, no network.
+// It has the verdict, and for each cause what to do and the newest responses.
 func WriteHTML(w io.Writer, all []*Report, s *Summary) error {
 	p := &page{}
 	p.b.WriteString("<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">\n")
@@ -32,12 +32,17 @@ func WriteHTML(w io.Writer, all []*Report, s *Summary) error {
 	p.f("<title>colod: divergences of %s</title>\n<link rel=\"icon\" href=\"data:,\">\n<style>", s.Pair)
 	p.b.WriteString(styleSheet)
 	p.b.WriteString("</style></head><body>\n")
+	p.f("<h1>Divergences of VM %s</h1>\n<div class=\"verdict\"><p><b>%s</b></p>\n", s.Pair, s.Verdict)
+	for _, gap := range s.Gaps {
+		p.f("<p class=\"warn\">%s</p>\n", gap)
+	}
 	if s.Reports == 0 {
-		p.b.WriteString("<h1>No divergence has a report in this time</h1></body></html>\n")
+		p.b.WriteString("<p>No divergence has a report in this time.</p></div></body></html>\n")
 		_, err := io.WriteString(w, p.b.String())
 		return err
 	}
-	p.f("<h1>Divergences of VM %s</h1>\n", s.Pair)
+	p.writeStep("What would help most: ", s.findBestStep())
+	p.b.WriteString("</div>\n")
 	p.f("<p class=\"lead\">%s to %s UTC (%s): <b>%s</b> divergences, <b>%s</b> of pauses, <b>%s</b> of waiting, %s of state sent.",
 		s.From.UTC().Format(stamp), s.To.UTC().Format(stamp), s.span(), fmt.Sprint(s.Total.Count),
 		length(s.Total.StopMS), length(s.Total.WaitMS), size(s.Total.Bytes))
@@ -47,12 +52,9 @@ func WriteHTML(w io.Writer, all []*Report, s *Summary) error {
 	p.b.WriteString("</p>\n")
 	rank := ranks(s)
 	p.timeline(all, s, rank)
-	p.causes(s)
 	p.rules(s)
-	shown := p.details(all, rank)
-	p.table(all, shown)
-	p.b.WriteString("<footer>Made by colod report export --format html. Positions count bytes of the stream from the client's side; " +
-		"a + means: since comparison of this connection began.</footer></body></html>\n")
+	p.causes(all, s, rank)
+	p.b.WriteString("<footer>Cookies, queries and passwords are shown as *. colod report list has every divergence.</footer></body></html>\n")
 	_, err := io.WriteString(w, p.b.String())
 	return err
 }
@@ -122,31 +124,50 @@ func (p *page) timeline(all []*Report, s *Summary, rank map[causeKey]int) {
 	p.f("\n<line x1=\"0\" y1=\"101\" x2=\"960\" y2=\"101\"/></svg>\n<p class=\"scale\"><span>%s</span><span>%s</span></p>\n", s.From.UTC().Format(stamp), s.To.UTC().Format(stamp))
 }
 
-func (p *page) causes(s *Summary) {
-	p.b.WriteString("<h2>Causes</h2>\n<table class=\"causes\"><thead><tr><th>Cause<th>Count<th>Per hour<th>Waiting<th>Per hour<th>Pause<th>Per hour<th>State per hour<th>Where<th>What to do</tr></thead><tbody>\n")
-	for i := range s.Causes {
-		c := &s.Causes[i]
-		if i == 50 {
-			p.f("<tr><td colspan=10>%s further causes</tr>", fmt.Sprint(len(s.Causes)-i))
-			break
-		}
-		cell := func(label, value string) { p.f("<td class=n data-of=\"%s\">%s", label, value) }
-		rate := func(label, value string) {
-			if !s.Total.hasRate() {
-				value = "-"
-			}
-			cell(label, value)
-		}
-		p.f("<tr><td><i class=\"%s\"></i>%s<td class=n>%s", hue(i), c.Cause.words(maxText), fmt.Sprint(c.Cost.Count))
-		rate("per hour", fmt.Sprintf("%.1f", c.Cost.PerHour.Count))
-		cell("waited", length(c.Cost.WaitMS))
-		rate("per hour", length(c.Cost.PerHour.WaitMS))
-		cell("paused", length(c.Cost.StopMS))
-		rate("per hour", length(c.Cost.PerHour.StopMS))
-		rate("state per hour", size(c.Cost.PerHour.Bytes))
-		p.f("<td>%s<td class=\"adv\">%s</tr>\n", strings.Join(clean(c.Flows, 60), ", "), c.Cause.Advice)
+func (p *page) writeStep(lead string, s step) {
+	p.f("<p><b>%s</b>%s</p>\n", lead, s.text)
+	if s.command != "" {
+		fmt.Fprintf(&p.b, "<code>%s</code>\n", html.EscapeString(Clean(s.command, MaxRecord)))
+		p.f("<p class=\"warn\">Risk: %s.</p>\n", s.risk)
 	}
-	p.b.WriteString("</tbody></table>\n")
+}
+
+// causes writes a section for each cause, the dearest first.
+func (p *page) causes(all []*Report, s *Summary, rank map[causeKey]int) {
+	newest := make([][]*Report, len(s.Causes))
+	for _, r := range slices.Backward(all) {
+		if i := rank[r.Cause.key()]; len(newest[i]) < mostDetails-1 && r != s.Causes[i].example {
+			newest[i] = append(newest[i], r)
+		}
+	}
+	for i := range min(len(s.Causes), mostCauses) {
+		c, rate := &s.Causes[i], ""
+		if s.Total.hasRate() {
+			rate = fmt.Sprintf("%.1f per hour", c.Cost.PerHour.Count)
+		}
+		p.f("<section><h2><i class=\"%s\"></i>%s</h2>\n<p class=\"lead\"><b>%s</b> divergences%s on %s. Clients waited <b>%s</b> for them.</p>\n",
+			hue(i), c.Cause.words(maxText), fmt.Sprint(c.Cost.Count), in(rate), strings.Join(clean(c.Flows, 60), ", "), length(c.Cost.lostMS()))
+		if len(c.Requests) > 0 {
+			p.f("<p>After these requests: <b>%s</b></p>\n", strings.Join(clean(c.Requests, 160), ", "))
+		}
+		for _, step := range s.listSteps(c) {
+			p.writeStep("", step)
+		}
+		if p.b.Len() < detailBudget {
+			p.detail(c.example, true)
+		}
+		if len(newest[i]) > 0 && p.b.Len() < detailBudget/2 {
+			p.b.WriteString("<details><summary>More examples</summary>\n")
+			for _, r := range newest[i] {
+				p.detail(r, false)
+			}
+			p.b.WriteString("</details>")
+		}
+		p.b.WriteString("</section>\n")
+	}
+	if n := len(s.Causes) - mostCauses; n > 0 {
+		p.f("<p class=\"note\">%s further causes cost less.</p>\n", fmt.Sprint(n))
+	}
 }
 
 // clean cuts each of the words to n bytes.
@@ -165,81 +186,51 @@ func (p *page) rules(s *Summary) {
 	}
 }
 
-// choose takes at most n reports: some of each cause first, the dearest causes and the newest of their reports before others.
-// They are in the order of the causes.
-func choose(all []*Report, rank map[causeKey]int, n int) []*Report {
-	left := make([][]*Report, len(rank)) // by cause, newest first
-	for _, r := range slices.Backward(all) {
-		i := rank[r.Cause.key()]
-		left[i] = append(left[i], r)
-	}
-	chosen := make([][]*Report, len(rank))
-	for _, more := range []int{3, 17, n} {
-		for i := range left {
-			k := min(more, len(left[i]), n)
-			chosen[i], left[i], n = append(chosen[i], left[i][:k]...), left[i][k:], n-k
-		}
-	}
-	return slices.Concat(chosen...)
-}
-
-// details writes the newest reports of each cause in full, the dearest cause first, as many as fit, and returns which.
-func (p *page) details(all []*Report, rank map[causeKey]int) map[uint64]bool {
-	shown := map[uint64]bool{}
-	chosen := choose(all, rank, mostDetails)
-	p.b.WriteString("<h2>Divergences in full</h2>\n")
-	start := p.b.Len()
-	for i, r := range chosen {
-		if p.b.Len()-start > detailBudget {
-			chosen = chosen[:i]
-			break
-		}
-		shown[r.Number] = true
-		p.detail(r, i == 0)
-	}
-	if left := len(all) - len(chosen); left > 0 {
-		p.f("<p class=\"note\">%s more are in the table only; export them by number.</p>\n", fmt.Sprint(left))
-	}
-	return shown
-}
-
 func (p *page) detail(r *Report, open bool) {
-	mark := ""
-	if open {
-		mark = " open"
-	}
-	fmt.Fprintf(&p.b, `<details id="r%d"%s>`, r.Number, mark)
-	p.f("<summary><b>%s</b> %s <span>%s</span> %s</summary>\n<dl>", fmt.Sprint(r.Number), r.Cause.words(maxText), r.Time.UTC().Format(stamp), r.Flow.where())
-	row := func(name, value string) {
-		if value != "" {
-			p.f("<dt>%s<dd>%s", name, value)
-		}
-	}
-	row("connection", r.Flow.Text+in(r.Flow.Service))
-	row("network card", r.Card)
-	row("reason", r.Reason+colon(r.Detail))
-	if r.Position.Exact {
-		row("position", fmt.Sprintf("byte %s of the stream, byte %d of the primary's frame", r.Position.words(), r.Position.Frame))
-	}
-	if t := r.Timing.Primary; t != nil {
-		row("primary sent", t.UTC().Format(stamp+"000")+", held "+us(r.Timing.HeldUS))
-	}
-	if t := r.Timing.Secondary; t != nil {
-		row("secondary sent", t.UTC().Format(stamp+"000")+" by its own clock")
-	}
-	if c := r.Checkpoint; c != nil {
-		row("checkpoint", fmt.Sprintf("%d: VM paused %.2f ms, %.2f ms in all, %s, shared by %d", c.Number, c.StopMS, c.CostMS, size(float64(c.Bytes)), c.SharedBy))
-	}
-	row("generation, epoch", fmt.Sprintf("%d, %d", r.Generation, r.Epoch))
-	if r.Rule != "" {
-		row("tolerance", r.Rule+" had hidden a difference before")
-	}
-	row("what to do", r.Cause.Advice)
-	p.b.WriteString("</dl>\n")
-	if r.Bytes != nil {
-		p.dump(r.Bytes)
+	p.f("<details%s><summary><b>%s</b> <span>report %s, %s UTC</span></summary>\n<p class=\"note\">%s</p>\n",
+		map[bool]string{true: " open"}[open], cmp.Or(r.Request, r.Flow.where()), r.name(), r.Time.UTC().Format(stamp), r.Flow.Text+in(r.Card))
+	switch b := r.Bytes.HideSecrets(); {
+	case b == nil || len(b.Primary)+len(b.Secondary) == 0:
+		p.f("<p class=\"note\">There are no bytes to show. The output had waited for %s.</p>\n", us(r.Timing.HeldUS))
+	case b.isText():
+		p.writeSides(b)
+	default:
+		p.dump(b)
 	}
 	p.b.WriteString("</details>\n")
+}
+
+// writeSides writes text beside text, with the words marked that differ.
+func (p *page) writeSides(b *Bytes) {
+	if b.Payload != string(PayloadFull) {
+		p.f("<p class=\"note\">payload: %s</p>", b.Payload)
+	}
+	p.b.WriteString("<table><tr><th>Primary<th>Secondary")
+	for _, row := range splitSides(b) {
+		p.b.WriteString("\n<tr>")
+		for _, l := range row {
+			p.b.WriteString("<td>")
+			p.writeMarked(len(l.text), func(i int) (string, bool) { return string(l.text[i : i+1]), l.marks[i] == '^' })
+		}
+		p.b.WriteString("</tr>")
+	}
+	p.b.WriteString("</table>\n")
+}
+
+// writeMarked writes n pieces of text, and marks those that differ.
+func (p *page) writeMarked(n int, piece func(int) (text string, differs bool)) {
+	on := false
+	for i := range n {
+		text, differs := piece(i)
+		if differs != on {
+			p.b.WriteString(map[bool]string{true: "<mark>", false: "</mark>"}[differs])
+		}
+		on = differs
+		p.b.WriteString(html.EscapeString(text))
+	}
+	if on {
+		p.b.WriteString("</mark>")
+	}
 }
 
 // dump writes both sides beside each other, with what differs marked.
@@ -269,43 +260,6 @@ func (p *page) dump(b *Bytes) {
 }
 
 func (p *page) side(side []dumpByte) {
-	run := func(write func(dumpByte)) {
-		on := false
-		for _, d := range side {
-			if d.Differs != on {
-				if on = d.Differs; on {
-					p.b.WriteString("<mark>")
-				} else {
-					p.b.WriteString("</mark>")
-				}
-			}
-			write(d)
-		}
-		if on {
-			p.b.WriteString("</mark>")
-		}
-	}
-	run(func(d dumpByte) { p.b.WriteString(d.hex() + " ") })
-	run(func(d dumpByte) { p.b.WriteString(html.EscapeString(string(rune(d.text())))) })
-}
-
-// table lists the reports, the newest first, as many as fit.
-func (p *page) table(all []*Report, shown map[uint64]bool) {
-	p.b.WriteString("<h2>All divergences</h2>\n<table class=\"all\"><thead><tr><th>No.<th>Time (UTC)<th>Reason<th>Cause<th>Where<th>Byte<th>Held<th>Stop</tr></thead><tbody>\n")
-	start := p.b.Len()
-	for i := len(all) - 1; i >= 0; i-- {
-		r := all[i]
-		if p.b.Len()-start > rowBudget {
-			p.f("<tr><td colspan=8>%s older ones are left out here</tr>\n", fmt.Sprint(i+1))
-			break
-		}
-		number := fmt.Sprint(r.Number)
-		if shown[r.Number] {
-			number = fmt.Sprintf(`<a href="#r%d">%d</a>`, r.Number, r.Number)
-		}
-		fmt.Fprintf(&p.b, "<tr><td class=n>%s", number)
-		p.f("<td>%s<td>%s<td>%s<td>%s<td class=n>%s<td class=n>%s<td class=n>%s</tr>\n", r.Time.UTC().Format(stamp), Clean(r.Reason, 40), r.Cause.words(maxText), Clean(r.Flow.where(), 60),
-			r.Position.words(), us(r.Timing.HeldUS), r.Checkpoint.words())
-	}
-	p.b.WriteString("</tbody></table>\n")
+	p.writeMarked(len(side), func(i int) (string, bool) { return side[i].hex() + " ", side[i].Differs })
+	p.writeMarked(len(side), func(i int) (string, bool) { return string(rune(side[i].text())), side[i].Differs })
 }

@@ -30,18 +30,18 @@ func TestHTMLInChromium(t *testing.T) {
 		Name: "view.mjs", Env: []string{"COLOD_PAGES=" + strings.Join(paths, "\n")},
 		Answers: browser.Answers{"seen": func(what string) (string, error) {
 			var seen struct {
-				Name                                string
-				Details, Marks, Rows, Bars, Scripts int
-				Phone                               bool // it can be read there
+				Name                                  string
+				Details, Marks, Causes, Bars, Scripts int
+				Phone                                 bool // it can be read there
 			}
 			if err := json.Unmarshal([]byte(what), &seen); err != nil {
 				return "", err
 			}
 			looked++
 			t.Logf("Chromium shows %+v", seen)
-			n := len(pages[seen.Name])
-			if seen.Scripts != 0 || seen.Bars == 0 || seen.Marks == 0 || seen.Rows != n || seen.Details < min(n, 100) || !seen.Phone {
-				t.Errorf("of %d divergences Chromium shows %+v", n, seen)
+			n := min(len(Summarize(slices.Values(pages[seen.Name]), time.Time{}, time.Time{}).Causes), mostCauses)
+			if seen.Scripts != 0 || seen.Bars == 0 || seen.Marks == 0 || seen.Causes != n || seen.Details < n || !seen.Phone {
+				t.Errorf("of %d causes Chromium shows %+v", n, seen)
 			}
 			return "", nil
 		}},

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/url"
 	"os"
 	"slices"
+	"strconv"
 	"time"
 )
 
@@ -121,4 +123,22 @@ func unreadable(err error) error {
 		return nil
 	}
 	return fmt.Errorf("read reports: %w", err)
+}
+
+// FormatQuery returns the filter as the API takes it.
+func (f Filter) FormatQuery() string {
+	q := url.Values{}
+	if !f.Since.IsZero() {
+		q.Set("since", f.Since.Format(time.RFC3339Nano))
+	}
+	if !f.Until.IsZero() {
+		q.Set("until", f.Until.Format(time.RFC3339Nano))
+	}
+	if f.Number > 0 {
+		q.Set("number", strconv.FormatUint(f.Number, 10))
+	}
+	if f.Last > 0 {
+		q.Set("last", strconv.Itoa(f.Last))
+	}
+	return q.Encode()
 }

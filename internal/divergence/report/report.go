@@ -34,6 +34,10 @@ type Report struct {
 	Position   Position  `json:"position"`
 	Bytes      *Bytes    `json:"bytes,omitempty"`
 	Timing     Timing    `json:"timing"`
+	// Request is the client's last one, without parameters, such as GET /login; absent if it is not known.
+	Request string `json:"request,omitempty"`
+	// Remedy says whether tolerances would have hidden the divergence; absent if they were not tried.
+	Remedy *Remedy `json:"remedy,omitempty"`
 	// Checkpoint is the one that healed the divergence; absent when none had completed when the report was written.
 	Checkpoint *Checkpoint `json:"checkpoint,omitempty"`
 	// Rule is the tolerance that had hidden a difference in the same connection since the last checkpoint.
@@ -93,6 +97,8 @@ type Bytes struct {
 	// Different are the ranges [from, to) that differ; computed before anything was redacted. The last one goes on
 	// to the end when there were too many.
 	Different [][2]int `json:"different,omitempty"`
+	// Secrets are the ranges with cookies, queries and passwords, which views for people hide.
+	Secrets [][2]int `json:"secrets,omitempty"`
 }
 
 // Timing says when the two sides spoke, each by its own host's clock.
@@ -133,10 +139,12 @@ const (
 	maxRanges = 64  // of Bytes.Different
 	// MaxContext bounds the bytes of each side before and behind the first difference.
 	MaxContext = 4096
+	// CheckedContext is the same for the bytes on which tolerances are tried. These are not stored.
+	CheckedContext = 64 << 10
 )
 
 // fromDivergence makes the report of v without cause, checkpoint and bytes that the payload mode forbids.
-func fromDivergence(v *compare.Divergence) *Report {
+func fromDivergence(v *compare.Divergence, context int) *Report {
 	r := &Report{Version: Version, Epoch: v.Epoch, Reason: v.Reason.String(), Detail: Clean(spellMicro(v.Detail), maxText), Rule: v.Rule,
 		Overtaken: v.Overtaken, Passed: v.Passed}
 	r.Flow = flowOf(&v.Key)
@@ -144,7 +152,15 @@ func fromDivergence(v *compare.Divergence) *Report {
 		Offset: v.Offset}
 	r.Timing = Timing{Primary: kernelTime(v.PrimaryTime), Secondary: kernelTime(v.SecondaryTime), HeldUS: v.Waited / 1000}
 	if v.Exact {
-		r.Bytes = &Bytes{Payload: "full", At: v.Around, Primary: v.PrimaryAround, Secondary: v.SecondaryAround}
+		from := max(v.Around-context, 0)
+		cut := func(b []byte) []byte { return b[min(from, len(b)):min(v.Around+context, len(b))] }
+		r.Bytes = &Bytes{Payload: "full", At: v.Around - from, Primary: cut(v.PrimaryAround), Secondary: cut(v.SecondaryAround)}
+		// The name of a secret may lie before the bytes that are kept, where both sides have it.
+		for _, secret := range findSecrets(v.PrimaryAround[:min(v.Around+context, len(v.PrimaryAround))]) {
+			if secret[1] > from && len(r.Bytes.Secrets) < maxRanges {
+				r.Bytes.Secrets = append(r.Bytes.Secrets, [2]int{max(secret[0]-from, 0), secret[1] - from})
+			}
+		}
 		r.Bytes.Different = differences(r.Bytes.Primary, r.Bytes.Secondary)
 	}
 	return r
@@ -231,8 +247,13 @@ func spellMicro(s string) string { return strings.ReplaceAll(s, "µs", "us") }
 
 // Of is the report of a divergence that no collector has seen, such as one of a replay: without checkpoint and number.
 func Of(v *compare.Divergence, at time.Time) *Report {
-	r := fromDivergence(v)
+	r := fromDivergence(v, MaxContext)
 	r.Time = at.UTC()
 	r.Cause = Classify(r.evidence())
 	return r
+}
+
+// name tells the report from those of other hosts, as colod report show takes it.
+func (r *Report) name() string {
+	return strings.TrimPrefix(fmt.Sprint(Clean(r.Node, 64), "/", r.Number), "/")
 }

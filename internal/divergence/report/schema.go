@@ -66,6 +66,12 @@ var docs = map[string]string{
 	"bytes.primary":        "Hexadecimal.",
 	"bytes.secondary":      "Hexadecimal.",
 	"bytes.different":      "Ranges [from, to) that differ, found before anything was redacted.",
+	"bytes.secrets":        "Ranges [from, to) with cookies, queries and passwords. Views for people hide them.",
+	"request":              "The client's last request in this connection, without parameters, such as GET /login.",
+	"remedy":               "The result of trying tolerances on the response; absent if they were not tried.",
+	"remedy.rules":         "The tolerances that together hide all differences that were seen; absent if there are none.",
+	"remedy.whole":         "True when the response was seen to its end.",
+	"remedy.obstacle":      "What else differs, so that a tolerance for the first difference would not help.",
 	"timing":               "When the two sides sent.",
 	"timing.primary":       "Kernel's time of the primary's frame that waited longest, by its host's clock.",
 	"timing.secondary":     "Kernel's time at which the secondary last sent in this connection, by its host's clock.",
@@ -100,6 +106,9 @@ func schemaOf(t reflect.Type, path string) map[string]any {
 		props, required := map[string]any{}, []string{}
 		for i := range t.NumField() {
 			name, opts, _ := strings.Cut(t.Field(i).Tag.Get("json"), ",")
+			if name == "" {
+				continue
+			}
 			props[name] = schemaOf(t.Field(i).Type, strings.TrimPrefix(path+"."+name, "."))
 			if opts != "omitempty" {
 				required = append(required, name)

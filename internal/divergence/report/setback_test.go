@@ -18,7 +18,7 @@ func TestRatesOfAClockSetBack(t *testing.T) {
 			if i >= at {
 				r.Time = r.Time.Add(-3 * time.Hour)
 			}
-			all = append(all, r)
+			all = append(all, addDateRemedy(r))
 		}
 		if s := Summarize(slices.Values(all), time.Time{}, time.Time{}); math.Abs(s.Total.PerHour.Count-60) > 2 {
 			t.Errorf("set back after %d minutes: %.1f divergences per hour", at, s.Total.PerHour.Count)

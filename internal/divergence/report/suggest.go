@@ -1,11 +1,9 @@
 package report
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"iter"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,151 +17,164 @@ type Suggestion struct {
 	// Rule is the entry for the list tolerances of the configuration, as YAML.
 	Rule string `json:"rule"`
 	Name string `json:"name"`
-	// Saves is what the divergences cost that it would have hidden.
-	Saves   Cost     `json:"saves"`
-	Reports []uint64 `json:"reports"` // their numbers, at most ten
+	// Saves is what the divergences cost whose whole response would have agreed. Each counts for one suggestion.
+	Saves Cost `json:"saves"`
+	// Unchecked counts further ones that it may save, because only a part of their response is known.
+	Unchecked int      `json:"unchecked,omitempty"`
+	Reports   []uint64 `json:"reports"` // their numbers, at most ten
 	// Sure is false if the cause of one of them is a guess.
 	Sure bool `json:"sure"`
 	// Warning says what is risked, "" when nothing is known to be.
 	Warning string `json:"warning,omitempty"`
+	// With are the other tolerances that some of these responses need as well. Command adds them too.
+	With    []Rule `json:"with,omitempty"`
+	Command string `json:"command"`
+	InForce bool   `json:"in_force,omitempty"` // the VM has all of them by now
+
+	cause causeKey // below which people read it
 }
 
-// Suggest proposes tolerances from reports, which are in order of time. Only differences of equal length within one line are
-// proposed, and none whose bytes are not known.
+// Suggest proposes tolerances from reports, which are in order of time.
 func Suggest(all iter.Seq[*Report]) []Suggestion {
-	groups := map[string]*Suggestion{}
-	var order []*Suggestion
-	var first, last time.Time
-	var back SetBack
-	for r := range all {
-		if first.IsZero() {
-			first = r.Time
-		}
-		last = r.Time
-		back.Next(last)
-		name, rule, warning := propose(r)
-		if rule == "" {
-			continue
-		}
-		g := groups[rule]
-		if g == nil {
-			g = &Suggestion{Rule: rule, Name: name, Warning: warning, Sure: true, Reports: []uint64{}}
-			groups[rule] = g
-			order = append(order, g)
-		}
-		g.Saves.add(r)
-		g.Sure = g.Sure && r.Cause.Sure
-		if len(g.Reports) < 10 {
-			g.Reports = append(g.Reports, r.Number)
+	return Summarize(all, time.Time{}, time.Time{}).Suggestions
+}
+
+// suggester collects the suggestions, by their rules.
+type suggester map[string]*Suggestion
+
+// add counts a report for the rule with the longest warning, so that a harmless one never needs a risky one.
+func (all suggester) add(r *Report, m *Remedy) {
+	if len(m.Rules) == 0 {
+		return
+	}
+	lead := slices.MaxFunc(m.Rules, func(a, b Rule) int { return len(a.Warning) - len(b.Warning) })
+	for i, rule := range m.Rules {
+		if all[rule.Entry] == nil {
+			all[rule.Entry] = &Suggestion{Rule: "- " + rule.Entry, Name: rule.Name, Warning: rule.Warning, Sure: true, Reports: []uint64{}, cause: r.Cause.key()}
+		} else if i == 0 {
+			all[rule.Entry].cause = r.Cause.key()
 		}
 	}
-	hours := (last.Sub(first) + back.By).Hours()
+	g := all[lead.Entry]
+	for _, rule := range m.Rules {
+		if rule.Name != lead.Name && len(g.With) < maxListed && !slices.ContainsFunc(g.With, func(o Rule) bool { return o.Name == rule.Name }) {
+			g.With = append(g.With, rule)
+		}
+	}
+	if m.Whole {
+		g.Saves.add(r)
+	} else {
+		g.Unchecked++
+	}
+	g.Sure = g.Sure && r.Cause.Sure
+	if len(g.Reports) < 10 {
+		g.Reports = append(g.Reports, r.Number)
+	}
+}
+
+// list returns the suggestions, the most useful first.
+func (all suggester) list(vm string, hours float64) []Suggestion {
 	out := []Suggestion{}
-	for _, g := range order {
-		g.Saves.rate(max(hours, g.Saves.lostMS()/3600e3))
+	for entry, g := range all {
+		g.Saves.rate(hours)
+		for _, rule := range g.With {
+			entry += ", " + rule.Entry
+		}
+		if len(g.With) > 0 {
+			entry = "[" + entry + "]"
+		}
+		g.Command = "colod set " + quoteWord(cmp.Or(vm, "VM")) + " " + quoteWord("tolerances+="+entry)
 		out = append(out, *g)
 	}
-	slices.SortStableFunc(out, func(a, b Suggestion) int {
-		return cmp.Or(cmp.Compare(b.Saves.lostMS(), a.Saves.lostMS()), b.Saves.Count-a.Saves.Count)
+	slices.SortFunc(out, func(a, b Suggestion) int {
+		return cmp.Or(cmp.Compare(b.Saves.lostMS(), a.Saves.lostMS()), b.Saves.Count-a.Saves.Count, b.Unchecked-a.Unchecked, cmp.Compare(a.Rule, b.Rule))
 	})
 	return out
 }
 
-// propose is the rule that would have hidden r, if one can.
-func propose(r *Report) (name, rule, warning string) {
-	f := &r.Flow
-	if f.Kind != "tcp" && f.Kind != "udp" || r.Bytes != nil && !r.Bytes.sameLength() {
-		return "", "", ""
-	}
-	where := fmt.Sprintf("protocol: %s, port: %d", f.Kind, f.GuestPort)
-	if f.Outgoing {
-		where = fmt.Sprintf("protocol: %s, peer_port: %d", f.Kind, f.PeerPort)
-	}
-	port := f.GuestPort
-	if f.Outgoing {
-		port = f.PeerPort
-	}
-	switch k := r.Cause.Kind; {
-	case f.Kind == "udp" && !f.Outgoing && slices.Contains([]string{"ssdp", "mdns"}, f.Service):
-		return fmt.Sprintf("%s-%d", f.Service, port), fmt.Sprintf("- {name: %s-%d, %s, uncompared: true}", f.Service, port, where),
-			"these datagrams are not compared at all any more"
-	case k == KindHTTPDate:
-		return fmt.Sprintf("date-%d", port), fmt.Sprintf("- {name: date-%d, %s, header: Date}", port, where), ""
-	case k == KindHTTPHeader && simpleName(r.Cause.Field):
-		n := fmt.Sprintf("%s-%d", strings.ToLower(r.Cause.Field), port)
-		return n, fmt.Sprintf("- {name: %s, %s, header: %s}", n, where, r.Cause.Field), "make sure that no client acts on this header"
-	case k == KindHTTPCookie:
-		n := fmt.Sprintf("set-cookie-%d", port)
-		return n, fmt.Sprintf("- {name: %s, %s, header: Set-Cookie}", n, where),
-			"the secondary does not know the primary's session: the next request with this cookie diverges, and after a takeover the session is lost"
-	case k == KindJSONField && simpleName(r.Cause.Field) && r.Bytes != nil:
-		class := classOf(r.Bytes)
-		if class == "" {
-			return "", "", ""
-		}
-		n := fmt.Sprintf("json-%s-%d", strings.ToLower(r.Cause.Field), port)
-		pattern := fmt.Sprintf(`"%s"\s*:\s*"?(%s)`, regexp.QuoteMeta(r.Cause.Field), class)
-		return n, fmt.Sprintf("- {name: %s, %s, pattern: '%s'}", n, where, pattern), "make sure that no client acts on this value"
-	}
-	return "", "", ""
-}
-
-// sameLength says whether the line with the difference is as long on both sides, as far as it can be seen: no tolerance hides more
-// bytes on one side.
-func (b *Bytes) sameLength() bool {
-	if b.At >= min(len(b.Primary), len(b.Secondary)) {
-		return true
-	}
-	p, s := bytes.IndexByte(b.Primary[b.At:], '\n'), bytes.IndexByte(b.Secondary[b.At:], '\n')
-	return p < 0 || s < 0 || p == s
-}
-
-// simpleName says whether s can stand in YAML and in a pattern without quoting.
-func simpleName(s string) bool {
-	if s == "" || len(s) > 40 {
-		return false
-	}
-	for i := range len(s) {
-		if c := s[i]; !letter(c) && !digit(c) && c != '-' && c != '_' {
-			return false
-		}
-	}
-	return true
-}
-
-// classOf is a pattern for the characters of the word in which the first difference lies.
-func classOf(b *Bytes) string {
-	in := func(c byte) bool { return digit(c) || letter(c) || strings.IndexByte("-_+/=.:", c) >= 0 }
-	digits, hex, word := true, true, true
-	end := 0
-	for _, side := range [2][]byte{b.Primary, b.Secondary} {
-		if b.At >= len(side) || !in(side[b.At]) {
-			return ""
-		}
-		from, to := b.At, b.At
-		for from > 0 && side[from-1] != ':' && in(side[from-1]) {
-			from--
-		}
-		for to < len(side) && in(side[to]) {
-			to++
-		}
-		if end != 0 && to != end {
-			return "" // no tolerance hides values of two lengths
-		}
-		end = to
-		for _, c := range side[from:to] {
-			digits = digits && digit(c)
-			hex = hex && (digit(c) || c >= 'a' && c <= 'f')
-			word = word && in(c)
-		}
-	}
+// quoteWord makes one word of s for a shell, in the quotes that read best.
+func quoteWord(s string) string {
 	switch {
-	case digits:
-		return `[0-9]+`
-	case hex:
-		return `[0-9a-f]+`
-	case word:
-		return `[-0-9A-Za-z_+/=.:]+`
+	case simpleName(s):
+		return s
+	case strings.Contains(s, "'") && !strings.ContainsAny(s, "\"$`!\\"):
+		return `"` + s + `"`
 	}
-	return ""
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+}
+
+// MarkInForce takes the names of the tolerances that the VM has now.
+func (s *Summary) MarkInForce(names []string) {
+	for i := range s.Suggestions {
+		g := &s.Suggestions[i]
+		g.InForce = slices.Contains(names, g.Name) && !slices.ContainsFunc(g.With, func(r Rule) bool { return !slices.Contains(names, r.Name) })
+	}
+}
+
+// describeSaving says what the suggestion's command is known to bring, and what it only may bring.
+func (g *Suggestion) describeSaving() string {
+	var parts []string
+	if c := &g.Saves; c.Count > 0 {
+		perHour := ""
+		if c.hasRate() {
+			perHour = fmt.Sprintf(" (together %s per hour)", length(c.PerHour.StopMS+c.PerHour.WaitMS))
+		}
+		parts = append(parts, fmt.Sprintf("would have saved %d divergences, %s of pauses and %s of waiting%s", c.Count, length(c.StopMS), length(c.WaitMS), perHour))
+	}
+	if g.Unchecked > 0 {
+		parts = append(parts, fmt.Sprintf("may help with %d for which nothing is promised, because only a part of their response is known", g.Unchecked))
+	}
+	return cmp.Or(strings.Join(parts, ", and "), "saves nothing alone, but another tolerance needs it")
+}
+
+// describeRisk is of all rules that the command adds.
+func (g *Suggestion) describeRisk() string {
+	risks := []string{cmp.Or(g.Warning, "none is known: clients get the primary's value")}
+	for _, rule := range g.With {
+		if rule.Warning != "" && rule.Warning != g.Warning {
+			risks = append(risks, rule.Name+": "+rule.Warning)
+		}
+	}
+	return strings.Join(risks, "; ")
+}
+
+// step is one thing that an administrator can do. Without a command it is work in the VM.
+type step struct{ text, command, risk string }
+
+// listSteps returns what can be done about a cause.
+func (s *Summary) listSteps(c *CauseCost) (steps []step) {
+	for i := range s.Suggestions {
+		switch g := &s.Suggestions[i]; {
+		case g.cause != c.Cause.key() || len(g.Reports) == 0 || len(steps) == maxRules:
+		case g.InForce:
+			steps = append(steps, step{text: "The VM has the tolerance " + g.Name + " by now."})
+		default:
+			steps = append(steps, step{"This command " + g.describeSaving() + ".", g.Command, g.describeRisk()})
+		}
+	}
+	if c.Hindered > 0 {
+		steps = append(steps, step{text: fmt.Sprintf("No tolerance helps with %d of them, because these responses also differ in: %s.", c.Hindered, c.Obstacle)})
+	}
+	if c.Hindered == c.Cost.Count {
+		return steps
+	}
+	return append([]step{{text: c.Cause.Advice}}, steps...)
+}
+
+// findBestStep returns the one thing that would help most.
+func (s *Summary) findBestStep() step {
+	best, most := step{text: "nothing more, as far as the reports show."}, -1.0
+	for i := range s.Suggestions {
+		if g := &s.Suggestions[i]; !g.InForce && g.Saves.Count > 0 && g.Saves.lostMS() > most {
+			most = g.Saves.lostMS()
+			best = step{fmt.Sprintf("the tolerance %s. It would have saved %d of the %d divergences.", g.Name, g.Saves.Count, s.Total.Count), g.Command, g.describeRisk()}
+		}
+	}
+	for i := range s.Causes {
+		if c := &s.Causes[i]; c.rest.Count > 0 && c.rest.lostMS() > most {
+			most, best = c.rest.lostMS(), s.listSteps(c)[0]
+			best.text = fmt.Sprintf("to remove the cause %q in %s, with %d of the %d divergences. %s", c.Cause.words(80), c.findPlace(), c.rest.Count, s.Total.Count, best.text)
+		}
+	}
+	return best
 }

@@ -3,6 +3,7 @@ package report
 import (
 	"cmp"
 	"iter"
+	"maps"
 	"slices"
 	"time"
 
@@ -18,10 +19,14 @@ type Summary struct {
 	Hours   float64   `json:"hours"`
 	Reports int       `json:"reports"`
 	// LeftOut counts the divergences without a report, by the reason for that.
-	LeftOut map[string]uint64 `json:"left_out"`
-	Total   Cost              `json:"total"`
-	Causes  []CauseCost       `json:"causes"` // by pauses plus waiting, the dearest first
-	Rules   []RuleDoubt       `json:"rules"`  // tolerances after whose use the guests diverged
+	LeftOut     map[string]uint64 `json:"left_out"`
+	Total       Cost              `json:"total"`
+	Causes      []CauseCost       `json:"causes"` // by pauses plus waiting, the dearest first
+	Rules       []RuleDoubt       `json:"rules"`  // tolerances after whose use the guests diverged
+	Suggestions []Suggestion      `json:"suggestions"`
+	// Verdict says what protection costs in all, and Gaps which hosts' reports are missing. The reports alone show neither.
+	Verdict string   `json:"verdict,omitempty"`
+	Gaps    []string `json:"gaps,omitempty"`
 }
 
 // Cost is a sum over divergences; the cost of a checkpoint is shared by those that it healed. WaitMS
@@ -49,10 +54,27 @@ type Rate struct {
 
 // CauseCost is the cost of one cause.
 type CauseCost struct {
-	Cause  Cause    `json:"cause"`
-	Cost   Cost     `json:"cost"`
-	Flows  []string `json:"flows"` // services or ports in which it occurs, the commonest first, at most five
-	Sample uint64   `json:"sample"`
+	Cause      Cause    `json:"cause"`
+	Cost       Cost     `json:"cost"`
+	Flows      []string `json:"flows"` // services or ports in which it occurs, the commonest first, at most five
+	Sample     uint64   `json:"sample"`
+	SampleHost string   `json:"sample_host,omitempty"`
+	Requests   []string `json:"requests,omitempty"` // that led to it, likewise
+	// Hindered counts those whose response has another difference that no tolerance hides. Obstacle names the last one.
+	Hindered int    `json:"hindered,omitempty"`
+	Obstacle string `json:"obstacle,omitempty"`
+
+	example *Report
+	rest    Cost // of those for which no saving is promised
+}
+
+// findPlace returns the commonest request, or else the service.
+func (c *CauseCost) findPlace() string { return Clean(slices.Concat(c.Requests, c.Flows)[0], 80) }
+
+// listCommonest returns at most five keys.
+func listCommonest(counts map[string]int) []string {
+	keys := slices.SortedFunc(maps.Keys(counts), func(a, b string) int { return cmp.Or(counts[b]-counts[a], cmp.Compare(a, b)) })
+	return keys[:min(len(keys), 5)]
 }
 
 // RuleDoubt is a tolerance that may hide more than it should.
@@ -66,16 +88,17 @@ type RuleDoubt struct {
 // second says nothing about an hour.
 const RateAfter = 10 * time.Minute
 
-// Summarize adds up reports, which are in order of time, and keeps none of them. from and to bound the time that they cover; zero
+// Summarize adds up reports, which are in order of time, and keeps one of each cause. from and to bound the time that they cover; zero
 // values mean the first and the last report.
 func Summarize(all iter.Seq[*Report], from, to time.Time) *Summary {
 	s := &Summary{Version: Version, From: from, To: to, LeftOut: map[string]uint64{}, Causes: []CauseCost{}, Rules: []RuleDoubt{}}
 	type group struct {
 		CauseCost
-		flows map[string]int
+		flows, requests map[string]int
 	}
 	groups := map[causeKey]*group{}
 	rules := map[string]*RuleDoubt{}
+	suggestions := suggester{}
 	var back SetBack
 	end := to
 	for r := range all {
@@ -97,13 +120,29 @@ func Summarize(all iter.Seq[*Report], from, to time.Time) *Summary {
 		key := r.Cause.key()
 		g := groups[key]
 		if g == nil {
-			g = &group{CauseCost{Cause: r.Cause}, map[string]int{}}
+			g = &group{CauseCost{Cause: r.Cause}, map[string]int{}, map[string]int{}}
 			groups[key] = g
 		}
 		g.Cause.Sure = g.Cause.Sure && r.Cause.Sure
 		g.Cost.add(r)
 		s.Total.add(r)
-		g.Sample = r.Number
+		m := r.Remedy
+		if m == nil {
+			m = guessRemedy(r)
+		}
+		suggestions.add(r, m)
+		if r.Bytes != nil || g.example == nil || g.example.Bytes == nil {
+			g.Sample, g.SampleHost, g.example = r.Number, r.Node, r
+		}
+		if r.Request != "" {
+			g.requests[r.Request]++
+		}
+		if !m.Whole {
+			g.rest.add(r)
+		}
+		if m.Obstacle != "" {
+			g.Hindered, g.Obstacle = g.Hindered+1, m.Obstacle
+		}
 		g.flows[r.Flow.where()]++
 		if r.Rule != "" {
 			d := rules[r.Rule]
@@ -118,14 +157,10 @@ func Summarize(all iter.Seq[*Report], from, to time.Time) *Summary {
 	// The first report's waiting and the last one's pause lie outside of their times.
 	s.Hours = max((end.Sub(s.From) + back.By).Hours(), s.Total.lostMS()/3600e3)
 	s.Total.rate(s.Hours)
+	s.Suggestions = suggestions.list(s.Pair, s.Hours)
 	for _, g := range groups {
 		g.Cost.rate(s.Hours)
-		g.Flows = []string{}
-		for f := range g.flows {
-			g.Flows = append(g.Flows, f)
-		}
-		slices.SortFunc(g.Flows, func(a, b string) int { return cmp.Or(g.flows[b]-g.flows[a], cmp.Compare(a, b)) })
-		g.Flows = g.Flows[:min(len(g.Flows), 5)]
+		g.Flows, g.Requests = listCommonest(g.flows), listCommonest(g.requests)
 		s.Causes = append(s.Causes, g.CauseCost)
 	}
 	slices.SortFunc(s.Causes, func(a, b CauseCost) int {

@@ -66,7 +66,7 @@ func TestSummaryCountsWaiting(t *testing.T) {
 			t.Errorf("no %q in\n%s", want, &text)
 		}
 	}
-	if !strings.Contains(page.String(), `data-of="waited">2500 ms`) {
+	if !strings.Contains(page.String(), `<b>2500 ms</b> of waiting`) {
 		t.Errorf("the page has no waiting:\n%s", &page)
 	}
 
@@ -90,7 +90,7 @@ func TestOvertakenReport(t *testing.T) {
 	v.Reason, v.Exact, v.Overtaken = compare.ReasonSilenceSecondary, false, true
 	v.Waited, v.Detail = 160_000, fmt.Sprintf("held %v", 160*time.Microsecond)
 	c := collector(t, Options{})
-	c.Diverged(v, 1, "")
+	c.Diverged(v, 1, "", "")
 	must.OK(t, c.Close())
 	all := readAll(t, c.opt.Dir, Filter{})
 	if len(all) != 1 || !all[0].Overtaken || all[0].Cause.Kind != KindOrder || !all[0].Cause.Sure {
@@ -99,7 +99,7 @@ func TestOvertakenReport(t *testing.T) {
 	var b strings.Builder
 	must.OK(t, WriteText(&b, all[0]))
 	must.OK(t, WriteHTML(&b, all, Summarize(slices.Values(all), time.Time{}, time.Time{})))
-	if text := b.String(); strings.Contains(text, `\xc2`) || strings.Count(text, "160us") < 4 || strings.Contains(text, "hold.min") || strings.Contains(text, "tolerance") {
+	if text := b.String(); strings.Contains(text, `\xc2`) || strings.Count(text, "160us") != 3 || strings.Contains(text, "hold.min") || strings.Contains(text, "tolerance") {
 		t.Errorf("%s", text)
 	}
 }

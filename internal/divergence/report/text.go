@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -15,10 +16,10 @@ const stamp = "2006-01-02 15:04:05.000"
 // WriteList writes reports as a table, one line each.
 func WriteList(w io.Writer, all []*Report) error {
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(tw, "NUMBER\tTIME (UTC)\tREASON\tCAUSE\tWHERE\tBYTE\tHELD\tSTOP")
+	fmt.Fprintln(tw, "NUMBER\tTIME (UTC)\tREASON\tCAUSE\tWHERE\tBYTE\tHELD\tSTOP\tHOST\tREQUEST")
 	for _, r := range all {
-		fmt.Fprintf(tw, "%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", r.Number, r.Time.UTC().Format(stamp), Clean(r.Reason, 40), r.Cause.words(80),
-			Clean(r.Flow.where(), 60), r.Position.words(), us(r.Timing.HeldUS), r.Checkpoint.words())
+		fmt.Fprintf(tw, "%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", r.Number, r.Time.UTC().Format(stamp), Clean(r.Reason, 40), r.Cause.words(80),
+			Clean(r.Flow.where(), 60), r.Position.words(), us(r.Timing.HeldUS), r.Checkpoint.words(), Clean(r.Node, 64), Clean(cmp.Or(r.Request, "-"), 80))
 	}
 	return tw.Flush()
 }
@@ -91,6 +92,9 @@ func WriteText(w io.Writer, r *Report) error {
 	if r.Flow.Text != "" {
 		line("connection", "%s%s", r.Flow.Text, in(r.Flow.Service))
 	}
+	if r.Request != "" {
+		line("request", "%s", r.Request)
+	}
 	if r.Card != "" {
 		line("network card", "%s", r.Card)
 	}
@@ -125,7 +129,7 @@ func WriteText(w io.Writer, r *Report) error {
 	}
 	line("advice", "%s", r.Cause.Advice)
 	if r.Bytes != nil {
-		writeDump(&b, r.Bytes)
+		writeDump(&b, r.Bytes.HideSecrets())
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
@@ -157,6 +161,10 @@ func countWords(m map[string]uint64) string {
 func writeDump(b *strings.Builder, x *Bytes) {
 	if x.Payload != string(PayloadFull) {
 		fmt.Fprintf(b, "  %-12s %s\n", "bytes", "written as "+Clean(x.Payload, 20))
+	}
+	if x.isText() {
+		writeSides(b, x, 40)
+		return
 	}
 	for _, l := range dump(x, 40) {
 		if l.Skipped > 0 {
@@ -196,16 +204,24 @@ func writeDump(b *strings.Builder, x *Bytes) {
 // maxListed bounds what people get to read: causes of a summary, and suggestions. The dearest ones come first.
 const maxListed = 20
 
-// dearestKinds are the causes that cost most, at most n and one of each kind: the advice is that of the kind.
-func dearestKinds(s *Summary, n int) []*Cause {
-	var out []*Cause
-	for i := range s.Causes {
-		c := &s.Causes[i].Cause
-		if len(out) < n && !slices.ContainsFunc(out, func(o *Cause) bool { return o.Kind == c.Kind }) {
-			out = append(out, c)
-		}
+func (s step) write(w io.Writer, indent string) {
+	fmt.Fprintf(w, "%s%s\n", indent, Clean(s.text, 2*maxText))
+	if s.command != "" {
+		fmt.Fprintf(w, "    %s\n    Risk: %s.\n", Clean(s.command, MaxRecord), Clean(s.risk, 2*maxText))
 	}
-	return out
+}
+
+// WriteVerdict writes what a report begins with.
+func WriteVerdict(w io.Writer, s *Summary) {
+	if s.Verdict != "" {
+		fmt.Fprintln(w, Clean(s.Verdict, maxText))
+	}
+	if s.Reports > 0 {
+		s.findBestStep().write(w, "What would help most: ")
+	}
+	if s.Verdict != "" || s.Reports > 0 {
+		fmt.Fprintln(w)
+	}
 }
 
 // WriteSummary writes a summary as text.
@@ -237,7 +253,7 @@ func WriteSummary(w io.Writer, s *Summary) error {
 			shown = c.Cost.PerHour
 			fmt.Fprintf(tw, "%.1f\t", shown.Count)
 		}
-		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%d\n", length(shown.WaitMS), length(shown.StopMS), size(shown.Bytes), Clean(strings.Join(c.Flows, ", "), 80), c.Sample)
+		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\n", length(shown.WaitMS), length(shown.StopMS), size(shown.Bytes), Clean(strings.Join(c.Flows, ", "), 80), c.example.name())
 	}
 	if err := tw.Flush(); err != nil {
 		return err
@@ -245,8 +261,19 @@ func WriteSummary(w io.Writer, s *Summary) error {
 	if n := len(s.Causes) - maxListed; n > 0 {
 		fmt.Fprintf(w, "%d further causes cost less: --json shows them\n", n)
 	}
-	for _, c := range dearestKinds(s, 5) {
-		fmt.Fprintf(w, "\n%s%s: %s\n", Clean(c.Title, 80), likely(c.Sure), Clean(c.Advice, maxText))
+	written := map[step]bool{}
+	for i := range min(len(s.Causes), 5) {
+		c := &s.Causes[i]
+		fmt.Fprintf(w, "\n%s: %s\n", c.Cause.words(80), Clean(cmp.Or(strings.Join(c.Requests, ", "), c.findPlace()), maxText))
+		if x := c.example.Bytes.HideSecrets(); x != nil && x.isText() {
+			writeSides(w, x, 0)
+		}
+		for _, step := range s.listSteps(c) {
+			if !written[step] {
+				step.write(w, "  ")
+			}
+			written[step] = true
+		}
 	}
 	if share := s.orderShare(); share > 0 {
 		fmt.Fprintf(w, "\n%.0f %% of the divergences likely come from serving clients in another order. Several processors (vm.smp) bring a few more of them.\n",
@@ -266,12 +293,15 @@ func WriteSuggestions(w io.Writer, all []Suggestion) error {
 	}
 	fmt.Fprintln(w, "tolerances:")
 	for _, s := range all[:min(len(all), maxListed)] {
-		perHour := ""
-		if s.Saves.hasRate() {
-			perHour = fmt.Sprintf(" (together %s per hour)", length(s.Saves.PerHour.StopMS+s.Saves.PerHour.WaitMS))
+		fmt.Fprintf(w, "  # %s%s; reports %s\n", s.describeSaving(), likely(s.Sure), cmp.Or(strings.Trim(fmt.Sprint(s.Reports), "[]"), "-"))
+		for _, rule := range s.With {
+			fmt.Fprintf(w, "  # together with %s\n", Clean(rule.Name, 64))
 		}
-		fmt.Fprintf(w, "  # would have saved %d divergences%s, %s of pauses and %s of waiting%s; reports %s\n", s.Saves.Count, likely(s.Sure),
-			length(s.Saves.StopMS), length(s.Saves.WaitMS), perHour, strings.Trim(fmt.Sprint(s.Reports), "[]"))
+		if s.InForce {
+			fmt.Fprintln(w, "  # the VM has it by now")
+		} else {
+			fmt.Fprintf(w, "  # %s\n", Clean(s.Command, MaxRecord))
+		}
 		if s.Warning != "" {
 			fmt.Fprintf(w, "  # beware: %s\n", s.Warning)
 		}

@@ -177,15 +177,15 @@ Second: no host that had the VM until it went down can be scraped, for up to a w
 	},
 	{
 		Name: "ColodRolesChanged", Severity: Warning,
-		Comment:     `Not if all changes were requested. An earlier release has no count of faults, so there these count too.`,
-		Expr:        `changes(colod_pair_generation[10m]) > 4 unless increase(colod_pair_faults_total[10m]) == 0`,
+		Comment:     `Not unless this host has seen two faults, because requested changes count as generations too. An earlier release has no count of faults, so there any changes count.`,
+		Expr:        `changes(colod_pair_generation[10m]) > 4 unless increase(colod_pair_faults_total[10m]) < 2`,
 		Summary:     "{{ $labels.pair }} changes its roles again and again",
-		Description: "The roles changed {{ $value }} times in ten minutes. colod events {{ $labels.pair }} shows why.",
+		Description: "It lost its primary or its secondary several times in ten minutes. colod events {{ $labels.pair }} shows why.",
 		Once:        true,
 		Find: eachPair(func(v *view, p *metrics.Pair) []match {
 			n := v.changes("generation "+p.Status.Pair, p.Status.Generation, 10*time.Minute)
 			faults := v.increase("faults "+p.Status.Pair, p.Faults, 10*time.Minute)
-			return when(n > 4 && faults > 0, match{value: fmt.Sprint(n), quiet: !isPrimary(p.Status) || p.Status.Maintenance != nil})
+			return when(n > 4 && faults > 1, match{quiet: !isPrimary(p.Status) || p.Status.Maintenance != nil})
 		}),
 	},
 	{

@@ -282,11 +282,12 @@ func serveNames(c net.PacketConn) {
 }
 
 // startDebianForAdvice boots a copy of the services' disk with another init program. The clients are those of that disk.
-func startDebianForAdvice(t *testing.T) *adviceLab {
+// more are commands for debugfs in /usr/sbin.
+func startDebianForAdvice(t *testing.T, more ...string) *adviceLab {
 	dir, disk := ordinaryDisk(t, "services"), filepath.Join(t.TempDir(), "disk.raw")
 	runProgram(t, "qemu-img", "convert", "-O", "raw", filepath.Join(dir, "disk.qcow2"), disk)
 	edits := filepath.Join(t.TempDir(), "edits")
-	must.OK(t, os.WriteFile(edits, []byte("cd /usr/sbin\nrm init\nwrite testdata/advice-init.sh init\nsif init mode 0100755\n"), 0o644))
+	must.OK(t, os.WriteFile(edits, []byte("cd /usr/sbin\nrm init\nwrite testdata/advice-init.sh init\nsif init mode 0100755\n"+strings.Join(more, "\n")), 0o644))
 	runProgram(t, "debugfs", "-w", "-f", edits, disk+"?offset=1048576")
 	a := startAdviceLab(t, "advdeb", lab.Options{Own: &lab.Own{Image: disk}, Memory: "512M"},
 		"chroot", filepath.Join(dir, "root"), "env", "-i", "PATH=/usr/sbin:/usr/bin", "HOME=/root",

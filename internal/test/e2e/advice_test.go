@@ -198,6 +198,7 @@ func TestEachAdviceIsFollowed(t *testing.T) {
 
 // TestAdvice: an operator who follows the advice of a report gets at most half as many divergences for the same work.
 func TestAdvice(t *testing.T) {
+	t.Run("promises", followPromises)
 	t.Run("debian", func(t *testing.T) {
 		beside(t)
 		startDebianForAdvice(t).runCases(debianCases)

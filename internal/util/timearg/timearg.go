@@ -10,7 +10,7 @@ import (
 )
 
 // Forms names what Parse reads, for help texts.
-const Forms = "a duration such as 90m or 7d, a time, or all"
+const Forms = "a duration such as 90m or 7d, a time, yesterday, or all"
 
 const longestAgo = 100 * 365 * 24 * time.Hour
 
@@ -23,7 +23,11 @@ func Parse(text string, now time.Time) (time.Time, error) {
 	if strings.EqualFold(s, "all") {
 		return time.Time{}, nil
 	}
-	if ago, err := usertext.ParseDuration(s); err == nil && ago >= 0 && ago <= longestAgo {
+	if days, ok := map[string]int{"today": 0, "yesterday": 1}[strings.ToLower(s)]; ok {
+		year, month, day := now.Local().Date()
+		return time.Date(year, month, day-days, 0, 0, 0, 0, time.Local), nil
+	}
+	if ago, err := usertext.ParseDuration(strings.TrimSuffix(s, " ago")); err == nil && ago >= 0 && ago <= longestAgo {
 		return now.Add(-ago), nil
 	}
 	for _, l := range layouts {

@@ -13,6 +13,8 @@ func TestParse(t *testing.T) {
 		"0":                         now,
 		"90m":                       now.Add(-90 * time.Minute),
 		" 1h30m ":                   now.Add(-90 * time.Minute),
+		"1 hour ago":                now.Add(-time.Hour),
+		"Yesterday":                 time.Date(2026, 11, now.Local().Day()-1, 0, 0, 0, 0, time.Local),
 		"7d":                        now.AddDate(0, 0, -7),
 		"1.5d":                      now.Add(-36 * time.Hour),
 		"2026-01-31":                time.Date(2026, 1, 31, 0, 0, 0, 0, time.Local),
@@ -25,7 +27,7 @@ func TestParse(t *testing.T) {
 			t.Errorf("%q: %v, %v; want %v", text, got, err, want)
 		}
 	}
-	for _, text := range []string{"", "yesterday", "-1h", "7", "d", "1h30d", "99999d", "2026-13-01"} {
+	for _, text := range []string{"", "lately", "-1h", "7", "d", "1h30d", "99999d", "2026-13-01"} {
 		if got, err := Parse(text, now); err == nil || !strings.Contains(err.Error(), "neither a duration such as") {
 			t.Errorf("%q: %v, %v", text, got, err)
 		}

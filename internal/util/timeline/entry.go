@@ -1,4 +1,4 @@
-// Package timeline turns what happened to a VM into sentences for people. The host that did a thing
+// Package timeline turns what happened at a site into sentences for people. The host that did a thing
 // writes its sentence, and all hosts keep it unchanged.
 package timeline
 
@@ -13,15 +13,30 @@ type Entry struct {
 	Order int64     `json:"order"` // sorts the entries; an effect follows its cause even if the hosts' clocks differ
 	Time  time.Time `json:"time"`
 	Host  string    `json:"host"`         // that wrote the entry
-	VM    string    `json:"vm,omitempty"` // absent for settings of the whole site
+	VM    string    `json:"vm,omitempty"` // absent for hosts, the witness, and settings of the whole site
+	// About is the host that has gone or returned, or "the witness". For a start, it is the host on which the VM was lost.
+	About string `json:"about,omitempty"`
 	// Kind is moved, recovered, started, restarted, protected, unprotected, stopped, note, and so on. More may be added.
 	Kind     Kind     `json:"kind"`
 	Cause    Cause    `json:"cause,omitempty"`     // such as request, host-lost or qemu-ended; absent if it is not known
 	Level    string   `json:"level"`               // info, or warning for what a fault has caused
 	WaitedMS int64    `json:"waited_ms,omitempty"` // for how long no output left the VM; absent if that was not measured
+	DownMS   int64    `json:"down_ms,omitempty"`   // for how long the VM, the host or the witness was gone, with a VM's shutdown and without its boot
+	Path     string   `json:"path,omitempty"`      // of a backup, on the host that wrote the entry
+	Pruned   []string `json:"pruned,omitempty"`    // directories of older backups that were deleted for it
 	What     string   `json:"what"`                // such as "web1 moved to b"; a reader may add the time, in its own zone
 	Rest     string   `json:"rest"`                // such as ", because a stopped answering. Clients waited 0.4 s."
 	Replaces []string `json:"replaces,omitempty"`  // IDs of the steps that this entry sums up; they are not listed any more
+}
+
+// Witness stands for the witness in Entry.About. No host can have this name.
+const Witness = "the witness"
+
+// BackupNote is how a backup has ended, as its command reports it for the timeline.
+type BackupNote struct {
+	Path   string   `json:"path"`             // of its first image, or where it was to go
+	Error  string   `json:"error,omitempty"`  // why it has failed
+	Pruned []string `json:"pruned,omitempty"` // see Entry
 }
 
 // Levels of an entry.

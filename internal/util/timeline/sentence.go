@@ -38,6 +38,17 @@ const (
 	RolledBack      Kind = "rolled-back"
 	Configured      Kind = "configured"
 	Note            Kind = "note"
+	Missing         Kind = "missing" // its only host does not answer
+	Blocked         Kind = "blocked" // its output waits for the witness
+	BackedUp        Kind = "backed-up"
+	BackupFailed    Kind = "backup-failed"
+	HostDown        Kind = "host-down"
+	HostStopped     Kind = "host-stopped"
+	HostBack        Kind = "host-back"
+	HostDrained     Kind = "host-drained"
+	HostResumed     Kind = "host-resumed"
+	WitnessDown     Kind = "witness-down"
+	WitnessBack     Kind = "witness-back"
 )
 
 // Cause says why. The values are stored, are part of the API, and are sent between hosts.
@@ -65,9 +76,12 @@ const (
 	KilledLate      Cause = "killed-late"
 	KilledCrashed   Cause = "killed-crashed"
 	MigratedAway    Cause = "migrated-away"
+	Drained         Cause = "drained"
+	Snapshot        Cause = "snapshot"
+	Repair          Cause = "repair"
 )
 
-// Fact is something that happened to a VM.
+// Fact is something that happened to a VM, a host or the witness.
 type Fact struct {
 	Kind      Kind
 	VM        string
@@ -75,7 +89,10 @@ type Fact struct {
 	Cause     Cause
 	CauseHost string        // where the cause arose
 	Waited    time.Duration // 0 if it was not measured
+	Ending    time.Duration // that a shutdown has taken, in which the VM's services end
 	Detail    string        // a snapshot, settings, an error, or the text of a note
+	About     string        // see Entry
+	Backup    BackupNote
 }
 
 // phrase is the wording of a kind or a cause. {vm}, {host} and {detail} stand for the fact's values.
@@ -109,13 +126,27 @@ var kindPhrases = map[Kind]phrase{
 	RolledBack:      {text: "{vm} was rolled back to {detail}"},
 	Configured:      {text: "The settings of {vm} were changed: {detail}"},
 	Note:            {text: "{vm} on {host}: {detail}"},
+	Missing:         {"{vm} has no running copy on another host, and may be down", true},
+	Blocked:         {"Clients of {vm} get no answer until {host} can use the witness", true},
+	BackedUp:        {text: "A backup of {vm} was written to {detail} on {host}"},
+	BackupFailed:    {"A backup of {vm} failed on {host}: {detail}", true},
+	HostDown:        {"Host {host} stopped answering", true},
+	HostStopped:     {text: "colod was stopped on host {host}"},
+	HostBack:        {text: "Host {host} is back"},
+	HostDrained:     {text: "Host {host} is being drained, and takes no VMs"},
+	HostResumed:     {text: "Host {host} is no longer drained"},
+	WitnessDown:     {"The witness failed for host {host}", true},
+	WitnessBack:     {text: "The witness is back for host {host}"},
 }
 
 var causePhrases = map[Cause]phrase{
 	Request:         {text: " on request"},
 	Reboot:          {text: " for a reboot"},
 	HostLost:        {", because {host} stopped answering", true},
-	HostLeaves:      {text: ", because {host} was being shut down or drained"},
+	HostLeaves:      {text: ", because {host} was being shut down"},
+	Drained:         {text: ", because {host} was drained"},
+	Snapshot:        {text: ", because its memory is being saved for a snapshot"},
+	Repair:          {text: ", because its disks are being repaired"},
 	DaemonStopped:   {text: ", because colod was stopped on {host}"},
 	DaemonRestarted: {", because colod was restarted on {host}", true},
 	NewSettings:     {text: ", because a changed setting needs a new secondary"},
@@ -135,15 +166,23 @@ var causePhrases = map[Cause]phrase{
 }
 
 // Describe returns the entry for a fact, without its ID, order, time and author. An unknown cause,
-// such as one of a later release, is left out.
+// such as one of a later release, is called unknown where it matters.
 func Describe(f Fact) Entry {
 	kind := kindPhrases[f.Kind]
 	cause, known := causePhrases[f.Cause]
-	e := Entry{VM: f.VM, Kind: f.Kind, Level: Info}
+	e := Entry{VM: f.VM, Kind: f.Kind, Level: Info, About: f.About, DownMS: f.Ending.Milliseconds(), Path: f.Backup.Path, Pruned: f.Backup.Pruned}
 	if known {
 		e.Cause = f.Cause
 	}
 	isMove := f.Kind == Moved || f.Kind == Recovered
+	switch isLoss := f.Kind == Unprotected || f.Kind == Down; {
+	case !known && (isLoss || f.Kind == Moved):
+		cause.text = ", for an unknown reason"
+	case isLoss && !cause.isFault:
+		kind = phrase{text: strings.Replace(kind.text, "lost its protection", "runs unprotected", 1)}
+	case f.Kind == WitnessDown:
+		cause.text = ": " + termsafe.Line(termsafe.Foreign(f.Detail))
+	}
 	if kind.isFault || cause.isFault || isMove && !known {
 		e.Level = Warning
 	}
@@ -154,6 +193,9 @@ func Describe(f Fact) Entry {
 	if f.Waited > 0 {
 		e.WaitedMS = max(f.Waited.Milliseconds(), 1)
 		e.Rest += " Clients waited " + formatWait(f.Waited) + "."
+	}
+	if f.Kind == Moved {
+		e.Rest += " Connections stayed open."
 	}
 	return e
 }

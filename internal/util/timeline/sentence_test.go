@@ -9,10 +9,10 @@ import (
 
 func TestSentences(t *testing.T) {
 	for want, f := range map[string]Fact{
-		"web1 moved to b at 03:14, because a stopped answering. Clients waited 0.4 s.": {Kind: Moved, Cause: HostLost, Waited: 412 * time.Millisecond},
-		"web1 moved to b at 03:14, because its copy on a stopped responding.":          {Kind: Moved, Cause: Hung},
-		"web1 moved to b at 03:14 on request. Clients waited less than 0.1 s.":         {Kind: Moved, Cause: Request, Waited: time.Millisecond},
-		"web1 moved to b at 03:14.":        {Kind: Moved, Cause: "of a later release"},
+		"web1 moved to b at 03:14, because a stopped answering. Clients waited 0.4 s. Connections stayed open.": {Kind: Moved, Cause: HostLost, Waited: 412 * time.Millisecond},
+		"web1 moved to b at 03:14, because its copy on a stopped responding. Connections stayed open.":          {Kind: Moved, Cause: Hung},
+		"web1 moved to b at 03:14 on request. Clients waited less than 0.1 s. Connections stayed open.":         {Kind: Moved, Cause: Request, Waited: time.Millisecond},
+		"web1 moved to b at 03:14, for an unknown reason. Connections stayed open.":                             {Kind: Moved, Cause: "of a later release"},
 		"Snapshot {vm} of web1 was taken.": {Kind: SnapshotTaken, Detail: "{vm}"},
 	} {
 		f.VM, f.Host, f.CauseHost = "web1", "b", "a"

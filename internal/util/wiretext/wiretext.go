@@ -75,3 +75,6 @@ func IsTemporary(message string) bool {
 	parts := []string{"a backup can begin when", "is under way", "start the backup again", "does not run on node"}
 	return slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(message, part) })
 }
+
+// LaterDiffers is the detail of a divergence whose next segments differ as well.
+const LaterDiffers = "later segments differ too"

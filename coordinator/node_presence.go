@@ -1,0 +1,107 @@
+package coordinator
+
+import (
+	"os"
+	"path/filepath"
+	"time"
+
+	"colod/internal/util/timeline"
+)
+
+// A host that dies writes no last entry, and the other one may die with it. So the daemon keeps a
+// file whose time says when it lived last, and removes it when it ends in order.
+const aliveEvery = 500 * time.Millisecond
+
+// returnWait is how long a host that has connected gets to tell of its return itself.
+const returnWait = 3 * time.Second
+
+func (t *sharedTimeline) findAliveFile() string {
+	return filepath.Join(t.node.cfg.StateDir, "events", "alive")
+}
+
+// findPresence returns the newest entry in which a host has gone or returned.
+func (t *sharedTimeline) findPresence(host string) timeline.Entry {
+	return t.book.FindLast(func(e *timeline.Entry) bool { return e.About == host && e.VM == "" })
+}
+
+// isAway reports whether the timeline says that a host has gone, and not yet that it is back.
+func (t *sharedTimeline) isAway(host string) bool {
+	last := t.findPresence(host)
+	return last.Kind == timeline.HostDown || last.Kind == timeline.HostStopped
+}
+
+func (t *sharedTimeline) recordHost(at time.Time, kind timeline.Kind, host string) {
+	t.book.Record(at, timeline.Fact{Kind: kind, Host: host, About: host})
+}
+
+// recordStart tells how the previous colod of this host has ended, and that the host is back.
+func (t *sharedTimeline) recordStart() {
+	self := t.node.cfg.Node
+	if st, err := os.Stat(t.findAliveFile()); err == nil && !t.isAway(self) {
+		t.recordHost(st.ModTime(), timeline.HostDown, self)
+	}
+	if t.isAway(self) {
+		t.recordHost(time.Now(), timeline.HostBack, self)
+	}
+	_ = os.WriteFile(t.findAliveFile(), nil, 0o600) // the supervision reports a state_dir that takes no writes
+}
+
+// keepAlive renews the file's time until the node ends.
+func (t *sharedTimeline) keepAlive() {
+	tick := time.NewTicker(aliveEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-t.node.ctx.Done():
+			return
+		case now := <-tick.C:
+			_ = os.Chtimes(t.findAliveFile(), now, now)
+		}
+	}
+}
+
+// recordStop must be called while the other hosts are connected, so that they take the end for no fault.
+func (t *sharedTimeline) recordStop() {
+	self := t.node.cfg.Node
+	f := timeline.Fact{Kind: timeline.HostStopped, Host: self, About: self, Cause: timeline.Request}
+	if t.node.hostEnds.Load() != nil {
+		f.Cause, f.CauseHost = timeline.HostLeaves, self
+	}
+	t.book.Record(time.Now(), f)
+	_ = os.Remove(t.findAliveFile())
+}
+
+// recordLoss tells that another host has stopped answering. It may wait for the heartbeat process.
+func (t *sharedTimeline) recordLoss(host string, at time.Time) {
+	if t.node.ctx.Err() != nil || t.isAway(host) {
+		return
+	}
+	if last := (driverNetwork{t.node}).FindLastHeartbeat(host); !last.IsZero() && last.Before(at) {
+		at = last
+	}
+	t.recordHost(at, timeline.HostDown, host)
+}
+
+// recordReturn is for a host that does not know that it was missed: it was only cut off, or has lost its events.
+func (t *sharedTimeline) recordReturn(host string, at time.Time) {
+	select {
+	case <-t.node.ctx.Done():
+	case <-time.After(returnWait):
+		last := t.findPresence(host)
+		if t.isAway(host) && last.Time.Before(at) && t.node.Connected(host) {
+			t.recordHost(at, timeline.HostBack, host)
+		}
+	}
+}
+
+// recordWitness tells whether this host can use the witness, if that has changed.
+func (t *sharedTimeline) recordWitness(at time.Time, problem string) {
+	f := timeline.Fact{Kind: timeline.WitnessBack, Host: t.node.cfg.Node, About: timeline.Witness}
+	last := t.book.FindLast(func(e *timeline.Entry) bool { return e.About == f.About && e.Host == f.Host })
+	if problem != "" {
+		f.Kind, f.Detail = timeline.WitnessDown, problem
+	}
+	if (last.Kind == timeline.WitnessDown) != (problem != "") && t.node.ctx.Err() == nil {
+		t.book.Record(at, f)
+	}
+}

@@ -1,0 +1,57 @@
+package pair
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"colod/internal/util/wiretext"
+)
+
+// After a move or a new setting, the other host needs a moment until it takes a secondary, and the
+// first attempts may fail.
+const (
+	copyExpectedFor  = 20 * time.Second
+	copyExpectedTill = 3 // failures in a row
+)
+
+// FindWork reports what is under way on this host, and ends by itself.
+func (m *Machine) FindWork() (changesRoles, copies bool) {
+	return m.planner.changesRoles(), m.syncing.isExpected()
+}
+
+// isExpected reports whether the VM is being copied, or will be in a moment without anybody's help.
+func (st *syncingState) isExpected() bool {
+	m := st.m
+	if m.state != Solo {
+		return m.state == Syncing
+	}
+	return m.autoProtects() && !m.vm.paused && m.choice.failures <= copyExpectedTill && m.clock.now-m.soloAt < copyExpectedFor &&
+		slices.ContainsFunc(m.peers.order, func(name string) bool {
+			s := m.peers.lastStatus(name)
+			return m.peers.isUp(name) && (s == nil || !s.HostEnds && !strings.HasSuffix(s.Reason, wiretext.Drained))
+		})
+}
+
+// changesRoles reports whether this host is between two settled states, or is about to leave one.
+func (p *planner) changesRoles() bool {
+	m := p.m
+	for _, name := range m.peers.order { // a host without a copy reads the record only now and then
+		if s := m.peers.lastStatus(name); s != nil && s.Generation > m.owner.Record.Generation && !m.owner.ArbiterDown {
+			return true
+		}
+	}
+	switch m.state {
+	case Claiming, Switching, Fenced:
+		return !m.owner.ArbiterDown
+	case Promoting:
+		return !wiretext.IsStartFailure(m.reason)
+	case Idle:
+		return m.idle.wait != waitHeld && m.idle.wait != waitFormer && !m.owner.ArbiterDown && m.peers.isUp(m.Partner())
+	case Stopped:
+		return !m.stopped.settled && !m.owner.ArbiterDown
+	case Protected, Checkpointing:
+		return m.unusable != "" || m.quit || m.planner.step != planNone
+	}
+	return false
+}

@@ -1,0 +1,62 @@
+package server
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"time"
+
+	"colod/coordinator/driver"
+	"colod/internal/anyhost"
+	"colod/internal/util/wish"
+)
+
+// beginWithin is the time that a command gets to make the VM busy, before the next one is let go.
+const beginWithin = 2 * time.Second
+
+// serveWait tells a command whether to wait. It only advises: each operation still checks for itself.
+// A primary's host that cannot be asked is therefore no obstacle.
+func (s *Server) serveWait(w http.ResponseWriter, r *http.Request) {
+	var q anyhost.WaitRequest
+	s.onPair(w, r, &q, func(ctx context.Context, d *driver.Driver) (any, error) {
+		if from, passed := r.Context().Value(fromNode{}).(string); passed && !d.HasPart(from) {
+			return anyhost.WaitAnswer{}, nil
+		}
+		a, o := anyhost.WaitAnswer{Busy: s.explainBusy(d, q.For)}, s.findOperations(d.Name())
+		switch primary, last, now := d.LastRecord().Speaker, o.letGo.Load(), time.Now(); {
+		case a.Busy != "" && !q.Done:
+		case primary != s.cfg.Node && !isFromNode(r):
+			_, _ = s.askNode(ctx, primary, r.URL.RequestURI(), q, &a)
+		case q.Done:
+			o.letGo.Store(nil)
+		case last != nil && now.Sub(*last) < beginWithin, !o.letGo.CompareAndSwap(last, &now):
+			a.Busy = "another command has just begun"
+		}
+		return a, nil
+	})
+}
+
+// explainBusy returns which of the obstacles holds on this host, or "".
+func (s *Server) explainBusy(d *driver.Driver, obstacles []string) string {
+	minds := func(what string) bool { return slices.Contains(obstacles, what) }
+	changes, copies := driver.FindWork(d)
+	st, known := d.Status()
+	o, p := s.findOperations(d.Name()), driver.ReadWish(d)
+	switch {
+	case !known:
+		return "its settings are being changed"
+	case minds(anyhost.Operation) && (o.attempt.Load().isRunning() || isRestarting(p)):
+		return "it is being restarted"
+	case minds(anyhost.Operation) && len(o.turn) > 0 && (p.Failure == "" || p.Phase != wish.Due):
+		return "another operation is under way"
+	case changes:
+		return "its hosts are changing roles"
+	case minds(anyhost.Copy) && copies:
+		return anyhost.Copying
+	case minds(anyhost.Backup) && st.Backup != nil:
+		return "a backup is under way"
+	case minds(anyhost.Verify) && st.Disks != nil && st.Disks.Verifying != nil:
+		return "its disks are being compared"
+	}
+	return ""
+}

@@ -1,0 +1,56 @@
+package backup
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"colod/coordinator/api"
+	"colod/internal/util/timeline"
+)
+
+// List returns the backups of a VM, the oldest first: those that its events name, and those in the
+// series below roots and of its last regular backup.
+func List(vm *api.PairStatus, events []timeline.Entry, roots []string) ([]api.BackupOutcome, error) {
+	all := []api.BackupOutcome{}
+	for _, e := range events {
+		all = slices.DeleteFunc(all, func(b api.BackupOutcome) bool {
+			return e.Kind == timeline.Deleted || e.Kind == timeline.BackedUp && b.Path == e.Path && b.Node == e.Host || slices.Contains(e.Pruned, filepath.Dir(b.Path))
+		})
+		if e.Kind == timeline.BackedUp {
+			all = append(all, api.BackupOutcome{Time: e.Time, Node: e.Host, Path: e.Path})
+		}
+	}
+	all = slices.DeleteFunc(all, func(b api.BackupOutcome) bool {
+		_, err := os.Stat(b.Path)
+		return b.Node == vm.Node && errors.Is(err, fs.ErrNotExist)
+	})
+	var series []string
+	for _, root := range roots {
+		if _, err := os.ReadDir(root); err != nil {
+			return nil, err
+		}
+		series = append(series, makeAbsolute(root), makeAbsolute(filepath.Join(root, vm.Pair)), makeAbsolute(filepath.Join(root, requestedDir, vm.Pair)))
+	}
+	if b := vm.LastBackup; b != nil && b.Error == "" {
+		series = append(series, filepath.Dir(filepath.Dir(b.Path)))
+	}
+	for _, dir := range series {
+		for _, m := range listSeries(dir) {
+			if m.relateTo(Owner{Identity: vm.Identity}) != foreign && !slices.ContainsFunc(all, func(b api.BackupOutcome) bool { return filepath.Dir(b.Path) == m.dir }) {
+				all = append(all, api.BackupOutcome{Time: m.manifest.Time, Node: vm.Node, Path: m.images[0]})
+			}
+		}
+	}
+	slices.SortStableFunc(all, func(a, b api.BackupOutcome) int { return a.Time.Compare(b.Time) })
+	return all, nil
+}
+
+func makeAbsolute(path string) string {
+	if whole, err := filepath.Abs(path); err == nil {
+		return whole
+	}
+	return path
+}

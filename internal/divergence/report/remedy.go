@@ -1,0 +1,212 @@
+package report
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"colod/compare"
+	"colod/internal/frame"
+	"colod/internal/util/lazyre"
+	"colod/internal/util/wiretext"
+)
+
+// Remedy is the result of trying tolerances on a response, with the code that would apply them.
+type Remedy struct {
+	Rules    []Rule `json:"rules,omitempty"`    // that together hide all differences that were seen
+	Whole    bool   `json:"whole,omitempty"`    // the response was seen to its end
+	Obstacle string `json:"obstacle,omitempty"` // what else differs, so that a rule for the first difference would not help
+}
+
+// Rule is a proposed tolerance.
+type Rule struct {
+	Name    string `json:"name"`
+	Entry   string `json:"entry"`             // for the list tolerances, as YAML
+	Warning string `json:"warning,omitempty"` // what it risks
+
+	header, pattern string
+}
+
+// maxRules bounds the tolerances that are proposed for one response.
+const maxRules = 6
+
+// findRemedy adds a rule for one difference after the other, until none is left or no rule hides it.
+func findRemedy(r *Report, v *compare.Divergence, inForce []compare.Tolerance) *Remedy {
+	if rules := propose(r); len(rules) == 1 && rules[0].header+rules[0].pattern == "" { // nothing is compared any more
+		return &Remedy{Rules: rules, Whole: true}
+	} else if r.Bytes == nil {
+		return nil
+	}
+	mine, theirs, m := v.PrimaryAround, v.SecondaryAround, &Remedy{}
+	for next, at := *r, v.Around; at >= 0; {
+		next.Bytes, next.Position.Stream = &Bytes{At: at, Primary: mine, Secondary: theirs}, r.Position.Stream+uint64(at-v.Around)
+		if len(m.Rules) > 0 {
+			next.Cause = Classify(next.evidence())
+		}
+		for _, rule := range propose(&next) {
+			t := compare.Tolerance{Kind: v.Key.Kind, Header: rule.header}
+			if rule.pattern != "" {
+				t.Pattern = regexp.MustCompile(rule.pattern)
+			}
+			if left := compare.FindUntolerated(append(slices.Clip(inForce), t), v.Key, mine, theirs); (left < 0 || left > at) && len(m.Rules) < maxRules {
+				at, inForce, m.Rules = left, append(slices.Clip(inForce), t), append(m.Rules, Rule{Name: rule.Name, Entry: rule.Entry, Warning: rule.Warning})
+				break
+			}
+		}
+		if at == next.Bytes.At && len(m.Rules) == 0 {
+			return &Remedy{}
+		} else if at == next.Bytes.At {
+			return &Remedy{Obstacle: next.Cause.Title}
+		}
+	}
+	if v.Detail == wiretext.LaterDiffers {
+		return &Remedy{Obstacle: "later segments"}
+	}
+	m.Whole = r.Flow.Kind == "udp" || endsResponse(mine, r)
+	return m
+}
+
+// guessRemedy is findRemedy for a report that has only its stored bytes, such as one of an earlier release.
+func guessRemedy(r *Report) *Remedy {
+	if b := r.Bytes; b != nil && b.Payload == string(PayloadFull) && r.evidence().hasBytes() {
+		m := findRemedy(r, &compare.Divergence{PrimaryAround: b.Primary, SecondaryAround: b.Secondary, Around: b.At}, nil)
+		if m.Whole = m.Whole && r.Position.Offset-b.At+len(b.Primary) >= int(r.Position.Length); len(m.Rules) > 0 || m.Obstacle != "" {
+			return m
+		}
+	}
+	if rules := propose(r); len(rules) == 1 {
+		return &Remedy{Rules: rules}
+	}
+	return &Remedy{}
+}
+
+var contentLength = lazyre.New(`(?i)\ncontent-length: *(\d+)`)
+
+// endsResponse reports whether nothing of the response follows b.
+func endsResponse(b []byte, r *Report) bool {
+	head, body, hasHead := bytes.Cut(b, []byte("\r\n\r\n"))
+	if hasHead && len(head) >= 12 && bytes.HasPrefix(head, []byte("HTTP/1.")) {
+		if status := string(head[9:12]); status == "204" || status == "304" || strings.HasPrefix(r.Request, "HEAD") {
+			return true
+		} else if m := contentLength().FindSubmatch(head); m != nil {
+			return string(m[1]) == strconv.Itoa(len(body))
+		}
+	}
+	const lastChunk, readyForQuery = "\r\n0\r\n\r\n", "Z\x00\x00\x00\x05"
+	return bytes.HasSuffix(b, []byte(lastChunk)) || bytes.HasSuffix(b[:len(b)-1], []byte(readyForQuery)) ||
+		bytes.HasSuffix(bytes.TrimSpace(b), []byte("</html>")) || (b[0] == '{' || b[0] == '[') && json.Valid(b)
+}
+
+// timePatterns hide the time of day. Each needs some bytes outside of its group.
+var timePatterns = []struct{ name, pattern string }{
+	{"iso-time", `[0-9]{4}-[0-9]{2}-[0-9]{2}[ T]([0-9:.]+)`},
+	{"dated-time", `[A-Z][a-z]{2}[- /][0-9]{4}[ :]([0-9:.]+)`},
+	{"time", `[0-9]{2}:([0-9]{2}:[0-9]{2}[.0-9]*)`},
+	{"unix-time", `\b1[4-9][0-9]([0-9]{7}[.0-9]*)`},
+}
+
+// propose returns rules that may hide the first difference of r, the narrowest first.
+func propose(r *Report) (all []Rule) {
+	f := &r.Flow
+	if f.Kind != "tcp" && f.Kind != "udp" || r.Bytes != nil && !r.Bytes.sameLength() {
+		return nil
+	}
+	key, port := "port", f.GuestPort
+	if f.Outgoing {
+		key, port = "peer_port", f.PeerPort
+	}
+	add := func(name, header, pattern, warning string) {
+		what := "uncompared: true"
+		if header != "" {
+			what = "header: " + header
+		} else if pattern != "" {
+			what = "pattern: '" + pattern + "'"
+		}
+		name = fmt.Sprint(strings.ToLower(name), "-", port)
+		all = append(all, Rule{name, fmt.Sprintf("{name: %s, protocol: %s, %s: %d, %s}", name, f.Kind, key, port, what), warning, header, pattern})
+	}
+	switch k, field := r.Cause.Kind, r.Cause.Field; {
+	case f.Kind == "udp" && !f.Outgoing && slices.Contains([]string{"ssdp", "mdns"}, f.Service):
+		add(f.Service, "", "", "these datagrams are not compared at all any more")
+	case k == KindHTTPDate:
+		add("date", "Date", "", "")
+	case k == KindHTTPHeader && simpleName(field):
+		if (&compare.Tolerance{Kind: frame.KindTCP, Port: 1, Header: field}).Check() == "" {
+			add(field, field, "", "make sure that no client acts on this header")
+		}
+	case k == KindHTTPCookie:
+		add("set-cookie", "Set-Cookie", "", "the secondary does not know the primary's session: the next request with this cookie diverges, and after a takeover the session is lost")
+	case r.Bytes == nil:
+	case k == KindJSONField && simpleName(field) && classOf(r.Bytes) != "":
+		add("json-"+field, "", fmt.Sprintf(`"%s"\s*:\s*"?(%s)`, regexp.QuoteMeta(field), classOf(r.Bytes)), "make sure that no client acts on this value")
+	case k == KindClock:
+		for _, t := range timePatterns {
+			add(t.name, "", t.pattern, "it hides every time of this form on this port: if the VM stores one, a client may read another value after a takeover")
+		}
+	}
+	return all
+}
+
+// sameLength says whether the line with the difference is as long on both sides, as far as it can be seen: no tolerance hides more
+// bytes on one side.
+func (b *Bytes) sameLength() bool {
+	if b.At >= min(len(b.Primary), len(b.Secondary)) {
+		return true
+	}
+	p, s := bytes.IndexByte(b.Primary[b.At:], '\n'), bytes.IndexByte(b.Secondary[b.At:], '\n')
+	return p < 0 || s < 0 || p == s
+}
+
+// simpleName says whether s can stand in YAML and in a pattern without quoting.
+func simpleName(s string) bool {
+	if s == "" || len(s) > 40 {
+		return false
+	}
+	for i := range len(s) {
+		if c := s[i]; !letter(c) && !digit(c) && c != '-' && c != '_' {
+			return false
+		}
+	}
+	return true
+}
+
+// classOf is a pattern for the characters of the word in which the first difference lies.
+func classOf(b *Bytes) string {
+	in := func(c byte) bool { return digit(c) || letter(c) || strings.IndexByte("-_+/=.:", c) >= 0 }
+	digits, hex, word := true, true, true
+	end := 0
+	for _, side := range [2][]byte{b.Primary, b.Secondary} {
+		if b.At >= len(side) || !in(side[b.At]) {
+			return ""
+		}
+		from, to := b.At, b.At
+		for from > 0 && side[from-1] != ':' && in(side[from-1]) {
+			from--
+		}
+		for to < len(side) && in(side[to]) {
+			to++
+		}
+		if end != 0 && to != end {
+			return "" // no tolerance hides values of two lengths
+		}
+		end = to
+		for _, c := range side[from:to] {
+			digits = digits && digit(c)
+			hex = hex && (digit(c) || c >= 'a' && c <= 'f')
+			word = word && in(c)
+		}
+	}
+	switch {
+	case digits:
+		return `[0-9]+`
+	case hex:
+		return `[0-9a-f]+`
+	case word:
+		return `[-0-9A-Za-z_+/=.:]+`
+	}
+	return ""
+}

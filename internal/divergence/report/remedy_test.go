@@ -1,0 +1,130 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"colod/compare"
+	"colod/internal/frame"
+	"colod/internal/test/must"
+	"colod/internal/util/wiretext"
+)
+
+// makeDivergence makes both sides of a text in which «a|b» is a on the primary and b on the secondary.
+func makeDivergence(text string, port uint16) *compare.Divergence {
+	v, either := diverged(1, 0, true), regexp.MustCompile(`«(.*?)\|(.*?)»`)
+	v.PrimaryAround, v.SecondaryAround = either.ReplaceAll([]byte(text), []byte("$1")), either.ReplaceAll([]byte(text), []byte("$2"))
+	v.Around, v.Key.GuestPort = strings.Index(text, "«"), port
+	return v
+}
+
+func collect(t *testing.T, opt Options, v *compare.Divergence) *Report {
+	opt.Context = cmp.Or(opt.Context, 256)
+	c := collector(t, opt)
+	c.Diverged(v, 1, "", "GET /login")
+	must.OK(t, c.Close())
+	return readAll(t, c.opt.Dir, Filter{})[0]
+}
+
+const datedHead = "HTTP/1.1 200 OK\r\nDate: Sat, 21 Nov 2026 15:09:2«5|6» GMT\r\n"
+
+// TestSavingNeedsTheWholeResponse: also what lies far behind the stored bytes decides.
+func TestSavingNeedsTheWholeResponse(t *testing.T) {
+	far := "Content-Length: 5008\r\n\r\n" + strings.Repeat("text ", 1000)
+	for name, c := range map[string]struct {
+		text, detail, inForce, want string
+		port                        uint16
+	}{
+		"only the date":       {text: datedHead + far + "the end.", want: "date-80:1+0"},
+		"the body too":        {text: datedHead + far + "the «en|an»d."},
+		"a later segment too": {text: datedHead + far, detail: wiretext.LaterDiffers},
+		"its end is unseen":   {text: datedHead + far, want: "date-80:0+1"},
+		"a time in the body":  {text: datedHead + far + "10:00:0«1|2»", want: "time-80:1+0 date-80:0+0"},
+		"a cookie too":        {text: datedHead + "Set-Cookie: s=«abc|xyz»\r\n" + far + "the end.", want: "set-cookie-80:1+0 date-80:0+0"},
+		"which is tolerated":  {text: datedHead + "Set-Cookie: s=«abc|xyz»\r\n" + far + "the end.", inForce: "Set-Cookie", want: "date-80:1+0"},
+		"a longer cookie":     {text: datedHead + "Set-Cookie: s=«abc|wxyz»\r\n" + far + "the end."},
+		"a wrong clock":       {text: "HTTP/1.1 204 OK\r\nDate: Sat, 21 Nov 2026 1«5|6»:09:25 GMT\r\n\r\n"},
+		"a framing header":    {text: "HTTP/1.1 204 OK\r\nConnection: «close|other»\r\n\r\n"},
+		"PostgreSQL's now()":  {text: "D\x00\x00\x00\x22\x00\x01\x00\x00\x00\x182026-11-21 15:09:25.«1|2»+00Z\x00\x00\x00\x05I", port: 5432, want: "iso-time-5432:1+0"},
+	} {
+		v := makeDivergence(c.text, cmp.Or(c.port, 80))
+		v.Detail = c.detail
+		r := collect(t, Options{Tolerances: func() []compare.Tolerance {
+			return []compare.Tolerance{{Kind: frame.KindTCP, Port: 80, Header: c.inForce}}
+		}}, v)
+		var got []string
+		for _, s := range Suggest(slices.Values([]*Report{r})) {
+			got = append(got, fmt.Sprintf("%s:%d+%d", s.Name, s.Saves.Count, s.Unchecked))
+		}
+		if strings.Join(got, " ") != c.want || len(r.Bytes.Primary) > 512 {
+			t.Errorf("%s: %v, want %q; %+v, %d bytes stored", name, got, c.want, r.Remedy, len(r.Bytes.Primary))
+		}
+	}
+}
+
+func TestViewsHideSecrets(t *testing.T) {
+	text := "HTTP/1.1 302 Found\r\nSet-Cookie: s=hunter2hunter2hunter2«1|2»hunter2\r\nLocation: /a?code=hunter2\r\n\r\n{\"password\": \"my hunter2\"}"
+	for _, context := range []int{16, 256} { // the first cuts the cookie's name off
+		all := []*Report{collect(t, Options{Context: context}, makeDivergence(text, 80))}
+		s, out := Summarize(slices.Values(all), time.Time{}, time.Time{}), new(strings.Builder)
+		must.OK(t, cmp.Or(WriteText(out, all[0]), WriteSummary(out, s), WriteHTML(out, all, s)))
+		if got := out.String(); strings.Contains(got, "nter2") || !strings.Contains(got, "<mark>****") || strings.Count(got, "GET /login") < 3 {
+			t.Errorf("%s", got)
+		}
+	}
+	for payload, want := range map[Payload]string{PayloadRedact: "GET", PayloadNone: ""} {
+		if r := collect(t, Options{Payload: payload}, makeDivergence(`{"hunter2": «1|2»}`, 80)); r.Request != want || r.Remedy != nil {
+			t.Errorf("%s: %q, %+v", payload, r.Request, r.Remedy)
+		}
+	}
+}
+
+func TestQuotedWordsStayText(t *testing.T) {
+	for _, word := range []string{"web1", "a b", `'[0-9]'`, `'"a"\s'`, "'$HOME `id`'"} {
+		if got, err := exec.Command("sh", "-c", "printf %s "+quoteWord(word)).Output(); string(got) != word {
+			t.Errorf("%q becomes %q, %v", word, got, err)
+		}
+	}
+}
+
+func FuzzRemedy(f *testing.F) {
+	v := makeDivergence(datedHead+"Content-Length: 9\r\n\r\n{\"id\": «1|2»}", 80)
+	f.Add(v.PrimaryAround, v.SecondaryAround)
+	f.Fuzz(func(t *testing.T, mine, theirs []byte) {
+		if ranges := differences(mine, theirs); len(ranges) > 0 {
+			v.PrimaryAround, v.SecondaryAround, v.Around = mine, theirs, ranges[0][0]
+			r := Of(v, time.Time{})
+			if m := findRemedy(r, v, nil); len(m.Rules) > 0 && len(mine) != len(theirs) {
+				t.Errorf("%+v for two lengths", m)
+			}
+			splitSides(r.Bytes.HideSecrets())
+		}
+	})
+}
+
+// addDateRemedy makes r a report of a whole response in which only the date differs.
+func addDateRemedy(r *Report) *Report {
+	r.Remedy = findRemedy(sample(0), makeDivergence(datedHead+"Content-Length: 0\r\n\r\n", 80), nil)
+	return r
+}
+
+// TestReportsOfEarlierReleases have only their stored bytes, which decide as far as they reach.
+func TestReportsOfEarlierReleases(t *testing.T) {
+	for body, want := range map[string]string{"ab": "[1 0]", "a": "[0 1]", "a«b|c»": "[]"} {
+		v := makeDivergence(datedHead+"Content-Length: 2\r\n\r\n"+body, 80)
+		v.Offset, v.Len = v.Around, uint32(len(v.PrimaryAround))
+		var got []int
+		for _, s := range Suggest(slices.Values([]*Report{Of(v, day)})) {
+			got = append(got, s.Saves.Count, s.Unchecked)
+		}
+		if fmt.Sprint(got) != want {
+			t.Errorf("%s: saved and unchecked are %v, want %s", body, got, want)
+		}
+	}
+}
