@@ -1,4 +1,4 @@
-// Operations on a VM, for those who may operate. Each asks first.
+// Operations on a VM or a host, for those who may operate. Each asks first.
 
 import { $, bytes, clean, make, moment, post, readLines, set } from "/common.js";
 
@@ -7,25 +7,27 @@ const SUCCESS_SHOWN = 30_000; // milliseconds; a failure stays
 const isProtected = (p) => ["protected", "checkpointing"].includes(p.state);
 const runs = (p) => isProtected(p) || ["solo", "syncing"].includes(p.state);
 
+const hasDisks = (p, vm) => (runs(p) || p.stopped_on) && vm.machine?.disks?.some((d) => d.kind === "replicated");
+const showPrinted = (p, here, { result }) => result.trim().replace(/\.$/, "").replaceAll(/\.?\n/g, ". ");
+
 // An operation is offered when its condition holds. ask and done get the status from before it, and this host's name.
 const operations = [
   { name: "Start", op: "start", when: (p) => p.state === "stopped", ask: (p, here) => `Start the VM on host ${here}.`, done: (p, here) => `${p.pair} runs on host ${here}` },
   { name: "Protect", op: "protect", when: (p) => p.state === "solo", ask: () => "Copy the VM to the other host. It keeps serving clients.", done: (p) => `${p.pair} is protected` },
   {
-    name: "Take snapshot", op: "snapshots", when: (p, vm) => runs(p) && vm.machine?.disks?.some((d) => d.kind === "replicated"),
+    name: "Take snapshot", op: "snapshots", when: hasDisks, waits: true,
     field: "Name (optional)", body: (name) => ({ name }), ask: () => "Save the present state of the disks on both hosts. The VM keeps running.",
     done: (p, here, { result }) => `Its name is ${result.name}` + (result.missing ? `. The other host does not have it yet: ${result.missing}` : ""),
   },
   {
-    name: "Migrate", op: "switchover", when: isProtected, done: (p) => `${p.pair} now runs on host ${p.standby}`,
+    name: "Migrate", op: "switchover", waits: true, when: isProtected, done: (p) => `${p.pair} now runs on host ${p.standby}`,
     ask: (p) => `Move the VM to host ${p.standby}. Connections stay open. The VM is unprotected until it has been copied back.`,
   },
   {
-    name: "Begin maintenance", op: "maintenance", when: (p) => !p.maintenance, field: "Reason (optional)", body: (why) => ({ on: true, why }),
-    ask: () => "The VM is not taken over, restarted or protected automatically until you end maintenance.",
+    name: "Back up", path: (p, vm) => `/v1/hosts/${encodeURIComponent(vm.primary)}/pairs/${encodeURIComponent(p.pair)}/backup`, when: hasDisks, done: showPrinted,
+    ask: () => "Write a backup into the folder _requested of backup.to. It keeps as many as backup.keep says, and the nightly ones stay. The VM keeps running.",
   },
-  { name: "End maintenance", op: "maintenance", when: (p) => p.maintenance, body: () => ({ on: false }), ask: () => "Automatic actions resume. A takeover or start that was held happens now." },
-  { name: "Checkpoint", op: "checkpoint", when: isProtected, ask: () => "Copy the primary to the secondary now. The VM is paused for some milliseconds." },
+  { name: "Turn takeovers on", op: "maintenance", when: (p) => p.maintenance, body: () => ({ on: false }), ask: () => "Automatic actions resume. A takeover or start that was held happens now." },
   {
     name: "Reboot", op: "restart", danger: true, when: runs, body: () => ({ orderly: true }), done: (p) => `${p.pair} is booting`,
     ask: () => "The VM's operating system shuts down properly, and the VM starts again with its pending settings. Clients lose their connections. If it does not shut down, it is not killed.",
@@ -68,6 +70,34 @@ $("snapshots").addEventListener("click", ({ target: { dataset } }) => {
   if (s) operate(snapshotOperations[dataset.operation](s), "snapshot-outcome");
 });
 
+const hostOperations = {
+  drain: (host) => ({ name: "Drain", ask: () => `Move all VMs away from host ${host}, so that you can work on it. Connections stay open. With two hosts, the VMs are unprotected until you resume it.` }),
+  resume: (host) => ({ name: "Resume", ask: () => `Host ${host} takes VMs again, and those that were moved away return. Connections stay open.` }),
+};
+
+export function makeHostButton(h) {
+  const operation = h.verdict.issues?.some((i) => i.code === "drained") ? "resume" : "drain";
+  const button = make("button", "plain small", hostOperations[operation](h.name).name);
+  Object.assign(button.dataset, { operation, host: h.name });
+  return button;
+}
+
+$("hosts").addEventListener("click", ({ target: { dataset: { operation, host } } }) => {
+  if (!host) return;
+  const { name, ask } = hostOperations[operation](host);
+  operate({ name, ask: () => ask() + " Keep this page open until it is done.", path: () => `/v1/hosts/${encodeURIComponent(host)}/${operation}`, done: showPrinted },
+    "host-outcome", { p: { pair: `host ${host}` }, changed() {} });
+});
+
+// awaitVM returns when no copy or other operation is in the way.
+async function awaitVM(name, show) {
+  for (; ; await new Promise((done) => setTimeout(done, 500))) {
+    const { busy } = await (await post(`/v1/pairs/${encodeURIComponent(name)}/wait`, { for: ["operation", "copy", "backup"], done: true })).json();
+    if (!busy) return;
+    show(`waiting, because ${busy} ...`, "quiet");
+  }
+}
+
 const viewers = [{ name: "Console", page: "console", when: (p, vm) => runs(p) && !vm.note }, { name: "Screen", page: "screen", when: (p) => runs(p) && p.screen }];
 
 let shown = null; // what drawActions was called with last
@@ -89,7 +119,7 @@ $("confirm-no").addEventListener("click", () => $("confirm").close("no"));
 // drawActions offers what fits the VM's state. changed is called after an operation.
 export function drawActions(site, vm, role, listSnapshots, changed) {
   const p = vm.status;
-  shown = { p, here: site.node, mayOperate: role === "operate" && vm.here, listSnapshots, changed };
+  shown = { p, vm, here: site.node, mayOperate: role === "operate" && vm.here, listSnapshots, changed };
   $("actions").hidden = role !== "operate";
   for (const o of operations) o.button.hidden = !vm.here || !o.when(p, vm);
   for (const v of viewers) {
@@ -115,15 +145,16 @@ async function askFirst(o, p, here) {
   return dialog.returnValue === "yes";
 }
 
-async function operate(o, outcome = "action-outcome") {
-  const { p, here, changed } = shown;
+async function operate(o, outcome = "action-outcome", { p, vm, here, changed } = shown) {
   if (!await askFirst(o, p, here)) return;
   // The answer may come when another VM is shown.
-  const show = (text, mood) => set(outcome, `${o.name}${shown.p.pair === p.pair ? "" : ` (${p.pair})`}: ${text}`, mood);
+  const show = (text, mood) => set(outcome, `${o.name}${shown?.p.pair === p.pair ? "" : ` (${p.pair})`}: ${text}`, mood);
   show("in progress ...", "quiet");
   try {
+    const body = o.body?.($("confirm-input").value.trim()) ?? {};
+    if (o.waits) await awaitVM(p.pair, show);
     let last = null;
-    for await (last of readLines(await post(`/v1/pairs/${encodeURIComponent(p.pair)}/${o.op}`, o.body?.($("confirm-input").value.trim()) ?? {}, o.method))) {
+    for await (last of readLines(await post(o.path?.(p, vm) ?? `/v1/pairs/${encodeURIComponent(p.pair)}/${o.op}`, body, o.method))) {
       if (last.error) throw new Error(last.error);
       const far = last.progress;
       if (far) show(far.what + (far.total ? `, ${bytes(far.done)} of ${bytes(far.total)}` : ""), "quiet");

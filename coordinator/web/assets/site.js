@@ -1,5 +1,6 @@
 // The whole site: VMs, hosts, the witness, and what is wrong.
 
+import { makeHostButton } from "/actions.js";
 import { $, age, bytes, count, fill, fillTable, link, make, set } from "/common.js";
 import { describeBackup, isUrgent, makeFinding, makePill } from "/words.js";
 
@@ -61,10 +62,14 @@ function makeWitness(site) {
     makeFact("Address", ...(site.witness.length ? site.witness.map((w) => make("div", "", w)) : ["none: a directory decides (arbiter.file)"])));
 }
 
-export function drawSite(site) {
+export function drawSite(site, role) {
   const states = new Map();
   for (const { word } of site.guests.map((vm) => vm.status.verdict)) states.set(word, (states.get(word) || 0) + 1);
   set("summary", [...states].map(([word, n]) => `${n} ${word}`).join(" · ") || "None yet. colod protect adds one.");
   fillTable("vms", site.guests.map(makeRow));
-  fill($("hosts"), ...site.hosts.map((h) => makeHost(site, h)), makeWitness(site));
+  fill($("hosts"), ...site.hosts.map((h) => {
+    const card = makeHost(site, h);
+    if (h.up && role === "operate") card.firstChild.append(make("span", "grow"), makeHostButton(h));
+    return card;
+  }), makeWitness(site));
 }

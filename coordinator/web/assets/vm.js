@@ -2,10 +2,12 @@
 
 import { drawActions, makeSnapshotButtons } from "/actions.js";
 import { Chart } from "/chart.js";
-import { $, age, amount, bytes, count, duration, fill, fillFacts, fillTable, getJSON, link, make, micros, moment, percent, sentence, set } from "/common.js";
-import { describeBackup, makeFinding, moodOf } from "/words.js";
+import { $, age, amount, bytes, duration, fill, fillFacts, fillTable, getJSON, link, make, micros, moment, percent, sentence, set } from "/common.js";
+import { openDivergence } from "/divergence.js";
+import { describeBackup, findBackup, makeFinding, moodOf } from "/words.js";
 
 const KEEP = 900; // points, one a second
+const REPORTS = 50;
 const DETAILS_EVERY = 5000; // milliseconds
 
 // figures are those of the VM that is shown. series has each host's points, so that the charts continue across a takeover.
@@ -66,7 +68,7 @@ function drawMachine(site, vm, role) {
     ["Processors", m.smp, ...(p.vm?.accel === "tcg" ? [make("span", "warn", "emulated, without KVM")] : [])],
     ["Disks", ...(m.disks ? m.disks.map((d) => make("span", "", bytes(d.size) + " ", quiet(d.path.split("/").pop() + (d.kind === "shared" ? ", shared" : "")))) : ["none"])],
     ["Addresses", ...m.cards.flatMap((c) => [...(c.ips || []), quiet(`${c.mac} on ${c.bridge}`)])],
-    ["Last backup", describeBackup(p), ...(p.last_backup ? [quiet(p.last_backup.path)] : [])],
+    ["Last backup", describeBackup(p), ...(findBackup(p) ? [quiet(findBackup(p).path)] : [])],
     ["Pending until the next start", ...listPending(p)],
     ["Last crash", ...(vm.crash ? [describeCrash(site, vm, role)] : [])],
   ]);
@@ -98,7 +100,7 @@ function drawBars(id, counts) {
   }));
 }
 
-function drawProxy(p) {
+function drawReasons(p) {
   // The divergences are beside this, by cause. Here they are one row.
   const reasons = {};
   for (const [reason, n] of Object.entries(p.checkpoints.reasons || {})) {
@@ -106,15 +108,6 @@ function drawProxy(p) {
     reasons[name] = (reasons[name] || 0) + n;
   }
   drawBars("checkpoints", reasons);
-  fillFacts("facts", [
-    ["Mode", p.mode], ["Released", `${amount(p.released.frames)} ${p.released.frames === 1 ? "frame" : "frames"}, ${bytes(p.released.bytes)}`],
-    ["Equal / after a checkpoint / unprotected", `${amount(p.released.agreed)} / ${amount(p.released.covered)} / ${amount(p.released.alone)}`],
-    ["Checkpoints", amount(p.checkpoints.count)], ["Pause p50 / p99", `${micros(p.checkpoints.pause_ms.p50 * 1000)} / ${micros(p.checkpoints.pause_ms.p99 * 1000)}`],
-    ["Divergences", amount(p.divergences.count)], ["Delay p50 / p99", `${micros(p.hold_us.p50)} / ${micros(p.hold_us.p99)}`],
-    ["Comparison timeout", micros(p.path.budget_ms * 1000)], ["Waiting now", count(p.path.held, "frame")], ["Generation", p.generation],
-    ["QEMU", p.vm ? `${p.vm.qemu}, process ${p.vm.pid}` : "does not run"],
-    ...(p.cards || []).map((c) => [`Card ${c.mac}`, `${c.tap} on ${c.bridge}, ${bytes(c.released.bytes)}, ${amount(c.divergences)} divergences`]),
-  ]);
 }
 
 function drawCharts() {
@@ -122,18 +115,24 @@ function drawCharts() {
   for (const c of charts) c.draw(points);
 }
 
+function makeOpener(r) {
+  const button = make("button", "plain small", `${r.node}/${r.number}`);
+  Object.assign(button.dataset, { host: r.node, number: r.number });
+  return button;
+}
+
+$("reports").addEventListener("click", ({ target: { dataset } }) => dataset.number && openDivergence(figures.name, dataset.host, dataset.number));
+
 function drawDetails() {
   const d = figures.details;
   drawBars("causes", d?.causes);
   fillTable("reports", (d?.reports || []).toReversed().map((r) => [
-    make("span", "tight", r.number), make("span", "tight", moment(r.time)),
-    [make("b", "", (r.cause?.title || r.reason) + (r.cause?.sure === false ? " (likely)" : "")), make("div", "quiet", r.cause?.advice || "")],
-    r.flow?.text || "-",
-    make("span", "tight", r.position?.exact ? `byte ${r.position.stream}` : "-"),
+    makeOpener(r), make("span", "tight", moment(r.time)), (r.cause?.title || r.reason) + (r.cause?.sure === false ? " (likely)" : ""), r.request || r.flow?.text || "-",
     [make("div", "tight", r.checkpoint ? `${r.checkpoint.stop_ms.toFixed(1)} ms` : "-"),
       make("div", "tight quiet", `waited ${((r.timing?.held_us || 0) / 1000 + (r.checkpoint?.delay_ms || 0)).toFixed(1)} ms`)],
   ]));
-  set("report-note", figures.problem || (!d ? "" : d.reports ? `On host ${d.node}, "colod report show ${figures.name} NUMBER" prints the bytes of both copies.` : `Host ${d.node} has recorded no divergence.`));
+  set("report-note", figures.problem || (d?.missing.length ? `The reports of host ${d.missing.join(" and ")} are missing.` : d?.reports.length === 0 ? "None recorded." : ""));
+  $("export").href = $("divergence-export").href = `/v1/pairs/${encodeURIComponent(figures.name)}/reports/export`;
   drawSnapshots();
 }
 
@@ -170,7 +169,7 @@ export function drawVM(site, vm, role) {
   $("instruments").hidden = !!vm.note;
   $("snapshot-panel").hidden = !vm.machine?.disks?.some((d) => d.kind === "replicated") || !!vm.note;
   set("source", `from host ${p.node}`);
-  drawProxy(p);
+  drawReasons(p);
 }
 
 // refreshFigures asks the primary's host for new points, and less often for reports and snapshots.
@@ -186,7 +185,11 @@ export async function refreshFigures(vm) {
     f.series.set(node, points[0]?.id <= after ? points : known.concat(points).slice(-KEEP)); // a restarted colod counts from 1
     if (f.details?.node !== node || Date.now() >= f.due) {
       f.due = Date.now() + DETAILS_EVERY;
-      f.details = await get("details");
+      const d = await get("details");
+      const others = await Promise.all(vm.status.peers.map(async (peer) => (peer.up && await get("details", { node: peer.node }).catch(() => null)) || { missing: peer.node }));
+      d.missing = others.flatMap((o) => o.missing ?? []);
+      d.reports = [d, ...others].flatMap((o) => o.reports ?? []).sort((a, b) => Date.parse(a.time) - Date.parse(b.time)).slice(-REPORTS);
+      f.details = d;
     }
     f.problem = "";
   } catch (e) {

@@ -16,8 +16,11 @@ export const makePill = (verdict) => make("span", "pill " + moodOf(verdict.level
 // makeFinding shows a verdict or one of its issues, with its advice.
 export const makeFinding = (f) => make("p", "finding " + moodOf(f.level), make("span", "", f.why), f.advice ? make("span", "quiet", " " + f.advice) : null);
 
+// findBackup returns the newest backup, or a regular one that has failed since.
+export const findBackup = ({ last_backup: regular, newest_backup: any }) => (!any || Date.parse(regular?.time) > Date.parse(any.time) ? regular : any);
+
 export function describeBackup(p) {
-  const b = p.last_backup;
+  const b = findBackup(p);
   if (!b) return make("span", "quiet", "none recorded");
   return make("span", b.error ? "bad" : "", `${b.error ? "failed " : ""}${age(b.time)} ago`);
 }

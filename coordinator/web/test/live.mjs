@@ -17,10 +17,9 @@ await inBrowser(async (open) => {
   await here.page.click("#instruments summary");
 
   // Live: frames leave while one looks, and the lines of the charts grow.
-  const released = `Number(/Released([\\d.]+)/.exec(${text("facts")})?.[1] ?? 0)`;
-  await here.until(`${released} > 0`);
-  const before = await here.page.textContent("#facts");
-  await here.until(`${text("facts")} !== ${JSON.stringify(before)}`);
+  await here.until(`/^[1-9]/.test(document.querySelector(".chart output").textContent)`);
+  const before = await here.page.textContent("#charts");
+  await here.until(`${text("charts")} !== ${JSON.stringify(before)}`);
   await here.until(`document.querySelector(".chart .line0").getAttribute("d").length > 40`);
 
   // Reports, with what an operator can do about them.
@@ -30,7 +29,7 @@ await inBrowser(async (open) => {
   const named = provoked.filter((cause) => causes.includes(cause)); // the page shows the commonest
   check(named.length >= Math.min(3, provoked.length), `the page names ${causes}, and of ${provoked} only ${named}`);
   const rows = await here.page.locator("#reports tbody").innerText();
-  check(/byte \d+/.test(rows) && /\d ms/.test(rows), `no position or no cost in ${rows}`);
+  check(/GET \//.test(rows) && /\d ms/.test(rows), `no request or no cost in ${rows}`);
   await here.picture("live");
 
   // A failover as it happens: all states that the page shows on the way.

@@ -36,8 +36,8 @@ await inBrowser(async (open) => {
   await viewer.page.close();
 
   // Values change.
-  const first = await page.textContent("#facts");
-  await tab.until(`${text("facts")} !== ${JSON.stringify(first)}`);
+  const first = await page.textContent("#charts");
+  await tab.until(`${text("charts")} !== ${JSON.stringify(first)}`);
   await tab.until(`document.querySelector(".chart .line0").getAttribute("d").length > 20`);
   await tab.until(`/^([\\d.]+[kM]?\\/s){2}0\\/s$/.test(document.querySelector(".chart .values").textContent) && /^(\\d\\d:\\d\\d:\\d\\d){3}$/.test(document.querySelector(".chart .times").textContent)`);
 
@@ -68,11 +68,11 @@ await inBrowser(async (open) => {
   await tab.until(`!document.getElementById("actions").hidden`);
   await tab.until(`document.querySelectorAll("#reports tbody tr").length > 0 && document.querySelectorAll("#causes .bar").length > 0`);
   await page.click("#instruments summary");
-  await page.click("#actions button:text-is('Checkpoint')");
+  await page.click("#actions button:text-is('Hard reset')");
   await tab.until(`document.getElementById("confirm").open`);
   await tab.picture("confirm");
   await page.click("#confirm-yes");
-  await tab.until(`${text("action-outcome")}.startsWith("Checkpoint: done")`);
+  await tab.until(`${text("action-outcome")}.startsWith("Hard reset: done")`);
 
   await tab.picture("light");
   await page.emulateMedia({ colorScheme: "dark" });

@@ -1,5 +1,6 @@
 // The page on the secondary's host of a real pair (COLOD_URL), and on a host that has no part in it (COLOD_SPARE_URL).
 
+import { readFile } from "node:fs/promises";
 import { ask, check, inBrowser, LATER, note } from "./browser.mjs";
 
 const { COLOD_URL: url, COLOD_SPARE_URL: spareURL, COLOD_PRIMARY_URL: primaryURL, COLOD_PAIR: pair, COLOD_PRIMARY: primary, COLOD_SECONDARY: secondary, COLOD_IP: ip } = process.env;
@@ -9,10 +10,10 @@ const has = (id, ...all) => all.map((s) => `${text(id)}.includes(${JSON.stringif
 await inBrowser(async (open) => {
   const tab = await open(url), { page } = tab;
   await page.evaluate("window.neverReloaded = true");
-  const pictures = async (name) => {
-    await tab.picture(name);
+  const pictures = async (name, whole) => {
+    await tab.picture(name, whole);
     await page.setViewportSize({ width: 360, height: 800 });
-    await tab.picture(name + "-phone");
+    await tab.picture(name + "-phone", whole);
     const wide = await page.evaluate("document.documentElement.scrollWidth");
     check(wide <= 360, `${name} is ${wide} pixels wide on a phone`);
     await page.setViewportSize({ width: 1280, height: 900 });
@@ -40,8 +41,8 @@ await inBrowser(async (open) => {
   // The VM. Only the primary releases frames, takes checkpoints and has reports.
   const seesPrimary = async (t, host) => {
     await t.until(`${has("source", `from host ${host}`)} && ${has("machine", "256 MiB", "64 MiB", "52:54:00")}`);
-    await t.until(`/Released[1-9]/.test(${text("facts")}) && /Paused[\\d<].* %/.test(${text("cost")}) && !document.getElementById("cost-panel").hidden`);
-    await t.until(`/^[1-9]\\d*$/.test(document.querySelector("#reports td").textContent) && ${has("report-note", `On host ${host}`)}`);
+    await t.until(`/Paused[\\d<].* %/.test(${text("cost")}) && !document.getElementById("cost-panel").hidden`);
+    await t.until(`/^${host}.[1-9]\\d*$/.test(document.querySelector("#reports td").textContent)`);
     await t.until(`/^[1-9]/.test(document.querySelector(".chart output").textContent)`);
   };
   await page.click(`#vms a:text-is('${pair}')`);
@@ -55,7 +56,7 @@ await inBrowser(async (open) => {
   check(await spare.page.locator("main :is(#actions a, button):visible").count() === 0, "a host without a part offers operations");
   await spare.until(has("actions", "open the page of host a or b"));
   const { reports } = await spare.page.evaluate(async (path) => (await fetch(path)).json(), `/v1/overview/${pair}/details?node=${primary}`);
-  check(reports.length > 0 && !reports.some((r) => r.bytes), "a host without a part gets the guest's bytes");
+  check(reports.length > 0 && !reports.some((r) => r.bytes || r.request || r.remedy), "a host without a part gets the guest's bytes");
   spare.clean(spareURL, 5);
   await spare.page.close();
 
@@ -66,13 +67,23 @@ await inBrowser(async (open) => {
   await operate("Take snapshot", "before-update");
   await ask("in the guest", "echo new > /data/mark && sync");
   await tab.until(has("snapshots", "before-update"));
-  await operate("Begin maintenance", "<b>new switch</b>");
+  await operate("Back up");
+  await tab.until(`/Last backup\\d+ s ago/.test(${text("machine")}) && ${has("events", `A backup of ${pair} was written`)}`);
+  await ask("maintenance", "<b>new switch</b>");
   await tab.until(`${has("pair-state", "takeovers off")} && ${has("pair-reason", "<b>new switch</b>")}`);
-  await operate("End maintenance");
+  await operate("Turn takeovers on");
   await tab.until(`${text("pair-state")}.startsWith("protected")`);
   await pictures("vm");
   await page.click("#instruments summary");
   await pictures("instruments");
+
+  // A divergence opens here, although the other host has it, and the report can be saved.
+  await page.locator("#reports tr:has-text('GET /random') button").first().click();
+  await tab.until(`${has("divergence-body", "GET /random", "Primary", "Secondary")} && document.querySelectorAll("#divergence mark").length > 1`);
+  await pictures("divergence", false);
+  const [saved] = await Promise.all([page.waitForEvent("download"), page.click("#divergence-export")]);
+  check(/What would help most.*GET \/random/s.test(await readFile(await saved.path(), "utf8")), "the exported report has no verdict");
+  await page.keyboard.press("Escape");
   await page.click("#instruments summary");
 
   // The console reaches the guest, and what the guest prints stays text.
@@ -146,6 +157,14 @@ await inBrowser(async (open) => {
   await page.click("#back");
   await tab.until(`[...document.querySelectorAll("#vms .pill")].filter((e) => e.textContent.startsWith("protected")).length === 3`, LATER);
   await pictures("site-healed");
+
+  // Another host is drained and resumed from here.
+  for (const name of ["Drain", "Resume"]) {
+    await page.click(`#hosts button[data-host="${primary}"]:text-is('${name}')`);
+    await confirm(`${name} (host ${primary})`, "host-outcome");
+    await tab.until(has("events", name === "Drain" ? `Host ${primary} is being drained` : `Host ${primary} is no longer drained`));
+    await pictures(name.toLowerCase());
+  }
   check(await page.evaluate("window.neverReloaded"), "the page was reloaded");
   // A request may have been on its way to the host that died.
   await note(`complaints during the takeover: ${tab.problems.length}`);

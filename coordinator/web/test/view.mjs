@@ -10,25 +10,19 @@ await inBrowser(async (open) => {
     const url = pathToFileURL(path).href;
     const name = basename(path, ".html");
     const tab = await open(url);
-    await tab.until(`document.querySelector("h1") && document.querySelectorAll("h2").length > 2`);
+    await tab.until(`document.querySelector("h1") && document.querySelectorAll("h2").length > 1`);
     const seen = await tab.page.evaluate(`({
       details: document.querySelectorAll("details").length, marks: document.querySelectorAll("mark").length,
-      rows: document.querySelectorAll("table.all tbody tr").length, bars: document.querySelectorAll("svg rect").length,
+      causes: document.querySelectorAll("section").length, bars: document.querySelectorAll("svg rect").length,
       scripts: document.scripts.length })`);
     await tab.picture(name, false);
-    // A phone shows what to do about the first cause, and its row is no longer than its text needs.
-    const size = tab.page.viewportSize();
+    // A phone shows what to do about the first cause, and that is no longer than its text needs.
     await tab.page.setViewportSize({ width: 390, height: 844 });
     const phone = await tab.page.evaluate(`(() => {
-      const advice = document.querySelector(".causes .adv").getBoundingClientRect();
+      const advice = document.querySelector("section > p:last-of-type").getBoundingClientRect();
       return document.documentElement.scrollWidth <= 390 && advice.right <= 390 && advice.height < 200;
     })()`);
-    await tab.page.setViewportSize(size);
-    // A link of the table opens what it names.
-    const link = tab.page.locator("table.all a").first();
-    const id = (await link.getAttribute("href")).slice(1);
-    await link.evaluate((a) => a.click());
-    await tab.until(`location.hash === "#${id}" && document.getElementById("${id}").getBoundingClientRect().top < innerHeight`);
+    await tab.picture(name + "-phone", false);
     await ask("seen", JSON.stringify({ name, phone, ...seen }));
     tab.clean(url);
     await tab.page.close();

@@ -38,6 +38,7 @@ func TestSitePage(t *testing.T) {
 		must.OK(t, reloadWith(t, l, lab.NodeB, func(text string) string { return text + entry }))
 		awaitPairProtected(t, l, lab.NodeA, name, 0)
 	}
+	runProgram(t, program, "set", "backup.to="+t.TempDir(), "--socket", l.Socket(lab.NodeA))
 	s := begin(t, l, nil, client.Load{Kind: client.Echo, Rate: 32 << 10}, client.Load{Kind: client.Random, Size: 2000, Rate: 1})
 	err := browser.Run(t.Context(), browser.Script{
 		Name: "site.mjs", Log: func(s string) { t.Log(s) },
@@ -49,6 +50,9 @@ func TestSitePage(t *testing.T) {
 			"kill host":       func(node string) (string, error) { return l.Fault(t.Context(), lab.KillNode, node) },
 			"heal":            func(string) (string, error) { return l.Fault(t.Context(), lab.Heal, "") },
 			"await the guest": func(string) (string, error) { return "", l.AwaitGuest(t.Context()) },
+			"maintenance": func(why string) (string, error) {
+				return runProgram(t, program, "maintenance", "on", st.Pair, "--reason", why, "--socket", l.Socket(st.Speaker)), nil
+			},
 			"in the guest": func(command string) (string, error) {
 				return strings.TrimSpace(inGuest(t, l, command)), nil
 			},

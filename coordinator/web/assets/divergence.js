@@ -1,0 +1,44 @@
+// One divergence, with the responses of both copies side by side.
+
+import { $, call, fill, make, moment, readLines, set } from "/common.js";
+
+// makeSide shows bytes as text, or as numbers if few of them are text. Whole words are marked.
+function makeSide(hex, different) {
+  const values = (hex?.match(/../g) ?? []).map((digits) => parseInt(digits, 16));
+  const isText = (v) => (v >= 32 && v < 127) || v === 10 || v === 13;
+  const asText = 2 * values.filter(isText).length > values.length;
+  const text = values.map((v) => (isText(v) ? String.fromCharCode(v) : ".")).join("");
+  return make("pre", "", ...[...text.matchAll(asText ? /[\w*]+|[^\r]/g : /[^]/g)].map(({ 0: word, index }) => {
+    const shown = document.createTextNode(asText ? word : hex.substr(2 * index, 2) + " ");
+    return different.some(([from, to]) => from < index + word.length && to > index) ? make("mark", "", shown) : shown;
+  }));
+}
+
+function describeRemedy({ pair, remedy, cause }) {
+  if (remedy?.obstacle) return [make("p", "", `No tolerance helps, because this response also differs in: ${remedy.obstacle}.`)];
+  if (!remedy?.rules) return [make("p", "", cause.advice)];
+  const value = `tolerances+=[${remedy.rules.map((r) => r.entry).join(", ")}]`;
+  return [
+    make("p", "", cause.advice),
+    make("p", "", remedy.whole ? "With this command, the whole response would have agreed:" : "This command may help, but only a part of the response is known:"),
+    make("pre", "", `colod set ${pair} '${value.replaceAll("'", "'\\''")}'`),
+    ...remedy.rules.filter((r) => r.warning).map((r) => make("p", "warn", `Risk: ${r.warning}.`)),
+  ];
+}
+
+export async function openDivergence(vm, host, number) {
+  set("divergence-title", `Divergence ${host}/${number}`);
+  fill($("divergence-body"), make("p", "quiet", "Loading ..."));
+  $("divergence").showModal();
+  try {
+    const { value: r } = await readLines(await call(`/v1/hosts/${encodeURIComponent(host)}/pairs/${encodeURIComponent(vm)}/reports?number=${number}&secrets=hide`)).next();
+    if (!r) throw new Error("This report has been removed.");
+    const side = (name, hex) => make("div", "", make("b", "", name), makeSide(hex, r.bytes.different ?? []));
+    fill($("divergence-body"),
+      make("p", "", make("b", "", r.cause.title), r.request ? ` after ${r.request}` : "", make("span", "quiet", `, ${moment(r.time)}, ${r.flow.text ?? ""}`)),
+      r.bytes?.primary ? make("div", "sides", side("Primary", r.bytes.primary), side("Secondary", r.bytes.secondary)) : make("p", "quiet", "There are no bytes to show."),
+      ...describeRemedy(r));
+  } catch (e) {
+    fill($("divergence-body"), make("p", "problem", e.message));
+  }
+}
