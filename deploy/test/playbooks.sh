@@ -210,7 +210,10 @@ two() {
 	! on b pgrep -x colod >/dev/null || die "colod still runs on b"
 	! on b pgrep -f guest=guest1 >/dev/null || die "a guest still runs on b"
 	load_check "the evacuation"
+	on a colod events | grep 'Host b is being drained' >/dev/null || die "the playbook has not drained b"
+	! status a | grep '"maintenance": {' || die "the playbook has turned takeovers off"
 	play return.yml -e colod_host=b
+	play switchover.yml -e colod_pair=guest1 -e colod_to=a
 	hosts_wait 120 "not protected after the return of b" protected_by a b || die "$(status a)"
 
 	step "a host dies"

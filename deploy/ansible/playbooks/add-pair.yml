@@ -1,5 +1,5 @@
 ---
-# Brings a pair that was added to colod_pairs into service; other guests stay protected.
+# Brings a VM that was added to colod_pairs into service; other VMs stay protected.
 #   ansible-playbook playbooks/add-pair.yml -e colod_pair=guest2
 - name: Check the new VM
   hosts: colod_nodes

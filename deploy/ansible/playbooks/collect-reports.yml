@@ -23,7 +23,7 @@
       ansible.builtin.file:
         path: "{{ colod_collect_dir }}/{{ inventory_hostname }}"
         state: directory
-        mode: "0700" # reports may hold what guests said
+        mode: "0700" # reports may hold what VMs sent
       delegate_to: localhost
       become: false
 

@@ -1,6 +1,6 @@
 ---
 # Reloads the daemons that are older than their configuration. Restarts them if that is not enough, or if their program is new.
-# One node at a time, those without a primary first, with a wait for protection in between.
+# One host at a time, those without a primary first, with a wait for protection in between.
 - name: See which hosts are primary
   hosts: colod_nodes
   gather_facts: false
@@ -14,7 +14,7 @@
             argv: [colod, status, --json]
           register: colod_seen
           changed_when: false
-        # A pair that one node has and the others have not yet, after a run that was interrupted, is protected at the end.
+        # A VM that one host has and the others have not yet, after a run that was interrupted, is protected at the end.
         - name: Wait for protection of the VMs that several hosts have
           ansible.builtin.import_role:
             name: node

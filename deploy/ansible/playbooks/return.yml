@@ -1,5 +1,5 @@
 ---
-# Takes a host back that evacuate.yml has cleared: colod is started there, maintenance that evacuate.yml began ends.
+# Takes a host back that evacuate.yml has emptied: colod is started there, and colod host resume brings its VMs back.
 #   ansible-playbook playbooks/return.yml -e colod_host=b
 - name: Check what is wanted
   hosts: colod_nodes
@@ -33,6 +33,11 @@
         name: node
         tasks_from: start.yml
       when: not ansible_check_mode
+    - name: Bring its VMs back
+      ansible.builtin.command:
+        argv: [colod, host, resume, --json]
+      register: colod_resumed
+      changed_when: colod_resumed.rc == 0 and (colod_resumed.stdout | from_json).moved | length > 0
 
 - name: Protect again
   hosts: colod_nodes
@@ -45,7 +50,7 @@
       register: colod_now
       changed_when: false
       check_mode: false
-    - name: End maintenance that began for this host
+    - name: End the maintenance that an earlier release's evacuate.yml began
       ansible.builtin.command:
         argv: [colod, maintenance, "off", "{{ item.pair }}"]
       loop: "{{ (colod_now.stdout | from_json).pairs | selectattr('role', 'equalto', 'speaker') | selectattr('maintenance', 'defined')

@@ -1,5 +1,5 @@
 ---
-# Brings a new package (colod_deb) to nodes whose pairs are all protected. Guests go on.
+# Brings a new package (colod_deb) to hosts whose VMs are all protected. VMs continue.
 - name: Refuse to begin while a VM is not protected
   hosts: colod_nodes
   gather_facts: false
@@ -13,7 +13,7 @@
       check_mode: false
     - name: Check that all VMs are protected
       ansible.builtin.assert:
-        # A third node is standby while the record names two others.
+        # A third host is ready while the record names two others.
         that: >-
           item.state in ['protected', 'checkpointing'] or
           (item.state == 'standby' and item.speaker not in ['', item.node] and item.standby not in ['', item.node])

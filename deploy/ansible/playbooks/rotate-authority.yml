@@ -1,5 +1,5 @@
 ---
-# Replaces the authorities of nodes and etcd, with all certificates, in three steps; connections go on. When it was
+# Replaces the authorities of hosts and etcd, with all certificates, in three steps; connections continue. When it was
 # interrupted, run it again: it goes on where it was.
 - name: Make the next authorities
   hosts: colod_nodes:colod_arbiter_members

@@ -1,5 +1,5 @@
 ---
-# Replaces the certificates of all nodes and members of etcd now; connections go on. rotate-authority.yml replaces the authorities too.
+# Replaces the certificates of all hosts and members of etcd now; connections continue. rotate-authority.yml replaces the authorities too.
 - name: Replace the certificates of members
   hosts: colod_arbiter_members
   gather_facts: false

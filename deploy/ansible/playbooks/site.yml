@@ -1,5 +1,5 @@
 ---
-# From fresh hosts to protected guests; run again after any change of variables.
+# From fresh hosts to protected VMs; run again after any change of variables.
 - name: Check all variables before anything is changed
   hosts: colod_nodes:colod_arbiter_members
   gather_facts: true

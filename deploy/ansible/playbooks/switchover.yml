@@ -1,5 +1,5 @@
 ---
-# Makes colod_to the speaker of colod_pair; connections go on.
+# Makes colod_to the primary of colod_pair; connections continue.
 #   ansible-playbook playbooks/switchover.yml -e colod_pair=guest1 -e colod_to=b
 - name: Change the primary
   hosts: colod_nodes
@@ -18,7 +18,7 @@
         argv: [colod, status, "{{ colod_pair }}", --json]
       register: colod_before
       changed_when: false
-      failed_when: false # a spare may not know the pair
+      failed_when: false # a spare may not know the VM
       check_mode: false
     - name: Let the other host take over
       ansible.builtin.command:

@@ -1,7 +1,7 @@
 ---
-# Shuts the guests down and removes colod from the nodes: program, what the roles wrote, and colod's own state. On members of etcd it
+# Shuts the VMs down and removes colod from the hosts: program, what the roles wrote, and colod's own state. On members of etcd it
 # removes that too, with all records.
-# It never deletes the guests' images and overlays, nor files that neither colod nor the roles made. A bridge, a user or a group that
+# It never deletes the VMs' images and overlays, nor files that neither colod nor the roles made. A bridge, a user or a group that
 # something else uses stays as well. The last task lists what is left. Debian's packages stay, unless colod_remove_packages names them,
 # as do the authorities on the controller.
 #   ansible-playbook playbooks/uninstall.yml -e colod_end_guests=true

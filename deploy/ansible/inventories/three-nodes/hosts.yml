@@ -1,5 +1,5 @@
 ---
-# A pair of two nodes, a third that takes the secondary when one is lost, and etcd on all three.
+# A VM on two hosts, a third that takes the secondary when one is lost, and etcd on all three.
 # The README.md of each role explains its variables.
 all:
   children:
@@ -26,10 +26,9 @@ all:
       - {name: br0, ports: [lan0]}
     colod_pairs:
       - name: guest1
-        nodes: [a, b] # the first runs the guest at the start
+        nodes: [a, b] # the first runs the VM at the start
         network: {bridge: br0, tap: vm0, mac: "52:54:00:12:34:56"}
         vm:
-          memory: 256M
-          kernel: /var/lib/colod-images/vmlinuz
-          initrd: /var/lib/colod-images/initrd.img
-          append: console=ttyS0
+          memory: 1G
+        disks: # put the image on the first host, for the user colod. The other host gets its copy from there
+          - {path: /var/lib/colod-images/guest1.qcow2, format: qcow2, size: 20G}

@@ -1,5 +1,5 @@
 ---
-# Two nodes with one protected guest, and a third machine, the witness, which decides who takes over. It may be small.
+# Two hosts with one protected VM, and a third machine, the witness, which decides who takes over. It may be small.
 # The README.md of each role explains its variables.
 all:
   children:
@@ -23,10 +23,9 @@ all:
     colod_ca_dir: /root/colod-ca
     colod_pairs:
       - name: guest1
-        nodes: [a, b] # the first runs the guest at the start
+        nodes: [a, b] # the first runs the VM at the start
         network: {bridge: br0, tap: vm0, mac: "52:54:00:12:34:56"}
         vm:
-          memory: 256M
-          kernel: /var/lib/colod-images/vmlinuz
-          initrd: /var/lib/colod-images/initrd.img
-          append: console=ttyS0
+          memory: 1G
+        disks: # put the image on the first host, for the user colod. The other host gets its copy from there
+          - {path: /var/lib/colod-images/guest1.qcow2, format: qcow2, size: 20G}

@@ -14,7 +14,7 @@
   vars:
     colod_identity:
       dir: "{{ colod_ca_dir | realpath }}/etcd"
-      name: "{{ colod_etcd_name }}-etcd" # not the name of a node
+      name: "{{ colod_etcd_name }}-etcd" # not the name of a host
       addresses: ["{{ colod_etcd_address }}"]
       files: "{{ {'ca': colod_cert_files.etcd_ca, 'cert': colod_cert_files.member_cert, 'key': colod_cert_files.member_key}
         if colod_certs == 'files' else {} }}"

@@ -1,5 +1,5 @@
 ---
-# The identities of a node: towards other nodes and, with etcd, towards its members.
+# The identities of a host: towards other hosts and, with etcd, towards its members.
 - name: Bring the host's certificate
   ansible.builtin.include_tasks: bring.yml
   vars:

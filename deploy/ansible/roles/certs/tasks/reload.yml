@@ -1,5 +1,5 @@
 ---
-# Connections go on; new ones are made with what the files hold. etcd's files are read at each connection.
+# Connections continue; new ones are made with what the files hold. etcd's files are read at each connection.
 - name: See whether colod runs
   ansible.builtin.command:
     cmd: systemctl status colod.service

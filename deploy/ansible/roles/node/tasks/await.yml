@@ -1,8 +1,8 @@
 ---
-# Of the pairs in colod_awaited, if that is set, else of all.
-# What is in maintenance or was ended is left alone on purpose; a third node is standby while the record names two others.
-# Pairs whose other nodes are lost (colod_alone, of validate.yml) cannot be protected.
-# A guest that is being copied has all the time that it needs: colod ends a copy that makes no progress.
+# Of the VMs in colod_awaited, if that is set, else of all.
+# What is in maintenance, waits for a drained host or was ended is left alone; a third host is ready while the record names two others.
+# VMs whose other hosts are lost (colod_alone, of validate.yml) cannot be protected.
+# A VM that is being copied has all the time that it needs: colod ends a copy that makes no progress.
 - name: Wait until the VMs are protected
   ansible.builtin.command:
     argv: [colod, status, --json]
@@ -15,7 +15,7 @@
   vars:
     # The daemon may not answer yet.
     colod_told: "{{ (colod_status.rc == 0) | ternary(colod_status.stdout, '{\"node\": \"\", \"pairs\": []}') | from_json }}"
-    colod_open: "{{ colod_told.pairs | rejectattr('maintenance', 'defined')
+    colod_open: "{{ colod_told.pairs | rejectattr('maintenance', 'defined') | rejectattr('reason', 'search', ' is drained')
       | rejectattr('pair', 'in', colod_alone | default([])) | rejectattr('state', 'in', ['protected', 'checkpointing', 'stopped'])
       | selectattr('pair', 'in', colod_awaited | default(colod_told.pairs | map(attribute='pair'))) }}"
     colod_protected: "{{ colod_status.rc == 0 and

@@ -13,7 +13,7 @@
   ansible.builtin.command:
     argv: [sysctl, --quiet, --load, /etc/sysctl.d/60-colod.conf]
   changed_when: true
-  when: colod_sysctl_file is changed and not ansible_check_mode # not a handler: guests must not be started before
+  when: colod_sysctl_file is changed and not ansible_check_mode # not a handler: VMs must not be started before
 
 - name: Remove settings that are no longer wanted
   ansible.builtin.file:

@@ -47,4 +47,4 @@
     fail_on_autoremove: true
   when: not (ansible_check_mode and colod_package is changed)
   environment:
-    COLOD_NO_RESTART: "1" # restart.yml does it, one node after the other
+    COLOD_NO_RESTART: "1" # restart.yml does it, one host after the other

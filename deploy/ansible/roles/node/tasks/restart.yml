@@ -19,7 +19,7 @@
     daemon_reload: true
   when: colod_restart_due | bool
 
-# A pair that is new in its configuration is protected when the other node has it, too.
+# A VM that is new in its configuration is protected when the other host has it, too.
 - name: Wait for protection of the VMs that it had before
   ansible.builtin.import_tasks: await.yml
   vars:

@@ -1,5 +1,5 @@
 ---
-# On the first node of the first pair, with its second one.
+# On the first host of the first VM, with its second one.
 - name: Try the cluster with a temporary VM
   when:
     - not ansible_check_mode

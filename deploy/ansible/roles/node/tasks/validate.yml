@@ -44,7 +44,7 @@
     that:
       - colod_node is string
       - colod_node is match('^[A-Za-z0-9][A-Za-z0-9.-]*$')
-      - colod_node is not match('^([0-9]+[.]){3}[0-9]+$') # no certificate has an address for a node's name
+      - colod_node is not match('^([0-9]+[.]){3}[0-9]+$') # no certificate has an address for a host's name
     fail_msg: >-
       {{ inventory_hostname }}: colod_node must be a host name, in quotes if it is a number, and not an address (it is {{ colod_node }});
       set it for this host, because the default is the host's name in the inventory
@@ -112,7 +112,7 @@
   loop_control:
     index_var: colod_index
 
-# The nodes of a pair are configured together, unless one of them is lost. Of a lost one the inventory says what the others need.
+# The hosts of a VM are configured together, unless one of them is lost. Of a lost one the inventory says what the others need.
 - name: See which hosts that --limit leaves out answer
   ansible.builtin.wait_for_connection: # a host that is unreachable for others would end the play
     timeout: 1
@@ -147,7 +147,7 @@
   vars:
     colod_left_out: "{{ colod_read[colod_index].nodes | difference(colod_lost) | reject('in', colod_here) }}"
     colod_here: "{{ colod_known | dict2items | selectattr('value', 'in', ansible_play_hosts_all) | map(attribute='key') }}"
-  # Not over the pairs themselves: a failed check shows its item, and a pair may hold passwords.
+  # Not over the VMs themselves: a failed check shows its item, and a VM may hold passwords.
   loop: "{{ colod_read | map(attribute='name') }}"
   loop_control:
     index_var: colod_index
