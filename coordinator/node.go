@@ -36,9 +36,9 @@ import (
 	"colod/coordinator/tally"
 	"colod/coordinator/trial"
 	"colod/internal/certs"
+	"colod/internal/identity/vmid"
 	"colod/internal/util/atomicfile"
 	"colod/internal/util/fallback"
-	"colod/internal/util/vmid"
 )
 
 // Options of a node.

@@ -18,8 +18,8 @@ import (
 	"colod/coordinator/arbiter/etcd"
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
-	"colod/coordinator/internal/lineage"
 	"colod/coordinator/supervise"
+	"colod/internal/identity/lineage"
 )
 
 // keptArbiter is the file of state_dir with the identity of the arbiter. A directory of records may be there too, under the name arbiter.

@@ -17,8 +17,8 @@ import (
 	"colod/coordinator/registry"
 	"colod/coordinator/server"
 	"colod/coordinator/session"
+	"colod/internal/checkpoint/runahead"
 	"colod/internal/hardware"
-	"colod/internal/runahead"
 	"colod/internal/sys/procstat"
 	"colod/qmp/relay"
 )

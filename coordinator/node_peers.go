@@ -12,7 +12,6 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
-	"colod/coordinator/internal/installation"
 	"colod/coordinator/internal/logbook"
 	"colod/coordinator/notify"
 	"colod/coordinator/pair"
@@ -20,6 +19,7 @@ import (
 	"colod/coordinator/placement"
 	"colod/coordinator/registry"
 	"colod/coordinator/trial"
+	"colod/internal/identity/installation"
 )
 
 // other is another node as this one knows it. Its fields are guarded by

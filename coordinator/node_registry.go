@@ -11,10 +11,10 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
-	"colod/coordinator/internal/installation"
 	"colod/coordinator/pair"
 	"colod/coordinator/registry"
 	"colod/internal/identity"
+	"colod/internal/identity/installation"
 )
 
 // registryEvery is how often a node tells the registry that it is alive, writes

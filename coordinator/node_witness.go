@@ -11,10 +11,10 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/arbiter/etcd"
 	"colod/coordinator/driver"
-	"colod/coordinator/internal/lineage"
 	"colod/coordinator/internal/witness"
 	"colod/coordinator/pair"
 	"colod/coordinator/trial"
+	"colod/internal/identity/lineage"
 )
 
 var errNoEtcd = errors.New("the witness of this host is not etcd")

@@ -14,8 +14,8 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
+	"colod/internal/health/timeline"
 	"colod/internal/test/must"
-	"colod/internal/util/timeline"
 )
 
 // story follows the timeline of a test's hosts.

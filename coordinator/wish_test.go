@@ -19,10 +19,10 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform/platformtest"
+	"colod/internal/health/timeline"
 	"colod/internal/test/must"
 	"colod/internal/util/drain"
 	"colod/internal/util/sparse"
-	"colod/internal/util/timeline"
 )
 
 // gatedArbiter is a host's way to the witness. It can hold a restart before one of its swaps.

@@ -14,10 +14,10 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/arbiter"
 	arbiteretcd "colod/coordinator/arbiter/etcd"
-	"colod/coordinator/internal/lineage"
 	"colod/coordinator/internal/witness"
 	"colod/coordinator/pair"
 	"colod/coordinator/supervise"
+	"colod/internal/identity/lineage"
 	"colod/internal/lab/etcd"
 	"colod/internal/test/must"
 )

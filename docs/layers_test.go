@@ -1,17 +1,23 @@
 package docs
 
 import (
+	"path"
 	"slices"
 	"strings"
 	"testing"
 )
 
-// folders orders the project from the bottom up. A package imports only from its own folder and
-// from those before it.
-var folders = []string{
-	"internal/util", "internal/sys", "internal/frame", "internal/certs", "internal/guard", "internal/identity", "internal/runahead", "internal/hardware", "internal/anyhost", "internal/workload",
-	"compare", "netfilter", "proxy", "qmp", "internal/needed", "internal/divergence", "coordinator",
-	"internal/admin", "internal/lab", "internal/cli", "cmd", "deploy", "bench",
+// readFolders returns the number of each folder's row in the table of dev/architecture.md, from the bottom up.
+func readFolders(t *testing.T) map[string]int {
+	_, table, _ := strings.Cut(readFiles(t, "dev/architecture.md")["dev/architecture.md"], "| folder | what belongs there |")
+	table, _, _ = strings.Cut(table, "\n\n")
+	rows := map[string]int{}
+	for row, line := range strings.Split(table, "\n")[2:] {
+		for folder := range strings.SplitSeq(strings.Split(line, "|")[1], ",") {
+			rows[strings.Trim(folder, " `")] = row + 1
+		}
+	}
+	return rows
 }
 
 // testHelpers is the one folder outside that order: only tests, test doubles and benchmarks use it.
@@ -19,21 +25,21 @@ const testHelpers = "internal/test"
 
 func isBelow(name, folder string) bool { return strings.HasPrefix(name+"/", folder+"/") }
 
-func rankPackage(name string) int {
-	if name == "internal/fit" || name == "internal/pausereport" || isBelow(name, "internal/health") { // parts of the daemon, and used by commands too
-		name = "coordinator"
-	}
-	return slices.IndexFunc(folders, func(folder string) bool { return isBelow(name, folder) })
-}
-
 // TestFolders: each package is in a known folder, and imports between folders run one way.
 func TestFolders(t *testing.T) {
+	rows := readFolders(t)
+	rankPackage := func(name string) int {
+		for name != "." && rows[name] == 0 {
+			name = path.Dir(name)
+		}
+		return rows[name]
+	}
 	for name, p := range packages(t) {
 		if isBelow(name, testHelpers) {
 			continue
 		}
-		if rankPackage(name) < 0 {
-			t.Errorf("%s is in none of the folders of docs/layers_test.go", name)
+		if rankPackage(name) == 0 {
+			t.Errorf("%s is in none of the folders of docs/dev/architecture.md", name)
 		}
 		for _, i := range p.imports {
 			switch {
@@ -99,7 +105,7 @@ func TestLayers(t *testing.T) {
 		"coordinator/pair/internal/ownership": {"coordinator/arbiter", "internal/identity"},
 		"internal/hardware":                   {"internal/util/lazyre"},
 		"internal/util/wish":                  nil,
-		"internal/identity":                   {"internal/util/vmid"},
+		"internal/identity":                   {"internal/identity/vmid"},
 
 		"compare": {"internal/frame", "internal/util/wiretext"}, "proxy/seqadj": {"internal/frame", "compare"},
 		"proxy/inputlog": {"internal/frame", "compare"}, "coordinator/mode": nil, "coordinator/pace": nil, "coordinator/placement": nil,

@@ -8,9 +8,9 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/pair"
+	"colod/internal/health/verdict"
+	"colod/internal/identity/vmid"
 	"colod/internal/util/fallback"
-	"colod/internal/util/verdict"
-	"colod/internal/util/vmid"
 )
 
 // NodeStatus is what a node says of itself and its pairs.

@@ -21,7 +21,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/coordinator/tally"
-	"colod/internal/util/vmid"
+	"colod/internal/identity/vmid"
 	"colod/qmp"
 	"colod/qmp/agent"
 	"colod/qmp/disk"

@@ -6,7 +6,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/statefile"
-	"colod/internal/util/vmid"
+	"colod/internal/identity/vmid"
 )
 
 const outcomeKind = "colod-backup-outcome-1"

@@ -7,7 +7,7 @@ import (
 	"os"
 
 	"colod/coordinator/session"
-	"colod/internal/runahead"
+	"colod/internal/checkpoint/runahead"
 	"colod/internal/sys/sandbox"
 	"colod/internal/util/fallback"
 	"colod/qmp"

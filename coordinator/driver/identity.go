@@ -16,10 +16,10 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/coordinator/api"
-	"colod/coordinator/internal/installation"
 	"colod/coordinator/pair"
 	"colod/coordinator/statefile"
 	"colod/internal/identity"
+	"colod/internal/identity/installation"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"colod/internal/runahead"
+	"colod/internal/checkpoint/runahead"
 	"colod/internal/util/fallback"
 	"colod/qmp"
 	"colod/qmp/relay"

@@ -16,7 +16,7 @@ import (
 	"colod/coordinator/platform"
 	"colod/coordinator/platform/platformtest"
 	"colod/coordinator/session"
-	"colod/internal/runahead"
+	"colod/internal/checkpoint/runahead"
 	"colod/internal/test/must"
 	"colod/qmp"
 	"colod/qmp/disk"

@@ -7,7 +7,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/coordinator/tally"
-	"colod/internal/pausereport"
+	"colod/internal/health/pausereport"
 	"colod/qmp/relay"
 )
 

@@ -8,7 +8,7 @@ import (
 	"colod/coordinator/internal/narrator"
 	"colod/coordinator/internal/notice"
 	"colod/coordinator/pair"
-	"colod/internal/util/timeline"
+	"colod/internal/health/timeline"
 )
 
 // timelineKeeper is a Network that keeps a timeline.

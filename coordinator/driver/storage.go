@@ -7,11 +7,11 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/backup"
 	"colod/coordinator/internal/backupage"
-	"colod/coordinator/internal/installation"
 	"colod/coordinator/pair"
 	"colod/coordinator/storage"
 	"colod/internal/identity"
-	"colod/internal/util/vmid"
+	"colod/internal/identity/installation"
+	"colod/internal/identity/vmid"
 	"colod/internal/util/wish"
 )
 

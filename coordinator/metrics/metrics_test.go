@@ -15,9 +15,9 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/tally"
 	"colod/internal/divergence/report"
+	"colod/internal/health/verdict"
 	"colod/internal/test/must"
 	"colod/internal/util/loghist"
-	"colod/internal/util/verdict"
 	"colod/proxy"
 )
 

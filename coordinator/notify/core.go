@@ -7,7 +7,7 @@ import (
 	"maps"
 	"time"
 
-	"colod/internal/util/verdict"
+	"colod/internal/health/verdict"
 )
 
 // Condition is how well a guest is served.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"colod/internal/health/verdict"
 	"colod/internal/util/termsafe"
-	"colod/internal/util/verdict"
 )
 
 // Message is what is sent. Its JSON is what a web address gets.

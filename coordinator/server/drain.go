@@ -13,8 +13,8 @@ import (
 	"colod/coordinator/internal/drainfile"
 	"colod/coordinator/pair"
 	"colod/coordinator/supervise"
+	"colod/internal/health/timeline"
 	"colod/internal/util/drain"
-	"colod/internal/util/timeline"
 	"colod/internal/util/wiretext"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"colod/coordinator/driver"
 	"colod/coordinator/internal/logbook"
-	"colod/internal/util/timeline"
+	"colod/internal/health/timeline"
 )
 
 // timelineNode is a node that keeps a timeline.

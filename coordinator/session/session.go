@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"colod/coordinator/platform"
-	"colod/internal/runahead"
+	"colod/internal/checkpoint/runahead"
 	"colod/qmp"
 	"colod/qmp/relay"
 )

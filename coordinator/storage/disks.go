@@ -19,7 +19,7 @@ import (
 	"colod/coordinator/platform"
 	"colod/coordinator/tally"
 	"colod/internal/identity"
-	"colod/internal/util/vmid"
+	"colod/internal/identity/vmid"
 	"colod/qmp/disk"
 )
 

@@ -16,7 +16,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/internal/fit"
-	"colod/internal/util/timeline"
+	"colod/internal/health/timeline"
 	"colod/internal/util/wiretext"
 	"colod/internal/util/wish"
 	"colod/qmp"

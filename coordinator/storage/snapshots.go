@@ -14,9 +14,9 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
+	"colod/internal/health/timeline"
+	"colod/internal/identity/vmid"
 	"colod/internal/sys/netconn"
-	"colod/internal/util/timeline"
-	"colod/internal/util/vmid"
 	"colod/qmp/disk"
 )
 

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/internal/identity/vmid"
 	"colod/internal/test/must"
-	"colod/internal/util/vmid"
 )
 
 // seriesSite is a host whose VM web1 has the disks of offerGuest.

@@ -15,9 +15,9 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/internal/admin/daemon"
+	"colod/internal/health/timeline"
 	"colod/internal/util/termsafe"
 	"colod/internal/util/timearg"
-	"colod/internal/util/timeline"
 )
 
 func (c *cli) eventsCommand() *cobra.Command {

@@ -12,8 +12,8 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/pair"
 	"colod/coordinator/siteconfig"
+	"colod/internal/health/verdict"
 	"colod/internal/util/termsafe"
-	"colod/internal/util/verdict"
 )
 
 // showOutcome reports an operation that has succeeded.

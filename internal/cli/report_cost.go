@@ -14,7 +14,7 @@ import (
 	"colod/internal/admin/daemon"
 	"colod/internal/cli/display"
 	"colod/internal/divergence/report"
-	"colod/internal/pausereport"
+	"colod/internal/health/pausereport"
 	"colod/internal/util/bytesize"
 )
 

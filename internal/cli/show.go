@@ -13,8 +13,8 @@ import (
 	"colod/internal/admin/daemon"
 	"colod/internal/cli/display"
 	"colod/internal/divergence/report"
+	"colod/internal/health/timeline"
 	"colod/internal/util/lazyre"
-	"colod/internal/util/timeline"
 )
 
 // shownVM is what colod show prints, and its JSON.

@@ -12,9 +12,9 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/internal/cli/display"
+	"colod/internal/health/verdict"
 	"colod/internal/util/bytesize"
 	"colod/internal/util/termsafe"
-	"colod/internal/util/verdict"
 )
 
 // sheet writes labelled lines in sections. A section without lines is left out.

@@ -22,8 +22,8 @@ import (
 	"colod/internal/cli/display"
 	"colod/internal/health"
 	"colod/internal/health/alerts"
+	"colod/internal/health/verdict"
 	"colod/internal/test/must"
-	"colod/internal/util/verdict"
 )
 
 const (

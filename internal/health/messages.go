@@ -8,7 +8,7 @@ import (
 	"colod/coordinator/notify"
 	"colod/coordinator/pair"
 	"colod/coordinator/registry"
-	"colod/internal/util/verdict"
+	"colod/internal/health/verdict"
 )
 
 // DescribeGuest returns a VM as the messages see it. It runs every second, so it judges by what a

@@ -15,8 +15,8 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/metrics"
 	"colod/internal/health/alerts"
+	"colod/internal/health/verdict"
 	"colod/internal/util/fallback"
-	"colod/internal/util/verdict"
 )
 
 // Alerts that the verdicts treat specially.

@@ -10,7 +10,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
-	"colod/internal/util/verdict"
+	"colod/internal/health/verdict"
 	"colod/internal/util/wiretext"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"colod/internal/util/vmid"
+	"colod/internal/identity/vmid"
 )
 
 // site is trackers and their record. The simulation runs them with the real state machine.

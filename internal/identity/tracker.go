@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strconv"
 
-	"colod/internal/util/vmid"
+	"colod/internal/identity/vmid"
 )
 
 // Options describe one run of colod for one VM.

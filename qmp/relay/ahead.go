@@ -6,7 +6,7 @@ import (
 	"os"
 	"time"
 
-	"colod/internal/util/differ"
+	"colod/internal/checkpoint/differ"
 )
 
 // Memory is the guest's main memory, read while the guest runs.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"colod/internal/util/differ"
+	"colod/internal/checkpoint/differ"
 )
 
 // The answer to a round travels on the back channel, between QEMU's own messages. It has the form of a

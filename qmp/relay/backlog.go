@@ -3,7 +3,7 @@ package relay
 import (
 	"fmt"
 
-	"colod/internal/util/differ"
+	"colod/internal/checkpoint/differ"
 )
 
 // Memory that compresses well takes next to no room in socket buffers, but the secondary's QEMU still has

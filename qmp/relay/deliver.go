@@ -4,7 +4,7 @@ import (
 	"context"
 	"io"
 
-	"colod/internal/util/differ"
+	"colod/internal/checkpoint/differ"
 	"colod/internal/util/fallback"
 	"colod/qmp/relay/internal/zeros"
 )

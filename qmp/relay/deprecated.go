@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/util/differ"
+	"colod/internal/checkpoint/differ"
 )
 
 // Total returns the duration of the whole checkpoint.

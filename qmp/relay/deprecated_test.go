@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"colod/internal/checkpoint/differ"
 	"colod/internal/test/must"
-	"colod/internal/util/differ"
 )
 
 // TestDeprecatedCoded: Coded recognizes the format and leaves the stream unread.

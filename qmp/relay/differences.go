@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"colod/internal/checkpoint/differ"
 	"colod/internal/sys/netconn"
-	"colod/internal/util/differ"
 	"colod/internal/util/stage"
 )
 

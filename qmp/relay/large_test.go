@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"colod/internal/checkpoint/differ"
 	"colod/internal/test/conntest"
 	"colod/internal/test/must"
-	"colod/internal/util/differ"
 	"colod/internal/util/stage"
 )
 

@@ -6,7 +6,7 @@ import (
 	"net"
 	"time"
 
-	"colod/internal/runahead"
+	"colod/internal/checkpoint/runahead"
 	"colod/internal/sys/netconn"
 )
 

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"colod/internal/runahead"
+	"colod/internal/checkpoint/differ"
+	"colod/internal/checkpoint/runahead"
 	"colod/internal/test/must"
-	"colod/internal/util/differ"
 )
 
 const msgSend = 3

@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"colod/internal/util/differ"
+	"colod/internal/checkpoint/differ"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"colod/internal/checkpoint/differ"
 	"colod/internal/test/must"
-	"colod/internal/util/differ"
 	"colod/internal/util/fallback"
 )
 

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/bench/internal/replay"
-	"colod/internal/util/differ"
+	"colod/internal/checkpoint/differ"
 )
 
 // zeroPart is the part of QEMU's costs that a page of zeros has. The costs are those of package replay.

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"colod/internal/util/differ"
+	"colod/internal/checkpoint/differ"
 	"colod/internal/util/stage"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/statefile"
-	"colod/internal/util/vmid"
+	"colod/internal/identity/vmid"
 )
 
 const ageKind = "colod-backup-age-1"

@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"time"
 
-	"colod/internal/util/timeline"
+	"colod/internal/health/timeline"
 )
 
 const (

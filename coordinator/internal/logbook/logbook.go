@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"colod/coordinator/history"
+	"colod/internal/health/timeline"
 	"colod/internal/util/termsafe"
-	"colod/internal/util/timeline"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"colod/internal/health/timeline"
 	"colod/internal/test/must"
-	"colod/internal/util/timeline"
 )
 
 func open(t *testing.T, dir, host string) *Book {

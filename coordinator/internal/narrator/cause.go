@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"colod/coordinator/pair"
-	"colod/internal/util/timeline"
+	"colod/internal/health/timeline"
 )
 
 func isRequest(ev pair.Event) bool {

@@ -11,7 +11,7 @@ import (
 
 	"colod/coordinator/arbiter"
 	"colod/coordinator/pair"
-	"colod/internal/util/timeline"
+	"colod/internal/health/timeline"
 	"colod/internal/util/wiretext"
 	"colod/internal/util/wish"
 )

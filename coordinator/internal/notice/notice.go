@@ -6,8 +6,8 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"colod/internal/health/timeline"
 	"colod/internal/util/lazyre"
-	"colod/internal/util/timeline"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/internal/site"
 	"colod/coordinator/pair"
-	"colod/internal/util/vmid"
+	"colod/internal/identity/vmid"
 )
 
 // VMIdentity returns that of a VM; nil if it is not known yet. It takes no lock.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"colod/internal/identity/vmid"
 	"colod/internal/util/lazyre"
-	"colod/internal/util/vmid"
 )
 
 // A VM's identity is a set of entries vm/PAIR/MARK, and not one entry. Hosts that have not met, or

@@ -16,7 +16,7 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
 	"colod/coordinator/statefile"
-	"colod/internal/util/vmid"
+	"colod/internal/identity/vmid"
 )
 
 // Keeper holds a host's copy of the description, and changes it through the arbiter. It is safe for

@@ -6,7 +6,7 @@ import (
 
 	"colod/coordinator/arbiter"
 	"colod/coordinator/arbiter/etcd"
-	"colod/coordinator/internal/lineage"
+	"colod/internal/identity/lineage"
 	"colod/internal/test/must"
 )
 

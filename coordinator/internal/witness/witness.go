@@ -13,7 +13,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/arbiter"
 	"colod/coordinator/arbiter/etcd"
-	"colod/coordinator/internal/lineage"
+	"colod/internal/identity/lineage"
 )
 
 // Report is what a node knows of its arbiter.

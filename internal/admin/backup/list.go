@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"colod/coordinator/api"
-	"colod/internal/util/timeline"
+	"colod/internal/health/timeline"
 )
 
 // List returns the backups of a VM, the oldest first: those that its events name, and those in the

@@ -12,7 +12,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"colod/coordinator/api"
-	"colod/internal/util/vmid"
+	"colod/internal/identity/vmid"
 )
 
 // manifest is what an image of a backup knows of itself. It is stored as compressed JSON in an

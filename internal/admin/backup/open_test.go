@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/internal/identity/vmid"
 	"colod/internal/test/must"
 	"colod/internal/util/sparse"
-	"colod/internal/util/vmid"
 )
 
 func checked(t *testing.T, path string) (*Backup, error) {

@@ -8,7 +8,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/internal/util/vmid"
+	"colod/internal/identity/vmid"
 )
 
 // Owner is what is known of a VM, or of the one that a backup was made of.

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/internal/identity/vmid"
 	"colod/internal/test/must"
-	"colod/internal/util/vmid"
 )
 
 func newVM(id string) *vmid.VMIdentity { return &vmid.VMIdentity{ID: id, Marks: []string{id}} }

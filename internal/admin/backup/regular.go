@@ -12,8 +12,8 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/internal/admin/daemon"
+	"colod/internal/health/timeline"
 	"colod/internal/util/termsafe"
-	"colod/internal/util/timeline"
 	"colod/internal/util/wiretext"
 )
 

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"colod/internal/util/vmid"
+	"colod/internal/identity/vmid"
 )
 
 // A series is a directory with one directory for each regular backup of a guest, named by its time.

@@ -7,7 +7,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/internal/admin/backup"
-	"colod/internal/util/vmid"
+	"colod/internal/identity/vmid"
 	"colod/qmp/disk"
 )
 

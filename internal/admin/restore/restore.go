@@ -17,8 +17,8 @@ import (
 	"colod/internal/admin/backup"
 	"colod/internal/admin/exitcode"
 	"colod/internal/admin/protect"
+	"colod/internal/identity/vmid"
 	"colod/internal/util/termsafe"
-	"colod/internal/util/vmid"
 )
 
 // Options are the flags of colod restore.

@@ -10,8 +10,8 @@ import (
 
 	"colod/coordinator/config"
 	"colod/internal/admin/backup"
+	"colod/internal/identity/vmid"
 	"colod/internal/test/must"
-	"colod/internal/util/vmid"
 )
 
 // silentUser watches a check, and nothing else.

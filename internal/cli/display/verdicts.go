@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"colod/coordinator/api"
+	"colod/internal/health/verdict"
 	"colod/internal/util/termsafe"
-	"colod/internal/util/verdict"
 )
 
 // FindVM returns a VM of the site.

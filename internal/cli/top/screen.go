@@ -10,8 +10,8 @@ import (
 
 	"colod/coordinator/api"
 	"colod/internal/cli/display"
+	"colod/internal/health/verdict"
 	"colod/internal/util/termsafe"
-	"colod/internal/util/verdict"
 )
 
 // screen renders the view as text. It does no I/O.

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"colod/internal/health/timeline"
 	"colod/internal/lab"
 	"colod/internal/test/must"
-	"colod/internal/util/timeline"
 	"colod/internal/workload/image"
 )
 

@@ -538,7 +538,7 @@ var pages = []page{
 			{"history-not-saved", "TestEpochIsSaved", "the history is saved",
 				"d.saveHistory()", ""},
 		}},
-		{"coordinator/internal/installation/installation.go", []fault{
+		{"internal/identity/installation/installation.go", []fault{
 			{"installation-not-kept", "TestInstallationOutlastsARestart", "an installation keeps its identity",
 				"err = statefile.Write(Path(stateDir), idKind, id)", "err = nil"},
 			{"replaced-machine-admitted", "TestReplacedMachineGetsNoLink", "the other hosts refuse the link of a replaced machine",
@@ -808,7 +808,7 @@ var pages = []page{
 		}},
 	}},
 	{"Digests of memory", "dev/architecture.md", []file{
-		{"internal/util/differ/offer.go", []fault{
+		{"internal/checkpoint/differ/offer.go", []fault{
 			{"digest-short", "TestDigestCoversEachByte", "a digest covers the whole page",
 				"d.nonce[:], nil, page)", "d.nonce[:], nil, page[:len(page)-64])"},
 			{"digest-without-key", "TestDigestCoversEachByte", "a digest depends on the session's key",
@@ -818,13 +818,13 @@ var pages = []page{
 			{"answer-of-any-length", "TestWrongAnswersEndTheRound", "an answer fits its offers",
 				"len(answer) != (len(pages)+7)/8", "len(answer) < (len(pages)+7)/8"},
 		}},
-		{"internal/util/differ/find.go", []fault{
+		{"internal/checkpoint/differ/find.go", []fault{
 			{"digest-stale", "TestCopiesEndWithTheirRound", "the copies of the last round are void",
 				"clear(f.slots)", ""},
 			{"offers-no-checksum", "TestChangedBitsAreRefused", "damaged offers are refused",
 				"crc32.Checksum(body, castagnoli) != binary.BigEndian.Uint32(head[8:])", "false"},
 		}},
-		{"internal/util/differ/code.go", []fault{
+		{"internal/checkpoint/differ/code.go", []fault{
 			{"block-no-checksum", "TestChangedBitsAreRefused", "each decoded block is compared with its checksum",
 				"crc32.Checksum(raw, castagnoli) != binary.BigEndian.Uint32(head[8:])", "false"},
 		}},

@@ -6,7 +6,7 @@ package differ
 import (
 	"io"
 
-	"colod/internal/util/differ"
+	"colod/internal/checkpoint/differ"
 )
 
 // The limits and lengths of the format.
