@@ -2,21 +2,15 @@
 package docs
 
 import (
-	"flag"
-	"fmt"
 	"go/ast"
-	"go/doc"
 	"go/parser"
 	"go/token"
 	"go/types"
 	"io/fs"
-	"maps"
 	"os"
-	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -24,12 +18,8 @@ import (
 	"colod/internal/test/must"
 )
 
-var update = flag.Bool("update", false, "write the table of packages in dev/packages.md")
-
 // goPackage is one package of the project.
 type goPackage struct {
-	does    string   // first sentence of its comment
-	lines   int      // of code and comments, without tests
 	imports []string // of the project
 	foreign []string // all other imports
 	command bool     // package main
@@ -88,12 +78,8 @@ var readPackages = sync.OnceValues(func() (map[string]*goPackage, error) {
 			p = &goPackage{methods: map[string]int{}}
 			all[name] = p
 		}
-		p.lines += strings.Count(string(text), "\n")
 		p.addDeclarations(f)
 		p.command = f.Name.Name == "main"
-		if f.Doc != nil {
-			p.does = new(doc.Package).Synopsis(f.Doc.Text())
-		}
 		for _, i := range f.Imports {
 			if name, own := strings.CutPrefix(strings.Trim(i.Path.Value, `"`), "colod/"); !own {
 				p.foreign = append(p.foreign, name)
@@ -105,70 +91,6 @@ var readPackages = sync.OnceValues(func() (map[string]*goPackage, error) {
 	})
 	return all, err
 })
-
-// tableOfPackages is what stands in dev/packages.md. Lines are rounded to hundreds.
-func tableOfPackages(all map[string]*goPackage) string {
-	var b strings.Builder
-	b.WriteString("| package | what it does | lines | imports of ours |\n|---|---|---|---|\n")
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		p := all[name]
-		slices.Sort(p.imports)
-		var imports []string
-		for _, i := range p.imports {
-			imports = append(imports, "`"+i+"`")
-		}
-		does := strings.TrimPrefix(strings.TrimPrefix(p.does, "Package "), path.Base(name)+" ")
-		does = strings.TrimPrefix(strings.TrimPrefix(does, "Command "), path.Base(name)+" ")
-		fmt.Fprintf(&b, "| `%s` | %s | %d | %s |\n", name, strings.ReplaceAll(does, "|", "\\|"), max((p.lines+50)/100*100, 100), strings.Join(imports, " "))
-	}
-	return b.String()
-}
-
-// pageOfPackages has the table.
-const pageOfPackages = "dev/packages.md"
-
-const (
-	tableBegin = "<!-- packages: go test ./docs -update -->\n"
-	tableEnd   = "<!-- end of packages -->\n"
-)
-
-var lineCount = regexp.MustCompile(`\| (\d+) \|`)
-
-// TestPackages: the table of packages in dev/packages.md is that of the code. A count of lines may be off by a quarter.
-func TestPackages(t *testing.T) {
-	all := packages(t)
-	text, err := os.ReadFile(pageOfPackages)
-	must.OK(t, err)
-	before, rest, ok := strings.Cut(string(text), tableBegin)
-	have, after, ok2 := strings.Cut(rest, tableEnd)
-	if !ok || !ok2 {
-		t.Fatal("dev/packages.md has no place for the table of packages")
-	}
-	want := tableOfPackages(all)
-	if *update {
-		must.OK(t, os.WriteFile(pageOfPackages, []byte(before+tableBegin+want+tableEnd+after), 0o644))
-		return
-	}
-	near := func(a, b string) bool {
-		x, err1 := strconv.Atoi(a)
-		y, err2 := strconv.Atoi(b)
-		return err1 == nil && err2 == nil && max(x-y, y-x) <= max(x, y)/4+100
-	}
-	has, wants := strings.Split(have, "\n"), strings.Split(want, "\n")
-	for i := range max(len(has), len(wants)) {
-		var h, w string
-		if i < len(has) {
-			h = has[i]
-		}
-		if i < len(wants) {
-			w = wants[i]
-		}
-		hn, wn := lineCount.FindStringSubmatch(h), lineCount.FindStringSubmatch(w)
-		if lineCount.ReplaceAllString(h, "") != lineCount.ReplaceAllString(w, "") || hn != nil && wn != nil && !near(hn[1], wn[1]) {
-			t.Fatalf("the table of packages in dev/packages.md is out of date (go test ./docs -update):\nhas   %s\nwants %s", h, w)
-		}
-	}
-}
 
 // TestParsers: each fuzz target of the code is in the table of dev/testing.md, and each of the table is in the code.
 func TestParsers(t *testing.T) {

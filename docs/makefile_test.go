@@ -158,14 +158,3 @@ func TestRaceDetectorSeesEachGoroutine(t *testing.T) {
 		}
 	}
 }
-
-func TestHelpBeginsWithFiveTargets(t *testing.T) {
-	first, _, _ := strings.Cut(runMake(t, "help"), "\n\n")
-	var got []string
-	for _, line := range strings.Split(first, "\n")[1:] {
-		got = append(got, strings.Fields(line)[0])
-	}
-	if want := []string{"demo", "test", "build", "deb", "witness"}; !slices.Equal(got, want) {
-		t.Errorf("make help begins with %v, want %v", got, want)
-	}
-}

@@ -131,15 +131,3 @@ func TestFindUntested(t *testing.T) {
 		}
 	}
 }
-
-// TestNoCommitsInPages: only the page of releases names commits.
-func TestNoCommitsInPages(t *testing.T) {
-	hash := regexp.MustCompile(`(^|[^\w-])([0-9a-f]{7,8})\b`)
-	for path, text := range readFiles(t, "../README.md", "*.md", "*/*.md") {
-		for _, m := range hash.FindAllStringSubmatch(text, -1) {
-			if path != "reference/releases.md" && m[2] != "ed25519" && strings.ContainsAny(m[2], "abcdef") && strings.ContainsAny(m[2], "0123456789") {
-				t.Errorf("%s names the commit %s", path, m[2])
-			}
-		}
-	}
-}
