@@ -81,3 +81,12 @@ func (l *Lab) startArbiter(_ context.Context, member string) (string, error) {
 	}
 	return "started etcd on " + strings.Join(did, ", "), nil
 }
+
+// AwaitArbiter returns when the first member of etcd serves.
+func (l *Lab) AwaitArbiter(ctx context.Context) error {
+	c, err := etcd.Attach(l.arbiterConfig())
+	if err != nil {
+		return err
+	}
+	return c.WaitHealthy(ctx, 0)
+}

@@ -15,7 +15,7 @@ import (
 var changingCommands = [][]string{
 	{"migrate guest"}, {"migrate guest {host}"}, {"failover guest"}, {"checkpoint guest"}, {"protect guest"},
 	{"reboot guest"}, {"pause guest", "resume guest"}, {"reset guest"}, {"disk verify guest"},
-	{"shutdown guest", "snapshot create guest off{n}", "start guest"},
+	{"shutdown guest", "snapshot create guest off{n}", "start guest"}, {"migrate guest", "shutdown guest --now", "start guest"},
 	{"set guest max_pause=15{n}ms"}, {"set guest memory=26{n}M --restart"}, {"reload"},
 	{"disk resize guest +4M --disk 0"}, {"disk add guest 8M --restart", "disk remove guest --disk 1 --restart"},
 	{"snapshot create guest s{n}", "snapshot rollback guest s{n} --yes", "snapshot delete guest s{n}"},

@@ -119,6 +119,10 @@ func TestNight(t *testing.T) {
 			} else if said, err := a.run(asked, rest); err != nil {
 				t.Fatal(said)
 			}
+			if kind == lab.StartArbiter { // it is back after its election
+				must.OK(t, l.AwaitArbiter(t.Context()))
+				began = time.Now()
+			}
 			ended := time.Now()
 			want = append(want, strings.Fields(step.events)...)
 			if awaitEvents(asked); !slices.ContainsFunc(events, func(e timeline.Entry) bool {
