@@ -1,4 +1,4 @@
-// Package qemucolo runs the peer of whole systems: QEMU's own COLO with its own filter chain, as QEMU's docs/COLO-FT.txt
+// Package qemucolo runs the report's peer: QEMU's own COLO with its own filter chain, as QEMU's docs/COLO-FT.txt
 // and docs/colo-proxy.txt set it up, in the lab's hosts. Nothing of colod is in its way but the code that speaks to the
 // monitors.
 //

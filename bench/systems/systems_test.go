@@ -1,0 +1,18 @@
+package systems
+
+import (
+	"slices"
+	"testing"
+
+	"colod/bench/internal/alias"
+)
+
+func TestTargetsHaveCases(t *testing.T) {
+	for _, a := range []alias.Alias{modes, answers} {
+		for _, name := range a.Cases {
+			if !slices.Contains(a.Target.Cases(), name) {
+				t.Errorf("%s: %s has no case %s", a.Name, a.Target.Name, name)
+			}
+		}
+	}
+}
