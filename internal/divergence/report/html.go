@@ -43,18 +43,19 @@ func WriteHTML(w io.Writer, all []*Report, s *Summary) error {
 	}
 	p.writeStep("What would help most: ", s.findBestStep())
 	p.b.WriteString("</div>\n")
-	p.f("<p class=\"lead\">%s to %s UTC (%s): <b>%s</b> divergences, <b>%s</b> of pauses, <b>%s</b> of waiting, %s of state sent.",
+	p.f("<p class=\"lead\">%s to %s UTC (%s): <b>%s</b> divergences. Clients waited <b>%s</b> for them, of which the VM was paused for %s. "+
+		"The verdict also counts the checkpoints that had other causes.",
 		s.From.UTC().Format(stamp), s.To.UTC().Format(stamp), s.span(), fmt.Sprint(s.Total.Count),
-		length(s.Total.StopMS), length(s.Total.WaitMS), size(s.Total.Bytes))
+		length(s.Total.lostMS()), length(s.Total.StopMS))
 	if len(s.LeftOut) > 0 {
 		p.f(" Without a report, and so not in these figures: %s.", countWords(s.LeftOut))
 	}
-	p.b.WriteString("</p>\n")
+	p.f("</p>\n<p class=\"note\">A divergence is a response that differs between the VM's two copies, and costs a checkpoint. A tolerance lets such a difference pass. %s</p>\n", s.explainSavings())
 	rank := ranks(s)
 	p.timeline(all, s, rank)
 	p.rules(s)
 	p.causes(all, s, rank)
-	p.b.WriteString("<footer>Cookies, queries and passwords are shown as *. colod report list has every divergence.</footer></body></html>\n")
+	p.b.WriteString("<footer>Cookies and passwords are shown as *, and requests without their values. colod report list has every divergence.</footer></body></html>\n")
 	_, err := io.WriteString(w, p.b.String())
 	return err
 }
@@ -107,7 +108,7 @@ func (p *page) timeline(all []*Report, s *Summary, rank map[causeKey]int) {
 		most = max(most, totals[i])
 	}
 	top := []string{fmt.Sprint(most), length(float64((span / buckets).Microseconds()) / 1000)}
-	p.f("<h2>Timeline</h2>\n<p class=\"scale\">at most %s in %s</p>\n", top...)
+	p.f("<h2>Timeline</h2>\n<p class=\"scale\">The highest bar is %s divergences in %s.</p>\n", top...)
 	p.f("<svg viewBox=\"0 0 960 102\" preserveAspectRatio=\"none\" role=\"img\" aria-label=\"divergences over time, at most %s in %s\">\n", top...)
 	for i := range counts {
 		y := 100.0

@@ -138,6 +138,15 @@ func (g *Suggestion) describeRisk() string {
 	return strings.Join(risks, "; ")
 }
 
+// explainSavings says how the commands' figures relate to those of the causes, or "" without a command.
+func (s *Summary) explainSavings() string {
+	if len(s.Suggestions) == 0 {
+		return ""
+	}
+	return "A response is listed under its first difference, but counts for the one command that hides all of them, so the savings add up. " +
+		"The commands work at once, and colod set " + quoteWord(cmp.Or(s.Pair, "VM")) + " tolerances= removes all tolerances."
+}
+
 // step is one thing that an administrator can do. Without a command it is work in the VM.
 type step struct{ text, command, risk string }
 
@@ -145,7 +154,9 @@ type step struct{ text, command, risk string }
 func (s *Summary) listSteps(c *CauseCost) (steps []step) {
 	for i := range s.Suggestions {
 		switch g := &s.Suggestions[i]; {
-		case g.cause != c.Cause.key() || len(g.Reports) == 0 || len(steps) == maxRules:
+		case g.cause != c.Cause.key() || len(steps) == maxRules:
+		case len(g.Reports) == 0:
+			steps = append(steps, step{text: "These responses differ elsewhere too, so the commands for the other causes include the tolerance " + g.Name + "."})
 		case g.InForce:
 			steps = append(steps, step{text: "The VM has the tolerance " + g.Name + " by now."})
 		default:
@@ -167,7 +178,11 @@ func (s *Summary) findBestStep() step {
 	for i := range s.Suggestions {
 		if g := &s.Suggestions[i]; !g.InForce && g.Saves.Count > 0 && g.Saves.lostMS() > most {
 			most = g.Saves.lostMS()
-			best = step{fmt.Sprintf("the tolerance %s. It would have saved %d of the %d divergences.", g.Name, g.Saves.Count, s.Total.Count), g.Command, g.describeRisk()}
+			name := g.Name
+			for _, rule := range g.With {
+				name += ", with " + rule.Name
+			}
+			best = step{fmt.Sprintf("the tolerance %s. It would have saved %d of the %d divergences.", name, g.Saves.Count, s.Total.Count), g.Command, g.describeRisk()}
 		}
 	}
 	for i := range s.Causes {

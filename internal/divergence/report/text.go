@@ -275,6 +275,9 @@ func WriteSummary(w io.Writer, s *Summary) error {
 			written[step] = true
 		}
 	}
+	if text := s.explainSavings(); text != "" {
+		fmt.Fprintf(w, "\n%s\n", Clean(text, 2*maxText))
+	}
 	if share := s.orderShare(); share > 0 {
 		fmt.Fprintf(w, "\n%.0f %% of the divergences likely come from serving clients in another order. Several processors (vm.smp) bring a few more of them.\n",
 			100*share)
