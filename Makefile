@@ -1,6 +1,7 @@
 # colod: build, try, test. 'make help' lists what there is.
 
 SHELL := /bin/bash
+MAKEFLAGS += --no-print-directory
 .SHELLFLAGS := -eu -o pipefail -c
 .DELETE_ON_ERROR:
 .DEFAULT_GOAL := help
@@ -20,13 +21,20 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) $(if $(findstring -trimpath,$(shell
 # Packages whose tests run under the race detector: those that start a goroutine, also in a test, or have a lock.
 CONCURRENT = { grep -rlE --include='*.go' '^\s*go [[:alpha:](]|\.Go\(|\.AfterFunc\(' .; grep -rlE --include='*.go' --exclude='*_test.go' '"sync(/atomic)?"' .; }
 TESTED = $(filter-out ./internal/test/e2e,$(patsubst colod/%,./%,$(shell $(GO) list -find ./...)))
-RACE = $(filter $(shell $(CONCURRENT) | xargs dirname),$(TESTED))
+RACED = $(filter $(shell $(CONCURRENT) | xargs dirname),$(TESTED))
 # Those of them that take longest. They begin first, so that none of them ends alone.
 SLOW_RACE := ./coordinator ./coordinator/arbiter/etcd ./proxy
 # Many tests wait for a time limit, so one package more is tested at once than there are processors.
 PACKAGES_AT_ONCE := $(shell echo $$(($$(nproc) + 1)))
 # All others but the end-to-end tests, which run alone.
-UNIT = $(filter-out $(RACE),$(TESTED))
+UNIT = $(filter-out $(RACED),$(TESTED))
+
+# The gate sets GATE to its seed. It reads the skips from the output, and takes no result from Go's cache.
+GO_TEST = test -vet=off $(if $(GATE),-v -count=1)
+ifdef GATE
+export COLOD_SEED := $(GATE)
+export RAPID_SEED := $(GATE)
+endif
 
 # The packages with a test whose name begins with this pattern.
 packages_with = $(sort $(shell grep -rlE --include='*_test.go' '^func $(1)' . | xargs dirname))
@@ -41,11 +49,13 @@ E2E_FAULTS    := ^Test(Torture.*|SlowCopy|HungVM|Power.*|Lives|Partitions|Blips|
 E2E_DISKS     := ^Test(Disk.+|Large|Care|Resync|Restore|RestoreAfterChanges|NBDClientDuringADrain)$$
 E2E_WEB       := ^Test(Reports|SitePage)$$
 E2E_ADVICE    := ^TestAdvice$$
+# Those of test-lab that read pages. TestUnitsKnowTheirPages in docs checks the list.
+E2E_PAGES     := ^Test(OrdinaryVM|OrderlyReboot|DrainHost|Upgrade)$$
 # VERBOSE= prints only the output of the end-to-end tests that fail.
 VERBOSE       ?= -v
 E2E            = $(GO) test -vet=off -count=1 $(VERBOSE) -timeout 150m ./internal/test/e2e
 # The seed of all random choices in 'make test'. The second tier takes another one in each run, and prints it.
-SEED ?= 1
+SEED ?= $(or $(GATE),1)
 
 # Every script that can be run in these folders is a test, unless its head says that it is a tool. One that neither deploy/check.sh
 # nor a target below names is in test-libvirt, test-manual or test-deploy. So none can be left out.
@@ -54,8 +64,7 @@ NAMED_SCRIPTS = $(shell { grep -oP '^check.*\K\btest/[\w-]+\.sh' deploy/check.sh
 LIBVIRT_SCRIPTS = $(filter deploy/libvirt/%,$(SCRIPTS))
 MANUAL_SCRIPTS = $(filter deploy/test/manual-% deploy/test/examples%,$(SCRIPTS))
 DEPLOY_SCRIPTS = $(filter-out $(NAMED_SCRIPTS) $(LIBVIRT_SCRIPTS) $(MANUAL_SCRIPTS),$(SCRIPTS))
-# These run all that they are given, also after a failure, and print the time of each.
-run_scripts = deploy/test/stages.sh -k $(foreach script,$(1),'$(script) $(BIN)')
+# This runs all that it is given, also after a failure, and prints the time of each.
 run_targets = deploy/test/stages.sh -k $(foreach target,$(1),'make $(target)')
 
 # colod-witness is a Go module of its own, so that etcd's server is no dependency of colod.
@@ -109,7 +118,12 @@ demo: setup-demo build ## See a VM survive the loss of its primary (about a minu
 .PHONY: test
 test: export COLOD_SEED := $(SEED)
 test: export RAPID_SEED := $(SEED)
-test: setup-test e2e-main lint unit race ## Run the first tier of the tests: the main job on real QEMU pairs, lint, and the packages (root)
+test: setup-test ## Run the first tier of the tests: the main job on real QEMU pairs, lint, and the packages (root; RACE=yes adds the race detector)
+	@deploy/test/stages.sh 'make e2e-main' 'make lint' 'make unit' 'make $(if $(filter-out no 0,$(RACE)),race,concurrent)'
+
+.PHONY: check
+check: ## Lint and test the packages that you have changed, without VMs (SINCE=REVISION)
+	@GO=$(GO) tools/check.sh '$(WEB_TESTS)|$(QEMU_TESTS)' $(SINCE)
 
 .PHONY: build
 build: ## Build bin/colod
@@ -138,33 +152,33 @@ lint: ## Check format, go vet and staticcheck
 	$(WITNESS) tool -modfile=../../tools/go.mod staticcheck .
 
 .PHONY: unit
-unit: ## Run the tests of packages without goroutines
-	$(GO) test -vet=off -p $(PACKAGES_AT_ONCE) -timeout 10m -skip '$(WEB_TESTS)' $(UNIT)
+unit: setup-test ## Run the tests of packages without goroutines
+	@$(GO) $(GO_TEST) -p $(PACKAGES_AT_ONCE) -timeout 10m -skip '$(WEB_TESTS)|^TestInjectedFaults$$' $(UNIT)
 
-.PHONY: race
-race: ## Run the tests of all other packages and of colod-witness, under the race detector
-	CGO_ENABLED=1 $(GO) test -race -vet=off -p $(PACKAGES_AT_ONCE) -timeout 30m -skip '$(WEB_TESTS)|$(QEMU_TESTS)' $(SLOW_RACE) $(RACE)
-	CGO_ENABLED=1 $(WITNESS) test -race -vet=off -timeout 10m .
+test_concurrent = $(GO) $(GO_TEST) $(1) -p $(PACKAGES_AT_ONCE) -timeout 30m -skip '$(WEB_TESTS)|$(QEMU_TESTS)'
+
+.PHONY: concurrent race
+concurrent: setup-test ## Run the tests of all other packages and of colod-witness
+	@echo "$(words $(RACED)) packages; the first result takes a few minutes"
+	@$(call test_concurrent) $(SLOW_RACE) $(RACED)
+	$(WITNESS) $(GO_TEST) -timeout 10m .
+race: setup-test race/witness ## The same under the race detector
+	@CGO_ENABLED=1 $(call test_concurrent,-race) $(SLOW_RACE) $(RACED)
 
 .PHONY: e2e-main
-e2e-main: ## Run the end-to-end tests of the main job: equal and different output, each kind of loss, a switchover, disks
+e2e-main: setup-test ## Run the end-to-end tests of the main job: equal and different output, each kind of loss, a switchover, disks
+	@qemu-system-x86_64 --version | sed -n 1p
 	$(E2E) -run '$(E2E_MAIN)|$(E2E_SAMPLES)'
 
 ##@ The second tier (root)
 
-# The second tier, short groups first. TestReleaseRunsEverything in docs fails for a target or a script that is missing here.
-GROUPS := test-qemu test-injected test-web check-deploy test-lab
-FULL   := $(GROUPS) test-stories test-debian13 test-advice test-upgrade test-ocf test-libvirt model bench-quick test-newest test-deploy test-manual test-kvm
-
-.PHONY: test-groups test-full
-test-full: ## Run all of the second tier (hours; root)
-	$(call run_targets,$(FULL))
-test-groups: ## Run the groups that need neither another Debian nor booted hosts
-	$(call run_targets,$(GROUPS))
+.PHONY: test-full
+test-full: bin/gate ## Run the units of both tiers that have no pass yet (hours; FOR=150m, ONLY=REGEXP, REQUIRE=kvm, RECEIPTS=DIR)
+	@$(RUN_GATE)
 
 .PHONY: test-qemu
 test-qemu: setup-test ## Packages that drive real QEMUs and disks, under the race detector
-	CGO_ENABLED=1 $(GO) test -race -vet=off -p $(PACKAGES_AT_ONCE) -timeout 20m -run '$(QEMU_TESTS)' $(filter $(RACE),$(call packages_with,TestReal))
+	CGO_ENABLED=1 $(GO) $(GO_TEST) -race -p $(PACKAGES_AT_ONCE) -timeout 20m -run '$(QEMU_TESTS)' $(filter $(RACED),$(call packages_with,TestReal))
 
 .PHONY: test-injected
 test-injected: setup-test ## Remove one safety step after the other, and see a test fail for each
@@ -172,7 +186,7 @@ test-injected: setup-test ## Remove one safety step after the other, and see a t
 
 .PHONY: test-web
 test-web: setup ## The pages in Chromium, those of a real pair too (PICTURES=DIR leaves pictures)
-	COLOD_PICTURES=$(PICTURES) CGO_ENABLED=1 $(GO) test -race -vet=off -count=1 -timeout 10m -run '$(WEB_TESTS)' $(call packages_with,Test\w+InChromium)
+	COLOD_PICTURES=$(PICTURES) CGO_ENABLED=1 $(GO) $(GO_TEST) -race -count=1 -timeout 10m -run '$(WEB_TESTS)' $(call packages_with,Test\w+InChromium)
 	COLOD_PICTURES=$(PICTURES) $(E2E) -run '$(E2E_WEB)'
 
 .PHONY: check-deploy
@@ -191,20 +205,18 @@ test-lab: setup ## test-faults, test-disks and test-guests in one run, which kee
 
 .PHONY: test-debian13 test-newest qemu-11 e2e-readers test-playbooks
 test-debian13: setup-root ## The demo and e2e-main in a new Debian 13, with its QEMU and a VM made there
-	COLOD_SEED=$(SEED) deploy/test/root.sh make demo setup-test e2e-main
-test-newest: setup-root ## The same with QEMU 11 from the backports, and the playbooks with Debian 13's Ansible
-	deploy/test/root.sh --backports make setup-test qemu-11 demo e2e-main e2e-readers check-deploy test-playbooks
-qemu-11:
+	COLOD_SEED=$(SEED) deploy/test/root.sh make demo e2e-main
+test-newest: ## The same with QEMU 11 from the backports, and the playbooks with Debian 13's Ansible
+	$(call run_targets,$(NEWEST_UNITS))
+qemu-11: setup-test
 	@qemu-system-x86_64 --version | grep -E '^QEMU emulator version (1[1-9]|[2-9][0-9])\.' || { echo "this QEMU is older than 11" >&2; exit 1; }
 e2e-readers: ## Backups and comparisons, which read from QEMU's NBD server: a part of test-disks
 	$(E2E) -run '^Test(DiskVerify|Restore)$$'
-test-playbooks: setup-hosts build ## The playbooks on booted hosts, from nothing to their uninstall: a part of test-deploy (root)
-	deploy/test/playbooks.sh $(BIN)
+test-playbooks: playbooks/two playbooks/three ## The playbooks on booted hosts, from nothing to their uninstall: a part of test-deploy (root)
 
 .PHONY: test-stories
 test-stories: ## 2,000 stories of faults and commands, and 1,000 damaged notes: no marker may be lost
-	COLOD_LONG=1 COLOD_STORIES=2000 $(GO) test -vet=off -count=1 -timeout 4h -run '^TestStories$$' ./internal/test/stories
-	COLOD_LONG=1 COLOD_STORIES=1000 $(GO) test -vet=off -count=1 -timeout 4h -run '^TestNotes$$' ./internal/test/stories
+	env -u COLOD_SEED $(call run_targets,$(STORY_UNITS))
 
 .PHONY: test-advice
 test-advice: setup ## Provoke each kind of divergence, follow the report's advice, and count again
@@ -219,31 +231,117 @@ test-ocf: setup setup-check build ## Run Pacemaker's ocf-tester with the agent a
 	deploy/ocf/test.sh $(BIN)
 
 .PHONY: test-libvirt
-test-libvirt: setup setup-libvirt build ## Adopt, import and export domains of a real libvirtd
-	$(call run_scripts,$(LIBVIRT_SCRIPTS))
+test-libvirt: ## Adopt, import and export domains of a real libvirtd
+	$(call run_targets,$(LIBVIRT_SCRIPTS:%=run/%))
 
 .PHONY: model
 model: setup-model ## Check the model of the pair protocol with spin
 	docs/dev/model/check.sh
 
 .PHONY: test-deploy
-test-deploy: setup-hosts build ## Playbooks, setup, reboots, certificates, the sandbox and trials on booted hosts
-	$(call run_scripts,deploy/test/playbooks.sh $(DEPLOY_SCRIPTS) deploy/test/trial.sh)
+test-deploy: ## Playbooks, setup, reboots, certificates, the sandbox and trials on booted hosts
+	$(call run_targets,$(DEPLOY_UNITS) $(DEPLOY_SCRIPTS:%=run/%))
 
 .PHONY: test-manual
-test-manual: setup setup-hosts setup-check build ## Type the manual's recipes and the examples of --help on booted hosts
-	$(call run_scripts,$(MANUAL_SCRIPTS))
+test-manual: ## Type the manual's recipes and the examples of --help on booted hosts
+	$(call run_targets,$(MANUAL_SCRIPTS:%=run/%))
 
 .PHONY: test-kvm
-test-kvm: setup build ## Lose VMs and hosts that run with KVM, and try colod trial there (root; KEEP=DIR keeps the logs)
+test-kvm: ## Lose VMs and hosts that run with KVM, and try colod trial there (root; KEEP=DIR keeps the logs)
+	$(call run_targets,kvm/netfilter kvm/qmp $(KVM_UNITS))
+
+# The units of the gate. Each takes about 15 minutes at most on two processors. Tests in docs/makefile_test.go fail for a test or a
+# script that none of them runs.
+
+LAB_UNITS    := $(addprefix lab/,1 2 3 4 5 6)
+STORY_UNITS  := $(addprefix stories/,1 2 3 4) notes/1 notes/2
+DEPLOY_UNITS := playbooks/two playbooks/three trial/faults
+NEWEST_UNITS := newest/qemu newest/deploy newest/two newest/three
+KVM_UNITS    := $(addprefix kvm/,counts one two modes planned bond trial trial-bond)
+
+# After its name, a unit has the kinds of files that it reads beside the code (fileKinds in internal/test/gate).
+.PHONY: list-units
+list-units: ## Name the units, each of which is a target
+	@printf '%s tests e2e\n' lint
+	@printf '%s tests e2e pages scripts\n' unit race/internal
+	@printf '%s tests pages\n' race/coordinator race/others race/witness test-qemu test-injected
+	@printf '%s e2e pages\n' e2e-main test-debian13 newest/qemu lab/pages
+	@printf '%s pages scripts\n' check-deploy newest/deploy
+	@printf '%s tests e2e\n' test-web
+	@printf '%s e2e\n' $(LAB_UNITS) test-advice
+	@printf '%s pages\n' test-upgrade
+	@printf '%s\n' test-ocf $(DEPLOY_UNITS) newest/two newest/three model bench-quick
+	@for script in $(LIBVIRT_SCRIPTS) $(DEPLOY_SCRIPTS) $(MANUAL_SCRIPTS); do \
+		echo run/$$script $$(grep -qE '^[^#]*(typed|recipe|\.md\b)' $$script && echo pages) $$(grep -q 'go test' $$script && echo tests kernel); \
+	done
+	@printf '%s tests\n' $(STORY_UNITS)
+	@printf '%s\n' 'kvm/netfilter tests pages kernel' 'kvm/qmp tests' $(KVM_UNITS) 'kvm/hardware needs=kvm'
+
+race/coordinator race/internal: race/%: setup-test
+	CGO_ENABLED=1 $(call test_concurrent,-race) $(filter ./$*%,$(RACED))
+race/others: setup-test
+	CGO_ENABLED=1 $(call test_concurrent,-race) $(filter-out ./coordinator% ./internal%,$(RACED))
+race/witness: setup-test
+	CGO_ENABLED=1 $(WITNESS) $(GO_TEST) -race -timeout 10m .
+
+# The other tests of test-lab are dealt out in turns.
+$(LAB_UNITS): lab/%: setup
+	$(E2E) -run '^($(shell grep -hoP '^func \KTest\w+(?=.t )' internal/test/e2e/*_test.go | grep -vE '$(E2E_MAIN)|$(E2E_WEB)|$(E2E_ADVICE)|$(E2E_PAGES)' | \
+		LC_ALL=C sort | sed -n '$*~$(words $(LAB_UNITS))p' | paste -sd '|'))$$'
+lab/pages: setup
+	$(E2E) -run '$(E2E_PAGES)'
+
+$(STORY_UNITS): setup-test
+	COLOD_LONG=1 COLOD_STORIES=500 $(GO) $(GO_TEST) -count=1 -timeout 1h -run '^Test$(if $(filter notes/%,$@),Notes,Stories)$$' ./internal/test/stories
+
+run/deploy/libvirt/%: setup setup-libvirt build
+	$(@:run/%=%) $(BIN)
+run/%: setup setup-hosts setup-check build
+	$* $(BIN)
+playbooks/two playbooks/three: setup-hosts build
+	deploy/test/playbooks.sh $(BIN) $(@F)
+trial/faults: setup-hosts build
+	deploy/test/trial.sh $(BIN)
+
+newest/qemu: IN_ROOT := e2e-main e2e-readers
+newest/deploy: IN_ROOT := check-deploy
+newest/two newest/three: IN_ROOT = playbooks/$(@F)
+$(NEWEST_UNITS): setup-root
+	deploy/test/root.sh --backports make qemu-11 $(IN_ROOT)
+
+KEEPING = $(if $(KEEP),KEEP=$(KEEP)/$(@F))
+kvm/netfilter kvm/qmp kvm/hardware $(KVM_UNITS): setup setup-hosts build
+kvm/netfilter kvm/qmp:
 	$(GO) test -vet=off -c -tags kvm -o bin/ ./qmp ./netfilter ./netfilter/firewall
-	$(if $(KEEP),KEEP=$(KEEP)/netfilter) HOSTS_KVM=yes deploy/test/kvm-go.sh $(BIN) netfilter
-	$(if $(KEEP),KEEP=$(KEEP)/qmp) deploy/test/kvm-go.sh $(BIN) qmp
-	$(if $(KEEP),KEEP=$(KEEP)/counts) deploy/test/kvm-counts.sh $(BIN)
-	$(if $(KEEP),KEEP=$(KEEP)/one) deploy/test/kvm.sh $(BIN) 1 vm 3
-	$(if $(KEEP),KEEP=$(KEEP)/two) GUEST_CPU=host GUEST_SMP=2 GUEST_DISK=64M deploy/test/kvm.sh $(BIN) 2 both 4
-	$(if $(KEEP),KEEP=$(KEEP)/operations) deploy/test/kvm-operations.sh $(BIN)
-	$(if $(KEEP),KEEP=$(KEEP)/trial) HOSTS_KVM=auto deploy/test/trial.sh $(BIN) clean
+	$(KEEPING) HOSTS_KVM=$(if $(filter qmp,$(@F)),auto,yes) deploy/test/kvm-go.sh $(BIN) $(@F)
+kvm/counts:
+	$(KEEPING) deploy/test/kvm-counts.sh $(BIN)
+kvm/one:
+	$(KEEPING) deploy/test/kvm.sh $(BIN) 1 vm 3
+kvm/two:
+	$(KEEPING) GUEST_CPU=host GUEST_SMP=2 GUEST_DISK=64M deploy/test/kvm.sh $(BIN) 2 both 4
+kvm/modes kvm/planned:
+	$(KEEPING) deploy/test/kvm-operations.sh $(BIN) $(@F)
+kvm/bond:
+	$(KEEPING) HOSTS_KVM=yes deploy/test/kvm-operations.sh $(BIN) bond
+kvm/trial:
+	$(KEEPING) HOSTS_KVM=auto deploy/test/trial.sh $(BIN) clean
+kvm/trial-bond:
+	$(KEEPING) HOSTS_KVM=yes deploy/test/trial.sh $(BIN) bond
+kvm/hardware:
+	$(KEEPING) HOSTS_KVM= deploy/test/kvm.sh $(BIN) 1 vm 50
+
+# A probe prints "missing: REASON" if this machine cannot run the units that need it.
+probe/kvm: setup-demo build
+	trap '$(BIN) lab --name kvm-$$$$ down' EXIT; lab=$$($(BIN) lab --name kvm-$$$$ up --native --json); \
+	[[ $$lab == *'"accel": "kvm"'* ]] || echo "missing: $$([[ -e /dev/kvm ]] && echo "no VM runs with this machine's /dev/kvm" || echo "this machine has no /dev/kvm")"
+
+RECEIPTS ?= receipts
+# The gate ends with make.
+RUN_GATE = exec setpriv --pdeathsig TERM bin/gate -receipts '$(RECEIPTS)' -only '$(ONLY)' -require '$(REQUIRE)' $(if $(FOR),-for '$(FOR)')
+.PHONY: bin/gate
+bin/gate:
+	@$(GO) build -o $@ ./internal/test/gate
 
 ##@ The same tests in other cuts, or for longer
 
@@ -303,12 +401,9 @@ bench-compare: ## Compare the stages of the hot path with a revision: make bench
 
 .PHONY: release
 release: VERSION := $(if $(filter file,$(origin VERSION)),$(NUMBER),$(VERSION))
-release: ## Run every test and script, then build a signed release in dist: make release KEY=~/.ssh/id_ed25519 (VERSION=1.2.0)
-	@[[ -z "$$(git status --porcelain)" ]] || { echo "release: there are changes that are not committed: git status" >&2; exit 1; }
+release: bin/gate ## Finish test-full, then build the commit's signed release in dist: make release KEY=~/.ssh/id_ed25519 (FOR=150m, VERSION=1.2.0)
 	@[[ -r "$(KEY_FILE)" ]] || { echo "release: KEY=FILE must name the SSH key that signs it; ssh-keygen -t ed25519 makes one" >&2; exit 1; }
-	env -u MAKEFLAGS -u VERSION $(call run_targets,test $(FULL))
-	$(MAKE) build VERSION="$(VERSION)"
-	deploy/release.sh "$(VERSION)" $(BIN) dist "$(KEY_FILE)"
+	@$(RUN_GATE) -key '$(KEY_FILE)' -version '$(VERSION)'
 # Not every shell expands the ~ in KEY=~/FILE.
 KEY_FILE = $(patsubst ~/%,$(HOME)/%,$(KEY))
 
@@ -355,7 +450,7 @@ setup-packages setup-test setup-check setup-demo setup-root setup-hosts setup-na
 		if [[ "$$missing" == *prometheus* && -d /run/systemd/system ]]; then systemctl disable -q --now prometheus; fi; \
 		if [[ "$$missing" == *postgresql* && -d /run/systemd/system ]]; then systemctl disable -q --now postgresql; fi; \
 	fi
-	@command -v $(GO) >/dev/null || { echo "setup: install Go 1.26 or newer" >&2; exit 1; }
+	@command -v $(GO) >/dev/null || { echo "setup: install Go 1.26 or newer, as README.md says" >&2; exit 1; }
 
 setup: setup-packages ## Install what most tests need, from Debian's packages (root)
 	@if ! cmp -s coordinator/web/test/package-lock.json $(WEB)/installed; then \

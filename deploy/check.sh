@@ -211,7 +211,7 @@ check "unit: systemd-analyze verify" silent systemd-analyze verify --man=no --re
 check "unit: exposure at most 4.0" systemd-analyze security --offline=true --threshold=40 deploy/systemd/colod.service cmd/colod-witness/colod-witness@.service
 mkdir -p "$root/etc"
 check "users: systemd-sysusers" systemd-sysusers --dry-run --root="$root" "$PWD/deploy/systemd/colod.sysusers"
-mapfile -t scripts < <(find deploy -name '*.sh')
+mapfile -t scripts < <(find deploy tools -name '*.sh')
 check_beside "scripts: shellcheck" shellcheck -x "${scripts[@]}" deploy/deb/{postinst,prerm,postrm,check-downgrade} deploy/ocf/colod
 
 check "pacemaker: metadata of the agent" sh -c "OCF_ROOT=/usr/lib/ocf sh deploy/ocf/colod meta-data | (cd /usr/share/resource-agents && xmllint --noout --valid -)"
@@ -235,7 +235,7 @@ cd ../..
 # Quickly compressed: what is compared and looked at is what is in them.
 export SOURCE_DATE_EPOCH=1790000000 DPKG_DEB_COMPRESSOR_LEVEL=0 COLOD_XZ_LEVEL=0
 ssh-keygen -q -t ed25519 -N '' -f "$tmp/key"
-deploy/release.sh 1.0.0 "$binary" "$tmp/one" "$tmp/key" >/dev/null
+deploy/release.sh 1.0.0 "$binary" "$tmp/one" "$tmp/key" <(echo {}) >/dev/null
 deb=$(ls "$tmp"/one/*.deb)
 deploy/deb/build.sh 1.0.0 "$binary" "$tmp/two" >/dev/null
 # shellcheck disable=SC2317 # called by check
@@ -264,6 +264,7 @@ verified() ( # with the commands of docs/reference/installation.md
 	cd "$tmp/one" && bash -e "$tmp/verify"
 )
 check "release: the guide's commands verify it" verified
+check "release: its receipts are signed" grep -q ' colod-1.0.0-receipts.json$' "$tmp/one/SHA256SUMS"
 # shellcheck disable=SC2317
 forged() { ! (echo >>"$tmp/one/SHA256SUMS" && verified); }
 check "release: changed checksums are found" forged

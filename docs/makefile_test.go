@@ -27,19 +27,13 @@ func runMake(t *testing.T, args ...string) string {
 }
 
 // otherCuts are the targets that run only tests which the release runs under another name.
-var otherCuts = []string{
-	"test-full", "test-groups", "test-faults", "test-disks", "test-guests", "test-vm", "test-playbooks", "test-kvm-quick", "test-long",
-}
+var otherCuts = []string{"test", "check", "test-full", "test-lab", "test-faults", "test-disks", "test-guests", "test-vm", "test-playbooks", "test-kvm-quick", "test-long"}
 
 // listReleaseStages returns the targets that make release runs.
-func listReleaseStages(t *testing.T) []string {
+func listReleaseStages(t *testing.T) (stages []string) {
 	t.Helper()
-	var stages []string
-	for _, m := range regexp.MustCompile(`'make ([\w-]+)'`).FindAllStringSubmatch(runMake(t, "-n", "release"), -1) {
-		stages = append(stages, m[1])
-	}
-	if len(stages) == 0 {
-		t.Fatal("make release runs no tests")
+	for line := range strings.Lines(runMake(t, "list-units")) {
+		stages = append(stages, strings.Fields(line)[0])
 	}
 	return stages
 }
@@ -49,8 +43,12 @@ func TestReleaseRunsEverything(t *testing.T) {
 	stages := listReleaseStages(t)
 	files := readFiles(t, "../Makefile", "../deploy/check.sh")
 	for _, m := range regexp.MustCompile(`(?m)^((?:test|check)[\w-]*):`).FindAllStringSubmatch(files["../Makefile"], -1) {
-		if !slices.Contains(stages, m[1]) && !slices.Contains(otherCuts, m[1]) {
-			t.Errorf("make release does not run make %s", m[1])
+		if slices.Contains(stages, m[1]) || slices.Contains(otherCuts, m[1]) {
+			continue
+		}
+		parts := regexp.MustCompile(`'make (\S+)'`).FindAllStringSubmatch(runMake(t, "-n", m[1]), -1)
+		if len(parts) == 0 || slices.ContainsFunc(parts, func(part []string) bool { return !slices.Contains(stages, part[1]) }) {
+			t.Errorf("make release does not run all of make %s", m[1])
 		}
 	}
 
@@ -155,6 +153,42 @@ func TestRaceDetectorSeesEachGoroutine(t *testing.T) {
 	for name, p := range packages(t) {
 		if p.startsGoroutine && !slices.Contains(raced, "./"+name) && name != "cmd/colod-witness" && !p.command {
 			t.Errorf("make race does not test %s, which starts a goroutine", name)
+		}
+	}
+}
+
+// TestUnitsKnowTheirPages: a unit that runs an end-to-end test which leads to the path of a page is
+// repeated when pages change.
+func TestUnitsKnowTheirPages(t *testing.T) {
+	declarations := map[string]string{}
+	declaration := regexp.MustCompile(`(?m)^(?:func (?:\(.*?\) )?|const |var )(\w+)(.*(?:\n+[\t}].*)*)`)
+	for _, text := range readFiles(t, "../internal/test/e2e/*.go") {
+		for _, m := range declaration.FindAllStringSubmatch(regexp.MustCompile(`// .*`).ReplaceAllString(text, ""), -1) {
+			declarations[m[1]] += m[2]
+		}
+	}
+	readers := []string{`"[./]*docs[/"]`, `\.md"`}
+	for i := 0; i < len(readers); i++ {
+		mention := regexp.MustCompile(readers[i])
+		for name, text := range declarations {
+			if mention.MatchString(text) {
+				readers = append(readers, `\b`+name+`\b`)
+				delete(declarations, name)
+			}
+		}
+	}
+	if !slices.Contains(readers, `\bTestOrdinaryVM\b`) {
+		t.Fatalf("the readers of pages are only %v", readers)
+	}
+	for line := range strings.Lines(runMake(t, "list-units")) {
+		if traits := strings.Fields(line); slices.Contains(traits, "e2e") && !slices.Contains(traits, "pages") {
+			for _, c := range parseGoTests(runMake(t, "-n", "GO=go", traits[0])) {
+				for _, reader := range readers {
+					if name := strings.ReplaceAll(reader, `\b`, ""); c.runsTest("internal/test/e2e", "", name) {
+						t.Errorf("%s reads a page: add it to E2E_PAGES in the Makefile", name)
+					}
+				}
+			}
 		}
 	}
 }

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Types the manual's recipes that need no hosts, in a fresh clone on this machine. Part "lab" has the lab with a Debian, the packages, and the Go
-# module. Part "readme" has README's two commands, so it takes as long as "make test".
+# module. Part "readme" has README's two commands. The tests of the second are units of their own, so make only plans it.
 #
 #   deploy/test/manual-source.sh BINARY [lab|readme]      (without: both)
 # shellcheck disable=SC2317 # functions that hosts_wait calls
@@ -48,6 +48,6 @@ fi
 if [[ ${2:-readme} == readme ]]; then
 	step "README"
 	cd "$HOSTS_DIR/colod"
-	typed here try
+	typed here try 's/make test/make -n test/'
 fi
 step "done"

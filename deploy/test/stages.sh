@@ -10,11 +10,11 @@ keep_going=
 [[ ${1:-} != -k ]] || { keep_going=yes; shift; }
 (($#)) || { echo "usage: stages.sh [-k] COMMAND..." >&2; exit 2; }
 
-times='' failed=0
+times='' failed=0 number=0
 trap 'printf "\n%s%3d min %02d s  in all\n" "$times" $((SECONDS / 60)) $((SECONDS % 60))' EXIT
 trap 'exit 130' INT
 for stage; do
-	echo "== $stage"
+	echo "== $((++number)) of $#: $stage"
 	began=$SECONDS status=0
 	bash -c "$stage" || status=$?
 	took=$((SECONDS - began))
