@@ -1,10 +1,11 @@
 #!/bin/bash
 # Runs a command in a new, minimal Debian, on a copy of this checkout with its uncommitted changes.
 #
-#   deploy/test/root.sh [--suite bookworm] [--backports] COMMAND...
+#   deploy/test/root.sh [--suite bookworm] [--backports] [--keep DIR] COMMAND...
 #
 #   --suite      the release of Debian (default: trixie, which is Debian 13)
 #   --backports  apt takes QEMU from the backports of that release
+#   --keep       this directory of the checkout is shared with the copy, such as receipts
 #
 # The root has make, git and this machine's Go with its caches. The command installs all else, as "make demo" does.
 # It has mounts, processes and a /run of its own, so its labs and their network namespaces are private. It shares
@@ -28,16 +29,17 @@ if [[ $$ != 1 || ! -v COLOD_ROOT_UNSHARED ]]; then
 fi
 trap 'exit 130' INT # a first process has no default actions
 
-suite=trixie backports=
+suite=trixie backports='' keep=
 while [[ ${1-} == -* ]]; do
 	case $1 in
 	--suite) suite=${2:?--suite needs a name, such as bookworm} && shift ;;
 	--backports) backports=yes ;;
+	--keep) keep=${2:?--keep needs a directory, such as receipts} && shift ;;
 	*) die "unknown option $1" ;;
 	esac
 	shift
 done
-(($# > 0)) || die "usage: root.sh [--suite NAME] [--backports] COMMAND..."
+(($# > 0)) || die "usage: root.sh [--suite NAME] [--backports] [--keep DIR] COMMAND..."
 top=$(cd "$(dirname "$0")/../.." && pwd)
 
 # make_file_system DIR mounts an empty one. Unlike tmpfs and overlayfs, ext4 behaves as a host's disk does.
@@ -99,6 +101,7 @@ mount --bind "$root" "$root"
 mount --bind /dev "$root/dev"
 share /dev/pts /dev/pts
 share /sys /sys
+[[ -z $keep ]] || share "$top/$keep" "/root/colod/$keep"
 share "$(go env GOCACHE)" /root/.cache/go-build
 share "$(go env GOMODCACHE)" /root/go/pkg/mod
 goroot=$(go env GOROOT)
