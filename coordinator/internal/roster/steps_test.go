@@ -61,3 +61,14 @@ func TestVMIsOffOnlyIfNoOtherHostCanRunIt(t *testing.T) {
 		}
 	}
 }
+
+func TestImagesOfAServedVMStay(t *testing.T) {
+	image := filepath.Join(t.TempDir(), "image")
+	must.OK(t, os.WriteFile(image, []byte("in use"), 0o600))
+	r := newRoster(t, arbiter.Record{Pair: "g", Generation: 1, Speaker: "a", Ended: true, Reason: "deleted by an operator"})
+	r.drivers = map[string]*driver.Driver{"g": {}}
+	_, err := r.deleteImages(&config.Pair{Name: "g", Disks: []config.Disk{{Path: image, Format: "raw", Size: 1 << 20, Kind: "replicated"}}}, nil)
+	if err == nil || !exists(image) {
+		t.Errorf("the image stays: %v; %v", exists(image), err)
+	}
+}
