@@ -65,3 +65,15 @@ func TestOnlyAnUnaskedNamesakeUsurps(t *testing.T) {
 		}
 	}
 }
+
+func TestReplacedMachineGetsNoCopy(t *testing.T) {
+	s, a, old := newProtected()
+	s.claim(a, Write{HasVM: true})
+	s.protect(a, s.start("b", "B2", History{}))
+	if why := a.CheckTarget("b"); why != "" {
+		t.Errorf("the new machine gets no copy: %s", why)
+	}
+	if meet(a, old); a.CheckTarget("b") == "" {
+		t.Error("the replaced machine gets a copy")
+	}
+}
