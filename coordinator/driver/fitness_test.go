@@ -6,6 +6,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"colod/coordinator/config"
 	"colod/coordinator/session"
 	"colod/internal/util/fallback"
 	"colod/qmp"
@@ -32,6 +33,18 @@ func TestCheckProcessor(t *testing.T) {
 		got := checkProcessor(c.own, s, c.primary)
 		if !strings.Contains(got, c.refusal) || (got == "") != (c.refusal == "") || len(set.List()) != c.warnings {
 			t.Errorf("%s: %q, %v", name, got, set.List())
+		}
+	}
+}
+
+func TestSecondaryNeedsThePrimarysMTU(t *testing.T) {
+	d, s := &Driver{cfg: &config.Pair{Network: config.Network{MTU: 1500}}}, &protection{}
+	d.vm.Store(&vmHandle{})
+	d.Sessions.shared.Store(s)
+	for need, fits := range map[int]bool{1400: true, 1500: true, 1501: false} {
+		s.asked.MTUs = []int{need}
+		if err := checkMTU(d, 0); (err == nil) != fits {
+			t.Errorf("the primary has MTU %d, and this host 1500: %v", need, err)
 		}
 	}
 }
