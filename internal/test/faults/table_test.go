@@ -198,6 +198,16 @@ var pages = []page{
 			{"note-no-checksum", "TestTorn", "a torn note is refused",
 				"lines[2] != want", `want == ""`},
 		}},
+		{"internal/sys/diskflow/hold.go", []fault{
+			{"hold-stays-after-cancel", "TestCancelledHoldEnds", "a cancelled hold releases the writes",
+				"context.WithoutCancel(ctx)", "ctx"},
+		}},
+		{"coordinator/internal/cdcopy/cdcopy.go", []fault{
+			{"cd-unsynced", "TestCopyIsSynced", "a CD's copy is synced before it appears",
+				"part.Sync()", "error(nil)"},
+			{"cd-name-unsynced", "TestCopyIsSynced", "a CD's directory is synced",
+				"atomicfile.SyncDir(dir)", "nil"},
+		}},
 	}},
 	{"Arbitration", "dev/arbitration.md", []file{
 		{"coordinator/arbiter/file.go", []fault{
@@ -507,6 +517,8 @@ var pages = []page{
 				"!t.vm.Has(m.VM)", "false"},
 			{"any-record-is-usurped", "TestOnlyAnUnaskedNamesakeUsurps", "a primary takes back only a record written directly over its own",
 				"m.Run != t.Run && m.Over == t.Run", "m.Run != t.Run"},
+			{"copy-to-replaced-host", "TestReplacedMachineGetsNoCopy", "a replaced machine gets no copy",
+				"slices.Contains(t.history.Replaced, Machine{host, r.Installation})", "false"},
 		}},
 		{"coordinator/pair/promoting.go", []fault{
 			{"promotion-without-epoch", "TestRunningAloneBeginsAnEpoch", "rule 1: the state machine begins the epoch",
@@ -629,6 +641,8 @@ var pages = []page{
 				"if !pair.IsDeleted(record) {", "if false && record.Ended {"},
 			{"delete-files-of-others", "TestImagesGoOnlyWithADeletedVM", "files that another VM needs stay",
 				"slices.Concat(slices.Collect(maps.Keys(others)), slices.Collect(maps.Keys(c.kept)))", "nil"},
+			{"delete-while-served", "TestImagesOfAServedVMStay", "a VM with a driver keeps its images",
+				"alive || r.Driver(p.Name) != nil", "alive"},
 		}},
 		{"coordinator/internal/roster/start.go", []fault{
 			{"pending-under-running-vm", "TestVMIsOffOnlyIfNoOtherHostCanRunIt", "pending settings apply only while no other host can run the VM",
@@ -669,6 +683,18 @@ var pages = []page{
 				"return r.Arbiter(ctx)", "return nil"},
 			{"rollback-checked-once", "TestNoShutdownForARollbackWithoutTheWitness", "a rollback checks the start again after its copy",
 				"err = r.checkStart(ctx)", ""},
+		}},
+		{"internal/guard/files.go", []fault{
+			{"guard-follows-no-link", "TestFiles", "a link is checked by its target",
+				"realpath.Resolve(path)\n\tif c.isPrivate", "filepath.Clean(path)\n\tif c.isPrivate"},
+			{"guard-takes-private-file", "TestFiles", "the host's private files are refused",
+				"if c.isPrivate(real) {", "if false {"},
+			{"guard-takes-foreign-disk", "TestFiles", "another VM's disks are refused",
+				"owner != \"\"", "false"},
+		}},
+		{"internal/guard/guard.go", []fault{
+			{"guard-takes-any-key", "TestEveryKey", "only the host's file names programs",
+				"rule.ways&way == 0", "false"},
 		}},
 	}},
 	{"Restarts", "dev/architecture.md", []file{
@@ -776,6 +802,14 @@ var pages = []page{
 			{"exchange-old-disk-unsynced", "TestExchangeSyncsInOrder", "the old disks are synced before they become a snapshot",
 				"atomicfile.SyncFiles(m.Image)", "error(nil)"},
 		}},
+		{"internal/admin/backup/nightly.go", []fault{
+			{"request-in-nightly-series", "TestRequestsHaveTheirOwnSeries", "requested backups have their own series",
+				"filepath.Join(cfg.Backup.To, requestedDir)", "cfg.Backup.To"},
+		}},
+		{"internal/admin/backup/regular.go", []fault{
+			{"request-changes-alert", "TestRequestsHaveTheirOwnSeries", "requested backups change no alert",
+				"filepath.Base(o.To) == requestedDir", "false"},
+		}},
 	}},
 	{"Running ahead", "decisions/0019-early-checkpoints.md", []file{
 		{"qmp/relay/lead.go", []fault{
@@ -865,6 +899,106 @@ var pages = []page{
 				`|| invalid.Reason != x509.Expired || certs.NotYet(invalid.Cert) == ""`, "|| invalid.Reason != x509.Expired"},
 			{"renew-witness-unconfirmed", "TestRenewEarlyWitness", "the witness counts as renewed when it shows the certificate",
 				"err == nil && certs.IsLonger(shown, old)", "err == nil && shown != nil"},
+		}},
+	}},
+	{"Release of output", "dev/architecture.md", []file{
+		{"compare/advance.go", []fault{
+			{"output-unequal", "TestScenarios", "only equal bytes are released",
+				"*e.dig.sum(pc.flow, pc.pos, b) == pc.digest", "true"},
+			{"output-beyond-compared", "TestOpenSendClose", "a frame's uncompared rest stays held",
+				"f.link.end.After(t.v)", "f.link.start.After(t.v)"},
+		}},
+		{"compare/datagram.go", []fault{
+			{"output-unequal-datagram", "TestDatagramAfterTheSecondarysIsCompared", "only equal datagrams are released",
+				"*e.dig.sum(s.flow, s.index, f.Buf[from:to]) != s.digest", "false"},
+		}},
+		{"compare/ack.go", []fault{
+			{"ack-beyond-secondary", "TestScenarios", "only input that both hosts have is acknowledged",
+				"ack = t.p.ack.Min(ack)", "ack = t.p.ack"},
+		}},
+		{"compare/secondary.go", []fault{
+			{"digest-of-old-epoch", "TestPeerFaults", "digests of earlier epochs are ignored",
+				"d.Epoch == e.epoch &&", "d.Epoch <= e.epoch &&"},
+		}},
+		{"compare/tolerance.go", []fault{
+			{"tolerance-on-any-port", "TestToleranceOnOtherPort", "a tolerance applies only to its port",
+				"t.Port == k.GuestPort", "true"},
+			{"tolerance-beyond-group", "TestPatternHidesOnlyItsGroup", "only a pattern's group may differ",
+				"d.from < a || d.to > b ||", ""},
+		}},
+		{"compare/checkpoint.go", []fault{
+			{"checkpoint-covers-later-output", "TestCheckpointCoversNoLaterOutput", "a checkpoint releases no later output",
+				"f != nil && f.KTime < resume", "f != nil"},
+		}},
+		{"proxy/primary.go", []fault{
+			{"output-before-commit", "TestBufferedEpochs", "output waits for the checkpoint's end",
+				"r.holding, r.ready = true, reply", "r.engine.Solo(p.nowMono); r.engine.BeginCheckpoint(p.nowMono); r.holding, r.ready = true, reply"},
+			{"input-not-mirrored", "TestInputIsMirrored", "input is mirrored",
+				"p.link.sendInput(kind, ktime, buf)", "_ = kind"},
+			{"hold-passes-arp", "TestLoserKeepsStill", "a hold includes frames that need no comparison",
+				"if r.armed && !r.holding {", "if false {"},
+			{"hold-ends-with-checkpoint", "TestHoldOutlastsAnEarlyCheckpoint", "a checkpoint ends no hold",
+				"p.drainTap(); p.heldForGood.Load()", "p.drainTap(); false"},
+		}},
+		{"proxy/io.go", []fault{
+			{"hold-begins-late", "TestHoldCountsAtOnce", "a hold begins with the call",
+				"if p.heldForGood.Load() {", "if false {"},
+			{"output-of-secondary", "TestSecondarySendsNothing", "the secondary's output reaches no client",
+				"p.sec.handleOutput(p, f)", "p.releaseUnprotected(f)"},
+		}},
+		{"proxy/early.go", []fault{
+			{"checkpoint-ends-unready", "TestEarlyCheckpoint", "an early checkpoint waits for the secondary",
+				"r == nil || !r.early.unready", "true"},
+		}},
+		{"proxy/secondary.go", []fault{
+			{"unlogged-input-confirmed", "TestFullLogIsTold", "only logged input is confirmed",
+				"s.void = !logged", "s.void = false"},
+		}},
+		{"proxy/solo.go", []fault{
+			{"mute-leaves-kernel-open", "TestMuteClosesTheKernelPath", "blocking output includes the kernel's path",
+				"err := p.setMode(Mute)", "err := error(nil)"},
+		}},
+		{"netfilter/rules_linux.go", []fault{
+			{"filter-no-drop", "TestMixedForms", "a closed hook has the blocking filter",
+				"}\n\tif !s.rule[drop] {\n\t\tif err", "}\n\tif false {\n\t\tif err"},
+			{"filter-stale-redirect", "TestStaleRedirect", "a redirect to another device is replaced",
+				"s.rule[redirect] && s.stale", "false"},
+		}},
+		{"netfilter/mode.go", []fault{
+			{"filter-passes-held-output", "TestNothingPassesClosedHooks", "the kernel forwards no protected output",
+				"return m == Pass,", "return m == Pass || m == Steal,"},
+		}},
+		{"netfilter/build_linux.go", []fault{
+			{"filter-starts-open", "TestNewPath", "a new path is blocked",
+				"p.setMode(first)", "p.setMode(Pass)"},
+		}},
+		{"qmp/disk/stream.go", []fault{
+			{"break-seen-before-hold", "TestBreakIsHiddenUntilTheCut", "QEMU sees no broken disk connection before the cut",
+				"!isQEMU || limit == 0", "!isQEMU || true"},
+		}},
+		{"coordinator/pair/protected.go", []fault{
+			{"cut-before-hold", "TestScenarios", "output is held before a secondary is cut off",
+				"m.out.emit(HoldAll{})", ""},
+		}},
+		{"coordinator/pair/stopped.go", []fault{
+			{"stop-before-hold", "TestScenarios", "output is held before a stop",
+				"m.out.emit(HoldAll{})", ""},
+		}},
+		{"coordinator/pair/claiming.go", []fault{
+			{"claim-before-hold", "TestScenarios", "output is held during a claim",
+				"m.out.emit(HoldAll{})", ""},
+		}},
+	}},
+	{"Unfit hosts", "reference/failures.md", []file{
+		{"coordinator/driver/fitness.go", []fault{
+			{"secondary-lacks-feature", "TestCheckProcessor", "a secondary needs the VM's processor features",
+				"own.Lacks != \"\" &&", "false &&"},
+			{"secondary-smaller-mtu", "TestSecondaryNeedsThePrimarysMTU", "a secondary needs the primary's MTU",
+				"need = s.asked.MTUs[i]", ""},
+		}},
+		{"qmp/disk/watch.go", []fault{
+			{"secondary-read-only", "TestReplies", "a secondary's read-only disk counts as failed",
+				"code == 0 ||", "code == 0 || syscall.Errno(code) == syscall.EPERM ||"},
 		}},
 	}},
 }
