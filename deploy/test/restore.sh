@@ -95,6 +95,10 @@ typed a nightly
 night
 on b colod show web1 | grep 'Last backup: .* on host a' || die "$(on b colod show web1)"
 
+step "a backup that the page of the other host requests"
+curl -sSf -X POST --unix-socket "/proc/$(hosts_pid b)/root/run/colod/api.sock" http://colod/v1/hosts/a/pairs/web1/backup
+hosts_wait 180 "the requested backup is not listed" on b sh -c 'colod backup list web1 | grep /_requested/web1/'
+
 step "no second backup after a move, also if the hosts do not share the directory"
 passes a 'colod switchover web1'
 hosts_wait 120 "the guest is not protected after the switchover" protected b web1

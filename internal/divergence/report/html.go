@@ -50,7 +50,7 @@ func WriteHTML(w io.Writer, all []*Report, s *Summary) error {
 	if len(s.LeftOut) > 0 {
 		p.f(" Without a report, and so not in these figures: %s.", countWords(s.LeftOut))
 	}
-	p.f("</p>\n<p class=\"note\">A divergence is a response that differs between the VM's two copies, and costs a checkpoint. A tolerance lets such a difference pass. %s</p>\n", s.explainSavings())
+	p.f("</p>\n<p class=\"note\">A divergence is a response that differs between the VM's two copies, and costs a checkpoint. %s</p>\n", s.explainSavings())
 	rank := ranks(s)
 	p.timeline(all, s, rank)
 	p.rules(s)

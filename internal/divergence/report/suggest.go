@@ -143,7 +143,7 @@ func (s *Summary) explainSavings() string {
 	if len(s.Suggestions) == 0 {
 		return ""
 	}
-	return "A response is listed under its first difference, but counts for the one command that hides all of them, so the savings add up. " +
+	return "A tolerance lets a difference pass. A response is listed under its first difference, but counts for the one command that hides all of them, so the savings add up. " +
 		"The commands work at once, and colod set " + quoteWord(cmp.Or(s.Pair, "VM")) + " tolerances= removes all tolerances."
 }
 

@@ -66,7 +66,7 @@ func TestSummaryCountsWaiting(t *testing.T) {
 			t.Errorf("no %q in\n%s", want, &text)
 		}
 	}
-	if !strings.Contains(page.String(), `<b>2500 ms</b> of waiting`) {
+	if !strings.Contains(page.String(), `Clients waited <b>`+length(2500+s.Total.CostMS)+`</b> for them, of which the VM was paused for 34 ms`) {
 		t.Errorf("the page has no waiting:\n%s", &page)
 	}
 

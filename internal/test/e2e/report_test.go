@@ -175,7 +175,7 @@ func (r *reportLab) formats(t *testing.T) {
 		if o := objects[x.Number]; o == nil || o.Cause != x.Cause || o.Position != x.Position {
 			t.Errorf("json: report %d is %+v", x.Number, o)
 		}
-		if !strings.Contains(page, x.Cause.Title) || !strings.Contains(page, fmt.Sprintf(`id="r%d"`, x.Number)) {
+		if !strings.Contains(page, x.Cause.Title) || !strings.Contains(page, fmt.Sprintf("report %s/%d,", x.Node, x.Number)) {
 			t.Errorf("html: nothing of report %d, %s", x.Number, x.Cause.Kind)
 		}
 		for _, side := range []string{"primary", "secondary"} {

@@ -43,7 +43,7 @@ func (r *reportLab) top(t *testing.T) {
 		}
 		t.Fatalf("no %q on the screen:\n%s", missing, screen)
 	}
-	await(st.Speaker+": up", "guest", "primary", "lockstep", "released/s", "divergences", "more", "payload", "checkpoints:", "q quit")
+	await(st.Speaker+": up", "guest", "primary", "lockstep", "frames/s", "divergences", "more", "payload", "checkpoints:", "q quit")
 	if strings.Contains(screen, "\ufffd") {
 		t.Errorf("the screen is damaged:\n%s", screen)
 	}
