@@ -37,7 +37,7 @@ install -m 644 "$top/LICENSE" "$root/LICENSE"
 # Pages link to these.
 install -D -m 644 -t "$root" "$top"/{README,CONTRIBUTING,SECURITY}.md
 install -D -m 644 -t "$root/bench" "$top"/bench/{README,REPORT}.md
-for page in $(cd "$top/docs" && find . -name '*.md' -o -name '*.json' -o -name '*.yaml' -o -name '*.svg'); do
+for page in $(cd "$top/docs" && find . -name '*.md' -o -name '*.json' -o -name '*.yaml' -o -name '*.svg' -o -name '*.png'); do
 	install -D -m 644 "$top/docs/$page" "$root/docs/$page"
 done
 install -m 644 "$top"/deploy/systemd/{colod.service,colod-handover.service,colod-backup@.service,colod-backup@.timer,colod-nightly.service,colod-nightly.timer,colod-cert-renew.{service,timer,path},colod-backup-wanted.{service,path},colod.sysusers,colod.tmpfiles,colod.logrotate} "$root/systemd/"

@@ -30,8 +30,9 @@ const lowOnSpace = ", low on space"
 func TestTranscripts(t *testing.T) {
 	beside(t)
 	pages, err := transcript.Pages("../../../docs")
-	if err != nil {
-		t.Fatal(err)
+	readme, errReadme := transcript.Pages("../../../README.md")
+	if pages = append(readme, pages...); err != nil || errReadme != nil {
+		t.Fatal(err, errReadme)
 	}
 	l := up(t, "pages", lab.Options{Arbiter: "etcd", Members: 1})
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
