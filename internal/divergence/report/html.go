@@ -146,7 +146,7 @@ func (p *page) causes(all []*Report, s *Summary, rank map[causeKey]int) {
 		if s.Total.hasRate() {
 			rate = fmt.Sprintf("%.1f per hour", c.Cost.PerHour.Count)
 		}
-		p.f("<section><h2><i class=\"%s\"></i>%s</h2>\n<p class=\"lead\"><b>%s</b> divergences%s on %s. Clients waited <b>%s</b> for them.</p>\n",
+		p.f("<section><h2><i class=\"%s\"></i>%s</h2>\n<p class=\"lead\"><b>%s</b> of the divergences%s, on %s. Clients waited <b>%s</b>.</p>\n",
 			hue(i), c.Cause.words(maxText), fmt.Sprint(c.Cost.Count), in(rate), strings.Join(clean(c.Flows, 60), ", "), length(c.Cost.lostMS()))
 		if len(c.Requests) > 0 {
 			p.f("<p>After these requests: <b>%s</b></p>\n", strings.Join(clean(c.Requests, 160), ", "))

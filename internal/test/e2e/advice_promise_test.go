@@ -48,14 +48,22 @@ func followPromises(t *testing.T) {
 		if dir := os.Getenv("COLOD_PICTURES"); dir != "" {
 			runProgram(t, program, append([]string{"report", "export", "-o", filepath.Join(dir, name+".html")}, where...)...)
 		}
-		for _, m := range promisedCommand.FindAllStringSubmatch(text, -1) {
+		commands := promisedCommand.FindAllStringSubmatch(text, -1)
+		for i, m := range commands {
 			n, err := strconv.ParseFloat(m[1], 64)
 			must.OK(t, err)
 			promised += n
 			runProgram(t, "sh", "-ec", `colod() { "$0" "$@" --socket "$socket"; }; socket=$1; `+m[2], program, where[3])
+			if i > 0 && i < len(commands)-1 { // a reader types the first one, or all
+				continue
+			}
+			saved := before - count("after")
+			if t.Logf("%s, %d commands: of %.0f divergences, %.0f were promised and %.0f saved", name, i+1, before, promised, saved); math.Abs(saved-promised) > promised/5 {
+				t.Error("the promise is not kept")
+			}
 		}
-		if saved := before - count("after"); promised < before/2 || math.Abs(saved-promised) > promised/5 {
-			t.Errorf("%s: of %.0f divergences, %.0f were promised and %.0f saved", name, before, promised, saved)
+		if promised < before/2 {
+			t.Errorf("%s: only %.0f of %.0f divergences have a command", name, promised, before)
 		}
 	}
 }
