@@ -83,7 +83,7 @@ func (l *Lab) startArbiter(_ context.Context, member string) (string, error) {
 }
 
 // AwaitArbiter returns when the first member of etcd serves.
-func (l *Lab) AwaitArbiter(ctx context.Context) error {
+func AwaitArbiter(ctx context.Context, l *Lab) error {
 	c, err := etcd.Attach(l.arbiterConfig())
 	if err != nil {
 		return err

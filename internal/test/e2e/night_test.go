@@ -120,7 +120,7 @@ func TestNight(t *testing.T) {
 				t.Fatal(said)
 			}
 			if kind == lab.StartArbiter { // it is back after its election
-				must.OK(t, l.AwaitArbiter(t.Context()))
+				must.OK(t, lab.AwaitArbiter(t.Context(), l))
 				began = time.Now()
 			}
 			ended := time.Now()
