@@ -169,7 +169,7 @@ func TestNoPart(t *testing.T) {
 		resp.Body.Close()
 		return resp.StatusCode
 	}
-	for _, path := range []string{"/v1/pairs/g/backup/x/read", "/v1/pairs/g/disks/resize"} {
+	for _, path := range []string{"/v1/pairs/g/backup/x/read", "/v1/pairs/g/disks/resize", "/v1/hosts/a/pairs/g/backup", "/v1/hosts/a/pairs/nobody/backup", "/v1/hosts/a/resume"} {
 		if got := ask("c", path); got != http.StatusForbidden {
 			t.Errorf("%s is answered to a node without a part: %d", path, got)
 		}

@@ -566,7 +566,7 @@ func TestOpenAPIAnswers(t *testing.T) {
 	get("/v1/hosts/b/audit", "/v1/hosts/{host}/audit", 200)
 	get("/v1/hosts/nobody/audit", "/v1/hosts/{host}/audit", 503)
 	get("/v1/hosts/b/pairs/g/reports", "/v1/hosts/{host}/pairs/{name}/reports", 200)
-	get("/v1/hosts/b/pairs/nobody/reports", "/v1/hosts/{host}/pairs/{name}/reports", 403)
+	get("/v1/hosts/b/pairs/nobody/reports", "/v1/hosts/{host}/pairs/{name}/reports", 404)
 	post("/v1/hosts/b/pairs/g/backup", "", "/v1/hosts/{host}/pairs/{name}/backup", 409)
 	post("/v1/reload", "{}", "/v1/reload", 200)
 	post("/v1/witness/accept", `{"with":1}`, "/v1/witness/accept", 400)

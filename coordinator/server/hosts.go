@@ -33,7 +33,7 @@ func (s *Server) hostRoutes(register func(pattern string, h func(http.ResponseWr
 }
 
 // atHost passes a request on to the host in its path. A host answers only those with which it shares
-// the VM, or all its VMs if the request names none.
+// the VM, or all its VMs if the request names none of them: the refusal of a name lists the others.
 func (s *Server) atHost(here http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		host, drivers := r.PathValue("host"), s.node.Drivers()
@@ -41,6 +41,9 @@ func (s *Server) atHost(here http.HandlerFunc) http.HandlerFunc {
 		vm := r.PathValue("name")
 		if r.Method == http.MethodGet {
 			vm = cmp.Or(vm, r.URL.Query().Get("pair"))
+		}
+		if s.node.Driver(vm) == nil {
+			vm = ""
 		}
 		isForeign := func(d *driver.Driver) bool {
 			return d.Name() == cmp.Or(vm, d.Name()) && !d.HasPart(from)
