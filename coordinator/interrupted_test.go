@@ -9,7 +9,6 @@ import (
 	"net/http/httputil"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -17,7 +16,6 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/arbiter"
 	"colod/coordinator/pair"
-	"colod/coordinator/platform/platformtest"
 	"colod/internal/admin/daemon"
 	"colod/internal/admin/evacuation"
 	"colod/internal/identity"
@@ -122,7 +120,7 @@ func TestInterruptedDrain(t *testing.T) {
 			t.Run(step+"/"+fault, func(t *testing.T) {
 				t.Parallel()
 				r := newRestarting(t, protectedVM)
-				copies := []*platformtest.VM{r.first, r.VM("b")}
+				first := r.first
 				if requests == 0 {
 					r.gates["b"].refuses.Store(new(func(_, _ arbiter.Record) bool { return true }))
 				}
@@ -150,7 +148,7 @@ func TestInterruptedDrain(t *testing.T) {
 				r.first = nil
 				r.awaitNewVM(hosts, nil, func(s api.PairStatus) bool {
 					st, err := r.VM(s.Node).QueryStatus(t.Context())
-					return err == nil && st.Running && (slices.Contains(copies, r.VM(s.Node)) || step == "moved" && fault == "power b")
+					return err == nil && st.Running && (r.VM(s.Node).Continues(first) || step == "moved" && fault == "power b")
 				})
 			})
 		}

@@ -49,6 +49,7 @@ type VM struct {
 	died      chan struct{}
 	report    string
 	peer      *VM
+	source    *VM // that it has been copied from
 	primary   bool
 	stream    net.Conn
 	listener  net.Listener
@@ -314,12 +315,20 @@ func (v *VM) PrepareSecondary(_ context.Context, sock string) error {
 		p := v.hosts.all[id]
 		v.hosts.mu.Unlock()
 		v.mu.Lock()
-		v.peer, v.primary, v.stream = p, false, c
+		v.peer, v.source, v.primary, v.stream = p, p, false, c
 		v.mu.Unlock()
 		v.emit(qmp.EventResume, nil)
 		_, _ = c.Write([]byte{0, 0, 0, 0}) // COLO's "ready"
 	}()
 	return nil
+}
+
+// Continues reports whether v is first, or descends from it by copies and without a boot.
+func (v *VM) Continues(first *VM) bool {
+	v.mu.Lock()
+	source := v.source
+	v.mu.Unlock()
+	return v == first || source != nil && source.Continues(first)
 }
 
 func (v *VM) MakeCopyable(context.Context, func()) error { return nil }
