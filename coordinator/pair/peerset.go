@@ -25,8 +25,9 @@ type peerSet struct {
 	askedToEnd bool // colod is stopping, and has asked the secondary to end
 
 	// What the last status has said of the disks here.
-	toldLost     string
-	toldIdentity *identity.Report
+	toldLost       string
+	toldGeneration uint64
+	toldIdentity   *identity.Report
 }
 
 // peerNode is what is known about one other node.

@@ -38,6 +38,7 @@ func (q *requestQueue) forward(a Ask) bool {
 // passOn has another node carry a request out, and keeps it until that node replies.
 func (q *requestQueue) passOn(to string, a Ask) {
 	q.send(to, a)
+	q.pending = slices.DeleteFunc(q.pending, func(p Ask) bool { return p == a })
 	a.to = to
 	q.add(a)
 }

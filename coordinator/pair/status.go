@@ -28,6 +28,7 @@ func (m *Machine) buildStatus() Status {
 // sendStatus sends the status to all connected nodes.
 func (m *Machine) sendStatus() {
 	m.peers.toldLost, m.peers.toldIdentity = m.explainLostImages(), m.cfg.Identity.Report()
+	m.peers.toldGeneration = m.owner.Record.Generation
 	for _, name := range m.peers.order {
 		m.peers.send(name, m.buildStatus())
 	}
@@ -67,7 +68,9 @@ func (m *Machine) announceIdentity() {
 	if m.stopped.forgot && m.owner.IsDeleted() {
 		m.cfg.Identity.Forget()
 	}
-	if m.cfg.Identity.Report() != m.peers.toldIdentity || m.explainLostImages() != m.peers.toldLost {
+	// A start is passed on only to a host that has judged its disks by the newest record.
+	isRejudged := m.state == Stopped && m.owner.Record.Generation != m.peers.toldGeneration
+	if isRejudged || m.cfg.Identity.Report() != m.peers.toldIdentity || m.explainLostImages() != m.peers.toldLost {
 		m.sendStatus()
 	}
 }

@@ -3,6 +3,7 @@ package pair
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"testing"
 
 	"colod/coordinator/arbiter"
@@ -144,6 +145,27 @@ func TestPrimaryYieldsToAChosenNamesake(t *testing.T) {
 		if s.play("pass 1s"); a.m.HasVM() || s.recs[""] != chosen {
 			t.Fatalf("after %s, a is %v, and the record is %v", op, a.m.State(), s.recs[""])
 		}
+	}
+}
+
+// The host learns that its images are outdated only with the record that the start makes it read.
+func TestStartGoesToTheBestImagesAfterALateVerdict(t *testing.T) {
+	s := newStory(t)
+	a, b := s.node("a"), s.node("b")
+	a.cfg.Identity, b.cfg.Identity = trackHistory("a"), trackHistory("b")
+	s.play("protected", "event a Ask Op=stop", "pass 1s", "images b lost older", "event b Ask Op=start", "settle")
+	if !a.m.HasVM() || strings.Contains(s.out.String(), "--force") || strings.Count(s.out.String(), "b -> Answer") != 1 {
+		t.Errorf("a is %v:\n%s", a.m.State(), &s.out)
+	}
+}
+
+func TestDrainedHostPassesAStartOn(t *testing.T) {
+	s := newStory(t)
+	a, b := s.node("a"), s.node("b")
+	a.cfg.Identity, b.cfg.Identity = trackHistory("a"), trackHistory("b")
+	s.play("protected", "event a Ask Op=stop", "pass 1s", "event a Ask Op=drain On=true", "event a Ask Op=start", "settle")
+	if !b.m.HasVM() {
+		t.Errorf("b is %v:\n%s", b.m.State(), &s.out)
 	}
 }
 

@@ -128,7 +128,9 @@ func (st *stoppedState) handleEvent(ev Event) {
 		if a := st.asked; a != nil && m.state == Stopped {
 			st.asked = nil
 			st.answerIfSettled()
-			st.startOrRefuse(*a)
+			if !m.selection.forwardStart(*a) { // the images here are judged with the record
+				st.startOrRefuse(*a)
+			}
 		}
 	case expired:
 		switch ev.t {
