@@ -24,14 +24,15 @@ var (
 )
 
 // obstacles are what each command waits for, beside a change of roles. shutdown and delete override
-// whatever is under way, and reset, resume and set may be the cure for what hangs.
+// whatever is under way, and reset, resume and set may be the cure for what hangs. A backup holds no
+// move back: it may last for hours, and a nightly one tries again.
 var obstacles = map[string][]string{
-	"start": nil, "reset": nil, "resume": nil, "vm start": nil, "vm reboot": nil, "vm resume": nil,
+	"start": nil, "reset": nil, "resume": nil, "vm start": nil, "vm reboot": nil, "vm resume": nil, "disk choose": nil,
 	"pause": afterOperation, "vm pause": afterOperation, "reboot": afterOperation, "set": afterOperation, "disk add": afterOperation,
 	"disk remove": afterOperation, "snapshot delete": afterOperation, "snapshot rollback": afterOperation, "rollback": afterOperation, "restore": afterOperation,
 	"protect": afterCopy, "checkpoint": afterCopy, "failover": afterCopy, "record": afterCopy, "release": afterCopy, "vm release": afterCopy, "disk repair": afterCopy,
-	"migrate": afterBackup, "vm migrate": afterBackup, "switchover": afterBackup, "disk resize": afterBackup,
-	"backup": afterBackup, "snapshot": afterBackup, "snapshot create": afterBackup,
+	"migrate": afterCopy, "vm migrate": afterCopy, "switchover": afterCopy,
+	"disk resize": afterBackup, "backup": afterBackup, "snapshot": afterBackup, "snapshot create": afterBackup,
 	"disk verify": {anyhost.Operation, anyhost.Copy, anyhost.Verify},
 }
 
