@@ -195,7 +195,7 @@ func TestSuggest(t *testing.T) {
 	if got[0].Rule != "- {name: date-80, protocol: tcp, port: 80, header: Date}" || got[0].Saves.Count != 10 || got[0].Saves.StopMS != 75 {
 		t.Errorf("%+v", got[0])
 	}
-	if got[1].Rule != `- {name: json-id-80, protocol: tcp, port: 80, pattern: '"id"\s*:\s*"?([0-9a-f]+)'}` || got[1].Warning == "" {
+	if got[1].Rule != `- {name: json-hex-id-80, protocol: tcp, port: 80, pattern: '"id"\s*:\s*"?([0-9a-f]+)'}` || got[1].Warning == "" {
 		t.Errorf("%+v", got[1])
 	}
 }

@@ -31,8 +31,22 @@ type Rule struct {
 	header, pattern string
 }
 
+func (r Rule) hasPattern() bool { return strings.Contains(r.Entry, ", pattern: ") }
+
 // maxRules bounds the tolerances that are proposed for one response.
 const maxRules = 6
+
+// maxRuleName is the configuration's limit.
+const maxRuleName = 48
+
+// valueClasses are the patterns of classOf, and what a rule's name says about each.
+var valueClasses = map[string]string{digitsClass: "json-", hexClass: "json-hex-", wordClass: "json-word-"}
+
+const (
+	digitsClass = `[0-9]+`
+	hexClass    = `[0-9a-f]+`
+	wordClass   = `[-0-9A-Za-z_+/=.:]+`
+)
 
 // findRemedy adds a rule for one difference after the other, until none is left or no rule hides it.
 func findRemedy(r *Report, v *compare.Divergence, inForce []compare.Tolerance) *Remedy {
@@ -63,10 +77,11 @@ func findRemedy(r *Report, v *compare.Divergence, inForce []compare.Tolerance) *
 			return &Remedy{Obstacle: next.Cause.Title}
 		}
 	}
-	if v.Detail == wiretext.LaterDiffers {
+	if v.Detail != wiretext.LaterDiffers {
+		m.Whole = r.Flow.Kind == "udp" || endsResponse(mine, r)
+	} else if !slices.ContainsFunc(m.Rules, Rule.hasPattern) { // a pattern may hide that difference too
 		return &Remedy{Obstacle: "later segments"}
 	}
-	m.Whole = r.Flow.Kind == "udp" || endsResponse(mine, r)
 	return m
 }
 
@@ -115,9 +130,10 @@ func propose(r *Report) (all []Rule) {
 	if f.Kind != "tcp" && f.Kind != "udp" || r.Bytes != nil && !r.Bytes.sameLength() {
 		return nil
 	}
-	key, port := "port", f.GuestPort
+	// Rules that differ need different names, or the configuration refuses the second one.
+	key, port, prefix := "port", f.GuestPort, ""
 	if f.Outgoing {
-		key, port = "peer_port", f.PeerPort
+		key, port, prefix = "peer_port", f.PeerPort, "to-"
 	}
 	add := func(name, header, pattern, warning string) {
 		what := "uncompared: true"
@@ -126,7 +142,10 @@ func propose(r *Report) (all []Rule) {
 		} else if pattern != "" {
 			what = "pattern: '" + pattern + "'"
 		}
-		name = fmt.Sprint(strings.ToLower(name), "-", port)
+		if f.Kind == "udp" && pattern != "" {
+			name = "udp-" + name
+		}
+		name = fmt.Sprintf("%.*s-%d", maxRuleName-len("-65535"), prefix+strings.ToLower(name), port)
 		all = append(all, Rule{name, fmt.Sprintf("{name: %s, protocol: %s, %s: %d, %s}", name, f.Kind, key, port, what), warning, header, pattern})
 	}
 	switch k, field := r.Cause.Kind, r.Cause.Field; {
@@ -142,7 +161,7 @@ func propose(r *Report) (all []Rule) {
 		add("set-cookie", "Set-Cookie", "", "the secondary does not know the primary's session: the next request with this cookie diverges, and after a takeover the session is lost")
 	case r.Bytes == nil:
 	case k == KindJSONField && simpleName(field) && classOf(r.Bytes) != "":
-		add("json-"+field, "", fmt.Sprintf(`"%s"\s*:\s*"?(%s)`, regexp.QuoteMeta(field), classOf(r.Bytes)), "make sure that no client acts on this value")
+		add(valueClasses[classOf(r.Bytes)]+field, "", fmt.Sprintf(`"%s"\s*:\s*"?(%s)`, regexp.QuoteMeta(field), classOf(r.Bytes)), "make sure that no client acts on this value")
 	case k == KindClock:
 		for _, t := range timePatterns {
 			add(t.name, "", t.pattern, "it hides every time of this form on this port: if the VM stores one, a client may read another value after a takeover")
@@ -202,11 +221,11 @@ func classOf(b *Bytes) string {
 	}
 	switch {
 	case digits:
-		return `[0-9]+`
+		return digitsClass
 	case hex:
-		return `[0-9a-f]+`
+		return hexClass
 	case word:
-		return `[-0-9A-Za-z_+/=.:]+`
+		return wordClass
 	}
 	return ""
 }

@@ -44,6 +44,7 @@ func TestSavingNeedsTheWholeResponse(t *testing.T) {
 		"only the date":       {text: datedHead + far + "the end.", want: "date-80:1+0"},
 		"the body too":        {text: datedHead + far + "the «en|an»d."},
 		"a later segment too": {text: datedHead + far, detail: wiretext.LaterDiffers},
+		"a time, then more":   {text: "HTTP/1.1 200 OK\r\n" + far + "10:00:0«1|2»", detail: wiretext.LaterDiffers, want: "time-80:0+1"},
 		"its end is unseen":   {text: datedHead + far, want: "date-80:0+1"},
 		"a time in the body":  {text: datedHead + far + "10:00:0«1|2»", want: "time-80:1+0 date-80:0+0"},
 		"a cookie too":        {text: datedHead + "Set-Cookie: s=«abc|xyz»\r\n" + far + "the end.", want: "set-cookie-80:1+0 date-80:0+0"},
@@ -64,6 +65,41 @@ func TestSavingNeedsTheWholeResponse(t *testing.T) {
 		}
 		if strings.Join(got, " ") != c.want || len(r.Bytes.Primary) > 512 {
 			t.Errorf("%s: %v, want %q; %+v, %d bytes stored", name, got, c.want, r.Remedy, len(r.Bytes.Primary))
+		}
+	}
+}
+
+// TestRulesHaveTheirOwnNames: the configuration refuses a name that is used twice, or is too long.
+func TestRulesHaveTheirOwnNames(t *testing.T) {
+	var all []*Report
+	for _, field := range []string{"id", strings.Repeat("long", 10)} {
+		for _, value := range []string{"1«2|3»4", "a«b|c»1", "X-«Y|Z»"} {
+			for _, outgoing := range []bool{false, true} {
+				r := Of(makeDivergence(`{"`+field+`": "`+value+`"}`, 54321), day)
+				r.Flow.Outgoing, r.Flow.PeerPort = outgoing, 54321
+				all = append(all, r)
+			}
+		}
+	}
+	names := map[string]bool{}
+	for _, s := range Suggest(slices.Values(all)) {
+		names[s.Name] = true
+		if len(s.Name) > 48 {
+			t.Errorf("%s is too long", s.Name)
+		}
+	}
+	if len(names) != len(all) {
+		t.Errorf("%d rules have the names %v", len(all), names)
+	}
+}
+
+// TestRedactedRemedyNamesNoMoreThanItsCause: what only looks like a header's name may be a part of a value.
+func TestRedactedRemedyNamesNoMoreThanItsCause(t *testing.T) {
+	for _, sure := range []bool{true, false} {
+		r := collect(t, Options{}, makeDivergence("HTTP/1.1 204 OK\r\nX-Hunter2: «1|2»\r\n\r\n", 80))
+		r.Cause.Sure = sure
+		if PayloadRedact.Report(r); strings.Contains(fmt.Sprint(r.Remedy), "Hunter2") != sure {
+			t.Errorf("sure: %v, %+v", sure, r.Remedy)
 		}
 	}
 }
