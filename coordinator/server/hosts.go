@@ -81,6 +81,10 @@ func (s *Server) startBackup(w http.ResponseWriter, r *http.Request, d *driver.D
 		refuse(w, http.StatusConflict, "backups have no directory yet: run colod set backup.to=DIRECTORY")
 		return
 	}
+	if os.Geteuid() != 0 && filepath.Clean(s.cfg.RunDir) != "/run/colod" {
+		refuse(w, http.StatusConflict, "colod-backup-wanted.path sees requests only with run_dir /run/colod: run colod backup instead")
+		return
+	}
 	e := api.AuditEntry{Pair: d.Name(), What: "request backup", Who: caller(r)}
 	long(s, w, r, e, makeJobAnswer, func(ctx context.Context, tell func(anyhost.JobStep)) (*string, error) {
 		err := os.WriteFile(filepath.Join(s.cfg.RunDir, anyhost.BackupWanted+d.Name()), nil, 0o600)

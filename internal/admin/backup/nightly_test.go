@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 
 	"colod/coordinator/api"
@@ -36,10 +37,13 @@ backup: {keep: 1, to: %s}
 	file, sock := filepath.Join(dir, "colod.yaml"), filepath.Join(dir, "api")
 	must.OK(t, os.WriteFile(file, fmt.Appendf(nil, settings, dir, to), 0o600))
 	must.OK(t, os.WriteFile(filepath.Join(dir, anyhost.BackupWanted+"web1"), nil, 0o600))
+	must.OK(t, os.WriteFile(filepath.Join(dir, anyhost.BackupWanted+"gone"), nil, 0o600))
 	mux := http.NewServeMux()
 	mux.HandleFunc("/v1/status", func(w http.ResponseWriter, _ *http.Request) {
-		_ = json.NewEncoder(w).Encode(api.NodeStatus{Node: "a", Pairs: []api.PairStatus{{Pair: "web1", Speaker: "a"}}})
+		_ = json.NewEncoder(w).Encode(api.NodeStatus{Node: "a", Pairs: []api.PairStatus{{Pair: "web1", Speaker: "a"}, {Pair: "gone", State: "stopped"}}})
 	})
+	var noted atomic.Bool
+	mux.HandleFunc("/v1/pairs/gone/backup/note", func(http.ResponseWriter, *http.Request) { noted.Store(true) })
 	mux.HandleFunc("/v1/pairs/web1/backup/outcome", func(http.ResponseWriter, *http.Request) {
 		t.Error("the outcome replaces that of the nightly backup")
 	})
@@ -54,5 +58,8 @@ backup: {keep: 1, to: %s}
 	must.OK(t, err)
 	if _, err := os.Stat(filepath.Join(to, requestedDir, "web1")); err != nil {
 		t.Errorf("the request has no series of its own: %v", err)
+	}
+	if !noted.Load() {
+		t.Error("no event tells why a request has led to no backup")
 	}
 }

@@ -95,7 +95,7 @@ func (r *Runner) TakeAll(ctx context.Context, o Options) ([]Outcome, error) {
 // others from theirs.
 func (r *Runner) takeEach(ctx context.Context, pending []api.PairStatus, o Options, skip func(api.PairStatus) string) []Outcome {
 	all := []Outcome{}
-	o.skipUnchanged = true
+	o.skipUnchanged = filepath.Base(o.To) != requestedDir // whoever asks expects a backup
 	for end := time.Now().Add(backupPatience); len(pending) > 0; {
 		var again []api.PairStatus
 		for _, p := range pending {
@@ -113,6 +113,8 @@ func (r *Runner) takeEach(ctx context.Context, pending []api.PairStatus, o Optio
 			}
 			if done.Skipped == "" || done.Result != nil {
 				r.report(ctx, o, done.Result, err)
+			} else if !o.skipUnchanged { // only the events answer a request
+				r.note(ctx, o, nil, errors.New(done.Skipped))
 			}
 			if done.Skipped != "" {
 				done.Result = nil
