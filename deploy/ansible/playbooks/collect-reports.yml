@@ -35,13 +35,14 @@
         - {name: nodes.json, cmd: colod nodes --json}
         - {name: events.jsonl, cmd: "colod events --json --since {{ colod_collect_since }}"}
         - {name: audit.jsonl, cmd: colod audit --json}
-        - {name: reports.jsonl, cmd: "colod report export --format json --since {{ colod_seconds }}s"}
+        - {name: reports.jsonl, cmd: "colod report export --format json --since {{ colod_seconds }}s --host {{ colod_name }}"}
         - {name: reports.html, cmd: "colod report export --format html --since {{ colod_seconds }}s"}
         - {name: colod.log, cmd: "journalctl --unit colod.service --no-pager --output short-iso-precise --since=-{{ colod_seconds }}s"}
         - {name: etcd.log, cmd: "journalctl --unit colod-etcd.service --unit colod-witness@* --output short-iso-precise --since=-{{ colod_seconds }}s"}
       loop_control:
         label: "{{ item.name }}"
       vars:
+        colod_name: "{{ colod_node | default(inventory_hostname) }}"
         colod_seconds: "{{ (colod_collect_since[:-1] | int) * {'m': 60, 'h': 3600, 'd': 86400}[colod_collect_since[-1]] }}"
       register: colod_said
       changed_when: false

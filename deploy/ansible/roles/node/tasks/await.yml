@@ -15,7 +15,9 @@
   vars:
     # The daemon may not answer yet.
     colod_told: "{{ (colod_status.rc == 0) | ternary(colod_status.stdout, '{\"node\": \"\", \"pairs\": []}') | from_json }}"
-    colod_open: "{{ colod_told.pairs | rejectattr('maintenance', 'defined') | rejectattr('reason', 'search', ' is drained')
+    # The reason names each other host, and one that is not drained has to take the copy.
+    colod_only_drained: "(?!.* (does not answer|has not reported|is not ready)).* is drained"
+    colod_open: "{{ colod_told.pairs | rejectattr('maintenance', 'defined') | rejectattr('reason', 'match', colod_only_drained)
       | rejectattr('pair', 'in', colod_alone | default([])) | rejectattr('state', 'in', ['protected', 'checkpointing', 'stopped'])
       | selectattr('pair', 'in', colod_awaited | default(colod_told.pairs | map(attribute='pair'))) }}"
     colod_protected: "{{ colod_status.rc == 0 and
