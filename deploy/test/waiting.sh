@@ -21,11 +21,11 @@ END
 cat >"$tmp/colod" <<'END'
 #!/bin/bash
 # The last state stays.
-read -r state <"$STATES"
+read -r state reason <"$STATES"
 [[ $(wc -l <"$STATES") == 1 ]] || sed -i 1d "$STATES"
 [[ $state != missing ]] || { echo "colod cannot be run" >&2; exit 1; }
 [[ $state != silent ]] || { echo '{"error": "the daemon does not answer"}'; exit 3; }
-printf '{"node": "a", "pairs": [{"pair": "g", "state": "%s", "speaker": "a", "standby": "b", "role": "none"}]}' "$state"
+printf '{"node": "a", "pairs": [{"pair": "g", "state": "%s", "speaker": "a", "standby": "b", "role": "none", "reason": "%s"}]}' "$state" "$reason"
 END
 chmod +x "$tmp/colod"
 export PATH=$tmp:$PATH STATES=$tmp/states ANSIBLE_NOCOLOR=1 ANSIBLE_HOME=$tmp/ansible HOME=$tmp
@@ -44,6 +44,9 @@ waits() { # ENDS STATE...
 waits protected missing silent syncing syncing syncing protected
 waits "given up" solo solo solo protected
 waits "given up" syncing syncing syncing solo protected
+drained='solo not protected: host b is drained; run colod host resume there'
+waits protected "$drained"
+waits "given up" "$drained; c does not answer"
 # A guest that is shut down, or whose other host is lost, is not waited for, but named.
 printf 'colod_nodes:\n  hosts:\n    a: {ansible_connection: local, colod_protect_timeout: 6}\n' >"$tmp/hosts.yml"
 names() { # WORDS STATE ARGS...
