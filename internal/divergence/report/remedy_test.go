@@ -69,6 +69,23 @@ func TestSavingNeedsTheWholeResponse(t *testing.T) {
 	}
 }
 
+// TestCommandPromisesAllThatItSaves: the command for a cookie also adds the rule for the date.
+func TestCommandPromisesAllThatItSaves(t *testing.T) {
+	const cookie, end = "Set-Cookie: s=«abc|xyz»\r\n", "Content-Length: 0\r\n\r\n"
+	var all []*Report
+	for _, text := range []string{datedHead + end, datedHead + end, datedHead + cookie + end, "HTTP/1.1 200 OK\r\n" + cookie + end, datedHead + "X-Id: «1|2»\r\n" + end} {
+		all = append(all, collect(t, Options{}, makeDivergence(text, 80)))
+	}
+	out := new(strings.Builder)
+	must.OK(t, WriteSummary(out, Summarize(slices.Values(all), time.Time{}, time.Time{})))
+	for _, want := range []string{`saved 4 divergences.*\n.*\[\{name: set-cookie-80`, `saved 3 divergences.*\n.*\[\{name: x-id-80`,
+		`saved 2 divergences.*\n.*=\{name: date-80`, "together would have saved 5 "} {
+		if !regexp.MustCompile(want).MatchString(out.String()) {
+			t.Errorf("want %s in:\n%s", want, out)
+		}
+	}
+}
+
 // TestRulesHaveTheirOwnNames: the configuration refuses a name that is used twice, or is too long.
 func TestRulesHaveTheirOwnNames(t *testing.T) {
 	var all []*Report

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -32,6 +33,10 @@ type Suggestion struct {
 	InForce bool   `json:"in_force,omitempty"` // the VM has all of them by now
 
 	cause causeKey // below which people read it
+	// needs splits Saves by the rules that the responses need, which are joined by line ends.
+	needs map[string]*Cost
+	// alone is what Command saves by itself. That includes responses of other suggestions.
+	alone Cost
 }
 
 // Suggest proposes tolerances from reports, which are in order of time.
@@ -50,18 +55,22 @@ func (all suggester) add(r *Report, m *Remedy) {
 	lead := slices.MaxFunc(m.Rules, func(a, b Rule) int { return len(a.Warning) - len(b.Warning) })
 	for i, rule := range m.Rules {
 		if all[rule.Entry] == nil {
-			all[rule.Entry] = &Suggestion{Rule: "- " + rule.Entry, Name: rule.Name, Warning: rule.Warning, Sure: true, Reports: []uint64{}, cause: r.Cause.key()}
+			all[rule.Entry] = &Suggestion{Rule: "- " + rule.Entry, Name: rule.Name, Warning: rule.Warning, Sure: true, Reports: []uint64{}, cause: r.Cause.key(), needs: map[string]*Cost{}}
 		} else if i == 0 {
 			all[rule.Entry].cause = r.Cause.key()
 		}
 	}
 	g := all[lead.Entry]
+	needed := ""
 	for _, rule := range m.Rules {
+		needed += rule.Entry + "\n"
 		if rule.Name != lead.Name && len(g.With) < maxListed && !slices.ContainsFunc(g.With, func(o Rule) bool { return o.Name == rule.Name }) {
 			g.With = append(g.With, rule)
 		}
 	}
 	if m.Whole {
+		g.needs[needed] = cmp.Or(g.needs[needed], new(Cost))
+		g.needs[needed].add(r)
 		g.Saves.add(r)
 	} else {
 		g.Unchecked++
@@ -72,16 +81,32 @@ func (all suggester) add(r *Report, m *Remedy) {
 	}
 }
 
+// sumSaved returns the cost of the responses that need no other rules than these.
+func (all suggester) sumSaved(entries []string) (sum Cost) {
+	for _, entry := range entries {
+		for _, needed := range slices.Sorted(maps.Keys(all[entry].needs)) {
+			isMissing := func(rule string) bool { return !slices.Contains(entries, rule) }
+			if c := all[entry].needs[needed]; !slices.ContainsFunc(strings.Split(strings.TrimSpace(needed), "\n"), isMissing) {
+				sum.Count, sum.StopMS, sum.CostMS, sum.WaitMS = sum.Count+c.Count, sum.StopMS+c.StopMS, sum.CostMS+c.CostMS, sum.WaitMS+c.WaitMS
+			}
+		}
+	}
+	return sum
+}
+
 // list returns the suggestions, the most useful first.
 func (all suggester) list(vm string, hours float64) []Suggestion {
 	out := []Suggestion{}
 	for entry, g := range all {
-		g.Saves.rate(hours)
+		entries := []string{entry}
 		for _, rule := range g.With {
-			entry += ", " + rule.Entry
+			entries = append(entries, rule.Entry)
 		}
-		if len(g.With) > 0 {
-			entry = "[" + entry + "]"
+		g.alone = all.sumSaved(entries)
+		g.alone.rate(hours)
+		g.Saves.rate(hours)
+		if len(entries) > 1 {
+			entry = "[" + strings.Join(entries, ", ") + "]"
 		}
 		g.Command = "colod set " + quoteWord(cmp.Or(vm, "VM")) + " " + quoteWord("tolerances+="+entry)
 		out = append(out, *g)
@@ -111,10 +136,10 @@ func (s *Summary) MarkInForce(names []string) {
 	}
 }
 
-// describeSaving says what the suggestion's command is known to bring, and what it only may bring.
-func (g *Suggestion) describeSaving() string {
+// describeSaving says what the suggestion is known to bring, which is c, and what it only may bring.
+func (g *Suggestion) describeSaving(c *Cost) string {
 	var parts []string
-	if c := &g.Saves; c.Count > 0 {
+	if c.Count > 0 {
 		perHour := ""
 		if c.hasRate() {
 			perHour = fmt.Sprintf(" (together %s per hour)", length(c.PerHour.StopMS+c.PerHour.WaitMS))
@@ -143,7 +168,12 @@ func (s *Summary) explainSavings() string {
 	if len(s.Suggestions) == 0 {
 		return ""
 	}
-	return "A tolerance lets a difference pass. A response is listed under its first difference, but counts for the one command that hides all of them, so the savings add up. " +
+	together := 0
+	for _, g := range s.Suggestions {
+		together += g.Saves.Count
+	}
+	return "A tolerance lets a difference pass. A response is listed under its first difference, but counts for each command that hides all of them. " +
+		fmt.Sprintf("All commands together would have saved %d of the divergences. ", together) +
 		"The commands work at once, and colod set " + quoteWord(cmp.Or(s.Pair, "VM")) + " tolerances= removes all tolerances."
 }
 
@@ -160,7 +190,7 @@ func (s *Summary) listSteps(c *CauseCost) (steps []step) {
 		case g.InForce:
 			steps = append(steps, step{text: "The VM has the tolerance " + g.Name + " by now."})
 		default:
-			steps = append(steps, step{"This command " + g.describeSaving() + ".", g.Command, g.describeRisk()})
+			steps = append(steps, step{"This command " + g.describeSaving(&g.alone) + ".", g.Command, g.describeRisk()})
 		}
 	}
 	if c.Hindered > 0 {
@@ -176,13 +206,13 @@ func (s *Summary) listSteps(c *CauseCost) (steps []step) {
 func (s *Summary) findBestStep() step {
 	best, most := step{text: "nothing more, as far as the reports show."}, -1.0
 	for i := range s.Suggestions {
-		if g := &s.Suggestions[i]; !g.InForce && g.Saves.Count > 0 && g.Saves.lostMS() > most {
-			most = g.Saves.lostMS()
+		if g := &s.Suggestions[i]; !g.InForce && g.alone.Count > 0 && g.alone.lostMS() > most {
+			most = g.alone.lostMS()
 			name := g.Name
 			for _, rule := range g.With {
 				name += ", with " + rule.Name
 			}
-			best = step{fmt.Sprintf("the tolerance %s. It would have saved %d of the %d divergences.", name, g.Saves.Count, s.Total.Count), g.Command, g.describeRisk()}
+			best = step{fmt.Sprintf("the tolerance %s. It would have saved %d of the %d divergences.", name, g.alone.Count, s.Total.Count), g.Command, g.describeRisk()}
 		}
 	}
 	for i := range s.Causes {

@@ -296,7 +296,7 @@ func WriteSuggestions(w io.Writer, all []Suggestion) error {
 	}
 	fmt.Fprintln(w, "tolerances:")
 	for _, s := range all[:min(len(all), maxListed)] {
-		fmt.Fprintf(w, "  # %s%s; reports %s\n", s.describeSaving(), likely(s.Sure), cmp.Or(strings.Trim(fmt.Sprint(s.Reports), "[]"), "-"))
+		fmt.Fprintf(w, "  # %s%s; reports %s\n", s.describeSaving(&s.Saves), likely(s.Sure), cmp.Or(strings.Trim(fmt.Sprint(s.Reports), "[]"), "-"))
 		for _, rule := range s.With {
 			fmt.Fprintf(w, "  # together with %s\n", Clean(rule.Name, 64))
 		}

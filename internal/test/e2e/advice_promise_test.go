@@ -23,7 +23,10 @@ func packDjango(t *testing.T) string {
 	return filepath.Join(dir, "site.tar")
 }
 
-var promisedCommand = regexp.MustCompile(`This command would have saved (\d+) divergences.*\n +(colod set .*)`)
+var (
+	promisedCommand  = regexp.MustCompile(`This command would have saved (\d+) divergences.*\n +(colod set .*)`)
+	promisedTogether = regexp.MustCompile(`All commands together would have saved (\d+) `)
+)
 
 // followPromises types the commands that the report on the secondary's host prints. The same work then
 // diverges as much less as the report has promised, within a fifth.
@@ -50,9 +53,12 @@ func followPromises(t *testing.T) {
 		}
 		commands := promisedCommand.FindAllStringSubmatch(text, -1)
 		for i, m := range commands {
+			if i == len(commands)-1 {
+				m[1] = promisedTogether.FindStringSubmatch(text)[1]
+			}
 			n, err := strconv.ParseFloat(m[1], 64)
 			must.OK(t, err)
-			promised += n
+			promised = n
 			runProgram(t, "sh", "-ec", `colod() { "$0" "$@" --socket "$socket"; }; socket=$1; `+m[2], program, where[3])
 			if i > 0 && i < len(commands)-1 { // a reader types the first one, or all
 				continue
