@@ -14,6 +14,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/internal/admin/daemon"
 	"colod/internal/admin/exitcode"
+	"colod/internal/anyhost"
 	"colod/internal/util/drain"
 )
 
@@ -187,7 +188,7 @@ func (j *Job) protect(ctx context.Context, name string, patience time.Duration) 
 }
 
 // reach repeats a request until the VM's status is as wanted, or the VM is off or gone. It waits for
-// as long as the VM is being copied, and otherwise gives up after patience.
+// as long as the VM is being copied or about to be, and otherwise gives up after patience.
 func (j *Job) reach(ctx context.Context, name string, patience time.Duration, wanted func(*api.PairStatus) bool, request func() error) error {
 	var copyShown time.Time
 	return retry(ctx, patience, func() error {
@@ -201,7 +202,8 @@ func (j *Job) reach(ctx context.Context, name string, patience time.Duration, wa
 				return nil
 			}
 			p := &st.Pairs[i]
-			if p.State != pair.Syncing.String() && p.Peer.State != pair.Syncing.String() || !p.Peer.Up {
+			isCopied := p.State == pair.Syncing.String() || p.Peer.State == pair.Syncing.String()
+			if !p.Peer.Up || !isCopied && j.explainBusy(ctx, name, anyhost.Copy) == "" {
 				return request()
 			}
 			if time.Since(copyShown) > 30*time.Second {

@@ -48,12 +48,12 @@ func (j *Job) awaitVMs(ctx context.Context, toHere bool) (*api.NodeStatus, error
 		}
 		step := ""
 		for _, p := range st.Pairs {
-			q, a := anyhost.WaitRequest{For: []string{anyhost.Operation}, Done: true}, anyhost.WaitAnswer{}
+			obstacles := []string{anyhost.Operation}
 			if p.Speaker == j.Host || toHere {
-				q.For = append(q.For, anyhost.Copy)
+				obstacles = append(obstacles, anyhost.Copy)
 			}
-			if j.daemon.Call(ctx, http.MethodPost, "/v1/pairs/"+p.Pair+"/wait", q, &a) == nil && a.Busy != "" {
-				step = "waiting for " + p.Pair + ": " + a.Busy
+			if busy := j.explainBusy(ctx, p.Pair, obstacles...); busy != "" {
+				step = "waiting for " + p.Pair + ": " + busy
 			}
 		}
 		if step == "" {
@@ -65,4 +65,11 @@ func (j *Job) awaitVMs(ctx context.Context, toHere bool) (*api.NodeStatus, error
 			return nil, ctx.Err()
 		}
 	}
+}
+
+// explainBusy returns what the VM is busy with, or "". A daemon that cannot say is no obstacle.
+func (j *Job) explainBusy(ctx context.Context, vm string, obstacles ...string) string {
+	var a anyhost.WaitAnswer
+	_ = j.daemon.Call(ctx, http.MethodPost, "/v1/pairs/"+vm+"/wait", anyhost.WaitRequest{For: obstacles, Done: true}, &a)
+	return a.Busy
 }
