@@ -135,6 +135,9 @@ func (s *Server) ask(w http.ResponseWriter, r *http.Request, op pair.Op) {
 		if err := carry(ctx, d, a, &req, who); err != nil {
 			return nil, err
 		}
+		if op == pair.OpStart {
+			s.awaitRoles(ctx, d.Name()) // another host may have started it, and this one has yet to read that
+		}
 		st, _ := s.node.PairStatus(d.Name())
 		return st, nil
 	})

@@ -60,3 +60,12 @@ func (s *Server) explainBusy(d *driver.Driver, obstacles []string) string {
 	}
 	return ""
 }
+
+// awaitRoles gives this host a moment to catch up with a change of roles.
+func (s *Server) awaitRoles(ctx context.Context, vm string) {
+	for end := time.Now().Add(beginWithin); ctx.Err() == nil && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+		if d := s.node.Driver(vm); d == nil || s.explainBusy(d, nil) == "" {
+			return
+		}
+	}
+}
