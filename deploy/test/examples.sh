@@ -44,7 +44,7 @@ exists() { on "$1" env -C /root test -s "$2" || die "$1 has no $2"; }
 undo() { for n in "$@"; do passes "$n" 'colod setup --undo; rm -rf colod-ca'; done; }
 # patient HOST... prepares hosts for emulated guests on a machine that has other work.
 patient() {
-	for n in "$@"; do on "$n" sh -c 'echo "heartbeat: {interval: 250ms, timeout: 5s}" >>/etc/colod/colod.yaml && systemctl restart colod'; done
+	for n in "$@"; do on "$n" sh -c 'sed -i -e "\$a heartbeat: {interval: 250ms, timeout: 5s}" -e /^heartbeat:/d /etc/colod/colod.yaml && systemctl restart colod'; done
 	guest_emulated "$@"
 }
 
