@@ -48,9 +48,6 @@ func (p *planner) changesRoles() bool {
 		return !wiretext.IsStartFailure(m.reason)
 	case Idle:
 		return m.idle.wait != waitHeld && m.idle.wait != waitFormer && !m.owner.ArbiterDown && m.peers.isUp(m.Partner())
-	case Standby: // it has yet to read the end of the VM
-		s := m.peers.lastStatus(m.owner.Record.Speaker)
-		return s != nil && s.State == Stopped && !m.owner.ArbiterDown
 	case Stopped:
 		return !m.stopped.settled && !m.owner.ArbiterDown
 	case Protected, Checkpointing:

@@ -38,9 +38,14 @@ func (q *requestQueue) forward(a Ask) bool {
 // passOn has another node carry a request out, and keeps it until that node replies.
 func (q *requestQueue) passOn(to string, a Ask) {
 	q.send(to, a)
-	q.pending = slices.DeleteFunc(q.pending, func(p Ask) bool { return p == a })
-	a.to = to
-	q.add(a)
+	if !slices.ContainsFunc(q.pending, func(p Ask) bool { return p.Op == a.Op && p.ID == a.ID }) {
+		q.add(a)
+	}
+	for i, p := range q.pending { // the reply also answers those that wait for the same
+		if p.Op == a.Op && p.Force == a.Force && p.from == a.from && p.to == "" {
+			q.pending[i].to = to
+		}
+	}
 }
 
 func (q *requestQueue) send(to string, a Ask) {

@@ -159,6 +159,34 @@ func TestStartGoesToTheBestImagesAfterALateVerdict(t *testing.T) {
 	}
 }
 
+func TestOverlappingStartsAreBothAnswered(t *testing.T) {
+	s := newStory(t)
+	a, b := s.node("a"), s.node("b")
+	a.cfg.Identity, b.cfg.Identity = trackHistory("a"), trackHistory("b")
+	s.play("protected", "event a Ask Op=stop", "pass 1s", "images b lost older")
+	s.step(b, Ask{ID: 7, Op: OpStart})
+	s.step(b, Ask{ID: 8, Op: OpStart})
+	s.play("settle")
+	for _, want := range []string{"b -> Answer ID=7\n", "b -> Answer ID=8\n"} {
+		if strings.Count(s.out.String(), want) != 1 {
+			t.Errorf("want %q once in:\n%s", want, &s.out)
+		}
+	}
+}
+
+// Such a VM waits for a person, so no command may wait for it.
+func TestVMThatWasGivenUpIsNoWork(t *testing.T) {
+	s := newStory(t)
+	a, b := s.node("a"), s.node("b")
+	s.play("protected", "event b Ask Op=drain On=true Force=true", "pass 1s")
+	for i := 0; i < 10 && a.m.State() != Stopped; i++ {
+		s.play("event a VMDied", "pass 3s")
+	}
+	if changes, _ := b.m.FindWork(); changes || a.m.State() != Stopped {
+		t.Errorf("a is %v, and b is %v and busy: %v\n%s", a.m.State(), b.m.State(), changes, &s.out)
+	}
+}
+
 func TestDrainedHostPassesAStartOn(t *testing.T) {
 	s := newStory(t)
 	a, b := s.node("a"), s.node("b")

@@ -203,8 +203,11 @@ func (j *Job) reach(ctx context.Context, name string, patience time.Duration, wa
 			}
 			p := &st.Pairs[i]
 			isCopied := p.State == pair.Syncing.String() || p.Peer.State == pair.Syncing.String()
-			if !p.Peer.Up || !isCopied && j.explainBusy(ctx, name, anyhost.Copy) == "" {
+			switch busy := j.explainBusy(ctx, name, anyhost.Copy); {
+			case !p.Peer.Up || !isCopied && busy == "":
 				return request()
+			case !isCopied && busy != anyhost.Copying: // only a copy has all the time that it needs
+				return errors.New(busy)
 			}
 			if time.Since(copyShown) > 30*time.Second {
 				copyShown = time.Now()
