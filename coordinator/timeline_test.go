@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"encoding/json"
+	"errors"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -87,6 +88,25 @@ func TestTimelineOfOperations(t *testing.T) {
 	s.expect("ab", "The settings of g were changed: vm.grace=41s.")
 	if got := s.list("a").LastTakeover; got != nil {
 		t.Errorf("a move on request counts as a takeover: %+v", got)
+	}
+}
+
+// Both copies react to the power button, and the secondary may be the first to end.
+func TestTimelineOfARestartWhoseSecondaryEndsFirst(t *testing.T) {
+	for name, restart := range map[string]func(*restarting){"reboot": (*restarting).reboot, "set": func(r *restarting) { r.restart("a", api.OpRequest{Grace: "1m"}) }} {
+		t.Run(name, func(t *testing.T) {
+			r := newRestarting(t, protectedVM)
+			s := &story{testPair: r.testPair}
+			s.expect("ab", "g started on a.", "g is protected by b.")
+			r.holdAfter(pressed, func() { restart(r) })
+			r.nodes["b"].plat.FailLaunches(errors.New("not before the restart"))
+			r.VM("b").PowerOff()
+			r.await("a", "the end of the secondary", func(s api.PairStatus) bool { return s.State == "solo" })
+			r.release()
+			must.OK(t, <-r.done)
+			r.nodes["b"].plat.FailLaunches(nil)
+			s.expect("ab", "g was restarted on request. It was down for N s.", "g is protected by b.")
+		})
 	}
 }
 

@@ -92,7 +92,8 @@ func (n *Narrator) Step(now time.Time, m *pair.Machine, ev pair.Event, actions [
 			}
 		case pair.Wished:
 			// The VM may have ignored the button. A shutdown after the wish is the VM's own.
-			n.stopping, n.restart = n.stopping && (n.restart == "" || a.View.Wish.Stage == wish.Cancelled), a.View.Why
+			isAwaited := n.restart == "" || a.View.Phase == wish.Ending || a.View.Wish.Stage == wish.Cancelled
+			n.stopping, n.restart = n.stopping && isAwaited, a.View.Why
 		case pair.Note:
 			noted = true
 		case pair.ResetVM:
