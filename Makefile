@@ -51,6 +51,8 @@ E2E_WEB       := ^Test(Reports|SitePage)$$
 E2E_ADVICE    := ^TestAdvice$$
 # Those of test-lab that read pages. TestUnitsKnowTheirPages in docs checks the list.
 E2E_PAGES     := ^Test(OrdinaryVM|OrderlyReboot|DrainHost|Upgrade)$$
+# This one fills a unit.
+E2E_STORIES   := ^TestDiskStories$$
 # VERBOSE= prints only the output of the end-to-end tests that fail.
 VERBOSE       ?= -v
 E2E            = $(GO) test -vet=off -count=1 $(VERBOSE) -timeout 150m ./internal/test/e2e
@@ -268,7 +270,7 @@ list-units: ## Name the units, each of which is a target
 	@printf '%s e2e pages\n' e2e-main test-debian13 newest/qemu lab/pages
 	@printf '%s pages scripts\n' check-deploy newest/deploy
 	@printf '%s tests e2e\n' test-web
-	@printf '%s e2e\n' $(LAB_UNITS) test-advice
+	@printf '%s e2e\n' $(LAB_UNITS) lab/stories test-advice
 	@printf '%s pages\n' test-upgrade
 	@printf '%s\n' test-ocf $(DEPLOY_UNITS) newest/two newest/three model bench-quick
 	@for script in $(LIBVIRT_SCRIPTS) $(DEPLOY_SCRIPTS) $(MANUAL_SCRIPTS); do \
@@ -286,10 +288,12 @@ race/witness: setup-test
 
 # The other tests of test-lab are dealt out in turns.
 $(LAB_UNITS): lab/%: setup
-	$(E2E) -run '^($(shell grep -hoP '^func \KTest\w+(?=.t )' internal/test/e2e/*_test.go | grep -vE '$(E2E_MAIN)|$(E2E_WEB)|$(E2E_ADVICE)|$(E2E_PAGES)' | \
+	$(E2E) -run '^($(shell grep -hoP '^func \KTest\w+(?=.t )' internal/test/e2e/*_test.go | grep -vE '$(E2E_MAIN)|$(E2E_WEB)|$(E2E_ADVICE)|$(E2E_PAGES)|$(E2E_STORIES)' | \
 		LC_ALL=C sort | sed -n '$*~$(words $(LAB_UNITS))p' | paste -sd '|'))$$'
 lab/pages: setup
 	$(E2E) -run '$(E2E_PAGES)'
+lab/stories: setup
+	$(E2E) -run '$(E2E_STORIES)'
 
 $(STORY_UNITS): setup-test
 	COLOD_LONG=1 COLOD_STORIES=500 $(GO) $(GO_TEST) -count=1 -timeout 1h -run '^Test$(if $(filter notes/%,$@),Notes,Stories)$$' ./internal/test/stories
