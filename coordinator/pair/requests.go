@@ -42,7 +42,7 @@ func (q *requestQueue) passOn(to string, a Ask) {
 		q.add(a)
 	}
 	for i, p := range q.pending { // the reply also answers those that wait for the same
-		if p.Op == a.Op && p.Force == a.Force && p.from == a.from && p.to == "" {
+		if p.Op == a.Op && p.Target == a.Target && p.Force == a.Force && p.from == a.from && p.to == "" {
 			q.pending[i].to = to
 		}
 	}
@@ -72,9 +72,13 @@ func (q *requestQueue) reply(a Ask, err string) {
 
 // answer answers all pending requests for an operation.
 func (q *requestQueue) answer(op Op, err string) {
+	q.answerMatching(func(a Ask) bool { return a.Op == op }, err)
+}
+
+func (q *requestQueue) answerMatching(matches func(Ask) bool, err string) {
 	kept := q.pending[:0]
 	for _, a := range q.pending {
-		if a.Op == op {
+		if matches(a) {
 			q.reply(a, err)
 		} else {
 			kept = append(kept, a)
@@ -99,15 +103,7 @@ func (q *requestQueue) refuseAll(why string) {
 
 // relayReply answers the requests that were forwarded to a node with that node's reply.
 func (q *requestQueue) relayReply(from string, r Reply) {
-	kept := q.pending[:0]
-	for _, a := range q.pending {
-		if a.to == from && a.Op == r.Op {
-			q.reply(a, r.Err)
-		} else {
-			kept = append(kept, a)
-		}
-	}
-	q.pending = kept
+	q.answerMatching(func(a Ask) bool { return a.to == from && a.Op == r.Op }, r.Err)
 }
 
 // answerTransition answers the requests that the move to state s fulfils or defeats. A plan answers

@@ -112,7 +112,7 @@ func (s *selection) finish(err string) {
 	if err == "" && (m.role != Speaker || m.vm.id == 0) {
 		err = "the VM does not run on host " + m.cfg.Self + ": " + m.reason
 	}
-	m.requests.answer(identity.OpChoose, err)
+	m.requests.answerMatching(func(a Ask) bool { return a.Op == identity.OpChoose && a.Target == m.cfg.Self }, err)
 	if err != "" {
 		return
 	}

@@ -1,0 +1,33 @@
+package pair
+
+import (
+	"strings"
+	"testing"
+
+	"colod/internal/identity"
+)
+
+// Host b is starting the VM from its own disks when somebody chooses those of a there.
+func TestOppositeChoicesGetTheirOwnAnswers(t *testing.T) {
+	for _, isRefusedFirst := range []bool{true, false} {
+		s := newStory(t)
+		a, b := s.node("a"), s.node("b")
+		a.cfg.Identity, b.cfg.Identity = trackHistory("a", "1.x"), trackHistory("b", "1.y")
+		s.play("start a", "start b", "pass 5s", "hold b LaunchVM")
+		s.step(b, Ask{ID: 7, Op: identity.OpChoose, Target: "b"})
+		s.play("pass 2s", "hold b Send")
+		s.step(b, Ask{ID: 8, Op: identity.OpChoose, Target: "a"})
+		refusal := Received{From: "a", Msg: Reply{Op: identity.OpChoose, Err: "no"}}
+		if isRefusedFirst {
+			s.step(b, refusal)
+		}
+		delete(b.hold, "LaunchVM")
+		s.play("settle")
+		s.step(b, refusal)
+		for _, want := range []string{"b -> Answer ID=7\n", `b -> Answer ID=8 Err="no"`} {
+			if strings.Count(s.out.String(), want) != 1 {
+				t.Errorf("refused first %v: want %q once in:\n%s", isRefusedFirst, want, &s.out)
+			}
+		}
+	}
+}
