@@ -268,6 +268,15 @@ check "release: its receipts are signed" grep -q ' colod-1.0.0-receipts.json$' "
 # shellcheck disable=SC2317
 forged() { ! (echo >>"$tmp/one/SHA256SUMS" && verified); }
 check "release: changed checksums are found" forged
+# shellcheck disable=SC2317
+locked() { # the agent could sign, but nobody types the passphrase
+	ssh-keygen -q -t ed25519 -N '' -f "$tmp/locked"
+	# shellcheck disable=SC2016 # expanded by that shell
+	SSH_ASKPASS=false SSH_ASKPASS_REQUIRE=force ssh-agent sh -c 'ssh-add -q "$3" && ssh-keygen -q -p -N passphrase -f "$3" && deploy/release.sh 1.0.0 "$@"' \
+		- "$binary" "$tmp/three" "$tmp/locked" 2>&1 | tee "$tmp/refusal" || true
+	grep -q 'cannot be opened' "$tmp/refusal" && [[ ! -e $tmp/three ]]
+}
+check "release: a key that stays locked is not published" locked
 check "tarball: the guide's commands install it" deploy/test/tarball.sh "$tmp/one/colod-1.0.0-linux-$(dpkg --print-architecture).tar.xz"
 dpkg-deb -x "$deb" "$tmp/x"
 # shellcheck disable=SC2317 # called by check

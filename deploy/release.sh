@@ -13,11 +13,14 @@ here=$(cd "$(dirname "$0")" && pwd)
 version=${1#v} binary=$2 out=$3 key=$4
 [[ $version =~ ^[0-9]+\.[0-9]+\.[0-9]+(-rc[0-9]+)?$ ]] || fail "version $1: want a number such as 1.2.0 or 1.2.0-rc1"
 [[ -r $key ]] || fail "key $key: cannot be read; ssh-keygen -t ed25519 makes one"
+# Only a line that is a public key is taken from the file, because the result is published.
+public=$(grep -m 1 -oE '^(ssh|ecdsa|sk)-\S+ AAAA\S+' "$key" || ssh-keygen -y -f "$key") ||
+	fail "key $key: cannot be opened; check the passphrase, or name the public key of one that is in the agent"
 
 mkdir -p "$out"
 deb=$("$here/deb/build.sh" "$version" "$binary" "$out")
 "$here/tarball/build.sh" "$version" "$binary" "$out" >/dev/null
-out=$(realpath "$out")
+out=$(realpath "$out") key=$(realpath -s "$key")
 witness=colod-witness-$version
 for arch in amd64 arm64; do
 	"$here/witness.sh" "$version" "$arch" "$out/$witness-linux-$arch"
@@ -30,5 +33,6 @@ cd "$out"
 sha256sum "${deb##*/}" "$witness"-linux-* "$witness.cdx.json" >>SHA256SUMS
 rm -f SHA256SUMS.sig # ssh-keygen would ask
 ssh-keygen -q -Y sign -n colod-release -f "$key" SHA256SUMS
-echo "colod $(ssh-keygen -y -f "$key" 2>/dev/null || cut -d' ' -f1,2 "$key")" >release-key
+echo "colod $public" >release-key
+ssh-keygen -q -Y verify -f release-key -I colod -n colod-release -s SHA256SUMS.sig <SHA256SUMS
 ls -l "${deb##*/}" "colod-$version"* "$witness"* SHA256SUMS SHA256SUMS.sig release-key
