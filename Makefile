@@ -10,8 +10,8 @@ GO      ?= go
 BIN     := bin/colod
 # The next release. A build before it also names its place in the history and its commit, and is older than the release for dpkg.
 NUMBER  := 0.3.0
-VERSION ?= $(shell git describe --tags --exact-match --dirty 2>/dev/null || echo "$(NUMBER)$$( \
-	n=$$(git rev-list --count HEAD 2>/dev/null) && echo "-pre$$n.$$(git describe --always --dirty --exclude='*')")")
+VERSION ?= $(patsubst v%,%,$(shell git describe --tags --exact-match --dirty 2>/dev/null || echo "$(NUMBER)$$( \
+	n=$$(git rev-list --count HEAD 2>/dev/null) && echo "-pre$$n.$$(git describe --always --dirty --exclude='*')")"))
 
 # As colod is built, so that all stages but the race detector share what is compiled.
 export CGO_ENABLED := 0
