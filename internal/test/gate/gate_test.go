@@ -88,7 +88,9 @@ func TestOnlyReadersOfAChangeRepeat(t *testing.T) {
 		p.commitChange(file)
 		p.expectRun("", ran, true, "4 passed")
 	}
-	p.runShell(`cd; mv top first; git clone -q first top; cp -r first/receipts top/`)
+	p.runShell(`mkdir -p .ci/receipts; cp receipts/*.json .ci/receipts; git add -f .ci`)
+	p.commitChange("x_test.go")
+	p.runShell(`cd; mv top first; git clone -q first top; cp -r top/.ci/receipts top/`)
 	p.expectRun("", "", true, "4 passed")
 	p.runShell(`echo '{"unit": "co' >receipts/cut.json`)
 	p.expectRun("", "", false, "cut.json is no whole receipt")

@@ -28,6 +28,7 @@ var fileKinds = []struct {
 	name  string
 	paths *regexp.Regexp
 }{
+	{"receipts", regexp.MustCompile(`^\.ci/receipts/[^/]+\.json$`)}, // on their way to another machine; no unit reads them
 	{"e2e", regexp.MustCompile(`^internal/test/e2e/`)},
 	{"tests", regexp.MustCompile(`_test\.go$|(^|/)testdata/|^coordinator/web/test/|^internal/test/gate/`)},
 	{"pages", regexp.MustCompile(`\.md$|^docs/.*\.(svg|png)$|^bench/results/`)},
