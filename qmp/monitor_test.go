@@ -5,12 +5,15 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"colod/internal/sys/nbd"
 	"colod/internal/test/must"
 	"colod/qmp/qmptest"
 )
@@ -405,4 +408,20 @@ func FuzzTransport(f *testing.F) {
 		for range sub.C {
 		}
 	})
+}
+
+func TestServerStopEndsHandshakes(t *testing.T) {
+	m, ctx := dialScript(t, "> nbd-server-stop\n<"), testContext(t, 30*time.Second)
+	m.pid.Store(int32(os.Getpid()))
+	l, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
+	must.OK(t, err)
+	defer l.Close()
+	_, err = nbd.Connect(ctx, l.Addr().String(), func(conn net.Conn, _ bool) error {
+		must.OK(t, m.Run(ctx, "nbd-server-stop", nil, nil))
+		_, err := conn.Write([]byte{0})
+		return err
+	})
+	if !errors.Is(err, net.ErrClosed) {
+		t.Errorf("the handshake ends with %v, want a closed connection", err)
+	}
 }

@@ -154,6 +154,18 @@ var pages = []page{
 			{"nbd-unasked", "TestConnectionInADrainIsMadeAgain", "a connection to QEMU's NBD server counts only after its monitor has answered",
 				"err == nil && ping != nil", "false"},
 		}},
+		{"internal/sys/nbd/stop.go", []fault{
+			{"nbd-stop-keeps-handshakes", "TestStopEndsOnlyItsHandshakes", "handshakes are ended before QEMU's NBD server stops",
+				"server == pid", "server == pid && false"},
+			{"nbd-stop-not-awaited", "TestNoHandshakeDuringAStop", "a new connection waits while an NBD server stops",
+				"len(h.stopping) > 0", "false"},
+			{"nbd-stop-admits-handshake", "TestNoHandshakeDuringAStop", "no handshake begins with an NBD server that is stopping",
+				"slices.Contains(h.stopping, pid)", "false"},
+		}},
+		{"qmp/monitor.go", []fault{
+			{"nbd-stop-unannounced", "TestServerStopEndsHandshakes", "the monitor ends the handshakes for each stop of the NBD server",
+				`command == "nbd-server-stop"`, "false"},
+		}},
 		{"qmp/disk/takeover.go", []fault{
 			{"takeover-overlays-unsynced", "TestTakeoverSyncsInOrder", "a takeover writes the overlays to the disk",
 				"atomicfile.SyncFiles(files...)", "nil"},
@@ -473,6 +485,8 @@ var pages = []page{
 				`theirs != nil && theirs.lacks(e)`, `false`},
 			{"proof-despite-shutdown", "TestProof", "a shutdown after a cut keeps the image",
 				`case unheard == Ended:`, `case false:`},
+			{"proof-by-lost-report", "TestProof", "a source that no longer reports its history gives no proof",
+				`own.findHolder(source.Host).Epoch != ""`, "false"},
 		}},
 		{"coordinator/internal/images/door.go", []fault{
 			{"door-open", "TestNoNoteCostsData", "an image without a proof is renamed",
@@ -549,6 +563,12 @@ var pages = []page{
 		{"coordinator/driver/driver.go", []fault{
 			{"history-not-saved", "TestEpochIsSaved", "the history is saved",
 				"d.saveHistory()", ""},
+		}},
+		{"coordinator/driver/identity.go", []fault{
+			{"unreadable-id-drops-history", "TestUnreadableInstallationKeepsTheHistory", "a host keeps its history if the installation's file is unreadable",
+				`if id == "" {`, "if false {"},
+			{"unreadable-id-changes", "TestUnreadableInstallationKeepsTheHistory", "such a host takes its identity from the history",
+				"saved.FindInstallation(d.node)", `""`},
 		}},
 		{"internal/identity/installation/installation.go", []fault{
 			{"installation-not-kept", "TestInstallationOutlastsARestart", "an installation keeps its identity",
@@ -717,6 +737,14 @@ var pages = []page{
 				"case !w.hasImages() &&", "case false &&"},
 			{"wish-hears-nobody", "TestWishWaitsForReports", "a colod that starts waits for the other hosts",
 				"case claims && m.peers.haveAllReported():", "case claims:\n\t\tat = 0\n\tcase false:"},
+			{"shutdown-not-stored", "TestShutdownWithoutTheWitnessIsStored", "a shutdown that the witness has not recorded is stored",
+				"m.stopped.record && m.owner.ArbiterDown", "false"},
+			{"stored-shutdown-outlives-boot", "TestForcedStartEndsAStoredShutdown", "a boot ends a stored shutdown",
+				"if w.Stage == wish.Cancelled && w.Why == wish.Shutdown {", "if false {"},
+		}},
+		{"coordinator/pair/idle.go", []fault{
+			{"stored-shutdown-unrecorded", "TestShutdownWithoutTheWitnessIsStored", "the next colod records a stored shutdown",
+				"m.wish.isOff() &&", "false &&"},
 		}},
 		{"coordinator/pair/stopped.go", []fault{
 			{"wished-start-insists", "TestWishedStartYieldsToShutdown", "a start for a wish does not overrule a changed record",
@@ -987,6 +1015,14 @@ var pages = []page{
 		{"coordinator/pair/claiming.go", []fault{
 			{"claim-before-hold", "TestScenarios", "output is held during a claim",
 				"m.out.emit(HoldAll{})", ""},
+		}},
+	}},
+	{"Connection tracking", "reference/network.md", []file{
+		{"internal/sys/conntrack/conntrack.go", []fault{
+			{"conntrack-keeps-sequences", "TestForgetSequences", "a host forgets the sequence numbers of a returning VM's connections",
+				"!mayBeStale(e.Data[nl.SizeofNfgenmsg:], own)", "!mayBeStale(nil, own)"},
+			{"conntrack-forgets-own", "TestForgetSequences", "the host's own connections are still checked",
+				"own[p.Addr()] = true", "_ = p"},
 		}},
 	}},
 	{"Unfit hosts", "reference/failures.md", []file{

@@ -1,0 +1,26 @@
+package driver
+
+import (
+	"os"
+	"testing"
+
+	"colod/internal/identity"
+	"colod/internal/identity/installation"
+	"colod/internal/test/must"
+)
+
+// TestUnreadableInstallationKeepsTheHistory: a host without a report would pass for an earlier release.
+func TestUnreadableInstallationKeepsTheHistory(t *testing.T) {
+	d := newTestPair(t).start("a")
+	d.awaitState("solo", "speaker")
+	var before *identity.Report
+	d.loop.call(func() { before = d.history.Report() })
+	next := &Driver{stateDir: t.TempDir(), node: d.node, cfg: d.cfg, disks: d.disks, log: d.Driver.log}
+	must.OK(t, os.Mkdir(installation.Path(next.stateDir), 0o700)) // root cannot read it either
+	if r := next.openHistory(before.History).Report(); r == nil || r.Head() != before.Head() || r.Installation != before.Installation {
+		t.Errorf("the host reports %+v, want %+v", r, before)
+	}
+	if next.openHistory(identity.History{}).Report() == nil {
+		t.Error("a host without a saved history sends no report")
+	}
+}
