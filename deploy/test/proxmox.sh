@@ -54,7 +54,7 @@ programs() {
 set -e
 verb=$1 id=${2:-} conf=/etc/pve/qemu-server/${2:-}.conf pid=/run/qemu-server/${2:-}.pid
 value() { sed -n "s/^$1: //p" "$conf"; }
-runs() { [[ -e $pid ]] && kill -0 "$(<"$pid")" 2>/dev/null; }
+runs() { kill -0 "$(cat "$pid")"; } 2>/dev/null # QEMU removes the file as it ends
 fail() { echo "$*" >&2; exit 255; }
 script() { echo "/var/lib/vz/${1#local:}"; }
 [[ $verb == list || -e $conf ]] || fail "there is no VM $id"
