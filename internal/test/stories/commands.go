@@ -91,6 +91,10 @@ func (p *player) prepare(command, host, argument string) func() error {
 		switch command {
 		case "start", "protect", "delete":
 			do(pair.Op(command), api.OpRequest{})
+		case "force-start":
+			do(pair.OpStart, api.OpRequest{Force: true})
+		case "force-failover":
+			do(pair.OpForce, api.OpRequest{})
 		case "create":
 			do(pair.OpStart, api.OpRequest{On: true})
 		case "shutdown":

@@ -22,7 +22,7 @@ const (
 	// Current means that a VM which runs has all markers itself.
 	Current Expectation = "current"
 	// Ordinary means that too, and that the VM is protected, nobody is asked and nothing is kept. Only a
-	// power cut in the middle of a change of roles may leave a kept image.
+	// power cut in the middle of a change of roles may leave a kept image, or a VM that a person resumes.
 	Ordinary Expectation = "ordinary"
 )
 

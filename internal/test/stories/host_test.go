@@ -20,6 +20,7 @@ import (
 	"colod/coordinator/platform/platformtest"
 	"colod/internal/fit"
 	"colod/internal/test/stories/imagetool"
+	"colod/proxy"
 	"colod/qmp"
 )
 
@@ -31,7 +32,7 @@ const hostVariable = "COLOD_STORY_HOST"
 
 // order is what a story asks of a host, on its standard input. The answer is a list of strings.
 type order struct {
-	What    string // images, write, cache or halt
+	What    string // images, write, cache, doom or halt
 	N       int
 	Markers []string
 }
@@ -41,6 +42,27 @@ type hostPlatform struct {
 	*platformtest.Platform
 	stateDir string
 	vm       atomic.Pointer[vm]
+	isDoomed atomic.Bool // it loses power when it has won the record, before it sends anything
+}
+
+type doomedPath struct {
+	*platformtest.DataPath
+	host *hostPlatform
+}
+
+func (d doomedPath) Promote(ctx context.Context) error {
+	if d.host.isDoomed.Load() {
+		unix.Exit(0)
+	}
+	return d.DataPath.Promote(ctx)
+}
+
+func (h *hostPlatform) OpenDataPath(p *config.Pair, path platform.Path, log zerolog.Logger, events func(proxy.Event)) (platform.DataPath, error) {
+	d, err := h.Platform.OpenDataPath(p, path, log, events)
+	if err != nil {
+		return nil, err
+	}
+	return doomedPath{d.(*platformtest.DataPath), h}, nil
 }
 
 func (h *hostPlatform) LaunchVM(ctx context.Context, p *config.Pair, dir string, incoming bool) (platform.VM, error) {
@@ -78,6 +100,8 @@ func (h *hostPlatform) obey(o order) (answer []string) {
 		for _, m := range v.images {
 			answer = append(answer, m.Name())
 		}
+	case o.What == "doom":
+		h.isDoomed.Store(true)
 	case o.What == "cache":
 		v.lastWords.Store(&o)
 	case o.What == "write" && v.save(o):

@@ -231,6 +231,8 @@ func (p *player) finish() string {
 			continue
 		case primary != "":
 			host, command, end = primary, "protect", endAlone
+		case p.expect == Ordinary && p.wasCutMidway && strings.Contains(p.seen[host].Reason, "should have taken over, but has lost its copy"):
+			command = "force-failover" // colod cannot decide this: see "A switchover" in docs/dev/arbitration.md
 		case p.seen[host].Ended == "deleted":
 			command = "create"
 		}

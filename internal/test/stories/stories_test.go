@@ -34,3 +34,18 @@ func TestOrdinaryLosses(t *testing.T) {
 		"both-hosts": {Expect: Ordinary, Steps: "write; cut all; heal; write; cut a; await b solo; write; cut b; heal; write; shutdown b; halt a; halt b; heal; start a; write"},
 	})
 }
+
+// TestLostTargetOfAMove plays the one loss after which a person must decide, with both decisions.
+// A story that makes none resumes the VM at its end.
+func TestLostTargetOfAMove(t *testing.T) {
+	t.Parallel()
+	for name, decision := range map[string]string{"resumed": "", "started": "; force-start b; await b protected"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			site := newStandInSite(t)
+			newPlayer(t, site).await("b", "protected")
+			site.ask("b", order{What: "doom"})
+			Play(t, site, Story{Expect: Ordinary, Steps: "write; migrate a!; await a idle; cut b; on b" + decision})
+		})
+	}
+}
