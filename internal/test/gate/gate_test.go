@@ -96,6 +96,19 @@ func TestOnlyReadersOfAChangeRepeat(t *testing.T) {
 	p.expectRun("", "", false, "cut.json is no whole receipt")
 }
 
+func TestStoriesAreReadByBothKindsOfTests(t *testing.T) {
+	const list, file = "lab e2e\nunit tests\nplaybooks\n", "\tinternal/test/stories/play.go"
+	before, err := parseUnits(list, "1"+file)
+	must.OK(t, err)
+	after, err := parseUnits(list, "2"+file)
+	must.OK(t, err)
+	for i, u := range after {
+		if repeats := u.key != before[i].key; repeats != (u.name != "playbooks") {
+			t.Errorf("%s repeats: %v", u.name, repeats)
+		}
+	}
+}
+
 func TestFailureKeepsFromSigning(t *testing.T) {
 	p := newProject(t)
 	p.runShell("echo false >~/manual")

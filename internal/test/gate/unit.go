@@ -31,6 +31,7 @@ var fileKinds = []struct {
 	{"receipts", regexp.MustCompile(`^\.ci/receipts/[^/]+\.json$`)}, // on their way to another machine; no unit reads them
 	{"e2e", regexp.MustCompile(`^internal/test/e2e/`)},
 	{"tests", regexp.MustCompile(`_test\.go$|(^|/)testdata/|^coordinator/web/test/|^internal/test/gate/`)},
+	{"players", regexp.MustCompile(`^internal/test/(stories|sim)/`)}, // only those two kinds import them
 	{"pages", regexp.MustCompile(`\.md$|^docs/.*\.(svg|png)$|^bench/results/`)},
 }
 
@@ -47,7 +48,9 @@ func parseUnits(list, tree string) ([]unit, error) {
 				u.needs = need
 			case trait == "kernel":
 				u.kernel = true
-			case slices.Contains([]string{"e2e", "tests", "pages", "scripts"}, trait):
+			case trait == "e2e", trait == "tests":
+				u.reads = append(u.reads, trait, "players")
+			case trait == "pages", trait == "scripts":
 				u.reads = append(u.reads, trait)
 			default:
 				return nil, fmt.Errorf("make list-units: %s has the unknown trait %q", name, trait)
