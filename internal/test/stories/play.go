@@ -30,7 +30,8 @@ type player struct {
 	off     map[string]bool
 	seen    map[string]status
 	backups map[string]tree
-	hurried bool // colod may still be busy with an earlier step
+	hurried bool     // colod may still be busy with an earlier step
+	midway  []string // machines that have lost power in a change of roles, since the VM was last protected
 	ledger
 	commands
 }
@@ -149,6 +150,9 @@ func (p *player) cutPower(machine string) (changed bool) {
 	for _, m := range machines {
 		changed = p.switchOff(m, p.site.CutPower) || changed
 	}
+	if changed && isMidway {
+		p.midway = append(p.midway, machines...)
+	}
 	p.wasCutMidway = p.wasCutMidway || changed && (isMidway || machine == "all" && time.Since(began) > time.Second)
 	return changed
 }
@@ -195,6 +199,9 @@ func (p *player) settle(limit time.Duration) bool {
 		}
 		return time.Since(since) > quietTime
 	})
+	if p.isProtected() {
+		p.midway = nil
+	}
 	p.note("        a is %s, b is %s", p.seen["a"].State, p.seen["b"].State)
 	return settled
 }
@@ -231,7 +238,7 @@ func (p *player) finish() string {
 			continue
 		case primary != "":
 			host, command, end = primary, "protect", endAlone
-		case p.expect == Ordinary && p.wasCutMidway && strings.Contains(p.seen[host].Reason, "should have taken over, but has lost its copy"):
+		case p.expect == Ordinary && slices.Contains(p.midway, other(host)) && strings.Contains(p.seen[host].Reason, "should have taken over, but has lost its copy"):
 			command = "force-failover" // colod cannot decide this: see "A switchover" in docs/dev/arbitration.md
 		case p.seen[host].Ended == "deleted":
 			command = "create"
