@@ -15,7 +15,8 @@ func TestUnreadableInstallationKeepsTheHistory(t *testing.T) {
 	d.awaitState("solo", "speaker")
 	var before *identity.Report
 	d.loop.call(func() { before = d.history.Report() })
-	next := &Driver{stateDir: t.TempDir(), node: d.node, cfg: d.cfg, disks: d.disks, log: d.Driver.log}
+	next := &Driver{stateDir: t.TempDir(), node: d.node, cfg: d.cfg, log: d.Driver.log}
+	next.disks.Disks = d.disks.Disks
 	must.OK(t, os.Mkdir(installation.Path(next.stateDir), 0o700)) // root cannot read it either
 	if r := next.openHistory(before.History).Report(); r == nil || r.Head() != before.Head() || r.Installation != before.Installation {
 		t.Errorf("the host reports %+v, want %+v", r, before)
