@@ -31,7 +31,7 @@ func (s *selection) begin(a Ask) string {
 	case a.Target == m.cfg.Self:
 	case m.peers.by[a.Target] == nil:
 		return "name the host whose disks are to be kept: one of " + m.peers.listNodes()
-	case there == nil || a.from != "":
+	case there == nil || !m.peers.isUp(a.Target) || a.from != "":
 		return "host " + a.Target + " does not answer, so its disks cannot be used"
 	case there.Identity == nil:
 		return "host " + a.Target + " has an earlier release of colod, which keeps no history of its disks"

@@ -31,3 +31,18 @@ func TestOppositeChoicesGetTheirOwnAnswers(t *testing.T) {
 		}
 	}
 }
+
+// A host's status can arrive before its connection counts as up. A request to it would be dropped then.
+func TestChoiceOfAHostThatIsConnectingIsAnswered(t *testing.T) {
+	s := newStory(t)
+	a, b := s.node("a"), s.node("b")
+	a.cfg.Identity, b.cfg.Identity = trackHistory("a", "1.x"), trackHistory("b", "1.y")
+	s.play("start a", "start b", "pass 5s")
+	status := *b.m.peers.lastStatus("a")
+	s.step(b, PeerDown{Peer: "a", Reason: "a cable"})
+	s.step(b, Received{From: "a", Msg: status})
+	s.step(b, Ask{ID: 7, Op: identity.OpChoose, Target: "a"})
+	if want := `b -> Answer ID=7 Err="host a does not answer`; !strings.Contains(s.out.String(), want) {
+		t.Errorf("want %q in:\n%s", want, &s.out)
+	}
+}
