@@ -270,7 +270,7 @@ func (k *Disks) answer(ctx context.Context, conn net.Conn, s *Session) error {
 	if err := k.layout.BeginCopy(s.Name, s.With); err != nil {
 		return fail(err)
 	}
-	spare := k.Book.BeginCopy()
+	spare := k.Book.BeginCopy(s.Source)
 	k.forgetOrigin()
 	reply := word{Done: true}
 	if w.WantsLog {

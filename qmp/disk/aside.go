@@ -138,7 +138,14 @@ func moveAside(l *Layout, moves []int, whole bool, strange []bool) error {
 			return fmt.Errorf("disk %d: keep a former image: %w", i, err)
 		}
 	}
-	if err := l.update(true, func(g *Ledger) { g.Given, g.Base, g.Aside = "", "", whole }); err != nil {
+	name := (*Disk).aside
+	err := l.update(true, func(g *Ledger) {
+		if g.Copying != "" { // a forced start goes back to former images, so half a copy must not become one
+			name, whole = (*Disk).keptName, false
+		}
+		g.Given, g.Base, g.Aside = "", "", whole
+	})
+	if err != nil {
 		return err
 	}
 	for _, i := range moves {
@@ -146,7 +153,7 @@ func moveAside(l *Layout, moves []int, whole bool, strange []bool) error {
 		if err := atomicfile.SyncFiles(d.place()); err != nil { // a VM that was killed has not
 			return fmt.Errorf("disk %d: keep the former image: %w", i, err)
 		}
-		if err := atomicfile.Rename(d.place(), d.aside()); err != nil {
+		if err := atomicfile.Rename(d.place(), name(d)); err != nil {
 			return fmt.Errorf("disk %d: keep the former image: %w", i, err)
 		}
 		if whole && !strange[i] {

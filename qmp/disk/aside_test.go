@@ -196,7 +196,7 @@ func TestRoomForOneOfTwo(t *testing.T) {
 	must.OK(t, l.Usable())
 }
 
-// TestHalfACopyIsNotKept: what an interrupted copy has left is worth nothing, whatever the next copy is of.
+// TestHalfACopyIsNotKept: what an interrupted copy has left does not become a former image.
 func TestHalfACopyIsNotKept(t *testing.T) {
 	l, _ := twoImages(t, t.TempDir())
 	must.OK(t, errors.Join(l.BeginCopy("s", "a"), l.SetAside([]bool{false, false}, true)))
@@ -211,5 +211,13 @@ func TestSparedImagesAreKept(t *testing.T) {
 	must.OK(t, errors.Join(l.BeginCopy("s", "a"), l.Spared("s"), l.SetAside([]bool{false, false}, true)))
 	if kept, err := l.KeepAside(); err != nil || len(kept) != 2 {
 		t.Errorf("kept: %q, %v", kept, err)
+	}
+}
+
+func TestSparedCopyDoesNotFinishAnEarlierOne(t *testing.T) {
+	l := &Layout{Dir: t.TempDir(), Disks: []Disk{{Path: filepath.Join(t.TempDir(), "disk"), Format: Raw, Kind: Replicated}}}
+	must.OK(t, errors.Join(l.BeginCopy("s", "a"), l.BeginCopy("t", "a"), l.Spared("t")))
+	if err := l.Usable(); !errors.Is(err, ErrUnfinished) {
+		t.Errorf("a start from half a copy: %v", err)
 	}
 }

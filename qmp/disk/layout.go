@@ -82,6 +82,8 @@ type Layout struct {
 	server atomic.Pointer[string] // socket of the NBD server of a primary's QEMU, once FlushPrimary was told
 
 	now [MaxDisks]atomic.Int64 // sizes of the running VM's disks; 0: as above
+
+	interrupted string // what Ledger.Copying was before the last BeginCopy; under mu
 }
 
 // size is that of disk i in the running VM.

@@ -200,16 +200,18 @@ func (l *Layout) Touched() error {
 // BeginCopy notes that the images here are about to be overwritten with another node's.
 func (l *Layout) BeginCopy(session, from string) error {
 	return l.update(true, func(g *Ledger) {
+		l.interrupted = g.Copying
 		g.Copying, g.From, g.Base, g.Promoted, g.Committing, g.Chosen = session, from, "", false, false, false
 		g.Synced, g.Pending, g.Unchecked = false, 0, false
 	})
 }
 
 // Spared notes that the copy that has begun has ended before anything was written to the images here.
+// An earlier one that was interrupted stays unfinished.
 func (l *Layout) Spared(session string) error {
 	return l.update(true, func(g *Ledger) {
 		if g.Copying == session {
-			g.Copying = ""
+			g.Copying = l.interrupted
 		}
 	})
 }

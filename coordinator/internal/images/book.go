@@ -26,8 +26,10 @@ type record struct {
 	File
 	identity.Image
 	Path string `json:"path,omitempty"`
-	// Partial says that a copy is about to fill the file, or has begun to, so it holds nothing of its own.
-	Partial bool `json:"partial,omitempty"`
+	// Partial says that a copy is about to fill the file, or has begun to. It then holds nothing
+	// that its source did not have in the epoch PartOf, which is "" if no source has named one.
+	Partial bool           `json:"partial,omitempty"`
+	PartOf  identity.Epoch `json:"part_of,omitempty"`
 }
 
 // note has all records of a VM. STORED FORMAT: earlier releases read Files and Ended, and drop the

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"colod/coordinator/api"
 	"colod/internal/identity"
 	"colod/internal/util/wiretext"
 	"colod/qmp/disk"
@@ -46,11 +47,18 @@ func (b *Book) Judge(c Copy) map[int]string {
 	var precious map[int]string
 	for i, f := range all {
 		why := unproven[i]
-		if why == "" && c.isDoubted() && !(f.record.Copied && f.record.Over == own.Head()) {
+		isPartial := f.record.Partial && f.record.mayBe(f.now) && (g.Copying != "" || g.Aside)
+		if isPartial && (f.doubt != doubtChanged || f.record.Open) { // its former data passed this door
+			why = ""
+		}
+		if why == "" && f.record.Partial {
+			why = b.judgePart(i, f.record.PartOf, c.From)
+		}
+		isAllCopied := f.record.Copied && f.record.Over == own.Head() || isPartial && f.record.Doubt == doubtEmpty
+		if why == "" && c.isDoubted() && !isAllCopied {
 			why = "the VM's disks on host " + c.From.Host + " are damaged, or may be"
 		}
-		isPartial := f.record.Partial && f.record.mayBe(f.now) && (g.Copying != "" || g.Aside)
-		if why == "" || f.disk.Kind != disk.Replicated || isPartial || f.disk.IsEmpty() {
+		if why == "" || f.disk.Kind != disk.Replicated || f.disk.IsEmpty() {
 			continue
 		}
 		if precious == nil {
@@ -59,6 +67,17 @@ func (b *Book) Judge(c Copy) map[int]string {
 		precious[i] = why
 	}
 	return precious
+}
+
+// judgePart returns why half a copy of disk i has to be kept, or "". No VM can start from it, but it
+// may be all that is left of what its source had. So it needs the same proof as a whole copy.
+func (b *Book) judgePart(i int, of identity.Epoch, source identity.Side) string {
+	if of == "" || source.Report != nil && source.Head() == of {
+		return ""
+	}
+	own := *b.own.Load()
+	own.Images = &identity.Images{List: []identity.Image{{Disk: i, Epoch: of, Copied: true, Over: own.Head()}}}
+	return identity.Judge(identity.Side{Host: b.Host, Report: &own}, source, false).Unproven[i]
 }
 
 // MakeWay renames the images before a copy, if [Book.Judge] has found one precious. All go together if
@@ -77,9 +96,10 @@ func (b *Book) MakeWay(c Copy, precious map[int]string) error {
 	isUnfinished := g.Copying != "" || g.Aside
 	strange, before := b.ListStrange(), Stat(b.Layout)
 	for i := range strange {
-		strange[i] = precious[i] != "" && (strange[i] || isUnfinished)
+		strange[i] = precious[i] != "" && (strange[i] || isUnfinished) || precious != nil && g.Copying != ""
 	}
 	err := b.DropFormer()
+	defer b.announceKept(b.ListKept())
 	if err == nil && precious != nil && isUnfinished {
 		_, err = b.Layout.KeepAside()
 	}
@@ -118,6 +138,9 @@ func (b *Book) noteAside(before []File, precious map[int]string) {
 				continue
 			}
 			why := cmp.Or(precious[i], "it belongs with another disk's image that is kept")
+			if f.record.Partial && f.record.mayBe(before[i]) {
+				why += " (it is an unfinished copy, so use it only to rescue files)"
+			}
 			b.note.Kept = append([]keptNote{{File: before[i], Reason: why, Time: time.Now()}}, b.note.Kept[:min(len(b.note.Kept), maxKeptNotes-1)]...)
 		}
 		if moved {
@@ -128,18 +151,21 @@ func (b *Book) noteAside(before []File, precious map[int]string) {
 }
 
 // BeginCopy registers that a copy begins to write the images. undo is for one that has written nothing.
-func (b *Book) BeginCopy() (undo func()) {
+func (b *Book) BeginCopy(source *identity.Report) (undo func()) {
 	var was []record
 	b.change(func() {
 		was = slices.Clone(b.note.Files)
 		for i := range b.note.Files {
-			b.note.Files[i].Partial = true
+			r := &b.note.Files[i]
+			if r.Partial = true; source != nil {
+				r.PartOf = source.Head()
+			}
 		}
 	})
 	return func() {
 		b.change(func() {
 			for i := range min(len(was), len(b.note.Files)) {
-				b.note.Files[i].Partial = was[i].Partial
+				b.note.Files[i].Partial, b.note.Files[i].PartOf = was[i].Partial, was[i].PartOf
 			}
 		})
 	}
@@ -155,7 +181,8 @@ func (b *Book) EndCopy(from identity.Side) error {
 		own := b.own.Load().Head()
 		for i := range b.note.Files {
 			r := &b.note.Files[i]
-			r.Image, r.Partial = identity.Image{Disk: i, Epoch: own, Copied: true, Over: own, Open: r.Open}, false
+			r.Image = identity.Image{Disk: i, Epoch: own, Copied: true, Over: own, Open: r.Open}
+			r.Partial, r.PartOf = false, ""
 			if from.Report == nil {
 				continue
 			}
@@ -179,14 +206,20 @@ func (b *Book) keepUnproven() error {
 	if err != nil || !slices.ContainsFunc(all, isUnproven) {
 		return err
 	}
-	paths, err := b.Layout.KeepAside()
+	defer b.announceKept(b.ListKept())
+	_, err = b.Layout.KeepAside()
+	return err
+}
+
+// announceKept makes an event for each image that has got its lasting name since an earlier list.
+func (b *Book) announceKept(earlier []api.KeptImage) {
 	for _, k := range b.ListKept() {
-		if slices.Contains(paths, k.Path) {
+		isKnown := slices.ContainsFunc(earlier, func(e api.KeptImage) bool { return e.Path == k.Path })
+		if !isKnown && k.Path != k.Image+".former" {
 			b.Say(fmt.Sprintf("the former image of disk %d is kept as %s on host %s, because %s; colod disk list %s says how to use or delete it",
 				k.Disk, k.Path, b.Host, k.Reason, b.VM))
 		}
 	}
-	return err
 }
 
 // DropFormer deletes the former images once those in their place are whole, if they are proven to be

@@ -107,7 +107,7 @@ func (h *host) launchSecondary(c Copy) error {
 func (h *host) copyFrom(source *host, interrupted bool) {
 	c := Copy{From: source.side()}
 	must.OK(h.t, errors.Join(h.launchSecondary(c), h.Layout.BeginCopy("s", source.name)))
-	h.BeginCopy()
+	h.BeginCopy(c.From.Report)
 	for _, name := range h.disks {
 		h.fill(name, source.read(name))
 	}
@@ -180,13 +180,16 @@ func TestAncestorIsOverwritten(t *testing.T) {
 // note of b is lost or old, at each moment of the copy.
 func TestNoNoteCostsData(t *testing.T) {
 	for _, file := range []string{"files.json", "ledger.json", "history"} {
-		for _, damage := range []string{"absent", "empty", "old", "of a copy"} {
+		for _, damage := range []string{"absent", "empty", "old", "of a copy", "of a running copy"} {
 			for _, end := range []string{"shutdown", "power cut", "interrupted copy"} {
 				t.Run(file+" "+damage+" "+end, func(t *testing.T) {
 					a, b := newPair(t, "system")
-					if damage == "of a copy" {
+					if strings.HasSuffix(damage, "copy") {
 						b.NoteLeft()
 						b.copyFrom(a, true)
+					}
+					if damage == "of a running copy" {
+						must.OK(t, b.launchSecondary(Copy{From: a.side()}))
 					}
 					path, oldHistory := b.path("state/"+file), b.history
 					old, _ := os.ReadFile(path) // the history is no file here
@@ -466,5 +469,80 @@ func TestReleasedImagesAreExamined(t *testing.T) {
 	a.NoteReleased()
 	if a.write("system", ""); a.Examine(true).Lost == "" {
 		t.Error("the VM would start from an empty image")
+	}
+}
+
+// TestHalfACopyNeedsAProof: a copy to b is interrupted. What b has by then may be all that is left of it.
+func TestHalfACopyNeedsAProof(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(a *host, backup identity.History)
+		kept   []string
+	}{
+		"the source is as it was": {func(*host, identity.History) {}, nil},
+		"its image is restored":   {func(a *host, _ identity.History) { a.write("system", "old") }, []string{"newer"}},
+		"its history is set back": {func(a *host, backup identity.History) { a.history = backup }, []string{"newer"}},
+	} {
+		for _, target := range []string{"an ancestor", "a new file"} {
+			t.Run(name+", over "+target, func(t *testing.T) {
+				a, b := newPair(t, "system")
+				backup := a.history
+				if b.NoteLeft(); target == "a new file" {
+					b = newHost(t, "b", "system")
+				}
+				a.begin("3.a")
+				a.write("system", "newer")
+				b.copyFrom(a, true)
+				a.NoteLeft()
+				c.change(a, backup)
+				a.restart()
+				a.boot("4.a")
+				a.write("system", "other")
+				for range 2 { // further attempts keep nothing more
+					b.restart()
+					b.copyFrom(a, true)
+				}
+				if err := b.Layout.Choose(); !errors.Is(err, disk.ErrUnfinished) {
+					t.Errorf("a forced start from half a copy: %v", err)
+				}
+				a.protect(b, "5.ab")
+				b.expectKept(c.kept...)
+				if said := strings.Join(b.events, "\n"); strings.Contains(said, "unfinished copy") != (c.kept != nil) {
+					t.Errorf("the events are %q", said)
+				}
+			})
+		}
+	}
+}
+
+// TestHalfACopyIsKeptWithItsOtherDisks has further reasons to doubt, which come after the interruption.
+func TestHalfACopyIsKeptWithItsOtherDisks(t *testing.T) {
+	for name, change := range map[string]func(a, b *host){
+		"one image of the source is restored": func(a, _ *host) { a.write("data", "old") },
+		"the source is damaged":               func(*host, *host) {},
+		"a person has edited it":              func(_, b *host) { b.write("data", "newer") },
+		"its ledger is lost": func(a, b *host) {
+			a.history.Epochs = a.history.Epochs[:2]
+			must.OK(t, os.Remove(b.path("state/ledger.json")))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a, b := newPair(t, "system", "data")
+			b.NoteLeft()
+			a.begin("3.a")
+			a.write("data", "newer")
+			b.copyFrom(a, true)
+			a.NoteLeft()
+			change(a, b)
+			a.restart()
+			a.boot("4.a")
+			b.restart()
+			for range 2 {
+				must.OK(t, b.launchSecondary(Copy{From: a.side(), Keep: name == "the source is damaged"}))
+				b.NoteLeft()
+				b.copyFrom(a, true)
+			}
+			a.protect(b, "5.ab")
+			b.expectKept("newer", "shared system")
+		})
 	}
 }
