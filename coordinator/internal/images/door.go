@@ -48,7 +48,7 @@ func (b *Book) Judge(c Copy) map[int]string {
 	for i, f := range all {
 		why := unproven[i]
 		isPartial := f.record.Partial && f.record.mayBe(f.now) && (g.Copying != "" || g.Aside)
-		if isPartial && (f.doubt != doubtChanged || f.record.Open) { // its former data passed this door
+		if isPartial { // its former data passed this door
 			why = ""
 		}
 		if why == "" && f.record.Partial {

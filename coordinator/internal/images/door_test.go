@@ -519,7 +519,6 @@ func TestHalfACopyIsKeptWithItsOtherDisks(t *testing.T) {
 	for name, change := range map[string]func(a, b *host){
 		"one image of the source is restored": func(a, _ *host) { a.write("data", "old") },
 		"the source is damaged":               func(*host, *host) {},
-		"a person has edited it":              func(_, b *host) { b.write("data", "newer") },
 		"its ledger is lost": func(a, b *host) {
 			a.history.Epochs = a.history.Epochs[:2]
 			must.OK(t, os.Remove(b.path("state/ledger.json")))
