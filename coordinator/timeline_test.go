@@ -56,6 +56,17 @@ func (s *story) expect(hosts string, want ...string) {
 	s.T.Fatalf("the hosts %s differ, or have:\n%s\nwant:\n%s", hosts, strings.Join(got, "\n"), strings.Join(want, "\n"))
 }
 
+// awaitHeartbeat waits for a new one. A host's loss has the time of its last heartbeat, so without one
+// it would be listed before the entries that were just made.
+func (s *story) awaitHeartbeat(host, from string) {
+	began := time.Now()
+	must.Come(s.T, "a heartbeat of "+from, func() bool {
+		waited := time.Since(began)
+		heard := s.nodes[host].node.hb.Paths(from)[0].LastHeard
+		return heard >= 0 && heard < waited
+	})
+}
+
 func (s *story) ask(host string, op pair.Op) {
 	s.T.Helper()
 	_, err := s.nodes[host].client.Ask(s.T.Context(), "g", op, -1)
@@ -122,6 +133,7 @@ func TestTimelineOfFaults(t *testing.T) {
 	s.protected("b", "a")
 
 	// The survivor tells of the takeover, and the host that returns gets that sentence.
+	s.awaitHeartbeat("a", "b")
 	s.crash("b")
 	s.expect("a", "Host b stopped answering.", "g moved to a, because b stopped answering. Clients waited N s. Connections stayed open.")
 	s.VM("a").Die("signal: killed")
@@ -154,6 +166,7 @@ func TestTimelineOfOtherCauses(t *testing.T) {
 	s.start("b")
 	s.protected("a", "b")
 	s.expect("ab", "g started on a.", "g is protected by b.")
+	s.awaitHeartbeat("a", "b")
 	s.crash("b")
 	s.expect("a", "Host b stopped answering.", "g lost its protection, because b stopped answering. Clients waited N s.")
 	s.start("b")
