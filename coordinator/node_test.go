@@ -26,9 +26,11 @@ import (
 	"colod/internal/fit"
 	"colod/internal/test/must"
 	"colod/netfilter"
+	"colod/qmp/qmptest"
 )
 
 func TestMain(m *testing.M) {
+	defer qmptest.Tidy()()
 	lookEvery, roster.SettleWait = time.Second, 3*time.Second
 	roster.BridgeWait = 0
 	fit.CheckBridge = func(name string) error { // the platform of the tests needs none

@@ -12,7 +12,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/internal/test/must"
+	"colod/qmp/qmptest"
 )
+
+func TestMain(m *testing.M) {
+	defer qmptest.Tidy()()
+	m.Run()
+}
 
 // TestFileNotReady: each state in which the directory can be read, or is there, but would not take a swap.
 func TestFileNotReady(t *testing.T) {

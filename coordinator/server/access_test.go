@@ -27,7 +27,13 @@ import (
 	lab "colod/internal/lab/etcd"
 	"colod/internal/test/must"
 	"colod/qmp"
+	"colod/qmp/qmptest"
 )
+
+func TestMain(m *testing.M) {
+	defer qmptest.Tidy()()
+	m.Run()
+}
 
 // TestWhoMayReach walks through the table in docs/reference/installation.md. QEMU's row and that of the user colod are tried by a program in QEMU's place,
 // with and without a cell, those of the API's roles and of the guest by requests, and that of etcd's client with a real etcd. A guest has its

@@ -14,9 +14,13 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/qmp/disk"
+	"colod/qmp/qmptest"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	defer qmptest.Tidy()()
+	goleak.VerifyTestMain(m)
+}
 
 // testPair stands for the pair of a guest whose disks are tested, on node a.
 type testPair struct {

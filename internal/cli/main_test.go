@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -12,9 +13,13 @@ import (
 	"colod/internal/divergence/capture"
 	"colod/internal/divergence/capture/pcap"
 	"colod/internal/test/must"
+	"colod/qmp/qmptest"
 )
 
 func TestMain(m *testing.M) {
+	if name := filepath.Base(os.Args[0]); name != "colod" && name != capture.Program {
+		defer qmptest.Tidy()()
+	}
 	testscript.Main(m, map[string]func(){
 		"colod": func() { os.Exit(Main("")) },
 		capture.Program: func() {

@@ -14,7 +14,13 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/placement"
 	"colod/internal/test/must"
+	"colod/qmp/qmptest"
 )
+
+func TestMain(m *testing.M) {
+	defer qmptest.Tidy()()
+	m.Run()
+}
 
 // makePair returns an entry with these keys and values.
 func makePair(t *testing.T, words ...string) *config.Pair {

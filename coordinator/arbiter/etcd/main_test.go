@@ -16,9 +16,13 @@ import (
 	lab "colod/internal/lab/etcd"
 	"colod/internal/test/must"
 	"colod/internal/test/netnstest"
+	"colod/qmp/qmptest"
 )
 
-func TestMain(m *testing.M) { netnstest.Main(m) }
+func TestMain(m *testing.M) {
+	defer qmptest.Tidy()()
+	netnstest.Main(m)
+}
 
 // cluster is a real etcd cluster in a namespace of the test's own. The arbiters that are opened on it must leave no goroutine behind.
 type cluster struct {

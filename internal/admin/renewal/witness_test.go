@@ -15,9 +15,13 @@ import (
 	lab "colod/internal/lab/etcd"
 	"colod/internal/test/must"
 	"colod/internal/test/netnstest"
+	"colod/qmp/qmptest"
 )
 
-func TestMain(m *testing.M) { netnstest.Main(m) }
+func TestMain(m *testing.M) {
+	defer qmptest.Tidy()()
+	netnstest.Main(m)
+}
 
 // runsInNamespace reports whether this process has a network of its own. If not, it runs the test in
 // one that has. The renewal dials from any thread, so the whole process must be inside.

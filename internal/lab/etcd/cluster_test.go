@@ -10,9 +10,13 @@ import (
 
 	"colod/internal/test/must"
 	"colod/internal/test/netnstest"
+	"colod/qmp/qmptest"
 )
 
-func TestMain(m *testing.M) { netnstest.Main(m) }
+func TestMain(m *testing.M) {
+	defer qmptest.Tidy()()
+	netnstest.Main(m)
+}
 
 func start(t *testing.T, cfg Config) *Cluster {
 	t.Helper()

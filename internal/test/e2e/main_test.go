@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"colod/internal/lab"
+	"colod/qmp/qmptest"
 )
 
 // program is the colod binary under test, built by TestMain.
@@ -66,6 +67,7 @@ func TestMain(m *testing.M) {
 }
 
 func mainTest(m *testing.M) int {
+	defer qmptest.Tidy()()
 	dir, err := os.MkdirTemp("", "colod-e2e-")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"colod/internal/test/testlen"
+	"colod/qmp/qmptest"
 )
 
 // scratch has the files of all sites.
@@ -34,13 +35,12 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, "colod has ended:", runHost(dir))
 		return
 	}
-	memory, err := os.MkdirTemp("/dev/shm", "stories")
-	if err != nil {
-		panic(err)
-	}
-	defer os.RemoveAll(memory)
-	scratch = filepath.Join(os.TempDir(), filepath.Base(memory)) // colod takes a path below /dev for a device
-	defer os.Remove(scratch)
+	defer qmptest.Tidy()()
+	scratch = filepath.Join(os.TempDir(), "s") // colod takes a path below /dev for a device
+	os.Setenv("TMPDIR", "/dev/shm")
+	defer qmptest.Tidy()()
+	memory := os.TempDir()
+	os.Setenv("TMPDIR", filepath.Dir(scratch))
 	// colod looks for qemu-img, and package imagetool takes its place.
 	if err := errors.Join(os.Symlink(memory, scratch), os.Symlink("/bin/false", scratch+"/qemu-img")); err != nil {
 		panic(err)

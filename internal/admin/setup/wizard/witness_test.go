@@ -20,7 +20,13 @@ import (
 	"colod/internal/admin/setup"
 	lab "colod/internal/lab/etcd"
 	"colod/internal/test/must"
+	"colod/qmp/qmptest"
 )
+
+func TestMain(m *testing.M) {
+	defer qmptest.Tidy()()
+	m.Run()
+}
 
 // serveDaemon returns the socket of a daemon that answers with cl, and whose arbiter is as part says.
 func serveDaemon(t *testing.T, cl *api.Cluster, part api.SupervisedPart) daemon.Socket {
