@@ -48,17 +48,13 @@ func TestMachineIsChosenAtBoot(t *testing.T) {
 			}
 		}
 	}
-	awaitLog := func(text string) {
-		t.Helper()
-		must.Come(t, text, func() bool { return strings.Contains(l.Logs(1000), text) })
-	}
 	st, err := l.Status(ctx)
 	must.OK(t, err)
 	setMTU("1400")
-	awaitLog("clients cannot reach the VM on this host: its MTU on br0 is 1400, and the VM uses 1500")
+	must.Come(t, "the loss of the secondary's network", func() bool { return hasLostNetwork(l) })
 	must.OK(t, l.Operate(ctx, st.Speaker, "reboot", st.Pair))
 	check("after its start")
-	awaitLog("clients can reach the VM on this host again") // a move is refused until then
+	awaitNetworks(t, l)
 	setMTU("1500")
 	must.OK(t, l.Operate(ctx, st.Speaker, "switchover", st.Pair))
 	check("after a move")

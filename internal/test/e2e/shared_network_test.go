@@ -2,11 +2,14 @@ package e2e
 
 import (
 	"context"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"colod/internal/lab"
+	"colod/internal/test/must"
 	"colod/internal/workload/client"
 )
 
@@ -69,7 +72,22 @@ func TestClientsNetwork(t *testing.T) {
 		t.Errorf("a switchover to the node without a cable: %v: %s", err, out)
 	}
 	fault(t, l, lab.Heal, "")
+	awaitNetworks(t, l)
 	finished(t, s)
+}
+
+// hasLostNetwork reports whether a host's network counts as lost. That outlasts its repair, which the status shows at once.
+func hasLostNetwork(l *lab.Lab) bool {
+	return slices.ContainsFunc(l.Nodes(), func(node string) bool {
+		log := readFile(filepath.Join(l.Dir(), node, "colod.log"))
+		return strings.LastIndex(log, "clients cannot reach the VM on this host") > strings.LastIndex(log, "clients can reach the VM on this host again")
+	})
+}
+
+// awaitNetworks waits until no move is refused because of a network that has been repaired.
+func awaitNetworks(t *testing.T, l *lab.Lab) {
+	t.Helper()
+	must.Come(t, "the return of the clients' network", func() bool { return !hasLostNetwork(l) })
 }
 
 // pause waits until every client is served again, and returns the longest time (ms) that one has waited since the last mark.
