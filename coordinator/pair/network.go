@@ -79,7 +79,7 @@ func (m *Machine) unreached(node, override string) string {
 	if s == nil || !s.NetworkKnown || s.NetworkLost <= m.net.now {
 		return ""
 	}
-	return "clients could not reach the VM on " + node + ": " + s.NetworkWhy + "; repair its network, or use " + override
+	return "clients could not reach the VM on " + node + ": " + s.NetworkWhy + "; repair its network and wait 10 s, or use " + override
 }
 
 // Defaults of Config.

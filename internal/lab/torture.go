@@ -90,6 +90,8 @@ const (
 
 // torture is one that runs.
 type torture struct {
+	networkBack time.Time // until then, colod may refuse a move to the host whose cable was pulled
+
 	opt     TortureOptions
 	lab     *Lab
 	terms   terms
@@ -273,6 +275,9 @@ func (t *torture) await(ctx context.Context, state string, limit time.Duration) 
 // step carries one step out and checks what clients saw of it.
 func (t *torture) step(ctx context.Context, s Step) (sr StepReport) {
 	sr = StepReport{Step: s}
+	if s.What == opFailover || s.What == opSwitchover || s.What == opMigrate {
+		sleep(ctx, time.Until(t.networkBack))
+	}
 	if err := t.await(ctx, "protected", protectLimit); err != nil {
 		sr.Error = "not protected before it: " + err.Error()
 		return sr
@@ -316,6 +321,9 @@ func (t *torture) step(ctx context.Context, s Step) (sr StepReport) {
 		sr.Did += "; " + said
 	}
 	mended := time.Now()
+	if s.What == CutLAN {
+		t.networkBack = mended.Add(13 * time.Second) // colod notices the cable, and then waits 10 s
+	}
 	refusable := s.What == opFailover && s.Away != "" // without the arbiter it is refused, and the pair goes on
 	if sr.Error == "" && !refusable && slices.Contains([]string{KillVM, KillNode, KillColod, opFailover}, s.What) && s.On != roleSpare {
 		// Nothing of the sort may pass unnoticed.
