@@ -241,12 +241,12 @@ func (k *Disks) AfterFree(t platform.Turn) {
 	if err := k.leave(t); err != nil {
 		k.Log.Warn().Err(err).Msg("removing the rest of the former disk replication")
 	}
-	if k.orphaned.Load() {
-		k.Loop(func(m *pair.Machine) { // behind the errors that QEMU has reported until now
-			k.orphaned.Store(false)
+	k.Loop(func(m *pair.Machine) { // behind the errors that QEMU has reported until now
+		// A later retry would have to wait for all of the next copy.
+		if f := k.last.Load(); k.orphaned.Swap(false) || f != nil && f.Stopped != "" {
 			k.tryAgain(m, t.VM)
-		})
-	}
+		}
+	})
 	k.Log.Debug().Dur("took_ms", time.Since(began)).Msg("the replication to the other host's images has ended")
 	k.Go(func() {
 		if err := k.layout.AwaitCommit(k.Ctx, q); err != nil {

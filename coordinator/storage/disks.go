@@ -75,7 +75,7 @@ type Disks struct {
 	trailing  sync.Mutex                    // held while it is changed
 	bootTrail atomic.Pointer[trail]         // of the images from which a guest is being started
 	gated     atomic.Bool                   // this colod may have put the gate of package disk into the VM here
-	orphaned  atomic.Bool                   // the VM here was found with the activity log of an earlier colod
+	orphaned  atomic.Bool                   // the VM here was found with the activity log or the copy of an earlier colod
 	activity  atomic.Pointer[disk.Activity] // of the VM here; nil: its writes are not logged
 
 	keepOther atomic.Bool // by a rollback: the other node is to keep its images until it has these

@@ -281,3 +281,16 @@ func TestBetterImagesOutlastTheCopy(t *testing.T) {
 		t.Errorf("the former image is gone: %v", err)
 	}
 }
+
+func TestStoppedGuestIsRetriedBeforeTheNextCopy(t *testing.T) {
+	n := newTrailNode(t)
+	vm := n.launch(t, "[]", func(qmptest.Command) {})
+	retried := false
+	n.Go = func(fn func()) { fn() }
+	n.Turns = func(time.Duration, func(platform.Turn)) error { retried = true; return nil }
+	n.note(vm, disk.Fault{Where: disk.Guest}, "paused")
+	n.AfterFree(platform.Turn{VM: vm})
+	if !retried {
+		t.Error("the guest stays paused")
+	}
+}

@@ -97,6 +97,8 @@ func FaultOf(e qmp.Event) (f Fault, ok bool) {
 		switch {
 		case index(d.Node, "colod-remote") >= 0:
 			f.Where, f.Disk, f.Replica = Remote, index(d.Node, "colod-remote"), true
+		case index(d.Node, "colod-behind") >= 0:
+			return f, false // the copy's job reports it, and not a second late
 		case index(d.Node, "colod-saved") >= 0:
 			// What the write was to replace could not be copied there first.
 			f.Where, f.Disk = Remote, index(d.Node, "colod-saved")

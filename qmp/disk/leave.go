@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 )
 
 // Leave takes everything of the other node's out of a primary's block graph: copies and comparisons under way, the quorum's
@@ -19,6 +20,10 @@ func (l *Layout) Leave(ctx context.Context, q QMP) error {
 	}
 	var errs []error
 	for _, i := range l.replicated() {
+		if _, there := ns[nodeDelta(i)]; there {
+			l.divertDelta(ctx, q, i)
+			ns[nodeSink(i)] = blockNode{}
+		}
 		if _, there := ns[nodeRemote(i)]; there {
 			errs = append(errs, l.detach(ctx, q, i))
 		}
@@ -27,13 +32,15 @@ func (l *Layout) Leave(ctx context.Context, q QMP) error {
 	errs = append(errs, l.endCompare(ctx, q, ns), unlend(ctx, q, flushPrefix))
 	list, err := jobs(ctx, q)
 	errs = append(errs, err)
-	for _, i := range l.replicated() {
-		for _, j := range list {
-			if j.ID == jobCopy(i) || j.ID == jobDelta(i) {
-				errs = append(errs, endJob(ctx, q, j.ID, true))
+	for _, name := range []func(int) string{jobDelta, jobCopy} {
+		for _, i := range l.replicated() {
+			if slices.ContainsFunc(list, func(j job) bool { return j.ID == name(i) }) {
+				errs = append(errs, endJob(ctx, q, name(i), true))
 			}
 		}
-		for _, n := range []string{nodeDelta(i), nodeMirror(i), nodeOffer(i)} {
+	}
+	for _, i := range l.replicated() {
+		for _, n := range []string{nodeDelta(i), nodeSink(i), nodeMirror(i), nodeOffer(i)} {
 			if _, there := ns[n]; there {
 				errs = append(errs, deleteNode(ctx, q, n))
 			}

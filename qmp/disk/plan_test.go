@@ -104,6 +104,7 @@ func TestFaultOf(t *testing.T) {
 		{EventJobEnded, `{"device":"colod-copy0"}`, Fault{Where: Remote, Disk: 0, Write: true, Text: ""}, false},
 		{"STOP", ``, Fault{Disk: -1}, false},
 		{EventQuorumBad, `{"node-name":"colod-saved1","type":"write","error":"Input/output error"}`, Fault{Where: Remote, Disk: 1, Write: true, Text: "Input/output error"}, true},
+		{EventQuorumBad, `{"node-name":"colod-behind1","type":"write"}`, Fault{Disk: -1, Write: true}, false},
 		{EventIOError, `{"node-name":"colod-copied2","operation":"write","action":"stop","reason":"Input/output error"}`, Fault{Where: Guest, Disk: 2, Write: true, Text: "Input/output error"}, true},
 		{EventQuorumBad, `nonsense`, Fault{Where: Local, Disk: -1, Write: true, Text: ""}, true},
 	} {

@@ -113,6 +113,9 @@ func (l *Layout) copy(ctx context.Context, q QMP, s *Sync) error {
 			return fmt.Errorf("copy disk %d: %w", i, err)
 		}
 	}
+	if err := l.copyChanges(ctx, q, s); err != nil {
+		return err
+	}
 	if err := l.awaitEqual(ctx, q, s); err != nil {
 		return err
 	}
@@ -147,43 +150,32 @@ func (l *Layout) startCopy(ctx context.Context, q QMP, s *Sync, i int) error {
 	}
 	what := "full"
 	if s.since(i) != "" {
-		what = "none" // new writes only; the rest is below
+		what = "none" // new writes only; copyChanges does the rest
 	}
 	// QEMU mirrors only what no other node is on.
 	ns, err := nodes(ctx, q)
 	if err != nil {
 		return err
 	}
-	err = q.Run(ctx, "blockdev-mirror", obj{
+	return q.Run(ctx, "blockdev-mirror", obj{
 		"job-id": jobCopy(i), "device": belowGate(ns, i), "target": nodeMirror(i), "sync": what, "buf-size": copyUnderWay,
 		"copy-mode": "write-blocking", "auto-dismiss": false, "filter-node-name": nodeCopied(i),
-	}, nil)
-	if err != nil || s.since(i) == "" {
-		return err
-	}
-	// What was written since the images were equal, as it was when this job starts: what the guest writes
-	// meanwhile waits until its old content was copied, and is then mirrored over it. If that cannot be copied the
-	// write fails, and the guest stops at it (QEMU block/copy-before-write.c): it is to be continued when the job
-	// is gone.
-	name, err := l.mergeBitmaps(ctx, q, i, s.since(i))
-	if err != nil {
-		return err
-	}
-	if err := l.reach(ctx, q, s, i, nodeDelta(i)); err != nil {
-		return err
-	}
-	return q.Run(ctx, "blockdev-backup", obj{
-		"job-id": jobDelta(i), "device": nodeBase(i), "target": nodeDelta(i), "sync": "bitmap", "bitmap": name, "bitmap-mode": "never",
-		"auto-dismiss": false, "filter-node-name": nodeSaved(i), "x-perf": obj{"max-workers": copyUnderWay / copyChunk, "max-chunk": copyChunk},
 	}, nil)
 }
 
 // reach adds the other node's image as the target of a copy: without the detour that zeros take later, see offer, if it offers that.
 func (l *Layout) reach(ctx context.Context, q QMP, s *Sync, i int, node string) error {
-	if l.holes(i) && q.Run(ctx, "blockdev-add", remote(node, s.Sock, exportBase(i)), nil) == nil {
+	add := func(export string) error {
+		target := remote(node, s.Sock, export)
+		if node == nodeDelta(i) {
+			target = wrapDelta(i, target)
+		}
+		return q.Run(ctx, "blockdev-add", target, nil)
+	}
+	if l.holes(i) && add(exportBase(i)) == nil {
 		return nil
 	}
-	if err := q.Run(ctx, "blockdev-add", remote(node, s.Sock, exportName(i)), nil); err != nil {
+	if err := add(exportName(i)); err != nil {
 		return fmt.Errorf("reach the other host's image: %w", err)
 	}
 	return nil
@@ -192,17 +184,6 @@ func (l *Layout) reach(ctx context.Context, q QMP, s *Sync, i int, node string) 
 // awaitEqual returns when all copies have caught up with the guest.
 func (l *Layout) awaitEqual(ctx context.Context, q QMP, s *Sync) error {
 	for _, i := range l.replicated() {
-		if s.since(i) != "" {
-			if err := l.await(ctx, q, s, i, jobDelta(i), "concluded"); err != nil {
-				return err
-			}
-			if err := endJob(ctx, q, jobDelta(i), false); err != nil {
-				return err
-			}
-			if err := deleteNode(ctx, q, nodeDelta(i)); err != nil {
-				return err
-			}
-		}
 		if err := l.await(ctx, q, s, i, jobCopy(i), "ready"); err != nil {
 			return err
 		}
@@ -219,12 +200,15 @@ func (l *Layout) awaitEqual(ctx context.Context, q QMP, s *Sync) error {
 func (l *Layout) await(ctx context.Context, q QMP, s *Sync, i int, id, status string) error {
 	for {
 		j, ok, err := findJob(ctx, q, id)
+		if j.Status == "paused" {
+			j.Error, err = readPauseCause(ctx, q, id)
+		}
 		switch {
 		case err != nil:
 			return fmt.Errorf("copy disk %d: %w", i, err)
 		case !ok:
 			return fmt.Errorf("copy disk %d: its job is gone", i)
-		case j.Status == "concluded" && j.Error != "":
+		case j.Error != "":
 			return fmt.Errorf("copy disk %d after %d of %d bytes: %s", i, j.Done, j.Total, j.Error)
 		}
 		s.tell(Progress{Disk: i, Done: j.Done, Total: j.Total, Changed: s.since(i) != ""})

@@ -53,6 +53,7 @@ type job struct {
 
 // arguments are those of all commands.
 type arguments struct {
+	Children                                                                   []arguments
 	Node, Name, ID, Device, Target, Sync, Bitmap, Driver, Export, Path, Parent string
 	NodeName                                                                   string `json:"node-name"`
 	JobID                                                                      string `json:"job-id"`
@@ -133,7 +134,7 @@ func (b *blockLayer) run(command string, a arguments) (result any, err error) {
 		return nil, errAbsent
 	}
 	switch command {
-	case "qmp_capabilities", "object-add", "blockdev-reopen":
+	case "qmp_capabilities", "object-add", "blockdev-reopen", "job-pause", "job-resume":
 	case "human-monitor-command":
 		return "", nil
 	case "query-blockstats", "query-cpus-fast":
@@ -153,7 +154,7 @@ func (b *blockLayer) run(command string, a arguments) (result any, err error) {
 			n.remote.disconnect()
 		}
 	case "x-blockdev-change":
-		if n := b.nodes[strings.Replace(a.Parent, "disk", "remote", 1)]; n != nil {
+		if n := b.nodes[strings.Replace(a.Parent, "disk", "remote", 1)]; n != nil && !strings.Contains(a.Parent, "delta") {
 			n.attached = a.Node != ""
 		}
 	case "transaction":
@@ -212,6 +213,9 @@ func (b *blockLayer) openNode(a arguments) (err error) {
 		return errors.New("duplicate nodes with the name " + a.NodeName)
 	}
 	n := b.addNode(a.NodeName)
+	if len(a.Children) == 1 { // a quorum of one is its child
+		a.Driver, a.Server, a.Export = a.Children[0].Driver, a.Children[0].Server, a.Children[0].Export
+	}
 	if a.Driver == "nbd" {
 		if n.remote, err = dialRemote(a.Server.Path, a.Export); err != nil {
 			delete(b.nodes, a.NodeName)

@@ -1,0 +1,102 @@
+package disk
+
+import (
+	"context"
+	"fmt"
+	"slices"
+)
+
+// A backup job copies what was written since the images were equal, as it was when the job starts. What
+// the guest writes meanwhile waits until its old content was copied, and is then mirrored over it. If
+// that cannot be copied, the write fails, and QEMU stops the guest (block/copy-before-write.c). It is
+// to be continued when the job is gone.
+//
+// No job may end during that stop. In QEMU 7.2 the disk would stay drained, so that the guest's requests
+// hang for good, or the mirror's filter would stay and prevent each later copy. So the jobs do not end by
+// themselves at an error, and [Layout.Leave] ends them only when no write can fail any more.
+// The job of another disk can still finish in that instant.
+
+func nodeSink(i int) string { return fmt.Sprintf("colod-sink%d", i) }
+
+// wrapDelta makes the job's target a quorum of one, so that divertDelta can add to it. Its child is
+// deleted with it, also by an earlier release.
+func wrapDelta(i int, image obj) obj {
+	image["node-name"] = fmt.Sprintf("colod-behind%d", i)
+	return obj{"driver": "quorum", "node-name": nodeDelta(i), "discard": "unmap", "vote-threshold": 1, "children": []obj{image}}
+}
+
+// copyChanges needs the mirrors of all disks. They are paused meanwhile: they still pass the guest's
+// writes on, and report an error afterwards. A mirror's own on-target-error=stop makes QEMU 7.2 spin.
+func (l *Layout) copyChanges(ctx context.Context, q QMP, s *Sync) error {
+	disks := slices.DeleteFunc(l.replicated(), func(i int) bool { return s.since(i) == "" })
+	if len(disks) == 0 {
+		return nil
+	}
+	if err := l.commandMirrors(ctx, q, "job-pause"); err != nil {
+		return err
+	}
+	for _, i := range disks {
+		if err := l.startDelta(ctx, q, s, i); err != nil {
+			return fmt.Errorf("copy disk %d: %w", i, err)
+		}
+	}
+	for _, i := range disks {
+		if err := l.await(ctx, q, s, i, jobDelta(i), "concluded"); err != nil {
+			return err
+		}
+		if err := endJob(ctx, q, jobDelta(i), false); err != nil {
+			return err
+		}
+		if err := deleteNode(ctx, q, nodeDelta(i)); err != nil {
+			return err
+		}
+	}
+	return l.commandMirrors(ctx, q, "job-resume")
+}
+
+func (l *Layout) commandMirrors(ctx context.Context, q QMP, command string) error {
+	for _, i := range l.replicated() {
+		if err := q.Run(ctx, command, obj{"id": jobCopy(i)}, nil); err != nil {
+			return fmt.Errorf("copy disk %d: %w", i, err)
+		}
+	}
+	return nil
+}
+
+func (l *Layout) startDelta(ctx context.Context, q QMP, s *Sync, i int) error {
+	name, err := l.mergeBitmaps(ctx, q, i, s.since(i))
+	if err != nil {
+		return err
+	}
+	if err := l.reach(ctx, q, s, i, nodeDelta(i)); err != nil {
+		return err
+	}
+	return q.Run(ctx, "blockdev-backup", obj{
+		"job-id": jobDelta(i), "device": nodeBase(i), "target": nodeDelta(i), "sync": "bitmap", "bitmap": name, "bitmap-mode": "never",
+		"auto-dismiss": false, "filter-node-name": nodeSaved(i), "x-perf": obj{"max-workers": copyUnderWay / copyChunk, "max-chunk": copyChunk},
+		"on-source-error": "stop", "on-target-error": "stop",
+	}, nil)
+}
+
+// readPauseCause returns the error that has paused a job, or "".
+func readPauseCause(ctx context.Context, q QMP, id string) (string, error) {
+	var all []struct {
+		ID     string `json:"device"`
+		Status string `json:"io-status"`
+	}
+	err := q.Run(ctx, "query-block-jobs", nil, &all)
+	for _, j := range all {
+		if j.ID == id {
+			return map[string]string{"failed": "Input/output error", "nospace": "No space left on device"}[j.Status], nil
+		}
+	}
+	return "", err
+}
+
+// divertDelta gives an abandoned copy of changes a target that takes everything. If a step fails, the job
+// has to end all the same. It may be paused already, or gone, or that of an earlier release.
+func (l *Layout) divertDelta(ctx context.Context, q QMP, i int) {
+	_ = q.Run(ctx, "job-pause", obj{"id": jobDelta(i)}, nil)
+	_ = q.Run(ctx, "blockdev-add", obj{"driver": "null-co", "node-name": nodeSink(i), "size": l.size(i)}, nil)
+	_ = q.Run(ctx, "x-blockdev-change", obj{"parent": nodeDelta(i), "node": nodeSink(i)}, nil)
+}

@@ -1,0 +1,89 @@
+package disk
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"colod/internal/test/must"
+)
+
+// watchedQMP shows each command to before, which may change its arguments.
+type watchedQMP struct {
+	QMP
+	before func(command string, args obj)
+}
+
+func (w watchedQMP) Run(ctx context.Context, command string, args, result any) error {
+	fields, _ := args.(obj)
+	w.before(command, fields)
+	return w.QMP.Run(ctx, command, args, result)
+}
+
+// TestRealLostInCopyOfChanges: no job ends while a write can fail and stop the guest. See delta.go.
+func TestRealLostInCopyOfChanges(t *testing.T) {
+	a, b := newHost(t, "a", Raw, QCOW2), newHost(t, "b", Raw, QCOW2)
+	a.makeImages()
+	a.launch(false)
+	a.write(0, 1, "0", "32M")
+	a.write(1, 1, "0", "32M")
+	x, ctx := prepare(t, a, b), testContext(t, time.Minute)
+	q := watchedQMP{a.vm.Monitor(), func(command string, args obj) {
+		switch command {
+		case "blockdev-backup":
+			args["speed"] = 1 << 20
+		case "block-job-cancel":
+			a.write(0, 2, "31M", "1M")
+			a.write(1, 2, "31M", "1M")
+		}
+	}}
+	_, err := a.layout.Start(ctx, q, Sync{Sock: x.sock(), Session: x.session, Compare: x.compare(), Progress: func(p Progress) {
+		if !p.Compared && x.streamP.Err() == nil {
+			x.cut()
+			a.write(0, 3, "40M", "1M") // only its mirror fails
+		}
+	}})
+	if err == nil || !strings.Contains(err.Error(), "Input/output error") {
+		t.Fatalf("a copy without its target: %v", err)
+	}
+	list, err := jobs(ctx, q)
+	must.OK(t, err)
+	for _, j := range list {
+		if j.Status == "concluded" {
+			t.Errorf("job %s has ended by itself", j.ID)
+		}
+	}
+	if needs, err := a.layout.Logged(ctx, q); !needs {
+		t.Errorf("the next colod would not end this copy at once: %v", err)
+	}
+	must.OK(t, a.layout.Leave(ctx, q))
+	ns, err := nodes(ctx, q)
+	must.OK(t, err)
+	if len(ns) != 2*3 { // file, format and quorum
+		t.Errorf("nodes are left: %v", ns)
+	}
+	b.end()
+	protect(t, a, b)
+	b.reads(0, 3, "40M", "1M")
+	b.reads(1, 1, "0", "31M")
+	b.reads(1, 2, "31M", "1M")
+}
+
+// TestRealPausedMirrorFails: a write that the mirror could not pass on during its pause fails the copy.
+func TestRealPausedMirrorFails(t *testing.T) {
+	a, b := newHost(t, "a", Raw), newHost(t, "b", Raw)
+	a.makeImages()
+	a.launch(false)
+	a.write(0, 1, "0", "1M")
+	x, ctx := prepare(t, a, b), testContext(t, time.Minute)
+	q := watchedQMP{a.vm.Monitor(), func(command string, _ obj) {
+		if command == "blockdev-backup" {
+			must.OK(t, a.vm.Monitor().Run(ctx, "yank", obj{"instances": []obj{{"type": "block-node", "node-name": nodeMirror(0)}}}, nil))
+			a.write(0, 2, "40M", "1M")
+		}
+	}}
+	if _, err := a.layout.Start(ctx, q, Sync{Sock: x.sock(), Session: x.session, Compare: x.compare()}); err == nil {
+		t.Error("the copy is complete without a write")
+	}
+}
