@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// A backup job copies what was written since the images were equal, as it was when the job starts. What
+// delta copies what was written since the images were equal, as it was when its backup job starts. What
 // the guest writes meanwhile waits until its old content was copied, and is then mirrored over it. If
 // that cannot be copied, the write fails, and QEMU stops the guest (block/copy-before-write.c). It is
 // to be continued when the job is gone.
@@ -15,10 +15,14 @@ import (
 // hang for good, or the mirror's filter would stay and prevent each later copy. So the jobs do not end by
 // themselves at an error, and [Layout.Leave] ends them only when no write can fail any more.
 // The job of another disk can still finish in that instant.
+type delta struct {
+	layout *Layout
+	q      QMP
+}
 
 func nodeSink(i int) string { return fmt.Sprintf("colod-sink%d", i) }
 
-// wrapDelta makes the job's target a quorum of one, so that divertDelta can add to it. Its child is
+// wrapDelta makes the job's target a quorum of one, so that divertJob can add to it. Its child is
 // deleted with it, also by an earlier release.
 func wrapDelta(i int, image obj) obj {
 	image["node-name"] = fmt.Sprintf("colod-behind%d", i)
@@ -27,51 +31,51 @@ func wrapDelta(i int, image obj) obj {
 
 // copyChanges needs the mirrors of all disks. They are paused meanwhile: they still pass the guest's
 // writes on, and report an error afterwards. A mirror's own on-target-error=stop makes QEMU 7.2 spin.
-func (l *Layout) copyChanges(ctx context.Context, q QMP, s *Sync) error {
-	disks := slices.DeleteFunc(l.replicated(), func(i int) bool { return s.since(i) == "" })
+func (d delta) copyChanges(ctx context.Context, s *Sync) error {
+	disks := slices.DeleteFunc(d.layout.replicated(), func(i int) bool { return s.since(i) == "" })
 	if len(disks) == 0 {
 		return nil
 	}
-	if err := l.commandMirrors(ctx, q, "job-pause"); err != nil {
+	if err := d.commandMirrors(ctx, "job-pause"); err != nil {
 		return err
 	}
 	for _, i := range disks {
-		if err := l.startDelta(ctx, q, s, i); err != nil {
+		if err := d.startJob(ctx, s, i); err != nil {
 			return fmt.Errorf("copy disk %d: %w", i, err)
 		}
 	}
 	for _, i := range disks {
-		if err := l.await(ctx, q, s, i, jobDelta(i), "concluded"); err != nil {
+		if err := d.layout.await(ctx, d.q, s, i, jobDelta(i), "concluded"); err != nil {
 			return err
 		}
-		if err := endJob(ctx, q, jobDelta(i), false); err != nil {
+		if err := endJob(ctx, d.q, jobDelta(i), false); err != nil {
 			return err
 		}
-		if err := deleteNode(ctx, q, nodeDelta(i)); err != nil {
+		if err := deleteNode(ctx, d.q, nodeDelta(i)); err != nil {
 			return err
 		}
 	}
-	return l.commandMirrors(ctx, q, "job-resume")
+	return d.commandMirrors(ctx, "job-resume")
 }
 
-func (l *Layout) commandMirrors(ctx context.Context, q QMP, command string) error {
-	for _, i := range l.replicated() {
-		if err := q.Run(ctx, command, obj{"id": jobCopy(i)}, nil); err != nil {
+func (d delta) commandMirrors(ctx context.Context, command string) error {
+	for _, i := range d.layout.replicated() {
+		if err := d.q.Run(ctx, command, obj{"id": jobCopy(i)}, nil); err != nil {
 			return fmt.Errorf("copy disk %d: %w", i, err)
 		}
 	}
 	return nil
 }
 
-func (l *Layout) startDelta(ctx context.Context, q QMP, s *Sync, i int) error {
-	name, err := l.mergeBitmaps(ctx, q, i, s.since(i))
+func (d delta) startJob(ctx context.Context, s *Sync, i int) error {
+	name, err := d.layout.mergeBitmaps(ctx, d.q, i, s.since(i))
 	if err != nil {
 		return err
 	}
-	if err := l.reach(ctx, q, s, i, nodeDelta(i)); err != nil {
+	if err := d.layout.reach(ctx, d.q, s, i, nodeDelta(i)); err != nil {
 		return err
 	}
-	return q.Run(ctx, "blockdev-backup", obj{
+	return d.q.Run(ctx, "blockdev-backup", obj{
 		"job-id": jobDelta(i), "device": nodeBase(i), "target": nodeDelta(i), "sync": "bitmap", "bitmap": name, "bitmap-mode": "never",
 		"auto-dismiss": false, "filter-node-name": nodeSaved(i), "x-perf": obj{"max-workers": copyUnderWay / copyChunk, "max-chunk": copyChunk},
 		"on-source-error": "stop", "on-target-error": "stop",
@@ -93,10 +97,10 @@ func readPauseCause(ctx context.Context, q QMP, id string) (string, error) {
 	return "", err
 }
 
-// divertDelta gives an abandoned copy of changes a target that takes everything. If a step fails, the job
+// divertJob gives an abandoned copy of changes a target that takes everything. If a step fails, the job
 // has to end all the same. It may be paused already, or gone, or that of an earlier release.
-func (l *Layout) divertDelta(ctx context.Context, q QMP, i int) {
-	_ = q.Run(ctx, "job-pause", obj{"id": jobDelta(i)}, nil)
-	_ = q.Run(ctx, "blockdev-add", obj{"driver": "null-co", "node-name": nodeSink(i), "size": l.size(i)}, nil)
-	_ = q.Run(ctx, "x-blockdev-change", obj{"parent": nodeDelta(i), "node": nodeSink(i)}, nil)
+func (d delta) divertJob(ctx context.Context, i int) {
+	_ = d.q.Run(ctx, "job-pause", obj{"id": jobDelta(i)}, nil)
+	_ = d.q.Run(ctx, "blockdev-add", obj{"driver": "null-co", "node-name": nodeSink(i), "size": d.layout.size(i)}, nil)
+	_ = d.q.Run(ctx, "x-blockdev-change", obj{"parent": nodeDelta(i), "node": nodeSink(i)}, nil)
 }

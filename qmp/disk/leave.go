@@ -21,7 +21,7 @@ func (l *Layout) Leave(ctx context.Context, q QMP) error {
 	var errs []error
 	for _, i := range l.replicated() {
 		if _, there := ns[nodeDelta(i)]; there {
-			l.divertDelta(ctx, q, i)
+			delta{l, q}.divertJob(ctx, i)
 			ns[nodeSink(i)] = blockNode{}
 		}
 		if _, there := ns[nodeRemote(i)]; there {

@@ -113,7 +113,7 @@ func (l *Layout) copy(ctx context.Context, q QMP, s *Sync) error {
 			return fmt.Errorf("copy disk %d: %w", i, err)
 		}
 	}
-	if err := l.copyChanges(ctx, q, s); err != nil {
+	if err := (delta{l, q}).copyChanges(ctx, s); err != nil {
 		return err
 	}
 	if err := l.awaitEqual(ctx, q, s); err != nil {
