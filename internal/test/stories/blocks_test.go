@@ -53,7 +53,7 @@ type job struct {
 
 // arguments are those of all commands.
 type arguments struct {
-	Children                                                                   []arguments
+	Children                                                                   []json.RawMessage
 	Node, Name, ID, Device, Target, Sync, Bitmap, Driver, Export, Path, Parent string
 	NodeName                                                                   string `json:"node-name"`
 	JobID                                                                      string `json:"job-id"`
@@ -213,8 +213,8 @@ func (b *blockLayer) openNode(a arguments) (err error) {
 		return errors.New("duplicate nodes with the name " + a.NodeName)
 	}
 	n := b.addNode(a.NodeName)
-	if len(a.Children) == 1 { // a quorum of one is its child
-		a.Driver, a.Server, a.Export = a.Children[0].Driver, a.Children[0].Server, a.Children[0].Export
+	if child := (arguments{}); len(a.Children) == 1 && json.Unmarshal(a.Children[0], &child) == nil { // a quorum around a new node
+		a.Driver, a.Server, a.Export = child.Driver, child.Server, child.Export
 	}
 	if a.Driver == "nbd" {
 		if n.remote, err = dialRemote(a.Server.Path, a.Export); err != nil {
