@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"colod/coordinator/api"
@@ -276,7 +278,17 @@ func (k *Disks) leave(t platform.Turn) error {
 	return nil
 }
 
-// endOrphanedLog lets a guest write again whose activity log has ended with an earlier colod.
+// isCopyingChanges reports whether the guest's writes pass the filter of a copy of changes. An error counts as no.
+func isCopyingChanges(ctx context.Context, q disk.QMP) bool {
+	type node struct {
+		Name string `json:"node-name"`
+	}
+	var all []node
+	_ = q.Run(ctx, "query-named-block-nodes", map[string]bool{"flat": true}, &all)
+	return slices.ContainsFunc(all, func(n node) bool { return strings.HasPrefix(n.Name, "colod-saved") })
+}
+
+// endOrphanedLog lets a guest write again whose activity log or copy has ended with an earlier colod.
 func (k *Disks) endOrphanedLog(t platform.Turn) {
 	if err := k.leave(t); err != nil {
 		k.Log.Warn().Err(err).Msg("the VM may be paused at its next write")

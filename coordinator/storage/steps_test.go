@@ -294,3 +294,12 @@ func TestStoppedGuestIsRetriedBeforeTheNextCopy(t *testing.T) {
 		t.Error("the guest stays paused")
 	}
 }
+
+func TestCopyOfAnEarlierColodIsOrphaned(t *testing.T) {
+	n := newTrailNode(t)
+	q, err := n.launch(t, `[{"node-name": "colod-saved0"}]`, func(qmptest.Command) {}).QMP()
+	must.OK(t, err)
+	if n.followTrail(t.Context(), q); !n.orphaned.Load() {
+		t.Error("the copy would stay, and stop the guest at its next write")
+	}
+}

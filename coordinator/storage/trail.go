@@ -253,7 +253,7 @@ func (k *Disks) doubtFiles(t *trail) error {
 func (k *Disks) followTrail(ctx context.Context, q disk.QMP) {
 	logged, _ := k.layout.Logged(ctx, q) // an error counts as no
 	secondary, _ := k.layout.Secondary(ctx, q)
-	if k.orphaned.Store(logged); !logged && !secondary {
+	if k.orphaned.Store(logged || isCopyingChanges(ctx, q)); !logged && !secondary {
 		k.removeTrail()
 	}
 	t := k.bootTrail.Swap(nil)

@@ -280,8 +280,8 @@ func (l *Layout) flushExports(ctx context.Context, sock, prefix string) error {
 	return nil
 }
 
-// Logged reports whether the guest of this QEMU needs colod to write: for an activity log, or a copy of changes.
+// Logged reports whether the guest of this QEMU needs an activity log to write.
 func (l *Layout) Logged(ctx context.Context, q QMP) (bool, error) {
 	ns, err := nodes(ctx, q)
-	return slices.ContainsFunc(l.replicated(), func(i int) bool { return ns[nodeLog(i)].Name != "" || ns[nodeSaved(i)].Name != "" }), err
+	return slices.ContainsFunc(l.replicated(), func(i int) bool { _, there := ns[nodeLog(i)]; return there }), err
 }

@@ -54,7 +54,10 @@ func TestRealLostInCopyOfChanges(t *testing.T) {
 			t.Errorf("job %s has ended by itself", j.ID)
 		}
 	}
-	if needs, err := a.layout.Logged(ctx, q); !needs {
+	if logged, _ := a.layout.Logged(ctx, q); logged {
+		t.Error("a copy counts as an activity log")
+	}
+	if ns, err := nodes(ctx, q); ns["colod-saved0"].Name == "" { // package storage looks for this name
 		t.Errorf("the next colod would not end this copy at once: %v", err)
 	}
 	must.OK(t, a.layout.Leave(ctx, q))
