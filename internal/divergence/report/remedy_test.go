@@ -73,8 +73,9 @@ func TestSavingNeedsTheWholeResponse(t *testing.T) {
 func TestCommandPromisesAllThatItSaves(t *testing.T) {
 	const cookie, end = "Set-Cookie: s=«abc|xyz»\r\n", "Content-Length: 0\r\n\r\n"
 	var all []*Report
-	for _, text := range []string{datedHead + end, datedHead + end, datedHead + cookie + end, "HTTP/1.1 200 OK\r\n" + cookie + end, datedHead + "X-Id: «1|2»\r\n" + end} {
+	for i, text := range []string{datedHead + end, datedHead + end, datedHead + cookie + end, "HTTP/1.1 200 OK\r\n" + cookie + end, datedHead + "X-Id: «1|2»\r\n" + end} {
 		all = append(all, collect(t, Options{}, makeDivergence(text, 80)))
+		all[i].Request = fmt.Sprint("GET /page", i)
 	}
 	out := new(strings.Builder)
 	must.OK(t, WriteSummary(out, Summarize(slices.Values(all), time.Time{}, time.Time{})))

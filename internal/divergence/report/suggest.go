@@ -36,7 +36,8 @@ type Suggestion struct {
 	// needs splits Saves by the rules that the responses need, which are joined by line ends.
 	needs map[string]*Cost
 	// alone is what Command saves by itself. That includes responses of other suggestions.
-	alone Cost
+	alone      Cost
+	overstated bool // alone is only an upper limit; see drifts
 }
 
 // Suggest proposes tolerances from reports, which are in order of time.
@@ -61,9 +62,8 @@ func (all suggester) add(r *Report, m *Remedy) {
 		}
 	}
 	g := all[lead.Entry]
-	needed := ""
+	needed := joinEntries(m.Rules)
 	for _, rule := range m.Rules {
-		needed += rule.Entry + "\n"
 		if rule.Name != lead.Name && len(g.With) < maxListed && !slices.ContainsFunc(g.With, func(o Rule) bool { return o.Name == rule.Name }) {
 			g.With = append(g.With, rule)
 		}
@@ -81,12 +81,29 @@ func (all suggester) add(r *Report, m *Remedy) {
 	}
 }
 
+// joinEntries makes one key of rules, with a line for each.
+func joinEntries(rules []Rule) string {
+	var entries []string
+	for _, rule := range rules {
+		entries = append(entries, rule.Entry)
+	}
+	return strings.Join(entries, "\n")
+}
+
+func hasEntries(entries []string, wanted iter.Seq[string]) bool {
+	for entry := range wanted {
+		if !slices.Contains(entries, entry) {
+			return false
+		}
+	}
+	return true
+}
+
 // sumSaved returns the cost of the responses that need no other rules than these.
 func (all suggester) sumSaved(entries []string) (sum Cost) {
 	for _, entry := range entries {
 		for _, needed := range slices.Sorted(maps.Keys(all[entry].needs)) {
-			isMissing := func(rule string) bool { return !slices.Contains(entries, rule) }
-			if c := all[entry].needs[needed]; !slices.ContainsFunc(strings.Split(strings.TrimSpace(needed), "\n"), isMissing) {
+			if c := all[entry].needs[needed]; hasEntries(entries, strings.SplitSeq(needed, "\n")) {
 				sum.Count, sum.StopMS, sum.CostMS, sum.WaitMS = sum.Count+c.Count, sum.StopMS+c.StopMS, sum.CostMS+c.CostMS, sum.WaitMS+c.WaitMS
 			}
 		}
@@ -95,7 +112,7 @@ func (all suggester) sumSaved(entries []string) (sum Cost) {
 }
 
 // list returns the suggestions, the most useful first.
-func (all suggester) list(vm string, hours float64) []Suggestion {
+func (all suggester) list(vm string, hours float64, drifting drifts) []Suggestion {
 	out := []Suggestion{}
 	for entry, g := range all {
 		entries := []string{entry}
@@ -103,6 +120,7 @@ func (all suggester) list(vm string, hours float64) []Suggestion {
 			entries = append(entries, rule.Entry)
 		}
 		g.alone = all.sumSaved(entries)
+		g.overstated = drifting.overstates(entries, g.alone.Count)
 		g.alone.rate(hours)
 		g.Saves.rate(hours)
 		if len(entries) > 1 {
@@ -144,7 +162,8 @@ func (g *Suggestion) describeSaving(c *Cost) string {
 		if c.hasRate() {
 			perHour = fmt.Sprintf(" (together %s per hour)", length(c.PerHour.StopMS+c.PerHour.WaitMS))
 		}
-		parts = append(parts, fmt.Sprintf("would have saved %d divergences, %s of pauses and %s of waiting%s", c.Count, length(c.StopMS), length(c.WaitMS), perHour))
+		parts = append(parts, fmt.Sprintf("would have saved %s%d divergences, %s of pauses and %s of waiting%s",
+			describeLimit(g.overstated), c.Count, length(c.StopMS), length(c.WaitMS), perHour))
 	}
 	if g.Unchecked > 0 {
 		parts = append(parts, fmt.Sprintf("may help with %d for which nothing is promised, because only a part of their response is known", g.Unchecked))
@@ -163,17 +182,21 @@ func (g *Suggestion) describeRisk() string {
 	return strings.Join(risks, "; ")
 }
 
+// countSaved returns how many divergences all commands hide together.
+func (s *Summary) countSaved() (together int) {
+	for _, g := range s.Suggestions {
+		together += g.Saves.Count
+	}
+	return together
+}
+
 // explainSavings says how the commands' figures relate to those of the causes, or "" without a command.
 func (s *Summary) explainSavings() string {
 	if len(s.Suggestions) == 0 {
 		return ""
 	}
-	together := 0
-	for _, g := range s.Suggestions {
-		together += g.Saves.Count
-	}
 	return "A tolerance lets a difference pass. A response is listed under its first difference, but counts for each command that hides all of them. " +
-		fmt.Sprintf("All commands together would have saved %d of the divergences. ", together) +
+		fmt.Sprintf("All commands together would have saved %s%d of the divergences. ", describeLimit(s.overstated), s.countSaved()) + s.explainLimits() +
 		"The commands work at once, and colod set " + quoteWord(cmp.Or(s.Pair, "VM")) + " tolerances= removes all tolerances."
 }
 
@@ -212,7 +235,7 @@ func (s *Summary) findBestStep() step {
 			for _, rule := range g.With {
 				name += ", with " + rule.Name
 			}
-			best = step{fmt.Sprintf("the tolerance %s. It would have saved %d of the %d divergences.", name, g.alone.Count, s.Total.Count), g.Command, g.describeRisk()}
+			best = step{fmt.Sprintf("the tolerance %s. It would have saved %s%d of the %d divergences.", name, describeLimit(g.overstated), g.alone.Count, s.Total.Count), g.Command, g.describeRisk()}
 		}
 	}
 	for i := range s.Causes {

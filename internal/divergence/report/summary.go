@@ -27,6 +27,8 @@ type Summary struct {
 	// Verdict says what protection costs in all, and Gaps which hosts' reports are missing. The reports alone show neither.
 	Verdict string   `json:"verdict,omitempty"`
 	Gaps    []string `json:"gaps,omitempty"`
+
+	overstated bool // what all suggestions save together is only an upper limit; see drifts
 }
 
 // Cost is a sum over divergences; the cost of a checkpoint is shared by those that it healed. WaitMS
@@ -98,7 +100,7 @@ func Summarize(all iter.Seq[*Report], from, to time.Time) *Summary {
 	}
 	groups := map[causeKey]*group{}
 	rules := map[string]*RuleDoubt{}
-	suggestions := suggester{}
+	suggestions, drifting := suggester{}, drifts{}
 	var back SetBack
 	end := to
 	for r := range all {
@@ -131,6 +133,7 @@ func Summarize(all iter.Seq[*Report], from, to time.Time) *Summary {
 			m = guessRemedy(r)
 		}
 		suggestions.add(r, m)
+		drifting.add(r, m)
 		if r.Bytes != nil || g.example == nil || g.example.Bytes == nil {
 			g.Sample, g.SampleHost, g.example = r.Number, r.Node, r
 		}
@@ -157,7 +160,8 @@ func Summarize(all iter.Seq[*Report], from, to time.Time) *Summary {
 	// The first report's waiting and the last one's pause lie outside of their times.
 	s.Hours = max((end.Sub(s.From) + back.By).Hours(), s.Total.lostMS()/3600e3)
 	s.Total.rate(s.Hours)
-	s.Suggestions = suggestions.list(s.Pair, s.Hours)
+	s.Suggestions = suggestions.list(s.Pair, s.Hours, drifting)
+	s.overstated = drifting.overstates(slices.Collect(maps.Keys(suggestions)), s.countSaved())
 	for _, g := range groups {
 		g.Cost.rate(s.Hours)
 		g.Flows, g.Requests = listCommonest(g.flows), listCommonest(g.requests)

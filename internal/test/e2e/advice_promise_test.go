@@ -25,6 +25,7 @@ func packDjango(t *testing.T) string {
 
 var (
 	promisedCommand  = regexp.MustCompile(`This command would have saved (\d+) divergences.*\n +(colod set .*)`)
+	limitedCommand   = regexp.MustCompile(`This command would have saved at most (\d+) divergences.*\n +(colod set .*)`)
 	promisedTogether = regexp.MustCompile(`All commands together would have saved (\d+) `)
 )
 
@@ -51,16 +52,20 @@ func followPromises(t *testing.T) {
 		if dir := os.Getenv("COLOD_PICTURES"); dir != "" {
 			runProgram(t, program, append([]string{"report", "export", "-o", filepath.Join(dir, name+".html")}, where...)...)
 		}
-		commands := promisedCommand.FindAllStringSubmatch(text, -1)
+		commands, together := promisedCommand.FindAllStringSubmatch(text, -1), promisedTogether.FindStringSubmatch(text)
+		if commands == nil || together == nil {
+			t.Fatalf("%s: the report promises nothing", name)
+		}
+		commands = append(commands, limitedCommand.FindAllStringSubmatch(text, -1)...)
 		for i, m := range commands {
 			if i == len(commands)-1 {
-				m[1] = promisedTogether.FindStringSubmatch(text)[1]
+				m[1] = together[1]
 			}
 			n, err := strconv.ParseFloat(m[1], 64)
 			must.OK(t, err)
 			promised = n
 			runProgram(t, "sh", "-ec", `colod() { "$0" "$@" --socket "$socket"; }; socket=$1; `+m[2], program, where[3])
-			if i > 0 && i < len(commands)-1 { // a reader types the first one, or all
+			if i > 0 && i < len(commands)-1 { // a reader types the first one with a promise, or all
 				continue
 			}
 			saved := before - count("after")
