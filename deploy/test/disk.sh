@@ -12,6 +12,7 @@
 set -euo pipefail
 : "${HOSTS_CACHE:=${XDG_CACHE_HOME:-$HOME/.cache}/colod/deploy}"
 PATH=$PATH:/usr/sbin:/sbin
+unset TMPDIR TMP TEMP # the new system does not have these directories
 disk=$HOSTS_CACHE/disk-5${1:+-$1}
 work=$disk.part
 R=$work/root

@@ -17,7 +17,7 @@ mount --bind /dev /mnt/root/dev
 mkdir /mnt/root/mnt/colod
 tar -C /mnt/root/mnt/colod --strip-components=1 -xf "$tarball"
 "$(dirname "$0")"/recipe.sh tarball >/mnt/root/mnt/commands
-inside() { chroot /mnt/root "$@"; }
+inside() { env -u TMPDIR chroot /mnt/root "$@"; }
 # The manager does not run there.
 sed -i 's/^ *systemctl daemon-reload$//' /mnt/root/mnt/commands
 inside sh -exc 'cd /mnt/colod; . /mnt/commands'
