@@ -153,9 +153,10 @@ var debianCases = []adviceCase{
 		trial{work: `truncate -s 4K small; smb files "$(for i in $(seq 48); do echo -n "put small $RANDOM-$i;"; done)"`},
 		[]trial{{name: "one large file", work: `truncate -s $((48 * 4))K large; smb files "put large $RANDOM"`}},
 	}, {
+		// One write in thirty diverges. There are so many that they outweigh the login and the file's times.
 		[]string{report.KindSMBInterim},
-		trial{work: `truncate -s 4M large; smb files "iosize 65536; put large $RANDOM"`},
-		[]trial{{name: "aio sizes of 0", work: `truncate -s 4M large; smb without-aio "iosize 65536; put large $RANDOM"`}},
+		trial{work: `truncate -s 48M large; smb files "iosize 65536; put large"`},
+		[]trial{{name: "aio sizes of 0", work: `truncate -s 48M large; smb without-aio "iosize 65536; put large"`}},
 	}, {
 		[]string{report.KindTCPISN, report.KindTCPTimestamp},
 		trial{work: `repeat 8 get 198.18.0.10/page`},
@@ -199,12 +200,11 @@ func TestEachAdviceIsFollowed(t *testing.T) {
 // TestAdvice: an operator who follows the advice of a report gets at most half as many divergences for the same work.
 func TestAdvice(t *testing.T) {
 	t.Run("promises", followPromises)
+	// One lab at a time: beside another one, no secondary is the faster one that a remedy asks for.
 	t.Run("debian", func(t *testing.T) {
-		beside(t)
 		startDebianForAdvice(t).runCases(debianCases)
 	})
 	t.Run("small", func(t *testing.T) {
-		beside(t)
 		startSmallForAdvice(t).runCases(smallCases)
 	})
 }
