@@ -9,7 +9,7 @@ set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 binary=$(realpath "${1:?usage: kvm-go.sh BINARY [qmp|netfilter [FLAG...]]}")
 flags=(-test.v -test.timeout 1h "${@:3}")
-export HOSTS_KVM=${HOSTS_KVM-auto}
+export HOSTS_KVM=${HOSTS_KVM-auto} HOSTS_DILATION=1 # these tests mostly wait
 # shellcheck source-path=SCRIPTDIR source=hosts.sh
 source "$here/hosts.sh"
 # shellcheck source-path=SCRIPTDIR source=guest.sh

@@ -8,6 +8,12 @@
 # Needs gcc, mmdebstrap, e2fsprogs, qemu-utils and openssh-client.
 # shellcheck disable=SC2153,SC2154 # the variables are those of hosts.sh
 
+# How many real seconds one of a host lasts (kvm-clock.c). This machine's limits are that much longer than those on the hosts.
+: "${HOSTS_DILATION:=5}"
+# An emulated host often stands still for seconds.
+# shellcheck disable=SC2034 # for the tests
+kvm_timeout=$((15000 / HOSTS_DILATION))ms kvm_interval=$((750 / HOSTS_DILATION))ms
+
 # The packages of a host's disk: it has what colod needs, so that nothing is installed on a slow host but colod.
 kvm_packages=("${HOSTS_PACKAGES[@]}" linux-image-amd64 systemd systemd-sysv dbus udev kmod procps iproute2 openssh-server openssh-client
 	ca-certificates python3-minimal python3-apt curl ovmf)
@@ -17,7 +23,7 @@ hosts_base() {
 	mkdir -p "$HOSTS_CACHE"
 	kvm_made kvm-qemu kvm_make_qemu && kvm_qemu=$kvm_dir || return 1
 	kvm_made kvm-disk kvm_make_disk && base=$kvm_dir || return 1
-	cc -O2 -Wall -shared -fPIC -o "$HOSTS_DIR/kvm-shim.so" "$top/deploy/test/kvm-shim.c"
+	cc -O2 -Wall -shared -fPIC -DDILATION="$HOSTS_DILATION" -o "$HOSTS_DIR/kvm-shim.so" "$top"/deploy/test/kvm-{shim,clock}.c
 }
 
 # kvm_made NAME FUNCTION lets the function make a directory in the cache, unless it is there. Its name has a key of what it is made of:
@@ -156,8 +162,8 @@ kvm_measure() {
 	local ms
 	# shellcheck disable=SC2016 # expanded on the host
 	ms=$(on "$1" bash -c 'began=$(date +%s%3N); for i in {1..100}; do /bin/true; done; echo $(($(date +%s%3N) - began))') || return 1
-	((ms / 1000 < ${HOSTS_PATIENCE:-1})) || HOSTS_PATIENCE=$((ms / 1000 + 1))
-	echo "host $1 starts 100 processes in $ms ms: time limits are multiplied by ${HOSTS_PATIENCE:-1}" >&2
+	((ms / 1000 < ${HOSTS_PATIENCE:-1} / HOSTS_DILATION)) || HOSTS_PATIENCE=$(((ms / 1000 + 1) * HOSTS_DILATION))
+	echo "host $1 starts 100 processes in $ms of its ms: time limits are multiplied by ${HOSTS_PATIENCE:-1}" >&2
 	export COLOD_LAB_PATIENCE=${HOSTS_PATIENCE:-1}
 }
 
@@ -184,7 +190,7 @@ kvm_ssh() {
 	controller ssh -F none -i "$HOSTS_DIR/key" -o UserKnownHostsFile="$HOSTS_DIR/known_hosts" -o LogLevel=ERROR -o ConnectTimeout=20 \
 		-o ControlMaster=auto -o ControlPersist=yes -o ControlPath="$HOSTS_DIR/$1/ssh" -o ServerAliveInterval=20 -o ServerAliveCountMax=6 "${@:2}"
 }
-on() { kvm_ssh "$1" "root@$(cat "$HOSTS_DIR/$1/address")" "$(printf '%q ' env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root "COLOD_LAB_PATIENCE=${HOSTS_PATIENCE:-1}" "${@:2}")"; }
+on() { kvm_ssh "$1" "root@$(cat "$HOSTS_DIR/$1/address")" "$(printf '%q ' env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root "COLOD_LAB_PATIENCE=$((${HOSTS_PATIENCE:-1} / HOSTS_DILATION))" "${@:2}")"; }
 
 hosts_journal() { if [[ $2 == all ]]; then cat "$HOSTS_DIR/$1/console"; else tail -n "$2" "$HOSTS_DIR/$1/console"; fi; }
 

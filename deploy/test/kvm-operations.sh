@@ -23,6 +23,7 @@ parts=("${@:2}")
 export HOSTS_KVM=${HOSTS_KVM-auto} GUEST_AGENT=yes
 [[ " ${parts[*]} " != *" memory "* ]] || export GUEST_MEMORY=${GUEST_MEMORY:-4G} HOSTS_MEMORY=${HOSTS_MEMORY:-10G} GUEST_WAIT=600
 [[ " ${parts[*]} " == *" memory "* ]] || export GUEST_DISK=${GUEST_DISK:-64M}
+[[ ! ${parts[*]} =~ clock|hyperv ]] || export HOSTS_DILATION=1 # they compare the guest's clock with this machine's
 if [[ " ${parts[*]} " == *" hyperv "* ]]; then
 	# What colod import gives Windows, and timers without messages, which Linux needs. With kvm=off it does not see KVM's own clock.
 	GUEST_CPU=qemu64,kvm=off$(sed -n 's/^const hyperV = "\(.*\)"$/\1/p' "$here/../../internal/admin/vmimport/windows.go"),hv_stimer_direct
@@ -64,7 +65,12 @@ try() {
 	printf '{"step": "%s", "took_ms": %d, "protected_ms": %d, "silence_ms": %d}\n' "$1" $((ended - began)) $(($(now) - began)) "$(load_wait)"
 }
 
-lose_vm() { on "$(primary)" pkill -KILL -f '[g]uest=guest1' && sleep 1; }
+lose_vm() {
+	local p
+	p=$(primary)
+	protected_by "$p" "$(other "$p")" || { echo "the protection was lost without a fault"; return 1; }
+	on "$p" pkill -KILL -f '[g]uest=guest1' && hosts_wait 120 "no takeover" speaks "$(other "$p")"
+}
 
 modes() {
 	local mode p

@@ -81,7 +81,7 @@ lab_up() {
 	local options=(--cpu "${GUEST_CPU:-qemu64}" --smp "${GUEST_SMP:-1}" --disk="${GUEST_DISK:-}")
 	if [[ -n ${HOSTS_KVM:-} ]]; then
 		lab_host
-		options+=(--accel kvm --heartbeat-timeout 15s --hold 5s)
+		options+=(--accel kvm --heartbeat-timeout "$kvm_timeout" --hold $((5000 / HOSTS_DILATION))ms)
 	else
 		mkdir -p "$HOSTS_DIR/a/up"
 		ln -s "$binary" "$HOSTS_DIR/colod"

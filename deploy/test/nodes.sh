@@ -26,7 +26,8 @@ nodes_up() {
 	done
 	if [[ -n ${HOSTS_KVM:-} ]]; then
 		nodes_etcd
-		heartbeat='{interval: 750ms, timeout: 15s}' # an emulated host often stands still for seconds
+		# shellcheck disable=SC2154 # of kvm-hosts.sh
+		heartbeat="{interval: $kvm_interval, timeout: $kvm_timeout}"
 		arbiter="{etcd: {endpoints: ['https://198.51.100.254:2379']}}"
 	fi
 	i=0
