@@ -51,7 +51,7 @@ E2E_WEB       := ^Test(Reports|SitePage)$$
 E2E_ADVICE    := ^TestAdvice$$
 # Those of test-lab that read pages. TestUnitsKnowTheirPages in docs checks the list.
 E2E_PAGES     := ^Test(OrdinaryVM|OrderlyReboot|DrainHost|Upgrade)$$
-# This one fills a unit.
+# This one fills two units.
 E2E_STORIES   := ^TestDiskStories$$
 # VERBOSE= prints only the output of the end-to-end tests that fail.
 VERBOSE       ?= -v
@@ -214,7 +214,8 @@ qemu-11: setup-test
 	@qemu-system-x86_64 --version | grep -E '^QEMU emulator version (1[1-9]|[2-9][0-9])\.' || { echo "this QEMU is older than 11" >&2; exit 1; }
 e2e-readers: ## Backups and comparisons, which read from QEMU's NBD server: a part of test-disks
 	$(E2E) -run '^Test(DiskVerify|Restore)$$'
-test-playbooks: playbooks/two playbooks/three ## The playbooks on booted hosts, from nothing to their uninstall: a part of test-deploy (root)
+test-playbooks: ## The playbooks on booted hosts, from nothing to their uninstall: a part of test-deploy (root)
+	$(call run_targets,$(PLAYS:%=playbooks/%))
 
 .PHONY: test-stories
 test-stories: ## 2,000 stories of faults and commands, and 1,000 damaged notes: no marker may be lost
@@ -257,32 +258,40 @@ test-kvm: ## Lose VMs and hosts that run with KVM, and try colod trial there (ro
 
 LAB_UNITS    := $(addprefix lab/,1 2 3 4 5 6)
 STORY_UNITS  := $(addprefix stories/,1 2 3 4) notes/1 notes/2
-DEPLOY_UNITS := playbooks/two playbooks/three trial/faults
-NEWEST_UNITS := newest/qemu newest/deploy newest/two newest/three
+RACE_UNITS   := $(addprefix race/,coordinator-1 coordinator-2 parts others)
+PLAYS        := two-1 two-2 three-1 three-2
+DEPLOY_UNITS := $(PLAYS:%=playbooks/%) trial/faults
+NEWEST_UNITS := newest/qemu newest/deploy $(PLAYS:%=newest/%)
 KVM_UNITS    := $(addprefix kvm/,counts one two modes planned bond trial trial-bond)
 
-# After its name, a unit has the kinds of files that it reads beside the code (fileKinds in internal/test/gate).
+# After its name, a unit has the kinds of files that it reads beside the code (fileKinds in internal/test/gate). A path is the
+# beginning of scripts that only the units with that path run. TestUnitsKnowTheirScripts in docs checks them.
 .PHONY: list-units
 list-units: ## Name the units, each of which is a target
 	@printf '%s tests e2e\n' lint
 	@printf '%s tests e2e pages scripts\n' unit race/internal
-	@printf '%s tests pages\n' race/coordinator race/others race/witness test-qemu test-injected
+	@printf '%s tests pages\n' $(RACE_UNITS) race/witness test-qemu test-injected
 	@printf '%s e2e pages\n' e2e-main test-debian13 newest/qemu lab/pages
 	@printf '%s pages scripts\n' check-deploy newest/deploy
 	@printf '%s tests e2e\n' test-web
-	@printf '%s e2e\n' $(LAB_UNITS) lab/stories test-advice
-	@printf '%s pages\n' test-upgrade
-	@printf '%s\n' test-ocf $(DEPLOY_UNITS) newest/two newest/three model bench-quick
+	@printf '%s e2e\n' $(LAB_UNITS) lab/stories-1 lab/stories-2 test-advice
+	@printf '%s pages deploy/test/upgrade.sh\n' test-upgrade
+	@printf '%s\n' test-ocf 'trial/faults deploy/test/trial.sh' model bench-quick
+	@printf '%s deploy/test/playbooks.sh\n' $(PLAYS:%=playbooks/%) $(PLAYS:%=newest/%)
 	@for script in $(LIBVIRT_SCRIPTS) $(DEPLOY_SCRIPTS) $(MANUAL_SCRIPTS); do \
 		echo run/$$script $$(grep -qE '^[^#]*(typed|recipe|\.md\b)' $$script && echo pages) $$(grep -q 'go test' $$script && echo tests kernel); \
 	done
 	@printf '%s tests\n' $(STORY_UNITS)
-	@printf '%s\n' 'kvm/netfilter tests pages kernel' 'kvm/qmp tests' $(KVM_UNITS) 'kvm/hardware needs=kvm'
+	@printf '%s deploy/test/kvm\n' 'kvm/netfilter tests pages kernel' 'kvm/qmp tests' $(KVM_UNITS) 'kvm/hardware needs=kvm' | \
+		sed '/^kvm.trial/s,$$, deploy/test/trial.sh,'
 
-race/coordinator race/internal: race/%: setup-test
-	CGO_ENABLED=1 $(call test_concurrent,-race) $(filter ./$*%,$(RACED))
-race/others: setup-test
-	CGO_ENABLED=1 $(call test_concurrent,-race) $(filter-out ./coordinator% ./internal%,$(RACED))
+race/coordinator-1: TO_RACE = -run '^Test[A-Q]' ./coordinator
+race/coordinator-2: TO_RACE = -run '^(Test[^A-Q]|[^T])' ./coordinator
+race/parts: TO_RACE = $(filter ./coordinator/%,$(RACED))
+race/internal: TO_RACE = $(filter ./internal%,$(RACED))
+race/others: TO_RACE = $(filter-out ./coordinator% ./internal%,$(RACED))
+$(RACE_UNITS) race/internal: setup-test
+	CGO_ENABLED=1 $(call test_concurrent,-race) $(TO_RACE)
 race/witness: setup-test
 	CGO_ENABLED=1 $(WITNESS) $(GO_TEST) -race -timeout 10m .
 
@@ -292,8 +301,8 @@ $(LAB_UNITS): lab/%: setup
 		LC_ALL=C sort | sed -n '$*~$(words $(LAB_UNITS))p' | paste -sd '|'))$$'
 lab/pages: setup
 	$(E2E) -run '$(E2E_PAGES)'
-lab/stories: setup
-	$(E2E) -run '$(E2E_STORIES)'
+lab/stories-1 lab/stories-2: setup
+	COLOD_STORIES=15 $(E2E) -run '$(E2E_STORIES)'
 
 $(STORY_UNITS): setup-test
 	COLOD_LONG=1 COLOD_STORIES=500 $(GO) $(GO_TEST) -count=1 -timeout 1h -run '^Test$(if $(filter notes/%,$@),Notes,Stories)$$' ./internal/test/stories
@@ -302,14 +311,14 @@ run/deploy/libvirt/%: setup setup-libvirt build
 	$(@:run/%=%) $(BIN)
 run/%: setup setup-hosts setup-check build
 	$* $(BIN)
-playbooks/two playbooks/three: setup-hosts build
-	deploy/test/playbooks.sh $(BIN) $(@F)
+$(PLAYS:%=playbooks/%): setup-hosts build
+	deploy/test/playbooks.sh $(BIN) $(subst -, ,$(@F))
 trial/faults: setup-hosts build
 	deploy/test/trial.sh $(BIN)
 
 newest/qemu: IN_ROOT := e2e-main e2e-readers
 newest/deploy: IN_ROOT := check-deploy
-newest/two newest/three: IN_ROOT = playbooks/$(@F)
+$(PLAYS:%=newest/%): IN_ROOT = playbooks/$(@F)
 $(NEWEST_UNITS): setup-root
 	deploy/test/root.sh --backports make qemu-11 $(IN_ROOT)
 

@@ -192,3 +192,30 @@ func TestUnitsKnowTheirPages(t *testing.T) {
 		}
 	}
 }
+
+// TestUnitsKnowTheirScripts: a script that some units claim is run by no other unit, which would keep
+// its pass after a change of it.
+func TestUnitsKnowTheirScripts(t *testing.T) {
+	list := runMake(t, "list-units")
+	claims := regexp.MustCompile(`deploy/test/(\S+)`).FindAllStringSubmatch(list, -1)
+	scripts := readFiles(t, "../deploy/*/*.sh")
+	for line := range strings.Lines(list) {
+		traits := strings.Fields(line)
+		if slices.Contains(traits, "scripts") || slices.Contains(traits, "e2e") {
+			continue
+		}
+		commands := runMake(t, "-n", "RACED=", traits[0])
+		if _, inRoot, ok := strings.Cut(commands, "make qemu-11 "); ok {
+			commands += runMake(t, "-n", strings.TrimSpace(inRoot))
+		}
+		for _, path := range regexp.MustCompile(`deploy/\S+\.sh`).FindAllString(commands, -1) {
+			commands += regexp.MustCompile(`(?m)^\s*#.*`).ReplaceAllString(scripts["../"+path], "")
+		}
+		commands = strings.NewReplacer("HOSTS_KVM=", "test/kvm", "$here/", "test/").Replace(commands)
+		for _, claim := range claims {
+			if strings.Contains(commands, "test/"+claim[1]) && !strings.Contains(line, claim[0]) {
+				t.Fatalf("%s runs %s: add that to its line of list-units in the Makefile", traits[0], claim[0])
+			}
+		}
+	}
+}

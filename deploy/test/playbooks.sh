@@ -9,18 +9,20 @@
 #           authorities, the loss of the speaker's host with its member of etcd,
 #           evacuation to the third node, uninstall
 #
-#   deploy/test/playbooks.sh BINARY [two|three]      (without: one after the other)
+#   deploy/test/playbooks.sh BINARY [two|three [1|2]]      (without: one after the other)
 #
+# 1 and 2 are halves: the second begins after the new certificates or authorities. Each installs and uninstalls.
 # Needs root; the lab's guest is taken from the cache of colod lab. KEEP=DIR keeps
 # the logs; COLOD_DEB=PATH is taken instead of a package of BINARY.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-binary=$(realpath "${1:?usage: playbooks.sh BINARY [two|three]}")
+binary=$(realpath "${1:?usage: playbooks.sh BINARY [two|three [1|2]]}")
 if [[ -z ${2:-} ]]; then
 	"$0" "$binary" two
 	exec "$0" "$binary" three
 fi
-case $2 in two | three) ;; *) echo "usage: playbooks.sh BINARY [two|three]" >&2; exit 2 ;; esac
+half=${3:-}
+[[ $2/$half =~ ^(two|three)/[12]?$ ]] || { echo "usage: playbooks.sh BINARY [two|three [1|2]]" >&2; exit 2; }
 # shellcheck source-path=SCRIPTDIR source=hosts.sh
 source "$here/hosts.sh"
 # shellcheck source-path=SCRIPTDIR source=guest.sh
@@ -55,12 +57,14 @@ contents() {
 		ip -o link show | sed "s/^[0-9]*: //; s/[@:].*//" | sort'
 }
 site() {
-	step "check mode on fresh hosts changes nothing"
 	for n in "${machines[@]}"; do contents "$n" >"$HOSTS_DIR/before-$n"; done
-	play site.yml --check
-	for n in "${machines[@]}"; do
-		contents "$n" | diff "$HOSTS_DIR/before-$n" - || die "check mode has changed host $n"
-	done
+	if [[ $half != 1 ]]; then
+		step "check mode on fresh hosts changes nothing"
+		play site.yml --check
+		for n in "${machines[@]}"; do
+			contents "$n" | diff "$HOSTS_DIR/before-$n" - || die "check mode has changed host $n"
+		done
+	fi
 	if [[ -e $HOSTS_DIR/shared/guest1.qcow2 ]]; then
 		on a install -D -m 666 /srv/shared/guest1.qcow2 /var/lib/colod-images/guest1.qcow2
 	fi
@@ -69,6 +73,7 @@ site() {
 	hosts_wait 120 "not protected" protected_by a b || die "$(status a)"
 	hosts_wait 120 "the guest does not answer" guest_answers
 	load_start
+	[[ $half != 2 ]] || return 0
 	step "second run"
 	play site.yml
 	unchanged "the second run"
@@ -132,7 +137,13 @@ two() {
 	sed -i '/^  - name: guest1$/a\    disks: [{path: /var/lib/colod-images/guest1.qcow2, size: 64M}]' "$HOSTS_DIR/inv/group_vars/all.yml"
 	site
 	on m /usr/local/bin/colod-witness status | sed 's/^/   m: /'
+	if [[ $half != 2 ]]; then renew_two; else play switchover.yml -e colod_pair=guest1 -e colod_to=b; fi
+	[[ $half == 1 ]] || change_two
+	load_stop "everything"
+	uninstall
+}
 
+renew_two() {
 	step "a trial by site.yml"
 	mkdir "$HOSTS_DIR/guest"
 	ln "$HOSTS_DIR/vmlinuz" "$HOSTS_DIR/initrd.img" "$HOSTS_DIR/guest/"
@@ -169,7 +180,9 @@ two() {
 	unchanged "site.yml after new certificates"
 	[[ $(generation b) == "$generation" ]] || die "roles changed with new certificates"
 	load_check "new certificates"
+}
 
+change_two() {
 	step "a larger disk"
 	sed -i 's/size: 64M/size: 96M/' "$HOSTS_DIR/inv/group_vars/all.yml"
 	play site.yml
@@ -229,8 +242,6 @@ two() {
 	hosts_boot a
 	play site.yml
 	hosts_wait 300 "the guest is not protected again" protected_by b a
-	load_stop "everything"
-	uninstall
 }
 
 three() {
@@ -242,7 +253,13 @@ three() {
 	for n in a b c; do
 		active "$n" colod colod-etcd colod-firewall colod-bridge-br0 || die "host $n: not all units are active"
 	done
+	[[ $half == 2 ]] || renew_three
+	[[ $half == 1 ]] || change_three
+	load_stop "everything"
+	uninstall -e '{"colod_remove_packages": ["etcd-server"]}'
+}
 
+renew_three() {
 	step "the firewall"
 	for port in 7420 2379 2380; do
 		! controller timeout 3 bash -c "</dev/tcp/198.51.100.1/$port" 2>/dev/null || die "port $port can be reached from where no node is"
@@ -270,7 +287,9 @@ three() {
 	play site.yml
 	unchanged "site.yml after new authorities"
 	load_check "new authorities"
+}
 
+change_three() {
 	step "the speaker's host dies, with its member of etcd"
 	hosts_kill a
 	hosts_wait 60 "b does not take over" speaks b
@@ -289,8 +308,6 @@ three() {
 	play return.yml -e colod_host=b
 	play site.yml
 	unchanged "site.yml after the return"
-	load_stop "everything"
-	uninstall -e '{"colod_remove_packages": ["etcd-server"]}'
 }
 
 "$2"

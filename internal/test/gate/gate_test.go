@@ -22,7 +22,7 @@ func TestMain(m *testing.M) {
 
 // The units of this project note that they ran, and do what files in $HOME say.
 const makefile = `list-units:
-	@printf '%s\n' code 'manual pages' 'run/a.sh' 'kvm needs=kvm' 'debian kernel'
+	@printf '%s\n' code 'manual pages deploy/b' 'run/a.sh' 'kvm needs=kvm' 'debian kernel deploy/b.sh'
 code manual run/a.sh kvm debian:
 	@printf '$@ ' >>~/ran; test -z "$$COLOD_PROGRAM"; test ! -e ~/$@ || . ~/$@
 probe/kvm:
@@ -84,7 +84,10 @@ func TestOnlyReadersOfAChangeRepeat(t *testing.T) {
 	p.expectRun("-for 0", "", false, "5 to do")
 	p.expectRun("-only code", "code", false, "4 to do")
 	p.expectRun("", "manual run/a.sh debian", true, "it needs kvm: no device")
-	for file, ran := range map[string]string{"README.md": "manual", "a.sh": "run/a.sh", "x_test.go": "", "code.go": allUnits, "sourced.sh": allUnits} {
+	for file, ran := range map[string]string{
+		"README.md": "manual", "a.sh": "run/a.sh", "x_test.go": "", "code.go": allUnits, "sourced.sh": allUnits,
+		"deploy/b.sh": "manual debian", "deploy/b.c": "manual",
+	} {
 		p.commitChange(file)
 		p.expectRun("", ran, true, "4 passed")
 	}

@@ -14,6 +14,7 @@ import (
 type unit struct {
 	name  string
 	reads []string // kinds of files, beside the code
+	owns  []string // beginnings of the paths of scripts that only their owners run
 	needs string   // what the target probe/NEEDS must find; "" for nothing
 	// kernel says that it runs Go tests on another kernel, so that it can make up for their skips.
 	kernel bool
@@ -29,6 +30,7 @@ var fileKinds = []struct {
 	paths *regexp.Regexp
 }{
 	{"receipts", regexp.MustCompile(`^\.ci/receipts/[^/]+\.json$`)}, // on their way to another machine; no unit reads them
+	{"scripts", regexp.MustCompile(`^\.ci/run$|^\.github/`)},
 	{"e2e", regexp.MustCompile(`^internal/test/e2e/`)},
 	{"tests", regexp.MustCompile(`_test\.go$|(^|/)testdata/|^coordinator/web/test/|^internal/test/gate/`)},
 	{"players", regexp.MustCompile(`^internal/test/(stories|sim)/`)}, // only those two kinds import them
@@ -42,10 +44,15 @@ func parseUnits(list, tree string) ([]unit, error) {
 	for line := range strings.Lines(list) {
 		name, traits, _ := strings.Cut(strings.TrimSpace(line), " ")
 		u := unit{name: name}
+		if script, ok := strings.CutPrefix(name, scriptPrefix); ok {
+			u.owns = []string{script}
+		}
 		for trait := range strings.FieldsSeq(traits) {
 			switch need, isNeed := strings.CutPrefix(trait, "needs="); {
 			case isNeed:
 				u.needs = need
+			case strings.Contains(trait, "/"):
+				u.owns = append(u.owns, trait)
 			case trait == "kernel":
 				u.kernel = true
 			case trait == "e2e", trait == "tests":
@@ -67,9 +74,12 @@ func parseUnits(list, tree string) ([]unit, error) {
 	inputs := make([][]byte, len(units))
 	for entry := range strings.SplitSeq(tree, "\x00") {
 		_, path, _ := strings.Cut(entry, "\t")
-		kind := classifyFile(path, isUnit[scriptPrefix+path])
+		isOwner := func(u unit) bool {
+			return slices.ContainsFunc(u.owns, func(start string) bool { return strings.HasPrefix(path, start) })
+		}
+		kind := classifyFile(path, slices.ContainsFunc(units, isOwner))
 		for i, u := range units {
-			if kind == "" || slices.Contains(u.reads, kind) || u.name == scriptPrefix+path {
+			if kind == "" || slices.Contains(u.reads, kind) || isOwner(u) {
 				inputs[i] = append(inputs[i], entry+"\x00"...)
 			}
 		}
@@ -81,8 +91,8 @@ func parseUnits(list, tree string) ([]unit, error) {
 	return units, nil
 }
 
-func classifyFile(path string, isUnit bool) string {
-	if isUnit {
+func classifyFile(path string, isOwned bool) string {
+	if isOwned {
 		return "scripts"
 	}
 	for _, kind := range fileKinds {
