@@ -11,7 +11,7 @@
 #
 #   deploy/test/playbooks.sh BINARY [two|three [1|2]]      (without: one after the other)
 #
-# 1 and 2 are halves: the second begins after the new certificates or authorities. Each installs and uninstalls.
+# 1 and 2 are halves: the second begins after the new certificates or authorities. Each installs, loses a host, and uninstalls.
 # Needs root; the lab's guest is taken from the cache of colod lab. KEEP=DIR keeps
 # the logs; COLOD_DEB=PATH is taken instead of a package of BINARY.
 set -euo pipefail
@@ -139,6 +139,7 @@ two() {
 	on m /usr/local/bin/colod-witness status | sed 's/^/   m: /'
 	if [[ $half != 2 ]]; then renew_two; else play switchover.yml -e colod_pair=guest1 -e colod_to=b; fi
 	[[ $half == 1 ]] || change_two
+	lose_one_of_two
 	load_stop "everything"
 	uninstall
 }
@@ -226,8 +227,11 @@ change_two() {
 	on a colod events | grep 'Host b is being drained' >/dev/null || die "the playbook has not drained b"
 	! status a | grep '"maintenance": {' || die "the playbook has turned takeovers off"
 	play return.yml -e colod_host=b
+}
+
+lose_one_of_two() {
 	play switchover.yml -e colod_pair=guest1 -e colod_to=a
-	hosts_wait 120 "not protected after the return of b" protected_by a b || die "$(status a)"
+	hosts_wait 120 "not protected by b" protected_by a b || die "$(status a)"
 
 	step "a host dies"
 	hosts_kill a
@@ -254,7 +258,8 @@ three() {
 		active "$n" colod colod-etcd colod-firewall colod-bridge-br0 || die "host $n: not all units are active"
 	done
 	[[ $half == 2 ]] || renew_three
-	[[ $half == 1 ]] || change_three
+	lose_one_of_three
+	[[ $half == 1 ]] || evacuate_one_of_three
 	load_stop "everything"
 	uninstall -e '{"colod_remove_packages": ["etcd-server"]}'
 }
@@ -289,7 +294,7 @@ renew_three() {
 	load_check "new authorities"
 }
 
-change_three() {
+lose_one_of_three() {
 	step "the speaker's host dies, with its member of etcd"
 	hosts_kill a
 	hosts_wait 60 "b does not take over" speaks b
@@ -299,7 +304,9 @@ change_three() {
 	hosts_boot a
 	hosts_wait 120 "a does not come back" active a colod colod-etcd
 	play site.yml
+}
 
+evacuate_one_of_three() {
 	step "evacuation to the third node"
 	play evacuate.yml -e colod_host=b
 	! on b pgrep -x colod >/dev/null || die "colod still runs on b"
