@@ -11,10 +11,10 @@ import (
 // that cannot be copied, the write fails, and QEMU stops the guest (block/copy-before-write.c). It is
 // to be continued when the job is gone.
 //
-// No job may end during that stop. In QEMU 7.2 the disk would stay drained, so that the guest's requests
-// hang for good, or the mirror's filter would stay and prevent each later copy. So the jobs do not end by
-// themselves at an error, and [Layout.Leave] ends them only when no write can fail any more.
-// The job of another disk can still finish in that instant.
+// No job may end while QEMU drains all disks, as it does in that stop, and when the job of the next disk
+// starts (bdrv_drain_all). In QEMU 7.2 the disk would stay drained, so that the guest's requests hang for
+// good, or the mirror's filter would stay and prevent each later copy. So the jobs never end by
+// themselves. They are ended when no write can fail any more: when all are complete, or by [Layout.Leave].
 type delta struct {
 	layout *Layout
 	q      QMP
@@ -45,8 +45,13 @@ func (d delta) copyChanges(ctx context.Context, s *Sync) error {
 		}
 	}
 	for _, i := range disks {
-		if err := d.layout.await(ctx, d.q, s, i, jobDelta(i), "concluded"); err != nil {
+		if err := d.layout.await(ctx, d.q, s, i, jobDelta(i), "pending"); err != nil {
 			return err
+		}
+	}
+	for _, i := range disks {
+		if err := d.q.Run(ctx, "job-finalize", obj{"id": jobDelta(i)}, nil); err != nil {
+			return fmt.Errorf("copy disk %d: %w", i, err)
 		}
 		if err := endJob(ctx, d.q, jobDelta(i), false); err != nil {
 			return err
@@ -78,7 +83,7 @@ func (d delta) startJob(ctx context.Context, s *Sync, i int) error {
 	return d.q.Run(ctx, "blockdev-backup", obj{
 		"job-id": jobDelta(i), "device": nodeBase(i), "target": nodeDelta(i), "sync": "bitmap", "bitmap": name, "bitmap-mode": "never",
 		"auto-dismiss": false, "filter-node-name": nodeSaved(i), "x-perf": obj{"max-workers": copyUnderWay / copyChunk, "max-chunk": copyChunk},
-		"on-source-error": "stop", "on-target-error": "stop",
+		"on-source-error": "stop", "on-target-error": "stop", "auto-finalize": false,
 	}, nil)
 }
 

@@ -90,3 +90,45 @@ func TestRealPausedMirrorFails(t *testing.T) {
 		t.Error("the copy is complete without a write")
 	}
 }
+
+// TestRealCopyOfChangesAwaitsItsEnd: the job of one disk does not end while that of the next one starts.
+func TestRealCopyOfChangesAwaitsItsEnd(t *testing.T) {
+	for _, isAbandoned := range []bool{false, true} {
+		a, b := newHost(t, "a", Raw, QCOW2), newHost(t, "b", Raw, QCOW2)
+		a.makeImages()
+		a.launch(false)
+		a.write(0, 1, "0", "1M")
+		x, ctx := prepare(t, a, b), testContext(t, time.Minute)
+		var first job
+		q := watchedQMP{a.vm.Monitor(), func(_ string, args obj) {
+			if args["job-id"] != jobDelta(1) {
+				return
+			}
+			for first.Status != "pending" && first.Status != "concluded" {
+				var err error
+				first, _, err = findJob(ctx, a.vm.Monitor(), jobDelta(0))
+				must.OK(t, err)
+			}
+			a.write(0, 2, "0", "64k")
+			if isAbandoned {
+				x.cut()
+				args["target"] = "none"
+			}
+		}}
+		_, err := a.layout.Start(ctx, q, Sync{Sock: x.sock(), Session: x.session, Compare: x.compare()})
+		if first.Status != "pending" || (err != nil) != isAbandoned {
+			t.Fatalf("the first job was %q; the copy: %v", first.Status, err)
+		}
+		must.OK(t, a.layout.Leave(ctx, q))
+		if ns, err := nodes(ctx, q); len(ns) != 2*3 {
+			t.Errorf("nodes are left: %v, %v", ns, err)
+		}
+		a.reads(0, 2, "0", "64k")
+		x.cut()
+		a.end()
+		b.end()
+		if a.digest(0) != b.digest(0) {
+			t.Error("the images differ")
+		}
+	}
+}

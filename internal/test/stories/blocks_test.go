@@ -171,10 +171,10 @@ func (b *blockLayer) run(command string, a arguments) (result any, err error) {
 		b.jobs[a.JobID] = &job{ID: a.JobID, Status: "ready", target: b.nodes[a.Target]}
 		b.copyBlocks(b.jobs[a.JobID], func(int64) bool { return a.Sync == "full" })
 	case "blockdev-backup":
-		b.jobs[a.JobID] = &job{ID: a.JobID, Status: "concluded", target: b.nodes[a.Target]}
+		b.jobs[a.JobID] = &job{ID: a.JobID, Status: "pending", target: b.nodes[a.Target]}
 		b.copyBlocks(b.jobs[a.JobID], func(block int64) bool { return b.nodes[a.Device].bitmaps[a.Bitmap].dirty[block] })
-	case "block-job-cancel":
-		b.jobs[a.Device].Status = "concluded"
+	case "block-job-cancel", "job-finalize":
+		b.jobs[cmp.Or(a.Device, a.ID)].Status = "concluded"
 	case "job-dismiss":
 		delete(b.jobs, a.ID)
 	case "nbd-server-start":
