@@ -288,9 +288,8 @@ func (d *Driver) act(a pair.Action) {
 	case pair.PowerDown:
 		d.workers.vm.do(d.powerDown)
 	case pair.PauseVM:
-		d.workers.vm.do(func() {
-			d.post(pair.VMPaused{Op: a.Op, Err: d.vm.Load().tell(d.ctx, "pause the VM", platform.VM.Stop)})
-		})
+		isProtected := d.loop.machine.State() == pair.Protected
+		d.workers.vm.do(func() { d.post(pair.VMPaused{Op: a.Op, Err: d.pauseVM(isProtected)}) })
 	case pair.ContVM:
 		d.workers.vm.do(func() {
 			d.post(pair.VMContinued{Op: a.Op, Err: d.vm.Load().tell(d.ctx, "resume the VM", platform.VM.Cont)})

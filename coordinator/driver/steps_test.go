@@ -1,13 +1,19 @@
 package driver
 
 import (
+	"context"
+	"errors"
+	"sync/atomic"
 	"testing"
 
 	"colod/coordinator/arbiter"
 	"colod/coordinator/pair"
+	"colod/coordinator/platform"
 	"colod/coordinator/statefile"
 	"colod/internal/identity"
 	"colod/internal/test/must"
+	"colod/qmp"
+	"colod/qmp/qmptest"
 )
 
 func (w *worker) awaitQueued() {
@@ -43,4 +49,41 @@ func TestEpochIsSaved(t *testing.T) {
 	if err := statefile.Read(d.historyPath(), historyKind, &saved); err != nil || head == "" || saved.Head() != head {
 		t.Errorf("the VM runs in the epoch %q, and saved is %q: %v", head, saved.Head(), err)
 	}
+}
+
+// committingVM has a takeover's overlays until the third look at them.
+type committingVM struct {
+	platform.VM
+	monitor *qmp.Monitor
+	looks   atomic.Int32
+}
+
+func (vm *committingVM) Monitor() *qmp.Monitor { return vm.monitor }
+
+func (vm *committingVM) Stop(context.Context) error {
+	if vm.looks.Load() < 3 {
+		return errors.New("paused during the commit")
+	}
+	return nil
+}
+
+func TestPauseAwaitsTheCommit(t *testing.T) {
+	d, _ := rollable(t)
+	former := d.vm.Load()
+	vm := &committingVM{VM: former.VM}
+	var err error
+	vm.monitor, err = qmp.Dial(t.Context(), qmptest.Serve(t, qmptest.Greeting, func(c *qmptest.Conn, cmd qmptest.Command) {
+		if cmd.Name == "query-named-block-nodes" && vm.looks.Add(1) < 3 {
+			c.Return(cmd, `[{"node-name": "colod-active0"}]`)
+		} else {
+			c.Return(cmd, "[]")
+		}
+	}), nil)
+	must.OK(t, err)
+	defer vm.monitor.Close()
+	h := &vmHandle{VM: vm, id: former.id, run: &platform.Running{VM: vm, ID: former.id}}
+	h.sized.Store(former.sized.Load())
+	d.vm.Store(h)
+	defer d.vm.Store(former)
+	must.OK(t, d.Ask(t.Context(), pair.Ask{Op: pair.OpPause}))
 }

@@ -68,6 +68,11 @@ func (r *Requests) openMemory(ctx context.Context, s *disk.Saved) (*memoryFile, 
 	if vm == nil {
 		return nil, platform.ErrVMGone
 	}
+	if q, err := vm.QMP(); err == nil { // saving ends with a pause
+		if err := r.layout.AwaitCommit(ctx, q); err != nil {
+			return nil, err
+		}
+	}
 	size, _, err := vm.Size(ctx)
 	if err != nil {
 		return nil, err

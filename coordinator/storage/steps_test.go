@@ -303,3 +303,20 @@ func TestCopyOfAnEarlierColodIsOrphaned(t *testing.T) {
 		t.Error("the copy would stay, and stop the guest at its next write")
 	}
 }
+
+func TestMemoryIsNotSavedDuringTheCommit(t *testing.T) {
+	n := newTrailNode(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	var looks atomic.Int32
+	vm := n.launch(t, `[{"node-name": "colod-active0"}]`, func(cmd qmptest.Command) {
+		if cmd.Name == "query-named-block-nodes" && looks.Add(1) == 3 {
+			cancel()
+		}
+	})
+	n.VM = func() *platform.Running { return vm }
+	r := &Requests{Disks: n.Disks, RequestOptions: RequestOptions{Guest: func() (json.RawMessage, error) { return nil, nil }}}
+	if _, err := r.openMemory(ctx, &disk.Saved{}); !errors.Is(err, context.Canceled) {
+		t.Errorf("it has not waited: %v", err)
+	}
+}

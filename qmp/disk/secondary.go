@@ -96,7 +96,8 @@ func (l *Layout) Secondary(ctx context.Context, q QMP) (bool, error) {
 }
 
 // AwaitCommit returns when QEMU has committed the overlays of a former secondary into its images and has
-// closed them, which it does by itself after a takeover.
+// closed them, which it does by itself after a takeover. Call it before the VM is paused: a commit that ends
+// in that instant freezes the disk in QEMU 7.2, like the jobs in delta.go.
 func (l *Layout) AwaitCommit(ctx context.Context, q QMP) error {
 	for began := time.Now(); ; {
 		wait := min(pollInterval/2+time.Since(began)/100, 25*pollInterval) // Quitting relies on the last look
