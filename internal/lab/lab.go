@@ -536,7 +536,7 @@ func (l *Lab) awaitGuest(ctx context.Context) error {
 			l.progress(fmt.Sprintf("the VM serves after %.1f s", time.Since(start).Seconds()))
 			return nil
 		} else if ctx.Err() != nil {
-			return fmt.Errorf("wait for the VM: no answer within %.0f s: %w", time.Since(start).Seconds(), err)
+			return fmt.Errorf("wait for the VM: no answer within %.0f s: %w%s", time.Since(start).Seconds(), err, l.quoteConsole())
 		}
 		if len(pidsIn(l.state.Networks...)) == 0 {
 			return errors.New("wait for the VM: no process is left in the lab")

@@ -237,22 +237,30 @@ func (l *Lab) whyNotStarted(ctx context.Context) string {
 
 // silent is the error for a guest of which nothing was heard.
 func (l *Lab) silent(after time.Duration) error {
-	hint, end := "if its settings belong to its old network card or address, give them with --mac and --address", ""
+	hint, end := "if its settings belong to its old network card or address, give them with --mac and --address", l.quoteConsole()
+	if end == "" {
+		hint = "its console is empty too: if it boots by UEFI, add --uefi; else " + hint
+	} else {
+		hint += "; if it does not find its disk, add --scsi"
+	}
+	return fmt.Errorf("wait for the VM: it has sent nothing on its network for %.0f s: %s%s", after.Seconds(), hint, end)
+}
+
+// quoteConsole returns the last lines of the VM's console on host a, for an error; "" if there are none.
+func (l *Lab) quoteConsole() string {
 	console := filepath.Join(l.runDir(NodeA), "vm", pairName, qmp.FileConsole)
 	if l.state.Native {
 		console = filepath.Join(l.nodeDir(NodeA), qmp.FileConsole)
 	}
-	switch text, _ := os.ReadFile(console); {
-	case len(text) == 0:
-		hint = "its console is empty too: if it boots by UEFI, add --uefi; else " + hint
-	default:
-		hint += "; if it does not find its disk, add --scsi"
-		end = "\n--- end of the VM's console"
-		for line := range strings.Lines(tail(string(text), 12)) {
-			end += "\n" + termsafe.Line(strings.TrimSpace(line))
-		}
+	text, _ := os.ReadFile(console)
+	if len(text) == 0 {
+		return ""
 	}
-	return fmt.Errorf("wait for the VM: it has sent nothing on its network for %.0f s: %s%s", after.Seconds(), hint, end)
+	end := "\n--- end of the VM's console"
+	for line := range strings.Lines(tail(string(text), 12)) {
+		end += "\n" + termsafe.Line(strings.TrimSpace(line))
+	}
+	return end
 }
 
 // serves is a port that accepts connections, 0 if none does.
