@@ -289,7 +289,9 @@ func (d *Driver) act(a pair.Action) {
 		d.workers.vm.do(d.powerDown)
 	case pair.PauseVM:
 		isProtected := d.loop.machine.State() == pair.Protected
-		d.workers.vm.do(func() { d.post(pair.VMPaused{Op: a.Op, Err: d.pauseVM(isProtected)}) })
+		d.workers.vm.do(func() {
+			d.post(pair.VMPaused{Op: a.Op, Err: d.vm.Load().pauseGuest(d.ctx, d.disks.Disks, isProtected)})
+		})
 	case pair.ContVM:
 		d.workers.vm.do(func() {
 			d.post(pair.VMContinued{Op: a.Op, Err: d.vm.Load().tell(d.ctx, "resume the VM", platform.VM.Cont)})

@@ -180,13 +180,13 @@ func TestOwnSettings(t *testing.T) {
 // TestSilent: who tries a VM that says nothing is told what may help, and sees the end of its console.
 func TestSilent(t *testing.T) {
 	l := &Lab{Name: "t", dir: t.TempDir(), state: state{Options: Options{Own: &Own{}}}}
-	if err := l.silent(time.Minute).Error(); !strings.Contains(err, "nothing on its network for 60 s") || !strings.Contains(err, "--uefi") {
+	if err := explainSilence(time.Minute, l.quoteConsole()).Error(); !strings.Contains(err, "nothing on its network for 60 s") || !strings.Contains(err, "--uefi") {
 		t.Error(err)
 	}
 	dir := filepath.Join(l.runDir(NodeA), "vm", pairName)
 	must.OK(t, os.MkdirAll(dir, 0o755))
 	must.OK(t, os.WriteFile(filepath.Join(dir, "console.log"), []byte("Loading\r\n\x1b[2JALERT! /dev/sda1 does not exist.\r\n(initramfs) "), 0o600))
-	if err := l.silent(time.Minute).Error(); !strings.Contains(err, "add --scsi\n") || !strings.HasSuffix(err, "\nLoading\n\\x1b[2JALERT! /dev/sda1 does not exist.\n(initramfs)") {
+	if err := explainSilence(time.Minute, l.quoteConsole()).Error(); !strings.Contains(err, "add --scsi\n") || !strings.HasSuffix(err, "\nLoading\n\\x1b[2JALERT! /dev/sda1 does not exist.\n(initramfs)") {
 		t.Errorf("%q", err)
 	}
 }

@@ -220,7 +220,7 @@ func (l *Lab) awaitOwn(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			return l.silent(time.Since(start))
+			return explainSilence(time.Since(start), l.quoteConsole())
 		case <-time.After(500 * time.Millisecond):
 		}
 	}
@@ -235,9 +235,9 @@ func (l *Lab) whyNotStarted(ctx context.Context) string {
 	return st.Reason
 }
 
-// silent is the error for a guest of which nothing was heard.
-func (l *Lab) silent(after time.Duration) error {
-	hint, end := "if its settings belong to its old network card or address, give them with --mac and --address", l.quoteConsole()
+// explainSilence is the error for a guest of which nothing was heard. end is that of its console.
+func explainSilence(after time.Duration, end string) error {
+	hint := "if its settings belong to its old network card or address, give them with --mac and --address"
 	if end == "" {
 		hint = "its console is empty too: if it boots by UEFI, add --uefi; else " + hint
 	} else {
