@@ -3,12 +3,10 @@ package e2e
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -63,11 +61,22 @@ var seed = func() uint64 {
 }()
 
 func TestMain(m *testing.M) {
+	if run, err := strconv.Atoi(os.Getenv(sweeperEnv)); err == nil {
+		runSweeper(run)
+		return
+	}
 	os.Exit(mainTest(m))
 }
 
 func mainTest(m *testing.M) int {
+	env := os.Environ() // without Tidy's directory, whose users it kills
 	defer qmptest.Tidy()()
+	endSweeper, err := startSweeper(env)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
+	defer endSweeper()
 	dir, err := os.MkdirTemp("", "colod-e2e-")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -86,8 +95,7 @@ func mainTest(m *testing.M) int {
 	}
 	beginLanes()
 	fmt.Printf("seed %d (COLOD_SEED), program %s, %d labs at once (-parallel)\n", seed, program, cap(lanes))
-	sweep()
-	clearOnSignal(dir)
+	sweepLabs(func(pid int) bool { return syscall.Kill(pid, 0) == syscall.ESRCH }) // whose sweeper was killed too
 	code := m.Run()
 	shared.down()
 	for _, name := range used.all() {
@@ -97,38 +105,6 @@ func mainTest(m *testing.M) int {
 		}
 	}
 	return code
-}
-
-// clearOnSignal takes this run's labs down when it is interrupted.
-func clearOnSignal(dir string) {
-	stop := make(chan os.Signal, 1)
-	signal.Notify(stop, os.Interrupt, syscall.SIGTERM)
-	go func() {
-		<-stop
-		code := 128 + int(syscall.SIGINT)
-		for _, name := range used.all() {
-			if err := lab.Down(context.Background(), name); err != nil && !errors.Is(err, lab.ErrNoLab) {
-				fmt.Fprintln(os.Stderr, err)
-			}
-		}
-		os.RemoveAll(dir)
-		os.Exit(code)
-	}()
-}
-
-// sweep takes down the labs of runs that were killed.
-func sweep() {
-	for _, name := range lab.Names() {
-		number, _, ok := strings.Cut(strings.TrimPrefix(name, "t"), "-")
-		pid, err := strconv.ParseInt(number, 36, 32)
-		if !ok || !strings.HasPrefix(name, "t") || err != nil || syscall.Kill(int(pid), 0) != syscall.ESRCH {
-			continue
-		}
-		fmt.Printf("lab %s is of a run that was killed: it is taken down\n", name)
-		if err := lab.Down(context.Background(), name); err != nil && !errors.Is(err, lab.ErrNoLab) {
-			fmt.Fprintln(os.Stderr, err)
-		}
-	}
 }
 
 // names is a list that several goroutines use.
