@@ -107,12 +107,16 @@ func TestAlertMessages(t *testing.T) {
 			}
 		}
 	}
-	obstacle := filepath.Join(p.nodes["a"].node.cfg.StateDir, ".writable")
-	must.OK(t, os.MkdirAll(obstacle+"/x", 0o700))
+	blockProbe := func(dir string) string {
+		path := filepath.Join(dir, ".writable") // the node's own file has this name during each probe
+		must.Come(t, "a folder at "+path, func() bool { return os.MkdirAll(path+"/x", 0o700) == nil })
+		return path
+	}
+	obstacle := blockProbe(p.nodes["a"].node.cfg.StateDir)
 	await("state_dir on a does not work")
 	must.OK(t, os.RemoveAll(obstacle))
 	await("resolved: state_dir on a does not work")
-	must.OK(t, os.MkdirAll(filepath.Join(p.nodes["a"].node.cfg.RunDir, ".writable", "x"), 0o700))
+	blockProbe(p.nodes["a"].node.cfg.RunDir)
 	await("run_dir on a does not work")
 }
 

@@ -7,7 +7,6 @@ import (
 	"encoding/hex"
 	"fmt"
 	"io"
-	"io/fs"
 	"net"
 	"net/http"
 	"os"
@@ -87,15 +86,11 @@ func waysOut(t *testing.T, p *testPair, n *testNode) map[string][]string {
 	note("recording", fmt.Appendf(rec.Bytes(), "%v", err))
 	note("log", []byte(n.log.String()))
 	note("service manager", []byte(n.notes.String()))
-	err = filepath.WalkDir(filepath.Join(p.Dir, n.name), func(path string, d fs.DirEntry, err error) error {
-		if err != nil || !d.Type().IsRegular() {
-			return nil // sockets, and what is just being replaced
-		}
-		b, err := os.ReadFile(path)
-		note("file "+filepath.Base(path), b)
-		return err
-	})
+	tree, err := readLiveTree(os.DirFS(filepath.Join(p.Dir, n.name)))
 	must.OK(t, err)
+	for path, file := range tree {
+		note("file "+filepath.Base(path), file.Data)
+	}
 	return found
 }
 

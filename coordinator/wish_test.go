@@ -398,16 +398,21 @@ func TestShutdownWhileHostIsOff(t *testing.T) {
 func TestOldWish(t *testing.T) {
 	r := newRestarting(t, diskVM)
 	r.holdAfter(pressed, r.restore)
-	dir, old := r.nodes["a"].cfg.StateDir, t.TempDir()
-	must.OK(t, os.CopyFS(old, os.DirFS(dir)))
-	_, err := r.nodes["a"].client.Ask(t.Context(), "g", pair.OpStop, 0)
+	must.Come(t, "the stored wish", func() bool { return r.readWish("a") != "" })
+	dir := r.nodes["a"].cfg.StateDir
+	old, err := readLiveTree(os.DirFS(dir))
+	must.OK(t, err)
+	if old["pairs/g/wish"] == nil {
+		t.Fatal("the copy has no wish")
+	}
+	_, err = r.nodes["a"].client.Ask(t.Context(), "g", pair.OpStop, 0)
 	must.OK(t, err)
 	if err := <-r.done; err == nil || !strings.Contains(err.Error(), "keeps its disks") {
 		t.Errorf("restore: %v", err)
 	}
 	r.crash("b")
 	r.crash("a")
-	must.OK(t, errors.Join(os.RemoveAll(dir), os.CopyFS(dir, os.DirFS(old))))
+	must.OK(t, errors.Join(os.RemoveAll(dir), os.CopyFS(dir, old)))
 	r.boot("a")
 	must.Come(t, "the end of the old restore", func() bool { return strings.Contains(r.nodes["a"].log.String(), "a rollback was interrupted") })
 	r.expectOff("a")
