@@ -5,7 +5,6 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"go/types"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -24,21 +23,14 @@ type goPackage struct {
 	foreign []string // all other imports
 	command bool     // package main
 
-	methods         map[string]int // by the name of their type
 	startsGoroutine bool
 }
 
-// addDeclarations notes the methods and the go statements of one file.
-func (p *goPackage) addDeclarations(f *ast.File) {
+// noteGoroutines looks for go statements in one file.
+func (p *goPackage) noteGoroutines(f *ast.File) {
 	ast.Inspect(f, func(n ast.Node) bool {
-		switch n := n.(type) {
-		case *ast.GoStmt:
+		if _, is := n.(*ast.GoStmt); is {
 			p.startsGoroutine = true
-		case *ast.FuncDecl:
-			if n.Recv != nil {
-				receiver, _, _ := strings.Cut(types.ExprString(n.Recv.List[0].Type), "[")
-				p.methods[strings.TrimPrefix(receiver, "*")]++
-			}
 		}
 		return true
 	})
@@ -75,10 +67,10 @@ var readPackages = sync.OnceValues(func() (map[string]*goPackage, error) {
 		name := filepath.ToSlash(strings.TrimPrefix(filepath.Dir(file), "../"))
 		p := all[name]
 		if p == nil {
-			p = &goPackage{methods: map[string]int{}}
+			p = &goPackage{}
 			all[name] = p
 		}
-		p.addDeclarations(f)
+		p.noteGoroutines(f)
 		p.command = f.Name.Name == "main"
 		for _, i := range f.Imports {
 			if name, own := strings.CutPrefix(strings.Trim(i.Path.Value, `"`), "colod/"); !own {
