@@ -35,12 +35,12 @@ func processorTime(t *testing.T) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// TestPageOfManyCauses: the page costs no more than there are reports, however many causes they have. With a search among all causes
+// TestPageOfManyCauses: summary and page cost no more than there are reports, however many causes they have. With a search among all causes
 // for each report it takes a minute of processor time.
 func TestPageOfManyCauses(t *testing.T) {
 	all := days(60_000)
-	s := Summarize(slices.Values(all), time.Time{}, time.Time{})
 	before := processorTime(t)
+	s := Summarize(slices.Values(all), time.Time{}, time.Time{})
 	var page bytes.Buffer
 	must.OK(t, WriteHTML(&page, all, s))
 	if took := processorTime(t) - before; took > 10*time.Second {

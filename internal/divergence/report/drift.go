@@ -1,6 +1,7 @@
 package report
 
 import (
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -56,17 +57,62 @@ func (all drifts) add(r *Report, m *Remedy) {
 	}
 }
 
-// overstates reports whether these rules may save much less than the recorded responses that they hide.
-func (all drifts) overstates(entries []string, hidden int) bool {
-	doubtful := 0
+// promise is a number of responses to one request that some rules would have hidden.
+type promise struct {
+	request   *drift
+	entries   []string
+	responses int
+}
+
+// promises are found by their rarest entry, so that no suggestion has to look at all of them.
+type promises map[string][]promise
+
+func (all drifts) indexPromises() promises {
+	var list []promise
+	uses := map[string]int{}
 	for _, d := range all {
-		if hasEntries(entries, maps.Keys(d.rules)) {
-			continue
-		}
 		for needed, n := range d.promised {
-			if hasEntries(entries, strings.SplitSeq(needed, "\n")) {
-				doubtful += n
+			p := promise{d, strings.Split(needed, "\n"), n}
+			list = append(list, p)
+			for _, entry := range p.entries {
+				uses[entry]++
 			}
+		}
+	}
+	index := promises{}
+	for _, p := range list {
+		rarest := slices.MinFunc(p.entries, func(a, b string) int { return uses[a] - uses[b] })
+		index[rarest] = append(index[rarest], p)
+	}
+	return index
+}
+
+// overstates reports whether these rules may save much less than the recorded responses that they hide.
+func (all promises) overstates(entries []string, hidden int) bool {
+	given := map[string]bool{}
+	for _, entry := range entries {
+		given[entry] = true
+	}
+	lacksOne := func(wanted iter.Seq[string]) bool {
+		for entry := range wanted {
+			if !given[entry] {
+				return true
+			}
+		}
+		return false
+	}
+	byRequest := map[*drift]int{}
+	for entry := range given {
+		for _, p := range all[entry] {
+			if !lacksOne(slices.Values(p.entries)) {
+				byRequest[p.request] += p.responses
+			}
+		}
+	}
+	doubtful := 0
+	for d, n := range byRequest {
+		if lacksOne(maps.Keys(d.rules)) {
+			doubtful += n
 		}
 	}
 	return float64(doubtful) > doubtfulShare*float64(hidden)

@@ -112,7 +112,7 @@ func (all suggester) sumSaved(entries []string) (sum Cost) {
 }
 
 // list returns the suggestions, the most useful first.
-func (all suggester) list(vm string, hours float64, drifting drifts) []Suggestion {
+func (all suggester) list(vm string, hours float64, promised promises) []Suggestion {
 	out := []Suggestion{}
 	for entry, g := range all {
 		entries := []string{entry}
@@ -120,7 +120,7 @@ func (all suggester) list(vm string, hours float64, drifting drifts) []Suggestio
 			entries = append(entries, rule.Entry)
 		}
 		g.alone = all.sumSaved(entries)
-		g.overstated = drifting.overstates(entries, g.alone.Count)
+		g.overstated = promised.overstates(entries, g.alone.Count)
 		g.alone.rate(hours)
 		g.Saves.rate(hours)
 		if len(entries) > 1 {

@@ -160,8 +160,9 @@ func Summarize(all iter.Seq[*Report], from, to time.Time) *Summary {
 	// The first report's waiting and the last one's pause lie outside of their times.
 	s.Hours = max((end.Sub(s.From) + back.By).Hours(), s.Total.lostMS()/3600e3)
 	s.Total.rate(s.Hours)
-	s.Suggestions = suggestions.list(s.Pair, s.Hours, drifting)
-	s.overstated = drifting.overstates(slices.Collect(maps.Keys(suggestions)), s.countSaved())
+	promised := drifting.indexPromises()
+	s.Suggestions = suggestions.list(s.Pair, s.Hours, promised)
+	s.overstated = promised.overstates(slices.Collect(maps.Keys(suggestions)), s.countSaved())
 	for _, g := range groups {
 		g.Cost.rate(s.Hours)
 		g.Flows, g.Requests = listCommonest(g.flows), listCommonest(g.requests)
