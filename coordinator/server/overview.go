@@ -43,7 +43,7 @@ type overviewCache struct {
 func (s *Server) overviewRoutes(register func(pattern string, h func(http.ResponseWriter, *http.Request))) {
 	register("GET /v1/overview", s.serveOverview)
 	register("GET /v1/overview/{name}/series", s.atNode(s.points))
-	register("GET /v1/overview/{name}/details", s.atNode(s.ofPair(s.serveDetails)))
+	register("GET /v1/overview/{name}/details", s.atNode(s.serveOptionalDetails))
 }
 
 func isFromNode(r *http.Request) bool { return r.Context().Value(fromNode{}) != nil }

@@ -126,6 +126,15 @@ func listSettings(p *config.Pair) map[string]string {
 // detailReports is how many reports the details have.
 const detailReports = 50
 
+// serveOptionalDetails lets the page ask all hosts that a VM has met. A spare may not have the VM.
+func (s *Server) serveOptionalDetails(w http.ResponseWriter, q *http.Request) {
+	if _, has := s.node.PairStatus(q.PathValue("name")); !has && q.URL.Query().Get("optional") == "true" {
+		reply(w, http.StatusOK, api.GuestDetails{Node: s.cfg.Node, Causes: map[string]uint64{}})
+		return
+	}
+	s.ofPair(s.serveDetails)(w, q)
+}
+
 func (s *Server) serveDetails(w http.ResponseWriter, q *http.Request, d *driver.Driver) {
 	from, passed := q.Context().Value(fromNode{}).(string)
 	isStranger := passed && !d.HasPart(from)

@@ -327,6 +327,7 @@ paths:
       summary: The latest reports and the snapshots of a pair on any node
       parameters:
         - {name: node, in: query, description: "the node that is asked, usually the primary of the overview; without it, this one", schema: {type: string}}
+        - {name: optional, in: query, description: "a node that has no such pair answers with empty details", schema: {type: boolean}}
       responses:
         "200":
           description: The details.

@@ -163,6 +163,17 @@ await inBrowser(async (open) => {
     if (verdict.code === "damaged") await judged.picture("damaged");
   }
   judged.clean(url, cases.length);
+
+  // A host without the VM lacks no reports. One that cannot answer does.
+  const none = await judged.page.request.get(`${url}v1/overview/other/details?node=b&optional=true`);
+  check(none.ok(), `a host without the VM answers ${none.status()}`);
+  await judged.page.unroute("**/v1/overview");
+  for (const [status, note] of [[404, "None recorded."], [503, "The reports of host b are missing."]]) {
+    await judged.page.route("**/details?node=b*", (route) => route.fulfill({ status, json: { error: "no" } }));
+    await judged.page.evaluate(`location.hash = "vm=g"`);
+    await judged.page.reload();
+    await judged.until(`${text("report-note")} === "${note}"`);
+  }
   await judged.page.close();
 
   // The node goes away, and the page says so.
