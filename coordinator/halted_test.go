@@ -12,6 +12,7 @@ import (
 
 // TestVMThatKVMCannotRun: QEMU reports it with the same STOP as a pause, and the other node's copy takes over.
 func TestVMThatKVMCannotRun(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	v := p.VM("a")
 	v.Halt("internal-error")
@@ -23,6 +24,7 @@ func TestVMThatKVMCannotRun(t *testing.T) {
 
 // TestCrashedGuest: status and events name it, and a reboot starts the guest again.
 func TestCrashedGuest(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	v := p.VM("a")
 	v.Halt("guest-panicked")
@@ -49,6 +51,7 @@ func TestCrashedGuest(t *testing.T) {
 // TestRebootOfACrashedGuest: both copies crash, and the guest is reset and stays protected. What it printed last is kept. If only the
 // primary's copy crashes, the other one takes over.
 func TestRebootOfACrashedGuest(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	for _, name := range []string{"a", "b"} {
 		n := p.prepare(name)
@@ -79,4 +82,22 @@ func TestRebootOfACrashedGuest(t *testing.T) {
 	}
 	v.Crash()
 	p.protected("b", "a")
+}
+
+// TestCrashOfASecondaryOutlivesColod, which reboots it after a takeover. A checkpoint ends the crash.
+func TestCrashOfASecondaryOutlivesColod(t *testing.T) {
+	t.Parallel()
+	p := newTestPair(t)
+	p.VMYAML = ", on_crash: reboot"
+	p.start("a")
+	p.start("b")
+	p.protected("a", "b")
+	crashes := p.nodes["b"].node.Driver("g").Crashes
+	_, err := p.do("a", pair.OpPause) // so no checkpoint comes
+	must.OK(t, err)
+	p.VM("b").Crash()
+	must.Come(t, "the note for the next colod", func() bool { return crashes.Present() == pair.CrashPanic })
+	_, err = p.do("a", pair.OpCont)
+	must.OK(t, err)
+	must.Come(t, "the end of the note", func() bool { return crashes.Present() == "" })
 }

@@ -41,8 +41,8 @@ type Options struct {
 	Pair, Node string
 	Dir        string                            // in which they are kept
 	Screen     bool                              // the guest is configured with one
-	Primary    func() bool                       // clients reach the guest here
-	Boots      func() uint64                     // starts and resets of the guest
+	Primary    func() bool                       // not used
+	Boots      func() uint64                     // how often the guest was started, reset or overwritten
 	Console    func(limit int64) ([]byte, error) // the end of what it has printed
 	Log        zerolog.Logger
 }
@@ -80,9 +80,9 @@ func (c *Crashes) Keep(ctx context.Context, kind pair.CrashKind, screen platform
 		return
 	}
 	err := os.MkdirAll(c.Dir, 0o700)
-	if err == nil && c.Primary() {
+	if err == nil {
 		err = atomicfile.ReplaceQuick(c.presentFile(), []byte(kind))
-		if c.Boots() != c.boots.Load() { // it has reset itself meanwhile
+		if c.Boots() != c.boots.Load() { // it was reset or overwritten meanwhile
 			c.Over()
 		}
 	}
@@ -130,7 +130,7 @@ func (c *Crashes) keepPicture(ctx context.Context, screen platform.Screen, path 
 	}
 }
 
-// presentFile is the file that says how the primary's guest has crashed while it is not rebooted, for the next colod.
+// presentFile is the file that says how the guest here has crashed while it is not rebooted, for the next colod.
 func (c *Crashes) presentFile() string { return filepath.Join(c.Dir, "now") }
 
 // Present is what the colod of a moment ago has written there; "" if nothing. Later, the guest may have restarted itself unseen.
@@ -146,7 +146,7 @@ func (c *Crashes) Present() pair.CrashKind {
 	return ""
 }
 
-// Over: the guest here is reset, or another one is started.
+// Over: the guest here is reset or overwritten, or another one is started.
 func (c *Crashes) Over() {
 	if err := os.Remove(c.presentFile()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		c.Log.Warn().Err(err).Msg("after a restart, colod may reboot the VM for an earlier crash")

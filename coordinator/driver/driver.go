@@ -91,7 +91,8 @@ type Driver struct {
 	clock     clock.Guest
 	clients   guestnet.Watch
 
-	speaking atomic.Bool // this node has the primary
+	speaking atomic.Bool   // this node has the primary
+	revived  atomic.Uint64 // crashed secondaries that a checkpoint has overwritten
 
 	disks  storage.Requests
 	memory session.Memory

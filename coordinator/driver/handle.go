@@ -43,6 +43,7 @@ type vmHandle struct {
 	run       *platform.Running // it, for those who do not know the driver
 
 	hasLeftCOLO atomic.Bool // QEMU has sent COLO_EXIT
+	hasCrashed  atomic.Bool // the next colod may find a note of a crash
 
 	confined, confinedWhy string // see api.VMStatus
 }

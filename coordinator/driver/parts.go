@@ -45,7 +45,7 @@ func (d *Driver) openParts(o Options) pair.Start {
 	})
 	d.Crashes = crash.New(crash.Options{
 		Pair: d.cfg.Name, Node: d.node, Dir: filepath.Join(d.state, "crashes"), Screen: d.cfg.VM.Screen, Log: d.log,
-		Primary: d.speaking.Load, Boots: d.supervision.Guest.Boots.Load,
+		Boots:   func() uint64 { return d.supervision.Guest.Boots.Load() + d.revived.Load() },
 		Console: func(limit int64) ([]byte, error) { return console.End(d.dir, limit) },
 	})
 	d.Sessions.storage, d.Sessions.cards = d.disks.Disks, len(d.cfg.Cards())

@@ -83,7 +83,7 @@ func (n *node) act(a pair.Action) {
 				return pair.VMFound{Op: a.Op, Outside: v != nil && v.alive}
 			}
 			v.id = a.Op
-			if v.g.crashed && (v.peer == nil || v.primary) { // which colod has kept
+			if v.noted || v.g.crashed && (v.peer == nil || v.primary) { // which colod has kept
 				defer v.event(0, func(id uint64, _ time.Time) pair.Event { return pair.GuestCrashed{VM: id, Kind: pair.CrashPanic} })
 			}
 			return pair.VMFound{Op: a.Op, Found: true, Paused: v.paused}
@@ -336,6 +336,7 @@ func (n *node) launch(a pair.LaunchVM) {
 // boot lets a new guest run.
 func (v *vm) boot() {
 	w := v.n.w
+	v.noted = false
 	v.g = guest{incarnation: w.incarnation, tsBase: uint32(w.rng.Uint64()), tsAt: w.now, written: v.g.written}
 	v.loaded = true
 	for d := 200 * ms; d < 4*sec; d *= 2 { // it makes itself known, as guests do

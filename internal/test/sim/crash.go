@@ -23,6 +23,6 @@ func (v *vm) crash(kind pair.CrashKind) {
 		return
 	}
 	v.n.w.logf("the guest of %s crashes", v.n.name)
-	v.g.crashed = true
+	v.g.crashed, v.noted = true, v.peer != nil && !v.primary
 	v.event(v.n.w.between(0, ms), func(id uint64, _ time.Time) pair.Event { return pair.GuestCrashed{VM: id, Kind: kind} })
 }

@@ -3,10 +3,13 @@ package sim
 import (
 	"testing"
 	"time"
+
+	"colod/internal/test/need"
 )
 
 // TestMutations: each deliberate fault is found, by the check that it belongs to and within few stories.
 func TestMutations(t *testing.T) {
+	need.Time(t)
 	const limit = 3000
 	kinds := map[Mutation][]string{
 		AckBeforeLog:      {"input commit"},

@@ -7,6 +7,9 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"colod/internal/test/need"
+	"colod/internal/test/testlen"
 )
 
 var (
@@ -29,7 +32,11 @@ func stories(t *testing.T, name string, seeds uint64, opt Options) Stats {
 		}
 		return res.Stats
 	}
-	first, seeds := number(t, "COLOD_SIM_FIRST", 1), number(t, name, seeds)
+	first := uint64(1)
+	if !opt.Deaf && !opt.SetBack && !opt.BadDisks && !opt.Power { // these are judged by their sums
+		first, seeds = testlen.SampleRange(first, seeds)
+	}
+	first, seeds = number(t, "COLOD_SIM_FIRST", first), number(t, name, seeds)
 	var sum Stats
 	began := time.Now()
 	virtual, bad := int64(0), 0
@@ -87,6 +94,13 @@ func TestCrashes(t *testing.T) {
 	}
 }
 
+// TestCrashedSecondaryIsAdopted: both copies hang, the primary's host dies, and the other colod is restarted.
+func TestCrashedSecondaryIsAdopted(t *testing.T) {
+	if res := NewRunner().Run(11441, Options{Crashes: true}); res.Failed != "" || res.Stats.Rebooted > 0 {
+		t.Errorf("an operator had to reboot the guest %d times; %s", res.Stats.Rebooted, res.Failed)
+	}
+}
+
 // TestLostInput: a secondary's guest that misses some of its input costs checkpoints, and no client anything.
 func TestLostInput(t *testing.T) { stories(t, "COLOD_SIM_INPUT", 200, Options{Mutation: InputDropped}) }
 
@@ -106,6 +120,7 @@ func number(t *testing.T, name string, def uint64) uint64 {
 // primary runs only where nobody can tell, and not for long. No copy overwrites the only disk with
 // a confirmed write before a person has chosen.
 func TestSetBack(t *testing.T) {
+	need.Time(t)
 	sum := stories(t, "COLOD_SIM_SET_BACK", 300, Options{SetBack: true})
 	if *seedFlag == 0 && (sum.Parted == 0 || sum.Namesakes == 0) {
 		t.Errorf("the stories miss their subject: %+v", sum)
@@ -132,6 +147,7 @@ func TestReleases(t *testing.T) {
 
 // TestYields: a winner that cannot run the guest gives way, and no write that a client has seen is lost by that.
 func TestYields(t *testing.T) {
+	need.Time(t)
 	for _, opt := range []Options{{BadDisks: true}, {BadDisks: true, Power: true}} {
 		if sum := stories(t, "COLOD_SIM_YIELDS", 300, opt); *seedFlag == 0 && sum.Yielded == 0 {
 			t.Errorf("the stories miss their subject: %+v", sum)

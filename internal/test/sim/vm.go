@@ -16,6 +16,7 @@ type vm struct {
 	paused bool // somebody stopped it
 	copies bool // the end of the first copy is under way
 	loose  bool // runs without colod
+	noted  bool // its guest has crashed as a secondary, and colod has seen no STOP since
 	unseen bool // its guest had crashed when colod let it go: the next colod cannot know
 	frozen bool // hangs: neither guest nor monitor does anything
 	loaded bool // has a guest, not only a place for one
@@ -134,7 +135,7 @@ func vmResumed(id uint64, at time.Time) pair.Event { return pair.VMResumed{VM: i
 
 func (v *vm) halt() {
 	if !v.halted {
-		v.halted = true
+		v.halted, v.noted = true, v.noted && (!v.n.up || v.n.exited)
 		v.event(v.n.w.between(0, ms), vmStopped)
 	}
 }
