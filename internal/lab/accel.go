@@ -1,10 +1,13 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"colod/internal/sys/procstat"
 	"colod/internal/workload/image"
@@ -17,6 +20,23 @@ type accelVerdict struct {
 	Boot  string `json:"boot"`
 	Accel string `json:"accel"`
 	Why   string `json:"why"`
+}
+
+// readAccel returns "kvm", "tcg" or "auto". With COLOD_ACCEL, make chooses for all labs that leave it open.
+func readAccel(asked string) (string, error) {
+	if asked == "" || asked == "auto" {
+		asked = cmp.Or(os.Getenv("COLOD_ACCEL"), "auto")
+	}
+	switch asked = strings.ToLower(asked); asked {
+	case "kvm":
+		if _, err := os.Stat("/dev/kvm"); err != nil {
+			return "", fmt.Errorf("KVM was asked for: %w; load kvm_intel or kvm_amd, or choose tcg", err)
+		}
+	case "tcg", "auto":
+	default:
+		return "", fmt.Errorf("accelerator %q: want kvm, tcg or auto", asked)
+	}
+	return asked, nil
 }
 
 // detectAccel finds out whether guests can run under KVM here, by letting one

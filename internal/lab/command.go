@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"colod/internal/lab/toolpath"
 	"colod/internal/workload/client"
 	"colod/internal/workload/guest"
 	"colod/internal/workload/image"
@@ -36,6 +37,7 @@ from Debian into a cache and not installed. Everything is removed by 'colod lab 
   colod lab fault kill-vm
   colod lab status
   colod lab down`,
+		PersistentPreRun: func(*cobra.Command, []string) { toolpath.Complete() },
 	}
 	root.PersistentFlags().StringVar(&name, "name", DefaultName, "name of the lab; labs of different names do not touch each other")
 	root.AddCommand(upCommand(&name), downCommand(&name), execCommand(&name), faultCommand(&name), statusCommand(&name),

@@ -114,7 +114,9 @@ serves them, and check that no client lost a byte. Exit code 0 only if none did.
 			if ctx.Err() != nil && err != nil {
 				err = errors.New("interrupted; the lab is removed")
 			}
-			d.sum.OK = err == nil
+			if d.sum.OK = err == nil; d.sum.OK {
+				d.say(green, "nothing was lost")
+			}
 			d.sum.Seconds = time.Since(d.start).Seconds()
 			if err != nil {
 				d.sum.Error = err.Error()
@@ -362,7 +364,6 @@ func (d *demo) summarise(reports []client.Report) error {
 		d.say(red, "something was lost")
 		return errors.Join(errs...)
 	}
-	d.say(green, "nothing was lost")
 	return nil
 }
 

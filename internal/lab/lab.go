@@ -23,6 +23,7 @@ import (
 	"syscall"
 	"time"
 
+	"colod/internal/lab/toolpath"
 	"colod/internal/lab/volume"
 	"colod/internal/sys/procstat"
 	"colod/internal/util/lazyre"
@@ -62,7 +63,7 @@ type Options struct {
 	Changing  int      // MiB of memory that the guest checks and changes all the time, and as much in which the copies differ; 0
 	Machine   string   // type of the guest's machine, such as "q35"; "": colod's default
 	QEMU      string   // program that runs the guests, a name or a path; "qemu-system-x86_64"
-	Accel     string   // "kvm", "tcg", or "auto": the first that works; "auto"
+	Accel     string   // "kvm", "tcg", or "auto": that of COLOD_ACCEL, or the first that works; "auto"
 	CPU       string   // model of the guest's processor, as QEMU names it; "": what suits the accelerator
 	Program   string   // the colod binary for nodes and guest; this process's own
 	// Releases are the colod binaries of nodes that run another release, by node.
@@ -235,38 +236,6 @@ func Open(name string) (*Lab, error) {
 	return l, nil
 }
 
-// findQEMU is the path of the QEMU asked for, as the nodes understand it, too; "" is that of qemuBinary.
-func findQEMU(asked string) (string, error) {
-	if asked == "" {
-		return "", nil
-	}
-	found, err := exec.LookPath(asked)
-	if err != nil {
-		return "", fmt.Errorf("find QEMU: %w", err)
-	}
-	return filepath.Abs(found)
-}
-
-// requirements names everything missing on this machine at once.
-func requirements(qemu string) error {
-	var missing []string
-	if os.Geteuid() != 0 {
-		missing = append(missing, "root (network namespaces, taps and tc need it: use sudo)")
-	}
-	for _, tool := range []struct{ name, pkg string }{{"ip", "iproute2"}, {qemu, "qemu-system-x86"}} {
-		if _, err := exec.LookPath(tool.name); err != nil {
-			missing = append(missing, fmt.Sprintf("%s (package %s: make setup installs it)", tool.name, tool.pkg))
-		}
-	}
-	if _, err := os.Stat("/dev/net/tun"); err != nil {
-		missing = append(missing, "/dev/net/tun (modprobe tun)")
-	}
-	if len(missing) > 0 {
-		return fmt.Errorf("bring lab up: this machine lacks %s", strings.Join(missing, "; "))
-	}
-	return nil
-}
-
 // Up makes a lab and waits until its guest serves and, unless it is native, is
 // protected. When it fails, nothing is left.
 func Up(ctx context.Context, opt Options) (_ *Lab, err error) {
@@ -274,10 +243,14 @@ func Up(ctx context.Context, opt Options) (_ *Lab, err error) {
 	if err != nil {
 		return nil, err
 	}
+	toolpath.Complete()
 	if opt.QEMU, err = findQEMU(opt.QEMU); err != nil {
 		return nil, err
 	}
-	if err := requirements(cmp.Or(opt.QEMU, qemuBinary)); err != nil {
+	if err := checkMachine(cmp.Or(opt.QEMU, qemuBinary)); err != nil {
+		return nil, err
+	}
+	if opt.Accel, err = readAccel(opt.Accel); err != nil {
 		return nil, err
 	}
 	opt.Mode, opt.SMP, opt.Memory = cmp.Or(opt.Mode, "lockstep"), cmp.Or(opt.SMP, 1), cmp.Or(opt.Memory, "256M")
@@ -291,6 +264,11 @@ func Up(ctx context.Context, opt Options) (_ *Lab, err error) {
 	if opt.Program == "" {
 		if opt.Program, err = os.Executable(); err != nil {
 			return nil, fmt.Errorf("bring lab up: find own program: %w", err)
+		}
+	}
+	if !opt.Native && !opt.Bare {
+		if err := checkQEMU(ctx, cmp.Or(opt.QEMU, qemuBinary)); err != nil {
+			return nil, err
 		}
 	}
 	if err := l.claim(opt); err != nil {
@@ -308,7 +286,7 @@ func Up(ctx context.Context, opt Options) (_ *Lab, err error) {
 		return nil, err
 	}
 	verdict := accelVerdict{Accel: opt.Accel, Why: "asked for"}
-	if opt.Accel == "" || opt.Accel == "auto" {
+	if opt.Accel == "auto" {
 		if verdict, err = detectAccel(ctx, cmp.Or(opt.QEMU, qemuBinary), img, l.progress); err != nil {
 			return nil, err
 		}
@@ -363,7 +341,7 @@ func Up(ctx context.Context, opt Options) (_ *Lab, err error) {
 		if l.state.Shim, err = buildShim(ctx); err != nil {
 			return nil, err
 		}
-		l.progress("no KVM (" + gist(l.state.Why) + "): QEMU emulates, with the TCG shim " + l.state.Shim)
+		l.progress("QEMU emulates (" + gist(l.state.Why) + "), with the TCG shim " + l.state.Shim)
 	}
 	if err := l.save(); err != nil {
 		return nil, err

@@ -16,6 +16,7 @@ import (
 	"colod/coordinator/config"
 	"colod/internal/certs"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 func TestNames(t *testing.T) {
@@ -67,6 +68,7 @@ func TestNodeConfiguration(t *testing.T) {
 }
 
 func TestLeaksSeesADirectory(t *testing.T) {
+	need.Root(t)
 	const name = "leak-test"
 	if left := Leaks(name); len(left) != 0 {
 		t.Fatalf("before anything was made: %q", left)
@@ -193,6 +195,7 @@ func TestSilent(t *testing.T) {
 
 // TestStartIn: a program that was started is there for who looks for the lab's processes.
 func TestStartIn(t *testing.T) {
+	need.Programs(t, "ip")
 	ns := fmt.Sprintf("colod-start-%d", os.Getpid())
 	if out, err := exec.Command("ip", "netns", "add", ns).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)

@@ -11,14 +11,13 @@ import (
 
 	"colod/internal/lab/volume"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // TestCutPower: a cut keeps what was synced, loses the rest and changes the boot ID. Down frees the
 // loop devices, also without the lab's state and while a process of the node has a file open.
 func TestCutPower(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root")
-	}
+	need.Root(t)
 	ctx := t.Context()
 	l, err := newLab(fmt.Sprintf("t%s-cut", strconv.FormatInt(int64(os.Getpid()), 36)), nil)
 	must.OK(t, err)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 	"colod/internal/test/netnstest"
 	"colod/qmp/qmptest"
 )
@@ -94,6 +95,7 @@ func TestRemoveFindsMembersOfAnotherProcess(t *testing.T) {
 }
 
 func TestErrors(t *testing.T) {
+	need.Programs(t, "etcd")
 	dir := filepath.Join(t.TempDir(), "c")
 	used := t.TempDir()
 	must.OK(t, os.WriteFile(filepath.Join(used, "x"), nil, 0o600))

@@ -12,15 +12,14 @@ import (
 	"colod/internal/sys/activity"
 	"colod/internal/sys/nbd"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 	"colod/internal/util/atomicfile"
 )
 
 // cutAfter lets write make a file, cuts the power at once, and returns what is left of the file.
 func cutAfter(t *testing.T, kind string, write func(path string)) []byte {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("needs root")
-	}
+	need.Root(t)
 	runtime.LockOSThread() // for good: the thread ends with the test, and its mounts with it
 	must.OK(t, unix.Unshare(unix.CLONE_NEWNS))
 	must.OK(t, unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""))

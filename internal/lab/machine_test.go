@@ -1,0 +1,34 @@
+package lab
+
+import (
+	"strings"
+	"testing"
+
+	"colod/internal/test/need"
+	"colod/internal/test/standin"
+)
+
+// TestFaultyQEMUIsRefusedFirst: the lab makes nothing for a QEMU that cannot protect its VM, and offers another one.
+func TestFaultyQEMUIsRefusedFirst(t *testing.T) {
+	need.Root(t)
+	for name, build := range map[string]standin.Build{"8.2.2": standin.SecondaryDies, "10.0.2": standin.EndsMigration} {
+		t.Run(name, func(t *testing.T) {
+			standin.QEMU(t, build)
+			_, err := Up(t.Context(), Options{Name: "faulty-qemu", Program: "/nonexistent"})
+			if err == nil || !strings.Contains(err.Error(), "cannot protect a VM") || !strings.Contains(err.Error(), "root.sh make demo") {
+				t.Errorf("got %v", err)
+			}
+		})
+	}
+}
+
+func TestAccelOfMake(t *testing.T) {
+	for _, c := range []struct{ variable, option, want string }{
+		{"", "", "auto"}, {"tcg", "", "tcg"}, {"TCG", "auto", "tcg"}, {"kvm", "tcg", "tcg"}, {"yes", "", ""},
+	} {
+		t.Setenv("COLOD_ACCEL", c.variable)
+		if got, err := readAccel(c.option); got != c.want || (err == nil) != (got != "") {
+			t.Errorf("%+v: %q, %v", c, got, err)
+		}
+	}
+}
