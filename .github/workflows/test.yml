@@ -1,15 +1,32 @@
-# The units of make release, each in a new Debian 12 on a runner with KVM. See docs/dev/testing.md.
+# make test for each push. On request, the units of make release or the benchmark. Each runs in a new Debian 12.
 name: test
 on:
   push: {branches: [main]}
   pull_request:
   workflow_dispatch:
     inputs:
-      bench: {description: Run make bench instead of the tests, type: boolean}
+      bench: {description: Run make bench instead of the units, type: boolean}
+concurrency:
+  group: ${{ github.event_name }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name != 'workflow_dispatch' }}
 permissions: {contents: read}
 
 jobs:
+  test:
+    if: github.event_name != 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+        with: {fetch-depth: 0} # tests build earlier releases
+      - uses: actions/setup-go@v6
+        with: {go-version-file: go.mod}
+      - run: |
+          sudo env "PATH=$PATH" "GOCACHE=$(go env GOCACHE)" "GOMODCACHE=$(go env GOMODCACHE)" \
+            deploy/test/root.sh --suite bookworm make test
+
   list:
+    if: github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
     outputs:
       units: ${{ inputs.bench && '["bench"]' || steps.list.outputs.units }}
@@ -37,13 +54,15 @@ jobs:
         with: {fetch-depth: 0} # tests build earlier releases
       - uses: actions/setup-go@v6
         with: {go-version-file: go.mod}
-      - run: sudo apt-get update && sudo apt-get install -y mmdebstrap debian-archive-keyring
       - run: |
           goal=(test-full "ONLY=$UNIT" REQUIRE=kvm)
           [[ $UNIT != bench ]] || goal=(bench)
-          sudo env "PATH=$PATH" deploy/test/root.sh --suite bookworm --keep "$KEPT" make "${goal[@]}"
+          sudo env "PATH=$PATH" deploy/test/root.sh --suite bookworm --keep .ci --keep "$KEPT" make "${goal[@]}"
       - uses: actions/upload-artifact@v4
         if: always()
         with:
           name: ${{ env.KEPT }}-${{ strategy.job-index }}
-          path: ${{ env.KEPT }}
+          include-hidden-files: true
+          path: |
+            ${{ env.KEPT }}
+            .ci/receipts.jsonl

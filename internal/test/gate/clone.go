@@ -26,7 +26,7 @@ cd "$dir/colod"
 git checkout -q --detach "$commit"
 "$@" 3<&- 4<&-`
 
-var ofMachine = regexp.MustCompile(`^(PATH|HOME|USER|LANG|TMPDIR|XDG_\w+|SSH_\w+|SSL_\w+|\w+_CA(_CERTS|_BUNDLE|INFO)|(?i:\w+_proxy|npm_config_\w+)|GO(ROOT|PATH|CACHE|MODCACHE|PROXY|SUMDB|NOSUMDB|TOOLCHAIN))=`)
+var ofMachine = regexp.MustCompile(`^(PATH|HOME|USER|SUDO_UID|LANG|TMPDIR|XDG_\w+|SSH_\w+|SSL_\w+|\w+_CA(_CERTS|_BUNDLE|INFO)|(?i:\w+_proxy|npm_config_\w+)|GO(ROOT|PATH|CACHE|MODCACHE|PROXY|SUMDB|NOSUMDB|TOOLCHAIN))=`)
 
 // makeCommand passes on only those variables that describe the machine. Others could change what is
 // tested, such as COLOD_PROGRAM or GOFLAGS.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 func TestMain(m *testing.M) {
@@ -22,7 +23,7 @@ func TestMain(m *testing.M) {
 
 // The units of this project note that they ran, and do what files in $HOME say.
 const makefile = `list-units:
-	@printf '%s\n' code 'manual pages deploy/b' 'run/a.sh' 'kvm needs=kvm' 'debian kernel deploy/b.sh'
+	@printf '%s\n' 'code core' 'manual core pages assets deploy/test/b' 'run/a.sh deploy/test/a.sh' 'kvm core needs=kvm' 'debian kernel deploy/test/b.sh'
 code manual run/a.sh kvm debian:
 	@printf '$@ ' >>~/ran; test -z "$$COLOD_PROGRAM"; test ! -e ~/$@ || . ~/$@
 probe/kvm:
@@ -38,11 +39,12 @@ type project struct {
 }
 
 func newProject(t *testing.T) project {
+	need.Programs(t, "git", "make", "pgrep", "flock")
 	p := project{t, t.TempDir()}
 	must.OK(t, os.MkdirAll(p.home+"/top/deploy", 0o700))
 	must.OK(t, os.WriteFile(p.home+"/top/Makefile", []byte(makefile), 0o600))
 	must.OK(t, os.WriteFile(p.home+"/top/deploy/release.sh", []byte("#!/bin/sh\nmkdir $3; cp $2 $5 $3"), 0o700))
-	p.runShell(`git init -q; mkdir ~/tmp; echo 'echo missing: no device' >~/probe; printf 'dist\nreceipts\n' >.gitignore`)
+	p.runShell(`git init -q; mkdir -p ~/tmp .ci deploy/test coordinator/web/assets; touch .ci/run; echo 'echo missing: no device' >~/probe; printf 'dist\nreceipts\n' >.gitignore`)
 	p.commitChange("code.go")
 	return p
 }
@@ -85,28 +87,87 @@ func TestOnlyReadersOfAChangeRepeat(t *testing.T) {
 	p.expectRun("-only code", "code", false, "4 to do")
 	p.expectRun("", "manual run/a.sh debian", true, "it needs kvm: no device")
 	for file, ran := range map[string]string{
-		"README.md": "manual", "a.sh": "run/a.sh", "x_test.go": "", "code.go": allUnits, "sourced.sh": allUnits,
-		"deploy/b.sh": "manual debian", "deploy/b.c": "manual",
+		"README.md": "manual", "deploy/test/a.sh": "run/a.sh", "x_test.go": "", "code.go": "code manual", "coordinator/web/assets/vm.js": "manual",
+		"deploy/test/b.sh": "manual debian", "deploy/test/b.c": "manual",
 	} {
 		p.commitChange(file)
 		p.expectRun("", ran, true, "4 passed")
 	}
-	p.runShell(`mkdir -p .ci/receipts; cp receipts/*.json .ci/receipts; git add -f .ci`)
 	p.commitChange("x_test.go")
-	p.runShell(`cd; mv top first; git clone -q first top; cp -r top/.ci/receipts top/`)
+	p.runShell(`cd; mv top first; git clone -q first top; test $(wc -l <top/.ci/receipts.jsonl) = 5`)
 	p.expectRun("", "", true, "4 passed")
-	p.runShell(`echo '{"unit": "co' >receipts/cut.json`)
-	p.expectRun("", "", false, "cut.json is no whole receipt")
+	p.runShell(`cat ../first/.ci/receipts.jsonl >>.ci/receipts.jsonl`)
+	p.expectRun("", "", true, "4 passed")
+	p.runShell(`echo '{"unit": "co' >>.ci/receipts.jsonl`)
+	p.expectRun("", "", false, "receipts.jsonl:6 is no whole receipt")
+}
+
+func TestOldPassIsSignedWithItsCommit(t *testing.T) {
+	p := newProject(t)
+	first := p.runShell("git rev-parse HEAD")
+	p.expectRun("-only debian", "debian", false, "4 to do")
+	p.expectRun("", "code manual run/a.sh", true, "4 passed")
+	p.commitChange("code.go")
+	p.expectRun("", "code manual", true, "2 passes are of earlier code")
+	p.runShell(`sed -n '/"results"/,$p' dist/receipts.json | grep -A2 '"debian"' | grep -q ` + first)
+	p.expectRun("-all -for 0", "", false, "not finished")
+	p.expectRun("-all", "debian run/a.sh", true, "4 passed")
+	p.expectRun("-all", "", true, "4 passed")
+
+	// A failure makes the unit due, although its own files stay.
+	p.commitChange("code.go")
+	p.runShell("echo false >~/debian")
+	p.expectRun("-all -only debian", "debian", false, "1 failed")
+	p.commitChange("code.go")
+	p.runShell("rm ~/debian")
+	p.expectRun("", "code manual debian", true, "4 passed")
+}
+
+// TestCostFollowsTheChange uses this project's own units.
+func TestCostFollowsTheChange(t *testing.T) {
+	need.Programs(t, "make")
+	cmd := exec.Command("make", "-s", "-C", "../../..", "list-units")
+	cmd.Env = append(os.Environ(), "MAKEFLAGS=")
+	list, err := readOutput(cmd)
+	must.OK(t, err)
+	for file, want := range map[string]int{"coordinator/web/assets/vm.js": 3, "qmp/disk/graph.go": strings.Count(list, " core")} {
+		before, err := parseUnits(list, "1\t"+file)
+		must.OK(t, err)
+		var g gate
+		for _, u := range before {
+			g.receipts = append(g.receipts, receipt{Unit: u.name, digests: u.digests, Result: passed})
+		}
+		g.units, err = parseUnits(list, "2\t"+file)
+		must.OK(t, err)
+		if due := g.queueUnits(); len(due) != want || 2*len(due) > len(before) {
+			t.Errorf("%s makes %d of %d units due, want %d and at most half", file, len(due), len(before), want)
+		}
+	}
+}
+
+func TestFailureIsNamed(t *testing.T) {
+	for log, want := range map[string]string{
+		"--- FAIL: TestA (1s)\n    --- FAIL: TestA/x (1s)\n--- FAIL: TestAB (0s)\nFAIL\tcolod/qmp\t1s": "TestA/x, TestAB",
+		"panic: test timed out\n\trunning tests:\n\t\tTestSlow (10m0s)\n\nFAIL\tcolod/qmp\t600s":       "TestSlow",
+		"FAIL\tcolod/qmp [build failed]":                                                   "colod/qmp",
+		"ok      units\nFAILED  scripts: shellcheck":                                       "scripts: shellcheck",
+		"setup.sh\n== hosts (1 s)\n== the witness (9 s)\nsetup.sh: no answer\nits journal": "the witness",
+		"go vet\na.go:1: unused":                                                           "a.go:1: unused",
+	} {
+		if got := nameFailure(log + "\nmake: *** [Makefile:1: unit] Error 1\n"); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
 }
 
 func TestStoriesAreReadByBothKindsOfTests(t *testing.T) {
-	const list, file = "lab e2e\nunit tests\nplaybooks\n", "\tinternal/test/stories/play.go"
+	const list, file = "lab core e2e\nunit core tests\nplaybooks core\n", "\tinternal/test/stories/play.go"
 	before, err := parseUnits(list, "1"+file)
 	must.OK(t, err)
 	after, err := parseUnits(list, "2"+file)
 	must.OK(t, err)
 	for i, u := range after {
-		if repeats := u.key != before[i].key; repeats != (u.name != "playbooks") {
+		if repeats := u.Key != before[i].Key; repeats != (u.name != "playbooks") {
 			t.Errorf("%s repeats: %v", u.name, repeats)
 		}
 	}
@@ -114,12 +175,17 @@ func TestStoriesAreReadByBothKindsOfTests(t *testing.T) {
 
 func TestFailureKeepsFromSigning(t *testing.T) {
 	p := newProject(t)
-	p.runShell("echo false >~/manual")
+	p.runShell(`echo "echo '--- FAIL: TestRace (1s)'; false" >~/manual`)
 	p.expectRun("", allUnits, false, "has failed")
 	p.expectRun("-only code", "", false, "has failed")
 	p.runShell("rm ~/manual")
-	p.expectRun("", "manual", true, "attempts: 1 failed")
-	p.runShell(`grep -q '"result": "failed"' dist/receipts.json; test $(grep -h seed receipts/*manual.json | sort -u | wc -l) = 1`)
+	p.expectRun("", "manual", false, "TestRace had failed with this code")
+	p.expectRun("", "", false, "TestRace had failed with this code")
+	p.commitChange("README.md")
+	p.expectRun("", "manual", false, "TestRace had failed with this code")
+	p.runShell(`sed -i '/"failed"/s/}$/, "cause": "the disk was full"}/' .ci/receipts.jsonl`)
+	p.expectRun("", "", true, "TestRace had failed: the disk was full (attempts: 1 failed")
+	p.runShell(`grep -q '"cause": "the disk was full"' dist/receipts.json; test $(grep manual .ci/receipts.jsonl | grep -o 'seed":[0-9]*' | sort -u | wc -l) = 1`)
 }
 
 func TestChangeDuringTheRunStaysOut(t *testing.T) {
@@ -149,7 +215,8 @@ func TestNotRunHere(t *testing.T) {
 	p.runShell("echo echo missing: no device >~/probe")
 	p.expectRun("", "", false, "1 failed")
 	p.runShell("echo true >~/probe; rm ~/kvm")
-	p.expectRun("-require kvm", "kvm", true, "5 passed")
+	p.commitChange("code.go")
+	p.expectRun("-require kvm", "code manual kvm", true, "5 passed")
 	p.expectRun("-require all", "code", false, "TestRoot: required")
 }
 
@@ -174,22 +241,23 @@ func TestKilledRunClearsUpAndContinues(t *testing.T) {
 }
 
 func TestUnitThatCannotEndInTimeWaits(t *testing.T) {
-	u := unit{name: "long", key: "new"}
-	g := gate{units: []unit{u}, receipts: []receipt{{Unit: "long", Key: "old", Result: passed, Seconds: 600}}}
-	if g.isDue(u, 9*time.Minute) || !g.isDue(u, 11*time.Minute) {
+	u := unit{name: "long", core: true, digests: digests{Key: "new"}}
+	g := gate{units: []unit{u}, receipts: []receipt{{Unit: "long", Result: passed, Seconds: 600}}}
+	if g.canEnd(u, 9*time.Minute) || !g.canEnd(u, 11*time.Minute) {
 		t.Error("a unit of ten minutes must begin with eleven left, and not with nine")
 	}
 }
 
 func FuzzGate(f *testing.F) {
-	f.Add("a pages needs=kvm\n", "100644 blob 1\tREADME.md\x00")
+	f.Add("a core pages needs=kvm\n", "100644 blob 1\tREADME.md\x00")
 	f.Add("--- SKIP: TestX\n", `{"result": "passed"}`)
 	f.Fuzz(func(t *testing.T, list, other string) {
 		dir := t.TempDir()
 		must.OK(t, os.WriteFile(filepath.Join(dir, "r.json"), []byte(other), 0o600))
 		new(receipt).readLog(list, true)
+		nameFailure(list)
 		units, _ := parseUnits(list, other)
-		receipts, _ := readReceipts(dir)
+		receipts, _ := readReceipts(filepath.Join(dir, "r.json"))
 		for _, row := range judgeUnits(units, receipts, nil) {
 			if row.Result == passed {
 				t.Errorf("%s has passed without its key", row.Unit)

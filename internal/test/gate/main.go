@@ -1,9 +1,10 @@
-// Command gate runs the units of the tests that have no pass yet, and signs a release when none is left.
+// Command gate runs the units of the tests that are due, and signs a release when none is left.
 // docs/dev/testing.md describes it, and the Makefile has the units.
 package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -23,6 +24,7 @@ import (
 type gate struct {
 	dir, only, key, version string // as the flags say
 	require                 []string
+	all                     bool
 
 	top, commit string
 	lock        *os.File
@@ -32,7 +34,8 @@ type gate struct {
 
 func main() {
 	var g gate
-	flag.StringVar(&g.dir, "receipts", "receipts", "directory of the receipts and logs")
+	flag.StringVar(&g.dir, "receipts", "receipts", "directory of the logs")
+	flag.BoolVar(&g.all, "all", false, "also run the units that are not due, unless they have passed with this code")
 	flag.StringVar(&g.only, "only", "", "run only the units whose whole name matches this regular expression")
 	flag.StringVar(&g.key, "key", "", "SSH key that signs the release; without it, none is built")
 	flag.StringVar(&g.version, "version", "", "number of the release")
@@ -67,9 +70,10 @@ func (g *gate) run(ctx context.Context, end time.Time) error {
 	}
 	limited, cancel := context.WithDeadline(ctx, end)
 	defer cancel()
-	for i, u := range g.units {
-		if isChosen(u.name) && limited.Err() == nil && g.isDue(u, time.Until(end)) {
-			fmt.Printf("%s  unit %d of %d: %s\n", time.Now().Format(time.TimeOnly), i+1, len(g.units), u.name)
+	queue := slices.DeleteFunc(g.queueUnits(), func(u unit) bool { return !isChosen(u.name) })
+	for i, u := range queue {
+		if limited.Err() == nil && g.canEnd(u, time.Until(end)) {
+			fmt.Printf("%s  unit %d of %d: %s\n", time.Now().Format(time.TimeOnly), i+1, len(queue), u.name)
 			if err := g.attemptUnit(limited, u); err != nil {
 				return err
 			}
@@ -79,7 +83,7 @@ func (g *gate) run(ctx context.Context, end time.Time) error {
 	switch counts := printTable(os.Stdout, rows); {
 	case counts[failed] > 0:
 		return fmt.Errorf("commit %.8s has failed, so nothing is signed; the logs are in %s", g.commit, g.dir)
-	case counts[""] > 0 || ctx.Err() != nil:
+	case counts[""] > 0, ctx.Err() != nil, g.all && slices.ContainsFunc(rows, func(s standing) bool { return s.isOld }):
 		return fmt.Errorf("commit %.8s is not finished; the same command continues", g.commit)
 	case g.key == "":
 		return nil
@@ -103,7 +107,7 @@ func (g *gate) readCommit() error {
 		return err
 	}
 	g.commit, g.top, _ = strings.Cut(head, "\n")
-	changes, errChanges := readOutput(exec.Command("git", "status", "--porcelain"))
+	changes, errChanges := readOutput(exec.Command("git", "-C", g.top, "status", "--porcelain", "--", ":!"+receiptsFile))
 	if changes != "" {
 		return errors.New("there are changes that are not committed, and only a commit is tested: see git status")
 	}
@@ -125,30 +129,43 @@ func (g *gate) openReceipts(toRun bool) (err error) {
 	if toRun && syscall.Flock(int(g.lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil {
 		return fmt.Errorf("another run uses %s, or is still clearing up; FOR=0 shows how far it is", g.dir)
 	}
-	g.receipts, err = readReceipts(g.dir)
+	g.receipts, err = readReceipts(filepath.Join(g.top, receiptsFile))
 	return err
 }
 
-// isDue reports whether a unit lacks a pass, and is not known to need more time than is left.
-func (g *gate) isDue(u unit, left time.Duration) bool {
-	took := 0
-	for _, r := range g.receipts {
-		if r.Unit == u.name && r.Result == passed {
-			took = r.Seconds
+// queueUnits returns the units that are due, in the Makefile's order. With -all the others follow, the oldest pass first.
+func (g *gate) queueUnits() []unit {
+	var due, old []unit
+	rows := judgeUnits(g.units, g.receipts, g.require)
+	for _, u := range g.units {
+		if slices.ContainsFunc(rows, func(s standing) bool { return s.Unit == u.name && s.needsRun }) {
+			due = append(due, u)
+		} else if g.all && judgeUnit(u, g.receipts).isOld {
+			old = append(old, u)
 		}
 	}
-	return float64(took) < left.Seconds() && slices.ContainsFunc(judgeUnits(g.units, g.receipts, g.require), func(s standing) bool {
-		return s.Unit == u.name && (s.Result == failed || s.Result != passed && s.Test == "")
+	slices.SortStableFunc(old, func(a, b unit) int {
+		return judgeUnit(a, g.receipts).pass.Began.Compare(judgeUnit(b, g.receipts).pass.Began)
 	})
+	return append(due, old...)
+}
+
+// canEnd reports whether a unit is not known to need more time than is left.
+func (g *gate) canEnd(u unit, left time.Duration) bool {
+	return float64(judgeUnit(u, g.receipts).Seconds) < left.Seconds()
+}
+
+func (g *gate) keepReceipt(r receipt) (err error) {
+	g.receipts, err = saveReceipt(filepath.Join(g.top, receiptsFile), r)
+	return err
 }
 
 // attemptUnit returns an error only if it cannot leave a receipt.
 func (g *gate) attemptUnit(ctx context.Context, u unit) error {
 	began := time.Now()
-	r := receipt{Unit: u.name, Commit: g.commit, Key: u.key, Seed: u.deriveSeed(), Go: runtime.Version(), Processors: runtime.NumCPU(), Began: began.UTC(), Result: stopped}
-	path := r.makePath(g.dir)
-	log, err := os.Create(path + ".log")
-	if err = errors.Join(err, writeJSON(path+".json", r)); err != nil {
+	r := receipt{Unit: u.name, Commit: g.commit, digests: u.digests, Seed: u.deriveSeed(), Go: runtime.Version(), Processors: runtime.NumCPU(), Began: began.UTC(), Result: stopped}
+	log, err := os.Create(filepath.Join(g.dir, r.nameLog()))
+	if err = errors.Join(err, g.keepReceipt(r)); err != nil {
 		return err
 	}
 	defer log.Close()
@@ -162,24 +179,22 @@ func (g *gate) attemptUnit(ctx context.Context, u unit) error {
 	if r.OnlyProbed = err != nil || r.Reason != ""; !r.OnlyProbed {
 		err = g.runWatched(ctx, log, "make", u.name, fmt.Sprint("GATE=", r.Seed))
 	}
+	text, errLog := os.ReadFile(log.Name())
 	switch {
+	case errLog != nil && err == nil:
+		return errLog
 	case err == nil && r.Reason != "":
 		r.Result = notRun
 	case err == nil:
 		r.Result = passed
 	case ctx.Err() == nil:
-		r.Result, r.Reason = failed, "see "+filepath.Base(log.Name())
-	}
-	text, err := os.ReadFile(log.Name())
-	if err != nil {
-		return err
+		r.Result, r.Reason = failed, nameFailure(string(text))
 	}
 	installed, _ := exec.Command("qemu-system-x86_64", "--version").Output() // some units need none
-	r.readLog(string(text)+"\n"+string(installed), u.kernel)
+	r.readLog(string(text)+"\n"+string(installed), u.kernel && r.Result == passed)
 	r.Seconds = int(time.Since(began).Seconds())
-	g.receipts = append(g.receipts, r)
 	fmt.Printf("          %s after %d s  %s\n", r.Result, r.Seconds, r.Reason)
-	return writeJSON(path+".json", r)
+	return g.keepReceipt(r)
 }
 
 // missingLine is how a probe says why this machine cannot run a unit.
@@ -194,7 +209,8 @@ func (g *gate) signRelease(rows []standing) error {
 	}
 	defer os.RemoveAll(dir)
 	receipts := filepath.Join(dir, "receipts.json")
-	if err := writeJSON(receipts, map[string]any{"commit": g.commit, "results": rows, "receipts": g.receipts}); err != nil {
+	text, err := json.MarshalIndent(map[string]any{"commit": g.commit, "results": rows, "receipts": g.receipts}, "", "  ")
+	if err = errors.Join(err, os.WriteFile(receipts, append(text, '\n'), 0o644)); err != nil {
 		return err
 	}
 	const script = `make build VERSION="$1"; deploy/release.sh "$1" bin/colod dist "$2" "$3"; cp -rT --remove-destination dist "$4"`

@@ -1,14 +1,17 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"colod/internal/util/atomicfile"
@@ -26,9 +29,9 @@ const (
 
 // receipt is one attempt at a unit.
 type receipt struct {
-	Unit       string    `json:"unit"`
-	Commit     string    `json:"commit"`
-	Key        string    `json:"key"`
+	Unit   string `json:"unit"`
+	Commit string `json:"commit"`
+	digests
 	Seed       uint32    `json:"seed"`
 	Go         string    `json:"go"`
 	QEMU       string    `json:"qemu"`
@@ -36,7 +39,8 @@ type receipt struct {
 	Began      time.Time `json:"began"`
 	Seconds    int       `json:"seconds"`
 	Result     result    `json:"result"`
-	Reason     string    `json:"reason,omitempty"`
+	Reason     string    `json:"reason,omitempty"` // the tests that have failed, or what the machine lacks
+	Cause      string    `json:"cause,omitempty"`  // of a failure, as a person has written it
 	Skipped    []skip    `json:"skipped,omitempty"`
 	// OnlyProbed says that the unit itself has not begun.
 	OnlyProbed bool `json:"only_probed,omitempty"`
@@ -50,59 +54,77 @@ type skip struct {
 	Reason string `json:"reason"`
 }
 
-// makePath returns the receipt's path without an ending. Those of two machines can share a directory.
-func (r *receipt) makePath(dir string) string {
-	return filepath.Join(dir, r.Began.Format("20060102-150405.000000-")+strings.ReplaceAll(r.Unit, "/", "-"))
-}
+// receiptsFile has one receipt per line, so that those of two machines can be joined with cat.
+const receiptsFile = ".ci/receipts.jsonl"
 
-func writeJSON(path string, v any) error {
-	text, err := json.MarshalIndent(v, "", "  ")
-	if err != nil {
-		return err
-	}
-	return atomicfile.Write(path, append(text, '\n'), 0o644)
+// nameLog returns the name of the attempt's log.
+func (r *receipt) nameLog() string {
+	return r.Began.Format("20060102-150405.000000-") + strings.ReplaceAll(r.Unit, "/", "-") + ".log"
 }
 
 // readReceipts returns the oldest first. A damaged one is an error, because it may be of a failure.
-func readReceipts(dir string) ([]receipt, error) {
-	files, err := os.ReadDir(dir)
-	var all []receipt
-	for _, f := range files {
-		if filepath.Ext(f.Name()) != ".json" || f.Name()[0] == '.' {
+func readReceipts(path string) (all []receipt, err error) {
+	text, err := os.ReadFile(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	for i, line := range strings.Split(strings.TrimPrefix(string(text), "\ufeff"), "\n") {
+		if strings.TrimSpace(line) == "" {
 			continue
 		}
 		var r receipt
-		path := filepath.Join(dir, f.Name())
-		text, err := os.ReadFile(path)
-		if err = cmp.Or(err, json.Unmarshal(text, &r)); err != nil || !slices.Contains([]result{passed, failed, notRun, stopped}, r.Result) {
-			return nil, fmt.Errorf("%s is no whole receipt: copy it again, or remove it", path)
+		if json.Unmarshal([]byte(line), &r) != nil || !slices.Contains([]result{passed, failed, notRun, stopped}, r.Result) {
+			return nil, fmt.Errorf("%s:%d is no whole receipt: correct it, or take it from git", path, i+1)
 		}
-		all = append(all, r)
+		r.Cause = strings.TrimSpace(r.Cause)
+		all = addReceipt(all, r)
 	}
-	slices.SortStableFunc(all, func(a, b receipt) int { return a.Began.Compare(b.Began) })
-	return all, err
+	return all, nil
 }
 
-var (
-	testLine    = regexp.MustCompile(`^\s*(?:===|---) ([A-Z]+):? +(\S+)`)
-	testMessage = regexp.MustCompile(`^\s+\w+\.go:\d+: (.*)`)
-	qemuVersion = regexp.MustCompile(`^QEMU emulator version (\S+)`)
-)
+// addReceipt keeps the order. Of two receipts of one attempt, the one that says more stays.
+func addReceipt(all []receipt, r receipt) []receipt {
+	i, known := slices.BinarySearchFunc(all, r, func(a, b receipt) int { return cmp.Or(a.Began.Compare(b.Began), cmp.Compare(a.Unit, b.Unit)) })
+	if !known {
+		return slices.Insert(all, i, r)
+	}
+	if all[i].Result == stopped || r.Cause != "" {
+		all[i] = r
+	}
+	return all
+}
 
-// readLog takes the skips from the output of go test -v, and QEMU's version from the first line that has one.
-func (r *receipt) readLog(log string, withPasses bool) {
-	test, said := "", map[string]string{}
-	for line := range strings.Lines(log) {
-		if m := testLine.FindStringSubmatch(line); m != nil {
-			if test = m[2]; m[1] == "SKIP" {
-				r.Skipped = append(r.Skipped, skip{test, said[test]})
-			} else if m[1] == "PASS" && withPasses {
-				r.Passed = append(r.Passed, test)
-			}
-		} else if m := testMessage.FindStringSubmatch(line); m != nil {
-			said[test] = m[1]
-		} else if m := qemuVersion.FindStringSubmatch(line); m != nil && r.QEMU == "" {
-			r.QEMU = m[1]
+// outdates reports whether the file can do without an earlier receipt.
+func (r *receipt) outdates(old receipt) bool {
+	switch {
+	case old.Unit != r.Unit || !old.Began.Before(r.Began):
+		return false
+	case old.Result == notRun:
+		return r.Result != stopped
+	}
+	return r.Result == passed && (old.Result == passed || old.Code != r.Code)
+}
+
+// saveReceipt reads the file again, because a person or a run with other logs may have changed it.
+func saveReceipt(path string, r receipt) ([]receipt, error) {
+	dir, err := os.Open(filepath.Dir(path))
+	if err != nil {
+		return nil, err
+	}
+	defer dir.Close()
+	if err := syscall.Flock(int(dir.Fd()), syscall.LOCK_EX); err != nil {
+		return nil, err
+	}
+	all, err := readReceipts(path)
+	if err != nil {
+		return nil, err
+	}
+	all = addReceipt(slices.DeleteFunc(all, r.outdates), r)
+	var text bytes.Buffer
+	for _, r := range all {
+		if err := json.NewEncoder(&text).Encode(r); err != nil {
+			return nil, err
 		}
 	}
+	return all, atomicfile.Write(path, text.Bytes(), 0o644)
 }
