@@ -6,31 +6,42 @@ MAKEFLAGS += --no-print-directory
 .DELETE_ON_ERROR:
 .DEFAULT_GOAL := help
 
+export PATH := $(shell tools/path.sh)
+# Git lets root into a checkout of the user whom sudo names. Whoever runs this file trusts its owner, also after su or in a container.
+export SUDO_UID := $(shell stat -c %u .)
+# Before version 4.4, make gives no exported variable to $(shell).
+EXPORTS := export PATH="$(PATH)" SUDO_UID=$(SUDO_UID);
+
 GO      ?= go
 BIN     := bin/colod
 # The next release. A build before it also names its place in the history and its commit, and is older than the release for dpkg.
 NUMBER  := 0.3.0
-VERSION ?= $(patsubst v%,%,$(shell git describe --tags --exact-match --dirty 2>/dev/null || echo "$(NUMBER)$$( \
+VERSION ?= $(patsubst v%,%,$(shell $(EXPORTS) git describe --tags --exact-match --dirty 2>/dev/null || echo "$(NUMBER)$$( \
 	n=$$(git rev-list --count HEAD 2>/dev/null) && echo "-pre$$n.$$(git describe --always --dirty --exclude='*')")"))
 
 # As colod is built, so that all stages but the race detector share what is compiled.
 export CGO_ENABLED := 0
 # What is compiled and linted does not depend on the folder: another clone on this machine need not do it again.
-export GOFLAGS := $(shell $(GO) env GOFLAGS) $(if $(findstring -trimpath,$(shell $(GO) env GOFLAGS)),,-trimpath)
+# The version comes from VERSION, so Go need not ask git.
+export GOFLAGS := $(filter-out -trimpath -buildvcs=%,$(shell $(EXPORTS) $(GO) env GOFLAGS 2>/dev/null)) -trimpath -buildvcs=false
+# A test that lacks root or a program fails, where it would else be skipped (internal/test/need).
+export COLOD_STRICT := 1
 
 # Packages whose tests run under the race detector: those that start a goroutine, also in a test, or have a lock.
 CONCURRENT = { grep -rlE --include='*.go' '^\s*go [[:alpha:](]|\.Go\(|\.AfterFunc\(' .; grep -rlE --include='*.go' --exclude='*_test.go' '"sync(/atomic)?"' .; }
-TESTED = $(filter-out ./internal/test/e2e,$(patsubst colod/%,./%,$(shell $(GO) list -find ./...)))
-RACED = $(filter $(shell $(CONCURRENT) | xargs dirname),$(TESTED))
+TESTED = $(eval TESTED := $(filter-out ./internal/test/e2e,$(patsubst colod/%,./%,$(shell $(EXPORTS) $(GO) list -buildvcs=false -find ./...))))$(TESTED)
+RACED = $(eval RACED := $(filter $(shell $(CONCURRENT) | xargs dirname),$(TESTED)))$(RACED)
 # Those of them that take longest. They begin first, so that none of them ends alone.
-SLOW_RACE := ./coordinator ./coordinator/arbiter/etcd ./proxy
+SLOW_RACE := ./coordinator ./internal/cli ./coordinator/arbiter/etcd ./proxy
 # Many tests wait for a time limit, so one package more is tested at once than there are processors.
 PACKAGES_AT_ONCE := $(shell echo $$(($$(nproc) + 1)))
 # All others but the end-to-end tests, which run alone.
 UNIT = $(filter-out $(RACED),$(TESTED))
 
+# The compiler and the linker are faster with fewer garbage collections. The tests keep Go's default.
+FAST_TOOLS := -toolexec 'env GOGC=400'
 # The gate sets GATE to its seed. It reads the skips from the output, and takes no result from Go's cache.
-GO_TEST = test -vet=off $(if $(GATE),-v -count=1)
+GO_TEST = test $(FAST_TOOLS) -vet=off $(if $(GATE),-v -count=1)
 ifdef GATE
 export COLOD_SEED := $(GATE)
 export RAPID_SEED := $(GATE)
@@ -55,7 +66,7 @@ E2E_PAGES     := ^Test(OrdinaryVM|OrderlyReboot|DrainHost|Upgrade)$$
 E2E_STORIES   := ^TestDiskStories$$
 # VERBOSE= prints only the output of the end-to-end tests that fail.
 VERBOSE       ?= -v
-E2E            = $(GO) test -vet=off -count=1 $(VERBOSE) -timeout 150m ./internal/test/e2e
+E2E            = $(GO) test $(FAST_TOOLS) -vet=off -count=1 $(VERBOSE) -timeout 150m ./internal/test/e2e
 # The seed of all random choices in 'make test'. The second tier takes another one in each run, and prints it.
 SEED ?= $(or $(GATE),1)
 
@@ -77,21 +88,23 @@ RESULTS ?= $(CURDIR)/results.jsonl
 # The campaign that 'make campaign' runs.
 TEST ?= TestTorture
 
-# A program that shows whether a Debian package is there, and the package.
-TOOLS := qemu-system-x86_64:qemu-system-x86 qemu-img:qemu-utils mkfs.ext4:e2fsprogs mkfs.xfs:xfsprogs ip:iproute2 bridge:iproute2 ethtool:ethtool \
+# What tools/setup.sh looks for. Most are a program that shows whether a Debian package is there, and the package.
+LAB := root apt /dev/net/tun:tun
+TOOLS := $(LAB) /dev/loop-control:loop /dev/fuse:fuse \
+	qemu-system-x86_64:qemu-system-x86 qemu-img:qemu-utils mkfs.ext4:e2fsprogs mkfs.xfs:xfsprogs ip:iproute2 bridge:iproute2 ethtool:ethtool \
 	tcpdump:tcpdump ssh:openssh-client scp:openssh-client redis-cli:redis-tools iperf3:iperf3 wget:wget curl:curl \
 	socat:socat cc:gcc dpkg-deb:dpkg etcd:etcd-server promtool:prometheus tshark:tshark \
 	git:git pkill:procps sfdisk:fdisk lzop:lzop zstd:zstd xz:xz-utils genisoimage:genisoimage
 # Those that only the second tier of the tests needs.
 MORE_TOOLS := tmux:tmux chromium:chromium node:nodejs npm:npm mmdebstrap:mmdebstrap
 # The same for the demo, which is the first thing that people run.
-DEMO_TOOLS := qemu-system-x86_64:qemu-system-x86 ip:iproute2 ssh:openssh-client cc:gcc
+DEMO_TOOLS := $(LAB) qemu-system-x86_64:qemu-system-x86 ip:iproute2 ssh:openssh-client cc:gcc
 # Files, and their packages.
 FILES := /usr/include/stdio.h:libc6-dev /usr/lib*/*/libjemalloc.so.2:libjemalloc2 /etc/ssl/certs/ca-certificates.crt:ca-certificates \
 	/usr/share/OVMF/OVMF_CODE_4M.fd:ovmf /usr/share/novnc/core/rfb.js:novnc
 DEMO_FILES := $(wordlist 1,3,$(FILES))
 # The same for a new Debian in a directory, and for booted hosts.
-ROOT_TOOLS := mmdebstrap:mmdebstrap mkfs.ext4:e2fsprogs git:git
+ROOT_TOOLS := root mmdebstrap:mmdebstrap mkfs.ext4:e2fsprogs git:git
 HOSTS_TOOLS := debootstrap:debootstrap dpkg-scanpackages:dpkg-dev ansible-playbook:ansible openssl:openssl
 # The same for the programs that the benchmark native-speed runs.
 NATIVE_TOOLS := javac:default-jdk-headless g++:g++ xz:xz-utils redis-cli:redis-tools git:git
@@ -113,35 +126,48 @@ help:
 
 ##@ Begin here
 
+# KVM has not run on hardware yet, so the first two commands use it only on request.
+ACCEL ?= tcg
+demo test: export COLOD_ACCEL := $(ACCEL)
+EXPLAIN_ACCEL = $(if $(filter tcg,$(ACCEL)),echo "The VMs are emulated. To try KVM: sudo make $@ ACCEL=kvm")
+
 .PHONY: demo
-demo: setup-demo build ## See a VM survive the loss of its primary (about a minute; root)
+demo: setup-demo ## See a VM survive the loss of its primary (root; ACCEL=kvm)
+	@$(MAKE) build
+	@$(EXPLAIN_ACCEL)
 	./$(BIN) lab demo $(DEMO)
 
 .PHONY: test
 test: export COLOD_SEED := $(SEED)
 test: export RAPID_SEED := $(SEED)
-test: setup-test ## Run the first tier of the tests: the main job on real QEMU pairs, lint, and the packages (root; RACE=yes adds the race detector)
-	@deploy/test/stages.sh 'make e2e-main' 'make lint' 'make unit' 'make $(if $(filter-out no 0,$(RACE)),race,concurrent)'
+test: export COLOD_SAMPLE := 1
+test: setup-test ## Run the first tier of the tests: the main job on real QEMU pairs, and the packages (root; ACCEL=kvm, RACE=yes, SEED=2)
+	@$(EXPLAIN_ACCEL)
+	@deploy/test/stages.sh 'make e2e-main' 'make unit' 'make $(if $(filter-out no 0,$(RACE)),race,concurrent)'
 
 .PHONY: check
 check: ## Lint and test the packages that you have changed, without VMs (SINCE=REVISION)
 	@GO=$(GO) tools/check.sh '$(WEB_TESTS)|$(QEMU_TESTS)' $(SINCE)
 
+# It belongs to the checkout's owner, who can then replace what root has built.
+bin:
+	@mkdir -p $@; chown --reference=. $@ 2>/dev/null || true
+
 .PHONY: build
-build: ## Build bin/colod
-	$(GO) build -trimpath -ldflags '-s -w' -o $(dir $(BIN))colod-capture ./cmd/colod-capture
-	$(GO) build -trimpath -ldflags '-s -w -X main.version=$(VERSION)' -o $(BIN) ./cmd/colod
+build: | bin ## Build bin/colod
+	$(GO) build $(FAST_TOOLS) -trimpath -ldflags '-s -w' -o $(dir $(BIN))colod-capture ./cmd/colod-capture
+	$(GO) build $(FAST_TOOLS) -trimpath -ldflags '-s -w -X main.version=$(VERSION)' -o $(BIN) ./cmd/colod
 
 .PHONY: deb
 deb: build ## Build the Debian package for the hosts, in dist
 	deploy/deb/build.sh $(VERSION) $(BIN) dist
 
 .PHONY: witness
-witness: ARCH ?= $(shell $(GO) env GOARCH)
+witness: ARCH ?= $(shell $(EXPORTS) $(GO) env GOARCH)
 witness: ## Build the program for the witness, in dist (ARCH=amd64 or arm64)
 	deploy/witness.sh "$(VERSION)" $(ARCH) dist/colod-witness-$(patsubst v%,%,$(VERSION))-linux-$(ARCH)
 
-##@ Parts of the first tier
+##@ Lint, and the parts of the first tier
 
 .PHONY: lint
 lint: ## Check format, go vet and staticcheck
@@ -157,13 +183,17 @@ lint: ## Check format, go vet and staticcheck
 unit: setup-test ## Run the tests of packages without goroutines
 	@$(GO) $(GO_TEST) -p $(PACKAGES_AT_ONCE) -timeout 10m -skip '$(WEB_TESTS)|^TestInjectedFaults$$' $(UNIT)
 
-test_concurrent = $(GO) $(GO_TEST) $(1) -p $(PACKAGES_AT_ONCE) -timeout 30m -skip '$(WEB_TESTS)|$(QEMU_TESTS)'
+# To cache a result, Go looks at each path that the tests have opened, which takes minutes for these.
+test_concurrent = $(GO) $(GO_TEST) $(1) -count=1 -p $(PACKAGES_AT_ONCE) -timeout 30m -skip '$(WEB_TESTS)|$(QEMU_TESTS)'
 
 .PHONY: concurrent race
 concurrent: setup-test ## Run the tests of all other packages and of colod-witness
 	@echo "$(words $(RACED)) packages; the first result takes a few minutes"
+	@$(MAKE) -j2 concurrent/colod concurrent/witness
+concurrent/colod:
 	@$(call test_concurrent) $(SLOW_RACE) $(RACED)
-	$(WITNESS) $(GO_TEST) -timeout 10m .
+concurrent/witness:
+	@$(WITNESS) $(GO_TEST) -timeout 10m .
 race: setup-test race/witness ## The same under the race detector
 	@CGO_ENABLED=1 $(call test_concurrent,-race) $(SLOW_RACE) $(RACED)
 
@@ -174,9 +204,11 @@ e2e-main: setup-test ## Run the end-to-end tests of the main job: equal and diff
 
 ##@ The second tier (root)
 
-.PHONY: test-full
-test-full: bin/gate ## Run the units of both tiers that have no pass yet (hours; FOR=150m, ONLY=REGEXP, REQUIRE=kvm, RECEIPTS=DIR)
+.PHONY: test-due test-full
+test-due: bin/gate ## Run the units that a release still needs: the core, and those whose own files have changed (FOR=150m, ONLY=REGEXP, REQUIRE=kvm)
 	@$(RUN_GATE)
+test-full: bin/gate ## The same, and then all other units that have not passed with this code (hours)
+	@$(RUN_GATE) -all
 
 .PHONY: test-qemu
 test-qemu: setup-test ## Packages that drive real QEMUs and disks, under the race detector
@@ -206,9 +238,10 @@ test-lab: setup ## test-faults, test-disks and test-guests in one run, which kee
 	$(E2E) -skip '$(E2E_MAIN)|$(E2E_WEB)|$(E2E_ADVICE)'
 
 .PHONY: test-debian13 test-newest qemu-11 e2e-readers test-playbooks
-test-debian13: setup-root ## The demo and e2e-main in a new Debian 13, with its QEMU and a VM made there
-	COLOD_SEED=$(SEED) deploy/test/root.sh make demo e2e-main
-test-newest: ## The same with QEMU 11 from the backports, and the playbooks with Debian 13's Ansible
+test-debian13: ## Type README's commands as an ordinary user of a new Debian 13; of make test, only e2e-main (SUITE=bookworm for Debian 12)
+	deploy/test/root.sh --suite $(or $(SUITE),trixie) --user bash -ec \
+		"$$(deploy/test/recipe.sh try | sed 's/make test/make e2e-main COLOD_ACCEL=$(ACCEL) COLOD_SEED=$(SEED) VERBOSE=$(VERBOSE)/')"
+test-newest: ## The main job with QEMU 11 from the backports, and playbooks with Debian 13's Ansible
 	$(call run_targets,$(NEWEST_UNITS))
 qemu-11: setup-test
 	@qemu-system-x86_64 --version | grep -E '^QEMU emulator version (1[1-9]|[2-9][0-9])\.' || { echo "this QEMU is older than 11" >&2; exit 1; }
@@ -261,29 +294,37 @@ STORY_UNITS  := $(addprefix stories/,1 2 3 4) notes/1 notes/2
 RACE_UNITS   := $(addprefix race/,coordinator-1 coordinator-2 parts others)
 PLAYS        := two-1 two-2 three-1 three-2
 DEPLOY_UNITS := $(PLAYS:%=playbooks/%) trial/faults
-NEWEST_UNITS := newest/qemu newest/deploy $(PLAYS:%=newest/%)
+NEWEST_UNITS := newest/qemu newest/deploy newest/two-1
 KVM_UNITS    := $(addprefix kvm/,counts one two modes planned bond trial trial-bond)
+CORE_SCRIPTS := $(addprefix deploy/test/,setup.sh reboot.sh restore.sh)
 
-# After its name, a unit has the kinds of files that it reads beside the code (fileKinds in internal/test/gate). A path is the
-# beginning of scripts that only the units with that path run. TestUnitsKnowTheirScripts in docs checks them.
+# After its name, a unit has its traits (parseUnit in internal/test/gate):
+#   core      it must pass at the signed code. Those that have found most faults come first
+#   a kind    of files that it reads beside the code, such as tests or pages
+#   a path    the beginning of its own files. A unit outside the core is due only when these change
+uses = $$(tools/uses.sh $(addprefix deploy/,$(1)))
+E2E_READS  = e2e $(call uses,test/disk.sh test/qemu.sh)
+ROOT_FILES = deploy/test/root.sh tools/setup.sh tools/path.sh
+PLAY_FILES = deploy/ansible/ $(call uses,test/playbooks.sh)
+KVM_FILES  = deploy/test/kvm $$(tools/uses.sh deploy/test/kvm*.sh | sed 's,deploy/test/kvm\S* ,,g')
 .PHONY: list-units
 list-units: ## Name the units, each of which is a target
-	@printf '%s tests e2e\n' lint
-	@printf '%s tests e2e pages scripts\n' unit race/internal
-	@printf '%s tests pages\n' $(RACE_UNITS) race/witness test-qemu test-injected
-	@printf '%s e2e pages\n' e2e-main test-debian13 newest/qemu lab/pages
-	@printf '%s pages scripts\n' check-deploy newest/deploy
-	@printf '%s tests e2e\n' test-web
-	@printf '%s e2e\n' $(LAB_UNITS) lab/stories-1 lab/stories-2 test-advice
-	@printf '%s pages deploy/test/upgrade.sh\n' test-upgrade
-	@printf '%s\n' test-ocf 'trial/faults deploy/test/trial.sh' model bench-quick
-	@printf '%s deploy/test/playbooks.sh\n' $(PLAYS:%=playbooks/%) $(PLAYS:%=newest/%)
-	@for script in $(LIBVIRT_SCRIPTS) $(DEPLOY_SCRIPTS) $(MANUAL_SCRIPTS); do \
-		echo run/$$script $$(grep -qE '^[^#]*(typed|recipe|\.md\b)' $$script && echo pages) $$(grep -q 'go test' $$script && echo tests kernel); \
+	@printf '%s core tests\n' $(filter-out notes/2,$(STORY_UNITS))
+	@printf "%s core $(E2E_READS)\n" $(LAB_UNITS) lab/stories-1 'lab/pages pages' 'e2e-main pages' test-advice 'test-web tests assets'
+	@printf '%s core tests e2e\n' lint 'unit pages scripts assets' 'race/internal pages scripts'
+	@printf '%s core tests pages\n' $(patsubst race/parts,'race/parts assets',$(RACE_UNITS)) race/witness test-qemu test-injected
+	@printf '%s core\n' 'newest/qemu e2e pages $(ROOT_FILES)' "kvm/one $(KVM_FILES)" "test-upgrade pages $(call uses,test/upgrade.sh)"
+	@for script in $(CORE_SCRIPTS) $(filter-out $(CORE_SCRIPTS),$(LIBVIRT_SCRIPTS) $(DEPLOY_SCRIPTS) $(MANUAL_SCRIPTS)); do \
+		has() { grep -qE "^[^#]*($$1)" $$script && echo "$$2"; }; \
+		echo run/$$script $$([[ '$(CORE_SCRIPTS)' == *$$script* ]] && echo core) $$(has 'typed|recipe|\.md\b' pages) \
+			$$(has 'go test' 'tests kernel internal/sys/sandbox/') $$(has ansible deploy/ansible/) $$(tools/uses.sh $$script); \
 	done
-	@printf '%s tests\n' $(STORY_UNITS)
-	@printf '%s deploy/test/kvm\n' 'kvm/netfilter tests pages kernel' 'kvm/qmp tests' $(KVM_UNITS) 'kvm/hardware needs=kvm' | \
-		sed '/^kvm.trial/s,$$, deploy/test/trial.sh,'
+	@printf '%s internal/test/stories/\n' 'notes/2 tests' 'lab/stories-2 e2e internal/test/e2e/stories_test.go'
+	@printf '%s\n' 'model docs/dev/model/' "test-ocf deploy/ocf/" "trial/faults $(call uses,test/trial.sh)" 'check-deploy pages scripts deploy/'
+	@printf '%s $(ROOT_FILES)\n' 'test-debian13 e2e pages deploy/test/recipe.sh' 'newest/deploy pages scripts deploy/check.sh deploy/ansible/'
+	@printf "%s $(PLAY_FILES)\n" $(PLAYS:%=playbooks/%) 'newest/two-1 $(ROOT_FILES)'
+	@printf "%s $(KVM_FILES)\n" 'kvm/netfilter tests pages kernel netfilter/' 'kvm/qmp tests qmp/kvm_test.go' $(filter-out kvm/one,$(KVM_UNITS)) \
+		'kvm/hardware needs=kvm' | sed "/^kvm.trial/s,$$, $(call uses,test/trial.sh),"
 
 race/coordinator-1: TO_RACE = -run '^Test[A-Q]' ./coordinator
 race/coordinator-2: TO_RACE = -run '^(Test[^A-Q]|[^T])' ./coordinator
@@ -319,7 +360,7 @@ trial/faults: setup-hosts build
 newest/qemu: IN_ROOT := e2e-main e2e-readers
 newest/deploy: IN_ROOT := check-deploy
 $(PLAYS:%=newest/%): IN_ROOT = playbooks/$(@F)
-$(NEWEST_UNITS): setup-root
+newest/qemu newest/deploy $(PLAYS:%=newest/%):
 	deploy/test/root.sh --backports make qemu-11 $(IN_ROOT)
 
 KEEPING = $(if $(KEEP),KEEP=$(KEEP)/$(@F))
@@ -349,11 +390,12 @@ probe/kvm: setup-demo build
 	trap '$(BIN) lab --name kvm-$$$$ down' EXIT; lab=$$($(BIN) lab --name kvm-$$$$ up --native --json); \
 	[[ $$lab == *'"accel": "kvm"'* ]] || echo "missing: $$([[ -e /dev/kvm ]] && echo "no VM runs with this machine's /dev/kvm" || echo "this machine has no /dev/kvm")"
 
+# Where the gate keeps its logs.
 RECEIPTS ?= receipts
 # The gate ends with make.
 RUN_GATE = exec setpriv --pdeathsig TERM bin/gate -receipts '$(RECEIPTS)' -only '$(ONLY)' -require '$(REQUIRE)' $(if $(FOR),-for '$(FOR)')
 .PHONY: bin/gate
-bin/gate:
+bin/gate: | bin
 	@$(GO) build -o $@ ./internal/test/gate
 
 ##@ The same tests in other cuts, or for longer
@@ -414,7 +456,7 @@ bench-compare: ## Compare the stages of the hot path with a revision: make bench
 
 .PHONY: release
 release: VERSION := $(if $(filter file,$(origin VERSION)),$(NUMBER),$(VERSION))
-release: bin/gate ## Finish test-full, then build the commit's signed release in dist: make release KEY=~/.ssh/id_ed25519 (FOR=150m, VERSION=1.2.0)
+release: bin/gate ## Finish test-due, then build the commit's signed release in dist: make release KEY=~/.ssh/id_ed25519 (FOR=150m, VERSION=1.2.0)
 	@[[ -r "$(KEY_FILE)" ]] || { echo "release: KEY=FILE must name the SSH key that signs it; ssh-keygen -t ed25519 makes one" >&2; exit 1; }
 	@$(RUN_GATE) -key '$(KEY_FILE)' -version '$(VERSION)'
 # Not every shell expands the ~ in KEY=~/FILE.
@@ -444,26 +486,7 @@ setup-libvirt: FILES := $(LIBVIRT_FILES)
 setup-model: TOOLS := $(MODEL_TOOLS)
 setup-model: FILES := $(firstword $(FILES))
 setup-packages setup-test setup-check setup-demo setup-root setup-hosts setup-native setup-libvirt setup-model:
-	@missing=; \
-	for t in $(TOOLS); do \
-		PATH="$$PATH:/usr/sbin:/sbin" command -v "$${t%%:*}" >/dev/null || missing="$$missing $${t##*:}"; \
-	done; \
-	set -f; \
-	for f in $(FILES); do \
-		compgen -G "$${f%%:*}" >/dev/null || missing="$$missing $${f##*:}"; \
-	done; \
-	if [[ -n "$$missing" ]]; then \
-		if [[ $$(id -u) != 0 ]]; then echo "setup: run as root to install:$$missing" >&2; exit 1; fi; \
-		missing=$$(tr ' ' '\n' <<<"$$missing" | sort -u | tr '\n' ' '); \
-		echo "setup: installing $$missing"; \
-		export DEBIAN_FRONTEND=noninteractive; \
-		apt-get update -q; \
-		apt-get install -q -y --no-install-recommends $$missing; \
-		if [[ "$$missing" == *etcd-server* && -d /run/systemd/system ]]; then systemctl disable -q --now etcd; fi; \
-		if [[ "$$missing" == *prometheus* && -d /run/systemd/system ]]; then systemctl disable -q --now prometheus; fi; \
-		if [[ "$$missing" == *postgresql* && -d /run/systemd/system ]]; then systemctl disable -q --now postgresql; fi; \
-	fi
-	@command -v $(GO) >/dev/null || { echo "setup: install Go 1.26 or newer, as README.md says" >&2; exit 1; }
+	@set -f; GO='$(GO)' GOAL='make $(MAKECMDGOALS)' tools/setup.sh $(TOOLS) $(FILES)
 
 setup: setup-packages ## Install what most tests need, from Debian's packages (root)
 	@if ! cmp -s coordinator/web/test/package-lock.json $(WEB)/installed; then \

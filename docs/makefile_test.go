@@ -12,11 +12,14 @@ import (
 	"testing"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // runMake returns the output of make at the top of the checkout.
 func runMake(t *testing.T, args ...string) string {
 	t.Helper()
+	need.Time(t)
+	need.Programs(t, "make")
 	cmd := exec.Command("make", append([]string{"-C", "..", "--no-print-directory"}, args...)...)
 	cmd.Env = append(os.Environ(), "MAKEFLAGS=")
 	out, err := cmd.CombinedOutput()
@@ -27,7 +30,7 @@ func runMake(t *testing.T, args ...string) string {
 }
 
 // otherCuts are the targets that run only tests which the release runs under another name.
-var otherCuts = []string{"test", "check", "test-full", "test-lab", "test-faults", "test-disks", "test-guests", "test-vm", "test-playbooks", "test-kvm-quick", "test-long"}
+var otherCuts = []string{"test", "check", "test-due", "test-full", "test-lab", "test-faults", "test-disks", "test-guests", "test-vm", "test-playbooks", "test-kvm-quick", "test-long"}
 
 // listReleaseStages returns the targets that make release runs.
 func listReleaseStages(t *testing.T) (stages []string) {
@@ -213,7 +216,7 @@ func TestUnitsKnowTheirScripts(t *testing.T) {
 		}
 		commands = strings.NewReplacer("HOSTS_KVM=", "test/kvm", "$here/", "test/").Replace(commands)
 		for _, claim := range claims {
-			if strings.Contains(commands, "test/"+claim[1]) && !strings.Contains(line, claim[0]) {
+			if strings.Contains(commands, "test/"+claim[1]) && !slices.ContainsFunc(traits, func(own string) bool { return strings.HasPrefix(claim[0], own) }) {
 				t.Fatalf("%s runs %s: add that to its line of list-units in the Makefile", traits[0], claim[0])
 			}
 		}

@@ -48,6 +48,6 @@ fi
 if [[ ${2:-readme} == readme ]]; then
 	step "README"
 	cd "$HOSTS_DIR/colod"
-	typed here try 's/make test/make -n test/'
+	typed here try 's/^sudo //; s/make test/make -n test/' # make test-debian13 types them with sudo
 fi
 step "done"

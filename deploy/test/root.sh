@@ -1,10 +1,12 @@
 #!/bin/bash
 # Runs a command in a new, minimal Debian, on a copy of this checkout with its uncommitted changes.
 #
-#   deploy/test/root.sh [--suite bookworm] [--backports] [--keep DIR] COMMAND...
+#   deploy/test/root.sh [--suite bookworm] [--backports] [--user] [--keep DIR]... COMMAND...
 #
 #   --suite      the release of Debian (default: trixie, which is Debian 13)
 #   --backports  apt takes QEMU from the backports of that release
+#   --user       an ordinary user with sudo owns the copy and runs the command. Go's caches are empty, and only the
+#                addresses of the package sources come from this machine
 #   --keep       this directory of the checkout is shared with the copy, such as receipts
 #
 # The root has make, git and this machine's Go with its caches. The command installs all else, as "make demo" does.
@@ -12,35 +14,38 @@
 # this machine's network, from which it downloads packages. Its file system is in a file without a name, so the
 # kernel removes everything when the command ends or this script is killed.
 #
-# Needs root, mmdebstrap, e2fsprogs and loop devices.
+# Needs root and loop devices. It installs mmdebstrap; on a system without apt it needs debootstrap.
 # This is a tool, not a test.
 set -euo pipefail
-PATH=$PATH:/usr/sbin:/sbin
+top=$(cd "$(dirname "$0")/../.." && pwd)
+PATH=$("$top/tools/path.sh") SUDO_UID=$(stat -c %u "$top") # as in the Makefile
+export SUDO_UID
+umask 022
+has_apt() { command -v apt-get >/dev/null; }
 die() { echo "root.sh: $*" >&2 && exit 2; }
 
 if [[ $$ != 1 || ! -v COLOD_ROOT_UNSHARED ]]; then
-	[[ $(id -u) == 0 ]] || die "run this as root"
-	for t in mmdebstrap:mmdebstrap mkfs.ext4:e2fsprogs git:git go:Go; do
-		command -v "${t%%:*}" >/dev/null || die "${t%%:*} is missing: install ${t##*:}"
-	done
+	installer=(debootstrap:debootstrap)
+	! has_apt || installer=(mmdebstrap:mmdebstrap '/usr/share/keyrings/debian-archive-keyring.*:debian-archive-keyring')
+	GOAL="$0 $*" "$top/tools/setup.sh" root /dev/loop-control:loop mkfs.ext4:e2fsprogs git:git "${installer[@]}"
 	# Not exec: unshare does not end by SIGTERM. So it dies with this shell, and takes all others along.
 	COLOD_ROOT_UNSHARED=1 setpriv --pdeathsig KILL unshare --mount --uts --ipc --pid --fork --kill-child --mount-proc bash "$0" "$@"
 	exit
 fi
 trap 'exit 130' INT # a first process has no default actions
 
-suite=trixie backports='' keep=
+suite=trixie backports='' user='' keep=() packages=make,git,ca-certificates home=/root
 while [[ ${1-} == -* ]]; do
 	case $1 in
 	--suite) suite=${2:?--suite needs a name, such as bookworm} && shift ;;
 	--backports) backports=yes ;;
-	--keep) keep=${2:?--keep needs a directory, such as receipts} && shift ;;
+	--user) user=user packages+=,sudo home=/home/user ;;
+	--keep) keep+=("${2:?--keep needs a directory, such as receipts}") && shift ;;
 	*) die "unknown option $1" ;;
 	esac
 	shift
 done
-(($# > 0)) || die "usage: root.sh [--suite NAME] [--backports] [--keep DIR] COMMAND..."
-top=$(cd "$(dirname "$0")/../.." && pwd)
+(($# > 0)) || die "usage: root.sh [--suite NAME] [--backports] [--user] [--keep DIR]... COMMAND..."
 
 # make_file_system DIR mounts an empty one. Unlike tmpfs and overlayfs, ext4 behaves as a host's disk does.
 make_file_system() {
@@ -54,19 +59,25 @@ make_file_system() {
 	exec {disk}>&-
 }
 
-# install_debian uses the mirror, the proxy and the certificate authorities of this machine.
-install_debian() {
+# bootstrap_with_apt uses the mirror and the proxy of this machine's apt.
+bootstrap_with_apt() {
 	local mirror options=() line
 	# shellcheck disable=SC2016 # apt's own variable
 	mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Label: Debian' | sed -n '1{/^http/p}')
 	while read -r line; do
 		options+=(--aptopt="$line")
 	done < <(apt-config dump | grep -E '^Acquire::(Check-|https?::Proxy)')
-	# shellcheck disable=SC2016 # expanded by that shell
-	mmdebstrap --mode=root --variant=minbase --include=make,git,ca-certificates "${options[@]}" --dpkgopt=force-unsafe-io \
+	mmdebstrap --mode=root --variant=minbase --include="$packages" "${options[@]}" --dpkgopt=force-unsafe-io \
 		--dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
-		--essential-hook='mkdir -p "$1/usr/local/share" && if [ -d /usr/local/share/ca-certificates ]; then cp -rL /usr/local/share/ca-certificates "$1/usr/local/share"; fi' \
 		"$suite" "$root" ${mirror:+"$mirror"}
+}
+
+install_debian() {
+	if has_apt; then bootstrap_with_apt; else debootstrap --variant=minbase --include="$packages" "$suite" "$root"; fi
+	if [[ -d /usr/local/share/ca-certificates ]]; then
+		cp -rL /usr/local/share/ca-certificates "$root/usr/local/share"
+		TMPDIR=/tmp chroot "$root" update-ca-certificates
+	fi
 	cp -L /etc/hosts /etc/resolv.conf "$root/etc/"
 	# No package may start its server on this machine's network.
 	printf '#!/bin/sh\nexit 101\n' | install -m 755 /dev/stdin "$root/usr/sbin/policy-rc.d"
@@ -77,10 +88,10 @@ install_debian() {
 }
 
 copy_checkout() {
-	git clone -q --no-checkout "$top" "$root/root/colod"
-	git -C "$root/root/colod" reset -q
+	git clone -q --no-checkout "$top" "$root$home/colod"
+	git -C "$root$home/colod" reset -q
 	git -C "$top" ls-files -z --cached --others --exclude-standard |
-		tar -C "$top" --null --ignore-failed-read --warning=no-failed-read -cT - | tar -C "$root/root/colod" --no-same-owner -x
+		tar -C "$top" --null --ignore-failed-read --warning=no-failed-read -cT - | tar -C "$root$home/colod" --no-same-owner -x
 }
 
 # share DIR PLACE [OPTION] shows a directory of this machine in the root.
@@ -101,22 +112,33 @@ mount --bind "$root" "$root"
 mount --bind /dev "$root/dev"
 share /dev/pts /dev/pts
 share /sys /sys
-[[ -z $keep ]] || share "$top/$keep" "/root/colod/$keep"
-share "$(go env GOCACHE)" /root/.cache/go-build
-share "$(go env GOMODCACHE)" /root/go/pkg/mod
-goroot=$(go env GOROOT)
-share "$goroot" "$goroot" ro
+goroot=$(go env GOROOT) go_place=/usr/local/go # as README says
 # Debian's package of Go links to directories in /usr/share.
 while read -r dir; do share "$dir" "$dir" ro; done < <(find "$goroot/" -maxdepth 1 -type l -xtype d -exec realpath {} +)
+share "$goroot" "$go_place" ro
 mount -t proc proc "$root/proc"
 mount -t tmpfs -o mode=755 tmpfs "$root/run"
 mount -t tmpfs tmpfs "$root/dev/shm"
-# Go's cache holds results of tests on this machine's system, which say nothing about the root: -count=1.
-environment=(HOME=/root "PATH=$goroot/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin" LANG=C.UTF-8
-	"GOFLAGS=$(go env GOFLAGS) -count=1" "GOPROXY=$(go env GOPROXY)" "GOSUMDB=$(go env GOSUMDB)")
-for name in TERM VERBOSE COLOD_SEED {http,https,no}_proxy {HTTP,HTTPS,NO}_PROXY; do
+mkdir -p "$root/root/.config/go"
+printf 'GOPROXY=%s\nGOSUMDB=%s\n' "$(go env GOPROXY)" "$(go env GOSUMDB)" >"$root/root/.config/go/env"
+environment=("HOME=$home" LANG=C.UTF-8) passed=(TERM {http,https,no}_proxy {HTTP,HTTPS,NO}_PROXY)
+if [[ $user ]]; then
+	cp -r "$root/root/.config" "$root$home"
+	chroot "$root" sh -ec "useradd -M -s /bin/bash $user; chown -R $user: $home"
+	printf '%s\n' "$user ALL=(ALL) NOPASSWD: ALL" "Defaults !fqdn, env_keep += \"${passed[*]}\"" | install -m 440 /dev/stdin "$root/etc/sudoers.d/$user"
+	environment+=("PATH=/usr/local/bin:/usr/bin:/bin:$go_place/bin")
+	set -- setpriv --reuid "$user" --regid "$user" --init-groups "$@"
+else
+	share "$(go env GOCACHE)" /root/.cache/go-build
+	share "$(go env GOMODCACHE)" /root/go/pkg/mod
+	# Go's cache holds results of tests on this machine's system, which say nothing about the root: -count=1.
+	environment+=("PATH=$go_place/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin" GOFLAGS=-count=1)
+	passed+=(VERBOSE COLOD_SEED)
+fi
+for name in "${passed[@]}"; do
 	[[ ! -v $name ]] || environment+=("$name=${!name}")
 done
+for dir in "${keep[@]}"; do share "$top/$dir" "$home/colod/$dir"; done
 
 # Not chroot: the kernel refuses new user namespaces to a process in one.
 cd "$root"
@@ -125,7 +147,7 @@ pivot_root . .old
 hash -r
 umount -l /.old
 rmdir /.old
-cd /root/colod
+cd "$home/colod"
 # This shell stays the first process, and reaps the orphans.
 env -i "${environment[@]}" "$@"
 exit

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"colod/bench/rig"
+	"colod/internal/lab/toolpath"
 )
 
 var (
@@ -51,8 +52,10 @@ const clients = 8
 
 // makeCommand finds a program by its name, or by a pattern of paths. It runs in dir.
 func makeCommand(t *rig.TB, dir, name string, args ...string) *exec.Cmd {
-	if paths, _ := filepath.Glob(name); filepath.IsAbs(name) && len(paths) > 0 {
-		name = slices.Max(paths)
+	for _, root := range []string{"", toolpath.Unpacked + "/*"} {
+		if paths, _ := filepath.Glob(root + name); filepath.IsAbs(name) && len(paths) > 0 {
+			name = slices.Max(paths)
+		}
 	}
 	cmd := exec.CommandContext(t.Context(), name, args...)
 	if _, err := exec.LookPath(name); err != nil {
