@@ -16,6 +16,7 @@ import (
 
 // TestSetListen starts, moves and ends the API over TLS of a running node, which lets a token of the site in.
 func TestSetListen(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	a := p.start("a")
 	p.await("a", "an answer", func(api.PairStatus) bool { return true })

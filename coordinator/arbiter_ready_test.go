@@ -12,11 +12,14 @@ import (
 	"colod/coordinator/metrics"
 	"colod/coordinator/supervise"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // TestArbiterTakesNoWrites: an arbiter that can be read and not written is found while the pair is well, and named with the
 // cure in status, log and metrics.
 func TestArbiterTakesNoWrites(t *testing.T) {
+	need.Root(t)
+	t.Parallel()
 	p := newTestPair(t)
 	dir := filepath.Join(p.Dir, "arbiter")
 	must.OK(t, os.Mkdir(dir, 0o700))

@@ -18,6 +18,7 @@ import (
 // TestTwoArbiters: nodes that are configured with two arbiters never run the guest both, whatever record the wrong one holds, and do
 // not protect it together. Once the configuration is corrected they do.
 func TestTwoArbiters(t *testing.T) {
+	t.Parallel()
 	for name, stale := range map[string]arbiter.Record{
 		"no record":           {},
 		"an earlier speaker":  {Pair: "g", Generation: 1, Speaker: "b", Reason: "earlier"},
@@ -77,6 +78,7 @@ func TestTwoArbiters(t *testing.T) {
 // TestReplacedArbiter: the record is lost with the arbiter that kept it. The guest lives on, wherever it runs, once the operator has
 // removed what the nodes remember of that arbiter.
 func TestReplacedArbiter(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	if _, err := p.nodes["a"].client.Ask(t.Context(), "g", pair.OpFailover, 0); err != nil {
 		t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 // TestBackupOutcomeIsShared: the other node learns of a success, but not of a failure. A success
 // clears its own failure only if both are about the same directory.
 func TestBackupOutcomeIsShared(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	for _, c := range []struct{ node, path, failure, wantOnB string }{
 		{"a", "/nas/g/1/g-disk0.qcow2", "", "a /nas/g/1/g-disk0.qcow2"},

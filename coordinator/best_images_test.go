@@ -6,10 +6,13 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // TestStartGoesToTheImages: only a has the VM's disk. The start is typed on b, with a new disk pending.
 func TestStartGoesToTheImages(t *testing.T) {
+	need.Programs(t, "qemu-img")
+	t.Parallel()
 	p := newRestarting(t, diskVM)
 	_, err := p.nodes["a"].client.Do(t.Context(), "g", pair.OpStop, api.OpRequest{Grace: "0s"})
 	must.OK(t, err)

@@ -24,6 +24,7 @@ import (
 	"colod/coordinator/peer"
 	"colod/internal/certs"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // preambleSize is what a connection begins with, before TLS.
@@ -67,6 +68,7 @@ func (p *testPair) writeIssued(node string, c tls.Certificate) {
 // authority or of another node is refused, whichever of the two connects, and
 // both sides have a sentence that says why.
 func TestRefusedCertificates(t *testing.T) {
+	t.Parallel()
 	foreign, err := certs.NewAuthority("foreign", time.Hour)
 	must.OK(t, err)
 	now := time.Now()
@@ -233,6 +235,7 @@ func TestUnusableCertificatesInStatus(t *testing.T) {
 // TestExpiresWhileProtected: a pair stays protected when a certificate expires. When the guest has to be copied again, the primary's
 // status says which certificate to renew, and that helps.
 func TestExpiresWhileProtected(t *testing.T) {
+	need.Time(t)
 	p := newTestPair(t)
 	end := time.Now().Add(10 * time.Second)
 	p.writeIssued("b", issued(t, p.CA, "b", end.Add(-time.Minute), end))
@@ -283,6 +286,7 @@ func TestStartWithUntimelyCertificate(t *testing.T) {
 // TestCertificateErrors: a reading between the copies of certificate and key is
 // no error in the log; files that stay wrong are, once.
 func TestCertificateErrors(t *testing.T) {
+	t.Parallel()
 	key, name := errors.New("private key does not match"), errors.New("not for this node")
 	var errs certErrors
 	for _, step := range []struct {

@@ -53,6 +53,7 @@ func printed(t *testing.T, c io.Reader, text string) string {
 // TestConsole: the console is that of the primary through either node; many see the same and may type; it ends with the
 // primary, and goes on at the new one with what was printed since.
 func TestConsole(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	must.OK(t, p.VM("a").Print("cut\nlast line\nlogin: "))
 	near := p.open("a", len("last line\nlogin: ")+2, api.ConsolePlace{})
@@ -173,6 +174,7 @@ func TestConsoleOfOlderNode(t *testing.T) {
 
 // TestConsoleIsOperated: only who may operate gets to a console over TLS, and no other site's page does.
 func TestConsoleIsOperated(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	reader, readLine, err := web.NewToken("viewer", web.Read)
 	must.OK(t, err)

@@ -14,11 +14,14 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // TestImagesOfOtherVMsStay: what another VM needs in any way survives vm delete --disks, on both
 // hosts, although one was off and that VM is only in the files.
 func TestImagesOfOtherVMsStay(t *testing.T) {
+	need.Programs(t, "qemu-img")
+	t.Parallel()
 	p := newProtectedPair(t)
 	a := p.nodes["a"]
 	_, err := a.client.Do(t.Context(), "g", pair.OpDelete, api.OpRequest{})

@@ -15,6 +15,7 @@ import (
 
 // TestDeprecatedClientRecord: the former signature of Record asks for the guest's only network card.
 func TestDeprecatedClientRecord(t *testing.T) {
+	t.Parallel()
 	dir, err := os.MkdirTemp("", "colod-") // t.TempDir's path can be too long for a socket
 	must.OK(t, err)
 	defer os.RemoveAll(dir)

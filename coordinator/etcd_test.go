@@ -14,11 +14,13 @@ import (
 	"colod/coordinator/platform/platformtest"
 	"colod/internal/lab/etcd"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // startEtcd starts a real etcd of one member for the pair, and makes it the
 // arbiter of its nodes. prepare runs before.
 func (p *testPair) startEtcd() *etcd.Cluster {
+	need.Programs(p.T, "etcd")
 	p.T.Helper()
 	ports := [2]int{}
 	for i := range ports {
@@ -49,6 +51,7 @@ func (p *testPair) startEtcd() *etcd.Cluster {
 // protected pair goes on without it, and who loses its peer then is mute
 // until etcd is back.
 func TestEtcd(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	c := p.startEtcd()
 	must.OK(t, c.Kill(0))

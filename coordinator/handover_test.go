@@ -23,6 +23,7 @@ func (p *testPair) endHost(name string) {
 // TestHostEnds: a guest outlives the planned end of the host on which clients reach it, and is protected again when that is back. A
 // stop of colod alone leaves it where it is.
 func TestHostEnds(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	guest := p.VM("a")
 	p.nodes["a"].stop(t)
@@ -45,6 +46,7 @@ func TestHostEnds(t *testing.T) {
 
 // TestHostOfLoneGuestEnds: a guest that no other node can take shuts itself down, and is started again with its host.
 func TestHostOfLoneGuestEnds(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	p.start("a")
 	if st := p.awaitState("a", "solo", "speaker"); !st.EndsWithHost {
@@ -65,6 +67,7 @@ func TestHostOfLoneGuestEnds(t *testing.T) {
 // TestHandOver: asked for before colod is stopped, as the service for it does, the handover is over with the answer, and the
 // node takes no guest any more.
 func TestHandOver(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	st, err := p.nodes["a"].client.HandOver(t.Context(), patience)
 	must.OK(t, err)
@@ -81,6 +84,7 @@ func TestHandOver(t *testing.T) {
 }
 
 func TestTimeOfSystemd(t *testing.T) {
+	t.Parallel()
 	for text, want := range map[string]time.Duration{
 		"5min": 5 * time.Minute, "1min 30s": 90 * time.Second, "45s": 45 * time.Second, "1h 500ms": time.Hour + 500*time.Millisecond, "infinity": time.Hour,
 	} {

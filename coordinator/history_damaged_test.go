@@ -12,6 +12,7 @@ import (
 
 // TestDamagedHistory: a node whose events and records of checkpoints cannot be kept runs its guests all the same.
 func TestDamagedHistory(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	n := p.prepare("a")
 	for _, dir := range []string{"events", "checkpoints"} {

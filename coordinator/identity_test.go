@@ -15,6 +15,7 @@ import (
 // TestReplacedHost: the old machine takes the place of its successor. It starts nothing, the other
 // host does not let it in, and the way back that its status names works.
 func TestReplacedHost(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	state, aside := p.nodes["b"].cfg.StateDir, filepath.Join(t.TempDir(), "old")
 	p.nodes["b"].stop(t)
@@ -49,6 +50,7 @@ func TestReplacedHost(t *testing.T) {
 
 // TestCDReachesNewHost: a host that lacks the VM's CD gets it from the primary's.
 func TestCDReachesNewHost(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	content, dir := bytes.Repeat([]byte("seed"), 100_000), t.TempDir()
 	there, missing := filepath.Join(dir, "a", "seed.iso"), filepath.Join(dir, "b", "seed.iso")

@@ -13,6 +13,7 @@ import (
 
 // TestOnePairsMistake: a pair whose network cannot be made costs no other one anything, says why, and is served once that is repaired.
 func TestOnePairsMistake(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	p.PairYAML = fmt.Sprintf(`
   - name: h

@@ -20,6 +20,7 @@ import (
 	"colod/internal/admin/evacuation"
 	"colod/internal/identity"
 	"colod/internal/test/must"
+	"colod/internal/test/testlen"
 )
 
 // interruptions end colod, a host for a time or for good, or the witness.
@@ -92,13 +93,14 @@ func (r *restarting) choose() {
 
 // TestInterruptedChoice: the VM runs on a, and a person chooses the disks of b.
 func TestInterruptedChoice(t *testing.T) {
+	t.Parallel()
 	for _, step := range []string{pressed, ended, recorded, won, claimed} {
 		for _, fault := range interruptions {
 			// An unprotected VM stays with the host that the record names, because it may still run there.
 			if fault == "loss a" && (step == pressed || step == ended) || fault == "loss b" && (step == won || step == claimed) {
 				continue
 			}
-			t.Run(step+"/"+fault, func(t *testing.T) {
+			testlen.RunCase(t, step+"/"+fault, func(t *testing.T) {
 				t.Parallel()
 				r := newParted(t)
 				r.holdAfter(step, r.choose)
@@ -111,13 +113,14 @@ func TestInterruptedChoice(t *testing.T) {
 
 // TestInterruptedDrain: host a is drained, and the VM runs afterwards. It boots only if it has lost its last copy.
 func TestInterruptedDrain(t *testing.T) {
+	t.Parallel()
 	// Each step is held after so many changing requests of the command. "offered" is in the middle of the move.
 	for step, requests := range map[string]int32{"stored": 1, "offered": 0, "moved": 2} {
 		for _, fault := range interruptions {
 			if step == "moved" && fault == "loss b" {
 				continue // the drain has left the VM unprotected
 			}
-			t.Run(step+"/"+fault, func(t *testing.T) {
+			testlen.RunCase(t, step+"/"+fault, func(t *testing.T) {
 				t.Parallel()
 				r := newRestarting(t, protectedVM)
 				first := r.first

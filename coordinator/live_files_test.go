@@ -51,6 +51,7 @@ func (h hookedFS) Open(name string) (fs.File, error) {
 
 // TestReadLiveTree: a file is replaced between the listing and the reading. Other errors stay errors.
 func TestReadLiveTree(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	must.OK(t, os.CopyFS(dir, fstest.MapFS{".wish.new-1": {Data: []byte("new")}, "wish": {Data: []byte("old")}}))
 	readWith := func(file string, hook func() error) (fstest.MapFS, error) {

@@ -14,6 +14,7 @@ import (
 // TestBothHostsShowFallbacks: those of a VM's other host, for as long as it has the copy, and no host
 // shows those of the other host itself. The memory of a fake VM cannot be read.
 func TestBothHostsShowFallbacks(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	a, b := p.start("a"), p.start("b")
 	p.protected("a", "b")
@@ -36,6 +37,7 @@ func TestBothHostsShowFallbacks(t *testing.T) {
 
 // TestFallbacksFitIntoFacts: neither many VMs nor a long cause keeps the host's facts from being sent.
 func TestFallbacksFitIntoFacts(t *testing.T) {
+	t.Parallel()
 	pairs := []api.PairStatus{{Pair: "long", Fallbacks: []fallback.Fallback{{Cause: strings.Repeat("x", 1<<20)}}}}
 	for i := range 500 {
 		pairs = append(pairs, api.PairStatus{Pair: fmt.Sprint("vm", i), Fallbacks: []fallback.Fallback{{Fix: fallback.PrimaryMemory.Fix}}})

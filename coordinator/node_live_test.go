@@ -31,6 +31,7 @@ var liveValues = map[string]string{
 // TestSettingsKeepTheProtection sets all those keys from both hosts at once, while checkpoints are
 // taken and the status is read. The secondary stays, and takes over afterwards.
 func TestSettingsKeepTheProtection(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	before, primary, secondary := p.awaitProtection("g", 0), p.VM("a"), p.VM("b")
 	for key := range p.nodes["a"].node.Driver("g").Config().ListValues() {
@@ -71,6 +72,7 @@ func TestSettingsKeepTheProtection(t *testing.T) {
 
 // TestPausedVMTakesSettings: only a change that needs a new secondary would resume it.
 func TestPausedVMTakesSettings(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	_, err := p.nodes["a"].client.Do(t.Context(), "g", pair.OpPause, api.OpRequest{})
 	must.OK(t, err)
@@ -86,6 +88,7 @@ func TestPausedVMTakesSettings(t *testing.T) {
 // TestNewSecondaryIsAnnounced: colod set and colod reload say that a change costs the protection, and
 // no host says that colod is being stopped.
 func TestNewSecondaryIsAnnounced(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	st := p.awaitProtection("g", 0)
 	answer, err := p.set("b", "g", "encryption", "plain")
@@ -110,6 +113,7 @@ func TestNewSecondaryIsAnnounced(t *testing.T) {
 
 // TestThirdHostAnnouncesNewSecondary: the command may run on a host that has no part in the VM.
 func TestThirdHostAnnouncesNewSecondary(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	p.bare = true
 	p.startEtcd()
@@ -127,6 +131,7 @@ func TestThirdHostAnnouncesNewSecondary(t *testing.T) {
 
 // TestDrainedHostKeepsItsVMRunning: it would not start the VM again. A takeover can bring one there.
 func TestDrainedHostKeepsItsVMRunning(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	a, vm := p.nodes["a"], p.VM("a")
 	must.OK(t, drainfile.Write(a.cfg.StateDir, drain.State{Drained: true}))

@@ -20,6 +20,7 @@ import (
 
 // TestMessages: the loss of a node gives one message, from the other one, and its return another one.
 func TestMessages(t *testing.T) {
+	t.Parallel()
 	got := make(chan notify.Message, 10)
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		var m notify.Message
@@ -77,6 +78,7 @@ func TestMessages(t *testing.T) {
 
 // TestAlertMessages: a fault that harms no guest yet is reported, and so is its end.
 func TestAlertMessages(t *testing.T) {
+	t.Parallel()
 	got := make(chan notify.Message, 100)
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		var m notify.Message
@@ -122,6 +124,7 @@ func TestAlertMessages(t *testing.T) {
 
 // TestTimeLost: the time that a guest without an agent has lost is known, also after a takeover.
 func TestTimeLost(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	p.start("a")
 	p.start("b")
@@ -142,6 +145,7 @@ func TestTimeLost(t *testing.T) {
 }
 
 func TestPausedByDisk(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct{ role, stopped, want string }{
 		{"speaker", "paused", "no space; paused"}, {"speaker", "", ""}, {"secondary", "paused", ""},
 	} {

@@ -39,6 +39,7 @@ func (n *testNode) works(t *testing.T, part string) func() bool {
 // TestStartWithoutOptionalParts: a bad line in the file of tokens, and taken ports, keep neither colod nor its guests from running. The
 // status names each, and all are taken up without a restart.
 func TestStartWithoutOptionalParts(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	address, tokens := platformtest.FreeAddr(t), filepath.Join(p.Dir, "tokens")
 	token, line, err := web.NewToken("grafana", web.Read)

@@ -11,6 +11,7 @@ import (
 // A spare node makes and retires the drivers of pairs while people ask for these pairs, on any route. With -race, every
 // access to what they share without its lock is found.
 func TestRoutesWhilePairsComeAndGo(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	p.bare = true
 	a := p.start("a")

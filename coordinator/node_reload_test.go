@@ -79,6 +79,7 @@ func (p *testPair) awaitProtection(name string, after uint64) api.PairStatus {
 // TestReloadTouchesOnlyWhatItNames follows a second guest from its first entry to its removal. The first
 // guest keeps its generation and both of its VMs.
 func TestReloadTouchesOnlyWhatItNames(t *testing.T) {
+	t.Parallel()
 	for _, order := range [][]string{{"a", "b"}, {"b", "a"}} {
 		t.Run(order[0]+" first", func(t *testing.T) {
 			p := newProtectedPair(t)
@@ -122,6 +123,7 @@ func TestReloadTouchesOnlyWhatItNames(t *testing.T) {
 // TestReloadKeepsTheGuest: an entry that needs a new secondary costs the guest neither its VM nor a later takeover, also if
 // both nodes reload at once.
 func TestReloadKeepsTheGuest(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	st, guest := p.awaitProtection("g", 0), p.VM("a")
 	for i := range 5 {
@@ -151,6 +153,7 @@ func TestReloadKeepsTheGuest(t *testing.T) {
 
 // TestReloadRefuses: what cannot be applied is named, and costs the guest nothing.
 func TestReloadRefuses(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	a, before := p.nodes["a"], p.awaitProtection("g", 0)
 
@@ -189,6 +192,7 @@ func TestReloadRefuses(t *testing.T) {
 
 // TestReloadGoesBack: a pair whose new entry cannot be served keeps its old one.
 func TestReloadGoesBack(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	a := p.nodes["a"]
 	_, err := a.client.Do(t.Context(), "g", pair.OpStop, api.OpRequest{})
@@ -211,6 +215,7 @@ func TestReloadGoesBack(t *testing.T) {
 
 // TestReloadNotify: receivers of messages come and go without a restart.
 func TestReloadNotify(t *testing.T) {
+	t.Parallel()
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { _, _ = io.Copy(io.Discard, r.Body) }))
 	defer server.Close()
 	p := newProtectedPair(t)
@@ -237,6 +242,7 @@ func TestReloadNotify(t *testing.T) {
 
 // TestReloadOnASpare: a node that has the secondary by another node's description gets its own entry.
 func TestReloadOnASpare(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	p.startEtcd()
 	p.start("c")
@@ -258,6 +264,7 @@ func TestReloadOnASpare(t *testing.T) {
 
 // TestReloadKeepsTheLastCopy: maintenance holds the takeover, so the secondary is all that is left of the guest.
 func TestReloadKeepsTheLastCopy(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	p.bare = true
 	p.start("a")
@@ -278,6 +285,7 @@ func TestReloadKeepsTheLastCopy(t *testing.T) {
 
 // TestReloadNeedsTheArbiter: without the record, a new driver would keep a running guest from its clients.
 func TestReloadNeedsTheArbiter(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	file, err := arbiter.OpenFile(filepath.Join(p.Dir, "arbiter"))
 	must.OK(t, err)
@@ -292,6 +300,7 @@ func TestReloadNeedsTheArbiter(t *testing.T) {
 
 // TestReloadKnowsTheSpare: the new driver learns of a node that is in no list, although that says nothing new.
 func TestReloadKnowsTheSpare(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	p.bare = true
 	p.startEtcd()
@@ -313,6 +322,7 @@ func TestReloadKnowsTheSpare(t *testing.T) {
 
 // TestRemovedPairIsRefused: the primary's node still holds the other for ready, and gets an answer.
 func TestRemovedPairIsRefused(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	p.PairYAML = p.describeSecondPair("br0", "    auto_protect: false\n")
 	a := p.start("a")

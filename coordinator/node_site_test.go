@@ -49,6 +49,7 @@ func (p *testPair) awaitValue(node, name, key, want string) {
 // TestSetTouchesOnlyWhatItNames changes a second guest from both nodes, and removes it. The first
 // guest keeps its generation, and the second its VM until it is restarted.
 func TestSetTouchesOnlyWhatItNames(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	p.PairYAML = p.describeSecondPair("br0", "")
 	p.start("a")
@@ -91,6 +92,7 @@ func TestSetTouchesOnlyWhatItNames(t *testing.T) {
 
 // TestChangesAtOnce: both nodes change one guest at the same time, with a real etcd.
 func TestChangesAtOnce(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	p.startEtcd()
 	p.start("a")
@@ -118,6 +120,7 @@ func TestChangesAtOnce(t *testing.T) {
 
 // TestHostCatchesUp: a change outlives the node that has made it, before the other one has heard of it.
 func TestHostCatchesUp(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	must.Come(t, "one description", func() bool { return p.nodes["a"].node.roster.Digest() == p.nodes["b"].node.roster.Digest() })
 	p.nodes["b"].stop(t)
@@ -133,6 +136,7 @@ func TestHostCatchesUp(t *testing.T) {
 
 // TestChangeNeedsTheWitness: without it nothing is confirmed, and a restart keeps what was.
 func TestChangeNeedsTheWitness(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	etcd := p.startEtcd()
 	p.start("a")
@@ -150,6 +154,7 @@ func TestChangeNeedsTheWitness(t *testing.T) {
 
 // TestSlipIsRefusedByEitherHost: what a host could not run changes nothing.
 func TestSlipIsRefusedByEitherHost(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	for want, words := range map[string][]string{
 		"does not exist on this host": {"cdroms", filepath.Join(p.Dir, "iso", "none.iso")},
@@ -168,6 +173,7 @@ func TestSlipIsRefusedByEitherHost(t *testing.T) {
 
 // TestConflictIsNamed: an edit against a setting is not used, and colod config save refuses to decide.
 func TestConflictIsNamed(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	p.mustSet("b", "g", "mode", "adaptive")
 	p.expectReload("a", "    mode: epoch\n", api.ConfigChange{Pair: "g", Kind: api.ConfigConflict, Keys: []string{"mode"}, Reason: "set it to adaptive on b"})
@@ -188,6 +194,7 @@ func TestConflictIsNamed(t *testing.T) {
 
 // TestSavedSettingsAreTheFiles: with the saved files, the site needs no settings, and no guest notices.
 func TestSavedSettingsAreTheFiles(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	st := p.awaitProtection("g", 0)
 	p.mustSet("a", "g", "mode", "epoch", "tolerances", `{name: id, port: 80, pattern: "id=([0-9]{8})"}`)
@@ -215,6 +222,7 @@ func TestSavedSettingsAreTheFiles(t *testing.T) {
 
 // TestReloadIsCheckedLikeSet: a slip in one file must not reach the other node.
 func TestReloadIsCheckedLikeSet(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	file := p.nodes["a"].cfg.File
 	text, err := os.ReadFile(file)
@@ -227,6 +235,7 @@ func TestReloadIsCheckedLikeSet(t *testing.T) {
 
 // TestPausedGuestIsNotDisturbed: a new driver would resume it. A pending setting needs none.
 func TestPausedGuestIsNotDisturbed(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	_, err := p.nodes["a"].client.Do(t.Context(), "g", pair.OpPause, api.OpRequest{})
 	must.OK(t, err)
@@ -239,6 +248,7 @@ func TestPausedGuestIsNotDisturbed(t *testing.T) {
 
 // TestSpareGetsSettings: a node that runs the guest without an entry follows the site too.
 func TestSpareGetsSettings(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	p.bare = true
 	p.startEtcd()
@@ -256,6 +266,7 @@ func TestSpareGetsSettings(t *testing.T) {
 
 // TestImagesGoWithTheGuest: each node deletes its own, also one that was off, and only once.
 func TestImagesGoWithTheGuest(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	a := p.nodes["a"]
 	_, err := a.client.Do(t.Context(), "g", pair.OpDelete, api.OpRequest{})

@@ -11,11 +11,13 @@ import (
 	"colod/coordinator/registry"
 	"colod/coordinator/server"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // TestDescribedByTheNode: what a client of etcd writes there about a guest does not decide what a spare node starts, unless the guest's node
 // has an older release.
 func TestDescribedByTheNode(t *testing.T) {
+	need.Time(t)
 	for _, older := range []bool{false, true} {
 		if older {
 			now := server.PassedOn

@@ -17,6 +17,7 @@ import (
 // TestStartsSlowDown: the first failures cost no time, later ones more and more up to a limit, and an orderly end or some time of service
 // forgets them.
 func TestStartsSlowDown(t *testing.T) {
+	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "run")
 	var waits []time.Duration
 	for range 12 {
@@ -42,6 +43,7 @@ func TestStartsSlowDown(t *testing.T) {
 
 // TestStoppedWhileItWaits: systemctl restart after a repair starts colod at once.
 func TestStoppedWhileItWaits(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	cfg := p.Config("a")
 	for range 20 {

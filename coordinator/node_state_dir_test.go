@@ -11,10 +11,13 @@ import (
 
 	"colod/coordinator/config"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // TestCheckStateDir: a state_dir in which nothing can be kept is told of, with the cure.
 func TestCheckStateDir(t *testing.T) {
+	need.Root(t)
+	t.Parallel()
 	dir := t.TempDir()
 	if err := unix.Mount("none", dir, "tmpfs", 0, "size=64k"); err != nil {
 		t.Fatalf("mount a small file system (needs root): %v", err)

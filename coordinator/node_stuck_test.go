@@ -16,6 +16,7 @@ import (
 
 // A pair whose loop stands still is shown as such, with what is known of it, and hides no other pair.
 func TestStuckPairHidesNoOther(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	a := p.start("a")
 	p.awaitState("a", "solo", "speaker")

@@ -3,10 +3,12 @@ package coordinator
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -33,7 +35,8 @@ func TestMain(m *testing.M) {
 	defer qmptest.Tidy()()
 	lookEvery, roster.SettleWait = time.Second, 3*time.Second
 	roster.BridgeWait = 0
-	fit.CheckBridge = func(name string) error { // the platform of the tests needs none
+	_ = flag.Set("test.parallel", fmt.Sprint(min(3*runtime.NumCPU(), 16))) // most of them wait; the command line overrides it
+	fit.CheckBridge = func(name string) error {                            // the platform of the tests needs none
 		if strings.HasPrefix(name, "br") {
 			return nil
 		}
@@ -222,6 +225,7 @@ func (p *testPair) awaitEnd(node string) {
 func (n *testNode) role() string { return n.plat.DataPath().Stats().Role }
 
 func TestProtectAndTakeOver(t *testing.T) {
+	t.Parallel()
 	for _, encryption := range []string{"tls", "plain"} {
 		t.Run(encryption, func(t *testing.T) {
 			p := newTestPair(t)
@@ -256,6 +260,7 @@ func TestProtectAndTakeOver(t *testing.T) {
 }
 
 func TestOperations(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
@@ -312,6 +317,7 @@ func TestOperations(t *testing.T) {
 }
 
 func TestPlannedEndIsNoFailover(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	p.VM("a").PowerOff()
 	st := p.awaitState("b", "stopped", "none")
@@ -324,6 +330,7 @@ func TestPlannedEndIsNoFailover(t *testing.T) {
 
 // TestRestart: colod ends and begins again, the VM goes on.
 func TestRestart(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	vm := p.VM("a")
 	p.nodes["a"].stop(t)
@@ -356,6 +363,7 @@ func TestRestart(t *testing.T) {
 }
 
 func TestHungVMIsHandedOver(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	p.PairYAML = "    checkpoint: {timeout: 3s, retrigger: 500ms}\n"
 	p.start("a")
@@ -371,6 +379,7 @@ func TestHungVMIsHandedOver(t *testing.T) {
 }
 
 func TestMissingQEMU(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	n := p.start("a")
 	n.plat.FailLaunches(errors.New(`find QEMU: exec: "qemu-nowhere": executable file not found in $PATH`))
@@ -383,6 +392,7 @@ func TestMissingQEMU(t *testing.T) {
 }
 
 func TestTornRecord(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	dir := filepath.Join(p.Dir, "arbiter")
 	must.OK(t, os.MkdirAll(dir, 0o700))
@@ -402,6 +412,7 @@ func TestTornRecord(t *testing.T) {
 }
 
 func TestWrongCertificates(t *testing.T) {
+	t.Parallel()
 	// A node whose own certificate is another's does not start.
 	p := newTestPair(t)
 	p.WriteCerts("a", "z", p.CA)
@@ -435,6 +446,7 @@ func TestWrongCertificates(t *testing.T) {
 }
 
 func TestSecondDaemonIsRefused(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	p.start("a")
 	p.awaitState("a", "solo", "speaker")
@@ -449,6 +461,7 @@ func TestSecondDaemonIsRefused(t *testing.T) {
 
 // TestStrangers: whatever connects to the node's port, service goes on.
 func TestStrangers(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	a := p.start("a")
 	p.start("b")
@@ -503,6 +516,7 @@ func (c *awayArbiter) Swap(ctx context.Context, prev, next arbiter.Record) (arbi
 
 // TestArbiterAway: a node that lost its peer is silent until it has won the record.
 func TestArbiterAway(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	file, err := arbiter.OpenFile(filepath.Join(p.Dir, "arbiter"))
 	must.OK(t, err)

@@ -70,6 +70,7 @@ func (p *testPair) noTrial() {
 
 // TestTrial: the guest of a trial is protected, lives through the loss of either VM, and leaves nothing; the other pair does not notice.
 func TestTrial(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	before, own := p.await("a", "a status", func(api.PairStatus) bool { return true }), p.VM("a")
 	begun, err := p.begin("a", api.TrialRequest{Bridge: "br9"})
@@ -100,6 +101,7 @@ func TestTrial(t *testing.T) {
 
 // TestTrialFirst: hosts are tried before they have a guest to protect.
 func TestTrialFirst(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	p.startEtcd()
 	for _, name := range []string{"a", "b"} {
@@ -120,6 +122,7 @@ func TestTrialFirst(t *testing.T) {
 
 // TestTrialIsLeft: a trial lives through the restart of a colod, and is removed when nobody asks for it.
 func TestTrialIsLeft(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	if _, err := p.begin("a", api.TrialRequest{}); err != nil {
 		t.Fatal(err)
@@ -141,6 +144,7 @@ func TestTrialIsLeft(t *testing.T) {
 
 // TestTrialRefused: what cannot begin leaves nothing.
 func TestTrialRefused(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	a, b := p.start("a"), p.start("b")
 	p.protected("a", "b")

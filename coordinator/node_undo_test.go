@@ -13,6 +13,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/pair"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // refusedValue fails the launches of VMs with a value that the trial has let through.
@@ -36,6 +37,8 @@ func (p *testPair) awaitUndone(key, value, undone string) {
 
 // TestTypoKeepsTheVM: QEMU is asked while the VM runs, also for a key of one host's own file.
 func TestTypoKeepsTheVM(t *testing.T) {
+	need.QEMU(t)
+	t.Parallel()
 	p := newProtectedPair(t)
 	vm := p.VM("a")
 	if _, err := p.set("b", "g", "cpu", "westmere"); err == nil || !strings.Contains(err.Error(), "nothing was changed: host b: vm.cpu: QEMU refuses") {
@@ -59,6 +62,8 @@ func TestTypoKeepsTheVM(t *testing.T) {
 
 // TestFailedRestartIsUndone, with a disk that the VM has never had. The next change clears the note.
 func TestFailedRestartIsUndone(t *testing.T) {
+	need.Programs(t, "qemu-img")
+	t.Parallel()
 	p := newProtectedPair(t)
 	a := p.nodes["a"]
 	p.mustSet("a", "g", "cpu", "Nehalem")
@@ -82,6 +87,7 @@ func TestFailedRestartIsUndone(t *testing.T) {
 
 // TestUndoAfterPowerCut: both files were edited, and nobody waits for the start. The corrected file is no conflict.
 func TestUndoAfterPowerCut(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct{ key, good, bad, better string }{
 		{"vm.cpu", "Nehalem", "Westmere", "Penryn"}, // common to the hosts
 		{"vm.allocator", "auto", "system", "auto"},  // each host's own
@@ -129,6 +135,7 @@ func TestUndoAfterPowerCut(t *testing.T) {
 
 // TestCorrectionOfAFailingStart: a VM that has never run has nothing to go back to.
 func TestCorrectionOfAFailingStart(t *testing.T) {
+	t.Parallel()
 	for _, how := range []string{"start", "restart"} {
 		p := newTestPair(t)
 		p.VMYAML = ", cpu: Westmere"
@@ -151,6 +158,7 @@ func TestCorrectionOfAFailingStart(t *testing.T) {
 
 // TestStartWithoutTheNewBridge: the VM starts on its old one, and not before the settings say so.
 func TestStartWithoutTheNewBridge(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	p.mustSet("a", "g", "bridge", "br1")
 	p.nodes["a"].plat.FailPaths("br1", syscall.ENODEV)
@@ -161,6 +169,7 @@ func TestStartWithoutTheNewBridge(t *testing.T) {
 
 // TestWrongBridgeInTheFile, with which colod is started: the pair gets a driver with its old one.
 func TestWrongBridgeInTheFile(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	p.nodes["b"].stop(t)
 	p.NetworkYAML = `network: {bridge: br9, tap: vm0, mac: "52:54:00:12:34:56"}`
@@ -180,6 +189,7 @@ func TestWrongBridgeInTheFile(t *testing.T) {
 
 // TestRestartNeedsItsFiles: the CD is gone since the VM has started, or since the change was tried.
 func TestRestartNeedsItsFiles(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	cd, vm := filepath.Join(p.Dir, "iso", "tools.iso"), p.VM("a")
 	must.OK(t, os.Mkdir(filepath.Dir(cd), 0o700))
@@ -196,6 +206,7 @@ func TestRestartNeedsItsFiles(t *testing.T) {
 
 // TestSizeIsAWishUntilAnImageHasIt: each way back works, and each host's image counts.
 func TestSizeIsAWishUntilAnImageHasIt(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	_, err := p.do("a", pair.OpStop)
 	must.OK(t, err)
@@ -245,6 +256,7 @@ func TestSizeIsAWishUntilAnImageHasIt(t *testing.T) {
 
 // TestHostThatIsOffHasNotTried: the change is made, and the answer says so.
 func TestHostThatIsOffHasNotTried(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	p.nodes["b"].stop(t)
 	p.awaitState("a", "solo", "speaker")

@@ -30,6 +30,7 @@ func hangUpSelf(t *testing.T) {
 // TestThreeNodes: two of three run the guest, the third takes the place of
 // whichever is lost.
 func TestThreeNodes(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	p.bare = true
 	p.Nodes = []string{"a", "b", "c"}
@@ -69,6 +70,7 @@ func TestThreeNodes(t *testing.T) {
 
 // TestReadyNodeNamesThePrimary: a node without a copy says where the guest runs, also after that has changed.
 func TestReadyNodeNamesThePrimary(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	p.Nodes = []string{"a", "b", "c"}
 	a := p.start("a")
@@ -94,6 +96,7 @@ func TestReadyNodeNamesThePrimary(t *testing.T) {
 // TestSpare: a node that no list names protects the guest when no listed one
 // can, becomes its speaker, is restarted with it, and is let go.
 func TestSpare(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	p.bare = true
 	p.startEtcd()
@@ -148,6 +151,7 @@ func TestSpare(t *testing.T) {
 
 // TestNoPart: a node reaches nothing of a guest that it has no part in, although it may become a spare of it.
 func TestNoPart(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	p.bare = true
 	p.startEtcd()
@@ -181,6 +185,7 @@ func TestNoPart(t *testing.T) {
 
 // TestNoRoom: a node that a guest does not fit on refuses, with the reason, although it is connected before it has asked its QEMU.
 func TestNoRoom(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	p.start("a")
 	p.awaitState("a", "solo", "speaker")
@@ -195,6 +200,7 @@ func TestNoRoom(t *testing.T) {
 // TestMaintenance holds takeovers, and is kept over a restart of colod; a torn
 // file counts as maintenance.
 func TestMaintenance(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	if _, err := p.nodes["b"].client.Maintenance(t.Context(), true, "new switch"); err != nil {
 		t.Fatal(err)
@@ -225,6 +231,7 @@ func TestMaintenance(t *testing.T) {
 // TestForce: without the arbiter nobody speaks, until an operator says so; it
 // is on record.
 func TestForce(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	p.bare = true
 	file, err := arbiter.OpenFile(filepath.Join(p.Dir, "arbiter"))
@@ -264,6 +271,7 @@ func TestForce(t *testing.T) {
 // TestFencing: the command runs before the guest speaks; with required, a
 // failure keeps it mute.
 func TestFencing(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	p.bare = true
 	ran, ok := filepath.Join(p.Dir, "ran"), filepath.Join(p.Dir, "ok")
@@ -301,6 +309,7 @@ func TestFencing(t *testing.T) {
 
 // TestPlannedOperations at the API: each with its outcome, none a failover.
 func TestPlannedOperations(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	guest := p.VM("a")
 	do := func(node string, op pair.Op, req api.OpRequest) *api.PairStatus {
@@ -350,6 +359,7 @@ func TestPlannedOperations(t *testing.T) {
 
 // TestSwitchover: the speaker's VM lives until the other node speaks.
 func TestSwitchover(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	copied := p.VM("b")
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -390,6 +400,7 @@ func TestCertificatesRenewed(t *testing.T) {
 
 // TestFacts: what a node knows of its host is passed on to the choice of a node.
 func TestFacts(t *testing.T) {
+	t.Parallel()
 	if total, free, err := procstat.HostMemory(); err != nil || total == 0 || free == 0 || free > total {
 		t.Error(total, free, err)
 	}
@@ -401,6 +412,7 @@ func TestFacts(t *testing.T) {
 
 // TestOtherHostShortOfMemory: pages are remembered on both hosts, so it counts when either is short of memory.
 func TestOtherHostShortOfMemory(t *testing.T) {
+	t.Parallel()
 	n := &Node{others: map[string]*other{
 		"short": {up: true, entry: &registry.Node{MemShort: true}}, "enough": {up: true, entry: &registry.Node{}}, "new": {up: true},
 		"lost": {entry: &registry.Node{MemShort: true}},
@@ -414,6 +426,7 @@ func TestOtherHostShortOfMemory(t *testing.T) {
 
 // TestPeerUpDoesNotWaitForPairs: that another node is up, and after it that it is lost, is not kept back by a pair whose loop stands still.
 func TestPeerUpDoesNotWaitForPairs(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	stuck, goOn := p.nodes["a"].stick("g")
 	defer goOn()
@@ -433,6 +446,7 @@ func TestPeerUpDoesNotWaitForPairs(t *testing.T) {
 // TestLostWhileLearned: until a pair that learns of a node was told that it is up, nobody can note that it is lost: the word of
 // that comes later.
 func TestLostWhileLearned(t *testing.T) {
+	t.Parallel()
 	n := &Node{others: map[string]*other{"b": {up: true}}}
 	telling, end := make(chan struct{}), make(chan struct{})
 	told := 0

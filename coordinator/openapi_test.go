@@ -338,6 +338,7 @@ func TestOpenAPISchemas(t *testing.T) {
 
 // TestOpenAPIRoutes: every route is described, and what is described exists.
 func TestOpenAPIRoutes(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	n, err := NewNode(Options{Config: p.Config("a"), Version: "test", Platform: platformtest.NewPlatform(p.Config("a"), p.Hosts)})
 	must.OK(t, err)
@@ -466,6 +467,7 @@ func (v *validator) check(route string, code int, kind string, body []byte) {
 
 // TestOpenAPIAnswers: what a node answers is as described.
 func TestOpenAPIAnswers(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	v := newValidator(t)
 	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)

@@ -30,6 +30,7 @@ func awaitAPI(t *testing.T, n *testNode) {
 
 // TestOverview: the secondary's node and a node without a part both show the primary's figures, and say so when they cannot.
 func TestOverview(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	p.bare = true
 	p.startEtcd()

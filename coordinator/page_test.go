@@ -62,6 +62,7 @@ func diverge(d *platformtest.DataPath, id uint32) {
 // it happens, an operation, and hostile words; no error, no foreign host.
 // With COLOD_PICTURES it leaves pictures in that directory.
 func TestPageInChromium(t *testing.T) {
+	browser.Need(t)
 	p := newTestPair(t)
 	readToken, readLine, err := web.NewToken("viewer", web.Read)
 	must.OK(t, err)

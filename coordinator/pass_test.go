@@ -13,6 +13,7 @@ import (
 // TestPassedOn: what only the primary's node can do is done by it, whichever node is asked, and under the name of who asked. This guest has
 // no disks to back up; the refusal tells which node has answered.
 func TestPassedOn(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	for _, asked := range []string{"a", "b"} {
 		err := p.nodes[asked].client.Backup(t.Context(), "g", api.BackupRequest{}, func(context.Context, *api.BackupSnapshot) error { return errors.New("taken") })

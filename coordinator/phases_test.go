@@ -13,6 +13,7 @@ import (
 
 // TestCheckpointsAreRecorded: each checkpoint of a pair is told with its phases, from memory and from disk.
 func TestCheckpointsAreRecorded(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()

@@ -17,6 +17,7 @@ import (
 
 // TestReports: a divergence of the data path becomes a report with the checkpoint that it caused, which the API gives out.
 func TestReports(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	p.PairYAML = "    tolerances:\n      - {name: date, port: 80, header: Date}\n"
 	p.start("a")

@@ -18,6 +18,7 @@ import (
 
 // TestScreen: the screen is that of the primary through either node, for programs and in a WebSocket, and ends with it.
 func TestScreen(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	p.start("a")
 	p.await("a", "a guest", func(s api.PairStatus) bool { return s.Role == "speaker" && s.VM != nil })

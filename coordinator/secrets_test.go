@@ -96,6 +96,7 @@ func waysOut(t *testing.T, p *testPair, n *testNode) map[string][]string {
 
 // TestSecretsOfTheGuest: what the guests have sent is nowhere to be read but where reports.payload allows it.
 func TestSecretsOfTheGuest(t *testing.T) {
+	t.Parallel()
 	for _, payload := range []string{"full", "redact", "none"} {
 		t.Run(payload, func(t *testing.T) {
 			p := newTestPair(t)

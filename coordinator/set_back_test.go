@@ -16,6 +16,7 @@ import (
 
 // TestClockSetBack: the host's clock was an hour ahead and has been set back. What happens from then on is shown all the same.
 func TestClockSetBack(t *testing.T) {
+	t.Parallel()
 	ahead := time.Now().Add(time.Hour)
 	p := newTestPair(t)
 	a := p.prepare("a")

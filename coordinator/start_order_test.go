@@ -72,6 +72,7 @@ func (p *testPair) awaitWaiting() (host string) {
 }
 
 func TestStartOrderAfterAPowerCut(t *testing.T) {
+	t.Parallel()
 	p := newOrderedSite(t, "2s")
 	_, err := p.nodes["a"].client.Do(t.Context(), "h", pair.OpSwitchover, api.OpRequest{}) // the order holds across hosts
 	must.OK(t, err)
@@ -88,6 +89,7 @@ func TestStartOrderAfterAPowerCut(t *testing.T) {
 }
 
 func TestStartOrderDelaysOnlyAnAutomaticBoot(t *testing.T) {
+	t.Parallel()
 	p := newOrderedSite(t, "1h")
 	p.cutPower("a", "b")
 	p.start("a")

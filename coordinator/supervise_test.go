@@ -13,6 +13,7 @@ import (
 // TestSupervision: the parts of a node and its pair are watched, and said to be
 // well; a loop that does not answer is found, and systemd is not told a lie.
 func TestSupervision(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	n := p.start("a")
 	a := n.node
@@ -62,6 +63,7 @@ func TestSupervision(t *testing.T) {
 }
 
 func TestPathTrouble(t *testing.T) {
+	t.Parallel()
 	paths := []heartbeat.PathStatus{
 		{Up: true}, {Local: "192.0.2.1:1", Addr: "192.0.2.2:1", LastHeard: -1},
 		{Local: "192.0.2.1:1", Addr: "192.0.2.2:1", LastHeard: 1500 * time.Millisecond}, {LastHeard: -1, Err: "network is unreachable"},

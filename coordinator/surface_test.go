@@ -23,6 +23,7 @@ import (
 
 // TestOverTLS calls the API as a program does.
 func TestOverTLS(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	token, line, err := web.NewToken("grafana", web.Read)
 	must.OK(t, err)
@@ -68,6 +69,7 @@ func TestOverTLS(t *testing.T) {
 // TestEventsAreKept: the history goes on over a restart, in order and
 // without a gap, and a query selects from it.
 func TestEventsAreKept(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
@@ -117,6 +119,7 @@ func TestEventsAreKept(t *testing.T) {
 }
 
 func TestSeriesOverTheAPI(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()

@@ -74,6 +74,7 @@ func (s *story) ask(host string, op pair.Op) {
 }
 
 func TestTimelineOfOperations(t *testing.T) {
+	t.Parallel()
 	s := &story{testPair: newProtectedPair(t)}
 	s.expect("ab", "g started on a.", "g is protected by b.")
 	s.ask("b", pair.OpSwitchover)
@@ -104,6 +105,7 @@ func TestTimelineOfOperations(t *testing.T) {
 
 // Both copies react to the power button, and the secondary may be the first to end.
 func TestTimelineOfARestartWhoseSecondaryEndsFirst(t *testing.T) {
+	t.Parallel()
 	for name, restart := range map[string]func(*restarting){"reboot": (*restarting).reboot, "set": func(r *restarting) { r.restart("a", api.OpRequest{Grace: "1m"}) }} {
 		t.Run(name, func(t *testing.T) {
 			r := newRestarting(t, protectedVM)
@@ -122,6 +124,7 @@ func TestTimelineOfARestartWhoseSecondaryEndsFirst(t *testing.T) {
 }
 
 func TestTimelineOfFaults(t *testing.T) {
+	t.Parallel()
 	s := &story{testPair: newTestPair(t)}
 	s.bare = true
 	s.start("a")
@@ -160,6 +163,7 @@ func TestTimelineOfFaults(t *testing.T) {
 }
 
 func TestTimelineOfOtherCauses(t *testing.T) {
+	t.Parallel()
 	s := &story{testPair: newTestPair(t)}
 	s.bare = true
 	s.start("a")

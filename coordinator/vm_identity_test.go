@@ -23,6 +23,7 @@ func (p *testPair) awaitID(old string) (id string) {
 // TestVMIdentity: a VM keeps its ID when it is stopped and started. One that is made under the name of
 // a deleted one gets another, and a restored one that of its backup.
 func TestVMIdentity(t *testing.T) {
+	t.Parallel()
 	p := newProtectedPair(t)
 	a := p.nodes["a"].client
 	startAfter := func(op pair.Op) {

@@ -12,6 +12,7 @@ import (
 // TestRunsWithWarnings: a configuration that colod config check refuses, and that has served until now, serves on;
 // log and status name it.
 func TestRunsWithWarnings(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	n := p.prepare("a")
 	n.cfg.Warnings = config.Problems{{File: "colod.yaml", Line: 5, Column: 1, Key: "arbiter.file", What: "two directories", Cure: "use etcd"}}

@@ -21,6 +21,8 @@ import (
 	"colod/coordinator/platform/platformtest"
 	"colod/internal/health/timeline"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
+	"colod/internal/test/testlen"
 	"colod/internal/util/drain"
 	"colod/internal/util/sparse"
 )
@@ -134,6 +136,7 @@ func (r *restarting) setAndRestart() {
 
 // restore gives the VM a disk full of "o", by the way of a rollback.
 func (r *restarting) restore() {
+	need.Programs(r.T, "qemu-img")
 	r.mustSet("a", "g", "vm.grace", "1m")
 	client, backup := r.nodes["a"].client, filepath.Join(r.T.TempDir(), "backup")
 	must.OK(r.T, os.WriteFile(backup, bytes.Repeat([]byte("o"), imageSize), 0o600))
@@ -219,6 +222,7 @@ func anyhow(api.PairStatus) bool { return true }
 
 // TestInterruptedRestart ends colod, its host and the witness after each step of each operation.
 func TestInterruptedRestart(t *testing.T) {
+	t.Parallel()
 	for _, op := range []struct {
 		name, kind string
 		command    func(*restarting)
@@ -240,7 +244,7 @@ func TestInterruptedRestart(t *testing.T) {
 				if op.kind == diskVM && step == pressed && (fault == "stop" || fault == "kill") {
 					continue // see diskVM
 				}
-				t.Run(op.name+"/"+step+"/"+fault, func(t *testing.T) {
+				testlen.RunCase(t, op.name+"/"+step+"/"+fault, func(t *testing.T) {
 					t.Parallel()
 					r := newRestarting(t, op.kind)
 					copied, hosts := r.VM("b"), "ab"
@@ -280,6 +284,7 @@ func TestInterruptedRestart(t *testing.T) {
 
 // TestSlowReboot: the VM shuts down after the command has given up.
 func TestSlowReboot(t *testing.T) {
+	t.Parallel()
 	r := newRestarting(t, protectedVM)
 	copied := r.VM("b")
 	r.first.Lock()
@@ -294,6 +299,7 @@ func TestSlowReboot(t *testing.T) {
 
 // TestDrainDuringReboot: the VM starts on the other host, or else on the drained one.
 func TestDrainDuringReboot(t *testing.T) {
+	t.Parallel()
 	for host, kind := range map[string]string{"b": protectedVM, "a": diskVM} {
 		t.Run(host, func(t *testing.T) {
 			t.Parallel()
@@ -312,6 +318,7 @@ func TestDrainDuringReboot(t *testing.T) {
 
 // TestMoveDuringReboot: the host that gets the VM completes the reboot.
 func TestMoveDuringReboot(t *testing.T) {
+	t.Parallel()
 	r := newRestarting(t, protectedVM)
 	copied := r.VM("b")
 	copied.Lock()
@@ -338,10 +345,11 @@ func (r *restarting) expectOff(hosts string) {
 
 // TestShutdownOverridesRestart, on either host, and with or without the witness.
 func TestShutdownOverridesRestart(t *testing.T) {
+	t.Parallel()
 	for _, step := range []string{pressed, ended, recorded} {
 		for _, host := range []string{"a", "b"} {
 			for _, witness := range []bool{true, false} {
-				t.Run(fmt.Sprint(step, "/", host, "/", witness), func(t *testing.T) {
+				testlen.RunCase(t, fmt.Sprint(step, "/", host, "/", witness), func(t *testing.T) {
 					t.Parallel()
 					r := newRestarting(t, protectedVM)
 					r.holdAfter(step, r.reboot)
@@ -380,6 +388,7 @@ func (r *restarting) readWish(host string) string {
 
 // TestShutdownWhileHostIsOff: the host that was to start the VM returns alone, and with its old wish.
 func TestShutdownWhileHostIsOff(t *testing.T) {
+	t.Parallel()
 	r := newRestarting(t, diskVM)
 	r.holdAfter(recorded, r.reboot)
 	r.crash("a")
@@ -396,6 +405,8 @@ func TestShutdownWhileHostIsOff(t *testing.T) {
 
 // TestOldWish: a state_dir comes back with the wish and the note of a restore that was cancelled since.
 func TestOldWish(t *testing.T) {
+	need.Programs(t, "qemu-img")
+	t.Parallel()
 	r := newRestarting(t, diskVM)
 	r.holdAfter(pressed, r.restore)
 	must.Come(t, "the stored wish", func() bool { return r.readWish("a") != "" })
@@ -423,6 +434,7 @@ func TestOldWish(t *testing.T) {
 
 // TestDamagedWish: the other host, or the record, has what the file has lost.
 func TestDamagedWish(t *testing.T) {
+	t.Parallel()
 	for name, damage := range map[string]func(path string) error{
 		"missing": os.Remove,
 		"empty":   func(path string) error { return os.Truncate(path, 0) },
@@ -455,6 +467,7 @@ func TestDamagedWish(t *testing.T) {
 
 // TestRebootWithoutRoomForTheWish: the file cannot be written on the primary's host, which is then lost.
 func TestRebootWithoutRoomForTheWish(t *testing.T) {
+	t.Parallel()
 	r := newRestarting(t, protectedVM)
 	copied := r.VM("b")
 	must.OK(t, os.MkdirAll(filepath.Join(r.wishFile("a"), "x"), 0o700))
@@ -466,6 +479,7 @@ func TestRebootWithoutRoomForTheWish(t *testing.T) {
 
 // TestStuckRestartIsAnAlarm: the status and the events say that the VM is off for a reboot.
 func TestStuckRestartIsAnAlarm(t *testing.T) {
+	t.Parallel()
 	r := newRestarting(t, diskVM)
 	r.holdAfter(recorded, r.reboot)
 	st := r.await("a", "the status", func(s api.PairStatus) bool { return s.StartsAfter == "a reboot" && s.Verdict != nil })
@@ -480,6 +494,8 @@ func TestStuckRestartIsAnAlarm(t *testing.T) {
 
 // TestOperationsTakeTurns: what is typed on either host during a restore waits for it.
 func TestOperationsTakeTurns(t *testing.T) {
+	need.Programs(t, "qemu-img")
+	t.Parallel()
 	for name, next := range map[string]func(context.Context, *api.Client) error{
 		"reboot": func(ctx context.Context, c *api.Client) error {
 			_, err := c.Do(ctx, "g", "restart", api.OpRequest{Orderly: true})
@@ -524,6 +540,8 @@ func TestOperationsTakeTurns(t *testing.T) {
 
 // TestReloadDuringRestore: the file's change is applied afterwards.
 func TestReloadDuringRestore(t *testing.T) {
+	need.Programs(t, "qemu-img")
+	t.Parallel()
 	r := newRestarting(t, diskVM)
 	r.holdAfter(pressed, r.restore)
 	r.PairYAML = strings.Replace(r.PairYAML, "1M", "2M", 1)

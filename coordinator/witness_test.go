@@ -116,6 +116,7 @@ func (p *witnessPair) expectRecord(want arbiter.Record) {
 }
 
 func TestReplaceWitness(t *testing.T) {
+	t.Parallel()
 	p := newWitnessPair(t)
 	p.mustAccept("a", false) // as after a new certificate
 	before, copyVM := p.readRecord("a"), p.VM("b")
@@ -167,6 +168,7 @@ func TestReplaceWitness(t *testing.T) {
 // TestReplaceWitnessInterrupted: both daemons die after each step. Only their notes know that the
 // guest was deleted.
 func TestReplaceWitnessInterrupted(t *testing.T) {
+	t.Parallel()
 	p := newWitnessPair(t)
 	p.ask("a", pair.OpDelete)
 	before := p.readRecord("a")
@@ -197,6 +199,7 @@ func TestReplaceWitnessInterrupted(t *testing.T) {
 
 // TestWitnessAndHostLost: the primary's host and the witness are lost together, and the host returns.
 func TestWitnessAndHostLost(t *testing.T) {
+	t.Parallel()
 	p := newWitnessPair(t)
 	copyVM := p.VM("b")
 	p.swapWitness("old", "")
@@ -222,6 +225,7 @@ func TestWitnessAndHostLost(t *testing.T) {
 
 // TestReturningHostKnowsMore: a host ran the guest alone, unknown to the one that forces the new witness.
 func TestReturningHostKnowsMore(t *testing.T) {
+	t.Parallel()
 	p := newWitnessPair(t)
 	p.crash("a")
 	p.awaitState("b", "solo", "speaker")
@@ -246,6 +250,7 @@ func TestReturningHostKnowsMore(t *testing.T) {
 // TestReturningHostStillRuns: as above, but b was only cut off, and its colod has kept running. It
 // would take the record of the new witness for an outdated one, and overwrite it.
 func TestReturningHostStillRuns(t *testing.T) {
+	t.Parallel()
 	p := newWitnessPair(t)
 	before := p.readRecord("a")
 	p.crash("a")
@@ -275,6 +280,7 @@ func TestReturningHostStillRuns(t *testing.T) {
 
 // TestNewHostAndNewWitness: a host without a past has given the empty witness an identity of its own.
 func TestNewHostAndNewWitness(t *testing.T) {
+	t.Parallel()
 	p := newWitnessPair(t)
 	p.swapWitness("old", "")
 	p.crash("b")
@@ -291,6 +297,7 @@ func TestNewHostAndNewWitness(t *testing.T) {
 
 // TestStopOutlivesArbiter: on the manual way to an empty arbiter, only b has seen that the guest was shut down.
 func TestStopOutlivesArbiter(t *testing.T) {
+	t.Parallel()
 	p := newTestPair(t)
 	p.bare = true
 	p.start("a")

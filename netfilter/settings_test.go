@@ -15,6 +15,7 @@ import (
 	"github.com/google/nftables"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 	"colod/netfilter"
 )
 
@@ -283,6 +284,8 @@ const (
 // TestSettingsOfHosts: what becomes of each setting is what the docs say. Settings that this kernel does not have are skipped, and their
 // rows taken as they are.
 func TestSettingsOfHosts(t *testing.T) {
+	need.Root(t)
+	need.Programs(t, "ip")
 	page, text := "", ""
 	pages, err := filepath.Glob("../docs/reference/*.md")
 	must.OK(t, err)

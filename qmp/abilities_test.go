@@ -15,10 +15,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // TestRealAbilities: the library's types still fit what this QEMU answers.
 func TestRealAbilities(t *testing.T) {
+	need.QEMU(t)
 	a, err := FindAbilities(testContext(t, 30*time.Second), "", TCG)
 	must.OK(t, err)
 	if !a.HasMachine("pc") || !slices.ContainsFunc(a.Machines, func(m string) bool { return len(m) > len("pc-i440fx-") && m[:10] == "pc-i440fx-" }) {
@@ -53,6 +55,7 @@ func probeHelper(dir string) {
 
 // TestRealProbeEndsWithUs: a QEMU that was only asked something does not stay when colod is killed meanwhile.
 func TestRealProbeEndsWithUs(t *testing.T) {
+	need.QEMU(t)
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), probeHelperEnv+"="+t.TempDir())
 	out, err := cmd.Output()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 func TestPreload(t *testing.T) {
@@ -45,7 +46,7 @@ func TestFindJemalloc(t *testing.T) {
 func TestRealQEMUWithJemalloc(t *testing.T) {
 	library := Jemalloc()
 	if library == "" {
-		t.Fatal("jemalloc is not installed: make setup")
+		need.That(t, false, "jemalloc: sudo make setup installs it")
 	}
 	cfg := testConfig(t, "guest1")
 	cfg.Allocator = library

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // ambientChild makes the test's own program the colod that has ambient
@@ -20,6 +21,7 @@ const ambientChild = "COLOD_TEST_AMBIENT"
 // TestNoAmbientCapabilities: a program that a colod with ambient capabilities
 // starts has none of them.
 func TestNoAmbientCapabilities(t *testing.T) {
+	need.Root(t)
 	show := func() *exec.Cmd { return exec.Command("grep", "CapAmb", "/proc/self/status") }
 	if os.Getenv(ambientChild) != "" {
 		plain, started := new(bytes.Buffer), new(bytes.Buffer)

@@ -9,11 +9,13 @@ import (
 	"testing"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // writeOverlay makes path a qcow2 image that names a backing file.
 func writeOverlay(t *testing.T, path, backing, format string) {
 	t.Helper()
+	need.Programs(t, "qemu-img")
 	if out, err := exec.Command("qemu-img", "create", "-q", "-u", "-f", "qcow2", "-b", backing, "-F", format, path, "1M").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -52,6 +54,7 @@ func TestGuestWrittenHeader(t *testing.T) {
 
 // TestBackingList: an image keeps the backing files with which it came, and its QEMU cannot add one.
 func TestBackingList(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	dir, err := filepath.EvalSymlinks(t.TempDir())
 	must.OK(t, err)
 	at := func(name string) string { return filepath.Join(dir, name) }

@@ -9,10 +9,12 @@ import (
 	"time"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // The boot sector is tried in software, so that a machine without KVM tests it too.
 func TestRealBootSectorSpeaks(t *testing.T) {
+	need.QEMU(t)
 	dir := t.TempDir()
 	disk := filepath.Join(dir, "boot.img")
 	must.OK(t, os.WriteFile(disk, bootSector(bootText), 0o600))
@@ -39,6 +41,7 @@ func TestRealCheckKVMDecides(t *testing.T) {
 }
 
 func TestRealProbe(t *testing.T) {
+	need.QEMU(t)
 	ctx := testContext(t, 60*time.Second)
 	info, err := Probe(ctx, os.Getenv("COLOD_QEMU"))
 	must.OK(t, err)

@@ -2,7 +2,6 @@ package qmp
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -10,6 +9,7 @@ import (
 	"time"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 func TestRAMBlocks(t *testing.T) {
@@ -55,9 +55,7 @@ func TestLifeless(t *testing.T) {
 // Two machines of one configuration are equal; another card, or a property of
 // it, is seen.
 func TestExpect(t *testing.T) {
-	if _, err := exec.LookPath(defaultBinary); err != nil {
-		t.Fatalf("%v: make setup installs it", err)
-	}
+	need.QEMU(t)
 	expect := func(args ...string) *Machine {
 		t.Helper()
 		ctx := testContext(t, 2*time.Minute)
@@ -101,6 +99,7 @@ func TestExpect(t *testing.T) {
 // TestExpectIgnoresGeometry: the expected machine has stand-ins for its disks, so what QEMU guesses
 // from a disk's size and partition table must not be compared.
 func TestExpectIgnoresGeometry(t *testing.T) {
+	need.QEMU(t)
 	m, err := Expect(testContext(t, 2*time.Minute), VMConfig{
 		Name: "x", Accel: TCG, Memory: 64 << 20, RunDir: t.TempDir(), StartTimeout: time.Minute,
 		Args: []string{"-drive", "file=/x,if=virtio", "-drive", "file=/y,if=ide"},

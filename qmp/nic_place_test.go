@@ -8,10 +8,12 @@ import (
 	"time"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // TestNICPlace: the guest's network card is where the configuration wants it, as its interface's name follows from that.
 func TestNICPlace(t *testing.T) {
+	need.QEMU(t)
 	for _, c := range []struct{ machine, place, at string }{
 		{"pc", "05.0", "05.0"},
 		{"q35", "01:00.0", "port1"},
@@ -38,6 +40,7 @@ func TestNICPlace(t *testing.T) {
 
 // TestSeveralNICs: each network card is where it is wanted, also if another one without a place comes before it.
 func TestSeveralNICs(t *testing.T) {
+	need.QEMU(t)
 	for _, c := range []struct{ machine, second, third, at string }{
 		{"pc", "02.0", "", "52:54:00:12:34:57 pci.0 02.0"},
 		{"q35", "02:00.0", "01:00.0", "52:54:00:12:34:57 port2"},

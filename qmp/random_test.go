@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 func TestHasRDRAND(t *testing.T) {
@@ -53,6 +54,7 @@ func askQEMU(t *testing.T, commands ...string) (results []json.RawMessage) {
 
 // TestRealModelsWithRDRAND compares our list with every model of the installed QEMU.
 func TestRealModelsWithRDRAND(t *testing.T) {
+	need.QEMU(t)
 	var models []struct{ Name string }
 	must.OK(t, json.Unmarshal(askQEMU(t, `{"execute": "query-cpu-definitions"}`)[0], &models))
 	var names, commands []string

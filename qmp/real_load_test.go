@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 	"colod/internal/test/testlen"
 	"colod/qmp/relay"
 )
@@ -81,6 +82,8 @@ func works(t testing.TB, v *VM) {
 // checkpoint; the survivor, of either kind, becomes the primary of a new secondary. The guest's
 // memory must always be whole. COLOD_LONG=1 takes more rounds.
 func TestRealLossesUnderLoad(t *testing.T) {
+	need.QEMU(t)
+	need.Programs(t, "cc")
 	rounds := testlen.Or(8, 50)
 	ctx := testContext(t, 10*time.Minute)
 	p := launch(t, loadedConfig(t, "p"), false)

@@ -18,6 +18,7 @@ import (
 
 	"colod/internal/test/conntest"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 	"colod/qmp/qmptest"
 	"colod/qmp/relay"
 )
@@ -92,6 +93,8 @@ func testContext(t testing.TB, d time.Duration) context.Context {
 // testConfig is a small VM with a run directory of its own.
 func testConfig(t testing.TB, name string) VMConfig {
 	t.Helper()
+	need.Programs(t, "cc")
+	need.QEMU(t)
 	so, err := buildShim()
 	must.OK(t, err)
 	dir, err := os.MkdirTemp("", "colod-qmp-") // t.TempDir's path is too long for a socket

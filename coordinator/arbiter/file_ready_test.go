@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 	"colod/qmp/qmptest"
 )
 
@@ -22,6 +23,7 @@ func TestMain(m *testing.M) {
 
 // TestFileNotReady: each state in which the directory can be read, or is there, but would not take a swap.
 func TestFileNotReady(t *testing.T) {
+	need.Root(t)
 	ctx := t.Context()
 	dir := t.TempDir()
 	mount := func(flags uintptr, data string) {

@@ -15,6 +15,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 	"colod/qmp"
 	"colod/qmp/agent"
 	"colod/qmp/disk"
@@ -35,6 +36,7 @@ func (v ofMonitor) Died() <-chan struct{} { return nil }
 // backedUp are the backups of a protected guest, as far as a fake monitor allows. QEMU ends at the command dies. turns is held by whoever
 // works on the VM.
 func backedUp(t *testing.T, dies string) (k *Backups, turns *sync.Mutex, wait func()) {
+	need.Programs(t, "qemu-img")
 	q, err := qmp.Dial(t.Context(), qmptest.Serve(t, qmptest.Greeting, func(c *qmptest.Conn, cmd qmptest.Command) {
 		if cmd.Name == dies {
 			c.Close()

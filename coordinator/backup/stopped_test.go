@@ -17,11 +17,13 @@ import (
 	"colod/coordinator/platform"
 	"colod/internal/sys/netconn"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 	"colod/qmp/disk"
 )
 
 // TestBackupOfStoppedVM: its images are read without a lock, and no block leaves after a start.
 func TestBackupOfStoppedVM(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	dir, content := t.TempDir(), bytes.Repeat([]byte("a disk. "), 1<<17)
 	raw, image := filepath.Join(dir, "raw"), filepath.Join(dir, "a, b.qcow2")
 	must.OK(t, os.WriteFile(raw, content, 0o600))

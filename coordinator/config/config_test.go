@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // good is a whole configuration; tests change lines of it.
@@ -264,6 +265,7 @@ func TestSavedAnyhow(t *testing.T) {
 // unreadable is the error for a file that only root may read, as another user gets it.
 func unreadable(t *testing.T) string {
 	t.Helper()
+	need.Root(t)
 	dir, err := os.MkdirTemp("/tmp", "config") // t.TempDir is root's
 	must.OK(t, err)
 	defer os.RemoveAll(dir)

@@ -8,6 +8,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // TestTakeoverWaitsForDisks: the survivor's output may confirm writes, so it waits until they are on the disk.
@@ -31,6 +32,7 @@ func TestTakeoverWaitsForDisks(t *testing.T) {
 
 // TestRepairEndsDoubt: an operator can do without the other node's former images. A rollback does not ask for them.
 func TestRepairEndsDoubt(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	d, _ := rollable(t)
 	_, err := d.Disks().Rollback(t.Context(), "old", api.RollbackRequest{}, func(api.SnapshotProgress) {})
 	must.OK(t, err)

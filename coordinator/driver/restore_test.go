@@ -11,6 +11,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 	"colod/internal/util/sparse"
 )
 
@@ -30,6 +31,7 @@ func quiet(api.SnapshotProgress) {}
 
 // TestRestore: only a whole backup replaces disks and UEFI variables, and a rollback brings both back.
 func TestRestore(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	a, has := rollable(t)
 	l := a.disks.Layout()
 	l.VariablesPath = filepath.Join(t.TempDir(), "vars")
@@ -81,6 +83,7 @@ func TestRestore(t *testing.T) {
 // TestDamagedSnapshotDescription: one description that cannot be read costs no other snapshot, and
 // not its own images.
 func TestDamagedSnapshotDescription(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	a, has := rollable(t)
 	l := a.disks.Layout()
 	must.OK(t, os.WriteFile(filepath.Join(l.Dir, "snapshots", "2.json"), []byte(`{"format": 1, "na`), 0o600))
@@ -99,6 +102,7 @@ func TestDamagedSnapshotDescription(t *testing.T) {
 // TestRestoreOfLostImage: the host returns without the image, or with an emptied one. The guest then
 // neither starts nor can be shut down, and a restore is the way out.
 func TestRestoreOfLostImage(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	for name, lose := range map[string]func(string) error{"deleted": os.Remove, "emptied": func(path string) error { return os.Truncate(path, 0) }} {
 		a, has := rollable(t)
 		must.OK(t, a.Ask(t.Context(), pair.Ask{Op: pair.OpStop})) // a new guest may begin with any image
@@ -126,6 +130,7 @@ func TestRestoreOfLostImage(t *testing.T) {
 
 // TestFailedRestoreOfLostImageEnds: the VM neither gets the backup nor starts without it. The command says why.
 func TestFailedRestoreOfLostImageEnds(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	a, _ := rollable(t)
 	for _, op := range []pair.Op{pair.OpStop, pair.OpStart, pair.OpStop} { // a new guest may begin with any image
 		must.OK(t, a.Ask(t.Context(), pair.Ask{Op: op}))

@@ -20,6 +20,7 @@ import (
 	"colod/coordinator/statefile"
 	"colod/coordinator/storage"
 	"colod/internal/sys/procstat"
+	"colod/internal/test/need"
 	"colod/qmp"
 	"colod/qmp/disk"
 )
@@ -67,6 +68,7 @@ func rollable(t *testing.T) (a *testSide, has func() string) {
 
 // TestRollback: the guest is ended and started with the disks of the snapshot, and back again, also if it was shut down.
 func TestRollback(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	a, has := rollable(t)
 	var said []string
 	kept, err := a.Disks().Rollback(t.Context(), "old", api.RollbackRequest{}, func(p api.SnapshotProgress) {
@@ -103,6 +105,7 @@ func TestRollback(t *testing.T) {
 // TestRollbackToMemory: the guest goes on with the memory of the snapshot, once, also if the host loses power before. If the memory is damaged, or
 // it is to boot, it boots.
 func TestRollbackToMemory(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	for _, c := range []struct {
 		name, memory, runs string
 		boot, cut          bool
@@ -168,6 +171,7 @@ func TestRollbackToMemory(t *testing.T) {
 // TestRollbackAfterRestart: the host loses power in the middle of a rollback of an earlier release. If the guest was ended for it, it is started
 // with the disks of the snapshot. If not, it keeps its own. Nothing is left of the rollback.
 func TestRollbackAfterRestart(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	for _, ended := range []bool{true, false} {
 		a, has := rollable(t)
 		l := a.disks.Layout()
@@ -242,6 +246,7 @@ func (a *awayArbiter) Ready(ctx context.Context, pairs ...string) error {
 // TestRollbackTooLate: while the snapshot is copied the guest moves to another node, or the arbiter fails, without which it could not be
 // started again. It is not ended, and keeps its disks.
 func TestRollbackTooLate(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	refused := func(a *testSide, has func() string, meanwhile func()) {
 		t.Helper()
 		_, err := a.Disks().Rollback(t.Context(), "old", api.RollbackRequest{}, func(p api.SnapshotProgress) {

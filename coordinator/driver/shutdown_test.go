@@ -7,6 +7,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 	"colod/internal/util/wiretext"
 )
 
@@ -30,6 +31,7 @@ func TestKillIsReportedByBothHosts(t *testing.T) {
 }
 
 func TestRollbackReportsAKill(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	a, _ := rollable(t)
 	a.VM().VM.(interface{ Lock() }).Lock()
 	kept, err := a.Disks().Rollback(t.Context(), "old", api.RollbackRequest{}, func(api.SnapshotProgress) {})

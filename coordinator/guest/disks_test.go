@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/coordinator/config"
+	"colod/internal/test/need"
 )
 
 // TestFingerprintDisks: the layout of the disks is part of what two nodes compare, their paths are not.
@@ -34,6 +35,7 @@ func TestFingerprintDisks(t *testing.T) {
 
 // TestDiskOnBlockDevice: a VM that somebody else starts gets the driver for block devices too. QEMU refuses them as files.
 func TestDiskOnBlockDevice(t *testing.T) {
+	need.Root(t)
 	path := filepath.Join(t.TempDir(), "device")
 	if err := unix.Mknod(path, unix.S_IFBLK|0o600, 0); err != nil {
 		t.Fatalf("make a block device, as root: %v", err)

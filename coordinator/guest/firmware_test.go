@@ -10,6 +10,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 	"colod/internal/util/atomicfile"
 	"colod/qmp"
 )
@@ -17,9 +18,7 @@ import (
 // TestPrepareFirmware: a guest gets empty variables once and keeps them; a secondary gets a file of the primary's size.
 func TestPrepareFirmware(t *testing.T) {
 	empty, err := qmp.FindFirmware(0)
-	if err != nil {
-		t.Fatalf("%v: make setup installs it", err)
-	}
+	need.That(t, err == nil, "UEFI firmware: sudo make setup installs it")
 	state := t.TempDir()
 	p := &config.Pair{Name: "web1", VM: config.VM{Firmware: "uefi"}}
 	file := Variables(p, state)

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 func TestMain(m *testing.M) {
@@ -331,6 +332,7 @@ func TestSleeper(t *testing.T) { testSleeper(t, "peer") }
 func TestSleeperServed(t *testing.T) { testSleeper(t, "peer with process") }
 
 func testSleeper(t *testing.T, peer string) {
+	need.Time(t)
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), "HEARTBEAT_TEST="+peer)
 	in, err := cmd.StdinPipe()

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // deploy is where the rules and the dashboard are.
@@ -18,11 +19,8 @@ const deploy = "../../deploy"
 // promtool runs Prometheus' own checker, of Debian's package prometheus.
 func promtool(t *testing.T, stdin string, args ...string) {
 	t.Helper()
-	path, err := exec.LookPath("promtool")
-	if err != nil {
-		t.Fatal("promtool is missing; make setup installs it (Debian package prometheus)")
-	}
-	cmd := exec.Command(path, args...)
+	need.Programs(t, "promtool")
+	cmd := exec.Command("promtool", args...)
 	cmd.Stdin = strings.NewReader(stdin)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("promtool %s: %v\n%s", strings.Join(args, " "), err, out)

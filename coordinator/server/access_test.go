@@ -26,6 +26,7 @@ import (
 	"colod/internal/certs"
 	lab "colod/internal/lab/etcd"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 	"colod/qmp"
 	"colod/qmp/qmptest"
 )
@@ -174,6 +175,7 @@ func reachByAPI(may func(method, url string) bool) map[string]bool {
 // reachOfEtcdClient has a certificate of etcd's authority, which is not that of the nodes. It goes to a real etcd, to the API and to the port
 // for other nodes. TestDescribedByTheNode in coordinator shows that it does not choose the disks of guests either.
 func reachOfEtcdClient(t *testing.T) map[string]bool {
+	need.Programs(t, "etcd")
 	dir := t.TempDir()
 	port := func() int {
 		_, text, _ := net.SplitHostPort(platformtest.FreeAddr(t))

@@ -17,11 +17,13 @@ import (
 
 	"colod/internal/sys/sandbox"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // TestSocketRefusesGuests: a program in a guest's cell gets no answer on the API's socket, nor do those that it starts. Others of the same
 // user do.
 func TestSocketRefusesGuests(t *testing.T) {
+	need.Programs(t, "curl")
 	dir, err := os.MkdirTemp("", "colod-api-") // t.TempDir's path is too long for a socket
 	must.OK(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })

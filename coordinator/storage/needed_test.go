@@ -9,12 +9,14 @@ import (
 
 	"colod/internal/needed"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 	"colod/qmp/disk"
 )
 
 // TestSnapshotOfAnotherVMStays: a snapshot that is another VM's backing file is neither deleted nor
 // overwritten, and an image that is one is not rolled back.
 func TestSnapshotOfAnotherVMStays(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	a, b := savedNode(t, "a"), savedNode(t, "b")
 	b.StateDir, b.Say = t.TempDir(), func(string) {}
 	s := disk.Saved{Format: 1, ID: "1", Name: "golden", Disks: []disk.SavedDisk{{Format: disk.Raw, Size: 1 << 20, Bytes: 1 << 20}}}

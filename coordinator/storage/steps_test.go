@@ -21,6 +21,7 @@ import (
 	"colod/coordinator/statefile"
 	"colod/internal/test/must"
 	"colod/internal/test/nbdtest"
+	"colod/internal/test/need"
 	"colod/internal/test/syncwatch"
 	"colod/qmp"
 	"colod/qmp/disk"
@@ -93,6 +94,7 @@ func TestSecondaryFlushesBeforeItNotesARound(t *testing.T) {
 
 // The log forgets only after both flushes, the wait for QEMU's reports, and the primary's note.
 func TestRoundEndsAfterAllSteps(t *testing.T) {
+	need.Programs(t, "qemu-nbd")
 	for _, failing := range []string{"nothing", "own flush", "other flush", "a write"} {
 		primary, secondary := newTrailNode(t), newTrailNode(t)
 		primary.connect(t, secondary)

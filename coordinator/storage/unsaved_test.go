@@ -10,11 +10,13 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/guest"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // A launch reads the ledger from the disk. If that lacks a takeover, the VM would boot from images
 // into which its overlays are half committed.
 func TestNoLaunchAfterAnUnsavedTakeover(t *testing.T) {
+	need.Root(t)
 	path, state := filepath.Join(t.TempDir(), "image"), t.TempDir()
 	must.OK(t, os.WriteFile(path, []byte("data"), 0o600))
 	must.OK(t, unix.Mount("none", state, "tmpfs", 0, "size=1m"))

@@ -4,11 +4,14 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"colod/internal/test/need"
 )
 
 // TestAddImportedEntry: the entry that import prints is added in every form that editors and shells
 // give it. What is not one whole entry is refused with the cause, and changes nothing.
 func TestAddImportedEntry(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	d := newImportDir(t)
 	head, _, _ := strings.Cut(rightConfig, "pairs:")
 	d.write("before.yaml", head+"spare: {bridge: br0}\npairs: []\n")

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // TestCheckLooksAtHost: the file of this host names a device that is no bridge, and a CD image that is not there. Those of another
@@ -34,6 +35,7 @@ func TestCheckLooksAtHost(t *testing.T) {
 
 // TestOutputIsComplete: what is cut off by a full disk is no success. The copies of an import are there, and its entry would be lost.
 func TestOutputIsComplete(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
 	must.OK(t, err)
 	defer full.Close()

@@ -17,10 +17,12 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/platform/platformtest"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // TestRescueNeedsNoNote: whatever takes a VM off a host works while that host can save nothing.
 func TestRescueNeedsNoNote(t *testing.T) {
+	need.Root(t)
 	for _, fault := range []string{"no space left on device", "read-only file system"} {
 		t.Run(fault, func(t *testing.T) {
 			site := platformtest.NewSite(t)

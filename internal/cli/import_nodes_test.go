@@ -6,10 +6,12 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/registry"
+	"colod/internal/test/need"
 )
 
 // TestImportFindsTheHosts: before the first guest, the nodes are this one and the one connected to it.
 func TestImportFindsTheHosts(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	d := newImportDir(t)
 	head, _, _ := strings.Cut(rightConfig, "pairs:")
 	d.write("colod.yaml", head+"spare: {bridge: br0}\npairs: []\n")

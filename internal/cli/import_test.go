@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // The tests of this file run the program, with files that other tools have made.
@@ -133,6 +134,7 @@ const (
 
 // TestImportImages: the copy of each format of image has the guest's data.
 func TestImportImages(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	t.Parallel()
 	for name, script := range map[string]string{
 		"raw":           `cp data.raw web1.img; import web1.img`,
@@ -156,6 +158,7 @@ func TestImportImages(t *testing.T) {
 
 // TestImportDescriptions: each kind of description gives the VM with its memory, address and data.
 func TestImportDescriptions(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	t.Parallel()
 	for name, script := range map[string]string{
 		"libvirt":          `import domain.xml`,
@@ -188,6 +191,7 @@ func TestImportDescriptions(t *testing.T) {
 // TestImportBackups: a backup of Proxmox VE is read with each compression that vzdump offers. Only
 // Proxmox VE has a program that writes the format, so the file is from writeVMA of package vmimport.
 func TestImportBackups(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	t.Parallel()
 	backup, err := filepath.Abs("testdata/vzdump-qemu-100-2026_01_02-03_04_05.vma.zst")
 	must.OK(t, err)
@@ -203,6 +207,7 @@ func TestImportBackups(t *testing.T) {
 
 // TestImportCDs: the guest gets a CD's content, whichever format its image has, and whoever names it.
 func TestImportCDs(t *testing.T) {
+	need.Programs(t, "qemu-img", "genisoimage")
 	t.Parallel()
 	for name, script := range map[string]string{
 		"iso":   `import domain.xml --cdrom seed.iso`,
@@ -217,6 +222,7 @@ func TestImportCDs(t *testing.T) {
 
 // TestImportRefused: input that would give the guest old, torn or foreign data is refused with the cause.
 func TestImportRefused(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	t.Parallel()
 	const (
 		vmdkSnapshot = `qemu-img create -q -f vmdk -b web1.vmdk -F vmdk web1-000001.vmdk; `
@@ -274,6 +280,7 @@ func TestImportRefused(t *testing.T) {
 // TestImportOfVMWithoutLocks: the QEMU of Proxmox VE does not lock its images. Its VM can be looked
 // at while it runs, and is imported once it is off.
 func TestImportOfVMWithoutLocks(t *testing.T) {
+	need.QEMU(t)
 	d := newImportDir(t)
 	vm := d.command(t.Context(), `exec qemu-system-x86_64 -S -m 16 -nodefaults -display none -qmp stdio \
 		-drive if=virtio,format=raw,file.filename=data.raw,file.locking=off`)

@@ -20,6 +20,7 @@ import (
 	"colod/internal/admin/configfile"
 	"colod/internal/admin/doctor"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // The programs of a host with a domain and a VM of Proxmox VE. Each fails if there is a file fail-PROGRAM-VERB.
@@ -70,6 +71,7 @@ type protectSite struct {
 }
 
 func newProtectSite(t *testing.T) *protectSite {
+	need.Programs(t, "qemu-img")
 	s := &protectSite{t, t.TempDir()}
 	must.OK(t, os.MkdirAll(filepath.Join(s.dir, "bin"), 0o755))
 	image, err := exec.LookPath("qemu-img")
@@ -169,6 +171,7 @@ func (s *protectSite) protect(ctx context.Context, args ...string) (int, string)
 
 // TestProtectVM: whatever fails, the old VM runs as before and both configurations are as they were. The next try then succeeds.
 func TestProtectVM(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	s := newProtectSite(t)
 	a, b := s.read("a.yaml"), s.read("b.yaml")
 	for done, vm := range []struct{ word, name, program string }{{"web1", "web1", "virsh"}, {"100", "db1", "qm"}} {
@@ -305,6 +308,7 @@ func TestProtectNames(t *testing.T) {
 
 // TestProtectAppliance: an appliance becomes a pair. If that fails, no copy of its disk stays.
 func TestProtectAppliance(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	s := newProtectSite(t)
 	t.Chdir(s.dir)
 	s.write("shop.ovf", `<Envelope xmlns="http://schemas.dmtf.org/ovf/envelope/1" xmlns:ovf="http://schemas.dmtf.org/ovf/envelope/1">
@@ -336,6 +340,7 @@ func TestProtectAppliance(t *testing.T) {
 
 // TestProtectWithCD: both hosts get the same CD. Proxmox VE keeps the seed of cloud-init in a qcow2 file.
 func TestProtectWithCD(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	s := newProtectSite(t)
 	t.Chdir(s.dir)
 	seed := strings.Repeat("a seed. ", 1<<13)

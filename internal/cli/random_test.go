@@ -3,10 +3,13 @@ package cli
 import (
 	"strings"
 	"testing"
+
+	"colod/internal/test/need"
 )
 
 // TestImportLetsBothCopiesDrawAlike: a guest loses RDRAND only where it gets another source of entropy.
 func TestImportLetsBothCopiesDrawAlike(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	d := newImportDir(t)
 	d.expect(d.sh(`echo 'cpu: Haswell' >>100.conf; import 100.conf; rm -r to`), `cpu: "Haswell,-rdrand,-rdseed"`, "virtio-rng-pci", "loses RDRAND")
 	if out := d.sh(`echo 'ostype: win10' >>100.conf; import 100.conf`); !strings.Contains(out, "Haswell") || strings.Contains(out, "rdrand") || strings.Contains(out, "virtio-rng") {

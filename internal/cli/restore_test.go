@@ -16,6 +16,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 const lostGuest = `{"name": "web1", "nodes": [{"name": "x", "address": "203.0.113.1:7420"}, {"name": "y", "address": "203.0.113.2:7420"}],
@@ -32,6 +33,7 @@ func offerGuest(t *testing.T, raw string, now time.Time) (socket string) {
 
 func offerDescribed(t *testing.T, raw string, now time.Time, description string) (socket string) {
 	t.Helper()
+	need.Programs(t, "qemu-nbd")
 	socket, disk := filepath.Join(t.TempDir(), "api"), filepath.Join(t.TempDir(), "nbd")
 	server := exec.Command("qemu-nbd", "-r", "-t", "-e", "4", "-f", "raw", "-k", disk, "-x", "disk", raw)
 	must.OK(t, server.Start())

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"colod/internal/fit"
+	"colod/internal/test/need"
 )
 
 // TestRestrictionsWarned: config check accepts a file of an earlier release, and names what no longer works with it.
@@ -35,6 +36,7 @@ pairs:
 
 // TestConfiguredCDFormat: a qcow2 file in the list cdroms would reach the guest with its header.
 func TestConfiguredCDFormat(t *testing.T) {
+	need.Programs(t, "qemu-img", "genisoimage")
 	d := newImportDir(t)
 	d.sh(seed)
 	check := fit.CheckCD

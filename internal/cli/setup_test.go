@@ -6,11 +6,13 @@ import (
 	"strings"
 	"testing"
 
+	"colod/internal/test/need"
 	"colod/internal/util/wiretext"
 )
 
 // TestSetupRefuses what cannot work before it looks at the host.
 func TestSetupRefuses(t *testing.T) {
+	need.Root(t)
 	for _, c := range []struct {
 		args []string
 		want string

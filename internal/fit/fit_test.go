@@ -14,6 +14,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/placement"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 	"colod/qmp/qmptest"
 )
 
@@ -45,6 +46,7 @@ func follow(t *testing.T, err error, pattern string) string {
 }
 
 func TestMachinesThatStart(t *testing.T) {
+	need.QEMU(t)
 	h := Host{StateDir: t.TempDir(), TrialDir: filepath.Join(t.TempDir(), "try")}
 	disk := filepath.Join(h.StateDir, "g.qcow2")
 	for _, words := range [][]string{
@@ -66,6 +68,7 @@ func TestMachinesThatStart(t *testing.T) {
 
 // TestMachinesThatDoNot: each slip is refused under its key, and a value that the advice names is accepted.
 func TestMachinesThatDoNot(t *testing.T) {
+	need.QEMU(t)
 	h, was := Host{StateDir: t.TempDir()}, makePair(t)
 	text := filepath.Join(h.StateDir, "text")
 	must.OK(t, os.WriteFile(text, []byte("no kernel"), 0o600))
@@ -99,6 +102,7 @@ func TestMachinesThatDoNot(t *testing.T) {
 
 // TestOldFaultsBlockNoCorrection, and hide no new one.
 func TestOldFaultsBlockNoCorrection(t *testing.T) {
+	need.QEMU(t)
 	h := Host{StateDir: t.TempDir()}
 	all := h.Check(t.Context(), makePair(t, "vm.cpu", "x", "vm.machine", "y"), makePair(t, "vm.cpu", "x"))
 	if len(all) != 1 || FindFault(all) != nil {
@@ -110,6 +114,7 @@ func TestOldFaultsBlockNoCorrection(t *testing.T) {
 
 // TestTrialSparesTheRunningVM: a second QEMU would replace its socket, and empty its log.
 func TestTrialSparesTheRunningVM(t *testing.T) {
+	need.QEMU(t)
 	dir := t.TempDir()
 	socket, log := filepath.Join(dir, "s"), filepath.Join(dir, "log")
 	listener, err := net.Listen("unix", socket)
@@ -170,6 +175,7 @@ func mountSmall(t *testing.T) string {
 }
 
 func TestSizes(t *testing.T) {
+	need.Root(t)
 	dir := mountSmall(t)
 	for _, format := range []string{"raw", "qcow2"} {
 		path := filepath.Join(dir, format)
@@ -208,6 +214,7 @@ func TestSizes(t *testing.T) {
 
 // TestCopyNeedsRoomForTheData, not for the size of the disks.
 func TestCopyNeedsRoomForTheData(t *testing.T) {
+	need.Root(t)
 	here, there := t.TempDir(), mountSmall(t)
 	on := func(dir string) *config.Pair {
 		return makePair(t, "disks[0].path", dir+"/0", "disks[0].format", "raw", "disks[0].size", "1G", "disks[1].path", dir+"/1", "disks[1].format", "raw", "disks[1].size", "1G")

@@ -10,10 +10,12 @@ import (
 	"testing"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 func imageLayout(t *testing.T, format string) (*Layout, *Disk) {
 	t.Helper()
+	need.Programs(t, "qemu-img")
 	dir := t.TempDir()
 	l := &Layout{Dir: filepath.Join(dir, "state"), Disks: []Disk{{Path: filepath.Join(dir, "image"), Format: format, Size: 1 << 20, Kind: Replicated}}}
 	must.OK(t, l.create(t.Context(), l.Disks[0].Path, 1<<20, "-f", format))

@@ -8,11 +8,13 @@ import (
 	"testing"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 	"colod/qmp"
 )
 
 // TestRollbackOfRawDiskWithHeader: a guest cannot forbid its rollback by writing a qcow2 header.
 func TestRollbackOfRawDiskWithHeader(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	l, s := withSaved(t)
 	path := l.Disks[0].Path
 	must.OK(t, exec.Command("qemu-img", "create", "-u", "-f", QCOW2, "-b", l.Disks[1].place(), "-F", Raw, path, "1M").Run())
@@ -26,6 +28,7 @@ func TestRollbackOfRawDiskWithHeader(t *testing.T) {
 
 // TestChangedBackingFile: an image passes the check with the backing file that it came with, and with no other.
 func TestChangedBackingFile(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	dir := t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }
 	for _, name := range []string{"base", "key"} {

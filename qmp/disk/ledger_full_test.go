@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // TestSnapshotFilledByOthers: a backup that fails because something else has taken the room says that there is none.
@@ -31,6 +32,7 @@ func TestSnapshotFilledByOthers(t *testing.T) {
 
 // TestLedgerWithoutSpace: what has happened to the images counts although the ledger's file system is full or can only be read.
 func TestLedgerWithoutSpace(t *testing.T) {
+	need.Root(t)
 	for _, c := range []struct {
 		name  string
 		first bool // the ledger's first entry

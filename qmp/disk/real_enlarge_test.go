@@ -13,6 +13,7 @@ import (
 
 	"colod/internal/sys/diskspace"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // resize changes the sizes in the configuration of a host.
@@ -252,6 +253,7 @@ func TestRealEnlargeStopped(t *testing.T) {
 
 // TestRealEnlargeDevice: a disk on a block device grows when the device has grown, not before.
 func TestRealEnlargeDevice(t *testing.T) {
+	need.Root(t)
 	a := newHost(t, "a", Raw)
 	a.makeImages()
 	file := a.layout.Disks[0].Path

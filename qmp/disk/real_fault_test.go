@@ -14,12 +14,14 @@ import (
 
 	"colod/internal/sys/procstat"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 	"colod/qmp"
 )
 
 // smallFS mounts a file system of a few MiB on dir. What is written to it beyond fails with ENOSPC.
 func smallFS(t testing.TB, dir string, size string) {
 	t.Helper()
+	need.Root(t)
 	must.OK(t, os.MkdirAll(dir, 0o700))
 	if err := unix.Mount("colod-test", dir, "tmpfs", 0, "size="+size); err != nil {
 		t.Fatalf("mount a small file system (needs root): %v", err)
@@ -278,6 +280,7 @@ func TestRealDeadAfterTakeOver(t *testing.T) {
 
 // TestCheck: each thing that is wrong with an image, with its cure.
 func TestCheck(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	ctx := testContext(t, 120*time.Second)
 	a := newHost(t, "a", QCOW2)
 	d := &a.layout.Disks[0]
@@ -327,6 +330,7 @@ func TestCheck(t *testing.T) {
 
 // TestCheckRawInUse: the lock of a raw image, which qemu-img does not meet.
 func TestCheckRawInUse(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	ctx := testContext(t, 120*time.Second)
 	a := newHost(t, "a", Raw)
 	a.makeImages()
@@ -341,6 +345,8 @@ func TestCheckRawInUse(t *testing.T) {
 // serveImage puts an image in the place of a disk that stands still when the process that serves it does.
 func serveImage(t *testing.T, d *Disk) (pid int) {
 	t.Helper()
+	need.Root(t)
+	need.Programs(t, "qemu-storage-daemon")
 	under := d.Path + ".under"
 	for path, size := range map[string]int64{under: d.Size, d.Path: 0} {
 		must.OK(t, os.WriteFile(path, nil, 0o600))

@@ -13,6 +13,7 @@ import (
 
 	"colod/internal/lab/volume"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // poweredHost has its images and its state on a file system that can lose power.
@@ -23,9 +24,7 @@ type poweredHost struct {
 
 func newPoweredHost(t *testing.T, name, kind string, formats ...string) *poweredHost {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("needs root")
-	}
+	need.Root(t)
 	h := newHost(t, name, formats...)
 	v := volume.Volume{File: filepath.Join(h.dir, "volume"), Dir: filepath.Join(h.dir, "fs")}
 	t.Cleanup(func() { must.OK(t, v.Unmount(context.Background())) })
@@ -164,6 +163,7 @@ func TestRealEndDuringCommit(t *testing.T) {
 // TestUncertainOverlays: after a takeover that could not sync its overlays, and a power cut, only an
 // operator starts the guest. The overlays are kept, and not committed.
 func TestUncertainOverlays(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	l, d := imageLayout(t, Raw)
 	must.OK(t, errors.Join(l.MakeOverlays(t.Context()), l.Promoting(), os.Truncate(l.active(0), 0)))
 	if err := l.Usable(); !errors.Is(err, ErrUncertain) || strings.Contains(err.Error(), "qemu-img") {

@@ -23,6 +23,7 @@ import (
 	"colod/internal/sys/netconn"
 	"colod/internal/test/conntest"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 	"colod/qmp"
 	"colod/qmp/qmptest"
 	"colod/qmp/relay"
@@ -107,6 +108,7 @@ func newHost(t testing.TB, name string, formats ...string) *host {
 
 func (h *host) makeImages() {
 	h.t.Helper()
+	need.Programs(h.t, "qemu-img")
 	for i := range h.layout.Disks {
 		must.OK(h.t, h.layout.make(testContext(h.t, 30*time.Second), &h.layout.Disks[i]))
 	}
@@ -119,6 +121,8 @@ func (h *host) launch(incoming bool) {
 }
 
 func (h *host) tryLaunch(ctx context.Context, incoming bool) error {
+	need.QEMU(h.t)
+	need.Programs(h.t, "cc")
 	so, err := buildShim()
 	if err != nil {
 		return err

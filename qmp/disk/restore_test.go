@@ -8,11 +8,13 @@ import (
 	"testing"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // TestRestoreInterrupted: wherever the exchange is cut, the next colod completes it, and keeps the
 // variables of before and not the restored ones.
 func TestRestoreInterrupted(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	for done := range 7 {
 		l, s := withSaved(t)
 		l.VariablesPath = filepath.Join(t.TempDir(), "vars")
@@ -65,6 +67,7 @@ func TestRestoreToDevice(t *testing.T) {
 
 // TestExchangeAfterDiskChanges: a snapshot or a backup gives its disks to a VM that has more or fewer.
 func TestExchangeAfterDiskChanges(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	has := func(d Disk, want string) {
 		t.Helper()
 		(&Layout{Disks: []Disk{d}}).begins(t, want)

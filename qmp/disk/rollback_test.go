@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // withSaved is a guest of two disks with a snapshot. Each byte of an image says what it is.
@@ -64,6 +65,7 @@ func ready(t *testing.T, l *Layout, s *Saved, name string) *Rollback {
 // TestRollbackInterrupted: wherever a rollback ends, the guest has all its present disks or all those of the snapshot, and the others are
 // kept.
 func TestRollbackInterrupted(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	for renames := range 5 {
 		l, s := withSaved(t)
 		r := ready(t, l, s, "kept")
@@ -109,6 +111,7 @@ func TestRollbackInterrupted(t *testing.T) {
 
 // TestRollbackNotBegun: a rollback that has not ended the guest leaves nothing.
 func TestRollbackNotBegun(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	l, s := withSaved(t)
 	ready(t, l, s, "kept")
 	must.OK(t, l.EndRollback())
@@ -157,6 +160,7 @@ func TestSavedNames(t *testing.T) {
 
 // TestRollbackFormats: the guest keeps the format of its image, whatever that of the snapshot is.
 func TestRollbackFormats(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	for _, f := range [][2]string{{QCOW2, QCOW2}, {QCOW2, Raw}, {Raw, QCOW2}} { // of the image, and of the snapshot
 		dir := t.TempDir()
 		d := Disk{Path: filepath.Join(dir, "image"), Format: f[0], Size: 1 << 20, Kind: Replicated}
@@ -184,6 +188,7 @@ func TestRollbackFormats(t *testing.T) {
 
 // TestRollbackInUse: images that a VM still has stay in their place.
 func TestRollbackInUse(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	l, s := withSaved(t)
 	r := ready(t, l, s, "kept")
 	vm := exec.Command("qemu-io", "-f", "raw", l.Disks[0].Path)
@@ -204,6 +209,7 @@ func TestRollbackInUse(t *testing.T) {
 
 // TestRollbackWithBackingFile: an image that needs another file, whose name may be relative to its own, does not become a snapshot.
 func TestRollbackWithBackingFile(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	l, s := withSaved(t)
 	d := &l.Disks[0]
 	base := filepath.Join(filepath.Dir(d.Path), "base")

@@ -22,6 +22,7 @@ import (
 	"colod/internal/sys/nbd"
 	"colod/internal/test/must"
 	"colod/internal/test/nbdtest"
+	"colod/internal/test/need"
 	"colod/internal/test/syncwatch"
 )
 
@@ -77,6 +78,7 @@ func runTool(t *testing.T, name string, args ...string) {
 }
 
 func TestTrappedWriteIsLoggedOrReported(t *testing.T) {
+	need.Programs(t, "qemu-io")
 	l, sock := withOneImage(t), filepath.Join(t.TempDir(), "s")
 	var failed atomic.Bool
 	a, err := l.LogActivity(t.Context(), &fakeQEMU{}, "s", sock, func(error) { failed.Store(true) })
@@ -115,6 +117,7 @@ func TestRoundReplacesTrapsAndDropsOlderBitmaps(t *testing.T) {
 }
 
 func TestFlushReachesTheImage(t *testing.T) {
+	need.Programs(t, "qemu-nbd")
 	syncwatch.Run(t, func(w *syncwatch.Watcher) {
 		l, sock, export := withOneImage(t), filepath.Join(t.TempDir(), "s"), flushPrefix+exportName(0)
 		nbdtest.Serve(t, sock, export, "-f", Raw, l.Disks[0].Path)
@@ -183,6 +186,7 @@ func TestChangesAreSampled(t *testing.T) {
 }
 
 func TestDifferenceNeedsARecord(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	l, dir := withOneImage(t), t.TempDir()
 	image, sock := filepath.Join(dir, "image"), filepath.Join(dir, "s")
 	runTool(t, "qemu-img", "create", "-f", QCOW2, image, "4M")
@@ -200,6 +204,7 @@ func TestDifferenceNeedsARecord(t *testing.T) {
 
 // withOverlays returns the disk of a secondary whose guest has written nothing.
 func withOverlays(t *testing.T) *Layout {
+	need.Programs(t, "qemu-img")
 	l := withOneImage(t)
 	runTool(t, "qemu-img", "create", "-f", QCOW2, "-b", l.Disks[0].Path, "-F", Raw, l.hidden(0))
 	runTool(t, "qemu-img", "create", "-f", QCOW2, "-b", l.hidden(0), "-F", QCOW2, l.active(0))
@@ -232,6 +237,7 @@ func TestTakeoverSyncsInOrder(t *testing.T) {
 }
 
 func TestExchangeSyncsInOrder(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	syncwatch.Run(t, func(w *syncwatch.Watcher) {
 		for _, step := range []string{"the old disk", "the renames"} {
 			l, s := withSaved(t)

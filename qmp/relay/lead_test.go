@@ -13,6 +13,7 @@ import (
 	"colod/internal/checkpoint/differ"
 	"colod/internal/checkpoint/runahead"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 const msgSend = 3
@@ -122,10 +123,11 @@ func TestRunAheadLosesTheSecondary(t *testing.T) {
 
 // TestRunAheadBuffer: QEMU can write as much as the buffer holds while the secondary reads nothing. Then it waits.
 func TestRunAheadBuffer(t *testing.T) {
+	need.Root(t)
 	x := newLeadingChain(t, false, Options{})
 	x.runAhead(t)
 	if len(x.small) > 0 {
-		t.Skip("it needs root: ", <-x.small)
+		t.Fatal(<-x.small)
 	}
 	state := make([]byte, 60<<20)
 	send(t, x.prim, state)

@@ -11,6 +11,7 @@ import (
 
 	"colod/internal/test/conntest"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 	"colod/qmp"
 	"colod/qmp/relay"
 )
@@ -47,6 +48,7 @@ func launchReal(t *testing.T, dir, name string) *qmp.VM {
 }
 
 func newRealPair(t *testing.T) *realPair {
+	need.QEMU(t)
 	dir, err := os.MkdirTemp("", "colod-devices-") // t.TempDir's path is too long for a socket
 	must.OK(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })

@@ -22,6 +22,7 @@ import (
 	"colod/coordinator/platform/platformtest"
 	"colod/internal/certs"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 	"colod/internal/util/drain"
 )
 
@@ -128,6 +129,7 @@ func readEntry(t *testing.T, r *Roster) *config.Pair {
 
 // The VM may have used the disk on another host.
 func TestUndoKeepsAnAddedDiskWithData(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	for hasData, want := range map[bool]int{false: 1, true: 2} {
 		r, _ := openHost(t)
 		must.OK(t, working.Note(r.cfg.StateDir, readEntry(t, r)))

@@ -20,6 +20,7 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // witness is an arbiter in memory.
@@ -210,6 +211,7 @@ func (h *testHost) describe(keys string) string {
 }
 
 func TestStories(t *testing.T) {
+	need.Time(t)
 	const (
 		epoch    = `reload vm:|mode: epoch\n    vm:`
 		mail     = `pairs:|notify: {mail: {to: [x@example.org]}}\npairs:`
@@ -415,6 +417,7 @@ func TestStrangersShareAWitness(t *testing.T) {
 // TestNoConfirmedChangeIsLost compares with a list of what was confirmed, under races, lost answers,
 // restarts, and a witness that is away or loses its data.
 func TestNoConfirmedChangeIsLost(t *testing.T) {
+	need.Time(t)
 	for seed := range uint64(12) {
 		r, s := rand.New(rand.NewPCG(seed, 0)), newSite(t)
 		hosts := []*testHost{s.a, s.b}

@@ -17,6 +17,7 @@ import (
 	"colod/coordinator/api"
 	"colod/internal/admin/vmimport"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 const kib, mib = 1 << 10, 1 << 20
@@ -24,6 +25,7 @@ const kib, mib = 1 << 10, 1 << 20
 // offer serves a raw disk as a guest's node does, until the end of the returned function.
 func offer(t *testing.T, disk string) (source string, end func()) {
 	t.Helper()
+	need.Programs(t, "qemu-nbd")
 	sock := filepath.Join(t.TempDir(), "s")
 	cmd := exec.Command("qemu-nbd", "-r", "-t", "-f", "raw", "-k", sock, "-x", "disk", disk)
 	must.OK(t, cmd.Start())
@@ -232,6 +234,7 @@ func TestBases(t *testing.T) {
 
 // TestMark: QEMU keeps the mark when it writes the header anew, and changes nothing else for it.
 func TestMark(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	path := filepath.Join(t.TempDir(), "vm.qcow2")
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	must.OK(t, err)

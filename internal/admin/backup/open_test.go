@@ -17,6 +17,7 @@ import (
 	"colod/coordinator/api"
 	"colod/internal/identity/vmid"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 	"colod/internal/util/sparse"
 )
 
@@ -63,6 +64,7 @@ func days() (monday, tuesday, sunday []byte) {
 
 func qemuImg(t *testing.T, args ...string) {
 	t.Helper()
+	need.Programs(t, "qemu-img")
 	if out, err := exec.Command("qemu-img", args...).CombinedOutput(); err != nil {
 		t.Fatalf("qemu-img %q: %v: %s", args, err, out)
 	}

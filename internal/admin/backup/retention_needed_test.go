@@ -9,10 +9,12 @@ import (
 
 	"colod/internal/needed"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // TestBackupOfAVMInUseStays: a VM runs from an overlay on an old backup.
 func TestBackupOfAVMInUseStays(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	state := t.TempDir()
 	var all []member
 	for range 2 {

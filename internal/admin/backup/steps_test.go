@@ -16,6 +16,7 @@ import (
 	"colod/coordinator/api"
 	"colod/internal/test/must"
 	"colod/internal/test/nbdtest"
+	"colod/internal/test/need"
 	"colod/internal/test/syncwatch"
 )
 
@@ -62,6 +63,7 @@ func newSnapshot() *api.BackupSnapshot {
 }
 
 func TestWrongCopyIsNoBackup(t *testing.T) {
+	need.Programs(t, "qemu-nbd")
 	monday, tuesday, _ := days()
 	copied, compared := serveDisk(t, monday), serveDisk(t, tuesday)
 	o, s := &Options{To: filepath.Join(t.TempDir(), "web1")}, newSnapshot()
@@ -80,6 +82,7 @@ func TestWrongCopyIsNoBackup(t *testing.T) {
 
 // Older backups are deleted next, so the new one must be on the disk with all its directories.
 func TestBackupIsSyncedInOrder(t *testing.T) {
+	need.Programs(t, "qemu-nbd")
 	syncwatch.Run(t, func(w *syncwatch.Watcher) {
 		monday, _, _ := days()
 		root, disk := t.TempDir(), serveDisk(t, monday)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 func TestDropNewerKeys(t *testing.T) {
@@ -39,6 +40,8 @@ pairs:
 
 // TestPackageGoesBackOneRelease has apt replace a package with colod's scripts, in a directory of its own.
 func TestPackageGoesBackOneRelease(t *testing.T) {
+	need.Root(t)
+	need.Programs(t, "apt-get")
 	read := func(name string) string {
 		text, err := os.ReadFile("../../../deploy/deb/" + name)
 		must.OK(t, err)

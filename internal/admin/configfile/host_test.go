@@ -8,10 +8,12 @@ import (
 	"testing"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // TestCheckAsksTheHost: what this host cannot carry is found by config check, not when the VM is to start.
 func TestCheckAsksTheHost(t *testing.T) {
+	need.QEMU(t)
 	dir := t.TempDir()
 	for _, c := range []struct{ vm, more, fault, warning string }{
 		{vm: "memory: 64M"},

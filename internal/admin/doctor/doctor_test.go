@@ -17,6 +17,7 @@ import (
 	"colod/internal/certs"
 	"colod/internal/fit"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 	"colod/internal/test/netnstest"
 )
 
@@ -172,6 +173,8 @@ func TestCardFault(t *testing.T) {
 }
 
 func TestWhatIsThere(t *testing.T) {
+	need.Root(t)
+	need.QEMU(t)
 	dir := t.TempDir()
 	a, err := certs.NewAuthority("test", 10*24*time.Hour)
 	must.OK(t, err)

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // inService is set in the process that has the rights of the service.
@@ -19,6 +20,7 @@ const inService = "COLOD_TEST_DOCTOR_IN_SERVICE"
 // TestRightsOfTheService: the rights that the unit gives are those that doctor wants and that docs/reference/installation.md names, and with
 // them alone nothing is missing.
 func TestRightsOfTheService(t *testing.T) {
+	need.Root(t)
 	if os.Getenv(inService) != "" {
 		must.OK(t, json.NewEncoder(os.Stdout).Encode(Run(context.Background(), Options{})))
 		os.Exit(0)

@@ -12,6 +12,7 @@ import (
 	"colod/internal/admin/backup"
 	"colod/internal/identity/vmid"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // silentUser watches a check, and nothing else.
@@ -21,6 +22,7 @@ func (silentUser) ShowDisk(string, *backup.Disk, int64) {}
 func (silentUser) EndCopy()                             {}
 
 func TestDamagedBackupNeedsForce(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	dir := t.TempDir()
 	raw, image := filepath.Join(dir, "raw"), filepath.Join(dir, "image")
 	must.OK(t, os.WriteFile(raw, bytes.Repeat([]byte("data"), 1<<16), 0o600))

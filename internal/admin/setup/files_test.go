@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"colod/internal/test/need"
 )
 
 // written is the text that docs/reference/installation.md writes into a file by hand.
@@ -46,6 +48,7 @@ func TestAsByHand(t *testing.T) {
 
 // TestWrite: all files or none, and none of another setup is replaced. A second try continues after an interrupted one.
 func TestWrite(t *testing.T) {
+	need.Root(t)
 	authority, err := MakeAuthority(filepath.Join(t.TempDir(), "ca"), "test")
 	if err != nil {
 		t.Fatal(err)

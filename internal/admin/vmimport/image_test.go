@@ -6,6 +6,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"colod/internal/test/need"
 )
 
 // TestPlantedLink: the directory of the images belongs to the user that guests run as. Nothing there makes root write to a file of the host.
@@ -62,6 +64,7 @@ func TestPlantedLink(t *testing.T) {
 
 // TestOwnerReads: nobody but its owner reads the copy of a disk, also if an import that was killed has left one that all may read.
 func TestOwnerReads(t *testing.T) {
+	need.Root(t)
 	dir := images(t)
 	web, err := Inspect(t.Context(), filepath.Join(dir, "data.raw"), "raw")
 	if err != nil {
@@ -86,6 +89,7 @@ func TestOwnerReads(t *testing.T) {
 // TestNamedFiles: the guest of a raw disk can write a header that names a file of the host. Such a file gets to the disk only if a person has said that the image
 // has a header, and then it is listed.
 func TestNamedFiles(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	dir := t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }
 	secret := at("secret")
@@ -118,6 +122,7 @@ func TestNamedFiles(t *testing.T) {
 
 // TestInnerSnapshots: those of an image stay behind, and are named.
 func TestInnerSnapshots(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	image := filepath.Join(t.TempDir(), "web.qcow2")
 	qemu(t, "qemu-img", "create", "-q", "-f", "qcow2", image, "4M")
 	qemu(t, "qemu-img", "snapshot", "-c", "before update", image)
@@ -130,6 +135,7 @@ func TestInnerSnapshots(t *testing.T) {
 // TestInterruptedCopies: what is left when the host fails before the guest runs from its copies is no disk of a guest, and makes room for the
 // next attempt.
 func TestInterruptedCopies(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	dir := images(t)
 	machine := func() *Machine {
 		t.Helper()

@@ -7,10 +7,12 @@ import (
 	"testing"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // TestSavedDomain: after virsh managedsave a domain is shut off, but its disks are not complete.
 func TestSavedDomain(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	dir, was := t.TempDir(), savedDomains
 	savedDomains = dir
 	t.Cleanup(func() { savedDomains = was })

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // standard is an appliance with two disks. Tests put their elements in place of the words in capitals.
@@ -133,6 +134,7 @@ func TestManyDevices(t *testing.T) {
 
 // TestChangedWhileCopied: a VM on another host shows only by what it writes. Its torn copy is not kept.
 func TestChangedWhileCopied(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	dir := t.TempDir()
 	image := filepath.Join(dir, "web.img")
 	qemu(t, "truncate", "-s", "4M", image)

@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"colod/coordinator/config"
+	"colod/internal/test/need"
 )
 
 // ofVMware is what ovftool writes for a VM with UEFI, two disks on SCSI and one card. FILE has the attributes of the first disk's file.
@@ -152,6 +153,7 @@ func nothing(Disk, float64) {}
 
 // TestAppliance: all disks of an appliance come over, whatever tool has packed it, and in whatever form.
 func TestAppliance(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	dir := t.TempDir()
 	raw, image := streamed(t, dir)
 	disk := file{"web1-disk1.vmdk", image}

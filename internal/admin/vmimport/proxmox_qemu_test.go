@@ -8,11 +8,13 @@ import (
 	"testing"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 	"colod/internal/test/standin"
 )
 
 // TestInspectOnProxmox: a bad image is explained although qemu-img ends with status 0.
 func TestInspectOnProxmox(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	image := filepath.Join(t.TempDir(), "web.vmdk")
 	must.OK(t, exec.Command("qemu-img", "create", "-q", "-f", "vmdk", "-o", "subformat=monolithicFlat", image, "1M").Run())
 	standin.Proxmox(t)

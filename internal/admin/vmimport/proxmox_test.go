@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"colod/coordinator/config"
+	"colod/internal/test/need"
 	"colod/qmp/disk"
 )
 
@@ -137,6 +138,7 @@ func TestProxmoxVolumes(t *testing.T) {
 
 // TestProxmoxVariables: the volume of the UEFI variables may have more room than they need, and the firmware takes only their size.
 func TestProxmoxVariables(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	dir := t.TempDir()
 	for _, name := range []string{"images/100/vars.raw", "images/100/disk.raw"} {
 		if err := os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o755); err != nil {

@@ -11,6 +11,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/guest"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 	"colod/qmp"
 	"colod/qmp/disk"
 )
@@ -113,6 +114,7 @@ func TestAllReaders(t *testing.T) {
 // TestKeepsIdentity: what the VM's system and licences know the machine by is in its entry, passes the
 // guard, is taken by QEMU, and survives an export.
 func TestKeepsIdentity(t *testing.T) {
+	need.QEMU(t)
 	const id = "c773c261-d800-4348-9f5d-167fadd53cf8"
 	const long = "0123456789abcdefghij-0123456789abcde"
 	dir := makeReaderDir(t)

@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/klauspost/compress/zstd"
+
+	"colod/internal/test/need"
 )
 
 const backedUp = `boot: order=scsi0
@@ -101,6 +103,7 @@ func backedUpDisks() (vars, disk []byte) {
 
 // TestBackup: configuration and disks of a backup come over, whatever it is compressed with.
 func TestBackup(t *testing.T) {
+	need.Programs(t, "lzop")
 	dir := t.TempDir()
 	vars, disk := backedUpDisks()
 	whole := writeVMA(backedUp, []string{"drive-efidisk0", "drive-scsi0"}, vars, disk)

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"colod/coordinator/config"
+	"colod/internal/test/need"
 	"colod/qmp"
 	"colod/qmp/disk"
 )
@@ -64,6 +65,7 @@ var seed = strings.Repeat("a seed for cloud-init, 32 bytes\n", 16*12)
 // images makes web.qcow2, which needs a backing file, and data.raw.
 func images(t *testing.T) (dir string) {
 	t.Helper()
+	need.Programs(t, "qemu-img")
 	dir = t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }
 	qemu(t, "qemu-img", "create", "-f", "qcow2", at("base.qcow2"), "64M")
@@ -79,6 +81,7 @@ func images(t *testing.T) (dir string) {
 
 // TestThereAndBack imports a libvirt domain with its disks, reads the description as colod does, and makes a domain of it again.
 func TestThereAndBack(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	dir := images(t)
 	m, err := FromDomain([]byte(strings.ReplaceAll(domain, "DIR", dir)))
 	if err != nil {
@@ -459,6 +462,7 @@ func TestInUse(t *testing.T) {
 
 // TestNoDisk: qemu-img takes every file for a raw disk. A guest cannot start from an archive.
 func TestNoDisk(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	dir := t.TempDir()
 	disk := filepath.Join(dir, "disk.raw")
 	if err := os.WriteFile(disk, bytes.Repeat([]byte("not much to pack "), 1<<17), 0o600); err != nil {
@@ -504,6 +508,7 @@ func TestNoDisk(t *testing.T) {
 
 // TestOddSize: the configuration has sizes of whole KiB, and a disk may have a sector more.
 func TestOddSize(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	dir := t.TempDir()
 	image := filepath.Join(dir, "odd.raw")
 	qemu(t, "truncate", "-s", fmt.Sprint(8<<20+512), image)
@@ -524,6 +529,7 @@ func TestOddSize(t *testing.T) {
 
 // TestTwice: who starts an import again while the first one runs does not spoil its copy.
 func TestTwice(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	dir := images(t)
 	to := filepath.Join(dir, "colod", "x.qcow2")
 	web, err := Inspect(t.Context(), filepath.Join(dir, "web.qcow2"), "")
@@ -549,6 +555,7 @@ func TestTwice(t *testing.T) {
 
 // TestPartMissing: a disk of VMware's in several files is named by what is missing.
 func TestPartMissing(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	dir := t.TempDir()
 	image := filepath.Join(dir, "web.vmdk")
 	qemu(t, "qemu-img", "create", "-q", "-f", "vmdk", "-o", "subformat=monolithicFlat", image, "64M")
@@ -562,6 +569,7 @@ func TestPartMissing(t *testing.T) {
 
 // TestForeignImage: a guest of another hypervisor is told of the drivers that it needs.
 func TestForeignImage(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	dir := t.TempDir()
 	for format, foreign := range map[string]bool{"qcow2": false, "raw": false, "vmdk": true, "vdi": true, "vhdx": true} {
 		image := filepath.Join(dir, "web."+format)
@@ -578,6 +586,7 @@ func TestForeignImage(t *testing.T) {
 
 // TestFitHost: a guest gets a machine that this host's QEMU has.
 func TestFitHost(t *testing.T) {
+	need.QEMU(t)
 	for had, want := range map[string]string{"pc-q35-99.0": "q35", "pc-i440fx-99.0": "pc", "pc-i440fx-7.2": "pc-i440fx-7.2", "q35": "q35", "pc": "pc"} {
 		m := &Machine{Type: had}
 		if m.FitHost(t.Context()); m.Type != want || (len(m.Differs) > 0) != (had != want) {
@@ -588,6 +597,7 @@ func TestFitHost(t *testing.T) {
 
 // TestFitCPU: a CPU model that this host's QEMU does not know is found before the VM is moved.
 func TestFitCPU(t *testing.T) {
+	need.QEMU(t)
 	for had, want := range map[string]string{"Westmere": "Westmere", "Diamondlake": "", "": ""} {
 		m := &Machine{Type: "pc", CPU: had}
 		if m.FitHost(t.Context()); m.CPU != want || (len(m.Differs) > 0) != (had != want) {
@@ -631,6 +641,7 @@ func TestRefused(t *testing.T) {
 
 // TestUEFI: a guest that boots by UEFI keeps its variables, there and back.
 func TestUEFI(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	dir := t.TempDir()
 	vars := bytes.Repeat([]byte("Boot0007"), 540672/8)
 	nvram := filepath.Join(dir, "web_VARS.fd")

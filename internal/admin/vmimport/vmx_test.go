@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"colod/internal/test/need"
 )
 
 const ofWorkstation = `#!/usr/bin/vmware
@@ -35,6 +37,7 @@ firmware = efi # as people add it
 
 // TestVMX: a VM of VMware comes over with all its disks, in the order of its controller. One that has snapshots does not.
 func TestVMX(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	dir := t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }
 	for _, name := range []string{"web.vmdk", "data.vmdk"} {
@@ -102,6 +105,7 @@ func TestTwoDatastores(t *testing.T) {
 
 // TestHyperV: the size of a VHD is what Hyper-V says, and one that needs another file is refused.
 func TestHyperV(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	dir := t.TempDir()
 	for name, options := range map[string]string{"fixed.vhd": "subformat=fixed,force_size=on",
 		"dynamic.vhd": "subformat=dynamic,force_size=on", "other.vhd": "subformat=dynamic,force_size=on"} {
@@ -161,6 +165,7 @@ func byVirtualBox(t *testing.T, image string) {
 // TestPartitions: a disk that has only a loader for UEFI, as of a VM of Hyper-V's second generation, boots by that. Images for clouds
 // have both loaders.
 func TestPartitions(t *testing.T) {
+	need.Programs(t, "sfdisk")
 	dir := t.TempDir()
 	for name, c := range map[string]struct {
 		table string

@@ -6,10 +6,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"colod/internal/test/need"
 )
 
 // TestCutOff: of an image that has come in part, qemu-img reads the rest as zeros. An import refuses it, whatever its format.
 func TestCutOff(t *testing.T) {
+	need.Programs(t, "sfdisk")
 	dir := t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }
 	for name, table := range map[string]string{"disk": "label: gpt\n- - L\n", "mbr.raw": "label: dos\n- - L\n"} {
@@ -69,6 +72,7 @@ func TestCutOff(t *testing.T) {
 
 // TestKilledVM: the image of a VM that was killed is whole, whatever its counts say.
 func TestKilledVM(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	image := filepath.Join(t.TempDir(), "web.qcow2")
 	qemu(t, "qemu-img", "create", "-q", "-f", "qcow2", "-o", "lazy_refcounts=on", image, "10M")
 	qemu(t, "sh", "-c", `! qemu-io -c "write -P 5 0 2M" -c abort "$0" && ! qemu-img check "$0"`, image)
@@ -79,6 +83,7 @@ func TestKilledVM(t *testing.T) {
 
 // TestCutOffCD: the image of a CD that has come in part is refused as that of a disk is.
 func TestCutOffCD(t *testing.T) {
+	need.Programs(t, "qemu-img")
 	const sector = 2048
 	little := binary.LittleEndian
 	plain := func(b []byte, sectors int) { // ISO 9660

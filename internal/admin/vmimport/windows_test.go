@@ -11,6 +11,7 @@ import (
 	"unicode/utf16"
 
 	"colod/coordinator/config"
+	"colod/internal/test/need"
 	"colod/qmp/disk"
 )
 
@@ -152,6 +153,7 @@ func elsewhere(kind uint32, runs []byte) []byte {
 // windowsDisk writes a disk with Windows as its installation leaves it, and further files.
 func windowsDisk(t *testing.T, format string, files ...string) string {
 	t.Helper()
+	need.Programs(t, "qemu-img")
 	for i := range 200 {
 		files = append(files, fmt.Sprintf("Windows/System32/drivers/driver %d.sys", i))
 	}

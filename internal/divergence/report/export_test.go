@@ -17,6 +17,7 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 var update = flag.Bool("update", false, "write docs/reference/report-schema.json")
@@ -218,6 +219,7 @@ func TestHTMLStaysSmall(t *testing.T) {
 
 // TestTshark: tshark, where it is installed, reads the capture, sees both interfaces, correct checksums and the comments.
 func TestTshark(t *testing.T) {
+	need.Programs(t, "tshark")
 	all := many(20)
 	udp := sample(50)
 	udp.Flow = Flow{Kind: "udp", Guest: "2001:db8::1", GuestPort: 53, Peer: "2001:db8::2", PeerPort: 5353, Protocol: 17, Ether: 0x86dd}
@@ -232,9 +234,7 @@ func TestTshark(t *testing.T) {
 	must.OK(t, WritePcapng(&b, all))
 	comments := checkPcapng(t, b.Bytes(), 2*len(all))
 	tshark, err := exec.LookPath("tshark")
-	if err != nil {
-		t.Fatalf("%v: make setup installs it", err)
-	}
+	must.OK(t, err)
 	path := filepath.Join(t.TempDir(), "x.pcapng")
 	must.OK(t, os.WriteFile(path, b.Bytes(), 0o600))
 	out, err := exec.Command(tshark, "-r", path, "-o", "tcp.check_checksum:TRUE", "-o", "udp.check_checksum:TRUE", "-T", "fields", "-E", "separator=\t", "-e", "frame.interface_name",

@@ -17,6 +17,7 @@ import (
 // TestHTMLInChromium: the page opens from a file, with ten and with ten thousand divergences and with hostile ones; it complains of
 // nothing and asks nobody. With COLOD_PICTURES it leaves pictures in that directory.
 func TestHTMLInChromium(t *testing.T) {
+	browser.Need(t)
 	dir := t.TempDir()
 	pages, paths := map[string][]*Report{"divergences-10": many(10), "divergences-10000": many(10_000), "divergences-hostile": hostile()}, []string(nil)
 	for name, all := range pages {

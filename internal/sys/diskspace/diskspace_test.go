@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 func TestLow(t *testing.T) {
@@ -31,6 +32,7 @@ func TestLow(t *testing.T) {
 
 // TestCheck fills a small file system that only this test's thread sees.
 func TestCheck(t *testing.T) {
+	need.Root(t)
 	dir := t.TempDir()
 	runtime.LockOSThread() // for good: the thread ends with the test, and its mounts with it
 	must.OK(t, unix.Unshare(unix.CLONE_NEWNS))

@@ -14,11 +14,13 @@ import (
 	"time"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // server offers an image of 40 MiB, with content in two places, by QEMU's own server.
 func server(t *testing.T, args ...string) (sock string) {
 	t.Helper()
+	need.Programs(t, "qemu-nbd")
 	dir := t.TempDir()
 	img := filepath.Join(dir, "image")
 	f, err := os.Create(img)

@@ -8,10 +8,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // TestWiden: more of a stream is under way on a unix socket, whichever end writes it.
 func TestWiden(t *testing.T) {
+	need.Root(t)
 	l, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
 	must.OK(t, err)
 	defer l.Close()

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/internal/sys/osthread"
+	"colod/internal/test/need"
 )
 
 func TestThrowaway(t *testing.T) {
@@ -36,6 +37,7 @@ func TestThrowaway(t *testing.T) {
 
 // TestInNetns: f runs in the namespace of the file, here this process's own (root); a file that is none is named.
 func TestInNetns(t *testing.T) {
+	need.Root(t)
 	called := false
 	if err := osthread.InNetns("/proc/self/ns/net", func() error { called = true; return nil }); err != nil || !called {
 		t.Errorf("called: %t, error: %v", called, err)

@@ -5,10 +5,13 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"colod/internal/test/need"
 )
 
 // TestCalmLetsCollect: Calm's goroutine keeps no garbage collection from its end, also while other threads want the processors.
 func TestCalmLetsCollect(t *testing.T) {
+	need.Time(t)
 	Calm()
 	var end atomic.Bool
 	defer end.Store(true)

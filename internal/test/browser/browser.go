@@ -19,7 +19,10 @@ import (
 	"runtime"
 	"strings"
 	"syscall"
+	"testing"
 	"time"
+
+	"colod/internal/test/need"
 )
 
 // Chromium as Debian installs it.
@@ -79,6 +82,15 @@ func scripts() string {
 		dir = filepath.Dir(dir)
 	}
 	return filepath.Join(dir, below)
+}
+
+// Need is the beginning of a test that runs scripts.
+func Need(t testing.TB) {
+	t.Helper()
+	need.Time(t)
+	need.Programs(t, Chromium, "node")
+	_, err := modules()
+	need.That(t, err == nil, "Playwright: sudo make setup installs it")
 }
 
 // Run runs a script to its end. The error says what it did not find.

@@ -199,6 +199,7 @@ func TestEachAdviceIsFollowed(t *testing.T) {
 
 // TestAdvice: an operator who follows the advice of a report gets at most half as many divergences for the same work.
 func TestAdvice(t *testing.T) {
+	needLab(t)
 	t.Run("promises", followPromises)
 	// One lab at a time: beside another one, no secondary is the faster one that a remedy asks for.
 	t.Run("debian", func(t *testing.T) {

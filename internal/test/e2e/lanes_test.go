@@ -31,6 +31,7 @@ var lengthy sync.WaitGroup
 
 // beside runs the test in a lab of its own, beside others.
 func beside(t *testing.T) {
+	needLab(t)
 	t.Parallel()
 	lengthy.Wait()
 	takeLane(t)
@@ -38,6 +39,7 @@ func beside(t *testing.T) {
 
 // besideEarly is beside for a test that takes minutes. If it began last, it would keep the run going while the other lanes are empty.
 func besideEarly(t *testing.T) {
+	needLab(t)
 	lengthy.Add(1)
 	defer lengthy.Done()
 	t.Parallel()
@@ -64,6 +66,7 @@ var (
 // sharing runs the test beside others, but alone in the shared lab. Such tests follow each other in one lane, from the beginning, because no
 // test gets past Parallel before all have come there. The last one takes the shared lab down.
 func sharing(t *testing.T) {
+	needLab(t)
 	if sharers.Add(1) == 1 {
 		lanes <- struct{}{}
 	}

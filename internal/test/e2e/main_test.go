@@ -3,6 +3,7 @@ package e2e
 import (
 	"cmp"
 	"context"
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -17,10 +18,11 @@ import (
 	"time"
 
 	"colod/internal/lab"
+	"colod/internal/test/need"
 	"colod/qmp/qmptest"
 )
 
-// program is the colod binary under test, built by TestMain.
+// program is the colod binary under test, which needLab builds.
 var program string
 
 // long tells whether campaigns run in full.
@@ -77,22 +79,7 @@ func mainTest(m *testing.M) int {
 		return 1
 	}
 	defer endSweeper()
-	dir, err := os.MkdirTemp("", "colod-e2e-")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	defer os.RemoveAll(dir)
-	program = os.Getenv("COLOD_PROGRAM")
-	if program == "" {
-		program = filepath.Join(dir, "colod")
-		build := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w", "-o", dir, "colod/cmd/colod", "colod/cmd/colod-capture")
-		build.Env = append(os.Environ(), "CGO_ENABLED=0")
-		if out, err := build.CombinedOutput(); err != nil {
-			fmt.Fprintf(os.Stderr, "build colod: %v\n%s", err, out)
-			return 1
-		}
-	}
+	program = cmp.Or(os.Getenv("COLOD_PROGRAM"), filepath.Join(os.TempDir(), "bin", "colod"))
 	beginLanes()
 	fmt.Printf("seed %d (COLOD_SEED), program %s, %d labs at once (-parallel)\n", seed, program, cap(lanes))
 	sweepLabs(func(pid int) bool { return syscall.Kill(pid, 0) == syscall.ESRCH }) // whose sweeper was killed too
@@ -105,6 +92,29 @@ func mainTest(m *testing.M) int {
 		}
 	}
 	return code
+}
+
+var buildProgram = sync.OnceValues(func() ([]byte, error) {
+	if os.Getenv("COLOD_PROGRAM") != "" {
+		return nil, nil
+	}
+	build := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-ldflags", "-s -w", "-o", filepath.Dir(program)+"/", "colod/cmd/colod", "colod/cmd/colod-capture")
+	build.Env = append(os.Environ(), "CGO_ENABLED=0", "GOGC=400")
+	return build.CombinedOutput()
+})
+
+// needLab is the beginning of each test with real VMs.
+func needLab(t *testing.T) {
+	t.Helper()
+	need.Root(t)
+	need.QEMU(t)
+	need.Programs(t, "apt-get", "ip", "cc", "ssh", "etcd")
+	// Go's default of ten minutes would end the whole package in the middle of a lab.
+	isUnaware := flag.Lookup("test.timeout").Value.String() == "10m0s" && flag.Lookup("test.run").Value.String() == ""
+	need.That(t, !isUnaware, "more than Go's ten minutes: run make e2e, or give -run or -timeout")
+	if out, err := buildProgram(); err != nil {
+		t.Fatalf("build colod: %v\n%s", err, out)
+	}
 }
 
 // names is a list that several goroutines use.

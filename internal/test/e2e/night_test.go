@@ -81,6 +81,7 @@ func watchOutages(t *testing.T, l *lab.Lab) (end func() []outage) {
 // TestNight: after twenty faults and operations, both hosts name each with its cause, and nothing
 // else. Each fault, and each outage of a client, has its time in them to a second.
 func TestNight(t *testing.T) {
+	needLab(t)
 	l := up(t, "night", lab.Options{Disk: "32M", Arbiter: "etcd", Members: 1, Timeout: 3 * time.Second})
 	a, dir, rng := &admin{t: t, l: l, values: []int{0}}, t.TempDir(), rand.New(rand.NewPCG(seed, 0))
 	isNear := func(x, y time.Time) bool { return x.Sub(y).Abs() <= time.Second }

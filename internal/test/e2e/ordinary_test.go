@@ -33,6 +33,7 @@ type ordinaryVM struct {
 // secondary has followed for two minutes under use of the agent, with a restart after each fifth, too. Then its clock is watched in
 // each mode, it gets several processors, and it uses a licence dongle.
 func TestOrdinaryVM(t *testing.T) {
+	needLab(t)
 	// Alone: its two copies keep two processors busy, and beside another lab they need too long for a reboot.
 	backups := t.TempDir()
 	var last ordinaryBackup

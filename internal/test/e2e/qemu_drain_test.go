@@ -17,6 +17,7 @@ import (
 // TestNBDClientDuringADrain: a connection whose handshake ends while QEMU waits for a slow disk does
 // not freeze the VM. See package nbd.
 func TestNBDClientDuringADrain(t *testing.T) {
+	needLab(t)
 	const (
 		handshake = "\x00\x00\x00\x03IHAVEOPT\x00\x00\x00\x07\x00\x00\x00\x07\x00\x00\x00\x01n\x00\x00"
 		read      = "\x25\x60\x95\x13\x00\x00\x00\x00cookie..\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x02\x00"

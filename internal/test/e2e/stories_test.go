@@ -23,6 +23,7 @@ import (
 
 // TestDiskStories plays 30 seeded stories of package stories with real VMs, or COLOD_STORIES of them.
 func TestDiskStories(t *testing.T) {
+	needLab(t)
 	t.Parallel()
 	count, err := strconv.Atoi(os.Getenv("COLOD_STORIES"))
 	if err != nil {

@@ -56,6 +56,7 @@ func sweepLabs(hasEnded func(pid int) bool) {
 }
 
 func TestKilledRunLeavesNoLab(t *testing.T) {
+	needLab(t)
 	const victimEnv, mark = "COLOD_TEST_VICTIM", "dies with lab "
 	if os.Getenv(victimEnv) != "" {
 		fmt.Println(mark + up(t, "killed", lab.Options{}).Name)

@@ -18,6 +18,7 @@ const tortureSeed = 3
 // and three members of etcd, in lock-step and in epochs. In the long run it lasts an hour and a quarter and begins with
 // the seed of the run.
 func TestTorture(t *testing.T) {
+	needLab(t)
 	timed(t) // alone: its guest is always busy, and its clients wait for a minute at most
 	for _, c := range []struct {
 		mode        string
@@ -44,6 +45,7 @@ func TestTorture(t *testing.T) {
 // TestTortureRareSteps makes three steps of the same schedule that the short run does not reach. In the second one the primary is cut off
 // while the arbiter is away, for long enough to be given up, and a second fault follows.
 func TestTortureRareSteps(t *testing.T) {
+	needLab(t)
 	timed(t) // alone, as TestTorture
 	want := []string{"pause for 2.442s", "isolate of speaker for 2.261s, arbiter away (cut off), then blip after 2.099s", "failover"}
 	for _, c := range []struct {

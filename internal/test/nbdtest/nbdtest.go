@@ -7,12 +7,14 @@ import (
 
 	"colod/internal/sys/nbd"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // Serve exports an image under a name on the unix socket sock, until the test ends. args are those
 // of qemu-nbd for the image.
 func Serve(t *testing.T, sock, export string, args ...string) {
 	t.Helper()
+	need.Programs(t, "qemu-nbd")
 	cmd := exec.CommandContext(t.Context(), "qemu-nbd", append([]string{"-t", "-e", "4", "-k", sock, "-x", export}, args...)...)
 	must.OK(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() })

@@ -27,6 +27,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/internal/sys/osthread"
+	"colod/internal/test/need"
 )
 
 const (
@@ -55,6 +56,8 @@ type NS struct {
 // and the test fails if there were any which Command did not start.
 func New(t testing.TB, name string) *NS {
 	t.Helper()
+	need.Root(t)
+	need.Programs(t, "ip")
 	reapOnce.Do(func() {
 		if _, err := Reap(); err != nil {
 			t.Logf("netnstest: %v", err)
@@ -65,7 +68,7 @@ func New(t testing.TB, name string) *NS {
 	})
 	n := &NS{t: t, name: fmt.Sprintf("%s%d-%d-%s", prefix, os.Getpid(), sequence.Add(1), name)}
 	if err := osthread.Throwaway(func() (err error) { n.handle, err = netns.NewNamed(n.name); return err }); err != nil {
-		t.Fatalf("netnstest: make namespace %s: %v (run the test as root)", n.name, err)
+		t.Fatalf("netnstest: make namespace %s: %v", n.name, err)
 	}
 	t.Cleanup(n.remove)
 	var st unix.Stat_t

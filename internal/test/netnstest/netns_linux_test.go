@@ -17,6 +17,7 @@ import (
 	"colod/internal/sys/osthread"
 	"colod/internal/sys/procstat"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
@@ -162,6 +163,7 @@ func TestNetworkOfThree(t *testing.T) {
 
 // TestReap kills a test process that holds a namespace with a program in it; the next process takes both away.
 func TestReap(t *testing.T) {
+	need.Root(t)
 	child := exec.Command("/proc/self/exe")
 	child.Env = append(os.Environ(), childKey+"=1")
 	out, err := child.StdoutPipe()
@@ -209,6 +211,7 @@ func TestOwner(t *testing.T) {
 
 // TestFirstUseOfIP: a namespace can be removed although "ip netns add" was used for the first time since the boot meanwhile.
 func TestFirstUseOfIP(t *testing.T) {
+	need.Root(t)
 	err := osthread.Throwaway(func() error {
 		// A host on which nobody has used either, for this thread alone.
 		if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // A Build is bash code that changes QEMU's arguments, which are in the array args.
@@ -32,6 +33,7 @@ done`
 // QEMU puts a build in front of the installed QEMU for the rest of the test.
 func QEMU(t *testing.T, b Build) {
 	t.Helper()
+	need.QEMU(t)
 	wrap(t, "qemu-system-x86_64", "args=(\"$@\")\n"+string(b)+"\nexec \"$real\" \"${args[@]}\"")
 }
 
@@ -39,6 +41,7 @@ func QEMU(t *testing.T, b Build) {
 // takes no out-of-band commands, and its qemu-img info ends with status 0 if it cannot open the image.
 func Proxmox(t *testing.T) {
 	t.Helper()
+	need.QEMU(t)
 	withoutOutOfBand(t)
 	wrap(t, "qemu-img", `[[ $1 == info ]] || exec "$real" "$@"`+"\n"+`"$real" "$@"; exit 0`)
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"colod/internal/test/need"
 	"colod/internal/test/testlen"
 	"colod/qmp/qmptest"
 )
@@ -53,6 +55,7 @@ var lanes = make(chan struct{}, readNumber("COLOD_LANES", testlen.Or(4, 8)*runti
 
 // playAll plays each story as a subtest, and logs how they have ended.
 func playAll(t *testing.T, all map[string]Story) {
+	needHosts(t)
 	var mu sync.Mutex
 	var playing sync.WaitGroup
 	ends := map[string]int{}
@@ -79,4 +82,13 @@ func playAll(t *testing.T, all map[string]Story) {
 	}
 	playing.Wait()
 	t.Logf("COLOD_SEED=%d: the stories end as %v", seed, ends)
+}
+
+// needHosts: each host has a mount namespace. Most systems let any user make one, within a user namespace.
+func needHosts(t *testing.T) {
+	t.Helper()
+	need.Time(t)
+	if os.Geteuid() == 0 || exec.Command("unshare", "--map-root-user", "--mount", "true").Run() != nil {
+		need.Root(t)
+	}
 }

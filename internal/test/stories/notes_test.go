@@ -39,6 +39,7 @@ var returns = []string{"on w; on b; start b; write; on a", "on w; on a; write; o
 // It plays a sample of COLOD_STORIES cases, and all of them in a long run. COLOD_NOTES is a pattern for
 // the cases. COLOD_NOTES_AT_ONCE=2 adds a second note, to find the combinations that cost data.
 func TestNotes(t *testing.T) {
+	needHosts(t)
 	t.Parallel()
 	r, pattern := rand.New(rand.NewPCG(seed, 0)), regexp.MustCompile(os.Getenv("COLOD_NOTES"))
 	count, names := readNumber("COLOD_STORIES", testlen.Or(2, 1<<30)), slices.Sorted(maps.Keys(situations))

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // TestWorks: the works that need no server do their work once.
@@ -28,6 +29,7 @@ func TestWorks(t *testing.T) {
 }
 
 func TestCompile(t *testing.T) {
+	need.File(t, "/usr/bin/gcc")
 	dir, rounds := filepath.Join(t.TempDir(), "gcc"), 0
 	err := compile(dir, "#include <string.h>\nsize_t f(const char *s) { return strlen(s); }\n", func() {
 		if _, err := os.Stat(filepath.Join(dir, "source.o")); err != nil {

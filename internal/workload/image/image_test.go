@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // readCPIO is a second implementation of the format, for the test.
@@ -91,6 +92,7 @@ Pre-Depends: libcrypt1 (>= 1:4.4)
 }
 
 func TestKeyIsWhatOpenSSHReads(t *testing.T) {
+	need.Programs(t, "ssh-keygen")
 	k, err := newKey()
 	must.OK(t, err)
 	name := filepath.Join(t.TempDir(), "key")

@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // elfFile returns a program that needs no library, or a module, with text in its section .modinfo.
@@ -137,6 +138,7 @@ func buildGuest(t *testing.T, cache string) (*Image, error) {
 const newSSHD = "\x00/usr/lib/openssh/sshd-session\x00/usr/lib/openssh/sshd-auth\x00persourcepenalties\x00"
 
 func TestLayoutsOfDistributions(t *testing.T) {
+	need.Programs(t, "xz")
 	const allModules = "virtio_ring.ko virtio.ko virtio_pci.ko failover.ko virtio_net.ko virtio_blk.ko button.ko evdev.ko pvpanic.ko pvpanic_mmio.ko"
 	const diskModules = "crc32c_generic.ko jbd2.ko ext4.ko"
 	vmlinuz := map[string]string{"/boot/vmlinuz-6.0": "kernel"}

@@ -20,6 +20,7 @@ import (
 	"colod/internal/admin/setup"
 	lab "colod/internal/lab/etcd"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 	"colod/qmp/qmptest"
 )
 
@@ -134,6 +135,7 @@ func findFreePort(t *testing.T) int {
 
 // TestWitnessJustReplaced: setup notices another etcd before the daemon's next check does.
 func TestWitnessJustReplaced(t *testing.T) {
+	need.Programs(t, "etcd")
 	c, err := lab.Start(t.Context(), lab.Config{
 		Dir: filepath.Join(t.TempDir(), "etcd"), Members: []lab.Member{{Name: "m", ClientPort: findFreePort(t), PeerPort: findFreePort(t)}},
 	})
