@@ -20,11 +20,11 @@ const inService = "COLOD_TEST_DOCTOR_IN_SERVICE"
 // TestRightsOfTheService: the rights that the unit gives are those that doctor wants and that docs/reference/installation.md names, and with
 // them alone nothing is missing.
 func TestRightsOfTheService(t *testing.T) {
-	need.Root(t)
 	if os.Getenv(inService) != "" {
 		must.OK(t, json.NewEncoder(os.Stdout).Encode(Run(context.Background(), Options{})))
 		os.Exit(0)
 	}
+	need.Root(t)
 	unit, err := os.ReadFile("../../../deploy/systemd/colod.service")
 	must.OK(t, err)
 	page, err := os.ReadFile("../../../docs/reference/installation.md")
