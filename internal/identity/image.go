@@ -26,6 +26,9 @@ type Image struct {
 	Use   Use    `json:"use,omitempty"`
 }
 
+// DoubtChanged is the Doubt of an image that something else than the VM has written.
+const DoubtChanged = "it was changed while the VM did not have it"
+
 // A Gap is the epochs whose generations are between After and Before, without these two.
 type Gap struct {
 	After  uint64 `json:"after"`

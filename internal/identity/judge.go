@@ -38,7 +38,7 @@ func Judge(own, other Side, shutDown bool) Verdict {
 		return v
 	}
 	for _, image := range own.Images.List {
-		if why := explainUnproven(image, own, other); why != "" && image.Use != Removed {
+		if why := (proof{image, own, other}).explainUnproven(); why != "" && image.Use != Removed {
 			if v.Unproven == nil {
 				v.Unproven = map[int]string{}
 			}
@@ -48,101 +48,79 @@ func Judge(own, other Side, shutDown bool) Verdict {
 	return v
 }
 
-// explainUnproven returns what is missing from the proof that the source has all writes of an image.
-// The image's record and the host's history are two notes, and both have to bear the proof.
-func explainUnproven(image Image, own, source Side) string {
-	switch {
-	case image.Doubt != "":
-		return image.Doubt
-	case image.Use == Added:
-		return "colod has no record of it"
-	case image.Use == Returned && (source.Report == nil || source.Images == nil):
-		return "it was removed from the VM for a time"
-	case source.Report == nil && own.findHolder(source.Host).Epoch != "":
-		return "host " + source.Host + " no longer reports a history of its disks"
-	case source.Report == nil:
-		return "" // there is nothing to compare with but the ownership record
-	}
-	epochs, unheard := []Epoch{image.Epoch}, image.Unheard
-	isFresh := image.Copied && image.Over == own.Head()
-	if image.Use == InUse && !isFresh {
-		if slices.Contains(source.GivenUp, own.Head()) && slices.Contains(own.Epochs, image.Epoch) {
-			return "" // a person's choice
-		}
-		epochs, unheard = append(epochs, own.Head()), max(unheard, own.Unheard)
-	}
-	theirs, held := source.Images.Find(image.Disk), source.findHolder(own.Host).Epoch
-	newest := uint64(0)
-	for _, e := range epochs {
-		newest = max(newest, e.Generation())
-		// Epochs up to the floor count only for a host that the source knows without any.
-		isBelowFloor := held == "" && source.Floor > 0 && e.Generation() <= source.Floor && source.isOfSameVM(&own.History)
-		switch {
-		case e == "" && !isBelowFloor:
-			return "its history is not known"
-		case !source.descendsFrom(e) && !isBelowFloor:
-			return "it has writes that the VM's disk on host " + source.Host + " lacks"
-		case theirs != nil && theirs.lacks(e), e != "" && e.Generation() < source.Doubted:
-			return "the VM's disk on host " + source.Host + " may have been set back, replaced or damaged since"
-		}
-	}
-	switch {
-	case unheard == Ended:
-		return "the VM was shut down on it while the witness did not answer"
-	case unheard == Cut && theirs != nil && theirs.Booted > newest:
-		return "the VM ran on it last, without the other host and the witness"
-	case isFresh:
-	case image.Open && image.Use == InUse && held.Generation() > newest:
-		return "its record is older than what host " + source.Host + " knows of it"
-	case isDamaged(source, own):
-		return "the VM's disks on host " + source.Host + " are damaged"
-	}
-	return ""
-}
+// hasRecords is false for a release that keeps no records of images.
+func (s Side) hasRecords() bool { return s.Report != nil && s.Images != nil }
+
+// blames reports whether this side knows that a host's images are damaged.
+func (s Side) blames(host string) bool { return s.hasRecords() && s.Images.Damaged == host }
 
 // isDamaged reports whether either host knows that the images of the first one are damaged.
-func isDamaged(s, other Side) bool {
-	return s.Images != nil && s.Images.Damaged == s.Host || other.Images != nil && other.Images.Damaged == s.Host
+func isDamaged(s, other Side) bool { return s.blames(s.Host) || other.blames(s.Host) }
+
+func isDoubted(i Image) bool { return i.Doubt != "" && i.Use != Removed }
+
+// isSound reports whether the first host has all epochs of the other, and nothing speaks against its images.
+func isSound(s, other Side) bool {
+	switch {
+	case s.Head() == "", !s.covers(&other.History), isDamaged(s, other):
+		return false
+	case !s.hasRecords():
+		return true
+	}
+	return !s.Images.Unusable && !slices.ContainsFunc(s.Images.List, isDoubted)
 }
 
 // explainBehind returns why the other host's images are the better ones to start the VM from, or "".
 func explainBehind(own, other Side, shutDown bool) string {
-	if !own.covers(&other.History) && other.contains(own.Head()) {
+	switch {
+	case !own.covers(&other.History) && other.contains(own.Head()):
 		return "host " + other.Host + " has newer disks"
-	}
-	if own.Images == nil {
+	case !own.hasRecords():
 		return ""
-	}
-	isSound := other.covers(&own.History) && other.Head() != "" && !isDamaged(other, own) &&
-		(other.Images == nil || !other.Images.Unusable && !slices.ContainsFunc(other.Images.List, isDoubted))
-	if isSound && isDamaged(own, other) {
+	case isDamaged(own, other) && isSound(other, own):
 		return "the disks here are damaged, and those of host " + other.Host + " are not"
 	}
 	for _, image := range own.Images.List {
-		switch theirs := other.Images.Find(image.Disk); {
-		case image.Use == Removed || image.Use == Added:
-		case image.Doubt != "" && isSound:
-			return fmt.Sprintf("the image of disk %d here may not be the present one, because %s, and host %s has that", image.Disk, image.Doubt, other.Host)
-		case image.Doubt != "" || theirs == nil || theirs.Doubt != "":
-		case image.Open && isSound && shutDown && !theirs.Open:
-			return "host " + other.Host + " has the disks as the VM left them at its shutdown, and this host may not"
-		case !image.Open && theirs.findWhole() > image.findWhole() && own.descendsFrom(theirs.Epoch) && !theirs.lacks(image.Epoch):
-			return fmt.Sprintf("host %s has a newer image of disk %d", other.Host, image.Disk)
+		if why := explainWorse(image, own, other, shutDown); why != "" {
+			return why
 		}
 	}
 	return ""
 }
 
-func isDoubted(i Image) bool { return i.Doubt != "" && i.Use != Removed }
+// explainWorse is explainBehind for one image, where the histories do not decide.
+func explainWorse(image Image, own, other Side, shutDown bool) string {
+	switch theirs := other.Images.Find(image.Disk); {
+	case image.Use == Removed, image.Use == Added:
+	case image.Doubt != "":
+		if isSound(other, own) {
+			return fmt.Sprintf("the image of disk %d here may not be the present one, because %s, and host %s has that", image.Disk, image.Doubt, other.Host)
+		}
+	case theirs == nil, theirs.Doubt != "":
+	case image.Open:
+		if sawTheEnd := shutDown && !theirs.Open; sawTheEnd && isSound(other, own) {
+			return "host " + other.Host + " has the disks as the VM left them at its shutdown, and this host may not"
+		}
+	case theirs.continues(&image) && own.descendsFrom(theirs.Epoch):
+		return fmt.Sprintf("host %s has a newer image of disk %d", other.Host, image.Disk)
+	}
+	return ""
+}
+
+// continues reports whether the image was in use for longer than another one, and has that one's writes.
+func (i *Image) continues(older *Image) bool {
+	return i.findWhole() > older.findWhole() && !i.lacks(older.Epoch)
+}
 
 // mayBeBehind reports whether a host that does not answer may have better images than these,
 // although its history is no newer.
 func mayBeBehind(own Side, absent Holder) bool {
-	if own.Images == nil || absent.Epoch == "" {
+	if !own.hasRecords() || absent.Epoch == "" {
 		return false
 	}
 	return slices.ContainsFunc(own.Images.List, func(i Image) bool {
-		return i.Use == Returned && absent.Epoch.Generation() > i.findWhole() ||
-			absent.Epoch == own.Head() && (isDoubted(i) || own.Images.Damaged == own.Host)
+		hasMissedEpochs := i.Use == Returned && absent.Epoch.Generation() > i.findWhole()
+		isSuspect := isDoubted(i) || own.blames(own.Host)
+		return hasMissedEpochs || isSuspect && absent.Epoch == own.Head()
 	})
 }

@@ -63,6 +63,21 @@ func TestProof(t *testing.T) {
 		"a shutdown that the history has":      {func(_, b *Side) { b.Unheard = Ended }, "shut down"},
 		"a shutdown that the record has":       {func(_, b *Side) { b.image().Unheard = Ended }, "shut down"},
 
+		"a removed disk gets no copy":              {func(_, b *Side) { b.image().Use, b.image().Doubt = Removed, "replaced" }, ""},
+		"a disk that came back to an older source": {func(a, b *Side) { a.Report, b.image().Use = nil, Returned }, "removed"},
+		"a returned disk that QEMU had open":       {func(_, b *Side) { *b.image() = Image{Epoch: "1.a", Use: Returned, Open: true} }, ""},
+		"a choice does not name a disk that was out of use": {func(a, b *Side) {
+			*b = newSide("b", "3.b")
+			a.GivenUp, b.image().Use = []Epoch{"3.b"}, Returned
+		}, "has writes"},
+		"an ancestor of a source that has booted": {func(a, _ *Side) { a.image().Booted = 3 }, ""},
+
+		"no history, and no floor":      {func(a, b *Side) { a.Holders, b.History, b.image().Epoch = nil, History{}, "" }, "not known"},
+		"no history, and a later doubt": {func(a, b *Side) { a.Floor, a.Doubted, a.Holders, b.History, b.image().Epoch = 2, 3, nil, History{}, "" }, ""},
+		"an epoch above the floor":      {func(a, b *Side) { *b = newSide("b", "3.b"); a.Floor, a.Holders = 2, nil }, "has writes"},
+		"the floor of another VM":       {func(a, b *Side) { *b = newSide("b", "3.b"); a.Floor, a.Holders, a.VM, b.VM = 3, nil, "x", "y" }, "has writes"},
+
+		"a fresh copy of damaged disks":   {func(a, b *Side) { a.Images.Damaged, *b.image() = "a", Image{Epoch: "3.a", Copied: true, Over: "2.ab"} }, ""},
 		"a first copy without the memory": {func(_, b *Side) { b.History, *b.image() = History{}, Image{Epoch: "3.a", Copied: true, Open: true} }, ""},
 		"the old record of a first copy": {func(a, b *Side) {
 			*b = newSide("b", "3.b")
@@ -83,18 +98,29 @@ func TestBestImages(t *testing.T) {
 		change func(a, b *Side)
 		behind string
 	}{
-		"equal":                         {func(_, _ *Side) {}, ""},
-		"an older history":              {func(a, _ *Side) { *a = newSide("a", "3.a") }, "b"},
-		"another file":                  {func(a, _ *Side) { a.image().Doubt = "replaced" }, "a"},
-		"other files on both":           {func(a, b *Side) { a.image().Doubt, b.image().Doubt = "replaced", "replaced" }, ""},
-		"another file on the newer":     {func(a, _ *Side) { *a = newSide("a", "3.a"); a.image().Doubt = "replaced" }, "b"},
-		"another file, and 0011e8a6":    {func(a, b *Side) { a.image().Doubt, b.Images = "replaced", nil }, "a"},
-		"another file, and half a copy": {func(a, b *Side) { a.image().Doubt, b.Images.Unusable = "replaced", true }, ""},
-		"damage that it knows":          {func(_, b *Side) { b.Images.Damaged = "b" }, "b"},
-		"damage that the other knows":   {func(a, _ *Side) { a.Images.Damaged = "b" }, "b"},
-		"set back to the running VM":    {func(a, _ *Side) { a.image().Open = true }, "a"},
-		"an added disk":                 {func(a, _ *Side) { *a.image() = Image{Use: Added} }, ""},
-		"a disk that is given back":     {func(a, b *Side) { a.image().Use, *b.image() = Removed, Image{Epoch: "1.a", Use: Returned} }, "b"},
+		"equal":                           {func(_, _ *Side) {}, ""},
+		"an older history":                {func(a, _ *Side) { *a = newSide("a", "3.a") }, "b"},
+		"another file":                    {func(a, _ *Side) { a.image().Doubt = "replaced" }, "a"},
+		"other files on both":             {func(a, b *Side) { a.image().Doubt, b.image().Doubt = "replaced", "replaced" }, ""},
+		"another file on the newer":       {func(a, _ *Side) { *a = newSide("a", "3.a"); a.image().Doubt = "replaced" }, "b"},
+		"another file, and 0011e8a6":      {func(a, b *Side) { a.image().Doubt, b.Images = "replaced", nil }, "a"},
+		"another file, and half a copy":   {func(a, b *Side) { a.image().Doubt, b.Images.Unusable = "replaced", true }, ""},
+		"damage that it knows":            {func(_, b *Side) { b.Images.Damaged = "b" }, "b"},
+		"damage that the other knows":     {func(a, _ *Side) { a.Images.Damaged = "b" }, "b"},
+		"set back to the running VM":      {func(a, _ *Side) { a.image().Open = true }, "a"},
+		"an added disk":                   {func(a, _ *Side) { *a.image() = Image{Use: Added} }, ""},
+		"a host without histories":        {func(a, _ *Side) { a.Report = nil }, ""},
+		"parted histories":                {func(a, b *Side) { *a, *b = newSide("a", "3.a"), newSide("b", "4.b") }, ""},
+		"another file, and no epochs":     {func(a, b *Side) { a.History, b.History, a.image().Doubt = History{}, History{}, "replaced" }, ""},
+		"another file, and damage":        {func(a, b *Side) { a.image().Doubt, b.Images.Damaged = "replaced", "b" }, ""},
+		"another file of a removed disk":  {func(a, _ *Side) { a.image().Doubt, a.image().Use = "replaced", Removed }, ""},
+		"the same, and damage":            {func(a, b *Side) { a.image().Doubt, a.image().Use, b.Images.Damaged = "replaced", Removed, "b" }, "b"},
+		"equal, and 0011e8a6":             {func(_, b *Side) { b.Images = nil }, ""},
+		"neither saw QEMU end":            {func(a, b *Side) { a.image().Open, b.image().Open = true, true }, ""},
+		"set back, and half a copy":       {func(a, b *Side) { a.image().Open, b.Images.Unusable = true, true }, ""},
+		"a newer image that was replaced": {func(a, b *Side) { a.image().Doubt, b.image().Epoch = "replaced", "1.a" }, "a"},
+		"a newer image with a gap":        {func(a, b *Side) { a.image().Gaps, b.image().Epoch = []Gap{{Before: 2}}, "1.a" }, ""},
+		"a disk that is given back":       {func(a, b *Side) { a.image().Use, *b.image() = Removed, Image{Epoch: "1.a", Use: Returned} }, "b"},
 	} {
 		a, b := newSide("a"), newSide("b")
 		c.change(&a, &b)
@@ -106,6 +132,36 @@ func TestBestImages(t *testing.T) {
 		}
 		if behind != c.behind {
 			t.Errorf("%s: %q is behind, want %q", name, behind, c.behind)
+		}
+	}
+}
+
+func TestOpenImageIsUsualAfterAPowerCut(t *testing.T) {
+	a, b := newSide("a"), newSide("b")
+	a.image().Open = true
+	if why := Judge(a, b, false).Behind; why != "" {
+		t.Error(why)
+	}
+}
+
+// TestAbsentHostMayBeBetter: host a has left the VM in epoch 2, and b does not answer.
+func TestAbsentHostMayBeBetter(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(a *Side)
+		absent Epoch
+		want   bool
+	}{
+		"no records":                    {func(a *Side) { a.Images = nil }, "2.ab", false},
+		"no epochs":                     {func(a *Side) { a.History, a.image().Doubt = History{}, "replaced" }, "", false},
+		"damage":                        {func(a *Side) { a.Images.Damaged = "a" }, "2.ab", true},
+		"damage, and b is outdated":     {func(a *Side) { a.Images.Damaged = "a" }, "1.a", false},
+		"an old record":                 {func(a *Side) { a.image().Epoch = "1.a" }, "2.ab", false},
+		"a returned disk":               {func(a *Side) { a.image().Use = Returned }, "2.ab", false},
+		"one that b has had for longer": {func(a *Side) { *a.image() = Image{Epoch: "1.a", Use: Returned} }, "2.ab", true},
+	} {
+		a := newSide("a")
+		if c.change(&a); mayBeBehind(a, Holder{Epoch: c.absent}) != c.want {
+			t.Errorf("%s: want %v", name, c.want)
 		}
 	}
 }

@@ -65,6 +65,16 @@ func (t *Tracker) ObjectToStart() string {
 	return ""
 }
 
+// HasEditedImage reports whether an image here had the VM's last state, and was changed since. That
+// may be an administrator's repair as well as an accident.
+func (t *Tracker) HasEditedImage() bool {
+	own := t.Report()
+	if own == nil || own.Images == nil || own.Images.Unusable || t.mark == nil || !slices.Contains(own.Epochs, t.mark.Head()) {
+		return false
+	}
+	return slices.ContainsFunc(own.Images.List, func(i Image) bool { return i.Use == InUse && !i.Open && i.Doubt == DoubtChanged })
+}
+
 func (t *Tracker) own() Side { return Side{t.Self.Name, t.Report()} }
 
 func (t *Tracker) side(host string) Side { return Side{host, t.peers[host]} }

@@ -1,0 +1,104 @@
+package identity
+
+import "slices"
+
+// proof is the question whether the source of a copy has all writes of one image here.
+// docs/dev/identity.md has its rules, and the glossary its words.
+type proof struct {
+	image       Image
+	own, source Side
+}
+
+// explainUnproven returns what is missing from the proof, or "".
+func (p proof) explainUnproven() string {
+	switch {
+	case p.image.Doubt != "":
+		return p.image.Doubt
+	case p.image.Use == Added:
+		return "colod has no record of it"
+	case p.image.Use == Returned && !p.source.hasRecords():
+		return "it was removed from the VM for a time"
+	case p.source.Report == nil && p.own.findHolder(p.source.Host).Epoch != "":
+		return "host " + p.source.Host + " no longer reports a history of its disks"
+	case p.source.Report == nil:
+		return "" // there is nothing to compare with but the ownership record
+	case p.needsHistory() && p.isGivenUp():
+		return ""
+	}
+	epochs, unheard := []Epoch{p.image.Epoch}, p.image.Unheard
+	if p.needsHistory() {
+		epochs, unheard = append(epochs, p.own.Head()), max(unheard, p.own.Unheard)
+	}
+	newest := uint64(0)
+	for _, e := range epochs {
+		if why := p.explainLack(e); why != "" {
+			return why
+		}
+		newest = max(newest, e.Generation())
+	}
+	switch {
+	case unheard == Ended:
+		return "the VM was shut down on it while the witness did not answer"
+	case unheard == Cut && p.findSourceImage().Booted > newest:
+		return "the VM ran on it last, without the other host and the witness"
+	case p.isFresh():
+	case p.isRecordStale(newest):
+		return "its record is older than what host " + p.source.Host + " knows of it"
+	case isDamaged(p.source, p.own):
+		return "the VM's disks on host " + p.source.Host + " are damaged"
+	}
+	return ""
+}
+
+// explainLack returns why the source may lack the writes of an epoch, or "".
+func (p proof) explainLack(e Epoch) string {
+	switch {
+	case p.isBelowFloor(e):
+	case e == "":
+		return "its history is not known"
+	case !p.source.descendsFrom(e):
+		return "it has writes that the VM's disk on host " + p.source.Host + " lacks"
+	}
+	isDoubted := e != "" && e.Generation() < p.source.Doubted // as a release without gaps says it
+	if isDoubted || p.findSourceImage().lacks(e) {
+		return "the VM's disk on host " + p.source.Host + " may have been set back, replaced or damaged since"
+	}
+	return ""
+}
+
+// isFresh reports whether a copy has filled the image, and the host's history is still that from before.
+func (p proof) isFresh() bool { return p.image.Copied && p.image.Over == p.own.Head() }
+
+// needsHistory reports whether the host's history speaks about the image too. Record and history are
+// then two notes, and both have to bear the proof.
+func (p proof) needsHistory() bool { return p.image.Use == InUse && !p.isFresh() }
+
+// isGivenUp reports whether a person has chosen the source, and the image was not written since.
+func (p proof) isGivenUp() bool {
+	return slices.Contains(p.source.GivenUp, p.own.Head()) && slices.Contains(p.own.Epochs, p.image.Epoch)
+}
+
+// isBelowFloor reports whether an epoch is from the time of a release without histories. That counts
+// only for a host that the source knows without any epoch.
+func (p proof) isBelowFloor(e Epoch) bool {
+	if p.findHeldEpoch() != "" || !p.source.isOfSameVM(&p.own.History) {
+		return false
+	}
+	return p.source.Floor > 0 && e.Generation() <= p.source.Floor
+}
+
+// isRecordStale reports whether a QEMU may have written the image in a later epoch than its notes say.
+func (p proof) isRecordStale(newest uint64) bool {
+	return p.image.Open && p.image.Use == InUse && p.findHeldEpoch().Generation() > newest
+}
+
+// findHeldEpoch returns the last epoch in which the source knows this host to have had the disks.
+func (p proof) findHeldEpoch() Epoch { return p.source.findHolder(p.own.Host).Epoch }
+
+// findSourceImage returns an empty record if the source has none of the disk.
+func (p proof) findSourceImage() *Image {
+	if image := p.source.Images.Find(p.image.Disk); image != nil {
+		return image
+	}
+	return new(Image)
+}
