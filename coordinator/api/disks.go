@@ -61,8 +61,9 @@ type DiskCopy struct {
 
 // Pace is how fast a long copy is. Both are absent while they are not known.
 type Pace struct {
-	Rate int64 `json:"rate,omitempty"`   // bytes per second, over the last half minute
-	Left int64 `json:"left_s,omitempty"` // seconds that the rest takes at that rate
+	Rate    int64 `json:"rate,omitempty"`      // bytes per second, over the last half minute
+	Left    int64 `json:"left_s,omitempty"`    // seconds that the rest takes at that rate
+	Stalled int64 `json:"stalled_s,omitempty"` // seconds without progress, if they are ten or more; then there is no rate
 }
 
 // DiskFault is the newest error of a disk that QEMU on this node has told of.

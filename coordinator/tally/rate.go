@@ -13,6 +13,7 @@ import (
 type Rate struct {
 	mu    sync.Mutex
 	marks []mark
+	moved time.Time // when more was done last; zero before the first note
 }
 
 type mark struct {
@@ -23,12 +24,16 @@ type mark struct {
 const (
 	rateWindow = 30 * time.Second
 	rateStep   = time.Second // between two marks that are kept
+	stallAfter = 10 * time.Second
 )
 
 // Note says how much is done now.
 func (r *Rate) Note(now time.Time, done int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if n := len(r.marks); n == 0 || done != r.marks[n-1].done {
+		r.moved = now
+	}
 	if n := len(r.marks); n > 0 && done < r.marks[n-1].done {
 		r.marks = r.marks[:0] // it has begun again
 	}
@@ -46,11 +51,17 @@ func (r *Rate) Note(now time.Time, done int64) {
 func (r *Rate) Reset() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.marks = r.marks[:0]
+	r.marks, r.moved = r.marks[:0], time.Time{}
 }
 
 // Pace is how fast something goes on of which so much is to be done.
 func (r *Rate) Pace(total int64) api.Pace {
+	r.mu.Lock()
+	moved := r.moved
+	r.mu.Unlock()
+	if still := time.Since(moved); !moved.IsZero() && still >= stallAfter {
+		return api.Pace{Stalled: int64(still / time.Second)}
+	}
 	rate, left := r.Left(total)
 	return api.Pace{Rate: rate, Left: int64(left / time.Second)}
 }

@@ -2916,6 +2916,7 @@ components:
         error: {type: string, description: "Error is why the backup has failed."}
         rate: {type: integer, description: "bytes per second, over the last half minute"}
         left_s: {type: integer, description: "seconds that the rest takes at that rate"}
+        stalled_s: {type: integer, description: "seconds without progress, if they are ten or more; then there is no rate"}
     Bytes:
       type: object
       description: "Bytes are both sides' bytes around the first difference."
@@ -3110,6 +3111,7 @@ components:
         comparing: {type: boolean, description: "Comparing says that nothing is copied yet: both nodes find out what differs."}
         rate: {type: integer, description: "bytes per second, over the last half minute"}
         left_s: {type: integer, description: "seconds that the rest takes at that rate"}
+        stalled_s: {type: integer, description: "seconds without progress, if they are ten or more; then there is no rate"}
     DiskFault:
       type: object
       description: "DiskFault is the newest error of a disk that QEMU on this node has told of."
@@ -3214,7 +3216,7 @@ components:
         cause: {type: string, description: "such as request, host-lost or qemu-ended; absent if it is not known"}
         level: {type: string, description: "info, or warning for what a fault has caused"}
         waited_ms: {type: integer, description: "for how long no output left the VM; absent if that was not measured"}
-        down_ms: {type: integer, description: "for how long the VM, the host or the witness was gone; a VM's boot comes on top"}
+        down_ms: {type: integer, description: "for how long the VM, the host or the witness was gone, with a VM's shutdown and without its boot"}
         path: {type: string, description: "of a backup, on the host that wrote the entry"}
         pruned: {type: array, items: {type: string}, description: "directories of older backups that were deleted for it"}
         what: {type: string, description: "such as \"web1 moved to b\"; a reader may add the time, in its own zone"}
@@ -3398,6 +3400,7 @@ components:
         total: {type: integer, description: "bytes"}
         rate: {type: integer, description: "bytes per second, over the last half minute"}
         left_s: {type: integer, description: "seconds that the rest takes at that rate"}
+        stalled_s: {type: integer, description: "seconds without progress, if they are ten or more; then there is no rate"}
         changes: {type: integer, description: "bytes per second that the guest changes"}
         slowed_percent: {type: integer, description: "Slowed is the share of its processor time that is taken from the guest until the copy ends: it changes memory faster than the network carries it."}
     MemoryStatus:

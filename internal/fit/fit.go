@@ -20,6 +20,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/guest"
 	"colod/coordinator/placement"
+	"colod/internal/guard"
 	"colod/internal/sys/procstat"
 	"colod/internal/util/bytesize"
 	"colod/netfilter"
@@ -240,13 +241,27 @@ func CheckSite(was, next *config.Config) []Problem {
 	if dir == "" || was != nil && was.Backup.To == dir || isHiddenFromService(dir) {
 		return nil
 	}
+	found := make(chan []Problem, 1)
+	go func() { found <- checkBackupDir(dir, was != nil) }()
+	select {
+	case problems := <-found:
+		return problems
+	case <-time.After(mountPatience):
+		return []Problem{{Key: "backup.to", What: dir + " does not answer", Cure: "check its mount", Warning: true}}
+	}
+}
+
+// mountPatience is for a network mount, whose server may be gone.
+const mountPatience = 3 * time.Second
+
+func checkBackupDir(dir string, isSetting bool) []Problem {
+	if err := guard.CheckBackupLinks(dir); err != nil && isSetting {
+		return []Problem{{Key: "backup.to", What: err.Error(), Cure: "correct the path or its links"}}
+	}
 	// Root makes the backups, so the daemon's own rights to the directory say nothing.
-	st, err := statInTime(dir)
+	st, err := os.Stat(dir)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) || err == nil && !st.IsDir() {
 		return []Problem{{Key: "backup.to", What: "there is no directory " + dir, Cure: "mount it or make it on each host first, or correct the path"}}
-	}
-	if errors.Is(err, os.ErrDeadlineExceeded) {
-		return []Problem{{Key: "backup.to", What: dir + " does not answer", Cure: "check its mount", Warning: true}}
 	}
 	return nil
 }
@@ -261,23 +276,4 @@ func isHiddenFromService(dir string) bool {
 		}
 	}
 	return false
-}
-
-// statInTime is os.Stat for a network mount whose server may be gone.
-func statInTime(path string) (fs.FileInfo, error) {
-	type result struct {
-		st  fs.FileInfo
-		err error
-	}
-	done := make(chan result, 1)
-	go func() {
-		st, err := os.Stat(path)
-		done <- result{st, err}
-	}()
-	select {
-	case r := <-done:
-		return r.st, r.err
-	case <-time.After(10 * time.Second):
-		return nil, os.ErrDeadlineExceeded
-	}
 }

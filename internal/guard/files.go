@@ -1,6 +1,7 @@
 package guard
 
 import (
+	"fmt"
 	"io/fs"
 	"maps"
 	"os"
@@ -142,8 +143,25 @@ func (c *check) checkSocketPath(path string) *Refusal {
 	return c.checkFile(path, true, func(string) bool { return false })
 }
 
+// checkBackupDir accepts by the name alone. The daemon checks all settings at each start, and must not
+// wait for a NAS that hangs. Whoever writes there calls [CheckBackupLinks].
 func checkBackupDir(_ *check, _, dir string) *Refusal {
-	if real := realpath.Resolve(dir); filepath.IsAbs(dir) && (real == "/" || isWithinAny(real, systemDirs)) {
+	if refuseSystemDir(dir, filepath.Clean(dir)) == nil {
+		return nil
+	}
+	return refuseSystemDir(dir, realpath.Resolve(dir)) // a link may lead out of the system
+}
+
+// CheckBackupLinks refuses a backup.to from the site's settings whose links lead into the system.
+func CheckBackupLinks(dir string) error {
+	if r := refuseSystemDir(dir, realpath.Resolve(dir)); r != nil {
+		return fmt.Errorf("%s %s", dir, r.Why)
+	}
+	return nil
+}
+
+func refuseSystemDir(dir, real string) *Refusal {
+	if filepath.IsAbs(dir) && (real == "/" || isWithinAny(real, systemDirs)) {
 		return &Refusal{File: dir, Why: "belongs to the system; use a directory such as /mnt/nas/colod", Final: true}
 	}
 	return nil

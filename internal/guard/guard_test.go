@@ -140,7 +140,7 @@ func TestFiles(t *testing.T) {
 		{"vm.nvram", true, "web-vars.fd"},
 		{"vm.nvram", false, "a.key"},
 		{"backup.to", true, "media"},
-		{"backup.to", false, "backups/cron.d"},
+		{"backup.to", true, "backups/cron.d"}, // the daemon does not look there
 	} {
 		for path := range strings.FieldsSeq(c.paths) {
 			value := dir + "/" + path
@@ -151,6 +151,10 @@ func TestFiles(t *testing.T) {
 				t.Errorf("%s=%s: %v, want it taken: %v", c.key, path, refused, c.taken)
 			}
 		}
+	}
+	if guard.CheckBackupLinks(dir+"/backups/cron.d") == nil || guard.CheckBackupLinks(dir+"/media") != nil ||
+		check(file, guard.Setting, guard.Values{"backup.to": "/mnt/../etc/cron.d"}) == nil {
+		t.Error("backups may go to /etc, or to nowhere else")
 	}
 	if check(file, guard.Description, guard.Values{"disks[0].path": dir + "/backup.qcow2", "disks[0].kind": "shared"}) == nil {
 		t.Error("any image can be read as a shared disk")

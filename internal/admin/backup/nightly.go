@@ -13,6 +13,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/siteconfig"
 	"colod/internal/anyhost"
+	"colod/internal/guard"
 )
 
 // Every host runs the nightly backup several times a night. A run takes the guests whose primary is
@@ -21,7 +22,7 @@ import (
 
 // TakeNightly backs up this host's guests as the section backup of the configuration says.
 func (r *Runner) TakeNightly(ctx context.Context, file string) ([]Outcome, error) {
-	cfg, err := siteconfig.Load(file)
+	cfg, err := loadSettings(file)
 	if err != nil {
 		r.reportUnreadSettings(ctx, err)
 		return nil, err
@@ -42,6 +43,20 @@ func (r *Runner) TakeNightly(ctx context.Context, file string) ([]Outcome, error
 	return r.takeEach(ctx, st.Pairs, Options{To: n.to, Keep: cfg.Backup.Keep, Compress: cfg.Backup.Compress, stateDir: cfg.StateDir}, n.explainSkip), nil
 }
 
+// loadSettings also follows the links of backup.to, which the daemon leaves alone. The host's own file may name any directory.
+func loadSettings(file string) (*config.Config, error) {
+	cfg, err := siteconfig.Load(file)
+	if err != nil {
+		return nil, err
+	}
+	if err := guard.CheckBackupLinks(cfg.Backup.To); err != nil {
+		if own, _ := config.LoadToExtend(file); own == nil || own.Backup.To != cfg.Backup.To {
+			return nil, fmt.Errorf("backup.to: %w", err)
+		}
+	}
+	return cfg, nil
+}
+
 // requestedDir, in backup.to, has the series of requested backups, so that they push out no nightly
 // one. No VM can have this name.
 const requestedDir = "_requested"
@@ -56,7 +71,7 @@ func (r *Runner) TakeWanted(ctx context.Context, file, runDir string) ([]Outcome
 			wanted[name] = os.Remove(filepath.Join(runDir, f.Name())) == nil
 		}
 	}
-	cfg, err := siteconfig.Load(file)
+	cfg, err := loadSettings(file)
 	if err != nil {
 		for name := range wanted {
 			r.note(ctx, Options{Pair: name}, nil, err)

@@ -96,6 +96,9 @@ func Run(ctx context.Context, opt Options) []Finding {
 		configured(add, opt.Config)
 		machines(ctx, add, opt.Config)
 		witness(ctx, add, opt.Config)
+		for _, p := range fit.CheckSite(nil, opt.Config) {
+			add("backups", Note, p.Cure, "%s: %s", p.Key, p.What)
+		}
 	} else {
 		firewall(add, "")
 		free, err := qmp.FreeMemory()

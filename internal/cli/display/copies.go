@@ -68,7 +68,9 @@ func FormatProgress(done, total int64, pace api.Pace) string {
 		part = 100 * float64(done) / float64(total)
 	}
 	s := fmt.Sprintf("%.0f %% of %s", part, bytesize.Format(uint64(max(total, 0))))
-	if pace.Rate > 0 {
+	if pace.Stalled > 0 {
+		s += fmt.Sprintf(", stalled for %s", time.Duration(pace.Stalled)*time.Second)
+	} else if pace.Rate > 0 {
 		s += fmt.Sprintf(", %s/s, %s left", bytesize.Format(uint64(pace.Rate)), (time.Duration(pace.Left) * time.Second).String())
 	}
 	return s
