@@ -70,6 +70,14 @@ func (q *requestQueue) reply(a Ask, err string) {
 	}
 }
 
+// refuse answers a request that may be pending already, and those that wait for the same.
+func (q *requestQueue) refuse(a Ask, why string) {
+	if !slices.ContainsFunc(q.pending, func(p Ask) bool { return p.Op == a.Op && p.ID == a.ID }) {
+		q.add(a)
+	}
+	q.answerMatching(func(p Ask) bool { return p.Op == a.Op && p.Force == a.Force && p.from == a.from && p.to == "" }, why)
+}
+
 // answer answers all pending requests for an operation.
 func (q *requestQueue) answer(op Op, err string) {
 	q.answerMatching(func(a Ask) bool { return a.Op == op }, err)

@@ -1,6 +1,7 @@
 package pair
 
 import (
+	"fmt"
 	"time"
 
 	"colod/internal/identity"
@@ -132,7 +133,7 @@ func (s *selection) finish(err string) {
 }
 
 // forwardStart passes the start of a stopped VM on to a host that has its present disks, if this one
-// lacks them or is drained. It reports whether it did.
+// lacks them or is drained. It reports whether it did, or has asked which disks are meant.
 func (s *selection) forwardStart(a Ask) bool {
 	m := s.m
 	if a.Op != OpStart || a.Force || a.from != "" || m.state != Stopped || m.owner.ReleasedBy() != "" || m.owner.IsDeleted() {
@@ -145,6 +146,12 @@ func (s *selection) forwardStart(a Ask) bool {
 	// A host's status may come before its connection counts as up, and a request to it would be dropped.
 	if a.Wished && m.wish.isChosen() || !m.peers.isUp(hosts[0]) {
 		return false
+	}
+	if !a.Wished && !m.drain.on && m.cfg.Identity.HasEditedImage() {
+		why := fmt.Sprintf("an image on host %s was changed while the VM was off, and that of host %s was not. "+
+			"To use the changed one, run colod start %s --force here. To use the other one, run colod start %[3]s on host %[2]s", m.cfg.Self, hosts[0], m.cfg.Pair)
+		m.requests.refuse(a, why)
+		return true
 	}
 	m.requests.passOn(hosts[0], a)
 	return true

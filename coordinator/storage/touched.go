@@ -8,6 +8,7 @@ import (
 	"colod/coordinator/internal/images"
 	"colod/coordinator/platform"
 	"colod/internal/identity"
+	"colod/internal/util/fallback"
 	"colod/internal/util/wiretext"
 	"colod/qmp/disk"
 )
@@ -40,6 +41,11 @@ func (k *Disks) images() []images.File { return images.Stat(k.layout) }
 func (k *Disks) BeforeLaunch(_ platform.Turn, incoming, doubtful, chosen bool) error {
 	if !k.Replicates() {
 		return nil
+	}
+	if incoming {
+		if err := k.Book.CheckMounts(); err != nil {
+			return err
+		}
 	}
 	k.launching = &incoming
 	k.Book.BeginLaunch()
@@ -116,6 +122,16 @@ func (k *Disks) NotOpened() {
 func (k *Disks) Adopted() {
 	if k.Replicates() {
 		k.Book.NoteAdopted()
+		k.reportDisplaced()
+	}
+}
+
+// reportDisplaced has the status name a path that does not lead to the image which QEMU has open.
+func (k *Disks) reportDisplaced() {
+	if path := k.Book.FindDisplaced(); path != "" {
+		fallback.DisplacedImage.Report(k.Ctx, path+" on host "+k.Node+" is not the file that QEMU has open")
+	} else {
+		fallback.DisplacedImage.Clear(k.Ctx)
 	}
 }
 

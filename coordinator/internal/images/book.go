@@ -25,7 +25,8 @@ import (
 type record struct {
 	File
 	identity.Image
-	Path string `json:"path,omitempty"`
+	Path  string `json:"path,omitempty"`
+	Mount string `json:"mount,omitempty"` // of its file system when a QEMU opened it
 	// Partial says that a copy is about to fill the file, or has begun to. It then holds nothing
 	// that its source did not have in the epoch PartOf, which is "" if no source has named one.
 	Partial bool           `json:"partial,omitempty"`
@@ -75,13 +76,14 @@ type Book struct {
 	shutDown atomic.Bool                     // the VM was shut down since a QEMU had the images
 	kept     keptList
 
-	mu      sync.Mutex
-	note    note
-	saved   *note            // what the file has; nil if that is not known
-	inUse   bool             // a QEMU of this colod has the images
-	labeled identity.History // the last one that the records have followed
-	sound   []File           // the images that were as recorded when the present launch began
-	spare   []File           // the former images that are proven to be ancestors
+	mu       sync.Mutex
+	note     note
+	saved    *note            // what the file has; nil if that is not known
+	inUse    bool             // a QEMU of this colod has the images
+	labeled  identity.History // the last one that the records have followed
+	sound    []File           // the images that were as recorded when the present launch began
+	vanished File             // the last image whose loss has made an event
+	spare    []File           // the former images that are proven to be ancestors
 }
 
 func locateNote(l *disk.Layout) string { return filepath.Join(l.Dir, "files.json") }

@@ -189,6 +189,9 @@ func (b *Book) EndCopy(from identity.Side) error {
 			r.Epoch = from.Head()
 			if source := from.Images.Find(i); source != nil {
 				r.Gaps, r.Made, r.Booted = source.Gaps, source.Made, source.Booted
+				if differing := from.Images.Damaged; differing != "" && differing != b.Host && differing != from.Host {
+					r.AddGap(identity.Gap{Before: from.Head().Generation()}) // that host may have the right data
+				}
 			}
 		}
 	})

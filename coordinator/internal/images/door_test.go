@@ -545,3 +545,17 @@ func TestHalfACopyIsKeptWithItsOtherDisks(t *testing.T) {
 		})
 	}
 }
+
+// TestDifferenceOutlivesItsFinder: the images of a and b differ, and the VM goes from a to c while b is away.
+func TestDifferenceOutlivesItsFinder(t *testing.T) {
+	a, b := newPair(t, "system")
+	c := newHost(t, "c", "system")
+	b.NoteLeft()
+	a.write("system", "rotten")
+	a.NoteDamage("b")
+	a.begin("3.a")
+	a.protect(c, "4.ac")
+	c.begin("5.c")
+	b.copyFrom(c, false)
+	b.expectKept("shared system")
+}

@@ -26,7 +26,7 @@ const (
 	doubtUnknown  = "colod has no record of it"
 	doubtMissing  = "it does not exist"
 	doubtReplaced = "it is not the file that the VM used there last"
-	doubtChanged  = "it was changed while the VM did not have it"
+	doubtChanged  = identity.DoubtChanged
 	doubtEmpty    = "no copy has filled it"
 )
 

@@ -108,7 +108,7 @@ func (b *Book) NoteOpened(incoming, isOpen bool) {
 			case !slices.ContainsFunc(b.sound, now.Is) || r.Use == identity.Added:
 				r.Image = identity.Image{Disk: r.Disk, Doubt: doubtEmpty}
 			}
-			r.File, r.Open = files[r.Disk], isOpen
+			r.File, r.Open, r.Mount = files[r.Disk], isOpen, findMount(r.Path)
 		})
 		b.inUse, b.note.Overlaid = isOpen, false
 		b.shutDown.Store(false)
@@ -120,9 +120,16 @@ func (b *Book) NoteAdopted() {
 	files := measureFiles(b.Layout)
 	b.change(func() {
 		b.rewrite(b.examine(), func(r *record, f *finding) {
-			if !r.Open || !r.mayBe(files[r.Disk]) { // the record of this launch is lost
-				r.File, r.Open, r.Use = files[r.Disk], true, identity.InUse
+			isRecorded := r.mayBe(files[r.Disk])
+			isLost := !r.Open || !isRecorded // the record of this launch
+			if isLost {
 				r.AddGap(identity.Gap{Before: b.own.Load().Head().Generation() + 1})
+			}
+			if !isRecorded && r.Inode != 0 && !isHeld(f.disk) {
+				return // QEMU has another file than the one under the path
+			}
+			if r.Mount = findMount(r.Path); isLost {
+				r.File, r.Open, r.Use = files[r.Disk], true, identity.InUse
 			}
 		})
 		b.inUse = true

@@ -1,8 +1,13 @@
 package stories
 
 import (
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
+	"time"
 
+	"colod/internal/test/must"
 	"colod/internal/test/testlen"
 )
 
@@ -47,5 +52,22 @@ func TestLostTargetOfAMove(t *testing.T) {
 			site.ask("b", order{What: "doom"})
 			Play(t, site, Story{Expect: Ordinary, Steps: "write; migrate a!; await a idle; cut b; on b" + decision})
 		})
+	}
+}
+
+// TestEditedImageIsNotPassedOver: an administrator repairs an image while the VM is off, and starts it on that host.
+func TestEditedImageIsNotPassedOver(t *testing.T) {
+	t.Parallel()
+	site := newStandInSite(t)
+	p := newPlayer(t, site)
+	p.playSteps("write; shutdown a; await b stopped")
+	edited := time.Now().Add(time.Minute)
+	must.OK(t, os.Chtimes(filepath.Join(storage(site, "a"), firstImage), edited, edited))
+	if err := p.run("start", "a", ""); err == nil || !strings.Contains(err.Error(), "colod start g --force") {
+		t.Fatalf("start: %v", err)
+	}
+	must.OK(t, p.run("force-start", "a", ""))
+	if p.await("a", "protected"); p.seen["a"].Role != "speaker" {
+		t.Errorf("the VM does not run on the edited image: %+v", p.seen)
 	}
 }

@@ -116,6 +116,9 @@ var (
 	NoWriteLog = define("no-write-log",
 		"disk writes are not logged, so after the loss of a host the disks are compared in full",
 		"repair or free the storage of state_dir; the log begins again with the next secondary")
+	DisplacedImage = define("displaced-image",
+		"the VM cannot start again from the images of that host",
+		"undo the move or the mount that hides the image; or run colod host drain and colod host resume there, so that it gets a new copy")
 	FullResync = define("full-resync",
 		"the disks are compared or copied in full, so protection returns later",
 		"nothing, if it happens once; otherwise remove the cause")
