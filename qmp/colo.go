@@ -394,7 +394,9 @@ func (v *VM) lostHeartbeat(ctx context.Context) (time.Time, error) {
 				return run.at, nil
 			case s.Running:
 				return fail(fmt.Errorf("the VM runs without a RESUME event: %w", ev.Err()))
-			case s.Status == "paused" && run.last == "" && !asked:
+			case s.Status == "io-error" && (run.last != "" || asked):
+				return run.at, nil // it is free, and waits for its own disk
+			case (s.Status == "paused" || s.Status == "io-error") && run.last == "" && !asked:
 				// It stood still before. QEMU 7.2 starts it all the same; another one may not.
 				asked = true
 				if err := v.Cont(ctx); err != nil {

@@ -203,7 +203,7 @@ func (l *Layout) bare(ctx context.Context, q QMP, i int) error {
 	return nil
 }
 
-// Settle puts the guest back on its disks and lets it run, if an enlargement was interrupted. Whether the images have their new sizes
+// Settle puts the guest back on its disks and lets it run, if an enlargement or [Layout.Recommit] was interrupted. Whether the images have their new sizes
 // makes no difference.
 func (l *Layout) Settle(ctx context.Context, q QMP) error {
 	ns, err := nodes(ctx, q)
@@ -218,11 +218,7 @@ func (l *Layout) Settle(ctx context.Context, q QMP) error {
 		}
 		marked = append(marked, i)
 		if _, there := ns[nodeDisk(i)]; !there {
-			if err := l.bare(ctx, q, i); err != nil {
-				return fail(err)
-			}
-			g := l.graph(i, false)
-			if err := q.Run(ctx, "blockdev-add", g[len(g)-1], nil); err != nil {
+			if err := l.restoreQuorum(ctx, q, i); err != nil {
 				return fail(err)
 			}
 		}

@@ -95,8 +95,10 @@ func FaultOf(e qmp.Event) (f Fault, ok bool) {
 		_ = json.Unmarshal(e.Data, &d)
 		f.Write, f.Text = d.Type != "read", d.Error
 		switch {
-		case index(d.Node, "colod-remote") >= 0:
-			f.Where, f.Disk, f.Replica = Remote, index(d.Node, "colod-remote"), true
+		case index(d.Node, "colod-replica") >= 0:
+			f.Where, f.Disk, f.Replica = Remote, index(d.Node, "colod-replica"), true
+		case index(d.Node, "colod-remote") >= 0, index(d.Node, "colod-veto") >= 0:
+			return f, false // they fail on purpose
 		case index(d.Node, "colod-behind") >= 0:
 			return f, false // the copy's job reports it, and not a second late
 		case index(d.Node, "colod-saved") >= 0:

@@ -79,6 +79,8 @@ type Layout struct {
 
 	overlaid atomic.Uint32 // a bit for each disk whose overlays were in use at the last look
 
+	isRecommitSlow atomic.Bool // one has run out of time since the takeover
+
 	server atomic.Pointer[string] // socket of the NBD server of a primary's QEMU, once FlushPrimary was told
 
 	now [MaxDisks]atomic.Int64 // sizes of the running VM's disks; 0: as above
@@ -161,7 +163,7 @@ func nodeTop(i int) string    { return fmt.Sprintf("colod-top%d", i) }    // the
 func nodeActive(i int) string { return fmt.Sprintf("colod-active%d", i) } // overlay of the secondary's guest
 func nodeHidden(i int) string { return fmt.Sprintf("colod-hidden%d", i) } // overlay of what the primary overwrote
 func nodeOffer(i int) string  { return fmt.Sprintf("colod-offer%d", i) }  // above a secondary's image, for the other node's writes
-func nodeRemote(i int) string { return fmt.Sprintf("colod-remote%d", i) } // the other node's image, a child of the quorum
+func nodeRemote(i int) string { return fmt.Sprintf("colod-remote%d", i) } // the quorum's second child: see replica.go
 func nodeMirror(i int) string { return fmt.Sprintf("colod-mirror%d", i) } // the same as the copy's target
 func nodeDelta(i int) string  { return fmt.Sprintf("colod-delta%d", i) }  // the same as the target of what changed
 func nodeMarks(i int) string  { return fmt.Sprintf("colod-marks%d", i) }  // of a comparison: what differs is written there

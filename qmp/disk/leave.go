@@ -40,7 +40,7 @@ func (l *Layout) Leave(ctx context.Context, q QMP) error {
 		}
 	}
 	for _, i := range l.replicated() {
-		for _, n := range []string{nodeDelta(i), nodeSink(i), nodeMirror(i), nodeOffer(i)} {
+		for _, n := range []string{nodeTruce(i), nodeDelta(i), nodeSink(i), nodeMirror(i), nodeOffer(i)} {
 			if _, there := ns[n]; there {
 				errs = append(errs, deleteNode(ctx, q, n))
 			}
@@ -50,13 +50,4 @@ func (l *Layout) Leave(ctx context.Context, q QMP) error {
 		return fmt.Errorf("leave replication: %w", err)
 	}
 	return nil
-}
-
-func (l *Layout) detach(ctx context.Context, q QMP, i int) error {
-	// QEMU numbers a quorum's children and gives a freed number again: the second one is always children.1.
-	err := q.Run(ctx, "x-blockdev-change", obj{"parent": nodeDisk(i), "child": "children.1"}, nil)
-	if err != nil && !absent(err) {
-		return fmt.Errorf("take the other image out of disk %d: %w", i, err)
-	}
-	return deleteNode(ctx, q, nodeRemote(i))
 }

@@ -1,18 +1,21 @@
 package disk
 
 import (
+	"cmp"
 	"io"
 	"sync"
 
+	"colod/internal/sys/diskflow"
 	"colod/internal/sys/nbd"
 )
 
 // owed are the requests of one NBD connection that the server has not answered.
 type owed struct {
-	mu      sync.Mutex
-	open    map[uint64]uint64 // their numbers in the stream, by cookie
-	asks    nbd.Follower
-	answers replies
+	mu       sync.Mutex
+	open     map[uint64]openRequest // by cookie
+	asks     nbd.Follower
+	answers  replies
+	answered uint64 // how many
 
 	// isClean says that the server has confirmed a flush, and was asked nothing else since before it.
 	isClean    bool
@@ -21,16 +24,25 @@ type owed struct {
 	hasFailed  bool // the server has refused a request
 }
 
+type openRequest struct {
+	nbd.Request
+	number uint64 // in the stream
+}
+
+// longestWrite is the most that QEMU sends at once (NBD_MAX_BUFFER_SIZE). A copy zeroes far more with one request.
+const longestWrite = 32 << 20
+
 func newOwed(number func() uint64) *owed {
-	o := &owed{open: map[uint64]uint64{}}
+	o := &owed{open: map[uint64]openRequest{}}
 	o.asks.Asked = func(r nbd.Request) {
 		// A flush does not cover a write that is still under way.
 		o.isClean, o.flush, o.isFlushing = false, r.Cookie, r.IsFlush() && len(o.open) == 0
-		o.open[r.Cookie] = number()
+		o.open[r.Cookie] = openRequest{r, number()}
 	}
 	o.answers.answered = func(cookie uint64, isGood bool) {
 		o.isClean = o.isFlushing && cookie == o.flush && isGood
 		delete(o.open, cookie)
+		o.answered++
 	}
 	return o
 }
@@ -98,17 +110,18 @@ func (o *owed) left() bool {
 	return o.asks.HasLeft()
 }
 
-// oldest is the number of the oldest one; 0: there is none, or the protocol is not understood.
-func (o *owed) oldest() (first uint64) {
+// addTo adds the open requests to a backlog. There are none if the protocol is not understood.
+func (o *owed) addTo(b *diskflow.Backlog) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.asks.IsLost() || o.answers.stage == replyUnknown {
-		return 0
+		return
 	}
-	for _, n := range o.open {
-		if first == 0 || n < first {
-			first = n
+	b.Answers += o.answered
+	for _, r := range o.open {
+		b.Oldest, b.IsFlushing = min(cmp.Or(b.Oldest, r.number), r.number), b.IsFlushing || r.IsFlush()
+		if r.IsChange() && r.Len <= longestWrite {
+			b.OldestWrite = min(cmp.Or(b.OldestWrite, r.number), r.number)
 		}
 	}
-	return first
 }

@@ -95,7 +95,7 @@ func TestFaultOf(t *testing.T) {
 		want       Fault
 		ok         bool
 	}{
-		{EventQuorumBad, `{"node-name":"colod-remote1","type":"write","error":"No space left on device","sector-num":0,"sectors-count":8}`, Fault{Where: Remote, Disk: 1, Write: true, Text: "No space left on device", Replica: true}, true},
+		{EventQuorumBad, `{"node-name":"colod-replica1","type":"write","error":"No space left on device","sector-num":0,"sectors-count":8}`, Fault{Where: Remote, Disk: 1, Write: true, Text: "No space left on device", Replica: true}, true},
 		{EventQuorumBad, `{"node-name":"colod-base0","type":"flush","error":"Input/output error"}`, Fault{Where: Local, Disk: 0, Write: true, Text: "Input/output error"}, true},
 		{EventQuorumBad, `{"node-name":"colod-top2","type":"read"}`, Fault{Where: Local, Disk: 2, Write: false, Text: ""}, true},
 		{EventIOError, `{"device":"","node-name":"colod-disk3","operation":"write","action":"stop","nospace":true,"reason":"No space left on device"}`, Fault{Where: Guest, Disk: 3, Write: true, Text: "No space left on device"}, true},

@@ -28,8 +28,9 @@ func pause(ctx context.Context, d time.Duration) error {
 
 // blockNode is the part of query-named-block-nodes that is of use here.
 type blockNode struct {
-	Name  string `json:"node-name"`
-	Image struct {
+	Name   string `json:"node-name"`
+	Driver string `json:"drv"`
+	Image  struct {
 		Size int64 `json:"virtual-size"`
 	} `json:"image"`
 	Bitmaps []bitmap `json:"dirty-bitmaps"`

@@ -138,8 +138,7 @@ func prepareUnchecked(t testing.TB, p, s *host) *protection {
 	return prepare(t, p, s)
 }
 
-// TestRealPrimaryFull: alone, the guest stops and goes on when there is room; protected, the other node has
-// everything that the guest was told is written.
+// TestRealPrimaryFull: a write that the image here lacks fails in each state, although the other image has it.
 func TestRealPrimaryFull(t *testing.T) {
 	a, b := newHost(t, "a", Raw), newHost(t, "b", Raw)
 	small := filepath.Join(a.dir, "small")
@@ -147,19 +146,40 @@ func TestRealPrimaryFull(t *testing.T) {
 	a.layout.Disks[0].Path = filepath.Join(small, "disk.raw")
 	a.makeImages()
 	a.launch(false)
-	x := protect(t, a, b)
 	ev := a.vm.Subscribe(0)
 	defer ev.Close()
-	a.write(0, 1, "0", "16M")
-	if f := awaitFault(t, ev, Local); f.Disk != 0 || !f.Write {
-		t.Errorf("fault %+v", f)
+	wantFailure := func(state string) {
+		t.Helper()
+		if out := a.io(0, "write -P 2 1M 16M"); !strings.Contains(out, "write failed") {
+			t.Errorf("%s: %s", state, out)
+		}
+		if f := awaitFault(t, ev, Local); f.Disk != 0 || !f.Write || !strings.Contains(f.Text, "No space left") {
+			t.Errorf("%s: fault %+v", state, f)
+		}
 	}
+	a.write(0, 9, "0", "1M")
+	wantFailure("alone")
+	x := prepare(t, a, b)
+	x.copyDisks()
+	a.io(0, "flush")
+	for isVetoed := false; !isVetoed; {
+		select {
+		case e := <-ev.C:
+			isVetoed = strings.Contains(string(e.Data), nodeVeto(0))
+		case <-time.After(30 * time.Second):
+			t.Fatal("the other image could confirm a flush before the first write")
+		}
+	}
+	wantFailure("while the memory is copied")
+	x.copyGuest()
+	wantFailure("protected")
+	a.write(0, 1, "0", "1M")
 	x.checkpoint()
 	a.end()
 	x.takeOver()
-	b.reads(0, 1, "0", "16M")
+	b.reads(0, 1, "0", "1M")
 	x.committed()
-	b.reads(0, 1, "0", "16M")
+	b.reads(0, 1, "0", "1M")
 }
 
 // TestRealLostConnection: the NBD connection breaks while both nodes are well.

@@ -2,6 +2,7 @@ package disk
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 )
@@ -85,6 +86,11 @@ func (l *Layout) Secondary(ctx context.Context, q QMP) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("look at disks: %w", err)
 	}
+	return l.noteOverlays(ns), nil
+}
+
+// noteOverlays keeps which disks have overlays in use, for [Layout.Quitting], and reports whether any has.
+func (l *Layout) noteOverlays(ns map[string]blockNode) bool {
 	var overlaid uint32
 	for _, i := range l.replicated() {
 		if _, there := ns[nodeActive(i)]; there {
@@ -92,18 +98,27 @@ func (l *Layout) Secondary(ctx context.Context, q QMP) (bool, error) {
 		}
 	}
 	l.overlaid.Store(overlaid)
-	return overlaid != 0, nil
+	return overlaid != 0
 }
 
 // AwaitCommit returns when QEMU has committed the overlays of a former secondary into its images and has
 // closed them, which it does by itself after a takeover. Call it before the VM is paused: a commit that ends
-// in that instant freezes the disk in QEMU 7.2, like the jobs in delta.go.
+// in that instant freezes the disk in QEMU 7.2, like the jobs in delta.go. If it has failed, the error is [ErrCommitFailed].
 func (l *Layout) AwaitCommit(ctx context.Context, q QMP) error {
-	for began := time.Now(); ; {
+	const mostIdle = 10 // looks in a row that find no job
+	for began, idle := time.Now(), 0; ; {
 		wait := min(pollInterval/2+time.Since(began)/100, 25*pollInterval) // Quitting relies on the last look
-		busy, err := l.Secondary(ctx, q)
-		if err != nil || !busy {
-			return err
+		ns, err := nodes(ctx, q)
+		if err != nil {
+			return fmt.Errorf("look at disks: %w", err)
+		}
+		if !l.noteOverlays(ns) {
+			return nil
+		}
+		if idle++; hasInternalJob(ns) {
+			idle = 0
+		} else if idle == mostIdle {
+			return errors.Join(ErrCommitFailed, l.retireOverlays(ns)) // those of the other disks
 		}
 		if err := pause(ctx, wait); err != nil {
 			return fmt.Errorf("wait until what was written before the takeover is in the image: %w", err)

@@ -70,7 +70,7 @@ func (s *Sync) since(i int) string {
 // every write. When it returns, the images are equal, and stay so until [Layout.Leave] or a fault that QEMU
 // reports (see [FaultOf]); COLO may be started, now or later.
 //
-// The other node's image is a child of the quorum as it is, without QEMU's replication driver before it,
+// The other node's image is below the quorum (see replica.go) without QEMU's replication driver before it,
 // which would do nothing on this side but hide errors: it reports a failed write to nobody (QEMU 7.2 to 11.1,
 // block/replication.c, replication_return_value), and a takeover would find the image without it.
 //
@@ -222,12 +222,4 @@ func (l *Layout) await(ctx context.Context, q QMP, s *Sync, i int, id, status st
 			return fmt.Errorf("copy disk %d: %d of %d bytes copied: %w", i, j.Done, j.Total, err)
 		}
 	}
-}
-
-// attach adds the other node's image to the quorum.
-func (l *Layout) attach(ctx context.Context, q QMP, s *Sync, i int) error {
-	if err := q.Run(ctx, "blockdev-add", remote(nodeRemote(i), s.Sock, exportName(i)), nil); err != nil {
-		return err
-	}
-	return q.Run(ctx, "x-blockdev-change", obj{"parent": nodeDisk(i), "node": nodeRemote(i)}, nil)
 }

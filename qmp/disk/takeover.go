@@ -38,6 +38,7 @@ func (l *Layout) Promote(ctx context.Context, q QMP) error {
 	if g, err := l.Ledger(); err == nil && g.Promoted { // the commit may have begun
 		return nil
 	}
+	l.isRecommitSlow.Store(false)
 	cause := l.syncOverlays(ctx, q)
 	if _, err := l.Secondary(ctx, q); err != nil { // QEMU has not refused: it is slow, or gone
 		return errors.Join(cause, err)

@@ -213,7 +213,7 @@ func (b *blockLayer) openNode(a arguments) (err error) {
 		return errors.New("duplicate nodes with the name " + a.NodeName)
 	}
 	n := b.addNode(a.NodeName)
-	if child := (arguments{}); len(a.Children) == 1 && json.Unmarshal(a.Children[0], &child) == nil { // a quorum around a new node
+	if child := (arguments{}); len(a.Children) > 0 && json.Unmarshal(a.Children[0], &child) == nil { // a quorum around a new node
 		a.Driver, a.Server, a.Export = child.Driver, child.Server, child.Export
 	}
 	if a.Driver == "nbd" {
