@@ -126,6 +126,8 @@ func findKill(m *pair.Machine) string {
 	switch {
 	case record.Ended:
 		return wiretext.FindKill(record.Reason)
+	case m.State() == pair.Stopped && primary == nil: // another host may read the record before its writer has the answer
+		return wiretext.FindKill(m.Reason())
 	case primary != nil && primary.State == pair.Stopped:
 		return wiretext.FindKill(primary.Reason)
 	}
