@@ -22,7 +22,8 @@ func EncodePair(p *Pair) ([]byte, error) {
 	out := plain(reflect.ValueOf(told))
 	if keys, ok := out.(map[string]any); ok {
 		delete(keys, "fencing")
-		delete(keys, "start") // 0011e8a6 refuses it
+		delete(keys, "start")               // 0011e8a6 refuses it
+		delete(keys, "keep_slow_secondary") // bbf56c3f does
 		if len(p.Networks) > 0 {
 			delete(keys, "network") // it is the first of networks
 		}

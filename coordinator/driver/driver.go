@@ -295,7 +295,7 @@ func (d *Driver) act(a pair.Action) {
 		})
 	case pair.ContVM:
 		d.workers.vm.do(func() {
-			d.post(pair.VMContinued{Op: a.Op, Err: d.vm.Load().tell(d.ctx, "resume the VM", platform.VM.Cont)})
+			d.post(pair.VMContinued{Op: a.Op, Err: d.vm.Load().resumeGuest(d.ctx)})
 		})
 	case pair.ResetVM:
 		d.workers.vm.do(func() {

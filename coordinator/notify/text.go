@@ -54,9 +54,9 @@ var wordings = map[string]wording{
 	},
 	string(Damaged): {
 		"{guest} has damaged disks",
-		"The VM {guest} runs on host {node}. The disks of its copy on another host are damaged.",
-		"They notice nothing now. If host {node} fails, the VM continues with the damaged disks.",
-		"Find the cause, then run 'colod disk repair {guest}'.",
+		"The VM {guest} runs on host {node}. Its disks differ from those of its copy on another host, so one of them is damaged.",
+		"They notice nothing now. If host {node} fails, the VM continues with the other disks.",
+		"Find the cause. If the VM's data is intact, run 'colod disk repair {guest}'.",
 		"A VM has damaged disks",
 	},
 	string(NotServed): {

@@ -22,9 +22,25 @@ type chooser struct {
 	permanentErr string        // why protection is not retried automatically
 	silent       int           // secondaries that were given up lately because they sent nothing
 	silentAt     time.Duration // when the last of them was
+	slow         int           // secondaries that were given up lately because they held the guest back
+	restsUntil   time.Duration // when the last of them may be tried again
 }
 
-// countSilentSecondary lengthens the backoff, because a secondary's guest has stopped sending.
+// longestRest is the bound of restSlowSecondary, in units of RetryMax.
+const longestRest = 16
+
+// restSlowSecondary returns how long a slow secondary is left out. That begins where other waits end,
+// because each attempt slows the guest again.
+func (c *chooser) restSlowSecondary() time.Duration {
+	rest := doubled(c.cfg.RetryMax, longestRest*c.cfg.RetryMax, c.slow)
+	if c.clock.now-c.restsUntil > restartMemory {
+		c.slow, rest = 0, c.cfg.RetryMax
+	}
+	c.slow, c.restsUntil, c.none = c.slow+1, c.clock.now+rest, true
+	return rest
+}
+
+// countSilentSecondary lengthens the backoff, because a secondary's guest or disk has stopped answering.
 func (c *chooser) countSilentSecondary() {
 	if c.clock.now-c.silentAt > restartMemory {
 		c.silent = 0
@@ -56,6 +72,10 @@ func (c *chooser) forgive(node string) {
 // backoff returns the wait before the next attempt to protect the guest, which doubles with each
 // failure. how is the way in which this node became the only primary.
 func (c *chooser) backoff(how How) time.Duration {
+	isUntried := func(node string) bool { return !slices.Contains(c.failed, node) }
+	if rest := c.restsUntil - c.clock.now; rest > 0 && !slices.ContainsFunc(c.peers.listReady(), isUntried) {
+		return rest
+	}
 	n := c.failures
 	if c.clock.now-c.silentAt <= restartMemory {
 		n = max(n, c.silent)

@@ -6,7 +6,7 @@ func (m *Machine) damaged(node string) string {
 	if m.damage.Node != node || node == "" {
 		return ""
 	}
-	return "the disks of host " + node + " are damaged: " + m.damage.How + "; colod disk repair " + m.cfg.Pair + " copies them again"
+	return "the disks of host " + node + " may be damaged: " + m.damage.How + "; colod disk repair " + m.cfg.Pair + " copies them again"
 }
 
 // damageThere is what the secondary is to know of its disks.

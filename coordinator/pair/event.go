@@ -228,7 +228,7 @@ type (
 	}
 	// VMHung says that the VM here is of less use than the other copy although
 	// nobody stopped it: it hangs, its guest stands still at a disk error, or
-	// its image lacks a write. Reason says which, in full. Slow says that it only
+	// its image has failed a write. Reason says which, in full. Slow says that it only
 	// does not answer, and may do so again. Disk says that it only waits for
 	// the other node's disk: that node's copy is the one of no use.
 	VMHung struct {

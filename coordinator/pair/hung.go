@@ -1,24 +1,66 @@
 package pair
 
+import (
+	"fmt"
+	"strings"
+
+	"colod/internal/util/wiretext"
+)
+
 // vmHung: the VM here is of no use any more although nobody stopped it.
 func (m *Machine) vmHung(ev VMHung) {
-	if ev.Disk {
-		ev.Reason = "the disk of " + m.with + " does not respond: " + ev.Reason
-	}
 	switch {
-	case ev.Disk && m.role == Speaker && (m.state == Protected || m.state == Checkpointing):
-		// Also in maintenance: until the other node is let go of, the guest waits for it.
-		m.choice.demote(m.with)
-		m.toClaiming(claim{how: Released}, ev.Reason)
+	case ev.Disk:
+		m.dropSickSecondary(ev.Reason)
+	case m.role == Speaker && !ev.Slow:
+		m.leaveFailedDisk(ev.Reason)
 	case m.vm.paused:
-	case ev.Slow, m.role == Speaker:
+	case ev.Slow:
 		m.vmSlow(ev.Reason)
 	default:
 		m.vmLost(ev.Reason)
 	}
 }
 
-// vmSlow: the VM here does not answer, or its disk lacks a write. The other
+// leaveFailedDisk ends the session of a primary whose image has failed a write, also where no takeover
+// is allowed. QEMU pauses the guest in that request, and would abort at a checkpoint.
+func (m *Machine) leaveFailedDisk(reason string) {
+	mustStay := m.maint.on || m.vm.keepPaused || m.clock.isSet(timerGrace) || !m.peers.isUp(m.with) || m.damaged(m.with) != ""
+	switch {
+	case m.vm.ending != 0:
+	case m.state == Syncing:
+		m.syncing.abort(reason)
+	case m.state != Protected && m.state != Checkpointing:
+	case mustStay:
+		m.toClaiming(claim{how: Released}, reason)
+	default:
+		m.leaveTo(reason, reason)
+	}
+}
+
+// dropSickSecondary frees the guest from the other node's disk. It does so in maintenance too, because
+// the guest waits for that disk.
+func (m *Machine) dropSickSecondary(how string) {
+	isProtected := m.state == Protected || m.state == Checkpointing
+	if m.role != Speaker || !isProtected && !m.syncing.mayAbort() {
+		return
+	}
+	reason := "the disk of " + m.with
+	if strings.Contains(how, wiretext.TooSlow) {
+		reason += fmt.Sprintf(" holds the VM back: %s; it is tried again after %v", how, m.choice.restSlowSecondary())
+	} else {
+		reason += " does not respond: " + how
+		m.choice.countSilentSecondary()
+	}
+	if !isProtected {
+		m.syncing.abort(reason)
+		return
+	}
+	m.choice.demote(m.with)
+	m.toClaiming(claim{how: Released}, reason)
+}
+
+// vmSlow: the VM here does not answer. The other
 // copy is the better one then, but this one is not known to be lost: it is kept
 // until the other node runs the guest alone.
 func (m *Machine) vmSlow(reason string) {
@@ -34,7 +76,7 @@ func (m *Machine) vmSlow(reason string) {
 		if m.peers.isUp(m.with) {
 			m.leaveTo(reason, reason)
 		}
-	case m.state == Syncing && m.syncing.step != syncRecording: // the record is written soon, and names who can take over
+	case m.syncing.mayAbort():
 		m.syncing.abort(reason)
 	case m.state == Solo:
 		m.vm.warnSlow(reason + "; it is the only copy of the VM, so colod does not end it. To start it from its disks, run colod shutdown VM and then colod start VM")

@@ -6,7 +6,7 @@ import "colod/coordinator/arbiter"
 func (m *Machine) toProtectedSpeaker() {
 	m.choice.failures, m.choice.permanentErr, m.restarts, m.choice.restore = 0, "", 0, false
 	m.choice.forgive(m.with)
-	m.choice.none = false
+	m.choice.none, m.choice.restsUntil = false, min(m.choice.restsUntil, m.clock.now)
 	m.become(Protected, Speaker, "protected by "+m.with)
 	m.peers.send(m.with, Armed{Session: m.session, Record: m.owner.Record})
 	m.planner.continueProtected() // its question is for a secondary that knows that it is one

@@ -67,6 +67,10 @@ func (st *syncingState) controlsVM() bool {
 	return st.m.state == Syncing && (st.step == syncCopying || st.step == syncArming)
 }
 
+// mayAbort reports whether a synchronisation is under way that is worth ending for a fault. In its
+// last step the record is written soon, and names who can take over.
+func (st *syncingState) mayAbort() bool { return st.m.state == Syncing && st.step != syncRecording }
+
 // explainRefusal returns why the other node runs no secondary. An earlier release does not know of
 // several network cards, and only reports a different guest.
 func (st *syncingState) explainRefusal(r Refused) string {

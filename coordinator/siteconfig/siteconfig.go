@@ -75,8 +75,8 @@ func FormatFile(path string) (text []byte, changed []string, err error) {
 	}
 	for _, p := range v.Config.Pairs {
 		at := slices.IndexFunc(file.Pairs, func(o config.Pair) bool { return o.Name == p.Name })
-		if p.Start = (config.Start{}); at >= 0 { // the previous release would refuse the file
-			p.Start = file.Pairs[at].Start
+		if p.Start, p.KeepSlow = (config.Start{}), false; at >= 0 { // an earlier release would refuse the file
+			p.Start, p.KeepSlow = file.Pairs[at].Start, file.Pairs[at].KeepSlow
 		}
 		if v.Problems[p.Name] != nil || at >= 0 && reflect.DeepEqual(p, file.Pairs[at]) {
 			continue

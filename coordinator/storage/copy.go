@@ -39,6 +39,21 @@ func (k *Disks) Offer(ctx context.Context, t platform.Turn, s *Session) error {
 	return nil
 }
 
+// prepareSource returns when the images here hold all that the guest has written.
+func (k *Disks) prepareSource(ctx context.Context, vm *platform.Running, q disk.QMP) error {
+	if st, err := vm.QueryStatus(ctx); err == nil && st.Status == statusIOError {
+		return errors.New("it is paused at a disk error") // the first checkpoint could abort QEMU
+	}
+	if err := k.layout.Recommit(ctx, q, vm.Aside); err != nil {
+		if errors.Is(err, disk.ErrPaused) {
+			k.Go(func() { k.SettleLater(vm) })
+		}
+		return err
+	}
+	_ = k.layout.Committed() // for the overlays' space; the end of the copy repeats it
+	return nil
+}
+
 // Copy makes the images of the session's other node equal to those here, and makes them follow. The guest runs.
 func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	if !k.Replicates() {
@@ -52,7 +67,7 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	if err := k.leave(t); err != nil { // what an earlier session left
 		return err
 	}
-	if err := k.layout.AwaitCommit(ctx, q); err != nil { // the other node does not wait for it
+	if err := k.prepareSource(ctx, t.VM, q); err != nil { // the other node does not wait for it
 		return err
 	}
 	talk, err := s.talk(ctx)
@@ -134,6 +149,9 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	if done.Partly {
 		k.copiedChanges(s.With, changes.Moved())
 	} else if since == "" {
+		if differing := k.known().Node; differing != "" && differing != s.With {
+			k.Book.Distrust() // the finding ends here, and a third host may have the right images
+		}
 		k.copiedWhole()
 	}
 	st, took := stream.Stats(), time.Since(began)
@@ -245,13 +263,16 @@ func (k *Disks) AfterFree(t platform.Turn) {
 	}
 	k.Loop(func(m *pair.Machine) { // behind the errors that QEMU has reported until now
 		// A later retry would have to wait for all of the next copy.
-		if f := k.last.Load(); k.orphaned.Swap(false) || f != nil && f.Stopped != "" {
+		if f := k.last.Load(); k.orphaned.Swap(false) || f != nil && f.vm == t.VM.ID {
 			k.tryAgain(m, t.VM)
 		}
 	})
 	k.Log.Debug().Dur("took_ms", time.Since(began)).Msg("the replication to the other host's images has ended")
 	k.Go(func() {
-		if err := k.layout.AwaitCommit(k.Ctx, q); err != nil {
+		if err := k.layout.AwaitCommit(k.Ctx, q); errors.Is(err, disk.ErrCommitFailed) {
+			k.Say("on host " + k.Node + ", " + err.Error() + "; nothing is lost, and each attempt at protection repeats that")
+			return
+		} else if err != nil {
 			return // ended meanwhile: the next launch looks at what is left
 		}
 		if err := k.layout.Committed(); err != nil {

@@ -70,6 +70,7 @@ type Disks struct {
 
 	verifying atomic.Pointer[verification] // the one under way; nil: there is none
 	repair    atomic.Bool                  // an operator has the damaged images copied again: they are kept meanwhile
+	chosen    atomic.Int32                 // repairs under way: an operator has decided for the images here
 
 	trail     atomic.Pointer[trail]         // as in its file; nil: there is none
 	trailing  sync.Mutex                    // held while it is changed
@@ -86,7 +87,7 @@ type Disks struct {
 	writeOut func(context.Context, *Session) error // has all that was written to the images here reach the disk
 
 	// For the machine's goroutine.
-	lacking  lacking
+	cause    disk.Fault         // the newest one of an image here
 	endLease context.CancelFunc // of a VM that runs alone; nil: there is none
 }
 
@@ -143,14 +144,6 @@ func (k *Disks) Moved(m *pair.Machine, to pair.State) {
 		k.Go(func() { k.Book.KeepLease(ctx) })
 	}
 	rec := m.Record()
-	if vm := k.VM(); vm != nil && vm.ID == k.lacking.vm && m.Role() == pair.Speaker {
-		switch to {
-		case pair.Solo:
-			k.goesOnWithout()
-		case pair.Protected:
-			k.Post(pair.VMHung{VM: vm.ID, Reason: k.lacks()})
-		}
-	}
 	switch to {
 	case pair.Standby, pair.Stopped, pair.Fenced, pair.Idle:
 	default:

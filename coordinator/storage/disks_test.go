@@ -235,25 +235,24 @@ func TestLateWordOfAFormerReplication(t *testing.T) {
 	}
 }
 
-// TestGoesOnWithoutAWrite: the image here lacks a write that the other node's has, and that node is lost before it could take over. So the guest
-// goes on here, and the other images, which are better, are kept when it is copied there again.
-func TestGoesOnWithoutAWrite(t *testing.T) {
+// TestFailedWriteMovesTheVM, also if the machine hears first that QEMU has paused the guest for it.
+func TestFailedWriteMovesTheVM(t *testing.T) {
 	p := newTestPair()
 	k := p.disks(t, &disk.Layout{Dir: t.TempDir(), Disks: []disk.Disk{{Path: "/i/a", Kind: disk.Replicated}}})
+	k.Go = func(func()) {} // no retry
 	s, end := newSession("s1", "b")
 	defer end()
 	p.session, p.vm = s, &platform.Running{ID: p.protect(t)}
-	k.fault(p.machine, p.vm, disk.Fault{Where: disk.Local, Write: true, Text: "Input/output error"})
-	const why = "a write is missing from the image on host a: disk 0: write of the image here failed: Input/output error"
-	if got := p.posted; len(got) != 1 || got[0] != (pair.VMHung{VM: p.vm.ID, Reason: why}) {
-		t.Fatalf("posted %+v", got)
+	k.fault(p.machine, p.vm, disk.Fault{Where: disk.Local, Write: true, Text: "No space left on device"})
+	k.fault(p.machine, p.vm, disk.Fault{Where: disk.Guest, Write: true, Text: "Input/output error"})
+	p.machine.Step(pair.VMStopped{VM: p.vm.ID})
+	for _, ev := range p.posted {
+		p.machine.Step(ev)
 	}
-	k.Go = func(func()) {} // no lease
-	k.Moved(p.machine, pair.Solo)
-	if former, _ := k.Keeps("b"); !former {
-		t.Error("the images of the other node would be overwritten")
+	if p.machine.State() != pair.Switching || !strings.Contains(p.machine.Reason(), "the disks of host a have failed") {
+		t.Errorf("%s: %s", p.machine.State(), p.machine.Reason())
 	}
-	if st := k.Status(); st == nil || !strings.Contains(st.Damaged, "the disks of host a are damaged: they lack a write") {
-		t.Errorf("status %+v", st)
+	if why := k.Why(""); !strings.Contains(why, "No space left on device; the VM is paused") {
+		t.Errorf("the status says %q", why)
 	}
 }

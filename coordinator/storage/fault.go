@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -118,6 +119,9 @@ func (k *Disks) tryAgain(m *pair.Machine, vm *platform.Running) {
 
 // again is one attempt.
 func (k *Disks) again(t platform.Turn) {
+	if k.Session().Replicates() {
+		return // the session is about to end; until then the other image could confirm a repeated flush
+	}
 	ctx, cancel := context.WithTimeout(k.Ctx, settleTimeout)
 	defer cancel()
 	if st, err := t.VM.QueryStatus(ctx); err != nil || st.Status != statusIOError {
@@ -140,79 +144,76 @@ func (k *Disks) note(vm *platform.Running, f disk.Fault, stopped string) bool {
 	return was == nil || was.Text != now.Text || was.Stopped != now.Stopped || now.At.Sub(was.At) > time.Minute
 }
 
-// lacking is a write that a VM's guest has made, and that only the other node's image has.
-type lacking struct {
-	vm    uint64 // 0: there is none
-	fault string
-}
-
-// lacks is why the guest should go on elsewhere.
-func (k *Disks) lacks() string {
-	return "a write is missing from the image on host " + k.Node + ": " + k.lacking.fault
-}
-
-// goesOnWithout notes that the guest runs on here all the same, as the other node could not take over: its images are not to be overwritten.
-func (k *Disks) goesOnWithout() {
-	k.Say(k.lacks() + "; no other host could take over, so the VM continues here: check its file systems")
-	how := "they lack a write: " + k.lacking.fault
-	k.learn(func(f *findings) { f.damaged(k.Node, how) })
-	k.lacking = lacking{}
-}
-
 // notReplicated is why a pair whose disk stream ended like this is not protected.
 func notReplicated(err error) string { return "the disks are no longer replicated: " + sentence(err) }
 
-// fault answers a disk error, on the machine's goroutine.
+// isStale reports whether a fault says nothing about the disks as they are now.
+func (k *Disks) isStale(s *Session, f disk.Fault) bool {
+	switch f.Where {
+	case disk.Guest:
+		return k.orphaned.Load() // no disk has failed, and the guest is resumed when it is freed
+	case disk.Remote:
+		// The image was cut off, or is that of an earlier session: QEMU holds such an event back for up to a second.
+		return !s.Replicates() || f.Replica && s.isBeforeAttach(f.At)
+	}
+	return false
+}
+
+// explainPause is what people read of a guest that QEMU has paused at a disk error. After one failed
+// fdatasync, the kernel has dropped the data, and QEMU fails each later flush (page_cache_inconsistent).
+func (k *Disks) explainPause() string {
+	return "the VM is paused in this request, which is repeated every 5 s until the cause is repaired; no confirmed write is lost. " +
+		"If it stays paused then, the host has dropped cached data: run colod shutdown " + k.Pair.Name + " --now, and start it again"
+}
+
+// fault answers a disk error, on the machine's goroutine. QEMU itself keeps a request waiting that the
+// image here has failed (see replica.go in package disk). So all that is left is to end the session in
+// favour of the healthy host, and to repeat the request.
 func (k *Disks) fault(m *pair.Machine, vm *platform.Running, f disk.Fault) {
 	s := k.Session()
-	if f.Where == disk.Guest && k.orphaned.Load() {
-		return // no disk has failed, and the guest is resumed when it is freed
-	}
-	if f.Where == disk.Remote && !s.Replicates() {
-		return // known: it was cut off, and is being taken out
-	}
-	if f.Replica && s.isBeforeAttach(f.At) {
-		return // of an earlier session: QEMU holds such an event back for up to a second
+	if k.isStale(s, f) {
+		return
 	}
 	if err := s.lost(); f.Where == disk.Remote && err != nil {
 		// No disk failed: QEMU says so of a connection that broke, and may say it before the stream does.
 		k.Post(pair.COLOExit{VM: vm.ID, Reason: notReplicated(err)})
 		return
 	}
-	inStep := m.State() == pair.Protected || m.State() == pair.Checkpointing
-	secondary := m.Role() == pair.Secondary
+	hasCause := f.Where == disk.Guest && f.Disk == k.cause.Disk && f.At.Sub(k.cause.At).Abs() < calmAfter
+	if f.Where == disk.Local {
+		k.cause = f
+	} else if hasCause {
+		f.Text = cmp.Or(k.cause.Text, f.Text) // the quorum may pass on the error of its other child
+	}
 	stopped := ""
-	if f.Where == disk.Guest && !secondary {
-		stopped = "the VM is paused in this request, which is repeated every 5 s until the cause is repaired; nothing is lost"
+	if f.Where == disk.Guest && m.Role() != pair.Secondary {
+		stopped = k.explainPause()
 	}
 	was := k.last.Load()
 	isNew := k.note(vm, f, stopped)
 	if isNew {
 		k.Log.Error().Int("disk", f.Disk).Bool("write", f.Write).Msg(f.String())
 	}
+	hasSession := m.State() == pair.Syncing || m.State() == pair.Protected || m.State() == pair.Checkpointing
 	switch {
 	case f.Where == disk.Remote:
-		// The other image lacks a write: it must not be relied on. The one here has it.
 		k.Post(pair.COLOExit{VM: vm.ID, Reason: f.String()})
-	case secondary && f.Where == disk.Guest:
-		// It is of no use; the speaker's is well.
-		k.Post(pair.VMHung{VM: vm.ID, Reason: "the VM on host " + k.Node + " is paused: " + f.String()})
-	case inStep && f.Where == disk.Local && f.Write:
-		// The other node has what this image lacks, and the guest here would read the old from it.
-		k.lacking = lacking{vm.ID, f.String()}
-		k.Post(pair.VMHung{VM: vm.ID, Reason: k.lacks()})
-	case m.State() == pair.Syncing && f.Where == disk.Local && f.Write && s.replicas.Load():
-		k.lacking = lacking{vm.ID, f.String()} // the other node takes over as soon as it may
-	case f.Where == disk.Guest:
-		if isNew {
-			k.Say(f.String() + "; " + stopped)
-		}
-		if was == nil || was.Stopped == "" || was.vm != vm.ID {
-			k.Go(func() { k.retry(vm) })
-		}
-	case f.Where == disk.Local && !f.Write && s.Replicates():
-		if isNew {
+	case f.Where == disk.Local && !f.Write:
+		if isNew && s.Replicates() {
 			k.Say(f.String() + "; read from the other host's image instead: replace the disk here after a switchover")
 		}
+	case hasSession && stopped != "" && !hasCause: // a copy of changes also pauses the guest if the other host fails
+		k.Post(pair.VMHung{VM: vm.ID, Reason: f.String()})
+	case hasSession:
+		k.Post(pair.VMHung{VM: vm.ID, Reason: "the disks of host " + k.Node + " have failed: " + f.String()})
+	}
+	if stopped == "" {
+		return
+	}
+	if isNew && m.State() != pair.Switching {
+		k.Say(f.String() + "; " + stopped)
+	}
+	if was == nil || was.Stopped == "" || was.vm != vm.ID {
+		k.Go(func() { k.retry(vm) })
 	}
 }

@@ -133,6 +133,8 @@ func (r *Requests) Repair(ctx context.Context) error {
 	}
 	r.repair.Store(true)
 	defer r.repair.Store(false)
+	r.chosen.Add(1)
+	defer r.chosen.Add(-1)
 	if err := r.Ask(ctx, pair.Ask{Op: pair.OpAlone, Why: "an operator asked to copy the damaged disks of host " + r.known().Node + " again"}); err != nil {
 		return err
 	}
@@ -187,7 +189,9 @@ func (k *Disks) Keeps(node string) (former, doubtful bool) {
 		return false, false
 	}
 	known := k.known()
-	former = known.worse(k.Node) || known.Node == node && known.Elder == node || k.layout.Unchecked()
+	// A comparison cannot tell which images are the damaged ones.
+	isUndecided := known.Node == node && (k.chosen.Load() == 0 || known.Elder == node)
+	former = known.worse(k.Node) || isUndecided || k.layout.Unchecked()
 	return former, former || k.layout.Doubtful() || k.repairs(node) || k.keepOther.CompareAndSwap(true, false)
 }
 

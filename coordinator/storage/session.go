@@ -95,11 +95,19 @@ func (s *Session) Replicates() bool {
 }
 
 // Unanswered is the number of the oldest request of the VM here to the other node's images that has no answer; 0: there is none.
-func (s *Session) Unanswered() uint64 {
-	if !s.Replicates() || !s.replicas.Load() {
-		return 0
+func (s *Session) Unanswered() uint64 { return s.Backlog().Oldest }
+
+// Backlog is what the VM here waits for of the other node's images. While they are copied, it waits only for
+// writes, and their pace is that of the copy. The copy's flush may take minutes, and holds nobody up.
+func (s *Session) Backlog() diskflow.Backlog {
+	if !s.Replicates() {
+		return diskflow.Backlog{}
 	}
-	return s.Stream().Unanswered()
+	b := s.Stream().Backlog()
+	if !s.replicas.Load() {
+		return diskflow.Backlog{Oldest: b.OldestWrite, IsFlushing: b.IsFlushing}
+	}
+	return b
 }
 
 // lost returns what broke the stream, or nil if it lives or was cut.

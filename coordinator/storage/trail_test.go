@@ -138,12 +138,13 @@ func TestNoRoundAfterAFaultOrTheSession(t *testing.T) {
 func TestDamageAfterAMove(t *testing.T) {
 	n := newTrailNode(t)
 	differ := &api.DisksVerified{Primary: "a", Secondary: "b", Differs: 64 << 10}
+	n.chosen.Add(1) // a repair
 	n.copiedChanges("b", true)
 	if !n.known().Owed {
 		t.Error("no comparison follows")
 	}
 	n.verified(differ)
-	if keeps, _ := n.Keeps("b"); !keeps || n.known().Owed || !strings.Contains(n.Status().Damaged, "host a may be the damaged ones") {
+	if keeps, _ := n.Keeps("b"); !keeps || n.known().Owed || !strings.Contains(n.Status().Damaged, "has used those of host b before") {
 		t.Errorf("keeps %v, %+v", keeps, n.known())
 	}
 	n.verified(&api.DisksVerified{Primary: "a", Secondary: "b", Equal: true})

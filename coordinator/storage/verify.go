@@ -18,6 +18,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/statefile"
 	"colod/coordinator/tally"
+	"colod/internal/util/wiretext"
 	"colod/qmp/disk"
 )
 
@@ -219,7 +220,7 @@ func resultOf(found *disk.Verified, primary, secondary string) *api.DisksVerifie
 func (k *Disks) verified(v *api.DisksVerified) {
 	how := differs(v)
 	if k.known().Elder == v.Secondary {
-		how += "; the disks of host " + v.Primary + " may be the damaged ones instead, so a repair keeps the others as PATH.undamaged"
+		how += "; the VM has used those of host " + v.Secondary + " before, so a repair keeps them as PATH.undamaged"
 	}
 	k.learn(func(f *findings) {
 		if f.Last, f.Owed = v, false; v.Equal {
@@ -251,7 +252,7 @@ func (f *findings) text(pair string) string {
 
 // damageText is what operators read of damaged disks.
 func damageText(node, how, name string) string {
-	return fmt.Sprintf("the disks of host %s are damaged: %s; colod disk repair %s copies them again", node, how, name)
+	return fmt.Sprintf("the disks differ: on host %s, %s. %s", node, how, wiretext.ExplainChoice(name))
 }
 
 // mostNamed parts are in a sentence.
@@ -294,6 +295,7 @@ func (r *Requests) keepVerified() {
 			return
 		case <-t.C:
 		}
+		r.reportDisplaced()
 		state, role, _ := r.Where()
 		known, every := r.known(), live.Read(r.Ctx, r.Pair).Verify.Every.D()
 		wanted := known.Owed || every != 0 && due(known.Last, every, time.Now())

@@ -25,12 +25,16 @@ func TestFindings(t *testing.T) {
 	k.learn(func(f *findings) { f.Last = v; f.damaged(v.Secondary, differs(v)) })
 
 	k = colod()
-	const want = "the disks of host b are damaged: 128 KiB differ from the disks of host a (disk 1 bytes 65536 to 196607); colod disk repair g copies them again"
-	if st := k.Status(); st == nil || st.Damaged != want || st.Verified == nil || st.Verified.Differs != v.Differs {
+	const want = "the disks differ: on host b, 128 KiB differ from the disks of host a (disk 1 bytes 65536 to 196607). colod cannot tell which"
+	if st := k.Status(); st == nil || !strings.HasPrefix(st.Damaged, want) || st.Verified == nil || st.Verified.Differs != v.Differs {
 		t.Errorf("after a restart: %+v", st)
 	}
-	if k.repairs("b") {
-		t.Error("the damaged images are kept although nobody has them repaired")
+	if former, _ := k.Keeps("b"); !former {
+		t.Error("the images of b may be the good ones, and would be overwritten without anybody's choice")
+	}
+	k.chosen.Add(1)
+	if former, held := k.Keeps("b"); former || held {
+		t.Error("they are kept against an operator's choice")
 	}
 	k.repair.Store(true)
 	if k.repairs("c") || !k.repairs("b") || k.repairs("b") {

@@ -3,6 +3,8 @@ package supervise
 import (
 	"fmt"
 	"time"
+
+	"colod/internal/sys/diskflow"
 )
 
 // HangLook is the interval at which a VM is checked.
@@ -18,11 +20,12 @@ const (
 
 // How long the other host's disk may leave a request unanswered before it counts as failed.
 // diskPause applies if the whole VM waits for it. It is shorter than a checkpoint may take, so that
-// the disk is named as the cause. Otherwise diskAfter applies, which is Linux's timeout for a SCSI
-// disk (SD_TIMEOUT in drivers/scsi/sd.h).
+// the disk is named as the cause. Otherwise diskAfter applies. For those who keep a slow secondary
+// it is diskKept, which is Linux's timeout for a SCSI disk (SD_TIMEOUT in drivers/scsi/sd.h).
 const (
 	diskPause = 8 * time.Second
-	diskAfter = 30 * time.Second
+	diskAfter = 12 * time.Second
+	diskKept  = 30 * time.Second
 )
 
 // vitals is the result of one check of a VM. CPU, Stopped and Runnable are read only if the monitor
@@ -46,6 +49,10 @@ type Awaits struct {
 	// Copying is set while the guest's memory is copied. The other host's QEMU is slow to handle
 	// requests then.
 	Copying bool
+	// Backlog tells a slow disk from a busy one.
+	Backlog diskflow.Backlog
+	// KeepSlow is the setting keep_slow_secondary.
+	KeepSlow bool
 }
 
 // Blame is the cause of a VM's hang.
@@ -76,6 +83,7 @@ type HangJudge struct {
 	request uint64        // the oldest unanswered request to the other host's disk, or 0
 	owed    time.Duration // how long that request has been the oldest
 	pausing time.Duration // how long Awaits.Pause has been set
+	lag     diskflow.Lag  // how far that disk is behind a healthy one
 }
 
 // Look takes the result of a check, and returns the cause if the VM hangs. With Nothing, a reason
@@ -99,14 +107,22 @@ func (j *HangJudge) Look(now time.Duration, v vitals) (reason string, by Blame) 
 		}
 	}
 	count(&j.pausing, v.Pause)
-	patience := diskPause
+	patience, longest := diskPause, diskAfter
+	if v.KeepSlow {
+		longest = diskKept
+	}
 	if v.Copying {
-		patience = diskAfter
+		patience = longest
+	}
+	if v.KeepSlow || v.Backlog.Answers == 0 {
+		j.lag = diskflow.Lag{}
+	} else if why := j.lag.Look(step, v.Backlog, v.Copying); why != "" {
+		return why, OtherDisk
 	}
 	if !j.began || v.Answered {
 		j.began, j.cpu = true, v.CPU
 		j.silent, j.still, j.stopped = 0, 0, 0
-		if j.owed >= diskAfter || j.owed >= patience && j.pausing >= patience {
+		if j.owed >= longest || j.owed >= patience && j.pausing >= patience {
 			return fmt.Sprintf("it has not answered a request for %s", roundDuration(j.owed)), OtherDisk
 		}
 		return "", Nothing
@@ -118,8 +134,10 @@ func (j *HangJudge) Look(now time.Duration, v vitals) (reason string, by Blame) 
 	switch {
 	case j.stopped >= hangStopped:
 		return fmt.Sprintf("its process is stopped since %s, and its monitor is silent", roundDuration(j.stopped)), ThisVM
-	case j.silent >= patience && j.owed >= patience:
+	case j.owed >= longest, j.silent >= patience && j.owed >= patience:
 		return fmt.Sprintf("it has not answered a request for %s", roundDuration(j.owed)), OtherDisk
+	case j.still >= hangAfter && j.request == 0 && v.Backlog.IsFlushing:
+		return fmt.Sprintf("QEMU has waited %s for the flush of a copy", roundDuration(j.still)), OtherDisk
 	case j.still >= hangAfter && j.request == 0:
 		return fmt.Sprintf("its monitor is silent and its process has used no processor for %s", roundDuration(j.still)), ThisVM
 	case j.silent >= time.Second && (v.Waits || j.request != 0):

@@ -6,6 +6,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"colod/internal/sys/diskflow"
 )
 
 // hangRun runs a judge with looks of the usual distance; it returns when the VM
@@ -75,7 +77,7 @@ func TestHangJudgeDisks(t *testing.T) {
 		"waits for the disk here":        {func(i int) vitals { return vitals{CPU: 9} }, hangAfter, ThisVM},
 		"waits for the other one":        {func(i int) vitals { return vitals{CPU: 9, Awaits: Awaits{Request: 7}} }, diskPause, OtherDisk},
 		"and its guest calculates":       {func(i int) vitals { return vitals{CPU: uint64(i), Awaits: Awaits{Request: 7}} }, diskPause, OtherDisk},
-		"and a checkpoint does":          {func(i int) vitals { return vitals{Answered: true, Awaits: Awaits{Request: 7, Pause: i > 50}} }, 50*HangLook + diskPause, OtherDisk},
+		"and a checkpoint does":          {func(i int) vitals { return vitals{Answered: true, Awaits: Awaits{Request: 7, Pause: i > 10}} }, 10*HangLook + diskPause, OtherDisk},
 		"and checkpoints go on":          {func(i int) vitals { return vitals{Answered: true, Awaits: Awaits{Request: 7, Pause: i%9 > 0}} }, diskAfter, OtherDisk},
 		"while the guest is copied":      {func(i int) vitals { return vitals{CPU: 9, Awaits: Awaits{Request: 7, Pause: true, Copying: true}} }, diskAfter, OtherDisk},
 		"and answers":                    {func(i int) vitals { return vitals{Answered: true, Awaits: Awaits{Request: 7}} }, diskAfter, OtherDisk},
@@ -94,6 +96,19 @@ func TestHangJudgeDisks(t *testing.T) {
 		}
 		if blamed != c.by || after != c.after {
 			t.Errorf("%s: %d after %s, want %d after %s", name, blamed, after, c.by, c.after)
+		}
+	}
+}
+
+// TestSlowDiskIsKeptOnRequest: each flush takes a second.
+func TestSlowDiskIsKeptOnRequest(t *testing.T) {
+	for _, keep := range []bool{false, true} {
+		after, says := hangRun(t, 600, func(i int) vitals {
+			b := diskflow.Backlog{Oldest: uint64(1 + i/5), IsFlushing: true, Answers: uint64(i / 5)}
+			return vitals{Answered: true, Awaits: Awaits{Request: b.Oldest, Backlog: b, KeepSlow: keep}}
+		})
+		if strings.Contains(says, "too slow") == keep || after > 20*time.Second {
+			t.Errorf("keep %v: %q after %v", keep, says, after)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"colod/internal/util/bytesize"
 	"colod/internal/util/termsafe"
 	"colod/internal/util/usertext"
+	"colod/internal/util/wiretext"
 )
 
 func (c *cli) diskVerifyCommand() *cobra.Command {
@@ -23,8 +24,8 @@ func (c *cli) diskVerifyCommand() *cobra.Command {
 		Long: `Verify reads the disks of a protected VM on both hosts and compares them. It writes nothing, and the VM
 keeps running. Writes during the comparison do not count as differences. Ctrl-C ends it.
 
-If the disks differ, the exit status is 1. colod then refuses to move the VM to the host with the
-damaged disks. colod disk repair copies them again.
+If the disks differ, the exit status is 1. colod then keeps both, and refuses to move the VM.
+colod disk repair chooses the primary's disks, and colod migrate --force the secondary's.
 
 To compare them every week, run colod set VM verify.every=7d.`,
 		Example: "  colod disk verify web1\n  colod disk verify web1 --rate 200M\n  colod disk verify web1 --json",
@@ -88,7 +89,7 @@ func (c *cli) showVerified(name string, v *api.DisksVerified) {
 		if v.Partly {
 			least = "at least "
 		}
-		fmt.Fprintf(c.out, "%s: the disks of host %s are damaged: %s%d KiB differ from those of host %s\n", name, secondary, least, v.Differs>>10, primary)
+		fmt.Fprintf(c.out, "%s: the disks differ: on host %s, %s%d KiB differ from those of host %s\n", name, secondary, least, v.Differs>>10, primary)
 		var shown int64
 		for _, p := range v.Parts {
 			fmt.Fprintf(c.out, "  disk %d: bytes %d to %d\n", p.Disk, p.Offset, p.Offset+p.Length-1)
@@ -97,7 +98,7 @@ func (c *cli) showVerified(name string, v *api.DisksVerified) {
 		if shown < v.Differs {
 			fmt.Fprintf(c.out, "  and %d KiB more\n", (v.Differs-shown)>>10)
 		}
-		fmt.Fprintf(c.out, "colod disk repair %s copies them again\n", name)
+		fmt.Fprintln(c.out, wiretext.ExplainChoice(name))
 	}
 	if v.Busy > 0 {
 		fmt.Fprintf(c.out, "%d KiB could not be compared, because the VM writes them all the time\n", v.Busy>>10)

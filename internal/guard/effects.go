@@ -29,7 +29,7 @@ var effects = splitGroups(map[string]Effect{
 	"mode epoch.interval epoch.latency_bound hold.min hold.max tolerances auto_protect":                    {When: AtOnce},
 	"checkpoint.idle_interval checkpoint.dirty_limit checkpoint.max_pause checkpoint.max_slowdown_percent": {When: AtOnce},
 	"checkpoint.timeout checkpoint.retrigger checkpoint.sync_timeout verify.every verify.rate vm.grace":    {When: AtOnce},
-	"start.order start.delay fencing.command fencing.timeout fencing.required":                             {When: AtOnce},
+	"keep_slow_secondary start.order start.delay fencing.command fencing.timeout fencing.required":         {When: AtOnce},
 
 	"notify.after notify.ignore notify.command notify.ca backup.to backup.keep backup.compress":      {When: AtOnce},
 	"notify.mail.to notify.mail.from notify.mail.server notify.mail.tls notify.mail.user":            {When: AtOnce},

@@ -44,13 +44,14 @@ var rules = splitGroups(map[string]rule{
 	"vm.accel vm.smp vm.memory vm.firmware vm.allocator vm.screen vm.disk_bus vm.on_crash vm.grace":                 {ways: byAnyone},
 	"network.bridge network.mac network.pci network.model network.mtu network.vlan network.isolated":                {ways: byAnyone},
 	"disks.size disks.zeros disks.serial disks.wwn mode auto_protect tolerances epoch.interval epoch.latency_bound": {ways: byAnyone},
-	"hold.min hold.max verify.every verify.rate state.transport state.differences start.order start.delay":          {ways: byAnyone},
-	"checkpoint.idle_interval checkpoint.dirty_limit checkpoint.max_pause checkpoint.max_slowdown_percent":          {ways: byAnyone},
-	"checkpoint.timeout checkpoint.retrigger checkpoint.sync_timeout":                                               {ways: byAnyone},
-	"notify.after notify.ignore notify.webhook.url notify.webhook.service backup.keep backup.compress":              {ways: Setting | Operator},
-	"notify.mail.to notify.mail.from notify.mail.server notify.mail.tls notify.mail.user":                           {ways: Setting | Operator},
-	"notify.mail.helo notify.mail.oauth_url notify.mail.oauth_client_id notify.mail.oauth_scope":                    {ways: Setting | Operator},
-	"notify.ca notify.mail.password_file notify.webhook.header_file" /* a setting has their content */ :             {ways: Setting | Operator},
+	"keep_slow_secondary": {ways: byAnyone},
+	"hold.min hold.max verify.every verify.rate state.transport state.differences start.order start.delay": {ways: byAnyone},
+	"checkpoint.idle_interval checkpoint.dirty_limit checkpoint.max_pause checkpoint.max_slowdown_percent": {ways: byAnyone},
+	"checkpoint.timeout checkpoint.retrigger checkpoint.sync_timeout":                                      {ways: byAnyone},
+	"notify.after notify.ignore notify.webhook.url notify.webhook.service backup.keep backup.compress":     {ways: Setting | Operator},
+	"notify.mail.to notify.mail.from notify.mail.server notify.mail.tls notify.mail.user":                  {ways: Setting | Operator},
+	"notify.mail.helo notify.mail.oauth_url notify.mail.oauth_client_id notify.mail.oauth_scope":           {ways: Setting | Operator},
+	"notify.ca notify.mail.password_file notify.webhook.header_file" /* a setting has their content */ :    {ways: Setting | Operator},
 
 	"api.listen " + tokenKeys: {ways: Setting},
 	"backup.to":               {ways: Setting, check: checkBackupDir},
@@ -110,4 +111,6 @@ func (c *check) checkAgent(_, value string) *Refusal {
 }
 
 // IsNewer reports whether release 0011e8a6 does not know a key of a VM.
-func IsNewer(key string) bool { return strings.HasPrefix(key, "start.") }
+func IsNewer(key string) bool {
+	return strings.HasPrefix(key, "start.") || key == "keep_slow_secondary"
+}

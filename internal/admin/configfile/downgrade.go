@@ -31,13 +31,13 @@ func DropNewerKeys(file string) (change *Change, changed []string, err error) {
 		Pairs []map[string]any `yaml:"pairs"`
 	}
 	if plain, err := usertext.Decode(text); err != nil || yaml.Unmarshal(plain, &written) != nil || len(written.Pairs) != len(c.Pairs) {
-		return nil, nil, fmt.Errorf("cannot tell the keys of the VMs in %s: take out each key start by hand", file)
+		return nil, nil, fmt.Errorf("cannot tell the keys of the VMs in %s: take out each key keep_slow_secondary by hand", file)
 	}
 	for i, p := range c.Pairs {
-		if _, has := written.Pairs[i]["start"]; !has {
+		if _, has := written.Pairs[i]["keep_slow_secondary"]; !has {
 			continue
 		}
-		p.Start, changed = config.Start{}, append(changed, p.Name)
+		p.KeepSlow, changed = false, append(changed, p.Name)
 		if text, err = config.ReplacePair(file, text, p.Name, config.FormatEntry(c.OmitDerived(p))); err != nil {
 			return nil, nil, err
 		}

@@ -20,7 +20,7 @@ tls: {ca: ca.pem, cert: a.pem, key: a.key}
 arbiter: {etcd: {endpoints: ["https://198.51.100.11:2379"]}}
 pairs:
 `
-	for n, last := range []string{"start: {order: 2}", "mode: epoch # stays", "start:\n      delay: 0s"} {
+	for n, last := range []string{"keep_slow_secondary: true", "start: {order: 2} # stays", "keep_slow_secondary: false"} {
 		text += fmt.Sprintf(`  - name: guest%d
     nodes: [{name: a, address: "198.51.100.1:7420"}, {name: b, address: "198.51.100.2:7420"}]
     network: {bridge: br0, tap: vm%[1]d, mac: "52:54:00:12:34:%02[1]d"}
@@ -33,7 +33,7 @@ pairs:
 	_, changed, err := DropNewerKeys(file)
 	must.OK(t, err)
 	now, err := os.ReadFile(file)
-	if must.OK(t, err); !slices.Equal(changed, []string{"guest0", "guest2"}) || strings.Contains(string(now), "start") || !strings.Contains(string(now), "# stays") {
+	if must.OK(t, err); !slices.Equal(changed, []string{"guest0", "guest2"}) || strings.Contains(string(now), "keep_slow") || !strings.Contains(string(now), "# stays") {
 		t.Errorf("%v were changed:\n%s", changed, now)
 	}
 }
@@ -48,8 +48,8 @@ func TestPackageGoesBackOneRelease(t *testing.T) {
 		return string(text)
 	}
 	for version, want := range map[string]string{
-		"1:0.4.0": "installed", "1:0.3.0~pre1990.656376cf": "installed",
-		"1:0.3.0~pre1972.0011e8a6": "saved", "1:0~20261230.0600+0011e8a6": "saved", "1:0.3.0~pre1727.14457e66": "refused",
+		"1:0.4.0": "installed", "1:0.3.0~pre2221.656376cf": "installed",
+		"1:0.3.0~pre2216.bbf56c3f": "saved", "1:0~20270102.0827+bbf56c3f": "saved", "1:0.3.0~pre1972.0011e8a6": "refused",
 	} {
 		dir := t.TempDir()
 		root := filepath.Join(dir, "root")
@@ -79,7 +79,7 @@ func TestPackageGoesBackOneRelease(t *testing.T) {
 		said, err := install(version)
 		status, _ := os.ReadFile(filepath.Join(root, "var/lib/dpkg/status"))
 		got := "installed"
-		if err != nil && strings.Contains(said, "1. Install 1:0.3.0~pre1972.0011e8a6") && strings.Contains(string(status), "Version: 1:0.3.0\n") {
+		if err != nil && strings.Contains(said, "1. Install 1:0.3.0~pre2216.bbf56c3f") && strings.Contains(string(status), "Version: 1:0.3.0\n") {
 			got = "refused"
 		} else if err != nil {
 			got = "failed"
