@@ -182,6 +182,7 @@ func labFlags(c *cobra.Command, opt *Options) {
 	f.IntVar(&opt.Cards, "cards", 1, fmt.Sprintf("network cards of the VM, at most %d: the second one is at %s, a third one at %s", maxCards, CardIPv4(1), CardIPv4(2)))
 	f.StringVar(&opt.Disk, "disk", "", "size of a replicated disk with an ext4 file system, on which redis keeps its data; empty for none")
 	f.Lookup("disk").NoOptDefVal = "64M"
+	f.BoolVar(&opt.Frail, "frail", false, "give each host disks that can get slow, hang, fill up and fail")
 	f.StringSliceVar(&opt.FileSystems, "file-system", nil, "give each host a file system of its own, for the fault cut-power: ext4, xfs, or ext4,xfs for one of each")
 	f.StringVar(&opt.Accel, "accel", "auto", "kvm, tcg, or auto: KVM where it works")
 	f.StringVar(&opt.CPU, "cpu", "", "model of the VM's processor, such as qemu64; empty: host with KVM")
@@ -310,7 +311,12 @@ func faultCommand(name *string) *cobra.Command {
   cut-arbiter    cut wires to the witness: all hosts', --node's or --member's
   blip           cut path --path N, or all, and repair it after --for
   stop-arbiter   kill the members of etcd, or --member; start-arbiter: start them
-  heal           repair all wires, thaw and start what was killed (with --node: on that host)`,
+  slow-disk      each write to the host's --disk takes --delay (these four need lab up --frail)
+  hang-disk      that disk does not answer
+  fill-disk      it has no free space
+  fail-disk      it fails each write, below the page cache
+  starve-vm      the host's QEMU gets 3 % of a processor
+  heal           repair all wires and parts, thaw and start what was killed (with --node: on that host)`,
 		Example: `  colod lab fault kill-vm
   colod lab fault partition --from a --to b
   colod lab fault blip --path 1 --for 2s
@@ -339,6 +345,8 @@ func faultCommand(name *string) *cobra.Command {
 	c.Flags().StringVar(&f.To, "to", "", "partition: the host that they do not reach")
 	c.Flags().IntVar(&f.Path, "path", AllPaths, "cut-path, blip: the path, counted from 0; -1 for all")
 	c.Flags().StringVar(&f.Member, "member", "", "stop-arbiter, start-arbiter, cut-arbiter: the member, m1 to m3")
+	c.Flags().StringVar(&f.Disk, "disk", ImagesDisk, "faults of disks: images, or state for that of state_dir")
+	c.Flags().DurationVar(&f.Delay, "delay", defaultDelay, "slow-disk: the time for each write")
 	c.Flags().DurationVar(&f.For, "for", time.Second, "blip: how long")
 	return c
 }

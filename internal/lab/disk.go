@@ -33,7 +33,7 @@ func (l *Lab) DiskImage(node string) string {
 	switch {
 	case l.state.Own == nil:
 		return filepath.Join(l.storageDir(node), "disk.raw")
-	case l.hasVolumes():
+	case l.hasVolumes(), l.state.Frail:
 		return filepath.Join(l.storageDir(node), "disk.qcow2")
 	}
 	return filepath.Join(l.layers(node), "disk.qcow2")

@@ -41,7 +41,7 @@ const (
 
 // FaultKinds are all faults, and the ways to mend them.
 var FaultKinds = []string{KillVM, KillNode, CutPower, KillColod, RestartColod, FreezeVM, ThawVM, MuteVM, UnmuteVM, FreezeColod, ThawColod,
-	Partition, Isolate, CutPath, CutLAN, CutArbiter, Blip, StopArbiter, StartArbiter, Heal}
+	Partition, Isolate, CutPath, CutLAN, CutArbiter, Blip, StopArbiter, StartArbiter, SlowDisk, HangDisk, FillDisk, FailDisk, StarveVM, Heal}
 
 // AllPaths as Fault.Path means every path between the nodes.
 const AllPaths = -1
@@ -60,6 +60,9 @@ type Fault struct {
 	Member string
 	// For is how long a blip lasts; 1 s if it is 0.
 	For time.Duration
+	// Disk that gets sick; ImagesDisk if it is empty. Delay is what a slow one takes for a write; 200 ms if it is 0.
+	Disk  string
+	Delay time.Duration
 }
 
 // Fault breaks something, or mends it, and says what it did.
@@ -72,7 +75,8 @@ func (l *Lab) Break(ctx context.Context, f Fault) (string, error) {
 	if err := l.checkFault(f); err != nil {
 		return "", err
 	}
-	if f.Node == "" && slices.Contains([]string{KillVM, KillNode, CutPower, KillColod, RestartColod, FreezeVM, MuteVM, FreezeColod, Isolate, CutLAN}, f.Kind) {
+	if f.Node == "" && slices.Contains([]string{KillVM, KillNode, CutPower, KillColod, RestartColod, FreezeVM, MuteVM, FreezeColod, Isolate, CutLAN,
+		SlowDisk, HangDisk, FillDisk, FailDisk, StarveVM}, f.Kind) {
 		st, err := l.Status(ctx)
 		if err != nil {
 			return "", fmt.Errorf("make fault %s: find the primary: %w (name a host with --node)", f.Kind, err)
@@ -168,6 +172,10 @@ func (l *Lab) do(ctx context.Context, f Fault) (string, error) {
 		return l.cutArbiter(ctx, f.Node, f.Member)
 	case Blip:
 		return l.blip(ctx, f.Path, f.For)
+	case SlowDisk, HangDisk, FillDisk, FailDisk:
+		return l.sickenDisk(ctx, f)
+	case StarveVM:
+		return l.starveVM(f.Node)
 	case StopArbiter:
 		return l.stopArbiter(f.Member)
 	case StartArbiter:
@@ -398,7 +406,7 @@ func (l *Lab) Rejoin(ctx context.Context, node string) error {
 // healedWires is the whole result of a heal that had to thaw or start nothing.
 const healedWires = "repaired the wires"
 
-// heal mends the wires, thaws what is frozen and starts what is not running,
+// heal mends the wires and sick parts, thaws what is frozen and starts what is not running,
 // the arbiter's members too. The daemons rebuild the protection by themselves.
 func (l *Lab) heal(ctx context.Context, node string) (string, error) {
 	said := []string{healedWires}
@@ -420,7 +428,7 @@ func (l *Lab) heal(ctx context.Context, node string) (string, error) {
 		if node != "" && n != node {
 			continue
 		}
-		if err := l.Rejoin(ctx, n); err != nil {
+		if err := errors.Join(l.healParts(ctx, n), l.Rejoin(ctx, n)); err != nil {
 			return "", err
 		}
 		for _, find := range []func(string) (int, error){l.VM, l.Daemon} {

@@ -97,6 +97,8 @@ type Options struct {
 	// FileSystems, "ext4" or "xfs", are given to the nodes in turn, for their images and their
 	// state_dir. The fault CutPower needs them.
 	FileSystems []string
+	// Frail gives each node one disk for its images and one for its state_dir instead, which can get sick.
+	Frail bool
 	// Defaults gives the daemons what colod ships with and the lab otherwise eases: TLS for state
 	// and disks, etcd, and the default hold budget for an emulated guest too.
 	Defaults bool
@@ -422,6 +424,9 @@ func (opt *Options) complete() error {
 	if opt.Arbiter != "file" && opt.Arbiter != "etcd" {
 		return fmt.Errorf("bring lab up: --arbiter %q: want file or etcd", opt.Arbiter)
 	}
+	if opt.Frail && len(opt.FileSystems) > 0 {
+		return errors.New("bring lab up: choose either --frail or --file-system")
+	}
 	for _, kind := range opt.FileSystems {
 		if !slices.Contains(volume.Kinds, kind) {
 			return fmt.Errorf("bring lab up: file system %q: want %s", kind, strings.Join(volume.Kinds, " or "))
@@ -574,6 +579,9 @@ func (l *Lab) Down(ctx context.Context) error {
 	inodes := append([]uint64(nil), l.state.Networks...)
 	for _, ns := range l.namespaces() {
 		inodes = append(inodes, netnsInode(ns))
+	}
+	for _, disk := range l.listFrail(NodeA, NodeB, NodeC) {
+		disk.Kill()
 	}
 	if err := killAll(ctx, inodes...); err != nil {
 		return err

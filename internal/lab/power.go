@@ -47,8 +47,11 @@ func (l *Lab) CopyStorage(ctx context.Context, node, file string, back bool) err
 
 func (l *Lab) hasVolumes() bool { return len(l.state.FileSystems) > 0 }
 
-// storageDir holds what a node stores: its state_dir and its images.
+// storageDir holds a node's images, and as a rule its state_dir.
 func (l *Lab) storageDir(node string) string {
+	if l.state.Frail {
+		return l.findFrail(node, ImagesDisk).Dir
+	}
 	if l.hasVolumes() {
 		return l.volume(node).Dir
 	}
@@ -56,13 +59,18 @@ func (l *Lab) storageDir(node string) string {
 }
 
 // StateDir is the state_dir of a node's daemon.
-func (l *Lab) StateDir(node string) string { return filepath.Join(l.storageDir(node), "state") }
+func (l *Lab) StateDir(node string) string {
+	if l.state.Frail {
+		return filepath.Join(l.findFrail(node, StateDisk).Dir, "state")
+	}
+	return filepath.Join(l.storageDir(node), "state")
+}
 
 func (l *Lab) bootIDFile(node string) string { return filepath.Join(l.nodeDir(node), "boot_id") }
 
 // makeVolumes gives the nodes the file systems of the options, in turn.
 func (l *Lab) makeVolumes(ctx context.Context) error {
-	if !l.hasVolumes() {
+	if !l.hasVolumes() && !l.state.Frail {
 		return nil
 	}
 	size := int64(8 << 30) // the file is sparse
@@ -75,6 +83,14 @@ func (l *Lab) makeVolumes(ctx context.Context) error {
 			n = min(n, 16<<30)
 		}
 		size += 4 * int64(n) // former images and snapshots too
+	}
+	if l.state.Frail {
+		for _, disk := range l.listFrail(l.Nodes()...) {
+			if err := disk.Make(ctx, size); err != nil {
+				return fmt.Errorf("make the disk for %s: %w", disk.Dir, err)
+			}
+		}
+		return nil
 	}
 	for i, node := range l.Nodes() {
 		kind := l.state.FileSystems[i%len(l.state.FileSystems)]
@@ -117,6 +133,9 @@ func (l *Lab) cutPower(ctx context.Context, node string) (string, error) {
 // removeVolumes needs no state, which a crash may have left unreadable.
 func (l *Lab) removeVolumes(ctx context.Context) error {
 	for _, node := range []string{NodeA, NodeB, NodeC} {
+		if err := errors.Join(l.removeCPUGroup(node), l.findFrail(node, ImagesDisk).Remove(ctx), l.findFrail(node, StateDisk).Remove(ctx)); err != nil {
+			return err
+		}
 		v := l.volume(node)
 		if _, err := os.Stat(v.Dir); errors.Is(err, fs.ErrNotExist) {
 			continue

@@ -1,0 +1,192 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"colod/internal/lab"
+	"colod/internal/test/must"
+)
+
+const (
+	sickWait     = 15 * time.Second // that a write may wait for a part which an unprotected VM does not need
+	sickRecovery = time.Minute      // after which the VM has half of its rate
+	sickAtLeast  = 18 * time.Second // a sickness lasts, so that it outlasts sickWait
+	sickWindow   = 6 * time.Second  // in which a rate is measured
+	sickBulk     = 32 << 20         // bytes behind the load's places, which make a copy of the disks last
+)
+
+// sickLab is a pair on disks that can get sick, under a load.
+type sickLab struct {
+	*lab.Lab
+	load               *rereader
+	primary, secondary string // when the present case began
+	shift              int64  // of the last bulk write
+}
+
+func upSickLab(t *testing.T) *sickLab {
+	data := lab.Disk{Size: fmt.Sprint((sickSet+sickBulk)>>20, "M"), Kind: "replicated", Unformatted: true}
+	l := up(t, "sick", lab.Options{Frail: true, Disk: "32M", MoreDisks: []lab.Disk{data}, Arbiter: "etcd", Members: 1})
+	return &sickLab{Lab: l, load: newRereader(t, l)}
+}
+
+// TestDiskSickness judges a VM with a sick part against one without protection (invariant 18). It
+// runs alone, because it compares rates. A failed case ends its lab.
+func TestDiskSickness(t *testing.T) {
+	needLab(t)
+	for cases := chooseSickCases(t); len(cases) > 0; {
+		left := len(cases)
+		t.Run("boot", func(t *testing.T) {
+			s := upSickLab(t)
+			for ok := true; ok && len(cases) > 0; cases = cases[1:] {
+				if ok = t.Run(cases[0].String(), func(t *testing.T) { s.playCase(t, cases[0]) }); !ok {
+					t.Log(s.Logs(40))
+				}
+			}
+		})
+		if len(cases) == left {
+			return // no lab
+		}
+	}
+}
+
+func (s *sickLab) typeCommand(t *testing.T, args ...string) string {
+	t.Helper()
+	out, errs, err := colod(t, append(args, "--socket", s.Socket(status(t, s.Lab).Speaker))...)
+	if err != nil {
+		t.Fatalf("colod %v: %v: %s%s", args, err, out, errs)
+	}
+	return out
+}
+
+// enterState returns what has to follow the beginning of the sickness, and its end.
+func (s *sickLab) enterState(t *testing.T, state string) (whenSick, whenWell func()) {
+	nothing := func() {}
+	switch state {
+	case "taking-over":
+		return func() { fault(t, s.Lab, lab.KillVM, s.primary) }, nothing
+	case "maintenance":
+		s.typeCommand(t, "maintenance", "on", "guest")
+		return nothing, func() { s.typeCommand(t, "maintenance", "off", "guest") }
+	case "backing-up":
+		backup := exec.CommandContext(t.Context(), program, "backup", "guest", t.TempDir()+string(filepath.Separator), "--rate", "1M", "--socket", s.Socket(s.primary))
+		must.OK(t, s.load.blocks.Write(t.Context(), sickSet, sickBulk, false))
+		must.OK(t, backup.Start())
+		awaitStatus(t, s.Lab, s.primary, "the backup", func(st *lab.Status) bool { return st.Backup != nil })
+		return nothing, func() { _, _ = backup.Process.Kill(), backup.Wait() } // it may fail, but must not harm the VM
+	case "protected":
+		return nothing, nothing
+	}
+	fault(t, s.Lab, lab.KillNode, s.secondary)
+	awaitAlone(t, s.Lab, s.primary)
+	if state == "unprotected" {
+		return nothing, nothing
+	}
+	isThere := func(st *lab.Status) bool { return st.Memory != nil && st.Memory.Copying != nil }
+	if state == "copying-disks" {
+		s.shift += 4096 // the data follow from their first place
+		must.OK(t, s.load.blocks.Write(t.Context(), sickSet+s.shift, sickBulk-s.shift, false))
+		isThere = func(st *lab.Status) bool {
+			return st.Disks != nil && st.Disks.Copying != nil && !st.Disks.Copying.Comparing
+		}
+	}
+	speedUp, err := s.SlowWire(t.Context(), "40mbit")
+	must.OK(t, err)
+	fault(t, s.Lab, lab.Heal, "")
+	awaitStatus(t, s.Lab, s.primary, state, isThere)
+	return func() { time.Sleep(2 * time.Second); speedUp() }, nothing // the load meets the sickness in that state
+}
+
+func (s *sickLab) makeSick(t *testing.T, c sickCase) {
+	for _, host := range map[string][]string{"primary": {s.primary}, "secondary": {s.secondary}, "both": {s.secondary, s.primary}}[c.host] {
+		_, err := s.Break(t.Context(), lab.Fault{Kind: c.findFault(), Node: host, Disk: c.part})
+		must.OK(t, err)
+	}
+}
+
+// isNeeded reports whether an unprotected VM would need the sick part too. After a takeover it has the secondary's.
+func (c sickCase) isNeeded() bool {
+	host := map[bool]string{false: "primary", true: "secondary"}[c.state == "taking-over"]
+	return c.part != lab.StateDisk && (c.host == host || c.host == "both")
+}
+
+// measureUnprotected returns the rate of a VM that runs alone with the sickness.
+func (s *sickLab) measureUnprotected(t *testing.T, c sickCase) float64 {
+	if c.sickness != "slow" {
+		return 0 // its first write waits until the part is well
+	}
+	c.host = "primary"
+	s.enterState(t, "unprotected")
+	s.makeSick(t, c)
+	rate := s.load.measureFor(t, 2*sickWindow).rate
+	fault(t, s.Lab, lab.Heal, "")
+	must.OK(t, s.AwaitState(t.Context(), "protected"))
+	return rate
+}
+
+func (s *sickLab) playCase(t *testing.T, c sickCase) {
+	s.primary = status(t, s.Lab).Speaker
+	s.secondary = other(s.primary)
+	s.load.start()
+	former := s.load.measureFor(t, sickWindow).rate
+	peer := former
+	if c.isNeeded() {
+		peer = min(former, s.measureUnprotected(t, c))
+	}
+	whenSick, whenWell := s.enterState(t, c.state)
+	began := time.Now()
+	s.makeSick(t, c)
+	whenSick()
+	var late served
+	for time.Since(began) < sickAtLeast || late.rate < peer/2 && time.Since(began) < sickRecovery+sickWindow {
+		late = s.load.measureFor(t, sickWindow)
+	}
+	all, st := s.load.measure(t, began), status(t, s.Lab)
+	t.Logf("%.1f writes a second before, %.1f to compare with, %.1f after %.0f s; longest wait %.1f s; %s on %s: %s",
+		former, peer, late.rate, time.Since(began).Seconds(), all.longest.Seconds(), st.State, st.Speaker, st.Reason)
+	if late.rate < peer/2 || peer > 0 && all.longest > sickWait {
+		t.Error("the VM is worse off than without protection")
+	}
+	if c.host == "secondary" && c.part == lab.ImagesDisk && st.State == "solo" && (c.sickness == "slow" || c.sickness == "hung") &&
+		c.state != "taking-over" && c.state != "unprotected" &&
+		!strings.Contains(st.Reason, "the disk of "+s.secondary) {
+		t.Error("the status does not name the host and the part")
+	}
+
+	fault(t, s.Lab, lab.Heal, "")
+	whenWell()
+	healed := time.Now()
+	if c.sickness == "failing" && c.isNeeded() && s.load.measureFor(t, 2*sickWindow).writes == 0 {
+		s.followAdvice(t)
+	}
+	must.Come(t, "a write after the repair", func() bool { return s.load.measure(t, healed).writes > 0 })
+	ctx, cancel := context.WithTimeout(t.Context(), 150*time.Second)
+	defer cancel()
+	must.OK(t, s.AwaitState(ctx, "protected"))
+	t.Logf("protected %.0f s after the repair", time.Since(healed).Seconds())
+	s.load.checkAll(t)
+	wantEqualImages(t, s.Lab)
+}
+
+// followAdvice boots a VM whose QEMU refuses to flush, as the status has to say.
+func (s *sickLab) followAdvice(t *testing.T) {
+	st := status(t, s.Lab)
+	if !strings.Contains(st.Reason, "colod shutdown guest --now") {
+		t.Fatalf("the VM does not write, and the status only says: %s", st.Reason)
+	}
+	if out, _, err := colod(t, "resume", "guest", "--socket", s.Socket(st.Speaker)); err == nil {
+		t.Errorf("resume succeeds: %s", out)
+	}
+	s.load.stop()
+	s.typeCommand(t, "shutdown", "guest", "--now")
+	if out, errs, err := colod(t, "start", "guest", "--socket", s.Socket(st.Speaker)); err != nil {
+		t.Fatalf("start: %v: %s%s", err, out, errs)
+	}
+	must.OK(t, s.AwaitGuest(t.Context()))
+	s.load.start()
+}
