@@ -181,6 +181,7 @@ func (e *Encoder) pack(dst []byte, from int) (all []byte, how uint32) {
 	if most := s2.MaxEncodedLen(len(body)); cap(e.small) < most {
 		e.small = make([]byte, most)
 	}
+	//lint:ignore SA1019 its successor writes another format, which earlier releases cannot read
 	small := s2.Encode(e.small[:cap(e.small)], body)
 	if len(small) > len(body)-len(body)/16 {
 		return dst, 0
