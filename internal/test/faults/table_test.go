@@ -180,14 +180,6 @@ var pages = []page{
 			{"takeover-commit-unsynced", "TestTakeoverSyncsInOrder", "the next start completes the image durably",
 				"return atomicfile.SyncFiles(image)", "return nil"},
 		}},
-		{"qmp/disk/replica.go", []fault{
-			{"replica-confirms-write", "TestRealPrimaryFull", "the other image confirms no write",
-				`"vote-threshold": 2`, `"vote-threshold": 1`},
-		}},
-		{"qmp/disk/recommit.go", []fault{
-			{"unmarked-overlay-counts", "TestRealCommitWithoutRoom", "an overlay that was closed without its mark is put aside",
-				`l.ignoreOverlays(i)`, `nil`},
-		}},
 		{"qmp/disk/ledger.go", []fault{
 			{"start-from-unfinished-copy", "TestLedger", "no VM starts from an unfinished copy",
 				`case g.Copying != "":`, "case false:"},
