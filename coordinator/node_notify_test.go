@@ -19,8 +19,8 @@ import (
 )
 
 // TestMessages: the loss of a node gives one message, from the other one, and its return another one.
+// It runs alone, because a first copy that takes over 2 s is rightly reported too.
 func TestMessages(t *testing.T) {
-	t.Parallel()
 	got := make(chan notify.Message, 10)
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		var m notify.Message

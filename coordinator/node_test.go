@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"runtime/debug"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -35,8 +37,11 @@ func TestMain(m *testing.M) {
 	defer qmptest.Tidy()()
 	lookEvery, roster.SettleWait = time.Second, 3*time.Second
 	roster.BridgeWait = 0
-	_ = flag.Set("test.parallel", fmt.Sprint(min(3*runtime.NumCPU(), 16))) // most of them wait; the command line overrides it
-	fit.CheckBridge = func(name string) error {                            // the platform of the tests needs none
+	// Most tests wait, but under the race detector they fill the processors. The command line overrides it.
+	if info, ok := debug.ReadBuildInfo(); ok && !slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
+		_ = flag.Set("test.parallel", fmt.Sprint(min(3*runtime.NumCPU(), 16)))
+	}
+	fit.CheckBridge = func(name string) error { // the platform of the tests needs none
 		if strings.HasPrefix(name, "br") {
 			return nil
 		}

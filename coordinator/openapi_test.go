@@ -466,8 +466,8 @@ func (v *validator) check(route string, code int, kind string, body []byte) {
 }
 
 // TestOpenAPIAnswers: what a node answers is as described.
+// It runs alone, because all its requests share one time limit.
 func TestOpenAPIAnswers(t *testing.T) {
-	t.Parallel()
 	p := newProtectedPair(t)
 	v := newValidator(t)
 	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
