@@ -39,8 +39,16 @@ func processorTime(t *testing.T) time.Duration {
 // for each report it takes a minute of processor time.
 func TestPageOfManyCauses(t *testing.T) {
 	all := days(60_000)
+	summarize := func(some []*Report) (*Summary, time.Duration) {
+		before := processorTime(t)
+		return Summarize(slices.Values(some), time.Time{}, time.Time{}), processorTime(t) - before
+	}
+	_, tenth := summarize(all[:len(all)/10])
+	s, whole := summarize(all)
+	if t.Logf("the summary takes %v, and that of a tenth %v", whole, tenth); whole > 30*tenth {
+		t.Error("it grows faster than the reports")
+	}
 	before := processorTime(t)
-	s := Summarize(slices.Values(all), time.Time{}, time.Time{})
 	var page bytes.Buffer
 	must.OK(t, WriteHTML(&page, all, s))
 	if took := processorTime(t) - before; took > 10*time.Second {
