@@ -20,6 +20,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
+	"os"
 	"sync"
 	"time"
 
@@ -352,8 +353,10 @@ func (l *link) write(ctx context.Context, text []byte) error {
 	if err := l.conn.SetWriteDeadline(t); err != nil {
 		return silence{err}
 	}
-	if _, err := l.conn.Write(text); err != nil {
-		l.conn.Close() // the next command must not begin in the middle of this one
+	if n, err := l.conn.Write(text); err != nil {
+		if untouched := n == 0 && errors.Is(err, os.ErrDeadlineExceeded); !untouched {
+			l.conn.Close() // the next command must not begin in the middle of this one
+		}
 		return silence{err}
 	}
 	return nil

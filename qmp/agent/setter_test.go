@@ -280,3 +280,18 @@ func TestSetterDoesNotGrow(t *testing.T) {
 		t.Errorf("%d bytes are in use", used)
 	}
 }
+
+// TestLateCallKeepsTheConnection: a call whose time is over before it has written anything costs the next one nothing.
+func TestLateCallKeepsTheConnection(t *testing.T) {
+	_, c := newPerlGuest(t)
+	before, err := c.connection(t.Context())
+	must.OK(t, err)
+	over, cancel := context.WithDeadline(t.Context(), time.Now())
+	defer cancel()
+	if _, err := c.begin(over, []byte{flush}); !errors.Is(err, ErrSilent) {
+		t.Errorf("a call without time: %v", err)
+	}
+	if err := before.write(t.Context(), []byte{flush}); err != nil {
+		t.Errorf("the connection is closed: %v", err)
+	}
+}
