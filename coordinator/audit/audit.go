@@ -19,9 +19,10 @@ import (
 
 	"colod/coordinator/api"
 	"colod/internal/util/jsonl"
+	"colod/internal/util/patience"
 )
 
-// Log appends to the audit log. Every entry is on disk before the answer to
+// Log appends to the audit log. Unless the disk hangs, every entry is on it before the answer to
 // what it tells of. Nothing is ever taken out of it; an operator may move the
 // file away at any time.
 type Log struct {
@@ -38,7 +39,7 @@ func Open(path, node string, log zerolog.Logger) *Log {
 // Write appends an entry. A failure is told in the log, with the entry.
 func (a *Log) Write(e api.AuditEntry) {
 	e.Time, e.Node = time.Now(), a.node
-	err := a.add(e)
+	err := patience.Limit(writeWait, func() error { return a.add(e) })
 	ev := a.log.Info()
 	if err != nil {
 		ev = a.log.Error().AnErr("audit", err)
@@ -46,6 +47,9 @@ func (a *Log) Write(e api.AuditEntry) {
 	ev.Str("pair", e.Pair).Str("what", e.What).Str("who", e.Who.Name).Interface("args", e.Args).Str("outcome", e.Outcome).
 		Str("error", e.Error).Msg("operation")
 }
+
+// writeWait is how long an operation, or a takeover after fencing, waits for a state_dir that hangs.
+const writeWait = 3 * time.Second
 
 func (a *Log) add(e api.AuditEntry) error {
 	line, err := json.Marshal(e)

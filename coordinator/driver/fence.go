@@ -12,6 +12,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/audit"
 	"colod/coordinator/config"
+	"colod/internal/util/patience"
 )
 
 // fenceOutput bounds what is kept of what the fencing command says.
@@ -31,7 +32,10 @@ func fence(ctx context.Context, cfg *config.Pair, node string, log zerolog.Logge
 	log.Warn().Str("node", node).Strs("command", program).Msg("the lost host is being fenced")
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.WaitDelay = time.Second // whoever keeps its output open does not keep us
-	out, err := cmd.CombinedOutput()
+	// A program on a mount that hangs cannot be killed.
+	late, giveUp := context.WithTimeout(context.Background(), f.Timeout.D()+2*cmd.WaitDelay)
+	defer giveUp()
+	out, err := patience.Await(late, cmd.CombinedOutput)
 	if err != nil && ctx.Err() != nil {
 		err = fmt.Errorf("no end within %s: %w", f.Timeout, err)
 	}

@@ -18,6 +18,7 @@ import (
 	"colod/coordinator/metrics"
 	"colod/coordinator/statefile"
 	"colod/internal/health/alerts"
+	"colod/internal/util/patience"
 	"colod/internal/util/termsafe"
 )
 
@@ -314,11 +315,14 @@ func (n *Notifier) deliver(ctx context.Context, w *way) {
 	var again <-chan time.Time // the end of the pause
 	sending, abort := context.WithCancel(context.Background())
 	defer abort()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(lastWord, abort) })()
+	abandoned, abandon := context.WithCancel(context.Background())
+	defer abandon()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(lastWord, abort); time.AfterFunc(2*lastWord, abandon) })()
 	for ctx.Err() == nil {
 		wake := w.wake
 		if m, ok := n.next(w, refused); ok {
-			answer, err := attempt(sending, w, m)
+			// A command or a file on a mount that hangs must not hold up Close.
+			answer, err := patience.Await(abandoned, func() (string, error) { return attempt(sending, w, m) })
 			if err != nil && sending.Err() != nil {
 				return
 			}

@@ -135,6 +135,12 @@ func TestCloseWithinAnAttempt(t *testing.T) {
 	}
 }
 
+// TestCommandLeavesAChild: the message counts as sent, although the child keeps the command's output open.
+func TestCommandLeavesAChild(t *testing.T) {
+	_, err := run(t.Context(), []string{"sh", "-c", "sleep 2 &"}, Message{})
+	must.OK(t, err)
+}
+
 // TestRefusedMailbox: a mailbox that does not exist silences nobody else's mail, and a message that the server never takes holds up no other.
 func TestRefusedMailbox(t *testing.T) {
 	s := &notifytest.MailServer{Mood: func(session string) string {

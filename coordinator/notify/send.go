@@ -220,6 +220,9 @@ func run(ctx context.Context, command []string, m Message) (string, error) {
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = time.Second // whoever keeps its output open does not keep us
 	out, err := cmd.CombinedOutput()
+	if errors.Is(err, exec.ErrWaitDelay) { // it has succeeded, and left a child
+		err = nil
+	}
 	if program, _, line := strings.Cut(command[0], " "); line && cmd.Process == nil && ctx.Err() == nil { // err repeats the arguments
 		return "", &refusal{error: fmt.Errorf("%s ... cannot be started: in notify.command, make the program and each argument an item of the list",
 			hide(program))}

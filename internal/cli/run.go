@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
+	"syscall"
 	"time"
 
 	"github.com/mattn/go-isatty"
@@ -14,6 +16,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/host"
 	"colod/internal/util/logrepeat"
+	"colod/internal/util/patience"
 	"colod/internal/util/termsafe"
 )
 
@@ -43,7 +46,8 @@ restart it then (systemd: RestartPreventExitStatus=78).`,
 				return configError(err)
 			}
 			defer flush()
-			_ = host.RaisePriority() // the node reports a failure as a fallback
+			signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // or the end of the log's reader would end colod
+			_ = host.RaisePriority()                                // the node reports a failure as a fallback
 			self, err := os.Executable()
 			if err != nil {
 				return fmt.Errorf("find this program: %w", err)
@@ -87,9 +91,13 @@ func newLogger(l config.Log, w io.Writer) (log zerolog.Logger, flush func(), err
 				return nil
 			}}
 	}
-	summary := logrepeat.NewWriter(w)
-	if level > zerolog.DebugLevel {
+	queue := &patience.Writer{Out: w, Lost: func(lines int) []byte {
+		return fmt.Appendf(nil, `{"level":"warn","lost":%d,"time":%q,"message":"lines are missing, because the log did not take them"}`+"\n",
+			lines, time.Now().Format(time.RFC3339Nano))
+	}}
+	summary := logrepeat.NewWriter(queue)
+	if w = queue; level > zerolog.DebugLevel {
 		w = summary
 	}
-	return zerolog.New(w).Level(level).With().Timestamp().Logger(), summary.Flush, nil
+	return zerolog.New(w).Level(level).With().Timestamp().Logger(), func() { summary.Flush(); queue.Flush() }, nil
 }
