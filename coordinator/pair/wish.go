@@ -34,6 +34,33 @@ type wishing struct {
 	failures      int           // of this host's attempts to start it
 }
 
+// The conditions that the rules below are made of. The glossary has their words.
+
+func (w *wishing) isCancelled() bool { return w.Stage == wish.Cancelled }
+
+// isStoredShutdown reports whether the wish stands for a shutdown that the witness has not recorded.
+func (w *wishing) isStoredShutdown() bool { return w.isCancelled() && w.Why == wish.Shutdown }
+
+// isEnding reports whether the guest still has to be shut down for the wish.
+func (w *wishing) isEnding() bool { return w.isActive() && w.Stage == wish.ShutDown }
+
+// isNamed reports whether the record has this host as the one that runs the guest, or ran it last.
+func (w *wishing) isNamed() bool { return w.m.owner.Record.Speaker == w.m.cfg.Self }
+
+// isAtRest reports whether the guest is off here, and no change of the record is under way.
+func (w *wishing) isAtRest() bool { return w.m.state == Stopped && w.m.stopped.settled }
+
+// isLeaving reports whether colod or its host is about to end.
+func (w *wishing) isLeaving() bool { return w.m.quit || w.m.handover.on }
+
+// isOwnChoice reports whether a wish is a person's choice of the images here.
+func (w *wishing) isOwnChoice(x wish.Wish) bool {
+	return x.IsOpen() && x.Why == wish.Choice && x.Host == w.m.cfg.Self
+}
+
+// isEndUnrecorded reports whether the guest is off here, and the record says that it runs.
+func (w *wishing) isEndUnrecorded() bool { return w.m.state == Stopped && !w.m.owner.Record.Ended }
+
 // report returns the wish for a status.
 func (w *wishing) report() *wish.Wish {
 	if w.Stage == 0 {
@@ -87,7 +114,7 @@ func (w *wishing) finish() {
 // noteBoot ends a wish that a boot for any other reason fulfils too. It also ends a stored shutdown,
 // because a start without the witness does not make that void by its generation.
 func (w *wishing) noteBoot() {
-	if w.Stage == wish.Cancelled && w.Why == wish.Shutdown {
+	if w.isStoredShutdown() {
 		w.Rev, w.Stage = w.Rev+1, wish.Over
 	}
 	if (!w.Changes || w.Stage == wish.Await) && !w.isChoiceRecorded(w.Wish) {
@@ -103,13 +130,12 @@ func (w *wishing) isActive() bool {
 
 // isOwn reports whether this host has taken the request, and has to bring the end about.
 func (w *wishing) isOwn() bool {
-	m := w.m
-	return w.isActive() && w.Stage == wish.ShutDown && w.Host == m.cfg.Self && m.owner.Record.Speaker == m.cfg.Self
+	return w.isEnding() && w.Host == w.m.cfg.Self && w.isNamed()
 }
 
 // markEnd returns the reason with which the guest's end is recorded.
 func (w *wishing) markEnd(reason string) string {
-	if r := ownership.ParseReason(reason); w.Stage == wish.Cancelled || r.Deleted || r.Released {
+	if r := ownership.ParseReason(reason); w.isCancelled() || r.Deleted || r.Released {
 		return reason
 	}
 	return ownership.FormatRestart(w.m.stopped.restart, reason)
@@ -117,10 +143,13 @@ func (w *wishing) markEnd(reason string) string {
 
 // findStart returns why the guest, which is off, is to be started, or "".
 func (w *wishing) findStart() string {
-	switch m := w.m; {
-	case w.Stage == wish.Cancelled || !m.owner.Known || m.owner.IsDeleted() || m.owner.ReleasedBy() != "":
-	case w.isOwn() && (m.owner.Record.Ended || m.state == Stopped && m.stopped.settled), // the latter has kept dying
-		w.isOwn() && m.state == Idle && m.idle.wait == waitHeld && m.vm.isGone() && wish.IsRollback(w.Why):
+	m := w.m
+	isGone := m.owner.IsDeleted() || m.owner.ReleasedBy() != ""
+	awaitsRollback := m.state == Idle && m.idle.wait == waitHeld && m.vm.isGone() && wish.IsRollback(w.Why)
+	isOff := m.owner.Record.Ended || w.isAtRest() || awaitsRollback // at rest without a record, it has kept dying
+	switch {
+	case w.isCancelled(), !m.owner.Known, isGone:
+	case w.isOwn() && isOff:
 		return w.Why
 	default:
 		return m.owner.RestartsAfter()
@@ -129,22 +158,19 @@ func (w *wishing) findStart() string {
 }
 
 // hasImages reports whether a start from the images here loses nothing.
-func (w *wishing) hasImages() bool {
-	m := w.m
-	return m.disks.Judge().Lost == "" && (!m.owner.Record.Ended || m.Loses() == "")
-}
+func (w *wishing) hasImages() bool { return w.m.disks.Judge().Lost == "" }
 
 // isChosen reports whether the guest was shut down because a person has chosen the images here. A
 // start for that wish gives up no other images: only the request itself does, so they are kept.
 func (w *wishing) isChosen() bool {
-	return w.IsOpen() && w.Why == wish.Choice && w.Host == w.m.cfg.Self && w.findStart() == wish.Choice
+	return w.isOwnChoice(w.Wish) && w.findStart() == wish.Choice
 }
 
 // isChoiceRecorded reports whether the record has the start for a choice of the images here, and the
 // guest has not booted yet. Until then only the wish overrules the note that they are outdated.
 func (w *wishing) isChoiceRecorded(x wish.Wish) bool {
 	r := &w.m.owner.Record
-	return x.IsOpen() && x.Why == wish.Choice && x.Host == w.m.cfg.Self && r.Speaker == x.Host && r.Standby == "" && !r.Ended
+	return w.isOwnChoice(x) && w.isNamed() && r.Standby == "" && !r.Ended
 }
 
 // refuseStart returns why a start for the wish may not go ahead any more, or "". Only a rollback and
@@ -154,7 +180,7 @@ func (w *wishing) refuseStart(a Ask) string {
 	case !a.Wished, w.isChosen():
 	case w.findStart() == "":
 		return "the VM is no longer to be started"
-	case !w.hasImages() && (!a.Force || w.m.owner.Record.Speaker != w.m.cfg.Self):
+	case !w.hasImages() && (!a.Force || !w.isNamed()):
 		return w.m.forceStartHint()
 	}
 	return ""
@@ -163,15 +189,15 @@ func (w *wishing) refuseStart(a Ask) string {
 // isUndecided reports whether another host may still start the guest against a shutdown.
 func (w *wishing) isUndecided() bool {
 	m := w.m
-	return w.Stage == wish.Cancelled && !m.owner.ArbiterDown && (m.owner.RestartsAfter() != "" || m.stopped.await)
+	return w.isCancelled() && !m.owner.ArbiterDown && (m.owner.RestartsAfter() != "" || m.stopped.await)
 }
 
 // isOff reports whether the guest was shut down under the present record, which does not say so yet.
 // This host's claim of the record may have arrived since.
 func (w *wishing) isOff() bool {
 	r := &w.m.owner.Record
-	isOwnClaim := w.Host == w.m.cfg.Self && r.Speaker == w.Host && r.Generation == w.Generation+1
-	return w.Stage == wish.Cancelled && w.Why == wish.Shutdown && !r.Ended && (r.Generation == w.Generation || isOwnClaim)
+	isOwnClaim := w.Host == w.m.cfg.Self && w.isNamed() && r.Generation == w.Generation+1
+	return w.isStoredShutdown() && !r.Ended && (r.Generation == w.Generation || isOwnClaim)
 }
 
 const unrecordedEnd = "the VM was shut down while the witness did not answer"
@@ -179,7 +205,8 @@ const unrecordedEnd = "the VM was shut down while the witness did not answer"
 // advance runs after every event.
 func (w *wishing) advance() {
 	m, r := w.m, &w.m.owner.Record
-	if m.state == Stopped && m.stopped.record && m.owner.ArbiterDown && m.stopped.restart == "" && !r.Ended && !w.isOff() {
+	cannotRecord := m.stopped.record && m.owner.ArbiterDown
+	if isForGood := m.stopped.restart == ""; w.isEndUnrecorded() && cannotRecord && isForGood && !w.isOff() {
 		w.Wish = wish.Wish{Rev: w.Rev + 1, Stage: wish.Cancelled, Generation: r.Generation, Why: wish.Shutdown, Host: m.cfg.Self}
 	}
 	if w.Stage == 0 && w.told == (wish.View{}) && m.owner.RestartsAfter() == "" {
@@ -187,19 +214,19 @@ func (w *wishing) advance() {
 	}
 	m.clock.clear(timerWish)
 	w.Wish = w.dropVoid(w.Wish)
-	if w.IsOpen() && m.owner.Known && !r.Ended && (r.Speaker == m.cfg.Self || r.Standby == m.cfg.Self) {
+	if hasCopy := !r.Ended && (w.isNamed() || r.Standby == m.cfg.Self); w.IsOpen() && m.owner.Known && hasCopy {
 		w.Generation = max(w.Generation, r.Generation)
 	}
 	if w.isChoiceRecorded(w.Wish) {
 		if m.vm.id != 0 { // the launch has saved the choice in the ledger
 			w.finish()
 		}
-	} else if w.told.Phase == wish.Due && !r.Ended && w.findStart() == "" && w.Rev == w.told.Wish.Rev {
+	} else if wasDue := w.told.Phase == wish.Due && w.Rev == w.told.Wish.Rev; wasDue && !r.Ended && w.findStart() == "" {
 		w.finish() // a start that needed no new record
 	}
 	w.amendRecord()
 	w.tell()
-	if w.isActive() && w.Stage == wish.ShutDown && m.shutdown.isPrimary() && !m.quit && !m.handover.on && !m.clock.isSet(timerGrace) {
+	if w.isEnding() && m.shutdown.isPrimary() && !w.isLeaving() && !m.clock.isSet(timerGrace) {
 		w.endGuest()
 		w.tell()
 	}
@@ -242,7 +269,7 @@ func (w *wishing) endGuest() {
 // amendRecord adds or removes the mark of an end that is recorded already.
 func (w *wishing) amendRecord() {
 	m, r := w.m, w.m.owner.Record
-	if m.state != Stopped || !m.stopped.settled || !r.Ended || m.owner.ArbiterDown || m.owner.MustReread {
+	if !w.isAtRest() || !r.Ended || m.owner.ArbiterDown || m.owner.MustReread {
 		return
 	}
 	if why := w.findStart(); why != m.owner.RestartsAfter() {
@@ -263,11 +290,11 @@ func (w *wishing) look() wish.View {
 		v.Phase, v.Why = wish.Unknown, m.owner.RestartsAfter()
 	case why != "":
 		v.Phase, v.Why = wish.Off, why
-	case w.Stage == wish.Cancelled:
+	case w.isCancelled():
 		v.Why = ""
-	case m.state == Stopped && m.stopped.restart != "" && !m.owner.Record.Ended: // the end is not recorded yet
+	case w.isEndUnrecorded() && m.stopped.restart != "":
 		v.Phase, v.Why = wish.Off, m.stopped.restart
-	case w.isActive() && w.Stage == wish.ShutDown, w.Stage != 0 && w.begun == w.Rev && m.clock.isSet(timerGrace):
+	case w.isEnding(), w.Stage != 0 && w.begun == w.Rev && m.clock.isSet(timerGrace):
 		v.Phase = wish.Ending
 	case w.isActive():
 		v.Phase = wish.Late
@@ -303,10 +330,11 @@ func (w *wishing) chooseHost() (claims, due bool) {
 		w.unclaimed, w.failures = 0, 0
 		return w.Stage != 0 && m.selection.step != selectNone, false
 	}
-	last := m.owner.Record.Speaker == m.cfg.Self
-	exchanges := last && wish.IsRollback(why) || w.isChosen()
-	able := !m.quit && !m.handover.on && !m.owner.ArbiterDown && (last || !m.maint.on) && (exchanges || w.hasImages())
-	claims = able && (exchanges || last && !m.drain.on && why != wish.Choice)
+	hasNamedImages := w.isNamed() && wish.IsRollback(why) || w.isChosen()
+	mayStart := !w.isLeaving() && !m.owner.ArbiterDown && (w.isNamed() || !m.maint.on)
+	able := mayStart && (hasNamedImages || w.hasImages())
+	isFirst := w.isNamed() && !m.drain.on && why != wish.Choice
+	claims = able && (hasNamedImages || isFirst)
 	if w.unclaimed == 0 || slices.ContainsFunc(m.peers.order, func(name string) bool { s := m.peers.lastStatus(name); return s != nil && s.Restarts }) {
 		w.unclaimed = max(now, 1)
 	}
@@ -322,5 +350,5 @@ func (w *wishing) chooseHost() (claims, due bool) {
 		at += m.cfg.SwitchWait
 	}
 	// The polls of the record bring the time. A host that keeps failing no longer holds the others back.
-	return claims && w.failures < yieldAfter, able && now >= at && (m.state == Stopped && m.stopped.settled || !m.owner.Record.Ended)
+	return claims && w.failures < yieldAfter, able && now >= at && (w.isAtRest() || !m.owner.Record.Ended)
 }
