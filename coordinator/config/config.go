@@ -136,7 +136,7 @@ type Pair struct {
 	State       State       `yaml:"state" doc:"How the VM's memory and devices are copied between the hosts."`
 	Tolerances  []Tolerance `yaml:"tolerances" other:"true" doc:"Differences between the copies that are harmless and cost no checkpoint. Lengths must be equal, and clients get the primary's bytes. The same on all hosts."`
 	AutoProtect bool        `yaml:"auto_protect" default:"true" doc:"Protect the VM automatically when another host is ready."`
-	KeepSlow    bool        `yaml:"keep_slow_secondary" default:"false" doc:"Stay protected although the disk of the other host slows the VM badly. Otherwise colod gives that host up for a while."`
+	KeepSlow    bool        `yaml:"keep_slow_secondary" default:"false" doc:"Stay protected although a host slows the VM badly. Otherwise colod gives such a secondary up for a while, and moves the VM off such a primary."`
 	Start       Start       `yaml:"start" doc:"The order in which VMs start again after a power cut."`
 	Fencing     Fencing     `yaml:"fencing" doc:"Fencing for this VM. Without a command, the general one applies."`
 }

@@ -24,6 +24,7 @@ type chooser struct {
 	silentAt     time.Duration // when the last of them was
 	slow         int           // secondaries that were given up lately because they held the guest back
 	restsUntil   time.Duration // when the last of them may be tried again
+	staysUntil   time.Duration // when the guest may next leave this host for its sickness
 }
 
 // longestRest is the bound of restSlowSecondary, in units of RetryMax.

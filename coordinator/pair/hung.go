@@ -1,17 +1,12 @@
 package pair
 
-import (
-	"fmt"
-	"strings"
-
-	"colod/internal/util/wiretext"
-)
-
 // vmHung: the VM here is of no use any more although nobody stopped it.
 func (m *Machine) vmHung(ev VMHung) {
 	switch {
 	case ev.Disk:
-		m.dropSickSecondary(ev.Reason)
+		m.dropSickSecondary("the disk of "+m.with, ev.Reason)
+	case ev.Slow && isSickness(ev.Reason):
+		m.leaveSickHost(ev.Reason)
 	case m.role == Speaker && !ev.Slow:
 		m.leaveFailedDisk(ev.Reason)
 	case m.vm.paused:
@@ -36,28 +31,6 @@ func (m *Machine) leaveFailedDisk(reason string) {
 	default:
 		m.leaveTo(reason, reason)
 	}
-}
-
-// dropSickSecondary frees the guest from the other node's disk. It does so in maintenance too, because
-// the guest waits for that disk.
-func (m *Machine) dropSickSecondary(how string) {
-	isProtected := m.state == Protected || m.state == Checkpointing
-	if m.role != Speaker || !isProtected && !m.syncing.mayAbort() {
-		return
-	}
-	reason := "the disk of " + m.with
-	if strings.Contains(how, wiretext.TooSlow) {
-		reason += fmt.Sprintf(" holds the VM back: %s; it is tried again after %v", how, m.choice.restSlowSecondary())
-	} else {
-		reason += " does not respond: " + how
-		m.choice.countSilentSecondary()
-	}
-	if !isProtected {
-		m.syncing.abort(reason)
-		return
-	}
-	m.choice.demote(m.with)
-	m.toClaiming(claim{how: Released}, reason)
 }
 
 // vmSlow: the VM here does not answer. The other
@@ -101,7 +74,7 @@ func (m *Machine) vmLost(reason string) {
 	switch {
 	case m.vm.ending != 0, m.clock.isSet(timerGrace):
 		return
-	case m.maint.on:
+	case m.maint.on && m.role != Secondary: // a secondary at a disk error would abort at the next checkpoint
 		m.out.warn(reason + "; maintenance prevents the repair")
 		return
 	}

@@ -48,6 +48,8 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 		case COLOBroken:
 			switch {
 			case msg.Session != m.session:
+			case isSickness(msg.Reason):
+				m.dropSickSecondary("host "+m.with, msg.Reason)
 			case msg.Hung: // whatever the VM here does: it may be waiting for that one, or for its disk
 				m.choice.demote(m.with)
 				m.toClaiming(claim{how: Released}, m.with+" cannot take over: "+msg.Reason)

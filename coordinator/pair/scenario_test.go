@@ -520,7 +520,7 @@ func (s *story) configure(n *storyNode, args []string) {
 	s.fields(reflect.ValueOf(&n.cfg).Elem(), args)
 }
 
-// fields sets a struct's fields, each written name=value.
+// fields sets a struct's fields, each written name=value, with ~ for a space.
 func (s *story) fields(v reflect.Value, args []string) {
 	for _, arg := range args {
 		k, val, _ := strings.Cut(arg, "=")
@@ -530,7 +530,7 @@ func (s *story) fields(v reflect.Value, args []string) {
 		}
 		switch field.Interface().(type) {
 		case string, Op, CrashKind:
-			field.SetString(val)
+			field.SetString(strings.ReplaceAll(val, "~", " "))
 		case bool:
 			field.SetBool(val == "true")
 		case time.Duration:

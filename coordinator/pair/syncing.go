@@ -102,7 +102,9 @@ func (st *syncingState) handleAsPrimary(ev Event) {
 				st.abort("QEMU on " + m.with + " ended: " + msg.Reason)
 			}
 		case COLOBroken:
-			if msg.Session == m.session {
+			if msg.Session == m.session && isSickness(msg.Reason) {
+				m.dropSickSecondary("host "+m.with, msg.Reason)
+			} else if msg.Session == m.session {
 				st.abort(m.with + " no longer receives the VM's state: " + msg.Reason)
 			}
 		}

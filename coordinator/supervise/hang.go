@@ -37,6 +37,7 @@ type vitals struct {
 	Runnable bool   // a thread is running, or waits for a processor
 	Waits    bool   // it may be waiting for the other host's VM, in a checkpoint
 	Awaits
+	usage usage
 }
 
 // Awaits describes how a VM depends on the other host's disk at the moment.
@@ -53,6 +54,8 @@ type Awaits struct {
 	Backlog diskflow.Backlog
 	// KeepSlow is the setting keep_slow_secondary.
 	KeepSlow bool
+	// IsSecondary says that the other host's VM depends on this one instead.
+	IsSecondary bool
 }
 
 // Blame is the cause of a VM's hang.
@@ -63,11 +66,12 @@ const (
 	Nothing   Blame = iota // the VM does not hang
 	ThisVM                 // the VM itself, or this host's disk
 	OtherDisk              // the other host's disk, so this VM must continue without it
+	thisHost               // the VM runs, but a part of its host is sick
 )
 
 // HangJudge decides from periodic checks whether a VM hangs. That is so if its monitor does not
 // respond, its process uses no processor time, and it is not just waiting for the other host. All
-// three must hold for the whole period.
+// three must hold for the whole period. It also finds a sick part that only slows the VM.
 //
 // The judge is pure. Each check adds at most 2*HangLook to its durations, so a pause of colod
 // itself is not held against the VM.
@@ -84,6 +88,7 @@ type HangJudge struct {
 	owed    time.Duration // how long that request has been the oldest
 	pausing time.Duration // how long Awaits.Pause has been set
 	lag     diskflow.Lag  // how far that disk is behind a healthy one
+	strain  strain        // how far this host is
 }
 
 // Look takes the result of a check, and returns the cause if the VM hangs. With Nothing, a reason
@@ -94,6 +99,23 @@ type HangJudge struct {
 func (j *HangJudge) Look(now time.Duration, v vitals) (reason string, by Blame) {
 	step := min(max(now-j.looked, 0), 2*HangLook)
 	j.looked = now
+	if v.Request != 0 || v.Waits {
+		j.strain.remote += step
+	}
+	if v.Copying && !v.IsSecondary { // the new secondary gets the time to show its own health
+		j.strain = strain{}
+	} else if v.usage.span != 0 {
+		j.strain.addUsage(v.usage)
+	}
+	reason, by = j.judgeWaits(step, v)
+	if sickness := j.strain.explainSickness(v.IsSecondary); by == Nothing && sickness != "" && !v.KeepSlow {
+		return sickness, thisHost
+	}
+	return reason, by
+}
+
+// judgeWaits decides on a silent monitor, and on the other host's disk.
+func (j *HangJudge) judgeWaits(step time.Duration, v vitals) (reason string, by Blame) {
 	if v.Request == 0 || v.Request != j.request {
 		j.request, j.owed = v.Request, 0
 	} else {
@@ -129,7 +151,7 @@ func (j *HangJudge) Look(now time.Duration, v vitals) (reason string, by Blame) 
 	}
 	count(&j.silent, true)
 	count(&j.stopped, v.Stopped)
-	count(&j.still, v.CPU == j.cpu && !v.Runnable && !v.Waits)
+	count(&j.still, v.CPU == j.cpu && !v.Runnable && !v.Waits && !v.Backlog.IsUnlogging)
 	j.cpu = v.CPU
 	switch {
 	case j.stopped >= hangStopped:

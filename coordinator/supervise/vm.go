@@ -14,9 +14,10 @@ type vmWatch struct {
 	vm    platform.Monitored               // the QEMU process and its monitor
 	waits func() (state bool, disk Awaits) // see WatchVM
 
-	start time.Time // the origin of the judge's time
-	judge HangJudge // decides from the results of the checks
-	due   bool      // a monitor command has timed out, and its reply is outstanding
+	start time.Time  // the origin of the judge's time
+	judge HangJudge  // decides from the results of the checks
+	meter usageMeter // of this host
+	due   bool       // a monitor command has timed out, and its reply is outstanding
 }
 
 // WatchVM checks whether vm hangs, until the returned function is called. waits reports whether the
@@ -35,6 +36,10 @@ func (p *Pair) WatchVM(vm platform.Monitored, waits func() (state bool, disk Awa
 				hung(disk.reason, true)
 				return
 			}
+			if errors.As(err, new(sickHostError)) {
+				hung(err.Error(), false)
+				return
+			}
 			hung("the VM does not answer: "+err.Error(), false)
 		},
 	})
@@ -46,8 +51,13 @@ type peerDiskError struct{ reason string }
 
 func (e *peerDiskError) Error() string { return "the other host's disk: " + e.reason }
 
-// checkVM checks the VM once. It reads the threads' state only if the monitor does not respond,
-// because that is the most expensive part.
+// sickHostError names the part of this host that slows the VM.
+type sickHostError string
+
+func (e sickHostError) Error() string { return string(e) }
+
+// checkVM checks the VM once. It reads the threads' state once a second, or if the monitor does not
+// respond, because that is the most expensive part.
 func (w *vmWatch) checkVM(ctx context.Context) error {
 	v, alive := vitals{Answered: true}, true
 	if w.pingMonitor(ctx) {
@@ -56,10 +66,18 @@ func (w *vmWatch) checkVM(ctx context.Context) error {
 		return nil // the end of the process is reported elsewhere
 	}
 	v.Waits, v.Awaits = w.waits()
+	isReplicating := v.Backlog.Answers > 0
+	if time.Since(w.meter.at) >= strainLook && (v.Answered || time.Since(w.meter.at) >= 2*strainLook) {
+		if v.usage = w.meter.readProcess(w.vm.PID()); v.Answered && isReplicating {
+			v.usage.disk = w.meter.readDisks(ctx, w.vm)
+		}
+	}
 	reason, by := w.judge.Look(time.Since(w.start), v)
 	switch {
 	case by == OtherDisk:
 		return Certain(&peerDiskError{reason})
+	case by == thisHost:
+		return Certain(sickHostError(reason))
 	case by == ThisVM:
 		return Certain(errors.New(reason))
 	case reason != "":

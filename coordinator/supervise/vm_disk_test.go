@@ -15,6 +15,7 @@ import (
 // answeringVM has a monitor that always answers.
 type answeringVM struct{ platform.Monitored }
 
+func (answeringVM) PID() int                                               { return 0 }
 func (answeringVM) Unanswered() int                                        { return 0 }
 func (answeringVM) Tend(context.Context)                                   {}
 func (answeringVM) QueryStatus(context.Context) (st qmp.Status, err error) { return st, nil }

@@ -24,7 +24,7 @@ func (m *monitored) QueryStatus(context.Context) (qmp.Status, error) { return qm
 func (m *monitored) Unanswered() int                                 { return m.owes }
 func (m *monitored) Tend(context.Context)                            {}
 
-// TestVMWatch: the process of a VM that answers is not read, and one that is stopped is found when its monitor falls silent.
+// TestVMWatch: the process of a VM that answers is read only once a second, and one that is stopped is found when its monitor falls silent.
 func TestVMWatch(t *testing.T) {
 	cmd := exec.Command("cat")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -45,7 +45,8 @@ func TestVMWatch(t *testing.T) {
 		}
 		return err
 	}
-	if err := watch(); err != nil || vm.read > 0 {
+	began := time.Now()
+	if err := watch(); err != nil || vm.read > 1+int(time.Since(began)/strainLook) {
 		t.Errorf("it answers: %v, and its process was read %d times", err, vm.read)
 	}
 	vm.owes = 1

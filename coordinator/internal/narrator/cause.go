@@ -2,10 +2,12 @@ package narrator
 
 import (
 	"cmp"
+	"strings"
 	"time"
 
 	"colod/coordinator/pair"
 	"colod/internal/health/timeline"
+	"colod/internal/util/wiretext"
 )
 
 func isRequest(ev pair.Event) bool {
@@ -35,6 +37,8 @@ func (n *Narrator) ExplainLoss(m *pair.Machine, ev pair.Event, msg pair.Message)
 		session, cause = msg.Session, n.findLocalCause(m, ev)
 		switch {
 		case cause != "":
+		case strings.Contains(msg.Reason, wiretext.TooSlow):
+			cause = timeline.Sick
 		case m.State() == pair.Switching && !msg.Paused:
 			cause = timeline.Crashed // the only fault that a timer or a status decides
 		case m.Unreachable() != "":
@@ -50,6 +54,14 @@ func (n *Narrator) ExplainLoss(m *pair.Machine, ev pair.Event, msg pair.Message)
 	}
 	n.given = cause
 	return session, cause
+}
+
+// refineCause tells a part that is only slow from one that has failed.
+func refineCause(cause timeline.Cause, reason string) timeline.Cause {
+	if strings.Contains(reason, wiretext.TooSlow) {
+		return timeline.Sick
+	}
+	return cause
 }
 
 // findLocalCause returns what on this host ends its copy of the VM, or "".
@@ -89,7 +101,7 @@ func (n *Narrator) findCause(m *pair.Machine, ev pair.Event, a pair.Moved) (time
 	}
 	switch ev := ev.(type) {
 	case pair.VMHung:
-		return timeline.DiskFailed, n.partner
+		return refineCause(timeline.DiskFailed, ev.Reason), n.partner
 	case pair.SecondaryDeaf:
 		return timeline.Hung, n.partner
 	case pair.VMChecked: // it follows a broken stream
@@ -99,7 +111,7 @@ func (n *Narrator) findCause(m *pair.Machine, ev pair.Event, a pair.Moved) (time
 		case pair.PeerVMDied:
 			return timeline.CopyEnded, n.partner
 		case pair.COLOBroken:
-			return timeline.Hung, n.partner
+			return refineCause(timeline.Hung, msg.Reason), n.partner
 		case pair.HandOver: // of an earlier release, which sends no cause
 			if msg.Paused {
 				return timeline.Request, n.partner
@@ -134,7 +146,7 @@ func (n *Narrator) TakeCause(now time.Time, from, session string, cause timeline
 	}
 	n.cause, n.causeHost, n.isTold = cause, from, true
 	// With these causes the primary served clients until just now. A hang began at an unknown time.
-	if n.role == pair.Secondary && (cause == timeline.Request || cause == timeline.HostLeaves || cause == timeline.Drained || cause == timeline.QEMUEnded) {
+	if n.role == pair.Secondary && (cause == timeline.Request || cause == timeline.HostLeaves || cause == timeline.Drained || cause == timeline.Sick || cause == timeline.QEMUEnded) {
 		n.since = now
 	}
 }

@@ -67,6 +67,7 @@ const (
 	QEMUKeepsEnding Cause = "qemu-keeps-ending"
 	CopyEnded       Cause = "copy-ended" // an earlier release does not tell why
 	Hung            Cause = "hung"
+	Sick            Cause = "sick"
 	DiskFailed      Cause = "disk-failed"
 	Crashed         Cause = "crashed"
 	NetworkLost     Cause = "network-lost"
@@ -154,6 +155,7 @@ var causePhrases = map[Cause]phrase{
 	QEMUKeepsEnding: {", because its QEMU on {host} failed repeatedly", true},
 	CopyEnded:       {", because its copy on {host} ended", true},
 	Hung:            {", because its copy on {host} stopped responding", true},
+	Sick:            {", because {host} was too slow", true},
 	DiskFailed:      {", because its disk or its QEMU on {host} failed", true},
 	Crashed:         {", because its operating system crashed on {host}", true},
 	NetworkLost:     {", because clients could not reach it on {host}", true},

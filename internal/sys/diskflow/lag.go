@@ -13,6 +13,8 @@ type Backlog struct {
 	Oldest      uint64 // of the unanswered requests
 	OldestWrite uint64 // of those that write no more than a VM does at once
 	IsFlushing  bool   // one of them is a flush
+	// IsUnlogging says that a write waits until both hosts have given up the activity log, which ends soon.
+	IsUnlogging bool
 
 	Answers uint64
 	Bytes   uint64 // that were sent
@@ -22,9 +24,14 @@ type Backlog struct {
 const (
 	perRequest = 50 * time.Millisecond
 	perMiB     = time.Second
-	// mostLag is how far a disk may fall behind that.
-	mostLag = 12 * time.Second
+	// MostLag is how far a disk may fall behind that.
+	MostLag = 12 * time.Second
 )
+
+// Allow returns the time that a healthy disk may take for some work.
+func Allow(requests, bytes uint64) time.Duration {
+	return time.Duration(requests)*perRequest + time.Duration(bytes)*(perMiB>>20)
+}
 
 // Lag finds a disk that answers, but too slowly: it adds up how long the VM has waited beyond what the
 // work explains. It is pure, and its zero value is ready.
@@ -46,7 +53,7 @@ func (l *Lag) Look(step time.Duration, b Backlog, isLinkBusy bool) string {
 	}
 	answers, bytes := b.Answers-l.last.Answers, b.Bytes-l.last.Bytes
 	l.last, l.span, l.answers = b, l.span+step, l.answers+answers
-	l.lag -= time.Duration(answers)*perRequest + time.Duration(bytes)*(perMiB>>20)
+	l.lag -= Allow(answers, bytes)
 	switch {
 	case b.Oldest == 0: // the VM works, or waits for its own disk: one that keeps half of its speed has no lag
 		l.lag -= step
@@ -60,7 +67,7 @@ func (l *Lag) Look(step time.Duration, b Backlog, isLinkBusy bool) string {
 	if l.lag <= 0 {
 		*l = Lag{last: b}
 	}
-	if l.isSlow = l.isSlow || l.lag >= mostLag && answers > 0; !l.isSlow { // a disk that does not answer at all is not slow
+	if l.isSlow = l.isSlow || l.lag >= MostLag && answers > 0; !l.isSlow { // a disk that does not answer at all is not slow
 		return ""
 	}
 	part := "it"

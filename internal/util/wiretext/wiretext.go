@@ -79,7 +79,7 @@ func IsTemporary(message string) bool {
 // LaterDiffers is the detail of a divergence whose next segments differ as well.
 const LaterDiffers = "later segments differ too"
 
-// TooSlow is in the reason for giving up a secondary whose disk answers, but holds the VM back.
+// TooSlow is in the reason for giving up a host that answers, but holds the VM back.
 const TooSlow = "is too slow"
 
 // ExplainChoice follows the news that the disks of a VM's two hosts differ.

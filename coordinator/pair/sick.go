@@ -1,0 +1,53 @@
+package pair
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"colod/internal/util/wiretext"
+)
+
+// A sick host lives, but one of its parts holds the guest back.
+
+// sickMoveRest is the least time between two attempts to leave this host for its sickness. So the
+// guest does not move to and fro between hosts whose weakness shows only on a primary.
+const sickMoveRest = 30 * time.Minute
+
+// isSickness tells the reason of a slow part from that of a silent one, also in another host's message.
+func isSickness(reason string) bool { return strings.Contains(reason, wiretext.TooSlow) }
+
+// leaveSickHost takes the copy here out of the guest's way. A primary that is still protected has a
+// healthy secondary, because a sick one is given up sooner.
+func (m *Machine) leaveSickHost(how string) {
+	isProtected := m.state == Protected || m.state == Checkpointing
+	switch {
+	case m.role == Secondary && (isProtected || m.state == Syncing):
+		m.peers.send(m.with, COLOBroken{Session: m.session, Reason: clip(how), Hung: true})
+	case m.role != Speaker, !isProtected, m.maint.on, m.handover.on, m.clock.now < m.choice.staysUntil:
+	case m.planner.beginSwitchover(Ask{Op: OpSwitchover}, m.with) == "":
+		m.choice.staysUntil = m.clock.now + sickMoveRest
+		m.planner.why = "host " + m.cfg.Self + " holds the VM back: " + how
+	}
+}
+
+// dropSickSecondary frees the guest from a part of the other node. It does so in maintenance too, because
+// the guest waits for that part.
+func (m *Machine) dropSickSecondary(part, how string) {
+	isProtected := m.state == Protected || m.state == Checkpointing
+	if m.role != Speaker || !isProtected && !m.syncing.mayAbort() {
+		return
+	}
+	reason := part + " does not respond: " + how
+	if isSickness(how) {
+		reason = fmt.Sprintf("%s holds the VM back: %s; it is tried again after %v", part, how, m.choice.restSlowSecondary())
+	} else {
+		m.choice.countSilentSecondary()
+	}
+	if !isProtected {
+		m.syncing.abort(reason)
+		return
+	}
+	m.choice.demote(m.with)
+	m.toClaiming(claim{how: Released}, reason)
+}

@@ -1,0 +1,95 @@
+package supervise
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"colod/coordinator/platform"
+	"colod/internal/sys/diskflow"
+	"colod/internal/sys/procstat"
+	"colod/qmp"
+)
+
+// usageMeter turns the counters of the kernel and of QEMU into a [usage].
+type usageMeter struct {
+	at            time.Time
+	threads       map[string]threadTimes // by their directories in /proc
+	reads, writes diskWork
+}
+
+type threadTimes struct{ ran, queued, faults uint64 }
+
+// readProcess counts a thread from the second look on. One that cannot be read has ended.
+func (m *usageMeter) readProcess(pid int) (u usage) {
+	u.span, m.at = time.Since(m.at), time.Now()
+	if pid == os.Getpid() { // the VM is no process of its own
+		return u
+	}
+	before := m.threads
+	dirs, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*", pid)) // the pattern is valid
+	m.threads = make(map[string]threadTimes, len(dirs))
+	for _, dir := range dirs {
+		ran, _ := procstat.Ran(dir)
+		queued, _ := procstat.Waited(dir)
+		stat, err := procstat.Dir(dir)
+		if err != nil {
+			continue
+		}
+		m.threads[dir] = threadTimes{ran, queued, stat.MajorFaults}
+		if was, isKnown := before[dir]; isKnown {
+			u.ran += time.Duration(ran - was.ran)
+			u.queued = max(u.queued, time.Duration(queued-was.queued))
+			u.faults += stat.MajorFaults - was.faults
+			u.isBlocked = u.isBlocked || stat.State == 'D'
+		}
+	}
+	return u
+}
+
+// readDisks returns no work if QEMU does not answer. The next answer has it.
+func (m *usageMeter) readDisks(ctx context.Context, vm platform.Monitored) diskWork {
+	var devices []struct {
+		Stats struct {
+			ReadTime  time.Duration `json:"rd_total_time_ns"`
+			WriteTime time.Duration `json:"wr_total_time_ns"`
+			FlushTime time.Duration `json:"flush_total_time_ns"`
+			Reads     uint64        `json:"rd_operations"`
+			Writes    uint64        `json:"wr_operations"`
+			Flushes   uint64        `json:"flush_operations"`
+			Read      uint64        `json:"rd_bytes"`
+			Written   uint64        `json:"wr_bytes"`
+		} `json:"stats"`
+	}
+	ctx, cancel := context.WithTimeout(ctx, platform.AskTimeout)
+	defer cancel()
+	real, ok := vm.(interface{ Monitor() *qmp.Monitor })
+	if !ok || real.Monitor() == nil || real.Monitor().Run(ctx, "query-blockstats", nil, &devices) != nil {
+		return diskWork{}
+	}
+	var reads, writes diskWork
+	for _, d := range devices {
+		s := &d.Stats
+		reads = reads.add(diskWork{s.ReadTime, s.Reads, s.Read})
+		writes = writes.add(diskWork{s.WriteTime + s.FlushTime, s.Writes + s.Flushes, s.Written})
+	}
+	work, read := writes.subtract(m.writes), reads.subtract(m.reads)
+	if m.reads, m.writes = reads, writes; read.took > diskflow.Allow(read.requests, read.bytes) { // quick reads excuse no slow write
+		work = work.add(read)
+	}
+	return work
+}
+
+func (w diskWork) add(o diskWork) diskWork {
+	return diskWork{w.took + o.took, w.requests + o.requests, w.bytes + o.bytes}
+}
+
+// subtract returns no work if a device is gone.
+func (w diskWork) subtract(o diskWork) diskWork {
+	if w.requests < o.requests || w.bytes < o.bytes {
+		return diskWork{}
+	}
+	return diskWork{w.took - o.took, w.requests - o.requests, w.bytes - o.bytes}
+}
