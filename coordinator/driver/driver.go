@@ -86,10 +86,11 @@ type Driver struct {
 	vmIdentity func() *vmid.VMIdentity // see Options.VMIdentity
 	isNightly  func() bool             // see Options.IsNightly
 
-	vm        atomic.Pointer[vmHandle]
-	unadopted uint64 // the machine's number of a VM that runs and has not answered since colod started; 0: there is none. For the VM's worker only
-	clock     clock.Guest
-	clients   guestnet.Watch
+	vm          atomic.Pointer[vmHandle]
+	unadopted   uint64 // the machine's number of a VM that runs and has not answered since colod started; 0: there is none. For the VM's worker only
+	isUnchecked bool   // the adopted VM has not answered checkWhole yet; for the same worker
+	clock       clock.Guest
+	clients     guestnet.Watch
 
 	speaking atomic.Bool   // this node has the primary
 	revived  atomic.Uint64 // crashed secondaries that a checkpoint has overwritten

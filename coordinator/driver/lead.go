@@ -64,7 +64,7 @@ func (p *protection) awaitLoad(ctx context.Context, h *vmHandle) error {
 		switch {
 		case err != nil:
 			return fmt.Errorf("wait until the last checkpoint is loaded: %w", err)
-		case st.Status != "colo" && st.Status != "prelaunch": // the latter follows a reset before the load
+		case !isInCheckpoint(st):
 			p.hasLoaded = true
 		case hasLeft:
 			return fmt.Errorf("%w: QEMU could not load the last checkpoint", qmp.ErrGuestEnded)

@@ -13,6 +13,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/internal/live"
+	"colod/coordinator/internal/unloaded"
 	"colod/coordinator/peer"
 	"colod/coordinator/platform"
 	"colod/internal/certs"
@@ -89,6 +90,9 @@ func (o *Streams) options(s *Session) relay.Options {
 	return relay.Options{Key: &key, Copy: live.Read(s.Ctx, o.Pair).State.Transport == "copy", OnEnd: func(err error) {
 		if err != nil && !errors.Is(err, relay.ErrCut) {
 			o.Log.Info().Err(err).Msg("state relay ended")
+		}
+		if r := s.Relay(); r != nil && !r.Stats().Primary && r.Stats().Phase == relay.Transferring {
+			unloaded.Note(o.Dir)
 		}
 	}}
 }
