@@ -84,14 +84,24 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	if _, err := k.enlarge(ctx, t.VM, q, talk.offer.Sizes); err != nil {
 		return err
 	}
-	since, err := talk.begin(func(base string) (bool, error) {
-		if known := k.known(); known.Node == s.With || known.Unknown != "" { // damage is in no bitmap
-			return false, nil
+	var since string
+	begin := func() (err error) {
+		since, err = talk.begin(func(base string) (bool, error) {
+			if known := k.known(); talk.terms != nil || known.Node == s.With || known.Unknown != "" { // damage is in no bitmap
+				return false, nil
+			}
+			return k.layout.Knows(ctx, q, base)
+		})
+		if err != nil {
+			return fmt.Errorf("exchange the state of the disks: %w", err)
 		}
-		return k.layout.Knows(ctx, q, base)
-	})
-	if err != nil {
-		return fmt.Errorf("exchange the state of the disks: %w", err)
+		return nil
+	}
+	crosscheck := k.planCrosscheck(talk, begin)
+	if crosscheck == nil {
+		if err := begin(); err != nil {
+			return err
+		}
 	}
 	s.digests.Store(talk.offer.Digests == disk.Digests)
 	s.saves.Store(talk.offer.Saves)
@@ -114,12 +124,14 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	k.gated.Store(true)
 	done, err := k.layout.Start(ctx, q, disk.Sync{
 		Sock: k.sock(s), Session: s.Name, Since: since, Compare: compare, Changes: changes, Given: k.givenBy(&talk.offer), Attach: s.noteAttached,
-		Progress: k.noteProgress(),
+		Crosscheck: crosscheck, Progress: k.noteProgress(),
 	})
 	k.progress.Store(nil)
 	if damage := (*disk.DamageError)(nil); errors.As(err, &damage) {
 		talk.spare()
 		k.damagedHere(s.With, damage)
+	} else if errors.Is(err, disk.ErrUnexplained) && crosscheck != nil {
+		err = talk.failCrosscheck(s.With)
 	} else if errors.Is(err, disk.ErrUnexplained) {
 		talk.spare()
 		k.Book.Distrust()

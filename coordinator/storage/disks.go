@@ -74,6 +74,9 @@ type Disks struct {
 
 	trail     atomic.Pointer[trail]         // as in its file; nil: there is none
 	trailing  sync.Mutex                    // held while it is changed
+	storing   sync.Mutex                    // held while its file is
+	removed   <-chan struct{}               // closed when the last removal no longer has to be waited for; under trailing
+	lastTrail atomic.Pointer[trail]         // of images that await a copy, also if it is doubted: see checkOrigin
 	bootTrail atomic.Pointer[trail]         // of the images from which a guest is being started
 	gated     atomic.Bool                   // this colod may have put the gate of package disk into the VM here
 	orphaned  atomic.Bool                   // the VM here was found with the activity log or the copy of an earlier colod

@@ -5,6 +5,8 @@ import (
 	"context"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
@@ -216,4 +218,16 @@ func (k *Disks) fault(m *pair.Machine, vm *platform.Running, f disk.Fault) {
 	if was == nil || was.Stopped == "" || was.vm != vm.ID {
 		k.Go(func() { k.retry(vm) })
 	}
+}
+
+// dropFailedPages has the next QEMU read the medium after a fault. The kernel keeps a page whose write has
+// failed as if it were written, so a comparison would find it equal, and ext4 may lose the next write to it.
+func (k *Disks) dropFailedPages() {
+	if k.last.Load() == nil {
+		return
+	}
+	k.visitImages(func(fd int) {
+		_ = unix.Fdatasync(fd) // a disk that still fails also fails that QEMU
+		_ = unix.Fadvise(fd, 0, 0, unix.FADV_DONTNEED)
+	})
 }

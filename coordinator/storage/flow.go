@@ -97,13 +97,16 @@ func (k *Disks) beginSync() (await func(context.Context) error) {
 
 // syncImages writes out what the kernel holds of the images. Errors are left to QEMU: the kernel reports
 // a failed write-out once to each open file, so QEMU's next flush fails too.
-func (k *Disks) syncImages() {
+func (k *Disks) syncImages() { k.visitImages(func(fd int) { _ = unix.Fdatasync(fd) }) }
+
+// visitImages leaves out those that cannot be opened.
+func (k *Disks) visitImages(do func(fd int)) {
 	for _, d := range k.layout.Disks {
 		if d.Kind != disk.Replicated {
 			continue
 		}
 		if f, err := os.Open(d.Path); err == nil {
-			_ = unix.Fdatasync(int(f.Fd()))
+			do(int(f.Fd()))
 			f.Close()
 		}
 	}

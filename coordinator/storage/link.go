@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"colod/internal/identity"
+	"colod/internal/sys/crosscheck"
 	"colod/internal/util/termsafe"
 	"colod/qmp/disk"
 )
@@ -73,6 +74,10 @@ type word struct {
 	Unlogged bool        `json:"unlogged,omitempty"`  // speaker, on forRound: its activity log has failed
 	Origin   origin      `json:"origin,omitzero"`     // speaker, with Equal: see findUncheckedOrigin
 
+	Crosscheck   crosscheck.Terms `json:"crosscheck,omitempty"`   // secondary, with the offer and its Activity
+	Crosschecked bool             `json:"crosschecked,omitempty"` // speaker, with Copy: the crosscheck has passed
+	Differs      bool             `json:"differs,omitempty"`      // speaker, in place of Copy: it has failed
+
 	Clock   int64 `json:"clock_ns,omitempty"`   // both, on forRound: the sender's wall clock
 	Written int64 `json:"written_ns,omitempty"` // secondary, with Trail: see trail.Written
 }
@@ -94,10 +99,11 @@ type talker struct {
 	keep   bool       // it is to keep its former images for longer than the copy takes
 	origin origin     // it is to inherit
 
-	rounds   bool        // it knows rounds; set by listen
-	trail    *disk.Trail // of its images; set by listen
-	written  int64       // that trail's; set by listen
-	activity []byte      // its activity log; set by begin
+	rounds   bool             // it knows rounds; set by listen
+	trail    *disk.Trail      // of its images; set by listen
+	written  int64            // that trail's; set by listen
+	activity []byte           // its activity log; set by begin, or by listen for a crosscheck
+	terms    crosscheck.Terms // of the crosscheck that it asks for; set by listen
 }
 
 func newTalker(conn net.Conn, s *Session) *talker {
@@ -157,6 +163,7 @@ func (t *talker) listen() error {
 		return errors.New("the other host did not describe its images")
 	}
 	t.offer, t.rounds, t.trail, t.written = *w.Offer, w.Rounds, w.Trail, w.Written
+	t.terms, t.activity = w.Crosscheck, w.Activity
 	return nil
 }
 
@@ -168,7 +175,7 @@ func (t *talker) begin(knows func(base string) (bool, error)) (since string, err
 	} else if yes {
 		what, since = "changes", t.offer.Base
 	}
-	if err := t.say(word{Copy: what, WantsLog: t.trail != nil && t.trail.Primary}); err != nil {
+	if err := t.say(word{Copy: what, Crosschecked: t.terms != nil, WantsLog: t.trail != nil && t.trail.Primary}); err != nil {
 		return "", err
 	}
 	w, err := t.hear(noteTimeout)
@@ -256,10 +263,16 @@ func (k *Disks) answer(ctx context.Context, conn net.Conn, s *Session) error {
 	if own := k.trail.Load(); own != nil && offer.Trail != nil {
 		offer.Written = own.Written
 	}
+	if terms := s.terms.Load(); terms != nil {
+		offer.Crosscheck, offer.Activity = *terms, k.readActivity()
+		if last := k.lastTrail.Load(); last != nil { // it can only speak against the source
+			offer.Trail, offer.Written = &last.Trail, last.Written
+		}
+	}
 	if err := t.say(offer); err != nil {
 		return err
 	}
-	w, err := t.hear(noteTimeout)
+	w, err := k.hearPlan(t, offer.Crosscheck)
 	if err != nil {
 		return err
 	}
@@ -271,12 +284,11 @@ func (k *Disks) answer(ctx context.Context, conn net.Conn, s *Session) error {
 		return fail(err)
 	}
 	spare := k.Book.BeginCopy(s.Source)
+	k.lastTrail.Store(nil)
 	k.forgetOrigin()
 	reply := word{Done: true}
 	if w.WantsLog {
-		if log, err := k.layout.ReadActivity(); err == nil && len(log) <= maxActivity { // without it, all is compared
-			reply.Activity = log
-		}
+		reply.Activity = k.readActivity()
 	}
 	if err := t.say(reply); err != nil {
 		return err

@@ -66,8 +66,14 @@ func (k *Disks) logActivity(ctx context.Context, t platform.Turn, q *qmp.Monitor
 func (k *Disks) endTrails(s *Session, cause error) {
 	s.faulted.Store(true)
 	fallback.NoWriteLog.Report(s.Ctx, cause.Error())
-	k.removeTrail()
-	if err := s.askSecondary(s.Ctx, word{Unlogged: true}); err != nil && s.Ctx.Err() == nil {
+	s.isUnlogging.Store(true)
+	defer s.isUnlogging.Store(false)
+	var here sync.WaitGroup
+	here.Go(func() { k.removeTrail() })
+	defer here.Wait()
+	ctx, cancel := context.WithTimeout(s.Ctx, 2*removalWait)
+	defer cancel()
+	if err := s.askSecondary(ctx, word{Unlogged: true}); err != nil && s.Ctx.Err() == nil {
 		k.Log.Warn().Err(err).Msg("cannot report to the other host that the log of disk writes has failed")
 	}
 }

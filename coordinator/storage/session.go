@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"colod/internal/identity"
+	"colod/internal/sys/crosscheck"
 	"colod/internal/sys/diskflow"
 	"colod/internal/sys/netconn"
 	"colod/qmp/disk"
@@ -31,15 +32,17 @@ type Session struct {
 	Overwrite bool
 	Given     atomic.Bool // the guest moves as planned: the primary's is paused
 
-	replicas atomic.Bool // the other node's images take part in every write of this session
-	digests  atomic.Bool // the other node can compare its images with others
-	saves    atomic.Bool // it keeps snapshots
-	sharing  atomic.Bool // its snapshots are being made the same as those here
-	faulted  atomic.Bool // an image here has failed a request, or the activity log has: no more rounds
-	leasing  sync.Once   // starts renewLease
+	replicas    atomic.Bool // the other node's images take part in every write of this session
+	digests     atomic.Bool // the other node can compare its images with others
+	saves       atomic.Bool // it keeps snapshots
+	sharing     atomic.Bool // its snapshots are being made the same as those here
+	faulted     atomic.Bool // an image here has failed a request, or the activity log has: no more rounds
+	isUnlogging atomic.Bool // a write waits for endTrails
+	leasing     sync.Once   // starts renewLease
 
-	attached atomic.Pointer[time.Time] // just before replicas became true
-	lead     atomic.Pointer[int64]     // see trail.Lead
+	attached atomic.Pointer[time.Time]        // just before replicas became true
+	lead     atomic.Pointer[int64]            // see trail.Lead
+	terms    atomic.Pointer[crosscheck.Terms] // on which the images here may be overwritten; nil: they are proven
 
 	flow diskflow.Meter // of the writes that pass the stream
 
@@ -107,6 +110,7 @@ func (s *Session) Backlog() diskflow.Backlog {
 	if !s.replicas.Load() {
 		return diskflow.Backlog{Oldest: b.OldestWrite, IsFlushing: b.IsFlushing}
 	}
+	b.IsUnlogging = s.isUnlogging.Load()
 	return b
 }
 

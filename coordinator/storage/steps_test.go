@@ -190,12 +190,12 @@ func TestTrailOfOtherSizeIsNotOffered(t *testing.T) {
 	}
 }
 
-// A device has no times, so its trail holds only from the end of a VM to the next secondary.
+// A device has no times, so its trail holds only from the end of a VM to the next secondary. After a boot, a crosscheck checks it.
 func TestTrailOfADevice(t *testing.T) {
 	n := newTrailNode(t)
 	n.layout.Disks[0].Path = os.DevNull
 	for _, c := range []struct{ incoming, ended, restarted, holds bool }{
-		{true, true, false, true}, {false, true, false, false}, {true, false, false, false}, {true, true, true, false},
+		{true, true, false, true}, {false, true, false, true}, {true, false, false, false}, {true, true, true, false},
 	} {
 		tr := *n.trail.Load()
 		if tr.Files, tr.Ended = n.images(), c.ended; c.restarted {

@@ -48,6 +48,7 @@ func (k *Disks) BeforeLaunch(_ platform.Turn, incoming, doubtful, chosen bool) e
 		}
 	}
 	k.launching = &incoming
+	k.dropFailedPages()
 	k.Book.BeginLaunch()
 	err := k.inspect(k.checkTrail(incoming, chosen))
 	switch {
@@ -65,6 +66,8 @@ func (k *Disks) BeforeLaunch(_ platform.Turn, incoming, doubtful, chosen bool) e
 		return k.finishTakeover()
 	case !incoming && err == nil && k.Book.Boot(k.bootTrail.Load() != nil):
 		return k.noteUnchecked()
+	case !incoming && err == nil && k.Book.IsBootBlind():
+		k.bootTrail.CompareAndSwap(nil, noTrail)
 	}
 	return err
 }
@@ -74,18 +77,26 @@ func (k *Disks) makeWay(hold bool) error {
 	unfinished := k.finishTakeover()
 	k.Book.NoteOwnWrites()
 	c := images.Copy{Hold: hold}
-	if s := k.Session(); s != nil {
+	s := k.Session()
+	if s != nil {
 		c.From, c.Keep, c.Overwrite = identity.Side{Host: s.With, Report: s.Source}, s.KeepFormer, s.Overwrite
 	}
-	precious := k.Book.Judge(c)
+	v := k.Book.Judge(c)
 	switch {
 	case unfinished == nil:
-	case precious != nil && !c.Overwrite: // the launch would drop the overlays
+	case !v.IsProven() && !c.Overwrite: // the launch would drop the overlays
 		return fmt.Errorf("%s whole. To overwrite it anyway, run colod disk repair %s: %w", wiretext.CannotKeep, k.Pair.Name, unfinished)
 	default: // the copy repairs the images
 		k.Log.Warn().Err(unfinished).Msg("the former disks of this host are incomplete")
 	}
-	return k.Book.MakeWay(c, precious)
+	if err := k.Book.MakeWay(c, v); err != nil || v.IsProven() {
+		return err
+	}
+	if v.Terms != nil { // only with a source
+		s.terms.Store(&v.Terms)
+	}
+	k.removeTrail() // no record says where such images differ
+	return k.layout.Touched()
 }
 
 // inspect finds out, before a VM is launched, whether the images are as the last VM left them. If not, the ledger has it, because the

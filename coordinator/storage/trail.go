@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -44,9 +43,8 @@ func (t *trail) noteWrite(at int64) {
 	}
 }
 
-const trailKind = "colod-trail-1"
-
-func (k *Disks) trailPath() string { return filepath.Join(k.layout.Dir, "trail.json") }
+// noTrail has the writes since a boot recorded for a crosscheck alone. No session has its name.
+var noTrail = &trail{Trail: disk.Trail{Session: "boot"}}
 
 // loadTrail takes the trail that an earlier colod has left.
 func (k *Disks) loadTrail() {
@@ -64,43 +62,6 @@ func (k *Disks) loadTrail() {
 	if k.trail.Store(t); err != nil || len(t.Files) != len(k.layout.Disks) {
 		k.removeTrail()
 	}
-}
-
-// changeTrail saves what change makes of a copy of the trail, unless it returns false. Without a
-// trail, change gets an empty one.
-func (k *Disks) changeTrail(change func(*trail) bool) error {
-	k.trailing.Lock()
-	defer k.trailing.Unlock()
-	var t trail
-	if was := k.trail.Load(); was != nil {
-		t = *was
-	}
-	if !change(&t) {
-		return nil
-	}
-	var err error
-	if t.Boot, err = procstat.Boot(); err != nil {
-		return err
-	}
-	k.trail.Store(&t) // the file may have it in spite of an error
-	return statefile.Write(k.trailPath(), trailKind, t)
-}
-
-// removeTrail returns the trail that there was, or nil. If the file cannot be removed, its lease
-// still runs out.
-func (k *Disks) removeTrail() *trail { return k.removeTrailBy(statefile.Remove) }
-
-func (k *Disks) removeTrailBy(remove func(path string) error) *trail {
-	k.trailing.Lock()
-	defer k.trailing.Unlock()
-	t := k.trail.Swap(nil)
-	if t == nil {
-		return nil
-	}
-	if err := remove(k.trailPath()); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		k.Log.Error().Err(err).Msg("cannot remove the note of when the disks were equal")
-	}
-	return t
 }
 
 // distrustImages ends the trail and the rounds, because an image here may lack a write.
@@ -181,6 +142,11 @@ func (k *Disks) endTrail() {
 func (k *Disks) checkTrail(incoming, chosen bool) (doubted bool) {
 	k.bootTrail.Store(nil)
 	t := k.trail.Load()
+	if !incoming {
+		k.lastTrail.Store(nil)
+	} else if t != nil {
+		k.lastTrail.Store(t)
+	}
 	if t == nil {
 		return false
 	}
@@ -213,8 +179,9 @@ func (k *Disks) doubtTrail(t *trail, incoming bool) error {
 		return err
 	}
 	for i, d := range k.layout.Disks {
-		// A device has no times. It is trusted only from the end of a VM to the next secondary.
-		if d.Kind == disk.Replicated && t.Files[i].Modified == 0 && (!incoming || !t.Ended || boot != t.Boot) {
+		// A device has no times. It is trusted only from the end of a VM to the next secondary. A boot
+		// from it is blind, so a crosscheck checks what the trail says.
+		if d.Kind == disk.Replicated && t.Files[i].Modified == 0 && incoming && (!t.Ended || boot != t.Boot) {
 			return fmt.Errorf("it is not known whether the device %s was written", d.Path)
 		}
 	}
@@ -241,7 +208,7 @@ func (k *Disks) doubtFiles(t *trail) error {
 		return errors.New("a takeover or a copy of the disks was not finished")
 	}
 	for i, now := range k.images() {
-		if d := &k.layout.Disks[i]; d.Kind == disk.Replicated && (!t.Files[i].Is(now) || now.Modified < t.Files[i].Modified) {
+		if d := &k.layout.Disks[i]; d.Kind == disk.Replicated && (!t.Files[i].MayBe(now) || now.Modified < t.Files[i].Modified) {
 			return fmt.Errorf("%s was replaced, or set back to an older state", d.Path)
 		}
 	}
@@ -260,15 +227,18 @@ func (k *Disks) followTrail(ctx context.Context, q disk.QMP) {
 	if t == nil {
 		return
 	}
-	from := origin{Trail: t.Trail, With: t.With}
-	if !t.Ended {
-		from.Until = t.Until
-	}
-	k.learn(func(f *findings) { f.Origin = from })
-	if slices.Equal(t.Sizes, k.layout.Sizes()) {
-		if err := k.layout.RecordBoot(ctx, q, t.Trail); err != nil {
-			k.reportFullResync(err)
+	if t != noTrail {
+		from := origin{Trail: t.Trail, With: t.With}
+		if !t.Ended {
+			from.Until = t.Until
 		}
+		k.learn(func(f *findings) { f.Origin = from })
+	}
+	if !slices.Equal(t.Sizes, k.layout.Sizes()) {
+		t = noTrail
+	}
+	if err := k.layout.RecordBoot(ctx, q, t.Trail); err != nil {
+		k.reportFullResync(err)
 	}
 }
 
@@ -299,7 +269,10 @@ func (k *Disks) offerTrail() *disk.Trail {
 
 // findChanges returns where the other node's images may differ; nil if that may be anywhere.
 func (k *Disks) findChanges(ctx context.Context, q disk.QMP, talk *talker) *disk.Changes {
-	if known := k.known(); talk.trail == nil || known.Node != "" || known.Unknown != "" || k.InDoubt() { // damage is in no log
+	if known := k.known(); talk.trail == nil || talk.terms != nil || known.Node != "" || known.Unknown != "" || k.InDoubt() { // damage is in no log
+		return nil
+	}
+	if k.known().Origin != (origin{}) && k.Book.IsBootBlind() { // nothing has checked the trail of that boot
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, platform.StepTimeout)

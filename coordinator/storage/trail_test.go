@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"colod/coordinator/api"
@@ -230,4 +231,17 @@ func TestFailedLogEndsBothTrails(t *testing.T) {
 			t.Error("a trail is left")
 		}
 	}
+}
+
+// TestHungStateDirOnlyDelaysTheVM: it may write without a log once the lease of the trail's file has run out.
+func TestHungStateDirOnlyDelaysTheVM(t *testing.T) {
+	n := newTrailNode(t)
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		go n.removeTrailBy(func(string) error { <-t.Context().Done(); return nil })
+		synctest.Wait()
+		if n.removeTrail(); time.Since(began) <= images.LeaseTime || n.trail.Load() != nil {
+			t.Errorf("after %v the trail is %+v", time.Since(began), n.trail.Load())
+		}
+	})
 }

@@ -14,7 +14,9 @@ type Image struct {
 	Gaps []Gap  `json:"gaps,omitempty"`
 	Made uint64 `json:"made,omitempty"` // the generation in which it began as an empty disk, if that is known
 	// Booted is the generation of the last epoch that began with a boot, and not with a running VM.
-	Booted  uint64  `json:"booted,omitempty"`
+	Booted uint64 `json:"booted,omitempty"`
+	// Blind is the same for a boot from a block device or a moved file, whose times prove nothing.
+	Blind   uint64  `json:"blind,omitempty"`
 	Unheard Unheard `json:"unheard,omitempty"` // what it got after Epoch
 	// Copied says that a copy has filled it, and that the host has not taken the source's history
 	// yet. The host's newest epoch was Over then.
@@ -57,9 +59,10 @@ const (
 
 // Images are the records of all images that a host has of a VM.
 type Images struct {
-	List     []Image `json:"list,omitempty"`
-	Unusable bool    `json:"unusable,omitempty"` // the VM cannot simply be started from them
-	Damaged  string  `json:"damaged,omitempty"`  // the host whose images a comparison has found damaged
+	List        []Image `json:"list,omitempty"`
+	Unusable    bool    `json:"unusable,omitempty"`    // the VM cannot simply be started from them
+	Damaged     string  `json:"damaged,omitempty"`     // the host whose images a comparison has found damaged
+	Crosschecks bool    `json:"crosschecks,omitempty"` // the host can crosscheck the images of another one; not up to bbf56c3f
 }
 
 const (
@@ -117,6 +120,14 @@ func (s *Images) Find(disk int) *Image {
 		return &s.List[i]
 	}
 	return nil
+}
+
+// needsCrosscheckBy reports whether a host would have to ask for a crosscheck of these images, and cannot.
+func (s *Images) needsCrosscheckBy(r *Report) bool {
+	if s == nil || r.Head() == "" || r.Images != nil && r.Images.Crosschecks {
+		return false
+	}
+	return slices.ContainsFunc(s.List, func(i Image) bool { return i.Use != Removed && i.Blind > r.Head().Generation() })
 }
 
 func (s *Images) check() error {

@@ -176,9 +176,12 @@ func (t *Tracker) CheckTarget(host string) string {
 }
 
 // MayBeBetter reports whether a host with 0011e8a6 has to be told to keep its images. That release
-// has no records of them, and does not ask for a proof itself.
+// has no records of them, and does not ask for a proof itself. bbf56c3f has to be told after a blind boot.
 func (t *Tracker) MayBeBetter(host string) bool {
 	r := t.peers[host]
+	if r != nil && t.images.needsCrosscheckBy(r) {
+		return true
+	}
 	if r == nil || r.Images != nil || !t.HasDisks || r.Head() == "" && t.history.findHolder(host).Epoch == "" {
 		return false
 	}

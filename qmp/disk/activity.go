@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,10 +9,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
+	"time"
 
 	"colod/internal/sys/activity"
 	"colod/internal/sys/nbd"
 	"colod/internal/sys/netconn"
+	"colod/internal/util/patience"
 )
 
 // The activity log names the regions in which the two images may differ after the loss of the
@@ -31,6 +35,8 @@ type Activity struct {
 	session string
 	log     *activity.Log
 	server  *netconn.Group
+	toll    activity.Toll
+	failure atomic.Pointer[error] // of the log; it is not used after that
 
 	// opening is held from the choice of ranges until QEMU has opened them, and for a rotation of the
 	// log. Otherwise a range of the retired generation could be opened in the trap of the next one.
@@ -68,7 +74,7 @@ func (l *Layout) LogActivity(ctx context.Context, q QMP, session, sock string, f
 	sinks := map[string]nbd.Sink{}
 	for _, i := range l.replicated() {
 		sinks[exportName(i)] = nbd.Sink{Size: l.size(i), Written: func(r nbd.Range) error {
-			if err := log.Mark(i, r); err != nil {
+			if err := a.markWrite(i, r); err != nil {
 				failed(err)
 			}
 			return nil
@@ -84,6 +90,22 @@ func (l *Layout) LogActivity(ctx context.Context, q QMP, session, sock string, f
 		}
 	}
 	return a, a.replaceTraps(ctx, q)
+}
+
+// markWait is how long a write waits for the log. It is shorter than a QEMU may stand still.
+const markWait = 3 * time.Second
+
+func (a *Activity) markWrite(disk int, r nbd.Range) error {
+	if err := a.failure.Load(); err != nil {
+		return *err
+	}
+	began := time.Now()
+	err := patience.Limit(markWait, func() error { return a.log.Mark(disk, r) })
+	if err = cmp.Or(err, a.toll.AddWait(began, time.Now())); err != nil {
+		err = fmt.Errorf("state_dir: %w", err)
+		a.failure.Store(&err)
+	}
+	return err
 }
 
 func (a *Activity) accept(listener net.Listener, sinks map[string]nbd.Sink) {

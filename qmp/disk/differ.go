@@ -48,7 +48,7 @@ func (l *Layout) compare(ctx context.Context, q QMP, s *Sync) (since string, err
 	defer func() { s.read = c.mine.read.Load() }()
 	defer c.mine.end()
 	err = l.compareDisks(ctx, q, s, c, session)
-	if errors.Is(err, ErrUnexplained) && !s.Changes.Strict {
+	if errors.Is(err, ErrUnexplained) && s.Changes != nil && !s.Changes.Strict {
 		s.Changes = nil
 		if err = l.EndVerify(ctx, q); err == nil {
 			err = l.compareDisks(ctx, q, s, c, session)
@@ -125,6 +125,7 @@ func (l *Layout) compareDisk(ctx context.Context, q QMP, s *Sync, c *comparison,
 	if s.Changes != nil {
 		w, size = s.Changes.walk(i, image)
 	}
+	w.all = w.all || s.isCrosschecked(i)
 	w.admit = func(underWay int) bool { return s.load.admit(ctx, underWay) }
 	most, err := c.disk(i, image, w, func(parts []nbd.Range) error {
 		differs = append(differs, parts...)
@@ -133,9 +134,13 @@ func (l *Layout) compareDisk(ctx context.Context, q QMP, s *Sync, c *comparison,
 		s.tell(Progress{Disk: i, Done: done, Total: size, Compared: true})
 	})
 	var written []obj
-	if err == nil && s.Changes != nil {
+	switch {
+	case err != nil:
+	case s.isCrosschecked(i):
+		err = l.crosscheckDisk(ctx, q, s, i, differs)
+	case s.Changes != nil:
 		written, err = l.explain(ctx, q, s, i, differs)
-	} else if err == nil {
+	default:
 		err = l.unexpected(ctx, q, s, i, differs, found)
 	}
 	if err != nil {

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"colod/internal/sys/activity"
+	"colod/internal/sys/crosscheck"
 	"colod/internal/sys/nbd"
 	"colod/internal/test/must"
 	"colod/internal/test/nbdtest"
@@ -198,6 +199,20 @@ func TestDifferenceNeedsARecord(t *testing.T) {
 		_, err := l.explain(t.Context(), withBitmaps(nodeBase(0), "s"+givenSuffix, 1), s, 0, []nbd.Range{{Off: off, Len: blockSize}})
 		if !errors.Is(err, want) {
 			t.Errorf("a difference at %d: %v, want %v", off, err, want)
+		}
+	}
+	log, err := activity.Create(filepath.Join(dir, "log"), "s", l.Sizes())
+	must.OK(t, err)
+	must.OK(t, errors.Join(log.Mark(0, nbd.Range{Len: 1}), log.Close()))
+	logged, err := os.ReadFile(filepath.Join(dir, "log"))
+	must.OK(t, err)
+	for excuse, passing := range map[crosscheck.Excuse][]int64{crosscheck.Nowhere: nil, crosscheck.Written: {1 << 20}, crosscheck.Logged: {0, 1 << 20}} {
+		s.Crosscheck = &crosscheck.Crosscheck{Terms: crosscheck.Terms{0: excuse}, Logs: [][]byte{nil, logged}}
+		for _, off := range []int64{0, 1 << 20, 3 << 20} {
+			err := l.crosscheckDisk(t.Context(), withBitmaps(nodeBase(0), "s"+givenSuffix, 1), s, 0, []nbd.Range{{Off: off, Len: blockSize}})
+			if (err == nil) != slices.Contains(passing, off) {
+				t.Errorf("a difference at %d, excused if %s: %v", off, excuse, err)
+			}
 		}
 	}
 }

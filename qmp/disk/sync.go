@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+
+	"colod/internal/sys/crosscheck"
 )
 
 // Progress of a synchronisation.
@@ -42,6 +44,8 @@ type Sync struct {
 	// Given is the session by which the guest came to this node, if the other images were equal to those here then, and have not been
 	// written by others since. Start returns a [*DamageError] if more differs than what was written here.
 	Given string
+	// Crosscheck, if set, has to pass before anything is copied. It needs Compare, and neither Since nor Changes.
+	Crosscheck *crosscheck.Crosscheck
 	// Attach, if set, is called before the first of the other node's images takes part in every write.
 	Attach func()
 	// Progress, if set, is told from time to time. It must not block.
@@ -100,6 +104,14 @@ func (l *Layout) Start(ctx context.Context, q QMP, s Sync) (Copied, error) {
 		}
 		if errors.Is(done.Whole, ErrUnexplained) {
 			return done, done.Whole
+		}
+	}
+	if s.Crosscheck != nil {
+		if !done.Compared {
+			return done, cmp.Or(done.Whole, errors.New("the images were not compared"))
+		}
+		if err := s.Crosscheck.Passed(); err != nil {
+			return done, err
 		}
 	}
 	done.Changed = s.Since != "" && len(s.all) == 0

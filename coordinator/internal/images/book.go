@@ -18,6 +18,8 @@ import (
 
 	"colod/coordinator/statefile"
 	"colod/internal/identity"
+	"colod/internal/sys/crosscheck"
+	"colod/internal/sys/procstat"
 	"colod/qmp/disk"
 )
 
@@ -31,6 +33,10 @@ type record struct {
 	// that its source did not have in the epoch PartOf, which is "" if no source has named one.
 	Partial bool           `json:"partial,omitempty"`
 	PartOf  identity.Epoch `json:"part_of,omitempty"`
+	// Seal is that of a block device as its last QEMU left it, in the host's boot Boot.
+	Seal       string          `json:"seal,omitempty"`
+	Boot       string          `json:"boot,omitempty"`
+	Crosscheck crosscheckState `json:"crosscheck,omitempty"`
 }
 
 // note has all records of a VM. STORED FORMAT: earlier releases read Files and Ended, and drop the
@@ -70,6 +76,7 @@ type Options struct {
 // and may wait for the disk unless they say otherwise.
 type Book struct {
 	Options
+	boot     string                          // of this host
 	own      atomic.Pointer[identity.Report] // of this host
 	report   atomic.Pointer[identity.Images] // as published last
 	damaged  atomic.Pointer[string]          // the host whose images are
@@ -82,6 +89,7 @@ type Book struct {
 	inUse    bool             // a QEMU of this colod has the images
 	labeled  identity.History // the last one that the records have followed
 	sound    []File           // the images that were as recorded when the present launch began
+	terms    crosscheck.Terms // of the present launch
 	vanished File             // the last image whose loss has made an event
 	spare    []File           // the former images that are proven to be ancestors
 }
@@ -91,6 +99,7 @@ func locateNote(l *disk.Layout) string { return filepath.Join(l.Dir, "files.json
 // Open reads the records. Without any that can be read, nothing is known of the images.
 func Open(o Options) *Book {
 	b := &Book{Options: o, labeled: o.History}
+	b.boot, _ = procstat.Boot() // without it, no copy is made at all
 	b.own.Store(&identity.Report{History: o.History})
 	b.damaged.Store(new(string))
 	head := o.History.Head()
@@ -180,9 +189,10 @@ func (b *Book) change(do func()) {
 // followHistory gives the images that a QEMU has the host's newest epoch.
 func (b *Book) followHistory() {
 	h := &b.own.Load().History
+	isNewEpoch := b.inUse && h.Head() != b.labeled.Head()
 	for i := range b.note.Files {
 		r := &b.note.Files[i]
-		if b.inUse && h.Head() != "" && h.Head() != b.labeled.Head() {
+		if isNewEpoch && h.Head() != "" {
 			r.Epoch, r.Unheard, r.Copied, r.Over = h.Head(), h.Unheard, false, ""
 		}
 		if r.Epoch == h.Head() && h.Unheard != b.labeled.Unheard { // the machine may learn of the VM's end last
@@ -192,7 +202,7 @@ func (b *Book) followHistory() {
 			r.AddGap(identity.Gap{Before: r.Epoch.Generation()})
 		}
 	}
-	if b.inUse && h.Head() != b.labeled.Head() {
+	if isNewEpoch {
 		g, _ := b.Layout.Ledger() // one that cannot be read stops each start
 		b.note.Overlaid = b.note.Overlaid || g.Promoted
 	}
@@ -200,9 +210,9 @@ func (b *Book) followHistory() {
 }
 
 func (b *Book) publish(all []finding) {
-	report := &identity.Images{Damaged: *b.damaged.Load(), Unusable: b.findWorth(all).Lost != ""}
+	report := &identity.Images{Crosschecks: true, Damaged: *b.damaged.Load(), Unusable: b.findWorth(all).Lost != ""}
 	for _, f := range all {
-		if f.disk.Kind == disk.Replicated {
+		if f.isReplicated() {
 			report.List = append(report.List, f.describe())
 		}
 	}

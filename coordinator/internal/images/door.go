@@ -10,6 +10,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/internal/identity"
+	"colod/internal/sys/crosscheck"
 	"colod/internal/util/wiretext"
 	"colod/qmp/disk"
 )
@@ -34,55 +35,93 @@ func (c Copy) isDoubted() bool {
 	return c.Keep || c.Hold && (c.From.Report == nil || c.From.Images == nil)
 }
 
-// Judge returns why the image of each disk has to outlast a copy; nil if none has to.
-func (b *Book) Judge(c Copy) map[int]string {
+// Verdict is what the images here need before a copy. At most one of its maps is set.
+type Verdict struct {
+	Precious map[int]string   // why the image of a disk has to outlast the copy
+	Terms    crosscheck.Terms // on which the source may overwrite them
+}
+
+// IsProven reports whether the images need nothing.
+func (v Verdict) IsProven() bool { return v.Precious == nil && v.Terms == nil }
+
+// Judge decides on the images before a copy. They get a crosscheck only if that can prove all of them.
+func (b *Book) Judge(c Copy) Verdict {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	all := b.examine()
 	b.publish(all)
-	own := *b.own.Load()
-	own.Images = b.report.Load()
-	unproven := identity.Judge(identity.Side{Host: b.Host, Report: &own}, c.From, false).Unproven
-	g, _ := b.Layout.Ledger() // one that cannot be read proves nothing
-	var precious map[int]string
+	precious, terms := map[int]string{}, crosscheck.Terms{}
 	for i, f := range all {
-		why := unproven[i]
-		isPartial := f.record.Partial && f.record.mayBe(f.now) && (g.Copying != "" || g.Aside)
-		if isPartial { // its former data passed this door
-			why = ""
+		why := b.explainUnproven(&f, f.describe(), c)
+		if why == "" && f.needsCrosscheck(c.From) && !b.isGivenUp(c.From) {
+			why = f.explainUnchecked(c.From.Host)
 		}
-		if why == "" && f.record.Partial {
-			why = b.judgePart(i, f.record.PartOf, c.From)
-		}
-		isAllCopied := f.record.Copied && f.record.Over == own.Head() || isPartial && f.record.Doubt == doubtEmpty
-		if why == "" && c.isDoubted() && !isAllCopied {
-			why = "the VM's disks on host " + c.From.Host + " are damaged, or may be"
-		}
-		if why == "" || f.disk.Kind != disk.Replicated || f.disk.IsEmpty() {
+		if why == "" || !f.isReplicated() || f.disk.IsEmpty() {
 			continue
 		}
-		if precious == nil {
-			precious = map[int]string{}
-		}
 		precious[i] = why
+		if excuse := f.chooseExcuse(c); excuse != "" && b.explainUnproven(&f, f.describeNotes(), c) == "" {
+			terms[i] = excuse
+		}
 	}
-	return precious
+	switch len(precious) {
+	case 0:
+		return Verdict{}
+	case len(terms):
+		return Verdict{Terms: terms}
+	}
+	return Verdict{Precious: precious}
 }
 
-// judgePart returns why half a copy of disk i has to be kept, or "". No VM can start from it, but it
-// may be all that is left of what its source had. So it needs the same proof as a whole copy.
-func (b *Book) judgePart(i int, of identity.Epoch, source identity.Side) string {
-	if of == "" || source.Report != nil && source.Head() == of {
+// describeNotes returns the image without those doubts about its file that a crosscheck can end.
+func (f *finding) describeNotes() identity.Image {
+	image := f.describe()
+	if image.Doubt == doubtReplaced || image.Doubt == doubtChanged {
+		image.Doubt = ""
+	}
+	return image
+}
+
+func isUnfinished(g disk.Ledger) bool { return g.Copying != "" || g.Aside }
+
+// explainUnproven returns why the notes do not prove an image to be an ancestor of the source's, or "".
+func (b *Book) explainUnproven(f *finding, image identity.Image, c Copy) (why string) {
+	r := &f.record
+	g, _ := b.Layout.Ledger() // one that cannot be read proves nothing
+	isHalfCopy := r.Partial && r.MayBe(f.now) && isUnfinished(g)
+	if !isHalfCopy { // or its former data has passed this door
+		why = b.askJudge(image, c.From)
+	}
+	isFresh := r.Copied && r.Over == b.own.Load().Head()
+	hasOnlyCopiedData := isFresh || isHalfCopy && r.Doubt == doubtEmpty
+	if why = cmp.Or(why, b.judgePart(r, c.From)); why == "" && c.isDoubted() && !hasOnlyCopiedData {
+		return "the VM's disks on host " + c.From.Host + " are damaged, or may be"
+	}
+	return why
+}
+
+func (b *Book) askJudge(image identity.Image, source identity.Side) string {
+	own := *b.own.Load()
+	own.Images = &identity.Images{List: []identity.Image{image}, Damaged: *b.damaged.Load()}
+	return identity.Judge(identity.Side{Host: b.Host, Report: &own}, source, false).Unproven[image.Disk]
+}
+
+// judgePart returns why half a copy has to be kept, or "". No VM can start from it, but it may be all
+// that is left of what its source had. So it needs the same proof as a whole copy.
+func (b *Book) judgePart(r *record, source identity.Side) string {
+	if r.PartOf == "" || source.Report != nil && source.Head() == r.PartOf {
 		return ""
 	}
-	own := *b.own.Load()
-	own.Images = &identity.Images{List: []identity.Image{{Disk: i, Epoch: of, Copied: true, Over: own.Head()}}}
-	return identity.Judge(identity.Side{Host: b.Host, Report: &own}, source, false).Unproven[i]
+	return b.askJudge(identity.Image{Disk: r.Disk, Epoch: r.PartOf, Copied: true, Over: b.own.Load().Head()}, source)
 }
 
 // MakeWay renames the images before a copy, if [Book.Judge] has found one precious. All go together if
 // they can, because the disks of a VM belong together.
-func (b *Book) MakeWay(c Copy, precious map[int]string) error {
+func (b *Book) MakeWay(c Copy, v Verdict) error {
+	if v.Terms != nil {
+		b.beginCrosscheck(v.Terms)
+	}
+	precious := v.Precious
 	if c.isDoubted() {
 		b.mu.Lock()
 		b.spare = nil
@@ -93,14 +132,13 @@ func (b *Book) MakeWay(c Copy, precious map[int]string) error {
 	}
 	g, _ := b.Layout.Ledger() // SetAside reports an error
 	// The ledger alone cannot make a precious image half a copy, whose former image would do for it.
-	isUnfinished := g.Copying != "" || g.Aside
 	strange, before := b.ListStrange(), Stat(b.Layout)
 	for i := range strange {
-		strange[i] = precious[i] != "" && (strange[i] || isUnfinished) || precious != nil && g.Copying != ""
+		strange[i] = precious[i] != "" && (strange[i] || isUnfinished(g)) || precious != nil && g.Copying != ""
 	}
 	err := b.DropFormer()
 	defer b.announceKept(b.ListKept())
-	if err == nil && precious != nil && isUnfinished {
+	if err == nil && precious != nil && isUnfinished(g) {
 		_, err = b.Layout.KeepAside()
 	}
 	if err == nil {
@@ -114,7 +152,7 @@ func (b *Book) MakeWay(c Copy, precious map[int]string) error {
 	}
 	b.noteAside(before, precious)
 	switch {
-	case err == nil, precious == nil, !errors.Is(err, disk.ErrCannotKeep):
+	case precious == nil, !errors.Is(err, disk.ErrCannotKeep):
 		return err
 	case c.Overwrite:
 		b.Say("the images here that cannot be kept are overwritten, as an operator has decided")
@@ -138,7 +176,7 @@ func (b *Book) noteAside(before []File, precious map[int]string) {
 				continue
 			}
 			why := cmp.Or(precious[i], "it belongs with another disk's image that is kept")
-			if f.record.Partial && f.record.mayBe(before[i]) {
+			if f.record.Partial && f.record.MayBe(before[i]) {
 				why += " (it is an unfinished copy, so use it only to rescue files)"
 			}
 			b.note.Kept = append([]keptNote{{File: before[i], Reason: why, Time: time.Now()}}, b.note.Kept[:min(len(b.note.Kept), maxKeptNotes-1)]...)
@@ -157,7 +195,7 @@ func (b *Book) BeginCopy(source *identity.Report) (undo func()) {
 		was = slices.Clone(b.note.Files)
 		for i := range b.note.Files {
 			r := &b.note.Files[i]
-			if r.Partial = true; source != nil {
+			if r.Partial, r.Crosscheck = true, crosscheckNone; source != nil {
 				r.PartOf = source.Head()
 			}
 		}
@@ -165,7 +203,8 @@ func (b *Book) BeginCopy(source *identity.Report) (undo func()) {
 	return func() {
 		b.change(func() {
 			for i := range min(len(was), len(b.note.Files)) {
-				b.note.Files[i].Partial, b.note.Files[i].PartOf = was[i].Partial, was[i].PartOf
+				r := &b.note.Files[i]
+				r.Partial, r.PartOf, r.Crosscheck = was[i].Partial, was[i].PartOf, was[i].Crosscheck
 			}
 		})
 	}
@@ -188,7 +227,7 @@ func (b *Book) EndCopy(from identity.Side) error {
 			}
 			r.Epoch = from.Head()
 			if source := from.Images.Find(i); source != nil {
-				r.Gaps, r.Made, r.Booted = source.Gaps, source.Made, source.Booted
+				r.Gaps, r.Made, r.Booted, r.Blind = source.Gaps, source.Made, source.Booted, source.Blind
 				if differing := from.Images.Damaged; differing != "" && differing != b.Host && differing != from.Host {
 					r.AddGap(identity.Gap{Before: from.Head().Generation()}) // that host may have the right data
 				}

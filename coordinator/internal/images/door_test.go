@@ -20,7 +20,7 @@ import (
 	"colod/qmp/disk"
 )
 
-const imageSize = 1 << 20
+const imageSize = 128 << 10
 
 // host has real notes and image files, and goes through the steps of the daemon.
 type host struct {
@@ -362,7 +362,7 @@ func TestNoteOfTheLastRelease(t *testing.T) {
 func TestSpoiledImageStartsNothing(t *testing.T) {
 	a, _ := newPair(t, "system")
 	must.OK(t, os.Truncate(a.path("system"), imageSize/2))
-	if a.restart(); !strings.Contains(a.Examine(true).Lost, "and had 1048576") {
+	if a.restart(); !strings.Contains(a.Examine(true).Lost, "and had 131072") {
 		t.Errorf("%+v", a.Examine(true))
 	}
 }
@@ -429,7 +429,7 @@ func TestEarlierSourceThatDoubts(t *testing.T) {
 	b.NoteLeft()
 	a.begin("3.a")
 	c := Copy{From: a.side(), Hold: true}
-	if c.From.Images = nil; b.Judge(c) == nil {
+	if c.From.Images = nil; b.Judge(c).IsProven() {
 		t.Error("the image would be deleted after the copy")
 	}
 }
@@ -459,7 +459,7 @@ func TestPreciousImageIsKeptBesideADevice(t *testing.T) {
 		if overwrite {
 			precious[0] = "why"
 		}
-		must.OK(t, b.MakeWay(Copy{Overwrite: overwrite}, precious))
+		must.OK(t, b.MakeWay(Copy{Overwrite: overwrite}, Verdict{Precious: precious}))
 		b.expectKept("unknown")
 	}
 }

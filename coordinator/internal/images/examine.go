@@ -11,11 +11,27 @@ import (
 	"colod/qmp/disk"
 )
 
+// fileState is what the file at a disk's path is beside its record.
+type fileState uint8
+
+const (
+	fileInUse    fileState = iota // by a QEMU of this colod, or only for reading
+	fileAsLeft                    // by the last QEMU, whose end colod has seen
+	fileUnseen                    // colod has not seen that end, or it is a device from before the host's boot
+	fileMoved                     // another file in another place, with the recorded time
+	fileChanged                   // written by something else than the VM
+	fileReplaced                  // another file
+	fileMissing
+	fileAdded   // of a disk that the VM has not had here
+	fileUnknown // its record is lost
+)
+
 // finding is the image of one disk beside its record.
 type finding struct {
 	disk   *disk.Disk
 	record record // with Disk and Use as they are now
 	now    File
+	state  fileState
 	doubt  string // why the file may not be what the record describes
 	// strange says why the VM must not start from it unasked: it is another file, or plainly spoiled.
 	strange string
@@ -30,6 +46,8 @@ const (
 	doubtEmpty    = "no copy has filled it"
 )
 
+func (f *finding) isReplicated() bool { return f.disk.Kind == disk.Replicated }
+
 func (f *finding) describe() identity.Image {
 	image := f.record.Image
 	image.Doubt = f.doubt
@@ -42,8 +60,9 @@ func (b *Book) examine() []finding {
 	for i, now := range Stat(b.Layout) {
 		f := finding{disk: &b.Layout.Disks[i], now: now}
 		f.record = b.findRecord(i, now)
-		if f.doubt = f.record.Doubt; f.disk.Kind == disk.Replicated && !b.inUse {
-			b.compareFile(&f)
+		if f.doubt = f.record.Doubt; f.isReplicated() && !b.inUse {
+			f.state = b.classifyFile(&f)
+			b.judgeFile(&f)
 		}
 		all[i] = f
 	}
@@ -74,29 +93,67 @@ func (b *Book) findRecord(i int, now File) record {
 	return record{Image: identity.Image{Disk: i}}
 }
 
-func (b *Book) compareFile(f *finding) {
-	r, now, path := &f.record, f.now, f.disk.Path
-	replaced := path + " is not the file that the VM used here last"
+// hasRecordedTime reports whether a file looks as its last QEMU left it.
+func (r *record) hasRecordedTime(now File) bool {
+	return !r.Open && now.Modified == r.Modified && now.Length >= r.Length
+}
+
+func (b *Book) classifyFile(f *finding) fileState {
+	r, now := &f.record, f.now
+	isElsewhere := r.Path != f.disk.Path || r.Device != now.Device
 	switch {
 	case now.Inode == 0:
-		if f.strange = path + " does not exist"; r.Use != identity.Added {
+		return fileMissing
+	case r.Use == identity.Added:
+		return fileAdded
+	case r.Inode == 0:
+		return fileUnknown
+	case !r.MayBe(now) && isElsewhere && r.hasRecordedTime(now):
+		return fileMoved
+	case !r.MayBe(now):
+		return fileReplaced
+	case now.isDevice():
+		return b.classifyDevice(f)
+	case r.hasRecordedTime(now):
+		return fileAsLeft
+	case !r.Open, now.Modified < r.Modified, b.WasChanged():
+		return fileChanged
+	}
+	return fileUnseen
+}
+
+func (b *Book) classifyDevice(f *finding) fileState {
+	switch r := &f.record; {
+	case r.Seal == "":
+		return fileUnseen
+	case r.Seal != readSeal(f.disk.Path):
+		return fileChanged
+	case r.Boot != b.boot, !r.Is(f.now):
+		return fileUnseen
+	}
+	return fileAsLeft
+}
+
+// judgeFile sets what the file's state says against it.
+func (b *Book) judgeFile(f *finding) {
+	r, replaced := &f.record, f.disk.Path+" is not the file that the VM used here last"
+	switch {
+	case f.state == fileMissing:
+		if f.strange = f.disk.Path + " does not exist"; r.Use != identity.Added {
 			f.doubt = doubtMissing
 		}
-	case r.Use == identity.Added:
-	case r.Inode == 0:
+	case f.state == fileUnknown:
 		// If only the record is lost, the history still speaks for the image.
 		if f.doubt = doubtUnknown; r.Epoch == "" || isBlank(f.disk) {
 			f.strange = replaced
 		}
-	case !r.mayBe(now):
+	case f.state == fileReplaced:
 		f.doubt, f.strange = doubtReplaced, replaced
-	case r.Doubt == doubtEmpty:
+	case r.Doubt == doubtEmpty, r.Doubt == doubtReplaced:
 		f.strange = replaced
-	case !r.Open && !now.isDevice() && now.Modified == r.Modified && now.Length >= r.Length:
-	default:
-		f.strange = findSpoil(f)
-		changed := !now.isDevice() && (!r.Open || now.Modified < r.Modified || b.WasChanged())
-		if f.strange != "" || changed && !(r.Open && b.Layout.InUse()) {
+	case f.state != fileAsLeft:
+		isLeftRunning := func() bool { return r.Open && b.Layout.InUse() }
+		if f.strange = findSpoil(f); f.strange != "" || f.state == fileChanged && !isLeftRunning() {
 			f.doubt = doubtChanged
 		}
 	}
@@ -177,7 +234,7 @@ func (b *Book) ListStrange() []bool {
 func listStrange(all []finding) []bool {
 	strange := make([]bool, len(all))
 	for i, f := range all {
-		strange[i] = f.strange != "" || f.disk.Kind == disk.Replicated && f.record.Use == identity.Added
+		strange[i] = f.strange != "" || f.isReplicated() && f.record.Use == identity.Added
 	}
 	return strange
 }

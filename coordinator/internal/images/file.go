@@ -1,6 +1,9 @@
 package images
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
+	"io"
 	"os"
 	"syscall"
 
@@ -30,8 +33,8 @@ func (f File) Is(now File) bool {
 
 func (f File) isDevice() bool { return f.Inode != 0 && f.Modified == 0 }
 
-// mayBe is Is, but takes any two block devices for the same: their nodes are made at each boot.
-func (f File) mayBe(now File) bool { return f.isDevice() && now.isDevice() || f.Is(now) }
+// MayBe is Is, but takes any two block devices for the same: their nodes are made at each boot.
+func (f File) MayBe(now File) bool { return f.isDevice() && now.isDevice() || f.Is(now) }
 
 // Stat looks at the images of all disks. One that is absent has the inode 0.
 func Stat(l *disk.Layout) []File {
@@ -79,4 +82,17 @@ func measureFiles(l *disk.Layout) []File {
 		}
 	}
 	return files
+}
+
+// sealSize covers a partition table, and the label of the file system in the first partition.
+const sealSize = 2 << 20
+
+// readSeal returns a digest of the beginning of a device. One that cannot be read has the digest of less.
+func readSeal(path string) string {
+	sum := sha256.New()
+	if f, err := os.Open(path); err == nil {
+		defer f.Close()
+		_, _ = io.CopyN(sum, f, sealSize)
+	}
+	return hex.EncodeToString(sum.Sum(nil)[:16])
 }

@@ -29,7 +29,7 @@ func (b *Book) CheckMounts() error {
 	defer b.mu.Unlock()
 	for _, f := range b.examine() {
 		r, d := f.record, f.disk
-		if f.doubt != doubtMissing || r.Inode == 0 || r.isDevice() || r.Path != d.Path {
+		if f.doubt != doubtMissing || r.isDevice() || r.Path != d.Path {
 			continue
 		}
 		leadsThere := realpath.IsWithin(realpath.Resolve(d.Path), r.Mount) // not if its link was removed
@@ -57,7 +57,7 @@ func (b *Book) FindDisplaced() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for i, r := range b.note.Files[:min(len(files), len(b.note.Files))] {
-		if d := &b.Layout.Disks[i]; b.inUse && d.Kind == disk.Replicated && !r.mayBe(files[i]) {
+		if d := &b.Layout.Disks[i]; b.inUse && d.Kind == disk.Replicated && !r.MayBe(files[i]) {
 			return d.Path
 		}
 	}

@@ -24,7 +24,7 @@ func (b *Book) rewrite(all []finding, edit func(r *record, f *finding)) {
 func (b *Book) BeginLaunch() {
 	b.change(func() {
 		all := b.examine()
-		b.sound = nil
+		b.sound, b.terms = nil, nil
 		for i, f := range all {
 			switch {
 			case f.doubt == "":
@@ -42,7 +42,7 @@ func (b *Book) NoteOwnWrites() {
 	b.change(func() {
 		for i, f := range b.examine() {
 			if i < len(b.note.Files) && !f.record.Open && f.record.Is(f.now) && slices.ContainsFunc(b.sound, f.now.Is) {
-				b.note.Files[i].Modified = f.now.Modified
+				closeRecord(&b.note.Files[i], f.now)
 			}
 		}
 	})
@@ -53,6 +53,11 @@ func (b *Book) NoteOwnWrites() {
 // images that the VM has had may have changed.
 func (b *Book) Boot(isVouched bool) (changed bool) {
 	return b.noteGaps(b.own.Load().Head().Generation(), isVouched)
+}
+
+// IsBootBlind reports whether the last boot has to be followed by a crosscheck.
+func (b *Book) IsBootBlind() bool {
+	return slices.ContainsFunc(b.Report().List, func(i identity.Image) bool { return i.Blind != 0 && i.Blind == i.Booted })
 }
 
 // Replace registers that the images are about to become a snapshot, as in a rollback. Their
@@ -69,7 +74,8 @@ func (b *Book) noteGaps(generation uint64, isVouched bool) (changed bool) {
 		all := b.examine()
 		for i, f := range all {
 			r := &all[i].record
-			isUnsure := f.disk.Kind == disk.Replicated && (f.doubt != "" || r.Open && !isVouched && !b.isLeased(&f))
+			isUnaccounted := r.Open && !isVouched && !b.isLeased(&f)
+			isUnsure := f.isReplicated() && (f.doubt != "" || isUnaccounted)
 			if isUnsure || r.Use == identity.Added {
 				r.AddGap(identity.Gap{Before: generation})
 			}
@@ -77,7 +83,9 @@ func (b *Book) noteGaps(generation uint64, isVouched bool) (changed bool) {
 				r.Made = generation
 			}
 			r.Rejoin(&b.own.Load().History, generation)
-			r.Booted = generation
+			if r.Booted = generation; f.now.isDevice() || f.state == fileMoved || r.Crosscheck != crosscheckNone {
+				r.Blind = generation
+			}
 			changed = changed || isUnsure && b.note.Files != nil
 		}
 		b.rewrite(all, func(*record, *finding) {})
@@ -104,11 +112,12 @@ func (b *Book) NoteOpened(incoming, isOpen bool) {
 		b.rewrite(b.examine(), func(r *record, f *finding) {
 			switch now := files[r.Disk]; {
 			case !incoming:
-				*r = record{Path: r.Path, Image: identity.Image{Disk: r.Disk, Epoch: head, Gaps: r.Gaps, Made: r.Made, Booted: r.Booted}}
+				*r = record{Path: r.Path, Image: identity.Image{Disk: r.Disk, Epoch: head, Gaps: r.Gaps, Made: r.Made, Booted: r.Booted, Blind: r.Blind}}
+			case b.terms[r.Disk] != "": // the record has its doubts
 			case !slices.ContainsFunc(b.sound, now.Is) || r.Use == identity.Added:
-				r.Image = identity.Image{Disk: r.Disk, Doubt: doubtEmpty}
+				r.Image, r.Crosscheck = identity.Image{Disk: r.Disk, Doubt: doubtEmpty}, crosscheckNone
 			}
-			r.File, r.Open, r.Mount = files[r.Disk], isOpen, findMount(r.Path)
+			r.File, r.Open, r.Mount, r.Seal = files[r.Disk], isOpen, findMount(r.Path), ""
 		})
 		b.inUse, b.note.Overlaid = isOpen, false
 		b.shutDown.Store(false)
@@ -120,7 +129,7 @@ func (b *Book) NoteAdopted() {
 	files := measureFiles(b.Layout)
 	b.change(func() {
 		b.rewrite(b.examine(), func(r *record, f *finding) {
-			isRecorded := r.mayBe(files[r.Disk])
+			isRecorded := r.MayBe(files[r.Disk])
 			isLost := !r.Open || !isRecorded // the record of this launch
 			if isLost {
 				r.AddGap(identity.Gap{Before: b.own.Load().Head().Generation() + 1})
@@ -129,7 +138,7 @@ func (b *Book) NoteAdopted() {
 				return // QEMU has another file than the one under the path
 			}
 			if r.Mount = findMount(r.Path); isLost {
-				r.File, r.Open, r.Use = files[r.Disk], true, identity.InUse
+				r.File, r.Open, r.Use, r.Seal = files[r.Disk], true, identity.InUse, ""
 			}
 		})
 		b.inUse = true
@@ -158,11 +167,19 @@ func (b *Book) NoteLeft() (areSame bool) {
 		if !areSame {
 			return
 		}
-		for i := range files { // not the length: what the VM has added may not be on the disk
-			b.note.Files[i].Modified, b.note.Files[i].Open = files[i].Modified, false
+		for i := range files {
+			b.note.Files[i].Boot = b.boot
+			closeRecord(&b.note.Files[i], files[i])
 		}
 	})
 	return areSame
+}
+
+// closeRecord notes what shows a later write. That is not the length: what the VM has added may not be on the disk.
+func closeRecord(r *record, now File) {
+	if r.Modified, r.Open = now.Modified, false; now.isDevice() {
+		r.Seal = readSeal(r.Path)
+	}
 }
 
 // NoteReleased registers that the QEMU which has the images runs on without colod.

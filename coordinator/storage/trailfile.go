@@ -1,0 +1,99 @@
+package storage
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"colod/coordinator/internal/images"
+	"colod/coordinator/statefile"
+	"colod/internal/sys/procstat"
+	"colod/internal/util/atomicfile"
+	"colod/internal/util/patience"
+	"colod/qmp/disk"
+)
+
+// The trail changes in memory first, and its file follows. So a state_dir that hangs holds up only those
+// who need the file.
+
+const trailKind = "colod-trail-1"
+
+// removalWait outlasts the trail's lease. A write after that shows that the file no longer holds.
+const removalWait = images.LeaseTime + time.Second
+
+func (k *Disks) trailPath() string { return filepath.Join(k.layout.Dir, "trail.json") }
+
+// changeTrail saves what change makes of a copy of the trail, unless it returns false. Without a
+// trail, change gets an empty one.
+func (k *Disks) changeTrail(change func(*trail) bool) error {
+	boot, err := procstat.Boot()
+	if err != nil {
+		return err
+	}
+	k.trailing.Lock()
+	var t trail
+	if was := k.trail.Load(); was != nil {
+		t = *was
+	}
+	isChanged := change(&t)
+	if t.Boot = boot; isChanged {
+		k.trail.Store(&t) // the file may have it in spite of an error
+	}
+	k.trailing.Unlock()
+	if !isChanged {
+		return nil
+	}
+	return k.storeTrail(statefile.Remove)
+}
+
+// storeTrail makes the file what the trail is now.
+func (k *Disks) storeTrail(remove func(path string) error) error {
+	k.storing.Lock()
+	defer k.storing.Unlock()
+	if t := k.trail.Load(); t != nil {
+		return statefile.Write(k.trailPath(), trailKind, *t)
+	}
+	return remove(k.trailPath())
+}
+
+// removeTrail returns the trail that there was, or nil. If the file cannot be removed, its lease
+// still runs out.
+func (k *Disks) removeTrail() *trail { return k.removeTrailBy(statefile.Remove) }
+
+func (k *Disks) removeTrailBy(remove func(path string) error) *trail {
+	k.trailing.Lock()
+	t := k.trail.Swap(nil)
+	if t != nil {
+		done := make(chan struct{})
+		k.removed = done
+		go func() {
+			defer close(done)
+			if err := patience.Limit(removalWait, func() error { return k.storeTrail(remove) }); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				k.Log.Error().Err(errors.Join(err, k.voidLease(t))).Msg("cannot remove the note of when the disks were equal")
+			}
+		}()
+	}
+	removed := k.removed
+	k.trailing.Unlock()
+	if removed != nil {
+		<-removed
+	}
+	return t
+}
+
+// voidLease gives the images a durable ctime after a lease that has run out. QEMU's flushes leave that out.
+func (k *Disks) voidLease(t *trail) error {
+	if t.Ended || time.Now().UnixNano() <= t.Until {
+		return nil
+	}
+	return patience.Limit(removalWait, func() (err error) {
+		for _, d := range k.layout.Disks {
+			if d.Kind == disk.Replicated {
+				err = errors.Join(err, os.Chtimes(d.Path, time.Now(), time.Time{}), atomicfile.SyncFiles(d.Path))
+			}
+		}
+		return err
+	})
+}

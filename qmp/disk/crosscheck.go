@@ -1,0 +1,52 @@
+package disk
+
+import (
+	"context"
+	"strings"
+
+	"colod/internal/sys/activity"
+	"colod/internal/sys/crosscheck"
+	"colod/internal/sys/nbd"
+)
+
+func (s *Sync) isCrosschecked(i int) bool { return s.Crosscheck != nil && s.Crosscheck.Terms[i] != "" }
+
+// crosscheckDisk returns [ErrUnexplained] unless a record has each of the parts in which a disk differs.
+// It needs no trail: QEMU has bitmaps only since its last session, and the content shows whether the
+// other image is from then.
+func (l *Layout) crosscheckDisk(ctx context.Context, q QMP, s *Sync, i int, differs []nbd.Range) error {
+	if len(differs) > 0 && s.Crosscheck.Terms[i] == crosscheck.Nowhere {
+		return ErrUnexplained
+	}
+	ns, err := nodes(ctx, q)
+	if err != nil {
+		return err
+	}
+	var written []obj
+	differs = sorted(differs)
+	for _, node := range []string{nodeDisk(i), nodeBase(i)} {
+		for _, b := range ns[node].Bitmaps {
+			session, _, isRecord := parseBitmap(b.Name)
+			if isRecord {
+				written = append(written, bitmapOf(node, b.Name))
+			}
+			if session, hasMoved := strings.CutSuffix(session, givenSuffix); hasMoved && s.Crosscheck.Terms[i] == crosscheck.Logged {
+				_, differs = divide(differs, l.findLogged(s.Crosscheck.Logs, session, i))
+			}
+		}
+	}
+	if differs, err = unwritten(ctx, q, s, i, differs, written); len(differs) > 0 && err == nil {
+		return ErrUnexplained
+	}
+	return err
+}
+
+// findLogged returns the regions of a disk in that log which is of a session.
+func (l *Layout) findLogged(logs [][]byte, session string, i int) []nbd.Range {
+	for _, log := range logs {
+		if regions, err := activity.Parse(log, session, l.Sizes()); err == nil {
+			return regions[i]
+		}
+	}
+	return nil
+}
