@@ -78,7 +78,11 @@ func coverPairs(seed uint64) (chosen []sickCase) {
 
 // knownHarms are the cases in which protection is most likely to do harm.
 const knownHarms = `images,full,primary,copying-memory images,full,primary,maintenance images,full,both,protected
-	images,hung,secondary,copying-disks images,slow,secondary,protected images,failing,primary,unprotected`
+	images,hung,secondary,copying-disks images,slow,secondary,protected images,failing,primary,unprotected
+	state,hung,primary,protected processor,slow,secondary,protected`
+
+// sickSample is how many cases of the seed join those.
+const sickSample = 3
 
 // chooseSickCases returns those of COLOD_SICK. Without that, a campaign covers all pairs.
 func chooseSickCases(t *testing.T) (chosen []sickCase) {
@@ -86,7 +90,7 @@ func chooseSickCases(t *testing.T) (chosen []sickCase) {
 	if names == "" && long {
 		return coverPairs(seed)
 	} else if names == "" {
-		names = knownHarms
+		names, chosen = knownHarms, coverPairs(seed)[:sickSample]
 	}
 	all := listSickCases()
 	for name := range strings.FieldsSeq(names) {

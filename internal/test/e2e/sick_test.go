@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"colod/internal/lab"
 	"colod/internal/test/must"
+	"colod/internal/test/testlen"
 )
 
 const (
@@ -109,10 +111,31 @@ func (s *sickLab) makeSick(t *testing.T, c sickCase) {
 	}
 }
 
-// isNeeded reports whether an unprotected VM would need the sick part too. After a takeover it has the secondary's.
+// isNeeded reports whether an unprotected VM would need the sick part too. After a takeover it has the
+// secondary's, whose state_dir holds a part of its disks at first.
 func (c sickCase) isNeeded() bool {
 	host := map[bool]string{false: "primary", true: "secondary"}[c.state == "taking-over"]
-	return c.part != lab.StateDisk && (c.host == host || c.host == "both")
+	return (c.part != lab.StateDisk || c.state == "taking-over") && (c.host == host || c.host == "both")
+}
+
+// mustMove reports whether the VM has to leave its host.
+func (c sickCase) mustMove() bool {
+	return c.host == "primary" && c.isNeeded() && (c.state == "protected" || c.state == "backing-up")
+}
+
+// sickWords are those by which a status names a part of a host.
+var sickWords = map[string]string{
+	lab.ImagesDisk: `disks? of (host )?%[1]s\b|\b%[1]s [^"]*(image|disk)`,
+	lab.StateDisk:  `disks? of (host )?%[1]s\b|\b%[1]s [^"]*(state_dir|overlays|ledger)`,
+	"processor":    `\b%[1]s [^"]*process`,
+}
+
+// findBlamed returns the secondary's host if its sickness alone has ended the protection.
+func (s *sickLab) findBlamed(c sickCase, st *lab.Status) string {
+	if c.host == "secondary" && st.State == "solo" && c.state != "taking-over" && c.state != "unprotected" {
+		return s.secondary
+	}
+	return ""
 }
 
 // measureUnprotected returns the rate of a VM that runs alone with the sickness.
@@ -143,18 +166,17 @@ func (s *sickLab) playCase(t *testing.T, c sickCase) {
 	s.makeSick(t, c)
 	whenSick()
 	var late served
-	for time.Since(began) < sickAtLeast || late.rate < peer/2 && time.Since(began) < sickRecovery+sickWindow {
+	isWorse := func() bool { return late.rate < peer/2 || c.mustMove() && status(t, s.Lab).Speaker == s.primary }
+	for time.Since(began) < sickAtLeast || isWorse() && time.Since(began) < sickRecovery+sickWindow {
 		late = s.load.measureFor(t, sickWindow)
 	}
 	all, st := s.load.measure(t, began), status(t, s.Lab)
 	t.Logf("%.1f writes a second before, %.1f to compare with, %.1f after %.0f s; longest wait %.1f s; %s on %s: %s",
 		former, peer, late.rate, time.Since(began).Seconds(), all.longest.Seconds(), st.State, st.Speaker, st.Reason)
-	if late.rate < peer/2 || peer > 0 && all.longest > sickWait {
+	if isWorse() || peer > 0 && all.longest > sickWait {
 		t.Error("the VM is worse off than without protection")
 	}
-	if c.host == "secondary" && c.part == lab.ImagesDisk && st.State == "solo" && (c.sickness == "slow" || c.sickness == "hung") &&
-		c.state != "taking-over" && c.state != "unprotected" &&
-		!strings.Contains(st.Reason, "the disk of "+s.secondary) {
+	if host := s.findBlamed(c, st); host != "" && !regexp.MustCompile(fmt.Sprintf(sickWords[c.part], host)).MatchString(s.typeCommand(t, "status", "--json")) {
 		t.Error("the status does not name the host and the part")
 	}
 
@@ -169,8 +191,21 @@ func (s *sickLab) playCase(t *testing.T, c sickCase) {
 	defer cancel()
 	must.OK(t, s.AwaitState(ctx, "protected"))
 	t.Logf("protected %.0f s after the repair", time.Since(healed).Seconds())
+	s.load.stop()
+	s.dropCaches(t)
 	s.load.checkAll(t)
 	wantEqualImages(t, s.Lab)
+}
+
+// dropCaches has the checks read the media. The kernel keeps a page whose write has failed.
+func (s *sickLab) dropCaches(t *testing.T) {
+	images, _ := filepath.Glob(filepath.Join(s.Socket("a"), "../../..", "*", lab.ImagesDisk+"-fs", "*.*"))
+	if len(images) < 4 {
+		t.Fatalf("the images are %q", images)
+	}
+	for _, image := range images {
+		must.OK(t, exec.Command("dd", "if="+image, "iflag=nocache", "count=0").Run())
+	}
 }
 
 // followAdvice boots a VM whose QEMU refuses to flush, as the status has to say.
@@ -189,4 +224,21 @@ func (s *sickLab) followAdvice(t *testing.T) {
 	}
 	must.OK(t, s.AwaitGuest(t.Context()))
 	s.load.start()
+}
+
+// TestDiskSpinning: a secondary whose disk takes 10 ms for a request keeps protecting under bulk writes.
+func TestDiskSpinning(t *testing.T) {
+	needLab(t)
+	s := upSickLab(t)
+	before := status(t, s.Lab)
+	_, err := s.Break(t.Context(), lab.Fault{Kind: lab.SlowDisk, Node: other(before.Speaker), Delay: 10 * time.Millisecond})
+	must.OK(t, err)
+	span, rounds := testlen.Or(time.Minute, 5*time.Minute), 0
+	for began := time.Now(); time.Since(began) < span; rounds++ {
+		must.OK(t, s.load.blocks.Write(t.Context(), int64(rounds%8)*sickBulk, sickBulk, rounds%2 == 0))
+	}
+	t.Logf("%d MiB in %v", rounds*sickBulk>>20, span)
+	if now := status(t, s.Lab); now.Generation != before.Generation {
+		t.Errorf("the protection has ended meanwhile: %s\n%s", now.Reason, s.Logs(40))
+	}
 }

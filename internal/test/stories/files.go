@@ -28,7 +28,7 @@ type file struct {
 func readTree(dir string) tree {
 	all := tree{}
 	_ = filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
-		if err != nil || !e.Type().IsRegular() {
+		if err != nil || !e.Type().IsRegular() && e.Name() != firstImage { // that may be a link to a device
 			return nil
 		}
 		data, err := os.ReadFile(path)
@@ -172,14 +172,18 @@ func (p *player) damage(machine, note, how string) {
 	}
 }
 
-// rot spoils the markers in the secondary's first image, and has colod disk verify find that. Damage
-// that colod was not able to find is taken back.
-func (p *player) rot() {
+// rot spoils the markers in the secondary's first image, or the primary's, and has colod disk verify find that.
+// Damage that colod was not able to find is taken back.
+func (p *player) rot(onPrimary bool) {
 	primary, _ := p.findPrimary()
 	if !p.isProtected() || primary == "" {
 		return
 	}
-	f, err := os.OpenFile(filepath.Join(storage(p.site, other(primary)), firstImage), os.O_RDWR|os.O_SYNC, 0)
+	host := other(primary)
+	if _, hasNoFiles := p.site.(Paths); onPrimary && hasNoFiles {
+		host, p.hasRottenPrimary = primary, true
+	}
+	f, err := os.OpenFile(filepath.Join(storage(p.site, host), firstImage), os.O_RDWR|os.O_SYNC, 0)
 	must.OK(p.t, err)
 	defer f.Close()
 	data, err := os.ReadFile(f.Name())
@@ -194,7 +198,7 @@ func (p *player) rot() {
 			must.OK(p.t, err)
 		}
 	}
-	defer p.excuseOwnDamage(other(primary))()
+	defer p.excuseOwnDamage(host)()
 	overwrite(strings.ToLower(markerPrefix))
 	_ = p.run("verify", primary, "") // the status has its result
 	if p.look(); p.seen[primary].Disks.Damaged == "" {

@@ -55,12 +55,20 @@ var themes = map[string][]string{
 		"add X; reboot Z", "remove X; reboot Z", "shutdown X; give-back; start Z", "resize X",
 		"cut Y; write; remove X; shutdown X; on Y; start X; shutdown Z; give-back; start Y|Y|X",
 	},
-	"rot":       {"rot", "rot; shutdown X; start Z", "rot; cut|halt X", "verify X", "repair X"},
+	"rot": {
+		"rot", "rot; shutdown X; start Z", "rot; cut|halt X", "verify X", "repair X",
+		"rot primary; shutdown X; start Z", "rot primary; cut|halt X; on X",
+	},
+	"paths":     {"move|edit X; start Z", "edit X; force-start X", "mount-late X; reboot Z"},
+	onDevices:   {"set-back|edit X; start Z", "foreign X", "rot primary; cut|halt X; on X", "cut Y; write; reboot X; on Y"},
 	"snapshots": {"snapshot X", "rollback X", "recover X", "rollback|recover X!; cut Z", "cut Y; write; shutdown X; on Y; rollback|recover Z"},
 	"decisions": {"choose X Z", "delete X; create Z", "cut Y; write; delete X; on Y; create Z"},
 }
 
-var themeNames = []string{"witness", "restore", "notes", "disks", "rot", "snapshots", "decisions"}
+var themeNames = []string{"witness", "restore", "notes", "disks", "rot", "snapshots", "decisions", "paths"}
+
+// onDevices is the first step of a story whose first disk is a block device, and its only theme.
+const onDevices = "devices"
 
 // Damages are what can happen to a note.
 var Damages = []string{"missing", "empty", "cut-off", "unreadable", "old"}
@@ -87,7 +95,7 @@ func (s Story) FormatCommand(test string) string {
 	return fmt.Sprintf("%s='%s' %s=%s go test -v -run %s", stepsVariable, s.Steps, expectVariable, s.Expect, test)
 }
 
-// generate makes story n of a seed. Every fifth story is ordinary.
+// generate makes story n of a seed. Every fifth story is ordinary, and every tenth is on devices.
 func generate(seed uint64, n, phrases int) Story {
 	r := rand.New(rand.NewPCG(seed, uint64(n)))
 	var s Story
@@ -95,6 +103,8 @@ func generate(seed uint64, n, phrases int) Story {
 	steps := []string{"write"}
 	if n%5 == 0 {
 		s.Expect = Ordinary
+	} else if n%10 == 9 {
+		s.Themes, special, steps = []string{onDevices}, themes[onDevices], []string{onDevices, "write; backup a; backup b"}
 	} else {
 		for _, i := range r.Perm(len(themeNames))[:1+r.IntN(phrases)] {
 			s.Themes, special = append(s.Themes, themeNames[i]), append(special, themes[themeNames[i]]...)

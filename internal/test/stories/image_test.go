@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/url"
 	"os"
@@ -59,11 +60,11 @@ func (m image) resize(size int64) error {
 }
 
 func (m image) size() int64 {
-	st, err := m.Stat()
+	end, err := m.Seek(0, io.SeekEnd)
 	if err != nil {
 		return 0 // its QEMU has ended
 	}
-	return st.Size() - m.start
+	return end - m.start
 }
 
 func (m image) read(block int64) []byte {

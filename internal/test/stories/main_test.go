@@ -74,7 +74,7 @@ func playAll(t *testing.T, all map[string]Story) {
 					defer mu.Unlock()
 					ends[end]++
 				})
-				if end = Play(t, newStandInSite(t), s); end != endProtected && !t.Failed() {
+				if end = Play(t, newSiteWith(t, strings.HasPrefix(s.Steps, onDevices)), s); end != endProtected && !t.Failed() {
 					t.Logf("it ends as %q: %s", end, s.Steps)
 				}
 			})

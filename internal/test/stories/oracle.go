@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/internal/util/wiretext"
 	"colod/qmp/disk"
 )
 
@@ -30,7 +31,8 @@ type ledger struct {
 	disks   map[string]bool // by file name: true if the VM must have it, false if it was removed
 	touched map[string]bool // machines whose storage the story has changed
 
-	wasCutMidway bool // a host has lost power while colod changed its role
+	wasCutMidway     bool // a host has lost power while colod changed its role
+	hasRottenPrimary bool // so a repair may choose the wrong disks
 }
 
 // locate returns, for each marker, the files of these hosts that have it.
@@ -210,7 +212,7 @@ func (p *player) findFaults(end string) (faults []string) {
 	primary, images := p.findPrimary()
 	kept, places := p.listKept(), p.locate(Hosts...)
 	// Where a person is asked, or colod is not done, the images that wait at their paths count.
-	waits := end != endProtected && end != endAlone || p.isParted()
+	waits := end != endProtected && end != endAlone || p.isParted() || strings.Contains(p.seen[primary].Reason, wiretext.CannotKeep)
 	isNamed := func(path string) bool {
 		needed, known := p.disks[filepath.Base(path)]
 		isRemoved := known && !needed && !slices.Contains(images, filepath.Join(storage(p.site, primary), filepath.Base(path)))

@@ -92,7 +92,10 @@ func (p *player) playStep(w []string, hasty bool) bool {
 	case "damage":
 		p.damage(w[1], w[2], w[3])
 	case "rot":
-		p.rot()
+		p.rot(len(w) > 1)
+	case onDevices: // the site was made so
+	case "move", "edit", "set-back", "foreign", "mount-late":
+		return p.changePath(w[0], w[1])
 	case "restore":
 		return p.restore(w[1], w[2:])
 	case "give-back":

@@ -17,6 +17,7 @@ import (
 
 	"colod/internal/certs"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 	"colod/internal/test/stories/imagetool"
 )
 
@@ -47,10 +48,21 @@ pairs:
     vm: {memory: 64M, grace: 10s}
     state: {encryption: plain}
     disks:
-      - {path: %[3]s/%[1]s/fs/disk.raw, format: raw, size: 1M}
+      - {path: %[3]s/%[1]s/fs/disk.raw, format: raw, size: %[6]dM}
 `
 
-func newStandInSite(t *testing.T) *standInSite {
+// deviceSize has room for markers behind the seal, and for data outside the activity log.
+const deviceSize = 8 << 20
+
+func (s *standInSite) MakeDevice() string { return need.Device(s.t, deviceSize) }
+
+func newStandInSite(t *testing.T) *standInSite { return newSiteWith(t, false) }
+
+func newSiteWith(t *testing.T, hasDevices bool) *standInSite {
+	size := 1 << 20
+	if hasDevices {
+		size = deviceSize
+	}
 	dir, err := os.MkdirTemp(scratch, "")
 	must.OK(t, err)
 	s := &standInSite{t, dir, map[string]*process{}}
@@ -65,11 +77,16 @@ func newStandInSite(t *testing.T) *standInSite {
 	for _, host := range Hosts {
 		id, err := ca.Issue(host, 999*24*time.Hour)
 		must.OK(t, err)
-		text := fmt.Appendf(nil, configFormat, host, address[host], dir, address["a"], address["b"])
+		text := fmt.Appendf(nil, configFormat, host, address[host], dir, address["a"], address["b"], size>>20)
 		must.OK(t, errors.Join(os.MkdirAll(storage(s, host), 0o700), id.Save(s.Dir(host)+"/node.pem", s.Dir(host)+"/node.key"), os.WriteFile(s.Dir(host)+"/colod.yaml", text, 0o600)))
+		if hasDevices {
+			must.OK(t, os.Symlink(s.MakeDevice(), filepath.Join(storage(s, host), firstImage)))
+		}
 	}
 	image := filepath.Join(storage(s, "a"), firstImage)
-	must.OK(t, errors.Join(os.WriteFile(image, []byte("label"), 0o600), os.Truncate(image, 1<<20)))
+	if must.OK(t, os.WriteFile(image, []byte("label"), 0o600)); !hasDevices {
+		must.OK(t, os.Truncate(image, 1<<20))
+	}
 	s.SwitchOn("a")
 	s.SwitchOn("b")
 	return s

@@ -40,6 +40,17 @@ func TestOrdinaryLosses(t *testing.T) {
 	})
 }
 
+// TestProofByContent: what differs without a record stays, and what is equal needs no person and no room.
+func TestProofByContent(t *testing.T) {
+	t.Parallel()
+	playAll(t, map[string]Story{
+		"device-set-back":  {Steps: "devices; write; backup a; write; set-back a; start a"},
+		"foreign-device":   {Expect: Current, Steps: "devices; write; foreign b"},
+		"device-power-cut": {Expect: Ordinary, Steps: "devices; write; cut all; heal; write"},
+		"moved-file":       {Expect: Ordinary, Steps: "write; move b; start a"},
+	})
+}
+
 // TestLostTargetOfAMove plays the one loss after which a person must decide, with both decisions.
 // A story that makes none resumes the VM at its end.
 func TestLostTargetOfAMove(t *testing.T) {
