@@ -143,7 +143,7 @@ test: export RAPID_SEED := $(SEED)
 test: export COLOD_SAMPLE := 1
 test: setup-test ## Run the first tier of the tests: the main job on real QEMU pairs, and the packages (root; ACCEL=kvm, RACE=yes, SEED=2)
 	@$(EXPLAIN_ACCEL)
-	@deploy/test/stages.sh 'make e2e-main' 'make unit' 'make $(if $(filter-out no 0,$(RACE)),race,concurrent)'
+	@deploy/test/stages.sh 'make e2e-main' $(if $(filter-out no 0,$(RACE)),'make unit' 'make race','make packages')
 
 .PHONY: check
 check: ## Lint and test the packages that you have changed, without VMs (SINCE=REVISION)
@@ -184,9 +184,9 @@ unit: setup-test ## Run the tests of packages without goroutines
 	@$(GO) $(GO_TEST) -p $(PACKAGES_AT_ONCE) -timeout 10m -skip '$(WEB_TESTS)|^TestInjectedFaults$$' $(UNIT)
 
 # To cache a result, Go looks at each path that the tests have opened, which takes minutes for these.
-test_concurrent = $(GO) $(GO_TEST) $(1) -count=1 -p $(PACKAGES_AT_ONCE) -timeout 30m -skip '$(WEB_TESTS)|$(QEMU_TESTS)'
+test_concurrent = $(GO) $(GO_TEST) $(1) -count=1 -p $(PACKAGES_AT_ONCE) -timeout 30m -skip '$(WEB_TESTS)|$(QEMU_TESTS)$(2)'
 
-.PHONY: concurrent race
+.PHONY: concurrent packages race
 concurrent: setup-test ## Run the tests of all other packages and of colod-witness
 	@echo "$(words $(RACED)) packages; the first result takes a few minutes"
 	@$(MAKE) -j2 concurrent/colod concurrent/witness
@@ -194,6 +194,13 @@ concurrent/colod:
 	@$(call test_concurrent) $(SLOW_RACE) $(RACED)
 concurrent/witness:
 	@$(WITNESS) $(GO_TEST) -timeout 10m .
+# Both in one run, so that tests which compute fill the time in which others wait.
+packages: PACKAGES_AT_ONCE := $(shell echo $$(($$(nproc) + 2)))
+packages: setup-test ## unit and concurrent together
+	@echo "$(words $(TESTED)) packages; the first result takes a few minutes"
+	@$(MAKE) -j2 packages/colod concurrent/witness PACKAGES_AT_ONCE=$(PACKAGES_AT_ONCE)
+packages/colod:
+	@$(call test_concurrent,,|^TestInjectedFaults$$) $(SLOW_RACE) ./netfilter ./qmp ./docs ./internal/test/sim $(RACED) $(UNIT)
 race: setup-test race/witness ## The same under the race detector
 	@CGO_ENABLED=1 $(call test_concurrent,-race) $(SLOW_RACE) $(RACED)
 
