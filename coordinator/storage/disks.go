@@ -91,6 +91,7 @@ type Disks struct {
 
 	// For the machine's goroutine.
 	cause    disk.Fault         // the newest one of an image here
+	state    pair.State         // as of the last change
 	endLease context.CancelFunc // of a VM that runs alone; nil: there is none
 }
 
@@ -138,14 +139,7 @@ func (k *Disks) Moved(m *pair.Machine, to pair.State) {
 	if s := k.Session(); s != nil && to == pair.Protected { // as after each checkpoint
 		s.flow.EmptyOverlays()
 	}
-	if k.endLease != nil && to != pair.Syncing && to != pair.Solo {
-		k.endLease()
-		k.endLease = nil
-	} else if k.endLease == nil && to == pair.Solo {
-		var ctx context.Context
-		ctx, k.endLease = context.WithCancel(k.Ctx)
-		k.Go(func() { k.Book.KeepLease(ctx) })
-	}
+	k.moveLease(to)
 	rec := m.Record()
 	switch to {
 	case pair.Standby, pair.Stopped, pair.Fenced, pair.Idle:
@@ -161,6 +155,24 @@ func (k *Disks) Moved(m *pair.Machine, to pair.State) {
 			k.Log.Error().Err(err).Msg("cannot save that the disks here are outdated")
 		}
 	})
+}
+
+// moveLease keeps a lease while the VM here runs alone. That begins with its claim, because the trail ends
+// there, and the power cut that has hit the other host may be about to hit this one.
+func (k *Disks) moveLease(to pair.State) {
+	from := k.state
+	k.state = to
+	isCut := to == pair.Claiming && (from == pair.Protected || from == pair.Checkpointing)
+	goesOn := to == from || to == pair.Syncing || to == pair.Solo || to == pair.Promoting && from == pair.Claiming
+	if k.endLease != nil && !goesOn {
+		k.endLease()
+		k.endLease = nil
+	}
+	if k.endLease == nil && (isCut || to == pair.Solo) {
+		var ctx context.Context
+		ctx, k.endLease = context.WithCancel(k.Ctx)
+		k.Go(func() { k.Book.KeepLease(ctx, isCut) })
+	}
 }
 
 // Why adds to the reason of the pair's state that the guest stands still at a disk error.

@@ -20,8 +20,8 @@ func (s *scene) record() *record { return &s.b.note.Files[0] }
 
 func (s *scene) useDisks(names ...string) { s.b.disks = names; s.b.restart() }
 
-func (s *scene) writeLease(boot string) {
-	lease := aloneLease{Lease{time.Now().Add(time.Hour).UnixNano(), boot}, s.b.history.Head()}
+func (s *scene) writeLease(boot string, isCut bool) {
+	lease := aloneLease{Lease{time.Now().Add(time.Hour).UnixNano(), boot}, s.b.history.Head(), isCut}
 	must.OK(s.b.t, statefile.Write(s.b.locateLease(), leaseKind, lease))
 }
 
@@ -67,8 +67,10 @@ var bookSteps = map[string]func(*scene){
 	"adopt":         func(s *scene) { s.b.restart(); s.b.NoteAdopted() },
 	"measure":       func(s *scene) { s.b.Measure() },
 	"copy":          func(s *scene) { s.b.copyFrom(s.a, false) },
-	"lease":         func(s *scene) { s.writeLease("earlier") },
-	"odd-lease":     func(s *scene) { s.writeLease("") },
+	"lease":         func(s *scene) { s.writeLease("earlier", false) },
+	"cut-lease":     func(s *scene) { s.writeLease("earlier", true) },
+	"protect":       func(s *scene) { s.a.NoteLeft(); s.b.protect(s.a, "3.ba") },
+	"odd-lease":     func(s *scene) { s.writeLease("", false) },
 	"no-records":    func(s *scene) { s.hasNoRecords = true },
 	"no-history":    func(s *scene) { s.hasNoHistory = true },
 	"no-holders":    func(s *scene) { s.b.history.Holders = nil; s.b.restart() },
@@ -195,8 +197,9 @@ func TestBookRules(t *testing.T) {
 		"still unheard": {func(s *scene) any { return s.record().Unheard }, answers{identity.Cut: "was-unheard"}},
 		"noted doubt":   {func(s *scene) any { return s.record().Doubt }, answers{"": "replace begin, end edit begin"}},
 		"changed": {func(s *scene) any { return s.b.Boot(false) }, answers{
-			true:  "end edit add-disk, part lease restart next-epoch lease, part lease old-history restart",
-			false: "own-holder lease restart, end add-disk fill-disk shared boot end"}},
+			true: "end edit add-disk, part lease restart next-epoch lease, part lease old-history restart," +
+				"part lease next-epoch restart, cut-lease part next-epoch restart, cut-lease protect restart",
+			false: "cut-lease restart, cut-lease part restart, own-holder lease restart, end add-disk fill-disk shared boot end"}},
 		"has a change time": {func(s *scene) any { return FindLastChange(s.b.Layout) != 0 }, answers{false: "shared, devices"}},
 		"kept": {func(s *scene) any { return fmt.Sprint(len(s.b.ListKept()), len(s.b.events)) }, answers{
 			"0 0": "end hold launch", "1 0": "part end launch", "1 1": "part end copy end hold launch"}},

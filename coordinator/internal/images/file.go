@@ -1,8 +1,8 @@
 package images
 
 import (
-	"crypto/sha256"
 	"encoding/hex"
+	"hash/crc32"
 	"io"
 	"os"
 	"syscall"
@@ -87,12 +87,12 @@ func measureFiles(l *disk.Layout) []File {
 // sealSize covers a partition table, and the label of the file system in the first partition.
 const sealSize = 2 << 20
 
-// readSeal returns a digest of the beginning of a device. One that cannot be read has the digest of less.
+// readSeal returns a checksum of the beginning of a device. One that cannot be read has the checksum of less.
 func readSeal(path string) string {
-	sum := sha256.New()
+	sum := crc32.NewIEEE()
 	if f, err := os.Open(path); err == nil {
 		defer f.Close()
 		_, _ = io.CopyN(sum, f, sealSize)
 	}
-	return hex.EncodeToString(sum.Sum(nil)[:16])
+	return hex.EncodeToString(sum.Sum(nil))
 }

@@ -57,6 +57,8 @@ func (l *Lease) Covers(last int64, boot string) bool {
 type aloneLease struct {
 	Lease
 	Epoch identity.Epoch `json:"epoch"`
+	// IsCut says that it began when the replication was cut. It then holds for the rest of Epoch, and for the next one.
+	IsCut bool `json:"cut,omitempty"`
 }
 
 const leaseKind = "colod-lease-1"
@@ -64,11 +66,11 @@ const leaseKind = "colod-lease-1"
 func (b *Book) locateLease() string { return filepath.Join(b.Layout.Dir, "lease.json") }
 
 // KeepLease renews the lease of a VM that runs alone, until ctx ends.
-func (b *Book) KeepLease(ctx context.Context) {
+func (b *Book) KeepLease(ctx context.Context, isCut bool) {
 	tick := time.NewTicker(LeasePoll)
 	defer tick.Stop()
-	saved := aloneLease{Epoch: b.own.Load().Head()}
-	saved.Boot, _ = procstat.Boot() // without it, the lease vouches for nothing
+	saved := aloneLease{Epoch: b.own.Load().Head(), IsCut: isCut}
+	saved.Boot = b.boot // without it, the lease vouches for nothing
 	for ctx.Err() == nil {
 		if next := saved; next.Renew(FindLastChange(b.Layout)) && statefile.Write(b.locateLease(), leaseKind, next) == nil {
 			saved = next
@@ -84,12 +86,21 @@ func (b *Book) KeepLease(ctx context.Context) {
 // has written it since. In the same boot, somebody may have started the VM by hand.
 func (b *Book) isLeased(f *finding) bool {
 	var lease aloneLease
-	boot, err := procstat.Boot()
-	if err != nil || statefile.Read(b.locateLease(), leaseKind, &lease) != nil || lease.Boot == "" || lease.Boot == boot {
-		return false
-	}
+	_ = statefile.Read(b.locateLease(), leaseKind, &lease) // an empty one has no boot
+	isOfEarlierBoot := lease.Boot != "" && lease.Boot != b.boot
+	return isOfEarlierBoot && b.hasLeasedEpoch(lease, f.record.Epoch) && !f.now.isDevice() && lease.Covers(FindLastChange(b.Layout), b.boot)
+}
+
+// hasLeasedEpoch reports whether no other host got writes of an epoch after the lease began.
+func (b *Book) hasLeasedEpoch(lease aloneLease, e identity.Epoch) bool {
 	h := b.own.Load()
-	isShared := slices.ContainsFunc(h.Holders, func(o identity.Holder) bool { return o.Name != b.Host && o.Epoch == lease.Epoch })
-	return lease.Epoch == f.record.Epoch && slices.Contains(h.Epochs, lease.Epoch) && !isShared && !f.now.isDevice() &&
-		lease.Covers(FindLastChange(b.Layout), boot)
+	isShared := slices.ContainsFunc(h.Holders, func(o identity.Holder) bool { return o.Name != b.Host && o.Epoch == e })
+	switch at := slices.Index(h.Epochs, lease.Epoch); {
+	case at < 0:
+		return false
+	case e == lease.Epoch:
+		return lease.IsCut || !isShared
+	default:
+		return lease.IsCut && !isShared && slices.Index(h.Epochs, e) == at+1
+	}
 }

@@ -530,7 +530,7 @@ var pages = []page{
 			{"lease-never-ends", "TestPowerCutOfTheOnlyHost", "a lease vouches only for writes within its time",
 				"last <= l.Until &&", ""},
 			{"lease-of-same-boot", "TestPowerCutOfTheOnlyHost", "a lease vouches only after a power cut",
-				"|| lease.Boot == boot", ""},
+				"&& lease.Boot != b.boot", ""},
 		}},
 		{"coordinator/internal/images/examine.go", []fault{
 			{"shortened-image-starts", "TestSpoiledImageStartsNothing", "no VM starts from a shortened image",

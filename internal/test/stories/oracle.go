@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	"colod/internal/util/wiretext"
 	"colod/qmp/disk"
 )
 
@@ -212,7 +211,7 @@ func (p *player) findFaults(end string) (faults []string) {
 	primary, images := p.findPrimary()
 	kept, places := p.listKept(), p.locate(Hosts...)
 	// Where a person is asked, or colod is not done, the images that wait at their paths count.
-	waits := end != endProtected && end != endAlone || p.isParted() || strings.Contains(p.seen[primary].Reason, wiretext.CannotKeep)
+	waits := end != endProtected && end != endAlone || p.isParted() || p.cannotKeep()
 	isNamed := func(path string) bool {
 		needed, known := p.disks[filepath.Base(path)]
 		isRemoved := known && !needed && !slices.Contains(images, filepath.Join(storage(p.site, primary), filepath.Base(path)))

@@ -195,7 +195,7 @@ func (p *player) settle(limit time.Duration) bool {
 			last, since = states, time.Now()
 		}
 		switch text := strings.Join(states, " "); {
-		case slices.Contains([]string{"", "protected protected", "solo", "stopped", "stopped stopped"}, text), text == "claiming" && p.off[Witness]:
+		case slices.Contains([]string{"", "protected protected", "solo", "stopped", "stopped stopped"}, text), text == "claiming" && p.off[Witness], p.cannotKeep():
 			return true
 		case strings.Contains(text, "syncing"), strings.Contains(text, "protected"):
 			return false
@@ -236,6 +236,8 @@ func (p *player) finish() string {
 			return endProtected
 		case p.isParted():
 			return endParted
+		case p.cannotKeep():
+			return endAlone
 		case primary != "" && p.expect == Ordinary: // it needs no help
 			time.Sleep(time.Second)
 			continue

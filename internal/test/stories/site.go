@@ -13,9 +13,11 @@ import (
 	"encoding/json"
 	"net/http"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"colod/coordinator/api"
+	"colod/internal/util/wiretext"
 )
 
 // Witness is the name of the witness among the machines.
@@ -93,6 +95,11 @@ func (p *player) isProtected() bool {
 }
 
 func (p *player) isParted() bool { return p.seen["a"].Disks.Parted+p.seen["b"].Disks.Parted != "" }
+
+// cannotKeep reports whether the status asks a person about an image that can neither be kept nor overwritten.
+func (p *player) cannotKeep() bool {
+	return strings.Contains(p.seen["a"].Reason, wiretext.CannotKeep) && strings.Contains(p.seen["b"].Reason, wiretext.CannotKeep)
+}
 
 // findPrimary returns the host that runs the VM, and its images.
 func (p *player) findPrimary() (host string, images []string) {

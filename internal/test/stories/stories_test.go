@@ -3,6 +3,7 @@ package stories
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -49,6 +50,25 @@ func TestProofByContent(t *testing.T) {
 		"device-power-cut": {Expect: Ordinary, Steps: "devices; write; cut all; heal; write"},
 		"moved-file":       {Expect: Ordinary, Steps: "write; move b; start a"},
 	})
+}
+
+// TestPowerCutInATakeover: the second host loses power when it has won the VM. Its image is still proven.
+func TestPowerCutInATakeover(t *testing.T) {
+	t.Parallel()
+	site := newStandInSite(t)
+	p := newPlayer(t, site)
+	p.playSteps("write; cut w; cut a; await b claiming")
+	p.poll(20*time.Second, func() bool { return slices.Contains(p.listNotes("b"), "disks/g/lease.json") })
+	site.ask("b", order{What: "doom"})
+	p.switchOn(Witness)
+	p.await("b", "")
+	p.cutPower("b")
+	p.switchOn("b")
+	p.await("b", "solo")
+	p.switchOn("a")
+	if p.await("a", "protected"); len(p.locate("a")["MARKER001-0"]) != 1 {
+		t.Errorf("an equal image is kept: %q", p.locate("a"))
+	}
 }
 
 // TestLostTargetOfAMove plays the one loss after which a person must decide, with both decisions.
