@@ -82,8 +82,9 @@ type Disks struct {
 	orphaned  atomic.Bool                   // the VM here was found with the activity log or the copy of an earlier colod
 	activity  atomic.Pointer[disk.Activity] // of the VM here; nil: its writes are not logged
 
-	keepOther atomic.Bool // by a rollback: the other node is to keep its images until it has these
-	ranOn     bool        // a VM ran here when colod started
+	hasLaunched atomic.Bool // so this colod knows of each fault since
+	keepOther   atomic.Bool // by a rollback: the other node is to keep its images until it has these
+	ranOn       bool        // a VM ran here when colod started
 
 	booted atomic.Pointer[string] // why the last rollback has not gone on with the memory of its snapshot; nil: it has, or there was none
 
@@ -162,16 +163,19 @@ func (k *Disks) Moved(m *pair.Machine, to pair.State) {
 func (k *Disks) moveLease(to pair.State) {
 	from := k.state
 	k.state = to
-	isCut := to == pair.Claiming && (from == pair.Protected || from == pair.Checkpointing)
+	var cut []images.File
+	if t := k.trail.Load(); t != nil && to == pair.Claiming && (from == pair.Protected || from == pair.Checkpointing) {
+		cut = t.Files
+	}
 	goesOn := to == from || to == pair.Syncing || to == pair.Solo || to == pair.Promoting && from == pair.Claiming
 	if k.endLease != nil && !goesOn {
 		k.endLease()
 		k.endLease = nil
 	}
-	if k.endLease == nil && (isCut || to == pair.Solo) {
+	if k.endLease == nil && (cut != nil || to == pair.Solo) {
 		var ctx context.Context
 		ctx, k.endLease = context.WithCancel(k.Ctx)
-		k.Go(func() { k.Book.KeepLease(ctx, isCut) })
+		k.Go(func() { k.Book.KeepLease(ctx, cut) })
 	}
 }
 

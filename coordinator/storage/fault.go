@@ -223,7 +223,7 @@ func (k *Disks) fault(m *pair.Machine, vm *platform.Running, f disk.Fault) {
 // dropFailedPages has the next QEMU read the medium after a fault. The kernel keeps a page whose write has
 // failed as if it were written, so a comparison would find it equal, and ext4 may lose the next write to it.
 func (k *Disks) dropFailedPages() {
-	if k.last.Load() == nil {
+	if k.hasLaunched.Swap(true) && k.last.Load() == nil {
 		return
 	}
 	k.visitImages(func(fd int) {

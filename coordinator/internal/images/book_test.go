@@ -20,8 +20,8 @@ func (s *scene) record() *record { return &s.b.note.Files[0] }
 
 func (s *scene) useDisks(names ...string) { s.b.disks = names; s.b.restart() }
 
-func (s *scene) writeLease(boot string, isCut bool) {
-	lease := aloneLease{Lease{time.Now().Add(time.Hour).UnixNano(), boot}, s.b.history.Head(), isCut}
+func (s *scene) writeLease(boot string, cut ...File) {
+	lease := aloneLease{Lease{time.Now().Add(time.Hour).UnixNano(), boot}, s.b.history.Head(), cut}
 	must.OK(s.b.t, statefile.Write(s.b.locateLease(), leaseKind, lease))
 }
 
@@ -67,10 +67,11 @@ var bookSteps = map[string]func(*scene){
 	"adopt":         func(s *scene) { s.b.restart(); s.b.NoteAdopted() },
 	"measure":       func(s *scene) { s.b.Measure() },
 	"copy":          func(s *scene) { s.b.copyFrom(s.a, false) },
-	"lease":         func(s *scene) { s.writeLease("earlier", false) },
-	"cut-lease":     func(s *scene) { s.writeLease("earlier", true) },
+	"lease":         func(s *scene) { s.writeLease("earlier") },
+	"cut-lease":     func(s *scene) { s.writeLease("earlier", statFile(s.b.path("system")), File{Modified: 1 << 62}) },
+	"set-back":      func(s *scene) { os.Chtimes(s.b.path("system"), time.Time{}, time.Unix(0, s.record().Modified)) },
 	"protect":       func(s *scene) { s.a.NoteLeft(); s.b.protect(s.a, "3.ba") },
-	"odd-lease":     func(s *scene) { s.writeLease("", false) },
+	"odd-lease":     func(s *scene) { s.writeLease("") },
 	"no-records":    func(s *scene) { s.hasNoRecords = true },
 	"no-history":    func(s *scene) { s.hasNoHistory = true },
 	"no-holders":    func(s *scene) { s.b.history.Holders = nil; s.b.restart() },
@@ -198,7 +199,7 @@ func TestBookRules(t *testing.T) {
 		"noted doubt":   {func(s *scene) any { return s.record().Doubt }, answers{"": "replace begin, end edit begin"}},
 		"changed": {func(s *scene) any { return s.b.Boot(false) }, answers{
 			true: "end edit add-disk, part lease restart next-epoch lease, part lease old-history restart," +
-				"part lease next-epoch restart, cut-lease part next-epoch restart, cut-lease protect restart",
+				"part lease next-epoch restart, cut-lease part next-epoch restart, cut-lease protect restart, edit cut-lease set-back restart",
 			false: "cut-lease restart, cut-lease part restart, own-holder lease restart, end add-disk fill-disk shared boot end"}},
 		"has a change time": {func(s *scene) any { return FindLastChange(s.b.Layout) != 0 }, answers{false: "shared, devices"}},
 		"kept": {func(s *scene) any { return fmt.Sprint(len(s.b.ListKept()), len(s.b.events)) }, answers{

@@ -389,7 +389,7 @@ func TestPowerCutOfTheOnlyHost(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { // its clock runs when all wait
 				ctx, cancel := context.WithTimeout(t.Context(), LeasePoll/2)
 				defer cancel()
-				b.KeepLease(ctx, false)
+				b.KeepLease(ctx, nil)
 			})
 			var lease aloneLease
 			must.OK(t, statefile.Read(b.locateLease(), leaseKind, &lease))

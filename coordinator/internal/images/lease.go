@@ -57,8 +57,9 @@ func (l *Lease) Covers(last int64, boot string) bool {
 type aloneLease struct {
 	Lease
 	Epoch identity.Epoch `json:"epoch"`
-	// IsCut says that it began when the replication was cut. It then holds for the rest of Epoch, and for the next one.
-	IsCut bool `json:"cut,omitempty"`
+	// Cut has the images as they were synced last, if the lease began when the replication was cut. It then
+	// holds for the rest of Epoch, and for the next one.
+	Cut []File `json:"cut,omitempty"`
 }
 
 const leaseKind = "colod-lease-1"
@@ -66,10 +67,10 @@ const leaseKind = "colod-lease-1"
 func (b *Book) locateLease() string { return filepath.Join(b.Layout.Dir, "lease.json") }
 
 // KeepLease renews the lease of a VM that runs alone, until ctx ends.
-func (b *Book) KeepLease(ctx context.Context, isCut bool) {
+func (b *Book) KeepLease(ctx context.Context, cut []File) {
 	tick := time.NewTicker(LeasePoll)
 	defer tick.Stop()
-	saved := aloneLease{Epoch: b.own.Load().Head(), IsCut: isCut}
+	saved := aloneLease{Epoch: b.own.Load().Head(), Cut: cut}
 	saved.Boot = b.boot // without it, the lease vouches for nothing
 	for ctx.Err() == nil {
 		if next := saved; next.Renew(FindLastChange(b.Layout)) && statefile.Write(b.locateLease(), leaseKind, next) == nil {
@@ -88,6 +89,9 @@ func (b *Book) isLeased(f *finding) bool {
 	var lease aloneLease
 	_ = statefile.Read(b.locateLease(), leaseKind, &lease) // an empty one has no boot
 	isOfEarlierBoot := lease.Boot != "" && lease.Boot != b.boot
+	if slices.ContainsFunc(lease.Cut, func(synced File) bool { return synced.Is(f.now) && f.now.Modified < synced.Modified }) {
+		return false // it was set back
+	}
 	return isOfEarlierBoot && b.hasLeasedEpoch(lease, f.record.Epoch) && !f.now.isDevice() && lease.Covers(FindLastChange(b.Layout), b.boot)
 }
 
@@ -99,8 +103,8 @@ func (b *Book) hasLeasedEpoch(lease aloneLease, e identity.Epoch) bool {
 	case at < 0:
 		return false
 	case e == lease.Epoch:
-		return lease.IsCut || !isShared
+		return lease.Cut != nil || !isShared
 	default:
-		return lease.IsCut && !isShared && slices.Index(h.Epochs, e) == at+1
+		return lease.Cut != nil && !isShared && slices.Index(h.Epochs, e) == at+1
 	}
 }
