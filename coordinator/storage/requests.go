@@ -115,7 +115,7 @@ func (r *Requests) Repair(ctx context.Context) error {
 	switch {
 	case role != pair.Speaker:
 		return fmt.Errorf("the VM does not run on host %s; %s", r.Node, state.Describe(why))
-	case r.known().Node == r.Node:
+	case r.known().Node == r.Node && blocked == nil:
 		return errors.New("the VM runs on the damaged disks, so there are no better ones to copy; the other host keeps its undamaged ones: see colod events there")
 	case r.known().Unknown != "":
 		r.learn(func(f *findings) { f.damaged("", "") })

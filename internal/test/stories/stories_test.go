@@ -52,9 +52,29 @@ func TestProofByContent(t *testing.T) {
 	})
 }
 
+// TestRepairEndsTheQuestion: the command that the status names works, whichever device has differed.
+func TestRepairEndsTheQuestion(t *testing.T) {
+	t.Parallel()
+	for name, steps := range map[string]string{"set-back": "backup a; write; set-back a; start a", "taken-over": "write; rot primary; cut a; on a"} {
+		t.Run(name, func(t *testing.T) {
+			needHosts(t)
+			p := newPlayer(t, newSiteWith(t, true))
+			if p.playSteps(steps); !p.poll(patience, p.cannotKeep) {
+				t.Fatalf("nobody is asked: %+v", p.seen)
+			}
+			primary, _ := p.findPrimary()
+			must.OK(t, p.client(primary).RepairDisks(t.Context(), p.site.VM()))
+			if !slices.Equal(readTree(storage(p.site, "a"))[firstImage].data, readTree(storage(p.site, "b"))[firstImage].data) {
+				t.Error("the devices still differ")
+			}
+		})
+	}
+}
+
 // TestPowerCutInATakeover: the second host loses power when it has won the VM. Its image is still proven.
 func TestPowerCutInATakeover(t *testing.T) {
 	t.Parallel()
+	needHosts(t)
 	site := newStandInSite(t)
 	p := newPlayer(t, site)
 	p.playSteps("write; cut w; cut a; await b claiming")
