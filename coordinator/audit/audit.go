@@ -18,8 +18,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/coordinator/api"
+	"colod/internal/util/bounded"
 	"colod/internal/util/jsonl"
-	"colod/internal/util/patience"
 )
 
 // Log appends to the audit log. Unless the disk hangs, every entry is on it before the answer to
@@ -39,7 +39,7 @@ func Open(path, node string, log zerolog.Logger) *Log {
 // Write appends an entry. A failure is told in the log, with the entry.
 func (a *Log) Write(e api.AuditEntry) {
 	e.Time, e.Node = time.Now(), a.node
-	err := patience.Limit(writeWait, func() error { return a.add(e) })
+	err := bounded.Limit(writeWait, func() error { return a.add(e) })
 	ev := a.log.Info()
 	if err != nil {
 		ev = a.log.Error().AnErr("audit", err)

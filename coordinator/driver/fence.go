@@ -12,7 +12,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/audit"
 	"colod/coordinator/config"
-	"colod/internal/util/patience"
+	"colod/internal/util/bounded"
 )
 
 // fenceOutput bounds what is kept of what the fencing command says.
@@ -35,7 +35,7 @@ func fence(ctx context.Context, cfg *config.Pair, node string, log zerolog.Logge
 	// A program on a mount that hangs cannot be killed.
 	late, giveUp := context.WithTimeout(context.Background(), f.Timeout.D()+2*cmd.WaitDelay)
 	defer giveUp()
-	out, err := patience.Await(late, cmd.CombinedOutput)
+	out, err := bounded.Await(late, cmd.CombinedOutput)
 	if err != nil && ctx.Err() != nil {
 		err = fmt.Errorf("no end within %s: %w", f.Timeout, err)
 	}

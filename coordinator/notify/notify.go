@@ -18,7 +18,7 @@ import (
 	"colod/coordinator/metrics"
 	"colod/coordinator/statefile"
 	"colod/internal/health/alerts"
-	"colod/internal/util/patience"
+	"colod/internal/util/bounded"
 	"colod/internal/util/termsafe"
 )
 
@@ -322,7 +322,7 @@ func (n *Notifier) deliver(ctx context.Context, w *way) {
 		wake := w.wake
 		if m, ok := n.next(w, refused); ok {
 			// A command or a file on a mount that hangs must not hold up Close.
-			answer, err := patience.Await(abandoned, func() (string, error) { return attempt(sending, w, m) })
+			answer, err := bounded.Await(abandoned, func() (string, error) { return attempt(sending, w, m) })
 			if err != nil && sending.Err() != nil {
 				return
 			}

@@ -11,7 +11,7 @@ import (
 	"colod/coordinator/statefile"
 	"colod/internal/sys/procstat"
 	"colod/internal/util/atomicfile"
-	"colod/internal/util/patience"
+	"colod/internal/util/bounded"
 	"colod/qmp/disk"
 )
 
@@ -70,7 +70,7 @@ func (k *Disks) removeTrailBy(remove func(path string) error) *trail {
 		k.removed = done
 		go func() {
 			defer close(done)
-			if err := patience.Limit(removalWait, func() error { return k.storeTrail(remove) }); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			if err := bounded.Limit(removalWait, func() error { return k.storeTrail(remove) }); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				k.Log.Error().Err(errors.Join(err, k.voidLease(t))).Msg("cannot remove the note of when the disks were equal")
 			}
 		}()
@@ -88,7 +88,7 @@ func (k *Disks) voidLease(t *trail) error {
 	if t.Ended || time.Now().UnixNano() <= t.Until {
 		return nil
 	}
-	return patience.Limit(removalWait, func() (err error) {
+	return bounded.Limit(removalWait, func() (err error) {
 		for _, d := range k.layout.Disks {
 			if d.Kind == disk.Replicated {
 				err = errors.Join(err, os.Chtimes(d.Path, time.Now(), time.Time{}), atomicfile.SyncFiles(d.Path))

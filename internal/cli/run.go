@@ -15,8 +15,8 @@ import (
 	"colod/coordinator"
 	"colod/coordinator/config"
 	"colod/coordinator/host"
+	"colod/internal/util/bounded"
 	"colod/internal/util/logrepeat"
-	"colod/internal/util/patience"
 	"colod/internal/util/termsafe"
 )
 
@@ -91,7 +91,7 @@ func newLogger(l config.Log, w io.Writer) (log zerolog.Logger, flush func(), err
 				return nil
 			}}
 	}
-	queue := &patience.Writer{Out: w, Lost: func(lines int) []byte {
+	queue := &bounded.Writer{Out: w, Lost: func(lines int) []byte {
 		return fmt.Appendf(nil, `{"level":"warn","lost":%d,"time":%q,"message":"lines are missing, because the log did not take them"}`+"\n",
 			lines, time.Now().Format(time.RFC3339Nano))
 	}}

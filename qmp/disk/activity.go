@@ -15,7 +15,7 @@ import (
 	"colod/internal/sys/activity"
 	"colod/internal/sys/nbd"
 	"colod/internal/sys/netconn"
-	"colod/internal/util/patience"
+	"colod/internal/util/bounded"
 )
 
 // The activity log names the regions in which the two images may differ after the loss of the
@@ -100,7 +100,7 @@ func (a *Activity) markWrite(disk int, r nbd.Range) error {
 		return *err
 	}
 	began := time.Now()
-	err := patience.Limit(markWait, func() error { return a.log.Mark(disk, r) })
+	err := bounded.Limit(markWait, func() error { return a.log.Mark(disk, r) })
 	if err = cmp.Or(err, a.toll.AddWait(began, time.Now())); err != nil {
 		err = fmt.Errorf("state_dir: %w", err)
 		a.failure.Store(&err)

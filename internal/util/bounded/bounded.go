@@ -1,5 +1,5 @@
-// Package patience bounds the wait for calls that nothing can interrupt, such as those to a disk that hangs.
-package patience
+// Package bounded limits the wait for calls that nothing can interrupt, such as those to a disk that hangs.
+package bounded
 
 import (
 	"context"
