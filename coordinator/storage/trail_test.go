@@ -70,6 +70,9 @@ func TestTrailEnds(t *testing.T) {
 		"nothing":                 {func(*trailNode) error { return nil }, future, true},
 		"written after the lease": {func(*trailNode) error { return nil }, past, false},
 		"set back":                {func(n *trailNode) error { return os.Chtimes(n.image, past, past) }, future, false},
+		"set back, but not behind its record": {func(n *trailNode) error {
+			return errors.Join(os.Chtimes(n.image, future, future), n.saveRound(n.session, 2, true, n.images()), os.Chtimes(n.image, past, time.Now()))
+		}, future, false},
 		"replaced": {func(n *trailNode) error {
 			return errors.Join(os.WriteFile(n.image+".new", make([]byte, 1<<20), 0o600), os.Rename(n.image+".new", n.image))
 		}, future, false},

@@ -36,8 +36,8 @@ func TestKnownLosses(t *testing.T) {
 func TestOrdinaryLosses(t *testing.T) {
 	t.Parallel()
 	playAll(t, map[string]Story{
-		"one-host":   {Expect: Ordinary, Steps: "write; cut a; await b solo; write; on a; migrate a; write; cut b; await a solo; write; on b; halt a; write"},
-		"both-hosts": {Expect: Ordinary, Steps: "write; cut all; heal; write; cut a; await b solo; write; cut b; heal; write; shutdown b; halt a; halt b; heal; start a; write"},
+		"one-host":   {Expect: Ordinary, Steps: "write; cut a; await b solo; write; on a; await a protected; migrate a; await a protected; write; cut b; await a solo; write; on b; await b protected; halt a; write"},
+		"both-hosts": {Expect: Ordinary, Steps: "write; cut all; heal; await a protected; write; cut a; await b solo; write; cut b; heal; write; shutdown b; halt a; halt b; heal; start a; write"},
 	})
 }
 
