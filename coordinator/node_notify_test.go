@@ -19,7 +19,7 @@ import (
 )
 
 // TestMessages: the loss of a node gives one message, from the other one, and its return another one.
-// It runs alone, because a first copy that takes over 8 s is rightly reported too.
+// It runs alone, because a first copy that takes over 2 s is rightly reported too.
 func TestMessages(t *testing.T) {
 	got := make(chan notify.Message, 10)
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -34,7 +34,7 @@ func TestMessages(t *testing.T) {
 	p := newTestPair(t)
 	p.bare = true
 	start := func(name string) {
-		p.PairYAML = fmt.Sprintf("notify: {after: 8s, webhook: {url: %q}}\n", server.URL)
+		p.PairYAML = fmt.Sprintf("notify: {after: 2s, webhook: {url: %q}}\n", server.URL)
 		p.start(name)
 		p.PairYAML = ""
 	}

@@ -34,7 +34,7 @@ failed=0
 waits() { # ENDS STATE...
 	local ends=$1 got=protected
 	printf '%s\n' "${@:2}" >"$STATES"
-	(cd "$top/deploy/ansible" && timeout 300 ansible-playbook -i localhost, -c local "$tmp/play.yml") >"$tmp/log" 2>&1 || got="given up"
+	(cd "$top/deploy/ansible" && timeout 60 ansible-playbook -i localhost, -c local "$tmp/play.yml") >"$tmp/log" 2>&1 || got="given up"
 	if [[ $got != "$ends" ]]; then
 		echo "waiting.sh: ${*:2}: $got, want $ends" >&2
 		sed 's/^/    /' "$tmp/log" >&2
@@ -51,7 +51,7 @@ waits "given up" "$drained; c does not answer"
 printf 'colod_nodes:\n  hosts:\n    a: {ansible_connection: local, colod_protect_timeout: 6}\n' >"$tmp/hosts.yml"
 names() { # WORDS STATE ARGS...
 	echo "$2" >"$STATES"
-	(cd "$top/deploy/ansible" && timeout 300 ansible-playbook -i "$tmp/hosts.yml" playbooks/restart.yml "${@:3}") >"$tmp/log" 2>&1 || failed=1
+	(cd "$top/deploy/ansible" && timeout 60 ansible-playbook -i "$tmp/hosts.yml" playbooks/restart.yml "${@:3}") >"$tmp/log" 2>&1 || failed=1
 	grep -q "$1" "$tmp/log" || { echo "waiting.sh: $2: it is not said: $1" >&2; sed 's/^/    /' "$tmp/log" >&2; failed=1; }
 }
 names 'g is shut down; colod start g' stopped
