@@ -137,9 +137,7 @@ func (b *Book) restoreTakeover() {
 		return
 	}
 	if busy, _ := b.Layout.Uncommitted(); busy {
-		if err := b.Layout.Promoting(); err != nil {
-			b.Log.Error().Err(err).Msg("cannot save that the overlays are not in the images yet")
-		}
+		b.Log.Err(b.Layout.Promoting()).Msg("the ledger gets its lost note that the overlays are not in the images yet")
 	}
 }
 

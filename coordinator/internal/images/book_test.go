@@ -12,7 +12,10 @@ import (
 
 	"colod/coordinator/statefile"
 	"colod/internal/identity"
+	"colod/internal/lab/volume"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
+	"colod/internal/test/syncwatch"
 	"colod/qmp/disk"
 )
 
@@ -91,6 +94,24 @@ var bookSteps = map[string]func(*scene){
 	"no-directory":  func(s *scene) { s.useDisks("absent/system") },
 	"bad-directory": func(s *scene) { s.useDisks("system/system") },
 	"make-way":      func(s *scene) { c := s.plan(); _ = s.b.MakeWay(c, s.b.Judge(c)) },
+	"blank-disk":    func(s *scene) { s.b.write("data", "") },
+	"third-disk":    func(s *scene) { s.b.write("third", "x"); s.useDisks("system", "third") },
+	"first-shared":  func(s *scene) { s.b.Layout.Disks[0].Kind = disk.Shared },
+	"rename-first":  func(s *scene) { os.Rename(s.b.path("data"), s.b.path("other")); s.useDisks("other", "system") },
+	"keep-aside":    func(s *scene) { s.b.Layout.KeepAside() },
+	"drop-former":   func(s *scene) { _ = s.b.DropFormer() },
+	"spare":         func(s *scene) { s.b.spare = []File{statFile(s.b.path("system.former"))} },
+	"bad-second":    func(s *scene) { s.useDisks("system", "system/data") },
+	"bad-removed":   func(s *scene) { s.b.note.Removed = []record{{File: File{Inode: 1}, Path: s.b.path("system/gone")}} },
+	"other-mount":   func(s *scene) { s.record().Mount = s.b.path("pool") },
+	"damage-record": func(s *scene) { s.b.write("state/files.json", "x") },
+	"no-record":     func(s *scene) { os.Remove(locateNote(s.b.Layout)) },
+	"had-vm":        func(s *scene) { s.b.HadVM, s.b.History = true, s.b.history; s.b.Book = Open(s.b.Options) },
+	"block-record":  func(s *scene) { os.Remove(locateNote(s.b.Layout)); os.Mkdir(locateNote(s.b.Layout), 0o700) },
+	"over":          func(s *scene) { s.record().Over = s.b.history.Head() },
+	"many-removed": func(s *scene) {
+		s.b.note.Removed = slices.Repeat([]record{{File: File{Inode: 1}}}, 2*maxRemoved)
+	},
 	"lock": func(s *scene) { // as QEMU does
 		f, err := os.Open(s.b.path("system"))
 		must.OK(s.b.t, err)
@@ -129,10 +150,11 @@ func TestBookRules(t *testing.T) {
 				"restart late-change lock, restart unused clear, restart unused qcow2, end begin edit not-opened, end launch end",
 			doubtChanged: "restart older, restart late-change, end longer, end edit lock, restart qcow2, restart clear," +
 				"restart late-change begin restart, end edit begin not-opened, end edit measure, restart begin older not-opened",
-			doubtReplaced: "end other-path edit, move, end replace, end replace launch end, replace-now measure end, devices end other-path edit",
-			doubtMissing:  "end delete",
-			doubtUnknown:  "lose-record," + twoDisks + "swap-disks",
-			doubtEmpty:    "end delete launch end, end add-disk launch end, end clear launch end"}},
+			doubtReplaced: "end other-path edit, move, end replace, end replace launch end, replace-now measure end, devices end other-path edit," +
+				"end move begin edit not-opened",
+			doubtMissing: "end delete",
+			doubtUnknown: "lose-record," + twoDisks + "swap-disks," + twoDisks + "drop-disk boot end third-disk boot end add-disk",
+			doubtEmpty:   "end delete launch end, end add-disk launch end, end add-disk blank-disk launch end, end clear launch end"}},
 		"worth": {describeWorth, answers{
 			"good": "lose-record", "useless": "end delete, ledger-copy", "lost": "behind, lose-record clear, end loop, part end launch, end delete launch end",
 			"restored": "lose-history lose-record, end replace launch end"}},
@@ -140,17 +162,27 @@ func TestBookRules(t *testing.T) {
 		"published doubt": {func(s *scene) any { return s.b.side().Images.List[0].Doubt }, answers{
 			"": "end edit lock", doubtReplaced: "end replace lock"}},
 		"listed": {func(s *scene) any { return len(s.b.side().Images.List) }, answers{
-			1: "end rename, end replace, end other-path edit, end add-disk shared, end add-disk boot end drop-disk", 2: twoDisks + "drop-disk"}},
+			1: "end rename, end replace, end other-path edit, end add-disk shared, end add-disk boot end drop-disk", 1 + maxRemoved: "many-removed",
+			2: twoDisks + "drop-disk," + twoDisks + "swap-disks delete," + twoDisks + "rename-first"}},
+		"records": {func(s *scene) any { return len(s.b.note.Files) }, answers{
+			0: "lose-history damage-record had-vm",
+			1: "lose-history no-record had-vm," + twoDisks + "cut-second begin not-opened," + twoDisks + "boot restart cut-second late-change begin"}},
+		"first has a gap": {func(s *scene) any { return s.record().Gaps != nil }, answers{
+			true: twoDisks + "boot restart boot-again", false: twoDisks + "boot restart first-shared boot-again"}},
+		"has a former one": {func(s *scene) any { return statFile(s.b.path("system.former")).Inode != 0 }, answers{
+			true:  "end hold launch restart drop-former, end hold launch end launch, former bad-second spare drop-former",
+			false: "former spare drop-former, former drop-former"}},
 		"strange": {func(s *scene) any { return slices.Contains(s.b.ListStrange(), true) }, answers{
 			true: "end replace, end add-disk fill-disk", false: "end, end add-disk shared"}},
 		"as left": {func(s *scene) any { return s.b.AreAsLeft() }, answers{
 			true: "end", false: "restart, end edit, end move, end other-volume, other-volume end," + twoDisks + "drop-disk boot end add-disk"}},
 		"left now": {func(s *scene) any { return s.b.NoteLeft() }, answers{true: ", end adopt, lose-record adopt, replace lock adopt", false: "end, other-volume"}},
 		"epoch": {func(s *scene) any { return s.record().Epoch }, answers{
-			identity.Epoch("2.ab"): "lose-history, end part", identity.Epoch("3.a"): "end copy"}},
+			identity.Epoch("2.ab"): "lose-history, end part", identity.Epoch(""): "shared no-record had-vm",
+			identity.Epoch("3.a"): "end copy"}},
 		"unheard": {func(s *scene) any { return s.record().Unheard }, answers{identity.Cut: "end unheard", identity.Unheard(""): "end part unheard"}},
 		"has a gap": {func(s *scene) any { return findLast(s).record.Gaps != nil }, answers{
-			true:  "damaged, end adopt, replace adopt, end add-disk boot, lease restart boot, part odd-lease restart boot, devices part lease restart boot",
+			true:  "damaged, end adopt, replace adopt, end add-disk lose-history boot, lease restart boot, part odd-lease restart boot, devices part lease restart boot",
 			false: "end damaged, adopt, restart lock boot, part lease restart boot, end copy, end a-blames-a copy, end a-blames-b copy"}},
 		"changed beside a trail": {func(s *scene) any { return s.b.Boot(true) }, answers{
 			true: "restart shut-down", false: "restart, lose-history lose-record"}},
@@ -158,28 +190,29 @@ func TestBookRules(t *testing.T) {
 		"blind": {func(s *scene) any { return s.b.IsBootBlind() }, answers{
 			true: "end move boot, end move launch end boot", false: "end boot, lose-record, end move boot end boot-again"}},
 		"overlaid":  {func(s *scene) any { return s.b.note.Overlaid }, answers{true: "take-over part commit next-epoch", false: "part, take-over damaged"}},
-		"displaced": {func(s *scene) any { return s.b.FindDisplaced() != "" }, answers{true: "delete, delete adopt", false: "end delete, delete shared"}},
+		"displaced": {func(s *scene) any { return s.b.FindDisplaced() != "" }, answers{true: "delete, delete adopt, loop adopt", false: "end delete, delete shared"}},
 		"vanished": {func(s *scene) any { return s.b.CheckMounts() == nil && len(s.b.events) > 0 }, answers{
-			true: "end delete", false: "end, end other-path, lose-record delete, devices end delete"}},
+			true: "end delete, end delete other-mount", false: "end, end other-path, lose-record delete, devices end delete"}},
 		"precious": {func(s *scene) any { return len(s.b.Judge(s.plan()).Precious) }, answers{
 			0: "end hold, end copy end keep, end delete half-copy keep, end add-disk fill-disk shared",
-			1: "end keep, end move keep, end half-copy keep, end copy end lose-history keep, part end ledger-copy"}},
+			1: "end keep, end move keep, end half-copy keep, end copy end lose-history keep, part end ledger-copy, end delete launch edit end keep give-up"}},
 		"files": {func(s *scene) any { all, _ := os.ReadDir(s.b.dir); return len(all) - 1 }, answers{
-			1: "end launch, end hold launch end copy", 2: "end hold launch, end hold launch restart copy, end hold launch end keep launch end copy"}},
+			1: "end launch, end hold launch end copy, end delete half-copy hold launch",
+			2: "end hold launch, end hold launch restart copy, end hold launch end keep launch end copy"}},
 		"kept beside others": {func(s *scene) any { return len(s.b.ListKept()) }, answers{
-			0: "stray, lose-history lose-record former shared", 1: "lose-history lose-record former, part end copy end hold launch end copy",
+			0: "stray, lose-history lose-record former shared", 1: "end hold launch keep-aside, lose-history lose-record former, part end copy end hold launch end copy",
 			2: "part end launch end replace edit launch"}},
 		"kept for a status": {func(s *scene) any { return len(s.b.PeekKept(func(list func()) { list() })) }, answers{
 			1: "former later", 0: "former peek, former later listing"}},
 		"can look for kept ones": {func(s *scene) any { return s.b.EndCopy(s.plan().From) == nil }, answers{
-			true: "no-directory, no-history", false: "bad-directory"}},
+			true: "no-directory, no-history, bad-removed", false: "bad-directory"}},
 		"kept as half a copy": {func(s *scene) any { return strings.Contains(s.b.ListKept()[0].Reason, "unfinished") }, answers{
 			false: "part end launch, end half-copy replace keep launch"}},
 		"reason": {func(s *scene) any { return fmt.Sprintf("%.14s", s.b.Judge(s.plan()).Precious[0]) }, answers{
 			"":               "end no-records, end no-holders no-history, end a-has-none",
 			"it differs fro": "end move launch fail end",
 			"it has writes ": "part end move, part end keep",
-			"the VM's disks": "end no-holders no-history hold, end copy part end keep give-up",
+			"the VM's disks": "end no-holders no-history hold, end copy part end keep give-up, end over keep, end copy end half-copy part keep",
 			"it is not the ": "end half-copy replace hold",
 			"no copy has fi": "end delete half-copy lose-ledger",
 			"host a no long": "end half-copy no-history"}},
@@ -189,9 +222,10 @@ func TestBookRules(t *testing.T) {
 			return fmt.Sprint(err != nil, strings.Contains(fmt.Sprint(err), "disk repair"))
 		}, answers{"true false": "devices end hold, part end lock"}},
 		"is partial": {func(s *scene) any { return s.record().Partial }, answers{true: "part end make-way", false: "devices part end make-way, end delete hold make-way"}},
-		"has ended":  {func(s *scene) any { return s.b.note.Ended }, answers{true: "end", false: ", lose-history lose-record, replace-now end, shared end"}},
+		"has ended": {func(s *scene) any { return s.b.note.Ended }, answers{true: "end, block-record end no-record measure restart",
+			false: ", lose-history lose-record, replace-now end, shared end"}},
 		"use": {func(s *scene) any { return findLast(s).record.Use }, answers{
-			identity.Added: "lose-history lose-record cut-disks",
+			identity.Added: "lose-history lose-record cut-disks," + twoDisks + "cut-disks swap-disks",
 			identity.InUse: "cut-later", identity.Returned: twoDisks + "cut-second, end cut-disks rename"}},
 		"state": {func(s *scene) any { return findLast(s).state }, answers{
 			fileInUse: "delete", fileAsLeft: "end rename", fileReplaced: "end plug, devices end delete edit"}},
@@ -221,5 +255,55 @@ func TestFileIs(t *testing.T) {
 	born, unknown := File{Inode: 1, Born: 5}, File{Inode: 1}
 	if !born.Is(unknown) || !unknown.Is(born) || born.Is(File{Inode: 1, Born: 6}) || (File{}).MayBe(File{}) {
 		t.Error("a birth counts only where both are known, and what is absent is nothing")
+	}
+}
+
+func TestBirthNeedsItsMask(t *testing.T) {
+	if born := readBirth(&unix.Statx_t{Btime: unix.StatxTimestamp{Sec: 1}}); born != 0 {
+		t.Errorf("a file system's placeholder counts: %d", born)
+	}
+}
+
+func TestLeaseCoversItsOwnBoot(t *testing.T) {
+	now := time.Now().UnixNano()
+	if l := (Lease{now, "this"}); !l.Covers(now, "this") || l.Covers(now, "next") {
+		t.Error("a change since the host's boot can be the VM's only if the lease is of that boot")
+	}
+}
+
+func TestOnlySyncedLengthsCount(t *testing.T) {
+	syncwatch.Run(t, func(w *syncwatch.Watcher) {
+		b := playScene(t, "").b
+		w.Require(t, b.path("system"), nil, func() error { b.SyncTimes(); return nil })
+		_ = w.Fail(b.path("system"), func() error {
+			if f := measureFiles(b.Layout)[0]; f.Used || f.Length != 0 {
+				t.Errorf("without a sync: %+v", f)
+			}
+			return nil
+		})
+		b.Layout.Disks[0].Kind = disk.Shared
+		w.Watch(func() { b.SyncTimes(); measureFiles(b.Layout) }, func(path string) bool { t.Errorf("%s is synced", path); return true })
+		b.Layout.Disks[0] = disk.Disk{Path: b.dir, Format: disk.QCOW2, Kind: disk.Replicated}
+		if f := measureFiles(b.Layout)[0]; f.Used {
+			t.Errorf("what cannot be read: %+v", f)
+		}
+	})
+}
+
+// TestOnlyAKnownImageIsCloned: the copy begins from the former image where that is likely to save work.
+func TestOnlyAKnownImageIsCloned(t *testing.T) {
+	need.Root(t)
+	dir := t.TempDir()
+	v := volume.Volume{File: dir + "/xfs", Dir: dir + "/mount"}
+	must.OK(t, v.Make(t.Context(), "xfs", 320<<20))
+	defer v.Unmount(t.Context())
+	t.Setenv("TMPDIR", v.Dir)
+	t.Setenv("GOTMPDIR", v.Dir)
+	for steps, want := range map[string]bool{"part end make-way": true, "end replace keep make-way": false} {
+		t.Run(steps, func(t *testing.T) {
+			if got := statFile(playScene(t, steps).b.path("system")).Inode != 0; got != want {
+				t.Errorf("cloned: %t", got)
+			}
+		})
 	}
 }

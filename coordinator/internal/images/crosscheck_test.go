@@ -106,6 +106,7 @@ func TestWhoNeedsACrosscheck(t *testing.T) {
 		{"edited", "end edit", "nowhere", "written"},
 		{"cut off", "end cut", kept, ""},
 		{"another device that begins alike", "end plug", "", "logged"},
+		{"moved, beside a release without histories", "end no-holders move no-history", kept, ""},
 		{"moved", "end move", "written", ""},
 		{"another file in its place", "end replace", "written", ""},
 		{"with writes of its own", "part end reboot", kept, kept},

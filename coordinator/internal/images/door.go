@@ -134,12 +134,13 @@ func (b *Book) MakeWay(c Copy, v Verdict) error {
 	// The ledger alone cannot make a precious image half a copy, whose former image would do for it.
 	strange, before := b.ListStrange(), Stat(b.Layout)
 	for i := range strange {
-		strange[i] = precious[i] != "" && (strange[i] || isUnfinished(g)) || precious != nil && g.Copying != ""
+		strange[i] = precious[i] != "" && strange[i] || precious != nil && g.Copying != ""
 	}
 	err := b.DropFormer()
 	defer b.announceKept(b.ListKept())
-	if err == nil && precious != nil && isUnfinished(g) {
-		_, err = b.Layout.KeepAside()
+	if precious != nil { // an unfinished copy still has former images
+		_, unkept := b.Layout.KeepAside()
+		err = cmp.Or(err, unkept)
 	}
 	if err == nil {
 		err = b.Layout.SetAside(strange, true)
@@ -245,12 +246,12 @@ func (b *Book) keepUnproven() error {
 	b.mu.Unlock()
 	isUnproven := func(k Kept) bool { return k.isFormer && !slices.ContainsFunc(spare, k.file.Is) }
 	all, err := b.findKept()
-	if err != nil || !slices.ContainsFunc(all, isUnproven) {
+	if !slices.ContainsFunc(all, isUnproven) {
 		return err
 	}
 	defer b.announceKept(b.ListKept())
-	_, err = b.Layout.KeepAside()
-	return err
+	_, unkept := b.Layout.KeepAside()
+	return cmp.Or(err, unkept)
 }
 
 // announceKept makes an event for each image that has got its lasting name since an earlier list.

@@ -330,6 +330,15 @@ func TestLostLedgerKeepsTheOverlaysOfATakeover(t *testing.T) {
 			t.Errorf("after a takeover %v: %+v, %v", tookOver, g, err)
 		}
 	}
+	whole := statFile(b.path("state/ledger.json"))
+	if b.restart(); statFile(b.path("state/ledger.json")) != whole {
+		t.Error("a ledger that knows of the takeover is written again, which forgets how far that is")
+	}
+	b.write("state/ledger.json", "damage")
+	b.restart()
+	if g, err := b.Layout.Ledger(); !g.Promoted {
+		t.Errorf("after damage: %+v, %v", g, err)
+	}
 }
 
 // What 0011e8a6 has noted opens, and its images count as those of the history's newest epoch.

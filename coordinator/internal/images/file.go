@@ -50,20 +50,23 @@ func statFile(path string) File {
 	if err != nil {
 		return File{}
 	}
-	st, ok := info.Sys().(*syscall.Stat_t)
-	if !ok {
-		return File{}
-	}
+	st := info.Sys().(*syscall.Stat_t)
 	f := File{Device: uint64(st.Dev), Inode: st.Ino}
 	if !info.Mode().IsRegular() {
 		return f
 	}
 	f.Modified, f.Length = max(info.ModTime().UnixNano(), 1), info.Size()
 	var x unix.Statx_t
-	if unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_BTIME, &x) == nil && x.Mask&unix.STATX_BTIME != 0 {
-		f.Born = x.Btime.Sec*1e9 + int64(x.Btime.Nsec)
-	}
+	_ = unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_BTIME, &x) // a failure leaves the mask empty
+	f.Born = readBirth(&x)
 	return f
+}
+
+func readBirth(x *unix.Statx_t) int64 {
+	if x.Mask&unix.STATX_BTIME == 0 {
+		return 0
+	}
+	return x.Btime.Sec*1e9 + int64(x.Btime.Nsec)
 }
 
 // measureFiles returns the images with what no power cut can take from them any more.

@@ -59,6 +59,7 @@ func TestCopyWaitsForTheMount(t *testing.T) {
 	}
 	mount() // a new disk
 	must.OK(t, h.CheckMounts())
+	h.note.Files[0].Mount = findMount(h.dir) // where there was none before
 	must.OK(t, h.CheckMounts())
 	if len(h.events) != 1 || !strings.Contains(h.events[0], "has vanished") {
 		t.Errorf("events: %q", h.events)
