@@ -22,8 +22,8 @@ VERSION ?= $(patsubst v%,%,$(shell $(EXPORTS) git describe --tags --exact-match 
 # As colod is built, so that all stages but the race detector share what is compiled.
 export CGO_ENABLED := 0
 # What is compiled and linted does not depend on the folder: another clone on this machine need not do it again.
-# The version comes from VERSION, so Go need not ask git.
-export GOFLAGS := $(filter-out -trimpath -buildvcs=%,$(shell $(EXPORTS) $(GO) env GOFLAGS 2>/dev/null)) -trimpath -buildvcs=false
+# The version comes from VERSION, so Go need not ask git. The linker drops the data for debuggers anyway.
+export GOFLAGS := $(filter-out -trimpath -buildvcs=% -gcflags=%,$(shell $(EXPORTS) $(GO) env GOFLAGS 2>/dev/null)) -trimpath -buildvcs=false -gcflags=all=-dwarf=false
 # A test that lacks root or a program fails, where it would else be skipped (internal/test/need).
 export COLOD_STRICT := 1
 
@@ -143,7 +143,15 @@ test: export RAPID_SEED := $(SEED)
 test: export COLOD_SAMPLE := 1
 test: setup-test ## Run the first tier of the tests: the main job on real QEMU pairs, and the packages (root; ACCEL=kvm, RACE=yes, SEED=2)
 	@$(EXPLAIN_ACCEL)
-	@deploy/test/stages.sh 'make e2e-main' $(if $(filter-out no 0,$(RACE)),'make unit' 'make race','make packages')
+	@deploy/test/stages.sh 'make compile/e2e' 'make -j2 e2e-main compile/others' $(if $(filter-out no 0,$(RACE)),'make unit' 'make race','make packages')
+
+# The other tests are compiled in the time that the labs leave. Their own stage reports an error.
+COMPILE = list $(FAST_TOOLS) -e -export -test -f ' '
+compile/e2e:
+	@$(GO) $(COMPILE) ./internal/test/e2e ./cmd/colod ./cmd/colod-capture >/dev/null
+compile/others:
+	@chrt --idle 0 $(GO) $(COMPILE) ./... >/dev/null
+	@chrt --idle 0 $(WITNESS) $(COMPILE) . >/dev/null
 
 .PHONY: check
 check: ## Lint and test the packages that you have changed, without VMs (SINCE=REVISION)

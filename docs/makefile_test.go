@@ -15,17 +15,24 @@ import (
 	"colod/internal/test/need"
 )
 
+// makeOutputs has what runMake has returned, by its arguments.
+var makeOutputs = map[string]string{}
+
 // runMake returns the output of make at the top of the checkout.
 func runMake(t *testing.T, args ...string) string {
 	t.Helper()
 	need.Time(t)
 	need.Programs(t, "make")
-	cmd := exec.Command("make", append([]string{"-C", "..", "--no-print-directory"}, args...)...)
+	if out, ok := makeOutputs[strings.Join(args, " ")]; ok {
+		return out
+	}
+	cmd := exec.Command("make", append([]string{"-C", "..", "--no-print-directory", "GO=go", "VERSION=0"}, args...)...)
 	cmd.Env = append(os.Environ(), "MAKEFLAGS=")
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatalf("make %s: %v\n%s", strings.Join(args, " "), err, out)
 	}
+	makeOutputs[strings.Join(args, " ")] = string(out)
 	return string(out)
 }
 
@@ -122,7 +129,7 @@ func (c goTest) runsTest(dir, tag, name string) bool {
 
 // TestReleaseRunsEachGoTest: no pattern, list of packages or build tag keeps a test from all groups.
 func TestReleaseRunsEachGoTest(t *testing.T) {
-	commands := parseGoTests(runMake(t, append([]string{"-n", "GO=go"}, listReleaseStages(t)...)...))
+	commands := parseGoTests(runMake(t, append([]string{"-n"}, listReleaseStages(t)...)...))
 	function, constraint := regexp.MustCompile(`(?m)^func ((?:Test|Fuzz)\w+)\(\w+ \*testing\.[TF]\)`), regexp.MustCompile(`(?m)^//go:build (\w+)$`)
 	tests := 0
 	must.OK(t, fs.WalkDir(os.DirFS(".."), ".", func(path string, e fs.DirEntry, err error) error {
@@ -185,7 +192,7 @@ func TestUnitsKnowTheirPages(t *testing.T) {
 	}
 	for line := range strings.Lines(runMake(t, "list-units")) {
 		if traits := strings.Fields(line); slices.Contains(traits, "e2e") && !slices.Contains(traits, "pages") {
-			for _, c := range parseGoTests(runMake(t, "-n", "GO=go", traits[0])) {
+			for _, c := range parseGoTests(runMake(t, "-n", traits[0])) {
 				for _, reader := range readers {
 					if name := strings.ReplaceAll(reader, `\b`, ""); c.runsTest("internal/test/e2e", "", name) {
 						t.Errorf("%s reads a page: add it to E2E_PAGES in the Makefile", name)
