@@ -192,7 +192,7 @@ func TestBookRules(t *testing.T) {
 		"overlaid":  {func(s *scene) any { return s.b.note.Overlaid }, answers{true: "take-over part commit next-epoch", false: "part, take-over damaged"}},
 		"displaced": {func(s *scene) any { return s.b.FindDisplaced() != "" }, answers{true: "delete, delete adopt, loop adopt", false: "end delete, delete shared"}},
 		"vanished": {func(s *scene) any { return s.b.CheckMounts() == nil && len(s.b.events) > 0 }, answers{
-			true: "end delete, end delete other-mount", false: "end, end other-path, lose-record delete, devices end delete"}},
+			true: "end delete, end delete other-mount, delete adopt end", false: "end, end other-path, lose-record delete, devices end delete"}},
 		"precious": {func(s *scene) any { return len(s.b.Judge(s.plan()).Precious) }, answers{
 			0: "end hold, end copy end keep, end delete half-copy keep, end add-disk fill-disk shared",
 			1: "end keep, end move keep, end half-copy keep, end copy end lose-history keep, part end ledger-copy, end delete launch edit end keep give-up"}},

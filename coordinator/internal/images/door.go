@@ -89,11 +89,12 @@ func (b *Book) explainUnproven(f *finding, image identity.Image, c Copy) (why st
 	r := &f.record
 	g, _ := b.Layout.Ledger() // one that cannot be read proves nothing
 	isHalfCopy := r.Partial && r.MayBe(f.now) && isUnfinished(g)
-	if !isHalfCopy { // or its former data has passed this door
+	hasOnlyCopiedData := r.Copied && r.Over == b.own.Load().Head()
+	if isHalfCopy { // its former data has passed this door
+		hasOnlyCopiedData = hasOnlyCopiedData || r.Doubt == doubtEmpty
+	} else {
 		why = b.askJudge(image, c.From)
 	}
-	isFresh := r.Copied && r.Over == b.own.Load().Head()
-	hasOnlyCopiedData := isFresh || isHalfCopy && r.Doubt == doubtEmpty
 	if why = cmp.Or(why, b.judgePart(r, c.From)); why == "" && c.isDoubted() && !hasOnlyCopiedData {
 		return "the VM's disks on host " + c.From.Host + " are damaged, or may be"
 	}

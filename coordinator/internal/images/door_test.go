@@ -12,6 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"colod/coordinator/api"
 	"colod/coordinator/statefile"
 	"colod/internal/identity"
@@ -330,8 +332,9 @@ func TestLostLedgerKeepsTheOverlaysOfATakeover(t *testing.T) {
 			t.Errorf("after a takeover %v: %+v, %v", tookOver, g, err)
 		}
 	}
-	whole := statFile(b.path("state/ledger.json"))
-	if b.restart(); statFile(b.path("state/ledger.json")) != whole {
+	var log bytes.Buffer
+	b.Log = zerolog.New(&log)
+	if b.restoreTakeover(); log.Len() > 0 {
 		t.Error("a ledger that knows of the takeover is written again, which forgets how far that is")
 	}
 	b.write("state/ledger.json", "damage")
