@@ -20,6 +20,7 @@ type chooser struct {
 	failed       []string      // nodes with which protection failed lately, the latest last
 	failures     int           // attempts that failed in a row
 	permanentErr string        // why protection is not retried automatically
+	broken       brokenStream  // the last attempt or session that has failed
 	silent       int           // secondaries that were given up lately because they sent nothing
 	silentAt     time.Duration // when the last of them was
 	slow         int           // secondaries that were given up lately because they held the guest back

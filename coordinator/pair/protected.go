@@ -177,7 +177,7 @@ func (m *Machine) peerUnusable(reason string) {
 	if m.unusable != "" {
 		return
 	}
-	m.unusable = reason
+	m.unusable, m.choice.broken = reason, brokenStream{m.session, reason}
 	m.out.emit(HoldAll{}) // the cut drops disk writes, and both guests may still agree that they are saved
 	m.out.emit(CutSession{Session: m.session})
 	m.vm.check()

@@ -51,3 +51,18 @@ func (m *Machine) dropSickSecondary(part, how string) {
 	m.choice.demote(m.with)
 	m.toClaiming(claim{how: Released}, reason)
 }
+
+// brokenStream is a session that has failed, with the symptom that the primary has seen.
+type brokenStream struct{ session, symptom string }
+
+// nameLateCause puts the cause from the secondary in the place of that symptom, which may have come first.
+func (m *Machine) nameLateCause(from string, msg PeerVMDied) {
+	if m.session != "" || msg.Session == "" || msg.Session != m.choice.broken.session {
+		return
+	}
+	for _, reason := range []*string{&m.reason, &m.claiming.reason, &m.promoting.why} {
+		*reason = strings.Replace(*reason, m.choice.broken.symptom, "QEMU on "+from+" ended: "+msg.Reason, 1)
+	}
+	m.choice.broken = brokenStream{}
+	m.sendStatus()
+}

@@ -232,3 +232,20 @@ func TestUnknownSwapBlocksRunningAlone(t *testing.T) {
 		}
 	}
 }
+
+// TestCauseComesAfterItsEffect: a secondary's message and the end of its streams take different connections.
+func TestCauseComesAfterItsEffect(t *testing.T) {
+	for _, lines := range []string{"event a COLOExit Reason=reset", "event a COLOExit Reason=reset; go a; settle",
+		"go a; settle; event a COLOExit Reason=reset; settle"} {
+		s := newStory(t)
+		s.tell(whileCopying)
+		m := s.node("a").m
+		session := m.Session()
+		s.tell(lines)
+		m.Step(Received{From: "b", Msg: PeerVMDied{Session: session, Reason: "its disk has failed"}})
+		m.Step(Received{From: "b", Msg: PeerVMDied{Session: "another", Reason: "something else"}})
+		if s.tell("go a; settle"); m.State() != Solo || !strings.HasSuffix(m.Reason(), "QEMU on b ended: its disk has failed") {
+			t.Errorf("%s: %v: %s", lines, m.State(), m.Reason())
+		}
+	}
+}

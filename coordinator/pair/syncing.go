@@ -271,6 +271,7 @@ func (m *Machine) recordLost() {
 // abort gives up a synchronisation that has failed, which delays the next one.
 func (st *syncingState) abort(reason string) {
 	m := st.m
+	m.choice.broken = brokenStream{m.session, reason}
 	m.choice.failures++
 	m.choice.none = true
 	m.choice.demote(m.with)

@@ -194,7 +194,7 @@ func TestBookRules(t *testing.T) {
 		"vanished": {func(s *scene) any { return s.b.CheckMounts() == nil && len(s.b.events) > 0 }, answers{
 			true: "end delete, end delete other-mount, delete adopt end", false: "end, end other-path, lose-record delete, devices end delete"}},
 		"precious": {func(s *scene) any { return len(s.b.Judge(s.plan()).Precious) }, answers{
-			0: "end hold, end copy end keep, end delete half-copy keep, end add-disk fill-disk shared",
+			0: "end hold, end copy end keep, end copy end half-copy keep, end delete half-copy keep, end add-disk fill-disk shared",
 			1: "end keep, end move keep, end half-copy keep, end copy end lose-history keep, part end ledger-copy, end delete launch edit end keep give-up"}},
 		"files": {func(s *scene) any { all, _ := os.ReadDir(s.b.dir); return len(all) - 1 }, answers{
 			1: "end launch, end hold launch end copy, end delete half-copy hold launch",
