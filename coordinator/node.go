@@ -26,6 +26,7 @@ import (
 	"colod/coordinator/driver"
 	"colod/coordinator/heartbeat"
 	"colod/coordinator/host"
+	"colod/coordinator/internal/fencing"
 	"colod/coordinator/internal/roster"
 	"colod/coordinator/notify"
 	"colod/coordinator/pair"
@@ -87,6 +88,7 @@ type Node struct {
 	audit *audit.Log
 
 	timeline *sharedTimeline
+	fencing  fencing.Gate
 
 	fallbacks *fallback.Set // of the host; in ctx
 
@@ -119,6 +121,7 @@ func NewNode(opt Options) (*Node, error) {
 		others: map[string]*other{}, beating: map[string]bool{},
 		changed: make(chan struct{}, 1), strange: make(chan struct{}, 1), met: make(chan struct{}, 1), quit: make(chan bool, 1),
 	}
+	n.fencing.ListVMs, n.fencing.ReadRecord = n.listVMsOf, n.readRecord
 	n.fallbacks = fallback.NewSet(n.log)
 	n.ctx, n.cancel = context.WithCancel(n.fallbacks.Attach(context.Background()))
 	n.boot = roster.MakeBoot()

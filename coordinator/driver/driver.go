@@ -317,7 +317,7 @@ func (d *Driver) act(a pair.Action) {
 	case pair.Choose:
 		d.choose(a, d.loop.now()+factsWait)
 	case pair.Fence:
-		d.watchers.Go(func() { d.post(pair.FencedNode{Op: a.Op, Err: fence(d.ctx, d.Config(), a.Node, d.log, d.audit)}) })
+		d.watchers.Go(func() { d.post(pair.FencedNode{Op: a.Op, Err: d.fence(a.Node)}) })
 	case pair.Maintained:
 		d.notes.Maintain(a)
 	case pair.Wished:

@@ -1,0 +1,71 @@
+// Package fencing decides once for all VMs whether a lost host may be switched off.
+//
+// That is so when no ownership record names it. It then has no right to any VM, and cannot win one.
+// A host fences only after it has won a record, so two hosts never fence each other.
+package fencing
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/singleflight"
+
+	"colod/coordinator/arbiter"
+	"colod/coordinator/pair"
+)
+
+const (
+	// claimsWait is how long the claims of the other VMs may take.
+	claimsWait = 3 * time.Second
+	claimsPoll = 20 * time.Millisecond
+)
+
+// Gate stands before the fencing commands of one host. It is safe for concurrent use.
+type Gate struct {
+	ListVMs    func(host string) []string // those that the host may have
+	ReadRecord func(ctx context.Context, vm string) (arbiter.Record, error)
+
+	checks, commands singleflight.Group
+}
+
+// Pass calls run if the host may be fenced, and returns why it was not. VMs that ask at the same time
+// for the same command share one call.
+func (g *Gate) Pass(ctx context.Context, host string, command []string, run func() error) error {
+	_, err, _ := g.commands.Do(fmt.Sprintf("%q %q", host, command), func() (any, error) {
+		_, err, _ := g.checks.Do(host, func() (any, error) { return nil, g.awaitClaims(ctx, host) })
+		if err != nil {
+			return nil, fmt.Errorf("colod does not run the command, because %w", err)
+		}
+		return nil, run()
+	})
+	return err
+}
+
+// awaitClaims returns nil when no record names the host.
+func (g *Gate) awaitClaims(ctx context.Context, host string) error {
+	end := time.Now().Add(claimsWait)
+	for vms := g.ListVMs(host); len(vms) > 0; {
+		switch r, err := g.ReadRecord(ctx, vms[0]); {
+		case err != nil:
+			return fmt.Errorf("the ownership record of VM %s cannot be read: %w", vms[0], err)
+		case !isNamed(r, host):
+			vms = vms[1:]
+		case r.Standby == "":
+			return fmt.Errorf("host %s may have the only copy of VM %s", host, vms[0])
+		case time.Now().After(end):
+			return fmt.Errorf("host %s can still win VM %s", host, vms[0])
+		default:
+			time.Sleep(claimsPoll)
+		}
+	}
+	return nil
+}
+
+func isNamed(r arbiter.Record, host string) bool {
+	if r.Ended { // a released VM runs on
+		return r.Speaker == host && strings.HasPrefix(r.Reason, pair.ReleasedOn(host))
+	}
+	return r.Speaker == host || r.Standby == host
+}
