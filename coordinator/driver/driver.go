@@ -33,7 +33,6 @@ import (
 	"colod/coordinator/notes"
 	"colod/coordinator/pair"
 	"colod/coordinator/peer"
-	"colod/coordinator/placement"
 	"colod/coordinator/platform"
 	"colod/coordinator/reports"
 	"colod/coordinator/session"
@@ -41,7 +40,6 @@ import (
 	"colod/coordinator/supervise"
 	"colod/coordinator/tally"
 	"colod/internal/certs"
-	"colod/internal/fit"
 	"colod/internal/identity/vmid"
 	"colod/internal/util/fallback"
 	"colod/internal/util/termsafe"
@@ -175,6 +173,7 @@ func New(o Options) (*Driver, error) {
 	d.entry.Store(cfg)
 	d.fallbacks = fallback.NewSet(d.log)
 	d.ctx, d.cancel = context.WithCancel(d.entry.Attach(d.fallbacks.Attach(context.Background())))
+	context.AfterFunc(d.ctx, d.reserved.drop)
 	d.teller.open(d)
 	d.stats.Init()
 	d.cards = guestnet.NewCards(plat, cfg, d.log, d.onProxy)
@@ -497,24 +496,26 @@ func (d *Driver) offer(from string, p pair.Prepare, disks []int64) bool {
 	size := guest.SizeOf(d.sizes.Asked(&p))
 	d.reserved.guest = uint64(size.Memory)
 	if d.vm.Load() == nil {
-		own := d.network.Own()
-		own.MemFree += d.reserved.bytes.Load() // to this pair, by an earlier request
 		needs := needs(d.cfg, d.domain, nil, size)
 		needs.Machine, needs.Accel = cmp.Or(p.Machine, needs.Machine), cmp.Or(p.Accel, needs.Accel)
 		why := d.checkCDs(from, p.CDROMs)
-		if no := placement.Check(needs, own); len(no) > 0 {
+		if no := d.reserveMemory(needs); len(no) > 0 {
 			why = d.node + " has no room for the secondary: " + strings.Join(no, "; ")
 		}
-		if err := fit.CheckCopy(cmp.Or(guest.Resized(d.cfg, disks), d.cfg), p.Data); err != nil && why == "" {
-			why = d.node + " has no room for the secondary: " + err.Error()
+		if why == "" {
+			if err := hostRoom.Reserve(&d.reserved, cmp.Or(guest.Resized(d.cfg, disks), d.cfg), p.Data); err != nil {
+				why = d.node + " has no room for the secondary: " + err.Error()
+			}
 		}
 		if why != "" {
+			if d.loop.machine.State() != pair.Syncing {
+				d.reserved.drop()
+			}
 			d.log.Warn().Str("peer", from).Msg(why)
 			r := pair.Refused{Session: p.Session, Reason: termsafe.Foreign(why)}
 			d.network.Send(from, d.cfg.Name, r.Kind(), r)
 			return false
 		}
-		d.reserved.make()
 	}
 	made.Ctx = d.entry.Attach(d.fallbacks.Attach(made.Ctx))
 	s := protect(made)

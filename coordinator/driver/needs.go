@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"colod/coordinator/config"
@@ -13,6 +14,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/placement"
 	"colod/coordinator/platform"
+	"colod/internal/fit"
 	"colod/internal/sys/procstat"
 )
 
@@ -50,7 +52,28 @@ type reservation struct {
 
 func (r *reservation) make() { r.bytes.Store(placement.SecondaryMemory(r.guest)) }
 
-func (r *reservation) drop() { r.bytes.Store(0) }
+func (r *reservation) drop() {
+	r.bytes.Store(0)
+	hostRoom.Release(r)
+}
+
+// Free space and memory belong to the host, so all drivers of the process share these.
+var (
+	hostRoom   fit.Room
+	hostMemory sync.Mutex // held from the check to the reservation
+)
+
+// reserveMemory returns why this host cannot run a secondary. Otherwise its memory is reserved.
+func (d *Driver) reserveMemory(needs placement.Needs) (refusals []string) {
+	hostMemory.Lock()
+	defer hostMemory.Unlock()
+	own := d.network.Own()
+	own.MemFree += d.reserved.bytes.Load() // to this pair, by an earlier request
+	if refusals = placement.Check(needs, own); len(refusals) == 0 {
+		d.reserved.make()
+	}
+	return refusals
+}
 
 // moved keeps the reservation while the secondary is being made. Then it is kept for what the secondary has not taken yet.
 func (r *reservation) moved(a pair.Moved) {

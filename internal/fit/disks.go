@@ -155,26 +155,3 @@ func MeasureData(p *config.Pair, stateDir string) []int64 {
 	}
 	return all
 }
-
-// CheckCopy refuses a secondary whose copy would fill a file system, because that would pause the
-// other VMs there. data is the primary's MeasureData. An earlier release sends none, and its disks
-// count as full.
-func CheckCopy(p *config.Pair, data []int64) error {
-	needs := map[uint64]int64{} // by file system
-	for i, d := range p.Disks {
-		im, need := readImage(d), int64(d.Size)
-		if len(data) == len(p.Disks) {
-			need = min(need, max(data[i], 0))
-		}
-		var dir unix.Stat_t
-		free, err := diskspace.Free(d.Path)
-		if d.Kind != string(disk.Replicated) || im.device || err != nil || unix.Stat(d.Path, &dir) != nil && unix.Stat(filepath.Dir(d.Path), &dir) != nil {
-			continue // the launch names what is missing
-		}
-		if needs[dir.Dev] += max(need-im.used, 0); needs[dir.Dev] > free {
-			return fmt.Errorf("disk %d: the copy needs %s more in the file system of %s, which has %s free: make room, or use a bigger one",
-				i, formatBytes(needs[dir.Dev]), d.Path, formatBytes(free))
-		}
-	}
-	return nil
-}

@@ -224,11 +224,20 @@ func TestCopyNeedsRoomForTheData(t *testing.T) {
 			must.OK(t, os.WriteFile(d.Path, slices.Repeat([]byte{1}, data), 0o600))
 			must.OK(t, os.Truncate(d.Path, 1<<30))
 		}
-		if err := CheckCopy(on(there), MeasureData(on(here), here)); (err == nil) != fits {
+		if err := new(Room).Reserve(1, on(there), MeasureData(on(here), here)); (err == nil) != fits {
 			t.Errorf("%d bytes per disk: %v", data, err)
 		}
 	}
-	follow(t, CheckCopy(on(there), nil), `disk 0: the copy (needs) 1024 MiB`)
+	follow(t, new(Room).Reserve(1, on(there), nil), `disk 0: the copy (needs) 1024 MiB`)
+
+	var room Room
+	reserve := func(owner int, each int64) error { return room.Reserve(owner, on(there), []int64{each, each}) }
+	must.OK(t, reserve(1, 5<<20))
+	must.OK(t, reserve(1, 5<<20)) // a repeated request
+	follow(t, reserve(2, 5<<20), `other copies have (reserved) 10 MiB`)
+	must.OK(t, reserve(3, 0))
+	room.Release(1)
+	must.OK(t, reserve(2, 5<<20))
 }
 
 func TestBackupDirectory(t *testing.T) {
