@@ -156,7 +156,7 @@ type Network struct {
 	MAC      string `yaml:"mac" required:"true" example:"52:54:00:12:34:56" doc:"The VM's MAC address."`
 	PCI      string `yaml:"pci" default:"" encode:"set" doc:"Place of the VM's network card on its PCI bus, as lspci shows it in the VM, in quotes: '03.0', or '01:00.0' with machine q35. It decides the interface's name (ens3, enp1s0). Empty means the first free place."`
 	Model    string `yaml:"model" default:"virtio" enum:"virtio,e1000e" encode:"set" doc:"Device that the VM sees. e1000e, an Intel card, is slower, and is for systems without the virtio driver, such as a Windows that has just been moved. It is part of the VM's hardware: a change takes effect at its next start (colod set --restart)."`
-	MTU      int    `yaml:"mtu" default:"0" min:"0" max:"65535" encode:"set" doc:"MTU of the VM's card, from 576 to 65521; 0 means that of the bridge. A virtio card tells it to the VM at its next start. The bridge keeps its own."`
+	MTU      int    `yaml:"mtu" default:"0" min:"0" max:"65535" encode:"set" doc:"MTU of the VM's card, from 576 to 65521; 0 means that of the bridge, up to 1500. A virtio card tells it to the VM at its next start. The bridge keeps its own."`
 	VLAN     VLANs  `yaml:"vlan" example:"100" doc:"VLAN of the VM on a VLAN-aware bridge. A VM that tags its frames itself gets a list, such as [10, 20-29, 5 untagged]. Its frames without a tag belong to the VLAN named untagged. Without the key the bridge decides (vlan_default_pvid)."`
 	Isolated bool   `yaml:"isolated" default:"false" encode:"set" doc:"Isolate the VM's port. The bridge carries nothing between two isolated ports."`
 

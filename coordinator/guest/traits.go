@@ -9,11 +9,11 @@ import (
 )
 
 // ChooseTraits returns those of a VM that boots on this host now. The usual MTU is not told, because
-// Linux would refuse to raise it later.
+// Linux would refuse to raise it later. A bridge with a larger one says nothing of the VM's neighbours.
 func ChooseTraits(p *config.Pair) hardware.Traits {
 	t := hardware.Traits{NoVAPIC: true}
 	for _, card := range p.Cards() {
-		if mtu := FindMTU(card); mtu != hardware.UsualMTU && card.Model != "e1000e" {
+		if mtu := min(FindMTU(card), cmp.Or(card.MTU, hardware.UsualMTU)); mtu != hardware.UsualMTU && card.Model != "e1000e" {
 			t.TellMTU(card.HardwareAddr().String(), uint16(mtu))
 		}
 	}
