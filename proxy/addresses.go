@@ -65,7 +65,7 @@ type addresses struct {
 	own recent[address, [6]byte]
 	// inUse holds those of own that the guest has claimed or sent from lately.
 	inUse recent[address, struct{}]
-	// expiresAt is when (ns) the next generation of stations and inUse begins.
+	// expiresAt is when (ns) the next generation of inUse begins.
 	expiresAt int64
 	// changes holds the changes that shareAddresses has not handled yet.
 	changes []addressChange
@@ -104,24 +104,16 @@ func (a *addresses) init() {
 // forgetUse hides each IP address until the guest uses it again.
 func (a *addresses) forgetUse() { a.inUse, a.lastIP = newRecent[address, struct{}](), [16]byte{} }
 
-// addressLife is how long (ns) an unused address is kept at least, and half as long as at most.
-// Switches forget it after this time too (IEEE 802.1Q).
+// addressLife is how long (ns) an unused IP address is shown at least, and half as long as at most.
 const addressLife = int64(300e9)
 
-// expireUnused forgets addresses that the guest no longer sends from, except the card's own.
-func (a *addresses) expireUnused(now int64, card net.HardwareAddr) {
-	if now < a.expiresAt {
-		return
+// expireUnused hides IP addresses that the guest no longer sends from. Quiet MAC addresses stay,
+// because a switch may remember their port for any time.
+func (a *addresses) expireUnused(now int64) {
+	if now >= a.expiresAt {
+		a.expiresAt, a.lastIP = now+addressLife, [16]byte{}
+		a.inUse.age()
 	}
-	a.expiresAt, a.lastOut, a.lastIP = now+addressLife, source{}, [16]byte{}
-	a.inUse.age()
-	if a.follows {
-		return
-	}
-	for s := range a.stations.before {
-		a.recordChange(addressChange{station: s, gone: !bytes.Equal(s.mac[:], card)})
-	}
-	a.stations.age()
 }
 
 // learnFromOutput records the addresses that a frame of the guest uses or claims.

@@ -135,12 +135,12 @@ func TestSecondaryKnowsAllAddresses(t *testing.T) {
 			x.connect()
 			guestSends(x.a, containerARP(2, "192.0.2.22"), containerARP(1, "192.0.2.21"), containerARP(1, "192.0.2.20"))
 			for i := range int64(3) {
-				x.a.addrs.expireUnused(i*addressLife, testCard)
+				x.a.addrs.expireUnused(i * addressLife)
 				guestSends(x.a, containerData(1))
 				x.deliver()
-				x.b.addrs.expireUnused(i*addressLife, testCard)
+				x.b.addrs.expireUnused(i * addressLife)
 			}
-		}, []string{"0001 vlan 0", "192.0.2.20"}},
+		}, []string{"0001 vlan 0", "0002 vlan 0", "192.0.2.20"}},
 		"after a time without protection": {func(x *addressPair) {
 			guestSends(x.a, containerARP(1, "192.0.2.21"), containerARP(1, "192.0.2.20"))
 			x.a.addrs.forgetUse()

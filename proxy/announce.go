@@ -71,15 +71,21 @@ func (p *Proxy) announceMACs() {
 	p.addrs.stations.each(func(s station, _ struct{}) {
 		vlans[s.vlan] = true
 		if s.mac != card {
-			toSwitches = append(toSwitches, s.vlan.insertInto(frame.ReverseARP(s.mac[:])))
+			toSwitches = s.appendAnnouncements(toSwitches)
 		}
 	})
 	for vlan := range vlans {
-		toSwitches = append(toSwitches, vlan.insertInto(frame.ReverseARP(card[:])))
+		toSwitches = station{card, vlan}.appendAnnouncements(toSwitches)
 		toGuest = append(toGuest, vlan.insertInto(frame.GroupQuery()), vlan.insertInto(frame.GroupQuery6()))
 	}
 	p.sendAnnouncements(&p.upTX, p.openUplinkTX, toSwitches)
 	p.sendAnnouncements(&p.tapTX, p.openTapTX, toGuest)
+}
+
+// appendAnnouncements adds a reverse ARP, and a gratuitous ARP that claims no address. Only the latter
+// moves a MAC address away from a local port of Open vSwitch behind a balance-slb bond.
+func (s station) appendAnnouncements(frames [][]byte) [][]byte {
+	return append(frames, s.vlan.insertInto(frame.ReverseARP(s.mac[:])), s.vlan.insertInto(frame.GratuitousARP(s.mac[:], [4]byte{})))
 }
 
 // sendAnnouncements sends frames out of a device. If its socket is closed, it is opened just for

@@ -25,13 +25,21 @@ func announced(sent, got [][]byte) (all []string) {
 		p.sec.deliverInput(p, b)
 	}
 	p.announceAddresses()
+	var byARP []string // without a claim
 	for _, b := range p.upTX.tx.(*sink).frames {
 		frame.Parse(b, &pd)
 		s := fmt.Sprintf("vlan %d %x", pd.VLAN&0xfff, b[frame.VnetLen+6:frame.VnetLen+12])
+		if pd.Kind == frame.KindARP && pd.Src == pd.Dst && [4]byte(pd.Src[12:]) == [4]byte{} {
+			byARP = append(byARP, s)
+			continue
+		}
 		if pd.Kind == frame.KindARP || pd.Kind == frame.KindND {
 			s += " " + netip.AddrFrom16(pd.Src).Unmap().String()
 		}
 		all = append(all, s)
+	}
+	if !slices.Equal(byARP, all) {
+		all = append(all, fmt.Sprint("by ARP only: ", byARP))
 	}
 	slices.Sort(all)
 	for _, ip := range p.addrs.listIPs() {

@@ -437,7 +437,7 @@ func (p *Proxy) runHousekeeping() {
 		}
 	}
 	p.retransmitInput()
-	p.addrs.expireUnused(p.nowMono, p.opt.MAC)
+	p.addrs.expireUnused(p.nowMono)
 	p.shareAddresses()
 	p.repeatAnnouncement()
 	if p.pri != nil && p.link != nil {
