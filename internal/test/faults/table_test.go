@@ -506,7 +506,7 @@ var pages = []page{
 			{"partial-without-proof", "TestHalfACopyNeedsAProof", "half a copy is overwritten only with a proof",
 				`r.PartOf = source.Head()`, `r.PartOf = ""`},
 			{"partial-kept-alone", "TestHalfACopyIsKeptWithItsOtherDisks", "half a copy is kept with the VM's other disks",
-				`precious != nil && g.Copying != ""`, `false`},
+				`precious != nil && g.Copying != ""`, `g.Format < 0`},
 			{"gaps-not-inherited", "TestSourceIsNotWhatItWas", "a copy inherits the gaps of its source",
 				`source.Gaps, source.Made`, `nil, source.Made`},
 		}},
