@@ -3,6 +3,7 @@ package sim
 import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/pair"
+	"colod/internal/site/rollcall"
 )
 
 // arbiterModel is the arbiter: one record, changed by compare-and-swap, somewhere behind a network.
@@ -11,6 +12,9 @@ type arbiterModel struct {
 	stray arbiter.Record // of another arbiter, which a node asks by mistake
 	down  int64          // away until then, for everybody
 	cut   [maxNodes]bool // for one node
+
+	signs   [maxNodes][maxNodes]rollcall.Sign // from one node to another
+	isExact bool                              // no write is lost or late by chance
 }
 
 const arbiterTimeout = 3 * sec
@@ -107,7 +111,7 @@ func (n *node) swap(a pair.Swap) {
 					return
 				}
 				answer(w.between(ms, 500*ms), pair.Swapped{Op: a.Op, Outcome: pair.SwapFailed, Err: "the witness does not answer"})
-			case w.chance(12):
+			case !w.arb.isExact && w.chance(12):
 				switch w.rnd(3) {
 				case 0: // the answer is lost
 					apply()

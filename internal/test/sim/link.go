@@ -16,6 +16,8 @@ type peerView struct {
 	conn    *ctl // the connection over which
 	silent  int64
 	waiting bool // a change is being looked at
+
+	isCalling bool // a roll call is open
 }
 
 // hears says that what node o sends reaches n now.
@@ -62,6 +64,10 @@ func (n *node) look(o *node) {
 	switch {
 	case v.up && heard && v.conn.ok:
 		v.silent = 0
+	case v.up && !heard && w.plan.pingPong:
+		if !v.isCalling {
+			n.callRoll(o)
+		}
 	case v.up && (!heard || !v.conn.ok):
 		v.waiting = true
 		limit := w.between(230*ms, 330*ms)
