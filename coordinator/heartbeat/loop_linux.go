@@ -251,7 +251,7 @@ func (l *loop) work() {
 		if p.send != nil && now >= p.next {
 			l.ping(p, now)
 		}
-		l.events = p.look(now, l.events)
+		l.events = p.look(now, p.tellLateness(now, l.events))
 	}
 }
 
@@ -269,7 +269,7 @@ func (l *loop) deadline() time.Duration {
 			break
 		}
 		if p.send != nil {
-			at = min(at, p.next, p.deadline())
+			at = min(at, p.next, p.deadline(), p.findLateness())
 		}
 	}
 	return at

@@ -87,6 +87,7 @@ type wireEvent struct {
 	PathDown *PathDown `json:",omitempty"`
 	PeerUp   *PeerUp   `json:",omitempty"`
 	PeerDown *PeerDown `json:",omitempty"`
+	Lateness *lateness `json:",omitempty"`
 }
 
 func toWire(e Event) *wireEvent {
@@ -99,6 +100,8 @@ func toWire(e Event) *wireEvent {
 		return &wireEvent{PeerUp: &e}
 	case PeerDown:
 		return &wireEvent{PeerDown: &e}
+	case lateness:
+		return &wireEvent{Lateness: &e}
 	}
 	return nil
 }
@@ -113,6 +116,8 @@ func (w *wireEvent) event() Event {
 		return *w.PeerUp
 	case w.PeerDown != nil:
 		return *w.PeerDown
+	case w.Lateness != nil:
+		return *w.Lateness
 	}
 	return nil
 }

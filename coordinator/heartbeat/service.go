@@ -28,10 +28,22 @@ type Options struct {
 	// Events gets what happens, in order, on a goroutine of its own. It may
 	// call the Service's methods but for Close.
 	Events func(Event)
+	// Late is told, in order with the events, when a peer has been silent for half of
+	// the timeout, and when it answers again. It may be nil.
+	Late func(peer string, isLate bool)
 	// Command starts a process of its own for the heartbeats, by calling
 	// ProcessMain at once; see there. Empty: they are a thread of this process.
 	// It ends with this one, and stays silent while this one does not run.
 	Command []string
+}
+
+func (o *Options) deliver(e Event) {
+	switch l, is := e.(lateness); {
+	case is && o.Late != nil:
+		o.Late(l.Peer, l.IsLate)
+	case !is && o.Events != nil:
+		o.Events(e)
+	}
 }
 
 // ErrClosed is returned by the methods of a closed Service.
@@ -86,7 +98,7 @@ func New(opt Options) (*Service, error) {
 	if err != nil {
 		return nil, fmt.Errorf("start heartbeats: %w", err)
 	}
-	s := &Service{queue: newEventQueue(opt.Events)}
+	s := &Service{queue: newEventQueue(opt.deliver)}
 	set := settings{Listen: listen, Interval: opt.Interval, Timeout: opt.Timeout}
 	if len(opt.Command) > 0 {
 		s.backend, err = startProcess(opt.Command, set, s.queue.put)

@@ -36,6 +36,11 @@ type (
 	// taken its place: all keys are forgotten, and new ones have to be made by
 	// new connections.
 	Restarted struct{}
+	// lateness is for Options.Late.
+	lateness struct {
+		Peer   string
+		IsLate bool
+	}
 )
 
 func (PathUp) event()    {}
@@ -43,12 +48,16 @@ func (PathDown) event()  {}
 func (PeerUp) event()    {}
 func (PeerDown) event()  {}
 func (Restarted) event() {}
+func (lateness) event()  {}
 
 const (
 	// again is how many answers in a row a path that was down needs to be up.
 	again = 3
 	// rttSamples is how many round trips the quantiles are made of.
 	rttSamples = 512
+	// A path is full if most round trips wait that long in a queue, which colod's copies stay below. It is lossy at about 0.5 %.
+	fullQueue  = 5 * time.Millisecond
+	manyLosses = 5
 )
 
 // state is what is known of one peer. It is pure; times come in, measured from
@@ -63,6 +72,7 @@ type state struct {
 	silence time.Duration // awake, since an answer came over any path
 	known   bool          // an answer has come once
 	up      bool
+	isLate  bool // as told last
 	paths   []pathState
 }
 
@@ -77,6 +87,8 @@ type pathState struct {
 	lastAt   time.Duration // of the last answer
 	worst    time.Duration // longest awake silence that an answer ended while it was up
 	rtt      [rttSamples]time.Duration
+	open     [rttSamples]uint64 // pings without an answer, after each of those
+	leastRTT time.Duration
 	rtts     uint64
 }
 
@@ -125,6 +137,10 @@ func (s *state) answered(now time.Duration, path int, rtt time.Duration, out []E
 	p.answered++
 	p.lastAt = now
 	p.rtt[p.rtts%rttSamples] = rtt
+	p.open[p.rtts%rttSamples] = p.sent - min(p.answered, p.sent)
+	if p.rtts == 0 || rtt < p.leastRTT {
+		p.leastRTT = rtt
+	}
 	p.rtts++
 	if !p.up {
 		p.row++
@@ -164,6 +180,24 @@ func (s *state) look(now time.Duration, out []Event) []Event {
 		out = append(out, PeerDown{Peer: s.name, Reason: s.why()})
 	}
 	return out
+}
+
+// tellLateness comes before look. It says when the silence has reached half of the timeout, and when it has ended.
+func (s *state) tellLateness(now time.Duration, out []Event) []Event {
+	s.advance(now)
+	if isLate := s.known && s.silence >= s.timeout/2; isLate != s.isLate {
+		s.isLate = isLate
+		out = append(out, lateness{s.name, isLate})
+	}
+	return out
+}
+
+// findLateness returns the next time at which tellLateness may have something to say.
+func (s *state) findLateness() time.Duration {
+	if !s.known || s.isLate {
+		return s.looked + time.Hour
+	}
+	return s.looked + s.timeout/2 - s.silence
 }
 
 func (s *state) anyUp() bool {
@@ -214,6 +248,7 @@ type PathStatus struct {
 	LastHeard time.Duration // ago; below 0: never
 	WorstGap  time.Duration // longest silence between two answers while it was up, own sleep apart
 	Err       string        // of the last sending, if it failed
+	Trouble   string        // "full", "lossy" or "", by the last 512 round trips
 }
 
 // status is the present status of a path.
@@ -237,5 +272,22 @@ func (s *state) status(now time.Duration, path int) PathStatus {
 	all := slices.Clone(p.rtt[:n])
 	slices.Sort(all)
 	st.RTTP50, st.RTTP99 = all[n/2], all[min(n*99/100, n-1)]
+	switch {
+	case n >= rttSamples/8 && st.RTTP50 > p.leastRTT+fullQueue:
+		st.Trouble = "full"
+	case p.countLosses() >= manyLosses:
+		st.Trouble = "lossy"
+	}
 	return st
+}
+
+// countLosses counts a run of lost pings once, and an answer that was only late not at all.
+func (p *pathState) countLosses() (n int) {
+	least := p.open[(p.rtts-1)%rttSamples]
+	for age := range min(p.rtts, rttSamples) {
+		if open := p.open[(p.rtts-1-age)%rttSamples]; open < least {
+			least, n = open, n+1
+		}
+	}
+	return n
 }

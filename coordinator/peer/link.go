@@ -36,6 +36,8 @@ type LinkOptions struct {
 	// made anew, and only after SteadyTimeout the peer counts as lost. Nil means
 	// that it never is.
 	Steady func() bool
+	// IsExcused reports whether somebody else judges the peer's present silence, which then does not count here. It may be nil.
+	IsExcused func() bool
 	// Admit returns why the installation that greets as the peer is not let in. It gets "" for an
 	// earlier release. Nil admits all.
 	Admit func(installation string) error
@@ -94,6 +96,7 @@ type Link struct {
 	live *liveness
 
 	rtt     atomic.Int64 // of the last heartbeat, ns
+	heard   atomic.Int64 // when the last frame came, ns since start
 	version atomic.Pointer[string]
 	trouble atomic.Pointer[string] // why there is no connection
 }
@@ -202,6 +205,9 @@ func (l *Link) Close() {
 
 // RTT is the time of the last heartbeat to the peer and back; 0 = not known.
 func (l *Link) RTT() time.Duration { return time.Duration(l.rtt.Load()) }
+
+// HeardAt is when the last frame of the peer came.
+func (l *Link) HeardAt() time.Time { return l.start.Add(time.Duration(l.heard.Load())) }
 
 // PeerVersion is the software version that the peer told, or "".
 func (l *Link) PeerVersion() string {
@@ -330,10 +336,11 @@ func (l *Link) watch() {
 		case <-t.C:
 		}
 		now, limit := time.Since(l.start), l.limit()
+		isExcused := l.o.IsExcused != nil && l.o.IsExcused()
 		l.mu.Lock()
 		c := l.conn
 		l.live.timeout = limit
-		lost := l.live.look(now)
+		lost := !isExcused && l.live.look(now)
 		l.mu.Unlock()
 		if c != nil && i%2 == 0 {
 			seq++
@@ -496,6 +503,7 @@ func (l *Link) read(c *linkConn, r *bufio.Reader, buf []byte) error {
 			return err
 		}
 		buf = b
+		l.heard.Store(int64(time.Since(l.start)))
 		l.mu.Lock()
 		if l.conn != c {
 			l.mu.Unlock()

@@ -128,7 +128,8 @@ func (a *Arbiter) ForgetNode(ctx context.Context, name string) error {
 	if err := checkName("node", name); err != nil {
 		return fmt.Errorf("%s: %w", op, err)
 	}
-	_, err := a.change(ctx, op, clientv3.OpDelete(a.nodeKey(name)), clientv3.OpDelete(a.aliveKey(name)), clientv3.OpDelete(a.viewKey(name, ""), clientv3.WithPrefix()))
+	_, err := a.change(ctx, op, clientv3.OpDelete(a.nodeKey(name)), clientv3.OpDelete(a.aliveKey(name)), clientv3.OpDelete(a.viewKey(name, ""), clientv3.WithPrefix()),
+		clientv3.OpDelete(a.signKey(name, ""), clientv3.WithPrefix()))
 	return err
 }
 

@@ -15,7 +15,7 @@ func (a *Arbiter) siteKey() string { return a.cfg.Prefix + "/site" }
 
 // ReadSite implements arbiter.SiteKeeper.
 func (a *Arbiter) ReadSite(ctx context.Context) ([]byte, error) {
-	now, _, err := a.askSite(ctx, nil)
+	now, _, err := a.writeAndRead(ctx, a.siteKey(), nil)
 	return now, named("read the description of the site", false, err)
 }
 
@@ -25,12 +25,12 @@ func (a *Arbiter) SwapSite(ctx context.Context, prev, next []byte) ([]byte, erro
 	if len(prev) == 0 {
 		unchanged = clientv3.Compare(clientv3.CreateRevision(a.siteKey()), "=", 0)
 	}
-	now, left, err := a.askSite(ctx, []clientv3.Cmp{unchanged}, clientv3.OpPut(a.siteKey(), string(next)))
+	now, left, err := a.writeAndRead(ctx, a.siteKey(), []clientv3.Cmp{unchanged}, clientv3.OpPut(a.siteKey(), string(next)))
 	return now, named("write the description of the site", left, err)
 }
 
-// askSite carries out writes if the conditions hold in this node's cluster, and then reads the description.
-func (a *Arbiter) askSite(ctx context.Context, conditions []clientv3.Cmp, writes ...clientv3.Op) (now []byte, left bool, err error) {
+// writeAndRead carries out writes if the conditions hold in this node's cluster, and then reads a key.
+func (a *Arbiter) writeAndRead(ctx context.Context, key string, conditions []clientv3.Cmp, writes ...clientv3.Op) (now []byte, left bool, err error) {
 	ctx, cancel := a.bounded(ctx)
 	defer cancel()
 	identity, err := a.pin(ctx)
@@ -38,7 +38,7 @@ func (a *Arbiter) askSite(ctx context.Context, conditions []clientv3.Cmp, writes
 		return nil, false, err
 	}
 	conditions = append(conditions, clientv3.Compare(clientv3.Value(a.identityKey()), "=", identity.token))
-	reads := []clientv3.Op{clientv3.OpGet(a.identityKey()), clientv3.OpGet(a.siteKey())}
+	reads := []clientv3.Op{clientv3.OpGet(a.identityKey()), clientv3.OpGet(key)}
 	writes = append(writes, reads...)
 	return ask(ctx, a, func(ctx context.Context, e *endpoint) ([]byte, error) {
 		res, err := e.kv.Txn(ctx).If(conditions...).Then(writes...).Else(reads...).Commit()

@@ -1,0 +1,19 @@
+package etcd
+
+import (
+	"context"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"colod/internal/site/rollcall"
+)
+
+var _ rollcall.Board = (*Arbiter)(nil)
+
+func (a *Arbiter) signKey(from, to string) string { return a.cfg.Prefix + "/signs/" + from + "/" + to }
+
+// ExchangeSigns implements rollcall.Board.
+func (a *Arbiter) ExchangeSigns(ctx context.Context, from, to string, sign []byte) ([]byte, error) {
+	theirs, _, err := a.writeAndRead(ctx, a.signKey(to, from), nil, clientv3.OpPut(a.signKey(from, to), string(sign)))
+	return theirs, named("write a sign of life", false, err)
+}

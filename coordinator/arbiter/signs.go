@@ -1,0 +1,28 @@
+package arbiter
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"net/url"
+	"os"
+	"path/filepath"
+
+	"colod/internal/util/atomicfile"
+)
+
+// ExchangeSigns implements rollcall.Board.
+func (f *File) ExchangeSigns(_ context.Context, from, to string, sign []byte) ([]byte, error) {
+	locate := func(from, to string) string { return filepath.Join(f.dir, url.PathEscape(from+"@"+to)+".sign") }
+	if err := f.identify(); err != nil {
+		return nil, err
+	}
+	if err := atomicfile.ReplaceQuick(locate(from, to), sign); err != nil {
+		return nil, err
+	}
+	theirs, err := os.ReadFile(locate(to, from))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return theirs, err
+}
