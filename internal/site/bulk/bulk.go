@@ -1,0 +1,128 @@
+// Package bulk keeps a host's copies and backups behind what clients wait for.
+//
+// TCP fills the queue before the slowest wire, and every checkpoint then waits behind that queue.
+// So all bulk streams share one send buffer, which is just large enough to keep the wire busy.
+// Other streams have no such limit, and displace them.
+package bulk
+
+import (
+	"net"
+	"sync"
+	"time"
+
+	"colod/internal/sys/netconn"
+)
+
+const (
+	queued      = 3 * time.Millisecond // of the link's time that bulk may occupy in queues
+	leastWindow = 32 << 10
+	mostWindow  = 64 << 20
+	leastBulk   = 16 << 10 // bytes between two looks by which a stream counts as active
+
+	lookEvery = 40 * time.Millisecond
+	idleAfter = time.Second // then the link is measured anew, and looked at rarely
+	idleEvery = 250 * time.Millisecond
+	averaged  = 3 * time.Second
+)
+
+// Link owns the bulk streams that leave one host. It is safe for concurrent use.
+type Link struct {
+	Limit func() int64 // bytes per second for all streams together; 0: none
+
+	mu       sync.Mutex
+	streams  map[*socket]bool // nil while nothing watches
+	peak     float64          // bytes per second
+	rate     float64          // their average
+	activeAt time.Time
+	busyAt   time.Time
+}
+
+// Admit makes a connection a bulk stream until release is called, or it is closed.
+func (l *Link) Admit(c net.Conn) (release func()) {
+	s := openSocket(netconn.Bottom(c))
+	if s == nil {
+		return func() {}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.streams == nil {
+		l.streams = map[*socket]bool{}
+		go l.watch()
+	}
+	l.streams[s] = true
+	s.restrict(chooseWindow(l.peak, s.leastRTT), l.Limit())
+	return func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if l.streams[s] {
+			delete(l.streams, s)
+			s.restore()
+		}
+	}
+}
+
+// IsBusy reports whether the streams have lately had more to send than the link took.
+func (l *Link) IsBusy() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return time.Since(l.busyAt) < 4*lookEvery
+}
+
+// Rate is how many bytes per second the streams have carried lately, while they were active; 0 if that is not known.
+func (l *Link) Rate() float64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.rate
+}
+
+// chooseWindow goes by the peak, because a window that followed the present rate would shrink with
+// it. Two round trips let the rate grow.
+func chooseWindow(peak float64, leastRTT time.Duration) int {
+	return int(min(max(peak*(2*leastRTT+queued).Seconds(), leastWindow), mostWindow))
+}
+
+func (l *Link) watch() {
+	for last, wait := time.Now(), lookEvery; wait > 0; {
+		time.Sleep(wait)
+		wait, last = l.share(last)
+	}
+}
+
+// share measures the streams, and divides window and limit among the active ones. wait is 0 if no stream is left.
+func (l *Link) share(last time.Time) (wait time.Duration, now time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	active, carried := 0, uint64(0)
+	for s := range l.streams {
+		acked, isFull, ok := s.measure()
+		if !ok {
+			delete(l.streams, s)
+		}
+		if isFull && acked > 0 {
+			l.busyAt = time.Now()
+		}
+		if carried += acked; acked >= leastBulk || isFull && acked > 0 {
+			active++
+		}
+	}
+	wait, now = lookEvery, time.Now()
+	span := now.Sub(last).Seconds()
+	switch rate := float64(carried) / span; {
+	case active > 0:
+		if l.peak == 0 {
+			l.rate = rate
+		}
+		l.peak, l.activeAt = max(l.peak, rate), now
+		l.rate += (rate - l.rate) * min(span/averaged.Seconds(), 1)
+	case now.Sub(l.activeAt) > idleAfter:
+		if l.peak, wait = 0, idleEvery; len(l.streams) == 0 {
+			l.streams = nil
+			return 0, now
+		}
+	}
+	active = max(active, 1)
+	for s := range l.streams {
+		s.restrict(chooseWindow(l.peak, s.leastRTT)/active, l.Limit()/int64(active))
+	}
+	return wait, now
+}
