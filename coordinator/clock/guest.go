@@ -33,12 +33,14 @@ var start = time.Now()
 type Guest struct {
 	Loss Loss // since the agent last answered
 
-	mu       sync.Mutex
-	keeper   Keeper
-	sets     uint64
-	problem  string
-	answered time.Time // when the agent last told the time
-	stands   bool      // the guest is paused: its clock stands still, and its agent cannot answer
+	mu        sync.Mutex
+	keeper    Keeper
+	offset    offset
+	isResumed bool // and not measured since
+	sets      uint64
+	problem   string
+	answered  time.Time // when the agent last told the time
+	stands    bool      // the guest is paused: its clock stands still, and its agent cannot answer
 
 	pause chan<- struct{} // gets a token after one that has to be made up for
 }
@@ -122,7 +124,21 @@ func (c *Guest) Keep(ctx context.Context, present func() *agent.Client, still fu
 func (c *Guest) Forget() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.keeper, c.problem, c.answered = Keeper{}, "", time.Time{}
+	c.keeper, c.offset, c.problem, c.answered = Keeper{}, offset{}, "", time.Time{}
+}
+
+func (c *Guest) trustsHost() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.offset.trustsHost(time.Now())
+}
+
+// Resume is for a guest that has paused for a time that only the host's clock tells, as in a snapshot.
+func (c *Guest) Resume() {
+	c.Forget()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.isResumed = true
 }
 
 func (c *Guest) due(now time.Duration) bool {
@@ -148,8 +164,9 @@ const bootTime = 30 * time.Second
 // reportProblem keeps the fallback of a clock that cannot be read or set up to date.
 func (s *setter) reportProblem(ctx context.Context) {
 	s.clock.mu.Lock()
-	problem := s.clock.problem
+	problem, offset := s.clock.problem, s.clock.offset
 	s.clock.mu.Unlock()
+	offset.report(ctx)
 	switch {
 	case problem == "":
 		s.failing = time.Time{}
@@ -168,7 +185,7 @@ func (s *setter) tend(ctx context.Context) {
 	defer cancel()
 	settled, err := s.agent.Settled(ask)
 	var lag, within time.Duration
-	if err == nil && settled {
+	if err == nil && settled && c.trustsHost() {
 		if err = s.follow(ask, began); err == nil {
 			return
 		}
@@ -182,6 +199,10 @@ func (s *setter) tend(ctx context.Context) {
 	}
 	c.mu.Lock()
 	c.problem, c.answered = "", time.Now()
+	if c.isResumed {
+		c.offset.owed, c.isResumed = max(lag, 0), false
+	}
+	lag = c.offset.split(lag, c.Loss.Total())
 	c.Loss.Set(0)
 	now := time.Since(start)
 	step, ahead := c.keeper.Measured(now, lag, within, s.took)
@@ -204,6 +225,7 @@ func (s *setter) tend(ctx context.Context) {
 	s.took = time.Since(began)
 	c.mu.Lock()
 	c.keeper.Done()
+	c.offset.owed = 0
 	c.sets++
 	c.mu.Unlock()
 	if advanced {
@@ -226,6 +248,7 @@ func (s *setter) follow(ctx context.Context, began time.Time) error {
 	defer c.mu.Unlock()
 	c.problem, c.answered = "", time.Now()
 	c.Loss.Set(0)
+	c.offset.split(lag-step, 0)
 	c.keeper.Followed(time.Since(start), lag, within, step, time.Since(began))
 	if step > 0 {
 		c.sets++
@@ -263,7 +286,7 @@ func (s *setter) set(ctx context.Context, step time.Duration) (advanced bool, er
 	s.clock.mu.Lock()
 	s.clock.keeper.Rough = rough
 	s.clock.mu.Unlock()
-	if !rough || step < Rough {
+	if !rough || step < Rough || !s.clock.trustsHost() {
 		return !rough, err
 	}
 	return false, s.agent.SetTime(ctx)
@@ -291,7 +314,7 @@ func (c *Guest) Status() *api.GuestClock {
 	}
 	st := &api.GuestClock{Set: c.sets, Problem: c.problem, Answered: c.answered.Round(0)}
 	if known {
-		st.LagMS = new(tally.MS(lag))
+		st.LagMS = new(tally.MS(lag + c.offset.size))
 	}
 	return st
 }

@@ -64,6 +64,9 @@ var (
 	GuestClock = define("guest-clock",
 		"the VM's clock is not kept accurate",
 		"install and start qemu-guest-agent in the VM, or set vm.agent to false")
+	ClocksDiffer = define("clocks-differ",
+		"the VM's clock differs from its host's by more than its pauses explain, and colod leaves that as it is",
+		"run timedatectl on both hosts and in the VM, and set the clock that is wrong")
 	SlowNetworkWatch = define("slow-network-watch",
 		"changes of the host's network are noticed up to 10 s late",
 		"allow the service netlink sockets, as colod.service does, then restart colod")
@@ -87,7 +90,7 @@ var (
 		"the VM needs a shutdown, because the installed QEMU cannot run a new secondary for it",
 		"install the same QEMU on both hosts, then run colod reboot for the VM; until then, do not restart colod or reboot a host")
 	PrimaryMemory = define("primary-memory",
-		"the primary's memory cannot be read, so a sudden load can cause a pause longer than checkpoint.max_pause, and no pages are sent ahead",
+		"the primary's memory cannot be read, so a sudden load can cause a pause longer than checkpoint.max_pause",
 		"run colod migrate VM, so that a QEMU that colod has started becomes the primary; if this returns, give the service CAP_SYS_PTRACE")
 	NoCheckpointBuffer = define("no-checkpoint-buffer",
 		"colod cannot enlarge QEMU's send buffer, so the VM stays paused while its checkpoints cross the network",
