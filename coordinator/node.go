@@ -89,6 +89,7 @@ type Node struct {
 
 	timeline *sharedTimeline
 	fencing  fencing.Gate
+	link     sharedLink
 
 	fallbacks *fallback.Set // of the host; in ctx
 
@@ -122,6 +123,7 @@ func NewNode(opt Options) (*Node, error) {
 		changed: make(chan struct{}, 1), strange: make(chan struct{}, 1), met: make(chan struct{}, 1), quit: make(chan bool, 1),
 	}
 	n.fencing.ListVMs, n.fencing.ReadRecord = n.listVMsOf, n.readRecord
+	n.link.open(n)
 	n.fallbacks = fallback.NewSet(n.log)
 	n.ctx, n.cancel = context.WithCancel(n.fallbacks.Attach(context.Background()))
 	n.boot = roster.MakeBoot()
@@ -287,6 +289,9 @@ func (n *Node) wakeRegistry() {
 
 // rest brings all pairs to rest. withGuests ends the guests that speak here, too.
 func (n *Node) rest(withGuests bool) {
+	for _, host := range n.peers() {
+		n.loseUnlessAlive(host) // a secondary would end what may be the last copy
+	}
 	n.timeline.recordStop()
 	n.roster.EndChanges()
 	var wg sync.WaitGroup
@@ -321,6 +326,11 @@ func (n *Node) close() error {
 	}
 	if n.hb != nil {
 		errs = append(errs, n.hb.Close())
+	}
+	for _, o := range links {
+		if c := o.call.Load(); c != nil {
+			c.end()
+		}
 	}
 	if n.listener != nil {
 		if err := n.listener.Close(); err != nil && !errors.Is(err, net.ErrClosed) {

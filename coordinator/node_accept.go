@@ -196,6 +196,7 @@ func (n *Node) handleAPI(ctx context.Context, raw net.Conn, _ bool) {
 		n.refused(peer.ClassAPI, raw, err)
 		return
 	}
+	n.link.bulk.Admit(raw) // backups and CD images; short answers stay below its limits
 	n.server.AnswerNode(conn, name)
 }
 

@@ -19,6 +19,7 @@ import (
 	"colod/coordinator/session"
 	"colod/internal/checkpoint/runahead"
 	"colod/internal/hardware"
+	"colod/internal/site/rollcall"
 	"colod/internal/sys/procstat"
 	"colod/qmp/relay"
 )
@@ -43,6 +44,9 @@ func (n *Node) entry() registry.Node {
 		Spare: n.cfg.Spare.Bridge != "", Answers: append(slices.Clone(server.PassedOn), session.OffersDifferences, session.OffersAhead, session.OffersEqualPages, session.OffersEarly, notice.Offer),
 	}
 	e.Answers = append(e.Answers, site.OfferDiskRemoval, logbook.Offer, live.Offer, runahead.Offer, hardware.Offer)
+	if _, hasBoard := n.arb.(rollcall.Board); hasBoard {
+		e.Answers = append(e.Answers, rollcall.Offer)
+	}
 	if e.Spare {
 		e.Env = slices.Sorted(maps.Keys(n.roster.Applied().OwnEnv()))
 	}

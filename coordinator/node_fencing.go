@@ -9,6 +9,7 @@ import (
 
 // PassFencing runs a VM's fencing command if the site allows that.
 func (n driverNetwork) PassFencing(host string, command []string, run func() error) error {
+	n.loseUnlessAlive(host) // no VM is to keep the others waiting
 	return n.fencing.Pass(n.ctx, host, command, run)
 }
 

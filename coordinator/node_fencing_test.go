@@ -17,7 +17,7 @@ func TestOnlyCopyIsNotFenced(t *testing.T) {
 	p := newTestPair(t)
 	p.bare = true
 	ran := filepath.Join(p.Dir, "ran")
-	p.PairYAML = "    fencing: {command: [/bin/touch, " + ran + "]}\n" + p.describeSecondPair("br0", "")
+	p.PairYAML = "    fencing: {required: true, command: [/bin/touch, " + ran + "]}\n" + p.describeSecondPair("br0", "")
 	p.start("a")
 	b := p.start("b")
 	p.awaitProtection("g", 0)

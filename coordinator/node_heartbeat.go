@@ -11,6 +11,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/heartbeat"
 	"colod/coordinator/tally"
+	"colod/internal/site/rollcall"
 	"colod/internal/util/fallback"
 )
 
@@ -22,7 +23,7 @@ const minBeat = 5 * time.Millisecond
 func (n *Node) openHeartbeats() {
 	interval := max(n.cfg.Heartbeat.Interval.D(), minBeat)
 	opt := heartbeat.Options{
-		Listen: n.listenAddrs(), Command: n.opt.Heartbeats, Interval: interval, Timeout: max(n.cfg.Heartbeat.Timeout.D(), 3*interval), Events: n.onHeartbeat,
+		Listen: n.listenAddrs(), Command: n.opt.Heartbeats, Interval: interval, Timeout: max(n.cfg.Heartbeat.Timeout.D(), 3*interval), Events: n.onHeartbeat, Late: n.noteLateness,
 	}
 	hb, err := heartbeat.New(opt)
 	if err != nil && len(opt.Command) > 0 {
@@ -110,7 +111,9 @@ func (n *Node) onHeartbeat(e heartbeat.Event) {
 		n.setBeating(e.Peer, true)
 	case heartbeat.PeerDown:
 		n.setBeating(e.Peer, false)
-		if o := n.otherNode(e.Peer); o != nil {
+		if c := n.findCall(e.Peer); c != nil {
+			c.takeTimeout(e.Reason)
+		} else if o := n.otherNode(e.Peer); o != nil {
 			o.link.Lost(e.Reason)
 		}
 	case heartbeat.Restarted:
@@ -118,6 +121,9 @@ func (n *Node) onHeartbeat(e heartbeat.Event) {
 		n.log.Error().Msg("the heartbeat process ended and was restarted; connections between the hosts are made again for its keys")
 		for _, name := range n.peers() {
 			n.setBeating(name, false)
+			if c := n.findCall(name); c != nil {
+				c.end()
+			}
 			if o := n.otherNode(name); o != nil {
 				o.link.Cut("new keys are needed for the heartbeats")
 			}
@@ -128,10 +134,12 @@ func (n *Node) onHeartbeat(e heartbeat.Event) {
 		ev := n.log.Warn().Str("peer", e.Peer).Int("path", e.Path)
 		if e.Alone {
 			ev.Msg("no heartbeats over the last path: " + e.Reason)
-			return
+		} else {
+			ev.Msg("no heartbeats over this path; others work: " + e.Reason)
 		}
-		ev.Msg("no heartbeats over this path; others work: " + e.Reason)
-		n.leavePath(e.Peer, e.Path)
+		if !e.Alone || n.findCall(e.Peer) != nil {
+			go n.leavePath(e.Peer, e.Path)
+		}
 	}
 }
 
@@ -141,19 +149,28 @@ func (n *Node) setBeating(name string, on bool) {
 	n.beating[name] = on
 }
 
-// leavePath ends the connections over a path that is dead while another one
-// lives: they are made anew over that.
+// leavePath ends the connections over a path that stays dead while another one lives: they are made
+// anew over that. Sessions wait as in a roll call, because their end costs a copy.
 func (n *Node) leavePath(name string, path int) {
-	o := n.otherNode(name)
-	if o == nil {
-		return
-	}
+	o, began := n.otherNode(name), time.Now()
 	over := func(local, remote net.Addr) bool { return n.pathOf(o.node, local, remote, path) }
-	if local, remote := o.link.Addrs(); local != nil && over(local, remote) {
-		o.link.Cut("its path is dead")
-	}
-	for _, d := range n.Drivers() {
-		d.Sessions.Leave(name, over)
+	for ; o != nil && n.Connected(name); time.Sleep(max(n.cfg.Heartbeat.Interval.D(), minBeat)) {
+		all := n.hb.Paths(name)
+		if path >= len(all) || all[path].Up {
+			return
+		}
+		if n.findCall(name) != nil || !slices.ContainsFunc(all, func(p heartbeat.PathStatus) bool { return p.Up }) {
+			continue
+		}
+		if local, remote := o.link.Addrs(); local != nil && over(local, remote) {
+			o.link.Cut("its path is dead")
+		}
+		if time.Since(began) >= rollcall.Hold || !n.Offers(name, rollcall.Offer) {
+			for _, d := range n.Drivers() {
+				d.Sessions.Leave(name, over)
+			}
+			return
+		}
 	}
 }
 
@@ -202,7 +219,7 @@ func (n *Node) paths(name string) []api.PeerPath {
 	for _, p := range n.hb.Paths(name) {
 		st := api.PeerPath{
 			Path: p.Path, Local: p.Local, Addr: p.Addr, Up: p.Up, RTTP50US: tally.US(p.RTTP50), RTTP99US: tally.US(p.RTTP99),
-			Sent: p.Sent, Lost: p.Lost, HeardMS: -1, Error: p.Err,
+			Sent: p.Sent, Lost: p.Lost, HeardMS: -1, Error: p.Err, Trouble: p.Trouble,
 		}
 		if p.LastHeard >= 0 {
 			st.HeardMS = tally.MS(p.LastHeard)

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"colod/coordinator/config"
@@ -23,10 +24,12 @@ import (
 )
 
 // other is another node as this one knows it. Its fields are guarded by
-// Node.mu, except for the link, which does not change.
+// Node.mu, except for the call, and the node and the link, which do not change.
 type other struct {
 	node      config.PairNode
 	link      *peer.Link
+	call      atomic.Pointer[rollCall] // while its heartbeats are late
+	stalledAt time.Time                // when the last hold began; for the heartbeats' goroutine only
 	up        bool
 	entry     *registry.Node // what it said of itself last
 	tries     bool           // it takes part in trials
@@ -104,17 +107,19 @@ func (n *Node) newLink(p config.PairNode) *peer.Link {
 		Self: n.cfg.Node, Peer: p.Name, Addrs: func() []string { return n.healthy(p) }, Boot: n.boot, Version: n.opt.Version, Identity: n.id,
 		Interval: n.cfg.Heartbeat.Interval.D(), Timeout: n.cfg.Heartbeat.Timeout.D(), Log: n.log,
 		Installation: self.Installation, Admit: func(id string) error { return self.Admit(p.Name, id) },
-		Steady:  func() bool { return n.steady(p.Name) },
-		Secured: func(cs *tls.ConnectionState) error { return n.secured(p.Name, cs) },
-		Greeted: func(cs *tls.ConnectionState) { n.greeted(p.Name, cs) },
-		Up:      func() { n.peerUp(p.Name) },
-		Down:    func(reason string) { n.peerDown(p.Name, reason) },
-		Message: func(pair, kind string, body []byte) { n.message(p.Name, pair, kind, body) },
+		Steady:    func() bool { return n.steady(p.Name) },
+		IsExcused: func() bool { return n.findCall(p.Name) != nil },
+		Secured:   func(cs *tls.ConnectionState) error { return n.secured(p.Name, cs) },
+		Greeted:   func(cs *tls.ConnectionState) { n.greeted(p.Name, cs) },
+		Up:        func() { n.peerUp(p.Name) },
+		Down:      func(reason string) { n.peerDown(p.Name, reason) },
+		Message:   func(pair, kind string, body []byte) { n.message(p.Name, pair, kind, body) },
 	})
 }
 
 func (n *Node) peerUp(name string) {
 	n.log.Info().Str("peer", name).Msg("connected to the other host")
+	n.endCall(name)
 	n.setUp(name, true)
 	go n.timeline.recordReturn(name, time.Now())
 	// The views come a moment later: they wait for the pairs' loops, and the word that this node is lost must not wait for those.

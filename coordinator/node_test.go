@@ -175,6 +175,9 @@ func (p *testPair) crash(name string) {
 	n := p.nodes[name]
 	n.crashed.Store(true)
 	vm := p.VM(name)
+	if p.arbiter == nil && n.cfg.Arbiter.Etcd != nil { // else the end of its streams may still make it claim
+		must.OK(p.T, n.node.arb.Close())
+	}
 	n.stop(p.T)
 	if vm != nil {
 		vm.Die("host lost")

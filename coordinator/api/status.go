@@ -83,6 +83,7 @@ type PairStatus struct {
 
 	VM     *VMStatus     `json:"vm,omitempty"`
 	Size   *GuestSize    `json:"size,omitempty"`   // where it differs from this node's configuration
+	Queue  *QueuePlace   `json:"queue,omitempty"`  // while its copy waits for those of other VMs
 	Memory *MemoryStatus `json:"memory,omitempty"` // copied from here, or being copied
 	Disks  *DiskStatus   `json:"disks,omitempty"`  // of a guest with replicated ones in a session, or with a fault
 	Backup *BackupStatus `json:"backup,omitempty"` // of the disks, under way on this node
@@ -134,7 +135,8 @@ type PeerPath struct {
 	RTTP99US float64 `json:"rtt_p99_us"`
 	Sent     uint64  `json:"sent"`
 	Lost     uint64  `json:"lost"`
-	HeardMS  float64 `json:"heard_ms"` // ago; below 0: never
+	HeardMS  float64 `json:"heard_ms"`          // ago; below 0: never
+	Trouble  string  `json:"trouble,omitempty"` // full or lossy, by the last 512 round trips
 	Error    string  `json:"error,omitempty"`
 }
 
@@ -271,4 +273,10 @@ type Event struct {
 // Protected reports whether a secondary can take over. Of a pair that does not answer nobody knows.
 func (st *PairStatus) Protected() bool {
 	return st.Problem == "" && (st.State == pair.Protected.String() || st.State == pair.Checkpointing.String())
+}
+
+// QueuePlace is where a VM stands among the copies that wait on its host.
+type QueuePlace struct {
+	Place int   `json:"place"`            // 1 is the next
+	Left  int64 `json:"left_s,omitempty"` // seconds until all VMs of this host are protected, without disks that are not being copied yet
 }

@@ -41,6 +41,7 @@ type Config struct {
 	Reports   Reports   `yaml:"reports" doc:"Reports of divergences between the primary and the secondary."`
 	Notify    Notify    `yaml:"notify" doc:"Messages to people when a VM is unprotected, was taken over, does not serve clients, or is protected again. One host sends each of them, so write the same on all hosts."`
 	Backup    Backup    `yaml:"backup" doc:"Nightly backup of all VMs, run by colod-nightly.timer. Each VM is backed up by its primary's host, so write the same on all hosts."`
+	CopyRate  Size      `yaml:"copy_rate" unit:"/s" default:"0M" doc:"The most that this host sends to others per second for copies and backups together, such as 50M. With 0M they take all that checkpoints leave."`
 	Pairs     []Pair    `yaml:"pairs" required:"true" doc:"The protected VMs that this host may run. May be [] on a spare host."`
 
 	// File is the path the configuration was read from.

@@ -103,6 +103,7 @@ type Driver struct {
 	notes    *notes.Notes
 	history  history
 	cds      cdcopy.Fetcher
+	place    copyPlace
 	reserved reservation // for the secondary that is being made here
 
 	stats       tally.Tally
@@ -253,8 +254,13 @@ func (d *Driver) step(ev pair.Event) {
 	}
 	d.judgeVersions(ev)
 	actions := d.loop.machine.Step(ev)
+	d.Peers.setStake(d.loop.machine.Stake())
 	d.saveHistory()
 	takeYield(d)
+	tendPlace(d, ev)
+	if d.reserved.bytes.Load() > 0 && !d.loop.machine.ExpectsCopy() {
+		defer d.reserved.drop()
+	}
 	d.teller.narrate(ev, actions)
 	for _, a := range actions {
 		d.act(a)
@@ -472,9 +478,6 @@ func (d *Driver) send(a pair.Send) {
 	}
 	if h, ok := msg.(pair.HandOver); ok && h.Paused && d.Sessions.present != nil {
 		d.Sessions.present.disks.Given.Store(true)
-	}
-	if _, no := msg.(pair.Refused); no && d.loop.machine.State() != pair.Syncing {
-		d.reserved.drop()
 	}
 	d.network.Send(a.To, d.cfg.Name, msg.Kind(), msg)
 }

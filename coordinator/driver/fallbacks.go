@@ -54,7 +54,7 @@ func lacksJemalloc(pid int) bool {
 
 // reportOlderHost reports if the relay of the session's other host lacks one of this relay's ways.
 func (d *Driver) reportOlderHost(s *protection) {
-	for _, feature := range []string{session.OffersDifferences, session.OffersAhead, session.OffersEqualPages, session.OffersEarly, runahead.Offer} {
+	for _, feature := range []string{session.OffersDifferences, session.OffersEqualPages, session.OffersEarly, runahead.Offer} {
 		if !d.network.Offers(s.With, feature) {
 			fallback.OlderHost.Report(s.Ctx, fmt.Sprintf("host %s has an earlier release of colod, without %s", s.With, feature))
 			return

@@ -2,6 +2,7 @@ package driver
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os/exec"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/audit"
 	"colod/coordinator/config"
+	"colod/coordinator/internal/fencing"
 	"colod/internal/util/bounded"
 )
 
@@ -40,6 +42,10 @@ func (d *Driver) fence(node string) (failed string) {
 		err = gate.PassFencing(node, args, run)
 	} else {
 		err = run()
+	}
+	if errors.Is(err, fencing.ErrSpared) {
+		d.log.Warn().Str("node", node).Msg("the lost host is not fenced: " + err.Error())
+		return ""
 	}
 	level, outcome := zerolog.InfoLevel, "done"
 	if err != nil {

@@ -48,6 +48,8 @@ func (d *Driver) choose(a pair.Choose, latest time.Duration) {
 		ev.Err = wiretext.NoHostReady
 	case node == "":
 		ev.Err = placement.Refusals(refused)
+	case joinQueue(d, a):
+		return
 	default:
 		d.Peers.Meet(node)
 	}

@@ -50,7 +50,7 @@ func (d *Driver) openParts(o Options) pair.Start {
 	})
 	d.Sessions.storage, d.Sessions.cards = d.disks.Disks, len(d.cfg.Cards())
 	d.Sessions.streams = session.Streams{
-		Pair: d.cfg, Dir: d.dir, Platform: d.platform, Identity: o.Identity, Network: o.Network, Relayed: d.stats.Relayed, Log: d.log,
+		Pair: d.cfg, Dir: d.dir, Platform: d.platform, Identity: o.Identity, Network: bulkNetwork{o.Network, &d.place}, Relayed: d.stats.Relayed, Log: d.log,
 		BeforeLoad: d.beforeLoad, BeforeRequest: d.awaitBegin, QEMU: func() qmp.Version { return d.vm.Load().version() },
 	}
 	var start pair.Start

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"colod/coordinator/pair"
+	"colod/internal/site/rollcall"
 )
 
 // Peers are the nodes that have to do with a pair. Safe for use by many goroutines.
@@ -15,6 +16,27 @@ type Peers struct {
 
 	mu    sync.Mutex
 	names []string
+	stake rollcall.Stake
+
+	lost sync.Map // the names of which Down was the last word
+}
+
+// Stake is what the VM had on this host after its last event.
+func (p *Peers) Stake() rollcall.Stake {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.stake
+}
+
+func (p *Peers) setStake(s rollcall.Stake) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.stake = s
+}
+
+func (p *Peers) postUp(name string) {
+	p.post(pair.PeerUp{Peer: name})
+	p.lost.Delete(name)
 }
 
 func (p *Peers) has(name string) bool {
@@ -26,14 +48,14 @@ func (p *Peers) has(name string) bool {
 // Up tells the pair that a node is connected, if the node has to do with the pair.
 func (p *Peers) Up(name string) {
 	if p.has(name) {
-		p.post(pair.PeerUp{Peer: name})
+		p.postUp(name)
 		go p.announce() // it may have drawn the guest's address to itself with its last word
 	}
 }
 
-// Down tells the pair that a node is lost, if the node has to do with the pair.
+// Down tells the pair once that a node is lost, if the node has to do with the pair.
 func (p *Peers) Down(name, reason string) {
-	if p.has(name) {
+	if _, isTold := p.lost.LoadOrStore(name, true); !isTold && p.has(name) {
 		p.post(pair.PeerDown{Peer: name, Reason: reason})
 	}
 }
@@ -53,5 +75,5 @@ func (p *Peers) Meet(name string) {
 
 // Tell tells the pair that a node is up, if it is.
 func (p *Peers) Tell(name string) {
-	p.ifUp(name, func() { p.post(pair.PeerUp{Peer: name}) })
+	p.ifUp(name, func() { p.postUp(name) })
 }

@@ -86,6 +86,9 @@ func (d *Driver) checkSettled(alive bool) error {
 		settled = strings.HasPrefix(m.Reason(), wiretext.CannotStart) && d.workers.vm.doIfIdle(func() {}) && !alive && d.VM() == nil
 	case pair.Solo, pair.Syncing, pair.Protected, pair.Checkpointing:
 		primary := m.PeerStatus(m.Partner())
+		if n, is := d.network.(interface{ IsInDoubt(host string) bool }); is && n.IsInDoubt(m.Partner()) {
+			primary = nil
+		}
 		settled = m.Role() == pair.Speaker || primary != nil && primary.Role == pair.Speaker && primary.HasVM
 		if !settled {
 			return fmt.Errorf("%w: QEMU on this host may be the VM's last copy; see colod status", ErrUnsettled)

@@ -220,7 +220,7 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 	}
 	st.Size, st.Crashes = d.sizes.Compare(), d.Crashes.Kept()
 	st.Clock, st.Fallbacks = d.clock.Status(), d.fallbacks.List()
-	st.Memory = d.memory.Status()
+	st.Memory, st.Queue = d.memory.Status(), d.place.describe()
 	st.Disks, st.Reason = v.withHistory(d.disks.Status()), d.disks.Why(st.Reason)
 	st.Backup, st.LastBackup = d.backups.Status(), d.backups.Outcome()
 	switch r := v.record; {

@@ -26,7 +26,8 @@ func (st *syncingState) isExpected() bool {
 	if m.state != Solo {
 		return m.state == Syncing
 	}
-	return m.autoProtects() && !m.vm.paused && m.choice.failures <= copyExpectedTill && m.clock.now-m.soloAt < copyExpectedFor &&
+	isDue := m.choice.op != 0 || m.choice.failures <= copyExpectedTill && m.clock.now-m.soloAt < copyExpectedFor
+	return m.autoProtects() && !m.vm.paused && isDue &&
 		slices.ContainsFunc(m.peers.order, func(name string) bool {
 			s := m.peers.lastStatus(name)
 			return m.peers.isUp(name) && (s == nil || !s.HostEnds && !strings.HasSuffix(s.Reason, wiretext.Drained))

@@ -20,6 +20,7 @@ func (m *Machine) chosen(ev Chosen) {
 		m.notChosen(m.peers.explainNoneReady())
 	case ev.Err != "":
 		m.notChosen("no host can run a secondary: " + ev.Err)
+	case !m.choice.asked && !m.autoProtects(): // it has changed while the copy waited
 	case m.cannotProtect() != "":
 		m.notChosen(m.cannotProtect())
 	case !m.peers.isUp(ev.Peer) || ev.Peer == m.cfg.Self:
@@ -37,6 +38,15 @@ func (m *Machine) chosen(ev Chosen) {
 		m.syncing.why = ev.Reason
 	}
 }
+
+// AwaitsChoice reports whether the answer to a Choose still counts.
+func (m *Machine) AwaitsChoice(op uint64) bool { return op != 0 && m.choice.op == op }
+
+// RenewChoice returns the awaited Choose with the nodes as they are now.
+func (m *Machine) RenewChoice() Choose { return m.choice.describe() }
+
+// ExpectsCopy reports whether a secondary is being made here, or a request for one waits.
+func (m *Machine) ExpectsCopy() bool { return m.state == Syncing || m.standby.offer.from != "" }
 
 // notChosen tries again later.
 func (m *Machine) notChosen(why string) {

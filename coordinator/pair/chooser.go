@@ -57,7 +57,11 @@ func (c *chooser) begin(asked bool) {
 		return
 	}
 	c.op, c.asked = c.out.newOp(), asked
-	c.out.emit(Choose{Op: c.op, Ready: c.peers.listReady(), Last: append([]string(nil), c.failed...), Unreached: c.peers.listUnreachable()})
+	c.out.emit(c.describe())
+}
+
+func (c *chooser) describe() Choose {
+	return Choose{Op: c.op, Ready: c.peers.listReady(), Last: append([]string(nil), c.failed...), Unreached: c.peers.listUnreachable()}
 }
 
 // demote remembers that protection failed with the node, so that it is tried after all others.

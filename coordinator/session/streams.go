@@ -110,7 +110,6 @@ func (o *Streams) Connect(s *Session, memory int64, ram relay.Memory) (platform.
 	opt.Pages = o.pages(s, memory)
 	opt.Reads = func() bool { return o.Network.Offers(s.With, OffersDifferences) }
 	opt.Memory = ram
-	opt.ReadsAhead = func() bool { return o.Network.Offers(s.With, OffersAhead) }
 	opt.ReadsOffers = func() bool { return o.Network.Offers(s.With, OffersEqualPages) }
 	opt.ReadsEarly = func() bool { return o.Network.Offers(s.With, OffersEarly) }
 	opt.Short = func() bool { return o.isMemoryShort(s) }

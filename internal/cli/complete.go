@@ -63,7 +63,7 @@ func completeKey(ofVM bool, begun string) (all []cobra.Completion) {
 	}
 	keys := slices.Sorted(maps.Keys(values))
 	for _, key := range keys {
-		if ofVM && !guard.Allows(guard.Setting, key) || !ofVM && !strings.HasPrefix(key, "notify.") && !strings.HasPrefix(key, "backup.") && key != "api.listen" {
+		if ofVM && !guard.Allows(guard.Setting, key) || !ofVM && !strings.HasPrefix(key, "notify.") && !strings.HasPrefix(key, "backup.") && key != "api.listen" && key != "copy_rate" {
 			continue
 		}
 		for end := key; end != ""; _, end, _ = strings.Cut(end, ".") {

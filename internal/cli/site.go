@@ -95,7 +95,7 @@ func (c *cli) configSaveCommand() *cobra.Command {
 		Short: "Write the site's settings into this host's configuration file",
 		Long: `Save writes what was changed with colod set into the VMs' entries and into notify, and takes removed
 VMs out. You need it only before you reorder disks or network cards in the file. Pending settings,
-the start order and keep_slow_secondary are left out.
+the start order, copy_rate and keep_slow_secondary are left out.
 
 With --downgrade it only takes out the keys that the previous release refuses. The package does that
 when you go back.
@@ -107,7 +107,7 @@ new one, with ~ added to its name.`,
 		RunE: func(*cobra.Command, []string) error {
 			save, done := configfile.SaveSettings, "has the settings of "
 			if downgrade {
-				save, done = configfile.DropNewerKeys, "no longer has keep_slow_secondary of "
+				save, done = configfile.DropNewerKeys, "no longer has the newer keys of "
 			}
 			change, saved, err := save(file)
 			if err != nil {

@@ -2,7 +2,9 @@ package fit
 
 import (
 	"fmt"
+	"maps"
 	"path/filepath"
+	"slices"
 	"sync"
 
 	"golang.org/x/sys/unix"
@@ -15,7 +17,7 @@ import (
 // Room is the space that a host has promised to copies under way. The zero value has promised none.
 type Room struct {
 	mu       sync.Mutex
-	promised map[any]map[uint64]int64 // by owner and file system
+	promised map[any][]growth // by owner
 }
 
 // growth is what a copy adds to the image of one disk.
@@ -23,21 +25,26 @@ type growth struct {
 	disk        int
 	fileSystem  uint64
 	bytes, free int64
+	image       config.Disk
+	used        int64 // by the image before
 }
 
 // Reserve refuses a secondary whose copy would fill a file system, because that would pause the other
 // VMs there. Otherwise the space is the owner's until Release, in place of what it had. data is the
 // primary's MeasureData. An earlier release sends none, and its disks count as full.
 func (r *Room) Reserve(owner any, p *config.Pair, data []int64) error {
-	all := measureGrowth(p, data) // storage that hangs must not keep the lock
+	written := r.measureWritten(measureGrowth(p, data)) // storage that hangs must not keep the lock
+	all := measureGrowth(p, data)                       // afterwards, so that the free space lacks all that was written
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	needs := map[uint64]int64{}
 	for _, g := range all {
 		var taken int64
 		for other, promised := range r.promised {
-			if other != owner {
-				taken += promised[g.fileSystem]
+			for _, o := range promised {
+				if other != owner && o.fileSystem == g.fileSystem {
+					taken += max(o.bytes-written[o.image.Path], 0)
+				}
 			}
 		}
 		if needs[g.fileSystem] += g.bytes; needs[g.fileSystem] <= max(g.free-taken, 0) {
@@ -51,10 +58,24 @@ func (r *Room) Reserve(owner any, p *config.Pair, data []int64) error {
 			g.disk, formatBytes(needs[g.fileSystem]), p.Disks[g.disk].Path, formatBytes(g.free), cure)
 	}
 	if r.promised == nil {
-		r.promised = map[any]map[uint64]int64{}
+		r.promised = map[any][]growth{}
 	}
-	r.promised[owner] = needs
+	r.promised[owner] = all
 	return nil
+}
+
+// measureWritten returns by path how much of their room the copies in the same file systems have filled.
+func (r *Room) measureWritten(beside []growth) map[string]int64 {
+	r.mu.Lock()
+	all := slices.Concat(slices.Collect(maps.Values(r.promised))...)
+	r.mu.Unlock()
+	written := map[string]int64{}
+	for _, o := range all {
+		if slices.ContainsFunc(beside, func(g growth) bool { return g.fileSystem == o.fileSystem }) {
+			written[o.image.Path] = max(readImage(o.image).used-o.used, 0)
+		}
+	}
+	return written
 }
 
 // Release ends a reservation, if there is one.
@@ -75,7 +96,7 @@ func measureGrowth(p *config.Pair, data []int64) (all []growth) {
 		if d.Kind != string(disk.Replicated) || im.device || err != nil || unix.Stat(d.Path, &dir) != nil && unix.Stat(filepath.Dir(d.Path), &dir) != nil {
 			continue // the launch names what is missing
 		}
-		all = append(all, growth{i, dir.Dev, max(need-im.used, 0), free})
+		all = append(all, growth{i, dir.Dev, max(need-im.used, 0), free, d, im.used})
 	}
 	return all
 }

@@ -35,7 +35,7 @@ var effects = splitGroups(map[string]Effect{
 	"notify.mail.to notify.mail.from notify.mail.server notify.mail.tls notify.mail.user":            {When: AtOnce},
 	"notify.mail.helo notify.mail.oauth_url notify.mail.oauth_client_id notify.mail.oauth_scope":     {When: AtOnce},
 	"notify.mail.password_file notify.webhook.url notify.webhook.service notify.webhook.header_file": {When: AtOnce},
-	"api.listen " + tokenKeys: {When: AtOnce},
+	"copy_rate api.listen " + tokenKeys: {When: AtOnce},
 
 	"state.transport state.differences": {NextCopy, "the stream between the two QEMUs keeps the form with which it began"},
 

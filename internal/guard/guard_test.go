@@ -33,7 +33,7 @@ func TestEveryKey(t *testing.T) {
 		}
 	}
 	for key := range new(config.Config).ListValues() {
-		ofSite := strings.HasPrefix(key, "notify.") || strings.HasPrefix(key, "backup.") || key == "api.listen"
+		ofSite := strings.HasPrefix(key, "notify.") || strings.HasPrefix(key, "backup.") || key == "api.listen" || key == "copy_rate"
 		if ofSite && !guard.IsListed(key) {
 			t.Errorf("%s is not in the table rules", key)
 		}

@@ -54,6 +54,7 @@ var rules = splitGroups(map[string]rule{
 	"notify.ca notify.mail.password_file notify.webhook.header_file" /* a setting has their content */ :    {ways: Setting | Operator},
 
 	"api.listen " + tokenKeys: {ways: Setting},
+	"copy_rate":               {ways: Setting | Operator},
 	"backup.to":               {ways: Setting, check: checkBackupDir},
 })
 
@@ -110,7 +111,7 @@ func (c *check) checkAgent(_, value string) *Refusal {
 	return &Refusal{Why: "is no socket that vm.args define (true gives the VM a port for its agent)"}
 }
 
-// IsNewer reports whether release 0011e8a6 does not know a key of a VM.
+// IsNewer reports whether release 0011e8a6 does not know a key.
 func IsNewer(key string) bool {
-	return strings.HasPrefix(key, "start.") || key == "keep_slow_secondary"
+	return strings.HasPrefix(key, "start.") || key == "keep_slow_secondary" || key == "copy_rate"
 }

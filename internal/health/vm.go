@@ -353,7 +353,9 @@ func (m *vm) listNotes(now time.Time) (all []verdict.Issue) {
 		add("slowed", verdict.Notice, fmt.Sprintf("It changes memory fast and is slowed by %d %%, because colod shortens its pauses with more checkpoints", c.SlowedPercent), "",
 			"A higher checkpoint.max_pause slows it less.")
 	}
-	if c := &st.Checkpoints; c.Missed > 0 {
+	if why, advice := explainLink(st); why != "" {
+		add("link", verdict.Notice, why, "", advice)
+	} else if c := &st.Checkpoints; c.Missed > 0 {
 		add("long_pauses", verdict.Notice, fmt.Sprintf("%d of the last %d pauses took longer than checkpoint.max_pause (%g ms), up to %.0f ms", c.Missed, c.Recent, c.MaxPauseMS, math.Ceil(c.MissedLongestMS)), "", "")
 		all[len(all)-1].Advice = c.MissedAdvice
 	}
@@ -361,4 +363,20 @@ func (m *vm) listNotes(now time.Time) (all []verdict.Issue) {
 		all = append(all, convertFallback(f, st.Node))
 	}
 	return all
+}
+
+// explainLink has the same words for all VMs of two hosts, so that the status shows them once.
+func explainLink(st *api.PairStatus) (why, advice string) {
+	used := slices.IndexFunc(st.Peer.Paths, func(p api.PeerPath) bool { return p.Up })
+	if used < 0 || !st.Protected() {
+		return "", ""
+	}
+	link := "The link between hosts " + min(st.Node, st.Peer.Node) + " and " + max(st.Node, st.Peer.Node)
+	switch st.Peer.Paths[used].Trouble {
+	case "full":
+		return link + " is full, so answers and checkpoints wait", "Move other traffic off it, or use a faster one. colod top shows each VM's checkpoints."
+	case "lossy":
+		return link + " loses packets, so answers and checkpoints wait", "Check its cables and switch ports, and whether other traffic fills it. colod host list shows the loss."
+	}
+	return "", ""
 }

@@ -33,7 +33,7 @@ func (r *Relay) encode(to, from net.Conn) error {
 	}
 	defer s.e.Close()
 	defer s.sending.Close()
-	if m := r.opt.Memory; m != nil && r.opt.ReadsAhead() {
+	if m := r.opt.Memory; m != nil && r.opt.ReadsAhead != nil && r.opt.ReadsAhead() {
 		s.ahead.memory = differ.NewMemory(m.Name(), m)
 	}
 	if r.answers != nil {

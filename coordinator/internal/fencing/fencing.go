@@ -6,6 +6,7 @@ package fencing
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -22,6 +23,9 @@ const (
 	claimsPoll = 20 * time.Millisecond
 )
 
+// ErrSpared is no failure: the VM that has asked continues, because its record is enough.
+var ErrSpared = errors.New("colod does not run the command")
+
 // Gate stands before the fencing commands of one host. It is safe for concurrent use.
 type Gate struct {
 	ListVMs    func(host string) []string // those that the host may have
@@ -36,7 +40,7 @@ func (g *Gate) Pass(ctx context.Context, host string, command []string, run func
 	_, err, _ := g.commands.Do(fmt.Sprintf("%q %q", host, command), func() (any, error) {
 		_, err, _ := g.checks.Do(host, func() (any, error) { return nil, g.awaitClaims(ctx, host) })
 		if err != nil {
-			return nil, fmt.Errorf("colod does not run the command, because %w", err)
+			return nil, err
 		}
 		return nil, run()
 	})
@@ -48,14 +52,16 @@ func (g *Gate) awaitClaims(ctx context.Context, host string) error {
 	end := time.Now().Add(claimsWait)
 	for vms := g.ListVMs(host); len(vms) > 0; {
 		switch r, err := g.ReadRecord(ctx, vms[0]); {
+		case err != nil && time.Now().After(end):
+			return fmt.Errorf("%w, because the ownership record of VM %s cannot be read: %w", ErrSpared, vms[0], err)
 		case err != nil:
-			return fmt.Errorf("the ownership record of VM %s cannot be read: %w", vms[0], err)
+			time.Sleep(claimsPoll)
 		case !isNamed(r, host):
 			vms = vms[1:]
 		case r.Standby == "":
-			return fmt.Errorf("host %s may have the only copy of VM %s", host, vms[0])
+			return fmt.Errorf("%w, because host %s may have the only copy of VM %s", ErrSpared, host, vms[0])
 		case time.Now().After(end):
-			return fmt.Errorf("host %s can still win VM %s", host, vms[0])
+			return fmt.Errorf("%w, because host %s can still win VM %s", ErrSpared, host, vms[0])
 		default:
 			time.Sleep(claimsPoll)
 		}

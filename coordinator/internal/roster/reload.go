@@ -182,12 +182,14 @@ func (r *Roster) applyLocked(patience time.Duration) (changes []api.ConfigChange
 // reloadNode applies the keys outside pairs, as far as a running daemon can.
 func (r *Roster) reloadNode(v *site.View) (changes []api.ConfigChange) {
 	file, next := v.Config, *r.applied.Load()
-	live := slices.DeleteFunc(listChangedKeys(&next, file), func(key string) bool { return key != "notify" && key != "backup" && key != "accept" })
+	live := slices.DeleteFunc(listChangedKeys(&next, file), func(key string) bool {
+		return key != "notify" && key != "backup" && key != "accept" && key != "copy_rate"
+	})
 	if next.API.Listen != file.API.Listen {
 		live = append(live, "api.listen")
 	}
 	next.Notify, next.Backup, next.API.Listen, next.Warnings = file.Notify, file.Backup, file.API.Listen, file.Warnings
-	next.Accept = file.Accept
+	next.Accept, next.CopyRate = file.Accept, file.CopyRate
 	r.applied.Store(&next)
 	written, err := v.WriteFiles()
 	if err != nil {

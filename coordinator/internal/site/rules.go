@@ -38,12 +38,12 @@ var rules = []struct {
 	{[]string{"vm.args", "vm.kernel", "vm.initrd", "vm.append"}, perHost},
 	{[]string{"cdroms", "vm.accel", "vm.allocator", "vm.agent", "network.bridge", "network.mtu", "disks.zeros"}, perHost},
 	{[]string{"state.transport", "state.differences", "notify.mail.helo", "notify.mail.from"}, perHost},
-	{[]string{"api.listen", tokenPrefix}, perHost},
+	{[]string{"copy_rate", "api.listen", tokenPrefix}, perHost},
 	{[]string{"notify.mail.password_file", "notify.webhook.header_file", "notify.ca"}, content},
 }
 
 // sections are those of the node's keys that belong to the site.
-var sections = []string{"notify.", "backup.", "api.listen", tokenPrefix}
+var sections = []string{"notify.", "backup.", "copy_rate", "api.listen", tokenPrefix}
 
 var indexed = lazyre.New(`^(disks|network)s?\[(\d{1,2})\]\.`)
 

@@ -31,6 +31,7 @@ function listProgress(p) {
   const far = (c) => `${Math.round(100 * c.done / Math.max(c.total, 1))} % of ${bytes(c.total)}` + (c.rate && c.left_s ? `, ${bytes(c.rate)}/s, ${duration(c.left_s)} left` : "");
   const disk = p.disks?.copying, memory = p.memory?.copying;
   return [
+    p.queue && `Its copy waits in place ${p.queue.place}` + (p.queue.left_s ? `. All VMs of host ${p.node} are protected in about ${duration(p.queue.left_s)}` : ""),
     disk && `${disk.comparing ? "Comparing" : "Copying"} disk ${disk.disk}: ${far(disk)}`,
     p.disks?.verifying && `Comparing disk ${p.disks.verifying.disk}: ${far(p.disks.verifying)}`,
     memory && `Copying the memory: ${far(memory)}` + (memory.slowed_percent ? `. The VM runs ${memory.slowed_percent} % slower until the copy ends` : ""),

@@ -8,8 +8,11 @@ import (
 
 	"colod/coordinator/config"
 	"colod/internal/util/atomicfile"
+	"colod/internal/util/lazyre"
 	"colod/internal/util/usertext"
 )
+
+var copyRateLine = lazyre.New(`(?m)^copy_rate: +[^\s#].*\n?`)
 
 // DropNewerKeys takes the keys that the previous release refuses out of a file, and returns the VMs
 // whose entries had some.
@@ -28,7 +31,8 @@ func DropNewerKeys(file string) (change *Change, changed []string, err error) {
 		return nil, nil, fmt.Errorf("read configuration: %w", err)
 	}
 	var written struct { // also with the defaults for their values
-		Pairs []map[string]any `yaml:"pairs"`
+		Pairs    []map[string]any `yaml:"pairs"`
+		CopyRate any              `yaml:"copy_rate"`
 	}
 	if plain, err := usertext.Decode(text); err != nil || yaml.Unmarshal(plain, &written) != nil || len(written.Pairs) != len(c.Pairs) {
 		return nil, nil, fmt.Errorf("cannot tell the keys of the VMs in %s: take out each key keep_slow_secondary by hand", file)
@@ -41,6 +45,13 @@ func DropNewerKeys(file string) (change *Change, changed []string, err error) {
 		if text, err = config.ReplacePair(file, text, p.Name, config.FormatEntry(c.OmitDerived(p))); err != nil {
 			return nil, nil, err
 		}
+	}
+	if written.CopyRate != nil {
+		rest := copyRateLine().ReplaceAll(text, nil)
+		if len(rest) == len(text) {
+			return nil, nil, fmt.Errorf("take the key copy_rate out of %s by hand", file)
+		}
+		text, changed = rest, append(changed, "this host")
 	}
 	if change = (&Change{File: file, Changed: len(changed) > 0}); change.Changed {
 		change.Backup, err = replaceFile(file, text)

@@ -15,6 +15,7 @@ import (
 
 func TestDropNewerKeys(t *testing.T) {
 	text := `node: a
+copy_rate: 50M
 listen: 198.51.100.1:7420
 tls: {ca: ca.pem, cert: a.pem, key: a.key}
 arbiter: {etcd: {endpoints: ["https://198.51.100.11:2379"]}}
@@ -33,7 +34,7 @@ pairs:
 	_, changed, err := DropNewerKeys(file)
 	must.OK(t, err)
 	now, err := os.ReadFile(file)
-	if must.OK(t, err); !slices.Equal(changed, []string{"guest0", "guest2"}) || strings.Contains(string(now), "keep_slow") || !strings.Contains(string(now), "# stays") {
+	if must.OK(t, err); !slices.Equal(changed, []string{"guest0", "guest2", "this host"}) || strings.Contains(string(now), "copy_rate") || strings.Contains(string(now), "keep_slow") || !strings.Contains(string(now), "# stays") {
 		t.Errorf("%v were changed:\n%s", changed, now)
 	}
 }

@@ -11,6 +11,12 @@ import (
 // FormatCopies returns one line for each long copy of a VM that is under way: disks, memory and backup.
 func FormatCopies(p *api.PairStatus) []string {
 	var lines []string
+	if q := p.Queue; q != nil {
+		lines = append(lines, fmt.Sprintf("its copy waits in place %d", q.Place))
+		if q.Left > 0 {
+			lines[0] += fmt.Sprintf("; all VMs of host %s are protected in about %s", p.Node, time.Duration(q.Left)*time.Second)
+		}
+	}
 	if p.Disks != nil && p.Disks.Copying != nil {
 		lines = append(lines, formatDiskCopy(p.Disks.Copying))
 	}

@@ -1,0 +1,157 @@
+package driver
+
+import (
+	"context"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/coordinator/pair"
+	"colod/coordinator/peer"
+	"colod/internal/site/copyqueue"
+	"colod/internal/sys/procstat"
+)
+
+// linkOwner is a Network that orders the copies of all its VMs, and keeps them behind other traffic.
+type linkOwner interface {
+	JoinCopies(copyqueue.Request) *copyqueue.Ticket
+	AdmitBulk(net.Conn) (release func())
+}
+
+// queuedCopy is the VM's place in the host's queue, from the choice of a host until the copy pauses the VM.
+type queuedCopy struct {
+	ticket *copyqueue.Ticket
+	choice uint64 // the Choose that it is for
+	ctx    context.Context
+	leave  context.CancelFunc
+
+	disks     context.Context // ends when they are copied: their stream then carries only the VM's writes
+	haveDisks context.CancelFunc
+}
+
+// copyPlace holds the present queuedCopy. Only the loop changes it.
+type copyPlace struct{ atomic.Pointer[queuedCopy] }
+
+func (p *copyPlace) leave() {
+	if c := p.Swap(nil); c != nil {
+		c.leave()
+	}
+}
+
+// joinQueue reports whether the choice has to wait. It is then made again, because the hosts may have changed.
+func joinQueue(d *Driver, a pair.Choose) bool {
+	m := d.loop.machine
+	if c := d.place.Load(); a.Only || !m.AwaitsChoice(a.Op) || c != nil && c.choice == a.Op {
+		return false
+	}
+	return takePlace(d, a.Op, d.Config().Start.Order, func() {
+		if m.AwaitsChoice(a.Op) {
+			d.choose(m.RenewChoice(), d.loop.now()+factsWait)
+		}
+	}) != nil
+}
+
+// takePlace returns nil if there is no queue. admitted runs on the loop.
+func takePlace(d *Driver, choice uint64, order int, admitted func()) *queuedCopy {
+	owner, has := d.network.(linkOwner)
+	h := d.vm.Load()
+	if !has || h == nil {
+		return nil
+	}
+	d.place.leave()
+	c := &queuedCopy{choice: choice}
+	c.ctx, c.leave = context.WithCancel(d.ctx)
+	c.disks, c.haveDisks = context.WithCancel(c.ctx)
+	used, _ := procstat.Memory(h.PID()) // only for the forecast
+	memory := min(int64(used), h.size().Memory)
+	c.ticket = owner.JoinCopies(copyqueue.Request{
+		Order: order, Measure: func() (int64, int64) { return measureCopy(d, memory) }, Admit: func() { d.loop.box.post(admitted) },
+	})
+	context.AfterFunc(c.ctx, c.ticket.Leave)
+	d.place.Store(c)
+	return c
+}
+
+// measureCopy knows of a disk only while it is being copied.
+func measureCopy(d *Driver, memory int64) (done, left int64) {
+	if m := d.memory.Status(); m != nil && m.Copying != nil {
+		return m.Copying.Done, min(memory, m.Copying.Total-m.Copying.Done)
+	}
+	p := d.disks.Copying()
+	switch {
+	case p == nil:
+		return 0, memory
+	case p.Compared:
+		return p.Done, memory
+	}
+	return p.Done, memory + p.Total - p.Done
+}
+
+// tendPlace follows each event, and leaves the queue when there is no copy to wait for any more.
+func tendPlace(d *Driver, ev pair.Event) {
+	c, m := d.place.Load(), d.loop.machine
+	if c == nil {
+		return
+	}
+	_, isPaused := ev.(pair.VMStopped)
+	if m.State() != pair.Syncing && !m.AwaitsChoice(c.choice) || isPaused && c.disks.Err() != nil {
+		d.place.leave()
+	}
+}
+
+// awaitLink calls start when it is the copy's turn. The VM's worker stays free meanwhile.
+func awaitLink(d *Driver, s *protection, start func()) {
+	c := d.place.Load()
+	if c == nil { // an operator's move to a certain host goes first
+		c = takePlace(d, 0, -1, func() {})
+	}
+	if c == nil || s == nil {
+		start()
+		return
+	}
+	turn := c.ticket.AskForLink()
+	d.watchers.Go(func() {
+		for {
+			select {
+			case <-turn:
+				d.loop.box.post(func() {
+					if s.Ctx.Err() == nil {
+						start()
+					}
+				})
+				return
+			case <-c.ctx.Done():
+				return
+			case <-time.After(d.Config().Checkpoint.SyncTimeout.D() / 4):
+				d.post(pair.CopyMoved{Session: s.Name}) // waiting is no fault of this copy
+			}
+		}
+	})
+}
+
+// bulkNetwork makes a session's streams of disks and state bulk for as long as they carry the copy.
+type bulkNetwork struct {
+	Network
+	place *copyPlace
+}
+
+func (n bulkNetwork) Dial(ctx context.Context, to string, class peer.Class, plain bool) (net.Conn, error) {
+	conn, err := n.Network.Dial(ctx, to, class, plain)
+	if c := n.place.Load(); c != nil && err == nil {
+		if until := map[peer.Class]context.Context{peer.ClassDisk: c.disks, peer.ClassState: c.ctx}[class]; until != nil {
+			context.AfterFunc(until, n.Network.(linkOwner).AdmitBulk(conn))
+		}
+	}
+	return conn, err
+}
+
+// describe returns nil unless the copy waits for others.
+func (p *copyPlace) describe() *api.QueuePlace {
+	if c := p.Load(); c != nil {
+		if place, left := c.ticket.Locate(); place > 0 {
+			return &api.QueuePlace{Place: place, Left: int64(left / time.Second)}
+		}
+	}
+	return nil
+}

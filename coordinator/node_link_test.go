@@ -1,0 +1,18 @@
+package coordinator
+
+import (
+	"testing"
+
+	"colod/internal/test/must"
+)
+
+func TestCopyRateReachesBothHosts(t *testing.T) {
+	t.Parallel()
+	p := newTestPair(t)
+	nodes := []*testNode{p.start("a"), p.start("b")}
+	p.awaitProtection("g", 0)
+	p.mustSet("b", "", "copy_rate", "50M")
+	for _, n := range nodes {
+		must.Come(t, "the limit on "+n.name, func() bool { return n.node.link.bulk.Limit() == 50<<20 })
+	}
+}
