@@ -66,6 +66,7 @@ type guestInfo struct {
 type info struct {
 	Name    string    `json:"name"`
 	Guest   guestInfo `json:"guest"`
+	MoreVMs []Guest   `json:"more_vms,omitempty"`
 	Nodes   []string  `json:"nodes"`
 	Speaker string    `json:"speaker"`
 	State   string    `json:"state"`
@@ -84,7 +85,7 @@ func (l *Lab) info(ctx context.Context) (info, error) {
 		}
 	}
 	i := info{
-		Name: l.Name, Guest: g,
+		Name: l.Name, Guest: g, MoreVMs: ListGuests(l)[1:],
 		Nodes: l.Nodes(), Speaker: NodeA, State: "unprotected", Accel: l.state.Accel, Shim: l.state.Shim, Dir: l.dir,
 	}
 	if l.state.Native {
@@ -117,6 +118,7 @@ A VM of yours starts from a disk image (qcow2, raw or another format of qemu-img
 goes to a layer that ends with the lab. The VM gets its network settings by DHCP, or keeps its fixed address.`,
 		Example: `  colod lab up
   colod lab up --name two --smp 2 --memory 512M --json
+  colod lab up --vms 8 --defaults
   colod lab up --native
   colod lab up --image web1.qcow2 --memory 2G
   colod lab up --image web1.qcow2 --mac 52:54:00:12:34:56 --address 10.0.0.5/24`,
@@ -154,12 +156,16 @@ goes to a layer that ends with the lab. The VM gets its network settings by DHCP
 			}
 			fmt.Fprintf(cmd.OutOrStdout(), "lab %s: %s, primary %s, VM %s and %s, %.1f s\n", l.Name, i.State, i.Speaker,
 				i.Guest.IPv4, i.Guest.IPv6, time.Since(start).Seconds())
+			for _, g := range i.MoreVMs {
+				fmt.Fprintf(cmd.OutOrStdout(), "VM %s: %s and %s\n", g.Name, g.IPv4, g.IPv6)
+			}
 			fmt.Fprintf(cmd.OutOrStdout(), "try: colod lab exec client -- curl -s http://%s/counter\n", i.Guest.IPv4)
 			return nil
 		},
 	}
 	f := c.Flags()
 	labFlags(c, &opt)
+	f.IntVar(&opt.VMs, "vms", 1, fmt.Sprintf("number of VMs, at most %d: guest2 is at 192.0.2.102, and so on. Each takes about three times its memory", maxVMs))
 	f.StringVar(&own.Image, "image", "", "disk image of a VM of yours; the file is only read")
 	f.StringVar(&own.MAC, "mac", "", "with --image: MAC address of its network card, if its network settings belong to one")
 	f.StringVar(&own.Address, "address", "", "with --image: its fixed IPv4 address and network, such as 10.0.0.5/24; else it may ask by DHCP")

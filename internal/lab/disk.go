@@ -109,7 +109,7 @@ func (l *Lab) ResizeGuest(node, memory string) error {
 
 // makeDisks makes the images of node a, with empty file systems. colod makes those of the other nodes.
 func (l *Lab) makeDisks(ctx context.Context) error {
-	for _, d := range l.disks(NodeA) {
+	for _, d := range append(l.disks(NodeA), listMoreDisks(l, NodeA)...) {
 		if d.Kind != "replicated" || d.Format != "raw" || d.unformatted {
 			continue
 		}

@@ -47,6 +47,7 @@ type Options struct {
 	Mode   string // mode of protection; "lockstep"
 	Native bool   // one unprotected guest instead of a pair
 	Bare   bool   // the hosts only, without guest and daemons
+	VMs    int    // of the same kind, see ListGuests; 1
 	SMP    int    // processors of the guest; 1
 	Memory string // memory of the guest, as QEMU takes it; "256M"
 	Cards  int    // network cards of the guest; 1
@@ -413,7 +414,7 @@ func (opt *Options) complete() error {
 		name     string
 		v        *int
 		def, top int
-	}{{"nodes", &opt.Nodes, 2, maxNodes}, {"paths", &opt.Paths, 1, maxPaths}, {"network cards", &opt.Cards, 1, maxCards}, {"members of the witness", &opt.Members, 1, maxMembers}} {
+	}{{"VMs", &opt.VMs, 1, maxVMs}, {"nodes", &opt.Nodes, 2, maxNodes}, {"paths", &opt.Paths, 1, maxPaths}, {"network cards", &opt.Cards, 1, maxCards}, {"members of the witness", &opt.Members, 1, maxMembers}} {
 		if *f.v == 0 {
 			*f.v = f.def
 		}
@@ -423,6 +424,9 @@ func (opt *Options) complete() error {
 	}
 	if opt.Arbiter != "file" && opt.Arbiter != "etcd" {
 		return fmt.Errorf("bring lab up: --arbiter %q: want file or etcd", opt.Arbiter)
+	}
+	if opt.VMs > 1 && (opt.Native || opt.Own != nil || opt.Cards > 1) {
+		return errors.New("bring lab up: --vms makes protected VMs of the lab's own kind: leave out --native, --image and --cards")
 	}
 	if opt.Frail && len(opt.FileSystems) > 0 {
 		return errors.New("bring lab up: choose either --frail or --file-system")
@@ -511,7 +515,7 @@ func (l *Lab) awaitGuest(ctx context.Context) error {
 	if l.state.Own != nil {
 		return l.awaitOwn(ctx)
 	}
-	ctx, cancel := context.WithTimeout(ctx, client.Stretch(3*time.Minute))
+	ctx, cancel := context.WithTimeout(ctx, client.Stretch(3*time.Minute)*time.Duration(1+l.state.VMs/8))
 	defer cancel()
 	start := time.Now()
 	for {
@@ -535,8 +539,17 @@ func (l *Lab) awaitGuest(ctx context.Context) error {
 func (l *Lab) AwaitGuest(ctx context.Context) error { return l.awaitGuest(ctx) }
 
 func (l *Lab) echoOnce() error {
+	for _, g := range ListGuests(l) {
+		if err := askEcho(l, g.IPv4); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func askEcho(l *Lab, address string) error {
 	return inNetns(l.ns(Client), func() error {
-		c, err := net.DialTimeout("tcp", fmt.Sprintf("%s:%d", image.GuestIPv4, guest.PortEcho), 2*time.Second)
+		c, err := net.DialTimeout("tcp", net.JoinHostPort(address, fmt.Sprint(guest.PortEcho)), 2*time.Second)
 		if err != nil {
 			return err
 		}

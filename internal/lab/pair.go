@@ -40,6 +40,7 @@ accept: {values: [{{range $i, $cd := .}}{{if $i}}, {{end}}{{q $cd}}{{end}}]}
 pairs: []
 {{- else}}
 pairs:
+{{- range .VMs}}
   - name: {{.Pair}}
     nodes:
 {{- range .Nodes}}
@@ -47,12 +48,12 @@ pairs:
 {{- end}}
 {{- if .MoreCards}}
     networks:
-      - {bridge: {{.Bridge}}, tap: vm0, mac: "{{.MAC}}"}
+      - {bridge: {{.Bridge}}, tap: {{.Tap}}, mac: "{{.MAC}}"}
 {{- range .MoreCards}}
       - {bridge: {{.Bridge}}, tap: {{.Tap}}, mac: "{{.MAC}}"}
 {{- end}}
 {{- else}}
-    network: {bridge: {{.Bridge}}, tap: vm0, mac: "{{.MAC}}"{{with .PCI}}, pci: "{{.}}"{{end}}{{if and .State.Own .State.Own.Old}}, model: e1000e{{end}}}
+    network: {bridge: {{.Bridge}}, tap: {{.Tap}}, mac: "{{.MAC}}"{{with .PCI}}, pci: "{{.}}"{{end}}{{if and .State.Own .State.Own.Old}}, model: e1000e{{end}}}
 {{- end}}
     vm:
 {{- if .State.QEMU}}
@@ -126,6 +127,7 @@ pairs:
 {{- end}}
 {{- end}}
 {{- end}}
+{{- end}}
 `))
 
 // writeNode makes the directory of a node: configuration and certificates.
@@ -166,13 +168,14 @@ func (l *Lab) writeConfig(node string) error {
 		}
 		nodes = append(nodes, p)
 	}
-	err := nodeConfig.Execute(&text, map[string]any{
+	values := map[string]any{
 		"Lab": l.Name, "Node": node, "Address": address(replNet, node), "Nodes": nodes, "Endpoints": l.endpoints(), "Unlisted": l.unlisted(node),
 		"StateDir": l.StateDir(node), "RunDir": l.runDir(node), "Arbiter": filepath.Join(l.dir, "arbiter"),
 		"Timeout": l.state.Timeout, "Interval": heartbeatInterval(l.state.Timeout), "LogLevel": l.state.LogLevel, "Pair": pairName, "Bridge": Bridge, "MoreCards": l.moreCards(),
-		"MAC": l.mac(), "PCI": l.state.pci(), "CPU": l.CPU(), "State": l.state, "Disks": l.disks(node), "Encryption": l.state.Encryption,
-	})
-	if err != nil {
+		"MAC": l.mac(), "PCI": l.state.pci(), "CPU": l.CPU(), "State": l.state, "Disks": l.disks(node), "Encryption": l.state.Encryption, "Tap": "vm0",
+	}
+	values["VMs"] = listEntries(l, node, values)
+	if err := nodeConfig.Execute(&text, values); err != nil {
 		return err
 	}
 	// Read as the daemon will read it: a mistake here is ours, not the user's.
@@ -245,6 +248,8 @@ func (l *Lab) startPair(ctx context.Context) error {
 		wait := func() error { return l.AwaitState(ctx, "protected") } // before a spare could take the copy
 		if node == NodeA {
 			wait = func() error { return l.awaitGuest(ctx) } // it starts much faster while nobody copies it
+		} else if l.state.VMs > 1 {
+			wait = func() error { _, err := AwaitSite(ctx, l); return err }
 		}
 		if err := wait(); err != nil {
 			return err

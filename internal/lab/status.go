@@ -45,8 +45,8 @@ func (l *Lab) get(ctx context.Context, node, path string) (*http.Response, error
 	return resp, nil
 }
 
-// nodeStatus asks one node's daemon.
-func (l *Lab) nodeStatus(ctx context.Context, node string) (*Status, error) {
+// readPairs asks one node's daemon.
+func (l *Lab) readPairs(ctx context.Context, node string) ([]Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	resp, err := l.get(ctx, node, "/v1/status")
@@ -58,7 +58,16 @@ func (l *Lab) nodeStatus(ctx context.Context, node string) (*Status, error) {
 	if err := json.NewDecoder(io.LimitReader(resp.Body, 4<<20)).Decode(&answer); err != nil {
 		return nil, fmt.Errorf("ask host %s: %w", node, err)
 	}
-	for _, st := range answer.Pairs {
+	return answer.Pairs, nil
+}
+
+// nodeStatus is what a node says of the first VM.
+func (l *Lab) nodeStatus(ctx context.Context, node string) (*Status, error) {
+	pairs, err := l.readPairs(ctx, node)
+	if err != nil {
+		return nil, err
+	}
+	for _, st := range pairs {
 		if st.Pair == pairName {
 			return &st, nil
 		}
