@@ -9,6 +9,7 @@ import (
 	"colod/bench/internal/diskwrites"
 	"colod/bench/internal/nativespeed"
 	"colod/bench/internal/services"
+	"colod/bench/internal/site"
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/bench/scale"
@@ -21,6 +22,7 @@ var plan = []part{
 	{"disk-sizes", 100 * time.Second, choose(diskwrites.Benchmark, "idle-pause,raw,ext4", "qemu,colod"), []table{sizesTable}},
 	{"loads", 620 * time.Second, choose(scale.Benchmark, "loads", ""), nil},
 	{"recovery", 250 * time.Second, choose(scale.Benchmark, "recovery,disks", ""), nil},
+	{"site", 300 * time.Second, site.Measure, []table{siteTable}},
 	{"disk-writes", 500 * time.Second, choose(diskwrites.Benchmark, "scattered,bulk-direct,bulk-cached,reprotect,raw,ext4", "native,qemu,qemu-250,colod"), []table{bulkTable, scatteredTable}},
 	{"throughput", 400 * time.Second, services.MeasureLockstep, []table{throughputTable}},
 	{"comparator", 90 * time.Second, measureComparator, []table{comparatorTable}},
@@ -64,6 +66,15 @@ const (
 	cached = "Bulk write through"
 	single = "Scattered synced writes, later"
 )
+
+var siteTable = table{
+	place: 5, name: "site", title: "Sixteen VMs",
+	how:     "Each has 256 MiB, no disk, and ten requests per second. The host of all primaries is lost. Copies count from its return.",
+	systems: []system{colod, earlier},
+	rows: []row{{"idle", []cell{
+		{site.HostLost, "site", site.HostLost}, {site.LinkBroken, "site", site.LinkBroken}, {site.Half, "site", site.Half}, {site.All, "site", site.All},
+	}}},
+}
 
 var sizesTable = table{
 	place: 0, name: "disk-sizes", title: "Least pause by the size of the disks",
