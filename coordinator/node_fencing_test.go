@@ -27,7 +27,7 @@ func TestOnlyCopyIsNotFenced(t *testing.T) {
 	p.Hosts.VM(platform.VMDir(b.cfg.RunDir, "h")).Die("signal: killed")
 	must.Come(t, "h alone on a", func() bool { st, _ := p.nodes["a"].node.PairStatus("h"); return st.State == "solo" })
 	p.cutPower("a")
-	p.await("b", "the takeover of g", func(s api.PairStatus) bool { return s.State == "solo" })
+	p.awaitPair("b", "g", "the takeover of g", func(s api.PairStatus) bool { return s.State == "solo" })
 	if _, err := os.Stat(ran); err == nil || !strings.Contains(b.log.String(), "host a may have the only copy of VM h") {
 		t.Errorf("the command's trace: %v; the log:\n%s", err, b.log)
 	}

@@ -100,10 +100,11 @@ func TestLayers(t *testing.T) {
 		}
 	}
 	for core, may := range map[string][]string{
-		"coordinator/pair":                    {"coordinator/arbiter", "internal/hardware", "internal/identity", "internal/util/wiretext", "internal/util/wish", "coordinator/pair/internal/coldstart", "coordinator/pair/internal/ownership"},
+		"coordinator/pair":                    {"coordinator/arbiter", "internal/hardware", "internal/identity", "internal/site/rollcall", "internal/util/wiretext", "internal/util/wish", "coordinator/pair/internal/coldstart", "coordinator/pair/internal/ownership"},
 		"coordinator/pair/internal/coldstart": {"coordinator/pair/internal/ownership"},
 		"coordinator/pair/internal/ownership": {"coordinator/arbiter", "internal/identity"},
 		"internal/hardware":                   {"internal/util/lazyre"},
+		"internal/site/rollcall":              nil,
 		"internal/util/wish":                  nil,
 		"internal/identity":                   {"internal/identity/vmid"},
 

@@ -34,7 +34,7 @@ func runPause(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 }
 
 var howPause = []string{
-	"The guests and the wire are those of *Checkpoints of a busy guest*. *" + sentAhead + "* is what colod does by default. *" + ownUnix + "* uses neither colod nor the wire. " +
+	"The guests and the wire are those of *Checkpoints of a busy guest*. *" + sentAhead + "* is an option of the relay that the daemon does not use. *" + ownUnix + "* uses neither colod nor the wire. " +
 		"It is the floor: the time in which one QEMU writes the changed memory, and the other one reads and loads it.",
 	"*On the wire* includes what was sent ahead. The relays run in the benchmark's process, without the priority that colod has over virtual CPUs.",
 }

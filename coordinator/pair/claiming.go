@@ -22,6 +22,7 @@ type claim struct {
 	gaveUp  bool   // it is known to say nothing more
 	planned bool   // it has handed over, and keeps its VM until this one is heard
 	waits   bool   // the record is claimed when the VM here has left COLO: until then the other one can go on
+	defers  bool   // clients reach the other one better, which may have cut the streams to take over
 	still   bool   // the VM here stands still, and does so until the record is won
 	missing bool   // it does not answer, and may hold the guest
 	against uint64 // generation of a record that an operator overrules; 0 = none
@@ -61,6 +62,10 @@ func (m *Machine) toClaiming(c claim, reason string) {
 	}
 	if c.planned && m.vm.id != 0 {
 		m.claiming.waits = true
+		return
+	}
+	if c.defers {
+		m.clock.set(timerRetry, m.cfg.RecordPoll)
 		return
 	}
 	m.claiming.writeClaim()

@@ -199,7 +199,8 @@ func (m *Machine) vmChecked(ev VMChecked) {
 	if !m.saving { // else it is to have the guest again
 		m.choice.demote(m.with)
 	}
-	m.toClaiming(claim{how: Released}, m.unusable)
+	s := m.peers.lastStatus(m.with)
+	m.toClaiming(claim{how: Released, defers: s != nil && s.NetworkLost < m.net.now}, m.unusable)
 }
 
 // handOver tells the other node why to take over; the VM here is gone or

@@ -3543,6 +3543,7 @@ components:
         time_lost_ms: {type: integer, description: "TimeLostMS is how long pauses have stopped the guest's clock at least, on the node of the primary, while colod cannot set the clock."}
         vm: {$ref: "#/components/schemas/VMStatus"}
         size: {$ref: "#/components/schemas/GuestSize", description: "where it differs from this node's configuration"}
+        queue: {$ref: "#/components/schemas/QueuePlace", description: "while its copy waits for those of other VMs"}
         memory: {$ref: "#/components/schemas/MemoryStatus", description: "copied from here, or being copied"}
         disks: {$ref: "#/components/schemas/DiskStatus", description: "of a guest with replicated ones in a session, or with a fault"}
         backup: {$ref: "#/components/schemas/BackupStatus", description: "of the disks, under way on this node"}
@@ -3598,6 +3599,7 @@ components:
         sent: {type: integer, minimum: 0}
         lost: {type: integer, minimum: 0}
         heard_ms: {type: number, description: "ago; below 0: never"}
+        trouble: {type: string, description: "full or lossy, by the last 512 round trips"}
         error: {type: string}
     Point:
       type: object
@@ -3655,6 +3657,13 @@ components:
         p50: {type: number}
         p99: {type: number}
         max: {type: number}
+    QueuePlace:
+      type: object
+      description: "QueuePlace is where a VM stands among the copies that wait on its host."
+      required: [place]
+      properties:
+        place: {type: integer, description: "1 is the next"}
+        left_s: {type: integer, description: "seconds until all VMs of this host are protected, without disks that are not being copied yet"}
     Record:
       type: object
       required: [pair, generation, speaker, standby, ended, reason]

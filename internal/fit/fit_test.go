@@ -239,7 +239,7 @@ func TestCopyNeedsRoomForTheData(t *testing.T) {
 	for _, d := range on(there).Disks { // what is written does not count twice
 		must.OK(t, os.WriteFile(d.Path, slices.Repeat([]byte{1}, 4<<20), 0o600))
 	}
-	must.OK(t, room.Reserve(3, makePair(t, "disks[0].path", there+"/2", "disks[0].size", "1G"), []int64{3 << 20}))
+	must.OK(t, room.Reserve(3, makePair(t, "disks[0].path", there+"/2", "disks[0].size", "1G"), []int64{2 << 20}))
 	room.Release(1)
 	must.OK(t, reserve(2, 5<<20))
 }

@@ -80,7 +80,7 @@ func (r *runner) summarize() *report.Result {
 		},
 		Limits: []string{
 			"The model leaves out the guest's kernel and page cache, pages that are rewritten with the same bytes, KVM's dirty log and disks. All of these make real pauses longer. " +
-				"It also leaves out digests and pages that are sent ahead, which make them shorter.",
+				"It also leaves out digests, which make them shorter.",
 			"Throughput is an upper bound: it counts whole checkpoints only, and neither the waits for the secondary nor the daemons' work per request.",
 		},
 	}

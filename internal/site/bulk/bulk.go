@@ -22,6 +22,8 @@ const (
 	lookEvery = 40 * time.Millisecond
 	idleAfter = time.Second // then the link is measured anew, and looked at rarely
 	idleEvery = 250 * time.Millisecond
+	busyLooks = 3
+	busyFor   = 1500 * time.Millisecond // which the next copy may take to fill the link
 	averaged  = 3 * time.Second
 )
 
@@ -29,12 +31,13 @@ const (
 type Link struct {
 	Limit func() int64 // bytes per second for all streams together; 0: none
 
-	mu       sync.Mutex
-	streams  map[*socket]bool // nil while nothing watches
-	peak     float64          // bytes per second
-	rate     float64          // their average
-	activeAt time.Time
-	busyAt   time.Time
+	mu        sync.Mutex
+	streams   map[*socket]bool // nil while nothing watches
+	peak      float64          // bytes per second
+	rate      float64          // their average
+	activeAt  time.Time
+	fullLooks int // in a row
+	busyAt    time.Time
 }
 
 // Admit makes a connection a bulk stream until release is called, or it is closed.
@@ -65,7 +68,7 @@ func (l *Link) Admit(c net.Conn) (release func()) {
 func (l *Link) IsBusy() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return time.Since(l.busyAt) < 4*lookEvery
+	return time.Since(l.busyAt) < busyFor
 }
 
 // Rate is how many bytes per second the streams have carried lately, while they were active; 0 if that is not known.
@@ -92,20 +95,23 @@ func (l *Link) watch() {
 func (l *Link) share(last time.Time) (wait time.Duration, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	active, carried := 0, uint64(0)
+	active, carried, isAnyFull := 0, uint64(0), false
 	for s := range l.streams {
 		acked, isFull, ok := s.measure()
 		if !ok {
 			delete(l.streams, s)
 		}
-		if isFull && acked > 0 {
-			l.busyAt = time.Now()
-		}
+		isAnyFull = isAnyFull || isFull && acked > 0
 		if carried += acked; acked >= leastBulk || isFull && acked > 0 {
 			active++
 		}
 	}
 	wait, now = lookEvery, time.Now()
+	if l.fullLooks++; !isAnyFull {
+		l.fullLooks = 0
+	} else if l.fullLooks >= busyLooks {
+		l.busyAt = now
+	}
 	span := now.Sub(last).Seconds()
 	switch rate := float64(carried) / span; {
 	case active > 0:

@@ -15,7 +15,7 @@ import (
 const (
 	lookEvery = 20 * time.Millisecond
 	gathering = 50 * time.Millisecond  // VMs that ask at about the same time are sorted first
-	starting  = 500 * time.Millisecond // a new copy may take to fill the link
+	starting  = 700 * time.Millisecond // a new copy gets to fill the link, before one of a later order may join it
 	stuck     = 5 * time.Second        // without progress, after which a copy holds no other up
 	// long is how long a single copy has the link to itself. Each further one that runs makes that four
 	// times as long, so that many large VMs do not all end up side by side.
@@ -31,7 +31,7 @@ type Link interface {
 // Queue is safe for concurrent use.
 type Queue struct {
 	Link  Link
-	Width int // secondaries that are launched ahead, and copies that share a link which one does not fill
+	Width int // copies that share a link which one does not fill; one more than that is launched ahead
 
 	mu        sync.Mutex
 	tickets   []*Ticket // by rank, then by arrival
@@ -129,8 +129,9 @@ func (q *Queue) change(apply func()) {
 	defer q.mu.Unlock()
 	apply()
 	now := time.Now()
-	if q.hasRoomOnLink(now) {
-		q.startNext(now)
+	if t := q.findNext(now); q.hasRoomOnLink(now, t) {
+		t.enter(copying, now)
+		close(t.turn)
 	}
 	q.admitNext(now)
 }
@@ -143,7 +144,7 @@ func (t *Ticket) isStuck(now time.Time) bool { return now.Sub(t.movedAt) >= stuc
 func (q *Queue) admitNext(now time.Time) {
 	ahead := 0
 	for _, t := range q.tickets {
-		if t.stage == waiting && ahead < q.Width && now.Sub(t.since) >= gathering {
+		if t.stage == waiting && ahead <= q.Width && now.Sub(t.since) >= gathering {
 			t.enter(launching, now)
 			t.request.Admit()
 		}
@@ -153,7 +154,10 @@ func (q *Queue) admitNext(now time.Time) {
 	}
 }
 
-func (q *Queue) hasRoomOnLink(now time.Time) bool {
+func (q *Queue) hasRoomOnLink(now time.Time, next *Ticket) bool {
+	if next == nil {
+		return false
+	}
 	var ages []time.Duration // of the copies that move
 	for _, t := range q.tickets {
 		if t.stage != copying {
@@ -162,6 +166,9 @@ func (q *Queue) hasRoomOnLink(now time.Time) bool {
 		if done, _ := t.request.Measure(); done != t.done {
 			t.done, t.movedAt = done, now
 		}
+		if t.request.Order < next.request.Order && now.Sub(t.since) < starting {
+			return false
+		}
 		if !t.isStuck(now) {
 			ages = append(ages, now.Sub(t.since))
 		}
@@ -169,23 +176,21 @@ func (q *Queue) hasRoomOnLink(now time.Time) bool {
 	if len(ages) == 0 {
 		return true
 	}
-	youngest := slices.Min(ages)
-	return youngest >= long<<(2*min(len(ages)-1, 2)) || len(ages) < q.Width && youngest >= starting && !q.Link.IsBusy()
+	return slices.Min(ages) >= long<<(2*min(len(ages)-1, 2)) || len(ages) < q.Width && !q.Link.IsBusy()
 }
 
-// startNext lets a copy pass one whose QEMU is slower to start only if both have the same order.
-func (q *Queue) startNext(now time.Time) {
+// findNext lets a copy pass one whose QEMU is slower to start only if both have the same order.
+func (q *Queue) findNext(now time.Time) *Ticket {
 	awaited := math.MaxInt
 	for _, t := range q.tickets {
 		switch {
 		case t.request.Order > awaited:
-			return
+			return nil
 		case t.stage == ready:
-			t.enter(copying, now)
-			close(t.turn)
-			return
+			return t
 		case t.stage == waiting, t.stage == launching && !t.isStuck(now):
 			awaited = t.request.Order
 		}
 	}
+	return nil
 }
