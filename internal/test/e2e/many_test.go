@@ -33,10 +33,14 @@ func runOnHost(t *testing.T, l *lab.Lab, node string, args ...string) string {
 // awaitAnswers returns when each client has heard from its VM anew, and none has lost a byte.
 func awaitAnswers(t *testing.T, s *client.Session, what string) {
 	t.Helper()
-	unbroken(t, s, what)
-	_, err := s.Await(2*time.Minute, func(r client.Report) bool { return r.FirstMS > 0 })
-	must.OK(t, err)
-	unbroken(t, s, what)
+	for range 3 { // an answer may be from before the fault
+		had := map[string]int64{}
+		for _, r := range unbroken(t, s, what) {
+			had[r.Name] = r.Bytes
+		}
+		_, err := s.Await(2*time.Minute, func(r client.Report) bool { return r.Bytes > had[r.Name] })
+		must.OK(t, err)
+	}
 }
 
 // TestEightVMs: stalls cost nothing, a broken link moves no VM, and the copies after a host's return wait in order.
