@@ -221,6 +221,9 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 	st.Size, st.Crashes = d.sizes.Compare(), d.Crashes.Kept()
 	st.Clock, st.Fallbacks = d.clock.Status(), d.fallbacks.List()
 	st.Memory, st.Queue = d.memory.Status(), d.place.describe()
+	if st.Queue != nil && v.state == pair.Solo {
+		st.Reason = "its copy waits for those of other VMs"
+	}
 	st.Disks, st.Reason = v.withHistory(d.disks.Status()), d.disks.Why(st.Reason)
 	st.Backup, st.LastBackup = d.backups.Status(), d.backups.Outcome()
 	switch r := v.record; {

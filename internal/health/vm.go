@@ -119,6 +119,9 @@ func (m *vm) listStates() []verdict.Issue {
 		return slices.Concat([]verdict.Issue{idle}, m.judgeDisks(), m.judgeMaintenance())
 	}
 	all := m.judgeService()
+	if state == pair.Solo.String() && m.lead.Status.Queue != nil { // nothing needs a repair
+		state = pair.Syncing.String()
+	}
 	switch state {
 	case pair.Solo.String():
 		all = append(all, m.judgeUnprotected(reason))

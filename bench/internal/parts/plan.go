@@ -69,7 +69,7 @@ const (
 
 var siteTable = table{
 	place: 5, name: "site", title: "Sixteen VMs",
-	how:     "Each has 256 MiB, no disk, and ten requests per second. The host of all primaries is lost. Copies count from its return.",
+	how:     "Each has 256 MiB, no disk, and ten requests per second. The host of all primaries is lost three times. Copies count from its return.",
 	systems: []system{colod, earlier},
 	rows: []row{{"idle", []cell{
 		{site.HostLost, "site", site.HostLost}, {site.LinkBroken, "site", site.LinkBroken}, {site.Half, "site", site.Half}, {site.All, "site", site.All},

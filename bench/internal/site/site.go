@@ -62,7 +62,7 @@ func measureLab(t *rig.TB, o rig.Options, system string, add func(figure, unit s
 	for _, g := range lab.ListGuests(l) {
 		loads = append(loads, client.Load{Kind: client.UDPEcho, Name: g.Name, Host: g.IPv4, Rate: 10})
 	}
-	for range o.RoundsOr(2, 1) {
+	for range o.RoundsOr(3, 1) {
 		add(HostLost, "ms", measureWait(t, l, loads, lab.KillNode))
 		began := time.Now()
 		_, err := l.Fault(ctx, lab.Heal, "")

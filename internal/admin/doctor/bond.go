@@ -12,6 +12,6 @@ func checkBond(add adder, c *config.Config) {
 		self = c.Pairs[0].NodeOf(c.Node)
 	}
 	if name := bond.Find(self.Address); name != "" && len(self.Paths) == 0 && c.Heartbeat.Timeout.D() < bond.Timeout {
-		add("bond", Note, bond.Cure, "a pulled cable of %s can interrupt heartbeats for longer than %s, which costs the protection", name, c.Heartbeat.Timeout.D())
+		add("bond", Note, bond.Cure, "a pulled cable of %s can interrupt heartbeats for longer than %s, which costs the protection if it also leads to the witness", name, c.Heartbeat.Timeout.D())
 	}
 }

@@ -84,7 +84,7 @@ func onHardware(nodes []api.TrialNode) (all []Obstacle) {
 			all = append(all, Obstacle{"vendors", false, "The hosts differ, and " + hardware.VendorRisk + ".", "Try each VM's programs after colod migrate, in both directions."})
 		}
 		if least := min(n.TimeoutMS, cmp.Or(other.TimeoutMS, n.TimeoutMS)); n.Bond != "" && len(n.Paths) < 2 && least < bond.Timeout.Milliseconds() {
-			all = append(all, Obstacle{"bond", false, fmt.Sprintf("A pulled cable of %s on host %s can outlast the heartbeat timeout of %d ms, which costs the protection.",
+			all = append(all, Obstacle{"bond", false, fmt.Sprintf("A pulled cable of %s on host %s can outlast the heartbeat timeout of %d ms, which costs the protection if the bond also leads to the witness.",
 				n.Bond, n.Node, least), bond.Cure})
 		}
 		if n.Firewall != "" {

@@ -22,8 +22,10 @@ const (
 	lookEvery = 40 * time.Millisecond
 	idleAfter = time.Second // then the link is measured anew, and looked at rarely
 	idleEvery = 250 * time.Millisecond
+	busyShare = 0.6 // of the peak, which includes a burst
 	busyLooks = 3
 	busyFor   = 1500 * time.Millisecond // which the next copy may take to fill the link
+	slackFor  = 10 * time.Second
 	averaged  = 3 * time.Second
 )
 
@@ -36,7 +38,8 @@ type Link struct {
 	peak      float64          // bytes per second
 	rate      float64          // their average
 	activeAt  time.Time
-	fullLooks int // in a row
+	slackAt   time.Time
+	fullLooks int // more than others lately, within busyLooks either way
 	busyAt    time.Time
 }
 
@@ -64,11 +67,12 @@ func (l *Link) Admit(c net.Conn) (release func()) {
 	}
 }
 
-// IsBusy reports whether the streams have lately had more to send than the link took.
-func (l *Link) IsBusy() bool {
+// JudgeLoad reports whether the streams have lately had more to send than the link took, and whether
+// they have lately left much of it unused while they sent.
+func (l *Link) JudgeLoad() (wasFull, hadSlack bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return time.Since(l.busyAt) < busyFor
+	return time.Since(l.busyAt) < busyFor, time.Since(l.slackAt) < slackFor
 }
 
 // Rate is how many bytes per second the streams have carried lately, while they were active; 0 if that is not known.
@@ -106,12 +110,10 @@ func (l *Link) share(last time.Time) (wait time.Duration, now time.Time) {
 			active++
 		}
 	}
-	wait, now = lookEvery, time.Now()
-	if l.fullLooks++; !isAnyFull {
-		l.fullLooks = 0
-	} else if l.fullLooks >= busyLooks {
-		l.busyAt = now
+	if limit := float64(l.Limit()); limit > 0 {
+		l.peak = min(l.peak, limit)
 	}
+	wait, now = lookEvery, time.Now()
 	span := now.Sub(last).Seconds()
 	switch rate := float64(carried) / span; {
 	case active > 0:
@@ -119,6 +121,7 @@ func (l *Link) share(last time.Time) (wait time.Duration, now time.Time) {
 			l.rate = rate
 		}
 		l.peak, l.activeAt = max(l.peak, rate), now
+		l.judgeUse(now, isAnyFull && rate >= l.peak*busyShare)
 		l.rate += (rate - l.rate) * min(span/averaged.Seconds(), 1)
 	case now.Sub(l.activeAt) > idleAfter:
 		if l.peak, wait = 0, idleEvery; len(l.streams) == 0 {
@@ -131,4 +134,19 @@ func (l *Link) share(last time.Time) (wait time.Duration, now time.Time) {
 		s.restrict(chooseWindow(l.peak, s.leastRTT)/active, l.Limit()/int64(active))
 	}
 	return wait, now
+}
+
+// judgeUse takes a look at active streams. One that a processor or a disk holds back leaves room for another.
+func (l *Link) judgeUse(now time.Time, isFull bool) {
+	if isFull {
+		l.fullLooks = min(max(l.fullLooks, 0)+1, busyLooks)
+	} else {
+		l.fullLooks = max(l.fullLooks-1, -busyLooks)
+	}
+	switch l.fullLooks {
+	case busyLooks:
+		l.busyAt = now
+	case -busyLooks:
+		l.slackAt = now
+	}
 }

@@ -80,7 +80,10 @@ func TestStreamsShareTheLimit(t *testing.T) {
 	go first.Write(make([]byte, 256<<20))
 	go second.Write(make([]byte, 256<<20))
 	limit.Store(2 << 20)
-	must.Come(t, "half of the limit", func() bool { return readInfo(t, first).Max_pacing_rate == 1<<20 && l.IsBusy() })
+	must.Come(t, "half of the limit", func() bool {
+		wasFull, _ := l.JudgeLoad()
+		return wasFull && readInfo(t, first).Max_pacing_rate == 1<<20
+	})
 	release()
 	must.Come(t, "the whole limit, and none", func() bool {
 		return readInfo(t, second).Max_pacing_rate == 2<<20 && readInfo(t, first).Max_pacing_rate > 1<<40

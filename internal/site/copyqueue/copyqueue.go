@@ -14,9 +14,9 @@ import (
 
 const (
 	lookEvery = 20 * time.Millisecond
-	gathering = 50 * time.Millisecond  // VMs that ask at about the same time are sorted first
-	starting  = 700 * time.Millisecond // a new copy gets to fill the link, before one of a later order may join it
-	stuck     = 5 * time.Second        // without progress, after which a copy holds no other up
+	gathering = 50 * time.Millisecond // VMs that ask at about the same time are sorted first
+	starting  = time.Second           // between two copies, so that one sends while the other prepares or compresses
+	stuck     = 5 * time.Second       // without progress, after which a copy holds no other up
 	// long is how long a single copy has the link to itself. Each further one that runs makes that four
 	// times as long, so that many large VMs do not all end up side by side.
 	long = 30 * time.Second
@@ -24,7 +24,7 @@ const (
 
 // Link is what the copies share.
 type Link interface {
-	IsBusy() bool
+	JudgeLoad() (wasFull, hadSlack bool)
 	Rate() float64 // bytes per second; 0 if unknown
 }
 
@@ -158,6 +158,7 @@ func (q *Queue) hasRoomOnLink(now time.Time, next *Ticket) bool {
 	if next == nil {
 		return false
 	}
+	wasFull, hadSlack := q.Link.JudgeLoad()
 	var ages []time.Duration // of the copies that move
 	for _, t := range q.tickets {
 		if t.stage != copying {
@@ -166,7 +167,7 @@ func (q *Queue) hasRoomOnLink(now time.Time, next *Ticket) bool {
 		if done, _ := t.request.Measure(); done != t.done {
 			t.done, t.movedAt = done, now
 		}
-		if t.request.Order < next.request.Order && now.Sub(t.since) < starting {
+		if (wasFull || t.request.Order < next.request.Order) && now.Sub(t.since) < starting {
 			return false
 		}
 		if !t.isStuck(now) {
@@ -176,7 +177,7 @@ func (q *Queue) hasRoomOnLink(now time.Time, next *Ticket) bool {
 	if len(ages) == 0 {
 		return true
 	}
-	return slices.Min(ages) >= long<<(2*min(len(ages)-1, 2)) || len(ages) < q.Width && !q.Link.IsBusy()
+	return slices.Min(ages) >= long<<(2*min(len(ages)-1, 2)) || len(ages) < q.Width && (!wasFull || hadSlack)
 }
 
 // findNext lets a copy pass one whose QEMU is slower to start only if both have the same order.

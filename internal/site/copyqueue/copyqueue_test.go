@@ -18,8 +18,8 @@ const (
 // wire shares its rate equally.
 type wire struct{ senders atomic.Int64 }
 
-func (w *wire) IsBusy() bool  { return w.senders.Load() > 0 }
-func (w *wire) Rate() float64 { return rate }
+func (w *wire) JudgeLoad() (bool, bool) { return w.senders.Load() > 0, false }
+func (w *wire) Rate() float64           { return rate }
 
 type vm struct {
 	order                 int

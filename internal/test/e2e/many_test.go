@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"os/exec"
 	"fmt"
 	"strings"
 	"testing"
@@ -84,7 +85,8 @@ func TestEightVMs(t *testing.T) {
 	awaitAnswers(t, s, "a lost host")
 	fault(t, l, lab.Heal, "")
 	must.Come(t, "a place and a forecast in the status", func() bool {
-		return strings.Contains(runOnHost(t, l, lab.NodeB, "status"), "waits in place 3; all VMs of host b are protected in about")
+		text := runOnHost(t, l, lab.NodeB, "status")
+		return !strings.Contains(text, "Fix that cause") && strings.Contains(text, "waits in place 5; all VMs of host b are protected in about")
 	})
 	after, earlier := awaitAll(t, l), 0
 	for _, st := range after {
@@ -94,6 +96,30 @@ func TestEightVMs(t *testing.T) {
 	}
 	if earlier > 1 { // two copies share a link that one does not fill
 		t.Errorf("%d VMs were protected before the first of start.order", earlier)
+	}
+	finished(t, s)
+}
+
+// TestWhoCanServeWins: a host loses the card for its clients and the other host, and still reaches the witness.
+func TestWhoCanServeWins(t *testing.T) {
+	beside(t)
+	l := up(t, "serve", lab.Options{Arbiter: "etcd"})
+	s := begin(t, l, working, ordinary()...)
+	setPorts := func(node, state string) {
+		cmd := exec.CommandContext(t.Context(), "ip", "-n", "colod-"+l.Name+"-sw", "-batch", "-")
+		cmd.Stdin = strings.NewReader(fmt.Sprintf("link set lan-%s %s\nlink set repl-%[1]s %[2]s\n", node, state))
+		must.OK(t, cmd.Run())
+	}
+	for i := range rounds(4, 10) {
+		before := awaitAll(t, l)["guest"]
+		broken := []string{before.Standby, before.Speaker}[i%2]
+		setPorts(broken, "down")
+		must.Come(t, "a winner", func() bool { return lab.ReadPrimaries(t.Context(), l)["guest"].Generation > before.Generation })
+		if lab.ReadPrimaries(t.Context(), l)["guest"].Speaker == broken {
+			t.Fatalf("host %s has won without clients\n%s", broken, l.Logs(30))
+		}
+		awaitAnswers(t, s, "the loss of a card of host "+broken)
+		setPorts(broken, "up")
 	}
 	finished(t, s)
 }
