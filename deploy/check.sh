@@ -227,6 +227,7 @@ check "playbooks: syntax" ansible-playbook --syntax-check playbooks/*.yml
 check "playbooks: their output is made by Ansible itself" grep -qx "stdout_callback = ansible.builtin.default" ansible.cfg
 check_beside "playbooks: variables are read right, or refused at once" ../test/variables.sh "$binary"
 check "playbooks: passwords and keys are used, and not shown" ../test/secrets.sh "$binary"
+check "playbooks: they overwrite no disk" ../test/images.sh
 check "playbooks: they wait for a guest that is being copied" ../test/waiting.sh
 check "playbooks: they reload colod where that is enough" ../test/reloading.sh
 check "playbooks: reports are collected although a host is away" ../test/away.sh

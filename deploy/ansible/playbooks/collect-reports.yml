@@ -1,5 +1,6 @@
 ---
 # Brings reports of divergences, events, status, the audit log and the daemon's log to the controller: colod_collect_dir/HOST/.
+# With several VMs, the reports are in reports-VM.jsonl and reports-VM.html.
 #   ansible-playbook playbooks/collect-reports.yml -e colod_collect_dir=/tmp/colod -e colod_collect_since=24h
 - name: Collect
   hosts: colod_nodes
@@ -27,21 +28,38 @@
       delegate_to: localhost
       become: false
 
+    - name: List the VMs
+      ansible.builtin.command:
+        cmd: colod status --json
+      register: colod_listed
+      changed_when: false
+      failed_when: false # it is asked again below
+      check_mode: false
+
     - name: Ask
       ansible.builtin.command:
         cmd: "{{ item.cmd }}"
-      loop:
-        - {name: status.json, cmd: colod status --json}
-        - {name: nodes.json, cmd: colod nodes --json}
-        - {name: events.jsonl, cmd: "colod events --json --since {{ colod_collect_since }}"}
-        - {name: audit.jsonl, cmd: colod audit --json}
-        - {name: reports.jsonl, cmd: "colod report export --format json --since {{ colod_seconds }}s --host {{ colod_name }}"}
-        - {name: reports.html, cmd: "colod report export --format html --since {{ colod_seconds }}s"}
-        - {name: colod.log, cmd: "journalctl --unit colod.service --no-pager --output short-iso-precise --since=-{{ colod_seconds }}s"}
-        - {name: etcd.log, cmd: "journalctl --unit colod-etcd.service --unit colod-witness@* --output short-iso-precise --since=-{{ colod_seconds }}s"}
+      loop: "{{ colod_questions + colod_reports | from_yaml }}"
       loop_control:
         label: "{{ item.name }}"
       vars:
+        colod_questions:
+          - {name: status.json, cmd: colod status --json}
+          - {name: nodes.json, cmd: colod nodes --json}
+          - {name: events.jsonl, cmd: "colod events --json --since {{ colod_collect_since }}"}
+          - {name: audit.jsonl, cmd: colod audit --json}
+          - {name: colod.log, cmd: "journalctl --unit colod.service --no-pager --output short-iso-precise --since=-{{ colod_seconds }}s"}
+          - {name: etcd.log, cmd: "journalctl --unit colod-etcd.service --unit colod-witness@* --output short-iso-precise --since=-{{ colod_seconds }}s"}
+        colod_reports: |
+          {% for vm in colod_vms if colod_vms | length > 1 %}
+          - {name: reports-{{ vm }}.jsonl, cmd: colod report export {{ vm }} --format json --since {{ colod_seconds }}s --host {{ colod_name }} }
+          - {name: reports-{{ vm }}.html, cmd: colod report export {{ vm }} --format html --since {{ colod_seconds }}s}
+          {% else %}
+          - {name: reports.jsonl, cmd: colod report export --format json --since {{ colod_seconds }}s --host {{ colod_name }} }
+          - {name: reports.html, cmd: colod report export --format html --since {{ colod_seconds }}s}
+          {% endfor %}
+        # The names come from the host, and become those of files on the controller.
+        colod_vms: "{{ ((colod_listed.stdout or '{}') | from_json).pairs | default([]) | map(attribute='pair') | reject('search', '[^\\w.-]') | list }}"
         colod_name: "{{ colod_node | default(inventory_hostname) }}"
         colod_seconds: "{{ (colod_collect_since[:-1] | int) * {'m': 60, 'h': 3600, 'd': 86400}[colod_collect_since[-1]] }}"
       register: colod_said

@@ -8,17 +8,8 @@
     mode: "0750"
   when: "'/var/lib/colod/images/' in [colod_images, colod_pairs] | to_json"
 
-- name: Copy VM files
-  ansible.builtin.copy:
-    src: "{{ item.src | realpath }}"
-    dest: "{{ item.dest }}"
-    owner: root
-    group: colod
-    mode: "0640"
-  loop: "{{ colod_images }}"
-  loop_control:
-    label: "{{ item.dest }}"
-  diff: false # a script for fencing may hold a password
+- name: Bring the VM files
+  ansible.builtin.import_tasks: images.yml
 
 - name: See whether the present configuration may hold passwords
   ansible.builtin.command:

@@ -1,0 +1,32 @@
+---
+# A disk differs from its first image as soon as the VM has run, so it is never copied a second time.
+- name: Find the files behind the paths of VM files and of disks
+  ansible.builtin.command:
+    argv: "{{ ['realpath', '--canonicalize-missing', '--'] + colod_images | map(attribute='dest') | list + colod_disks + colod_nvrams }}"
+  vars:
+    colod_disks: "{{ colod_read | map(attribute='disks', default=[]) | flatten | map(attribute='path') | list }}"
+    colod_nvrams: "{{ colod_read | map(attribute='vm.nvram', default='') | select | list }}"
+  register: colod_real
+  changed_when: false
+  check_mode: false
+  when: colod_images | length > 0
+
+- name: Copy VM files
+  ansible.builtin.copy:
+    src: "{{ item.src | realpath }}"
+    dest: "{{ item.dest }}"
+    force: "{{ not colod_is_written }}"
+    owner: root
+    group: colod
+    mode: "0640"
+  vars:
+    # dest may be a directory. A disk that colod set has added is not in the inventory, so the ending counts too.
+    colod_targets: ["{{ colod_real.stdout_lines[colod_at] }}", "{{ colod_real.stdout_lines[colod_at] }}/{{ item.src | realpath | basename }}"]
+    colod_is_written: >-
+      {{ colod_targets | intersect(colod_real.stdout_lines[colod_images | length:]) | length > 0
+      or colod_targets | select('search', '(?i)[.](qcow2?|raw)$') | list | length > 0 }}
+  loop: "{{ colod_images }}"
+  loop_control:
+    label: "{{ item.dest }}"
+    index_var: colod_at
+  diff: false # a script for fencing may hold a password
