@@ -450,7 +450,7 @@ BENCH = $(GO) run ./bench/cmd/bench -program $(or $(COLOD_PROGRAM),$(abspath $(B
 	$(if $(BASE),-base $(BASE)) $(if $(LIMIT),-limit $(LIMIT)) $(if $(SYSTEM),-system $(SYSTEM)) $(if $(PART),-part $(PART))
 
 .PHONY: bench
-bench: setup setup-native build ## Measure bench/REPORT.md, 45 minutes (root; LIMIT=60m, PART=loads); ONLY=NAME,NAME or CASE=write/1 only prints
+bench: setup setup-native build ## Measure bench/REPORT.md, 50 minutes (root; LIMIT=60m, PART=loads); ONLY=NAME,NAME or CASE=write/1 only prints
 	$(BENCH)
 
 .PHONY: bench-quick

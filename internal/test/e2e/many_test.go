@@ -1,8 +1,8 @@
 package e2e
 
 import (
-	"os/exec"
 	"fmt"
+	"os/exec"
 	"strings"
 	"testing"
 	"time"
