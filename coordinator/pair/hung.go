@@ -39,7 +39,7 @@ func (m *Machine) leaveFailedDisk(reason string) {
 func (m *Machine) vmSlow(reason string) {
 	switch {
 	case m.vm.ending != 0, m.clock.isSet(timerGrace):
-	case m.maint.on && m.role != NoRole:
+	case m.maint.on && m.role == Speaker: // a secondary that hangs would hold the VM back
 		m.vm.warnSlow(reason + "; maintenance prevents the repair")
 	case m.role == Secondary && (m.state == Protected || m.state == Checkpointing || m.state == Syncing):
 		// The primary gives it up, and the record then no longer names it.
