@@ -71,7 +71,8 @@ func (s *sickLab) enterState(t *testing.T, state string) (whenSick, whenWell fun
 	nothing := func() {}
 	switch state {
 	case "taking-over":
-		return func() { fault(t, s.Lab, lab.KillVM, s.primary) }, nothing
+		s.load.stop() // a write that meets the sickness before the takeover ends the secondary, and the kill then the last copy
+		return func() { fault(t, s.Lab, lab.KillVM, s.primary); s.load.start() }, nothing
 	case "maintenance":
 		s.typeCommand(t, "maintenance", "on", "guest")
 		return nothing, func() { s.typeCommand(t, "maintenance", "off", "guest") }
