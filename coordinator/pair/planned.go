@@ -409,7 +409,9 @@ func (p *planner) abort(why string) {
 	// It was protected, or was to be: so it is to be again.
 	m.choice.restore = m.choice.restore || p.step == planFree || p.step == planSync
 	if p.step == planChoose {
-		m.choice.op = 0
+		if m.choice.op = 0; m.state == Solo && !m.clock.isSet(timerRetry) { // the plan may have replaced a choice that waited in the queue
+			m.clock.set(timerRetry, m.choice.backoff(m.promoting.how))
+		}
 	}
 	p.plan = plan{}
 	m.clock.clear(timerSwitch)

@@ -249,3 +249,16 @@ func TestCauseComesAfterItsEffect(t *testing.T) {
 		}
 	}
 }
+
+// TestFailedMoveKeepsTheSearch: a move replaces the choice of a secondary that waits in the queue of copies.
+func TestFailedMoveKeepsTheSearch(t *testing.T) {
+	s := newStory(t)
+	s.tell("hold a Choose; protected")
+	m := s.node("a").m
+	if m.Step(Ask{ID: 99, Op: OpMigrate, Target: "b"}); m.planner.step != planChoose || m.clock.isSet(timerRetry) {
+		t.Fatalf("no move waits for its choice: %v: %s", m.State(), m.Reason())
+	}
+	if m.Step(Chosen{Op: m.choice.op, Err: "no room"}); m.choice.op == 0 && !m.clock.isSet(timerRetry) {
+		t.Error("nothing looks for a secondary any more")
+	}
+}
