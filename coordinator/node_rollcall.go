@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"colod/coordinator/peer"
 	"colod/internal/site/rollcall"
 )
 
@@ -89,8 +90,14 @@ func (c *rollCall) run() {
 	defer c.end()
 	tick := time.NewTicker(callLook)
 	defer tick.Stop()
-	for c.ctx.Err() == nil {
-		c.step(func(time.Duration) {})
+	// Looks are counted, so that a pause of colod itself is not held against the heartbeats.
+	for waited := time.Duration(0); c.ctx.Err() == nil; waited += callLook {
+		c.step(func(now time.Duration) {
+			if c.reason == "" && waited > c.node.cfg.Heartbeat.Timeout.D()+peer.SteadyTimeout {
+				c.reason = "its heartbeats are late, and nothing more is known of them"
+				c.core.TakeTimeout(now)
+			}
+		})
 		<-tick.C
 	}
 }

@@ -53,7 +53,7 @@ func (g *Gate) awaitClaims(ctx context.Context, host string) error {
 	for vms := g.ListVMs(host); len(vms) > 0; {
 		switch r, err := g.ReadRecord(ctx, vms[0]); {
 		case err != nil && time.Now().After(end):
-			return fmt.Errorf("%w, because the ownership record of VM %s cannot be read: %w", ErrSpared, vms[0], err)
+			return fmt.Errorf("it is not run while the ownership record of VM %s cannot be read: %w", vms[0], err)
 		case err != nil:
 			time.Sleep(claimsPoll)
 		case !isNamed(r, host):

@@ -45,7 +45,7 @@ func TestWhatSparesAHost(t *testing.T) {
 				}
 				return arbiter.Record{Speaker: "a"}, nil
 			}).Pass(t.Context(), "b", nil, func() error { hasRun = true; return nil })
-			if hasRun != c.isFenced || errors.Is(err, ErrSpared) == c.isFenced {
+			if isSpared := !c.isFenced && c.err == nil; hasRun != c.isFenced || errors.Is(err, ErrSpared) != isSpared || (err == nil) != c.isFenced {
 				t.Errorf("%s: fenced %t, %v", name, hasRun, err)
 			}
 		})

@@ -64,7 +64,7 @@ type Call struct {
 // Open begins a call when the host has been silent for half of the heartbeats' timeout. So the
 // answer is there when the timeout ends.
 func Open(now time.Duration, host string, timeout time.Duration) *Call {
-	return &Call{host: host, window: timeout / 2, nextAt: now, dueAt: now + timeout/2}
+	return &Call{host: host, window: timeout / 2, nextAt: now}
 }
 
 // TakeTimeout notes that the heartbeats have given the host up.
@@ -87,7 +87,7 @@ func (c *Call) BeginExchange(now time.Duration) bool {
 func (c *Call) TakeSign(now time.Duration, s Sign) {
 	switch {
 	case !c.hasRead:
-		c.dueAt = max(c.dueAt, now+c.window*3/5)
+		c.dueAt = now + c.window*3/5
 	case s.Stamp != c.sign.Stamp:
 		c.hasLived, c.dueAt = true, now+4*c.window
 	}

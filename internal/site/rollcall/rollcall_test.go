@@ -73,6 +73,7 @@ func TestWhoGivesUpWhen(t *testing.T) {
 	}{
 		"a broken link":                {func(p, s *side) {}, Hold, 2 * Hold},
 		"a dead primary":               {func(p, s *side) { p.diesAt = ms }, never, 0},
+		"the same, with a far witness": {func(p, s *side) { p.diesAt, s.latency = ms, 15*ms }, never, 0},
 		"a dead secondary":             {func(p, s *side) { s.diesAt = ms }, 0, never},
 		"a primary without clients":    {func(p, s *side) { p.stake.LostCards = 1 }, 2 * Hold, 0},
 		"a secondary without clients":  {func(p, s *side) { s.stake.LostCards = 2 }, 0, 2 * Hold},
