@@ -247,8 +247,8 @@ func (s *setter) follow(ctx context.Context, began time.Time) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.problem, c.answered = "", time.Now()
+	c.offset.takeFollowed(lag, step, c.Loss.Total())
 	c.Loss.Set(0)
-	c.offset.split(lag-step, 0)
 	c.keeper.Followed(time.Since(start), lag, within, step, time.Since(began))
 	if step > 0 {
 		c.sets++

@@ -41,3 +41,16 @@ func TestWhatIsGivenBack(t *testing.T) {
 		o.owed = 0
 	}
 }
+
+// TestGuestCorrectsWrongHost: the guest has booted with the host's wrong time, and its time service sets it back.
+func TestGuestCorrectsWrongHost(t *testing.T) {
+	const day = 24 * time.Hour
+	var o offset
+	if o.takeFollowed(time.Minute, time.Minute, time.Minute); !o.trustsHost(time.Now()) {
+		t.Error("a pause has ended the trust")
+	}
+	o.takeFollowed(day, day, 0)
+	if o.split(0, 0); o.trustsHost(time.Now()) || o.split(day, 0) != 0 {
+		t.Errorf("the guest is put forward again: %+v", o)
+	}
+}
