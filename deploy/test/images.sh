@@ -10,8 +10,10 @@ export ANSIBLE_NOCOLOR=1 ANSIBLE_HOME=$tmp/ansible HOME=$tmp
 mkdir -p "$tmp/vm/directory"
 ln -s vm "$tmp/link"
 echo first >"$tmp/template"
-for file in disk.img linked variables unlisted.qcow2 directory/template initrd.img; do echo written >"$tmp/vm/$file"; done
-images=$(printf "{src: $tmp/template, dest: $tmp/vm/%s}, " disk.img linked variables unlisted.qcow2 directory/ initrd.img missing.qcow2)
+for file in disk.img linked variables unlisted.qcow2 added.img directory/template initrd.img; do echo written >"$tmp/vm/$file"; done
+chmod 644 "$tmp"/vm/*.*
+chown 65534 "$tmp/vm/added.img"
+images=$(printf "{src: $tmp/template, dest: $tmp/vm/%s}, " disk.img linked variables unlisted.qcow2 added.img directory/ initrd.img missing.qcow2)
 cat >"$tmp/play.yml" <<END
 - hosts: localhost
   gather_facts: false

@@ -11,19 +11,29 @@
   check_mode: false
   when: colod_images | length > 0
 
+# A disk that a command has added is not in the inventory. QEMU runs as colod, and the files of the next task that it only reads are root's.
+- name: Find those that a VM can write to
+  ansible.builtin.command:
+    argv: "{{ ['find'] + colod_real.stdout_lines[:colod_images | length] + '-maxdepth 1 ! -type d ( ! -uid 0 -o -perm /022 -o -type b )'.split() }}"
+  register: colod_writable
+  changed_when: false
+  failed_when: false # they may not exist
+  check_mode: false
+  when: colod_images | length > 0
+
 - name: Copy VM files
   ansible.builtin.copy:
     src: "{{ item.src | realpath }}"
     dest: "{{ item.dest }}"
     force: "{{ not colod_is_written }}"
-    owner: root
+    owner: "{{ 'colod' if colod_is_written else 'root' }}"
     group: colod
     mode: "0640"
   vars:
-    # dest may be a directory. A disk that colod set has added is not in the inventory, so the ending counts too.
+    # dest may be a directory.
     colod_targets: ["{{ colod_real.stdout_lines[colod_at] }}", "{{ colod_real.stdout_lines[colod_at] }}/{{ item.src | realpath | basename }}"]
     colod_is_written: >-
-      {{ colod_targets | intersect(colod_real.stdout_lines[colod_images | length:]) | length > 0
+      {{ colod_targets | intersect(colod_real.stdout_lines[colod_images | length:] + colod_writable.stdout_lines) | length > 0
       or colod_targets | select('search', '(?i)[.](qcow2?|raw)$') | list | length > 0 }}
   loop: "{{ colod_images }}"
   loop_control:
