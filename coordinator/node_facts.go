@@ -43,7 +43,7 @@ func (n *Node) entry() registry.Node {
 		QEMU: f.QEMU, Accel: f.Accel, CPU: f.CPU, CPUs: runtime.NumCPU(), CPUFlags: f.Flags, Machines: f.Machines, Models: f.Models, Guests: f.Guests,
 		Spare: n.cfg.Spare.Bridge != "", Answers: append(slices.Clone(server.PassedOn), session.OffersDifferences, session.OffersAhead, session.OffersEqualPages, session.OffersEarly, notice.Offer),
 	}
-	e.Answers = append(e.Answers, site.OfferDiskRemoval, logbook.Offer, live.Offer, runahead.Offer, hardware.Offer)
+	e.Answers = append(e.Answers, site.OfferDiskRemoval, site.OfferEntries, logbook.Offer, live.Offer, runahead.Offer, hardware.Offer)
 	if _, hasBoard := n.arb.(rollcall.Board); hasBoard {
 		e.Answers = append(e.Answers, rollcall.Offer)
 	}

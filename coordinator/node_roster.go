@@ -40,6 +40,9 @@ func (n *Node) ChangeSite(ctx context.Context, q *api.SiteChange, by string, atS
 		if q.RemoveDisk != nil && len(a.Changed) == 0 { // it was still pending, so no setting is left of it
 			a.Changed = []api.Setting{{Pair: q.Pair, Key: fmt.Sprintf("disks[%d]", *q.RemoveDisk), Value: "(removed)"}}
 		}
+		if q.RemoveCard != nil && len(a.Changed) == 0 {
+			a.Changed = []api.Setting{{Pair: q.Pair, Key: fmt.Sprintf("networks[%d]", *q.RemoveCard), Value: "(removed)"}}
+		}
 		n.timeline.recordChange(q.Pair, a.Changed)
 	}
 	return a, err
@@ -59,6 +62,8 @@ type guardedNode struct{ *Node }
 func (n guardedNode) CheckRestart(ctx context.Context, name string) error {
 	return n.roster.CheckRestart(ctx, name)
 }
+
+func (n guardedNode) IsNextCD(name, path string) bool { return n.roster.IsNextCD(name, path) }
 
 func (n guardedNode) RecoverStart(ctx context.Context, d *driver.Driver) *driver.Driver {
 	return n.roster.RecoverStart(ctx, d)

@@ -24,6 +24,7 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
 	"colod/coordinator/internal/roster"
+	"colod/coordinator/internal/site"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform/platformtest"
 	"colod/internal/certs"
@@ -47,6 +48,8 @@ func TestMain(m *testing.M) {
 		}
 		return netfilter.CheckBridge(name)
 	}
+	hasBridge := site.HasBridge
+	site.HasBridge = func(name string) bool { return name == "brnew" || hasBridge(name) }
 	goleak.VerifyTestMain(m)
 }
 

@@ -15,6 +15,8 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
+
+	"colod/internal/hardware"
 )
 
 // TxQueueLen is the length of the tap's queue, in frames: what the guest can leave unread for a moment (a checkpoint of
@@ -69,6 +71,9 @@ func (l *links) find(name string) (netlink.Link, error) {
 // bridge returns the bridge, which must exist.
 func (l *links) bridge(name string) (netlink.Link, error) {
 	br, err := l.find(name)
+	if err == nil && name == hardware.TestBridge && (br == nil || br.Attrs().Flags&net.FlagUp == 0) {
+		br, err = l.makeTestBridge()
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -77,6 +82,23 @@ func (l *links) bridge(name string) (netlink.Link, error) {
 			Cure: "make it with the host's network card as a port (docs/install.md, The bridge), or correct network.bridge"}
 	}
 	return br, usable(br)
+}
+
+// makeTestBridge makes a bridge on which the host has no address, and answers for none of its others.
+func (l *links) makeTestBridge() (netlink.Link, error) {
+	br := &netlink.Bridge{LinkAttrs: netlink.NewLinkAttrs()}
+	br.Name = hardware.TestBridge
+	err := l.nl.LinkAdd(br)
+	if err == nil || errors.Is(err, unix.EEXIST) {
+		_ = l.nl.LinkSetIP6AddrGenMode(br, 1) // IN6_ADDR_GEN_MODE_NONE; it fails without IPv6
+		if err = l.nl.LinkSetARPOff(br); err == nil {
+			err = l.nl.LinkSetUp(br)
+		}
+	}
+	if err != nil {
+		return nil, &Error{Op: "make bridge", Device: br.Name, Err: err}
+	}
+	return l.find(br.Name)
 }
 
 // openVSwitch is the kind of Open vSwitch's bridges, as the kernel tells it.
@@ -98,6 +120,9 @@ func usable(br netlink.Link) error {
 
 // CheckBridge says why a guest cannot be on the bridge of that name.
 func CheckBridge(name string) error {
+	if name == hardware.TestBridge {
+		return nil
+	}
 	l, err := openLinks()
 	if err != nil {
 		return err

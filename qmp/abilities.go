@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -88,11 +89,14 @@ func HostAbilities(ctx context.Context, binary string) (all []*Abilities) {
 }
 
 // GuestCPUs are those of the named CPU models that a guest can have with all their features, whatever accelerator it gets.
+// A name may add features that Haswell has, as in Westmere,+avx.
 func GuestCPUs(all []*Abilities, names []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(n string) bool {
 		return slices.ContainsFunc(all, func(a *Abilities) bool {
-			lacks, ok := a.Lacking(n)
-			return !ok || len(lacks) > 0
+			model, added, _ := strings.Cut(n, ",+")
+			lacks, ok := a.Lacking(model)
+			newer, isKnown := a.Lacking("Haswell-noTSX")
+			return !ok || len(lacks) > 0 || added != "" && (!isKnown || slices.ContainsFunc(strings.Split(added, ",+"), func(f string) bool { return slices.Contains(newer, f) }))
 		})
 	})
 }

@@ -138,7 +138,9 @@ func (c *VMConfig) args(incoming bool) []string {
 		a = append(a, "-append", c.Append)
 	}
 	a = append(a, c.Args...)
-	a = append(a, CDROMArgs(c.CDROMs)...)
+	if a = append(a, CDROMArgs(c.CDROMs)...); c.BootCD && len(c.CDROMs) > 0 {
+		a[len(a)-1] += ",bootindex=0"
+	}
 	a = append(a, c.screenArgs()...)
 	if c.Crashes {
 		a = append(a, CrashArgs(c.Args)...)

@@ -59,6 +59,7 @@ type VMConfig struct {
 	MoreNICs []NIC  // further network cards, behind the first one
 	Args     []string
 	CDROMs   []string  // images of CDs, see [CDROMArgs]
+	BootCD   bool      // the last CD is first in the boot order
 	Firmware *Firmware // UEFI's; nil: the guest boots by BIOS
 	Screen   bool      // a screen and a keyboard, at [FileScreen]
 	Crashes  bool      // crashes of the guest are reported, see [CrashArgs]

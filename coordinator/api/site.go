@@ -59,6 +59,13 @@ type SiteHost struct {
 	Deleted []string `json:"deleted,omitempty"`
 	// Kept are the files of a removed VM that stay on the host, each with the reason.
 	Kept map[string]string `json:"kept,omitempty"`
+	// Entry and Free are, in the answer to a new entry, the host's form of it and the bytes that are free for its images.
+	Entry string `json:"entry,omitempty"`
+	Free  int64  `json:"free,omitempty"`
+	// Files tells, in the answer to a trial, which of the VM's new files the host has.
+	Files map[string]bool `json:"files,omitempty"`
+	// Fetching says how far the host is with a CD image that it gets from another one.
+	Fetching string `json:"fetching,omitempty"`
 }
 
 // SiteChange changes one guest, or the keys of the whole site. All of it is done, or nothing.
@@ -74,6 +81,15 @@ type SiteChange struct {
 	Images  bool              `json:"images,omitempty"`   // with remove: its images are deleted too
 	// RemoveDisk is the number of the last disk, which the VM loses at its next start. Its images stay.
 	RemoveDisk *int `json:"remove_disk,omitempty"`
+	// AddCard has keys of network for a card that the VM gets at its next start. RemoveCard is like RemoveDisk.
+	AddCard    map[string]string `json:"add_card,omitzero"`
+	RemoveCard *int              `json:"remove_card,omitempty"`
+	// Once makes Set and Append last for one start. Then the former values are pending.
+	Once bool `json:"once,omitempty"`
+	// Entry is a new VM's, as a mapping in YAML. Its other hosts try it, and get it unless Check is set.
+	// It goes with no other change, and only over the socket.
+	Entry string `json:"entry,omitempty"`
+	Check bool   `json:"check,omitempty"`
 	// Thin allows a disk to be enlarged beyond the free space of a host.
 	Thin bool `json:"thin,omitempty"`
 	// Keep says that the entry in this host's file is a new guest, although it equals that of a removed one.

@@ -128,7 +128,7 @@ type Pair struct {
 	Networks    []Network   `yaml:"networks" other:"true" doc:"Instead of network, for a VM with several network cards: one item per card, with the keys of network. Order, MAC addresses and places must be the same on all hosts."`
 	VM          VM          `yaml:"vm" required:"true" doc:"The virtual machine. What the VM sees must be the same on all hosts, except smp and memory: there the host that starts the VM decides, and the others follow."`
 	Disks       []Disk      `yaml:"disks" other:"true" doc:"The VM's disks, in the order in which it sees them as virtio block devices. Layout and sizes must be the same on all hosts; paths may differ."`
-	CDROMs      []string    `yaml:"cdroms" list:"paths" doc:"Paths of CD images on this host, such as an installation medium or a seed for cloud-init. The VM only reads them. They are not replicated: copy them to all hosts. Number, order and sizes must be the same there."`
+	CDROMs      []string    `yaml:"cdroms" list:"paths" doc:"Paths of CD images on this host, such as an installation medium or a seed for cloud-init. The VM only reads them. A host that lacks one copies it from another. Number, order and sizes must be the same there."`
 	Mode        string      `yaml:"mode" default:"lockstep" enum:"lockstep,epoch,adaptive" doc:"In lockstep, output is released when both copies have sent the same, and a difference causes a checkpoint. In epoch, output waits for the next periodic checkpoint. adaptive uses the mode that costs less now."`
 	Epoch       Epoch       `yaml:"epoch" doc:"Periodic checkpoints, in the modes epoch and adaptive."`
 	Hold        Hold        `yaml:"hold" doc:"Comparison timeout: how long output may wait for the other copy before a checkpoint is taken. Between the two limits it follows the measured cost of a checkpoint. It is for a secondary that is slow: one that keeps sending something else causes checkpoints sooner."`
@@ -170,9 +170,10 @@ type VM struct {
 	QEMU      string            `yaml:"qemu" default:"qemu-system-x86_64" doc:"QEMU binary; a bare name is searched in PATH."`
 	Accel     string            `yaml:"accel" default:"auto" enum:"auto,kvm,tcg" doc:"Accelerator; auto takes KVM where it works."`
 	Machine   string            `yaml:"machine" default:"pc" doc:"QEMU machine type; a versioned one lets hosts with different QEMU builds protect the VM."`
-	CPU       string            `yaml:"cpu" default:"qemu64" doc:"QEMU CPU model; must exist on both hosts, so not 'host' unless they are alike. Systems built for x86-64-v2 need Nehalem, Westmere or a newer one; colod import chooses the best of these that both hosts have. With KVM, no VM gets tsc-deadline and invtsc: its timers would be late after a takeover."`
+	CPU       string            `yaml:"cpu" default:"qemu64" doc:"QEMU CPU model; must exist on both hosts, so not 'host' unless they are alike. colod create, protect and import choose the best that both hosts have. With KVM, no VM gets tsc-deadline and invtsc: its timers would be late after a takeover."`
 	SMP       int               `yaml:"smp" default:"1" min:"1" max:"255" doc:"Number of virtual CPUs."`
 	Memory    Size              `yaml:"memory" required:"true" example:"256M" doc:"The VM's memory. Each host needs twice as much, plus 256 MiB."`
+	BootCD    bool              `yaml:"boot_cd" default:"false" doc:"Boot from the last of cdroms. Otherwise the VM boots from a CD only if no disk has a system."`
 	Firmware  string            `yaml:"firmware" default:"bios" enum:"bios,uefi" encode:"set" doc:"Firmware that boots the VM. uefi needs the package ovmf (Fedora: edk2-ovmf) on all hosts. The VM's UEFI variables, such as its boot entries, follow it to the other host."`
 	NVRAM     string            `yaml:"nvram" default:"" encode:"set" doc:"File in which this host keeps the VM's UEFI variables. colod makes a missing one. Empty means a file in state_dir."`
 	Kernel    string            `yaml:"kernel" default:"" doc:"Kernel to boot directly; empty means that the VM boots from its disks."`

@@ -24,6 +24,7 @@ func EncodePair(p *Pair) ([]byte, error) {
 		delete(keys, "fencing")
 		delete(keys, "start")               // 0011e8a6 refuses it
 		delete(keys, "keep_slow_secondary") // bbf56c3f does
+		delete(keys["vm"].(map[string]any), "boot_cd")
 		if len(p.Networks) > 0 {
 			delete(keys, "network") // it is the first of networks
 		}

@@ -87,10 +87,15 @@ func formatValue(v reflect.Value) string {
 	return strings.TrimSpace(text.String())
 }
 
-// SetValue changes one key of a pair. A key of the disk behind the last one adds that disk. Copies
-// of the pair are not affected. The result is not checked: see [Pair.FindProblems].
+// SetValue changes one key of a pair. A key of the disk behind the last one adds that disk, and so
+// does the tap of a network card. Copies of the pair are not affected.
+// The result is not checked: see [Pair.FindProblems].
 func (p *Pair) SetValue(key, text string) error {
 	p.Disks, p.Networks = slices.Clone(p.Disks), slices.Clone(p.Networks)
+	if n := len(p.Cards()); key == fmt.Sprintf("networks[%d].tap", n) && n < MaxCards {
+		p.Networks = append(p.Cards(), Network{})
+		setDefaults(reflect.ValueOf(&p.Networks[n]).Elem())
+	}
 	path := key
 	if rest, ok := strings.CutPrefix(key, "network."); ok && len(p.Networks) > 0 {
 		path = "networks[0]." + rest

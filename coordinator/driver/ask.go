@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"colod/coordinator/pair"
+	"colod/internal/util/wiretext"
 )
 
 // requests are those of operators that the machine has not answered yet. Only the loop uses them.
@@ -38,7 +39,12 @@ func (r *requests) drop(id uint64) { delete(r.open, id) }
 
 // Ask passes on an operator's wish and waits for its outcome.
 func (d *Driver) Ask(ctx context.Context, a pair.Ask) error {
-	return d.askIf(ctx, a, func() error { return nil })
+	return d.askIf(ctx, a, func() error {
+		if a.Op == wiretext.OpDrain && a.Force && d.loop.machine.Role() == pair.Secondary && d.doubtsPartner() {
+			return errors.New("the secondary here may be the VM's last copy; see colod status")
+		}
+		return nil
+	})
 }
 
 // askIf is Ask, if may allows it; that is called on the loop, right before.

@@ -57,6 +57,15 @@ func (r *reservation) drop() {
 	hostRoom.Release(r)
 }
 
+// renewRoom follows the images' preparation, because one that was set aside gives the copy none of its room.
+func (r *reservation) renewRoom(p *config.Pair, data []int64) error {
+	err := hostRoom.Reserve(r, p, data)
+	if r.bytes.Load() == 0 { // it was dropped meanwhile
+		hostRoom.Release(r)
+	}
+	return err
+}
+
 // Free space and memory belong to the host, so all drivers of the process share these.
 var (
 	hostRoom   fit.Room

@@ -86,7 +86,7 @@ func (d *Driver) checkSettled(alive bool) error {
 		settled = strings.HasPrefix(m.Reason(), wiretext.CannotStart) && d.workers.vm.doIfIdle(func() {}) && !alive && d.VM() == nil
 	case pair.Solo, pair.Syncing, pair.Protected, pair.Checkpointing:
 		primary := m.PeerStatus(m.Partner())
-		if n, is := d.network.(interface{ IsInDoubt(host string) bool }); is && n.IsInDoubt(m.Partner()) {
+		if d.doubtsPartner() {
 			primary = nil
 		}
 		settled = m.Role() == pair.Speaker || primary != nil && primary.Role == pair.Speaker && primary.HasVM
@@ -173,4 +173,10 @@ func (d *Driver) Discard() error {
 		err = errors.Join(err, os.RemoveAll(dir))
 	}
 	return err
+}
+
+// doubtsPartner reports whether the VM's other host may be dead, although the machine has not been told so. It runs on the loop.
+func (d *Driver) doubtsPartner() bool {
+	n, is := d.network.(interface{ IsInDoubt(host string) bool })
+	return is && n.IsInDoubt(d.loop.machine.Partner())
 }

@@ -15,7 +15,7 @@ import (
 
 // Disks is the disks of a pair on this node; stateDir is where their overlays and ledger are.
 func Disks(p *config.Pair, stateDir string) *disk.Layout {
-	l := &disk.Layout{Dir: filepath.Join(stateDir, "disks", p.Name), Bus: disk.Bus(p.VM.DiskBus)}
+	l := &disk.Layout{Dir: filepath.Join(stateDir, "disks", p.Name), Bus: disk.Bus(p.VM.DiskBus), FollowsCD: p.VM.BootCD}
 	l.Backing = qmp.BackingList(filepath.Join(stateDir, "backing"))
 	l.VariablesPath = Variables(p, stateDir)
 	for _, d := range p.Disks {

@@ -22,7 +22,7 @@ func VMConfig(p *config.Pair, dir string, accel qmp.Accel) qmp.VMConfig {
 		Allocator: allocator,
 		Name:      p.Name, Binary: p.VM.QEMU, Accel: accel, Machine: p.VM.Machine, CPU: p.VM.CPU,
 		Memory: int64(p.VM.Memory), SMP: p.VM.SMP, Kernel: p.VM.Kernel, Initrd: p.VM.Initrd, Append: p.VM.Append,
-		Tunnels: p.VM.Tunnels, Agent: p.VM.OwnAgent(), Args: p.VM.Args, CDROMs: p.CDROMs, Screen: p.VM.Screen, Crashes: p.VM.RebootCrashed(), Env: env, Reach: p.VM.Reach, RunDir: dir,
+		Tunnels: p.VM.Tunnels, Agent: p.VM.OwnAgent(), Args: p.VM.Args, CDROMs: p.CDROMs, BootCD: p.VM.BootCD, Screen: p.VM.Screen, Crashes: p.VM.RebootCrashed(), Env: env, Reach: p.VM.Reach, RunDir: dir,
 	}
 	setNICs(&c, p)
 	return c

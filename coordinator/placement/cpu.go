@@ -2,10 +2,10 @@ package placement
 
 import "slices"
 
-// CPUs are the models that a guest gets if nobody chose one, the best first. Westmere and Nehalem run systems that are built for
-// x86-64-v2, which is what most distributions of today ask for. None has an instruction for random numbers, by which the two
-// copies of a guest would differ.
-var CPUs = []string{"Westmere", "Nehalem", OldCPU}
+// CPUs are the models that a guest gets if nobody chose one, the best first. The first has x86-64-v3, as features,
+// because each named model with those has others that some hosts lack. Westmere and Nehalem have x86-64-v2.
+// None has an instruction for random numbers, by which the two copies of a guest would differ.
+var CPUs = []string{"Westmere,+avx,+avx2,+bmi1,+bmi2,+f16c,+fma,+abm,+movbe,+xsave,+xsaveopt", "Westmere", "Nehalem", OldCPU}
 
 // OldCPU is what guests without a model got from earlier releases. Every host has it.
 const OldCPU = "qemu64"

@@ -208,6 +208,7 @@ func (s *Server) newNodes() *nodes {
 	mux.HandleFunc("POST /v1/site/exchange", s.exchangeSite)
 	mux.HandleFunc("GET /v1/pairs/{name}/description", s.ofPair(s.describe))
 	mux.HandleFunc(cdcopy.Route, s.ofPair(s.serveCD))
+	mux.HandleFunc(cdcopy.NextRoute, s.ofPair(s.serveCD))
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusNotFound, fmt.Sprintf("%s %s is not forwarded between hosts", r.Method, r.URL.Path))
 	})
@@ -229,6 +230,11 @@ func (s *Server) newNodes() *nodes {
 func (s *Server) serveCD(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 	if from, _ := r.Context().Value(fromNode{}).(string); !d.HasPart(from) {
 		refuse(w, http.StatusForbidden, fmt.Sprintf("host %s is not a host of VM %s", from, d.Name()))
+		return
+	}
+	node, isGuarded := s.node.(guardedNode)
+	if path := r.URL.Query().Get("path"); r.Pattern == cdcopy.NextRoute && isGuarded && node.IsNextCD(d.Name(), path) {
+		http.ServeFile(w, r, path)
 		return
 	}
 	cdcopy.Serve(w, r, d.Config())

@@ -45,7 +45,10 @@ func (s *Server) changeSite(w http.ResponseWriter, r *http.Request) {
 		if q.Remove {
 			e.What, e.Args = "remove", map[string]any{"images": q.Images}
 		}
-		if answer, err = s.node.ChangeSite(r.Context(), &q, who.Name, atSocket); err == nil && !q.Remove {
+		if q.Entry != "" {
+			e.What, e.Args = "add", map[string]any{"check": q.Check}
+		}
+		if answer, err = s.node.ChangeSite(r.Context(), &q, who.Name, atSocket); err == nil && e.What == "set" {
 			e.Args = map[string]any{"changed": answer.Changed}
 		}
 		return err

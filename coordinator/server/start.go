@@ -15,6 +15,7 @@ import (
 // start. These are not among the exported methods of a node.
 type guardedNode interface {
 	CheckRestart(ctx context.Context, pair string) error
+	IsNextCD(pair, path string) bool
 	// RecoverStart returns the driver with the last working settings that has replaced d, or nil.
 	RecoverStart(ctx context.Context, d *driver.Driver) *driver.Driver
 }

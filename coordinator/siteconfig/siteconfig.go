@@ -38,7 +38,7 @@ func LayOver(file *config.Config) (*config.Config, error) {
 func ListRemoved(file *config.Config) (names []string) {
 	v, _ := site.Load(file) // without a description nothing was removed
 	for _, p := range file.Pairs {
-		if v.Removed[p.Name] != nil {
+		if v.Removed[p.Name] != nil || slices.Contains(v.Leftovers, p.Name) {
 			names = append(names, p.Name)
 		}
 	}
@@ -75,8 +75,8 @@ func FormatFile(path string) (text []byte, changed []string, err error) {
 	}
 	for _, p := range v.Config.Pairs {
 		at := slices.IndexFunc(file.Pairs, func(o config.Pair) bool { return o.Name == p.Name })
-		if p.Start, p.KeepSlow = (config.Start{}), false; at >= 0 { // an earlier release would refuse the file
-			p.Start, p.KeepSlow = file.Pairs[at].Start, file.Pairs[at].KeepSlow
+		if p.Start, p.KeepSlow, p.VM.BootCD = (config.Start{}), false, false; at >= 0 { // an earlier release would refuse the file
+			p.Start, p.KeepSlow, p.VM.BootCD = file.Pairs[at].Start, file.Pairs[at].KeepSlow, file.Pairs[at].VM.BootCD
 		}
 		if v.Problems[p.Name] != nil || at >= 0 && reflect.DeepEqual(p, file.Pairs[at]) {
 			continue
@@ -93,6 +93,9 @@ func FormatFile(path string) (text []byte, changed []string, err error) {
 	for _, name := range ListRemoved(file) {
 		if len(v.Config.Pairs) == 0 && file.Spare.Bridge == "" {
 			break // such a file needs a pair
+		}
+		if slices.Contains(changed, name) {
+			continue // the new VM of this name has its place
 		}
 		if text, err = config.RemovePair(path, text, name); err != nil {
 			return nil, nil, err

@@ -152,6 +152,9 @@ func (k *Disks) Moved(m *pair.Machine, to pair.State) {
 	}
 	// Not in a turn at the VM: it must not wait for a launch, nor be waited for by a takeover.
 	k.Save(func() {
+		if g, err := k.layout.Ledger(); err == nil && pair.IsDeleted(rec) && g == (disk.Ledger{Format: g.Format}) {
+			return // the deleted VM has not used these images, so they are those of its namesake
+		}
 		if err := k.layout.LeftBehind(rec.Speaker); err != nil {
 			k.Log.Error().Err(err).Msg("cannot save that the disks here are outdated")
 		}

@@ -36,23 +36,14 @@ trap clear EXIT
 libvirt_begin
 export LIBVIRT_DEFAULT_URI=qemu:///system
 
-# Both hosts have one file system, so what is in directory a here is in directory b there.
-mkdir "$tmp/bin" "$dir/a/images" "$dir/b/images"
+# Both hosts have one file system, so each has its images in its state_dir.
+mkdir -p "$tmp/bin" "$dir/a/state/images"
 ln -s "$binary" "$tmp/bin/colod"
 cat >"$tmp/bin/systemctl" <<END
 #!/bin/sh
 [ "\$1" = restart ] || exit 0
 rm $tmp/broken 2>/dev/null && { echo "Job for colod.service failed" >&2; exit 1; }
 exec $binary lab fault restart-colod --name $lab --node a >&2
-END
-cat >"$tmp/bin/ssh" <<END
-#!/bin/sh
-shift 6
-case \$1 in
-"systemctl restart"*) exec $binary lab fault restart-colod --name $lab --node b >&2 ;;
-colod*) sed "s|$dir/a/|$dir/b/|g" | ip netns exec colod-$lab-b sh -c "\$1 --config $dir/b/colod.yaml" ;;
-*) exec sh -c "\$1" ;;
-esac
 END
 chmod +x "$tmp/bin"/*
 export PATH=$tmp/bin:$PATH COLOD_SOCKET=$dir/a/r/api.sock
@@ -62,12 +53,15 @@ colod stop guest --now
 value() { sed -n "s/^ *$1: \"\\{0,1\\}\\([^\"]*\\)\"\\{0,1\\}\$/\\1/p" "$dir/a/colod.yaml"; }
 shim=$(sed -n 's/.*LD_PRELOAD: "\([^"]*\)".*/\1/p' "$dir/a/colod.yaml" | head -1)
 type=kvm
-if [[ -n $shim ]]; then
-	type=qemu
-	for n in a b; do # without KVM, new pairs need what repairs QEMU
-		sed -i "s|^pairs:|spare: {bridge: br0, env: {LD_PRELOAD: \"$shim\"}}\n&|" "$dir/$n/colod.yaml"
-	done
-fi
+[[ -z $shim ]] || type=qemu
+for n in a b; do # without KVM, new pairs need what repairs QEMU
+	sed -i "s|^pairs:|spare: {bridge: br0${shim:+, env: {LD_PRELOAD: \"$shim\"\}}}\n&|" "$dir/$n/colod.yaml"
+done
+"$binary" lab fault restart-colod --name "$lab" --node b
+for ((i = 0; i < 30; i++)); do
+	! colod host list --json | tr -d ' \n' | grep -q '"spare":true' || break
+	sleep 1
+done
 truncate -s 64M "$tmp/web1.img"
 cat >"$tmp/web1.xml" <<END
 <domain type="$type">
@@ -101,7 +95,7 @@ answers() { # WHAT
 is() { # STATE AUTOSTART
 	[[ $(virsh dominfo web1 | grep -c "^State: *$1\$\|^Autostart: *$2\$") == 2 ]]
 }
-protect() { colod protect web1 --config "$dir/a/colod.yaml" --to "$dir/a/images" "$@"; }
+protect() { colod protect web1 --config "$dir/a/colod.yaml" --to "$dir/a/state/images" "$@"; }
 answers "with libvirt"
 
 touch "$tmp/broken"
@@ -109,7 +103,7 @@ touch "$tmp/broken"
 is running enable || die "the old VM is not as it was"
 answers "after a failure, with libvirt again"
 
-for ((i = 0; i < 30; i++)); do # colod on b has just been restarted
+for ((i = 0; i < 30; i++)); do # colod may have just been restarted
 	! protect --check >"$tmp/said" 2>&1 || break
 	sleep 1
 done

@@ -3837,6 +3837,11 @@ components:
         remove: {type: boolean, description: "takes a deleted guest from all hosts"}
         images: {type: boolean, description: "with remove: its images are deleted too"}
         remove_disk: {type: integer, description: "RemoveDisk is the number of the last disk, which the VM loses at its next start. Its images stay."}
+        add_card: {type: object, additionalProperties: {type: string}, description: "AddCard has keys of network for a card that the VM gets at its next start. It may be empty."}
+        remove_card: {type: integer, description: "RemoveCard is the number of the last network card, which the VM loses at its next start."}
+        once: {type: boolean, description: "Once makes set and append last for one start. Then the former values are pending."}
+        entry: {type: string, description: "Entry is a new VM's, as a mapping in YAML. Its other hosts try it, and get it unless check is set. It goes with no other change, and only over the socket."}
+        check: {type: boolean, description: "with entry: nothing is changed"}
         thin: {type: boolean, description: "Thin allows a disk to be enlarged beyond the free space of a host."}
         keep: {type: boolean, description: "Keep says that the entry in this host's file is a new guest, although it equals that of a removed one."}
         restored_id: {type: string, description: "RestoredID gives the VM the ID of the one whose backup it was restored from. It goes with no other change."}
@@ -3853,6 +3858,10 @@ components:
         new_secondary: {type: string, description: "NewSecondary says, in the answer to a trial, why the change would cost the VM its secondary."}
         deleted: {type: array, items: {type: string}, description: "Deleted are the files that the host has deleted for this change."}
         kept: {type: object, additionalProperties: {type: string}, description: "Kept are the files of a removed VM that stay on the host, each with the reason."}
+        entry: {type: string, description: "Entry is, in the answer to a new entry, the host's form of it."}
+        free: {type: integer, description: "Free is, in that answer, the bytes that are free for its images."}
+        files: {type: object, additionalProperties: {type: boolean}, description: "Files tells, in the answer to a trial, which of the VM's new files the host has."}
+        fetching: {type: string, description: "Fetching says how far the host is with a CD image that it gets from another one."}
     Snapshot:
       type: object
       description: "Snapshot is what the disks of a guest held at one moment, and perhaps its memory. It is kept until it is deleted."

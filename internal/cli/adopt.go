@@ -12,7 +12,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
-	"colod/internal/admin/remote"
+	"colod/internal/util/shellword"
 	"colod/internal/util/termsafe"
 )
 
@@ -80,7 +80,7 @@ func (c *cli) showAdoption(a *api.AdoptAnswer, req api.AdoptRequest) error {
 	}
 	if req.Arguments {
 		for _, w := range a.Arguments {
-			fmt.Fprintln(c.out, remote.QuoteWord(w))
+			fmt.Fprintln(c.out, shellword.Quote(w))
 		}
 		return nil
 	}

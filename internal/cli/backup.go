@@ -23,7 +23,7 @@ func (c *cli) backupCommand() *cobra.Command {
 	var rate, file, wanted string
 	var all, nightly bool
 	cmd := &cobra.Command{
-		Use:   "backup VM FILE",
+		Use:   "backup VM [FILE]",
 		Short: "Back up a VM into a file, or list its backups",
 		Long: `Backup writes the VM's disks, as they are at one moment, into qcow2 images. It adds the VM's settings,
 its UEFI variables and checksums. The VM keeps running and stays protected. colod restore brings it back.
@@ -41,7 +41,8 @@ With --keep, FILE is a directory that exists. Each backup goes into FILE/VM/TIME
 are deleted when it is complete. If it fails, colod sends a message. --all does this for each VM.
 
 For nightly backups, run colod set backup.to=DIRECTORY backup.keep=14. colod-nightly.timer then runs
---nightly on every host, which backs up the VMs that run there and have no backup of today yet.`,
+--nightly on every host, which backs up the VMs that run there and have no backup of today yet.
+Without FILE, the VM is backed up there now, into _requested, which pushes out no nightly backup.`,
 		Example: `  colod backup web1 /backup/web1.qcow2
   colod backup web1 /backup/web1.qcow2 --replace --rate 50M
   colod backup web1 /backup/tuesday.qcow2 --base /backup/monday.qcow2
@@ -54,13 +55,20 @@ For nightly backups, run colod set backup.to=DIRECTORY backup.keep=14. colod-nig
 			if all {
 				return rangeArgs(1, 1)(cmd, args)
 			}
-			return rangeArgs(2, 2)(cmd, args)
+			return rangeArgs(1, 2)(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, stop := untilHangup(cmd.Context())
 			defer stop()
+			hasFlags := all || rate != "" || !reflect.ValueOf(o).IsZero()
+			if len(args) == 1 && !all {
+				if hasFlags {
+					return usageError(errors.New("name the backup's file: without one, the settings below backup apply, and no flags"))
+				}
+				return c.backupNow(ctx, file, args[0])
+			}
 			if nightly {
-				if all || rate != "" || !reflect.ValueOf(o).IsZero() {
+				if hasFlags {
 					return usageError(errors.New("--nightly takes its settings from the section backup of the configuration: leave out the other flags"))
 				}
 				if wanted != "" {
@@ -97,7 +105,7 @@ For nightly backups, run colod set backup.to=DIRECTORY backup.keep=14. colod-nig
 	f.IntVar(&o.Keep, "keep", 0, "add the backup to a series in the directory FILE, and keep this many")
 	f.BoolVar(&all, "all", false, "back up each VM of this host, in place of VM; needs --keep")
 	f.BoolVar(&nightly, "nightly", false, "make this host's nightly backups, in place of VM and FILE")
-	f.StringVar(&file, "config", defaultConfig, "with --nightly: configuration file")
+	f.StringVar(&file, "config", defaultConfig, "without FILE: configuration file")
 	f.BoolVar(&o.Compress, "compress", false, "write compressed images: smaller, and slower to write")
 	f.StringVar(&rate, "rate", "", "read no faster than this, in bytes per second, such as 50M")
 	f.BoolVar(&o.NoCheck, "no-check", false, "do not compare the images with the VM's disks")
@@ -131,6 +139,15 @@ func (c *cli) backup(ctx context.Context, o backup.Options) error {
 		c.showBackup(res)
 	}
 	return nil
+}
+
+// backupNow fails if the VM is skipped.
+func (c *cli) backupNow(ctx context.Context, file, name string) error {
+	all, err := c.backupRunner().TakeNow(ctx, file, name)
+	if err = c.finishBackups(all, err); err == nil && slices.ContainsFunc(all, func(o backup.Outcome) bool { return o.Skipped != "" }) {
+		return &silentError{exitFailed}
+	}
+	return err
 }
 
 // finishBackups ends a command for several VMs, whose reporter has shown each outcome as text.

@@ -13,7 +13,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/internal/admin/configfile"
 	"colod/internal/admin/doctor"
-	"colod/internal/admin/remote"
+	"colod/internal/util/shellword"
 	"colod/internal/util/termsafe"
 )
 
@@ -110,7 +110,7 @@ func (c *cli) warnIfRunning(ctx context.Context, change *configfile.Change) {
 		fmt.Fprintf(c.err, "warning: %s still runs on %s. Removing its entry does not shut it down.\n"+
 			"  To end it for good, run colod delete %[1]s before you reload or restart colod.\n"+
 			"  To undo the removal, run mv %[3]s %[4]s\n",
-			termsafe.Line(p.Pair), termsafe.Line(p.Speaker), remote.QuoteWord(change.Backup), remote.QuoteWord(strings.TrimSuffix(change.Backup, "~")))
+			termsafe.Line(p.Pair), termsafe.Line(p.Speaker), shellword.Quote(change.Backup), shellword.Quote(strings.TrimSuffix(change.Backup, "~")))
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/host"
 	"colod/coordinator/pair"
+	"colod/coordinator/siteconfig"
 	"colod/internal/util/termsafe"
 )
 
@@ -82,6 +83,9 @@ func (c hostCommands) handoverAtShutdown(ctx context.Context, path string) error
 		fmt.Fprintf(c.err, "colod: %s\n", termsafe.Text(err.Error()))
 	} else {
 		c.socket, runDir = cfg.API.Socket, cfg.RunDir
+		if running, err := siteconfig.LayOver(cfg); err == nil {
+			cfg = running
+		}
 		for i := range cfg.Pairs {
 			grace = max(grace, cfg.Pairs[i].VM.Grace.D())
 		}

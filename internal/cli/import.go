@@ -56,6 +56,7 @@ changes for the VM.`,
 	f.StringVar(&o.Name, "name", "", "name of the VM (default: that of the domain or the image)")
 	f.StringVar(&o.Format, "format", "", "format of the image, such as raw (default: detected)")
 	diskFlag(cmd, &o)
+	cpuFlag(cmd, &o)
 	f.StringArrayVar(&o.CDROMs, "cdrom", nil, "CD image for the VM, such as a seed for cloud-init; can be repeated")
 	f.BoolVar(&o.UEFI, "uefi", false, "the VM boots by UEFI, or with --uefi=false by BIOS (default: as its file or its disk says)")
 	f.StringVar(&o.NVRAM, "nvram", "", "file of the UEFI variables that belongs to an image")
@@ -77,9 +78,6 @@ func (c *cli) importVM(ctx context.Context, source string, o vmimport.Options) e
 		return err
 	}
 	m.Differs = append(m.Differs, o.TryEntry(ctx, text)...)
-	for _, d := range m.CDROMs {
-		m.Differs = append(m.Differs, "the CD image "+d.Path+" is read on both hosts: copy it to the other one too")
-	}
 	if !o.Check {
 		p := newProgress(c.err)
 		if err := m.CopyDisks(ctx, func(d vmimport.Disk, share float64) { p.show(d.Doing+" "+d.Title(), share, d.Size) }); err != nil {
@@ -120,6 +118,10 @@ func (c *cli) importVM(ctx context.Context, source string, o vmimport.Options) e
 		fmt.Fprintf(c.err, "next: put this entry into the list 'pairs' of colod.yaml on all hosts, and run 'colod config check' and 'colod reload'\n")
 	}
 	return nil
+}
+
+func cpuFlag(cmd *cobra.Command, o *vmimport.Options) {
+	cmd.Flags().StringVar(&o.CPU, "cpu", "", "QEMU's CPU model (default: the one that the VM names, or the best that both hosts have)")
 }
 
 func diskFlag(cmd *cobra.Command, o *vmimport.Options) {

@@ -33,7 +33,7 @@ VM, or an appliance or backup that 'colod import' reads.
 While the VM still runs, colod checks both hosts and proves that their QEMUs can do COLO. It says what
 will change and how long the VM will be off, and asks. Then it shuts the VM down, copies its disks,
 starts it and protects it. If something fails before that, the old VM is started again. Its own disks
-are only read. colod changes the configuration of the other host over ssh.
+are only read.
 
 For a VM that colod already runs, protect copies it to another host and waits until it is protected.
 colod does this automatically, unless auto_protect is off.`,
@@ -72,7 +72,8 @@ colod does this automatically, unless auto_protect is off.`,
 	f.BoolVar(&o.Check, "check", false, "for a new VM: only check, and say what would happen")
 	f.BoolVarP(&o.yes, "yes", "y", false, "for a new VM: do not ask")
 	f.StringVar(&o.With, "with", "", "host that gets the copy of a VM, if there are several")
-	f.StringVar(&o.SSH, "ssh", "", "the other host, as ssh knows it (default: its name, then its address)")
+	keepSSHFlag(cmd)
+	cpuFlag(cmd, &o.Options.Options)
 	f.StringVar(&o.Name, "name", "", "name of the VM in colod (default: its present name)")
 	f.StringVar(&o.Bridge, "bridge", "", "bridge for a VM that names none; one for each of several network cards: br0,br1")
 	diskFlag(cmd, &o.Options.Options)
@@ -85,6 +86,12 @@ colod does this automatically, unless auto_protect is off.`,
 	f.DurationVar(&o.ShutdownTimeout, "shutdown-timeout", 3*time.Minute, "how long a VM may take to shut down")
 	f.StringVar(&o.Config, "config", defaultConfig, "configuration file, which gets the new VM")
 	return cmd
+}
+
+// keepSSHFlag accepts the flag of earlier releases.
+func keepSSHFlag(cmd *cobra.Command) {
+	cmd.Flags().String("ssh", "", "no effect: the other host gets the VM from colod")
+	cmd.Flags().Lookup("ssh").Hidden = true
 }
 
 // protectVM shows the plan for a VM, asks for confirmation, and makes a protected pair of it.

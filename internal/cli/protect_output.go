@@ -55,14 +55,11 @@ func (r *protectReporter) printProgressLine(object any) {
 func (r *protectReporter) showPlan(job *protect.Job) {
 	if r.json {
 		r.printLine(map[string]any{"step": "plan", "pair": job.Name, "config": job.Entry, "differs": append([]string{}, job.Machine.Differs...), "bytes": job.CopyBytes,
-			"off_seconds": int(job.Downtime.Seconds()), "other": job.Other.Node, "problems": append([]string{}, job.Problems...),
+			"off_seconds": int(job.Downtime.Seconds()), "other": job.Other, "problems": append([]string{}, job.Problems...),
 			"notes": append([]string{}, job.Notes...)})
 		return
 	}
 	w, first := r.out, "Both hosts get the description of the VM."
-	if job.Other.SSH == "" {
-		first = "This host gets the description of the VM. Host " + job.Other.Node + " cannot be reached by ssh: it gets the description from colod here, and its disk space is not checked."
-	}
 	if job.NeedsRestart() {
 		first += " colod is restarted for the directory of the images: other VMs keep running, and are unprotected until they are copied again."
 	}
@@ -76,7 +73,7 @@ What happens:
   - The VM is off for about %s: it is shut down, %s are copied to %s, and colod starts it. The old disks stay.
   - colod copies the VM to host %s while it runs. Then it is protected.
 If something fails before colod runs the VM, the old VM is started again.
-`, first, job.Downtime.Round(10*time.Second), bytesize.Format(uint64(job.CopyBytes)), job.Options.To, job.Other.Node)
+`, first, job.Downtime.Round(10*time.Second), bytesize.Format(uint64(job.CopyBytes)), job.Options.To, job.Other)
 	if len(job.Notes) > 0 {
 		fmt.Fprintf(w, "\nWhat is left to you:\n")
 	}

@@ -20,14 +20,15 @@ func TestProtectProvesCOLO(t *testing.T) {
 		vmStays     bool
 		unprovenToo bool
 	}{
-		"this host": {here: standin.SecondaryDies, want: "cannot protect a VM", vmStays: true, unprovenToo: true},
-		"the other host": {files: map[string]string{"findings": `{"check": "colo", "level": "bad", "what": "it cannot"}`},
+		"this host": {here: standin.SecondaryDies, want: "cannot protect a VM", vmStays: true},
+		"the other host": {files: map[string]string{"refusal": "it cannot"},
 			want: "host b: it cannot", vmStays: true},
-		"a faulty version in an older colod": {files: map[string]string{"qemu-b": "10.1.2"},
+		"a faulty version in an older colod": {files: map[string]string{"qemu-b": "10.1.2", "older": ""},
 			want: "host b: QEMU 10.1.2 is known to end", vmStays: true},
-		"a faulty version without ssh": {files: map[string]string{"qemu-b": "8.2.2", "fail-ssh--o": ""},
+		"the same version": {files: map[string]string{"older": ""}, want: "has not checked its memory", unprovenToo: true},
+		"another faulty version": {files: map[string]string{"qemu-b": "8.2.2", "older": ""},
 			want: "host b: the secondary of QEMU 8.2.2 is known to abort", vmStays: true},
-		"a faulty version with the repair": {files: map[string]string{"qemu-b": "8.2.2", "findings": `{"check": "colo", "level": "ok"}`},
+		"a faulty version with the repair": {files: map[string]string{"qemu-b": "8.2.2"},
 			want: "take VM 100 out of them"},
 	} {
 		t.Run(name, func(t *testing.T) {

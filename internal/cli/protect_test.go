@@ -49,17 +49,6 @@ set) case $3$4 in
 esac`,
 	"pvesm":     `echo "$D/snippets/colod"`,
 	"systemctl": `cp a.yaml loaded.yaml; [ ! -e meanwhile ] || cp meanwhile a.yaml`,
-	"ssh": `shift 6
-case $1 in
-*"add --check"*) was=$(sed -n 's/^  - name: //p')
-	case $1 in *--replace*) was= ;; esac
-	[ -z "$was" ] || ! grep -qx "  - name: $was" b.yaml || { echo '{"error": {"message": "there is one already"}}'; exit 2; }
-	echo '{"node": "b", "free": 1000000000000, "findings": ['"$(cat findings 2>/dev/null)"']}' ;;
-*"ls -1"*) cat b-images 2>/dev/null || true ;;
-*mktemp*) sh -c "$(printf %s "$1" | sed 's|/images/|/images-of-b/|')" ;;
-*systemctl*) [ ! -e fail-ssh-systemctl ] || { echo "Job for colod.service failed" >&2; exit 1; } ;;
-*) sh -c "$1 --config b.yaml" ;;
-esac`,
 	"qemu-img": `[ "$1" != convert ] || [ ! -e $D/slow ] || exec sleep 60
 exec REAL "$@"`,
 }
@@ -111,7 +100,19 @@ func newProtectSite(t *testing.T) *protectSite {
 
 func (s *protectSite) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var answer any
-	if r.URL.Path == "/v1/cluster" {
+	if r.URL.Path == "/v1/site" && r.Method == http.MethodGet {
+		cfg, err := config.LoadToExtend(filepath.Join(s.dir, "b.yaml"))
+		must.OK(s.t, err)
+		site := &api.Site{}
+		for _, p := range cfg.Pairs {
+			site.Pairs = append(site.Pairs, p.Name)
+		}
+		answer = site
+	} else if r.URL.Path == "/v1/site" {
+		var q api.SiteChange
+		must.OK(s.t, json.NewDecoder(r.Body).Decode(&q))
+		answer = api.SiteAnswer{Hosts: []api.SiteHost{s.changeOther(q)}}
+	} else if r.URL.Path == "/v1/cluster" {
 		var nodes []api.ClusterNode
 		for name, address := range map[string]string{"a": "198.51.100.1:7420", "b": "198.51.100.2:7420"} {
 			nodes = append(nodes, api.ClusterNode{Up: true, Node: registry.Node{Name: name, Address: address, Accel: []string{"kvm"}, QEMU: "7.2.22", MemFree: 1 << 40, Spare: true}})
@@ -120,9 +121,6 @@ func (s *protectSite) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			}
 		}
 		pairs := []registry.Pair{{Name: "elsewhere", Record: arbiter.Record{Generation: 3, Speaker: "b"}}}
-		if s.has("recorded") {
-			pairs = append(pairs, registry.Pair{Name: "web1", Record: arbiter.Record{Generation: 2, Speaker: "a"}})
-		}
 		answer = api.Cluster{Node: "a", Nodes: nodes, Pairs: pairs}
 	} else {
 		st := api.NodeStatus{Node: "a"}
@@ -144,6 +142,32 @@ func (s *protectSite) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answer = st
 	}
 	_ = json.NewEncoder(w).Encode(answer)
+}
+
+// changeOther keeps what host b is given in b.yaml. b-images lists the files that it has.
+func (s *protectSite) changeOther(q api.SiteChange) api.SiteHost {
+	b := api.SiteHost{Node: "b", Entry: q.Entry, Free: 1 << 40, Files: map[string]bool{}}
+	text, err := []byte(s.read("b.yaml")), error(nil)
+	switch {
+	case q.Remove:
+		text, err = config.RemovePair("b.yaml", text, q.Pair)
+	case q.Entry != "" && !q.Check:
+		if text, err = config.AddPair("b.yaml", text, "  - "+q.Entry[4:]); s.has("fail-apply") {
+			b.Open = []api.ConfigChange{{Pair: q.Pair, Reason: "the tap is taken"}}
+		}
+	case s.has("refusal"):
+		b.Open = []api.ConfigChange{{Pair: q.Pair, Reason: s.read("refusal")}}
+	case s.has("older"):
+		b.Entry, b.Free = "", 0
+	case s.has("b-images"):
+		for name := range strings.FieldsSeq(s.read("b-images")) {
+			path := filepath.Join(s.dir, "images", name)
+			b.Files[path] = strings.Contains(q.Entry, path)
+		}
+	}
+	must.OK(s.t, err)
+	s.write("b.yaml", string(text))
+	return b
 }
 
 func (s *protectSite) has(name string) bool {
@@ -177,7 +201,7 @@ func TestProtectVM(t *testing.T) {
 	for done, vm := range []struct{ word, name, program string }{{"web1", "web1", "virsh"}, {"100", "db1", "qm"}} {
 		for fault, want := range map[string]string{
 			"":                          "without a terminal, add --yes",
-			"fail-ssh-systemctl":        "Job for colod.service failed",
+			"fail-apply":                "the tap is taken",
 			"deaf":                      "shut it down from inside",
 			"fail-qemu-img-convert":     "no luck",
 			"fail-systemctl-restart":    "no luck",
@@ -240,11 +264,9 @@ func TestProtectVM(t *testing.T) {
 		s.write("autostart", "enable\n")
 		a, b = s.read("a.yaml"), s.read("b.yaml")
 	}
-	// Without ssh the other node learns the pair from colod here.
-	s.write("fail-ssh--o", "")
-	code, said := s.protect(t.Context(), filepath.Join(s.dir, "web1.img"), "--name", "image", "--yes")
-	if code != exitOK || !strings.Contains(said, "it gets the description from colod here") || !strings.Contains(said, "image runs on a, protected by b") || s.read("b.yaml") != b {
-		t.Errorf("without ssh: exit status %d, %s\n%s", code, said, s.read("b.yaml"))
+	code, said := s.protect(t.Context(), filepath.Join(s.dir, "web1.img"), "--name", "image", "--ssh", "of-an-older-script", "--cpu", "Nehalem", "--yes")
+	if code != exitOK || !strings.Contains(said, "image runs on a, protected by b") || !strings.Contains(s.read("b.yaml"), "cpu: Nehalem") {
+		t.Errorf("a disk image: exit status %d, %s\n%s", code, said, s.read("b.yaml"))
 	}
 }
 
@@ -259,29 +281,6 @@ func TestRewrittenMeanwhile(t *testing.T) {
 		}
 		if mistake == "" && !strings.Contains(s.read("a.yaml"), "\n  - name: web1\n") {
 			t.Errorf("colod does not know the guest after its next start:\n%s", s.read("a.yaml"))
-		}
-	}
-}
-
-// TestAfterPowerCut: what an earlier try has left in the other node's configuration does not refuse the next one, unless a guest has run by it.
-func TestAfterPowerCut(t *testing.T) {
-	s := newProtectSite(t)
-	a := s.read("a.yaml")
-	if code, said := s.protect(t.Context(), "web1", "--yes"); code != exitOK {
-		t.Fatalf("exit status %d, %s", code, said)
-	}
-	for _, recorded := range []bool{true, false} {
-		s.write("a.yaml", a)
-		s.write("loaded.yaml", a)
-		s.write("state", "running\n")
-		if recorded {
-			s.write("recorded", "")
-		} else if err := os.Remove(filepath.Join(s.dir, "recorded")); err != nil {
-			t.Fatal(err)
-		}
-		code, said := s.protect(t.Context(), "web1", "--yes")
-		if (code == exitOK) == recorded || strings.Contains(said, "there is one already") != recorded || strings.Count(s.read("b.yaml"), "\n  - name: web1\n") != 1 {
-			t.Errorf("a guest has run %t: exit status %d, %s\n%s", recorded, code, said, s.read("b.yaml"))
 		}
 	}
 }
@@ -338,7 +337,7 @@ func TestProtectAppliance(t *testing.T) {
 	}
 }
 
-// TestProtectWithCD: both hosts get the same CD. Proxmox VE keeps the seed of cloud-init in a qcow2 file.
+// TestProtectWithCD: the CD gets a name that no host has. Proxmox VE keeps the seed of cloud-init in a qcow2 file.
 func TestProtectWithCD(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	s := newProtectSite(t)
@@ -347,25 +346,11 @@ func TestProtectWithCD(t *testing.T) {
 	s.write("seed.iso", seed)
 	must.OK(t, exec.Command("qemu-img", "convert", "-f", "raw", "-O", "qcow2", "seed.iso", "seed.qcow2").Run())
 	s.write("100.conf", s.read("100.conf")+"ide2: "+s.dir+"/seed.qcow2,media=cdrom,format=qcow2\n")
-	must.OK(t, os.Mkdir("images-of-b", 0o700))
-	const there = "images-of-b/db1-cdrom.iso"
-
-	s.write(there, strings.ToUpper(seed))
-	if code, said := s.protect(t.Context(), "100", "--yes"); code == exitOK || !strings.Contains(said, "exists with other content") || s.read("state") != "running\n" {
-		t.Fatalf("with the CD of a former pair: exit status %d, %s", code, said)
-	}
-	must.OK(t, os.Remove(there))
-	s.write("deaf", "") // this try leaves its CD on the other host
-	if code, said := s.protect(t.Context(), "100", "--yes"); code == exitOK || !s.has(there) {
-		t.Fatalf("exit status %d, %s", code, said)
-	}
-	must.OK(t, os.Remove("deaf"))
+	s.write("b-images", "db1-cdrom.iso")
 	if code, said := s.protect(t.Context(), "100", "--yes"); code != exitOK {
 		t.Fatalf("exit status %d, %s", code, said)
 	}
-	for _, file := range []string{"images/db1-cdrom.iso", there} {
-		if got := s.read(file); got != seed {
-			t.Errorf("%s has %d bytes and begins with %.8q", file, len(got), got)
-		}
+	if got := s.read("images/db1-2-cdrom.iso"); got != seed || !strings.Contains(s.read("b.yaml"), "/db1-2-cdrom.iso") {
+		t.Errorf("the copy has %d bytes and begins with %.8q; b has\n%s", len(got), got, s.read("b.yaml"))
 	}
 }

@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -48,11 +50,22 @@ The exit status is 1 if a change is not applied. Its line says why, and what to 
 					err = &silentError{exitFailed}
 				}
 			}
+			c.warnOfRestart(cmd.Context(), answer.Changes)
 			return err
 		},
 	}
 	c.socketFlag(cmd)
 	return cmd
+}
+
+// warnOfRestart qualifies the advice to restart colod, because a new daemon lets no VM send without the witness.
+func (c *cli) warnOfRestart(ctx context.Context, changes []api.ConfigChange) {
+	if !slices.ContainsFunc(changes, func(c api.ConfigChange) bool { return strings.Contains(c.Reason, "restart colod") }) {
+		return
+	}
+	if site, err := c.client().Site(ctx); err == nil && strings.HasPrefix(site.Problem, "the witness does not answer") {
+		fmt.Fprintln(c.err, "warning: the witness does not answer. After a restart, the VMs of this host are cut off until colod reaches it")
+	}
 }
 
 func formatChange(c api.ConfigChange) string {

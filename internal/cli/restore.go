@@ -32,7 +32,8 @@ the backup. Its configuration stays. The replaced disks become a snapshot on bot
 colod snapshot rollback returns to them.
 
 If it has no such VM, as on new hosts, the VM is made from the description in the backup, with
-its MAC addresses. colod changes the configuration of the other host over ssh.
+its MAC addresses. Under a new name beside the original, it gets new ones, and is on no network
+unless you name --bridge. That is how to test a backup.
 
 --check changes nothing. It also works on a machine without colod's service.`,
 		Example: `  colod restore web1 /backup/web1.qcow2 --check
@@ -71,7 +72,7 @@ its MAC addresses. colod changes the configuration of the other host over ssh.
 	f.BoolVarP(&r.yes, "yes", "y", false, "do not ask")
 	f.BoolVar(&r.o.Force, "force", false, "restore a backup that is damaged, or that is of another VM")
 	f.StringVar(&r.o.With, "with", "", "for a new VM: host that gets the copy, if there are several")
-	f.StringVar(&r.o.SSH, "ssh", "", "for a new VM: the other host, as ssh knows it (default: its name, then its address)")
+	keepSSHFlag(cmd)
 	f.StringVar(&r.o.Bridge, "bridge", "", "for a new VM: its bridge; one for each network card: br0,br1 (default: as in the backup)")
 	f.StringVar(&r.o.To, "to", vmimport.ImagesDir, "for a new VM: directory for its disks, on both hosts")
 	f.StringVar(&r.o.Config, "config", defaultConfig, "for a new VM: configuration file that gets it")

@@ -130,7 +130,7 @@ func TestRestoreOnNewHosts(t *testing.T) {
 		{"none", "web1", "--json", "add --yes"},
 		{"none", "elsewhere", "--yes", "whose primary is b"},
 		{"none", "elsewhere", "--check", "has passed its check, but cannot be restored now: the witness has"},
-		{"fail-ssh-systemctl", "web1", "--yes", "Job for colod.service failed"},
+		{"fail-apply", "web1", "--yes", "the tap is taken"},
 	} {
 		s.write(c.fault, "")
 		code, said := restore(c.pair, filepath.Join(backups, "web1"), c.flag)
@@ -165,6 +165,31 @@ func TestRestoreOnNewHosts(t *testing.T) {
 	for _, image := range images {
 		if out, err := exec.Command("qemu-img", "compare", "-f", "raw", "-F", "qcow2", raw, image).CombinedOutput(); err != nil {
 			t.Errorf("%s: %s", image, out)
+		}
+	}
+}
+
+// TestRestoreBeside: a backup under a new name gets other MAC addresses, and a network only on request.
+func TestRestoreBeside(t *testing.T) {
+	raw, backups, s := filepath.Join(t.TempDir(), "raw"), t.TempDir(), newProtectSite(t)
+	must.OK(t, os.WriteFile(raw, make([]byte, 1<<20), 0o600))
+	in := func(name string) string { return filepath.Join(s.dir, name) }
+	run := func(args ...string) {
+		t.Helper()
+		var said bytes.Buffer
+		if execute(t.Context(), "", args, &said, &said) != exitOK {
+			t.Fatal(said.String())
+		}
+	}
+	run("backup", "web1", backups, "--socket", offerGuest(t, raw, time.Now()))
+	for _, args := range [][]string{{"web1"}, {"web1-test"}, {"web1-lab", "--bridge", "br9"}} {
+		run(append([]string{"restore", args[0], backups, "--yes", "--socket", in("api.sock"), "--config", in("a.yaml"), "--to", in("images")}, args[1:]...)...)
+	}
+	cfg, err := config.Load(in("b.yaml")) // which refuses a MAC address that two VMs have
+	must.OK(t, err)
+	for i, want := range []string{"br0", "colod-test", "br9"} {
+		if card := cfg.Pairs[i].Network; card.Bridge != want || (card.MAC == "52:54:00:c0:ff:ee") != (i == 0) {
+			t.Errorf("%s has %+v", cfg.Pairs[i].Name, card)
 		}
 	}
 }

@@ -121,6 +121,9 @@ func (c *cli) changeSite(ctx context.Context, change api.SiteChange, restart boo
 		}
 	}
 	c.showChange(answer)
+	if err := c.awaitCDs(ctx, change.Pair, answer); err != nil {
+		return err
+	}
 	switch name := termsafe.Line(change.Pair); {
 	case waits && runs && restart:
 		fmt.Fprintf(c.err, "restarting %s\n", name)

@@ -35,18 +35,19 @@ func (c *cli) listSections() []section {
 	labs.Args, labs.RunE = noArgs, func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 	return []section{
 		{"Commands for a VM:", true, []*cobra.Command{
-			c.statusCommand(), c.showCommand(), c.eventsCommand(), c.protectCommand(), vm.startCommand(), requireVM(vm.shutdownCommand()), vm.rebootCommand(),
+			c.statusCommand(), c.showCommand(), c.eventsCommand(), c.createCommand(), c.protectCommand(), c.addBootCD(vm.startCommand()),
+			requireVM(vm.shutdownCommand()), c.addBootCD(vm.rebootCommand()),
 			requireVM(vm.pauseCommand()), vm.resumeCommand(), c.setCommand(), vm.migrateCommand(), c.consoleCommand(),
 			c.backupCommand(), c.restoreCommand(), vm.deleteCommand(true),
 		}},
-		{"Commands for other things:", true, []*cobra.Command{snapshot.snapshotCommand(), c.diskCommand(), host.hostCommand(), access.accessCommand(), c.reportCommand()}},
+		{"Commands for other things:", true, []*cobra.Command{snapshot.snapshotCommand(), c.diskCommand(), host.hostCommand(), c.reportCommand()}},
 		{gettingStarted, true, []*cobra.Command{c.setupCommand(), c.doctorCommand(), labs}},
 		{"More commands for a VM:", false, []*cobra.Command{
 			c.topCommand(), c.vncCommand(), requireVM(vm.resetCommand()), vm.crashesCommand(), c.auditCommand(), vm.checkpointCommand(), vm.failoverCommand(),
 			c.importCommand(), c.exportCommand(), c.adoptCommand(), requireVM(vm.releaseCommand()), c.recordCommand(),
 		}},
 		{"More commands for other things:", false, []*cobra.Command{
-			c.maintenanceCommand(), c.notifyCommand(), c.certCommand(), c.witnessCommand(), c.configCommand(), c.siteCommand(),
+			c.networkCommand(), access.accessCommand(), c.maintenanceCommand(), c.notifyCommand(), c.certCommand(), c.witnessCommand(), c.configCommand(), c.siteCommand(),
 		}},
 		{"The daemon and other tools:", false, []*cobra.Command{c.runCommand(), c.reloadCommand(), c.trialCommand(), c.replayCommand(), c.compareCommand(), c.versionCommand()}},
 	}

@@ -188,7 +188,7 @@ func (c vmCommands) deleteCommand(remove bool) *cobra.Command {
 		Long: `Delete asks for confirmation, shuts the VM down, and removes it from all hosts. A host that is off
 catches up. The VM's disk images are kept, and the command names them.
 
---disks also deletes its images and snapshots. Backups, CD images, shared disks and block devices stay.
+--disks also deletes its images and snapshots. Backups, your own CD images, shared disks and block devices stay.
 
 With --keep-entry the VM stays in the list, and colod start --create starts it again.`,
 		Example: "  colod delete web1\n  colod delete web1 --disks\n  colod delete web1 --keep-entry --yes --json",

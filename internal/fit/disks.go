@@ -104,7 +104,7 @@ func (h Host) checkDisks(was, next *config.Pair) (all []Problem) {
 			p.Cure = fmt.Sprintf("choose %s or more", config.Size(im.size))
 			p.Warning = was == nil || known && was.Disks[i].Size < d.Size // a secondary replaces a file that is not the VM's
 		case was != nil && !known && im.size == 0 && !im.device && unwritable != nil:
-			p.Key, p.What, p.Cure = fmt.Sprintf("disks[%d].path", i), unwritable.Error(), "let colod's service write there"
+			p.Key, p.What, p.Cure = fmt.Sprintf("disks[%d].path", i), unwritable.Error(), AdviseImageDir(filepath.Dir(d.Path))
 		case isThin && known && im.size > 0 && im.size < size && !h.Thin:
 			p.What = fmt.Sprintf("%s could grow by %s, and its file system has %s free", d.Path, formatBytes(size-im.used), formatBytes(free))
 			p.Cure = fmt.Sprintf("an enlargement cannot be taken back, so choose a smaller size, or confirm it: colod disk resize %s %s --disk %d --thin", next.Name, d.Size, i)
@@ -120,6 +120,22 @@ func (h Host) checkDisks(was, next *config.Pair) (all []Problem) {
 }
 
 func formatBytes(n int64) string { return bytesize.Format(uint64(n)) }
+
+// AdviseImageDir says how colod's service gets the right to write in a directory.
+func AdviseImageDir(dir string) string {
+	return fmt.Sprintf("let colod's service write there: run chown -R colod: %s, add ReadWritePaths=%[1]s with systemctl edit colod, and restart colod", dir)
+}
+
+// CheckNew returns why the daemon could not make the images of a new VM, or put it on its bridges.
+func CheckNew(p *config.Pair) []Problem {
+	all := checkNewCards(new(config.Pair), p)
+	for i, d := range p.Disks {
+		if err := checkImageDir(d.Path); err != nil && d.Kind == string(disk.Replicated) {
+			all = append(all, Problem{Key: fmt.Sprintf("disks[%d].path", i), What: err.Error(), Cure: AdviseImageDir(filepath.Dir(d.Path))})
+		}
+	}
+	return all
+}
 
 // checkImageDir accepts a directory that colod can write, or make.
 func checkImageDir(path string) error {

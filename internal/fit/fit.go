@@ -104,6 +104,9 @@ func (h Host) CheckMachine(ctx context.Context, p *config.Pair) (all []Problem) 
 		errors.As(err, &e)
 		all = append(all, Problem{Key: "vm.firmware", What: e.What, Cure: e.Cure})
 	}
+	if p.VM.BootCD && p.VM.Kernel != "" {
+		return append(all, Problem{Key: "vm.boot_cd", What: "a VM with vm.kernel boots no CD", Cure: "empty vm.kernel, vm.initrd and vm.append first"})
+	}
 	accel := qmp.TCG
 	switch {
 	case h.KVM && p.VM.Accel != "tcg":

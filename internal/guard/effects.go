@@ -41,7 +41,7 @@ var effects = splitGroups(map[string]Effect{
 
 	"vm.machine vm.cpu vm.smp vm.memory vm.firmware vm.screen vm.agent vm.disk_bus vm.on_crash cdroms": {NextStart, "it is part of the VM's hardware"},
 	"network.mac network.pci network.model network.mtu disks.serial disks.wwn":                         {NextStart, "it is part of the VM's hardware"},
-	"vm.accel vm.allocator vm.args vm.kernel vm.initrd vm.append disks.zeros":                          {NextStart, "QEMU gets it when it starts"},
+	"vm.accel vm.allocator vm.args vm.kernel vm.initrd vm.append vm.boot_cd disks.zeros":               {NextStart, "QEMU gets it when it starts"},
 	"network.bridge network.vlan network.isolated":                                                     {NextStart, "a running VM keeps its port on the bridge"},
 
 	"disks.size":       {NewSecondary, "QEMU cannot enlarge a disk while it is replicated"},

@@ -41,7 +41,7 @@ var rules = splitGroups(map[string]rule{
 	"vm.machine": {ways: byAnyone, check: (*check).checkMachine},
 	"vm.cpu":     {ways: byAnyone, check: checkCPU},
 
-	"vm.accel vm.smp vm.memory vm.firmware vm.allocator vm.screen vm.disk_bus vm.on_crash vm.grace":                 {ways: byAnyone},
+	"vm.accel vm.smp vm.memory vm.boot_cd vm.firmware vm.allocator vm.screen vm.disk_bus vm.on_crash vm.grace":      {ways: byAnyone},
 	"network.bridge network.mac network.pci network.model network.mtu network.vlan network.isolated":                {ways: byAnyone},
 	"disks.size disks.zeros disks.serial disks.wwn mode auto_protect tolerances epoch.interval epoch.latency_bound": {ways: byAnyone},
 	"keep_slow_secondary": {ways: byAnyone},
@@ -113,5 +113,5 @@ func (c *check) checkAgent(_, value string) *Refusal {
 
 // IsNewer reports whether release 0011e8a6 does not know a key.
 func IsNewer(key string) bool {
-	return strings.HasPrefix(key, "start.") || key == "keep_slow_secondary" || key == "copy_rate"
+	return strings.HasPrefix(key, "start.") || key == "keep_slow_secondary" || key == "copy_rate" || key == "vm.boot_cd"
 }

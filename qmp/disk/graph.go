@@ -23,7 +23,9 @@ func (l *Layout) Args(incoming bool) []string {
 		for _, g := range l.graph(i, incoming) {
 			a = append(a, "-blockdev", text(g))
 		}
-		a = append(a, "-device", l.device(i)+l.formatNumbers(i))
+		if a = append(a, "-device", l.device(i)+l.formatNumbers(i)); l.FollowsCD {
+			a[len(a)-1] += fmt.Sprint(",bootindex=", i+1)
+		}
 	}
 	return a
 }

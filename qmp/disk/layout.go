@@ -86,6 +86,8 @@ type Layout struct {
 	now [MaxDisks]atomic.Int64 // sizes of the running VM's disks; 0: as above
 
 	interrupted string // what Ledger.Copying was before the last BeginCopy; under mu
+	// FollowsCD puts the disks into the boot order behind a CD. OVMF deletes the boot entries of devices that an order leaves out.
+	FollowsCD bool
 }
 
 // size is that of disk i in the running VM.

@@ -3,6 +3,7 @@
 package cdcopy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -71,7 +72,7 @@ func (f *Fetcher) Begin(p *config.Pair, sizes []int64, dial Dial) (job func(cont
 	f.busy = true
 	return func(ctx context.Context) (err error) {
 		for _, i := range missing {
-			if err = fetch(ctx, dial, fmt.Sprintf("http://colod/v1/pairs/%s/cdroms/%d", p.Name, i), p.CDROMs[i], sizes[i]); err != nil {
+			if err = fetch(ctx, dial, fmt.Sprintf("http://colod/v1/pairs/%s/cdroms/%d", p.Name, i), p.CDROMs[i], sizes[i], new(progress)); err != nil {
 				break
 			}
 		}
@@ -82,16 +83,8 @@ func (f *Fetcher) Begin(p *config.Pair, sizes []int64, dial Dial) (job func(cont
 	}, status
 }
 
-// fetch makes the file appear complete or not at all, and never replaces one.
-func fetch(ctx context.Context, dial Dial, url, path string, size int64) error {
-	dir := filepath.Dir(path)
-	if err := atomicfile.MkdirAll(dir, 0o750); err != nil {
-		return err
-	}
-	var st unix.Statfs_t
-	if err := unix.Statfs(dir, &st); err == nil && int64(st.Bavail)*st.Bsize-reserve < size {
-		return fmt.Errorf("%s has no room for %d MiB", dir, size>>20)
-	}
+// fetch makes the file appear complete or not at all, and never replaces one. A size of 0 is any.
+func fetch(ctx context.Context, dial Dial, url, path string, size int64, progress *progress) error {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return err
@@ -102,8 +95,17 @@ func fetch(ctx context.Context, dial Dial, url, path string, size int64) error {
 		return err
 	}
 	defer answer.Body.Close()
-	if answer.StatusCode != http.StatusOK || answer.ContentLength != size {
+	if size = cmp.Or(size, answer.ContentLength); answer.StatusCode != http.StatusOK || answer.ContentLength != size || size <= 0 {
 		return fmt.Errorf("the other host does not serve it (%s, %d bytes)", answer.Status, answer.ContentLength)
+	}
+	progress.size.Store(size)
+	dir := filepath.Dir(path)
+	if err := atomicfile.MkdirAll(dir, 0o750); err != nil {
+		return err
+	}
+	var st unix.Statfs_t
+	if err := unix.Statfs(dir, &st); err == nil && int64(st.Bavail)*st.Bsize-reserve < size {
+		return fmt.Errorf("%s has no room for %d MiB", dir, size>>20)
 	}
 
 	// A file without a name leaves nothing behind after a crash.
@@ -112,7 +114,7 @@ func fetch(ctx context.Context, dial Dial, url, path string, size int64) error {
 		return err
 	}
 	defer part.Close()
-	if _, err := io.CopyN(part, answer.Body, size); err != nil {
+	if _, err := io.CopyN(io.MultiWriter(part, progress), answer.Body, size); err != nil {
 		return err
 	}
 	if err := part.Sync(); err != nil {

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/internal/drainfile"
 	"colod/coordinator/internal/site"
@@ -19,35 +20,40 @@ import (
 )
 
 // trySite says why this host could not run a pair, or the site's keys for "", by a description that
-// is not confirmed yet. A slip is refused while the VM still runs. loss is that of explainLoss.
-func (r *Roster) trySite(ctx context.Context, q site.Exchange) (warnings []string, loss string, err error) {
+// is not confirmed yet. A slip is refused while the VM still runs.
+func (r *Roster) trySite(ctx context.Context, q site.Exchange, host *api.SiteHost) (err error) {
 	h, own := r.site.Look()
 	if q.Pair == "" {
 		after := h.Resolve(q.Try)
-		if err := after.Problems[""]; err != nil {
-			return nil, "", err
+		if err = after.Problems[""]; err == nil {
+			host.Warnings, err = splitProblems(fit.CheckSite(h.Resolve(own.Description).Config, after.Config))
 		}
-		warnings, err = splitProblems(fit.CheckSite(h.Resolve(own.Description).Config, after.Config))
-		return warnings, "", err
+		return err
 	}
 	running, was, _ := r.resolvePair(h, own.Description, q.Pair)
 	now, next, err := r.resolvePair(h, q.Try, q.Pair)
 	if err != nil || was == nil || next == nil {
-		return nil, "", err
+		return err
 	}
-	if loss, err = r.checkLoss(running, now); err != nil {
-		return nil, "", err
+	if taken, _ := r.findTaken(q.Pair); taken != nil && len(next.Networks) > 0 {
+		return errors.New("it serves the VM as a spare, which offers one network card: add the VM's entry there with colod config add")
+	}
+	if host.NewSecondary, err = r.checkLoss(running, now); err != nil {
+		return err
 	}
 	if err := r.checkOthers(next); err != nil {
-		return nil, "", err
+		return err
 	}
-	warnings, err = splitProblems(r.checkEntry(ctx, was, next, q.Thin))
+	if q.Fetches {
+		next = r.omitLackingCDs(was, next, host)
+	}
+	host.Warnings, err = splitProblems(r.checkEntry(ctx, was, next, q.Thin))
 	for _, d := range was.Disks[min(len(next.Disks), len(was.Disks)):] {
-		if _, err := os.Stat(d.Path); err == nil {
-			warnings = append(warnings, "the image stays, and takes space until you delete it: "+d.Path)
+		if exists(d.Path) {
+			host.Warnings = append(host.Warnings, "the image stays, and takes space until you delete it: "+d.Path)
 		}
 	}
-	return warnings, loss, err
+	return err
 }
 
 // tryFile is trySite for this host's own file. A new entry is not refused, because it harms no VM,

@@ -30,7 +30,7 @@ func (r *Roster) cleanRemoved(h *site.Host, d site.Description, v *site.View) (o
 	removals := d.ListRemovals(r.cfg.Node)
 	for _, name := range slices.Sorted(maps.Keys(removals)) {
 		removal, p := removals[name], v.Removed[name]
-		if taken, _ := r.findTaken(name); taken != nil && p == nil {
+		if taken, _ := r.findTaken(name); taken != nil && (p == nil || removal.Images) { // p may be of an earlier VM with that name
 			if d := r.Driver(name); d.VM() == nil {
 				r.retireLocked(d)
 				p = taken
@@ -152,9 +152,11 @@ func (r *Roster) deleteImages(p *config.Pair, vms []needed.VM) (c cleaning, err 
 		}
 	}
 	c.deleted, err = l.DeleteImages(slices.Concat(slices.Collect(maps.Keys(others)), slices.Collect(maps.Keys(c.kept))))
-	if variables := l.VariablesPath; err == nil && exists(variables) && c.kept[variables] == "" {
-		if err = os.Remove(variables); err == nil {
-			c.deleted = append(c.deleted, variables)
+	for _, path := range append(listOwnCDs(l), l.VariablesPath) {
+		if err == nil && exists(path) && c.kept[path] == "" {
+			if err = os.Remove(path); err == nil {
+				c.deleted = append(c.deleted, path)
+			}
 		}
 	}
 	if err == nil {
@@ -171,8 +173,16 @@ func listOwnFiles(l *disk.Layout) (all []string) {
 			all = slices.Concat(all, []string{d.Path, realpath.Resolve(d.Path)}, needed.ListBeside(d.Path))
 		}
 	}
-	all = slices.Concat(all, needed.ListTree(l.Dir), []string{l.VariablesPath})
+	all = slices.Concat(all, needed.ListTree(l.Dir), listOwnCDs(l), []string{l.VariablesPath})
 	return slices.DeleteFunc(all, func(path string) bool { return !exists(path) })
+}
+
+// listOwnCDs returns where colod create puts the CD images that it makes for a VM. They may be ejected by now.
+func listOwnCDs(l *disk.Layout) (all []string) {
+	for i := 0; i < qmp.MaxCDROMs && len(l.Disks) > 0; i++ {
+		all = append(all, needed.NameOwnCD(l.Disks[0].Path, i))
+	}
+	return all
 }
 
 // explainRest names the files of a VM that colod never deletes.

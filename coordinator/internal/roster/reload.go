@@ -161,7 +161,7 @@ func (r *Roster) applyLocked(patience time.Duration) (changes []api.ConfigChange
 	for _, name := range slices.Sorted(maps.Keys(v.Problems)) {
 		changes = append(changes, api.ConfigChange{Pair: name, Kind: api.ConfigConflict, Reason: v.Problems[name].Error()})
 	}
-	last, now := r.site.outcome.Load(), &siteOutcome{digest: digest, pending: v.Pending, undone: own.Description.ListUndone()}
+	last, now := r.site.outcome.Load(), &siteOutcome{digest: digest, pending: v.Pending, undone: own.Description.ListUndone(), next: v.Next}
 	for _, c := range changes {
 		log := r.log.Info()
 		if !c.Applied {
@@ -247,7 +247,7 @@ func (r *Roster) reloadPairs(file *config.Config) (changes []api.ConfigChange) {
 func (r *Roster) reloadTaken(h *site.Host, d site.Description, v *site.View) (changes []api.ConfigChange) {
 	for _, name := range r.PairNames() {
 		old, from := r.findTaken(name)
-		if old == nil {
+		if old == nil || len(d.ListHosts(name)) == 0 { // a removed VM has lost its settings, and needs no new driver for that
 			continue
 		}
 		entry := *h.ResolveTaken(d, from, old, v)
@@ -283,6 +283,11 @@ func (r *Roster) findFailure(p *config.Pair) error {
 func (r *Roster) addPair(p *config.Pair) error {
 	if err := cmp.Or(r.findFailure(p), r.checkFit(p)); err != nil {
 		return err
+	}
+	if h, own := r.site.Look(); own.Description.IsGiven(r.cfg.Node, p.Name) && h.Sources[p.Name] == "" {
+		if err := checkVacant(p, r.cfg.StateDir); err != nil {
+			return err
+		}
 	}
 	var idle *idlePair
 	r.mu.Lock()

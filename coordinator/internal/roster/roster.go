@@ -1,14 +1,15 @@
 // Package roster decides which pairs run on this host, and with which settings: it owns their
 // drivers, the configuration that is applied, and this host's copy of the site's description.
 //
-// A pair comes from the host's file, from the entry of a host that this one replaces, or from a
-// primary that needs a spare. docs/dev/site.md gives the reasons.
+// A pair comes from the host's file, from the site's description, or from a primary that needs a
+// spare. docs/dev/site.md gives the reasons.
 package roster
 
 import (
 	"context"
 	"crypto/rand"
 	"encoding/binary"
+	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -20,6 +21,7 @@ import (
 	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
+	"colod/coordinator/internal/cdcopy"
 	"colod/coordinator/internal/site"
 	"colod/coordinator/placement"
 	"colod/coordinator/platform"
@@ -65,6 +67,7 @@ type Peers interface {
 	// ListDifferingPeers returns the connected hosts whose description of the site has another digest.
 	ListDifferingPeers(digest string) []string
 	Exchange(ctx context.Context, host string, q site.Exchange) (site.Exchanged, error)
+	DialAPI(ctx context.Context, host string) (net.Conn, error)
 	// FetchSpec returns the entry with which another host runs a pair.
 	FetchSpec(ctx context.Context, host, pair string) (registry.Spec, error)
 }
@@ -90,8 +93,10 @@ type Roster struct {
 	patience time.Duration // of the change under way with a pair that is busy; guarded by changing
 
 	starting sync.Map   // a mutex by pair, see lockStart; taken before changing
+	prepared sync.Map   // by pair, the generation and the revision of its last start with settings for that one only
 	trying   sync.Mutex // held while QEMU is tried
 
+	cds        cdcopy.Seeker
 	startOrder startOrder
 	confirmed  sync.Map // the pairs whose entries were compared with the witness's description
 

@@ -36,6 +36,7 @@ type siteOutcome struct {
 	digest  string
 	pending map[string][]string
 	undone  map[string]string
+	next    map[string]*config.Pair
 	open    []api.ConfigChange // not applied
 }
 
@@ -90,6 +91,7 @@ func (r *Roster) keepSite() {
 		if o := r.site.outcome.Load(); o.digest != r.site.Digest() || len(o.open) > 0 {
 			r.Apply(0)
 		}
+		r.fetchCDs()
 		_ = r.saveNeeds() // Apply has logged why it cannot
 		select {
 		case <-r.ctx.Done():
@@ -117,7 +119,7 @@ const exchangeWait = 40 * time.Second
 // askHosts exchanges the description with these nodes, all at once.
 func (r *Roster) askHosts(ctx context.Context, names []string, q site.Exchange) []api.SiteHost {
 	limit := r.cfg.Arbiter.Limit()
-	if q.Apply || q.Try != nil {
+	if q.Apply || q.Try != nil || q.New != "" {
 		limit = exchangeWait
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
@@ -167,9 +169,12 @@ func (r *Roster) ExchangeSite(q site.Exchange) (site.Exchanged, error) {
 // answerAsHost does what an exchange asks for, and says where this node stands.
 func (r *Roster) answerAsHost(q site.Exchange) api.SiteHost {
 	host := api.SiteHost{Node: r.cfg.Node}
-	if q.Try != nil {
-		var err error
-		if host.Warnings, host.NewSecondary, err = r.trySite(r.ctx, q); err != nil {
+	if q.Try != nil || q.New != "" {
+		try := r.trySite
+		if q.New != "" {
+			try = r.tryEntry
+		}
+		if err := try(r.ctx, q, &host); err != nil {
 			host.Open = []api.ConfigChange{{Pair: q.Pair, Kind: api.ConfigChanged, Reason: err.Error()}}
 		}
 		return host
@@ -182,7 +187,8 @@ func (r *Roster) answerAsHost(q site.Exchange) api.SiteHost {
 		r.changing.Unlock()
 	}
 	_, own := r.site.Look()
-	host.Revision, host.Open = own.Description.Revision(), r.site.outcome.Load().open
+	host.Fetching, host.Open = r.fetchCDs()
+	host.Revision, host.Open = own.Description.Revision(), append(host.Open, r.site.outcome.Load().open...)
 	return host
 }
 
@@ -217,6 +223,12 @@ func (r *Roster) ChangeSite(ctx context.Context, q *api.SiteChange, by string, a
 	if q.RestoredID != "" {
 		return r.inheritIdentity(ctx, q, by)
 	}
+	if q.Check && q.Entry == "" || q.Entry != "" && !atSocket {
+		return nil, errors.New("check goes only with entry, and a VM can be added only on a host itself")
+	}
+	if q.Entry != "" {
+		return r.giveEntry(ctx, q, by)
+	}
 	if q.Keep {
 		return r.keepEntry(ctx, q.Pair, by)
 	}
@@ -227,6 +239,10 @@ func (r *Roster) ChangeSite(ctx context.Context, q *api.SiteChange, by string, a
 	offer := site.Offer
 	if q.RemoveDisk != nil {
 		offer = site.OfferDiskRemoval
+	}
+	_, bootsCD := q.Set["vm.boot_cd"]
+	if q.AddCard != nil || q.RemoveCard != nil || q.Once || bootsCD {
+		offer = site.OfferEntries
 	}
 	if err := r.checkVersions(ctx, q.Pair, offer); err != nil {
 		return nil, err
@@ -246,8 +262,8 @@ func (r *Roster) ChangeSite(ctx context.Context, q *api.SiteChange, by string, a
 	if err != nil {
 		return nil, err
 	}
-	tried := r.askAllHosts(ctx, site.Exchange{Pair: q.Pair, Try: draft.Description, Thin: q.Thin})
-	if err := findRefusal(tried); err != nil {
+	tried := r.askAllHosts(ctx, site.Exchange{Pair: q.Pair, Try: draft.Description, Thin: q.Thin, Fetches: true})
+	if err := cmp.Or(findRefusal(tried), findMissingCD(tried)); err != nil {
 		return nil, err
 	}
 	for _, host := range tried { // this host may have no part in the VM
@@ -324,11 +340,12 @@ func (r *Roster) checkVersions(ctx context.Context, name, offer string) error {
 
 // draftRemoval takes a deleted guest from the site.
 func (r *Roster) draftRemoval(ctx context.Context, c *site.Change, q *api.SiteChange) error {
-	if len(q.Set)+len(q.Append)+len(q.Unset) > 0 || q.AddDisk != "" || q.RemoveDisk != nil || q.Pair == "" {
+	if len(q.Set)+len(q.Append)+len(q.Unset) > 0 || q.AddDisk != "" || q.RemoveDisk != nil || q.AddCard != nil || q.RemoveCard != nil || q.Pair == "" {
 		return errors.New("remove needs a VM, and goes with no other change")
 	}
 	record, err := r.readRecord(ctx, q.Pair)
-	if err == nil && !pair.IsDeleted(record) && slices.Contains(c.ListPairs(), q.Pair) {
+	isOver := pair.IsDeleted(record) || !q.Images && r.isAbandoned(c.Description, record, q.Pair)
+	if err == nil && !isOver && slices.Contains(c.ListPairs(), q.Pair) {
 		err = fmt.Errorf("VM %s is not deleted: run colod delete %[1]s", q.Pair)
 	}
 	if err != nil {

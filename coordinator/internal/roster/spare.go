@@ -266,8 +266,8 @@ func (r *Roster) resumeTaken() {
 // of its standbys after it was let go.
 const restWait = time.Minute
 
-// retireTaken ends the drivers of pairs that do not list this node once they
-// have nothing to do with it any more.
+// retireTaken ends the drivers of pairs that do not list this node, or that the site has
+// removed, once they have nothing to do with it any more.
 func (r *Roster) retireTaken() {
 	t := time.NewTicker(restWait / 4)
 	defer t.Stop()
@@ -280,7 +280,9 @@ func (r *Roster) retireTaken() {
 		}
 		for _, d := range r.Drivers() {
 			name := d.Name()
-			if d.Config().NodeOf(r.cfg.Node).Name != "" {
+			taken, _ := r.findTaken(name)
+			isGone := taken != nil && len(r.site.Description().ListHosts(name)) == 0 && !r.site.IsLost()
+			if d.Config().NodeOf(r.cfg.Node).Name != "" && !isGone {
 				continue
 			}
 			if !d.Needless() {
@@ -309,7 +311,7 @@ func (r *Roster) Retire(d *driver.Driver) {
 // it; nil for all other pairs.
 func (r *Roster) findTaken(name string) (p *config.Pair, from string) {
 	var g takenPair
-	if d := r.Driver(name); d != nil && d.Config().NodeOf(r.cfg.Node).Name == "" && statefile.Read(r.takenFile(name), takenKind, &g) == nil {
+	if d := r.Driver(name); d != nil && findPair(r.applied.Load().Pairs, name) == nil && statefile.Read(r.takenFile(name), takenKind, &g) == nil {
 		return d.Config(), g.Spec.Node
 	}
 	return nil, ""

@@ -25,12 +25,16 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 	defer r.lockStart(name)()
 	r.askHosts(ctx, r.daemon.ListDifferingPeers(r.site.Digest()), site.Exchange{})
 	r.awaitDriver(ctx, name)
-	depends := false // the guest is off, and has settings
+	before, _ := r.readRecord(ctx, name) // the commit reports the arbiter
+	last, _ := r.prepared.Load(name)
+	isRetry := last == [2]uint64{before.Generation, r.site.Description().Revision()} // what is pending by now is for the start after this one
+	depends := false                                                                 // the guest is off, and has settings
+	endsOnce := false                                                                // some of them are for one start
 	err := r.commitSite(ctx, site.Edit{By: by, Do: func(h *site.Host, c *site.Change) error {
 		r.renewDeleted(ctx, c, name)
 		some, waiting := c.HasSettings(name)
 		noted := c.ListUndone()[name] != ""
-		if !some && !noted || !r.isGuestOff(ctx, name) {
+		if !some && !noted || isRetry || !r.isGuestOff(ctx, name) {
 			return nil
 		}
 		depends = some
@@ -41,6 +45,9 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 		}
 		if next == nil || unfit != nil || waiting && r.checkVersions(ctx, name, site.Offer) != nil {
 			return nil // the status shows that they are still pending
+		}
+		if lacking := r.listLackingCDs(next); waiting && len(lacking) > 0 && r.cds.IsBusy(lacking[0]) {
+			return fmt.Errorf("the VM is not started while %s is being copied to host %s: try again soon", lacking[0], r.cfg.Node)
 		}
 		if waiting {
 			if err := working.NoteFirst(r.cfg.StateDir, now); err != nil {
@@ -53,8 +60,12 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 			err = r.makeAddedImages(ctx, c.Description, now)
 		}
 		c.StartPending(name)
+		_, endsOnce = c.HasSettings(name)
 		return err
 	}})
+	if endsOnce && err == nil {
+		r.prepared.Store(name, [2]uint64{before.Generation, r.site.Description().Revision()})
+	}
 	if errors.Is(err, errNoSite) || errors.As(err, new(*site.ArbiterError)) && !depends {
 		return nil // the start itself reports the arbiter
 	}

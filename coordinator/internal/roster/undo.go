@@ -158,6 +158,14 @@ func (r *Roster) undo(ctx context.Context, failed *config.Pair, cause string) er
 		}
 		last.Disks, words = last.Disks[:i], append(words, fmt.Sprintf("the new disk %d", i))
 	}
+	var newCards []string
+	for i := len(failed.Networks) - 1; i > 0; i-- {
+		key := fmt.Sprintf("networks[%d].tap", i)
+		if m.Values[key] != "" || !own.Description.HasSetting(name, key) {
+			break
+		}
+		last.Networks, newCards, words = last.Networks[:i], append(newCards, key), append(words, fmt.Sprintf("the new network card %d", i))
+	}
 	if len(words) == 0 {
 		return errNothingToUndo
 	}
@@ -173,6 +181,9 @@ func (r *Roster) undo(ctx context.Context, failed *config.Pair, cause string) er
 		ownKeys = h.Undo(c, name, changed)
 		for i := len(last.Disks); i < len(failed.Disks); i++ {
 			c.UndoDisk(name, i)
+		}
+		for _, key := range newCards {
+			c.UndoCard(name, key)
 		}
 		c.NoteUndone(name, text)
 		return nil

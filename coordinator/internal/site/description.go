@@ -47,14 +47,15 @@ type Description map[string]Entry
 const (
 	active  = "set"     // set/PAIR/KEY: a setting
 	pending = "next"    // next/PAIR/KEY: a setting from the guest's next start on
+	once    = "once"    // once/PAIR/KEY: the value that becomes pending at that start
 	filed   = "file"    // file/NODE/PAIR: what that host's file says
 	removed = "removed" // removed/NODE/PAIR: that host no longer serves the pair; a Removal
 	undone  = "undone"  // undone/PAIR/: which settings were taken back after a failed start, and why
 )
 
 func joinPath(kind, owner, name string) string {
-	if kind == active && guard.IsNewer(name) {
-		kind = activeNewer
+	if (kind == active || kind == pending) && guard.IsNewer(name) {
+		kind = newer + kind
 	}
 	return kind + "/" + owner + "/" + name
 }
@@ -67,8 +68,8 @@ func (d Description) get(kind, owner, name string) (Entry, bool) {
 // list returns the values of one owner by name.
 func (d Description) list(kind, owner string) map[string]string {
 	values := map[string]string{}
-	if kind == active {
-		values = d.list(activeNewer, owner)
+	if kind == active || kind == pending {
+		values = d.list(newer+kind, owner)
 		maps.DeleteFunc(values, func(key, _ string) bool { return !guard.IsNewer(key) }) // of a later release
 	}
 	for path, e := range d {
@@ -85,8 +86,8 @@ func (d Description) listOwners(name *string, kinds ...string) []string {
 	for path, e := range d {
 		kind, rest, _ := strings.Cut(path, "/")
 		owner, is, _ := strings.Cut(rest, "/")
-		if kind == activeNewer {
-			kind = active
+		if kind == newer+active || kind == newer+pending {
+			kind = strings.TrimPrefix(kind, newer)
 		}
 		if !e.Gone && slices.Contains(kinds, kind) && (name == nil || *name == is) {
 			owners[owner] = true

@@ -12,13 +12,15 @@ import (
 	"colod/internal/util/lazyre"
 )
 
-// removedDisk is the setting of disks[N].path for a disk that the VM is not to have. Only the last
-// disks can have it, because notes, snapshots and backups know a disk by its place.
-const removedDisk = "(removed)"
+// removedItem is the setting of disks[N].path or networks[N].tap for a device that the VM is not to have.
+// Only the last ones can have it, because settings, notes, snapshots and backups know a device by its place.
+const removedItem = "(removed)"
 
-var diskItem = lazyre.New(`^disks\[\d{1,2}\]$`)
+var deviceItem = lazyre.New(`^(disks|networks)\[\d{1,2}\]$`)
 
-func (c *Change) dropDisk(kind, pair, item string) {
+// dropItem drops all settings of the device to which a key belongs.
+func (c *Change) dropItem(kind, pair, key string) {
+	item, _, _ := strings.Cut(key, ".")
 	for key := range c.list(kind, pair) {
 		if strings.HasPrefix(key, item+".") {
 			c.drop(kind, pair, key)
@@ -26,12 +28,15 @@ func (c *Change) dropDisk(kind, pair, item string) {
 	}
 }
 
-// unsetDisk takes back that a disk is added or removed, while that is pending.
-func (c *Change) unsetDisk(pair, item string) error {
-	if _, waits := c.get(pending, pair, item+".path"); !waits {
+// unsetItem takes back that a device is added or removed, while that is pending.
+func (c *Change) unsetItem(pair, item string) error {
+	identity, _ := findIdentity(item)
+	if _, waits := c.get(pending, pair, identity); !waits && isDiskPath(identity) {
 		return refusef("%s is no pending disk. To take it from the VM, run colod disk remove %s --disk %s", item, pair, strings.Trim(item, "disk[]"))
+	} else if !waits {
+		return refusef("%s is no pending network card. To take it from the VM, run colod network remove %s", item, pair)
 	}
-	c.dropDisk(pending, pair, item)
+	c.dropItem(pending, pair, item)
 	return nil
 }
 
@@ -47,7 +52,7 @@ func (c *Change) addDisk(pair, size string, hosts []values) ([]string, error) {
 		return nil, err
 	}
 	item := fmt.Sprintf("disks[%d]", number)
-	if c.listTargets(pair)[item+".path"] == removedDisk && c.isInFile(pair, item) {
+	if c.listTargets(pair)[item+".path"] == removedItem && c.isInFile(pair, item+".path") {
 		first := "run colod config save and colod reload on each host"
 		if _, waits := c.get(pending, pair, item+".path"); waits {
 			first = fmt.Sprintf("run colod set %s --restart, and then colod config save and colod reload on each host", pair)
@@ -73,50 +78,62 @@ func (c *Change) removeDisk(pair string, number int, hosts []values) ([]string, 
 		return nil, fmt.Errorf("only the last disk can be removed, which is disk %d, because snapshots and backups know a disk by its place", count-1)
 	}
 	item := fmt.Sprintf("disks[%d]", number)
-	c.dropDisk(pending, pair, item)
+	c.dropItem(pending, pair, item)
 	name, added := c.get(active, pair, item+".path")
-	if added && name.Value == removedDisk || !added && !c.isInFile(pair, item) {
+	if added && name.Value == removedItem || !added && !c.isInFile(pair, item+".path") {
 		return nil, nil // the VM has not had it
 	}
 	if number == 0 && hosts[0]["vm.kernel"] == "" && !added {
 		return nil, fmt.Errorf("%s boots from disk 0, which is its only one", pair)
 	}
-	c.put(pending, pair, item+".path", removedDisk)
+	c.put(pending, pair, item+".path", removedItem)
 	return []string{item + ".path"}, nil
 }
 
-// isInFile reports whether a host's file lists a disk.
-func (d Description) isInFile(pair, item string) bool {
-	return slices.ContainsFunc(d.ListHosts(pair), func(node string) bool { return d.readFile(node, pair)[item+".path"] != "" })
+// isInFile reports whether a host's file lists the device with this identity.
+func (d Description) isInFile(pair, identity string) bool {
+	return slices.ContainsFunc(d.ListHosts(pair), func(node string) bool { return d.readFile(node, pair)[identity] != "" })
 }
 
-// cutRemovedDisks returns p and its settings without the disks that were removed.
-func cutRemovedDisks(p *config.Pair, settings values) (*config.Pair, values, error) {
+func isRemoval(key, value string) bool {
+	identity, _ := findIdentity(key)
+	return key == identity && value == removedItem
+}
+
+// cutRemoved returns p and its settings without the devices that were removed.
+func cutRemoved(p *config.Pair, settings values) (*config.Pair, values, error) {
 	rest, out := maps.Clone(settings), *p
 	var err error
 	for _, key := range slices.Backward(sortKeys(settings)) {
-		if !isDiskPath(key) || settings[key] != removedDisk {
+		if !isRemoval(key, settings[key]) {
 			continue
 		}
-		item := strings.TrimSuffix(key, "path")
-		maps.DeleteFunc(rest, func(key, _ string) bool { return strings.HasPrefix(key, item) })
-		if _, has := out.ListValues()[key]; has && item == fmt.Sprintf("disks[%d].", len(out.Disks)-1) {
+		item, _, _ := strings.Cut(key, ".")
+		maps.DeleteFunc(rest, func(key, _ string) bool { return strings.HasPrefix(key, item+".") })
+		switch _, has := out.ListValues()[key]; {
+		case !has:
+		case item == fmt.Sprintf("disks[%d]", len(out.Disks)-1):
 			out.Disks = out.Disks[:len(out.Disks)-1]
-		} else if has {
-			err = fmt.Errorf("%s: the disk is removed, and the one behind it is not", key)
+		case item == fmt.Sprintf("networks[%d]", len(out.Networks)-1):
+			out.Networks = out.Networks[:len(out.Networks)-1]
+		default:
+			err = fmt.Errorf("%s: the device is removed, and the one behind it is not", key)
 		}
 	}
 	if len(out.Disks) == 0 {
 		out.Disks = nil // as in a file without disks
 	}
+	if len(out.Networks) == 1 {
+		out.Networks = nil
+	}
 	return &out, rest, err
 }
 
-// tidyRemovedDisks drops all settings of a removed disk once no file lists it.
-func (c *Change) tidyRemovedDisks(pair string) {
+// tidyRemoved drops all settings of a removed device once no file lists it.
+func (c *Change) tidyRemoved(pair string) {
 	for key, value := range c.list(active, pair) {
-		if item := strings.TrimSuffix(key, ".path"); value == removedDisk && isDiskPath(key) && !c.isInFile(pair, item) {
-			c.dropDisk(active, pair, item)
+		if isRemoval(key, value) && !c.isInFile(pair, key) {
+			c.dropItem(active, pair, key)
 		}
 	}
 }
@@ -157,7 +174,7 @@ func ListAddedDisks(d Description, p *config.Pair) (numbers []int, firstPending 
 func LacksAddedDisk(d Description, p *config.Pair) bool {
 	has := p.ListValues()
 	for key, name := range d.list(active, p.Name) {
-		if isDiskPath(key) && name != removedDisk && !agrees(key, has[key], name) {
+		if isDiskPath(key) && name != removedItem && !agrees(key, has[key], name) {
 			return true
 		}
 	}

@@ -8,12 +8,23 @@ const Offer = "site"
 // OfferDiskRemoval is announced by a host that knows the setting of a removed disk.
 const OfferDiskRemoval = "disk-removal"
 
+// OfferEntries is announced by a host that tries the entries of new VMs, fetches pending CDs, and knows
+// added network cards and settings for one start.
+const OfferEntries = "entries"
+
 // Exchange is what a host sends to another over their own link.
 type Exchange struct {
 	Shared
 	Pair string `json:"pair,omitempty"`
 	// Try asks whether the host could run Pair by this description, which it does not keep.
 	Try Description `json:"try,omitempty"`
+	// Fetches says that a host may lack CDs of Try, because it can get them from another one.
+	Fetches bool `json:"fetches,omitempty"`
+	// New asks whether the host could run a new VM with this entry. NewImages is the asker's OwnImages.
+	New       string `json:"new,omitempty"`
+	NewImages string `json:"new_images,omitempty"`
+	// Proves also asks whether its QEMU can do COLO.
+	Proves bool `json:"proves,omitempty"`
 	// Thin says that Try may enlarge a disk beyond the free space.
 	Thin bool `json:"thin,omitempty"`
 	// Apply asks for an answer only when the host has applied what it can.

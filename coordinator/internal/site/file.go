@@ -18,7 +18,7 @@ type Source string
 // The sources.
 const (
 	FromFile Source = "file" // the description has what this host's file said last
-	FromSite Source = "site" // the host has replaced one of the same name, whose entry it uses
+	FromSite Source = "site" // another host has given the entry, or this host has replaced the one that had it
 )
 
 // Host is what one host brings to the description.
@@ -90,10 +90,10 @@ func (h *Host) findEdits(d Description, pair string, now values) edits {
 		// A setting would reach another device, or an added disk would lose its place or its directory.
 		identity, _ := findIdentity(key)
 		name, added := targets[identity]
-		if name == removedDisk {
+		if name == removedItem {
 			continue // a file may drop the disk, and another one at its place is a conflict above
 		}
-		if (added && now[identity] == "" && moved || !added && e.was != nil && e.was[identity] != now[identity]) &&
+		if (added && now[identity] == "" && moved && isDiskPath(identity) || !added && e.was != nil && e.was[identity] != now[identity]) &&
 			!slices.ContainsFunc(e.conflicts, func(c Conflict) bool { return c.Key == identity }) {
 			e.conflicts = append(e.conflicts, Conflict{pair, identity, fmt.Sprintf(
 				"the file has other disks or network cards than before, and the site has the setting %s: undo the edit, run colod config save on all hosts, and edit again", key)})
@@ -142,6 +142,9 @@ func (h *Host) Record(c *Change, share bool) error {
 	node := h.File.Node
 	for i := range h.File.Pairs {
 		p := &h.File.Pairs[i]
+		if h.findOwn(c.Description, p.Name) == nil {
+			continue
+		}
 		if _, is := c.get(removed, node, p.Name); is && !h.isRemoved(c.Description, p) {
 			c.drop(removed, node, p.Name)
 		}
@@ -159,10 +162,16 @@ func (h *Host) Record(c *Change, share bool) error {
 		c.fileNewerKeys(node, used)
 	}
 	for _, pair := range append(sortKeys(c.list(filed, node)), sortKeys(c.list(removed, node))...) {
-		if _, gone := c.get(removed, node, pair); pair != "" && findPair(h.File, pair) == nil && (h.Sources[pair] == FromFile || gone) && !c.awaitsCleaning(node, pair) {
+		if _, gone := c.get(removed, node, pair); pair != "" && h.findOwn(c.Description, pair) == nil &&
+			(h.findSource(c.Description, pair) == FromFile || gone) && !c.awaitsCleaning(node, pair) {
 			c.drop(filed, node, pair)
 			c.drop(filedNewer, node, pair)
 			c.drop(removed, node, pair)
+		}
+	}
+	for pair := range c.list(leftover, node) {
+		if h.findOwn(c.Description, pair) != nil || findPair(h.File, pair) == nil && h.Sources[pair] != FromFile {
+			c.drop(leftover, node, pair)
 		}
 	}
 	now := h.listNodeValues(c.readFile(node, ""))
@@ -235,8 +244,13 @@ func (c *Change) Tidy() {
 			c.NoteUndone(pair, "")
 		}
 	}
-	for _, pair := range c.listOwners(nil, active, pending) {
+	for _, pair := range c.listOwners(nil, active, pending, once) {
 		hosts := c.ListHosts(pair)
+		for key := range c.list(once, pair) {
+			if len(hosts) == 0 {
+				c.drop(once, pair, key)
+			}
+		}
 		files := make([]values, len(hosts))
 		for i, node := range hosts {
 			files[i] = c.readFile(node, pair)
@@ -250,7 +264,7 @@ func (c *Change) Tidy() {
 				return !ok || !agrees(key, has, value)
 			})
 		}
-		c.tidyRemovedDisks(pair)
+		c.tidyRemoved(pair)
 		running := c.list(active, pair)
 		for key, value := range c.list(pending, pair) {
 			if now, set := running[key]; set && now == value || !set && inAllFiles(key, value) {

@@ -182,11 +182,13 @@ func (k *Keeper) Draft(e Edit, base Description, revision uint64) (*Host, *Chang
 		h.Sources = cloneMap(h.Sources)
 		maps.DeleteFunc(h.Sources, func(pair string, _ Source) bool {
 			_, is := c.get(filed, file.Node, pair)
-			return !is
+			return !is || h.findSource(c.Description, pair) == ""
 		})
 		h.Sources[""] = FromFile
-		for i := range file.Pairs {
-			h.Sources[file.Pairs[i].Name] = FromFile
+		for _, p := range file.Pairs {
+			if h.findOwn(c.Description, p.Name) != nil {
+				h.Sources[p.Name] = FromFile
+			}
 		}
 	}
 	if e.Do != nil {
@@ -262,7 +264,7 @@ func (k *Keeper) Commit(ctx context.Context, a arbiter.SiteKeeper, limit time.Du
 		err = k.update(func(s *state) {
 			s.Description = Merge(s.Description, c.Description)
 			for pair, source := range s.Sources {
-				if _, is := s.Description.get(filed, h.File.Node, pair); is && h.Sources[pair] == "" {
+				if _, is := s.Description.get(filed, h.File.Node, pair); is && h.Sources[pair] == "" && source == FromSite {
 					h.Sources[pair] = source // inherited meanwhile
 				}
 			}

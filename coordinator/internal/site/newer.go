@@ -11,8 +11,8 @@ import (
 // entry with an unknown key. It keeps and merges entries of unknown kinds, so newer keys go there.
 // STORED FORMAT: a key stays in these kinds for good.
 const (
-	activeNewer = "newer-set"  // newer-set/PAIR/KEY is set/PAIR/KEY
-	filedNewer  = "newer-file" // newer-file/NODE/PAIR has what file/NODE/PAIR leaves out
+	newer      = "newer-"     // newer-set/PAIR/KEY is set/PAIR/KEY, and newer-next/ is next/
+	filedNewer = "newer-file" // newer-file/NODE/PAIR has what file/NODE/PAIR leaves out
 )
 
 // fileNewerKeys records the newer keys of a host's entry that do not have their defaults.

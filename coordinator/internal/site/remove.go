@@ -36,7 +36,7 @@ func (c *Change) Remove(pair string, images bool, spares []string) error {
 	for _, node := range hosts {
 		c.put(removed, node, pair, string(text))
 	}
-	for _, kind := range []string{active, pending} {
+	for _, kind := range []string{active, pending, once} {
 		for key := range c.list(kind, pair) {
 			c.drop(kind, pair, key)
 		}
@@ -45,7 +45,12 @@ func (c *Change) Remove(pair string, images bool, spares []string) error {
 }
 
 // LiftRemoval lets a host serve a pair again. Images that it has not deleted yet stay.
-func (c *Change) LiftRemoval(node, pair string) { c.drop(removed, node, pair) }
+func (c *Change) LiftRemoval(node, pair string) {
+	if !slices.Contains(c.ListHosts(pair), node) { // or the leftover would take the place of a living VM's entry
+		c.drop(leftover, node, pair)
+	}
+	c.drop(removed, node, pair)
+}
 
 // ListRemovals returns what a host has to do, by pair.
 func (d Description) ListRemovals(node string) map[string]Removal {

@@ -60,8 +60,8 @@ func (h *Host) Apply(c *Change, q *api.SiteChange, atSocket bool) (keys []string
 		return key, nil
 	}
 	for _, word := range q.Unset {
-		if diskItem().MatchString(word) && q.Pair != "" {
-			if err := c.unsetDisk(q.Pair, word); err != nil {
+		if deviceItem().MatchString(word) && q.Pair != "" {
+			if err := c.unsetItem(q.Pair, word); err != nil {
 				return nil, err
 			}
 			continue
@@ -92,18 +92,38 @@ func (h *Host) Apply(c *Change, q *api.SiteChange, atSocket bool) (keys []string
 				value, err = h.normalize(c.Description, q.Pair, key, value)
 			}
 			if appends && err == nil {
-				value, err = h.appendItems(c.Description, q.Pair, key, before[0][key], value)
+				value, err = h.appendItems(c.Description, q.Pair, key, before[0][key], value, q.Once && key == "cdroms")
 			}
 			if err != nil {
 				return nil, Refusal{err}
 			}
-			c.set(q.Pair, key, value)
+			if c.set(q.Pair, key, value); q.Once {
+				back, isKept := c.base.get(once, q.Pair, key)
+				if !isKept {
+					back.Value = before[0][key]
+				}
+				c.put(once, q.Pair, key, back.Value)
+			}
+		}
+	}
+	if q.Once && slices.ContainsFunc(keys, func(key string) bool { return ruleOf(q.Pair, key)&atStart == 0 }) {
+		return nil, refusef("once goes only with keys that wait for the VM's next start")
+	}
+	if before[0]["vm.adopt"] == "true" && (q.AddDisk != "" || q.RemoveDisk != nil || q.AddCard != nil || q.RemoveCard != nil) {
+		return nil, errAdopted
+	}
+	if q.AddCard != nil || q.RemoveCard != nil {
+		var changed []string
+		if q.RemoveCard == nil {
+			changed, err = c.addCard(q.Pair, q.AddCard, before)
+		} else {
+			changed, err = c.removeCard(q.Pair, *q.RemoveCard, before)
+		}
+		if keys = append(keys, changed...); err != nil {
+			return nil, Refusal{err}
 		}
 	}
 	if q.AddDisk != "" {
-		if before[0]["vm.adopt"] == "true" {
-			return nil, errAdopted
-		}
 		added, err := c.addDisk(q.Pair, q.AddDisk, before)
 		if err != nil {
 			return nil, Refusal{err}
@@ -111,9 +131,6 @@ func (h *Host) Apply(c *Change, q *api.SiteChange, atSocket bool) (keys []string
 		keys = append(keys, added...)
 	}
 	if q.RemoveDisk != nil {
-		if before[0]["vm.adopt"] == "true" {
-			return nil, errAdopted
-		}
 		if len(keys)+len(q.Unset) > 0 {
 			return nil, refusef("remove_disk goes with no other change")
 		}
@@ -191,13 +208,17 @@ func (h *Host) normalize(d Description, pair, key, text string) (string, error) 
 }
 
 // appendItems returns a list with more items at its end.
-func (h *Host) appendItems(d Description, pair, key, list, more string) (string, error) {
+func (h *Host) appendItems(d Description, pair, key, list, more string, mustBeLast bool) (string, error) {
 	var items, added []json.RawMessage
 	if json.Unmarshal([]byte(cmp.Or(list, "[]")), &items) != nil || json.Unmarshal([]byte(more), &added) != nil || strings.HasSuffix(key, ".vlan") {
 		return "", fmt.Errorf("nothing can be added to %s: write = in place of +=", key)
 	}
 	for _, item := range added { // arguments may repeat, and the same command again adds nothing else
-		if key == "vm.args" || !slices.ContainsFunc(items, func(old json.RawMessage) bool { return bytes.Equal(old, item) }) {
+		isSame := func(old json.RawMessage) bool { return bytes.Equal(old, item) }
+		if mustBeLast {
+			items = slices.DeleteFunc(items, isSame)
+		}
+		if key == "vm.args" || !slices.ContainsFunc(items, isSame) {
 			items = append(items, item)
 		}
 	}
@@ -210,6 +231,7 @@ func (h *Host) appendItems(d Description, pair, key, list, more string) (string,
 
 // set writes a setting, as pending if the running guest cannot have it.
 func (c *Change) set(pair, key, value string) {
+	c.drop(once, pair, key)
 	identity, _ := findIdentity(key)
 	if _, diskWaits := c.get(pending, pair, identity); diskWaits || ruleOf(pair, key)&atStart != 0 {
 		c.put(pending, pair, key, value)
@@ -228,7 +250,7 @@ func (h *Host) unset(c *Change, pair, key string) error {
 		c.drop(active, pair, key)
 		return nil
 	}
-	p := findPair(h.File, pair)
+	p := h.findOwn(c.Description, pair)
 	if p == nil {
 		p = c.readPair(c.ListHosts(pair)[0], pair)
 	}
@@ -312,7 +334,10 @@ func (c *Change) StartPending(pair string) {
 		c.put(active, pair, key, value)
 		c.drop(pending, pair, key)
 	}
-	c.tidyRemovedDisks(pair)
+	for key, value := range c.list(once, pair) {
+		c.set(pair, key, value)
+	}
+	c.tidyRemoved(pair)
 }
 
 // DescribeKeys returns what these keys of a pair are, or will be from the guest's next start on.

@@ -159,6 +159,22 @@ func (s *testSite) do(step string) error {
 	case "take":
 		number, _ := strconv.Atoi(rest)
 		q.RemoveDisk = &number
+	case "once":
+		q.Set, q.Once = map[string]string{key: value}, true
+	case "plug":
+		q.AddCard = map[string]string{}
+	case "unplug":
+		number, _ := strconv.Atoi(rest)
+		q.RemoveCard = &number
+	case "create": // as colod protect does
+		old, now, _ := strings.Cut(rest, "|")
+		text, other := strings.Replace(entry, old, now, 1), map[string]string{"a": "b", "b": "a"}[h.name]
+		p, err := config.CheckPair("entry", []byte(strings.NewReplacer("pairs:\n  - ", "    ", "NODE", other).Replace(text)))
+		if err == nil {
+			err = h.commit(Edit{Do: func(_ *Host, c *Change) error { return c.Give(other, p) }})
+		}
+		h.text = text
+		return errors.Join(err, h.commit(Edit{File: h.readFile(), Do: func(_ *Host, c *Change) error { c.LiftRemoval(h.name, "g"); return nil }}))
 	case "start":
 		return h.commit(Edit{Do: func(_ *Host, c *Change) error { c.StartPending("g"); return nil }})
 	case "remove":
@@ -276,6 +292,31 @@ func TestStories(t *testing.T) {
 		{"an entry that was taken out does not return", "b restart " + entry + "|pairs: []", "name", "g", "-", 0},
 		{"a removed guest", "a set mode=epoch; b remove; a restart |", "name", "-", "", 0},
 		{"not on a new host either", "a remove; b replace", "name", "-", "", 0},
+		{"a given entry", "a remove; b reload " + entry + "|pairs: []; a create 1G|2G", "vm.memory", "2G", "", 0},
+		{"it gets settings", "a remove; a reload " + entry + "|pairs: []; b create 1G|2G; b set agent=true; a start; a restart |", "vm.agent", "true", "", 1},
+		{"it replaces a leftover", "a remove; a create 34:56|34:57; b restart |", "network.mac", "52:54:00:12:34:57", "", 0},
+		{"also with its MAC address", "a remove; a create 1G|2G; b restart |", "vm.memory", "2G", "", 0},
+		{"which is then saved and edited", "a remove; a create 1G|2G; b save; b reload 2G|3G; a start", "vm.memory", "3G", "", 1},
+		{"a saved entry is a leftover too", "a remove; a create 34:56|34:57; b save; a remove; a create 34:56|34:58", "network.mac", "52:54:00:12:34:58", "", 0},
+		{"an edit does not revive old images", "a remove; a create g.qcow2|g-2.qcow2; b reload 1G|3G", "vm.memory", "1G", "", 0},
+		{"the leftover stays removed", "a remove; a create 34:56|34:57; a remove; b restart |", "name", "-", "", 0},
+		{"also behind a third VM", "a remove; a create 34:56|34:57; a remove; a create 34:56|34:58; b restart |", "network.mac", "52:54:00:12:34:58", "", 0},
+		{"the leftover is taken out", "a remove; a create 34:56|34:57; b reload " + entry + "|pairs: []", "network.mac", "52:54:00:12:34:57", "", 0},
+		{"a given entry is saved", "a remove; a create 34:56|34:57; b save; b reload 1G|2G; a start", "network.mac vm.memory", "52:54:00:12:34:57 2G", "", 1},
+		{"a given entry is guarded", "a remove; a create {memory|{kernel: /etc/passwd, memory", "name", "g",
+			`- problem:this host cannot use its entry in the site's description: vm.kernel: "/etc/passwd" is not for VMs on this host: move the file to /var/lib/colod-images`, 0},
+		{"for one start", "a once boot_cd=true; b start", "vm.boot_cd", "true pending:vm.boot_cd", "", 2},
+		{"and not for the next", "a once boot_cd=true; a once boot_cd=true; b start; a start", "vm.boot_cd", "false", "", 0},
+		{"twice for one start", "a once memory=2G; a start; a once memory=2G; a start", "vm.memory", "2G pending:vm.memory", "", 2},
+		{"for good after all", "a once memory=2G; b set memory=2G; a start; a start", "vm.memory", "2G", "", 1},
+		{"a card", "a plug; b start", "networks[1].bridge networks[1].pci", "lo 10.0", "", 5},
+		{"two cards", "a plug; b plug; a set networks[2].mtu=1400; b start", "networks[2].pci networks[2].mtu", "11.0 1400", "", 11},
+		{"a pending card is removed", "a plug; b unplug 1", "networks[1].bridge", "-", "", 0},
+		{"a card's removal waits", "a plug; a start; b unplug 1", "networks[1].bridge", "lo pending:networks[1].tap", "", 6},
+		{"it is taken back", "a plug; a start; b unplug 1; a unset networks[1]", "networks[1].bridge", "lo", "", 5},
+		{"an added card is removed", "a plug; a start; b unplug 1; a start", "networks[1].bridge", "-", "", 0},
+		{"all files have the card", "a plug; a start; a save; b save", "networks[1].bridge", "lo", "", 0},
+		{"a card of the files is removed", "a plug; a start; a save; b save; a unplug 1; b start", "network.tap networks[1].bridge", "vm0 -", "", 1},
 		{"a new guest of that name", "a remove; a reload 34:56|34:57", "name", "g", "-", 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -307,6 +348,9 @@ func TestRefusals(t *testing.T) {
 		"a set hold=1s":                       "hold.max, hold.min",
 		"a set hold.min=1s":                   "hold.max: 200ms is less than hold.min",
 		"a take 0":                            "boots from disk 0",
+		"a unplug 0":                          "needs one network card",
+		"a unplug 1":                          "has no network card 1",
+		"a once mode=epoch":                   "only with keys that wait",
 		"a take 1":                            "has no disk 1",
 		"a unset disks[0].size":               "has no setting",
 		"a set disks[3].size=1G":              "there is no key",

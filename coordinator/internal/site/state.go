@@ -100,12 +100,15 @@ func ReadContent(path string) (string, error) {
 	return string(data), err
 }
 
+// HasBridge is replaced by tests whose hosts have no bridges.
+var HasBridge = func(name string) bool {
+	_, err := net.InterfaceByName(name)
+	return err == nil
+}
+
 // newHost looks at the files and bridges of this host.
 func newHost(file *config.Config, sources map[string]Source, accepted []string) *Host {
-	h := &Host{File: file, Sources: sources, Accepted: accepted, Contents: map[string]string{}, HasBridge: func(name string) bool {
-		_, err := net.InterfaceByName(name)
-		return err == nil
-	}}
+	h := &Host{File: file, Sources: sources, Accepted: accepted, Contents: map[string]string{}, HasBridge: HasBridge}
 	for key, path := range file.ListValues() {
 		if path != "" && TakesContent(key) {
 			if text, err := ReadContent(path); err == nil { // the notifier reports what it cannot read

@@ -32,8 +32,8 @@ func (h *Host) Undo(c *Change, pair string, working map[string]string) (own []st
 
 // UndoDisk takes an added disk from a VM that has never had it.
 func (c *Change) UndoDisk(pair string, number int) {
-	c.dropDisk(active, pair, fmt.Sprintf("disks[%d]", number))
-	c.dropDisk(pending, pair, fmt.Sprintf("disks[%d]", number))
+	c.dropItem(active, pair, fmt.Sprintf("disks[%d]", number))
+	c.dropItem(pending, pair, fmt.Sprintf("disks[%d]", number))
 }
 
 // UndoPending drops the pending settings of a VM, and returns them as KEY=VALUE.
@@ -75,3 +75,6 @@ func (d Description) isUndo(pair, key string) bool {
 	e, is := d.get(active, pair, key)
 	return is && !waits && e.By == UndoAuthor
 }
+
+// UndoCard takes away an added network card with which the VM has not started.
+func (c *Change) UndoCard(pair, tapKey string) { c.dropItem(active, pair, tapKey) }

@@ -101,10 +101,15 @@ func layOver(p *config.Pair, settings values, images string) (*config.Pair, erro
 	if len(settings) == 0 {
 		return p, nil
 	}
-	p, settings, err := cutRemovedDisks(p, settings)
+	p, settings, err := cutRemoved(p, settings)
 	out, own, errs := *p, p.ListValues(), []error{}
 	if err != nil {
 		errs = append(errs, err)
+	}
+	for _, key := range sortKeys(settings) {
+		if own[key] == "" && strings.HasSuffix(key, ".tap") && isAddedCard(key, settings[key]) {
+			_ = out.SetValue(key, settings[key]) // before the card's other keys, which fail without it
+		}
 	}
 	for _, key := range sortKeys(settings) {
 		value := settings[key]
@@ -113,12 +118,13 @@ func layOver(p *config.Pair, settings values, images string) (*config.Pair, erro
 		path, has := own[identity]
 		var err error
 		switch {
-		case added && (!isDiskPath(identity) || !isImageName(p.Name, name)):
-			err = fmt.Errorf("%s: %q is not the name of an added image", identity, name)
+		case added && !isAddedCard(identity, name) && (!isDiskPath(identity) || !isImageName(p.Name, name)):
+			err = fmt.Errorf("%s: %q is not the name of an added image or card", identity, name)
 		case added && has && !agrees(identity, path, name):
-			err = fmt.Errorf("%s: the file has %s there, and colod disk add has put %s there", identity, path, name)
-		case added && key == identity:
+			err = fmt.Errorf("%s: the file has %s there, and a command has added %s there", identity, path, name)
+		case added && key == identity && isDiskPath(key):
 			err = out.SetValue(key, cmp.Or(path, filepath.Join(findImageDir(p, images), name)))
+		case added && key == identity:
 		case ruleOf(p.Name, key)&local != 0:
 			err = fmt.Errorf("%s: only the host's own file can say this", key)
 		case identity != "" && !added && !has:

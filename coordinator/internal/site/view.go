@@ -19,6 +19,7 @@ type View struct {
 	Files     map[string]string       // content by path, which the host has to write for Config
 	Inherited []string                // pairs that the file does not have
 	Removed   map[string]*config.Pair // pairs that are no longer served, with their last entry
+	Leftovers []string                // entries in the file whose names other VMs have had since
 	Conflicts []Conflict
 	Problems  map[string]error // settings that do not fit this host, by pair
 
@@ -47,6 +48,10 @@ func (h *Host) Resolve(d Description) *View {
 	var entries []*config.Pair
 	for i := range h.File.Pairs {
 		p := &h.File.Pairs[i]
+		if h.findOwn(d, p.Name) == nil {
+			v.Leftovers = append(v.Leftovers, p.Name)
+			continue
+		}
 		if h.isRemoved(d, p) {
 			v.Removed[p.Name] = p
 			continue
@@ -66,9 +71,10 @@ func (h *Host) Resolve(d Description) *View {
 	return v
 }
 
-// inherit returns the entry that a former host of this name had, if this host is to use it.
+// inherit returns the entry that another host has given this one, or that a former host of this name
+// had, if this host is to use it.
 func (h *Host) inherit(d Description, name string, others []*config.Pair, v *View) *config.Pair {
-	if name == "" || findPair(h.File, name) != nil {
+	if name == "" || h.findOwn(d, name) != nil {
 		return nil
 	}
 	p := d.readPair(h.File.Node, name)
@@ -77,16 +83,13 @@ func (h *Host) inherit(d Description, name string, others []*config.Pair, v *Vie
 	}
 	_, gone := d.get(removed, h.File.Node, name)
 	// Only a spare takes guests that its file does not have. With other bridges or addresses it stays one.
-	fits := h.File.Spare.Bridge != "" && p.NodeOf(h.File.Node).Address == h.File.Listen && len(d.ListHosts(name)) > 1 &&
-		!slices.ContainsFunc(p.Bridges(), func(bridge string) bool { return !h.HasBridge(bridge) })
-	if !gone && (h.Sources[name] == FromFile || h.Sources[name] == "" && !fits) {
+	fits := h.checkWelcome(p) == nil && (len(d.ListHosts(name)) > 1 || d.IsGiven(h.File.Node, name))
+	if source := h.findSource(d, name); !gone && (source == FromFile || source == "" && !fits) {
 		return nil
 	}
-	spare := h.addAccepted()
-	spare.Pairs = nil // the program must not change with the file's first pair
-	if err := spare.MakeOwn(p, others...); err != nil {
+	if err := h.makeOwn(p, others); err != nil {
 		if !gone {
-			v.Problems[name] = fmt.Errorf("this host cannot use the entry of the host that it replaces: %w", err)
+			v.Problems[name] = fmt.Errorf("this host cannot use its entry in the site's description: %w", err)
 		}
 		return nil
 	}
@@ -138,7 +141,7 @@ func (h *Host) applyChecked(p *config.Pair, settings values, others []*config.Pa
 func (h *Host) checkSettings(own, now *config.Pair, others []*config.Pair) error {
 	chosen := guard.Values(own.ListValues())
 	for key, value := range now.ListValues() {
-		if strings.HasPrefix(key, "disks[") && ruleOf(now.Name, key)&local != 0 { // layOver has chosen them for an added disk
+		if indexed().MatchString(key) && ruleOf(now.Name, key)&local != 0 { // layOver has chosen them for an added device
 			chosen[key] = value
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/siteconfig"
+	"colod/internal/admin/exitcode"
 	"colod/internal/anyhost"
 	"colod/internal/guard"
 )
@@ -83,11 +84,31 @@ func (r *Runner) TakeWanted(ctx context.Context, file, runDir string) ([]Outcome
 		return nil, err
 	}
 	st.Pairs = slices.DeleteFunc(st.Pairs, func(p api.PairStatus) bool { return !wanted[p.Pair] || cfg.Backup.To == "" })
+	return r.takeRequested(ctx, cfg, st.Pairs), nil
+}
+
+// TakeNow backs a VM up to where the nightly backups go, as the page's button does.
+func (r *Runner) TakeNow(ctx context.Context, file, name string) ([]Outcome, error) {
+	cfg, err := loadSettings(file)
+	if err != nil {
+		return nil, err
+	}
+	if cfg.Backup.To == "" {
+		return nil, exitcode.UsageError(fmt.Errorf("name the backup's file, as in colod backup %s /backup/%[1]s.qcow2, or first run colod set backup.to=DIRECTORY", name))
+	}
+	st, err := r.Daemon.FetchPairStatus(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return r.takeRequested(ctx, cfg, st.Pairs), nil
+}
+
+func (r *Runner) takeRequested(ctx context.Context, cfg *config.Config, vms []api.PairStatus) []Outcome {
 	o := Options{To: filepath.Join(cfg.Backup.To, requestedDir), Keep: cfg.Backup.Keep, Compress: cfg.Backup.Compress, stateDir: cfg.StateDir}
-	if len(st.Pairs) > 0 {
+	if len(vms) > 0 {
 		_ = os.Mkdir(o.To, 0o700) // each backup reports a missing directory
 	}
-	return r.takeEach(ctx, st.Pairs, o, func(api.PairStatus) string { return "" }), nil
+	return r.takeEach(ctx, vms, o, func(api.PairStatus) string { return "" })
 }
 
 // reportUnreadSettings keeps a mistake in the file from ending the backups without a message. Only

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 
 	"colod/coordinator/api"
@@ -19,7 +20,7 @@ import (
 )
 
 // Change is the result of a change of the file. colod config add and remove print it with --json,
-// and other hosts read it over ssh.
+// and hosts of earlier releases read it over ssh.
 type Change struct {
 	File     string           `json:"file"`
 	Node     string           `json:"node"`
@@ -60,26 +61,32 @@ func AddPair(ctx context.Context, file, entry, replace string, check bool) (*Cha
 	}
 	was.Pairs = slices.DeleteFunc(was.Pairs, func(p config.Pair) bool { return slices.Contains(left, p.Name) })
 	gone := slices.IndexFunc(was.Pairs, func(p config.Pair) bool { return p.Name == replace })
+	var replaced config.Pair
 	if gone >= 0 {
+		replaced = was.Pairs[gone]
+		was.Pairs = slices.Delete(was.Pairs, gone, gone+1)
 		if old, err = config.RemovePair(file, old, replace); err != nil {
 			return nil, err
 		}
 	}
 	text, err := config.AddPair(file, old, entry)
 	if err != nil {
-		return nil, err
+		return nil, blameEntry(err, was.Pairs)
 	}
 	cfg, err := config.CheckText(file, text, newHostChecks())
 	if err != nil {
-		return nil, err
+		return nil, blameEntry(err, was.Pairs)
 	}
 	p := cfg.Pairs[len(cfg.Pairs)-1]
-	if gone >= 0 && !slices.EqualFunc(was.Pairs[gone].Nodes, p.Nodes, func(a, b config.PairNode) bool { return a.Name == b.Name }) {
+	if gone >= 0 && !slices.EqualFunc(replaced.Nodes, p.Nodes, func(a, b config.PairNode) bool { return a.Name == b.Name }) {
 		return nil, fmt.Errorf("%s describes a VM %s on other hosts", file, replace)
+	}
+	if err := checkGiven(was, &p); err != nil {
+		return nil, err
 	}
 	problems := fit.NewHost(cfg.StateDir).Check(ctx, nil, &p)
 	if at := slices.IndexFunc(problems, func(p fit.Problem) bool { return p.ByQEMU }); at >= 0 {
-		return nil, config.Problems{{File: file, Key: fmt.Sprintf("pairs[%d].%s", len(cfg.Pairs)-1, problems[at].Key), What: problems[at].What, Cure: problems[at].Cure}}
+		return nil, config.Problems{{File: "the entry", Key: problems[at].Key, What: problems[at].What, Cure: problems[at].Cure}}
 	}
 	change := &Change{File: file, Node: was.Node, Pair: p.Name}
 	if !check {
@@ -99,6 +106,41 @@ func AddPair(ctx context.Context, file, entry, replace string, check bool) (*Cha
 		change.Free = int64(st.Bavail) * st.Bsize
 	}
 	return change, nil
+}
+
+// checkGiven refuses the devices of VMs that the host has from other hosts. The file's own were compared.
+func checkGiven(file *config.Config, p *config.Pair) error {
+	running, err := siteconfig.LayOver(file)
+	if err != nil {
+		return nil // the daemon checks it when it has its settings again
+	}
+	for _, other := range running.Pairs {
+		for _, card := range other.Cards() {
+			if other.Name != p.Name && slices.ContainsFunc(p.Cards(), func(c config.Network) bool { return c.Tap == card.Tap || strings.EqualFold(c.MAC, card.MAC) }) {
+				return fmt.Errorf("VM %s has the tap %s and the MAC address %s on this host: give the new VM others", other.Name, card.Tap, card.MAC)
+			}
+		}
+	}
+	return nil
+}
+
+// blameEntry rewords the problems of an entry behind those of others. Their lines are those of a text that no file has.
+func blameEntry(err error, others []config.Pair) error {
+	var problems config.Problems
+	if !errors.As(err, &problems) {
+		return err
+	}
+	own := fmt.Sprintf("pairs[%d].", len(others))
+	for i := range problems {
+		p := &problems[i]
+		if key, isOwn := strings.CutPrefix(p.Key, own); isOwn {
+			p.File, p.Line, p.Column, p.Key, p.What = "the entry", 0, 0, key, strings.ReplaceAll(p.What, own, "")
+			for n, other := range others {
+				p.What = strings.ReplaceAll(p.What, fmt.Sprintf("pairs[%d].", n), "VM "+other.Name+"'s ")
+			}
+		}
+	}
+	return problems
 }
 
 // liftRemoval tells the daemon that the file's entry of a removed pair is a new guest. An entry that is

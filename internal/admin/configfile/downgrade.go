@@ -7,6 +7,7 @@ import (
 	"github.com/goccy/go-yaml"
 
 	"colod/coordinator/config"
+	"colod/coordinator/siteconfig"
 	"colod/internal/util/atomicfile"
 	"colod/internal/util/lazyre"
 	"colod/internal/util/usertext"
@@ -14,7 +15,8 @@ import (
 
 var copyRateLine = lazyre.New(`(?m)^copy_rate: +[^\s#].*\n?`)
 
-// DropNewerKeys takes the keys that the previous release refuses out of a file, and returns the VMs
+// DropNewerKeys takes the keys that the previous release refuses, and the entries of removed VMs, out of a file,
+// and returns the VMs
 // whose entries had some.
 func DropNewerKeys(file string) (change *Change, changed []string, err error) {
 	unlock, err := atomicfile.Lock(file)
@@ -35,16 +37,26 @@ func DropNewerKeys(file string) (change *Change, changed []string, err error) {
 		CopyRate any              `yaml:"copy_rate"`
 	}
 	if plain, err := usertext.Decode(text); err != nil || yaml.Unmarshal(plain, &written) != nil || len(written.Pairs) != len(c.Pairs) {
-		return nil, nil, fmt.Errorf("cannot tell the keys of the VMs in %s: take out each key keep_slow_secondary by hand", file)
+		return nil, nil, fmt.Errorf("cannot tell the keys of the VMs in %s: take out each key keep_slow_secondary and boot_cd by hand", file)
 	}
 	for i, p := range c.Pairs {
-		if _, has := written.Pairs[i]["keep_slow_secondary"]; !has {
+		vm, _ := written.Pairs[i]["vm"].(map[string]any)
+		if _, has := written.Pairs[i]["keep_slow_secondary"]; !has && vm["boot_cd"] == nil {
 			continue
 		}
-		p.KeepSlow, changed = false, append(changed, p.Name)
+		p.KeepSlow, p.VM.BootCD, changed = false, false, append(changed, p.Name)
 		if text, err = config.ReplacePair(file, text, p.Name, config.FormatEntry(c.OmitDerived(p))); err != nil {
 			return nil, nil, err
 		}
+	}
+	for _, name := range siteconfig.ListRemoved(c) { // that release would take such an entry for the VM that has its name now
+		if c.Spare.Bridge == "" {
+			break // no other host has given this one a VM
+		}
+		if text, err = config.RemovePair(file, text, name); err != nil {
+			return nil, nil, err
+		}
+		changed = append(changed, name)
 	}
 	if written.CopyRate != nil {
 		rest := copyRateLine().ReplaceAll(text, nil)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"colod/coordinator/config"
+	"colod/internal/fit"
 	"colod/qmp"
 )
 
@@ -46,7 +47,7 @@ func qemu(ctx context.Context, add adder, binary string, withDisk bool) {
 		return
 	}
 	began := time.Now()
-	err = proveCOLO(ctx, info.Binary, withDisk)
+	err = fit.ProveCOLO(ctx, info.Binary, withDisk)
 	switch {
 	case info.Support == qmp.Faulty && err != nil:
 		add("qemu", Bad, "", "%s %s: %s", info.Binary, info.Version, info.Why)

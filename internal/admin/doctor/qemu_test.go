@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"colod/internal/fit"
 	"colod/internal/test/must"
 	"colod/internal/test/standin"
 )
@@ -72,7 +73,7 @@ func TestProofInterrupted(t *testing.T) {
 	ownTempDir(t)
 	for after := time.Millisecond; after < 300*time.Millisecond; after *= 2 {
 		ctx, cancel := context.WithTimeout(t.Context(), after)
-		_ = proveCOLO(ctx, "", true)
+		_ = fit.ProveCOLO(ctx, "", true)
 		cancel()
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -21,7 +20,6 @@ import (
 	"colod/internal/admin/configfile"
 	"colod/internal/admin/doctor"
 	"colod/internal/admin/exitcode"
-	"colod/internal/admin/remote"
 	"colod/internal/admin/vmimport"
 	"colod/internal/util/bytesize"
 	"colod/qmp"
@@ -65,18 +63,26 @@ func (j *Job) Check(ctx context.Context) (err error) {
 			return exitcode.UsageError(fmt.Errorf("there is already a VM %s, whose primary is %s: choose another name (--name)", name, r.Speaker))
 		}
 	}
-	j.Machine.Files = FindFreeName(j.Options.To, name)
 	options := j.Options.Options
 	options.Check = !j.state.Off
-	if j.Entry, err = options.MakeEntry(ctx, j.Machine); err != nil {
+	j.Name = name
+	there, err := j.Describe(ctx, func(files string) (_ []string, err error) {
+		if j.Entry != "" { // MakeEntry has changed the machine
+			if j.Machine, j.description, err = from.readMachine(ctx, j.Options); err != nil {
+				return nil, err
+			}
+		}
+		j.Machine.Files = files
+		j.Entry, err = options.MakeEntry(ctx, j.Machine)
+		return nil, err
+	})
+	if err != nil {
 		return err
 	}
-	j.Name, j.Machine.InUse = j.Machine.Name, false
+	j.Machine.InUse = false
 	j.checkResources(self, other, cfg)
-	if err := j.findOtherHost(ctx, self, other); err != nil {
-		return err
-	}
-	return j.checkHosts(ctx, self, other)
+	j.checkOtherHost(self, other, there)
+	return j.checkHosts(ctx, there)
 }
 
 // checkResources checks for KVM on both nodes, and for free memory on this one.
@@ -95,43 +101,32 @@ func (j *Job) checkResources(self, other *api.ClusterNode, cfg *config.Config) {
 	}
 }
 
-// findOtherHost connects to the other node over ssh, and checks that the guest can be placed there.
-// A spare node can do without ssh, because it gets the pair's description from this node.
-func (j *Job) findOtherHost(ctx context.Context, self, other *api.ClusterNode) error {
-	host, _, err := net.SplitHostPort(other.Address)
-	if err != nil {
-		return err
-	}
-	needs, facts := placement.Needs{QEMU: self.QEMU}, placement.Facts{Name: other.Name, QEMU: other.QEMU, Maintenance: other.Maintenance, MemFree: math.MaxUint64}
-	if j.Other, err = remote.FindHost(ctx, other.Name, host, j.Options.SSH); err != nil {
-		if ctx.Err() != nil || j.Options.SSH != "" || !other.Spare || len(j.Machine.Cards) > 1 || len(j.Machine.CDROMs) > 0 {
-			return err
-		}
-		j.Other = &remote.Host{Node: other.Name}
-		needs.Memory, needs.Machine, needs.CPU = uint64(j.Machine.Memory), j.Machine.Type, j.Machine.CPU
-		facts.MemFree, facts.MemTotal, facts.Machines, facts.CPUs = other.MemFree, other.MemTotal, other.Machines, other.Models
-	}
+// checkOtherHost checks that the guest can be placed there. An older colod has not tried its QEMU, which
+// is then judged by its version. This host's proof counts for the same version there.
+func (j *Job) checkOtherHost(self, other *api.ClusterNode, there *api.SiteHost) {
+	needs := placement.Needs{QEMU: self.QEMU, Machine: j.Machine.Type, CPU: j.Machine.CPU}
+	facts := placement.Facts{Name: other.Name, QEMU: other.QEMU, Maintenance: other.Maintenance, Machines: other.Machines, CPUs: other.Models, MemFree: math.MaxUint64}
 	j.addProblem(other.Name, strings.Join(placement.Check(needs, facts), "; "))
-	return nil
+	if there.Entry != "" || len(there.Open) > 0 {
+		return
+	}
+	var version qmp.Version
+	_, err := fmt.Sscanf(other.QEMU, "%d.%d.%d", &version.Major, &version.Minor, &version.Micro)
+	if support, why := version.Support(); err == nil && other.QEMU != self.QEMU && (support == qmp.Faulty || support == qmp.Unsupported) {
+		j.addProblem(other.Name, why+"; update QEMU there, then restart colod")
+		return
+	}
+	j.Notes = append(j.Notes, fmt.Sprintf("COLO was not tried on host %s: run 'colod doctor' of this release there first", other.Name))
 }
 
-// checkHosts runs the doctor on both hosts, compares their free space with the disks, and estimates
+// checkHosts runs the doctor on this host, compares both hosts' free space with the disks, and estimates
 // the downtime.
-func (j *Job) checkHosts(ctx context.Context, self, other *api.ClusterNode) error {
+func (j *Job) checkHosts(ctx context.Context, there *api.SiteHost) error {
 	bare, _, _ := strings.Cut(j.Entry, "    cdroms:\n") // the CD images are not copied yet
 	here, err := configfile.AddPair(ctx, j.Options.Config, bare, "", true)
 	if err != nil {
 		return err
 	}
-	hosts := []*configfile.Change{here}
-	if j.Other.SSH != "" {
-		there, err := j.CheckOther(ctx, bare)
-		if err != nil {
-			return err
-		}
-		hosts = append(hosts, there)
-	}
-	j.checkQEMUVersion(self, other, hosts[1:])
 	if j.Source.vm != nil {
 		j.Notes = append(j.Notes, j.Source.vm.Leftovers()...)
 	}
@@ -146,56 +141,42 @@ func (j *Job) checkHosts(ctx context.Context, self, other *api.ClusterNode) erro
 		j.CopyBytes += need
 		rate = cmp.Or(rate, measureCopyRate(ctx, d.Source, j.Options.To))
 	}
-	for _, h := range hosts {
-		for _, f := range h.Findings {
-			if f.Level == doctor.Bad {
-				j.addProblem(h.Node, strings.TrimSuffix(f.What+"; "+f.Cure, "; "))
-			} else if f.Level == doctor.Note && f.Check == "fit" {
-				j.Notes = append(j.Notes, strings.TrimSuffix("on host "+h.Node+": "+f.What+"; "+f.Cure, "; "))
-			}
-		}
-		if h.Free < j.CopyBytes {
-			j.addProblem(h.Node, fmt.Sprintf("%s are free for images, and the disks need %s", bytesize.Format(uint64(h.Free)), bytesize.Format(uint64(j.CopyBytes))))
-		}
-	}
+	problems, notes := JudgeHosts(here, there, j.CopyBytes)
+	j.Problems, j.Notes = append(j.Problems, problems...), append(j.Notes, notes...)
 	j.Downtime = time.Duration(float64(j.CopyBytes)/float64(max(rate, 1))*float64(time.Second)) + 30*time.Second // to shut down and to boot
 	return nil
 }
 
-// checkQEMUVersion judges the other node's QEMU by its version if that node has not tried COLO,
-// because ssh does not reach it or its colod is older. This host's proof counts for the same
-// version there.
-func (j *Job) checkQEMUVersion(self, other *api.ClusterNode, answers []*configfile.Change) {
-	tried := len(answers) > 0 && slices.ContainsFunc(answers[0].Findings, func(f doctor.Finding) bool { return f.Check == doctor.CheckCOLO })
-	if tried {
-		return
+// JudgeHosts returns the obstacles in both hosts' trials of an entry, and their notes. need is the disks' data in bytes.
+func JudgeHosts(here *configfile.Change, there *api.SiteHost, need int64) (problems, notes []string) {
+	add := func(to *[]string, node, what string) {
+		*to = append(*to, "host "+node+": "+strings.TrimSuffix(what, "; "))
 	}
-	var version qmp.Version
-	_, err := fmt.Sscanf(other.QEMU, "%d.%d.%d", &version.Major, &version.Minor, &version.Micro)
-	if support, why := version.Support(); err == nil && other.QEMU != self.QEMU && (support == qmp.Faulty || support == qmp.Unsupported) {
-		j.addProblem(other.Name, why+"; update QEMU there, then restart colod")
-		return
-	}
-	j.Notes = append(j.Notes, fmt.Sprintf("COLO was not tried on host %s: run 'colod doctor' of this release there first", other.Name))
-}
-
-// FindFreeName returns name, with a number if dir has images of that name. A guest's images are
-// never replaced.
-func FindFreeName(dir, name string) string {
-	for i := 1; ; i++ {
-		try := name
-		if i > 1 {
-			try += fmt.Sprintf("-%d", i)
-		}
-		taken := false
-		for _, end := range []string{".qcow2", "-vd?.qcow2", "-cdrom*.iso", "-vars.fd"} {
-			there, _ := filepath.Glob(filepath.Join(dir, try+end)) // the names of pairs are no patterns
-			taken = taken || len(there) > 0
-		}
-		if !taken {
-			return try
+	checkRoom := func(node string, free int64) {
+		if free < need {
+			add(&problems, node, fmt.Sprintf("%s are free for images, and the disks need %s", bytesize.Format(uint64(free)), bytesize.Format(uint64(need))))
 		}
 	}
+	for _, f := range here.Findings {
+		if f.Level == doctor.Bad {
+			add(&problems, here.Node, f.What+"; "+f.Cure)
+		} else if f.Level == doctor.Note && f.Check == "fit" {
+			add(&notes, here.Node, f.What+"; "+f.Cure)
+		}
+	}
+	checkRoom(here.Node, here.Free)
+	for _, c := range there.Open {
+		add(&problems, there.Node, c.Reason)
+	}
+	for _, text := range there.Warnings {
+		add(&notes, there.Node, text)
+	}
+	if there.Entry != "" {
+		checkRoom(there.Node, there.Free)
+	} else if len(there.Open) == 0 {
+		add(&notes, there.Node, "its colod is older, and has not checked its memory, its bridges and its disk space")
+	}
+	return problems, notes
 }
 
 // measureCopyRate returns how many bytes per second can be copied from source to dir, or 0 if that

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -11,10 +13,8 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/coordinator/registry"
-	"colod/internal/admin/configfile"
 	"colod/internal/admin/daemon"
 	"colod/internal/admin/exitcode"
-	"colod/internal/admin/remote"
 	"colod/internal/admin/vmimport"
 )
 
@@ -32,11 +32,10 @@ type Installer struct {
 
 	Name  string          // of the pair
 	Entry string          // for the list pairs of colod.yaml
-	Other *remote.Host    // gets the secondary
+	Other string          // the node that gets the secondary; set by FindNodes
 	Pairs []registry.Pair // of the whole cluster; set by FindNodes
 
-	replaceFlag string // for colod config add on the other host
-	undo        []func(context.Context) error
+	undo []func(context.Context) error
 }
 
 // OnFailure adds a step to the undo log.
@@ -84,78 +83,107 @@ func (in *Installer) FindNodes(ctx context.Context) (self, other *api.ClusterNod
 	case other == nil || !other.Up:
 		return nil, nil, fmt.Errorf("host %s is not connected to the other host: see colod host list", cl.Node)
 	}
+	in.Other = other.Name
 	return self, other, nil
 }
 
-// CheckOther asks the other host whether it can run the pair. An earlier attempt that a power cut
-// ended may have left a pair of this name there. That pair will be replaced if its guest never ran.
-func (in *Installer) CheckOther(ctx context.Context, entry string) (*configfile.Change, error) {
-	there, err := in.Other.ChangeConfig(ctx, entry, "add --check")
-	if err == nil || slices.ContainsFunc(in.Pairs, func(p registry.Pair) bool { return p.Name == in.Name && p.Record.Exists() }) {
-		return there, err
+// maxNames bounds the search for a name of the files.
+const maxNames = 100
+
+// Describe finds a name that no file has on either host, because an image there may be all that is left
+// of another VM. describe makes Entry with that name, and returns the CD images that are not to be
+// copied. The result is the other host's trial of the entry.
+func (in *Installer) Describe(ctx context.Context, describe func(files string) (kept []string, err error)) (*api.SiteHost, error) {
+	for i := 1; i <= maxNames; i++ {
+		name := in.Name
+		if i > 1 {
+			name += fmt.Sprint("-", i)
+		}
+		if hasFiles(in.Options.To, name) {
+			continue
+		}
+		kept, err := describe(name)
+		if err != nil {
+			return nil, err
+		}
+		there, err := in.sendEntry(ctx, true)
+		if err != nil {
+			return nil, err
+		}
+		if maps.DeleteFunc(there.Files, func(path string, has bool) bool { return !has || slices.Contains(kept, path) }); len(there.Files) == 0 {
+			return there, nil
+		}
 	}
-	replace := " --replace " + remote.QuoteWord(in.Name)
-	if there, bad := in.Other.ChangeConfig(ctx, entry, "add --check"+replace); bad == nil {
-		in.replaceFlag = replace
-		return there, nil
-	}
-	return nil, err
+	return nil, fmt.Errorf("%s has the files of %d VMs with the name %s: choose another name", in.Options.To, maxNames, in.Name)
 }
 
-// ConfigureOther copies the CD images to the other host, adds the pair to its configuration, and
-// applies it there. That node then waits for the guest.
-func (in *Installer) ConfigureOther(ctx context.Context, cdroms []vmimport.Disk) error {
-	in.reportStep("describe", "host %s gets the description", in.Other.Node)
-	for _, d := range cdroms {
-		cd, err := d.OpenCD(ctx)
-		if err != nil {
-			return err
-		}
-		err = in.Other.CopyFile(ctx, cd, d.Path)
-		cd.Close()
-		if err != nil {
-			return err
-		}
-	}
-	in.OnFailure(func(ctx context.Context) error {
-		if _, err := in.Other.ChangeConfig(ctx, "", "remove "+remote.QuoteWord(in.Name)); err != nil {
-			return fmt.Errorf("take the VM out of the configuration: %w", err)
-		}
-		return in.applyOnOther(ctx)
+func hasFiles(dir, name string) bool {
+	return slices.ContainsFunc([]string{".qcow2", "-vd?.qcow2", "-cdrom*.iso", "-own-cd?.iso", "-vars.fd"}, func(end string) bool {
+		there, _ := filepath.Glob(filepath.Join(dir, name+end)) // the names of pairs are no patterns
+		return len(there) > 0
 	})
-	if _, err := in.Other.ChangeConfig(ctx, in.Entry, "add"+in.replaceFlag); err != nil {
-		in.undo = nil // it was not added
+}
+
+// sendEntry gives the other host the entry, or only has it tried there.
+func (in *Installer) sendEntry(ctx context.Context, isCheck bool) (*api.SiteHost, error) {
+	mapping := strings.Replace(in.Entry, "  - ", "    ", 1)
+	answer, err := in.Options.Daemon.NewClient().ChangeSite(ctx, api.SiteChange{Pair: in.Name, Entry: mapping, Check: isCheck})
+	if err != nil {
+		return nil, err
+	}
+	if len(answer.Hosts) != 1 {
+		return nil, fmt.Errorf("colod has asked %d other hosts in place of one", len(answer.Hosts))
+	}
+	if there := answer.Hosts[0]; there.Unreached != "" {
+		return nil, fmt.Errorf("host %s cannot get the entry, because %s", there.Node, there.Unreached)
+	}
+	answer.Hosts[0].Open = slices.DeleteFunc(answer.Hosts[0].Open, func(c api.ConfigChange) bool { return c.Pair != in.Name })
+	return &answer.Hosts[0], nil
+}
+
+// GiveEntry has the other host serve the pair. That node then waits for the guest.
+func (in *Installer) GiveEntry(ctx context.Context) error {
+	in.reportStep("describe", "host %s gets the description", in.Other)
+	client := in.Options.Daemon.NewClient()
+	in.OnFailure(func(ctx context.Context) error { // first, because an answer may be lost
+		site, err := client.Site(ctx)
+		if err == nil && slices.Contains(site.Pairs, in.Name) {
+			_, err = client.ChangeSite(ctx, api.SiteChange{Pair: in.Name, Remove: true})
+		}
+		if err != nil {
+			return fmt.Errorf("take the VM from host %s: %w", in.Other, err)
+		}
+		return nil
+	})
+	there, err := in.sendEntry(context.WithoutCancel(ctx), false) // or the undo might come before it
+	if err != nil {
 		return err
 	}
-	return in.applyOnOther(ctx)
+	if len(there.Open) > 0 {
+		return fmt.Errorf("host %s: %s", in.Other, there.Open[0].Reason)
+	}
+	return ctx.Err()
 }
 
-// NeedsRestart reports whether the daemons are restarted for the new pair, which interrupts the protection
-// of other guests. Only a restart gives the service a directory that was added to its unit.
+// NeedsRestart reports whether this host's daemon is restarted for the new pair, which interrupts the
+// protection of other guests. Only a restart gives the service a directory that was added to its unit.
 func (in *Installer) NeedsRestart() bool { return !vmimport.IsServiceDir(in.Options.To) }
 
-// ApplyConfig makes the daemon of this host use its configuration file.
+// ApplyConfig makes the daemon of this host use its configuration file. It restarts one that cannot
+// reload the pair. A reload also fails for a conflict of another guest, which is no reason to take the
+// protection from all.
 func (in *Installer) ApplyConfig(ctx context.Context) error {
-	return in.apply(ctx, "this host", daemon.Reload, daemon.Restart, in.Options.Daemon.NewClient().Reload)
-}
-
-func (in *Installer) applyOnOther(ctx context.Context) error {
-	return in.apply(ctx, "host "+in.Other.Node, in.Other.ReloadDaemon, in.Other.RestartDaemon, in.Other.ListChanges)
-}
-
-// apply restarts a daemon that cannot reload the pair, such as one of an earlier release. A reload also fails for
-// a conflict of another guest, which is no reason to take the protection from all.
-func (in *Installer) apply(ctx context.Context, where string, reload, restart func(context.Context) error, list func(context.Context) (*api.ReloadAnswer, error)) error {
 	if !in.NeedsRestart() {
-		if err := reload(ctx); err == nil || ctx.Err() != nil {
+		if err := daemon.Reload(ctx); err == nil || ctx.Err() != nil {
 			return err
 		}
-		if left, err := list(ctx); err == nil && !slices.ContainsFunc(left.Changes, func(c api.ConfigChange) bool { return c.Pair == in.Name && !c.Applied }) {
+		left, err := in.Options.Daemon.NewClient().Reload(ctx)
+		if err == nil && !slices.ContainsFunc(left.Changes, func(c api.ConfigChange) bool { return c.Pair == in.Name && !c.Applied }) {
 			return nil
 		}
-		in.reportStep("describe", "colod on %s cannot reload its file, and is restarted: other VMs are unprotected until they are copied again", where)
+		in.reportStep("describe", "colod on this host cannot reload its file, and is restarted: other VMs are unprotected until they are copied again")
 	}
-	return restart(ctx)
+	return daemon.Restart(ctx)
 }
 
 // FetchPair returns the status of the new pair. It fails if the daemon does not know the pair.
@@ -167,7 +195,7 @@ func (in *Installer) FetchPair(ctx context.Context) (*api.PairStatus, error) {
 	return &st.Pairs[0], nil
 }
 
-// AwaitGuest waits until colod runs the guest, and then clears the undo log.
+// AwaitGuest waits until colod runs the guest, and then clears the undo log. offSince is zero for a new guest.
 func (in *Installer) AwaitGuest(ctx context.Context, offSince time.Time) error {
 	var last, refusal error
 	asked := 0
@@ -178,7 +206,11 @@ func (in *Installer) AwaitGuest(ctx context.Context, offSince time.Time) error {
 			last = err
 		case p.VM != nil && slices.Contains([]string{"solo", "syncing", "protected", "checkpointing"}, p.State):
 			in.undo = nil
-			in.reportStep("runs", "colod runs the VM, which was off for %s", time.Since(offSince).Round(time.Second))
+			if offSince.IsZero() {
+				in.reportStep("runs", "colod runs the VM")
+			} else {
+				in.reportStep("runs", "colod runs the VM, which was off for %s", time.Since(offSince).Round(time.Second))
+			}
 			return nil
 		default:
 			last = fmt.Errorf("colod does not start the VM: %s", p.Reason)
@@ -193,7 +225,11 @@ func (in *Installer) AwaitGuest(ctx context.Context, offSince time.Time) error {
 				}
 				return last
 			}
-			if _, refusal = in.Options.Daemon.NewClient().Do(ctx, in.Name, pair.OpStart, api.OpRequest{On: true}); refusal != nil {
+			// The notes of a deleted one are about other files than the new images.
+			isNamesake := refusal != nil && slices.ContainsFunc(in.Pairs, func(known registry.Pair) bool {
+				return known.Name == in.Name && pair.IsDeleted(known.Record) && known.Record.Generation == p.Generation
+			})
+			if _, refusal = in.Options.Daemon.NewClient().Do(ctx, in.Name, pair.OpStart, api.OpRequest{On: true, Force: isNamesake}); refusal != nil {
 				last = refusal
 			}
 		}

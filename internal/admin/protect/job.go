@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"slices"
 	"strings"
 	"time"
@@ -15,7 +16,6 @@ import (
 	"colod/internal/admin/configfile"
 	"colod/internal/admin/exitcode"
 	"colod/internal/admin/hypervisor"
-	"colod/internal/admin/remote"
 	"colod/internal/admin/vmimport"
 	"colod/internal/util/bytesize"
 )
@@ -24,7 +24,6 @@ import (
 type Options struct {
 	vmimport.Options
 	With            string        // node for the secondary; empty for the only one that is up
-	SSH             string        // its name for ssh; empty for the node's name or address
 	Memory          string        // such as 4G; empty for that of the VM
 	SMP             int           // 0 for that of the VM
 	ShutdownTimeout time.Duration // how long the VM may take to shut down
@@ -54,6 +53,7 @@ type Plan struct {
 type Job struct {
 	Installer
 	Plan
+	Failure error // why Run has begun to undo
 
 	description string                 // the hypervisor's description of the VM, at the check
 	state       hypervisor.State       // of the VM, at the check
@@ -65,8 +65,8 @@ func NewJob(source *Source, o Options, r Reporter) *Job {
 	return &Job{Installer: Installer{Options: &o, Reporter: r}, Plan: Plan{Source: source}}
 }
 
-// errGuestRuns stops the undo: the guest has run from the copies, so its old disks are out of date.
-var errGuestRuns = errors.New("colod has started the VM, so the old VM's disks are out of date and it stays off: see colod status")
+// ErrGuestRuns stops the undo: the guest has run from the copies, so its old disks are out of date.
+var ErrGuestRuns = errors.New("colod has started the VM, so the old VM's disks are out of date and it stays off: see colod status")
 
 // Run moves the VM, and returns when colod runs the guest. After a failure it undoes its changes
 // and starts the old VM again, unless the guest has run from the copies.
@@ -81,10 +81,11 @@ func (j *Job) Run(ctx context.Context) error {
 	}
 	back, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 	defer cancel()
+	j.Failure = err
 	j.reportStep("back", "this failed, and colod takes its changes back: %v", err)
 	for _, f := range slices.Backward(j.undo) {
 		bad := f(back)
-		if errors.Is(bad, errGuestRuns) {
+		if errors.Is(bad, ErrGuestRuns) {
 			return fmt.Errorf("%w; %w", err, bad)
 		}
 		err = errors.Join(err, bad)
@@ -100,15 +101,16 @@ func (j *Job) Run(ctx context.Context) error {
 
 // moveVM carries out the steps, and adds each change to the undo log.
 func (j *Job) moveVM(ctx context.Context) error {
-	if j.Other.SSH != "" { // else it gets the description as a spare node
-		if err := j.ConfigureOther(ctx, j.Machine.CDROMs); err != nil {
-			return err
-		}
+	if err := j.GiveEntry(ctx); err != nil {
+		return err
 	}
 	if err := j.shutDownVM(ctx); err != nil {
 		return err
 	}
 	offSince := time.Now()
+	if j.Source.build != nil {
+		offSince = time.Time{}
+	}
 	if err := j.copyDisks(ctx); err != nil {
 		return err
 	}
@@ -189,8 +191,8 @@ func (j *Job) copyDisks(ctx context.Context) error {
 	for _, d := range slices.Concat(j.Machine.Disks, j.Machine.NVRAM) {
 		if _, err := os.Stat(d.Source); err != nil && d.Wake != "" {
 			words := strings.Fields(d.Wake)
-			if _, err := remote.RunProgram(ctx, nil, words[0], words[1:]...); err != nil {
-				return err
+			if out, err := exec.CommandContext(ctx, words[0], words[1:]...).CombinedOutput(); err != nil {
+				return fmt.Errorf("%s: %w: %s", d.Wake, err, strings.TrimSpace(string(out)))
 			}
 		}
 	}
@@ -225,7 +227,7 @@ func (j *Job) undoAddPair(ctx context.Context) error {
 		if !described {
 			_, err = configfile.AddPair(ctx, j.Options.Config, j.Entry, "", false)
 		}
-		return errors.Join(errGuestRuns, err)
+		return errors.Join(ErrGuestRuns, err)
 	}
 	if p, _ := j.FetchPair(ctx); p == nil && !described {
 		return err // it was not added
@@ -234,14 +236,14 @@ func (j *Job) undoAddPair(ctx context.Context) error {
 		_, err = configfile.RemovePair(j.Options.Config, j.Machine.Name)
 	}
 	if err != nil {
-		return fmt.Errorf("%w: %w", errGuestRuns, err) // colod may still start it
+		return fmt.Errorf("%w: %w", ErrGuestRuns, err) // colod may still start it
 	}
 	err = j.ApplyConfig(ctx)
 	if p, _ := j.FetchPair(ctx); p == nil && !j.hasGuestRun(ctx) {
 		return err
 	}
 	_, bad := configfile.AddPair(ctx, j.Options.Config, j.Entry, "", false) // the guest has started meanwhile
-	return errors.Join(errGuestRuns, bad, j.ApplyConfig(ctx))
+	return errors.Join(ErrGuestRuns, bad, j.ApplyConfig(ctx))
 }
 
 // hasGuestRun reports whether the guest may have used the copies.

@@ -18,7 +18,11 @@ import (
 type Source struct {
 	vm    *hypervisor.VM // nil for a disk image
 	image string
+	build func() (*vmimport.Machine, error) // of a VM that does not exist yet
 }
+
+// NewBuiltSource returns the source for a new VM. Each call of build returns a machine of its own.
+func NewBuiltSource(build func() (*vmimport.Machine, error)) *Source { return &Source{build: build} }
 
 // NewImageSource returns the source for a disk image, an appliance or a backup.
 func NewImageSource(path string) *Source { return &Source{image: path} }
@@ -26,6 +30,9 @@ func NewImageSource(path string) *Source { return &Source{image: path} }
 func (s *Source) String() string {
 	if s.vm != nil {
 		return s.vm.String()
+	}
+	if s.build != nil {
+		return "the new VM"
 	}
 	what := map[string]string{
 		".ova": "appliance ", ".ovf": "appliance ", ".vmx": "VM of VMware ", ".vma": "backup ", ".zst": "backup ", ".gz": "backup ", ".lzo": "backup ",
@@ -69,7 +76,9 @@ func FindSource(ctx context.Context, name string) (*Source, error) {
 // readMachine reads the VM's hardware, and applies --memory and --smp. text is the hypervisor's own
 // description of the VM.
 func (s *Source) readMachine(ctx context.Context, o *Options) (m *vmimport.Machine, text string, err error) {
-	if s.vm == nil {
+	if s.build != nil {
+		m, err = s.build()
+	} else if s.vm == nil {
 		m, err = vmimport.ReadSource(ctx, s.image, o.Format)
 	} else if text, err = s.vm.Description(ctx); err == nil && s.vm.Program == hypervisor.Proxmox {
 		m, err = vmimport.ReadProxmoxVM([]byte(strings.Replace("\n"+text, "\nonboot: 1", "", 1)), s.vm.ID()) // the job turns autostart off, so no warning is needed

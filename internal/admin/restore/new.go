@@ -16,24 +16,25 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
+	"colod/coordinator/pair"
 	"colod/coordinator/registry"
 	"colod/coordinator/siteconfig"
 	"colod/internal/admin/backup"
 	"colod/internal/admin/configfile"
-	"colod/internal/admin/doctor"
 	"colod/internal/admin/exitcode"
 	"colod/internal/admin/protect"
-	"colod/internal/admin/remote"
+	"colod/internal/hardware"
 	"colod/internal/util/atomicfile"
-	"colod/internal/util/bytesize"
 )
 
 // newPair is a guest that is restored on hosts that do not have it. It shares the steps with colod
 // protect that concern the two hosts.
 type newPair struct {
 	*Job
-	hosts *protect.Installer
-	pair  *config.Pair
+	hosts    *protect.Installer
+	pair     *config.Pair
+	there    *api.SiteHost // the other host's trial
+	isBeside bool          // the original is still there
 }
 
 func (r *Job) restoreNew(ctx context.Context) error {
@@ -54,11 +55,11 @@ func (r *Job) restoreNew(ctx context.Context) error {
 	if unfit != nil {
 		return r.refuseChecked(unfit)
 	}
-	plan := fmt.Sprintf("%s is made on this host and on host %s:\n\n%s\n", r.Pair, n.hosts.Other.Node, r.Config)
+	plan := fmt.Sprintf("%s is made on this host and on host %s:\n\n%s\n", r.Pair, n.hosts.Other, r.Config)
 	if n.hosts.NeedsRestart() {
 		plan += "colod is restarted for the directory of the images: other VMs keep running, and are unprotected until they are copied again.\n"
 	}
-	plan += "The VM has its old MAC address: make sure that it no longer runs anywhere else.\n"
+	plan += n.explainNetwork()
 	if err := r.user.ConfirmPlan(ctx, plan); err != nil || r.o.Check {
 		return err
 	}
@@ -81,6 +82,17 @@ func (r *Job) restoreNew(ctx context.Context) error {
 		return fmt.Errorf("the VM is restored and runs: %w", err)
 	}
 	return r.finish("restored and protected")
+}
+
+func (n *newPair) explainNetwork() string {
+	switch {
+	case !n.isBeside:
+		return "The VM has its old MAC address: make sure that it no longer runs anywhere else.\n"
+	case n.o.Bridge != "":
+		return "The VM gets new MAC addresses, because the original exists. It keeps any fixed IP address, so its bridge must not lead to the original's network.\n"
+	}
+	return fmt.Sprintf("The VM gets new MAC addresses and is on no network, so that it cannot take the original's IP address. "+
+		"Use colod console %s, or connect it: colod set %[1]s network.bridge=BRIDGE --restart\n", n.Pair)
 }
 
 // restoreBare makes a guest of a backup that has only disks, as colod protect does of any image.
@@ -121,26 +133,44 @@ func (n *newPair) describe(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if err := n.findOther(ctx, other); err != nil {
-		return err
-	}
 	p := n.pair
 	p.Name, p.Nodes = n.Pair, nil
 	for _, node := range []*api.ClusterNode{self, other} {
 		p.Nodes = append(p.Nodes, config.PairNode{Name: node.Name, Address: node.Address, Paths: node.Node.Paths})
 	}
-	if err := errors.Join(n.placeCards(cfg), n.placeImages(ctx)); err != nil {
+	if n.o.To, err = filepath.Abs(n.o.To); err != nil {
 		return err
 	}
-	if err := n.guardEntry(cfg); err != nil {
+	if err := n.placeCards(cfg); err != nil {
 		return err
 	}
-	if err := n.findFiles(); err != nil {
-		return err
+	n.hosts.Name = p.Name
+	n.there, err = n.hosts.Describe(ctx, func(files string) ([]string, error) {
+		err := n.placeImages(files)
+		if err == nil && n.Config == "" {
+			if err = n.guardEntry(cfg); err == nil {
+				err = n.findFiles()
+			}
+		}
+		n.Config = config.FormatEntry(p)
+		n.hosts.Entry = n.Config
+		return p.CDROMs, err
+	})
+	return err
+}
+
+// hasOriginal reports whether the site still has the backup's VM under another name than the restored one.
+func (n *newPair) hasOriginal(cfg *config.Config) bool {
+	for i := range cfg.Pairs {
+		for _, card := range cfg.Pairs[i].Cards() {
+			if slices.ContainsFunc(n.pair.Cards(), func(c config.Network) bool { return slices.Equal(c.HardwareAddr(), card.HardwareAddr()) }) {
+				return true
+			}
+		}
 	}
-	n.Config = config.FormatEntry(p)
-	n.hosts.Entry, n.hosts.Name = n.Config, p.Name
-	return nil
+	return n.Backup.Pair != n.Pair && slices.ContainsFunc(n.hosts.Pairs, func(p registry.Pair) bool {
+		return p.Name == n.Backup.Pair && p.Record.Exists() && !pair.IsDeleted(p.Record)
+	})
 }
 
 // guardEntry holds the description to the rules for all that a host gets from elsewhere. Whoever can
@@ -195,23 +225,6 @@ func refuseLiving(p registry.Pair, name, self string) error {
 	return nil
 }
 
-// findOther looks for the other host. Without ssh, a spare node gets the description from this one.
-func (n *newPair) findOther(ctx context.Context, other *api.ClusterNode) error {
-	host, _, err := net.SplitHostPort(other.Address)
-	if err != nil {
-		return err
-	}
-	if n.hosts.Other, err = remote.FindHost(ctx, other.Name, host, n.o.SSH); err == nil {
-		return nil
-	}
-	if ctx.Err() != nil || n.o.SSH != "" || !other.Spare || len(n.pair.Cards()) > 1 {
-		return err
-	}
-	n.hosts.Other = &remote.Host{Node: other.Name}
-	n.note("host %s cannot be reached by ssh: it is not checked, and gets the description from colod here", other.Name)
-	return nil
-}
-
 // placeCards gives the network cards bridges and free taps of these hosts.
 func (n *newPair) placeCards(cfg *config.Config) error {
 	var taps []string
@@ -224,10 +237,16 @@ func (n *newPair) placeCards(cfg *config.Config) error {
 	if n.o.Bridge != "" && len(bridges) != len(cards) {
 		return exitcode.UsageError(fmt.Errorf("--bridge %s: the VM has %d network cards; name one bridge for each", n.o.Bridge, len(cards)))
 	}
+	n.isBeside = n.hasOriginal(cfg)
 	for i := range cards {
 		card := &cards[i]
+		if n.isBeside {
+			card.MAC = hardware.MakeMAC().String()
+		}
 		if n.o.Bridge != "" {
 			card.Bridge = bridges[i]
+		} else if n.isBeside || card.Bridge == hardware.TestBridge {
+			card.Bridge, card.VLAN = hardware.TestBridge, nil
 		} else if _, err := net.InterfaceByName(card.Bridge); err != nil && len(cards) == 1 && cfg.Spare.Bridge != "" && cfg.Spare.Bridge != card.Bridge {
 			n.note("this host has no bridge %s: the VM joins %s; --bridge names another one", card.Bridge, cfg.Spare.Bridge)
 			card.Bridge = cfg.Spare.Bridge
@@ -243,15 +262,8 @@ func (n *newPair) placeCards(cfg *config.Config) error {
 	return nil
 }
 
-// placeImages gives the disks and the UEFI variables names that no file has.
-func (n *newPair) placeImages(ctx context.Context) (err error) {
-	if n.o.To, err = filepath.Abs(n.o.To); err != nil {
-		return err
-	}
-	name, err := n.freeName(ctx)
-	if err != nil {
-		return err
-	}
+// placeImages gives the disks and the UEFI variables paths that begin with name.
+func (n *newPair) placeImages(name string) error {
 	p, stem := n.pair, filepath.Join(n.o.To, name)
 	for i := range p.Disks {
 		d := &p.Disks[i]
@@ -288,7 +300,7 @@ func (n *newPair) findFiles() error {
 	p.CDROMs = slices.DeleteFunc(p.CDROMs, func(path string) bool {
 		_, err := os.Stat(path)
 		if err != nil {
-			n.note("the VM gets no CD %s, which is in no backup: to keep it, first copy it there on both hosts", path)
+			n.note("the VM gets no CD %s, which is in no backup: to keep it, first copy it there", path)
 		}
 		return err != nil
 	})
@@ -300,58 +312,18 @@ func (n *newPair) findFiles() error {
 	return nil
 }
 
-// freeName is a name for the guest's files that none has on either host. An image that has survived
-// on the other host may be newer than the backup, and the first copy would replace it.
-func (n *newPair) freeName(ctx context.Context) (string, error) {
-	var there []byte
-	if n.hosts.Other.SSH != "" {
-		var err error
-		if there, err = n.hosts.Other.Run(ctx, nil, fmt.Sprintf("[ ! -d %s ] || ls -1 %[1]s", remote.QuoteWord(n.o.To))); err != nil {
-			return "", err
-		}
-	}
-	for try, i := n.Pair, 2; ; try, i = fmt.Sprintf("%s-%d", n.Pair, i), i+1 {
-		taken := protect.FindFreeName(n.o.To, try) != try
-		for _, end := range []string{".qcow2", "-vd", "-vars.fd"} {
-			taken = taken || strings.Contains("\n"+string(there), "\n"+try+end)
-		}
-		if !taken {
-			return try, nil
-		}
-	}
-}
-
 // checkHosts asks both hosts whether they can run the guest.
 func (n *newPair) checkHosts(ctx context.Context) error {
 	here, err := configfile.AddPair(ctx, n.o.Config, n.Config, "", true)
 	if err != nil {
 		return err
 	}
-	hosts := []*configfile.Change{here}
-	if n.hosts.Other.SSH != "" {
-		there, err := n.hosts.CheckOther(ctx, n.Config)
-		if err != nil {
-			return err
-		}
-		hosts = append(hosts, there)
-	}
 	var need int64
 	for _, d := range n.Backup.Disks {
 		need += d.Bytes
 	}
-	var problems []string
-	for _, h := range hosts {
-		for _, f := range h.Findings {
-			if f.Level == doctor.Bad {
-				problems = append(problems, fmt.Sprintf("host %s: %s", h.Node, strings.TrimSuffix(f.What+"; "+f.Cure, "; ")))
-			} else if f.Level == doctor.Note && f.Check == "fit" {
-				n.note("host %s: %s", h.Node, strings.TrimSuffix(f.What+"; "+f.Cure, "; "))
-			}
-		}
-		if h.Free < need {
-			problems = append(problems, fmt.Sprintf("host %s: %s are free for images, and the disks need %s", h.Node, bytesize.Format(uint64(h.Free)), bytesize.Format(uint64(need))))
-		}
-	}
+	problems, notes := protect.JudgeHosts(here, n.there, need)
+	n.Notes = append(n.Notes, notes...)
 	if len(problems) > 0 && !n.o.Force {
 		return fmt.Errorf("%s; --force restores the VM anyway", strings.Join(problems, "; "))
 	}
@@ -399,8 +371,8 @@ func (n *newPair) install(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if n.hosts.Other.SSH != "" {
-		if err := n.hosts.ConfigureOther(ctx, nil); err != nil {
+	if len(n.there.Open) == 0 { // with --force, that host takes the VM as a spare when it can
+		if err := n.hosts.GiveEntry(ctx); err != nil {
 			return err
 		}
 	}

@@ -104,8 +104,10 @@ func (m *Machine) Describe(at Place) (string, error) {
 	if m.Bus != "" && m.Bus != disk.Virtio {
 		line("  disk_bus: %s", word(string(m.Bus)))
 	}
-	if m.Windows {
+	if m.Windows || m.isNew && m.Disks[0].part != nil { // an installer needs one
 		line("  screen: true")
+	}
+	if m.Windows {
 		line("  grace: %s", windowsGrace)
 	}
 	line("  on_crash: reboot")

@@ -12,6 +12,7 @@ import (
 
 	"libvirt.org/go/libvirtxml"
 
+	"colod/internal/hardware"
 	"colod/internal/util/lazyre"
 	"colod/internal/util/usertext"
 	"colod/qmp/agent"
@@ -352,7 +353,7 @@ func (m *Machine) network(d *libvirtxml.Domain) error {
 
 // card adds a network card; what names it in messages.
 func (m *Machine) card(i *libvirtxml.DomainInterface, what string) error {
-	k := Card{MAC: newMAC()}
+	k := Card{MAC: hardware.MakeMAC()}
 	if i.Link != nil && i.Link.State == "down" {
 		m.differs("the cable of %s is pulled in the domain, and is plugged in with colod", what)
 	}

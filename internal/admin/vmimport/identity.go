@@ -95,8 +95,7 @@ func (m *Machine) addFeature(sign, name string) bool {
 
 // leaveCPU says what a VM gets that had its host's processor, or one that only its hypervisor knows.
 func (m *Machine) leaveCPU(had string) {
-	m.differs("cpu %s: the VM gets Westmere or an older model, which fits different hosts and has no RDRAND, but no AVX either. "+
-		"A system built for x86-64-v3 needs another vm.cpu: docs/reference/import.md, The processor", had)
+	m.differs("cpu %s: the VM gets the best model that both hosts have, without RDRAND. --cpu names another", had)
 }
 
 // smbiosFields are those that QEMU can set, by the number of their table (qemu-system(1), -smbios).

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 
+	"colod/internal/needed"
 	"colod/qmp"
 	"colod/qmp/disk"
 )
@@ -72,6 +73,10 @@ func (m *Machine) fillDisk(ctx context.Context, d *Disk) error {
 		return err
 	}
 	d.files, d.Format, d.Size = img.files, img.Format, (img.Size+1023)&^1023 // the configuration has no smaller unit
+	if d.wanted > 0 && d.wanted < d.Size {
+		return fmt.Errorf("the image has %s, and a disk cannot be made smaller: choose --disk %[1]s or more", size(d.Size))
+	}
+	d.Size = max(d.Size, d.wanted)
 	if err := d.rejectOldState(); err != nil {
 		return err
 	}
@@ -145,7 +150,9 @@ func (m *Machine) fillCDROMs(ctx context.Context, dir string) error {
 		if err := m.fillCD(ctx, &d); err != nil {
 			return fmt.Errorf("CD %s: %w", d.Target, err)
 		}
-		d.Path = filepath.Join(dir, m.files()+"-cdrom"+number+".iso")
+		if d.Path = filepath.Join(dir, m.files()+"-cdrom"+number+".iso"); m.isNew {
+			d.Path = needed.NameOwnCD(m.Disks[0].Path, len(there))
+		}
 		there = append(there, d)
 	}
 	m.CDROMs = there
@@ -358,24 +365,6 @@ func (m *Machine) release() {
 // Room is what a copy of the disk needs, and what a directory's file system has free, in bytes.
 func (d Disk) Room(ctx context.Context, dir string) (need, free int64, err error) {
 	return d.image().room(ctx, dir)
-}
-
-// OpenCD opens what the guest will read from a CD. An image that is not raw is converted to a file
-// without a name, beside the place of its copy.
-func (d Disk) OpenCD(ctx context.Context) (*os.File, error) {
-	if d.Format == "raw" {
-		return os.Open(d.Source)
-	}
-	f, err := unnamed(filepath.Dir(d.Path))
-	if err != nil {
-		return nil, err
-	}
-	options, name := d.image().named()
-	if err := workOn(ctx, f, nil, d.image().reading(), nil, slices.Concat([]string{"convert", "-O", "raw"}, options, []string{name, Output})...); err != nil {
-		f.Close()
-		return nil, fmt.Errorf("convert %s: %w", d.Source, err)
-	}
-	return f, nil
 }
 
 // SameAsCopy fails if the guest sees other content on the copy than on the source.

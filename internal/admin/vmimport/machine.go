@@ -3,7 +3,6 @@ package vmimport
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
 	"hash/crc32"
 	"net"
@@ -16,6 +15,7 @@ import (
 	"golang.org/x/text/unicode/norm"
 
 	"colod/coordinator/config"
+	"colod/internal/hardware"
 	"colod/internal/util/lazyre"
 	"colod/qmp/disk"
 )
@@ -52,6 +52,7 @@ type Machine struct {
 	topology   string // sockets and threads, as QEMU's option -smp has them; "" for its default
 
 	domain    string   // its name in libvirt; "" for another source
+	isNew     bool     // colod create makes it
 	foreign   bool     // of another hypervisor than KVM
 	otherBoot bool     // the source does not say by which firmware the guest boots
 	onlyImage bool     // the source is a disk image, which says nothing of the guest
@@ -93,12 +94,16 @@ type Disk struct {
 	Named  bool   // a person has named the source, not the description of a VM
 	// fileSize is the length of its file that the description of an appliance declares; 0 for none.
 	fileSize int64
+	wanted   int64    // the size that it is to get; 0 for that of its source
 	files    []string // as those of Image
 	part     *part    // as that of Image
 }
 
 // Title names the disk's image for people.
 func (d Disk) Title() string {
+	if d.part != nil && d.part.blank && d.part.name == "" {
+		return "an empty disk"
+	}
 	if d.part == nil || d.part.name == "" {
 		return d.Source
 	}
@@ -130,12 +135,26 @@ func (m *Machine) SetMemory(bytes int64) {
 // ForImage is the machine for a disk image that is all there is of a guest.
 func ForImage(name, path, format string) *Machine {
 	m := &Machine{
-		Type: "pc", SMP: 1, Memory: 1 << 30, otherBoot: true, onlyImage: true, Cards: []Card{{MAC: newMAC(), PCI: "03.0", other: true}},
+		Type: "pc", SMP: 1, Memory: 1 << 30, otherBoot: true, onlyImage: true, Cards: []Card{{MAC: hardware.MakeMAC(), PCI: "03.0", other: true}},
 		Disks: []Disk{{Source: path, Format: format, Target: "vda", Named: true}},
 	}
 	m.call(name)
 	m.Differs = append(m.Differs, defaultSizeWarning)
 	m.differs("the network card has a new MAC address, and is ens3 in most Linux systems: check the VM's network configuration")
+	return m
+}
+
+// ForNew is the machine of a new VM. Its disk has the content of image, or is empty without one. diskSize
+// may be 0 with an image. The CDs' images are copied, and belong to the VM.
+func ForNew(name, image string, diskSize int64, cds []string) *Machine {
+	m := ForImage(name, image, "")
+	m.Name, m.Differs, m.isNew, m.Disks[0].wanted = name, nil, true, (diskSize+1023)&^1023
+	for _, path := range cds {
+		m.CDROMs = append(m.CDROMs, Disk{Source: path, Target: path})
+	}
+	if d := &m.Disks[0]; image == "" {
+		d.Source, d.Format, d.part = cds[0], "raw", &part{size: d.wanted, blank: true}
+	}
 	return m
 }
 
@@ -171,10 +190,3 @@ func (m *Machine) call(name string) {
 
 // BootBy says how the guest boots, whatever its disk looks like.
 func (m *Machine) BootBy(uefi bool) { m.UEFI, m.otherBoot = uefi, false }
-
-// newMAC is a random address with QEMU's prefix.
-func newMAC() net.HardwareAddr {
-	a := net.HardwareAddr{0x52, 0x54, 0, 0, 0, 0}
-	_, _ = rand.Read(a[3:]) // never fails (crypto/rand)
-	return a
-}

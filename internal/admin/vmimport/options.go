@@ -2,6 +2,7 @@ package vmimport
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"colod/coordinator/placement"
 	"colod/internal/admin/daemon"
 	"colod/internal/admin/exitcode"
+	"colod/internal/fit"
 	"colod/qmp"
 )
 
@@ -35,6 +37,7 @@ type Options struct {
 	To            string            // directory for the copies
 	Bridge, Tap   string            // one name, or one for each network card with commas
 	UEFI, BIOS    bool              // both false: as the source says
+	CPU           string            // for vm.cpu; empty for that of the VM, or the best of the hosts
 	NVRAM         string            // file of UEFI variables
 	Disks, CDROMs []string          // further images
 	Nodes         []string          // NAME=ADDRESS
@@ -69,13 +72,15 @@ func (o *Options) MakeEntry(ctx context.Context, m *Machine) (string, error) {
 		return "", fmt.Errorf("import %s: %w", m.Name, err)
 	}
 	if !IsServiceDir(dir) {
-		m.Differs = append(m.Differs, fmt.Sprintf("colod's service may not write in %s: on all hosts, make this directory, add ReadWritePaths=%[1]s with "+
-			"'systemctl edit colod', and give it to the user colod (chown -R colod: %[1]s)", dir))
+		m.Differs = append(m.Differs, fmt.Sprintf("colod's service may not write in %s: on all hosts, make this directory, and %s", dir, fit.AdviseImageDir(dir)))
 	}
 	m.FitHost(ctx)
+	m.CPU = cmp.Or(o.CPU, m.CPU)
 	m.hideRDRAND()
 	if m.CPU == "" {
-		m.CPU = o.chooseCPU(ctx, at.Nodes)
+		if m.CPU = o.chooseCPU(ctx, at.Nodes); m.CPU != placement.CPUs[0] {
+			m.differs("the VM gets the cpu %s, without AVX2, because a host lacks that or has an older colod: a system for x86-64-v3 does not boot on it. --cpu names another", m.CPU)
+		}
 	}
 	text, err := m.Describe(at)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"colod/internal/hardware"
 	"colod/internal/util/lazyre"
 )
 
@@ -148,7 +149,7 @@ func (o *ovf) readHardware(items []item) error {
 		return errors.New("its description does not give its memory size")
 	}
 	if len(o.Cards) == 0 {
-		o.Cards = []Card{{MAC: newMAC(), PCI: "03.0", other: true}}
+		o.Cards = []Card{{MAC: hardware.MakeMAC(), PCI: "03.0", other: true}}
 		o.differs("the appliance has no network card, and the VM gets one")
 	}
 	return nil
@@ -212,7 +213,7 @@ func (o *ovf) readCard(i item, adapters []*element) {
 // plug gives the guest the next network card of a VM of another hypervisor.
 func (m *Machine) plug(address, network string) {
 	at := len(m.Cards)
-	k := Card{MAC: newMAC(), other: true}
+	k := Card{MAC: hardware.MakeMAC(), other: true}
 	if address = strings.TrimSpace(address); len(address) == 12 { // without colons
 		address = address[:4] + "." + address[4:8] + "." + address[8:]
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"colod/coordinator/config"
+	"colod/internal/hardware"
 	"colod/internal/util/lazyre"
 	"colod/internal/util/usertext"
 	"colod/qmp/disk"
@@ -370,7 +371,7 @@ func (p *proxmox) cards() error {
 			continue
 		}
 		o := optionsOf(p.left.take(name), "model")
-		k := Card{MAC: newMAC(), Bridge: o.take("bridge")}
+		k := Card{MAC: hardware.MakeMAC(), Bridge: o.take("bridge")}
 		model, address := o.take("model"), o.take("macaddr")
 		for _, n := range cardModels {
 			if mac, ok := o[n]; ok {

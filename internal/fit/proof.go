@@ -1,4 +1,4 @@
-package doctor
+package fit
 
 import (
 	"bytes"
@@ -45,12 +45,12 @@ func (v *proofVM) Run(ctx context.Context, command string, args, result any) err
 	return v.Monitor().Run(ctx, command, args, result)
 }
 
-// proveCOLO takes two QEMUs through the life of a pair, with the daemon's procedures: the first
+// ProveCOLO takes two QEMUs through the life of a pair, with the daemon's procedures: the first
 // copy, checkpoints, the loss of the primary and the takeover.
 //
 // They have no processors. So the result does not depend on KVM, and they do not meet the
 // deadlock that QEMU has in checkpoints of emulated processors.
-func proveCOLO(ctx context.Context, binary string, withDisk bool) error {
+func ProveCOLO(ctx context.Context, binary string, withDisk bool) error {
 	ctx, cancel := context.WithTimeout(ctx, proofTimeout)
 	defer cancel()
 	dir, err := os.MkdirTemp("", "colod-proof-")

@@ -1,0 +1,73 @@
+package roster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+
+	"colod/coordinator/api"
+	"colod/coordinator/config"
+	"colod/coordinator/internal/cdcopy"
+)
+
+// IsNextCD reports whether a VM gets this CD image at its next start.
+func (r *Roster) IsNextCD(name, path string) bool {
+	h, own := r.site.Look()
+	_, next, err := r.resolvePair(h, own.Description, name)
+	return err == nil && next != nil && slices.Contains(next.CDROMs, path)
+}
+
+// fetchCDs gets the pending CD images that this host lacks from the other hosts, in the background.
+// It returns how far it is, and what has failed.
+func (r *Roster) fetchCDs() (progress string, open []api.ConfigChange) {
+	for name, p := range r.site.outcome.Load().next {
+		var dials []cdcopy.Dial
+		for _, host := range p.Peers(r.cfg.Node) {
+			dials = append(dials, func(ctx context.Context) (net.Conn, error) { return r.daemon.DialAPI(ctx, host) })
+		}
+		for _, path := range r.listLackingCDs(p) {
+			if percent, err := r.cds.Seek(r.ctx, name, path, dials); err != nil {
+				open = append(open, api.ConfigChange{Pair: name, Kind: api.ConfigChanged, Keys: []string{"cdroms"}, Reason: fmt.Sprintf("%s cannot be copied to this host: %v", path, err)})
+			} else {
+				progress = fmt.Sprintf("%s is being copied to host %s: %d %%", path, r.cfg.Node, percent)
+			}
+		}
+	}
+	return progress, open
+}
+
+// listLackingCDs returns those that this host would fetch. A spare writes to no path that another host has chosen.
+func (r *Roster) listLackingCDs(p *config.Pair) []string {
+	if p.NodeOf(r.cfg.Node).Name == "" {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(p.CDROMs), exists)
+}
+
+// omitLackingCDs returns next without the new CD images that this host would fetch, and notes which it has.
+func (r *Roster) omitLackingCDs(was, next *config.Pair, host *api.SiteHost) *config.Pair {
+	rest, lacking := *next, r.listLackingCDs(next)
+	host.Files = map[string]bool{}
+	rest.CDROMs = slices.DeleteFunc(slices.Clone(next.CDROMs), func(path string) bool {
+		if slices.Contains(was.CDROMs, path) || next.NodeOf(r.cfg.Node).Name == "" {
+			return false
+		}
+		host.Files[path] = !slices.Contains(lacking, path)
+		return !host.Files[path]
+	})
+	return &rest
+}
+
+// findMissingCD refuses a CD image that none of these hosts has.
+func findMissingCD(hosts []api.SiteHost) error {
+	for _, host := range hosts {
+		for path := range host.Files {
+			if !slices.ContainsFunc(hosts, func(other api.SiteHost) bool { return other.Files[path] }) {
+				return errors.New("nothing was changed: host " + host.Node + ": cdroms: the CD image " + path + " does not exist on this host; copy it to one of the VM's hosts, or correct the path")
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,144 @@
+package roster
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"colod/coordinator/api"
+	"colod/coordinator/arbiter"
+	"colod/coordinator/config"
+	"colod/coordinator/internal/site"
+	"colod/coordinator/pair"
+	"colod/internal/fit"
+	"colod/internal/sys/diskspace"
+)
+
+// giveEntry has the other hosts of a new VM try its entry, and then serve it. This host gets it from its file.
+func (r *Roster) giveEntry(ctx context.Context, q *api.SiteChange, by string) (*api.SiteAnswer, error) {
+	p, err := config.CheckPair("the entry", []byte(q.Entry))
+	if err != nil {
+		return nil, err
+	}
+	if p.Name != q.Pair || p.NodeOf(r.cfg.Node).Name == "" {
+		return nil, fmt.Errorf("the entry is not that of VM %s on host %s", q.Pair, r.cfg.Node)
+	}
+	record, err := r.readRecord(ctx, p.Name)
+	if err != nil {
+		return nil, &site.ArbiterError{Err: err}
+	}
+	checkName := func(d site.Description) error {
+		if hosts := d.ListHosts(p.Name); len(hosts) > 0 && !r.isAbandoned(d, record, p.Name) {
+			return fmt.Errorf("host %s already has a VM %s: choose another name, or run colod delete %[2]s there", hosts[0], p.Name)
+		}
+		return nil
+	}
+	text, err := config.EncodePair(p)
+	if err = cmp.Or(err, r.commitSite(ctx, site.Edit{})); err != nil {
+		return nil, err
+	}
+	h, _ := r.site.Look()
+	others := p.Peers(r.cfg.Node)
+	tried := r.askHosts(ctx, others, site.Exchange{Pair: p.Name, New: string(text), NewImages: h.OwnImages(), Proves: q.Check})
+	for i := range tried {
+		r.judgeOlder(p, &tried[i])
+	}
+	if err := checkName(r.site.Description()); err != nil || q.Check {
+		return &api.SiteAnswer{Changed: []api.Setting{}, Hosts: tried}, err
+	}
+	err = cmp.Or(findRefusal(tried), findOccupied(p, tried))
+	if err == nil {
+		err = r.commitSite(ctx, site.Edit{By: by, Do: func(_ *site.Host, c *site.Change) error {
+			err := checkName(c.Description)
+			for _, host := range tried {
+				if host.Entry == "" {
+					continue
+				}
+				theirs, bad := config.CheckPair("the entry of host "+host.Node, []byte(host.Entry))
+				if err = cmp.Or(err, bad); err == nil {
+					theirs.Name, theirs.Start, theirs.KeepSlow = p.Name, p.Start, p.KeepSlow
+					err = c.Give(host.Node, theirs)
+				}
+			}
+			return err
+		}})
+	}
+	if err != nil {
+		return nil, err
+	}
+	applied := r.askHosts(r.ctx, others, site.Exchange{Pair: p.Name, Apply: true})
+	for i := range applied {
+		r.judgeOlder(p, &applied[i])
+	}
+	return &api.SiteAnswer{Revision: r.site.Description().Revision(), Changed: []api.Setting{}, Hosts: applied}, nil
+}
+
+// judgeOlder answers for a host of an earlier release. That gets no entry, and takes the VM as a spare.
+func (r *Roster) judgeOlder(p *config.Pair, host *api.SiteHost) {
+	peer := r.daemon.Peer(host.Node)
+	if peer == nil || slices.Contains(peer.Answers, site.OfferEntries) {
+		return
+	}
+	if *host = (api.SiteHost{Node: host.Node}); !peer.Spare || len(p.Networks) > 0 || len(p.CDROMs) > 0 {
+		host.Open = []api.ConfigChange{{Pair: p.Name, Kind: api.ConfigAdded, Reason: "its colod " + peer.Colod + " cannot get this VM from another host: upgrade it first"}}
+	}
+}
+
+// isAbandoned reports whether this host has given a VM to others, and has then failed to add it. No
+// other host has ever had a right to it.
+func (r *Roster) isAbandoned(d site.Description, record arbiter.Record, name string) bool {
+	isNobodys := !record.Exists() || pair.IsDeleted(record) || record.Speaker == r.cfg.Node && record.Standby == ""
+	return isNobodys && r.Driver(name) == nil && d.IsOnlyGiven(r.cfg.Node, name)
+}
+
+// findOccupied refuses a host that was not reached, or whose files the VM's first copy would replace.
+func findOccupied(p *config.Pair, hosts []api.SiteHost) error {
+	for _, host := range hosts {
+		if host.Unreached != "" {
+			return fmt.Errorf("host %s cannot get the entry, because %s", host.Node, host.Unreached)
+		}
+		for path, isThere := range host.Files {
+			if isThere && !slices.Contains(p.CDROMs, path) {
+				return fmt.Errorf("%s exists on host %s, and may be the disk of a VM: run this command again", path, host.Node)
+			}
+		}
+	}
+	return nil
+}
+
+// tryEntry answers whether this host could run a new VM.
+func (r *Roster) tryEntry(ctx context.Context, q site.Exchange, host *api.SiteHost) error {
+	p, err := config.CheckPair("the entry", []byte(q.New))
+	if err != nil {
+		return err
+	}
+	var asked []string
+	for _, path := range site.ListFiles(p) {
+		asked = append(asked, *path)
+	}
+	h, _ := r.site.Look()
+	others := slices.DeleteFunc(append(r.listServed(), r.listIdleConfigs()...), func(o *config.Pair) bool { return o.Name == p.Name })
+	if err := h.Place(p, q.NewImages, others); err != nil {
+		return err
+	}
+	host.Files = map[string]bool{}
+	for i, path := range site.ListFiles(p) {
+		host.Files[asked[i]] = exists(*path)
+	}
+	if len(p.Disks) > 0 {
+		host.Free, _ = diskspace.Free(p.Disks[0].Path) // CheckNew names a directory that is missing
+	}
+	text, err := config.EncodePair(p)
+	host.Entry = string(text)
+	p.CDROMs = nil // they come with the first copy
+	var fault error
+	host.Warnings, fault = splitProblems(append(fit.CheckNew(p), r.checkEntry(ctx, nil, p, false)...))
+	if err = cmp.Or(err, r.checkOthers(p), fault); err != nil || !q.Proves {
+		return err
+	}
+	if err := fit.ProveCOLO(ctx, p.VM.QEMU, len(p.Disks) > 0); err != nil {
+		return fmt.Errorf("its QEMU cannot protect a VM: %w; see colod doctor there", err)
+	}
+	return nil
+}

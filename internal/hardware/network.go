@@ -1,0 +1,16 @@
+package hardware
+
+import (
+	"crypto/rand"
+	"net"
+)
+
+// TestBridge leads nowhere. Each host makes it when a VM is on it.
+const TestBridge = "colod-test"
+
+// MakeMAC returns a random address with QEMU's prefix.
+func MakeMAC() net.HardwareAddr {
+	a := net.HardwareAddr{0x52, 0x54, 0, 0, 0, 0}
+	_, _ = rand.Read(a[3:]) // never fails
+	return a
+}
