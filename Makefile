@@ -105,7 +105,8 @@ FILES := /usr/include/stdio.h:libc6-dev /usr/lib*/*/libjemalloc.so.2:libjemalloc
 DEMO_FILES := $(wordlist 1,3,$(FILES))
 # The same for a new Debian in a directory, and for booted hosts.
 ROOT_TOOLS := root mmdebstrap:mmdebstrap mkfs.ext4:e2fsprogs git:git
-HOSTS_TOOLS := debootstrap:debootstrap dpkg-scanpackages:dpkg-dev ansible-playbook:ansible openssl:openssl
+HOSTS_TOOLS := debootstrap:debootstrap dpkg-scanpackages:dpkg-dev ansible-playbook:ansible openssl:openssl \
+	grub-mkrescue:grub-common xorriso:xorriso mformat:mtools cpio:cpio
 # The same for the programs that the benchmark native-speed runs.
 NATIVE_TOOLS := javac:default-jdk-headless g++:g++ xz:xz-utils redis-cli:redis-tools git:git
 NATIVE_FILES := /usr/lib/postgresql/*/bin/pgbench:postgresql
@@ -494,6 +495,7 @@ setup-demo: FILES := $(DEMO_FILES)
 setup-root: TOOLS := $(ROOT_TOOLS)
 setup-root: FILES :=
 setup-hosts: TOOLS += $(HOSTS_TOOLS)
+setup-hosts: FILES += /usr/lib/grub/i386-pc/cdboot.img:grub-pc-bin /usr/lib/grub/x86_64-efi/kernel.img:grub-efi-amd64-bin
 setup-native: TOOLS := $(NATIVE_TOOLS)
 setup-native: FILES := $(NATIVE_FILES)
 setup-libvirt: TOOLS := $(LIBVIRT_TOOLS)

@@ -5,6 +5,7 @@
 #
 #    disk.sh      prints the directory with disk.qcow2, id_ed25519, known_hosts, web1.pem
 #    disk.sh usb  the same, with USB/IP and the kernel that has USB: the one for clouds has none
+#    disk.sh cloud  as a cloud image has it: with cloud-init, and without servers, address, name and keys
 #    disk.sh services  the same, with the servers of services.sh. Its files are also in root/, for their clients
 #
 # Needs root, mmdebstrap, e2fsprogs, fdisk, openssh-client, qemu-utils.
@@ -23,6 +24,7 @@ kind=${1-} root_mib=1278 clock=
 case $kind in
 "") packages+=(linux-image-cloud-amd64) ;;
 usb) packages+=(linux-image-amd64 usbip) ;;
+cloud) packages=(systemd-sysv udev dbus kmod iproute2 openssh-server grub-pc-bin grub-efi-amd64-bin dosfstools mtools linux-image-cloud-amd64 cloud-init netplan.io sudo) ;;
 services)
 	# shellcheck source=deploy/test/services.sh
 	. "$(dirname "$0")/services.sh"
@@ -31,7 +33,7 @@ services)
 	# until it reboots, which is slow to emulate. With KVM it uses kvm-clock.
 	clock=tsc=reliable
 	;;
-*) echo "usage: disk.sh [usb|services]" >&2 && exit 2 ;;
+*) echo "usage: disk.sh [usb|cloud|services]" >&2 && exit 2 ;;
 esac
 # PostgreSQL runs without its compiler for large queries, a quarter of the disk.
 excluded=('/usr/share/doc/*' '/usr/share/man/*' '/usr/share/locale/*' '/usr/lib/*/libLLVM*' '/usr/lib/*/libz3*' '/usr/lib/llvm*'
@@ -71,6 +73,8 @@ settings() {
 		boot
 	E
 	echo "UUID=$uuid / ext4 errors=remount-ro 0 1" >"$R/etc/fstab"
+	chroot "$R" systemctl -q enable systemd-networkd
+	[[ $kind != cloud ]] || return 0
 	echo web1 >"$R/etc/hostname"
 	printf '127.0.0.1\tlocalhost\n127.0.1.1\tweb1\n' >"$R/etc/hosts"
 	tr -d - </proc/sys/kernel/random/uuid >"$R/etc/machine-id"
@@ -96,7 +100,6 @@ settings() {
 	E
 	echo "listen_addresses = '*'" >>"$pg/postgresql.conf"
 	echo "host all all ${address%.*}.0/24 trust" >>"$pg/pg_hba.conf"
-	chroot "$R" systemctl -q enable systemd-networkd
 	chroot "$R" systemctl -q disable apt-daily.timer apt-daily-upgrade.timer e2scrub_reap.service
 	# Nothing has to be brought up to date at the first start.
 	touch -r "$R/usr" "$R/etc/.updated" "$R/var/.updated"

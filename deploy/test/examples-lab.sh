@@ -52,6 +52,10 @@ passes here 'colod lab fault heal'
 await_lab
 passes here 'colod lab down'
 
+step "many VMs"
+passes here 'colod lab up --vms 8 --defaults'
+passes here 'colod lab down'
+
 step "two labs at once"
 passes here 'colod lab up --native'
 passes here 'colod lab up --name two --smp 2 --memory 512M --json'

@@ -460,6 +460,10 @@ passes a 'colod disk resize web1 2G --disk 1'
 await web1
 passes a 'colod disk remove web1 --disk 1 --restart'
 await web1
+passes a 'colod network add web1 --bridge br0 --restart'
+await web1
+passes a 'colod network remove web1 --card 1 --restart'
+await web1
 
 step "settings"
 passes a 'colod set web1 mode=adaptive'

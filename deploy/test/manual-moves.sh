@@ -58,7 +58,7 @@ cp "$deb" "$home/"
 hosts_ssh a b m
 typed a install "s/colod_VERSION_amd64.deb/${deb##*/}/" >/dev/null
 on m sh -c 'apt-get -q update && apt-get -q -y --no-install-recommends install etcd-server' >"$HOSTS_DIR/m.log" 2>&1
-hosts_install a libvirt-daemon-system libvirt-clients cloud-image-utils ovmf
+hosts_install a libvirt-daemon-system libvirt-clients ovmf
 # A host in namespaces cannot give QEMU namespaces and cgroups of its own.
 printf '%s\n' 'user = "root"' 'namespaces = []' 'cgroup_controllers = []' 'security_driver = "none"' 'remember_owner = 0' >>"$HOSTS_DIR/a/root/etc/libvirt/qemu.conf"
 passes a 'systemctl restart libvirtd; colod setup --ssh b --witness-ssh m'
@@ -129,15 +129,6 @@ END
 tar -C "$home" -cf "$home/web1.ova" web1.ovf disk.vmdk
 ANSWER=web1 typed a protect-appliance
 await web1
-forget
-
-step "a cloud image"
-convert qcow2 debian-12-genericcloud-amd64.qcow2
-cp "$HOSTS_DIR/key.pub" "$home/.ssh/id_ed25519.pub"
-typed a cloud-image
-passes a 'colod vm start web1 --create' # a VM of this name was deleted
-await web1
-on b grep -qF "$(<"$HOSTS_DIR/key.pub")" $images/web1-cdrom.iso || die "the CD on b lacks the key"
 forget
 
 step "a domain of libvirt, and the way back"

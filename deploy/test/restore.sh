@@ -131,6 +131,7 @@ secret=$(client timeout 120 redis-cli -h 192.0.2.10 get secret) || die "the rest
 client ip neigh show 192.0.2.10 | grep "$mac" || die "the guest has another MAC address"
 hosts_wait 120 "the restored guest is not protected" protected b web1
 for n in a b; do
+	on "$n" colod config save >/dev/null # b has the entry with the site's settings
 	machine "$n" | diff "$HOSTS_DIR/machine" - >&2 || die "on $n the guest is another machine"
 	hosts_wait 30 "on $n the guest has other UEFI variables" on "$n" grep -q 'of this guest' /var/lib/colod-images/web1-vars.fd
 done

@@ -71,3 +71,23 @@ await() { # VM...: until hosts a and b show them as protected
 	local g n
 	for g in "$@"; do for n in a b; do hosts_wait 240 "$g is not protected on $n" protected "$n" "$g"; done; done
 }
+
+# site_up makes hosts a and b with the package, and the witness m. After colod setup, no host can log in to another.
+site_up() {
+	local n deb waits=()
+	hosts_up a b m
+	deb=$(hosts_deb 1.0.0)
+	hosts_ssh a b m
+	out=$HOSTS_DIR/m.log passes m 'apt-get -qq update && apt-get -qq -y --no-install-recommends install etcd-server >/dev/null' &
+	waits+=($!)
+	for n in a b; do
+		out=$HOSTS_DIR/$n.log passes "$n" "apt-get -qq update && apt-get -qq -y --no-install-recommends install qemu-system-x86 qemu-utils /srv/shared/${deb##*/} >/dev/null" &
+		waits+=($!)
+		install -D -m 644 -t "$HOSTS_DIR/$n/root/usr/share/OVMF" /usr/share/OVMF/OVMF_{CODE,VARS}_4M.fd
+	done
+	for n in "${waits[@]}"; do wait "$n"; done
+	install -m 755 "$binary" "$HOSTS_DIR/m/root/usr/bin/colod"
+	passes a 'colod setup --ssh b --witness-ssh m'
+	for n in a b; do on "$n" sh -c 'sed -i "/^listen:/a heartbeat: {interval: 200ms, timeout: 3s}" /etc/colod/colod.yaml; rm /usr/bin/ssh'; done
+	guest_emulated a b
+}
