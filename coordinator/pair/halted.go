@@ -90,5 +90,8 @@ func (m *Machine) whyPaused() string {
 	if why := m.Halted(); why != "" {
 		return why
 	}
-	return "the VM is paused by an operator"
+	if m.vm.halt.paused || m.vm.keepPaused || m.vm.pausing != 0 {
+		return "the VM is paused by an operator"
+	}
+	return "the VM is paused" // such as at a disk error
 }
