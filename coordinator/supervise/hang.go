@@ -36,6 +36,7 @@ type vitals struct {
 	Stopped  bool   // the process is stopped, by a signal or a debugger
 	Runnable bool   // a thread is running, or waits for a processor
 	Waits    bool   // it may be waiting for the other host's VM, in a checkpoint
+	IsSent   bool   // it has sent all of its first copy, and is paused until the secondary has opened its disks
 	Awaits
 	usage usage
 }
@@ -87,6 +88,7 @@ type HangJudge struct {
 	request uint64        // the oldest unanswered request to the other host's disk, or 0
 	owed    time.Duration // how long that request has been the oldest
 	pausing time.Duration // how long Awaits.Pause has been set
+	sent    time.Duration // how long vitals.IsSent has been set
 	lag     diskflow.Lag  // how far that disk is behind a healthy one
 	strain  strain        // how far this host is
 }
@@ -129,9 +131,13 @@ func (j *HangJudge) judgeWaits(step time.Duration, v vitals) (reason string, by 
 		}
 	}
 	count(&j.pausing, v.Pause)
+	count(&j.sent, v.IsSent && v.Copying)
 	patience, longest := diskPause, diskAfter
 	if v.KeepSlow {
 		longest = diskKept
+	}
+	if j.sent >= patience && !v.KeepSlow || j.sent >= longest {
+		return fmt.Sprintf("the secondary has not opened its images and overlays %s after the copy", roundDuration(j.sent)), OtherDisk
 	}
 	if v.Copying {
 		patience = longest

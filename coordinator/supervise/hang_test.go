@@ -79,6 +79,7 @@ func TestHangJudgeDisks(t *testing.T) {
 		"and its guest calculates":       {func(i int) vitals { return vitals{CPU: uint64(i), Awaits: Awaits{Request: 7}} }, diskPause, OtherDisk},
 		"and a checkpoint does":          {func(i int) vitals { return vitals{Answered: true, Awaits: Awaits{Request: 7, Pause: i > 10}} }, 10*HangLook + diskPause, OtherDisk},
 		"and checkpoints go on":          {func(i int) vitals { return vitals{Answered: true, Awaits: Awaits{Request: 7, Pause: i%9 > 0}} }, diskAfter, OtherDisk},
+		"at the end of the copy":         {func(int) vitals { return vitals{Answered: true, IsSent: true, Awaits: Awaits{Copying: true}} }, diskPause, OtherDisk},
 		"while the guest is copied":      {func(i int) vitals { return vitals{CPU: 9, Awaits: Awaits{Request: 7, Pause: true, Copying: true}} }, diskAfter, OtherDisk},
 		"and answers":                    {func(i int) vitals { return vitals{Answered: true, Awaits: Awaits{Request: 7}} }, diskAfter, OtherDisk},
 		"the other one is slow":          {func(i int) vitals { return vitals{CPU: 9, Awaits: Awaits{Request: uint64(1 + i/10)}} }, 0, Nothing},

@@ -60,7 +60,8 @@ func (e sickHostError) Error() string { return string(e) }
 // respond, because that is the most expensive part.
 func (w *vmWatch) checkVM(ctx context.Context) error {
 	v, alive := vitals{Answered: true}, true
-	if w.pingMonitor(ctx) {
+	if state, isAnswered := w.pingMonitor(ctx); isAnswered {
+		v.IsSent = state == "finish-migrate"
 		w.tendThreads(ctx)
 	} else if v, alive = ReadProcess(w.vm.PID()); !alive {
 		return nil // the end of the process is reported elsewhere
@@ -87,20 +88,20 @@ func (w *vmWatch) checkVM(ctx context.Context) error {
 }
 
 // pingMonitor reports whether the monitor responds. It sends no command while one is unanswered, so
-// that commands do not pile up. A late reply counts as a response.
-func (w *vmWatch) pingMonitor(ctx context.Context) bool {
+// that commands do not pile up. A late reply counts as a response, without a run state.
+func (w *vmWatch) pingMonitor(ctx context.Context) (state string, isAnswered bool) {
 	if w.vm.Unanswered() > 0 {
 		w.due = true
-		return false
+		return "", false
 	}
 	if w.due {
 		w.due = false
-		return true
+		return "", true
 	}
 	ctx, cancel := context.WithTimeout(ctx, platform.AskTimeout)
 	defer cancel()
-	_, err := w.vm.QueryStatus(ctx)
-	return err == nil
+	st, err := w.vm.QueryStatus(ctx)
+	return st.Status, err == nil
 }
 
 // tendThreads lets a VM whose monitor responds adjust its threads; see platform.Monitored.
