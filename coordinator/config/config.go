@@ -173,7 +173,7 @@ type VM struct {
 	CPU       string            `yaml:"cpu" default:"qemu64" doc:"QEMU CPU model; must exist on both hosts, so not 'host' unless they are alike. colod create, protect and import choose the best that both hosts have. With KVM, no VM gets tsc-deadline and invtsc: its timers would be late after a takeover."`
 	SMP       int               `yaml:"smp" default:"1" min:"1" max:"255" doc:"Number of virtual CPUs."`
 	Memory    Size              `yaml:"memory" required:"true" example:"256M" doc:"The VM's memory. Each host needs twice as much, plus 256 MiB."`
-	BootCD    bool              `yaml:"boot_cd" default:"false" doc:"Boot from the last of cdroms. Otherwise the VM boots from a CD only if no disk has a system."`
+	BootCD    bool              `yaml:"boot_cd" default:"false" doc:"Boot from the last of cdroms. Otherwise the VM boots from a CD only if no disk has a system, or under UEFI if no system has made a boot entry."`
 	Firmware  string            `yaml:"firmware" default:"bios" enum:"bios,uefi" encode:"set" doc:"Firmware that boots the VM. uefi needs the package ovmf (Fedora: edk2-ovmf) on all hosts. The VM's UEFI variables, such as its boot entries, follow it to the other host."`
 	NVRAM     string            `yaml:"nvram" default:"" encode:"set" doc:"File in which this host keeps the VM's UEFI variables. colod makes a missing one. Empty means a file in state_dir."`
 	Kernel    string            `yaml:"kernel" default:"" doc:"Kernel to boot directly; empty means that the VM boots from its disks."`

@@ -46,6 +46,7 @@ make_installer() {
 }
 
 has_booted() { [[ $(on b colod console "$1" --log | grep -aoE 'the [a-z]+ boots' | tail -n 1) == "the $2 boots" ]]; }
+has_installed() { [[ $(on b colod console web1 --log) == *'Restarting system'* ]]; }
 await_boot() { # VM WHAT
 	hosts_wait 300 "$1 has not booted the $2" has_booted "$1" "$2" || { run b "colod console $1 --log | tail -n 30"; exit 1; }
 	await "$1"
@@ -59,10 +60,11 @@ site_up
 if [[ $part != cloud ]]; then
 	make_installer "$home/installer.iso"
 	make_medium "$HOSTS_DIR/b/root/root/rescue.iso" 'the rescue boots'
-	for firmware in '' --uefi; do
+	for firmware in --uefi ''; do
 		step "an installer, and a rescue CD $firmware"
 		typed a create "1d; s/fw1/web1/; s/4G/512M $firmware/" # as in: colod create fw1 --cdrom installer.iso --disk 32G --memory 4G
-		await_boot web1 system
+		hosts_wait 300 "the installer does not end" has_installed
+		[[ -n $firmware ]] || await_boot web1 system # UEFI needs a boot entry for that, which this installer does not make
 		passes b 'colod set web1 grace=1s cdroms= --restart'
 		await_boot web1 system
 		typed b rescue
