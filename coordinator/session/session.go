@@ -312,9 +312,8 @@ func (s *Session) Waits() bool {
 		return false
 	}
 	st := r.Stats()
-	// Bytes that are not taken keep a primary waiting. A secondary waits if it has taken all, but not
-	// with its lock in the first copy: at its end it prepares its overlays, while the VM is paused.
-	return s.Lead.Load().IsAhead() || (st.Phase == relay.Copying && st.Primary || st.Phase == relay.Transferring) && st.Unread == st.Primary
+	// Bytes that are not taken keep a primary waiting. A secondary waits if it has taken all.
+	return s.Lead.Load().IsAhead() || (st.Phase == relay.Copying || st.Phase == relay.Transferring) && st.Unread == st.Primary
 }
 
 // Copying reports whether the guest's memory is still being copied.

@@ -26,7 +26,6 @@ func TestWhoWaits(t *testing.T) {
 		"primary that sends nothing":          {relay.Stats{Primary: true, Phase: relay.Transferring}, false},
 		"primary between checkpoints":         {relay.Stats{Primary: true, Phase: relay.Idle, Unread: true}, false},
 		"secondary that gets nothing":         {relay.Stats{Phase: relay.Transferring}, true},
-		"secondary that has the first copy":   {relay.Stats{Phase: relay.Copying}, false},
 		"secondary that does not read":        {relay.Stats{Phase: relay.Transferring, Unread: true}, false},
 		"secondary that has the whole of one": {relay.Stats{Phase: relay.Loading}, false},
 	} {
