@@ -49,7 +49,10 @@ install_system() {
 	for e in "${excluded[@]}"; do
 		options+=(--dpkgopt="path-exclude=$e")
 	done
-	# The initial file system holds what disks of virtio need.
+	# The initial file system holds what disks of virtio need. A cloud image has the driver for CDs there too: cloud-init
+	# looks for its data before other modules are loaded.
+	# shellcheck disable=SC2016 # expanded by that shell
+	[[ $kind != cloud ]] || options+=(--essential-hook='mkdir -p "$1/usr/share/initramfs-tools/modules.d"; echo sr_mod >"$1/usr/share/initramfs-tools/modules.d/cd"')
 	# shellcheck disable=SC2016 # expanded by that shell
 	mmdebstrap --mode=root --variant=minbase --include="$(tr ' ' , <<<"${packages[*]}")" "${options[@]}" --dpkgopt=force-unsafe-io \
 		--essential-hook='mkdir -p "$1/etc/initramfs-tools/conf.d"' \
