@@ -26,6 +26,7 @@ is_empty() {
 await_empty() { for n in a b; do hosts_wait 30 "something is left on $n" is_empty "$n" || { run "$n" "colod status; ls -l $images; ip -brief link"; exit 1; }; done; }
 primary() { ask a "status $1" "j['pairs'][0]['speaker']"; }
 # count_cards N: both QEMUs have that many.
+# shellcheck disable=SC2016 # expanded on the host
 count_cards() { for n in a b; do [[ $(on "$n" sh -c 'cat /proc/$(pgrep colod-web1)/cmdline' | grep -aoF ,id=nic | wc -l) == "$1" ]] || die "not $1 cards on $n"; done; }
 
 step "two hosts"
