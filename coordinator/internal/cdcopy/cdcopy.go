@@ -84,7 +84,7 @@ func (f *Fetcher) Begin(p *config.Pair, sizes []int64, dial Dial) (job func(cont
 }
 
 // fetch makes the file appear complete or not at all, and never replaces one. A size of 0 is any.
-func fetch(ctx context.Context, dial Dial, url, path string, size int64, progress *progress) error {
+func fetch(ctx context.Context, dial Dial, url, path string, size int64, count *progress) error {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return err
@@ -98,7 +98,7 @@ func fetch(ctx context.Context, dial Dial, url, path string, size int64, progres
 	if size = cmp.Or(size, answer.ContentLength); answer.StatusCode != http.StatusOK || answer.ContentLength != size || size <= 0 {
 		return fmt.Errorf("the other host does not serve it (%s, %d bytes)", answer.Status, answer.ContentLength)
 	}
-	progress.size.Store(size)
+	count.size.Store(size)
 	dir := filepath.Dir(path)
 	if err := atomicfile.MkdirAll(dir, 0o750); err != nil {
 		return err
@@ -114,7 +114,7 @@ func fetch(ctx context.Context, dial Dial, url, path string, size int64, progres
 		return err
 	}
 	defer part.Close()
-	if _, err := io.CopyN(io.MultiWriter(part, progress), answer.Body, size); err != nil {
+	if _, err := io.CopyN(io.MultiWriter(part, count), answer.Body, size); err != nil {
 		return err
 	}
 	if err := part.Sync(); err != nil {
