@@ -24,10 +24,26 @@ func (m *Machine) leaveSickHost(how string) {
 	switch {
 	case m.role == Secondary && (isProtected || m.state == Syncing):
 		m.peers.send(m.with, COLOBroken{Session: m.session, Reason: clip(how), Hung: true})
+	case m.role == Speaker && !isProtected && !strings.HasPrefix(how, wiretext.DiskTooSlow):
+		m.postponeCopy(how)
 	case m.role != Speaker, !isProtected, m.maint.on, m.handover.on, m.clock.now < m.choice.staysUntil:
 	case m.planner.beginSwitchover(Ask{Op: OpSwitchover}, m.with) == "":
 		m.choice.staysUntil = m.clock.now + sickMoveRest
 		m.planner.why = "host " + m.cfg.Self + " holds the VM back: " + how
+	}
+}
+
+// starvedRest is how long no copy begins after QEMU has lacked processors or memory. The judge repeats
+// its verdict sooner than that.
+const starvedRest = 20 * time.Second
+
+// postponeCopy leaves a starved QEMU to its guest. A copy runs in that process, and would take most of
+// what it gets. One that an operator has asked for goes on, because it is the guest's way to another host.
+func (m *Machine) postponeCopy(how string) {
+	m.choice.starvedUntil = m.clock.now + starvedRest
+	m.choice.starved = "host " + m.cfg.Self + " holds the VM back: " + how + "; a copy would slow it further. To copy it anyway, run colod protect VM"
+	if m.syncing.mayAbort() && !m.choice.asked && m.planner.step == planNone {
+		m.syncing.giveUp(m.choice.starved)
 	}
 }
 

@@ -1,6 +1,10 @@
 package pair
 
-import "time"
+import (
+	"time"
+
+	"colod/internal/util/wiretext"
+)
 
 // toSolo: the guest runs here alone.
 func (m *Machine) toSolo(reason string) {
@@ -79,7 +83,13 @@ func (m *Machine) stepSolo(ev Event) {
 
 // protectAgain begins a synchronisation if it is wanted and possible now.
 func (m *Machine) protectAgain() {
-	if m.autoProtects() && m.planner.step == planNone && m.cannotProtect() == "" {
+	switch {
+	case !m.autoProtects(), m.planner.step != planNone, m.cannotProtect() != "":
+	case m.clock.now < m.choice.starvedUntil:
+		m.reason = wiretext.NotProtected + m.choice.starved
+		m.sendStatus()
+		m.clock.set(timerRetry, m.choice.starvedUntil-m.clock.now)
+	default:
 		m.choice.begin(false)
 	}
 }

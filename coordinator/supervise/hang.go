@@ -104,13 +104,14 @@ func (j *HangJudge) Look(now time.Duration, v vitals) (reason string, by Blame) 
 	if v.Request != 0 || v.Waits {
 		j.strain.remote += step
 	}
-	if v.Copying && !v.IsSecondary { // the new secondary gets the time to show its own health
-		j.strain = strain{}
-	} else if v.usage.span != 0 {
+	if v.usage.span != 0 {
 		j.strain.addUsage(v.usage)
 	}
+	if v.Copying && !v.IsSecondary { // the copy loads the disk, and the new secondary gets the time to show its own health
+		j.strain.disk, j.strain.owed = 0, 0
+	}
 	reason, by = j.judgeWaits(step, v)
-	if sickness := j.strain.explainSickness(v.IsSecondary); by == Nothing && sickness != "" && !v.KeepSlow {
+	if sickness := j.strain.explainSickness(v.IsSecondary || v.Copying); by == Nothing && sickness != "" && !v.KeepSlow {
 		return sickness, thisHost
 	}
 	return reason, by

@@ -11,8 +11,8 @@ import (
 // strainLook is the interval at which a QEMU's usage is read.
 const strainLook = time.Second
 
-// How far a host may fall behind before it counts as sick. A secondary's limit is the shorter one. So
-// if both hosts are sick, the VM stays where it is.
+// How far a host may fall behind before it counts as sick. A secondary and a copy have the shorter
+// limit. So if both hosts are sick, the VM stays where it is.
 const (
 	secondaryStrain = 8 * time.Second
 	primaryStrain   = 20 * time.Second
@@ -71,9 +71,9 @@ func (s *strain) addUsage(u usage) {
 }
 
 // explainSickness returns which part of this host holds the VM back, or "".
-func (s *strain) explainSickness(isSecondary bool) string {
+func (s *strain) explainSickness(isDispensable bool) string {
 	limit := primaryStrain
-	if isSecondary {
+	if isDispensable {
 		limit = secondaryStrain
 	}
 	switch {
@@ -82,7 +82,7 @@ func (s *strain) explainSickness(isSecondary bool) string {
 	case s.memory >= limit:
 		return "its memory " + wiretext.TooSlow + ": QEMU waits for pages from the swap space"
 	case s.disk >= diskflow.MostLag:
-		return "its disk " + wiretext.TooSlow + ": the VM waits for it far longer than for a healthy one"
+		return wiretext.DiskTooSlow + ": the VM waits for it far longer than for a healthy one"
 	}
 	return ""
 }

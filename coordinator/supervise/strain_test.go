@@ -17,6 +17,8 @@ func TestSickHost(t *testing.T) {
 	}{
 		"a starved secondary":            {starved, Awaits{IsSecondary: true}, "processor", 9},
 		"a starved primary":              {starved, Awaits{}, "processor", 22},
+		"one that is being copied":       {starved, Awaits{Copying: true}, "processor", 9},
+		"a dying disk during a copy":     {dying, Awaits{Copying: true}, "", 0},
 		"one that is to be kept":         {starved, Awaits{IsSecondary: true, KeepSlow: true}, "", 0},
 		"a busy host":                    {usage{ran: 200 * ms, queued: 800 * ms}, Awaits{IsSecondary: true}, "", 0},
 		"an idle VM there":               {usage{ran: ms, queued: 300 * ms}, Awaits{IsSecondary: true}, "", 0},
