@@ -150,6 +150,7 @@ func (s *sickLab) measureUnprotected(t *testing.T, c sickCase) float64 {
 	rate := s.load.measureFor(t, 2*sickWindow).rate
 	fault(t, s.Lab, lab.Heal, "")
 	must.OK(t, s.AwaitState(t.Context(), "protected"))
+	s.load.measureFor(t, sickWindow) // an emulator translates the load's code first, as that of the measured VM had done
 	return rate
 }
 
