@@ -69,6 +69,21 @@ func TestEntryInOneFile(t *testing.T) {
 	}
 }
 
+// TestEntryWithoutSpare: a site whose files were written by hand gets a VM like those that it has.
+func TestEntryWithoutSpare(t *testing.T) {
+	t.Parallel()
+	need.QEMU(t)
+	p := newSpareSite(t)
+	entry := p.describeSecondPair(p.nodes["a"].node.Driver("g").Config().Network.Bridge, "")
+	if _, err := p.give("b", strings.Replace(entry, p.Addr["b"], "192.0.2.77:7420", 1), false); err == nil {
+		t.Error("a takes a VM whose other host is a stranger")
+	}
+	_, err := p.give("b", entry, false)
+	must.OK(t, err)
+	p.reload("b", entry+p.PairYAML)
+	p.awaitProtection("h", 0)
+}
+
 // TestNewEntryIsRefused: the other host says why, and gets nothing.
 func TestNewEntryIsRefused(t *testing.T) {
 	p := newSpareSite(t)

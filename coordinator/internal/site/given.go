@@ -87,8 +87,8 @@ func (c *Change) Give(node string, p *config.Pair) error {
 
 // checkWelcome returns why this host takes no entry that its file does not have.
 func (h *Host) checkWelcome(p *config.Pair) error {
-	if h.File.Spare.Bridge == "" {
-		return fmt.Errorf("it takes VMs only from its own colod.yaml: add the line \"spare: {bridge: %s}\" there, and restart colod", p.Network.Bridge)
+	if h.File.Spare.Bridge == "" && !h.isFamiliar(p) {
+		return fmt.Errorf("no VM of its colod.yaml has these hosts and bridges: add the line \"spare: {bridge: %s}\" there, and restart colod", p.Network.Bridge)
 	}
 	address := p.NodeOf(h.File.Node).Address
 	if address != h.File.Listen && !slices.ContainsFunc(h.File.Pairs, func(own config.Pair) bool { return own.NodeOf(h.File.Node).Address == address }) {
@@ -102,9 +102,26 @@ func (h *Host) checkWelcome(p *config.Pair) error {
 	return nil
 }
 
+// isFamiliar reports whether the VMs of the file have all hosts and bridges of an entry.
+func (h *Host) isFamiliar(p *config.Pair) bool {
+	var nodes []config.PairNode
+	var bridges []string
+	for i := range h.File.Pairs {
+		nodes, bridges = append(nodes, h.File.Pairs[i].Nodes...), append(bridges, h.File.Pairs[i].Bridges()...)
+	}
+	isStranger := func(n config.PairNode) bool {
+		return !slices.ContainsFunc(nodes, func(o config.PairNode) bool { return o.Name == n.Name && o.Address == n.Address })
+	}
+	isOtherBridge := func(name string) bool { return name != hardware.TestBridge && !slices.Contains(bridges, name) }
+	return !slices.ContainsFunc(p.Nodes, isStranger) && !slices.ContainsFunc(p.Bridges(), isOtherBridge)
+}
+
 // makeOwn holds an entry from the description to the rules for all that comes from other hosts.
 func (h *Host) makeOwn(p *config.Pair, others []*config.Pair) error {
 	spare := h.addAccepted()
+	if spare.Spare.Bridge == "" {
+		spare.Spare.QEMU, spare.Spare.Env = spare.OwnQEMU(), spare.OwnEnv()
+	}
 	spare.Pairs = nil // the program must not change with the file's first pair
 	return spare.MakeOwn(p, others...)
 }

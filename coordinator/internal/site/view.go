@@ -82,8 +82,8 @@ func (h *Host) inherit(d Description, name string, others []*config.Pair, v *Vie
 		return nil
 	}
 	_, gone := d.get(removed, h.File.Node, name)
-	// Only a spare takes guests that its file does not have. With other bridges or addresses it stays one.
-	fits := h.checkWelcome(p) == nil && (len(d.ListHosts(name)) > 1 || d.IsGiven(h.File.Node, name))
+	// Only a spare inherits guests. With other bridges or addresses it stays one.
+	fits := h.checkWelcome(p) == nil && (h.File.Spare.Bridge != "" && len(d.ListHosts(name)) > 1 || d.IsGiven(h.File.Node, name))
 	if source := h.findSource(d, name); !gone && (source == FromFile || source == "" && !fits) {
 		return nil
 	}
