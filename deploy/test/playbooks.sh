@@ -1,6 +1,6 @@
 #!/bin/bash
-# Runs the playbooks against hosts of deploy/test/hosts.sh, with a checked load on the
-# guest from its first minute to the uninstall:
+# Runs the playbooks against hosts of deploy/test/hosts.sh, with two guests, and a checked load on the
+# first from its first minute to the uninstall:
 #
 #   two     two nodes and colod-witness on a third machine: from nothing to a protected
 #           guest, no change at a second run, colod trial, rolling upgrade, switchover, new
@@ -65,13 +65,11 @@ site() {
 			contents "$n" | diff "$HOSTS_DIR/before-$n" - || die "check mode has changed host $n"
 		done
 	fi
-	if [[ -e $HOSTS_DIR/shared/guest1.qcow2 ]]; then
-		on a install -D -m 666 /srv/shared/guest1.qcow2 /var/lib/colod-images/guest1.qcow2
-	fi
-	step "site.yml: from nothing to a protected guest"
+	step "site.yml: from nothing to protected guests"
 	play site.yml
 	hosts_wait 120 "not protected" protected_by a b || die "$(status a)"
 	hosts_wait 120 "the guest does not answer" guest_answers
+	hosts_wait 120 "the second guest does not write" client curl -sf -m 10 -o /dev/null -X PUT -d WRITTEN-BY-OTHER1 http://192.0.2.12/files/disk/mark
 	load_start
 	[[ $half != 2 ]] || return 0
 	step "second run"
@@ -79,8 +77,10 @@ site() {
 	unchanged "the second run"
 	play site.yml --check
 	unchanged "check mode"
+	for n in a b; do on "$n" grep -qa WRITTEN-BY-OTHER1 /var/lib/colod-images/other1.img || die "host $n has lost what the second guest wrote"; done
 }
 uninstall() { # ARGS...
+	client curl -sf -m 30 -o /dev/null http://192.0.2.12/files/disk/mark || die "the second guest has lost its file"
 	step "uninstall"
 	refused colod_end_guests uninstall.yml
 	play uninstall.yml -e colod_end_guests=true "$@"
@@ -119,21 +119,24 @@ for n in "${machines[@]}"; do on "$n" apt-get -q update >"$HOSTS_DIR/apt.log"; d
 # The example inventory, and what is of this test.
 mkdir -p "$HOSTS_DIR/inv/group_vars"
 cp "$top/deploy/ansible/inventories/$2-nodes/hosts.yml" "$HOSTS_DIR/inv/"
+mkfs.ext4 -q "$HOSTS_DIR/other1.img" 32M >/dev/null
 cat >"$HOSTS_DIR/inv/group_vars/all.yml" <<END
 $(hosts_vars)
 colod_deb: $deb1
 colod_ca_dir: $HOSTS_DIR/ca
 colod_controller_program: $binary
 colod_settings: {heartbeat: {interval: 50ms, timeout: 3s}}
-colod_images: $(guest_images)
+colod_images: $(guest_images | sed "s|^.|&{src: $HOSTS_DIR/other1.img, dest: /var/lib/colod-images/other1.img}, |")
 colod_pairs:
 $(guest_pair guest1 192.0.2.10 2001:db8::10 vm0 52:54:00:12:34:56)
+$(GUEST_DISK=32M guest_pair other1 192.0.2.12 2001:db8::12 vm2 52:54:00:12:34:58)
 END
 
 two() {
 	"$top/deploy/witness.sh" 1.0.0 "$(go env GOARCH)" "$HOSTS_DIR/witness"
 	sed -i "s|colod_witness_program: [^ ]*|colod_witness_program: $HOSTS_DIR/witness|" "$HOSTS_DIR/inv/hosts.yml"
-	qemu-img create -q -f qcow2 "$HOSTS_DIR/shared/guest1.qcow2" 64M
+	qemu-img create -q -f qcow2 "$HOSTS_DIR/guest1.qcow2" 64M
+	sed -i "s|^colod_images: .|&{src: $HOSTS_DIR/guest1.qcow2, dest: /var/lib/colod-images/guest1.qcow2}, |" "$HOSTS_DIR/inv/group_vars/all.yml"
 	sed -i '/^  - name: guest1$/a\    disks: [{path: /var/lib/colod-images/guest1.qcow2, size: 64M}]' "$HOSTS_DIR/inv/group_vars/all.yml"
 	site
 	on m /usr/local/bin/colod-witness status | sed 's/^/   m: /'
@@ -195,7 +198,7 @@ change_two() {
 	refused colod_collect_dir collect-reports.yml
 	play collect-reports.yml -e "colod_collect_dir=$HOSTS_DIR/collected" -e colod_collect_since=2h
 	for n in a b; do
-		for f in status.json nodes.json events.jsonl audit.jsonl reports.jsonl reports.html colod.log; do
+		for f in status.json nodes.json events.jsonl audit.jsonl reports-{guest1,other1}.{jsonl,html} colod.log; do
 			[[ -e $HOSTS_DIR/collected/$n/$f ]] || die "$f of $n was not collected"
 		done
 		grep -q 'protected' "$HOSTS_DIR/collected/$n/events.jsonl" || die "the events of $n are empty"

@@ -1,6 +1,9 @@
 ---
 # Replaces the authorities of hosts and etcd, with all certificates, in three steps; connections continue. When it was
 # interrupted, run it again: it goes on where it was.
+- name: Leave a site of colod setup alone
+  ansible.builtin.import_playbook: origin.yml
+
 - name: Make the next authorities
   hosts: colod_nodes:colod_arbiter_members
   gather_facts: false

@@ -1,5 +1,8 @@
 ---
 # Replaces the certificates of all hosts and members of etcd now; connections continue. rotate-authority.yml replaces the authorities too.
+- name: Leave a site of colod setup alone
+  ansible.builtin.import_playbook: origin.yml
+
 - name: Replace the certificates of members
   hosts: colod_arbiter_members
   gather_facts: false

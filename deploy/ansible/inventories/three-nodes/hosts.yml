@@ -1,5 +1,5 @@
 ---
-# A VM on two hosts, a third that takes the secondary when one is lost, and etcd on all three.
+# Two VMs on two hosts, a third that takes the secondaries when one is lost, and etcd on all three.
 # The README.md of each role explains its variables.
 all:
   children:
@@ -30,5 +30,15 @@ all:
         network: {bridge: br0, tap: vm0, mac: "52:54:00:12:34:56"}
         vm:
           memory: 1G
-        disks: # put the image on the first host, for the user colod. The other host gets its copy from there
+        disks:
           - {path: /var/lib/colod-images/guest1.qcow2, format: qcow2, size: 20G}
+      - name: guest2
+        nodes: [b, a]
+        network: {bridge: br0, tap: vm1, mac: "52:54:00:12:34:57"}
+        vm:
+          memory: 1G
+        disks:
+          - {path: /var/lib/colod-images/guest2.qcow2, format: qcow2, size: 20G}
+    colod_images: # from the controller. A disk gets its first image once, and no later run touches it
+      - {src: /root/guest1.qcow2, dest: /var/lib/colod-images/guest1.qcow2}
+      - {src: /root/guest2.qcow2, dest: /var/lib/colod-images/guest2.qcow2}

@@ -11,6 +11,9 @@
 - name: Bring the VM files
   ansible.builtin.import_tasks: images.yml
 
+- name: Look for a bond
+  ansible.builtin.import_tasks: bond.yml
+
 - name: See whether the present configuration may hold passwords
   ansible.builtin.command:
     argv: [grep, -Eq, "^ *(- )?(command|args|env):", /etc/colod/colod.yaml]

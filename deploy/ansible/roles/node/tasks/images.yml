@@ -21,6 +21,17 @@
   check_mode: false
   when: colod_images | length > 0
 
+- name: See which disks exist
+  ansible.builtin.command:
+    argv: "{{ ['find'] + colod_disks + ['-maxdepth', '0'] }}"
+  vars:
+    colod_disks: "{{ colod_read | map(attribute='disks', default=[]) | flatten | map(attribute='path') | list }}"
+  register: colod_existing
+  changed_when: false
+  failed_when: false # some may not
+  check_mode: false
+  when: colod_images | length > 0 and colod_disks | length > 0
+
 - name: Copy VM files
   ansible.builtin.copy:
     src: "{{ item.src | realpath }}"
@@ -35,6 +46,18 @@
     colod_is_written: >-
       {{ colod_targets | intersect(colod_real.stdout_lines[colod_images | length:] + colod_writable.stdout_lines) | length > 0
       or colod_targets | select('search', '(?i)[.](qcow2?|raw)$') | list | length > 0 }}
+    # The first host of each VM whose replicated disk this is. colod gives the others their copies.
+    colod_firsts: >-
+      {%- set found = [] -%}
+      {%- for vm in colod_read -%}
+      {%- for disk in vm.disks | default([]) if disk.path == item.dest and disk.kind | default('replicated') == 'replicated' -%}
+      {%- set _ = found.append(vm.nodes | default([colod_node]) | first) -%}
+      {%- endfor -%}
+      {%- endfor -%}
+      {{ found }}
+    colod_anywhere: "{{ ansible_play_hosts | map('extract', hostvars) | map(attribute='colod_existing.stdout_lines', default=[]) | flatten }}"
+  # A host that was installed anew, or that has lost the file, must get the VM's data and not its first image.
+  when: colod_firsts == [] or (colod_node in colod_firsts and item.dest not in colod_anywhere and colod_lost | default([]) == [])
   loop: "{{ colod_images }}"
   loop_control:
     label: "{{ item.dest }}"
