@@ -15,6 +15,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/trial"
 	"colod/internal/identity/lineage"
+	"colod/internal/site/witnessmove"
 )
 
 var errNoEtcd = errors.New("the witness of this host is not etcd")
@@ -41,6 +42,13 @@ func (n *Node) AnswerWitness(ctx context.Context, move *witness.Move) (witness.R
 		return witness.Report{}, errNoEtcd
 	}
 	if move == nil {
+		return n.reportRecords(a)
+	}
+	if move.Endpoint != "" {
+		if err := a.Relocate(ctx, move.Endpoint, func(from, to string) error { return witnessmove.Save(n.cfg.StateDir, from, to) }); err != nil {
+			return witness.Report{}, err
+		}
+		n.log.Info().Str("endpoint", move.Endpoint).Msg("the witness has a new address")
 		return n.reportRecords(a)
 	}
 	c, err := a.Inspect(ctx)
@@ -71,7 +79,7 @@ func (n *Node) AnswerWitness(ctx context.Context, move *witness.Move) (witness.R
 // reportRecords collects the newest records: of this run of colod, and of pairs that have had no
 // driver or no answer in it.
 func (n *Node) reportRecords(a *etcd.Arbiter) (witness.Report, error) {
-	report := witness.Report{Arbiter: a.ID(), Peers: n.peers()}
+	report := witness.Report{Arbiter: a.ID(), Peers: n.peers(), Follows: true}
 	saved, err := driver.ListSavedRecords(n.cfg.StateDir)
 	if err != nil {
 		return report, err

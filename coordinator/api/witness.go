@@ -9,6 +9,8 @@ import (
 type WitnessRequest struct {
 	// Force continues without nodes that do not answer, and against records that contradict.
 	Force bool `json:"force,omitempty"`
+	// Endpoint is the witness's new address, if it has one.
+	Endpoint string `json:"endpoint,omitempty"`
 }
 
 // WitnessAnswer is the result of a WitnessRequest.

@@ -12,6 +12,7 @@ import (
 	"colod/coordinator/driver"
 	"colod/coordinator/placement"
 	"colod/internal/divergence/report"
+	"colod/internal/site/witnessmove"
 	"colod/internal/sys/diskspace"
 )
 
@@ -21,7 +22,7 @@ func (s *Server) makeShare() api.Overview {
 	o := s.shareStatus(&st)
 	o.Hosts[0].Storage = s.cache.storage.get(overviewAge, overviewWait, s.listStorage)
 	o.Hosts[0].Page = s.remote.describeURL(s.cfg)
-	if e := s.cfg.Arbiter.Etcd; e != nil {
+	if e := witnessmove.Follow(s.cfg).Arbiter.Etcd; e != nil {
 		o.Witness = e.Endpoints
 	}
 	for i := range o.Guests {

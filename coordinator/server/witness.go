@@ -47,8 +47,13 @@ func (s *Server) acceptWitness(w http.ResponseWriter, r *http.Request) {
 		s.audit.Write(begun)
 	}
 	err := s.audited(e, func(e *api.AuditEntry) (err error) {
-		a, err = s.node.AcceptWitness(ctx, witnessSite{s, e.Who}, req.Force)
-		e.Args = map[string]any{"force": req.Force, "identity": a.Identity, "moved": a.Moved, "missing": a.Missing}
+		if req.Endpoint != "" {
+			err = witness.Relocate(ctx, witnessSite{s, e.Who}, s.cfg.Node, req.Endpoint)
+		}
+		if err == nil {
+			a, err = s.node.AcceptWitness(ctx, witnessSite{s, e.Who}, req.Force)
+		}
+		e.Args = map[string]any{"force": req.Force, "endpoint": req.Endpoint, "identity": a.Identity, "moved": a.Moved, "missing": a.Missing}
 		return err
 	})
 	switch {
@@ -77,7 +82,7 @@ func (s *Server) answerWitness(w http.ResponseWriter, r *http.Request) {
 	if move == nil {
 		err = answer(nil)
 	} else {
-		err = s.audited(api.AuditEntry{What: "accept witness", Who: caller(r), Args: map[string]any{"force": move.Force, "identity": move.To}}, answer)
+		err = s.audited(api.AuditEntry{What: "accept witness", Who: caller(r), Args: map[string]any{"force": move.Force, "identity": move.To, "endpoint": move.Endpoint}}, answer)
 	}
 	if err != nil {
 		refuse(w, http.StatusConflict, err.Error())

@@ -2,6 +2,7 @@
 package siteconfig
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/internal/site"
+	"colod/internal/site/witnessmove"
 )
 
 // Load returns what the daemon of this host runs with the file, also one that waits for its first pair.
@@ -104,6 +106,10 @@ func FormatFile(path string) (text []byte, changed []string, err error) {
 	}
 	if v.Problems[""] == nil && !reflect.DeepEqual(v.Config.Notify, file.Notify) {
 		text, changed = config.ReplaceNotify(text, &v.Config.Notify), append(changed, "notify")
+	}
+	if moved := witnessmove.Follow(file); moved != file {
+		text = bytes.ReplaceAll(text, []byte(file.Arbiter.Etcd.Endpoints[0]), []byte(moved.Arbiter.Etcd.Endpoints[0]))
+		changed = append(changed, "arbiter")
 	}
 	if _, err := config.Parse(path, text); err != nil && len(changed) > 0 {
 		return nil, nil, err

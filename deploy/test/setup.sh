@@ -102,6 +102,21 @@ sed 's/^/   a: /' "$HOSTS_DIR/a.out"
 echo "   it took $((SECONDS - began)) s"
 same "colod setup over ssh"
 
+step "playbooks that would replace it refuse"
+mkdir "$HOSTS_DIR/inv"
+{ sed "s|^    colod_ca_dir: .*|    colod_ca_dir: $HOSTS_DIR/ca|" "$top/deploy/ansible/inventories/two-nodes/hosts.yml"; hosts_vars | sed 's/^/    /'; } >"$HOSTS_DIR/inv/hosts.yml"
+for playbook in rotate-certificates rotate-authority; do
+	! hosts_play "$top/deploy/ansible" playbooks/$playbook.yml 2>/dev/null || die "$playbook.yml was accepted"
+	grep -q 'colod setup has made' "$HOSTS_DIR/play.log" || die "$(cat "$HOSTS_DIR/play.log")"
+	unchanged $playbook.yml
+done
+
+step "Debian's etcd gets another address"
+on m ip address add 198.51.100.34/24 dev repl0
+passes a 'colod setup --witness --witness-ssh m --witness-address 198.51.100.34'
+passes b 'colod set copy_rate=50M'
+on m ip address del 198.51.100.34/24 dev repl0
+
 step "with colod-witness"
 fresh
 on m apt-get -q -y purge etcd-server >"$HOSTS_DIR/m.log" 2>&1
@@ -147,4 +162,19 @@ on a systemctl reload colod
 adaptive() { on a colod status web1 --json | tr -d ' \n' | grep '"mode":"adaptive' | grep -q '"state":"protected"'; }
 hosts_wait 300 "the guest is not protected in its new mode" adaptive
 [[ $(daemons) == "$running" ]] || die "a reload has restarted a daemon"
+
+step "the witness gets another address"
+generation=$(ask a "status web1" "j['pairs'][0]['generation']")
+on m sh -c 'ip address del 198.51.100.3/24 dev repl0; ip address add 198.51.100.33/24 dev repl0'
+type_ b "$(recipe witness-address)" >"$HOSTS_DIR/a.out" 2>&1 &
+first=$!
+hosts_wait 60 "no line for a new address" line witness >/dev/null
+witness setup "$(line witness | head -1 | cut -d' ' -f3)" --address 198.51.100.33 | sed 's/^/   m: /'
+wait $first || { cat "$HOSTS_DIR/a.out" >&2; die "a new address"; }
+holds a "status web1" "j['pairs'][0]['generation'] == $generation" || die "the guest has lost its protection"
+passes a 'colod migrate web1'
+[[ $(daemons) == "$running" ]] || die "a daemon was restarted for the address"
+passes b 'colod config save; colod reload; grep 198.51.100.33 /etc/colod/colod.yaml'
+passes a 'systemctl restart colod; colod cert renew'
+await web1
 step "done"

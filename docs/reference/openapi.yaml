@@ -4119,3 +4119,4 @@ components:
       description: "WitnessRequest asks that all nodes use the etcd which answers at their endpoints now."
       properties:
         force: {type: boolean, description: "Force continues without nodes that do not answer, and against records that contradict."}
+        endpoint: {type: string, description: "Endpoint is the witness's new address, if it has one."}

@@ -14,6 +14,7 @@ import (
 	"colod/internal/admin/renewal"
 	"colod/internal/admin/setup"
 	"colod/internal/certs"
+	"colod/internal/site/witnessmove"
 	"colod/internal/util/termsafe"
 )
 
@@ -39,6 +40,7 @@ alone. The exit status is 1 if a renewal has failed, or if a machine has not ans
 			if h.Config, err = config.LoadToExtend(file); err != nil {
 				return err
 			}
+			h.Config = witnessmove.Follow(h.Config)
 			if h.CADir == "" {
 				if h.CADir, err = setup.FindCADir(); err != nil {
 					return err

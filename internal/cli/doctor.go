@@ -9,6 +9,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/siteconfig"
 	"colod/internal/admin/doctor"
+	"colod/internal/site/witnessmove"
 	"colod/internal/util/termsafe"
 )
 
@@ -36,7 +37,7 @@ VM: that is a note, and the exit status is 0.`,
 				if err != nil {
 					return usageError(err)
 				}
-				opt.Config = cfg
+				opt.Config = witnessmove.Follow(cfg)
 			}
 			found := doctor.Run(cmd.Context(), opt)
 			healthy := doctor.Healthy(found)

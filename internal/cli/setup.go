@@ -82,6 +82,7 @@ With --json, setup prints an object with the lines to type, and one with the res
 	f.StringVar(&w.HostSSH, "ssh", "", "set up the second host over ssh, as root: its name for ssh")
 	f.StringVar(&w.WitnessSSH, "witness-ssh", "", "set up the witness over ssh, as root: its name for ssh")
 	f.StringVar(&w.WitnessProgram, "witness-program", "", "with --witness-ssh: file of colod-witness for that machine's processor; else it needs Debian's etcd-server")
+	f.StringVar(&w.WitnessAddress, "witness-address", "", "with --witness: its new IP address, which all hosts get")
 	f.BoolVar(&w.RenewWitness, "witness", false, "set up only the witness: replace a lost one, or renew its certificate")
 	f.StringSliceVar(&w.Etcd, "etcd", nil, "use this running etcd in place of a witness: https://ADDRESS:PORT, several with commas")
 	f.StringVar(&w.EtcdCA, "etcd-ca", "", "with --etcd: certificate of its authority")

@@ -32,10 +32,11 @@ func (c *cli) acceptWitnessCommand() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "accept",
-		Short: "Make all hosts use the new, empty witness at the same address",
+		Short: "Make all hosts use a new, empty witness, or its new address",
 		Long: `Accept makes all hosts give up a witness that was lost, and writes what they know to the new, empty
 one. Nothing is restarted: VMs stay protected, and those that were shut down stay so.
-colod setup --witness does this too.
+With --endpoint, they first follow it, or the old one, to another address.
+colod setup --witness does both too.
 
 Run it on any host. Run it again if it was interrupted, and when a host returns that was off.
 It changes nothing if the hosts already use this witness.
@@ -58,13 +59,14 @@ is off or lost, add --force.`,
 				c.printJSON(answer)
 				return nil
 			}
-			for _, line := range daemon.DescribeWitness(answer) {
+			for _, line := range daemon.DescribeWitness(req, answer) {
 				fmt.Fprintln(c.out, termsafe.Line(line))
 			}
 			return nil
 		},
 	}
 	c.socketFlag(cmd)
+	cmd.Flags().StringVar(&req.Endpoint, "endpoint", "", "the witness's new address, as https://ADDRESS:PORT")
 	cmd.Flags().BoolVar(&req.Force, "force", false, "continue without hosts that are off or lost")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "with --force: do not ask")
 	return cmd

@@ -1,6 +1,7 @@
 package etcd
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -37,7 +38,7 @@ const (
 // and not in a balancer.
 type endpoint struct {
 	index  int
-	url    string
+	place  *place
 	client *clientv3.Client
 	kv     clientv3.KV
 }
@@ -84,15 +85,10 @@ func newEndpoint(ctx context.Context, index int, url string, cfg Config, files *
 		// The connection goes where the configuration says, whatever the environment's proxies are.
 		grpc.WithNoProxy(),
 	}
-	if cfg.Dial != nil {
-		opts = append(opts, grpc.WithContextDialer(cfg.Dial))
-	} else {
-		opts = append(opts, grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
-			return (&net.Dialer{}).DialContext(ctx, "tcp", addr)
-		}))
-	}
+	at := &place{url: url, dial: cfg.Dial}
+	opts = append(opts, grpc.WithContextDialer(at.connect))
 	if files != nil {
-		opts = append(opts, grpc.WithTransportCredentials(newCredentials(files, cfg.TLS.ServerName)))
+		opts = append(opts, grpc.WithTransportCredentials(newCredentials(files, cfg.TLS.ServerName, at)))
 	}
 	client, err := clientv3.New(clientv3.Config{
 		Endpoints: []string{url}, Context: ctx, Logger: log, DialOptions: opts,
@@ -107,7 +103,7 @@ func newEndpoint(ctx context.Context, index int, url string, cfg Config, files *
 	// Not client.KV, which waits for a broken connection instead of telling what is wrong with it.
 	kv := clientv3.NewKVFromKVClient(pb.NewKVClient(client.ActiveConnection()), nil)
 	client.ActiveConnection().Connect()
-	return &endpoint{index: index, url: url, client: client, kv: kv}, nil
+	return &endpoint{index: index, place: at, client: client, kv: kv}, nil
 }
 
 // freshTLS reads the files of the connection at each handshake, so that neither a new certificate nor a new authority needs a
@@ -116,10 +112,11 @@ type freshTLS struct {
 	credentials.TransportCredentials // of what the files held at the start
 	files                            *certs.Files
 	name                             string // in the certificate of every member; "" is the endpoint's host
+	place                            *place
 }
 
-func newCredentials(files *certs.Files, name string) credentials.TransportCredentials {
-	f := freshTLS{files: files, name: name}
+func newCredentials(files *certs.Files, name string, at *place) credentials.TransportCredentials {
+	f := freshTLS{files: files, name: name, place: at}
 	f.TransportCredentials = f.present()
 	return f
 }
@@ -134,12 +131,9 @@ func (f freshTLS) present() credentials.TransportCredentials {
 	})
 }
 
-func (f freshTLS) ClientHandshake(ctx context.Context, authority string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (f freshTLS) ClientHandshake(ctx context.Context, _ string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	_, _ = f.files.Reload() // if the new ones cannot be used, the old ones are; explain tells why
-	if f.name != "" {       // one name in the certificate, whatever the endpoint's host is; clientv3 sees to the host only
-		authority = f.name
-	}
-	return f.present().ClientHandshake(ctx, authority, conn)
+	return f.present().ClientHandshake(ctx, cmp.Or(f.name, f.place.getHost()), conn)
 }
 
 func (f freshTLS) Clone() credentials.TransportCredentials {
@@ -160,7 +154,7 @@ func (e *endpoint) wake() {
 
 func (e *endpoint) close() error {
 	if err := e.client.Close(); err != nil && !errors.Is(err, context.Canceled) {
-		return fmt.Errorf("close connection to %s: %w", e.url, err)
+		return fmt.Errorf("close connection to %s: %w", e.place.getURL(), err)
 	}
 	return nil
 }

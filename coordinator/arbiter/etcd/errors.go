@@ -122,7 +122,7 @@ func (a *Arbiter) failure(failures []error, cause error) error {
 	e := &Error{ended: cause}
 	for i, err := range failures {
 		if err != nil {
-			e.Endpoints = append(e.Endpoints, a.explain(a.endpoints[i].url, err))
+			e.Endpoints = append(e.Endpoints, a.explain(a.endpoints[i].place.getURL(), err))
 		}
 	}
 	return e

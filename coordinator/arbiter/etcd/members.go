@@ -25,7 +25,7 @@ import (
 func (a *Arbiter) Parts() []arbiter.Part {
 	var parts []arbiter.Part
 	for _, e := range a.endpoints {
-		parts = append(parts, arbiter.Part{Name: e.host(), Check: func(ctx context.Context) error { return a.checkMember(ctx, e) }})
+		parts = append(parts, arbiter.Part{Name: e.place.getHost(), Check: func(ctx context.Context) error { return a.checkMember(ctx, e) }})
 	}
 	if a.files != nil {
 		parts = append(parts, arbiter.Part{Name: "certificate", Check: a.checkCertificate})
@@ -34,12 +34,6 @@ func (a *Arbiter) Parts() []arbiter.Part {
 		parts = append(parts, arbiter.Part{Name: "identity", Check: func(context.Context) error { return a.keep() }})
 	}
 	return parts
-}
-
-// host is the endpoint's host and port.
-func (e *endpoint) host() string {
-	_, host, _ := strings.Cut(e.url, "://")
-	return strings.TrimSuffix(host, "/")
 }
 
 // CertificateEnds implements arbiter.Certified.
@@ -84,7 +78,7 @@ func (a *Arbiter) checkMember(ctx context.Context, e *endpoint) error {
 	if errors.As(err, &known) {
 		return known
 	}
-	ep := a.explain(e.url, err)
+	ep := a.explain(e.place.getURL(), err)
 	if now := a.moved(ctx, e); now != nil && !errors.As(err, new(*OtherClusterError)) {
 		ep.Cure = "no member of the cluster has this address: correct the endpoints, the members are " + strings.Join(now, ", ")
 	}
@@ -92,7 +86,7 @@ func (a *Arbiter) checkMember(ctx context.Context, e *endpoint) error {
 }
 
 func (a *Arbiter) meet(ctx context.Context, e *endpoint) error {
-	fresh, err := newEndpoint(ctx, e.index, e.url, a.cfg, a.files, &a.number, zap.NewNop())
+	fresh, err := newEndpoint(ctx, e.index, e.place.getURL(), a.cfg, a.files, &a.number, zap.NewNop())
 	if err != nil {
 		return err
 	}
@@ -113,10 +107,10 @@ func (a *Arbiter) meet(ctx context.Context, e *endpoint) error {
 	if info, ok := p.AuthInfo.(credentials.TLSInfo); ok && len(info.State.PeerCertificates) > 0 {
 		leaf := info.State.PeerCertificates[0]
 		a.mu.Lock()
-		a.ends[e.host()] = leaf.NotAfter
+		a.ends[e.place.getHost()] = leaf.NotAfter
 		a.mu.Unlock()
 		if end := certs.EndsSoon(leaf); end != "" {
-			return &EndpointError{Endpoint: e.url, Cause: certs.ExpiryError{Err: errors.New("its certificate " + end)}, Cure: "renew it with colod cert renew; etcd reads its files again at each connection"}
+			return &EndpointError{Endpoint: e.place.getURL(), Cause: certs.ExpiryError{Err: errors.New("its certificate " + end)}, Cure: "renew it with colod cert renew; etcd reads its files again at each connection"}
 		}
 	}
 	return nil
@@ -133,7 +127,7 @@ func (a *Arbiter) moved(ctx context.Context, e *endpoint) []string {
 			continue
 		}
 		// Endpoints may be written with names where the members tell addresses: then nothing can be said.
-		if slices.ContainsFunc(urls, func(u string) bool { return sameHost(u, e.url) }) || !slices.ContainsFunc(urls, func(u string) bool { return sameHost(u, o.url) }) {
+		if slices.ContainsFunc(urls, func(u string) bool { return sameHost(u, e.place.getURL()) }) || !slices.ContainsFunc(urls, func(u string) bool { return sameHost(u, o.place.getURL()) }) {
 			return nil
 		}
 		return urls

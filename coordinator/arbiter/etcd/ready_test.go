@@ -79,7 +79,7 @@ func TestReadyChangesNothing(t *testing.T) {
 	if _, err := kv.Compact(within(t, longEnough), revision(t, a), clientv3.WithCompactPhysical()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := kv.Defragment(within(t, longEnough), a.endpoints[0].url); err != nil {
+	if _, err := kv.Defragment(within(t, longEnough), a.endpoints[0].place.getURL()); err != nil {
 		t.Fatal(err)
 	}
 	becomes(t, "compacted", ready(a, "p"), "")
@@ -97,7 +97,7 @@ func TestNotReady(t *testing.T) {
 	})
 	becomes(t, "root", root.Check, "")
 	e := root.endpoints[0]
-	st, err := e.client.Status(within(t, longEnough), e.url)
+	st, err := e.client.Status(within(t, longEnough), e.place.getURL())
 	must.OK(t, err)
 	alarm := func(kind pb.AlarmType, action pb.AlarmRequest_AlarmAction) {
 		t.Helper()

@@ -49,9 +49,13 @@ func (c *Candidate) Close() error { return c.probe.Close() }
 
 // Inspect connects to the cluster to which more than half of the endpoints belong. It changes nothing.
 func (a *Arbiter) Inspect(ctx context.Context) (*Candidate, error) {
+	return a.inspect(ctx, a.listURLs())
+}
+
+func (a *Arbiter) inspect(ctx context.Context, urls []string) (*Candidate, error) {
 	const op = "inspect etcd"
 	cfg := a.cfg
-	cfg.Kept = ""
+	cfg.Kept, cfg.Endpoints = "", urls
 	probe, err := connect(ctx, cfg, a.files)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", op, err)
@@ -101,7 +105,7 @@ func (c *Candidate) commit(ctx context.Context, writes []clientv3.Op) error {
 		clientv3.Compare(clientv3.ModRevision(a.inheritanceKey()), "=", c.revision),
 	).Then(append(writes, reads...)...).Else(reads...).Commit()
 	if err != nil {
-		e := a.explain(c.at.url, err)
+		e := a.explain(c.at.place.getURL(), err)
 		return &e
 	}
 	if len(res.Responses) < len(reads) {

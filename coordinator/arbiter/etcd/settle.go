@@ -95,7 +95,7 @@ func (a *Arbiter) survey(ctx context.Context) *survey {
 			answers <- answer{e, id, err}
 		}()
 	}
-	s := &survey{ids: make([]identity, len(a.endpoints)), errs: make([]error, len(a.endpoints)), members: make([][]string, len(a.endpoints)), urls: a.cfg.Endpoints}
+	s := &survey{ids: make([]identity, len(a.endpoints)), errs: make([]error, len(a.endpoints)), members: make([][]string, len(a.endpoints)), urls: a.listURLs()}
 	for i := range s.errs {
 		s.errs[i] = context.DeadlineExceeded
 	}

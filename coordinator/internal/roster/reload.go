@@ -19,6 +19,7 @@ import (
 	"colod/coordinator/internal/site"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
+	"colod/internal/site/witnessmove"
 	"colod/qmp"
 )
 
@@ -190,6 +191,9 @@ func (r *Roster) reloadNode(v *site.View) (changes []api.ConfigChange) {
 	}
 	next.Notify, next.Backup, next.API.Listen, next.Warnings = file.Notify, file.Backup, file.API.Listen, file.Warnings
 	next.Accept, next.CopyRate = file.Accept, file.CopyRate
+	if !reflect.DeepEqual(next.Arbiter, file.Arbiter) && reflect.DeepEqual(witnessmove.Follow(&next).Arbiter, witnessmove.Follow(file).Arbiter) {
+		next.Arbiter = file.Arbiter // the file has caught up with the witness's address
+	}
 	r.applied.Store(&next)
 	written, err := v.WriteFiles()
 	if err != nil {

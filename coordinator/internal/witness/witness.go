@@ -22,13 +22,15 @@ type Report struct {
 	Records []arbiter.Record `json:"records"` // the newest one of each pair
 	Alone   []string         `json:"alone"`   // pairs whose guest runs there unprotected
 	Peers   []string         `json:"peers"`   // the other nodes that it knows
+	Follows bool             `json:"follows"` // it knows Move.Endpoint
 	Learned []string         `json:"-"`       // pairs whose record it has read in this run of colod; for CheckMove
 }
 
-// Move asks a node to use the etcd with an identity.
+// Move asks a node to use the etcd with an identity, or else the one at an endpoint.
 type Move struct {
-	To    string `json:"to"`
-	Force bool   `json:"force,omitempty"`
+	To       string `json:"to"`
+	Force    bool   `json:"force,omitempty"`
+	Endpoint string `json:"endpoint,omitempty"`
 }
 
 // Site reaches the nodes, also this one.
@@ -81,6 +83,20 @@ func Accept(ctx context.Context, site Site, self string, c *etcd.Candidate, forc
 	answer.Missing = slices.AppendSeq([]string{}, maps.Keys(s.missing))
 	slices.Sort(answer.Missing)
 	return answer, err
+}
+
+// Relocate gives the nodes that answer the witness's new address. It changes no identity, so it is safe in any order.
+func Relocate(ctx context.Context, site Site, self, endpoint string) error {
+	s, err := askAll(ctx, site, self)
+	if err != nil {
+		return err
+	}
+	for _, name := range s.listNodes() {
+		if !s.reports[name].Follows {
+			return fmt.Errorf("host %s: %w. Upgrade colod there first", name, ErrTooOld)
+		}
+	}
+	return s.moveAll(ctx, site, s.listNodes(), Move{Endpoint: endpoint})
 }
 
 // askAll asks this node, and every node that an answer names.

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"colod/internal/util/atomicfile"
+	"colod/internal/util/lazyre"
 )
 
 // Config is colod's configuration on each host.
@@ -120,12 +121,20 @@ func Conflict(root string, files []File) error {
 			return err
 		case bytes.Equal(old, f.Data):
 			ours[dir] = true
+		case f.Path == etcdSettings && ours[filepath.Join(root, etcdFiles)] && hasSameButAddress(old, f.Data):
 		case !(f.Renewed && ours[dir]) && !empty(old):
 			return fmt.Errorf("%s belongs to another setup, and nothing was changed; move it away if it is no longer used", path)
 		}
 	}
 	return nil
 }
+
+// hasSameButAddress compares two texts of etcd's settings.
+func hasSameButAddress(a, b []byte) bool {
+	return bytes.Equal(clientURL().ReplaceAll(a, nil), clientURL().ReplaceAll(b, nil))
+}
+
+var clientURL = lazyre.New(`(?m)_CLIENT_URLS=https://[^,\s]*$`)
 
 // Write writes all files below root, or none. It replaces no file of another setup.
 func Write(root string, files []File) (err error) {

@@ -15,6 +15,7 @@ import (
 	"colod/internal/admin/daemon"
 	"colod/internal/admin/exitcode"
 	"colod/internal/admin/setup"
+	"colod/internal/site/witnessmove"
 	"colod/internal/sys/bond"
 )
 
@@ -99,6 +100,9 @@ func (w *Wizard) checkEtcdOptions() error {
 }
 
 func (w *Wizard) checkWitnessOptions() error {
+	if w.WitnessAddress != "" && (!w.RenewWitness || net.ParseIP(w.WitnessAddress) == nil) {
+		return errors.New("--witness-address takes the witness's new IP address, and needs --witness")
+	}
 	if w.WitnessProgram == "" {
 		return nil
 	}
@@ -116,6 +120,7 @@ func (w *Wizard) resumeFirstHost(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	cfg = witnessmove.Follow(cfg)
 	w.configured = cfg
 	here := fmt.Sprintf("this host is configured already (%s, as %s), and colod setup replaces no configuration", setup.Config, cfg.Node)
 	if cl, err := w.Daemon.FetchCluster(ctx); err == nil && !w.AddHost && !w.RenewWitness && !w.Share {
@@ -183,7 +188,7 @@ func (w *Wizard) renewWitness(ctx context.Context, cluster *setup.Cluster, n set
 		dir, _ := w.findCADir()
 		return fmt.Errorf("the witness's certificate is not from an authority in %s; name its place with --ca-dir, or renew it where it was made", dir)
 	}
-	if len(endpoints) == 1 {
+	if w.witnessAddress = w.WitnessAddress; len(endpoints) == 1 && w.WitnessAddress == "" {
 		if u, err := url.Parse(endpoints[0]); err == nil && net.ParseIP(u.Hostname()) != nil {
 			w.witnessAddress = u.Hostname()
 		}

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"colod/coordinator/api"
 	"colod/internal/admin/exitcode"
 	"colod/internal/admin/setup"
 )
@@ -106,12 +107,14 @@ func (w *Wizard) awaitMachines(ctx context.Context, cluster *setup.Cluster, n se
 	return w.finish(ctx, n.Name, other)
 }
 
-// reportRenewal reports a witness with a new certificate, if it has the address that the hosts use.
+// reportRenewal reports a witness with a new certificate, and gives the hosts its address if that is new.
 func (w *Wizard) reportRenewal(ctx context.Context, r setup.Request, endpoints []string) error {
+	var req api.WitnessRequest
 	if !slices.Contains(endpoints, r.Endpoint()) {
-		return fmt.Errorf("%s answers at %s, and the hosts use %s: correct arbiter.etcd.endpoints in %s on all hosts", r.Name, r.Endpoint(), strings.Join(endpoints, ", "), setup.Config)
+		w.printf("The hosts get the address %s in place of %s.", r.Endpoint(), strings.Join(endpoints, ", "))
+		req.Endpoint = r.Endpoint()
 	}
-	if err := w.acceptWitness(ctx); err != nil {
+	if err := w.acceptWitness(ctx, req); err != nil {
 		return err
 	}
 	if w.PrintJSON != nil {
@@ -172,10 +175,14 @@ func (w *Wizard) sendCodes(ctx context.Context, stop context.CancelCauseFunc, se
 // formatWitnessArgs returns the arguments of colod-witness setup. In a cloud the witness does not
 // know the address by which the hosts reach it.
 func (w *Wizard) formatWitnessArgs(code setup.Code) string {
-	if w.witnessAddress == "" {
-		return code.String()
+	return code.String() + formatAddress(w.witnessAddress)
+}
+
+func formatAddress(address string) string {
+	if address == "" {
+		return ""
 	}
-	return code.String() + " --address " + w.witnessAddress
+	return " --address " + address
 }
 
 // showCode prints the line to type on the other machine.

@@ -31,8 +31,8 @@ func (w *Wizard) joinOverSSH(ctx context.Context, to string, code setup.Code) er
 	var in io.Reader = strings.NewReader(code.String() + "\n")
 	if code.Role == setup.Witness {
 		path := "/proc/self/exe"
-		if script = fmt.Sprintf(witnessScript, "colod", "--yes"); w.WitnessProgram != "" {
-			script, path = fmt.Sprintf(witnessScript, "colod-witness", strings.TrimPrefix(w.formatWitnessArgs(code), code.String())), w.WitnessProgram
+		if script = fmt.Sprintf(witnessScript, "colod", "--yes"+formatAddress(w.WitnessAddress)); w.WitnessProgram != "" {
+			script, path = fmt.Sprintf(witnessScript, "colod-witness", formatAddress(w.witnessAddress)), w.WitnessProgram
 		}
 		program, err := os.Open(path)
 		if err != nil {

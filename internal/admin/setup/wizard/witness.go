@@ -14,12 +14,13 @@ import (
 	"colod/coordinator/arbiter/etcd"
 	"colod/coordinator/config"
 	"colod/internal/admin/daemon"
+	"colod/internal/site/witnessmove"
 	"colod/internal/util/termsafe"
 )
 
 // repairWitness is the advice for a witness that colod cannot use.
 const repairWitness = `If the witness is switched off or unreachable, start it or repair its network.
-To replace a witness that colod setup made, run: colod setup --witness
+To replace a witness that colod setup made, or if it has another address, run: colod setup --witness
 Add --witness-ssh HOST and --witness-program FILE to do it over ssh.
 If the new witness is set up already, run: colod witness accept`
 
@@ -60,7 +61,7 @@ func checkWitnessIdentity(ctx context.Context, cfg *config.Config) error {
 	if id, err := kept.Read(); err != nil || id == "" { // only the daemon may create the file
 		return nil
 	}
-	e := cfg.Arbiter.Etcd
+	e := witnessmove.Follow(cfg).Arbiter.Etcd
 	// The arbiter retries until the deadline of ctx, which may be that of setup's codes.
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(e.Timeout.D(), etcd.DefaultTimeout))
 	defer cancel()
@@ -88,22 +89,24 @@ func addWitnessAdvice(err error) error {
 
 // acceptWitness makes the hosts use the witness that was just set up, and waits until colod here
 // can. One that only has a new certificate needs nothing. Without a daemon here there is nothing to do.
-func (w *Wizard) acceptWitness(ctx context.Context) error {
+func (w *Wizard) acceptWitness(ctx context.Context, req api.WitnessRequest) error {
 	accepted := false
 	for end := time.Now().Add(renewalWait); ; {
 		var refusal error
 		if !accepted {
 			var answer *api.WitnessAnswer
-			answer, refusal = w.Daemon.NewClient().AcceptWitness(ctx, api.WitnessRequest{})
-			if accepted = refusal == nil; accepted && len(answer.Moved) > 0 {
+			answer, refusal = w.Daemon.NewClient().AcceptWitness(ctx, req)
+			if accepted = refusal == nil; accepted && len(answer.Moved)+len(req.Endpoint) > 0 {
 				end = time.Now().Add(renewalWait)
-				for _, line := range daemon.DescribeWitness(answer) {
+				for _, line := range daemon.DescribeWitness(req, answer) {
 					w.printf("%s", termsafe.Line(line))
 				}
 			}
 		}
 		cl, err := w.Daemon.FetchCluster(ctx)
-		if err != nil {
+		if err != nil && req.Endpoint != "" {
+			return fmt.Errorf("%w; when colod runs, run: colod witness accept --endpoint %s", err, req.Endpoint)
+		} else if err != nil {
 			return ctx.Err()
 		}
 		starting := api.CodeOf(refusal) == api.CodeTemporary

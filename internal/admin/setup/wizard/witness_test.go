@@ -118,7 +118,7 @@ func TestAcceptWitness(t *testing.T) {
 				_ = json.NewEncoder(w).Encode(answer)
 			})
 			var shown strings.Builder
-			err := (&Wizard{Options: Options{Daemon: socket}, Out: &shown}).acceptWitness(t.Context())
+			err := (&Wizard{Options: Options{Daemon: socket}, Out: &shown}).acceptWitness(t.Context(), api.WitnessRequest{})
 			if (err != nil) != (c.failed != "") || err != nil && !strings.Contains(err.Error(), c.failed) || strings.TrimSpace(shown.String()) != c.shown {
 				t.Errorf("%v, %q", err, &shown)
 			}

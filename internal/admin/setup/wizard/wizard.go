@@ -36,6 +36,7 @@ type Options struct {
 	Share                 bool          // only copy the authorities to a connected host
 
 	HostSSH, WitnessSSH string // machines to set up over ssh
+	WitnessAddress      string // with RenewWitness: the one that it has now
 	WitnessProgram      string // file of colod-witness to copy to WitnessSSH
 	RenewWitness        bool   // only give the witness a new certificate, or replace it
 
