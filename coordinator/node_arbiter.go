@@ -20,7 +20,7 @@ import (
 	"colod/coordinator/driver"
 	"colod/coordinator/supervise"
 	"colod/internal/identity/lineage"
-	"colod/internal/site/witnessmove"
+	"colod/internal/witnessmove"
 )
 
 // keptArbiter is the file of state_dir with the identity of the arbiter. A directory of records may be there too, under the name arbiter.

@@ -74,13 +74,16 @@ func TestEntryWithoutSpare(t *testing.T) {
 	t.Parallel()
 	need.QEMU(t)
 	p := newSpareSite(t)
-	entry := p.describeSecondPair(p.nodes["a"].node.Driver("g").Config().Network.Bridge, "")
+	entry := p.describeSecondPair("brnew", "")
+	like := strings.NewReplacer("name: h", "name: i", "vm1", "vm2", "34:57", "34:58").Replace(entry)
+	p.reload("b", like+p.PairYAML)
+	p.reload("a", like)
 	if _, err := p.give("b", strings.Replace(entry, p.Addr["b"], "192.0.2.77:7420", 1), false); err == nil {
 		t.Error("a takes a VM whose other host is a stranger")
 	}
 	_, err := p.give("b", entry, false)
 	must.OK(t, err)
-	p.reload("b", entry+p.PairYAML)
+	p.reload("b", like+entry+"spare: {bridge: brnew}\n")
 	p.awaitProtection("h", 0)
 }
 

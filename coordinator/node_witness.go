@@ -15,7 +15,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/trial"
 	"colod/internal/identity/lineage"
-	"colod/internal/site/witnessmove"
+	"colod/internal/witnessmove"
 )
 
 var errNoEtcd = errors.New("the witness of this host is not etcd")

@@ -12,8 +12,8 @@ import (
 	"colod/coordinator/driver"
 	"colod/coordinator/placement"
 	"colod/internal/divergence/report"
-	"colod/internal/site/witnessmove"
 	"colod/internal/sys/diskspace"
+	"colod/internal/witnessmove"
 )
 
 // makeShare is the overview of this node alone.

@@ -14,7 +14,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/internal/site"
-	"colod/internal/site/witnessmove"
+	"colod/internal/witnessmove"
 )
 
 // Load returns what the daemon of this host runs with the file, also one that waits for its first pair.

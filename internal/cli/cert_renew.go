@@ -14,8 +14,8 @@ import (
 	"colod/internal/admin/renewal"
 	"colod/internal/admin/setup"
 	"colod/internal/certs"
-	"colod/internal/site/witnessmove"
 	"colod/internal/util/termsafe"
+	"colod/internal/witnessmove"
 )
 
 func (c *cli) certRenewCommand() *cobra.Command {

@@ -9,8 +9,8 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/siteconfig"
 	"colod/internal/admin/doctor"
-	"colod/internal/site/witnessmove"
 	"colod/internal/util/termsafe"
+	"colod/internal/witnessmove"
 )
 
 func (c *cli) doctorCommand() *cobra.Command {

@@ -19,7 +19,7 @@ import (
 	"colod/coordinator/internal/site"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
-	"colod/internal/site/witnessmove"
+	"colod/internal/witnessmove"
 	"colod/qmp"
 )
 

@@ -15,8 +15,8 @@ import (
 	"colod/internal/admin/daemon"
 	"colod/internal/admin/exitcode"
 	"colod/internal/admin/setup"
-	"colod/internal/site/witnessmove"
 	"colod/internal/sys/bond"
+	"colod/internal/witnessmove"
 )
 
 // SetUpFirstHost sets up the host that issues the certificates, and waits for the other machines.

@@ -14,8 +14,8 @@ import (
 	"colod/coordinator/arbiter/etcd"
 	"colod/coordinator/config"
 	"colod/internal/admin/daemon"
-	"colod/internal/site/witnessmove"
 	"colod/internal/util/termsafe"
+	"colod/internal/witnessmove"
 )
 
 // repairWitness is the advice for a witness that colod cannot use.

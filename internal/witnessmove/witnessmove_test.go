@@ -17,7 +17,7 @@ func TestFollow(t *testing.T) {
 		{"d", "a", "c", "a"},
 	} {
 		must.OK(t, Save(dir, step.from, step.to))
-		file := &config.Config{StateDir: dir, Arbiter: config.Arbiter{Etcd: &config.Etcd{Endpoints: []string{step.file}}}}
+		file := &config.Config{StateDir: dir, Arbiter: config.Arbiter{Etcd: &config.EtcdArbiter{Endpoints: []string{step.file}}}}
 		if got := Follow(file).Arbiter.Etcd.Endpoints[0]; got != step.want || file.Arbiter.Etcd.Endpoints[0] != step.file {
 			t.Errorf("%+v: %s, and the file has %s", step, got, file.Arbiter.Etcd.Endpoints[0])
 		}
