@@ -166,6 +166,7 @@ hosts_wait 300 "the guest is not protected in its new mode" adaptive
 step "the witness gets another address"
 generation=$(ask a "status web1" "j['pairs'][0]['generation']")
 on m sh -c 'ip address del 198.51.100.3/24 dev repl0; ip address add 198.51.100.33/24 dev repl0'
+: >"$HOSTS_DIR/a.out"
 type_ b "$(recipe witness-address)" >"$HOSTS_DIR/a.out" 2>&1 &
 first=$!
 hosts_wait 60 "no line for a new address" line witness >/dev/null
