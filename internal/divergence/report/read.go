@@ -30,7 +30,12 @@ func Read(dir string, f Filter, fn func(*Report) error) (skipped int, err error)
 	if f.Last > 0 {
 		return readLast(dir, f, fn)
 	}
-	for file, err := range segmentsIn(dir).Files(f.Number) {
+	return readFrom(dir, 0, f, fn)
+}
+
+// readFrom is Read without Filter.Last, from the report with a number on.
+func readFrom(dir string, first uint64, f Filter, fn func(*Report) error) (skipped int, err error) {
+	for file, err := range segmentsIn(dir).Files(max(first, f.Number)) {
 		if err != nil {
 			return skipped, unreadable(err)
 		}
@@ -41,7 +46,7 @@ func Read(dir string, f Filter, fn func(*Report) error) (skipped int, err error)
 				skipped++
 			case f.Number > 0 && r.Number > f.Number:
 				return errEnough
-			case f.admits(r):
+			case r.Number >= first && f.admits(r):
 				return fn(r)
 			}
 			return nil
@@ -59,10 +64,14 @@ func Read(dir string, f Filter, fn func(*Report) error) (skipped int, err error)
 // errEnough ends a scan when nothing that follows is wanted.
 var errEnough = errors.New("enough")
 
+// mostKept bounds the reports that a reader has in memory. More are read twice.
+const mostKept = 500
+
 // readLast is Read for the newest reports. The web page asks for them every few seconds: no older file than needed is read, and no
 // older record decoded.
 func readLast(dir string, f Filter, fn func(*Report) error) (skipped int, err error) {
 	var last []*Report // newest first
+	found, oldest := 0, uint64(0)
 	for file, err := range segmentsIn(dir).Newest() {
 		if err != nil {
 			return skipped, unreadable(err)
@@ -71,17 +80,29 @@ func readLast(dir string, f Filter, fn func(*Report) error) (skipped int, err er
 		if err != nil {
 			return skipped, err
 		}
-		for i := len(bodies) - 1; i >= 0 && len(last) < f.Last; i-- {
+		for i := len(bodies) - 1; i >= 0 && found < f.Last; i-- {
 			switch r := decode(bodies[i]); {
 			case r == nil:
 				skipped++
 			case f.admits(r):
-				last = append(last, r)
+				if found, oldest = found+1, r.Number; found <= mostKept {
+					last = append(last, r)
+				}
 			}
 		}
-		if len(last) == f.Last {
+		if found == f.Last {
 			break
 		}
+	}
+	if found > mostKept {
+		newest := last[0].Number
+		_, err := readFrom(dir, oldest, f, func(r *Report) error {
+			if r.Number > newest { // written meanwhile
+				return errEnough
+			}
+			return fn(r)
+		})
+		return skipped, err
 	}
 	for _, r := range slices.Backward(last) {
 		if err := fn(r); err != nil {

@@ -3,6 +3,7 @@ package report
 import (
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 
 	"colod/internal/test/must"
@@ -44,6 +45,33 @@ func TestReadOnlyWhatIsWanted(t *testing.T) {
 		if err != nil || len(got) != x.found || got[0].Number != uint64(x.first) || skipped != x.skipped {
 			t.Errorf("%+v: %d reports, %d skipped, %v", x.f, len(got), skipped, err)
 		}
+	}
+}
+
+// TestManyLastAreStreamed: a reader's number does not decide how much memory the daemon takes.
+func TestManyLastAreStreamed(t *testing.T) {
+	const stored = 10 * mostKept
+	dir := t.TempDir()
+	fill(t, dir, Limits{}, stored)
+	readHeap := func() int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	before, next := readHeap(), uint64(8)
+	_, err := Read(dir, Filter{Last: stored - 7}, func(r *Report) error {
+		if next == 8 && readHeap()-before > stored*400 {
+			t.Errorf("%d bytes are in use", readHeap()-before)
+		}
+		if r.Number != next {
+			t.Fatalf("report %d, want %d", r.Number, next)
+		}
+		next++
+		return nil
+	})
+	if err != nil || next != stored+1 {
+		t.Errorf("it ends before %d: %v", next, err)
 	}
 }
 
