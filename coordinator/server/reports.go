@@ -26,7 +26,7 @@ func (s *Server) reports(w http.ResponseWriter, r *http.Request, d *driver.Drive
 	enc := json.NewEncoder(w)
 	if err := d.Reports.Read(f, func(x *report.Report) error {
 		if r.URL.Query().Get("secrets") == "hide" {
-			x.Bytes = x.Bytes.HideSecrets()
+			x = x.Conceal()
 		}
 		return enc.Encode(x)
 	}); err != nil {

@@ -906,7 +906,7 @@ paths:
       operationId: hostReports
       tags: [reports]
       summary: The reports that any host has written
-      description: It takes the parameters of the route without a host. With secrets=hide, cookies, queries and passwords are stars.
+      description: It takes the parameters of the route without a host. With secrets=hide, the bytes are those of an export.
       responses:
         "200": {description: The answer., content: {application/x-ndjson: {schema: {$ref: "#/components/schemas/Report"}}}}
         "400": {description: The request is wrong., content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}

@@ -32,6 +32,7 @@ type reportFlags struct {
 	dir, host    string
 	since, until string
 	last         int
+	isRaw        bool
 	gaps         []string // about the hosts that could not be asked
 }
 
@@ -42,6 +43,10 @@ func (f *reportFlags) add(c *cli, cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.since, "since", "", "how far back: "+timearg.Forms)
 	cmd.Flags().StringVar(&f.until, "until", "", "only those before this time, in the same form")
 	cmd.Flags().IntVar(&f.last, "last", 0, "only this many of the newest")
+}
+
+func (f *reportFlags) addRaw(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&f.isRaw, "raw", false, "show the bytes as the VM sent them, with any passwords")
 }
 
 func (f *reportFlags) filter(now time.Time) (report.Filter, error) {
@@ -64,8 +69,14 @@ func (f *reportFlags) filter(now time.Time) (report.Filter, error) {
 	return out, nil
 }
 
-// read calls fn with the chosen reports of the pair that args name, or the only one.
-func (f *reportFlags) read(ctx context.Context, c *cli, args []string, filter report.Filter, fn func(*report.Report) error) error {
+// read calls take with the chosen reports of the pair that args name, or the only one.
+func (f *reportFlags) read(ctx context.Context, c *cli, args []string, filter report.Filter, take func(*report.Report) error) error {
+	fn := func(r *report.Report) error {
+		if f.isRaw {
+			r.Reveal()
+		}
+		return take(r)
+	}
 	if f.dir != "" {
 		if len(args) > 0 {
 			return usageError(errors.New("--dir names the reports already; leave the VM out"))
@@ -214,9 +225,10 @@ func (c *cli) reportShow() *cobra.Command {
 				c.printJSON(found)
 				return nil
 			}
-			return report.WriteText(c.out, found)
+			return report.WriteText(c.out, found.Conceal())
 		},
 	}
+	f.addRaw(cmd)
 	c.socketFlag(cmd)
 	cmd.Flags().StringVar(&f.dir, "dir", "", "read this directory of reports instead of asking the daemon")
 	return cmd
@@ -245,7 +257,9 @@ func (c *cli) reportExport() *cobra.Command {
   text    each in full
   json    one object per line, by docs/reference/report-schema.json
   html    one page that needs nothing else and opens offline
-  pcapng  a capture of two interfaces, primary and secondary, with comments, for Wireshark`,
+  pcapng  a capture of two interfaces, primary and secondary, with comments, for Wireshark
+
+All show status lines, names and times, and only the shape of the other bytes, unless --raw is given.`,
 		Example: `  colod report export --format html -o divergences.html
   colod report export --format pcapng -o divergences.pcapng --since 1h`,
 		Args: rangeArgs(0, 1),
@@ -262,6 +276,9 @@ func (c *cli) reportExport() *cobra.Command {
 			s, err := f.summarize(cmd.Context(), c, args, format == "html", func(r *report.Report) { all = append(all, r) })
 			if err != nil {
 				return err
+			}
+			for i := 0; i < len(all) && format != "html"; i++ { // the page finds its examples in the summary
+				all[i] = all[i].Conceal()
 			}
 			if path == "" || path == "-" {
 				return write(c.out, all, s.Summary)
@@ -282,6 +299,7 @@ func (c *cli) reportExport() *cobra.Command {
 		},
 	}
 	f.add(c, cmd)
+	f.addRaw(cmd)
 	cmd.Flags().StringVar(&format, "format", "text", "text, json, html or pcapng; the ending of --output chooses it too")
 	cmd.Flags().StringVarP(&path, "output", "o", "", "file to write, readable by its owner only; without it standard output")
 	return cmd
@@ -374,6 +392,7 @@ func (c *cli) reportSummary() *cobra.Command {
 			return report.WriteSummary(c.out, s.Summary)
 		},
 	}
+	f.addRaw(cmd)
 	f.add(c, cmd)
 	return cmd
 }

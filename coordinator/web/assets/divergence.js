@@ -37,6 +37,7 @@ export async function openDivergence(vm, host, number) {
     fill($("divergence-body"),
       make("p", "", make("b", "", r.cause.title), r.request ? ` after ${r.request}` : "", make("span", "quiet", `, ${moment(r.time)}, ${r.flow.text ?? ""}`)),
       r.bytes?.primary ? make("div", "sides", side("Primary", r.bytes.primary), side("Secondary", r.bytes.secondary)) : make("p", "quiet", "There are no bytes to show."),
+      ...(r.bytes?.primary ? [make("p", "quiet", "Only status lines, names and times are shown, and the shape of the rest. colod report show --raw has all.")] : []),
       ...describeRemedy(r));
   } catch (e) {
     fill($("divergence-body"), make("p", "problem", e.message));

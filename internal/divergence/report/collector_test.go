@@ -177,8 +177,8 @@ func TestSuggest(t *testing.T) {
 		all = append(all, addDateRemedy(sample(i)))
 	}
 	j := sample(11)
-	j.Cause = cause(KindJSONField, "id", true)
-	j.Bytes = &Bytes{Payload: "full", At: 8, Primary: []byte(`{"id": "af01"}`), Secondary: []byte(`{"id": "bf02"}`), Different: [][2]int{{8, 9}, {11, 12}}}
+	j.Cause = cause(KindJSONField, "ts", true)
+	j.Bytes = &Bytes{Payload: "full", At: 8, Primary: []byte(`{"ts": "af01"}`), Secondary: []byte(`{"ts": "bf02"}`), Different: [][2]int{{8, 9}, {11, 12}}}
 	evil := sample(12)
 	evil.Cause = cause(KindHTTPHeader, "X}, uncompared: true", true)
 	longer := sample(13) // no tolerance hides it
@@ -195,7 +195,7 @@ func TestSuggest(t *testing.T) {
 	if got[0].Rule != "- {name: date-80, protocol: tcp, port: 80, header: Date}" || got[0].Saves.Count != 10 || got[0].Saves.StopMS != 75 {
 		t.Errorf("%+v", got[0])
 	}
-	if got[1].Rule != `- {name: json-hex-id-80, protocol: tcp, port: 80, pattern: '"id"\s*:\s*"?([0-9a-f]+)'}` || got[1].Warning == "" {
+	if got[1].Rule != `- {name: json-hex-ts-80, protocol: tcp, port: 80, pattern: '"ts"\s*:\s*"?([0-9a-f]+)'}` || got[1].Warning == "" {
 		t.Errorf("%+v", got[1])
 	}
 }

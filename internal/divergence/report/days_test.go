@@ -23,6 +23,8 @@ func days(n int) []*Report {
 		r.Cause = cause(KindJSONField, fmt.Sprintf("id-%d", i), true)
 		r.Checkpoint.StopMS = float64(n - i)
 		r.Bytes = &Bytes{Payload: "full", At: 8, Primary: []byte(`{"id": "af01"}`), Secondary: []byte(`{"id": "bf02"}`), Different: [][2]int{{8, 9}}}
+		name := fmt.Sprint("age-", i)
+		r.Remedy = &Remedy{Rules: []Rule{{Name: name, Entry: "{name: " + name + ", header: Age}"}}}
 		all[i] = r
 	}
 	return all

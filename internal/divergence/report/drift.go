@@ -1,8 +1,6 @@
 package report
 
 import (
-	"iter"
-	"maps"
 	"slices"
 	"strings"
 )
@@ -16,43 +14,26 @@ type requestKey struct{ service, request string }
 
 // drift is what differed in the responses to one request.
 type drift struct {
-	promised map[string]int  // responses, by the result of joinEntries
-	rules    map[string]bool // entries that hide a value which drifts; noRule for one that none hides
+	promised map[string]int // responses, by the result of joinEntries
+	isRandom bool           // one had a value that drifts
 }
-
-const noRule = ""
 
 // doubtfulShare is the part of a saving that may depend on checkpoints before people read "at most".
 const doubtfulShare = 0.1
-
-// hidesTime reports whether the rule is for a clock, which differs as often with checkpoints as without.
-func (r Rule) hidesTime() bool {
-	for _, t := range timePatterns {
-		if strings.Contains(r.Entry, t.pattern) {
-			return true
-		}
-	}
-	return strings.HasSuffix(r.Entry, "header: Date}")
-}
 
 func (all drifts) add(r *Report, m *Remedy) {
 	key := requestKey{r.Flow.where(), r.Request}
 	d := all[key]
 	if d == nil {
-		d = &drift{promised: map[string]int{}, rules: map[string]bool{}}
+		d = &drift{promised: map[string]int{}}
 		all[key] = d
 	}
 	if m.Whole && len(m.Rules) > 0 {
 		d.promised[joinEntries(m.Rules)]++
 	}
-	for _, rule := range m.Rules {
-		if !rule.hidesTime() {
-			d.rules[rule.Entry] = true
-		}
-	}
-	for _, kind := range []string{KindHTTPCookie, KindSession} {
+	for _, kind := range []string{KindHTTPCookie, KindSession, KindHTTPHeader, KindJSONField} {
 		if len(m.Rules) == 0 && (r.Cause.Kind == kind || m.Obstacle == advice[kind].title) {
-			d.rules[noRule] = true
+			d.isRandom = true
 		}
 	}
 }
@@ -93,26 +74,12 @@ func (all promises) overstates(entries []string, hidden int) bool {
 	for _, entry := range entries {
 		given[entry] = true
 	}
-	lacksOne := func(wanted iter.Seq[string]) bool {
-		for entry := range wanted {
-			if !given[entry] {
-				return true
-			}
-		}
-		return false
-	}
-	byRequest := map[*drift]int{}
+	doubtful := 0
 	for entry := range given {
 		for _, p := range all[entry] {
-			if !lacksOne(slices.Values(p.entries)) {
-				byRequest[p.request] += p.responses
+			if p.request.isRandom && !slices.ContainsFunc(p.entries, func(needed string) bool { return !given[needed] }) {
+				doubtful += p.responses
 			}
-		}
-	}
-	doubtful := 0
-	for d, n := range byRequest {
-		if lacksOne(maps.Keys(d.rules)) {
-			doubtful += n
 		}
 	}
 	return float64(doubtful) > doubtfulShare*float64(hidden)

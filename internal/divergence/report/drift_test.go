@@ -21,15 +21,15 @@ func TestSavingThatNeedsCheckpoints(t *testing.T) {
 		sameRequest    int // of the twenty
 		date, together string
 	}{
-		"a cookie":                    {datedHead + cookie, 80, 20, "at most 20", "21"},
-		"a cookie without the date":   {"HTTP/1.1 200 OK\r\n" + cookie, 80, 20, "at most 20", "21"},
-		"an identifier":               {datedHead + "X-Id: «1|2»\r\n" + end, 80, 20, "at most 20", "21"},
+		"a cookie":                    {datedHead + cookie, 80, 20, "at most 20", "at most 20"},
+		"a cookie without the date":   {"HTTP/1.1 200 OK\r\n" + cookie, 80, 20, "at most 20", "at most 20"},
+		"an identifier":               {datedHead + "X-Id: «1|2»\r\n" + end, 80, 20, "at most 20", "at most 20"},
 		"a cookie that no rule hides": {datedHead + longer, 80, 20, "at most 20", "at most 20"},
 		"which differs first":         {"HTTP/1.1 200 OK\r\n" + longer, 80, 20, "at most 20", "at most 20"},
 		"a time":                      {datedHead + "Content-Length: 8\r\n\r\n10:00:0«1|2»", 80, 20, "20", "21"},
-		"another request":             {datedHead + cookie, 80, 0, "20", "21"},
-		"a rare request":              {datedHead + cookie, 80, 2, "20", "21"},
-		"another service":             {datedHead + cookie, 8080, 20, "20", "21"},
+		"another request":             {datedHead + cookie, 80, 0, "20", "20"},
+		"a rare request":              {datedHead + cookie, 80, 2, "20", "20"},
+		"another service":             {datedHead + cookie, 8080, 20, "20", "20"},
 	} {
 		all := []*Report{collect(t, Options{}, makeDivergence(c.other, c.port))}
 		for i := range 20 {

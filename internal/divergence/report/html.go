@@ -55,7 +55,11 @@ func WriteHTML(w io.Writer, all []*Report, s *Summary) error {
 	p.timeline(all, s, rank)
 	p.rules(s)
 	p.causes(all, s, rank)
-	p.b.WriteString("<footer>Cookies and passwords are shown as *, and requests without their values. colod report list has every divergence.</footer></body></html>\n")
+	note := ShapeNote
+	if slices.ContainsFunc(all, func(r *Report) bool { return r.isRevealed }) {
+		note = "This page shows what the VM sent, which may include passwords."
+	}
+	p.f("<footer>%s Addresses and the clients' requests are shown, those without their values. colod report list has every divergence.</footer></body></html>\n", note)
 	_, err := io.WriteString(w, p.b.String())
 	return err
 }
@@ -190,7 +194,7 @@ func (p *page) rules(s *Summary) {
 func (p *page) detail(r *Report, open bool) {
 	p.f("<details%s><summary><b>%s</b> <span>report %s, %s UTC</span></summary>\n<p class=\"note\">%s</p>\n",
 		map[bool]string{true: " open"}[open], cmp.Or(r.Request, r.Flow.where()), r.name(), r.Time.UTC().Format(stamp), r.Flow.Text+in(r.Card))
-	switch b := r.Bytes.HideSecrets(); {
+	switch b := r.Conceal().Bytes; {
 	case b == nil || len(b.Primary)+len(b.Secondary) == 0:
 		p.f("<p class=\"note\">There are no bytes to show. The output had waited for %s.</p>\n", us(r.Timing.HeldUS))
 	case b.isText():
@@ -204,7 +208,7 @@ func (p *page) detail(r *Report, open bool) {
 // writeSides writes text beside text, with the words marked that differ.
 func (p *page) writeSides(b *Bytes) {
 	if b.Payload != string(PayloadFull) {
-		p.f("<p class=\"note\">payload: %s</p>", b.Payload)
+		p.f("<p class=\"note\">Bytes: %s</p>", describePayload(b.Payload))
 	}
 	p.b.WriteString("<table><tr><th>Primary<th>Secondary")
 	for _, row := range splitSides(b) {
@@ -241,7 +245,7 @@ func (p *page) dump(b *Bytes) {
 		return
 	}
 	if b.Payload != string(PayloadFull) {
-		p.f("<p class=\"note\">payload: %s</p>", b.Payload)
+		p.f("<p class=\"note\">Bytes: %s</p>", describePayload(b.Payload))
 	}
 	p.b.WriteString("<pre><b>        primary" + strings.Repeat(" ", 3*dumpWidth+dumpWidth-5) + "secondary</b>\n")
 	for _, l := range lines {

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"colod/compare"
-	"colod/internal/util/lazyre"
 )
 
 // Payload says what of the guests' payload may leave the memory of the data path: in reports, in the status, and in recordings.
@@ -114,37 +113,4 @@ func (p Payload) valid() error {
 		return nil
 	}
 	return fmt.Errorf("payload %q is not known: use full, redact or none", p)
-}
-
-// secretForm has the value of each kind of secret in a group.
-var secretForm = lazyre.New(`(?i)set-cookie: *[^=\r\n]*=([^;\r\n]+)|(?:cookie|authorization): *([^\r\n]+)|/[-\w./]*\?([^\s"'<>]+)|` +
-	`(?:passw(?:or)?d|secret|token|api[-_]?key)\w*["']?(?: value)? *[:=] *(?:"([^"]*)|'([^']*)|([^\s&,;<]+))`)
-
-// findSecrets returns the ranges of b with cookies, queries and passwords.
-func findSecrets(b []byte) (all [][2]int) {
-	for _, m := range secretForm().FindAllSubmatchIndex(b, -1) {
-		for i := 2; i < len(m); i += 2 {
-			if m[i] >= 0 {
-				all = append(all, [2]int{m[i], m[i+1]})
-			}
-		}
-	}
-	return all
-}
-
-// HideSecrets returns the bytes as people see them. Those of earlier releases have no Secrets.
-func (b *Bytes) HideSecrets() *Bytes {
-	if b == nil {
-		return nil
-	}
-	shown := *b
-	for _, side := range []*hexBytes{&shown.Primary, &shown.Secondary} {
-		*side = slices.Clone(*side)
-		for _, secret := range append(findSecrets(*side), b.Secrets...) {
-			for i := max(secret[0], 0); i < min(secret[1], len(*side)); i++ {
-				(*side)[i] = '*'
-			}
-		}
-	}
-	return &shown
 }

@@ -116,15 +116,17 @@ func endsResponse(b []byte, r *Report) bool {
 		bytes.HasSuffix(bytes.TrimSpace(b), []byte("</html>")) || (b[0] == '{' || b[0] == '[') && json.Valid(b)
 }
 
-// timePatterns hide the time of day. Each needs some bytes outside of its group.
-var timePatterns = []struct{ name, pattern string }{
+type timePattern struct{ name, pattern string }
+
+// timePatterns hide the time of day. Each needs some bytes outside of its group. None is for seconds
+// since 1970, because many identifiers look like those.
+var timePatterns = []timePattern{
 	{"iso-time", `[0-9]{4}-[0-9]{2}-[0-9]{2}[ T]([0-9:.]+)`},
 	{"dated-time", `[A-Z][a-z]{2}[- /][0-9]{4}[ :]([0-9:.]+)`},
 	{"time", `[0-9]{2}:([0-9]{2}:[0-9]{2}[.0-9]*)`},
-	{"unix-time", `\b1[4-9][0-9]([0-9]{7}[.0-9]*)`},
 }
 
-// propose returns rules that may hide the first difference of r, the narrowest first.
+// propose returns safe rules that may hide the first difference of r, the narrowest first.
 func propose(r *Report) (all []Rule) {
 	f := &r.Flow
 	if f.Kind != "tcp" && f.Kind != "udp" || r.Bytes != nil && !r.Bytes.sameLength() {
@@ -146,7 +148,9 @@ func propose(r *Report) (all []Rule) {
 			name = "udp-" + name
 		}
 		name = fmt.Sprintf("%.*s-%d", maxRuleName-len("-65535"), prefix+strings.ToLower(name), port)
-		all = append(all, Rule{name, fmt.Sprintf("{name: %s, protocol: %s, %s: %d, %s}", name, f.Kind, key, port, what), warning, header, pattern})
+		if rule := (Rule{name, fmt.Sprintf("{name: %s, protocol: %s, %s: %d, %s}", name, f.Kind, key, port, what), warning, header, pattern}); rule.isSafe() {
+			all = append(all, rule)
+		}
 	}
 	switch k, field := r.Cause.Kind, r.Cause.Field; {
 	case f.Kind == "udp" && !f.Outgoing && slices.Contains([]string{"ssdp", "mdns"}, f.Service):
@@ -157,11 +161,9 @@ func propose(r *Report) (all []Rule) {
 		if (&compare.Tolerance{Kind: frame.KindTCP, Port: 1, Header: field}).Check() == "" {
 			add(field, field, "", "make sure that no client acts on this header")
 		}
-	case k == KindHTTPCookie:
-		add("set-cookie", "Set-Cookie", "", "the secondary does not know the primary's session: the next request with this cookie diverges, and after a takeover the session is lost")
-	case r.Bytes == nil:
+	case r.Bytes == nil, isWrite(r.Request):
 	case k == KindJSONField && simpleName(field) && classOf(r.Bytes) != "":
-		add(valueClasses[classOf(r.Bytes)]+field, "", fmt.Sprintf(`"%s"\s*:\s*"?(%s)`, regexp.QuoteMeta(field), classOf(r.Bytes)), "make sure that no client acts on this value")
+		add(valueClasses[classOf(r.Bytes)]+field, "", fmt.Sprintf(`"%s"\s*:\s*"?(%s)`, regexp.QuoteMeta(field), classOf(r.Bytes)), "it hides every member of this name on this port: if the VM stores one, a client may read another value after a takeover")
 	case k == KindClock:
 		for _, t := range timePatterns {
 			add(t.name, "", t.pattern, "it hides every time of this form on this port: if the VM stores one, a client may read another value after a takeover")

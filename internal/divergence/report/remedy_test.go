@@ -2,7 +2,10 @@ package report
 
 import (
 	"cmp"
+	"encoding/hex"
+	"encoding/json"
 	"fmt"
+	"math/rand/v2"
 	"os/exec"
 	"regexp"
 	"slices"
@@ -47,7 +50,7 @@ func TestSavingNeedsTheWholeResponse(t *testing.T) {
 		"a time, then more":   {text: "HTTP/1.1 200 OK\r\n" + far + "10:00:0«1|2»", detail: wiretext.LaterDiffers, want: "time-80:0+1"},
 		"its end is unseen":   {text: datedHead + far, want: "date-80:0+1"},
 		"a time in the body":  {text: datedHead + far + "10:00:0«1|2»", want: "time-80:1+0 date-80:0+0"},
-		"a cookie too":        {text: datedHead + "Set-Cookie: s=«abc|xyz»\r\n" + far + "the end.", want: "set-cookie-80:1+0 date-80:0+0"},
+		"a cookie too":        {text: datedHead + "Set-Cookie: s=«abc|xyz»\r\n" + far + "the end."},
 		"which is tolerated":  {text: datedHead + "Set-Cookie: s=«abc|xyz»\r\n" + far + "the end.", inForce: "Set-Cookie", want: "date-80:1+0"},
 		"a longer cookie":     {text: datedHead + "Set-Cookie: s=«abc|wxyz»\r\n" + far + "the end."},
 		"a wrong clock":       {text: "HTTP/1.1 204 OK\r\nDate: Sat, 21 Nov 2026 1«5|6»:09:25 GMT\r\n\r\n"},
@@ -69,17 +72,17 @@ func TestSavingNeedsTheWholeResponse(t *testing.T) {
 	}
 }
 
-// TestCommandPromisesAllThatItSaves: the command for a cookie also adds the rule for the date.
+// TestCommandPromisesAllThatItSaves: the command for another header also adds the rule for the date.
 func TestCommandPromisesAllThatItSaves(t *testing.T) {
-	const cookie, end = "Set-Cookie: s=«abc|xyz»\r\n", "Content-Length: 0\r\n\r\n"
+	const took, end = "X-Runtime: «1|2»\r\n", "Content-Length: 0\r\n\r\n"
 	var all []*Report
-	for i, text := range []string{datedHead + end, datedHead + end, datedHead + cookie + end, "HTTP/1.1 200 OK\r\n" + cookie + end, datedHead + "X-Id: «1|2»\r\n" + end} {
+	for i, text := range []string{datedHead + end, datedHead + end, datedHead + took + end, "HTTP/1.1 200 OK\r\n" + took + end, datedHead + "Age: «1|2»\r\n" + end} {
 		all = append(all, collect(t, Options{}, makeDivergence(text, 80)))
 		all[i].Request = fmt.Sprint("GET /page", i)
 	}
 	out := new(strings.Builder)
 	must.OK(t, WriteSummary(out, Summarize(slices.Values(all), time.Time{}, time.Time{})))
-	for _, want := range []string{`saved 4 divergences.*\n.*\[\{name: set-cookie-80`, `saved 3 divergences.*\n.*\[\{name: x-id-80`,
+	for _, want := range []string{`saved 4 divergences.*\n.*\[\{name: x-runtime-80`, `saved 3 divergences.*\n.*\[\{name: age-80`,
 		`saved 2 divergences.*\n.*=\{name: date-80`, "together would have saved 5 "} {
 		if !regexp.MustCompile(want).MatchString(out.String()) {
 			t.Errorf("want %s in:\n%s", want, out)
@@ -87,10 +90,34 @@ func TestCommandPromisesAllThatItSaves(t *testing.T) {
 	}
 }
 
+// TestNoRuleForWhatTheVMKeeps: also if an earlier release has stored one.
+func TestNoRuleForWhatTheVMKeeps(t *testing.T) {
+	const head = "HTTP/1.1 200 OK\r\n"
+	stored := Of(makeDivergence(`{"order_id": 1«2|3»4}`, 80), day)
+	stored.Remedy = &Remedy{Whole: true, Rules: []Rule{{Name: "json-order_id-80", Entry: `{name: json-order_id-80, protocol: tcp, port: 80, pattern: '"order_id"\s*:\s*"?([0-9]+)'}`}}}
+	written := Of(makeDivergence(`{"time": 1«2|3»4}`, 80), day)
+	written.Request = "POST /orders"
+	all := []*Report{stored, written}
+	for _, text := range []string{
+		`{"order_id": "a«b|c»1"}`, `{"order_id": 179000000«1|2»123}`, `{"created_at": "2026-11-21T15:09:2«5|6»Z"}`, `{"token": "X-«Y|Z»"}`, "Your order is 179000000«1|2»\n",
+		head + "Set-Cookie: s=«abc|xyz»\r\n\r\n", head + "Location: /orders/«1|2»\r\n\r\n", head + "ETag: «1|2»\r\n\r\n", head + "null: «1|2»\r\n\r\n",
+	} {
+		all = append(all, collect(t, Options{}, makeDivergence(text, 80)))
+	}
+	for _, r := range all {
+		if got := Suggest(slices.Values([]*Report{r})); len(got) > 0 {
+			t.Errorf("%q: %s", r.Bytes.Primary, got[0].Rule)
+		}
+	}
+	if got := Suggest(slices.Values([]*Report{Of(makeDivergence(`{"time": 1«2|3»4}`, 80), day)})); len(got) != 1 {
+		t.Errorf("the present time gets %v", got)
+	}
+}
+
 // TestRulesHaveTheirOwnNames: the configuration refuses a name that is used twice, or is too long.
 func TestRulesHaveTheirOwnNames(t *testing.T) {
 	var all []*Report
-	for _, field := range []string{"id", strings.Repeat("long", 10)} {
+	for _, field := range []string{"now", "response_generated_at_ms"} {
 		for _, value := range []string{"1«2|3»4", "a«b|c»1", "X-«Y|Z»"} {
 			for _, outgoing := range []bool{false, true} {
 				r := Of(makeDivergence(`{"`+field+`": "`+value+`"}`, 54321), day)
@@ -114,26 +141,48 @@ func TestRulesHaveTheirOwnNames(t *testing.T) {
 // TestRedactedRemedyNamesNoMoreThanItsCause: what only looks like a header's name may be a part of a value.
 func TestRedactedRemedyNamesNoMoreThanItsCause(t *testing.T) {
 	for _, sure := range []bool{true, false} {
-		r := collect(t, Options{}, makeDivergence("HTTP/1.1 204 OK\r\nX-Hunter2: «1|2»\r\n\r\n", 80))
+		r := collect(t, Options{}, makeDivergence("HTTP/1.1 204 OK\r\nX-Hunter-Duration: «1|2»\r\n\r\n", 80))
 		r.Cause.Sure = sure
-		if PayloadRedact.Report(r); strings.Contains(fmt.Sprint(r.Remedy), "Hunter2") != sure {
+		if PayloadRedact.Report(r); strings.Contains(fmt.Sprint(r.Remedy), "Hunter") != sure {
 			t.Errorf("sure: %v, %+v", sure, r.Remedy)
 		}
 	}
 }
 
 func TestViewsHideSecrets(t *testing.T) {
-	text := "HTTP/1.1 302 Found\r\nSet-Cookie: s=hunter2hunter2hunter2«1|2»hunter2\r\nLocation: /a?code=hunter2\r\n\r\n{\"password\": \"my hunter2\"}"
-	for _, context := range []int{16, 256} { // the first cuts the cookie's name off
-		all := []*Report{collect(t, Options{Context: context}, makeDivergence(text, 80))}
-		s, out := Summarize(slices.Values(all), time.Time{}, time.Time{}), new(strings.Builder)
-		must.OK(t, cmp.Or(WriteText(out, all[0]), WriteSummary(out, s), WriteHTML(out, all, s)))
-		if got := out.String(); strings.Contains(got, "nter2") || !strings.Contains(got, "<mark>****") || strings.Count(got, "GET /login") < 3 {
-			t.Errorf("%s", got)
+	random := rand.New(rand.NewPCG(1, 2))
+	messages := []string{
+		"HTTP/1.1 302 Found\r\nSet-Cookie: s=abc\r\nX-Id: «1|2»\r\nLocation: /a?code=1\r\n\r\n{\"a\": {\"b\": \"c\"}}", `{"key": {"id": "«1|2»"}, "more": ["x"]}`,
+		"*2\r\n$4\r\nAUTH\r\n$1\r\nx\r\n*2\r\n$3\r\nGET\r\n$1\r\n«1|2»\r\n", "\x10\x30\x00\x04MQTT\x04\xc2\x00\x3c\x00\x06auto-«1|2»\x00\x01u\x00\x01p",
+		"Q\x00\x00\x00\x30INSERT INTO users VALUES ('u', «1|2»);\x00", "INVITE sip:1@example.org SIP/2.0\r\nCall-ID: «1|2»\r\n\r\na=crypto:1 inline:k\r\n", "a=«x1y2z3a4b5c6d7|k9l8m7n6o5p4q3»",
+	}
+	for i := range 700 {
+		secret := fmt.Sprintf([]string{"%016x", "%016X", "%020d"}[i%3], random.Uint64())
+		before, after, _ := strings.Cut(messages[i%len(messages)], "«")
+		either, after, _ := strings.Cut(after, "»")
+		if at := random.IntN(len(before) + len(after) + 1); at <= len(before) {
+			before = before[:at] + secret + before[at:]
+		} else {
+			after = after[:at-len(before)] + secret + after[at-len(before):]
+		}
+		all := []*Report{Of(makeDivergence(before+"«"+either+"»"+after, 80), day)}
+		s, out, shown := Summarize(slices.Values(all), time.Time{}, time.Time{}), new(strings.Builder), all[0].Conceal()
+		must.OK(t, cmp.Or(WriteText(out, all[0]), WriteSummary(out, s), WriteHTML(out, all, s), WritePcapng(out, []*Report{shown}), json.NewEncoder(out).Encode(shown)))
+		for got, at := out.String(), 4; at+8 <= len(secret); at++ {
+			if part := secret[at : at+8]; strings.Contains(got, part) || strings.Contains(got, hex.EncodeToString([]byte(part))) {
+				t.Fatalf("%s is in:\n%s", part, got)
+			}
+		}
+		if all[0].Reveal(); !strings.Contains(string(all[0].Conceal().Bytes.Primary), secret) {
+			t.Fatalf("%s is hidden on request too", secret)
 		}
 	}
+	const sent, want = "HTTP/1.1 200 OK\r\nDate: Sat, 21 Nov 2026 15:09:25 GMT\r\nSet-Cookie: s=Ab1\r\n\r\n{\"order_id\": 17}", "HTTP/1.1 200 OK\r\nDate: Sat, 21 Nov 2026 15:09:25 GMT\r\nSet-Cookie: a=Aa0\r\n\r\n{\"order_id\": 00}"
+	if got := string(keepHarmless([]byte(sent))); got != want {
+		t.Errorf("%q", got)
+	}
 	for payload, want := range map[Payload]string{PayloadRedact: "GET", PayloadNone: ""} {
-		if r := collect(t, Options{Payload: payload}, makeDivergence(`{"hunter2": «1|2»}`, 80)); r.Request != want || r.Remedy != nil {
+		if r := collect(t, Options{Payload: payload}, makeDivergence(`{"now": «1|2»}`, 80)); r.Request != want || r.Remedy != nil {
 			t.Errorf("%s: %q, %+v", payload, r.Request, r.Remedy)
 		}
 	}
@@ -157,7 +206,7 @@ func FuzzRemedy(f *testing.F) {
 			if m := findRemedy(r, v, nil); len(m.Rules) > 0 && len(mine) != len(theirs) {
 				t.Errorf("%+v for two lengths", m)
 			}
-			splitSides(r.Bytes.HideSecrets())
+			splitSides(r.Conceal().Bytes)
 		}
 	})
 }

@@ -45,6 +45,8 @@ type Report struct {
 	// LeftOut counts the divergences between the report before and this one of which there is no report, by the
 	// reason for that: rate, queue, disk.
 	LeftOut map[string]uint64 `json:"left_out,omitempty"`
+
+	isRevealed bool
 }
 
 // Cause says in words what differs.
@@ -97,7 +99,7 @@ type Bytes struct {
 	// Different are the ranges [from, to) that differ; computed before anything was redacted. The last one goes on
 	// to the end when there were too many.
 	Different [][2]int `json:"different,omitempty"`
-	// Secrets are the ranges with cookies, queries and passwords, which views for people hide.
+	// Secrets are the ranges in which an earlier release has recognised cookies, queries and passwords.
 	Secrets [][2]int `json:"secrets,omitempty"`
 }
 
@@ -155,12 +157,6 @@ func fromDivergence(v *compare.Divergence, context int) *Report {
 		from := max(v.Around-context, 0)
 		cut := func(b []byte) []byte { return b[min(from, len(b)):min(v.Around+context, len(b))] }
 		r.Bytes = &Bytes{Payload: "full", At: v.Around - from, Primary: cut(v.PrimaryAround), Secondary: cut(v.SecondaryAround)}
-		// The name of a secret may lie before the bytes that are kept, where both sides have it.
-		for _, secret := range findSecrets(v.PrimaryAround[:min(v.Around+context, len(v.PrimaryAround))]) {
-			if secret[1] > from && len(r.Bytes.Secrets) < maxRanges {
-				r.Bytes.Secrets = append(r.Bytes.Secrets, [2]int{max(secret[0]-from, 0), secret[1] - from})
-			}
-		}
 		r.Bytes.Different = differences(r.Bytes.Primary, r.Bytes.Secondary)
 	}
 	return r

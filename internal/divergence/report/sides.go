@@ -60,7 +60,7 @@ func splitSides(b *Bytes) (rows [][2]textLine) {
 	return rows
 }
 
-var wordForm = lazyre.New(`(?s)[\w*]+|.`)
+var wordForm = lazyre.New(`(?s)\w+|.`)
 
 func (l *textLine) add(word []byte, differs bool) {
 	for _, c := range word {

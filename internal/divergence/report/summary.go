@@ -119,6 +119,7 @@ func Summarize(all iter.Seq[*Report], from, to time.Time) *Summary {
 		for k, n := range r.LeftOut {
 			s.LeftOut[k] += n
 		}
+		r.Reconsider()
 		key := r.Cause.key()
 		g := groups[key]
 		if g == nil {

@@ -39,7 +39,7 @@ func WriteDifferences(w io.Writer, all []*Report, packets [][2]int) error {
 func (c *Cause) words(n int) string {
 	s := c.Title
 	if c.Field != "" && !strings.Contains(s, c.Field) {
-		s += " " + c.Field
+		s += " " + c.showField()
 	}
 	return Clean(s, n) + likely(c.Sure)
 }
@@ -129,7 +129,7 @@ func WriteText(w io.Writer, r *Report) error {
 	}
 	line("advice", "%s", r.Cause.Advice)
 	if r.Bytes != nil {
-		writeDump(&b, r.Bytes.HideSecrets())
+		writeDump(&b, r.Conceal().Bytes)
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
@@ -160,7 +160,7 @@ func countWords(m map[string]uint64) string {
 // writeDump writes both sides one below the other, with the differing bytes marked between them.
 func writeDump(b *strings.Builder, x *Bytes) {
 	if x.Payload != string(PayloadFull) {
-		fmt.Fprintf(b, "  %-12s %s\n", "bytes", "written as "+Clean(x.Payload, 20))
+		fmt.Fprintf(b, "  %-12s %s\n", "bytes", describePayload(x.Payload))
 	}
 	if x.isText() {
 		writeSides(b, x, 40)
@@ -265,7 +265,7 @@ func WriteSummary(w io.Writer, s *Summary) error {
 	for i := range min(len(s.Causes), 5) {
 		c := &s.Causes[i]
 		fmt.Fprintf(w, "\n%s: %s\n", c.Cause.words(80), Clean(cmp.Or(strings.Join(c.Requests, ", "), c.findPlace()), maxText))
-		if x := c.example.Bytes.HideSecrets(); x != nil && x.isText() {
+		if x := c.example.Conceal().Bytes; x != nil && x.isText() {
 			writeSides(w, x, 0)
 		}
 		for _, step := range s.listSteps(c) {

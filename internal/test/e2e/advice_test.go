@@ -109,7 +109,7 @@ var smallCases = []adviceCase{
 			{name: "and add the suggested rule", work: `get "$front/date?[1-200]"`, prepare: func(a *adviceLab) { a.tolerateSuggested() }},
 		},
 	}, {
-		[]string{report.KindHTTPHeader, report.KindJSONField, report.KindClock},
+		[]string{report.KindClock},
 		trial{work: askForValues},
 		[]trial{{name: "add tolerances", work: askForValues,
 			prepare: func(a *adviceLab) { a.tolerateSuggested(`{name: time, port: 80, pattern: 'T\d\d:([0-9:.]+)Z'}`) }}},
@@ -121,7 +121,7 @@ var smallCases = []adviceCase{
 	},
 }
 
-const askForValues = `repeat 8 reseeded get "$guest/date?beside"; repeat 8 reseeded get $guest/json; get "$guest/time?[1-12]"`
+const askForValues = `get "$guest/time?[1-12]"`
 
 // debianCases run Debian's servers and clients, with testdata/advice-init.sh. Where a tunnel ends in front of the pair, the guest
 // gets the inner packets, so those remedies ask it directly.
@@ -179,7 +179,7 @@ var followedElsewhere = map[string]func(*testing.T){report.KindHTTPDate: TestRep
 var withoutRemedy = []string{
 	report.KindHTTPStatus, report.KindSSHPacket, report.KindDNSData, report.KindTCPOptions, report.KindPlainData, report.KindUnknownData,
 	report.KindLength, report.KindClose, report.KindAhead, report.KindHeader, report.KindProtocol, report.KindLost, report.KindManual,
-	report.KindTimer,
+	report.KindTimer, report.KindJSONField,
 }
 
 // TestEachAdviceIsFollowed: a kind of divergence has a test that follows its advice, or it has no remedy. This test needs no VM.

@@ -1,4 +1,4 @@
-# Django's administration site, and a page that sets Django's CSRF cookie and shows the time.
+# Django's administration site, and a page that shows the time.
 import time
 from wsgiref.simple_server import make_server
 
@@ -8,7 +8,6 @@ from django.core.wsgi import get_wsgi_application
 from django.http import HttpResponse
 from django.urls import path
 from django.utils import timezone
-from django.views.decorators.csrf import ensure_csrf_cookie
 
 settings.configure(
     SECRET_KEY="of a test", ALLOWED_HOSTS=["*"], ROOT_URLCONF=__name__, STATIC_URL="/static/", TIME_ZONE="UTC", USE_I18N=False,
@@ -20,7 +19,6 @@ settings.configure(
 application = get_wsgi_application()
 
 
-@ensure_csrf_cookie
 def visit(request):
     time.sleep(0.1)  # so that the kernel has reseeded, as it has between two visitors
     return HttpResponse(f"<html><p>Welcome. It is {timezone.now():%Y-%m-%d %H:%M:%S.%f}.</p></html>")

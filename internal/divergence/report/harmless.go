@@ -1,0 +1,87 @@
+package report
+
+import (
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"colod/internal/util/lazyre"
+)
+
+// ShapeNote tells the reader of a view what it shows.
+const ShapeNote = "Of what the VM sent, only status lines, names and times are shown. Other letters are a or A, digits 0, and other bytes ?."
+
+func describePayload(payload string) string {
+	if payload == string(PayloadRedact) {
+		return "only their shape: letters are a or A, digits 0, other bytes ?"
+	}
+	return "not stored"
+}
+
+// The forms of what is harmless. A name consists of short words without digits, which a random secret does not.
+const nameForm = `[A-Za-z][a-z]{0,13}(?:[-_ ][A-Za-z][a-z]{0,13}|[A-Z][a-z]{1,13}){0,4}`
+
+var (
+	wholeName  = lazyre.New(`^` + nameForm + `$`)
+	statusLine = lazyre.New(`HTTP/1\.[01] ([1-5]\d\d) `)
+	namedValue = lazyre.New(`\r\n(` + nameForm + `): |[{,]\s*"(` + nameForm + `)"\s*:`)
+)
+
+// findHarmless returns the ranges of b that may be shown.
+func findHarmless(b []byte) (ranges [][]int) {
+	for _, m := range statusLine().FindAllSubmatchIndex(b, -1) {
+		code, _ := strconv.Atoi(string(b[m[2]:m[3]])) // three digits
+		if text := http.StatusText(code); strings.HasPrefix(string(b[m[1]:min(m[1]+len(text), len(b))]), text) {
+			ranges = append(ranges, []int{m[0], m[1] + len(text)})
+		}
+	}
+	for _, m := range namedValue().FindAllSubmatchIndex(b, -1) {
+		ranges = append(ranges, []int{max(m[2], m[4]), max(m[3], m[5])})
+	}
+	ranges = append(ranges, httpDate().FindAllIndex(b, -1)...)
+	return append(ranges, timeForms()[0].FindAllIndex(b, -1)...)
+}
+
+var httpDate = lazyre.New(`(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun), [0-3]\d `)
+
+// keepHarmless returns the shape of b, with what is harmless left as it is.
+func keepHarmless(b []byte) []byte {
+	shown := slices.Clone(b)
+	redact(shown)
+	for _, r := range findHarmless(b) {
+		copy(shown[r[0]:r[1]], b[r[0]:])
+	}
+	return shown
+}
+
+// Reveal makes all views of the report show its bytes as they are stored.
+func (r *Report) Reveal() { r.isRevealed = true }
+
+// Conceal returns the report as it may be passed on.
+func (r *Report) Conceal() *Report {
+	if r.isRevealed {
+		return r
+	}
+	shown := *r
+	shown.Reconsider()
+	shown.Cause.Field = r.Cause.showField()
+	if r.Bytes != nil && r.Bytes.Payload == string(PayloadFull) {
+		b := *r.Bytes
+		b.Payload, b.Primary, b.Secondary = string(PayloadRedact), keepHarmless(b.Primary), keepHarmless(b.Secondary)
+		shown.Bytes = &b
+	}
+	return &shown
+}
+
+// showField returns the field, or its shape if it comes from the payload and may be a secret.
+func (c *Cause) showField() string {
+	isFromPayload := slices.Contains([]string{KindHTTPHeader, KindHTTPCookie, KindJSONField, KindSession}, c.Kind)
+	isName := wholeName().MatchString(c.Field)
+	if !isFromPayload || isName && (c.Kind != KindSession || slices.Contains([]string{"token", "session", "id", "key"}, strings.ToLower(c.Field))) {
+		return c.Field
+	}
+	shape := []byte(c.Field)
+	redact(shape)
+	return string(shape)
+}

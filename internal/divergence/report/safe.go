@@ -1,0 +1,49 @@
+package report
+
+import (
+	"slices"
+	"strings"
+
+	"colod/internal/util/lazyre"
+)
+
+// A tolerance lets the copies keep different values. That is safe only for one that the VM forgets:
+// after a takeover, clients would otherwise hold an identifier that the VM does not know.
+
+// passingHeader and passingMember match the names of the present time, and of how long a request took.
+var (
+	passingHeader = lazyre.New(`(?i)^(date|expires|age|server-timing|x-(runtime|time|now|[a-z-]*(response|process|processing|render|service|execution)-time|[a-z-]*(duration|elapsed)(-ms)?))$`)
+	passingMember = lazyre.New(`(?i)^((server|current|response|render|query)[-_]?)?(now|time|timestamp|ts|generated([-_]?at)?|uptime|took|elapsed|duration)([-_]?(s|ms|us|ns))?$`)
+	ruleTarget    = lazyre.New(`, (?:header: ([\w-]+)|pattern: '"([\w-]+)"\\s.*|pattern: '(.*)'|uncompared: true)}$`)
+)
+
+// isSafe reports whether a rule hides only what the VM does not keep. Earlier releases have stored others.
+func (r Rule) isSafe() bool {
+	switch m := ruleTarget().FindStringSubmatch(r.Entry); {
+	case m == nil:
+		return false
+	case m[1] != "":
+		return passingHeader().MatchString(m[1])
+	case m[2] != "":
+		return passingMember().MatchString(m[2])
+	case m[3] != "":
+		return slices.ContainsFunc(timePatterns, func(t timePattern) bool { return t.pattern == m[3] })
+	}
+	return true
+}
+
+// isWrite reports whether a request stores something. A time in its answer is probably the stored one.
+func isWrite(request string) bool {
+	verb, _, _ := strings.Cut(request, " ")
+	return slices.Contains([]string{"POST", "PUT", "PATCH", "INSERT", "UPDATE", "MERGE"}, verb)
+}
+
+// Reconsider replaces the advice and the unsafe rules that an earlier release has stored.
+func (r *Report) Reconsider() {
+	if a, isKnown := advice[r.Cause.Kind]; isKnown {
+		r.Cause.Advice = a.advice
+	}
+	if r.Remedy != nil && slices.ContainsFunc(r.Remedy.Rules, func(rule Rule) bool { return !rule.isSafe() }) {
+		r.Remedy = &Remedy{}
+	}
+}
