@@ -28,11 +28,9 @@ type Cadence struct {
 
 	pair          atomic.Pointer[config.Pair]
 	data          platform.GuestPath
-	log           zerolog.Logger
 	mode          *mode.Controller
 	pace          *pace.Controller
 	waits         uint64 // of the data path at the last checkpoint
-	waited        time.Duration
 	sent, written uint64 // bytes to the other node's disks: in the session, and in the last epoch
 
 	details  pace.Details  // of the checkpoint that comes next
@@ -44,14 +42,13 @@ type Cadence struct {
 	probing  bool          // a sudden load has ended the epoch before, so this one is short and measures its rate
 	leaving  bool          // a setting has ended the epochs, and no checkpoint has ended since
 
-	epochs atomic.Bool  // the same or a trial of lock-step, for other goroutines
 	slowed atomic.Int32 // percent
 	watch  memoryWatch
 }
 
 // New begins with the mode that the configuration says.
-func New(p *config.Pair, data platform.GuestPath, log zerolog.Logger) *Cadence {
-	c := &Cadence{data: data, log: log, mode: mode.New(describeMode(p), 0), pace: pace.New(describePace(p))}
+func New(p *config.Pair, data platform.GuestPath, _ zerolog.Logger) *Cadence {
+	c := &Cadence{data: data, mode: mode.New(describeMode(p), 0), pace: pace.New(describePace(p))}
 	c.pair.Store(p)
 	return c
 }
@@ -121,23 +118,13 @@ func (c *Cadence) SetDetails(r api.CheckpointRecord) {
 func (c *Cadence) Checkpoint(now, took time.Duration, diverged bool, state uint64) (interval, talking time.Duration) {
 	c.mode.Checkpoint(took, diverged)
 	c.details.Forced = c.details.Forced || diverged
-	frames, waited := c.data.Waits()
+	frames, _ := c.data.Waits()
 	if c.took, c.ahead = took, c.details.Ahead; isServing(frames-min(c.waits, frames), c.written, now-c.last-took) {
 		c.details.Ahead = 0
 	}
 	c.updatePace(now, took, state)
-	if n := frames - c.waits; n < 1<<31 { // a data path that was opened anew counts from 0
-		c.mode.Waited(int(n), waited-c.waited)
-	}
-	c.waits, c.waited = frames, waited
+	c.waits = frames
 	dec := c.mode.Look(now)
-	if dec.Reason != "" {
-		to := "lockstep"
-		if dec.Buffered {
-			to = "epoch"
-		}
-		c.log.Info().Str("mode", to).Msg(dec.Reason)
-	}
 	interval, talking = c.set(dec)
 	if c.leaving && !dec.Buffered {
 		// This checkpoint may have begun before the change, and then output still waits for the next one.
@@ -202,21 +189,17 @@ func (c *Cadence) set(dec mode.Decision) (interval, talking time.Duration) {
 		c.data.SetBuffered(dec.Buffered)
 	}
 	c.decision = dec
-	c.epochs.Store(dec.Buffered || dec.Trial)
 	interval = c.pace.Interval()
 	if probe := c.pair.Load().Checkpoint.MaxPause.D() / probePart; c.probing && probe > 0 {
 		interval = min(cmp.Or(interval, probe), probe)
 	}
-	switch {
-	case dec.Buffered:
-		if c.pair.Load().Epoch.LatencyBound != 0 { // output has waited since the guest resumed
-			dec.Interval = max(dec.Interval-c.ahead, dec.Interval/boundPart)
-		}
-		return c.pace.Bound(dec.Quiet), c.pace.Bound(dec.Interval)
-	case dec.Trial && (interval == 0 || dec.Interval < interval):
-		return dec.Interval, 0
+	if !dec.Buffered {
+		return interval, 0
 	}
-	return interval, 0
+	if c.pair.Load().Epoch.LatencyBound != 0 { // output has waited since the guest resumed
+		dec.Interval = max(dec.Interval-c.ahead, dec.Interval/boundPart)
+	}
+	return c.pace.Bound(dec.Quiet), c.pace.Bound(dec.Interval)
 }
 
 // WatchMemory follows how much memory the guest changes, until ctx ends. It calls due when a checkpoint has to begin at once to stay within
@@ -238,14 +221,10 @@ func (c *Cadence) WatchMemory(ctx context.Context, m Memory, due func(still func
 // Otherwise it is 0. It is called on any goroutine.
 func (c *Cadence) SlowedPercent() int { return int(c.slowed.Load()) }
 
-// Mode is the mode for the status: with adaptive, also which one it is at present. A short trial of lock-step is no change of it. It is called on
-// any goroutine.
+// Mode is the mode for the status. It is called on any goroutine.
 func (c *Cadence) Mode() string {
-	switch name := c.pair.Load().Mode; {
-	case name != "adaptive":
+	if name := c.pair.Load().Mode; name != "adaptive" {
 		return name
-	case c.epochs.Load():
-		return "adaptive (epoch)"
 	}
 	return "adaptive (lockstep)"
 }

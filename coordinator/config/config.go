@@ -129,8 +129,8 @@ type Pair struct {
 	VM          VM          `yaml:"vm" required:"true" doc:"The virtual machine. What the VM sees must be the same on all hosts, except smp and memory: there the host that starts the VM decides, and the others follow."`
 	Disks       []Disk      `yaml:"disks" other:"true" doc:"The VM's disks, in the order in which it sees them as virtio block devices. Layout and sizes must be the same on all hosts; paths may differ."`
 	CDROMs      []string    `yaml:"cdroms" list:"paths" doc:"Paths of CD images on this host, such as an installation medium or a seed for cloud-init. The VM only reads them. A host that lacks one copies it from another. Number, order and sizes must be the same there."`
-	Mode        string      `yaml:"mode" default:"lockstep" enum:"lockstep,epoch,adaptive" doc:"In lockstep, output is released when both copies have sent the same, and a difference causes a checkpoint. In epoch, output waits for the next periodic checkpoint. adaptive uses the mode that costs less now."`
-	Epoch       Epoch       `yaml:"epoch" doc:"Periodic checkpoints, in the modes epoch and adaptive."`
+	Mode        string      `yaml:"mode" default:"lockstep" enum:"lockstep,epoch,adaptive" doc:"In lockstep, output is released when both copies have sent the same, and a difference causes a checkpoint. In epoch, all output waits for a checkpoint. adaptive is the same as lockstep."`
+	Epoch       Epoch       `yaml:"epoch" doc:"Periodic checkpoints, in the mode epoch."`
 	Hold        Hold        `yaml:"hold" doc:"Comparison timeout: how long output may wait for the other copy before a checkpoint is taken. Between the two limits it follows the measured cost of a checkpoint. It is for a secondary that is slow: one that keeps sending something else causes checkpoints sooner."`
 	Checkpoint  Checkpoint  `yaml:"checkpoint" doc:"Checkpoints."`
 	Verify      Verify      `yaml:"verify" encode:"set" doc:"Regular comparison of the disks of both hosts."`
@@ -221,7 +221,7 @@ type Hold struct {
 
 // Epoch configures periodic checkpoints.
 type Epoch struct {
-	Interval     Duration `yaml:"interval" default:"25ms" doc:"Time between two checkpoints while the VM sends or receives something, at least 5ms. With latency_bound it is the longest time. A quiet VM gets a checkpoint about once a second."`
+	Interval     Duration `yaml:"interval" default:"25ms" doc:"Time between two checkpoints while the VM sends or receives something, at least 5ms. With latency_bound it is the longest time. While both have their defaults, output causes a checkpoint at once. A quiet VM gets a checkpoint about once a second."`
 	LatencyBound Duration `yaml:"latency_bound" default:"0s" doc:"Longest time that output may wait. colod then chooses the interval by how long checkpoints take. If they are too long for the bound, the VM still runs for a quarter of their time. 0s means no limit."`
 }
 

@@ -1,12 +1,10 @@
 package driver
 
 import (
-	"strings"
 	"testing"
 	"time"
 
 	"colod/coordinator/api"
-	"colod/coordinator/pair"
 	"colod/qmp/relay"
 )
 
@@ -17,29 +15,22 @@ func (s *testSide) covered(diverged bool) time.Duration {
 	return interval
 }
 
-// TestAdaptiveModeGoesAndComes: differences put a pair into epochs, and a trial of lock-step in which none is found back. What
-// ends the trial is a checkpoint that comes by itself, long before the idle interval is over.
-func TestAdaptiveModeGoesAndComes(t *testing.T) {
+// TestCoveredDifferenceOrdersNoCheckpoint: two flows differ at the same moment, and one checkpoint releases both.
+func TestCoveredDifferenceOrdersNoCheckpoint(t *testing.T) {
 	p := newTestPair(t)
-	p.PairYAML = "    mode: adaptive\n    checkpoint: {idle_interval: 1h}\n"
+	p.PairYAML = "    checkpoint: {idle_interval: 1h}\n"
 	a, _ := p.protected()
-	mode := ""
 	a.loop.call(func() {
-		for range 100 {
-			a.covered(true)
-		}
-		mode = a.cadence.Mode()
+		a.requestCover("payload")
+		a.requestCover("length")
+		a.requestCover("lost")
 	})
-	if mode != "adaptive (epoch)" {
-		t.Fatalf("mode %q after a hundred differences in no time", mode)
-	}
-	if err := a.Ask(t.Context(), pair.Ask{Op: pair.OpCheckpoint}); err != nil {
-		t.Fatal(err)
-	}
-	a.await("lock-step again", func(s api.PairStatus) bool { return s.Mode == "adaptive (lockstep)" })
-	if log := a.log.String(); strings.Count(log, "epochs of 25ms need") != 2 {
-		t.Errorf("want two changes of mode, each with its reason, in the log:\n%s", log)
-	}
+	a.await("a checkpoint for the loss", func(s api.PairStatus) bool {
+		if s.Checkpoints.Reasons["length"] > 0 {
+			t.Error("the second difference has its own checkpoint")
+		}
+		return s.Checkpoints.Reasons["payload"] == 1 && s.Checkpoints.Reasons["lost"] == 1
+	})
 }
 
 // TestIdleCheckpoints: a guest that nobody speaks to is given checkpoints by itself.

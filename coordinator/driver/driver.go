@@ -565,7 +565,7 @@ func (d *Driver) onProxy(card int, ev proxy.Event) {
 		ev.Divergence = d.Reports.Payload.Divergence(ev.Divergence) // whatever follows is told to others
 		if d.stats.Diverged(ev.Divergence) {
 			d.Reports.Tolerances.Blamed(ev.Rule)
-			d.post(pair.Diverged{Reason: ev.Reason.String()})
+			d.loop.box.post(func() { d.requestCover(ev.Reason.String()) })
 		}
 		d.log.Debug().Stringer("reason", ev.Reason).Str("flow", tally.FlowName(&ev.Key)).Bool("exact", ev.Exact).
 			Uint64("position", ev.Position).Str("detail", ev.Detail).Msg("the outputs of primary and secondary differ")
@@ -588,6 +588,9 @@ func (d *Driver) onProxy(card int, ev proxy.Event) {
 			d.cadence.Talked()
 			d.step(pair.Tick{Now: d.loop.now()})
 			d.step(pair.Talks(ev))
+			if ev.Sent && endsEpochsAtOutput(d.Config()) {
+				d.requestCover("timer")
+			}
 		})
 	case proxy.Unheard:
 		d.Sessions.hush(d.vm.Load())

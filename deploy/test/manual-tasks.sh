@@ -120,7 +120,7 @@ typed b mode
 await web1
 passes a 'colod site'
 says 'header.*Date'
-says adaptive
+says epoch
 typed a resize-vm
 await web1
 qemu_has '-m (size=)?8(192|G)'

@@ -181,8 +181,8 @@ goes to a layer that ends with the lab. The VM gets its network settings by DHCP
 func labFlags(c *cobra.Command, opt *Options) {
 	f := c.Flags()
 	f.StringVar(&opt.Mode, "mode", "lockstep", "mode of protection: lockstep, epoch or adaptive")
-	f.DurationVar(&opt.Interval, "interval", 0, "of checkpoints in the modes epoch and adaptive; 0: colod's default")
-	f.DurationVar(&opt.LatencyBound, "latency-bound", 0, "of output in the modes epoch and adaptive; 0: none")
+	f.DurationVar(&opt.Interval, "interval", 0, "of checkpoints in the mode epoch; 0: colod's default")
+	f.DurationVar(&opt.LatencyBound, "latency-bound", 0, "of output in the mode epoch; 0: none")
 	f.IntVar(&opt.SMP, "smp", 1, "processors of the VM")
 	f.StringVar(&opt.Memory, "memory", "256M", "memory of the VM")
 	f.IntVar(&opt.Cards, "cards", 1, fmt.Sprintf("network cards of the VM, at most %d: the second one is at %s, a third one at %s", maxCards, CardIPv4(1), CardIPv4(2)))

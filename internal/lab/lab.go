@@ -75,7 +75,7 @@ type Options struct {
 	Encryption string
 	// Differences is the memory for state.differences, such as "64M"; "": colod's default.
 	Differences string
-	// Interval of periodic checkpoints, and LatencyBound of output, in the modes epoch and adaptive; 0: colod's defaults.
+	// Interval of periodic checkpoints, and LatencyBound of output, in the mode epoch; 0: colod's defaults.
 	Interval, LatencyBound time.Duration
 	// Checkpoint is the pair's setting of that name, such as "{idle_interval: 1s}"; "": colod's defaults.
 	Checkpoint string
