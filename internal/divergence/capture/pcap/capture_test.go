@@ -205,6 +205,19 @@ func TestIncomparable(t *testing.T) {
 	}
 }
 
+// TestCutConnectionIsNotEqual: another connection that is whole does not make the result a success.
+func TestCutConnectionIsNotEqual(t *testing.T) {
+	all := packets(t, tape(t, "10.0.0.1", 7, dialog{"10.0.0.9:4000", 80, []string{"a", "b"}, endFIN}, dialog{"10.0.0.9:4001", 80, []string{"c", "d"}, endFIN}))
+	all[2].data, all[2].lacking = all[2].data[:54], len(all[2].data)-54
+	path := filepath.Join(t.TempDir(), "cut")
+	write(t, path, uint32(layers.LinkTypeEthernet), all)
+	a, err := Read(path, silent)
+	must.OK(t, err)
+	if _, err := Compare(a, a, capture.Options{}, silent); err == nil || !strings.Contains(err.Error(), "only 1 connections") {
+		t.Error(err)
+	}
+}
+
 // TestManyConnections: the time grows with the connections of a port, not with their square.
 func TestManyConnections(t *testing.T) {
 	f := &File{}

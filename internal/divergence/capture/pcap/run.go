@@ -66,6 +66,9 @@ func Compare(a, b *File, opt capture.Options, show func(capture.Progress)) (*cap
 		t.cut = [2]bool{a.cutShort(t.a, peer, guest), b.cutShort(t.b, peer, guest)}
 		run(r, t, opt.Tolerances)
 	}
+	if cut := a.Cut + b.Cut; cut > 0 && r.Incomplete > 0 && r.Divergences == 0 { // the longest responses are the ones that were left out
+		return r, fmt.Errorf("%d packets are cut, so only %d connections were compared, and are equal; capture whole packets, with tcpdump -s 0", cut, r.Connections)
+	}
 	return r, nil
 }
 
