@@ -247,6 +247,8 @@ type Proxy struct {
 	// heldForGood is set by Hold(0) at once, and lasts until the next StartPrimary. The caller may drop
 	// disk writes right afterwards, so no later frame may be compared.
 	heldForGood atomic.Bool
+	// open counts the requests that the primary's guest works on.
+	open openRequests
 	// missedFrom is the start of the period in which QEMU may have dropped input, by the wall clock.
 	// It is 0 if no such period is pending; see Deaf.
 	missedFrom atomic.Int64

@@ -389,6 +389,7 @@ func (d *Driver) act(a pair.Action) {
 			d.data.Deaf(d.stats.Began(), a.At)
 		}
 		d.data.Stopped(a.N, a.At)
+		d.noteStopped(a.N)
 	case pair.Cover:
 		d.cover(a)
 	case pair.SecondaryStopped:

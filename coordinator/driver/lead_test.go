@@ -74,6 +74,24 @@ func TestOutputWaitsForTheSecondary(t *testing.T) {
 	check("loaded", 1, pair.Protected)
 }
 
+// TestLevelReleasesOnce: output leaves when the primary is paused and the secondary has the state. The resume only ends the checkpoint.
+func TestLevelReleasesOnce(t *testing.T) {
+	a, _ := newTestPair(t).protected()
+	path, r, told := &countedPath{}, &release{n: 1 << 20}, make(chan string, 1)
+	step := func(when string, covers int32, do func(s *protection)) {
+		t.Helper()
+		a.loop.call(func() { do(a.Sessions.present) })
+		if settle(a); path.covers.Load() != covers {
+			t.Fatalf("%s: %d releases", when, path.covers.Load())
+		}
+	}
+	step("begun", 0, func(s *protection) { path.GuestPath, a.data, s.release = a.data, path, r })
+	step("paused", 0, func(*protection) { a.noteStopped(r.n) })
+	step("received", 1, func(s *protection) { r.receivedAt = time.Now(); a.releaseLevel(s, r) })
+	step("resumed", 1, func(s *protection) { a.releaseOutput(s, r.n, time.Now(), func(err string) { told <- err }) })
+	<-told
+}
+
 // TestBrokenTransferCoversNothing: QEMU does not notice it, so the driver has to give the secondary up.
 func TestBrokenTransferCoversNothing(t *testing.T) {
 	a, _ := newTestPair(t).protected()

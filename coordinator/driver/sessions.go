@@ -23,10 +23,12 @@ type protection struct {
 	secondaryQEMU atomic.Pointer[string] // (primary) the version that the other host has launched; nil if it has not said
 	copying       atomic.Bool            // (primary) QEMU has been asked to copy the memory
 
-	linked      int    // network cards of the secondary that have their link; for the data path's worker only
-	triggered   uint64 // the newest checkpoint that QEMU was asked for; loop only
-	awaitsCover bool   // a checkpoint has begun, and has released nothing yet; loop only
-	hasLoaded   bool   // see awaitLoad; for the VM's worker only
+	linked    int       // network cards of the secondary that have their link; for the data path's worker only
+	triggered uint64    // the newest checkpoint that QEMU was asked for; loop only
+	release   *release  // of the newest checkpoint; loop only
+	gathering gathering // loop only
+	clocks    clocks    // loop only
+	hasLoaded bool      // see awaitLoad; for the VM's worker only
 }
 
 func protect(s *session.Session) *protection {

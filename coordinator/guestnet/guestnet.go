@@ -276,6 +276,16 @@ func (w *Network) BeginEarly(n uint64) {
 	})
 }
 
+// CountOpen is that of [proxy.Proxy]. Any other data path knows of no requests.
+func (w *Network) CountOpen() (open int) {
+	w.tell(func(d platform.DataPath) {
+		if p, ok := d.(interface{ CountOpen() int }); ok {
+			open = p.CountOpen()
+		}
+	})
+	return open
+}
+
 // AwaitBegin is that of [platform.EarlyPath]. Any other data path has nothing to wait for.
 func (w *Network) AwaitBegin(n uint64, begun func()) {
 	w.tell(func(d platform.DataPath) {

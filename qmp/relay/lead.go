@@ -30,9 +30,17 @@ func (r *Relay) countForward(n int, now time.Time) {
 	// The state begins with VMSTATE_SEND, which QEMU writes after it has drained and flushed the disks.
 	// So each later disk request belongs to the next epoch.
 	if beginsState := r.track.sawForward(now); beginsState && r.opt.Lead.Begin() {
-		if _, err := r.source.Write(ownAnswers); err != nil {
-			r.failForward(err)
+		if r.opt.Lead.AwaitLevel(func() { r.answerQEMU(ownAnswers[messageLength:]) }) {
+			r.answerQEMU(ownAnswers[:messageLength])
+		} else {
+			r.answerQEMU(ownAnswers)
 		}
+	}
+}
+
+func (r *Relay) answerQEMU(answers []byte) {
+	if _, err := r.source.Write(answers); err != nil {
+		r.failForward(err)
 	}
 }
 

@@ -102,6 +102,30 @@ func TestRunAhead(t *testing.T) {
 	})
 }
 
+// TestLevel: output may leave at the receipt, and the primary's QEMU resumes only at the load.
+func TestLevel(t *testing.T) {
+	x, received := newLeadingChain(t, false, Options{}), make(chan time.Time, 1)
+	x.lead.Allow(true)
+	x.lead.Level(func(at time.Time) { received <- at })
+	x.rp.ReplyEarly(0)
+	x.carry(t, word(msgRequest))
+	x.say(t, msgReply)
+	x.carry(t, word(msgSend))
+	if expect(t, x.prim, word(msgReceived)); len(received) > 0 {
+		t.Fatal("output may leave before the secondary has the state")
+	}
+	send(t, x.sec, word(msgReceived))
+	<-received
+	must.OK(t, x.prim.SetReadDeadline(time.Now().Add(20*time.Millisecond)))
+	if n, _ := x.prim.Read(make([]byte, 1)); n > 0 {
+		t.Fatal("the primary resumes before the secondary")
+	}
+	must.OK(t, x.prim.SetReadDeadline(time.Time{}))
+	x.say(t, msgLoaded)
+	<-x.holds
+	x.runAhead(t) // it counts for one checkpoint
+}
+
 // TestRunAheadLosesTheSecondary: whoever waits gets an error, and the disks stay held.
 func TestRunAheadLosesTheSecondary(t *testing.T) {
 	for name, end := range map[string]func(leadingChain){

@@ -15,6 +15,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 )
 
 // Offer is what a host says of itself whose secondary completes a received checkpoint before it takes over.
@@ -52,6 +53,7 @@ type Lead struct {
 
 	mu        sync.Mutex
 	isAllowed bool
+	level     func(at time.Time)
 	stage     Stage
 	loaded    chan struct{}
 	waiters   [sent][]func(error)
@@ -66,7 +68,40 @@ func (l *Lead) Allow(isAllowed bool) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.isAllowed = isAllowed
+	l.isAllowed, l.level = isAllowed, nil
+}
+
+// Level follows Allow. The primary then resumes together with the secondary, and only its output
+// leaves early. received gets a time at which the secondary had the state, and the primary was still paused.
+func (l *Lead) Level(received func(at time.Time)) {
+	if l == nil {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.level = received
+}
+
+// AwaitLevel follows Begin. It reports whether the checkpoint is a level one, and then calls resume at its load.
+func (l *Lead) AwaitLevel(resume func()) bool {
+	l.mu.Lock()
+	received := l.level
+	l.level = nil
+	l.mu.Unlock()
+	if received == nil {
+		return false
+	}
+	l.After(Received, func(err error) {
+		if err == nil {
+			received(time.Now())
+		}
+	})
+	l.After(Loaded, func(err error) {
+		if err == nil {
+			resume()
+		}
+	})
+	return true
 }
 
 // Begin is called when QEMU has completed its disk requests for a checkpoint. It reports whether the

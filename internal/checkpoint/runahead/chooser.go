@@ -1,0 +1,42 @@
+package runahead
+
+// A guest's clock stands still while it is paused. So after running ahead, the secondary's clock is
+// behind for the whole epoch, and each file time differs. Level clocks cost a longer pause.
+
+const (
+	// Level clocks must let so many more answers agree between two differences: as a factor, and as a number.
+	levelFactor, levelAnswers = 1.25, 0.5
+	// The other way is tried after firstTrial checkpoints, and then ever more rarely.
+	firstTrial, lastTrial = 2, 16
+	// weight is that of the newest epoch in a mean.
+	weight = 0.25
+)
+
+// Chooser finds out whether level clocks save checkpoints. It is pure, and its zero value is ready.
+type Chooser struct {
+	ahead, level float64 // mean of the answers that agreed in an epoch after each kind of checkpoint
+	isLevel      bool    // the better kind
+	since, gap   int     // checkpoints since the last trial, and between two
+}
+
+// Observe takes an epoch that a difference has ended.
+func (c *Chooser) Observe(wasLevel bool, agreed uint64) {
+	mean := &c.ahead
+	if wasLevel {
+		mean = &c.level
+	}
+	most := 8 * (max(c.ahead, c.level) + 1) // one long epoch says little of the next ones
+	*mean += (min(float64(agreed), most) - *mean) * weight
+	if isLevel := c.level > levelFactor*c.ahead+levelAnswers; isLevel != c.isLevel {
+		c.isLevel, c.since, c.gap = isLevel, 0, firstTrial
+	}
+}
+
+// Choose reports whether the checkpoint that begins now is a level one.
+func (c *Chooser) Choose() bool {
+	if c.since++; c.since <= max(c.gap, firstTrial) {
+		return c.isLevel
+	}
+	c.since, c.gap = 0, min(2*max(c.gap, firstTrial), lastTrial)
+	return !c.isLevel
+}
