@@ -79,7 +79,10 @@ func (n *Node) AnswerWitness(ctx context.Context, move *witness.Move) (witness.R
 // reportRecords collects the newest records: of this run of colod, and of pairs that have had no
 // driver or no answer in it.
 func (n *Node) reportRecords(a *etcd.Arbiter) (witness.Report, error) {
-	report := witness.Report{Arbiter: a.ID(), Peers: n.peers(), Follows: true}
+	report := witness.Report{Arbiter: a.ID(), Peers: n.peers()}
+	if e := witnessmove.Follow(n.cfg).Arbiter.Etcd; e != nil {
+		report.Endpoint = e.Endpoints[0]
+	}
 	saved, err := driver.ListSavedRecords(n.cfg.StateDir)
 	if err != nil {
 		return report, err

@@ -8,7 +8,7 @@ type activity struct {
 	// reported is the traffic that was already reported in this epoch.
 	reported Talks
 	// later is the traffic seen during the running checkpoint. It is reported in the next epoch:
-	// either it belongs there, or the extra report is harmless.
+	// input may belong there, and output does if the checkpoint has not released it.
 	later Talks
 }
 
@@ -44,6 +44,7 @@ func (r *primary) reportActivity(p *Proxy, now Talks) {
 func (r *primary) resetActivity(p *Proxy) {
 	later := r.activity.later
 	r.activity = activity{}
+	later.Sent = later.Sent && r.engine.Stats().HeldFrames > 0
 	if later.Sent || later.Heard {
 		r.reportActivity(p, later)
 	}

@@ -50,5 +50,8 @@ func (o *openRequests) forgetOld(now int64) {
 	}
 }
 
-// CountOpen returns how many requests of clients the primary's guest has not answered. Any goroutine may call it.
-func (p *Proxy) CountOpen() int { return int(p.open.count.Load()) }
+// CountAnswers returns how many requests of clients the primary's guest has not answered, and how many of its
+// frames with data have left without a checkpoint so far. Any goroutine may call it.
+func (p *Proxy) CountAnswers() (open int, agreed uint64) {
+	return int(p.open.count.Load()), p.agreedData.Load()
+}

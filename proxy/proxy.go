@@ -249,6 +249,8 @@ type Proxy struct {
 	heldForGood atomic.Bool
 	// open counts the requests that the primary's guest works on.
 	open openRequests
+	// agreedData counts the frames with data that both guests have sent.
+	agreedData atomic.Uint64
 	// missedFrom is the start of the period in which QEMU may have dropped input, by the wall clock.
 	// It is 0 if no such period is pending; see Deaf.
 	missedFrom atomic.Int64

@@ -28,7 +28,7 @@ type release struct {
 type clocks struct {
 	runahead.Chooser
 	isLevel, wasLevel bool          // the newest checkpoint, and the one before it
-	released          uint64        // frames with data, until the end of the last checkpoint
+	agreed            uint64        // equal frames with data, until the end of the last checkpoint
 	endedAt, cost     time.Duration // of that checkpoint, and of a usual one
 }
 
@@ -106,11 +106,14 @@ func (r *release) update(change func()) {
 
 // observeEpoch takes the epoch that a checkpoint has just ended, on the loop.
 func (d *Driver) observeEpoch(s *protection, cost time.Duration) {
-	c, record := &s.clocks, d.stats.LastRecord()
-	released, _ := d.data.Waits()
-	if slices.ContainsFunc(record.Reasons, proxy.IsDifference) {
-		c.Observe(c.wasLevel, released-min(c.released+record.Frames, released))
+	c, agreed := &s.clocks, uint64(0)
+	for _, card := range d.cards.Each() {
+		_, n := card.CountAnswers()
+		agreed += n
 	}
-	c.released, c.endedAt, c.cost = released, d.loop.now(), cost
+	if slices.ContainsFunc(d.stats.LastRecord().Reasons, proxy.IsDifference) {
+		c.Observe(c.wasLevel, agreed-min(c.agreed, agreed))
+	}
+	c.agreed, c.endedAt, c.cost = agreed, d.loop.now(), cost
 	s.gathering.written = d.measureWork(s).Written
 }

@@ -60,7 +60,8 @@ func (d *Driver) measureWork(s *protection) gather.Work {
 		w.Written = stream.Stats().Out
 	}
 	for _, card := range d.cards.Each() {
-		w.Open += card.CountOpen()
+		open, _ := card.CountAnswers()
+		w.Open += open
 	}
 	return w
 }

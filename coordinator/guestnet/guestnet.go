@@ -276,14 +276,14 @@ func (w *Network) BeginEarly(n uint64) {
 	})
 }
 
-// CountOpen is that of [proxy.Proxy]. Any other data path knows of no requests.
-func (w *Network) CountOpen() (open int) {
+// CountAnswers is that of [proxy.Proxy]. Any other data path knows of no requests.
+func (w *Network) CountAnswers() (open int, agreed uint64) {
 	w.tell(func(d platform.DataPath) {
-		if p, ok := d.(interface{ CountOpen() int }); ok {
-			open = p.CountOpen()
+		if p, ok := d.(interface{ CountAnswers() (int, uint64) }); ok {
+			open, agreed = p.CountAnswers()
 		}
 	})
-	return open
+	return open, agreed
 }
 
 // AwaitBegin is that of [platform.EarlyPath]. Any other data path has nothing to wait for.

@@ -29,6 +29,7 @@ func (m *Machine) askProtect(a Ask) string {
 	case m.state == Protected || m.state == Checkpointing:
 		m.requests.reply(a, "")
 	case m.state == Syncing:
+		m.choice.asked = true
 		m.requests.add(a)
 	case m.state == Solo:
 		if why := m.cannotProtect(); why != "" {

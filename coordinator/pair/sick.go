@@ -38,11 +38,11 @@ func (m *Machine) leaveSickHost(how string) {
 const starvedRest = 20 * time.Second
 
 // postponeCopy leaves a starved QEMU to its guest. A copy runs in that process, and would take most of
-// what it gets. One that an operator has asked for goes on, because it is the guest's way to another host.
+// what it gets. One for an operator or for the host's shutdown goes on, because it is the guest's way to another host.
 func (m *Machine) postponeCopy(how string) {
 	m.choice.starvedUntil = m.clock.now + starvedRest
 	m.choice.starved = "host " + m.cfg.Self + " holds the VM back: " + how + "; a copy would slow it further. To copy it anyway, run colod protect VM"
-	if m.syncing.mayAbort() && !m.choice.asked && m.planner.step == planNone {
+	if m.syncing.mayAbort() && !m.choice.asked && !m.handover.on && m.planner.step == planNone {
 		m.syncing.giveUp(m.choice.starved)
 	}
 }

@@ -85,7 +85,7 @@ func (m *Machine) stepSolo(ev Event) {
 func (m *Machine) protectAgain() {
 	switch {
 	case !m.autoProtects(), m.planner.step != planNone, m.cannotProtect() != "":
-	case m.clock.now < m.choice.starvedUntil:
+	case m.clock.now < m.choice.starvedUntil && !m.handover.on:
 		m.reason = wiretext.NotProtected + m.choice.starved
 		m.sendStatus()
 		m.clock.set(timerRetry, m.choice.starvedUntil-m.clock.now)

@@ -47,11 +47,15 @@ func (s *Server) acceptWitness(w http.ResponseWriter, r *http.Request) {
 		s.audit.Write(begun)
 	}
 	err := s.audited(e, func(e *api.AuditEntry) (err error) {
+		former := ""
 		if req.Endpoint != "" {
-			err = witness.Relocate(ctx, witnessSite{s, e.Who}, s.cfg.Node, req.Endpoint)
+			former, err = witness.Relocate(ctx, witnessSite{s, e.Who}, s.cfg.Node, req.Endpoint)
 		}
 		if err == nil {
 			a, err = s.node.AcceptWitness(ctx, witnessSite{s, e.Who}, req.Force)
+		}
+		if err != nil && former != "" {
+			err = fmt.Errorf("%w. Hosts that have reached %s now look for the witness there. To go back: colod witness accept --endpoint %s", err, req.Endpoint, former)
 		}
 		e.Args = map[string]any{"force": req.Force, "endpoint": req.Endpoint, "identity": a.Identity, "moved": a.Moved, "missing": a.Missing}
 		return err

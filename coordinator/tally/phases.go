@@ -87,7 +87,7 @@ func (r *records) add(n uint64, reasons []string, began, stopped, resumed time.T
 	p := cut(began, stopped, received, resumed, took, r.covered.Longest)
 	stop, ahead := p.transfer+p.load, time.Duration(0)
 	if !received.IsZero() && !stopped.IsZero() && !resumed.Before(stopped) {
-		stop = min(stop, resumed.Sub(stopped))
+		stop = min(max(stop, received.Add(r.state.Load).Sub(stopped)), resumed.Sub(stopped)) // a level checkpoint pauses beyond its release
 		ahead = max(received.Add(r.state.Load).Sub(began)-p.request-stop, 0)
 	}
 	for i, d := range p.list() {

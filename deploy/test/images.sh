@@ -23,7 +23,7 @@ cat >"$tmp/play.yml" <<END
     colod_read:
       - {disks: [{path: $tmp/vm/disk.img}, {path: $tmp/link/linked}]}
       - {vm: {nvram: $tmp/vm/variables}}
-      - {vm: {}, nodes: [a, b], disks: [{path: $tmp/vm/directory/template}, {path: $tmp/vm/missing.qcow2}]}
+      - {vm: {}, nodes: [a, b], disks: [{path: $tmp/vm/directory/template}, {path: $tmp/link/missing.qcow2}]}
   tasks:
     - ansible.builtin.include_role: {name: node, tasks_from: images.yml}
 END

@@ -381,6 +381,9 @@ func (c *cli) reportSummary() *cobra.Command {
 				return err
 			}
 			if c.json {
+				if !f.isRaw {
+					s.ConcealFields()
+				}
 				c.printJSON(s)
 				return nil
 			}

@@ -18,12 +18,12 @@ import (
 
 // Report is what a node knows of its arbiter.
 type Report struct {
-	Arbiter string           `json:"arbiter"` // identity of the one that it uses; "" = none yet
-	Records []arbiter.Record `json:"records"` // the newest one of each pair
-	Alone   []string         `json:"alone"`   // pairs whose guest runs there unprotected
-	Peers   []string         `json:"peers"`   // the other nodes that it knows
-	Follows bool             `json:"follows"` // it knows Move.Endpoint
-	Learned []string         `json:"-"`       // pairs whose record it has read in this run of colod; for CheckMove
+	Arbiter  string           `json:"arbiter"`  // identity of the one that it uses; "" = none yet
+	Records  []arbiter.Record `json:"records"`  // the newest one of each pair
+	Alone    []string         `json:"alone"`    // pairs whose guest runs there unprotected
+	Peers    []string         `json:"peers"`    // the other nodes that it knows
+	Endpoint string           `json:"endpoint"` // its first one; "" if it does not know Move.Endpoint
+	Learned  []string         `json:"-"`        // pairs whose record it has read in this run of colod; for CheckMove
 }
 
 // Move asks a node to use the etcd with an identity, or else the one at an endpoint.
@@ -86,17 +86,21 @@ func Accept(ctx context.Context, site Site, self string, c *etcd.Candidate, forc
 }
 
 // Relocate gives the nodes that answer the witness's new address. It changes no identity, so it is safe in any order.
-func Relocate(ctx context.Context, site Site, self, endpoint string) error {
+// former is this node's address before, if any node may have left it.
+func Relocate(ctx context.Context, site Site, self, endpoint string) (former string, err error) {
 	s, err := askAll(ctx, site, self)
 	if err != nil {
-		return err
+		return "", err
 	}
 	for _, name := range s.listNodes() {
-		if !s.reports[name].Follows {
-			return fmt.Errorf("host %s: %w. Upgrade colod there first", name, ErrTooOld)
+		if s.reports[name].Endpoint == "" {
+			return "", fmt.Errorf("host %s: %w. Upgrade colod there first", name, ErrTooOld)
 		}
 	}
-	return s.moveAll(ctx, site, s.listNodes(), Move{Endpoint: endpoint})
+	if former = s.reports[self].Endpoint; former == endpoint {
+		former = ""
+	}
+	return former, s.moveAll(ctx, site, s.listNodes(), Move{Endpoint: endpoint})
 }
 
 // askAll asks this node, and every node that an answer names.

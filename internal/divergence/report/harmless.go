@@ -74,6 +74,13 @@ func (r *Report) Conceal() *Report {
 	return &shown
 }
 
+// ConcealFields hides the names in the causes that may be secret. It is for a summary that is only encoded afterwards.
+func (s *Summary) ConcealFields() {
+	for i := range s.Causes {
+		s.Causes[i].Cause.Field = s.Causes[i].Cause.showField()
+	}
+}
+
 // showField returns the field, or its shape if it comes from the payload and may be a secret.
 func (c *Cause) showField() string {
 	isFromPayload := slices.Contains([]string{KindHTTPHeader, KindHTTPCookie, KindJSONField, KindSession}, c.Kind)

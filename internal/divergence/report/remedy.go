@@ -161,7 +161,7 @@ func propose(r *Report) (all []Rule) {
 		if (&compare.Tolerance{Kind: frame.KindTCP, Port: 1, Header: field}).Check() == "" {
 			add(field, field, "", "make sure that no client acts on this header")
 		}
-	case r.Bytes == nil, isWrite(r.Request):
+	case r.Bytes == nil, r.mayQuoteStored():
 	case k == KindJSONField && simpleName(field) && classOf(r.Bytes) != "":
 		add(valueClasses[classOf(r.Bytes)]+field, "", fmt.Sprintf(`"%s"\s*:\s*"?(%s)`, regexp.QuoteMeta(field), classOf(r.Bytes)), "it hides every member of this name on this port: if the VM stores one, a client may read another value after a takeover")
 	case k == KindClock:

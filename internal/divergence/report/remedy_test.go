@@ -55,7 +55,7 @@ func TestSavingNeedsTheWholeResponse(t *testing.T) {
 		"a longer cookie":     {text: datedHead + "Set-Cookie: s=«abc|wxyz»\r\n" + far + "the end."},
 		"a wrong clock":       {text: "HTTP/1.1 204 OK\r\nDate: Sat, 21 Nov 2026 1«5|6»:09:25 GMT\r\n\r\n"},
 		"a framing header":    {text: "HTTP/1.1 204 OK\r\nConnection: «close|other»\r\n\r\n"},
-		"PostgreSQL's now()":  {text: "D\x00\x00\x00\x22\x00\x01\x00\x00\x00\x182026-11-21 15:09:25.«1|2»+00Z\x00\x00\x00\x05I", port: 5432, want: "iso-time-5432:1+0"},
+		"a database's time":   {text: "D\x00\x00\x00\x22\x00\x01\x00\x00\x00\x182026-11-21 15:09:25.«1|2»+00Z\x00\x00\x00\x05I", port: 5432},
 	} {
 		v := makeDivergence(c.text, cmp.Or(c.port, 80))
 		v.Detail = c.detail

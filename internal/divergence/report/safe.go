@@ -32,10 +32,10 @@ func (r Rule) isSafe() bool {
 	return true
 }
 
-// isWrite reports whether a request stores something. A time in its answer is probably the stored one.
-func isWrite(request string) bool {
-	verb, _, _ := strings.Cut(request, " ")
-	return slices.Contains([]string{"POST", "PUT", "PATCH", "INSERT", "UPDATE", "MERGE"}, verb)
+// mayQuoteStored reports whether a time in the body of a response is probably one that the VM has stored.
+func (r *Report) mayQuoteStored() bool {
+	verb, _, _ := strings.Cut(r.Request, " ")
+	return !slices.Contains([]string{"", "GET", "HEAD"}, verb) || slices.Contains([]string{"postgresql", "mysql", "redis"}, r.Flow.Service)
 }
 
 // Reconsider replaces the advice and the unsafe rules that an earlier release has stored.
@@ -43,7 +43,7 @@ func (r *Report) Reconsider() {
 	if a, isKnown := advice[r.Cause.Kind]; isKnown {
 		r.Cause.Advice = a.advice
 	}
-	if r.Remedy != nil && slices.ContainsFunc(r.Remedy.Rules, func(rule Rule) bool { return !rule.isSafe() }) {
+	if r.Remedy != nil && slices.ContainsFunc(r.Remedy.Rules, func(rule Rule) bool { return !rule.isSafe() || rule.hasPattern() && r.mayQuoteStored() }) {
 		r.Remedy = &Remedy{}
 	}
 }

@@ -46,18 +46,22 @@
     colod_is_written: >-
       {{ colod_targets | intersect(colod_real.stdout_lines[colod_images | length:] + colod_writable.stdout_lines) | length > 0
       or colod_targets | select('search', '(?i)[.](qcow2?|raw)$') | list | length > 0 }}
-    # The first host of each VM whose replicated disk this is. colod gives the others their copies.
-    colod_firsts: >-
-      {%- set found = [] -%}
+    # The replicated disks that this is. colod gives a VM's other hosts their copies.
+    colod_fills: >-
+      {%- set found, real = [], colod_real.stdout_lines[colod_images | length:] | list -%}
       {%- for vm in colod_read -%}
-      {%- for disk in vm.disks | default([]) if disk.path == item.dest and disk.kind | default('replicated') == 'replicated' -%}
-      {%- set _ = found.append(vm.nodes | default([colod_node]) | first) -%}
+      {%- for disk in vm.disks | default([]) -%}
+      {%- if real.pop(0) in colod_targets and disk.kind | default('replicated') == 'replicated' -%}
+      {%- set _ = found.append({'path': disk.path, 'first': vm.nodes | default([colod_node]) | first}) -%}
+      {%- endif -%}
       {%- endfor -%}
       {%- endfor -%}
       {{ found }}
     colod_anywhere: "{{ ansible_play_hosts | map('extract', hostvars) | map(attribute='colod_existing.stdout_lines', default=[]) | flatten }}"
   # A host that was installed anew, or that has lost the file, must get the VM's data and not its first image.
-  when: colod_firsts == [] or (colod_node in colod_firsts and item.dest not in colod_anywhere and colod_lost | default([]) == [])
+  when: >-
+    colod_fills == [] or
+    (colod_lost | default([]) == [] and colod_fills | selectattr('first', 'equalto', colod_node) | rejectattr('path', 'in', colod_anywhere) | list != [])
   loop: "{{ colod_images }}"
   loop_control:
     label: "{{ item.dest }}"
