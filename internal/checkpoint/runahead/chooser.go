@@ -29,6 +29,8 @@ func (c *Chooser) Observe(wasLevel bool, agreed uint64) {
 	*mean += (min(float64(agreed), most) - *mean) * weight
 	if isLevel := c.level > levelFactor*c.ahead+levelAnswers; isLevel != c.isLevel {
 		c.isLevel, c.since, c.gap = isLevel, 0, firstTrial
+	} else if wasLevel && !isLevel && float64(agreed) > levelFactor*c.ahead+levelAnswers {
+		c.since = lastTrial // a trial that has won is repeated at once
 	}
 }
 
