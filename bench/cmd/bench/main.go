@@ -25,6 +25,7 @@ import (
 	"colod/bench/internal/diskwrites"
 	"colod/bench/internal/nativespeed"
 	"colod/bench/internal/parts"
+	"colod/bench/internal/services"
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/bench/scale"
@@ -150,7 +151,7 @@ func run(ctx context.Context, args []string) int {
 }
 
 // takeSeveralCases are the benchmarks whose -case is a list. The others take one case.
-var takeSeveralCases = []string{scale.Benchmark.Name, diskwrites.Benchmark.Name, nativespeed.Benchmark.Name}
+var takeSeveralCases = []string{scale.Benchmark.Name, diskwrites.Benchmark.Name, nativespeed.Benchmark.Name, services.Benchmark.Name}
 
 // pick is the benchmarks to run: those named, those that have the cases, or the report.
 func pick(only, cases string) ([]rig.Benchmark, error) {
