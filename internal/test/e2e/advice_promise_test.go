@@ -35,7 +35,8 @@ func followPromises(t *testing.T) {
 	a := startDebianForAdvice(t, "write "+packDjango(t)+" site.tar")
 	a.runScript(`until get $guest:8000/admin/login/ 2>/dev/null; do sleep 1; done`, 0)
 	for name, c := range map[string]struct{ work, request string }{
-		"django": {`get "$guest:8000/visit?password=hunter2&n=[1-20]" "$guest:8000/admin/login/?[1-3]"`, "GET /visit"},
+		"django":     {`get "$guest:8000/visit?password=hunter2&n=[1-20]" "$guest:8000/admin/login/?[1-3]"`, "GET /visit"},
+		"postgresql": {`repeat 20 echo "SELECT now() FROM pgbench_branches WHERE 'hunter2' <> '' LIMIT 1; SELECT 1;" | psql`, "SELECT FROM pgbench_branches"},
 	} {
 		count := func(when string) float64 {
 			got, _ := a.measure(trial{name: name + " " + when, work: c.work}, func(rounds int, _ tally) bool { return rounds == 10 })
@@ -52,6 +53,12 @@ func followPromises(t *testing.T) {
 			runProgram(t, program, append([]string{"report", "export", "-o", filepath.Join(dir, name+".html")}, where...)...)
 		}
 		commands, together := promisedCommand.FindAllStringSubmatch(text, -1), promisedTogether.FindStringSubmatch(text)
+		if name == "postgresql" { // its times may be stored ones
+			if strings.Contains(text, "tolerances+=") {
+				t.Error("a rule is proposed for a database")
+			}
+			continue
+		}
 		if commands == nil || together == nil {
 			t.Fatalf("%s: the report promises nothing", name)
 		}
