@@ -466,9 +466,9 @@ passes a 'colod network remove web1 --card 1 --restart'
 await web1
 
 step "settings"
-passes a 'colod set web1 mode=adaptive'
+passes a 'colod set web1 mode=epoch'
 passes a 'colod config save'
-passes a 'grep adaptive /etc/colod/colod.yaml'
+passes a 'grep "mode:.*epoch" /etc/colod/colod.yaml'
 passes a 'colod set web1 --unset mode'
 for n in a b; do on "$n" sh -c "head -c 1M /dev/zero >$images/tools.iso"; done
 passes a 'colod set web1 cdroms=/var/lib/colod-images/tools.iso'

@@ -38,7 +38,7 @@ start anyway, it gets its last working settings again, and --restart ends with s
 Write sizes as 8G, 1.5GB or +2G, times as 100ms, 5min or 7d, and lists with commas or as in YAML.
 KEY+=VALUE adds to a list, and KEY= empties it. For password_file, header_file and notify.ca, all
 hosts get the content of the file that you name.`,
-		Example: `  colod set web1 mode=adaptive
+		Example: `  colod set web1 mode=epoch
   colod set web1 memory=512M smp=2 --restart
   colod set web1 cdroms=/var/lib/colod-images/tools.iso
   colod set web1 'tolerances+={name: date, port: 80, header: Date}'
