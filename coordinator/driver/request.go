@@ -17,9 +17,10 @@ type gathering struct {
 	written uint64       // gather.Work.Written at the end of the last checkpoint
 }
 
-// requestCover asks for a checkpoint for output that waits, unless one under way will release it. That
-// is so until its release, because only that begins the data path's next epoch. A loss may be later than
-// the checkpoint's state. It is called on the loop.
+// requestCover asks for a checkpoint for output that waits, unless a running checkpoint has yet
+// to release its output. That one covers it, because the data path's next epoch begins only with the
+// release. Lost frames always get their own, because they may be newer than the state. It is called on
+// the loop.
 func (d *Driver) requestCover(reason string) {
 	switch s := d.Sessions.present; {
 	case s == nil || s.release == nil || reason == compare.ReasonLost.String():

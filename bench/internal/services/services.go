@@ -169,7 +169,7 @@ const (
 	lostEach    = "lost per operation: paused or without work"
 )
 
-// warmUp lets an emulated guest translate the service's code, and adaptive choose its mode.
+// warmUp lets an emulated guest translate the service's code.
 const warmUp = 2 * time.Second
 
 func (r *runner) measureLoad(t *rig.TB, g *guest, system string, l load) {

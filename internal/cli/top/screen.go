@@ -233,7 +233,7 @@ func chooseColor(level verdict.Level) string {
 func (s *screen) renderDetail(p *api.PairStatus, width int) []string {
 	v := p.Verdict
 	title := fmt.Sprintf("%s: primary %s, secondary %s, generation %d", p.Pair, display.OrNone(p.Speaker), display.OrNone(display.FindSecondary(p)), p.Generation)
-	if strings.Contains(p.Mode, " (") { // adaptive, and which one it is at present
+	if strings.Contains(p.Mode, " (") { // adaptive, with the mode that it uses
 		title += ", " + p.Mode
 	}
 	lines := []string{s.paint(bold, fitText(title, width))}
