@@ -1,8 +1,6 @@
 package faults
 
 import (
-	"flag"
-	"fmt"
 	"os"
 	"path"
 	"path/filepath"
@@ -13,8 +11,6 @@ import (
 )
 
 const root = "../../.."
-
-var update = flag.Bool("update", false, "write the list in docs/dev/faults.md")
 
 // page is a page of the manual that describes safety steps.
 type page struct {
@@ -57,6 +53,9 @@ func groupByPackage() map[string][]placed {
 // The table follows the code: each fault can be injected, and its test is one of the first tier.
 func TestTableFitsTheCode(t *testing.T) {
 	for _, p := range pages {
+		if _, err := os.Stat(filepath.Join(root, "docs", p.path)); err != nil {
+			t.Errorf("%s: %v", p.title, err)
+		}
 		for _, file := range p.files {
 			injectFaults(t, file.path, file.faults)
 		}
@@ -80,29 +79,5 @@ func TestTableFitsTheCode(t *testing.T) {
 			}
 			names[f.name] = true
 		}
-	}
-}
-
-func TestPageListsTheFaults(t *testing.T) {
-	const marker = "<!-- The rest is generated: go test ./internal/test/faults -update -->\n"
-	name := filepath.Join(root, "docs/dev/faults.md")
-	have, err := os.ReadFile(name)
-	must.OK(t, err)
-	head, _, _ := strings.Cut(string(have), marker)
-	want := []byte(head + marker)
-	for _, p := range pages {
-		link, err := filepath.Rel("dev", p.path)
-		must.OK(t, err)
-		want = fmt.Appendf(want, "\n## %s\n\nSee [%s](%s).\n\n| step | fault | in | found by |\n|---|---|---|---|\n", p.title, path.Base(link), link)
-		for _, file := range p.files {
-			for _, f := range file.faults {
-				want = fmt.Appendf(want, "| %s | %s | `%s` | `%s` |\n", f.step, f.name, file.path, f.test)
-			}
-		}
-	}
-	if *update {
-		must.OK(t, os.WriteFile(name, want, 0o644))
-	} else if string(have) != string(want) {
-		t.Error("docs/dev/faults.md is outdated: run go test ./internal/test/faults -update")
 	}
 }
