@@ -146,7 +146,7 @@ func readWords(t *testing.T, socket, line string, patterns ...string) (cell, out
 }
 
 // checkHost compares what the commands and the metrics of one host show with its overview.
-func checkHost(t *testing.T, o *api.Overview) (status, top, page, metric string) {
+func checkHost(t *testing.T, o *api.Overview) (shown, metric string) {
 	t.Helper()
 	const word = `(\S+(?: \S+)*)`
 	var words []string
@@ -155,7 +155,7 @@ func checkHost(t *testing.T, o *api.Overview) (status, top, page, metric string)
 	}
 	page, socket, v := joinWords(words), serveAnswer(t, o), o.Guests[0].Status.Verdict
 	status, out := readWords(t, socket, "status", `^web1 +`+word, `^a(?: \(here\))? +`+word, `^b(?: \(here\))? +`+word, `^witness +`+word)
-	top, _ = readWords(t, socket, "top --once", `^web1 +(.+?) +[ab-] +(?:lockstep|$)`, `  a: `+word, `  b: `+word, `  witness: `+word)
+	top, _ := readWords(t, socket, "top --once", `^web1 +(.+?) +[ab-] +(?:lockstep|$)`, `  a: `+word, `  b: `+word, `  witness: `+word)
 	show, _ := readWords(t, socket, "show web1", `\Aweb1: (.+?)(?: for \w+)?$`)
 	if status != page || top != page || show != v.Word {
 		t.Errorf("on %s, status shows %q, top %q, show %q, and the page %q", o.Node, status, top, show, page)
@@ -177,7 +177,7 @@ func checkHost(t *testing.T, o *api.Overview) (status, top, page, metric string)
 	if want := fmt.Sprintf(`colod_pair_verdict{code=%q,level=%q,pair="web1"} 1`, v.Code, v.Level); !strings.Contains(w.Body.String(), want) {
 		t.Errorf("on %s, the metrics lack %s", o.Node, want)
 	}
-	return status, top, page, fmt.Sprintf("`%s`, %s", v.Code, v.Level)
+	return page, fmt.Sprintf("`%s`, %s", v.Code, v.Level)
 }
 
 // checkMessages compares the messages and the alert of a situation with the verdicts, and returns
@@ -224,7 +224,7 @@ func checkMessages(t *testing.T, s *simSite, o *api.Overview, alert *alerts.Cond
 // TestVerdicts: in each state and for each alert, status, show, top, the page, the metrics and the
 // messages agree, on every host. The table of docs/reference/verdicts.md is made of it.
 func TestVerdicts(t *testing.T) {
-	table := "\n| situation | status | top | page | metric | messages | alert |\n|---|---|---|---|---|---|---|\n"
+	table := "\n| situation | shown | metric | messages | alert |\n|---|---|---|---|---|\n"
 	var fixture []string
 	seen := map[string]bool{}
 	for _, c := range situations {
@@ -248,7 +248,7 @@ func TestVerdicts(t *testing.T) {
 				if !reflect.DeepEqual(listVerdicts(&withIdle), listVerdicts(&idle)) {
 					t.Errorf("%s and a host without a role disagree: %+v, %+v", h.Node, withIdle.Guests[0].Status.Verdict, idle.Guests[0].Status.Verdict)
 				}
-				status, top, page, metric := checkHost(t, &o)
+				shown, metric := checkHost(t, &o)
 				if first != nil {
 					if !reflect.DeepEqual(listVerdicts(&o), listVerdicts(first)) {
 						t.Errorf("a and b disagree: %+v, %+v", first.Guests[0].Status.Verdict, o.Guests[0].Status.Verdict)
@@ -256,7 +256,7 @@ func TestVerdicts(t *testing.T) {
 					continue
 				}
 				first = &o
-				table += fmt.Sprintf("| %s | %s | %s | %s | %s | %s | %s |\n", c.name, status, top, page, metric, checkMessages(t, s, &o, alert), cmp.Or(c.alert, "-"))
+				table += fmt.Sprintf("| %s | %s | %s | %s | %s |\n", c.name, shown, metric, checkMessages(t, s, &o, alert), cmp.Or(c.alert, "-"))
 				entry, err := json.Marshal(struct {
 					Name     string       `json:"name"`
 					Host     string       `json:"host"`
