@@ -108,8 +108,7 @@ ROOT_TOOLS := root mmdebstrap:mmdebstrap mkfs.ext4:e2fsprogs git:git
 HOSTS_TOOLS := debootstrap:debootstrap dpkg-scanpackages:dpkg-dev ansible-playbook:ansible openssl:openssl \
 	grub-mkrescue:grub-common xorriso:xorriso mformat:mtools cpio:cpio
 # The same for the programs that the benchmark native-speed runs.
-NATIVE_TOOLS := javac:default-jdk-headless g++:g++ xz:xz-utils redis-cli:redis-tools git:git
-NATIVE_FILES := /usr/lib/postgresql/*/bin/pgbench:postgresql
+NATIVE_TOOLS := javac:default-jdk-headless xz:xz-utils git:git
 # The same for the tests with a real libvirtd, and for the model.
 LIBVIRT_TOOLS := libvirtd:libvirt-daemon virsh:libvirt-clients virt-install:virtinst
 LIBVIRT_FILES := /usr/lib/*/libvirt/connection-driver/libvirt_driver_qemu.so:libvirt-daemon-driver-qemu
@@ -451,12 +450,12 @@ BENCH = $(GO) run ./bench/cmd/bench -program $(or $(COLOD_PROGRAM),$(abspath $(B
 	$(if $(BASE),-base $(BASE)) $(if $(LIMIT),-limit $(LIMIT)) $(if $(SYSTEM),-system $(SYSTEM)) $(if $(PART),-part $(PART))
 
 .PHONY: bench
-bench: setup setup-native build ## Measure bench/REPORT.md, 50 minutes (root; LIMIT=60m, PART=loads); ONLY=NAME,NAME or CASE=write/1 only prints
+bench: setup setup-native build ## Measure bench/REPORT.md, over an hour (root; LIMIT=60m, PART=loads); ONLY=NAME,NAME or CASE=write/1 only prints
 	$(BENCH)
 
 .PHONY: bench-quick
 bench-quick: setup setup-native build ## The same with small amounts, into a temporary directory: shows that it works
-	$(if $(ONLY)$(CASE)$(SYSTEM)$(PART),,$(BENCH) -quick -only native-speed -case compiler,redis-keys,pgbench,real-pair)
+	$(if $(ONLY)$(CASE)$(SYSTEM)$(PART),,$(BENCH) -quick -only native-speed -case real-pair)
 	$(BENCH) -quick
 
 .PHONY: bench-report
@@ -497,7 +496,7 @@ setup-root: FILES :=
 setup-hosts: TOOLS += $(HOSTS_TOOLS)
 setup-hosts: FILES += /usr/lib/grub/i386-pc/cdboot.img:grub-pc-bin /usr/lib/grub/x86_64-efi/kernel.img:grub-efi-amd64-bin
 setup-native: TOOLS := $(NATIVE_TOOLS)
-setup-native: FILES := $(NATIVE_FILES)
+setup-native: FILES :=
 setup-libvirt: TOOLS := $(LIBVIRT_TOOLS)
 setup-libvirt: FILES := $(LIBVIRT_FILES)
 setup-model: TOOLS := $(MODEL_TOOLS)

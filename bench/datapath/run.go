@@ -57,23 +57,6 @@ func Run(ctx context.Context, o Options) (*report.Result, error) {
 					}
 				}
 			}
-			steps := map[string][]float64{}
-			for _, k := range Loads(o.Only) {
-				if k.Single() {
-					var err error
-					if steps[k.Name], err = p.steps(k.Name, o.Each/4); err != nil {
-						void[k.Name]++
-						p.Enter(LockStep)
-					}
-					o.Log("data-path %-10s round %d/%d steps in lockstep, us: %.0f", k.Name, round+1, o.Rounds, steps[k.Name])
-				}
-			}
-			p.Enter(Kernel)
-			var trip50, trip99 float64
-			if slices.ContainsFunc(Loads(o.Only), load.Kind.Single) {
-				trip50, trip99 = p.roundTrip(o.Each / 2)
-				o.Log("data-path %-10s round %d/%d p50 %4.0f us p99 %5.0f us", floor, round+1, o.Rounds, trip50, trip99)
-			}
 			for _, k := range Loads(o.Only) {
 				s := samples[k.Name]
 				if s[Kernel] == nil || s[Alone] == nil || s[LockStep] == nil {
@@ -81,22 +64,11 @@ func Run(ctx context.Context, o Options) (*report.Result, error) {
 				}
 				sh := sheets[k.Name]
 				if sh == nil {
-					systems := []string{Kernel.String(), Alone.String(), LockStep.String()}
-					if k.Single() {
-						systems = append(systems, floor)
-					}
-					sh = report.NewSheet(k.Name+": "+k.About, systems...)
+					sh = report.NewSheet(k.Name+": "+k.About, Kernel.String(), Alone.String(), LockStep.String())
 					sheets[k.Name] = sh
 				}
 				for m := Kernel; m <= LockStep; m++ {
 					s[m].note(sh, k, m, s[Kernel])
-				}
-				for i, us := range steps[k.Name] {
-					sh.Add(LockStep.String(), way[i+1].step, "us", "less", us)
-				}
-				if k.Single() {
-					sh.Add(floor, p50, "us", "less", trip50)
-					sh.Add(floor, p99, "us", "less", trip99)
 				}
 			}
 		}
@@ -167,9 +139,6 @@ const (
 	used       = "CPUs used by all parts"
 	perCore    = " per core" // by the processor time of the busier proxy
 )
-
-// floor is the system of what no lockstep can be below: see roundTrip.
-const floor = "bare round trip to the other node"
 
 func (s *Sample) note(sh *report.Sheet, k load.Kind, m Mode, kernel *Sample) {
 	name := m.String()
@@ -247,10 +216,7 @@ var how = []string{
 		"processes'. TCP's congestion control is cubic everywhere unless said otherwise.",
 	"A *line of 1 Gbit/s* (2.5) is a token bucket (tbf) at the client and at the host's port towards it: what most hosts have, and what leaves " +
 		"processors free. Without one the devices carry what the processors can, and all parts of the benchmark share them.",
-	"*" + floor + "*: 64 bytes over the link's devices and back, plain TCP, by two threads that do nothing else. It is the floor of *p50 added*: an answer is " +
-		"released when the other node has said the same.",
-	"*Steps* of a request in lockstep are medians of the times between the kernel's stamps at the host's devices, in a load of their own. Guest A answers during steps 1 to 4. " +
-		"*Changes of context* count how often any thread of a proxy's process was given a processor.",
+	"*Changes of context* count how often any thread of a proxy's process was given a processor.",
 }
 
 var limits = []string{

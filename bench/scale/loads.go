@@ -1,7 +1,6 @@
 package scale
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -28,7 +27,9 @@ const (
 func loadRows(z sizes) []row {
 	return []row{
 		{"write", loadsTable, writes, loadLimit, func(t *rig.TB, s *subject, add addFunc) {
-			s.measureWrite(t, add, z.write, loadRate)
+			f := s.newFile(guest.InMemory)
+			s.measureLoad(t, add, z.write, 0, func() error { return s.lab.Files().Write(t.Context(), f, z.write, loadRate) })
+			t.Must(s.lab.Files().Remove(t.Context(), f))
 		}},
 		{"write-differing", loadsTable, differingWrites, loadLimit, func(t *rig.TB, s *subject, add addFunc) {
 			f := s.newFile(guest.InMemory)
@@ -62,30 +63,10 @@ func addDiskFiles(size int64) func(*rig.TB, *session, string) {
 	}
 }
 
-// rateRows write new memory more slowly and faster than the first of loadRows, on two wires.
-func rateRows(z sizes) (rows []row) {
-	for _, gbit := range []int{1, 10} {
-		for _, rate := range []int64{5, 20, 80} {
-			name, title := fmt.Sprintf("rate-%d-%dgbit", rate, gbit), fmt.Sprintf("%d MiB/s, %d Gbit/s", rate, gbit)
-			rows = append(rows, row{name, ratesTable, title, loadLimit, func(t *rig.TB, s *subject, add addFunc) {
-				s.setWire(t, fmt.Sprintf("%dgbit", gbit))
-				s.measureWrite(t, add, rate*mib*z.each.Milliseconds()/2000, rate*mib)
-			}})
-		}
-	}
-	return rows
-}
-
 // newFile names a file whose bytes the guest has never had.
 func (s *subject) newFile(place string) client.File {
 	s.files++
 	return client.File{Place: place, Number: s.files}
-}
-
-func (s *subject) measureWrite(t *rig.TB, add addFunc, size, rate int64) {
-	f := s.newFile(guest.InMemory)
-	s.measureLoad(t, add, size, 0, func() error { return s.lab.Files().Write(t.Context(), f, size, rate) })
-	t.Must(s.lab.Files().Remove(t.Context(), f))
 }
 
 // measureLoad watches a load that changes so many bytes of memory, and receives so many from clients.

@@ -7,32 +7,12 @@ import (
 	"colod/bench/rig"
 )
 
-const (
-	idleTitle = "idle"
-	// requestEvery is the time from one requested checkpoint of a busy guest to the next.
-	requestEvery = 250 * time.Millisecond
-	pauseLimit   = time.Minute
-)
+const idleTitle = "idle"
 
 func idleRow(z sizes) row {
-	return row{"idle", pausesTable, idleTitle, pauseLimit, func(t *rig.TB, s *subject, add addFunc) {
+	return row{"idle", pausesTable, idleTitle, time.Minute, func(t *rig.TB, s *subject, add addFunc) {
 		s.measureRequested(t, add, z.requests/4, 50*time.Millisecond)
 	}}
-}
-
-// workRows are those of a guest that is busy with a program.
-func workRows(name, title string, z sizes) []row {
-	return []row{
-		{name, pausesTable, title, pauseLimit, func(t *rig.TB, s *subject, add addFunc) {
-			s.measureRequested(t, add, z.requests/8+1, requestEvery)
-		}},
-		{name + "-alone", pausesTable, title + " left alone", pauseLimit, func(t *rig.TB, s *subject, add addFunc) {
-			w, began := s.openWindow(t), time.Now()
-			t.Must(sleep(t.Context(), z.each*6/10))
-			w.checkpoint()
-			addPauses(add, w.close(), time.Since(began))
-		}},
-	}
 }
 
 // measureRequested asks for checkpoints, as answers that differ would.
@@ -48,7 +28,9 @@ func (s *subject) measureRequested(t *rig.TB, add addFunc, n int, every time.Dur
 	w, _ := take(3) // differences need pages that have been sent before
 	w.close()
 	w, began := take(n)
-	addPauses(add, w.close(), time.Since(began))
+	pauses := w.close()
+	add(pauseMS, pauses...)
+	add(pausedShare, computeShare(pauses, time.Since(began)))
 	if s.system.isColod() {
 		s.logSteps(t, began)
 	}
@@ -65,12 +47,6 @@ func (s *subject) logSteps(t *rig.TB, since time.Time) {
 	}
 	m := report.Median
 	t.Logf("  medians: transfer %.1f, load %.1f ms; %.0f KiB of state, %.0f on the wire, %.0f found by digests", m(transfer), m(load), m(state), m(wire), m(equal))
-}
-
-func addPauses(add addFunc, pauses []float64, within time.Duration) {
-	add(checkpointCount, float64(len(pauses)))
-	add(pauseMS, pauses...)
-	add(pausedShare, computeShare(pauses, within))
 }
 
 // computeShare returns how much of a time the pauses have taken, in percent.

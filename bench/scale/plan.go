@@ -2,7 +2,6 @@ package scale
 
 import (
 	"slices"
-	"time"
 
 	"colod/internal/lab"
 )
@@ -18,13 +17,12 @@ type sizes struct {
 	largeMemory         int64
 	usedMemory          int64
 	diskData            int64
-	each                time.Duration // of a row that is not bounded by an amount
-	requests            int           // of a row that counts requests or checkpoints
+	requests            int // of a row that counts requests or checkpoints
 }
 
 var (
-	fullSizes  = sizes{200 * mib, 100 * mib, 400 * mib, 8 * gib, gib, 10 * gib, 10 * time.Second, 100}
-	quickSizes = sizes{20 * mib, 10 * mib, 40 * mib, gib, 64 * mib, 256 * mib, time.Second, 10}
+	fullSizes  = sizes{200 * mib, 100 * mib, 400 * mib, 8 * gib, gib, 10 * gib, 100}
+	quickSizes = sizes{20 * mib, 10 * mib, 40 * mib, gib, 64 * mib, 256 * mib, 10}
 )
 
 // largeDisk is the thin disk that each VM has. Some costs grow with a disk's size, even if it is empty.
@@ -80,8 +78,6 @@ func plan(quick bool) (all []session) {
 	small := vm(smallMemory, lossRow(smallMemory, 0, lab.KillVM), lossRow(smallMemory, 0, lab.KillNode))
 	large, firstCopy := vm(z.largeMemory, lossRow(z.largeMemory, 0, lab.KillVM)), vm(z.largeMemory, firstCopyRow(z.largeMemory))
 	used := vm(2*gib, lossRow(2*gib, z.usedMemory, lab.KillVM))
-	redis, postgres := vm(smallMemory, workRows("redis", "redis", z)...), vm(2*smallMemory, workRows("postgresql", "PostgreSQL", z)...)
-	redis.lab.Work, postgres.lab.Work = "redis", "pgbench"
 
 	add(loads, 1, usualRounds, current, careful, qemu)
 	add(equalLoads, 1, usualRounds, native)
@@ -107,13 +103,12 @@ func plan(quick bool) (all []session) {
 	add(fourDisks, 1, usualRounds, base)
 	for smp := 1; smp <= 2; smp++ {
 		add(answers, smp, usualRounds, current, base) // first, so that both releases have the idle line in this boot
-		for _, s := range []session{loads, vm(smallMemory, idleRow(z)), redis, postgres} {
+		for _, s := range []session{loads, vm(smallMemory, idleRow(z))} {
 			add(s, smp, usualRounds, current, base, qemu)
 		}
 		for _, s := range []session{small, large, disk} {
 			add(s, smp, usualRounds, current, base)
 		}
 	}
-	add(vm(gib, rateRows(z)...), 1, 1, current)
 	return all
 }

@@ -111,9 +111,6 @@ func (r *results) tables() (all []*report.Result) {
 		if len(res.Cases) == 0 {
 			continue
 		}
-		if t == pausesTable && slices.ContainsFunc(res.Cases, func(c report.Case) bool { return !strings.HasPrefix(c.Name, idleTitle) }) {
-			res.How = append(slices.Clone(t.how), busyPausesHow)
-		}
 		if i == 0 {
 			res.Preface = preface(r.programs, r.accel)
 		}

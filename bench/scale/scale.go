@@ -71,9 +71,7 @@ func rowTitle(title string, smp int) string { return fmt.Sprintf("%s, %d vCPU", 
 
 func caseNames() (names []string) {
 	for _, t := range tables {
-		if t != ratesTable { // it has only extra lines
-			names = append(names, t.name)
-		}
+		names = append(names, t.name)
 	}
 	for _, s := range plan(false) {
 		for _, r := range s.rows {

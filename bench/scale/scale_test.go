@@ -167,7 +167,6 @@ func TestExtraLinesRunOnRequest(t *testing.T) {
 		{rig.Options{Case: "write/2"}, "colod"},
 		{rig.Options{Case: "write/2", System: "qemu"}, "qemu"},
 		{rig.Options{Case: "read/2"}, "colod qemu"},
-		{rig.Options{Case: "rate-5-1gbit/1"}, "colod"},
 		{rig.Options{Case: "loss-large/1", System: "base"}, "base"},
 		{rig.Options{Case: "disks", Base: "HEAD"}, "colod base"},
 	} {
@@ -179,17 +178,6 @@ func TestExtraLinesRunOnRequest(t *testing.T) {
 		}
 		if strings.Join(got, " ") != c.want {
 			t.Errorf("%+v: sessions of %v, want %s", c.options, got, c.want)
-		}
-	}
-}
-
-// TestPausesTextFitsItsLines: the text mentions a busy VM only if the table has one.
-func TestPausesTextFitsItsLines(t *testing.T) {
-	for name, want := range map[string]bool{"pauses": false, "postgresql/1": true} {
-		sessions, err := selectSessions(rig.Options{Case: name})
-		must.OK(t, err)
-		if text := report.Markdown(newResults(sessions, programs{}).tables()); strings.Contains(text, "busy") != want {
-			t.Errorf("case %s: want a busy VM in the text: %t\n%s", name, want, text)
 		}
 	}
 }

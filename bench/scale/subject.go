@@ -1,12 +1,9 @@
 package scale
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
 	"sync"
 	"time"
 
@@ -22,7 +19,6 @@ import (
 	"colod/coordinator/pair"
 	"colod/internal/lab"
 	"colod/internal/sys/priority"
-	"colod/internal/workload/guest"
 	"colod/qmp"
 )
 
@@ -36,7 +32,6 @@ type subject struct {
 	firstCopyTook time.Duration
 	files         uint64 // the highest number that a file of the guest has had
 	filesRead     uint64
-	freeWire      func() // ends the limit of the wire
 }
 
 const (
@@ -44,7 +39,7 @@ const (
 	bootLimit = 5 * time.Minute
 )
 
-// boot starts a session's guest, and returns when it is protected and works. The wire is limited
+// boot starts a session's guest, and returns when it is protected. The wire is limited
 // only then: the first copy of a large disk is not what is measured.
 func (r *runner) boot(t *rig.TB, s session) *subject {
 	began := time.Now()
@@ -59,8 +54,9 @@ func (r *runner) boot(t *rig.TB, s session) *subject {
 	}
 	l, err := vmlab.Up(t, opt)
 	t.Must(err)
-	sub := &subject{system: s.system, lab: l, files: lab.DiskFile.Number + uint64(opt.DiskFiles), freeWire: func() {}}
-	sub.setWire(t, gigabit)
+	sub := &subject{system: s.system, lab: l, files: lab.DiskFile.Number + uint64(opt.DiskFiles)}
+	_, err = l.SlowWire(t.Context(), gigabit) // the limit ends with the lab
+	t.Must(err)
 	ctx, cancel := context.WithTimeout(t.Context(), bootLimit)
 	defer cancel()
 	switch s.system {
@@ -70,9 +66,6 @@ func (r *runner) boot(t *rig.TB, s session) *subject {
 		pid, err := l.VM(lab.NodeA)
 		t.Must(err)
 		t.Must(priority.Batch(pid, true)) // as colod does with its guests
-	}
-	if opt.Work != "" {
-		t.Must(poll(ctx, 100*time.Millisecond, sub.works))
 	}
 	r.Log("%s: a guest with %d vCPU and %s is ready after %.0f s", s.system, opt.SMP, opt.Memory, time.Since(began).Seconds())
 	return sub
@@ -99,20 +92,6 @@ func (s *subject) startChain(ctx context.Context, t *rig.TB, opt lab.Options) {
 	s.firstCopyWait = probe.LongestWait(p.Stop(t))
 }
 
-// works reports whether the guest has begun the work of its command line.
-func (s *subject) works() bool {
-	paths, _ := filepath.Glob(filepath.Join(s.lab.Dir(), "*", "r", "vm", "*", qmp.FileConsole)) // the pattern is well formed
-	if s.chain != nil {
-		paths = []string{filepath.Join(s.chain.Primary.RunDir(), qmp.FileConsole)}
-	}
-	for _, path := range paths {
-		if text, err := os.ReadFile(path); err == nil && bytes.Contains(text, []byte(guest.WorkBegins)) {
-			return true
-		}
-	}
-	return false
-}
-
 func poll(ctx context.Context, every time.Duration, done func() bool) error {
 	for !done() {
 		if err := sleep(ctx, every); err != nil {
@@ -129,14 +108,6 @@ func sleep(ctx context.Context, d time.Duration) error {
 	case <-time.After(d):
 		return nil
 	}
-}
-
-func (s *subject) setWire(t *rig.TB, rate string) {
-	s.freeWire()
-	s.freeWire = func() {}
-	undo, err := s.lab.SlowWire(t.Context(), rate)
-	t.Must(err)
-	s.freeWire = undo
 }
 
 // wireBytes is what has crossed the wire between the nodes, in both directions. The kernel counts

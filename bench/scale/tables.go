@@ -17,7 +17,7 @@ type table struct {
 }
 
 // tables are in the order of the report.
-var tables = []*table{loadsTable, ratesTable, recoveryTable, disksTable, pausesTable, answersTable, largeTable, syncedTable}
+var tables = []*table{loadsTable, recoveryTable, disksTable, pausesTable, answersTable, largeTable, syncedTable}
 
 var (
 	longestWaitMS     = figure{"longest wait", "ms"}
@@ -91,11 +91,6 @@ var loadsTable = &table{
 	},
 }
 
-var ratesTable = &table{
-	name: "rates", title: "The pause by the rate of new memory",
-	how: []string{"A VM of 1 GiB writes new memory for 5 s, on a wire of 1 or 10 Gbit/s."},
-}
-
 var recoveryTable = &table{
 	name: "recovery", title: "From a loss until protected",
 	how: []string{
@@ -130,9 +125,6 @@ var disksTable = &table{
 	},
 }
 
-// busyPausesHow is added to pausesTable if it has lines of a busy VM, which run only on request.
-const busyPausesHow = "A checkpoint of a busy VM is requested every 250 ms, unless the VM is *left alone*."
-
 var pausesTable = &table{
 	name: "pauses", title: "Pauses of requested checkpoints",
 	how: []string{
@@ -140,11 +132,6 @@ var pausesTable = &table{
 	},
 	columns: []figure{pauseMS, pausedShare},
 	goals: func(g goalSetter) {
-		for smp := 1; smp <= 2; smp++ {
-			for _, work := range []string{idleTitle, "redis", "PostgreSQL"} {
-				g.wantNoWorse(rowTitle(work, smp), pauseMS)
-			}
-		}
 		g.wantGain(idleTitle, "least pause", pauseMS, least, 12, 6)
 	},
 }

@@ -112,8 +112,6 @@ type Options struct {
 	// DiskFiles is how many such files there are, with the numbers from 1 on; 1.
 	DiskFile  string
 	DiskFiles int
-	// Work is the name of one of guest.Works that keeps the guest busy; "": none.
-	Work string
 	// NoRestart leaves a daemon that ended; else it is started again as systemd does.
 	NoRestart bool
 	Progress  func(string) `json:"-"` // told of each step
@@ -336,9 +334,6 @@ func Up(ctx context.Context, opt Options) (_ *Lab, err error) {
 	}
 	if err := l.addDiskFile(ctx); err != nil {
 		return nil, fmt.Errorf("put a file on the VM's disk: %w", err)
-	}
-	if err := l.addWork(ctx); err != nil {
-		return nil, err
 	}
 	if l.state.Accel == "tcg" && !l.state.Native {
 		if l.state.Shim, err = buildShim(ctx); err != nil {

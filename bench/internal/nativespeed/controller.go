@@ -1,11 +1,6 @@
 package nativespeed
 
 import (
-	_ "embed"
-	"encoding/json"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"reflect"
 	"time"
 
@@ -53,58 +48,4 @@ func readDefaults(t *rig.TB) pace.Config {
 		Idle: p.Checkpoint.IdleInterval.D(), Limit: p.Checkpoint.DirtyLimit.Bytes(),
 		MaxPause: p.Checkpoint.MaxPause.D(), MaxSlowdown: float64(p.Checkpoint.MaxSlowdownPercent) / 100,
 	}
-}
-
-// fixedTurns stands for clients whose responses differ at an even pace. They wait for each whole
-// checkpoint, so the server gains nothing by running ahead.
-type fixedTurns time.Duration
-
-func (d fixedTurns) decide(checkpoint) plan { return plan{Interval: time.Duration(d)} }
-
-//go:embed programs/earlier.go
-var earlierSource []byte
-
-// buildEarlier returns a program around the controller of an earlier revision.
-func buildEarlier(t *rig.TB, revision string) string {
-	if _, err := os.Stat(revision); err == nil {
-		t.Fatalf("-base %s: this benchmark builds the earlier controller from its source, so name a revision", revision)
-	}
-	dir := t.TempDir()
-	run := func(dir string, args ...string) string {
-		cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
-		cmd.Dir = dir
-		return runCommand(t, cmd)
-	}
-	top := run("", "git", "rev-parse", "--show-toplevel")
-	run(top, "git", "archive", "-o", filepath.Join(dir, "tree.tar"), "--end-of-options", revision, "go.mod", "go.sum", "coordinator/pace")
-	run(dir, "tar", "xf", "tree.tar")
-	t.Must(os.WriteFile(filepath.Join(dir, "earlier.go"), earlierSource, 0o644))
-	run(dir, "go", "build", "-trimpath", "earlier.go")
-	return filepath.Join(dir, "earlier")
-}
-
-// earlierController asks a process of that program.
-type earlierController struct {
-	t   *rig.TB
-	in  *json.Encoder
-	out *json.Decoder
-}
-
-func startEarlier(t *rig.TB, program string, settings pace.Config) earlierController {
-	cmd := exec.Command(program)
-	in, err := cmd.StdinPipe()
-	t.Must(err)
-	out, err := cmd.StdoutPipe()
-	t.Must(err)
-	cmd.Stderr = os.Stderr
-	t.Start(cmd)
-	c := earlierController{t, json.NewEncoder(in), json.NewDecoder(out)}
-	t.Must(c.in.Encode(settings))
-	return c
-}
-
-func (c earlierController) decide(k checkpoint) (p plan) {
-	c.t.Must(c.in.Encode(k))
-	c.t.Must(c.out.Decode(&p))
-	return p
 }

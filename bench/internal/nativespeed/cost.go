@@ -7,16 +7,26 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/bench/internal/replay"
 	"colod/internal/checkpoint/differ"
 )
 
-// zeroPart is the part of QEMU's costs that a page of zeros has. The costs are those of package replay.
+// Times in ms per MiB. The processor times are from profiles of a pair on an AMD EPYC with QEMU 7.2,
+// in checkpoints of 24 MiB.
+const (
+	qemuWrites  = 0.45 // the primary's QEMU finds changed pages, and writes them to a socket
+	qemuReads   = 0.47 // the secondary's QEMU reads them into its cache
+	qemuFlushes = 0.2  // it copies them from there into the VM, after the transfer
+	relayReads  = 0.26 // from QEMU's socket
+	tlsSends    = 0.7  // encryption and TCP
+	wireAtGbit  = 8.9  // at 1 Gbit/s, with the headers of TCP, IP and Ethernet
+)
+
+// zeroPart is the part of QEMU's costs that a page of zeros has.
 const zeroPart = 0.4
 
 const (
 	// An idle VM has this pause, and this much state of its devices and its kernel.
-	idlePause = time.Duration(replay.Fixed * float64(time.Millisecond))
+	idlePause = 4 * time.Millisecond
 	idleBytes = 400 << 10
 	// bufferBytes is how much state waits for the wire while a VM of 512 MiB or more runs ahead.
 	bufferBytes = 256 * mib
@@ -38,20 +48,20 @@ func (s state) computePause(gbit float64) (pause time.Duration, wire int) {
 	memory := s.weighMemory()
 	transfer := func(wire int, coding time.Duration) float64 {
 		sent := float64(wire) / mib
-		relay := float64(s.bytes)/mib*replay.RelayReads + milliseconds(coding) + sent*replay.TLSSends
-		return max(memory*replay.QEMUWrites, relay, sent*replay.WireAtGbit/gbit, memory*replay.QEMUReads)
+		relay := float64(s.bytes)/mib*relayReads + milliseconds(coding) + sent*tlsSends
+		return max(memory*qemuWrites, relay, sent*wireAtGbit/gbit, memory*qemuReads)
 	}
 	ms, wire := transfer(s.bytes, 0), s.bytes
 	if coded := transfer(s.coded, s.coding); s.coded > 0 && coded < ms {
 		ms, wire = coded, s.coded
 	}
-	return idlePause + time.Duration((ms+memory*replay.QEMUFlushes)*float64(time.Millisecond)), wire
+	return idlePause + time.Duration((ms+memory*qemuFlushes)*float64(time.Millisecond)), wire
 }
 
 // computeAhead returns for how much of a checkpoint's length the VM can run: from when QEMU has written
 // the last page into the buffer. All of the fixed cost counts as paused.
 func (s state) computeAhead(length time.Duration) time.Duration {
-	writing := time.Duration(s.weighMemory() * replay.QEMUWrites * float64(time.Millisecond))
+	writing := time.Duration(s.weighMemory() * qemuWrites * float64(time.Millisecond))
 	buffered := min(bufferBytes/float64(s.bytes), 1)
 	return min(length-idlePause-writing, time.Duration(buffered*float64(length-idlePause)))
 }

@@ -11,7 +11,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/bench/internal/replay"
 	"colod/coordinator/pace"
 	"colod/internal/test/must"
 	"colod/internal/workload/pattern"
@@ -28,12 +27,12 @@ func TestPauseIsThatOfTheSlowestStage(t *testing.T) {
 		perMiB   float64
 		wantWire int
 	}{
-		{"random bytes", size*mib + 1, time.Millisecond, 1, replay.WireAtGbit, size * mib},
-		{"small changes", mib / 2, time.Millisecond, 1, replay.QEMUReads, mib / 2},
-		{"a slow coder", 12 * mib, 50 * time.Millisecond, 10, replay.RelayReads + replay.TLSSends, size * mib},
+		{"random bytes", size*mib + 1, time.Millisecond, 1, wireAtGbit, size * mib},
+		{"small changes", mib / 2, time.Millisecond, 1, qemuReads, mib / 2},
+		{"a slow coder", 12 * mib, 50 * time.Millisecond, 10, relayReads + tlsSends, size * mib},
 	} {
 		pause, wire := state{pages: size * pagesPerMiB, bytes: size * mib, coded: c.coded, coding: c.coding}.computePause(c.gbit)
-		if want := milliseconds(idlePause) + size*(c.perMiB+replay.QEMUFlushes); math.Abs(milliseconds(pause)-want) > 0.01 || wire != c.wantWire {
+		if want := milliseconds(idlePause) + size*(c.perMiB+qemuFlushes); math.Abs(milliseconds(pause)-want) > 0.01 || wire != c.wantWire {
 			t.Errorf("%s: %s and %d bytes, want %.2f ms and %d", c.name, pause, wire, want, c.wantWire)
 		}
 	}
@@ -41,7 +40,7 @@ func TestPauseIsThatOfTheSlowestStage(t *testing.T) {
 
 // TestRunningAheadLeavesQEMUsWriting: the wire counts in the pause only beyond the buffer.
 func TestRunningAheadLeavesQEMUsWriting(t *testing.T) {
-	for size, want := range map[int]float64{0: 0, 24: 24 * replay.QEMUWrites, 356: 100 * (replay.WireAtGbit + replay.QEMUFlushes)} {
+	for size, want := range map[int]float64{0: 0, 24: 24 * qemuWrites, 356: 100 * (wireAtGbit + qemuFlushes)} {
 		st := state{pages: size * pagesPerMiB, bytes: size * mib}
 		length, _ := st.computePause(1)
 		if got := milliseconds(length - st.computeAhead(length) - idlePause); math.Abs(got-want) > 0.01 {
@@ -49,6 +48,11 @@ func TestRunningAheadLeavesQEMUsWriting(t *testing.T) {
 		}
 	}
 }
+
+// fixedTurns asks for checkpoints at an even pace.
+type fixedTurns time.Duration
+
+func (d fixedTurns) decide(checkpoint) plan { return plan{Interval: time.Duration(d)} }
 
 // TestPairsShareOneRun: each gets all changed memory once, in its own turns, and the sampler ends a turn early.
 func TestPairsShareOneRun(t *testing.T) {

@@ -8,10 +8,8 @@ package nativespeed
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
-	"colod/bench/internal/replay"
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/coordinator/pace"
@@ -19,24 +17,19 @@ import (
 
 // Benchmark is registered in bench/cmd/bench.
 var Benchmark = rig.Benchmark{
-	Name: "native-speed", What: "modelled pauses and throughput of programs at a real processor's speed",
-	Peer: "max_pause: 0s, a real pair and, with -base, an earlier release", Cases: listCases, Run: run,
+	Name: "native-speed", What: "modelled pauses of programs at a real processor's speed",
+	Peer: "max_pause: 0s and a real pair", Cases: listCases, Run: run,
 }
 
-// The columns of the results, besides that of the earlier release.
+// The columns of the results.
 const (
 	current            = "colod"
 	unbounded          = "max_pause: 0s"
-	unprotected        = "unprotected"
 	measured, modelled = "real pair", "model"
 )
 
-const (
-	// checkCase compares the model with a real pair.
-	checkCase = "real-pair"
-	// replayCase is the model of one large checkpoint, which has a result of its own.
-	replayCase = "replay"
-)
+// checkCase compares the model with a real pair.
+const checkCase = "real-pair"
 
 // links are the rates between the hosts, in Gbit/s.
 var links = []float64{1, 10}
@@ -45,16 +38,12 @@ func listCases() (names []string) {
 	for _, l := range loads {
 		names = append(names, l.name)
 	}
-	for _, s := range services {
-		names = append(names, s.name)
-	}
-	return append(names, checkCase, replayCase)
+	return append(names, checkCase)
 }
 
 type runner struct {
 	rig.Options
-	base, earlier string // the revision, and the program around its controller; "" for none
-	defaults      pace.Config
+	defaults pace.Config
 
 	values   map[string][]value // by title
 	titles   []string           // in the order of their first figures
@@ -65,35 +54,20 @@ func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 	if o.System != "" {
 		return nil, fmt.Errorf("-system %s: all systems watch the same run of a program, so choose with -case", o.System)
 	}
-	r := &runner{Options: o, base: o.Base, values: map[string][]value{}}
-	var results []*report.Result
+	r := &runner{Options: o, values: map[string][]value{}}
 	err := rig.Run(ctx, "native-speed", o.Log, func(t *rig.TB) {
 		r.defaults = readDefaults(t)
-		if r.base != "" && slices.ContainsFunc(loads, func(l load) bool { return o.Wants(l.name) }) {
-			r.earlier = buildEarlier(t, r.base)
-		}
 		for range o.RoundsOr(3, 1) {
 			for _, l := range loads {
 				r.runCase(ctx, l.name, func(t *rig.TB) { r.measureLoad(t, l) })
 			}
-			for _, s := range services {
-				r.runCase(ctx, s.name, func(t *rig.TB) { r.measureThroughput(t, s) })
-			}
 			r.runCase(ctx, checkCase, r.checkModel)
 		}
-		r.runCase(ctx, replayCase, func(t *rig.TB) {
-			var err error
-			results, err = replay.Run(ctx, o)
-			t.Must(err)
-		})
 	})
 	if err != nil {
 		return nil, err
 	}
-	if own := r.summarize(); len(own.Cases) > 0 {
-		results = slices.Insert(results, 0, own)
-	}
-	return results, nil
+	return []*report.Result{r.summarize()}, nil
 }
 
 // runCase keeps a failure for the result, so that it does not take the other cases' figures away.
@@ -122,9 +96,6 @@ func (r *runner) measureLoad(t *rig.TB, l load) {
 	withoutBound.MaxPause = 0
 	var pairs []*pair
 	for _, gbit := range links {
-		if r.base != "" {
-			pairs = append(pairs, newPair(t, r.base, gbit, startEarlier(t, r.earlier, r.defaults), most/5))
-		}
 		pairs = append(pairs,
 			newPair(t, current, gbit, ownController{pace.New(r.defaults)}, most),
 			newPair(t, unbounded, gbit, ownController{pace.New(withoutBound)}, most))

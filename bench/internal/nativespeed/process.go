@@ -37,12 +37,12 @@ type group struct {
 	ran      time.Duration
 }
 
-// startGroup starts a program on one processor. With an owner, it runs as that user.
-func startGroup(t *rig.TB, name string, cmd *exec.Cmd, owner *syscall.Credential) *group {
+// startGroup starts a program on one processor.
+func startGroup(t *rig.TB, name string, cmd *exec.Cmd) *group {
 	g := &group{t: t, name: name, ended: make(chan struct{}), used: map[int]time.Duration{}}
 	cmd.Stdout, cmd.Stderr = &g.output, &g.output
 	cmd.SysProcAttr = &syscall.SysProcAttr{
-		Cloneflags: unix.CLONE_NEWPID | unix.CLONE_NEWNET | unix.CLONE_NEWIPC, Credential: owner, Setpgid: true, Pdeathsig: unix.SIGKILL,
+		Cloneflags: unix.CLONE_NEWPID | unix.CLONE_NEWNET | unix.CLONE_NEWIPC, Setpgid: true, Pdeathsig: unix.SIGKILL,
 	}
 	started := make(chan error, 1)
 	go func() {

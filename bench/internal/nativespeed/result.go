@@ -3,6 +3,7 @@ package nativespeed
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"colod/bench/internal/ratio"
 	"colod/bench/report"
@@ -19,13 +20,9 @@ var (
 	checkpointCount = figure{name: "checkpoints"}
 	meanState       = figure{name: "state of a checkpoint", unit: "MiB"}
 	pauseError      = figure{name: "error of a pause, given its real size", unit: "%"}
-	operationTime   = figure{"processor time per operation", "µs", "less"}
-	operationRate   = figure{"operations", "/s", "more"}
-	differenceCount = figure{"differences per 100 operations, on a real pair", "", "less"}
-	throughputShare = figure{"throughput, of unprotected", "%", "more"}
 )
 
-// mostPaused is the wanted share of time, in percent, for the two programs that rewrite a large area.
+// mostPaused is the wanted share of time, in percent.
 const mostPaused = 15
 
 func nameCase(l load, gbit float64) string { return fmt.Sprintf("%s, %.0f Gbit/s", l.title, gbit) }
@@ -68,20 +65,25 @@ func (r *runner) addPauses(title, system string, pauses []float64, share, bytes 
 	r.Log("%s, %s: paused for %.1f %% of the time, at most %.0f ms, in %d checkpoints", title, system, share, slices.Max(pauses), len(pauses))
 }
 
+func listMilliseconds(all []time.Duration) (ms []float64) {
+	for _, d := range all {
+		ms = append(ms, milliseconds(d))
+	}
+	return ms
+}
+
 // summarize makes the result, with the figures that are wanted.
 func (r *runner) summarize() *report.Result {
 	res := &report.Result{
 		Name: "native-speed", Title: "Programs at native speed (modelled)", Rounds: r.RoundsOr(3, 1),
 		How: []string{
-			"All figures are modelled, except for the columns " + measured + " and " + unprotected + ". Each program runs natively on one processor, in the turns that the controller chooses. " +
+			"All figures are modelled, except for the column " + measured + ". Each program runs natively on one processor, in the turns that the controller chooses. " +
 				"Its changed pages go through this tree's coder. A pause is computed from the pages, the coder's processor time and the bytes on the wire, with a core for each process.",
-			"Throughput is at 1 Gbit/s. It follows from the server's processor time per operation, the differences in " + resultsDir + ", and the modelled pause.",
 			"The real pair has the shipped defaults, but state.differences: 0M and a heartbeat timeout of 3 s.",
 		},
 		Limits: []string{
 			"The model leaves out the guest's kernel and page cache, pages that are rewritten with the same bytes, KVM's dirty log and disks. All of these make real pauses longer. " +
 				"It also leaves out digests, which make them shorter.",
-			"Throughput is an upper bound: it counts whole checkpoints only, and neither the waits for the secondary nor the daemons' work per request.",
 		},
 	}
 	for _, title := range r.titles {
@@ -92,7 +94,7 @@ func (r *runner) summarize() *report.Result {
 	}
 	for _, l := range loads {
 		// A quick run ends within the first short turns, which any burst gets.
-		if f, ok := res.Find(nameCase(l, 1), current, pausedShare.name); ok && l.isJudged && !r.Quick {
+		if f, ok := res.Find(nameCase(l, 1), current, pausedShare.name); ok && !r.Quick {
 			res.AtMost(nameCase(l, 1)+": "+f.Name+" (modelled)", mostPaused, f.Median, f.Unit)
 			ratio.MarkLast(res, len(f.Rounds))
 		}

@@ -33,10 +33,8 @@ var plan = []part{
 // choose runs some cases and systems of a benchmark.
 func choose(b rig.Benchmark, cases, systems string) func(context.Context, rig.Options) ([]*report.Result, error) {
 	return func(ctx context.Context, o rig.Options) ([]*report.Result, error) {
-		switch o.Case, o.System = cases, systems; {
-		case b.Name == nativespeed.Benchmark.Name:
-			o.Base = "" // its table has no line for an earlier release
-		case b.Name == diskwrites.Benchmark.Name && o.Base != "":
+		o.Case, o.System = cases, systems
+		if b.Name == diskwrites.Benchmark.Name && o.Base != "" {
 			o.System += "," + earlier.name
 		}
 		return b.Run(ctx, o)
