@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"colod/bench/internal/floor"
 	"colod/bench/internal/ratio"
 	"colod/bench/load"
 	"colod/bench/report"
@@ -182,7 +183,7 @@ func (s *Sample) note(sh *report.Sheet, k load.Kind, m Mode, kernel *Sample) {
 const (
 	// fastestLine is that of the loads, in Gbit/s. One core should carry it.
 	fastestLine = 2.5
-	// wakeUpRatio is the floor of a request: six wake-ups in a row in lockstep, and two with the kernel.
+	// wakeUpRatio is what a request should cost: six wake-ups in a row in lockstep, and two with the kernel.
 	wakeUpRatio = 3
 )
 
@@ -193,6 +194,7 @@ func goals(r *report.Result) {
 			r.AtLeast(k.About+": "+f.Name, fastestLine, f.Median, f.Unit)
 		} else if f, ok := r.Find(c, LockStep.String(), throughput); ok {
 			r.AtLeast(k.About+": throughput in lockstep to kernel forwarding (where a core is free for the proxy)", 0.8, f.Ratio, "x")
+			floor.CheckLast(r, 1.1) // the line limits both
 			ratio.MarkLast(r, len(f.RatioRounds))
 		}
 		if !k.Single() {
@@ -201,6 +203,7 @@ func goals(r *report.Result) {
 		for _, figure := range []string{p50, p99} {
 			if f, ok := r.Find(c, LockStep.String(), figure); ok {
 				r.AtMost(k.About+": "+figure+" in lockstep to kernel forwarding", wakeUpRatio, f.Ratio, "x")
+				floor.CheckLast(r, 1)
 				ratio.MarkLast(r, len(f.RatioRounds))
 			}
 		}

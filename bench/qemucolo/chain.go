@@ -322,6 +322,11 @@ func (c *Chain) protect(ctx context.Context, o Options) error {
 func (c *Chain) TakeOver(ctx context.Context) error {
 	c.Comparing = false
 	m := c.Secondary.Monitor()
+	if len(c.lab.UnformattedDisks(lab.NodeB)) > 0 {
+		if err := m.Run(ctx, "nbd-server-stop", nil, nil); err != nil {
+			return fmt.Errorf("take over with QEMU's COLO: %w", err)
+		}
+	}
 	if err := m.Run(ctx, "x-colo-lost-heartbeat", nil, nil); err != nil {
 		return fmt.Errorf("take over with QEMU's COLO: %w", err)
 	}

@@ -10,14 +10,14 @@ import (
 )
 
 // intro says what all figures have in common.
-const intro = "Written by `make bench`. Values are medians, with the lowest and the highest in brackets. " +
+const intro = "Written by `make bench`. Values are medians, with the lowest and the highest in brackets. A table that does not count its rounds has three. " +
 	"[benchmarks.md](../docs/dev/benchmarks.md) says how to repeat them, and what bounds them."
 
 // leastRounds is how many rounds a ratio needs. With fewer, the machine's spread cannot be seen.
 const leastRounds = 3
 
 // Markdown is the report of some results, without plots.
-func Markdown(results []*Result) string { return markdown(results, "", nil) }
+func Markdown(results []*Result) string { return markdown(results, "", nil) + formatBaseCheck(results) }
 
 // markdown is the report of all results. plots are their pictures by result, which it refers to as dir/NAME.
 func markdown(results []*Result, dir string, plots map[*Result][]Plot) string {
@@ -26,8 +26,7 @@ func markdown(results []*Result, dir string, plots map[*Result][]Plot) string {
 	if len(results) == 0 {
 		return b.String() + "\nThere are no results yet.\n"
 	}
-	results = slices.Clone(results)
-	slices.SortStableFunc(results, func(a, b *Result) int { return a.Table - b.Table })
+	results = sortByTable(results)
 	if results[0].Quick {
 		b.WriteString("\n**A quick run, with smaller amounts than the text says: it shows that the benchmark works and no more.**\n")
 	}
@@ -62,6 +61,10 @@ func markdown(results []*Result, dir string, plots map[*Result][]Plot) string {
 		r.markdown(&b, dir, plots[r])
 	}
 	return b.String()
+}
+
+func sortByTable(results []*Result) []*Result {
+	return slices.SortedStableFunc(slices.Values(results), func(a, b *Result) int { return a.Table - b.Table })
 }
 
 // anchor is a heading's name in a link, as the usual viewers make it.
@@ -196,10 +199,7 @@ func (s *System) cell(name string) string {
 		if f.Name != name {
 			continue
 		}
-		t := number(f.Median)
-		if len(f.Rounds) > 1 && f.Min != f.Max {
-			t += fmt.Sprintf(" [%s..%s]", number(f.Min), number(f.Max))
-		}
+		t := f.formatRange()
 		if f.P99 != nil {
 			t += fmt.Sprintf(" p99 %s", number(*f.P99))
 		}

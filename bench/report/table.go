@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// MaxWords bounds the report, counted as wc -w does.
+// MaxWords bounds the report, counted as wc -w does. The figures that are worse than the base do not count.
 const MaxWords = 4000
 
 // failureWords is how much of a failure's message the report shows. The JSON has all of it.
-const failureWords = 12
+const failureWords = 20
 
 // writeTable writes a result as one table, with a line for each system of each case.
 func (r *Result) writeTable(b *strings.Builder) {
@@ -28,11 +28,17 @@ func (r *Result) writeTable(b *strings.Builder) {
 		columns = slices.DeleteFunc(columns, func(f Figure) bool { return !slices.Contains(r.Columns, f.Name) })
 		slices.SortFunc(columns, func(a, b Figure) int { return slices.Index(r.Columns, a.Name) - slices.Index(r.Columns, b.Name) })
 	}
-	b.WriteString("| | system | rounds |")
-	for _, f := range columns {
-		fmt.Fprintf(b, " %s |", strings.TrimSuffix(f.Name+", "+formatUnit(f.Unit), ", "))
+	showsRounds := slices.ContainsFunc(r.Cases, func(c Case) bool {
+		return slices.ContainsFunc(c.Systems, func(s System) bool { return s.Rounds != leastRounds || s.Failed != "" })
+	})
+	heads := []string{"system"}
+	if showsRounds {
+		heads = append(heads, "rounds")
 	}
-	b.WriteString("\n|---|---|---|" + strings.Repeat("---|", len(columns)) + "\n")
+	for _, f := range columns {
+		heads = append(heads, strings.TrimSuffix(f.Name+", "+formatUnit(f.Unit), ", "))
+	}
+	fmt.Fprintf(b, "| | %s |\n|---|%s\n", strings.Join(heads, " | "), strings.Repeat("---|", len(heads)))
 	var failures []string // each message once
 	for _, c := range r.Cases {
 		title := c.Name
@@ -48,7 +54,10 @@ func (r *Result) writeTable(b *strings.Builder) {
 			case s.Rounds == 0:
 				rounds = "not run"
 			}
-			fmt.Fprintf(b, "| %s | %s | %s |", title, s.Name, rounds)
+			fmt.Fprintf(b, "| %s | %s |", title, s.Name)
+			if showsRounds {
+				fmt.Fprintf(b, " %s |", rounds)
+			}
 			for _, f := range columns {
 				fmt.Fprintf(b, " %s |", s.rangeOf(f.Name))
 			}
@@ -76,15 +85,18 @@ func shorten(message string) string {
 // rangeOf is the median of a figure with its lowest and highest value.
 func (s *System) rangeOf(name string) string {
 	for _, f := range s.Values {
-		if f.Name != name {
-			continue
+		if f.Name == name {
+			return f.formatRange()
 		}
-		if number(f.Min) == number(f.Max) {
-			return number(f.Median)
-		}
-		return fmt.Sprintf("%s [%s..%s]", number(f.Median), number(f.Min), number(f.Max))
 	}
 	return ""
+}
+
+func (f Figure) formatRange() string {
+	if number(f.Min) == number(f.Max) {
+		return number(f.Median)
+	}
+	return fmt.Sprintf("%s [%s..%s]", number(f.Median), number(f.Min), number(f.Max))
 }
 
 // Failures name the lines of a result that have failed.

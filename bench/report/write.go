@@ -28,8 +28,8 @@ func WriteAll(file string, results []*Result) error {
 			return err
 		}
 	}
-	plots := map[*Result][]Plot{}
-	for _, r := range results {
+	shown, plots := hideBase(results), map[*Result][]Plot{}
+	for _, r := range shown {
 		if plots[r], err = r.Plots(); err != nil {
 			return fmt.Errorf("plots of %s: %w", r.Name, err)
 		}
@@ -42,5 +42,5 @@ func WriteAll(file string, results []*Result) error {
 			}
 		}
 	}
-	return os.WriteFile(file, []byte(markdown(results, sub, plots)), 0o644)
+	return os.WriteFile(file, []byte(markdown(shown, sub, plots)+formatBaseCheck(results)), 0o644)
 }

@@ -27,8 +27,9 @@ const (
 	differingTitle = "differing"
 	fourDisksTitle = "differing, 4 disks"
 	answerLimit    = time.Minute
-	// The round trips that the wire is given, to count how many of them an answer needs.
-	nearTrip, farTrip = 2 * time.Millisecond, 12 * time.Millisecond
+	// The round trips that the wire is given, to count how many of them an answer needs. The hosts
+	// work while a message travels, so a trip that is shorter than their work would be hidden.
+	nearTrip, farTrip = 20 * time.Millisecond, 40 * time.Millisecond
 )
 
 // webClient asks the guest's web server.
@@ -96,10 +97,26 @@ func (s *subject) measureAnswers(t *rig.TB, add addFunc, path string, n int) {
 	wire, err := s.lab.DelayWire(t.Context())
 	t.Must(err)
 	defer func() { t.Must(wire.Close()) }()
-	wire.SetRoundTrip(nearTrip)
-	near := median(n / 5)
 	wire.SetRoundTrip(farTrip)
-	add(roundTrips, (median(n/5)-near)/milliseconds(farTrip-nearTrip))
+	median(n / 10) // the comparison timeout grows with the checkpoints, and must cover the far trip
+	add(roundTrips, countRoundTrips(n/5, func(trip time.Duration) float64 {
+		wire.SetRoundTrip(trip)
+		t.Must(sleep(t.Context(), farTrip)) // the last checkpoint ends
+		return median(1)
+	}))
+	wire.SetRoundTrip(0)
+	median(n / 5) // the next row gets the usual timeout
+}
+
+// countRoundTrips returns by how many trips an answer's time grows with the wire's round trip. The
+// near and the far one take turns, so that a change of the machine's speed affects both.
+func countRoundTrips(pairs int, timeAnswer func(trip time.Duration) (ms float64)) float64 {
+	var counts []float64
+	for range pairs {
+		near := timeAnswer(nearTrip)
+		counts = append(counts, (timeAnswer(farTrip)-near)/milliseconds(farTrip-nearTrip))
+	}
+	return report.Median(counts)
 }
 
 // watchAnswers returns a function that records what so many answers have cost since the call.

@@ -76,7 +76,12 @@ func plan(quick bool) (all []session) {
 	fourDisks.rows[0].name, fourDisks.rows[0].title, fourDisks.lab.MoreDisks = "differing-4-disks", fourDisksTitle, makeDisks(4, largeDisk)
 	single, sudden, synced := vm(gib, singleRows(z)...), vm(gib, suddenRow()), vm(gib, syncedRow(z))
 	small := vm(smallMemory, lossRow(smallMemory, 0, lab.KillVM), lossRow(smallMemory, 0, lab.KillNode))
-	large, firstCopy := vm(z.largeMemory, lossRow(z.largeMemory, 0, lab.KillVM)), vm(z.largeMemory, firstCopyRow(z.largeMemory))
+	large := vm(z.largeMemory, lossRow(z.largeMemory, 0, lab.KillVM))
+	addPeerLoss := func(memory, used int64, fault string, rounds int) {
+		s := vm(memory, peerLossRow(memory, used, fault))
+		s.used = used
+		add(s, 1, rounds, qemu)
+	}
 	used := vm(2*gib, lossRow(2*gib, z.usedMemory, lab.KillVM))
 
 	add(loads, 1, usualRounds, current, careful, qemu)
@@ -86,7 +91,10 @@ func plan(quick bool) (all []session) {
 	add(large, 1, usualRounds, current)
 	add(disk, 1, usualRounds, current)
 	add(used, 1, 1, current)
-	add(firstCopy, 1, 1, qemu)
+	addPeerLoss(smallMemory, 0, lab.KillVM, usualRounds)
+	addPeerLoss(smallMemory, 0, lab.KillNode, usualRounds)
+	addPeerLoss(z.largeMemory, 0, lab.KillVM, 1)
+	addPeerLoss(2*gib, z.usedMemory, lab.KillVM, 1)
 	add(answers, 1, usualRounds, current)
 	add(fourDisks, 1, usualRounds, current)
 	add(plain, 1, usualRounds, native, careful)
@@ -101,6 +109,7 @@ func plan(quick bool) (all []session) {
 	extra = true
 	addLarge(base)
 	add(fourDisks, 1, usualRounds, base)
+	add(used, 1, 1, base)
 	for smp := 1; smp <= 2; smp++ {
 		add(answers, smp, usualRounds, current, base) // first, so that both releases have the idle line in this boot
 		for _, s := range []session{loads, vm(smallMemory, idleRow(z))} {

@@ -1,7 +1,6 @@
 package scale
 
 import (
-	"cmp"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -22,7 +21,7 @@ type programs struct {
 func findPrograms(t *rig.TB, asked string, needsBase bool) programs {
 	current, err := filepath.Abs(vmlab.Program(t))
 	t.Must(err)
-	p := programs{current: current, baseName: cmp.Or(asked, release.Default)}
+	p := programs{current: current}
 	version, err := exec.CommandContext(t.Context(), current, "version").Output()
 	t.Must(err)
 	line, _, _ := strings.Cut(string(version), "\n")
@@ -33,7 +32,5 @@ func findPrograms(t *rig.TB, asked string, needsBase bool) programs {
 	return p
 }
 
-// label is a system's name in the report.
-func (p programs) label(s system) string {
-	return map[system]string{current: "colod", base: p.baseName, qemu: "QEMU", careful: "QEMU-250", native: "unprotected"}[s]
-}
+// labels are the systems' names in the report.
+var labels = map[system]string{current: "colod", base: "base", qemu: "QEMU", careful: "QEMU-250", native: "unprotected"}

@@ -14,6 +14,8 @@ const (
 	smallMemory = 256 * mib
 	// afterwards is how long the client goes on asking a guest that is protected again.
 	afterwards = 300 * time.Millisecond
+	// detection is the default heartbeat.timeout.
+	detection = 250 * time.Millisecond
 )
 
 func lossTitle(memory, used int64, fault string) string {
@@ -77,15 +79,38 @@ func (s *subject) awaitTakeover(t *rig.TB, before *lab.Status) {
 	}))
 }
 
-// firstCopyRow is what QEMU has of a lossRow. It cannot protect a guest again, so this is its first protection.
-func firstCopyRow(memory int64) row {
-	r := lossRow(memory, 0, lab.KillVM)
+// peerLossRow is what QEMU has of a lossRow. It cannot protect a guest again, so this is its first
+// protection. A small guest then loses its primary.
+func peerLossRow(memory, used int64, fault string) row {
+	r := lossRow(memory, used, fault)
 	r.measure = func(t *rig.TB, s *subject, add addFunc) {
-		add(longestWaitMS, s.firstCopyWait)
+		s.isSpent = true
 		add(unprotectedS, s.firstCopyTook.Seconds())
 		add(residentMiB, resident(t, s.chain.Secondary.PID()))
+		longest := s.firstCopyWait
+		if memory == smallMemory {
+			wait := s.measurePeerTakeover(t, fault)
+			add(takeoverWaitMS, wait)
+			longest = max(longest, wait)
+		}
+		add(longestWaitMS, longest)
 	}
 	return r
+}
+
+// measurePeerTakeover returns a client's wait in ms. QEMU leaves it to others to detect a loss, so
+// it gets the order when colod would know: at once, or after the heartbeat timeout.
+func (s *subject) measurePeerTakeover(t *rig.TB, fault string) float64 {
+	p := probe.Start(t, s.lab)
+	t.Must(sleep(t.Context(), afterwards))
+	detected := time.Now().Add(detection)
+	_, err := s.lab.Fault(t.Context(), fault, lab.NodeA)
+	t.Must(err)
+	if fault == lab.KillNode {
+		t.Must(sleep(t.Context(), time.Until(detected)))
+	}
+	t.Must(s.chain.TakeOver(t.Context()))
+	return probe.LongestWait(p.Stop(t))
 }
 
 func resident(t *rig.TB, pid int) float64 {

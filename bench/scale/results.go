@@ -7,12 +7,20 @@ import (
 	"slices"
 	"strings"
 
+	"colod/bench/internal/floor"
 	"colod/bench/internal/ratio"
 	"colod/bench/report"
 )
 
-// figure is a column of a table. Of all of them but the rates, less is better.
-type figure struct{ name, unit string }
+// figure is a column of a table.
+type figure struct{ name, unit, better string }
+
+// The values of figure.better.
+const (
+	less    = "less"
+	more    = "more"
+	neither = "" // it only explains another figure
+)
 
 // sample is what one round has measured of a figure.
 type sample struct {
@@ -63,7 +71,7 @@ func newResults(sessions []session, p programs) *results {
 		for _, row := range s.rows {
 			l := line{row.table, s.title(row), s.system}
 			r.lines = append(r.lines, l)
-			r.outcomes[l] = &outcome{sheet: report.NewSheet(l.title, p.label(s.system))}
+			r.outcomes[l] = &outcome{sheet: report.NewSheet(l.title, labels[s.system])}
 		}
 	}
 	return r
@@ -87,12 +95,8 @@ func (r *results) add(s session, row row, round []sample) {
 	o := r.of(s, row)
 	o.rounds++
 	for _, m := range round {
-		better := "less"
-		if strings.HasSuffix(m.figure.unit, "/s") {
-			better = "more"
-		}
 		for _, v := range m.values {
-			o.sheet.Add(r.programs.label(s.system), m.figure.name, m.figure.unit, better, math.Round(v*1000)/1000)
+			o.sheet.Add(labels[s.system], m.figure.name, m.figure.unit, m.figure.better, math.Round(v*1000)/1000)
 		}
 	}
 }
@@ -115,7 +119,7 @@ func (r *results) tables() (all []*report.Result) {
 			res.Preface = preface(r.programs, r.accel)
 		}
 		if t.goals != nil {
-			t.goals(goalSetter{res, r.programs})
+			t.goals(goalSetter{res})
 		}
 		all = append(all, res)
 	}
@@ -127,7 +131,7 @@ func (r *results) caseOf(t *table, title string) report.Case {
 	for _, s := range systems {
 		if o := r.outcomes[line{t, title, s}]; o != nil {
 			sys := o.sheet.Case().Systems[0]
-			sys.Rounds, sys.Failed = o.rounds, o.failed
+			sys.Rounds, sys.Failed = o.rounds, cmp.Or(o.failed, t.checkFloors(title, sys))
 			c.Systems = append(c.Systems, sys)
 		}
 	}
@@ -135,26 +139,28 @@ func (r *results) caseOf(t *table, title string) report.Case {
 }
 
 // goalSetter adds goals to a result.
-type goalSetter struct {
-	res      *report.Result
-	programs programs
-}
+type goalSetter struct{ res *report.Result }
 
-// value is a figure of a line. It is NaN unless the line was measured without a failure, and
-// planned tells whether the run has the line at all.
-func (g goalSetter) value(title string, s system, f figure, of func(report.Figure) float64) (v float64, planned bool) {
+// findLine returns colod's line with a title, or nil if the run has none.
+func (g goalSetter) findLine(title string) *report.System {
 	for _, c := range g.res.Cases {
 		for _, sys := range c.Systems {
-			if c.Name != title || sys.Name != g.programs.label(s) {
-				continue
+			if c.Name == title && sys.Name == labels[current] {
+				return &sys
 			}
-			if found, ok := g.res.Find(title, sys.Name, f.name); ok && sys.Failed == "" {
-				return of(found), true
-			}
-			return math.NaN(), true
 		}
 	}
-	return 0, false
+	return nil
+}
+
+// value is a figure of colod's line. It is NaN unless the line was measured without a failure, and
+// planned tells whether the run has the line at all.
+func (g goalSetter) value(title string, f figure, of func(report.Figure) float64) (v float64, planned bool) {
+	line := g.findLine(title)
+	if found, ok := g.res.Find(title, labels[current], f.name); ok && line.Failed == "" {
+		return of(found), true
+	}
+	return math.NaN(), line != nil
 }
 
 func least(f report.Figure) float64   { return f.Min }
@@ -163,70 +169,35 @@ func typical(f report.Figure) float64 { return f.Median }
 
 // atMost wants that no round of colod exceeds a bound.
 func (g goalSetter) atMost(title string, f figure, want float64) {
-	if v, planned := g.value(title, current, f, worst); planned {
-		g.add(title+": "+f.name, want, v, f.unit)
+	g.limit(title, f.name, f, worst, want)
+}
+
+// limit wants that one of colod's values of a figure is at most want. what names that value.
+func (g goalSetter) limit(title, what string, f figure, of func(report.Figure) float64, want float64) {
+	if v, planned := g.value(title, f, of); planned {
+		g.add(title+": "+what, 0, want, v, f.unit)
 		if f == wireShare {
-			ratio.MarkLast(g.res, g.countRounds(title, current))
+			ratio.MarkLast(g.res, g.findLine(title).Rounds)
 		}
 	}
 }
 
-// yardstick is the last release whose primary waits for the secondary in each checkpoint.
-const yardstick = "0011e8a6"
-
-// wantGain wants that a figure falls from was, which is the yardstick's on slow processors, to want.
-// Beside that release the ratio counts, so that a faster machine reaches no goal.
-func (g goalSetter) wantGain(title, what string, f figure, of func(report.Figure) float64, was, want float64) {
-	title = rowTitle(title, 1)
-	ours, planned := g.value(title, current, f, of)
-	if theirs, beside := g.value(title, base, f, of); planned && beside && g.programs.baseName == yardstick {
-		g.add(title+": "+what+", of "+yardstick, want/was, ours/theirs, "times")
-		ratio.MarkLast(g.res, min(g.countRounds(title, current), g.countRounds(title, base)))
-	} else if planned {
-		g.add(title+": "+what, want, ours, f.unit)
-	}
-}
-
-// wantNoWorse wants that colod's median is at most that of the earlier release, if the run has one.
-func (g goalSetter) wantNoWorse(title string, f figure) {
-	g.ratioAtMost(title+": "+f.name+", of "+g.programs.baseName, title, f, title, base, 1)
-}
-
-// findWorstCase returns the title whose median is highest in relation to the earlier release's, or one that has failed.
-func (g goalSetter) findWorstCase(f figure) string {
-	computeGain := func(c report.Case) float64 {
-		ours, _ := g.value(c.Name, current, f, typical)
-		theirs, _ := g.value(c.Name, base, f, typical)
-		return theirs / ours
-	}
-	return slices.MinFunc(g.res.Cases, func(a, b report.Case) int { return cmp.Compare(computeGain(a), computeGain(b)) }).Name // NaN is the least
-}
-
-// ratioAtMost wants that colod's median is at most so many times that of another line.
-func (g goalSetter) ratioAtMost(text, title string, f figure, otherTitle string, other system, want float64) {
-	ours, planned := g.value(title, current, f, typical)
-	theirs, plannedToo := g.value(otherTitle, other, f, typical)
+// ratioAtMost wants that colod's median is so many times that of another of its lines, at most.
+// A ratio below the inverse is the machine's spread, and says nothing about the bound.
+func (g goalSetter) ratioAtMost(text, title string, f figure, otherTitle string, want float64) {
+	ours, planned := g.value(title, f, typical)
+	theirs, plannedToo := g.value(otherTitle, f, typical)
 	if planned && plannedToo {
-		g.add(text, want, ours/theirs, "times")
-		ratio.MarkLast(g.res, min(g.countRounds(title, current), g.countRounds(otherTitle, other)))
+		g.add(text, 1/want, want, ours/theirs, "times")
+		ratio.MarkLast(g.res, min(g.findLine(title).Rounds, g.findLine(otherTitle).Rounds))
 	}
 }
 
-func (g goalSetter) countRounds(title string, s system) int {
-	for _, c := range g.res.Cases {
-		for _, sys := range c.Systems {
-			if c.Name == title && sys.Name == g.programs.label(s) {
-				return sys.Rounds
-			}
-		}
-	}
-	return 0
-}
-
-func (g goalSetter) add(text string, want, got float64, unit string) {
+func (g goalSetter) add(text string, least, want, got float64, unit string) {
 	if math.IsNaN(got) || math.IsInf(got, 0) {
 		g.res.Goals = append(g.res.Goals, report.Goal{Text: text, Want: want, Unit: unit, Most: true, Unknown: true})
 		return
 	}
 	g.res.AtMost(text, want, got, unit)
+	floor.CheckLast(g.res, least)
 }

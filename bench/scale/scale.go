@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"colod/bench/internal/release"
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/bench/vmlab"
@@ -60,14 +59,21 @@ type session struct {
 	lab     lab.Options
 	prepare func(t *rig.TB, s *session, dir string) // before the boot, with a directory that lasts for the run; may be nil
 	rows    []row
-	extra   bool // it is not in the report, and runs only on request
+	used    int64 // bytes of memory that the guest writes before QEMU's own COLO copies it
+	extra   bool  // it is not in the report, and runs only on request
 }
 
 func (s session) caseName(r row) string { return fmt.Sprintf("%s/%d", r.name, s.lab.SMP) }
 
 func (s session) title(r row) string { return rowTitle(r.title, s.lab.SMP) }
 
-func rowTitle(title string, smp int) string { return fmt.Sprintf("%s, %d vCPU", title, smp) }
+// rowTitle names the number of processors, unless it is one.
+func rowTitle(title string, smp int) string {
+	if smp == 1 {
+		return title
+	}
+	return fmt.Sprintf("%s, %d vCPU", title, smp)
+}
 
 func caseNames() (names []string) {
 	for _, t := range tables {
@@ -107,12 +113,6 @@ func selectSessions(o rig.Options) (all []session, err error) {
 		s.rows = slices.DeleteFunc(slices.Clone(s.rows), func(r row) bool { return !isWanted(s, r) })
 		if len(s.rows) > 0 && (o.System == "" || system(o.System) == s.system) {
 			all = append(all, s)
-		}
-	}
-	// All systems get the same disks.
-	if release.RefusesThinDisks(o.Base) && slices.ContainsFunc(all, func(s session) bool { return s.system == base }) {
-		for i := range all {
-			all[i].lab.MoreDisks = makeDisks(len(all[i].lab.MoreDisks), writtenSet)
 		}
 	}
 	if len(all) == 0 {
@@ -216,5 +216,5 @@ func (r *runner) runRow(t *rig.TB, s session, row row, sub *subject) bool {
 	}
 	r.Log("%s, %s: %s", s.caseName(row), s.system, describe(round))
 	r.results.add(s, row, round)
-	return true
+	return !sub.isSpent
 }

@@ -2,10 +2,12 @@ package scale
 
 import (
 	"fmt"
+	"math"
 	"os"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"colod/bench/report"
 	"colod/bench/rig"
@@ -26,6 +28,9 @@ func inventRun(t *testing.T, earlier string) (*results, []session) {
 				if f == pauseMS {
 					values = append(values, 50)
 				}
+				if f == checkpointsPer100 || f == takeoverWaitMS {
+					values[0] += 200 // above their floors
+				}
 				round = append(round, sample{f, values})
 			}
 			r.add(s, row, round)
@@ -36,9 +41,13 @@ func inventRun(t *testing.T, earlier string) (*results, []session) {
 
 // TestWholeReportIsShort: a run of the whole plan beside an earlier release leaves room for the tables of the other benchmarks.
 func TestWholeReportIsShort(t *testing.T) {
-	r, _ := inventRun(t, yardstick)
-	const room = 1500
-	if n := len(strings.Fields(report.Markdown(r.tables()))); n > report.MaxWords-room {
+	r, _ := inventRun(t, "HEAD")
+	const room = 1800
+	file := t.TempDir() + "/REPORT.md"
+	must.OK(t, report.WriteAll(file, r.tables()))
+	text, err := os.ReadFile(file)
+	must.OK(t, err)
+	if n := len(strings.Fields(string(text))); n > report.MaxWords-room {
 		t.Errorf("the report has %d words, want at most %d", n, report.MaxWords-room)
 	}
 }
@@ -47,7 +56,8 @@ func TestWholeReportIsShort(t *testing.T) {
 func TestCommittedReport(t *testing.T) {
 	text, err := os.ReadFile("../REPORT.md")
 	must.OK(t, err)
-	if n := len(strings.Fields(string(text))); n > report.MaxWords {
+	tables, _, _ := strings.Cut(string(text), "## Worse than the base") // that list must be complete
+	if n := len(strings.Fields(tables)); n > report.MaxWords {
 		t.Errorf("REPORT.md has %d words, want at most %d", n, report.MaxWords)
 	}
 	results, err := report.Read("../results")
@@ -90,7 +100,7 @@ func TestFailureMissesGoal(t *testing.T) {
 	if g := loads.Goals; g[0].Reached || !g[0].Unknown || !g[1].Reached {
 		t.Errorf("goals: %+v", g[:2])
 	}
-	if got, want := loads.Failures(), []string{"writes, 1 vCPU of colod: the protection was interrupted"}; !slices.Equal(got, want) {
+	if got, want := loads.Failures(), []string{"writes of colod: the protection was interrupted"}; !slices.Equal(got, want) {
 		t.Errorf("failures %q, want %q", got, want)
 	}
 	if text := report.Markdown(r.tables()); !strings.Contains(text, "3, **failed** (1)") || !strings.Contains(text, "1. `the protection was interrupted`") {
@@ -113,7 +123,7 @@ func TestReportIsFair(t *testing.T) {
 	}
 	for _, res := range r.tables() {
 		for _, g := range res.Goals {
-			if isRatio := g.Unit == "" || g.Unit == "times"; isRatio && g.Rounds < 3 {
+			if isRatio := strings.Contains(g.Text, wireShare.name) || g.Unit == "times"; isRatio && g.Rounds < 3 {
 				t.Errorf("%s has %d rounds", g.Text, g.Rounds)
 			}
 		}
@@ -122,7 +132,7 @@ func TestReportIsFair(t *testing.T) {
 
 // TestReleasesGetTheSameTreatment: each boot of colod has a twin with the earlier release.
 func TestReleasesGetTheSameTreatment(t *testing.T) {
-	sessions, err := selectSessions(rig.Options{Base: yardstick})
+	sessions, err := selectSessions(rig.Options{Base: "HEAD"})
 	must.OK(t, err)
 	boots := map[system][]string{}
 	for _, s := range sessions {
@@ -143,18 +153,64 @@ func TestReleasesGetTheSameTreatment(t *testing.T) {
 	}
 }
 
-// TestFastMachineReachesNoGain: a pause below the wanted one misses if the yardstick's is short too.
-func TestFastMachineReachesNoGain(t *testing.T) {
-	for name, want := range map[string]bool{"": true, yardstick: false} {
-		sessions, err := selectSessions(rig.Options{Case: "single-24/1", Base: name})
-		must.OK(t, err)
-		r := newResults(sessions, programs{baseName: name})
-		for _, s := range sessions {
-			r.add(s, s.rows[0], []sample{{pauseMS, map[system][]float64{current: {20, 90}, base: {100}}[s.system]}})
+// TestBaseChangesNoGoal: a base is only a check, which covers each figure that the report shows.
+func TestBaseChangesNoGoal(t *testing.T) {
+	alone, _ := inventRun(t, "")
+	beside, _ := inventRun(t, "HEAD")
+	for i, res := range beside.tables() {
+		if want := alone.tables()[i].Goals; !slices.Equal(res.Goals, want) {
+			t.Errorf("beside a base, the goals are %+v, want %+v", res.Goals, want)
 		}
-		if g := r.tables()[0].Goals; len(g) != 1 || g[0].Reached != want {
-			t.Errorf("beside %q: goals %+v", name, g)
+		if text := report.Markdown([]*report.Result{res}); !strings.Contains(text, "Worse than the base") {
+			t.Errorf("%s is not checked", res.Name)
 		}
+		for _, f := range tables[i].columns {
+			if isRate := strings.HasSuffix(f.unit, "/s"); f.better != map[bool]string{true: more, false: less}[isRate] {
+				t.Errorf("of %s, %q is better", f.name, f.better)
+			}
+		}
+	}
+}
+
+// TestResultBelowFloorFails: an impossible result fails its line, and reaches no goal.
+func TestResultBelowFloorFails(t *testing.T) {
+	for _, c := range []struct {
+		name                 string
+		figure               figure
+		impossible, possible float64
+	}{
+		{"differing-4-disks/1", roundTrips, 1.03, 1.8},
+		{"differing/1", checkpointsPer100, 50, 99},
+		{"equal/1", roundTrips, 0.3, 0.86},
+		{"write-differing/1", wireShare, 0.4, 1.03},
+		{"single-24/1", wireShare, 0.9, 1.02},
+		{"loss-host/1", takeoverWaitMS, 84, 265},
+		{"loss-used/1", unprotectedS, 5, 14.8},
+		{"disk-takeover/1", readMiB, -3, 29},
+		{"idle/1", pauseMS, 0, 2.7},
+	} {
+		for _, value := range []float64{c.impossible, c.possible} {
+			sessions, err := selectSessions(rig.Options{Case: c.name, System: string(current)})
+			must.OK(t, err)
+			r := newResults(sessions, programs{})
+			r.add(sessions[0], sessions[0].rows[0], []sample{{c.figure, []float64{value}}})
+			text := report.Markdown(r.tables())
+			if isError := value == c.impossible; strings.Contains(text, "error of the method") != isError || isError && strings.Contains(text, "reached") {
+				t.Errorf("%s with %s %g:\n%s", c.name, c.figure.name, value, text)
+			}
+		}
+	}
+}
+
+// TestRoundTripsAreNotHidden: 15 ms of work overlap the first of two trips, and the machine becomes faster.
+func TestRoundTripsAreNotHidden(t *testing.T) {
+	rest := 40.0
+	got := countRoundTrips(20, func(trip time.Duration) float64 {
+		rest -= 0.5
+		return max(15, milliseconds(trip)) + milliseconds(trip) + rest
+	})
+	if math.Round(got) != 2 {
+		t.Errorf("%g round trips, want 2", got)
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/internal/lab"
 	"colod/internal/sys/priority"
+	"colod/internal/workload/guest"
 	"colod/qmp"
 )
 
@@ -32,6 +33,7 @@ type subject struct {
 	firstCopyTook time.Duration
 	files         uint64 // the highest number that a file of the guest has had
 	filesRead     uint64
+	isSpent       bool // the next round needs a new boot
 }
 
 const (
@@ -61,7 +63,7 @@ func (r *runner) boot(t *rig.TB, s session) *subject {
 	defer cancel()
 	switch s.system {
 	case qemu, careful:
-		sub.startChain(ctx, t, opt)
+		sub.startChain(ctx, t, opt, s.used)
 	case native:
 		pid, err := l.VM(lab.NodeA)
 		t.Must(err)
@@ -71,7 +73,7 @@ func (r *runner) boot(t *rig.TB, s session) *subject {
 	return sub
 }
 
-func (s *subject) startChain(ctx context.Context, t *rig.TB, opt lab.Options) {
+func (s *subject) startChain(ctx context.Context, t *rig.TB, opt lab.Options, used int64) {
 	memory, err := config.ParseSize(opt.Memory)
 	t.Must(err)
 	o := qemucolo.Options{Memory: int64(memory), SMP: opt.SMP, OverTCP: true}
@@ -80,7 +82,12 @@ func (s *subject) startChain(ctx context.Context, t *rig.TB, opt lab.Options) {
 	}
 	var p *probe.Probe
 	var began time.Time
-	o.BeforeCopy = func() { p, began = probe.Start(t, s.lab), time.Now() }
+	o.BeforeCopy = func() {
+		if used > 0 {
+			t.Must(s.lab.Files().Write(ctx, s.newFile(guest.InMemory), used, 0))
+		}
+		p, began = probe.Start(t, s.lab), time.Now()
+	}
 	t.Cleanup(func() {
 		if s.chain != nil {
 			t.Must(s.chain.Close())

@@ -3,8 +3,10 @@ package scale
 import (
 	"fmt"
 	"math"
+	"strings"
 
-	"colod/bench/internal/release"
+	"colod/bench/internal/floor"
+	"colod/bench/report"
 	"colod/internal/lab"
 )
 
@@ -13,36 +15,56 @@ type table struct {
 	name, title string
 	how         []string
 	columns     []figure // those that the report shows; the results have all
+	floors      []lineFloor
 	goals       func(goalSetter)
+}
+
+// lineFloor is the least median that a figure can have, in the lines whose title begins with a text.
+type lineFloor struct {
+	title  string
+	figure figure
+	least  float64
+}
+
+// checkFloors returns why a line is impossible, or "".
+func (t *table) checkFloors(title string, line report.System) string {
+	for _, want := range t.floors {
+		for _, f := range line.Values {
+			if strings.HasPrefix(title, want.title) && f.Name == want.figure.name && f.Median < want.least {
+				return floor.Describe(f.Name, f.Median, want.least)
+			}
+		}
+	}
+	return ""
 }
 
 // tables are in the order of the report.
 var tables = []*table{loadsTable, recoveryTable, disksTable, pausesTable, answersTable, largeTable, syncedTable}
 
 var (
-	longestWaitMS     = figure{"longest wait", "ms"}
-	pausedInWaitMS    = figure{"of it paused", "ms"}
-	sentInWaitMiB     = figure{"sent in it", "MiB"}
-	takeoverWaitMS    = figure{"wait at takeover", "ms"}
-	checkpointCount   = figure{"checkpoints", ""}
-	longestPauseMS    = figure{"longest pause", "ms"}
-	pauseMS           = figure{"pause", "ms"}
-	pausedShare       = figure{"time paused", "%"}
-	wireShare         = figure{"wire per changed byte", ""}
-	achievedRate      = figure{"rate", "MiB/s"}
-	unprotectedS      = figure{"unprotected", "s"}
-	residentMiB       = figure{"secondary's memory", "MiB"}
-	readMiB           = figure{"data read", "MiB"}
-	answerMS          = figure{"response time", "ms"}
-	roundTrips        = figure{"round trips", ""}
-	daemonMicros      = figure{"daemons' CPU per request", "µs"}
-	primaryMicros     = figure{"primary daemon's CPU", "µs"}
-	answerRate        = figure{"answers", "/s"}
-	heldMS            = figure{"output held", "ms"}
-	medianWriteMS     = figure{"median write", "ms"}
-	longestWriteMS    = figure{"longest write", "ms"}
-	writeRate         = figure{"8 writers", "/s"}
-	checkpointsPer100 = figure{"checkpoints per 100", ""}
+	longestWaitMS     = figure{"longest wait", "ms", less}
+	pausedInWaitMS    = figure{"of it paused", "ms", neither}
+	sentInWaitMiB     = figure{"sent in it", "MiB", neither}
+	takeoverWaitMS    = figure{"wait at takeover", "ms", less}
+	checkpointCount   = figure{"checkpoints", "", less}
+	longestPauseMS    = figure{"longest pause", "ms", less}
+	pauseMS           = figure{"pause", "ms", less}
+	pausedShare       = figure{"time paused", "%", less}
+	wireShare         = figure{"wire per changed byte", "", less}
+	achievedRate      = figure{"rate", "MiB/s", more}
+	unprotectedS      = figure{"unprotected", "s", less}
+	residentMiB       = figure{"secondary's memory", "MiB", less}
+	readMiB           = figure{"data read", "MiB", less}
+	answerMS          = figure{"response time", "ms", less}
+	roundTrips        = figure{"round trips", "", less}
+	daemonMicros      = figure{"daemons' CPU per request", "µs", less}
+	primaryMicros     = figure{"primary daemon's CPU", "µs", less}
+	answerRate        = figure{"answers", "/s", more}
+	heldMS            = figure{"output held", "ms", less}
+	medianWriteMS     = figure{"median write", "ms", less}
+	longestWriteMS    = figure{"longest write", "ms", less}
+	writeRate         = figure{"8 writers", "/s", more}
+	checkpointsPer100 = figure{"checkpoints per 100", "", less}
 )
 
 // preface is what all tables have in common.
@@ -51,12 +73,9 @@ func preface(p programs, accel string) []string {
 	if accel == "kvm" {
 		vms = "The VMs run with KVM. "
 	}
-	disks := fmt.Sprintf("Each VM has a thin disk of %s. ", sizeWords(largeDisk))
+	disks := fmt.Sprintf("Each VM has a thin disk of %s, and one vCPU unless its line says otherwise. ", sizeWords(largeDisk))
 	if p.base != "" {
-		if release.RefusesThinDisks(p.baseName) {
-			disks = fmt.Sprintf("Each VM has a thin disk of %s. ", sizeWords(writtenSet))
-		}
-		disks += fmt.Sprintf("*%s* is an earlier release. ", p.baseName)
+		disks += fmt.Sprintf("The figures are [checked](#worse-than-the-base) against the *base* %s, an earlier release. ", p.baseName)
 	}
 	return []string{
 		fmt.Sprintf("*colod* is %s with the shipped defaults, which include TLS between the hosts. ", p.version) +
@@ -79,6 +98,7 @@ var loadsTable = &table{
 			"A checkpoint ends each round. The wire share leaves out the upload itself. QEMU does not replicate the second disk.",
 	},
 	columns: []figure{longestWaitMS, checkpointCount, pausedShare, wireShare, achievedRate},
+	floors:  []lineFloor{{differingWrites, wireShare, 1}},
 	goals: func(g goalSetter) {
 		for smp := 1; smp <= 2; smp++ {
 			for _, load := range []string{writes, differingWrites, uploads, reads} {
@@ -86,8 +106,7 @@ var loadsTable = &table{
 			}
 			g.atMost(rowTitle(writes, smp), wireShare, .15)
 		}
-		g.wantNoWorse(g.findWorstCase(longestWaitMS), longestWaitMS)
-		g.wantGain(differingWrites, pausedShare.name, pausedShare, typical, 27, 12)
+		g.limit(differingWrites, pausedShare.name, pausedShare, typical, 12)
 	},
 }
 
@@ -95,16 +114,19 @@ var recoveryTable = &table{
 	name: "recovery", title: "From a loss until protected",
 	how: []string{
 		"The primary's QEMU of an idle VM is killed, or its host is lost and returns. The *longest wait* includes the first copy to the new secondary. " +
-			"QEMU cannot protect a VM again, so its line is the first protection.",
+			"QEMU cannot protect a VM again, so its line has the first protection. Nor can it detect a loss, so the benchmark orders its takeover at once, or 250 ms after a host's loss.",
 	},
 	columns: []figure{takeoverWaitMS, longestWaitMS, unprotectedS, residentMiB},
+	floors: []lineFloor{
+		{lossTitle(smallMemory, 0, lab.KillNode), takeoverWaitMS, milliseconds(detection) - 50}, // the last heartbeat may be 50 ms old
+		{lossTitle(2*gib, fullSizes.usedMemory, lab.KillVM), unprotectedS, 8 * float64(fullSizes.usedMemory) / 1e9},
+	},
 	goals: func(g goalSetter) {
 		small := lossTitle(smallMemory, 0, lab.KillVM)
 		for smp := 1; smp <= 2; smp++ {
 			large := rowTitle(lossTitle(fullSizes.largeMemory, 0, lab.KillVM), smp)
-			g.ratioAtMost(large+": longest wait, of that with "+small, large, longestWaitMS, rowTitle(small, smp), current, 2)
+			g.ratioAtMost(large+": longest wait, of that with "+small, large, longestWaitMS, rowTitle(small, smp), 2)
 			g.atMost(large, residentMiB, 1024)
-			g.wantNoWorse(rowTitle(small, smp), takeoverWaitMS)
 		}
 	},
 }
@@ -132,7 +154,7 @@ var pausesTable = &table{
 	},
 	columns: []figure{pauseMS, pausedShare},
 	goals: func(g goalSetter) {
-		g.wantGain(idleTitle, "least pause", pauseMS, least, 12, 6)
+		g.limit(idleTitle, "least pause", pauseMS, least, 6)
 	},
 }
 
@@ -143,20 +165,14 @@ var answersTable = &table{
 			"*TLS* opens a connection per request. CPU is per answer, and includes idle work. *Round trips* between the hosts add to the response time on a real network.",
 	},
 	columns: []figure{answerMS, primaryMicros, checkpointsPer100, pausedShare, roundTrips},
+	// Round trips are estimated from times, and then rounded. The last checkpoint may be recorded late.
+	floors: []lineFloor{{"", roundTrips, 0.5}, {differingTitle, roundTrips, 1.5}, {differingTitle, checkpointsPer100, 90}},
 	goals: func(g goalSetter) {
-		title := rowTitle(redisTitle, 1)
-		if v, planned := g.value(title, current, primaryMicros, typical); planned {
-			g.add(title+": "+primaryMicros.name, 120, v, primaryMicros.unit)
+		g.limit(redisTitle, primaryMicros.name, primaryMicros, typical, 120)
+		for _, title := range []string{differingTitle, fourDisksTitle} {
+			g.limit(title, roundTrips.name+", rounded", roundTrips, func(f report.Figure) float64 { return math.Round(f.Median) }, 2)
 		}
-		for _, title := range []string{rowTitle(differingTitle, 1), rowTitle(fourDisksTitle, 1)} {
-			if v, planned := g.value(title, current, roundTrips, typical); planned {
-				if v < 1 { // impossible, so the machine was too busy for the estimate
-					v = math.NaN()
-				}
-				g.add(title+": rounded", 2, math.Round(v), roundTrips.name) // a whole number, estimated from times
-			}
-		}
-		g.wantGain(counterTitle, pausedShare.name, pausedShare, typical, 40, 16)
+		g.limit(counterTitle, pausedShare.name, pausedShare, typical, 16)
 	},
 }
 
@@ -167,10 +183,11 @@ var largeTable = &table{
 			"The *sudden* load has the defaults, and shows its longest pause.",
 	},
 	columns: []figure{pauseMS, heldMS, longestWaitMS},
+	floors:  []lineFloor{{"", wireShare, 1}},
 	goals: func(g goalSetter) {
-		g.wantGain(mediumTitle, "least pause", pauseMS, least, 233, 30)
-		g.wantGain(hugeTitle, "least pause", pauseMS, least, 1923, 280)
-		g.wantGain(suddenTitle, "median longest wait", longestWaitMS, typical, 250, 250)
+		g.limit(mediumTitle, "least pause", pauseMS, least, 30)
+		g.limit(hugeTitle, "least pause", pauseMS, least, 280)
+		g.limit(suddenTitle, "median longest wait", longestWaitMS, typical, 250)
 	},
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"colod/bench/internal/floor"
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/internal/test/must"
@@ -33,5 +34,20 @@ func TestPartJoinsResults(t *testing.T) {
 	}
 	if !slices.Equal(names, []string{"part", "whole"}) {
 		t.Errorf("results: %v", names)
+	}
+}
+
+// TestErrorOfTheMethodFailsTheRun: only a quick run, which makes no claims, may be below a floor.
+func TestErrorOfTheMethodFailsTheRun(t *testing.T) {
+	b := rig.Benchmark{Run: func(context.Context, rig.Options) ([]*report.Result, error) {
+		r := &report.Result{Table: 1}
+		r.AtMost("round trips", 2, 1, "")
+		floor.CheckLast(r, 2)
+		return []*report.Result{r}, nil
+	}}
+	for _, quick := range []bool{false, true} {
+		if err := measure(t.Context(), b, rig.Options{Quick: quick}, "", false); (err == nil) != quick {
+			t.Errorf("quick %t: %v", quick, err)
+		}
 	}
 }

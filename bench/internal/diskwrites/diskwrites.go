@@ -21,9 +21,6 @@ var Benchmark = rig.Benchmark{
 	Cases: func() []string { return slices.Concat(loads, formats, fileSystems) }, Run: run,
 }
 
-// defaultBase is the earlier release, unless -base names another.
-const defaultBase = "14457e66"
-
 // The systems, by the names that -system takes.
 const (
 	native  = "native"
@@ -120,7 +117,7 @@ func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &runner{Options: o, plan: p, baseName: cmp.Or(o.Base, defaultBase), sheets: map[string]*report.Sheet{}}
+	r := &runner{Options: o, plan: p, baseName: cmp.Or(o.Base, release.Default), sheets: map[string]*report.Sheet{}}
 	err = rig.Run(ctx, "disk-writes", o.Log, func(t *rig.TB) {
 		t.Must(vmlab.Sweep(ctx, o.Log))
 		r.program = vmlab.Program(t)

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"colod/bench/internal/probe"
-	"colod/bench/internal/release"
 	"colod/bench/report"
 	"colod/bench/rig"
 	"colod/internal/lab"
@@ -184,8 +183,6 @@ func (w *writer) measureReprotection() {
 	}
 }
 
-const hugeDisk = "2 TiB"
-
 // idleDisks are the disks of the idle VMs. The first is the reference of the others.
 var idleDisks = []struct {
 	name  string
@@ -193,27 +190,24 @@ var idleDisks = []struct {
 }{
 	{"64 MiB", []string{"64M"}},
 	{"64 GiB", []string{"64G"}},
-	{hugeDisk, []string{"2048G"}},
+	{"2 TiB", []string{"2048G"}},
 	{"four disks of 100 GiB", []string{"100G", "100G", "100G", "100G"}},
 }
 
+// measurePauses boots a VM for each round, because two boots differ by more than most sizes do.
 func (r *runner) measurePauses(ctx context.Context, system string, st storage) {
-	var reference []float64 // by round
-	for i, disks := range idleDisks[:r.choose(int64(len(idleDisks)), 2)] {
-		if system == base && disks.name == hugeDisk && release.RefusesThinDisks(r.baseName) {
-			continue
-		}
-		r.runLab(ctx, system, st.String()+", "+disks.name, func(t *rig.TB) {
-			s := r.boot(t, system, st, "", disks.sizes...)
-			for round := range r.RoundsOr(3, 1) {
-				least := s.measureLeastPause(t, r.choose(12, 5))
+	for range r.RoundsOr(3, 1) {
+		var reference float64
+		for i, disks := range idleDisks[:r.choose(int64(len(idleDisks)), 2)] {
+			r.runLab(ctx, system, st.String()+", "+disks.name, func(t *rig.TB) {
+				least := r.boot(t, system, st, "", disks.sizes...).measureLeastPause(t, r.choose(36, 5))
 				r.add(nameCase(idleTitle, st), system, leastPause(disks.name), least)
 				if i == 0 {
-					reference = append(reference, least)
-				} else if round < len(reference) {
-					r.add(nameCase(idleTitle, st), system, pauseGrowth(disks.name), least/reference[round])
+					reference = least
+				} else if reference > 0 {
+					r.add(nameCase(idleTitle, st), system, pauseGrowth(disks.name), least/reference)
 				}
-			}
-		})
+			})
+		}
 	}
 }

@@ -1,6 +1,7 @@
 package diskwrites
 
 import (
+	"colod/bench/internal/floor"
 	"colod/bench/internal/ratio"
 	"colod/bench/report"
 )
@@ -57,7 +58,7 @@ func (r *runner) summarize() *report.Result {
 		},
 		Limits: []string{
 			"Both hosts share one machine and one disk, and their wire has no limit. Their file systems are on loop devices, whose files the machine caches.",
-			"The systems are measured one after the other, and all rounds of a system share one boot.",
+			"The systems are measured one after the other, and a system's rounds of writes share one boot.",
 			"A sixteenth of the working set holds data. A resync of a full one reads more.",
 		},
 	}
@@ -67,35 +68,35 @@ func (r *runner) summarize() *report.Result {
 	for _, f := range r.failures {
 		res.Cases = append(res.Cases, report.Case{Name: "A failed lab", Systems: []report.System{f}})
 	}
-	atMost := func(title string, f figure, want float64, pick func(report.Figure) float64) {
+	atMost := func(title string, f figure, least, want float64, pick func(report.Figure) float64) {
 		if got, ok := res.Find(title, current, f.name); ok {
 			res.AtMost(title+": "+f.name, want, pick(got), f.unit)
+			floor.CheckLast(res, least)
 			if f.unit == "" {
 				ratio.MarkLast(res, len(got.Rounds))
 			}
 		}
 	}
-	compare := func(bound func(string, float64, float64, string), title string, f figure, peer string, want float64) {
+	compare := func(bound func(string, float64, float64, string), title string, f figure, want float64) {
 		ours, _ := res.Find(title, current, f.name)
-		if theirs, _ := res.Find(title, peer, f.name); ours.Median > 0 && theirs.Median > 0 {
-			bound(title+": "+f.name+", of "+peer, want, ours.Median/theirs.Median, "")
+		if theirs, _ := res.Find(title, qemu, f.name); ours.Median > 0 && theirs.Median > 0 {
+			bound(title+": "+f.name+", of "+qemu, want, ours.Median/theirs.Median, "")
 			ratio.MarkLast(res, min(len(ours.Rounds), len(theirs.Rounds)))
 		}
 	}
 	median, worst := func(f report.Figure) float64 { return f.Median }, func(f report.Figure) float64 { return f.Max }
 	for _, st := range r.pauses {
 		for _, disks := range idleDisks[1:] {
-			atMost(nameCase(idleTitle, st), pauseGrowth(disks.name), 1.2, median)
+			atMost(nameCase(idleTitle, st), pauseGrowth(disks.name), 1/1.2, 1.2, median) // a larger disk cannot shorten a pause
 		}
 	}
 	for _, st := range r.writes {
 		for _, title := range []string{nameCase(directTitle, st), nameCase(cachedTitle, st)} {
-			atMost(title, longestWait, 100, worst)
-			compare(res.AtLeast, title, byteRate, qemu, 0.8)
+			atMost(title, longestWait, 0, 100, worst)
+			compare(res.AtLeast, title, byteRate, 0.8)
 		}
-		atMost(nameCase(warmTitle, st), syncsPerWrite, 2.05, median)
-		compare(res.AtMost, nameCase(warmTitle, st), busiestThread, qemu, 1)
-		compare(res.AtLeast, nameCase(atOnceTitle, st), writeRate, base, 1)
+		atMost(nameCase(warmTitle, st), syncsPerWrite, 1.95, 2.05, median) // one on each host
+		compare(res.AtMost, nameCase(warmTitle, st), busiestThread, 1)
 	}
 	return res
 }

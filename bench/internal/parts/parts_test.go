@@ -37,7 +37,7 @@ func makeSample(rounds int) []*report.Result {
 func TestRatioNeedsThreeRounds(t *testing.T) {
 	for rounds, lines := range map[int][]string{
 		2: {"| of QEMU | at least 2 times | too few rounds | **missed** |", "| short | colod | 2 | 20.5 [20..21] |\n"},
-		3: {"| of QEMU | at least 2 times | 2.10 times | reached |", "| short | colod | 3 | 21 [20..22] |\n|  | QEMU | 3 | 10 |\n"},
+		3: {"| of QEMU | at least 2 times | 2.10 times | reached |", "| short | colod | 21 [20..22] |\n|  | QEMU | 10 |\n"},
 	} {
 		text := report.Markdown([]*report.Result{sampleTable.fill(makeSample(rounds))})
 		for _, want := range lines {

@@ -18,10 +18,10 @@ import (
 // plan has the most important parts first. The model comes last, because it depends least on a quiet machine.
 var plan = []part{
 	{"large-checkpoint", 130 * time.Second, choose(scale.Benchmark, "large-checkpoint,synced-writes", ""), nil},
-	{"answers", 200 * time.Second, choose(scale.Benchmark, "answers,pauses", ""), nil},
-	{"disk-sizes", 100 * time.Second, choose(diskwrites.Benchmark, "idle-pause,raw,ext4", "qemu,colod"), []table{sizesTable}},
+	{"answers", 260 * time.Second, choose(scale.Benchmark, "answers,pauses", ""), nil},
+	{"disk-sizes", 320 * time.Second, choose(diskwrites.Benchmark, "idle-pause,raw,ext4", "qemu,colod"), []table{sizesTable}},
 	{"loads", 620 * time.Second, choose(scale.Benchmark, "loads", ""), nil},
-	{"recovery", 250 * time.Second, choose(scale.Benchmark, "recovery,disks", ""), nil},
+	{"recovery", 450 * time.Second, choose(scale.Benchmark, "recovery,disks", ""), nil},
 	{"site", 300 * time.Second, site.Measure, []table{siteTable}},
 	{"disk-writes", 500 * time.Second, choose(diskwrites.Benchmark, "scattered,bulk-direct,bulk-cached,reprotect,raw,ext4", "native,qemu,qemu-250,colod"), []table{bulkTable, scatteredTable}},
 	{"throughput", 400 * time.Second, services.MeasureLockstep, []table{throughputTable}},
@@ -53,7 +53,7 @@ func measureDataPath(ctx context.Context, o rig.Options) ([]*report.Result, erro
 
 var (
 	colod       = system{"colod", "colod"}
-	earlier     = system{"base", "earlier release"} // has a line only if it was measured
+	earlier     = system{"base", "base"} // has a line only if it was measured
 	qemu        = system{"qemu", "QEMU"}
 	diskSystems = []system{colod, earlier, qemu, {"qemu-250", "QEMU-250"}, {"native", "unprotected"}}
 	pathSystems = []system{{"lockstep", "colod"}, {"kernel", "kernel"}}
@@ -67,7 +67,8 @@ const (
 
 var siteTable = table{
 	place: 5, name: "site", title: "Sixteen VMs",
-	how:     "Each has 256 MiB, no disk, and ten requests per second. The host of all primaries is lost three times. Copies count from its return.",
+	how: "Each has 256 MiB, no disk, and ten requests per second. The host of all primaries is lost three times, and the link breaks once. " +
+		"Copies count from the host's return. Unprotected VMs would be down until then.",
 	systems: []system{colod, earlier},
 	rows: []row{{"idle", []cell{
 		{site.HostLost, "site", site.HostLost}, {site.LinkBroken, "site", site.LinkBroken}, {site.Half, "site", site.Half}, {site.All, "site", site.All},
@@ -76,7 +77,7 @@ var siteTable = table{
 
 var sizesTable = table{
 	place: 0, name: "disk-sizes", title: "Least pause by the size of the disks",
-	how: "The VM is idle. Each round requests 12 checkpoints. In this and the next two tables, " +
+	how: "The VM is idle. Each round boots it, and requests 36 checkpoints. In this and the next two tables, " +
 		"images are raw on ext4, the wire has no limit, and colod's heartbeat timeout is 3 s. QEMU's state takes a unix socket, which does not stall.",
 	systems: []system{colod, earlier, qemu},
 	rows: []row{{"idle", []cell{
@@ -94,14 +95,15 @@ var bulkTable = table{
 	place: 1, name: "bulk-writes", title: "Bulk writes to a disk",
 	how:     "The VM writes 1 GiB without a sync: *direct*, or *cached* in its page cache. A checkpoint ends each round. QEMU and the unprotected VM only fill the host's page cache.",
 	systems: diskSystems,
-	rows: []row{{"1 GiB", []cell{
-		{"direct: longest wait", direct, "a client's longest wait"}, {"direct: rate", direct, "rate"},
-		{"cached: longest wait", cached, "a client's longest wait"}, {"cached: rate", cached, "rate"},
-	}}},
+	rows:    []row{makeBulkRow("direct", direct), makeBulkRow("cached", cached)},
 	goals: []goal{
 		{"direct: longest wait", []string{direct, "longest wait"}}, {"cached: longest wait", []string{cached, "longest wait"}},
 		{"direct: rate, of QEMU", []string{direct, ": rate"}}, {"cached: rate, of QEMU", []string{cached, ": rate"}},
 	},
+}
+
+func makeBulkRow(title, load string) row {
+	return row{title, []cell{{"longest wait", load, "a client's longest wait"}, {"rate", load, "rate"}}}
 }
 
 var scatteredTable = table{

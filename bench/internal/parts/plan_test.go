@@ -25,7 +25,18 @@ func TestEarlierReleaseHasALineOnlyIfMeasured(t *testing.T) {
 	}
 	sheet := report.NewSheet("Idle VM", earlier.name)
 	sheet.Add(earlier.name, "least pause with 2 TiB", "ms", "less", 24)
-	checkReport(t, sizesTable.fill([]*report.Result{{Cases: []report.Case{sheet.Case()}}}), "| earlier release | 1 | 24 |")
+	checkReport(t, sizesTable.fill([]*report.Result{{Cases: []report.Case{sheet.Case()}}}), "| base | 1 | 24 |")
+}
+
+// TestBaseIsCheckedInEachTable: a table that has the base's line keeps the name and the direction that the check needs.
+func TestBaseIsCheckedInEachTable(t *testing.T) {
+	for _, tab := range []table{siteTable, sizesTable, bulkTable, scatteredTable} {
+		c := tab.rows[0].cells[0]
+		sheet := report.NewSheet(c.casePrefix, tab.systems[0].name, "base")
+		sheet.Add(tab.systems[0].name, c.figure, "", "less", 30)
+		sheet.Add("base", c.figure, "", "less", 20)
+		checkReport(t, tab.fill([]*report.Result{{Cases: []report.Case{sheet.Case()}}}), c.column+" **30** (20)")
+	}
 }
 
 // TestDataPathTablesShowTheirGoals: a line of the summary links to a table that has its figure.

@@ -11,14 +11,8 @@ import (
 	"colod/bench/rig"
 )
 
-// Default is the release that benchmarks compare with.
-const Default = "8913c78b"
-
-// RefusesThinDisks reports whether a release is known to refuse a disk that its file system could not
-// hold in full. It takes the same names as Find.
-func RefusesThinDisks(asked string) bool {
-	return asked == "" || strings.Contains(asked, Default) || strings.Contains(asked, "14457e66")
-}
+// Default is the base unless -base names another: the previous release.
+const Default = "bbf56c3f"
 
 // Find returns the program and its name in results. asked is a revision, the path of a built program, or "" for Default.
 func Find(t *rig.TB, asked string) (program, name string) {
