@@ -29,7 +29,8 @@ type teller struct {
 
 // record keeps a fact of the narrator.
 func (t *teller) record(at time.Time, f timeline.Fact) {
-	if timeline.Describe(f).Level == timeline.Warning && f.Kind != timeline.Blocked { // which is a part of another fault
+	// Blocked is a part of another fault, and a reboot changes no role.
+	if timeline.Describe(f).Level == timeline.Warning && f.Kind != timeline.Blocked && f.Kind != timeline.Rebooted {
 		t.faults.Add(1)
 	}
 	t.keeper.Record(at, f)

@@ -3211,7 +3211,7 @@ components:
         time: {type: string, format: date-time}
         host: {type: string, description: "that wrote the entry"}
         vm: {type: string, description: "absent for hosts, the witness, and settings of the whole site"}
-        about: {type: string, description: "About is the host that has gone or returned, or \"the witness\". For a start, it is the host on which the VM was lost."}
+        about: {type: string, description: "About is the host that has gone or returned, or \"the witness\". For a start or a move, it is the host that had the VM."}
         kind: {type: string, description: "Kind is moved, recovered, started, restarted, protected, unprotected, stopped, note, and so on. More may be added."}
         cause: {type: string, description: "such as request, host-lost or qemu-ended; absent if it is not known"}
         level: {type: string, description: "info, or warning for what a fault has caused"}
@@ -3947,6 +3947,7 @@ components:
         entries: {type: [array, "null"], items: {$ref: "#/components/schemas/Entry"}, description: "oldest first"}
         last_takeover: {$ref: "#/components/schemas/Entry", description: "LastTakeover is the newest entry in which a VM went to another host because of a fault, however old it is."}
         moved_along: {type: array, items: {$ref: "#/components/schemas/Entry"}, description: "MovedAlong are the takeovers of other VMs by the same host in the minute before that, oldest first."}
+        last_outage: {type: array, items: {$ref: "#/components/schemas/Entry"}, description: "LastOutage is the newest entry in which a fault interrupted a VM, after those of other VMs in the minute before."}
     Timing:
       type: object
       description: "Timing says when the two sides spoke, each by its own host's clock."

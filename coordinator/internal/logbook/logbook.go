@@ -183,6 +183,7 @@ func (b *Book) All() timeline.List {
 func (b *Book) Select(vm string, since time.Time) timeline.List {
 	list := b.All()
 	list.Entries = append(list.Entries[:0], timeline.Complete(list.Entries)...)
+	list.LastOutage = timeline.FindLastOutage(list.Entries, vm)
 	for _, e := range list.Entries {
 		if e.IsTakeover() && (vm == "" || e.VM == vm) {
 			list.LastTakeover = &e

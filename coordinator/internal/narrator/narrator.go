@@ -45,7 +45,7 @@ type Narrator struct {
 	paused       bool
 	pressedAt    time.Time
 	resetAt      time.Time
-	resetKind    timeline.Kind // of the reset that colod has ordered; Note if a note has told of it
+	resetKind    timeline.Kind // of the reset that colod has ordered; Note if it is due to a crash
 	facts        []timeline.Fact
 
 	// A sentence waits for TakeSilence, so that it has the clients' wait.
@@ -96,6 +96,10 @@ func (n *Narrator) Step(now time.Time, m *pair.Machine, ev pair.Event, actions [
 			n.stopping, n.restart = n.stopping && isAwaited, a.View.Why
 		case pair.Note:
 			noted = true
+		case pair.KeepCrash:
+			if n.role == pair.Speaker { // after a dump, the VM resets itself
+				n.resetKind = timeline.Note
+			}
 		case pair.ResetVM:
 			n.resetKind = timeline.Reset
 			if noted {
@@ -156,7 +160,9 @@ func (n *Narrator) observe(now time.Time, m *pair.Machine, ev pair.Event) {
 		}
 	case pair.GuestReset:
 		switch {
-		case m.Role() != pair.Speaker, n.resetKind == timeline.Note:
+		case m.Role() != pair.Speaker:
+		case n.resetKind == timeline.Note:
+			n.tell(timeline.Fact{Kind: timeline.Rebooted, Cause: timeline.Crashed, CauseHost: n.Self})
 		case n.resetKind == timeline.Reset:
 			n.tell(timeline.Fact{Kind: timeline.Reset, Cause: timeline.Request})
 		case now.Sub(n.resetAt) > sameReset:
@@ -209,7 +215,7 @@ func (n *Narrator) follow(now time.Time, m *pair.Machine, ev pair.Event, a pair.
 }
 
 func (n *Narrator) forget() {
-	n.protection, n.change, n.stopping, n.paused = protection{}, change{}, false, false
+	n.protection, n.change, n.stopping, n.paused, n.resetKind = protection{}, change{}, false, false, ""
 }
 
 // endCopy tells of a copy that has failed. One that was given up on purpose is no failure.
@@ -258,7 +264,7 @@ func (n *Narrator) endChange(now time.Time, m *pair.Machine) {
 	case n.booted:
 		f = timeline.Fact{Kind: timeline.Started}
 	case n.from != "":
-		f.Kind = timeline.Moved
+		f.Kind, f.About = timeline.Moved, n.from
 	case n.stopping && (n.cause == timeline.QEMUEnded || n.cause == timeline.ReplicationLost):
 		// Both copies shut down, and the secondary may be the first.
 	case n.partner != "":

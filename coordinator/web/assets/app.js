@@ -27,7 +27,7 @@ function draw() {
   drawTroubles(site);
   if (name === null) drawSite(site, state.role);
   if (vm) drawVM(site, vm, state.role);
-  drawTimeline(state.timeline?.vm === name ? state.timeline : null);
+  drawTimeline(site, state.timeline?.vm === name ? state.timeline : null);
   drawRawEvents(site, state.events.filter((e) => name === null || e.pair === name));
 }
 

@@ -16,7 +16,7 @@ func Complete(all []Entry) []Entry {
 	var out []Entry
 	newest := map[string]int{} // index in out, by host or Witness
 	lost := map[string]Entry{} // the beginning of the last absence, likewise
-	down := map[string]time.Time{}
+	down := map[string]Entry{} // why a VM does not run
 	replaced := map[string]bool{}
 	for _, e := range all {
 		for _, id := range e.Replaces {
@@ -37,19 +37,12 @@ func Complete(all []Entry) []Entry {
 			}
 			continue
 		case Stopped, Down:
-			down[e.VM] = e.Time.Add(-time.Duration(e.DownMS) * time.Millisecond)
+			down[e.VM] = e
 		case Started, Restarted, Recovered, RolledBack:
 			if e.Kind == RolledBack && len(e.Replaces) == 0 { // the start follows
 				break
 			}
-			since, was := down[e.VM], lost[e.About]
-			if since.IsZero() && was.Kind == HostDown {
-				since, e.Level = was.Time, Warning
-				if e.Cause == "" {
-					e.Cause, e.Rest = HostLost, ", because it had gone down with host "+e.About+e.Rest
-				}
-			}
-			addAbsence(&e, since, " It was down for ")
+			completeBoot(&e, down[e.VM], lost[e.About])
 			delete(down, e.VM)
 		case Deleted, Adopted, Moved, Protected:
 			delete(down, e.VM)
@@ -57,6 +50,25 @@ func Complete(all []Entry) []Entry {
 		out = append(out, e)
 	}
 	return slices.DeleteFunc(out, func(e Entry) bool { return replaced[e.ID] })
+}
+
+// completeBoot adds the outage that a boot ends. stop is the VM's last entry if that says that it does
+// not run, and absence is the last one of the host that had the VM.
+func completeBoot(e *Entry, stop, absence Entry) {
+	since := stop.Time.Add(-time.Duration(stop.DownMS) * time.Millisecond)
+	switch {
+	case stop.Kind == Down && stop.Level == Warning:
+		e.Level = Warning
+	case stop.Kind != "":
+	case absence.Kind == HostDown:
+		since, e.Level = absence.Time, Warning
+		if e.Cause == "" {
+			e.Cause, e.Rest = HostLost, ", because it had gone down with host "+e.About+e.Rest
+		}
+	case absence.Kind == HostStopped && e.Cause == "":
+		e.Level, e.Rest = Warning, ", because it had gone down while colod was stopped on "+e.About+e.Rest
+	}
+	addAbsence(e, since, " It was down for ")
 }
 
 // joinSightings makes one entry of two about the same change.

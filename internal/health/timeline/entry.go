@@ -14,7 +14,7 @@ type Entry struct {
 	Time  time.Time `json:"time"`
 	Host  string    `json:"host"`         // that wrote the entry
 	VM    string    `json:"vm,omitempty"` // absent for hosts, the witness, and settings of the whole site
-	// About is the host that has gone or returned, or "the witness". For a start, it is the host on which the VM was lost.
+	// About is the host that has gone or returned, or "the witness". For a start or a move, it is the host that had the VM.
 	About string `json:"about,omitempty"`
 	// Kind is moved, recovered, started, restarted, protected, unprotected, stopped, note, and so on. More may be added.
 	Kind     Kind     `json:"kind"`
@@ -53,6 +53,8 @@ type List struct {
 	LastTakeover *Entry `json:"last_takeover,omitempty"`
 	// MovedAlong are the takeovers of other VMs by the same host in the minute before that, oldest first.
 	MovedAlong []Entry `json:"moved_along,omitempty"`
+	// LastOutage is the newest entry in which a fault interrupted a VM, after those of other VMs in the minute before.
+	LastOutage []Entry `json:"last_outage,omitempty"`
 }
 
 // Sentence returns the entry's text. That of a move has the time of day in the given zone.
@@ -61,9 +63,4 @@ func (e *Entry) Sentence(zone *time.Location) string {
 		return e.What + " at " + e.Time.In(zone).Format("15:04") + e.Rest
 	}
 	return e.What + e.Rest
-}
-
-// IsTakeover reports whether the VM went to another host because of a fault.
-func (e *Entry) IsTakeover() bool {
-	return (e.Kind == Moved || e.Kind == Recovered) && e.Level == Warning
 }

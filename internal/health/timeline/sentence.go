@@ -167,6 +167,8 @@ var causePhrases = map[Cause]phrase{
 	MigratedAway:    {", because another program migrated it", true},
 }
 
+const stayedOpen = " Connections stayed open."
+
 // Describe returns the entry for a fact, without its ID, order, time and author. An unknown cause,
 // such as one of a later release, is called unknown where it matters.
 func Describe(f Fact) Entry {
@@ -197,7 +199,7 @@ func Describe(f Fact) Entry {
 		e.Rest += " Clients waited " + formatWait(f.Waited) + "."
 	}
 	if f.Kind == Moved {
-		e.Rest += " Connections stayed open."
+		e.Rest += stayedOpen
 	}
 	return e
 }
