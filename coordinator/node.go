@@ -103,7 +103,6 @@ type Node struct {
 	trial    *trial.Node
 	notifier atomic.Pointer[notify.Notifier] // nil: nobody gets messages
 	unwatch  []func()                        // end the supervision of the notifier's ways
-	promoted sync.Map                        // pair's name to the reason why this node became its primary last
 
 	changed  chan struct{} // a pair's state did
 	strange  chan struct{} // somebody unknown has knocked
@@ -273,9 +272,6 @@ func (n *Node) publish(e api.Event, routine bool) {
 		return
 	}
 	n.wakeRegistry()
-	if e.State == pair.Promoting.String() {
-		n.promoted.Store(e.Pair, e.Reason)
-	}
 	n.opt.Notify(fmt.Sprintf("STATUS=VM %s is %s: %s", e.Pair, e.State, e.Reason))
 }
 

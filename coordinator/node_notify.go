@@ -11,6 +11,7 @@ import (
 	"colod/coordinator/supervise"
 	"colod/coordinator/trial"
 	"colod/internal/health"
+	"colod/internal/health/timeline"
 )
 
 // openNotify begins to send messages about the guests, if somebody is to get them.
@@ -40,10 +41,12 @@ func (n *Node) TestNotify(ctx context.Context) ([]api.NotifyTry, error) {
 	return n.notifier.Load().Test(ctx)
 }
 
-// noticeBoard is what the registry said last.
+// noticeBoard is what the registry and the timeline said last.
 type noticeBoard struct {
-	asked time.Time
-	pairs []registry.Pair
+	asked  time.Time
+	pairs  []registry.Pair
+	digest string
+	events map[string][]timeline.Entry // that this node has written, by VM
 }
 
 // aliveFor is how long a node counts as alive after its last entry.
@@ -52,15 +55,21 @@ const aliveFor = 3 * registryEvery
 // lookAtGuests is what this node sees of its guests, for messages to people.
 func (n *Node) lookAtGuests(board *noticeBoard) []notify.Guest {
 	var all []notify.Guest
+	if book := n.timeline.book; book.Digest() != board.digest {
+		list := book.All()
+		board.digest, board.events = list.Digest, map[string][]timeline.Entry{}
+		for _, e := range timeline.Complete(list.Entries) {
+			if e.Host == n.cfg.Node {
+				board.events[e.VM] = append(board.events[e.VM], e)
+			}
+		}
+	}
 	status := n.Status()
 	for _, st := range status.Pairs {
 		if trial.Is(st.Pair) || st.Problem != "" {
 			continue
 		}
 		g := health.DescribeGuest(time.Now(), &st, status.Supervision, n.seenByOthers(st.Pair))
-		if why, ok := n.promoted.Load(st.Pair); ok {
-			g.Promoted, _ = why.(string)
-		}
 		if r := n.Registry(); g.Ours && g.Condition == notify.NotServed && r != nil {
 			// A node that has no connection to this one may serve the guest.
 			if time.Since(board.asked) > registryEvery {
@@ -79,6 +88,7 @@ func (n *Node) lookAtGuests(board *noticeBoard) []notify.Guest {
 			}
 			g = health.DescribeGuest(time.Now(), &st, status.Supervision, append(views, n.seenByOthers(st.Pair)...))
 		}
+		g.Events = board.events[st.Pair]
 		all = append(all, g)
 	}
 	return all

@@ -8,13 +8,16 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"colod/coordinator/api"
 	"colod/coordinator/notify"
 	"colod/coordinator/pair"
+	"colod/internal/lab/etcd"
 	"colod/internal/test/must"
 )
 
@@ -65,7 +68,7 @@ func TestMessages(t *testing.T) {
 		}
 	}
 	p.crash("a")
-	next("taken_over", "b", "a is lost: ")
+	next("taken_over", "b", "because a stopped answering")
 	start("a")
 	p.protected("b", "a")
 	next("protected", "b", "protected by a")
@@ -73,6 +76,107 @@ func TestMessages(t *testing.T) {
 	p.nodes["b"].stop(t)
 	if len(got) > 0 {
 		t.Errorf("one message too many: %+v", <-got)
+	}
+}
+
+// TestEachOutageIsReported: the site sends one message for each outage, and the banner has its sentence
+// in place of an earlier takeover.
+func TestEachOutageIsReported(t *testing.T) {
+	t.Parallel()
+	type outage struct {
+		*testPair
+		run     func(names ...string)
+		witness *etcd.Cluster
+		await   func(kind string)
+	}
+	for name, c := range map[string]struct {
+		cause          func(p outage)
+		event, reason  string
+		isBannerBehind bool // nothing in the timeline names the VM
+	}{
+		"both hosts lose power": {cause: func(p outage) { p.cutPower("a", "b"); p.run("a", "b") },
+			event: "booted", reason: "It was down for"},
+		"only the other host returns": {cause: func(p outage) { p.cutPower("a", "b"); p.run("a") },
+			event: "booted", reason: "g booted from its disks on a"},
+		"the witness is away as well": {cause: func(p outage) {
+			must.OK(p.T, p.witness.Kill(0))
+			p.cutPower("a", "b")
+			p.run("a", "b")
+			p.await(string(notify.NotServed))
+			must.OK(p.T, p.witness.Restart(0))
+		}, event: "booted", reason: "It was down for"},
+		"the only host dies and returns": {cause: func(p outage) { p.crash("a"); p.awaitState("b", "solo", "speaker"); p.crash("b"); p.run("b") },
+			event: "booted", reason: "g started on b, because it had gone down with host b."},
+		"both QEMUs are killed": {cause: func(p outage) { a, b := p.VM("a"), p.VM("b"); a.Hang(); b.Hang(); a.Die("killed"); b.Die("killed") },
+			event: "booted", reason: "because"},
+		"the daemons restart meanwhile": {cause: func(p outage) {
+			vm := p.VM("b")
+			p.nodes["a"].stop(p.T)
+			p.awaitState("b", "solo", "speaker")
+			p.nodes["b"].stop(p.T)
+			vm.Die("killed")
+			p.run("b", "a")
+		}, event: "booted", reason: "had gone down while colod was stopped on b."},
+		"the VM crashes": {cause: func(p outage) { p.VM("a").Crash(); p.VM("b").Crash() },
+			event: notify.Crashed, reason: "g rebooted, because its operating system crashed on b."},
+		"the VM stays down": {cause: func(p outage) { p.crash("a"); p.awaitState("b", "solo", "speaker"); p.crash("b"); p.run("a") },
+			event: string(notify.NotServed), isBannerBehind: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var mu sync.Mutex
+			var events []notify.Event
+			server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+				var m notify.Message
+				if err := json.NewDecoder(r.Body).Decode(&m); err != nil {
+					t.Error(err)
+				}
+				mu.Lock()
+				defer mu.Unlock()
+				events = append(events, m.Events...)
+			}))
+			t.Cleanup(server.Close)
+			find := func(kind string) []notify.Event {
+				mu.Lock()
+				defer mu.Unlock()
+				return slices.DeleteFunc(slices.Clone(events), func(e notify.Event) bool { return e.Booted != (kind == "booted") || !e.Booted && e.Event != kind })
+			}
+			p := outage{testPair: newTestPair(t)}
+			p.bare, p.PairYAML = true, fmt.Sprintf("notify: {after: 1s, webhook: {url: %q}}\n", server.URL)
+			p.VMYAML = ", on_crash: reboot"
+			if strings.Contains(name, "witness") {
+				p.witness = p.startEtcd()
+			}
+			p.await = func(kind string) { must.Come(t, "the message "+kind, func() bool { return len(find(kind)) > 0 }) }
+			p.run = func(names ...string) {
+				for _, name := range names {
+					p.start(name)
+				}
+			}
+			p.run("a", "b")
+			p.protected("a", "b")
+			p.VM("a").Die("killed")
+			p.protected("b", "a")
+			p.await(notify.TakenOver)
+			c.cause(p)
+			p.await(c.event)
+			got := find(c.event)[0]
+			if t.Logf("%+v", got); !strings.Contains(got.Reason, c.reason) {
+				t.Errorf("the reason lacks %q", c.reason)
+			}
+			if !c.isBannerBehind {
+				banner := p.nodes[got.Node].node.timeline.book.Select("", time.Time{}).LastOutage
+				if len(banner) != 1 || !banner[0].IsBoot() || !strings.Contains(got.Reason, banner[0].What) {
+					t.Errorf("the banner has %+v", banner)
+				}
+			}
+			for _, n := range p.nodes {
+				n.stop(t)
+			}
+			if moves := find(notify.TakenOver); len(moves) != 1 || moves[0].From != "a" || len(find("booted")) > 1 {
+				t.Errorf("the events are %+v", events)
+			}
+		})
 	}
 }
 

@@ -108,7 +108,7 @@ func (t *alertTracker) resolve(now time.Time, key string) []Alert {
 		return nil
 	}
 	restored := a.Sent.Before(t.started)
-	if now.Sub(a.absent) < min(min(calm, t.after)<<min(a.Often, 20), maxPause) || restored && now.Sub(t.started) < settle {
+	if now.Sub(a.absent) < backOff(calm, t.after, a.Often) || restored && now.Sub(t.started) < settle {
 		return nil
 	}
 	over := Alert{Name: a.Open.Name, Severity: a.Open.Severity, Guest: a.Open.Guest, Title: a.Open.Title, Since: a.absent, Resolved: true}

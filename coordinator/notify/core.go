@@ -3,10 +3,11 @@
 package notify
 
 import (
-	"cmp"
-	"maps"
+	"slices"
+	"strings"
 	"time"
 
+	"colod/internal/health/timeline"
 	"colod/internal/health/verdict"
 )
 
@@ -37,13 +38,16 @@ func (c Condition) harm() int {
 type Guest struct {
 	Name      string
 	Condition Condition
-	Primary   string    // the node that runs it, or did so last
-	Reason    string    // for its condition
-	Promoted  string    // why this node became its primary; "" if it did not since colod started
-	Held      bool      // it is in maintenance
-	Ours      bool      // this node is the one that tells of it
-	Crashed   time.Time // the last time, and rebooted since, unless its condition says that it is not
-	Crash     string    // what happened then
+	Primary   string // the node that runs it, or did so last
+	Reason    string // for its condition
+	Held      bool   // it is in maintenance
+	Ours      bool   // this node is the one that reports its condition
+	// Events are its entries of the timeline that this node has written, oldest first.
+	Events []timeline.Entry
+
+	// Deprecated: takeovers and crashes come from Events.
+	Promoted, Crash string
+	Crashed         time.Time
 }
 
 // Told is what people were told of a guest last, by any node. Nodes exchange it, so that each can go on where another one ended.
@@ -51,14 +55,14 @@ type Told struct {
 	Condition Condition `json:"condition"`
 	Primary   string    `json:"primary"`
 	At        time.Time `json:"at"`
-	Often     int       `json:"often,omitempty"` // bad news before it, each within a day of the news before
-	Crashed   time.Time `json:"crashed,omitzero"`
+	Often     int       `json:"often,omitempty"`  // bad news before it, each within a day of the news before
+	Crashed   time.Time `json:"crashed,omitzero"` // for earlier releases
 }
 
 // The kinds of events beside the conditions.
 const (
 	TakenOver = "taken_over"
-	Crashed   = "crashed" // and was rebooted
+	Crashed   = "crashed" // the VM, its QEMU or its host; the VM has booted again there
 )
 
 // Event is one thing that people are to know.
@@ -71,6 +75,7 @@ type Event struct {
 	Reason    string    `json:"reason"`
 	Since     time.Time `json:"since"`
 	Reminder  bool      `json:"reminder,omitempty"` // nothing has changed for a day
+	Booted    bool      `json:"booted,omitempty"`   // it was down, and has booted from its disks in a new QEMU
 	// Verdict is how the VM is when the message is written, as colod status shows it.
 	Verdict *verdict.Verdict `json:"verdict,omitempty"`
 }
@@ -85,18 +90,24 @@ const (
 	remindAfter   = 24 * time.Hour
 )
 
-// Core decides what people are told. It has no clock and no I/O: who calls Step says what there is to see, and when.
+// Core decides what people are told. It has no clock and no I/O. What has happened comes from the
+// timeline, and each entry's author reports it. A condition is reported when it has lasted.
 type Core struct {
 	after  time.Duration // that a guest may be unprotected before people are told; the other times are never longer
 	guests map[string]*watched
+	read   bookmarks
+}
+
+// bookmarks say which entries of the timeline are no news.
+type bookmarks struct {
+	Since  time.Time        `json:"since"`  // messages were set up
+	Orders map[string]int64 `json:"orders"` // of each guest's last entry in a message
 }
 
 type watched struct {
 	told   Told
 	bad    [3]spell // for each harm: the guest is at least as bad
 	better time.Time
-	moved  time.Time // to another primary than people know of
-	why    string    // it moved
 }
 
 // spell is a time with interruptions that are shorter than calm.
@@ -123,7 +134,7 @@ func begin(t *time.Time, now time.Time) {
 
 // NewCore begins with what people were told by an earlier one.
 func NewCore(after time.Duration, told map[string]Told) *Core {
-	c := &Core{after: after, guests: map[string]*watched{}}
+	c := &Core{after: after, guests: map[string]*watched{}, read: bookmarks{Orders: map[string]int64{}}}
 	c.Heard(told)
 	return c
 }
@@ -139,7 +150,7 @@ func (c *Core) Told() map[string]Told {
 
 // Heard takes what another node has told people: the latest counts.
 func (c *Core) Heard(told map[string]Told) {
-	for name, t := range maps.All(told) {
+	for name, t := range told {
 		if w := c.guests[name]; w == nil {
 			c.guests[name] = &watched{told: t}
 		} else if t.At.After(w.told.At) {
@@ -195,88 +206,90 @@ func (c *Core) see(now time.Time, g *Guest, w *watched) {
 	} else {
 		w.better = time.Time{}
 	}
-	switch {
-	case g.Condition == ShutDown:
-		w.told.Primary = "" // wherever it is started next, nobody has taken it over
-	case w.told.Primary == "":
-		w.told.Primary = g.Primary
+	w.told.Primary = g.Primary // an earlier release takes a difference for a takeover
+}
+
+// findNews returns a guest's moves and outages that no message has had. They wait while it is not
+// served. A move is no news if the guest has moved on.
+func (c *Core) findNews(now time.Time, g *Guest) (news []timeline.Entry) {
+	for i := range g.Events {
+		e := &g.Events[i]
+		isNew := e.Order > c.read.Orders[g.Name] && !e.Time.Before(c.read.Since) && now.Sub(e.Time) < remindAfter
+		if isNew && g.Condition != NotServed && (e.EndsOutage() || e.Kind == timeline.Moved && e.Host == g.Primary) {
+			news = append(news, *e)
+		}
 	}
-	switch {
-	case g.Primary == w.told.Primary || g.Condition == ShutDown:
-		w.moved = time.Time{}
-	case w.moved.IsZero() && harm < NotServed.harm():
-		w.moved, w.why = now, cmp.Or(g.Promoted, g.Reason)
-	}
+	return news
 }
 
 // due reports whether people are to be told of a guest, or would be a little later.
 func (c *Core) due(now time.Time, g *Guest, w *watched, early time.Duration) bool {
 	lasts := func(since time.Time, hold time.Duration) bool {
 		hold = min(hold, c.after)
-		return !since.IsZero() && now.Sub(since) >= hold-min(early, hold/2)
+		return now.Sub(since).Abs() >= hold-min(early, hold/2)
 	}
 	harm, told, age := g.Condition.harm(), w.told.Condition.harm(), now.Sub(w.told.At)
+	news := c.findNews(now, g)
 	switch {
+	case news != nil && (news[0].Kind == timeline.Rebooted || lasts(news[0].Time, holdMoved)) &&
+		(w.told.Often == 0 || age >= backOff(holdMoved, c.after, w.told.Often)):
+		return true
 	case !g.Ours:
 		return false
-	case harm > told:
-		hold := c.after
-		if harm == NotServed.harm() {
-			hold = holdNotServed
-		} else if g.Held && c.after < holdHeld {
-			return now.Sub(w.bad[harm].since) >= holdHeld
-		}
-		if lasts(w.bad[harm].since, hold) {
-			return true
-		}
 	case harm < told:
-		if !w.better.IsZero() && now.Sub(w.better) >= c.pause(calm, w.told.Often) {
-			return true
-		}
-	case harm > 0 && age >= remindAfter:
-		return true
+		return now.Sub(w.better) >= backOff(calm, c.after, w.told.Often) && !w.better.IsZero()
+	case harm == told:
+		return harm > 0 && age >= remindAfter
+	case g.Condition == NotServed:
+		return lasts(w.bad[harm].since, holdNotServed)
+	case g.Held && c.after < holdHeld:
+		return now.Sub(w.bad[harm].since) >= holdHeld
 	}
-	return harm < NotServed.harm() && (lasts(w.moved, holdMoved) || w.crashed(now, g)) && (w.told.Often == 0 || age >= c.pause(holdMoved, w.told.Often))
+	return lasts(w.bad[harm].since, c.after)
 }
 
-// crashed reports whether people do not know of the guest's last crash.
-func (w *watched) crashed(now time.Time, g *Guest) bool {
-	return g.Crashed.After(w.told.Crashed) && now.Sub(g.Crashed) < remindAfter
-}
-
-// pause is how long something has to last that has come back so often.
-func (c *Core) pause(first time.Duration, often int) time.Duration {
-	return min(min(first, c.after)<<min(often, 20), maxPause)
+// backOff is how long something has to last that has come back so often.
+func backOff(first, after time.Duration, often int) time.Duration {
+	return min(min(first, after)<<min(often, 20), maxPause)
 }
 
 func (c *Core) tell(now time.Time, g *Guest, w *watched) Event {
 	harm, told := g.Condition.harm(), w.told.Condition.harm()
 	e := Event{Event: string(g.Condition), Guest: g.Name, Node: g.Primary, Condition: g.Condition, Reason: g.Reason, Since: now}
-	moved := !w.moved.IsZero() && harm < NotServed.harm()
-	crashed := !moved && harm <= told && harm < NotServed.harm() && w.crashed(now, g)
+	news := c.findNews(now, g)
 	switch {
-	case crashed:
-		e.Event, e.Since, e.Reason = Crashed, g.Crashed, g.Crash
-	case moved:
-		e.Event, e.From, e.Since, e.Reason = TakenOver, w.told.Primary, w.moved, w.why
+	case news != nil:
+		e.describe(news)
+		c.read.Orders[g.Name] = news[len(news)-1].Order
 	case harm > 0:
-		e.Since = w.bad[harm].since
-		e.Reminder = harm == told
+		e.Since, e.Reminder = w.bad[harm].since, harm == told
 	case !w.better.IsZero():
 		e.Since = w.better
 	}
-	next := Told{Condition: g.Condition, Primary: g.Primary, At: now, Often: w.told.Often, Crashed: w.told.Crashed}
-	if g.Crashed.After(next.Crashed) {
-		next.Crashed = g.Crashed
-	}
-	if !now.After(w.told.At) { // the clock of the node that told last is ahead
+	next := w.told
+	if next.Condition, next.At = g.Condition, now; !now.After(w.told.At) { // the clock of the node that told last is ahead
 		next.At = w.told.At.Add(1)
 	}
-	if moved || crashed || harm > told {
-		if next.Often++; w.told.At.IsZero() || now.Sub(w.told.At) >= remindAfter {
+	if news != nil || harm > told {
+		if next.Often++; now.Sub(w.told.At) >= remindAfter {
 			next.Often = 0
 		}
 	}
-	w.told, w.moved, w.better = next, time.Time{}, time.Time{}
+	w.told, w.better = next, time.Time{}
 	return e
+}
+
+// describe makes e stand for entries of the timeline. Its kind is that of the last boot, because
+// clients notice that most. Its reason has their sentences, newest first.
+func (e *Event) describe(news []timeline.Entry) {
+	main, sentences := news[len(news)-1], ""
+	for _, n := range slices.Backward(news) {
+		if sentences += n.Sentence(time.Local) + " "; n.IsBoot() && !main.IsBoot() {
+			main = n
+		}
+	}
+	e.Event, e.Reason, e.Since = Crashed, strings.TrimSpace(sentences), main.Time.Local()
+	if e.Booted = main.IsBoot() && main.Kind != timeline.Rebooted; main.Kind == timeline.Moved || main.Kind == timeline.Recovered {
+		e.Event, e.From = TakenOver, main.About
+	}
 }

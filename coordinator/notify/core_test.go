@@ -6,25 +6,46 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"colod/internal/health/timeline"
 )
 
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
+// happen adds an entry that the guest's primary has written.
+func happen(g *Guest, now time.Time, kind timeline.Kind, cause timeline.Cause) {
+	e := timeline.Describe(timeline.Fact{Kind: kind, VM: g.Name, Host: g.Primary, Cause: cause})
+	e.Host, e.Time, e.Order = g.Primary, now, now.UnixMicro()
+	g.Events = append(g.Events, e)
+}
+
+// become changes a guest, and adds the move that this takes.
+func become(g *Guest, now time.Time, primary string, c Condition) {
+	moves := g.Primary != primary && g.Condition != ShutDown
+	if g.Primary, g.Condition = primary, c; moves {
+		happen(g, now, timeline.Moved, timeline.HostLost)
+	}
+}
+
 // story plays what a node sees of guest g, such as "a+ 600s, b- 30s": the primary, then + protected, - unprotected, ! not served or . shut
-// down, and c if it crashes and is rebooted. It returns what people are told, with the seconds at which they are.
+// down, c if it crashes and is rebooted, and r if its QEMU is restarted. It returns what people are told, with the seconds at which they are.
 func story(t *testing.T, c *Core, now *time.Time, text string) string {
 	t.Helper()
 	var told []string
+	g := Guest{Name: "g", Primary: text[:1], Ours: true}
 	for part := range strings.SplitSeq(text, ", ") {
 		var what string
 		var seconds int
 		if _, err := fmt.Sscanf(part, "%s %ds", &what, &seconds); err != nil {
 			t.Fatal(part, err)
 		}
-		g := Guest{Name: "g", Primary: what[:1], Condition: map[byte]Condition{'+': Protected, '-': Unprotected, '!': NotServed, '.': ShutDown}[what[1]], Ours: true, Reason: what}
+		become(&g, now.Add(time.Second), what[:1], map[byte]Condition{'+': Protected, '-': Unprotected, '!': NotServed, '.': ShutDown}[what[1]])
 		g.Held = strings.HasSuffix(what, "m")
-		if strings.HasSuffix(what, "c") {
-			g.Crashed, g.Crash = *now, "it has crashed"
+		switch what[2:] {
+		case "c":
+			happen(&g, now.Add(time.Second), timeline.Rebooted, timeline.Crashed)
+		case "r":
+			happen(&g, now.Add(time.Second), timeline.Restarted, timeline.QEMUEnded)
 		}
 		for range seconds {
 			*now = now.Add(time.Second)
@@ -32,6 +53,9 @@ func story(t *testing.T, c *Core, now *time.Time, text string) string {
 				text := fmt.Sprintf("%d %s %s", int(now.Sub(start).Seconds()), e.Event, e.Node)
 				if e.Reminder {
 					text += " still"
+				}
+				if e.Booted {
+					text += " booted"
 				}
 				told = append(told, text)
 			}
@@ -46,7 +70,11 @@ func TestStories(t *testing.T) {
 		"a short loss of protection": {"a+ 60s, a- 200s, a+ 600s", ""},
 		"the secondary's host dies":  {"a+ 60s, a- 2000s, a+ 600s", "361 unprotected a, 2121 protected a"},
 		"the primary's host dies":    {"a+ 60s, b- 2000s, b+ 600s", "71 taken_over b, 2121 protected b"},
-		"back at once":               {"a+ 60s, b- 5s, a+ 600s", ""},
+		"back at once":               {"a+ 60s, b- 5s, a+ 600s", "76 taken_over a"},
+		"a short outage":             {"a+ 60s, a! 12s, a-r 5s, a+ 600s", "83 crashed a booted"},
+		"a long outage":              {"a+ 60s, a! 100s, a-r 20s, a+ 600s", "91 not_served a, 171 crashed a booted, 301 protected a"},
+		"an outage, then a move":     {"a+ 60s, a+r 2s, b+ 600s", "71 crashed b booted"},
+		"an outage, then a shutdown": {"a+ 60s, a+r 2s, a. 600s", "71 crashed a booted"},
 		"nobody serves it":           {"a+ 60s, a! 100s, a- 900s, a+ 600s", "91 not_served a, 221 unprotected a, 1121 protected a"},
 		"unprotected, then an outage of a moment, then a long one": {"a+ 60s, a- 900s, a! 20s, a- 100s, a! 60s", "361 unprotected a, 1111 not_served a"},
 		"shut down on purpose, started elsewhere":                  {"a+ 60s, a. 900s, b- 200s, b+ 900s", ""},
@@ -55,7 +83,7 @@ func TestStories(t *testing.T) {
 		"in maintenance":                                           {"a-m 14000s, a+ 600s", ""},
 		"a crash":                                                  {"a+ 60s, a+c 9000s", "61 crashed a"},
 		"a crash of a lone guest":                                  {"a- 400s, a-c 100s, a+ 600s", "301 unprotected a, 401 crashed a, 621 protected a"},
-		"crashes, then an outage":                                  {"a+ 60s, a!c 60s, a+ 300s, a+c 300s", "91 not_served a, 181 protected a, 421 crashed a"},
+		"crashes, then an outage":                                  {"a+ 60s, a! 60s, a+ 300s, a+c 300s", "91 not_served a, 181 protected a, 421 crashed a"},
 		"a crash each minute":                                      {strings.Repeat("a+c 60s, ", 60) + "a+ 600s", "1 crashed a, 61 crashed a, 121 crashed a, 181 crashed a, 261 crashed a, 421 crashed a, 741 crashed a, 1381 crashed a, 2661 crashed a"},
 		"in a forgotten maintenance":                               {"a-m 15000s", "14401 unprotected a"},
 		// It is told while it is so, and the end of the flapping once it has lasted.
@@ -74,15 +102,16 @@ func TestStories(t *testing.T) {
 func TestJoined(t *testing.T) {
 	c, now := NewCore(5*time.Minute, nil), start
 	var steps [][]Event
+	var all []Guest
+	for i := range 10 {
+		all = append(all, Guest{Name: fmt.Sprint("g", i), Primary: "a", Condition: Protected, Ours: true})
+	}
 	for s := range 600 {
 		now = now.Add(time.Second)
-		var all []Guest
-		for i := range 10 {
-			g := Guest{Name: fmt.Sprint("g", i), Primary: "a", Condition: Protected, Ours: true}
+		for i := range all {
 			if s > 60+i/3 {
-				g.Primary, g.Condition = "b", Unprotected
+				become(&all[i], now, "b", Unprotected)
 			}
-			all = append(all, g)
 		}
 		if e := c.Step(now, all); e != nil {
 			steps = append(steps, e)
@@ -115,17 +144,15 @@ func TestFlapping(t *testing.T) {
 		}
 		count := 0
 		for now.Sub(start) < 24*time.Hour {
-			g.Condition = conditions[r.IntN(len(conditions))]
-			if r.IntN(2) == 0 {
-				g.Primary = string("ab"[r.IntN(2)])
-			}
+			g.Events = g.Events[max(len(g.Events)-4, 0):] // for speed
+			become(&g, now, string(("ab" + g.Primary + g.Primary)[r.IntN(4)]), conditions[r.IntN(len(conditions))])
 			count += step(1 + r.IntN(longest))
 		}
 		if most = max(most, count); count > 72 {
 			t.Errorf("seed %d: %d messages in a day with changes every %d s at most", seed, count, longest)
 		}
 		step(2 * 3600)
-		if last.Condition.harm() != g.Condition.harm() || g.Condition.harm() < 2 && g.Condition != ShutDown && c.guests["g"].told.Primary != g.Primary {
+		if last.Condition.harm() != g.Condition.harm() || g.Condition.harm() < 2 && c.findNews(now, &g) != nil {
 			t.Errorf("seed %d: people believe %+v, and it is %+v", seed, last, g)
 		}
 	}
@@ -138,15 +165,19 @@ func TestSeveralNodes(t *testing.T) {
 		a, b := NewCore(5*time.Minute, nil), NewCore(5*time.Minute, nil)
 		now, told := start, []string{}
 		play := func(seconds int, g Guest, byA, byB, linked bool) {
-			for range seconds {
+			for i := range seconds {
 				now = now.Add(time.Second)
+				moved := time.Duration(i) * time.Second // ago
 				for _, n := range []struct {
 					c     *Core
 					ours  bool
 					ahead time.Duration
 					name  string
 				}{{a, byA, 0, "a"}, {b, byB, ahead, "b"}} {
-					g.Ours = n.ours
+					g := g
+					if g.Ours = n.ours; n.name == "b" && g.Primary == "b" {
+						happen(&g, now.Add(n.ahead-moved), timeline.Moved, timeline.HostLost)
+					}
 					for _, e := range n.c.Step(now.Add(n.ahead), []Guest{g}) {
 						told = append(told, n.name+" "+e.Event)
 					}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/wneessen/go-mail/smtp"
@@ -26,7 +27,7 @@ func authenticate(ctx context.Context, s *smtp.Client, c *config.Notify, host st
 	}
 	secrets := []string{password, encoded("\x00" + to.User + "\x00" + password), encoded(password)}
 	_, offered := s.Extension("AUTH")
-	words := strings.Fields(offered)
+	words := strings.Fields(strings.ToUpper(offered))
 	auth := smtp.PlainAuth("", to.User, password, host, false)
 	switch {
 	case to.OAuthURL != "":
@@ -36,14 +37,14 @@ func authenticate(ctx context.Context, s *smtp.Client, c *config.Notify, host st
 		}
 		response := "user=" + to.User + "\x01auth=Bearer " + token + "\x01\x01"
 		auth, secrets = smtp.XOAuth2Auth(to.User, token), append(secrets, token, encoded(response))
-	case !contains(words, "PLAIN") && contains(words, "LOGIN"):
+	case !slices.Contains(words, "PLAIN") && slices.Contains(words, "LOGIN"):
 		auth = smtp.LoginAuth(to.User, password, host, false)
 	}
 	if err = s.Auth(auth); err == nil {
 		return nil
 	}
 	cure := ""
-	if to.OAuthURL == "" && contains(words, "XOAUTH2") {
+	if to.OAuthURL == "" && slices.Contains(words, "XOAUTH2") {
 		cure = "; if it no longer takes passwords, as Microsoft 365, set notify.mail.oauth_url"
 	}
 	return fmt.Errorf("%s refuses the user %s: %s%s", to.Server, to.User, hide(err.Error(), secrets...), cure)

@@ -57,6 +57,7 @@ type Notifier struct {
 	cancel context.CancelFunc
 	work   sync.WaitGroup
 	dirty  chan struct{}
+	finder alerts.Evaluator // only for checkAlerts
 
 	mu      sync.Mutex
 	core    *Core
@@ -86,6 +87,7 @@ type kept struct {
 	Told    map[string]Told         `json:"told"`
 	Waiting []waiting               `json:"waiting,omitempty"`
 	Alerts  map[string]trackedAlert `json:"alerts,omitempty"`
+	Read    bookmarks               `json:"read"`
 }
 
 // Start begins to look and to send. It returns nil if nobody is to get messages.
@@ -94,11 +96,13 @@ func Start(o Options) *Notifier {
 		return nil
 	}
 	n := &Notifier{opt: o, dirty: make(chan struct{}, 1)}
-	var k kept
+	k := kept{Read: bookmarks{time.Now(), map[string]int64{}}} // without a file of this release, history is no news
 	if err := statefile.Read(n.file(), fileKind, &k); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		o.Log.Warn().Err(err).Msg("what was sent before is not known: a message may be repeated")
 	}
 	n.core, n.waiting = NewCore(o.Config.After.D(), k.Told), k.Waiting
+	n.core.read = k.Read
+	signal(n.dirty)
 	n.tracker = newAlertTracker(o.Config.After.D(), k.Alerts)
 	maps.DeleteFunc(n.tracker.tracked, func(_ string, a *trackedAlert) bool {
 		return a.Open != nil && slices.Contains(o.Config.Ignore, a.Open.Name)
@@ -114,9 +118,9 @@ func Start(o Options) *Notifier {
 	ctx, cancel := context.WithCancel(context.Background())
 	n.cancel = cancel
 	var changing sync.WaitGroup
-	changing.Go(func() { n.watch(ctx) })
-	if o.Snapshot != nil {
-		changing.Go(func() { n.watchAlerts(ctx) })
+	changing.Go(func() { everySecond(ctx, n.checkGuests) })
+	if o.Snapshot != nil { // in a goroutine of its own, because Look may wait for the arbiter
+		changing.Go(func() { everySecond(ctx, n.checkAlerts) })
 	}
 	for _, w := range n.ways {
 		changing.Go(func() { n.deliver(ctx, w) })
@@ -164,33 +168,29 @@ func (n *Notifier) Heard(told map[string]Told) {
 	n.core.Heard(told)
 }
 
-// watch looks at the guests every second.
-func (n *Notifier) watch(ctx context.Context) {
-	t := time.NewTicker(time.Second)
-	defer t.Stop()
-	for {
-		guests := n.opt.Look()
-		if ctx.Err() != nil {
-			return
-		}
-		now := time.Now()
-		n.mu.Lock()
-		n.correct(guests)
-		isDue := n.core.observe(now, guests)
-		n.mu.Unlock()
-		if isDue {
-			n.report(now, guests)
-		}
+func everySecond(ctx context.Context, check func(context.Context)) {
+	for tick := time.Tick(time.Second); ctx.Err() == nil; {
+		check(ctx)
 		select {
 		case <-ctx.Done():
-			return
-		case <-t.C:
+		case <-tick:
 		}
 	}
 }
 
-// report queues the message that is due, with the verdicts of its VMs.
-func (n *Notifier) report(now time.Time, guests []Guest) {
+// checkGuests queues the message that is due, with the verdicts of its VMs.
+func (n *Notifier) checkGuests(ctx context.Context) {
+	guests, now := n.opt.Look(), time.Now()
+	if ctx.Err() != nil {
+		return
+	}
+	n.mu.Lock()
+	n.correct(guests)
+	isDue := n.core.observe(now, guests)
+	n.mu.Unlock()
+	if !isDue {
+		return
+	}
 	var judged []api.PairStatus
 	if n.opt.Judge != nil {
 		judged = n.opt.Judge()
@@ -208,30 +208,19 @@ func (n *Notifier) report(now time.Time, guests []Guest) {
 	}
 }
 
-// watchAlerts evaluates the table of alerts every second. It does not share the goroutine of watch,
-// which may wait for the arbiter.
-func (n *Notifier) watchAlerts(ctx context.Context) {
-	t := time.NewTicker(time.Second)
-	defer t.Stop()
-	var evaluator alerts.Evaluator
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-t.C:
-		}
-		snapshot, now := n.opt.Snapshot(), time.Now()
-		if snapshot == nil {
-			continue
-		}
-		findings := slices.DeleteFunc(evaluator.Evaluate(now, snapshot), func(f alerts.Finding) bool {
-			return n.opt.IsTrial != nil && n.opt.IsTrial(f.Guest) || slices.Contains(n.opt.Config.Ignore, f.Name)
-		})
-		n.mu.Lock()
-		if due := n.tracker.step(now, findings); len(due) > 0 {
-			n.add(writeAlerts(n.opt.Node, now, due))
-		}
-		n.mu.Unlock()
+// checkAlerts evaluates the table of alerts, and queues the message that is due.
+func (n *Notifier) checkAlerts(context.Context) {
+	snapshot, now := n.opt.Snapshot(), time.Now()
+	if snapshot == nil {
+		return
+	}
+	findings := slices.DeleteFunc(n.finder.Evaluate(now, snapshot), func(f alerts.Finding) bool {
+		return n.opt.IsTrial != nil && n.opt.IsTrial(f.Guest) || slices.Contains(n.opt.Config.Ignore, f.Name)
+	})
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if due := n.tracker.step(now, findings); len(due) > 0 {
+		n.add(writeAlerts(n.opt.Node, now, due))
 	}
 }
 
@@ -419,7 +408,8 @@ func (n *Notifier) save(ctx context.Context) {
 		case <-n.dirty:
 		}
 		n.mu.Lock()
-		k := kept{Told: n.core.Told(), Waiting: slices.Clone(n.waiting), Alerts: n.tracker.stored()}
+		k := kept{Told: n.core.Told(), Waiting: slices.Clone(n.waiting), Alerts: n.tracker.stored(), Read: n.core.read}
+		k.Read.Orders = maps.Clone(k.Read.Orders)
 		for i := range k.Waiting {
 			k.Waiting[i].Ways = slices.Clone(k.Waiting[i].Ways)
 		}

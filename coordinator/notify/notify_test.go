@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"maps"
 	"os"
 	"strings"
 	"sync"
@@ -18,6 +19,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/notify/notifytest"
 	"colod/coordinator/statefile"
+	"colod/internal/health/timeline"
 	"colod/internal/test/must"
 )
 
@@ -29,7 +31,9 @@ func TestHeadings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for kind, w := range wordings {
+	all := maps.Clone(wordings)
+	all["booted"] = booted
+	for kind, w := range all {
 		if w.heading != "" && !strings.Contains(string(text), "\n### "+w.heading+"\n") {
 			t.Errorf("%s: troubleshooting.md has no heading %q", kind, w.heading)
 		}
@@ -112,6 +116,38 @@ func TestKept(t *testing.T) {
 	}
 	if n := strings.Count(out.String(), "cannot be delivered"); n != 1 {
 		t.Errorf("the log has %d failures:\n%s", n, out)
+	}
+}
+
+// TestEachEventOnce: what happened before messages were set up is not sent, also with the file of an
+// earlier release. What happens later is sent once, also if colod is not running at its time.
+func TestEachEventOnce(t *testing.T) {
+	for _, earlier := range []any{nil, map[string]any{"told": map[string]Told{"g": {Condition: Protected, Primary: "b"}}}} {
+		dir, g := t.TempDir(), Guest{Name: "g", Condition: Protected, Primary: "a", Ours: true}
+		if earlier != nil {
+			must.OK(t, statefile.Write(dir+"/notify", fileKind, earlier))
+		}
+		// run lets a colod look at the guest once, and returns the messages of all so far.
+		run := func() []waiting {
+			var looks atomic.Int32
+			n := Start(Options{
+				Config: &config.Notify{After: config.Duration(time.Nanosecond), Command: []string{"false"}},
+				Node:   "a", StateDir: dir, Log: zerolog.Nop(), Look: func() []Guest { looks.Add(1); return []Guest{g} },
+			})
+			eventually(t, "a second look", func() bool { return looks.Load() > 1 })
+			n.Close()
+			return n.waiting
+		}
+		happen(&g, time.Now(), timeline.Moved, timeline.HostLost)
+		if got := run(); len(got) > 0 {
+			t.Fatalf("history is sent: %+v", got)
+		}
+		happen(&g, time.Now(), timeline.Restarted, timeline.QEMUEnded)
+		for range 2 {
+			if got := run(); len(got) != 1 || !got[0].Message.Events[0].Booted || strings.Contains(got[0].Message.Text, "moved") {
+				t.Fatalf("want one message about the restart: %+v", got)
+			}
+		}
 	}
 }
 

@@ -180,15 +180,6 @@ func (m *Message) recipients(all []string) []string {
 
 func encoded(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) }
 
-func contains(words []string, word string) bool {
-	for _, w := range words {
-		if strings.EqualFold(w, word) {
-			return true
-		}
-	}
-	return false
-}
-
 // letter is a message as mail servers take it. What it says is encoded, so that nothing in it can begin a header.
 func letter(from string, to []string, m Message) []byte {
 	var b bytes.Buffer

@@ -34,7 +34,7 @@ var wordings = map[string]wording{
 	TakenOver: {
 		"{guest} now runs on {node}",
 		"Host {node} has taken over the VM {guest}. Before that, it ran on {from}.",
-		"They keep their connections, and notice a short pause. If the reason says that the VM was started, they have to connect again.",
+		"They keep their connections, and notice a short pause.",
 		"If nobody has moved the VM on purpose, check host {from} and its network. Do not start the VM by other means, because it is running.",
 		"A VM was taken over",
 	},
@@ -82,6 +82,15 @@ var wordings = map[string]wording{
 	},
 }
 
+// booted is the wording of each event whose VM has booted after an outage.
+var booted = wording{
+	"{guest} was down, and has booted on {node}",
+	"The VM {guest} stopped running, and has lost the contents of its memory. It has booted from its disks.",
+	"Their connections broke. They can connect again.",
+	"Run 'colod events', which shows what failed. Check that the VM's services have started.",
+	"A VM was down",
+}
+
 // reminderTitles replace the titles of harmful conditions that still last.
 var reminderTitles = map[string]string{
 	string(Unprotected): "{guest} is still unprotected",
@@ -97,7 +106,7 @@ func write(node string, now time.Time, events []Event) Message {
 	for i := range events {
 		e := &events[i]
 		e.Reason = termsafe.Foreign(e.Reason)
-		w := wordings[e.Event]
+		w := pick(e.Booted, booted, wordings[e.Event])
 		fill := strings.NewReplacer("{guest}", termsafe.Line(e.Guest), "{node}", termsafe.Line(cmp.Or(e.Node, "an unknown host")), "{from}", termsafe.Line(cmp.Or(e.From, "another host"))).Replace
 		title := fill(w.title)
 		if again, ok := reminderTitles[e.Event]; ok && e.Reminder {
@@ -105,8 +114,8 @@ func write(node string, now time.Time, events []Event) Message {
 		}
 		titles = append(titles, title)
 		fmt.Fprintf(&b, "%s\n\n%s", title, fill(w.happened))
-		if e.Event == TakenOver {
-			b.WriteString(map[bool]string{true: " Another host has a copy again.", false: " The VM is unprotected until another host has a copy."}[e.Condition == Protected])
+		if e.Event == TakenOver || e.Booted {
+			b.WriteString(map[Condition]string{Protected: " Another host has a copy again.", Unprotected: " The VM is unprotected until another host has a copy."}[e.Condition])
 		}
 		fmt.Fprintf(&b, "\nSince: %s\n", e.Since.Format("2006-01-02 15:04:05 MST"))
 		if e.Reason != "" {
@@ -149,7 +158,7 @@ func test(node string, now time.Time) Message {
 		ID: fmt.Sprintf("%s-%d", node, now.UnixNano()), Time: now.UTC().Truncate(time.Second), Node: node, Events: []Event{}, isTest: true,
 		Subject: "colod: test message from " + node,
 		Text: "This is a test. Host " + node + " can send messages about its VMs.\n\n" +
-			"colod sends one when a VM is unprotected, was taken over, does not serve clients, or is protected again.\n" +
+			"colod sends one when a VM is unprotected, was taken over, was down, does not serve clients, or is protected again.\n" +
 			"It also reports faults of the hosts, such as a witness that is off, or storage that is nearly full.\n",
 	}
 }

@@ -22,6 +22,7 @@ import (
 	"colod/internal/cli/display"
 	"colod/internal/health"
 	"colod/internal/health/alerts"
+	"colod/internal/health/timeline"
 	"colod/internal/health/verdict"
 	"colod/internal/test/must"
 )
@@ -75,7 +76,16 @@ func simulate(apply func(a, b *simHost), lasts time.Duration) *simSite {
 			if h.Problem != "" { // its state is not known, so only the alert of the failed part is sent
 				continue
 			}
-			for _, e := range cores[i].Step(s.now, []notify.Guest{health.DescribeGuest(s.now, h.PairStatus, h.sample.Parts, views)}) {
+			g := health.DescribeGuest(s.now, h.PairStatus, h.sample.Parts, views)
+			// The entry that the host's narrator would have written.
+			entry := timeline.Entry{Order: 1, Time: situationStart, Host: h.Node, Level: timeline.Warning}
+			if len(h.Crashes) > 0 {
+				entry.Kind = timeline.Rebooted
+			} else if h == b && g.Primary == b.Node {
+				entry.Kind = timeline.Moved
+			}
+			g.Events = []timeline.Entry{entry}
+			for _, e := range cores[i].Step(s.now, []notify.Guest{g}) {
 				s.events[e.Event] = append(s.events[e.Event], h.Node)
 			}
 		}

@@ -40,9 +40,6 @@ func DescribeGuest(now time.Time, st *api.PairStatus, parts []api.SupervisedPart
 	switch {
 	case st.Role == pair.Speaker.String() && isServing(st.State):
 		g.Primary, sender = st.Node, st.Node
-		if len(st.Crashes) > 0 {
-			g.Crashed, g.Crash = st.Crashes[0].Time, st.Crashes[0].What
-		}
 	case g.Condition != notify.NotServed && g.Condition != notify.ShutDown:
 		g.Primary, sender = newVM(reports, hosts).primary, ""
 	}
