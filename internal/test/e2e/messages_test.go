@@ -13,13 +13,17 @@ import (
 	"testing"
 	"time"
 
+	"colod/coordinator/api"
 	"colod/coordinator/notify"
 	"colod/coordinator/notify/notifytest"
+	"colod/internal/health/timeline"
 	"colod/internal/lab"
+	"colod/internal/test/must"
 )
 
 // TestMessages: a node dies, its guest is taken over, the node comes back, and then its network fails for some seconds. Mail, a webhook and
 // a command get the takeover and the new protection once each, and nothing else. A receiver that was down gets its message later.
+// At last both hosts lose power, which the webhook and the banner report.
 func TestMessages(t *testing.T) {
 	beside(t)
 	l := up(t, "messages", lab.Options{Arbiter: "etcd", Timeout: 3 * time.Second})
@@ -63,7 +67,7 @@ func TestMessages(t *testing.T) {
 			notify.Event{Event: notify.TakenOver, Guest: before.Pair, Node: survivor, From: lost, Condition: notify.Unprotected},
 			[]string{
 				"Host " + survivor + " has taken over the VM guest. Before that, it ran on " + lost, "unprotected until another host has a copy",
-				"Reason: " + lost + " is lost",
+				"Reason: guest moved to " + survivor, "because " + lost + " stopped answering",
 				"Clients: They keep their connections", "What to do: ", "check host " + lost,
 			},
 		},
@@ -99,6 +103,34 @@ func TestMessages(t *testing.T) {
 		if got := r.got(way); !slices.EqualFunc(got, sent, same) {
 			t.Errorf("%s got %+v, and the command %+v", way, got, sent)
 		}
+	}
+	checkPowerFailureIsReported(t, l, r)
+}
+
+func checkPowerFailureIsReported(t *testing.T, l *lab.Lab, r *receivers) {
+	hosts, known := lab.Nodes[:], len(r.got("webhook"))
+	powerOff(t, l, hosts)
+	for _, node := range hosts {
+		fault(t, l, lab.Heal, node)
+	}
+	var m notify.Message
+	for len(m.Events) == 0 || m.Events[0].Condition == notify.NotServed { // a slow start is reported too
+		known++
+		r.await(known, "webhook")
+		m = r.got("webhook")[known-1]
+		t.Logf("%s\n%s", m.Subject, m.Text)
+	}
+	if e := m.Events[0]; !e.Booted || !strings.Contains(m.Subject, "guest was down") || !strings.Contains(e.Reason, "It was down for") {
+		t.Errorf("the message after the power failure is about %+v", e)
+	}
+	resp, err := api.NewClient(l.Socket(m.Node)).Open(t.Context(), http.MethodGet, timeline.Route, nil)
+	must.OK(t, err)
+	defer resp.Body.Close()
+	var list timeline.List
+	must.OK(t, json.NewDecoder(resp.Body).Decode(&list))
+	t.Logf("the banner: %+v", list.LastOutage)
+	if len(list.LastOutage) != 1 || list.LastOutage[0].Sentence(time.Local) != m.Events[0].Reason {
+		t.Error("the banner differs from the message")
 	}
 }
 
