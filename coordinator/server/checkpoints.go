@@ -62,43 +62,42 @@ func (h *ckptHistory) keep(drivers []*driver.Driver) {
 	maps.DeleteFunc(h.next, func(d *driver.Driver, _ int) bool { return !slices.Contains(drivers, d) })
 }
 
-// read calls fn for a pair's records from since on, oldest first, until it returns false.
-func (h *ckptHistory) read(d *driver.Driver, since time.Time, fn func(api.CheckpointRecord) bool) error {
+// read calls fn for a pair's records from since on, oldest first, until it returns false. inMemory returns the latest ones.
+// They may reach further back than those on disk, whose room all pairs share.
+func (h *ckptHistory) read(pair string, inMemory func() []api.CheckpointRecord, since time.Time, fn func(api.CheckpointRecord) bool) error {
 	var newest api.CheckpointRecord // on disk
 	more := true
-	one := func(r api.CheckpointRecord) bool {
-		if !r.Time.Before(since) {
+	one := func(r api.CheckpointRecord) {
+		if more && !r.Time.Before(since) {
 			more = fn(r)
 		}
-		return more
 	}
 	err := h.store.Read(func(l ckptLine) bool {
-		if l.Pair == d.Name() {
-			for _, r := range l.List {
-				newest = r
-				if !one(r) {
-					return false
-				}
-			}
+		if l.Pair != pair || len(l.List) == 0 {
+			return true
+		}
+		if newest.Time.IsZero() {
+			list := inMemory()
+			l.List = slices.Concat(list[:max(findRecord(list, l.List[0]), 0)], l.List)
+		}
+		for _, newest = range l.List {
+			one(newest)
 		}
 		return more
 	})
-	if err != nil || !more {
+	if err != nil {
 		return err
 	}
-	list, _ := d.Checkpoints(0)
-	for _, r := range behind(list, newest) {
-		if !one(r) {
-			return nil
-		}
+	list := inMemory()
+	for _, r := range list[findRecord(list, newest)+1:] {
+		one(r)
 	}
 	return nil
 }
 
-// behind is the part of list that follows r, all of it if r is not there. Times do not tell: the host's clock may have been set back.
-func behind(list []api.CheckpointRecord, r api.CheckpointRecord) []api.CheckpointRecord {
-	i := slices.IndexFunc(list, func(l api.CheckpointRecord) bool { return l.N == r.N && l.Time.Equal(r.Time) })
-	return list[i+1:]
+// findRecord returns the index of r, or -1. Times do not give the order: the host's clock may have been set back.
+func findRecord(list []api.CheckpointRecord, r api.CheckpointRecord) int {
+	return slices.IndexFunc(list, func(l api.CheckpointRecord) bool { return l.N == r.N && l.Time.Equal(r.Time) })
 }
 
 func (h *ckptHistory) close() error {
@@ -123,16 +122,19 @@ func (s *Server) checkpoints(w http.ResponseWriter, r *http.Request, d *driver.D
 	w.Header().Set("Cache-Control", "no-store")
 	enc := json.NewEncoder(w)
 	send := func(c api.CheckpointRecord) bool { return enc.Encode(c) == nil }
-	if q == "" {
+	inMemory := func() []api.CheckpointRecord {
 		list, _ := d.Checkpoints(0)
-		for _, c := range list {
+		return list
+	}
+	if q == "" {
+		for _, c := range inMemory() {
 			if !send(c) {
 				return
 			}
 		}
 		return
 	}
-	if err := s.ckpts.read(d, from, send); err != nil {
+	if err := s.ckpts.read(d.Name(), inMemory, from, send); err != nil {
 		s.log.Warn().Err(err).Msg("the records of checkpoints on disk cannot be read")
 	}
 }

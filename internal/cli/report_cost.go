@@ -61,11 +61,14 @@ func costOf(records []api.CheckpointRecord, points []api.Point, st *api.PairStat
 		return nil
 	}
 	var back report.SetBack
-	for _, r := range records {
-		back.Next(r.Time)
+	watched := now.Sub(records[0].Time)
+	for i, r := range records {
+		if back.Next(r.Time); i > 0 && slices.Contains(r.Reasons, "arming") { // the VM was off or unprotected before
+			watched -= max(r.Time.Sub(records[i-1].Time), 0)
+		}
 	}
 	back.Next(now)
-	watched := now.Sub(records[0].Time) + back.By
+	watched += back.By
 	if st.Protected() { // perhaps without a checkpoint for a while; the status gives times by the present clock
 		begin := st.Since
 		if begin.Before(from) {
@@ -100,10 +103,14 @@ func costOf(records []api.CheckpointRecord, points []api.Point, st *api.PairStat
 			c.Memory = placement.SecondaryMemory(vm.Memory)
 		}
 	}
+	delayUS := c.DelayP50US
+	if c.RecentSeconds < min(report.RateAfter.Seconds(), c.Hours*3600/2) {
+		delayUS = 0 // soon after a restart, colod knows only the delays of the VM's boot
+	}
 	switch {
-	case c.StopShare+c.WaitShare+c.AheadShare <= goodShare && c.DelayP50US <= goodDelayUS:
+	case c.StopShare+c.WaitShare+c.AheadShare <= goodShare && delayUS <= goodDelayUS:
 		c.Fit = "good"
-	case c.StopShare+c.WaitShare+c.AheadShare <= fairShare && c.DelayP50US <= fairDelay:
+	case c.StopShare+c.WaitShare+c.AheadShare <= fairShare && delayUS <= fairDelay:
 		c.Fit = "fair"
 	default:
 		c.Fit = "poor"
@@ -203,7 +210,7 @@ func (c *protectionCost) judge(vm string) string {
 	if c == nil {
 		return ""
 	}
-	return fmt.Sprintf("Protection costs %s %s: in the last %s it was paused for %s %% of the time, and its clients waited for another %s %%.", vm,
+	return fmt.Sprintf("Protection costs %s %s: in the last %s of protection it was paused for %s %% of the time, and its clients waited for another %s %%.", vm,
 		map[string]string{"good": "little", "fair": "some speed", "poor": "much"}[c.Fit], time.Duration(c.Hours*float64(time.Hour)).Round(time.Second),
 		percentOf(c.StopShare), percentOf(c.WaitShare+c.AheadShare))
 }

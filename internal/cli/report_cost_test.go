@@ -1,12 +1,16 @@
 package cli
 
 import (
+	"encoding/json"
+	"net/http"
+	"path"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"colod/coordinator/api"
+	"colod/internal/cli/clitest"
 )
 
 // TestProtectionCost: what a guest did in half an hour, as costs.
@@ -112,5 +116,41 @@ func TestEndOfReports(t *testing.T) {
 		if got := f.end(filter, now); err != nil || !got.Equal(want) {
 			t.Errorf("%+v: %v, %v", f, got, err)
 		}
+	}
+}
+
+// TestVerdictOutlastsARestart: a quiet day counts beside the boot after it. The week between them, in which the VM was off, does not.
+func TestVerdictOutlastsARestart(t *testing.T) {
+	booted := time.Now().Add(-20 * time.Second)
+	var day, boot []api.CheckpointRecord
+	for i := range 25 {
+		day = append(day, api.CheckpointRecord{N: uint64(i + 1), Time: booted.Add(time.Duration(i-8*24) * time.Hour), Reasons: []string{"timer"}, StopMS: 20})
+	}
+	for i, why := range []string{"arming", "silence-secondary", "silence-secondary"} {
+		boot = append(boot, api.CheckpointRecord{N: uint64(i + 1), Time: booted.Add(time.Duration(i) * 5 * time.Second), Reasons: []string{why}, BufferMS: 2000})
+	}
+	st := clitest.NewStatus("web1")
+	vm := &st.Pairs[0]
+	vm.Peers, vm.Since, vm.HoldUS.P50 = nil, booted, 2e6
+	socket := serveSocket(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch enc := json.NewEncoder(w); path.Base(r.URL.Path) {
+		case "status":
+			_ = enc.Encode(st)
+		case "web1":
+			_ = enc.Encode(vm)
+		case "series":
+			_ = enc.Encode(api.SeriesAnswer{Points: []api.Point{{Time: booted, Role: "speaker", State: "protected"}}})
+		case "checkpoints":
+			records := boot
+			if r.URL.Query().Get("since") == "all" {
+				records = slices.Concat(day, boot)
+			}
+			for _, record := range records {
+				_ = enc.Encode(record)
+			}
+		}
+	}))
+	if code, out, errOut := runLine(t, socket, "report summary web1"); code != exitOK || !strings.HasPrefix(out, "Protection costs web1 little: in the last 24h") {
+		t.Errorf("exit code %d: %s%s", code, out, errOut)
 	}
 }

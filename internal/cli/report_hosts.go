@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -98,10 +99,11 @@ func readHost(ctx context.Context, c *cli, vm *api.PairStatus, host string, filt
 }
 
 // fetchCheckpoints returns a VM's checkpoints on all hosts that answer, oldest first, and from when on none is missing.
+// Without since, they are all that the hosts have on disk, which is at most 8 MiB each.
 func fetchCheckpoints(ctx context.Context, c *cli, vm *api.PairStatus, since string, from time.Time) (all []api.CheckpointRecord, _ time.Time, _ error) {
 	for _, host := range listHosts(vm) {
 		route, before := findRoute(vm, host)+"/checkpoints?since=", len(all)
-		for r, err := range readLines[api.CheckpointRecord](ctx, c.client(), http.MethodGet, route+url.QueryEscape(since)) {
+		for r, err := range readLines[api.CheckpointRecord](ctx, c.client(), http.MethodGet, route+url.QueryEscape(cmp.Or(since, "all"))) {
 			if err != nil && host == vm.Node {
 				return nil, from, err
 			} else if err == nil {
@@ -109,7 +111,7 @@ func fetchCheckpoints(ctx context.Context, c *cli, vm *api.PairStatus, since str
 			}
 		}
 		// Old records are deleted, and the time before the oldest one must not count as free of checkpoints.
-		for oldest := range readLines[api.CheckpointRecord](ctx, c.client(), http.MethodGet, route) {
+		for oldest := range readLines[api.CheckpointRecord](ctx, c.client(), http.MethodGet, route+"all") {
 			if oldest.N > 1 && oldest.Time.After(from) {
 				from = oldest.Time
 			}
@@ -117,9 +119,8 @@ func fetchCheckpoints(ctx context.Context, c *cli, vm *api.PairStatus, since str
 		}
 		if before > 0 && len(all) > before {
 			slices.SortStableFunc(all, func(a, b api.CheckpointRecord) int { return a.Time.Compare(b.Time) })
-			if since == "" { // the other host's records may be from long before that gap
-				all = slices.DeleteFunc(all, func(r api.CheckpointRecord) bool { return r.Time.Before(from) })
-			}
+			// The other host's records may be from long before that gap.
+			all = slices.DeleteFunc(all, func(r api.CheckpointRecord) bool { return r.Time.Before(from) })
 		}
 	}
 	return all, from, nil
