@@ -2949,6 +2949,7 @@ components:
         field: {type: string, description: "Field names what differs within the protocol, such as a header's or a JSON member's name. It comes from the payload."}
         advice: {type: string}
         sure: {type: boolean, description: "Sure says that the comparison or the structure of a protocol proves it; else it is the likeliest explanation."}
+        encoding: {type: string, description: "Encoding is set if the difference is in a compressed HTTP body: gzip, deflate, br or zstd."}
     Checkpoint:
       type: object
       description: "Checkpoint is what healed a divergence, and what it cost."
@@ -3731,6 +3732,7 @@ components:
         position: {$ref: "#/components/schemas/Position"}
         bytes: {$ref: "#/components/schemas/Bytes"}
         timing: {$ref: "#/components/schemas/Timing"}
+        unpacked: {$ref: "#/components/schemas/Bytes", description: "Unpacked is Bytes for the text of a compressed HTTP response."}
         request: {type: string, description: "Request is the client's last one, without parameters, such as GET /login; absent if it is not known."}
         remedy: {$ref: "#/components/schemas/Remedy", description: "Remedy says whether tolerances would have hidden the divergence; absent if they were not tried."}
         checkpoint: {$ref: "#/components/schemas/Checkpoint", description: "Checkpoint is the one that healed the divergence; absent when none had completed when the report was written."}

@@ -33,11 +33,12 @@ export async function openDivergence(vm, host, number) {
   try {
     const { value: r } = await readLines(await call(`/v1/hosts/${encodeURIComponent(host)}/pairs/${encodeURIComponent(vm)}/reports?number=${number}&secrets=hide`)).next();
     if (!r) throw new Error("This report has been removed.");
-    const side = (name, hex) => make("div", "", make("b", "", name), makeSide(hex, r.bytes.different ?? []));
+    const bytes = r.unpacked ?? r.bytes;
+    const side = (name, hex) => make("div", "", make("b", "", name), makeSide(hex, bytes.different ?? []));
     fill($("divergence-body"),
       make("p", "", make("b", "", r.cause.title), r.request ? ` after ${r.request}` : "", make("span", "quiet", `, ${moment(r.time)}, ${r.flow.text ?? ""}`)),
-      r.bytes?.primary ? make("div", "sides", side("Primary", r.bytes.primary), side("Secondary", r.bytes.secondary)) : make("p", "quiet", "There are no bytes to show."),
-      ...(r.bytes?.primary ? [make("p", "quiet", "Only status lines, names and times are shown, and the shape of the rest. colod report show --raw has all.")] : []),
+      bytes?.primary ? make("div", "sides", side("Primary", bytes.primary), side("Secondary", bytes.secondary)) : make("p", "quiet", "There are no bytes to show."),
+      ...(bytes?.primary ? [make("p", "quiet", r.unpacked ? "The body is shown unpacked. " : "", "Only status lines, names and times are shown, and the shape of the rest. colod report show --raw has all.")] : []),
       ...describeRemedy(r));
   } catch (e) {
     fill($("divergence-body"), make("p", "problem", e.message));

@@ -48,6 +48,7 @@ const (
 	KindTLSTicket     = "tls-ticket"
 	KindEncrypted     = "encrypted"
 	KindStatistics    = "statistics"
+	KindCompressed    = "compressed"
 )
 
 // advice says what an operator can do about each kind. It names only remedies that a test follows (make test-advice).
@@ -86,7 +87,7 @@ var advice = map[string]struct{ title, advice string }{
 		"The network settings of the two copies differ: MTU, window scale or timestamps. They should be equal; find out what changed one of them."},
 	KindEphemeralPort: {"ephemeral port",
 		"The VM opens a connection, and each copy chose another local port. Keep the connection open. Binding the client to a range of ports makes it worse."},
-	KindJSONField: {"field of a JSON document",
+	KindJSONField: {"JSON field",
 		"If the VM keeps the value, as it does an identifier or a token, this checkpoint keeps the data right. colod proposes a tolerance only for the present time, and for how long a request took."},
 	KindCounter: {"counter",
 		"The copies have counted differently. Numbers that are close come from serving the same requests in another order. Leave the number out of the response, or let fewer clients ask at once."},
@@ -127,7 +128,9 @@ var advice = map[string]struct{ title, advice string }{
 	KindTLSTicket: {"TLS session ticket",
 		"Handshakes overlapped, so the copies put different random numbers into the ticket. Switching tickets off does not help with TLS 1.3. Keep connections open, or end TLS in front of the VM."},
 	KindEncrypted: {"encrypted or compressed data",
-		"colod cannot see what differs inside. In a tunnel such as WireGuard, even the identifiers and sequence numbers of the inner packets count. End the tunnel or the encryption in front of the VM."},
+		"colod cannot see what differs inside. Move the encryption, compression or tunnel in front of the VM. In a tunnel, even the identifiers and sequence numbers of the inner packets count."},
+	KindCompressed: {"compressed HTTP response",
+		"No tolerance works on compressed bytes. Let a proxy in front of the VM compress instead, and switch it off in the VM (nginx: gzip off). Then follow the new reports."},
 	KindStatistics: {"statistics of a server",
 		"Each copy measures its own time, memory and load, as in Redis's INFO. Each such response costs a checkpoint. Let monitoring ask less often, or only for sections without such figures, such as INFO keyspace."},
 	KindManual: {"asked for", "An operator asked for a checkpoint."},

@@ -216,3 +216,17 @@ func FuzzClassify(f *testing.F) {
 		}
 	})
 }
+
+// TestManualNamesCausesAsPrinted: a reader looks up what the summary has printed.
+func TestManualNamesCausesAsPrinted(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/divergences.md")
+	must.OK(t, err)
+	rows := regexp.MustCompile(`(?m)^\| (.*?) \|`).FindAllSubmatch(page, -1)
+	for _, row := range rows[1:] {
+		for name := range strings.SplitSeq(string(row[1]), ", ") {
+			if !slices.ContainsFunc(Kinds(), func(kind string) bool { return advice[kind].title == name }) {
+				t.Errorf("no cause is printed as %q", name)
+			}
+		}
+	}
+}

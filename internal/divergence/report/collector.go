@@ -390,14 +390,13 @@ func (c *Collector) writeAll(now time.Time) {
 func (c *Collector) write(id uint32) {
 	w := c.pending[id]
 	delete(c.pending, id)
-	r := fromDivergence(&w.v, cmp.Or(c.opt.Context, MaxContext))
+	r := fromDivergence(&w.v, w.request, cmp.Or(c.opt.Context, MaxContext))
 	r.Time, r.Node, r.Pair, r.Generation, r.Checkpoint = w.found.UTC(), c.opt.Node, c.opt.Pair, w.generation, w.healed
-	r.Card, r.Cause = w.card, Classify(r.evidence())
+	r.Card = w.card
 	var inForce []compare.Tolerance
 	if c.opt.Tolerances != nil {
 		inForce = c.opt.Tolerances()
 	}
-	r.Request = w.request
 	if began := time.Now(); c.triedUntil.Sub(began) < remedyBurst {
 		r.Remedy = findRemedy(r, &w.v, inForce)
 		c.triedUntil = began.Add(max(c.triedUntil.Sub(began), 0) + remedyPart*time.Since(began))

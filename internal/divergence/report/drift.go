@@ -32,7 +32,7 @@ func (all drifts) add(r *Report, m *Remedy) {
 		d.promised[joinEntries(m.Rules)]++
 	}
 	for _, kind := range []string{KindHTTPCookie, KindSession, KindHTTPHeader, KindJSONField} {
-		if len(m.Rules) == 0 && (r.Cause.Kind == kind || m.Obstacle == advice[kind].title) {
+		if len(m.Rules) == 0 && (r.Cause.Kind == kind || strings.HasSuffix(m.Obstacle, advice[kind].title)) {
 			d.isRandom = true
 		}
 	}

@@ -66,11 +66,16 @@ func (r *Report) Conceal() *Report {
 	shown := *r
 	shown.Reconsider()
 	shown.Cause.Field = r.Cause.showField()
-	if r.Bytes != nil && r.Bytes.Payload == string(PayloadFull) {
-		b := *r.Bytes
-		b.Payload, b.Primary, b.Secondary = string(PayloadRedact), keepHarmless(b.Primary), keepHarmless(b.Secondary)
-		shown.Bytes = &b
+	shown.Bytes, shown.Unpacked = r.Bytes.conceal(), r.Unpacked.conceal()
+	return &shown
+}
+
+func (b *Bytes) conceal() *Bytes {
+	if b == nil || b.Payload != string(PayloadFull) {
+		return b
 	}
+	shown := *b
+	shown.Payload, shown.Primary, shown.Secondary = string(PayloadRedact), keepHarmless(b.Primary), keepHarmless(b.Secondary)
 	return &shown
 }
 

@@ -194,7 +194,10 @@ func (p *page) rules(s *Summary) {
 func (p *page) detail(r *Report, open bool) {
 	p.f("<details%s><summary><b>%s</b> <span>report %s, %s UTC</span></summary>\n<p class=\"note\">%s</p>\n",
 		map[bool]string{true: " open"}[open], cmp.Or(r.Request, r.Flow.where()), r.name(), r.Time.UTC().Format(stamp), r.Flow.Text+in(r.Card))
-	switch b := r.Conceal().Bytes; {
+	if r.Unpacked != nil {
+		p.f("<p class=\"note\">Body: %s</p>", unpackedNote)
+	}
+	switch b := r.showBytes(); {
 	case b == nil || len(b.Primary)+len(b.Secondary) == 0:
 		p.f("<p class=\"note\">There are no bytes to show. The output had waited for %s.</p>\n", us(r.Timing.HeldUS))
 	case b.isText():

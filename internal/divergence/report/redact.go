@@ -56,13 +56,11 @@ func (p Payload) Report(r *Report) {
 	}) {
 		r.Remedy = nil // its rules quote the payload
 	}
-	if r.Bytes == nil {
-		return
+	for _, b := range []*Bytes{r.Bytes, r.Unpacked} {
+		if b != nil && b.Payload != string(PayloadNone) {
+			b.Payload, b.Primary, b.Secondary = string(p), p.bytes(b.Primary), p.bytes(b.Secondary)
+		}
 	}
-	if r.Bytes.Payload != string(PayloadNone) {
-		r.Bytes.Payload = string(p)
-	}
-	r.Bytes.Primary, r.Bytes.Secondary = p.bytes(r.Bytes.Primary), p.bytes(r.Bytes.Secondary)
 }
 
 func (p Payload) full() bool { return p == PayloadFull || p == "" }

@@ -59,7 +59,7 @@ func findRemedy(r *Report, v *compare.Divergence, inForce []compare.Tolerance) *
 	for next, at := *r, v.Around; at >= 0; {
 		next.Bytes, next.Position.Stream = &Bytes{At: at, Primary: mine, Secondary: theirs}, r.Position.Stream+uint64(at-v.Around)
 		if len(m.Rules) > 0 {
-			next.Cause = Classify(next.evidence())
+			next.findCause(next.Bytes, MaxContext)
 		}
 		for _, rule := range propose(&next) {
 			t := compare.Tolerance{Kind: v.Key.Kind, Header: rule.header}
@@ -129,7 +129,7 @@ var timePatterns = []timePattern{
 // propose returns safe rules that may hide the first difference of r, the narrowest first.
 func propose(r *Report) (all []Rule) {
 	f := &r.Flow
-	if f.Kind != "tcp" && f.Kind != "udp" || r.Bytes != nil && !r.Bytes.sameLength() {
+	if f.Kind != "tcp" && f.Kind != "udp" || r.Cause.Encoding != "" || r.Bytes != nil && !r.Bytes.sameLength() {
 		return nil
 	}
 	// Rules that differ need different names, or the configuration refuses the second one.

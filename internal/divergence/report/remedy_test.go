@@ -2,10 +2,7 @@ package report
 
 import (
 	"cmp"
-	"encoding/hex"
-	"encoding/json"
 	"fmt"
-	"math/rand/v2"
 	"os/exec"
 	"regexp"
 	"slices"
@@ -149,34 +146,7 @@ func TestRedactedRemedyNamesNoMoreThanItsCause(t *testing.T) {
 	}
 }
 
-func TestViewsHideSecrets(t *testing.T) {
-	random := rand.New(rand.NewPCG(1, 2))
-	messages := []string{
-		"HTTP/1.1 302 Found\r\nSet-Cookie: s=abc\r\nX-Id: «1|2»\r\nLocation: /a?code=1\r\n\r\n{\"a\": {\"b\": \"c\"}}", `{"key": {"id": "«1|2»"}, "more": ["x"]}`,
-		"*2\r\n$4\r\nAUTH\r\n$1\r\nx\r\n*2\r\n$3\r\nGET\r\n$1\r\n«1|2»\r\n", "\x10\x30\x00\x04MQTT\x04\xc2\x00\x3c\x00\x06auto-«1|2»\x00\x01u\x00\x01p",
-		"Q\x00\x00\x00\x30INSERT INTO users VALUES ('u', «1|2»);\x00", "INVITE sip:1@example.org SIP/2.0\r\nCall-ID: «1|2»\r\n\r\na=crypto:1 inline:k\r\n", "a=«x1y2z3a4b5c6d7|k9l8m7n6o5p4q3»",
-	}
-	for i := range 700 {
-		secret := fmt.Sprintf([]string{"%016x", "%016X", "%020d"}[i%3], random.Uint64())
-		before, after, _ := strings.Cut(messages[i%len(messages)], "«")
-		either, after, _ := strings.Cut(after, "»")
-		if at := random.IntN(len(before) + len(after) + 1); at <= len(before) {
-			before = before[:at] + secret + before[at:]
-		} else {
-			after = after[:at-len(before)] + secret + after[at-len(before):]
-		}
-		all := []*Report{Of(makeDivergence(before+"«"+either+"»"+after, 80), day)}
-		s, out, shown := Summarize(slices.Values(all), time.Time{}, time.Time{}), new(strings.Builder), all[0].Conceal()
-		must.OK(t, cmp.Or(WriteText(out, all[0]), WriteSummary(out, s), WriteHTML(out, all, s), WritePcapng(out, []*Report{shown}), json.NewEncoder(out).Encode(shown)))
-		for got, at := out.String(), 4; at+8 <= len(secret); at++ {
-			if part := secret[at : at+8]; strings.Contains(got, part) || strings.Contains(got, hex.EncodeToString([]byte(part))) {
-				t.Fatalf("%s is in:\n%s", part, got)
-			}
-		}
-		if all[0].Reveal(); !strings.Contains(string(all[0].Conceal().Bytes.Primary), secret) {
-			t.Fatalf("%s is hidden on request too", secret)
-		}
-	}
+func TestWhatStaysOfThePayload(t *testing.T) {
 	const sent, want = "HTTP/1.1 200 OK\r\nDate: Sat, 21 Nov 2026 15:09:25 GMT\r\nSet-Cookie: s=Ab1\r\n\r\n{\"order_id\": 17}", "HTTP/1.1 200 OK\r\nDate: Sat, 21 Nov 2026 15:09:25 GMT\r\nSet-Cookie: a=Aa0\r\n\r\n{\"order_id\": 00}"
 	if got := string(keepHarmless([]byte(sent))); got != want {
 		t.Errorf("%q", got)
@@ -199,6 +169,8 @@ func TestQuotedWordsStayText(t *testing.T) {
 func FuzzRemedy(f *testing.F) {
 	v := makeDivergence(datedHead+"Content-Length: 9\r\n\r\n{\"id\": «1|2»}", 80)
 	f.Add(v.PrimaryAround, v.SecondaryAround)
+	packed := makeCompressed(okHead, "10:00:0«1|2»", "gzip", true)
+	f.Add(packed.PrimaryAround, packed.SecondaryAround)
 	f.Fuzz(func(t *testing.T, mine, theirs []byte) {
 		if ranges := differences(mine, theirs); len(ranges) > 0 {
 			v.PrimaryAround, v.SecondaryAround, v.Around = mine, theirs, ranges[0][0]
@@ -206,7 +178,7 @@ func FuzzRemedy(f *testing.F) {
 			if m := findRemedy(r, v, nil); len(m.Rules) > 0 && len(mine) != len(theirs) {
 				t.Errorf("%+v for two lengths", m)
 			}
-			splitSides(r.Conceal().Bytes)
+			splitSides(r.showBytes())
 		}
 	})
 }

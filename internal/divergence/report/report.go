@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
@@ -34,6 +35,8 @@ type Report struct {
 	Position   Position  `json:"position"`
 	Bytes      *Bytes    `json:"bytes,omitempty"`
 	Timing     Timing    `json:"timing"`
+	// Unpacked is Bytes for the text of a compressed HTTP response. It is as secret as they are.
+	Unpacked *Bytes `json:"unpacked,omitempty"`
 	// Request is the client's last one, without parameters, such as GET /login; absent if it is not known.
 	Request string `json:"request,omitempty"`
 	// Remedy says whether tolerances would have hidden the divergence; absent if they were not tried.
@@ -58,6 +61,8 @@ type Cause struct {
 	Advice string `json:"advice"`
 	// Sure says that the comparison or the structure of a protocol proves it; else it is the likeliest explanation.
 	Sure bool `json:"sure"`
+	// Encoding is set if the difference is in a compressed HTTP body: gzip, deflate, br or zstd.
+	Encoding string `json:"encoding,omitempty"`
 }
 
 // Flow names a connection, from the guest's side.
@@ -141,25 +146,32 @@ const (
 	maxRanges = 64  // of Bytes.Different
 	// MaxContext bounds the bytes of each side before and behind the first difference.
 	MaxContext = 4096
-	// CheckedContext is the same for the bytes on which tolerances are tried. These are not stored.
+	// CheckedContext is the same for the bytes on which tolerances are tried, or which are unpacked. These are not stored.
 	CheckedContext = 64 << 10
 )
 
-// fromDivergence makes the report of v without cause, checkpoint and bytes that the payload mode forbids.
-func fromDivergence(v *compare.Divergence, context int) *Report {
+// fromDivergence makes the report of v, with its cause and all bytes, but without a checkpoint.
+func fromDivergence(v *compare.Divergence, request string, context int) *Report {
 	r := &Report{Version: Version, Epoch: v.Epoch, Reason: v.Reason.String(), Detail: Clean(spellMicro(v.Detail), maxText), Rule: v.Rule,
-		Overtaken: v.Overtaken, Passed: v.Passed}
+		Overtaken: v.Overtaken, Passed: v.Passed, Request: request}
 	r.Flow = flowOf(&v.Key)
 	r.Position = Position{Exact: v.Exact, Absolute: v.Absolute, Stream: v.Position, Frame: v.FrameOffset, Seq: uint32(v.Seq), Length: v.Len,
 		Offset: v.Offset}
 	r.Timing = Timing{Primary: kernelTime(v.PrimaryTime), Secondary: kernelTime(v.SecondaryTime), HeldUS: v.Waited / 1000}
 	if v.Exact {
-		from := max(v.Around-context, 0)
-		cut := func(b []byte) []byte { return b[min(from, len(b)):min(v.Around+context, len(b))] }
-		r.Bytes = &Bytes{Payload: "full", At: v.Around - from, Primary: cut(v.PrimaryAround), Secondary: cut(v.SecondaryAround)}
-		r.Bytes.Different = differences(r.Bytes.Primary, r.Bytes.Secondary)
+		r.Bytes = cutAround(v.PrimaryAround, v.SecondaryAround, v.Around, context)
 	}
+	r.findCause(&Bytes{At: v.Around, Primary: v.PrimaryAround, Secondary: v.SecondaryAround}, context)
 	return r
+}
+
+// cutAround returns context bytes of each side before and behind the first difference, which is at at.
+func cutAround(primary, secondary []byte, at, context int) *Bytes {
+	from := max(at-context, 0)
+	cut := func(b []byte) []byte { return slices.Clone(b[min(from, len(b)):min(at+context, len(b))]) }
+	b := &Bytes{Payload: string(PayloadFull), At: at - from, Primary: cut(primary), Secondary: cut(secondary)}
+	b.Different = differences(b.Primary, b.Secondary)
+	return b
 }
 
 func kernelTime(ns int64) *time.Time {
@@ -243,9 +255,8 @@ func spellMicro(s string) string { return strings.ReplaceAll(s, "µs", "us") }
 
 // Of is the report of a divergence that no collector has seen, such as one of a replay: without checkpoint and number.
 func Of(v *compare.Divergence, at time.Time) *Report {
-	r := fromDivergence(v, MaxContext)
+	r := fromDivergence(v, "", MaxContext)
 	r.Time = at.UTC()
-	r.Cause = Classify(r.evidence())
 	return r
 }
 

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -32,6 +33,19 @@ func (r Rule) isSafe() bool {
 	return true
 }
 
+// describeTarget says in words what a safe rule hides.
+func describeTarget(entry string) string {
+	switch m := ruleTarget().FindStringSubmatch(entry); {
+	case m[1] != "":
+		return "the header " + m[1]
+	case m[2] != "":
+		return "the field " + m[2]
+	case m[3] != "":
+		return "the time of day"
+	}
+	return "all datagrams"
+}
+
 // mayQuoteStored reports whether a time in the body of a response is probably one that the VM has stored.
 func (r *Report) mayQuoteStored() bool {
 	verb, _, _ := strings.Cut(r.Request, " ")
@@ -40,9 +54,7 @@ func (r *Report) mayQuoteStored() bool {
 
 // Reconsider replaces the advice and the unsafe rules that an earlier release has stored.
 func (r *Report) Reconsider() {
-	if a, isKnown := advice[r.Cause.Kind]; isKnown {
-		r.Cause.Advice = a.advice
-	}
+	r.Cause.Advice = cmp.Or(r.Cause.chooseAdvice(), r.Cause.Advice)
 	if r.Remedy != nil && slices.ContainsFunc(r.Remedy.Rules, func(rule Rule) bool { return !rule.isSafe() || rule.hasPattern() && r.mayQuoteStored() }) {
 		r.Remedy = &Remedy{}
 	}

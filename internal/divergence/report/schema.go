@@ -39,6 +39,8 @@ var docs = map[string]string{
 	"cause.field":          "What differs within the protocol, such as a header's name. It comes from the payload.",
 	"cause.advice":         "What can be done about it.",
 	"cause.sure":           "True when the comparison or the structure of a protocol proves it; else it is a guess.",
+	"cause.encoding":       "gzip, deflate, br or zstd if the difference is in a compressed HTTP body.",
+	"unpacked":             "Like bytes, for the text of a compressed HTTP response.",
 	"card":                 "MAC address of the VM's network card; absent if the VM has one only.",
 	"flow":                 "The connection, from the VM's side.",
 	"flow.kind":            "tcp, udp, icmp, nd, arp, group, fragment, ip or other; empty when no connection is concerned.",
@@ -90,7 +92,7 @@ var docs = map[string]string{
 
 func schemaOf(t reflect.Type, path string) map[string]any {
 	s := map[string]any{}
-	if d := docs[path]; d != "" {
+	if d := docs[strings.Replace(path, "unpacked.", "bytes.", 1)]; d != "" {
 		s["description"] = d
 	}
 	if t.Kind() == reflect.Pointer {

@@ -32,7 +32,8 @@ type Suggestion struct {
 	Command string `json:"command"`
 	InForce bool   `json:"in_force,omitempty"` // the VM has all of them by now
 
-	cause causeKey // below which people read it
+	cause  causeKey       // below which people read it
+	places map[string]int // its reports, by request or else by service
 	// needs splits Saves by the rules that the responses need, which are joined by line ends.
 	needs map[string]*Cost
 	// alone is what Command saves by itself. That includes responses of other suggestions.
@@ -56,10 +57,12 @@ func (all suggester) add(r *Report, m *Remedy) {
 	lead := slices.MaxFunc(m.Rules, func(a, b Rule) int { return len(a.Warning) - len(b.Warning) })
 	for i, rule := range m.Rules {
 		if all[rule.Entry] == nil {
-			all[rule.Entry] = &Suggestion{Rule: "- " + rule.Entry, Name: rule.Name, Warning: rule.Warning, Sure: true, Reports: []uint64{}, cause: r.Cause.key(), needs: map[string]*Cost{}}
+			all[rule.Entry] = &Suggestion{Rule: "- " + rule.Entry, Name: rule.Name, Warning: rule.Warning, Sure: true, Reports: []uint64{}, cause: r.Cause.key(),
+				needs: map[string]*Cost{}, places: map[string]int{}}
 		} else if i == 0 {
 			all[rule.Entry].cause = r.Cause.key()
 		}
+		all[rule.Entry].places[cmp.Or(r.Request, r.Flow.where())]++
 	}
 	g := all[lead.Entry]
 	needed := joinEntries(m.Rules)
@@ -171,6 +174,19 @@ func (g *Suggestion) describeSaving(c *Cost) string {
 	return cmp.Or(strings.Join(parts, ", and "), "saves nothing alone, but another tolerance needs it")
 }
 
+// describeSubject says what the command hides and where, such as "the field time in GET /api.php".
+func (g *Suggestion) describeSubject() string {
+	targets := []string{describeTarget(g.Rule)}
+	for _, rule := range g.With {
+		targets = append(targets, describeTarget(rule.Entry))
+	}
+	subject := strings.Join(slices.Compact(targets), " and ") + " in " + Clean(listCommonest(g.places)[0], 80)
+	if len(g.places) > 1 {
+		subject += " and other requests"
+	}
+	return subject
+}
+
 // describeRisk is of all rules that the command adds.
 func (g *Suggestion) describeRisk() string {
 	risks := []string{cmp.Or(g.Warning, "none is known: clients get the primary's value")}
@@ -231,11 +247,7 @@ func (s *Summary) findBestStep() step {
 	for i := range s.Suggestions {
 		if g := &s.Suggestions[i]; !g.InForce && g.alone.Count > 0 && g.alone.lostMS() > most {
 			most = g.alone.lostMS()
-			name := g.Name
-			for _, rule := range g.With {
-				name += ", with " + rule.Name
-			}
-			best = step{fmt.Sprintf("the tolerance %s. It would have saved %s%d of the %d divergences.", name, describeLimit(g.overstated), g.alone.Count, s.Total.Count), g.Command, g.describeRisk()}
+			best = step{fmt.Sprintf("to tolerate %s. That would have saved %s%d of the %d divergences.", g.describeSubject(), describeLimit(g.overstated), g.alone.Count, s.Total.Count), g.Command, g.describeRisk()}
 		}
 	}
 	for i := range s.Causes {

@@ -171,7 +171,7 @@ func Summarize(all iter.Seq[*Report], from, to time.Time) *Summary {
 	}
 	slices.SortFunc(s.Causes, func(a, b CauseCost) int {
 		return cmp.Or(cmp.Compare(b.Cost.lostMS(), a.Cost.lostMS()), b.Cost.Count-a.Cost.Count, cmp.Compare(a.Cause.Kind, b.Cause.Kind),
-			cmp.Compare(a.Cause.Field, b.Cause.Field))
+			cmp.Compare(a.Cause.Field, b.Cause.Field), cmp.Compare(a.Cause.Encoding, b.Cause.Encoding))
 	})
 	for _, d := range rules {
 		s.Rules = append(s.Rules, *d)
@@ -192,9 +192,9 @@ func (s *Summary) orderShare() float64 {
 }
 
 // causeKey is what reports of one cause have in common.
-type causeKey struct{ kind, field string }
+type causeKey struct{ kind, field, encoding string }
 
-func (c *Cause) key() causeKey { return causeKey{c.Kind, c.Field} }
+func (c *Cause) key() causeKey { return causeKey{c.Kind, c.Field, c.Encoding} }
 
 func (c *Cost) add(r *Report) {
 	c.Count++

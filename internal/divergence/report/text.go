@@ -13,6 +13,8 @@ import (
 
 const stamp = "2006-01-02 15:04:05.000"
 
+const unpackedNote = "sent compressed, and shown unpacked"
+
 // WriteList writes reports as a table, one line each.
 func WriteList(w io.Writer, all []*Report) error {
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
@@ -128,8 +130,11 @@ func WriteText(w io.Writer, r *Report) error {
 		line("left out", "before this: %s", countWords(r.LeftOut))
 	}
 	line("advice", "%s", r.Cause.Advice)
+	if r.Unpacked != nil {
+		line("body", unpackedNote)
+	}
 	if r.Bytes != nil {
-		writeDump(&b, r.Conceal().Bytes)
+		writeDump(&b, r.showBytes())
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
@@ -265,7 +270,7 @@ func WriteSummary(w io.Writer, s *Summary) error {
 	for i := range min(len(s.Causes), 5) {
 		c := &s.Causes[i]
 		fmt.Fprintf(w, "\n%s: %s\n", c.Cause.words(80), Clean(cmp.Or(strings.Join(c.Requests, ", "), c.findPlace()), maxText))
-		if x := c.example.Conceal().Bytes; x != nil && x.isText() {
+		if x := c.example.showBytes(); x != nil && x.isText() {
 			writeSides(w, x, 0)
 		}
 		for _, step := range s.listSteps(c) {

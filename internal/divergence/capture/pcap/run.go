@@ -191,7 +191,7 @@ type lab struct {
 }
 
 func newLab(t *twin, rules []compare.Tolerance) *lab {
-	cfg := compare.Config{MaxFlows: 8, MaxPieces: 1024, Tolerances: rules, Key: [16]byte{1}}
+	cfg := compare.Config{MaxFlows: 8, MaxPieces: 1024, Tolerances: rules, Context: report.CheckedContext, Key: [16]byte{1}}
 	l := &lab{e: compare.NewEngine(cfg), d: compare.NewDescriber(cfg), now: int64(time.Second), twin: t}
 	l.out = gopacket.NewSerializeBuffer()
 	l.guest, l.peer = t.a.Server, t.a.Client

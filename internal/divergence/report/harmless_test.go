@@ -1,0 +1,133 @@
+package report
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/base64"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"colod/compare"
+	"colod/internal/frame"
+	"colod/internal/test/must"
+)
+
+// drawSecret returns 16 random bytes in one of the forms that passwords, tokens and keys have.
+func drawSecret(random *rand.Rand) string {
+	b := make([]byte, 16)
+	for i := range b {
+		b[i] = byte(random.Uint32())
+	}
+	letters := bytes.Map(func(c rune) rune { return 'a' + c%26 }, []byte(base64.RawURLEncoding.EncodeToString(b)))
+	return []string{hex.EncodeToString(b), fmt.Sprintf("%X", b), fmt.Sprintf("%020d", random.Uint64()), base64.StdEncoding.EncodeToString(b), string(letters), string(b)}[random.IntN(6)]
+}
+
+// writeViews returns all that exports, the page and the commands without --json show of a report.
+func writeViews(t *testing.T, r *Report) string {
+	all, shown, out := []*Report{r}, r.Conceal(), new(strings.Builder)
+	s := Summarize(slices.Values(all), time.Time{}, time.Time{})
+	WriteVerdict(out, s)
+	must.OK(t, cmp.Or(WriteText(out, shown), WriteList(out, all), WriteSummary(out, s), WriteSuggestions(out, s.Suggestions), WriteHTML(out, all, s),
+		WritePcapng(out, []*Report{shown}), json.NewEncoder(out).Encode(shown)))
+	s.ConcealFields()
+	must.OK(t, json.NewEncoder(out).Encode(s))
+	for _, b := range [][]byte{shown.Bytes.Primary, shown.Bytes.Secondary} { // a reader may unpack them
+		if encoding, body := openResponse(b); body != nil {
+			_, _ = io.WriteString(out, string(unpack(encoding, body, maxUnpacked)))
+		}
+	}
+	return out.String()
+}
+
+// findPart returns ten bytes of the secret that text has, plain or in hexadecimal digits, or "".
+func findPart(text, secret string) string {
+	for at := 0; at+10 <= len(secret); at++ {
+		if part := secret[at : at+10]; strings.Contains(text, part) || strings.Contains(text, hex.EncodeToString([]byte(part))) {
+			return part
+		}
+	}
+	return ""
+}
+
+// TestViewsHideSecrets puts random secrets at random places of many protocols. Half of them are what differs.
+func TestViewsHideSecrets(t *testing.T) {
+	type message struct {
+		port     uint16
+		text     string
+		encoding string // the text is the body of a compressed response
+	}
+	messages := []message{
+		{80, "HTTP/1.1 302 Found\r\nSet-Cookie: s=abc\r\nX-Id: 1\r\nLocation: /a?code=1\r\n\r\n{\"a\": {\"b\": \"c\"}}", ""},
+		{80, `{"key": {"id": "1"}, "more": ["x"]}`, ""},
+		{80, `{"key": {"id": "1"}, "time": 17}`, "gzip"}, {80, "<form><input name=csrf value=1> 10:00:01</form>", "deflate"}, {80, "token=1", "stored"}, {80, "token=1", "br"},
+		{6379, "*2\r\n$4\r\nAUTH\r\n$1\r\nx\r\n$30\r\n# Server\r\nuptime_in_seconds:1\r\n", ""},
+		{1883, "\x10\x30\x00\x04MQTT\x04\xc2\x00\x3c\x00\x06auto-1\x00\x01u\x00\x01p", ""},
+		{5432, "Q\x00\x00\x00\x30INSERT INTO users VALUES ('u', 1);\x00", ""},
+		{3306, "\x4a\x00\x00\x00\x0a10.11.6-MariaDB\x00\x01\x00\x00\x00salt\x00", ""},
+		{445, "\x00\x00\x00\x50\xfeSMB\x40\x00" + strings.Repeat("\x00", 74), ""},
+		{5060, "INVITE sip:1@example.org SIP/2.0\r\nCall-ID: 1\r\n\r\na=crypto:1 inline:k\r\n", ""},
+		{25, "220 mail ESMTP\r\nAUTH PLAIN x\r\nSubject: a\r\n", ""}, {4711, "a=1", ""},
+	}
+	for name, port := range map[string]uint16{"dns": 53, "ssh": 22, "tls1_2-server": 443, "tls1_3-client": 443} {
+		sent, _ := real(t, name)
+		messages = append(messages, message{port, string(sent[:min(len(sent), 200)]), ""})
+	}
+	slices.SortStableFunc(messages, func(a, b message) int { return cmp.Compare(a.text, b.text) })
+	random, unpacked := rand.New(rand.NewPCG(1, 2)), 0
+	for i := range 50 * len(messages) {
+		m, secrets := messages[i%len(messages)], []string{drawSecret(random), drawSecret(random)}
+		at, differing := random.IntN(len(m.text)+1), random.IntN(len(m.text)+1)
+		a, b := m.text[:at]+secrets[0]+m.text[at:], m.text[:at]+secrets[1]+m.text[at:]
+		if random.IntN(2) == 0 {
+			a, b = m.text[:differing]+"1"+m.text[differing:], m.text[:differing]+"2"+m.text[differing:]
+			a, b = a[:at]+secrets[0]+a[at:], b[:at]+secrets[0]+b[at:]
+		}
+		v := makeSides(m.port, m.encoding, a, b)
+		if m.port == 53 || m.port == 5060 {
+			v.Key.Kind = frame.KindUDP
+		}
+		r := Of(v, day)
+		r.Remedy = findRemedy(r, v, nil)
+		views := writeViews(t, r)
+		if part := cmp.Or(findPart(views, secrets[0]), findPart(views, secrets[1])); part != "" {
+			t.Fatalf("%q of %q is in:\n%s", part, a, views)
+		}
+		if r.Unpacked != nil {
+			unpacked++
+		}
+		if r.Reveal(); m.encoding != "br" && findPart(writeViews(t, r), secrets[0]) == "" {
+			t.Fatalf("%q is hidden on request too", a)
+		}
+		r = Of(v, day)
+		[]Payload{PayloadRedact, PayloadNone}[random.IntN(2)].Report(r)
+		if stored, err := json.Marshal([]*Bytes{r.Bytes, r.Unpacked}); err != nil || findPart(string(stored), secrets[0]) != "" {
+			t.Fatalf("%q is stored: %s, %v", a, stored, err)
+		}
+	}
+	if unpacked != 3*50 {
+		t.Errorf("%d responses were unpacked", unpacked)
+	}
+}
+
+// makeSides returns the divergence of two texts. With an encoding, they are bodies of responses.
+func makeSides(port uint16, encoding, a, b string) *compare.Divergence {
+	v := makeDivergence("", port)
+	send := func(text string) []byte {
+		if encoding == "" {
+			return []byte(text)
+		}
+		header, packed := compressText(encoding, []byte(text))
+		return fmt.Appendf(nil, "%s%s\r\n%s", okHead, header, packed)
+	}
+	v.PrimaryAround, v.SecondaryAround = send(a), send(b)
+	v.Around = differences(v.PrimaryAround, v.SecondaryAround)[0][0]
+	v.Position = uint64(v.Around)
+	return v
+}
