@@ -140,6 +140,10 @@ func (g *Remote) Guard(h http.Handler) http.Handler {
 			refuse(w, http.StatusForbidden, "the request comes from another site's page")
 			return
 		}
+		if id.Role == metricsOnly && (r.URL.Path != metricsPath || needs(r) != Read) {
+			refuseMetricsOnly(w, id)
+			return
+		}
 		if r.URL.Path == sessionPath {
 			g.session(w, r)
 			return
@@ -163,6 +167,10 @@ func (g *Remote) Guard(h http.Handler) http.Handler {
 			h.ServeHTTP(w, withCaller(r, id))
 		}
 	}))
+}
+
+func refuseMetricsOnly(w http.ResponseWriter, id Identity) {
+	refuse(w, http.StatusForbidden, fmt.Sprintf("%s has the role metrics, and may only get %s", id.Name, metricsPath))
 }
 
 // bound limits how long a caller without a role may take for the rest of a request and for its answer. One with a role takes no place of
@@ -214,8 +222,10 @@ func (g *Remote) identify(r *http.Request) Identity {
 	if !ok {
 		return Identity{}
 	}
-	id, _ := g.tokens.lookup(s.token) // ends with its token
-	return id
+	if id, _ := g.tokens.lookup(s.token); id.Role != metricsOnly { // ends with its token
+		return id
+	}
+	return Identity{}
 }
 
 // session serves /v1/session: GET tells who one is, POST begins a session
@@ -266,6 +276,10 @@ func (g *Remote) login(w http.ResponseWriter, r *http.Request) {
 	hash, id, ok := g.tokens.check(strings.TrimSpace(req.Token))
 	if !ok {
 		refuse(w, http.StatusUnauthorized, "this token is not known here")
+		return
+	}
+	if id.Role == metricsOnly {
+		refuseMetricsOnly(w, id)
 		return
 	}
 	value, err := g.begin(hash)

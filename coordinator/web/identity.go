@@ -3,7 +3,7 @@
 // node in a browser.
 //
 // The local socket is guarded by its file mode. Over TLS, a caller shows a
-// client certificate or a token, and each of them may either read or operate.
+// client certificate or a token, and each of them has a role.
 package web
 
 import (
@@ -25,7 +25,13 @@ const (
 	Operate      // change things: end guests, fail over, stop colod
 )
 
-var roleNames = [...]string{"none", "read", "operate"}
+// metricsOnly may fetch metricsPath, and nothing else. It stands outside the order of the other
+// roles, whose numbers are released.
+const metricsOnly = Operate + 1
+
+const metricsPath = "/metrics"
+
+var roleNames = [...]string{"none", "read", "operate", "metrics"}
 
 func (r Role) String() string {
 	if int(r) < len(roleNames) {
@@ -34,14 +40,14 @@ func (r Role) String() string {
 	return fmt.Sprintf("Role(%d)", uint8(r))
 }
 
-// ParseRole reads "read" or "operate".
+// ParseRole reads "metrics", "read" or "operate".
 func ParseRole(s string) (Role, error) {
-	for r := Read; r <= Operate; r++ {
+	for r := Read; r <= metricsOnly; r++ {
 		if s == r.String() {
 			return r, nil
 		}
 	}
-	return NoRole, fmt.Errorf("role %q is not known; there are read and operate", s)
+	return NoRole, fmt.Errorf("role %q is not known; there are metrics, read and operate", s)
 }
 
 // needs is the role that a request needs.
@@ -94,8 +100,8 @@ func certificateIdentity(c *x509.Certificate) Identity {
 		if u.Scheme != "colod" {
 			continue
 		}
-		if r, err := ParseRole(u.Opaque); err == nil {
-			id.Role = max(id.Role, r)
+		if r, err := ParseRole(u.Opaque); err == nil && id.Role != Operate && (r != metricsOnly || id.Role == NoRole) {
+			id.Role = r // the one that allows most
 		}
 	}
 	return id

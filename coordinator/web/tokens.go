@@ -14,6 +14,7 @@ import (
 	"sync"
 
 	"colod/internal/util/usertext"
+	"colod/internal/util/wiretext"
 )
 
 // A token is 32 random bytes; the file of tokens holds only their hashes. No
@@ -32,8 +33,8 @@ func NewToken(name string, role Role) (token, line string, err error) {
 	if err := checkTokenName(name); err != nil {
 		return "", "", err
 	}
-	if role != Read && role != Operate {
-		return "", "", fmt.Errorf("make token: role %s is not one of read and operate", role)
+	if role == NoRole || role > metricsOnly {
+		return "", "", fmt.Errorf("make token: role %s is not one of metrics, read and operate", role)
 	}
 	var b [32]byte
 	if _, err := rand.Read(b[:]); err != nil {
@@ -41,7 +42,7 @@ func NewToken(name string, role Role) (token, line string, err error) {
 	}
 	token = tokenPrefix + base64.RawURLEncoding.EncodeToString(b[:])
 	sum := sha256.Sum256([]byte(token))
-	return token, fmt.Sprintf("%s %s %s", name, role, hex.EncodeToString(sum[:])), nil
+	return token, wiretext.FormatTokenLine(name, role.String()+" "+hex.EncodeToString(sum[:])), nil
 }
 
 func checkTokenName(name string) error {
@@ -61,7 +62,7 @@ type token struct {
 }
 
 // parseTokens reads a file of tokens: one a line, "NAME ROLE HASH"; empty
-// lines and those that begin with # are passed over.
+// lines and those that begin with # are passed over, except for wiretext.MetricsMark.
 func parseTokens(path string, data []byte) ([]token, error) {
 	data, err := usertext.Decode(data)
 	if data == nil && err != nil {
@@ -71,13 +72,16 @@ func parseTokens(path string, data []byte) ([]token, error) {
 	n := 0
 	for line := range strings.Lines(string(data)) {
 		n++
-		line = strings.TrimSpace(line)
-		if line == "" || line[0] == '#' {
-			continue
-		}
 		f := strings.Fields(line)
-		if len(f) != 3 {
+		switch {
+		case len(f) == 4 && f[0] == wiretext.MetricsMark && f[2] == metricsOnly.String():
+			f = f[1:]
+		case len(f) == 0 || f[0][0] == '#':
+			continue
+		case len(f) != 3:
 			return nil, fmt.Errorf("%s:%d: %d words, want NAME ROLE HASH as colod access create --print-only prints them", path, n, len(f))
+		case f[1] == metricsOnly.String():
+			return nil, fmt.Errorf("%s:%d: begin a line with the role metrics with %q, so that earlier releases skip it", path, n, wiretext.MetricsMark+" ")
 		}
 		role, err := ParseRole(f[1])
 		if err == nil {

@@ -204,7 +204,7 @@ says '^b  *up'
 gives_json a 'colod host list --json'
 
 step "certificates, tokens and mail"
-passes a 'colod cert client prometheus --role read --ca-dir /root/colod-ca/nodes'
+passes a 'colod cert client prometheus --role metrics --ca-dir /root/colod-ca/nodes'
 passes a 'colod cert client alice --role operate --ca-dir /root/colod-ca/nodes --days 90'
 passes a 'colod cert host c --ca-dir /root/colod-ca/nodes'
 passes a 'colod cert host member1 --address 198.51.100.11 --ca-dir /root/colod-ca/etcd'

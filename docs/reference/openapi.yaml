@@ -6,7 +6,7 @@ info:
   description: |
     The API of one node's daemon. It is served on a unix socket (`api.socket`), for root and the user `colod`, and, if
     `api.listen` is given, over TLS, where a caller shows a token or a client certificate. The role `read` may use GET and
-    HEAD, the role `operate` everything.
+    HEAD, the role `operate` everything, and the role `metrics` only `/metrics`.
 
     Fields may be added to answers at any time; clients pass over those that they do not know. Operations on a pair are answered
     when they are done, which can take minutes; a client that goes away does not end them.

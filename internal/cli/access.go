@@ -25,8 +25,9 @@ func (c *cli) certClientCommand() *cobra.Command {
 		Use:   "client NAME",
 		Short: "Make a certificate for a client of the API: NAME.pem and NAME.key",
 		Long: `Client makes a certificate for a person or program that uses the API at api.listen.
-The role read may see everything, and operate may also change things.`,
-		Example: `  colod cert client prometheus --role read --ca-dir /root/colod-ca/nodes
+The role metrics may only get /metrics. The role read may see everything, and operate may also
+change things.`,
+		Example: `  colod cert client prometheus --role metrics --ca-dir /root/colod-ca/nodes
   colod cert client alice --role operate --ca-dir /root/colod-ca/nodes --days 90`,
 		Args: rangeArgs(1, 1),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -56,7 +57,7 @@ The role read may see everything, and operate may also change things.`,
 	}
 	cmd.Flags().StringVar(&dir, "dir", ".", "directory of the new files")
 	cmd.Flags().StringVar(&caDir, "ca-dir", "", "directory of ca.pem and ca.key (default: --dir)")
-	cmd.Flags().StringVar(&role, "role", "read", "read or operate")
+	cmd.Flags().StringVar(&role, "role", "read", "metrics, read or operate")
 	cmd.Flags().IntVar(&days, "days", 365, "validity in days, at most the authority's")
 	return cmd
 }
@@ -99,7 +100,7 @@ api.tokens names. Append the line to make the token valid on one host, and remov
 	}, create, list, remove)
 }
 
-const roleUsage = "read: may only look; operate: may also change things"
+const roleUsage = "metrics: may only get /metrics; read: may only look; operate: may also change things"
 
 func (c accessCommands) tokenCommand() *cobra.Command {
 	var role string
@@ -144,7 +145,8 @@ func (c accessCommands) createToken(ctx context.Context, name, role string, add 
 	}
 	text := fmt.Sprintf("token (shown only now): %s\n", token)
 	if add {
-		answer, err := c.sendChange(ctx, api.SiteChange{Set: map[string]string{tokenKeys + name: strings.TrimPrefix(line, name+" ")}})
+		_, value, _ := strings.Cut(line, name+" ")
+		answer, err := c.sendChange(ctx, api.SiteChange{Set: map[string]string{tokenKeys + name: value}})
 		if err != nil {
 			return err
 		}

@@ -24,7 +24,7 @@ func refusef(format string, a ...any) error { return Refusal{fmt.Errorf(format, 
 
 var errAdopted = refusef("another program starts this VM (vm.adopt): change its machine there, and in colod.yaml on each host")
 
-var tokenLine = lazyre.New(`^[A-Za-z0-9._@-]{1,64} (read|operate) [0-9a-f]{64}$`)
+var tokenLine = lazyre.New(`^[A-Za-z0-9._@-]{1,64} (metrics|read|operate) [0-9a-f]{64}$`)
 
 // Apply makes the settings of a request, and returns their keys. atSocket says that the request has
 // come over the unix socket. Errors are of the type Refusal.

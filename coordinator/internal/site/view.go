@@ -9,6 +9,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/internal/guard"
+	"colod/internal/util/wiretext"
 )
 
 // View is what one host is to run.
@@ -205,7 +206,7 @@ func (h *Host) resolveNode(d Description, v *View) *config.Config {
 	var tokens strings.Builder
 	for _, key := range sortKeys(settings) {
 		if name, is := strings.CutPrefix(key, tokenPrefix); is && tokenLine().MatchString(name+" "+settings[key]) {
-			fmt.Fprintln(&tokens, name, settings[key])
+			fmt.Fprintln(&tokens, wiretext.FormatTokenLine(name, settings[key]))
 		}
 	}
 	if tokens.Len() > 0 {
