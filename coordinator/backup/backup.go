@@ -22,6 +22,7 @@ import (
 	"colod/coordinator/platform"
 	"colod/coordinator/tally"
 	"colod/internal/identity/vmid"
+	"colod/internal/util/delay"
 	"colod/qmp"
 	"colod/qmp/agent"
 	"colod/qmp/disk"
@@ -127,10 +128,8 @@ func (k *Backups) Backup(ctx context.Context, req api.BackupRequest, at platform
 		if time.Now().After(limit) {
 			return api.WithCode(api.CodeTemporary, errors.New("another backup of this VM is under way, see colod status"))
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(50 * time.Millisecond):
+		if err := delay.Sleep(ctx, 50*time.Millisecond); err != nil {
+			return err
 		}
 	}
 	if stop != 0 {

@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/coordinator/pair"
+	"colod/internal/util/delay"
 	"colod/internal/util/fallback"
 )
 
@@ -73,10 +74,8 @@ func (w *Watch) Run(ctx context.Context) {
 		if said.Lost > 0 {
 			pause = min(pause, 50*time.Millisecond)
 		}
-		select {
-		case <-ctx.Done():
+		if delay.Sleep(ctx, pause) != nil {
 			return
-		case <-time.After(pause):
 		}
 		select {
 		case <-ctx.Done():

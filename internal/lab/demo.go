@@ -15,6 +15,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
+	"colod/internal/util/delay"
 	"colod/internal/workload/client"
 	"colod/internal/workload/image"
 )
@@ -274,10 +275,8 @@ func (d *demo) awaitTakeover(ctx context.Context, victim string) (*Status, error
 			}
 			return nil, fmt.Errorf("wait for host %s to take over: %w", otherNode(victim), err)
 		}
-		select {
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		case <-time.After(2 * time.Millisecond):
+		if err := delay.Sleep(ctx, 2*time.Millisecond); err != nil {
+			return nil, err
 		}
 	}
 }
@@ -286,10 +285,8 @@ func (d *demo) awaitTakeover(ctx context.Context, victim string) (*Status, error
 func (d *demo) watch(ctx context.Context, session *client.Session, long time.Duration) error {
 	end := time.Now().Add(long)
 	for time.Now().Before(end) {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(time.Second):
+		if err := delay.Sleep(ctx, time.Second); err != nil {
+			return err
 		}
 		reports, err := session.Report()
 		if err != nil {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"colod/internal/sys/procstat"
+	"colod/internal/util/delay"
 )
 
 // The kinds of faults.
@@ -354,12 +355,7 @@ func (l *Lab) blip(ctx context.Context, path int, long time.Duration) (string, e
 	if err != nil {
 		return "", err
 	}
-	t := time.NewTimer(long)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
+	_ = delay.Sleep(ctx, long)
 	// Mended also when the wait was given up.
 	_, err = l.cutPath(context.WithoutCancel(ctx), path, false)
 	return fmt.Sprintf("%s for %s", said, long), err

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"colod/internal/util/delay"
 )
 
 // What deploy/systemd/colod.service says of a daemon that ends.
@@ -84,10 +86,7 @@ func keep(ctx context.Context, program, config string, log io.Writer) error {
 			continue
 		}
 		say("colod ended: %v; starting it again in %s", err, restartDelay)
-		select {
-		case <-time.After(restartDelay):
-		case <-ctx.Done():
-		}
+		_ = delay.Sleep(ctx, restartDelay)
 	}
 	return nil
 }

@@ -26,6 +26,7 @@ import (
 	"colod/internal/lab/toolpath"
 	"colod/internal/lab/volume"
 	"colod/internal/sys/procstat"
+	"colod/internal/util/delay"
 	"colod/internal/util/lazyre"
 	"colod/internal/workload/client"
 	"colod/internal/workload/guest"
@@ -523,10 +524,7 @@ func (l *Lab) awaitGuest(ctx context.Context) error {
 		if len(pidsIn(l.state.Networks...)) == 0 {
 			return errors.New("wait for the VM: no process is left in the lab")
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(100 * time.Millisecond):
-		}
+		_ = delay.Sleep(ctx, 100*time.Millisecond)
 	}
 }
 

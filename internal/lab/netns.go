@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/internal/sys/osthread"
+	"colod/internal/util/delay"
 )
 
 // netnsDir is where iproute2 keeps named network namespaces.
@@ -112,10 +113,8 @@ func killAll(ctx context.Context, inodes ...uint64) error {
 		for _, pid := range pids {
 			syscall.Kill(pid, syscall.SIGKILL)
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(10 * time.Millisecond):
+		if err := delay.Sleep(ctx, 10*time.Millisecond); err != nil {
+			return err
 		}
 	}
 }

@@ -22,6 +22,7 @@ import (
 
 	"colod/internal/admin/vmimport"
 	"colod/internal/lab/router"
+	"colod/internal/util/delay"
 	"colod/internal/util/termsafe"
 	"colod/internal/util/wiretext"
 	"colod/internal/workload/image"
@@ -218,10 +219,8 @@ func (l *Lab) awaitOwn(ctx context.Context) error {
 				return errors.New(why)
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if delay.Sleep(ctx, 500*time.Millisecond) != nil {
 			return explainSilence(time.Since(start), l.quoteConsole())
-		case <-time.After(500 * time.Millisecond):
 		}
 	}
 }

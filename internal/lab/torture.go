@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"colod/internal/lab/wiretap"
+	"colod/internal/util/delay"
 	"colod/internal/workload/client"
 )
 
@@ -276,7 +277,7 @@ func (t *torture) await(ctx context.Context, state string, limit time.Duration) 
 func (t *torture) step(ctx context.Context, s Step) (sr StepReport) {
 	sr = StepReport{Step: s}
 	if s.What == opFailover || s.What == opSwitchover || s.What == opMigrate {
-		sleep(ctx, time.Until(t.networkBack))
+		_ = delay.Sleep(ctx, time.Until(t.networkBack))
 	}
 	if err := t.await(ctx, "protected", protectLimit); err != nil {
 		sr.Error = "not protected before it: " + err.Error()
@@ -290,7 +291,7 @@ func (t *torture) step(ctx context.Context, s Step) (sr StepReport) {
 	if extra != nil {
 		defer extra.Close()
 	}
-	if !sleep(ctx, s.Wait) {
+	if delay.Sleep(ctx, s.Wait) != nil {
 		return sr
 	}
 	// The load may have cost the protection for a moment; what a step is about is one fault.
@@ -426,7 +427,7 @@ func (t *torture) awaitChange(ctx context.Context, before *Status) error {
 		if st, err := t.lab.Status(ctx); err == nil && st.Generation > before.Generation {
 			return nil
 		}
-		if !sleep(ctx, 20*time.Millisecond) {
+		if delay.Sleep(ctx, 20*time.Millisecond) != nil {
 			return fmt.Errorf("the fault was not noticed: the record is still of generation %d", before.Generation)
 		}
 	}
@@ -437,17 +438,6 @@ func join(a, b string) string {
 		return b
 	}
 	return a + "; " + b
-}
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // extra starts a step's own transfers.
@@ -523,7 +513,7 @@ func (t *torture) carryOut(ctx context.Context, s Step, before *Status, sr *Step
 	if s.Also != "" && sr.Note == "" { // a refused operation leaves no survivor
 		if s.Away != "" && s.Away != "one" {
 			// Nobody can win while the arbiter is away. So the first fault has its time, and is mended before the second.
-			if !sleep(ctx, held) {
+			if delay.Sleep(ctx, held) != nil {
 				return nil
 			}
 			said, err := t.lab.Fault(ctx, Heal, "")
@@ -536,7 +526,7 @@ func (t *torture) carryOut(ctx context.Context, s Step, before *Status, sr *Step
 			return err
 		}
 	}
-	sleep(ctx, time.Until(until))
+	_ = delay.Sleep(ctx, time.Until(until))
 	return nil
 }
 
@@ -584,12 +574,12 @@ func (t *torture) also(ctx context.Context, s Step, before *Status, sr *StepRepo
 			now = st
 			break
 		}
-		if !sleep(limit, 20*time.Millisecond) {
+		if delay.Sleep(limit, 20*time.Millisecond) != nil {
 			sr.Note = "no survivor spoke in time for the second fault"
 			return nil
 		}
 	}
-	if !sleep(ctx, s.After) {
+	if delay.Sleep(ctx, s.After) != nil {
 		return nil
 	}
 	if st, err := t.lab.Status(ctx); err == nil {
@@ -619,7 +609,7 @@ func (t *torture) also(ctx context.Context, s Step, before *Status, sr *StepRepo
 	}
 	sr.Did += "; " + said
 	if kind == Partition {
-		sleep(ctx, 2*time.Second)
+		_ = delay.Sleep(ctx, 2*time.Second)
 	}
 	return nil
 }
@@ -642,7 +632,7 @@ func (t *torture) operate(ctx context.Context, s Step, before *Status, sr *StepR
 	switch s.What {
 	case opPause:
 		if err = t.lab.Operate(ctx, before.Speaker, "vm", "stop", pairName); err == nil {
-			sleep(ctx, s.For)
+			_ = delay.Sleep(ctx, s.For)
 			if st, serr := t.lab.Status(ctx); serr == nil && st.Speaker != before.Speaker {
 				return said, fmt.Errorf("a paused guest was taken for a dead one: %s speaks: %s", st.Speaker, st.Reason)
 			}

@@ -13,6 +13,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/internal/admin/daemon"
 	"colod/internal/health/timeline"
+	"colod/internal/util/delay"
 	"colod/internal/util/termsafe"
 	"colod/internal/util/wiretext"
 )
@@ -126,10 +127,7 @@ func (r *Runner) takeEach(ctx context.Context, pending []api.PairStatus, o Optio
 			all = append(all, done)
 		}
 		if pending = again; len(again) > 0 {
-			select {
-			case <-ctx.Done(): // the next round fails at once, and reports that
-			case <-time.After(backupRetry):
-			}
+			_ = delay.Sleep(ctx, backupRetry) // the next round fails at once, and reports that
 		}
 	}
 	return all

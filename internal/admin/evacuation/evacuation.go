@@ -15,6 +15,7 @@ import (
 	"colod/internal/admin/daemon"
 	"colod/internal/admin/exitcode"
 	"colod/internal/anyhost"
+	"colod/internal/util/delay"
 	"colod/internal/util/drain"
 )
 
@@ -213,7 +214,7 @@ func (j *Job) reach(ctx context.Context, name string, patience time.Duration, wa
 				copyShown = time.Now()
 				j.show("waiting until " + name + " is copied; colod status shows the progress")
 			}
-			if err := sleep(ctx); err != nil {
+			if err := delay.Sleep(ctx, pollEvery); err != nil {
 				return err
 			}
 		}
@@ -261,19 +262,10 @@ func (j *Job) store(ctx context.Context) error {
 // retry repeats step until it succeeds. patience counts from its first failure.
 func retry(ctx context.Context, patience time.Duration, step func() error) error {
 	err := step()
-	for end := time.Now().Add(patience); err != nil && time.Now().Before(end) && sleep(ctx) == nil; {
+	for end := time.Now().Add(patience); err != nil && time.Now().Before(end) && delay.Sleep(ctx, pollEvery) == nil; {
 		err = step()
 	}
 	return err
-}
-
-func sleep(ctx context.Context) error {
-	select {
-	case <-time.After(pollEvery):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 // explainEnd replaces the errors of steps that ctx has cut short.

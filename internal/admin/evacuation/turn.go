@@ -10,6 +10,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/internal/anyhost"
+	"colod/internal/util/delay"
 )
 
 // awaitTurn waits until no other drain or resume of this host runs, and keeps them waiting until end.
@@ -30,7 +31,7 @@ func (j *Job) awaitTurn(ctx context.Context) (end func(), err error) {
 		if first {
 			j.show("waiting until another colod host drain or resume has ended")
 		}
-		if err := sleep(ctx); err != nil {
+		if err := delay.Sleep(ctx, pollEvery); err != nil {
 			f.Close()
 			return nil, explainEnd(ctx, err)
 		}
@@ -61,7 +62,7 @@ func (j *Job) awaitVMs(ctx context.Context, toHere bool) (*api.NodeStatus, error
 		} else if step != shown {
 			j.show(step)
 		}
-		if shown = step; sleep(ctx) != nil {
+		if shown = step; delay.Sleep(ctx, pollEvery) != nil {
 			return nil, ctx.Err()
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"colod/internal/util/atomicfile"
+	"colod/internal/util/delay"
 )
 
 // VM is a VM that another program than colod runs.
@@ -263,10 +264,8 @@ func (v *VM) Shutdown(ctx context.Context, within time.Duration) error {
 		if time.Now().After(end) {
 			return ErrStillRuns
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(500 * time.Millisecond):
+		if err := delay.Sleep(ctx, 500*time.Millisecond); err != nil {
+			return err
 		}
 	}
 }

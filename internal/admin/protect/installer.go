@@ -16,6 +16,7 @@ import (
 	"colod/internal/admin/daemon"
 	"colod/internal/admin/exitcode"
 	"colod/internal/admin/vmimport"
+	"colod/internal/util/delay"
 )
 
 // Time limits of the steps that an interruption does not end.
@@ -241,11 +242,4 @@ func (in *Installer) AwaitGuest(ctx context.Context, offSince time.Time) error {
 }
 
 // WaitForPoll waits for the interval between two requests for the status, or until ctx ends.
-func WaitForPoll(ctx context.Context) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(500 * time.Millisecond):
-		return nil
-	}
-}
+func WaitForPoll(ctx context.Context) error { return delay.Sleep(ctx, 500*time.Millisecond) }

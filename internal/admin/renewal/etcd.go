@@ -18,6 +18,7 @@ import (
 	"colod/coordinator/arbiter/etcd"
 	"colod/internal/admin/setup"
 	"colod/internal/certs"
+	"colod/internal/util/delay"
 )
 
 // requestTimeout bounds one request to etcd.
@@ -134,10 +135,8 @@ func await(ctx context.Context, deadline time.Time, done func() bool) bool {
 		if time.Now().After(deadline) {
 			return false
 		}
-		select {
-		case <-ctx.Done():
+		if delay.Sleep(ctx, 500*time.Millisecond) != nil {
 			return false
-		case <-time.After(500 * time.Millisecond):
 		}
 	}
 	return true

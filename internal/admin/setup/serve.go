@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"colod/internal/certs"
+	"colod/internal/util/delay"
 )
 
 const (
@@ -170,10 +171,7 @@ func (s *Server) answer(ctx context.Context, raw net.Conn) {
 	t := s.take(proof, bound, cancel)
 	if t == nil {
 		s.Refused(raw.RemoteAddr())
-		select {
-		case <-ctx.Done():
-		case <-time.After(penalty):
-		}
+		_ = delay.Sleep(ctx, penalty)
 		return
 	}
 	s.known(raw)

@@ -17,6 +17,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/internal/hardware"
+	"colod/internal/util/delay"
 	"colod/internal/util/wiretext"
 	"colod/internal/workload/client"
 	"colod/internal/workload/guest"
@@ -282,7 +283,7 @@ func (r *run) look(ctx context.Context, sight bool) (*api.Trial, error) {
 		if !errors.Is(err, api.ErrUnreachable) || time.Now().After(end) {
 			return t, err
 		}
-		if err := pause(ctx, pollEvery/5); err != nil {
+		if err := delay.Sleep(ctx, pollEvery/5); err != nil {
 			return nil, err
 		}
 	}
@@ -299,15 +300,6 @@ func countFrom(before, now []api.TrialNode) {
 			p.Sent -= before[i].Paths[j].Sent
 			p.Lost -= min(p.Lost, before[i].Paths[j].Lost)
 		}
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
 	}
 }
 
@@ -364,7 +356,7 @@ func (r *run) protected(ctx context.Context, active string) (*api.Trial, error) 
 			r.Say(why)
 			last = why
 		}
-		if err := pause(ctx, pollEvery); err != nil {
+		if err := delay.Sleep(ctx, pollEvery); err != nil {
 			return nil, err
 		}
 	}
@@ -402,7 +394,7 @@ func (r *run) answers(ctx context.Context, active string, limit time.Duration) e
 			r.found(append(all, onHosts(t.Nodes)...))
 			return errFound
 		}
-		if err := pause(ctx, pollEvery); err != nil {
+		if err := delay.Sleep(ctx, pollEvery); err != nil {
 			return err
 		}
 	}
@@ -419,7 +411,7 @@ func services(ctx context.Context, target string) error {
 				c.Close()
 				break
 			}
-			if pause(ctx, pollEvery/5) != nil {
+			if delay.Sleep(ctx, pollEvery/5) != nil {
 				return fmt.Errorf("the VM's service on port %d has not started: %w", port, err)
 			}
 		}
@@ -452,7 +444,7 @@ func (r *run) load(ctx context.Context, target string) error {
 	began := time.Now()
 	var after *api.Trial
 	for {
-		if err := pause(ctx, min(r.Load-time.Since(began), trialPoll)); err != nil {
+		if err := delay.Sleep(ctx, min(r.Load-time.Since(began), trialPoll)); err != nil {
 			return err
 		}
 		if after, err = r.look(ctx, false); err != nil {
@@ -544,7 +536,7 @@ func (r *run) goOn(ctx context.Context, active string) (float64, error) {
 			}
 			return 0, errFound
 		}
-		if err := pause(ctx, pollEvery/5); err != nil {
+		if err := delay.Sleep(ctx, pollEvery/5); err != nil {
 			return 0, err
 		}
 	}

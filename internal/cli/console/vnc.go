@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/internal/util/delay"
 	"colod/internal/util/termsafe"
 )
 
@@ -132,10 +133,7 @@ func (g *Guest) relayScreen(ctx context.Context, viewer net.Conn) (lost bool) {
 			fmt.Fprintf(g.Err, "colod: screen of %s: %s\n", g.Pair, termsafe.Text(err.Error()))
 			return false
 		}
-		select {
-		case <-wait.Done():
-		case <-time.After(retryInterval):
-		}
+		_ = delay.Sleep(wait, retryInterval)
 	}
 	stop := context.AfterFunc(ctx, func() { viewer.Close(); screen.Close() })
 	defer stop()

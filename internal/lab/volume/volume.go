@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"colod/internal/util/delay"
 )
 
 // Kinds are the file systems that a volume can have.
@@ -113,10 +115,8 @@ func (v Volume) Unmount(ctx context.Context) error {
 		if len(left) == 0 {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("unmount %s: a process still uses %s: %w", v.Dir, left[0], ctx.Err())
-		case <-time.After(10 * time.Millisecond):
+		if err := delay.Sleep(ctx, 10*time.Millisecond); err != nil {
+			return fmt.Errorf("unmount %s: a process still uses %s: %w", v.Dir, left[0], err)
 		}
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"colod/internal/util/delay"
 )
 
 // Kind of client.
@@ -187,10 +189,5 @@ func (p *pacer) wait(ctx context.Context, n int) {
 		}
 		return
 	}
-	t := time.NewTimer(behind)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-	case <-t.C:
-	}
+	_ = delay.Sleep(ctx, behind)
 }

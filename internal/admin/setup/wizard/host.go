@@ -18,6 +18,7 @@ import (
 	"colod/internal/admin/setup"
 	"colod/internal/hardware"
 	"colod/internal/sys/bond"
+	"colod/internal/util/delay"
 	"colod/netfilter"
 )
 
@@ -144,10 +145,8 @@ func (w *Wizard) awaitConnection(ctx context.Context, other string) ([]string, e
 			}
 			last = errors.New(other + " does not answer; colod needs port 7420, TCP and UDP, between the hosts")
 		}
-		select {
-		case <-ctx.Done():
+		if delay.Sleep(ctx, 500*time.Millisecond) != nil {
 			return nil, last
-		case <-time.After(500 * time.Millisecond):
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"colod/coordinator/api"
 	"colod/internal/admin/exitcode"
 	"colod/internal/admin/setup"
+	"colod/internal/util/delay"
 )
 
 // joinResult is what a machine has reported after it got its grant.
@@ -238,10 +239,8 @@ func (w *Wizard) configureWithEtcd(ctx context.Context, cluster *setup.Cluster, 
 			last = err.Error()
 			w.printf("This host cannot reach etcd yet: %v. Is its TCP port open there?", err)
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(time.Second):
+		if err := delay.Sleep(ctx, time.Second); err != nil {
+			return err
 		}
 	}
 	return cluster.Ready(endpoints, func(g *setup.Grant) error { return w.configureHost(ctx, n, g) })

@@ -14,6 +14,7 @@ import (
 	"colod/coordinator/arbiter/etcd"
 	"colod/coordinator/config"
 	"colod/internal/admin/daemon"
+	"colod/internal/util/delay"
 	"colod/internal/util/termsafe"
 	"colod/internal/witnessmove"
 )
@@ -119,10 +120,8 @@ func (w *Wizard) acceptWitness(ctx context.Context, req api.WitnessRequest) erro
 		case refusal != nil && !starting, !time.Now().Before(end):
 			return fmt.Errorf("the witness is set up, but colod does not use it, so no host can take over: %w", cmp.Or(refusal, err))
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(500 * time.Millisecond):
+		if err := delay.Sleep(ctx, 500*time.Millisecond); err != nil {
+			return err
 		}
 	}
 }

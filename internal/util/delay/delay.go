@@ -1,0 +1,17 @@
+// Package delay waits for a time, unless a context ends first.
+package delay
+
+import (
+	"context"
+	"time"
+)
+
+// Sleep returns nil after d, or the error of ctx if that ends first.
+func Sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(d):
+		return nil
+	}
+}
