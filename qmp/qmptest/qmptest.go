@@ -9,14 +9,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"net"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"colod/internal/test/must"
+	"colod/internal/test/conntest"
 )
 
 // Command is what a client sent.
@@ -78,41 +76,7 @@ const Greeting = `{"QMP": {"version": {"qemu": {"micro": 22, "minor": 2, "major"
 // command after the negotiation, all from one goroutine per client. It returns the socket's path.
 func Serve(t testing.TB, greeting string, handle func(*Conn, Command)) string {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "qmptest-")
-	must.OK(t, err)
-	path := filepath.Join(dir, "qmp.sock")
-	l, err := net.Listen("unix", path)
-	must.OK(t, err)
-	var wg sync.WaitGroup
-	var mu sync.Mutex
-	var now *Conn
-	wg.Add(1)
-	go func() {
-		defer wg.Done()
-		for {
-			nc, err := l.Accept()
-			if err != nil {
-				return
-			}
-			c := &Conn{c: nc}
-			mu.Lock()
-			now = c
-			mu.Unlock()
-			c.serve(greeting, handle)
-			nc.Close()
-		}
-	}()
-	t.Cleanup(func() {
-		l.Close()
-		mu.Lock()
-		if now != nil {
-			now.Close()
-		}
-		mu.Unlock()
-		wg.Wait()
-		os.RemoveAll(dir)
-	})
-	return path
+	return conntest.ServeUnix(t, "qmp", func(c net.Conn) { (&Conn{c: c}).serve(greeting, handle) })
 }
 
 func (c *Conn) serve(greeting string, handle func(*Conn, Command)) {

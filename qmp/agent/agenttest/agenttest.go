@@ -8,12 +8,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"net"
-	"os"
-	"path/filepath"
-	"sync"
 	"testing"
 
-	"colod/internal/test/must"
+	"colod/internal/test/conntest"
 )
 
 // Agent answers commands. A nil answer with a nil error is an empty object; [Silent] is none at all.
@@ -26,39 +23,8 @@ type Silent struct{}
 // however often a client connects: what it has read of a command stays.
 func Serve(t testing.TB, answer Agent) string {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "agent-")
-	must.OK(t, err)
-	path := filepath.Join(dir, "agent.sock")
-	l, err := net.Listen("unix", path)
-	must.OK(t, err)
-	var wg sync.WaitGroup
-	var mu sync.Mutex
-	var now net.Conn
-	wg.Go(func() {
-		var rest []byte
-		for {
-			c, err := l.Accept()
-			if err != nil {
-				return
-			}
-			mu.Lock()
-			now = c
-			mu.Unlock()
-			rest = serve(c, rest, answer)
-			c.Close()
-		}
-	})
-	t.Cleanup(func() {
-		l.Close()
-		mu.Lock()
-		if now != nil {
-			now.Close()
-		}
-		mu.Unlock()
-		wg.Wait()
-		os.RemoveAll(dir)
-	})
-	return path
+	var rest []byte
+	return conntest.ServeUnix(t, "agent", func(c net.Conn) { rest = serve(c, rest, answer) })
 }
 
 func refuse(c net.Conn, why string) {
