@@ -21,7 +21,6 @@ type Image struct {
 	Path    string
 	Format  string // qcow2, raw, vmdk, ...
 	Size    int64  // that the guest sees, bytes
-	Used    int64  // that it takes on disk, its backing files not included
 	Backing string // file that it needs for what it does not hold itself; "" if there is none
 	// Others are all files besides Path that its content comes from, because a header names them: backing files and theirs, extents, a data file.
 	Others    []string
@@ -113,7 +112,7 @@ func inspect(ctx context.Context, path string, p *part, format string, inUse boo
 		// The image's own range of the archive is named so, see named. QEMU makes a path of any other extent.
 		return nil, errExtents(p, path)
 	}
-	img.Format, img.Size, img.Used, img.Backing, img.chain = info.Format, info.Size, info.Used, info.Backing, chain
+	img.Format, img.Size, img.Backing, img.chain = info.Format, info.Size, info.Backing, chain
 	for _, s := range info.Snapshots {
 		img.Snapshots = append(img.Snapshots, s.Name)
 	}
@@ -156,7 +155,6 @@ type imageInfo struct {
 	Path          string `json:"filename"`
 	Format        string `json:"format"`
 	Size          int64  `json:"virtual-size"`
-	Used          int64  `json:"actual-size"`
 	Backing       string `json:"full-backing-filename"`
 	BackingFormat string `json:"backing-filename-format"`
 	Secret        bool   `json:"encrypted"`

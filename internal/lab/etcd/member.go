@@ -16,8 +16,6 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"colod/internal/sys/osthread"
 	"colod/internal/sys/procstat"
 )
@@ -59,17 +57,7 @@ func (m *member) enter(f func() error) error {
 	if m.Namespace == "" {
 		return f()
 	}
-	return osthread.Throwaway(func() error {
-		ns, err := os.Open(filepath.Join(netnsDir, m.Namespace))
-		if err != nil {
-			return fmt.Errorf("enter namespace: %w", err)
-		}
-		defer ns.Close()
-		if err := unix.Setns(int(ns.Fd()), unix.CLONE_NEWNET); err != nil {
-			return fmt.Errorf("enter namespace %s: %w", m.Namespace, err)
-		}
-		return f()
-	})
+	return osthread.InNetns(filepath.Join(netnsDir, m.Namespace), f)
 }
 
 // launch starts the process of a member.

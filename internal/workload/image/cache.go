@@ -5,7 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"syscall"
+
+	"colod/internal/util/atomicfile"
 )
 
 // CacheDir returns the directory of everything the lab downloads or builds:
@@ -41,21 +42,11 @@ func distribution() string {
 // lock takes an exclusive lock in dir, so that two labs that start at the same
 // time build the image once. The returned function gives it back.
 func lock(dir string) (func(), error) {
-	f, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_CREATE|os.O_RDWR, 0o644)
-	if err != nil {
+	path := filepath.Join(dir, "lock")
+	if err := os.WriteFile(path, nil, 0o644); err != nil {
 		return nil, fmt.Errorf("open cache lock: %w", err)
 	}
-	for {
-		err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX)
-		if err != syscall.EINTR {
-			break
-		}
-	}
-	if err != nil {
-		f.Close()
-		return nil, fmt.Errorf("lock cache %s: %w", dir, err)
-	}
-	return func() { f.Close() }, nil
+	return atomicfile.Lock(path)
 }
 
 // writeFile writes a file so that a reader sees all of it or nothing.
