@@ -1,6 +1,8 @@
 package coordinator
 
 import (
+	"bytes"
+	"compress/gzip"
 	"encoding/json"
 	"net/http"
 	"net/netip"
@@ -9,7 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"colod/compare"
 	"colod/coordinator/api"
+	"colod/internal/frame"
 	"colod/internal/test/must"
 	"colod/proxy"
 )
@@ -28,6 +32,14 @@ func awaitAPI(t *testing.T, n *testNode) {
 	must.Come(t, "an answer of node "+n.name, func() bool { _, err := n.client.Status(t.Context()); return err == nil })
 }
 
+func makeGzipResponse(text string) []byte {
+	b := bytes.NewBufferString("HTTP/1.1 200 OK\r\nContent-Encoding: gzip\r\n\r\n")
+	w := gzip.NewWriter(b)
+	_, _ = w.Write([]byte(text)) // into memory
+	w.Close()
+	return b.Bytes()
+}
+
 // TestOverview: the secondary's node and a node without a part both show the primary's figures, and say so when they cannot.
 func TestOverview(t *testing.T) {
 	t.Parallel()
@@ -41,7 +53,8 @@ func TestOverview(t *testing.T) {
 	a.plat.DataPath().Count(func(s *proxy.Stats) {
 		s.ReleasedFrames, s.Addresses = 4711, []netip.Addr{netip.MustParseAddr("192.0.2.10")}
 	})
-	diverge(a.plat.DataPath(), 1)
+	a.plat.DataPath().Tell(proxy.Diverged{Divergence: compare.Divergence{ID: 1, Reason: compare.ReasonPayload, Epoch: 1, Final: true, Exact: true,
+		Key: frame.FlowKey{Kind: frame.KindTCP}, PrimaryAround: makeGzipResponse(secretCookie), SecondaryAround: makeGzipResponse(secretTwin), Around: 60}})
 	now := time.Now()
 	must.OK(t, a.client.ReportBackup(t.Context(), "g", api.BackupOutcome{Time: now.Add(-time.Hour), Path: "/older"}))
 	must.OK(t, b.client.ReportBackup(t.Context(), "g", api.BackupOutcome{Time: now, Path: "/newer"}))
@@ -77,7 +90,7 @@ func TestOverview(t *testing.T) {
 			d = fetchJSON[api.GuestDetails](t, n, "/v1/overview/g/details?node=a")
 			return len(d.Reports) > 0
 		})
-		if d.Reports[0].Node != "a" || d.Reports[0].Bytes != nil || g.Status.Divergences.Last != nil {
+		if r := d.Reports[0]; r.Node != "a" || r.Cause.Encoding != "gzip" || r.Bytes != nil || r.Unpacked != nil || g.Status.Divergences.Last != nil {
 			t.Errorf("node %s gets bytes of the guest, or another node's report: %+v", n.name, d.Reports[0])
 		}
 	}
