@@ -70,7 +70,7 @@ func followPromises(t *testing.T) {
 			n, err := strconv.ParseFloat(m[1], 64)
 			must.OK(t, err)
 			promised = n
-			runProgram(t, "sh", "-ec", `colod() { "$0" "$@" --socket "$socket"; }; socket=$1; `+m[2], program, where[3])
+			typeCommand(t, where[3], m[2])
 			if i > 0 && i < len(commands)-1 { // a reader types the first one with a promise, or all
 				continue
 			}

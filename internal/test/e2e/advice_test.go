@@ -173,7 +173,7 @@ var debianCases = []adviceCase{
 }
 
 // followedElsewhere are the kinds whose advice another test follows.
-var followedElsewhere = map[string]func(*testing.T){report.KindHTTPDate: TestReports}
+var followedElsewhere = map[string]func(*testing.T){report.KindHTTPDate: TestReports, report.KindCompressed: followAdviceInShop}
 
 // withoutRemedy are the kinds whose advice only explains, says where to look, or says that nothing is to do.
 var withoutRemedy = []string{
@@ -201,6 +201,7 @@ func TestEachAdviceIsFollowed(t *testing.T) {
 func TestAdvice(t *testing.T) {
 	needLab(t)
 	t.Run("promises", followPromises)
+	t.Run("shop", followAdviceInShop)
 	// One lab at a time: beside another one, no secondary is the faster one that a remedy asks for.
 	t.Run("debian", func(t *testing.T) {
 		startDebianForAdvice(t).runCases(debianCases)

@@ -47,8 +47,10 @@ cat >>/etc/samba/smb.conf <<-END
 END
 sed -i '1i host all app 192.0.2.0/24 scram-sha-256' /etc/postgresql/15/main/pg_hba.conf
 
-if [[ -e /usr/sbin/site.tar ]]; then
-	echo 'server { listen 8000; location / { proxy_pass http://127.0.0.1:8001; } }' >/etc/nginx/conf.d/site.conf
+echo 'server { listen 8000; location / { proxy_pass http://127.0.0.1:8001; } }' >/etc/nginx/conf.d/site.conf
+if [[ -e /usr/sbin/shop.py ]]; then
+	python3 -B /usr/sbin/shop.py &
+elif [[ -e /usr/sbin/site.tar ]]; then
 	tar -xmf /usr/sbin/site.tar -C /opt
 	python3 -B /opt/advice_site.py 2>&1 | grep -v ' 200 ' &
 fi
