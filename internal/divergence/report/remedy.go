@@ -164,6 +164,10 @@ func propose(r *Report) (all []Rule) {
 	case r.Bytes == nil, r.mayQuoteStored():
 	case k == KindJSONField && simpleName(field) && classOf(r.Bytes) != "":
 		add(valueClasses[classOf(r.Bytes)]+field, "", fmt.Sprintf(`"%s"\s*:\s*"?(%s)`, regexp.QuoteMeta(field), classOf(r.Bytes)), "it hides every member of this name on this port: if the VM stores one, a client may read another value after a takeover")
+		if _, isTime := inClock(r.evidence()); !isTime || len(all) == 0 {
+			break
+		}
+		fallthrough // the member's pattern ends at a space between date and time
 	case k == KindClock:
 		for _, t := range timePatterns {
 			add(t.name, "", t.pattern, "it hides every time of this form on this port: if the VM stores one, a client may read another value after a takeover")

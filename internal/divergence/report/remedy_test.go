@@ -47,6 +47,8 @@ func TestSavingNeedsTheWholeResponse(t *testing.T) {
 		"a time, then more":   {text: "HTTP/1.1 200 OK\r\n" + far + "10:00:0«1|2»", detail: wiretext.LaterDiffers, want: "time-80:0+1"},
 		"its end is unseen":   {text: datedHead + far, want: "date-80:0+1"},
 		"a time in the body":  {text: datedHead + far + "10:00:0«1|2»", want: "time-80:1+0 date-80:0+0"},
+		"a time with a space": {text: okHead + "Content-Length: 31\r\n\r\n" + `{"time": "2026-11-21 15:09:2«5|6»"}`, want: "iso-time-80:1+0"},
+		"a stored time":       {text: okHead + "Content-Length: 31\r\n\r\n" + `{"paid": "2026-11-21 15:09:2«5|6»"}`},
 		"a cookie too":        {text: datedHead + "Set-Cookie: s=«abc|xyz»\r\n" + far + "the end."},
 		"which is tolerated":  {text: datedHead + "Set-Cookie: s=«abc|xyz»\r\n" + far + "the end.", inForce: "Set-Cookie", want: "date-80:1+0"},
 		"a longer cookie":     {text: datedHead + "Set-Cookie: s=«abc|wxyz»\r\n" + far + "the end."},
