@@ -3,6 +3,7 @@ package coordinator
 import (
 	"encoding/json"
 	"errors"
+	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -183,4 +184,65 @@ func TestTimelineOfOtherCauses(t *testing.T) {
 	s.expect("ab", "g moved to a, because b was being shut down. Clients waited N s. Connections stayed open.")
 	s.ask("a", pair.OpDelete)
 	s.expect("ab", "g was deleted.")
+}
+
+// countFaults returns colod_pair_faults_total of a host.
+func (p *testPair) countFaults(host string) string {
+	resp, err := p.nodes[host].client.Open(p.T.Context(), http.MethodGet, "/metrics", nil)
+	must.OK(p.T, err)
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	must.OK(p.T, err)
+	_, rest, _ := strings.Cut(string(text), `colod_pair_faults_total{pair="g"} `)
+	count, _, _ := strings.Cut(rest, "\n")
+	return count
+}
+
+// The VM ignores its power button. The kill is worth a warning, but no host has lost its copy.
+func TestForcedRestartIsNoFault(t *testing.T) {
+	t.Parallel()
+	r := newRestarting(t, unprotectedVM)
+	s := &story{testPair: r.testPair}
+	r.first.Lock()
+	r.restart("a", api.OpRequest{Grace: "1ms"})
+	must.OK(t, <-r.done)
+	s.expect("a", "g started on a.", "g was shut down by force, because it did not shut down in time.", "g started on a. It was down for N s.")
+	if got := r.countFaults("a"); got != "0" {
+		t.Errorf("%q faults after a restart", got)
+	}
+	r.VM("a").Die("signal: killed")
+	s.expect("a", "g was restarted on a, because its QEMU on a ended unexpectedly.")
+	if got := r.countFaults("a"); got != "1" {
+		t.Errorf("%q faults after the end of QEMU", got)
+	}
+}
+
+// A UPS shuts both hosts down, and may have begun with the witness.
+func TestTimelineOfASiteThatIsShutDown(t *testing.T) {
+	t.Parallel()
+	for name, isWitnessFirst := range map[string]bool{"witness last": false, "witness first": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRestarting(t, protectedVM)
+			r.away.Store(isWitnessFirst)
+			must.OK(t, r.nodes["b"].node.HandOver(t.Context(), patience))
+			r.nodes["b"].stop(t)
+			must.OK(t, r.nodes["a"].node.HandOver(t.Context(), patience))
+			r.nodes["a"].stop(t)
+			r.away.Store(false)
+			r.boot("a")
+			r.boot("b")
+			r.protected("a", "b")
+			var got []string
+			for _, e := range (&story{testPair: r.testPair}).list("a").Entries {
+				if e.Kind == timeline.Down || e.Kind == timeline.Started {
+					got = append(got, e.Level+": "+measuredWait.ReplaceAllString(e.What+e.Rest, "N s"))
+				}
+			}
+			want := []string{"info: g started on a.", "info: g was shut down, because a was being shut down.", "info: g started on a. It was down for N s."}
+			if !slices.Equal(got, want) {
+				t.Errorf("the events are %q", got)
+			}
+		})
+	}
 }

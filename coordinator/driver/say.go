@@ -29,8 +29,8 @@ type teller struct {
 
 // record keeps a fact of the narrator.
 func (t *teller) record(at time.Time, f timeline.Fact) {
-	// Blocked is a part of another fault, and a reboot changes no role.
-	if timeline.Describe(f).Level == timeline.Warning && f.Kind != timeline.Blocked && f.Kind != timeline.Rebooted {
+	// Blocked is a part of another fault, and a reboot changes no role. Stopped follows a request, also if the VM was killed for it.
+	if timeline.Describe(f).Level == timeline.Warning && f.Kind != timeline.Blocked && f.Kind != timeline.Rebooted && f.Kind != timeline.Stopped {
 		t.faults.Add(1)
 	}
 	t.keeper.Record(at, f)

@@ -21,13 +21,20 @@ func isRequest(ev pair.Event) bool {
 	return false
 }
 
-// ExplainLoss returns why this host gives its copy of the VM up, if msg is the first message that
-// says so. The other host is the author of the sentence, but only this one knows the cause.
+// ExplainLoss returns why this host gives its copy of the VM up or refuses one, if msg is the first message
+// that says so. The other host is the author of the sentence, but only this one knows the cause.
 func (n *Narrator) ExplainLoss(m *pair.Machine, ev pair.Event, msg pair.Message) (session string, cause timeline.Cause) {
 	switch msg := msg.(type) {
 	case pair.PeerVMDied:
 		session, cause = msg.Session, n.findLocalCause(m, ev)
 		if n.drained && isRequest(ev) {
+			cause = timeline.Drained
+		}
+	case pair.Refused:
+		if m.Role() == pair.Secondary { // it refuses a move, and keeps its copy
+			return "", ""
+		}
+		if session, cause = msg.Session, n.findLocalCause(m, ev); n.drained {
 			cause = timeline.Drained
 		}
 	case pair.HandOver:
@@ -49,10 +56,10 @@ func (n *Narrator) ExplainLoss(m *pair.Machine, ev pair.Event, msg pair.Message)
 			cause = timeline.Request
 		}
 	}
-	if cause == "" || n.given != "" {
+	if cause == "" || n.givenIn == session {
 		return "", ""
 	}
-	n.given = cause
+	n.given, n.givenIn = cause, session
 	return session, cause
 }
 
@@ -141,6 +148,9 @@ func (n *Narrator) findCause(m *pair.Machine, ev pair.Event, a pair.Moved) (time
 
 // TakeCause takes the result of the other host's ExplainLoss.
 func (n *Narrator) TakeCause(now time.Time, from, session string, cause timeline.Cause) {
+	if n.copying.protection == (protection{session, from}) && !cause.IsFault() {
+		n.copying.isCancelled = true
+	}
 	if from != n.partner || session != n.session || n.isTold || n.asked != "" {
 		return
 	}

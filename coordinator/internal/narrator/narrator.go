@@ -31,13 +31,15 @@ type Narrator struct {
 	protection
 	change
 
+	copying attempt
+
 	given        timeline.Cause // why this host gave its copy up last
+	givenIn      string         // the session of that copy
 	quitting     bool
 	drained      bool
 	saving       bool   // the VM's memory, for a snapshot
 	lostOn       string // the host that was to run the VM when this colod began, until it is seen to run or to be off
 	reconfigured bool   // it quits because the VM's settings have changed
-	copyingTo    string // the secondary's host, during a copy
 	failedCopies int    // in a row
 	startFailed  bool   // told once until a start succeeds
 	stopping     bool   // the power button was pressed
@@ -56,6 +58,12 @@ type Narrator struct {
 
 // protection is the session in which the VM is protected, or was until the change under way.
 type protection struct{ session, partner string }
+
+// attempt is the last copy of the VM to a secondary.
+type attempt struct {
+	protection
+	isCancelled bool // a request on either host ends it
+}
 
 // change is what is known of the way from one settled state to Solo.
 type change struct {
@@ -94,6 +102,7 @@ func (n *Narrator) Step(now time.Time, m *pair.Machine, ev pair.Event, actions [
 			// The VM may have ignored the button. A shutdown after the wish is the VM's own.
 			isAwaited := n.restart == "" || a.View.Phase == wish.Ending || a.View.Wish.Stage == wish.Cancelled
 			n.stopping, n.restart = n.stopping && isAwaited, a.View.Why
+			n.copying.isCancelled = n.copying.isCancelled || a.View.Phase == wish.Ending
 		case pair.Note:
 			noted = true
 		case pair.KeepCrash:
@@ -179,7 +188,7 @@ func (n *Narrator) follow(now time.Time, m *pair.Machine, ev pair.Event, a pair.
 	}
 	switch a.To {
 	case pair.Syncing:
-		n.copyingTo, n.lostOn = m.Partner(), ""
+		n.copying, n.lostOn = attempt{protection: protection{m.Session(), m.Partner()}}, ""
 	case pair.Protected:
 		if a.From != pair.Syncing {
 			return
@@ -204,8 +213,10 @@ func (n *Narrator) follow(now time.Time, m *pair.Machine, ev pair.Event, a pair.
 		}
 		n.forget()
 	case pair.Idle:
-		// With a secondary in the record, its host takes over and writes the sentence.
-		if r := m.Record(); n.role == pair.Speaker && r.Speaker == n.Self && r.Standby == "" {
+		// With a secondary in the record, its host takes over and writes the sentence. But without the
+		// witness, the record of a VM that is shut down with its host still names a secondary that is gone.
+		endsWithHost := n.stopping && m.HostEnds() && (a.From == pair.Solo || a.From == pair.Claiming)
+		if r := m.Record(); endsWithHost || n.role == pair.Speaker && r.Speaker == n.Self && r.Standby == "" {
 			n.tell(timeline.Fact{Kind: timeline.Down, Cause: n.findLocalCause(m, ev), CauseHost: n.Self})
 			n.forget()
 		}
@@ -216,17 +227,18 @@ func (n *Narrator) follow(now time.Time, m *pair.Machine, ev pair.Event, a pair.
 
 func (n *Narrator) forget() {
 	n.protection, n.change, n.stopping, n.paused, n.resetKind = protection{}, change{}, false, false, ""
+	n.failedCopies = 0
 }
 
 // endCopy tells of a copy that has failed. One that was given up on purpose is no failure.
 func (n *Narrator) endCopy(m *pair.Machine, ev pair.Event) {
 	_, died := ev.(pair.VMDied)
-	if n.quitting || n.stopping || died || isRequest(ev) || m.HostEnds() {
+	if n.copying.isCancelled || n.quitting || n.stopping || died || isRequest(ev) || m.HostEnds() {
 		return
 	}
 	// Once for a series. A single failure is common while the other host is still starting.
 	if n.failedCopies++; n.failedCopies == 2 {
-		n.tell(timeline.Fact{Kind: timeline.CopyFailed, Host: n.copyingTo})
+		n.tell(timeline.Fact{Kind: timeline.CopyFailed, Host: n.copying.partner})
 	}
 }
 

@@ -169,6 +169,12 @@ var causePhrases = map[Cause]phrase{
 
 const stayedOpen = " Connections stayed open."
 
+// IsFault reports whether nobody has asked for what has this cause. An unknown cause counts as a fault.
+func (c Cause) IsFault() bool {
+	p, known := causePhrases[c]
+	return p.isFault || !known
+}
+
 // Describe returns the entry for a fact, without its ID, order, time and author. An unknown cause,
 // such as one of a later release, is called unknown where it matters.
 func Describe(f Fact) Entry {
@@ -182,6 +188,8 @@ func Describe(f Fact) Entry {
 	switch isLoss := f.Kind == Unprotected || f.Kind == Down; {
 	case !known && (isLoss || f.Kind == Moved):
 		cause.text = ", for an unknown reason"
+	case f.Kind == Down && f.Cause == HostLeaves:
+		kind = kindPhrases[Stopped]
 	case isLoss && !cause.isFault:
 		kind = phrase{text: strings.Replace(kind.text, "lost its protection", "runs unprotected", 1)}
 	case f.Kind == WitnessDown:
