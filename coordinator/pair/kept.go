@@ -82,5 +82,5 @@ func (st *idleState) explainWait() (why string, needsOperator bool) {
 		return other + " has the VM, paused as it was handed over. To resume it: colod failover " + m.cfg.Pair + " --force on " + other +
 			". To start it from the disks of " + m.cfg.Self + " instead: colod start " + m.cfg.Pair + " --force", true
 	}
-	return "the VM is not here; waiting for " + other + " to take over", false
+	return "the VM is not here, and is started again unless " + other + " still has a running copy", false
 }
