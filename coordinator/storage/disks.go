@@ -84,6 +84,7 @@ type Disks struct {
 
 	hasLaunched atomic.Bool // so this colod knows of each fault since
 	keepOther   atomic.Bool // by a rollback: the other node is to keep its images until it has these
+	wasDeleted  atomic.Bool // since the last launch, so the notes of the images are those of an earlier VM
 	ranOn       bool        // a VM ran here when colod started
 
 	booted atomic.Pointer[string] // why the last rollback has not gone on with the memory of its snapshot; nil: it has, or there was none
@@ -142,6 +143,9 @@ func (k *Disks) Moved(m *pair.Machine, to pair.State) {
 	}
 	k.moveLease(to)
 	rec := m.Record()
+	if pair.IsDeleted(rec) {
+		k.wasDeleted.Store(true)
+	}
 	switch to {
 	case pair.Standby, pair.Stopped, pair.Fenced, pair.Idle:
 	default:

@@ -37,10 +37,10 @@ func (k *Disks) noteUnchecked() error {
 	if k.layout.Unchecked() {
 		return nil
 	}
-	if err := k.layout.NoteUnchecked(); err != nil {
+	if err := k.layout.NoteUnchecked(); err != nil || k.wasDeleted.Load() { // a new VM has no earlier disks
 		return err
 	}
-	k.Say("the VM's disks may have changed while it was off, so the other host keeps its own, with the ending .undamaged; " +
+	k.Say("colod cannot prove that the VM's disks are as it left them, so the other host keeps its own, with the ending .undamaged; " +
 		"if it has no room for that and the VM's data is intact, run colod disk repair " + k.Pair.Name)
 	return nil
 }

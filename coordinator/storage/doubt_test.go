@@ -8,9 +8,16 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rs/zerolog"
+
+	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
+	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
+	"colod/internal/util/fallback"
+	"colod/qmp/disk"
 )
 
 // TestImageChangedWhileOff: whatever happens to an image while its host is off, the guest does not
@@ -93,4 +100,53 @@ func TestImageChangedWhileOff(t *testing.T) {
 			})
 		}
 	}
+}
+
+// TestRequestedImagesAreNoWarning: a rollback and a new VM of a deleted one's name bring other files on purpose.
+func TestRequestedImagesAreNoWarning(t *testing.T) {
+	for name, c := range map[string]struct {
+		request func(*testing.T, *trailNode)
+		warns   bool
+		keeps   bool // the other host is asked to keep its image
+	}{
+		"nobody asks": {func(t *testing.T, n *trailNode) { n.replaceImage(t) }, true, true},
+		"restore": {func(t *testing.T, n *trailNode) {
+			need.Programs(t, "qemu-img")
+			kept := disk.Saved{Format: 1, ID: "id", Name: "before"}
+			back, err := n.layout.PrepareRestore(t.Context(), "a backup", []disk.SavedDisk{{Size: 1 << 20, Bytes: 1}}, nil, kept,
+				func(d disk.SavedDisk, f *os.File) error { return f.Truncate(d.Size) }, func(int, int64, int64) {})
+			must.OK(t, err)
+			r := &Requests{Disks: n.Disks}
+			r.Where = func() (pair.State, pair.Role, string) { return pair.Stopped, pair.NoRole, "" }
+			r.Record = func() arbiter.Record { return arbiter.Record{Speaker: "a", Ended: true, Generation: 3} }
+			r.Released = func() error { return nil }
+			must.OK(t, r.exchange(t.Context(), back))
+		}, false, false},
+		"new VM": {func(t *testing.T, n *trailNode) {
+			n.replaceImage(t)
+			m := pair.New(pair.Config{Pair: "g", Self: "a"})
+			m.Step(pair.Start{Boot: 1, Last: pair.Newest{Record: arbiter.Record{Pair: "g", Generation: 3, Speaker: "a", Ended: true, Reason: "deleted by an operator: ended"}}})
+			n.Moved(m, pair.Stopped)
+		}, false, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n, fallbacks := newTrailNode(t), fallback.NewSet(zerolog.Nop())
+			var said []string
+			n.Ctx, n.Say = fallbacks.Attach(n.Ctx), func(text string) { said = append(said, text) }
+			n.Left()
+			c.request(t, n)
+			must.OK(t, n.BeforeLaunch(platform.Turn{}, false, false, c.keeps))
+			if listed := fallbacks.List(); len(listed) > 0 != c.warns || len(said) > 0 != c.warns {
+				t.Errorf("the status has %v, and the events %q", listed, said)
+			}
+			if keeps, _ := n.Keeps("b"); keeps != c.keeps || n.trail.Load() != nil {
+				t.Errorf("the other host keeps its image: %t; the trail is %v", keeps, n.trail.Load())
+			}
+		})
+	}
+}
+
+func (n *trailNode) replaceImage(t *testing.T) {
+	must.OK(t, os.WriteFile(n.image+".new", bytes.Repeat([]byte("n"), 1<<20), 0o600))
+	must.OK(t, os.Rename(n.image+".new", n.image))
 }

@@ -117,6 +117,7 @@ func (k *Disks) Opened() {
 	}
 	incoming := k.launching
 	k.launching = nil
+	k.wasDeleted.Store(false)
 	back, _ := k.layout.Unfinished() // one that cannot be read is not done
 	k.Book.NoteOpened(incoming != nil && *incoming, incoming != nil || back == nil || back.Stage != disk.RollbackDone)
 }

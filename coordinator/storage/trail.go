@@ -151,7 +151,7 @@ func (k *Disks) checkTrail(incoming, chosen bool) (doubted bool) {
 		return false
 	}
 	err := k.doubtTrail(t, incoming)
-	if err != nil {
+	if isRequested := k.keepOther.Load() || k.wasDeleted.Load(); err != nil && !isRequested { // a rollback and a new VM bring other files
 		k.reportFullResync(err)
 	}
 	if err != nil || !incoming {
