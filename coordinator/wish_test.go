@@ -554,3 +554,50 @@ func TestReloadDuringRestore(t *testing.T) {
 	r.release()
 	must.OK(t, <-r.done)
 }
+
+// TestOffWithoutTheWitness: a VM that a person has shut down is no alarm, also while the witness is away.
+func TestOffWithoutTheWitness(t *testing.T) {
+	t.Parallel()
+	expect := func(r *restarting, hosts, code string) {
+		r.T.Helper()
+		for _, host := range strings.Split(hosts, "") {
+			r.await(host, "the verdict "+code, func(s api.PairStatus) bool { return s.Verdict != nil && s.Verdict.Code == code })
+		}
+	}
+	restartWithoutWitness := func(r *restarting) {
+		r.nodes["a"].stop(r.T)
+		r.nodes["b"].stop(r.T)
+		r.away.Store(true)
+		r.boot("a")
+	}
+	t.Run("before", func(t *testing.T) {
+		t.Parallel()
+		r := newRestarting(t, protectedVM)
+		_, err := r.do("a", pair.OpStop)
+		must.OK(t, err)
+		r.expectOff("ab")
+		restartWithoutWitness(r)
+		expect(r, "a", "unknown") // b may have started it
+		r.boot("b")
+		expect(r, "ab", "stopped")
+	})
+	t.Run("meanwhile", func(t *testing.T) {
+		t.Parallel()
+		r := newRestarting(t, protectedVM)
+		r.away.Store(true)
+		r.first.PowerOff()
+		expect(r, "ab", "stopped")
+		restartWithoutWitness(r)
+		r.boot("b")
+		expect(r, "ab", "stopped")
+	})
+	t.Run("for a reboot", func(t *testing.T) {
+		t.Parallel()
+		r := newRestarting(t, protectedVM)
+		r.holdAfter(recorded, r.reboot)
+		r.away.Store(true)
+		restartWithoutWitness(r)
+		r.boot("b")
+		expect(r, "a", "starting")
+	})
+}

@@ -226,7 +226,10 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 	}
 	st.Disks, st.Reason = v.withHistory(d.disks.Status()), d.disks.Why(st.Reason)
 	st.Backup, st.LastBackup = d.backups.Status(), d.backups.Outcome()
-	switch r := v.record; {
+	restart := ReadWish(d)
+	switch r, w := v.record, restart.Wish; {
+	case !r.Ended && w.Stage == wish.Cancelled && w.Why == wish.Shutdown && w.Generation == r.Generation && !v.hasVM:
+		st.Ended = verdict.Stopped // the wish stands in for the record while the witness is away
 	case !r.Ended:
 	case pair.IsDeleted(r):
 		st.Ended = verdict.Deleted
@@ -235,7 +238,7 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 	default:
 		st.Ended, st.StoppedOn = verdict.Stopped, r.Speaker
 	}
-	if p := ReadWish(d); p.Phase == wish.Off || p.Phase == wish.Due {
+	if p := restart; p.Phase == wish.Off || p.Phase == wish.Due || p.Phase == wish.Unknown {
 		if st.StartsAfter = p.Why; p.Failure != "" {
 			st.Reason += "; its start has failed: " + p.Failure
 		}

@@ -143,6 +143,7 @@ const adviceDown = "Fix that cause, and switch on any host that is off. Do not u
 func (m *vm) judgeNotServing(state, reason string) (verdict.Issue, bool) {
 	st := &m.lead.Status
 	isLost := m.primary != "" && !m.findHost(m.primary).Up
+	isOff := st.Ended != "" && st.VM == nil && (state == pair.Idle.String() || state == pair.Stopped.String()) // which the witness has not confirmed
 	switch witness := m.findFailure(st.Node, "arbiter"); {
 	case state == pair.Stopped.String() && st.Speaker == "":
 		return m.judgeStopped(), true
@@ -150,6 +151,10 @@ func (m *vm) judgeNotServing(state, reason string) (verdict.Issue, bool) {
 		return m.newState(verdict.Unknown, verdict.Critical, "No host of this VM answers. It last ran on host {primary}", "", "Check its hosts, and the network to them."), true
 	case st.Problem != "":
 		return m.newState(verdict.Unknown, verdict.Critical, "colod on host "+st.Node+" does not know the VM's state", st.Problem, "Check the load and the disks of host "+st.Node+", and journalctl -u colod there."), true
+	case isOff && slices.ContainsFunc(st.Peers, func(p api.Peer) bool { return !p.Up || isServing(p.State) }):
+		return m.newState(verdict.Unknown, verdict.Critical, "It was shut down, and without the witness host "+st.Node+" cannot tell whether another host has started it", "", "Repair the witness, and switch on any host that is off."), true
+	case isOff:
+		return m.judgeStopped(), true
 	case state == pair.Claiming.String() && witness != "":
 		return m.newState(verdict.Down, verdict.Critical, "Host "+st.Node+" may not continue the VM alone, because it cannot use the witness", witness, "Repair the witness, or bring the other host back. Do not use --force before you know that the VM runs nowhere else."), true
 	case state == pair.Claiming.String(), state == pair.Switching.String():
@@ -334,7 +339,7 @@ func (m *vm) listNotes(now time.Time) (all []verdict.Issue) {
 			for _, k := range st.Disks.Kept {
 				paths = append(paths, k.Path)
 			}
-			add("kept_images", verdict.Notice, "Host "+st.Node+" keeps images that may hold data which the VM lacks", strings.Join(paths, ", "),
+			add("kept_images", verdict.Notice, "Host "+st.Node+" keeps former images, because colod cannot prove that the VM has all their data", strings.Join(paths, ", "),
 				"colod disk list {vm} says why, and how to use or delete them.")
 		}
 		if st.Undone != "" {
