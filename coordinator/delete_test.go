@@ -86,3 +86,23 @@ func TestImagesOfOtherVMsStay(t *testing.T) {
 		}
 	}
 }
+
+// TestEachHostNamesItsImages: without --disks the images stay, and their paths differ between the hosts.
+func TestEachHostNamesItsImages(t *testing.T) {
+	t.Parallel()
+	p := newProtectedPair(t)
+	_, err := p.do("a", pair.OpDelete)
+	must.OK(t, err)
+	for _, node := range []string{"a", "b"} {
+		p.reload(node, `    disks: [{path: "{dir}/own.raw", format: raw, size: 1M}, {path: "{dir}/absent.raw", format: raw, size: 1M}]`+"\n")
+		must.OK(t, os.WriteFile(filepath.Join(p.Dir, node, "own.raw"), make([]byte, 1024), 0o600))
+	}
+	answer, err := p.nodes["a"].client.ChangeSite(t.Context(), api.SiteChange{Pair: "g", Remove: true})
+	must.OK(t, err)
+	for i, node := range []string{"a", "b"} {
+		path := filepath.Join(p.Dir, node, "own.raw")
+		if _, err := os.Stat(path); err != nil || len(answer.Hosts[i].Kept) != 1 || answer.Hosts[i].Kept[path] == "" {
+			t.Errorf("host %s keeps %v: %v", node, answer.Hosts[i].Kept, err)
+		}
+	}
+}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
@@ -102,8 +101,7 @@ func (c vmCommands) showDeleted(st *api.PairStatus, file string) error {
 }
 
 // removeGuest takes a deleted guest from the site, and reports what each host has deleted.
-func (c vmCommands) removeGuest(ctx context.Context, st *api.PairStatus, file string, images bool) error {
-	disks, _ := findDisks(file, st) // while the site still has the added ones
+func (c vmCommands) removeGuest(ctx context.Context, st *api.PairStatus, images bool) error {
 	answer, err := c.sendChange(ctx, api.SiteChange{Pair: st.Pair, Remove: true, Images: images})
 	if err != nil {
 		return fmt.Errorf("%s is deleted, but not removed: %w; run this command again", st.Pair, err)
@@ -120,11 +118,6 @@ func (c vmCommands) removeGuest(ctx context.Context, st *api.PairStatus, file st
 		stay = ""
 	}
 	fmt.Fprintf(c.out, "%s is deleted and removed from all hosts.%s\n", termsafe.Line(st.Pair), stay)
-	for _, d := range disks {
-		if _, err := os.Stat(d.Path); err == nil && !slices.ContainsFunc(answer.Hosts, func(h api.SiteHost) bool { return h.Kept[d.Path] != "" }) {
-			fmt.Fprintln(c.out, termsafe.Line("host "+st.Node+" keeps "+d.Path))
-		}
-	}
 	for _, h := range answer.Hosts {
 		for _, file := range h.Deleted {
 			fmt.Fprintln(c.out, termsafe.Line("host "+h.Node+" has deleted "+file))

@@ -213,7 +213,7 @@ With --keep-entry the VM stays in the list, and colod start --create starts it a
 				return err
 			}
 			if remove && !keep || disks {
-				return c.removeGuest(cmd.Context(), st, file, disks)
+				return c.removeGuest(cmd.Context(), st, disks)
 			}
 			return c.showDeleted(st, file)
 		},

@@ -37,6 +37,9 @@ func (r *Roster) cleanRemoved(h *site.Host, d site.Description, v *site.View) (o
 			}
 		}
 		if !removal.Images {
+			if p != nil {
+				r.site.deleted[name] = listImages(h.AddDisks(p, removal))
+			}
 			continue
 		}
 		var err error
@@ -123,6 +126,17 @@ func exists(path string) bool {
 type cleaning struct {
 	deleted []string
 	kept    map[string]string // why, by path
+}
+
+// listImages returns the images of a VM that was removed without them.
+func listImages(p *config.Pair) cleaning {
+	c := cleaning{kept: map[string]string{}}
+	for _, d := range p.Disks {
+		if exists(d.Path) {
+			c.kept[d.Path] = "the VM was deleted without --disks"
+		}
+	}
+	return c
 }
 
 // deleteImages deletes what this host has of a guest's disks, if the record says that the guest is

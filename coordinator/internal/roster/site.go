@@ -182,7 +182,9 @@ func (r *Roster) answerAsHost(q site.Exchange) api.SiteHost {
 	if q.Apply {
 		r.Apply(SettleWait)
 		r.changing.Lock()
-		host.Deleted, host.Kept = r.site.deleted[q.Pair].deleted, r.site.deleted[q.Pair].kept
+		if c := r.site.deleted[q.Pair]; r.Driver(q.Pair) == nil { // else another VM has the name now
+			host.Deleted, host.Kept = c.deleted, c.kept
+		}
 		delete(r.site.deleted, q.Pair)
 		r.changing.Unlock()
 	}
