@@ -23,11 +23,14 @@ func TestAddImportedEntry(t *testing.T) {
 		d.sh(fmt.Sprintf(add, form) + `; diff want.yaml colod.yaml`)
 	}
 	for form, cause := range map[string]string{
-		`sed '/web1-vdb/,$d'`:   "the entry is cut off",
-		`head -n 0`:             "the entry is empty",
-		`cat web1.yaml -`:       "there are 2 entries",
-		`sed '1ipairs:'`:        `line 1 of the entry is "pairs:"`,
-		`sed 's/smp: 1/& [: /'`: "the entry:",
+		`sed '/web1-vdb/,$d'`:        "the entry is cut off",
+		`head -n 0`:                  "the entry is empty",
+		`cat web1.yaml -`:            "there are 2 entries",
+		`sed '1ipairs:'`:             `line 1 of the entry is "pairs:"`,
+		`sed 's/smp: 1/& [: /'`:      "the entry:",
+		`sed 's/smp: 1/smp: x/'`:     "the entry: vm.smp",
+		`sed '/- name:/s/name/nam/'`: "the entry",
+		`sed '/smp: 1/p'`:            "the entry: vm.smp: the key is given twice; ",
 	} {
 		d.refuses(fmt.Sprintf(add, form), cause)
 		d.sh(`cmp before.yaml colod.yaml`)

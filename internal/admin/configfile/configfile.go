@@ -133,8 +133,9 @@ func blameEntry(err error, others []config.Pair) error {
 	own := fmt.Sprintf("pairs[%d].", len(others))
 	for i := range problems {
 		p := &problems[i]
-		if key, isOwn := strings.CutPrefix(p.Key, own); isOwn {
-			p.File, p.Line, p.Column, p.Key, p.What = "the entry", 0, 0, key, strings.ReplaceAll(p.What, own, "")
+		if key, isOwn := strings.CutPrefix(p.Key+".", own); isOwn {
+			p.File, p.Line, p.Column, p.Key = "the entry", 0, 0, strings.TrimSuffix(key, ".")
+			p.What, _, _ = strings.Cut(strings.ReplaceAll(p.What, own, ""), ", first in line ")
 			for n, other := range others {
 				p.What = strings.ReplaceAll(p.What, fmt.Sprintf("pairs[%d].", n), "VM "+other.Name+"'s ")
 			}
