@@ -158,6 +158,9 @@ func TestEachOutageIsReported(t *testing.T) {
 			p.VM("a").Die("killed")
 			p.protected("b", "a")
 			p.await(notify.TakenOver)
+			mu.Lock() // a slow first start is reported too
+			events = slices.DeleteFunc(events, func(e notify.Event) bool { return e.Event != notify.TakenOver })
+			mu.Unlock()
 			c.cause(p)
 			p.await(c.event)
 			got := find(c.event)[0]
