@@ -190,12 +190,6 @@ func heartbeatInterval(timeout time.Duration) time.Duration {
 	return max(50*time.Millisecond, timeout/20)
 }
 
-// SetMode writes another mode into the nodes' configuration files; daemons read it when they start.
-func (l *Lab) SetMode(mode string) error {
-	l.state.Mode = mode
-	return l.SetTolerances(l.state.Tolerances...)
-}
-
 // SetHold writes another Options.Hold into the nodes' configuration files; daemons read it when they start.
 func (l *Lab) SetHold(least time.Duration) error {
 	l.state.Hold = least

@@ -24,7 +24,7 @@ var plan = []part{
 	{"recovery", 450 * time.Second, choose(scale.Benchmark, "recovery,disks", ""), nil},
 	{"site", 300 * time.Second, site.Measure, []table{siteTable}},
 	{"disk-writes", 500 * time.Second, choose(diskwrites.Benchmark, "scattered,bulk-direct,bulk-cached,reprotect,raw,ext4", "native,qemu,qemu-250,colod"), []table{bulkTable, scatteredTable}},
-	{"throughput", 400 * time.Second, services.MeasureLockstep, []table{throughputTable}},
+	{"throughput", 1000 * time.Second, services.MeasureLoads, []table{throughputTable}},
 	{"comparator", 90 * time.Second, measureComparator, []table{comparatorTable}},
 	{"data-path", 60 * time.Second, measureDataPath, []table{bytesTable, requestsTable}},
 	{"native-speed", 200 * time.Second, choose(nativespeed.Benchmark, "java,xz", ""), []table{priceTable}},
@@ -135,8 +135,8 @@ func makePriceRow(title, load string) row {
 var throughputTable = table{
 	place: 4, name: "throughput", title: "Debian's services",
 	how: "Real clients use an emulated Debian, on a wire without a limit. A checkpoint's *length* runs from the pause until the secondary has loaded it. " +
-		"[Will it fit?](../docs/sizing.md#which-services-fit) describes the loads, and computes their ceilings from these figures.",
-	systems: []system{{"lockstep", "colod"}},
+		"[Will it fit?](../docs/sizing.md#which-services-fit) describes the loads.",
+	systems: []system{{"lockstep", "colod"}, earlier, {"native", "unprotected"}},
 	rows:    makeServiceRows(),
 }
 
@@ -144,6 +144,8 @@ func makeServiceRows() (rows []row) {
 	for name, title := range services.ListLoads {
 		rows = append(rows, row{name, []cell{
 			{"divergences per 100 operations", title, "of them for a difference"}, {"pause", title, "mean pause"}, {"length", title, "mean length of a checkpoint"},
+			{"wait", title, "mean wait"}, {"one client", title, "operations of one client"}, {"its wait", title, "mean wait of one client"},
+			{"many clients", title, "operations of many clients"},
 		}})
 	}
 	return rows

@@ -59,7 +59,7 @@ func captureLoads(t *rig.TB, o rig.Options) {
 	for range o.RoundsOr(1, 1) {
 		for _, l := range loads {
 			began := time.Now()
-			seen, err := g.runClients(t, l.name, o.EachOr(10*time.Second, 2*time.Second))
+			seen, err := g.runClients(t, l.name, l.clients, o.EachOr(10*time.Second, 2*time.Second))
 			if err != nil {
 				t.Errorf("%v", err) // the other loads still give reports
 			}

@@ -1,9 +1,9 @@
 #!/bin/bash
-# clients.sh LOAD SECONDS ADDRESS: runs Debian's own clients against the guest, in the files of its disk.
+# clients.sh LOAD SECONDS ADDRESS CLIENTS: runs Debian's own clients against the guest, in the files of its disk.
 # Each operation prints a line: "ok MILLISECONDS", or "bad WHY" if it failed or its data were wrong.
 # "setup MILLISECONDS" says how much of the time went into logins before the first operation.
 set -u
-load=$1 seconds=$2 guest=$3
+load=$1 seconds=$2 guest=$3 clients=$4
 export LC_ALL=C PGHOST=$guest PGUSER=postgres PGSSLMODE=require
 work=$(mktemp -d) && cd "$work" || exit 1
 trap 'jobs -p | xargs -r kill 2>/dev/null; rm -rf "$work"' EXIT
@@ -17,14 +17,24 @@ repeat() {
 	done
 }
 
+# side_by_side FUNCTION runs it once for each client, in a folder and with file names of its own.
+side_by_side() {
+	local i
+	for ((i = 0; i < clients; i++)); do
+		mkdir "$i"
+		(cd "$i" && name=$name-$i "$1") &
+	done
+	wait
+}
+
 https_new() {
-	timeout "$seconds" curl --parallel --parallel-immediate --parallel-max 4 --no-progress-meter --no-sessionid --cacert /etc/ssl/certs/web1.pem \
+	timeout "$seconds" curl --parallel --parallel-immediate --parallel-max "$clients" --no-progress-meter --no-sessionid --cacert /etc/ssl/certs/web1.pem \
 		--header 'Connection: close' --write-out '%{stderr}%{http_code} %{size_download} %{time_total}\n' "https://$guest/page?[1-100000]" 2>&1 >/dev/null |
 		awk '{ print ($1 == 200 && $2 == 1092) ? "ok " $3 * 1000 : "bad " $0 }'
 }
 
 https_kept() {
-	h2load --h1 --clients 4 --duration "$seconds" --log-file log "https://$guest/page" >out
+	h2load --h1 --clients "$clients" --duration "$seconds" --log-file log "https://$guest/page" >out
 	grep -q ' 0 failed, 0 errored' out || echo "bad $(grep ^requests: out)"
 	awk '{ print $2 == 200 ? "ok " $3 / 1000 : "bad " $0 }' log
 }
@@ -33,7 +43,7 @@ https_kept() {
 run_pgbench() {
 	local count='SELECT count(*) FROM pgbench_history' before
 	before=$(psql -Atc "$count")
-	pgbench --no-vacuum --client 8 --time "$seconds" --log "$@" >out 2>&1 || echo "bad $(tail -n 1 out)"
+	pgbench --no-vacuum --client "$clients" --time "$seconds" --log "$@" >out 2>&1 || echo "bad $(tail -n 1 out)"
 	awk '/^initial connection time/ { print "setup " $5 }' out
 	awk '{ print "ok " $3 / 1000 }' pgbench_log.*
 	(($(psql -Atc "$count") - before == $(cat pgbench_log.* | wc -l))) || echo "bad rows are missing"
@@ -43,7 +53,7 @@ postgresql() { run_pgbench; }
 postgresql_apart() { run_pgbench --skip-some-updates; }
 
 mariadb() {
-	sysbench --mysql-host="$guest" --mysql-user=bench --mysql-password=bench --table-size=2000 --threads=4 --time="$seconds" --histogram \
+	sysbench --mysql-host="$guest" --mysql-user=bench --mysql-password=bench --table-size=2000 --threads="$clients" --time="$seconds" --histogram \
 		oltp_read_write run >out 2>&1 || echo "bad $(grep -m 1 FATAL out)"
 	awk '$2 ~ /^\|/ { for (i = 0; i < $NF; i++) print "ok " $1 }' out
 }
@@ -80,7 +90,8 @@ ask_smb() {
 
 put_smb() { ask_smb "put file $name-$(($1 % 16))"; }
 
-smb() {
+smb() { side_by_side write_smb; }
+write_smb() {
 	head -c 65536 /dev/urandom >file
 	coproc share { exec stdbuf -oL smbclient "//$guest/files" --user bench%bench 2>&1; }
 	put_smb 0 || echo "bad login"
@@ -93,7 +104,8 @@ copy_nfs() {
 	nfs-cp file "$url" >/dev/null && nfs-cat "$url" | cmp -s file -
 }
 
-nfs() {
+nfs() { side_by_side write_nfs; }
+write_nfs() {
 	head -c 65536 /dev/urandom >file
 	repeat copy_nfs
 }
@@ -106,16 +118,18 @@ sip() {
 		END { for (i = $column; i < calls; i++) print "bad call: " why }' calls
 }
 
-modbus() {
-	python3 - "$guest" "$seconds" <<-'E'
+modbus() { side_by_side write_register; }
+write_register() {
+	python3 -u - "$guest" "$seconds" "${name##*-}" <<-'E'
 		import sys, time
 		from pymodbus.client import ModbusTcpClient
 		device, end, value = ModbusTcpClient(sys.argv[1], timeout=30), time.monotonic() + int(sys.argv[2]), 0
+		register = 1 + int(sys.argv[3])
 		while (began := time.monotonic()) < end:
 		    value = (value + 1) % 65536
-		    device.write_register(1, value)
-		    read = getattr(device.read_holding_registers(1), "registers", None)
-		    print(f"ok {(time.monotonic() - began) * 1000}" if read == [value] else f"bad {read}")
+		    device.write_register(register, value)
+		    read = getattr(device.read_holding_registers(register), "registers", None)
+		    sys.stdout.write(f"ok {(time.monotonic() - began) * 1000}\n" if read == [value] else f"bad {read}\n")
 	E
 }
 

@@ -2,8 +2,11 @@ package services
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"colod/bench/rig"
@@ -12,14 +15,16 @@ import (
 	"colod/coordinator/pair"
 	"colod/internal/lab"
 	"colod/internal/workload/client"
+	"colod/qmp"
 )
 
 // guest is the Debian with all servers, in a lab.
 type guest struct {
 	*lab.Lab
 	disk       string
-	system     string // whose mode it has
-	generation uint64 // in which it became protected last
+	system     string
+	generation uint64                   // in which it became protected last
+	logins     map[string]time.Duration // their time in each warm-up
 }
 
 // bootGuest returns when all servers run, and the guest is protected unless the system is native.
@@ -27,9 +32,12 @@ func bootGuest(t *rig.TB, opt lab.Options, disk, system string) *guest {
 	began := time.Now()
 	opt.Own, opt.Memory = &lab.Own{Image: filepath.Join(disk, "disk.qcow2")}, "768M"
 	opt.Native, opt.Defaults = system == native, system != native
+	if system == epoch || system == adaptive {
+		opt.Mode = system
+	}
 	l, err := vmlab.Up(t, opt)
 	t.Must(err)
-	g := &guest{Lab: l, disk: disk, system: system}
+	g := &guest{Lab: l, disk: disk, system: system, logins: map[string]time.Duration{}}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	ssh := append([]string{"ssh"}, client.SSHArgs(filepath.Join(disk, "id_ed25519"), filepath.Join(disk, "known_hosts"))...)
@@ -46,8 +54,42 @@ func bootGuest(t *rig.TB, opt lab.Options, disk, system string) *guest {
 	return g
 }
 
-func (g *guest) runClients(t *rig.TB, load string, length time.Duration) (outcome, error) {
-	return runClients(t.Context(), g.Lab, filepath.Join(g.disk, "root"), load, length)
+func (g *guest) runClients(t *rig.TB, load string, clients int, length time.Duration) (outcome, error) {
+	return runClients(t.Context(), g.Lab, filepath.Join(g.disk, "root"), load, clients, length)
+}
+
+// warmUp runs a load once, so that the emulator translates the service's code. It returns the time of the clients' logins.
+func (g *guest) warmUp(t *rig.TB, l load, clients int) time.Duration {
+	key, began := fmt.Sprint(l.name, "/", clients), time.Now()
+	if _, isWarm := g.logins[key]; !isWarm {
+		o, err := g.runClients(t, l.name, clients, 2*time.Second)
+		if errors.Is(err, errNoOperation) { // the logins took the whole run, and pgbench then does not print their time
+			o.setup, err = time.Since(began), nil
+		}
+		t.Must(err)
+		g.logins[key] = o.setup
+	}
+	return g.logins[key]
+}
+
+func (g *guest) isBase() bool { return strings.HasPrefix(g.system, base) }
+
+// setPaused pauses or resumes the guest. An idle one would take a quarter of a processor for each copy, because sipp polls.
+func (g *guest) setPaused(t *rig.TB, isPaused bool) {
+	command := "cont"
+	if isPaused {
+		command = "stop"
+	}
+	if g.system != native {
+		st, err := g.Status(t.Context())
+		t.Must(err)
+		t.Must(g.Operate(t.Context(), st.Speaker, "vm", command, st.Pair))
+		return
+	}
+	monitor, err := qmp.Dial(t.Context(), g.NativeMonitor(), nil)
+	t.Must(err)
+	defer monitor.Close()
+	t.Must(monitor.Run(t.Context(), command, nil, nil))
 }
 
 // awaitProtected returns when the pair is protected in a generation after the given one.
@@ -66,19 +108,6 @@ func (g *guest) awaitProtected(t *rig.TB, after uint64) *lab.Status {
 		case <-time.After(100 * time.Millisecond):
 		}
 	}
-}
-
-// changeMode restarts the primary's daemon if it has another mode. The guest keeps running.
-func (g *guest) changeMode(t *rig.TB, mode string) {
-	if g.system == mode {
-		return
-	}
-	g.system = mode
-	st := g.awaitProtected(t, 0)
-	t.Must(g.SetMode(mode))
-	_, err := g.Fault(t.Context(), "restart-colod", st.Speaker)
-	t.Must(err)
-	g.awaitProtected(t, st.Generation)
 }
 
 // findProcessor returns the thread that runs the primary's processor, or the unprotected guest's.

@@ -6,6 +6,7 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -20,6 +21,7 @@ var clients string
 // load is a service with what its clients do. name is also that of a function in clients.sh.
 type load struct {
 	name, title string
+	clients     int // as in the title
 	// paced clients send at a fixed rate, so a better mode shows in their waits and not in their rate.
 	paced bool
 	// datagrams may be lost, as on any network.
@@ -27,17 +29,30 @@ type load struct {
 }
 
 var loads = []load{
-	{name: "https-new", title: "HTTPS, 4 clients, a connection per request"},
-	{name: "https-kept", title: "HTTPS, 4 connections that are kept"},
-	{name: "postgresql", title: "PostgreSQL, 8 writers that share 4 rows"},
-	{name: "postgresql-apart", title: "PostgreSQL, 8 writers of different rows"},
-	{name: "mariadb", title: "MariaDB, 4 readers and writers"},
+	{name: "https-new", title: "HTTPS, 4 clients, a connection per request", clients: 4},
+	{name: "https-kept", title: "HTTPS, 4 connections that are kept", clients: 4},
+	{name: "postgresql", title: "PostgreSQL, 8 writers that share 4 rows", clients: 8},
+	{name: "postgresql-apart", title: "PostgreSQL, 8 writers of different rows", clients: 8},
+	{name: "mariadb", title: "MariaDB, 4 readers and writers", clients: 4},
 	{name: "mqtt", title: "MQTT, QoS 2, 40 messages per second", paced: true},
-	{name: "smb", title: "SMB, writing files of 64 KiB"},
-	{name: "nfs", title: "NFS 3, writing and reading files of 64 KiB"},
+	{name: "smb", title: "SMB, writing files of 64 KiB", clients: 1},
+	{name: "nfs", title: "NFS 3, writing and reading files of 64 KiB", clients: 1},
 	{name: "sip", title: "SIP, 10 calls per second", paced: true, datagrams: true},
-	{name: "modbus", title: "Modbus/TCP, writing and reading a register"},
+	{name: "modbus", title: "Modbus/TCP, writing and reading a register", clients: 1},
 	{name: "wireguard", title: "WireGuard, 10 pings per second", paced: true, datagrams: true},
+}
+
+// listClients returns the numbers of clients that are measured: one and many, unless the load is paced.
+func (l load) listClients() []int {
+	if l.paced {
+		return []int{l.clients}
+	}
+	return []int{1, max(l.clients, 4)}
+}
+
+// countClients returns the usual number of clients of the load with this name.
+func countClients(name string) int {
+	return loads[slices.IndexFunc(loads, func(l load) bool { return l.name == name })].clients
 }
 
 // outcome is what the clients of a load have seen.
@@ -76,11 +91,11 @@ func parseOutcome(text string) (o outcome, err error) {
 }
 
 // runClients runs a load for whole seconds on the lab's client host. root has the clients' files.
-func runClients(ctx context.Context, l *lab.Lab, root, name string, length time.Duration) (outcome, error) {
+func runClients(ctx context.Context, l *lab.Lab, root, name string, count int, length time.Duration) (outcome, error) {
 	ctx, cancel := context.WithTimeout(ctx, length+2*time.Minute)
 	defer cancel()
 	cmd := l.Command(ctx, lab.Client, "chroot", root, "env", "TMPDIR=/tmp", "HOME=/root", "PATH=/usr/sbin:/usr/bin", "bash", "-c", clients, "clients.sh",
-		name, strconv.Itoa(int(length.Seconds())), l.GuestIPv4())
+		name, strconv.Itoa(int(length.Seconds())), l.GuestIPv4(), strconv.Itoa(count))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
 	cmd.WaitDelay = 5 * time.Second

@@ -16,7 +16,7 @@ import (
 var update = flag.Bool("update", false, "write the table of services in docs/sizing.md from the results")
 
 const (
-	resultsDir = "../../results"
+	resultsDir = "../../results/services"
 	manualPage = "../../../docs/sizing.md"
 	tableBegin = "<!-- services: go test ./bench/internal/services -update -->\n"
 	tableEnd   = "<!-- end of services -->\n"
@@ -40,33 +40,37 @@ var remedies = map[string]string{
 // formatTable returns the manual's table of services.
 func formatTable(t *testing.T, res *report.Result) string {
 	var b strings.Builder
-	b.WriteString("| service and clients | divergences per 100 operations | pause | whole checkpoint | ceiling, operations per second | why, and what helps |\n|---|---|---|---|---|---|\n")
+	b.WriteString("| service and clients | divergences per 100 operations | time added to an operation | one client, per second | many clients, per second | why, and what helps |\n|---|---|---|---|---|---|\n")
 	for _, l := range loads {
-		count, ok := res.Find(l.name, "colod", "divergences per 100 operations")
-		if !ok || remedies[l.name] == "" {
-			t.Fatalf("%s has no remedy, or was not measured", l.name)
+		find := func(system, figure string) float64 {
+			f, ok := res.Find(l.name, system, figure)
+			if !ok || remedies[l.name] == "" {
+				t.Fatalf("%s has no remedy, or %s of %s was not measured", l.name, figure, system)
+			}
+			return f.Median
 		}
-		// All are per checkpoint or per operation, so the emulator's speed is in none.
-		pause, _ := res.Find(l.name, "colod", "pause")
-		length, hasCheckpoints := res.Find(l.name, "colod", "length")
-		times, ceiling := "|", "none"
-		if hasCheckpoints {
-			times = fmt.Sprintf("%.0f ms | %.0f ms", pause.Median, length.Median)
+		beside := func(figure string) string {
+			return fmt.Sprintf("%s (%s)", formatNumber(find("colod", figure)), formatNumber(find("unprotected", figure)))
 		}
-		if count.Median >= 0.5 {
-			ceiling = fmt.Sprintf("%.0f", roundToTwoDigits(100/count.Median*1000/length.Median))
+		wait, rates := "wait", "|"
+		if !l.paced {
+			wait, rates = "its wait", beside("one client")+" | "+beside("many clients")
 		}
-		fmt.Fprintf(&b, "| %s | %.0f | %s | %s | %s |\n", l.title, count.Median, times, ceiling, remedies[l.name])
+		alone := find("unprotected", wait)
+		fmt.Fprintf(&b, "| %s | %.0f | %s ms (to %s) | %s | %s |\n", l.title, find("colod", "divergences per 100 operations"),
+			formatNumber(find("colod", wait)-alone), formatNumber(alone), rates, remedies[l.name])
 	}
 	return b.String()
 }
 
-func roundToTwoDigits(x float64) float64 {
-	unit := math.Pow(10, math.Floor(math.Log10(x))-1)
-	return unit * math.Round(x/unit)
+func formatNumber(x float64) string {
+	if math.Abs(x) < 9.95 {
+		return fmt.Sprintf("%.1f", x)
+	}
+	return fmt.Sprintf("%.0f", x)
 }
 
-// TestManualHasTheResults: the table of services in the manual has the figures of the report.
+// TestManualHasTheResults: the table of services in the manual has the stored figures.
 func TestManualHasTheResults(t *testing.T) {
 	results, err := report.Read(resultsDir)
 	must.OK(t, err)

@@ -3,7 +3,6 @@ package services
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -21,14 +20,14 @@ import (
 
 // Benchmark is registered in bench/cmd/bench.
 var Benchmark = rig.Benchmark{
-	Name: "services", What: "Debian's servers with their own clients, in each mode", Peer: "an earlier release and an unprotected guest",
+	Name: "services", What: "Debian's servers with their own clients", Peer: "an unprotected guest",
 	Cases: caseNames, Run: run,
 }
 
 // The systems, by the names that -system takes. The last three are the modes of this version.
 const (
 	native   = "native"
-	base     = "base" // an earlier release in lockstep
+	base     = "base" // an earlier release in lockstep. Further ones of -base have their names after this
 	lockstep = "lockstep"
 	epoch    = "epoch"
 	adaptive = "adaptive"
@@ -55,40 +54,56 @@ func ListLoads(yield func(name, title string) bool) {
 	}
 }
 
-// MeasureLockstep is the report's part: short rounds of all loads in the default mode.
-func MeasureLockstep(ctx context.Context, o rig.Options) ([]*report.Result, error) {
-	o.Case, o.System, o.Each = strings.Join(caseNames()[:len(loads)], ","), lockstep, o.EachOr(6*time.Second, 3*time.Second)
+// MeasureLoads is the report's part: short rounds of all loads.
+func MeasureLoads(ctx context.Context, o rig.Options) ([]*report.Result, error) {
+	o.Case, o.Each = strings.Join(caseNames()[:len(loads)], ","), o.EachOr(5*time.Second, 3*time.Second)
 	return run(ctx, o)
 }
 
-// runner measures one system after the other: two processors carry only one pair.
 type runner struct {
 	rig.Options
-	disk     string // the directory that deploy/test/disk.sh has made
-	baseName string
-	loads    []load
-	sheets   map[string]*report.Sheet // by title
+	loads   []load
+	systems []string                 // that have a guest
+	sheets  map[string]*report.Sheet // by title
 }
 
 func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
-	if o.System != "" && !slices.Contains(systems, o.System) {
-		return nil, fmt.Errorf("no system %q: want one of %v", o.System, systems)
+	chosen, err := chooseSystems(o)
+	if err != nil {
+		return nil, err
 	}
-	r := &runner{Options: o, baseName: base, sheets: map[string]*report.Sheet{}}
+	r := &runner{Options: o, sheets: map[string]*report.Sheet{}}
 	r.loads = slices.DeleteFunc(slices.Clone(loads), func(l load) bool { return !o.Wants(l.name) })
-	err := rig.Run(ctx, "services", o.Log, func(t *rig.TB) {
+	err = rig.Run(ctx, "services", o.Log, func(t *rig.TB) {
 		t.Must(vmlab.Sweep(ctx, o.Log))
-		r.disk = makeDisk(t)
-		opt := lab.Options{Program: vmlab.Program(t)}
-		r.measureSystems(t, opt, native)
-		if r.wants(base) {
-			var program string
-			program, r.baseName = release.Find(t, o.Base)
-			old := opt
-			old.Releases = map[string]string{lab.NodeA: program, lab.NodeB: program}
-			r.measureSystems(t, old, base)
+		disk, program := makeDisk(t), vmlab.Program(t)
+		var guests []*guest
+		boot := func(system string, releases map[string]string) {
+			g := bootGuest(t, lab.Options{Program: program, Releases: releases}, disk, system)
+			g.setPaused(t, true)
+			guests, r.systems = append(guests, g), append(r.systems, system)
 		}
-		r.measureSystems(t, opt, epoch, adaptive, lockstep)
+		for _, system := range chosen {
+			if system != base {
+				boot(system, nil)
+				continue
+			}
+			for i, asked := range strings.Split(o.Base, ",") {
+				old, name := release.Find(t, asked)
+				if i > 0 {
+					system = base + " " + name
+				}
+				boot(system, map[string]string{lab.NodeA: old, lab.NodeB: old})
+			}
+		}
+		r.measureInTurns(t, guests)
+		for _, g := range guests {
+			if g.system != native && r.Wants(takeoverCase) {
+				g.setPaused(t, false)
+				r.measureTakeovers(t, g)
+				t.Must(vmlab.Down(g.Lab))
+			}
+		}
 	})
 	if err != nil {
 		return nil, err
@@ -96,9 +111,24 @@ func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 	return []*report.Result{r.summarize()}, nil
 }
 
-// wants reports whether a system is measured. A quick run has only lockstep, unless another is named.
-func (r *runner) wants(system string) bool {
-	return r.System == system || r.System == "" && (!r.Quick || system == lockstep)
+// chooseSystems returns those of -system, which are separated by commas, or the usual ones.
+func chooseSystems(o rig.Options) ([]string, error) {
+	switch {
+	case o.System != "":
+	case o.Quick:
+		return []string{lockstep}, nil
+	case o.Base != "":
+		return []string{native, base, lockstep}, nil
+	default:
+		return []string{native, lockstep}, nil
+	}
+	chosen := strings.Split(o.System, ",")
+	for _, system := range chosen {
+		if !slices.Contains(systems, system) {
+			return nil, fmt.Errorf("no system %q: want some of %v", system, systems)
+		}
+	}
+	return chosen, nil
 }
 
 // makeDisk returns the directory with the guest's disk. The first run makes it.
@@ -116,41 +146,28 @@ func makeDisk(t *rig.TB) string {
 	return strings.TrimSpace(string(dir))
 }
 
-// rounds lets each of the three modes come first once.
 const rounds = 3
 
-// measureSystems boots one guest for some systems that differ only in their mode. They take turns
-// for each load, because the speed of a shared machine changes within minutes. The order rotates,
-// because the first one finds the guest's caches cold.
-func (r *runner) measureSystems(t *rig.TB, opt lab.Options, group ...string) {
-	group = slices.DeleteFunc(group, func(system string) bool { return !r.wants(system) })
-	if len(group) == 0 {
-		return
-	}
-	boot := group[0]
-	if boot == epoch || boot == adaptive {
-		boot = lockstep // the secondary's daemon keeps this mode, for the takeovers
-	}
-	g := bootGuest(t, opt, r.disk, boot)
+// measureInTurns loads one guest at a time, while the others are paused. They take turns for each load,
+// because the speed of a shared machine changes within minutes. The order rotates with the rounds.
+func (r *runner) measureInTurns(t *rig.TB, guests []*guest) {
 	for round := range r.RoundsOr(rounds, 1) {
 		for _, l := range r.loads {
-			for turn := range group {
-				system := group[(round+turn)%len(group)]
-				g.changeMode(t, system)
-				r.measureLoad(t, g, system, l)
+			for turn := range guests {
+				g := guests[(round+turn)%len(guests)]
+				g.setPaused(t, false)
+				for _, clients := range l.listClients() {
+					if clients == l.clients || !g.isBase() {
+						r.measureLoad(t, g, l, clients)
+					}
+				}
+				g.setPaused(t, true)
 			}
 		}
 		if r.Save != nil {
 			t.Must(r.Save([]*report.Result{r.summarize()}))
 		}
 	}
-	for _, system := range group {
-		if (system == base || system == lockstep) && r.Wants(takeoverCase) {
-			g.changeMode(t, system)
-			r.measureTakeovers(t, g, system)
-		}
-	}
-	t.Must(vmlab.Down(g.Lab))
 }
 
 // Figures of a load.
@@ -167,24 +184,21 @@ const (
 	meanPause   = "mean pause"
 	meanLength  = "mean length of a checkpoint"
 	lostEach    = "lost per operation: paused or without work"
+
+	loneRate = "operations of one client"
+	loneWait = "mean wait of one client"
+	manyRate = "operations of many clients"
 )
 
-// warmUp lets an emulated guest translate the service's code.
-const warmUp = 2 * time.Second
-
-func (r *runner) measureLoad(t *rig.TB, g *guest, system string, l load) {
-	warmed := time.Now()
-	warm, err := g.runClients(t, l.name, warmUp)
-	if errors.Is(err, errNoOperation) { // the logins took the whole run, and pgbench then does not print their time
-		warm.setup, err = time.Since(warmed), nil
-	}
-	t.Must(err)
+func (r *runner) measureLoad(t *rig.TB, g *guest, l load, clients int) {
+	system := g.system
 	// pgbench counts its logins as a part of its time, and in epochs they can take all of it.
-	length := max((r.EachOr(15*time.Second, 4*time.Second) + warm.setup).Truncate(time.Second), time.Second)
+	length := max((r.EachOr(15*time.Second, 4*time.Second) + g.warmUp(t, l, clients)).Truncate(time.Second), time.Second)
 	vCPU, began := g.findProcessor(t), time.Now()
 	var o outcome
 	lost, err := vCPU.measureLoss(func() {
-		o, err = g.runClients(t, l.name, length)
+		var err error
+		o, err = g.runClients(t, l.name, clients, length)
 		t.Must(err)
 	})
 	t.Must(err)
@@ -194,6 +208,15 @@ func (r *runner) measureLoad(t *rig.TB, g *guest, system string, l load) {
 		t.Errorf("%s, %s: %d operations failed, the first: %s", l.name, system, len(o.bad), o.bad[0])
 	}
 	add := r.adder(l.title, system)
+	if !l.paced && clients == 1 {
+		add(loneRate, "/s", "more", n/length.Seconds())
+		add(loneWait, "ms", "less", sum(o.waits)/n)
+	} else if !l.paced {
+		add(manyRate, "/s", "more", n/length.Seconds())
+	}
+	if clients != l.clients {
+		return
+	}
 	add(rate, "/s", "more", n/length.Seconds())
 	add(meanWait, "ms", "less", sum(o.waits)/n)
 	add(medianWait, "ms", "less", report.Median(o.waits))
@@ -221,7 +244,7 @@ func (r *runner) measureLoad(t *rig.TB, g *guest, system string, l load) {
 // adder returns the function that records a system's figures of a case.
 func (r *runner) adder(title, system string) func(figure, unit, better string, value float64) {
 	if r.sheets[title] == nil {
-		r.sheets[title] = report.NewSheet(title, systems...)
+		r.sheets[title] = report.NewSheet(title, r.systems...)
 	}
 	return func(figure, unit, better string, value float64) {
 		r.sheets[title].Add(system, figure, unit, better, value)

@@ -1,14 +1,13 @@
 package services
 
 import (
-	"math"
 	"runtime"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"colod/bench/report"
+	"colod/bench/rig"
 )
 
 func TestEachLoadHasClients(t *testing.T) {
@@ -50,20 +49,12 @@ func TestLossIsTimeWithoutWork(t *testing.T) {
 	}
 }
 
-// TestAdaptiveIsRated: against the mode with the higher rate, or for a paced load against that with the shorter wait.
-func TestAdaptiveIsRated(t *testing.T) {
-	sheet := report.NewSheet("load", systems...)
-	for mode, value := range map[string]float64{lockstep: 10, epoch: 40, adaptive: 20} {
-		sheet.Add(mode, rate, "", "", value)
-		sheet.Add(mode, meanWait, "", "", value+10)
-	}
-	res := &report.Result{Cases: []report.Case{sheet.Case()}}
-	for paced, want := range map[bool]float64{false: 20. / 40, true: 20. / 30} {
-		if got, ok := rateAdaptive(res, load{title: "load", paced: paced}); !ok || math.Abs(got-want) > 1e-9 {
-			t.Errorf("paced %t: %v, want %v", paced, got, want)
+func TestChooseSystems(t *testing.T) {
+	for want, o := range map[string]rig.Options{
+		"native lockstep": {}, "native base lockstep": {Base: "bbf56c3f"}, "lockstep": {Quick: true}, "epoch native": {System: "epoch,native", Quick: true}, "": {System: "base,qemu"},
+	} {
+		if got, err := chooseSystems(o); strings.Join(got, " ") != want || (err != nil) != (want == "") {
+			t.Errorf("%+v: %v, %v; want %q", o, got, err, want)
 		}
-	}
-	if _, ok := rateAdaptive(res, load{title: "another"}); ok {
-		t.Error("a load that was not measured is rated")
 	}
 }

@@ -22,26 +22,26 @@ const (
 )
 
 // measureTakeovers kills the primary's VM under clients.
-func (r *runner) measureTakeovers(t *rig.TB, g *guest, system string) {
+func (r *runner) measureTakeovers(t *rig.TB, g *guest) {
 	for range r.RoundsOr(callsTakeovers, 1) {
-		r.measureTakeover(t, g, system, callsTitle, "sip", "postgresql")
+		r.measureTakeover(t, g, callsTitle, "sip", "postgresql")
 	}
-	if system == base {
+	if g.isBase() {
 		return
 	}
-	if bad := r.measureTakeover(t, g, system, streamsTitle, "https-kept", "postgresql", "mariadb", "mqtt", "smb", "nfs", "modbus"); len(bad) > 0 {
+	if bad := r.measureTakeover(t, g, streamsTitle, "https-kept", "postgresql", "mariadb", "mqtt", "smb", "nfs", "modbus"); len(bad) > 0 {
 		t.Errorf("%d operations over TCP failed in a takeover, the first: %s", len(bad), bad[0])
 	}
 }
 
 // measureTakeover returns why operations have failed.
-func (r *runner) measureTakeover(t *rig.TB, g *guest, system, title string, names ...string) (bad []string) {
-	st := g.awaitProtected(t, 0)
+func (r *runner) measureTakeover(t *rig.TB, g *guest, title string, names ...string) (bad []string) {
+	system, st := g.system, g.awaitProtected(t, 0)
 	outcomes, errs := make([]outcome, len(names)), make([]error, len(names))
 	var running sync.WaitGroup
 	defer running.Wait()
 	for i, name := range names {
-		running.Go(func() { outcomes[i], errs[i] = g.runClients(t, name, takeoverLength) })
+		running.Go(func() { outcomes[i], errs[i] = g.runClients(t, name, countClients(name), takeoverLength) })
 	}
 	time.Sleep(lossAfter)
 	lost := time.Now()
