@@ -25,7 +25,6 @@ type channel struct {
 	relay        bool
 	secure, copy bool
 	pages        int  // differences to so many of them
-	ahead        bool // what changes is sent between checkpoints, too
 	tcp          bool // QEMU's own
 	several      int  // so many channels for memory (multifd); 0: all goes over one
 }
@@ -39,7 +38,6 @@ const (
 	secured = "colod, TLS"
 
 	differences = "colod, differences"
-	sentAhead   = "colod, pages ahead"
 )
 
 // channels in the order of the report; the first is the reference.
@@ -237,11 +235,6 @@ func (p *protection) join(t *rig.TB, ctx context.Context, in, out string) {
 	rs, err := relay.NewSecondary(ctx, b, in, opt)
 	t.Must(err)
 	p.relays = append(p.relays, rs)
-	if p.ch.ahead {
-		opt.Memory, err = p.h.primary.RAM(ctx)
-		t.Must(err)
-		opt.ReadsAhead = func() bool { return true }
-	}
 	opt.OnCheckpoint = func(c relay.Checkpoint) {
 		select {
 		case p.records <- c:

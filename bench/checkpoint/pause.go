@@ -9,9 +9,9 @@ import (
 	"colod/bench/rig"
 )
 
-// Pause measures what it gives to send pages ahead, and how much of the pause is QEMU's own.
+// Pause measures how much of the pause is QEMU's own.
 var Pause = rig.Benchmark{
-	Name: "pause", What: "stop time at 1 Gbit/s with pages sent ahead", Peer: "QEMU without a wire",
+	Name: "pause", What: "stop time at 1 Gbit/s", Peer: "QEMU without a wire",
 	Cases: func() []string { return caseNames(paused()) },
 	Run:   runPause,
 }
@@ -24,17 +24,17 @@ func paused() []busyCase {
 }
 
 func runPause(ctx context.Context, o rig.Options) ([]*report.Result, error) {
-	res := &report.Result{Name: "pause", Title: "Pauses with pages sent ahead", Rounds: o.RoundsOr(3, 1), How: howPause, Limits: limits}
-	channels := []channel{{name: ownUnix}, {name: differences, relay: true, pages: 64 << 10}, {name: sentAhead, relay: true, pages: 64 << 10, ahead: true}}
+	res := &report.Result{Name: "pause", Title: "Pauses at 1 Gbit/s", Rounds: o.RoundsOr(3, 1), How: howPause, Limits: limits}
+	channels := []channel{{name: ownUnix}, {name: differences, relay: true, pages: 64 << 10}}
 	err := underLoads(ctx, o, res, paused(), channels, false, func(c busyCase) {
-		f, _ := res.Find(c.title(), sentAhead, stopMedian)
-		res.AtMost(fmt.Sprintf("stop time, %s, %s", c.title(), sentAhead), wantedPause[c.work.Name], f.Median, "ms")
+		f, _ := res.Find(c.title(), differences, stopMedian)
+		res.AtMost(fmt.Sprintf("stop time, %s, %s", c.title(), differences), wantedPause[c.work.Name], f.Median, "ms")
 	})
 	return []*report.Result{res}, err
 }
 
 var howPause = []string{
-	"The guests and the wire are those of *Checkpoints of a busy guest*. *" + sentAhead + "* is an option of the relay that the daemon does not use. *" + ownUnix + "* uses neither colod nor the wire. " +
+	"The guests and the wire are those of *Checkpoints of a busy guest*. *" + ownUnix + "* uses neither colod nor the wire. " +
 		"It is the floor: the time in which one QEMU writes the changed memory, and the other one reads and loads it.",
-	"*On the wire* includes what was sent ahead. The relays run in the benchmark's process, without the priority that colod has over virtual CPUs.",
+	"The relays run in the benchmark's process, without the priority that colod has over virtual CPUs.",
 }

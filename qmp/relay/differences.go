@@ -33,9 +33,6 @@ func (r *Relay) encode(to, from net.Conn) error {
 	}
 	defer s.e.Close()
 	defer s.sending.Close()
-	if m := r.opt.Memory; m != nil && r.opt.ReadsAhead != nil && r.opt.ReadsAhead() {
-		s.ahead.memory = differ.NewMemory(m.Name(), m)
-	}
 	if r.answers != nil {
 		s.rounds = rounds{offerer: differ.NewOfferer(s.e, r.opt.Memory.Name(), *r.opt.Key), direct: directLeast}
 		s.rounds.overlap = differ.NewRounds(s.rounds.offerer)
@@ -68,7 +65,6 @@ type sender struct {
 	pages    room
 	began    time.Time
 	first    firstCopy
-	ahead    foresight
 	rounds   rounds
 	backlog  backlog
 	choice   choice
@@ -80,9 +76,6 @@ type sender struct {
 // decide sets how the next piece is sent.
 func (s *sender) decide() {
 	t := s.track.transfer()
-	if t.ready && s.ahead.memory != nil {
-		s.e.Watch()
-	}
 	switch m := s.opt.manners; {
 	case m != nil:
 		s.choice.now = m[t.n%uint64(len(m))]
@@ -134,7 +127,7 @@ func (s *sender) piece() error {
 	if s.rounds.isFinding() && !plain && !s.rounds.offerer.InMemory() {
 		room = room[:openingSize]
 	}
-	n, err := s.await(room)
+	n, err := s.from.Read(room)
 	if n == 0 {
 		return err
 	}
@@ -142,9 +135,8 @@ func (s *sender) piece() error {
 	if earlyErr != nil {
 		return earlyErr
 	}
-	b, now := s.buf[:differ.BlockHead+n], time.Now()
-	s.ahead.heard(now)
-	s.countForward(n, now)
+	b := s.buf[:differ.BlockHead+n]
+	s.countForward(n, time.Now())
 	s.track.countZeros(b[differ.BlockHead:])
 	if err := s.sendPiece(b, plain); err != nil {
 		return err

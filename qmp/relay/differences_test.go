@@ -4,10 +4,16 @@ import (
 	"bytes"
 	"encoding/binary"
 	"math/rand/v2"
+	"net"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"colod/internal/checkpoint/differ"
+	"colod/internal/test/conntest"
+	"colod/internal/test/must"
 )
 
 // memory is what QEMU sends of a guest with so many pages of noise, of each of which one byte changes every time.
@@ -168,48 +174,35 @@ func TestOldRelayGetsItAll(t *testing.T) {
 	}
 }
 
-// ram is the memory as the relay reads it while the guest runs.
-type ram struct{ m *memory }
-
-func (r ram) Name() string { return "pc.ram" }
-func (r ram) Close() error { return nil }
-func (r ram) ReadAt(b []byte, off int64) (int, error) {
-	r.m.mu.Lock()
-	defer r.m.mu.Unlock()
-	for i := range len(b) >> 12 {
-		copy(b[i<<12:], r.m.pages[int(off>>12)+i][:])
-	}
-	return len(b), nil
-}
-
-// TestPagesAhead: what a guest changes between two checkpoints is on the other node before the next one begins, and the guest there notices
-// nothing of it.
+// TestPagesAhead: an earlier release sends pages between two checkpoints. QEMU gets nothing of them,
+// and the next checkpoint builds on them.
 func TestPagesAhead(t *testing.T) {
-	both(t, func(t *testing.T, encrypt bool) {
-		m := memory{pages: make([][4096]byte, 100)}
-		x := newChainWith(t, encrypt, Options{Pages: 1000, Memory: ram{&m}, ReadsAhead: func() bool { return true }})
-		x.carry(t, m.state())
-		x.say(t, msgReady)
-		for i := range 4 {
-			if i > 0 {
-				was := x.rp.Stats().Wire
-				m.fill()
-				for end := time.Now().Add(time.Minute); x.rp.Stats().Wire-was < 100*4096; time.Sleep(time.Millisecond) {
-					if time.Now().After(end) {
-						t.Fatalf("%d bytes were sent ahead", x.rp.Stats().Wire-was)
-					}
-				}
-			}
-			was := x.rp.Stats().Wire
-			x.carry(t, word(1)) // the request
-			x.say(t, msgReply)
-			x.carry(t, m.state())
-			x.say(t, msgReceived)
-			x.say(t, msgLoaded)
-			if n := x.rp.Stats().Wire - was; i > 0 && n > 20_000 {
-				t.Errorf("checkpoint %d: %d bytes in the pause", i, n)
-			}
-			<-x.records
-		}
-	})
+	wire, other := conntest.Loopback(t)
+	sock := filepath.Join(socketDir(t), "s.sock")
+	l, err := net.Listen("unix", sock)
+	must.OK(t, err)
+	defer l.Close()
+	r, err := NewSecondary(t.Context(), other, sock, Options{})
+	must.OK(t, err)
+	defer r.Cut()
+	qemu, err := l.Accept()
+	must.OK(t, err)
+	defer qemu.Close()
+	must.OK(t, qemu.SetDeadline(time.Now().Add(30*time.Second)))
+
+	m, e := memory{pages: make([][4096]byte, 4)}, differ.NewEncoder(4)
+	defer e.Close()
+	first := m.state()
+	send(t, wire, e.Encode(differ.Header(4), first))
+	expect(t, qemu, first)
+	m.fill()
+	ahead := e.Encode(nil, m.state())
+	ahead[0] |= 1 << 5 // bit 29 of the length
+	next := m.state()
+	coded := e.Encode(nil, next)
+	if len(coded) > 4096 {
+		t.Fatalf("%d bytes do not build on the pages before", len(coded))
+	}
+	send(t, wire, append(ahead, coded...))
+	expect(t, qemu, next)
 }

@@ -99,9 +99,7 @@ func (l *roundLink) Read(room []byte) (n int, more bool) {
 	if !errors.Is(err, os.ErrDeadlineExceeded) {
 		l.readErr = err
 	}
-	now := time.Now()
-	l.ahead.heard(now)
-	l.countForward(n, now)
+	l.countForward(n, time.Now())
 	l.track.countZeros(room[:n])
 	return n, err == nil
 }
@@ -144,13 +142,11 @@ func (s *sender) awaitAnswer(answers <-chan differ.Answer) (differ.Answer, error
 
 // judge sets how early the next round begins.
 func (r *rounds) judge(offered, found int) {
-	much := found >= max(foundLeast, offered/foundPart)
-	if much {
+	if found >= max(foundLeast, offered/foundPart) {
 		r.direct = 0
 	} else {
 		r.direct = min(max(2*r.direct, directLeast), directMost)
 	}
-	r.offerer.LeaveToRounds(much)
 }
 
 // answerOffers is the secondary's part of a round.

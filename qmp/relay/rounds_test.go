@@ -48,7 +48,7 @@ func (m twinMemory) Gather(dst []byte, offsets []int64) error {
 func newRoundChain(t *testing.T, encrypt bool, m *memory, secondary Options) *chain {
 	x := newChainOf(t, encrypt, Options{
 		Pages: 16, Key: &differ.DigestKey{1}, Memory: twinMemory{memory: m}, manners: []manner{coded},
-		ReadsAhead: func() bool { return false }, ReadsOffers: func() bool { return secondary.Key != nil },
+		ReadsOffers: func() bool { return secondary.Key != nil },
 	}, secondary)
 	x.carry(t, m.state())
 	x.say(t, msgReady)
@@ -121,7 +121,7 @@ func TestFirstCopyWaitsForTheSecondary(t *testing.T) {
 	key := &differ.DigestKey{1}
 	x := newChainOf(t, false, Options{
 		Pages: 16, Key: key, Memory: twinMemory{memory: &memory{}}, manners: []manner{coded},
-		ReadsAhead: func() bool { return false }, ReadsOffers: func() bool { return true },
+		ReadsOffers: func() bool { return true },
 	}, Options{Key: key})
 	stream := bytes.Repeat([]byte{0xcc}, 32<<20)
 	go x.prim.Write(stream) // a failure shows at the other end
@@ -204,7 +204,7 @@ func TestDigestsReturnInSmallCheckpoints(t *testing.T) {
 	observed := &observedMemory{twinMemory: twinMemory{memory: m}}
 	x := newChainOf(t, false, Options{
 		Pages: 16, Key: key, Memory: observed, manners: []manner{coded},
-		ReadsAhead: func() bool { return false }, ReadsOffers: func() bool { return true },
+		ReadsOffers: func() bool { return true },
 	}, Options{Key: key, CopyMemory: twinMemory{memory: copied}})
 	x.carry(t, m.state())
 	x.say(t, msgReady)

@@ -69,9 +69,6 @@ type Encoder struct {
 	empty bool // the other side has to be told that the store is
 	small []byte
 	held  [pageSize]byte // the page under way, when the store it was in is released
-
-	watched       watched
-	leaveReplaced bool // see Offerer.LeaveToRounds
 }
 
 // NewEncoder returns an Encoder whose store has at most so many pages.
@@ -94,8 +91,6 @@ func (e *Encoder) Bound(pages int) {
 	}
 	e.dir = newDirectory(pages)
 	e.pages.release()
-	e.watched.places, e.watched.next, e.watched.stay = nil, 0, 0
-	clear(e.watched.quiet)
 }
 
 // Close gives the store's memory back. The Encoder must not be used any more.
@@ -148,7 +143,6 @@ func (e *Encoder) encode(dst, b []byte, found []reference) []byte {
 				e.lost = false
 				n, fresh := e.dir.find(key{e.p.block, e.p.addr})
 				e.page, e.off, e.fresh = e.pages.page(n, e.most), 0, fresh
-				e.watched.add(n)
 				dst = command(dst, cmdPage, n)
 			}
 			if e.lost {

@@ -255,9 +255,10 @@ func TestAnyStreamArrives(t *testing.T) {
 			mixed(rt, e, d, g.out[:n], pieces, ways)
 			g.out = g.out[n:]
 			if rapid.Bool().Draw(rt, "ahead") {
-				e.Watch()
-				g.pages[g.rng.IntN(40)][g.rng.IntN(pageSize)]++
-				sendAhead(rt, e, d, g, 1+g.rng.IntN(20))
+				for page := range g.pages {
+					g.pages[page][g.rng.IntN(pageSize)]++
+					sendAhead(rt, e, d, g, page)
+				}
 			}
 			e.Bound(rapid.IntRange(1, size).Draw(rt, "bound"))
 		}
@@ -296,7 +297,6 @@ func FuzzStream(f *testing.F) {
 	f.Add(g.out, uint16(1000), uint8(5))
 	f.Fuzz(func(t *testing.T, b []byte, piece uint16, ways uint8) {
 		e, d := ends(t, 3)
-		e.Watch()
 		for _, part := range [][]byte{b[:len(b)/2], b[len(b)/2:]} {
 			mixed(t, e, d, part, []int{int(piece)}, []int{int(ways) % 3, int(ways) / 3 % 3, int(ways) / 9 % 3})
 			sendAhead(t, e, d, newGuest(uint64(ways), 3), 2)

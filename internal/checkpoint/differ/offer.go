@@ -269,7 +269,3 @@ func (o *Offerer) encodeHeld(dst []byte, limit int) []byte {
 	o.sent = end
 	return dst
 }
-
-// LeaveToRounds says whether pages that the guest has replaced are left to rounds. Otherwise the
-// Encoder sends them ahead, which wastes the network if the other side has them already.
-func (o *Offerer) LeaveToRounds(leave bool) { o.encoder.leaveReplaced = leave }

@@ -58,8 +58,8 @@ func NewFinder(d *Decoder, memory Gatherer, key DigestKey) *Finder {
 	return differ.NewFinder(d, memory, key)
 }
 
-// NewMemory is the memory that QEMU's stream calls name.
-func NewMemory(name string, from io.ReaderAt) *Memory { return differ.NewMemory(name, from) }
+// NewMemory returns a Memory for Encoder.Ahead, which sends nothing.
+func NewMemory(string, io.ReaderAt) *Memory { return new(Memory) }
 
 // Header is how a stream with a store of so many pages begins.
 func Header(pages int) []byte { return differ.Header(pages) }
