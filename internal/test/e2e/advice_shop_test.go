@@ -44,7 +44,7 @@ func (c *customers) logIn() {
 }
 
 func (c *customers) order() {
-	session := c.sessions[len(c.orders)%len(c.sessions)]
+	session := c.sessions[len(c.orders)%enoughReports] // from before the tolerances, so that a lost login hides no lost order
 	resp, body := c.ask(http.MethodPost, "/orders", session)
 	var confirmed map[string]string
 	if err := json.Unmarshal(body, &confirmed); err != nil || resp.StatusCode != http.StatusCreated {
@@ -115,6 +115,7 @@ func followAdviceInShop(t *testing.T) {
 	// Each has its own takeover, because the checkpoint for an order would save the logins before it too.
 	for _, work := range []func(){c.logIn, c.order} {
 		st := a.protected()
+		must.OK(t, a.Checkpoint(t.Context())) // so that no timer brings one before the kill
 		for range 5 {
 			work()
 		}
