@@ -119,6 +119,10 @@ func followAdviceInShop(t *testing.T) {
 		for range 5 {
 			work()
 		}
+		// A stray checkpoint before the kill would repair what a harmful rule hides.
+		if n := status(t, a.Lab).Divergences.Count - st.Divergences.Count; n < 2 {
+			t.Errorf("five values that the shop keeps have caused only %d divergences", n)
+		}
 		fault(t, a.Lab, lab.KillVM, st.Speaker)
 		c.client.CloseIdleConnections()
 		if lost := c.findLost(); len(lost) > 0 {
