@@ -57,7 +57,7 @@ func (l *Lab) startNative(ctx context.Context) error {
 		"-m", l.state.Memory, "-smp", fmt.Sprint(l.state.SMP),
 		"-serial", "file:" + filepath.Join(dir, "console.log"),
 		"-netdev", "tap,id=net0,ifname=vm0,script=no,downscript=no,vhost=off",
-		"-qmp", "unix:" + l.NativeMonitor() + ",server=on,wait=off"}
+		"-qmp", "unix:" + filepath.Join(dir, "qmp.sock") + ",server=on,wait=off"}
 	nic := "virtio-net-pci"
 	if o := l.state.Own; o != nil && o.Old {
 		nic = "e1000e"
@@ -122,6 +122,3 @@ func startIn(ns string, args []string, log string) (int, error) {
 	}
 	return cmd.Process.Pid, nil
 }
-
-// NativeMonitor is the QMP socket of the unprotected guest.
-func (l *Lab) NativeMonitor() string { return filepath.Join(l.nodeDir(NodeA), "qmp.sock") }

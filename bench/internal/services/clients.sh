@@ -94,7 +94,9 @@ smb() { side_by_side write_smb; }
 write_smb() {
 	head -c 65536 /dev/urandom >file
 	coproc share { exec stdbuf -oL smbclient "//$guest/files" --user bench%bench 2>&1; }
-	put_smb 0 || echo "bad login"
+	# The first run makes the files. A new one costs two checkpoints, so their share would depend on the machine's speed.
+	name=smb-${name##*-}
+	ask_smb "get $name-15 back" || for i in {0..15}; do put_smb "$i" || echo "bad login"; done
 	repeat put_smb
 	{ ask_smb "get $name-1 back" && cmp -s file back; } || echo "bad content"
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,7 +17,6 @@ import (
 	"colod/coordinator/pair"
 	"colod/internal/lab"
 	"colod/internal/workload/client"
-	"colod/qmp"
 )
 
 // guest is the Debian with all servers, in a lab.
@@ -25,6 +26,9 @@ type guest struct {
 	system     string
 	generation uint64                   // in which it became protected last
 	logins     map[string]time.Duration // their time in each warm-up
+
+	signals       io.Writer // see openSwitch
+	confirmations io.Reader
 }
 
 // bootGuest returns when all servers run, and the guest is protected unless the system is native.
@@ -40,10 +44,9 @@ func bootGuest(t *rig.TB, opt lab.Options, disk, system string) *guest {
 	g := &guest{Lab: l, disk: disk, system: system, logins: map[string]time.Duration{}}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
-	ssh := append([]string{"ssh"}, client.SSHArgs(filepath.Join(disk, "id_ed25519"), filepath.Join(disk, "known_hosts"))...)
 	// A login before the end of the boot waits for it. The units' processes then still have to open their ports.
 	const booted = `systemctl is-system-running --wait || systemctl --failed; until ss -Hlnt sport 502 | grep -q .; do sleep 0.5; done`
-	out, err := l.Command(ctx, lab.Client, append(ssh, "root@"+l.GuestIPv4(), booted)...).CombinedOutput()
+	out, err := g.makeLogin(ctx, booted).CombinedOutput()
 	if err != nil {
 		t.Fatalf("wait for the guest's servers: %v: %s", err, out)
 	}
@@ -74,22 +77,34 @@ func (g *guest) warmUp(t *rig.TB, l load, clients int) time.Duration {
 
 func (g *guest) isBase() bool { return strings.HasPrefix(g.system, base) }
 
-// setPaused pauses or resumes the guest. An idle one would take a quarter of a processor for each copy, because sipp polls.
-func (g *guest) setPaused(t *rig.TB, isPaused bool) {
-	command := "cont"
-	if isPaused {
-		command = "stop"
-	}
-	if g.system != native {
-		st, err := g.Status(t.Context())
-		t.Must(err)
-		t.Must(g.Operate(t.Context(), st.Speaker, "vm", command, st.Pair))
-		return
-	}
-	monitor, err := qmp.Dial(t.Context(), g.NativeMonitor(), nil)
+// openSwitch logs in for setIdle, because a login for each turn would take seconds.
+func (g *guest) openSwitch(t *rig.TB) {
+	const script = `sipp=$(pidof sipp); while read -r signal; do kill -s "$signal" "$sipp" || exit; echo; done`
+	cmd := g.makeLogin(t.Context(), script)
+	var err error
+	g.signals, err = cmd.StdinPipe()
 	t.Must(err)
-	defer monitor.Close()
-	t.Must(monitor.Run(t.Context(), command, nil, nil))
+	g.confirmations, err = cmd.StdoutPipe()
+	t.Must(err)
+	t.Must(cmd.Start())
+	t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() }) // the lab may have ended it
+}
+
+// setIdle stops or continues sipp, whose polling takes a quarter of a processor in each copy.
+func (g *guest) setIdle(t *rig.TB, isIdle bool) {
+	signal := "CONT"
+	if isIdle {
+		signal = "STOP"
+	}
+	_, err := fmt.Fprintln(g.signals, signal)
+	t.Must(err)
+	_, err = g.confirmations.Read(make([]byte, 1))
+	t.Must(err)
+}
+
+func (g *guest) makeLogin(ctx context.Context, script string) *exec.Cmd {
+	args := client.SSHArgs(filepath.Join(g.disk, "id_ed25519"), filepath.Join(g.disk, "known_hosts"))
+	return g.Command(ctx, lab.Client, slices.Concat([]string{"ssh"}, args, []string{"root@" + g.GuestIPv4(), script})...)
 }
 
 // awaitProtected returns when the pair is protected in a generation after the given one.

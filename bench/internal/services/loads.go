@@ -35,7 +35,7 @@ var loads = []load{
 	{name: "postgresql-apart", title: "PostgreSQL, 8 writers of different rows", clients: 8},
 	{name: "mariadb", title: "MariaDB, 4 readers and writers", clients: 4},
 	{name: "mqtt", title: "MQTT, QoS 2, 40 messages per second", paced: true},
-	{name: "smb", title: "SMB, writing files of 64 KiB", clients: 1},
+	{name: "smb", title: "SMB, overwriting files of 64 KiB", clients: 1},
 	{name: "nfs", title: "NFS 3, writing and reading files of 64 KiB", clients: 1},
 	{name: "sip", title: "SIP, 10 calls per second", paced: true, datagrams: true},
 	{name: "modbus", title: "Modbus/TCP, writing and reading a register", clients: 1},

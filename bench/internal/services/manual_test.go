@@ -30,7 +30,7 @@ var remedies = map[string]string{
 	"postgresql-apart": "The copies schedule the clients differently. Fewer clients at once make that rarer",
 	"mariadb":          "Readers see writes in another order. Fewer clients at once make that rarer",
 	"mqtt":             "The broker sends messages in another order. Fewer publishers at once make that rarer",
-	"smb":              "Responses hold the file's times. Write fewer, larger files",
+	"smb":              "Responses hold the file's times, and each new file costs two more. Write fewer, larger files",
 	"nfs":              "Responses hold the file's times. Write fewer, larger files",
 	"sip":              "Nothing is needed",
 	"modbus":           "Nothing is needed",

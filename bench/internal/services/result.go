@@ -17,7 +17,7 @@ func (r *runner) summarize() *report.Result {
 		},
 		Limits: []string{
 			"Both hosts, etcd and the clients share one machine, so a protected guest has fewer processors than on real hosts. " +
-				"Each system has a VM of its own. They take turns for each load, in another order in each round, and the others are paused meanwhile.",
+				"Each system has a VM of its own. They take turns for each load, in another order in each round, and the others are idle meanwhile.",
 		},
 	}
 	titles := []string{}

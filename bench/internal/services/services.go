@@ -80,7 +80,8 @@ func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 		var guests []*guest
 		boot := func(system string, releases map[string]string) {
 			g := bootGuest(t, lab.Options{Program: program, Releases: releases}, disk, system)
-			g.setPaused(t, true)
+			g.openSwitch(t)
+			g.setIdle(t, true)
 			guests, r.systems = append(guests, g), append(r.systems, system)
 		}
 		for _, system := range chosen {
@@ -99,7 +100,7 @@ func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 		r.measureInTurns(t, guests)
 		for _, g := range guests {
 			if g.system != native && r.Wants(takeoverCase) {
-				g.setPaused(t, false)
+				g.setIdle(t, false)
 				r.measureTakeovers(t, g)
 				t.Must(vmlab.Down(g.Lab))
 			}
@@ -148,20 +149,20 @@ func makeDisk(t *rig.TB) string {
 
 const rounds = 3
 
-// measureInTurns loads one guest at a time, while the others are paused. They take turns for each load,
+// measureInTurns loads one guest at a time, while the others are idle. They take turns for each load,
 // because the speed of a shared machine changes within minutes. The order rotates with the rounds.
 func (r *runner) measureInTurns(t *rig.TB, guests []*guest) {
 	for round := range r.RoundsOr(rounds, 1) {
 		for _, l := range r.loads {
 			for turn := range guests {
 				g := guests[(round+turn)%len(guests)]
-				g.setPaused(t, false)
+				g.setIdle(t, false)
 				for _, clients := range l.listClients() {
 					if clients == l.clients || !g.isBase() {
 						r.measureLoad(t, g, l, clients)
 					}
 				}
-				g.setPaused(t, true)
+				g.setIdle(t, true)
 			}
 		}
 		if r.Save != nil {
