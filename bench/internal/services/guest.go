@@ -77,10 +77,12 @@ func (g *guest) warmUp(t *rig.TB, l load, clients int) time.Duration {
 
 func (g *guest) isBase() bool { return strings.HasPrefix(g.system, base) }
 
-// openSwitch logs in for setIdle, because a login for each turn would take seconds.
+// openSwitch logs in for setIdle, because a login for each turn would take seconds. It starts sipp
+// again without its watchdog, which ends it when it has been stopped ten times.
 func (g *guest) openSwitch(t *rig.TB) {
-	const script = `sipp=$(pidof sipp); while read -r signal; do kill -s "$signal" "$sipp" || exit; echo; done`
-	cmd := g.makeLogin(t.Context(), script)
+	cmd := g.makeLogin(t.Context(), `systemctl stop sip; sipp -sn uas -nostdin -i `+g.GuestIPv4()+` -p 5060 -watchdog_interval 0 >/dev/null 2>&1 &
+		until ss -Hlnu sport 5060 | grep -q .; do kill -0 $! || exit; sleep 0.2; done
+		while read -r signal; do kill -s "$signal" $! || exit; echo; done`)
 	var err error
 	g.signals, err = cmd.StdinPipe()
 	t.Must(err)
@@ -97,9 +99,12 @@ func (g *guest) setIdle(t *rig.TB, isIdle bool) {
 		signal = "STOP"
 	}
 	_, err := fmt.Fprintln(g.signals, signal)
-	t.Must(err)
-	_, err = g.confirmations.Read(make([]byte, 1))
-	t.Must(err)
+	if err == nil {
+		_, err = g.confirmations.Read(make([]byte, 1))
+	}
+	if err != nil {
+		t.Fatalf("%s: sipp or the login that signals it has ended: %v", g.system, err)
+	}
 }
 
 func (g *guest) makeLogin(ctx context.Context, script string) *exec.Cmd {
