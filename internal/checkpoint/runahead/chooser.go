@@ -5,7 +5,7 @@ package runahead
 
 const (
 	// Level clocks must let so many more answers agree between two differences: as a factor, and as a number.
-	levelFactor, levelAnswers = 1.25, 0.5
+	levelFactor, levelAnswers = 1.5, 0.5
 	// The other way is tried after firstTrial checkpoints, and then ever more rarely.
 	firstTrial, lastTrial = 2, 16
 	// weight is that of the newest epoch in a mean.

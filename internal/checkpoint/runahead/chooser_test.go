@@ -7,7 +7,7 @@ import (
 
 // TestChooser plays loads in which an answer differs with one chance after each kind of checkpoint.
 func TestChooser(t *testing.T) {
-	const epochs = 400
+	const epochs = 4000
 	random := rand.New(rand.NewPCG(1, 1))
 	var c Chooser // each load follows the one before
 	for _, load := range []struct {
@@ -19,6 +19,7 @@ func TestChooser(t *testing.T) {
 		{"all answers differ", 0, 1, 1, 0, 10},
 		{"file times", 4, 0.97, 0.3, 80, 100},
 		{"random numbers", 4, 1, 1, 0, 15},
+		{"handshakes that overlap by chance", 1, 0.2, 0.2, 0, 22},
 		{"only file times", 0, 0.97, 0.2, 60, 100},
 	} {
 		levels := 0
