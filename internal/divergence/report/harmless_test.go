@@ -7,7 +7,6 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -40,7 +39,7 @@ func writeViews(t *testing.T, r *Report) string {
 	must.OK(t, json.NewEncoder(out).Encode(s))
 	for _, b := range [][]byte{shown.Bytes.Primary, shown.Bytes.Secondary} { // a reader may unpack them
 		if encoding, body := openResponse(b); body != nil {
-			_, _ = io.WriteString(out, string(unpack(encoding, body, maxUnpacked)))
+			out.Write(unpack(encoding, body, maxUnpacked))
 		}
 	}
 	return out.String()
