@@ -138,7 +138,7 @@ write_register() {
 # The tunnel ends with the lab.
 wireguard() {
 	if ! ip link show tunnel >/dev/null 2>&1; then
-		rm -f /var/run/wireguard/tunnel.sock
+		mount -t tmpfs tmpfs /run || exit 1 # the clients of all labs share their files, and each tunnel needs its own socket
 		setsid --fork wireguard-go --foreground tunnel >/dev/null 2>&1 </dev/null # its own way to the background needs /proc
 		timeout 10 bash -c 'until wg setconf tunnel /etc/wireguard/client.conf 2>/dev/null; do sleep 0.1; done' || exit 1
 		ip address add 203.0.113.1/24 dev tunnel
