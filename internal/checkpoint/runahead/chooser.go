@@ -9,7 +9,7 @@ const (
 	// The other way is tried after firstTrial checkpoints, and then ever more rarely.
 	firstTrial, lastTrial = 2, 16
 	// weight is that of the newest epoch in a mean.
-	weight = 0.25
+	weight = 0.125
 )
 
 // Chooser finds out whether level clocks save checkpoints. It is pure, and its zero value is ready.

@@ -17,9 +17,9 @@ func TestChooser(t *testing.T) {
 		least, most  int     // percent of level checkpoints
 	}{
 		{"all answers differ", 0, 1, 1, 0, 10},
-		{"file times", 4, 0.97, 0.3, 80, 100},
+		{"file times", 4, 0.97, 0.3, 88, 100},
 		{"random numbers", 4, 1, 1, 0, 15},
-		{"handshakes that overlap by chance", 1, 0.2, 0.2, 0, 22},
+		{"handshakes that overlap by chance", 1, 0.2, 0.2, 0, 15},
 		{"only file times", 0, 0.97, 0.2, 60, 100},
 	} {
 		levels := 0
