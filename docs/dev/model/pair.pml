@@ -1,7 +1,7 @@
 /*
  * The pair protocol of colod: two nodes, one arbiter, any faults up to a number.
  *
- * README.md beside this file says which step is which function of the Go code, what is left out, and what was found.
+ * README.md beside this file says what it shows, and what is left out.
  * check.sh runs it. Macros that select what is checked:
  *
  *   F=n           number of faults (default 2); what counts as one is in the process faults

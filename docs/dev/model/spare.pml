@@ -3,7 +3,7 @@
  *
  * pair.pml has the steps of a checkpoint, the messages and the data paths of two nodes. Here those are left out, and in
  * return nothing is bounded but the number of nodes: any number of faults, generations, synchronisations and writes that
- * are late. README.md beside this file says how that can be finite, what is left out, and what was found. After
+ * are late. README.md beside this file says how that can be finite, and what is left out. After
  * coordinator/pair: the names of its functions stand beside the steps.
  *
  * The deliberate mistakes, each of which has to be found:
