@@ -30,7 +30,7 @@ func (c *Chooser) Observe(wasLevel bool, agreed uint64) {
 	if isLevel := c.level > levelFactor*c.ahead+levelAnswers; isLevel != c.isLevel {
 		c.isLevel, c.since, c.gap = isLevel, 0, firstTrial
 	} else if wasLevel && !isLevel && float64(agreed) > levelFactor*c.ahead+levelAnswers {
-		c.since = lastTrial // a trial that has won is repeated at once
+		c.since, c.gap = lastTrial, firstTrial // a trial that has won is repeated at once, and soon again if that one loses
 	}
 }
 

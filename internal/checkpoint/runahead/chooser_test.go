@@ -38,3 +38,30 @@ func TestChooser(t *testing.T) {
 		}
 	}
 }
+
+// TestChooserNoticesANewLoad: NFS begins after a load without gain. A third of its level epochs are
+// as short as the others, so a trial can lose by chance.
+func TestChooserNoticesANewLoad(t *testing.T) {
+	const runs, epochs = 1000, 60
+	random, stuck := rand.New(rand.NewPCG(1, 1)), 0
+	agreed := map[bool][]uint64{false: {0, 1, 18, 21}, true: {0, 1, 22, 24, 45, 90}}
+	for range runs {
+		var c Chooser
+		for range epochs + random.IntN(lastTrial) {
+			c.Observe(c.Choose(), 1)
+		}
+		levels := 0
+		for range epochs {
+			isLevel := c.Choose()
+			if c.Observe(isLevel, agreed[isLevel][random.IntN(len(agreed[isLevel]))]); isLevel {
+				levels++
+			}
+		}
+		if levels < epochs/4 {
+			stuck++
+		}
+	}
+	if stuck > runs/5 {
+		t.Errorf("%d of %d runs hardly have a level checkpoint", stuck, runs)
+	}
+}
