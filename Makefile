@@ -61,7 +61,7 @@ E2E_DISKS     := ^Test(Disk.+|Large|Care|Resync|Restore|RestoreAfterChanges|NBDC
 E2E_WEB       := ^Test(Reports|SitePage)$$
 E2E_ADVICE    := ^TestAdvice$$
 # Those of test-lab that read pages. TestUnitsKnowTheirPages in docs checks the list.
-E2E_PAGES     := ^Test(OrdinaryVM|OrderlyReboot|DrainHost|Upgrade)$$
+E2E_PAGES     := ^Test(OrdinaryVM|OrderlyReboot|DrainHost|Upgrade|UpgradeOfSite)$$
 # This one fills two units.
 E2E_STORIES   := ^TestDiskStories$$
 # VERBOSE= prints only the output of the end-to-end tests that fail.
