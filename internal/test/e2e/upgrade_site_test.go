@@ -71,7 +71,7 @@ func TestUpgradeOfSite(t *testing.T) {
 		return func() {
 			t.Helper()
 			for _, node := range l.Nodes() {
-				expect(fmt.Sprint("order: ", order), node, "show", vm)
+				expect(setting, node, "show", vm)
 				expect(report, node, "report", "list", "guest", "--last", "100000", "--json")
 				expect(event, node, "events", "--sentences", "--json")
 				clone := filepath.Join(t.TempDir(), "clone.qcow2")
