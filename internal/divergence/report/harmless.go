@@ -20,12 +20,18 @@ func describePayload(payload string) string {
 }
 
 // The forms of what is harmless. A name consists of short words without digits, which a random secret does not.
-const nameForm = `[A-Za-z][a-z]{0,13}(?:[-_ ][A-Za-z][a-z]{0,13}|[A-Z][a-z]{1,13}){0,4}`
+// Only the parts of a header's name may also be abbreviations, as in Content-MD5.
+const (
+	nameForm   = `[A-Za-z][a-z]{0,13}(?:[-_ ][A-Za-z][a-z]{0,13}|[A-Z][a-z]{1,13}){0,4}(?:[-_]?ID)?|[A-Z]{1,8}ID`
+	headerPart = `(?:[A-Za-z][a-z]{0,13}(?:[A-Z][a-z]{1,13})?|[A-Z]{2,4})\d{0,3}`
+	headerForm = nameForm + `|` + headerPart + `(?:-(?:` + headerPart + `|\d)){1,4}`
+)
 
 var (
-	wholeName  = lazyre.New(`^` + nameForm + `$`)
+	wholeName  = lazyre.New(`^(?:` + nameForm + `)$`)
+	headerName = lazyre.New(`^(?:` + headerForm + `)$`)
 	statusLine = lazyre.New(`HTTP/1\.[01] ([1-5]\d\d) `)
-	namedValue = lazyre.New(`\r\n(` + nameForm + `): |[{,]\s*"(` + nameForm + `)"\s*:`)
+	namedValue = lazyre.New(`\r\n(` + headerForm + `): |[{,]\s*"(` + nameForm + `)"\s*:`)
 )
 
 // findHarmless returns the ranges of b that may be shown.
@@ -89,7 +95,7 @@ func (s *Summary) ConcealFields() {
 // showField returns the field, or its shape if it comes from the payload and may be a secret.
 func (c *Cause) showField() string {
 	isFromPayload := slices.Contains([]string{KindHTTPHeader, KindHTTPCookie, KindJSONField, KindSession}, c.Kind)
-	isName := wholeName().MatchString(c.Field)
+	isName := wholeName().MatchString(c.Field) || c.Kind == KindHTTPHeader && headerName().MatchString(c.Field)
 	if !isFromPayload || isName && (c.Kind != KindSession || slices.Contains([]string{"token", "session", "id", "key"}, strings.ToLower(c.Field))) {
 		return c.Field
 	}

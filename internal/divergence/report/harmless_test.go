@@ -115,6 +115,27 @@ func TestViewsHideSecrets(t *testing.T) {
 	}
 }
 
+// TestViewsNameTheField: advice about a field helps only if the reader learns which one it is.
+func TestViewsNameTheField(t *testing.T) {
+	const header, cookie, member = "%s: %d\r\n\r\n", "Set-Cookie: %s=%d\r\n\r\n", "\r\n{\"%s\": %d}"
+	for _, c := range []struct {
+		form, name string
+		isShown    bool
+	}{
+		{header, "X-Request-ID", true}, {header, "X-Sha256", true}, {header, "Content-MD5", true}, {header, "CF-RAY", true},
+		{header, "x-amz-id-2", true}, {header, "X-B3-TraceId", true}, {header, "ETag", true},
+		{cookie, "PHPSESSID", true}, {cookie, "JSESSIONID", true}, {member, "orderID", true}, {member, "order_ID", true},
+		{header, "X-3fa85f64", false}, {header, "c9bf9e57-1685-4c89-bafb-ff5af830be8a", false},
+		{member, "ABCD-EFGH-JK23", false}, {cookie, "SESSa81bc81b", false},
+	} {
+		send := func(value int) string { return "HTTP/1.1 200 OK\r\n" + fmt.Sprintf(c.form, c.name, value) }
+		r := Of(makeSides(80, "", send(1), send(2)), day)
+		if views := writeViews(t, r); strings.Contains(views, c.name) != c.isShown || (r.Conceal().Cause.Field == c.name) != c.isShown {
+			t.Errorf("%s should be shown: %t, in:\n%.600s", c.name, c.isShown, views)
+		}
+	}
+}
+
 // makeSides returns the divergence of two texts. With an encoding, they are bodies of responses.
 func makeSides(port uint16, encoding, a, b string) *compare.Divergence {
 	v := makeDivergence("", port)
