@@ -69,31 +69,23 @@ func TestSilentCheckpoints(t *testing.T) {
 	p.echoDatagrams()
 	p.protect(0, 1)
 	a, b := p.proxy[0], p.proxy[1]
-	hushes := func() (n int) {
-		for _, e := range p.events[1].list() {
-			if _, ok := e.(Unheard); ok {
-				n++
-			}
-		}
-		return n
-	}
 	a.SetBuffered(true)
 	p.checkpoint(0, 1)
-	must.Come(t, "that nobody listens to the secondary", func() bool { return hushes() == 1 })
-	p.rest()                       // a checkpoint is silent only if the primary's node has heard of the end of the one before
-	b.SecondaryStopped(time.Now()) // it stands still from now on, and makes no STOP for the checkpoints that follow
-	begin := func() { p.epoch++; p.must(a.BeginCheckpoint(p.ctx(), p.epoch)) }
+	p.rest() // a checkpoint is silent only if the primary's node has heard of the end of the one before
+	begin := func() {
+		p.epoch++
+		p.must(a.BeginCheckpoint(p.ctx(), p.epoch))
+		b.SecondaryStopped(time.Now())
+	}
 	end := func() {
 		a.Stopped(p.epoch, time.Now())
 		p.must(a.EndCheckpoint(p.ctx(), p.epoch, time.Now()))
 	}
 	before, said := a.Stats().LinkOut, b.Stats().LinkOut
-	for i := range 3 {
+	for range 3 {
 		begin()
 		b.SecondaryResumed(time.Now())
 		end()
-		must.Come(t, "that nobody listens to the secondary", func() bool { return hushes() == 2+i })
-		b.SecondaryStopped(time.Now())
 	}
 	if out, back := a.Stats().LinkOut-before, b.Stats().LinkOut-said; out != 0 || back != 0 {
 		t.Errorf("%d and %d bytes were sent for silent checkpoints", out, back)
@@ -113,9 +105,6 @@ func TestSilentCheckpoints(t *testing.T) {
 	p.must(<-begun)
 	b.SecondaryStopped(time.Now())
 	b.SecondaryResumed(time.Now())
-	if hushes() != 4 {
-		t.Errorf("the secondary is to be heard again, and was silenced %d times, want 4", hushes())
-	}
 	end()
 	say, got, _ := p.talk(frame.KindUDP)
 	say()

@@ -11,6 +11,13 @@ import (
 // Deprecated: Use [AdjustedGone].
 type FrontGone = AdjustedGone
 
+// Unheard is never reported.
+//
+// Deprecated: A secondary must not be paused between checkpoints, because QEMU can hang then.
+type Unheard struct{}
+
+func (Unheard) event() {}
+
 // Listen attaches an observer to the comparison.
 //
 // Deprecated: Use [Proxy.Observe].

@@ -90,8 +90,8 @@ type Options struct {
 	Events func(Event)
 }
 
-// Event is one of Diverged, Tolerated, LinkLost, OutputLost, InputLost, Covered, Unheard,
-// AdjustedGone and Talks.
+// Event is one of Diverged, Tolerated, LinkLost, OutputLost, InputLost, Covered, AdjustedGone and
+// Talks.
 type Event interface{ event() }
 
 // Diverged reports that the guests' outputs differ, so a checkpoint is needed.
@@ -130,10 +130,6 @@ type Covered struct {
 // it has received one.
 type Talks struct{ Sent, Heard bool }
 
-// Unheard reports that the secondary has loaded a checkpoint and begins a buffered epoch. Its
-// output is not compared until the next checkpoint, so it can be paused.
-type Unheard struct{}
-
 // AdjustedGone reports that no rewritten connection is left, so the kernel forwards the input
 // again. It also forwards the output of an unprotected VM.
 type AdjustedGone struct{}
@@ -144,7 +140,6 @@ func (LinkLost) event()     {}
 func (OutputLost) event()   {}
 func (InputLost) event()    {}
 func (AdjustedGone) event() {}
-func (Unheard) event()      {}
 func (Talks) event()        {}
 func (Covered) event()      {}
 

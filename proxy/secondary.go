@@ -426,9 +426,6 @@ func (s *secondary) endCheckpoint(p *Proxy, at int64) {
 		p.linkPaused, p.linkMore = false, true
 	}
 	s.maybeReplay(p)
-	if s.quiet && !s.inCkpt {
-		p.opt.Events(Unheard{})
-	}
 }
 
 // maybeReplay lets input flow again once the guest's RESUME and the primary's STOP are both known.
@@ -440,8 +437,7 @@ func (s *secondary) maybeReplay(p *Proxy) {
 	s.releaseInput(p, s.priStopped)
 }
 
-// SecondaryStopped records QEMU's STOP event, which came at the given time. The secondary is paused
-// either for a checkpoint or during a buffered epoch.
+// SecondaryStopped records QEMU's STOP event, which came at the given time.
 func (p *Proxy) SecondaryStopped(at time.Time) {
 	p.postCall(func() {
 		s := p.sec

@@ -271,11 +271,6 @@ func (v *VM) FireCheckpoint(done func(error)) bool {
 	})
 }
 
-// StopSoon asks QEMU to pause the vCPUs and does not wait; see [Monitor.Send]. It is for a secondary to which nobody listens: the
-// next checkpoint, or [VM.LostHeartbeat] after it, makes it run. A guest with KVM runs on, and it reports false: QEMU 7.2 dies when it
-// loads a checkpoint into such a VM that was paused and has virtio disks (assertion in msix_fire_vector_notifier).
-func (v *VM) StopSoon() bool { return v.reg.Accel == TCG.String() && v.mon.Send("stop", nil) }
-
 // Checkpoint is one checkpoint as the primary saw it.
 type Checkpoint struct {
 	Triggered time.Time // just before the trigger was sent, our clock

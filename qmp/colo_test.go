@@ -420,10 +420,3 @@ func TestLostHeartbeatOfACrashedGuest(t *testing.T) {
 		t.Fatalf("got %v", err)
 	}
 }
-
-// TestStopSoonSparesKVM: a VM that has no monitor would panic if it was asked.
-func TestStopSoonSparesKVM(t *testing.T) {
-	if (&VM{reg: registry{Accel: KVM.String()}}).StopSoon() {
-		t.Error("a secondary with KVM is paused: QEMU dies at its next checkpoint")
-	}
-}

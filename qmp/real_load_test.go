@@ -104,8 +104,8 @@ func TestRealLossesUnderLoad(t *testing.T) {
 		if round%2 == 1 {
 			survivor, lost = p, s
 		}
-		if round%4 == 2 && !s.StopSoon() { // to a secondary that stands still nobody listens
-			t.Fatal("QEMU takes no command")
+		if round%4 == 2 { // as an earlier release does in epochs
+			must.OK(t, s.Stop(ctx))
 		}
 		if round%3 == 0 {
 			must.OK(t, p.TriggerCheckpoint(ctx))

@@ -398,9 +398,10 @@ func (d *Driver) act(a pair.Action) {
 		}
 		d.data.SecondaryStopped(a.At)
 	case pair.SecondaryResumed:
-		if d.Sessions.present == nil || d.Sessions.present.TellResumed(a.At) {
-			d.data.SecondaryResumed(a.At)
+		if d.Sessions.present != nil {
+			d.Sessions.present.TellResumed(a.At)
 		}
+		d.data.SecondaryResumed(a.At)
 
 	case pair.Send:
 		d.send(a)
@@ -593,8 +594,6 @@ func (d *Driver) onProxy(card int, ev proxy.Event) {
 				d.requestCover("timer")
 			}
 		})
-	case proxy.Unheard:
-		d.Sessions.hush(d.vm.Load())
 	case proxy.AdjustedGone:
 		d.log.Info().Msg("no rewritten connection is left: the kernel carries the VM's traffic again")
 	}

@@ -119,14 +119,6 @@ func (s *Sessions) cut(name string) {
 	}
 }
 
-// hush has the secondary's VM stand still: nobody listens to its guest until a checkpoint makes it a copy of the primary's again.
-// It is called on the data path's thread.
-func (s *Sessions) hush(h *vmHandle) {
-	if now := s.shared.Load(); now != nil && h != nil {
-		now.Hush(h.StopSoon)
-	}
-}
-
 // Leave breaks the session's connections with a node that go over a dead path.
 func (s *Sessions) Leave(node string, over func(local, remote net.Addr) bool) {
 	if now := s.shared.Load(); now != nil && now.With == node {

@@ -3,7 +3,6 @@ package guestnet
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
@@ -18,7 +17,6 @@ import (
 //   - A checkpoint is of all cards. The guest is stopped for it when each card holds its output on both nodes, and it is over when
 //     each has let out what it covers. So a frame on any card leaves only under the rules for one card.
 //   - A divergence on one card is the pair's, under a number that no other card's has.
-//   - The secondary's guest may stand still only if it is unheard on every card.
 //
 // In a takeover the cards are promoted at the same time, and the first one speaks without waiting for the last. That breaks no
 // rule: the record is won before, and on the others the former primary, should it live, still releases only what both guests say.
@@ -31,13 +29,12 @@ type joint struct {
 	newest   uint32              // number of the newest divergence
 	numbers  []map[uint32]uint32 // by card: the number of a divergence by that of its engine
 	covered  proxy.Covered       // by the checkpoint that ends, up to now
-	unheard  []bool              // cards on which nobody listens to the secondary's guest since its last RESUME
 	silent   []bool              // cards on which the secondary's guest was missed since the last checkpoint
 	silences []uint64
 }
 
 func newJoint(n int, events func(int, proxy.Event)) *joint {
-	j := &joint{events: events, numbers: make([]map[uint32]uint32, n), unheard: make([]bool, n), silent: make([]bool, n), silences: make([]uint64, n)}
+	j := &joint{events: events, numbers: make([]map[uint32]uint32, n), silent: make([]bool, n), silences: make([]uint64, n)}
 	for i := range j.numbers {
 		j.numbers[i] = map[uint32]uint32{}
 	}
@@ -62,10 +59,6 @@ func (j *joint) event(card int, ev proxy.Event) {
 			j.covered.Longest = max(j.covered.Longest, ev.Longest)
 		}
 		return // told when that of all cards is known
-	case proxy.Unheard:
-		if !j.allUnheard(card) {
-			return
-		}
 	}
 	j.events(card, ev)
 }
@@ -90,18 +83,6 @@ func (j *joint) diverged(card int, ev proxy.Diverged) {
 	}
 	ev.ID = n
 	j.events(card, ev) // with the lock: whoever listens knows a new one by its number, which has to grow
-}
-
-// allUnheard notes that a card is unheard, and reports whether it was the last one.
-func (j *joint) allUnheard(card int) bool {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.unheard[card] = true
-	if slices.Contains(j.unheard, false) {
-		return false
-	}
-	clear(j.unheard)
-	return true
 }
 
 func (j *joint) silencesOf(card int) uint64 {
@@ -233,9 +214,6 @@ func (j *joint) SecondaryStopped(at time.Time) {
 }
 
 func (j *joint) SecondaryResumed(at time.Time) {
-	j.mu.Lock()
-	clear(j.unheard)
-	j.mu.Unlock()
 	for _, w := range j.cards {
 		w.SecondaryResumed(at)
 	}

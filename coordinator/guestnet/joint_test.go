@@ -146,25 +146,6 @@ func TestDivergencesOfAllCards(t *testing.T) {
 	}
 }
 
-// TestUnheardOnAllCards: the secondary's guest is stopped only when nobody listens to it on any card.
-func TestUnheardOnAllCards(t *testing.T) {
-	cards, data, told := threeCards(t, "secondary")
-	for range 2 {
-		data[0].events(proxy.Unheard{})
-		data[1].events(proxy.Unheard{})
-		cards.Data().SecondaryResumed(time.Now()) // the third one was heard
-	}
-	if len(*told) > 0 {
-		t.Fatalf("told %q although a card is heard", *told)
-	}
-	for _, d := range data {
-		d.events(proxy.Unheard{})
-	}
-	if !slices.Equal(*told, []string{"proxy.Unheard"}) {
-		t.Errorf("told %q", *told)
-	}
-}
-
 // TestRolesOfAllCards: whatever roles the cards are in, all of them speak afterwards, and one that cannot is named.
 func TestRolesOfAllCards(t *testing.T) {
 	cards, data, _ := threeCards(t, "secondary")

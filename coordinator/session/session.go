@@ -38,12 +38,11 @@ type Session struct {
 	cut   bool
 	relay platform.Relay
 	conns []*wire
-	// Of the secondary: whether its VM stands still for a checkpoint, and whether because nobody listens to it; how many
-	// checkpoints the data path has been told the end of; and the time of the newest RESUME that it was told of.
-	stopped, still bool
-	hushed         bool // it was asked to, and no STOP has come since
-	told           uint64
-	toldAt         time.Time
+	// Of the secondary: whether its VM stands still for a checkpoint; how many checkpoints the data path has been told the
+	// end of; and the time of the newest RESUME that it was told of.
+	stopped bool
+	told    uint64
+	toldAt  time.Time
 }
 
 // wire is a connection of a session, without what secures it.
@@ -216,55 +215,29 @@ func (s *Session) TellStopped() {
 	}
 }
 
-// TellResumed reports whether a RESUME at that time may be the end of a checkpoint: not if somebody let a VM run again that
-// stood still since nobody listens to it.
+// TellResumed notes a RESUME at that time. It always returns true.
 func (s *Session) TellResumed(at time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	stopped, still := s.stopped, s.still
-	s.stopped, s.still, s.toldAt = false, false, at
-	if s.relay == nil || !stopped && !still {
-		return true
-	}
-	st := s.relay.Stats()
-	if stopped {
-		// Nothing on the stream since it stopped: an operator's stop and cont.
-		if st.Phase != relay.Idle || st.Checkpoints != s.told {
+	if s.relay != nil && s.stopped {
+		// With nothing on the stream since it stopped, it was an operator's stop and cont.
+		if st := s.relay.Stats(); st.Phase != relay.Idle || st.Checkpoints != s.told {
 			s.told++
 		}
-		return true
 	}
-	// It made no STOP for this one. The relay may know of the next one already.
-	begun := st.Checkpoints
-	if st.Phase == relay.Transferring || st.Phase == relay.Loading {
-		begun++
-	}
-	if begun <= s.told {
-		return false
-	}
-	s.told++
+	s.stopped, s.toldAt = false, at
 	return true
 }
 
-// Hush has the secondary's VM stopped by stop, which must not block, as long as the session lives: not once its VM may be
-// freed from its peer to be the guest.
-func (s *Session) Hush(stop func() bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.cut && stop() {
-		s.hushed = true
-	}
-}
+// Hush does nothing.
+//
+// Deprecated: A secondary must not be paused; see [qmp.VM.StopSoon].
+func (s *Session) Hush(func() bool) {}
 
-// WasHushed reports whether a STOP is what Hush has asked for. Once the session is cut the VM may be the guest, and each STOP counts.
-func (s *Session) WasHushed() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	was := s.hushed && !s.cut
-	s.hushed = false
-	s.still = s.still || was
-	return was
-}
+// WasHushed returns false.
+//
+// Deprecated: See [Session.Hush].
+func (s *Session) WasHushed() bool { return false }
 
 // Untold is how many checkpoints the secondary has taken of whose end its
 // data path does not know, and the newest RESUME that it does know of.

@@ -63,61 +63,6 @@ func TestCheckpointThatArrivedWhole(t *testing.T) {
 	expect("the primary dies before the next state is there", false, false)
 }
 
-// TestHushedSecondary: a secondary that stands still since nobody listens to it makes no STOP for a checkpoint.
-func TestHushedSecondary(t *testing.T) {
-	s, err := New("s-1", "b")
-	must.OK(t, err)
-	r := &platformtest.Relay{Now: relay.Stats{Phase: relay.Idle, Checkpoints: 4}}
-	s.SetRelay(r)
-	s.TellStopped()
-	r.Now = relay.Stats{Phase: relay.Loading, Checkpoints: 4}
-	if !s.TellResumed(time.Unix(1, 0)) {
-		t.Fatal("the end of a checkpoint is none")
-	}
-	asked := 0
-	hush := func() { s.Hush(func() bool { asked++; return true }) }
-	for i := uint64(5); i < 8; i++ {
-		hush()
-		if !s.WasHushed() || s.WasHushed() {
-			t.Fatal("a STOP that was asked for, and another one")
-		}
-		r.Now = relay.Stats{Phase: relay.Loading, Checkpoints: i}
-		if n, _ := s.Untold(); n != 1 {
-			t.Errorf("checkpoint %d has been received: %d untold", i+1, n)
-		}
-		if i == 6 { // its RESUME is read when the next checkpoint has begun
-			r.Now = relay.Stats{Phase: relay.Transferring, Checkpoints: i + 1}
-		}
-		if !s.TellResumed(time.Unix(int64(i), 0)) {
-			t.Errorf("the end of checkpoint %d is none", i+1)
-		}
-		if n, at := s.Untold(); n != 0 || at != time.Unix(int64(i), 0) {
-			t.Errorf("after checkpoint %d: %d untold since %v", i+1, n, at)
-		}
-	}
-	r.Now = relay.Stats{Phase: relay.Idle, Checkpoints: 8}
-	hush()
-	s.WasHushed()
-	if s.TellResumed(time.Unix(9, 0)) {
-		t.Error("an operator's cont is taken for the end of a checkpoint")
-	}
-	// Two of whose end the data path does not know: the newest RESUME may be that of the first.
-	r.Now.Checkpoints = 10
-	if n, _ := s.Untold(); n != 2 {
-		t.Errorf("%d untold, want 2", n)
-	}
-	// The VM of a session that was cut may be the guest at any time.
-	hush()
-	s.End(func() {})
-	if s.WasHushed() {
-		t.Error("a STOP of what may be the guest is taken for one of a secondary")
-	}
-	before := asked
-	if hush(); asked != before {
-		t.Error("a VM is stopped that may be the guest")
-	}
-}
-
 func TestStateGreeting(t *testing.T) {
 	s, err := New("s-1", "b")
 	must.OK(t, err)

@@ -9,14 +9,12 @@ import (
 	"colod/internal/workload/image"
 )
 
-// TestAgentAfterReboot: the guest agent answers after a reboot and a takeover. It provokes the
-// fault that packed queues prevent (see qmp.AgentArgs). qmp.TestRealPortHasPackedQueues checks the setting.
+// TestAgentAfterReboot: the guest agent answers after a reboot and a takeover. That is where the
+// fault strikes that packed queues prevent (see qmp.AgentArgs). qmp.TestRealPortHasPackedQueues checks the setting.
 //
 // The fault needs a secondary that knows the queues from before the reboot, and that takes over
-// between the kernel's reset of the device and the loading of its driver. In lockstep the secondary
-// runs that reset itself and forgets the queues. In epoch mode an emulated secondary is paused, so
-// a checkpoint takes it past the reset. It does run for a moment after each checkpoint, and then can
-// hide the fault; a long interval makes that rare. The guest loads the driver when the test asks.
+// between the kernel's reset of the device and the loading of its driver. So a checkpoint must take
+// it past that reset, which happens only if it lags. The guest loads the driver when the test asks.
 func TestAgentAfterReboot(t *testing.T) {
 	beside(t)
 	l := up(t, "agent", lab.Options{Mode: "epoch", Interval: 500 * time.Millisecond, Accel: "tcg", Agent: true, LateAgent: true})

@@ -223,7 +223,5 @@ func (n *node) pathEvent(ev proxy.Event) {
 		n.post(diverged("lost"))
 	case proxy.Talks:
 		n.post(talks(ev))
-	case proxy.Unheard:
-		n.hush()
 	}
 }

@@ -140,28 +140,6 @@ func (v *vm) halt() {
 	}
 }
 
-// hush has the secondary's VM stand still, as nobody listens to it. QEMU may come to it late, but never after it was told that
-// its peer is lost.
-func (n *node) hush() {
-	v := n.vm
-	if v == nil || n.sess == nil || n.sess.cut {
-		return
-	}
-	n.kernel(n.w.between(20*us, 2*ms), func() {
-		if !v.alive || v.frozen || v.peer == nil || v.primary || v.halted {
-			return
-		}
-		v.halted = true
-		at := n.wallTime()
-		n.colod(n.w.between(0, ms), func() {
-			if n.vm == v && v.alive {
-				n.px.SecondaryStopped(at)
-				n.turnSoon()
-			}
-		})
-	})
-}
-
 func (v *vm) resume() {
 	if v.halted {
 		v.halted, v.paused = false, false
