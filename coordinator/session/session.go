@@ -206,12 +206,17 @@ func hangUp(c net.Conn) {
 // but not by a checkpoint: QEMU stops the secondary for one only after its word
 // that it has loaded the one before has passed the relay. So the count is
 // taken when it stops, and the checkpoint that it stopped for is one more.
+// If the STOP is handled late, the relay has counted that one too. It shows by
+// a reply after the newest RESUME, and the count stays.
 func (s *Session) TellStopped() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.stopped = true
-	if s.relay != nil {
-		s.told = s.relay.Stats().Checkpoints
+	if s.relay == nil {
+		return
+	}
+	if st := s.relay.Stats(); !st.Last.Begin.Add(st.Last.Stop).After(s.toldAt) {
+		s.told = st.Checkpoints
 	}
 }
 

@@ -61,6 +61,21 @@ func TestCheckpointThatArrivedWhole(t *testing.T) {
 	s.TellStopped()
 	r.Now.Phase = relay.Transferring
 	expect("the primary dies before the next state is there", false, false)
+
+	// The events are handled late: the relay has seen the whole checkpoint before its STOP is told.
+	load := func(n uint64) {
+		r.Now = relay.Stats{Phase: relay.Idle, Checkpoints: n, Last: relay.Checkpoint{N: n, Begin: at.Add(time.Millisecond), Stop: time.Millisecond}}
+	}
+	load(4)
+	resumed()
+	load(5)
+	s.TellStopped()
+	expect("a takeover between a late STOP and its RESUME", true, false)
+	r.Now.Phase = relay.Transferring
+	resumed()
+	expect("a late RESUME, while the next state is on its way", false, false)
+	r.Now.Phase = relay.Loading
+	expect("that state is there, and its STOP is not told", true, false)
 }
 
 func TestStateGreeting(t *testing.T) {
