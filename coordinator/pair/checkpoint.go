@@ -45,10 +45,11 @@ func (m *Machine) request(reason string) {
 
 // checkpointNow begins a checkpoint if one is wanted and nothing stands
 // against it. A VM that somebody stopped is left alone: a checkpoint would
-// make it run again.
+// make it run again. So is one that is being resumed, whose STOP and RESUME
+// would be taken for the checkpoint's.
 func (m *Machine) checkpointNow() {
 	if m.state != Protected || m.role != Speaker || m.unusable != "" || m.ckpt.pending.empty() ||
-		m.vm.paused || m.vm.pausing != 0 || m.planner.step == planPause || m.crash.judging {
+		m.vm.paused || m.vm.pausing != 0 || m.vm.resuming != 0 || m.planner.step == planPause || m.crash.judging {
 		return
 	}
 	rs := m.ckpt.pending

@@ -151,6 +151,7 @@ func (m *Machine) observeControlResult(ev Event) {
 	case VMContinued:
 		if takeResult(&m.vm.resuming, ev.Op) {
 			m.continued(ev)
+			m.checkpointNow()
 		}
 	case VMReset:
 		if !takeResult(&m.vm.resetting, ev.Op) {
