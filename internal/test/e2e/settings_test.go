@@ -32,7 +32,9 @@ func listNewValues(dir, kernel string) map[string][]string {
 		"state.transport": {"copy"}, "state.differences": {"32 MiB"}, "state.encryption": {"TLS"}, "disks[0].size": {"+16M"},
 
 		"vm.accel": {"auto"}, "vm.machine": {"q35"}, "vm.cpu": {"Nehalem,-rdrand"}, "vm.smp": {"3"}, "vm.memory": {"0.375G"}, "vm.firmware": {"UEFI"},
-		"vm.kernel": {kernel}, "vm.initrd": {filepath.Join(dir, "a.iso")}, "vm.append": {"quiet"}, "vm.args": {"[-device, virtio-rng-pci]"},
+		"vm.boot_cd": {"yes", "vm.kernel=", "vm.initrd=", "vm.append="},
+		"vm.initrd":  {filepath.Join(dir, "a.iso"), "vm.boot_cd=no", "vm.kernel=" + filepath.Join(dir, "b.iso")},
+		"vm.kernel":  {kernel}, "vm.append": {"quiet"}, "vm.args": {"[-device, virtio-rng-pci]"},
 		"vm.allocator": {"system"}, "vm.screen": {"yes"}, "vm.agent": {"On"}, "vm.disk_bus": {"SCSI"}, "vm.on_crash": {"reboot"},
 		"cdroms":         {filepath.Join(dir, "a.iso") + "," + filepath.Join(dir, "b.iso")},
 		"network.bridge": {"other0"}, "network.vlan": {"10,20", "network.bridge=other0"}, "network.mac": {"52:54:00:99:99:99"}, "network.pci": {"09.0"},
