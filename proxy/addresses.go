@@ -56,7 +56,7 @@ type address struct {
 // advertisement. A source address proves nothing: a server behind a load balancer responds from the
 // balancer's address, and a router forwards other hosts' packets.
 //
-// The primary sends each change to the secondary. The secondary's guest may be paused, and its
+// The primary sends each change to the secondary. The secondary's guest may get no input, and its
 // proxy has not seen the traffic from before the VM was copied.
 type addresses struct {
 	// stations holds the MAC addresses behind the guest's port.

@@ -318,7 +318,7 @@ func TestLostHeartbeatWaitsForItsOwnResume(t *testing.T) {
 	}
 }
 
-// A secondary to which nobody listened stands still; it is the guest now.
+// Earlier releases pause a secondary in epochs; it is the guest now.
 func TestLostHeartbeatStarts(t *testing.T) {
 	v := scripted(t, `
 		> x-colo-lost-heartbeat

@@ -72,7 +72,7 @@ type primaryMemory struct {
 
 // ObserveRound is called by the relay after each round of digests.
 func (m *primaryMemory) ObserveRound(offered, found int) {
-	if strings.Contains(m.mode(), "epoch") { // the secondary does not run then
+	if strings.Contains(m.mode(), "epoch") { // the secondary gets no input then
 		return
 	}
 	m.offered, m.found = m.offered+offered, m.found+found

@@ -80,7 +80,7 @@ type Copier interface {
 	TriggerCheckpoint(context.Context) error
 	FireCheckpoint(done func(error)) bool
 	PrimeCheckpoint()
-	StopSoon() bool
+	StopSoon() bool // colod does not call it
 	LostHeartbeat(context.Context) (time.Time, error)
 	ForgetColo(context.Context) error
 	QueryColo(context.Context) (qmp.ColoStatus, error)
