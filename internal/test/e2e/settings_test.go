@@ -33,7 +33,7 @@ func listNewValues(dir, kernel string) map[string][]string {
 
 		"vm.accel": {"auto"}, "vm.machine": {"q35"}, "vm.cpu": {"Nehalem,-rdrand"}, "vm.smp": {"3"}, "vm.memory": {"0.375G"}, "vm.firmware": {"UEFI"},
 		"vm.boot_cd": {"yes", "vm.kernel=", "vm.initrd=", "vm.append="},
-		"vm.initrd":  {filepath.Join(dir, "a.iso"), "vm.boot_cd=no", "vm.kernel=" + filepath.Join(dir, "b.iso")},
+		"vm.initrd":  {filepath.Join(dir, "a.iso"), "vm.kernel=" + kernel},
 		"vm.kernel":  {kernel}, "vm.append": {"quiet"}, "vm.args": {"[-device, virtio-rng-pci]"},
 		"vm.allocator": {"system"}, "vm.screen": {"yes"}, "vm.agent": {"On"}, "vm.disk_bus": {"SCSI"}, "vm.on_crash": {"reboot"},
 		"cdroms":         {filepath.Join(dir, "a.iso") + "," + filepath.Join(dir, "b.iso")},
@@ -41,7 +41,7 @@ func listNewValues(dir, kernel string) map[string][]string {
 		"network.model": {"e1000e"}, "network.mtu": {"1400"}, "network.isolated": {"TRUE"},
 		"disks[0].serial": {"data"}, "disks[0].wwn": {"0x5000c50015ea71ac", "vm.disk_bus=scsi"}, "disks[0].zeros": {"free"},
 
-		"backup.to": {dir}, "backup.keep": {"14"}, "backup.compress": {"on"}, "api.listen": {"127.0.0.1:7443"},
+		"backup.to": {dir}, "backup.keep": {"14"}, "backup.compress": {"on"}, "api.listen": {"127.0.0.1:7443"}, "copy_rate": {"200 MiB"},
 		"api.tokens.test": {"read " + strings.Repeat("0", 64)},
 		"notify.after":    {"10min"}, "notify.ignore": {"ColodPeerLost, ColodManyCheckpoints"}, "notify.ca": {filepath.Join(dir, "ca.pem")},
 		"notify.mail.from": with("c@example.org", mail...), "notify.mail.helo": {"a.example.org"}, "notify.mail.oauth_client_id": {"other"},
