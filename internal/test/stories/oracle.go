@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 
 	"colod/coordinator/api"
 	"colod/qmp/disk"
@@ -188,10 +189,10 @@ func isSameFile(path, other string) bool {
 }
 
 // judge fails the story unless each owed marker is where a person finds it. colod may be renaming an
-// image just now, or trying a refused copy again, so it waits for that. A marker that is lost does not come back.
+// image just now, so it waits for that. A marker that is lost does not come back.
 func (p *player) judge(end string) {
 	var faults []string
-	p.poll(patience, func() bool { faults = p.findFaults(end); return faults == nil })
+	p.poll(10*time.Second, func() bool { faults = p.findFaults(end); return faults == nil })
 	if host, images := p.findPrimary(); host != "" {
 		p.checkDisks(host, images)
 	}
