@@ -4,8 +4,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -13,7 +11,6 @@ import (
 	"time"
 
 	"colod/internal/lab"
-	"colod/internal/test/must"
 )
 
 // TestPowerFailure walks through the tables of "Both hosts lost power" in docs/troubleshooting.md: whichever host comes back, the guest goes on from
@@ -62,9 +59,6 @@ func TestPowerFailure(t *testing.T) {
 		powerOff(t, l, hosts)
 		if c.newDisk {
 			newDisk(t, l, hosts[primary])
-		} else if len(c.back) == 2 && !isLeased(t, l, hosts[primary]) && isLeased(t, l, hosts[secondary]) {
-			t.Logf("%s: only %s had noted the time of the last write, so the other image counts as changed", c.what, hosts[secondary])
-			c.runs = secondary
 		}
 		began := time.Now()
 		for _, i := range c.back {
@@ -127,22 +121,6 @@ func stopDaemons(l *lab.Lab, hosts []string) {
 	for _, pid := range pids {
 		_ = syscall.Kill(pid, syscall.SIGSTOP) // it may have ended
 	}
-}
-
-// isLeased reports whether the lease in a host's trail covers the last change of its image. After a rest, the lease follows a write by a moment.
-func isLeased(t *testing.T, l *lab.Lab, node string) bool {
-	t.Helper()
-	trail, err := os.ReadFile(filepath.Join(filepath.Dir(l.DiskImage(node)), "state", "disks", "guest", "trail.json"))
-	must.OK(t, err)
-	found := regexp.MustCompile(`"until_ns":\s*(\d+)`).FindSubmatch(trail)
-	if found == nil {
-		t.Fatalf("the trail of host %s has no lease: %s", node, trail)
-	}
-	until, err := strconv.ParseInt(string(found[1]), 10, 64)
-	must.OK(t, err)
-	var image syscall.Stat_t
-	must.OK(t, syscall.Stat(l.DiskImage(node), &image))
-	return image.Ctim.Nano() <= until
 }
 
 // newDisk leaves a host without the guest's image and without all that colod had noted.
