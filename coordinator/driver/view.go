@@ -221,7 +221,7 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 	st.Size, st.Crashes = d.sizes.Compare(), d.Crashes.Kept()
 	st.Clock, st.Fallbacks = d.clock.Status(), d.fallbacks.List()
 	st.Memory, st.Queue = d.memory.Status(), d.place.describe()
-	if st.Queue != nil && v.state == pair.Solo {
+	if st.Queue != nil && v.state == pair.Solo && !strings.Contains(st.Reason, wiretext.CannotKeep) {
 		st.Reason = "its copy waits for those of other VMs"
 	}
 	st.Disks, st.Reason = v.withHistory(d.disks.Status()), d.disks.Why(st.Reason)

@@ -131,6 +131,9 @@ func (m *Machine) Reason() string {
 	if m.vm.slow.why != "" {
 		return m.reason + "; " + m.vm.slow.why
 	}
+	if m.syncing.repeatsRefused() {
+		return m.reason + "; at the last attempt, " + m.syncing.refusal
+	}
 	return m.reason
 }
 

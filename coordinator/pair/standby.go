@@ -164,7 +164,7 @@ func (st *standbyState) answerOffer() {
 	default:
 		st.offer = offer{}
 		m.session, m.with = p.Session, from
-		m.syncing.syncStage = syncStage{step: syncLaunching}
+		m.syncing.beginStage(syncLaunching)
 		m.become(Syncing, Secondary, from+" asks for a secondary")
 		m.launch(true)
 		m.syncing.extendDeadline()

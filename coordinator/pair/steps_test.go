@@ -8,6 +8,7 @@ import (
 
 	"colod/coordinator/arbiter"
 	"colod/internal/identity"
+	"colod/internal/util/wiretext"
 )
 
 // These tests pin steps of docs/dev/arbitration.md and identity.md that no scenario shows.
@@ -261,4 +262,29 @@ func TestFailedMoveKeepsTheSearch(t *testing.T) {
 	if m.Step(Chosen{Op: m.choice.op, Err: "no room"}); m.choice.op == 0 && !m.clock.isSet(timerRetry) {
 		t.Error("nothing looks for a secondary any more")
 	}
+}
+
+// TestRetryNamesTheImageThatCannotBeKept: only the status tells a person of it, and a launch may be slow.
+func TestRetryNamesTheImageThatCannotBeKept(t *testing.T) {
+	s := newStory(t)
+	expect := func(when string, state State, isNamed bool) {
+		t.Helper()
+		for _, name := range s.names {
+			if m := s.node(name).m; (m.State() == Syncing) != (state == Syncing) || strings.Count(m.Reason(), wiretext.CannotKeep) != map[bool]int{true: 1}[isNamed] {
+				t.Errorf("%s: %s is %v: %s", when, name, m.State(), m.Reason())
+			}
+		}
+	}
+	s.play("start a", "hold a Choose", "start b", "pass 5s")
+	for range 3 {
+		s.play("fail b LaunchVM "+wiretext.CannotKeep, "go a", "go b", "settle")
+		expect("after a refusal", Solo, true)
+		s.play("hold b LaunchVM")
+		for wait := 0; wait < 60 && s.node("b").m.State() != Syncing; wait++ {
+			s.play("pass 1s")
+		}
+		expect("during the next attempt", Syncing, true)
+	}
+	s.play("hold a Copy", "go b", "settle")
+	expect("after the host has agreed", Syncing, false)
 }

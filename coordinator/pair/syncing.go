@@ -2,6 +2,7 @@ package pair
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"colod/coordinator/arbiter"
@@ -35,13 +36,29 @@ type syncStage struct {
 	why    string // (speaker) why this node was chosen
 	armed  bool   // (secondary) asked to look at the record because the speaker is lost
 	reread bool   // (speaker) the swap's outcome is unknown; the record is being read
+	// refusal is the reason of the state before, if it names an image that cannot be kept. It holds until the
+	// secondary is launched.
+	refusal string
+}
+
+// beginStage is called before the state changes to Syncing.
+func (st *syncingState) beginStage(step syncStep) {
+	st.syncStage = syncStage{step: step}
+	if strings.Contains(st.m.reason, wiretext.CannotKeep) {
+		st.refusal = strings.TrimPrefix(st.m.reason, wiretext.NotProtected)
+	}
+}
+
+// repeatsRefused reports whether the attempt may still end as the one before.
+func (st *syncingState) repeatsRefused() bool {
+	return st.m.state == Syncing && st.refusal != "" && (st.step == syncPreparing || st.step == syncLaunching)
 }
 
 // toSyncing begins a synchronisation with a node as speaker.
 func (m *Machine) toSyncing(node, reason string) {
 	m.sessions++
 	m.session, m.with = fmt.Sprintf("%x-%d", m.boot, m.sessions), node
-	m.syncing.syncStage = syncStage{step: syncPreparing}
+	m.syncing.beginStage(syncPreparing)
 	m.ckpt.reset()
 	m.become(Syncing, Speaker, reason)
 	m.syncing.requestSecondary()
