@@ -238,6 +238,40 @@ func TestLeaseFollowsTheWrites(t *testing.T) {
 	}
 }
 
+// The power may fail just after the first write that follows a rest. And only what is in the file counts then.
+func TestLeaseLeadsAfterARest(t *testing.T) {
+	n := newTrailNode(t)
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(time.Unix(0, n.lastChange())))
+		n.Ctx = t.Context()
+		go n.renewLease(&Session{Name: "s", Ctx: t.Context()})
+		for range 100 {
+			time.Sleep(images.LeasePoll)
+			synctest.Wait()
+			var saved trail
+			must.OK(t, statefile.Read(n.trailPath(), trailKind, &saved))
+			if left := time.Until(time.Unix(0, saved.Until)); left < 2*images.LeasePoll {
+				t.Fatalf("the saved lease has %v left", left)
+			}
+		}
+	})
+}
+
+// A host that was set back is known by this note of the other one, also if the image's ctime is lost.
+func TestWriteWithinTheLeaseIsNoted(t *testing.T) {
+	n := newTrailNode(t)
+	must.OK(t, n.changeTrail(func(t *trail) bool { t.Lead, t.Until = new(int64), math.MaxInt64; return true }))
+	synctest.Test(t, func(t *testing.T) {
+		n.Ctx = t.Context()
+		go n.renewLease(&Session{Name: "s", Ctx: t.Context()})
+		time.Sleep(2 * images.LeasePoll)
+	})
+	var saved trail
+	if must.OK(t, statefile.Read(n.trailPath(), trailKind, &saved)); saved.Written != n.lastChange() {
+		t.Errorf("the note has %d, want %d", saved.Written, n.lastChange())
+	}
+}
+
 // A VM that colod has not seen end may have been started by hand meanwhile.
 func TestLeaseAloneStartsNoTrustedVM(t *testing.T) {
 	n := newTrailNode(t)

@@ -56,7 +56,7 @@ func (k *Disks) loadTrail() {
 	if errors.Is(err, fs.ErrNotExist) {
 		return
 	}
-	if last := k.lastChange(); !t.Ended && last <= t.Until { // the lease is renewed only after a write
+	if last := k.lastChange(); !t.Ended && last <= t.Until { // not each write is saved
 		t.noteWrite(last)
 	}
 	if k.trail.Store(t); err != nil || len(t.Files) != len(k.layout.Disks) {
@@ -102,7 +102,7 @@ func (k *Disks) saveRound(s *Session, round uint64, primary bool, files []images
 
 func (k *Disks) lastChange() int64 { return images.FindLastChange(k.layout) }
 
-// renewLease keeps the trail's lease ahead of the guest's writes. An idle guest costs no write.
+// renewLease keeps the trail's lease ahead of the guest's writes, and saves Written each second in which there are any.
 func (k *Disks) renewLease(s *Session) {
 	tick := time.NewTicker(images.LeasePoll)
 	defer tick.Stop()
@@ -116,8 +116,9 @@ func (k *Disks) renewLease(s *Session) {
 		}
 		last := k.lastChange()
 		err := k.changeTrail(func(t *trail) bool {
+			noted := t.Written
 			t.noteWrite(last)
-			return t.Session == s.Name && !t.Ended && t.Renew(last)
+			return t.Session == s.Name && !t.Ended && (t.Renew(last) || time.Duration(t.Written-noted) > time.Second)
 		})
 		if err != nil {
 			k.Log.Debug().Err(err).Msg("cannot renew the note of when the disks were written")

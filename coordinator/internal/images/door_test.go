@@ -415,6 +415,35 @@ func TestPowerCutOfTheOnlyHost(t *testing.T) {
 	}
 }
 
+// The power may fail just after the first write that follows a rest.
+func TestLeaseOfALoneVMLeadsAfterARest(t *testing.T) {
+	_, b := newPair(t, "system")
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(time.Unix(0, FindLastChange(b.Layout))))
+		go b.KeepLease(t.Context(), nil)
+		renewals := map[int64]bool{}
+		for range 20 * time.Second / LeasePoll {
+			time.Sleep(LeasePoll)
+			synctest.Wait()
+			var saved aloneLease
+			must.OK(t, statefile.Read(b.locateLease(), leaseKind, &saved))
+			if left := time.Until(time.Unix(0, saved.Until)); left < 2*LeasePoll {
+				t.Fatalf("the saved lease has %v left", left)
+			}
+			renewals[saved.Until] = true
+		}
+		if len(renewals) > 11 {
+			t.Errorf("20 s of rest have cost %d synced writes", len(renewals))
+		}
+	})
+}
+
+func TestDevicesCostNoLease(t *testing.T) {
+	if l := (Lease{Until: int64(LeaseTime)}); l.Renew(0) {
+		t.Error("a lease is renewed for images that have no times")
+	}
+}
+
 // A copy that leads to no protection has only a part of its source's epoch.
 func TestCopyLacksTheRestOfItsEpoch(t *testing.T) {
 	a, b := newPair(t, "system", "data")

@@ -39,10 +39,13 @@ func FindLastChange(l *disk.Layout) (last int64) {
 	return last
 }
 
-// Renew moves the lease ahead of the last change, if that is due. So an idle VM costs no write.
+// Renew moves the lease ahead of the last change and of the clock, and reports whether it is time to
+// save it. It must not run out during a rest, because the power may fail just after the next write.
+// last is 0 if no image has times.
 func (l *Lease) Renew(last int64) (isDue bool) {
-	isDue = time.Duration(l.Until-last) < LeaseTime*2/3
-	l.Until = max(last, time.Now().UnixNano()) + int64(LeaseTime)
+	now := time.Now().UnixNano()
+	isDue = time.Duration(l.Until-last) < LeaseTime*2/3 || last != 0 && time.Duration(l.Until-now) < LeaseTime/3
+	l.Until = max(last, now) + int64(LeaseTime)
 	return isDue
 }
 
