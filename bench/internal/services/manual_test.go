@@ -16,7 +16,7 @@ import (
 var update = flag.Bool("update", false, "write the table of services in docs/sizing.md from the results")
 
 const (
-	resultsDir = "../../results/services"
+	resultsDir = "../../results"
 	manualPage = "../../../docs/sizing.md"
 	tableBegin = "<!-- services: go test ./bench/internal/services -update -->\n"
 	tableEnd   = "<!-- end of services -->\n"
