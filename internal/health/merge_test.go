@@ -7,6 +7,8 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/arbiter"
 	"colod/coordinator/registry"
+	"colod/internal/health/verdict"
+	"colod/internal/util/wiretext"
 )
 
 // TestOlderPrimary: of a guest whose primary has an older colod, the overview has what is known, with a note.
@@ -50,5 +52,24 @@ func TestShareWithoutVerdict(t *testing.T) {
 	}, &api.Cluster{})
 	if vm, witness := o.Guests[0].Status.Verdict.Word, o.WitnessVerdict.Word; vm != "at risk, backup failed" || witness != "unusable from b" {
 		t.Errorf("the VM is %q, and the witness %q", vm, witness)
+	}
+}
+
+// TestRefusedImageStaysInTheVerdict: to wait for the next attempt is no advice if a person has to decide.
+func TestRefusedImageStaysInTheVerdict(t *testing.T) {
+	for _, c := range []struct {
+		state, reason, want string
+		queue               *api.QueuePlace
+	}{
+		{"syncing", "b is ready; at the last attempt, " + wiretext.CannotKeep, verdict.Unprotected, nil},
+		{"solo", wiretext.NotProtected + wiretext.CannotKeep, verdict.Unprotected, &api.QueuePlace{Place: 1}},
+		{"syncing", "b is ready", verdict.Copying, nil},
+		{"solo", "its copy waits for those of other VMs", verdict.Copying, &api.QueuePlace{Place: 1}},
+	} {
+		own := api.PairStatus{Pair: "g", Node: "a", State: c.state, Reason: c.reason, Queue: c.queue, Role: "speaker", Speaker: "a", Generation: 2}
+		o := MergeShares(time.Now(), []api.Overview{MakeShare(time.Now(), &api.NodeStatus{Node: "a", Pairs: []api.PairStatus{own}}, nil, nil)}, &api.Cluster{})
+		if v := o.Guests[0].Status.Verdict; !v.Has(c.want) {
+			t.Errorf("%s (%s): %+v, want %s", c.state, c.reason, v, c.want)
+		}
 	}
 }

@@ -119,7 +119,10 @@ func (m *vm) listStates() []verdict.Issue {
 		return slices.Concat([]verdict.Issue{idle}, m.judgeDisks(), m.judgeMaintenance())
 	}
 	all := m.judgeService()
-	if state == pair.Solo.String() && m.lead.Status.Queue != nil { // nothing needs a repair
+	switch isRefused := strings.Contains(reason, wiretext.CannotKeep); {
+	case state == pair.Syncing.String() && isRefused: // the attempt before has failed, and a person has to decide
+		state = pair.Solo.String()
+	case state == pair.Solo.String() && m.lead.Status.Queue != nil && !isRefused: // nothing needs a repair
 		state = pair.Syncing.String()
 	}
 	switch state {

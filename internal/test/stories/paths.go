@@ -78,7 +78,7 @@ func (p *player) rebootWith(host string, change func() error) {
 	p.write()
 	must.OK(p.t, change())
 	p.switchOn(host)
-	p.poll(20*time.Second, func() bool { return p.isProtected() || p.cannotKeep() })
+	p.poll(20*time.Second, func() bool { return p.isProtected() || p.hasRefused() })
 }
 
 // showForeignDevice has the path lead to another device for one boot.

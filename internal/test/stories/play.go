@@ -138,10 +138,12 @@ func (p *player) switchOff(machine string, how func(string)) bool {
 
 // cutPower takes a machine or "all", and notes whether that may have come in the middle of a change of roles.
 func (p *player) cutPower(machine string) (changed bool) {
-	// colod renews its lease on the images every 200 ms. A cut between a write and that is no ordinary one,
-	// and leaves no note by which the other host could be found to be set back.
-	for i := 0; i < 4 && (p.expect == Ordinary && !p.hurried || strings.Contains(p.steps, " fs ")); i++ {
-		time.Sleep(150 * time.Millisecond)
+	// colod notes a write within 200 ms. An earlier cut leaves no note by which the other host could be
+	// found to be set back.
+	if strings.Contains(p.steps, " fs ") {
+		time.Sleep(600 * time.Millisecond)
+	}
+	if p.expect == Ordinary && !p.hurried || strings.Contains(p.steps, " fs ") {
 		p.look()
 	}
 	machines, began := []string{machine}, time.Now()
@@ -195,7 +197,7 @@ func (p *player) settle(limit time.Duration) bool {
 			last, since = states, time.Now()
 		}
 		switch text := strings.Join(states, " "); {
-		case slices.Contains([]string{"", "protected protected", "solo", "stopped", "stopped stopped"}, text), text == "claiming" && p.off[Witness], p.cannotKeep():
+		case slices.Contains([]string{"", "protected protected", "solo", "stopped", "stopped stopped"}, text), text == "claiming" && p.off[Witness], p.hasRefused():
 			return true
 		case strings.Contains(text, "syncing"), strings.Contains(text, "protected"):
 			return false
@@ -236,7 +238,7 @@ func (p *player) finish() string {
 			return endProtected
 		case p.isParted():
 			return endParted
-		case p.cannotKeep():
+		case p.hasRefused():
 			return endAlone
 		case primary != "" && p.expect == Ordinary: // it needs no help
 			time.Sleep(time.Second)

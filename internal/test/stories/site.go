@@ -101,6 +101,11 @@ func (p *player) cannotKeep() bool {
 	return strings.Contains(p.seen["a"].Reason, wiretext.CannotKeep) && strings.Contains(p.seen["b"].Reason, wiretext.CannotKeep)
 }
 
+// hasRefused is cannotKeep between two attempts. The next one may succeed.
+func (p *player) hasRefused() bool {
+	return p.cannotKeep() && p.seen["a"].State != "syncing" && p.seen["b"].State != "syncing"
+}
+
 // findPrimary returns the host that runs the VM, and its images.
 func (p *player) findPrimary() (host string, images []string) {
 	for _, host := range Hosts {

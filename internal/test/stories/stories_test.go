@@ -59,7 +59,7 @@ func TestRepairEndsTheQuestion(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			needHosts(t)
 			p := newPlayer(t, newSiteWith(t, true))
-			if p.playSteps(steps); !p.poll(patience, p.cannotKeep) {
+			if p.playSteps(steps); !p.poll(patience, p.hasRefused) {
 				t.Fatalf("nobody is asked: %+v", p.seen)
 			}
 			primary, _ := p.findPrimary()
