@@ -260,8 +260,9 @@ func TestLeaseLeadsAfterARest(t *testing.T) {
 // A host that was set back is known by this note of the other one, also if the image's ctime is lost.
 func TestWriteWithinTheLeaseIsNoted(t *testing.T) {
 	n := newTrailNode(t)
-	must.OK(t, n.changeTrail(func(t *trail) bool { t.Lead, t.Until = new(int64), math.MaxInt64; return true }))
 	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(time.Unix(0, n.lastChange())))
+		must.OK(t, n.changeTrail(func(t *trail) bool { t.Lead = new(int64); t.Renew(0); return true }))
 		n.Ctx = t.Context()
 		go n.renewLease(&Session{Name: "s", Ctx: t.Context()})
 		time.Sleep(2 * images.LeasePoll)

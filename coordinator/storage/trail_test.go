@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -233,6 +234,24 @@ func TestFailedLogEndsBothTrails(t *testing.T) {
 		if _, err := os.Stat(n.trailPath()); err == nil {
 			t.Error("a trail is left")
 		}
+	}
+}
+
+// TestTrailThatStaysIsOutlasted: on a read-only state_dir, the lease in the file must not cover the next write.
+func TestTrailThatStaysIsOutlasted(t *testing.T) {
+	for _, c := range []struct{ left, wait time.Duration }{{-time.Second, 0}, {2 * time.Second, 2 * time.Second}, {time.Hour, removalWait}} {
+		n := newTrailNode(t)
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			must.OK(t, n.changeTrail(func(t *trail) bool { t.Until = began.Add(c.left).UnixNano(); return true }))
+			n.trail.Load().Until = began.Add(max(c.left, images.LeaseTime)).UnixNano() // a renewal that was not saved
+			n.removeTrailBy(func(string) error { return syscall.EROFS })
+			var st syscall.Stat_t
+			must.OK(t, syscall.Stat(n.image, &st))
+			if waited := time.Since(began); waited < c.wait || waited > c.wait+images.LeasePoll || st.Atim.Nano() != time.Now().UnixNano() {
+				t.Errorf("with %v of the lease left, the VM waits %v, and the image was touched at %v", c.left, waited, time.Unix(st.Atim.Unix()))
+			}
+		})
 	}
 }
 

@@ -83,11 +83,13 @@ func (k *Disks) removeTrailBy(remove func(path string) error) *trail {
 	return t
 }
 
-// voidLease gives the images a durable ctime after a lease that has run out. QEMU's flushes leave that out.
+// voidLease gives the images a durable ctime after the lease of a trail whose file stays. QEMU's flushes
+// leave that out.
 func (k *Disks) voidLease(t *trail) error {
-	if t.Ended || time.Now().UnixNano() <= t.Until {
+	if t.Ended {
 		return nil
 	}
+	k.outlastLease(t)
 	return bounded.Limit(removalWait, func() (err error) {
 		for _, d := range k.layout.Disks {
 			if d.Kind == disk.Replicated {
@@ -96,4 +98,18 @@ func (k *Disks) voidLease(t *trail) error {
 		}
 		return err
 	})
+}
+
+// outlastLease waits for the end of the lease in the trail's file. That lacks the renewals that could not be saved.
+func (k *Disks) outlastLease(t *trail) {
+	const tick = 20 * time.Millisecond // by which a ctime may lag behind the clock
+	left := func(t *trail) time.Duration { return min(time.Until(time.Unix(0, t.Until))+tick, removalWait) }
+	if left(t) <= 0 {
+		return
+	}
+	var saved trail
+	if bounded.Limit(left(t), func() error { return statefile.Read(k.trailPath(), trailKind, &saved) }) == nil {
+		t = &saved
+	}
+	time.Sleep(left(t))
 }

@@ -438,9 +438,13 @@ func TestLeaseOfALoneVMLeadsAfterARest(t *testing.T) {
 	})
 }
 
-func TestDevicesCostNoLease(t *testing.T) {
-	if l := (Lease{Until: int64(LeaseTime)}); l.Renew(0) {
+func TestLeaseIsDue(t *testing.T) {
+	now := time.Now().UnixNano()
+	if l := (Lease{Until: now}); l.Renew(0) {
 		t.Error("a lease is renewed for images that have no times")
+	}
+	if l := (Lease{Until: now + int64(time.Hour)}); !l.Renew(now) {
+		t.Error("a lease stays an hour ahead of a clock that was set back")
 	}
 }
 

@@ -43,10 +43,10 @@ func FindLastChange(l *disk.Layout) (last int64) {
 // save it. It must not run out during a rest, because the power may fail just after the next write.
 // last is 0 if no image has times.
 func (l *Lease) Renew(last int64) (isDue bool) {
-	now := time.Now().UnixNano()
-	isDue = time.Duration(l.Until-last) < LeaseTime*2/3 || last != 0 && time.Duration(l.Until-now) < LeaseTime/3
+	now, was := time.Now().UnixNano(), l.Until
 	l.Until = max(last, now) + int64(LeaseTime)
-	return isDue
+	runsOut := last != 0 && time.Duration(was-now) < LeaseTime/3
+	return time.Duration(was-last) < LeaseTime*2/3 || runsOut || l.Until < was // the last: the clock was set back
 }
 
 var sinceBoot = procstat.SinceBoot // tests boot no host

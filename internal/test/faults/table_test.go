@@ -70,7 +70,7 @@ var pages = []page{
 			{"forced-start-keeps-trail", "TestForcedStartTrustsNoTrail", "doubt: an operator has forced the start",
 				"err == nil && !incoming && !chosen", "err == nil && !incoming"},
 			{"lease-not-renewed", "TestLeaseFollowsTheWrites", "the lease runs ahead of the VM's writes",
-				"&& t.Renew(last)", "&& last < 0"},
+				"t.Renew(last) ||", "last < 0 ||"},
 			{"lease-outlives-vm", "TestTrailAfterTheVM", "the lease ends with the VM",
 				"t.Until, t.Ended = last, true", "_, t.Ended = last, true"},
 			{"boot-on-lease-alone", "TestLeaseAloneStartsNoTrustedVM", "doubt: colod has not seen the VM end",
@@ -83,6 +83,8 @@ var pages = []page{
 		{"coordinator/storage/trailfile.go", []fault{
 			{"trail-removal-unsynced", "TestTrailIsSynced", "the trail is removed durably",
 				"k.removeTrailBy(statefile.Remove)", "k.removeTrailBy(func(string) error { return nil })"},
+			{"lease-not-outlasted", "TestTrailThatStaysIsOutlasted", "no write follows within the lease of a trail that cannot be removed",
+				"k.outlastLease(t)", ""},
 		}},
 		{"coordinator/storage/copy.go", []fault{
 			{"alone-keeps-trail", "TestTrailGoesBeforeOtherWrites", "the trail is removed before the primary continues alone",
