@@ -153,6 +153,7 @@ func (s *standInSite) CutPower(machine string) {
 		p.cmd.Process.Kill()
 		p.cmd.Wait()
 		delete(s.hosts, machine)
+		time.Sleep(20 * time.Millisecond) // no host boots within the clock tick of its last write
 	}
 }
 
