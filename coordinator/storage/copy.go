@@ -12,6 +12,7 @@ import (
 	"colod/coordinator/guest"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
+	"colod/internal/util/atomicfile"
 	"colod/internal/util/fallback"
 	"colod/qmp"
 	"colod/qmp/disk"
@@ -251,8 +252,11 @@ func (k *Disks) BeforeFree(ctx context.Context, t platform.Turn, s *Session) err
 	if err := k.layout.StopExport(ctx, q); err != nil {
 		return err
 	}
-	k.recordTakeover(ctx, q, s)
-	if err = k.layout.Promote(ctx, q); errors.Is(err, disk.ErrUnsynced) {
+	removed := k.recordTakeover(ctx, q, s)
+	if err = k.layout.Promote(ctx, q); err != nil && removed != nil {
+		k.endTrailFile(removed, func() error { return atomicfile.SyncDir(k.layout.Dir) })
+	}
+	if errors.Is(err, disk.ErrUnsynced) {
 		// The guest goes on; its disks are safe when the overlays are committed, in some seconds.
 		k.Log.Error().Err(err).Msg("a crash of this host would now lose what the VM writes")
 		return nil

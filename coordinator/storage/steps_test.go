@@ -302,6 +302,20 @@ func TestTakeoverRecordsAndSyncs(t *testing.T) {
 	}
 }
 
+// The ledger's note is what syncs the removal of the trail.
+func TestTakeoverWithoutItsNoteVoidsTheLease(t *testing.T) {
+	syncwatch.Run(t, func(w *syncwatch.Watcher) {
+		n := newTrailNode(t)
+		until := time.Now().Add(images.LeasePoll).UnixNano()
+		must.OK(t, n.changeTrail(func(t *trail) bool { t.Until = until; return true }))
+		vm := n.launch(t, `[{"node-name": "colod-active0"}]`, func(qmptest.Command) {})
+		must.OK(t, w.Fail(n.layout.Dir, func() error { return n.BeforeFree(t.Context(), platform.Turn{VM: vm}, n.session) }))
+		if n.lastChange() <= until {
+			t.Error("a trail that returns after a power cut would cover the commit of the overlays")
+		}
+	})
+}
+
 func TestBetterImagesOutlastTheCopy(t *testing.T) {
 	primary, secondary := newTrailNode(t), newTrailNode(t)
 	primary.connect(t, secondary)

@@ -244,8 +244,8 @@ func (k *Disks) followTrail(ctx context.Context, q disk.QMP) {
 }
 
 // recordTakeover has QEMU's bitmaps go on from the trail, before the overlays are committed. s may be nil.
-func (k *Disks) recordTakeover(ctx context.Context, q disk.QMP, s *Session) {
-	// The ledger's note of the takeover comes next, and syncs the directory for both.
+// It returns the trail, whose removal is not synced: the ledger's note of the takeover does that for both.
+func (k *Disks) recordTakeover(ctx context.Context, q disk.QMP, s *Session) *trail {
 	t := k.removeTrailBy(os.Remove)
 	g, err := k.layout.Ledger()
 	switch {
@@ -258,6 +258,7 @@ func (k *Disks) recordTakeover(ctx context.Context, q disk.QMP, s *Session) {
 	if err != nil {
 		k.reportFullResync(fmt.Errorf("the changes after the takeover are not recorded, so damage will not be noticed either: %w", err))
 	}
+	return t
 }
 
 // offerTrail returns the trail of a secondary's images; nil if they have none.

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"net"
@@ -11,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rs/zerolog"
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
@@ -239,17 +242,28 @@ func TestFailedLogEndsBothTrails(t *testing.T) {
 
 // TestTrailThatStaysIsOutlasted: on a read-only state_dir, the lease in the file must not cover the next write.
 func TestTrailThatStaysIsOutlasted(t *testing.T) {
-	for _, c := range []struct{ left, wait time.Duration }{{-time.Second, 0}, {2 * time.Second, 2 * time.Second}, {time.Hour, removalWait}} {
+	for _, c := range []struct {
+		left, wait time.Duration
+		hasEnded   bool
+	}{{-time.Second, 0, false}, {2 * time.Second, 2 * time.Second, false}, {2 * time.Second, 2 * time.Second, true}, {time.Hour, removalWait, false}} {
 		n := newTrailNode(t)
+		var log bytes.Buffer
+		n.Log = zerolog.New(&log)
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
 			must.OK(t, n.changeTrail(func(t *trail) bool { t.Until = began.Add(c.left).UnixNano(); return true }))
 			n.trail.Load().Until = began.Add(max(c.left, images.LeaseTime)).UnixNano() // a renewal that was not saved
+			if c.hasEnded {                                                            // nor was this
+				n.trail.Load().Until, n.trail.Load().Ended = 1, true
+			}
 			n.removeTrailBy(func(string) error { return syscall.EROFS })
 			var st syscall.Stat_t
 			must.OK(t, syscall.Stat(n.image, &st))
 			if waited := time.Since(began); waited < c.wait || waited > c.wait+images.LeasePoll || st.Atim.Nano() != time.Now().UnixNano() {
 				t.Errorf("with %v of the lease left, the VM waits %v, and the image was touched at %v", c.left, waited, time.Unix(st.Atim.Unix()))
+			}
+			if strings.Contains(log.String(), "clock was set back") != (c.left > c.wait) {
+				t.Errorf("with %v of the lease left, the log has %s", c.left, &log)
 			}
 		})
 	}

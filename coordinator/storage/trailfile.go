@@ -70,9 +70,7 @@ func (k *Disks) removeTrailBy(remove func(path string) error) *trail {
 		k.removed = done
 		go func() {
 			defer close(done)
-			if err := bounded.Limit(removalWait, func() error { return k.storeTrail(remove) }); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				k.Log.Error().Err(errors.Join(err, k.voidLease(t))).Msg("cannot remove the note of when the disks were equal")
-			}
+			k.endTrailFile(t, func() error { return k.storeTrail(remove) })
 		}()
 	}
 	removed := k.removed
@@ -83,13 +81,30 @@ func (k *Disks) removeTrailBy(remove func(path string) error) *trail {
 	return t
 }
 
-// voidLease gives the images a durable ctime after the lease of a trail whose file stays. QEMU's flushes
-// leave that out.
-func (k *Disks) voidLease(t *trail) error {
-	if t.Ended {
-		return nil
+// endTrailFile runs a step of the removal of a trail's file. If that fails, it makes the file worthless.
+func (k *Disks) endTrailFile(t *trail, step func() error) {
+	if err := bounded.Limit(removalWait, step); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		err = errors.Join(err, k.outlastLease(t), k.touchImages())
+		k.Log.Error().Err(err).Msg("cannot remove the note of when the disks were equal")
 	}
-	k.outlastLease(t)
+}
+
+// outlastLease waits for the end of the lease in the trail's file. That lacks the changes that could not be saved.
+func (k *Disks) outlastLease(t *trail) error {
+	const tick = 20 * time.Millisecond // by which a ctime may lag behind the clock
+	left := func(t *trail) time.Duration { return min(time.Until(time.Unix(0, t.Until))+tick, removalWait) }
+	var saved trail
+	if bounded.Limit(max(left(t), images.LeasePoll), func() error { return statefile.Read(k.trailPath(), trailKind, &saved) }) == nil {
+		t = &saved
+	}
+	if time.Sleep(left(t)); left(t) > tick {
+		return errors.New("the clock was set back, so the note would still hold after a power cut")
+	}
+	return nil
+}
+
+// touchImages gives the images a durable ctime. QEMU's flushes leave that out.
+func (k *Disks) touchImages() error {
 	return bounded.Limit(removalWait, func() (err error) {
 		for _, d := range k.layout.Disks {
 			if d.Kind == disk.Replicated {
@@ -98,18 +113,4 @@ func (k *Disks) voidLease(t *trail) error {
 		}
 		return err
 	})
-}
-
-// outlastLease waits for the end of the lease in the trail's file. That lacks the renewals that could not be saved.
-func (k *Disks) outlastLease(t *trail) {
-	const tick = 20 * time.Millisecond // by which a ctime may lag behind the clock
-	left := func(t *trail) time.Duration { return min(time.Until(time.Unix(0, t.Until))+tick, removalWait) }
-	if left(t) <= 0 {
-		return
-	}
-	var saved trail
-	if bounded.Limit(left(t), func() error { return statefile.Read(k.trailPath(), trailKind, &saved) }) == nil {
-		t = &saved
-	}
-	time.Sleep(left(t))
 }

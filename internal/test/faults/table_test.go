@@ -84,7 +84,7 @@ var pages = []page{
 			{"trail-removal-unsynced", "TestTrailIsSynced", "the trail is removed durably",
 				"k.removeTrailBy(statefile.Remove)", "k.removeTrailBy(func(string) error { return nil })"},
 			{"lease-not-outlasted", "TestTrailThatStaysIsOutlasted", "no write follows within the lease of a trail that cannot be removed",
-				"k.outlastLease(t)", ""},
+				"k.outlastLease(t),", ""},
 		}},
 		{"coordinator/storage/copy.go", []fault{
 			{"alone-keeps-trail", "TestTrailGoesBeforeOtherWrites", "the trail is removed before the primary continues alone",
