@@ -39,7 +39,7 @@
     - name: Ask
       ansible.builtin.command:
         cmd: "{{ item.cmd }}"
-      loop: "{{ colod_questions + colod_reports | from_yaml }}"
+      loop: "{{ [colod_questions, colod_reports | from_yaml] | flatten }}"
       loop_control:
         label: "{{ item.name }}"
       vars:

@@ -23,7 +23,7 @@
 
 - name: See which disks exist
   ansible.builtin.command:
-    argv: "{{ ['find'] + colod_disks + ['-maxdepth', '0'] }}"
+    argv: "{{ ['find', colod_disks, '-maxdepth', '0'] | flatten }}"
   vars:
     colod_disks: "{{ colod_read | map(attribute='disks', default=[]) | flatten | map(attribute='path') | list }}"
   register: colod_existing
