@@ -46,6 +46,7 @@ nodes_up() {
 		on "$1" sh -c 'cp --sparse=always /srv/shared/guest1.img /var/lib/colod-images/ && chown colod: /var/lib/colod-images/guest1.img'
 	fi
 	if [[ -n ${HOSTS_KVM:-} ]]; then # checkpoints of a booting guest take an emulated host minutes
+		for n in "$@"; do on "$n" sync; done # what the test has written must survive a power cut; colod has not run yet
 		on "$1" systemctl start colod
 		hosts_wait "${GUEST_WAIT:-120}" "the guest does not boot" guest_answers || { status "$1" >&2; return 1; }
 		! declare -F nodes_unprotected >/dev/null || nodes_unprotected
