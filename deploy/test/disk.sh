@@ -1,83 +1,79 @@
 #!/bin/bash
-# The disk of an administrator's own VM, to try colod on: Debian 12 with its boot
-# loader (GRUB, for BIOS and UEFI), systemd with its time service, sshd, nginx with
-# HTTPS, PostgreSQL and the QEMU guest agent. Made once; no VM runs for it.
+# Disks of VMs as a distribution makes them, to try colod on. Boot loader, kernel arguments and initial file system are Debian's own.
+# Each disk is made once. The script prints its directory, which has disk.qcow2.
 #
-#    disk.sh      prints the directory with disk.qcow2, id_ed25519, known_hosts, web1.pem
-#    disk.sh usb  the same, with USB/IP and the kernel that has USB: the one for clouds has none
-#    disk.sh cloud  as a cloud image has it: with cloud-init, and without servers, address, name and keys
-#    disk.sh services  the same, with the servers of services.sh. Its files are also in root/, for their clients
+#    disk.sh               a Debian 12 server with GRUB for BIOS and UEFI, systemd's time service, sshd, nginx with HTTPS, PostgreSQL
+#                          and the QEMU guest agent. The directory also has id_ed25519, known_hosts and web1.pem
+#    disk.sh usb           that server with USB/IP and the kernel that has USB: the one for clouds has none
+#    disk.sh services      that server with those of services.sh, and the benchmark's kernel arguments. Its files are also in
+#                          root/, for their clients
+#    disk.sh cloud         Debian 13 like its cloud images: with cloud-init, and without servers, address, name and keys
+#    disk.sh extlinux      the cloud disk with extlinux in place of GRUB, for BIOS
+#    disk.sh systemd-boot  the cloud disk with systemd-boot, for UEFI
+#    disk.sh installed     Debian 12 with sshd, written by its installer in an emulated VM, with id_ed25519 and known_hosts
 #
-# Needs root, mmdebstrap, e2fsprogs, fdisk, openssh-client, qemu-utils.
+# Needs root, loop devices, and what make setup installs.
 # This is a tool, not a test.
 set -euo pipefail
-: "${HOSTS_CACHE:=${XDG_CACHE_HOME:-$HOME/.cache}/colod/deploy}"
 PATH=$PATH:/usr/sbin:/sbin
 unset TMPDIR TMP TEMP # the new system does not have these directories
-disk=$HOSTS_CACHE/disk-5${1:+-$1}
+here=$(dirname "$0")
+HOSTS_DIR=/nonexistent # no hosts are made, so none is needed
+# shellcheck source-path=SCRIPTDIR source=hosts.sh
+source "$here/hosts.sh"
+# shellcheck source-path=SCRIPTDIR source=disk-loader.sh
+source "$here/disk-loader.sh"
+# shellcheck source-path=SCRIPTDIR source=disk-installer.sh
+source "$here/disk-installer.sh"
+# shellcheck source-path=SCRIPTDIR source=services.sh
+source "$here/services.sh"
+
+kind=${1:-server}
+disk=$HOSTS_CACHE/disk-6-$kind
 work=$disk.part
 R=$work/root
+address=192.0.2.10
+router=192.0.2.1 # has the time, too
+second=198.18.0.10 # of the second network card, whose MAC address colod lab has
 
-packages=(systemd-sysv systemd-timesyncd udev dbus kmod iproute2 procps openssh-server nginx-light postgresql-15 qemu-guest-agent
-	grub-pc-bin grub-efi-amd64-bin openssl dosfstools mtools)
-kind=${1-} root_mib=1278 clock=
+common=(systemd-sysv udev dbus kmod iproute2 openssh-server zstd dosfstools mtools)
+server=(grub-cloud-amd64 systemd-timesyncd procps nginx-light postgresql-15 qemu-guest-agent openssl)
+cloud=(linux-image-cloud-amd64 cloud-init cloud-guest-utils fdisk e2fsprogs netplan.io sudo)
+suite=bookworm loader=grub root_mib=1278
 case $kind in
-"") packages+=(linux-image-cloud-amd64) ;;
-usb) packages+=(linux-image-amd64 usbip) ;;
-cloud) packages=(systemd-sysv udev dbus kmod iproute2 openssh-server grub-pc-bin grub-efi-amd64-bin dosfstools mtools linux-image-cloud-amd64 cloud-init netplan.io sudo) ;;
-services)
-	# shellcheck source=deploy/test/services.sh
-	. "$(dirname "$0")/services.sh"
-	packages+=(linux-image-cloud-amd64 "${service_packages[@]}") root_mib=2046
-	# Without KVM a pause can shift the TSC against the HPET by half a millisecond. Linux then reads all times from the HPET
-	# until it reboots, which is slow to emulate. With KVM it uses kvm-clock.
-	clock=tsc=reliable
-	;;
-*) echo "usage: disk.sh [usb|cloud|services]" >&2 && exit 2 ;;
+server) packages=("${server[@]}" linux-image-cloud-amd64) ;;
+usb) packages=("${server[@]}" linux-image-amd64 usbip) ;;
+services) packages=("${server[@]}" linux-image-cloud-amd64 "${service_packages[@]}") root_mib=2046 ;;
+cloud) suite=trixie packages=("${cloud[@]}" grub-cloud-amd64) ;;
+extlinux) suite=trixie packages=("${cloud[@]}" extlinux u-boot-menu) loader=extlinux ;;
+systemd-boot) suite=trixie packages=("${cloud[@]}" systemd-boot) loader=systemd_boot ;;
+installed) ;;
+*) echo "usage: disk.sh [usb|services|cloud|extlinux|systemd-boot|installed]" >&2 && exit 2 ;;
 esac
 # PostgreSQL runs without its compiler for large queries, a quarter of the disk.
 excluded=('/usr/share/doc/*' '/usr/share/man/*' '/usr/share/locale/*' '/usr/lib/*/libLLVM*' '/usr/lib/*/libz3*' '/usr/lib/llvm*'
 	'/usr/lib/postgresql/*/lib/bitcode/*' '/usr/lib/postgresql/*/lib/llvmjit*' '/lib/modules/*/kernel/sound/*'
 	'/lib/modules/*/kernel/drivers/gpu/*' '/lib/modules/*/kernel/drivers/media/*' '/lib/modules/*/kernel/drivers/net/wireless/*')
-address=192.0.2.10
-router=192.0.2.1 # has the time, too
-second=198.18.0.10 # of the second network card, whose MAC address colod lab has
 
 # install_system unpacks and configures the packages.
 install_system() {
-	local options=() e
-	for e in "${excluded[@]}"; do
-		options+=(--dpkgopt="path-exclude=$e")
-	done
-	# The initial file system holds what disks of virtio need. A cloud image has the driver for CDs there too: cloud-init
-	# looks for its data before other modules are loaded.
-	# shellcheck disable=SC2016 # expanded by that shell
-	[[ $kind != cloud ]] || options+=(--essential-hook='mkdir -p "$1/usr/share/initramfs-tools/modules.d"; echo sr_mod >"$1/usr/share/initramfs-tools/modules.d/cd"')
-	# shellcheck disable=SC2016 # expanded by that shell
-	mmdebstrap --mode=root --variant=minbase --include="$(tr ' ' , <<<"${packages[*]}")" "${options[@]}" --dpkgopt=force-unsafe-io \
-		--essential-hook='mkdir -p "$1/etc/initramfs-tools/conf.d"' \
-		--essential-hook='printf "MODULES=list\nCOMPRESS=gzip\nCOMPRESSLEVEL=1\n" >"$1/etc/initramfs-tools/conf.d/small"' \
-		--essential-hook='printf "virtio_pci\nvirtio_blk\nvirtio_scsi\nsd_mod\nvirtio_net\next4\n" >"$1/etc/initramfs-tools/modules"' \
-		bookworm "$R"
-}
-
-# settings are what an administrator has made of the installed system.
-settings() {
-	local pg=$R/etc/postgresql/15/main
+	mmdebstrap --mode=root --variant=minbase --include="${common[*]} ${packages[*]}" "${excluded[@]/#/--dpkgopt=path-exclude=}" \
+		--dpkgopt=force-unsafe-io "$suite" "$R"
 	uuid=$(cat /proc/sys/kernel/random/uuid)
-	mkdir -p "$R/boot/grub" "$R/root/.ssh" "$R/etc/systemd/network"
-	# Without KVM the kernel's protection from its own programs makes each system call many times slower, and on a busy host the
-	# kernel finds that the timer does not tick, and panics.
-	cat >"$R/boot/grub/grub.cfg" <<-E
-		serial --speed=115200
-		terminal_output console serial
-		linux /vmlinuz root=UUID=$uuid ro quiet mitigations=off no_timer_check $clock console=tty0 console=ttyS0,115200
-		initrd /initrd.img
-		boot
-	E
 	echo "UUID=$uuid / ext4 errors=remount-ro 0 1" >"$R/etc/fstab"
 	chroot "$R" systemctl -q enable systemd-networkd
-	[[ $kind != cloud ]] || return 0
+}
+
+# clear_identity takes out what each VM of a cloud image makes for itself, and what mmdebstrap has copied from this machine.
+clear_identity() {
+	rm -f "$R"/etc/ssh/ssh_host_* "$R"/etc/{hostname,resolv.conf}
+	: >"$R/etc/machine-id"
+}
+
+# set_up_server does what an administrator has done to the installed system.
+set_up_server() {
+	local pg=$R/etc/postgresql/15/main
+	mkdir -p "$R/root/.ssh" "$R/etc/systemd/network"
 	echo web1 >"$R/etc/hostname"
 	printf '127.0.0.1\tlocalhost\n127.0.1.1\tweb1\n' >"$R/etc/hosts"
 	tr -d - </proc/sys/kernel/random/uuid >"$R/etc/machine-id"
@@ -108,51 +104,32 @@ settings() {
 	touch -r "$R/usr" "$R/etc/.updated" "$R/var/.updated"
 }
 
-# boot_loader makes GRUB's programs, and the file system from which UEFI starts the one of them.
-boot_loader() {
-	chroot "$R" grub-mkimage -O i386-pc -p '(hd0,msdos1)/boot/grub' -o /boot/grub/core.img biosdisk part_msdos ext2 normal linux serial terminal
-	chroot "$R" grub-mkimage -O x86_64-efi -p '(hd0,msdos1)/boot/grub' -o /boot/grub/bootx64.efi part_msdos ext2 normal linux serial terminal
-	chroot "$R" mkfs.vfat -C /boot/grub/esp 8192 >/dev/null
-	chroot "$R" mmd -i /boot/grub/esp ::/EFI ::/EFI/BOOT
-	chroot "$R" mcopy -i /boot/grub/esp /boot/grub/bootx64.efi ::/EFI/BOOT/BOOTX64.EFI
-	mv "$R/boot/grub/esp" "$work/"
-}
-
-# write_disk: the first partition begins at 1 MiB. GRUB's first sector loads what is in front of it.
-write_disk() {
-	local raw=$work/disk.raw
-	truncate -s $((root_mib + 10))M "$raw"
-	printf 'start=1MiB, size=%dMiB, type=83, bootable\nstart=%dMiB, size=8MiB, type=ef\n' $root_mib $((root_mib + 1)) | sfdisk -q --label dos "$raw"
-	# With the features of the VM's own Debian: its boot loader may not know those of a newer one.
-	MKE2FS_CONFIG=$R/etc/mke2fs.conf mke2fs -q -F -t ext4 -L root -U "$uuid" -d "$R" -E offset=1048576 "$raw" ${root_mib}M
-	dd if="$R/usr/lib/grub/i386-pc/boot.img" of="$raw" bs=440 count=1 conv=notrunc status=none
-	dd if="$R/boot/grub/core.img" of="$raw" bs=512 seek=1 conv=notrunc status=none
-	dd if="$work/esp" of="$raw" bs=1M seek=$((root_mib + 1)) conv=notrunc status=none
-	qemu-img convert -O qcow2 "$raw" "$work/disk.qcow2"
-}
-
 make_disk() {
 	rm -rf "$work" # of a run that was killed
 	mkdir -p "$work"
 	ssh-keygen -q -t ed25519 -N '' -C '' -f "$work/id_ed25519"
-	install_system
-	settings
-	[[ $kind != services ]] || set_up_services "$R" $address
-	boot_loader
-	write_disk
+	if [[ $kind == installed ]]; then
+		make_mirror
+		run_installer
+	else
+		install_system
+		if [[ $suite == trixie ]]; then clear_identity; else set_up_server; fi
+		[[ $kind != services ]] || set_up_services "$R" $address
+		write_disk
+	fi
 	[[ $kind == services ]] || rm -rf "$R"
-	rm -f "$work"/{disk.raw,esp,id_ed25519.pub}
+	rm "$work/id_ed25519.pub"
 }
 
 mkdir -p "$HOSTS_CACHE"
-exec {lock}>"$HOSTS_CACHE/disk.lock"
+exec {lock}>"$disk.lock"
 flock "$lock"
 if [[ ! -e $disk/disk.qcow2 ]]; then
-	echo "making the disk of a Debian 12 in $disk (once)" >&2
+	echo "making the disk $disk (once; $disk.log shows the progress)" >&2
 	trap 'tail -20 "$disk.log" >&2' EXIT
 	make_disk >"$disk.log" 2>&1
 	trap - EXIT
 	mv "$work" "$disk"
-	rm -rf "$HOSTS_CACHE"/disk-{1,2}{,.log} # of an earlier version
+	rm -rf "$HOSTS_CACHE"/disk-[1-5]* # of an earlier version
 fi
 echo "$disk"

@@ -67,6 +67,10 @@ fill_databases() {
 # set_up_services ROOT ADDRESS
 set_up_services() {
 	local root=$1 lan=${2%.*}.0/24
+	# These keep the costs of emulation out of the figures. Without KVM, the kernel's protection from its own programs makes each
+	# system call many times slower. A pause can also shift the TSC against the HPET, and Linux then reads all times from the slow HPET.
+	mkdir -p "$root/etc/default/grub.d"
+	echo 'GRUB_CMDLINE_LINUX_DEFAULT="quiet mitigations=off no_timer_check tsc=reliable"' >"$root/etc/default/grub.d/benchmark.cfg"
 	seq 300 >"$root/var/www/html/page"
 	echo "jit = off" >"$root/etc/postgresql/15/main/conf.d/bench.conf" # its compiler is not on the disk
 	printf '[mysqld]\nbind-address = *\nskip-name-resolve\ninnodb_log_file_size = 16M\n' >"$root/etc/mysql/mariadb.conf.d/90-bench.cnf"
