@@ -41,7 +41,8 @@ func (n *Node) entry() registry.Node {
 	e := registry.Node{
 		Name: n.cfg.Node, Boot: n.boot, Updated: time.Now(), Colod: n.opt.Version, Domain: n.cfg.Domain,
 		QEMU: f.QEMU, Accel: f.Accel, CPU: f.CPU, CPUs: runtime.NumCPU(), CPUFlags: f.Flags, Machines: f.Machines, Models: f.Models, Guests: f.Guests,
-		Spare: n.cfg.Spare.Bridge != "", Answers: append(slices.Clone(server.PassedOn), session.OffersDifferences, session.OffersAhead, session.OffersEqualPages, session.OffersEarly, notice.Offer),
+		GuestFlags: f.GuestFlags,
+		Spare:      n.cfg.Spare.Bridge != "", Answers: append(slices.Clone(server.PassedOn), session.OffersDifferences, session.OffersAhead, session.OffersEqualPages, session.OffersEarly, notice.Offer),
 	}
 	e.Answers = append(e.Answers, site.OfferDiskRemoval, site.OfferEntries, logbook.Offer, live.Offer, runahead.Offer, hardware.Offer)
 	if _, hasBoard := n.arb.(rollcall.Board); hasBoard {

@@ -109,7 +109,7 @@ func TestLayers(t *testing.T) {
 		"internal/identity":                   {"internal/identity/vmid"},
 
 		"compare": {"internal/frame", "internal/util/wiretext"}, "proxy/seqadj": {"internal/frame", "compare"},
-		"proxy/inputlog": {"internal/frame", "compare"}, "coordinator/mode": nil, "coordinator/pace": nil, "coordinator/placement": nil,
+		"proxy/inputlog": {"internal/frame", "compare"}, "coordinator/mode": nil, "coordinator/pace": nil, "coordinator/placement": {"internal/hardware"},
 	} {
 		if all[core] == nil {
 			t.Errorf("there is no package %s", core)

@@ -8,12 +8,16 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"colod/internal/hardware"
 )
 
 // Abilities are what a QEMU on this host can make a guest of.
 type Abilities struct {
 	Machines []string // types, and their short names
 	CPUs     []CPUModel
+	// SpeculationFlags are the flags against speculation attacks that a VM can have here.
+	SpeculationFlags []string
 }
 
 // CPUModel is a model of QEMU's. A guest gets it without the features that the host lacks.
@@ -62,7 +66,14 @@ func FindAbilities(ctx context.Context, binary string, accel Accel) (*Abilities,
 	if err != nil {
 		return fail(err)
 	}
-	a := &Abilities{}
+	var best struct {
+		Model struct{ Props map[string]any }
+	}
+	expansion := map[string]any{"type": "full", "model": map[string]string{"name": "max"}}
+	if err := q.mon.Run(ctx, "query-cpu-model-expansion", expansion, &best); err != nil {
+		return fail(err)
+	}
+	a := &Abilities{SpeculationFlags: hardware.PickSpeculationFlags(best.Model.Props)}
 	for _, m := range machines {
 		a.Machines = append(a.Machines, m.Name)
 		if m.Alias != nil {

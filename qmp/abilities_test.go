@@ -37,6 +37,22 @@ func TestRealAbilities(t *testing.T) {
 	}
 }
 
+// TestRealSpeculationFlags: with each accelerator of this host, a VM gets all flags that the host offers.
+func TestRealSpeculationFlags(t *testing.T) {
+	need.QEMU(t)
+	ctx := testContext(t, time.Minute)
+	path, err := lookBinary("")
+	must.OK(t, err)
+	for i, a := range HostAbilities(ctx, "") {
+		accel := []Accel{TCG, KVM}[i]
+		t.Logf("%s: %q", accel, a.SpeculationFlags)
+		cpu := strings.Join(append([]string{"base,enforce"}, a.SpeculationFlags...), ",+")
+		q, err := startBare(ctx, path, t.TempDir(), "-machine", "pc,accel="+accel.String(), "-cpu", cpu, "-S")
+		must.OK(t, err)
+		q.end()
+	}
+}
+
 const probeHelperEnv = "COLOD_TEST_PROBE"
 
 // probeHelper is a colod that is killed while QEMU answers its questions.

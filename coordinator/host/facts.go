@@ -58,6 +58,7 @@ func findFacts(ctx context.Context, binary string, kvm bool) platform.HostFacts 
 	all := qmp.HostAbilities(ctx, binary)
 	if len(all) > 0 { // machine types and models are the same with each accelerator
 		f.Machines = all[0].Machines
+		f.GuestFlags = all[len(all)-1].SpeculationFlags // those of KVM, if it is there: an emulated VM runs without them
 		for _, c := range all[0].CPUs {
 			f.Models = append(f.Models, c.Name)
 		}

@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"colod/internal/hardware"
 )
 
 // Needs are what a guest asks of the node of its secondary.
@@ -90,8 +92,8 @@ func Check(n Needs, f Facts) []string {
 	if !listed && n.SMP > 0 && f.CPUCount > 0 && f.CPUCount < n.SMP {
 		refuse("%d CPUs, the VM has %d; a host of the VM's list may have fewer", f.CPUCount, n.SMP)
 	}
-	if missing(f.Machines, n.Machine) {
-		refuse("QEMU there has no machine type %q; give vm.machine a versioned one that all hosts have", n.Machine)
+	if kind, _ := hardware.SplitMachine(n.Machine); missing(f.Machines, kind) {
+		refuse("QEMU there has no machine type %q; give vm.machine a versioned one that all hosts have", kind)
 	}
 	if model, _, _ := strings.Cut(n.CPU, ","); missing(f.CPUs, model) {
 		refuse("QEMU there has no CPU model %q", model)

@@ -37,6 +37,7 @@ func TestCheck(t *testing.T) {
 		"processors":           {func(_ *Needs, f *Facts) { f.Name, f.CPUCount = "z", 1 }, "1 CPUs, the VM has 2"},
 		"processors, listed":   {func(_ *Needs, f *Facts) { f.CPUCount = 1 }, ""},
 		"machine":              {func(_ *Needs, f *Facts) { f.Machines = []string{"q35"} }, `no machine type "pc-i440fx-7.2"`},
+		"machine with options": {func(n *Needs, _ *Facts) { n.Machine += ",smm=off" }, ""},
 		"machines not known":   {func(_ *Needs, f *Facts) { f.Machines = nil }, ""},
 		"model":                {func(_ *Needs, f *Facts) { f.CPUs = []string{"EPYC"} }, `no CPU model "qemu64"`},
 		"accelerator":          {func(_ *Needs, f *Facts) { f.Accel = []string{"tcg"} }, `accelerator "kvm" does not work there (it has tcg)`},

@@ -11,6 +11,7 @@ type HostFacts struct {
 	QEMU             string
 	Machines, Models []string // of QEMU
 	Guests           []string // of placement.CPUs, those that guests can have with all their features
+	GuestFlags       []string // of QEMU's flags against speculation attacks, those that guests can have
 	CPU              string   // model name
 	Flags            []string // of the CPU, as in /proc/cpuinfo
 	Accel            []string

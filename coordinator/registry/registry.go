@@ -42,6 +42,8 @@ type Node struct {
 	Running  int      `json:"running,omitempty"`    // VMs there
 	Spare    bool     `json:"spare,omitempty"`      // takes secondaries of pairs that do not list it
 	Env      []string `json:"spare_env,omitempty"`  // names of the variables that a spare node sets for the QEMU of other nodes' guests
+	// GuestFlags are QEMU's flags against speculation attacks that a VM can have there.
+	GuestFlags []string `json:"guest_cpu_flags,omitempty"`
 	// Maintenance is why the node wants no guests at present; "" = it does.
 	Maintenance string `json:"maintenance,omitempty"`
 	// Answers are what it knows that the first release did not: kinds of requests that other nodes may pass on to it, and

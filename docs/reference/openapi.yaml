@@ -2927,7 +2927,7 @@ components:
         primary: {type: string}
         secondary: {type: string}
         different: {type: array, items: {type: array, minItems: 2, maxItems: 2, items: {type: integer}}, description: "Different are the ranges [from, to) that differ; computed before anything was redacted. The last one goes on to the end when there were too many."}
-        secrets: {type: array, items: {type: array, minItems: 2, maxItems: 2, items: {type: integer}}, description: "Secrets are the ranges with cookies, queries and passwords, which views for people hide."}
+        secrets: {type: array, items: {type: array, minItems: 2, maxItems: 2, items: {type: integer}}, description: "Secrets are the ranges in which an earlier release has recognised cookies, queries and passwords."}
     CardStatus:
       type: object
       description: "CardStatus is one of several network cards of a guest."
@@ -3043,6 +3043,7 @@ components:
         running: {type: integer, description: "VMs there"}
         spare: {type: boolean, description: "takes secondaries of pairs that do not list it"}
         spare_env: {type: array, items: {type: string}, description: "names of the variables that a spare node sets for the QEMU of other nodes' guests"}
+        guest_cpu_flags: {type: array, items: {type: string}, description: "GuestFlags are QEMU's flags against speculation attacks that a VM can have there."}
         maintenance: {type: string, description: "Maintenance is why the node wants no guests at present; \"\" = it does."}
         answers: {type: array, items: {type: string}, description: "Answers are what it knows that the first release did not: kinds of requests that other nodes may pass on to it, and \"differences-2\", in which its relay can read the state."}
         linked: {type: boolean, description: "Linked says that this node may connect with the answering one, Up that it does."}
@@ -3732,7 +3733,7 @@ components:
         position: {$ref: "#/components/schemas/Position"}
         bytes: {$ref: "#/components/schemas/Bytes"}
         timing: {$ref: "#/components/schemas/Timing"}
-        unpacked: {$ref: "#/components/schemas/Bytes", description: "Unpacked is Bytes for the text of a compressed HTTP response."}
+        unpacked: {$ref: "#/components/schemas/Bytes", description: "Unpacked is Bytes for the text of a compressed HTTP response. It is as secret as they are."}
         request: {type: string, description: "Request is the client's last one, without parameters, such as GET /login; absent if it is not known."}
         remedy: {$ref: "#/components/schemas/Remedy", description: "Remedy says whether tolerances would have hidden the divergence; absent if they were not tried."}
         checkpoint: {$ref: "#/components/schemas/Checkpoint", description: "Checkpoint is the one that healed the divergence; absent when none had completed when the report was written."}
@@ -3839,11 +3840,11 @@ components:
         remove: {type: boolean, description: "takes a deleted guest from all hosts"}
         images: {type: boolean, description: "with remove: its images are deleted too"}
         remove_disk: {type: integer, description: "RemoveDisk is the number of the last disk, which the VM loses at its next start. Its images stay."}
-        add_card: {type: object, additionalProperties: {type: string}, description: "AddCard has keys of network for a card that the VM gets at its next start. It may be empty."}
-        remove_card: {type: integer, description: "RemoveCard is the number of the last network card, which the VM loses at its next start."}
-        once: {type: boolean, description: "Once makes set and append last for one start. Then the former values are pending."}
-        entry: {type: string, description: "Entry is a new VM's, as a mapping in YAML. Its other hosts try it, and get it unless check is set. It goes with no other change, and only over the socket."}
-        check: {type: boolean, description: "with entry: nothing is changed"}
+        add_card: {type: object, additionalProperties: {type: string}, description: "AddCard has keys of network for a card that the VM gets at its next start. RemoveCard is like RemoveDisk."}
+        remove_card: {type: integer}
+        once: {type: boolean, description: "Once makes Set and Append last for one start. Then the former values are pending."}
+        entry: {type: string, description: "Entry is a new VM's, as a mapping in YAML. Its other hosts try it, and get it unless Check is set. It goes with no other change, and only over the socket."}
+        check: {type: boolean}
         thin: {type: boolean, description: "Thin allows a disk to be enlarged beyond the free space of a host."}
         keep: {type: boolean, description: "Keep says that the entry in this host's file is a new guest, although it equals that of a removed one."}
         restored_id: {type: string, description: "RestoredID gives the VM the ID of the one whose backup it was restored from. It goes with no other change."}
@@ -3860,8 +3861,8 @@ components:
         new_secondary: {type: string, description: "NewSecondary says, in the answer to a trial, why the change would cost the VM its secondary."}
         deleted: {type: array, items: {type: string}, description: "Deleted are the files that the host has deleted for this change."}
         kept: {type: object, additionalProperties: {type: string}, description: "Kept are the files of a removed VM that stay on the host, each with the reason."}
-        entry: {type: string, description: "Entry is, in the answer to a new entry, the host's form of it."}
-        free: {type: integer, description: "Free is, in that answer, the bytes that are free for its images."}
+        entry: {type: string, description: "Entry and Free are, in the answer to a new entry, the host's form of it and the bytes that are free for its images."}
+        free: {type: integer}
         files: {type: object, additionalProperties: {type: boolean}, description: "Files tells, in the answer to a trial, which of the VM's new files the host has."}
         fetching: {type: string, description: "Fetching says how far the host is with a CD image that it gets from another one."}
     Snapshot:

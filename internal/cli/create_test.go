@@ -50,7 +50,7 @@ func TestCreate(t *testing.T) {
 	cfg, err := config.Load("b.yaml")
 	must.OK(t, err)
 	web, fw := cfg.Pairs[0], cfg.Pairs[1]
-	if cd := s.read("images/web-own-cd0.iso"); web.Disks[0].Size != 1<<30 || web.VM.Screen || !strings.Contains(cd, " alice") || !strings.Contains(cd, web.Network.MAC) {
+	if cd := s.read("images/web-own-cd0.iso"); web.Disks[0].Size != 1<<30 || !web.VM.Screen || !strings.Contains(cd, " alice") || !strings.Contains(cd, web.Network.MAC) {
 		t.Errorf("from an image: %+v", web)
 	}
 	if fw.Disks[0].Size != 2<<30 || !fw.VM.Screen || fw.VM.Memory != 256<<20 || s.read("images/fw-own-cd0.iso") != s.read("installer.iso") {

@@ -210,7 +210,7 @@ func labFlags(c *cobra.Command, opt *Options) {
 	f.BoolVar(&opt.Registered, "registered", false, "leave host c out of the VM's list: it is found in the registry")
 	f.BoolVar(&opt.Agent, "agent", false, "run the QEMU guest agent in the VM")
 	f.BoolVar(&opt.Crashes, "on-crash-reboot", false, "reboot the VM when it crashes or hangs")
-	f.BoolVar(&opt.Screen, "screen", false, "give the VM a screen and a keyboard")
+	f.BoolVar(&opt.Screen, "screen", false, "give the lab's VM a screen and a keyboard; that of --image always has them")
 	f.IntVar(&opt.Paths, "paths", 1, "wires between the hosts: 1, or 2 with one more for heartbeats")
 	f.StringVar(&opt.Arbiter, "arbiter", "file", "where the ownership record is: file (a directory) or etcd (real members)")
 	f.IntVar(&opt.Members, "members", 1, "members of etcd: 1 or 3")

@@ -445,6 +445,7 @@ func (opt *Options) complete() error {
 		if opt.Disk != "" {
 			return errors.New("bring lab up: the image is the VM's disk: leave out --disk")
 		}
+		opt.Screen = true // as colod protect gives it
 		if err := opt.Own.complete(); err != nil {
 			return fmt.Errorf("bring lab up: %w", err)
 		}

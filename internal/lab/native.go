@@ -85,6 +85,9 @@ func (l *Lab) startNative(ctx context.Context) error {
 	for _, d := range l.UnformattedDisks(NodeA) {
 		args = append(args, "-drive", "if=virtio,format="+d.Format+",file="+d.Image)
 	}
+	if l.state.Screen {
+		args = append(args, qmp.ScreenDevice(nil)...)
+	}
 	pid, err := startIn(ns, args, filepath.Join(dir, "qemu.log"))
 	if err != nil {
 		return err

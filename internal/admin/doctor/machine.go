@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/coordinator/config"
+	"colod/internal/hardware"
 	"colod/qmp"
 )
 
@@ -38,8 +39,8 @@ func machines(ctx context.Context, add adder, c *config.Config) {
 
 func machine(add adder, p *config.Pair, a *qmp.Abilities, kvm bool) {
 	const all = "colod host list --json shows what each host has"
-	if p.VM.Machine != "" && !a.HasMachine(p.VM.Machine) {
-		add("machine", Bad, "set vm.machine to a type that QEMU has on all hosts; "+all, "VM %s: QEMU here has no machine type %q", p.Name, p.VM.Machine)
+	if kind, _ := hardware.SplitMachine(p.VM.Machine); kind != "" && !a.HasMachine(kind) {
+		add("machine", Bad, "set vm.machine to a type that QEMU has on all hosts; "+all, "VM %s: QEMU here has no machine type %q", p.Name, kind)
 	}
 	model, _, _ := strings.Cut(p.VM.CPU, ",")
 	if model == "" {

@@ -16,6 +16,7 @@ func TestMachine(t *testing.T) {
 		want         string
 	}{
 		{"pc", "", true, ""},
+		{"pc,smm=off", "", true, ""},
 		{"pc-i440fx-7.2", "Westmere,+ssse3", true, ""},
 		{"pc-i440fx-10.0", "", true, `bad: VM g: QEMU here has no machine type "pc-i440fx-10.0"`},
 		{"pc", "Westmeer", true, `bad: VM g: QEMU here has no CPU model "Westmeer"`},

@@ -104,7 +104,7 @@ func (m *Machine) Describe(at Place) (string, error) {
 	if m.Bus != "" && m.Bus != disk.Virtio {
 		line("  disk_bus: %s", word(string(m.Bus)))
 	}
-	if m.Windows || m.isNew && m.Disks[0].part != nil { // an installer needs one
+	if m.Screen || m.Windows {
 		line("  screen: true")
 	}
 	if m.Windows {

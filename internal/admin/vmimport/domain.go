@@ -437,6 +437,7 @@ func (m *Machine) place(i *libvirtxml.DomainInterface) string {
 // others are devices and settings that a protected guest has not.
 func (m *Machine) others(d *libvirtxml.Domain) {
 	v := d.Devices
+	m.readScreen(d)
 	for _, c := range v.Channels {
 		switch t := c.Target; {
 		case t != nil && t.VirtIO != nil && t.VirtIO.Name == agent.Port:
@@ -449,7 +450,6 @@ func (m *Machine) others(d *libvirtxml.Domain) {
 		what  string
 		there bool
 	}{
-		{"the screen (graphics, video) is not carried over: use colod console, or set vm.screen to true", len(v.Graphics)+len(v.Videos) > 0 && !m.Windows},
 		{"devices of the host that are passed through (hostdev) are not carried over: no other host has them", len(v.Hostdevs) > 0},
 		{"shared directories (filesystem) are not carried over: let the VM mount a network file system", len(v.Filesystems) > 0},
 		{"the TPM is not carried over", len(v.TPMs) > 0},

@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"libvirt.org/go/libvirtxml"
 
 	"colod/coordinator/config"
 	"colod/coordinator/guest"
+	"colod/internal/hardware"
 	"colod/qmp"
 	"colod/qmp/agent"
 	"colod/qmp/disk"
@@ -37,12 +39,13 @@ func Newest(stateDir string, p *config.Pair) error {
 // ToDomain is the way back: the domain for virsh define that runs a pair's guest, with its disks, CDs and UEFI variables at the given paths. firmware is what boots a
 // guest by UEFI, nil for BIOS.
 func ToDomain(p *config.Pair, disks, cdroms []string, firmware *qmp.Firmware) (string, error) {
+	machine, options := hardware.SplitMachine(p.VM.Machine)
 	d := &libvirtxml.Domain{
 		Type: "kvm", Name: p.Name,
 		Memory: &libvirtxml.DomainMemory{Value: uint(p.VM.Memory.Bytes() >> 10), Unit: "KiB"},
 		VCPU:   &libvirtxml.DomainVCPU{Value: uint(p.VM.SMP)},
 		OS: &libvirtxml.DomainOS{
-			Type: &libvirtxml.DomainOSType{Arch: "x86_64", Machine: p.VM.Machine, Type: "hvm"}, Kernel: p.VM.Kernel, Initrd: p.VM.Initrd, Cmdline: p.VM.Append,
+			Type: &libvirtxml.DomainOSType{Arch: "x86_64", Machine: machine, Type: "hvm"}, Kernel: p.VM.Kernel, Initrd: p.VM.Initrd, Cmdline: p.VM.Append,
 		},
 		Features: &libvirtxml.DomainFeatureList{ACPI: &libvirtxml.DomainFeature{}, APIC: &libvirtxml.DomainFeatureAPIC{}},
 		CPU:      toCPU(p.VM.CPU),
@@ -52,6 +55,9 @@ func ToDomain(p *config.Pair, disks, cdroms []string, firmware *qmp.Firmware) (s
 			Serials:  []libvirtxml.DomainSerial{{Source: &libvirtxml.DomainChardevSource{Pty: &libvirtxml.DomainChardevSourcePty{}}}},
 			Consoles: []libvirtxml.DomainConsole{{Source: &libvirtxml.DomainChardevSource{Pty: &libvirtxml.DomainChardevSourcePty{}}, Target: &libvirtxml.DomainConsoleTarget{Type: "serial"}}},
 		},
+	}
+	if slices.Contains(options, "smm=off") {
+		d.Features.SMM = &libvirtxml.DomainFeatureSMM{State: "off"}
 	}
 	for i, arg := range p.VM.Args[:max(len(p.VM.Args)-1, 0)] {
 		if value := p.VM.Args[i+1]; !exportIdentity(d, arg, value) && arg == "-rtc" && strings.Contains(value, "base=localtime") {
@@ -127,6 +133,11 @@ func ToDomain(p *config.Pair, disks, cdroms []string, firmware *qmp.Firmware) (s
 	return text + "\n", err
 }
 
+// unknownToLibvirt are flags against speculation attacks that colod gives a VM, and with which Debian
+// 12's libvirt would refuse to start the domain.
+var unknownToLibvirt = strings.Fields(`flush-l1d bhi-ctrl sbdr-ssdp-no fbsdp-no psdp-no fb-clear bhi-no pbrsb-no
+	gds-no rfds-no rfds-clear its-no`)
+
 // toCPU is the processor that QEMU knows as "MODEL,+FEATURE,-FEATURE".
 func toCPU(text string) *libvirtxml.DomainCPU {
 	model, flags, _ := strings.Cut(text, ",")
@@ -140,7 +151,9 @@ func toCPU(text string) *libvirtxml.DomainCPU {
 		if strings.HasPrefix(name, "-") || value == "off" {
 			policy = "disable"
 		}
-		if name = strings.TrimLeft(name, "+-"); name != "" && name != "enforce" && !strings.HasPrefix(name, "hv") && (value == "" || value == "on" || value == "off") {
+		name = strings.TrimLeft(name, "+-")
+		isFeature := name != "" && name != "enforce" && !strings.HasPrefix(name, "hv") && slices.Contains([]string{"", "on", "off"}, value)
+		if isFeature && !slices.Contains(unknownToLibvirt, name) {
 			cpu.Features = append(cpu.Features, libvirtxml.DomainCPUFeature{Policy: policy, Name: name})
 		}
 	}

@@ -13,6 +13,8 @@ import (
 
 	"libvirt.org/go/libvirtxml"
 
+	"colod/internal/hardware"
+
 	"colod/internal/util/lazyre"
 	"colod/qmp/disk"
 )
@@ -85,6 +87,10 @@ func (m *Machine) addFeature(sign, name string) bool {
 	known := "pclmulqdq pclmuldq pdpe1gb pcid sha-ni"
 	for _, level := range levels {
 		known += " " + level[1]
+	}
+	if m.CPU != "" && sign == "+" && name != "pcid" && hardware.IsSpeculationFlag(name) {
+		m.hadFlags = append(m.hadFlags, name) // see fitProcessor
+		return true
 	}
 	if m.CPU == "" || !slices.Contains(strings.Fields(known), name) {
 		return false

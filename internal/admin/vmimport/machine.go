@@ -34,6 +34,7 @@ type Machine struct {
 	Append  string
 	Local   bool // the hardware clock has local time
 	Cards   []Card
+	Screen  bool // the source has one, or its system may need one to boot
 	Agent   bool // the guest has a port for its QEMU guest agent
 	Disks   []Disk
 	Bus     disk.Bus // with SCSI the guest knows its disks as sda, sdb, ..., not vda
@@ -48,6 +49,7 @@ type Machine struct {
 
 	smbios     []string // values of QEMU's option -smbios
 	generation string   // the VM generation ID; "" for none
+	hadFlags   []string // against speculation attacks, which the source adds to its processor model
 	start      config.Start
 	topology   string // sockets and threads, as QEMU's option -smp has them; "" for its default
 
@@ -135,7 +137,8 @@ func (m *Machine) SetMemory(bytes int64) {
 // ForImage is the machine for a disk image that is all there is of a guest.
 func ForImage(name, path, format string) *Machine {
 	m := &Machine{
-		Type: "pc", SMP: 1, Memory: 1 << 30, otherBoot: true, onlyImage: true, Cards: []Card{{MAC: hardware.MakeMAC(), PCI: "03.0", other: true}},
+		Type: "pc", SMP: 1, Memory: 1 << 30, Screen: true, otherBoot: true, onlyImage: true,
+		Cards: []Card{{MAC: hardware.MakeMAC(), PCI: "03.0", other: true}},
 		Disks: []Disk{{Source: path, Format: format, Target: "vda", Named: true}},
 	}
 	m.call(name)

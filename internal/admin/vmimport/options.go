@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"colod/coordinator/config"
-	"colod/coordinator/placement"
 	"colod/internal/admin/daemon"
 	"colod/internal/admin/exitcode"
 	"colod/internal/fit"
@@ -77,11 +76,7 @@ func (o *Options) MakeEntry(ctx context.Context, m *Machine) (string, error) {
 	m.FitHost(ctx)
 	m.CPU = cmp.Or(o.CPU, m.CPU)
 	m.hideRDRAND()
-	if m.CPU == "" {
-		if m.CPU = o.chooseCPU(ctx, at.Nodes); m.CPU != placement.CPUs[0] {
-			m.differs("the VM gets the cpu %s, without AVX2, because a host lacks that or has an older colod: a system for x86-64-v3 does not boot on it. --cpu names another", m.CPU)
-		}
-	}
+	o.fitProcessor(ctx, m, at.Nodes)
 	text, err := m.Describe(at)
 	if err != nil {
 		return "", exitcode.UsageError(fmt.Errorf("import %s: %w", m.Name, err))
@@ -136,21 +131,4 @@ func (o *Options) addFirmware(m *Machine) error {
 	}
 	m.NVRAM = []Disk{{Source: path, Target: "nvram"}}
 	return nil
-}
-
-// chooseCPU returns the best CPU model that all nodes support. While the daemon does not run, only
-// this host counts.
-func (o *Options) chooseCPU(ctx context.Context, nodes []config.PairNode) string {
-	var facts []placement.Facts
-	if cl, err := o.Daemon.FetchCluster(ctx); err == nil {
-		for _, n := range cl.Nodes {
-			if slices.ContainsFunc(nodes, func(p config.PairNode) bool { return p.Name == n.Name }) {
-				facts = append(facts, placement.Facts{Name: n.Name, QEMU: n.QEMU, Guests: n.Guests})
-			}
-		}
-	}
-	if len(facts) == 0 {
-		facts = []placement.Facts{Host(ctx)}
-	}
-	return placement.ChooseCPU(facts)
 }

@@ -30,7 +30,7 @@ func FromOVF(text []byte, files *appliance, otherwise string) (*Machine, error) 
 	if err != nil {
 		return nil, err
 	}
-	o := &ovf{Machine: &Machine{SMP: 1, Type: "pc", foreign: true, otherBoot: true}, files: files, envelope: envelope}
+	o := &ovf{Machine: &Machine{SMP: 1, Type: "pc", Screen: true, foreign: true, otherBoot: true}, files: files, envelope: envelope}
 	if err := o.findSystem(); err != nil {
 		return nil, err
 	}

@@ -128,10 +128,7 @@ func (o *ovf) readHardware(items []item) error {
 			if i["hostresource"] != "" {
 				o.differs("CD %s is not carried over: give its image with --cdrom", i.name())
 			}
-		case kind == kindScreen, i["type"] == "video": // oVirt has a screen of kind 20
-			if !o.Windows { // it gets one
-				o.differs("the screen is not carried over: use colod console, or set vm.screen to true")
-			}
+		case kind == kindScreen, i["type"] == "video": // oVirt has a screen of kind 20; every appliance gets one
 		case i.isDisk(), kind == kindFloppy && i["hostresource"] == "", kind == kindOther && i["resourcesubtype"] == "vmware.vmci":
 		case kind == kindIDE, kind == kindSCSI, kind == kindStorage:
 		case kind == kindSerial && !hasSerial: // every guest has one

@@ -216,11 +216,11 @@ func TestAppliance(t *testing.T) {
 				return
 			}
 			if p.Name != "web1" || p.VM.Memory != 1536<<20 || p.VM.SMP != 2 || !p.VM.UEFI() || p.VM.DiskBus != "scsi" || len(p.Disks) != 2 ||
-				p.Disks[0].Size != 64<<20 || p.Disks[1].Size != 2<<30 {
+				p.Disks[0].Size != 64<<20 || p.Disks[1].Size != 2<<30 || !p.VM.Screen {
 				t.Errorf("%+v", p)
 			}
 			for _, want := range []string{`the network "VM Network", joins a bridge`, "new UEFI variables", "virtio_scsi",
-				"deployed: set them in the VM (hostname)", "the screen is not carried over"} {
+				"deployed: set them in the VM (hostname)"} {
 				if !strings.Contains(said, want) {
 					t.Errorf("what differs does not say %q:\n%s", want, said)
 				}

@@ -120,9 +120,7 @@ func fromProxmox(text, storages []byte, id string, backup func(drive string) *Di
 			return nil, fmt.Errorf("VM %s of Proxmox VE: %w", cmp.Or(name, id), err)
 		}
 	}
-	if vga := optionsOf(p.left.take("vga"), "type"); !p.Windows && vga["type"] != "none" && !strings.HasPrefix(vga["type"], "serial") {
-		p.differs("the screen is not carried over, nor are USB tablet and memory balloon: use colod console, or set vm.screen to true")
-	}
+	p.readDisplay(optionsOf(p.left.take("vga"), "type")["type"])
 	if p.left.take("onboot") == "1" && backup == nil {
 		p.differs("Proxmox VE starts the VM when the host starts, and two VMs with one address would disturb each other: qm set %s --onboot 0", cmp.Or(id, "ID"))
 	}

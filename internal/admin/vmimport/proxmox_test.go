@@ -77,7 +77,7 @@ func TestProxmox(t *testing.T) {
 		t.Errorf("cards: %+v", m.Cards)
 	}
 	said := strings.Join(m.Differs, "\n")
-	for _, want := range []string{"cpu host", "cpu: flags=+aes", "net0: firewall=1", "network card net1, of model e1000", "cable of network card net1 is pulled", "qm set 100 --onboot 0", "the screen is not carried over", "scsi0: discard=on,iothread=1",
+	for _, want := range []string{"cpu host", "cpu: flags=+aes", "net0: firewall=1", "network card net1, of model e1000", "cable of network card net1 is pulled", "qm set 100 --onboot 0", "USB tablet", "scsi0: discard=on,iothread=1",
 		"scsi1: iops=500", "disk scsi1 becomes /dev/sda", "startup: down=30", "snapshots of the VM are not carried over: before"} {
 		if !strings.Contains(said, want) {
 			t.Errorf("what differs does not say %q:\n%s", want, said)

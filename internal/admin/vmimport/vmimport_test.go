@@ -139,11 +139,11 @@ func TestThereAndBack(t *testing.T) {
 	}
 	p := &c.Pairs[0]
 	if p.Name != "web-1" || p.Network.MAC != "52:54:00:aa:bb:cc" || p.Network.Bridge != "br7" || p.Network.PCI != "01:00.0" || len(p.Network.VLAN) != 1 ||
-		p.VM.Memory != 2<<30 || p.VM.SMP != 2 || !p.VM.OwnAgent() || p.VM.Machine != "pc-q35-7.2" || len(p.Disks) != 2 || p.Disks[0].Size != 100<<20 ||
+		p.VM.Memory != 2<<30 || p.VM.SMP != 2 || !p.VM.Screen || !p.VM.OwnAgent() || p.VM.Machine != "pc-q35-7.2" || len(p.Disks) != 2 || p.Disks[0].Size != 100<<20 ||
 		!reflect.DeepEqual(p.CDROMs, []string{filepath.Join(dir, "colod", "web-1-cdrom.iso")}) {
 		t.Errorf("%+v\n%s", p, text)
 	}
-	for _, want := range []string{"cpu mode", "com.redhat.spice.0", "screen", "sda (sata)"} {
+	for _, want := range []string{"cpu mode", "com.redhat.spice.0", "sda (sata)"} {
 		if !strings.Contains(strings.Join(m.Differs, "\n"), want) {
 			t.Errorf("%q is not among what differs: %q", want, m.Differs)
 		}

@@ -94,7 +94,7 @@ func FromVMX(text []byte, files *appliance, otherwise string) (*Machine, error) 
 	if err != nil {
 		return nil, fmt.Errorf("this is no VM of VMware: %w", err)
 	}
-	m := &Machine{SMP: 1, Type: "pc", foreign: true}
+	m := &Machine{SMP: 1, Type: "pc", Screen: true, foreign: true}
 	m.call(cmp.Or(strings.TrimSpace(v.get("displayname")), otherwise))
 	if err := m.fromVMX(v, files); err != nil {
 		return nil, fmt.Errorf("VM %s of VMware: %w", m.Name, err)
@@ -148,7 +148,6 @@ func (m *Machine) fromVMX(v vmx, files *appliance) error {
 		what  string
 		there bool
 	}{
-		{"the screen is not carried over: use colod console, or set vm.screen to true", !m.Windows},
 		{"secure boot is not carried over: the firmware does not check what it boots", v.yes("uefi.secureboot.enabled")},
 		{"the TPM is not carried over", v.yes("vtpm.present")},
 		{"sound is not carried over", v.yes("sound.present")},

@@ -1,0 +1,49 @@
+package vmimport
+
+import (
+	"slices"
+	"strings"
+
+	"libvirt.org/go/libvirtxml"
+)
+
+// This file decides whether an imported VM has a screen. Debian's GRUB draws on one without asking
+// whether it exists. Under BIOS without a display device, that ends in a loop inside the firmware's
+// system management mode (SMM), and the kernel never starts. So a VM only goes without a screen if
+// it has booted on such a machine before.
+
+// keepScreen gives the VM colod's screen in place of its source's display device.
+func (m *Machine) keepScreen(model string) {
+	if m.Screen = true; !slices.Contains([]string{"", "vga", "std"}, model) {
+		m.differs("the screen has a VGA device in place of %s: colod vnc shows it", model)
+	}
+}
+
+// replaceDisabledSMM gives a screen to a VM that has had neither a screen nor SMM.
+func (m *Machine) replaceDisabledSMM() {
+	if m.Screen = !m.UEFI; m.Screen {
+		m.differs("the VM gets a screen, which its boot loader may need: colod vnc shows it")
+	}
+}
+
+// readScreen reads that of a libvirt domain. libvirt adds a display device to a domain that has only graphics.
+func (m *Machine) readScreen(d *libvirtxml.Domain) {
+	switch videos := d.Devices.Videos; {
+	case len(videos) > 0 && videos[0].Model.Type != "none":
+		m.keepScreen(videos[0].Model.Type)
+	case len(videos) == 0 && len(d.Devices.Graphics) > 0:
+		m.keepScreen("")
+	case d.Features != nil && d.Features.SMM != nil && d.Features.SMM.State == "off":
+		m.replaceDisabledSMM()
+	}
+}
+
+// readDisplay reads the type of Proxmox VE's key vga. Proxmox VE turns SMM off for a VM without a display device.
+func (m *Machine) readDisplay(kind string) {
+	if kind == "none" || strings.HasPrefix(kind, "serial") {
+		m.replaceDisabledSMM()
+		return
+	}
+	m.keepScreen(kind)
+	m.differs("USB tablet and memory balloon are not carried over")
+}
