@@ -154,7 +154,7 @@ func (c *cli) createVM(typed context.Context, o createOptions) error {
 	if c.json { // the status comes last
 		reporter.ShowStep("reach", o.describeAccess(cloud))
 	}
-	if err = reporter.awaitProtection(ctx, &job.Installer, 0); err != nil && isCtrlC(typed) { // the VM may be in use by now, so no other signal ends it
+	if err = reporter.awaitNewVM(ctx, &job.Installer, 0); err != nil && isCtrlC(typed) { // the VM may be in use by now, so no other signal ends it
 		return c.discardNewVM(ctx, job, exitcode.ErrInterrupted)
 	} else if err == nil && !c.json {
 		fmt.Fprintln(c.out, o.describeAccess(cloud))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"colod/internal/admin/protect"
 	"colod/internal/divergence/capture"
 	"colod/internal/divergence/capture/pcap"
 	"colod/internal/test/must"
@@ -17,6 +18,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	protect.LifeTimeout = 0 // the VMs of these tests send nothing
 	if name := filepath.Base(os.Args[0]); name != "colod" && name != capture.Program {
 		defer qmptest.Tidy()()
 	}

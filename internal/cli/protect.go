@@ -120,5 +120,5 @@ func (c *cli) protectVM(cmd *cobra.Command, from *protect.Source, o protectOptio
 	if err := job.Run(ctx); err != nil {
 		return fmt.Errorf("protect %s: %w", from, err)
 	}
-	return reporter.awaitProtection(ctx, &job.Installer, o.timeout)
+	return reporter.awaitNewVM(ctx, &job.Installer, o.timeout)
 }

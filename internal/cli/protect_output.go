@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/internal/admin/protect"
 	"colod/internal/admin/vmimport"
@@ -82,8 +83,17 @@ If something fails before colod runs the VM, the old VM is started again.
 	}
 }
 
-// awaitProtection shows the pair's progress until the guest is protected. A timeout of 0 is none.
+// awaitProtection waits until the VM is protected, and says where it runs.
 func (r *protectReporter) awaitProtection(ctx context.Context, in *protect.Installer, timeout time.Duration) error {
+	p, err := r.followProtection(ctx, in, timeout)
+	if err != nil {
+		return err
+	}
+	return r.showOutcome(pair.OpProtect, p)
+}
+
+// followProtection shows the progress until the VM is protected, or off. A timeout of 0 is none.
+func (r *protectReporter) followProtection(ctx context.Context, in *protect.Installer, timeout time.Duration) (*api.PairStatus, error) {
 	if timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, timeout)
@@ -93,14 +103,17 @@ func (r *protectReporter) awaitProtection(ctx context.Context, in *protect.Insta
 	if isTerminal(r.err) && !r.json {
 		clear = "\r\x1b[K"
 	}
+	defer fmt.Fprint(r.err, clear)
 	shown := ""
 	for {
 		p, err := in.FetchPair(ctx)
 		if err == nil && p.Protected() {
-			fmt.Fprint(r.err, clear)
-			return r.showOutcome(pair.OpProtect, p)
+			return p, nil
 		}
 		if err == nil {
+			if err := in.CheckOn(p); err != nil {
+				return nil, err
+			}
 			switch text := strings.Join(append([]string{pair.Word(p.State) + ": " + p.Reason}, display.FormatCopies(p)...), "; "); {
 			case r.json:
 				r.printProgressLine(map[string]any{"step": "protect", "state": p.State, "reason": p.Reason, "disks": p.Disks, "memory": p.Memory})
@@ -112,8 +125,7 @@ func (r *protectReporter) awaitProtection(ctx context.Context, in *protect.Insta
 			shown = p.State
 		}
 		if err := protect.WaitForPoll(ctx); err != nil {
-			fmt.Fprint(r.err, clear)
-			return unfinished(err, "protect "+in.Name, timeout)
+			return nil, unfinished(err, "protect "+in.Name, timeout)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,6 +20,7 @@ import (
 	"colod/coordinator/registry"
 	"colod/internal/admin/configfile"
 	"colod/internal/admin/doctor"
+	"colod/internal/health/verdict"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
 )
@@ -55,13 +57,14 @@ exec REAL "$@"`,
 
 // protectSite is a host whose colod is no more than its answers: the pairs are those of the file that it has read when it was restarted last.
 type protectSite struct {
-	t   *testing.T
-	dir string
+	t     *testing.T
+	dir   string
+	asked atomic.Int32 // for the status of a VM that switches itself off later
 }
 
 func newProtectSite(t *testing.T) *protectSite {
 	need.Programs(t, "qemu-img")
-	s := &protectSite{t, t.TempDir()}
+	s := &protectSite{t: t, dir: t.TempDir()}
 	must.OK(t, os.MkdirAll(filepath.Join(s.dir, "bin"), 0o755))
 	image, err := exec.LookPath("qemu-img")
 	must.OK(t, err)
@@ -112,10 +115,16 @@ func (s *protectSite) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		var q api.SiteChange
 		must.OK(s.t, json.NewDecoder(r.Body).Decode(&q))
 		answer = api.SiteAnswer{Hosts: []api.SiteHost{s.changeOther(q)}}
+	} else if strings.HasSuffix(r.URL.Path, "/console") {
+		_, _ = w.Write([]byte("GRUB\r\n\x1b[2J\x1b[1;1H  Booting  Debian\r\n\x1b[0m\r\n"))
+		return
 	} else if r.URL.Path == "/v1/cluster" {
 		var nodes []api.ClusterNode
 		for name, address := range map[string]string{"a": "198.51.100.1:7420", "b": "198.51.100.2:7420"} {
 			nodes = append(nodes, api.ClusterNode{Up: true, Node: registry.Node{Name: name, Address: address, Accel: []string{"kvm"}, QEMU: "7.2.22", MemFree: 1 << 40, Spare: true}})
+			if s.has("flags-" + name) {
+				nodes[len(nodes)-1].GuestFlags = strings.Fields(s.read("flags-" + name))
+			}
 			if s.has("qemu-" + name) {
 				nodes[len(nodes)-1].QEMU = s.read("qemu-" + name)
 			}
@@ -133,6 +142,12 @@ func (s *protectSite) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			is := api.PairStatus{Pair: p.Name, State: "protected", Speaker: "a", Standby: "b", VM: &api.VMStatus{PID: 1}, Reason: "protected by b"}
 			if s.has("meanwhile") {
 				is.State, is.Reason = "stopped", "it hangs"
+			}
+			if s.has("frames") {
+				is.Released.Frames = 3
+			}
+			if s.has("off") || s.has("off-later") && s.asked.Add(1) > 3 {
+				is = api.PairStatus{Pair: p.Name, State: "stopped", Ended: verdict.Stopped, Generation: 2, Reason: "the VM was stopped: guest-shutdown"}
 			}
 			if s.has("broken") {
 				is = api.PairStatus{Pair: p.Name, State: "stopped", Reason: "QEMU ended"}

@@ -36,7 +36,8 @@ type Installer struct {
 	Other string          // the node that gets the secondary; set by FindNodes
 	Pairs []registry.Pair // of the whole cluster; set by FindNodes
 
-	undo []func(context.Context) error
+	undo    []func(context.Context) error
+	started time.Time // when colod was first seen to run the VM
 }
 
 // OnFailure adds a step to the undo log.
@@ -125,10 +126,12 @@ func hasFiles(dir, name string) bool {
 	})
 }
 
+// formatMapping returns the entry as a mapping of its own, and not as an item of a list.
+func (in *Installer) formatMapping() string { return strings.Replace(in.Entry, "  - ", "    ", 1) }
+
 // sendEntry gives the other host the entry, or only has it tried there.
 func (in *Installer) sendEntry(ctx context.Context, isCheck bool) (*api.SiteHost, error) {
-	mapping := strings.Replace(in.Entry, "  - ", "    ", 1)
-	answer, err := in.Options.Daemon.NewClient().ChangeSite(ctx, api.SiteChange{Pair: in.Name, Entry: mapping, Check: isCheck})
+	answer, err := in.Options.Daemon.NewClient().ChangeSite(ctx, api.SiteChange{Pair: in.Name, Entry: in.formatMapping(), Check: isCheck})
 	if err != nil {
 		return nil, err
 	}
@@ -196,7 +199,7 @@ func (in *Installer) FetchPair(ctx context.Context) (*api.PairStatus, error) {
 	return &st.Pairs[0], nil
 }
 
-// AwaitGuest waits until colod runs the guest, and then clears the undo log. offSince is zero for a new guest.
+// AwaitGuest waits until colod runs or has run the guest, and then clears the undo log. offSince is zero for a new guest.
 func (in *Installer) AwaitGuest(ctx context.Context, offSince time.Time) error {
 	var last, refusal error
 	asked := 0
@@ -205,8 +208,11 @@ func (in *Installer) AwaitGuest(ctx context.Context, offSince time.Time) error {
 		switch {
 		case err != nil:
 			last = err
-		case p.VM != nil && slices.Contains([]string{"solo", "syncing", "protected", "checkpointing"}, p.State):
+		case in.CheckOn(p) != nil: // it has run between two requests, and must not be started again
 			in.undo = nil
+			return nil
+		case p.VM != nil && slices.Contains([]string{"solo", "syncing", "protected", "checkpointing"}, p.State):
+			in.undo, in.started = nil, time.Now()
 			if offSince.IsZero() {
 				in.reportStep("runs", "colod runs the VM")
 			} else {
