@@ -14,6 +14,9 @@
 - name: Look for a bond
   ansible.builtin.import_tasks: bond.yml
 
+- name: Give new VMs a screen
+  ansible.builtin.import_tasks: screens.yml
+
 - name: See whether the present configuration may hold passwords
   ansible.builtin.command:
     argv: [grep, -Eq, "^ *(- )?(command|args|env):", /etc/colod/colod.yaml]
