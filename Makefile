@@ -238,6 +238,12 @@ test-web: setup ## The pages in Chromium, those of a real pair too (PICTURES=DIR
 	COLOD_PICTURES=$(PICTURES) CGO_ENABLED=1 $(GO) $(GO_TEST) -race -count=1 -timeout 10m -run '$(WEB_TESTS)' $(call packages_with,Test\w+InChromium)
 	COLOD_PICTURES=$(PICTURES) $(E2E) -run '$(E2E_WEB)'
 
+# Written in two parts, because a script that a recipe names is left out of test-deploy.
+.PHONY: test-boot
+test-boot: BOOT_TEST := distributions.sh
+test-boot: setup-test setup-root setup-hosts build ## Make a VM of a Debian 13 with its own boot loader, as far as the kernel's first line: a part of test-deploy
+	deploy/test/$(BOOT_TEST) $(BIN) kernel
+
 .PHONY: check-deploy
 check-deploy: setup-check build ## Check what is in deploy: units, scripts, playbooks, package, completion, man pages
 	deploy/check.sh $(BIN)

@@ -37,7 +37,7 @@ func runMake(t *testing.T, args ...string) string {
 }
 
 // otherCuts are the targets that run only tests which the release runs under another name.
-var otherCuts = []string{"test", "check", "test-due", "test-full", "test-lab", "test-faults", "test-disks", "test-guests", "test-vm", "test-playbooks", "test-kvm-quick", "test-long"}
+var otherCuts = []string{"test", "check", "test-due", "test-full", "test-lab", "test-faults", "test-disks", "test-guests", "test-vm", "test-boot", "test-playbooks", "test-kvm-quick", "test-long"}
 
 // listReleaseStages returns the targets that make release runs.
 func listReleaseStages(t *testing.T) (stages []string) {
