@@ -12,7 +12,7 @@
 #    disk.sh systemd-boot  the cloud disk with systemd-boot, for UEFI
 #    disk.sh installed     Debian 12 with sshd, written by its installer in an emulated VM, with id_ed25519 and known_hosts
 #
-# Needs root, loop devices, and what make setup installs.
+# Needs root, and what make setup installs.
 # This is a tool, not a test.
 set -euo pipefail
 PATH=$PATH:/usr/sbin:/sbin
@@ -36,7 +36,7 @@ address=192.0.2.10
 router=192.0.2.1 # has the time, too
 second=198.18.0.10 # of the second network card, whose MAC address colod lab has
 
-common=(systemd-sysv udev dbus kmod iproute2 openssh-server zstd dosfstools mtools)
+common=(systemd-sysv udev dbus kmod iproute2 openssh-server zstd dosfstools)
 server=(grub-cloud-amd64 systemd-timesyncd procps nginx-light postgresql-15 qemu-guest-agent openssl)
 cloud=(linux-image-cloud-amd64 cloud-init cloud-guest-utils fdisk e2fsprogs netplan.io sudo)
 suite=bookworm loader=grub root_mib=1278
