@@ -470,7 +470,8 @@ passes a 'colod set web1 mode=epoch'
 passes a 'colod config save'
 passes a 'grep "mode:.*epoch" /etc/colod/colod.yaml'
 passes a 'colod set web1 --unset mode'
-for n in a b; do on "$n" sh -c "head -c 1M /dev/zero >$images/tools.iso"; done
+# The mark of ISO 9660 in sector 16 makes it a CD for colod.
+for n in a b; do on "$n" sh -c "{ head -c 32769 /dev/zero; printf CD001; } >$images/tools.iso; truncate -s 1M $images/tools.iso"; done
 passes a 'colod set web1 cdroms=/var/lib/colod-images/tools.iso'
 passes a "colod set web1 'tolerances+={name: date, port: 80, header: Date}'"
 on_a

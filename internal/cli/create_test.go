@@ -8,13 +8,16 @@ import (
 	"testing"
 
 	"colod/coordinator/config"
+	"colod/internal/test/cdtest"
 	"colod/internal/test/must"
 )
 
 func TestCreate(t *testing.T) {
 	s := newProtectSite(t)
 	t.Chdir(s.dir)
-	s.write("installer.iso", strings.Repeat("\x00an installer. ", 1<<12))
+	s.write("installer.iso", string(cdtest.Make("an installer. ")))
+	s.write("page.iso", "<html>Not found</html>")
+	s.write("installer.iso.bz2", "BZh91AY&SY")
 	s.write("key.pub", "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8g alice\n")
 	s.write("empty", "")
 	create := func(words string) (int, string) {
@@ -25,6 +28,8 @@ func TestCreate(t *testing.T) {
 	for _, c := range []struct{ fault, words, want string }{
 		{"none", "web", "--image FILE"},
 		{"none", "web --cdrom installer.iso", "--disk 32G"},
+		{"none", "web --cdrom page.iso --disk 1G", "is a web page"},
+		{"none", "web --cdrom installer.iso.bz2 --disk 1G", "bunzip2 -k"},
 		{"none", "web --image nosuch", "no such file"},
 		{"none", "web --image web1.img --disk 1M", "cannot be made smaller"},
 		{"none", "web --image web1.img --disk 20", "--disk"},

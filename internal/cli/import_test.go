@@ -263,8 +263,12 @@ func TestImportRefused(t *testing.T) {
 			qemu-img create -q -f qcow2 -b base.qcow2 -F qcow2 vm/web1.qcow2; import vm/web1.qcow2`, "data.raw; if that is right"},
 		"CD with a backing file": {`qemu-img create -q -f qcow2 -b data.raw -F raw seed.iso; import domain.xml --cdrom seed.iso`, "would get to the VM's disk"},
 		"text as a CD":           {`printf '#cloud-config\r\n' >user-data; import domain.xml --cdrom user-data`, "cloud-localds"},
-		"container":              {`printf 'arch: amd64\nmemory: 512\nostype: debian\nrootfs: local:1\n' >100.conf; import 100.conf`, "this is a container"},
-		"compressed CD":          {seed + `gzip seed.iso; import domain.xml --cdrom seed.iso.gz`, "unpack it first (gunzip"},
+		"web page in a domain's drive": {`echo '<html>' >page.iso; sed -i "s|</devices>|<disk type='file' device='cdrom'><driver type='raw'/><source file='$PWD/page.iso'/><target dev='sda'/></disk>&|" domain.xml
+			import domain.xml`, "is a web page"},
+		"disk in qcow2 as a CD": {`printf '\x55\xaa' | dd of=d.raw bs=1 seek=510; truncate -s 2M d.raw; qemu-img convert -O qcow2 d.raw d.qcow2
+			import domain.xml --cdrom d.qcow2`, "image of a disk"},
+		"container":     {`printf 'arch: amd64\nmemory: 512\nostype: debian\nrootfs: local:1\n' >100.conf; import 100.conf`, "this is a container"},
+		"compressed CD": {seed + `gzip seed.iso; import domain.xml --cdrom seed.iso.gz`, "unpack it first (gunzip"},
 		"larger than declared": {`head -c 40M /dev/zero | gzip -1 >web1.vmdk; sed -i 's/href=/compression="gzip" &/' web1.ovf; import web1.ovf`,
 			"more than 37 MiB, which is too much for the capacity"},
 		"sparse, larger than declared": {`truncate -s 1T web1.vmdk; tar --sparse -cf a.ova web1.{ovf,vmdk}; import a.ova`, "too much for the capacity"},

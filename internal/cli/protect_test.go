@@ -21,6 +21,7 @@ import (
 	"colod/internal/admin/configfile"
 	"colod/internal/admin/doctor"
 	"colod/internal/health/verdict"
+	"colod/internal/test/cdtest"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
 )
@@ -357,7 +358,7 @@ func TestProtectWithCD(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	s := newProtectSite(t)
 	t.Chdir(s.dir)
-	seed := strings.Repeat("a seed. ", 1<<13)
+	seed := string(cdtest.Make("a seed. "))
 	s.write("seed.iso", seed)
 	must.OK(t, exec.Command("qemu-img", "convert", "-f", "raw", "-O", "qcow2", "seed.iso", "seed.qcow2").Run())
 	s.write("100.conf", s.read("100.conf")+"ide2: "+s.dir+"/seed.qcow2,media=cdrom,format=qcow2\n")

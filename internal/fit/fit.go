@@ -82,7 +82,7 @@ func (h Host) Check(ctx context.Context, was, next *config.Pair) (all []Problem)
 	if was != nil {
 		all = append(all, checkNewCards(was, next)...)
 	}
-	return slices.Concat(h.checkMemory(was, next), all, h.checkDisks(was, next))
+	return slices.Concat(h.checkMemory(was, next), all, checkNewCDs(was, next), h.checkDisks(was, next))
 }
 
 func hasSameMachine(a, b *config.Pair) bool {
@@ -123,7 +123,7 @@ func CheckFiles(p *config.Pair) (rest config.Pair, all []Problem) {
 	rest = *p
 	rest.CDROMs = nil
 	for i, path := range p.CDROMs {
-		if what, cure := CheckCD(path); what != "" {
+		if what, cure := checkCDFile(path); what != "" {
 			all = append(all, Problem{Key: fmt.Sprintf("cdroms[%d]", i), What: what, Cure: cure})
 		} else {
 			rest.CDROMs = append(rest.CDROMs, path)
@@ -147,33 +147,6 @@ func checkReadable(path string) error {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	return nil
-}
-
-// CheckCD returns why a VM cannot use the CD image at path, and how to fix that.
-func CheckCD(path string) (what, cure string) {
-	if st, err := os.Stat(path); err == nil && !st.Mode().IsRegular() { // opening a pipe would block
-		return "the CD image " + path + " is not a file", "copy the CD to a file"
-	}
-	e := new(qmp.HostFileError)
-	if _, err := qmp.CDROMSize(path); errors.As(err, &e) {
-		return e.What, e.Cure
-	}
-	if format := readContainer(path); format != "" {
-		return fmt.Sprintf("the CD image %s has the format %s, so the VM finds no files on it", path, format),
-			fmt.Sprintf("convert it: qemu-img convert -f %s -O raw %s NEW.iso", format, path)
-	}
-	return "", ""
-}
-
-// readContainer returns the format of an image that is not raw, for those in which tools write
-// seeds of cloud-init.
-func readContainer(path string) string {
-	var magic [4]byte
-	if f, err := os.Open(path); err == nil {
-		defer f.Close()
-		_, _ = f.ReadAt(magic[:], 0) // a shorter file is raw
-	}
-	return map[string]string{"QFI\xfb": "qcow2", "KDMV": "vmdk"}[string(magic[:])]
 }
 
 // CheckBridge is replaced by tests whose hosts have no bridges.

@@ -11,6 +11,14 @@ import (
 	"colod/qmp"
 )
 
+// refuseCD turns the result of fit's check of a CD into an error, or nil.
+func refuseCD(what, cure string) error {
+	if what == "" {
+		return nil
+	}
+	return errors.New(what + "; " + cure)
+}
+
 // KeepCD returns the path at which all VMs may read a CD image. It copies one that is outside dir.
 func KeepCD(ctx context.Context, file, dir string, progress Progress) (string, error) {
 	path, err := filepath.Abs(file)
@@ -20,8 +28,8 @@ func KeepCD(ctx context.Context, file, dir string, progress Progress) (string, e
 	if _, err := qmp.CDROMSize(path); err != nil {
 		return "", errors.New(err.(*qmp.HostFileError).What)
 	}
-	if what, cure := fit.CheckCD(path); what != "" {
-		return "", errors.New(what + "; " + cure)
+	if err := refuseCD(fit.CheckCD(path)); err != nil {
+		return "", err
 	}
 	if realpath.IsWithin(realpath.Resolve(path), realpath.Resolve(dir)) {
 		return path, nil

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 
+	"colod/internal/fit"
 	"colod/internal/needed"
 	"colod/qmp"
 	"colod/qmp/disk"
@@ -161,11 +162,6 @@ func (m *Machine) fillCDROMs(ctx context.Context, dir string) error {
 
 // fillCD looks at the image of one CD. The guest gets a raw copy, so an image in another format is converted.
 func (m *Machine) fillCD(ctx context.Context, d *Disk) error {
-	if d.Format == "" {
-		if err := rejectPacked(d.Source, firstBytes(d.Source, 512)); err != nil {
-			return err
-		}
-	}
 	if d.Format != "raw" {
 		img, err := inspect(ctx, d.Source, nil, d.Format, true) // VMs only read it
 		if err == nil {
@@ -179,10 +175,13 @@ func (m *Machine) fillCD(ctx context.Context, d *Disk) error {
 			if len(img.Others) > 0 {
 				m.differs("CD %s also gets the content of the files that its image names: %s", d.Target, strings.Join(img.Others, ", "))
 			}
-			return img.whole(ctx)
+			if err := img.whole(ctx); err != nil {
+				return err
+			}
+			return refuseCD(fit.CheckCDContent(d.Source, img.reader(ctx, true), img.Size))
 		}
 	}
-	return d.image().wholeCD()
+	return refuseCD(fit.CheckCD(d.Source))
 }
 
 // fillFirmware is Fill for the UEFI variables, which go to DIR/NAME-vars.fd. Those of a guest that was never started are not there yet.

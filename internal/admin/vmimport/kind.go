@@ -1,12 +1,12 @@
 package vmimport
 
 import (
-	"archive/tar"
 	"bytes"
 	"encoding/xml"
 	"io"
 
 	"colod/internal/util/lazyre"
+	"colod/internal/util/packed"
 	"colod/internal/util/usertext"
 )
 
@@ -29,7 +29,7 @@ const (
 // KindOf recognises a file by its first bytes.
 func KindOf(head []byte) Kind {
 	switch {
-	case isTar(head):
+	case packed.IsTar(head):
 		return KindOVA
 	case IsDomain(head) && rootElement(head) == "Envelope":
 		return KindOVF
@@ -47,15 +47,6 @@ func KindOf(head []byte) Kind {
 func IsText(head []byte) bool {
 	text, _ := usertext.Decode(head)
 	return text != nil
-}
-
-// isTar goes by the checksum of the first header, because the v7 format has no magic number.
-func isTar(head []byte) bool {
-	if len(head) < 512 || head[510] == 0x55 && head[511] == 0xaa {
-		return false
-	}
-	_, err := tar.NewReader(bytes.NewReader(head)).Next()
-	return err == nil || string(head[257:262]) == "ustar"
 }
 
 // xmlBegins is the beginning of an XML text. Images of VirtualBox begin with "<<<".

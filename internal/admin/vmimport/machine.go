@@ -153,7 +153,7 @@ func ForNew(name, image string, diskSize int64, cds []string) *Machine {
 	m := ForImage(name, image, "")
 	m.Name, m.Differs, m.isNew, m.Disks[0].wanted = name, nil, true, (diskSize+1023)&^1023
 	for _, path := range cds {
-		m.CDROMs = append(m.CDROMs, Disk{Source: path, Target: path})
+		m.CDROMs = append(m.CDROMs, Disk{Source: path, Target: path, Named: true})
 	}
 	if d := &m.Disks[0]; image == "" {
 		d.Source, d.Format, d.part = cds[0], "raw", &part{size: d.wanted, blank: true}

@@ -1,7 +1,6 @@
 package vmimport
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -102,9 +101,6 @@ func (o *Options) addCDROMs(m *Machine) error {
 		path, err := filepath.Abs(name)
 		if err == nil {
 			_, err = qmp.CDROMSize(path)
-		}
-		if head := firstBytes(path, 512); err == nil && !bytes.ContainsFunc(head, func(c rune) bool { return c < '\t' }) || bytes.HasPrefix(head, []byte("\xff\xfe#")) {
-			err = errors.New("this is text, not a CD image. For cloud-init, make one: cloud-localds seed.iso user-data (Debian: apt install cloud-image-utils)")
 		}
 		if err != nil {
 			return fmt.Errorf("import: --cdrom %s: %w", name, err)

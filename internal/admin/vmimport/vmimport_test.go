@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"colod/coordinator/config"
+	"colod/internal/test/cdtest"
 	"colod/internal/test/need"
 	"colod/qmp"
 	"colod/qmp/disk"
@@ -60,7 +61,7 @@ func qemu(t *testing.T, program string, args ...string) {
 }
 
 // seed is smaller than any disk.
-var seed = strings.Repeat("a seed for cloud-init, 32 bytes\n", 16*12)
+var seed = string(cdtest.Make("a seed for cloud-init\n"))
 
 // images makes web.qcow2, which needs a backing file, and data.raw.
 func images(t *testing.T) (dir string) {

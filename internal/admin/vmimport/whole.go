@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"os/exec"
 
 	"colod/internal/util/lazyre"
@@ -87,46 +86,6 @@ func (i *Image) longEnough(info *imageInfo) error {
 }
 
 const enlargeIt = "%w. If nothing is missing, as in images that leave out their end, enlarge it: truncate -s %d"
-
-// wholeCD refuses the image of a CD or DVD that was cut off.
-func (i *Image) wholeCD() error {
-	r, done, err := i.content()
-	if err != nil {
-		return err
-	}
-	defer done()
-	end := endOfCD(r)
-	if err := i.reaches(end, "its file system needs"); err != nil {
-		return fmt.Errorf(enlargeIt, err, end)
-	}
-	return nil
-}
-
-// endOfCD is where the file systems of a CD or DVD end: ISO 9660 (ECMA-119, 8.4: its volume descriptor is sector 16) and UDF (ECMA-167, part 3: sector
-// 256 says where the descriptors are). Many have both, and one of them may only say that the other is needed.
-func endOfCD(r io.ReaderAt) (end uint64) {
-	const sector = 2048
-	b := make([]byte, sector)
-	read := func(n uint32) bool {
-		_, err := r.ReadAt(b, int64(n)*sector)
-		return err == nil
-	}
-	long := func(at int) uint32 { return binary.LittleEndian.Uint32(b[at:]) }
-	if read(16) && string(b[:6]) == "\x01CD001" {
-		end = uint64(long(80)) * uint64(binary.LittleEndian.Uint16(b[128:]))
-	}
-	const anchor, partition = 2, 5 // tags
-	if !read(256) || long(0)&0xffff != anchor {
-		return end
-	}
-	first, most := long(20), min(long(16)/sector, 64)
-	for n := range most {
-		if read(first+n) && long(0)&0xffff == partition {
-			end = max(end, (uint64(long(188))+uint64(long(192)))*sector)
-		}
-	}
-	return end
-}
 
 // reaches refuses a file with fewer bytes than it has to have.
 func (i *Image) reaches(size uint64, why string) error {

@@ -117,7 +117,7 @@ func TestCutOffCD(t *testing.T) {
 			if size == len(b) && err != nil {
 				t.Errorf("%s, whole: %v", name, err)
 			}
-			if size < len(b) && (err == nil || !strings.Contains(err.Error(), "CD sdb: image "+image+" is incomplete: it has 817152 bytes, and its file system needs 819200")) {
+			if size < len(b) && (err == nil || !strings.Contains(err.Error(), "CD sdb: the CD image "+image+" is incomplete: it has 817152 bytes, and its file system needs 819200")) {
 				t.Errorf("%s, cut off: %v", name, err)
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"colod/coordinator/config"
 	"colod/internal/guard"
 	"colod/internal/lab"
+	"colod/internal/test/cdtest"
 	"colod/internal/test/must"
 )
 
@@ -61,7 +62,7 @@ func prepareEveryKey(t *testing.T, l *lab.Lab, own *config.Config) (dir, kernel 
 		must.OK(t, err)
 		must.OK(t, os.WriteFile(to, content, 0o644))
 	}
-	for name, content := range map[string]string{"a.iso": strings.Repeat("a", 4096), "b.iso": strings.Repeat("b", 4096), "secret": "sesame", "header": "X-Key: sesame"} {
+	for name, content := range map[string]string{"a.iso": string(cdtest.Make("a")), "b.iso": string(cdtest.Make("b")), "secret": "sesame", "header": "X-Key: sesame"} {
 		must.OK(t, os.WriteFile(filepath.Join(dir, name), []byte(content), 0o644))
 	}
 	for _, node := range l.Nodes() {
