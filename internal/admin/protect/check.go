@@ -54,13 +54,13 @@ func (j *Job) Check(ctx context.Context) (err error) {
 	}
 	if slices.ContainsFunc(cfg.Pairs, func(p config.Pair) bool { return p.Name == name }) {
 		if _, err := j.Options.Daemon.FetchPairStatus(ctx, name); err == nil {
-			return fmt.Errorf("colod already has a VM %s: see colod status %[1]s. For a second VM, choose another name with --name", name)
+			return fmt.Errorf("colod already has a VM %s: see colod status %[1]s. For a second VM, %[2]s", name, from.adviseOtherName())
 		}
 		return fmt.Errorf("%s describes a VM %s, which colod does not know yet: 'colod reload' starts it, and 'colod config remove %[2]s' takes it out", j.Options.Config, name)
 	}
 	for _, p := range j.Pairs {
 		if r := p.Record; p.Name == name && r.Exists() && !r.Ended && r.Speaker != self.Name {
-			return exitcode.UsageError(fmt.Errorf("there is already a VM %s, whose primary is %s: choose another name (--name)", name, r.Speaker))
+			return exitcode.UsageError(fmt.Errorf("there is already a VM %s, whose primary is %s: %s", name, r.Speaker, from.adviseOtherName()))
 		}
 	}
 	options := j.Options.Options

@@ -27,6 +27,14 @@ func NewBuiltSource(build func() (*vmimport.Machine, error)) *Source { return &S
 // NewImageSource returns the source for a disk image, an appliance or a backup.
 func NewImageSource(path string) *Source { return &Source{image: path} }
 
+// adviseOtherName returns the fix for a name that is taken. colod create has no flag for the name.
+func (s *Source) adviseOtherName() string {
+	if s.build != nil {
+		return "choose another name"
+	}
+	return "choose another name with --name"
+}
+
 func (s *Source) String() string {
 	if s.vm != nil {
 		return s.vm.String()
