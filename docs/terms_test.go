@@ -42,6 +42,7 @@ var keptTerms = []struct{ path, text, why string }{
 	{"internal/util/wiretext/", "", "earlier releases send these texts"},
 	{"qmp/disk/errors.go", "Failed to find node", "QEMU sends it"},
 	{"internal/fit/qemu.go", "guest memory", "QEMU sends it"},
+	{"internal/admin/cloudinit/yaml.go", "!!pairs", "a tag of YAML"},
 	{"coordinator/storage/size.go", "of the running guest was enlarged", "released scripts look for it"},
 	{"internal/admin/doctor/reboot.go", "shuts down guest", "released scripts look for it"},
 	{"internal/cli/status_released.go", "", "released scripts look for these lines"},

@@ -64,13 +64,15 @@ It boots the CD until a system is installed.`,
 	f.BoolVar(&o.UEFI, "uefi", false, "boot by UEFI (default: BIOS, unless the image has only a loader for UEFI)")
 	f.StringArrayVar(&o.seed.KeyFiles, "ssh-key", nil, "file with public keys for the image's default user; can be repeated")
 	f.StringVar(&o.seed.UserDataFile, "user-data", "", "your own user-data for cloud-init")
-	f.StringVar(&o.seed.Address, "address", "", "fixed address, such as 192.0.2.10/24 (default: DHCP)")
-	f.StringVar(&o.seed.Gateway, "gateway", "", "with --address: the router")
+	f.StringVar(&o.seed.NetworkFile, "network-config", "", "your own network settings for cloud-init, in place of --address")
+	f.StringSliceVar(&o.seed.Addresses, "address", nil, "fixed address, such as 192.0.2.10/24; once for IPv4, once for IPv6 (default: DHCP)")
+	f.StringSliceVar(&o.seed.Gateways, "gateway", nil, "with --address: the router, once for each address")
 	f.StringSliceVar(&o.seed.DNS, "dns", nil, "with --address: name servers (default: the router)")
 	f.StringVar(&o.Bridge, "bridge", "", "bridge that the VM joins (default: that of the other VMs)")
 	f.StringVar(&o.With, "with", "", "host that gets the copy, if there are several")
 	f.StringVar(&o.To, "to", vmimport.ImagesDir, "directory for the VM's files, on both hosts")
 	f.StringVar(&o.Config, "config", defaultConfig, "configuration file, which gets the new VM")
+	refuseSecondValues(cmd)
 	return cmd
 }
 
@@ -126,7 +128,7 @@ func (c *cli) createVM(typed context.Context, o createOptions) error {
 			return err
 		}
 		defer os.Remove(f.Name())
-		if err := errors.Join(cloud.Write(f, o.Name, card), f.Close()); err != nil {
+		if err := errors.Join(cloud.Write(f, o.Name), f.Close()); err != nil {
 			return fmt.Errorf("write the CD for cloud-init: %w", err)
 		}
 		cds = append(cds, f.Name())
@@ -139,6 +141,10 @@ func (c *cli) createVM(typed context.Context, o createOptions) error {
 	}), o.Options, reporter)
 	if err = job.Check(ctx); err == nil && len(job.Problems) > 0 {
 		err = errors.New(strings.Join(job.Problems, "; "))
+	}
+	if err == nil && cloud != nil {
+		err = job.CheckAddresses(ctx, cloud.Addresses)
+		job.Notes = append(job.Notes, cloud.Notes...)
 	}
 	if err != nil {
 		return fmt.Errorf("nothing was changed: %w", err)
@@ -191,24 +197,4 @@ func (c *cli) discardNewVM(ctx context.Context, job *protect.Job, why error) err
 		return fmt.Errorf("%w; the VM is still there (%w): run colod delete %s --disks", why, err, job.Name)
 	}
 	return fmt.Errorf("%w; nothing is left of the VM", why)
-}
-
-// describeAccess says how to reach the new VM.
-func (o *createOptions) describeAccess(cloud *cloudinit.Seed) string {
-	if o.image == "" {
-		return fmt.Sprintf("Install its system with colod vnc %s, or on the web page. Afterwards, colod set %[1]s cdroms= --restart ejects the CD.", o.Name)
-	}
-	if cloud == nil {
-		return fmt.Sprintf("It has no key from you, which a cloud image needs (--ssh-key). colod console %s opens its console.", o.Name)
-	}
-	user := "USER"
-	for _, system := range []string{"debian", "ubuntu", "fedora", "almalinux", "rocky", "alpine", "arch"} {
-		if strings.HasPrefix(strings.ToLower(filepath.Base(o.image)), system) {
-			user = system
-		}
-	}
-	if cloud.Address.IsValid() {
-		return fmt.Sprintf("When it has booted, log in with ssh %s@%s", user, cloud.Address.Addr())
-	}
-	return fmt.Sprintf("When it has booted, colod show %s has its address. Log in with ssh %s@ADDRESS", o.Name, user)
 }

@@ -20,6 +20,8 @@ func TestCreate(t *testing.T) {
 	s.write("installer.iso.bz2", "BZh91AY&SY")
 	s.write("key.pub", "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8g alice\n")
 	s.write("empty", "")
+	s.write("users.yaml", "#cloud-config\nusers: [admin]\n")
+	s.write("network.yaml", "version: 2\nethernets:\n  eth0: {addresses: [192.0.2.7/24]}\n")
 	create := func(words string) (int, string) {
 		var said bytes.Buffer
 		return execute(t.Context(), "", append(strings.Fields("create --socket api.sock --config a.yaml --to images"), strings.Fields(words)...), &said, &said), said.String()
@@ -34,6 +36,13 @@ func TestCreate(t *testing.T) {
 		{"none", "web --image web1.img --disk 1M", "cannot be made smaller"},
 		{"none", "web --image web1.img --disk 20", "--disk"},
 		{"none", "web --image web1.img --ssh-key web1.img", "--ssh-key web1.img"},
+		{"none", "web --image web1.img --ssh-key key.pub --user-data users.yaml", "lack default"},
+		{"none", "web --image web1.img --user-data users.yaml --user-data empty", "takes one value"},
+		{"none", "web --image web1.img --memory 64M --memory 1G", "takes one value"},
+		{"none", "web --image web1.img --address 192.0.2.7/24 --address 192.0.2.8/24", "already gets"},
+		{"none", "web --image web1.img --address 192.0.2.1/24 --gateway 192.0.2.1", "router's own"},
+		{"none", "web --image web1.img --address 198.51.100.2/24", "belongs to host b"},
+		{"none", "elsewhere --image web1.img", "choose another name\n"},
 		{"none", "../web --image web1.img", "name"},
 		{"fail-qemu-img-convert", "web --image web1.img --ssh-key key.pub", "no luck"},
 		{"broken", "web --cdrom installer.iso --disk 1G", "QEMU ended"},
@@ -46,8 +55,17 @@ func TestCreate(t *testing.T) {
 		must.OK(t, exec.Command("rm", c.fault).Run())
 	}
 
-	if code, said := create("web --image web1.img --disk 1G --ssh-key key.pub --address 192.0.2.7/24"); code != exitOK || !strings.Contains(said, "ssh USER@192.0.2.7") {
+	if code, said := create("web --image web1.img --disk 1G --ssh-key key.pub --address 192.0.2.7/24 --address 2001:db8::7/64"); code != exitOK || !strings.Contains(said, "ssh USER@192.0.2.7") {
 		t.Fatalf("an image: exit status %d, %s", code, said)
+	}
+	for words, want := range map[string]string{
+		"web --image web1.img":                                "choose another name\n",
+		"web2 --image web1.img --address 2001:db8::7/64":      "belongs to the VM web",
+		"web2 --image web1.img --network-config network.yaml": "belongs to the VM web",
+	} {
+		if code, said := create(words); code == exitOK || !strings.Contains(said, want) {
+			t.Errorf("%s: exit status %d, %s", words, code, said)
+		}
 	}
 	if code, said := create("fw --cdrom installer.iso --disk 2G --memory 256M"); code != exitOK || !strings.Contains(said, "colod vnc fw") {
 		t.Fatalf("an installer: exit status %d, %s", code, said)
@@ -55,7 +73,7 @@ func TestCreate(t *testing.T) {
 	cfg, err := config.Load("b.yaml")
 	must.OK(t, err)
 	web, fw := cfg.Pairs[0], cfg.Pairs[1]
-	if cd := s.read("images/web-own-cd0.iso"); web.Disks[0].Size != 1<<30 || !web.VM.Screen || !strings.Contains(cd, " alice") || !strings.Contains(cd, web.Network.MAC) {
+	if cd := s.read("images/web-own-cd0.iso"); web.Disks[0].Size != 1<<30 || !web.VM.Screen || !strings.Contains(cd, " alice") || strings.Contains(cd, web.Network.MAC) {
 		t.Errorf("from an image: %+v", web)
 	}
 	if fw.Disks[0].Size != 2<<30 || !fw.VM.Screen || fw.VM.Memory != 256<<20 || s.read("images/fw-own-cd0.iso") != s.read("installer.iso") {

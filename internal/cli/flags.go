@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 // addCommonFlags gives every command the flags that people type from habit: -y, and -o json where
@@ -48,4 +49,27 @@ func explainFlagError(cmd *cobra.Command, err error) error {
 		}
 	}
 	return usageError(fmt.Errorf("%w; see %s --help", err, cmd.CommandPath()))
+}
+
+// refuseSecondValues makes a command's flags with one value refuse a second, different one.
+// Otherwise the last would replace the first without a word.
+func refuseSecondValues(cmd *cobra.Command) {
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if _, isList := f.Value.(pflag.SliceValue); !isList && f.NoOptDefVal == "" {
+			f.Value = &singleValue{Value: f.Value}
+		}
+	})
+}
+
+type singleValue struct {
+	pflag.Value
+	first *string
+}
+
+func (v *singleValue) Set(word string) error {
+	if v.first != nil && *v.first != word {
+		return fmt.Errorf("it takes one value, and already has %q; leave one out", *v.first)
+	}
+	v.first = &word
+	return v.Value.Set(word)
 }

@@ -1,15 +1,16 @@
 // Package cloudinit writes the CD from which cloud-init configures a new VM (its data source NoCloud).
+//
+// cloud-init drops what it cannot read, and says so only inside a VM that nobody can then enter. So
+// this package first reads the user's files as cloud-init will.
 package cloudinit
 
 import (
 	"bytes"
 	"crypto/rand"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/netip"
 	"os"
 	"strings"
@@ -19,50 +20,58 @@ import (
 	"colod/internal/util/usertext"
 )
 
-// maxFile bounds the keys and the user-data, in bytes.
+// maxFile bounds each of the user's files, in bytes.
 const maxFile = 1 << 20
+
+// label is the name by which cloud-init finds the CD.
+const label = "cidata"
 
 // Options are flags of colod create.
 type Options struct {
-	KeyFiles         []string
-	UserDataFile     string
-	Address, Gateway string
-	DNS              []string
+	KeyFiles                  []string
+	UserDataFile, NetworkFile string
+	Addresses, Gateways, DNS  []string
 }
 
 // Seed is what cloud-init gets.
 type Seed struct {
-	Address netip.Prefix // not valid for DHCP
+	Addresses []netip.Addr // all fixed ones
+	// LoginAddress is a fixed address of the VM's card. It is not valid if there is none.
+	LoginAddress netip.Addr
+	Login        Login
+	Notes        []string // what may not work, depending on the image
 
-	keys     []string
-	userData []byte
-	gateway  netip.Addr
-	dns      []string
+	keys              []publicKey
+	userData, network []byte
 }
 
 // Read checks the options and reads their files. It returns nil if they ask for no seed.
-func Read(o Options) (s *Seed, err error) {
-	if o.Address == "" && (o.Gateway != "" || len(o.DNS) > 0) {
+func Read(o Options) (*Seed, error) {
+	hasRouting := len(o.Gateways)+len(o.DNS) > 0
+	switch {
+	case o.NetworkFile != "" && (len(o.Addresses) > 0 || hasRouting):
+		return nil, errors.New("--network-config replaces --address, --gateway and --dns: write those into the file, or leave the file out")
+	case len(o.Addresses) == 0 && hasRouting:
 		return nil, errors.New("--gateway and --dns need --address: without it, the VM gets all three by DHCP")
-	}
-	if len(o.KeyFiles) == 0 && o.UserDataFile == "" && o.Address == "" {
+	case len(o.KeyFiles)+len(o.Addresses) == 0 && o.UserDataFile == "" && o.NetworkFile == "":
 		return nil, nil
 	}
-	s = &Seed{userData: []byte("#cloud-config\n{}\n")}
+	s := new(Seed)
 	for _, path := range o.KeyFiles {
-		if err := s.readKeys(path); err != nil {
+		if err := s.addKeys(path); err != nil {
 			return nil, fmt.Errorf("--ssh-key %s: %w", path, err)
 		}
 	}
-	if o.UserDataFile != "" {
-		if s.userData, err = readUserData(o.UserDataFile); err != nil {
-			return nil, fmt.Errorf("--user-data %s: %w", o.UserDataFile, err)
-		}
+	if err := s.setUserData(o.UserDataFile); err != nil {
+		return nil, fmt.Errorf("--user-data %s: %w", o.UserDataFile, err)
 	}
-	if o.Address != "" {
-		err = s.readNetwork(o)
+	if o.NetworkFile == "" {
+		return s, s.setAddresses(o)
 	}
-	return s, err
+	if err := s.setNetworkFile(o.NetworkFile); err != nil {
+		return nil, fmt.Errorf("--network-config %s: %w", o.NetworkFile, err)
+	}
+	return s, nil
 }
 
 func readFile(path string) ([]byte, error) {
@@ -78,104 +87,88 @@ func readFile(path string) ([]byte, error) {
 	return data, err
 }
 
-// readKeys takes lines as in authorized_keys. A key's data begin with its type (RFC 4253, 6.6).
-func (s *Seed) readKeys(path string) error {
+func (s *Seed) addKeys(path string) error {
 	data, err := readFile(path)
-	if err == nil {
-		data, err = usertext.Decode(data)
-	}
 	if err != nil {
 		return err
 	}
-	if bytes.Contains(data, []byte("PRIVATE KEY")) || bytes.HasPrefix(data, []byte("PuTTY-User-Key")) {
-		return errors.New("this is a private key: name the public one, whose file ends in .pub")
-	}
-	had := len(s.keys)
-	for n, line := range strings.Split(string(data), "\n") {
-		words, isKey := strings.Fields(line), false
-		if len(words) == 0 || words[0][0] == '#' {
-			continue
+	keys, err := parseKeys(data)
+	s.keys = append(s.keys, keys...)
+	return err
+}
+
+// setUserData needs the keys. path may be empty.
+func (s *Seed) setUserData(path string) (err error) {
+	data := []byte("#cloud-config\n{}\n")
+	if path != "" {
+		if data, err = readFile(path); err != nil {
+			return err
 		}
-		for i := 1; i < len(words) && !isKey; i++ {
-			blob, err := base64.StdEncoding.DecodeString(words[i])
-			isKey = err == nil && len(blob) > 32 && bytes.HasPrefix(blob[4:], []byte(words[i-1]))
-		}
-		if !isKey {
-			return fmt.Errorf("line %d is no public key as OpenSSH writes it: ssh-keygen -i converts other forms", n+1)
-		}
-		s.keys = append(s.keys, strings.TrimSpace(line))
 	}
-	if len(s.keys) == had {
-		return errors.New("it has no key")
+	var u *userData
+	if s.userData, u, err = readUserData(data); err != nil {
+		return err
 	}
+	s.Login, err = u.findLogin(s.keys)
+	return err
+}
+
+func (s *Seed) setAddresses(o Options) error {
+	addresses, err := parseAddresses(o.Addresses, o.Gateways)
+	if err != nil {
+		return err
+	}
+	nameServers, err := chooseNameServers(o.DNS, addresses)
+	if err != nil {
+		return err
+	}
+	for _, a := range addresses {
+		s.Addresses, s.LoginAddress = append(s.Addresses, a.Addr()), addresses[0].Addr()
+		if a.hasRemoteGateway() { // cloud-init's other renderers drop on-link
+			s.Notes = append(s.Notes, fmt.Sprintf("the router %s is outside %s. Only systems with netplan, such as Debian and Ubuntu, are sure to use it", a.gateway, a.Masked()))
+		}
+	}
+	s.network = formatNetwork(addresses, nameServers)
 	return nil
 }
 
-// readUserData refuses what cloud-init would ignore without a word.
-func readUserData(path string) ([]byte, error) {
+func (s *Seed) setNetworkFile(path string) error {
 	data, err := readFile(path)
-	if err != nil || bytes.HasPrefix(data, []byte("\x1f\x8b")) { // gzip
-		return data, err
+	if err != nil {
+		return err
 	}
-	if data, err = usertext.Decode(data); err != nil {
-		return nil, err
+	if s.network, err = usertext.Decode(data); err != nil {
+		return err
 	}
-	head := strings.ToLower(strings.TrimSpace(string(data[:min(len(data), 200)])))
-	for _, mark := range []string{"#cloud-", "#!", "#include", "#part-handler", "## template:", "content-type:", "mime-version:", "from "} {
-		if strings.HasPrefix(head, mark) {
-			return data, nil
-		}
+	f, err := parseNetworkFile(string(s.network))
+	if err != nil {
+		return err
 	}
-	return nil, errors.New("cloud-init would ignore it: begin it with the line #cloud-config, or with #! for a script")
-}
-
-func (s *Seed) readNetwork(o Options) (err error) {
-	if s.Address, err = netip.ParsePrefix(o.Address); err != nil {
-		return fmt.Errorf("--address %s: write the address with the length of its prefix, such as 192.0.2.10/24", o.Address)
+	if s.Addresses = f.addresses; len(f.cardAddresses) > 0 {
+		s.LoginAddress = f.cardAddresses[0]
 	}
-	if s.dns = o.DNS; o.Gateway != "" {
-		if s.gateway, err = netip.ParseAddr(o.Gateway); err != nil || s.gateway.Is4() != s.Address.Addr().Is4() {
-			return fmt.Errorf("--gateway %s: write an address of the same kind as %s", o.Gateway, s.Address.Addr())
-		}
-		if len(s.dns) == 0 {
-			s.dns = []string{s.gateway.String()}
-		}
-	}
-	for _, server := range s.dns {
-		if _, err := netip.ParseAddr(server); err != nil {
-			return fmt.Errorf("--dns %s: write an IP address", server)
-		}
+	if note := f.describeDoubt(); note != "" {
+		s.Notes = append(s.Notes, note)
 	}
 	return nil
 }
 
-// describeNetwork returns network-config in version 2.
-func (s *Seed) describeNetwork(card net.HardwareAddr) any {
-	type object = map[string]any
-	first := object{"match": object{"macaddress": card.String()}, "set-name": "eth0", "addresses": []netip.Prefix{s.Address}}
-	if s.gateway.IsValid() {
-		route := object{"to": netip.PrefixFrom(s.gateway, 0).Masked(), "via": s.gateway}
-		if !s.Address.Contains(s.gateway) {
-			route["on-link"] = true
-		}
-		first["routes"] = []object{route}
+// formatMetaData has the keys, so that they apply beside any user-data.
+func formatMetaData(name string, keys []publicKey) []byte {
+	lines := []string{}
+	for _, key := range keys {
+		lines = append(lines, key.line)
 	}
-	if len(s.dns) > 0 {
-		first["nameservers"] = object{"addresses": s.dns}
-	}
-	return object{"version": 2, "ethernets": object{"eth0": first}}
+	// JSON is YAML, because parseKey has refused the characters in which they differ.
+	data, _ := json.Marshal(map[string]any{
+		"instance-id": "colod-" + strings.ToLower(rand.Text()[:12]), "local-hostname": strings.ReplaceAll(name, "_", "-"), "public-keys": lines,
+	})
+	return data
 }
 
-// Write writes the CD's image for a VM. The keys are meta-data, so they apply beside any user-data.
-func (s *Seed) Write(to io.Writer, name string, card net.HardwareAddr) (err error) {
-	files := map[string][]byte{"user-data": s.userData}
-	// JSON is YAML, and these values are only texts and numbers.
-	files["meta-data"], _ = json.Marshal(map[string]any{
-		"instance-id": "colod-" + strings.ToLower(rand.Text()[:12]), "local-hostname": strings.ReplaceAll(name, "_", "-"), "public-keys": append([]string{}, s.keys...),
-	})
-	if s.Address.IsValid() {
-		files["network-config"], _ = json.Marshal(s.describeNetwork(card))
-	}
+// Write writes the CD's image for a VM.
+func (s *Seed) Write(to io.Writer, name string) (err error) {
+	files := map[string][]byte{"meta-data": formatMetaData(name, s.keys), "user-data": s.userData, "network-config": s.network}
 	image, err := iso9660.NewWriter()
 	if err != nil {
 		return err
@@ -186,5 +179,5 @@ func (s *Seed) Write(to io.Writer, name string, card net.HardwareAddr) (err erro
 			return err
 		}
 	}
-	return image.WriteTo(to, "cidata")
+	return image.WriteTo(to, label)
 }

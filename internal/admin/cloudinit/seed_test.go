@@ -3,7 +3,6 @@ package cloudinit
 import (
 	"bytes"
 	"io"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -23,18 +22,12 @@ func writeFile(t testing.TB, text string) string {
 }
 
 func TestRefusals(t *testing.T) {
-	keys := func(text string) Options { return Options{KeyFiles: []string{writeFile(t, text)}} }
 	for want, o := range map[string]Options{
-		"private key":             keys("-----BEGIN OPENSSH PRIVATE KEY-----\n"),
-		"line 2 is no public key": keys(key + "\n" + key[:40]),
-		"it has no key":           keys("# none\n"),
-		"more than":               keys(strings.Repeat("#", maxFile+1)),
-		"no such file":            {UserDataFile: "/nowhere"},
-		"would ignore":            {UserDataFile: writeFile(t, "packages: [nginx]\n")},
-		"length of its prefix":    {Address: "192.0.2.7"},
-		"need --address":          {Gateway: "192.0.2.1"},
-		"same kind":               {Address: "192.0.2.7/24", Gateway: "2001:db8::1"},
-		"--dns example.org":       {Address: "192.0.2.7/24", DNS: []string{"example.org"}},
+		"no such file":                            {UserDataFile: "/nowhere"},
+		"--network-config /nowhere":               {NetworkFile: "/nowhere"},
+		"need --address":                          {Gateways: []string{"192.0.2.1"}},
+		"replaces --address":                      {NetworkFile: "file", Addresses: []string{"192.0.2.7/24"}},
+		"replaces --address, --gateway and --dns": {NetworkFile: "file", DNS: []string{"192.0.2.1"}},
 	} {
 		if _, err := Read(o); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
@@ -45,11 +38,12 @@ func TestRefusals(t *testing.T) {
 // TestFilesOfWindows also has a comment that would end a text in YAML.
 func TestFilesOfWindows(t *testing.T) {
 	s, err := Read(Options{
-		KeyFiles: []string{writeFile(t, "\ufeff"+key+` a": b`+"\r\n")}, UserDataFile: writeFile(t, "\ufeff#!/bin/sh\r\ntrue\r\n"), Address: "192.0.2.7/24", Gateway: "192.0.2.1",
+		KeyFiles: []string{writeFile(t, "\ufeff"+key+` a": b`+"\r\n")}, UserDataFile: writeFile(t, "\ufeff#!/bin/sh\r\ntrue\r\n"),
+		NetworkFile: writeFile(t, "\ufeffnetwork:\r\n  config: disabled\r\n"),
 	})
 	must.OK(t, err)
 	var cd bytes.Buffer
-	must.OK(t, s.Write(&cd, "web_1", net.HardwareAddr{0x52, 0x54, 0, 1, 2, 3}))
+	must.OK(t, s.Write(&cd, "web_1"))
 	image, err := iso9660.OpenImage(bytes.NewReader(cd.Bytes()))
 	must.OK(t, err)
 	root, err := image.RootDir()
@@ -57,10 +51,9 @@ func TestFilesOfWindows(t *testing.T) {
 	files, err := root.GetChildren()
 	must.OK(t, err)
 	want := map[string]string{
-		"user-data": "#!/bin/sh\ntrue\n",
-		"meta-data": `"local-hostname":"web-1","public-keys":["` + key + ` a\": b"]}`,
-		"network-config": `{"addresses":["192.0.2.7/24"],"match":{"macaddress":"52:54:00:01:02:03"},"nameservers":{"addresses":["192.0.2.1"]},` +
-			`"routes":[{"to":"0.0.0.0/0","via":"192.0.2.1"}],"set-name":"eth0"}},"version":2}`,
+		"user-data":      "#!/bin/sh\ntrue\n",
+		"meta-data":      `"local-hostname":"web-1","public-keys":["` + key + ` a\": b"]}`,
+		"network-config": "network:\n  config: disabled\n",
 	}
 	for _, f := range files {
 		if text, _ := io.ReadAll(f.Reader()); want[f.Name()] == "" || !strings.HasSuffix(string(text), want[f.Name()]) {

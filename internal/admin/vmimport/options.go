@@ -80,6 +80,9 @@ func (o *Options) MakeEntry(ctx context.Context, m *Machine) (string, error) {
 	if err != nil {
 		return "", exitcode.UsageError(fmt.Errorf("import %s: %w", m.Name, err))
 	}
+	for i := range m.Cards { // as the entry has them
+		m.Cards[i].Bridge = cmp.Or(m.Cards[i].Bridge, at.Bridge)
+	}
 	return text, nil
 }
 
