@@ -41,7 +41,21 @@ reach the VM. After an error or Ctrl-C, nothing is left of it.
 
 With --image, the VM's disk is a copy of that file. cloud-init in the VM gets your key, address and
 user-data from a CD that colod writes. With --cdrom alone, the disk is empty and the VM has a screen.
-It boots the CD until a system is installed.`,
+It boots the CD until a system is installed.
+
+colod refuses what cloud-init would drop, and names the line:
+  --user-data       a wrong first line, broken YAML or a network section, also within gzip, MIME
+                    and archives. Includes and the logic of a template are not checked
+  --ssh-key         a damaged key, and one that no user gets, as when users lacks default
+  --network-config  a version other than 1 or 2, an unknown key of a card, a match by MAC address,
+                    and a file without the VM's card
+
+It also refuses the address of the router, a host, the witness or another VM on the bridge. A VM that
+is off counts only if it is on this host, and still has its CD from colod create.
+
+The card is ens3 in Debian and Ubuntu, and eth0 in AlmaLinux and Alpine. colod's own settings have both
+names and no MAC address, so a restored copy keeps its network. A system with ifupdown reports an error
+for the name that it lacks. Cards that you add later get no settings.`,
 		Example: `  colod create web1 --image debian-13-genericcloud-amd64.qcow2 --disk 20G --ssh-key ~/.ssh/id_ed25519.pub
   colod create fw1 --cdrom installer.iso --disk 32G --memory 4G`,
 		Args: rangeArgs(1, 1),
