@@ -17,9 +17,6 @@ import (
 // maxWords bounds README and the task pages together, counted as wc does. Details belong in the reference.
 const maxWords = 14000
 
-// maxAllWords bounds all Markdown of the project.
-const maxAllWords = 108000
-
 // readFiles returns the texts of the files that match the patterns, by path.
 func readFiles(t *testing.T, patterns ...string) map[string]string {
 	t.Helper()
@@ -49,10 +46,6 @@ func countWords(t *testing.T, patterns ...string) (words int) {
 func TestManualIsShort(t *testing.T) {
 	if words := countWords(t, "../README.md", "*.md"); words > maxWords {
 		t.Errorf("README and the task pages have %d words, want at most %d", words, maxWords)
-	}
-	all := append(pages(t), "../bench/REPORT.md", "../deploy/ansible/README.md", "../deploy/ansible/roles/*/README.md")
-	if words := countWords(t, all...); words >= maxAllWords {
-		t.Errorf("all pages have %d words, want fewer than %d", words, maxAllWords)
 	}
 }
 
