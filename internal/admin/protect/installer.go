@@ -228,7 +228,7 @@ func (in *Installer) AwaitGuest(ctx context.Context, offSince time.Time) error {
 			// has read that record.
 			if asked++; asked > 3 {
 				if refusal != nil {
-					return fmt.Errorf("%w (%w); if an earlier VM had this name, choose another one with --name", last, refusal)
+					return fmt.Errorf("%w (%w); if an earlier VM had this name, choose another one", last, refusal)
 				}
 				return last
 			}
