@@ -10,6 +10,9 @@ const (
 	firstTrial, lastTrial = 2, 16
 	// weight is that of the newest epoch in a mean.
 	weight = 0.125
+	// Another load has begun after mostEmpty epochs in a row without an equal answer, or after
+	// mostShort with less than shortShare of the higher mean. A third of NFS's epochs are that short.
+	mostEmpty, mostShort, shortShare = 4, 8, 0.25
 )
 
 // Chooser finds out whether level clocks save checkpoints. It is pure, and its zero value is ready.
@@ -17,6 +20,7 @@ type Chooser struct {
 	ahead, level float64 // mean of the answers that agreed in an epoch after each kind of checkpoint
 	isLevel      bool    // the better kind
 	since, gap   int     // checkpoints since the last trial, and between two
+	empty, short int     // epochs in a row that were so
 }
 
 // Observe takes an epoch that a difference has ended.
@@ -27,10 +31,25 @@ func (c *Chooser) Observe(wasLevel bool, agreed uint64) {
 	}
 	most := 8 * (max(c.ahead, c.level) + 1) // one long epoch says little of the next ones
 	*mean += (min(float64(agreed), most) - *mean) * weight
+	c.forgetOtherLoad(float64(agreed))
 	if isLevel := c.level > levelFactor*c.ahead+levelAnswers; isLevel != c.isLevel {
 		c.isLevel, c.since, c.gap = isLevel, 0, firstTrial
 	} else if wasLevel && !isLevel && float64(agreed) > levelFactor*c.ahead+levelAnswers {
 		c.since, c.gap = lastTrial, firstTrial // a trial that has won is repeated at once, and soon again if that one loses
+	}
+}
+
+// forgetOtherLoad starts both means again when the epochs have become much shorter. Only the mean of
+// the kind that runs would fall. The other one would look better, and both kinds would take turns.
+func (c *Chooser) forgetOtherLoad(agreed float64) {
+	if c.empty++; agreed > 0 {
+		c.empty = 0
+	}
+	if c.short++; agreed >= shortShare*max(c.ahead, c.level) {
+		c.short = 0
+	}
+	if c.empty == mostEmpty || c.short == mostShort {
+		c.ahead, c.level = agreed, agreed
 	}
 }
 
