@@ -138,12 +138,17 @@ func (e *Engine) Logged(now int64, key frame.FlowKey, seq, end frame.Num) {
 	if t.logOK && t.log.After(from) {
 		from = t.log
 	}
-	if seq.After(from) || !end.After(from) {
-		// The range does not extend the logged data. The client may have sent it out of order, or
-		// the log lacks the bytes before it.
+	if !end.After(from) {
 		return
 	}
-	t.log, t.logOK = end, true
+	if seq.After(from) {
+		// Bytes before the range were lost or are late. When they come, the acknowledgement must
+		// cover this range too. One that ends at a SACK block tells the sender that the VM has
+		// dropped the block, and the sender then waits for its timer (RFC 2018 section 8).
+		e.noteLoggedAhead(t, seq, end)
+		return
+	}
+	t.log, t.logOK = t.logged.extend(end), true
 	e.releaseCommonAck(now, fl, false)
 	e.updateSecondaryTimer(now, fl)
 }
@@ -176,7 +181,7 @@ func (e *Engine) releaseCommonAck(now int64, fl *flow, repeated bool) {
 		ack == t.relAck && uint32(win) > t.relWin && (uint32(win) >= 2*t.relWin || t.winOwed && win == t.p.win):
 		t.winOwed = t.winOwed && win != t.p.win
 		if t.tmpl.Known() && (t.relOK || fl.owed.in) {
-			e.synthesizeAck(fl, ack, win, nil)
+			e.synthesizeAck(fl, ack, win, e.getPrimarySACK(t))
 			if !t.isSecondaryBehind() {
 				e.owed.stopTimer(fl)
 			}

@@ -14,7 +14,7 @@ func (e *Engine) advanceStream(now int64, fl *flow) {
 		return
 	}
 	was := t.v
-	for e.agreeNextPiece(now, fl) {
+	for e.passHole(t); e.agreeNextPiece(now, fl); e.passHole(t) {
 		e.releaseAgreedFrames(now, fl)
 	}
 	if t.v != was {
@@ -75,6 +75,31 @@ func (e *Engine) agreeNextPiece(now int64, fl *flow) bool {
 	}
 	e.requestNextDigest(fl, span{t.v, uint32(pc.end().Min(h) - t.v)})
 	return false
+}
+
+// passHole moves the agreed position to the first held frame, if the primary has sent nothing before
+// that frame and the secondary has sent its beginning too.
+//
+// A VM that routes sends such holes for each packet that was lost on its way there. The receiver
+// reports the loss only when it gets what follows. Passing a hole releases none of its bytes: when
+// they come, they are compared like any retransmission.
+func (e *Engine) passHole(t *tcpState) {
+	if e.inOrder || t.held.len() == 0 {
+		return
+	}
+	if next := (*t.held.at(0)).link.start; next.After(t.v) && t.isDescribed(next) {
+		t.v = next
+	}
+}
+
+// isDescribed reports whether the secondary has described the byte or the FIN at seq.
+func (t *tcpState) isDescribed(seq frame.Num) bool {
+	for i := 0; i < t.pieces.len() && t.pieces.at(i).seq.AtMost(seq); i++ {
+		if t.pieces.at(i).end().After(seq) {
+			return true
+		}
+	}
+	return t.sFIN && t.sFINSeq == seq
 }
 
 // matchesPiece reports whether b, which has the length of pc, equals the secondary's bytes there.

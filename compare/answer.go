@@ -1,6 +1,10 @@
 package compare
 
-import "colod/internal/frame"
+import (
+	"slices"
+
+	"colod/internal/frame"
+)
 
 func isTCP(fl *dflow) bool { return fl.key.Kind == frame.KindTCP }
 
@@ -18,24 +22,15 @@ func (d *Describer) Ask(a Ask) {
 	if d.tryAnswer(fl, &a) {
 		return
 	}
-	if fl.nasks == len(fl.asks) {
-		copy(fl.asks[:], fl.asks[1:])
-		fl.nasks--
+	if len(fl.asks) == d.cfg.MaxFlowFrames {
+		fl.asks = slices.Delete(fl.asks, 0, 1)
 	}
-	fl.asks[fl.nasks] = a
-	fl.nasks++
+	fl.asks = append(fl.asks, a)
 }
 
 // answerPending answers the waiting requests whose bytes have arrived.
 func (d *Describer) answerPending(fl *dflow) {
-	left := 0
-	for i := range fl.nasks {
-		if a := fl.asks[i]; !d.tryAnswer(fl, &a) {
-			fl.asks[left] = a
-			left++
-		}
-	}
-	fl.nasks = left
+	fl.asks = slices.DeleteFunc(fl.asks, func(a Ask) bool { return d.tryAnswer(fl, &a) })
 }
 
 // tryAnswer emits the answer to a. It returns false if the bytes have not arrived yet.

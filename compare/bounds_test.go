@@ -285,29 +285,35 @@ func TestWords(t *testing.T) {
 // TestRepetitionsAfterGigabytes: a connection that has carried more than half of the space of sequence numbers still tells what
 // it has described from what is new.
 func TestRepetitionsAfterGigabytes(t *testing.T) {
-	const size = 1 << 16
-	d, fl := NewDescriber(Config{}), dflow{}
-	at := frame.Num(1000)
+	const size = 60000
+	d := NewDescriber(Config{Local: true}) // without digests, which would take long
+	c, _ := twins(false, 1000, 1000, 7, false)
+	sample, ack := c.data(0, make([]byte, size), 0, 0, 900), frame.Parsed{}
+	frame.Parse(c.fromClient(c.iss, 0, nil, 0, 0), &ack)
+	at := ack.Ack
+	check := func(what string, seq frame.Num, want uint32) {
+		f := &Frame{Buf: sample}
+		frame.Parse(sample, &f.P)
+		f.P.Seq = seq
+		d.Secondary(0, f)
+		if all := d.Out().Descriptors; len(all) != 1 || all[0].Len != want || want > 0 && all[0].Seq != seq {
+			t.Fatalf("%s at %d is described as %+v", what, seq, all)
+		}
+		d.Out().Reset()
+	}
 	for i := range 5 << 30 / size {
-		end := at.Add(size)
-		switch lo, hi, ok := d.takeUndescribed(&fl, at, end); {
-		case !ok || lo != at || hi != end:
-			t.Fatalf("after %d MiB: new bytes [%d, %d) are taken for [%d, %d), %v", i*size>>20, at, end, lo, hi, ok)
-		case i == 0:
-		case i%1000 == 0: // one is lost, and comes later
-			d.takeUndescribed(&fl, end.Add(size), end.Add(2*size))
-			if lo, hi, ok := d.takeUndescribed(&fl, end, end.Add(size)); !ok || lo != end || hi != end.Add(size) {
-				t.Fatalf("after %d MiB: a hole is taken for [%d, %d), %v", i*size>>20, lo, hi, ok)
-			}
-			end = end.Add(2 * size)
+		check("a new segment", at, size)
+		at = at.Add(size)
+		switch {
+		case i%1000 == 0:
+			check("a segment behind a hole", at.Add(size), size)
+			check("the hole", at, size)
+			at = at.Add(2 * size)
 		case i%100 == 0:
-			if lo, hi, ok := d.takeUndescribed(&fl, at-size, at); ok {
-				t.Fatalf("after %d MiB: a repetition is new from %d to %d", i*size>>20, lo, hi)
-			}
+			check("a kept segment", at-size, 0)
+			check("an acknowledged segment", at-2*size, 0)
 		}
-		if fl.nholes > 0 {
-			t.Fatalf("after %d MiB: %d holes", i*size>>20, fl.nholes)
-		}
-		at = end
+		ack.Ack = at
+		d.Input(0, &ack)
 	}
 }

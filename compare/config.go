@@ -31,8 +31,6 @@ const (
 	maxSegment = 1 << 17
 	// maxOffset bounds the distance of a descriptor from the agreed position.
 	maxOffset = 1 << 30
-	// maxPendingAsks bounds the requests of one flow that wait for the secondary's output.
-	maxPendingAsks = 16
 	// maxUnmapped bounds the frames of one flow that wait for its announcement.
 	maxUnmapped = 64
 	// minPiece is the least length of a piece in a flow with dflow.fine set.

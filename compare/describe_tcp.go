@@ -165,7 +165,7 @@ func (d *Describer) describeSegment(fl *dflow, f *Frame) {
 		d.retainSegment(fl, f, s, end+1)
 		return
 	}
-	if lo, hi, ok := d.takeUndescribed(fl, s, end); ok {
+	if lo, hi, ok := fl.takeUndescribed(s, end); ok {
 		last := end
 		if fin {
 			last++
@@ -185,79 +185,19 @@ func (d *Describer) describeSegment(fl *dflow, f *Frame) {
 	d.retainSegment(fl, f, s, end)
 }
 
-// takeUndescribed returns the part of [s, end) that was not described yet, and records it as
-// described. If there are several parts it takes one, and leaves the rest for the guest's next
+// takeUndescribed returns the part of [s, end) that was not described yet, and advances the stream
+// position. Described bytes stay kept until the client has acknowledged them, so no list of holes is
+// needed. If there are several parts it takes the first, and leaves the rest for the guest's next
 // retransmission.
-func (d *Describer) takeUndescribed(fl *dflow, s, end frame.Num) (lo, hi frame.Num, ok bool) {
+func (fl *dflow) takeUndescribed(s, end frame.Num) (lo, hi frame.Num, ok bool) {
+	_, lo, hi = fl.findInsertion(s, end)
 	switch {
 	case !fl.known:
-		fl.known, fl.lo, fl.hi, fl.pos = true, s, end, uint64(end)
-		return s, end, true
+		fl.known, fl.hi, fl.pos = true, end, uint64(end)
 	case end.After(fl.hi):
-		if s.After(fl.hi) && !fl.addHole(span{fl.hi, uint32(s - fl.hi)}) {
-			d.reportFault(ReasonLost)
-		}
-		lo = s.Max(fl.hi)
-		fl.pos = (fl.pos + uint64(end-fl.hi)) & posMask
-		fl.hi = end
-		fl.limitDescribedRange()
-		return lo, end, true
-	case s.Before(fl.lo):
-		hi = end.Min(fl.lo)
-		if hi.Before(fl.lo) && !fl.addHole(span{hi, uint32(fl.lo - hi)}) {
-			d.reportFault(ReasonLost)
-		}
-		fl.lo = s
-		return s, hi, true
+		fl.hi, fl.pos = end, (fl.pos+uint64(end-fl.hi))&posMask
 	}
-	for i := range fl.nholes {
-		h := fl.holes[i]
-		lo, hi = s.Max(h.seq), end.Min(h.seq.Add(h.n))
-		if !lo.Before(hi) {
-			continue
-		}
-		fl.nholes--
-		copy(fl.holes[i:fl.nholes], fl.holes[i+1:fl.nholes+1])
-		if h.seq.Before(lo) {
-			fl.addHole(span{h.seq, uint32(lo - h.seq)})
-		}
-		if e := h.seq.Add(h.n); hi.Before(e) && !fl.addHole(span{hi, uint32(e - hi)}) {
-			d.reportFault(ReasonLost)
-		}
-		return lo, hi, true
-	}
-	return 0, 0, false
-}
-
-// limitDescribedRange moves lo up so that it stays within 1 GiB of hi. Sequence numbers that are 2
-// GiB or more apart have no order (RFC 9293 section 3.4). No data is retransmitted from further
-// back than the largest window, 1 GiB (RFC 7323 section 2.3).
-func (fl *dflow) limitDescribedRange() {
-	const window = 1 << 30
-	if fl.hi.Diff(fl.lo) <= window {
-		return
-	}
-	fl.lo = fl.hi - window
-	left := 0
-	for _, h := range fl.holes[:fl.nholes] {
-		if end := h.seq.Add(h.n); end.After(fl.lo) {
-			h.seq = h.seq.Max(fl.lo)
-			h.n = uint32(end - h.seq)
-			fl.holes[left] = h
-			left++
-		}
-	}
-	fl.nholes = left
-}
-
-// addHole records an undescribed range. It returns false if there is no room.
-func (fl *dflow) addHole(s span) bool {
-	if fl.nholes == len(fl.holes) {
-		return false
-	}
-	fl.holes[fl.nholes] = s
-	fl.nholes++
-	return true
+	return lo, hi, lo.Before(hi)
 }
 
 // computePosition returns the stream position of seq.
@@ -304,28 +244,27 @@ func (d *Describer) retainSegment(fl *dflow, f *Frame, s, end frame.Num) {
 	} else {
 		fl.kept.insert(i, f)
 	}
-	if fl.nasks > 0 {
+	if len(fl.asks) > 0 {
 		d.answerPending(fl)
 	}
 }
 
-// findInsertion trims [s, end) to bytes that are neither kept nor acknowledged by the client. It
-// returns their index in kept and the trimmed range, which may be empty.
+// findInsertion trims [s, end) to its first range of bytes that are neither kept nor acknowledged by
+// the client. It returns their index in kept and that range, which may be empty.
 func (fl *dflow) findInsertion(s, end frame.Num) (int, frame.Num, frame.Num) {
 	if fl.unaOK && s.Before(fl.una) {
 		s = fl.una
 	}
 	i := fl.kept.len()
-	for i > 0 {
-		g := *fl.kept.at(i - 1)
-		if g.link.start.AtMost(s) {
-			s = s.Max(g.link.end)
-			break
-		}
+	for i > 0 && (*fl.kept.at(i - 1)).link.end.After(s) {
 		i--
 	}
-	if i < fl.kept.len() {
-		end = end.Min((*fl.kept.at(i)).link.start)
+	for ; i < fl.kept.len() && s.Before(end); i++ {
+		g := *fl.kept.at(i)
+		if g.link.start.After(s) {
+			return i, s, end.Min(g.link.start)
+		}
+		s = g.link.end
 	}
 	return i, s, end
 }
@@ -392,7 +331,7 @@ func (d *Describer) freeAcknowledged(fl *dflow, una frame.Num) {
 		d.kept.remove(f)
 		d.freeFrame(f)
 	}
-	if fl.nasks > 0 {
+	if len(fl.asks) > 0 {
 		d.answerPending(fl)
 	}
 }

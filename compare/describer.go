@@ -67,9 +67,7 @@ type dflow struct {
 	key frame.FlowKey
 	// id is the flow's number, or 0 before its first descriptor.
 	id uint32
-	// lo is the start of the described range. All of [lo, hi) is described, except for holes.
-	lo frame.Num
-	// hi is the end of the described range. As it advances, lo follows within 1 GiB.
+	// hi is the end of the highest range that was described.
 	hi frame.Num
 	// una is the client's highest acknowledgement. Frames that end by it are freed.
 	una frame.Num
@@ -103,7 +101,7 @@ type dflow struct {
 	born bool
 	// mapped is set once seqOff and tsOff are known. It implies born.
 	mapped bool
-	// known is set once data was described, so that lo, hi and pos are valid.
+	// known is set once data was described, so that hi and pos are valid.
 	known bool
 	// unaOK is set if una is valid.
 	unaOK bool
@@ -128,10 +126,6 @@ type dflow struct {
 	// relOK is set if rel is valid.
 	relOK bool
 
-	// nholes is the number of valid entries in holes.
-	nholes int
-	// nasks is the number of valid entries in asks.
-	nasks int
 	// kept holds the retained segments, sorted by link.start. Their ranges are disjoint.
 	kept queue[*Frame]
 	// tmpl holds the headers for the acknowledgement that Promote makes.
@@ -147,12 +141,11 @@ type dflow struct {
 	rel frame.Num
 	// finEnd is the sequence number after the guest's FIN.
 	finEnd frame.Num
-	// holes holds the ranges within [lo, hi) that are not described yet.
-	holes [4]span
 	// waiting holds the segments that wait for the announcement, at most maxUnmapped.
 	waiting queue[*Frame]
-	// asks holds the requests that wait for the guest's output, the oldest first.
-	asks [maxPendingAsks]Ask
+	// asks holds the requests that wait for the guest's output, the oldest first. There are at most
+	// Config.MaxFlowFrames, as many as the engine holds retransmissions.
+	asks []Ask
 
 	// count is the number of datagrams described, and so the index of the next one.
 	count uint64
@@ -243,7 +236,7 @@ func (d *Describer) evictFlow() (int, bool) {
 		switch {
 		case fl.touched:
 			fl.touched = false
-		case fl.kept.len() == 0 && fl.dkept.len() == 0 && fl.waiting.len() == 0 && fl.nasks == 0 && (!fl.born || fl.isClosed()):
+		case fl.kept.len() == 0 && fl.dkept.len() == 0 && fl.waiting.len() == 0 && len(fl.asks) == 0 && (!fl.born || fl.isClosed()):
 			d.forgetFlow(fl)
 			return i, true
 		}

@@ -25,6 +25,7 @@
 //   - The twin of a frame of the primary is the same output from the secondary.
 //   - A piece is a range of a stream that the secondary has described with one digest.
 //   - The agreed position of a stream is the sequence number up to which both guests' bytes match.
+//     It passes a hole, whose bytes are compared when the primary sends them.
 //   - A watermark reports to the describer how far a flow's output was released.
 //   - A round is a period in which each flow reports at most one divergence.
 package compare

@@ -122,6 +122,8 @@ type Engine struct {
 	timerOnly bool `since:"evidence"`
 	// hasty is set if the engine was restored from an earlier release of colod; see hasty.go.
 	hasty bool `since:"stall"`
+	// inOrder is set if the engine was restored from an earlier release of colod; see inorder.go.
+	inOrder bool `since:"holes"`
 }
 
 // sidEntry is the engine's state for one of the describer's flow numbers.

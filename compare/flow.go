@@ -58,7 +58,8 @@ type flow struct {
 // tcpState is the state of one TCP connection. The prefix p stands for the primary, s for the
 // secondary, and rel for what was released to the client. SYN and FIN count as one byte each.
 type tcpState struct {
-	// v is the agreed position: all bytes before it match, or need no comparison. Always v <= pmax.
+	// v is the agreed position: all bytes before it match, need no comparison, or are a hole that
+	// the primary has not sent yet; see passHole. Always v <= pmax.
 	v frame.Num
 	// pmax is the end of the highest range that the primary has sent.
 	pmax frame.Num
@@ -149,6 +150,8 @@ type tcpState struct {
 	p ackState
 	// s is what the secondary has acknowledged. A checkpoint sets it to p.
 	s ackState
+	// logged holds ranges beyond log that the secondary's host has logged in this epoch.
+	logged sackSet `since:"holes"`
 	// tmpl holds the headers for acknowledgements that the engine makes.
 	tmpl frame.Template
 

@@ -2,6 +2,7 @@ package compare
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"colod/internal/frame"
@@ -359,8 +360,7 @@ type oracleFlow struct {
 	lastTS  frame.Num
 	tsSeen  bool
 	scale   uint8
-	blocks  [][2]frame.Num // of the secondary, all that it ever sent
-	grams   []string       // of the secondary, not yet used
+	grams   []string // of the secondary, not yet used
 	all     map[string]bool
 }
 
@@ -423,10 +423,6 @@ func (o *oracle) secondary(f *Frame) {
 			fl.edge = e
 		}
 		fl.acked = true
-		for i := range p.SACKLen / 8 {
-			l, r := p.SACK(f.Buf, i)
-			fl.blocks = append(fl.blocks, [2]frame.Num{l, r})
-		}
 	}
 	if p.Flags&frame.SYN != 0 {
 		fl.syn = true
@@ -445,7 +441,6 @@ func (o *oracle) checkpoint() {
 	for _, fl := range o.flows {
 		fl.said, fl.fins = fl.covered.clone(), map[uint32]bool{}
 		fl.cover, fl.covers = fl.pEnd, fl.pSent
-		fl.blocks = append([][2]frame.Num(nil), fl.pBlocks...)
 		for k := range fl.pFINs {
 			fl.fins[k] = true
 		}
@@ -525,8 +520,8 @@ func (o *oracle) released(x *wire) {
 		}
 		for i := range p.SACKLen / 8 {
 			for l, r := p.SACK(x.buf, i); l != r; l++ {
-				if !fl.has(l) {
-					o.t.Fatalf("invariant 3: block up to %d released, the secondary does not have %d", r, l)
+				if !fl.hasReported(l) {
+					o.t.Fatalf("block up to %d released, the primary has not reported %d", r, l)
 				}
 			}
 		}
@@ -540,17 +535,9 @@ func (o *oracle) released(x *wire) {
 	}
 }
 
-// has says whether the secondary has the client's byte at n.
-func (fl *oracleFlow) has(n frame.Num) bool {
-	if n.Before(fl.ack) {
-		return true
-	}
-	for _, b := range fl.blocks {
-		if n.In(b[0], b[1]) {
-			return true
-		}
-	}
-	return false
+// hasReported says whether the primary has acknowledged the client's byte at n, perhaps selectively.
+func (fl *oracleFlow) hasReported(n frame.Num) bool {
+	return n.Before(fl.pAck) || slices.ContainsFunc(fl.pBlocks, func(b [2]frame.Num) bool { return n.In(b[0], b[1]) })
 }
 
 // conn builds the frames of one connection as one guest sends them.

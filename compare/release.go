@@ -40,15 +40,15 @@ func (e *Engine) releaseFrame(now int64, f *Frame, why Why) {
 	e.countRelease(r)
 }
 
-// releaseSegment releases the range [from, to) of f. With limited, the acknowledgement, window and
-// SACK blocks are lowered to what both guests could honour. With last, f returns to the caller.
+// releaseSegment releases the range [from, to) of f. With limited, the acknowledgement and the window
+// are lowered to what both guests could honour. With last, f returns to the caller.
 func (e *Engine) releaseSegment(now int64, fl *flow, f *Frame, from, to frame.Num, last, limited bool, why Why) {
 	t, p := &fl.t, &f.P
 	h := frame.Header{Seq: p.Seq, Ack: p.Ack, Window: p.Window, TSVal: p.TSVal}
 	if p.Flags&frame.ACK != 0 {
 		if limited && t.p.ok && t.s.ok {
 			h.Ack, h.Window = t.computeCommonAck()
-			t.limitSACK(f)
+			e.limitSACK(t, f)
 		}
 		e.noteReleasedAck(fl, h.Ack, h.Window)
 	}
@@ -84,13 +84,6 @@ func (e *Engine) releaseSegment(now int64, fl *flow, f *Frame, from, to frame.Nu
 		f.link = heldLink{}
 	}
 	e.countRelease(r)
-}
-
-// limitSACK removes from f the SACK blocks whose data the secondary has not received.
-func (t *tcpState) limitSACK(f *Frame) {
-	if f.P.SACKLen > 0 {
-		f.P.DropSACK(f.Buf, func(l, r frame.Num) bool { return t.s.sack.coversRange(t.s.ack, l, r) })
-	}
 }
 
 // clampTimestamp keeps released timestamps from going back, because a client drops a segment with
@@ -134,7 +127,7 @@ func (e *Engine) releasePureAck(now int64, fl *flow, f *Frame, ack frame.Num, wi
 	if t.known && h.Seq.After(t.rel) {
 		h.Seq = t.rel // the data before it is still held
 	}
-	t.limitSACK(f)
+	e.limitSACK(t, f)
 	e.clampTimestamp(fl, p, &h)
 	e.noteReleasedAck(fl, ack, win)
 	p.SetHeader(f.Buf, h)
@@ -148,7 +141,7 @@ func (e *Engine) releaseHeader(now int64, fl *flow, f *Frame, why Why) {
 	h := frame.Header{Seq: p.Seq, Ack: p.Ack, Window: p.Window, TSVal: p.TSVal}
 	if t.p.ok && t.s.ok {
 		h.Ack, h.Window = t.computeCommonAck()
-		t.limitSACK(f)
+		e.limitSACK(t, f)
 	}
 	e.clampTimestamp(fl, p, &h)
 	p.SetHeader(f.Buf, h)

@@ -2,9 +2,12 @@ package compare
 
 import "colod/internal/frame"
 
-// sackSet holds the ranges that one guest has received beyond its acknowledgement, in the client's
-// space. When it is full it forgets the oldest. That is safe: a released header then only has fewer
-// SACK blocks.
+// The primary's SACK blocks are released unchanged, even if the secondary's host lacks their bytes.
+// They confirm nothing: a sender must keep its data until it is acknowledged in full (RFC 2018
+// section 8). If a takeover loses such bytes, the sender repeats them after one timeout.
+
+// sackSet holds the ranges that one guest or log has received beyond a hole, in the client's space.
+// When it is full it forgets the oldest. That is safe: a released header then only tells less.
 type sackSet struct {
 	n int             // the number of valid ranges in b
 	b [8][2]frame.Num // disjoint ranges [left, right), the oldest first
@@ -45,6 +48,18 @@ func (s *sackSet) dropAcknowledged(ack frame.Num) {
 		}
 		i++
 	}
+}
+
+// extend returns end, or the end of the ranges that continue the stream there. It forgets the ranges
+// up to the result.
+func (s *sackSet) extend(end frame.Num) frame.Num {
+	for _, b := range s.b[:s.n] { // they do not touch each other, so one at most continues it
+		if b[0].AtMost(end) && b[1].After(end) {
+			end = b[1]
+		}
+	}
+	s.dropAcknowledged(end)
+	return end
 }
 
 // coversRange reports whether the guest has received all of [l, r), given that it has acknowledged

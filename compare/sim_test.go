@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
+	"time"
 
 	"colod/internal/frame"
 	"colod/internal/frame/frametest"
@@ -245,8 +246,10 @@ type simConfig struct {
 	lossToClient float64
 	lossToGuest  float64 // before the tap: both guests miss it
 	lossToS      float64 // the secondary's tap drops it
-	log          bool    // the secondary's node logs input and says so; else clients are told what its guest has
-	slowRead     int     // bytes that guests' applications read in a tick, 0: all
+	line         lossyLine
+	routes       bool // the VM forwards the download of a far server; see sim_router_test.go
+	log          bool // the secondary's node logs input and says so; else clients are told what its guest has
+	slowRead     int  // bytes that guests' applications read in a tick, 0: all
 	checkpointAt []int64
 	differAt     int     // the guests' streams differ from here until a checkpoint, 0: never
 	lossToA      float64 // the primary's tap drops it
@@ -275,6 +278,7 @@ type sim struct {
 	toBlink  []timed[any]     // mirrored input and messages, one order
 	toAlink  []timed[upward]
 	toS, toP []timed[segment]
+	router   router
 
 	ckpt        int64 // begin of the running checkpoint, 0 none
 	checkpoints int
@@ -314,6 +318,9 @@ func (s *sim) giveAgain(all bool) {
 func newSim(t tb, cfg simConfig) *sim {
 	s := &sim{cfg: cfg, skew: cfg.differAt > 0, rng: rand.New(rand.NewPCG(cfg.seed, 1)), w: protected(t, Config{})}
 	s.p, s.s = twins(cfg.v6, s.rng.Uint32(), s.rng.Uint32(), s.rng.Uint32(), cfg.ts)
+	if cfg.routes {
+		s.s = s.p
+	}
 	s.p.partial, s.s.partial = true, true
 	n := cfg.download
 	if n < 0 {
@@ -328,7 +335,7 @@ func newSim(t tb, cfg simConfig) *sim {
 		if x.p.Kind == frame.KindTCP && s.rng.Float64() < cfg.lossToClient && s.opened {
 			return
 		}
-		s.toClient = append(s.toClient, timed[[]byte]{at, x.buf})
+		enqueue(cfg.line, s.rng, &s.toClient, at, x.buf)
 	}
 	return s
 }
@@ -422,7 +429,7 @@ func (s *sim) clientSays(g segment) {
 	if s.rng.Float64() < s.cfg.lossToGuest {
 		return
 	}
-	s.toGuest = append(s.toGuest, timed[segment]{s.now + s.cfg.net, g})
+	enqueue(s.cfg.line, s.rng, &s.toGuest, s.now+s.cfg.net, g)
 }
 
 // headers is g as Input sees it.
@@ -444,7 +451,7 @@ func (s *sim) tick() {
 		s.soloTick()
 		return
 	}
-	s.w.now = max(s.w.now, s.now*1000)
+	s.w.now = max(s.w.now, int64(time.Second)+s.now*1000) // a world begins at 1 s
 	w := s.w
 	due(&s.toGuest, s.now, func(g segment) {
 		w.e.Input(w.now, s.headers(g))
@@ -456,7 +463,7 @@ func (s *sim) tick() {
 			s.toP = append(s.toP, timed[segment]{s.now + s.rng.Int64N(s.cfg.lagP+1), g})
 		}
 	})
-	due(&s.toP, s.now, func(g segment) { s.P.input(s.now, g, s.cut, s.fromP) })
+	due(&s.toP, s.now, s.giveToPrimary)
 	due(&s.toBlink, s.now, func(v any) {
 		switch v := v.(type) {
 		case Message:
@@ -480,7 +487,7 @@ func (s *sim) tick() {
 	})
 	if s.ckpt == 0 {
 		s.giveAgain(false)
-		due(&s.toS, s.now, func(g segment) { s.S.input(s.now, g, s.cut, s.fromS) })
+		due(&s.toS, s.now, func(g segment) { s.giveToSecondary(g, s.fromS) })
 	}
 	due(&s.toAlink, s.now, func(u upward) {
 		w.toA = append([]upward{u}, w.toA...)
@@ -488,10 +495,7 @@ func (s *sim) tick() {
 		s.flushLinks()
 	})
 	due(&s.toClient, s.now, s.clientTakes)
-	s.guest(&s.P, s.fromP)
-	if s.ckpt == 0 {
-		s.guest(&s.S, s.fromS)
-	}
+	s.tickGuests()
 	s.client()
 	w.e.Tick(w.now)
 	w.collect()
@@ -545,11 +549,24 @@ func (s *sim) soloTick() {
 		w.noLoans()
 	}
 	s.giveAgain(false)
-	due(&s.toGuest, s.now, func(g segment) { s.S.input(s.now, g, s.cut, s.speakSegment) })
-	due(&s.toS, s.now, func(g segment) { s.S.input(s.now, g, s.cut, s.speakSegment) })
+	due(&s.toGuest, s.now, func(g segment) { s.giveToSecondary(g, s.speakSegment) })
+	due(&s.toS, s.now, func(g segment) { s.giveToSecondary(g, s.speakSegment) })
 	due(&s.toClient, s.now, s.clientTakes)
-	s.guest(&s.S, s.speakSegment)
+	s.tickGuests()
 	s.client()
+}
+
+func (s *sim) tickGuests() {
+	switch {
+	case s.cfg.routes:
+		s.tickRouter()
+	case s.promoted:
+		s.guest(&s.S, s.speakSegment)
+	default:
+		if s.guest(&s.P, s.fromP); s.ckpt == 0 {
+			s.guest(&s.S, s.fromS)
+		}
+	}
 }
 
 func (s *sim) client() {
@@ -594,6 +611,7 @@ func (s *sim) endCheckpoint() {
 	s.s.iss, s.s.ts = s.p.iss, s.p.ts
 	s.skew = false
 	s.toS = append([]timed[segment](nil), s.toP...)
+	s.router.inS = append([]timed[segment](nil), s.router.inP...)
 	// What is on its way to the describer belongs to the old epoch; the input behind the mark is the new guest's.
 	for _, x := range s.toBlink {
 		if m, ok := x.v.(Message); ok {

@@ -54,12 +54,14 @@ func (e *Engine) Restore(b []byte) error {
 func (e *Engine) readSnapshot(s *snapReader) error {
 	switch s.readUint() {
 	case hashLayout():
+	case inOrderLayout:
+		s.inOrder = true
 	case hastyLayout:
-		s.hasty = true
+		s.inOrder, s.hasty = true, true
 	case timerLayout:
-		s.hasty, s.timerOnly = true, true
+		s.inOrder, s.hasty, s.timerOnly = true, true, true
 	case releasedLayout:
-		s.hasty, s.timerOnly, s.released = true, true, true
+		s.inOrder, s.hasty, s.timerOnly, s.released = true, true, true, true
 	default:
 		return ErrSnapshot
 	}
@@ -69,7 +71,7 @@ func (e *Engine) readSnapshot(s *snapReader) error {
 			s.readValue(root.Field(i))
 		}
 	}
-	e.hasty = e.hasty || s.hasty
+	e.inOrder, e.hasty = e.inOrder || s.inOrder, e.hasty || s.hasty
 	if s.timerOnly {
 		e.timerOnly, e.holdMax = true, 0
 	}
@@ -82,7 +84,10 @@ func (e *Engine) readSnapshot(s *snapReader) error {
 	return s.err
 }
 
-// hastyLayout is the layout of 14457e66. It lacks the fields with the tag since:"stall".
+// inOrderLayout is the layout of 0011e8a6 to 2edf0223. It lacks the fields with the tag since:"holes".
+const inOrderLayout = 14861538578568813016
+
+// hastyLayout is the layout of 14457e66. It also lacks the fields with the tag since:"stall".
 const hastyLayout = 2189133757536322126
 
 // timerLayout is the layout of 28d9486 and 8913c78b. It also lacks the fields with the tag
@@ -91,11 +96,18 @@ const timerLayout = 15361297576275474242
 
 // hasField reports whether the snapshot has a value for the field f.
 func (s *snapReader) hasField(f reflect.StructField) bool {
-	if !s.hasty {
+	if !s.inOrder {
 		return true
 	}
-	since := f.Tag.Get("since")
-	return since != "stall" && (since != "evidence" || !s.timerOnly)
+	switch f.Tag.Get("since") {
+	case "holes":
+		return false
+	case "stall":
+		return !s.hasty
+	case "evidence":
+		return !s.timerOnly
+	}
+	return true
 }
 
 // releasedLayout is the layout of 5e641e2. In place of a frame.Resets it has only a flag for
@@ -247,6 +259,7 @@ const (
 type snapReader struct {
 	b         []byte          // the unread input
 	room      int             // bytes of memory that may still be allocated
+	inOrder   bool            // the snapshot has inOrderLayout or an older one
 	hasty     bool            // the snapshot has hastyLayout or an older one
 	timerOnly bool            // it has timerLayout or an older one
 	released  bool            // it has releasedLayout
@@ -326,7 +339,7 @@ func (s *snapReader) readValue(v reflect.Value) {
 		s.b = s.b[n:]
 	case reflect.Struct:
 		for i := range v.NumField() {
-			if !s.hasty || s.hasField(v.Type().Field(i)) {
+			if !s.inOrder || s.hasField(v.Type().Field(i)) {
 				s.readValue(v.Field(i))
 			}
 		}

@@ -281,10 +281,12 @@ func TestReplayOfSilence(t *testing.T) {
 
 // TestReplayOfRelease: the recordings of releases are replayed, with the answers of then. In that of
 // 8913c78b, WireGuard's datagrams differ and wait for the whole timeout. In that of 14457e66,
-// evidence ends waits while another client is served.
+// evidence ends waits while another client is served. In that of 2edf0223, SACK blocks are removed, and
+// data behind a hole waits for a checkpoint.
 func TestReplayOfRelease(t *testing.T) {
 	for release, want := range map[string]Run{
 		"5e641e2": {Releases: 213, Divergences: 14}, "8913c78b": {Releases: 41, Divergences: 5}, "14457e66": {Releases: 110, Divergences: 6},
+		"2edf0223": {Releases: 7, Divergences: 1},
 	} {
 		t.Run(release, func(t *testing.T) {
 			packed, err := os.ReadFile("testdata/" + release + ".rec.gz")

@@ -1,0 +1,29 @@
+package compare
+
+import "colod/internal/frame"
+
+// Releases up to 2edf0223 agree on a stream only in order, and release only those SACK blocks that
+// the secondary has reported too. An engine that is restored from their recordings is inOrder, and
+// decides as they did.
+
+// limitSACK removes from f the SACK blocks whose data the secondary has not received.
+func (e *Engine) limitSACK(t *tcpState, f *Frame) {
+	if e.inOrder && f.P.SACKLen > 0 {
+		f.P.DropSACK(f.Buf, func(l, r frame.Num) bool { return t.s.sack.coversRange(t.s.ack, l, r) })
+	}
+}
+
+// getPrimarySACK returns the blocks for an acknowledgement that stands in for one of the primary.
+func (e *Engine) getPrimarySACK(t *tcpState) *sackSet {
+	if e.inOrder {
+		return nil
+	}
+	return &t.p.sack
+}
+
+// noteLoggedAhead records that the log has the range [seq, end), which lies behind a hole.
+func (e *Engine) noteLoggedAhead(t *tcpState, seq, end frame.Num) {
+	if !e.inOrder {
+		t.logged.add(seq, end)
+	}
+}
