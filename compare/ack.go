@@ -138,17 +138,19 @@ func (e *Engine) Logged(now int64, key frame.FlowKey, seq, end frame.Num) {
 	if t.logOK && t.log.After(from) {
 		from = t.log
 	}
-	if !end.After(from) {
+	if seq.After(from) || !end.After(from) {
+		// The range does not extend the logged data. The client may have sent it out of order, or
+		// the log lacks the bytes before it.
 		return
 	}
-	if seq.After(from) {
-		// Bytes before the range were lost or are late. When they come, the acknowledgement must
-		// cover this range too. One that ends at a SACK block tells the sender that the VM has
-		// dropped the block, and the sender then waits for its timer (RFC 2018 section 8).
-		e.noteLoggedAhead(t, seq, end)
+	if !e.inOrder && t.s.sack.coversRange(t.s.ack, end, end+1) {
+		// The range fills a hole, and its acknowledgement waits for the secondary's own. One that
+		// ended at the SACK block would tell the sender that the VM has dropped the block (RFC 2018
+		// section 8). The log cannot vouch for the block: the guest would refuse its repetition,
+		// whose timestamp is older than that of this range (RFC 7323 section 5).
 		return
 	}
-	t.log, t.logOK = t.logged.extend(end), true
+	t.log, t.logOK = end, true
 	e.releaseCommonAck(now, fl, false)
 	e.updateSecondaryTimer(now, fl)
 }

@@ -28,9 +28,12 @@ func (d *Describer) Ask(a Ask) {
 	fl.asks = append(fl.asks, a)
 }
 
-// answerPending answers the waiting requests whose bytes have arrived.
-func (d *Describer) answerPending(fl *dflow) {
-	fl.asks = slices.DeleteFunc(fl.asks, func(a Ask) bool { return d.tryAnswer(fl, &a) })
+// answerPending tries again the waiting requests that overlap [from, to), which has just been kept or
+// acknowledged.
+func (d *Describer) answerPending(fl *dflow, from, to frame.Num) {
+	fl.asks = slices.DeleteFunc(fl.asks, func(a Ask) bool {
+		return a.Seq.Before(to) && a.Seq.Add(a.Len).After(from) && d.tryAnswer(fl, &a)
+	})
 }
 
 // tryAnswer emits the answer to a. It returns false if the bytes have not arrived yet.
@@ -58,11 +61,8 @@ func (d *Describer) tryAnswer(fl *dflow, a *Ask) bool {
 // joined in a scratch buffer, which the next call reuses.
 func (d *Describer) collectKept(fl *dflow, seq frame.Num, n uint32) []byte {
 	join := d.dig.join[:0]
-	for i := range fl.kept.len() {
+	for i := fl.findKept(seq); i < fl.kept.len(); i++ {
 		f := *fl.kept.at(i)
-		if f.link.end.AtMost(seq) {
-			continue
-		}
 		if f.link.start.After(seq) {
 			break
 		}

@@ -206,7 +206,7 @@ func (fl *flow) enterEpoch(epoch uint32) {
 	t.sFIN, t.sFINSeq = t.pFIN, t.pFINSeq
 	t.nRST, t.rstOpen = 0, false
 	t.s = t.p
-	t.logOK, t.logged.n = false, 0 // the log counts again from what both guests have now
+	t.logOK = false // the log counts again from what both guests have now
 	if !isHousekeeping(fl.key.Kind) {
 		fl.d.said.reset()
 	}

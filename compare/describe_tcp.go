@@ -1,6 +1,10 @@
 package compare
 
-import "colod/internal/frame"
+import (
+	"slices"
+
+	"colod/internal/frame"
+)
 
 // handleTCP describes a segment of the secondary, or keeps it until its connection is announced.
 func (d *Describer) handleTCP(fl *dflow, f *Frame) {
@@ -165,7 +169,7 @@ func (d *Describer) describeSegment(fl *dflow, f *Frame) {
 		d.retainSegment(fl, f, s, end+1)
 		return
 	}
-	if lo, hi, ok := fl.takeUndescribed(s, end); ok {
+	if lo, hi, ok := d.takeUndescribed(fl, s, end); ok {
 		last := end
 		if fin {
 			last++
@@ -185,12 +189,12 @@ func (d *Describer) describeSegment(fl *dflow, f *Frame) {
 	d.retainSegment(fl, f, s, end)
 }
 
-// takeUndescribed returns the part of [s, end) that was not described yet, and advances the stream
+// takeUndescribed returns the part of [s, end) that is to be described, and advances the stream
 // position. Described bytes stay kept until the client has acknowledged them, so no list of holes is
-// needed. If there are several parts it takes the first, and leaves the rest for the guest's next
-// retransmission.
-func (fl *dflow) takeUndescribed(s, end frame.Num) (lo, hi frame.Num, ok bool) {
-	_, lo, hi = fl.findInsertion(s, end)
+// needed.
+func (d *Describer) takeUndescribed(fl *dflow, s, end frame.Num) (lo, hi frame.Num, ok bool) {
+	at := d.findInsertion(fl, s, end)
+	lo, hi = at.start, at.end
 	switch {
 	case !fl.known:
 		fl.known, fl.hi, fl.pos = true, end, uint64(end)
@@ -229,44 +233,71 @@ func (d *Describer) addDigests(fl *dflow, f *Frame, desc *Descriptor, lo, hi fra
 // retainSegment keeps f for requests and for a promotion, if it has bytes that are neither kept
 // already nor acknowledged by the client. Otherwise it frees f.
 func (d *Describer) retainSegment(fl *dflow, f *Frame, s, end frame.Num) {
-	i, s, end := fl.findInsertion(s, end)
-	if s.AtLeast(end) {
+	at := d.findInsertion(fl, s, end)
+	if at.start.AtLeast(at.end) {
 		d.stats.Repeated++
 		d.freeFrame(f)
 		return
 	}
-	f.link.start, f.link.end = s, end
+	f.link.start, f.link.end = at.start, at.end
 	if !d.keepFrame(f) {
 		return
 	}
-	if i == fl.kept.len() {
+	if at.index == fl.kept.len() {
 		fl.kept.push(f)
 	} else {
-		fl.kept.insert(i, f)
+		f.link.wait = waitAgain // it fills a hole; see Promote
+		for range at.replaced {
+			old := *fl.kept.at(at.index)
+			fl.kept.remove(at.index)
+			d.kept.remove(old)
+			d.freeFrame(old)
+		}
+		fl.kept.insert(at.index, f)
 	}
 	if len(fl.asks) > 0 {
-		d.answerPending(fl)
+		d.answerPending(fl, at.start, at.end)
 	}
 }
 
-// findInsertion trims [s, end) to its first range of bytes that are neither kept nor acknowledged by
-// the client. It returns their index in kept and that range, which may be empty.
-func (fl *dflow) findInsertion(s, end frame.Num) (int, frame.Num, frame.Num) {
+// insertion is the place of a segment among the kept ones.
+type insertion struct {
+	start, end frame.Num // the range that it is kept for, which may be empty
+	index      int       // its index in dflow.kept
+	replaced   int       // how many kept segments from there on lie within that range
+}
+
+// findInsertion trims [s, end) at both ends to bytes that are neither kept nor acknowledged by the
+// client. With Config.Local, the engine may read kept segments, so none is replaced: the range ends
+// at the first one, and the guest's next retransmission brings the rest.
+func (d *Describer) findInsertion(fl *dflow, s, end frame.Num) insertion {
 	if fl.unaOK && s.Before(fl.una) {
 		s = fl.una
 	}
-	i := fl.kept.len()
-	for i > 0 && (*fl.kept.at(i - 1)).link.end.After(s) {
-		i--
+	i, n := fl.findKept(s), fl.kept.len()
+	for ; i < n && s.Before(end) && (*fl.kept.at(i)).link.start.AtMost(s); i++ {
+		s = (*fl.kept.at(i)).link.end
 	}
-	for ; i < fl.kept.len() && s.Before(end); i++ {
-		g := *fl.kept.at(i)
-		if g.link.start.After(s) {
-			return i, s, end.Min(g.link.start)
-		}
-		s = g.link.end
+	next := i
+	for next < n && !d.cfg.Local && (*fl.kept.at(next)).link.end.Before(end) {
+		next++
 	}
-	return i, s, end
+	if next < n {
+		end = end.Min((*fl.kept.at(next)).link.start)
+	}
+	return insertion{start: s, end: end, index: i, replaced: next - i}
+}
+
+// findKept returns the index of the first kept segment that ends after seq.
+func (fl *dflow) findKept(seq frame.Num) int {
+	n := fl.kept.len()
+	if n == 0 || (*fl.kept.at(n - 1)).link.end.AtMost(seq) { // as with most new segments
+		return n
+	}
+	i, _ := slices.BinarySearchFunc(fl.kept.s[fl.kept.head:], seq, func(f *Frame, seq frame.Num) int {
+		return int(f.link.end.Diff(seq + 1))
+	})
+	return i
 }
 
 // Input takes the headers of a frame that a client sends to the guest. They must still be in the
@@ -332,7 +363,7 @@ func (d *Describer) freeAcknowledged(fl *dflow, una frame.Num) {
 		d.freeFrame(f)
 	}
 	if len(fl.asks) > 0 {
-		d.answerPending(fl)
+		d.answerPending(fl, una-maxOffset, una)
 	}
 }
 

@@ -137,7 +137,7 @@ type dflow struct {
 	synTS uint32
 	// lastTS is the highest timestamp that the client has echoed or the primary host has released.
 	lastTS frame.Num
-	// rel is the highest watermark: all bytes before it are known to be released.
+	// rel is the highest watermark: all bytes before it are known to be released, except for holes.
 	rel frame.Num
 	// finEnd is the sequence number after the guest's FIN.
 	finEnd frame.Num

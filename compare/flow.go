@@ -150,8 +150,6 @@ type tcpState struct {
 	p ackState
 	// s is what the secondary has acknowledged. A checkpoint sets it to p.
 	s ackState
-	// logged holds ranges beyond log that the secondary's host has logged in this epoch.
-	logged sackSet `since:"holes"`
 	// tmpl holds the headers for acknowledgements that the engine makes.
 	tmpl frame.Template
 

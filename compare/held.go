@@ -32,7 +32,7 @@ type heldLink struct {
 	// index is the index of the secondary's datagram. With waitAgain it is the flow number under
 	// which the digest was requested, or 0.
 	index uint64
-	// wait is why the engine holds the frame.
+	// wait is why the engine holds the frame. The describer sets waitAgain if it fills a hole.
 	wait wait
 	// agreed is set for a datagram that has a twin, but waits behind an earlier one. Promote uses
 	// it to mark released segments.

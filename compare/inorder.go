@@ -20,10 +20,3 @@ func (e *Engine) getPrimarySACK(t *tcpState) *sackSet {
 	}
 	return &t.p.sack
 }
-
-// noteLoggedAhead records that the log has the range [seq, end), which lies behind a hole.
-func (e *Engine) noteLoggedAhead(t *tcpState, seq, end frame.Num) {
-	if !e.inOrder {
-		t.logged.add(seq, end)
-	}
-}

@@ -89,21 +89,66 @@ func TestLateSecondaryFillsManyHoles(t *testing.T) {
 	}
 }
 
-// TestFilledHoleIsCompared: the bytes of a hole that the engine has passed still need their twin.
-func TestFilledHoleIsCompared(t *testing.T) {
+// newWorldWithHoles returns a world in which both guests have sent [0, 4), [8, 12) and [16, 20) of text.
+func newWorldWithHoles(t *testing.T, text []byte) (*world, conn) {
 	w := protected(t, Config{})
 	c, _ := twins(false, 1000, 1000, 7, false)
-	for _, at := range []int{0, 8} {
-		w.primary(c.data(at, []byte("same"), 0, 0, 900))
-		w.secondary(c.data(at, []byte("same"), 0, 0, 900))
+	for _, at := range []int{0, 8, 16} {
+		w.primary(c.data(at, text[at:at+4], 0, 0, 900))
+		w.secondary(c.data(at, text[at:at+4], 0, 0, 900))
 	}
+	w.e.Notify(w.now)
+	w.collect()
 	w.settle()
-	w.primary(c.data(4, []byte("mine"), 0, 0, 900))
-	w.settle()
-	w.secondary(c.data(4, []byte("your"), 0, 0, 900))
-	w.settle()
-	if len(w.released) != 2 || len(w.diverged) == 0 || w.diverged[0].Reason != ReasonPayload {
-		t.Errorf("%d releases, divergences %+v", len(w.released), w.diverged)
+	if len(w.released) != 3 {
+		t.Fatalf("%d of 3 segments are released", len(w.released))
+	}
+	w.released = nil
+	return w, c
+}
+
+// TestFilledHoleIsCompared: what comes for a hole that the engine has passed still needs its twin.
+// The oracle checks each release.
+func TestFilledHoleIsCompared(t *testing.T) {
+	const text = "abcdefghijklmnopqrstuvwx"
+	for name, k := range map[string]struct {
+		primary, secondary string // from offset 4 on
+		flags              uint8  // of the primary
+		released           string
+		differs            bool
+	}{
+		"equal":                      {primary: "efgh", secondary: "efgh", released: "efgh"},
+		"different":                  {primary: "efgh", secondary: "EFGH", differs: true},
+		"only the primary's FIN":     {flags: frame.FIN},
+		"that FIN after equal bytes": {primary: "ef", secondary: "ef", flags: frame.FIN, released: "ef"},
+		"two holes in one segment":   {primary: text[4:16], secondary: text[4:16], released: text[4:16]},
+		"holes and new bytes":        {primary: text[4:], secondary: text[4:], released: text[20:]},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, c := newWorldWithHoles(t, []byte(text))
+			w.primary(c.data(4, []byte(k.primary), k.flags, 0, 900))
+			w.settle()
+			w.secondary(c.data(4, []byte(k.secondary), 0, 0, 900))
+			w.settle()
+			w.tick(10 * silenceLeast)
+			released := ""
+			for _, x := range w.released {
+				released += string(x.payload())
+			}
+			if released != k.released || (len(w.diverged) > 0) != k.differs {
+				t.Errorf("released %q, divergences %+v", released, w.diverged)
+			}
+		})
+	}
+}
+
+// TestTakeoverSendsFilledHole: a watermark passes holes, so it does not show that their bytes were released.
+func TestTakeoverSendsFilledHole(t *testing.T) {
+	w, c := newWorldWithHoles(t, pattern(20))
+	w.secondary(c.data(4, []byte("hole"), 0, 0, 900))
+	frames, _ := w.d.Promote(w.now)
+	if !slices.ContainsFunc(frames, func(f *Frame) bool { return string(f.Buf[f.P.Payload:f.P.End]) == "hole" }) {
+		t.Errorf("the hole's segment is not among the %d frames of the takeover", len(frames))
 	}
 }
 

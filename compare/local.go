@@ -10,8 +10,8 @@ import (
 // does so only if f will be kept for all of that range, so that the bytes stay valid until the
 // client has acknowledged them. whole is the range that f occupies.
 func (d *Describer) lendFrame(fl *dflow, f *Frame, desc *Descriptor, whole span, lo, hi frame.Num) bool {
-	_, start, end := fl.findInsertion(whole.seq, whole.seq.Add(whole.n))
-	if start.After(lo) || end.Before(hi) || d.kept.n+1 > d.cfg.MaxFrames || d.kept.bytes+int64(len(f.Buf)) > d.cfg.MaxBytes {
+	at := d.findInsertion(fl, whole.seq, whole.seq.Add(whole.n))
+	if at.start.After(lo) || at.end.Before(hi) || d.kept.n+1 > d.cfg.MaxFrames || d.kept.bytes+int64(len(f.Buf)) > d.cfg.MaxBytes {
 		return false
 	}
 	desc.Seq, desc.Len = lo, uint32(hi-lo)

@@ -23,7 +23,8 @@ func (d *Describer) Promote(int64) (unreleased []*Frame, adjusted []Adjusted) {
 		}
 		for i := range fl.kept.len() {
 			f := *fl.kept.at(i)
-			f.link.agreed = f.link.end.AtMost(fl.rel) && i < fl.kept.len()-1
+			fillsHole := f.link.wait == waitAgain // the watermark may have passed it unreleased
+			f.link.agreed = f.link.end.AtMost(fl.rel) && i < fl.kept.len()-1 && !fillsHole
 		}
 	}
 	for f := d.kept.pop(); f != nil; f = d.kept.pop() {

@@ -2,8 +2,9 @@ package compare
 
 import "colod/internal/frame"
 
-// handleRetransmission handles a segment whose bytes all lie before the agreed position. Bytes that
-// are neither acknowledged by the client nor covered by a checkpoint are compared again.
+// handleRetransmission handles a segment whose bytes all lie before the agreed position. It repeats
+// released bytes, or fills a hole. Bytes that are neither acknowledged by the client nor covered by
+// a checkpoint are compared.
 func (e *Engine) handleRetransmission(now int64, fl *flow, f *Frame) {
 	t, p := &fl.t, &f.P
 	if !t.s.ok && p.Flags&frame.ACK != 0 {
@@ -18,6 +19,9 @@ func (e *Engine) handleRetransmission(now int64, fl *flow, f *Frame) {
 		lo = t.una
 	}
 	end := p.SegEnd()
+	if isAgreedFIN := t.sFIN && t.sFINSeq == payEnd; !isAgreedFIN && !e.inOrder {
+		end = payEnd // a FIN within a hole has not been compared, and is left out
+	}
 	switch {
 	case lo.AtLeast(end): // the client has all of it
 		e.releaseHeader(now, fl, f, WhyAgreed)

@@ -6,7 +6,7 @@ import "colod/internal/frame"
 // They confirm nothing: a sender must keep its data until it is acknowledged in full (RFC 2018
 // section 8). If a takeover loses such bytes, the sender repeats them after one timeout.
 
-// sackSet holds the ranges that one guest or log has received beyond a hole, in the client's space.
+// sackSet holds the ranges that one guest has received beyond a hole, in the client's space.
 // When it is full it forgets the oldest. That is safe: a released header then only tells less.
 type sackSet struct {
 	n int             // the number of valid ranges in b
@@ -48,18 +48,6 @@ func (s *sackSet) dropAcknowledged(ack frame.Num) {
 		}
 		i++
 	}
-}
-
-// extend returns end, or the end of the ranges that continue the stream there. It forgets the ranges
-// up to the result.
-func (s *sackSet) extend(end frame.Num) frame.Num {
-	for _, b := range s.b[:s.n] { // they do not touch each other, so one at most continues it
-		if b[0].AtMost(end) && b[1].After(end) {
-			end = b[1]
-		}
-	}
-	s.dropAcknowledged(end)
-	return end
 }
 
 // coversRange reports whether the guest has received all of [l, r), given that it has acknowledged
