@@ -37,7 +37,7 @@ await_login() { hosts_wait 900 "the VM takes no login" guest "$@" || { run a 'co
 
 # create_vm KIND [FLAG] types the manual's first line, with a disk of disk.sh in place of Debian's image.
 create_vm() {
-	key=$home/.ssh/id_ed25519 user=debian
+	key=$HOSTS_DIR/owner user=debian
 	cp "$("$here/disk.sh" "$1")/disk.qcow2" "$home/$1.qcow2"
 	# The line is: colod create web1 --image debian-13-genericcloud-amd64.qcow2 --disk 20G --ssh-key ~/.ssh/id_ed25519.pub
 	typed a create "2d; s|debian-13-[^ ]*|$1.qcow2|; s|\$| --address 192.0.2.10/24 --gateway 192.0.2.1 ${2-}|"
@@ -112,8 +112,8 @@ END
 
 step "two hosts"
 site_up
-rm -f "$home"/.ssh/id_ed25519*
-ssh-keygen -q -t ed25519 -N '' -f "$home/.ssh/id_ed25519"
+ssh-keygen -q -t ed25519 -N '' -f "$HOSTS_DIR/owner"
+cp "$HOSTS_DIR/owner.pub" "$home/.ssh/id_ed25519.pub"
 
 for name; do
 	step "$name"
@@ -130,9 +130,9 @@ for name; do
 	systemd-boot) create_vm systemd-boot; check_cloud uefi ;;
 	headless)
 		create_vm cloud
+		passes a 'colod set web1 grace=1s; colod set web1 screen=false machine=pc,smm=off --restart'
 		check_cloud bios
-		passes a 'colod set web1 screen=false machine=pc,smm=off --restart'
-		await_login '! grep -qx 0x030000 /sys/bus/pci/devices/*/class'
+		guest '! grep -qx 0x030000 /sys/bus/pci/devices/*/class' || die "the VM has a display device"
 		;;
 	installed)
 		take_installed_disk "$home/web1.qcow2"
