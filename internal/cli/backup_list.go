@@ -15,8 +15,8 @@ func backupListCommand(c *cli) *cobra.Command {
 		Use:   "list [VM [DIRECTORY]]",
 		Short: "List the backups of a VM",
 		Long: `List shows the backups that were made on any host, the oldest first, as far back as colod events goes.
-It adds all that it finds in the series of the last nightly backup, or in DIRECTORY. Files on
-another host are listed even if somebody has deleted them there.`,
+It adds all that it finds beside the last nightly backup, or in DIRECTORY: nightly and requested
+ones, as colod restore does. Files on another host are listed even if somebody has deleted them.`,
 		Example: "  colod backup list web1\n  colod backup list web1 /backup --json",
 		Args:    rangeArgs(0, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -116,4 +116,8 @@ func TestRequestedBackupsLeaveTheNights(t *testing.T) {
 			t.Errorf("%s has %q", series, kept)
 		}
 	}
+	_, out, said := runLine(t, "/nowhere", "restore web1 "+to+"/web1 --check")
+	if !strings.Contains(out, ", the newest for "+to+"/web1\n  disk 0: "+to+"/_requested/web1/") {
+		t.Errorf("the restore does not take the last backup: %s%s", out, said)
+	}
 }

@@ -25,7 +25,8 @@ func (c *cli) restoreCommand() *cobra.Command {
 		Use:   "restore VM FILE",
 		Short: "Restore a VM from a backup, also on new hosts",
 		Long: `Restore checks a backup and all of its bases, says what it will do, and asks.
-FILE is an image of colod backup, or its directory. Of a series, the newest backup is taken.
+FILE is an image of colod backup, or its directory. Of a directory with several backups, the
+newest is taken, whether it is a nightly one or was made on request.
 
 If this host has the VM, it is shut down and starts with the disks and UEFI variables of
 the backup. Its configuration stays. The replaced disks become a snapshot on both hosts, and
@@ -38,7 +39,7 @@ unless you name --bridge. That is how to test a backup.
 --check changes nothing. It also works on a machine without colod's service.`,
 		Example: `  colod restore web1 /backup/web1.qcow2 --check
   colod restore web1 /backup/web1.qcow2
-  colod restore web1 /backup/web1 --yes     # the newest backup of a series`,
+  colod restore web1 /backup/web1 --yes     # the newest backup, nightly or requested`,
 		Args: rangeArgs(2, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, stop := untilHangup(cmd.Context())
@@ -51,8 +52,8 @@ unless you name --bridge. That is how to test a backup.
 			r.steps = &protectReporter{cli: steps, bar: r.bar}
 			r.Reporter = r.steps
 			r.exchange, r.endExchange = c.snapshotProgress()
-			r.job = restore.NewJob(args[0], r.o, r)
-			err := r.job.Run(ctx, args[1])
+			r.job, r.path = restore.NewJob(args[0], r.o, r), args[1]
+			err := r.job.Run(ctx, r.path)
 			r.EndCopy()
 			if err != nil {
 				return daemon.MarkUnreachable(fmt.Errorf("restore %s: %w", args[0], err))
@@ -86,6 +87,7 @@ type restoreUser struct {
 	cmd         *cobra.Command
 	o           restore.Options
 	yes         bool
+	path        string // as the user has named the backup
 	job         *restore.Job
 	bar         *progress
 	steps       *protectReporter
@@ -121,7 +123,11 @@ func (r *restoreUser) ConfirmPlan(ctx context.Context, plan string) error {
 
 func (r *restoreUser) showPlan(plan string) {
 	b := r.job.Backup
-	fmt.Fprintf(r.out, "Backup of %s as of %s\n", safe(cmp.Or(b.Pair, "an unnamed VM")), b.Time.Local().Format("2006-01-02 15:04:05"))
+	var which string
+	if b.IsChosen {
+		which = ", the newest for " + termsafe.Line(r.path)
+	}
+	fmt.Fprintf(r.out, "Backup of %s as of %s%s\n", safe(cmp.Or(b.Pair, "an unnamed VM")), b.Time.Local().Format("2006-01-02 15:04:05"), which)
 	for _, d := range b.Disks {
 		verdict := "not verified"
 		if d.Verified {

@@ -11,8 +11,8 @@ import (
 	"colod/internal/health/timeline"
 )
 
-// List returns the backups of a VM, the oldest first: those that its events name, and those in the
-// series below roots and of its last regular backup.
+// List returns the backups of a VM, the oldest first: those that its events name, and those among which
+// a restore chooses in each of roots, and in the series of the last regular backup.
 func List(vm *api.PairStatus, events []timeline.Entry, roots []string) ([]api.BackupOutcome, error) {
 	all := []api.BackupOutcome{}
 	for _, e := range events {
@@ -27,19 +27,22 @@ func List(vm *api.PairStatus, events []timeline.Entry, roots []string) ([]api.Ba
 		_, err := os.Stat(b.Path)
 		return b.Node == vm.Node && errors.Is(err, fs.ErrNotExist)
 	})
-	var series []string
+	var places []place
 	for _, root := range roots {
-		if _, err := os.ReadDir(root); err != nil {
+		p, err := newPlace(root, vm.Pair)
+		if err != nil {
 			return nil, err
 		}
-		series = append(series, makeAbsolute(root), makeAbsolute(filepath.Join(root, vm.Pair)), makeAbsolute(filepath.Join(root, requestedDir, vm.Pair)))
+		places = append(places, p)
 	}
 	if b := vm.LastBackup; b != nil && b.Error == "" {
-		series = append(series, filepath.Dir(filepath.Dir(b.Path)))
+		p, _ := newPlace(filepath.Dir(filepath.Dir(b.Path)), vm.Pair) // it may be on another host
+		places = append(places, p)
 	}
-	for _, dir := range series {
-		for _, m := range listSeries(dir) {
-			if m.relateTo(Owner{Identity: vm.Identity}) != foreign && !slices.ContainsFunc(all, func(b api.BackupOutcome) bool { return filepath.Dir(b.Path) == m.dir }) {
+	for _, p := range places {
+		for _, m := range p.listBackups() {
+			isListed := slices.ContainsFunc(all, func(b api.BackupOutcome) bool { return canonical(b.Path) == canonical(m.images[0]) })
+			if m.relateTo(Owner{Identity: vm.Identity}) != foreign && !isListed {
 				all = append(all, api.BackupOutcome{Time: m.manifest.Time, Node: vm.Node, Path: m.images[0]})
 			}
 		}

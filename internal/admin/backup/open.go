@@ -32,6 +32,10 @@ type Backup struct {
 	Owner   Owner              `json:"-"`
 	// Partial says that it is one image without a description, beside images of the VM's other disks.
 	Partial bool `json:"-"`
+	// IsChosen says that colod has chosen it as the newest in a directory.
+	IsChosen bool `json:"-"`
+	// Unfinished are the directories of later backups that are still written, or were interrupted.
+	Unfinished []string `json:"-"`
 }
 
 // Disk is one disk of a [Backup].
@@ -59,28 +63,27 @@ var (
 )
 
 // Open finds the images of a backup and their bases. path is an image, the directory of a backup,
-// or that of a series, whose newest backup is taken. In a directory with the images of several
-// guests, those of pair are taken.
+// or a [place], whose newest backup is taken. In a directory with the images of several VMs, those
+// of pair are taken.
 func Open(path, pair string) (*Backup, error) { return OpenFor(path, pair, nil) }
 
 // OpenFor is [Open] for a VM that exists. Of a series that it shares with other VMs, its own newest
 // backup is taken.
 func OpenFor(path, pair string, vm *Owner) (*Backup, error) {
 	st, err := os.Stat(path)
-	if err != nil {
-		return nil, err
-	}
-	paths := []string{path}
-	if st.IsDir() {
-		if paths, err = findImages(path, pair, vm); err != nil {
+	isImage := err == nil && !st.IsDir()
+	chosen := choice{images: []string{path}}
+	if !isImage {
+		if chosen, err = findImages(path, pair, vm); err != nil {
 			return nil, err
 		}
 	}
+	paths := chosen.images
 	first, err := readLayer(paths[0])
 	if err != nil {
 		return nil, err
 	}
-	b := &Backup{Time: first.modified}
+	b := &Backup{Time: first.modified, IsChosen: chosen.isNewest, Unfinished: chosen.unfinished}
 	if m := first.manifest; m != nil {
 		b.Pair, b.Time, b.Machine, b.VMID, b.Owner = m.Pair, m.Time, m.Machine, m.VM.String(), m.readOwner()
 		if len(m.Disks) > 1 || len(paths) > 1 {
@@ -88,9 +91,8 @@ func OpenFor(path, pair string, vm *Owner) (*Backup, error) {
 				return nil, err
 			}
 		}
-	} else if name := imageNamed().FindStringSubmatch(filepath.Base(path)); name != nil && !st.IsDir() {
-		beside, _ := findImages(filepath.Dir(path), name[1], nil) // if they cannot be listed, it is the only one
-		b.Partial = len(beside) > 1
+	} else if name := imageNamed().FindStringSubmatch(filepath.Base(path)); name != nil && isImage {
+		b.Partial = len(listNamedImages(filepath.Dir(path))[name[1]]) > 1
 	}
 	for _, path := range paths {
 		c, err := openChain(path)
@@ -115,45 +117,51 @@ func OpenFor(path, pair string, vm *Owner) (*Backup, error) {
 	return b, nil
 }
 
-// findImages lists the images of one guest in a directory. If that also has a series of the guest, the
-// newer backup is taken.
-func findImages(dir, pair string, vm *Owner) ([]string, error) {
-	files, err := os.ReadDir(dir)
-	if err != nil {
-		return nil, err
-	}
+// listNamedImages returns the images in a directory that have the names which colod gives, by VM.
+func listNamedImages(dir string) map[string][]string {
+	files, _ := os.ReadDir(dir) // what cannot be listed has none
 	byPair := map[string][]string{}
 	for _, f := range files {
 		if found := imageNamed().FindStringSubmatch(f.Name()); found != nil {
 			byPair[found[1]] = append(byPair[found[1]], filepath.Join(dir, f.Name()))
 		}
 	}
-	newest, err := findNewest(dir, vm)
-	if newest == nil && err == nil {
-		newest, err = findNewest(filepath.Join(dir, pair), vm)
-	}
-	switch pairs := slices.Sorted(maps.Keys(byPair)); {
-	case err != nil:
-		return nil, err
-	case newest != nil && (byPair[pair] == nil || newest.manifest.Pair == pair && isOlder(byPair[pair][0], newest.manifest.Time)):
-		return newest.images, nil
-	case byPair[pair] != nil:
-		return byPair[pair], nil
-	case len(pairs) == 1:
-		return byPair[pairs[0]], nil
-	case len(pairs) > 1:
-		return nil, fmt.Errorf("%s has backups of %q, and none of %s: name an image", dir, pairs, pair)
-	}
-	return nil, fmt.Errorf("%s has no backup of %s: name the image, or the directory with %[2]s-disk0.qcow2", dir, pair)
+	return byPair
 }
 
-// isOlder reports whether an image is known to be of a backup from before that time.
-func isOlder(path string, than time.Time) bool {
+// findImages returns the newest backup of a VM in a directory. Images without a manifest, as earlier
+// releases wrote them, are found by their names.
+func findImages(dir, pair string, vm *Owner) (choice, error) {
+	p, err := newPlace(dir, pair)
+	if err != nil {
+		return choice{}, err
+	}
+	newest, chosen, err := p.findNewest(vm)
+	byPair := listNamedImages(dir)
+	switch pairs := slices.Sorted(maps.Keys(byPair)); {
+	case err != nil:
+		return choice{}, err
+	case newest != nil && (byPair[pair] == nil || newest.manifest.Pair == pair && !mayBeNewer(byPair[pair][0], newest.manifest)):
+		return chosen, nil
+	case byPair[pair] != nil:
+		return choice{images: byPair[pair]}, nil
+	case len(pairs) == 1:
+		return choice{images: byPair[pairs[0]]}, nil
+	case len(pairs) > 1:
+		return choice{}, fmt.Errorf("%s has backups of %q, and none of %s: name an image", dir, pairs, pair)
+	case len(chosen.unfinished) > 0:
+		return choice{}, fmt.Errorf("the only backup, %s, is not finished: wait for its end, or make another one", chosen.unfinished[0])
+	}
+	return choice{}, fmt.Errorf("%s has no backup of %s: name the image, or the directory with %[2]s-disk0.qcow2", dir, pair)
+}
+
+// mayBeNewer reports whether an image may be of a later backup than the one with that manifest.
+func mayBeNewer(path string, than *manifest) bool {
 	l, err := readLayer(path)
 	if err == nil && l.manifest != nil {
-		return l.manifest.Time.Before(than)
+		return l.manifest.ID != than.ID && !l.manifest.Time.Before(than.Time)
 	}
-	return err == nil && l.broken == nil // older releases made no series
+	return err != nil || l.broken != nil // older releases made no series
 }
 
 // findSiblings lists all images of the backup to which one belongs.

@@ -20,7 +20,7 @@ import (
 
 const seriesTime = "2006-01-02-150405"
 
-// member is a complete backup of a series.
+// member is a complete backup of a series, or of another [place].
 type member struct {
 	dir      string
 	manifest *manifest
@@ -86,56 +86,6 @@ func nextOrder(series string, now time.Time) time.Time {
 		return all[len(all)-1].order().Add(time.Second)
 	}
 	return now
-}
-
-// chooseNewest returns the newest backup that the VM would want. Without a VM, or if none is its own,
-// it fails unless all are of one VM.
-func chooseNewest(series string, all []member, vm *Owner) (*member, error) {
-	if vm != nil {
-		// A VM that was set up again from its old files has a new ID. Backups of earlier releases then
-		// look like its own, although they are older than those with its former ID.
-		known := slices.ContainsFunc(all, func(m member) bool { return vm.Identity.IsSameVM(m.owner.Identity) })
-		for _, least := range []relation{ancestor, uncertain} {
-			for i, m := range slices.Backward(all) {
-				if m.relateTo(*vm) >= least || !known && m.owner.Identity != nil && vm.SharesMAC(m.owner) {
-					return &all[i], nil
-				}
-			}
-		}
-	}
-	var heads []*member // the newest of each VM
-	var choices []string
-	for i, m := range slices.Backward(all) {
-		if !slices.ContainsFunc(heads, func(h *member) bool { r := m.relateTo(h.owner); return r != foreign && r != twin }) {
-			heads, choices = append(heads, &all[i]), append(choices, fmt.Sprintf("%s (%s)", m.dir, m.owner))
-		}
-	}
-	if len(heads) > 1 {
-		return nil, fmt.Errorf("%s has backups of %d VMs with one name, so name the directory of a backup; the newest of each VM are %s",
-			series, len(heads), strings.Join(choices, ", and "))
-	}
-	return heads[0], nil
-}
-
-// findNewest is chooseNewest for a directory; nil if it has no series. It fails if a later backup is
-// damaged: a check must not pass, nor a restore lose a day, because that one was skipped.
-func findNewest(series string, vm *Owner) (newest *member, err error) {
-	if all := listSeries(series); len(all) > 0 {
-		if newest, err = chooseNewest(series, all, vm); err != nil {
-			return nil, err
-		}
-	}
-	for _, dir := range slices.Backward(memberDirs(series)) {
-		if newest != nil && dir == newest.dir {
-			break
-		}
-		if err := checkHeaders(dir); err != nil && newest != nil {
-			return nil, fmt.Errorf("the newest backup cannot be used: %w; name an older one, such as %s", err, newest.dir)
-		} else if err != nil {
-			return nil, err
-		}
-	}
-	return newest, nil
 }
 
 // checkHeaders fails if a backup that was once complete has lost an image or a header.

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -17,7 +18,6 @@ import (
 	"colod/internal/admin/backup"
 	"colod/internal/admin/exitcode"
 	"colod/internal/admin/protect"
-	"colod/internal/identity/vmid"
 	"colod/internal/util/termsafe"
 )
 
@@ -80,12 +80,17 @@ func (r *Job) Run(ctx context.Context, path string) (err error) {
 	st, unreached := r.o.Daemon.FetchStatus(ctx)
 	if unreached == nil {
 		if at := slices.IndexFunc(st.Pairs, func(p api.PairStatus) bool { return p.Pair == r.Pair }); at >= 0 {
-			return r.restoreExisting(ctx, path, st.Pairs[at].Identity)
+			return r.restoreExisting(ctx, path, &st.Pairs[at])
 		}
 	}
 	if r.Backup, err = backup.Open(path, r.Pair); err != nil {
 		return unchanged(err)
 	}
+	var known []api.PairStatus
+	if unreached == nil {
+		known = st.Pairs
+	}
+	r.noteLaterBackups(known...)
 	if r.o.Check && errors.Is(unreached, api.ErrUnreachable) {
 		r.note("colod does not run here, so only the backup was checked")
 		if err := r.checkBackup(ctx); err != nil {
@@ -98,6 +103,27 @@ func (r *Job) Run(ctx context.Context, path string) (err error) {
 	}
 	r.New = true
 	return r.restoreNew(ctx)
+}
+
+// noteLaterBackups names what a user who asked for the newest backup may have expected instead.
+// The hosts also know of backups that are in another directory, or on another host.
+func (r *Job) noteLaterBackups(known ...api.PairStatus) {
+	b := r.Backup
+	if !b.IsChosen {
+		return
+	}
+	for _, dir := range b.Unfinished {
+		r.note("a later backup, %s, is not finished", dir)
+	}
+	// The directories above a backup's own differ if the series was copied, or is mounted elsewhere.
+	shorten := func(path string) string { return filepath.Join(filepath.Base(filepath.Dir(path)), filepath.Base(path)) }
+	for _, vm := range known {
+		last := vm.NewestBackup
+		if vm.Pair == b.Pair && last != nil && last.Time.After(b.Time) && shorten(last.Path) != shorten(b.Disks[0].Path) {
+			r.note("the last backup of %s is elsewhere: host %s wrote %s at %s; to restore that one, name it",
+				vm.Pair, last.Node, last.Path, last.Time.Local().Format(time.DateTime))
+		}
+	}
 }
 
 // inheritIdentity makes the VM the one that the backup is of, so that it continues that one's series.
@@ -160,12 +186,14 @@ func (r *Job) finish(text string) error {
 }
 
 // restoreExisting has the primary's node exchange the guest's disks, as in a rollback.
-func (r *Job) restoreExisting(ctx context.Context, path string, identity *vmid.VMIdentity) (err error) {
+func (r *Job) restoreExisting(ctx context.Context, path string, st *api.PairStatus) (err error) {
+	identity := st.Identity
 	present := r.describeVM(ctx, api.RestoreRequest{})
 	vm := backup.NewOwner(identity, present)
 	if r.Backup, err = backup.OpenFor(path, r.Pair, &vm); err != nil {
 		return unchanged(err)
 	}
+	r.noteLaterBackups(*st)
 	if present == nil { // an earlier release describes the VM only for disks that fit
 		present = r.describeVM(ctx, r.Backup.Request())
 		vm = backup.NewOwner(identity, present)

@@ -6,8 +6,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
+	"time"
 
+	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/internal/admin/backup"
 	"colod/internal/identity/vmid"
@@ -75,6 +78,23 @@ func TestOneImageIsNoWholeBackup(t *testing.T) {
 		r.Backup = &backup.Backup{Disks: []*backup.Disk{{Disk: 0}}, Partial: partial}
 		if places, err := r.placeDisks(&config.Pair{Disks: make([]config.Disk, 2)}, false); (err != nil) != partial {
 			t.Errorf("partial %v: %v, %v", partial, places, err)
+		}
+	}
+}
+
+// TestLaterBackupElsewhere: with a directory on each host, the newest backup may be on the other one.
+func TestLaterBackupElsewhere(t *testing.T) {
+	made := time.Now()
+	for path, wantsNote := range map[string]bool{
+		"/backup/web1/2026-01-02-013000/web1-disk0.qcow2":  true,
+		"/root/before-upgrade.qcow2":                       true,
+		"/mnt/nas/web1/2026-01-01-013000/web1-disk0.qcow2": false,
+	} {
+		r := NewJob("web1", Options{}, silentUser{})
+		r.Backup = &backup.Backup{Pair: "web1", Time: made, IsChosen: true, Disks: []*backup.Disk{{Path: "/backup/web1/2026-01-01-013000/web1-disk0.qcow2"}}}
+		r.noteLaterBackups(api.PairStatus{Pair: "web1", NewestBackup: &api.BackupOutcome{Time: made.Add(time.Minute), Node: "b", Path: path}})
+		if has := len(r.Notes) == 1 && strings.Contains(r.Notes[0], "host b wrote "+path); has != wantsNote {
+			t.Errorf("%s: %q", path, r.Notes)
 		}
 	}
 }
