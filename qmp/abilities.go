@@ -7,9 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"colod/internal/hardware"
+	"colod/internal/sys/kvmprobe"
 )
 
 // Abilities are what a QEMU on this host can make a guest of.
@@ -89,7 +88,7 @@ func FindAbilities(ctx context.Context, binary string, accel Accel) (*Abilities,
 // HostAbilities are those with each accelerator that works here: a guest may get any of them.
 func HostAbilities(ctx context.Context, binary string) (all []*Abilities) {
 	for _, accel := range []Accel{TCG, KVM} {
-		if accel == KVM && unix.Access("/dev/kvm", unix.R_OK|unix.W_OK) != nil {
+		if accel == KVM && kvmprobe.Check() != nil {
 			continue
 		}
 		if a, err := FindAbilities(ctx, binary, accel); err == nil { // else no guest runs with it

@@ -3,15 +3,12 @@ package qmp
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
 
-	"golang.org/x/sys/unix"
-
+	"colod/internal/sys/kvmprobe"
 	"colod/internal/sys/procstat"
 )
 
@@ -23,20 +20,14 @@ const bootText = "colod boot sector"
 
 // CheckKVM returns nil if KVM really runs guests here. A /dev/kvm that opens is no proof: on a host
 // that is itself a paravirtualised guest the firmware may run while Linux never gets past
-// "Booting". So two small guests must run: a boot sector of our own that writes to the serial port,
-// and then, if kernel names a file, that Linux kernel up to its first line. It takes 16 s at most.
+// "Booting". So the processor must run a few instructions, and then two small guests must run: a boot
+// sector of our own that writes to the serial port, and, if kernel names a file, that Linux kernel up
+// to its first line. It takes 16 s at most.
 func CheckKVM(ctx context.Context, binary, kernel string) error {
 	fail := func(err error) error { return fmt.Errorf("check KVM: %w", err) }
-	f, err := os.OpenFile("/dev/kvm", os.O_RDWR|unix.O_CLOEXEC, 0)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return fail(fmt.Errorf("%w: load kvm_intel or kvm_amd", err))
-	case errors.Is(err, fs.ErrPermission):
-		return fail(fmt.Errorf("%w: run as root or as a member of group kvm", err))
-	case err != nil:
+	if err := kvmprobe.Check(); err != nil {
 		return fail(err)
 	}
-	f.Close()
 	dir, err := os.MkdirTemp("", "colod-kvm-")
 	if err != nil {
 		return fail(err)

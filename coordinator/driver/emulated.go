@@ -12,7 +12,7 @@ import (
 // noCopy is why a guest without KVM is not protected: QEMU misses some of the memory that such a guest has changed, so its copy is
 // damaged after some checkpoints, and its checkpoints can hang (seen with 7.2 and 10.0).
 const noCopy = "the VM runs " + wiretext.NoKVM + ", and QEMU makes damaged copies of such a VM: " +
-	"enable virtualisation in the firmware of both hosts, or nested virtualisation if the hosts are virtual (colod doctor --kvm tries it), then run colod reboot for the VM"
+	"enable virtualisation in the firmware of both hosts, or nested virtualisation if the hosts are virtual (colod doctor tries it), then run colod reboot for the VM"
 
 // mayCopy says why QEMU must not copy this VM, "" if it may. The lab preloads a library that repairs QEMU.
 func mayCopy(vm platform.VM, p *config.Pair) string {

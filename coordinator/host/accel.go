@@ -15,6 +15,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/platform"
+	"colod/internal/sys/kvmprobe"
 	"colod/internal/sys/procstat"
 	"colod/qmp"
 )
@@ -24,7 +25,7 @@ import (
 type accelChoice struct {
 	file    string
 	test    func(ctx context.Context, binary, kernel string) error
-	device  func() bool // whether /dev/kvm can be used
+	device  func() bool // whether /dev/kvm opens, and has a processor behind it
 	booting func() bool // whether the host may still load KVM
 
 	mu    sync.Mutex
@@ -44,19 +45,12 @@ const tryAgain = 10 * time.Minute
 
 func newAccelChoice(runDir string) *accelChoice {
 	return &accelChoice{
-		file: filepath.Join(runDir, "accel.json"), test: qmp.CheckKVM, device: kvmDevice, booting: booting,
+		file: filepath.Join(runDir, "accel.json"), test: qmp.CheckKVM, device: hasUsableKVM, booting: booting,
 		works: map[string]string{}, fails: map[string]failure{},
 	}
 }
 
-func kvmDevice() bool {
-	fd, err := unix.Open("/dev/kvm", unix.O_RDWR|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return false
-	}
-	unix.Close(fd)
-	return true
-}
+func hasUsableKVM() bool { return kvmprobe.Check() == nil }
 
 // bootTime is how long a host with an able processor may take to load KVM.
 const bootTime = 3 * time.Minute
@@ -92,7 +86,7 @@ func (a *accelChoice) of(ctx context.Context, vm *config.VM) (qmp.Accel, error) 
 	case err == nil:
 		return qmp.KVM, nil
 	case vm.RunsOn == "kvm":
-		return 0, fmt.Errorf("the VM runs with KVM, which does not work here (colod doctor --kvm tries it): %w", err)
+		return 0, fmt.Errorf("the VM runs with KVM, which does not work here (colod doctor tries it): %w", err)
 	}
 	return qmp.TCG, nil
 }

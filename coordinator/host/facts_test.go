@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"colod/internal/sys/kvmprobe"
 	"colod/internal/test/must"
 )
 
@@ -45,5 +46,13 @@ func TestFactsFollowTheHost(t *testing.T) {
 	expect("10.0.13", "tcg", "kvm")
 	if after, _ := os.ReadFile(binary + ".log"); len(after) != len(before) {
 		t.Error("QEMU was asked again, although nothing had changed")
+	}
+}
+
+// TestUselessKVMIsNotAnnounced: a host does not wait for its first VM to find that out.
+func TestUselessKVMIsNotAnnounced(t *testing.T) {
+	h := &Host{accel: newAccelChoice(t.TempDir())}
+	if f := h.Facts(t.Context(), "/bin/false"); slices.Contains(f.Accel, "kvm") != (kvmprobe.Check() == nil) {
+		t.Errorf("the host announces %q, although the probe says %v", f.Accel, kvmprobe.Check())
 	}
 }

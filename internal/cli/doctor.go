@@ -15,20 +15,19 @@ import (
 
 func (c *cli) doctorCommand() *cobra.Command {
 	var path, qemu string
-	var kvm bool
 	cmd := &cobra.Command{
 		Use:   "doctor",
 		Short: "Check whether colod can work on this host",
 		Long: `Doctor checks QEMU, kernel features, devices, permissions, clock and free memory. Two tiny
-QEMUs with a disk prove that this QEMU can make a checkpoint and a takeover. With --config it
-also checks what the configuration needs from the host. It changes nothing, and names what to
-do. Exit status 1 means that colod does not work here. Without KVM it works, but protects no
-VM: that is a note, and the exit status is 0.`,
+QEMUs with a disk prove that this QEMU can make a checkpoint and a takeover, and a third one
+that KVM runs VMs. With --config it also checks what the configuration needs from the host.
+It changes nothing, and names what to do. Exit status 1 means that colod does not work here.
+Without KVM it works, but protects no VM: that is a note, and the exit status is 0.`,
 		Example: `  colod doctor
-  colod doctor --config /etc/colod/colod.yaml --kvm --json`,
+  colod doctor --config /etc/colod/colod.yaml --json`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			opt := doctor.Options{QEMU: qemu, KVM: kvm}
+			opt := doctor.Options{QEMU: qemu, KVM: true}
 			if path != "" {
 				cfg, err := config.Load(path)
 				if err == nil {
@@ -61,6 +60,7 @@ VM: that is a note, and the exit status is 0.`,
 	}
 	cmd.Flags().StringVarP(&path, "config", "c", "", "also check this configuration")
 	cmd.Flags().StringVar(&qemu, "qemu", "qemu-system-x86_64", "QEMU binary, without --config")
-	cmd.Flags().BoolVar(&kvm, "kvm", false, "test whether VMs run with KVM (takes some seconds)")
+	cmd.Flags().Bool("kvm", false, "has no effect, because KVM is always tested")
+	_ = cmd.Flags().MarkHidden("kvm") // scripts of earlier releases give it
 	return cmd
 }

@@ -21,6 +21,7 @@ import (
 	"colod/coordinator/guest"
 	"colod/coordinator/placement"
 	"colod/internal/guard"
+	"colod/internal/sys/kvmprobe"
 	"colod/internal/sys/procstat"
 	"colod/internal/util/bytesize"
 	"colod/netfilter"
@@ -62,7 +63,7 @@ type Host struct {
 
 // NewHost returns the host as a program beside the daemon sees it.
 func NewHost(stateDir string) Host {
-	return Host{StateDir: stateDir, KVM: unix.Access("/dev/kvm", unix.R_OK|unix.W_OK) == nil}
+	return Host{StateDir: stateDir, KVM: kvmprobe.Check() == nil}
 }
 
 // Check returns the problems of an entry. was is the entry that it replaces, or nil. Only what
@@ -112,7 +113,7 @@ func (h Host) CheckMachine(ctx context.Context, p *config.Pair) (all []Problem) 
 	case h.KVM && p.VM.Accel != "tcg":
 		accel = qmp.KVM
 	case p.VM.Accel == "kvm":
-		return append(all, Problem{Key: "vm.accel", What: "KVM does not work on this host", Cure: "find the cause with colod doctor --kvm, or use accel auto"})
+		return append(all, Problem{Key: "vm.accel", What: "KVM does not work on this host", Cure: "find the cause with colod doctor, or use accel auto"})
 	}
 	return append(all, h.tryQEMU(ctx, &rest, accel, firmware)...)
 }

@@ -188,7 +188,7 @@ func explainRefusal(vm *config.VM, said string) Problem {
 	case has("guest memory"):
 		p.Key, p.Cure = "vm.memory", "choose less memory"
 	case has("kvm"):
-		p.Key, p.Cure = "vm.accel", "find the cause with colod doctor --kvm, or use accel auto"
+		p.Key, p.Cure = "vm.accel", "find the cause with colod doctor, or use accel auto"
 	case has("kernel", "initrd") && vm.Kernel != "":
 		p.Key, p.Cure = "vm.kernel", "name a Linux kernel, and give the VM enough memory for it and its initrd"
 	case len(vm.Args) > 0:

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"colod/internal/sys/kvmprobe"
 	"colod/internal/sys/procstat"
 	"colod/internal/workload/image"
 	"colod/qmp"
@@ -29,14 +30,29 @@ func readAccel(asked string) (string, error) {
 	}
 	switch asked = strings.ToLower(asked); asked {
 	case "kvm":
-		if _, err := os.Stat("/dev/kvm"); err != nil {
-			return "", fmt.Errorf("KVM was asked for: %w; load kvm_intel or kvm_amd, or choose tcg", err)
+		if err := kvmprobe.Check(); err != nil {
+			return "", fmt.Errorf("KVM was asked for, but runs no VM here: %w. Emulate with --accel tcg, or %s", err, kvmprobe.Cure)
 		}
 	case "tcg", "auto":
 	default:
 		return "", fmt.Errorf("accelerator %q: want kvm, tcg or auto", asked)
 	}
 	return asked, nil
+}
+
+// chooseAccel takes what was asked for, and tries KVM first unless that is tcg. If KVM was asked for,
+// a failed try is only a warning: on a host that is itself emulated, it fails for lack of time.
+func chooseAccel(ctx context.Context, asked, qemu string, img *image.Image, progress func(string)) (accelVerdict, error) {
+	if asked != "tcg" {
+		found, err := detectAccel(ctx, qemu, img, progress)
+		if err != nil || asked == "auto" {
+			return found, err
+		}
+		if found.Accel != "kvm" {
+			progress("the VM may never start, because KVM has failed its test (" + found.Why + "); --accel tcg emulates")
+		}
+	}
+	return accelVerdict{Accel: asked, Why: "asked for"}, nil
 }
 
 // detectAccel finds out whether guests can run under KVM here, by letting one
@@ -56,11 +72,9 @@ func detectAccel(ctx context.Context, qemu string, img *image.Image, progress fu
 			return old, nil
 		}
 	}
-	kvm, err := os.OpenFile("/dev/kvm", os.O_RDWR, 0)
-	if err != nil {
+	if err := kvmprobe.Check(); err != nil {
 		v.Why = err.Error()
 	} else {
-		kvm.Close()
 		progress("finding out whether KVM works here")
 		if err := qmp.CheckKVM(ctx, qemu, img.Kernel); err != nil {
 			v.Why = err.Error()

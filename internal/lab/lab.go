@@ -287,11 +287,9 @@ func Up(ctx context.Context, opt Options) (_ *Lab, err error) {
 	if err != nil {
 		return nil, err
 	}
-	verdict := accelVerdict{Accel: opt.Accel, Why: "asked for"}
-	if opt.Accel == "auto" {
-		if verdict, err = detectAccel(ctx, cmp.Or(opt.QEMU, qemuBinary), img, l.progress); err != nil {
-			return nil, err
-		}
+	verdict, err := chooseAccel(ctx, opt.Accel, cmp.Or(opt.QEMU, qemuBinary), img, l.progress)
+	if err != nil {
+		return nil, err
 	}
 	seed := make([]byte, 32)
 	rand.Read(seed)

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"colod/internal/sys/kvmprobe"
 	"colod/internal/test/need"
 	"colod/internal/test/standin"
 )
@@ -30,5 +31,12 @@ func TestAccelOfMake(t *testing.T) {
 		if got, err := readAccel(c.option); got != c.want || (err == nil) != (got != "") {
 			t.Errorf("%+v: %q, %v", c, got, err)
 		}
+	}
+}
+
+// TestKVMIsTried: a lab that is to use KVM is refused at once where that runs no VM.
+func TestKVMIsTried(t *testing.T) {
+	if _, err := readAccel("kvm"); (err == nil) != (kvmprobe.Check() == nil) || err != nil && !strings.Contains(err.Error(), "--accel tcg") {
+		t.Errorf("%v, although the probe says %v", err, kvmprobe.Check())
 	}
 }

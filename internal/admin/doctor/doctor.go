@@ -20,6 +20,7 @@ import (
 	"colod/coordinator/guest"
 	"colod/internal/certs"
 	"colod/internal/fit"
+	"colod/internal/sys/kvmprobe"
 	"colod/internal/sys/netconn"
 	"colod/internal/sys/sandbox"
 	"colod/internal/util/fallback"
@@ -54,7 +55,7 @@ func Healthy(fs []Finding) bool {
 type Options struct {
 	Config *config.Config // nil: the host alone is looked at
 	QEMU   string         // without Config: the binary to look for
-	KVM    bool           // run small guests to see whether KVM works: takes up to 16 s
+	KVM    bool           // also run small VMs with KVM, which takes a second, or up to 16 s if they hang
 }
 
 // Run makes all checks, one after the other.
@@ -88,9 +89,9 @@ func Run(ctx context.Context, opt Options) []Finding {
 	qemuImg(add, opt.Config)
 	cells(add)
 	if opt.KVM {
-		kvm(ctx, add, binaries[0], kernel)
+		reportKVM(add, qmp.CheckKVM(ctx, binaries[0], kernel), "a small VM runs with it")
 	} else {
-		kvmDevice(add, "/dev/kvm")
+		reportKVM(add, kvmprobe.Check(), "it runs a few instructions; colod doctor also runs a small VM with it")
 	}
 	if opt.Config != nil {
 		configured(add, opt.Config)
@@ -158,18 +159,13 @@ func device(add adder, path, cure string) {
 	add(path, OK, "", "can be opened")
 }
 
-// noKVM is what to do without KVM.
-const noKVM = "enable virtualisation (VT-x, AMD-V) in the host's firmware; if this host is itself virtual, enable nested virtualisation for it"
-
-// kvmDevice looks at KVM's device without proving that it works.
-func kvmDevice(add adder, path string) {
-	f, err := os.OpenFile(path, os.O_RDWR, 0)
+// reportKVM says what a test of KVM has found. passed describes a test without an error.
+func reportKVM(add adder, err error, passed string) {
 	if err != nil {
-		add("kvm", Note, noKVM, "KVM cannot be used: VMs are emulated, many times slower, and not protected: %v", err)
+		add("kvm", Note, kvmprobe.Cure, "KVM does not run VMs here: they are emulated, many times slower, and not protected: %v", err)
 		return
 	}
-	f.Close()
-	add("kvm", OK, "", "%s can be opened; colod doctor --kvm also runs a small VM with it", path)
+	add("kvm", OK, "", "%s", passed)
 	hostKernel(add)
 }
 
@@ -231,15 +227,6 @@ func qemuImg(add adder, c *config.Config) {
 		level = Bad
 	}
 	add("qemu-img", level, "install it (Debian: apt install --no-remove qemu-utils)", "qemu-img is missing; VMs with disks need it")
-}
-
-func kvm(ctx context.Context, add adder, binary, kernel string) {
-	if err := qmp.CheckKVM(ctx, binary, kernel); err != nil {
-		add("kvm", Note, noKVM, "KVM does not run VMs here: they are emulated, many times slower, and not protected: %v", err)
-		return
-	}
-	add("kvm", OK, "", "a small VM runs with it")
-	hostKernel(add)
 }
 
 // configured checks what a configuration asks of the host.

@@ -16,6 +16,7 @@ import (
 	"colod/coordinator/statefile"
 	"colod/internal/certs"
 	"colod/internal/fit"
+	"colod/internal/sys/kvmprobe"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
 	"colod/internal/test/netnstest"
@@ -95,7 +96,7 @@ func TestPrograms(t *testing.T) {
 		fs = append(fs, Finding{check, level, fmt.Sprintf(format, a...), cure})
 	}
 	t.Setenv("PATH", t.TempDir())
-	kvmDevice(add, "/nonexistent/kvm")
+	reportKVM(add, kvmprobe.ErrInterprets, "")
 	qemuImg(add, nil)
 	qemuImg(add, &config.Config{Pairs: []config.Pair{{Disks: []config.Disk{{Path: "/d"}}}}})
 	if len(fs) != 3 || !strings.Contains(fs[0].What, "not protected") || fs[0].Cure == "" ||

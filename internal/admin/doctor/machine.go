@@ -5,16 +5,15 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"colod/coordinator/config"
 	"colod/internal/hardware"
+	"colod/internal/sys/kvmprobe"
 	"colod/qmp"
 )
 
 // machines looks whether QEMU here knows the guests' machine types and CPU models, and what of the models the processor cannot give.
 func machines(ctx context.Context, add adder, c *config.Config) {
-	kvm := unix.Access("/dev/kvm", unix.R_OK|unix.W_OK) == nil
+	kvm := kvmprobe.Check() == nil
 	type key struct {
 		binary string
 		accel  qmp.Accel

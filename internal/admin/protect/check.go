@@ -89,7 +89,7 @@ func (j *Job) Check(ctx context.Context) (err error) {
 func (j *Job) checkResources(self, other *api.ClusterNode, cfg *config.Config) {
 	for _, n := range []*api.ClusterNode{self, other} {
 		if len(n.Accel) > 0 && !slices.Contains(n.Accel, "kvm") && cfg.Spare.Env["LD_PRELOAD"] == "" { // the lab preloads what repairs QEMU
-			j.addProblem(n.Name, "KVM does not work there, and without it colod cannot protect a VM (colod doctor --kvm)")
+			j.addProblem(n.Name, "KVM does not work there, and without it colod cannot protect a VM (colod doctor)")
 		}
 	}
 	free := self.MemFree

@@ -62,7 +62,7 @@ func onHosts(nodes []api.TrialNode) []Obstacle {
 			}
 		}
 		if n.KVM != nil && !*n.KVM {
-			add("kvm", false, "Enable virtualisation in the host's firmware, or nested virtualisation if the host is a virtual machine. colod doctor --kvm shows more.",
+			add("kvm", false, "Enable virtualisation in the host's firmware, or nested virtualisation if the host is a virtual machine. colod doctor shows more.",
 				"VMs run without KVM on host %s, many times slower.", n.Node)
 		}
 		for _, f := range n.Faults {

@@ -345,7 +345,7 @@ func (r *run) protected(ctx context.Context, active string) (*api.Trial, error) 
 		}
 		if strings.Contains(why, wiretext.NoKVM) { // it will not be protected by waiting
 			r.found([]Obstacle{{Name: "kvm", Bad: true, What: "The VM is not protected: " + strings.TrimPrefix(why, wiretext.NotProtected),
-				Cure: "Enable virtualisation in the firmware of both hosts, or nested virtualisation if they are virtual machines. colod doctor --kvm shows more."}})
+				Cure: "Enable virtualisation in the firmware of both hosts, or nested virtualisation if they are virtual machines. colod doctor shows more."}})
 			return nil, errFound
 		}
 		if ready == len(t.Nodes) {

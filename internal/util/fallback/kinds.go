@@ -39,7 +39,7 @@ var (
 var (
 	NoKVM = define("no-kvm",
 		"the VM runs without KVM, which is slow",
-		"run colod doctor --kvm, which names the obstacle, then run colod reboot for the VM")
+		"run colod doctor, which names the obstacle, then run colod reboot for the VM")
 	LateTimers = define("late-timers",
 		"after a takeover, timers of the VM may be late by as much as the hosts' clocks have drifted apart",
 		"shut the VM down and start it again; a reboot inside the VM is not enough")
