@@ -2,10 +2,12 @@ package coordinator
 
 import (
 	"bytes"
+	"context"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
@@ -64,4 +66,15 @@ func TestCDReachesNewHost(t *testing.T) {
 	if got, err := os.ReadFile(missing); err != nil || !bytes.Equal(got, content) {
 		t.Errorf("the CD on b has %d of %d bytes: %v", len(got), len(content), err)
 	}
+	past, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	_ = p.nodes["a"].client.Events(past, func(e api.Event) error { // it ends with the context
+		if e.From == pair.Syncing.String() && e.State != pair.Protected.String() {
+			t.Errorf("the copy of the CD counts as a failure: %s", e.Reason)
+		}
+		if e.State == pair.Protected.String() {
+			cancel()
+		}
+		return nil
+	})
 }

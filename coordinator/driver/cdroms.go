@@ -10,13 +10,14 @@ import (
 )
 
 // checkCDs returns why the CD images here are not those of the primary's host, or "". It begins to
-// fetch those that are missing, so a later request for a secondary succeeds.
-func (d *Driver) checkCDs(from string, sizes []int64) string {
-	why := guest.OtherCDROM(d.cfg, sizes, d.node, from)
+// fetch those that are missing, so a later request for a secondary succeeds. fetches says that
+// this is under way.
+func (d *Driver) checkCDs(from string, sizes []int64) (why string, fetches bool) {
+	why = guest.OtherCDROM(d.cfg, sizes, d.node, from)
 	if why == "" || d.cfg.NodeOf(d.node).Name == "" { // a spare writes to no path that another host has chosen
-		return why
+		return why, false
 	}
-	job, status := d.cds.Begin(d.cfg, sizes, func(ctx context.Context) (net.Conn, error) {
+	job, status, fetches := d.cds.Begin(d.cfg, sizes, func(ctx context.Context) (net.Conn, error) {
 		raw, err := d.network.Dial(ctx, from, peer.ClassAPI, false)
 		if err != nil {
 			return nil, err
@@ -31,7 +32,7 @@ func (d *Driver) checkCDs(from string, sizes []int64) string {
 		})
 	}
 	if status == "" {
-		return why
+		return why, false
 	}
-	return "host " + d.node + ": " + status
+	return "host " + d.node + ": " + status, fetches
 }

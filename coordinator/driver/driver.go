@@ -503,9 +503,9 @@ func (d *Driver) offer(from string, p pair.Prepare, disks []int64) bool {
 	if d.vm.Load() == nil {
 		needs := needs(d.cfg, d.domain, nil, size)
 		needs.Machine, needs.Accel = cmp.Or(p.Machine, needs.Machine), cmp.Or(p.Accel, needs.Accel)
-		why := d.checkCDs(from, p.CDROMs)
+		why, fetches := d.checkCDs(from, p.CDROMs)
 		if no := d.reserveMemory(needs); len(no) > 0 {
-			why = d.node + " has no room for the secondary: " + strings.Join(no, "; ")
+			why, fetches = d.node+" has no room for the secondary: "+strings.Join(no, "; "), false
 		}
 		if why == "" {
 			if err := hostRoom.Reserve(&d.reserved, cmp.Or(guest.Resized(d.cfg, disks), d.cfg), p.Data); err != nil {
@@ -516,8 +516,10 @@ func (d *Driver) offer(from string, p pair.Prepare, disks []int64) bool {
 			if d.loop.machine.State() != pair.Syncing {
 				d.reserved.drop()
 			}
-			d.log.Warn().Str("peer", from).Msg(why)
-			r := pair.Refused{Session: p.Session, Reason: termsafe.Foreign(why)}
+			if !fetches {
+				d.log.Warn().Str("peer", from).Msg(why)
+			}
+			r := pair.Refused{Session: p.Session, Reason: termsafe.Foreign(why), Fetches: fetches}
 			d.network.Send(from, d.cfg.Name, r.Kind(), r)
 			return false
 		}

@@ -127,6 +127,8 @@ type (
 	Refused struct {
 		Session string `json:"session"`
 		Reason  string `json:"reason"`
+		// Fetches says that the sender only lacks a CD image, which it is fetching. Earlier releases do not say.
+		Fetches bool `json:"fetches,omitempty"`
 	}
 	// Armed says that the record names the receiver as standby.
 	Armed struct {

@@ -39,6 +39,8 @@ type syncStage struct {
 	// refusal is the reason of the state before, if it names an image that cannot be kept. It holds until the
 	// secondary is launched.
 	refusal string
+	// beforeCD is the primary's reason from before the other host began to fetch a CD image; "" if it fetches none.
+	beforeCD string
 }
 
 // beginStage is called before the state changes to Syncing.
@@ -70,6 +72,32 @@ func (m *Machine) toSyncing(node, reason string) {
 func (st *syncingState) requestSecondary() {
 	m := st.m
 	m.peers.send(m.with, Prepare{Session: m.session, Generation: m.owner.Record.Generation, Guest: m.cfg.Guest, Identity: m.cfg.Identity.Report()})
+}
+
+// cdPoll is how often the primary asks a host that fetches a CD image for the secondary again.
+const cdPoll = 500 * time.Millisecond
+
+// waitForCD keeps the synchronisation open while the other host fetches a CD image. That is a part of
+// the copy, and no failure. A fetch that never ends is limited like a copy without progress.
+func (st *syncingState) waitForCD() {
+	m := st.m
+	if st.step != syncPreparing { // the answer to a repeated request
+		return
+	}
+	if st.beforeCD == "" {
+		st.beforeCD, m.reason = m.reason, "a CD image of the VM is being copied to host "+m.with
+		m.clock.set(timerPhase, m.cfg.SyncTimeout)
+		m.sendStatus()
+	}
+	m.clock.set(timerRetry, cdPoll)
+}
+
+func (st *syncingState) endWaitForCD() {
+	if m := st.m; st.beforeCD != "" {
+		m.reason, st.beforeCD = st.beforeCD, ""
+		m.clock.clear(timerRetry)
+		m.sendStatus()
+	}
 }
 
 // advance moves to the next step, which must be done within limit.
@@ -106,12 +134,15 @@ func (st *syncingState) handleAsPrimary(ev Event) {
 		switch msg := ev.Msg.(type) {
 		case Prepared:
 			if msg.Session == m.session && st.step == syncPreparing {
+				st.endWaitForCD()
 				m.path.linked = true
 				st.advance(syncLinking, m.cfg.StepTimeout)
 				m.out.emit(Link{Session: m.session})
 			}
 		case Refused:
-			if msg.Session == m.session {
+			if msg.Session == m.session && msg.Fetches {
+				st.waitForCD()
+			} else if msg.Session == m.session {
 				st.abort(m.with + " refused to run a secondary: " + st.explainRefusal(msg))
 			}
 		case PeerVMDied:
@@ -191,6 +222,8 @@ func (st *syncingState) handleAsPrimary(ev Event) {
 		switch {
 		case st.step == syncRecording && ev.t == timerRetry:
 			m.readRecord()
+		case st.step == syncPreparing && ev.t == timerRetry:
+			st.requestSecondary()
 		case st.step == syncArming:
 			m.checkpointEvent(ev)
 		case ev.t == timerPhase:
@@ -208,6 +241,9 @@ func (st *syncingState) handleAsPrimary(ev Event) {
 func (s syncStage) name() string {
 	switch s.step {
 	case syncPreparing:
+		if s.beforeCD != "" {
+			return "copying a CD image"
+		}
 		return "preparing the secondary"
 	case syncLinking:
 		return "connecting the data paths"

@@ -50,7 +50,8 @@ type Fetcher struct {
 
 // Begin returns the job that fetches the missing images, and a sentence for the status. sizes are
 // those on the primary's host. The job is nil if one is running, or nothing is missing.
-func (f *Fetcher) Begin(p *config.Pair, sizes []int64, dial Dial) (job func(context.Context) error, status string) {
+// isUnderWay says that an image is missing, and that no attempt to fetch it has failed.
+func (f *Fetcher) Begin(p *config.Pair, sizes []int64, dial Dial) (job func(context.Context) error, status string, isUnderWay bool) {
 	var missing []int
 	for i, path := range p.CDROMs {
 		if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) && len(sizes) == len(p.CDROMs) && sizes[i] > 0 {
@@ -58,7 +59,7 @@ func (f *Fetcher) Begin(p *config.Pair, sizes []int64, dial Dial) (job func(cont
 		}
 	}
 	if len(missing) == 0 {
-		return nil, ""
+		return nil, "", false
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -67,7 +68,7 @@ func (f *Fetcher) Begin(p *config.Pair, sizes []int64, dial Dial) (job func(cont
 		status = "the CD image " + p.CDROMs[missing[0]] + " does not exist on this host, and colod cannot copy it: " + f.failed.Error() + "; copy it by hand"
 	}
 	if f.busy {
-		return nil, status
+		return nil, status, f.failed == nil
 	}
 	f.busy = true
 	return func(ctx context.Context) (err error) {
@@ -80,7 +81,7 @@ func (f *Fetcher) Begin(p *config.Pair, sizes []int64, dial Dial) (job func(cont
 		defer f.mu.Unlock()
 		f.busy, f.failed = false, err
 		return err
-	}, status
+	}, status, f.failed == nil
 }
 
 // fetch makes the file appear complete or not at all, and never replaces one. A size of 0 is any.
