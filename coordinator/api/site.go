@@ -81,7 +81,8 @@ type SiteChange struct {
 	Images  bool              `json:"images,omitempty"`   // with remove: its images are deleted too
 	// RemoveDisk is the number of the last disk, which the VM loses at its next start. Its images stay.
 	RemoveDisk *int `json:"remove_disk,omitempty"`
-	// AddCard has keys of network for a card that the VM gets at its next start. RemoveCard is like RemoveDisk.
+	// AddCard has keys of network for a card that the VM gets at its next start. RemoveCard is like RemoveDisk;
+	// -1 is the last card.
 	AddCard    map[string]string `json:"add_card,omitzero"`
 	RemoveCard *int              `json:"remove_card,omitempty"`
 	// Once makes Set and Append last for one start. Then the former values are pending.

@@ -3840,11 +3840,11 @@ components:
         remove: {type: boolean, description: "takes a deleted guest from all hosts"}
         images: {type: boolean, description: "with remove: its images are deleted too"}
         remove_disk: {type: integer, description: "RemoveDisk is the number of the last disk, which the VM loses at its next start. Its images stay."}
-        add_card: {type: object, additionalProperties: {type: string}, description: "AddCard has keys of network for a card that the VM gets at its next start. RemoveCard is like RemoveDisk."}
-        remove_card: {type: integer}
-        once: {type: boolean, description: "Once makes Set and Append last for one start. Then the former values are pending."}
-        entry: {type: string, description: "Entry is a new VM's, as a mapping in YAML. Its other hosts try it, and get it unless Check is set. It goes with no other change, and only over the socket."}
-        check: {type: boolean}
+        add_card: {type: object, additionalProperties: {type: string}, description: "AddCard has keys of network for a card that the VM gets at its next start. It may be empty."}
+        remove_card: {type: integer, description: "RemoveCard is the number of the last network card, which the VM loses at its next start. -1 stands for that number."}
+        once: {type: boolean, description: "Once makes set and append last for one start. Then the former values are pending."}
+        entry: {type: string, description: "Entry is a new VM's, as a mapping in YAML. Its other hosts try it, and get it unless check is set. It goes with no other change, and only over the socket."}
+        check: {type: boolean, description: "with entry: nothing is changed"}
         thin: {type: boolean, description: "Thin allows a disk to be enlarged beyond the free space of a host."}
         keep: {type: boolean, description: "Keep says that the entry in this host's file is a new guest, although it equals that of a removed one."}
         restored_id: {type: string, description: "RestoredID gives the VM the ID of the one whose backup it was restored from. It goes with no other change."}

@@ -1,11 +1,12 @@
 package cli
 
 import (
-	"errors"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
+	"colod/internal/hardware"
 )
 
 func (c *cli) networkCommand() *cobra.Command {
@@ -43,20 +44,22 @@ func (c *cli) networkRemoveCommand() *cobra.Command {
 	var restart bool
 	var card int
 	cmd := &cobra.Command{
-		Use:     "remove VM --card NUMBER",
+		Use:     "remove VM",
 		Short:   "Take the last network card from a VM",
 		Long:    "Remove takes the last network card from a VM on all hosts, at the VM's next start. --restart shuts it\ndown and starts it now.",
-		Example: "  colod network remove web1 --card 1 --restart",
+		Example: "  colod network remove web1 --restart",
 		Args:    rangeArgs(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !cmd.Flags().Changed("card") {
-				return usageError(errors.New("name the card with --card, counted from 0"))
+				card = hardware.LastCard
+			} else if card < 0 {
+				return fmt.Errorf("there is no network card %d: cards are counted from 0", card)
 			}
 			return c.changeSite(cmd.Context(), api.SiteChange{Pair: args[0], RemoveCard: &card}, restart)
 		},
 	}
 	c.socketFlag(cmd)
-	cmd.Flags().IntVar(&card, "card", 0, "number of the card, from 0")
+	cmd.Flags().IntVar(&card, "card", 0, "refuse unless the last card has this number, counted from 0")
 	cmd.Flags().BoolVar(&restart, "restart", false, "shut a running VM down and start it again")
 	return cmd
 }

@@ -5,6 +5,9 @@ import (
 	"net"
 )
 
+// LastCard stands for the number of a VM's last network card, in a request to remove that.
+const LastCard = -1
+
 // TestBridge leads nowhere. Each host makes it when a VM is on it.
 const TestBridge = "colod-test"
 

@@ -73,8 +73,14 @@ func findFreePlace(entry values) string {
 }
 
 // removeCard takes the last network card from a VM at its next start.
-func (c *Change) removeCard(pair string, number int, hosts []values) ([]string, error) {
-	switch count, err := countCommonCards(pair, hosts); {
+// It replaces hardware.LastCard by the card's number, so that a repeated request takes no other card.
+func (c *Change) removeCard(pair string, card *int, hosts []values) ([]string, error) {
+	count, err := countCommonCards(pair, hosts)
+	if err == nil && *card == hardware.LastCard {
+		*card = count - 1
+	}
+	number := *card
+	switch {
 	case err != nil:
 		return nil, err
 	case number < 0 || number >= count:

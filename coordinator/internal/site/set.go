@@ -117,7 +117,7 @@ func (h *Host) Apply(c *Change, q *api.SiteChange, atSocket bool) (keys []string
 		if q.RemoveCard == nil {
 			changed, err = c.addCard(q.Pair, q.AddCard, before)
 		} else {
-			changed, err = c.removeCard(q.Pair, *q.RemoveCard, before)
+			changed, err = c.removeCard(q.Pair, q.RemoveCard, before)
 		}
 		if keys = append(keys, changed...); err != nil {
 			return nil, Refusal{err}
