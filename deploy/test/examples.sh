@@ -196,7 +196,7 @@ on m systemctl disable --now etcd
 passes a 'colod setup --ssh b --witness-ssh m --witness-program colod-witness-1.0.0-linux-amd64'
 passes a 'colod setup --witness --witness-ssh m --witness-program colod-witness-1.0.0-linux-amd64'
 patient a b
-gives_json a 'colod doctor --config /etc/colod/colod.yaml --kvm --json'
+gives_json a 'colod doctor --config /etc/colod/colod.yaml --json'
 passes a 'colod site'
 gives_json a 'colod site --json'
 passes a 'colod host list'
@@ -462,7 +462,7 @@ passes a 'colod disk remove web1 --disk 1 --restart'
 await web1
 passes a 'colod network add web1 --bridge br0 --restart'
 await web1
-passes a 'colod network remove web1 --card 1 --restart'
+passes a 'colod network remove web1 --restart'
 await web1
 
 step "settings"
@@ -568,6 +568,8 @@ passes a 'colod shutdown web1 --grace 2m'
 ANSWER=web1 passes a 'colod delete web1'
 
 step "a third host"
+fails a 'colod setup --ssh c'
+says 'colod setup --add --ssh c'
 passes a 'colod setup --add --ssh c'
 patient c
 passes a 'colod protect ./web1.qcow2 --memory 64M --with b --yes'

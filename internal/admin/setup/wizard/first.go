@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"colod/coordinator/api"
@@ -125,6 +126,10 @@ func (w *Wizard) resumeFirstHost(ctx context.Context) error {
 	here := fmt.Sprintf("this host is configured already (%s, as %s), and colod setup replaces no configuration", setup.Config, cfg.Node)
 	if cl, err := w.Daemon.FetchCluster(ctx); err == nil && !w.AddHost && !w.RenewWitness && !w.Share {
 		if up := listPeersUp(cl); len(up) > 0 {
+			if w.HostSSH != "" && !isConnected(ctx, cl, w.HostSSH) {
+				return fmt.Errorf("nothing was changed: %s is not among the connected hosts (%s). To add it, or to replace a lost host with it, run colod setup --add --ssh %[1]s",
+					w.HostSSH, strings.Join(append([]string{cl.Node}, up...), ", "))
+			}
 			w.printf("%s. To add a host, use colod setup --add.", strings.ToUpper(here[:1])+here[1:])
 			w.adviseSharing(cfg)
 			return w.reportConfigured(ctx, cl, up)
@@ -172,6 +177,26 @@ func (w *Wizard) resumeFirstHost(ctx context.Context) error {
 	}
 	return w.awaitMachines(ctx, cluster, n, []setup.Role{setup.Host})
 }
+
+// isConnected reports whether a destination of ssh is another host that is up, by its name or address.
+func isConnected(ctx context.Context, cl *api.Cluster, destination string) bool {
+	host := destination[strings.LastIndex(destination, "@")+1:]
+	short, _, _ := strings.Cut(host, ".")
+	hasPeer := func(matches func(name, address string) bool) bool {
+		return slices.ContainsFunc(cl.Nodes, func(n api.ClusterNode) bool {
+			address, _, _ := net.SplitHostPort(n.Address)
+			return n.Up && n.Name != cl.Node && matches(n.Name, address)
+		})
+	}
+	if hasPeer(func(name, address string) bool { return name == host || name == short || address == host }) {
+		return true
+	}
+	addresses, _ := lookUpHost(ctx, host) // a name that only ssh knows has none
+	return hasPeer(func(_, address string) bool { return slices.Contains(addresses, address) })
+}
+
+// lookUpHost is a variable for tests.
+var lookUpHost = net.DefaultResolver.LookupHost
 
 // reportConfigured reports on a host that is connected with the nodes up. It fails if the witness
 // cannot be used.

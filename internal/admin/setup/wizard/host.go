@@ -191,14 +191,14 @@ func (w *Wizard) finish(ctx context.Context, name, other string) error {
 
 // reportConnected reports success. On the first host it names the next commands.
 func (w *Wizard) reportConnected(name string, up []string) error {
-	next := []string{"colod trial", "colod protect VM"}
+	next := []string{"colod trial", "colod protect VM", "colod create VM"}
 	if w.PrintJSON != nil {
 		w.PrintJSON(map[string]any{"node": name, "connected": up, "next": next})
 		return nil
 	}
 	w.printf("%s is connected to %s and to etcd.", name, strings.Join(up, ", "))
 	if !w.joining && len(w.lost) == 0 {
-		w.printf("\nNext:\n\n    %-18s tries the hosts with a temporary VM\n    %-18s protects a VM", next[0], next[1])
+		w.printf("\nNext:\n\n    %-18s tries the hosts with a temporary VM\n    %-18s protects an existing VM\n    %-18s makes a new VM", next[0], next[1], next[2])
 	}
 	return nil
 }
