@@ -18,6 +18,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"colod/internal/util/flaghelp"
 	"colod/internal/util/termsafe"
 )
 
@@ -58,6 +59,7 @@ To begin, run colod setup on the first host, and type the line that it shows her
 		Args:    cobra.NoArgs, SilenceUsage: true, SilenceErrors: true,
 	}
 	root.SetOut(out)
+	flaghelp.Simplify(root)
 	root.PersistentFlags().StringVar(&w.dir, "dir", standardDir, "directory of the data")
 	root.AddCommand(w.setupCommand(), w.runCommand(), w.statusCommand(), w.restoreCommand(), w.removeCommand(), w.licensesCommand())
 	return root

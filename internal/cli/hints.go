@@ -7,13 +7,17 @@ import (
 	"github.com/spf13/cobra"
 )
 
+const addHost = "setup --add"
+
 // neighbours are the words of qm, virsh and similar tools, with the command that does the job here.
 // A word that may mean something harmless, such as virsh's destroy, gets the harmless command.
 var neighbours = []struct{ words, command string }{
 	{"list ls ps vms health", "status"},
 	{"info dominfo inspect describe get dumpxml domstate domifaddr pending settings", "show VM"},
 	{"log logs history event", "events"},
-	{"create new add define install", "protect"},
+	{"create new install", "create VM"},
+	{"add define", "protect"},
+	{"join", addHost},
 	{"boot poweron up", "start VM"},
 	{"destroy poweroff halt off down kill", "shutdown VM"},
 	{"restart", "reboot VM"},
@@ -55,6 +59,9 @@ func suggestCommands(cmd *cobra.Command, word string) []string {
 		if cmd = cmd.Root(); slices.ContainsFunc(cmd.Commands(), func(c *cobra.Command) bool { return c.Name() == word && !c.Hidden }) {
 			return []string{"colod " + word}
 		}
+	}
+	if cmd.Name() == "host" && slices.Contains([]string{"add", "join", "new", "create"}, word) {
+		return []string{"colod " + addHost}
 	}
 	for _, n := range neighbours { // colod host uncordon, colod disk grow
 		if slices.Contains(strings.Fields(n.words), word) && strings.HasPrefix("colod "+n.command, cmd.CommandPath()+" ") {

@@ -22,7 +22,7 @@ func printStatus(w io.Writer, site *api.Overview) {
 		fmt.Fprintln(tw, strings.Join(cells, "\t"))
 	}
 	if len(site.Guests) == 0 {
-		fmt.Fprintln(tw, "There are no VMs yet. colod protect adds one.")
+		fmt.Fprintln(tw, "There are no VMs yet. colod create makes one, and colod protect takes an existing one.")
 	} else {
 		row("VM", "STATE", "PRIMARY", "SECONDARY", "SINCE")
 	}

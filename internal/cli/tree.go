@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/internal/lab"
+	"colod/internal/util/flaghelp"
 )
 
 func init() { cobra.EnableCommandSorting = false } // the help lists the everyday commands first
@@ -159,6 +160,7 @@ not answer. colod run ends with 78 if the configuration is wrong.`,
 	addWaiting(c, root)
 	acceptTypedDurations(root)
 	addCommonFlags(root)
+	flaghelp.Simplify(root)
 	return root
 }
 
@@ -177,6 +179,7 @@ func printOverview(w io.Writer, root *cobra.Command, sections []section, all boo
 		}
 	}
 	root.InitDefaultHelpFlag()
+	flaghelp.SimplifyFlags(root.LocalFlags())
 	fmt.Fprintf(w, "\nFlags:\n%s\nUse \"colod COMMAND --help\" for more about a command.\n", root.LocalFlags().FlagUsages())
 	if !all {
 		fmt.Fprintln(w, `Use "colod help all" for the less common commands: hard reset, the VM's screen, live graphs,

@@ -65,7 +65,7 @@ function makeWitness(site) {
 export function drawSite(site, role) {
   const states = new Map();
   for (const { word } of site.guests.map((vm) => vm.status.verdict)) states.set(word, (states.get(word) || 0) + 1);
-  set("summary", [...states].map(([word, n]) => `${n} ${word}`).join(" · ") || "None yet. colod protect adds one.");
+  set("summary", [...states].map(([word, n]) => `${n} ${word}`).join(" · ") || "None yet. colod create makes one, and colod protect takes an existing one.");
   fillTable("vms", site.guests.map(makeRow));
   fill($("hosts"), ...site.hosts.map((h) => {
     const card = makeHost(site, h);
