@@ -52,7 +52,7 @@ func TestTwoArbiters(t *testing.T) {
 					return s.Part == supervise.PartArbiter && s.State == "failed" && strings.HasPrefix(s.Reason, "b and this host use different witnesses")
 				})
 			})
-			if _, err := a.client.Ask(t.Context(), "g", pair.OpProtect, 0); err == nil || !strings.Contains(err.Error(), "b "+why+" a") {
+			if _, err := a.client.Ask(t.Context(), "g", pair.OpProtect, 0); err == nil || !strings.Contains(err.Error(), "b "+why+" host a") {
 				t.Errorf("protect: %v", err)
 			}
 			if b.role() == "solo" || b.role() == "primary" || !guest.Lives() || p.VM("a") != guest {

@@ -68,10 +68,10 @@ func TestMessages(t *testing.T) {
 		}
 	}
 	p.crash("a")
-	next("taken_over", "b", "because a stopped answering")
+	next("taken_over", "b", "because host a stopped answering")
 	start("a")
 	p.protected("b", "a")
-	next("protected", "b", "protected by a")
+	next("protected", "b", "protected by host a")
 	p.nodes["a"].stop(t)
 	p.nodes["b"].stop(t)
 	if len(got) > 0 {
@@ -97,7 +97,7 @@ func TestEachOutageIsReported(t *testing.T) {
 		"both hosts lose power": {cause: func(p outage) { p.cutPower("a", "b"); p.run("a", "b") },
 			event: "booted", reason: "It was down for"},
 		"only the other host returns": {cause: func(p outage) { p.cutPower("a", "b"); p.run("a") },
-			event: "booted", reason: "g booted from its disks on a"},
+			event: "booted", reason: "g booted from its disks on host a"},
 		"the witness is away as well": {cause: func(p outage) {
 			must.OK(p.T, p.witness.Kill(0))
 			p.cutPower("a", "b")
@@ -106,7 +106,7 @@ func TestEachOutageIsReported(t *testing.T) {
 			must.OK(p.T, p.witness.Restart(0))
 		}, event: "booted", reason: "It was down for"},
 		"the only host dies and returns": {cause: func(p outage) { p.crash("a"); p.awaitState("b", "solo", "speaker"); p.crash("b"); p.run("b") },
-			event: "booted", reason: "g started on b, because it had gone down with host b."},
+			event: "booted", reason: "g started on host b, because it had gone down with host b."},
 		"both QEMUs are killed": {cause: func(p outage) { a, b := p.VM("a"), p.VM("b"); a.Hang(); b.Hang(); a.Die("killed"); b.Die("killed") },
 			event: "booted", reason: "because"},
 		"the daemons restart meanwhile": {cause: func(p outage) {
@@ -116,9 +116,9 @@ func TestEachOutageIsReported(t *testing.T) {
 			p.nodes["b"].stop(p.T)
 			vm.Die("killed")
 			p.run("b", "a")
-		}, event: "booted", reason: "had gone down while colod was stopped on b."},
+		}, event: "booted", reason: "had gone down while colod was stopped on host b."},
 		"the VM crashes": {cause: func(p outage) { p.VM("a").Crash(); p.VM("b").Crash() },
-			event: notify.Crashed, reason: "g rebooted, because its operating system crashed on b."},
+			event: notify.Crashed, reason: "g rebooted, because its operating system crashed on host b."},
 		"the VM stays down": {cause: func(p outage) { p.crash("a"); p.awaitState("b", "solo", "speaker"); p.crash("b"); p.run("a") },
 			event: string(notify.NotServed), isBannerBehind: true},
 	} {

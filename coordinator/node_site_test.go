@@ -176,7 +176,7 @@ func TestConflictIsNamed(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
 	p.mustSet("b", "g", "mode", "adaptive")
-	p.expectReload("a", "    mode: epoch\n", api.ConfigChange{Pair: "g", Kind: api.ConfigConflict, Keys: []string{"mode"}, Reason: "set it to adaptive on b"})
+	p.expectReload("a", "    mode: epoch\n", api.ConfigChange{Pair: "g", Kind: api.ConfigConflict, Keys: []string{"mode"}, Reason: "set it to adaptive on host b"})
 	a := p.nodes["a"]
 	if st := a.node.Status(); len(st.Warnings) != 1 || a.node.Driver("g").Config().Mode != "adaptive" {
 		t.Errorf("with the conflict: %+v", st)

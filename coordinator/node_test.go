@@ -348,7 +348,7 @@ func TestRestart(t *testing.T) {
 	if !vm.Lives() {
 		t.Fatal("the guest ended with colod")
 	}
-	if notes := p.nodes["a"].notes.String(); !strings.Contains(notes, "READY=1\n") || !strings.Contains(notes, "STATUS=VM g is protected: protected by b\n") ||
+	if notes := p.nodes["a"].notes.String(); !strings.Contains(notes, "READY=1\n") || !strings.Contains(notes, "STATUS=VM g is protected: protected by host b\n") ||
 		strings.Index(notes, "STOPPING=1") < strings.Index(notes, "READY=1") {
 		t.Errorf("the service manager was told:\n%s", notes)
 	}

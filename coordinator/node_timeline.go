@@ -92,7 +92,7 @@ func (t *sharedTimeline) recordChange(vm string, changed []api.Setting) {
 func (t *sharedTimeline) recordReload(changes []api.ConfigChange) {
 	for _, c := range changes {
 		if c.Applied && c.Kind == api.ConfigChanged && len(c.Keys) > 0 {
-			detail := strings.Join(c.Keys, ", ") + " (in the file on " + t.node.cfg.Node + ")"
+			detail := strings.Join(c.Keys, ", ") + " (in the file on host " + t.node.cfg.Node + ")"
 			t.book.Record(time.Now(), timeline.Fact{Kind: timeline.Configured, VM: c.Pair, Detail: detail})
 		}
 	}

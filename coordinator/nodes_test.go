@@ -79,7 +79,7 @@ func TestReadyNodeNamesThePrimary(t *testing.T) {
 	p.start("c")
 	runsOn := func(node string) {
 		t.Helper()
-		p.await("c", "the primary's name", func(s api.PairStatus) bool { return s.State == "standby" && s.Reason == "the VM runs on "+node })
+		p.await("c", "the primary's name", func(s api.PairStatus) bool { return s.State == "standby" && s.Reason == "the VM runs on host "+node })
 	}
 	runsOn("a")
 	for _, ask := range []struct {

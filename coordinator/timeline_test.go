@@ -77,12 +77,12 @@ func (s *story) ask(host string, op pair.Op) {
 func TestTimelineOfOperations(t *testing.T) {
 	t.Parallel()
 	s := &story{testPair: newProtectedPair(t)}
-	s.expect("ab", "g started on a.", "g is protected by b.")
+	s.expect("ab", "g started on host a.", "g is protected by host b.")
 	s.ask("b", pair.OpSwitchover)
-	s.expect("ab", "g moved to b on request. Clients waited N s. Connections stayed open.", "g is protected by a.")
+	s.expect("ab", "g moved to host b on request. Clients waited N s. Connections stayed open.", "g is protected by host a.")
 	s.protected("b", "a")
 	s.ask("b", pair.OpFailover)
-	s.expect("ab", "g moved to a on request. Clients waited N s. Connections stayed open.", "g is protected by b.")
+	s.expect("ab", "g moved to host a on request. Clients waited N s. Connections stayed open.", "g is protected by host b.")
 	s.protected("a", "b")
 	s.ask("b", pair.OpPause)
 	s.ask("a", pair.OpCont)
@@ -91,7 +91,7 @@ func TestTimelineOfOperations(t *testing.T) {
 	s.expect("ab", "g was reset on request.")
 	_, err := s.nodes["b"].client.Restart(t.Context(), "g")
 	must.OK(t, err)
-	s.expect("ab", "g was restarted on request. It was down for N s.", "g is protected by b.")
+	s.expect("ab", "g was restarted on request. It was down for N s.", "g is protected by host b.")
 	s.protected("a", "b")
 	s.VM("a").PowerOff()
 	s.expect("ab", "g was shut down by its own operating system.")
@@ -111,7 +111,7 @@ func TestTimelineOfARestartWhoseSecondaryEndsFirst(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newRestarting(t, protectedVM)
 			s := &story{testPair: r.testPair}
-			s.expect("ab", "g started on a.", "g is protected by b.")
+			s.expect("ab", "g started on host a.", "g is protected by host b.")
 			r.holdAfter(pressed, func() { restart(r) })
 			r.nodes["b"].plat.FailLaunches(errors.New("not before the restart"))
 			r.VM("b").PowerOff()
@@ -119,7 +119,7 @@ func TestTimelineOfARestartWhoseSecondaryEndsFirst(t *testing.T) {
 			r.release()
 			must.OK(t, <-r.done)
 			r.nodes["b"].plat.FailLaunches(nil)
-			s.expect("ab", "g was restarted on request. It was down for N s.", "g is protected by b.")
+			s.expect("ab", "g was restarted on request. It was down for N s.", "g is protected by host b.")
 		})
 	}
 }
@@ -131,19 +131,19 @@ func TestTimelineOfFaults(t *testing.T) {
 	s.start("a")
 	s.start("b")
 	s.protected("a", "b")
-	s.expect("ab", "g started on a.", "g is protected by b.")
+	s.expect("ab", "g started on host a.", "g is protected by host b.")
 	s.VM("a").Die("signal: killed")
-	s.expect("ab", "g moved to b, because its QEMU on a ended unexpectedly. Clients waited N s. Connections stayed open.", "g is protected by a.")
+	s.expect("ab", "g moved to host b, because its QEMU on host a ended unexpectedly. Clients waited N s. Connections stayed open.", "g is protected by host a.")
 	s.protected("b", "a")
 
 	// The survivor tells of the takeover, and the host that returns gets that sentence.
 	s.awaitHeartbeat("a", "b")
 	s.crash("b")
-	s.expect("a", "Host b stopped answering.", "g moved to a, because b stopped answering. Clients waited N s. Connections stayed open.")
+	s.expect("a", "Host b stopped answering.", "g moved to host a, because host b stopped answering. Clients waited N s. Connections stayed open.")
 	s.VM("a").Die("signal: killed")
-	s.expect("a", "g was restarted on a, because its QEMU on a ended unexpectedly.")
+	s.expect("a", "g was restarted on host a, because its QEMU on host a ended unexpectedly.")
 	s.start("b")
-	s.expect("ab", "Host b is back. It was away for N s.", "g is protected by b.")
+	s.expect("ab", "Host b is back. It was away for N s.", "g is protected by host b.")
 	s.protected("a", "b")
 	if got := s.list("b").LastTakeover; got == nil || got.Cause != timeline.HostLost || got.WaitedMS == 0 {
 		t.Errorf("the last takeover is %+v", got)
@@ -151,13 +151,13 @@ func TestTimelineOfFaults(t *testing.T) {
 
 	// A host that has lost its list gets all of it, and keeps it without the other host.
 	s.nodes["b"].stop(t)
-	s.expect("a", "colod was stopped on host b on request.", "g runs unprotected, because colod was stopped on b.")
+	s.expect("a", "colod was stopped on host b on request.", "g runs unprotected, because colod was stopped on host b.")
 	must.OK(t, os.RemoveAll(filepath.Join(s.nodes["b"].cfg.StateDir, "events")))
 	s.start("b")
-	s.expect("ab", "Host b is back. It was away for N s.", "g is protected by b.")
+	s.expect("ab", "Host b is back. It was away for N s.", "g is protected by host b.")
 	s.protected("a", "b")
 	s.nodes["a"].stop(t)
-	s.expect("b", "colod was stopped on host a on request.", "g runs unprotected, because colod was stopped on a.")
+	s.expect("b", "colod was stopped on host a on request.", "g runs unprotected, because colod was stopped on host a.")
 	s.nodes["b"].stop(t)
 	s.start("b")
 	s.expect("b", "colod was stopped on host b on request.", "Host b is back. It was away for N s.")
@@ -170,18 +170,18 @@ func TestTimelineOfOtherCauses(t *testing.T) {
 	s.start("a")
 	s.start("b")
 	s.protected("a", "b")
-	s.expect("ab", "g started on a.", "g is protected by b.")
+	s.expect("ab", "g started on host a.", "g is protected by host b.")
 	s.awaitHeartbeat("a", "b")
 	s.crash("b")
-	s.expect("a", "Host b stopped answering.", "g lost its protection, because b stopped answering. Clients waited N s.")
+	s.expect("a", "Host b stopped answering.", "g lost its protection, because host b stopped answering. Clients waited N s.")
 	s.start("b")
-	s.expect("ab", "Host b is back. It was away for N s.", "g is protected by b.")
+	s.expect("ab", "Host b is back. It was away for N s.", "g is protected by host b.")
 	s.protected("a", "b")
 	s.VM("a").Halt("internal-error")
-	s.expect("ab", "g moved to b, because its copy on a stopped responding. Connections stayed open.", "g is protected by a.")
+	s.expect("ab", "g moved to host b, because its copy on host a stopped responding. Connections stayed open.", "g is protected by host a.")
 	s.protected("b", "a")
 	must.OK(t, s.nodes["b"].node.HandOver(t.Context(), patience))
-	s.expect("ab", "g moved to a, because b was being shut down. Clients waited N s. Connections stayed open.")
+	s.expect("ab", "g moved to host a, because host b was being shut down. Clients waited N s. Connections stayed open.")
 	s.ask("a", pair.OpDelete)
 	s.expect("ab", "g was deleted.")
 }
@@ -206,12 +206,12 @@ func TestForcedRestartIsNoFault(t *testing.T) {
 	r.first.Lock()
 	r.restart("a", api.OpRequest{Grace: "1ms"})
 	must.OK(t, <-r.done)
-	s.expect("a", "g started on a.", "g was shut down by force, because it did not shut down in time.", "g started on a. It was down for N s.")
+	s.expect("a", "g started on host a.", "g was shut down by force, because it did not shut down in time.", "g started on host a. It was down for N s.")
 	if got := r.countFaults("a"); got != "0" {
 		t.Errorf("%q faults after a restart", got)
 	}
 	r.VM("a").Die("signal: killed")
-	s.expect("a", "g was restarted on a, because its QEMU on a ended unexpectedly.")
+	s.expect("a", "g was restarted on host a, because its QEMU on host a ended unexpectedly.")
 	if got := r.countFaults("a"); got != "1" {
 		t.Errorf("%q faults after the end of QEMU", got)
 	}
@@ -239,7 +239,7 @@ func TestTimelineOfASiteThatIsShutDown(t *testing.T) {
 					got = append(got, e.Level+": "+measuredWait.ReplaceAllString(e.What+e.Rest, "N s"))
 				}
 			}
-			want := []string{"info: g started on a.", "info: g was shut down, because a was being shut down.", "info: g started on a. It was down for N s."}
+			want := []string{"info: g started on host a.", "info: g was shut down, because host a was being shut down.", "info: g started on host a. It was down for N s."}
 			if !slices.Equal(got, want) {
 				t.Errorf("the events are %q", got)
 			}

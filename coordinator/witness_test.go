@@ -233,7 +233,7 @@ func TestReturningHostKnowsMore(t *testing.T) {
 	p.swapWitness("old", "")
 	p.start("a")
 	p.mustAccept("a", true, "a")
-	p.await("a", "the record", func(s api.PairStatus) bool { return strings.Contains(s.Reason, "unless b still has a running copy") })
+	p.await("a", "the record", func(s api.PairStatus) bool { return strings.Contains(s.Reason, "unless host b still has a running copy") })
 	p.ask("a", pair.OpStart)
 	p.awaitState("a", "solo", "speaker")
 	guest := p.VM("a")
@@ -321,7 +321,7 @@ func TestStopOutlivesArbiter(t *testing.T) {
 			if s.VM != nil {
 				t.Fatal("the guest was started")
 			}
-			return strings.Contains(s.Reason, "waiting for b, which may know")
+			return strings.Contains(s.Reason, "waiting for host b, which may know")
 		})
 	}
 	p.start("b")

@@ -505,11 +505,11 @@ func (d *Driver) offer(from string, p pair.Prepare, disks []int64) bool {
 		needs.Machine, needs.Accel = cmp.Or(p.Machine, needs.Machine), cmp.Or(p.Accel, needs.Accel)
 		why, fetches := d.checkCDs(from, p.CDROMs)
 		if no := d.reserveMemory(needs); len(no) > 0 {
-			why, fetches = d.node+" has no room for the secondary: "+strings.Join(no, "; "), false
+			why, fetches = "host "+d.node+" has no room for the secondary: "+strings.Join(no, "; "), false
 		}
 		if why == "" {
 			if err := hostRoom.Reserve(&d.reserved, cmp.Or(guest.Resized(d.cfg, disks), d.cfg), p.Data); err != nil {
-				why = d.node + " has no room for the secondary: " + err.Error()
+				why = "host " + d.node + " has no room for the secondary: " + err.Error()
 			}
 		}
 		if why != "" {

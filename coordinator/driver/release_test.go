@@ -19,7 +19,7 @@ func TestReleaseAndAdopt(t *testing.T) {
 	p := newTestPair(t)
 	a, b := p.protected()
 	vm := p.Hosts.VM(a.dir)
-	if err := b.Custody.Release(t.Context(), api.ReleaseRequest{}); err == nil || !strings.Contains(err.Error(), "release it on a") {
+	if err := b.Custody.Release(t.Context(), api.ReleaseRequest{}); err == nil || !strings.Contains(err.Error(), "release it on host a") {
 		t.Errorf("the secondary's node answered: %v", err)
 	}
 	if err := a.Custody.Release(t.Context(), api.ReleaseRequest{}); err != nil {

@@ -75,7 +75,7 @@ func TestStartBesideTheRunningGuest(t *testing.T) {
 	b.await("ready with outdated images, and told by a that the guest runs", func(st api.PairStatus) bool {
 		return st.State == "standby" && b.disks.Layout().Usable() != nil && st.Loses == ""
 	})
-	if err := b.Ask(t.Context(), pair.Ask{Op: pair.OpStart}); err == nil || !strings.Contains(err.Error(), "the VM runs on a") {
+	if err := b.Ask(t.Context(), pair.Ask{Op: pair.OpStart}); err == nil || !strings.Contains(err.Error(), "the VM runs on host a") {
 		t.Errorf("answered with: %v", err)
 	}
 }

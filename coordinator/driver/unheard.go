@@ -16,11 +16,11 @@ func (v *view) unheard() string {
 	const cure = "if clients get no answer, start"
 	switch {
 	case rec.Standby == "":
-		return fmt.Sprintf("%s runs the VM and does not answer this host, which has no copy: %s that host", rec.Speaker, cure)
+		return fmt.Sprintf("host %s runs the VM and does not answer this host, which has no copy: %s that host", rec.Speaker, cure)
 	case v.down(rec.Standby):
-		return fmt.Sprintf("%s runs the VM and %s has the copy, and neither answers this host: %s one of these hosts", rec.Speaker, rec.Standby, cure)
+		return fmt.Sprintf("host %s runs the VM and host %s has the copy, and neither answers this host: %s one of these hosts", rec.Speaker, rec.Standby, cure)
 	}
-	return fmt.Sprintf("%s runs the VM and does not answer this host; %s has the copy", rec.Speaker, rec.Standby)
+	return fmt.Sprintf("host %s runs the VM and does not answer this host; host %s has the copy", rec.Speaker, rec.Standby)
 }
 
 // down reports whether a node is another one of the pair, and not connected.

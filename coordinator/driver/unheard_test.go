@@ -18,7 +18,7 @@ func TestUnheard(t *testing.T) {
 		want, wish string
 	}{
 		{"b", true, false, pair.Standby, "", ""},
-		{"b", false, true, pair.Standby, "a runs the VM and does not answer", "b has the copy"},
+		{"b", false, true, pair.Standby, "host a runs the VM and does not answer", "host b has the copy"},
 		{"b", false, false, pair.Standby, "neither answers", "start one of these hosts"},
 		{"", false, false, pair.Standby, "has no copy", "start that host"},
 		{"b", false, false, pair.Protected, "", ""},

@@ -111,7 +111,7 @@ func TestKept(t *testing.T) {
 	if err != nil || len(tried) != 2 || !tried[0].OK || !tried[1].OK {
 		t.Errorf("test: %+v, %v", tried, err)
 	}
-	if got := <-s.Got; !strings.Contains(got, "Subject: colod: test message from a") {
+	if got := <-s.Got; !strings.Contains(got, "Subject: colod: test message from host a") {
 		t.Errorf("the test: %s", got)
 	}
 	if n := strings.Count(out.String(), "cannot be delivered"); n != 1 {

@@ -32,7 +32,7 @@ type wording struct{ title, happened, clients, do, heading string }
 
 var wordings = map[string]wording{
 	TakenOver: {
-		"{guest} now runs on {node}",
+		"{guest} now runs on host {node}",
 		"Host {node} has taken over the VM {guest}. Before that, it ran on {from}.",
 		"They keep their connections, and notice a short pause.",
 		"If nobody has moved the VM on purpose, check host {from} and its network. Do not start the VM by other means, because it is running.",
@@ -42,14 +42,14 @@ var wordings = map[string]wording{
 		"{guest} crashed",
 		"The operating system of the VM {guest} crashed or hung. The VM was rebooted and runs on host {node}.",
 		"Their connections broke. They can connect again.",
-		"Run 'colod crashes {guest}' on {node}, which shows the last lines of the VM's console.",
+		"Run 'colod crashes {guest}' on host {node}, which shows the last lines of the VM's console.",
 		"A VM crashed",
 	},
 	string(Unprotected): {
 		"{guest} is unprotected",
 		"The VM {guest} runs on host {node} only.",
 		"They notice nothing now. If host {node} fails, the service is interrupted.",
-		"Run 'colod status', which shows what is missing. Do not reboot {node}, and do not stop the VM.",
+		"Run 'colod status', which shows what is missing. Do not reboot host {node}, and do not stop the VM.",
 		"A VM is unprotected",
 	},
 	string(Damaged): {
@@ -61,7 +61,7 @@ var wordings = map[string]wording{
 	},
 	string(NotServed): {
 		"{guest} does not serve clients",
-		"No host that this one can reach serves the VM {guest}. It last ran on {node}.",
+		"No host that this one can reach serves the VM {guest}. It last ran on host {node}.",
 		"They get no answer.",
 		"Remove the cause that the reason names. Run 'colod status' on the VM's hosts, and switch on those that are off. Do not use --force before you know that the VM runs nowhere.",
 		"A VM does not serve clients",
@@ -84,7 +84,7 @@ var wordings = map[string]wording{
 
 // booted is the wording of each event whose VM has booted after an outage.
 var booted = wording{
-	"{guest} was down, and has booted on {node}",
+	"{guest} was down, and has booted on host {node}",
 	"The VM {guest} stopped running, and has lost the contents of its memory. It has booted from its disks.",
 	"Their connections broke. They can connect again.",
 	"Run 'colod events', which shows what failed. Check that the VM's services have started.",
@@ -107,7 +107,8 @@ func write(node string, now time.Time, events []Event) Message {
 		e := &events[i]
 		e.Reason = termsafe.Foreign(e.Reason)
 		w := pick(e.Booted, booted, wordings[e.Event])
-		fill := strings.NewReplacer("{guest}", termsafe.Line(e.Guest), "{node}", termsafe.Line(cmp.Or(e.Node, "an unknown host")), "{from}", termsafe.Line(cmp.Or(e.From, "another host"))).Replace
+		from := pick(e.From == "", "another host", "host "+termsafe.Line(e.From))
+		fill := strings.NewReplacer("{guest}", termsafe.Line(e.Guest), "{node}", termsafe.Line(cmp.Or(e.Node, "(unknown)")), "{from}", from).Replace
 		title := fill(w.title)
 		if again, ok := reminderTitles[e.Event]; ok && e.Reminder {
 			title = fill(again)
@@ -147,7 +148,7 @@ func write(node string, now time.Time, events []Event) Message {
 		slices.Sort(titles)
 		m.Subject = termsafe.Cut(fmt.Sprintf("colod: %d VMs: %s", len(titles), strings.Join(titles, ", ")), 200)
 	}
-	fmt.Fprintf(&b, "Sent by colod on %s.\n", node)
+	fmt.Fprintf(&b, "Sent by colod on host %s.\n", node)
 	m.Text = b.String()
 	return m
 }
@@ -156,7 +157,7 @@ func write(node string, now time.Time, events []Event) Message {
 func test(node string, now time.Time) Message {
 	return Message{
 		ID: fmt.Sprintf("%s-%d", node, now.UnixNano()), Time: now.UTC().Truncate(time.Second), Node: node, Events: []Event{}, isTest: true,
-		Subject: "colod: test message from " + node,
+		Subject: "colod: test message from host " + node,
 		Text: "This is a test. Host " + node + " can send messages about its VMs.\n\n" +
 			"colod sends one when a VM is unprotected, was taken over, was down, does not serve clients, or is protected again.\n" +
 			"It also reports faults of the hosts, such as a witness that is off, or storage that is nearly full.\n",

@@ -58,7 +58,7 @@ func (m *Machine) askCheckpoint(a Ask) string {
 	case m.requests.forward(a):
 		m.requests.reply(a, "")
 	default:
-		return m.Partner() + " does not answer"
+		return "host " + m.Partner() + " does not answer"
 	}
 	return ""
 }
@@ -71,7 +71,7 @@ func (m *Machine) askFailover(a Ask) string {
 		m.requests.add(a)
 		m.toClaiming(claim{how: TakeOver}, "takeover asked for by an operator: "+m.secondary.heldTakeover)
 	case !m.peers.isUp(m.Partner()):
-		return m.Partner() + " does not answer"
+		return "host " + m.Partner() + " does not answer"
 	case m.role == Speaker:
 		if why := m.unreached(m.with, "colod migrate VM --force"); why != "" {
 			return why

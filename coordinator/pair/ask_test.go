@@ -10,7 +10,7 @@ import (
 func TestRefusalSaysUnprotectedOnce(t *testing.T) {
 	for reason, want := range map[string]string{
 		wiretext.NotProtected + "no host can run a secondary": "the VM is unprotected, because no host can run a secondary",
-		"b is lost": "the VM is unprotected: b is lost",
+		"host b is lost": "the VM is unprotected: host b is lost",
 	} {
 		if got := Solo.Describe(reason); got != want {
 			t.Errorf("%q: got %q, want %q", reason, got, want)

@@ -144,7 +144,7 @@ func (m *Machine) checkpointDone(rs reasons) {
 		m.syncing.recordSecondary()
 		return
 	}
-	m.become(Protected, Speaker, "protected by "+m.with)
+	m.become(Protected, Speaker, "protected by host "+m.with)
 	m.requests.answer(OpCheckpoint, "")
 	m.ckpt.scheduleNext()
 	m.quitSwap()

@@ -9,9 +9,9 @@ import (
 
 // chosen begins the synchronisation with the node that was chosen.
 func (m *Machine) chosen(ev Chosen) {
-	reason := ev.Peer + " is ready to run a secondary"
+	reason := "host " + ev.Peer + " is ready to run a secondary"
 	if ev.Reason != "" {
-		reason = ev.Peer + " will run the secondary: " + ev.Reason
+		reason = "host " + ev.Peer + " will run the secondary: " + ev.Reason
 	}
 	switch {
 	case ev.Err != "" && m.cfg.Identity.ExplainParted() != "":
@@ -24,7 +24,7 @@ func (m *Machine) chosen(ev Chosen) {
 	case m.cannotProtect() != "":
 		m.notChosen(m.cannotProtect())
 	case !m.peers.isUp(ev.Peer) || ev.Peer == m.cfg.Self:
-		m.notChosen(ev.Peer + " was chosen to run a secondary and does not answer")
+		m.notChosen("host " + ev.Peer + " was chosen to run a secondary and does not answer")
 	case m.peers.isStranger(ev.Peer):
 		m.notChosen(m.peers.explainStranger(ev.Peer))
 	case m.cfg.Identity.CheckTarget(ev.Peer) != "":

@@ -181,7 +181,7 @@ func (st *claimingState) handleEvent(ev Event) {
 		switch msg := ev.Msg.(type) {
 		case PeerEnded:
 			if msg.Generation == m.owner.Record.Generation && m.role == Secondary && !st.won {
-				m.toStopped("ended on "+ev.From+": "+msg.Reason, stopEnd)
+				m.toStopped("ended on host "+ev.From+": "+msg.Reason, stopEnd)
 			}
 		case Status:
 			if ev.From == st.node && m.role == Speaker && msg.Waived != "" && msg.Waived == st.session {
@@ -240,7 +240,7 @@ func (st *claimingState) finish() {
 	case m.vm.isActive():
 		m.toPromoting(st.stage(), st.how, st.reason)
 	case st.canGiveBack():
-		st.giveBack("QEMU on " + m.cfg.Self + " died")
+		st.giveBack("QEMU on host " + m.cfg.Self + " died")
 	case m.startHeld() != "":
 		m.toHeld(st.reason + "; QEMU on this host is gone")
 	default:
@@ -280,13 +280,13 @@ func (st *claimingState) handleFenceResult(ev FencedNode) {
 	case m.cfg.FencingRequired:
 		wait := doubled(m.cfg.RetryMin, m.cfg.RetryMax, st.failed)
 		st.failed++
-		m.reason = st.reason + "; " + st.node + " cannot be fenced: " + ev.Err
+		m.reason = st.reason + "; host " + st.node + " cannot be fenced: " + ev.Err
 		m.out.warn(m.reason + "; the VM's output is blocked, and colod tries again in " + wait.String())
 		m.clock.set(timerRetry, wait)
 		m.sendStatus()
 		return
 	default:
-		m.out.warn(st.node + " cannot be fenced, and the VM continues here anyway (fencing.required is false): " + ev.Err)
+		m.out.warn("host " + st.node + " cannot be fenced, and the VM continues here anyway (fencing.required is false): " + ev.Err)
 	}
 	st.gaveUp = true
 	st.finish()
@@ -300,6 +300,6 @@ func (st *claimingState) overrulesRecord() bool {
 // continueOnWaiver lets the guest continue before the record is won, because the secondary has
 // promised not to take over.
 func (st *claimingState) continueOnWaiver() {
-	st.m.out.warn("the witness does not answer, but " + st.node + " has ended its copy of the VM and cannot take over. The VM continues unprotected, and the ownership record will be written later")
+	st.m.out.warn("the witness does not answer, but host " + st.node + " has ended its copy of the VM and cannot take over. The VM continues unprotected, and the ownership record will be written later")
 	st.m.ahead(st.stage(), st.how, st.reason)
 }

@@ -85,7 +85,7 @@ func (m *Machine) startFromLocalDisks(a Ask) string {
 	if !sure || m.owner.IsStale() {
 		c.against = m.owner.Record.Generation
 	}
-	reason := "started by an operator from the disks of " + m.cfg.Self
+	reason := "started by an operator from the disks of host " + m.cfg.Self
 	m.toClaiming(c, reason)
 	if a.Op == OpForce && m.owner.ArbiterDown && m.state == Claiming {
 		m.force(promoteLaunch, Alone, reason)

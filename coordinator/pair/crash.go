@@ -105,7 +105,7 @@ func (m *Machine) judgeCrash() {
 		m.clock.set(timerCrash, c.at+crashWait-m.clock.now)
 		return
 	case protected && !c.copied && !m.copyCrashed() && m.peers.isUp(m.with) && m.unusable == "":
-		why := c.kind.String() + " on " + m.cfg.Self + ", and not on " + m.with
+		why := c.kind.String() + " on host " + m.cfg.Self + ", and not on host " + m.with
 		m.leaveTo(why, why)
 		return
 	case c.kind == CrashDump && m.clock.now < c.at+dumpWait:

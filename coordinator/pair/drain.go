@@ -22,7 +22,7 @@ func (d *draining) change(a Ask) string {
 		if why := d.explainNeededSecondary(); why != "" {
 			return why
 		}
-		reason := m.cfg.Self + " is drained"
+		reason := "host " + m.cfg.Self + " is drained"
 		m.peers.send(m.with, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: reason})
 		m.toFenced(reason)
 	}

@@ -16,7 +16,7 @@ func (m *Machine) askForce(a Ask) string {
 		return ""
 	case m.state == Claiming && m.claiming.won:
 		m.requests.add(a)
-		m.out.warn("forced by an operator: " + m.claiming.node + " is not fenced")
+		m.out.warn("forced by an operator: host " + m.claiming.node + " is not fenced")
 		m.claiming.gaveUp = true
 		m.claiming.finish()
 		return ""
@@ -36,7 +36,7 @@ func (m *Machine) askForce(a Ask) string {
 	case m.state == Idle && m.vm.isActive() && m.vm.finding == 0:
 		for _, name := range m.peers.order {
 			if s := m.peers.lastStatus(name); m.peers.isUp(name) && (!m.owner.IsStale() && !m.ranUnderFormerArbiter() || s == nil || s.Role == Speaker && s.State != Claiming) {
-				return name + " answers: stop it there first, or let it take over"
+				return "host " + name + " answers: stop it there first, or let it take over"
 			}
 		}
 		m.requests.add(a)

@@ -22,15 +22,15 @@ func (st *idleState) restoreFormerRecord() {
 		switch s := m.peers.lastStatus(name); {
 		case name == "" || name == m.cfg.Self:
 		case s == nil || s.Waives && s.Arbiter != m.owner.Arbiter: // the first releases name no arbiter
-			m.reportWait(fmt.Sprintf("the new witness has no ownership record; waiting for %[1]s, which may know a newer one. "+
-				"If %[1]s is lost, start the VM from the disks here: colod start %[2]s --force", name, m.cfg.Pair), true)
+			m.reportWait(fmt.Sprintf("the new witness has no ownership record; waiting for host %[1]s, which may know a newer one. "+
+				"If host %[1]s is lost, start the VM from the disks here: colod start %[2]s --force", name, m.cfg.Pair), true)
 			return
 		case s.Former != 0 && former.Exists() && s.FormerArbiter != m.owner.FormerArbiter():
-			m.reportWait(fmt.Sprintf("the new witness has no ownership record, and %s and %s have used different witnesses before. "+
+			m.reportWait(fmt.Sprintf("the new witness has no ownership record, and hosts %s and %s have used different witnesses before. "+
 				"Start the VM on the host that ran it last: colod start %s --force", m.cfg.Self, name, m.cfg.Pair), true)
 			return
 		case s.Former > former.Generation:
-			m.setReason("the new witness has no ownership record; " + name + " writes it again")
+			m.setReason("the new witness has no ownership record; host " + name + " writes it again")
 			return
 		}
 	}

@@ -120,9 +120,9 @@ func (h *handover) moveGuest(long bool) {
 	case m.planner.step != planNone, m.unusable != "", m.clock.isSet(timerGrace), m.saving && !long:
 		// That has an end of its own.
 	case s != nil && s.HostEnds:
-		m.toClaiming(claim{how: Released}, "the host of "+m.with+" is being shut down as well")
+		m.toClaiming(claim{how: Released}, "host "+m.with+" is being shut down as well")
 	case m.damaged(m.with) != "":
-		m.toClaiming(claim{how: Released}, "the VM is not moved to "+m.with+": "+m.damaged(m.with))
+		m.toClaiming(claim{how: Released}, "the VM is not moved to host "+m.with+": "+m.damaged(m.with))
 	case long:
 		m.failover()
 	case m.clock.now >= h.next:

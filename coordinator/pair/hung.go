@@ -4,7 +4,7 @@ package pair
 func (m *Machine) vmHung(ev VMHung) {
 	switch {
 	case ev.Disk:
-		m.dropSickSecondary("the disk of "+m.with, ev.Reason)
+		m.dropSickSecondary("the disk of host "+m.with, ev.Reason)
 	case ev.Slow && isSickness(ev.Reason):
 		m.leaveSickHost(ev.Reason)
 	case m.role == Speaker && !ev.Slow:
@@ -62,7 +62,7 @@ func (m *Machine) vmSlow(reason string) {
 func (m *Machine) leaveTo(reason, tell string) {
 	m.out.emit(HoldAll{}) // its guest may run all the same, beside the other one
 	m.out.emit(CutSession{Session: m.session})
-	m.become(Switching, Speaker, reason+"; "+m.with+" is to take over")
+	m.become(Switching, Speaker, reason+"; host "+m.with+" is to take over")
 	m.switching.fault = clip(tell)
 	m.switching.requestTakeover()
 	m.clock.set(timerPoll, m.cfg.RecordPoll)
@@ -123,6 +123,6 @@ func (m *Machine) secondaryDeaf(reason string) {
 	default:
 		m.choice.countSilentSecondary()
 		m.choice.demote(m.with)
-		m.toClaiming(claim{how: Released}, "the secondary on "+m.with+" does not respond: "+reason)
+		m.toClaiming(claim{how: Released}, "the secondary on host "+m.with+" does not respond: "+reason)
 	}
 }

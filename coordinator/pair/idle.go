@@ -133,7 +133,7 @@ func (st *idleState) chooseState() {
 		st.schedulePoll()
 	case !m.owner.Record.Exists() && !have && m.peers.findVMHolder() != "":
 		// The record is gone, as when etcd was replaced: it is for the node that has the guest to write a new one.
-		m.reason = "the VM has no ownership record; waiting for " + m.peers.findVMHolder() + ", which has a running copy"
+		m.reason = "the VM has no ownership record; waiting for host " + m.peers.findVMHolder() + ", which has a running copy"
 		st.schedulePoll()
 	case !m.owner.Record.Exists() && !have && m.peers.knowsFormerRecord():
 		st.restoreFormerRecord()
@@ -151,7 +151,7 @@ func (st *idleState) chooseState() {
 	case !m.owner.Record.Exists() && have:
 		m.toFenced("a secondary was found here, but the VM has no ownership record")
 	case !m.owner.Record.Exists():
-		m.toStandby("waiting for " + m.cfg.firstNode() + " to start the VM")
+		m.toStandby("waiting for host " + m.cfg.firstNode() + " to start the VM")
 	case have && m.owner.RestartedAfterEnd():
 		st.wait = waitCreate
 		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, "written again: the witness had an older record")
@@ -160,7 +160,7 @@ func (st *idleState) chooseState() {
 	case m.owner.Record.Speaker == m.cfg.Self:
 		st.chooseAsPrimary(have)
 	case !have:
-		m.toStandby("the VM runs on " + m.owner.Record.Speaker)
+		m.toStandby("the VM runs on host " + m.owner.Record.Speaker)
 	case m.keeps():
 		st.awaitHandover()
 	case m.ranUnderFormerArbiter():
@@ -168,7 +168,7 @@ func (st *idleState) chooseState() {
 	case m.owner.Record.Standby == m.cfg.Self:
 		st.chooseAsSecondary()
 	default:
-		m.toFenced("the VM belongs to " + m.owner.Record.Speaker + ", and this host is not its secondary")
+		m.toFenced("the VM belongs to host " + m.owner.Record.Speaker + ", and this host is not its secondary")
 	}
 }
 
@@ -247,20 +247,20 @@ func (st *idleState) chooseAsSecondary() {
 	m := st.m
 	if p := m.peers.lastStatus(m.owner.Record.Speaker); p != nil {
 		if p.HasVM {
-			m.toFenced("the VM runs on " + m.owner.Record.Speaker + "; the secondary found here no longer receives its state")
+			m.toFenced("the VM runs on host " + m.owner.Record.Speaker + "; the secondary found here no longer receives its state")
 			return
 		}
 		if m.maint.on {
 			return
 		}
 		m.vm.keepPaused, m.vm.resumeWhenFreed = false, m.vm.paused
-		m.toClaiming(claim{how: Alone}, m.owner.Record.Speaker+" has no running copy, so the secondary found here takes over")
+		m.toClaiming(claim{how: Alone}, "host "+m.owner.Record.Speaker+" has no running copy, so the secondary found here takes over")
 		return
 	}
 	if st.wait != waitSpeaker {
 		st.wait = waitSpeaker
 		m.role = Secondary
-		m.reason = "a secondary was found here; waiting for " + m.owner.Record.Speaker
+		m.reason = "a secondary was found here; waiting for host " + m.owner.Record.Speaker
 		m.clock.set(timerPhase, m.cfg.AdoptWait)
 	}
 	st.schedulePoll()
@@ -293,7 +293,7 @@ func (st *idleState) handleTimeout() {
 			return
 		}
 		m.vm.keepPaused, m.vm.resumeWhenFreed = false, m.vm.paused
-		m.toClaiming(claim{how: Alone, missing: true}, m.owner.Record.Speaker+" does not answer: the secondary found here takes over")
+		m.toClaiming(claim{how: Alone, missing: true}, "host "+m.owner.Record.Speaker+" does not answer: the secondary found here takes over")
 	}
 }
 
@@ -328,10 +328,10 @@ func (st *idleState) retryStart() {
 func (st *idleState) awaitNewPrimary() {
 	m := st.m
 	if s := m.peers.lastStatus(m.owner.Record.Speaker); s != nil && s.HasVM && m.peers.isServing(*s) {
-		m.toFenced("the VM runs on " + m.owner.Record.Speaker)
+		m.toFenced("the VM runs on host " + m.owner.Record.Speaker)
 		return
 	}
-	m.reportWait("the VM ran here under another witness, and the record of this witness names "+m.owner.Record.Speaker+
+	m.reportWait("the VM ran here under another witness, and the record of this witness names host "+m.owner.Record.Speaker+
 		", as after the restore of an older backup. If the VM is here, run: colod failover "+m.cfg.Pair+" --force", true)
 	st.schedulePoll()
 }

@@ -27,7 +27,7 @@ func (m *Machine) keep() {
 func (st *idleState) awaitHandover() {
 	m := st.m
 	if s := m.peers.lastStatus(m.owner.Record.Speaker); s != nil && m.peers.isServing(*s) {
-		m.toFenced("the VM runs on " + m.owner.Record.Speaker)
+		m.toFenced("the VM runs on host " + m.owner.Record.Speaker)
 		return
 	}
 	st.wait = waitServed
@@ -42,13 +42,13 @@ func (st *idleState) explainKeptVM() (why string, needsOperator bool) {
 	to := m.owner.Record.Speaker
 	switch {
 	case !m.peers.isUp(to):
-		return to + " should have taken over, but does not answer. The VM is paused here until it does. If " + to + " is off, resume the VM here: colod failover " +
+		return "host " + to + " should have taken over, but does not answer. The VM is paused here until it does. If host " + to + " is off, resume the VM here: colod failover " +
 			m.cfg.Pair + " --force", true
 	case m.peers.hasNoVM(to):
-		return to + " should have taken over, but has lost its copy of the VM. The VM is paused here. To resume it: colod failover " + m.cfg.Pair +
-			" --force. Anything that " + to + " sent to clients in its last moment is then lost", true
+		return "host " + to + " should have taken over, but has lost its copy of the VM. The VM is paused here. To resume it: colod failover " + m.cfg.Pair +
+			" --force. Anything that host " + to + " sent to clients in its last moment is then lost", true
 	}
-	return to + " has won and is about to take over", false
+	return "host " + to + " has won and is about to take over", false
 }
 
 // continueKept is an operator's decision for the VM that was handed over.
@@ -58,7 +58,7 @@ func (m *Machine) continueKept(a Ask) string {
 	}
 	m.requests.add(a)
 	m.vm.keepPaused, m.vm.resumeWhenFreed = false, true
-	reason := "resumed by an operator: " + m.owner.Record.Speaker + " should have taken over, but was lost"
+	reason := "resumed by an operator: host " + m.owner.Record.Speaker + " should have taken over, but was lost"
 	m.toClaiming(claim{how: Released, still: true, against: m.owner.Record.Generation}, reason)
 	if m.owner.ArbiterDown && m.state == Claiming {
 		m.force(promoteFree, Released, reason)
@@ -69,7 +69,7 @@ func (m *Machine) continueKept(a Ask) string {
 // confirm writes that the guest is heard here, if the node that has handed it over cannot be told.
 func (m *Machine) confirm() {
 	if from := m.owner.HandedOverBy(); from != "" && !m.peers.isUp(from) && !m.forced && m.owner.SwapOp == 0 {
-		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, "the VM runs on "+m.cfg.Self)
+		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, "the VM runs on host "+m.cfg.Self)
 	}
 }
 
@@ -79,8 +79,8 @@ func (st *idleState) explainWait() (why string, needsOperator bool) {
 	m := st.m
 	other := m.owner.OtherCopy()
 	if s := m.peers.lastStatus(other); m.owner.Record.Standby == "" && s != nil && s.HasVM {
-		return other + " has the VM, paused as it was handed over. To resume it: colod failover " + m.cfg.Pair + " --force on " + other +
-			". To start it from the disks of " + m.cfg.Self + " instead: colod start " + m.cfg.Pair + " --force", true
+		return "host " + other + " has the VM, paused as it was handed over. To resume it: colod failover " + m.cfg.Pair + " --force on host " + other +
+			". To start it from the disks of host " + m.cfg.Self + " instead: colod start " + m.cfg.Pair + " --force", true
 	}
-	return "the VM is not here, and is started again unless " + other + " still has a running copy", false
+	return "the VM is not here, and is started again unless host " + other + " still has a running copy", false
 }

@@ -23,7 +23,7 @@ func (m *Machine) Held() string {
 	case m.state == Idle && m.idle.wait == waitHeld:
 		return "start of the VM: " + m.reason
 	case m.net.lost > 0 && m.role == Speaker && m.state != Solo:
-		return "handover to " + m.with + ": " + m.net.why
+		return "handover to host " + m.with + ": " + m.net.why
 	case m.state == Solo && m.cfg.AutoProtect:
 		return "protection"
 	}

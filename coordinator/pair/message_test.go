@@ -12,7 +12,7 @@ import (
 
 // samples is one valid message of each kind.
 var samples = []Message{
-	Status{Boot: 1 << 47, State: Checkpointing, Role: Speaker, Generation: 7, HasVM: true, Session: "ab-1", Reason: "protected by b"},
+	Status{Boot: 1 << 47, State: Checkpointing, Role: Speaker, Generation: 7, HasVM: true, Session: "ab-1", Reason: "protected by host b"},
 	Prepare{Session: "ab-1", Generation: 7, Guest: "0011", Secret: strings.Repeat("0f", 32)},
 	Prepared{Session: "ab-1"},
 	Refused{Session: "ab-1", Reason: "no room"},
@@ -23,7 +23,7 @@ var samples = []Message{
 	COLOBroken{Session: "ab-1", Reason: "error"},
 	Request{Op: OpStop, GraceMS: 20000},
 	Request{Op: OpMigrate, Target: "c", Role: Speaker},
-	Reply{Op: OpMigrate, Err: "c has no room"},
+	Reply{Op: OpMigrate, Err: "host c has no room"},
 	HandOver{Session: "ab-1", Generation: 8, Reason: "switchover"},
 }
 

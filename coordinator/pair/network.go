@@ -67,7 +67,7 @@ func (m *Machine) networkNext() {
 		m.net.refused++
 		m.clock.set(timerNetTry, doubled(m.cfg.SwitchWait, m.cfg.RetryMax, m.net.refused))
 		m.planner.beginSwitchover(Ask{Op: OpSwitchover, Force: true}, m.with)
-		m.planner.why = "clients cannot reach the VM on " + m.cfg.Self + ": " + m.net.why
+		m.planner.why = "clients cannot reach the VM on host " + m.cfg.Self + ": " + m.net.why
 		m.planner.read = true // the arbiter may be on that network, too: the other node has to reach it
 	}
 }
@@ -79,7 +79,7 @@ func (m *Machine) unreached(node, override string) string {
 	if s == nil || !s.NetworkKnown || s.NetworkLost <= m.net.now {
 		return ""
 	}
-	return "clients could not reach the VM on " + node + ": " + s.NetworkWhy + "; repair its network and wait 10 s, or use " + override
+	return "clients could not reach the VM on host " + node + ": " + s.NetworkWhy + "; repair its network and wait 10 s, or use " + override
 }
 
 // Defaults of Config.

@@ -56,7 +56,7 @@ func (m *Machine) observeMessage(ev Received) bool {
 		if m.claiming.planned && ev.From == m.claiming.node && (m.state == Claiming || m.state == Promoting || m.state == Solo) {
 			return false // that is what is being done
 		}
-		m.peers.refuse(ev.From, msg.Session, m.cfg.Self+" is "+m.state.Word()+": "+m.reason)
+		m.peers.refuse(ev.From, msg.Session, "host "+m.cfg.Self+" is "+m.state.Word()+": "+m.reason)
 		return false
 	case Prepare:
 		m.cfg.Identity.Hear(ev.From, msg.Identity)
@@ -97,6 +97,6 @@ func (m *Machine) observeStatus(from string, msg Status) {
 	m.heardOfCrash(from, CrashKind(msg.CopyCrashed), msg.Reboots)
 	m.catchUpRecord()
 	if m.state == Syncing && m.role == Secondary && from == m.with && msg.Session != m.session && msg.State != Claiming {
-		m.syncing.handlePrimaryLoss(m.with + " has ended the session")
+		m.syncing.handlePrimaryLoss("host " + m.with + " has ended the session")
 	}
 }

@@ -91,8 +91,8 @@ func TestWishOfAnotherNode(t *testing.T) {
 	if got := sent[Request](acts)["a"]; got != want {
 		t.Fatalf("%v", acts)
 	}
-	acts = m.Step(Received{From: "a", Msg: Reply{Op: OpMigrate, Err: "c has no room"}})
-	if !slices.Contains(acts, Action(Answer{ID: 7, Err: "c has no room"})) {
+	acts = m.Step(Received{From: "a", Msg: Reply{Op: OpMigrate, Err: "host c has no room"}})
+	if !slices.Contains(acts, Action(Answer{ID: 7, Err: "host c has no room"})) {
 		t.Fatalf("%v", acts)
 	}
 	m.Step(Ask{ID: 8, Op: OpReboot})
@@ -106,10 +106,10 @@ func TestWishOfAnotherNode(t *testing.T) {
 func TestNodeOfOneCard(t *testing.T) {
 	m := standby(t)
 	m.cfg.Cards, m.with = 2, "a"
-	no := Refused{Reason: "the VM is configured differently on a"}
+	no := Refused{Reason: "the VM is configured differently on host a"}
 	status := Status{Boot: 1, State: Standby, Generation: 3, Ready: true}
 	m.Step(Received{From: "a", Msg: status})
-	if got := m.syncing.explainRefusal(no); got != "its colod protects VMs with one network card, and this VM has 2: install the colod of b there" {
+	if got := m.syncing.explainRefusal(no); got != "its colod protects VMs with one network card, and this VM has 2: install the colod of host b there" {
 		t.Errorf("an earlier release: %q", got)
 	}
 	status.ManyCards = true

@@ -212,7 +212,7 @@ func (ps *peerSet) hasNoVM(name string) bool {
 func (ps *peerSet) explainRunningGuest() string {
 	for _, name := range ps.order {
 		if s := ps.lastStatus(name); s != nil && (s.HasVM || s.State == Promoting || s.State == Claiming) {
-			return "the VM runs on " + name + ", or is being started there: " + s.Reason
+			return "the VM runs on host " + name + ", or is being started there: " + s.Reason
 		}
 	}
 	return ""
@@ -245,9 +245,9 @@ func (ps *peerSet) explainNoneReady() string {
 func (ps *peerSet) explainNotReady(name string) string {
 	switch p := ps.ensure(name); {
 	case !p.up:
-		return name + " does not answer"
+		return "host " + name + " does not answer"
 	case p.status == nil:
-		return name + " has not reported its state yet"
+		return "host " + name + " has not reported its state yet"
 	case ps.isStranger(name):
 		return ps.explainStranger(name)
 	case ps.cfg.Identity.CheckTarget(name) != "":
@@ -255,9 +255,9 @@ func (ps *peerSet) explainNotReady(name string) string {
 	case strings.HasSuffix(p.status.Reason, wiretext.Drained):
 		return wiretext.ExplainDrained(name)
 	case p.status.State == Standby:
-		return name + " is not ready: it is getting ready"
+		return "host " + name + " is not ready: it is getting ready"
 	default:
-		return name + " is not ready: " + p.status.State.Word() + ": " + p.status.Reason
+		return "host " + name + " is not ready: " + p.status.State.Word() + ": " + p.status.Reason
 	}
 }
 

@@ -106,9 +106,9 @@ func (m *Machine) failover() {
 	m.endVM()
 	m.peers.send(m.with, HandOver{Session: m.session, Generation: m.owner.Record.Generation, Reason: m.planner.whyGiven("failover")})
 	m.idle.givenSession = m.session
-	reason := "failover to " + m.with + " asked for by an operator"
+	reason := "failover to host " + m.with + " asked for by an operator"
 	if m.handover.on {
-		reason = hostEnds + ": " + m.with + " is to take over"
+		reason = hostEnds + ": host " + m.with + " is to take over"
 	}
 	m.orphaned(reason)
 }
@@ -155,7 +155,7 @@ func (p *planner) handleTimeout() {
 	switch p.step {
 	case planCheck:
 		if p.op == OpFailover && p.read {
-			p.abort(m.with + " did not confirm within " + m.cfg.SwitchWait.String() + " that it can take over")
+			p.abort("host " + m.with + " did not confirm within " + m.cfg.SwitchWait.String() + " that it can take over")
 			return
 		}
 		p.abort("the witness has not answered both hosts within " + m.cfg.SwitchWait.String() + ", and without it no host can take over")
@@ -226,7 +226,7 @@ func (p *planner) beginMove(a Ask) string {
 	known := m.peers.by[a.Target]
 	switch {
 	case known == nil && !m.cfg.Outside:
-		return a.Target + " is not a host of this VM; its hosts are " + m.peers.listNodes()
+		return "host " + a.Target + " is not a host of this VM; its hosts are " + m.peers.listNodes()
 	case known != nil && !slices.Contains(m.peers.listReady(), a.Target) && !m.cfg.Outside:
 		return m.peers.explainNotReady(a.Target)
 	}
@@ -247,7 +247,7 @@ func (p *planner) beginMove(a Ask) string {
 // handleChoice continues once it is known whether the target can run the secondary.
 func (p *planner) handleChoice(ev Chosen) {
 	if ev.Err == "" && !p.m.peers.isUp(p.target) {
-		ev.Err = p.target + " does not answer"
+		ev.Err = "host " + p.target + " does not answer"
 	}
 	switch {
 	case ev.Err != "":
@@ -294,9 +294,9 @@ func (p *planner) dropSecondary() {
 // explainDrop returns why the present secondary is dropped.
 func (p *planner) explainDrop() string {
 	if p.op == OpRelease {
-		return p.m.with + " is dropped, because the VM is being released"
+		return "host " + p.m.with + " is dropped, because the VM is being released"
 	}
-	return p.m.with + " is dropped: " + p.target + " becomes the secondary"
+	return "host " + p.m.with + " is dropped: host " + p.target + " becomes the secondary"
 }
 
 // continueUnprotected continues once the guest runs without the dropped secondary.
@@ -336,14 +336,14 @@ func (p *planner) syncTarget() {
 	m := p.m
 	why := m.cannotProtect()
 	if why == "" && !m.peers.isUp(p.target) {
-		why = p.target + " does not answer"
+		why = "host " + p.target + " does not answer"
 	}
 	if why != "" {
-		p.abort(p.target + " cannot become the secondary: " + why)
+		p.abort("host " + p.target + " cannot become the secondary: " + why)
 		return
 	}
 	p.step = planSync
-	m.toSyncing(p.target, p.target+" will run the secondary: asked for by an operator")
+	m.toSyncing(p.target, "host "+p.target+" will run the secondary: asked for by an operator")
 	m.syncing.why = "asked for by an operator"
 }
 
@@ -380,7 +380,7 @@ func (p *planner) handlePause(ev VMPaused) {
 	}
 	m.vm.paused = true
 	p.step = planGive
-	m.become(Switching, Speaker, "hands over to "+m.with)
+	m.become(Switching, Speaker, "hands over to host "+m.with)
 	m.switching.requestTakeover()
 	m.clock.set(timerPoll, m.cfg.RecordPoll)
 }

@@ -189,7 +189,7 @@ func (st *promotingState) awaitsRetry() bool {
 func (m *Machine) soloRecord(ev RecordRead) {
 	if ev.Err != "" {
 		if by := m.peers.findNewerPrimary(); by != "" && m.owner.IsStale() {
-			m.toFenced("the VM runs on " + by + " under a newer record than the witness has")
+			m.toFenced("the VM runs on host " + by + " under a newer record than the witness has")
 		}
 		return
 	}

@@ -7,7 +7,7 @@ func (m *Machine) toProtectedSpeaker() {
 	m.choice.failures, m.choice.permanentErr, m.restarts, m.choice.restore = 0, "", 0, false
 	m.choice.forgive(m.with)
 	m.choice.none, m.choice.restsUntil = false, min(m.choice.restsUntil, m.clock.now)
-	m.become(Protected, Speaker, "protected by "+m.with)
+	m.become(Protected, Speaker, "protected by host "+m.with)
 	m.peers.send(m.with, Armed{Session: m.session, Record: m.owner.Record})
 	m.planner.continueProtected() // its question is for a secondary that knows that it is one
 	m.ckpt.scheduleNext()
@@ -23,9 +23,9 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 	case PeerUp:
 		m.peers.send(m.with, Armed{Session: m.session, Record: m.owner.Record})
 	case PeerDown:
-		m.toClaiming(claim{how: Released}, m.with+" is lost: "+ev.Reason)
+		m.toClaiming(claim{how: Released}, "host "+m.with+" is lost: "+ev.Reason)
 	case restarted:
-		m.toClaiming(claim{how: Released}, "colod on "+m.with+" was started again")
+		m.toClaiming(claim{how: Released}, "colod on host "+m.with+" was started again")
 	case LinkLost:
 		m.peerUnusable("the link between the data paths is lost: " + ev.Reason)
 	case COLOExit:
@@ -39,11 +39,11 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 			}
 		case Refused:
 			if msg.Session == m.session && m.planner.step == planCheck {
-				m.planner.abort(m.with + " refused to take over: " + msg.Reason)
+				m.planner.abort("host " + m.with + " refused to take over: " + msg.Reason)
 			}
 		case PeerVMDied:
 			if msg.Session == m.session {
-				m.toClaiming(claim{how: Released, gaveUp: true}, "QEMU on "+m.with+" ended: "+msg.Reason)
+				m.toClaiming(claim{how: Released, gaveUp: true}, "QEMU on host "+m.with+" ended: "+msg.Reason)
 			}
 		case COLOBroken:
 			switch {
@@ -52,9 +52,9 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 				m.dropSickSecondary("host "+m.with, msg.Reason)
 			case msg.Hung: // whatever the VM here does: it may be waiting for that one, or for its disk
 				m.choice.demote(m.with)
-				m.toClaiming(claim{how: Released}, m.with+" cannot take over: "+msg.Reason)
+				m.toClaiming(claim{how: Released}, "host "+m.with+" cannot take over: "+msg.Reason)
 			default:
-				m.peerUnusable(m.with + " no longer receives the VM's state: " + msg.Reason)
+				m.peerUnusable("host " + m.with + " no longer receives the VM's state: " + msg.Reason)
 			}
 		}
 	case VMChecked:
@@ -227,7 +227,7 @@ func (m *Machine) speakerShutdown(ev VMShutdown) {
 // toProtectedSecondary: the speaker says that the record names this node as
 // standby, and the record was taken in.
 func (m *Machine) toProtectedSecondary() {
-	m.become(Protected, Secondary, "secondary of "+m.with)
+	m.become(Protected, Secondary, "secondary of host "+m.with)
 	m.cfg.Identity.Follow()
 	m.saveDisksCurrent(m.owner.Record.Generation)
 }

@@ -141,7 +141,7 @@ func (m *Machine) reportStaleRecord() string {
 	}
 	where := "On the host that has the VM"
 	if !m.peers.knowsNewerRecord() {
-		where = "If " + m.owner.Record.Speaker + " has the VM, run there"
+		where = "If host " + m.owner.Record.Speaker + " has the VM, run there"
 	}
 	why := fmt.Sprintf("the ownership record went back from generation %d to %s, as after the restore of an older backup of the witness. %s: colod failover %s --force",
 		m.peers.newestGeneration(), m.owner.StaleRecord(), where, m.cfg.Pair)

@@ -20,7 +20,7 @@ func (m *Machine) askRelease(a Ask) string {
 		if node == "" {
 			node = "the primary's host"
 		}
-		return "the VM does not run here; release it on " + node
+		return "the VM does not run here; release it on host " + node
 	}
 	switch {
 	case m.state != Solo && m.state != Protected && m.state != Checkpointing:

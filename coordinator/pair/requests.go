@@ -148,7 +148,7 @@ func (q *requestQueue) failForwarded(node string, role Role) {
 	kept := q.pending[:0]
 	for _, a := range q.pending {
 		if a.to == node && (role != Secondary || a.Op != OpFailover && a.Op != OpSwitchover) {
-			q.reply(a, node+" is lost; "+wiretext.ResultUnknown)
+			q.reply(a, "host "+node+" is lost; "+wiretext.ResultUnknown)
 		} else {
 			kept = append(kept, a)
 		}
@@ -165,7 +165,7 @@ func (q *requestQueue) refuseStops() (refused bool) {
 	kept := q.pending[:0]
 	for _, a := range q.pending {
 		if a.to == "" && (a.Op == OpStop || a.Op == OpDelete) {
-			q.reply(a, "not stopped: the VM moved to "+q.owner.Record.Speaker+" meanwhile and keeps running there; repeat the command")
+			q.reply(a, "not stopped: the VM moved to host "+q.owner.Record.Speaker+" meanwhile and keeps running there; repeat the command")
 			refused = true
 		} else {
 			kept = append(kept, a)

@@ -25,13 +25,13 @@ func (st *secondaryState) handleEvent(ev Event) {
 	case VMResumed:
 		m.out.emit(SecondaryResumed{At: ev.At})
 		if m.state == Checkpointing {
-			st.followCheckpoint(Protected, "secondary of "+m.with)
+			st.followCheckpoint(Protected, "secondary of host "+m.with)
 		}
 		m.notCrashed(m.peers.reportedCrash(m.with))
 	case PeerDown:
-		st.takeOver(claim{how: TakeOver}, m.with+" is lost: "+ev.Reason)
+		st.takeOver(claim{how: TakeOver}, "host "+m.with+" is lost: "+ev.Reason)
 	case restarted:
-		st.takeOver(claim{how: TakeOver}, "colod on "+m.with+" was started again")
+		st.takeOver(claim{how: TakeOver}, "colod on host "+m.with+" was started again")
 	case COLOExit:
 		st.suspectBreak("QEMU ended COLO: " + ev.Reason)
 	case LinkLost:
@@ -47,7 +47,7 @@ func (st *secondaryState) handleEvent(ev Event) {
 			case msg.Session != m.session:
 				m.peers.refuse(m.with, msg.Session, "another session is under way")
 			case msg.Check && m.handover.on:
-				m.peers.refuse(m.with, msg.Session, "the host of "+m.cfg.Self+" is being shut down")
+				m.peers.refuse(m.with, msg.Session, "host "+m.cfg.Self+" is being shut down")
 			case msg.Check && m.drain.on:
 				m.peers.refuse(m.with, msg.Session, wiretext.ExplainDrained(m.cfg.Self))
 			case msg.Check:
@@ -61,11 +61,11 @@ func (st *secondaryState) handleEvent(ev Event) {
 			m.vm.keepPaused = msg.Paused
 		case PeerEnded:
 			if msg.Generation == m.owner.Record.Generation {
-				m.toStopped("ended on "+m.with+": "+msg.Reason, stopEnd)
+				m.toStopped("ended on host "+m.with+": "+msg.Reason, stopEnd)
 			}
 		case Abort:
 			if msg.Session == m.session {
-				m.toFenced(m.with + " gave up: " + msg.Reason)
+				m.toFenced("host " + m.with + " gave up: " + msg.Reason)
 			}
 		}
 	case RecordRead:
@@ -73,7 +73,7 @@ func (st *secondaryState) handleEvent(ev Event) {
 		case ev.Err != "":
 			if st.mustConfirm {
 				st.mustConfirm = false
-				m.peers.refuse(m.with, m.session, m.cfg.Self+" cannot read the ownership record: "+ev.Err)
+				m.peers.refuse(m.with, m.session, "host "+m.cfg.Self+" cannot read the ownership record: "+ev.Err)
 			}
 		case m.owner.Record.Ended:
 			m.toStopped(m.owner.Record.Reason, stopEnd)
@@ -136,7 +136,7 @@ func (st *secondaryState) takeOver(c claim, reason string) {
 		return
 	}
 	st.heldTakeover = reason
-	m.reason = "secondary of " + m.with + "; maintenance holds a takeover back: " + reason
+	m.reason = "secondary of host " + m.with + "; maintenance holds a takeover back: " + reason
 	m.out.warn(m.reason)
 	m.clock.set(timerPoll, m.cfg.RecordPoll)
 	m.sendStatus()

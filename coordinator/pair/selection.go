@@ -51,7 +51,7 @@ func (s *selection) begin(a Ask) string {
 	case m.vm.id != 0 && m.state != Protected && m.state != Checkpointing:
 		return m.busy()
 	case m.vm.id != 0:
-		return "host " + m.cfg.Self + " has the same disks as " + m.owner.Record.Speaker + ", which runs the VM: choose that host"
+		return "host " + m.cfg.Self + " has the same disks as host " + m.owner.Record.Speaker + ", which runs the VM: choose that host"
 	case m.disks.Judge().Useless: // before the VM is shut down for them
 		return "the VM cannot be started on host " + m.cfg.Self + ": " + m.disks.Judge().Lost
 	case m.hold.settings != "" && !m.hold.overruled:

@@ -77,7 +77,7 @@ func (m *Machine) nameLateCause(from string, msg PeerVMDied) {
 		return
 	}
 	for _, reason := range []*string{&m.reason, &m.claiming.reason, &m.promoting.why} {
-		*reason = strings.Replace(*reason, m.choice.broken.symptom, "QEMU on "+from+" ended: "+msg.Reason, 1)
+		*reason = strings.Replace(*reason, m.choice.broken.symptom, "QEMU on host "+from+" ended: "+msg.Reason, 1)
 	}
 	m.choice.broken = brokenStream{}
 	m.sendStatus()

@@ -46,7 +46,7 @@ func (st *standbyState) handleEvent(ev Event) {
 		}
 	case RecordRead:
 		if ev.Err != "" && st.offer.from != "" {
-			m.peers.refuse(st.offer.from, st.offer.msg.Session, m.cfg.Self+" cannot read the ownership record: "+ev.Err)
+			m.peers.refuse(st.offer.from, st.offer.msg.Session, "host "+m.cfg.Self+" cannot read the ownership record: "+ev.Err)
 			st.offer = offer{}
 		}
 		st.followRecord()
@@ -69,7 +69,7 @@ func (st *standbyState) followRecord() {
 	case m.owner.Record.Ended:
 		m.toStopped(m.owner.Record.Reason, stopKeep)
 	case m.owner.Record.Speaker != st.runsOn: // the reason is of the time before
-		m.reason, st.runsOn = "the VM runs on "+m.owner.Record.Speaker, m.owner.Record.Speaker
+		m.reason, st.runsOn = "the VM runs on host "+m.owner.Record.Speaker, m.owner.Record.Speaker
 	}
 }
 
@@ -97,12 +97,12 @@ func (st *standbyState) receiveOffer(from string, p Prepare) {
 		}
 	case m.role == Secondary && from == m.with && m.state == Syncing:
 		m.peers.refuse(from, p.Session, "an earlier secondary is being ended; try again")
-		m.syncing.handlePrimaryLoss(m.with + " starts again")
+		m.syncing.handlePrimaryLoss("host " + m.with + " starts again")
 	case m.role == Secondary && from == m.with && (m.state == Protected || m.state == Checkpointing):
 		m.peers.refuse(from, p.Session, "an earlier secondary is being ended; try again")
-		m.toFenced(m.with + " starts again")
+		m.toFenced("host " + m.with + " starts again")
 	default:
-		m.peers.refuse(from, p.Session, m.cfg.Self+" is "+m.state.Word()+": "+m.reason)
+		m.peers.refuse(from, p.Session, "host "+m.cfg.Self+" is "+m.state.Word()+": "+m.reason)
 	}
 }
 
@@ -139,17 +139,17 @@ func (st *standbyState) answerOffer() {
 	}
 	switch {
 	case m.quit:
-		refuse(m.cfg.Self + " is being stopped")
+		refuse("host " + m.cfg.Self + " is being stopped")
 	case m.handover.on:
-		refuse("the host of " + m.cfg.Self + " is being shut down")
+		refuse("host " + m.cfg.Self + " is being shut down")
 	case m.drain.on:
 		refuse(wiretext.ExplainDrained(m.cfg.Self))
 	case m.state != Idle && m.state != Standby:
-		refuse(m.cfg.Self + " is " + m.state.Word() + ": " + m.reason)
+		refuse("host " + m.cfg.Self + " is " + m.state.Word() + ": " + m.reason)
 	case m.peers.isStranger(from):
 		refuse(m.peers.explainStranger(from))
 	case p.Guest != m.cfg.Guest:
-		refuse("the VM is configured differently on " + m.cfg.Self + ": compare vm, disks, cdroms, and mac, mtu and pci of each network card in both hosts' files")
+		refuse("the VM is configured differently on host " + m.cfg.Self + ": compare vm, disks, cdroms, and mac, mtu and pci of each network card in both hosts' files")
 	case m.state == Idle || !m.path.muted:
 		// Wait: for the record, a VM to be ended, or the devices to be muted.
 	case p.Generation > m.owner.Record.Generation:
@@ -157,7 +157,7 @@ func (st *standbyState) answerOffer() {
 	case p.Generation < m.owner.Record.Generation:
 		refuse("the request is older than the ownership record")
 	case from != m.owner.Record.Speaker:
-		refuse("the ownership record does not name " + from + " as the primary: " + m.owner.Record.String())
+		refuse("the ownership record does not name host " + from + " as the primary: " + m.owner.Record.String())
 		m.rereadRecord()
 	case m.cfg.Identity.CheckSource(from) != "":
 		refuse(m.cfg.Identity.CheckSource(from))
@@ -165,7 +165,7 @@ func (st *standbyState) answerOffer() {
 		st.offer = offer{}
 		m.session, m.with = p.Session, from
 		m.syncing.beginStage(syncLaunching)
-		m.become(Syncing, Secondary, from+" asks for a secondary")
+		m.become(Syncing, Secondary, "host "+from+" asks for a secondary")
 		m.launch(true)
 		m.syncing.extendDeadline()
 	}
@@ -181,24 +181,24 @@ func (st *standbyState) watchPrimary() {
 	diskless := s != nil && s.Images != "" && !s.HasVM
 	verdict := m.disks.WatchPrimary(m.clock.now, m.peers.isUp(speaker), diskless)
 	if why := m.hold.explain(); why != "" && (verdict == coldstart.StartNow || verdict == coldstart.StartOverdue) {
-		m.setReason(speaker + " does not start the VM, and neither does this host; " + why)
+		m.setReason("host " + speaker + " does not start the VM, and neither does this host; " + why)
 		return
 	}
 	switch verdict {
 	case coldstart.PrimaryReturned:
-		m.setReason("the VM runs on " + speaker)
+		m.setReason("the VM runs on host " + speaker)
 	case coldstart.StartScheduled:
-		m.setReason(speaker + " ran the VM last and does not answer; the disks here are current, so the VM starts here in " +
+		m.setReason("host " + speaker + " ran the VM last and does not answer; the disks here are current, so the VM starts here in " +
 			m.cfg.TakeoverWait.String() + ", or at once with colod start " + m.cfg.Pair)
 	case coldstart.StartNow:
-		m.toClaiming(claim{how: Alone}, speaker+" no longer has the VM's disks, so the VM is started from those of "+m.cfg.Self)
+		m.toClaiming(claim{how: Alone}, "host "+speaker+" no longer has the VM's disks, so the VM is started from those of host "+m.cfg.Self)
 	case coldstart.StartOverdue:
-		m.toClaiming(claim{how: Alone, missing: true}, speaker+" did not come back in "+m.cfg.TakeoverWait.String()+": the VM is started here")
+		m.toClaiming(claim{how: Alone, missing: true}, "host "+speaker+" did not come back in "+m.cfg.TakeoverWait.String()+": the VM is started here")
 	case coldstart.NeedsOperator:
 		if diskless {
-			m.setReason(speaker + " ran the VM last and no longer has its disks. " + m.forceStartHint())
+			m.setReason("host " + speaker + " ran the VM last and no longer has its disks. " + m.forceStartHint())
 		} else {
-			m.setReason(speaker + " ran the VM last and does not answer. " + m.forceStartHint())
+			m.setReason("host " + speaker + " ran the VM last and does not answer. " + m.forceStartHint())
 		}
 	}
 }

@@ -245,7 +245,7 @@ func TestCauseComesAfterItsEffect(t *testing.T) {
 		s.tell(lines)
 		m.Step(Received{From: "b", Msg: PeerVMDied{Session: session, Reason: "its disk has failed"}})
 		m.Step(Received{From: "b", Msg: PeerVMDied{Session: "another", Reason: "something else"}})
-		if s.tell("go a; settle"); m.State() != Solo || !strings.HasSuffix(m.Reason(), "QEMU on b ended: its disk has failed") {
+		if s.tell("go a; settle"); m.State() != Solo || !strings.HasSuffix(m.Reason(), "QEMU on host b ended: its disk has failed") {
 			t.Errorf("%s: %v: %s", lines, m.State(), m.Reason())
 		}
 	}

@@ -197,13 +197,13 @@ func (st *stoppedState) reconcileRecord() {
 	case m.owner.Record.Ended && st.deleting && !m.owner.IsDeleted():
 		st.recordEnd()
 	case m.owner.Record.Ended && m.owner.Record.Generation > st.gen+1 && m.owner.Record.Speaker != m.cfg.Self && m.vm.id == 0 && m.vm.ending == 0:
-		m.toStandby("the VM has run on " + m.owner.Record.Speaker + " since it was stopped here") // the disks here are older: a move has that noted
+		m.toStandby("the VM has run on host " + m.owner.Record.Speaker + " since it was stopped here") // the disks here are older: a move has that noted
 	case m.owner.Record.Ended:
 		st.record, st.deleting, st.gen, st.restart = false, false, m.owner.Record.Generation, ""
 	case m.owner.Record.Speaker != m.cfg.Self && m.owner.Record.Exists():
 		st.record = false
 		if m.vm.id == 0 && m.vm.ending == 0 {
-			m.toStandby("the VM runs on " + m.owner.Record.Speaker)
+			m.toStandby("the VM runs on host " + m.owner.Record.Speaker)
 		}
 	default:
 		if st.await && m.owner.Record.Speaker == m.cfg.Self {
@@ -248,7 +248,7 @@ func (st *stoppedState) startGuest(a Ask) string {
 	case m.owner.IsDeleted() && !a.On:
 		return "the VM was deleted; start it with --create to create it again"
 	case m.owner.ReleasedBy() != "" && !m.owner.IsReleasedHere() && !a.Force:
-		return m.owner.Record.Speaker + " has released the VM, which may still run there without colod. A start here would make a second one; " +
+		return "host " + m.owner.Record.Speaker + " has released the VM, which may still run there without colod. A start here would make a second one; " +
 			"take it back there (colod adopt), or, if it has ended, start the VM there, or here with --force"
 	case m.wish.refuseStart(a) != "":
 		return m.wish.refuseStart(a)
@@ -279,7 +279,7 @@ func (m *Machine) askDelete(a Ask) string {
 		return m.askStop(a)
 	}
 	if by := m.owner.ReleasedBy(); by != "" && by != m.cfg.Self {
-		return by + " has released the VM, which may still run there without colod; delete the VM there"
+		return "host " + by + " has released the VM, which may still run there without colod; delete the VM there"
 	}
 	m.requests.add(a)
 	if !m.owner.IsDeleted() {

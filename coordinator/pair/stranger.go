@@ -27,7 +27,7 @@ func (ps *peerSet) listStrangers() []string {
 
 // explainStranger tells an operator that the node uses another arbiter, and what to do.
 func (ps *peerSet) explainStranger(name string) string {
-	return name + " uses a different witness than " + ps.cfg.Self + ": write the same arbiter section into colod.yaml on all hosts"
+	return "host " + name + " uses a different witness than host " + ps.cfg.Self + ": write the same arbiter section into colod.yaml on all hosts"
 }
 
 // explainRival returns why a rival prevents a start of the guest here, or "". A rival that is lost
@@ -68,7 +68,7 @@ func (m *Machine) giveWay() {
 		}
 		older := time.Duration(p.status.AgeMS)*time.Millisecond + m.clock.now - p.at - m.vm.age(m.role)
 		if older > time.Second || m.cfg.Self > name && older > -1200*time.Millisecond {
-			m.toFenced("the VM was started here and runs on " + name + " already; " + m.peers.explainStranger(name))
+			m.toFenced("the VM was started here and runs on host " + name + " already; " + m.peers.explainStranger(name))
 			return
 		}
 	}

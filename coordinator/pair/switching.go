@@ -22,25 +22,25 @@ func (st *switchingState) handleEvent(ev Event) {
 		switch msg := ev.Msg.(type) {
 		case Status:
 			if m.owner.Record.Speaker == ev.From && m.peers.isServing(msg) {
-				m.toFenced("the VM runs on " + ev.From)
+				m.toFenced("the VM runs on host " + ev.From)
 			}
 		case PeerVMDied:
 			if msg.Session == m.session {
-				st.takeBack("QEMU on " + m.with + " ended: " + msg.Reason)
+				st.takeBack("QEMU on host " + m.with + " ended: " + msg.Reason)
 			}
 		case Refused:
 			if msg.Session == m.session {
-				st.takeBack(m.with + " refused to take over: " + msg.Reason)
+				st.takeBack("host " + m.with + " refused to take over: " + msg.Reason)
 			}
 		}
 	case PeerUp:
 		st.requestTakeover()
 	case PeerDown:
 		if st.fault == "" {
-			st.takeBack(m.with + " is lost: " + ev.Reason)
+			st.takeBack("host " + m.with + " is lost: " + ev.Reason)
 		}
 	case restarted:
-		st.takeBack("colod on " + m.with + " was started again")
+		st.takeBack("colod on host " + m.with + " was started again")
 	case VMDied:
 		m.handOver("QEMU on this host died: "+ev.Reason, "its QEMU died: "+ev.Reason)
 	case VMShutdown:
@@ -56,7 +56,7 @@ func (st *switchingState) handleEvent(ev Event) {
 				st.requestTakeover()
 				return
 			}
-			st.takeBack(m.with + " did not take over in " + m.cfg.SwitchWait.String())
+			st.takeBack("host " + m.with + " did not take over in " + m.cfg.SwitchWait.String())
 		case timerPoll:
 			m.readRecord()
 			m.clock.set(timerPoll, m.cfg.RecordPoll)
@@ -90,20 +90,20 @@ func (st *switchingState) followRecord() {
 		m.toStopped(m.owner.Record.Reason, stopEnd)
 	case m.owner.Record.Speaker == m.cfg.Self && m.owner.Record.Standby == "":
 		m.vm.resumeWhenFreed = true
-		reason := m.with + " gave the VM back: " + ownership.ParseReason(m.owner.Record.Reason).Text
+		reason := "host " + m.with + " gave the VM back: " + ownership.ParseReason(m.owner.Record.Reason).Text
 		m.cut()
 		m.toPromoting(promoteFree, Released, reason)
 	case m.owner.Record.Speaker == m.cfg.Self:
 	case m.owner.Record.Speaker != m.with || !m.peers.isUp(m.with) && !m.keeps():
-		m.toFenced("the VM runs on " + m.owner.Record.Speaker)
+		m.toFenced("the VM runs on host " + m.owner.Record.Speaker)
 	case !m.peers.isUp(m.with):
 		m.keep()
 	default:
 		if said := m.peers.lastStatus(m.with); said != nil && m.peers.isServing(*said) { // it said so before the record was read
-			m.toFenced("the VM runs on " + m.with)
+			m.toFenced("the VM runs on host " + m.with)
 			return
 		}
-		m.reason = m.with + " has won and is about to take over"
+		m.reason = "host " + m.with + " has won and is about to take over"
 	}
 }
 
@@ -116,7 +116,7 @@ func (st *switchingState) takeBack(reason string) {
 		return
 	}
 	if m.owner.Record.Speaker != m.cfg.Self {
-		m.toFenced(m.owner.Record.Speaker + " is the primary now; " + reason)
+		m.toFenced("host " + m.owner.Record.Speaker + " is the primary now; " + reason)
 		return
 	}
 	m.vm.resumeWhenFreed = true

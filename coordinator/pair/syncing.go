@@ -121,7 +121,7 @@ func (st *syncingState) mayAbort() bool { return st.m.state == Syncing && st.ste
 func (st *syncingState) explainRefusal(r Refused) string {
 	m := st.m
 	if s := m.peers.lastStatus(m.with); m.cfg.Cards > 1 && s != nil && !s.ManyCards {
-		return fmt.Sprintf("its colod protects VMs with one network card, and this VM has %d: install the colod of %s there", m.cfg.Cards, m.cfg.Self)
+		return fmt.Sprintf("its colod protects VMs with one network card, and this VM has %d: install the colod of host %s there", m.cfg.Cards, m.cfg.Self)
 	}
 	return r.Reason
 }
@@ -143,17 +143,17 @@ func (st *syncingState) handleAsPrimary(ev Event) {
 			if msg.Session == m.session && msg.Fetches {
 				st.waitForCD()
 			} else if msg.Session == m.session {
-				st.abort(m.with + " refused to run a secondary: " + st.explainRefusal(msg))
+				st.abort("host " + m.with + " refused to run a secondary: " + st.explainRefusal(msg))
 			}
 		case PeerVMDied:
 			if msg.Session == m.session {
-				st.abort("QEMU on " + m.with + " ended: " + msg.Reason)
+				st.abort("QEMU on host " + m.with + " ended: " + msg.Reason)
 			}
 		case COLOBroken:
 			if msg.Session == m.session && isSickness(msg.Reason) {
 				m.dropSickSecondary("host "+m.with, msg.Reason)
 			} else if msg.Session == m.session {
-				st.abort(m.with + " no longer receives the VM's state: " + msg.Reason)
+				st.abort("host " + m.with + " no longer receives the VM's state: " + msg.Reason)
 			}
 		}
 	case Linked:
@@ -194,9 +194,9 @@ func (st *syncingState) handleAsPrimary(ev Event) {
 			st.requestSecondary()
 		}
 	case PeerDown:
-		st.abort(m.with + " is lost: " + ev.Reason)
+		st.abort("host " + m.with + " is lost: " + ev.Reason)
 	case restarted:
-		st.abort("colod on " + m.with + " was started again")
+		st.abort("colod on host " + m.with + " was started again")
 	case LinkLost:
 		st.abort("the link between the data paths is lost: " + ev.Reason)
 	case COLOExit:
@@ -266,7 +266,7 @@ func (s syncStage) name() string {
 func (st *syncingState) recordSecondary() {
 	m := st.m
 	st.advance(syncRecording, m.cfg.StepTimeout)
-	reason := "protected by " + m.with
+	reason := "protected by host " + m.with
 	if st.why != "" {
 		reason += ": " + st.why
 	}
@@ -382,14 +382,14 @@ func (st *syncingState) handleAsSecondary(ev Event) {
 			}
 		case Abort:
 			if msg.Session == m.session {
-				m.toFenced(m.with + " gave up: " + msg.Reason)
+				m.toFenced("host " + m.with + " gave up: " + msg.Reason)
 			}
 		case PeerVMDied:
 			if msg.Session == m.session {
 				st.handlePrimaryLoss(m.with + ": " + msg.Reason)
 			}
 		case PeerEnded:
-			m.toStopped("ended on "+m.with+": "+msg.Reason, stopEnd)
+			m.toStopped("ended on host "+m.with+": "+msg.Reason, stopEnd)
 		case Status:
 			if ev.From == m.with && msg.Session == m.session && msg.State == Syncing && m.clock.isSet(timerPhase) {
 				st.extendDeadline()
@@ -404,9 +404,9 @@ func (st *syncingState) handleAsSecondary(ev Event) {
 			st.takeOverOrEnd()
 		}
 	case PeerDown:
-		st.handlePrimaryLoss(m.with + " is lost: " + ev.Reason)
+		st.handlePrimaryLoss("host " + m.with + " is lost: " + ev.Reason)
 	case restarted:
-		st.handlePrimaryLoss("colod on " + m.with + " was started again")
+		st.handlePrimaryLoss("colod on host " + m.with + " was started again")
 	case VMDied:
 		m.peers.send(m.with, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(ev.Reason)})
 		m.toStandby("QEMU on this host died: " + ev.Reason)

@@ -45,7 +45,7 @@ func (m *Machine) letSecondaryGo() bool {
 	if m.state != Claiming { // there was nothing to be claimed
 		return false
 	}
-	m.out.warn("the witness does not answer, so " + m.claiming.node + " is asked to end its copy. The VM then keeps running here without colod")
+	m.out.warn("the witness does not answer, so host " + m.claiming.node + " is asked to end its copy. The VM then keeps running here without colod")
 	m.peers.send(m.claiming.node, Abort{Session: m.claiming.session, Reason: m.quitWhy + continuesAlone})
 	m.clock.set(timerQuit, 2*m.cfg.QuitWait)
 	return true

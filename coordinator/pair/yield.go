@@ -52,7 +52,7 @@ func (st *promotingState) yield(why string) bool {
 	if offer == nil {
 		return false
 	}
-	reason := clip(m.cfg.Self + " cannot run the VM, and gives way to " + to.node + ": " + why)
+	reason := clip("host " + m.cfg.Self + " cannot run the VM, and gives way to host " + to.node + ": " + why)
 	m.out.emit(Note{Text: reason})
 	m.become(Idle, NoRole, reason)
 	m.idle.wait = waitFacts

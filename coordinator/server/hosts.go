@@ -50,7 +50,7 @@ func (s *Server) atHost(here http.HandlerFunc) http.HandlerFunc {
 		}
 		switch peer := s.node.Peer(host); {
 		case passed && (host != s.cfg.Node || slices.ContainsFunc(drivers, isForeign)):
-			refuse(w, http.StatusForbidden, fmt.Sprintf("host %s has a VM that it does not share with host %s: run the command on %[1]s", host, from))
+			refuse(w, http.StatusForbidden, fmt.Sprintf("host %s has a VM that it does not share with host %s: run the command on host %[1]s", host, from))
 		case host == s.cfg.Node:
 			here(w, r)
 		case peer == nil:

@@ -64,7 +64,7 @@ func (s *Server) atPrimary(what string, here func(http.ResponseWriter, *http.Req
 		case rec.Speaker == s.cfg.Node:
 			here(w, r, d)
 		case passed:
-			refuse(w, http.StatusServiceUnavailable, fmt.Sprintf("the primary of %s is no longer on host %s, but on %s", d.Name(), s.cfg.Node, rec.Speaker))
+			refuse(w, http.StatusServiceUnavailable, fmt.Sprintf("the primary of %s is no longer on host %s, but on host %s", d.Name(), s.cfg.Node, rec.Speaker))
 		default:
 			s.passOn(w, r, d, rec.Speaker, what)
 		}

@@ -20,7 +20,7 @@ func TestAnswers(t *testing.T) {
 		{"maintenance on g", "g: maintenance on; automatic takeovers are off", "note: automatic takeovers are OFF"},
 		{"maintenance off g", "g: maintenance off; automatic takeovers are on", ""},
 		{"events g --since 0s", "", ""}, // a script sees that there are none
-		{"events g", "  g started on a.\n", ""},
+		{"events g", "  g started on host a.\n", ""},
 		{"events g --raw", "  g  idle -> ", ""},
 		{"events g --json", `"from":"idle"`, ""},
 		{"events g --json --sentences", `"kind":"started"`, ""},

@@ -107,7 +107,7 @@ func (c *cli) warnIfRunning(ctx context.Context, change *configfile.Change) {
 		return
 	}
 	if p := &st.Pairs[0]; p.Speaker != "" && p.State != pair.Stopped.String() {
-		fmt.Fprintf(c.err, "warning: %s still runs on %s. Removing its entry does not shut it down.\n"+
+		fmt.Fprintf(c.err, "warning: %s still runs on host %s. Removing its entry does not shut it down.\n"+
 			"  To end it for good, run colod delete %[1]s before you reload or restart colod.\n"+
 			"  To undo the removal, run mv %[3]s %[4]s\n",
 			termsafe.Line(p.Pair), termsafe.Line(p.Speaker), shellword.Quote(change.Backup), shellword.Quote(strings.TrimSuffix(change.Backup, "~")))

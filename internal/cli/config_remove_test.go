@@ -31,7 +31,7 @@ func TestRemoveWarnsOfARunningGuest(t *testing.T) {
 		t.Setenv("COLOD_SOCKET", c.socket)
 		var out, errs strings.Builder
 		code := execute(t.Context(), "", []string{"config", "remove", "guest1", "--config", file}, &out, &errs)
-		warns := strings.Contains(errs.String(), "guest1 still runs on a") && strings.Contains(errs.String(), "colod delete guest1")
+		warns := strings.Contains(errs.String(), "guest1 still runs on host a") && strings.Contains(errs.String(), "colod delete guest1")
 		if code != exitOK || out.String() != file+" no longer has VM guest1; the old file is "+file+"~\n" || warns != c.warns {
 			t.Errorf("%s: exit status %d, %q, %q", name, code, &out, &errs)
 		}

@@ -104,7 +104,7 @@ func (c *cli) showVerified(name string, v *api.DisksVerified) {
 		fmt.Fprintf(c.out, "%d KiB could not be compared, because the VM writes them all the time\n", v.Busy>>10)
 	}
 	if v.Unread > 0 {
-		fmt.Fprintf(c.out, "%d KiB cannot be read on host %s: move the VM to host %s, and replace the disk of %s\n", v.Unread>>10, primary, secondary, primary)
+		fmt.Fprintf(c.out, "%d KiB cannot be read on host %s: move the VM to host %s, and replace the disk of host %s\n", v.Unread>>10, primary, secondary, primary)
 	}
 }
 

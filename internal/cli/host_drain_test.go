@@ -43,10 +43,10 @@ func TestDrainAndResume(t *testing.T) {
 	s.expect("a", "shutdown g", exitOK, "stopped")
 	s.await("b", func(p api.PairStatus) bool { return p.State == "stopped" })
 	s.expect("b", "start g --force", exitFailed, "host b is drained")
-	s.expect("b", "start g", exitOK, "now runs on a")
+	s.expect("b", "start g", exitOK, "now runs on host a")
 	s.expect("b", "shutdown g", exitOK, "stopped")
 	s.expect("b", "host resume", exitOK, "Shut down, and not moved: g")
-	s.expect("a", "start g", exitOK, "now runs on a")
+	s.expect("a", "start g", exitOK, "now runs on host a")
 	s.await("a", isProtectedOn("a"))
 
 	s.expect("a", "pause g", exitOK, "paused")
@@ -79,7 +79,7 @@ func TestInterruptedDrain(t *testing.T) {
 func TestRebootNeverKills(t *testing.T) {
 	s := newConsoleSite(t)
 	first := s.VM("a")
-	s.expect("b", "reboot g", exitOK, "g now runs on a")
+	s.expect("b", "reboot g", exitOK, "g now runs on host a")
 	s.await("a", isProtectedOn("a"))
 	second := s.VM("a")
 	if second == first {
@@ -92,7 +92,7 @@ func TestRebootNeverKills(t *testing.T) {
 	}
 	s.expect("a", "pause g", exitOK, "paused")
 	s.expect("a", "reboot g", exitFailed, "colod resume g")
-	s.expect("b", "start g", exitOK, "g is paused on a")
+	s.expect("b", "start g", exitOK, "g is paused on host a")
 	s.expect("a", "shutdown g --now", exitOK, "stopped")
 	s.expect("a", "reboot g", exitFailed, "colod start g")
 }

@@ -55,9 +55,9 @@ func formatOutcome(op pair.Op, st *api.PairStatus) string {
 		verb = "is paused"
 	}
 	if st.Standby != "" && (st.Protected() || st.State == pair.Standby.String()) {
-		protection = "protected by " + st.Standby
+		protection = "protected by host " + st.Standby
 	}
-	return fmt.Sprintf("%s %s on %s, %s", st.Pair, verb, st.Speaker, protection)
+	return fmt.Sprintf("%s %s on host %s, %s", st.Pair, verb, st.Speaker, protection)
 }
 
 // showDeleted reports a deleted guest, and the images that stay. file is this node's configuration.
@@ -82,7 +82,7 @@ func (c vmCommands) showDeleted(st *api.PairStatus, file string) error {
 	case len(disks) == 0:
 		lines = []string{st.Pair + " is deleted. It has no disk images."}
 	default: // each node has its own paths
-		lines = []string{fmt.Sprintf("%s is deleted. Its disk images stay on %s. On %s they are:", st.Pair, where, st.Node)}
+		lines = []string{fmt.Sprintf("%s is deleted. Its disk images stay on %s. On host %s they are:", st.Pair, where, st.Node)}
 		for _, d := range disks {
 			line := "  " + d.Path
 			if d.Kind == "shared" {

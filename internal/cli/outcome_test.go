@@ -18,16 +18,16 @@ func TestOutcomeNamesTheHost(t *testing.T) {
 		st   api.PairStatus
 		want string
 	}{
-		{"switchover", api.PairStatus{State: "fenced", Speaker: "b"}, "web1 now runs on b, not protected yet"},
-		{"switchover", api.PairStatus{State: "solo", Speaker: "b"}, "web1 now runs on b, not protected yet"},
-		{"failover", api.PairStatus{State: "standby", Speaker: "b"}, "web1 now runs on b, not protected yet"},
-		{"migrate --to c", api.PairStatus{State: "protected", Speaker: "a", Standby: "c"}, "web1 now runs on a, protected by c"},
-		{"start", api.PairStatus{State: "syncing", Speaker: "a", Standby: "b"}, "web1 now runs on a, not protected yet"},
-		{"checkpoint", api.PairStatus{State: "checkpointing", Speaker: "a", Standby: "b"}, "web1 runs on a, protected by b"},
-		{"checkpoint", api.PairStatus{State: "standby", Speaker: "a", Standby: "b"}, "web1 runs on a, protected by b"},
-		{"vm reboot", api.PairStatus{State: "solo", Speaker: "a"}, "web1 runs on a, not protected"},
-		{"vm pause", api.PairStatus{State: "protected", Speaker: "a", Standby: "b"}, "web1 is paused on a, protected by b"},
-		{"switchover", api.PairStatus{State: "fenced", Speaker: "b", Paused: true}, "web1 now runs on b, not protected yet"},
+		{"switchover", api.PairStatus{State: "fenced", Speaker: "b"}, "web1 now runs on host b, not protected yet"},
+		{"switchover", api.PairStatus{State: "solo", Speaker: "b"}, "web1 now runs on host b, not protected yet"},
+		{"failover", api.PairStatus{State: "standby", Speaker: "b"}, "web1 now runs on host b, not protected yet"},
+		{"migrate --to c", api.PairStatus{State: "protected", Speaker: "a", Standby: "c"}, "web1 now runs on host a, protected by host c"},
+		{"start", api.PairStatus{State: "syncing", Speaker: "a", Standby: "b"}, "web1 now runs on host a, not protected yet"},
+		{"checkpoint", api.PairStatus{State: "checkpointing", Speaker: "a", Standby: "b"}, "web1 runs on host a, protected by host b"},
+		{"checkpoint", api.PairStatus{State: "standby", Speaker: "a", Standby: "b"}, "web1 runs on host a, protected by host b"},
+		{"vm reboot", api.PairStatus{State: "solo", Speaker: "a"}, "web1 runs on host a, not protected"},
+		{"vm pause", api.PairStatus{State: "protected", Speaker: "a", Standby: "b"}, "web1 is paused on host a, protected by host b"},
+		{"switchover", api.PairStatus{State: "fenced", Speaker: "b", Paused: true}, "web1 now runs on host b, not protected yet"},
 		{"stop", api.PairStatus{State: "stopped", Reason: "it did not shut down in time"}, "web1 is stopped: it did not shut down in time"},
 		{"vm release", api.PairStatus{State: "stopped", Reason: "released on a"}, "web1: released on a"},
 		{"failover", api.PairStatus{State: "idle", Speaker: "a", Reason: "waiting"}, "web1 is idle: waiting"},
@@ -54,7 +54,7 @@ func TestDeleteNamesTheImages(t *testing.T) {
 	const disks = "    disks: [{path: /images/one.qcow2, size: 1G}, {path: /images/two.qcow2, size: 1G}]\n"
 	const unknown = "guest1 is deleted. If it has disk images, they stay on hosts a and b: see disks in its entry in colod.yaml.\n"
 	for text, want := range map[string]string{
-		rightConfig + disks: "guest1 is deleted. Its disk images stay on hosts a and b. On a they are:\n  /images/one.qcow2\n  /images/two.qcow2\n",
+		rightConfig + disks: "guest1 is deleted. Its disk images stay on hosts a and b. On host a they are:\n  /images/one.qcow2\n  /images/two.qcow2\n",
 		rightConfig:         "guest1 is deleted. It has no disk images.\n",
 		strings.Replace(rightConfig, "guest1", "other", 1) + disks:                                                             unknown,
 		strings.NewReplacer("node: a", "node: b", "listen: 198.51.100.1", "listen: 198.51.100.2").Replace(rightConfig) + disks: unknown,
@@ -73,8 +73,8 @@ func TestDeleteNamesTheImages(t *testing.T) {
 func TestOutcomesOfRealNodes(t *testing.T) {
 	s := newConsoleSite(t)
 	for _, c := range []struct{ node, line, want string }{
-		{"a", "checkpoint g", "g runs on a, protected by b\n"},
-		{"a", "switchover g", "g now runs on b, "},
+		{"a", "checkpoint g", "g runs on host a, protected by host b\n"},
+		{"a", "switchover g", "g now runs on host b, "},
 		{"b", "vm delete g --yes --config " + filepath.Join(t.TempDir(), "none"), "g is deleted. If it has disk images, they stay on hosts a and b"},
 	} {
 		if code, out, errs := runLine(t, s.socket[c.node], c.line); code != exitOK || !strings.HasPrefix(out, c.want) {

@@ -140,7 +140,7 @@ func (s *protectSite) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		for _, p := range cfg.Pairs {
-			is := api.PairStatus{Pair: p.Name, State: "protected", Speaker: "a", Standby: "b", VM: &api.VMStatus{PID: 1}, Reason: "protected by b"}
+			is := api.PairStatus{Pair: p.Name, State: "protected", Speaker: "a", Standby: "b", VM: &api.VMStatus{PID: 1}, Reason: "protected by host b"}
 			if s.has("meanwhile") {
 				is.State, is.Reason = "stopped", "it hangs"
 			}
@@ -259,7 +259,7 @@ func TestProtectVM(t *testing.T) {
 			_ = os.Remove(filepath.Join(s.dir, "copying"))
 		}
 		code, said := s.protect(t.Context(), vm.word, "--yes")
-		if code != exitOK || !strings.Contains(said, vm.name+" runs on a, protected by b") {
+		if code != exitOK || !strings.Contains(said, vm.name+" runs on host a, protected by host b") {
 			t.Errorf("%s: exit status %d, %s", vm.word, code, said)
 		}
 		if s.read("state") != "shut off\n" || s.read("autostart") != "disable\n" {
@@ -281,7 +281,7 @@ func TestProtectVM(t *testing.T) {
 		a, b = s.read("a.yaml"), s.read("b.yaml")
 	}
 	code, said := s.protect(t.Context(), filepath.Join(s.dir, "web1.img"), "--name", "image", "--ssh", "of-an-older-script", "--cpu", "Nehalem", "--yes")
-	if code != exitOK || !strings.Contains(said, "image runs on a, protected by b") || !strings.Contains(s.read("b.yaml"), "cpu: Nehalem") {
+	if code != exitOK || !strings.Contains(said, "image runs on host a, protected by host b") || !strings.Contains(s.read("b.yaml"), "cpu: Nehalem") {
 		t.Errorf("a disk image: exit status %d, %s\n%s", code, said, s.read("b.yaml"))
 	}
 }
@@ -312,7 +312,7 @@ func TestProtectNames(t *testing.T) {
 		"db1":                       "VM 100 (db1) of Proxmox VE becomes VM db1",
 		"100.conf":                  "VM 100 (db1) of Proxmox VE becomes VM db1",
 		"./web1.img":                "disk image ./web1.img becomes VM web1",
-		"web1.img --name elsewhere": "there is already a VM elsewhere, whose primary is b",
+		"web1.img --name elsewhere": "there is already a VM elsewhere, whose primary is host b",
 		"nosuch":                    "no VM and no disk image of this name",
 	} {
 		if code, said := s.protect(t.Context(), append(strings.Fields(name), "--check")...); (code == exitOK) != strings.Contains(want, "becomes") || !strings.Contains(said, want) {
@@ -340,7 +340,7 @@ func TestProtectAppliance(t *testing.T) {
 	}
 	must.OK(t, os.Remove("fail-qemu-img-convert"))
 	code, said = s.protect(t.Context(), "./shop.ova", "--disk", "web1.img", "--yes")
-	if code != exitOK || !strings.Contains(said, "appliance ./shop.ova becomes VM shop") || !strings.Contains(said, "shop runs on a, protected by b") {
+	if code != exitOK || !strings.Contains(said, "appliance ./shop.ova becomes VM shop") || !strings.Contains(said, "shop runs on host a, protected by host b") {
 		t.Errorf("exit status %d, %s", code, said)
 	}
 	if code, said := s.protect(t.Context(), "./shop.ova", "--check"); code != exitFailed || !strings.Contains(said, "colod already has a VM shop") {

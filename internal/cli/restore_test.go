@@ -128,7 +128,7 @@ func TestRestoreOnNewHosts(t *testing.T) {
 		{"none", "web1", "--check", "52:54:00:c0:ff:ee"},
 		{"none", "web1", "--check", "Nothing is changed now. Without --check:\nweb1 is made"},
 		{"none", "web1", "--json", "add --yes"},
-		{"none", "elsewhere", "--yes", "whose primary is b"},
+		{"none", "elsewhere", "--yes", "whose primary is host b"},
 		{"none", "elsewhere", "--check", "has passed its check, but cannot be restored now: the witness has"},
 		{"fail-apply", "web1", "--yes", "the tap is taken"},
 	} {

@@ -66,7 +66,7 @@ func printSite(w io.Writer, s *api.Site) {
 			if v.Pending {
 				since = "next start"
 			}
-			fmt.Fprintf(tw, "%s\t%s\t%s\t%s on %s\t%s\n", termsafe.Line(cmp.Or(v.Pair, "-")), termsafe.Line(v.Key), since,
+			fmt.Fprintf(tw, "%s\t%s\t%s\t%s on host %s\t%s\n", termsafe.Line(cmp.Or(v.Pair, "-")), termsafe.Line(v.Key), since,
 				termsafe.Line(cmp.Or(v.By, "colod")), termsafe.Line(v.Node), termsafe.Line(v.Value))
 		}
 		tw.Flush()
@@ -75,7 +75,7 @@ func printSite(w io.Writer, s *api.Site) {
 	for _, d := range s.Differences {
 		var values []string
 		for _, node := range slices.Sorted(maps.Keys(d.Values)) {
-			values = append(values, fmt.Sprintf("%q on %s", d.Values[node], node))
+			values = append(values, fmt.Sprintf("%q on host %s", d.Values[node], node))
 		}
 		lines = append(lines, fmt.Sprintf("the files differ in %s: %s; colod set gives all hosts one value", strings.TrimSpace(d.Pair+" "+d.Key), strings.Join(values, ", ")))
 	}

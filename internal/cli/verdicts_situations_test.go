@@ -27,7 +27,7 @@ func newSimHost(name, other, role string) *simHost {
 	peer := api.Peer{Node: other, Up: true, State: "protected", Paths: []api.PeerPath{{Up: true}, {Path: 1, Up: true}}}
 	h := &simHost{status: api.NodeStatus{Node: name, Version: "1.0", Since: situationStart}, PairStatus: &api.PairStatus{
 		Pair: "web1", Node: name, State: "protected", Role: role, Speaker: "a", Standby: "b", Generation: 4, Mode: "lockstep",
-		Peers: []api.Peer{peer}, Reason: "protected by b", Since: situationStart,
+		Peers: []api.Peer{peer}, Reason: "protected by host b", Since: situationStart,
 	}}
 	year := situationStart.AddDate(1, 0, 0)
 	h.sample = metrics.Snapshot{
@@ -61,7 +61,7 @@ func setRecord(primary string, hosts ...*simHost) {
 func unprotect(a, b *simHost) {
 	setRecord("a", a, b)
 	a.become("solo", "speaker", "not protected: host b has too little free memory")
-	b.become("standby", "none", "the VM runs on a")
+	b.become("standby", "none", "the VM runs on host a")
 }
 
 func end(how string) func(a, b *simHost) {
@@ -82,16 +82,16 @@ var situations = []struct {
 	{"all is well", "", func(_, _ *simHost) {}},
 	{"a checkpoint is being taken", "", func(a, _ *simHost) { a.State = "checkpointing" }},
 	{"b has no memory for the secondary", "ColodUnprotected", unprotect},
-	{"the VM is being copied to b", "ColodUnprotected", func(a, b *simHost) {
+	{"the VM is being copied to host b", "ColodUnprotected", func(a, b *simHost) {
 		unprotect(a, b)
 		a.State, b.State, b.Role = "syncing", "syncing", "secondary"
 	}},
-	{"b is drained", "ColodUnprotected", func(a, b *simHost) { unprotect(a, b); a.Reason, b.isDrained = "not protected: host b is drained", true }},
+	{"host b is drained", "ColodUnprotected", func(a, b *simHost) { unprotect(a, b); a.Reason, b.isDrained = "not protected: host b is drained", true }},
 	{"b is off", "ColodUnprotected", func(a, b *simHost) { setRecord("a", a); a.State = "solo"; a.lose(b) }},
-	{"a is off, and b has taken over", "", func(a, b *simHost) { setRecord("b", b); b.become("solo", "speaker", "a is lost"); b.lose(a) }},
-	{"a is off, and b is taking over", "", func(a, b *simHost) { b.become("claiming", "secondary", "a is lost"); b.lose(a) }},
+	{"a is off, and b has taken over", "", func(a, b *simHost) { setRecord("b", b); b.become("solo", "speaker", "host a is lost"); b.lose(a) }},
+	{"a is off, and b is taking over", "", func(a, b *simHost) { b.become("claiming", "secondary", "host a is lost"); b.lose(a) }},
 	{"a and the witness are off", "ColodNobodySpeaks", func(a, b *simHost) {
-		b.become("claiming", "secondary", "a is lost")
+		b.become("claiming", "secondary", "host a is lost")
 		b.fail("arbiter", "it does not answer")
 		b.lose(a)
 	}},
@@ -142,7 +142,7 @@ var situations = []struct {
 	{"shut down, and a is off", "ColodDown", func(a, b *simHost) { end("stopped")(a, b); b.lose(a) }},
 	{"the VM is deleted", "", end("deleted")},
 	{"the VM is released", "", end("released")},
-	{"a backup failed on b", "ColodBackupFailed", func(_, b *simHost) { b.LastBackup = &api.BackupOutcome{Time: situationStart, Error: "no space"} }},
+	{"a backup failed on host b", "ColodBackupFailed", func(_, b *simHost) { b.LastBackup = &api.BackupOutcome{Time: situationStart, Error: "no space"} }},
 	{"two backups are missing", "ColodBackupOverdue", func(a, _ *simHost) { a.BackupOverdue = "the last is 3 days old" }},
 	{"roles change often", "ColodRolesChanged", func(a, b *simHost) { a.Generation++; b.Generation++; a.sample.Pairs[0].Faults++ }},
 	{"it is moved often on request", "", func(a, b *simHost) { a.Generation++; b.Generation++ }},

@@ -168,7 +168,7 @@ func (t *Tracker) CheckTarget(host string) string {
 	switch r := t.peers[host]; {
 	case r == nil:
 	case slices.Contains(t.history.Replaced, Machine{host, r.Installation}):
-		return host + " is a machine that was replaced; colod status there shows what to do"
+		return "host " + host + " is a machine that was replaced; colod status there shows what to do"
 	case t.isAhead(host):
 		return t.explainParted([]string{host})
 	}

@@ -63,7 +63,7 @@ func TestLastTakeover(t *testing.T) {
 
 // FuzzDecode: what a host accepts, it can pass on.
 func FuzzDecode(f *testing.F) {
-	f.Add([]byte(`{"id":"x","order":1,"time":"2026-01-01T00:00:00Z","what":"web1 moved to b","replaces":["y"]}`))
+	f.Add([]byte(`{"id":"x","order":1,"time":"2026-01-01T00:00:00Z","what":"web1 moved to host b","replaces":["y"]}`))
 	f.Add([]byte(`{"id":"x","order":-1}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
 		e, err := Decode(body)

@@ -74,7 +74,7 @@ func (r *Roster) HandleUnknown(from, name, kind string, body []byte) {
 	spare := r.cfg.Spare.Bridge != "" && r.daemon.Registry() != nil
 	if !spare || kind != (pair.Prepare{}).Kind() {
 		if msg, err := pair.DecodeMessage(kind, body); err == nil && kind == (pair.Prepare{}).Kind() { // it was ready before a reload removed the pair
-			refusal := pair.Refused{Session: msg.(pair.Prepare).Session, Reason: "the configuration of " + r.cfg.Node + " has no such VM"}
+			refusal := pair.Refused{Session: msg.(pair.Prepare).Session, Reason: "the configuration of host " + r.cfg.Node + " has no such VM"}
 			r.daemon.Send(from, name, refusal.Kind(), refusal)
 		}
 		if !spare && kind != (pair.Status{}).Kind() {
@@ -88,7 +88,7 @@ func (r *Roster) HandleUnknown(from, name, kind string, body []byte) {
 		return
 	}
 	if r.daemon.Departs() {
-		refusal := pair.Refused{Session: msg.(pair.Prepare).Session, Reason: "the host of " + r.cfg.Node + " is being shut down"}
+		refusal := pair.Refused{Session: msg.(pair.Prepare).Session, Reason: "host " + r.cfg.Node + " is being shut down"}
 		r.daemon.Send(from, name, refusal.Kind(), refusal)
 		return
 	}

@@ -111,7 +111,7 @@ func (h *Host) explainConflict(d Description, pair, key, file string) Conflict {
 	if isDiskPath(key) {
 		cure = "undo the edit, run colod config save on all hosts, and edit again"
 	}
-	return Conflict{pair, key, fmt.Sprintf("the file says %s=%s, but %s set it to %s on %s at %s: %s", key, FormatValue(pair, key, file), cmp.Or(e.By, "colod"),
+	return Conflict{pair, key, fmt.Sprintf("the file says %s=%s, but %s set it to %s on host %s at %s: %s", key, FormatValue(pair, key, file), cmp.Or(e.By, "colod"),
 		FormatValue(pair, key, e.Value), e.Node, e.Time.UTC().Format(time.DateTime+" UTC"), strings.ReplaceAll(cure, "  ", " "))}
 }
 

@@ -164,8 +164,8 @@ func (s *survey) checkMissing(force bool) error {
 		case errors.Is(err, ErrTooOld):
 			return fmt.Errorf("host %s: %w. Upgrade colod there, or %s", name, err, manualWay)
 		case !force:
-			return fmt.Errorf("host %[1]s does not answer, and may have taken over a VM. Start colod on %[1]s, then run: colod witness accept. "+
-				"If %[1]s is off or lost: colod witness accept --force", name)
+			return fmt.Errorf("host %[1]s does not answer, and may have taken over a VM. Start colod on host %[1]s, then run: colod witness accept. "+
+				"If host %[1]s is off or lost: colod witness accept --force", name)
 		}
 	}
 	return nil
@@ -178,7 +178,7 @@ func (s *survey) findLastArbiter() (last string, err error) {
 		switch r := s.reports[name]; {
 		case len(r.Records) == 0:
 		case last != "" && !lineage.Same(last, r.Arbiter):
-			return "", fmt.Errorf("%s and %s have used different witnesses, so their records cannot be compared: %s", user, name, manualWay)
+			return "", fmt.Errorf("hosts %s and %s have used different witnesses, so their records cannot be compared: %s", user, name, manualWay)
 		case last == "" || lineage.Rank(r.Arbiter) > lineage.Rank(last):
 			last, user = r.Arbiter, name
 		}
@@ -215,7 +215,7 @@ func (s *survey) mergeRecords(force bool) ([]arbiter.Record, error) {
 			differs := r.Generation == n.Generation && r.String() != n.String()
 			wouldEnd := r.Generation < n.Generation && slices.Contains(report.Alone, r.Pair) && (n.Ended || n.Speaker != name && n.Standby != name)
 			if (differs || wouldEnd) && !force {
-				return nil, fmt.Errorf("the hosts disagree about %s: %s knows %q, and another host %q. Compare colod status on them. "+
+				return nil, fmt.Errorf("the hosts disagree about %s: host %s knows %q, and another host %q. Compare colod status on them. "+
 					"To use the second record, and end a VM that it does not name: colod witness accept --force", r.Pair, name, r, n)
 			}
 		}

@@ -45,7 +45,7 @@ await inBrowser(async (open) => {
     await tab.until(`[...document.querySelectorAll("#roles .node")].some((n) => n.textContent.startsWith("${otherNode}") && n.textContent.includes("primary"))`, LATER);
   }
   await there.picture("takeover");
-  await there.until(`${text("pair-state")}.startsWith("protected") && ${text("takeover")}.includes("${pair} moved to ${otherNode}")`, LATER);
+  await there.until(`${text("pair-state")}.startsWith("protected") && ${text("takeover")}.includes("${pair} moved to host ${otherNode}")`, LATER);
   await there.picture("afterwards");
   const states = await there.page.evaluate("window.states");
   await note(`the page showed ${states.join(", ")}`);

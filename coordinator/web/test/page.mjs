@@ -102,7 +102,7 @@ await inBrowser(async (open) => {
   // A failover, with a reason that is not to become markup or more.
   await ask("fail", "<img src=x onerror=alert(1)>\x1b[31m\u202e<script>alert(2)</script>");
   await tab.until(`[...document.querySelectorAll("#roles .node")].some((n) => n.textContent.startsWith("b") && n.textContent.includes("primary"))`);
-  await tab.until(`/^g moved to b at \\d\\d:\\d\\d, because its QEMU on a ended unexpectedly\\. Clients waited/.test(${text("takeover-text")})`);
+  await tab.until(`/^g moved to host b at \\d\\d:\\d\\d, because its QEMU on host a ended unexpectedly\\. Clients waited/.test(${text("takeover-text")})`);
   check(await page.locator("#content > :visible").first().getAttribute("id") === "takeover", "the last takeover does not come first");
   check(!await page.locator("#raw-events").isVisible(), "the raw events are not folded away");
   await page.click("#raw summary");

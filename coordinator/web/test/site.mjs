@@ -111,7 +111,7 @@ await inBrowser(async (open) => {
   await tab.until(`${text("pair-state")}.startsWith("unprotected") && ${has("pair-reason", `only on host ${secondary}`, `host ${primary} does not answer`)}`, LATER);
   await tab.until(`${has("source", `from host ${secondary}`)} && ${has("roles", `${secondary}primary, this host`, `${primary}unreachable`)} && ${has("machine", ip)}`);
   await tab.until(has("snapshots", "before-update"));
-  await tab.until(has("takeover-text", `${pair} moved to ${secondary} at `, `because ${primary} stopped answering. Clients waited `));
+  await tab.until(has("takeover-text", `${pair} moved to host ${secondary} at `, `because host ${primary} stopped answering. Clients waited `));
   await pictures("takeover");
   await dying.until(has("away", `Host ${primary} has not answered`, `root@${secondary}`));
   await dying.picture("dead-host");

@@ -10,7 +10,7 @@ import (
 
 // TestReboot: doctor names each guest that would end with this host, and a handover that would not take place.
 func TestReboot(t *testing.T) {
-	alone := api.PairStatus{Pair: "g", Reason: "b does not answer", EndsWithHost: true}
+	alone := api.PairStatus{Pair: "g", Reason: "host b does not answer", EndsWithHost: true}
 	for _, c := range []struct {
 		pairs []api.PairStatus
 		units []string

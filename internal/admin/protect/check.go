@@ -60,7 +60,7 @@ func (j *Job) Check(ctx context.Context) (err error) {
 	}
 	for _, p := range j.Pairs {
 		if r := p.Record; p.Name == name && r.Exists() && !r.Ended && r.Speaker != self.Name {
-			return exitcode.UsageError(fmt.Errorf("there is already a VM %s, whose primary is %s: %s", name, r.Speaker, from.adviseOtherName()))
+			return exitcode.UsageError(fmt.Errorf("there is already a VM %s, whose primary is host %s: %s", name, r.Speaker, from.adviseOtherName()))
 		}
 	}
 	options := j.Options.Options

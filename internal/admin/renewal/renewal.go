@@ -220,5 +220,5 @@ func (h *Host) findSigner(c *x509.Certificate) (*certs.Authority, error) {
 	if isOfSetup(c) {
 		fix = "run colod setup --share on the host that has it, or name a copy with --ca-dir"
 	}
-	return nil, fmt.Errorf("%s has no usable key of the authority %q in %s: %s", h.Config.Node, c.Issuer.CommonName, h.CADir, fix)
+	return nil, fmt.Errorf("host %s has no usable key of the authority %q in %s: %s", h.Config.Node, c.Issuer.CommonName, h.CADir, fix)
 }

@@ -215,7 +215,7 @@ func refuseLiving(p registry.Pair, name, self string) error {
 		return nil
 	}
 	if r := p.Record; r.Exists() && !r.Ended && r.Speaker != self {
-		return fmt.Errorf("the witness has a VM %s whose primary is %s: run this command there, or choose another name", name, r.Speaker)
+		return fmt.Errorf("the witness has a VM %s whose primary is host %s: run this command there, or choose another name", name, r.Speaker)
 	}
 	for _, v := range p.Views {
 		if v.Node != self && p.Record.Exists() && time.Since(v.Updated) < time.Minute {

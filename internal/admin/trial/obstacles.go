@@ -55,10 +55,10 @@ func onHosts(nodes []api.TrialNode) []Obstacle {
 					"No heartbeats arrive at host %s from host %s (UDP, %s to %s).", n.Node, with, p.Addr, p.Local)
 			case p.RTTP99US > slowTripUS:
 				add("slow-link", false, "Give the hosts a network of their own, or less traffic on this one.",
-					"1 of 100 heartbeats from %s to %s takes %.0f ms or more, half of them take %.1f ms.", n.Node, with, p.RTTP99US/1000, p.RTTP50US/1000)
+					"1 of 100 heartbeats from host %s to host %s takes %.0f ms or more, half of them take %.1f ms.", n.Node, with, p.RTTP99US/1000, p.RTTP50US/1000)
 			case p.Sent > fewBeats && float64(p.Lost) > manyLost*float64(p.Sent):
 				add("lossy-link", false, "Look for errors on the network cards and switch ports of this network (ip -s link), or for too much traffic.",
-					"%d of %d heartbeats from %s to %s were lost.", p.Lost, p.Sent, n.Node, with)
+					"%d of %d heartbeats from host %s to host %s were lost.", p.Lost, p.Sent, n.Node, with)
 			}
 		}
 		if n.KVM != nil && !*n.KVM {
@@ -116,7 +116,7 @@ func onNetwork(t *api.Trial, active string) []Obstacle {
 		return nil
 	case far.TCPMS < 0 && far.ARPMS < 0 && !far.Host && !near.Host:
 		return one("network", "Connect both bridges to the same network, and the same VLAN.",
-			"The hosts do not see each other over their bridges (%s of %s, %s of %s), so the VM's clients would lose it with its host.",
+			"The hosts do not see each other over their bridges (%s of host %s, %s of host %s), so the VM's clients would lose it with its host.",
 			host.Bridge, host.Node, other.Bridge, other.Node)
 	case far.TCPMS < 0 && far.ARPMS < 0:
 		return one("switch-port", "Let the switch port of that host accept further MAC addresses: switch off port security, or raise its limit and let addresses move. "+
@@ -129,7 +129,7 @@ func onNetwork(t *api.Trial, active string) []Obstacle {
 			host.Node, t.MAC, other.Node)
 	case far.ARPMS < 0:
 		return one("arp", "Trust the switch ports of both hosts in dynamic ARP inspection, and switch off ARP filtering for the VMs' addresses.",
-			"ARP for the VM's address %s is filtered between the hosts: %s gets no answer from host %s, though other packets arrive.", t.IPv4, other.Node, host.Node)
+			"ARP for the VM's address %s is filtered between the hosts: host %s gets no answer from host %s, though other packets arrive.", t.IPv4, other.Node, host.Node)
 	}
 	return one("ipv6", "Switch off the filtering of IPv6 or neighbour discovery on the switch ports of both hosts.",
 		"Host %s gets the VM's ARP answers from host %s, but cannot connect to %s.", other.Node, host.Node, t.Target)

@@ -66,7 +66,7 @@ func findTwoPrimaries(_ *view, p *metrics.Pair) []match {
 	if i < 0 || !isPrimary(p.Status) {
 		return nil
 	}
-	return []match{{reason: fmt.Sprintf("it runs on %s and on %s", p.Status.Node, p.Status.Peers[i].Node)}}
+	return []match{{reason: fmt.Sprintf("it runs on host %s and on host %s", p.Status.Node, p.Status.Peers[i].Node)}}
 }
 
 // findLostPeers is quiet about a node for whose loss a guest is reported as unprotected.

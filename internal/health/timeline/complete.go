@@ -66,7 +66,7 @@ func completeBoot(e *Entry, stop, absence Entry) {
 			e.Cause, e.Rest = HostLost, ", because it had gone down with host "+e.About+e.Rest
 		}
 	case absence.Kind == HostStopped && e.Cause == "":
-		e.Level, e.Rest = Warning, ", because it had gone down while colod was stopped on "+e.About+e.Rest
+		e.Level, e.Rest = Warning, ", because it had gone down while colod was stopped on host "+e.About+e.Rest
 	}
 	addAbsence(e, since, " It was down for ")
 }

@@ -35,10 +35,10 @@ func TestCompleteNight(t *testing.T) {
 		"The witness is back for host a and host b. It was away for 10.0 s.",
 		"Host a stopped answering.",
 		"Host a is back. It was away for 24.0 s.",
-		"g started on a, because it had gone down with host a. It was down for 25.0 s.",
-		"g was restarted on a, because its QEMU on a ended unexpectedly.",
+		"g started on host a, because it had gone down with host a. It was down for 25.0 s.",
+		"g was restarted on host a, because its QEMU on host a ended unexpectedly.",
 		"Host a stopped answering.",
-		"g booted from its disks on b, because a stopped answering. It was down for 40.0 s.",
+		"g booted from its disks on host b, because host a stopped answering. It was down for 40.0 s.",
 		"g lost its protection, for an unknown reason.",
 	}; !slices.Equal(got, want) {
 		t.Errorf("got  %q\nwant %q", got, want)

@@ -8,7 +8,7 @@ import (
 
 // TestLastOutage: what the banner says after a takeover and what follows it an hour later.
 func TestLastOutage(t *testing.T) {
-	const moved = "g moved to b, because a stopped answering."
+	const moved = "g moved to host b, because host a stopped answering."
 	lose := func(host string) Fact { return Fact{Kind: HostDown, Host: host, About: host} }
 	start := func(vm string) Fact { return Fact{Kind: Started, VM: vm, Host: "b", About: "b"} }
 	down, missing := Fact{Kind: Down, VM: "g", Host: "b", Cause: QEMUKeepsEnding, CauseHost: "b"}, Fact{Kind: Missing, VM: "g"}
@@ -20,12 +20,12 @@ func TestLastOutage(t *testing.T) {
 		"the secondary is lost":     {[]Fact{lose("a"), {Kind: Unprotected, VM: "g"}}, moved + stayedOpen},
 		"a reboot on request":       {[]Fact{{Kind: Reset, VM: "g", Cause: Request}}, moved},
 		"a shutdown and a start":    {[]Fact{{Kind: Stopped, VM: "g", Cause: Request}, lose("b"), start("g")}, moved},
-		"the VM stays down":         {[]Fact{down}, "g stopped running on b, because its QEMU on b failed repeatedly."},
-		"somebody starts it":        {[]Fact{down, {Kind: Started, VM: "g", Host: "b"}}, "g started on b. It was down for 1.0 s."},
+		"the VM stays down":         {[]Fact{down}, "g stopped running on host b, because its QEMU on host b failed repeatedly."},
+		"somebody starts it":        {[]Fact{down, {Kind: Started, VM: "g", Host: "b"}}, "g started on host b. It was down for 1.0 s."},
 		"its only host is missing":  {[]Fact{missing}, "g has no running copy on another host, and may be down."},
 		"its only host was cut off": {[]Fact{missing, {Kind: Protected, VM: "g"}}, moved + stayedOpen},
-		"no power, and two VMs start": {[]Fact{lose("b"), start("g"), start("h")}, "g started on b, because it had gone down with host b. It was down for 1.0 s.|" +
-			"h started on b, because it had gone down with host b. It was down for 2.0 s."},
+		"no power, and two VMs start": {[]Fact{lose("b"), start("g"), start("h")}, "g started on host b, because it had gone down with host b. It was down for 1.0 s.|" +
+			"h started on host b, because it had gone down with host b. It was down for 2.0 s."},
 	} {
 		var all []Entry
 		for i, f := range append([]Fact{{Kind: Moved, VM: "g", Host: "b", Cause: HostLost, CauseHost: "a"}}, c.later...) {

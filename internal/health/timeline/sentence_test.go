@@ -9,10 +9,10 @@ import (
 
 func TestSentences(t *testing.T) {
 	for want, f := range map[string]Fact{
-		"web1 moved to b at 03:14, because a stopped answering. Clients waited 0.4 s. Connections stayed open.": {Kind: Moved, Cause: HostLost, Waited: 412 * time.Millisecond},
-		"web1 moved to b at 03:14, because its copy on a stopped responding. Connections stayed open.":          {Kind: Moved, Cause: Hung},
-		"web1 moved to b at 03:14 on request. Clients waited less than 0.1 s. Connections stayed open.":         {Kind: Moved, Cause: Request, Waited: time.Millisecond},
-		"web1 moved to b at 03:14, for an unknown reason. Connections stayed open.":                             {Kind: Moved, Cause: "of a later release"},
+		"web1 moved to host b at 03:14, because host a stopped answering. Clients waited 0.4 s. Connections stayed open.": {Kind: Moved, Cause: HostLost, Waited: 412 * time.Millisecond},
+		"web1 moved to host b at 03:14, because its copy on host a stopped responding. Connections stayed open.":          {Kind: Moved, Cause: Hung},
+		"web1 moved to host b at 03:14 on request. Clients waited less than 0.1 s. Connections stayed open.":              {Kind: Moved, Cause: Request, Waited: time.Millisecond},
+		"web1 moved to host b at 03:14, for an unknown reason. Connections stayed open.":                                  {Kind: Moved, Cause: "of a later release"},
 		"Snapshot {vm} of web1 was taken.": {Kind: SnapshotTaken, Detail: "{vm}"},
 	} {
 		f.VM, f.Host, f.CauseHost = "web1", "b", "a"
@@ -45,13 +45,13 @@ func TestSumUp(t *testing.T) {
 	}{
 		{start, []Entry{stop}, "web1 was restarted on request.", []string{"stopped"}},
 		{start, []Entry{entry(Stopped, Reboot, "a", 100)}, "web1 was restarted on request.", []string{"stopped"}},
-		{start, []Entry{entry(Stopped, PoweredOff, "a", 100)}, "web1 started on a.", nil},
-		{start, []Entry{entry(RolledBack, "", "a", 105), stop}, "web1 was rolled back to snapshot s, and was started on a.", []string{"rolled-back", "stopped"}},
+		{start, []Entry{entry(Stopped, PoweredOff, "a", 100)}, "web1 started on host a.", nil},
+		{start, []Entry{entry(RolledBack, "", "a", 105), stop}, "web1 was rolled back to snapshot s, and was started on host a.", []string{"rolled-back", "stopped"}},
 		{entry(Deleted, "", "a", 101), []Entry{stop}, "web1 was deleted.", []string{"stopped"}},
-		{start, nil, "web1 started on a.", nil},
-		{start, []Entry{entry(Stopped, KilledLate, "a", 100)}, "web1 started on a.", nil},
-		{start, []Entry{entry(Stopped, Request, "b", 100)}, "web1 started on a.", nil},
-		{start, []Entry{entry(Stopped, Request, "a", 1)}, "web1 started on a.", nil},
+		{start, nil, "web1 started on host a.", nil},
+		{start, []Entry{entry(Stopped, KilledLate, "a", 100)}, "web1 started on host a.", nil},
+		{start, []Entry{entry(Stopped, Request, "b", 100)}, "web1 started on host a.", nil},
+		{start, []Entry{entry(Stopped, Request, "a", 1)}, "web1 started on host a.", nil},
 	} {
 		if e := SumUp(c.last, c.before); e.What+e.Rest != c.want || !slices.Equal(e.Replaces, c.replaces) {
 			t.Errorf("got %q in place of %v, want %q in place of %v", e.What+e.Rest, e.Replaces, c.want, c.replaces)

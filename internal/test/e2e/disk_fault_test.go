@@ -314,7 +314,7 @@ func TestDiskFaults(t *testing.T) {
 		}},
 		{"the-secondary's-stalls", func(f *faultLab, t *testing.T, speaker, secondary string) {
 			mend := func() {}
-			f.brokenSecondary(t, speaker, secondary, func() { mend = f.bad[secondary].stall() }, func() { mend() }, "the disk of "+secondary+" does not respond")
+			f.brokenSecondary(t, speaker, secondary, func() { mend = f.bad[secondary].stall() }, func() { mend() }, "the disk of host "+secondary+" does not respond")
 		}},
 		{"the-speaker's-stalls", func(f *faultLab, t *testing.T, speaker, secondary string) {
 			mend := func() {}

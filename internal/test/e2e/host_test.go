@@ -31,7 +31,7 @@ func TestOrderlyReboot(t *testing.T) {
 	l := up(t, "reboot", lab.Options{Disk: "64M"})
 	before := awaitRoles(t, l, "", "")
 	inGuest(t, l, "echo unsynced >/data/note; touch /booted")
-	runRecipe(t, l, before.Standby, reboot, "now runs on "+before.Speaker)
+	runRecipe(t, l, before.Standby, reboot, "now runs on host "+before.Speaker)
 	must.OK(t, l.AwaitGuest(t.Context()))
 	awaitRoles(t, l, before.Speaker, before.Standby)
 	if got := inGuest(t, l, "cat /data/note; test ! -e /booted || echo not booted"); strings.TrimSpace(got) != "unsynced" {

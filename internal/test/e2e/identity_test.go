@@ -62,7 +62,9 @@ func TestRestoredWitness(t *testing.T) {
 	fault(t, l, lab.StartArbiter, "")
 
 	fault(t, l, lab.Heal, lab.NodeA)
-	awaitStatus(t, l, lab.NodeA, "the record", func(st *lab.Status) bool { return strings.Contains(st.Reason, "waiting for b") || st.State == "solo" })
+	awaitStatus(t, l, lab.NodeA, "the record", func(st *lab.Status) bool {
+		return strings.Contains(st.Reason, "waiting for host b") || st.State == "solo"
+	})
 	must.OK(t, l.Operate(t.Context(), lab.NodeA, "start", "guest"))
 	must.OK(t, l.Operate(t.Context(), lab.NodeA, "stop", "guest", "--now")) // so a's generation is the higher one
 	must.OK(t, l.Operate(t.Context(), lab.NodeA, "start", "guest"))

@@ -66,8 +66,8 @@ func TestMessages(t *testing.T) {
 		{
 			notify.Event{Event: notify.TakenOver, Guest: before.Pair, Node: survivor, From: lost, Condition: notify.Unprotected},
 			[]string{
-				"Host " + survivor + " has taken over the VM guest. Before that, it ran on " + lost, "unprotected until another host has a copy",
-				"Reason: guest moved to " + survivor, "because " + lost + " stopped answering",
+				"Host " + survivor + " has taken over the VM guest. Before that, it ran on host " + lost, "unprotected until another host has a copy",
+				"Reason: guest moved to host " + survivor, "because host " + lost + " stopped answering",
 				"Clients: They keep their connections", "What to do: ", "check host " + lost,
 			},
 		},

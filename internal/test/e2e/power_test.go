@@ -69,7 +69,7 @@ func TestPowerFailure(t *testing.T) {
 			typed(t, l, last, "status guest", c.says)
 		}
 		if c.types != "" {
-			typed(t, l, last, c.types, "guest now runs on "+last+",") // it may be protected already
+			typed(t, l, last, c.types, "guest now runs on host "+last+",") // it may be protected already
 		}
 		if c.says != "" && c.types == "" {
 			fault(t, l, lab.Heal, hosts[c.runs])

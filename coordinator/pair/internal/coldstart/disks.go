@@ -100,7 +100,7 @@ func (d *Disks) DescribeLoss() string {
 	case d.AreCurrent(), r.Speaker == d.self:
 		return "The disks here hold everything that the VM had saved. Only the contents of its memory are lost"
 	}
-	return "What the VM has saved on " + r.Speaker + " since it last used the disks here would be lost"
+	return "What the VM has saved on host " + r.Speaker + " since it last used the disks here would be lost"
 }
 
 // FormatForceHint tells an operator how to start the guest from these disks, and at what loss.

@@ -202,7 +202,7 @@ var lookUpHost = net.DefaultResolver.LookupHost
 // cannot be used.
 func (w *Wizard) reportConfigured(ctx context.Context, cl *api.Cluster, up []string) error {
 	if err := w.checkWitness(ctx, cl); err != nil {
-		return addWitnessAdvice(fmt.Errorf("%s is connected to %s, but %w", cl.Node, strings.Join(up, ", "), err))
+		return addWitnessAdvice(fmt.Errorf("host %s is connected to host %s, but %w", cl.Node, strings.Join(up, ", host "), err))
 	}
 	return w.reportConnected(cl.Node, up)
 }

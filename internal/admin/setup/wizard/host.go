@@ -196,7 +196,7 @@ func (w *Wizard) reportConnected(name string, up []string) error {
 		w.PrintJSON(map[string]any{"node": name, "connected": up, "next": next})
 		return nil
 	}
-	w.printf("%s is connected to %s and to etcd.", name, strings.Join(up, ", "))
+	w.printf("Host %s is connected to host %s and to etcd.", name, strings.Join(up, ", host "))
 	if !w.joining && len(w.lost) == 0 {
 		w.printf("\nNext:\n\n    %-18s tries the hosts with a temporary VM\n    %-18s protects an existing VM\n    %-18s makes a new VM", next[0], next[1], next[2])
 	}

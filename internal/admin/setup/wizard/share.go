@@ -104,7 +104,7 @@ func (w *Wizard) reportShared(name, other string) error {
 	if w.PrintJSON != nil {
 		w.PrintJSON(map[string]any{"node": name, "shared": other})
 	} else if !w.joining {
-		w.printf("%s and %s hold the authorities. Either one can now replace the other, and both renew their certificates.", name, other)
+		w.printf("Hosts %s and %s hold the authorities. Either one can now replace the other, and both renew their certificates.", name, other)
 	}
 	return nil
 }
