@@ -233,7 +233,9 @@ func TestReturningHostKnowsMore(t *testing.T) {
 	p.swapWitness("old", "")
 	p.start("a")
 	p.mustAccept("a", true, "a")
-	p.await("a", "the record", func(s api.PairStatus) bool { return strings.Contains(s.Reason, "unless host b still has a running copy") })
+	p.await("a", "the record", func(s api.PairStatus) bool {
+		return strings.Contains(s.Reason, "unless host b still has a running copy")
+	})
 	p.ask("a", pair.OpStart)
 	p.awaitState("a", "solo", "speaker")
 	guest := p.VM("a")

@@ -7,6 +7,8 @@ import (
 	"maps"
 	"reflect"
 	"strings"
+
+	"colod/internal/hardware"
 )
 
 // EncodePair writes the description of a pair as JSON with the keys of the
@@ -81,7 +83,7 @@ func plain(v reflect.Value) any {
 // DecodePair reads what EncodePair wrote on another node, and checks it as
 // strictly as a file, for use on a node that need not be in its list. name is
 // shown in problems in the place of a file's. The devices that belong to the
-// other node are replaced by bridge and tap.
+// other node are replaced by bridge and tap. A VM on the bridge colod-test stays on it.
 func DecodePair(name string, data []byte, bridge, tap string) (*Pair, error) {
 	return decodePair(name, data, func(p *Pair) error {
 		if n := len(p.Networks); n > 1 {
@@ -90,7 +92,7 @@ func DecodePair(name string, data []byte, bridge, tap string) (*Pair, error) {
 		if len(p.Networks) == 1 {
 			p.Network, p.Networks = p.Networks[0], nil
 		}
-		p.Network.Bridge, p.Network.Tap, p.Network.Uplink = bridge, tap, tap+"up"
+		p.Network.Bridge, p.Network.Tap, p.Network.Uplink = hardware.ChooseSpareBridge(p.Network.Bridge, bridge), tap, tap+"up"
 		return nil
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"colod/internal/certs"
+	"colod/internal/hardware"
 	"colod/internal/util/lazyre"
 	"colod/internal/util/termsafe"
 	"colod/qmp"
@@ -392,15 +393,16 @@ func (ck checker) network(p *Pair, n *Network, k string, devices, macs map[strin
 	}
 	if ck.has(k + ".mac") {
 		mac, err := net.ParseMAC(n.MAC)
+		scoped := hardware.ScopeMAC(n.Bridge, mac)
 		switch {
 		case err != nil || len(mac) != 6:
 			ck.bad(k+".mac", fmt.Sprintf("%q is not a MAC address", n.MAC), `write for example "52:54:00:12:34:56"`)
 		case mac[0]&1 != 0:
 			ck.bad(k+".mac", fmt.Sprintf("%q is a group address", n.MAC), "the first byte must be even, for example 52")
-		case macs[mac.String()] != "":
-			ck.bad(k+".mac", fmt.Sprintf("%q is also used by %s", n.MAC, macs[mac.String()]), "give each network card its own address")
+		case macs[scoped] != "":
+			ck.bad(k+".mac", fmt.Sprintf("%q is also used by %s", n.MAC, macs[scoped]), "give each network card its own address")
 		default:
-			macs[mac.String()] = k + ".mac"
+			macs[scoped] = k + ".mac"
 		}
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"colod/coordinator/registry"
 	"colod/internal/admin/configfile"
 	"colod/internal/admin/doctor"
+	"colod/internal/hardware"
 	"colod/internal/health/verdict"
 	"colod/internal/test/cdtest"
 	"colod/internal/test/must"
@@ -123,6 +124,9 @@ func (s *protectSite) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		var nodes []api.ClusterNode
 		for name, address := range map[string]string{"a": "198.51.100.1:7420", "b": "198.51.100.2:7420"} {
 			nodes = append(nodes, api.ClusterNode{Up: true, Node: registry.Node{Name: name, Address: address, Accel: []string{"kvm"}, QEMU: "7.2.22", MemFree: 1 << 40, Spare: true}})
+			if !s.has("earlier-" + name) {
+				nodes[len(nodes)-1].Answers = []string{hardware.OfferTestBridge}
+			}
 			if s.has("flags-" + name) {
 				nodes[len(nodes)-1].GuestFlags = strings.Fields(s.read("flags-" + name))
 			}

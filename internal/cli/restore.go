@@ -33,8 +33,9 @@ the backup. Its configuration stays. The replaced disks become a snapshot on bot
 colod snapshot rollback returns to them.
 
 If it has no such VM, as on new hosts, the VM is made from the description in the backup, with
-its MAC addresses. Under a new name beside the original, it gets new ones, and is on no network
-unless you name --bridge. That is how to test a backup.
+its MAC addresses. Under a new name beside the original, it is on the bridge colod-test, which
+leads nowhere. That is how to test a backup: docs/reference/backups.md shows how to log in.
+With --bridge it gets new MAC addresses.
 
 --check changes nothing. It also works on a machine without colod's service.`,
 		Example: `  colod restore web1 /backup/web1.qcow2 --check

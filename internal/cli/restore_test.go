@@ -169,29 +169,47 @@ func TestRestoreOnNewHosts(t *testing.T) {
 	}
 }
 
-// TestRestoreBeside: a backup under a new name gets other MAC addresses, and a network only on request.
+// TestRestoreBeside: a backup under a new name keeps its MAC address only on the bridge that leads
+// nowhere, and only if no host would refuse it or put it on another bridge.
 func TestRestoreBeside(t *testing.T) {
+	const original = "52:54:00:c0:ff:ee"
 	raw, backups, s := filepath.Join(t.TempDir(), "raw"), t.TempDir(), newProtectSite(t)
 	must.OK(t, os.WriteFile(raw, make([]byte, 1<<20), 0o600))
 	in := func(name string) string { return filepath.Join(s.dir, name) }
-	run := func(args ...string) {
+	run := func(args ...string) string {
 		t.Helper()
 		var said bytes.Buffer
 		if execute(t.Context(), "", args, &said, &said) != exitOK {
 			t.Fatal(said.String())
 		}
+		return said.String()
 	}
 	run("backup", "web1", backups, "--socket", offerGuest(t, raw, time.Now()))
-	for _, args := range [][]string{{"web1"}, {"web1-test"}, {"web1-lab", "--bridge", "br9"}} {
-		run(append([]string{"restore", args[0], backups, "--yes", "--socket", in("api.sock"), "--config", in("a.yaml"), "--to", in("images")}, args[1:]...)...)
-	}
-	cfg, err := config.Load(in("b.yaml")) // which refuses a MAC address that two VMs have
-	must.OK(t, err)
-	for i, want := range []string{"br0", "colod-test", "br9"} {
-		if card := cfg.Pairs[i].Network; card.Bridge != want || (card.MAC == "52:54:00:c0:ff:ee") != (i == 0) {
-			t.Errorf("%s has %+v", cfg.Pairs[i].Name, card)
+	restore := func(line, bridge string, keeps bool, says string) {
+		t.Helper()
+		args := strings.Fields(line)
+		said := run(append([]string{"restore", args[0], backups, "--yes", "--socket", in("api.sock"), "--config", in("a.yaml"), "--to", in("images")}, args[1:]...)...)
+		cfg, err := config.Load(in("b.yaml")) // which refuses a MAC address that two VMs of one network have
+		must.OK(t, err)
+		if card := cfg.Pairs[len(cfg.Pairs)-1].Network; card.Bridge != bridge || (card.MAC == original) != keeps || !strings.Contains(said, says) {
+			t.Errorf("%s has %+v, after:\n%s", line, card, said)
 		}
 	}
+	restore("web1", "br0", true, "its old MAC address")
+	s.write("earlier-b", "")
+	restore("mixed", "colod-test", false, "host b has an earlier release")
+	must.OK(t, os.Remove(in("earlier-b")))
+	restore("lab --bridge br9", "br9", false, "binds its network settings")
+	restore("web1-test", "colod-test", true, "keeps its MAC addresses")
+	restore("second", "colod-test", false, "web1-test has the original's on that bridge")
+
+	// The copy is no original: when that is lost, its backup comes back on its network.
+	for _, file := range []string{"a.yaml", "b.yaml"} {
+		text, err := config.RemovePair(file, []byte(s.read(file)), "web1")
+		must.OK(t, err)
+		s.write(file, string(text))
+	}
+	restore("back", "br0", true, "its old MAC address")
 }
 
 // TestRestoreGuardsDescription: an edited backup chooses no program and no file of the hosts, also

@@ -11,6 +11,28 @@ const LastCard = -1
 // TestBridge leads nowhere. Each host makes it when a VM is on it.
 const TestBridge = "colod-test"
 
+// OfferTestBridge is what a host announces if it accepts a MAC address on TestBridge that another VM
+// has elsewhere, and leaves a VM on that bridge also as a spare.
+const OfferTestBridge = "test-bridge"
+
+// ScopeMAC returns a key that two network cards must not share. Any other two bridges may lead to one
+// network, so only TestBridge has addresses of its own. A restored VM can thus keep its original's.
+func ScopeMAC(bridge string, mac net.HardwareAddr) string {
+	if bridge == TestBridge {
+		return mac.String() + " on " + TestBridge
+	}
+	return mac.String()
+}
+
+// ChooseSpareBridge returns the bridge of a VM on a host that the VM does not list, and that offers
+// the bridge own. A VM that was cut off stays so.
+func ChooseSpareBridge(described, own string) string {
+	if described == TestBridge {
+		return TestBridge
+	}
+	return own
+}
+
 // MakeMAC returns a random address with QEMU's prefix.
 func MakeMAC() net.HardwareAddr {
 	a := net.HardwareAddr{0x52, 0x54, 0, 0, 0, 0}

@@ -1,7 +1,6 @@
 package roster
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -19,6 +18,7 @@ import (
 	"colod/coordinator/internal/site"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
+	"colod/internal/hardware"
 	"colod/internal/witnessmove"
 	"colod/qmp"
 )
@@ -470,7 +470,8 @@ func (r *Roster) checkOthers(p *config.Pair) error {
 			if slices.ContainsFunc(other.Cards(), func(c config.Network) bool { return c.Tap == card.Tap }) {
 				return fmt.Errorf("VM %s still uses the tap %s", other.Name, card.Tap)
 			}
-			if slices.ContainsFunc(other.Cards(), func(c config.Network) bool { return bytes.Equal(c.HardwareAddr(), card.HardwareAddr()) }) {
+			mac := hardware.ScopeMAC(card.Bridge, card.HardwareAddr())
+			if slices.ContainsFunc(other.Cards(), func(c config.Network) bool { return hardware.ScopeMAC(c.Bridge, c.HardwareAddr()) == mac }) {
 				return fmt.Errorf("VM %s has the MAC address %s", other.Name, card.MAC)
 			}
 		}

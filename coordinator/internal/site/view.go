@@ -1,6 +1,7 @@
 package site
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -9,6 +10,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/internal/guard"
+	"colod/internal/hardware"
 	"colod/internal/util/wiretext"
 )
 
@@ -252,12 +254,16 @@ func (h *Host) ResolveTaken(d Description, from string, running *config.Pair, v 
 	if p == nil || len(p.Networks) > 0 {
 		return running
 	}
-	p.Network.Bridge, p.Network.Tap, p.Network.Uplink = running.Network.Bridge, running.Network.Tap, running.Network.Uplink
+	own := running.Network.Bridge
+	if own == hardware.TestBridge { // the VM may have left it
+		own = cmp.Or(h.File.Spare.Bridge, own)
+	}
+	p.Network.Bridge, p.Network.Tap, p.Network.Uplink = hardware.ChooseSpareBridge(p.Network.Bridge, own), running.Network.Tap, running.Network.Uplink
 	if h.addAccepted().MakeOwn(p) != nil {
 		return running
 	}
 	p.VM.QEMU, p.VM.Env, p.Fencing = running.VM.QEMU, running.VM.Env, running.Fencing
 	out := *h.ResolvePair(d, p, nil, v)
-	out.Network.Bridge = running.Network.Bridge
+	out.Network.Bridge = hardware.ChooseSpareBridge(out.Network.Bridge, own)
 	return &out
 }

@@ -16,6 +16,7 @@ import (
 	"colod/coordinator/siteconfig"
 	"colod/internal/admin/doctor"
 	"colod/internal/fit"
+	"colod/internal/hardware"
 	"colod/internal/util/atomicfile"
 )
 
@@ -116,7 +117,10 @@ func checkGiven(file *config.Config, p *config.Pair) error {
 	}
 	for _, other := range running.Pairs {
 		for _, card := range other.Cards() {
-			if other.Name != p.Name && slices.ContainsFunc(p.Cards(), func(c config.Network) bool { return c.Tap == card.Tap || strings.EqualFold(c.MAC, card.MAC) }) {
+			clashes := func(c config.Network) bool {
+				return c.Tap == card.Tap || hardware.ScopeMAC(c.Bridge, c.HardwareAddr()) == hardware.ScopeMAC(card.Bridge, card.HardwareAddr())
+			}
+			if other.Name != p.Name && slices.ContainsFunc(p.Cards(), clashes) {
 				return fmt.Errorf("VM %s has the tap %s and the MAC address %s on this host: give the new VM others", other.Name, card.Tap, card.MAC)
 			}
 		}

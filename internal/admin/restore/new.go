@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,14 +15,11 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/coordinator/pair"
 	"colod/coordinator/registry"
 	"colod/coordinator/siteconfig"
 	"colod/internal/admin/backup"
 	"colod/internal/admin/configfile"
-	"colod/internal/admin/exitcode"
 	"colod/internal/admin/protect"
-	"colod/internal/hardware"
 	"colod/internal/util/atomicfile"
 )
 
@@ -35,6 +31,8 @@ type newPair struct {
 	pair     *config.Pair
 	there    *api.SiteHost // the other host's trial
 	isBeside bool          // the original is still there
+	// whyNewMACs is "" if the VM keeps the MAC addresses of the backup.
+	whyNewMACs string
 }
 
 func (r *Job) restoreNew(ctx context.Context) error {
@@ -84,17 +82,6 @@ func (r *Job) restoreNew(ctx context.Context) error {
 	return r.finish("restored and protected")
 }
 
-func (n *newPair) explainNetwork() string {
-	switch {
-	case !n.isBeside:
-		return "The VM has its old MAC address: make sure that it no longer runs anywhere else.\n"
-	case n.o.Bridge != "":
-		return "The VM gets new MAC addresses, because the original exists. It keeps any fixed IP address, so its bridge must not lead to the original's network.\n"
-	}
-	return fmt.Sprintf("The VM gets new MAC addresses and is on no network, so that it cannot take the original's IP address. "+
-		"Use colod console %s, or connect it: colod set %[1]s network.bridge=BRIDGE --restart\n", n.Pair)
-}
-
 // restoreBare makes a guest of a backup that has only disks, as colod protect does of any image.
 func (r *Job) restoreBare(ctx context.Context) error {
 	r.note("this host has no VM %s, and the backup has no description, so the VM gets default settings and a new MAC address", r.Pair)
@@ -141,7 +128,7 @@ func (n *newPair) describe(ctx context.Context) (err error) {
 	if n.o.To, err = filepath.Abs(n.o.To); err != nil {
 		return err
 	}
-	if err := n.placeCards(cfg); err != nil {
+	if err := n.placeCards(ctx, cfg); err != nil {
 		return err
 	}
 	n.hosts.Name = p.Name
@@ -157,20 +144,6 @@ func (n *newPair) describe(ctx context.Context) (err error) {
 		return p.CDROMs, err
 	})
 	return err
-}
-
-// hasOriginal reports whether the site still has the backup's VM under another name than the restored one.
-func (n *newPair) hasOriginal(cfg *config.Config) bool {
-	for i := range cfg.Pairs {
-		for _, card := range cfg.Pairs[i].Cards() {
-			if slices.ContainsFunc(n.pair.Cards(), func(c config.Network) bool { return slices.Equal(c.HardwareAddr(), card.HardwareAddr()) }) {
-				return true
-			}
-		}
-	}
-	return n.Backup.Pair != n.Pair && slices.ContainsFunc(n.hosts.Pairs, func(p registry.Pair) bool {
-		return p.Name == n.Backup.Pair && p.Record.Exists() && !pair.IsDeleted(p.Record)
-	})
 }
 
 // guardEntry holds the description to the rules for all that a host gets from elsewhere. Whoever can
@@ -222,43 +195,6 @@ func refuseLiving(p registry.Pair, name, self string) error {
 			return fmt.Errorf("host %s has a VM %s: start the VM and run this command there, or choose another name", v.Node, name)
 		}
 	}
-	return nil
-}
-
-// placeCards gives the network cards bridges and free taps of these hosts.
-func (n *newPair) placeCards(cfg *config.Config) error {
-	var taps []string
-	for i := range cfg.Pairs {
-		for _, card := range cfg.Pairs[i].Cards() {
-			taps = append(taps, card.Tap)
-		}
-	}
-	cards, bridges := n.pair.Cards(), strings.Split(n.o.Bridge, ",")
-	if n.o.Bridge != "" && len(bridges) != len(cards) {
-		return exitcode.UsageError(fmt.Errorf("--bridge %s: the VM has %d network cards; name one bridge for each", n.o.Bridge, len(cards)))
-	}
-	n.isBeside = n.hasOriginal(cfg)
-	for i := range cards {
-		card := &cards[i]
-		if n.isBeside {
-			card.MAC = hardware.MakeMAC().String()
-		}
-		if n.o.Bridge != "" {
-			card.Bridge = bridges[i]
-		} else if n.isBeside || card.Bridge == hardware.TestBridge {
-			card.Bridge, card.VLAN = hardware.TestBridge, nil
-		} else if _, err := net.InterfaceByName(card.Bridge); err != nil && len(cards) == 1 && cfg.Spare.Bridge != "" && cfg.Spare.Bridge != card.Bridge {
-			n.note("this host has no bridge %s: the VM joins %s; --bridge names another one", card.Bridge, cfg.Spare.Bridge)
-			card.Bridge = cfg.Spare.Bridge
-		}
-		for free := 0; ; free++ {
-			if card.Tap, card.Uplink = fmt.Sprint("vm", free), ""; !slices.Contains(taps, card.Tap) {
-				break
-			}
-		}
-		taps = append(taps, card.Tap)
-	}
-	n.pair.Network = cards[0]
 	return nil
 }
 

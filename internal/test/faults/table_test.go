@@ -788,9 +788,11 @@ var pages = []page{
 			{"restore-cut-file", "TestDamage", "a file that was cut off is damaged",
 				"p.Offset+p.Length > l.length", "false"},
 		}},
-		{"internal/admin/backup/series.go", []fault{
+		{"internal/admin/backup/find.go", []fault{
 			{"restore-skips-damaged-newest", "TestNewest", "a damaged newest backup is not skipped silently",
 				"err := checkHeaders(dir);", "err := error(nil);"},
+		}},
+		{"internal/admin/backup/series.go", []fault{
 			{"sweep-complete-backup", "TestSweepLeavesCompleteBackups", "only incomplete backups are swept",
 				"if complete || recent && !mine {", "if recent && !mine {"},
 		}},
