@@ -28,7 +28,10 @@ copy_takes_login() { on a ip netns exec drill ssh -q debian@192.0.2.10 true; }
 await_login() { # VM COMMAND...
 	hosts_wait 900 "$1 takes no login" "${@:2}" || { run a "colod console $1 --log | tail -n 30"; exit 1; }
 }
-describe_host_network() { on a sh -c 'ip -4 route show table all; ip -6 route show table all; ip -o address' | sed 's/ \(expires\|valid_lft\) .*//'; }
+# The kernel gives every new device a route for IPv6 multicast.
+describe_host_network() {
+	on a sh -c 'ip -4 route show table all; ip -6 route show table all; ip -o address' | sed '/^multicast ff00::/d; s/ \(expires\|valid_lft\) .*//'
+}
 has_ticks() { (($(wc -l <"$HOSTS_DIR/ticks") >= $1)); }
 
 # back_up_with SETTING leaves the original's network as it is. From its next boot, it would use that setting of netplan, and only on
