@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"colod/internal/lab/line"
 	"colod/internal/lab/toolpath"
 	"colod/internal/workload/client"
 	"colod/internal/workload/guest"
@@ -172,6 +173,7 @@ goes to a layer that ends with the lab. The VM gets its network settings by DHCP
 	f.BoolVar(&own.UEFI, "uefi", false, "with --image: it boots by UEFI, not BIOS")
 	f.BoolVar(&own.SCSI, "scsi", false, "with --image: its disk is /dev/sda, not /dev/vda")
 	f.BoolVar(&own.Old, "no-virtio", false, "with --image: it has no drivers of virtio, and gets an IDE disk and an Intel network card")
+	f.StringVar(&opt.Line, "line", "", "put the client behind a line with some of these properties: "+line.Example)
 	f.BoolVar(&opt.Native, "native", false, "one unprotected VM, without colod, for comparison")
 	f.BoolVar(&asJSON, "json", false, "print the result as JSON")
 	return c

@@ -23,6 +23,7 @@ import (
 	"syscall"
 	"time"
 
+	"colod/internal/lab/line"
 	"colod/internal/lab/toolpath"
 	"colod/internal/lab/volume"
 	"colod/internal/sys/procstat"
@@ -109,6 +110,8 @@ type Options struct {
 	Unaided bool
 	// Wire is the rate of the wire between the nodes a and b, as tc has it: "1gbit"; "": no limit.
 	Wire string
+	// Line puts the client behind a line with these settings, as [line.Parse] reads them; "": none.
+	Line string
 	// DiskFile is the size of a file on Disk for the guest to read, such as "400M"; "": none.
 	// DiskFiles is how many such files there are, with the numbers from 1 on; 1.
 	DiskFile  string
@@ -358,6 +361,9 @@ func Up(ctx context.Context, opt Options) (_ *Lab, err error) {
 			return nil, err
 		}
 	}
+	if err := l.startLine(ctx); err != nil {
+		return nil, err
+	}
 	if l.state.Bare {
 		l.state.Ready = true
 		return l, l.save()
@@ -421,6 +427,9 @@ func (opt *Options) complete() error {
 	}
 	if opt.VMs > 1 && (opt.Native || opt.Own != nil || opt.Cards > 1) {
 		return errors.New("bring lab up: --vms makes protected VMs of the lab's own kind: leave out --native, --image and --cards")
+	}
+	if _, err := line.Parse(opt.Line); opt.Line != "" && err != nil {
+		return fmt.Errorf("bring lab up: --line: %w", err)
 	}
 	if opt.Frail && len(opt.FileSystems) > 0 {
 		return errors.New("bring lab up: choose either --frail or --file-system")

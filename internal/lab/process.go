@@ -70,3 +70,6 @@ func stopped(pid int) bool {
 	s, err := procstat.Process(pid)
 	return err == nil && s.Stopped()
 }
+
+// PIDs are the processes that run on a host.
+func (l *Lab) PIDs(host string) []int { return pidsIn(netnsInode(l.ns(host))) }

@@ -17,7 +17,7 @@ const (
 	NodeA  = "a"
 	NodeB  = "b"
 	NodeC  = "c"  // in labs of three nodes
-	sw     = "sw" // the switch; nothing runs in it
+	sw     = "sw" // the switch; only lines run in it
 )
 
 // Nodes are the two hosts of a lab's pair. A third one is a spare: Lab.Nodes

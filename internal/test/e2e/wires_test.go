@@ -6,7 +6,41 @@ import (
 	"time"
 
 	"colod/internal/lab"
+	"colod/internal/test/must"
 )
+
+// TestDelayedWire: the wire between the hosts takes at least its round trip, and works after the delay is removed.
+func TestDelayedWire(t *testing.T) {
+	beside(t)
+	l := up(t, "delayed", lab.Options{Bare: true})
+	var ln net.Listener
+	must.OK(t, l.In(lab.NodeB, func() (err error) {
+		ln, err = net.Listen("tcp", lab.NodeBIPv4+":7420")
+		return err
+	}))
+	defer ln.Close()
+	connect := func() time.Duration {
+		began := time.Now()
+		must.OK(t, l.In(lab.NodeA, func() error {
+			c, err := net.DialTimeout("tcp", ln.Addr().String(), time.Minute)
+			if err != nil {
+				return err
+			}
+			return c.Close()
+		}))
+		return time.Since(began)
+	}
+	wire, err := l.DelayWire(t.Context())
+	must.OK(t, err)
+	connect() // the hosts learn each other's MAC address
+	const trip = 200 * time.Millisecond
+	wire.SetRoundTrip(trip)
+	if took := connect(); took < trip {
+		t.Errorf("a handshake took %s, want at least %s", took, trip)
+	}
+	must.OK(t, wire.Close())
+	connect()
+}
 
 // TestWires cuts and mends the wires of a lab's hosts: a cut is silent, and an
 // open connection goes on where it was once the wire is mended.
