@@ -174,6 +174,7 @@ goes to a layer that ends with the lab. The VM gets its network settings by DHCP
 	f.BoolVar(&own.SCSI, "scsi", false, "with --image: its disk is /dev/sda, not /dev/vda")
 	f.BoolVar(&own.Old, "no-virtio", false, "with --image: it has no drivers of virtio, and gets an IDE disk and an Intel network card")
 	f.StringVar(&opt.Line, "line", "", "put the client behind a line with some of these properties: "+line.Example)
+	f.BoolVar(&opt.Router, "router", false, fmt.Sprintf("the VM routes between the client and the host inside, which has %s, and %s behind NAT", image.RoutedIPv4, image.MaskedIPv4))
 	f.BoolVar(&opt.Native, "native", false, "one unprotected VM, without colod, for comparison")
 	f.BoolVar(&asJSON, "json", false, "print the result as JSON")
 	return c
@@ -270,7 +271,7 @@ func listCommand() *cobra.Command {
 
 func execCommand(name *string) *cobra.Command {
 	return &cobra.Command{
-		Use:     "exec client|a|b -- COMMAND...",
+		Use:     "exec client|a|b|inside -- COMMAND...",
 		Short:   "Run a program on one of the lab's hosts",
 		Example: "  colod lab exec client -- curl -s http://192.0.2.10/counter\n  colod lab exec b -- ip addr",
 		Args: func(_ *cobra.Command, args []string) error {

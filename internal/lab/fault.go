@@ -387,7 +387,7 @@ func (l *Lab) Rejoin(ctx context.Context, node string) error {
 		}
 		for _, from := range l.networks()[n] {
 			for _, way := range [][2]string{{from, node}, {node, from}} {
-				if way[0] == way[1] || way[0] == Client || way[1] == Client {
+				if way[0] == way[1] || from == Client || from == Inside {
 					continue
 				}
 				if err := l.block(ctx, n, way[0], way[1], false); err != nil {

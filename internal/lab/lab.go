@@ -112,6 +112,8 @@ type Options struct {
 	Wire string
 	// Line puts the client behind a line with these settings, as [line.Parse] reads them; "": none.
 	Line string
+	// Router makes the guest route between the client and the host Inside, behind its second card.
+	Router bool
 	// DiskFile is the size of a file on Disk for the guest to read, such as "400M"; "": none.
 	// DiskFiles is how many such files there are, with the numbers from 1 on; 1.
 	DiskFile  string
@@ -307,6 +309,11 @@ func Up(ctx context.Context, opt Options) (_ *Lab, err error) {
 	} else {
 		l.state.Kernel, l.state.Initrd, l.state.Append = img.Kernel, img.Initrd, img.Append(seed)
 		l.state.SSHKey, l.state.Known, l.state.CACert = img.SSHKey, img.Known, img.CACert
+		if opt.Router {
+			if err := l.makeRouterImage(ctx, img); err != nil {
+				return nil, err
+			}
+		}
 		if l.state.Disk != "" {
 			l.state.Append += " colod.disk=vda"
 		} else if len(l.state.MoreDisks) > 0 {
@@ -425,6 +432,12 @@ func (opt *Options) complete() error {
 	if opt.Arbiter != "file" && opt.Arbiter != "etcd" {
 		return fmt.Errorf("bring lab up: --arbiter %q: want file or etcd", opt.Arbiter)
 	}
+	if opt.Router {
+		if opt.VMs > 1 || opt.Own != nil {
+			return errors.New("bring lab up: --router makes one VM of the lab's own kind: leave out --vms and --image")
+		}
+		opt.Cards = max(opt.Cards, 2)
+	}
 	if opt.VMs > 1 && (opt.Native || opt.Own != nil || opt.Cards > 1) {
 		return errors.New("bring lab up: --vms makes protected VMs of the lab's own kind: leave out --native, --image and --cards")
 	}
@@ -441,9 +454,6 @@ func (opt *Options) complete() error {
 	}
 	if opt.Native {
 		opt.Arbiter = "file"
-		if opt.Cards > 1 {
-			return errors.New("bring lab up: an unprotected VM has one network card (--cards 1)")
-		}
 	}
 	if opt.Own != nil {
 		if opt.Own.UEFI && opt.Native {

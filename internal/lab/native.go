@@ -41,11 +41,6 @@ func (l *Lab) CPU() string {
 // straight to the bridge: the same way as with colod, without colod.
 func (l *Lab) startNative(ctx context.Context) error {
 	ns := l.ns(NodeA)
-	if err := ipBatch(ctx, ns, fmt.Sprintf(`
-		tuntap add vm0 mode tap vnet_hdr
-		link set vm0 txqueuelen 4000 master %s up`, Bridge)); err != nil {
-		return err
-	}
 	dir := l.nodeDir(NodeA)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
@@ -56,17 +51,12 @@ func (l *Lab) startNative(ctx context.Context) error {
 		"-machine", cmp.Or(l.state.Machine, "pc") + ",accel=" + l.state.Accel, "-cpu", l.CPU(),
 		"-m", l.state.Memory, "-smp", fmt.Sprint(l.state.SMP),
 		"-serial", "file:" + filepath.Join(dir, "console.log"),
-		"-netdev", "tap,id=net0,ifname=vm0,script=no,downscript=no,vhost=off",
 		"-qmp", "unix:" + filepath.Join(dir, "qmp.sock") + ",server=on,wait=off"}
-	nic := "virtio-net-pci"
-	if o := l.state.Own; o != nil && o.Old {
-		nic = "e1000e"
+	cards, err := l.makeNativeCards(ctx)
+	if err != nil {
+		return err
 	}
-	nic += ",netdev=net0,romfile=,mac=" + l.mac()
-	if place := l.state.pci(); place != "" {
-		nic += ",addr=" + place
-	}
-	args = append(args, "-device", nic)
+	args = append(args, cards...)
 	if o := l.state.Own; o != nil && o.SCSI {
 		args = append(args, "-drive", "if=none,id=own,format=qcow2,file="+l.DiskImage(NodeA), "-device", "virtio-scsi-pci", "-device", "scsi-hd,drive=own")
 	} else if o != nil && o.Old {
@@ -95,6 +85,27 @@ func (l *Lab) startNative(ctx context.Context) error {
 	// As colod does with its guests: all have the same share of the processors, however the lab was started. What may not be, is not.
 	_ = priority.Set(pid, 0)
 	return nil
+}
+
+// makeNativeCards makes a tap for each card of an unprotected guest, and returns QEMU's arguments.
+func (l *Lab) makeNativeCards(ctx context.Context) (args []string, err error) {
+	model := "virtio-net-pci"
+	if o := l.state.Own; o != nil && o.Old {
+		model = "e1000e"
+	}
+	for i, c := range append([]moreCard{{Bridge: Bridge, Tap: guestTap, MAC: l.mac()}}, l.moreCards()...) {
+		if err := ipBatch(ctx, l.ns(NodeA), fmt.Sprintf(`
+			tuntap add %[1]s mode tap vnet_hdr
+			link set %[1]s txqueuelen 4000 master %[2]s up`, c.Tap, c.Bridge)); err != nil {
+			return nil, err
+		}
+		nic := fmt.Sprintf("%s,netdev=net%d,romfile=,mac=%s", model, i, c.MAC)
+		if place := l.state.pci(); place != "" && i == 0 {
+			nic += ",addr=" + place
+		}
+		args = append(args, "-netdev", fmt.Sprintf("tap,id=net%d,ifname=%s,script=no,downscript=no,vhost=off", i, c.Tap), "-device", nic)
+	}
+	return args, nil
 }
 
 // startIn starts a program in a network namespace, with its output in a file, and returns its number. It outlives this process.

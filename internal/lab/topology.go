@@ -16,8 +16,9 @@ const (
 	Client = "client"
 	NodeA  = "a"
 	NodeB  = "b"
-	NodeC  = "c"  // in labs of three nodes
-	sw     = "sw" // the switch; only lines run in it
+	NodeC  = "c"      // in labs of three nodes
+	Inside = "inside" // behind the second card of a guest that routes
+	sw     = "sw"     // the switch; only lines run in it
 )
 
 // Nodes are the two hosts of a lab's pair. A third one is a spare: Lab.Nodes
@@ -43,7 +44,7 @@ func allHosts() []string {
 	for i := range maxMembers {
 		hosts = append(hosts, memberName(i))
 	}
-	return hosts
+	return append(hosts, Inside)
 }
 
 // Nodes are the hosts of this lab that run colod.
@@ -60,7 +61,11 @@ func (l *Lab) Members() []string {
 
 // Hosts are the hosts in which programs can be run.
 func (l *Lab) Hosts() []string {
-	return append(append([]string{Client}, l.Nodes()...), l.Members()...)
+	hosts := slices.Concat([]string{Client}, l.Nodes(), l.Members())
+	if l.state.Router {
+		hosts = append(hosts, Inside)
+	}
+	return hosts
 }
 
 // Addresses of the lab's networks, from the blocks that RFC 5737 and RFC 3849
@@ -104,6 +109,14 @@ func (l *Lab) moreCards() (all []moreCard) {
 		all = append(all, cardAt(i))
 	}
 	return all
+}
+
+// findNeighbor returns the host that the guest reaches by a card.
+func (l *Lab) findNeighbor(c moreCard) string {
+	if l.state.Router && c == cardAt(1) {
+		return Inside
+	}
+	return Client
 }
 
 // network is one of the lab's networks: a bridge in the switch, with one port
@@ -159,7 +172,7 @@ func (l *Lab) bridges() map[string]network {
 func (l *Lab) networks() map[network][]string {
 	all := map[network][]string{lanNet: append([]string{Client}, l.Nodes()...)}
 	for _, c := range l.moreCards() {
-		all[c.network] = all[lanNet]
+		all[c.network] = append([]string{l.findNeighbor(c)}, l.Nodes()...)
 	}
 	for _, n := range l.paths() {
 		all[n] = l.Nodes()
@@ -224,8 +237,8 @@ func (l *Lab) createNetwork(ctx context.Context) error {
 		if err := ip(ctx, "-n", ns, "link", "set", "lo", "up"); err != nil {
 			return err
 		}
-		// The client alone has an IPv6 address. The others only carry IPv6.
-		if host != Client {
+		// Only the guest's neighbors have IPv6 addresses. The others only carry IPv6.
+		if host != Client && host != Inside {
 			if err := sysctl(ns, "ipv6/conf/default/disable_ipv6=1", "ipv6/conf/all/disable_ipv6=1"); err != nil && !errors.Is(err, os.ErrNotExist) {
 				return err
 			}
@@ -268,18 +281,30 @@ func (l *Lab) createNetwork(ctx context.Context) error {
 		}
 	}
 	for _, c := range l.moreCards() {
+		if l.findNeighbor(c) != Client {
+			continue
+		}
 		if err := ipBatch(ctx, l.ns(Client), fmt.Sprintf("addr add %s/24 dev %[2]s\nlink set %[2]s up", c.client, c.end)); err != nil {
 			return err
 		}
 	}
-	if err := sysctl(l.ns(Client), "ipv6/conf/lan0/accept_dad=0", "ipv6/conf/lan0/router_solicitations=0",
-		"ipv6/conf/lan0/accept_ra=0"); err != nil {
+	if err := quietIPv6(l.ns(Client), lanNet.end); err != nil {
 		return err
 	}
-	return ipBatch(ctx, l.ns(Client), fmt.Sprintf(`
+	err := ipBatch(ctx, l.ns(Client), fmt.Sprintf(`
 		addr add %s/%d dev lan0
 		addr add %s/%d dev lan0 nodad
 		link set lan0 up`, ClientIPv4, image.GuestPrefix4, ClientIPv6, image.GuestPrefix6))
+	if err != nil || !l.state.Router {
+		return err
+	}
+	return l.connectInside(ctx)
+}
+
+// quietIPv6 makes a device's addresses usable at once, and keeps it from looking for routers.
+func quietIPv6(ns, device string) error {
+	conf := "ipv6/conf/" + device
+	return sysctl(ns, conf+"/accept_dad=0", conf+"/router_solicitations=0", conf+"/accept_ra=0")
 }
 
 // setWire joins a host's wire to its network, whatever was done to it, or takes it out, which no end notices.

@@ -76,20 +76,23 @@ type Builder struct {
 	InUse    []string     // initial file systems of labs that are up: they stay
 }
 
-// Build returns the image, from the cache where it is there.
-func (b Builder) Build(ctx context.Context) (*Image, error) {
+// lockCache fills in the defaults of Dir and Progress, and locks that directory.
+func (b *Builder) lockCache() (unlock func(), err error) {
 	if b.Progress == nil {
 		b.Progress = func(string) {}
 	}
 	if b.Dir == "" {
-		dir, err := CacheDir()
-		if err != nil {
+		if b.Dir, err = CacheDir(); err != nil {
 			return nil, err
 		}
-		b.Dir = dir
 	}
+	return lock(b.Dir)
+}
+
+// Build returns the image, from the cache where it is there.
+func (b Builder) Build(ctx context.Context) (*Image, error) {
 	b.Program = cmp.Or(b.Program, "/proc/self/exe")
-	unlock, err := lock(b.Dir)
+	unlock, err := b.lockCache()
 	if err != nil {
 		return nil, err
 	}
@@ -223,7 +226,7 @@ func (b Builder) base(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	kernel, err := findKernel(ctx, packages, b.Progress)
+	kernel, err := findKernel(ctx, packages, driverLists, b.Progress)
 	if err != nil {
 		return err
 	}
@@ -249,9 +252,7 @@ func (b Builder) base(ctx context.Context, dir string) error {
 	c.Char("/dev/console", 0o600, 5, 1)
 	c.Char("/dev/null", 0o666, 1, 3)
 
-	for _, name := range sortedKeys(kernel.files) {
-		c.File("/lib/modules/"+name, 0o644, kernel.files[name])
-	}
+	kernel.addDrivers(c)
 	for _, name := range sortedKeys(files) {
 		c.File(name, 0o755, files[name])
 	}

@@ -24,12 +24,14 @@ var kernelPackages = []string{
 // kernelPart matches the dependencies of kernelPackages that hold the kernel or its drivers.
 var kernelPart = regexp.MustCompile(`^(linux-(image|binary|modules|base)-|(proxmox|pve)-kernel-[0-9])`)
 
-// driverLists are the guest's drivers, by the file in /lib/modules that lists them in loading
-// order. Every guest loads the first list, and each other one only if it has such a device.
-var driverLists = []struct {
+type driverList struct {
 	file    string
 	drivers []string
-}{
+}
+
+// driverLists are the guest's drivers, by the file in /lib/modules that lists them in loading
+// order. Every guest loads the first list, and each other one only if it has such a device.
+var driverLists = []driverList{
 	{"order", []string{"virtio_pci", "virtio_net", "virtio_blk", "button", "evdev", "pvpanic_mmio"}},
 	{"disk-order", []string{"ext4"}},
 	{"agent-order", []string{"virtio_console"}},
@@ -50,8 +52,14 @@ type kernel struct {
 	files   map[string][]byte // the guest's /lib/modules: drivers, and the lists of them
 }
 
+func (k *kernel) addDrivers(c *cpioWriter) {
+	for _, name := range sortedKeys(k.files) {
+		c.File("/lib/modules/"+name, 0o644, k.files[name])
+	}
+}
+
 // findKernel downloads the kernels that apt offers into dir, until one has all drivers.
-func findKernel(ctx context.Context, dir string, progress func(string)) (*kernel, error) {
+func findKernel(ctx context.Context, dir string, lists []driverList, progress func(string)) (*kernel, error) {
 	offered, err := offeredPackages(ctx, kernelPackages)
 	if err != nil {
 		return nil, err
@@ -72,7 +80,7 @@ func findKernel(ctx context.Context, dir string, progress func(string)) (*kernel
 		if err != nil {
 			return nil, err
 		}
-		k, err := readKernel(ctx, tree)
+		k, err := readKernel(ctx, tree, lists)
 		if err == nil {
 			return k, nil
 		}
@@ -83,7 +91,7 @@ func findKernel(ctx context.Context, dir string, progress func(string)) (*kernel
 }
 
 // readKernel takes the kernel and the guest's drivers from the files of its packages.
-func readKernel(ctx context.Context, tree map[string]file) (*kernel, error) {
+func readKernel(ctx context.Context, tree map[string]file, lists []driverList) (*kernel, error) {
 	k := &kernel{files: map[string][]byte{}}
 	for _, name := range sortedKeys(tree) {
 		if m := kernelPath.FindStringSubmatch(name); m != nil && len(tree[name].data) > 0 {
@@ -104,7 +112,7 @@ func readKernel(ctx context.Context, tree map[string]file) (*kernel, error) {
 		r.builtIn[driverName(name)] = true
 	}
 	var always []string
-	for i, list := range driverLists {
+	for i, list := range lists {
 		r.order = slices.Clone(always)
 		for _, name := range list.drivers {
 			if err := r.add(ctx, name, nil); err != nil {

@@ -36,6 +36,11 @@ var additions = map[string]software{
 		files: `^/usr/lib/postgresql/[0-9]+/lib/(dict_snowball|plpgsql)\.so$|` +
 			`^/usr/share/postgresql/[0-9]+/([^/]+|extension/plpgsql[^/]*|(timezonesets|tsearch_data)/.+)$`,
 	},
+	"router": {
+		packages: []string{"nftables", "dnsmasq-base"},
+		programs: []string{"/usr/sbin/nft", "/usr/sbin/dnsmasq"},
+		files:    `^$`,
+	},
 	"gcc": {
 		packages: []string{"gcc", "cpp", "binutils", "libc6-dev", "linux-libc-dev", "libstb-dev"},
 		without:  []string{"libasan", "libhwasan", "liblsan", "libtsan", "libubsan", "libitm", "libgomp", "libquadmath", "libstb0"},
@@ -76,15 +81,7 @@ func (b Builder) software(ctx context.Context, name string) (archive string, err
 	if !ok {
 		return "", errors.New("there is no such software")
 	}
-	if b.Progress == nil {
-		b.Progress = func(string) {}
-	}
-	if b.Dir == "" {
-		if b.Dir, err = CacheDir(); err != nil {
-			return "", err
-		}
-	}
-	unlock, err := lock(b.Dir)
+	unlock, err := b.lockCache()
 	if err != nil {
 		return "", err
 	}
