@@ -29,9 +29,13 @@ func newestRelease(t *testing.T) string {
 	return m[1]
 }
 
-// buildRelease builds the colod of a revision.
+// buildRelease builds the colod of a revision. In place of that, it takes the absolute path of a program.
 func buildRelease(t *testing.T, revision, to string) {
 	t.Helper()
+	if filepath.IsAbs(revision) {
+		install(t, revision, to)
+		return
+	}
 	run := func(dir, name string, args ...string) {
 		t.Helper()
 		cmd := exec.Command(name, args...)
