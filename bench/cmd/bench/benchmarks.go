@@ -11,6 +11,7 @@ import (
 	"colod/bench/drop"
 	"colod/bench/failover"
 	"colod/bench/internal/diskwrites"
+	"colod/bench/internal/lossy"
 	"colod/bench/internal/nativespeed"
 	"colod/bench/internal/parts"
 	"colod/bench/internal/services"
@@ -37,6 +38,7 @@ var benchmarks = []rig.Benchmark{
 	services.Captures,
 	diskwrites.Benchmark,
 	nativespeed.Benchmark,
+	lossy.Benchmark,
 }
 
 var coloCompare = rig.Benchmark{

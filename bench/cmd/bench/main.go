@@ -24,6 +24,7 @@ import (
 
 	"colod/bench/internal/diskwrites"
 	"colod/bench/internal/floor"
+	"colod/bench/internal/lossy"
 	"colod/bench/internal/nativespeed"
 	"colod/bench/internal/parts"
 	"colod/bench/internal/release"
@@ -59,8 +60,8 @@ func run(ctx context.Context, args []string) int {
 	fs.BoolVar(&o.Quick, "quick", false, "a short run: to see that it works; writes to a temporary directory unless -out is given")
 	fs.IntVar(&o.Rounds, "rounds", 0, "rounds (default: each benchmark's own)")
 	fs.DurationVar(&o.Each, "each", 0, "time of one measurement (default: each benchmark's own)")
-	fs.StringVar(&o.Case, "case", "", "run only this case; several of the report, disk-writes or native-speed are separated by commas")
-	fs.StringVar(&o.System, "system", "", "run only this system of the report: colod, base, qemu, qemu-250 or native; disk-writes takes several")
+	fs.StringVar(&o.Case, "case", "", "run only this case; several of the report, disk-writes, line or native-speed are separated by commas")
+	fs.StringVar(&o.System, "system", "", "run only this system of the report: colod, base, qemu, qemu-250 or native; disk-writes and line take several")
 	fs.StringVar(&o.Base, "base", "", "an earlier release to check the figures against: a revision, or the path of a program (-system base takes "+release.Default+")")
 	fs.DurationVar(&o.Limit, "limit", 0, "time after which the report's remaining lines are left out; 0 for none")
 	program := fs.String("program", "", "the colod to measure, as COLOD_PROGRAM (default: built from this tree)")
@@ -153,7 +154,7 @@ func run(ctx context.Context, args []string) int {
 }
 
 // takeSeveralCases are the benchmarks whose -case is a list. The others take one case.
-var takeSeveralCases = []string{scale.Benchmark.Name, diskwrites.Benchmark.Name, nativespeed.Benchmark.Name, services.Benchmark.Name}
+var takeSeveralCases = []string{scale.Benchmark.Name, diskwrites.Benchmark.Name, nativespeed.Benchmark.Name, services.Benchmark.Name, lossy.Benchmark.Name}
 
 // pick is the benchmarks to run: those named, those that have the cases, or the report.
 func pick(only, cases string) ([]rig.Benchmark, error) {

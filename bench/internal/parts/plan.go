@@ -7,6 +7,7 @@ import (
 	"colod/bench/colocompare"
 	"colod/bench/datapath"
 	"colod/bench/internal/diskwrites"
+	"colod/bench/internal/lossy"
 	"colod/bench/internal/nativespeed"
 	"colod/bench/internal/services"
 	"colod/bench/internal/site"
@@ -25,6 +26,7 @@ var plan = []part{
 	{"site", 300 * time.Second, site.Measure, []table{siteTable}},
 	{"disk-writes", 500 * time.Second, choose(diskwrites.Benchmark, "scattered,bulk-direct,bulk-cached,reprotect,raw,ext4", "native,qemu,qemu-250,colod"), []table{bulkTable, scatteredTable}},
 	{"throughput", 1000 * time.Second, services.MeasureLoads, []table{throughputTable}},
+	{"line", 900 * time.Second, choose(lossy.Benchmark, "", ""), []table{lineTable, crossTable}},
 	{"comparator", 90 * time.Second, measureComparator, []table{comparatorTable}},
 	{"data-path", 60 * time.Second, measureDataPath, []table{bytesTable, requestsTable}},
 	{"native-speed", 200 * time.Second, choose(nativespeed.Benchmark, "java,xz", ""), []table{priceTable}},
