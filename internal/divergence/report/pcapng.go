@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 )
@@ -26,6 +27,7 @@ const (
 
 	linkEthernet = 1
 	snapLen      = 1 << 18
+	maxSegment   = 0xffff - 40 // the payload of TCP that the length of an IPv4 packet can count
 )
 
 // WritePcapng writes reports as a capture of two interfaces, primary and secondary. A frame holds the bytes that the
@@ -50,13 +52,13 @@ func WritePcapng(w io.Writer, all []*Report) error {
 	}
 	for _, r := range all {
 		for side := range 2 {
-			at, frame, comment := capture(r, side)
+			at, frame, missing, comment := capture(r, side)
 			b := le.AppendUint32(nil, uint32(side))
 			ns := uint64(max(at.UnixNano(), 0))
 			b = le.AppendUint32(b, uint32(ns>>32))
 			b = le.AppendUint32(b, uint32(ns))
 			b = le.AppendUint32(b, uint32(len(frame)))
-			b = le.AppendUint32(b, uint32(len(frame)))
+			b = le.AppendUint32(b, uint32(len(frame)+missing))
 			b = pad4(append(b, frame...))
 			b = option(b, optComment, []byte(comment))
 			block(out, blockPacket, option(b, optEnd, nil))
@@ -89,8 +91,10 @@ func pad4(b []byte) []byte {
 	return b
 }
 
-// capture is one side of a report as a frame.
-func capture(r *Report, side int) (at time.Time, frame []byte, comment string) {
+// capture is one side of a report as a frame. missing counts the bytes at its end that the report
+// lacks. Wireshark decodes the beginning of a frame that is cut off, but would wait for the rest of
+// a response in a frame that looks complete.
+func capture(r *Report, side int) (at time.Time, frame []byte, missing int, comment string) {
 	at, spoke, payload := r.Time, r.Timing.Primary, []byte(nil)
 	if side == 1 {
 		spoke = r.Timing.Secondary
@@ -106,7 +110,16 @@ func capture(r *Report, side int) (at time.Time, frame []byte, comment string) {
 		}
 		first = r.Position.Offset - r.Bytes.At
 	}
-	frame = packet(r, payload, first)
+	if r.Flow.Kind == "tcp" && len(payload) > 0 {
+		missing = max(min(int(r.Position.Length)-first, maxSegment)-len(payload), 0)
+	}
+	sender, err := netip.ParseAddr(r.Flow.Guest)
+	isMadeUp := side == 1 && err == nil && r.Flow.Kind != "arp"
+	if isMadeUp {
+		sender = makeSecondaryAddress(sender)
+	}
+	frame = packet(r, sender, slices.Concat(payload, make([]byte, missing)), first)
+	frame = frame[:len(frame)-missing]
 	name := [2]string{"primary", "secondary"}[side]
 	var c strings.Builder
 	fmt.Fprintf(&c, "colod report %d, %s: %s; reason %s", r.Number, name, r.Cause.words(maxText), r.Reason)
@@ -119,23 +132,37 @@ func capture(r *Report, side int) (at time.Time, frame []byte, comment string) {
 	if r.Bytes != nil && r.Bytes.Payload != string(PayloadFull) {
 		fmt.Fprintf(&c, "; payload: %s", r.Bytes.Payload)
 	}
+	if isMadeUp {
+		fmt.Fprintf(&c, "; %s stands for %s", sender, r.Flow.Guest)
+	}
 	if r.Checkpoint != nil {
 		fmt.Fprintf(&c, "; checkpoint %d paused the VM for %.2f ms", r.Checkpoint.Number, r.Checkpoint.StopMS)
 	}
 	if r.Detail != "" {
 		fmt.Fprintf(&c, "; %s", r.Detail)
 	}
-	return at, frame, Clean(c.String(), 2*maxText)
+	return at, frame, missing, Clean(c.String(), 2*maxText)
+}
+
+// makeSecondaryAddress moves the VM's address into a reserved range, 240.0.0.0/8 or 100::/8.
+// Wireshark tells connections apart by addresses and ports, and not by interfaces. With the VM's own
+// address, it would take the secondary's bytes for a retransmission, and would not decode them.
+func makeSecondaryAddress(vm netip.Addr) netip.Addr {
+	b := vm.AsSlice()
+	if b[0] = 1; vm.Is4() {
+		b[0] = 240
+	}
+	moved, _ := netip.AddrFromSlice(b) // it has an address's length
+	return moved
 }
 
 // packet makes a frame around payload, which lies first bytes behind the begin of the compared range.
-func packet(r *Report, payload []byte, first int) []byte {
+func packet(r *Report, src netip.Addr, payload []byte, first int) []byte {
 	f := &r.Flow
 	be := binary.BigEndian
 	eth := []byte{2, 0, 0, 0, 0, 2, 2, 0, 0, 0, 0, 1} // made up: reports have no MAC addresses of the segment
-	src, serr := netip.ParseAddr(f.Guest)
-	dst, derr := netip.ParseAddr(f.Peer)
-	if serr != nil || derr != nil || src.Is4() != dst.Is4() || f.Kind == "arp" {
+	dst, err := netip.ParseAddr(f.Peer)
+	if !src.IsValid() || err != nil || src.Is4() != dst.Is4() || f.Kind == "arp" {
 		if f.Kind == "other" && first == 0 && len(payload) >= 14 {
 			return payload // compared whole, with its Ethernet header
 		}
