@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 )
@@ -49,6 +50,7 @@ const (
 	KindEncrypted     = "encrypted"
 	KindStatistics    = "statistics"
 	KindCompressed    = "compressed"
+	KindGap           = "stream-gap"
 )
 
 // advice says what an operator can do about each kind. It names only remedies that a test follows (make test-advice).
@@ -75,8 +77,8 @@ var advice = map[string]struct{ title, advice string }{
 		"Each copy draws its own cookies and keys, so each ssh login can cost checkpoints. Log in less often, and run several commands in one session. ControlMaster helps less, because each new session can still differ."},
 	KindSSHPacket: {"encrypted ssh packet",
 		"Padding or the order of output differs. A checkpoint repairs it. Nothing needs to be done unless it is frequent."},
-	KindDNSID: {"DNS transaction id",
-		"Each copy draws its own id for a query, whichever server it asks. Cache names in the VM, for example in /etc/hosts."},
+	KindDNSID: {"DNS query of the VM",
+		"Each copy draws its own port and id for a query, so each query can cost a checkpoint. Cache names in the VM: give a forwarder or resolver a larger cache, and list fixed names in /etc/hosts."},
 	KindDNSData: {"content of a DNS message",
 		"Order of records, or different answers. Look at the bytes."},
 	KindTCPTimestamp: {"TCP timestamp inside of another packet",
@@ -86,7 +88,7 @@ var advice = map[string]struct{ title, advice string }{
 	KindTCPOptions: {"options of a SYN",
 		"The network settings of the two copies differ: MTU, window scale or timestamps. They should be equal; find out what changed one of them."},
 	KindEphemeralPort: {"ephemeral port",
-		"The VM opens a connection, and each copy chose another local port. Keep the connection open. Binding the client to a range of ports makes it worse."},
+		"The VM opens a connection, and each copy chose another local port. Keep the connection open, or with UDP the socket. Binding the client to a range of ports makes it worse."},
 	KindJSONField: {"JSON field",
 		"If the VM keeps the value, as it does an identifier or a token, this checkpoint keeps the data right. colod proposes a tolerance only for the present time, and for how long a request took."},
 	KindCounter: {"counter",
@@ -102,17 +104,19 @@ var advice = map[string]struct{ title, advice string }{
 	KindClose: {"end of a connection",
 		"One copy closed, reset or refused a connection, and the other did not. They reached a timeout or a limit at different moments."},
 	KindLag: {"the secondary lags",
-		"The secondary did not send the same in time. Check the load of its host and the network between the hosts. Raise hold.min and hold.max only if one of them is slow. If the reports continue, lower them again, because clients wait that long for each."},
+		"The secondary did not send the same in time. That does not prove a slow host: a boot, a timer or a random choice in the VM does it too. Raise hold.min and hold.max only if its host or the network between the hosts is slow. Lower them again if that does not help."},
 	KindAhead: {"the primary is silent",
-		"The secondary sent something that the primary did not send within a second. Check the load of the primary's host. Timers in the VM can cause it too."},
+		"The secondary sent something that the primary did not send within a second. Timers and random choices in the VM do that, and so does a primary that stalls. Nothing needs to be done unless it is frequent."},
 	KindHeader: {"header of a packet",
 		"Fields that the VM sets differ: TTL, type of service, fragmentation or ICMP type."},
 	KindProtocol: {"the protocol between the hosts",
 		"The other host's messages contradict each other. Both hosts should run the same version; report this."},
 	KindQueue: {"a limit was reached",
-		"Too many frames, flows or bytes waited for the secondary. Check the load of its host, and give it more CPU."},
+		"Too many frames, flows or bytes waited for the secondary. A burst of connections or data does that, and so does a slow secondary. If its host is busy, give it more CPU."},
 	KindLost: {"frames were lost",
-		"The kernel dropped frames before they could be compared, or the network between the hosts was full. Check the load of both hosts and of that network."},
+		"Output was gone before it could be compared, and a checkpoint repairs that. A host is overloaded only if its log says that the kernel dropped frames."},
+	KindGap: {"gap in a TCP stream",
+		"If the VM routes this stream, packets were lost on their way to it, and no host is at fault. Earlier releases take a checkpoint for such a gap, so upgrade both hosts. If it routes nothing, look for dropped frames in the hosts' logs."},
 	KindOrder: {"the copies served clients in another order",
 		"Requests met at a lock, a queue or the scheduler, and each copy took another one first. Neither copy is slow, and only a checkpoint makes them equal again. Fewer clients at once make it rarer."},
 	KindFileTime: {"time of a file",
@@ -139,6 +143,19 @@ var advice = map[string]struct{ title, advice string }{
 
 // Kinds are all kinds of cause.
 func Kinds() []string { return slices.Sorted(maps.Keys(advice)) }
+
+// NameKind returns the name that people read for a kind of cause. A kind of a later release stays
+// as it is.
+func NameKind(kind string) string { return cmp.Or(advice[kind].title, kind) }
+
+// NameCounts returns counts by kind under the names that people read.
+func NameCounts(byKind map[string]uint64) map[string]uint64 {
+	named := make(map[string]uint64, len(byKind))
+	for kind, n := range byKind {
+		named[NameKind(kind)] += n
+	}
+	return named
+}
 
 // cause makes the cause of a kind.
 func cause(kind, field string, sure bool) Cause {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"colod/compare"
+	"colod/internal/frame"
 	"colod/internal/util/wiretext"
 )
 
@@ -17,9 +18,10 @@ type Evidence struct {
 	Flow   Flow
 	// Overtaken and Passed are those of Report.
 	Overtaken, Passed bool
-	// Exact, Absolute and Stream are those of Position.
+	// Exact, Absolute, Stream, Seq and Length are those of Position.
 	Exact, Absolute bool
 	Stream          uint64
+	Seq, Length     uint32
 	// Primary and Secondary are the bytes of each side around the first difference, which is at At.
 	Primary, Secondary []byte
 	At                 int
@@ -45,6 +47,9 @@ func Classify(e *Evidence) Cause {
 	case compare.ReasonQueue.String():
 		return cause(KindQueue, "", true)
 	case compare.ReasonLost.String():
+		if e.Detail == wiretext.SecondaryFault { // its describer loses track only of too many gaps
+			return cause(KindGap, "", false)
+		}
 		return cause(KindLost, "", true)
 	case compare.ReasonManual.String():
 		return cause(KindManual, "", true)
@@ -66,12 +71,25 @@ func (e *Evidence) hasBytes() bool {
 func (e *Evidence) silence(otherwise string) Cause {
 	opening := strings.Contains(e.Detail, wiretext.NotOpened)
 	switch {
+	case e.Flow.Outgoing && e.Flow.Service == "dns" && (opening || e.Flow.Kind == "udp"):
+		return cause(KindDNSID, "", false) // resolvers also draw ports below those of the kernel
+	case e.waitsBehindGap():
+		return cause(KindGap, "", false)
 	case e.Flow.Outgoing && (opening || e.Flow.Kind == "udp" && e.Flow.GuestPort >= ephemeral):
 		return cause(KindEphemeralPort, "", false)
 	case e.Overtaken || e.Passed:
 		return cause(KindOrder, "", e.Overtaken)
 	}
 	return cause(otherwise, "", false)
+}
+
+// waitsBehindGap reports whether both copies had sent the frame that waited, and both lacked
+// bytes before it. Earlier releases compare a stream only in order, so they hold such a frame.
+func (e *Evidence) waitsBehindGap() bool {
+	agreed, from, to, ok := wiretext.ParseProgress(e.Detail)
+	start := frame.Num(e.Seq)
+	bothLack := start.After(frame.Num(agreed)) && frame.Num(from).After(frame.Num(agreed))
+	return ok && bothLack && frame.Num(to).AtLeast(start.Add(e.Length))
 }
 
 func (e *Evidence) withoutBytes() Cause {

@@ -157,7 +157,8 @@ func TestClassify(t *testing.T) {
 	}{
 		{Evidence{Reason: "silence-secondary", Flow: tcpFlow(80), Detail: "held 20ms as 1 of 1 frames"}, KindLag, false},
 		{Evidence{Reason: "silence-secondary", Flow: outgoing("tcp", 5432), Detail: "the secondary does not open the connection"}, KindEphemeralPort, false},
-		{Evidence{Reason: "silence-secondary", Flow: outgoing("udp", 53)}, KindEphemeralPort, false},
+		{Evidence{Reason: "silence-secondary", Flow: outgoing("udp", 53)}, KindDNSID, false},
+		{Evidence{Reason: "silence-secondary", Flow: outgoing("udp", 514)}, KindEphemeralPort, false},
 		{Evidence{Reason: "silence-secondary", Flow: outgoing("tcp", 5432), Detail: "held 20ms"}, KindLag, false},
 		{Evidence{Reason: "silence-primary", Flow: tcpFlow(80)}, KindAhead, false},
 		{Evidence{Reason: "silence-secondary", Flow: tcpFlow(5432), Overtaken: true}, KindOrder, true},

@@ -423,7 +423,7 @@ func (c *Collector) write(id uint32) {
 // evidence is what Classify needs of a report whose payload is whole.
 func (r *Report) evidence() *Evidence {
 	e := &Evidence{Reason: r.Reason, Detail: r.Detail, Overtaken: r.Overtaken, Passed: r.Passed, Flow: r.Flow,
-		Exact: r.Position.Exact, Absolute: r.Position.Absolute, Stream: r.Position.Stream}
+		Exact: r.Position.Exact, Absolute: r.Position.Absolute, Stream: r.Position.Stream, Seq: r.Position.Seq, Length: r.Position.Length}
 	if r.Bytes != nil {
 		e.Primary, e.Secondary, e.At = r.Bytes.Primary, r.Bytes.Secondary, r.Bytes.At
 	}

@@ -69,11 +69,10 @@ func (r *Report) Conceal() *Report {
 	if r.isRevealed {
 		return r
 	}
-	shown := *r
-	shown.Reconsider()
+	shown := r.reconsiderCopy()
 	shown.Cause.Field = r.Cause.showField()
 	shown.Bytes, shown.Unpacked = r.Bytes.conceal(), r.Unpacked.conceal()
-	return &shown
+	return shown
 }
 
 func (b *Bytes) conceal() *Bytes {

@@ -1,7 +1,6 @@
 package report
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -50,12 +49,4 @@ func describeTarget(entry string) string {
 func (r *Report) mayQuoteStored() bool {
 	verb, _, _ := strings.Cut(r.Request, " ")
 	return !slices.Contains([]string{"", "GET", "HEAD"}, verb) || slices.Contains([]string{"postgresql", "mysql", "redis"}, r.Flow.Service)
-}
-
-// Reconsider replaces the advice and the unsafe rules that an earlier release has stored.
-func (r *Report) Reconsider() {
-	r.Cause.Advice = cmp.Or(r.Cause.chooseAdvice(), r.Cause.Advice)
-	if r.Remedy != nil && slices.ContainsFunc(r.Remedy.Rules, func(rule Rule) bool { return !rule.isSafe() || rule.hasPattern() && r.mayQuoteStored() }) {
-		r.Remedy = &Remedy{}
-	}
 }

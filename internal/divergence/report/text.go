@@ -20,6 +20,7 @@ func WriteList(w io.Writer, all []*Report) error {
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(tw, "NUMBER\tTIME (UTC)\tREASON\tCAUSE\tWHERE\tBYTE\tHELD\tSTOP\tHOST\tREQUEST")
 	for _, r := range all {
+		r = r.reconsiderCopy()
 		fmt.Fprintf(tw, "%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", r.Number, r.Time.UTC().Format(stamp), Clean(r.Reason, 40), r.Cause.words(80),
 			Clean(r.Flow.where(), 60), r.Position.words(), us(r.Timing.HeldUS), r.Checkpoint.words(), Clean(r.Node, 64), Clean(cmp.Or(r.Request, "-"), 80))
 	}
@@ -85,6 +86,7 @@ func us(n int64) string {
 
 // WriteText writes one report in full.
 func WriteText(w io.Writer, r *Report) error {
+	r = r.reconsiderCopy()
 	var b strings.Builder
 	line := func(name, format string, args ...any) {
 		fmt.Fprintf(&b, "  %-12s %s\n", name, Clean(fmt.Sprintf(format, args...), 2*maxText))

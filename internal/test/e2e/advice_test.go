@@ -179,7 +179,7 @@ var followedElsewhere = map[string]func(*testing.T){report.KindHTTPDate: TestRep
 var withoutRemedy = []string{
 	report.KindHTTPStatus, report.KindSSHPacket, report.KindDNSData, report.KindTCPOptions, report.KindPlainData, report.KindUnknownData,
 	report.KindLength, report.KindClose, report.KindAhead, report.KindHeader, report.KindProtocol, report.KindLost, report.KindManual,
-	report.KindTimer, report.KindJSONField,
+	report.KindTimer, report.KindJSONField, report.KindGap,
 }
 
 // TestEachAdviceIsFollowed: a kind of divergence has a test that follows its advice, or it has no remedy. This test needs no VM.

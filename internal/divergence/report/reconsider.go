@@ -1,0 +1,29 @@
+package report
+
+import (
+	"cmp"
+	"slices"
+)
+
+// Reconsider replaces the cause, its words and the unsafe rules that an earlier release has stored.
+func (r *Report) Reconsider() {
+	if r.Bytes == nil { // the report still has all the evidence
+		if c := Classify(r.evidence()); c.Kind == KindGap || c.Kind == KindDNSID {
+			r.Cause = c
+		}
+	}
+	if r.Cause.Encoding == "" { // else the title also names the encoding
+		r.Cause.Title = cmp.Or(advice[r.Cause.Kind].title, r.Cause.Title)
+	}
+	r.Cause.Advice = cmp.Or(r.Cause.chooseAdvice(), r.Cause.Advice)
+	if r.Remedy != nil && slices.ContainsFunc(r.Remedy.Rules, func(rule Rule) bool { return !rule.isSafe() || rule.hasPattern() && r.mayQuoteStored() }) {
+		r.Remedy = &Remedy{}
+	}
+}
+
+// reconsiderCopy is Reconsider for a view, which leaves the caller's report as it is.
+func (r *Report) reconsiderCopy() *Report {
+	shown := *r
+	shown.Reconsider()
+	return &shown
+}
