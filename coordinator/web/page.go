@@ -40,6 +40,9 @@ func Routes(register func(pattern string, h func(http.ResponseWriter, *http.Requ
 		if err != nil {
 			panic("web: " + err.Error()) // the binary was built without its parts
 		}
+		if path == causesPath {
+			body = fillCauses(body)
+		}
 		pattern := "GET " + path
 		if path == "/" {
 			pattern += "{$}"

@@ -2112,6 +2112,13 @@ paths:
       summary: The terminal of the console
       responses:
         "200": {description: The file., content: {text/javascript: {schema: {type: string}}}}
+  /causes.js:
+    get:
+      operationId: causesScript
+      tags: [page]
+      summary: The names of the causes of divergences
+      responses:
+        "200": {description: The file., content: {text/javascript: {schema: {type: string}}}}
   /chart.js:
     get:
       operationId: charts

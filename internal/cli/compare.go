@@ -132,7 +132,7 @@ func (c *cli) showCompared(r *capture.Result) error {
 	for _, kind := range slices.SortedFunc(maps.Keys(r.ByCause), func(a, b string) int {
 		return cmp.Or(r.ByCause[b]-r.ByCause[a], strings.Compare(a, b))
 	}) {
-		fmt.Fprintf(c.out, "%s%d %s", sep, r.ByCause[kind], kind)
+		fmt.Fprintf(c.out, "%s%d %s", sep, r.ByCause[kind], report.NameKind(kind))
 		sep = ", "
 	}
 	fmt.Fprint(c.out, "\n\n")

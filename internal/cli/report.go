@@ -473,7 +473,7 @@ func printReportStats(w io.Writer, st *api.ReportStats) error {
 		fmt.Fprintf(w, "without a report: %s\n", display.FormatCounts(r.LeftOut))
 	}
 	if len(r.ByCause) > 0 {
-		fmt.Fprintf(w, "causes: %s\n", display.FormatCounts(r.ByCause))
+		fmt.Fprintf(w, "causes: %s\n", display.FormatCounts(report.NameCounts(r.ByCause)))
 	}
 	if r.Full {
 		fmt.Fprintln(w, "the last report could not be written: is the disk full?")

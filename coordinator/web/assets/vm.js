@@ -1,6 +1,7 @@
 // One VM: first the VM itself, then the instruments of its protection.
 
 import { drawActions, makeSnapshotButtons } from "/actions.js";
+import { nameCause, nameKind } from "/causes.js";
 import { Chart } from "/chart.js";
 import { $, age, amount, bytes, duration, fill, fillFacts, fillTable, getJSON, link, make, micros, moment, percent, sentence, set } from "/common.js";
 import { openDivergence } from "/divergence.js";
@@ -105,7 +106,7 @@ function drawReasons(p) {
   // The divergences are beside this, by cause. Here they are one row.
   const reasons = {};
   for (const [reason, n] of Object.entries(p.checkpoints.reasons || {})) {
-    const name = p.divergences.by_reason?.[reason] ? "the copies differed" : reason === "arming" ? "protection began" : reason;
+    const name = p.divergences.by_reason?.[reason] ? "the copies differed" : reason === "arming" ? "protection began" : nameKind(reason);
     reasons[name] = (reasons[name] || 0) + n;
   }
   drawBars("checkpoints", reasons);
@@ -126,9 +127,9 @@ $("reports").addEventListener("click", ({ target: { dataset } }) => dataset.numb
 
 function drawDetails() {
   const d = figures.details;
-  drawBars("causes", d?.causes);
+  drawBars("causes", Object.fromEntries(Object.entries(d?.causes ?? {}).map(([kind, n]) => [nameKind(kind), n])));
   fillTable("reports", (d?.reports || []).toReversed().map((r) => [
-    makeOpener(r), make("span", "tight", moment(r.time)), (r.cause?.title || r.reason) + (r.cause?.sure === false ? " (likely)" : ""), r.request || r.flow?.text || "-",
+    makeOpener(r), make("span", "tight", moment(r.time)), r.cause ? nameCause(r.cause) : r.reason, r.request || r.flow?.text || "-",
     [make("div", "tight", r.checkpoint ? `${r.checkpoint.stop_ms.toFixed(1)} ms` : "-"),
       make("div", "tight quiet", `waited ${((r.timing?.held_us || 0) / 1000 + (r.checkpoint?.delay_ms || 0)).toFixed(1)} ms`)],
   ]));

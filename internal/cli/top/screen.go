@@ -10,6 +10,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/internal/cli/display"
+	"colod/internal/divergence/report"
 	"colod/internal/health/verdict"
 	"colod/internal/util/termsafe"
 )
@@ -276,7 +277,7 @@ func (s *screen) renderDetail(p *api.PairStatus, width int) []string {
 	graph("link out B/s", func(p api.Point) float64 { return p.LinkOut }, formatAmount)
 	graph("link in B/s", func(p api.Point) float64 { return p.LinkIn }, formatAmount)
 	lines = append(lines, "")
-	by := s.causes[p.Pair]
+	by := report.NameCounts(s.causes[p.Pair])
 	if len(by) == 0 {
 		by = p.Divergences.ByReason // no reports are written
 	}
@@ -293,7 +294,11 @@ func (s *screen) renderBars(title string, by map[string]uint64, width int) []str
 	}
 	const shown = 3
 	var lines []string
-	room := max(width-13-20-9-2, 3)
+	label := 20
+	for _, k := range keys[:min(len(keys), shown)] {
+		label = max(label, min(len(k)+1, width-13-9-2-10)) // a long name leaves ten columns for the bar
+	}
+	room := max(width-13-label-9-2, 3)
 	full := "#"
 	if s.unicode {
 		full = "█"
@@ -304,14 +309,14 @@ func (s *screen) renderBars(title string, by map[string]uint64, width int) []str
 			name = title
 		}
 		n := int(float64(room) * float64(by[k]) / float64(by[keys[0]]))
-		lines = append(lines, fitText(name, 13)+fitText(k, 20)+fitText(fmt.Sprint(by[k]), -9)+"  "+s.paint(yellow, strings.Repeat(full, max(n, 1))))
+		lines = append(lines, fitText(name, 13)+fitText(k, label)+fitText(fmt.Sprint(by[k]), -9)+"  "+s.paint(yellow, strings.Repeat(full, max(n, 1))))
 	}
 	if more := keys[min(len(keys), shown):]; len(more) > 0 {
 		var n uint64
 		for _, k := range more {
 			n += by[k]
 		}
-		lines = append(lines, fitText("", 13)+fitText(fmt.Sprintf("%d more", len(more)), 20)+fitText(fmt.Sprint(n), -9))
+		lines = append(lines, fitText("", 13)+fitText(fmt.Sprintf("%d more", len(more)), label)+fitText(fmt.Sprint(n), -9))
 	}
 	return lines
 }

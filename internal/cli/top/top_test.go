@@ -57,9 +57,10 @@ func TestTopFits(t *testing.T) {
 
 func TestTopShowsCauses(t *testing.T) {
 	m := sampleModel(clitest.NewStatus("guest1"), 80, 24)
-	m.applyUpdate(update{site: m.site, causes: map[string]map[string]uint64{"guest1": {"http-date": 7, clitest.HostileText: 3}}})
+	m.applyUpdate(update{site: m.site, causes: map[string]map[string]uint64{"guest1": {"http-date": 7, "order": 5, clitest.HostileText: 3}}})
 	text := m.render(time.Now())
-	if !strings.Contains(text, "http-date") || strings.Contains(text, "silence-secondary ") || strings.Contains(text, "\x1b") {
+	if !strings.Contains(text, "HTTP Date header") || !strings.Contains(text, "the copies served clients in another order") ||
+		strings.Contains(text, "http-date") || strings.Contains(text, "silence-secondary ") || strings.Contains(text, "\x1b") {
 		t.Errorf("got\n%s", text)
 	}
 	checkFits(t, text, 80, 24)

@@ -81,11 +81,11 @@ func (r *reportLab) page(t *testing.T) {
 		Env: []string{"COLOD_SPEAKER=" + tunnel(t, r.Lab, st.Speaker), "COLOD_OTHER=" + tunnel(t, r.Lab, standby), "COLOD_OTHER_NODE=" + standby, "COLOD_PAIR=" + st.Pair},
 		Answers: browser.Answers{
 			"causes": func(string) (string, error) {
-				var kinds []string
+				var names []string
 				for _, x := range r.seen {
-					kinds = append(kinds, x.Cause.Kind)
+					names = append(names, x.Cause.Title)
 				}
-				return strings.Join(kinds, " "), nil
+				return strings.Join(names, "\n"), nil
 			},
 			"kill": func(string) (string, error) { return r.Fault(t.Context(), lab.KillVM, st.Speaker) },
 		},

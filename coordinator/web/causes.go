@@ -1,0 +1,21 @@
+package web
+
+import (
+	"bytes"
+	"encoding/json"
+
+	"colod/internal/divergence/report"
+)
+
+const causesPath = "/causes.js"
+
+// fillCauses puts the reports' names of all causes into the page's script, so that they stand in one
+// place only.
+func fillCauses(script []byte) []byte {
+	names := map[string]string{}
+	for _, kind := range report.Kinds() {
+		names[kind] = report.NameKind(kind)
+	}
+	table, _ := json.Marshal(names) // strings cannot fail
+	return bytes.Replace(script, []byte("{/* names */}"), table, 1)
+}
