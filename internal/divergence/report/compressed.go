@@ -125,3 +125,14 @@ func (r *Report) showBytes() *Bytes {
 	}
 	return r.Bytes
 }
+
+// showExcerpt is showBytes for a report that may be nil. It returns nil if no bytes are stored.
+func (r *Report) showExcerpt() *Bytes {
+	if r == nil {
+		return nil
+	}
+	if b := r.showBytes(); b != nil && len(b.Primary)+len(b.Secondary) > 0 {
+		return b
+	}
+	return nil
+}

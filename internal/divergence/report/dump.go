@@ -1,6 +1,9 @@
 package report
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // dumpWidth is how many bytes a line of a dump shows of each side.
 const dumpWidth = 16
@@ -60,6 +63,18 @@ func dump(b *Bytes, limit int) []dumpLine {
 	}
 	if skipped > 0 {
 		out = append(out, dumpLine{Skipped: skipped})
+	}
+	return out
+}
+
+// dumpDifferent returns the first lines that have a difference.
+func dumpDifferent(b *Bytes, limit int) (out []dumpLine) {
+	differs := func(d dumpByte) bool { return d.Differs }
+	for _, l := range dump(b, dumpLines) {
+		if len(out) < limit && slices.ContainsFunc(slices.Concat(l.Primary, l.Secondary), differs) {
+			l.Skipped = 0
+			out = append(out, l)
+		}
 	}
 	return out
 }

@@ -10,13 +10,20 @@ import (
 )
 
 // ShapeNote tells the reader of a view what it shows.
-const ShapeNote = "Of what the VM sent, only status lines, names and times are shown. Other letters are a or A, digits 0, and other bytes ?."
+const ShapeNote = "Of what the VM sent, only status lines, names and times are shown. Other letters are a or A, digits 0, and other bytes ?. colod report export --raw shows the bytes."
 
-func describePayload(payload string) string {
-	if payload == string(PayloadRedact) {
-		return "only their shape: letters are a or A, digits 0, other bytes ?"
+// explainHiding says why a view lacks the real bytes and how to get them, or "" if it has them.
+func (b *Bytes) explainHiding() string {
+	const shape = "letters are a or A, digits 0, other bytes ?"
+	switch {
+	case b.Payload == string(PayloadFull):
+		return ""
+	case b.isMasked:
+		return "masked: " + shape + "; --raw shows them"
+	case b.Payload == string(PayloadRedact):
+		return "only their shape, because reports.payload is redact: " + shape
 	}
-	return "not stored"
+	return "not stored, because reports.payload is none"
 }
 
 // The forms of what is harmless. A name consists of short words without digits, which a random secret does not.
@@ -62,7 +69,7 @@ func keepHarmless(b []byte) []byte {
 }
 
 // Reveal makes all views of the report show its bytes as they are stored.
-func (r *Report) Reveal() { r.isRevealed = true }
+func (r *Report) Reveal() { r.isRevealed, r.Cause.isRevealed = true, true }
 
 // Conceal returns the report as it may be passed on.
 func (r *Report) Conceal() *Report {
@@ -81,6 +88,7 @@ func (b *Bytes) conceal() *Bytes {
 	}
 	shown := *b
 	shown.Payload, shown.Primary, shown.Secondary = string(PayloadRedact), keepHarmless(b.Primary), keepHarmless(b.Secondary)
+	shown.isMasked = true
 	return &shown
 }
 
@@ -95,7 +103,7 @@ func (s *Summary) ConcealFields() {
 func (c *Cause) showField() string {
 	isFromPayload := slices.Contains([]string{KindHTTPHeader, KindHTTPCookie, KindJSONField, KindSession}, c.Kind)
 	isName := wholeName().MatchString(c.Field) || c.Kind == KindHTTPHeader && headerName().MatchString(c.Field)
-	if !isFromPayload || isName && (c.Kind != KindSession || slices.Contains([]string{"token", "session", "id", "key"}, strings.ToLower(c.Field))) {
+	if c.isRevealed || !isFromPayload || isName && (c.Kind != KindSession || slices.Contains([]string{"token", "session", "id", "key"}, strings.ToLower(c.Field))) {
 		return c.Field
 	}
 	shape := []byte(c.Field)

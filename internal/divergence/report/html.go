@@ -41,7 +41,9 @@ func WriteHTML(w io.Writer, all []*Report, s *Summary) error {
 		_, err := io.WriteString(w, p.b.String())
 		return err
 	}
-	p.writeStep("What would help most: ", s.findBestStep())
+	best, example := s.findBestStep()
+	p.writeStep("What would help most: ", best)
+	p.writeExcerpt(example)
 	p.b.WriteString("</div>\n")
 	p.f("<p class=\"lead\">%s to %s UTC (%s): <b>%s</b> divergences. Clients waited <b>%s</b> for them, of which the VM was paused for %s. "+
 		"The verdict also counts the checkpoints that had other causes.",
@@ -50,7 +52,8 @@ func WriteHTML(w io.Writer, all []*Report, s *Summary) error {
 	if len(s.LeftOut) > 0 {
 		p.f(" Without a report, and so not in these figures: %s.", countWords(s.LeftOut))
 	}
-	p.f("</p>\n<p class=\"note\">A divergence is a response that differs between the VM's two copies, and costs a checkpoint. %s</p>\n", s.explainSavings())
+	s = s.rankForPeople()
+	p.f("</p>\n<p class=\"note\">A divergence is a response that differs between the VM's two copies, and costs a checkpoint. %s %s</p>\n", s.explainSavings(), s.explainRanking())
 	rank := ranks(s)
 	p.timeline(all, s, rank)
 	p.rules(s)
@@ -201,20 +204,36 @@ func (p *page) detail(r *Report, open bool) {
 	case b == nil || len(b.Primary)+len(b.Secondary) == 0:
 		p.f("<p class=\"note\">There are no bytes to show. The output had waited for %s.</p>\n", us(r.Timing.HeldUS))
 	case b.isText():
-		p.writeSides(b)
+		p.writeSides(b, splitSides(b))
 	default:
-		p.dump(b)
+		p.dump(b, dump(b, dumpLines))
 	}
 	p.b.WriteString("</details>\n")
 }
 
-// writeSides writes text beside text, with the words marked that differ.
-func (p *page) writeSides(b *Bytes) {
-	if b.Payload != string(PayloadFull) {
-		p.f("<p class=\"note\">Bytes: %s</p>", describePayload(b.Payload))
+// writeExcerpt writes the first lines that differ in a report, which may be nil.
+func (p *page) writeExcerpt(r *Report) {
+	switch b := r.showExcerpt(); {
+	case b == nil:
+	case b.isText():
+		p.writeSides(b, listDifferentRows(b, leadLines))
+	default:
+		p.dump(b, dumpDifferent(b, leadLines))
 	}
+}
+
+// explainHiding writes why the page lacks the real bytes, if it does.
+func (p *page) explainHiding(b *Bytes) {
+	if note := b.explainHiding(); note != "" {
+		p.f("<p class=\"note\">Bytes: %s</p>", note)
+	}
+}
+
+// writeSides writes text beside text, with the words marked that differ.
+func (p *page) writeSides(b *Bytes, rows [][2]textLine) {
+	p.explainHiding(b)
 	p.b.WriteString("<table><tr><th>Primary<th>Secondary")
-	for _, row := range splitSides(b) {
+	for _, row := range rows {
 		p.b.WriteString("\n<tr>")
 		for _, l := range row {
 			p.b.WriteString("<td>")
@@ -242,14 +261,11 @@ func (p *page) writeMarked(n int, piece func(int) (text string, differs bool)) {
 }
 
 // dump writes both sides beside each other, with what differs marked.
-func (p *page) dump(b *Bytes) {
-	lines := dump(b, dumpLines)
+func (p *page) dump(b *Bytes, lines []dumpLine) {
 	if len(lines) == 0 {
 		return
 	}
-	if b.Payload != string(PayloadFull) {
-		p.f("<p class=\"note\">Bytes: %s</p>", describePayload(b.Payload))
-	}
+	p.explainHiding(b)
 	p.b.WriteString("<pre><b>        primary" + strings.Repeat(" ", 3*dumpWidth+dumpWidth-5) + "secondary</b>\n")
 	for _, l := range lines {
 		if l.Skipped > 0 {

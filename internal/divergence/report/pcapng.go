@@ -130,7 +130,7 @@ func capture(r *Report, side int) (at time.Time, frame []byte, missing int, comm
 		fmt.Fprintf(&c, "; byte %d of the payload here", r.Bytes.At)
 	}
 	if r.Bytes != nil && r.Bytes.Payload != string(PayloadFull) {
-		fmt.Fprintf(&c, "; payload: %s", r.Bytes.Payload)
+		fmt.Fprintf(&c, "; payload: %s (%s)", r.Bytes.Payload, r.Bytes.explainHiding())
 	}
 	if isMadeUp {
 		fmt.Fprintf(&c, "; %s stands for %s", sender, r.Flow.Guest)

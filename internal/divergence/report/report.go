@@ -49,7 +49,8 @@ type Report struct {
 	// reason for that: rate, queue, disk.
 	LeftOut map[string]uint64 `json:"left_out,omitempty"`
 
-	isRevealed bool
+	isRevealed   bool
+	isIncidental bool // set by Summarize; see incidentFinder
 }
 
 // Cause says in words what differs.
@@ -63,6 +64,8 @@ type Cause struct {
 	Sure bool `json:"sure"`
 	// Encoding is set if the difference is in a compressed HTTP body: gzip, deflate, br or zstd.
 	Encoding string `json:"encoding,omitempty"`
+
+	isRevealed bool // views show Field as it is
 }
 
 // Flow names a connection, from the guest's side.
@@ -106,6 +109,8 @@ type Bytes struct {
 	Different [][2]int `json:"different,omitempty"`
 	// Secrets are the ranges in which an earlier release has recognised cookies, queries and passwords.
 	Secrets [][2]int `json:"secrets,omitempty"`
+
+	isMasked bool // by Conceal: the store has the bytes themselves
 }
 
 // Timing says when the two sides spoke, each by its own host's clock.

@@ -60,6 +60,12 @@ func splitSides(b *Bytes) (rows [][2]textLine) {
 	return rows
 }
 
+// listDifferentRows returns the first rows of splitSides that have a mark.
+func listDifferentRows(b *Bytes, limit int) [][2]textLine {
+	rows := slices.DeleteFunc(splitSides(b), func(row [2]textLine) bool { return !slices.Contains(slices.Concat(row[0].marks, row[1].marks), '^') })
+	return rows[:min(len(rows), limit)]
+}
+
 var wordForm = lazyre.New(`(?s)\w+|.`)
 
 func (l *textLine) add(word []byte, differs bool) {
@@ -71,13 +77,12 @@ func (l *textLine) add(word []byte, differs bool) {
 // sideWidth lets both sides fit into 100 columns.
 const sideWidth = 46
 
-// writeSides writes the sides beside each other: the first parts that differ, and so many equal ones.
-func writeSides(w io.Writer, b *Bytes, equal int) {
+// writeSides writes the sides beside each other: the first lines that are equal, and that differ.
+func writeSides(w io.Writer, b *Bytes, equal, different int) {
 	write := func(left, right []byte) {
 		fmt.Fprintln(w, strings.TrimRight(fmt.Sprintf("    %-*s | %s", sideWidth, left, right), " "))
 	}
 	write([]byte("PRIMARY"), []byte("SECONDARY"))
-	different := max(equal, 4)
 	for _, row := range splitSides(b) {
 		for at := 0; at == 0 || at < max(len(row[0].text), len(row[1].text)); at += sideWidth {
 			cut := func(b []byte) []byte { return b[min(at, len(b)):min(at+sideWidth, len(b))] }

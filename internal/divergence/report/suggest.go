@@ -108,6 +108,7 @@ func (all suggester) sumSaved(entries []string) (sum Cost) {
 		for _, needed := range slices.Sorted(maps.Keys(all[entry].needs)) {
 			if c := all[entry].needs[needed]; hasEntries(entries, strings.SplitSeq(needed, "\n")) {
 				sum.Count, sum.StopMS, sum.CostMS, sum.WaitMS = sum.Count+c.Count, sum.StopMS+c.StopMS, sum.CostMS+c.CostMS, sum.WaitMS+c.WaitMS
+				sum.servingMS += c.servingMS
 			}
 		}
 	}
@@ -233,28 +234,10 @@ func (s *Summary) listSteps(c *CauseCost) (steps []step) {
 		}
 	}
 	if c.Hindered > 0 {
-		steps = append(steps, step{text: fmt.Sprintf("No tolerance helps with %d of them, because these responses also differ in: %s.", c.Hindered, c.Obstacle)})
+		steps = append(steps, step{text: fmt.Sprintf("No tolerance helps with %d of them, because these responses also differ in: %s. Remove that difference first.", c.Hindered, c.Obstacle)})
 	}
 	if c.Hindered == c.Cost.Count {
 		return steps
 	}
 	return append([]step{{text: c.Cause.Advice}}, steps...)
-}
-
-// findBestStep returns the one thing that would help most.
-func (s *Summary) findBestStep() step {
-	best, most := step{text: "nothing more, as far as the reports show."}, -1.0
-	for i := range s.Suggestions {
-		if g := &s.Suggestions[i]; !g.InForce && g.alone.Count > 0 && g.alone.lostMS() > most {
-			most = g.alone.lostMS()
-			best = step{fmt.Sprintf("to tolerate %s. That would have saved %s%d of the %d divergences.", g.describeSubject(), describeLimit(g.overstated), g.alone.Count, s.Total.Count), g.Command, g.describeRisk()}
-		}
-	}
-	for i := range s.Causes {
-		if c := &s.Causes[i]; c.rest.Count > 0 && c.rest.lostMS() > most {
-			most, best = c.rest.lostMS(), s.listSteps(c)[0]
-			best.text = fmt.Sprintf("to remove the cause %q in %s, with %d of the %d divergences. %s", c.Cause.words(80), c.findPlace(), c.rest.Count, s.Total.Count, best.text)
-		}
-	}
-	return best
 }

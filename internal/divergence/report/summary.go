@@ -44,6 +44,8 @@ type Cost struct {
 	PerHour     Rate    `json:"per_hour"`
 
 	waitFrom, waitTo time.Time // the latest stretch of waiting that WaitMS has
+	incidents        int       // the part of Count that is incidental; see incidentFinder
+	servingMS        float64   // the part of lostMS that the others have cost
 }
 
 // Rate is a cost in an hour.
@@ -102,6 +104,7 @@ func Summarize(all iter.Seq[*Report], from, to time.Time) *Summary {
 	rules := map[string]*RuleDoubt{}
 	suggestions, drifting := suggester{}, drifts{}
 	var back SetBack
+	var incidents incidentFinder
 	end := to
 	for r := range all {
 		back.Next(r.Time)
@@ -120,6 +123,7 @@ func Summarize(all iter.Seq[*Report], from, to time.Time) *Summary {
 			s.LeftOut[k] += n
 		}
 		r.Reconsider()
+		r.isIncidental = incidents.isIncidental(r)
 		key := r.Cause.key()
 		g := groups[key]
 		if g == nil {
@@ -135,7 +139,7 @@ func Summarize(all iter.Seq[*Report], from, to time.Time) *Summary {
 		}
 		suggestions.add(r, m)
 		drifting.add(r, m)
-		if r.Bytes != nil || g.example == nil || g.example.Bytes == nil {
+		if g.example == nil || r.rateAsExample() >= g.example.rateAsExample() {
 			g.Sample, g.SampleHost, g.example = r.Number, r.Node, r
 		}
 		if r.Request != "" {
@@ -180,6 +184,17 @@ func Summarize(all iter.Seq[*Report], from, to time.Time) *Summary {
 	return s
 }
 
+// rateAsExample prefers a report with bytes, and then one from the VM's service.
+func (r *Report) rateAsExample() (rating int) {
+	if r.Bytes != nil {
+		rating += 2
+	}
+	if !r.isIncidental {
+		rating++
+	}
+	return rating
+}
+
 // orderShare is the share of the divergences that come from another order of the same requests, as far as it can be seen.
 func (s *Summary) orderShare() float64 {
 	n := 0
@@ -197,6 +212,7 @@ type causeKey struct{ kind, field, encoding string }
 func (c *Cause) key() causeKey { return causeKey{c.Kind, c.Field, c.Encoding} }
 
 func (c *Cost) add(r *Report) {
+	before := c.lostMS()
 	c.Count++
 	c.addWait(r)
 	if p := r.Checkpoint; p != nil && p.SharedBy > 0 {
@@ -205,6 +221,11 @@ func (c *Cost) add(r *Report) {
 		c.StopMS += p.StopMS * part
 		c.CostMS += p.CostMS * part
 		c.Bytes += float64(p.Bytes) * part
+	}
+	if r.isIncidental {
+		c.incidents++
+	} else {
+		c.servingMS += c.lostMS() - before
 	}
 }
 

@@ -164,16 +164,39 @@ func countWords(m map[string]uint64) string {
 	return strings.Join(parts, ", ")
 }
 
-// writeDump writes both sides one below the other, with the differing bytes marked between them.
+// writeDump writes both sides, with the differing bytes marked.
 func writeDump(b *strings.Builder, x *Bytes) {
-	if x.Payload != string(PayloadFull) {
-		fmt.Fprintf(b, "  %-12s %s\n", "bytes", describePayload(x.Payload))
+	if note := x.explainHiding(); note != "" {
+		fmt.Fprintf(b, "  %-12s %s\n", "bytes", note)
 	}
 	if x.isText() {
-		writeSides(b, x, 40)
+		writeSides(b, x, 40, 40)
+	} else {
+		writeHex(b, dump(x, 40))
+	}
+}
+
+// writeExcerpt writes the first lines that differ in a report, which may be nil.
+func writeExcerpt(w io.Writer, r *Report, lines int) {
+	x := r.showExcerpt()
+	if x == nil {
 		return
 	}
-	for _, l := range dump(x, 40) {
+	var b strings.Builder
+	if x.isText() {
+		writeSides(&b, x, 0, lines)
+	} else {
+		writeHex(&b, dumpDifferent(x, lines/2)) // each takes two lines
+	}
+	if note := x.explainHiding(); note != "" {
+		fmt.Fprintf(&b, "    (%s)\n", note)
+	}
+	fmt.Fprint(w, b.String())
+}
+
+// writeHex writes both sides one below the other, with the differing bytes marked between them.
+func writeHex(b *strings.Builder, lines []dumpLine) {
+	for _, l := range lines {
 		if l.Skipped > 0 {
 			fmt.Fprintf(b, "      ... %d lines alike\n", l.Skipped)
 		}
@@ -218,25 +241,13 @@ func (s step) write(w io.Writer, indent string) {
 	}
 }
 
-// WriteVerdict writes what a report begins with.
-func WriteVerdict(w io.Writer, s *Summary) {
-	if s.Verdict != "" {
-		fmt.Fprintln(w, Clean(s.Verdict, maxText))
-	}
-	if s.Reports > 0 {
-		s.findBestStep().write(w, "What would help most: ")
-	}
-	if s.Verdict != "" || s.Reports > 0 {
-		fmt.Fprintln(w)
-	}
-}
-
 // WriteSummary writes a summary as text.
 func WriteSummary(w io.Writer, s *Summary) error {
 	if s.Reports == 0 {
 		_, err := fmt.Fprintln(w, "no divergence has a report in this time")
 		return err
 	}
+	s = s.rankForPeople()
 	fmt.Fprintf(w, "VM %s, %s to %s (%s): %d divergences, %s of pauses, %s of waiting\n", Clean(s.Pair, 64), s.From.UTC().Format(stamp),
 		s.To.UTC().Format(stamp), s.span(), s.Total.Count, length(s.Total.StopMS), length(s.Total.WaitMS))
 	if held := s.Total.CostMS - s.Total.StopMS; held > 0 {
@@ -268,13 +279,14 @@ func WriteSummary(w io.Writer, s *Summary) error {
 	if n := len(s.Causes) - maxListed; n > 0 {
 		fmt.Fprintf(w, "%d further causes cost less: --json shows them\n", n)
 	}
+	if note := s.explainRanking(); note != "" {
+		fmt.Fprintln(w, note)
+	}
 	written := map[step]bool{}
 	for i := range min(len(s.Causes), 5) {
 		c := &s.Causes[i]
 		fmt.Fprintf(w, "\n%s: %s\n", c.Cause.words(80), Clean(cmp.Or(strings.Join(c.Requests, ", "), c.findPlace()), maxText))
-		if x := c.example.showBytes(); x != nil && x.isText() {
-			writeSides(w, x, 0)
-		}
+		writeExcerpt(w, c.example, 4)
 		for _, step := range s.listSteps(c) {
 			if !written[step] {
 				step.write(w, "  ")

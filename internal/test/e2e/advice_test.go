@@ -61,6 +61,10 @@ var smallCases = []adviceCase{
 		trial{work: `repeat 8 reseeded app drawn-token`},
 		[]trial{{name: "derive it from the request", work: `repeat 8 reseeded app signed-token`}},
 	}, {
+		[]string{report.KindPlainData},
+		trial{work: `repeat 8 reseeded app timed-page`},
+		[]trial{{name: "leave the duration out", work: `repeat 8 reseeded app page`}},
+	}, {
 		[]string{report.KindHTTPHeader},
 		trial{work: `repeat 12 reseeded get "$guest/date?beside"`},
 		[]trial{{name: "switch it off", work: `repeat 12 reseeded get $guest/date`}},
@@ -177,7 +181,7 @@ var followedElsewhere = map[string]func(*testing.T){report.KindHTTPDate: TestRep
 
 // withoutRemedy are the kinds whose advice only explains, says where to look, or says that nothing is to do.
 var withoutRemedy = []string{
-	report.KindHTTPStatus, report.KindSSHPacket, report.KindDNSData, report.KindTCPOptions, report.KindPlainData, report.KindUnknownData,
+	report.KindHTTPStatus, report.KindSSHPacket, report.KindDNSData, report.KindTCPOptions, report.KindUnknownData,
 	report.KindLength, report.KindClose, report.KindAhead, report.KindHeader, report.KindProtocol, report.KindLost, report.KindManual,
 	report.KindTimer, report.KindJSONField, report.KindGap,
 }

@@ -33,6 +33,8 @@ drawn-cookie) cookie=$(draw) ;;
 signed-cookie) cookie=$(sign) ;;
 drawn-token) body=token=$(draw) ;;
 signed-token) body=token=$(sign) ;;
+timed-page) body="rendered in 0.$(draw | tr a-f 0-5 | cut -c 1-6) s" ;;
+page) body=rendered ;;
 new-connections) body=$(repeat ask_in_new_connection) ;;
 one-connection) body=$(repeat ask | nc $outside 7) ;;
 use-name) body=$(repeat use_name) ;;
