@@ -49,6 +49,17 @@ func (f *reportFlags) addRaw(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&f.isRaw, "raw", false, "show the bytes as the VM sent them, with any passwords")
 }
 
+const maskingHelp = `A terminal shows the bytes as the VM sent them, unless you give --raw=false.
+In a pipe or a file they are masked, unless you give --raw.`
+
+// revealOnTerminal makes --raw the default for text on a terminal. That gives nobody more than the
+// flag does. Text in a pipe or a file is often passed on, so it stays masked.
+func (f *reportFlags) revealOnTerminal(c *cli, cmd *cobra.Command) {
+	if !cmd.Flags().Changed("raw") {
+		f.isRaw = c.terminal() && !c.json
+	}
+}
+
 func (f *reportFlags) filter(now time.Time) (report.Filter, error) {
 	out := report.Filter{Last: f.last}
 	if f.last < 0 {
@@ -182,6 +193,7 @@ func (c *cli) reportList() *cobra.Command {
 				enc := json.NewEncoder(c.out)
 				return f.read(cmd.Context(), c, args, filter, func(r *report.Report) error { return enc.Encode(r) })
 			}
+			f.revealOnTerminal(c, cmd)
 			all, _, err := f.all(cmd.Context(), c, args)
 			if err != nil {
 				return err
@@ -197,7 +209,7 @@ func (c *cli) reportShow() *cobra.Command {
 	var f reportFlags
 	cmd := &cobra.Command{
 		Use:     "show [VM] [HOST/]NUMBER",
-		Long:    "Show prints one divergence. Each host counts its own, and without HOST this host's report comes first.",
+		Long:    "Show prints one divergence. Each host counts its own, and without HOST this host's report comes first.\n\n" + maskingHelp,
 		Short:   "Show one divergence in full, with both sides' bytes",
 		Example: `  colod report show 1`,
 		Args:    rangeArgs(1, 2),
@@ -211,6 +223,7 @@ func (c *cli) reportShow() *cobra.Command {
 			if err != nil || n == 0 {
 				return usageError(fmt.Errorf("%q is not the number of a report; colod report list shows them", args[0]))
 			}
+			f.revealOnTerminal(c, cmd)
 			var found *report.Report
 			err = f.read(cmd.Context(), c, args[1:], report.Filter{Number: n}, func(r *report.Report) error {
 				found = r
@@ -373,9 +386,11 @@ func (c *cli) reportSummary() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "summary [VM]",
 		Short:   "Show what protection costs, and what would help",
+		Long:    "Summary begins with what would help most while the VM serves, and with the bytes that differ.\n\n" + maskingHelp,
 		Example: `  colod report summary --since 24h`,
 		Args:    rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			f.revealOnTerminal(c, cmd)
 			s, err := f.summarize(cmd.Context(), c, args, true, func(*report.Report) {})
 			if err != nil {
 				return err

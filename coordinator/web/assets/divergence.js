@@ -1,5 +1,6 @@
 // One divergence, with the responses of both copies side by side.
 
+import { nameCause } from "/causes.js";
 import { $, call, fill, make, moment, readLines, set } from "/common.js";
 
 // makeSide shows bytes as text, or as numbers if few of them are text. Whole words are marked.
@@ -26,19 +27,33 @@ function describeRemedy({ pair, remedy, cause }) {
   ];
 }
 
+async function fetchReport(path) {
+  const { value } = await readLines(await call(path)).next();
+  if (!value) throw new Error("This report has been removed.");
+  return value;
+}
+
+// explainBytes says what the sides show.
+function explainBytes({ bytes, unpacked }) {
+  return (unpacked ? "The body is shown unpacked. " : "") + (bytes.payload === "full"
+    ? "These are the bytes as the VM sent them, with any passwords. The export masks them, unless you make it with colod report export --raw."
+    : "Only their shape is shown, because reports.payload is redact.");
+}
+
 export async function openDivergence(vm, host, number) {
   set("divergence-title", `Divergence ${host}/${number}`);
   fill($("divergence-body"), make("p", "quiet", "Loading ..."));
   $("divergence").showModal();
   try {
-    const { value: r } = await readLines(await call(`/v1/hosts/${encodeURIComponent(host)}/pairs/${encodeURIComponent(vm)}/reports?number=${number}&secrets=hide`)).next();
-    if (!r) throw new Error("This report has been removed.");
-    const bytes = r.unpacked ?? r.bytes;
+    // The advice comes from the report as it is exported, which lacks the unsafe rules of earlier releases.
+    const path = `/v1/hosts/${encodeURIComponent(host)}/pairs/${encodeURIComponent(vm)}/reports?number=${number}`;
+    const [r, stored] = await Promise.all([fetchReport(path + "&secrets=hide"), fetchReport(path)]);
+    const bytes = stored.unpacked ?? stored.bytes;
     const side = (name, hex) => make("div", "", make("b", "", name), makeSide(hex, bytes.different ?? []));
     fill($("divergence-body"),
-      make("p", "", make("b", "", r.cause.title), r.request ? ` after ${r.request}` : "", make("span", "quiet", `, ${moment(r.time)}, ${r.flow.text ?? ""}`)),
+      make("p", "", make("b", "", nameCause(r.cause)), r.request ? ` after ${r.request}` : "", make("span", "quiet", `, ${moment(r.time)}, ${r.flow.text ?? ""}`)),
       bytes?.primary ? make("div", "sides", side("Primary", bytes.primary), side("Secondary", bytes.secondary)) : make("p", "quiet", "There are no bytes to show."),
-      ...(bytes?.primary ? [make("p", "quiet", r.unpacked ? "The body is shown unpacked. " : "", "Only status lines, names and times are shown, and the shape of the rest. colod report show --raw has all.")] : []),
+      ...(bytes?.primary ? [make("p", "quiet", explainBytes(stored))] : []),
       ...describeRemedy(r));
   } catch (e) {
     fill($("divergence-body"), make("p", "problem", e.message));

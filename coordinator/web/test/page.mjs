@@ -62,6 +62,22 @@ await inBrowser(async (open) => {
   await tab.until(`document.querySelectorAll("#reports tbody tr").length > 0`);
   await ask("protected");
 
+  // The bars and the table name a cause alike. The role read sees the bytes, and they stay text.
+  await page.click("#instruments summary");
+  await tab.until(`document.querySelectorAll("#reports tbody tr").length === 12 && document.querySelectorAll("#causes .bar").length === 3`);
+  const listed = (await page.locator("#reports td[data-name=Cause]").allTextContents()).map((name) => name.replace(" (likely)", ""));
+  const barred = await page.locator("#causes .bar span:first-child").allTextContents();
+  check(barred.every((name) => listed.includes(name)), `the bars have ${barred}, and the table has ${listed}`);
+  await tab.picture("causes");
+  await page.locator("#reports tr:has-text('data (likely)') button").first().click();
+  await tab.until(`${text("divergence-body")}.includes("Secondary")`);
+  const marked = await page.locator("#divergence mark").allTextContents();
+  check(marked.join() === "012345,017311", `the marked bytes are ${marked}`);
+  check((await page.textContent("#divergence-body")).includes("<img src=x onerror=alert(1)>.[2J") && await page.locator("#divergence img").count() === 0, "bytes of the VM are not shown as text");
+  await tab.picture("divergence", false);
+  await page.keyboard.press("Escape");
+  await page.click("#instruments summary");
+
   // Out, and in again with the other role.
   await page.click("#leave");
   await signIn(operateToken);
