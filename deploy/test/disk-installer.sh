@@ -118,7 +118,8 @@ write_answers() {
 }
 
 # run_installer boots it in QEMU's default machine, with a card and a disk of virtio. The log of the installer is its output. An
-# installer that is silent for 15 minutes has asked a question, and is ended.
+# installer that is silent for 45 minutes has asked a question, and is ended. The kernel's arguments are the installer's alone,
+# and save time in emulation: with random addresses, QEMU would translate each program again at each start.
 run_installer() {
 	write_answers >"$work/added/preseed.cfg"
 	cp "$work/id_ed25519.pub" "$work/added/"
@@ -129,11 +130,11 @@ run_installer() {
 	unshare --net --pid --fork --kill-child bash -ec '
 		ip link set lo up
 		python3 -m http.server --bind 127.0.0.1 --directory "$1" 80 2>&1 | grep --line-buffered " 404 " &
-		while read -r -t 900 line; do echo "$line"; done < <("${@:2}")' - "$work/mirror" \
+		while read -r -t 2700 line; do echo "$line"; done < <("${@:2}")' - "$work/mirror" \
 		qemu-system-x86_64 -m 1G -display none -no-reboot -serial stdio -serial "file:$work/key" \
 		-nic "user,model=virtio-net-pci,net=${router%.*}.0/24,host=$router,ipv6=off" \
 		-drive "file=$work/disk.qcow2,if=virtio,cache=unsafe,discard=unmap" \
-		-kernel "$work/installer/$installer_files/linux" -initrd "$work/initrd.gz" -append 'auto=true priority=critical' </dev/null
+		-kernel "$work/installer/$installer_files/linux" -initrd "$work/initrd.gz" -append 'auto=true priority=critical mitigations=off norandmaps' </dev/null
 	tr -d '\r' <"$work/key" | sed -n "s/^host key:/$address/p" | grep . >"$work/known_hosts"
 	rm -rf "$work"/{added,apt,apt.conf,initrd.gz,installer,key,mirror,sources}
 }
