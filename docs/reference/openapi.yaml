@@ -3868,8 +3868,8 @@ components:
         new_secondary: {type: string, description: "NewSecondary says, in the answer to a trial, why the change would cost the VM its secondary."}
         deleted: {type: array, items: {type: string}, description: "Deleted are the files that the host has deleted for this change."}
         kept: {type: object, additionalProperties: {type: string}, description: "Kept are the files of a removed VM that stay on the host, each with the reason."}
-        entry: {type: string, description: "Entry and Free are, in the answer to a new entry, the host's form of it and the bytes that are free for its images."}
-        free: {type: integer}
+        entry: {type: string, description: "Entry is, in the answer to a new entry, the host's form of it."}
+        free: {type: integer, description: "Free is, in that answer, the bytes that are free for its images."}
         files: {type: object, additionalProperties: {type: boolean}, description: "Files tells, in the answer to a trial, which of the VM's new files the host has."}
         fetching: {type: string, description: "Fetching says how far the host is with a CD image that it gets from another one."}
     Snapshot:

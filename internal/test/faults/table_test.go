@@ -964,6 +964,10 @@ var pages = []page{
 			{"output-beyond-compared", "TestOpenSendClose", "a frame's uncompared rest stays held",
 				"f.link.end.After(t.v)", "f.link.start.After(t.v)"},
 		}},
+		{"compare/repeat.go", []fault{
+			{"fin-in-hole", "TestFilledHoleIsCompared", "a FIN within a hole needs its twin",
+				"!isAgreedFIN && !e.inOrder", "!isAgreedFIN && false"},
+		}},
 		{"compare/datagram.go", []fault{
 			{"output-unequal-datagram", "TestDatagramAfterTheSecondarysIsCompared", "only equal datagrams are released",
 				"*e.dig.sum(s.flow, s.index, f.Buf[from:to]) != s.digest", "false"},
