@@ -25,9 +25,10 @@ const (
 
 // Their titles in the results.
 const (
-	RouterTitle = "Routed download at 0.5 % loss"
-	UploadTitle = "Upload at 2 % loss"
-	DNSTitle    = "DNS forwarder"
+	RouterTitle  = "Routed download at 0.5 % loss"
+	UploadTitle  = "Upload at 2 % loss"
+	DNSTitle     = "DNS forwarder, 1 asker"
+	BusyDNSTitle = "DNS forwarder, 8 askers"
 )
 
 // Fault is what is wrong with the line in a cell of the cross.

@@ -152,5 +152,6 @@ func (r *runner) measureForwarder(t *rig.TB) {
 	if r.Quick {
 		queries = 10
 	}
-	r.takeTurns(t, DNSTitle, r.RoundsOr(3, 1), func(s subject, _ int) values { return s.sampleForwarder(t, queries) })
+	r.takeTurns(t, DNSTitle, r.RoundsOr(3, 1), func(s subject, _ int) values { return s.sampleForwarder(t, 1, queries) })
+	r.takeTurns(t, BusyDNSTitle, r.RoundsOr(3, 1), func(s subject, _ int) values { return s.sampleForwarder(t, 8, queries) })
 }

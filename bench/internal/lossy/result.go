@@ -20,11 +20,13 @@ const (
 	MoreTimeouts     = "timeouts beyond those of unprotected"
 	QueryTime        = "time per query"
 	QueryCheckpoints = "checkpoints per 100 queries"
+	Unanswered       = "unanswered per 100 queries"
 )
 
 var figures = []struct{ name, unit, better string }{
 	{Rate, "Mbit/s", "more"}, {Share, "", "more"}, {checkpoints, "", "less"}, {MoreCheckpoints, "", "less"},
 	{timeouts, "", "less"}, {MoreTimeouts, "", "less"}, {QueryTime, "ms", "less"}, {QueryCheckpoints, "", "less"},
+	{Unanswered, "", "less"},
 }
 
 // values are the figures of one system in one round.

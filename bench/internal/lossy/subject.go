@@ -72,14 +72,17 @@ func (s subject) sampleStream(t *rig.TB, spec transfer.Spec, settings string, se
 	return v
 }
 
-func (s subject) sampleForwarder(t *rig.TB, queries int) values {
+func (s subject) sampleForwarder(t *rig.TB, askers, queries int) values {
 	s.setLine(t, plainLine, 0)
-	t.Must(transfer.AskForwarder(t.Context(), s.Lab, 3)) // to warm up
+	_, err := transfer.AskForwarder(t.Context(), s.Lab, 1, 3) // to warm up
+	t.Must(err)
 	countCheckpoints, began := s.watchCheckpoints(t), time.Now()
-	t.Must(transfer.AskForwarder(t.Context(), s.Lab, queries))
-	v := values{QueryTime: time.Since(began).Seconds() * 1000 / float64(queries)}
+	unanswered, err := transfer.AskForwarder(t.Context(), s.Lab, askers, queries)
+	t.Must(err)
+	hundreds := float64(askers*queries) / 100
+	v := values{QueryTime: time.Since(began).Seconds() * 1000 / float64(queries), Unanswered: float64(unanswered) / hundreds}
 	if s.system != native {
-		v[QueryCheckpoints] = 100 * countCheckpoints() / float64(queries)
+		v[QueryCheckpoints] = countCheckpoints() / hundreds
 	}
 	return v
 }

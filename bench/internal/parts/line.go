@@ -13,7 +13,8 @@ var lineTable = table{
 	rows: []row{
 		makeLineRow("routed download, 0.5 % loss", lossy.RouterTitle, lossy.Rate, lossy.Share, lossy.MoreCheckpoints),
 		makeLineRow("upload, 2 % loss", lossy.UploadTitle, lossy.Rate, lossy.Share, lossy.MoreTimeouts),
-		makeLineRow("DNS forwarder", lossy.DNSTitle, lossy.QueryTime, lossy.QueryCheckpoints),
+		makeLineRow(lossy.DNSTitle, lossy.DNSTitle, lossy.QueryTime, lossy.QueryCheckpoints, lossy.Unanswered),
+		makeLineRow(lossy.BusyDNSTitle, lossy.BusyDNSTitle, lossy.QueryTime, lossy.QueryCheckpoints, lossy.Unanswered),
 	},
 	goals: []goal{
 		{"routed download: rate, of unprotected", []string{lossy.RouterTitle, lossy.Share}},

@@ -3,27 +3,42 @@ package transfer
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"net"
+	"os"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/net/dns/dnsmessage"
+	"golang.org/x/sync/errgroup"
 
 	"colod/internal/lab"
 )
 
-// AskForwarder sends queries from the host inside to the VM's DNS forwarder, one after the other.
-// Each has a new name, so the forwarder must ask the client, which answers. The line must lose nothing.
-func AskForwarder(ctx context.Context, l *lab.Lab, queries int) error {
+// AskForwarder sends queries from the host inside to the VM's DNS forwarder. Each asker sends so
+// many, one after the other. Each query has a new name, so the forwarder must ask the client, which
+// answers. It returns how many queries got no answer within answerLimit.
+func AskForwarder(ctx context.Context, l *lab.Lab, askers, queries int) (unanswered int, err error) {
 	var server net.PacketConn
 	if err := l.In(lab.Client, func() (err error) {
 		server, err = net.ListenPacket("udp", lab.ClientIPv4+":53")
 		return err
 	}); err != nil {
-		return fmt.Errorf("serve DNS on the client: %w", err)
+		return 0, fmt.Errorf("serve DNS on the client: %w", err)
 	}
 	defer server.Close()
 	go answerQueries(server)
+	var missed atomic.Int64
+	group, ctx := errgroup.WithContext(ctx)
+	for range askers {
+		group.Go(func() error { return askNames(ctx, l, queries, &missed) })
+	}
+	err = group.Wait()
+	return int(missed.Load()), err
+}
+
+func askNames(ctx context.Context, l *lab.Lab, queries int, missed *atomic.Int64) error {
 	var c net.Conn
 	if err := l.In(lab.Inside, func() (err error) {
 		c, err = net.Dial("udp", lab.CardIPv4(1)+":53")
@@ -34,12 +49,17 @@ func AskForwarder(ctx context.Context, l *lab.Lab, queries int) error {
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { c.Close() })()
 	for i := range queries {
-		if err := askName(c, uint16(i)); err != nil {
+		if err := askName(c, uint16(i)); errors.Is(err, os.ErrDeadlineExceeded) {
+			missed.Add(1)
+		} else if err != nil {
 			return fmt.Errorf("ask the VM's DNS forwarder, query %d: %w", i+1, err)
 		}
 	}
 	return nil
 }
+
+// answerLimit is that of the C library's resolver (resolv.conf(5)).
+const answerLimit = 5 * time.Second
 
 var answeredAddress = [4]byte{192, 0, 2, 53}
 
@@ -53,19 +73,21 @@ func askName(c net.Conn, id uint16) error {
 	if err != nil {
 		return err
 	}
-	c.SetDeadline(time.Now().Add(patience))
+	c.SetDeadline(time.Now().Add(answerLimit))
 	if _, err := c.Write(query); err != nil {
 		return err
 	}
-	buf := make([]byte, 1500)
-	n, err := c.Read(buf)
-	if err != nil {
-		return err
+	// The late answers to earlier queries are skipped.
+	for buf := make([]byte, 1500); !m.Response || m.ID != id; {
+		n, err := c.Read(buf)
+		if err != nil {
+			return err
+		}
+		if err := m.Unpack(buf[:n]); err != nil {
+			return err
+		}
 	}
-	if err := m.Unpack(buf[:n]); err != nil {
-		return err
-	}
-	if m.ID == id && len(m.Answers) == 1 {
+	if len(m.Answers) == 1 {
 		if a, ok := m.Answers[0].Body.(*dnsmessage.AResource); ok && a.A == answeredAddress {
 			return nil
 		}

@@ -73,7 +73,9 @@ func TestLineOfUnprotectedRouter(t *testing.T) {
 		}
 	}
 	must.OK(t, l.Line().Set(t.Context(), parseLine(t, plainLine)))
-	must.OK(t, transfer.AskForwarder(t.Context(), l, 3))
+	if unanswered, err := transfer.AskForwarder(t.Context(), l, 2, 3); unanswered > 0 || err != nil {
+		t.Errorf("the forwarder has left %d queries unanswered: %v", unanswered, err)
+	}
 }
 
 // TestLineLosses: what the client's line loses costs no checkpoint, and the sender learns of it.
