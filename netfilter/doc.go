@@ -1,5 +1,5 @@
 // Package netfilter puts a guest's network traffic into colod's hands, and gives it back, with links and tc filters of
-// the Linux kernel. It carries no frame itself.
+// the Linux kernel. It carries no frame itself, but for those written to [Path.OpenInlet].
 //
 //	clients -- bridge -- [<uplink>br = veth = <uplink>] -- tc -- [tap] -- guest
 //

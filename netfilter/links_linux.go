@@ -278,26 +278,11 @@ const newTap = "colodtmp"
 // process: QEMU runs as the same, without CAP_NET_ADMIN, and may take only a tap of its own. A process that dies in the
 // middle leaves nothing.
 func (l *links) makeTap(name string) error {
-	fd, err := unix.Open(tunDevice, unix.O_RDWR|unix.O_CLOEXEC, 0)
+	fd, tap, err := l.openNewTap(name)
 	if err != nil {
-		return openTun(err)
+		return err
 	}
 	defer unix.Close(fd)
-	fail := func(err error) error { return &Error{Op: "create tap", Device: name, Err: err} }
-	req, err := unix.NewIfreq(newTap + "%d")
-	if err != nil {
-		return fail(err)
-	}
-	req.SetUint16(unix.IFF_TAP | unix.IFF_NO_PI | unix.IFF_VNET_HDR)
-	if err := unix.IoctlIfreq(fd, unix.TUNSETIFF, req); errors.Is(err, unix.EPERM) {
-		return openTun(err)
-	} else if err != nil {
-		return fail(err)
-	}
-	tap, err := l.nl.LinkByName(req.Name())
-	if err != nil {
-		return fail(err)
-	}
 	for _, change := range []func() error{
 		func() error { return unix.IoctlSetInt(fd, unix.TUNSETOWNER, os.Geteuid()) },
 		func() error { return unix.IoctlSetInt(fd, unix.TUNSETGROUP, os.Getegid()) },
@@ -306,10 +291,34 @@ func (l *links) makeTap(name string) error {
 		func() error { return unix.IoctlSetInt(fd, unix.TUNSETPERSIST, 1) },
 	} {
 		if err := change(); err != nil {
-			return fail(err)
+			return &Error{Op: "create tap", Device: name, Err: err}
 		}
 	}
 	return nil
+}
+
+// openNewTap makes a tap with the virtio-net header that lasts until fd is closed. Its name begins
+// with newTap, and errors call it name.
+func (l *links) openNewTap(name string) (fd int, tap netlink.Link, err error) {
+	req, err := unix.NewIfreq(newTap + "%d")
+	if err != nil {
+		return -1, nil, &Error{Op: "create tap", Device: name, Err: err}
+	}
+	if fd, err = unix.Open(tunDevice, unix.O_RDWR|unix.O_CLOEXEC, 0); err != nil {
+		return -1, nil, openTun(err)
+	}
+	req.SetUint16(unix.IFF_TAP | unix.IFF_NO_PI | unix.IFF_VNET_HDR)
+	if err = unix.IoctlIfreq(fd, unix.TUNSETIFF, req); err == nil {
+		tap, err = l.nl.LinkByName(req.Name())
+	}
+	if err == nil {
+		return fd, tap, nil
+	}
+	unix.Close(fd)
+	if errors.Is(err, unix.EPERM) {
+		return -1, nil, openTun(err)
+	}
+	return -1, nil, &Error{Op: "create tap", Device: name, Err: err}
 }
 
 // makeUplink makes the veth pair of uplink and bridge port, both down.

@@ -103,7 +103,7 @@ func (r *Report) probe(all []form) error {
 		var works []string
 		var errs []error
 		for _, f := range all {
-			rules.forms, rules.works = []form{f}, [2]int{}
+			rules.forms, rules.works = []form{f}, [verdicts]int{}
 			err := rules.add(h, v)
 			if err == nil {
 				works = append(works, f.kind)

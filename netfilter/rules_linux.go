@@ -21,10 +21,11 @@ const (
 
 // Kernel numbers: linux/pkt_cls.h, linux/tc_act/tc_mirred.h, linux/bpf_common.h.
 const (
-	actShot        = 2
-	actStolen      = 4
-	egressRedirect = 1
-	u32Terminal    = 1
+	actShot         = 2
+	actStolen       = 4
+	egressRedirect  = 1
+	ingressRedirect = 3
+	u32Terminal     = 1
 
 	bpfLoadImmediate = 0x00
 	bpfReturn        = 0x06
@@ -45,11 +46,13 @@ type verdict uint8
 const (
 	drop verdict = iota
 	redirect
+	arrive // a redirect after which the target receives the frame, and does not send it
+	verdicts
 )
 
-func (v verdict) String() string { return [...]string{"drop", "redirect"}[v] }
+func (v verdict) String() string { return [...]string{"drop", "redirect", "arrive"}[v] }
 
-func (v verdict) prio() uint16 { return [...]uint16{prioDrop, prioRedirect}[v] }
+func (v verdict) prio() uint16 { return [...]uint16{prioDrop, prioRedirect, prioRedirect}[v] }
 
 // form is one way to write "every frame: verdict". All forms mean the same; which of them a kernel has differs.
 type form struct {
@@ -102,15 +105,19 @@ func action(v verdict, target uint32) *tc.Action {
 	if v == drop {
 		return &tc.Action{Kind: "gact", Cookie: &cookie, Gact: &tc.Gact{Parms: &tc.GactParms{Action: actShot}}}
 	}
+	direction := uint32(egressRedirect)
+	if v == arrive {
+		direction = ingressRedirect
+	}
 	return &tc.Action{Kind: "mirred", Cookie: &cookie, Mirred: &tc.Mirred{
-		Parms: &tc.MirredParam{Action: actStolen, Eaction: egressRedirect, IfIndex: target}}}
+		Parms: &tc.MirredParam{Action: actStolen, Eaction: direction, IfIndex: target}}}
 }
 
 // rules is a route netlink socket for tc. Its caller serialises.
 type rules struct {
 	tc    *tc.Tc
 	forms []form
-	works [2]int // by verdict: the form that has worked, so that the others are not tried again
+	works [verdicts]int // by verdict: the form that has worked, so that the others are not tried again
 }
 
 func openRules() (*rules, error) {
