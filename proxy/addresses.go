@@ -69,6 +69,8 @@ type addresses struct {
 	expiresAt int64
 	// changes holds the changes that shareAddresses has not handled yet.
 	changes []addressChange
+	// stationsChanged is set when stations changes, and reset by secondary.followAddresses.
+	stationsChanged bool
 	// follows is set on a secondary whose primary sends its changes. The local guest's claims are
 	// ignored then: they may differ from the primary's, and the next checkpoint would undo them.
 	follows bool
@@ -209,7 +211,7 @@ func (a *addresses) applyChange(c addressChange) (changed bool) {
 		changed = a.stations.put(c.station, struct{}{})
 	}
 	if changed {
-		a.lastOut, a.lastIn = source{}, source{}
+		a.lastOut, a.lastIn, a.stationsChanged = source{}, source{}, true
 	}
 	return changed
 }

@@ -47,7 +47,9 @@ func (m Mode) String() string {
 	return fmt.Sprintf("mode %d", uint8(m))
 }
 
-// Path controls the kernel's filters between the guest's tap and the uplink.
+// Path controls the kernel's filters between the guest's tap and the uplink. If it also has
+// WatchOuterPorts and OpenInlet of netfilter.Path, a secondary keeps the segments that switches
+// flood to its host, for a takeover.
 type Path interface {
 	SetMode(Mode) error
 }
@@ -219,6 +221,8 @@ type Proxy struct {
 	sec *secondary
 	// owed is the input that the guest must still receive after a takeover, or nil.
 	owed *owed
+	// background runs what the thread must not wait for.
+	background background
 	// wantBuffer is the last value of SetBuffered. It is kept for the next StartPrimary.
 	wantBuffer bool
 
@@ -438,6 +442,9 @@ func (p *Proxy) runHousekeeping() {
 	p.retransmitInput()
 	p.addrs.expireUnused(p.nowMono)
 	p.shareAddresses()
+	if p.sec != nil {
+		p.sec.followAddresses(p)
+	}
 	p.repeatAnnouncement()
 	if p.pri != nil && p.link != nil {
 		p.pri.engine.Notify(p.nowMono)
@@ -550,12 +557,13 @@ func (p *Proxy) releaseResources() {
 	}
 	p.dropRoles()
 	p.closeSockets()
+	p.background.stop()
 }
 
 // dropRoles discards the state of the primary or secondary, with all frames that it holds.
 func (p *Proxy) dropRoles() {
 	if p.sec != nil {
-		p.sec.close()
+		p.sec.close(p)
 	}
 	p.pri, p.sec = nil, nil
 	// The held frames never return to the pool, so start a new pool.

@@ -11,6 +11,7 @@ import (
 	"colod/internal/frame"
 	"colod/proxy/afpacket"
 	"colod/proxy/inputlog"
+	"colod/proxy/internal/flooded"
 	"colod/proxy/seqadj"
 )
 
@@ -24,6 +25,10 @@ type secondary struct {
 	// inherited holds the offsets of the connections that have survived earlier takeovers. They
 	// translate from the primary's sequence space to the client's.
 	inherited map[frame.FlowKey]compare.Adjusted
+
+	// flooded keeps the segments that switches send to this host when the primary's has failed. It
+	// is nil if the path cannot do that.
+	flooded *flooded.Keeper
 
 	// tapFD is a duplicate of QEMU's file descriptor of the tap, or -1.
 	tapFD int
@@ -147,6 +152,7 @@ func (p *Proxy) startSecondary(link *Link, s Session) error {
 	p.link, p.linkMore, p.linkPaused = link, true, false
 	p.sec = newSecondary(compare.NewDescriber(compare.Config{Key: s.Key}), s.TapFD)
 	p.role = roleSecondary
+	p.sec.keepFlooded(p)
 	return nil
 }
 
@@ -160,7 +166,8 @@ func newSecondary(d *compare.Describer, tapFD int) *secondary {
 	}
 }
 
-func (s *secondary) close() {
+func (s *secondary) close(p *Proxy) {
+	s.dropFlooded(p)
 	if s.tapFD >= 0 {
 		unix.Close(s.tapFD)
 		s.tapFD = -1
@@ -286,6 +293,9 @@ func (s *secondary) deliverInput(p *Proxy, buf []byte) (logged bool) {
 	p.addrs.learnFromInput(buf, &pd, p.opt.MAC)
 	p.shareAddresses()
 	s.desc.Input(p.nowMono, &pd)
+	if s.flooded != nil {
+		s.flooded.NoteMirrored(&pd)
+	}
 	key := pd.Key(false)
 	logged = s.log.Add(p.nowMono, key, &pd, buf)
 	s.injectFrame(p, key, &pd, buf)
@@ -477,7 +487,7 @@ func (p *Proxy) SecondaryResumed(at time.Time) {
 // Promote makes the secondary's output reach the clients. The caller must have won the ownership
 // record, and the guest must run on its own. Output that the former primary may not have released
 // is sent at once. From now on, connections are rewritten into the clients' sequence space. The
-// guest's addresses are announced.
+// guest's addresses are announced. Soon afterwards it gets the segments that were flooded to this host.
 func (p *Proxy) Promote(ctx context.Context) error {
 	return p.callAndWait(ctx, func(reply func(error)) {
 		if p.role != roleSecondary {
@@ -540,12 +550,13 @@ func (p *Proxy) promoteSecondary() error {
 		p.releaseUnprotected(f)
 	}
 	p.upTX.flush(p)
+	s.replayFlooded(p)
 	out := s.desc.Out()
 	for _, f := range out.Free {
 		p.pool.put(f)
 	}
 	out.Reset()
-	s.close()
+	s.close(p)
 	p.dropRoles()
 	p.role = roleSolo
 	p.upTX.flush(p)

@@ -76,6 +76,15 @@ func (a pathAdapter) SetMode(m Mode) error {
 	return a.p.SetMode(netfilter.Mute)
 }
 
+// Where both sides share a bridge, the secondary keeps all that the primary gets, as behind a hub.
+// So each takeover of these tests also shows that old segments do no harm.
+
+func (a pathAdapter) WatchOuterPorts(found func([]net.Interface, error)) (func(), error) {
+	return a.p.WatchOuterPorts(found)
+}
+
+func (a pathAdapter) OpenInlet(port int) (io.WriteCloser, error) { return a.p.OpenInlet(port) }
+
 const (
 	guestMAC = "52:54:00:c0:10:0d"
 	guestIP  = "192.0.2.10"
@@ -86,15 +95,23 @@ func newPair(t *testing.T) *pair {
 	t.Helper()
 	p := &pair{t: t, client: netnstest.New(t, "client"), host: netnstest.New(t, "host")}
 	netnstest.Veth(p.client, "eth0", p.host, "lan")
-	p.client.Addr("eth0", "192.0.2.1/24", "2001:db8::1/64")
 	p.host.Bridge("br0", "lan")
+	p.addGuests("br0", "br0")
+	return p
+}
+
+// addGuests gives the client its addresses, and puts each side's stand-in and data path on a bridge.
+func (p *pair) addGuests(bridges ...string) {
+	t := p.t
+	t.Helper()
+	p.client.Addr("eth0", "192.0.2.1/24", "2001:db8::1/64")
 	p.mac, _ = net.ParseMAC(guestMAC)
 	for i := range p.proxy {
 		side := string(rune('a' + i))
 		p.guest[i] = netnstest.New(t, "guest-"+side)
 		p.events[i] = &eventLog{}
 		p.host.Must(func() (err error) {
-			p.path[i], err = netfilter.Open(netfilter.Config{Bridge: "br0", Tap: "tap" + side, Uplink: "up" + side,
+			p.path[i], err = netfilter.Open(netfilter.Config{Bridge: bridges[i], Tap: "tap" + side, Uplink: "up" + side,
 				Owner: "proxy-test-" + side, Dir: t.TempDir()})
 			return err
 		})
@@ -106,7 +123,6 @@ func newPair(t *testing.T) *pair {
 		p.knows(p.guest[i], netnstest.GuestDevice, p.client.Device("eth0").Attrs().HardwareAddr, "192.0.2.1", "2001:db8::1")
 		p.open(i)
 	}
-	return p
 }
 
 // knows tells a host for good which hardware address belongs to others' addresses, so that it never asks.

@@ -1,0 +1,70 @@
+package proxy
+
+import (
+	"context"
+	"sync"
+
+	"colod/proxy/internal/flooded"
+)
+
+// keepFlooded begins to keep the segments that switches flood to this host.
+func (s *secondary) keepFlooded(p *Proxy) {
+	bridge, ok := p.opt.Path.(flooded.Bridge)
+	if !ok || len(p.opt.MAC) != 6 {
+		return
+	}
+	s.flooded = flooded.Keep(flooded.Options{Bridge: bridge, Card: [6]byte(p.opt.MAC), In: p.opt.In, Log: p.few})
+}
+
+// followAddresses also keeps the segments for the guest's further MAC addresses, such as those of
+// its containers.
+func (s *secondary) followAddresses(p *Proxy) {
+	if s.flooded == nil || !p.addrs.stationsChanged {
+		return
+	}
+	p.addrs.stationsChanged = false
+	var macs [][6]byte
+	p.addrs.stations.each(func(at station, _ struct{}) { macs = append(macs, at.mac) })
+	s.flooded.SetAddresses(macs)
+}
+
+// replayFlooded lets the kept segments arrive at the bridge again. They then take the way of any
+// new input, with sequence adjustment. So the log must have been replayed, the input path must be
+// open, and the announcement must have shown the bridge where the guest is.
+func (s *secondary) replayFlooded(p *Proxy) {
+	if k := s.flooded; k != nil {
+		s.flooded = nil
+		p.background.run(func(ctx context.Context) { k.Replay(ctx); k.Close() })
+	}
+}
+
+// dropFlooded discards the kept segments.
+func (s *secondary) dropFlooded(p *Proxy) {
+	if k := s.flooded; k != nil {
+		s.flooded = nil
+		p.background.run(func(context.Context) { k.Close() })
+	}
+}
+
+// background runs work that would delay frames on the thread: the kernel takes milliseconds to make
+// a device, or to close a packet socket. Its zero value is ready, and it belongs to the thread.
+type background struct {
+	ctx     context.Context
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+}
+
+func (b *background) run(work func(context.Context)) {
+	if b.ctx == nil {
+		b.ctx, b.cancel = context.WithCancel(context.Background())
+	}
+	b.running.Go(func() { work(b.ctx) })
+}
+
+// stop cancels the work, and waits for its end.
+func (b *background) stop() {
+	if b.ctx != nil {
+		b.cancel()
+		b.running.Wait()
+	}
+}

@@ -1,0 +1,91 @@
+package proxy
+
+import (
+	"io"
+	"net"
+	"net/netip"
+	"testing"
+	"time"
+
+	"colod/internal/test/conntest"
+	"colod/internal/test/must"
+	"colod/internal/test/netnstest"
+)
+
+// newSwitchedPair gives each side a bridge of its own, with a cable to a switch.
+func newSwitchedPair(t *testing.T) (p *pair, sw *netnstest.NS) {
+	p = &pair{t: t, client: netnstest.New(t, "client"), host: netnstest.New(t, "host")}
+	sw = netnstest.New(t, "switch")
+	netnstest.Veth(p.client, "eth0", sw, "client")
+	for _, side := range []string{"a", "b"} {
+		netnstest.Veth(p.host, "lan"+side, sw, "host"+side)
+		p.host.Bridge("br"+side, "lan"+side)
+	}
+	sw.Bridge("br0", "client", "hosta", "hostb")
+	p.addGuests("bra", "brb")
+	p.knows(p.client, "eth0", p.mac, guestIP, guestIP6)
+	return p, sw
+}
+
+func expectEcho(t *testing.T, c net.Conn, want string) {
+	t.Helper()
+	must.OK(t, c.SetReadDeadline(time.Now().Add(time.Minute)))
+	got := make([]byte, len(want))
+	if _, err := io.ReadFull(c, got); err != nil || string(got) != want {
+		t.Fatalf("the answer to %q is %q: %v", want, got, err)
+	}
+}
+
+// TestFloodedSegments: what clients send between a host's loss and the takeover is answered without
+// a retransmission. The open connections are rewritten, and the log has earlier bytes of one.
+func TestFloodedSegments(t *testing.T) {
+	p, sw := newSwitchedPair(t)
+	p.serve(7, echo)
+	p.protect(0, 1)
+	send := func(c net.Conn, text string) {
+		t.Helper()
+		_, err := io.WriteString(c, text)
+		p.must(err)
+	}
+	open4, open6 := p.dial(guestIP, 7), p.dial(guestIP6, 7)
+	for _, c := range []net.Conn{open4, open6} {
+		send(c, "before")
+		expectEcho(t, c, "before")
+	}
+	p.vm[1].Freeze()
+	send(open4, "logged, ")
+	must.Come(t, "the logged input", func() (isLogged bool) {
+		p.on(1, func(px *Proxy) { isLogged = px.sec.log.Bytes() > 0 })
+		return isLogged
+	})
+
+	sw.Delete("hosta")
+	send(open4, "flooded")
+	send(open6, "flooded")
+	var fresh *net.TCPConn
+	p.client.Must(func() (err error) {
+		fresh, err = conntest.BeginConnect(netip.MustParseAddrPort(guestIP + ":7"))
+		return err
+	})
+	defer fresh.Close()
+	// From now on nothing of the client reaches the VM, so no timer can help.
+	p.knows(p.client, "eth0", net.HardwareAddr{2, 0, 0, 0, 0, 1}, guestIP, guestIP6)
+	p.vm[1].Thaw()
+	if s := p.proxy[1].Stats(); s.ReleasedFrames != 0 || conntest.IsConnected(fresh) {
+		t.Fatalf("the secondary has answered before the takeover: %+v", s)
+	}
+
+	p.must(p.proxy[1].Promote(p.ctx()))
+	expectEcho(t, open4, "logged, flooded")
+	expectEcho(t, open6, "flooded")
+	must.Come(t, "the answer to the only SYN", func() bool { return conntest.IsConnected(fresh) })
+	if n := p.proxy[1].Stats().Rewritten; n != 2 {
+		t.Errorf("%d connections are rewritten", n)
+	}
+
+	p.knows(p.client, "eth0", p.mac, guestIP, guestIP6)
+	for _, c := range []net.Conn{open4, open6, fresh} {
+		send(c, "after")
+		expectEcho(t, c, "after")
+	}
+}
