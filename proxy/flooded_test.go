@@ -7,9 +7,12 @@ import (
 	"testing"
 	"time"
 
+	"colod/internal/frame"
+	"colod/internal/frame/frametest"
 	"colod/internal/test/conntest"
 	"colod/internal/test/must"
 	"colod/internal/test/netnstest"
+	"colod/proxy/afpacket"
 )
 
 // newSwitchedPair gives each side a bridge of its own, with a cable to a switch.
@@ -87,5 +90,60 @@ func TestFloodedSegments(t *testing.T) {
 	for _, c := range []net.Conn{open4, open6, fresh} {
 		send(c, "after")
 		expectEcho(t, c, "after")
+	}
+}
+
+// TestFloodedWhileThePrimaryLives: a SYN that has reached both hosts is not replayed. One that only
+// the secondary's host got is, also if it is for a container in the VM.
+func TestFloodedWhileThePrimaryLives(t *testing.T) {
+	p, sw := newSwitchedPair(t)
+	p.protect(0, 1)
+	send := func(ns *netnstest.NS, device string, buf []byte) {
+		ns.Must(func() error {
+			tx, err := afpacket.OpenTX(device)
+			if err == nil {
+				defer tx.Close()
+				_, err = tx.Send([]afpacket.Msg{{A: buf}})
+			}
+			return err
+		})
+	}
+	makeSYN := func(to [6]byte, seq uint32) []byte {
+		return frametest.TCP{Link: frametest.Link{SrcMAC: [6]byte{2, 0, 0, 0, 0, 9}, DstMAC: to}, Src: frametest.Addr{IP: netip.MustParseAddr("192.0.2.1"), Port: uint16(seq)},
+			Dst: frametest.A(guestIP + ":9"), Seq: seq, Flags: frame.SYN}.Bytes()
+	}
+	const old, fresh = 40001, 40002
+	container := [6]byte{2, 0, 0, 0, 0, 7}
+	send(p.guest[0], netnstest.GuestDevice, frame.ReverseARP(container[:]))
+	send(p.guest[1], netnstest.GuestDevice, frame.ReverseARP(container[:]))
+	send(sw, "hosta", makeSYN([6]byte(p.mac), old))
+	send(sw, "hostb", makeSYN([6]byte(p.mac), old))
+	must.Come(t, "the mirrored SYN and the container's address", func() (have bool) {
+		p.on(1, func(px *Proxy) {
+			_, have = px.addrs.stations.get(station{mac: container})
+			have = have && !px.addrs.stationsChanged && px.stats.Mirrored > 0
+		})
+		return have
+	})
+	send(sw, "hostb", makeSYN(container, fresh))
+
+	var rx *afpacket.RX
+	p.host.Must(func() (err error) {
+		rx, err = afpacket.OpenRX("upb", afpacket.Options{IgnoreOutgoing: true})
+		return err
+	})
+	defer rx.Close()
+	sw.Delete("hosta")
+	p.must(p.proxy[1].Promote(p.ctx()))
+	bufs, meta := [][]byte{make([]byte, afpacket.BufSize)}, make([]afpacket.Meta, 1)
+	var pd frame.Parsed
+	must.Come(t, "a replayed SYN", func() bool {
+		n, err := rx.Recv(bufs, meta)
+		p.must(err)
+		frame.Parse(bufs[0][:n*meta[0].Len], &pd)
+		return pd.Flags == frame.SYN
+	})
+	if pd.Seq != fresh {
+		t.Errorf("the first SYN that is replayed is %d", pd.Seq)
 	}
 }
