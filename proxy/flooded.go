@@ -3,6 +3,7 @@ package proxy
 import (
 	"context"
 	"sync"
+	"time"
 
 	"colod/proxy/internal/flooded"
 )
@@ -34,7 +35,8 @@ func (s *secondary) followAddresses(p *Proxy) {
 func (s *secondary) replayFlooded(p *Proxy) {
 	if k := s.flooded; k != nil {
 		s.flooded = nil
-		p.background.run(func(ctx context.Context) { k.Replay(ctx); k.Close() })
+		since := time.Unix(0, s.fedAt)
+		p.background.run(func(ctx context.Context) { k.Replay(ctx, since); k.Close() })
 	}
 }
 

@@ -116,8 +116,8 @@ func TestFloodedWhileThePrimaryLives(t *testing.T) {
 	container := [6]byte{2, 0, 0, 0, 0, 7}
 	send(p.guest[0], netnstest.GuestDevice, frame.ReverseARP(container[:]))
 	send(p.guest[1], netnstest.GuestDevice, frame.ReverseARP(container[:]))
-	send(sw, "hosta", makeSYN([6]byte(p.mac), old))
 	send(sw, "hostb", makeSYN([6]byte(p.mac), old))
+	send(sw, "hosta", makeSYN([6]byte(p.mac), old))
 	must.Come(t, "the mirrored SYN and the container's address", func() (have bool) {
 		p.on(1, func(px *Proxy) {
 			_, have = px.addrs.stations.get(station{mac: container})
@@ -125,6 +125,7 @@ func TestFloodedWhileThePrimaryLives(t *testing.T) {
 		})
 		return have
 	})
+	sw.Delete("hosta")
 	send(sw, "hostb", makeSYN(container, fresh))
 
 	var rx *afpacket.RX
@@ -133,7 +134,6 @@ func TestFloodedWhileThePrimaryLives(t *testing.T) {
 		return err
 	})
 	defer rx.Close()
-	sw.Delete("hosta")
 	p.must(p.proxy[1].Promote(p.ctx()))
 	bufs, meta := [][]byte{make([]byte, afpacket.BufSize)}, make([]afpacket.Meta, 1)
 	var pd frame.Parsed

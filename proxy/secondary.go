@@ -29,6 +29,9 @@ type secondary struct {
 	// flooded keeps the segments that switches send to this host when the primary's has failed. It
 	// is nil if the path cannot do that.
 	flooded *flooded.Keeper
+	// fedAt is when the guest last got input or a checkpoint from the primary, by the wall clock.
+	// The primary has then had all that was flooded before.
+	fedAt int64
 
 	// tapFD is a duplicate of QEMU's file descriptor of the tap, or -1.
 	tapFD int
@@ -293,9 +296,7 @@ func (s *secondary) deliverInput(p *Proxy, buf []byte) (logged bool) {
 	p.addrs.learnFromInput(buf, &pd, p.opt.MAC)
 	p.shareAddresses()
 	s.desc.Input(p.nowMono, &pd)
-	if s.flooded != nil {
-		s.flooded.NoteMirrored(&pd)
-	}
+	s.fedAt = p.nowReal
 	key := pd.Key(false)
 	logged = s.log.Add(p.nowMono, key, &pd, buf)
 	s.injectFrame(p, key, &pd, buf)
@@ -401,7 +402,7 @@ func (s *secondary) endCheckpoint(p *Proxy, at int64) {
 		s.epoch++
 	}
 	p.drainTap()
-	s.inCkpt, s.resumeAt, s.lateUntil = false, at, p.nowMono+latest
+	s.inCkpt, s.resumeAt, s.lateUntil, s.fedAt = false, at, p.nowMono+latest, p.nowReal
 	s.sendDescriptions(p)
 	if s.quiet {
 		s.desc.Untold()

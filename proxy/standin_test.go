@@ -77,7 +77,7 @@ func (a pathAdapter) SetMode(m Mode) error {
 }
 
 // Where both sides share a bridge, the secondary keeps all that the primary gets, as behind a hub.
-// So each takeover of these tests also shows that old segments do no harm.
+// So each takeover of these tests also shows that old segments are left out.
 
 func (a pathAdapter) WatchOuterPorts(found func([]net.Interface, error)) (func(), error) {
 	return a.p.WatchOuterPorts(found)

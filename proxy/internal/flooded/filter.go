@@ -11,9 +11,9 @@ import (
 	"colod/internal/frame"
 )
 
-// maxAddresses bounds the MAC addresses of one filter. Each takes four instructions, and a
-// conditional jump skips at most 255.
-const maxAddresses = 64
+// maxAddresses bounds the MAC addresses of one filter. While the kernel replaces a filter, both count
+// against net.core.optmem_max. With its older default of 20,480 bytes, 43 addresses are too many.
+const maxAddresses = 32
 
 // buildFilter returns a classic BPF program that accepts TCP for the given MAC addresses. The
 // kernel has taken the outer VLAN tag off, and the program skips one more.

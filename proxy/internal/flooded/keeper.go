@@ -45,7 +45,6 @@ type Options struct {
 type Keeper struct {
 	opt       Options
 	stopWatch func()
-	mirrored  synTable
 
 	mu    sync.Mutex
 	macs  [][6]byte     // the destinations whose segments are kept
@@ -142,6 +141,7 @@ func (k *Keeper) readFrame(p *port) bool {
 	m := &k.meta[0]
 	if buf := k.bufs[0][:m.Len]; !m.Truncated && len(buf) >= frame.VnetLen+6 && slices.Contains(k.macs, [6]byte(buf[frame.VnetLen:])) {
 		k.ring.add(segment{port: p.index, ktime: m.KTime, buf: buf})
+		p.inlet.prepare(k.opt.Bridge, p.index)
 	}
 	return true
 }
@@ -168,34 +168,23 @@ func (k *Keeper) SetAddresses(more [][6]byte) {
 	}
 }
 
-// NoteMirrored takes a client's frame that the VM got from the primary's host.
-func (k *Keeper) NoteMirrored(pd *frame.Parsed) { k.mirrored.add(pd) }
+// linger is how long Replay waits before Close may remove the inlets. For that, the kernel holds a
+// lock for milliseconds that the takeovers of the host's other VMs need.
+const linger = 5 * time.Second
 
-// linger is how long Replay keeps its inlets. To remove a device, the kernel holds a lock for
-// milliseconds that the takeovers of the host's other VMs need.
-const linger = time.Second
-
-// Replay lets the kept segments arrive at their ports again, the oldest first. It returns after
-// linger, or when ctx ends. Only Close may follow.
-func (k *Keeper) Replay(ctx context.Context) {
-	segments := selectSegments(k.takeSegments(), &k.mirrored, time.Now().UnixNano())
-	inlets := map[int]io.WriteCloser{} // nil for a port that has failed
+// Replay lets the kept segments arrive at their ports again, the oldest first. It leaves out those
+// up to since, which the primary has got. It returns after linger, or when ctx ends. Only Close may
+// follow.
+func (k *Keeper) Replay(ctx context.Context, since time.Time) {
 	sent := 0
-	for _, s := range segments {
-		inlet, isTried := inlets[s.port]
-		if !isTried {
-			var err error
-			if inlet, err = k.opt.Bridge.OpenInlet(s.port); err != nil {
-				k.warn(err)
-			} else {
-				defer inlet.Close()
-			}
-			inlets[s.port] = inlet
+	for _, s := range selectSegments(k.takeSegments(), since.UnixNano(), time.Now().UnixNano()) {
+		k.mu.Lock()
+		p := k.ports[s.port]
+		k.mu.Unlock()
+		if p == nil {
+			continue // it has left the bridge
 		}
-		if inlet == nil {
-			continue
-		}
-		if _, err := inlet.Write(s.buf); err != nil {
+		if err := p.inlet.write(s.buf); err != nil {
 			k.warn(err)
 		} else {
 			sent++
@@ -203,8 +192,8 @@ func (k *Keeper) Replay(ctx context.Context) {
 	}
 	if sent > 0 {
 		k.opt.Log.Debug().Int("segments", sent).Msg("repeated what clients have sent during the takeover")
-		_ = delay.Sleep(ctx, linger)
 	}
+	_ = delay.Sleep(ctx, linger)
 }
 
 // takeSegments stops reading, and returns the ring's segments with those that wait in the sockets.

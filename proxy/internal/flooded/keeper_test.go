@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/nftables"
 	"github.com/rs/zerolog"
@@ -160,15 +161,12 @@ func (c *card) takeOver(greetings [][]byte, want ...string) {
 	if got := c.receive(); len(got) > 0 {
 		t.Fatalf("the bridge itself has delivered %.40q", got)
 	}
-	devices := c.site.host.Links()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	c.Replay(ctx) // the removal of an inlet waits until the kernel has handled its frames
+	c.Replay(ctx, time.Unix(0, 0))
+	c.Close() // the removal of an inlet waits until the kernel has handled its frames
 	if got := c.receive(); !slices.Equal(got, want) {
 		t.Errorf("the VM got %d segments, want %d:\n%.20q\n%.20q", len(got), len(want), got[:min(len(got), 9)], want[:min(len(want), 9)])
-	}
-	if left := c.site.host.Links(); !slices.Equal(left, devices) {
-		t.Errorf("devices: %q, before: %q", left, devices)
 	}
 }
 
@@ -272,8 +270,13 @@ func TestTwoCards(t *testing.T) {
 	for _, cable := range []string{"eth0", "eth1"} {
 		s.send(cable, makeGreeting(cardMAC), makeGreeting(secondMAC), makeRequest(cardMAC, "first by "+cable), makeRequest(secondMAC, "second by "+cable))
 	}
+	countInlets := func() int { return strings.Count(strings.Join(s.host.Links(), " "), "colodtmp") }
+	must.Come(t, "the inlets, before any takeover", func() bool { return countInlets() == 2 })
 	first.takeOver(greeting, "first by eth0")
 	second.takeOver([][]byte{makeGreeting(secondMAC)}, "second by eth1")
+	if n := countInlets(); n > 0 {
+		t.Errorf("%d inlets are left", n)
+	}
 }
 
 // TestForeignTraffic: the kernel queues only TCP for the VM's addresses.
@@ -369,9 +372,11 @@ func TestNoAllocation(t *testing.T) {
 	c := s.addCard(cardMAC, netfilter.Config{Bridge: "br0"})
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s.send("eth0", slices.Repeat([][]byte{makeRequest(cardMAC, "a")}, 101)...)
+	s.send("eth0", slices.Repeat([][]byte{makeRequest(cardMAC, "a")}, 102)...)
 	p := c.ports[s.host.Device("eth0").Attrs().Index]
-	if n := testing.AllocsPerRun(100, func() { c.readFrame(p) }); n != 0 || c.ring.next != 101 {
+	c.readFrame(p)
+	p.inlet.opening.Wait()
+	if n := testing.AllocsPerRun(100, func() { c.readFrame(p) }); n != 0 || c.ring.next != 102 {
 		t.Errorf("%v allocations for each of %d frames", n, c.ring.next)
 	}
 }

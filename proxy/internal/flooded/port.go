@@ -24,6 +24,7 @@ type port struct {
 	file     *os.File // a duplicate of the socket, for the runtime's poller
 	isClosed atomic.Bool
 	reader   sync.WaitGroup
+	inlet    inlet
 }
 
 func openPort(device net.Interface) (*port, error) {
@@ -70,4 +71,5 @@ func (p *port) close() {
 	p.file.Close()
 	p.reader.Wait()
 	p.rx.Close()
+	p.inlet.close()
 }

@@ -15,6 +15,7 @@ func TestSelectSegments(t *testing.T) {
 		flags    uint8
 		text     string
 		isWanted bool
+		isEarly  bool   // it came before the primary's last input or checkpoint
 		client   uint16 // its port
 		port     int
 		age      int64
@@ -24,7 +25,7 @@ func TestSelectSegments(t *testing.T) {
 		"the VM's own connection":  {{flags: syn | ack, isWanted: true}},
 		"a retransmitted SYN":      {{flags: syn}, {flags: syn, isWanted: true}},
 		"a SYN that was answered":  {{flags: syn}, {flags: ack}, {flags: ack, text: "a", isWanted: true}},
-		"a SYN that was mirrored":  {{flags: syn, client: 1}, {flags: syn, client: 2, isWanted: true}},
+		"what the primary has had": {{flags: syn, client: 1, isEarly: true}, {flags: ack, text: "a", client: 2, isEarly: true}, {flags: syn, isWanted: true}},
 		"a SYN with a request":     {{flags: syn, text: "a"}},
 		"data and the end":         {{flags: ack, text: "a", isWanted: true}, {flags: ack | frame.FIN, isWanted: true}, {flags: ack, isWanted: true}},
 		"acknowledgements":         {{flags: ack}, {flags: ack}, {flags: ack, isWanted: true}},
@@ -38,19 +39,17 @@ func TestSelectSegments(t *testing.T) {
 			return frametest.TCP{Src: frametest.Addr{IP: frametest.A("192.0.2.1:0").IP, Port: s.client}, Dst: frametest.A("192.0.2.10:7"),
 				Seq: 5, Flags: s.flags, Payload: []byte(s.text)}.Bytes()
 		}
-		var mirrored synTable
-		var pd frame.Parsed
-		for _, s := range []sent{{flags: syn, client: 1}, {flags: ack, client: 2}} {
-			frame.Parse(build(s), &pd)
-			mirrored.add(&pd)
-		}
 		var all, want []segment
+		since := int64(0)
 		for _, s := range story {
+			if s.isEarly {
+				s.age, since = 1, now-1
+			}
 			if all = append(all, segment{s.port, now - s.age, build(s)}); s.isWanted {
 				want = append(want, all[len(all)-1])
 			}
 		}
-		if got := selectSegments(all, &mirrored, now); !slices.EqualFunc(got, want, func(a, b segment) bool { return &a.buf[0] == &b.buf[0] }) {
+		if got := selectSegments(all, since, now); !slices.EqualFunc(got, want, func(a, b segment) bool { return &a.buf[0] == &b.buf[0] }) {
 			t.Errorf("%s: %d segments are selected, want %d", name, len(got), len(want))
 		}
 	}
@@ -84,7 +83,7 @@ func FuzzKeep(f *testing.F) {
 		if len(kept) < min(total, maxSegments) && size < maxBytes-3<<16 {
 			t.Errorf("only %d segments with %d bytes are kept", len(kept), size)
 		}
-		for _, s := range selectSegments(kept, new(synTable), 0) {
+		for _, s := range selectSegments(kept, -1, 0) {
 			var pd frame.Parsed
 			if frame.Parse(s.buf, &pd); pd.Kind != frame.KindTCP {
 				t.Errorf("a frame of the kind %v is selected", pd.Kind)
