@@ -38,6 +38,8 @@ type Installer struct {
 
 	undo    []func(context.Context) error
 	started time.Time // when colod was first seen to run the VM
+	// earlierFrames are the counters of the VM's taps before its start; see readTaps.
+	earlierFrames map[int]uint64
 }
 
 // OnFailure adds a step to the undo log.
@@ -177,6 +179,7 @@ func (in *Installer) NeedsRestart() bool { return !vmimport.IsServiceDir(in.Opti
 // reload the pair. A reload also fails for a conflict of another guest, which is no reason to take the
 // protection from all.
 func (in *Installer) ApplyConfig(ctx context.Context) error {
+	in.noteEarlierFrames()
 	if !in.NeedsRestart() {
 		if err := daemon.Reload(ctx); err == nil || ctx.Err() != nil {
 			return err

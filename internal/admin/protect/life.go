@@ -56,17 +56,29 @@ func (in *Installer) CheckOn(p *api.PairStatus) error {
 // CountFrames returns how many frames the VM has sent. colod counts only those that pass through it,
 // which those of an unprotected VM do not. So the counters of the VM's taps on this host are read too.
 func (in *Installer) CountFrames(p *api.PairStatus) uint64 {
-	entry, err := config.CheckPair("the description of VM "+in.Name, []byte(in.formatMapping()))
-	if err != nil {
-		return p.Released.Frames
-	}
 	var sent uint64
-	for _, card := range entry.Cards() {
-		if tap, err := netlink.LinkByName(card.Tap); err == nil && tap.Attrs().Statistics != nil {
-			sent += tap.Attrs().Statistics.RxPackets // a tap receives what its VM sends
-		}
+	for tap, count := range in.readTaps() {
+		sent += count - min(count, in.earlierFrames[tap])
 	}
 	return max(sent, p.Released.Frames)
+}
+
+// noteEarlierFrames is called before the VM starts. A tap outlives a deleted VM, with its counters.
+func (in *Installer) noteEarlierFrames() { in.earlierFrames = in.readTaps() }
+
+// readTaps returns how many frames were sent through each of the VM's taps, by the device's index.
+func (in *Installer) readTaps() map[int]uint64 {
+	entry, err := config.CheckPair("the description of VM "+in.Name, []byte(in.formatMapping()))
+	if err != nil {
+		return nil
+	}
+	counts := map[int]uint64{}
+	for _, card := range entry.Cards() {
+		if tap, err := netlink.LinkByName(card.Tap); err == nil && tap.Attrs().Statistics != nil {
+			counts[tap.Attrs().Index] = tap.Attrs().Statistics.RxPackets // a tap receives what its VM sends
+		}
+	}
+	return counts
 }
 
 // IsWatchOver reports whether the VM has had its time to show life.
