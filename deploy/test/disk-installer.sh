@@ -123,6 +123,10 @@ write_answers() {
 run_installer() {
 	write_answers >"$work/added/preseed.cfg"
 	cp "$work/id_ed25519.pub" "$work/added/"
+	install -D -m 755 /dev/stdin "$work/added/usr/lib/post-base-installer.d/01unsigned-mirror" <<-'E'
+		#!/bin/sh
+		echo 'Acquire::AllowInsecureRepositories "true";' >/target/etc/apt/apt.conf.d/unsigned-mirror
+	E
 	cp "$work/installer/$installer_files/initrd.gz" "$work/initrd.gz"
 	(cd "$work/added" && find . | cpio --quiet -o -H newc) | gzip >>"$work/initrd.gz"
 	qemu-img create -q -f qcow2 "$work/disk.qcow2" 4G

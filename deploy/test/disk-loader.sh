@@ -19,6 +19,7 @@ write_partitions() {
 			${raw}14: start=1MiB, size=3MiB, type=21686148-6449-6E6F-744E-656564454649
 			${raw}15: start=${esp_start_mib}MiB, size=${esp_mib}MiB, type=uefi
 		E
+		[[ $loader == grub ]] || sfdisk -q --delete "$raw" 14 # only GRUB has a part for BIOS
 	fi
 	# With the features of the VM's own Debian: its boot loader may not know those of a newer one.
 	MKE2FS_CONFIG=$R/etc/mke2fs.conf mke2fs -q -F -t ext4 "${features[@]}" -L root -U "$uuid" -d "$R" -E offset=$((start << 20)) "$raw" "${root_mib}M"
@@ -64,7 +65,7 @@ write_disk() {
 	rm "$R/install-loader"
 	timeout 30m qemu-system-x86_64 -m 512M -nographic -nic none -no-reboot -drive "file=$raw,format=raw,if=virtio,cache=unsafe" \
 		-kernel "$R"/boot/vmlinuz-* -initrd "$R"/boot/initrd.img-* \
-		-append "root=UUID=$uuid rw console=ttyS0 quiet panic=-1 no_timer_check init=/bin/bash -- -ec \". /install-loader; install_loader $loader\"" \
+		-append "root=UUID=$uuid rw console=ttyS0 quiet panic=-1 no_timer_check norandmaps init=/bin/bash -- -ec \". /install-loader; install_loader $loader\"" \
 		</dev/null | tee "$work/console"
 	grep -q 'the boot loader is installed' "$work/console"
 	qemu-img convert -O qcow2 "$raw" "$work/disk.qcow2"
