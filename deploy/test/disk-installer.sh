@@ -23,7 +23,7 @@ fetch_system() {
 	local pool=$work/mirror/system file
 	fetch_packages "$pool" '?essential' '?priority(required)' '?priority(important)' usr-is-merged linux-image-amd64 \
 		firmware-linux-free apparmor busybox zstd grub-pc os-prober locales console-setup keyboard-configuration laptop-detect \
-		discover pciutils usbutils installation-report eject qemu-guest-agent openssh-server
+		discover pciutils usbutils installation-report eject qemu-guest-agent openssh-server dbus
 	for file in "$pool"/*.deb; do
 		# shellcheck disable=SC2016 # dpkg's own variables
 		dpkg-deb --show --showformat='${Package}=${Version}\n' "$file"
@@ -106,7 +106,7 @@ write_answers() {
 		d-i partman/confirm boolean true
 		d-i partman/confirm_nooverwrite boolean true
 		d-i pkgsel/run_tasksel boolean false
-		d-i pkgsel/include string openssh-server
+		d-i pkgsel/include string openssh-server dbus
 		d-i pkgsel/upgrade select none
 		d-i grub-installer/bootdev string default
 		d-i finish-install/reboot_in_progress note
