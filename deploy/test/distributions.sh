@@ -95,20 +95,22 @@ lose_host() {
 	await web1
 }
 
-cc -x c -O2 -mavx2 -o "$HOSTS_DIR/sum" - <<'END'
-#include <immintrin.h>
-#include <stdio.h>
-/* The state is only in vector registers while it computes. */
-int main(void) {
-	__m256i v = _mm256_setr_epi32(1, 2, 3, 4, 5, 6, 7, 8), turn = _mm256_setr_epi32(5, 0, 7, 2, 1, 6, 3, 4);
-	for (;;) {
-		for (int i = 0; i < 3000000; i++)
-			v = _mm256_add_epi32(_mm256_mullo_epi32(_mm256_permutevar8x32_epi32(v, turn), _mm256_set1_epi32(69069)), turn);
-		printf("%08x %08x\n", _mm256_extract_epi32(v, 0), _mm256_extract_epi32(v, 7));
-		if (fflush(stdout)) return 0;
-	}
+# build_program FLAG... makes the program that runs through the loss.
+build_program() {
+	cc -x c -O2 "$@" -o "$HOSTS_DIR/sum" - <<-'END'
+		#include <stdio.h>
+		typedef unsigned vector __attribute__((vector_size(32)));
+		/* With AVX2, the state is only in vector registers while it computes. */
+		int main(void) {
+			vector v = {1, 2, 3, 4, 5, 6, 7, 8}, turn = {5, 0, 7, 2, 1, 6, 3, 4};
+			for (;;) {
+				for (int i = 0; i < 3000000; i++) v = __builtin_shuffle(v, turn) * 69069 + turn;
+				printf("%08x %08x\n", v[0], v[7]);
+				if (fflush(stdout)) return 0;
+			}
+		}
+	END
 }
-END
 
 step "two hosts"
 site_up
@@ -118,6 +120,7 @@ cp "$HOSTS_DIR/owner.pub" "$home/.ssh/id_ed25519.pub"
 for name; do
 	step "$name"
 	client ip neigh flush all
+	build_program -mavx2
 	case $name in
 	kernel)
 		create_vm cloud
@@ -140,6 +143,7 @@ for name; do
 		await_login true
 		;;
 	domain)
+		build_program # the domain keeps libvirt's default processor, which may lack AVX2
 		start_domain
 		await_login true
 		passes a 'colod protect web1 --yes'
