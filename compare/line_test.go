@@ -142,7 +142,8 @@ func TestFilledHoleIsCompared(t *testing.T) {
 	}
 }
 
-// TestTakeoverSendsFilledHole: a watermark passes holes, so it does not show that their bytes were released.
+// TestTakeoverSendsFilledHole: a watermark passes holes, so it does not show that their bytes were
+// released.
 func TestTakeoverSendsFilledHole(t *testing.T) {
 	w, c := newWorldWithHoles(t, pattern(20))
 	w.secondary(c.data(4, []byte("hole"), 0, 0, 900))

@@ -37,7 +37,8 @@ func TestRealAbilities(t *testing.T) {
 	}
 }
 
-// TestRealSpeculationFlags: with each accelerator of this host, a VM gets all flags that the host offers.
+// TestRealSpeculationFlags: with each accelerator of this host, a VM gets all flags that the host
+// offers.
 func TestRealSpeculationFlags(t *testing.T) {
 	need.QEMU(t)
 	ctx := testContext(t, time.Minute)

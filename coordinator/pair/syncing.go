@@ -39,7 +39,8 @@ type syncStage struct {
 	// refusal is the reason of the state before, if it names an image that cannot be kept. It holds until the
 	// secondary is launched.
 	refusal string
-	// beforeCD is the primary's reason from before the other host began to fetch a CD image; "" if it fetches none.
+	// beforeCD is the primary's reason from before the other host began to fetch a CD image; "" if
+	// it fetches none.
 	beforeCD string
 }
 

@@ -42,7 +42,8 @@ func (v values) String() string {
 	return strings.Join(all, ", ")
 }
 
-// addRound adds the values of all systems, and compares them with the unprotected VM's of the same round.
+// addRound adds the values of all systems, and compares them with the unprotected VM's of the same
+// round.
 func addRound(sheet *report.Sheet, bySystem map[string]values) {
 	control := bySystem[native]
 	for system, v := range bySystem {

@@ -202,7 +202,8 @@ func (in *Installer) FetchPair(ctx context.Context) (*api.PairStatus, error) {
 	return &st.Pairs[0], nil
 }
 
-// AwaitGuest waits until colod runs or has run the guest, and then clears the undo log. offSince is zero for a new guest.
+// AwaitGuest waits until colod runs or has run the guest, and then clears the undo log. offSince is
+// zero for a new guest.
 func (in *Installer) AwaitGuest(ctx context.Context, offSince time.Time) error {
 	var last, refusal error
 	asked := 0

@@ -106,7 +106,8 @@ func (in *Installer) DescribeLife(ctx context.Context, p *api.PairStatus) Life {
 // maxConsoleLine bounds the quoted line of a console, in characters.
 const maxConsoleLine = 160
 
-// findLastLine returns the last line with text in a console's log, without a terminal's control sequences.
+// findLastLine returns the last line with text in a console's log, without a terminal's control
+// sequences.
 func findLastLine(log string) string {
 	lines := strings.FieldsFunc(ansi.Strip(log), func(r rune) bool { return r == '\n' || r == '\r' })
 	for _, line := range slices.Backward(lines) {

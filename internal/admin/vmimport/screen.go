@@ -26,7 +26,8 @@ func (m *Machine) replaceDisabledSMM() {
 	}
 }
 
-// readScreen reads that of a libvirt domain. libvirt adds a display device to a domain that has only graphics.
+// readScreen reads that of a libvirt domain. libvirt adds a display device to a domain that has
+// only graphics.
 func (m *Machine) readScreen(d *libvirtxml.Domain) {
 	switch videos := d.Devices.Videos; {
 	case len(videos) > 0 && videos[0].Model.Type != "none":
@@ -38,7 +39,8 @@ func (m *Machine) readScreen(d *libvirtxml.Domain) {
 	}
 }
 
-// readDisplay reads the type of Proxmox VE's key vga. Proxmox VE turns SMM off for a VM without a display device.
+// readDisplay reads the type of Proxmox VE's key vga. Proxmox VE turns SMM off for a VM without a
+// display device.
 func (m *Machine) readDisplay(kind string) {
 	if kind == "none" || strings.HasPrefix(kind, "serial") {
 		m.replaceDisabledSMM()

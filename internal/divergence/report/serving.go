@@ -48,7 +48,8 @@ func (f *Flow) isUpkeep() bool {
 	return isLogin || isLease || slices.Contains([]string{"arp", "nd", "group"}, f.Kind)
 }
 
-// discountsIncidents reports whether the views for people leave incidental divergences out of their ranking.
+// discountsIncidents reports whether the views for people leave incidental divergences out of their
+// ranking.
 func (s *Summary) discountsIncidents() bool {
 	serving := s.Total.Count - s.Total.incidents
 	return s.Total.incidents > 0 && float64(serving) >= leastServingShare*float64(s.Total.Count)

@@ -29,7 +29,8 @@ func newestRelease(t *testing.T) string {
 	return m[1]
 }
 
-// buildRelease builds the colod of a revision. In place of that, it takes the absolute path of a program.
+// buildRelease builds the colod of a revision. In place of that, it takes the absolute path of a
+// program.
 func buildRelease(t *testing.T, revision, to string) {
 	t.Helper()
 	if filepath.IsAbs(revision) {

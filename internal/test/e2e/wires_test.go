@@ -9,7 +9,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestDelayedWire: the wire between the hosts takes at least its round trip, and works after the delay is removed.
+// TestDelayedWire: the wire between the hosts takes at least its round trip, and works after the
+// delay is removed.
 func TestDelayedWire(t *testing.T) {
 	beside(t)
 	l := up(t, "delayed", lab.Options{Bare: true})
