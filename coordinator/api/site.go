@@ -91,6 +91,8 @@ type SiteChange struct {
 	// It goes with no other change, and only over the socket.
 	Entry string `json:"entry,omitempty"`
 	Check bool   `json:"check,omitempty"`
+	// Here gives Entry to this host instead, which then starts the VM. With Check, all hosts try it.
+	Here bool `json:"here,omitempty"`
 	// Thin allows a disk to be enlarged beyond the free space of a host.
 	Thin bool `json:"thin,omitempty"`
 	// Keep says that the entry in this host's file is a new guest, although it equals that of a removed one.

@@ -33,7 +33,7 @@ set_up() {
 }
 # machine prints what the guest is made of.
 # shellcheck disable=SC2016 # for sed
-machine() { on "$1" sed -n '/^  - name: "\?web1/,$p' /etc/colod/colod.yaml | tr -d '"' | grep -E '^ *(mac|memory|smp|firmware|append|size):' | sort; }
+machine() { on "$1" colod config save >/dev/null; on "$1" sed -n '/^  - name: "\?web1/,$p' /etc/colod/colod.yaml | tr -d '"' | grep -E '^ *(mac|memory|smp|firmware|append|size):' | sort; }
 
 step "three hosts"
 hosts_up a b m

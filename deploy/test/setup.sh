@@ -156,7 +156,8 @@ on b colod status web1 --json | grep -q '"state": *"protected"' || die "on b: $(
 [[ $(daemons) == "$running" ]] || die "colod protect has restarted a daemon"
 
 step "a reload"
-on a sed -i 's/^\( *\)- name: web1$/&\n\1  mode: adaptive/' /etc/colod/colod.yaml
+passes a 'colod config save; colod reload'
+on a sed -i 's/^\( *\)- name: "\?web1"\?$/&\n\1  mode: adaptive/' /etc/colod/colod.yaml
 on a systemctl reload colod
 # shellcheck disable=SC2317 # called by hosts_wait
 adaptive() { on a colod status web1 --json | tr -d ' \n' | grep '"mode":"adaptive' | grep -q '"state":"protected"'; }

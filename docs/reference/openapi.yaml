@@ -3852,6 +3852,7 @@ components:
         once: {type: boolean, description: "Once makes set and append last for one start. Then the former values are pending."}
         entry: {type: string, description: "Entry is a new VM's, as a mapping in YAML. Its other hosts try it, and get it unless check is set. It goes with no other change, and only over the socket."}
         check: {type: boolean, description: "with entry: nothing is changed"}
+        here: {type: boolean, description: "Here gives Entry to this host instead, which then starts the VM. With Check, all hosts try it."}
         thin: {type: boolean, description: "Thin allows a disk to be enlarged beyond the free space of a host."}
         keep: {type: boolean, description: "Keep says that the entry in this host's file is a new guest, although it equals that of a removed one."}
         restored_id: {type: string, description: "RestoredID gives the VM the ID of the one whose backup it was restored from. It goes with no other change."}

@@ -17,7 +17,6 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/siteconfig"
 	"colod/internal/admin/cloudinit"
-	"colod/internal/admin/configfile"
 	"colod/internal/admin/exitcode"
 	"colod/internal/admin/protect"
 	"colod/internal/admin/vmimport"
@@ -85,7 +84,7 @@ for the name that it lacks. Cards that you add later get no settings.`,
 	f.StringVar(&o.Bridge, "bridge", "", "bridge that the VM joins (default: that of the other VMs)")
 	f.StringVar(&o.With, "with", "", "host that gets the copy, if there are several")
 	f.StringVar(&o.To, "to", vmimport.ImagesDir, "directory for the VM's files, on both hosts")
-	f.StringVar(&o.Config, "config", defaultConfig, "configuration file, which gets the new VM")
+	f.StringVar(&o.Config, "config", defaultConfig, "this host's configuration file")
 	refuseSecondValues(cmd)
 	return cmd
 }
@@ -200,12 +199,6 @@ func (c *cli) discardNewVM(ctx context.Context, job *protect.Job, why error) err
 	_, err = c.client().Do(ctx, job.Name, pair.OpDelete, api.OpRequest{Grace: "0s"})
 	if err == nil {
 		_, err = c.client().ChangeSite(ctx, api.SiteChange{Pair: job.Name, Remove: true, Images: true})
-	}
-	if err == nil {
-		_, err = configfile.RemovePair(job.Options.Config, job.Name)
-	}
-	if err == nil {
-		_, err = c.client().Reload(ctx)
 	}
 	if err != nil {
 		return fmt.Errorf("%w; the VM is still there (%w): run colod delete %s --disks", why, err, job.Name)

@@ -63,6 +63,20 @@ func lockedForBackup(vm string) bool {
 
 var macAddress = regexp.MustCompile(`(?i)\b([0-9a-f]{2}:){5}[0-9a-f]{2}\b`)
 
+var stateDirLine = regexp.MustCompile(`(?m)^state_dir: *["']?([^"'\s]+)`)
+
+// listLaunchNotes returns the files in which colod keeps the machine of each VM that has run on this
+// host, also if the configuration cannot be read. A VM that a command has added is in no configuration.
+func listLaunchNotes(configuration string) []string {
+	dir := "/var/lib/colod"
+	text, _ := os.ReadFile(configuration)
+	if line := stateDirLine.FindSubmatch(text); line != nil {
+		dir = string(line[1])
+	}
+	notes, _ := filepath.Glob(filepath.Join(dir, "pairs", "*", "working"))
+	return notes
+}
+
 // ownGuest says why nobody but colod may start a VM, "" if anybody may. A VM belongs to colod if one of its network cards does. That is
 // on disk, so colod need not run.
 func (c *cli) ownGuest(ctx context.Context, path, vm string) string {
@@ -76,10 +90,12 @@ func (c *cli) ownGuest(ctx context.Context, path, vm string) string {
 		return ""
 	}
 	if err != nil { // a mistake somewhere in the file does not make the VM anybody's
-		text, _ := os.ReadFile(path)
-		for _, mac := range macAddress.FindAllString(string(text), -1) {
-			if macs[strings.ToLower(mac)] {
-				return path + " names its network card " + mac + ", and has a mistake: run 'colod config check'"
+		for _, file := range append([]string{path}, listLaunchNotes(path)...) {
+			text, _ := os.ReadFile(file)
+			for _, mac := range macAddress.FindAllString(string(text), -1) {
+				if macs[strings.ToLower(mac)] {
+					return file + " names its network card " + mac + ", and " + path + " has a mistake: run 'colod config check'"
+				}
 			}
 		}
 		return ""

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"colod/coordinator/config"
+	"colod/coordinator/statefile"
 	"colod/internal/test/must"
 )
 
@@ -23,6 +24,8 @@ func TestHook(t *testing.T) {
 	good, none := put("good.yaml", example), filepath.Join(dir, "none.yaml")
 	broken := put("broken.yaml", strings.Replace(example, "\nnode:", "\nnote:", 1))
 	adopted := put("adopted.yaml", strings.NewReplacer("# adopt: false", "adopt: true", "# run_dir: /run/colod", "run_dir: "+dir).Replace(example))
+	created := put("created.yaml", "state_dir: "+dir+"\nnote: a\npairs: []\n")
+	must.OK(t, statefile.Write(filepath.Join(dir, "pairs", "web1", "working"), "a note", map[string]string{"network.mac": "52:54:00:12:34:56"}))
 	put("100.conf", "name: web1\nnet0: virtio=52:54:00:12:34:56,bridge=vmbr0\n")
 	put("101.conf", "name: web2\nnet0: virtio=52:54:00:99:99:99,bridge=vmbr0\n\n[old]\nnet0: virtio=52:54:00:12:34:56,bridge=vmbr0\n")
 	put("103.conf", "lock: backup\nname: web1\nnet0: virtio=52:54:00:12:34:56,bridge=vmbr0\n")
@@ -39,6 +42,7 @@ func TestHook(t *testing.T) {
 		"no configuration":         {none, "web1 prepare begin -", own, ""},
 		"a broken one":             {broken, "web1 prepare begin -", own, "run 'colod config check'"},
 		"a broken one, another VM": {broken, "web2 prepare begin -", other, ""},
+		"a broken one without it":  {created, "web1 prepare begin -", own, "run 'colod config check'"},
 		"adopted, without colod":   {adopted, "web1 prepare begin -", own, "colod does not answer. Run 'systemctl start colod' first"},
 		"Proxmox VE":               {good, "100 pre-start", "", "colod runs its guest as guest1"},
 		"a backup job":             {good, "103 pre-start", "", "take VM 103 out of them (Datacenter > Backup)"},

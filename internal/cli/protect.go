@@ -84,7 +84,7 @@ colod does this automatically, unless auto_protect is off.`,
 	f.IntVar(&o.SMP, "smp", 0, "number of its processors (default: as before, and 1 for a disk image)")
 	f.StringVar(&o.To, "to", vmimport.ImagesDir, "directory for the copies of the disks, on both hosts")
 	f.DurationVar(&o.ShutdownTimeout, "shutdown-timeout", 3*time.Minute, "how long a VM may take to shut down")
-	f.StringVar(&o.Config, "config", defaultConfig, "configuration file, which gets the new VM")
+	f.StringVar(&o.Config, "config", defaultConfig, "this host's configuration file")
 	return cmd
 }
 

@@ -52,12 +52,13 @@ set) case $3$4 in
 	esac ;;
 esac`,
 	"pvesm":     `echo "$D/snippets/colod"`,
-	"systemctl": `cp a.yaml loaded.yaml; [ ! -e meanwhile ] || cp meanwhile a.yaml`,
+	"systemctl": `true`,
 	"qemu-img": `[ "$1" != convert ] || [ ! -e $D/slow ] || exec sleep 60
 exec REAL "$@"`,
 }
 
-// protectSite is a host whose colod is no more than its answers: the pairs are those of the file that it has read when it was restarted last.
+// protectSite is a host whose colod is no more than its answers. a.yaml and b.yaml stand for the
+// hosts' entries in the site's description.
 type protectSite struct {
 	t     *testing.T
 	dir   string
@@ -90,7 +91,6 @@ func newProtectSite(t *testing.T) *protectSite {
 	} {
 		must.OK(t, os.WriteFile(filepath.Join(s.dir, name), []byte(text), 0o600))
 	}
-	s.write("loaded.yaml", s.read("a.yaml"))
 	must.OK(t, os.Mkdir(filepath.Join(s.dir, "images"), 0o755))
 	l, err := net.Listen("unix", filepath.Join(s.dir, "api.sock"))
 	must.OK(t, err)
@@ -116,7 +116,22 @@ func (s *protectSite) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	} else if r.URL.Path == "/v1/site" {
 		var q api.SiteChange
 		must.OK(s.t, json.NewDecoder(r.Body).Decode(&q))
-		answer = api.SiteAnswer{Hosts: []api.SiteHost{s.changeOther(q)}}
+		isHere := strings.Contains(s.read("a.yaml"), "- name: "+q.Pair+"\n")
+		switch {
+		case q.Remove && isHere && s.has("fail-remove"):
+			w.WriteHeader(http.StatusConflict)
+			answer = api.Error{Error: "the witness does not answer"}
+		case q.Here && !q.Check:
+			answer = api.SiteAnswer{Hosts: []api.SiteHost{s.changeOwn(q)}}
+		default:
+			if q.Remove && isHere && s.has("starts-late") {
+				must.OK(s.t, exec.Command("qemu-io", "-c", "write -P 7 0 512", filepath.Join(s.dir, "images", q.Pair+".qcow2")).Run())
+			}
+			if q.Remove && isHere {
+				s.changeOwn(q)
+			}
+			answer = api.SiteAnswer{Hosts: []api.SiteHost{s.changeOther(q)}}
+		}
 	} else if strings.HasSuffix(r.URL.Path, "/console") {
 		_, _ = w.Write([]byte("GRUB\r\n\x1b[2J\x1b[1;1H  Booting  Debian\r\n\x1b[0m\r\n"))
 		return
@@ -138,7 +153,7 @@ func (s *protectSite) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answer = api.Cluster{Node: "a", Nodes: nodes, Pairs: pairs}
 	} else {
 		st := api.NodeStatus{Node: "a"}
-		cfg, err := config.LoadToExtend(filepath.Join(s.dir, "loaded.yaml"))
+		cfg, err := config.LoadToExtend(filepath.Join(s.dir, "a.yaml"))
 		if err != nil {
 			s.t.Error(err)
 			return
@@ -162,6 +177,17 @@ func (s *protectSite) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answer = st
 	}
 	_ = json.NewEncoder(w).Encode(answer)
+}
+
+// changeOwn keeps what host a is given in a.yaml.
+func (s *protectSite) changeOwn(q api.SiteChange) api.SiteHost {
+	text, err := config.RemovePair("a.yaml", []byte(s.read("a.yaml")), q.Pair)
+	if !q.Remove {
+		text, err = config.AddPair("a.yaml", []byte(s.read("a.yaml")), "  - "+q.Entry[4:])
+	}
+	must.OK(s.t, err)
+	s.write("a.yaml", string(text))
+	return api.SiteHost{Node: "a"}
 }
 
 // changeOther keeps what host b is given in b.yaml. b-images lists the files that it has.
@@ -290,17 +316,21 @@ func TestProtectVM(t *testing.T) {
 	}
 }
 
-// TestRewrittenMeanwhile: the disks of a guest that runs stay, and its old VM stays off, whatever the configuration says by then.
-func TestRewrittenMeanwhile(t *testing.T) {
-	for _, mistake := range []string{"", "node: [\n"} {
+// TestNoUndoOfVMThatMayRun: the copies stay and the old VM stays off if colod runs the VM, has begun
+// to during the undo, or cannot be kept from it.
+func TestNoUndoOfVMThatMayRun(t *testing.T) {
+	need.Programs(t, "qemu-io")
+	for _, faults := range []string{"meanwhile", "broken starts-late", "broken fail-remove"} {
 		s := newProtectSite(t)
-		s.write("meanwhile", s.read("a.yaml")+mistake)
+		for fault := range strings.FieldsSeq(faults) {
+			s.write(fault, "")
+		}
 		code, said := s.protect(t.Context(), "web1", "--yes")
 		if code == exitOK || !strings.Contains(said, "out of date and it stays off") || s.read("state") != "shut off\n" || !s.has("images/web1.qcow2") {
-			t.Errorf("mistake %q: exit status %d, %s, its disk is there: %v\n%s", mistake, code, s.read("state"), s.has("images/web1.qcow2"), said)
+			t.Errorf("%s: exit status %d, %s, its disk is there: %v\n%s", faults, code, s.read("state"), s.has("images/web1.qcow2"), said)
 		}
-		if mistake == "" && !strings.Contains(s.read("a.yaml"), "\n  - name: web1\n") {
-			t.Errorf("colod does not know the guest after its next start:\n%s", s.read("a.yaml"))
+		if !strings.Contains(s.read("a.yaml"), "\n  - name: web1\n") {
+			t.Errorf("%s: colod does not know the VM any more:\n%s", faults, s.read("a.yaml"))
 		}
 	}
 }

@@ -77,7 +77,7 @@ With --bridge it gets new MAC addresses.
 	keepSSHFlag(cmd)
 	f.StringVar(&r.o.Bridge, "bridge", "", "for a new VM: its bridge; one for each network card: br0,br1 (default: as in the backup)")
 	f.StringVar(&r.o.To, "to", vmimport.ImagesDir, "for a new VM: directory for its disks, on both hosts")
-	f.StringVar(&r.o.Config, "config", defaultConfig, "for a new VM: configuration file that gets it")
+	f.StringVar(&r.o.Config, "config", defaultConfig, "for a new VM: this host's configuration file")
 	return cmd
 }
 

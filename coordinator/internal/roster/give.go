@@ -15,7 +15,8 @@ import (
 	"colod/internal/sys/diskspace"
 )
 
-// giveEntry has the other hosts of a new VM try its entry, and then serve it. This host gets it from its file.
+// giveEntry has the other hosts of a new VM try its entry, and then serve it. This host gets it with
+// a second request, when it has the VM's images.
 func (r *Roster) giveEntry(ctx context.Context, q *api.SiteChange, by string) (*api.SiteAnswer, error) {
 	p, err := config.CheckPair("the entry", []byte(q.Entry))
 	if err != nil {
@@ -23,6 +24,9 @@ func (r *Roster) giveEntry(ctx context.Context, q *api.SiteChange, by string) (*
 	}
 	if p.Name != q.Pair || p.NodeOf(r.cfg.Node).Name == "" {
 		return nil, fmt.Errorf("the entry is not that of VM %s on host %s", q.Pair, r.cfg.Node)
+	}
+	if q.Here && !q.Check {
+		return r.serveEntry(ctx, p, by)
 	}
 	record, err := r.readRecord(ctx, p.Name)
 	if err != nil {
@@ -39,6 +43,11 @@ func (r *Roster) giveEntry(ctx context.Context, q *api.SiteChange, by string) (*
 		return nil, err
 	}
 	h, _ := r.site.Look()
+	if q.Here {
+		if err := h.CheckOwn(p, r.listOthers(p.Name)); err != nil {
+			return nil, fmt.Errorf("host %s: %w", r.cfg.Node, err)
+		}
+	}
 	others := p.Peers(r.cfg.Node)
 	tried := r.askHosts(ctx, others, site.Exchange{Pair: p.Name, New: string(text), NewImages: h.OwnImages(), Proves: q.Check})
 	for i := range tried {
@@ -74,6 +83,30 @@ func (r *Roster) giveEntry(ctx context.Context, q *api.SiteChange, by string) (*
 	return &api.SiteAnswer{Revision: r.site.Description().Revision(), Changed: []api.Setting{}, Hosts: applied}, nil
 }
 
+// serveEntry writes this host's entry of a new VM, which then starts.
+func (r *Roster) serveEntry(ctx context.Context, p *config.Pair, by string) (*api.SiteAnswer, error) {
+	err := r.commitSite(ctx, site.Edit{By: by, Do: func(h *site.Host, c *site.Change) error {
+		if c.HasOtherVM(r.cfg.Node, p) {
+			return fmt.Errorf("the site has got another VM %s meanwhile: choose another name", p.Name)
+		}
+		return cmp.Or(r.checkOthers(p), h.Serve(c, p, r.listOthers(p.Name)))
+	}})
+	if err == nil {
+		err = r.site.NoteInherited([]string{p.Name})
+	}
+	if err != nil {
+		return nil, err
+	}
+	own := r.answerAsHost(site.Exchange{Pair: p.Name, Apply: true})
+	r.askHosts(r.ctx, r.daemon.ListPeers(), site.Exchange{})
+	return &api.SiteAnswer{Revision: own.Revision, Changed: []api.Setting{}, Hosts: []api.SiteHost{own}}, nil
+}
+
+// listOthers returns the entries of this host's VMs, apart from one.
+func (r *Roster) listOthers(name string) []*config.Pair {
+	return slices.DeleteFunc(append(r.listServed(), r.listIdleConfigs()...), func(o *config.Pair) bool { return o.Name == name })
+}
+
 // judgeOlder answers for a host of an earlier release. That gets no entry, and takes the VM as a spare.
 func (r *Roster) judgeOlder(p *config.Pair, host *api.SiteHost) {
 	peer := r.daemon.Peer(host.Node)
@@ -90,6 +123,22 @@ func (r *Roster) judgeOlder(p *config.Pair, host *api.SiteHost) {
 func (r *Roster) isAbandoned(d site.Description, record arbiter.Record, name string) bool {
 	isNobodys := !record.Exists() || pair.IsDeleted(record) || record.Speaker == r.cfg.Node && record.Standby == ""
 	return isNobodys && r.Driver(name) == nil && d.IsOnlyGiven(r.cfg.Node, name)
+}
+
+// failsToStart reports whether a command on this host has added a VM that does not start, and to which
+// no other host has had a right.
+func (r *Roster) failsToStart(d site.Description, record arbiter.Record, name string) bool {
+	driver := r.Driver(name)
+	switch {
+	case !d.IsWrittenBy(r.cfg.Node, name):
+		return false
+	case driver == nil:
+		return !record.Exists()
+	case driver.VM() != nil || record.Ended || record.Speaker != r.cfg.Node || record.Standby != "":
+		return false
+	}
+	st, _ := driver.Status()
+	return findStartFailure(driver) != "" || st.State == pair.Stopped.String() || st.State == pair.Idle.String() && st.Loses != ""
 }
 
 // findOccupied refuses a host that was not reached, or whose files the VM's first copy would replace.
@@ -118,8 +167,7 @@ func (r *Roster) tryEntry(ctx context.Context, q site.Exchange, host *api.SiteHo
 		asked = append(asked, *path)
 	}
 	h, _ := r.site.Look()
-	others := slices.DeleteFunc(append(r.listServed(), r.listIdleConfigs()...), func(o *config.Pair) bool { return o.Name == p.Name })
-	if err := h.Place(p, q.NewImages, others); err != nil {
+	if err := h.Place(p, q.NewImages, r.listOthers(p.Name)); err != nil {
 		return err
 	}
 	host.Files = map[string]bool{}

@@ -153,8 +153,9 @@ func (r *Roster) applyLocked(patience time.Duration) (changes []api.ConfigChange
 	r.patience = patience
 	changes = slices.Concat(r.reloadPairs(v.Config), r.reloadTaken(h, own.Description, v), r.cleanRemoved(h, own.Description, v), r.reloadNode(v), held)
 	served := r.applied.Load().Pairs
-	if err := r.site.NoteInherited(slices.DeleteFunc(v.Inherited, func(name string) bool { return findPair(served, name) == nil })); err != nil {
-		v.Problems[""] = err
+	v.Inherited = slices.DeleteFunc(v.Inherited, func(name string) bool { return findPair(served, name) == nil })
+	if err := r.site.NoteInherited(v.Inherited); err != nil {
+		v.Problems[""], v.Inherited = err, nil
 	}
 	for _, c := range v.Conflicts {
 		changes = append(changes, api.ConfigChange{Pair: c.Pair, Kind: api.ConfigConflict, Keys: []string{c.Key}, Reason: c.Text})
@@ -176,6 +177,9 @@ func (r *Roster) applyLocked(patience time.Duration) (changes []api.ConfigChange
 	r.site.outcome.Store(now)
 	if len(changes) > len(now.open) {
 		r.daemon.WakeRegistry()
+	}
+	if slices.ContainsFunc(v.Inherited, func(name string) bool { return h.Sources[name] == "" }) {
+		r.Wake() // the description is to say that this host serves it
 	}
 	return changes
 }
@@ -288,7 +292,7 @@ func (r *Roster) addPair(p *config.Pair) error {
 	if err := cmp.Or(r.findFailure(p), r.checkFit(p)); err != nil {
 		return err
 	}
-	if h, own := r.site.Look(); own.Description.IsGiven(r.cfg.Node, p.Name) && h.Sources[p.Name] == "" {
+	if h, own := r.site.Look(); h.Sources[p.Name] == "" && own.Description.IsGiven(r.cfg.Node, p.Name) && !own.Description.IsServed(r.cfg.Node, p.Name) {
 		if err := checkVacant(p, r.cfg.StateDir); err != nil {
 			return err
 		}

@@ -225,8 +225,8 @@ func (r *Roster) ChangeSite(ctx context.Context, q *api.SiteChange, by string, a
 	if q.RestoredID != "" {
 		return r.inheritIdentity(ctx, q, by)
 	}
-	if q.Check && q.Entry == "" || q.Entry != "" && !atSocket {
-		return nil, errors.New("check goes only with entry, and a VM can be added only on a host itself")
+	if (q.Check || q.Here) && q.Entry == "" || q.Entry != "" && !atSocket {
+		return nil, errors.New("check and here go only with entry, and a VM can be added only on a host itself")
 	}
 	if q.Entry != "" {
 		return r.giveEntry(ctx, q, by)
@@ -346,7 +346,8 @@ func (r *Roster) draftRemoval(ctx context.Context, c *site.Change, q *api.SiteCh
 		return errors.New("remove needs a VM, and goes with no other change")
 	}
 	record, err := r.readRecord(ctx, q.Pair)
-	isOver := pair.IsDeleted(record) || !q.Images && r.isAbandoned(c.Description, record, q.Pair)
+	isUnused := r.isAbandoned(c.Description, record, q.Pair) || r.failsToStart(c.Description, record, q.Pair)
+	isOver := pair.IsDeleted(record) || !q.Images && isUnused
 	if err == nil && !isOver && slices.Contains(c.ListPairs(), q.Pair) {
 		err = fmt.Errorf("VM %s is not deleted: run colod delete %[1]s", q.Pair)
 	}

@@ -18,7 +18,7 @@ type Source string
 // The sources.
 const (
 	FromFile Source = "file" // the description has what this host's file said last
-	FromSite Source = "site" // another host has given the entry, or this host has replaced the one that had it
+	FromSite Source = "site" // a command has written the entry, or this host has replaced the one that had it
 )
 
 // Host is what one host brings to the description.
@@ -173,6 +173,9 @@ func (h *Host) Record(c *Change, share bool) error {
 		if h.findOwn(c.Description, pair) != nil || findPair(h.File, pair) == nil && h.Sources[pair] != FromFile {
 			c.drop(leftover, node, pair)
 		}
+	}
+	if err := h.recordServed(c); err != nil {
+		return err
 	}
 	now := h.listNodeValues(c.readFile(node, ""))
 	e := h.findEdits(c.Description, "", now)

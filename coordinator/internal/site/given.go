@@ -12,8 +12,70 @@ import (
 	"colod/internal/hardware"
 )
 
-// A host that adds a VM writes the entries of the VM's other hosts into the description. They use
+// A host that adds a VM writes the entries of all the VM's hosts into the description. They use
 // those as a new machine uses the entries of the host that it replaces.
+
+// served is the kind served/NODE/PAIR. That host runs the VM by its entry in the description, so
+// images under the entry's paths are the VM's. It tells that to a host that has lost its state_dir.
+const served = "served"
+
+// IsServed reports whether a host has run a VM by its entry in the description.
+func (d Description) IsServed(node, pair string) bool {
+	_, is := d.get(served, node, pair)
+	return is
+}
+
+// Serve writes this host's own entry of a VM. others are the host's VMs.
+func (h *Host) Serve(c *Change, p *config.Pair, others []*config.Pair) error {
+	if err := h.CheckOwn(p, others); err != nil {
+		return err
+	}
+	err := c.Give(h.File.Node, p)
+	c.put(served, h.File.Node, p.Name, "")
+	return err
+}
+
+// CheckOwn returns why this host would not take an entry from the description. Any host can write
+// there, so the entry of a command on this host gets no other rules.
+func (h *Host) CheckOwn(p *config.Pair, others []*config.Pair) error {
+	own := *p
+	return h.makeOwn(&own, others)
+}
+
+// recordServed notes which VMs this host runs without an entry in its file. Nobody edits these
+// entries, so it also takes removed devices out of them.
+func (h *Host) recordServed(c *Change) error {
+	node := h.File.Node
+	for pair := range c.list(served, node) {
+		if !slices.Contains(c.ListHosts(pair), node) || h.findOwn(c.Description, pair) != nil {
+			c.drop(served, node, pair)
+		}
+	}
+	for pair, source := range h.Sources {
+		if source != FromSite || !slices.Contains(c.ListHosts(pair), node) || h.findOwn(c.Description, pair) != nil {
+			continue
+		}
+		c.put(served, node, pair, "")
+		if err := c.tidyEntry(node, pair); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *Change) tidyEntry(node, pair string) error {
+	was := c.readPair(node, pair)
+	if was == nil {
+		return nil
+	}
+	now, _, unfit := cutRemoved(was, c.list(active, pair))
+	if unfit != nil || len(now.Disks) == len(was.Disks) && len(now.Cards()) == len(was.Cards()) {
+		return nil
+	}
+	text, err := config.EncodePair(now)
+	c.put(filed, node, pair, string(text))
+	return err
+}
 
 // leftover is the kind leftover/NODE/PAIR. That host's file still has the entry of a removed VM, and
 // a new VM has its name. The value is that entry.
@@ -68,7 +130,26 @@ func (d Description) IsOnlyGiven(by, pair string) bool {
 	})
 }
 
-// Give writes the entry of a new VM for another host.
+// IsWrittenBy reports whether a command on one host has written all entries of a VM.
+func (d Description) IsWrittenBy(by, pair string) bool {
+	hosts := d.ListHosts(pair)
+	return len(hosts) > 0 && !slices.ContainsFunc(hosts, func(node string) bool {
+		e, _ := d.get(filed, node, pair)
+		return e.Node != by || node == by && !d.IsServed(node, pair)
+	})
+}
+
+// HasOtherVM reports whether the name of a new VM is that of another one. The hosts that were given
+// the new one do not count.
+func (d Description) HasOtherVM(by string, p *config.Pair) bool {
+	hosts := d.ListHosts(p.Name)
+	return len(hosts) > 0 && !d.IsOnlyGiven(by, p.Name) || slices.ContainsFunc(hosts, func(node string) bool {
+		given := d.readPair(node, p.Name)
+		return given == nil || given.Network.MAC != p.Network.MAC
+	})
+}
+
+// Give writes a host's entry of a VM that is new to it.
 func (c *Change) Give(node string, p *config.Pair) error {
 	if c.awaitsCleaning(node, p.Name) {
 		return fmt.Errorf("host %s has not yet deleted the images of an earlier VM %s: see colod site", node, p.Name)
@@ -82,6 +163,7 @@ func (c *Change) Give(node string, p *config.Pair) error {
 	c.put(filed, node, p.Name, string(text))
 	c.fileNewerKeys(node, p)
 	c.drop(removed, node, p.Name)
+	c.drop(served, node, p.Name)
 	return err
 }
 

@@ -44,6 +44,7 @@ type Keeper struct {
 type settled struct {
 	data, digest string
 	file         *config.Config
+	sources      string
 }
 
 // Open reads the description that this host has kept. After an error the Keeper has an empty one,
@@ -234,7 +235,7 @@ func (k *Keeper) Commit(ctx context.Context, a arbiter.SiteKeeper, limit time.Du
 	for {
 		digest := k.Digest()
 		before, own := k.Look()
-		now := settled{string(data), digest, before.File}
+		now := settled{string(data), digest, before.File, fmt.Sprint(before.Sources)}
 		if e.Do == nil && e.File == nil && now == k.settled {
 			return k.update(func(*state) {}) // what could not be written may be by now
 		}

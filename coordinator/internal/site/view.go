@@ -74,7 +74,7 @@ func (h *Host) Resolve(d Description) *View {
 	return v
 }
 
-// inherit returns the entry that another host has given this one, or that a former host of this name
+// inherit returns the entry that a command has given this host, or that a former host of this name
 // had, if this host is to use it.
 func (h *Host) inherit(d Description, name string, others []*config.Pair, v *View) *config.Pair {
 	if name == "" || h.findOwn(d, name) != nil {
@@ -85,8 +85,9 @@ func (h *Host) inherit(d Description, name string, others []*config.Pair, v *Vie
 		return nil
 	}
 	_, gone := d.get(removed, h.File.Node, name)
-	// Only a spare inherits guests. With other bridges or addresses it stays one.
-	fits := h.checkWelcome(p) == nil && (h.File.Spare.Bridge != "" && len(d.ListHosts(name)) > 1 || d.IsGiven(h.File.Node, name))
+	// Only a spare inherits the VMs of another machine's file. With other bridges or addresses it stays one.
+	isMeant := d.IsGiven(h.File.Node, name) || d.IsServed(h.File.Node, name)
+	fits := h.checkWelcome(p) == nil && (isMeant || h.File.Spare.Bridge != "" && len(d.ListHosts(name)) > 1)
 	if source := h.findSource(d, name); !gone && (source == FromFile || source == "" && !fits) {
 		return nil
 	}

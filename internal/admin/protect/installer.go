@@ -32,11 +32,12 @@ type Installer struct {
 	Reporter Reporter
 
 	Name  string          // of the pair
-	Entry string          // for the list pairs of colod.yaml
+	Entry string          // as an item of the list pairs of colod.yaml
 	Other string          // the node that gets the secondary; set by FindNodes
 	Pairs []registry.Pair // of the whole cluster; set by FindNodes
 
 	undo    []func(context.Context) error
+	isSent  bool      // this host may have got the entry
 	started time.Time // when colod was first seen to run the VM
 	// earlierFrames are the counters of the VM's taps before its start; see readTaps.
 	earlierFrames map[int]uint64
@@ -110,7 +111,7 @@ func (in *Installer) Describe(ctx context.Context, describe func(files string) (
 		if err != nil {
 			return nil, err
 		}
-		there, err := in.sendEntry(ctx, true)
+		there, err := in.sendEntry(ctx, api.SiteChange{Check: true, Here: true})
 		if err != nil {
 			return nil, err
 		}
@@ -131,9 +132,10 @@ func hasFiles(dir, name string) bool {
 // formatMapping returns the entry as a mapping of its own, and not as an item of a list.
 func (in *Installer) formatMapping() string { return strings.Replace(in.Entry, "  - ", "    ", 1) }
 
-// sendEntry gives the other host the entry, or only has it tried there.
-func (in *Installer) sendEntry(ctx context.Context, isCheck bool) (*api.SiteHost, error) {
-	answer, err := in.Options.Daemon.NewClient().ChangeSite(ctx, api.SiteChange{Pair: in.Name, Entry: in.formatMapping(), Check: isCheck})
+// sendEntry sends the entry with the flags of q, and returns the answer of the one host that they mean.
+func (in *Installer) sendEntry(ctx context.Context, q api.SiteChange) (*api.SiteHost, error) {
+	q.Pair, q.Entry = in.Name, in.formatMapping()
+	answer, err := in.Options.Daemon.NewClient().ChangeSite(ctx, q)
 	if err != nil {
 		return nil, err
 	}
@@ -150,47 +152,56 @@ func (in *Installer) sendEntry(ctx context.Context, isCheck bool) (*api.SiteHost
 // GiveEntry has the other host serve the pair. That node then waits for the guest.
 func (in *Installer) GiveEntry(ctx context.Context) error {
 	in.reportStep("describe", "host %s gets the description", in.Other)
-	client := in.Options.Daemon.NewClient()
-	in.OnFailure(func(ctx context.Context) error { // first, because an answer may be lost
-		site, err := client.Site(ctx)
-		if err == nil && slices.Contains(site.Pairs, in.Name) {
-			_, err = client.ChangeSite(ctx, api.SiteChange{Pair: in.Name, Remove: true})
-		}
-		if err != nil {
-			return fmt.Errorf("take the VM from host %s: %w", in.Other, err)
-		}
-		return nil
-	})
-	there, err := in.sendEntry(context.WithoutCancel(ctx), false) // or the undo might come before it
-	if err != nil {
+	in.OnFailure(in.TakeBack) // first, because an answer may be lost
+	if err := in.applyEntry(ctx, api.SiteChange{}); err != nil {
 		return err
 	}
-	if len(there.Open) > 0 {
-		return fmt.Errorf("host %s: %s", in.Other, there.Open[0].Reason)
-	}
 	return ctx.Err()
+}
+
+func (in *Installer) applyEntry(ctx context.Context, q api.SiteChange) error {
+	host, err := in.sendEntry(context.WithoutCancel(ctx), q) // or the undo might come before it
+	if err == nil && len(host.Open) > 0 {
+		err = fmt.Errorf("host %s: %s", host.Node, host.Open[0].Reason)
+	}
+	return err
+}
+
+// TakeBack takes the VM from the site. colod refuses that for a VM that runs or is being started.
+func (in *Installer) TakeBack(ctx context.Context) error {
+	client := in.Options.Daemon.NewClient()
+	site, err := client.Site(ctx)
+	switch {
+	case err != nil:
+	case slices.Contains(site.Pairs, in.Name):
+		_, err = client.ChangeSite(ctx, api.SiteChange{Pair: in.Name, Remove: true})
+	case site.Problem != "" && in.isSent: // the witness may have the entry
+		err = errors.New(site.Problem)
+	}
+	if err != nil {
+		return fmt.Errorf("take the VM from its hosts: %w", err)
+	}
+	return nil
 }
 
 // NeedsRestart reports whether this host's daemon is restarted for the new pair, which interrupts the
 // protection of other guests. Only a restart gives the service a directory that was added to its unit.
 func (in *Installer) NeedsRestart() bool { return !vmimport.IsServiceDir(in.Options.To) }
 
-// ApplyConfig makes the daemon of this host use its configuration file. It restarts one that cannot
-// reload the pair. A reload also fails for a conflict of another guest, which is no reason to take the
-// protection from all.
-func (in *Installer) ApplyConfig(ctx context.Context) error {
-	in.noteEarlierFrames()
+// PrepareService restarts this host's daemon if the VM needs that.
+func (in *Installer) PrepareService(ctx context.Context) error {
 	if !in.NeedsRestart() {
-		if err := daemon.Reload(ctx); err == nil || ctx.Err() != nil {
-			return err
-		}
-		left, err := in.Options.Daemon.NewClient().Reload(ctx)
-		if err == nil && !slices.ContainsFunc(left.Changes, func(c api.ConfigChange) bool { return c.Pair == in.Name && !c.Applied }) {
-			return nil
-		}
-		in.reportStep("describe", "colod on this host cannot reload its file, and is restarted: other VMs are unprotected until they are copied again")
+		return nil
 	}
 	return daemon.Restart(ctx)
+}
+
+// AddHere gives this host its entry, so that colod starts the VM. After an error it may still do so,
+// until TakeBack has succeeded.
+func (in *Installer) AddHere(ctx context.Context) error {
+	in.noteEarlierFrames()
+	in.isSent = true
+	return in.applyEntry(ctx, api.SiteChange{Here: true})
 }
 
 // FetchPair returns the status of the new pair. It fails if the daemon does not know the pair.

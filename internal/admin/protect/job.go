@@ -12,8 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"colod/coordinator/config"
-	"colod/internal/admin/configfile"
 	"colod/internal/admin/exitcode"
 	"colod/internal/admin/hypervisor"
 	"colod/internal/admin/vmimport"
@@ -126,11 +124,11 @@ func (j *Job) moveVM(ctx context.Context) error {
 		return err
 	}
 	j.reportStep("start", "colod starts the VM")
-	j.OnFailure(j.undoAddPair)
-	if _, err := configfile.AddPair(ctx, j.Options.Config, j.Entry, "", false); err != nil {
+	if err := j.PrepareService(ctx); err != nil {
 		return err
 	}
-	if err := j.ApplyConfig(ctx); err != nil {
+	j.OnFailure(j.undoAddHere)
+	if err := j.AddHere(ctx); err != nil {
 		return err
 	}
 	return j.AwaitGuest(ctx, offSince)
@@ -218,32 +216,19 @@ func (j *Job) keepCopies() error {
 	return err
 }
 
-// undoAddPair removes the pair from this node again, unless its guest has run. The configuration
-// does not prove that it has not, because somebody may have rewritten the file meanwhile.
-func (j *Job) undoAddPair(ctx context.Context) error {
-	cfg, err := config.LoadToExtend(j.Options.Config)
-	described := err == nil && slices.ContainsFunc(cfg.Pairs, func(p config.Pair) bool { return p.Name == j.Machine.Name })
+// undoAddHere takes the VM from the site again, unless it has run. colod may start it until then, so
+// the images are looked at before and after that.
+func (j *Job) undoAddHere(ctx context.Context) error {
 	if j.hasGuestRun(ctx) {
-		if !described {
-			_, err = configfile.AddPair(ctx, j.Options.Config, j.Entry, "", false)
-		}
-		return errors.Join(ErrGuestRuns, err)
+		return ErrGuestRuns
 	}
-	if p, _ := j.FetchPair(ctx); p == nil && !described {
-		return err // it was not added
-	}
-	if described {
-		_, err = configfile.RemovePair(j.Options.Config, j.Machine.Name)
-	}
-	if err != nil {
+	if err := j.TakeBack(ctx); err != nil {
 		return fmt.Errorf("%w: %w", ErrGuestRuns, err) // colod may still start it
 	}
-	err = j.ApplyConfig(ctx)
 	if p, _ := j.FetchPair(ctx); p == nil && !j.hasGuestRun(ctx) {
-		return err
+		return nil
 	}
-	_, bad := configfile.AddPair(ctx, j.Options.Config, j.Entry, "", false) // the guest has started meanwhile
-	return errors.Join(ErrGuestRuns, bad, j.ApplyConfig(ctx))
+	return errors.Join(ErrGuestRuns, j.AddHere(ctx)) // it has started meanwhile
 }
 
 // hasGuestRun reports whether the guest may have used the copies.

@@ -65,9 +65,6 @@ func (r *Job) restoreNew(ctx context.Context) error {
 		return err
 	}
 	offSince := time.Now()
-	if err := n.hosts.ApplyConfig(context.WithoutCancel(ctx)); err != nil {
-		return fmt.Errorf("the VM is restored, and starts with colod: %w", err)
-	}
 	err := n.hosts.AwaitGuest(ctx, offSince)
 	r.inheritIdentity(ctx) // after the start, which gives the namesake of a deleted VM a new one
 	if err != nil {
@@ -267,17 +264,18 @@ func (n *newPair) checkHosts(ctx context.Context) error {
 	return nil
 }
 
-// install writes the guest's files, and then adds it to both configurations. This host's is the last
+// install writes the guest's files, and then gives both hosts its entry. This host's is the last
 // step: until then no guest has used anything, and all is taken back after a failure. After a power
 // cut the command can be repeated.
 func (n *newPair) install(ctx context.Context) (err error) {
 	var parts []*os.File
+	mayRun := false
 	defer func() {
 		for _, f := range parts {
 			os.Remove(f.Name())
 			f.Close()
 		}
-		if err == nil {
+		if err == nil || mayRun {
 			return
 		}
 		left := n.hosts.Undo(ctx)
@@ -322,9 +320,13 @@ func (n *newPair) install(ctx context.Context) (err error) {
 	if err := atomicfile.SyncDir(n.o.To); err != nil {
 		return err
 	}
-	change, err := configfile.AddPair(ctx, n.o.Config, n.Config, "", false)
-	if change != nil && change.Backup != "" { // the file has the pair, whatever has failed afterwards
-		return nil
+	if err := n.hosts.PrepareService(ctx); err != nil {
+		return err
+	}
+	if err = n.hosts.AddHere(ctx); err != nil {
+		if mayRun = n.hosts.TakeBack(context.WithoutCancel(ctx)) != nil; mayRun {
+			return fmt.Errorf("the VM's images are restored, and colod may still start it; see colod status: %w", err)
+		}
 	}
 	return err
 }
