@@ -222,3 +222,157 @@ func TestFailedStartIsTakenBack(t *testing.T) {
 		}
 	}
 }
+
+// addHost returns what the new host cannot carry.
+func (p *testPair) addHost(on, name string) (open []api.ConfigChange) {
+	p.T.Helper()
+	answer, err := p.nodes[on].client.ChangeSite(p.T.Context(), api.SiteChange{AddHost: name})
+	must.OK(p.T, err)
+	for _, host := range answer.Hosts {
+		if host.Node == name {
+			open = host.Open
+		}
+	}
+	return open
+}
+
+// awaitHosts waits until each of these hosts lists exactly them for a VM.
+func (p *testPair) awaitHosts(name string, hosts ...string) {
+	p.T.Helper()
+	for _, host := range hosts {
+		p.awaitPair(host, name, fmt.Sprint("the hosts ", hosts), func(api.PairStatus) bool {
+			d := p.nodes[host].node.Driver(name)
+			return d != nil && slices.Equal(d.Config().Peers(""), hosts)
+		})
+	}
+}
+
+// TestAddedHostCarriesEveryVM: also one with two cards, and one that is made later. The VMs keep
+// their secondaries meanwhile.
+func TestAddedHostCarriesEveryVM(t *testing.T) {
+	t.Parallel()
+	p := newSetUpSite(t, "a", "b")
+	p.create("h", p.describeVM("h", 1, 2))
+	before := p.awaitCopies("h", "a", "b")
+	if _, err := p.nodes["a"].client.ChangeSite(t.Context(), api.SiteChange{AddHost: "c"}); err == nil {
+		t.Error("a host is added that is not there")
+	}
+	p.start("c")
+	p.awaitLinks("a", "b", "c")
+	if open := p.addHost("b", "c"); len(open) > 0 {
+		t.Fatalf("%+v", open)
+	}
+	p.awaitHosts("h", "a", "b", "c")
+	if now := p.awaitCopies("h", "a", "b"); now.Generation != before.Generation {
+		t.Errorf("the VM has had a new secondary: %+v", now)
+	}
+	p.create("i", p.describeVM("i", 2, 2))
+	p.awaitHosts("i", "a", "b", "c")
+	p.switchOff("a")
+	p.awaitCopies("h", "b", "c")
+	p.awaitCopies("i", "b", "c")
+
+	p.switchOff("b", "c")
+	p.start("b")
+	p.start("c")
+	p.awaitCopies("h", "b", "c")
+	_, err := p.nodes["c"].client.Do(t.Context(), "i", pair.OpDelete, api.OpRequest{})
+	must.OK(t, err)
+	_, err = p.nodes["c"].client.ChangeSite(t.Context(), api.SiteChange{Pair: "i", Remove: true})
+	must.OK(t, err)
+	p.start("a")
+	p.awaitHosts("h", "a", "b", "c")
+	must.Come(t, "the end of the deleted VM on a", func() bool { return p.nodes["a"].node.Driver("i") == nil })
+	p.awaitServed("h", "a", "b", "c")
+	if site, err := p.nodes["c"].client.Site(t.Context()); err != nil || !slices.Equal(site.Pairs, []string{"h"}) {
+		t.Errorf("%+v, %v", site, err)
+	}
+}
+
+// TestSpareKeepsItsCopyWhenAdded: the VM is in the files of a and b, and c runs its primary as a spare.
+func TestSpareKeepsItsCopyWhenAdded(t *testing.T) {
+	t.Parallel()
+	p := newTestPair(t)
+	p.bare, p.NetworkYAML = true, `network: {bridge: brnew, tap: vm0, mac: "52:54:00:12:34:56"}`
+	p.startEtcd()
+	p.start("a")
+	p.start("b")
+	p.protected("a", "b")
+	c := p.prepare("c")
+	c.cfg.Spare.Bridge = "brnew"
+	p.launch(c)
+	p.awaitLinks("a", "b", "c")
+	_, err := p.nodes["a"].client.Do(t.Context(), "g", pair.OpMigrate, api.OpRequest{Target: "c", Role: "speaker"})
+	must.OK(t, err)
+	before := p.awaitCopies("g", "c", "a")
+	if open := p.addHost("a", "c"); len(open) > 0 {
+		t.Fatalf("%+v", open)
+	}
+	p.awaitHosts("g", "a", "b", "c")
+	if now := p.awaitCopies("g", "c", "a"); now.Generation != before.Generation || len(c.node.Status().Warnings) > 0 {
+		t.Errorf("%+v, %+v", now, c.node.Status().Warnings)
+	}
+	if _, err := os.Stat(filepath.Join(c.cfg.StateDir, "guests", "g")); !os.IsNotExist(err) {
+		t.Errorf("c is still a spare of the VM: %v", err)
+	}
+}
+
+// TestAddedHostRefusesAsASpareDoes: the files of a and b may name what c accepts from nobody, and a
+// file of c is not overwritten. c says so, and joins when the obstacle is gone.
+func TestAddedHostRefusesAsASpareDoes(t *testing.T) {
+	t.Parallel()
+	need.QEMU(t)
+	p := newTestPair(t)
+	p.VMYAML, p.NetworkYAML = ", reach: [everything]", `network: {bridge: brnew, tap: vm0, mac: "52:54:00:12:34:56"}`
+	p.PairYAML = p.describeSecondPair("brnew", "") + "    auto_protect: false\n    disks: [{path: {dir}/h.raw, format: raw, size: 1M}]\n"
+	p.startEtcd()
+	for _, name := range []string{"a", "b", "c"} {
+		p.start(name)
+	}
+	p.awaitLinks("a", "b", "c")
+	p.awaitCopies("g", "a", "b")
+	p.awaitPair("a", "h", "its record", func(st api.PairStatus) bool { return st.Generation > 0 })
+	image := filepath.Join(p.Dir, "a", "h.raw")
+	must.OK(t, os.WriteFile(image, []byte("all that is left of a VM"), 0o600))
+	open := p.addHost("a", "c")
+	if len(open) != 2 || !strings.Contains(open[0].Reason, "would widen") || !strings.Contains(open[1].Reason, "is not empty on this host") {
+		t.Fatalf("%+v", open)
+	}
+	if st := p.nodes["c"].node.Status(); len(st.Pairs) > 0 || len(st.Warnings) != 2 {
+		t.Errorf("%+v", st)
+	}
+	must.OK(t, os.Remove(image))
+	p.awaitHosts("h", "a", "b", "c")
+}
+
+// TestMovedCopyStays: after a restart of the VM, the host that had its copy gets the next one.
+func TestMovedCopyStays(t *testing.T) {
+	t.Parallel()
+	for name, hosts := range map[string][]string{"listed": {"a", "b", "c"}, "spare": {"a", "b"}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := newTestPair(t)
+			p.Nodes = hosts
+			p.startEtcd()
+			a := p.start("a").client
+			p.start("b")
+			p.protected("a", "b")
+			p.start("c")
+			p.awaitLinks("a", "c")
+			_, err := a.Do(t.Context(), "g", pair.OpMigrate, api.OpRequest{Target: "c"})
+			must.OK(t, err)
+			for _, memory := range []string{"", "96M", ""} { // another size replaces the drivers
+				before := p.awaitCopies("g", "a", "c")
+				if memory != "" {
+					p.mustSet("a", "g", "memory", memory)
+				}
+				_, err = a.Restart(t.Context(), "g")
+				must.OK(t, err)
+				st := p.awaitPair("a", "g", "protection", func(st api.PairStatus) bool { return st.Protected() && st.Generation > before.Generation })
+				if st.Standby != "c" {
+					t.Fatalf("the copy is on host %s", st.Standby)
+				}
+			}
+		})
+	}
+}

@@ -97,6 +97,9 @@ type SiteChange struct {
 	Thin bool `json:"thin,omitempty"`
 	// Keep says that the entry in this host's file is a new guest, although it equals that of a removed one.
 	Keep bool `json:"keep,omitempty"`
+	// AddHost names a connected host that is to carry every VM. It goes with no other change, and only
+	// over the socket.
+	AddHost string `json:"add_host,omitempty"`
 	// RestoredID gives the VM the ID of the one whose backup it was restored from. It goes with no other change.
 	RestoredID string `json:"restored_id,omitempty"`
 }

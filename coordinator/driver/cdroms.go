@@ -14,7 +14,7 @@ import (
 // this is under way.
 func (d *Driver) checkCDs(from string, sizes []int64) (why string, fetches bool) {
 	why = guest.OtherCDROM(d.cfg, sizes, d.node, from)
-	if why == "" || d.cfg.NodeOf(d.node).Name == "" { // a spare writes to no path that another host has chosen
+	if why == "" || d.Config().NodeOf(d.node).Name == "" { // a spare writes to no path that another host has chosen
 		return why, false
 	}
 	job, status, fetches := d.cds.Begin(d.cfg, sizes, func(ctx context.Context) (net.Conn, error) {

@@ -111,6 +111,7 @@ type Driver struct {
 	fallbacks   *fallback.Set // in the contexts of the driver and of its sessions
 	supervision *supervise.Pair
 	versions    versions.Judge // loop only
+	partner     string         // see partnerKind; loop only
 	teller      teller
 	wisher      wisher
 
@@ -172,6 +173,7 @@ func New(o Options) (*Driver, error) {
 		loop: newLoop(), requests: newRequests(), outside: o.Outside, vmIdentity: o.VMIdentity, isNightly: o.IsNightly,
 	}
 	d.entry.Store(cfg)
+	d.partner = d.readPartner()
 	d.fallbacks = fallback.NewSet(d.log)
 	d.ctx, d.cancel = context.WithCancel(d.entry.Attach(d.fallbacks.Attach(context.Background())))
 	context.AfterFunc(d.ctx, d.reserved.drop)
@@ -440,6 +442,7 @@ func (d *Driver) moved(a pair.Moved) {
 	d.reserved.moved(a)
 	if a.From == pair.Syncing && a.To == pair.Protected {
 		d.versions.Forget(d.loop.machine.Partner())
+		d.notePartner()
 	}
 	d.publish(api.Event{
 		Time: now, Pair: d.cfg.Name, From: a.From.String(), State: a.To.String(), Role: a.Role.String(),
@@ -501,7 +504,7 @@ func (d *Driver) offer(from string, p pair.Prepare, disks []int64) bool {
 	size := guest.SizeOf(d.sizes.Asked(&p))
 	d.reserved.guest = uint64(size.Memory)
 	if d.vm.Load() == nil {
-		needs := needs(d.cfg, d.domain, nil, size)
+		needs := needs(d.Config(), d.domain, nil, size)
 		needs.Machine, needs.Accel = cmp.Or(p.Machine, needs.Machine), cmp.Or(p.Accel, needs.Accel)
 		why, fetches := d.checkCDs(from, p.CDROMs)
 		if no := d.reserveMemory(needs); len(no) > 0 {

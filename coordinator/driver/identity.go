@@ -135,7 +135,7 @@ func (d *Driver) explainOneCopy() string {
 	}
 	for _, name := range m.Peers() {
 		switch s := m.PeerStatus(name); {
-		case s == nil && slices.Contains(d.cfg.Peers(d.node), name), s != nil && s.HasVM:
+		case s == nil && slices.Contains(d.Config().Peers(d.node), name), s != nil && s.HasVM:
 			return "" // what it has is not known
 		case s != nil && s.Images == "":
 			holders = append(holders, name)

@@ -44,7 +44,7 @@ func (d *Driver) guestNow() (json.RawMessage, error) {
 	if why := mayCopy(h.VM, d.cfg); why != "" {
 		return nil, errors.New(why)
 	}
-	s := savedGuest{Prepare: pair.Prepare{Guest: d.sizes.Fingerprint()}, Needs: needs(d.cfg, d.domain, h, h.size())}
+	s := savedGuest{Prepare: pair.Prepare{Guest: d.sizes.Fingerprint()}, Needs: needs(d.Config(), d.domain, h, h.size())}
 	d.describe(&s.Prepare, h)
 	return json.Marshal(s)
 }

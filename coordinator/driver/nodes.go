@@ -12,6 +12,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/peer"
 	"colod/coordinator/placement"
+	"colod/coordinator/statefile"
 	"colod/internal/util/wiretext"
 )
 
@@ -28,8 +29,18 @@ func (d *Driver) choose(a pair.Choose, latest time.Duration) {
 			return
 		}
 	}
-	needs := needs(d.cfg, d.domain, h, h.sizeOr(d.sizes))
-	needs.Last = a.Last
+	needs := needs(d.Config(), d.domain, h, h.sizeOr(d.sizes))
+	needs.Last, needs.Partner = a.Last, d.partner
+	if m := d.loop.machine; !a.Only && d.loop.now() < latest && d.awaitsPartner() {
+		time.AfterFunc(20*time.Millisecond, func() {
+			d.loop.box.post(func() {
+				if m.AwaitsChoice(a.Op) {
+					d.choose(m.RenewChoice(), latest)
+				}
+			})
+		})
+		return
+	}
 	all := d.network.Candidates(a.Ready, a.Only || !d.outside)
 	for i := range all {
 		all[i].Unreached = slices.Contains(a.Unreached, all[i].Name)
@@ -70,6 +81,7 @@ func (d *Driver) forget() {
 		}
 		d.notes.Forget()
 		d.sizes.Forget()
+		_ = statefile.Remove(d.partnerPath()) // it is only a preference
 		if err := working.Forget(d.stateDir, d.cfg.Name); err != nil {
 			d.log.Warn().Err(err).Msg("cannot remove the last working settings of the VM")
 		}

@@ -19,7 +19,7 @@ func Reconfigure(ctx context.Context, d *Driver, p *config.Pair) error {
 	if why := live.ExplainNewSecondary(d.cfg, p); why != "" {
 		return errors.New("the VM needs a new secondary: " + why)
 	}
-	return d.loop.callIn(ctx, func() {
+	err := d.loop.callIn(ctx, func() {
 		old := d.Config()
 		if old.Hold != p.Hold || !reflect.DeepEqual(old.Tolerances, p.Tolerances) {
 			d.cards.Reconfigure(p)
@@ -28,8 +28,14 @@ func Reconfigure(ctx context.Context, d *Driver, p *config.Pair) error {
 		d.loop.machine.SetIntervals(d.cadence.Reconfigure(p, d.loop.now()))
 		d.entry.Store(p) // after the cadence, whose sampler this starts again
 		d.step(pair.Tick{Now: d.loop.now()})
-		d.step(pair.Reconfigured(fillSettings(pair.Config{}, p)))
+		d.step(pair.Reconfigured(fillSettings(pair.Config{Self: d.node, Peers: p.Peers(d.node), First: p.First(d.node)}, p)))
 	})
+	if err == nil {
+		for _, name := range p.Peers(d.node) {
+			d.Peers.Meet(name)
+		}
+	}
+	return err
 }
 
 // fillSettings returns c with those keys of an entry that can change while the machine runs.

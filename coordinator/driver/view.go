@@ -159,7 +159,7 @@ func FindWork(d *Driver) (changes, copies bool) {
 func (d *Driver) HasPart(node string) bool {
 	v, _ := d.views.pair.ask()
 	return node == v.record.Speaker || node == v.record.Standby || node == v.peer.Node ||
-		slices.ContainsFunc(d.cfg.Nodes, func(n config.PairNode) bool { return n.Name == node })
+		slices.ContainsFunc(d.Config().Nodes, func(n config.PairNode) bool { return n.Name == node })
 }
 
 // Strangers are the connected nodes of the pair that use another arbiter than this one.

@@ -21,6 +21,7 @@ func (m *Machine) observe(ev Event) bool {
 		m.owner.Restore(ev.Last.Record, ev.Last.Arbiter, ev.Last.Named)
 	case Reconfigured:
 		ev.applyTo(&m.cfg)
+		m.relistPeers(ev)
 		if m.role == Speaker && (m.state == Syncing || m.state == Protected || m.state == Checkpointing) {
 			m.request(reasonManual) // the data path changes its mode and tolerances only between two epochs
 		} else if m.state == Solo && !m.clock.isSet(timerRetry) {

@@ -1,7 +1,10 @@
 package pair
 
+import "slices"
+
 // Reconfigured carries changed settings. The machine takes AutoProtect, the two of fencing,
-// CheckpointTimeout, Retrigger and SyncTimeout from it. Timers that run keep their time.
+// CheckpointTimeout, Retrigger and SyncTimeout from it. If Self is given, it takes Peers and First
+// too. Timers that run keep their time.
 type Reconfigured Config
 
 func (Reconfigured) isEvent() {}
@@ -10,4 +13,29 @@ func (ev Reconfigured) applyTo(c *Config) {
 	c.AutoProtect, c.Fencing, c.FencingRequired = ev.AutoProtect, ev.Fencing, ev.FencingRequired
 	c.CheckpointTimeout, c.Retrigger, c.SyncTimeout = ev.CheckpointTimeout, ev.Retrigger, ev.SyncTimeout
 	c.defaults()
+}
+
+// relistPeers takes the VM's new list of hosts. A host that has left the list stays known while it
+// is connected, or has a part in the VM.
+func (m *Machine) relistPeers(ev Reconfigured) {
+	if ev.Self == "" {
+		return
+	}
+	m.cfg.Peers, m.cfg.First = ev.Peers, ev.First
+	ps, order := &m.peers, slices.Clone(ev.Peers)
+	for _, name := range ev.Peers {
+		ps.ensure(name)
+	}
+	for _, name := range ps.order {
+		r := m.owner.Record
+		hasPart := name == m.with || !r.Ended && (name == r.Speaker || name == r.Standby)
+		switch p := ps.by[name]; {
+		case slices.Contains(ev.Peers, name):
+		case p.up || p.rival || hasPart:
+			order = append(order, name)
+		default:
+			delete(ps.by, name)
+		}
+	}
+	ps.order = order
 }

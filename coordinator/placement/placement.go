@@ -29,6 +29,7 @@ type Needs struct {
 	Domain      string   // failure domain of the speaker's node; "" = none
 	Listed      []string // nodes of the pair's list, in its order
 	Last        []string // nodes with which protection failed lately, the latest last
+	Partner     string   `json:"-"` // node that had the other copy last; "" = not known
 	Env         []string // names of the variables in the environment of the guest's QEMU
 	File        string   // that the guest's arguments name outside the images; "" = none
 }
@@ -164,7 +165,7 @@ func mib(bytes uint64) string { return fmt.Sprintf("%d MiB", bytes>>20) }
 // In this order a node is preferred: with which protection has not failed
 // lately (then the longest ago); on which clients reach the guest; with QEMU of the speaker's major version, as
 // the guest could not come back from a newer one; in another failure domain than the speaker;
-// in the pair's list, the first there. Of two equals it is the one with fewer
+// the one that had the last copy; in the pair's list, the first there. Of two equals it is the one with fewer
 // pairs; then with more free memory; then the first by name. Of more than two,
 // two are drawn by lot, and the one with clearly fewer pairs is taken, else
 // the first drawn. The lot depends on the pair and its attempts alone, so the
@@ -299,6 +300,12 @@ func rank(n Needs, a, b *Facts) (int, string) {
 	}
 	if d := sameDomain(a) - sameDomain(b); d != 0 {
 		return d, "in another failure domain than the primary, unlike %s"
+	}
+	if (a.Name == n.Partner) != (b.Name == n.Partner) {
+		if a.Name == n.Partner {
+			return -1, "had the last copy, unlike %s"
+		}
+		return 1, "had the last copy, unlike %s"
 	}
 	return listed(a) - listed(b), "earlier in the VM's list than %s"
 }

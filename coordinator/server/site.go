@@ -48,6 +48,9 @@ func (s *Server) changeSite(w http.ResponseWriter, r *http.Request) {
 		if q.Entry != "" {
 			e.What, e.Args = "add", map[string]any{"check": q.Check}
 		}
+		if q.AddHost != "" {
+			e.What, e.Args = "add host", map[string]any{"node": q.AddHost}
+		}
 		if answer, err = s.node.ChangeSite(r.Context(), &q, who.Name, atSocket); err == nil && e.What == "set" {
 			e.Args = map[string]any{"changed": answer.Changed}
 		}

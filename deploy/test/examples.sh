@@ -569,7 +569,7 @@ ANSWER=web1 passes a 'colod delete web1'
 
 step "a third host"
 fails a 'colod setup --ssh c'
-says 'colod setup --add --ssh c'
+says 'colod host add NAME --ssh c'
 passes a 'colod setup --add --ssh c'
 patient c
 passes a 'colod protect ./web1.qcow2 --memory 64M --with b --yes'
@@ -579,6 +579,7 @@ hosts_wait 120 "c has no copy" protected c web1
 passes a 'colod migrate web1 --to c --role primary --timeout 10m'
 becomes c speaker c
 hosts_wait 120 "the guest is not protected" protected c web1
+passes a 'colod host add c --ssh c'
 hosts_kill c
 await web1
 passes a 'colod host remove c'

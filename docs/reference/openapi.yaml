@@ -3855,6 +3855,7 @@ components:
         here: {type: boolean, description: "Here gives Entry to this host instead, which then starts the VM. With Check, all hosts try it."}
         thin: {type: boolean, description: "Thin allows a disk to be enlarged beyond the free space of a host."}
         keep: {type: boolean, description: "Keep says that the entry in this host's file is a new guest, although it equals that of a removed one."}
+        add_host: {type: string, description: "AddHost names a connected host that is to carry every VM. It goes with no other change, and only over the socket."}
         restored_id: {type: string, description: "RestoredID gives the VM the ID of the one whose backup it was restored from. It goes with no other change."}
     SiteHost:
       type: object

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-const addHost = "setup --add"
+const addHost = "host add HOST"
 
 // neighbours are the words of qm, virsh and similar tools, with the command that does the job here.
 // A word that may mean something harmless, such as virsh's destroy, gets the harmless command.
@@ -60,7 +60,7 @@ func suggestCommands(cmd *cobra.Command, word string) []string {
 			return []string{"colod " + word}
 		}
 	}
-	if cmd.Name() == "host" && slices.Contains([]string{"add", "join", "new", "create"}, word) {
+	if cmd.Name() == "host" && slices.Contains([]string{"join", "new", "create"}, word) {
 		return []string{"colod " + addHost}
 	}
 	for _, n := range neighbours { // colod host uncordon, colod disk grow

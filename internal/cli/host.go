@@ -16,9 +16,9 @@ import (
 func (c hostCommands) hostCommand() *cobra.Command {
 	return group(&cobra.Command{
 		Use:   "host",
-		Short: "List the hosts, empty one for maintenance, or bring its VMs back",
-		Long:  "Host lists the hosts, and acts on the one where you run it, unless you name another. colod setup adds or replaces a host.",
-	}, c.hostListCommand(), c.hostDrainCommand(), c.hostResumeCommand(), c.hostRemoveCommand(), c.handoverCommand(), c.hostStopCommand())
+		Short: "List, add and remove hosts, or empty one for maintenance",
+		Long:  "Host lists the hosts, and acts on the one where you run it, unless you name another.",
+	}, c.hostListCommand(), c.hostAddCommand(), c.hostDrainCommand(), c.hostResumeCommand(), c.hostRemoveCommand(), c.handoverCommand(), c.hostStopCommand())
 }
 
 func (c hostCommands) hostStopCommand() *cobra.Command {

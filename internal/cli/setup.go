@@ -25,7 +25,7 @@ there. Setup waits until all of them are connected.
 
 Each question has a default, and a flag. Nothing is asked with --yes or without a terminal.
 Setup installs no packages, changes no network, and replaces no configuration. Ctrl-C ends it.
-Run it again to continue, and with --add to add a host. It fails if the witness cannot be used.
+Run it again to continue. With --add it adds a spare, and colod host add a host of every VM. It fails if the witness cannot be used.
 
 To replace a lost host, give the new machine its name and address, install colod there, and run
 colod setup --ssh NAME on the host that is left.

@@ -31,6 +31,8 @@ var effects = splitGroups(map[string]Effect{
 	"checkpoint.timeout checkpoint.retrigger checkpoint.sync_timeout verify.every verify.rate vm.grace":    {When: AtOnce},
 	"keep_slow_secondary start.order start.delay fencing.command fencing.timeout fencing.required":         {When: AtOnce},
 
+	"nodes": {When: AtOnce},
+
 	"notify.after notify.ignore notify.command notify.ca backup.to backup.keep backup.compress":      {When: AtOnce},
 	"notify.mail.to notify.mail.from notify.mail.server notify.mail.tls notify.mail.user":            {When: AtOnce},
 	"notify.mail.helo notify.mail.oauth_url notify.mail.oauth_client_id notify.mail.oauth_scope":     {When: AtOnce},
@@ -47,8 +49,8 @@ var effects = splitGroups(map[string]Effect{
 	"disks.size":       {NewSecondary, "QEMU cannot enlarge a disk while it is replicated"},
 	"state.encryption": {NewSecondary, "the secondary's QEMU cannot change its connections to the primary"},
 
-	"vm.qemu vm.env vm.reach vm.nvram":                              {NewSecondary, "the secondary's QEMU gets it when it starts"},
-	"name nodes vm.adopt":                                           {NewSecondary, "it decides who runs the VM's QEMUs"},
+	"vm.qemu vm.env vm.reach vm.nvram": {NewSecondary, "the secondary's QEMU gets it when it starts"},
+	"name vm.adopt":                    {NewSecondary, "it decides who runs the VM's QEMUs"},
 	"network.tap network.uplink disks.path disks.format disks.kind": {NewSecondary, "the secondary's QEMU has the device open"},
 })
 

@@ -287,7 +287,8 @@ func (r *Roster) findFailure(p *config.Pair) error {
 	return nil
 }
 
-// addPair also replaces the driver of a pair in which this node takes part as a spare.
+// addPair also takes over a VM in which this host takes part as a spare. That needs a new driver only
+// if the entries differ in more than a running one can follow.
 func (r *Roster) addPair(p *config.Pair) error {
 	if err := cmp.Or(r.findFailure(p), r.checkFit(p)); err != nil {
 		return err
@@ -309,11 +310,21 @@ func (r *Roster) addPair(p *config.Pair) error {
 	}
 	if d != nil {
 		var err error
-		if idle, err = r.closePair(p, refusePrimary("it runs here by another host's description: run colod migrate "+p.Name)); err != nil {
+		keepsCopy := live.ExplainNewSecondary(d.Config(), p) == ""
+		if keepsCopy {
+			err = r.reconfigure(d, p)
+		} else {
+			idle, err = r.closePair(p, refusePrimary("it runs here by another host's description: run colod migrate "+p.Name))
+		}
+		if err != nil {
 			return err
 		}
 		if err := r.removeTaken(p.Name); err != nil {
 			r.log.Warn().Err(err).Str("pair", p.Name).Msg("the other host's description of the VM stays on disk until the next start")
+		}
+		if keepsCopy {
+			r.setApplied(p.Name, p)
+			return nil
 		}
 	}
 	if err := r.serve(idle, MakeBoot()); err != nil {
@@ -341,7 +352,7 @@ func (r *Roster) changePair(old, p *config.Pair) error {
 		return err
 	}
 	if d := r.Driver(p.Name); d != nil && live.ExplainNewSecondary(old, p) == "" {
-		return driver.Reconfigure(r.ctx, d, p)
+		return r.reconfigure(d, p)
 	}
 	if err := r.checkUndisturbed(p.Name); err != nil {
 		return err
@@ -369,6 +380,14 @@ func (r *Roster) changePair(old, p *config.Pair) error {
 		r.reportIdle(idle, again)
 	}
 	return err
+}
+
+// reconfigure gives a running driver another entry, which may list further hosts.
+func (r *Roster) reconfigure(d *driver.Driver, p *config.Pair) error {
+	for _, node := range p.Nodes {
+		r.daemon.Know(node)
+	}
+	return driver.Reconfigure(r.ctx, d, p)
 }
 
 // checkUndisturbed refuses a new driver for a guest that it would resume, or whose backup or rollback it would end.

@@ -96,6 +96,9 @@ type Roster struct {
 	prepared sync.Map   // by pair, the generation and the revision of its last start with settings for that one only
 	trying   sync.Mutex // held while QEMU is tried
 
+	joining  sync.Mutex                         // held by joinVMs; taken before changing
+	unjoined atomic.Pointer[[]api.ConfigChange] // see listUnjoined
+
 	cds        cdcopy.Seeker
 	startOrder startOrder
 	confirmed  sync.Map // the pairs whose entries were compared with the witness's description

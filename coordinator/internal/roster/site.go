@@ -88,6 +88,9 @@ func (r *Roster) keepSite() {
 			last = err.Error()
 			r.log.Error().Err(err).Msg("the description of the site is not up to date")
 		}
+		if err == nil {
+			r.joinVMs(r.ctx)
+		}
 		if o := r.site.outcome.Load(); o.digest != r.site.Digest() || len(o.open) > 0 {
 			r.Apply(0)
 		}
@@ -179,6 +182,12 @@ func (r *Roster) answerAsHost(q site.Exchange) api.SiteHost {
 		}
 		return host
 	}
+	if q.Records {
+		_ = r.commitSite(r.ctx, site.Edit{}) // keepSite does it later
+	}
+	if q.Joins {
+		r.joinVMs(r.ctx)
+	}
 	if q.Apply {
 		r.Apply(SettleWait)
 		r.changing.Lock()
@@ -191,6 +200,9 @@ func (r *Roster) answerAsHost(q site.Exchange) api.SiteHost {
 	_, own := r.site.Look()
 	host.Fetching, host.Open = r.fetchCDs()
 	host.Revision, host.Open = own.Description.Revision(), append(host.Open, r.site.outcome.Load().open...)
+	if q.Joins {
+		host.Open = append(host.Open, r.listUnjoined()...)
+	}
 	return host
 }
 
@@ -222,6 +234,12 @@ func (r *Roster) Site(ctx context.Context) api.Site {
 
 // ChangeSite has the connected hosts check a change, orders it through the arbiter, and has it applied.
 func (r *Roster) ChangeSite(ctx context.Context, q *api.SiteChange, by string, atSocket bool) (*api.SiteAnswer, error) {
+	if q.AddHost != "" && !atSocket {
+		return nil, errors.New("a host can be added only on a host itself")
+	}
+	if q.AddHost != "" {
+		return r.addHost(ctx, q.AddHost, by)
+	}
 	if q.RestoredID != "" {
 		return r.inheritIdentity(ctx, q, by)
 	}
@@ -371,7 +389,7 @@ func (r *Roster) readRecord(ctx context.Context, name string) (arbiter.Record, e
 
 // ListWarnings returns what is not applied, for the node's status.
 func (r *Roster) ListWarnings() (all config.Problems) {
-	for _, c := range r.site.outcome.Load().open {
+	for _, c := range slices.Concat(r.site.outcome.Load().open, r.listUnjoined()) {
 		what := "NOT " + c.Kind
 		if c.Kind == api.ConfigConflict {
 			what = c.Kind

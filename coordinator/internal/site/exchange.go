@@ -12,6 +12,9 @@ const OfferDiskRemoval = "disk-removal"
 // added network cards and settings for one start.
 const OfferEntries = "entries"
 
+// OfferHosts is announced by a host that knows the members of the site.
+const OfferHosts = "hosts"
+
 // Exchange is what a host sends to another over their own link.
 type Exchange struct {
 	Shared
@@ -29,6 +32,10 @@ type Exchange struct {
 	Thin bool `json:"thin,omitempty"`
 	// Apply asks for an answer only when the host has applied what it can.
 	Apply bool `json:"apply,omitempty"`
+	// Records asks the host to write what it has to tell into the description first.
+	Records bool `json:"records,omitempty"`
+	// Joins asks a member to join the VMs that it lacks first, and to name those that it cannot carry.
+	Joins bool `json:"joins,omitempty"`
 	// Starts names a VM that is about to be started with what is applied, perhaps on this host.
 	Starts string `json:"starts,omitempty"`
 }

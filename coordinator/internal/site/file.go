@@ -177,6 +177,7 @@ func (h *Host) Record(c *Change, share bool) error {
 	if err := h.recordServed(c); err != nil {
 		return err
 	}
+	h.recordImages(c)
 	now := h.listNodeValues(c.readFile(node, ""))
 	e := h.findEdits(c.Description, "", now)
 	c.passOn(node, "", e, share)

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 
@@ -43,7 +44,8 @@ func (h *Host) CheckOwn(p *config.Pair, others []*config.Pair) error {
 }
 
 // recordServed notes which VMs this host runs without an entry in its file. Nobody edits these
-// entries, so it also takes removed devices out of them.
+// entries, so it also gives them the VM's present hosts, and takes removed devices out of them. An
+// earlier release would not do that.
 func (h *Host) recordServed(c *Change) error {
 	node := h.File.Node
 	for pair := range c.list(served, node) {
@@ -69,7 +71,7 @@ func (c *Change) tidyEntry(node, pair string) error {
 		return nil
 	}
 	now, _, unfit := cutRemoved(was, c.list(active, pair))
-	if unfit != nil || len(now.Disks) == len(was.Disks) && len(now.Cards()) == len(was.Cards()) {
+	if now.Nodes = c.ListNodes(was); unfit != nil || maps.Equal(now.ListValues(), was.ListValues()) {
 		return nil
 	}
 	text, err := config.EncodePair(now)

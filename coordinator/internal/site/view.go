@@ -40,12 +40,16 @@ func (h *Host) imagesDir() string {
 	return defaultImages
 }
 
-// Resolve lays the description over the host's file.
-func (h *Host) Resolve(d Description) *View {
-	v := &View{
+func newView(h *Host) *View {
+	return &View{
 		Next: map[string]*config.Pair{}, Pending: map[string][]string{}, Files: map[string]string{}, Removed: map[string]*config.Pair{}, Problems: map[string]error{},
 		imagesDir: h.imagesDir(),
 	}
+}
+
+// Resolve lays the description over the host's file.
+func (h *Host) Resolve(d Description) *View {
+	v := newView(h)
 	v.Config = h.resolveNode(d, v)
 	v.Config.Pairs = nil
 	var entries []*config.Pair
@@ -104,9 +108,11 @@ func (h *Host) inherit(d Description, name string, others []*config.Pair, v *Vie
 	return p
 }
 
-// ResolvePair returns an entry with its settings, and notes in v what is pending and what does not
+// ResolvePair returns an entry with its hosts and settings, and notes in v what is pending and what does not
 // fit. others are the host's pairs.
 func (h *Host) ResolvePair(d Description, p *config.Pair, others []*config.Pair, v *View) *config.Pair {
+	listed := *p
+	listed.Nodes, p = d.ListNodes(p), &listed
 	settings := d.list(active, p.Name)
 	now, err := h.applyChecked(p, settings, others)
 	if err != nil {

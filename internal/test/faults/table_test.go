@@ -686,6 +686,16 @@ var pages = []page{
 			{"delete-while-served", "TestImagesOfAServedVMStay", "a VM with a driver keeps its images",
 				"alive || r.Driver(p.Name) != nil", "alive"},
 		}},
+		{"coordinator/internal/roster/give.go", []fault{
+			{"entry-of-living-vm-replaced", "TestNewVMReplacesNoOtherEntry", "a new VM replaces the entry of no other one",
+				"if c.HasOtherVM(r.cfg.Node, p) {", "if false {"},
+			{"vm-with-record-taken-back", "TestOnlyAVMThatFailsToStartIsTakenBack", "only a VM that fails to start is taken back",
+				"return !record.Exists()\n", "return true\n"},
+		}},
+		{"coordinator/internal/roster/join.go", []fault{
+			{"member-joins-over-a-file", "TestMemberJoinsOverNoFile", "a member joins no VM whose images would replace its files",
+				"checkVacant(resolved, r.cfg.StateDir), ", ""},
+		}},
 		{"coordinator/internal/roster/start.go", []fault{
 			{"pending-under-running-vm", "TestVMIsOffOnlyIfNoOtherHostCanRunIt", "pending settings apply only while no other host can run the VM",
 				`&& (!record.Exists() || record.Ended || record.Speaker == r.cfg.Node && record.Standby == "")`, "&& (true || record.Ended)"},

@@ -127,10 +127,10 @@ func (w *Wizard) resumeFirstHost(ctx context.Context) error {
 	if cl, err := w.Daemon.FetchCluster(ctx); err == nil && !w.AddHost && !w.RenewWitness && !w.Share {
 		if up := listPeersUp(cl); len(up) > 0 {
 			if w.HostSSH != "" && !isConnected(ctx, cl, w.HostSSH) {
-				return fmt.Errorf("nothing was changed: %s is not among the connected hosts (%s). To add it, or to replace a lost host with it, run colod setup --add --ssh %[1]s",
+				return fmt.Errorf("nothing was changed: %s is not among the connected hosts (%s). To add it, or to replace a lost host with it, run colod host add NAME --ssh %[1]s",
 					w.HostSSH, strings.Join(append([]string{cl.Node}, up...), ", "))
 			}
-			w.printf("%s. To add a host, use colod setup --add.", strings.ToUpper(here[:1])+here[1:])
+			w.printf("%s. To add a host, use colod host add.", strings.ToUpper(here[:1])+here[1:])
 			w.adviseSharing(cfg)
 			return w.reportConfigured(ctx, cl, up)
 		}

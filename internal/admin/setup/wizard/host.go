@@ -197,7 +197,7 @@ func (w *Wizard) reportConnected(name string, up []string) error {
 		return nil
 	}
 	w.printf("Host %s is connected to host %s and to etcd.", name, strings.Join(up, ", host "))
-	if !w.joining && len(w.lost) == 0 {
+	if !w.joining && len(w.lost) == 0 && w.HostName == "" {
 		w.printf("\nNext:\n\n    %-18s tries the hosts with a temporary VM\n    %-18s protects an existing VM\n    %-18s makes a new VM", next[0], next[1], next[2])
 	}
 	return nil

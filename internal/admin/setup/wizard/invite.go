@@ -49,6 +49,9 @@ func (w *Wizard) awaitMachines(ctx context.Context, cluster *setup.Cluster, n se
 	cluster.Lost = func() map[string]string { return w.findLostHosts(ctx) }
 	results := make(chan joinResult)
 	server.Give = func(ctx context.Context, role setup.Role, r setup.Request, wait func(string)) (*setup.Grant, error) {
+		if w.HostName != "" && r.Name != w.HostName {
+			return nil, fmt.Errorf("this line is for host %s: add --name %[1]s", w.HostName)
+		}
 		w.printf("%s (%s) has joined.", r.Name, r.Address)
 		return cluster.Give(ctx, role, r, wait)
 	}
@@ -151,7 +154,7 @@ func (w *Wizard) sendCodes(ctx context.Context, stop context.CancelCauseFunc, se
 			continue
 		}
 		w.showCode(code)
-		line := map[string]string{"role": string(role), "command": "colod setup " + code.String()}
+		line := map[string]string{"role": string(role), "command": "colod setup " + code.String() + w.formatName()}
 		if role == setup.Witness {
 			line["witness_command"] = "colod-witness setup " + w.formatWitnessArgs(code)
 		}
@@ -186,10 +189,26 @@ func formatAddress(address string) string {
 	return " --address " + address
 }
 
+// formatName returns the argument that gives a new host its name. CheckName has found it safe for a shell.
+func (w *Wizard) formatName() string {
+	if w.HostName == "" {
+		return ""
+	}
+	return " --name " + w.HostName
+}
+
+// nameOther returns the words for the host that joins.
+func (w *Wizard) nameOther() string {
+	if w.HostName == "" {
+		return "the second host"
+	}
+	return "host " + w.HostName
+}
+
 // showCode prints the line to type on the other machine.
 func (w *Wizard) showCode(code setup.Code) {
 	if code.Role != setup.Witness {
-		w.printf("\nOn the second host, with colod installed, type as root:\n\n    colod setup %s\n", code)
+		w.printf("\nOn %s, with colod installed, type as root:\n\n    colod setup %s%s\n", w.nameOther(), code, w.formatName())
 		return
 	}
 	w.printf("\nOn the witness, with a copy of the program colod-witness for its processor, type as root:\n\n    ./colod-witness setup %s\n\n"+
@@ -198,7 +217,7 @@ func (w *Wizard) showCode(code setup.Code) {
 
 // awaitMachine waits until the machine of a role has joined. It replaces a code whose use failed.
 func (w *Wizard) awaitMachine(ctx context.Context, server *setup.Server, n setup.Node, results <-chan joinResult, role setup.Role) (setup.Request, error) {
-	what := map[setup.Role]string{setup.Host: "the second host", setup.Share: "the second host", setup.Witness: "the witness"}
+	what := map[setup.Role]string{setup.Host: w.nameOther(), setup.Share: "the second host", setup.Witness: "the witness"}
 	w.printf("Waiting for %s.", what[role])
 	began := time.Now()
 	for {

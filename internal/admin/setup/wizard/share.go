@@ -138,6 +138,6 @@ func (w *Wizard) noteLostHosts(joined string) {
 		return
 	}
 	for _, name := range slices.Sorted(maps.Keys(w.lost)) {
-		w.printf("%[1]s still does not answer. %[2]s is a further host, and runs copies of its VMs as a spare. If %[1]s is gone for good: colod host remove %[1]s", name, joined)
+		w.printf("%[1]s still does not answer. %[2]s is a further host, and runs copies of its VMs. If %[1]s is gone for good: colod host remove %[1]s", name, joined)
 	}
 }

@@ -27,7 +27,7 @@ const (
 
 // joinOverSSH runs setup with the code on another machine. ssh asks for passwords on the terminal.
 func (w *Wizard) joinOverSSH(ctx context.Context, to string, code setup.Code) error {
-	script := hostScript
+	script := hostScript + w.formatName()
 	var in io.Reader = strings.NewReader(code.String() + "\n")
 	if code.Role == setup.Witness {
 		path := "/proc/self/exe"

@@ -33,6 +33,7 @@ type Options struct {
 	Port                  int           // on which the first host waits for the other machines
 	Valid                 time.Duration // how long a code is valid
 	AddHost               bool          // add a host although others are connected
+	HostName              string        // with AddHost: the name that the new host gets; empty for its host name
 	Share                 bool          // only copy the authorities to a connected host
 
 	HostSSH, WitnessSSH string // machines to set up over ssh

@@ -1,0 +1,80 @@
+package roster
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"colod/coordinator/arbiter"
+	"colod/coordinator/config"
+	"colod/coordinator/internal/site"
+	"colod/internal/fit"
+	"colod/internal/test/must"
+)
+
+func commit(t *testing.T, r *Roster, do func(h *site.Host, c *site.Change) error) {
+	t.Helper()
+	must.OK(t, r.commitSite(t.Context(), site.Edit{Do: do}))
+}
+
+// describeOther returns the entry of a VM h on the hosts of g, with this image.
+func describeOther(t *testing.T, r *Roster, image string) *config.Pair {
+	p := r.cfg.Pairs[0]
+	p.Name, p.CDROMs, p.VM.QEMU = "h", nil, "qemu-system-x86_64"
+	for key, value := range map[string]string{"network.tap": "vm9", "network.uplink": "vm9up", "network.mac": "52:54:00:00:00:09", "disks[0].path": image} {
+		must.OK(t, p.SetValue(key, value))
+	}
+	return &p
+}
+
+func TestNewVMReplacesNoOtherEntry(t *testing.T) {
+	r, s := openHost(t)
+	p := describeOther(t, r, filepath.Join(s.Dir, "h.raw"))
+	commit(t, r, func(h *site.Host, c *site.Change) error { return h.Serve(c, p, nil) })
+	namesake := describeOther(t, r, filepath.Join(s.Dir, "h-2.raw"))
+	if _, err := r.serveEntry(t.Context(), namesake, "root"); err == nil || !strings.Contains(err.Error(), "another VM h") {
+		t.Errorf("a second VM of the name: %v", err)
+	}
+}
+
+func TestOnlyAVMThatFailsToStartIsTakenBack(t *testing.T) {
+	r, _ := openPrimary(t)
+	c := site.BeginChange(nil, site.Entry{Node: "a", Revision: 1})
+	h, _ := r.site.Look()
+	p := r.cfg.Pairs[0]
+	p.CDROMs = nil
+	must.OK(t, h.Serve(c, &p, nil))
+	record, err := r.readRecord(t.Context(), "g")
+	if must.OK(t, err); r.failsToStart(c.Description, record, "g") {
+		t.Error("a VM that runs is taken back")
+	}
+	d := r.takeOut("g")
+	defer r.insert(d)
+	if r.failsToStart(c.Description, record, "g") || !r.failsToStart(c.Description, arbiter.Record{}, "g") {
+		t.Error("without a driver, only a VM that has never had a record is taken back")
+	}
+}
+
+func TestMemberJoinsOverNoFile(t *testing.T) {
+	hasBridge, checkBridge := site.HasBridge, fit.CheckBridge
+	site.HasBridge, fit.CheckBridge = func(string) bool { return true }, func(string) error { return nil }
+	defer func() { site.HasBridge, fit.CheckBridge = hasBridge, checkBridge }()
+	r, s := openHost(t)
+	image := filepath.Join(s.Dir, "h.raw")
+	must.OK(t, os.WriteFile(image, []byte("all that is left of a VM"), 0o600))
+	_, err := r.arb.Swap(t.Context(), arbiter.Record{}, arbiter.Record{Pair: "h", Generation: 1, Speaker: "b"})
+	must.OK(t, err)
+	commit(t, r, func(_ *site.Host, c *site.Change) error {
+		c.AddHost("a")
+		return c.Give("b", describeOther(t, r, image))
+	})
+	for _, isVacant := range []bool{false, true} {
+		r.joinVMs(t.Context())
+		if slices.Contains(r.site.Description().ListHosts("h"), "a") != isVacant {
+			t.Errorf("the place is vacant: %v; %+v", isVacant, r.listUnjoined())
+		}
+		os.Remove(image)
+	}
+}

@@ -1,0 +1,116 @@
+package roster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"colod/coordinator/api"
+	"colod/coordinator/config"
+	"colod/coordinator/internal/site"
+	"colod/coordinator/pair"
+	"colod/internal/fit"
+)
+
+// addHost makes a connected host a member, and has it join the VMs. The other spares become members
+// too, or the VMs that are made on the new host would lack them.
+func (r *Roster) addHost(ctx context.Context, name, by string) (*api.SiteAnswer, error) {
+	if peer := r.daemon.Peer(name); name != r.cfg.Node && peer == nil {
+		return nil, fmt.Errorf("host %s is not connected to host %s: see colod host list", name, r.cfg.Node)
+	} else if peer != nil && !slices.Contains(peer.Answers, site.OfferHosts) {
+		return nil, fmt.Errorf("host %s has colod %s, and serves as a spare only: upgrade it, and run this command again", name, peer.Colod)
+	}
+	hosts := []string{name}
+	if r.cfg.Spare.Bridge != "" {
+		hosts = append(hosts, r.cfg.Node)
+	}
+	for _, other := range r.daemon.ListPeers() {
+		if peer := r.daemon.Peer(other); peer != nil && peer.Spare {
+			hosts = append(hosts, other)
+		}
+	}
+	r.askHosts(ctx, r.daemon.ListPeers(), site.Exchange{})
+	err := r.commitSite(ctx, site.Edit{By: by, Do: func(_ *site.Host, c *site.Change) error {
+		for _, host := range hosts {
+			c.AddHost(host)
+		}
+		return nil
+	}})
+	if err != nil {
+		return nil, err
+	}
+	r.askAllHosts(ctx, site.Exchange{Records: true})
+	joined := r.askAllHosts(ctx, site.Exchange{Joins: true, Apply: true})
+	r.askAllHosts(ctx, site.Exchange{Apply: true}) // each host lists those that have joined
+	return &api.SiteAnswer{Revision: r.site.Description().Revision(), Changed: []api.Setting{}, Hosts: joined}, nil
+}
+
+// joinVMs writes a member's entries of the VMs that it lacks, and notes why it cannot carry the others.
+func (r *Roster) joinVMs(ctx context.Context) {
+	r.joining.Lock()
+	defer r.joining.Unlock()
+	h, own := r.site.Look()
+	primaries := map[string]string{}
+	for _, name := range h.ListUnjoined(own.Description) {
+		// A VM without a record may be one that a command is still making, and takes back if that fails.
+		if record, err := r.readRecord(ctx, name); err != nil {
+			return
+		} else if record.Exists() && !pair.IsDeleted(record) {
+			primaries[name] = record.Speaker
+		}
+	}
+	refused := map[string]error{}
+	join := func(h *site.Host, c *site.Change) error {
+		clear(refused)
+		others := r.listOthers("")
+		for _, p := range h.Resolve(c.Description).Config.Pairs {
+			others = append(others, &p)
+		}
+		for _, name := range h.ListUnjoined(c.Description) {
+			if primaries[name] == "" {
+				continue
+			}
+			if p, err := r.joinVM(h, c, name, primaries[name], others); err != nil {
+				refused[name] = err
+			} else {
+				others = append(others, p)
+			}
+		}
+		return nil
+	}
+	if len(primaries) > 0 && r.commitSite(ctx, site.Edit{Do: join}) != nil {
+		return // the witness is supervised
+	}
+	var open []api.ConfigChange
+	for _, name := range slices.Sorted(maps.Keys(refused)) {
+		open = append(open, api.ConfigChange{Pair: name, Kind: api.ConfigAdded, Reason: refused[name].Error()})
+	}
+	r.unjoined.Store(&open)
+}
+
+func (r *Roster) joinVM(h *site.Host, c *site.Change, name, primary string, others []*config.Pair) (*config.Pair, error) {
+	others = slices.DeleteFunc(slices.Clone(others), func(o *config.Pair) bool { return o.Name == name })
+	taken, _ := r.findTaken(name)
+	if taken == nil && r.Driver(name) != nil {
+		return nil, errors.New("this host still serves an earlier VM of that name")
+	}
+	entry, resolved, err := h.Join(c.Description, name, site.Joiner{Self: r.Self(), Primary: primary, Taken: taken, Others: others})
+	if err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(r.checkOthers(resolved), checkVacant(resolved, r.cfg.StateDir), fit.FindFault(fit.CheckNew(resolved))); err != nil {
+		return nil, err
+	}
+	return resolved, h.Serve(c, entry, others)
+}
+
+// listUnjoined returns the VMs that this member cannot carry, with the reasons.
+func (r *Roster) listUnjoined() []api.ConfigChange {
+	if open := r.unjoined.Load(); open != nil {
+		return *open
+	}
+	return nil
+}
