@@ -147,3 +147,43 @@ func TestFloodedWhileThePrimaryLives(t *testing.T) {
 		t.Errorf("the first SYN that is replayed is %d", pd.Seq)
 	}
 }
+
+// TestFloodedDuringCheckpoint: the primary's host dies while the secondary holds input for a
+// checkpoint. The takeover delivers that input, and what was flooded since must still follow.
+func TestFloodedDuringCheckpoint(t *testing.T) {
+	for name, isLoaded := range map[string]bool{"that is lost": false, "that is reported late": true} {
+		t.Run(name, func(t *testing.T) {
+			p, sw := newSwitchedPair(t)
+			p.serve(7, echo)
+			p.protect(0, 1)
+			p.epoch++
+			p.must(p.proxy[0].BeginCheckpoint(p.ctx(), p.epoch))
+			connect := func() (c *net.TCPConn) {
+				p.client.Must(func() (err error) {
+					c, err = conntest.BeginConnect(netip.MustParseAddrPort(guestIP + ":7"))
+					return err
+				})
+				t.Cleanup(func() { c.Close() })
+				return c
+			}
+			held := connect()
+			must.Come(t, "the held SYN", func() (isHeld bool) {
+				p.on(1, func(px *Proxy) { isHeld = px.sec.tracked > 0 && len(px.sec.held) > 0 })
+				return isHeld
+			})
+
+			sw.Delete("hosta")
+			resumed := time.Now()
+			fresh := connect()
+			// From now on nothing of the client reaches the VM, so no timer can help.
+			p.knows(p.client, "eth0", net.HardwareAddr{2, 0, 0, 0, 0, 1}, guestIP, guestIP6)
+			if isLoaded {
+				p.proxy[1].SecondaryStopped(resumed)
+				p.proxy[1].SecondaryResumed(resumed)
+			}
+			p.must(p.proxy[1].Promote(p.ctx()))
+			must.Come(t, "the answer to the held SYN", func() bool { return conntest.IsConnected(held) })
+			must.Come(t, "the answer to the flooded SYN", func() bool { return conntest.IsConnected(fresh) })
+		})
+	}
+}

@@ -29,8 +29,9 @@ type secondary struct {
 	// flooded keeps the segments that switches send to this host when the primary's has failed. It
 	// is nil if the path cannot do that.
 	flooded *flooded.Keeper
-	// fedAt is when the guest last got input or a checkpoint from the primary, by the wall clock.
-	// The primary has then had all that was flooded before.
+	// fedAt is when input of the primary last arrived, or the guest resumed from a checkpoint, by
+	// the wall clock. The primary has then had all that was flooded before. Held input counts from
+	// its arrival, because it may be delivered only at the takeover.
 	fedAt int64
 
 	// tapFD is a duplicate of QEMU's file descriptor of the tap, or -1.
@@ -274,6 +275,7 @@ func (s *secondary) confirmLogged(p *Proxy, now bool) {
 func (s *secondary) handleInput(p *Proxy, ktime int64, buf []byte) (logged bool) {
 	p.stats.Mirrored++
 	p.stats.MirroredBytes += uint64(len(buf))
+	s.fedAt = p.nowReal
 	if !s.inputHeld {
 		return s.deliverInput(p, buf)
 	}
@@ -296,7 +298,6 @@ func (s *secondary) deliverInput(p *Proxy, buf []byte) (logged bool) {
 	p.addrs.learnFromInput(buf, &pd, p.opt.MAC)
 	p.shareAddresses()
 	s.desc.Input(p.nowMono, &pd)
-	s.fedAt = p.nowReal
 	key := pd.Key(false)
 	logged = s.log.Add(p.nowMono, key, &pd, buf)
 	s.injectFrame(p, key, &pd, buf)
@@ -402,7 +403,7 @@ func (s *secondary) endCheckpoint(p *Proxy, at int64) {
 		s.epoch++
 	}
 	p.drainTap()
-	s.inCkpt, s.resumeAt, s.lateUntil, s.fedAt = false, at, p.nowMono+latest, p.nowReal
+	s.inCkpt, s.resumeAt, s.lateUntil, s.fedAt = false, at, p.nowMono+latest, max(s.fedAt, at)
 	s.sendDescriptions(p)
 	if s.quiet {
 		s.desc.Untold()
