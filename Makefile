@@ -344,7 +344,7 @@ list-units: ## Name the units, each of which is a target
 	@printf '%s\n' 'model docs/dev/model/' "test-ocf deploy/ocf/" "trial/faults $(call uses,test/trial.sh)" 'check-deploy pages scripts deploy/'
 	@printf '%s $(ROOT_FILES)\n' 'test-debian13 e2e pages deploy/test/recipe.sh' 'newest/deploy pages scripts deploy/check.sh deploy/ansible/'
 	@printf "%s $(PLAY_FILES)\n" $(PLAYS:%=playbooks/%) 'newest/two-1 $(ROOT_FILES)'
-	@printf "%s $(KVM_FILES)\n" 'kvm/netfilter tests pages kernel netfilter/' 'kvm/qmp tests qmp/kvm_test.go' $(filter-out kvm/one,$(KVM_UNITS)) \
+	@printf "%s $(KVM_FILES)\n" 'kvm/netfilter tests pages kernel netfilter/ proxy/internal/flooded/' 'kvm/qmp tests qmp/kvm_test.go' $(filter-out kvm/one,$(KVM_UNITS)) \
 		'kvm/hardware needs=kvm' | sed "/^kvm.trial/s,$$, $(call uses,test/trial.sh),"
 
 race/coordinator-1: TO_RACE = -run '^Test[A-Q]' ./coordinator
@@ -387,7 +387,7 @@ newest/qemu newest/deploy $(PLAYS:%=newest/%):
 KEEPING = $(if $(KEEP),KEEP=$(KEEP)/$(@F))
 kvm/netfilter kvm/qmp kvm/hardware $(KVM_UNITS): setup setup-hosts build
 kvm/netfilter kvm/qmp:
-	$(GO) test -vet=off -c -tags kvm -o bin/ ./qmp ./netfilter ./netfilter/firewall
+	$(GO) test -vet=off -c -tags kvm -o bin/ ./qmp ./netfilter ./netfilter/firewall ./proxy/internal/flooded
 	$(KEEPING) HOSTS_KVM=$(if $(filter qmp,$(@F)),auto,yes) deploy/test/kvm-go.sh $(BIN) $(@F)
 kvm/counts:
 	$(KEEPING) deploy/test/kvm-counts.sh $(BIN)

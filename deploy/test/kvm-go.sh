@@ -1,5 +1,6 @@
 #!/bin/bash
-# Runs the Go tests that need more than CI's kernel: those of qmp that need KVM, and all of netfilter, of which none may be skipped.
+# Runs the Go tests that need more than CI's kernel: those of qmp that need KVM, and all of
+# netfilter and of the flooded segments, of which none may be skipped.
 # They run on this machine if its KVM works, else with Debian's kernel on an emulated host (kvm-hosts.sh).
 #
 #   deploy/test/kvm-go.sh BINARY [qmp|netfilter [FLAG...]]
@@ -22,7 +23,7 @@ files=$HOSTS_DIR/shared/go
 mkdir -p "$files/tests"
 cp "$guest/vmlinuz" "$guest/base.cpio" "$files/"
 (cd "$here/../.." && cp -r --parents docs/reference deploy/udev "$files/") # which tests of netfilter read
-cp "${binary%/*}"/{qmp,netfilter,firewall}.test "$files/tests/"
+cp "${binary%/*}"/{qmp,netfilter,firewall,flooded}.test "$files/tests/"
 if [[ -z $HOSTS_KVM ]]; then
 	on() { env "${@:2}"; }
 else
@@ -33,7 +34,7 @@ else
 	files=/root/go
 fi
 if [[ ${2:-netfilter} == netfilter ]]; then
-	for tests in netfilter firewall; do on a env -C "$files/tests" "./$tests.test" "${flags[@]}"; done | tee "$HOSTS_DIR/said"
+	for tests in netfilter firewall flooded; do on a env -C "$files/tests" "./$tests.test" "${flags[@]}"; done | tee "$HOSTS_DIR/said"
 	! grep -e '--- SKIP' "$HOSTS_DIR/said" || die "this kernel lacks what these tests need: HOSTS_KVM=yes takes Debian's"
 fi
 [[ ${2:-qmp} != qmp ]] || on a COLOD_GUEST="$files" "$files/tests/qmp.test" -test.run '^TestKVM' "${flags[@]}"

@@ -189,6 +189,10 @@ func (c *card) awaitPorts(names ...string) {
 
 var greeting = [][]byte{makeGreeting(cardMAC)}
 
+// bridgeFilterPriority is what nft calls filter in the bridge family. With br_netfilter, Linux 6.1
+// skips a forward chain of priority 0 for IP (br_nf_hook_thresh).
+var bridgeFilterPriority = nftables.ChainPriorityRef(-200)
+
 // TestBridges: the VM gets what its bridge would deliver, and nothing else. Each case sends one
 // request without a tag, and one in each of the VLANs 100 and 200.
 func TestBridges(t *testing.T) {
@@ -216,7 +220,7 @@ func TestBridges(t *testing.T) {
 				conn, drop := &nftables.Conn{}, nftables.ChainPolicyDrop
 				table := conn.AddTable(&nftables.Table{Family: nftables.TableFamilyBridge, Name: "test"})
 				conn.AddChain(&nftables.Chain{Name: "forward", Table: table, Type: nftables.ChainTypeFilter,
-					Hooknum: nftables.ChainHookForward, Priority: nftables.ChainPriorityFilter, Policy: &drop})
+					Hooknum: nftables.ChainHookForward, Priority: bridgeFilterPriority, Policy: &drop})
 				return conn.Flush()
 			})
 		}},
@@ -254,9 +258,14 @@ func TestBridges(t *testing.T) {
 			card := s.addCard(cardMAC, c.cfg)
 			greetings := [][]byte{makeGreeting(cardMAC), makeGreeting(cardMAC, 100), makeGreeting(cardMAC, 200)}
 			s.send("eth0", greetings...)
-			s.send("eth0", makeRequest(cardMAC, "none"), makeRequest(cardMAC, "a", 100), makeRequest(cardMAC, "b", 200))
+			requests := [][]byte{makeRequest(cardMAC, "none"), makeRequest(cardMAC, "a", 100), makeRequest(cardMAC, "b", 200)}
+			s.send("eth0", requests...)
 			must.Come(t, "a kept segment", func() bool { return card.countKept() > 0 })
 			card.takeOver(greetings, c.want...)
+			s.send("eth0", requests...)
+			if got := card.receive(); !slices.Equal(got, c.want) {
+				t.Errorf("from the wire, the bridge delivers %q, want %q", got, c.want)
+			}
 		})
 	}
 }
