@@ -20,14 +20,15 @@ func (c *cli) doctorCommand() *cobra.Command {
 		Short: "Check whether colod can work on this host",
 		Long: `Doctor checks QEMU, kernel features, devices, permissions, clock and free memory. Two tiny
 QEMUs with a disk prove that this QEMU can make a checkpoint and a takeover, and a third one
-that KVM runs VMs. With --config it also checks what the configuration needs from the host.
+that KVM runs VMs. With --config it also checks what the configuration needs from the host,
+and times the witness and state_dir, for which a takeover waits.
 It changes nothing, and names what to do. Exit status 1 means that colod does not work here.
 Without KVM it works, but protects no VM: that is a note, and the exit status is 0.`,
 		Example: `  colod doctor
   colod doctor --config /etc/colod/colod.yaml --json`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			opt := doctor.Options{QEMU: qemu, KVM: true}
+			opt := doctor.Options{QEMU: qemu, KVM: true, Speed: true}
 			if path != "" {
 				cfg, err := config.Load(path)
 				if err == nil {

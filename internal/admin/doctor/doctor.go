@@ -56,6 +56,7 @@ type Options struct {
 	Config *config.Config // nil: the host alone is looked at
 	QEMU   string         // without Config: the binary to look for
 	KVM    bool           // also run small VMs with KVM, which takes a second, or up to 16 s if they hang
+	Speed  bool           // with Config: also time the witness and state_dir
 }
 
 // Run makes all checks, one after the other.
@@ -97,6 +98,10 @@ func Run(ctx context.Context, opt Options) []Finding {
 		configured(add, opt.Config)
 		machines(ctx, add, opt.Config)
 		witness(ctx, add, opt.Config)
+		if opt.Speed {
+			timeWitness(ctx, add, opt.Config)
+			timeStateDir(ctx, add, opt.Config.StateDir)
+		}
 		for _, p := range fit.CheckSite(nil, opt.Config) {
 			add("backups", Note, p.Cure, "%s: %s", p.Key, p.What)
 		}
