@@ -44,6 +44,62 @@ func TestPowerCuts(t *testing.T) {
 		t.Run("resize", func(t *testing.T) { cutWhileResizing(t, l, w) })
 }
 
+// TestPowerCutsAndLeases: after two power cuts, the leases show that only the VM has written the
+// images. So nobody is asked, and no image is kept.
+func TestPowerCutsAndLeases(t *testing.T) {
+	besideEarly(t)
+	l := up(t, "leases", lab.Options{Disk: "32M", FileSystems: []string{"ext4", "xfs"}, Timeout: max(500*time.Millisecond, heartbeatTimeout)})
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(l.Logs(80))
+		}
+	})
+	w := startWriter(t, l)
+	note := func(node, name string) string { return filepath.Join(l.StateDir(node), "disks", "guest", name) }
+	awaitRenewal := func(node, name string) {
+		for was, end := readFile(note(node, name)), time.Now().Add(time.Minute); readFile(note(node, name)) == was; {
+			if time.Sleep(100 * time.Microsecond); time.Now().After(end) {
+				t.Errorf("host %s does not renew %s", node, name)
+				return
+			}
+		}
+	}
+	tenSeconds := func() { time.Sleep(10 * time.Second) }
+	for _, c := range []struct {
+		name    string
+		cut     func(primary, secondary string)
+		mayKeep bool
+	}{
+		{"the secondary ten seconds later", func(p, s string) { cutPower(t, l, tenSeconds, p, s) }, false},
+		{"the primary ten seconds later, in a renewal", func(p, s string) {
+			cutPower(t, l, func() { tenSeconds(); awaitRenewal(p, "lease.json") }, s, p)
+		}, false},
+		{"both in a renewal", func(p, s string) { awaitRenewal(p, "trail.json"); cutPower(t, l, nil, p, s) }, false},
+		{"both, with disks that tear a sector", func(p, s string) {
+			cutPower(t, l, nil, p, s)
+			for _, node := range []string{p, s} {
+				torn := []byte(readFile(note(node, "trail.json")))
+				clear(torn[len(torn)-100:])
+				must.OK(t, os.WriteFile(note(node, "trail.json"), torn, 0o600))
+			}
+		}, true},
+	} {
+		st := awaitRoles(t, l, "", "")
+		must.OK(t, w.await(t, 3*time.Minute))
+		c.cut(st.Speaker, st.Standby)
+		w.reconnect(false)
+		fault(t, l, lab.Heal, "")
+		must.OK(t, w.await(t, 3*time.Minute))
+		awaitRoles(t, l, "", "")
+		for _, node := range l.Nodes() {
+			if kept, _ := filepath.Glob(l.DiskImage(node) + ".undamaged*"); kept != nil && !c.mayKeep {
+				t.Fatalf("%s: %v is kept", c.name, kept)
+			}
+		}
+		t.Logf("%s: %d writes are there", c.name, w.confirmed.Load())
+	}
+}
+
 // spoilImages changes the primary's image while both hosts are off. The other image is never lost.
 func spoilImages(t *testing.T, l *lab.Lab, w *writer) {
 	older := "" // taken while the hosts are off: a copy of an image in use is torn
