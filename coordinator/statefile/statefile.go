@@ -19,6 +19,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"colod/internal/util/atomicfile"
 )
@@ -32,18 +33,46 @@ var ErrUnusable = errors.New("file cannot be used")
 // Write replaces the file by v as JSON. kind is the first line of the file:
 // one word that tells it from others, with a version. Directories are made
 // as needed, for their owner only.
-func Write(path, kind string, v any) error {
+func Write(path, kind string, v any) error { return write(path, kind, v, 1, Replace) }
+
+// Renew is Write for a value of which only the last fields change, and often. It overwrites the
+// file's last sector if nothing else differs, which needs no commit of the file system's journal.
+func Renew(path, kind string, v any) error { return write(path, kind, v, sector, overwriteEnd) }
+
+// sector is what a disk writes wholly or not at all when it loses power.
+const sector = 512
+
+// overwriteEnd takes whole sectors. It replaces the file if it cannot make it data by one write.
+func overwriteEnd(path string, data []byte) error {
+	end := len(data) - sector
+	if old, err := os.ReadFile(path); err != nil || len(old) != len(data) || !bytes.Equal(old[:end], data[:end]) {
+		return Replace(path, data)
+	}
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if _, err := f.WriteAt(data[end:], int64(end)); err != nil {
+		return err
+	}
+	return syscall.Fdatasync(int(f.Fd()))
+}
+
+// write makes the file's length a multiple of unit, by spaces before the value.
+func write(path, kind string, v any, unit int, store func(string, []byte) error) error {
 	body, err := json.Marshal(v)
 	if err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
+	length := len(kind) + len(body) + len("\n\ncrc32 01234567\n")
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "%s\n%s\n", kind, body)
+	fmt.Fprintf(&b, "%s\n%s%s\n", kind, strings.Repeat(" ", (unit-length%unit)%unit), body)
 	fmt.Fprintf(&b, "crc32 %08x\n", crc32.ChecksumIEEE(b.Bytes()))
 	if b.Len() > MaxSize {
 		return fmt.Errorf("write %s: %d bytes, at most %d allowed", path, b.Len(), MaxSize)
 	}
-	if err := Replace(path, b.Bytes()); err != nil {
+	if err := store(path, b.Bytes()); err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
 	return nil

@@ -4,10 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"math"
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -49,6 +51,8 @@ func (n *trailNode) launch(t *testing.T, nodes string, seen func(qmptest.Command
 			c.Return(cmd, nodes)
 		case "human-monitor-command":
 			c.Return(cmd, `""`)
+		case "query-block":
+			c.Return(cmd, `[{"inserted": {"iops_wr": 1}}]`)
 		case "query-jobs":
 			c.Return(cmd, "[]")
 		default:
@@ -253,6 +257,29 @@ func TestLeaseLeadsAfterARest(t *testing.T) {
 			if left := time.Until(time.Unix(0, saved.Until)); left < 2*images.LeasePoll {
 				t.Fatalf("the saved lease has %v left", left)
 			}
+		}
+	})
+}
+
+// A new file at each renewal would cost an idle VM two commits of the journal every 2 s.
+func TestLeaseIsRenewedInPlace(t *testing.T) {
+	n := newTrailNode(t)
+	must.OK(t, n.changeTrail(func(t *trail) bool { t.Files = slices.Repeat(t.Files, 16); return true })) // several sectors
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(time.Unix(0, n.lastChange())))
+		n.Ctx = t.Context()
+		go n.renewLease(&Session{Name: "s", Ctx: t.Context()})
+		time.Sleep(images.LeaseTime)
+		synctest.Wait()
+		first, err := os.Open(n.trailPath()) // so no later file gets its inode
+		must.OK(t, err)
+		defer first.Close()
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		var saved trail
+		must.OK(t, statefile.Read(fmt.Sprint("/proc/self/fd/", first.Fd()), trailKind, &saved))
+		if saved.Until < time.Now().UnixNano() {
+			t.Error("the lease has moved to another file")
 		}
 	})
 }

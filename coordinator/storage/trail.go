@@ -27,7 +27,7 @@ type trail struct {
 	With  string        `json:"with,omitempty"` // the session's other node
 	Sizes []int64       `json:"sizes"`
 	Files []images.File `json:"files"` // as they were synced in the round
-	// The lease is exact once the VM has Ended.
+	// The lease is exact once the VM has Ended. [statefile.Renew] needs it near the end.
 	images.Lease
 	Ended bool `json:"ended,omitempty"`
 	// Lead is at most by how many ns this host's clock is ahead of the other one's; nil if that is not known.
@@ -115,7 +115,7 @@ func (k *Disks) renewLease(s *Session) {
 		case <-tick.C:
 		}
 		last := k.lastChange()
-		err := k.changeTrail(func(t *trail) bool {
+		err := k.changeTrailBy(statefile.Renew, func(t *trail) bool {
 			noted := t.Written
 			t.noteWrite(last)
 			return t.Session == s.Name && !t.Ended && (t.Renew(last) || time.Duration(t.Written-noted) > time.Second)

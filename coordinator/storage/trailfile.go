@@ -28,6 +28,13 @@ func (k *Disks) trailPath() string { return filepath.Join(k.layout.Dir, "trail.j
 // changeTrail saves what change makes of a copy of the trail, unless it returns false. Without a
 // trail, change gets an empty one.
 func (k *Disks) changeTrail(change func(*trail) bool) error {
+	return k.changeTrailBy(statefile.Write, change)
+}
+
+// noteWriter is [statefile.Write] or [statefile.Renew].
+type noteWriter func(path, kind string, v any) error
+
+func (k *Disks) changeTrailBy(write noteWriter, change func(*trail) bool) error {
 	boot, err := procstat.Boot()
 	if err != nil {
 		return err
@@ -45,15 +52,15 @@ func (k *Disks) changeTrail(change func(*trail) bool) error {
 	if !isChanged {
 		return nil
 	}
-	return k.storeTrail(statefile.Remove)
+	return k.storeTrail(write, statefile.Remove)
 }
 
 // storeTrail makes the file what the trail is now.
-func (k *Disks) storeTrail(remove func(path string) error) error {
+func (k *Disks) storeTrail(write noteWriter, remove func(path string) error) error {
 	k.storing.Lock()
 	defer k.storing.Unlock()
 	if t := k.trail.Load(); t != nil {
-		return statefile.Write(k.trailPath(), trailKind, *t)
+		return write(k.trailPath(), trailKind, *t)
 	}
 	return remove(k.trailPath())
 }
@@ -70,7 +77,7 @@ func (k *Disks) removeTrailBy(remove func(path string) error) *trail {
 		k.removed = done
 		go func() {
 			defer close(done)
-			k.endTrailFile(t, func() error { return k.storeTrail(remove) })
+			k.endTrailFile(t, func() error { return k.storeTrail(statefile.Write, remove) })
 		}()
 	}
 	removed := k.removed

@@ -24,7 +24,7 @@ func (s *scene) record() *record { return &s.b.note.Files[0] }
 func (s *scene) useDisks(names ...string) { s.b.disks = names; s.b.restart() }
 
 func (s *scene) writeLease(boot string, cut ...File) {
-	lease := aloneLease{Lease{time.Now().Add(time.Hour).UnixNano(), boot}, s.b.history.Head(), cut}
+	lease := aloneLease{s.b.history.Head(), cut, Lease{time.Now().Add(time.Hour).UnixNano(), boot}}
 	must.OK(s.b.t, statefile.Write(s.b.locateLease(), leaseKind, lease))
 }
 

@@ -438,6 +438,23 @@ func TestLeaseOfALoneVMLeadsAfterARest(t *testing.T) {
 	})
 }
 
+func TestLeaseOfALoneVMIsRenewedInPlace(t *testing.T) {
+	_, b := newPair(t, "system")
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(time.Unix(0, FindLastChange(b.Layout))))
+		go b.KeepLease(t.Context(), slices.Repeat(Stat(b.Layout), 16)) // several sectors
+		synctest.Wait()
+		first := filepath.Join(t.TempDir(), "first")
+		must.OK(t, os.Link(b.locateLease(), first))
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		var saved aloneLease
+		if must.OK(t, statefile.Read(first, leaseKind, &saved)); saved.Until < time.Now().UnixNano() {
+			t.Error("the lease has moved to another file")
+		}
+	})
+}
+
 func TestLeaseIsDue(t *testing.T) {
 	now := time.Now().UnixNano()
 	if l := (Lease{Until: now}); l.Renew(0) {

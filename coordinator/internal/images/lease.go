@@ -58,11 +58,12 @@ func (l *Lease) Covers(last int64, boot string) bool {
 
 // aloneLease is the lease of a VM that runs without a secondary. A protected one has it in its trail.
 type aloneLease struct {
-	Lease
 	Epoch identity.Epoch `json:"epoch"`
 	// Cut has the images as they were synced last, if the lease began when the replication was cut. It then
 	// holds for the rest of Epoch, and for the next one.
 	Cut []File `json:"cut,omitempty"`
+	// Lease comes last, where [statefile.Renew] can overwrite it.
+	Lease
 }
 
 const leaseKind = "colod-lease-1"
@@ -76,7 +77,7 @@ func (b *Book) KeepLease(ctx context.Context, cut []File) {
 	saved := aloneLease{Epoch: b.own.Load().Head(), Cut: cut}
 	saved.Boot = b.boot // without it, the lease vouches for nothing
 	for ctx.Err() == nil {
-		if next := saved; next.Renew(FindLastChange(b.Layout)) && statefile.Write(b.locateLease(), leaseKind, next) == nil {
+		if next := saved; next.Renew(FindLastChange(b.Layout)) && statefile.Renew(b.locateLease(), leaseKind, next) == nil {
 			saved = next
 		}
 		select {

@@ -211,6 +211,10 @@ var pages = []page{
 		{"coordinator/statefile/statefile.go", []fault{
 			{"note-removal-unsynced", "TestWriteAndRemovalAreSynced", "the removal of a note survives a power cut",
 				"atomicfile.SyncDir(filepath.Dir(path))", "error(nil)"},
+			{"renewal-unsynced", "TestRenewalIsSynced", "a renewed lease survives a power cut",
+				"return syscall.Fdatasync(int(f.Fd()))", "_ = syscall.Fdatasync\n\treturn nil"},
+			{"renewal-of-several-sectors", "TestTornRenewal", "only one sector is ever overwritten",
+				"|| !bytes.Equal(old[:end], data[:end])", ""},
 			{"note-no-checksum", "TestTorn", "a torn note is refused",
 				"lines[2] != want", `want == ""`},
 		}},
