@@ -122,10 +122,17 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 		compare = &disk.Compare{Conn: conn, Secret: s.Key("sums"), Server: k.server()}
 		changes = k.findChanges(ctx, q, talk)
 	}
+	writeOut := func() { // it only saves time, and later flushes report errors
+		awaitSync := k.beginSync()
+		if talk.rounds {
+			_ = s.sendRound(ctx, 0)
+		}
+		_ = awaitSync(ctx)
+	}
 	k.gated.Store(true)
 	done, err := k.layout.Start(ctx, q, disk.Sync{
 		Sock: k.sock(s), Session: s.Name, Since: since, Compare: compare, Changes: changes, Given: k.givenBy(&talk.offer), Attach: s.noteAttached,
-		Crosscheck: crosscheck, Progress: k.noteProgress(),
+		Crosscheck: crosscheck, WriteOut: writeOut, Progress: k.noteProgress(),
 	})
 	k.progress.Store(nil)
 	if damage := (*disk.DamageError)(nil); errors.As(err, &damage) {

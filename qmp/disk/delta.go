@@ -20,12 +20,13 @@ type delta struct {
 	q      QMP
 }
 
-func nodeSink(i int) string { return fmt.Sprintf("colod-sink%d", i) }
+func nodeSink(i int) string   { return fmt.Sprintf("colod-sink%d", i) }
+func nodeBehind(i int) string { return fmt.Sprintf("colod-behind%d", i) }
 
 // wrapDelta makes the job's target a quorum of one, so that divertJob can add to it. Its child is
 // deleted with it, also by an earlier release.
 func wrapDelta(i int, image obj) obj {
-	image["node-name"] = fmt.Sprintf("colod-behind%d", i)
+	image["node-name"] = nodeBehind(i)
 	return obj{"driver": "quorum", "node-name": nodeDelta(i), "discard": "unmap", "vote-threshold": 1, "children": []obj{image}}
 }
 
@@ -49,6 +50,7 @@ func (d delta) copyChanges(ctx context.Context, s *Sync) error {
 			return err
 		}
 	}
+	s.writeOut()
 	for _, i := range disks {
 		if err := d.q.Run(ctx, "job-finalize", obj{"id": jobDelta(i)}, nil); err != nil {
 			return fmt.Errorf("copy disk %d: %w", i, err)
@@ -56,6 +58,9 @@ func (d delta) copyChanges(ctx context.Context, s *Sync) error {
 		if err := endJob(ctx, d.q, jobDelta(i), false); err != nil {
 			return err
 		}
+		// QEMU would flush the target in its main loop (bdrv_close), with all that the guest has
+		// written meanwhile. The mirror's end flushes that image anyway. A failure only costs time.
+		_ = d.q.Run(ctx, "yank", obj{"instances": []obj{{"type": "block-node", "node-name": nodeBehind(i)}}}, nil)
 		if err := deleteNode(ctx, d.q, nodeDelta(i)); err != nil {
 			return err
 		}

@@ -132,3 +132,38 @@ func TestRealCopyOfChangesAwaitsItsEnd(t *testing.T) {
 		}
 	}
 }
+
+// TestRealCopyIsWrittenOutFirst: each job ends after a write-out, and the deletion of a target
+// waits for no flush of the other disk.
+func TestRealCopyIsWrittenOutFirst(t *testing.T) {
+	a, b := newHost(t, "a", Raw), newHost(t, "b", Raw)
+	a.makeImages()
+	a.launch(false)
+	a.write(0, 1, "0", "8M")
+	x := prepare(t, a, b)
+	var steps []string
+	var flushes int64 // before the last command
+	last := ""
+	q := watchedQMP{a.vm.Monitor(), func(command string, _ obj) {
+		if last == "blockdev-del" && x.flushes.Load() > flushes {
+			t.Error("the main loop has waited for a flush of the other disk")
+		}
+		if last, flushes = command, x.flushes.Load(); command == "job-finalize" || command == "block-job-cancel" {
+			steps = append(steps, command)
+		}
+	}}
+	writeOut := func() { steps = append(steps, "write-out") }
+	_, err := a.layout.Start(testContext(t, time.Minute), q, Sync{Sock: x.sock(), Session: x.session, Compare: x.compare(), WriteOut: writeOut})
+	must.OK(t, err)
+	if got := strings.Join(steps, " "); !strings.Contains(got, "write-out job-finalize") || !strings.HasSuffix(got, "write-out block-job-cancel") {
+		t.Errorf("the steps were: %s", got)
+	}
+	a.write(0, 3, "10M", "1M")
+	must.OK(t, x.streamP.Err())
+	x.cut()
+	a.end()
+	b.end()
+	if a.digest(0) != b.digest(0) {
+		t.Error("the images differ")
+	}
+}

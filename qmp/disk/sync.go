@@ -48,6 +48,9 @@ type Sync struct {
 	Crosscheck *crosscheck.Crosscheck
 	// Attach, if set, is called before the first of the other node's images takes part in every write.
 	Attach func()
+	// WriteOut, if set, returns when the disks of both nodes have what was written so far. It is called
+	// before a job ends, because the guest waits for the flushes with which QEMU ends one.
+	WriteOut func()
 	// Progress, if set, is told from time to time. It must not block.
 	Progress func(Progress)
 
@@ -59,6 +62,12 @@ type Sync struct {
 func (s *Sync) tell(p Progress) {
 	if s.Progress != nil {
 		s.Progress(p)
+	}
+}
+
+func (s *Sync) writeOut() {
+	if s.WriteOut != nil {
+		s.WriteOut()
 	}
 }
 
@@ -131,6 +140,7 @@ func (l *Layout) copy(ctx context.Context, q QMP, s *Sync) error {
 	if err := l.awaitEqual(ctx, q, s); err != nil {
 		return err
 	}
+	s.writeOut()
 	if s.Attach != nil {
 		s.Attach()
 	}

@@ -134,10 +134,10 @@ func (b *blockLayer) run(command string, a arguments) (result any, err error) {
 		return nil, errAbsent
 	}
 	switch command {
-	case "qmp_capabilities", "object-add", "blockdev-reopen", "job-pause", "job-resume":
+	case "qmp_capabilities", "object-add", "blockdev-reopen", "job-pause", "job-resume", "block_set_io_throttle", "yank":
 	case "human-monitor-command":
 		return "", nil
-	case "query-blockstats", "query-cpus-fast":
+	case "query-block", "query-blockstats", "query-cpus-fast":
 		return []any{}, nil
 	case "query-named-block-nodes":
 		return b.describeNodes(), nil
