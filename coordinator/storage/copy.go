@@ -340,8 +340,11 @@ func (k *Disks) endOrphanedLog(t platform.Turn) {
 }
 
 // Close is called when colod ends and leaves the VM running. Its guest could not write without the
-// activity log, and an earlier release could not take the gate out.
+// activity log, and an earlier release could neither take the gate out nor end a hold.
 func (k *Disks) Close(t platform.Turn) {
+	if q, err := t.VM.QMP(); err == nil && k.Replicates() {
+		k.endHold(context.Background(), q)
+	}
 	if k == nil || !k.gated.Load() {
 		return
 	}

@@ -33,6 +33,57 @@ func (k *Disks) limitWrites(s *Session, due func()) {
 	s.flow.Start(diskflow.Options{MaxPause: maxPause, WriteOut: k.syncImages, Due: due, IsPauseLong: k.IsPauseLong})
 }
 
+// limitSecondaryWrites also bounds what the VM here writes into its overlays. Its writes cost no
+// sync, so it would run far ahead of the primary, and a takeover would have to write all that out.
+func (k *Disks) limitSecondaryWrites(s *Session) {
+	k.limitWrites(s, nil)
+	if vm := k.VM(); vm != nil {
+		k.Go(func() { k.boundOverlays(s, vm) })
+	}
+}
+
+// The overlays are measured again when a VM that writes fastestWriter bytes per ms would have
+// filled them.
+const (
+	fastestWriter                     = 1 << 20
+	leastOverlayPoll, mostOverlayPoll = 10 * time.Millisecond, time.Second
+)
+
+// boundOverlays holds the secondary's writes while its overlays are full, until the session ends.
+func (k *Disks) boundOverlays(s *Session, vm *platform.Running) {
+	ctx, cancel := context.WithCancel(s.Ctx)
+	defer cancel()
+	defer context.AfterFunc(k.Ctx, cancel)()
+	var isHeld bool
+	var failure error // of the last step, which QEMU may have carried out all the same
+	for ctx.Err() == nil && s.Replicates() {
+		room := s.flow.BoundOverlays() - k.layout.MeasureOverlays()
+		if isFull := room <= 0; isFull != isHeld || failure != nil {
+			isHeld = isFull
+			hadFailed := failure != nil
+			failure = k.stepper(vm)(ctx, func(ctx context.Context, q disk.QMP) error {
+				if !s.Replicates() { // a takeover may have had its turn, and nothing would end the hold
+					return errNotProtected
+				}
+				return k.layout.HoldWrites(ctx, q, isHeld)
+			})
+			if failure != nil && !hadFailed && s.Replicates() {
+				k.Log.Warn().Err(failure).Msg("cannot bound the overlays, so a takeover may take longer; colod tries again")
+			}
+		}
+		_ = sleep(ctx, min(max(time.Duration(room/fastestWriter)*time.Millisecond, leastOverlayPoll), mostOverlayPoll))
+	}
+}
+
+// endHold is for a VM that boundOverlays no longer watches.
+func (k *Disks) endHold(ctx context.Context, q disk.QMP) {
+	ctx, cancel := context.WithTimeout(ctx, platform.CheckTimeout)
+	defer cancel()
+	if err := k.layout.EndHold(ctx, q); err != nil {
+		k.Log.Warn().Err(err).Msg("cannot make sure that the VM's disk writes are not held")
+	}
+}
+
 // limitPrimaryWrites also asks for a checkpoint whenever the secondary's overlays are large enough.
 func (k *Disks) limitPrimaryWrites(s *Session, vm *platform.Running, answersRounds bool) {
 	due := make(chan struct{}, 1)

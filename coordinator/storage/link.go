@@ -316,7 +316,7 @@ func (k *Disks) answer(ctx context.Context, conn net.Conn, s *Session) error {
 	if err := k.Book.EndCopy(identity.Side{Host: s.With, Report: s.Source}); err != nil {
 		return fail(err)
 	}
-	k.limitWrites(s, nil)
+	k.limitSecondaryWrites(s)
 	k.learn(func(f *findings) { f.Origin = w.Origin })
 	if err = k.layout.Follow(s.Name); err == nil && !w.Keep {
 		err = k.Book.DropFormer()

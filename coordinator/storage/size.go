@@ -95,6 +95,7 @@ func (k *Disks) Look(t platform.Turn) {
 		return
 	}
 	k.followTrail(ctx, q)
+	k.endHold(ctx, q)
 	if !k.orphaned.Load() {
 		return
 	}

@@ -28,6 +28,9 @@ func said(err error, part string) bool {
 	return errors.As(err, &e) && e.Cause == nil && strings.Contains(e.Desc, part)
 }
 
+// isRefusal reports whether QEMU has answered err's command with any error.
+func isRefusal(err error) bool { return said(err, "") }
+
 // absent reports that QEMU refused because what was named is not there.
 func absent(err error) bool {
 	var e *qmp.Error

@@ -53,6 +53,66 @@ func (l *Layout) MakeOverlays(ctx context.Context) error {
 // which costs what was written. Otherwise it visits every cluster of the disk (qcow2_make_empty).
 const overlayOptions = "compat=1.1,lazy_refcounts=on,cluster_size=65536"
 
+// MeasureOverlays returns the bytes that a secondary's own writes take in its overlays.
+func (l *Layout) MeasureOverlays() (bytes int64) {
+	for _, i := range l.replicated() {
+		if st, err := os.Stat(l.active(i)); err == nil {
+			bytes += st.Size()
+		}
+	}
+	return bytes
+}
+
+// Limits of a guest's writes, in requests per second.
+const (
+	heldLimit = 1 // QEMU has no lower one
+	// openLimit ends a hold while the images are exported. noLimit would drain the disk, which is not
+	// safe beside NBD clients (docs/dev/disks.md).
+	openLimit = 1e9
+	noLimit   = 0
+)
+
+// HoldWrites lets a secondary's writes wait in its devices, or ends that. The guest keeps running,
+// and QEMU completes these writes when it stops the guest. [Layout.Promote] ends a hold for good.
+func (l *Layout) HoldWrites(ctx context.Context, q QMP, isHeld bool) error {
+	if isHeld {
+		return l.limitWrites(ctx, q, heldLimit)
+	}
+	return l.limitWrites(ctx, q, openLimit)
+}
+
+// EndHold lifts the limit that [Layout.HoldWrites] has left, if there is one. An earlier release
+// would not, and would have the guest take over with it.
+func (l *Layout) EndHold(ctx context.Context, q QMP) error {
+	type device struct {
+		Inserted struct {
+			Limit int `json:"iops_wr"`
+		}
+	}
+	var all []device
+	if err := q.Run(ctx, "query-block", nil, &all); err != nil || !slices.ContainsFunc(all, func(d device) bool { return d.Inserted.Limit == heldLimit }) {
+		return err
+	}
+	return l.limitWrites(ctx, q, openLimit)
+}
+
+// limitWrites goes on after a refusal, so that no other disk keeps its limit.
+func (l *Layout) limitWrites(ctx context.Context, q QMP, perSecond int) (refusal error) {
+	for _, i := range l.replicated() {
+		id := devicePath(i)
+		if l.Bus != SCSI && l.Bus != IDE {
+			id += "/virtio-backend"
+		}
+		limits := obj{"id": id, "iops_wr": perSecond, "iops": 0, "iops_rd": 0, "bps": 0, "bps_rd": 0, "bps_wr": 0}
+		if err := q.Run(ctx, "block_set_io_throttle", limits, nil); isRefusal(err) {
+			refusal = err
+		} else if err != nil {
+			return err
+		}
+	}
+	return refusal
+}
+
 // RemoveOverlays deletes the overlays. None there is no error.
 func (l *Layout) RemoveOverlays() error {
 	var errs []error

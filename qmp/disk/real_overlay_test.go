@@ -67,6 +67,82 @@ func TestRealEmptied(t *testing.T) {
 	}
 }
 
+// queueWrites has the guest's device write 16 MiB from an offset in MiB on, and returns by how many
+// MiB the overlay grows in the time that those writes would need many times over.
+func (h *host) queueWrites(pattern byte, from int) (grown int64) {
+	h.t.Helper()
+	size := func() int64 {
+		st, err := os.Stat(h.layout.active(0))
+		must.OK(h.t, err)
+		return st.Size()
+	}
+	before := size()
+	for n := range 16 {
+		h.io(0, fmt.Sprintf("aio_write -q -P %d %dM 1M", pattern, from+n))
+	}
+	time.Sleep(500 * time.Millisecond)
+	return (size() - before) >> 20
+}
+
+// TestRealHeldWrites: they wait, on each bus, and a checkpoint neither waits for them nor keeps them.
+func TestRealHeldWrites(t *testing.T) {
+	for _, bus := range []Bus{Virtio, SCSI, IDE} {
+		t.Run(string(bus), func(t *testing.T) {
+			a, b := newHost(t, "a", Raw), newHost(t, "b", Raw)
+			a.layout.Bus, b.layout.Bus = bus, bus
+			a.makeImages()
+			a.launch(false)
+			x, ctx := protect(t, a, b), testContext(t, time.Minute)
+			must.OK(t, b.layout.HoldWrites(ctx, b.vm.Monitor(), true))
+			began := time.Now()
+			if grown := b.queueWrites(1, 0); grown > 2+int64(time.Since(began).Seconds()) {
+				t.Errorf("%d MiB were written in the hold", grown)
+			}
+			x.checkpoint()
+			b.reads(0, 0, "0", "16M")
+			b.queueWrites(2, 0)
+			must.OK(t, b.layout.EndHold(ctx, b.vm.Monitor()))
+			for b.layout.MeasureOverlays() < 16<<20 {
+				must.OK(t, pause(ctx, pollInterval))
+			}
+			if took := time.Since(began); took > 12*time.Second {
+				t.Errorf("the writes have kept their pace of one per second: %v", took)
+			}
+		})
+	}
+}
+
+// TestRealTakeoverHoldsWrites: the guest adds nothing to the overlays while they are synced, loses
+// none of those writes, and has no limit afterwards.
+func TestRealTakeoverHoldsWrites(t *testing.T) {
+	a, b, x := sizedPair(t, testSize)
+	a.end()
+	x.cut()
+	ctx := testContext(t, time.Minute)
+	must.OK(t, b.layout.StopExport(ctx, b.vm.Monitor()))
+	must.OK(t, b.layout.Promote(ctx, watchedQMP{b.vm.Monitor(), func(command string, _ obj) {
+		if command != "blockdev-reopen" { // the last one before the sync
+			return
+		}
+		began := time.Now()
+		if grown := b.queueWrites(1, 0); grown > 2+int64(time.Since(began).Seconds()) {
+			t.Errorf("the sync has %d MiB more to write", grown)
+		}
+	}}))
+	var devices []struct {
+		Inserted struct {
+			Limit int `json:"iops_wr"`
+		}
+	}
+	must.OK(t, b.vm.Monitor().Run(ctx, "query-block", nil, &devices))
+	if len(devices) != 1 || devices[0].Inserted.Limit != 0 {
+		t.Errorf("the VM is about to run alone with %+v", devices)
+	}
+	x.takeOver()
+	x.committed()
+	b.reads(0, 1, "0", "16M")
+}
+
 // BenchmarkRealIdleCheckpoint measures what disks add to a checkpoint in which nothing was written.
 func BenchmarkRealIdleCheckpoint(b *testing.B) {
 	const gib = 1 << 30

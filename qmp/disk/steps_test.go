@@ -25,6 +25,7 @@ import (
 	"colod/internal/test/nbdtest"
 	"colod/internal/test/need"
 	"colod/internal/test/syncwatch"
+	"colod/qmp"
 )
 
 // These tests pin the steps of docs/dev/resync.md, of a takeover and of a restore, without a VM.
@@ -249,6 +250,33 @@ func TestTakeoverSyncsInOrder(t *testing.T) {
 			return err
 		})
 	})
+}
+
+// lateQEMU misses its time for each flush, and answers all else.
+type lateQEMU struct{ fakeQEMU }
+
+func (q *lateQEMU) Run(ctx context.Context, command string, args, result any) error {
+	if command == "human-monitor-command" {
+		return &qmp.Error{Command: command, Cause: qmp.ErrNoReply}
+	}
+	return q.fakeQEMU.Run(ctx, command, args, result)
+}
+
+func TestLateQEMUIsAskedAgain(t *testing.T) {
+	l := withOverlays(t)
+	err := l.Promote(t.Context(), &lateQEMU{})
+	if g, _ := l.Ledger(); !errors.Is(err, qmp.ErrNoReply) || errors.Is(err, ErrUnsynced) || g.Promoted {
+		t.Errorf("the guest takes over with overlays that are not on the disk: %v, %+v", err, g)
+	}
+}
+
+// colod may have ended between the ledger's note and the end of the hold.
+func TestRepeatedTakeoverEndsTheHold(t *testing.T) {
+	l, q := withOverlays(t), &fakeQEMU{}
+	must.OK(t, l.notePromoted(true))
+	if must.OK(t, l.Promote(t.Context(), q)); !q.got("block_set_io_throttle", `"iops_wr":0`) {
+		t.Errorf("QEMU has got only %q", q.commands)
+	}
 }
 
 func TestExchangeSyncsInOrder(t *testing.T) {

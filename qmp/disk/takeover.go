@@ -10,13 +10,14 @@ import (
 
 	"colod/internal/sys/procstat"
 	"colod/internal/util/atomicfile"
+	"colod/qmp"
 )
 
 // A secondary's overlays are never flushed, so after a power cut only its images count. They hold
 // all that the primary has flushed. At a takeover QEMU commits the overlays into the images while
 // the guest runs, and the images alone are then a mixture. So a takeover has this order:
 //
-//  1. The overlays are written to the disk.
+//  1. The overlays are written to the disk, while the guest's further writes are held.
 //  2. The ledger says so. From here on, the overlays count after a power cut.
 //  3. The guest's output is released, and QEMU begins the commit.
 //  4. QEMU flushes an image, moves the guest to it, and closes its active overlay. That leaves a
@@ -33,13 +34,33 @@ const closeMark = "colod-closed"
 
 // Promote makes a secondary's disks survive a power cut. It follows [Layout.StopExport], and must
 // return before the guest's output is released or COLO is left. After an error other than
-// [ErrUnsynced] it has to be called again.
+// [ErrUnsynced] it has to be called again. ctx should have no deadline, because the time depends on
+// the disk. The monitor then limits each command.
 func (l *Layout) Promote(ctx context.Context, q QMP) error {
+	err := l.saveOverlays(ctx, q)
+	if err != nil && !errors.Is(err, ErrUnsynced) {
+		return err
+	}
+	// Also the limit of an earlier colod. A QEMU that refuses has none.
+	if failed := l.limitWrites(ctx, q, noLimit); failed != nil && !isRefusal(failed) {
+		return failed
+	}
+	return err
+}
+
+func (l *Layout) saveOverlays(ctx context.Context, q QMP) error {
 	if g, err := l.Ledger(); err == nil && g.Promoted { // the commit may have begun
 		return nil
 	}
 	l.isRecommitSlow.Store(false)
+	// No client hears the guest until the sync ends, so it must not add to the overlays.
+	if err := l.HoldWrites(ctx, q, true); err != nil && !isRefusal(err) {
+		return err
+	}
 	cause := l.syncOverlays(ctx, q)
+	if errors.Is(cause, qmp.ErrNoReply) {
+		return cause
+	}
 	if _, err := l.Secondary(ctx, q); err != nil { // QEMU has not refused: it is slow, or gone
 		return errors.Join(cause, err)
 	}

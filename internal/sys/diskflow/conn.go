@@ -18,10 +18,11 @@ type watchedConn struct {
 	writing   int64              // the part of them that the write-out under way covers
 	next      int64              // offset behind the last write
 	blocks    map[int64]struct{} // written since the last checkpoint
+	tables    map[int64]struct{} // of those blocks
 }
 
 func (m *Meter) watch(conn net.Conn) *watchedConn {
-	c := &watchedConn{Conn: conn, meter: m, blocks: map[int64]struct{}{}}
+	c := &watchedConn{Conn: conn, meter: m, blocks: map[int64]struct{}{}, tables: map[int64]struct{}{}}
 	c.requests.Asked = func(r nbd.Request) { m.countRequest(c, r) }
 	m.mu.Lock()
 	defer m.mu.Unlock()

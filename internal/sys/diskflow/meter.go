@@ -7,6 +7,7 @@
 package diskflow
 
 import (
+	"math"
 	"sync"
 	"time"
 
@@ -16,6 +17,8 @@ import (
 const (
 	// blockSize is what the hidden overlay takes for a write of any length. For the disk it stands for a seek.
 	blockSize = 64 << 10
+	// The active overlay takes one more block for each table, which leads to so many blocks.
+	tableBlocks = blockSize / 16
 
 	// The window is what may be waiting for the disk, in bytes. With less than leastWindow, the fixed time of
 	// a sync would bound the rate.
@@ -168,14 +171,17 @@ func (m *Meter) countChange(c *watchedConn, off, length int64) {
 	}
 	c.next = off + length
 	m.writeOutIfDue()
-	if m.opts.Due == nil || m.asked {
+	if m.asked || m.overlaid > 2*mostOverlaid { // the first checkpoint may be far away
 		return
 	}
 	for n := first; n <= last; n++ {
 		if _, there := c.blocks[n]; !there {
-			c.blocks[n] = struct{}{}
+			c.blocks[n], c.tables[n/tableBlocks] = struct{}{}, struct{}{}
 			m.overlaid += blockSize
 		}
+	}
+	if m.opts.Due == nil {
+		return
 	}
 	m.asked = m.overlaid >= limitOverlays(m.opts.MaxPause())
 	if m.asked && m.opts.IsPauseLong != nil && m.opts.IsPauseLong() {
@@ -194,6 +200,21 @@ func limitOverlays(maxPause time.Duration) int64 {
 	return min(max(maxPause.Milliseconds()*overlaidPerMilli, leastOverlaid), mostOverlaid)
 }
 
+// BoundOverlays returns how many bytes the secondary's own writes may take in its overlays now.
+// That is always more than the primary's writes would take. So only a secondary that is ahead is held.
+func (m *Meter) BoundOverlays() int64 {
+	m.mu.Lock()
+	o, bytes := m.opts, m.overlaid
+	for c := range m.conns {
+		bytes += int64(len(c.tables)) * blockSize
+	}
+	m.mu.Unlock()
+	if o == nil {
+		return math.MaxInt64
+	}
+	return max(limitOverlays(o.MaxPause()), bytes+leastOverlaid)
+}
+
 // IsDue reports whether the checkpoint that Due has asked for is still to come.
 func (m *Meter) IsDue() bool {
 	m.mu.Lock()
@@ -208,5 +229,6 @@ func (m *Meter) EmptyOverlays() {
 	m.overlaid, m.asked = 0, false
 	for c := range m.conns {
 		clear(c.blocks)
+		clear(c.tables)
 	}
 }

@@ -166,3 +166,29 @@ func TestStuckDisk(t *testing.T) {
 		}
 	})
 }
+
+// TestSecondaryMayFollow: its bound is that of a checkpoint, or above what the primary has written.
+func TestSecondaryMayFollow(t *testing.T) {
+	for name, c := range map[string]struct{ writes, length, apart, want int64 }{
+		"little":              {8, mib, mib, limitOverlays(100 * time.Millisecond)},
+		"beyond the limit":    {300, mib, mib, (300+16)*mib + 2*blockSize},
+		"all over a big disk": {800, 4096, 256 * mib, 16*mib + 2*800*blockSize},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			m, d := new(Meter), &slowDisk{rate: 3000 * mib}
+			conn := m.WatchWrites(d)
+			_, err := conn.Write(make([]byte, 4)) // the client's flags
+			must.OK(t, err)
+			m.Start(Options{MaxPause: func() time.Duration { return 100 * time.Millisecond }, WriteOut: func() {}})
+			for n := range c.writes {
+				sendRequest(t, conn, write, n*c.apart, c.length)
+			}
+			if got := m.BoundOverlays(); got != c.want {
+				t.Errorf("%s: %d bytes, want %d", name, got, c.want)
+			}
+			if m.EmptyOverlays(); m.BoundOverlays() != limitOverlays(100*time.Millisecond) {
+				t.Errorf("%s: %d bytes after a checkpoint", name, m.BoundOverlays())
+			}
+		})
+	}
+}

@@ -86,6 +86,10 @@ var pages = []page{
 			{"lease-not-outlasted", "TestTrailThatStaysIsOutlasted", "no write follows within the lease of a trail that cannot be removed",
 				"k.outlastLease(t),", ""},
 		}},
+		{"coordinator/storage/flow.go", []fault{
+			{"hold-after-takeover", "TestNoHoldAfterTheCut", "no writes are held once a takeover may have begun",
+				"!s.Replicates() { // a takeover", "false { // a takeover"},
+		}},
 		{"coordinator/storage/copy.go", []fault{
 			{"alone-keeps-trail", "TestTrailGoesBeforeOtherWrites", "the trail is removed before the primary continues alone",
 				"k.removeTrail()", ""},
@@ -179,6 +183,10 @@ var pages = []page{
 				"l.notePromoted(cause == nil)", "l.notePromoted(true)"},
 			{"takeover-ledger-unsynced", "TestTakeoverSyncsInOrder", "the ledger is on the disk before output is released",
 				"l.note(true, func(g *Ledger) {\n\t\tg.Promoted,", "l.note(false, func(g *Ledger) {\n\t\tg.Promoted,"},
+			{"takeover-gives-up-on-late-qemu", "TestLateQEMUIsAskedAgain", "a late answer of QEMU is no reason to skip the sync",
+				"errors.Is(cause, qmp.ErrNoReply)", "errors.Is(nil, qmp.ErrNoReply)"},
+			{"takeover-keeps-hold", "TestRepeatedTakeoverEndsTheHold", "a VM that runs alone has no limit of its writes",
+				"l.limitWrites(ctx, q, noLimit)", "error(nil)"},
 			{"takeover-mixture-accepted", "TestLedger", "images that may mix two states are refused",
 				"err != nil || boot == g.Boot", `err != nil || boot != ""`},
 			{"takeover-commit-unsynced", "TestTakeoverSyncsInOrder", "the next start completes the image durably",

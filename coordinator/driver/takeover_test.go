@@ -1,0 +1,54 @@
+package driver
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"colod/coordinator/config"
+	"colod/coordinator/platform"
+	"colod/coordinator/storage"
+	"colod/internal/test/must"
+	"colod/qmp"
+	"colod/qmp/qmptest"
+)
+
+// promptVM is a secondary whose monitor answers at once.
+type promptVM struct {
+	platform.VM
+	monitor *qmp.Monitor
+}
+
+func (vm promptVM) Monitor() *qmp.Monitor { return vm.monitor }
+
+func (promptVM) LostHeartbeat(ctx context.Context) (time.Time, error) { return time.Now(), ctx.Err() }
+
+// TestSlowOverlaysAreNoSilentQEMU: their sync may take longer than QEMU has for an answer.
+func TestSlowOverlaysAreNoSilentQEMU(t *testing.T) {
+	t.Parallel()
+	q, err := qmp.Dial(t.Context(), qmptest.Serve(t, qmptest.Greeting, func(c *qmptest.Conn, cmd qmptest.Command) {
+		c.Return(cmd, map[string]string{"query-named-block-nodes": `[{"node-name": "colod-active0"}]`, "human-monitor-command": `""`}[cmd.Name])
+	}), nil)
+	must.OK(t, err)
+	defer q.Close()
+	d, vm := &Driver{}, promptVM{monitor: q}
+	d.vm.Store(&vmHandle{VM: vm, run: &platform.Running{VM: vm}})
+	image := config.Disk{Path: filepath.Join(t.TempDir(), "image"), Format: "raw", Size: 1 << 20, Kind: "replicated"}
+	d.disks.Disks = storage.New(storage.Options{Pair: &config.Pair{Name: "g", Disks: []config.Disk{image}}, StateDir: t.TempDir(), Log: zerolog.Nop(), Ctx: t.Context()})
+	dir := d.disks.Layout().Dir
+	must.OK(t, os.MkdirAll(dir, 0o700))
+	must.OK(t, os.WriteFile(filepath.Join(dir, "disk0-hidden.qcow2"), nil, 0o600))
+	slow := filepath.Join(dir, "disk0-active.qcow2") // a FIFO cannot be opened before it has a writer
+	must.OK(t, syscall.Mkfifo(slow, 0o600))
+	time.AfterFunc(freeTimeout+time.Second, func() {
+		if f, err := os.OpenFile(slow, os.O_RDWR, 0); err == nil {
+			f.Close()
+		}
+	})
+	must.OK(t, d.freeVM(nil, true, func() {}))
+}
