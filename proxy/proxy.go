@@ -221,6 +221,8 @@ type Proxy struct {
 	sec *secondary
 	// owed is the input that the guest must still receive after a takeover, or nil.
 	owed *owed
+	// isWaitingForDisk is the argument of ExcuseSilence, or nil.
+	isWaitingForDisk func() bool
 	// background runs what the thread must not wait for.
 	background background
 	// wantBuffer is the last value of SetBuffered. It is kept for the next StartPrimary.
@@ -692,6 +694,9 @@ type Stats struct {
 	MirroredBytes  uint64            // their size
 	Described      uint64            // primary: frames that the peer has described
 	Unanswered     uint64            // primary: checkpoints after a long wait for the secondary
+	SecondaryLate  time.Duration     // primary: how long agreed output has waited for a secondary that sent no twin, beyond a fair time
+	SecondaryFirst uint64            // primary: frames with data that the secondary had sent first
+	PrimaryFirst   uint64            // primary: agreed frames with data that it had sent clearly before the secondary
 	Injected       uint64            // input frames injected into the secondary
 	Replayed       uint64            // input frames given to the guest a second time
 	InputLost      uint64            // input frames that the secondary did not get

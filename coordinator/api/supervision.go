@@ -4,7 +4,7 @@ import "time"
 
 // SupervisedPart is how a part of the node is.
 type SupervisedPart struct {
-	Part    string    `json:"part"`  // pair/NAME/loop, .../proxy, .../vm, .../guest, .../output, node/NAME, node/NAME/path/N, arbiter, arbiter/PART, heartbeats
+	Part    string    `json:"part"`  // pair/NAME/loop, .../proxy, .../vm, .../pace, .../guest, .../output, node/NAME, node/NAME/path/N, arbiter, arbiter/PART, heartbeats
 	State   string    `json:"state"` // new, ok, suspect, failed
 	Since   time.Time `json:"since"`
 	Reason  string    `json:"reason,omitempty"`

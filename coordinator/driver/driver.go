@@ -110,6 +110,9 @@ type Driver struct {
 	views       views
 	fallbacks   *fallback.Set // in the contexts of the driver and of its sessions
 	supervision *supervise.Pair
+	supervisor  *supervise.Supervisor // of the host; may be nil
+	waits       waits
+	stall       diskStall
 	versions    versions.Judge // loop only
 	partner     string         // see partnerKind; loop only
 	teller      teller
@@ -380,7 +383,7 @@ func (d *Driver) act(a pair.Action) {
 	case pair.Link:
 		d.connect(a)
 	case pair.FindMoment:
-		d.data.Moment(func() { d.post(pair.Moment{}) })
+		d.findMoment()
 	case pair.Hold:
 		d.holdOutput(a)
 	case pair.HoldAll:
@@ -572,6 +575,7 @@ func (d *Driver) onProxy(card int, ev proxy.Event) {
 		ev.Divergence = d.Reports.Payload.Divergence(ev.Divergence) // whatever follows is told to others
 		if d.stats.Diverged(ev.Divergence) {
 			d.Reports.Tolerances.Blamed(ev.Rule)
+			d.waits.takeDivergence(&ev.Divergence)
 			d.loop.box.post(func() { d.requestCover(ev.Reason.String()) })
 		}
 		d.log.Debug().Stringer("reason", ev.Reason).Str("flow", tally.FlowName(&ev.Key)).Bool("exact", ev.Exact).
@@ -590,6 +594,7 @@ func (d *Driver) onProxy(card int, ev proxy.Event) {
 		d.post(pair.Diverged{Reason: compare.ReasonLost.String()})
 	case proxy.Covered:
 		d.stats.Covered(ev)
+		d.waits.takeCheckpoint(ev.Longest - time.Since(d.stats.Began()))
 	case proxy.Talks:
 		d.loop.box.post(func() {
 			d.cadence.Talked()

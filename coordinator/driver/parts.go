@@ -14,6 +14,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/session"
 	"colod/coordinator/supervise"
+	"colod/proxy"
 	"colod/qmp"
 )
 
@@ -38,11 +39,15 @@ func (d *Driver) openParts(o Options) pair.Start {
 		Pair: d.cfg.Name, Dir: d.dir, Screen: d.cfg.VM.Screen, Log: d.log, VM: attachable, Primary: func() bool { return d.Role() == pair.Speaker },
 		Input: func() { d.post(pair.Diverged{Reason: "console input"}) },
 	})
+	d.supervisor = o.Supervision
 	d.supervision = o.Supervision.OfPair(supervise.PairOptions{
 		Pair: d.cfg.Name, Loop: func() { d.loop.call(func() {}) }, Data: func() { d.data.Stats() },
 		Looks: d.guestLooks, Network: func() error { return d.cards.Look() },
-		Outputs: d.outputs, Deaf: func(reason string) { d.post(pair.SecondaryDeaf{Reason: reason}) },
+		Outputs: d.outputs, Deaf: func(reason string) { d.post(pair.SecondaryDeaf{Reason: reason}) }, HeldBack: d.reportHeldBack,
 	})
+	for _, card := range d.cards.Each() {
+		card.IsWaitingForDisk = d.excuseSilence
+	}
 	d.Crashes = crash.New(crash.Options{
 		Pair: d.cfg.Name, Node: d.node, Dir: filepath.Join(d.state, "crashes"), Screen: d.cfg.VM.Screen, Log: d.log,
 		Boots:   func() uint64 { return d.supervision.Guest.Boots.Load() + d.revived.Load() },
@@ -64,6 +69,7 @@ func (d *Driver) openParts(o Options) pair.Start {
 func (d *Driver) outputs() []supervise.CardOutputs {
 	cards := d.cards.Each()
 	all := make([]supervise.CardOutputs, len(cards))
+	var counted []proxy.Stats
 	for i, card := range cards {
 		silences := d.stats.Silences()
 		if len(cards) > 1 {
@@ -74,9 +80,12 @@ func (d *Driver) outputs() []supervise.CardOutputs {
 		if s := d.Sessions.shared.Load(); s != nil && s.Ctx.Err() == nil {
 			if p := card.Stats(); p.Role == "primary" {
 				o.Session, o.Silences, o.Heard, o.Said = s.Name, silences, p.Described, p.Agreed+p.Covered
-				o.Unanswered = p.Unanswered
+				o.Unanswered, counted = p.Unanswered, append(counted, p)
 			}
 		}
+	}
+	if len(counted) == len(cards) {
+		d.waits.takeOutputs(counted)
 	}
 	return all
 }

@@ -36,6 +36,13 @@ func (g *checkpointGate) open() {
 	g.release()
 }
 
+// isClosed reports whether QEMU was asked for a checkpoint that is not over.
+func (g *checkpointGate) isClosed() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.session != nil && g.session.Err() == nil
+}
+
 // postpone reports whether the gate is closed. If so, retry is called once, when it may be open.
 // retry must not block.
 func (g *checkpointGate) postpone(retry func()) bool {

@@ -28,6 +28,8 @@ type Network struct {
 	Pair     *config.Pair
 	Log      zerolog.Logger
 	Events   func(proxy.Event)
+	// IsWaitingForDisk, if set before Open, is for [proxy.Proxy.ExcuseSilence].
+	IsWaitingForDisk func() bool
 
 	mu   sync.RWMutex // held for as long as an operation on path or data takes
 	tap  string       // that the path is on; "" with none
@@ -114,6 +116,9 @@ func (w *Network) set(tap string, path platform.Path, data platform.DataPath) {
 	if w.now = data; data != nil {
 		data.SetBuffered(w.buffered)
 		w.passChanges()
+	}
+	if p, ok := data.(interface{ ExcuseSilence(func() bool) }); ok {
+		p.ExcuseSilence(w.IsWaitingForDisk)
 	}
 }
 

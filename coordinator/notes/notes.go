@@ -34,6 +34,11 @@ type Notes struct {
 	Options
 	newest pair.Newest // as it was kept last, or will be
 
+	// isHeirInDoubt is set after a failed removal of the heir's note, which may be gone from the
+	// kernel's cache only. A note of no generation must then reach the disk. Only jobs of Save use
+	// it.
+	isHeirInDoubt bool
+
 	maintenance *Maintenance                // what is in its file, or will be
 	shown       atomic.Pointer[Maintenance] // nil: the pair is not in maintenance
 }
@@ -134,10 +139,12 @@ type inherits struct {
 func (n *Notes) Inherit(a pair.Inherit) {
 	n.Save(func() {
 		var err error
-		if a.Generation != 0 {
+		if a.Generation != 0 || n.isHeirInDoubt {
 			err = statefile.Write(n.file("heir"), heirKind, inherits{a.Generation})
-		} else {
+		}
+		if a.Generation == 0 && err == nil {
 			err = statefile.Remove(n.file("heir"))
+			n.isHeirInDoubt = err != nil
 		}
 		n.Post(pair.Noted{Op: a.Op, Err: pair.Why(err)})
 	})

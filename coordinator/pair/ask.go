@@ -177,7 +177,10 @@ func (m *Machine) askAlone(a Ask) string {
 		if a.Why == "" {
 			a.Why = "an operator releases the VM"
 		}
-		m.peerUnusable(a.Why)
+		if !m.saving { // else that host is to have the VM again
+			m.choice.demote(m.with)
+		}
+		m.remedy.dropSecondary(a.Why)
 	case m.state == Claiming || m.state == Promoting:
 		m.requests.add(a)
 	default:

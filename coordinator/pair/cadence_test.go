@@ -155,3 +155,21 @@ func TestBackgroundCheckpointsDoNotQueue(t *testing.T) {
 		}
 	}
 }
+
+// A checkpoint that is due waits for as long as the driver reports a slow disk, and no longer.
+func TestCheckpointWaitsForASlowDisk(t *testing.T) {
+	s := newStory(t)
+	s.play("config a IdleInterval=10s", "protected", "hold a FindMoment")
+	a := s.node("a")
+	first := a.m.ckpt.n
+	for range 100 {
+		s.step(a, Moment{IsDiskSlow: true})
+		s.play("pass 200ms")
+	}
+	if a.m.ckpt.n != first {
+		t.Error("a checkpoint has paused the VM for the slow disk")
+	}
+	if s.play("pass 2s"); a.m.ckpt.n != first+1 {
+		t.Errorf("%d checkpoints have followed, want one", a.m.ckpt.n-first)
+	}
+}

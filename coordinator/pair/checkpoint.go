@@ -147,7 +147,6 @@ func (m *Machine) checkpointDone(rs reasons) {
 	m.become(Protected, Speaker, "protected by host "+m.with)
 	m.requests.answer(OpCheckpoint, "")
 	m.ckpt.scheduleNext()
-	m.quitSwap()
 	m.planner.pauseAfterCheckpoint(rs)
 	m.pauseNow()
 	m.checkpointNow()
@@ -157,6 +156,9 @@ func (m *Machine) checkpointFailed(reason string) {
 	if m.state == Syncing {
 		m.syncing.abort(reason)
 		return
+	}
+	if part := m.findSickPart(); part != "" {
+		reason += "; host " + m.with + " holds the VM back: " + part
 	}
 	m.peerUnusable(reason)
 }

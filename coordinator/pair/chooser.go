@@ -26,6 +26,7 @@ type chooser struct {
 	slow         int           // secondaries that were given up lately because they held the guest back
 	restsUntil   time.Duration // when the last of them may be tried again
 	staysUntil   time.Duration // when the guest may next leave this host for its sickness
+	sickPart     sickPart      // of the secondary's host
 	starved      string        // why a copy would harm the guest, until starvedUntil
 	starvedUntil time.Duration
 }

@@ -1,6 +1,8 @@
 package pair
 
 import (
+	"cmp"
+
 	"colod/coordinator/arbiter"
 	"colod/coordinator/pair/internal/ownership"
 )
@@ -16,21 +18,22 @@ type claim struct {
 	how    How    // how to speak once the record is won
 	reason string // goes into the record
 
-	node    string // the other one; "" = none
-	session string // the one that was under way; "" = none
-	waived  bool   // the other one has said that it cannot take over any more
-	gaveUp  bool   // it is known to say nothing more
-	planned bool   // it has handed over, and keeps its VM until this one is heard
-	waits   bool   // the record is claimed when the VM here has left COLO: until then the other one can go on
-	defers  bool   // clients reach the other one better, which may have cut the streams to take over
-	still   bool   // the VM here stands still, and does so until the record is won
-	missing bool   // it does not answer, and may hold the guest
-	against uint64 // generation of a record that an operator overrules; 0 = none
-	won     bool   // the record names this node alone
-	fencing uint64 // of the Fence under way; 0 = none
-	failed  int    // fencings in a row that failed
-	tries   int    // swaps and reads that did not help
-	rival   rival
+	node     string // the other one; "" = none
+	session  string // the one that was under way; "" = none
+	isWaived bool   // the other one has said that it cannot take over any more
+	asked    bool   // the other one was asked for its waiver
+	gaveUp   bool   // it is known to say nothing more
+	planned  bool   // it has handed over, and keeps its VM until this one is heard
+	waits    bool   // the record is claimed when the VM here has left COLO: until then the other one can go on
+	defers   bool   // clients reach the other one better, which may have cut the streams to take over
+	still    bool   // the VM here stands still, and does so until the record is won
+	missing  bool   // it does not answer, and may hold the guest
+	against  uint64 // generation of a record that an operator overrules; 0 = none
+	won      bool   // the record names this node alone
+	fencing  uint64 // of the Fence under way; 0 = none
+	failed   int    // fencings in a row that failed
+	tries    int    // swaps and reads that did not help
+	rival    rival
 }
 
 // toClaiming swaps the record to speak alone. The VM is freed from its peer
@@ -46,6 +49,7 @@ func (m *Machine) toClaiming(c claim, reason string) {
 	if role == NoRole {
 		role = Speaker
 	}
+	reason, c.asked = cmp.Or(m.remedy.dropWhy, reason), m.remedy.hasAsked // what breaks then is an effect
 	c.reason, c.node, c.session = reason, m.Partner(), m.session
 	m.claiming.claim = c
 	m.claiming.rival = m.claiming.findRival()
@@ -59,6 +63,14 @@ func (m *Machine) toClaiming(c claim, reason string) {
 	m.become(Claiming, role, reason)
 	if m.vm.id != 0 && !c.still {
 		m.vm.free()
+	}
+	if role == Speaker && c.session != "" {
+		m.claiming.isWaived = m.claiming.hasWaiver()
+		wait := m.cfg.RecordPoll // the record is better, if it comes soon
+		if c.asked {
+			wait = 0
+		}
+		m.clock.set(timerWaiver, wait)
 	}
 	if c.planned && m.vm.id != 0 {
 		m.claiming.waits = true
@@ -146,14 +158,14 @@ func (st *claimingState) handleEvent(ev Event) {
 			switch {
 			case st.won && !m.owner.MayChange():
 				st.finish()
-			case st.waived && !st.won && m.vm.isActive():
-				st.continueOnWaiver()
 			default:
 				if m.vm.id != 0 {
 					m.cfg.Identity.Cut() // a secondary's copy has become more than a shadow of the VM
 				}
 				m.rereadRecord()
 			}
+		case timerWaiver:
+			st.seekWaiver()
 		case timerGrace:
 			m.graceOver()
 		}
@@ -184,14 +196,11 @@ func (st *claimingState) handleEvent(ev Event) {
 				m.toStopped("ended on host "+ev.From+": "+msg.Reason, stopEnd)
 			}
 		case Status:
-			if ev.From == st.node && m.role == Speaker && msg.Waived != "" && msg.Waived == st.session {
-				st.waived, st.gaveUp = true, true
-				switch {
-				case m.peers.askedToEnd && !st.won && m.vm.isActive():
+			if ev.From == st.node && st.hasWaiver() {
+				st.isWaived, st.gaveUp = true, true
+				if st.asked && st.needsWaiver() {
 					st.continueOnWaiver()
 					return
-				case !m.clock.isSet(timerRetry):
-					m.clock.set(timerRetry, m.cfg.RecordPoll) // the record is better, if it comes soon
 				}
 			}
 			if st.won && ev.From == st.node && msg.Generation >= m.owner.Record.Generation {
@@ -295,6 +304,30 @@ func (st *claimingState) handleFenceResult(ev FencedNode) {
 // overrulesRecord reports whether an operator has decided against the present record.
 func (st *claimingState) overrulesRecord() bool {
 	return st.against != 0 && st.against == st.m.owner.Record.Generation
+}
+
+// hasWaiver reports whether the secondary has promised not to take over.
+func (st *claimingState) hasWaiver() bool {
+	s := st.m.peers.lastStatus(st.node)
+	return st.m.role == Speaker && s != nil && s.Waived != "" && s.Waived == st.session
+}
+
+// needsWaiver reports whether a waiver would let the VM serve sooner.
+func (st *claimingState) needsWaiver() bool { return !st.won && st.m.vm.isActive() }
+
+// seekWaiver is called for as long as the record is not won.
+func (st *claimingState) seekWaiver() {
+	m := st.m
+	switch {
+	case !st.needsWaiver():
+		return
+	case st.isWaived:
+		st.continueOnWaiver()
+		return
+	default:
+		st.asked = m.askForWaiver(st.node, st.session, st.reason, st.asked)
+	}
+	m.clock.set(timerWaiver, m.cfg.RecordPoll)
 }
 
 // continueOnWaiver lets the guest continue before the record is won, because the secondary has

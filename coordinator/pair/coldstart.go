@@ -33,12 +33,18 @@ func (m *Machine) withdrawDisksCurrent() {
 func (m *Machine) handleNoteSaved(ev Noted) {
 	switch {
 	case ev.Err == "":
-		if m.waived != "" {
+		m.secondary.waived.isNoteKept = false
+		if m.secondary.dismissal != "" && m.disks.Generation == 0 {
+			m.secondary.waived.session = m.session // with the note gone, it needs that disk no more
+			m.toFenced(m.secondary.dismissal)
+		} else if m.secondary.waived.session != "" {
 			m.sendStatus() // it may be told now
 		}
 	case m.disks.Generation == 0:
-		m.waived = "" // the note may last, and then it would not be true
-		m.out.warn("cannot record that this host's copy of the VM is no longer current: " + ev.Err)
+		if !m.secondary.waived.isNoteKept {
+			m.out.warn("cannot record that this host's copy of the VM is no longer current: " + ev.Err)
+		}
+		m.secondary.waived.isNoteKept = true
 	default:
 		m.disks.Generation = 0
 		m.out.warn("if both hosts lose power, this host will not start the VM automatically: " + ev.Err)

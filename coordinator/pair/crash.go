@@ -46,11 +46,12 @@ const reasonCrash = "the secondary has crashed"
 
 // crash is what is known of the guest here.
 type crash struct {
-	kind    CrashKind // since it was last reset; "" = it is well
-	at      time.Duration
-	judging bool // who goes on is not decided: a checkpoint would make the other copy one that has crashed
-	copied  bool // (speaker) a checkpoint has
-	stays   bool // it has crashed too often
+	kind     CrashKind // since it was last reset; "" = it is well
+	at       time.Duration
+	judging  bool // who goes on is not decided: a checkpoint would make the other copy one that has crashed
+	copied   bool // (speaker) a checkpoint has
+	stays    bool // it has crashed too often
+	mustStay bool // the secondary has not crashed, but its host cannot take over
 
 	reboots []time.Duration // resets because of crashes
 }
@@ -104,9 +105,10 @@ func (m *Machine) judgeCrash() {
 	case protected && !c.copied && !m.copyCrashed() && m.clock.now < c.at+crashWait:
 		m.clock.set(timerCrash, c.at+crashWait-m.clock.now)
 		return
-	case protected && !c.copied && !m.copyCrashed() && m.peers.isUp(m.with) && m.unusable == "":
+	case protected && !c.copied && !m.copyCrashed() && !c.mustStay && m.canOfferTakeover() && m.unusable == "":
 		why := c.kind.String() + " on host " + m.cfg.Self + ", and not on host " + m.with
-		m.leaveTo(why, why)
+		m.remedy.offerTakeover(takeoverOffer{crashedOS, why, why})
+		m.clock.set(timerCrash, haltAgain) // another remedy may replace the offer
 		return
 	case c.kind == CrashDump && m.clock.now < c.at+dumpWait:
 		m.clock.set(timerCrash, c.at+dumpWait-m.clock.now)

@@ -237,6 +237,16 @@ type (
 		Slow   bool
 		Disk   bool
 	}
+	// HeldBack says that a part of a host makes the VM wait far longer than a healthy one would.
+	HeldBack struct {
+		VM     uint64
+		By     Culprit
+		Reason string
+		// IsSilent says that the other host's part does not answer at all.
+		IsSilent bool
+		// IsOvertaken says that the secondary answers clients before the primary on this host does.
+		IsOvertaken bool
+	}
 	// VMMigration is QEMU's MIGRATION of a migration that colod did not
 	// start; the copying of the guest for its protection is not told. Status
 	// is QEMU's, such as setup, active, completed, failed, cancelled.
@@ -337,8 +347,9 @@ type (
 	Diverged struct{ Reason string }
 	// Talks says that in an epoch, whose output waits for the next checkpoint, the guest has Sent something, or Heard something.
 	Talks struct{ Sent, Heard bool }
-	// Moment follows FindMoment: no client waits for an answer of the guest.
-	Moment struct{}
+	// Moment follows FindMoment: no client waits for an answer of the guest. With IsDiskSlow
+	// that moment is still to come: a checkpoint would pause the VM until a slow disk has answered.
+	Moment struct{ IsDiskSlow bool }
 	// MemoryChanged says that the guest has changed as much memory as one checkpoint should carry.
 	MemoryChanged struct{}
 	// Held is the result of Hold: both data paths hold everything.
@@ -389,6 +400,16 @@ type (
 	}
 )
 
+// Culprit is the part that holds a VM back.
+type Culprit uint8
+
+// The parts that can hold a VM back.
+const (
+	ThisHost  Culprit = iota // it gives QEMU too little time
+	OtherDisk                // the other host's disk, or the link to it
+	OtherQEMU                // the secondary is late with checkpoints or output
+)
+
 // expired is a timer that ran out; made by Step from a Tick.
 type expired struct{ t timer }
 
@@ -420,6 +441,7 @@ func (VMPaused) isEvent()      {}
 func (VMContinued) isEvent()   {}
 func (VMReset) isEvent()       {}
 func (SecondaryDeaf) isEvent() {}
+func (HeldBack) isEvent()      {}
 func (Network) isEvent()       {}
 func (Chosen) isEvent()        {}
 func (FencedNode) isEvent()    {}

@@ -35,6 +35,9 @@ func (m *Machine) stepFenced(ev Event) {
 			return
 		}
 		m.fence.gone = true
+	case VMDied:
+		m.sendStatus() // the primary may wait for the waiver
+		return
 	case expired:
 		if ev.t == timerRetry {
 			m.mute()

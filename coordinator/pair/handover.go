@@ -117,12 +117,16 @@ func (h *handover) moveGuest(long bool) {
 	m := h.m
 	s := m.peers.lastStatus(m.with)
 	switch {
+	case m.remedy.isDropping():
+		if long { // the VM is then shut down, as in any claim that lasts
+			m.toClaiming(claim{how: Released}, m.remedy.dropWhy)
+		}
 	case m.planner.step != planNone, m.unusable != "", m.clock.isSet(timerGrace), m.saving && !long:
 		// That has an end of its own.
 	case s != nil && s.HostEnds:
-		m.toClaiming(claim{how: Released}, "host "+m.with+" is being shut down as well")
+		m.remedy.dropSecondary("host " + m.with + " is being shut down as well")
 	case m.damaged(m.with) != "":
-		m.toClaiming(claim{how: Released}, "the VM is not moved to host "+m.with+": "+m.damaged(m.with))
+		m.remedy.dropSecondary("the VM is not moved to host " + m.with + ": " + m.damaged(m.with))
 	case long:
 		m.failover()
 	case m.clock.now >= h.next:

@@ -4,9 +4,7 @@ package pair
 func (m *Machine) vmHung(ev VMHung) {
 	switch {
 	case ev.Disk:
-		m.dropSickSecondary("the disk of host "+m.with, ev.Reason)
-	case ev.Slow && isSickness(ev.Reason):
-		m.leaveSickHost(ev.Reason)
+		m.dropSickSecondary(HeldBack{By: OtherDisk, Reason: ev.Reason, IsSilent: true})
 	case m.role == Speaker && !ev.Slow:
 		m.leaveFailedDisk(ev.Reason)
 	case m.vm.paused:
@@ -20,7 +18,8 @@ func (m *Machine) vmHung(ev VMHung) {
 // leaveFailedDisk ends the session of a primary whose image has failed a write, also where no takeover
 // is allowed. QEMU pauses the guest in that request, and would abort at a checkpoint.
 func (m *Machine) leaveFailedDisk(reason string) {
-	mustStay := m.maint.on || m.vm.keepPaused || m.clock.isSet(timerGrace) || !m.peers.isUp(m.with) || m.damaged(m.with) != ""
+	mustStay := m.maint.on || m.vm.keepPaused || m.clock.isSet(timerGrace) || !m.peers.isUp(m.with) || m.damaged(m.with) != "" ||
+		m.remedy.isDropping()
 	switch {
 	case m.vm.ending != 0:
 	case m.state == Syncing:
@@ -28,8 +27,9 @@ func (m *Machine) leaveFailedDisk(reason string) {
 	case m.state != Protected && m.state != Checkpointing:
 	case mustStay:
 		m.toClaiming(claim{how: Released}, reason)
-	default:
-		m.leaveTo(reason, reason)
+	case m.remedy.offer.fault != failedWrite:
+		m.breakSession(reason)
+		m.remedy.offerTakeover(takeoverOffer{failedWrite, reason, reason})
 	}
 }
 
@@ -46,8 +46,8 @@ func (m *Machine) vmSlow(reason string) {
 		m.peers.send(m.with, COLOBroken{Session: m.session, Reason: clip(reason), Hung: true})
 	case m.role != Speaker:
 	case m.state == Protected || m.state == Checkpointing:
-		if m.peers.isUp(m.with) {
-			m.leaveTo(reason, reason)
+		if m.canOfferTakeover() {
+			m.remedy.offerTakeover(takeoverOffer{hungQEMU, reason, reason})
 		}
 	case m.syncing.mayAbort():
 		m.syncing.abort(reason)
@@ -56,17 +56,8 @@ func (m *Machine) vmSlow(reason string) {
 	}
 }
 
-// leaveTo has the secondary take over from a VM that is of less use, as in a
-// switchover: the VM here is kept until the other one is heard, and the guest
-// continues here if the other node has no copy after all.
-func (m *Machine) leaveTo(reason, tell string) {
-	m.out.emit(HoldAll{}) // its guest may run all the same, beside the other one
-	m.out.emit(CutSession{Session: m.session})
-	m.become(Switching, Speaker, reason+"; host "+m.with+" is to take over")
-	m.switching.fault = clip(tell)
-	m.switching.requestTakeover()
-	m.clock.set(timerPoll, m.cfg.RecordPoll)
-}
+// canOfferTakeover reports whether a protected primary has a secondary to leave the VM to.
+func (m *Machine) canOfferTakeover() bool { return m.peers.isUp(m.with) && !m.remedy.isDropping() }
 
 // vmLost ends a secondary that is of no use any more, or a primary that KVM cannot run any more: the other node takes over, or
 // the guest is launched again.
@@ -118,11 +109,12 @@ func (m *Machine) vmLost(reason string) {
 func (m *Machine) secondaryDeaf(reason string) {
 	switch {
 	case m.role != Speaker || m.state != Protected && m.state != Checkpointing || m.unusable != "" || m.vm.paused:
+	case m.remedy.isDropping():
 	case m.maint.on:
 		m.out.warn("the secondary does not respond: " + reason + "; maintenance prevents the repair")
 	default:
 		m.choice.countSilentSecondary()
 		m.choice.demote(m.with)
-		m.toClaiming(claim{how: Released}, "the secondary on host "+m.with+" does not respond: "+reason)
+		m.remedy.dropSecondary("the secondary on host " + m.with + " does not respond: " + reason)
 	}
 }

@@ -69,12 +69,12 @@ type Machine struct {
 	selection selection
 	drain     draining
 	wish      wishing
+	remedy    remedy
 
 	// A session is one synchronisation and the protection that follows from it.
 	session  string
 	with     string // the other node of the session
 	sessions uint32 // how many this run of colod has begun
-	waived   string // the last session that ended here as a secondary without a claim
 	unusable string // (speaker) why the other side is given up, while our own VM is being checked
 
 	fence          fencing
@@ -107,7 +107,7 @@ func New(cfg Config) *Machine {
 
 	m.idle.m, m.standby.m, m.syncing.m, m.secondary.m, m.claiming.m = m, m, m, m, m
 	m.promoting.m, m.stopped.m, m.switching.m, m.planner.m, m.handover.m, m.shutdown.m = m, m, m, m, m, m
-	m.namesakes.m, m.selection.m, m.drain.m, m.wish.m = m, m, m, m
+	m.namesakes.m, m.selection.m, m.drain.m, m.wish.m, m.remedy.m = m, m, m, m, m
 	return m
 }
 
@@ -130,6 +130,9 @@ func (m *Machine) Reason() string {
 	}
 	if m.vm.slow.why != "" {
 		return m.reason + "; " + m.vm.slow.why
+	}
+	if m.remedy.hasAsked {
+		return m.reason + "; that host is given up as soon as it or the witness agrees: " + m.remedy.dropWhy
 	}
 	if m.syncing.repeatsRefused() {
 		return m.reason + "; at the last attempt, " + m.syncing.refusal
@@ -231,11 +234,11 @@ func (m *Machine) settle() {
 	if !m.quit || m.exited {
 		return
 	}
-	away := m.owner.ArbiterDown && !m.clock.isSet(timerQuit) && !m.letSecondaryGo()
+	away := m.owner.ArbiterDown && !m.clock.isSet(timerQuit)
 	switch m.state {
 	case Standby:
 		if m.disks.SaveOp != 0 {
-			return // the speaker may wait for the word that follows: see waiver
+			return // the speaker may wait for the word that follows: see findWaiver
 		}
 	case Solo, Idle:
 	case Promoting:
@@ -280,9 +283,11 @@ func (m *Machine) become(s State, r Role, reason string) {
 	if r == Secondary && routine {
 		// A checkpoint that begins or ends here says nothing of what the secondary waits for.
 		m.clock.clearStateTimers(timerSuspect, timerPoll)
+	} else if routine {
+		m.clock.clearStateTimers(timerRemedy)
 	} else {
 		m.clock.clearStateTimers()
-		m.secondary.suspicion = ""
+		m.secondary.suspicion, m.secondary.dismissal, m.remedy.remedyState = "", "", remedyState{}
 	}
 	m.unusable, m.switching.fault = "", ""
 	if s != Protected && s != Checkpointing {

@@ -148,7 +148,8 @@ type (
 	}
 	// HandOver asks the secondary to take over, as planned: the sender's
 	// guest stands still, or is ended, and says nothing more. With Check it
-	// only asks whether the secondary could: it answers Prepared or Refused.
+	// only asks whether the secondary could: it answers Prepared or Refused. Such a
+	// question has a Reason only after a fault.
 	// Paused says that the sender's guest is paused, so that both nodes' disks are equal.
 	HandOver struct {
 		Check      bool   `json:"check,omitempty"`

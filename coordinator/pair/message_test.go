@@ -208,6 +208,9 @@ func anyEvent(m *Machine, k, arg byte) Event {
 	case 36:
 		return VMHung{VM: m.vm.id, Reason: "no CPU time", Disk: arg&1 != 0}
 	case 37:
+		if arg&1 != 0 {
+			return HeldBack{VM: m.vm.id, By: Culprit(arg >> 1 % 3), Reason: "slow", IsSilent: arg&8 != 0, IsOvertaken: arg&16 != 0}
+		}
 		return SecondaryDeaf{Reason: "silent"}
 	case 38:
 		return GuestReset{VM: m.vm.id, Reason: "guest-reset"}

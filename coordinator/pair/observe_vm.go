@@ -11,6 +11,8 @@ func findVMID(ev Event) (id uint64, ok bool) {
 		return ev.VM, true
 	case VMHung:
 		return ev.VM, true
+	case HeldBack:
+		return ev.VM, true
 	case VMMigration:
 		return ev.VM, true
 	case VMStopped:
@@ -54,6 +56,8 @@ func (m *Machine) observeVMEvent(ev Event) bool {
 		m.endGuest("ended by an operator; QEMU ended: " + ev.Reason)
 	case VMHung:
 		m.vmHung(ev)
+	case HeldBack:
+		m.handleHeldBack(ev)
 	case VMMigration:
 		m.migrating(ev)
 	case VMSuspended:

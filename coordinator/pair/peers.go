@@ -62,6 +62,9 @@ func (m *Machine) observeMessage(ev Received) bool {
 		m.cfg.Identity.Hear(ev.From, msg.Identity)
 		m.standby.receiveOffer(ev.From, msg)
 		return false
+	case Abort:
+		m.retryWaiver(msg.Session)
+		return ev.From == m.Partner()
 	case PeerVMDied:
 		m.nameLateCause(ev.From, msg)
 		return ev.From == m.Partner()

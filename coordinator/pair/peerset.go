@@ -22,8 +22,6 @@ type peerSet struct {
 	order []string // the pair's list first, then the others as they were learned
 	by    map[string]*peerNode
 
-	askedToEnd bool // colod is stopping, and has asked the secondary to end
-
 	// What the last status has said of the disks here.
 	toldLost       string
 	toldGeneration uint64

@@ -92,6 +92,8 @@ func (p *planner) beginFailover(a Ask) string {
 		return "the VM is being stopped"
 	case m.unusable != "":
 		return "the secondary is being dropped: " + m.unusable
+	case m.remedy.isDropping():
+		return "the secondary is being dropped: " + m.remedy.dropWhy
 	}
 	m.requests.add(a)
 	p.plan = plan{op: OpFailover, target: m.with, role: Speaker}
@@ -184,6 +186,8 @@ func (p *planner) explainObstacle() string {
 		return "the VM is being stopped"
 	case m.unusable != "":
 		return "the secondary is being dropped: " + m.unusable
+	case m.remedy.isDropping():
+		return "the secondary is being dropped: " + m.remedy.dropWhy
 	}
 	return ""
 }

@@ -1,7 +1,5 @@
 package pair
 
-import "colod/coordinator/arbiter"
-
 // toProtectedSpeaker: the record names the standby.
 func (m *Machine) toProtectedSpeaker() {
 	m.choice.failures, m.choice.permanentErr, m.restarts, m.choice.restore = 0, "", 0, false
@@ -12,7 +10,9 @@ func (m *Machine) toProtectedSpeaker() {
 	m.planner.continueProtected() // its question is for a secondary that knows that it is one
 	m.ckpt.scheduleNext()
 	m.clock.set(timerOwner, soloPoll)
-	m.quitSwap()
+	if m.quit {
+		m.quitSpeaker()
+	}
 	m.pauseNow()
 	m.checkpointNow()
 }
@@ -33,7 +33,11 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 	case Received:
 		switch msg := ev.Msg.(type) {
 		case Prepared:
-			if msg.Session == m.session {
+			switch {
+			case msg.Session != m.session:
+			case m.remedy.offer.fault != noFault:
+				m.remedy.leave()
+			default:
 				m.planner.agreed = true
 				m.planner.continueIfChecked()
 			}
@@ -41,18 +45,25 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 			if msg.Session == m.session && m.planner.step == planCheck {
 				m.planner.abort("host " + m.with + " refused to take over: " + msg.Reason)
 			}
+			if msg.Session == m.session {
+				m.remedy.handleRefusal(msg.Reason)
+			}
 		case PeerVMDied:
 			if msg.Session == m.session {
 				m.toClaiming(claim{how: Released, gaveUp: true}, "QEMU on host "+m.with+" ended: "+msg.Reason)
 			}
+		case Status:
+			if ev.From == m.with && msg.Waived == m.session && m.remedy.isDropping() {
+				m.toClaiming(claim{how: Released, gaveUp: true}, m.remedy.dropWhy)
+			}
 		case COLOBroken:
 			switch {
 			case msg.Session != m.session:
-			case isSickness(msg.Reason):
-				m.dropSickSecondary("host "+m.with, msg.Reason)
+			case isSickness(msg):
+				m.noteSickPart(msg)
 			case msg.Hung: // whatever the VM here does: it may be waiting for that one, or for its disk
 				m.choice.demote(m.with)
-				m.toClaiming(claim{how: Released}, "host "+m.with+" cannot take over: "+msg.Reason)
+				m.remedy.dropSecondary("host " + m.with + " cannot take over: " + msg.Reason)
 			default:
 				m.peerUnusable("host " + m.with + " no longer receives the VM's state: " + msg.Reason)
 			}
@@ -69,14 +80,14 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 		switch {
 		case m.planner.step == planLetGo:
 			m.planner.handleSwap(ev)
-		case m.quit:
-			m.quitSwapped(ev)
+		case m.remedy.isDropping():
+			m.remedy.handleSwap(ev)
 		default:
 			m.protectedRecord()
 		}
 	case RecordRead:
 		switch {
-		case (m.quit && m.owner.SwapOp != 0 || m.planner.step == planLetGo) && m.owner.Record.Speaker == m.cfg.Self:
+		case (m.remedy.isDropping() || m.planner.step == planLetGo) && m.owner.Record.Speaker == m.cfg.Self:
 			// What it says may be of before or after the swap under way.
 		case m.planner.step == planReach:
 			m.planner.handleRead(ev)
@@ -94,7 +105,11 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 	case Talks:
 		m.ckpt.noteTraffic(ev)
 	case Moment:
-		if m.ckpt.cadence.late { // it was postponed until now
+		switch {
+		case !m.ckpt.cadence.late:
+		case ev.IsDiskSlow: // the driver repeats that for as long as it holds
+			m.clock.set(timerIdle, longestLate)
+		default: // it was postponed until now
 			m.request(reasonTimer)
 		}
 	case MemoryChanged:
@@ -109,8 +124,8 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 			}
 		case ev.t == timerGrace:
 			m.graceOver()
-		case ev.t == timerRetry:
-			m.quitSwap()
+		case ev.t == timerRemedy:
+			m.remedy.handleTimer()
 		case ev.t == timerSwitch:
 			m.planner.handleTimeout()
 		case m.state == Checkpointing && m.unusable == "":
@@ -126,41 +141,15 @@ func (m *Machine) stepProtectedSpeaker(ev Event) {
 }
 
 // quitSpeaker: colod is to end, so the guest goes on alone. Until the record
-// says so it stays protected, for as long as this colod is left alive.
+// says so it stays protected, for as long as this colod is left alive. If the
+// host ends too, the secondary is to have the guest.
 func (m *Machine) quitSpeaker() {
-	if m.planner.step == planPause {
-		m.planner.abortAndResume(m.quitWhy)
-	}
-	m.planner.abort(m.quitWhy)
-	m.quitSwap()
-}
-
-const continuesAlone = ": the VM continues unprotected"
-
-// quitSwap writes the record without the secondary. If the host ends too, the secondary is to have the guest.
-func (m *Machine) quitSwap() {
-	switch {
-	case !m.quit || m.exited:
-	case m.handover.on:
+	if m.handover.on && !m.remedy.isDropping() {
+		m.planner.abort(m.quitWhy)
 		m.failover()
-	case m.owner.SwapOp == 0:
-		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, m.quitWhy+continuesAlone)
+		return
 	}
-}
-
-// quitSwapped is the outcome of quitSwap.
-func (m *Machine) quitSwapped(ev Swapped) {
-	switch ev.Outcome {
-	case SwapWon:
-		m.cut()
-		m.toPromoting(promoteFree, Released, m.quitWhy+continuesAlone)
-	case SwapLost:
-		m.protectedRecord()
-	case SwapUnknown:
-		m.toClaiming(claim{how: Released}, m.quitWhy+continuesAlone)
-	default:
-		m.clock.set(timerRetry, m.cfg.RecordPoll)
-	}
+	m.remedy.dropSecondary(m.quitWhy + ": the VM continues unprotected")
 }
 
 // protectedRecord: the record has to be what a protected speaker knows.
@@ -174,13 +163,21 @@ func (m *Machine) protectedRecord() {
 // well. Before it is given up, our own VM has to give a sign of life: it may
 // be the one that is gone, and then the other side is the guest.
 func (m *Machine) peerUnusable(reason string) {
-	if m.unusable != "" {
-		return
+	switch {
+	case m.remedy.isDropping():
+		m.toClaiming(claim{how: Released}, reason)
+	case m.unusable == "":
+		m.choice.broken = brokenStream{m.session, reason}
+		m.breakSession(reason)
+		m.vm.check()
 	}
-	m.unusable, m.choice.broken = reason, brokenStream{m.session, reason}
+}
+
+// breakSession cuts the secondary off before it is decided which copy continues.
+func (m *Machine) breakSession(reason string) {
+	m.unusable, m.vm.checking = reason, 0
 	m.out.emit(HoldAll{}) // the cut drops disk writes, and both guests may still agree that they are saved
 	m.out.emit(CutSession{Session: m.session})
-	m.vm.check()
 }
 
 func (m *Machine) vmChecked(ev VMChecked) {
@@ -192,13 +189,11 @@ func (m *Machine) vmChecked(ev VMChecked) {
 		m.endVM()
 		m.handOver("QEMU here is in the state "+ev.State, "its QEMU is in the state "+ev.State)
 		return
-	case ev.Err != "" && m.peers.isUp(m.with):
-		m.leaveTo("QEMU on this host does not answer: "+ev.Err, "its QEMU does not answer: "+ev.Err)
+	case ev.Err != "" && m.canOfferTakeover():
+		m.remedy.offerTakeover(takeoverOffer{hungQEMU, "QEMU on this host does not answer: " + ev.Err, "its QEMU does not answer: " + ev.Err})
 		return
 	}
-	if !m.saving { // else it is to have the guest again
-		m.choice.demote(m.with)
-	}
+	m.choice.demote(m.with)
 	s := m.peers.lastStatus(m.with)
 	m.toClaiming(claim{how: Released, defers: s != nil && s.NetworkLost < m.net.now}, m.unusable)
 }

@@ -500,7 +500,7 @@ func (s *story) parseEvent(n *storyNode, name string, args []string) Event {
 	for _, proto := range []Event{
 		VMDied{VM: n.vm}, VMShutdown{VM: n.vm}, VMStopped{VM: n.vm}, VMResumed{VM: n.vm}, COLOExit{VM: n.vm},
 		Diverged{}, MemoryChanged{}, LinkLost{Session: n.m.Session()}, Quit{}, Ask{ID: 1},
-		VMSuspended{VM: n.vm}, VMWoken{VM: n.vm}, GuestReset{VM: n.vm}, GuestCrashed{VM: n.vm}, VMHung{VM: n.vm}, VMMigration{VM: n.vm}, Saving{}, CopyMoved{Session: n.m.Session()}, SecondaryDeaf{}, PeerUp{}, PeerDown{}, Network{}, Damaged{}, ArbiterMoved{}, Reconfigured{},
+		VMSuspended{VM: n.vm}, VMWoken{VM: n.vm}, GuestReset{VM: n.vm}, GuestCrashed{VM: n.vm}, VMHung{VM: n.vm}, HeldBack{VM: n.vm}, VMMigration{VM: n.vm}, Saving{}, CopyMoved{Session: n.m.Session()}, SecondaryDeaf{}, PeerUp{}, PeerDown{}, Network{}, Damaged{}, ArbiterMoved{}, Reconfigured{},
 	} {
 		t := reflect.TypeOf(proto)
 		if t.Name() != name {
@@ -533,6 +533,8 @@ func (s *story) fields(v reflect.Value, args []string) {
 			field.SetString(strings.ReplaceAll(val, "~", " "))
 		case bool:
 			field.SetBool(val == "true")
+		case Culprit:
+			field.SetUint(uint64(map[string]Culprit{"disk": OtherDisk, "qemu": OtherQEMU}[val]))
 		case time.Duration:
 			d, err := time.ParseDuration(val)
 			if err != nil {

@@ -11,6 +11,8 @@ type secondaryState struct {
 	mustConfirm  bool   // the primary waits to learn whether this node reaches the arbiter
 	heldTakeover string // the reason of a takeover that maintenance holds back
 	suspicion    string // why the guest's state seems to arrive no longer
+	dismissal    string // why the primary has asked this copy to end
+	waived       waiver // outlasts the session
 }
 
 // handleEvent follows the primary's checkpoints, and takes over when the primary is lost.
@@ -43,12 +45,13 @@ func (st *secondaryState) handleEvent(ev Event) {
 				st.takeOver(claim{how: TakeOver, gaveUp: true}, m.with+": "+msg.Reason)
 			}
 		case HandOver:
+			isPlanned := msg.Check && msg.Reason == ""
 			switch {
 			case msg.Session != m.session:
 				m.peers.refuse(m.with, msg.Session, "another session is under way")
-			case msg.Check && m.handover.on:
+			case isPlanned && m.handover.on:
 				m.peers.refuse(m.with, msg.Session, "host "+m.cfg.Self+" is being shut down")
-			case msg.Check && m.drain.on:
+			case isPlanned && m.drain.on:
 				m.peers.refuse(m.with, msg.Session, wiretext.ExplainDrained(m.cfg.Self))
 			case msg.Check:
 				st.mustConfirm = true
@@ -65,7 +68,7 @@ func (st *secondaryState) handleEvent(ev Event) {
 			}
 		case Abort:
 			if msg.Session == m.session {
-				m.toFenced("host " + m.with + " gave up: " + msg.Reason)
+				st.dismiss("host " + m.with + " gave up: " + msg.Reason)
 			}
 		}
 	case RecordRead:
@@ -105,6 +108,14 @@ func (st *secondaryState) handleEvent(ev Event) {
 	}
 }
 
+// dismiss ends this copy once the heir's note is deleted. Without that this host cannot waive, and
+// a primary without the witness still needs its secondary.
+func (st *secondaryState) dismiss(why string) {
+	if st.dismissal = why; st.m.disks.SaveOp == 0 {
+		st.m.saveDisksCurrent(0)
+	}
+}
+
 // followCheckpoint moves between Protected and Checkpointing. A takeover that maintenance holds
 // back remains the reason.
 func (st *secondaryState) followCheckpoint(s State, reason string) {
@@ -132,6 +143,7 @@ func (st *secondaryState) takeOver(c claim, reason string) {
 		m.toClaiming(c, reason)
 		return
 	}
+	st.dismissal = "" // this may be the last copy now
 	if st.heldTakeover != "" {
 		return
 	}

@@ -8,37 +8,55 @@ import (
 	"colod/internal/util/wiretext"
 )
 
-// A sick host lives, but one of its parts holds the guest back.
+// A sick host lives, but one of its parts holds the VM back.
 
 // sickMoveRest is the least time between two attempts to leave this host for its sickness. So the
-// guest does not move to and fro between hosts whose weakness shows only on a primary.
+// VM does not move to and fro between hosts whose weakness shows only on a primary.
 const sickMoveRest = 30 * time.Minute
 
-// isSickness tells the reason of a slow part from that of a silent one, also in another host's message.
-func isSickness(reason string) bool { return strings.Contains(reason, wiretext.TooSlow) }
+// starvedRest is how long a verdict on a host's own parts counts. The judge repeats it sooner.
+const starvedRest = 20 * time.Second
 
-// leaveSickHost takes the copy here out of the guest's way. A primary that is still protected has a
-// healthy secondary, because a sick one is given up sooner.
-func (m *Machine) leaveSickHost(how string) {
+// sickPart is what a secondary's host has found out about itself.
+type sickPart struct {
+	session, text string
+	at            time.Duration
+}
+
+// isSickness tells a secondary's report of a slow part from that of a silent one. Earlier releases
+// mark it by its words alone.
+func isSickness(msg COLOBroken) bool { return strings.Contains(msg.Reason, wiretext.TooSlow) }
+
+// handleHeldBack acts on a verdict of the judge.
+func (m *Machine) handleHeldBack(ev HeldBack) {
 	isProtected := m.state == Protected || m.state == Checkpointing
 	switch {
+	case ev.By != ThisHost:
+		m.dropSickSecondary(ev)
 	case m.role == Secondary && (isProtected || m.state == Syncing):
-		m.peers.send(m.with, COLOBroken{Session: m.session, Reason: clip(how), Hung: true})
-	case m.role == Speaker && !isProtected && !strings.HasPrefix(how, wiretext.DiskTooSlow):
-		m.postponeCopy(how)
-	case m.role != Speaker, !isProtected, m.maint.on, m.handover.on, m.clock.now < m.choice.staysUntil:
-	case m.planner.beginSwitchover(Ask{Op: OpSwitchover}, m.with) == "":
+		// The primary decides by the VM's wait, and uses this only to name the part.
+		m.peers.send(m.with, COLOBroken{Session: m.session, Reason: clip(ev.Reason), Hung: true})
+	case m.role == Speaker && !isProtected:
+		m.postponeCopy(ev.Reason)
+	case m.role == Speaker && ev.IsOvertaken:
+		m.leaveSickHost(ev.Reason)
+	}
+}
+
+// leaveSickHost moves the VM to its secondary's host, which was seen to answer sooner.
+func (m *Machine) leaveSickHost(how string) {
+	if m.maint.on || m.handover.on || m.clock.now < m.choice.staysUntil {
+		return
+	}
+	if m.planner.beginSwitchover(Ask{Op: OpSwitchover}, m.with) == "" {
 		m.choice.staysUntil = m.clock.now + sickMoveRest
 		m.planner.why = "host " + m.cfg.Self + " holds the VM back: " + how
 	}
 }
 
-// starvedRest is how long no copy begins after QEMU has lacked processors or memory. The judge repeats
-// its verdict sooner than that.
-const starvedRest = 20 * time.Second
-
-// postponeCopy leaves a starved QEMU to its guest. A copy runs in that process, and would take most of
-// what it gets. One for an operator or for the host's shutdown goes on, because it is the guest's way to another host.
+// postponeCopy leaves a starved QEMU to its VM. A copy runs in that process, and would take most of
+// what it gets. A copy for an operator or for the host's shutdown continues, because it is the VM's
+// way to another host.
 func (m *Machine) postponeCopy(how string) {
 	m.choice.starvedUntil = m.clock.now + starvedRest
 	m.choice.starved = "host " + m.cfg.Self + " holds the VM back: " + how + "; a copy would slow it further. To copy it anyway, run colod protect VM"
@@ -47,25 +65,44 @@ func (m *Machine) postponeCopy(how string) {
 	}
 }
 
-// dropSickSecondary frees the guest from a part of the other node. It does so in maintenance too, because
-// the guest waits for that part.
-func (m *Machine) dropSickSecondary(part, how string) {
+// noteSickPart keeps the secondary's report for the reason of a later verdict.
+func (m *Machine) noteSickPart(msg COLOBroken) {
+	m.choice.sickPart = sickPart{msg.Session, msg.Reason, m.clock.now}
+}
+
+// findSickPart returns what the secondary's host has lately reported of itself, or "".
+func (m *Machine) findSickPart() string {
+	if told := m.choice.sickPart; told.session == m.session && m.clock.now-told.at < starvedRest {
+		return told.text
+	}
+	return ""
+}
+
+// dropSickSecondary frees the VM from a part of the other host. It does so in maintenance too,
+// because the VM waits for that part.
+func (m *Machine) dropSickSecondary(ev HeldBack) {
 	isProtected := m.state == Protected || m.state == Checkpointing
-	if m.role != Speaker || !isProtected && !m.syncing.mayAbort() {
+	if m.role != Speaker || m.remedy.isDropping() || !isProtected && !m.syncing.mayAbort() {
 		return
 	}
+	part, how := "QEMU on host "+m.with, ev.Reason
+	if told := m.findSickPart(); told != "" {
+		part, how = "host "+m.with, told+"; "+how
+	} else if ev.By == OtherDisk {
+		part = "the disk of host " + m.with
+	}
 	reason := part + " does not respond: " + how
-	if isSickness(how) {
-		reason = fmt.Sprintf("%s holds the VM back: %s; it is tried again after %v", part, how, m.choice.restSlowSecondary())
-	} else {
+	if ev.IsSilent {
 		m.choice.countSilentSecondary()
+	} else {
+		reason = fmt.Sprintf("%s holds the VM back: %s; it is tried again after %v", part, how, m.choice.restSlowSecondary())
 	}
 	if !isProtected {
 		m.syncing.abort(reason)
 		return
 	}
 	m.choice.demote(m.with)
-	m.toClaiming(claim{how: Released}, reason)
+	m.remedy.dropSecondary(reason)
 }
 
 // brokenStream is a session that has failed, with the symptom that the primary has seen.

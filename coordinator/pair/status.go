@@ -16,7 +16,7 @@ func (m *Machine) buildStatus() Status {
 		Former: m.owner.FormerRecord().Generation, FormerArbiter: m.owner.FormerArbiter(),
 		HasVM: m.vm.id != 0 || m.vm.finding != 0, Ready: m.isReady(), Paused: m.vm.keepPaused,
 		AgeMS: min(m.vm.age(m.role), longAge).Milliseconds(), HostEnds: m.handover.on,
-		Waived: m.waiver(), Waives: true, ManyCards: true,
+		Waived: m.findWaiver(), Waives: true, ManyCards: true,
 		NetworkKnown: m.net.known, NetworkLost: m.net.lost, NetworkWhy: m.net.why,
 		MaintenanceRev: m.maint.rev, Maintenance: m.maint.on, MaintenanceWhy: m.maint.why,
 		Images: clip(m.peers.toldLost), Identity: m.peers.toldIdentity, Damage: m.damageThere(),

@@ -81,8 +81,9 @@ func TestWaiverMustHold(t *testing.T) {
 		lines     []string
 		continues bool
 	}{
-		"the secondary has left":     {[]string{"event b VMDied"}, true},
-		"its note cannot be deleted": {[]string{"fail b Inherit full", "event b VMDied"}, false},
+		"the secondary has left":       {[]string{"event b VMDied"}, true},
+		"its note cannot be deleted":   {[]string{"fail b Inherit full", "event b VMDied", "settle", "hold b Inherit"}, false},
+		"it can at the second attempt": {[]string{"fail b Inherit full", "event b VMDied"}, true},
 	} {
 		s := newStory(t)
 		s.play("protected", "away a", "away b")
@@ -111,8 +112,8 @@ func TestWaiverHoldsForItsSession(t *testing.T) {
 func TestSecondaryThatClaimsWaivesNothing(t *testing.T) {
 	s := newStory(t)
 	s.play("protected", "away b", "cut", "lose b", "pass 1s", "event b VMDied", "pass 1s")
-	if b := s.node("b"); b.m.waived != "" {
-		t.Errorf("b is %v, and waives the session %s", b.m.State(), b.m.waived)
+	if b := s.node("b"); b.m.secondary.waived.session != "" {
+		t.Errorf("b is %v, and waives the session %s", b.m.State(), b.m.secondary.waived.session)
 	}
 }
 
@@ -212,10 +213,10 @@ func TestWaiverWaitsForTheEndOfTheVM(t *testing.T) {
 	s.play("protected", "away a", "away b", "hold b EndVM")
 	b := s.node("b")
 	s.step(b, Received{From: "a", Msg: Abort{Session: b.m.Session()}})
-	if s.play("settle"); b.m.waiver() != "" {
+	if s.play("settle"); b.m.findWaiver() != "" {
 		t.Error("the VM may still run")
 	}
-	if s.play("go b", "settle"); b.m.waiver() == "" {
+	if s.play("go b", "settle"); b.m.findWaiver() == "" {
 		t.Error("the VM has ended, and there is no waiver")
 	}
 }
@@ -287,4 +288,25 @@ func TestRetryNamesTheImageThatCannotBeKept(t *testing.T) {
 	}
 	s.play("hold a Copy", "go b", "settle")
 	expect("after the host has agreed", Syncing, false)
+}
+
+// A thread that waits for a disk keeps a killed QEMU from ending. No colod adopts such a process.
+func TestWaiverNeedsOnlyTheDeathOfQEMU(t *testing.T) {
+	s := newStory(t)
+	s.play("protected", "away a", "away b", "hold b EndVM", "event a HeldBack By=disk IsSilent=true", "pass 2s")
+	if got := s.node("a").m.State(); got != Protected {
+		t.Errorf("the secondary may still run, and the primary is %v", got)
+	}
+	if s.play("event b VMDied", "pass 1s"); s.node("a").m.State() != Solo {
+		t.Errorf("the secondary has died, and the primary is %v", s.node("a").m.State())
+	}
+}
+
+// A VM whose primary alone has crashed is rebooted if the other host could not serve it.
+func TestCrashWithoutWitness(t *testing.T) {
+	s := newStory(t)
+	s.play("config a RebootCrashed=true", "protected", "away a", "away b", "event a GuestCrashed Kind=panic", "pass 10s")
+	if a := s.node("a").m; a.State() != Protected || len(a.crash.reboots) != 1 {
+		t.Errorf("the primary is %v after %d reboots", a.State(), len(a.crash.reboots))
+	}
 }

@@ -63,7 +63,7 @@ func TestOnlyHandlersKnowMachine(t *testing.T) {
 	}
 	handlers := []string{
 		"idle", "standby", "syncing", "secondary", "claiming", "promoting", "stopped", "switching", "planner", "handover", "shutdown",
-		"namesakes", "selection", "drain", "wish",
+		"namesakes", "selection", "drain", "wish", "remedy",
 	}
 	machine := reflect.TypeFor[Machine]()
 	for i := range machine.NumField() {

@@ -151,8 +151,8 @@ func (st *syncingState) handleAsPrimary(ev Event) {
 				st.abort("QEMU on host " + m.with + " ended: " + msg.Reason)
 			}
 		case COLOBroken:
-			if msg.Session == m.session && isSickness(msg.Reason) {
-				m.dropSickSecondary("host "+m.with, msg.Reason)
+			if msg.Session == m.session && isSickness(msg) {
+				m.noteSickPart(msg)
 			} else if msg.Session == m.session {
 				st.abort("host " + m.with + " no longer receives the VM's state: " + msg.Reason)
 			}
@@ -298,14 +298,24 @@ func (st *syncingState) handleRead(ev RecordRead) {
 	case m.owner.Record.Speaker != m.cfg.Self || m.owner.Record.Ended:
 		m.recordLost()
 	case st.step != syncRecording || !st.reread:
-	case ev.Err != "":
+	case ev.Err != "" && st.mayAwaitWitness():
 		m.clock.set(timerRetry, m.cfg.RecordPoll)
+	case ev.Err != "":
+		st.abort("the ownership record cannot be written: " + ev.Err)
 	case m.owner.Record == m.owner.Proposed:
 		m.toProtectedSpeaker()
 	default:
 		st.reread = false
 		st.recordSecondary()
 	}
+}
+
+// mayAwaitWitness reports whether a finished copy can wait some more for its record, as while etcd
+// elects a leader. No checkpoint is taken in this step, so output that differs would wait too.
+func (st *syncingState) mayAwaitWitness() bool {
+	m := st.m
+	began := m.clock.deadlines[timerPhase] - m.cfg.StepTimeout
+	return m.ckpt.pending.empty() && m.clock.now-began < m.cfg.SwitchWait
 }
 
 // recordLost: somebody else changed the record under a speaker.

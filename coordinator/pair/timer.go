@@ -32,6 +32,8 @@ const (
 	timerHeld                   // refuse a shutdown that has waited for a change of roles
 	timerOwner                  // a protected primary looks whether the record is still its own
 	timerWish                   // the next step of an orderly restart; set anew after every event
+	timerRemedy                 // the witness or the secondary has had its time to answer a remedy
+	timerWaiver                 // the witness has had its time to answer a claim
 	numTimers
 )
 

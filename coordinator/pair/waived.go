@@ -1,52 +1,59 @@
 package pair
 
-// A speaker whose secondary is lost has to win the record before it speaks alone, as the secondary may win it too. A
-// secondary that is only leaving can do better than to be lost: once its VM has ended, it says that it has not claimed the
-// record, and will not. A record that names the two of them can then be changed by the speaker alone, which goes on
-// although the arbiter does not answer. docs/dev/arbitration.md has the whole argument.
+// A primary that is without its secondary has to win the record before it sends alone, because the
+// secondary may win it too. A secondary that only leaves can do better: once its QEMU has ended, it
+// says that it has not claimed the record, and will not. Only the primary can then change a record
+// that names both, so it continues although the witness does not answer. docs/dev/arbitration.md
+// has the whole argument.
 //
-// It holds for one session. The next one begins only after the record has been won, as a node that runs a secondary may
-// claim what names it.
+// A waiver holds for one session. The next one begins only after the record has been won, because a
+// host that runs a secondary may claim a record that names it.
+
+// waiver is the last session that has ended here as a secondary, without a claim.
+type waiver struct {
+	session    string
+	isNoteKept bool // the heir's note could not be deleted, so the waiver would not be true
+}
 
 // waive notes that the session ends here without a claim. It is called before the session is forgotten.
 func (m *Machine) waive() {
-	if m.session != "" && m.role == Secondary && m.state != Claiming {
-		m.waived = m.session
+	if m.session != "" && m.role == Secondary && m.state != Claiming && m.secondary.waived.session != m.session {
+		m.secondary.waived.session = m.session
 		m.saveDisksCurrent(0)
 	}
 }
 
-// waiver is the session that is over here for good: not before its VM has ended.
-func (m *Machine) waiver() string {
-	if m.state != Standby || m.vm.id != 0 || m.vm.ending != 0 || m.vm.launching != 0 || m.disks.SaveOp != 0 {
+// findWaiver returns the session that is over here for good, or "". A QEMU that has died counts as
+// ended, although a disk that hangs may keep one of its threads.
+func (m *Machine) findWaiver() string {
+	hasEnded := (m.state == Standby || m.state == Fenced) && m.vm.id == 0 && m.vm.launching == 0
+	if !hasEnded || m.disks.SaveOp != 0 || m.secondary.waived.isNoteKept {
 		return ""
 	}
-	return m.waived
+	return m.secondary.waived.session
 }
 
-// letSecondaryGo has the secondary end, as this colod is to end and cannot write the record: once that has been waived the guest
-// can go on alone, also without colod. It reports whether that was begun now.
-func (m *Machine) letSecondaryGo() bool {
-	speaker := m.role == Speaker && (m.state == Protected || m.state == Checkpointing || m.state == Claiming && m.claiming.session != "")
-	if m.peers.askedToEnd || !speaker || m.handover.on || !m.vm.isActive() {
-		return false
+// askForWaiver asks the secondary of a session to end its copy, and reports whether it has ever
+// been asked. The request is repeated, because a connection that breaks may lose it.
+func (m *Machine) askForWaiver(host, session, why string, wasAsked bool) bool {
+	// The other host is to have the VM if clients reach it better, or when this host is off.
+	if s := m.peers.lastStatus(host); s == nil || !s.Waives || s.NetworkLost < m.net.now || m.handover.on {
+		return wasAsked
 	}
-	to := m.Partner()
-	if m.state == Claiming {
-		to = m.claiming.node
+	if !wasAsked {
+		m.out.warn("the witness does not answer, so host " + host + " is asked to end its copy: " + why)
+		if m.quit {
+			m.clock.set(timerQuit, 2*m.cfg.QuitWait)
+		}
 	}
-	if s := m.peers.lastStatus(to); s == nil || !s.Waives {
-		return false
-	}
-	m.peers.askedToEnd = true
-	if m.state != Claiming {
-		m.toClaiming(claim{how: Released}, m.quitWhy+continuesAlone)
-	}
-	if m.state != Claiming { // there was nothing to be claimed
-		return false
-	}
-	m.out.warn("the witness does not answer, so host " + m.claiming.node + " is asked to end its copy. The VM then keeps running here without colod")
-	m.peers.send(m.claiming.node, Abort{Session: m.claiming.session, Reason: m.quitWhy + continuesAlone})
-	m.clock.set(timerQuit, 2*m.cfg.QuitWait)
+	m.peers.send(host, Abort{Session: session, Reason: clip(why)})
 	return true
+}
+
+// retryWaiver tries again to delete the heir's note, because the primary still waits for the
+// waiver.
+func (m *Machine) retryWaiver(session string) {
+	if session == m.secondary.waived.session && m.secondary.waived.isNoteKept && m.disks.SaveOp == 0 {
+		m.saveDisksCurrent(0)
+	}
 }

@@ -61,6 +61,9 @@ func (k *Disks) logActivity(ctx context.Context, t platform.Turn, q *qmp.Monitor
 	return nil
 }
 
+// IsLoggingWrite reports whether a write of the VM waits for the activity log in state_dir.
+func (k *Disks) IsLoggingWrite() bool { return k.activity.Load().HoldsWrite() }
+
 // endTrails is called before a write continues that could not be logged. The storage that has failed
 // the log may not let the trail be removed either, so the secondary's node removes its own too.
 func (k *Disks) endTrails(s *Session, cause error) {

@@ -2,9 +2,12 @@ package supervise
 
 import (
 	"fmt"
+	"math"
 	"time"
 
+	"colod/coordinator/internal/pace"
 	"colod/internal/sys/diskflow"
+	"colod/internal/util/wiretext"
 )
 
 // HangLook is the interval at which a VM is checked.
@@ -18,30 +21,25 @@ const (
 	hangAfter   = 4 * time.Second
 )
 
-// How long the other host's disk may leave a request unanswered before it counts as failed.
-// diskPause applies if the whole VM waits for it. It is shorter than a checkpoint may take, so that
-// the disk is named as the cause. Otherwise diskAfter applies. For those who keep a slow secondary
-// it is diskKept, which is Linux's timeout for a SCSI disk (SD_TIMEOUT in drivers/scsi/sd.h).
-const (
-	diskPause = 8 * time.Second
-	diskAfter = 12 * time.Second
-	diskKept  = 30 * time.Second
-)
+// hangBlocked is how long a primary's disk must have completed nothing before a QEMU that waits for
+// it counts as hung. A disk that is only slow is no reason to move the VM.
+const hangBlocked = 8 * time.Second
 
-// vitals is the result of one check of a VM. CPU, Stopped and Runnable are read only if the monitor
-// has not responded.
+// vitals is the result of one check of a VM. CPU, Stopped, Runnable and Blocked are read only if
+// the monitor has not responded, or in a checkpoint.
 type vitals struct {
 	Answered bool   // the monitor has responded since the last check
 	CPU      uint64 // processor time of all threads, in any unit: only changes count
 	Stopped  bool   // the process is stopped, by a signal or a debugger
 	Runnable bool   // a thread is running, or waits for a processor
+	Blocked  bool   // a thread waits in the kernel, as for a disk
 	Waits    bool   // it may be waiting for the other host's VM, in a checkpoint
 	IsSent   bool   // it has sent all of its first copy, and is paused until the secondary has opened its disks
 	Awaits
 	usage usage
 }
 
-// Awaits describes how a VM depends on the other host's disk at the moment.
+// Awaits describes how a VM depends on the other host at the moment.
 type Awaits struct {
 	// Request is the number of the oldest unanswered request to that disk, or 0.
 	Request uint64
@@ -57,6 +55,8 @@ type Awaits struct {
 	KeepSlow bool
 	// IsSecondary says that the other host's VM depends on this one instead.
 	IsSecondary bool
+	// Session has the waits for checkpoints and for the secondary's output.
+	Session pace.Session
 }
 
 // Blame is the cause of a VM's hang.
@@ -66,13 +66,13 @@ type Blame uint8
 const (
 	Nothing   Blame = iota // the VM does not hang
 	ThisVM                 // the VM itself, or this host's disk
-	OtherDisk              // the other host's disk, so this VM must continue without it
+	OtherDisk              // the other host's disk or QEMU, so this VM must continue without it
 	thisHost               // the VM runs, but a part of its host is sick
 )
 
 // HangJudge decides from periodic checks whether a VM hangs. That is so if its monitor does not
 // respond, its process uses no processor time, and it is not just waiting for the other host. All
-// three must hold for the whole period. It also finds a sick part that only slows the VM.
+// three must hold for the whole period. It also finds a part that only holds the VM back.
 //
 // The judge is pure. Each check adds at most 2*HangLook to its durations, so a pause of colod
 // itself is not held against the VM.
@@ -85,45 +85,80 @@ type HangJudge struct {
 	still   time.Duration // how long the VM has also been idle, and not in a checkpoint; <= silent
 	stopped time.Duration // how long its process has also been stopped; <= silent
 
-	request uint64        // the oldest unanswered request to the other host's disk, or 0
-	owed    time.Duration // how long that request has been the oldest
-	pausing time.Duration // how long Awaits.Pause has been set
-	sent    time.Duration // how long vitals.IsSent has been set
-	lag     diskflow.Lag  // how far that disk is behind a healthy one
-	strain  strain        // how far this host is
+	answers uint64        // Backlog.Answers at the last call
+	quiet   time.Duration // how long it has been the same
+
+	other   pace.Judge   // of the other host
+	strain  strain       // of this host
+	verdict pace.Verdict // of the last call, on a part that holds the VM back
 }
 
-// Look takes the result of a check, and returns the cause if the VM hangs. With Nothing, a reason
-// that is not empty describes a delay that may become a hang.
+// Look takes the result of a check, and returns the cause if the VM hangs or is held back. With
+// Nothing, a reason that is not empty describes a delay that may become a hang.
 //
 // Every write goes to the disks of both hosts. When QEMU pauses the guest, it waits for all writes
 // with its main lock held. So a VM that waits for the other host's disk looks like one that hangs.
 func (j *HangJudge) Look(now time.Duration, v vitals) (reason string, by Blame) {
 	step := min(max(now-j.looked, 0), 2*HangLook)
 	j.looked = now
+	j.verdict = j.judgePace(step, v)
+	reason, isHung := j.judgeSilence(step, v)
+	switch {
+	case isHung && v.IsSecondary && v.Blocked && !v.Stopped: // the primary decides whether that harms the VM
+		j.verdict = pace.Verdict{Part: pace.OwnDisk, Reason: "its disk " + wiretext.TooSlow + ": QEMU waits for its images or overlays, and " + reason}
+	case isHung:
+		j.verdict = pace.Verdict{}
+		return reason, ThisVM
+	}
+	switch j.verdict.Part {
+	case pace.None:
+		return reason, Nothing
+	case pace.OtherDisk, pace.OtherQEMU:
+		return j.verdict.Reason, OtherDisk
+	}
+	return j.verdict.Reason, thisHost
+}
+
+// judgePace finds a part of either host that holds the VM back.
+func (j *HangJudge) judgePace(step time.Duration, v vitals) pace.Verdict {
+	s := pace.Sample{Session: v.Session, Disks: v.Backlog, IsPaused: v.Pause, IsCopying: v.Copying, IsOpening: v.IsSent && v.Copying, KeepSlow: v.KeepSlow}
+	s.Disks.Oldest, s.IsStarved = v.Request, j.strain.processor >= secondaryStrain
+	if v.isAwaitingCopyFlush() {
+		s.Disks.Oldest = math.MaxUint64
+	}
+	switch {
+	case s.Turn != pace.EitherTurn:
+	case v.Stopped, v.Runnable:
+		s.Turn = pace.OwnTurn
+	case v.Blocked: // an unprotected VM would wait for that disk too
+		s.Turn = pace.NoCheckpoint
+	default:
+		s.Turn = pace.OtherTurn
+	}
 	if v.Request != 0 || v.Waits {
 		j.strain.remote += step
 	}
 	if v.usage.span != 0 {
 		j.strain.addUsage(v.usage)
+		j.strain.addAnswers(v.Session)
 	}
-	if v.Copying && !v.IsSecondary { // the copy loads the disk, and the new secondary gets the time to show its own health
+	if v.Copying && !v.IsSecondary { // the copy loads the disk
 		j.strain.disk, j.strain.owed = 0, 0
 	}
-	reason, by = j.judgeWaits(step, v)
-	if sickness := j.strain.explainSickness(v.IsSecondary || v.Copying); by == Nothing && sickness != "" && !v.KeepSlow {
-		return sickness, thisHost
+	if verdict := j.other.Look(step, s); verdict.Part != pace.None || v.KeepSlow {
+		return verdict
 	}
-	return reason, by
+	return j.strain.findSickness(v.IsSecondary || v.Copying, j.other.Lag())
 }
 
-// judgeWaits decides on a silent monitor, and on the other host's disk.
-func (j *HangJudge) judgeWaits(step time.Duration, v vitals) (reason string, by Blame) {
-	if v.Request == 0 || v.Request != j.request {
-		j.request, j.owed = v.Request, 0
-	} else {
-		j.owed += step
-	}
+// isAwaitingCopyFlush reports whether QEMU may be blocked by the flush that ends a copy of the
+// disks.
+func (v vitals) isAwaitingCopyFlush() bool {
+	return !v.Answered && v.Request == 0 && v.Backlog.IsFlushing
+}
+
+// judgeSilence decides on a silent monitor.
+func (j *HangJudge) judgeSilence(step time.Duration, v vitals) (reason string, isHung bool) {
 	count := func(d *time.Duration, on bool) {
 		if on {
 			*d += step
@@ -131,50 +166,30 @@ func (j *HangJudge) judgeWaits(step time.Duration, v vitals) (reason string, by 
 			*d = 0
 		}
 	}
-	count(&j.pausing, v.Pause)
-	count(&j.sent, v.IsSent && v.Copying)
-	patience, longest := diskPause, diskAfter
-	if v.KeepSlow {
-		longest = diskKept
-	}
-	if j.sent >= patience && !v.KeepSlow || j.sent >= longest {
-		return fmt.Sprintf("the secondary has not opened its images and overlays %s after the copy", roundDuration(j.sent)), OtherDisk
-	}
-	if v.Copying {
-		patience = longest
-	}
-	if v.KeepSlow || v.Backlog.Answers == 0 {
-		j.lag = diskflow.Lag{}
-	} else if why := j.lag.Look(step, v.Backlog, v.Copying); why != "" {
-		return why, OtherDisk
-	}
+	count(&j.quiet, v.Backlog.Answers == j.answers)
+	j.answers = v.Backlog.Answers
 	if !j.began || v.Answered {
 		j.began, j.cpu = true, v.CPU
 		j.silent, j.still, j.stopped = 0, 0, 0
-		if j.owed >= longest || j.owed >= patience && j.pausing >= patience {
-			return fmt.Sprintf("it has not answered a request for %s", roundDuration(j.owed)), OtherDisk
-		}
-		return "", Nothing
+		return "", false
 	}
+	isWaiting := v.Waits || v.Request != 0 || v.isAwaitingCopyFlush()
 	count(&j.silent, true)
 	count(&j.stopped, v.Stopped)
 	count(&j.still, v.CPU == j.cpu && !v.Runnable && !v.Waits && !v.Backlog.IsUnlogging)
 	j.cpu = v.CPU
+	isDiskOnlySlow := v.Blocked && j.answers > 0 && j.quiet < hangBlocked
 	switch {
 	case j.stopped >= hangStopped:
-		return fmt.Sprintf("its process is stopped since %s, and its monitor is silent", roundDuration(j.stopped)), ThisVM
-	case j.owed >= longest, j.silent >= patience && j.owed >= patience:
-		return fmt.Sprintf("it has not answered a request for %s", roundDuration(j.owed)), OtherDisk
-	case j.still >= hangAfter && j.request == 0 && v.Backlog.IsFlushing:
-		return fmt.Sprintf("QEMU has waited %s for the flush of a copy", roundDuration(j.still)), OtherDisk
-	case j.still >= hangAfter && j.request == 0:
-		return fmt.Sprintf("its monitor is silent and its process has used no processor for %s", roundDuration(j.still)), ThisVM
-	case j.silent >= time.Second && (v.Waits || j.request != 0):
-		return fmt.Sprintf("its monitor is silent for %s; it waits for the other host", roundDuration(j.silent)), Nothing
+		return fmt.Sprintf("its process is stopped since %s, and its monitor is silent", roundDuration(j.stopped)), true
+	case j.still >= hangAfter && !isWaiting && !isDiskOnlySlow:
+		return fmt.Sprintf("its monitor is silent and its process has used no processor for %s", roundDuration(j.still)), true
+	case j.silent >= time.Second && isWaiting:
+		return fmt.Sprintf("its monitor is silent for %s; it waits for the other host", roundDuration(j.silent)), false
 	case j.silent >= time.Second:
-		return fmt.Sprintf("its monitor is silent for %s", roundDuration(j.silent)), Nothing
+		return fmt.Sprintf("its monitor is silent for %s", roundDuration(j.silent)), false
 	}
-	return "", Nothing
+	return "", false
 }
 
 func roundDuration(d time.Duration) time.Duration { return d.Round(100 * time.Millisecond) }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"colod/coordinator/internal/pace"
 	"colod/internal/sys/diskflow"
 )
 
@@ -69,21 +70,27 @@ func TestHangJudgeSlept(t *testing.T) {
 
 // TestHangJudgeDisks: a VM that waits for the other node's disk is well, and one that waits for the disk here is not.
 func TestHangJudgeDisks(t *testing.T) {
+	const mostPause = 8 * time.Second
 	for name, c := range map[string]struct {
 		look  func(i int) vitals
 		after time.Duration
 		by    Blame
 	}{
-		"waits for the disk here":        {func(i int) vitals { return vitals{CPU: 9} }, hangAfter, ThisVM},
-		"waits for the other one":        {func(i int) vitals { return vitals{CPU: 9, Awaits: Awaits{Request: 7}} }, diskPause, OtherDisk},
-		"and its guest calculates":       {func(i int) vitals { return vitals{CPU: uint64(i), Awaits: Awaits{Request: 7}} }, diskPause, OtherDisk},
-		"and a checkpoint does":          {func(i int) vitals { return vitals{Answered: true, Awaits: Awaits{Request: 7, Pause: i > 10}} }, 10*HangLook + diskPause, OtherDisk},
-		"and checkpoints go on":          {func(i int) vitals { return vitals{Answered: true, Awaits: Awaits{Request: 7, Pause: i%9 > 0}} }, diskAfter, OtherDisk},
-		"at the end of the copy":         {func(int) vitals { return vitals{Answered: true, IsSent: true, Awaits: Awaits{Copying: true}} }, diskPause, OtherDisk},
-		"while the guest is copied":      {func(i int) vitals { return vitals{CPU: 9, Awaits: Awaits{Request: 7, Pause: true, Copying: true}} }, diskAfter, OtherDisk},
-		"and answers":                    {func(i int) vitals { return vitals{Answered: true, Awaits: Awaits{Request: 7}} }, diskAfter, OtherDisk},
-		"the other one is slow":          {func(i int) vitals { return vitals{CPU: 9, Awaits: Awaits{Request: uint64(1 + i/10)}} }, 0, Nothing},
-		"the other one, then this one":   {func(i int) vitals { return vitals{CPU: 9, Awaits: Awaits{Request: uint64(max(15-i, 0))}} }, hangAfter, ThisVM},
+		"waits for the disk here":       {func(i int) vitals { return vitals{CPU: 9} }, hangAfter, ThisVM},
+		"waits for the other one":       {func(i int) vitals { return vitals{CPU: 9, Awaits: Awaits{Request: 7, Pause: true}} }, mostPause, OtherDisk},
+		"and its guest calculates":      {func(i int) vitals { return vitals{CPU: uint64(i), Awaits: Awaits{Request: 7, Pause: true}} }, mostPause, OtherDisk},
+		"and a checkpoint does":         {func(i int) vitals { return vitals{Answered: true, Awaits: Awaits{Request: 7, Pause: i > 10}} }, mostPause, OtherDisk},
+		"at the end of the copy":        {func(int) vitals { return vitals{Answered: true, IsSent: true, Awaits: Awaits{Copying: true}} }, mostPause, OtherDisk},
+		"while the guest is copied":     {func(i int) vitals { return vitals{CPU: 9, Awaits: Awaits{Request: 7, Pause: true, Copying: true}} }, pace.MostLag, OtherDisk},
+		"and answers":                   {func(i int) vitals { return vitals{Answered: true, Awaits: Awaits{Request: 7}} }, pace.MostLag, OtherDisk},
+		"the other one is slow":         {func(i int) vitals { return vitals{CPU: 9, Awaits: Awaits{Request: uint64(1 + i/10)}} }, 0, Nothing},
+		"the other one, then this one":  {func(i int) vitals { return vitals{CPU: 9, Awaits: Awaits{Request: uint64(max(15-i, 0))}} }, hangAfter, ThisVM},
+		"waits for the flush of a copy": {func(int) vitals { return vitals{CPU: 9, Awaits: Awaits{Backlog: diskflow.Backlog{IsFlushing: true}}} }, pace.MostLag, OtherDisk},
+		"the disk here hangs":           {func(int) vitals { return vitals{Blocked: true, Awaits: Awaits{Backlog: diskflow.Backlog{Answers: 1}}} }, hangBlocked, ThisVM},
+		"the disk here is slow": {func(i int) vitals {
+			return vitals{Answered: i%30 == 0, Blocked: true, Awaits: Awaits{Backlog: diskflow.Backlog{Answers: uint64(1 + i/30)}}}
+		}, 0, Nothing},
+		"a secondary waits for its disk": {func(int) vitals { return vitals{Blocked: true, Awaits: Awaits{IsSecondary: true}} }, hangAfter, thisHost},
 		"is stopped, and waits for both": {func(i int) vitals { return vitals{Stopped: true, Awaits: Awaits{Request: 7}} }, hangStopped, ThisVM},
 	} {
 		var j HangJudge

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"sync"
 	"time"
+
+	"colod/coordinator/internal/pace"
 )
 
 // PairOptions holds the probes and the callback for the supervision of one VM.
@@ -23,6 +25,8 @@ type PairOptions struct {
 	Outputs func() []CardOutputs
 	// Deaf is called if the secondary has stopped sending.
 	Deaf func(reason string)
+	// HeldBack is called, again and again, while a part of either host holds the VM back.
+	HeldBack func(pace.Verdict)
 }
 
 // CardOutputs holds the counters of one network card.

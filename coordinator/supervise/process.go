@@ -23,8 +23,8 @@ func ReadProcess(pid int) (v vitals, ok bool) {
 	var ran uint64
 	for _, t := range tasks {
 		task := dir + "/task/" + t.Name()
-		if s, err := procstat.Dir(task); err == nil && s.State == 'R' {
-			v.Runnable = true
+		if s, err := procstat.Dir(task); err == nil {
+			v.Runnable, v.Blocked = v.Runnable || s.State == 'R', v.Blocked || s.State == 'D'
 		}
 		if n, err := procstat.Ran(task); err == nil {
 			ran += n

@@ -94,6 +94,9 @@ const PartStorage = "storage"
 // PartNotify is the prefix of the notification channels, which are named PartNotify/CHANNEL.
 const PartNotify = "notify"
 
+// partPace is the part of a VM that has failed while either host holds the VM back.
+const partPace = "pace"
+
 // PairPart returns the full name of a part of a VM.
 func PairPart(pair, part string) string { return "pair/" + pair + "/" + part }
 

@@ -20,7 +20,7 @@ type usageMeter struct {
 	reads, writes diskWork
 }
 
-type threadTimes struct{ ran, queued, faults uint64 }
+type threadTimes struct{ ran, queued uint64 }
 
 // readProcess counts a thread from the second look on. One that cannot be read has ended.
 func (m *usageMeter) readProcess(pid int) (u usage) {
@@ -32,20 +32,19 @@ func (m *usageMeter) readProcess(pid int) (u usage) {
 	dirs, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*", pid)) // the pattern is valid
 	m.threads = make(map[string]threadTimes, len(dirs))
 	for _, dir := range dirs {
-		ran, _ := procstat.Ran(dir)
-		queued, _ := procstat.Waited(dir)
-		stat, err := procstat.Dir(dir)
+		ran, err := procstat.Ran(dir)
+		queued, _ := procstat.Waited(dir) // from the same file
 		if err != nil {
 			continue
 		}
-		m.threads[dir] = threadTimes{ran, queued, stat.MajorFaults}
+		m.threads[dir] = threadTimes{ran, queued}
 		if was, isKnown := before[dir]; isKnown {
 			u.ran += time.Duration(ran - was.ran)
-			u.queued = max(u.queued, time.Duration(queued-was.queued))
-			u.faults += stat.MajorFaults - was.faults
-			u.isBlocked = u.isBlocked || stat.State == 'D'
+			u.queued = max(u.queued, time.Duration(queued-min(was.queued, queued)))
 		}
 	}
+	stat, _ := procstat.Process(pid)
+	u.isStopped = stat.Stopped()
 	return u
 }
 

@@ -3,9 +3,11 @@ package supervise
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"colod/coordinator/internal/devices"
+	"colod/coordinator/internal/pace"
 	"colod/coordinator/platform"
 )
 
@@ -18,69 +20,103 @@ type vmWatch struct {
 	judge HangJudge  // decides from the results of the checks
 	meter usageMeter // of this host
 	due   bool       // a monitor command has timed out, and its reply is outstanding
+
+	verdict atomic.Pointer[paceError] // of the last check; nil if nothing holds the VM back
+	fail    func(error)               // fails the part that shows it
 }
 
-// WatchVM checks whether vm hangs, until the returned function is called. waits reports whether the
-// VM may be waiting for the other host's VM in a checkpoint, and how it depends on the other host's
-// disk. hung receives the reason for a hang, and whether that disk is the cause.
+// WatchVM checks whether vm hangs or is held back, until the returned function is called. waits
+// reports whether the VM may be waiting for the other host's VM in a checkpoint, and how it depends
+// on the other host. hung receives the reason for a hang. Without PairOptions.HeldBack it also
+// receives that for a slow part, and whether the part is on the other host.
 func (p *Pair) WatchVM(vm platform.Monitored, waits func() (state bool, disk Awaits), hung func(reason string, disk bool)) (end func()) {
 	if p.by == nil {
 		return func() {}
 	}
-	w := &vmWatch{vm: vm, waits: waits, start: time.Now()}
-	return p.by.Add(Part{
-		Name: PairPart(p.Pair, "vm"), Every: HangLook, Limit: 2 * time.Second, Check: w.checkVM,
-		Again: 2 * time.Second,
+	// A part of its own, so that nothing says that this host's QEMU has hung.
+	paceName := PairPart(p.Pair, partPace)
+	w := &vmWatch{vm: vm, waits: waits, start: time.Now(), fail: func(err error) { p.by.Recheck(paceName, err) }}
+	endPace := p.by.Add(Part{
+		Name: paceName, Every: 2 * time.Second, Limit: time.Second, Check: w.checkPace, Again: 500 * time.Millisecond,
 		onFailure: func(err error) {
-			if disk := new(peerDiskError); errors.As(err, &disk) {
-				hung(disk.reason, true)
-				return
+			switch held := new(paceError); {
+			case !errors.As(err, &held):
+			case p.HeldBack != nil:
+				p.HeldBack(held.Verdict)
+			default:
+				hung(held.Reason, held.isOtherHost())
 			}
-			if errors.As(err, new(sickHostError)) {
-				hung(err.Error(), false)
-				return
-			}
-			hung("the VM does not answer: "+err.Error(), false)
 		},
 	})
+	endVM := p.by.Add(Part{
+		Name: PairPart(p.Pair, "vm"), Every: HangLook, Limit: 2 * time.Second, Check: w.checkVM, Again: 2 * time.Second,
+		Tell: func(reason string) { hung("the VM does not answer: "+reason, false) },
+	})
+	return func() { endVM(); endPace() }
 }
 
-// peerDiskError means that a VM hangs because of the other host's disk. The log gets the whole
-// text. The VM's state machine gets only the reason, because it names that host itself.
-type peerDiskError struct{ reason string }
+// paceError means that a part holds the VM back. The status and the log get the whole text. The
+// VM's state machine gets only the verdict, because it names the host itself.
+type paceError struct{ pace.Verdict }
 
-func (e *peerDiskError) Error() string { return "the other host's disk: " + e.reason }
+func (e *paceError) isOtherHost() bool { return e.Part == pace.OtherDisk || e.Part == pace.OtherQEMU }
 
-// sickHostError names the part of this host that slows the VM.
-type sickHostError string
-
-func (e sickHostError) Error() string { return string(e) }
-
-// checkVM checks the VM once. It reads the threads' state once a second, or if the monitor does not
-// respond, because that is the most expensive part.
-func (w *vmWatch) checkVM(ctx context.Context) error {
-	v, alive := vitals{Answered: true}, true
-	if state, isAnswered := w.pingMonitor(ctx); isAnswered {
-		v.IsSent = state == "finish-migrate"
-		w.tendThreads(ctx)
-	} else if v, alive = ReadProcess(w.vm.PID()); !alive {
-		return nil // the end of the process is reported elsewhere
+func (e *paceError) Error() string {
+	switch e.Part {
+	case pace.OtherDisk:
+		return "the other host's disk: " + e.Reason
+	case pace.OtherQEMU:
+		return "QEMU on the other host: " + e.Reason
 	}
-	v.Waits, v.Awaits = w.waits()
-	isReplicating := v.Backlog.Answers > 0
-	if time.Since(w.meter.at) >= strainLook && (v.Answered || time.Since(w.meter.at) >= 2*strainLook) {
-		if v.usage = w.meter.readProcess(w.vm.PID()); v.Answered && isReplicating {
-			v.usage.disk = w.meter.readDisks(ctx, w.vm)
+	return "this host: " + e.Reason
+}
+
+// checkPace returns the verdict of the last checkVM.
+func (w *vmWatch) checkPace(context.Context) error {
+	if held := w.verdict.Load(); held != nil {
+		return Certain(held)
+	}
+	return nil
+}
+
+// checkVM checks the VM once. Reading the state of QEMU's threads is the most expensive part, so
+// that is done only when it is needed.
+func (w *vmWatch) checkVM(ctx context.Context) error {
+	// Before the question to the monitor, whose answer comes when a wait has just ended.
+	waits, awaits := w.waits()
+	var v vitals
+	isInDoubt := awaits.Session.Turn == pace.EitherTurn
+	if isInDoubt {
+		v, _ = ReadProcess(w.vm.PID())
+	}
+	var used usage
+	if time.Since(w.meter.at) >= strainLook {
+		used = w.meter.readProcess(w.vm.PID())
+	}
+	state, isAnswered := w.pingMonitor(ctx)
+	if isAnswered {
+		w.tendThreads(ctx)
+	} else if !isInDoubt {
+		var alive bool
+		if v, alive = ReadProcess(w.vm.PID()); !alive {
+			return nil // the end of the process is reported elsewhere
 		}
 	}
+	if used.span != 0 && isAnswered && awaits.Backlog.Answers > 0 {
+		used.disk = w.meter.readDisks(ctx, w.vm)
+	}
+	v.Answered, v.IsSent, v.Waits, v.Awaits, v.usage = isAnswered, state == "finish-migrate", waits, awaits, used
 	reason, by := w.judge.Look(time.Since(w.start), v)
+	if by == Nothing || by == ThisVM {
+		w.verdict.Store(nil)
+	}
 	switch {
-	case by == OtherDisk:
-		return Certain(&peerDiskError{reason})
-	case by == thisHost:
-		return Certain(sickHostError(reason))
 	case by == ThisVM:
 		return Certain(errors.New(reason))
+	case by != Nothing:
+		held := &paceError{w.judge.verdict}
+		w.verdict.Store(held)
+		w.fail(held)
 	case reason != "":
 		return errors.New(reason)
 	}

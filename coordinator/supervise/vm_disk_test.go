@@ -36,6 +36,9 @@ func TestPeerDiskHangs(t *testing.T) {
 		})()
 		select {
 		case reason := <-got:
+			if s.Sample().Failures["vm"] > 0 {
+				t.Error("the metrics say that QEMU on this host has hung")
+			}
 			if shown := s.Status()[0].Reason; shown != "the other host's disk: "+reason {
 				t.Errorf("the pair gets %q, and the status shows %q", reason, shown)
 			}

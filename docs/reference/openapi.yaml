@@ -3944,7 +3944,7 @@ components:
       description: "SupervisedPart is how a part of the node is."
       required: [part, state, since, actions]
       properties:
-        part: {type: string, description: "pair/NAME/loop, .../proxy, .../vm, .../guest, .../output, node/NAME, node/NAME/path/N, arbiter, arbiter/PART, heartbeats"}
+        part: {type: string, description: "pair/NAME/loop, .../proxy, .../vm, .../pace, .../guest, .../output, node/NAME, node/NAME/path/N, arbiter, arbiter/PART, heartbeats"}
         state: {type: string, description: "new, ok, suspect, failed"}
         since: {type: string, format: date-time}
         reason: {type: string}

@@ -37,6 +37,7 @@ type Activity struct {
 	server  *netconn.Group
 	toll    activity.Toll
 	failure atomic.Pointer[error] // of the log; it is not used after that
+	marking atomic.Int32          // writes that wait for the log
 
 	// opening is held from the choice of ranges until QEMU has opened them, and for a rotation of the
 	// log. Otherwise a range of the retired generation could be opened in the trap of the next one.
@@ -74,6 +75,8 @@ func (l *Layout) LogActivity(ctx context.Context, q QMP, session, sock string, f
 	sinks := map[string]nbd.Sink{}
 	for _, i := range l.replicated() {
 		sinks[exportName(i)] = nbd.Sink{Size: l.size(i), Written: func(r nbd.Range) error {
+			a.marking.Add(1)
+			defer a.marking.Add(-1)
 			if err := a.markWrite(i, r); err != nil {
 				failed(err)
 			}
@@ -91,6 +94,9 @@ func (l *Layout) LogActivity(ctx context.Context, q QMP, session, sock string, f
 	}
 	return a, a.replaceTraps(ctx, q)
 }
+
+// HoldsWrite reports whether a write of the VM waits for the log. A nil Activity holds none.
+func (a *Activity) HoldsWrite() bool { return a != nil && a.marking.Load() > 0 }
 
 // markWait is how long a write waits for the log. It is shorter than a QEMU may stand still.
 const markWait = 3 * time.Second

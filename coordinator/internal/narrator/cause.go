@@ -2,12 +2,10 @@ package narrator
 
 import (
 	"cmp"
-	"strings"
 	"time"
 
 	"colod/coordinator/pair"
 	"colod/internal/health/timeline"
-	"colod/internal/util/wiretext"
 )
 
 func isRequest(ev pair.Event) bool {
@@ -38,14 +36,15 @@ func (n *Narrator) ExplainLoss(m *pair.Machine, ev pair.Event, msg pair.Message)
 			cause = timeline.Drained
 		}
 	case pair.HandOver:
+		session, cause = msg.Session, n.findLocalCause(m, ev)
 		if msg.Check {
+			n.offered = cause
 			return "", ""
 		}
-		session, cause = msg.Session, n.findLocalCause(m, ev)
 		switch {
+		case m.State() == pair.Switching && n.offered != "":
+			cause = n.offered
 		case cause != "":
-		case strings.Contains(msg.Reason, wiretext.TooSlow):
-			cause = timeline.Sick
 		case m.State() == pair.Switching && !msg.Paused:
 			cause = timeline.Crashed // the only fault that a timer or a status decides
 		case m.Unreachable() != "":
@@ -63,12 +62,15 @@ func (n *Narrator) ExplainLoss(m *pair.Machine, ev pair.Event, msg pair.Message)
 	return session, cause
 }
 
-// refineCause tells a part that is only slow from one that has failed.
-func refineCause(cause timeline.Cause, reason string) timeline.Cause {
-	if strings.Contains(reason, wiretext.TooSlow) {
+// nameHoldUp tells a part that is only slow from one that has failed.
+func nameHoldUp(ev pair.HeldBack) timeline.Cause {
+	switch {
+	case !ev.IsSilent:
 		return timeline.Sick
+	case ev.By == pair.OtherDisk:
+		return timeline.DiskFailed
 	}
-	return cause
+	return timeline.Hung
 }
 
 // findLocalCause returns what on this host ends its copy of the VM, or "".
@@ -78,6 +80,8 @@ func (n *Narrator) findLocalCause(m *pair.Machine, ev pair.Event) timeline.Cause
 		return timeline.QEMUEnded
 	case pair.VMChecked:
 		return timeline.Hung
+	case pair.HeldBack:
+		return timeline.Sick
 	case pair.VMHung:
 		if ev.Slow {
 			return timeline.Hung
@@ -108,7 +112,9 @@ func (n *Narrator) findCause(m *pair.Machine, ev pair.Event, a pair.Moved) (time
 	}
 	switch ev := ev.(type) {
 	case pair.VMHung:
-		return refineCause(timeline.DiskFailed, ev.Reason), n.partner
+		return timeline.DiskFailed, n.partner
+	case pair.HeldBack:
+		return nameHoldUp(ev), n.partner
 	case pair.SecondaryDeaf:
 		return timeline.Hung, n.partner
 	case pair.VMChecked: // it follows a broken stream
@@ -118,7 +124,7 @@ func (n *Narrator) findCause(m *pair.Machine, ev pair.Event, a pair.Moved) (time
 		case pair.PeerVMDied:
 			return timeline.CopyEnded, n.partner
 		case pair.COLOBroken:
-			return refineCause(timeline.Hung, msg.Reason), n.partner
+			return timeline.Hung, n.partner
 		case pair.HandOver: // of an earlier release, which sends no cause
 			if msg.Paused {
 				return timeline.Request, n.partner

@@ -34,6 +34,7 @@ type Narrator struct {
 	copying attempt
 
 	given        timeline.Cause // why this host gave its copy up last
+	offered      timeline.Cause // why it last asked whether the other host can take over
 	givenIn      string         // the session of that copy
 	quitting     bool
 	drained      bool
@@ -92,6 +93,12 @@ func (n *Narrator) Step(now time.Time, m *pair.Machine, ev pair.Event, actions [
 		case pair.Moved:
 			n.follow(now, m, ev, a)
 			n.role = a.Role
+		case pair.Swap:
+			// A primary that gives its secondary up changes its state only when the swap is won.
+			isProtected := m.State() == pair.Protected || m.State() == pair.Checkpointing
+			if isProtected && a.Next.Standby == "" && n.cause == "" {
+				n.cause, n.causeHost = n.findCause(m, ev, pair.Moved{From: m.State()})
+			}
 		case pair.LaunchVM:
 			n.booted = !a.Incoming
 		case pair.PowerDown:

@@ -6,7 +6,7 @@
 #   check.sh -k DIR     the same, keeping what spin makes (verifiers, trails) in DIR
 set -euo pipefail
 cd "$(dirname "$0")"
-pair=$PWD/pair.pml spare=$PWD/spare.pml identity=$PWD/identity.pml ahead=$PWD/ahead.pml rollcall=$PWD/rollcall.pml
+pair=$PWD/pair.pml spare=$PWD/spare.pml identity=$PWD/identity.pml ahead=$PWD/ahead.pml rollcall=$PWD/rollcall.pml choice=$PWD/choice.pml
 model=$pair
 if [[ ${1:-} == -k ]]; then
 	dir=$2
@@ -83,6 +83,11 @@ one call holds "" "$safe" "$small" || bad=1
 one call-wrong holds -DWRONG "$safe" "$small" || bad=1
 for m in RACE ROLE FENCE OPEN; do
 	one "call-${m,,}" found "-DBAD_$m" "$safe" "$small" || bad=1
+done
+model=$choice
+one choice holds "" "$safe" "$small" || bad=1
+for m in CUT SILENT END LEAVE; do
+	one "choice-${m,,}" found "-DBAD_$m" "$safe" "$small" || bad=1
 done
 wait $first || bad=1
 if ((bad)); then

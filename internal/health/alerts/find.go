@@ -169,7 +169,7 @@ func findFailedParts(v *view) (all []match) {
 // partsOfVM has the words for the supervised parts pair/VM/NAME.
 var partsOfVM = map[string]string{
 	"loop": "colod's control", "proxy": "the data path", "guest": "the health check", "network": "the network",
-	"output": "the secondary's output", "vm": "the QEMU", "setup": "the setup",
+	"output": "the secondary's output", "vm": "the QEMU", "pace": "the speed", "setup": "the setup",
 }
 
 // describePart returns the name of a supervised part as people read it.

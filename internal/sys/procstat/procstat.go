@@ -22,7 +22,6 @@ type Stat struct {
 	User, System uint64 // processor time in ticks of 10 ms
 	Start        uint64 // ticks from the host's boot to the start
 	Exit         int    // the status that wait(2) returns; it is set as soon as the process begins to end, and while it is stopped
-	MajorFaults  uint64 // page faults that had to read from a disk
 }
 
 // Stopped reports whether a signal or a debugger has stopped the process.
@@ -114,7 +113,6 @@ func SinceBoot() time.Time {
 // Numbers of fields, as proc(5) counts them.
 const (
 	fieldState  = 3
-	fieldFaults = 12
 	fieldUser   = 14
 	fieldSystem = 15
 	fieldStart  = 22
@@ -136,8 +134,6 @@ func parse(line []byte) (s Stat, err error) {
 		switch n {
 		case fieldState:
 			s.State = f[0]
-		case fieldFaults:
-			s.MajorFaults, err = strconv.ParseUint(string(f), 10, 64)
 		case fieldUser:
 			s.User, err = strconv.ParseUint(string(f), 10, 64)
 		case fieldSystem:

@@ -24,7 +24,7 @@ func line(name, state string) string {
 }
 
 func TestParse(t *testing.T) {
-	want := Stat{State: 'Z', User: 14, System: 15, Start: 22, Exit: 52, MajorFaults: 12}
+	want := Stat{State: 'Z', User: 14, System: 15, Start: 22, Exit: 52}
 	for _, name := range []string{"a", "a ) (b)", ") R 1 2 3", ""} {
 		if s, err := parse([]byte(line(name, "Z"))); err != nil || s != want {
 			t.Errorf("%q: %+v, %v", name, s, err)

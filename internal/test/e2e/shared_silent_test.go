@@ -52,7 +52,7 @@ func reasonOf(t *testing.T, l *lab.Lab, before *lab.Status) (reason string) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second) // the past comes at once
 	defer cancel()
 	err := l.Events(ctx, before.Speaker, func(e api.Event) bool {
-		if e.State == "claiming" && e.Generation == before.Generation {
+		if e.State == "promoting" && e.Generation == before.Generation+1 {
 			reason = e.Reason
 			return false
 		}

@@ -82,9 +82,6 @@ const LaterDiffers = "later segments differ too"
 // TooSlow is in the reason for giving up a host that answers, but holds the VM back.
 const TooSlow = "is too slow"
 
-// DiskTooSlow begins the reason of a host that finds its own disk sick.
-const DiskTooSlow = "its disk " + TooSlow
-
 // ExplainChoice follows the news that the disks of a VM's two hosts differ.
 func ExplainChoice(vm string) string {
 	return "colod cannot tell which are damaged, and keeps both. colod disk repair " + vm + " chooses the primary's, and colod migrate " + vm + " --force the secondary's"

@@ -1,0 +1,113 @@
+package driver
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"colod/coordinator/pair"
+	"colod/coordinator/supervise"
+)
+
+// QEMU flushes the disks of both hosts when it pauses the VM. So a checkpoint makes all clients
+// wait for a slow disk, also those that need none. This file keeps checkpoints that nobody needs
+// now out of such waits.
+
+const (
+	// mostExcused is how long the primary's disk may complete nothing and still count as only slow.
+	// The checkpoint that follows shows whether it hangs.
+	mostExcused = 10 * time.Second
+	// mostPostponed is how long a checkpoint that is due waits for disks that are never idle.
+	mostPostponed = time.Minute
+	// diskPoll is the time between two looks at the disks. Those that answer between each two of
+	// quickPolls looks are not slow.
+	diskPoll, quickPolls = 40 * time.Millisecond, 5
+)
+
+// diskStall is a time in which the primary's own disk has completed no write.
+type diskStall struct {
+	mu          sync.Mutex
+	since, seen time.Time // the first and the last look
+	answers     uint64    // of the other host, which gets each request after the disk here
+
+	excused atomic.Uint64 // those answers at the last call of excuseSilence
+}
+
+// isOverdue takes a look that has found QEMU waiting for this host's disk.
+func (s *diskStall) isOverdue(now time.Time, answers uint64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	const mostGap = 3 * time.Second // the data path asks once a second while the wait lasts
+	if answers != s.answers || now.Sub(s.seen) > mostGap {
+		s.since, s.answers = now, answers
+	}
+	s.seen = now
+	return now.Sub(s.since) > mostExcused
+}
+
+// isWaitingForDisk reports whether the primary has a disk request open on either host. It may be
+// called on any goroutine.
+func (d *Driver) isWaitingForDisk() bool {
+	h, s := d.vm.Load(), d.Sessions.shared.Load()
+	if h == nil || s == nil || !s.disks.Replicates() {
+		return false
+	}
+	backlog := s.disks.Backlog()
+	if backlog.Oldest != 0 || d.disks.IsLoggingWrite() { // these waits have limits of their own
+		return true
+	}
+	process, _ := supervise.ReadProcess(h.PID())
+	return process.Blocked && (!d.stall.isOverdue(time.Now(), backlog.Answers) || d.isWitnessOff())
+}
+
+// excuseSilence reports whether a slow disk explains that only the secondary has sent some output.
+// The VM may be between two requests, so a few answers since the last call explain it too.
+func (d *Driver) excuseSilence() bool {
+	const few = 10
+	var answers uint64
+	if s := d.Sessions.shared.Load(); s != nil {
+		answers = s.disks.Backlog().Answers
+	}
+	before := d.stall.excused.Swap(answers)
+	return answers > before && answers <= before+few || d.isWaitingForDisk()
+}
+
+// isWitnessOff reports whether no host could take over now. It is then of no use to find a disk
+// that hangs.
+func (d *Driver) isWitnessOff() bool {
+	witness := d.supervisor.Sample().Arbiter
+	return witness != nil && !witness.Ready
+}
+
+// findMoment tells the machine when a checkpoint that is due holds up the fewest clients. It is
+// called on the loop.
+func (d *Driver) findMoment() {
+	askDataPath := func() { d.data.Moment(func() { d.post(pair.Moment{}) }) }
+	s := d.Sessions.present
+	if s == nil || !d.isWaitingForDisk() {
+		askDataPath()
+		return
+	}
+	previous, due := d.stats.Began(), time.Now()
+	d.watchers.Go(func() {
+		answers, quick, idle := s.disks.Backlog().Answers, 0, 0
+		for polls := 1; quick < quickPolls && (time.Since(due) < mostPostponed || d.isWitnessOff()); polls++ {
+			if time.Sleep(diskPoll); s.Ctx.Err() != nil || d.ctx.Err() != nil || !d.stats.Began().Equal(previous) {
+				return
+			}
+			if idle++; d.isWaitingForDisk() {
+				idle = 0
+			} else if idle == 2 { // one look may fall between a write and its flush
+				break
+			}
+			before := answers
+			if answers, quick = s.disks.Backlog().Answers, quick+1; answers == before {
+				quick = 0
+			}
+			if quick < quickPolls && polls%quickPolls == 0 {
+				d.post(pair.Moment{IsDiskSlow: true})
+			}
+		}
+		d.loop.box.post(askDataPath)
+	})
+}

@@ -1,0 +1,109 @@
+package driver
+
+import (
+	"sync"
+	"time"
+
+	"colod/compare"
+	"colod/coordinator/internal/pace"
+	"colod/coordinator/pair"
+	"colod/coordinator/supervise"
+	"colod/proxy"
+	"colod/qmp/relay"
+)
+
+// waits holds what the driver knows of the VM's waits for a host, between the judge's looks.
+type waits struct {
+	mu      sync.Mutex
+	outputs pace.Session // the counters of the data paths
+
+	isLate          bool          // the secondary's lateness has asked for the next checkpoint
+	lateCheckpoints uint64        // how often that was so
+	lateWait        time.Duration // of output before those checkpoints
+}
+
+// takeOutputs stores the counters of the data paths, one for each network card.
+func (w *waits) takeOutputs(cards []proxy.Stats) {
+	var sum pace.Session
+	for _, c := range cards {
+		sum.OutputWait += c.SecondaryLate
+		sum.SecondaryFirst, sum.PrimaryFirst = sum.SecondaryFirst+c.SecondaryFirst, sum.PrimaryFirst+c.PrimaryFirst
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.outputs = sum
+}
+
+// What counts of a wait that a checkpoint has ended. The first part covers the round trip to a
+// distant host, and a longer comparison timeout than the default is the primary's own choice.
+const leastLateWait, mostLateWait = 50 * time.Millisecond, 200 * time.Millisecond
+
+// takeDivergence notes a secondary that has sent nothing in time. One that has sent something else
+// only differs.
+func (w *waits) takeDivergence(d *compare.Divergence) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.isLate = w.isLate || d.Reason == compare.ReasonSilenceSecondary && !d.Passed
+}
+
+// takeCheckpoint takes how long output had waited when a checkpoint began.
+func (w *waits) takeCheckpoint(waited time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.isLate {
+		w.lateCheckpoints++
+		w.isLate, w.lateWait = false, w.lateWait+max(min(waited, mostLateWait)-leastLateWait, 0)
+	}
+}
+
+// readCounters returns what has been counted, across all sessions.
+func (w *waits) readCounters() pace.Session {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	s := w.outputs
+	s.LateCheckpoints, s.OutputWait = w.lateCheckpoints, s.OutputWait+w.lateWait
+	return s
+}
+
+// readWaits tells the supervision what the VM waits for now.
+func (d *Driver) readWaits(h *vmHandle) (onState bool, a supervise.Awaits) {
+	a.KeepSlow = d.Config().KeepSlow
+	s := d.Sessions.shared.Load()
+	if s == nil {
+		return false, a
+	}
+	a.Backlog, a.Pause, a.Copying, a.IsSecondary = s.disks.Backlog(), h.paused.now(), s.Copying(), !d.speaking.Load()
+	a.Request = a.Backlog.Oldest
+	if r := s.Relay(); r != nil && !a.IsSecondary && s.Ctx.Err() == nil {
+		a.Session = d.waits.readCounters()
+		st := r.Stats()
+		a.Session.Name, a.Session.Checkpoints, a.Session.StateBytes = s.Name, st.Checkpoints, st.Forward
+		if st.Wire > 0 { // a page that is only compared takes far less time than one that is sent
+			a.Session.StateBytes = st.Wire + st.Forward/8
+		}
+		switch {
+		case st.Phase == relay.Loading, st.Phase == relay.Transferring && (st.Unread || !a.Pause && s.findLead().IsAhead()):
+			a.Session.Turn = pace.OtherTurn
+		case st.Phase == relay.Transferring, st.Phase == relay.Idle && d.checkpoint.isClosed():
+			a.Session.Turn = pace.EitherTurn
+		}
+	}
+	return s.Waits(), a
+}
+
+// reportHeldBack gives the machine a verdict of the judge. A primary's slow disk is only a warning:
+// nothing shows that the other host's disk would be faster.
+func (d *Driver) reportHeldBack(v pace.Verdict) {
+	h := d.vm.Load()
+	if h == nil || v.Part == pace.OwnDisk && d.speaking.Load() {
+		return
+	}
+	by := pair.ThisHost
+	switch v.Part {
+	case pace.OtherDisk:
+		by = pair.OtherDisk
+	case pace.OtherQEMU:
+		by = pair.OtherQEMU
+	}
+	d.post(pair.HeldBack{VM: h.id, By: by, Reason: v.Reason, IsSilent: v.IsSilent, IsOvertaken: v.IsOvertaken})
+}

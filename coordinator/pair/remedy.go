@@ -1,0 +1,168 @@
+package pair
+
+import (
+	"time"
+
+	"colod/coordinator/arbiter"
+	"colod/internal/util/wiretext"
+)
+
+// remedy takes the two steps that a protected primary chooses because a part is sick: it gives its
+// secondary up, or it leaves the VM to that secondary. It takes each only when it knows that the VM
+// can serve afterwards, because a slow VM is better than a silent one. docs/dev/arbitration.md
+// lists these steps.
+type remedy struct {
+	m *Machine
+	remedyState
+}
+
+// remedyState is forgotten when the protection ends.
+type remedyState struct {
+	dropWhy  string // why the secondary is being given up; "" if it is not
+	hasAsked bool   // the secondary was asked for its waiver
+	offer    takeoverOffer
+	nextDrop string        // the reason of a drop that waits for the end of the offer
+	offerEnd time.Duration // until when it is repeated
+}
+
+// takeoverOffer is a takeover that waits until the secondary's host has reached the witness.
+type takeoverOffer struct {
+	fault  localFault
+	reason string // for this host's status
+	tell   string // for the other host
+}
+
+// localFault is what makes the secondary the better copy.
+type localFault uint8
+
+const (
+	noFault     localFault = iota
+	hungQEMU               // it may answer again
+	failedWrite            // QEMU waits in that request, and the session is cut
+	crashedOS              // only this copy has crashed
+)
+
+// isDropping reports whether the secondary is being given up.
+func (r *remedy) isDropping() bool { return r.dropWhy != "" }
+
+// dropSecondary writes the record without the secondary. The session continues meanwhile, which is
+// safe under either record.
+func (r *remedy) dropSecondary(why string) {
+	m := r.m
+	if r.isDropping() {
+		return
+	}
+	if r.offer.fault == failedWrite || r.offer.fault == crashedOS { // the secondary is the only healthy copy
+		r.nextDrop = why
+		return
+	}
+	if m.planner.step == planPause {
+		m.planner.abortAndResume(why)
+	}
+	m.planner.abort(why)
+	r.dropWhy, r.offer = why, takeoverOffer{}
+	r.writeRecord()
+}
+
+// writeRecord starts a swap, unless one is in flight.
+func (r *remedy) writeRecord() {
+	m := r.m
+	if m.owner.SwapOp == 0 {
+		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, r.dropWhy)
+	}
+	m.clock.set(timerRemedy, m.cfg.RecordPoll)
+}
+
+// handleSwap takes the outcome of writeRecord. Without an answer, the timer repeats the swap.
+func (r *remedy) handleSwap(ev Swapped) {
+	m := r.m
+	switch {
+	case ev.Outcome != SwapWon && ev.Outcome != SwapLost:
+	case m.owner.MayRunAlone():
+		m.cut()
+		m.toPromoting(promoteFree, Released, r.dropWhy)
+	default:
+		m.protectedRecord()
+	}
+}
+
+// handleTimer continues a remedy for which no answer has come.
+func (r *remedy) handleTimer() {
+	m := r.m
+	switch {
+	case r.isDropping():
+		// The secondary ends its copy only if it can waive. The primary then continues in Claiming.
+		r.hasAsked = m.askForWaiver(m.with, m.session, r.dropWhy, r.hasAsked)
+		r.writeRecord()
+	case r.offer.fault != noFault && m.clock.now < r.offerEnd:
+		r.sendOffer()
+	case r.offer.fault != noFault:
+		r.stay("it has not answered within " + m.cfg.SwitchWait.String())
+	case m.unusable != "":
+		m.vm.check()
+	}
+}
+
+// offerTakeover asks whether the secondary's host reaches the witness. Without the witness, that
+// host could not serve clients after a takeover.
+func (r *remedy) offerTakeover(offer takeoverOffer) {
+	m := r.m
+	if r.offer.fault != noFault && offer.fault != failedWrite {
+		return
+	}
+	r.offer, r.offerEnd = offer, m.clock.now+m.cfg.SwitchWait
+	r.sendOffer()
+}
+
+func (r *remedy) sendOffer() {
+	m := r.m
+	m.peers.send(m.with, HandOver{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(r.offer.tell), Check: true})
+	m.clock.set(timerRemedy, r.offerEnd-m.clock.now)
+}
+
+// handleRefusal takes the answer of a host that cannot take over now.
+func (r *remedy) handleRefusal(why string) {
+	m := r.m
+	switch {
+	case r.offer.fault == noFault:
+	case why == wiretext.ExplainDrained(m.with): // an earlier release, which takes over after a fault all the same
+		r.leave()
+	case r.offer.fault != hungQEMU && m.clock.now+2*m.cfg.RecordPoll < r.offerEnd:
+		// To stay costs the healthy copy, and etcd may only be electing a leader.
+		m.clock.set(timerRemedy, m.cfg.RecordPoll)
+	default:
+		r.stay(why)
+	}
+}
+
+// leave has the secondary take over, as in a switchover: the QEMU here is kept until the other copy
+// serves clients, and the VM continues here if the other host has no copy after all.
+func (r *remedy) leave() {
+	m, offer := r.m, r.offer
+	m.out.emit(HoldAll{}) // this copy may run all the same, beside the other one
+	m.out.emit(CutSession{Session: m.session})
+	m.become(Switching, Speaker, offer.reason+"; host "+m.with+" is to take over")
+	m.switching.fault = clip(offer.tell)
+	m.switching.requestTakeover()
+	m.clock.set(timerPoll, m.cfg.RecordPoll)
+}
+
+// stay keeps the VM here, where it is as well off as an unprotected one.
+func (r *remedy) stay(obstacle string) {
+	m, offer := r.m, r.offer
+	r.offer = takeoverOffer{}
+	why := offer.reason + "; host " + m.with + " does not take over, because " + obstacle
+	switch offer.fault {
+	case hungQEMU: // the offer is repeated for as long as QEMU hangs
+		m.vm.warnSlow(why)
+		m.clock.set(timerRemedy, m.cfg.RecordPoll)
+	case failedWrite:
+		m.toClaiming(claim{how: Released}, why)
+	case crashedOS:
+		m.out.warn(why)
+		m.crash.mustStay = true
+		if m.judgeCrash(); r.nextDrop != "" {
+			r.dropSecondary(r.nextDrop)
+		}
+	}
+}

@@ -1,0 +1,84 @@
+package pair
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"colod/internal/util/wiretext"
+)
+
+var hostShutdown = Ask{ID: 5, Op: OpHandover, Within: time.Minute, Grace: 20 * time.Second}
+
+// A primary never ends its QEMU for a secondary that it is giving up.
+func TestNoHandoverToADroppedSecondary(t *testing.T) {
+	s := newStory(t)
+	s.play("protected", "hold a Swap", "event a HeldBack By=disk")
+	s.step(s.node("a"), hostShutdown)
+	if s.play("event a Quit", "go a", "pass 3s"); !s.node("a").m.HasVM() && !s.node("b").m.HasVM() {
+		t.Error("both copies have ended")
+	}
+
+	s = newStory(t)
+	s.play("protected", "away a", "away b", "hold b Inherit", "event a HeldBack By=disk", "pass 1s")
+	s.step(s.node("a"), hostShutdown)
+	if s.play("pass 45s"); !strings.Contains(s.out.String(), "a -> PowerDown") || strings.Contains(s.out.String(), "a -> EndVM") {
+		t.Errorf("the VM is not asked to shut down:\n%s", s.out.String())
+	}
+}
+
+func TestTakeoverAfterAFailedWrite(t *testing.T) {
+	for name, lines := range map[string][]string{
+		"the other host is drained": {"event b Ask Op=drain On=true", "pass 1s", "event a VMHung"},
+		"etcd elects a leader":      {"away b", "event a VMHung", "pass 2s", "back b"},
+	} {
+		s := newStory(t)
+		s.play("protected")
+		s.play(lines...)
+		if s.play("pass 2s"); s.node("b").m.Role() != Speaker {
+			t.Errorf("%s: the VM stays on the failed disk: %s", name, s.node("a").m.Reason())
+		}
+	}
+}
+
+// An earlier release refuses each question while it is drained, but takes over after a fault.
+func TestDrainedEarlierReleaseTakesOver(t *testing.T) {
+	s := newStory(t)
+	s.play("protected", "hold b ReadRecord", "event a VMHung Slow=true")
+	a := s.node("a")
+	if s.step(a, Received{From: "b", Msg: Refused{Session: a.m.Session(), Reason: wiretext.ExplainDrained("b")}}); a.m.State() != Switching {
+		t.Errorf("the primary is %v", a.m.State())
+	}
+}
+
+// A secondary that has ended its copy needs its sick state_dir no more.
+func TestWaiverNeedsOneDeletion(t *testing.T) {
+	s := newStory(t)
+	s.play("protected", "away a", "away b", "hold b Inherit", "event a HeldBack By=disk", "pass 1s")
+	b := s.node("b")
+	s.step(b, Noted{Op: b.m.disks.SaveOp})
+	if s.play("pass 1s"); s.node("a").m.State() != Solo {
+		t.Errorf("the primary is %v", s.node("a").m.State())
+	}
+}
+
+// A dismissed secondary is kept when its primary dies, also if maintenance holds the takeover back.
+func TestDismissalEndsWithThePrimary(t *testing.T) {
+	s := newStory(t)
+	s.play("protected", "event a Ask Op=maintenance On=true", "settle", "away a", "away b", "hold b Inherit")
+	s.play("event a HeldBack By=disk", "pass 1s", "event a VMDied", "settle", "go b", "pass 1s")
+	if !s.node("b").m.HasVM() {
+		t.Error("the last copy has ended")
+	}
+}
+
+// The only healthy copy is not given up while it is asked whether it can take over.
+func TestOfferComesBeforeADrop(t *testing.T) {
+	for _, line := range []string{"event a HeldBack By=disk", "event a Quit"} {
+		s := newStory(t)
+		s.play("protected", "hold b ReadRecord", "event a VMHung", "settle", line, "settle", "go b", "pass 2s")
+		if s.node("b").m.Role() != Speaker {
+			t.Errorf("%s: the VM stays on the failed disk: %s", line, s.node("a").m.Reason())
+		}
+	}
+}

@@ -1,0 +1,31 @@
+package proxy
+
+import "time"
+
+// fairWait is how long the secondary may take for the twin of a frame without counting as late. It
+// covers the round trip to a distant host.
+const fairWait = 50 * time.Millisecond
+
+// measurePace counts, for an agreed frame with data, which copy was the slower one.
+//
+// A wait counts only from the last twin that has come. So the waits of many frames are counted
+// once, and a secondary that lags but keeps answering is not late. The time of a checkpoint is
+// judged by itself.
+func (r *primary) measurePace(p *Proxy, held int64) {
+	waited := time.Duration(min(held, p.nowMono-max(r.agreedAt, r.resumed)))
+	p.stats.SecondaryLate += max(waited-fairWait, 0)
+	// A short wait shows neither: a SYN waits for a round trip, although its twin is there.
+	if r.agreedAt = p.nowMono; held == 0 {
+		p.stats.SecondaryFirst++
+	} else if time.Duration(held) > fairWait {
+		p.stats.PrimaryFirst++
+	}
+}
+
+// ExcuseSilence sets the function that is asked when only the secondary has sent some output. If it
+// reports that the primary waits for a disk, that is no divergence: the secondary's flushes cost
+// nothing, and a checkpoint would pause the whole VM for the same disk. It is called on the proxy's
+// thread, about once a second at most.
+func (p *Proxy) ExcuseSilence(isWaitingForDisk func() bool) {
+	p.postCall(func() { p.isWaitingForDisk = isWaitingForDisk })
+}
