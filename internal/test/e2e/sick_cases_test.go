@@ -11,24 +11,28 @@ import (
 	"colod/internal/lab"
 )
 
-// sickCase is a part that gets sick on a host, while the VM is in a state.
-type sickCase struct{ part, sickness, host, state string }
+// sickCase is a part that gets sick on a host, while the VM is in a state and the witness is on or
+// off.
+type sickCase struct{ part, sickness, host, state, witness string }
 
-func (c sickCase) String() string { return c.part + "," + c.sickness + "," + c.host + "," + c.state }
+func (c sickCase) String() string {
+	return strings.Join([]string{c.part, c.sickness, c.host, c.state, c.witness}, ",")
+}
 
 var (
-	sickParts  = []string{lab.ImagesDisk, lab.StateDisk, "processor"}
-	sicknesses = []string{"slow", "hung", "full", "failing"}
-	sickHosts  = []string{"primary", "secondary", "both"}
-	sickStates = []string{"protected", "copying-disks", "copying-memory", "taking-over", "maintenance", "backing-up", "unprotected"}
+	sickParts     = []string{lab.ImagesDisk, lab.StateDisk, "processor"}
+	sicknesses    = []string{"slow", "hung", "full", "failing", copying, stuttering}
+	sickHosts     = []string{"primary", "secondary", "both"}
+	sickStates    = []string{"protected", "copying-disks", "copying-memory", "taking-over", "maintenance", "backing-up", "unprotected"}
+	sickWitnesses = []string{"on", "off"}
 )
 
 // findFault returns the lab's fault for the case; "" if the part cannot have the sickness.
 func (c sickCase) findFault() string {
 	if c.part == "processor" {
-		return map[string]string{"slow": lab.StarveVM, "hung": lab.FreezeVM}[c.sickness]
+		return map[string]string{"slow": lab.StarveVM, "hung": lab.FreezeVM, stuttering: lab.FreezeVM}[c.sickness]
 	}
-	return map[string]string{"slow": lab.SlowDisk, "hung": lab.HangDisk, "full": lab.FillDisk, "failing": lab.FailDisk}[c.sickness]
+	return map[string]string{"slow": lab.SlowDisk, "hung": lab.HangDisk, "full": lab.FillDisk, "failing": lab.FailDisk, copying: lab.SlowDisk}[c.sickness]
 }
 
 func (c sickCase) listPairs() (pairs []string) {
@@ -47,8 +51,10 @@ func listSickCases() (all []sickCase) {
 			for _, host := range sickHosts {
 				for _, state := range sickStates {
 					hasNoQEMU := part == "processor" && state == "unprotected" && host != "primary"
-					if c := (sickCase{part, sickness, host, state}); c.findFault() != "" && !hasNoQEMU {
-						all = append(all, c)
+					for _, witness := range sickWitnesses {
+						if c := (sickCase{part, sickness, host, state, witness}); c.findFault() != "" && !hasNoQEMU {
+							all = append(all, c)
+						}
 					}
 				}
 			}
@@ -77,9 +83,10 @@ func coverPairs(seed uint64) (chosen []sickCase) {
 }
 
 // knownHarms are the cases in which protection is most likely to do harm.
-const knownHarms = `images,full,primary,copying-memory images,full,primary,maintenance images,full,both,protected
-	images,hung,secondary,copying-disks images,slow,secondary,protected images,failing,primary,unprotected
-	state,hung,primary,protected processor,slow,secondary,protected`
+const knownHarms = `images,full,primary,copying-memory,on images,full,primary,maintenance,on images,full,both,protected,on
+	images,hung,secondary,copying-disks,on images,slow,secondary,protected,off images,failing,primary,unprotected,on
+	state,hung,primary,protected,on processor,slow,secondary,protected,on images,hung,secondary,protected,off
+	images,copying,secondary,protected,off processor,stuttering,secondary,protected,on`
 
 // sickSample is how many cases of the seed join those.
 const sickSample = 3
@@ -96,7 +103,7 @@ func chooseSickCases(t *testing.T) (chosen []sickCase) {
 	for name := range strings.FieldsSeq(names) {
 		i := slices.IndexFunc(all, func(c sickCase) bool { return c.String() == name })
 		if i < 0 {
-			t.Fatalf("COLOD_SICK: %s is no case of %s", name, fmt.Sprint(sickParts, sicknesses, sickHosts, sickStates))
+			t.Fatalf("COLOD_SICK: %s is no case of %s", name, fmt.Sprint(sickParts, sicknesses, sickHosts, sickStates, sickWitnesses))
 		}
 		chosen = append(chosen, all[i])
 	}

@@ -2,13 +2,18 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"colod/internal/lab"
 	"colod/internal/test/must"
@@ -27,8 +32,11 @@ const (
 type sickLab struct {
 	*lab.Lab
 	load               *rereader
-	primary, secondary string // when the present case began
-	shift              int64  // of the last bulk write
+	primary, secondary string   // when the present case began
+	shift              int64    // of the last bulk write
+	overlays           int64    // bytes that the last takeover had to write
+	hasRested          bool     // a slow secondary was given up, and colod has tried it again by itself
+	programs           []func() // each ends a program that makes a part sick
 }
 
 func upSickLab(t *testing.T) *sickLab {
@@ -72,6 +80,7 @@ func (s *sickLab) enterState(t *testing.T, state string) (whenSick, whenWell fun
 	switch state {
 	case "taking-over":
 		s.load.stop() // a write that meets the sickness before the takeover ends the secondary, and the kill then the last copy
+		s.overlays = s.measureOverlays(t)
 		return func() { fault(t, s.Lab, lab.KillVM, s.primary); s.load.start() }, nothing
 	case "maintenance":
 		s.typeCommand(t, "maintenance", "on", "guest")
@@ -107,8 +116,7 @@ func (s *sickLab) enterState(t *testing.T, state string) (whenSick, whenWell fun
 
 func (s *sickLab) makeSick(t *testing.T, c sickCase) {
 	for _, host := range map[string][]string{"primary": {s.primary}, "secondary": {s.secondary}, "both": {s.secondary, s.primary}}[c.host] {
-		_, err := s.Break(t.Context(), lab.Fault{Kind: c.findFault(), Node: host, Disk: c.part})
-		must.OK(t, err)
+		s.sicken(t, c, host)
 	}
 }
 
@@ -119,9 +127,28 @@ func (c sickCase) isNeeded() bool {
 	return (c.part != lab.StateDisk || c.state == "taking-over") && (c.host == host || c.host == "both")
 }
 
-// mustMove reports whether the VM has to leave its host.
+// isSlowing reports whether the sick part still works.
+func (c sickCase) isSlowing() bool {
+	return c.sickness == "slow" || c.sickness == copying || c.sickness == stuttering
+}
+
+// mustMove reports whether the VM has to leave its host. Nothing shows that another disk is faster.
 func (c sickCase) mustMove() bool {
-	return c.host == "primary" && c.isNeeded() && (c.state == "protected" || c.state == "backing-up")
+	isSlowDisk := c.part != "processor" && c.isSlowing()
+	return c.host == "primary" && c.isNeeded() && !isSlowDisk && c.witness == "on" && (c.state == "protected" || c.state == "backing-up")
+}
+
+// mustStay reports whether a move could only be a guess.
+func (c sickCase) mustStay() bool {
+	return c.state != "taking-over" && (c.witness == "off" || c.part != "processor" && c.isSlowing())
+}
+
+// needsWitness reports whether no safe step is left without the witness. A takeover is none. And a
+// secondary that cannot change its state_dir can neither follow nor waive: its note would let it
+// start the VM from outdated disks (docs/dev/arbitration.md).
+func (c sickCase) needsWitness() bool {
+	cannotWaive := c.part == lab.StateDisk && c.host != "primary" && (c.sickness == "hung" || c.sickness == "failing")
+	return c.witness == "off" && (c.state == "taking-over" || cannotWaive && c.state != "unprotected")
 }
 
 // sickWords are those by which a status names a part of a host.
@@ -133,62 +160,79 @@ var sickWords = map[string]string{
 
 // findBlamed returns the secondary's host if its sickness alone has ended the protection.
 func (s *sickLab) findBlamed(c sickCase, st *lab.Status) string {
-	if c.host == "secondary" && st.State == "solo" && c.state != "taking-over" && c.state != "unprotected" {
+	lacksWitness := c.witness == "off" && strings.Contains(st.Reason, "the ownership record cannot be written") // at the end of a copy
+	if c.host == "secondary" && !lacksWitness && st.State == "solo" && c.state != "taking-over" && c.state != "unprotected" {
 		return s.secondary
 	}
 	return ""
 }
 
-// measureUnprotected returns the rate of a VM that runs alone with the sickness.
-func (s *sickLab) measureUnprotected(t *testing.T, c sickCase) float64 {
-	if c.sickness != "slow" {
-		return 0 // its first write waits until the part is well
+// measureUnprotected returns the service of a VM that runs alone with the sickness.
+func (s *sickLab) measureUnprotected(t *testing.T, c sickCase) (alone served) {
+	if !c.isSlowing() {
+		return served{} // its first write waits until the part is well
 	}
 	c.host = "primary"
 	s.enterState(t, "unprotected")
 	s.makeSick(t, c)
-	rate := s.load.measureFor(t, 2*sickWindow).rate
-	fault(t, s.Lab, lab.Heal, "")
+	alone = s.load.measureFor(t, 2*sickWindow)
+	s.healHosts(t)
 	must.OK(t, s.AwaitState(t.Context(), "protected"))
 	s.load.measureFor(t, sickWindow) // an emulator translates the load's code first, as that of the measured VM had done
-	return rate
+	return alone
 }
 
 func (s *sickLab) playCase(t *testing.T, c sickCase) {
 	s.primary = status(t, s.Lab).Speaker
 	s.secondary = other(s.primary)
+	wasBlamed := s.isPrimaryBlamed(t) // the alert outlasts a case
 	s.load.start()
 	former := s.load.measureFor(t, sickWindow).rate
-	peer := former
-	if c.isNeeded() {
-		peer = min(former, s.measureUnprotected(t, c))
+	peer := served{rate: former}
+	if c.needsWitness() {
+		peer.rate = 0
+	} else if c.isNeeded() {
+		peer = s.measureUnprotected(t, c)
+		peer.rate = min(former, peer.rate)
 	}
 	whenSick, whenWell := s.enterState(t, c.state)
-	began := time.Now()
+	if c.witness == "off" {
+		fault(t, s.Lab, lab.StopArbiter, "")
+	}
 	s.makeSick(t, c)
+	mostWait := s.limitWait(t, c, peer)
+	began := time.Now()
 	whenSick()
 	var late served
-	isWorse := func() bool { return late.rate < peer/2 || c.mustMove() && status(t, s.Lab).Speaker == s.primary }
-	for time.Since(began) < sickAtLeast || isWorse() && time.Since(began) < sickRecovery+sickWindow {
+	isWorse := func() bool { return late.rate < peer.rate/2 || c.mustMove() && status(t, s.Lab).Speaker == s.primary }
+	for time.Since(began) < sickAtLeast || isWorse() && time.Since(began) < max(sickRecovery, mostWait+2*sickWindow)+sickWindow {
 		late = s.load.measureFor(t, sickWindow)
 	}
 	all, st := s.load.measure(t, began), status(t, s.Lab)
 	t.Logf("%.1f writes a second before, %.1f to compare with, %.1f after %.0f s; longest wait %.1f s; %s on %s: %s",
-		former, peer, late.rate, time.Since(began).Seconds(), all.longest.Seconds(), st.State, st.Speaker, st.Reason)
-	if isWorse() || peer > 0 && all.longest > sickWait {
+		former, peer.rate, late.rate, time.Since(began).Seconds(), all.longest.Seconds(), st.State, st.Speaker, st.Reason)
+	if isWorse() || peer.rate > 0 && all.longest > mostWait {
 		t.Error("the VM is worse off than without protection")
+	}
+	if c.mustStay() && st.Speaker != s.primary {
+		t.Error("the VM has moved to a host that was not seen to do better")
 	}
 	if host := s.findBlamed(c, st); host != "" && !regexp.MustCompile(fmt.Sprintf(sickWords[c.part], host)).MatchString(s.typeCommand(t, "status", "--json")) {
 		t.Error("the status does not name the host and the part")
 	}
+	if c.host == "secondary" && c.state != "taking-over" && !wasBlamed && s.isPrimaryBlamed(t) {
+		t.Error("the status blames the primary's host")
+	}
 
-	fault(t, s.Lab, lab.Heal, "")
+	s.repairAndAwaitWrite(t, c)
 	whenWell()
 	healed := time.Now()
-	if c.sickness == "failing" && c.isNeeded() && s.load.measureFor(t, 2*sickWindow).writes == 0 {
-		s.followAdvice(t)
+	if strings.Contains(st.Reason, "it is tried again after") {
+		if s.hasRested { // each further rest is twice as long
+			_, _, _ = colod(t, "protect", "guest", "--socket", s.Socket(st.Speaker)) // the wait below judges the outcome
+		}
+		s.hasRested = true
 	}
-	must.Come(t, "a write after the repair", func() bool { return s.load.measure(t, healed).writes > 0 })
 	ctx, cancel := context.WithTimeout(t.Context(), 150*time.Second)
 	defer cancel()
 	must.OK(t, s.AwaitState(ctx, "protected"))
@@ -197,6 +241,78 @@ func (s *sickLab) playCase(t *testing.T, c sickCase) {
 	s.dropCaches(t)
 	s.load.checkAll(t)
 	wantEqualImages(t, s.Lab)
+}
+
+func (s *sickLab) isPrimaryBlamed(t *testing.T) bool {
+	out, _, _ := colod(t, "status", "--socket", s.Socket(s.primary)) // its exit code tells of the VM's state
+	return strings.Contains(out, "QEMU on "+s.primary+" hung") || strings.Contains(out, "QEMU on host "+s.primary+" hung")
+}
+
+// limitWait returns how long a write may wait, if an unprotected VM gives that service.
+func (s *sickLab) limitWait(t *testing.T, c sickCase, unprotected served) time.Duration {
+	switch {
+	case c.state == "taking-over" && c.part == lab.StateDisk && c.host != "primary" && c.isSlowing():
+		return max(sickWait, s.estimateTakeover(t))
+	case c.witness == "off":
+		return unprotected.longest + sickWait
+	}
+	return sickWait
+}
+
+// measureOverlays returns the space that the secondary's overlays take.
+func (s *sickLab) measureOverlays(t *testing.T) (bytes int64) {
+	files, _ := filepath.Glob(filepath.Join(s.Socket(s.secondary), "../..", lab.StateDisk+"-fs/state/disks/guest/*.qcow2"))
+	if len(files) == 0 {
+		t.Fatal("the secondary has no overlays")
+	}
+	for _, file := range files {
+		var st unix.Stat_t
+		must.OK(t, unix.Stat(file, &st))
+		bytes += st.Blocks * 512
+	}
+	return bytes
+}
+
+// estimateTakeover is the formula of docs/reference/disks.md, for two disks and scattered writes.
+func (s *sickLab) estimateTakeover(t *testing.T) time.Duration {
+	const disks, place = 2, 64 << 10
+	return time.Duration(20+20*disks+s.overlays/place) * s.timeRequest(t)
+}
+
+// timeRequest returns the median time of a synced write in the secondary's state_dir.
+func (s *sickLab) timeRequest(t *testing.T) time.Duration {
+	file, err := os.Create(filepath.Join(s.Socket(s.secondary), "../..", lab.StateDisk+"-fs", "probe"))
+	must.OK(t, err)
+	defer os.Remove(file.Name())
+	defer file.Close()
+	times := make([]time.Duration, 5)
+	for i := range times {
+		began := time.Now()
+		_, err := file.WriteAt(make([]byte, 4096), 0)
+		must.OK(t, errors.Join(err, unix.Fdatasync(int(file.Fd()))))
+		times[i] = time.Since(began)
+	}
+	slices.Sort(times)
+	return times[len(times)/2]
+}
+
+// repairAndAwaitWrite repairs the sick parts, and returns when the VM writes again. It must do so
+// before the witness is back.
+func (s *sickLab) repairAndAwaitWrite(t *testing.T, c sickCase) {
+	s.healHosts(t)
+	healed := time.Now()
+	hasWritten := func() bool { return s.load.measure(t, healed).writes > 0 }
+	mayNeedBoot := c.sickness == "failing" && c.isNeeded()
+	for c.witness == "off" && c.state != "taking-over" && !mayNeedBoot && !hasWritten() {
+		if time.Sleep(100 * time.Millisecond); time.Since(healed) > sickWait {
+			t.Fatalf("both hosts are well, and the VM waits for the witness: %s", status(t, s.Lab).Reason)
+		}
+	}
+	fault(t, s.Lab, lab.Heal, "")
+	if mayNeedBoot && s.load.measureFor(t, 2*sickWindow).writes == 0 {
+		s.followAdvice(t)
+	}
+	must.Come(t, "a write after the repair", hasWritten)
 }
 
 // dropCaches has the checks read the media. The kernel keeps a page whose write has failed.
@@ -233,7 +349,7 @@ func TestDiskSpinning(t *testing.T) {
 	needLab(t)
 	s := upSickLab(t)
 	before := status(t, s.Lab)
-	_, err := s.Break(t.Context(), lab.Fault{Kind: lab.SlowDisk, Node: other(before.Speaker), Delay: 10 * time.Millisecond})
+	_, err := s.Break(t.Context(), lab.Fault{Kind: lab.SlowDisk, Node: other(before.Speaker), Delay: spinningDelay})
 	must.OK(t, err)
 	span, rounds := testlen.Or(time.Minute, 5*time.Minute), 0
 	for began := time.Now(); time.Since(began) < span; rounds++ {
