@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"sync"
@@ -30,23 +31,36 @@ const (
 
 // sicken makes a part of a host sick until heal.
 func (s *sickLab) sicken(t *testing.T, c sickCase, host string) {
-	f := lab.Fault{Kind: c.findFault(), Node: host, Disk: c.part}
-	switch c.sickness {
-	case stuttering:
+	if c.sickness == stuttering {
 		s.runUntilHealed(t, func(ctx context.Context) { s.stutter(ctx, host) })
 		return
-	case copying:
+	}
+	f := lab.Fault{Kind: c.findFault(), Node: host, Disk: c.part}
+	if c.sickness == copying {
 		f.Delay = spinningDelay
-		file, err := os.Create(filepath.Join(s.Socket(host), "../..", c.part+"-fs", "large"))
-		must.OK(t, err)
-		defer s.runUntilHealed(t, func(ctx context.Context) {
-			if err := writeLargeFile(ctx, file); err != nil {
-				t.Errorf("the large copy on host %s: %v", host, err)
-			}
-		})
 	}
 	_, err := s.Break(t.Context(), f)
 	must.OK(t, err)
+	if c.sickness == copying {
+		s.beginCopy(t, filepath.Join(s.Socket(host), "../..", c.part+"-fs", "large"))
+	}
+}
+
+// beginCopy returns when the copy has filled the disk's queue.
+func (s *sickLab) beginCopy(t *testing.T, path string) {
+	file, err := os.Create(path)
+	must.OK(t, err)
+	must.OK(t, writePiece(file, 1))
+	s.runUntilHealed(t, func(ctx context.Context) {
+		defer os.Remove(path)
+		defer file.Close()
+		for n := int64(2); ctx.Err() == nil; n++ {
+			if err := writePiece(file, n); err != nil {
+				t.Errorf("the large copy: %v", err)
+				return
+			}
+		}
+	})
 }
 
 func (s *sickLab) runUntilHealed(t *testing.T, run func(context.Context)) {
@@ -81,22 +95,12 @@ func (s *sickLab) stutter(ctx context.Context, host string) {
 	}
 }
 
-// writeLargeFile writes the file again and again until ctx ends, and deletes it.
-func writeLargeFile(ctx context.Context, file *os.File) error {
-	defer os.Remove(file.Name())
-	defer file.Close()
-	piece, fd := make([]byte, copyPiece), int(file.Fd())
-	for n := int64(1); ctx.Err() == nil; n++ {
-		at, before := n%copyPieces*copyPiece, (n-1)%copyPieces*copyPiece
-		if _, err := file.WriteAt(piece, at); err != nil {
-			return err
-		}
-		if err := unix.SyncFileRange(fd, at, copyPiece, unix.SYNC_FILE_RANGE_WRITE); err != nil {
-			return err
-		}
-		if err := unix.SyncFileRange(fd, before, copyPiece, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT); err != nil {
-			return err
-		}
-	}
-	return nil
+var copiedPiece = make([]byte, copyPiece)
+
+// writePiece hands piece n of an endless copy to the disk, and waits for the one before it.
+func writePiece(file *os.File, n int64) error {
+	at, before, fd := n%copyPieces*copyPiece, (n-1)%copyPieces*copyPiece, int(file.Fd())
+	_, err := file.WriteAt(copiedPiece, at)
+	return errors.Join(err, unix.SyncFileRange(fd, at, copyPiece, unix.SYNC_FILE_RANGE_WRITE),
+		unix.SyncFileRange(fd, before, copyPiece, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT))
 }
