@@ -364,7 +364,7 @@ var pages = []page{
 		}},
 		{"coordinator/pair/waived.go", []fault{
 			{"waiver-keeps-heirs-note", "TestScenarios", "the heir's note is deleted before a waiver",
-				"m.saveDisksCurrent(0)", ""},
+				"waived.session = m.session\n\t\tm.saveDisksCurrent(0)", "waived.session = m.session"},
 			{"waiver-before-note-is-gone", "TestScenarios", "a waiver waits for the deletion of the note",
 				"|| m.disks.SaveOp != 0", ""},
 			{"waiver-with-living-vm", "TestWaiverWaitsForTheEndOfTheVM", "a waiver waits for the end of the VM",
