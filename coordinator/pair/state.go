@@ -109,10 +109,10 @@ var Transitions = []Transition{
 	{Protected, Stopped, "the VM was shut down on purpose"},
 
 	{Protected, Switching, "(primary) an operator asked for a switchover, and QEMU on this host is paused; or QEMU on this host does not answer, its disk has failed a write, or only its VM has crashed"},
-	{Protected, Promoting, "(primary) the record was written without the secondary, because another host replaces it or colod is being stopped"},
+	{Protected, Promoting, "(primary) the record was written without the secondary, because it is sick, another host replaces it, or colod is being stopped"},
 
 	{Checkpointing, Protected, "the checkpoint is done"},
-	{Checkpointing, Promoting, "(primary) the record was written without the secondary, because another host replaces it or colod is being stopped"},
+	{Checkpointing, Promoting, "(primary) the record was written without the secondary, because it is sick, another host replaces it, or colod is being stopped"},
 	{Checkpointing, Claiming, "the other side is lost, or did not finish the checkpoint in time"},
 	{Checkpointing, Switching, "(primary) QEMU on this host does not answer, or its disk has failed a write: the other host is to take over"},
 	{Checkpointing, Idle, "(primary) QEMU on this host died or was handed over: the other host takes over"},

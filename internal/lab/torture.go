@@ -412,7 +412,8 @@ func (l *Lab) lastLoss(node string) string {
 	data, _ := os.ReadFile(filepath.Join(l.nodeDir(node), "colod.log"))
 	lines := strings.Split(string(data), "\n")
 	for _, line := range slices.Backward(lines) {
-		if strings.Contains(line, "state=claiming") || strings.Contains(line, "state=fenced") {
+		isDrop := strings.Contains(line, "state=promoting") && (strings.Contains(line, "from=protected") || strings.Contains(line, "from=checkpointing"))
+		if isDrop || strings.Contains(line, "state=claiming") || strings.Contains(line, "state=fenced") {
 			return line
 		}
 	}
