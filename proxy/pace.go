@@ -2,8 +2,9 @@ package proxy
 
 import "time"
 
-// fairWait is how long the secondary may take for the twin of a frame without counting as late. It
-// covers the round trip to a distant host.
+// fairWait is how long the secondary may take for the twin of a frame. It covers the round trip to a
+// distant host. A wait of twice as long counts in full, because the judge takes all time that does
+// not count for time in which the VM works.
 const fairWait = 50 * time.Millisecond
 
 // measurePace counts, for an agreed frame with data, which copy was the slower one.
@@ -13,7 +14,7 @@ const fairWait = 50 * time.Millisecond
 // judged by itself.
 func (r *primary) measurePace(p *Proxy, held int64) {
 	waited := time.Duration(min(held, p.nowMono-max(r.agreedAt, r.resumed)))
-	p.stats.SecondaryLate += max(waited-fairWait, 0)
+	p.stats.SecondaryLate += max(min(2*(waited-fairWait), waited), 0)
 	// A short wait shows neither: a SYN waits for a round trip, although its twin is there.
 	if r.agreedAt = p.nowMono; held == 0 {
 		p.stats.SecondaryFirst++

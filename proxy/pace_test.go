@@ -60,11 +60,12 @@ func TestMeasurePace(t *testing.T) {
 		late   int64 // ms
 		first  uint64
 	}{
-		"a distant host":           {frames: []agreed{{1100, 45}, {1200, 45}}},
-		"a faster one":             {frames: []agreed{{1100, 0}, {1200, 0}}, first: 2},
-		"one that lags, but works": {frames: []agreed{{1040, 30}, {1080, 70}, {1120, 110}}},
-		"one that has stood still": {frames: []agreed{{1500, 400}, {1501, 300}}, late: 350},
-		"a checkpoint":             {frames: []agreed{{1020, 900}}},
+		"a distant host":            {frames: []agreed{{1100, 45}, {1200, 45}}},
+		"one that is a little late": {frames: []agreed{{1100, 60}}, late: 20},
+		"a faster one":              {frames: []agreed{{1100, 0}, {1200, 0}}, first: 2},
+		"one that lags, but works":  {frames: []agreed{{1020, 10}, {1040, 30}, {1060, 50}}},
+		"one that has stood still":  {frames: []agreed{{1500, 400}, {1501, 300}}, late: 400},
+		"a checkpoint":              {frames: []agreed{{1020, 900}}},
 	} {
 		p, r := &Proxy{}, &primary{resumed: 1000 * ms}
 		for _, f := range c.frames {
