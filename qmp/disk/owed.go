@@ -15,7 +15,7 @@ type owed struct {
 	open     map[uint64]openRequest // by cookie
 	asks     nbd.Follower
 	answers  replies
-	answered uint64 // how many
+	answered uint64 // how many writes and flushes
 
 	// isClean says that the server has confirmed a flush, and was asked nothing else since before it.
 	isClean    bool
@@ -41,8 +41,10 @@ func newOwed(number func() uint64) *owed {
 	}
 	o.answers.answered = func(cookie uint64, isGood bool) {
 		o.isClean = o.isFlushing && cookie == o.flush && isGood
+		if r := o.open[cookie]; r.IsChange() || r.IsFlush() {
+			o.answered++
+		}
 		delete(o.open, cookie)
-		o.answered++
 	}
 	return o
 }

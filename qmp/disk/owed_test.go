@@ -7,6 +7,8 @@ import (
 	"slices"
 	"syscall"
 	"testing"
+
+	"colod/internal/sys/diskflow"
 )
 
 const (
@@ -115,4 +117,20 @@ func TestRealIdleDisksCostNoRoundTrip(t *testing.T) {
 	x.cut()
 	a.end()
 	b.end()
+}
+
+// TestOnlyWritesAndFlushesCount: a backup's questions for holes are no work for the VM.
+func TestOnlyWritesAndFlushesCount(t *testing.T) {
+	const nbdStatus = 7
+	o := newOwed(func() uint64 { return 1 })
+	o.sent(be(uint32(3)))
+	o.received(conversation())
+	for cookie, command := range []uint16{nbdStatus, nbdFlush, nbdStatus, nbdWrite} {
+		o.sent(be(uint32(nbdRequest), uint16(0), command, uint64(cookie), uint64(0), uint32(0)))
+		o.received(be(uint32(nbdSimple), uint32(0), uint64(cookie)))
+	}
+	var b diskflow.Backlog
+	if o.addTo(&b); b.Answers != 2 || b.Oldest != 0 {
+		t.Errorf("%+v, want two answers and no open request", b)
+	}
 }

@@ -114,7 +114,6 @@ type spell struct {
 	lag, span                 time.Duration
 	flushes, requests, others time.Duration // waits for the disk, and for checkpoints and output
 	answers, checkpoints      uint64
-	hasProgressed             bool
 	isSlow                    bool // the verdict stays, because a supervisor may act only on one that lasts
 }
 
@@ -131,14 +130,14 @@ func (j *Judge) Look(step time.Duration, s Sample) Verdict {
 		j.silence = 0
 	}
 	j.addWait(step, s)
-	j.subtractAllowance(s)
+	hasProgressed := j.subtractAllowance(s)
 	j.last = s
 	// The allowance for a checkpoint's state lasts until the secondary has loaded it.
 	if s.KeepSlow || j.lag <= 0 && s.Turn == NoCheckpoint {
 		j.spell = spell{}
 	}
 	// A host that does not answer at all is not slow.
-	j.isSlow = j.isSlow || j.lag >= MostLag && j.hasProgressed
+	j.isSlow = j.isSlow || j.lag >= MostLag && hasProgressed
 	switch {
 	case j.silence >= limitSilence(s):
 		return j.explainSilence(s)
@@ -154,7 +153,7 @@ func (j *Judge) addWait(step time.Duration, s Sample) {
 	j.span += step
 	j.output = min(j.output+max(s.OutputWait-j.last.OutputWait, 0), MostLag/4) // one wait may span a pause
 	// While the disks are copied, their stream counts no answers, and its flush holds nobody up.
-	isRequestOpen := s.Disks.Oldest != 0 && s.Disks.Answers > 0
+	isRequestOpen := (s.Disks.OldestWrite != 0 || s.Disks.IsFlushing) && s.Disks.Answers > 0
 	switch {
 	case isRequestOpen && s.Disks.IsFlushing:
 		j.lag, j.flushes = j.lag+step, j.flushes+step
@@ -172,8 +171,9 @@ func (j *Judge) addWait(step time.Duration, s Sample) {
 	}
 }
 
-// subtractAllowance credits the other host with the work that it has done since the last look.
-func (j *Judge) subtractAllowance(s Sample) {
+// subtractAllowance credits the other host with the work that it has done since the last look. It
+// reports whether there was any.
+func (j *Judge) subtractAllowance(s Sample) bool {
 	answers := s.Disks.Answers - j.last.Disks.Answers
 	checkpoints := s.Checkpoints - min(j.last.Checkpoints, s.Checkpoints)
 	j.lag -= diskflow.Allow(answers, s.Disks.Bytes-j.last.Disks.Bytes) + time.Duration(checkpoints)*perCheckpoint
@@ -182,7 +182,7 @@ func (j *Judge) subtractAllowance(s Sample) {
 		j.lag -= time.Duration(s.StateBytes-j.last.StateBytes) * (perStateMiB >> 20)
 	}
 	j.answers, j.checkpoints = j.answers+answers, j.checkpoints+checkpoints
-	j.hasProgressed = j.hasProgressed || answers+checkpoints > 0 || s.OutputWait > j.last.OutputWait
+	return answers+checkpoints > 0 || s.OutputWait > j.last.OutputWait
 }
 
 func limitSilence(s Sample) time.Duration {

@@ -28,12 +28,12 @@ func (r round) sampleAt(now int) Sample {
 	s := Sample{Session: Session{Name: "s", Checkpoints: 1}, IsCopying: r.isCopying, IsStarved: r.isStarved}
 	s.OutputWait = time.Duration(n) * time.Duration(r.output) * time.Millisecond
 	if r.write+r.flush > 0 {
-		s.Disks = diskflow.Backlog{Oldest: 2*n + 1, Answers: 2*n + 1, Bytes: (n + 1) * r.written}
+		s.Disks = diskflow.Backlog{Oldest: 2*n + 1, OldestWrite: 2*n + 1, Answers: 2*n + 1, Bytes: (n + 1) * r.written}
 	}
 	switch {
 	case r.write+r.flush == 0:
 	case at >= r.write+r.flush:
-		s.Disks.Oldest, s.Disks.Answers = 0, s.Disks.Answers+2
+		s.Disks.Oldest, s.Disks.OldestWrite, s.Disks.Answers = 0, 0, s.Disks.Answers+2
 	case at >= r.write:
 		s.Disks.Oldest, s.Disks.Answers, s.Disks.IsFlushing = s.Disks.Oldest+1, s.Disks.Answers+1, true
 	}
@@ -122,6 +122,28 @@ func TestOneDiskHangs(t *testing.T) {
 		}
 		if !v.IsSilent || v.Part != OtherDisk || now != want+time.Second {
 			t.Errorf("keep %v: %+v after %v", keep, v, now)
+		}
+	}
+}
+
+// TestSilenceAfterSomeLag: a disk that stops answering is named as silent, also if it was slow before.
+func TestSilenceAfterSomeLag(t *testing.T) {
+	var j Judge
+	var v Verdict
+	for n := uint64(1); v.Part == None && n < 100; n++ {
+		v = j.Look(time.Second, Sample{Disks: diskflow.Backlog{Oldest: min(n, 4), OldestWrite: min(n, 4), Answers: min(n, 4)}})
+	}
+	if !v.IsSilent {
+		t.Errorf("%+v", v)
+	}
+}
+
+// TestBackupIsNoWait: the VM does not wait for a backup's questions to the other host.
+func TestBackupIsNoWait(t *testing.T) {
+	var j Judge
+	for n := range uint64(3600) {
+		if v := j.Look(time.Second, Sample{Disks: diskflow.Backlog{Oldest: 2 + n, Answers: 1}}); v.Part != None {
+			t.Fatalf("after %d s: %+v", n, v)
 		}
 	}
 }

@@ -12,7 +12,7 @@ type Backlog struct {
 	// ends soon.
 	IsUnlogging bool
 
-	Answers uint64
+	Answers uint64 // to writes and flushes. A backup also asks where the holes are, and the VM does not wait for that
 	Bytes   uint64 // that were sent
 }
 
