@@ -113,6 +113,7 @@ type Judge struct {
 type spell struct {
 	lag, span                 time.Duration
 	flushes, requests, others time.Duration // waits for the disk, and for checkpoints and output
+	excused                   time.Duration // of flushes and requests, by the allowance for each request
 	answers, checkpoints      uint64
 	isSlow                    bool // the verdict stays, because a supervisor may act only on one that lasts
 }
@@ -176,7 +177,10 @@ func (j *Judge) addWait(step time.Duration, s Sample) {
 func (j *Judge) subtractAllowance(s Sample) bool {
 	answers := s.Disks.Answers - j.last.Disks.Answers
 	checkpoints := s.Checkpoints - min(j.last.Checkpoints, s.Checkpoints)
-	j.lag -= diskflow.Allow(answers, s.Disks.Bytes-j.last.Disks.Bytes) + time.Duration(checkpoints)*perCheckpoint
+	// Quick requests make up only for slow ones. Each checkpoint adds ten of them during a backup.
+	excused := min(diskflow.Allow(answers, 0), j.flushes+j.requests-j.excused)
+	j.excused += excused
+	j.lag -= excused + diskflow.Allow(0, s.Disks.Bytes-j.last.Disks.Bytes) + time.Duration(checkpoints)*perCheckpoint
 	j.lag += time.Duration(s.LateCheckpoints-min(j.last.LateCheckpoints, s.LateCheckpoints)) * (perCheckpoint - perLateCheckpoint)
 	if !s.IsCopying && s.StateBytes > j.last.StateBytes {
 		j.lag -= time.Duration(s.StateBytes-j.last.StateBytes) * (perStateMiB >> 20)

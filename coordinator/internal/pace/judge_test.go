@@ -147,3 +147,15 @@ func TestBackupIsNoWait(t *testing.T) {
 		}
 	}
 }
+
+// TestQuickRequestsExcuseNoLateOutput: the disk answers at once, and clients wait all the time.
+func TestQuickRequestsExcuseNoLateOutput(t *testing.T) {
+	var j Judge
+	for n := range uint64(20) {
+		s := Sample{Session: Session{OutputWait: time.Duration(n) * time.Second}, Disks: diskflow.Backlog{Answers: 50 * n}}
+		if j.Look(time.Second, s).Part == OtherQEMU {
+			return
+		}
+	}
+	t.Errorf("the lag is %v after 20 s", j.Lag())
+}
