@@ -34,9 +34,14 @@ func (w *waits) takeOutputs(cards []proxy.Stats) {
 	w.outputs = sum
 }
 
-// What counts of a wait that a checkpoint has ended. The first part covers the round trip to a
-// distant host, and a longer comparison timeout than the default is the primary's own choice.
-const leastLateWait, mostLateWait = 50 * time.Millisecond, 200 * time.Millisecond
+// weighLateWait returns what counts of a wait that a checkpoint has ended. The first part covers the
+// round trip to a distant host. A longer comparison timeout than the default is the primary's own
+// choice, so that part must count neither for nor against the secondary. Half of it does that,
+// because the judge takes the other half for time in which the VM works.
+func weighLateWait(waited time.Duration) time.Duration {
+	const roundTrip, defaultTimeout = 50 * time.Millisecond, 200 * time.Millisecond
+	return max(min(waited, defaultTimeout)-roundTrip, 0) + max(waited-defaultTimeout, 0)/2
+}
 
 // takeDivergence notes a secondary that has sent nothing in time. One that has sent something else
 // only differs.
@@ -52,7 +57,7 @@ func (w *waits) takeCheckpoint(waited time.Duration) {
 	defer w.mu.Unlock()
 	if w.isLate {
 		w.lateCheckpoints++
-		w.isLate, w.lateWait = false, w.lateWait+max(min(waited, mostLateWait)-leastLateWait, 0)
+		w.isLate, w.lateWait = false, w.lateWait+weighLateWait(waited)
 	}
 }
 
