@@ -19,13 +19,14 @@ func TestDiskBusyOnBothHosts(t *testing.T) {
 	conn, err := s.DialGuest(t.Context(), 7)
 	must.OK(t, err)
 	defer conn.Close()
+	// The subject here is not the judge. A change of settings costs a checkpoint, so it comes first.
+	s.typeCommand(t, "set", "guest", "keep_slow_secondary=true")
 	s.load.start()
 	s.load.measureFor(t, sickWindow) // an emulator translates the load's code first
 	for _, host := range s.Nodes() {
 		_, err := s.Break(t.Context(), lab.Fault{Kind: lab.SlowDisk, Node: host, Delay: time.Second})
 		must.OK(t, err)
 	}
-	s.typeCommand(t, "set", "guest", "keep_slow_secondary=true") // the subject here is not the judge
 	span, kept := testlen.Or(35*time.Second, 2*time.Minute), time.Duration(0)
 	began := time.Now()
 	for buf := []byte{1}; time.Since(began) < span; time.Sleep(50 * time.Millisecond) {
