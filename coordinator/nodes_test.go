@@ -173,12 +173,18 @@ func TestNoPart(t *testing.T) {
 		resp.Body.Close()
 		return resp.StatusCode
 	}
-	for _, path := range []string{"/v1/pairs/g/backup/x/read", "/v1/pairs/g/disks/resize", "/v1/hosts/a/pairs/g/backup", "/v1/hosts/a/pairs/nobody/backup", "/v1/hosts/a/resume"} {
+	for _, path := range []string{"/v1/pairs/g/backup/x/read", "/v1/pairs/g/disks/resize", "/v1/hosts/a/pairs/g/backup", "/v1/hosts/a/pairs/nobody/backup", "/v1/hosts/a/resume",
+		"/v1/relay/v1/pairs/g/checkpoint", "/v1/relay/v1/pairs/g/backup/x/read"} {
 		if got := ask("c", path); got != http.StatusForbidden {
 			t.Errorf("%s is answered to a node without a part: %d", path, got)
 		}
 		if got := ask("b", path); got == http.StatusForbidden {
 			t.Errorf("%s is refused to the other node of the pair", path)
+		}
+	}
+	for _, path := range []string{"/v1/relay/v1/stop", "/v1/relay/v1/site", "/v1/relay/v1/pairs/g/%2e%2e/%2e%2e/stop"} {
+		if got := ask("b", path); got != http.StatusNotFound {
+			t.Errorf("%s is about no VM, and is answered: %d", path, got)
 		}
 	}
 }

@@ -11,6 +11,9 @@ import (
 func (s *Server) adopt(w http.ResponseWriter, r *http.Request) {
 	var req api.AdoptRequest
 	s.onPair(w, r, &req, func(ctx context.Context, d *driver.Driver) (any, error) {
+		if err := s.checkAskedHere(r, "adopt"); err != nil {
+			return nil, err
+		}
 		if req.Check || req.Arguments {
 			return d.Custody.Adopt(ctx, req) // only looks
 		}

@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -25,7 +26,7 @@ const shareTimeout = 2 * time.Second
 func (s *Server) backupOutcome(w http.ResponseWriter, r *http.Request) {
 	var o api.BackupOutcome
 	s.onPair(w, r, &o, func(ctx context.Context, d *driver.Driver) (any, error) {
-		if o.Node = s.cfg.Node; o.Time.IsZero() {
+		if o.Node = cmp.Or(findRelay(r), s.cfg.Node); o.Time.IsZero() {
 			o.Time = time.Now()
 		}
 		d.Backups().NoteOutcome(o)
@@ -81,7 +82,7 @@ func (s *Server) noteOtherBackup(w http.ResponseWriter, r *http.Request, d *driv
 		return
 	}
 	own := d.Backups().Outcome()
-	if o.Node = from; own == nil || own.Error == "" || own.Path == "" || strings.HasPrefix(o.Path, filepath.Join(own.Path, d.Name())+"/") {
+	if o.Node = cmp.Or(o.Node, from); own == nil || own.Error == "" || own.Path == "" || strings.HasPrefix(o.Path, filepath.Join(own.Path, d.Name())+"/") {
 		d.Backups().NoteOutcome(o)
 	}
 	reply(w, http.StatusOK, struct{}{})

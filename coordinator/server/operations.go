@@ -121,12 +121,21 @@ func (s *Server) writeAudit(e api.AuditEntry, began time.Time, err error) {
 }
 
 func (s *Server) ask(w http.ResponseWriter, r *http.Request, op pair.Op) {
+	if host := s.findHostFor(r, op); host != "" {
+		s.relay(w, r, host)
+		return
+	}
 	var req api.OpRequest
 	s.onPair(w, r, &req, func(ctx context.Context, d *driver.Driver) (any, error) {
 		who := caller(r)
 		a, err := makeAsk(&req, op, d.Config(), who)
 		if err != nil {
 			return nil, badRequest{err}
+		}
+		if op == pair.OpForce || op == pair.OpStart && a.Force {
+			if err := s.checkAskedHere(r, "--force"); err != nil {
+				return nil, err
+			}
 		}
 		carry := s.carry
 		if op == pair.OpStart {

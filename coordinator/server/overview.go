@@ -114,15 +114,13 @@ func (s *Server) serveOverview(w http.ResponseWriter, r *http.Request) {
 		reply(w, http.StatusOK, own)
 		return
 	}
-	cluster := s.cache.cluster.get(overviewAge, overviewWait, func() api.Cluster { return s.node.Cluster(s.ctx) })
-	others := listOtherNodes(&own, &cluster)
-	shares := make([]api.Overview, len(others))
-	var wg sync.WaitGroup
-	for i, name := range others {
-		wg.Go(func() { shares[i] = s.fetchShare(r.Context(), name) })
-	}
-	wg.Wait()
+	cluster := s.recallCluster()
+	shares := collectShares(listOtherNodes(&own, &cluster), func(host string) api.Overview { return s.fetchShare(r.Context(), host) })
 	reply(w, http.StatusOK, health.MergeShares(time.Now(), append([]api.Overview{own}, shares...), &cluster))
+}
+
+func (s *Server) recallCluster() api.Cluster {
+	return s.cache.cluster.get(overviewAge, overviewWait, func() api.Cluster { return s.node.Cluster(s.ctx) })
 }
 
 // listOtherNodes names the nodes that the witness knows, and those that this node has links to.

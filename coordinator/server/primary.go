@@ -24,7 +24,7 @@ import (
 // node that was asked has decided who may ask, and says who it is.
 
 // PassedOn are the kinds of requests that this colod answers for other nodes.
-var PassedOn = []string{"console", "screen", "backup", "disks", "verify", "snapshots", "restore", overview, movesWitness, AnswersSite, description, keepsTurns, anyhost.Offer}
+var PassedOn = []string{"console", "screen", "backup", "disks", "verify", "snapshots", "restore", overview, movesWitness, AnswersSite, description, keepsTurns, anyhost.Offer, relays}
 
 // headerCaller names the caller to the other node.
 const headerCaller = "Colod-Caller"
@@ -56,7 +56,7 @@ func (s *Server) atPrimary(what string, here func(http.ResponseWriter, *http.Req
 		from, passed := r.Context().Value(fromNode{}).(string)
 		switch {
 		case passed && !d.HasPart(from):
-			refuse(w, http.StatusForbidden, fmt.Sprintf("host %s is not a host of VM %s", from, d.Name()))
+			s.refuseStranger(w, from, d)
 		case !rec.Exists():
 			refuse(w, http.StatusServiceUnavailable, fmt.Sprintf("VM %s has no primary yet", d.Name()))
 		case rec.Ended && r.Header.Get("Upgrade") != "" && what != "backup":
@@ -207,6 +207,8 @@ func (s *Server) newNodes() *nodes {
 	mux.HandleFunc("POST /v1/witness", s.answerWitness)
 	mux.HandleFunc("POST /v1/site/exchange", s.exchangeSite)
 	mux.HandleFunc("GET /v1/pairs/{name}/description", s.ofPair(s.describe))
+	mux.HandleFunc(relayPrefix+vmPattern, s.ofPair(s.serveRelayed))
+	mux.HandleFunc(relayPrefix+vmPattern+"/", s.ofPair(s.serveRelayed))
 	mux.HandleFunc(cdcopy.Route, s.ofPair(s.serveCD))
 	mux.HandleFunc(cdcopy.NextRoute, s.ofPair(s.serveCD))
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {

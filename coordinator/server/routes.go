@@ -25,7 +25,7 @@ import (
 
 // Routes are all routes of the API; docs/reference/openapi.yaml describes them.
 func (s *Server) Routes() *routes {
-	mux := new(routes)
+	mux := &routes{wrap: s.addRelay}
 	for _, op := range pair.Ops {
 		ask := func(w http.ResponseWriter, r *http.Request) { s.ask(w, r, op) }
 		if op == pair.OpStart || op == identity.OpChoose {
@@ -58,7 +58,7 @@ func (s *Server) Routes() *routes {
 	mux.HandleFunc("GET /v1/pairs/{name}/reports", s.ofPair(s.reports))
 	mux.HandleFunc("GET /v1/pairs/{name}/reports/stats", s.ofPair(s.reportStats))
 	mux.HandleFunc("GET /v1/pairs/{name}/reports/export", s.ofPair(s.exportReport))
-	mux.HandleFunc("POST /v1/pairs/{name}/backup/note", s.noteBackup)
+	mux.HandleFunc(noteRoute, s.noteBackup)
 	mux.HandleFunc("POST /v1/pairs/{name}/backup/outcome", s.backupOutcome)
 	s.primaryRoutes(mux.HandleFunc)
 	s.overviewRoutes(mux.HandleFunc)
@@ -79,11 +79,15 @@ func (s *Server) Routes() *routes {
 type routes struct {
 	http.ServeMux
 	Patterns []string
+	wrap     func(pattern string, h http.HandlerFunc) http.HandlerFunc // may be nil
 }
 
 // HandleFunc registers a handler, as http.ServeMux does.
 func (m *routes) HandleFunc(pattern string, h func(http.ResponseWriter, *http.Request)) {
 	m.Patterns = append(m.Patterns, pattern)
+	if m.wrap != nil {
+		h = m.wrap(pattern, h)
+	}
 	m.ServeMux.HandleFunc(pattern, h)
 }
 

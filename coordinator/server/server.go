@@ -88,6 +88,7 @@ type Server struct {
 	operations sync.Map   // of each VM, by its name
 	exporting  sync.Mutex // held while a report is exported
 
+	routes *routes // nil before Open
 	local  *socket
 	remote *remote // nil before Open
 	nodes  *nodes
@@ -132,9 +133,9 @@ func Open(o Options) (*Server, error) {
 	}
 	s.hub.keep = s.kept.Add
 	s.ckpts = openCkptHistory(s.cfg.StateDir, s.log)
-	handler := s.Routes()
-	s.local.http.Handler = web.Local(handler)
-	s.remote = s.openRemote(handler)
+	s.routes = s.Routes()
+	s.local.http.Handler = web.Local(s.routes)
+	s.remote = s.openRemote(s.routes)
 	return s, nil
 }
 

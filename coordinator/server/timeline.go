@@ -1,13 +1,10 @@
 package server
 
 import (
-	"context"
-	"errors"
 	"net/http"
 	"strconv"
 	"time"
 
-	"colod/coordinator/driver"
 	"colod/coordinator/internal/logbook"
 	"colod/internal/health/timeline"
 )
@@ -53,17 +50,28 @@ func (s *Server) recordFact(f timeline.Fact) {
 	}
 }
 
+// noteRoute is never relayed, because the entry must name the host that has the backup's files.
+const noteRoute = "POST /v1/pairs/{name}/backup/note"
+
 // noteBackup takes the end of any backup. Only its command knows the files.
 func (s *Server) noteBackup(w http.ResponseWriter, r *http.Request) {
+	name := r.PathValue("name")
+	if s.node.Driver(name) == nil && s.findHostOf(r.Context(), name) == "" {
+		s.noPair(w, r)
+		return
+	}
 	var note timeline.BackupNote
-	s.onPair(w, r, &note, func(_ context.Context, d *driver.Driver) (any, error) {
-		f := timeline.Fact{Kind: timeline.BackedUp, VM: d.Name(), Detail: note.Path, Backup: note}
-		if note.Error != "" {
-			f.Kind, f.Detail = timeline.BackupFailed, note.Error
-		} else if note.Path == "" {
-			return nil, badRequest{errors.New("path is missing")}
-		}
-		s.recordFact(f)
-		return struct{}{}, nil
-	})
+	if err := body(r, &note); err != nil {
+		refuse(w, http.StatusBadRequest, err.Error())
+		return
+	}
+	f := timeline.Fact{Kind: timeline.BackedUp, VM: name, Detail: note.Path, Backup: note}
+	if note.Error != "" {
+		f.Kind, f.Detail = timeline.BackupFailed, note.Error
+	} else if note.Path == "" {
+		refuse(w, http.StatusBadRequest, "path is missing")
+		return
+	}
+	s.recordFact(f)
+	reply(w, http.StatusOK, struct{}{})
 }

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"sync"
 	"time"
 
 	"colod/coordinator/api"
@@ -39,13 +38,7 @@ func (s *Server) judgeStatus(st api.NodeStatus) api.NodeStatus {
 		return st
 	}
 	own := s.shareStatus(&st)
-	others := listOtherNodes(&own, &api.Cluster{})
-	shares := make([]api.Overview, len(others))
-	var wg sync.WaitGroup
-	for i, name := range others {
-		wg.Go(func() { shares[i] = s.recallShare(name) })
-	}
-	wg.Wait()
+	shares := collectShares(listOtherNodes(&own, &api.Cluster{}), s.recallShare)
 	for _, g := range health.MergeShares(time.Now(), append([]api.Overview{own}, shares...), &api.Cluster{}).Guests {
 		for i := range st.Pairs {
 			if st.Pairs[i].Pair == g.Status.Pair {

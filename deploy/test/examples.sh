@@ -291,6 +291,9 @@ step "look at it"
 passes a 'colod status'
 says web1
 gives_json a 'colod status web1 --json'
+passes b 'colod list'
+says web1
+gives_json b 'colod list --json'
 passes a 'colod status --all'
 says web1
 interrupted a 'colod status --watch' web1

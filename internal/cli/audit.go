@@ -89,11 +89,22 @@ func fetchOtherAudits(ctx context.Context, c *cli, limit int, vm string) (all []
 	if err != nil {
 		return nil
 	}
-	query := url.Values{"limit": {strconv.Itoa(limit)}, "pair": {vm}}.Encode()
+	var hosts []string
 	for _, peer := range health.ListPeers(st.Pairs) {
+		hosts = append(hosts, peer.Node)
+	}
+	if site, err := c.daemon().FetchOverview(ctx); err == nil {
+		for _, h := range site.Hosts {
+			if h.Up && h.Name != st.Node && !slices.Contains(hosts, h.Name) {
+				hosts = append(hosts, h.Name)
+			}
+		}
+	}
+	query := url.Values{"limit": {strconv.Itoa(limit)}, "pair": {vm}}.Encode()
+	for _, host := range hosts {
 		var more []api.AuditEntry
-		if err := c.daemon().Call(ctx, http.MethodGet, anyhost.Route(peer.Node)+"/audit?"+query, nil, &more); err != nil {
-			fmt.Fprintln(c.err, termsafe.Line(fmt.Sprintf("warning: the entries of host %s are missing: %v", peer.Node, err)))
+		if err := c.daemon().Call(ctx, http.MethodGet, anyhost.Route(host)+"/audit?"+query, nil, &more); err != nil {
+			fmt.Fprintln(c.err, termsafe.Line(fmt.Sprintf("warning: the entries of host %s are missing: %v", host, err)))
 		}
 		all = append(all, more...)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/internal/guard"
 	"colod/internal/util/termsafe"
@@ -76,7 +77,7 @@ func completeKey(ofVM bool, begun string) (all []cobra.Completion) {
 	return all
 }
 
-// pairNames are the pairs of the daemon whose names begin so, with their
+// pairNames are the VMs of the site whose names begin so, with their
 // state; none when it does not answer soon.
 func (c *cli) pairNames(ctx context.Context, begun string) []cobra.Completion {
 	if ctx == nil {
@@ -87,6 +88,13 @@ func (c *cli) pairNames(ctx context.Context, begun string) []cobra.Completion {
 	st, err := c.client().Status(ctx)
 	if err != nil {
 		return nil
+	}
+	if site, err := c.daemon().FetchOverview(ctx); err == nil {
+		for _, g := range site.Guests {
+			if !slices.ContainsFunc(st.Pairs, func(p api.PairStatus) bool { return p.Pair == g.Status.Pair }) {
+				st.Pairs = append(st.Pairs, g.Status)
+			}
+		}
 	}
 	var names []cobra.Completion
 	for _, p := range st.Pairs {

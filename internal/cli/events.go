@@ -90,6 +90,9 @@ func (c eventPrinter) checkName(ctx context.Context, name string) error {
 	if name == "" || slices.Contains(names, name) {
 		return nil
 	}
+	if _, err := c.fetchStatus(ctx, []string{name}); err == nil { // another host has it
+		return nil
+	}
 	list, _ := fetchTimeline(ctx, c.client(), name, "") // an earlier release has none
 	if len(list.Entries) > 0 || c.client().Select(ctx, api.EventQuery{Pair: name, All: true, NoFollow: true}, func(api.Event) error { return errLeft }) != nil {
 		return nil

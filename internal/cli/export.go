@@ -60,7 +60,7 @@ func (c *cli) exportVM(ctx context.Context, name, file, to string) error {
 		}
 	}
 	if p == nil {
-		return usageError(fmt.Errorf("export: %s describes no VM %q", file, name))
+		return usageError(fmt.Errorf("export: %s describes no VM %q; export reads the images of this host, so run it on a host that colod list names for the VM", file, name))
 	}
 	dir, err := filepath.Abs(to)
 	if err != nil {

@@ -12,7 +12,8 @@ const addHost = "host add HOST"
 // neighbours are the words of qm, virsh and similar tools, with the command that does the job here.
 // A word that may mean something harmless, such as virsh's destroy, gets the harmless command.
 var neighbours = []struct{ words, command string }{
-	{"list ls ps vms health", "status"},
+	{"list ls ps vms", "list"},
+	{"health", "status"},
 	{"info dominfo inspect describe get dumpxml domstate domifaddr pending settings", "show VM"},
 	{"log logs history event", "events"},
 	{"create new install", "create VM"},

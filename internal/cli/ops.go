@@ -31,10 +31,11 @@ func (c *cli) client() *api.Client { return api.NewClient(c.socket) }
 
 func (c *cli) daemon() daemon.Socket { return daemon.Socket(c.socket) }
 
-// fetchStatus returns the node's status, with only the pair that args name if they name one.
+// fetchStatus returns the node's status, with only the pair that args name if they name one. That
+// pair's status may be another host's.
 func (c *cli) fetchStatus(ctx context.Context, args []string) (*api.NodeStatus, error) {
 	if len(args) == 1 {
-		return c.daemon().FetchPairStatus(ctx, args[0])
+		return c.daemon().FindPairStatus(ctx, args[0])
 	}
 	return c.daemon().FetchStatus(ctx)
 }
@@ -86,10 +87,17 @@ func (c *cli) onePair(ctx context.Context, args []string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if len(st.Pairs) != 1 {
-		return "", usageError(fmt.Errorf("host %s has %d VMs; name one", st.Node, len(st.Pairs)))
+	if len(st.Pairs) == 1 {
+		return st.Pairs[0].Pair, nil
 	}
-	return st.Pairs[0].Pair, nil
+	if len(st.Pairs) == 0 {
+		if site, err := c.daemon().FetchOverview(ctx); err == nil && len(site.Guests) == 1 {
+			return site.Guests[0].Status.Pair, nil
+		} else if err == nil && len(site.Guests) > 1 {
+			return "", usageError(fmt.Errorf("the site has %d VMs; name one", len(site.Guests)))
+		}
+	}
+	return "", usageError(fmt.Errorf("host %s has %d VMs; name one", st.Node, len(st.Pairs)))
 }
 
 // answeringPair is onePair for a question whose answer may take any time. A daemon that hangs is noticed before.

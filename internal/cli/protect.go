@@ -53,9 +53,9 @@ colod does this automatically, unless auto_protect is off.`,
 			o.timeout = timeout
 		}
 		ctx, cancel := context.WithTimeout(cmd.Context(), min(timeout, daemon.AnswerTimeout))
-		st, err := c.client().Status(ctx)
+		site, err := c.daemon().FetchOverview(ctx)
 		cancel()
-		if err != nil || slices.ContainsFunc(st.Pairs, func(p api.PairStatus) bool { return p.Pair == args[0] }) {
+		if err != nil || slices.ContainsFunc(site.Guests, func(g api.OverviewGuest) bool { return g.Status.Pair == args[0] && !g.Stale }) {
 			return operate(cmd, args)
 		}
 		from, err := protect.FindSource(cmd.Context(), args[0])

@@ -52,7 +52,7 @@ func keepReleasedSnapshot(ctx context.Context, root *cobra.Command, args []strin
 	if older.ParseFlags(args) != nil || older.Flags().NArg() > 3 {
 		return
 	}
-	if _, err := probe.daemon().FetchPairStatus(ctx, older.Flags().Arg(1)); err == nil {
+	if _, err := probe.daemon().FindPairStatus(ctx, older.Flags().Arg(1)); err == nil {
 		noun := verb.Parent()
 		noun.RemoveCommand(noun.Commands()...)
 	}

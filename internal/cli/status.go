@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
+	"colod/coordinator/pair"
 	"colod/internal/admin/daemon"
 	"colod/internal/cli/display"
 )
@@ -25,7 +26,8 @@ func (c *cli) statusCommand() *cobra.Command {
 		Use:   "status [VM]",
 		Short: "Show how the VMs, the hosts and the witness are",
 		Long: `Status has a line for each VM, each host and the witness. Below them it lists what needs attention,
-and what to do. It is the same on every host. colod show has the details of a VM.
+and what to do. It is the same on every host. colod list has the sizes and addresses of the VMs,
+and colod show all details of one.
 
 With --json it prints this host's own status. The field verdict of each VM there is what the table shows.`,
 		Example: `  colod status
@@ -55,7 +57,7 @@ With --json it prints this host's own status. The field verdict of each VM there
 			if !c.json {
 				return writeStatus(cmd.Context(), c.daemon(), c.out, args, c.terminal())
 			}
-			st, err := c.fetchStatus(cmd.Context(), args)
+			st, err := c.fetchOwnStatus(cmd.Context(), args)
 			if err == nil {
 				c.printJSON(st)
 			}
@@ -67,6 +69,24 @@ With --json it prints this host's own status. The field verdict of each VM there
 	cmd.Flags().BoolVar(&all, "all", false, "show the raw state of each VM on each host")
 	cmd.Flags().DurationVar(&every, "interval", time.Second, "time between two updates with --watch")
 	return cmd
+}
+
+// fetchOwnStatus is fetchStatus for scripts, which read the role as that of this host. So a VM that
+// only other hosts have looks as it does on a host that is ready for it.
+func (c *cli) fetchOwnStatus(ctx context.Context, args []string) (*api.NodeStatus, error) {
+	st, err := c.fetchStatus(ctx, args)
+	if err != nil || len(args) == 0 || st.Pairs[0].Node == st.Node {
+		return st, err
+	}
+	p := st.Pairs[0]
+	st.Pairs[0] = api.PairStatus{
+		Pair: p.Pair, Node: st.Node, State: pair.Standby.String(), Role: pair.NoRole.String(), Reason: "this host has no copy of the VM", Since: p.Since,
+		Generation: p.Generation, Speaker: p.Speaker, Standby: p.Standby, Peers: []api.Peer{}, Identity: p.Identity, Verdict: p.Verdict,
+	}
+	if p.State == pair.Stopped.String() {
+		st.Pairs[0].State, st.Pairs[0].Ended = p.State, p.Ended
+	}
+	return st, nil
 }
 
 // writeStatus writes the status for people, with only the VM that args name if they name one.
@@ -130,7 +150,7 @@ func (c *cli) watchStatus(ctx context.Context, args []string, every time.Duratio
 func writeWatched(ctx context.Context, c *cli, b *bytes.Buffer, args []string) error {
 	switch {
 	case c.json:
-		st, err := c.fetchStatus(ctx, args)
+		st, err := c.fetchOwnStatus(ctx, args)
 		if err != nil {
 			return err
 		}

@@ -12,6 +12,8 @@ import (
 	"colod/internal/util/termsafe"
 )
 
+const noVMsYet = "There are no VMs yet. colod create makes one, and colod protect takes an existing one."
+
 // printStatus writes a line for each VM, each host and the witness, and then what needs attention.
 func printStatus(w io.Writer, site *api.Overview) {
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
@@ -22,7 +24,7 @@ func printStatus(w io.Writer, site *api.Overview) {
 		fmt.Fprintln(tw, strings.Join(cells, "\t"))
 	}
 	if len(site.Guests) == 0 {
-		fmt.Fprintln(tw, "There are no VMs yet. colod create makes one, and colod protect takes an existing one.")
+		fmt.Fprintln(tw, noVMsYet)
 	} else {
 		row("VM", "STATE", "PRIMARY", "SECONDARY", "SINCE")
 	}

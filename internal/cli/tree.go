@@ -44,7 +44,7 @@ func (c *cli) listSections() []section {
 		{"Commands for other things:", true, []*cobra.Command{snapshot.snapshotCommand(), c.diskCommand(), host.hostCommand(), c.reportCommand()}},
 		{gettingStarted, true, []*cobra.Command{c.setupCommand(), c.doctorCommand(), labs}},
 		{"More commands for a VM:", false, []*cobra.Command{
-			c.topCommand(), c.vncCommand(), requireVM(vm.resetCommand()), vm.crashesCommand(), c.auditCommand(), vm.checkpointCommand(), vm.failoverCommand(),
+			c.listCommand(), c.topCommand(), c.vncCommand(), requireVM(vm.resetCommand()), vm.crashesCommand(), c.auditCommand(), vm.checkpointCommand(), vm.failoverCommand(),
 			c.importCommand(), c.exportCommand(), c.adoptCommand(), requireVM(vm.releaseCommand()), c.recordCommand(),
 		}},
 		{"More commands for other things:", false, []*cobra.Command{
@@ -115,7 +115,7 @@ func (c *cli) rootCommand() *cobra.Command {
 other continues, and no client connection breaks.
 
 A verb acts on a VM, as in "colod reboot web1". For anything else, the noun comes first, as in
-"colod snapshot list web1". The VM is always the first argument. Commands work on either host, and
+"colod snapshot list web1". The VM is always the first argument. Commands work on any host, and
 wait for a copy or an operation that is in their way.
 
 Begin with docs/getting-started.md (in the package: /usr/share/doc/colod/docs).

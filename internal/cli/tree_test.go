@@ -171,7 +171,7 @@ func TestNoVMIsGuessed(t *testing.T) {
 
 func TestHints(t *testing.T) {
 	for line, want := range map[string]string{
-		"list --all": "colod status", "dominfo web1": "colod show VM", "destroy web1 --purge": "colod shutdown VM", "vm list": "colod status",
+		"ps --all": "colod list", "dominfo web1": "colod show VM", "destroy web1 --purge": "colod shutdown VM", "vm list": "colod list",
 		"vm status web1": "colod status", "delsnapshot web1 x": "colod snapshot delete VM NAME", "host uncordon": "colod host resume",
 		"disk grow web1 1G": "colod disk resize VM SIZE", "statsu": "colod status", "Reboot web1": "colod reboot", "rest web1": "", "delet web1": "",
 	} {

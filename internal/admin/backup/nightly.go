@@ -96,7 +96,7 @@ func (r *Runner) TakeNow(ctx context.Context, file, name string) ([]Outcome, err
 	if cfg.Backup.To == "" {
 		return nil, exitcode.UsageError(fmt.Errorf("name the backup's file, as in colod backup %s /backup/%[1]s.qcow2, or first run colod set backup.to=DIRECTORY", name))
 	}
-	st, err := r.Daemon.FetchPairStatus(ctx, name)
+	st, err := r.Daemon.FindPairStatus(ctx, name)
 	if err != nil {
 		return nil, err
 	}

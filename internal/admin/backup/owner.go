@@ -2,6 +2,9 @@ package backup
 
 import (
 	"context"
+	"encoding/json"
+	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -35,7 +38,14 @@ func fetchIdentity(ctx context.Context, c *api.Client, name string) (*vmid.VMIde
 	if at := slices.IndexFunc(st.Pairs, func(p api.PairStatus) bool { return p.Pair == name }); at >= 0 {
 		return st.Pairs[at].Identity, nil
 	}
-	return nil, nil
+	var elsewhere api.PairStatus
+	if resp, err := c.Open(ctx, http.MethodGet, "/v1/pairs/"+url.PathEscape(name), nil); err == nil { // else the backup says why
+		defer resp.Body.Close()
+		if err := json.NewDecoder(resp.Body).Decode(&elsewhere); err != nil {
+			return nil, err
+		}
+	}
+	return elsewhere.Identity, nil
 }
 
 // relation is what a backup is to a VM.

@@ -49,6 +49,31 @@ func (s Socket) FetchPairStatus(ctx context.Context, name string) (*api.NodeStat
 	return st, nil
 }
 
+// FindPairStatus is FetchPairStatus for any VM of the site. If this host does not have the VM, its
+// status is that of another host, which its field Node names.
+func (s Socket) FindPairStatus(ctx context.Context, name string) (*api.NodeStatus, error) {
+	st, err := s.FetchStatus(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if st.Pairs = slices.DeleteFunc(st.Pairs, func(p api.PairStatus) bool { return p.Pair != name }); len(st.Pairs) > 0 {
+		return st, nil
+	}
+	site, err := s.FetchOverview(ctx)
+	if err != nil {
+		return nil, err
+	}
+	switch at := slices.IndexFunc(site.Guests, func(g api.OverviewGuest) bool { return g.Status.Pair == name }); {
+	case at < 0:
+		return nil, fmt.Errorf("host %s has no VM %q", st.Node, name)
+	case site.Guests[at].Machine == nil: // only the witness knows of it
+		return nil, fmt.Errorf("host %s reaches no host of VM %s; see colod status", st.Node, name)
+	default:
+		st.Pairs = append(st.Pairs, site.Guests[at].Status)
+		return st, nil
+	}
+}
+
 // FetchOverview returns all VMs and hosts and the witness, each with its verdict. An older daemon
 // gives no verdicts, or no overview, so they are then made here of what it does give.
 func (s Socket) FetchOverview(ctx context.Context) (*api.Overview, error) {

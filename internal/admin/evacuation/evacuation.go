@@ -165,7 +165,7 @@ func (j *Job) Resume(ctx context.Context) error {
 }
 
 func (j *Job) moveBack(ctx context.Context, name string) error {
-	isBack := func(p *api.PairStatus) bool { return p.Role == pair.Speaker.String() }
+	isBack := func(p *api.PairStatus) bool { return p.Node == j.Host && p.Role == pair.Speaker.String() }
 	asked := false
 	err := j.reach(ctx, name, Patience, isBack, func() error {
 		if !asked {
@@ -199,6 +199,11 @@ func (j *Job) reach(ctx context.Context, name string, patience time.Duration, wa
 				return err
 			}
 			i := slices.IndexFunc(st.Pairs, func(p api.PairStatus) bool { return p.Pair == name })
+			if i < 0 { // a spare forgets a VM that has left it
+				if st, err = j.daemon.FindPairStatus(ctx, name); err == nil {
+					i = 0
+				}
+			}
 			if i < 0 || st.Pairs[i].State == pair.Stopped.String() || wanted(&st.Pairs[i]) {
 				return nil
 			}

@@ -82,6 +82,9 @@ func (r *Job) Run(ctx context.Context, path string) (err error) {
 		if at := slices.IndexFunc(st.Pairs, func(p api.PairStatus) bool { return p.Pair == r.Pair }); at >= 0 {
 			return r.restoreExisting(ctx, path, &st.Pairs[at])
 		}
+		if elsewhere, err := r.o.Daemon.FindPairStatus(ctx, r.Pair); err == nil {
+			return r.restoreExisting(ctx, path, &elsewhere.Pairs[0])
+		}
 	}
 	if r.Backup, err = backup.Open(path, r.Pair); err != nil {
 		return unchanged(err)
@@ -134,7 +137,7 @@ func (r *Job) inheritIdentity(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 	defer cancel()
-	st, err := r.o.Daemon.FetchPairStatus(ctx, r.Pair)
+	st, err := r.o.Daemon.FindPairStatus(ctx, r.Pair)
 	if err == nil && st.Pairs[0].Identity == nil && r.Backup.VMID == "" {
 		return // both are of earlier releases
 	}

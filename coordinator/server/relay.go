@@ -1,0 +1,175 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+
+	"colod/coordinator/api"
+	"colod/coordinator/driver"
+	"colod/coordinator/pair"
+	"colod/coordinator/registry"
+)
+
+// A host that does not have a VM relays each request about it to a host that does. That host
+// refuses it unless the asker has a part in the VM. Otherwise it answers as if it had been asked
+// itself, so it may still pass the request on to the primary's.
+
+// relays is announced by a host that answers below relayPrefix.
+const relays = "relay"
+
+const (
+	relayPrefix = "/v1/relay"
+	vmPattern   = "/v1/pairs/{name}"
+)
+
+// relayedBy is the context's key for the name of the host that has relayed a request.
+type relayedBy struct{}
+
+// findRelay returns the host that has relayed a request, or "".
+func findRelay(r *http.Request) string {
+	host, _ := r.Context().Value(relayedBy{}).(string)
+	return host
+}
+
+// refuseStranger answers a host that has no part in a VM.
+func (s *Server) refuseStranger(w http.ResponseWriter, host string, d *driver.Driver) {
+	refuse(w, http.StatusForbidden, fmt.Sprintf("host %s is not a host of VM %s: run the command on host %s", host, d.Name(), s.cfg.Node))
+}
+
+// addRelay makes the handler of a route about a VM work on a host without that VM.
+func (s *Server) addRelay(pattern string, here http.HandlerFunc) http.HandlerFunc {
+	if _, path, _ := strings.Cut(pattern, " "); !strings.HasPrefix(path, vmPattern) || pattern == noteRoute {
+		return here
+	}
+	return func(w http.ResponseWriter, r *http.Request) {
+		name := r.PathValue("name")
+		if findRelay(r) != "" || s.hasVM(name) {
+			here(w, r)
+			return
+		}
+		switch host := s.findHostOf(r.Context(), name); {
+		case host != "":
+			s.relay(w, r, host)
+		case s.isOnLostHost(name):
+			refuse(w, http.StatusServiceUnavailable, fmt.Sprintf("host %s reaches no host of VM %s; see colod status", s.cfg.Node, name))
+		default:
+			here(w, r)
+		}
+	}
+}
+
+func (s *Server) hasVM(name string) bool {
+	if s.node.Driver(name) != nil {
+		return true
+	}
+	_, isIdle := s.node.PairStatus(name)
+	return isIdle
+}
+
+// findHostFor returns the primary's host for an operation that needs a copy, if this host has the VM
+// but two others protect it. Otherwise it returns "": the pair machine passes the other operations on.
+func (s *Server) findHostFor(r *http.Request, op pair.Op) string {
+	d := s.node.Driver(r.PathValue("name"))
+	if d == nil || findRelay(r) != "" || op != pair.OpCheckpoint && op != pair.OpFailover {
+		return ""
+	}
+	record := d.LastRecord()
+	isOnOthers := record.Standby != "" && record.Standby != s.cfg.Node && record.Speaker != s.cfg.Node
+	if !isOnOthers || d.Role() != pair.NoRole {
+		return ""
+	}
+	return record.Speaker
+}
+
+func (s *Server) relay(w http.ResponseWriter, r *http.Request, host string) {
+	name := r.PathValue("name")
+	if peer := s.node.Peer(host); peer != nil && !slices.Contains(peer.Answers, relays) {
+		refuse(w, http.StatusNotImplemented, fmt.Sprintf("VM %s is on host %s, which has an older colod (%s): run the command there", name, host, peer.Colod))
+		return
+	}
+	out := r.Clone(r.Context())
+	out.URL.Path, out.URL.RawPath = relayPrefix+r.URL.Path, relayPrefix+r.URL.EscapedPath()
+	s.forward(w, out, host, func() bool { return true }, nil, func(err error) string {
+		return fmt.Sprintf("VM %s is on host %s, which does not answer: %v", name, host, err)
+	})
+}
+
+// serveRelayed answers a request that another host has relayed.
+func (s *Server) serveRelayed(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
+	from, _ := r.Context().Value(fromNode{}).(string)
+	if !d.HasPart(from) {
+		s.refuseStranger(w, from, d)
+		return
+	}
+	ctx := context.WithValue(context.WithValue(r.Context(), fromNode{}, nil), relayedBy{}, from)
+	http.StripPrefix(relayPrefix, s.routes).ServeHTTP(w, r.WithContext(ctx))
+}
+
+// checkAskedHere refuses a relayed request whose meaning depends on the host where it is made.
+func (s *Server) checkAskedHere(r *http.Request, what string) error {
+	if from := findRelay(r); from != "" {
+		return fmt.Errorf("%s acts on the host where you run it, and host %s has no copy of VM %s: run it on a host that has one, such as host %s",
+			what, from, r.PathValue("name"), s.cfg.Node)
+	}
+	return nil
+}
+
+// findHostOf returns the connected host that can best answer for a VM, or "".
+func (s *Server) findHostOf(ctx context.Context, name string) string {
+	own := api.Overview{Node: s.cfg.Node, Hosts: []api.OverviewHost{{Supervision: s.sup.Status()}}}
+	others := listOtherNodes(&own, new(s.recallCluster()))
+	// The cached shares may lack a VM that is new, or a host that is slow.
+	for _, get := range []func(string) api.Overview{s.recallShare, func(host string) api.Overview { return s.fetchShare(ctx, host) }} {
+		if host := chooseHost(collectShares(others, get), name); host != "" {
+			return host
+		}
+	}
+	return ""
+}
+
+// collectShares gets the shares of several hosts at once.
+func collectShares(hosts []string, get func(host string) api.Overview) []api.Overview {
+	shares := make([]api.Overview, len(hosts))
+	var wg sync.WaitGroup
+	for i, host := range hosts {
+		wg.Go(func() { shares[i] = get(host) })
+	}
+	wg.Wait()
+	return shares
+}
+
+// chooseHost prefers the host that runs a VM or ran it last, and then one that the VM lists. A spare
+// may be about to forget it.
+func chooseHost(shares []api.Overview, name string) (best string) {
+	bestRank := -1
+	for _, share := range shares {
+		host := share.Hosts[0].Name
+		for _, g := range share.Guests {
+			rank := 0
+			switch {
+			case g.Status.Pair != name:
+				continue
+			case g.Primary == host:
+				rank = 2
+			case g.Machine != nil && slices.Contains(g.Machine.Nodes, host):
+				rank = 1
+			}
+			if rank > bestRank {
+				best, bestRank = host, rank
+			}
+		}
+	}
+	return best
+}
+
+// isOnLostHost reports whether the witness knows a VM of a host that is not connected.
+func (s *Server) isOnLostHost(name string) bool {
+	isLost := func(v registry.View) bool { return v.Node != s.cfg.Node && !s.node.Connected(v.Node) }
+	return slices.ContainsFunc(s.recallCluster().Pairs, func(p registry.Pair) bool {
+		return p.Name == name && slices.ContainsFunc(p.Views, isLost)
+	})
+}
