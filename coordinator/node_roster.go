@@ -65,6 +65,8 @@ func (n guardedNode) CheckRestart(ctx context.Context, name string) error {
 
 func (n guardedNode) IsNextCD(name, path string) bool { return n.roster.IsNextCD(name, path) }
 
+func (n guardedNode) ListUncarried() map[string]string { return n.roster.ListUncarried() }
+
 func (n guardedNode) RecoverStart(ctx context.Context, d *driver.Driver) *driver.Driver {
 	return n.roster.RecoverStart(ctx, d)
 }

@@ -14,8 +14,8 @@ import (
 // this is under way.
 func (d *Driver) checkCDs(from string, sizes []int64) (why string, fetches bool) {
 	why = guest.OtherCDROM(d.cfg, sizes, d.node, from)
-	if why == "" || d.Config().NodeOf(d.node).Name == "" { // a spare writes to no path that another host has chosen
-		return why, false
+	if why == "" {
+		return "", false
 	}
 	job, status, fetches := d.cds.Begin(d.cfg, sizes, func(ctx context.Context) (net.Conn, error) {
 		raw, err := d.network.Dial(ctx, from, peer.ClassAPI, false)

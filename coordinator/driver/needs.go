@@ -41,6 +41,12 @@ func needs(cfg *config.Pair, domain string, h *vmHandle, size guest.Size) placem
 	return n
 }
 
+// ReadNeeds returns what the VM would ask of the host of a new secondary. It does not wait for the pair's loop.
+func ReadNeeds(d *Driver) placement.Needs {
+	h := d.vm.Load()
+	return needs(d.Config(), d.domain, h, h.sizeOr(d.sizes))
+}
+
 // reservation is the memory (bytes) that a node keeps for a secondary that is being made. The host's free memory shows
 // the secondary only as the guest's state arrives; until then every other pair that asks would be given it, too, and
 // after the loss of a node many ask at once.

@@ -79,6 +79,8 @@ type Spec struct {
 	Node    string          `json:"node"`   // whose description it is
 	Config  json.RawMessage `json:"config"` // as in the configuration file (config.EncodePair)
 	Updated time.Time       `json:"updated"`
+	// SpareBridge is spare.bridge of that host, if it has one and gives the description itself.
+	SpareBridge string `json:"spare_bridge,omitempty"`
 }
 
 // Registry keeps the entries. Implementations are safe for use by many goroutines.

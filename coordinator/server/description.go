@@ -11,7 +11,11 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
+	"colod/coordinator/guest"
+	"colod/coordinator/internal/carry"
+	"colod/coordinator/pair"
 	"colod/coordinator/registry"
+	"colod/internal/fit"
 )
 
 // description is what a node answers that gives others the description of a pair.
@@ -22,12 +26,31 @@ const maxDescription = 1 << 20
 
 // describe gives another node the description of a pair that runs here. It holds no secrets.
 func (s *Server) describe(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
-	text, err := config.EncodePair(d.Config())
+	spec, err := s.makeSpec(d)
 	if err != nil {
 		refuse(w, http.StatusInternalServerError, err.Error())
 		return
 	}
-	reply(w, http.StatusOK, registry.Spec{Pair: d.Name(), Node: s.cfg.Node, Config: text, Updated: time.Now()})
+	reply(w, http.StatusOK, spec)
+}
+
+func (s *Server) makeSpec(d *driver.Driver) (registry.Spec, error) {
+	text, err := config.EncodePair(d.Config())
+	return registry.Spec{Pair: d.Name(), Node: s.cfg.Node, Config: text, Updated: time.Now(), SpareBridge: s.cfg.Spare.Bridge}, err
+}
+
+// serveDemand tells another host what a copy of the VM would need there.
+func (s *Server) serveDemand(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
+	spec, err := s.makeSpec(d)
+	if err != nil {
+		refuse(w, http.StatusInternalServerError, err.Error())
+		return
+	}
+	p, record := d.Config(), d.LastRecord()
+	reply(w, http.StatusOK, carry.Demand{
+		Spec: spec, Needs: driver.ReadNeeds(d), CDs: guest.CDROMSizes(p), Data: fit.MeasureData(p, s.cfg.StateDir),
+		IsPrimary: record.Speaker == s.cfg.Node, IsDeleted: pair.IsDeleted(record),
+	})
 }
 
 // Described asks the node whose guest needs a copy for the pair's description: etcd has one too, but others may write there. Only that of

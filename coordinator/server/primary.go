@@ -16,6 +16,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/driver"
+	"colod/coordinator/internal/carry"
 	"colod/coordinator/internal/cdcopy"
 	"colod/internal/anyhost"
 )
@@ -207,6 +208,7 @@ func (s *Server) newNodes() *nodes {
 	mux.HandleFunc("POST /v1/witness", s.answerWitness)
 	mux.HandleFunc("POST /v1/site/exchange", s.exchangeSite)
 	mux.HandleFunc("GET /v1/pairs/{name}/description", s.ofPair(s.describe))
+	mux.HandleFunc(carry.Route, s.ofPair(s.serveDemand))
 	mux.HandleFunc(relayPrefix+vmPattern, s.ofPair(s.serveRelayed))
 	mux.HandleFunc(relayPrefix+vmPattern+"/", s.ofPair(s.serveRelayed))
 	mux.HandleFunc(cdcopy.Route, s.ofPair(s.serveCD))

@@ -26,6 +26,9 @@ func (s *Server) shareStatus(st *api.NodeStatus) api.Overview {
 	if state, _ := drainfile.Read(s.cfg.StateDir); state.Drained { // with an error it is not drained
 		health.MarkDrained(&share.Hosts[0])
 	}
+	if node, ok := s.node.(interface{ ListUncarried() map[string]string }); ok {
+		health.MarkUncarried(&share.Hosts[0], node.ListUncarried())
+	}
 	return share
 }
 

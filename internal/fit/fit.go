@@ -101,9 +101,7 @@ func (h Host) CheckMachine(ctx context.Context, p *config.Pair) (all []Problem) 
 	rest, all := CheckFiles(p)
 	firmware, err := guest.FindFirmware(p, h.StateDir)
 	if err != nil {
-		e := &qmp.HostFileError{What: err.Error()}
-		errors.As(err, &e)
-		all = append(all, Problem{Key: "vm.firmware", What: e.What, Cure: e.Cure})
+		all = append(all, describeFirmwareError(err))
 	}
 	if p.VM.BootCD && p.VM.Kernel != "" {
 		return append(all, Problem{Key: "vm.boot_cd", What: "a VM with vm.kernel boots no CD", Cure: "empty vm.kernel, vm.initrd and vm.append first"})
@@ -116,6 +114,12 @@ func (h Host) CheckMachine(ctx context.Context, p *config.Pair) (all []Problem) 
 		return append(all, Problem{Key: "vm.accel", What: "KVM does not work on this host", Cure: "find the cause with colod doctor, or use accel auto"})
 	}
 	return append(all, h.tryQEMU(ctx, &rest, accel, firmware)...)
+}
+
+func describeFirmwareError(err error) Problem {
+	e := &qmp.HostFileError{What: err.Error()}
+	errors.As(err, &e)
+	return Problem{Key: "vm.firmware", What: e.What, Cure: e.Cure}
 }
 
 // CheckFiles looks for the CD images, kernel and initrd of an entry. rest is the entry without those

@@ -8,6 +8,7 @@ package health
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -69,6 +70,17 @@ func MarkDrained(h *api.OverviewHost) {
 		Code: codeDrained, Level: verdict.Notice, Host: h.Name,
 		Why: "It is drained, so it takes no VM and no secondary.", Advice: "After the maintenance, run colod host resume on host " + h.Name + ".",
 	})
+}
+
+// MarkUncarried adds to the verdict of JudgeHost why the host could not run a copy of some VMs.
+func MarkUncarried(h *api.OverviewHost, whyByVM map[string]string) {
+	for _, vm := range slices.Sorted(maps.Keys(whyByVM)) {
+		h.Verdict.Issues = append(h.Verdict.Issues, verdict.Issue{
+			Code: "cannot_carry", Level: verdict.Notice, VM: vm, Host: h.Name, Key: h.Name + " " + vm,
+			Why:    sentence("Host " + h.Name + " cannot run a copy of it: " + whyByVM[vm]),
+			Advice: "Fix that on host " + h.Name + ". Until then, that host cannot protect the VM after the loss of another one.",
+		})
+	}
 }
 
 // ListPeers returns the other hosts of some VMs, each once.

@@ -24,10 +24,10 @@ func (r *Roster) IsNextCD(name, path string) bool {
 func (r *Roster) fetchCDs() (progress string, open []api.ConfigChange) {
 	for name, p := range r.site.outcome.Load().next {
 		var dials []cdcopy.Dial
-		for _, host := range p.Peers(r.cfg.Node) {
+		for _, host := range r.listHostsOf(p) {
 			dials = append(dials, func(ctx context.Context) (net.Conn, error) { return r.daemon.DialAPI(ctx, host) })
 		}
-		for _, path := range r.listLackingCDs(p) {
+		for _, path := range listLackingCDs(p) {
 			if percent, err := r.cds.Seek(r.ctx, name, path, dials); err != nil {
 				open = append(open, api.ConfigChange{Pair: name, Kind: api.ConfigChanged, Keys: []string{"cdroms"}, Reason: fmt.Sprintf("%s cannot be copied to this host: %v", path, err)})
 			} else {
@@ -38,20 +38,26 @@ func (r *Roster) fetchCDs() (progress string, open []api.ConfigChange) {
 	return progress, open
 }
 
-// listLackingCDs returns those that this host would fetch. A spare writes to no path that another host has chosen.
-func (r *Roster) listLackingCDs(p *config.Pair) []string {
-	if p.NodeOf(r.cfg.Node).Name == "" {
-		return nil
-	}
+// listHostsOf returns the other hosts of a VM: the spares that serve it, and those that it lists.
+func (r *Roster) listHostsOf(p *config.Pair) []string {
+	spares := slices.DeleteFunc(r.daemon.ListPeers(), func(host string) bool {
+		peer := r.daemon.Peer(host)
+		return p.NodeOf(host).Name != "" || peer == nil || !slices.Contains(peer.Pairs, p.Name)
+	})
+	return append(spares, p.Peers(r.cfg.Node)...)
+}
+
+// listLackingCDs returns those that this host would fetch. Package guard has accepted their paths.
+func listLackingCDs(p *config.Pair) []string {
 	return slices.DeleteFunc(slices.Clone(p.CDROMs), exists)
 }
 
 // omitLackingCDs returns next without the new CD images that this host would fetch, and notes which it has.
-func (r *Roster) omitLackingCDs(was, next *config.Pair, host *api.SiteHost) *config.Pair {
-	rest, lacking := *next, r.listLackingCDs(next)
+func omitLackingCDs(was, next *config.Pair, host *api.SiteHost) *config.Pair {
+	rest, lacking := *next, listLackingCDs(next)
 	host.Files = map[string]bool{}
 	rest.CDROMs = slices.DeleteFunc(slices.Clone(next.CDROMs), func(path string) bool {
-		if slices.Contains(was.CDROMs, path) || next.NodeOf(r.cfg.Node).Name == "" {
+		if slices.Contains(was.CDROMs, path) {
 			return false
 		}
 		host.Files[path] = !slices.Contains(lacking, path)

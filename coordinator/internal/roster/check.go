@@ -35,9 +35,6 @@ func (r *Roster) trySite(ctx context.Context, q site.Exchange, host *api.SiteHos
 	if err != nil || was == nil || next == nil {
 		return err
 	}
-	if taken, _ := r.findTaken(q.Pair); taken != nil && len(next.Networks) > 0 {
-		return errors.New("it serves the VM as a spare, which offers one network card: add the VM's entry there with colod config add")
-	}
 	if host.NewSecondary, err = r.checkLoss(running, now); err != nil {
 		return err
 	}
@@ -45,7 +42,7 @@ func (r *Roster) trySite(ctx context.Context, q site.Exchange, host *api.SiteHos
 		return err
 	}
 	if q.Fetches {
-		next = r.omitLackingCDs(was, next, host)
+		next = omitLackingCDs(was, next, host)
 	}
 	host.Warnings, err = splitProblems(r.checkEntry(ctx, was, next, q.Thin))
 	for _, d := range was.Disks[min(len(next.Disks), len(was.Disks)):] {
@@ -156,8 +153,8 @@ func splitProblems(problems []fit.Problem) (warnings []string, fault error) {
 func (r *Roster) resolvePair(h *site.Host, d site.Description, name string) (now, next *config.Pair, err error) {
 	v, _ := r.resolve(h, d)
 	p := findPair(v.Config.Pairs, name)
-	if taken, from := r.findTaken(name); p == nil && taken != nil {
-		p = h.ResolveTaken(d, from, taken, v)
+	if taken, g := r.findTaken(name); p == nil && taken != nil {
+		p = h.ResolveTaken(d, g.Spec.Node, taken, r.describeCards(g), v)
 	}
 	return p, cmp.Or(v.Next[name], p), v.Problems[name]
 }

@@ -254,17 +254,17 @@ func (r *Roster) reloadPairs(file *config.Config) (changes []api.ConfigChange) {
 // reloadTaken gives the pairs that this node runs as a spare their settings.
 func (r *Roster) reloadTaken(h *site.Host, d site.Description, v *site.View) (changes []api.ConfigChange) {
 	for _, name := range r.PairNames() {
-		old, from := r.findTaken(name)
+		old, g := r.findTaken(name)
 		if old == nil || len(d.ListHosts(name)) == 0 { // a removed VM has lost its settings, and needs no new driver for that
 			continue
 		}
-		entry := *h.ResolveTaken(d, from, old, v)
+		entry := *h.ResolveTaken(d, g.Spec.Node, old, r.describeCards(g), v)
 		p := &entry
 		changes = append(changes, keepSizes(p, r.cfg.StateDir)...)
 		if keys := listChangedKeys(old, p); len(keys) > 0 {
 			err := r.changePair(old, p)
 			if err == nil {
-				err = r.keepTaken(p, from)
+				err = r.keepTaken(p, g)
 			}
 			changes = append(changes, noteOutcome(api.ConfigChange{Pair: name, Kind: api.ConfigChanged, Keys: keys}, err))
 		}

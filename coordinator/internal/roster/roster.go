@@ -100,6 +100,7 @@ type Roster struct {
 	unjoined atomic.Pointer[[]api.ConfigChange] // see listUnjoined
 
 	cds        cdcopy.Seeker
+	uncarried  atomic.Pointer[map[string]string] // see ListUncarried
 	startOrder startOrder
 	confirmed  sync.Map // the pairs whose entries were compared with the witness's description
 
@@ -133,7 +134,7 @@ func (r *Roster) OpenPairs(host platform.Platform, arb arbiter.Arbiter, sup *sup
 
 // Start begins to follow the site's description, until the context of Open ends.
 func (r *Roster) Start() {
-	for _, job := range []func(){r.keepSite, r.retryIdlePairs, r.retireTaken, r.watchStarts} {
+	for _, job := range []func(){r.keepSite, r.retryIdlePairs, r.retireTaken, r.watchStarts, r.watchCarrying} {
 		r.work.Go(job)
 	}
 }

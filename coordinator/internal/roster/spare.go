@@ -13,6 +13,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/driver"
 	"colod/coordinator/guest"
+	"colod/coordinator/internal/site"
 	"colod/coordinator/pair"
 	"colod/coordinator/registry"
 	"colod/coordinator/statefile"
@@ -132,16 +133,8 @@ func (r *Roster) joinPair(from, name string) (*driver.Driver, error) {
 	if spec.Pair == "" {
 		return nil, fmt.Errorf("the registry has no description of VM %s", name)
 	}
-	tap, err := r.freeTap()
+	g, p, err := r.admitTaken(spec)
 	if err != nil {
-		return nil, err
-	}
-	g := &takenPair{Spec: spec, Tap: tap}
-	p, err := r.decodeTaken(g)
-	if err != nil {
-		return nil, err
-	}
-	if err := errors.Join(r.applied.Load().MakeOwn(p, r.listServed()...), checkVacant(p, r.cfg.StateDir)); err != nil {
 		return nil, err
 	}
 	// On disk before anything is made of it: after a crash the devices and the
@@ -152,8 +145,22 @@ func (r *Roster) joinPair(from, name string) (*driver.Driver, error) {
 	if err := r.openTaken(p); err != nil {
 		return nil, errors.Join(err, r.removeTaken(name))
 	}
-	r.log.Info().Str("pair", name).Str("described_by", spec.Node).Str("tap", tap).Msg("this spare host takes the VM")
+	r.log.Info().Str("pair", name).Str("described_by", spec.Node).Str("tap", g.Tap).Msg("this spare host takes the VM")
 	return r.Driver(name), nil
+}
+
+// admitTaken makes this host's entry of another host's description, if the rules of a spare allow it.
+func (r *Roster) admitTaken(spec registry.Spec) (*takenPair, *config.Pair, error) {
+	tap, err := r.freeTap()
+	if err != nil {
+		return nil, nil, err
+	}
+	g := &takenPair{Spec: spec, Tap: tap}
+	p, err := r.decodeTaken(g)
+	if err != nil {
+		return nil, nil, err
+	}
+	return g, p, errors.Join(r.applied.Load().MakeOwn(p, r.listServed()...), checkVacant(p, r.cfg.StateDir))
 }
 
 func (r *Roster) listServed() (all []*config.Pair) {
@@ -183,7 +190,7 @@ func checkVacant(p *config.Pair, stateDir string) error {
 }
 
 func (r *Roster) decodeTaken(g *takenPair) (*config.Pair, error) {
-	p, err := config.DecodePair("description of VM "+g.Spec.Pair+" by host "+g.Spec.Node, g.Spec.Config, r.cfg.Spare.Bridge, g.Tap)
+	p, err := config.CheckPair("description of VM "+g.Spec.Pair+" by host "+g.Spec.Node, g.Spec.Config)
 	if err != nil {
 		return nil, err
 	}
@@ -191,7 +198,11 @@ func (r *Roster) decodeTaken(g *takenPair) (*config.Pair, error) {
 		return nil, fmt.Errorf("the description of VM %s is of VM %s", g.Spec.Pair, p.Name)
 	}
 	p.Fencing = r.cfg.Fencing
-	return p, nil
+	return r.describeCards(g).Place(p), nil
+}
+
+func (r *Roster) describeCards(g *takenPair) site.SpareCards {
+	return site.SpareCards{Tap: g.Tap, Bridge: r.cfg.Spare.Bridge, TheirBridge: g.Spec.SpareBridge}
 }
 
 func (r *Roster) openTaken(p *config.Pair) error {
@@ -307,23 +318,23 @@ func (r *Roster) Retire(d *driver.Driver) {
 	r.retireLocked(d)
 }
 
-// findTaken returns the entry of a pair that this node runs as a spare, and the node that has described
-// it; nil for all other pairs.
-func (r *Roster) findTaken(name string) (p *config.Pair, from string) {
+// findTaken returns the entry of a pair that this node runs as a spare, and what it has kept of the
+// description; nil for all other pairs.
+func (r *Roster) findTaken(name string) (*config.Pair, *takenPair) {
 	var g takenPair
 	if d := r.Driver(name); d != nil && findPair(r.applied.Load().Pairs, name) == nil && statefile.Read(r.takenFile(name), takenKind, &g) == nil {
-		return d.Config(), g.Spec.Node
+		return d.Config(), &g
 	}
-	return nil, ""
+	return nil, nil
 }
 
 // keepTaken writes the entry with which a spare node runs a pair now.
-func (r *Roster) keepTaken(p *config.Pair, from string) error {
+func (r *Roster) keepTaken(p *config.Pair, was *takenPair) error {
 	text, err := config.EncodePair(p)
 	if err != nil {
 		return err
 	}
-	spec := registry.Spec{Pair: p.Name, Node: from, Config: text, Updated: time.Now()}
+	spec := registry.Spec{Pair: p.Name, Node: was.Spec.Node, Config: text, Updated: time.Now(), SpareBridge: was.Spec.SpareBridge}
 	return r.writeTaken(&takenPair{Spec: spec, Tap: p.Network.Tap})
 }
 

@@ -46,7 +46,7 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 		if next == nil || unfit != nil || waiting && r.checkVersions(ctx, name, site.Offer) != nil {
 			return nil // the status shows that they are still pending
 		}
-		if lacking := r.listLackingCDs(next); waiting && len(lacking) > 0 && r.cds.IsBusy(lacking[0]) {
+		if lacking := listLackingCDs(next); waiting && len(lacking) > 0 && r.cds.IsBusy(lacking[0]) {
 			return fmt.Errorf("the VM is not started while %s is being copied to host %s: try again soon", lacking[0], r.cfg.Node)
 		}
 		if waiting {

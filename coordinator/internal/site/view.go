@@ -1,7 +1,6 @@
 package site
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -10,7 +9,6 @@ import (
 
 	"colod/coordinator/config"
 	"colod/internal/guard"
-	"colod/internal/hardware"
 	"colod/internal/util/wiretext"
 )
 
@@ -256,21 +254,15 @@ func (d Description) findSection(self, section string) (newest values) {
 }
 
 // ResolveTaken returns the entry with which a spare node is to run a pair that it has from the node from.
-func (h *Host) ResolveTaken(d Description, from string, running *config.Pair, v *View) *config.Pair {
+func (h *Host) ResolveTaken(d Description, from string, running *config.Pair, cards SpareCards, v *View) *config.Pair {
 	p := d.readPair(from, running.Name)
-	if p == nil || len(p.Networks) > 0 {
-		return running
-	}
-	own := running.Network.Bridge
-	if own == hardware.TestBridge { // the VM may have left it
-		own = cmp.Or(h.File.Spare.Bridge, own)
-	}
-	p.Network.Bridge, p.Network.Tap, p.Network.Uplink = hardware.ChooseSpareBridge(p.Network.Bridge, own), running.Network.Tap, running.Network.Uplink
-	if h.addAccepted().MakeOwn(p) != nil {
+	if p == nil || h.addAccepted().MakeOwn(p) != nil {
 		return running
 	}
 	p.VM.QEMU, p.VM.Env, p.Fencing = running.VM.QEMU, running.VM.Env, running.Fencing
-	out := *h.ResolvePair(d, p, nil, v)
-	out.Network.Bridge = hardware.ChooseSpareBridge(out.Network.Bridge, own)
-	return &out
+	now := h.ResolvePair(d, p, nil, v)
+	if next := v.Next[p.Name]; next != nil {
+		v.Next[p.Name] = cards.Place(next)
+	}
+	return cards.Place(now)
 }

@@ -1,0 +1,113 @@
+package roster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"colod/coordinator/internal/carry"
+	"colod/coordinator/pair"
+	"colod/coordinator/trial"
+)
+
+// Times between two checks of what this host could carry, unless the site changes meanwhile. A
+// person who has removed an obstacle is waiting for the status, so that time is shorter.
+const (
+	recheckWithout  = time.Minute
+	recheckObstacle = 5 * time.Second
+)
+
+// ListUncarried returns why this host could not run a copy, for each VM of which it may be asked for one.
+func (r *Roster) ListUncarried() map[string]string {
+	if all := r.uncarried.Load(); all != nil {
+		return *all
+	}
+	return nil
+}
+
+// watchCarrying keeps ListUncarried up to date, until the daemon ends.
+func (r *Roster) watchCarrying() {
+	var checked string
+	var due time.Time
+	for r.pause(time.Second) {
+		hosts := r.listCandidateVMs()
+		site := fmt.Sprint(r.site.Digest(), hosts)
+		if site == checked && time.Now().Before(due) || r.daemon.Own().Starting {
+			continue
+		}
+		uncarried := map[string]string{}
+		for name := range hosts {
+			if why := r.explainUncarried(name, hosts[name]); why != "" {
+				uncarried[name] = why
+			}
+		}
+		r.uncarried.Store(&uncarried)
+		wait := recheckWithout
+		if len(uncarried) > 0 || site != checked { // the other hosts may not have applied a change yet
+			wait = recheckObstacle
+		}
+		checked, due = site, time.Now().Add(wait)
+	}
+}
+
+// listCandidateVMs returns the VMs of which this host has no copy and may get one, each with its
+// connected hosts. If the site has no third host, the VM's own status says why it is unprotected.
+func (r *Roster) listCandidateVMs() map[string][]string {
+	peers, hosts := r.daemon.ListPeers(), map[string][]string{}
+	isCandidate := func(name string) bool {
+		if d := r.Driver(name); d != nil {
+			return len(peers) > 1 && d.Role() == pair.NoRole && d.VM() == nil
+		}
+		return r.cfg.Spare.Bridge != "" && !trial.Is(name) && findPair(r.applied.Load().Pairs, name) == nil
+	}
+	for _, host := range slices.Sorted(slices.Values(peers)) {
+		if peer := r.daemon.Peer(host); peer != nil {
+			for _, name := range peer.Pairs {
+				if isCandidate(name) {
+					hosts[name] = append(hosts[name], host)
+				}
+			}
+		}
+	}
+	return hosts
+}
+
+// explainUncarried makes the checks that a request for a secondary would meet here. It returns ""
+// if they pass, or if none of the VM's hosts says what it needs.
+func (r *Roster) explainUncarried(name string, hosts []string) string {
+	demand := r.fetchDemand(name, hosts)
+	if demand == nil || demand.IsDeleted {
+		return ""
+	}
+	if d := r.Driver(name); d != nil {
+		return strings.Join(demand.ListObstacles(d.Config(), r.daemon.Own(), r.cfg.StateDir), ". ")
+	}
+	_, p, err := r.admitTaken(demand.Spec)
+	if err != nil {
+		return strings.ReplaceAll(err.Error(), "\n", ". ")
+	}
+	return strings.Join(demand.ListObstacles(p, r.daemon.Own(), r.cfg.StateDir), ". ")
+}
+
+// fetchDemand prefers the answer of the primary's host. It returns nil if no host answers.
+func (r *Roster) fetchDemand(name string, hosts []string) (found *carry.Demand) {
+	for _, host := range hosts {
+		ctx, cancel := context.WithTimeout(r.ctx, r.cfg.Arbiter.Limit())
+		demand, err := carry.Fetch(ctx, func(ctx context.Context) (net.Conn, error) { return r.daemon.DialAPI(ctx, host) }, name)
+		cancel()
+		switch {
+		case err != nil || demand.Spec.Pair != name:
+			r.log.Debug().Err(cmp.Or(err, errors.New("it describes another VM"))).Str("pair", name).Str("peer", host).Msg("the host does not say what the VM needs")
+		case demand.IsPrimary:
+			return demand
+		default:
+			found = cmp.Or(found, demand)
+		}
+	}
+	return found
+}
