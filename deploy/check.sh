@@ -230,6 +230,7 @@ check "playbooks: passwords and keys are used, and not shown" ../test/secrets.sh
 check "playbooks: they overwrite no disk" ../test/images.sh
 check "playbooks: they wait for a guest that is being copied" ../test/waiting.sh
 check "playbooks: they reload colod where that is enough" ../test/reloading.sh
+check "playbooks: they keep the VMs of commands, and the group on the witness" ../test/keeping.sh
 check "playbooks: only new VMs get a screen" ../test/screens.sh
 check "playbooks: reports are collected although a host is away" ../test/away.sh
 cd ../..

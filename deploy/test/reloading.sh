@@ -1,5 +1,5 @@
 #!/bin/bash
-# Shows when the playbooks reload colod, when they restart it, and that a conflict ends the play. colod and find are stand-ins, and
+# Shows when the playbooks reload colod, when they restart it, and that a refusal ends the play. colod and find are stand-ins, and
 # nothing is restarted.
 #
 #   deploy/test/reloading.sh
@@ -36,13 +36,21 @@ given() { # NAME NEWER STATUS ANSWER WANT: each case is a host
 	printf '%s\n' "$3" "$4" >"$tmp/$1.answer"
 	want[$1]=$5
 }
-file=/etc/colod/colod.yaml applied='{"pair": "g", "kind": "added", "applied": true}'
+file=/etc/colod/colod.yaml applied='{"pair": "g", "kind": "added", "applied": true}' restart='this needs systemctl restart colod'
 given nothing '' 0 '' 'restart=False changed=False asked=False'
 given pair $file 0 "{\"changes\": [$applied]}" 'restart=False changed=True asked=True'
 given again $file 0 '{"changes": []}' 'restart=False changed=False asked=True'
-given key $file 1 "{\"changes\": [$applied, {\"kind\": \"changed\", \"keys\": [\"log\"], \"applied\": false}]}" 'restart=True changed=True asked=True'
+given key $file 1 "{\"changes\": [$applied, {\"kind\": \"changed\", \"keys\": [\"log\"], \"applied\": false, \"reason\": \"$restart\"}]}" 'restart=True changed=True asked=True'
 given older $file 2 '' 'restart=True changed=False asked=True'
-given program "/usr/bin/colod\n$file" 0 '' 'restart=True changed=False asked=False'
+given program /usr/bin/colod 0 '' 'restart=True changed=False asked=False'
+given both "/usr/bin/colod\n$file" 0 '{"changes": []}' 'restart=True changed=False asked=True'
+unknown='{"error": {"message": "reload: /etc/colod/colod.yaml:7:1: new_key: unknown key"}}'
+given upgrade "/usr/bin/colod\n$file" 1 "$unknown" 'restart=True changed=False asked=True'
+runs='{"pair": "app1", "kind": "removed", "applied": false, "reason": "it runs here"}'
+given runs $file 1 "{\"changes\": [$runs]}" 'colod reload refuses[^:]*: removed: app1: it runs here'
+given mixed "/usr/bin/colod\n$file" 1 "{\"changes\": [{\"kind\": \"changed\", \"applied\": false, \"reason\": \"$restart\"}, $runs]}" \
+	'colod reload refuses[^:]*: removed: app1: it runs here'
+given unfit "/usr/bin/colod\n$file" 1 '{"error": {"message": "reload: g: nothing was changed"}}' 'colod reload refuses[^:]*: reload: g: nothing was changed'
 given conflict $file 1 '{"changes": [{"pair": "g", "kind": "conflict", "keys": ["vm.memory"], "applied": false, "reason": "2G here, 4G there"},
 	{"kind": "conflict", "applied": false, "reason": "another"}]}' '.*conflict: g: vm.memory: 2G here, 4G there; .*another'
 (cd "$top/deploy/ansible" && PATH=$tmp:$PATH ANSIBLE_NOCOLOR=1 ANSIBLE_HOME=$tmp/ansible HOME=$tmp ANSIBLE_ROLES_PATH=$PWD/roles \
@@ -51,6 +59,8 @@ failed=0
 for name in "${!want[@]}"; do
 	tr -s ' \n' ' ' <"$tmp/log" | grep -E "$name:? ${want[$name]}" >/dev/null || { echo "reloading.sh: $name: want ${want[$name]}" >&2; failed=1; }
 done
-grep -Eq '^conflict .*failed=1' "$tmp/log" || { echo "reloading.sh: the play continues after a conflict" >&2; failed=1; }
+for name in conflict runs mixed unfit; do
+	grep -Eq "^$name .*failed=1" "$tmp/log" || { echo "reloading.sh: $name: the play continues after a refusal" >&2; failed=1; }
+done
 ((failed == 0)) || sed 's/^/    /' "$tmp/log" >&2
 exit $failed

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Shows how long playbooks wait until pairs are protected: as long as a guest is being copied, and else no longer than they are told to.
+# Shows how long playbooks wait until pairs are protected: longer while a guest is being copied, and never longer than they are told to.
 # The daemon is a stand-in that goes through the states it is given, one for each question.
 #
 #   deploy/test/waiting.sh
@@ -11,7 +11,7 @@ cat >"$tmp/play.yml" <<'END'
 - name: Wait
   hosts: localhost
   gather_facts: false
-  vars: {colod_protect_timeout: 6}
+  vars: {colod_protect_timeout: 6, colod_copy_timeout: 6}
   tasks:
     - name: Wait as the playbooks do
       ansible.builtin.include_role:
@@ -34,7 +34,8 @@ failed=0
 waits() { # ENDS STATE...
 	local ends=$1 got=protected
 	printf '%s\n' "${@:2}" >"$STATES"
-	(cd "$top/deploy/ansible" && timeout 60 ansible-playbook -i localhost, -c local "$tmp/play.yml") >"$tmp/log" 2>&1 || got="given up"
+	(cd "$top/deploy/ansible" && timeout 60 ansible-playbook -i localhost, -c local "$tmp/play.yml") >"$tmp/log" 2>&1 || got="status $?"
+	[[ $got != "status 2" ]] || got="given up"
 	if [[ $got != "$ends" ]]; then
 		echo "waiting.sh: ${*:2}: $got, want $ends" >&2
 		sed 's/^/    /' "$tmp/log" >&2
@@ -44,6 +45,7 @@ waits() { # ENDS STATE...
 waits protected missing silent syncing syncing syncing protected
 waits "given up" solo solo solo protected
 waits "given up" syncing syncing syncing solo protected
+waits "given up" syncing
 drained='solo not protected: host b is drained; run colod host resume there'
 waits protected "$drained"
 waits "given up" "$drained; c does not answer"

@@ -105,6 +105,7 @@
       loop: "{{ colod_own | rejectattr('role', 'equalto', 'none') | map(attribute='pair') | intersect(colod_awaited) }}"
       when: colod_to is defined and colod_to != inventory_hostname
       changed_when: true
+      timeout: "{{ colod_protect_timeout | default(600) | int + colod_copy_timeout | default(14400) | int }}"
     - name: Wait until the VMs that have a third host are protected
       ansible.builtin.import_role:
         name: node

@@ -28,6 +28,7 @@
         - (colod_before.stdout | from_json).pairs[0].role == 'speaker'
         - (colod_before.stdout | from_json).node != colod_to
       changed_when: true
+      timeout: "{{ colod_protect_timeout | default(600) | int + colod_copy_timeout | default(14400) | int }}"
     - name: Wait for protection
       ansible.builtin.import_role:
         name: node

@@ -8,4 +8,4 @@ colod_etcd_heartbeat_ms: 100
 colod_etcd_election_ms: 1000
 colod_etcd_settings: {}
 colod_witness_program: ""
-colod_witness_hosts: "{{ (groups['colod_nodes'] | default(['hosts'], true))[0] }}"
+colod_witness_hosts: "{{ colod_witness_group | default('', true) or (groups['colod_nodes'] | default(['hosts'], true))[0] }}"

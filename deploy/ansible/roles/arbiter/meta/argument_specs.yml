@@ -36,4 +36,4 @@ argument_specs:
         description: Path of colod-witness on the controller, to use it in place of Debian's etcd.
       colod_witness_hosts:
         type: str
-        description: Name of the hosts in colod-witness status; the first node by default.
+        description: Name of the hosts in colod-witness status; by default the first host at the first run.

@@ -1,4 +1,7 @@
 ---
+- name: Find the group of these hosts on the witness
+  ansible.builtin.import_tasks: group.yml
+
 # Ends colod-witness for these hosts, and deletes their records. The program stays as long as it serves others.
 - name: Remove colod-witness
   ansible.builtin.shell:

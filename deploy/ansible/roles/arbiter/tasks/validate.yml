@@ -7,6 +7,9 @@
     fail_msg: "{{ inventory_hostname }} must be Debian with systemd"
     quiet: true
 
+- name: Find the group of these hosts on the witness
+  ansible.builtin.import_tasks: group.yml
+
 - name: Check colod_witness_program and colod_witness_hosts
   ansible.builtin.assert:
     that:

@@ -1,4 +1,7 @@
 ---
+- name: Find the group of these hosts on the witness
+  ansible.builtin.import_tasks: group.yml
+
 # colod-witness installs itself, and restarts when something is new.
 - name: Copy the program
   ansible.builtin.copy:

@@ -13,6 +13,7 @@ colod_arbiter_shared: false
 colod_images: []
 colod_unit_overrides: ""
 colod_protect_timeout: 600
+colod_copy_timeout: 14400
 colod_bridges: []
 colod_sysctls: {net.ipv4.tcp_slow_start_after_idle: 0}
 colod_realtime_required: false

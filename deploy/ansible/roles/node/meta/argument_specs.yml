@@ -69,6 +69,10 @@ argument_specs:
         type: int
         default: 600
         description: Seconds that a pair may take until it is protected. A copy that is under way may take longer.
+      colod_copy_timeout:
+        type: int
+        default: 14400
+        description: Further seconds for a VM that is still being copied.
       colod_bridges:
         type: list
         elements: dict

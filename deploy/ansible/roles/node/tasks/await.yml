@@ -2,15 +2,15 @@
 # Of the VMs in colod_awaited, if that is set, else of all.
 # What is in maintenance, waits for a drained host or was ended is left alone; a third host is ready while the record names two others.
 # VMs whose other hosts are lost (colod_alone, of validate.yml) cannot be protected.
-# A VM that is being copied has all the time that it needs: colod ends a copy that makes no progress.
+# A VM that is being copied has colod_copy_timeout in addition: a large disk needs hours, but copies may also fail again and again.
 - name: Wait until the VMs are protected
   ansible.builtin.command:
     argv: [colod, status, --json]
   register: colod_status
   changed_when: false
-  until: colod_protected or (colod_status.attempts * 2 >= colod_protect_timeout | int and not colod_copying)
+  until: colod_protected or colod_status.attempts * 2 >= colod_protect_timeout | int + (colod_copy_timeout | int if colod_copying else 0)
   failed_when: not colod_protected
-  retries: 1000000
+  retries: "{{ (colod_protect_timeout | int + colod_copy_timeout | int) // 2 + 1 }}"
   delay: 2
   vars:
     # The daemon may not answer yet.

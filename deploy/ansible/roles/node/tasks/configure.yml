@@ -8,6 +8,9 @@
     mode: "0750"
   when: "'/var/lib/colod/images/' in [colod_images, colod_pairs] | to_json"
 
+- name: Keep the VMs that the inventory has not made
+  ansible.builtin.import_tasks: kept.yml
+
 - name: Bring the VM files
   ansible.builtin.import_tasks: images.yml
 

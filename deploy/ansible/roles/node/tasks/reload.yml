@@ -1,24 +1,34 @@
 ---
 # Follows stale.yml, and sets colod_restart_due. A reload leaves the control socket as old as it was, so later runs reload again and
-# find nothing to change.
-- name: Reload the configuration, if nothing else is new
+# find nothing to change. A new file is also reloaded before a restart, because a restart would apply it without colod's checks.
+- name: Reload the configuration, if it is new
   ansible.builtin.command:
     argv: [colod, reload, --json]
   register: colod_reload
-  when: colod_stale.stdout_lines == ['/etc/colod/colod.yaml']
+  when: "'/etc/colod/colod.yaml' in colod_stale.stdout_lines"
   changed_when: colod_reload.stdout is search('"applied":\s*true')
-  failed_when: false # an older colod cannot reload, and some keys need a restart
+  failed_when: false # the next task decides
+  timeout: 1800
 
-- name: Stop at a conflict, which a restart would not settle
+# The releases that the playbooks can install say only in words that a restart is the cure.
+- name: Stop at a refusal, which a restart would override
   ansible.builtin.fail:
     msg: >-
-      {{ inventory_hostname }}: colod reload reports a conflict:
-      {% for c in colod_conflicts %}{{ [c.get('pair'), c.get('keys', []) | join(', '), c.get('reason')] | select | join(': ') }}{{
-      '' if loop.last else '; ' }}{% endfor %}
+      {{ inventory_hostname }}: colod reload refuses the configuration, and colod was not restarted. Correct the inventory, and run the playbook again:
+      {% for c in colod_refused %}{{ [c.kind, c.get('pair'), c.get('keys', []) | join(', '), c.get('reason')] | select | join(': ') }}{{
+      '' if loop.last else '; ' }}{% else %}{{ colod_error }}{% endfor %}
   vars:
-    colod_conflicts: "{{ (colod_reload.stdout | from_json).changes | selectattr('kind', 'equalto', 'conflict') | list }}"
-  when: colod_reload.stdout | default('') is search('"kind":\s*"conflict"')
+    colod_outcome: "{{ colod_reload.stdout | from_json if colod_reload.stdout | default('') is match('{') else {} }}"
+    colod_unapplied: "{{ colod_outcome.changes | default([]) | rejectattr('applied') | list }}"
+    colod_refused: "{{ colod_unapplied | rejectattr('reason', 'search', 'needs systemctl restart colod$') | list }}"
+    colod_error: "{{ colod_outcome.error.message | default(colod_reload.stderr | default('') or colod_reload.msg | default('')) }}"
+    # The daemon cannot reload, or does not know a key that the new program has accepted.
+    colod_is_older: "{{ colod_reload.rc | default(1) == 2 or colod_error is search('is older than this command')
+      or ('/usr/bin/colod' in colod_stale.stdout_lines and colod_error is match('reload: /etc/colod/colod[.]yaml:[0-9]')) }}"
+  when:
+    - colod_reload is not skipped and colod_reload.rc | default(1) != 0
+    - colod_refused | length > 0 or (colod_unapplied | length == 0 and not colod_is_older)
 
 - name: See whether a restart is still due
   ansible.builtin.set_fact:
-    colod_restart_due: "{{ colod_stale.stdout_lines | length > 0 and colod_reload.rc | default(1) != 0 }}"
+    colod_restart_due: "{{ colod_stale.stdout_lines | difference(['/etc/colod/colod.yaml']) | length > 0 or colod_reload.rc | default(0) != 0 }}"

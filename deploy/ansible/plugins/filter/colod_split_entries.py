@@ -1,0 +1,1 @@
+../../roles/node/filter_plugins/colod_split_entries.py
