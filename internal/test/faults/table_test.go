@@ -1087,6 +1087,12 @@ var pages = []page{
 				"own[p.Addr()] = true", "_ = p"},
 		}},
 	}},
+	{"Commands on any host", "dev/architecture.md", []file{
+		{"coordinator/server/relay.go", []fault{
+			{"relay-for-stranger", "TestNoPart", "a relayed request needs a part in the VM",
+				"if !d.HasPart(from) {", "if false {"},
+		}},
+	}},
 	{"Unfit hosts", "reference/failures.md", []file{
 		{"coordinator/driver/fitness.go", []fault{
 			{"secondary-lacks-feature", "TestCheckProcessor", "a secondary needs the VM's processor features",
