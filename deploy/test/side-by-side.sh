@@ -2,13 +2,15 @@
 # Uses commands and playbooks on one site of deploy/test/hosts.sh. A VM of colod create, with a CD and two cards, outlives site.yml. Then
 # the inventory's first host leaves, and a spare protects that VM.
 #
-#   deploy/test/side-by-side.sh BINARY
+#   deploy/test/side-by-side.sh BINARY [stay|leave]
 #
+# stay ends before the first host leaves, and leave goes straight there.
 # KEEP=DIR keeps the logs, and COLOD_DEB=PATH is taken instead of a package of BINARY.
 # shellcheck disable=SC2317 # functions that hosts_wait calls
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-binary=$(realpath "${1:?usage: side-by-side.sh BINARY}")
+binary=$(realpath "${1:?usage: side-by-side.sh BINARY [stay|leave]}")
+part=${2:-}
 # shellcheck source-path=SCRIPTDIR source=hosts.sh
 source "$here/hosts.sh"
 # shellcheck source-path=SCRIPTDIR source=guest.sh
@@ -64,40 +66,49 @@ mkdir -p "$HOSTS_DIR/inv/group_vars"
 inventory 'a b c' guest1 guest2
 play site.yml
 
-step "a VM of a command outlives site.yml, also with its entry in the files"
+step "a VM of a command"
 boot_sector "$HOSTS_DIR/shared/vm.img"
-passes a 'colod create app1 --image /srv/shared/vm.img --memory 64M --address 192.0.2.10/24; colod set app1 grace=1s; colod network add app1 --restart'
+passes a 'colod create app1 --with b --image /srv/shared/vm.img --memory 64M --address 192.0.2.10/24; colod set app1 grace=1s; colod network add app1 --restart'
 await app1
-passes a 'colod config save; colod reload; grep -q "name: \"\?app1" /etc/colod/colod.yaml'
-running=$(daemons)
-play site.yml
-passes a 'grep -q "name: \"\?app1" /etc/colod/colod.yaml; colod checkpoint app1'
-[[ $(daemons) == "$running" ]] || die "the play has restarted colod"
 
-step "the third host"
-passes c 'colod list; colod status'
-says 'app1  *protected  *a,b  *64M'
-! grep -a 'cannot run a copy' "$out" || die "the spare cannot carry all VMs"
-fails c 'colod backup app1 /root/app1.qcow2'
-says 'run the command on host a'
-passes c 'ip link set br0 down; ip link set br0 name br9; colod set app1 grace=2s'
-is_named() { on b colod status app1 | grep -q 'Host c cannot run a copy of it: .*no bridge br0'; }
-hosts_wait 90 "the status does not name the missing bridge" is_named
-passes c 'ip link set br9 name br0; ip link set br0 up'
+stay() {
+	step "it outlives site.yml, also with its entry in the file"
+	passes a 'colod config save; colod reload; grep -q "name: \"\?app1" /etc/colod/colod.yaml'
+	running=$(daemons)
+	play site.yml
+	passes a 'grep -q "name: \"\?app1" /etc/colod/colod.yaml; colod checkpoint app1'
+	[[ $(daemons) == "$running" ]] || die "the play has restarted colod"
 
-step "a VM that runs cannot leave the inventory"
-before=$(on a cat /etc/colod/colod.yaml)
-inventory 'a b c' guest1
-! play site.yml 2>/dev/null || die "guest2 has lost its entry"
-tr -s ' \n' ' ' <"$HOSTS_DIR/play.log" | grep -F 'a runs guest2, which colod_pairs no longer gives this host' >/dev/null || die "$(cat "$HOSTS_DIR/play.log")"
-[[ $(on a cat /etc/colod/colod.yaml) == "$before" && $(daemons) == "$running" ]] || die "the refused play has changed host a"
-passes b 'colod delete guest2 --yes'
+	step "the third host"
+	passes c 'colod list; colod status'
+	says 'app1  *protected  *a,b  *64M'
+	! grep -a 'cannot run a copy' "$out" || die "the spare cannot carry all VMs"
+	fails c 'colod backup app1 /root/app1.qcow2'
+	says 'run the command on host a'
+	passes c 'ip link set br0 down; ip link set br0 name br9; colod set app1 grace=2s'
+	is_named() { on b colod status app1 | grep -q 'Host c cannot run a copy of it: .*no bridge br0'; }
+	hosts_wait 90 "the status does not name the missing bridge" is_named
+	passes c 'ip link set br9 name br0; ip link set br0 up'
 
-step "the first host leaves the inventory"
-play evacuate.yml -e colod_host=a
-inventory 'b c' guest1
-play site.yml
-[[ $(on m ls /var/lib/colod-witness/ /etc/colod-witness | grep -vc '^/\|^$\|^a$') == 0 ]] || die "the witness has a second group of hosts"
-for vm in guest1 app1; do hosts_wait 120 "$vm is not protected" protected c "$vm"; done
-passes c "ls $images/app1*.iso; colod migrate app1 c; colod snapshot create app1 s1; colod backup app1 /root/app1.qcow2; colod list"
+	step "a VM that runs cannot leave the inventory"
+	before=$(on a cat /etc/colod/colod.yaml)
+	inventory 'a b c' guest1
+	! play site.yml 2>/dev/null || die "guest2 has lost its entry"
+	tr -s ' \n' ' ' <"$HOSTS_DIR/play.log" | grep -F 'a runs guest2, which colod_pairs no longer gives this host' >/dev/null || die "$(cat "$HOSTS_DIR/play.log")"
+	[[ $(on a cat /etc/colod/colod.yaml) == "$before" && $(daemons) == "$running" ]] || die "the refused play has changed host a"
+}
+
+leave() {
+	step "the first host leaves the inventory"
+	passes b 'colod delete guest2 --yes'
+	play evacuate.yml -e colod_host=a
+	inventory 'b c' guest1
+	play site.yml
+	[[ $(on m ls /var/lib/colod-witness/ /etc/colod-witness | grep -vc '^/\|^$\|^a$') == 0 ]] || die "the witness has a second group of hosts"
+	for vm in guest1 app1; do hosts_wait 120 "$vm is not protected" protected c "$vm"; done
+	passes c "ls $images/app1*.iso; colod migrate app1 c; colod snapshot create app1 s1; colod backup app1 /root/app1.qcow2; colod list"
+}
+
+[[ $part == leave ]] || stay
+[[ $part == stay ]] || leave
 step "done"
