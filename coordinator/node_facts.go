@@ -17,6 +17,7 @@ import (
 	"colod/coordinator/registry"
 	"colod/coordinator/server"
 	"colod/coordinator/session"
+	"colod/internal/anyhost"
 	"colod/internal/checkpoint/runahead"
 	"colod/internal/hardware"
 	"colod/internal/site/rollcall"
@@ -44,7 +45,7 @@ func (n *Node) entry() registry.Node {
 		GuestFlags: f.GuestFlags,
 		Spare:      n.cfg.Spare.Bridge != "", Answers: append(slices.Clone(server.PassedOn), session.OffersDifferences, session.OffersAhead, session.OffersEqualPages, session.OffersEarly, notice.Offer),
 	}
-	e.Answers = append(e.Answers, site.OfferDiskRemoval, site.OfferEntries, site.OfferHosts, logbook.Offer, live.Offer, runahead.Offer, hardware.Offer, hardware.OfferTestBridge)
+	e.Answers = append(e.Answers, site.OfferDiskRemoval, site.OfferEntries, site.OfferHosts, anyhost.OfferRemoval, logbook.Offer, live.Offer, runahead.Offer, hardware.Offer, hardware.OfferTestBridge)
 	if _, hasBoard := n.arb.(rollcall.Board); hasBoard {
 		e.Answers = append(e.Answers, rollcall.Offer)
 	}

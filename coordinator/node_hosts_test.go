@@ -1,13 +1,17 @@
 package coordinator
 
 import (
+	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
@@ -15,6 +19,8 @@ import (
 	"colod/coordinator/platform"
 	"colod/coordinator/platform/platformtest"
 	"colod/coordinator/siteconfig"
+	"colod/internal/admin/daemon"
+	"colod/internal/admin/evacuation"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
 )
@@ -375,4 +381,186 @@ func TestMovedCopyStays(t *testing.T) {
 			}
 		})
 	}
+}
+
+// removeHost runs the job of colod host remove on a host.
+func (p *testPair) removeHost(on, name string, force bool) ([]api.SiteHost, error) {
+	socket := func(host string) daemon.Socket { return daemon.Socket(p.nodes[host].cfg.API.Socket) }
+	show := func(step string) { p.T.Log(step) }
+	removal := evacuation.Removal{Job: evacuation.NewJob(socket(on), name, show), Force: force, Drain: func(ctx context.Context) error {
+		return evacuation.NewJob(socket(name), name, show).Drain(ctx)
+	}}
+	return removal.Run(p.T.Context())
+}
+
+// checkGone fails if one of these hosts still asks for a removed one.
+func (p *testPair) checkGone(name string, hosts ...string) {
+	p.T.Helper()
+	for _, host := range hosts {
+		n := p.nodes[host]
+		var seen string
+		isGone := func() bool {
+			site, err := daemon.Socket(n.cfg.API.Socket).FetchOverview(p.T.Context())
+			must.OK(p.T, err)
+			report, err := n.node.AnswerWitness(p.T.Context(), nil)
+			must.OK(p.T, err)
+			text, err := json.Marshal([]any{site, n.node.Status(), n.node.Cluster(p.T.Context()).Nodes, report.Peers})
+			must.OK(p.T, err)
+			seen = regexp.MustCompile(`.{0,200}("` + name + `"|node/` + name + `\b|host ` + name + ` does).{0,100}`).FindString(string(text))
+			return seen == ""
+		}
+		for end := time.Now().Add(patience); !isGone(); time.Sleep(100 * time.Millisecond) {
+			if time.Now().After(end) {
+				p.T.Fatalf("host %s still names %s: %s", host, name, seen)
+			}
+		}
+	}
+}
+
+// checkIdle waits until a removed host has no VM and no link, and says why.
+func (p *testPair) checkIdle(name string) {
+	p.T.Helper()
+	n := p.nodes[name]
+	must.Come(p.T, "the end of all VMs and links of "+name, func() bool {
+		st, err := n.client.Status(p.T.Context())
+		return err == nil && len(st.Pairs)+len(n.node.peers()) == 0 && len(st.Warnings) == 1 && strings.Contains(st.Warnings[0].What, "was removed")
+	})
+}
+
+// TestSiteGetsOtherHosts: a and b become c and d, each removed from another side. The VMs are never
+// started anew, and need no --force after a power cut.
+func TestSiteGetsOtherHosts(t *testing.T) {
+	t.Parallel()
+	p := newSetUpSite(t, "a", "b")
+	p.create("h", p.describeVM("h", 1, 2))
+	p.create("i", p.describeVM("i", 2, 1))
+	if _, err := p.removeHost("b", "a", false); err == nil || !strings.Contains(err.Error(), "would be unprotected") {
+		t.Fatalf("without a third host: %v", err)
+	}
+	p.start("c")
+	p.awaitLinks("a", "b", "c")
+	if _, err := p.removeHost("a", "a", true); err == nil {
+		t.Fatal("a host that answers is removed by force")
+	}
+	_, err := p.removeHost("a", "a", false) // c is only a spare
+	must.OK(t, err)
+	p.awaitHosts("h", "b", "c")
+	p.checkGone("a", "b", "c")
+	p.checkIdle("a")
+
+	p.start("d")
+	p.awaitLinks("b", "c", "d")
+	p.addHost("c", "d")
+	_, err = p.removeHost("d", "b", false)
+	must.OK(t, err)
+	for _, vm := range []string{"h", "i"} {
+		p.awaitHosts(vm, "c", "d")
+		p.awaitCopies(vm, "c", "d")
+	}
+	p.checkGone("a", "c", "d")
+	p.checkGone("b", "c", "d")
+	for _, host := range []string{"b", "c", "d"} {
+		if log := p.nodes[host].log.String(); strings.Contains(log, `"incoming":false`) {
+			t.Errorf("host %s has started a VM anew:\n%s", host, log)
+		}
+	}
+
+	p.switchOff("a", "b", "c", "d")
+	for _, host := range []string{"a", "b", "c", "d"} {
+		p.start(host)
+	}
+	p.awaitCopies("h", "c", "d")
+	p.checkIdle("a")
+	p.checkIdle("b")
+	p.checkGone("a", "c", "d")
+}
+
+// TestLostHostIsRemoved: the VM is in both files. The host starts nothing when it is switched on again,
+// also with --force, and a machine of its name can be added later.
+func TestLostHostIsRemoved(t *testing.T) {
+	t.Parallel()
+	p := newTestPair(t)
+	p.bare = true
+	p.startEtcd()
+	p.start("a")
+	b := p.start("b")
+	p.protected("a", "b")
+	if _, err := p.removeHost("b", "nosuch", false); !errors.Is(err, evacuation.ErrUnknownHost) {
+		t.Errorf("an unknown host: %v", err)
+	}
+	p.switchOff("a")
+	must.Come(t, "the loss of a", func() bool { return !b.node.Connected("a") })
+	for range 2 {
+		answers, err := p.removeHost("b", "a", false)
+		if must.OK(t, err); !strings.Contains(fmt.Sprint(answers), "still lists host a for g") {
+			t.Errorf("%+v", answers)
+		}
+	}
+	p.awaitHosts("g", "b")
+	p.checkGone("a", "b")
+	if _, saved, err := siteconfig.FormatFile(b.cfg.File); err != nil {
+		t.Errorf("config save with one host: %q, %v", saved, err)
+	}
+	_, err := b.client.Do(t.Context(), "g", pair.OpStop, api.OpRequest{})
+	must.OK(t, err)
+
+	a := p.start("a")
+	must.Come(t, "the API of a", func() bool { _, err := a.client.Status(t.Context()); return err == nil })
+	if _, err := a.client.Do(t.Context(), "g", pair.OpStart, api.OpRequest{Force: true}); err == nil {
+		t.Error("the removed host starts the VM")
+	}
+	p.checkIdle("a")
+	p.checkGone("a", "b")
+	if strings.Contains(a.log.String(), "VM launched") {
+		t.Errorf("the removed host has launched a VM:\n%s", a.log)
+	}
+
+	if _, err := b.client.ChangeSite(t.Context(), api.SiteChange{AddHost: "a", HostAddress: "192.0.2.9"}); err == nil {
+		t.Error("the name is given to another address, although the file of b has the old one")
+	}
+	_, err = b.client.ChangeSite(t.Context(), api.SiteChange{AddHost: "a", HostAddress: "127.0.0.1"})
+	must.OK(t, err)
+	_, err = b.client.Do(t.Context(), "g", pair.OpStart, api.OpRequest{})
+	must.OK(t, err)
+	p.awaitCopies("g", "b", "a")
+}
+
+// TestHostWithTheOnlyCopyStays: the daemon refuses, whoever asks. With --force the host does not start
+// the VM, although the record names it.
+func TestHostWithTheOnlyCopyStays(t *testing.T) {
+	t.Parallel()
+	p := newSetUpSite(t, "a", "b")
+	p.create("h", p.describeVM("h", 1, 1))
+	b := p.nodes["b"].client
+	refuses := func(why string) {
+		t.Helper()
+		answer, err := b.ChangeSite(t.Context(), api.SiteChange{RemoveHost: "a"})
+		if err != nil || answer.Revision != 0 || !strings.Contains(fmt.Sprint(answer.Hosts), why) || p.nodes["b"].node.roster.IsRemoved("a") {
+			t.Fatalf("want %q: %+v, %v", why, answer, err)
+		}
+	}
+	refuses("its primary is on host a")
+	_, err := b.Do(t.Context(), "h", pair.OpStop, api.OpRequest{})
+	must.OK(t, err)
+	refuses("ran last on host a")
+	if _, err := p.removeHost("b", "a", false); err == nil || strings.Contains(err.Error(), "drained") {
+		t.Errorf("the command: %v", err)
+	}
+	p.nodes["b"].stop(t)
+	_, err = p.nodes["a"].client.Do(t.Context(), "h", pair.OpStart, api.OpRequest{})
+	must.OK(t, err)
+	p.switchOff("a")
+	b = p.start("b").client
+	p.awaitPair("b", "h", "the record", func(st api.PairStatus) bool { return st.Speaker == "a" })
+	refuses("its primary is on host a")
+
+	_, err = p.removeHost("b", "a", true)
+	must.OK(t, err)
+	a := p.start("a")
+	p.checkIdle("a")
+	if strings.Contains(a.log.String(), "VM launched") {
+		t.Errorf("the removed host has launched the VM:\n%s", a.log)
+	}
+	_, err = b.Do(t.Context(), "h", pair.OpStart, api.OpRequest{Force: true})
+	must.OK(t, err)
 }

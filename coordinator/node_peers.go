@@ -84,7 +84,7 @@ func (n *Node) peers() []string {
 // know makes the link to a node, if there is none yet. It reports whether the
 // node is new.
 func (n *Node) know(p config.PairNode) bool {
-	if p.Name == n.cfg.Node || p.Address == "" {
+	if p.Name == n.cfg.Node || p.Address == "" || n.isCutOff(p.Name) {
 		return false
 	}
 	n.mu.Lock()
@@ -99,6 +99,32 @@ func (n *Node) know(p config.PairNode) bool {
 		o.link.Start()
 	}
 	return true
+}
+
+// isCutOff reports whether this host or the other one was removed from the site.
+func (n *Node) isCutOff(name string) bool {
+	return n.roster.IsRemoved(name) || n.roster.IsRemoved(n.cfg.Node)
+}
+
+// forget ends the link to a host, which may then no longer connect.
+func (n *Node) forget(name string) {
+	o := n.otherNode(name)
+	if o == nil {
+		return
+	}
+	o.link.Close()
+	n.endCall(name)
+	n.mu.Lock()
+	delete(n.others, name)
+	delete(n.beating, name)
+	n.mu.Unlock()
+	if n.hb != nil {
+		_ = n.hb.RemovePeer(name) // it has none of a host that never connected
+	}
+	for _, d := range n.Drivers() {
+		d.Peers.Down(name, "it was removed from the site")
+	}
+	n.log.Info().Str("peer", name).Msg("the link to the other host has ended, because one of the two was removed from the site")
 }
 
 func (n *Node) newLink(p config.PairNode) *peer.Link {
@@ -140,6 +166,9 @@ func (n *Node) peerDown(name, reason string) {
 		d.Peers.Down(name, reason)
 	}
 	go n.timeline.recordLoss(name, time.Now())
+	if n.isCutOff(name) {
+		n.roster.Wake() // no VM needs the link any more
+	}
 }
 
 func (n *Node) setUp(name string, up bool) {
@@ -313,7 +342,7 @@ func (n *Node) Candidates(ready []string, only bool) []placement.Facts {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	var all []placement.Facts
-	for _, name := range ready {
+	for _, name := range slices.DeleteFunc(slices.Clone(ready), n.isCutOff) {
 		if o := n.others[name]; o != nil && o.entry != nil {
 			f := factsOf(o.entry)
 			f.Maintenance = "" // that of the pair is known to its machine, and newer
@@ -326,7 +355,7 @@ func (n *Node) Candidates(ready []string, only bool) []placement.Facts {
 		return all
 	}
 	for _, name := range slices.Sorted(maps.Keys(n.others)) {
-		if o := n.others[name]; o.up && o.entry != nil && o.entry.Spare && !slices.Contains(ready, name) {
+		if o := n.others[name]; o.up && o.entry != nil && o.entry.Spare && !slices.Contains(ready, name) && !n.isCutOff(name) {
 			all = append(all, factsOf(o.entry))
 		}
 	}

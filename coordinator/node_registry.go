@@ -124,6 +124,9 @@ func (n *Node) writeRegistry(r registry.Registry, written *writtenSpecs) error {
 	if err := installation.Open(n.cfg.StateDir, n.cfg.Node).CheckReplaced(); err != nil {
 		return err // the entries of this name are those of the other machine
 	}
+	if n.roster.IsRemoved(n.cfg.Node) {
+		return nil
+	}
 	if err := r.RegisterNode(n.ctx, n.entry()); err != nil {
 		return err
 	}
@@ -204,6 +207,12 @@ func (n *Node) Cluster(ctx context.Context) api.Cluster {
 	}
 	if c.Source == "links" {
 		c.Nodes, c.Pairs = n.fromLinks()
+	}
+	// A removed host may have registered again before it learned of its removal.
+	isGone := func(name string) bool { return name != n.cfg.Node && n.isCutOff(name) }
+	c.Nodes = slices.DeleteFunc(c.Nodes, func(e api.ClusterNode) bool { return isGone(e.Name) })
+	for i := range c.Pairs {
+		c.Pairs[i].Views = slices.DeleteFunc(c.Pairs[i].Views, func(v registry.View) bool { return isGone(v.Node) })
 	}
 	for i := range c.Nodes {
 		e := &c.Nodes[i]

@@ -35,10 +35,11 @@ type rollCall struct {
 func (n *Node) noteLateness(host string, isLate bool) {
 	n.endCall(host)
 	board, hasBoard := n.arb.(rollcall.Board)
-	if !isLate || !hasBoard || !n.Offers(host, rollcall.Offer) {
+	o := n.otherNode(host)
+	if !isLate || !hasBoard || o == nil || !n.Offers(host, rollcall.Offer) {
 		return
 	}
-	c := &rollCall{node: n, other: n.otherNode(host), board: board, began: time.Now(), core: rollcall.Open(0, host, n.cfg.Heartbeat.Timeout.D())}
+	c := &rollCall{node: n, other: o, board: board, began: time.Now(), core: rollcall.Open(0, host, n.cfg.Heartbeat.Timeout.D())}
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	c.other.call.Store(c)
 	go c.run()

@@ -80,6 +80,7 @@ func (n rosterDaemon) WakeRegistry()            { n.wakeRegistry() }
 func (n rosterDaemon) SetListen(address string) { n.server.SetListen(address) }
 func (n rosterDaemon) ListPeers() []string      { return n.peers() }
 func (n rosterDaemon) Know(p config.PairNode)   { n.know(p) }
+func (n rosterDaemon) Forget(name string)       { n.forget(name) }
 
 func (n rosterDaemon) NewDriver(p *config.Pair, boot uint64) (*driver.Driver, error) {
 	return n.newDriver(p, boot)

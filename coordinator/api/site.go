@@ -100,6 +100,14 @@ type SiteChange struct {
 	// AddHost names a connected host that is to carry every VM. It goes with no other change, and only
 	// over the socket.
 	AddHost string `json:"add_host,omitempty"`
+	// HostAddress is, with AddHost, the IP address of a machine that is being set up under that name.
+	// The request then only frees the name, if it is that of a removed host.
+	HostAddress string `json:"host_address,omitempty"`
+	// RemoveHost names a host to take out of the site, like AddHost. If VMs depend on it, or with Check,
+	// nothing is changed: the answer has no revision, and the VMs are that host's open changes.
+	RemoveHost string `json:"remove_host,omitempty"`
+	// Force removes a lost host although VMs depend on it.
+	Force bool `json:"force,omitempty"`
 	// RestoredID gives the VM the ID of the one whose backup it was restored from. It goes with no other change.
 	RestoredID string `json:"restored_id,omitempty"`
 }

@@ -302,7 +302,8 @@ func (ck checker) pairNodes(c *Config, p *Pair, key string) {
 	if !ck.has(nk) {
 		return
 	}
-	if len(p.Nodes) < 2 || len(p.Nodes) > maxNodes {
+	isLastHost := len(p.Nodes) == 1 && c.Node == "" // of a backup or another host, after colod host remove
+	if len(p.Nodes) < 2 && !isLastHost || len(p.Nodes) > maxNodes {
 		ck.bad(nk, fmt.Sprintf("%d hosts are listed", len(p.Nodes)), fmt.Sprintf("list the hosts of the VM, 2 to %d", maxNodes))
 	}
 	seen := map[string]bool{}

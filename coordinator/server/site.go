@@ -51,6 +51,9 @@ func (s *Server) changeSite(w http.ResponseWriter, r *http.Request) {
 		if q.AddHost != "" {
 			e.What, e.Args = "add host", map[string]any{"node": q.AddHost}
 		}
+		if q.RemoveHost != "" {
+			e.What, e.Args = "remove host", map[string]any{"node": q.RemoveHost, "check": q.Check, "force": q.Force}
+		}
 		if answer, err = s.node.ChangeSite(r.Context(), &q, who.Name, atSocket); err == nil && e.What == "set" {
 			e.Args = map[string]any{"changed": answer.Changed}
 		}

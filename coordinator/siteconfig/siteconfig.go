@@ -80,6 +80,9 @@ func FormatFile(path string) (text []byte, changed []string, err error) {
 		if p.Start, p.KeepSlow, p.VM.BootCD = (config.Start{}), false, false; at >= 0 { // an earlier release would refuse the file
 			p.Start, p.KeepSlow, p.VM.BootCD = file.Pairs[at].Start, file.Pairs[at].KeepSlow, file.Pairs[at].VM.BootCD
 		}
+		if len(p.Nodes) < 2 { // a file lists two hosts, and a removed one has no effect there
+			p.Nodes = v.Listed[p.Name]
+		}
 		if v.Problems[p.Name] != nil || at >= 0 && reflect.DeepEqual(p, file.Pairs[at]) {
 			continue
 		}

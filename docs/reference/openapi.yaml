@@ -3856,6 +3856,9 @@ components:
         thin: {type: boolean, description: "Thin allows a disk to be enlarged beyond the free space of a host."}
         keep: {type: boolean, description: "Keep says that the entry in this host's file is a new guest, although it equals that of a removed one."}
         add_host: {type: string, description: "AddHost names a connected host that is to carry every VM. It goes with no other change, and only over the socket."}
+        host_address: {type: string, description: "HostAddress is, with AddHost, the IP address of a machine that is being set up under that name. The request then only frees the name, if it is that of a removed host."}
+        remove_host: {type: string, description: "RemoveHost names a host to take out of the site, like AddHost. If VMs depend on it, or with Check, nothing is changed: the answer has no revision, and the VMs are that host's open changes."}
+        force: {type: boolean, description: "Force removes a lost host although VMs depend on it."}
         restored_id: {type: string, description: "RestoredID gives the VM the ID of the one whose backup it was restored from. It goes with no other change."}
     SiteHost:
       type: object

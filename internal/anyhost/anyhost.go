@@ -49,3 +49,6 @@ type JobStep struct {
 // BackupWanted and a VM's name make an empty file in run_dir, for which systemd starts a backup. The
 // daemon has no right to write one.
 const BackupWanted = "backup-wanted."
+
+// OfferRemoval is announced by a host that no longer asks for a host that was removed from the site.
+const OfferRemoval = "host-removal"

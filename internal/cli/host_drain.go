@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"slices"
 	"strings"
@@ -64,7 +65,7 @@ func (c hostCommands) evacuationCommand(cmd *cobra.Command, run func(*evacuation
 			return err
 		}
 		if len(args) == 1 && args[0] != st.Node {
-			return c.runOnHost(ctx, args[0], cmd.Name())
+			return c.runOnHost(ctx, args[0], cmd.Name(), c.json, c.out)
 		}
 		job := evacuation.NewJob(c.daemon(), st.Node, func(step string) {
 			if !c.json {
@@ -88,11 +89,11 @@ func (c hostCommands) evacuationCommand(cmd *cobra.Command, run func(*evacuation
 }
 
 // runOnHost has another host drain or resume itself, and shows what its command prints.
-func (c hostCommands) runOnHost(ctx context.Context, host, verb string) error {
+func (c hostCommands) runOnHost(ctx context.Context, host, verb string, asJSON bool, result io.Writer) error {
 	if site, err := c.daemon().FetchOverview(ctx); err == nil && !slices.ContainsFunc(site.Hosts, func(h api.OverviewHost) bool { return h.Name == host }) {
 		return usageError(fmt.Errorf("this is host %s, and it knows no host %q; see colod host list", site.Node, host))
 	}
-	for line, err := range readLines[anyhost.JobAnswer](ctx, c.client(), http.MethodPost, fmt.Sprint(anyhost.Route(host), "/", verb, "?json=", c.json)) {
+	for line, err := range readLines[anyhost.JobAnswer](ctx, c.client(), http.MethodPost, fmt.Sprint(anyhost.Route(host), "/", verb, "?json=", asJSON)) {
 		switch {
 		case ctx.Err() != nil:
 		case err != nil:
@@ -100,7 +101,7 @@ func (c hostCommands) runOnHost(ctx context.Context, host, verb string) error {
 		case line.Error != "":
 			return errors.New(line.Error)
 		case line.Result != nil:
-			fmt.Fprint(c.out, termsafe.Text(*line.Result))
+			fmt.Fprint(result, termsafe.Text(*line.Result))
 			return nil
 		case line.Progress != nil:
 			fmt.Fprintln(c.err, termsafe.Line(line.Progress.What))

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"strings"
@@ -12,7 +11,6 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
-	"colod/internal/admin/daemon"
 	"colod/internal/cli/display"
 	"colod/internal/util/bytesize"
 	"colod/internal/util/termsafe"
@@ -36,31 +34,6 @@ there, and otherwise those connected to this one. VMS are those that it runs now
 				return nil
 			}
 			printNodes(c.out, cl)
-			return nil
-		},
-	}
-	c.socketFlag(cmd)
-	return cmd
-}
-
-func (c hostCommands) hostRemoveCommand() *cobra.Command {
-	cmd := &cobra.Command{
-		Use:     "remove HOST",
-		Short:   "Remove a host that is gone for good from the list",
-		Example: "  colod host remove c",
-		Args:    rangeArgs(1, 1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx, cancel := context.WithTimeout(cmd.Context(), daemon.AnswerTimeout)
-			defer cancel()
-			cl, err := c.client().ForgetNode(ctx, args[0])
-			if err != nil {
-				return daemon.ExplainTimeout(err)
-			}
-			if c.json {
-				c.printJSON(cl)
-				return nil
-			}
-			fmt.Fprintf(c.out, "%s: forgotten\n", args[0])
 			return nil
 		},
 	}

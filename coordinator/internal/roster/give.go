@@ -22,7 +22,7 @@ func (r *Roster) giveEntry(ctx context.Context, q *api.SiteChange, by string) (*
 	if err != nil {
 		return nil, err
 	}
-	if p.Name != q.Pair || p.NodeOf(r.cfg.Node).Name == "" {
+	if p.Name != q.Pair || p.NodeOf(r.cfg.Node).Name == "" || len(p.Nodes) < 2 {
 		return nil, fmt.Errorf("the entry is not that of VM %s on host %s", q.Pair, r.cfg.Node)
 	}
 	if q.Here && !q.Check {

@@ -43,6 +43,10 @@ func (r *Roster) ExplainUnknownSettings(ctx context.Context, p *config.Pair, has
 			return "it waits for its settings from the witness: " + err.Error()
 		}
 	}
+	if r.IsRemoved(r.cfg.Node) {
+		r.Wake() // the driver is to end
+		return r.explainOwnRemoval()
+	}
 	anyway := fmt.Sprintf("To start it anyway, perhaps without one of its disks: colod start %s --force", p.Name)
 	if r.site.IsLost() {
 		return fmt.Sprintf("host %s has lost the VM's settings (%s), and the key to the witness's copy. "+

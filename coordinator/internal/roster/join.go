@@ -34,7 +34,10 @@ func (r *Roster) addHost(ctx context.Context, name, by string) (*api.SiteAnswer,
 	}
 	r.askHosts(ctx, r.daemon.ListPeers(), site.Exchange{})
 	err := r.commitSite(ctx, site.Edit{By: by, Do: func(_ *site.Host, c *site.Change) error {
-		for _, host := range hosts {
+		if c.IsRemoved(name) {
+			return fmt.Errorf("host %s was removed from the site: run colod setup --undo there first", name)
+		}
+		for _, host := range slices.DeleteFunc(slices.Clone(hosts), c.IsRemoved) {
 			c.AddHost(host)
 		}
 		return nil

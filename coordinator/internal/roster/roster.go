@@ -55,6 +55,8 @@ type Peers interface {
 	FindPeer(name string) (config.PairNode, bool)
 	// Know makes the link to a host, if there is none.
 	Know(config.PairNode)
+	// Forget ends the link to a host.
+	Forget(name string)
 	Connected(name string) bool
 	// Peer is a connected host's description of itself, or nil.
 	Peer(name string) *registry.Node

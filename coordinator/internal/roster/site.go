@@ -91,7 +91,7 @@ func (r *Roster) keepSite() {
 		if err == nil {
 			r.joinVMs(r.ctx)
 		}
-		if o := r.site.outcome.Load(); o.digest != r.site.Digest() || len(o.open) > 0 {
+		if o := r.site.outcome.Load(); o.digest != r.site.Digest() || len(o.open) > 0 || r.hasRemovedPeer() {
 			r.Apply(0)
 		}
 		r.fetchCDs()
@@ -121,6 +121,15 @@ const exchangeWait = 40 * time.Second
 
 // askHosts exchanges the description with these nodes, all at once.
 func (r *Roster) askHosts(ctx context.Context, names []string, q site.Exchange) []api.SiteHost {
+	hosts := make([]api.SiteHost, len(names))
+	for i, answer := range r.exchangeWith(ctx, names, q) {
+		hosts[i] = answer.Host
+	}
+	return hosts
+}
+
+// exchangeWith is askHosts with the whole answers.
+func (r *Roster) exchangeWith(ctx context.Context, names []string, q site.Exchange) []site.Exchanged {
 	limit := r.cfg.Arbiter.Limit()
 	if q.Apply || q.Try != nil || q.New != "" {
 		limit = exchangeWait
@@ -128,7 +137,7 @@ func (r *Roster) askHosts(ctx context.Context, names []string, q site.Exchange) 
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	_, q.Shared = r.site.Look()
-	hosts := make([]api.SiteHost, len(names))
+	answers := make([]site.Exchanged, len(names))
 	var wg sync.WaitGroup
 	for i, name := range names {
 		wg.Go(func() {
@@ -144,14 +153,14 @@ func (r *Roster) askHosts(ctx context.Context, names []string, q site.Exchange) 
 					r.site.Learn(answer.Shared)
 				}
 			}
-			if hosts[i] = answer.Host; err != nil {
-				hosts[i] = api.SiteHost{Unreached: err.Error()}
+			if answers[i] = answer; err != nil {
+				answers[i] = site.Exchanged{Host: api.SiteHost{Unreached: err.Error()}}
 			}
-			hosts[i].Node = name
+			answers[i].Host.Node = name
 		})
 	}
 	wg.Wait()
-	return hosts
+	return answers
 }
 
 // ExchangeSite answers askHosts of another node.
@@ -166,7 +175,11 @@ func (r *Roster) ExchangeSite(q site.Exchange) (site.Exchanged, error) {
 	if r.site.Digest() != before {
 		r.Wake()
 	}
-	return site.Exchanged{Shared: own, Host: host}, nil
+	answer := site.Exchanged{Shared: own, Host: host}
+	if q.ListsHeld {
+		answer.Held = r.listHeld()
+	}
+	return answer, nil
 }
 
 // answerAsHost does what an exchange asks for, and says where this node stands.
@@ -197,7 +210,12 @@ func (r *Roster) answerAsHost(q site.Exchange) api.SiteHost {
 		delete(r.site.deleted, q.Pair)
 		r.changing.Unlock()
 	}
-	_, own := r.site.Look()
+	h, own := r.site.Look()
+	if q.Removed != "" {
+		if left := h.ExplainLeftEntries(own.Description, q.Removed); left != "" {
+			host.Warnings = []string{left}
+		}
+	}
 	host.Fetching, host.Open = r.fetchCDs()
 	host.Revision, host.Open = own.Description.Revision(), append(host.Open, r.site.outcome.Load().open...)
 	if q.Joins {
@@ -234,10 +252,16 @@ func (r *Roster) Site(ctx context.Context) api.Site {
 
 // ChangeSite has the connected hosts check a change, orders it through the arbiter, and has it applied.
 func (r *Roster) ChangeSite(ctx context.Context, q *api.SiteChange, by string, atSocket bool) (*api.SiteAnswer, error) {
-	if q.AddHost != "" && !atSocket {
-		return nil, errors.New("a host can be added only on a host itself")
-	}
-	if q.AddHost != "" {
+	switch {
+	case r.IsRemoved(r.cfg.Node) && q.RemoveHost != r.cfg.Node:
+		return nil, errors.New(r.explainOwnRemoval())
+	case (q.AddHost != "" || q.RemoveHost != "") && !atSocket:
+		return nil, errors.New("a host can be added or removed only on a host itself")
+	case q.RemoveHost != "":
+		return r.removeHost(ctx, q, by)
+	case q.AddHost != "" && q.HostAddress != "":
+		return r.readmitHost(ctx, q, by)
+	case q.AddHost != "":
 		return r.addHost(ctx, q.AddHost, by)
 	}
 	if q.RestoredID != "" {
@@ -389,6 +413,9 @@ func (r *Roster) readRecord(ctx context.Context, name string) (arbiter.Record, e
 
 // ListWarnings returns what is not applied, for the node's status.
 func (r *Roster) ListWarnings() (all config.Problems) {
+	if r.IsRemoved(r.cfg.Node) {
+		all = append(all, config.Problem{File: r.cfg.File, Key: "node", What: r.explainOwnRemoval()})
+	}
 	for _, c := range slices.Concat(r.site.outcome.Load().open, r.listUnjoined()) {
 		what := "NOT " + c.Kind
 		if c.Kind == api.ConfigConflict {

@@ -72,7 +72,7 @@ func (r *Roster) HandleUnknown(from, name, kind string, body []byte) {
 	if trial.Is(name) {
 		return // it was removed here, and is about to be there
 	}
-	spare := r.cfg.Spare.Bridge != "" && r.daemon.Registry() != nil
+	spare := r.cfg.Spare.Bridge != "" && r.daemon.Registry() != nil && !r.IsRemoved(r.cfg.Node)
 	if !spare || kind != (pair.Prepare{}).Kind() {
 		if msg, err := pair.DecodeMessage(kind, body); err == nil && kind == (pair.Prepare{}).Kind() { // it was ready before a reload removed the pair
 			refusal := pair.Refused{Session: msg.(pair.Prepare).Session, Reason: "the configuration of host " + r.cfg.Node + " has no such VM"}

@@ -63,6 +63,9 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 		_, endsOnce = c.HasSettings(name)
 		return err
 	}})
+	if r.IsRemoved(r.cfg.Node) { // also with --force
+		return errors.New(r.explainOwnRemoval())
+	}
 	if endsOnce && err == nil {
 		r.prepared.Store(name, [2]uint64{before.Generation, r.site.Description().Revision()})
 	}

@@ -97,10 +97,11 @@ func (d Description) listOwners(name *string, kinds ...string) []string {
 }
 
 // ListHosts returns the hosts that describe a pair, or the site's keys for "", and have not removed it.
+// A host that was removed from the site describes nothing.
 func (d Description) ListHosts(pair string) []string {
 	return slices.DeleteFunc(d.listOwners(&pair, filed), func(node string) bool {
 		_, is := d.get(removed, node, pair)
-		return is
+		return is || d.IsRemoved(node)
 	})
 }
 

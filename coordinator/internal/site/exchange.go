@@ -36,6 +36,10 @@ type Exchange struct {
 	Records bool `json:"records,omitempty"`
 	// Joins asks a member to join the VMs that it lacks first, and to name those that it cannot carry.
 	Joins bool `json:"joins,omitempty"`
+	// ListsHeld asks for Exchanged.Held.
+	ListsHeld bool `json:"lists_held,omitempty"`
+	// Removed names a host that was just removed. The answer warns of what the host's file still says of it.
+	Removed string `json:"removed,omitempty"`
 	// Starts names a VM that is about to be started with what is applied, perhaps on this host.
 	Starts string `json:"starts,omitempty"`
 }
@@ -44,4 +48,7 @@ type Exchange struct {
 type Exchanged struct {
 	Shared
 	Host api.SiteHost `json:"host"`
+	// Held has the stopped VMs whose present disks the host has, each with the generation of its record.
+	// It is nil if the host was not asked, or is of an earlier release.
+	Held map[string]uint64 `json:"held"`
 }

@@ -140,6 +140,9 @@ func (h *Host) undoConflicts(d Description, p *config.Pair, conflicts []Conflict
 // settings too.
 func (h *Host) Record(c *Change, share bool) error {
 	node := h.File.Node
+	if c.IsRemoved(node) {
+		return nil
+	}
 	for i := range h.File.Pairs {
 		p := &h.File.Pairs[i]
 		if h.findOwn(c.Description, p.Name) == nil {
@@ -291,7 +294,7 @@ func (c *Change) Tidy() {
 func (d Description) hasAllHosts(pair string) bool {
 	hosts := d.ListHosts(pair)
 	p := d.readPair(hosts[0], pair)
-	return p != nil && !slices.ContainsFunc(p.Nodes, func(n config.PairNode) bool { return !slices.Contains(hosts, n.Name) })
+	return p != nil && !slices.ContainsFunc(d.ListNodes(p), func(n config.PairNode) bool { return !slices.Contains(hosts, n.Name) })
 }
 
 func findPair(c *config.Config, name string) *config.Pair {

@@ -71,7 +71,10 @@ func (c *Change) tidyEntry(node, pair string) error {
 		return nil
 	}
 	now, _, unfit := cutRemoved(was, c.list(active, pair))
-	if now.Nodes = c.ListNodes(was); unfit != nil || maps.Equal(now.ListValues(), was.ListValues()) {
+	if nodes := c.ListNodes(was); len(nodes) > 1 { // an earlier release refuses an entry with one host
+		now.Nodes = nodes
+	}
+	if unfit != nil || maps.Equal(now.ListValues(), was.ListValues()) {
 		return nil
 	}
 	text, err := config.EncodePair(now)

@@ -13,7 +13,7 @@ import (
 // A member is a host that colod host add has asked to carry every VM of the site. It writes its own
 // entry of each VM that it accepts, and all hosts then list it among that VM's hosts.
 const (
-	membership = "host"   // host/NODE/: isAdded
+	membership = "host"   // host/NODE/: isAdded, or isRemovedHost
 	ownImages  = "images" // images/NODE/: that host's OwnImages
 
 	isAdded = "added"
@@ -31,10 +31,10 @@ func (d Description) IsMember(node string) bool {
 	return e.Value == isAdded
 }
 
-// ListNodes returns the hosts of a VM with this entry: those that it lists, and then the members that
-// have joined it, the earliest first.
+// ListNodes returns the hosts of a VM with this entry: those that it lists and that were not removed,
+// and then the members that have joined it, the earliest first.
 func (d Description) ListNodes(p *config.Pair) []config.PairNode {
-	nodes := slices.Clone(p.Nodes)
+	nodes := slices.DeleteFunc(slices.Clone(p.Nodes), func(n config.PairNode) bool { return d.IsRemoved(n.Name) })
 	joined := slices.DeleteFunc(d.listOwners(nil, membership), func(node string) bool {
 		_, has := d.get(filed, node, p.Name)
 		_, gone := d.get(removed, node, p.Name)
@@ -49,6 +49,14 @@ func (d Description) ListNodes(p *config.Pair) []config.PairNode {
 		}
 	}
 	return nodes
+}
+
+// IsFirstHost reports whether an entry of a VM makes a host the one that starts it for the first time.
+func (d Description) IsFirstHost(node, pair string) bool {
+	return slices.ContainsFunc(d.ListHosts(pair), func(host string) bool {
+		p := d.readPair(host, pair)
+		return p == nil || slices.IndexFunc(d.ListNodes(p), func(n config.PairNode) bool { return n.Name == node }) == 0
+	})
 }
 
 // ListUnjoined returns the VMs that this host is to carry, and has no entry of.

@@ -33,7 +33,7 @@ func (c *Change) Remove(pair string, images bool, spares []string) error {
 		}
 	}
 	text, err := json.Marshal(r)
-	for _, node := range hosts {
+	for _, node := range slices.DeleteFunc(hosts, c.IsRemoved) {
 		c.put(removed, node, pair, string(text))
 	}
 	for _, kind := range []string{active, pending, once} {

@@ -170,7 +170,7 @@ func (h *Host) listOnHosts(d Description, pair string) (all []values, err error)
 func (d Description) ListPairs() (names []string) {
 	for _, node := range d.listOwners(nil, filed) {
 		for name := range d.list(filed, node) {
-			if _, gone := d.get(removed, node, name); name != "" && !gone {
+			if _, gone := d.get(removed, node, name); name != "" && !gone && !d.IsRemoved(node) {
 				names = append(names, name)
 			}
 		}

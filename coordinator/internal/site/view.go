@@ -15,12 +15,13 @@ import (
 // View is what one host is to run.
 type View struct {
 	Config    *config.Config
-	Next      map[string]*config.Pair // the pairs with pending settings, as their guests will be started
-	Pending   map[string][]string     // these settings as KEY=VALUE, by pair
-	Files     map[string]string       // content by path, which the host has to write for Config
-	Inherited []string                // pairs that the file does not have
-	Removed   map[string]*config.Pair // pairs that are no longer served, with their last entry
-	Leftovers []string                // entries in the file whose names other VMs have had since
+	Next      map[string]*config.Pair      // the pairs with pending settings, as their guests will be started
+	Pending   map[string][]string          // these settings as KEY=VALUE, by pair
+	Files     map[string]string            // content by path, which the host has to write for Config
+	Listed    map[string][]config.PairNode // the hosts in each entry itself, by pair
+	Inherited []string                     // pairs that the file does not have
+	Removed   map[string]*config.Pair      // pairs that are no longer served, with their last entry
+	Leftovers []string                     // entries in the file whose names other VMs have had since
 	Conflicts []Conflict
 	Problems  map[string]error // settings that do not fit this host, by pair
 
@@ -41,7 +42,7 @@ func (h *Host) imagesDir() string {
 func newView(h *Host) *View {
 	return &View{
 		Next: map[string]*config.Pair{}, Pending: map[string][]string{}, Files: map[string]string{}, Removed: map[string]*config.Pair{}, Problems: map[string]error{},
-		imagesDir: h.imagesDir(),
+		Listed: map[string][]config.PairNode{}, imagesDir: h.imagesDir(),
 	}
 }
 
@@ -70,7 +71,11 @@ func (h *Host) Resolve(d Description) *View {
 			entries, v.Inherited = append(entries, p), append(v.Inherited, name)
 		}
 	}
+	if d.IsRemoved(h.File.Node) {
+		entries, v.Inherited = nil, nil
+	}
 	for _, p := range entries {
+		v.Listed[p.Name] = p.Nodes
 		v.Config.Pairs = append(v.Config.Pairs, *h.ResolvePair(d, p, entries, v))
 	}
 	return v
@@ -244,7 +249,7 @@ func (h *Host) resolveNode(d Description, v *View) *config.Config {
 // findSection returns the newest file of another host that uses a section; nil if there is none.
 func (d Description) findSection(self, section string) (newest values) {
 	var at Entry
-	for _, node := range d.ListHosts("") {
+	for _, node := range d.listOwners(new(""), filed) { // also a removed host, or the messages would end with it
 		e, _ := d.get(filed, node, "")
 		if file := d.readFile(node, ""); node != self && hasSection(file, section) && compareEntries(e, at) > 0 {
 			newest, at = file, e

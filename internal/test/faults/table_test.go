@@ -695,6 +695,8 @@ var pages = []page{
 		{"coordinator/internal/roster/hold.go", []fault{
 			{"start-with-old-settings", "TestStartWaitsForTheWitnessDescription", "the first start needs the witness's settings",
 				"if r.awaitsApply(p) {", "if false {"},
+			{"removed-host-starts", "TestRemovedHostStartsNoVM", "a removed host starts no VM",
+				"if r.IsRemoved(r.cfg.Node) {", "if false {"},
 		}},
 		{"coordinator/internal/roster/delete.go", []fault{
 			{"delete-by-old-removal", "TestOldRemovalDeletesNothing", "a removal counts only if the witness has it",
@@ -715,6 +717,16 @@ var pages = []page{
 		{"coordinator/internal/roster/join.go", []fault{
 			{"member-joins-over-a-file", "TestMemberJoinsOverNoFile", "a member joins no VM whose images would replace its files",
 				"checkVacant(resolved, r.cfg.StateDir), ", ""},
+		}},
+		{"coordinator/internal/roster/leave.go", []fault{
+			{"host-removed-despite-vm", "TestObstacleKeepsAHost", "a host on which a VM depends is not removed",
+				"(len(obstacles) == 0 || q.Force)", "true"},
+			{"primary-is-no-obstacle", "TestHostStaysWhileAVMDependsOnIt", "a VM depends on the host of its primary",
+				"case !record.Ended && record.Speaker == host:", "case false:"},
+			{"old-disks-count", "TestHostStaysWhileAVMDependsOnIt", "another host's disks count only by the present record",
+				"held[name] == record.Generation", "held[name] != 0"},
+			{"lost-host-holds-nothing", "TestHostStaysWhileAVMDependsOnIt", "a lost host may have the only disks",
+				"!hasAnswered && (", "hasAnswered && false && ("},
 		}},
 		{"coordinator/internal/roster/start.go", []fault{
 			{"pending-under-running-vm", "TestVMIsOffOnlyIfNoOtherHostCanRunIt", "pending settings apply only while no other host can run the VM",

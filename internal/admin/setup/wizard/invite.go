@@ -53,7 +53,11 @@ func (w *Wizard) awaitMachines(ctx context.Context, cluster *setup.Cluster, n se
 			return nil, fmt.Errorf("this line is for host %s: add --name %[1]s", w.HostName)
 		}
 		w.printf("%s (%s) has joined.", r.Name, r.Address)
-		return cluster.Give(ctx, role, r, wait)
+		grant, err := cluster.Give(ctx, role, r, wait)
+		if err == nil && role == setup.Host && w.configured != nil {
+			err = w.freeName(ctx, r)
+		}
+		return grant, err
 	}
 	server.Done = func(role setup.Role, r setup.Request, err error) {
 		select {
@@ -109,6 +113,16 @@ func (w *Wizard) awaitMachines(ctx context.Context, cluster *setup.Cluster, n se
 	}
 	w.noteLostHosts(other)
 	return w.finish(ctx, n.Name, other)
+}
+
+// freeName lets a machine have the name of a removed host. Only a refusal counts: the daemon may be
+// starting, and an earlier one knows no such request.
+func (w *Wizard) freeName(ctx context.Context, r setup.Request) error {
+	_, err := w.Daemon.NewClient().ChangeSite(ctx, api.SiteChange{AddHost: r.Name, HostAddress: r.Address})
+	if api.CodeOf(err) == api.CodeWrongChange {
+		return err
+	}
+	return nil
 }
 
 // reportRenewal reports a witness with a new certificate, and gives the hosts its address if that is new.

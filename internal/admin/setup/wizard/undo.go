@@ -50,7 +50,7 @@ func (w *Wizard) undoHost(ctx context.Context) error {
 		}
 	}
 	if len(pairs) > 0 {
-		return fmt.Errorf("this host is needed for %s: shut the VM down or move it, and take it out with 'colod config remove'; nothing was changed", strings.Join(pairs, ", "))
+		return fmt.Errorf("this host is needed for %s: first run colod host remove %s, or delete the VMs; nothing was changed", strings.Join(pairs, ", "), cfg.Node)
 	}
 	if err := daemon.Systemctl(ctx, "stop", "colod"); err != nil { // it is enabled by its package, and does not start without a configuration
 		return err

@@ -1,0 +1,219 @@
+package evacuation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"colod/coordinator/api"
+	"colod/coordinator/pair"
+)
+
+// SnapshotPatience is how long a removal waits until a VM's snapshots are copied. Tests change it.
+var SnapshotPatience = 30 * time.Minute
+
+// ErrUnknownHost says that there is nothing to remove.
+var ErrUnknownHost = errors.New("the site has no such host")
+
+// Removal takes a host out of the site. Unlike a drain, it works from any host.
+type Removal struct {
+	*Job
+	// Drain empties the host, which answers.
+	Drain func(context.Context) error
+	// Force also removes a lost host on which VMs depend.
+	Force bool
+}
+
+// Run moves the host's copies away, and then removes it. It returns what the hosts have answered.
+// It can be repeated after any failure.
+func (r *Removal) Run(ctx context.Context) ([]api.SiteHost, error) {
+	hosts, err := r.run(ctx)
+	if err != nil && r.Drained {
+		return nil, fmt.Errorf("%w. Host %s is drained, and not removed: run this command again, or colod host resume %[2]s", explainEnd(ctx, err), r.Host)
+	}
+	if err != nil {
+		return nil, explainEnd(ctx, err)
+	}
+	return hosts, nil
+}
+
+func (r *Removal) run(ctx context.Context) ([]api.SiteHost, error) {
+	check, err := r.ask(ctx, true)
+	if err != nil {
+		return nil, err
+	}
+	if err := explainObstacles(check.Hosts[0].Open, api.ConfigConflict); err != nil && !r.Force {
+		return nil, err
+	}
+	cluster, err := r.daemon.FetchCluster(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var up, spares []string
+	for _, n := range cluster.Nodes {
+		if n.Up {
+			up = append(up, n.Name)
+		}
+		if n.Up && n.Spare && n.Name != r.Host {
+			spares = append(spares, n.Name)
+		}
+	}
+	vms, err := r.replaceInVMs(ctx, spares)
+	if err != nil {
+		return nil, err
+	}
+	if slices.Contains(up, r.Host) {
+		if err := r.moveCopies(ctx, vms, up); err != nil {
+			return nil, err
+		}
+	}
+	var answer *api.SiteAnswer
+	err = retry(ctx, Patience, func() (err error) { // the takeovers of a host that was just lost may be under way
+		if answer, err = r.ask(ctx, false); err == nil && answer.Revision == 0 {
+			err = explainObstacles(answer.Hosts[0].Open, api.ConfigConflict, api.ConfigPending)
+		}
+		return err
+	})
+	if err != nil && !slices.Contains(up, r.Host) && answer != nil {
+		return nil, fmt.Errorf("%w. To give up what only host %s has, add --force", err, r.Host)
+	}
+	if err != nil {
+		return nil, err
+	}
+	r.Drained = false
+	return answer.Hosts, retry(ctx, Patience, func() error { // a link stays while a VM uses it
+		site, err := r.daemon.FetchOverview(ctx)
+		if err == nil && site.Node != r.Host && slices.ContainsFunc(site.Hosts, func(h api.OverviewHost) bool { return h.Name == r.Host }) {
+			return errors.New("it is removed, but colod status still shows it, and says why")
+		}
+		return err
+	})
+}
+
+func (r *Removal) ask(ctx context.Context, isCheck bool) (*api.SiteAnswer, error) {
+	answer, err := r.daemon.NewClient().ChangeSite(ctx, api.SiteChange{RemoveHost: r.Host, Check: isCheck, Force: r.Force})
+	if err != nil {
+		return nil, err
+	}
+	if len(answer.Hosts) == 0 {
+		return nil, ErrUnknownHost
+	}
+	return answer, nil
+}
+
+// explainObstacles returns nil if there is none of these kinds.
+func explainObstacles(open []api.ConfigChange, kinds ...string) error {
+	var lines []string
+	for _, c := range open {
+		if slices.Contains(kinds, c.Kind) {
+			lines = append(lines, c.Pair+" needs that host: "+c.Reason)
+		}
+	}
+	if len(lines) == 0 {
+		return nil
+	}
+	return errors.New(strings.Join(lines, ". "))
+}
+
+// replaceInVMs makes the spares hosts of every VM, if a VM would be left with one host. It returns
+// the VMs as they are then.
+func (r *Removal) replaceInVMs(ctx context.Context, spares []string) ([]api.OverviewGuest, error) {
+	site, err := r.daemon.FetchOverview(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, vm := range site.Guests {
+		if vm.Machine == nil || !slices.Contains(vm.Machine.Nodes, r.Host) || len(vm.Machine.Nodes) > 2 {
+			continue
+		}
+		for _, spare := range spares {
+			if slices.Contains(vm.Machine.Nodes, spare) {
+				continue
+			}
+			r.show("host " + spare + " becomes a host of every VM")
+			if _, err := r.daemon.NewClient().ChangeSite(ctx, api.SiteChange{AddHost: spare}); err != nil {
+				r.show(err.Error()) // it may still take the copies as a spare
+				continue
+			}
+			if site, err = r.daemon.FetchOverview(ctx); err != nil {
+				return nil, err
+			}
+			return site.Guests, nil
+		}
+	}
+	return site.Guests, nil
+}
+
+// moveCopies drains the host, and waits until its VMs are protected without it. It begins only if
+// each of them has two other hosts.
+func (r *Removal) moveCopies(ctx context.Context, vms []api.OverviewGuest, up []string) error {
+	vms = slices.DeleteFunc(vms, func(vm api.OverviewGuest) bool {
+		return vm.Machine == nil || vm.Status.Speaker == "" || vm.Status.Speaker != r.Host && vm.Status.Standby != r.Host
+	})
+	if len(vms) == 0 {
+		return nil
+	}
+	for _, vm := range vms {
+		others := slices.DeleteFunc(slices.Clone(up), func(host string) bool {
+			return host == r.Host || !slices.Contains(vm.Machine.Nodes, host) && host != vm.Status.Speaker && host != vm.Status.Standby
+		})
+		if len(others) < 2 {
+			return fmt.Errorf("%s would be unprotected, because no further host of it answers: first run colod host add, and see colod status", vm.Status.Pair)
+		}
+	}
+	for _, vm := range vms {
+		if err := r.awaitCopies(ctx, &vm, isProtected); err != nil {
+			return err
+		}
+	}
+	if err := r.Drain(ctx); err != nil {
+		return err
+	}
+	r.Drained = true
+	for _, vm := range vms {
+		err := r.awaitCopies(ctx, &vm, func(p *api.PairStatus) bool { return isProtected(p) && p.Speaker != r.Host && p.Standby != r.Host })
+		if err != nil {
+			return err
+		}
+		r.Moved = append(r.Moved, vm.Status.Pair)
+	}
+	return nil
+}
+
+// awaitCopies waits until a VM is protected as wanted, and both of its hosts have all its snapshots.
+func (r *Removal) awaitCopies(ctx context.Context, vm *api.OverviewGuest, wanted func(*api.PairStatus) bool) error {
+	name, client := vm.Status.Pair, r.daemon.NewClient()
+	var now api.PairStatus
+	err := r.reach(ctx, name, Patience, func(p *api.PairStatus) bool { now = *p; return wanted(p) }, func() error {
+		_, err := client.Do(ctx, name, pair.OpProtect, api.OpRequest{})
+		if err == nil {
+			err = errors.New("its copies have not settled") // reach looks again
+		}
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("protect %s: %w", name, err)
+	}
+	hasImages := slices.ContainsFunc(vm.Machine.Disks, func(d api.MachineDisk) bool { return d.Kind != "shared" })
+	if !hasImages || !wanted(&now) { // it was shut down meanwhile, and the daemon judges that
+		return nil
+	}
+	isShown := false
+	return retry(ctx, SnapshotPatience, func() error {
+		all, err := client.Snapshots(ctx, name)
+		for _, s := range all {
+			if len(s.Nodes) >= 2 && slices.Contains(s.Nodes, now.Speaker) && slices.Contains(s.Nodes, now.Standby) {
+				continue
+			}
+			if !isShown {
+				isShown = true
+				r.show("waiting until the snapshots of " + name + " are copied")
+			}
+			return fmt.Errorf("snapshot %s of %s is not on both host %s and host %s: see colod snapshot list %[2]s", s.Name, name, now.Speaker, now.Standby)
+		}
+		return err
+	})
+}
