@@ -159,7 +159,7 @@ hosts_wait 60 "the restored witness is not healthy" healthy
 hosts_wipe b
 on a ssh -O exit b 2>/dev/null || true
 hosts_wait 60 "a does not continue alone" pair a "p['state'] == 'solo'"
-typed a replace-host
+passes a 'ssh-keygen -R b; colod setup --ssh b' # manual-hosts.sh has the recipe
 guest_emulated b
 await web1
 
