@@ -178,7 +178,9 @@ for i in "${!origins[@]}"; do
 	vm=${origins[i]}
 	for n in "${hosts[@]}"; do
 		passes "$n" "colod set $vm start.order=$((RANDOM % 99 + 1)); colod backup $vm /srv/shared/nas/$vm-$n.qcow2"
-		[[ -z ${TINY:-} ]] || qemu-img compare -q -F raw "$HOSTS_DIR/shared/nas/$vm-$n.qcow2" "$image" || die "the disk of $vm has changed"
+		first=$HOSTS_DIR/shared/nas/$vm-$n.qcow2
+		[[ ! -d $first ]] || first+=/$vm-disk0.qcow2 # several disks make a directory
+		[[ -z ${TINY:-} ]] || qemu-img compare -q -F raw "$first" "$image" || die "the disk of $vm has changed"
 	done
 	passes "${hosts[i % 2]}" "colod migrate $vm; colod set $vm --restart; colod show $vm"
 	case ${feature[$vm]} in

@@ -83,7 +83,9 @@ func (r *Removal) run(ctx context.Context) ([]api.SiteHost, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.Drained = false
+	if r.Drained = false; r.Force { // the status names it for as long as a VM's record does
+		return answer.Hosts, nil
+	}
 	return answer.Hosts, retry(ctx, Patience, func() error { // a link stays while a VM uses it
 		site, err := r.daemon.FetchOverview(ctx)
 		if err == nil && site.Node != r.Host && slices.ContainsFunc(site.Hosts, func(h api.OverviewHost) bool { return h.Name == r.Host }) {
