@@ -116,7 +116,7 @@ for vm in "${origins[@]}"; do
 	disks) passes a "colod disk add $vm 8M" ;;
 	esac
 	settings=grace=1s
-	[[ -n ${TINY:-} ]] || settings=$(serve_settings "${address[$vm]}")
+	[[ -n ${TINY:-} ]] || settings=$(serve_settings "${address[$vm]}" "$(uefi "$vm" 512M)") # with less, the firmware cannot load the initrd
 	passes a "colod set $vm $settings --restart"
 done
 await_on a b "${origins[@]}"
