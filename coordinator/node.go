@@ -107,6 +107,7 @@ type Node struct {
 	changed  chan struct{} // a pair's state did
 	strange  chan struct{} // somebody unknown has knocked
 	met      chan struct{} // another node is up
+	forgot   chan struct{} // a link has ended for good
 	quit     chan bool     // asks Run to end, with the guests or without
 	quitOnce sync.Once
 
@@ -120,6 +121,7 @@ func NewNode(opt Options) (*Node, error) {
 		opt: opt, cfg: opt.Config, log: opt.Log, start: time.Now(),
 		others: map[string]*other{}, beating: map[string]bool{},
 		changed: make(chan struct{}, 1), strange: make(chan struct{}, 1), met: make(chan struct{}, 1), quit: make(chan bool, 1),
+		forgot: make(chan struct{}, 1),
 	}
 	n.fencing.ListVMs, n.fencing.ReadRecord = n.listVMsOf, n.readRecord
 	n.link.open(n)

@@ -84,7 +84,7 @@ func (n *Node) peers() []string {
 // know makes the link to a node, if there is none yet. It reports whether the
 // node is new.
 func (n *Node) know(p config.PairNode) bool {
-	if p.Name == n.cfg.Node || p.Address == "" || n.isCutOff(p.Name) {
+	if p.Name == n.cfg.Node || p.Address == "" || n.IsCutOff(p.Name) {
 		return false
 	}
 	n.mu.Lock()
@@ -101,8 +101,8 @@ func (n *Node) know(p config.PairNode) bool {
 	return true
 }
 
-// isCutOff reports whether this host or the other one was removed from the site.
-func (n *Node) isCutOff(name string) bool {
+// IsCutOff reports whether this host or the other one was removed from the site.
+func (n *Node) IsCutOff(name string) bool {
 	return n.roster.IsRemoved(name) || n.roster.IsRemoved(n.cfg.Node)
 }
 
@@ -118,6 +118,10 @@ func (n *Node) forget(name string) {
 	delete(n.others, name)
 	delete(n.beating, name)
 	n.mu.Unlock()
+	select {
+	case n.forgot <- struct{}{}:
+	default:
+	}
 	if n.hb != nil {
 		_ = n.hb.RemovePeer(name) // it has none of a host that never connected
 	}
@@ -166,7 +170,7 @@ func (n *Node) peerDown(name, reason string) {
 		d.Peers.Down(name, reason)
 	}
 	go n.timeline.recordLoss(name, time.Now())
-	if n.isCutOff(name) {
+	if n.IsCutOff(name) {
 		n.roster.Wake() // no VM needs the link any more
 	}
 }
@@ -342,7 +346,7 @@ func (n *Node) Candidates(ready []string, only bool) []placement.Facts {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	var all []placement.Facts
-	for _, name := range slices.DeleteFunc(slices.Clone(ready), n.isCutOff) {
+	for _, name := range slices.DeleteFunc(slices.Clone(ready), n.IsCutOff) {
 		if o := n.others[name]; o != nil && o.entry != nil {
 			f := factsOf(o.entry)
 			f.Maintenance = "" // that of the pair is known to its machine, and newer
@@ -355,7 +359,7 @@ func (n *Node) Candidates(ready []string, only bool) []placement.Facts {
 		return all
 	}
 	for _, name := range slices.Sorted(maps.Keys(n.others)) {
-		if o := n.others[name]; o.up && o.entry != nil && o.entry.Spare && !slices.Contains(ready, name) && !n.isCutOff(name) {
+		if o := n.others[name]; o.up && o.entry != nil && o.entry.Spare && !slices.Contains(ready, name) && !n.IsCutOff(name) {
 			all = append(all, factsOf(o.entry))
 		}
 	}

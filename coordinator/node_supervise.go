@@ -82,6 +82,7 @@ func (n *Node) superviseNodes() {
 		case <-n.ctx.Done():
 			return
 		case <-t.C:
+		case <-n.forgot:
 		}
 	}
 }

@@ -35,6 +35,9 @@ func (m *Machine) relistPeers(ev Reconfigured) {
 			order = append(order, name)
 		default:
 			delete(ps.by, name)
+			if m.state == Solo && m.choice.none { // the reason why there is no secondary names that host
+				m.clock.clear(timerRetry)
+			}
 		}
 	}
 	ps.order = order

@@ -119,8 +119,11 @@ func (s *Server) serveOverview(w http.ResponseWriter, r *http.Request) {
 	reply(w, http.StatusOK, health.MergeShares(time.Now(), append([]api.Overview{own}, shares...), &cluster))
 }
 
+// recallCluster returns a recent answer of the witness, without the hosts that were removed since.
 func (s *Server) recallCluster() api.Cluster {
-	return s.cache.cluster.get(overviewAge, overviewWait, func() api.Cluster { return s.node.Cluster(s.ctx) })
+	c := s.cache.cluster.get(overviewAge, overviewWait, func() api.Cluster { return s.node.Cluster(s.ctx) })
+	c.Nodes = slices.DeleteFunc(slices.Clone(c.Nodes), func(n api.ClusterNode) bool { return n.Name != s.cfg.Node && s.node.IsCutOff(n.Name) })
+	return c
 }
 
 // listOtherNodes names the nodes that the witness knows, and those that this node has links to.

@@ -39,6 +39,7 @@ type servedNode interface {
 	Driver(pair string) *driver.Driver
 	PairNames() []string
 	Connected(node string) bool
+	IsCutOff(node string) bool
 	Registry() registry.Registry
 	// ArbiterCertificates are the ends of the certificates that the arbiter's members show, by their addresses.
 	ArbiterCertificates() map[string]time.Time
