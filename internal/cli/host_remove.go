@@ -100,7 +100,10 @@ func (c hostCommands) removeHost(ctx context.Context, host string, force bool) e
 		return err
 	}
 	if result.Removed {
-		result.Left = listLeft(host, answers, result.Cluster)
+		for _, image := range removal.Kept {
+			result.Left = append(result.Left, fmt.Sprintf("Host %s has the kept image %s, which may hold data that the VM lacks. Save it if you need it.", host, image.Path))
+		}
+		result.Left = append(result.Left, listLeft(host, answers, result.Cluster)...)
 	}
 	switch {
 	case c.json:
@@ -134,7 +137,8 @@ func listLeft(host string, answers []api.SiteHost, cl *api.Cluster) (left []stri
 		}
 	}
 	if len(cl.Nodes) == 1 && cl.Node != host {
-		left = append(left, "Only one host is left, so no VM is protected. Add one: colod host add NAME --ssh NAME")
+		left = append(left, "Only one host is left, so no VM is protected. Add one: colod host add NAME --ssh NAME",
+			"Until then, only host "+cl.Node+" has the VMs' entries. Run colod config save there, and keep a copy of its colod.yaml.")
 	}
 	return append(left,
 		fmt.Sprintf("Host %s keeps its images, its certificates and the authorities' keys. Run colod setup --undo there, and erase its disks.", host),

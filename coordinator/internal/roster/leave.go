@@ -82,23 +82,26 @@ func (r *Roster) removeHost(ctx context.Context, q *api.SiteChange, by string) (
 	return answer, nil
 }
 
-// listHolders returns, by host that has answered, the stopped VMs whose present disks it has.
+// listHolders returns, by host that has answered, the VMs whose present disks it has. A host of an
+// earlier release has nil.
 func (r *Roster) listHolders(ctx context.Context) map[string]map[string]uint64 {
 	holders := map[string]map[string]uint64{r.cfg.Node: r.listHeld()}
 	for _, answer := range r.exchangeWith(ctx, r.daemon.ListPeers(), site.Exchange{ListsHeld: true}) {
-		if answer.Held != nil {
+		if answer.Host.Unreached == "" {
 			holders[answer.Host.Node] = answer.Held
 		}
 	}
 	return holders
 }
 
-// listHeld returns the stopped VMs that would start from this host's disks without a loss, each with
-// the generation of the record by which that was judged.
+// listHeld returns the VMs whose primary runs here, and the stopped ones that would start from this
+// host's disks without a loss. Each has the generation of the record by which that was judged.
 func (r *Roster) listHeld() map[string]uint64 {
 	held := map[string]uint64{}
 	for _, name := range r.PairNames() {
-		if st, ok := r.daemon.PairStatus(name); ok && st.State == pair.Stopped.String() && st.Loses == "" {
+		d := r.Driver(name)
+		isRunning := d != nil && d.Role() == pair.Speaker && d.VM() != nil
+		if st, ok := r.daemon.PairStatus(name); ok && (isRunning || st.State == pair.Stopped.String() && st.Loses == "") {
 			held[name] = st.Generation
 		}
 	}
@@ -129,8 +132,10 @@ func judgeDependence(d site.Description, record arbiter.Record, name, host strin
 	for other, held := range holders {
 		isHeldElsewhere = isHeldElsewhere || other != host && held[name] == record.Generation
 	}
-	held, hasAnswered := holders[host]
-	mayHold := held[name] != 0 || !hasAnswered && (slices.Contains(hosts, host) || record.Standby == host)
+	// Older or doubted disks count too: they may be all that is left.
+	mayHold := holders[host][name] != 0 || slices.Contains(hosts, host) || record.Standby == host
+	ofPrimary, hasAnswered := holders[record.Speaker]
+	isRunning := hasAnswered && (ofPrimary == nil || ofPrimary[name] != 0)
 	switch {
 	case pair.IsDeleted(record):
 	case !record.Exists() && d.IsFirstHost(host, name): // the next one would start it, from disks that it has never got
@@ -145,6 +150,8 @@ func judgeDependence(d site.Description, record arbiter.Record, name, host strin
 		return api.ConfigConflict, fmt.Sprintf("it is shut down, and no host besides %s is known to have its present disks: run colod start %s first, or delete it", host, name)
 	case slices.Equal(hosts, []string{host}):
 		return api.ConfigPending, fmt.Sprintf("only host %s has its entry: add another host with colod host add", host)
+	case record.Exists() && !record.Ended && mayHold && !isRunning:
+		return api.ConfigPending, fmt.Sprintf("it is not known to run on host %s, so host %s may have its last disks; see colod status %s", record.Speaker, host, name)
 	}
 	return "", ""
 }
@@ -153,17 +160,16 @@ func judgeDependence(d site.Description, record arbiter.Record, name, host strin
 // would take its end for the loss of the primary. A removed host ends all links when it has no VM
 // left. The caller holds r.changing.
 func (r *Roster) forgetRemoved() {
-	isOut, forgot := r.IsRemoved(r.cfg.Node), false
+	isOut := r.IsRemoved(r.cfg.Node)
 	for _, host := range r.daemon.ListPeers() {
 		isUsed := r.daemon.Connected(host) && slices.ContainsFunc(r.Drivers(), func(d *driver.Driver) bool { return r.usesLink(d, host) })
 		if (isOut || r.IsRemoved(host)) && !isUsed {
 			r.daemon.Forget(host)
-			forgot = true
 		}
 	}
 	for _, d := range r.Drivers() {
-		if forgot {
-			_ = driver.Reconfigure(r.ctx, d, d.Config()) // only a lost host's name stays in the VM's status
+		if r.listsRemoved(d) {
+			_ = driver.Reconfigure(r.ctx, d, d.Config()) // it drops the host, unless the VM's record still names that
 		}
 	}
 	if isOut && len(r.Drivers()) == 0 {
@@ -179,7 +185,14 @@ func (r *Roster) usesLink(d *driver.Driver, host string) bool {
 	return !isKnown || st.Role != pair.NoRole.String() && (st.Speaker == host || st.Standby == host || st.State == pair.Syncing.String() && st.Peer.Node == host)
 }
 
-// hasRemovedPeer reports whether forgetRemoved has a link left to end.
+// listsRemoved reports whether a VM's status still has a removed host.
+func (r *Roster) listsRemoved(d *driver.Driver) bool {
+	st, _ := d.Status()
+	return slices.ContainsFunc(st.Peers, func(p api.Peer) bool { return r.IsRemoved(p.Node) })
+}
+
+// hasRemovedPeer reports whether forgetRemoved has something left to do.
 func (r *Roster) hasRemovedPeer() bool {
-	return slices.ContainsFunc(r.daemon.ListPeers(), func(host string) bool { return r.IsRemoved(host) || r.IsRemoved(r.cfg.Node) })
+	return slices.ContainsFunc(r.Drivers(), r.listsRemoved) ||
+		slices.ContainsFunc(r.daemon.ListPeers(), func(host string) bool { return r.IsRemoved(host) || r.IsRemoved(r.cfg.Node) })
 }

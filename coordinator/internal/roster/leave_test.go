@@ -17,12 +17,16 @@ func TestHostStaysWhileAVMDependsOnIt(t *testing.T) {
 	commit(t, r, func(_ *site.Host, c *site.Change) error { return c.Give("b", &r.cfg.Pairs[0]) })
 	type holders = map[string]map[string]uint64
 	ended := arbiter.Record{Generation: 5, Speaker: "b", Ended: true}
+	solo := arbiter.Record{Generation: 5, Speaker: "b"}
 	for name, c := range map[string]struct {
 		record  arbiter.Record
 		holders holders
 		want    string // "" if the VM does not depend on a
 	}{
-		"it runs elsewhere":         {arbiter.Record{Generation: 5, Speaker: "b", Standby: "c"}, nil, ""},
+		"it runs elsewhere":         {arbiter.Record{Generation: 5, Speaker: "b", Standby: "c"}, holders{"b": {"g": 4}}, ""},
+		"on an earlier release":     {solo, holders{"b": nil}, ""},
+		"its primary is lost":       {solo, holders{"a": {}}, "last disks"},
+		"b cannot start it":         {solo, holders{"a": {}, "b": {}}, "last disks"},
 		"primary":                   {arbiter.Record{Generation: 5, Speaker: "a", Standby: "b"}, nil, "its primary"},
 		"secondary":                 {arbiter.Record{Generation: 5, Speaker: "b", Standby: "a"}, nil, "its secondary"},
 		"never run":                 {arbiter.Record{}, nil, "has never run"},
@@ -32,13 +36,14 @@ func TestHostStaysWhileAVMDependsOnIt(t *testing.T) {
 		"only a has them":           {ended, holders{"a": {"g": 5}, "b": {}}, "present disks"},
 		"a is lost, b has none":     {ended, holders{"b": {}}, "present disks"},
 		"b judges by an old record": {ended, holders{"a": {"g": 5}, "b": {"g": 3}}, "present disks"},
-		"a has none":                {ended, holders{"a": {}}, ""},
+		"b is lost, a has old ones": {ended, holders{"a": {}}, "present disks"},
+		"only b has them":           {ended, holders{"a": {}, "b": {"g": 5}}, ""},
 	} {
 		if _, why := judgeDependence(r.site.Description(), c.record, "g", "a", c.holders); (why == "") != (c.want == "") || !strings.Contains(why, c.want) {
 			t.Errorf("%s: %q, want %q", name, why, c.want)
 		}
 	}
-	if _, why := judgeDependence(alone, arbiter.Record{Generation: 5, Speaker: "c"}, "g", "a", nil); why == "" {
+	if _, why := judgeDependence(alone, arbiter.Record{Generation: 5, Speaker: "c"}, "g", "a", holders{"c": {"g": 5}}); why == "" {
 		t.Error("the only entry goes with its host")
 	}
 }

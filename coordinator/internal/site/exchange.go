@@ -48,7 +48,7 @@ type Exchange struct {
 type Exchanged struct {
 	Shared
 	Host api.SiteHost `json:"host"`
-	// Held has the stopped VMs whose present disks the host has, each with the generation of its record.
+	// Held has the VMs whose present disks the host has, each with the generation of its record.
 	// It is nil if the host was not asked, or is of an earlier release.
 	Held map[string]uint64 `json:"held"`
 }

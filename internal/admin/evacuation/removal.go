@@ -15,6 +15,9 @@ import (
 // SnapshotPatience is how long a removal waits until a VM's snapshots are copied. Tests change it.
 var SnapshotPatience = 30 * time.Minute
 
+// lapse is how long a removal waits for the end of a host's sign of life, which lasts 30 s.
+const lapse = 40 * time.Second
+
 // ErrUnknownHost says that there is nothing to remove.
 var ErrUnknownHost = errors.New("the site has no such host")
 
@@ -25,6 +28,8 @@ type Removal struct {
 	Drain func(context.Context) error
 	// Force also removes a lost host on which VMs depend.
 	Force bool
+	// Kept are the host's kept images, which no status shows after the removal.
+	Kept []api.KeptImage
 }
 
 // Run moves the host's copies away, and then removes it. It returns what the hosts have answered.
@@ -48,6 +53,11 @@ func (r *Removal) run(ctx context.Context) ([]api.SiteHost, error) {
 	if err := explainObstacles(check.Hosts[0].Open, api.ConfigConflict); err != nil && !r.Force {
 		return nil, err
 	}
+	if r.Force {
+		if err := r.checkLost(ctx); err != nil {
+			return nil, err
+		}
+	}
 	cluster, err := r.daemon.FetchCluster(ctx)
 	if err != nil {
 		return nil, err
@@ -63,6 +73,9 @@ func (r *Removal) run(ctx context.Context) ([]api.SiteHost, error) {
 	}
 	vms, err := r.replaceInVMs(ctx, spares)
 	if err != nil {
+		return nil, err
+	}
+	if err := r.noteOwnData(vms); err != nil {
 		return nil, err
 	}
 	if slices.Contains(up, r.Host) {
@@ -93,6 +106,45 @@ func (r *Removal) run(ctx context.Context) ([]api.SiteHost, error) {
 		}
 		return err
 	})
+}
+
+// checkLost refuses a host that still reports to the witness. It may run a primary and confirm writes,
+// which no host could fetch after the removal.
+func (r *Removal) checkLost(ctx context.Context) error {
+	var last time.Time
+	r.show("checking that host " + r.Host + " no longer reports to the witness")
+	return retry(ctx, lapse, func() error {
+		cluster, err := r.daemon.FetchCluster(ctx)
+		if err != nil {
+			return err
+		}
+		if cluster.Problem != "" {
+			return errors.New("the witness does not answer: " + cluster.Problem)
+		}
+		// While the host has a sign of life, each answer has a later time. So no clocks are compared.
+		i := slices.IndexFunc(cluster.Nodes, func(n api.ClusterNode) bool { return n.Name == r.Host })
+		if i < 0 || cluster.Nodes[i].Updated.Equal(last) {
+			return nil
+		}
+		last = cluster.Nodes[i].Updated
+		return fmt.Errorf("host %s still reports to the witness, and may run VMs: repair its link, or switch it off. --force is only for a lost host", r.Host)
+	})
+}
+
+// noteOwnData looks for data that only this host has, besides the present disks.
+func (r *Removal) noteOwnData(vms []api.OverviewGuest) error {
+	r.Kept = nil
+	for _, vm := range vms {
+		if d := vm.Status.Disks; d != nil && d.Parted != "" && !r.Force && (vm.Machine == nil || slices.Contains(vm.Machine.Nodes, r.Host)) {
+			return fmt.Errorf("%s may need that host: %s", vm.Status.Pair, d.Parted)
+		}
+		for _, image := range vm.Kept {
+			if image.Host == r.Host {
+				r.Kept = append(r.Kept, image)
+			}
+		}
+	}
+	return nil
 }
 
 func (r *Removal) ask(ctx context.Context, isCheck bool) (*api.SiteAnswer, error) {

@@ -726,7 +726,9 @@ var pages = []page{
 			{"old-disks-count", "TestHostStaysWhileAVMDependsOnIt", "another host's disks count only by the present record",
 				"held[name] == record.Generation", "held[name] != 0"},
 			{"lost-host-holds-nothing", "TestHostStaysWhileAVMDependsOnIt", "a lost host may have the only disks",
-				"!hasAnswered && (", "hasAnswered && false && ("},
+				" || slices.Contains(hosts, host) || record.Standby == host", ""},
+			{"lost-primary-counts", "TestHostStaysWhileAVMDependsOnIt", "a host may have the last disks of a VM that is down",
+				"mayHold && !isRunning:", "mayHold && !isRunning && false:"},
 		}},
 		{"coordinator/internal/roster/start.go", []fault{
 			{"pending-under-running-vm", "TestVMIsOffOnlyIfNoOtherHostCanRunIt", "pending settings apply only while no other host can run the VM",
