@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/coordinator/platform/platformtest"
+	"colod/coordinator/registry"
 	"colod/coordinator/siteconfig"
 	"colod/internal/admin/daemon"
 	"colod/internal/admin/evacuation"
@@ -211,7 +213,8 @@ func TestDeviceInNoFile(t *testing.T) {
 // TestFailedStartIsTakenBack: colod protect then starts the old VM again, so colod must give up for good.
 func TestFailedStartIsTakenBack(t *testing.T) {
 	t.Parallel()
-	p := newSetUpSite(t, "a", "b")
+	p := newSetUpSite(t, "a", "b", "c")
+	p.addHost("a", "c")
 	a := p.nodes["a"]
 	a.plat.FailLaunches(errors.New("no luck"))
 	for _, q := range []api.SiteChange{{}, {Here: true}} {
@@ -220,6 +223,7 @@ func TestFailedStartIsTakenBack(t *testing.T) {
 		must.OK(t, err)
 	}
 	p.awaitPair("a", "h", "a failed start", func(st api.PairStatus) bool { return strings.Contains(st.Reason, "no luck") })
+	p.addHost("a", "c") // the member tries to join now, and not in some seconds
 	_, err := a.client.ChangeSite(t.Context(), api.SiteChange{Pair: "h", Remove: true})
 	must.OK(t, err)
 	for name, n := range p.nodes {
@@ -409,7 +413,8 @@ func (p *testPair) checkGone(name string, hosts ...string) {
 			seen = regexp.MustCompile(`.{0,200}("` + name + `"|node/` + name + `\b|host ` + name + ` does).{0,100}`).FindString(string(text))
 			return seen == ""
 		}
-		for end := time.Now().Add(patience); !isGone(); time.Sleep(100 * time.Millisecond) {
+		// Shorter than the age of a cached answer, and than a primary's pause between two attempts.
+		for end := time.Now().Add(2 * time.Second); !isGone(); time.Sleep(100 * time.Millisecond) {
 			if time.Now().After(end) {
 				p.T.Fatalf("host %s still names %s: %s", host, name, seen)
 			}
@@ -490,6 +495,7 @@ func TestLostHostIsRemoved(t *testing.T) {
 	}
 	p.switchOff("a")
 	must.Come(t, "the loss of a", func() bool { return !b.node.Connected("a") })
+	p.awaitPair("b", "g", "an attempt to protect it", func(st api.PairStatus) bool { return strings.Contains(st.Reason, "host a does not answer") })
 	for range 2 {
 		answers, err := p.removeHost("b", "a", false)
 		if must.OK(t, err); !strings.Contains(fmt.Sprint(answers), "still lists host a for g") {
@@ -553,6 +559,20 @@ func TestHostWithTheOnlyCopyStays(t *testing.T) {
 	b = p.start("b").client
 	p.awaitPair("b", "h", "the record", func(st api.PairStatus) bool { return st.Speaker == "a" })
 	refuses("its primary is on host a")
+
+	// As if a had only lost its link to b.
+	reporting, stop := context.WithCancel(t.Context())
+	var reports sync.WaitGroup
+	reports.Go(func() {
+		for ; reporting.Err() == nil; time.Sleep(200 * time.Millisecond) {
+			_ = p.nodes["b"].node.Registry().RegisterNode(t.Context(), registry.Node{Name: "a", Address: p.Addr["a"]})
+		}
+	})
+	_, err = p.removeHost("b", "a", true)
+	stop()
+	if reports.Wait(); err == nil || !strings.Contains(err.Error(), "still reports") {
+		t.Fatalf("a host that lives is removed by force: %v", err)
+	}
 
 	_, err = p.removeHost("b", "a", true)
 	must.OK(t, err)

@@ -73,7 +73,7 @@ func (t *sharedTimeline) recordStop() {
 
 // recordLoss tells that another host has stopped answering. It may wait for the heartbeat process.
 func (t *sharedTimeline) recordLoss(host string, at time.Time) {
-	if t.node.ctx.Err() != nil || t.isAway(host) || t.node.isCutOff(host) {
+	if t.node.ctx.Err() != nil || t.isAway(host) || t.node.IsCutOff(host) {
 		return
 	}
 	if last := (driverNetwork{t.node}).FindLastHeartbeat(host); !last.IsZero() && last.Before(at) {

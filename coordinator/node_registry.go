@@ -209,7 +209,7 @@ func (n *Node) Cluster(ctx context.Context) api.Cluster {
 		c.Nodes, c.Pairs = n.fromLinks()
 	}
 	// A removed host may have registered again before it learned of its removal.
-	isGone := func(name string) bool { return name != n.cfg.Node && n.isCutOff(name) }
+	isGone := func(name string) bool { return name != n.cfg.Node && n.IsCutOff(name) }
 	c.Nodes = slices.DeleteFunc(c.Nodes, func(e api.ClusterNode) bool { return isGone(e.Name) })
 	for i := range c.Pairs {
 		c.Pairs[i].Views = slices.DeleteFunc(c.Pairs[i].Views, func(v registry.View) bool { return isGone(v.Node) })

@@ -78,3 +78,36 @@ func TestMemberJoinsOverNoFile(t *testing.T) {
 		os.Remove(image)
 	}
 }
+
+// Host a has only the bridge brown, and the spare.bridge of b is brtheirs.
+func TestMemberPutsNoVMOnAForeignNetwork(t *testing.T) {
+	hasBridge := site.HasBridge
+	site.HasBridge = func(name string) bool { return name == "brown" }
+	defer func() { site.HasBridge = hasBridge }()
+	r, s := openHost(t)
+	h, _ := r.site.Look()
+	h.File.Spare.Bridge = "brown"
+	for bridge, want := range map[string]string{"brtheirs": "brown", "brdmz": ""} {
+		p := describeOther(t, r, filepath.Join(s.Dir, "h.raw"))
+		must.OK(t, p.SetValue("network.bridge", bridge))
+		c := site.BeginChange(site.Description{"bridge/b/": {Value: "brtheirs"}}, site.Entry{Node: "b", Revision: 1})
+		must.OK(t, c.Give("b", p))
+		entry, _, err := h.Join(c.Description, "h", site.Joiner{Self: p.NodeOf("a"), Primary: "b"})
+		if (err != nil) != (want == "") || err == nil && entry.Network.Bridge != want {
+			t.Errorf("%s: %v, %+v", bridge, err, entry)
+		}
+	}
+}
+
+// The host has lost its state_dir, and the VM's bridge is not up yet.
+func TestServedVMIsNotLeftOutSilently(t *testing.T) {
+	r, s := openHost(t)
+	h, own := r.site.Look()
+	p := describeOther(t, r, filepath.Join(s.Dir, "h.raw"))
+	must.OK(t, p.SetValue("network.bridge", "brmissing"))
+	c := site.BeginChange(own.Description, site.Entry{Node: "a", Revision: 1})
+	must.OK(t, h.Serve(c, p, nil))
+	if h.Resolve(c.Description).Problems["h"] == nil {
+		t.Error("the host does not say why it lacks the VM")
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"colod/coordinator/api"
+	"colod/coordinator/arbiter"
 	"colod/coordinator/config"
 	"colod/coordinator/internal/site"
 	"colod/coordinator/pair"
@@ -61,7 +62,7 @@ func (r *Roster) joinVMs(ctx context.Context) {
 		// A VM without a record may be one that a command is still making, and takes back if that fails.
 		if record, err := r.readRecord(ctx, name); err != nil {
 			return
-		} else if record.Exists() && !pair.IsDeleted(record) {
+		} else if record.Exists() && !pair.IsDeleted(record) && !r.mayBeTakenBack(ctx, own.Description, record) {
 			primaries[name] = record.Speaker
 		}
 	}
@@ -92,6 +93,15 @@ func (r *Roster) joinVMs(ctx context.Context) {
 		open = append(open, api.ConfigChange{Pair: name, Kind: api.ConfigAdded, Reason: refused[name].Error()})
 	}
 	r.unjoined.Store(&open)
+}
+
+// mayBeTakenBack reports whether the command that has added a VM still waits for its first start. A
+// member's entry would keep that command from undoing its work: see failsToStart.
+func (r *Roster) mayBeTakenBack(ctx context.Context, d site.Description, record arbiter.Record) bool {
+	if record.Ended || record.Standby != "" || !d.IsWrittenBy(record.Speaker, record.Pair) {
+		return false
+	}
+	return r.exchangeWith(ctx, []string{record.Speaker}, site.Exchange{ListsHeld: true})[0].Held[record.Pair] == 0
 }
 
 func (r *Roster) joinVM(h *site.Host, c *site.Change, name, primary string, others []*config.Pair) (*config.Pair, error) {

@@ -180,7 +180,7 @@ func (h *Host) Record(c *Change, share bool) error {
 	if err := h.recordServed(c); err != nil {
 		return err
 	}
-	h.recordImages(c)
+	h.recordPlaces(c)
 	now := h.listNodeValues(c.readFile(node, ""))
 	e := h.findEdits(c.Description, "", now)
 	c.passOn(node, "", e, share)

@@ -15,6 +15,7 @@ import (
 const (
 	membership = "host"   // host/NODE/: isAdded, or isRemovedHost
 	ownImages  = "images" // images/NODE/: that host's OwnImages
+	ownBridge  = "bridge" // bridge/NODE/: that host's spare.bridge
 
 	isAdded = "added"
 )
@@ -103,7 +104,7 @@ func (h *Host) Join(d Description, pair string, j Joiner) (entry, resolved *conf
 		return nil, nil, err
 	}
 	images, _ := d.get(ownImages, model, "")
-	err = h.chooseBridges(d, p)
+	err = h.chooseBridges(d, p, model)
 	if j.Taken != nil {
 		images.Value, err = "", keepPlaces(p, j.Taken)
 	}
@@ -115,17 +116,18 @@ func (h *Host) Join(d Description, pair string, j Joiner) (entry, resolved *conf
 	return p, resolved, v.Problems[pair]
 }
 
-// chooseBridges puts the cards on the bridges that they have now. If this host lacks that of the first
-// card, it takes its own for VMs, as a spare does.
-func (h *Host) chooseBridges(d Description, p *config.Pair) (err error) {
-	settings, first := d.list(active, p.Name), ""
+// chooseBridges puts the cards on the bridges that they have now. If this host lacks the model's
+// spare.bridge, it takes its own, because the two are one network. No other bridge has a substitute.
+func (h *Host) chooseBridges(d Description, p *config.Pair, model string) (err error) {
+	settings := d.list(active, p.Name)
+	theirs, _ := d.get(ownBridge, model, "")
 	for i, card := range p.Cards() {
 		key := p.CardKey(i) + ".bridge"
 		bridge := cmp.Or(settings[key], card.Bridge)
 		if i == 0 {
-			first, bridge = cmp.Or(settings["network.bridge"], bridge), cmp.Or(settings["network.bridge"], bridge)
+			bridge = cmp.Or(settings["network.bridge"], bridge)
 		}
-		if bridge == first && bridge != hardware.TestBridge && !h.HasBridge(bridge) {
+		if bridge == theirs.Value && bridge != hardware.TestBridge && !h.HasBridge(bridge) {
 			bridge = cmp.Or(h.File.Spare.Bridge, bridge)
 		}
 		err = errors.Join(err, p.SetValue(key, bridge))
@@ -149,11 +151,14 @@ func keepPlaces(p, taken *config.Pair) (err error) {
 	return err
 }
 
-// recordImages tells the members where this host has its images, if that is not the usual place.
-func (h *Host) recordImages(c *Change) {
-	if dir := h.OwnImages(); dir != "" && len(c.listOwners(nil, membership)) > 0 {
-		c.put(ownImages, h.File.Node, "", dir)
-	} else {
-		c.drop(ownImages, h.File.Node, "")
+// recordPlaces tells the members this host's bridge for VMs, and where it has its images, if that is not
+// the usual place.
+func (h *Host) recordPlaces(c *Change) {
+	for kind, place := range map[string]string{ownImages: h.OwnImages(), ownBridge: h.File.Spare.Bridge} {
+		if place != "" && len(c.listOwners(nil, membership)) > 0 {
+			c.put(kind, h.File.Node, "", place)
+		} else {
+			c.drop(kind, h.File.Node, "")
+		}
 	}
 }

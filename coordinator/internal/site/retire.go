@@ -42,7 +42,7 @@ func (c *Change) Readmit(node, ip string) error {
 	if old, _, _ := net.SplitHostPort(c.findAddress(node)); old != "" && old != ip {
 		return refusef("the entries of some VMs still list the removed host %s at %s, and this machine has %s: give it that address, or another name", node, old, ip)
 	}
-	for _, kind := range []string{filed, filedNewer, removed, served, leftover, ownImages} {
+	for _, kind := range []string{filed, filedNewer, removed, served, leftover, ownImages, ownBridge} {
 		for name := range c.list(kind, node) {
 			c.drop(kind, node, name)
 		}

@@ -94,8 +94,12 @@ func (h *Host) inherit(d Description, name string, others []*config.Pair, v *Vie
 	_, gone := d.get(removed, h.File.Node, name)
 	// Only a spare inherits the VMs of another machine's file. With other bridges or addresses it stays one.
 	isMeant := d.IsGiven(h.File.Node, name) || d.IsServed(h.File.Node, name)
-	fits := h.checkWelcome(p) == nil && (isMeant || h.File.Spare.Bridge != "" && len(d.ListHosts(name)) > 1)
+	unwelcome := h.checkWelcome(p)
+	fits := unwelcome == nil && (isMeant || h.File.Spare.Bridge != "" && len(d.ListHosts(name)) > 1)
 	if source := h.findSource(d, name); !gone && (source == FromFile || source == "" && !fits) {
+		if source == "" && d.IsServed(h.File.Node, name) { // it has lost its state_dir, and tries again
+			v.Problems[name] = fmt.Errorf("this host cannot use its entry in the site's description: %w", unwelcome)
+		}
 		return nil
 	}
 	if err := h.makeOwn(p, others); err != nil {
