@@ -422,6 +422,19 @@ func (p *testPair) checkGone(name string, hosts ...string) {
 	}
 }
 
+// TestOverviewRecallsNoRemovedHost: the other hosts have just asked the witness, and keep its answer.
+func TestOverviewRecallsNoRemovedHost(t *testing.T) {
+	t.Parallel()
+	p := newSetUpSite(t, "a", "b", "c")
+	for _, host := range []string{"b", "c"} {
+		_, err := daemon.Socket(p.nodes[host].cfg.API.Socket).FetchOverview(t.Context())
+		must.OK(t, err)
+	}
+	_, err := p.nodes["b"].client.ChangeSite(t.Context(), api.SiteChange{RemoveHost: "a"})
+	must.OK(t, err)
+	p.checkGone("a", "b", "c")
+}
+
 // checkIdle waits until a removed host has no VM and no link, and says why.
 func (p *testPair) checkIdle(name string) {
 	p.T.Helper()

@@ -1,6 +1,11 @@
 package pair
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+
+	"colod/internal/util/wiretext"
+)
 
 // Reconfigured carries changed settings. The machine takes AutoProtect, the two of fencing,
 // CheckpointTimeout, Retrigger and SyncTimeout from it. If Self is given, it takes Peers and First
@@ -35,10 +40,13 @@ func (m *Machine) relistPeers(ev Reconfigured) {
 			order = append(order, name)
 		default:
 			delete(ps.by, name)
-			if m.state == Solo && m.choice.none { // the reason why there is no secondary names that host
-				m.clock.clear(timerRetry)
-			}
 		}
 	}
+	hasDropped := len(order) < len(ps.order)
 	ps.order = order
+	// The reason why there is no secondary may name a dropped host, and the next attempt may be far off.
+	if hasDropped && m.state == Solo && m.autoProtects() && m.planner.step == planNone && len(ps.listReady()) == 0 {
+		m.reason = wiretext.NotProtected + cmp.Or(m.cannotProtect(), ps.explainNoneReady())
+		m.sendStatus()
+	}
 }

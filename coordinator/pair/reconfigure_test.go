@@ -1,0 +1,26 @@
+package pair
+
+import (
+	"strings"
+	"testing"
+
+	"colod/coordinator/arbiter"
+)
+
+// The next attempt to protect the VM may be a minute away.
+func TestReasonNamesNoRemovedHost(t *testing.T) {
+	cfg := Config{Pair: "g", Self: "b", Peers: []string{"a"}, AutoProtect: true}
+	m := New(cfg)
+	m.Step(Start{Boot: 1})
+	m.Step(VMFound{Op: m.vm.finding})
+	m.state, m.role, m.owner.Record = Solo, Speaker, arbiter.Record{Pair: "g", Generation: 3, Speaker: "b"}
+	m.notChosen(m.peers.explainNoneReady())
+	if !strings.Contains(m.Reason(), "host a") {
+		t.Fatal(m.Reason())
+	}
+	cfg.Peers = nil
+	m.Step(Reconfigured(cfg))
+	if strings.Contains(m.Reason(), "host a") {
+		t.Error(m.Reason())
+	}
+}
