@@ -148,6 +148,7 @@ replace)
 	cut_power b
 	rm -r "$HOSTS_DIR"/b/up/{etc/colod/*,var/lib/colod,var/lib/colod-images/*}
 	hosts_boot b
+	hosts_wait 60 "a has not noticed the loss of b" holds a 'host list' "[n['up'] for n in j['nodes'] if n['name'] == 'b'] == [False]"
 	passes a 'colod host add b --ssh b'
 	;;
 witness)
