@@ -76,15 +76,17 @@ pairs:
 spare: {bridge: br0}'
 given created "$(vm own speaker), $(vm app1 speaker)" 'own app1' <<<"$created"
 given silent '' 'own app1' <<<"$created"
-given deleted "$(vm app1 none deleted)" own <<<"$created"
-given removed "$(vm own speaker)" own <<<"$created"
+given deleted "$(vm app1 none deleted)" 'own app1' <<<"$created"
+given unloaded "$(vm own speaker)" 'own app1' <<<"$created"
 given indented "$(vm app1 none stopped), $(vm app2 secondary)" 'own app1 app2' <<<$'pairs:\n    - name: app1\n      vm:\n        memory: 1G\n    - {name: app2,\n       vm: {}}'
 made=$'# The inventory has made VM old\npairs:\n- name: old\n- name: moved'
 given dropped "$(vm old none stopped), $(vm moved secondary)" own <<<"$made"
 given runs "$(vm old speaker)" 'old moved' <<<"$made"
 given primary "$(vm moved speaker)" 'old moved' <<<"$made"
 given launched '' 'old moved' <<<"$made"
-install -D /dev/null "$tmp/launched/run/colod/vm/old/vm.json"
+given undriven "$(vm old none)" 'old moved' <<<"$made"
+for name in launched undriven; do install -D /dev/null "$tmp/$name/run/colod/vm/old/vm.json"; done
+install -D /dev/null "$tmp/dropped/run/colod/vm/moved/vm.json"
 given fresh '' own </dev/null
 rm "$tmp/fresh/etc/colod/colod.yaml"
 

@@ -8,9 +8,6 @@
     mode: "0750"
   when: "'/var/lib/colod/images/' in [colod_images, colod_pairs] | to_json"
 
-- name: Keep the VMs that the inventory has not made
-  ansible.builtin.import_tasks: kept.yml
-
 - name: Bring the VM files
   ansible.builtin.import_tasks: images.yml
 
@@ -28,6 +25,10 @@
   failed_when: false # it may not exist
   check_mode: false
   when: ansible_diff_mode
+
+# It comes last, so that an entry which is added during the copies above is kept too.
+- name: Keep the VMs that the inventory has not made
+  ansible.builtin.import_tasks: kept.yml
 
 - name: Write the configuration
   ansible.builtin.template:

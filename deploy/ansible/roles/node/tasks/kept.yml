@@ -39,27 +39,26 @@
   check_mode: false
   when: colod_others | length > 0
 
-- name: See which of them may have a QEMU, if colod does not answer
+- name: See which of them may have a QEMU
   ansible.builtin.command:
     argv: [find, /run/colod/vm, -name, vm.json]
   register: colod_launched
   changed_when: false
   failed_when: false # it may not exist
   check_mode: false
-  when: colod_serving.rc | default(0) != 0
+  when: colod_others | length > 0
 
 - name: Sort these VMs
   ansible.builtin.set_fact:
-    colod_kept: "{{ colod_others | rejectattr('name', 'in', colod_made) | selectattr('name', 'in', colod_alive) | list }}"
+    colod_kept: "{{ colod_others | rejectattr('name', 'in', colod_made) | list }}"
     colod_stranded: "{{ colod_names | intersect(colod_made) | intersect(colod_running) | sort }}"
   vars:
     colod_names: "{{ colod_others | map(attribute='name') | list }}"
-    colod_answers: "{{ colod_serving.rc | default(1) == 0 }}"
-    colod_vms: "{{ (colod_serving.stdout | from_json).pairs if colod_answers else [] }}"
-    colod_deleted: "{{ colod_vms | selectattr('ended', 'defined') | selectattr('ended', 'equalto', 'deleted') | map(attribute='pair') | list }}"
-    colod_alive: "{{ colod_vms | map(attribute='pair') | difference(colod_deleted) if colod_answers else colod_names }}"
+    colod_vms: "{{ (colod_serving.stdout | from_json).pairs if colod_serving.rc | default(1) == 0 else [] }}"
+    colod_with_qemu: "{{ colod_launched.stdout_lines | default([]) | map('dirname') | map('basename') | list }}"
+    # A QEMU that colod does not drive may be the primary.
     colod_running: "{{ colod_vms | selectattr('role', 'equalto', 'speaker') | map(attribute='pair') | list
-      + colod_launched.stdout_lines | default([]) | map('dirname') | map('basename') | list }}"
+      + colod_with_qemu | difference(colod_vms | rejectattr('role', 'equalto', 'none') | map(attribute='pair')) }}"
   no_log: true
 
 # After a restart of colod, such a VM would run on, and no command would know it.
@@ -73,5 +72,5 @@
 
 - name: Name the VMs that are not the inventory's
   ansible.builtin.debug:
-    msg: "{{ item }} is not in colod_pairs, and keeps its entry. colod delete {{ item }} removes it"
+    msg: "{{ item }} is not in colod_pairs, and keeps its entry. colod delete ends such a VM, and colod config remove takes its entry out"
   loop: "{{ colod_kept | map(attribute='name') | list }}"

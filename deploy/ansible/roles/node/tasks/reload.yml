@@ -14,13 +14,15 @@
 - name: Stop at a refusal, which a restart would override
   ansible.builtin.fail:
     msg: >-
-      {{ inventory_hostname }}: colod reload refuses the configuration, and colod was not restarted. Correct the inventory, and run the playbook again:
+      {{ inventory_hostname }}: colod reload refuses the configuration, and colod was not restarted. Remove the cause, and run the playbook again:
       {% for c in colod_refused %}{{ [c.kind, c.get('pair'), c.get('keys', []) | join(', '), c.get('reason')] | select | join(': ') }}{{
       '' if loop.last else '; ' }}{% else %}{{ colod_error }}{% endfor %}
   vars:
     colod_outcome: "{{ colod_reload.stdout | from_json if colod_reload.stdout | default('') is match('{') else {} }}"
     colod_unapplied: "{{ colod_outcome.changes | default([]) | rejectattr('applied') | list }}"
-    colod_refused: "{{ colod_unapplied | rejectattr('reason', 'search', 'needs systemctl restart colod$') | list }}"
+    # A restart never cures a refused removal: the VM would run on, and no command would know it.
+    colod_curable: "{{ colod_unapplied | rejectattr('kind', 'equalto', 'removed') | selectattr('reason', 'search', 'needs systemctl restart colod$') | list }}"
+    colod_refused: "{{ colod_unapplied | reject('in', colod_curable) | list }}"
     colod_error: "{{ colod_outcome.error.message | default(colod_reload.stderr | default('') or colod_reload.msg | default('')) }}"
     # The daemon cannot reload, or does not know a key that the new program has accepted.
     colod_is_older: "{{ colod_reload.rc | default(1) == 2 or colod_error is search('is older than this command')
