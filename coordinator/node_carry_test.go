@@ -33,7 +33,7 @@ func TestSpareFetchesCD(t *testing.T) {
 	p := newTestPair(t)
 	witness := p.startEtcd()
 	content := bytes.Repeat([]byte("seed"), 100_000)
-	there, missing := filepath.Join(t.TempDir(), "seed.iso"), filepath.Join(p.Dir, "c", "state", "images", "seed.iso")
+	there, missing := filepath.Join(t.TempDir(), "seed.iso"), filepath.Join(p.Dir, "c", "state", "images", "g-own-cd0.iso")
 	must.OK(t, os.WriteFile(there, content, 0o600))
 	p.PairYAML = "    cdroms: [" + there + "]\n"
 	p.start("a")
@@ -54,6 +54,21 @@ func TestSpareFetchesCD(t *testing.T) {
 	if got, err := os.ReadFile(missing); err != nil || !bytes.Equal(got, content) {
 		t.Errorf("the CD on c has %d of %d bytes: %v", len(got), len(content), err)
 	}
+
+	// A later VM of that name must not get this one's CD.
+	p.start("b")
+	p.awaitLinks("a", "b")
+	p.awaitState("b", "standby", "none")
+	_, err = p.nodes["a"].client.Do(t.Context(), "g", pair.OpMigrate, api.OpRequest{Target: "b"})
+	must.OK(t, err)
+	spare := p.nodes["c"].node
+	must.Come(t, "the end of the spare's part", spare.Driver("g").Needless)
+	spare.roster.Retire(spare.Driver("g"))
+	if _, err := os.Stat(missing); err == nil {
+		t.Error("the former spare has kept the VM's own CD")
+	}
+	_, err = os.Stat(there)
+	must.OK(t, err)
 }
 
 func (p *testPair) listCards(host string) (cards []string) {
@@ -174,4 +189,28 @@ func TestStatusNamesWhatAHostCannotCarry(t *testing.T) {
 		p.nodes["b"].stop(t)
 		p.await("a", "protection by c", isProtectedBy("c"))
 	})
+}
+
+// TestHeldTakeoverFromThirdHost: the primary's host is lost in maintenance, so only the secondary's can act.
+func TestHeldTakeoverFromThirdHost(t *testing.T) {
+	t.Parallel()
+	p := newTestPair(t)
+	p.startEtcd()
+	p.Nodes = []string{"a", "b", "c"}
+	p.start("a")
+	p.start("b")
+	p.protected("a", "b")
+	c := p.start("c")
+	p.awaitLinks("a", "b", "c")
+	p.await("c", "the record", func(s api.PairStatus) bool { return s.Standby == "b" })
+	_, err := p.nodes["a"].client.Do(t.Context(), "g", pair.OpMaintenance, api.OpRequest{On: true})
+	must.OK(t, err)
+	p.await("b", "maintenance", func(s api.PairStatus) bool { return s.Maintenance != nil })
+	p.VM("a").Die("host lost") // first, because a colod of these tests ends in order
+	p.await("b", "the held takeover", func(s api.PairStatus) bool { return s.Peer.State == "idle" })
+	p.crash("a")
+	must.Come(t, "the loss of host a", func() bool { return !c.node.Connected("a") && !p.nodes["b"].node.Connected("a") })
+	_, err = p.do("c", pair.OpFailover)
+	must.OK(t, err)
+	p.await("b", "the takeover", func(s api.PairStatus) bool { return s.Speaker == "b" })
 }

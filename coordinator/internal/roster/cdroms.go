@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"slices"
 
 	"colod/coordinator/api"
@@ -38,13 +39,33 @@ func (r *Roster) fetchCDs() (progress string, open []api.ConfigChange) {
 	return progress, open
 }
 
-// listHostsOf returns the other hosts of a VM: the spares that serve it, and those that it lists.
+// listHostsOf returns the other hosts of a VM: those that it lists, and then the spares that have a
+// copy of it.
 func (r *Roster) listHostsOf(p *config.Pair) []string {
+	d := r.Driver(p.Name)
 	spares := slices.DeleteFunc(r.daemon.ListPeers(), func(host string) bool {
-		peer := r.daemon.Peer(host)
-		return p.NodeOf(host).Name != "" || peer == nil || !slices.Contains(peer.Pairs, p.Name)
+		return p.NodeOf(host).Name != "" || d == nil || !d.HasPart(host)
 	})
-	return append(spares, p.Peers(r.cfg.Node)...)
+	return append(p.Peers(r.cfg.Node), spares...)
+}
+
+// removeFetchedCDs deletes a spare's copies of the own CDs of a VM that lives on without it. No later
+// deletion of that VM reaches this host, and a new VM of its name would boot with the old keys.
+func (r *Roster) removeFetchedCDs(g *takenPair) (err error) {
+	if g == nil || len(g.OwnCDs) == 0 {
+		return nil
+	}
+	_, own := r.site.Look()
+	if len(own.Description.ListHosts(g.Spec.Pair)) == 0 || slices.Contains(own.Description.ListHosts(g.Spec.Pair), r.cfg.Node) {
+		return nil
+	}
+	for _, path := range g.OwnCDs {
+		isUsed := func(p *config.Pair) bool { return slices.Contains(p.CDROMs, path) }
+		if exists(path) && !slices.ContainsFunc(r.listServed(), isUsed) {
+			err = errors.Join(err, os.Remove(path))
+		}
+	}
+	return err
 }
 
 // listLackingCDs returns those that this host would fetch. Package guard has accepted their paths.

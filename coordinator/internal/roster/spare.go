@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"colod/coordinator/config"
@@ -18,6 +19,7 @@ import (
 	"colod/coordinator/registry"
 	"colod/coordinator/statefile"
 	"colod/coordinator/trial"
+	"colod/internal/needed"
 	"colod/internal/util/termsafe"
 	"colod/qmp/disk"
 )
@@ -27,6 +29,8 @@ import (
 type takenPair struct {
 	Spec registry.Spec `json:"spec"`
 	Tap  string        `json:"tap"`
+	// OwnCDs are the CD images that belong to this VM alone, and that this host had to fetch.
+	OwnCDs []string `json:"own_cds,omitempty"`
 }
 
 const takenKind = "colod-guest-1"
@@ -156,10 +160,15 @@ func (r *Roster) admitTaken(spec registry.Spec) (*takenPair, *config.Pair, error
 		return nil, nil, err
 	}
 	g := &takenPair{Spec: spec, Tap: tap}
-	p, err := r.decodeTaken(g)
+	p, err := r.decodeSpec(spec)
 	if err != nil {
 		return nil, nil, err
 	}
+	if g.Spec.SpareBridge, err = r.describeCards(g).Settle(p); err != nil {
+		return nil, nil, err
+	}
+	p = r.describeCards(g).Place(p)
+	g.OwnCDs = slices.DeleteFunc(listLackingCDs(p), func(path string) bool { return !needed.IsOwnCD(path) })
 	return g, p, errors.Join(r.applied.Load().MakeOwn(p, r.listServed()...), checkVacant(p, r.cfg.StateDir))
 }
 
@@ -189,15 +198,24 @@ func checkVacant(p *config.Pair, stateDir string) error {
 	return nil
 }
 
-func (r *Roster) decodeTaken(g *takenPair) (*config.Pair, error) {
-	p, err := config.CheckPair("description of VM "+g.Spec.Pair+" by host "+g.Spec.Node, g.Spec.Config)
+// decodeSpec returns the entry as the other host has described it, with this host's fencing.
+func (r *Roster) decodeSpec(spec registry.Spec) (*config.Pair, error) {
+	p, err := config.CheckPair("description of VM "+spec.Pair+" by host "+spec.Node, spec.Config)
 	if err != nil {
 		return nil, err
 	}
-	if p.Name != g.Spec.Pair {
-		return nil, fmt.Errorf("the description of VM %s is of VM %s", g.Spec.Pair, p.Name)
+	if p.Name != spec.Pair {
+		return nil, fmt.Errorf("the description of VM %s is of VM %s", spec.Pair, p.Name)
 	}
 	p.Fencing = r.cfg.Fencing
+	return p, nil
+}
+
+func (r *Roster) decodeTaken(g *takenPair) (*config.Pair, error) {
+	p, err := r.decodeSpec(g.Spec)
+	if err != nil {
+		return nil, err
+	}
 	return r.describeCards(g).Place(p), nil
 }
 
@@ -335,11 +353,12 @@ func (r *Roster) keepTaken(p *config.Pair, was *takenPair) error {
 		return err
 	}
 	spec := registry.Spec{Pair: p.Name, Node: was.Spec.Node, Config: text, Updated: time.Now(), SpareBridge: was.Spec.SpareBridge}
-	return r.writeTaken(&takenPair{Spec: spec, Tap: p.Network.Tap})
+	return r.writeTaken(&takenPair{Spec: spec, Tap: p.Network.Tap, OwnCDs: was.OwnCDs})
 }
 
 // retireLocked is Retire for a caller that holds r.changing.
 func (r *Roster) retireLocked(d *driver.Driver) {
+	_, taken := r.findTaken(d.Name())
 	r.mu.Lock()
 	if r.closed || r.drivers[d.Name()] != d {
 		r.mu.Unlock()
@@ -354,7 +373,7 @@ func (r *Roster) retireLocked(d *driver.Driver) {
 	r.takeOut(d.Name())
 	r.mu.Unlock()
 	d.Rest(false)
-	err := errors.Join(d.Close(false), r.removeTaken(d.Name()))
+	err := errors.Join(d.Close(false), r.removeFetchedCDs(taken), r.removeTaken(d.Name()))
 	if board := r.daemon.Registry(); board != nil {
 		ctx, cancel := context.WithTimeout(r.ctx, r.cfg.Arbiter.Limit())
 		defer cancel()

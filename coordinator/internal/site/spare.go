@@ -1,6 +1,7 @@
 package site
 
 import (
+	"fmt"
 	"slices"
 
 	"colod/coordinator/config"
@@ -12,6 +13,26 @@ type SpareCards struct {
 	Tap         string // of the first card; the others add a letter to it
 	Bridge      string // spare.bridge of this host
 	TheirBridge string // spare.bridge of the other host, or ""
+}
+
+// noBridge stands for the spare.bridge of a host that has none. No bridge can have this name.
+const noBridge = "/"
+
+// Settle decides for good which bridge of the other host is this host's spare.bridge, so that a later
+// change of the VM's cards moves no card into another network. It refuses a card whose bridge only has
+// the name of this host's spare.bridge.
+func (s SpareCards) Settle(entry *config.Pair) (theirBridge string, err error) {
+	cards := entry.Cards()
+	switch {
+	case s.TheirBridge == "" && len(cards) == 1:
+		return cards[0].Bridge, nil
+	case s.TheirBridge == "":
+		return noBridge, nil
+	case s.TheirBridge != s.Bridge && slices.ContainsFunc(cards, func(c config.Network) bool { return c.Bridge == s.Bridge }):
+		return "", fmt.Errorf("the VM has a card on %[1]s, but %[1]s is spare.bridge here, and so the network that the other host calls %[2]s: "+
+			"give the bridges the same names on both hosts", s.Bridge, s.TheirBridge)
+	}
+	return s.TheirBridge, nil
 }
 
 // Place returns the entry with this host's taps and bridges. Two hosts' spare.bridge are one network,
