@@ -81,8 +81,11 @@ func (s *Server) noteOtherBackup(w http.ResponseWriter, r *http.Request, d *driv
 		refuse(w, http.StatusBadRequest, err.Error())
 		return
 	}
+	if o.Node == "" || !d.HasPart(o.Node) { // it names another host if the sender has relayed it
+		o.Node = from
+	}
 	own := d.Backups().Outcome()
-	if o.Node = cmp.Or(o.Node, from); own == nil || own.Error == "" || own.Path == "" || strings.HasPrefix(o.Path, filepath.Join(own.Path, d.Name())+"/") {
+	if own == nil || own.Error == "" || own.Path == "" || strings.HasPrefix(o.Path, filepath.Join(own.Path, d.Name())+"/") {
 		d.Backups().NoteOutcome(o)
 	}
 	reply(w, http.StatusOK, struct{}{})

@@ -11,6 +11,10 @@ import (
 // crashFile answers with the end of a crashed guest's console, or the picture of its screen. Both are the guest's words.
 func (s *Server) crashFile(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 	f, err := d.Crashes.File(r.PathValue("id"), r.PathValue("file"))
+	if record, isElsewhere := s.findRecordOfOthers(r); err != nil && isElsewhere {
+		s.relay(w, r, record.Speaker)
+		return
+	}
 	if err != nil {
 		refuse(w, http.StatusNotFound, err.Error())
 		return

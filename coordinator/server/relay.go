@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"colod/coordinator/api"
+	"colod/coordinator/arbiter"
 	"colod/coordinator/driver"
 	"colod/coordinator/pair"
 	"colod/coordinator/registry"
@@ -37,7 +38,8 @@ func findRelay(r *http.Request) string {
 
 // refuseStranger answers a host that has no part in a VM.
 func (s *Server) refuseStranger(w http.ResponseWriter, host string, d *driver.Driver) {
-	refuse(w, http.StatusForbidden, fmt.Sprintf("host %s is not a host of VM %s: run the command on host %s", host, d.Name(), s.cfg.Node))
+	refuse(w, http.StatusForbidden, fmt.Sprintf("host %s is not a host of VM %s: run the command on host %s, or first run colod host add %[1]s",
+		host, d.Name(), s.cfg.Node))
 }
 
 // addRelay makes the handler of a route about a VM work on a host without that VM.
@@ -70,19 +72,30 @@ func (s *Server) hasVM(name string) bool {
 	return isIdle
 }
 
-// findHostFor returns the primary's host for an operation that needs a copy, if this host has the VM
-// but two others protect it. Otherwise it returns "": the pair machine passes the other operations on.
+// findHostFor returns the host that can carry out an operation, if this host has the VM's entry but
+// other hosts run it. Otherwise it returns "": the pair machine passes the other operations on.
 func (s *Server) findHostFor(r *http.Request, op pair.Op) string {
-	d := s.node.Driver(r.PathValue("name"))
-	if d == nil || findRelay(r) != "" || op != pair.OpCheckpoint && op != pair.OpFailover {
+	record, isElsewhere := s.findRecordOfOthers(r)
+	switch {
+	case !isElsewhere:
 		return ""
+	case op == pair.OpFailover && record.Standby != "" && !s.node.Connected(record.Speaker):
+		return record.Standby // in maintenance, it waits for this order
+	case op == pair.OpCheckpoint, op == pair.OpFailover:
+		return record.Speaker
+	}
+	return ""
+}
+
+// findRecordOfOthers returns the ownership record of a request's VM. It reports whether only other
+// hosts run that VM, and the request may be relayed to them.
+func (s *Server) findRecordOfOthers(r *http.Request) (arbiter.Record, bool) {
+	d := s.node.Driver(r.PathValue("name"))
+	if d == nil || findRelay(r) != "" || d.Role() != pair.NoRole {
+		return arbiter.Record{}, false
 	}
 	record := d.LastRecord()
-	isOnOthers := record.Standby != "" && record.Standby != s.cfg.Node && record.Speaker != s.cfg.Node
-	if !isOnOthers || d.Role() != pair.NoRole {
-		return ""
-	}
-	return record.Speaker
+	return record, record.Exists() && !record.Ended && record.Standby != s.cfg.Node && record.Speaker != s.cfg.Node
 }
 
 func (s *Server) relay(w http.ResponseWriter, r *http.Request, host string) {

@@ -56,6 +56,10 @@ const noteRoute = "POST /v1/pairs/{name}/backup/note"
 // noteBackup takes the end of any backup. Only its command knows the files.
 func (s *Server) noteBackup(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("name")
+	if err := s.checkAskedHere(r, "the note of a backup"); err != nil {
+		refuse(w, http.StatusForbidden, err.Error())
+		return
+	}
 	if s.node.Driver(name) == nil && s.findHostOf(r.Context(), name) == "" {
 		s.noPair(w, r)
 		return

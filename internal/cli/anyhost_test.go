@@ -78,7 +78,7 @@ var onThirdHost = []struct {
 	{"pause g", exitOK, "g is paused on host a"},
 	{"resume g", exitOK, "g runs on host a"},
 	{"reset g", exitOK, "g runs on host a"},
-	{"crashes g", exitOK, "keeps no crash of g"},
+	{"crashes g", exitOK, "host a keeps no crash of g"},
 	{"maintenance on g", exitOK, "takeovers are off"},
 	{"maintenance off g", exitOK, "takeovers are on"},
 	{"report list g", exitOK, "NUMBER"},
@@ -158,6 +158,9 @@ func TestEveryCommandOnSpare(t *testing.T) {
 		}
 	}
 	s.expect("c", "status g --json", exitOK, `"role": "none"`)
+	if _, _, errs := runLine(t, s.socket["c"], "maintenance on"); !strings.Contains(errs, "nothing has changed") || strings.Contains(errs, "OFF") {
+		t.Errorf("maintenance without a VM says %q", errs)
+	}
 }
 
 // TestThirdHostTableIsComplete fails for a new command about a VM, until it is tried on a third host.

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"colod/coordinator/api"
+	"colod/coordinator/pair"
 	"colod/internal/admin/daemon"
 	"colod/internal/cli/console"
 	"colod/internal/util/termsafe"
@@ -38,7 +39,14 @@ console showed before the latest one. Each host keeps the last 5 crashes of its 
 			if err != nil {
 				return err
 			}
-			return c.showCrashes(cmd.Context(), &st.Pairs[0], id, picture)
+			vm := &st.Pairs[0]
+			if len(vm.Crashes) == 0 && vm.Role == pair.NoRole.String() {
+				// Without an answer of the primary's host, the text names the host that was asked.
+				if there, err := c.fetchOverview(cmd.Context(), name); err == nil && !there.Stale {
+					vm = &there.Status
+				}
+			}
+			return c.showCrashes(cmd.Context(), vm, id, picture)
 		},
 	}
 	c.socketFlag(cmd)

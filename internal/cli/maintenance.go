@@ -32,11 +32,11 @@ Without a name it applies to all VMs of this host. It affects all hosts of a VM.
 			if args[0] != "on" && args[0] != "off" {
 				return usageError(fmt.Errorf("%q is neither on nor off", args[0]))
 			}
-			on := args[0] == "on"
+			on, isAnyAffected := args[0] == "on", true
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 			defer cancel()
 			cmd.PostRun = func(*cobra.Command, []string) {
-				if on {
+				if on && isAnyAffected {
 					c.note("automatic takeovers are OFF until %s, and no VM was moved. To empty this host, use colod host drain instead",
 						strings.Join(append([]string{"colod maintenance off"}, args[1:]...), " "))
 				}
@@ -59,6 +59,9 @@ Without a name it applies to all VMs of this host. It affects all hosts of a VM.
 			st, err := c.client().Maintenance(ctx, on, reason)
 			if err != nil {
 				return unfinished(err, "maintenance "+args[0], timeout)
+			}
+			if isAnyAffected = len(st.Pairs) > 0; !isAnyAffected {
+				c.note("host %s has no VM, so nothing has changed. For the VMs of colod list, run the command on one of their hosts", termsafe.Line(st.Node))
 			}
 			if c.json {
 				c.printJSON(st)

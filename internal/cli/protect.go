@@ -55,7 +55,9 @@ colod does this automatically, unless auto_protect is off.`,
 		ctx, cancel := context.WithTimeout(cmd.Context(), min(timeout, daemon.AnswerTimeout))
 		site, err := c.daemon().FetchOverview(ctx)
 		cancel()
-		if err != nil || slices.ContainsFunc(site.Guests, func(g api.OverviewGuest) bool { return g.Status.Pair == args[0] && !g.Stale }) {
+		isMeant := func(g api.OverviewGuest) bool { return g.Status.Pair == args[0] && !g.Stale }
+		isRenamed := o.Name != "" && o.Name != args[0] // this host's domain may have the name of another host's VM
+		if err != nil || slices.ContainsFunc(site.Guests, isMeant) && !isRenamed {
 			return operate(cmd, args)
 		}
 		from, err := protect.FindSource(cmd.Context(), args[0])

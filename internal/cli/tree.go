@@ -115,8 +115,8 @@ func (c *cli) rootCommand() *cobra.Command {
 other continues, and no client connection breaks.
 
 A verb acts on a VM, as in "colod reboot web1". For anything else, the noun comes first, as in
-"colod snapshot list web1". The VM is always the first argument. Commands work on any host, and
-wait for a copy or an operation that is in their way.
+"colod snapshot list web1". The VM is always the first argument. Commands work on any host of the
+VM, and wait for a copy or an operation that is in their way.
 
 Begin with docs/getting-started.md (in the package: /usr/share/doc/colod/docs).
 
