@@ -11,6 +11,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/arbiter/etcd"
+	"colod/coordinator/internal/cdcopy"
 	"colod/coordinator/pair"
 	"colod/coordinator/platform"
 	"colod/coordinator/registry"
@@ -53,6 +54,10 @@ func TestSpareFetchesCD(t *testing.T) {
 	p.await("a", "protection by the spare", isProtectedBy("c"))
 	if got, err := os.ReadFile(missing); err != nil || !bytes.Equal(got, content) {
 		t.Errorf("the CD on c has %d of %d bytes: %v", len(got), len(content), err)
+	}
+
+	if cdcopy.IsFetched(there) {
+		t.Error("the original counts as a fetched copy")
 	}
 
 	// A later VM of that name must not get this one's CD.

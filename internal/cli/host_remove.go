@@ -141,6 +141,6 @@ func listLeft(host string, answers []api.SiteHost, cl *api.Cluster) (left []stri
 			"Until then, only host "+cl.Node+" has the VMs' entries. Run colod config save there, and keep a copy of its colod.yaml.")
 	}
 	return append(left,
-		fmt.Sprintf("Host %s keeps its images, its certificates and the authorities' keys. Run colod setup --undo there, and erase its disks.", host),
+		fmt.Sprintf("Host %s keeps its images, its certificates and the authorities' keys. Save the kept images and snapshots that you still need. Then run colod setup --undo there, and erase its disks.", host),
 		`If somebody else may have its disks, withdraw its certificates: see "Replace the authorities" in docs/reference/certificates.md.`)
 }

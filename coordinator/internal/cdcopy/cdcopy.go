@@ -3,6 +3,7 @@
 package cdcopy
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -15,6 +16,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"sync"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 
@@ -118,6 +120,9 @@ func fetch(ctx context.Context, dial Dial, url, path string, size int64, count *
 	if _, err := io.CopyN(io.MultiWriter(part, count), answer.Body, size); err != nil {
 		return err
 	}
+	if info, err := part.Stat(); err == nil {
+		_ = unix.Fsetxattr(int(part.Fd()), fetchedMark, formatInode(info), 0) // without the mark, the file is never deleted
+	}
 	if err := part.Sync(); err != nil {
 		return err
 	}
@@ -126,4 +131,18 @@ func fetch(ctx context.Context, dial Dial, url, path string, size int64, count *
 		return err
 	}
 	return atomicfile.SyncDir(dir)
+}
+
+// fetchedMark is the extended attribute of a file that a fetch has made. It holds the file's inode, so
+// that a person's copy of that file does not count.
+const fetchedMark = "user.colod.fetched"
+
+func formatInode(info fs.FileInfo) []byte { return fmt.Append(nil, info.Sys().(*syscall.Stat_t).Ino) }
+
+// IsFetched reports whether a file is known to be only a copy that colod has fetched from another host.
+func IsFetched(path string) bool {
+	var mark [32]byte
+	n, errMark := unix.Lgetxattr(path, fetchedMark, mark[:])
+	info, err := os.Lstat(path)
+	return errMark == nil && err == nil && bytes.Equal(mark[:n], formatInode(info))
 }

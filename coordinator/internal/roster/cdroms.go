@@ -61,7 +61,7 @@ func (r *Roster) removeFetchedCDs(g *takenPair) (err error) {
 	}
 	for _, path := range g.OwnCDs {
 		isUsed := func(p *config.Pair) bool { return slices.Contains(p.CDROMs, path) }
-		if exists(path) && !slices.ContainsFunc(r.listServed(), isUsed) {
+		if cdcopy.IsFetched(path) && !slices.ContainsFunc(r.listServed(), isUsed) {
 			err = errors.Join(err, os.Remove(path))
 		}
 	}

@@ -87,7 +87,7 @@ func TestMemberPutsNoVMOnAForeignNetwork(t *testing.T) {
 	r, s := openHost(t)
 	h, _ := r.site.Look()
 	h.File.Spare.Bridge = "brown"
-	for bridge, want := range map[string]string{"brtheirs": "brown", "brdmz": ""} {
+	for bridge, want := range map[string]string{"brtheirs": "brown", "brdmz": "", "brown": ""} {
 		p := describeOther(t, r, filepath.Join(s.Dir, "h.raw"))
 		must.OK(t, p.SetValue("network.bridge", bridge))
 		c := site.BeginChange(site.Description{"bridge/b/": {Value: "brtheirs"}}, site.Entry{Node: "b", Revision: 1})

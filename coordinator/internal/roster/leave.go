@@ -150,8 +150,8 @@ func judgeDependence(d site.Description, record arbiter.Record, name, host strin
 		return api.ConfigConflict, fmt.Sprintf("it is shut down, and no host besides %s is known to have its present disks: run colod start %s first, or delete it", host, name)
 	case slices.Equal(hosts, []string{host}):
 		return api.ConfigPending, fmt.Sprintf("only host %s has its entry: add another host with colod host add", host)
-	case record.Exists() && !record.Ended && mayHold && !isRunning:
-		return api.ConfigPending, fmt.Sprintf("it is not known to run on host %s, so host %s may have its last disks; see colod status %s", record.Speaker, host, name)
+	case record.Exists() && !record.Ended && !isRunning: // also a former spare keeps its disks
+		return api.ConfigConflict, fmt.Sprintf("it is not known to run on host %s, so host %s may have its last disks; see colod status %s", record.Speaker, host, name)
 	}
 	return "", ""
 }

@@ -116,19 +116,21 @@ func (h *Host) Join(d Description, pair string, j Joiner) (entry, resolved *conf
 	return p, resolved, v.Problems[pair]
 }
 
-// chooseBridges puts the cards on the bridges that they have now. If this host lacks the model's
-// spare.bridge, it takes its own, because the two are one network. No other bridge has a substitute.
+// chooseBridges puts the cards on the bridges that they have now. As on a spare, the model's
+// spare.bridge becomes this host's, because the two are one network. No other bridge has a substitute.
 func (h *Host) chooseBridges(d Description, p *config.Pair, model string) (err error) {
 	settings := d.list(active, p.Name)
 	theirs, _ := d.get(ownBridge, model, "")
+	rule := SpareCards{Bridge: cmp.Or(h.File.Spare.Bridge, theirs.Value), TheirBridge: theirs.Value}
 	for i, card := range p.Cards() {
 		key := p.CardKey(i) + ".bridge"
 		bridge := cmp.Or(settings[key], card.Bridge)
 		if i == 0 {
 			bridge = cmp.Or(settings["network.bridge"], bridge)
 		}
-		if bridge == theirs.Value && bridge != hardware.TestBridge && !h.HasBridge(bridge) {
-			bridge = cmp.Or(h.File.Spare.Bridge, bridge)
+		err = errors.Join(err, rule.checkCards([]config.Network{{Bridge: bridge}}))
+		if bridge == rule.TheirBridge {
+			bridge = hardware.ChooseSpareBridge(bridge, rule.Bridge)
 		}
 		err = errors.Join(err, p.SetValue(key, bridge))
 	}

@@ -19,8 +19,7 @@ type SpareCards struct {
 const noBridge = "/"
 
 // Settle decides for good which bridge of the other host is this host's spare.bridge, so that a later
-// change of the VM's cards moves no card into another network. It refuses a card whose bridge only has
-// the name of this host's spare.bridge.
+// change of the VM's cards moves no card into another network.
 func (s SpareCards) Settle(entry *config.Pair) (theirBridge string, err error) {
 	cards := entry.Cards()
 	switch {
@@ -28,11 +27,18 @@ func (s SpareCards) Settle(entry *config.Pair) (theirBridge string, err error) {
 		return cards[0].Bridge, nil
 	case s.TheirBridge == "":
 		return noBridge, nil
-	case s.TheirBridge != s.Bridge && slices.ContainsFunc(cards, func(c config.Network) bool { return c.Bridge == s.Bridge }):
-		return "", fmt.Errorf("the VM has a card on %[1]s, but %[1]s is spare.bridge here, and so the network that the other host calls %[2]s: "+
+	}
+	return s.TheirBridge, s.checkCards(cards)
+}
+
+// checkCards refuses a card whose bridge only has the name of this host's spare.bridge.
+func (s SpareCards) checkCards(cards []config.Network) error {
+	isNamedOtherwise := s.TheirBridge != "" && s.TheirBridge != noBridge && s.TheirBridge != s.Bridge
+	if isNamedOtherwise && slices.ContainsFunc(cards, func(c config.Network) bool { return c.Bridge == s.Bridge }) {
+		return fmt.Errorf("the VM has a card on %[1]s, but %[1]s is spare.bridge here, and so the network that the other host calls %[2]s: "+
 			"give the bridges the same names on both hosts", s.Bridge, s.TheirBridge)
 	}
-	return s.TheirBridge, nil
+	return nil
 }
 
 // Place returns the entry with this host's taps and bridges. Two hosts' spare.bridge are one network,

@@ -1,6 +1,7 @@
 package site
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -270,6 +271,11 @@ func (h *Host) ResolveTaken(d Description, from string, running *config.Pair, ca
 	}
 	p.VM.QEMU, p.VM.Env, p.Fencing = running.VM.QEMU, running.VM.Env, running.Fencing
 	now := h.ResolvePair(d, p, nil, v)
+	if err := cards.checkCards(slices.Concat(now.Cards(), cmp.Or(v.Next[p.Name], now).Cards())); err != nil {
+		v.Problems[p.Name] = err
+		delete(v.Next, p.Name)
+		return running
+	}
 	if next := v.Next[p.Name]; next != nil {
 		v.Next[p.Name] = cards.Place(next)
 	}

@@ -141,6 +141,7 @@ func (r *Removal) noteOwnData(vms []api.OverviewGuest) error {
 		for _, image := range vm.Kept {
 			if image.Host == r.Host {
 				r.Kept = append(r.Kept, image)
+				r.show("host " + r.Host + " has the kept image " + image.Path) // a repeated command may not see it
 			}
 		}
 	}
