@@ -27,7 +27,7 @@ type file struct {
 // fault removes or spoils one step.
 type fault struct {
 	name     string
-	test     string // of the file's package; it fails with the fault
+	test     string // it fails with the fault; DIRECTORY.NAME if it is not of the file's package
 	step     string
 	old, new string // old is code that occurs once in the file, never a comment or a message
 }
@@ -43,7 +43,11 @@ func groupByPackage() map[string][]placed {
 	for _, p := range pages {
 		for _, file := range p.files {
 			for _, f := range file.faults {
-				all[path.Dir(file.path)] = append(all[path.Dir(file.path)], placed{f, file.path})
+				dir := path.Dir(file.path)
+				if other, name, isElsewhere := strings.Cut(f.test, "."); isElsewhere {
+					dir, f.test = other, name
+				}
+				all[dir] = append(all[dir], placed{f, file.path})
 			}
 		}
 	}

@@ -69,7 +69,7 @@ func buildFaulty(t *testing.T, dir string, faults []placed, work string) string 
 	add := func(path, text string) {
 		path, err := filepath.Abs(filepath.Join(root, path))
 		must.OK(t, err)
-		replace[path] = filepath.Join(work, filepath.Base(path))
+		replace[path] = filepath.Join(work, strings.ReplaceAll(path, "/", "-"))
 		must.OK(t, os.WriteFile(replace[path], []byte(text), 0o600))
 	}
 	byFile := map[string][]fault{}
@@ -79,7 +79,7 @@ func buildFaulty(t *testing.T, dir string, faults []placed, work string) string 
 	for path, faults := range byFile {
 		text, name := injectFaults(t, path, faults)
 		add(path, text)
-		add(dir+"/injected_fault.go", fmt.Sprintf(chooser, name, faultVariable))
+		add(filepath.Dir(path)+"/injected_fault.go", fmt.Sprintf(chooser, name, faultVariable))
 	}
 	text, err := json.Marshal(map[string]any{"Replace": replace})
 	must.OK(t, err)

@@ -728,7 +728,7 @@ var pages = []page{
 			{"lost-host-holds-nothing", "TestHostStaysWhileAVMDependsOnIt", "a lost host may have the only disks",
 				" || slices.Contains(hosts, host) || record.Standby == host", ""},
 			{"lost-primary-counts", "TestHostStaysWhileAVMDependsOnIt", "a host may have the last disks of a VM that is down",
-				"mayHold && !isRunning:", "mayHold && !isRunning && false:"},
+				"!record.Ended && !isRunning:", "!record.Ended && !isRunning && false:"},
 		}},
 		{"coordinator/internal/roster/start.go", []fault{
 			{"pending-under-running-vm", "TestVMIsOffOnlyIfNoOtherHostCanRunIt", "pending settings apply only while no other host can run the VM",
@@ -1103,7 +1103,7 @@ var pages = []page{
 	}},
 	{"Commands on any host", "dev/architecture.md", []file{
 		{"coordinator/server/relay.go", []fault{
-			{"relay-for-stranger", "TestNoPart", "a relayed request needs a part in the VM",
+			{"relay-for-stranger", "coordinator.TestNoPart", "a relayed request needs a part in the VM",
 				"if !d.HasPart(from) {", "if false {"},
 		}},
 	}},
