@@ -32,7 +32,7 @@ const gettingStarted = "Getting started:"
 
 func (c *cli) listSections() []section {
 	vm, host, snapshot, access := vmCommands{c}, hostCommands{c}, snapshotCommands{c}, accessCommands{c}
-	labs := lab.Command()
+	labs := lab.Command(inspectForLab)
 	labs.Args, labs.RunE = noArgs, func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 	return []section{
 		{"Commands for a VM:", true, []*cobra.Command{

@@ -23,7 +23,7 @@ import (
 )
 
 // Command returns "colod lab" with all its subcommands.
-func Command() *cobra.Command {
+func Command(inspect ImageInspector) *cobra.Command {
 	var name string
 	root := &cobra.Command{
 		Use:   "lab",
@@ -41,7 +41,7 @@ from Debian into a cache and not installed. Everything is removed by 'colod lab 
 		PersistentPreRun: func(*cobra.Command, []string) { toolpath.Complete() },
 	}
 	root.PersistentFlags().StringVar(&name, "name", DefaultName, "name of the lab; labs of different names do not touch each other")
-	root.AddCommand(upCommand(&name), downCommand(&name), execCommand(&name), faultCommand(&name), statusCommand(&name),
+	root.AddCommand(upCommand(&name, inspect), downCommand(&name), execCommand(&name), faultCommand(&name), statusCommand(&name),
 		listCommand(), demoCommand(&name), tortureCommand(&name), client.Command(), guestCommand(), keepCommand(), routerCommand())
 	return root
 }
@@ -101,9 +101,9 @@ func (l *Lab) info(ctx context.Context) (info, error) {
 	return i, nil
 }
 
-func upCommand(name *string) *cobra.Command {
+func upCommand(name *string, inspect ImageInspector) *cobra.Command {
 	opt := Options{}
-	own := Own{}
+	own := Own{inspect: inspect}
 	asJSON := false
 	c := &cobra.Command{
 		Use: "up", Short: "Make a lab and wait until its VM is protected",

@@ -10,8 +10,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"colod/internal/admin/doctor"
+	"colod/internal/fit"
 	"colod/internal/sys/osthread"
+	"colod/qmp"
 )
 
 // findQEMU is the path of the QEMU asked for, as the nodes understand it, too; "" is that of qemuBinary.
@@ -50,9 +51,30 @@ func checkMachine(qemu string) error {
 
 // checkQEMU finds a faulty QEMU in a second. The lab would wait minutes for its protection.
 func checkQEMU(ctx context.Context, qemu string) error {
-	err := doctor.TryQEMU(ctx, qemu)
+	err := tryQEMU(ctx, qemu)
 	if err == nil || ctx.Err() != nil {
 		return ctx.Err()
 	}
 	return fmt.Errorf("bring lab up: %w\nUse Debian's QEMU in a temporary system instead. In colod's source, run: sudo deploy/test/root.sh make demo (or make test)", err)
+}
+
+// tryQEMU returns why a QEMU cannot protect a VM without disks, or nil.
+func tryQEMU(ctx context.Context, binary string) error {
+	info, err := qmp.Probe(ctx, binary)
+	switch {
+	case err != nil:
+		return err
+	case len(info.Missing) > 0:
+		return fmt.Errorf("%s %s lacks %s", info.Binary, info.Version, strings.Join(info.Missing, ", "))
+	case info.Support == qmp.Unsupported:
+		return fmt.Errorf("%s %s: %s", info.Binary, info.Version, info.Why)
+	}
+	if err = fit.ProveCOLO(ctx, info.Binary, false); err == nil {
+		return nil
+	}
+	err = fmt.Errorf("QEMU %s cannot protect a VM; a test without a disk failed: %w", info.Version, err)
+	if info.Support == qmp.Faulty {
+		return fmt.Errorf("%s %s: %s\n%w", info.Binary, info.Version, info.Why, err)
+	}
+	return err
 }

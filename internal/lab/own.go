@@ -3,6 +3,7 @@ package lab
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -20,7 +21,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"colod/internal/admin/vmimport"
 	"colod/internal/lab/router"
 	"colod/internal/util/delay"
 	"colod/internal/util/termsafe"
@@ -38,6 +38,37 @@ type Own struct {
 	UEFI    bool   `json:"uefi,omitempty"`    // it boots by UEFI, not BIOS
 	SCSI    bool   `json:"scsi,omitempty"`    // its disk is a SCSI disk
 	Old     bool   `json:"old,omitempty"`     // it has no drivers of virtio
+
+	inspect ImageInspector // nil for an image of a test, which is qcow2 or raw
+}
+
+// ImageFacts is what the lab must know of a disk image.
+type ImageFacts struct {
+	Format string
+	Size   int64    // that the VM sees, in bytes
+	Others []string // further files from which its content comes
+}
+
+// ImageInspector looks at a user's disk image, and refuses a file that is none. The command line
+// provides it, because the code that knows all formats is on a higher floor than the lab.
+type ImageInspector func(ctx context.Context, path string) (ImageFacts, error)
+
+// inspectPlainImage is the ImageInspector for a qcow2 or raw image.
+func inspectPlainImage(_ context.Context, path string) (ImageFacts, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return ImageFacts{}, err
+	}
+	defer file.Close()
+	var header [32]byte // ends with the size (QEMU's docs/interop/qcow2.rst)
+	if _, err := io.ReadFull(file, header[:]); err != nil {
+		return ImageFacts{}, fmt.Errorf("read %s: %w", path, err)
+	}
+	if string(header[:4]) == "QFI\xfb" {
+		return ImageFacts{Format: "qcow2", Size: int64(binary.BigEndian.Uint64(header[24:]))}, nil
+	}
+	size, err := file.Seek(0, io.SeekEnd)
+	return ImageFacts{Format: "raw", Size: size}, err
 }
 
 // layersDir holds the labs' images of disks that may be large: baseDir is in memory on most machines.
@@ -86,7 +117,10 @@ func routerOf(guest netip.Prefix) netip.Addr {
 // makeOwn makes a copy-on-write layer of the user's image for node a. colod makes a whole copy of it on node b.
 func (l *Lab) makeOwn(ctx context.Context) error {
 	o := l.state.Own
-	img, err := vmimport.Inspect(ctx, o.Image, "")
+	if o.inspect == nil {
+		o.inspect = inspectPlainImage
+	}
+	img, err := o.inspect(ctx, o.Image)
 	if err != nil {
 		return err
 	}
@@ -96,9 +130,9 @@ func (l *Lab) makeOwn(ctx context.Context) error {
 			return fmt.Errorf("make room for the VM's disk: %w", err)
 		}
 	}
-	out, err := exec.CommandContext(ctx, "qemu-img", "create", "-q", "-f", "qcow2", "-F", img.Format, "-b", img.Path, l.DiskImage(NodeA), strconv.FormatInt(o.Size, 10)).CombinedOutput()
+	out, err := exec.CommandContext(ctx, "qemu-img", "create", "-q", "-f", "qcow2", "-F", img.Format, "-b", o.Image, l.DiskImage(NodeA), strconv.FormatInt(o.Size, 10)).CombinedOutput()
 	if err != nil {
-		return fmt.Errorf("make a layer on %s: %w: %s", img.Path, err, strings.TrimSpace(string(out)))
+		return fmt.Errorf("make a layer on %s: %w: %s", o.Image, err, strings.TrimSpace(string(out)))
 	}
 	l.progress(fmt.Sprintf("the VM is %s, %d MiB; the file itself is only read", filepath.Base(o.Image), o.Size>>20))
 	if len(img.Others) > 0 {

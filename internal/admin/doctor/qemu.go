@@ -2,8 +2,6 @@ package doctor
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"os/exec"
 	"slices"
 	"strings"
@@ -20,16 +18,6 @@ const CheckCOLO = "colo"
 // updateQEMU is the cure for a QEMU that cannot do COLO.
 const updateQEMU = "update QEMU on all hosts (Proxmox VE: apt install --no-remove pve-qemu-kvm), or use a system with " + qmp.Works +
 	`; see "Systems and QEMU versions" in install.md`
-
-// TryQEMU returns why a QEMU cannot protect a VM without disks, or nil.
-func TryQEMU(ctx context.Context, binary string) (err error) {
-	qemu(ctx, func(_ string, level Level, _, format string, a ...any) {
-		if level == Bad {
-			err = errors.Join(err, fmt.Errorf(format, a...))
-		}
-	}, binary, false)
-	return err
-}
 
 // qemu asks a QEMU what it is, and then tries it. A version says little about a faulty QEMU, because
 // distributions add repairs and leave out drivers.
